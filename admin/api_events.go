@@ -81,7 +81,7 @@ type EventQuery struct {
 }
 
 // matches reports whether e passes the filters.
-func (q EventQuery) wants(e Event) bool {
+func (q EventQuery) matches(e Event) bool {
 	ofKind := func(kind string) bool { return e.Kind == kind || strings.HasPrefix(e.Kind, kind+".") }
 	return (len(q.Kinds) == 0 || slices.ContainsFunc(q.Kinds, ofKind)) &&
 		(q.Log == "" || e.Log == q.Log || strings.HasPrefix(e.Log, q.Log+"@")) &&

@@ -21,7 +21,7 @@ func record(region geo.Region, offset geo.Offset, again bool) LedgerRecord {
 }
 
 // The test reads eu-west's ledger through us-east.
-func TestALedgerIsReadPageByPageFromAnywhere(t *testing.T) {
+func TestLedgerPaginationThroughAnotherRegion(t *testing.T) {
 	all := operators("us-east", "eu-west")
 	for o := geo.Offset(1); o <= 25; o++ {
 		all["eu-west"].ledger = append(all["eu-west"].ledger, record("eu-west", o, o%5 == 0))
@@ -63,7 +63,7 @@ func TestALedgerIsReadPageByPageFromAnywhere(t *testing.T) {
 	}
 }
 
-func TestQuestionsForTheArchiveAreChecked(t *testing.T) {
+func TestArchiveQueriesAreValidated(t *testing.T) {
 	s := serve(t, operators("us-east")["us-east"])
 	for _, path := range []string{
 		"ledger?limit=0", "ledger?limit=1001", "ledger?open=maybe", "ledger/entry",
@@ -84,10 +84,10 @@ func event(region geo.Region, offset geo.Offset, kind, log string) Event {
 	return Event{Region: region, Offset: offset, Kind: kind, Log: log, Text: kind}
 }
 
-func TestEventsAreFilteredAndNoneIsReadTwice(t *testing.T) {
+func TestEventsAreFilteredAndPaginated(t *testing.T) {
 	b := operators("us-east")["us-east"]
 	for o := geo.Offset(1); o <= 50; o++ {
-		b.happen(event("us-east", o, "fence", "BILLS@us-east"), event("eu-west", o, "log.epoch", "ORDERS@eu-west"))
+		b.addEvents(event("us-east", o, "fence", "BILLS@us-east"), event("eu-west", o, "log.epoch", "ORDERS@eu-west"))
 	}
 	c := dial(t, serve(t, b).URL())
 	for name, x := range map[string]struct {
@@ -120,22 +120,22 @@ func TestEventsAreFilteredAndNoneIsReadTwice(t *testing.T) {
 }
 
 // A long poll returns the first matching event, or nothing after the wait.
-func TestAQuestionForEventsWaits(t *testing.T) {
+func TestEventsLongPoll(t *testing.T) {
 	t.Parallel()
 	b := operators("us-east")["us-east"]
 	c := dial(t, serve(t, b).URL())
-	b.happen(event("us-east", 1, "fence", ""))
-	answers := make(chan EventPage, 1)
+	b.addEvents(event("us-east", 1, "fence", ""))
+	responses := make(chan EventPage, 1)
 	go func() {
 		page, err := c.Events(context.Background(), EventQuery{Kinds: []string{"epoch"}, Wait: 20 * time.Second})
 		if err != nil {
 			t.Errorf("%v", err)
 		}
-		answers <- page
+		responses <- page
 	}()
-	b.happen(event("us-east", 2, "fence", ""), event("us-east", 3, "epoch", ""))
+	b.addEvents(event("us-east", 2, "fence", ""), event("us-east", 3, "epoch", ""))
 	select {
-	case page := <-answers:
+	case page := <-responses:
 		if len(page.Events) != 1 || page.Events[0].Offset != 3 || page.Next["us-east"] != 3 {
 			t.Errorf("%+v", page)
 		}
@@ -149,11 +149,11 @@ func TestAQuestionForEventsWaits(t *testing.T) {
 }
 
 // An empty response would look like one from a foreign server.
-func TestANodeThatStopsAnswersWhoeverWaits(t *testing.T) {
+func TestShutdownEndsLongPollWithError(t *testing.T) {
 	b := operators("us-east")["us-east"]
 	s := serve(t, b)
 	c, ended := dial(t, s.URL()), make(chan error, 1)
-	asked := b.asked()
+	asked := b.nextPoll()
 	go func() {
 		_, err := c.Events(context.Background(), EventQuery{Wait: maxWait})
 		ended <- err
@@ -187,12 +187,12 @@ func FuzzEventCursor(f *testing.F) {
 }
 
 // Without keepalives the client would time out during a long step.
-func TestASilentOrderShowsThatItLives(t *testing.T) {
+func TestIdleOperationSendsKeepalives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &lines{}
 		out := newOrderStream(w, purge)
 		s := &Server{}
-		s.carryOut(t.Context(), out, func(context.Context, Report) (Outcome, error) {
+		s.execute(t.Context(), out, func(context.Context, Report) (Outcome, error) {
 			time.Sleep(9 * time.Second)
 			return Outcome{}, nil
 		})

@@ -44,7 +44,7 @@ func (n *node) Ready() error            { return n.ready }
 
 func (n *node) Lease() (time.Duration, bool) { return 0, false }
 
-func (n *node) tell(s Status) { n.mu.Lock(); defer n.mu.Unlock(); n.status = s }
+func (n *node) setStatus(s Status) { n.mu.Lock(); defer n.mu.Unlock(); n.status = s }
 
 func (n *node) Digests(_ context.Context, q DigestQuery, yield func(verify.Stretch) error) error {
 	if q.Stream != n.stream {
@@ -78,7 +78,7 @@ func (n *node) Entry(_ context.Context, stream string, offset geo.Offset) (Entry
 
 // orders returns a node in region that holds n entries of ORDERS@us-east.
 func orders(region geo.Region, n geo.Offset) *node {
-	b := &node{status: three(local, held(region, n)), stream: "ORDERS@us-east", entries: map[geo.Offset]entry.Entry{}}
+	b := &node{status: threeRegionStatus(local, held(region, n)), stream: "ORDERS@us-east", entries: map[geo.Offset]entry.Entry{}}
 	b.status.Region, b.status.Node = region, "n1"
 	for o := geo.Offset(1); o <= n; o++ {
 		b.entries[o] = entry.Entry{Offset: o, Time: int64(o), Subject: []byte("orders.a"), Body: []byte{byte(o), 0, 255}}

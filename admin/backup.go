@@ -37,13 +37,13 @@ type Saver interface {
 // serveSaved wraps a backup handler and requires the admin role.
 func (s *Server) serveSaved(answer func(Saver, http.ResponseWriter, *http.Request) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		asker := askerOf(r.Context())
-		if lacks := s.lacks(asker, users.Admin, "making a backup"); lacks != "" {
-			refuse(w, http.StatusForbidden, codeForbidden, lacks)
+		caller := callerOf(r.Context())
+		if reason := s.denyReason(caller, users.Admin, "making a backup"); reason != "" {
+			writeError(w, http.StatusForbidden, codeForbidden, reason)
 			return
 		}
-		if !s.trusts(r, asker) {
-			refuse(w, http.StatusForbidden, codeForbidden, fmt.Sprintf(
+		if !s.trusts(r, caller) {
+			writeError(w, http.StatusForbidden, codeForbidden, fmt.Sprintf(
 				"this node listens on the non-loopback address %s and you presented no certificate: backups there require tls.verify or insecure: true in its configuration", s.Addr()))
 			return
 		}
@@ -70,7 +70,7 @@ func serveSavedRegion(saver Saver, w http.ResponseWriter, r *http.Request) error
 }
 
 func serveSavedStream(saver Saver, w http.ResponseWriter, r *http.Request) error {
-	http.NewResponseController(w).SetWriteDeadline(time.Now().Add(2 * savedPatience))
+	http.NewResponseController(w).SetWriteDeadline(time.Now().Add(2 * backupTimeout))
 	stream, err := saver.SavedStream(r.Context(), r.URL.Query().Get("team"), r.URL.Query().Get("stream"))
 	if err == nil {
 		writeJSON(w, http.StatusOK, stream)
@@ -87,7 +87,7 @@ func serveSavedMessages(saver Saver, w http.ResponseWriter, r *http.Request) err
 	if q.Range.First == 0 || q.Range.Len() == 0 {
 		return fmt.Errorf("%w: first and last must specify a non-empty range of the stream", ErrBadRequest)
 	}
-	out := &longAnswer{w: w}
+	out := &streamingWriter{w: w}
 	err := saver.SavedMessages(r.Context(), q, out)
 	if err != nil && out.begun { // a truncated response must not look complete
 		panic(http.ErrAbortHandler)
@@ -97,12 +97,12 @@ func serveSavedMessages(saver Saver, w http.ResponseWriter, r *http.Request) err
 
 // streamingWriter extends the write deadline on every write, so that a long response can continue while the client
 // reads it.
-type longAnswer struct {
+type streamingWriter struct {
 	w     http.ResponseWriter
 	begun bool
 }
 
-func (a *longAnswer) Write(p []byte) (int, error) {
+func (a *streamingWriter) Write(p []byte) (int, error) {
 	if !a.begun {
 		a.begun = true
 		a.w.Header().Set("Content-Type", "application/octet-stream")
@@ -112,7 +112,7 @@ func (a *longAnswer) Write(p []byte) (int, error) {
 }
 
 // backupTimeout limits how long a node may take to return backup metadata.
-const savedPatience = time.Minute
+const backupTimeout = time.Minute
 
 func (q SavedQuery) values() url.Values {
 	values := url.Values{}
@@ -125,13 +125,13 @@ func (q SavedQuery) values() url.Values {
 
 // Saved returns a description of the data that a node can back up.
 func (c *Client) Saved(ctx context.Context, q SavedQuery) (region saved.Region, err error) {
-	err = c.readWithin(ctx, savedPatience, apiPath+"backup?"+q.values().Encode(), &region)
+	err = c.readWithin(ctx, backupTimeout, apiPath+"backup?"+q.values().Encode(), &region)
 	return region, err
 }
 
 // SavedStream returns a stream's metadata.
 func (c *Client) SavedStream(ctx context.Context, q SavedQuery) (stream saved.Stream, err error) {
-	err = c.readWithin(ctx, savedPatience, apiPath+"backup/stream?"+q.values().Encode(), &stream)
+	err = c.readWithin(ctx, backupTimeout, apiPath+"backup/stream?"+q.values().Encode(), &stream)
 	return stream, err
 }
 
@@ -147,22 +147,22 @@ func (c *Client) SavedMessages(ctx context.Context, q SavedQuery) (io.ReadCloser
 		cancel(nil)
 		return nil, err
 	}
-	return &listened{ctx: ctx, client: c, body: response.Body, quiet: time.AfterFunc(c.silence, func() { cancel(errSilent) }), cancel: cancel}, nil
+	return &timeoutReader{ctx: ctx, client: c, body: response.Body, idleTimer: time.AfterFunc(c.readTimeout, func() { cancel(errReadTimeout) }), cancel: cancel}, nil
 }
 
 // timeoutReader is a response body that fails if the node sends nothing for too long.
-type listened struct {
-	ctx    context.Context
-	client *Client
-	body   io.ReadCloser
-	quiet  *time.Timer
-	cancel context.CancelCauseFunc
+type timeoutReader struct {
+	ctx       context.Context
+	client    *Client
+	body      io.ReadCloser
+	idleTimer *time.Timer
+	cancel    context.CancelCauseFunc
 }
 
-func (h *listened) Read(p []byte) (int, error) {
-	h.quiet.Reset(h.client.silence)
+func (h *timeoutReader) Read(p []byte) (int, error) {
+	h.idleTimer.Reset(h.client.readTimeout)
 	n, err := h.body.Read(p)
-	h.quiet.Stop() // time spent in the caller does not count
+	h.idleTimer.Stop() // time spent in the caller does not count
 	if err != nil && err != io.EOF {
 		if h.ctx.Err() != nil {
 			err = context.Cause(h.ctx)
@@ -172,8 +172,8 @@ func (h *listened) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (h *listened) Close() error {
-	h.quiet.Stop()
+func (h *timeoutReader) Close() error {
+	h.idleTimer.Stop()
 	h.cancel(nil)
 	return h.body.Close()
 }

@@ -15,11 +15,11 @@ import (
 
 // browser is Chromium with one page, driven over its debugging pipes.
 type browser struct {
-	t       *testing.T
-	orders  *os.File
-	answers *bufio.Reader
-	session string
-	last    int
+	t         *testing.T
+	commands  *os.File
+	responses *bufio.Reader
+	session   string
+	last      int
 }
 
 // browse starts Chromium, or skips the test where there is none.
@@ -29,11 +29,11 @@ func browse(t *testing.T) *browser {
 	if err != nil {
 		t.Skip("there is no chromium")
 	}
-	in, orders, err := os.Pipe()
+	in, commands, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	answers, out, err := os.Pipe()
+	responses, out, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,12 +49,12 @@ func browse(t *testing.T) *browser {
 	}
 	in.Close()
 	out.Close()
-	b := &browser{t: t, orders: orders, answers: bufio.NewReader(answers)}
+	b := &browser{t: t, commands: commands, responses: bufio.NewReader(responses)}
 	t.Cleanup(func() {
 		b.do("Browser.close", nil, nil)
 		chromium.Wait()
-		orders.Close()
-		answers.Close()
+		commands.Close()
+		responses.Close()
 	})
 	var page struct{ TargetID string }
 	b.do("Target.createTarget", map[string]any{"url": "about:blank"}, &page)
@@ -69,36 +69,36 @@ func browse(t *testing.T) *browser {
 func (b *browser) do(method string, params, result any) {
 	b.t.Helper()
 	b.last++
-	order := map[string]any{"id": b.last, "method": method, "params": params}
+	command := map[string]any{"id": b.last, "method": method, "params": params}
 	if b.session != "" && !strings.HasPrefix(method, "Browser.") {
-		order["sessionId"] = b.session
+		command["sessionId"] = b.session
 	}
-	text, err := json.Marshal(order)
+	text, err := json.Marshal(command)
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	if _, err := b.orders.Write(append(text, 0)); err != nil {
+	if _, err := b.commands.Write(append(text, 0)); err != nil {
 		b.t.Fatal(err)
 	}
 	for {
-		text, err := b.answers.ReadBytes(0)
+		text, err := b.responses.ReadBytes(0)
 		if err != nil {
 			b.t.Fatalf("%s: the browser has ended: %v", method, err)
 		}
-		var answer struct {
+		var response struct {
 			ID     int
 			Result json.RawMessage
 			Error  *struct{ Message string }
 		}
-		err = json.Unmarshal(text[:len(text)-1], &answer)
-		if answer.ID != b.last && err == nil {
+		err = json.Unmarshal(text[:len(text)-1], &response)
+		if response.ID != b.last && err == nil {
 			continue // an event
 		}
-		if answer.Error != nil {
-			err = errors.New(answer.Error.Message)
+		if response.Error != nil {
+			err = errors.New(response.Error.Message)
 		}
 		if result != nil && err == nil {
-			err = json.Unmarshal(answer.Result, result)
+			err = json.Unmarshal(response.Result, result)
 		}
 		if err != nil {
 			b.t.Fatalf("%s: %v", method, err)
@@ -110,15 +110,15 @@ func (b *browser) do(method string, params, result any) {
 // js evaluates an expression in the page.
 func (b *browser) js(expression string) any {
 	b.t.Helper()
-	var answer struct {
+	var response struct {
 		Result           struct{ Value any }
 		ExceptionDetails json.RawMessage
 	}
-	b.do("Runtime.evaluate", map[string]any{"expression": expression, "returnByValue": true, "awaitPromise": true}, &answer)
-	if answer.ExceptionDetails != nil {
-		b.t.Fatalf("%s: %s", expression, answer.ExceptionDetails)
+	b.do("Runtime.evaluate", map[string]any{"expression": expression, "returnByValue": true, "awaitPromise": true}, &response)
+	if response.ExceptionDetails != nil {
+		b.t.Fatalf("%s: %s", expression, response.ExceptionDetails)
 	}
-	return answer.Result.Value
+	return response.Result.Value
 }
 
 // open loads a page with the given window width, language and theme.
@@ -134,8 +134,8 @@ func (b *browser) open(url string, width int, language, theme string) {
 // until waits for a condition in the page.
 func (b *browser) until(condition string) {
 	b.t.Helper()
-	for late := time.Now().Add(20 * time.Second); b.js("Boolean("+condition+")") != true; time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(late) {
+	for deadline := time.Now().Add(20 * time.Second); b.js("Boolean("+condition+")") != true; time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(deadline) {
 			b.t.Fatalf("timed out waiting for %s:\n%v", condition, b.js("document.body.innerText"))
 		}
 	}

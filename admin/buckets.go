@@ -84,7 +84,7 @@ func (o MoveBucketOrder) In() (geo.Region, error) {
 }
 
 // maxHistory is JetStream's limit for KV buckets.
-const mostHistory = 64
+const maxHistory = 64
 
 // Verb implements Order.
 func (CreateBucketOrder) Verb() string { return "bucket create" }
@@ -101,8 +101,8 @@ func (o DeleteBucketOrder) Dry() bool { return o.DryRun }
 // In implements Order. It returns the bucket's home region.
 func (o CreateBucketOrder) In() (geo.Region, error) {
 	var err error
-	if o.History < 1 || o.History > mostHistory {
-		err = fmt.Errorf("%w: a bucket keeps 1 to %d revisions of a key", ErrBadRequest, mostHistory)
+	if o.History < 1 || o.History > maxHistory {
+		err = fmt.Errorf("%w: a bucket keeps 1 to %d revisions of a key", ErrBadRequest, maxHistory)
 	}
 	return o.Home, firstError(checkBucket(o.Bucket), checkRegion(o.Home), err)
 }
@@ -126,7 +126,7 @@ type BucketKeeper interface {
 
 // mergeBuckets merges another node's bucket status into s. For each region, the first node that has the bucket wins. A
 // problem is taken from any node, because only the leader of the bucket's log detects some of them.
-func (s *Status) takeBuckets(all []Bucket) {
+func (s *Status) mergeBuckets(all []Bucket) {
 	for _, b := range all {
 		at := slices.IndexFunc(s.Buckets, func(o Bucket) bool { return o.Name == b.Name })
 		if at < 0 {
@@ -165,7 +165,7 @@ func (s *Status) homeSentence(region geo.Region) string {
 }
 
 // bucketProblems reports buckets that cannot be written and copies with problems.
-func (s *Status) bucketTroubles() (all []Trouble) {
+func (s *Status) bucketProblems() (all []Trouble) {
 	var lost []string
 	home := geo.Region("")
 	for i := range s.Buckets {

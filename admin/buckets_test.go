@@ -7,27 +7,27 @@ import (
 	"geomq/geo"
 )
 
-func TestBucketsWithoutTheirHome(t *testing.T) {
+func TestStatusReportsBucketsWhoseHomeIsDown(t *testing.T) {
 	s := Status{Scope: ScopeAll, Regions: []Region{{Name: "us-east", State: RegionUp}, {Name: "eu-west", State: RegionUp}}}
-	s.takeBuckets([]Bucket{{Name: "conf", Home: "us-east", Copies: []BucketCopy{{Region: "eu-west", State: BucketWaiting}}}})
-	s.takeBuckets([]Bucket{{Name: "conf", Home: "us-east", Copies: []BucketCopy{{Region: "us-east", State: BucketOpen}, {Region: "eu-west", State: BucketOpen}}}})
+	s.mergeBuckets([]Bucket{{Name: "conf", Home: "us-east", Copies: []BucketCopy{{Region: "eu-west", State: BucketWaiting}}}})
+	s.mergeBuckets([]Bucket{{Name: "conf", Home: "us-east", Copies: []BucketCopy{{Region: "us-east", State: BucketOpen}, {Region: "eu-west", State: BucketOpen}}}})
 	if len(s.Buckets) != 1 || len(s.Buckets[0].Copies) != 2 || s.Buckets[0].Copies[0].State != BucketOpen {
 		t.Errorf("merged buckets: %+v", s.Buckets)
 	}
 	if got := s.homeSentence("us-east"); !strings.Contains(got, "conf") || s.homeSentence("eu-west") != "" {
 		t.Errorf("the assessment of us-east adds %q", got)
 	}
-	if got := s.bucketTroubles(); len(got) > 0 {
+	if got := s.bucketProblems(); len(got) > 0 {
 		t.Errorf("unexpected problems: %+v", got)
 	}
 	s.Regions[0].State = RegionUnreachable
-	if got := s.bucketTroubles(); len(got) != 1 || !got[0].Grave || got[0].Region != "us-east" {
+	if got := s.bucketProblems(); len(got) != 1 || !got[0].Grave || got[0].Region != "us-east" {
 		t.Errorf("with the home region down: %+v", got)
 	}
 }
 
 // The bucket would keep showing entries that were removed by offset.
-func TestNobodyRemovesEntriesOfABucketsLog(t *testing.T) {
+func TestBucketLogCannotBePurged(t *testing.T) {
 	stream := geo.CommitLog{Log: geo.Bucket("conf").Log(1), Queue: geo.SoleQueue, Origin: "us-east"}.Stream()
 	for _, order := range []Order{PurgeOrder{Log: stream, Before: 3}, DeleteOrder{Log: stream, Offsets: geo.Ranges{{First: 1, Last: 1}}}} {
 		if _, err := order.In(); err == nil || !strings.Contains(err.Error(), "nats kv purge conf") {
@@ -44,9 +44,9 @@ func TestBucketProblemOfAnyBrokerIsReported(t *testing.T) {
 			if broker == leader {
 				c.Problem = "stale"
 			}
-			s.takeBuckets([]Bucket{{Name: "conf", Home: "us-east", Copies: []BucketCopy{c}}})
+			s.mergeBuckets([]Bucket{{Name: "conf", Home: "us-east", Copies: []BucketCopy{c}}})
 		}
-		if got := s.bucketTroubles(); len(got) != 1 {
+		if got := s.bucketProblems(); len(got) != 1 {
 			t.Errorf("broker %d reports a problem, and the status has %+v", leader, got)
 		}
 	}

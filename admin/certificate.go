@@ -28,15 +28,15 @@ type Certificate struct {
 
 // Problem describes a problem with the certificate itself, or returns "".
 func (c *Certificate) Problem(now time.Time) string {
-	const cure = "replace it with a new one for the same hosts; no restart is needed"
+	const remedy = "replace it with a new one for the same hosts; no restart is needed"
 	who := fmt.Sprintf("the certificate of %s/%s", c.Region, c.Node)
 	date := c.Until.UTC().Format(time.DateOnly)
 	var parts []string
 	switch {
 	case c.expired(now):
-		parts = append(parts, fmt.Sprintf("%s expired on %s, so other nodes reject the node; %s", who, date, cure))
+		parts = append(parts, fmt.Sprintf("%s expired on %s, so other nodes reject the node; %s", who, date, remedy))
 	case c.Until.Sub(now) < certificateNotice:
-		parts = append(parts, fmt.Sprintf("%s expires on %s, after which other nodes will reject the node; %s", who, date, cure))
+		parts = append(parts, fmt.Sprintf("%s expires on %s, after which other nodes will reject the node; %s", who, date, remedy))
 	}
 	if c.Refused != "" {
 		parts = append(parts, fmt.Sprintf("%s was not reloaded: %s", who, c.Refused))
@@ -46,10 +46,10 @@ func (c *Certificate) Problem(now time.Time) string {
 
 func (c *Certificate) expired(now time.Time) bool { return !c.Until.After(now) }
 
-func (c *Certificate) troubles(now time.Time) []Trouble {
+func (c *Certificate) problems(now time.Time) []Trouble {
 	var all []Trouble
-	add := func(grave bool, text string) {
-		all = append(all, Trouble{Kind: TroubleCertificate, Grave: grave, Region: c.Region, Node: c.Node, Text: text})
+	add := func(critical bool, text string) {
+		all = append(all, Trouble{Kind: TroubleCertificate, Grave: critical, Region: c.Region, Node: c.Node, Text: text})
 	}
 	if text := c.Problem(now); text != "" {
 		add(c.expired(now), text)

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-func TestCertificatesThatNeedSomebody(t *testing.T) {
+func TestCertificateProblems(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	for name, one := range map[string]struct {
-		cert  Certificate
-		grave bool
-		says  string // empty if there is no problem
+		cert     Certificate
+		critical bool
+		says     string // empty if there is no problem
 	}{
 		"fresh":               {Certificate{Until: now.Add(31 * 24 * time.Hour)}, false, ""},
 		"expires in a month":  {Certificate{Until: now.Add(29 * 24 * time.Hour)}, false, "expires on 2026-03-30"},
@@ -21,14 +21,14 @@ func TestCertificatesThatNeedSomebody(t *testing.T) {
 	} {
 		one.cert.Region, one.cert.Node = "us-east", "us-east-1"
 		s := Status{At: now, Certificates: []Certificate{one.cert}}
-		found := troubles(s)
+		found := findProblems(s)
 		if one.says == "" {
 			if len(found) > 0 {
 				t.Errorf("%s: %+v", name, found)
 			}
 			continue
 		}
-		if len(found) != 1 || found[0].Grave != one.grave || !strings.Contains(found[0].Text, one.says) || !strings.Contains(found[0].Text, "us-east/us-east-1") {
+		if len(found) != 1 || found[0].Grave != one.critical || !strings.Contains(found[0].Text, one.says) || !strings.Contains(found[0].Text, "us-east/us-east-1") {
 			t.Errorf("%s: %+v", name, found)
 		}
 	}

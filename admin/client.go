@@ -18,7 +18,7 @@ import (
 
 const (
 	// requestTimeout limits every request except digests and operations.
-	askTimeout = 15 * time.Second
+	requestTimeout = 15 * time.Second
 	// maxBody is the largest response that is read. It fits the largest NATS message (64 MiB) in base64.
 	maxBody = 96 << 20
 	silence = 30 * time.Second
@@ -31,7 +31,7 @@ type Client struct {
 	base string
 	http *http.Client
 	// readTimeout is the longest allowed pause between two lines of a response.
-	silence time.Duration
+	readTimeout time.Duration
 }
 
 // NewClient returns a Client for the node at base, such as "http://127.0.0.1:8300" or "127.0.0.1:8300". It does not
@@ -52,13 +52,13 @@ func newClient(base string, with *http.Client) (*Client, error) {
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return nil, fmt.Errorf("%w: invalid admin API address %q; expected a value like http://127.0.0.1:8300", ErrBadRequest, base)
 	}
-	return &Client{base: u.Scheme + "://" + u.Host, http: with, silence: silence}, nil
+	return &Client{base: u.Scheme + "://" + u.Host, http: with, readTimeout: silence}, nil
 }
 
 // newHTTPClient returns a client that uses no proxy and follows no redirects.
 func newHTTPClient(secure *tls.Config, login Login) *http.Client {
 	return &http.Client{
-		Transport: proving{login: login, Transport: &http.Transport{
+		Transport: authTransport{login: login, Transport: &http.Transport{
 			TLSClientConfig: secure, TLSHandshakeTimeout: 5 * time.Second,
 			DialContext:           (&net.Dialer{Timeout: 5 * time.Second}).DialContext,
 			ResponseHeaderTimeout: writeTimeout, MaxResponseHeaderBytes: maxRequest,
@@ -99,7 +99,7 @@ func (c *Client) Entry(ctx context.Context, stream string, offset geo.Offset) (E
 
 // Ready returns nil if the node is ready. Otherwise the error wraps ErrNotReady and includes the node's reason.
 func (c *Client) Ready(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	response, err := c.open(ctx, "/readyz")
 	if err != nil {
@@ -110,7 +110,7 @@ func (c *Client) Ready(ctx context.Context) error {
 
 // read fetches path and decodes it into value.
 func (c *Client) read(ctx context.Context, path string, value any) error {
-	return c.readWithin(ctx, askTimeout, path, value)
+	return c.readWithin(ctx, requestTimeout, path, value)
 }
 
 func (c *Client) readWithin(ctx context.Context, timeout time.Duration, path string, value any) error {
@@ -153,11 +153,11 @@ func (c *Client) send(request *http.Request) (*http.Response, error) {
 		return response, nil
 	}
 	defer response.Body.Close()
-	return nil, c.refused(response)
+	return nil, c.responseError(response)
 }
 
 // responseError converts a non-200 response to an error.
-func (c *Client) refused(response *http.Response) error {
+func (c *Client) responseError(response *http.Response) error {
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxError))
 	if err != nil {
 		return &UnreachableError{URL: c.base, Err: err}

@@ -46,7 +46,7 @@ func (c *Client) Events(ctx context.Context, q EventQuery) (EventPage, error) {
 		values.Set("wait", q.Wait.String())
 	}
 	var page EventPage
-	err := c.readWithin(ctx, askTimeout+q.Wait, apiPath+"events?"+values.Encode(), &page)
+	err := c.readWithin(ctx, requestTimeout+q.Wait, apiPath+"events?"+values.Encode(), &page)
 	return page, err
 }
 

@@ -18,15 +18,15 @@ import (
 // maxLine is the longest line of digests that is read.
 const maxLine = 64 << 10
 
-var errSilent = errors.New("the node stopped responding")
+var errReadTimeout = errors.New("the node stopped responding")
 
 // Digests calls yield for each range of q, in order. It returns nil only if the node confirmed that the response is
 // complete. A truncated response wraps ErrNoAnswer, and an error from yield is returned unchanged.
 func (c *Client) Digests(ctx context.Context, q DigestQuery, yield func(verify.Stretch) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	quiet := time.AfterFunc(c.silence, func() { cancel(errSilent) })
-	defer quiet.Stop()
+	idleTimer := time.AfterFunc(c.readTimeout, func() { cancel(errReadTimeout) })
+	defer idleTimer.Stop()
 	response, err := c.open(ctx, digestPath(q))
 	if err != nil {
 		return err
@@ -35,17 +35,17 @@ func (c *Client) Digests(ctx context.Context, q DigestQuery, yield func(verify.S
 	lines := bufio.NewScanner(response.Body)
 	lines.Buffer(make([]byte, 0, 4<<10), maxLine)
 	for lines.Scan() {
-		quiet.Stop() // time spent in yield does not count
+		idleTimer.Stop() // time spent in yield does not count
 		done, err := c.digestLine(lines.Bytes(), yield)
 		if done || err != nil {
 			return err
 		}
-		quiet.Reset(c.silence)
+		idleTimer.Reset(c.readTimeout)
 	}
 	if ctx.Err() != nil {
 		return &UnreachableError{URL: c.base, Err: context.Cause(ctx)}
 	}
-	return c.cutOff(lines.Err())
+	return c.truncatedError(lines.Err())
 }
 
 func digestPath(q DigestQuery) string {
@@ -80,7 +80,7 @@ func (c *Client) digestLine(line []byte, yield func(verify.Stretch) error) (done
 }
 
 // truncatedError returns the error for a response without an end marker.
-func (c *Client) cutOff(err error) error {
+func (c *Client) truncatedError(err error) error {
 	switch {
 	case errors.Is(err, bufio.ErrTooLong):
 		return &ForeignError{URL: c.base, Reason: fmt.Sprintf("a line of digests is longer than %d bytes", maxLine)}

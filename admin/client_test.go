@@ -42,7 +42,7 @@ func TestVerifyOverTheAPI(t *testing.T) {
 	}
 }
 
-func TestAHolderThatCannotProveAnythingSaysWhy(t *testing.T) {
+func TestHolderExplainsMissingLog(t *testing.T) {
 	conflict, waiting := orders("eu-west", 5), orders("eu-west", 5)
 	conflict.status.Logs[0].State, waiting.status.Logs[0].State = LogConflict, LogWaiting
 	other, broken := orders("eu-west", 5), orders("eu-west", 5)
@@ -64,14 +64,14 @@ func TestAHolderThatCannotProveAnythingSaysWhy(t *testing.T) {
 	}
 }
 
-func TestDigestsThatEndEarlyAreNoticed(t *testing.T) {
+func TestTruncatedDigestsAreDetected(t *testing.T) {
 	failing := orders("us-east", 3000)
 	failing.failAt = 2000
 	server := serve(t, failing)
 	got := 0
 	err := dial(t, server.URL()).Digests(t.Context(), query(1, 3000, 1024), func(verify.Stretch) error { got++; return nil })
-	var told *Error
-	if !errors.As(err, &told) || got != 1 || !strings.Contains(err.Error(), errDisk.Error()) {
+	var result *Error
+	if !errors.As(err, &result) || got != 1 || !strings.Contains(err.Error(), errDisk.Error()) {
 		t.Errorf("after the first line: %v after %d ranges", err, got)
 	}
 	failing.failAt = 1
@@ -83,7 +83,7 @@ func TestDigestsThatEndEarlyAreNoticed(t *testing.T) {
 	}
 }
 
-func TestYieldsErrorComesBack(t *testing.T) {
+func TestDigestsReturnsYieldError(t *testing.T) {
 	stop := errors.New("seen enough")
 	err := dial(t, serve(t, orders("us-east", 3000)).URL()).Digests(t.Context(), query(1, 3000, 1), func(verify.Stretch) error { return stop })
 	if err != stop {
@@ -122,7 +122,7 @@ func foreign(t *testing.T, status int, body string) *Client {
 	return dial(t, s.URL)
 }
 
-func TestWhatIsNoNodeIsTold(t *testing.T) {
+func TestForeignServerIsDetected(t *testing.T) {
 	for name, c := range map[string]struct {
 		status int
 		body   string
@@ -147,7 +147,7 @@ func TestWhatIsNoNodeIsTold(t *testing.T) {
 	}
 }
 
-func TestNothingAnswers(t *testing.T) {
+func TestUnreachableNodeErrors(t *testing.T) {
 	closed, err := New(Config{Listen: "127.0.0.1:0", Backend: orders("us-east", 1)})
 	if err != nil {
 		t.Fatal(err)
@@ -160,7 +160,7 @@ func TestNothingAnswers(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50e6)
 	defer cancel()
-	if _, err := dial(t, black(t)).Status(ctx, ScopeLocal); !errors.Is(err, ErrNoAnswer) || !strings.Contains(err.Error(), "did not respond in time") {
+	if _, err := dial(t, blackHole(t)).Status(ctx, ScopeLocal); !errors.Is(err, ErrNoAnswer) || !strings.Contains(err.Error(), "did not respond in time") {
 		t.Errorf("%v", err)
 	}
 	for _, base := range []string{"", "ftp://x", "http://", "http://a b"} {
@@ -183,12 +183,12 @@ func TestARedirectIsNotFollowed(t *testing.T) {
 }
 
 // The read timeout applies to the node, not to a slow caller.
-func TestOnlyTheNodesSilenceCounts(t *testing.T) {
+func TestReadTimeoutExcludesCallerTime(t *testing.T) {
 	c := dial(t, serve(t, orders("us-east", 3000)).URL())
-	c.silence = 200 * time.Millisecond
+	c.readTimeout = 200 * time.Millisecond
 	slow := func(s verify.Stretch) error {
 		if s.Range.First == 1 {
-			<-time.After(2 * c.silence)
+			<-time.After(2 * c.readTimeout)
 		}
 		return nil
 	}
@@ -202,8 +202,8 @@ func TestOnlyTheNodesSilenceCounts(t *testing.T) {
 	}))
 	t.Cleanup(stuck.Close)
 	c = dial(t, stuck.URL)
-	c.silence = 50 * time.Millisecond
-	if err := c.Digests(t.Context(), query(1, 9, 1), slow); !errors.Is(err, ErrNoAnswer) || !errors.Is(err, errSilent) {
+	c.readTimeout = 50 * time.Millisecond
+	if err := c.Digests(t.Context(), query(1, 9, 1), slow); !errors.Is(err, ErrNoAnswer) || !errors.Is(err, errReadTimeout) {
 		t.Errorf("a node that stopped responding: %v", err)
 	}
 }

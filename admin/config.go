@@ -17,8 +17,8 @@ const (
 	peerTimeout = 2 * time.Second
 	// A status request gets timeoutPerLog extra for each local log, up to maxExtraTimeout. Two rounds of requests must
 	// stay below requestTimeout.
-	timeForLog  = 2 * time.Millisecond
-	timeForLogs = 4 * time.Second
+	timeoutPerLog   = 2 * time.Millisecond
+	maxExtraTimeout = 4 * time.Second
 )
 
 // Config configures a Server. Listen and Backend are required.

@@ -12,9 +12,9 @@ import (
 const (
 	// rolloutGracePeriod is how long after a node loads its configuration a difference is assumed to be part of a
 	// rollout.
-	bringingOut = 2 * time.Minute
+	rolloutGracePeriod = 2 * time.Minute
 	// maxDifferences limits the differences that are reported individually. The JSON has all settings.
-	namedSettings = 12
+	maxDifferences = 12
 )
 
 // Configuration is the part of a node's active configuration that other nodes must agree with.
@@ -37,33 +37,33 @@ type Setting struct {
 }
 
 // settingValues groups nodes by their value for one setting.
-type opinions struct {
+type settingValues struct {
 	Setting
 
-	values []opinion
+	values []settingValue
 }
 
-type opinion struct {
+type settingValue struct {
 	value string
 	by    []*Configuration
 }
 
-func (o *opinions) add(value string, by *Configuration) {
-	at := slices.IndexFunc(o.values, func(v opinion) bool { return v.value == value })
+func (o *settingValues) add(value string, by *Configuration) {
+	at := slices.IndexFunc(o.values, func(v settingValue) bool { return v.value == value })
 	if at < 0 {
-		o.values, at = append(o.values, opinion{value: value}), len(o.values)
+		o.values, at = append(o.values, settingValue{value: value}), len(o.values)
 	}
 	o.values[at].by = append(o.values[at].by, by)
 }
 
 // settingValues collects the nodes' values for each setting. Nodes that report no settings, as older versions do, are
 // ignored.
-func (s *Status) opinions() (all []*opinions) {
+func (s *Status) settingValues() (all []*settingValues) {
 	type key struct {
 		field  string
 		region geo.Region
 	}
-	known := map[key]*opinions{}
+	known := map[key]*settingValues{}
 	for i := range s.Configurations {
 		c := &s.Configurations[i]
 		for _, setting := range c.Settings {
@@ -72,7 +72,7 @@ func (s *Status) opinions() (all []*opinions) {
 				k.region = c.Region
 			}
 			if known[k] == nil {
-				known[k] = &opinions{Setting: setting}
+				known[k] = &settingValues{Setting: setting}
 				all = append(all, known[k])
 			}
 			known[k].add(setting.Value, c)
@@ -80,7 +80,7 @@ func (s *Status) opinions() (all []*opinions) {
 	}
 	for _, o := range all {
 		if log, ok := strings.CutSuffix(o.Field, "].regions"); ok {
-			all = append(all, s.naming(log+"]", o))
+			all = append(all, s.logPresence(log+"]", o))
 		}
 	}
 	return all
@@ -88,15 +88,15 @@ func (s *Status) opinions() (all []*opinions) {
 
 // logPresence returns the nodes that configure a log, and those that omit it although other nodes assign it to their
 // region.
-func (s *Status) naming(log string, regions *opinions) *opinions {
-	found := &opinions{Setting: Setting{Field: log}}
+func (s *Status) logPresence(log string, regions *settingValues) *settingValues {
+	found := &settingValues{Setting: Setting{Field: log}}
 	for i := range s.Configurations {
 		c := &s.Configurations[i]
-		given := slices.ContainsFunc(regions.values, func(v opinion) bool {
+		given := slices.ContainsFunc(regions.values, func(v settingValue) bool {
 			return v.value == "all" || slices.Contains(strings.Split(strings.Trim(v.value, "[]"), ", "), string(c.Region))
 		})
 		switch {
-		case slices.ContainsFunc(regions.values, func(v opinion) bool { return slices.Contains(v.by, c) }):
+		case slices.ContainsFunc(regions.values, func(v settingValue) bool { return slices.Contains(v.by, c) }):
 			found.add("named", c)
 		case given && len(c.Settings) > 0 && !s.isWitness(c.Region):
 			found.add("missing", c)
@@ -107,27 +107,27 @@ func (s *Status) naming(log string, regions *opinions) *opinions {
 
 // differences reports the settings on which nodes disagree.
 func (s *Status) differences() (all []Trouble) {
-	for _, o := range s.opinions() {
+	for _, o := range s.settingValues() {
 		if len(o.values) > 1 {
-			all = append(all, o.trouble())
+			all = append(all, o.problem())
 		}
 	}
-	if more := len(all) - namedSettings; more > 1 {
-		last := all[namedSettings]
-		last.Grave = slices.ContainsFunc(all[namedSettings:], func(t Trouble) bool { return t.Grave })
+	if more := len(all) - maxDifferences; more > 1 {
+		last := all[maxDifferences]
+		last.Grave = slices.ContainsFunc(all[maxDifferences:], func(t Trouble) bool { return t.Grave })
 		last.Text = fmt.Sprintf("node configurations differ in %d more fields: compare the files", more)
-		all = append(all[:namedSettings:namedSettings], last)
+		all = append(all[:maxDifferences:maxDifferences], last)
 	}
 	return all
 }
 
 // problem describes which nodes have which value. It is attributed to the region of the minority.
-func (o *opinions) trouble() Trouble {
-	slices.SortStableFunc(o.values, func(a, b opinion) int { return len(b.by) - len(a.by) })
+func (o *settingValues) problem() Trouble {
+	slices.SortStableFunc(o.values, func(a, b settingValue) int { return len(b.by) - len(a.by) })
 	var parts []string
 	youngest := o.values[0].by[0]
 	for _, v := range o.values {
-		parts = append(parts, fmt.Sprintf("%s in %s", v.value, namedOf(o.places(v))))
+		parts = append(parts, fmt.Sprintf("%s in %s", v.value, joinNames(o.locations(v))))
 		for _, c := range v.by {
 			if c.AgeSeconds < youngest.AgeSeconds {
 				youngest = c
@@ -135,40 +135,40 @@ func (o *opinions) trouble() Trouble {
 		}
 	}
 	age := time.Duration(youngest.AgeSeconds * float64(time.Second))
-	cure := "use the same value in all files, then reload or restart the changed nodes one at a time"
+	remedy := "use the same value in all files, then reload or restart the changed nodes one at a time"
 	switch {
 	case o.Free:
-		cure = "unless this is intended, " + cure
-	case age < bringingOut:
-		cure = fmt.Sprintf("this is normal during a rollout (%s/%s changed %s ago), otherwise %s", youngest.Region, youngest.Node, ago(age), cure)
+		remedy = "unless this is intended, " + remedy
+	case age < rolloutGracePeriod:
+		remedy = fmt.Sprintf("this is normal during a rollout (%s/%s changed %s ago), otherwise %s", youngest.Region, youngest.Node, ago(age), remedy)
 	}
 	return Trouble{
-		Kind: TroubleConfiguration, Region: o.values[len(o.values)-1].by[0].Region, Grave: !o.Free && age >= bringingOut,
-		Text: fmt.Sprintf("node configurations differ in %s: %s; %s", o.Field, strings.Join(parts, ", "), cure),
+		Kind: TroubleConfiguration, Region: o.values[len(o.values)-1].by[0].Region, Grave: !o.Free && age >= rolloutGracePeriod,
+		Text: fmt.Sprintf("node configurations differ in %s: %s; %s", o.Field, strings.Join(parts, ", "), remedy),
 	}
 }
 
 // locations lists where v is set: a region if all its nodes agree, and otherwise single nodes.
-func (o *opinions) places(v opinion) (places []string) {
+func (o *settingValues) locations(v settingValue) (locations []string) {
 	for _, c := range v.by {
-		place := string(c.Region)
-		if slices.ContainsFunc(o.values, func(other opinion) bool {
+		location := string(c.Region)
+		if slices.ContainsFunc(o.values, func(other settingValue) bool {
 			return other.value != v.value && slices.ContainsFunc(other.by, func(d *Configuration) bool { return d.Region == c.Region })
 		}) {
-			place = fmt.Sprintf("%s/%s", c.Region, c.Node)
+			location = fmt.Sprintf("%s/%s", c.Region, c.Node)
 		}
-		if !slices.Contains(places, place) {
-			places = append(places, place)
+		if !slices.Contains(locations, location) {
+			locations = append(locations, location)
 		}
 	}
-	return places
+	return locations
 }
 
 // joinNames formats names like "a, b and 3 more".
-func namedOf(names []string) string {
-	const most = 5
-	if more := len(names) - most; more > 1 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), more)
+func joinNames(names []string) string {
+	const maxNames = 5
+	if more := len(names) - maxNames; more > 1 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNames], ", "), more)
 	}
 	if last := len(names) - 1; last > 0 {
 		return strings.Join(names[:last], ", ") + " and " + names[last]

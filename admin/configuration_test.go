@@ -9,7 +9,7 @@ import (
 )
 
 // nodeConfig returns a node's Configuration from field=value settings.
-func runsBy(region geo.Region, node string, age float64, settings ...string) Configuration {
+func nodeConfig(region geo.Region, node string, age float64, settings ...string) Configuration {
 	c := Configuration{Region: region, Node: node, AgeSeconds: age}
 	for _, text := range settings {
 		field, value, _ := strings.Cut(text, "=")
@@ -20,35 +20,35 @@ func runsBy(region geo.Region, node string, age float64, settings ...string) Con
 	return c
 }
 
-func TestFilesThatDiffer(t *testing.T) {
+func TestConfigurationDifferencesAreReported(t *testing.T) {
 	const hour = 3600
-	const cure = "use the same value in all files, then reload or restart the changed nodes one at a time"
+	const remedy = "use the same value in all files, then reload or restart the changed nodes one at a time"
 	topics, created := "logs[ORDERS].topics=[orders.>]", "logs[ORDERS].topics=[orders.created.>]"
 	for name, c := range map[string]struct {
-		all   []Configuration
-		grave bool
-		texts []string
+		all      []Configuration
+		critical bool
+		texts    []string
 	}{
-		"all agree": {[]Configuration{runsBy("us-east", "a", hour, topics), runsBy("eu-west", "b", hour, topics)}, false, nil},
-		"topics": {[]Configuration{runsBy("us-east", "a", hour, topics), runsBy("eu-west", "b", hour, created), runsBy("ap-south", "c", hour, topics)}, true,
-			[]string{"node configurations differ in logs[ORDERS].topics: [orders.>] in us-east and ap-south, [orders.created.>] in eu-west; " + cure}},
-		"a rollout": {[]Configuration{runsBy("us-east", "a", 20, topics), runsBy("eu-west", "b", hour, created)}, false,
-			[]string{"this is normal during a rollout (us-east/a changed 20 s ago), otherwise " + cure}},
-		"half of a region": {[]Configuration{runsBy("us-east", "a", hour, topics), runsBy("us-east", "b", hour, created), runsBy("eu-west", "c", hour, topics)}, true,
+		"all agree": {[]Configuration{nodeConfig("us-east", "a", hour, topics), nodeConfig("eu-west", "b", hour, topics)}, false, nil},
+		"topics": {[]Configuration{nodeConfig("us-east", "a", hour, topics), nodeConfig("eu-west", "b", hour, created), nodeConfig("ap-south", "c", hour, topics)}, true,
+			[]string{"node configurations differ in logs[ORDERS].topics: [orders.>] in us-east and ap-south, [orders.created.>] in eu-west; " + remedy}},
+		"a rollout": {[]Configuration{nodeConfig("us-east", "a", 20, topics), nodeConfig("eu-west", "b", hour, created)}, false,
+			[]string{"this is normal during a rollout (us-east/a changed 20 s ago), otherwise " + remedy}},
+		"half of a region": {[]Configuration{nodeConfig("us-east", "a", hour, topics), nodeConfig("us-east", "b", hour, created), nodeConfig("eu-west", "c", hour, topics)}, true,
 			[]string{"[orders.>] in us-east/a and eu-west, [orders.created.>] in us-east/b"}},
-		"a mode of each region's own": {[]Configuration{runsBy("us-east", "a", hour, "mode=sync"), runsBy("eu-west", "b", hour, "mode=single")}, false, nil},
-		"two modes in one region":     {[]Configuration{runsBy("us-east", "a", hour, "mode=sync"), runsBy("us-east", "b", hour, "mode=single")}, true, []string{"sync in us-east/a, single in us-east/b"}},
-		"retention": {[]Configuration{runsBy("us-east", "a", hour, "retention=7d"), runsBy("eu-west", "b", hour, "retention=1h")}, false,
-			[]string{"7d in us-east, 1h in eu-west; unless this is intended, " + cure}},
-		"a log that one file names": {[]Configuration{runsBy("us-east", "a", hour, "regions=x"), runsBy("eu-west", "b", hour, "regions=x", "logs[STOCK].regions=all"), runsBy("ap-south", "c", hour, "regions=x")}, true,
-			[]string{"node configurations differ in logs[STOCK]: missing in us-east and ap-south, named in eu-west; " + cure}},
-		"a log of two regions":         {[]Configuration{runsBy("us-east", "a", hour, "logs[STOCK].regions=[eu-west, us-east]"), runsBy("eu-west", "b", hour, "logs[STOCK].regions=[eu-west, us-east]"), runsBy("ap-south", "c", hour, "regions=x")}, false, nil},
-		"a node of an earlier version": {[]Configuration{runsBy("us-east", "a", hour, topics), runsBy("eu-west", "b", hour)}, false, nil},
-		"a field that is new":          {[]Configuration{runsBy("us-east", "a", hour, topics, "colour=red"), runsBy("eu-west", "b", hour, topics)}, false, nil},
+		"a mode of each region's own": {[]Configuration{nodeConfig("us-east", "a", hour, "mode=sync"), nodeConfig("eu-west", "b", hour, "mode=single")}, false, nil},
+		"two modes in one region":     {[]Configuration{nodeConfig("us-east", "a", hour, "mode=sync"), nodeConfig("us-east", "b", hour, "mode=single")}, true, []string{"sync in us-east/a, single in us-east/b"}},
+		"retention": {[]Configuration{nodeConfig("us-east", "a", hour, "retention=7d"), nodeConfig("eu-west", "b", hour, "retention=1h")}, false,
+			[]string{"7d in us-east, 1h in eu-west; unless this is intended, " + remedy}},
+		"a log that one file names": {[]Configuration{nodeConfig("us-east", "a", hour, "regions=x"), nodeConfig("eu-west", "b", hour, "regions=x", "logs[STOCK].regions=all"), nodeConfig("ap-south", "c", hour, "regions=x")}, true,
+			[]string{"node configurations differ in logs[STOCK]: missing in us-east and ap-south, named in eu-west; " + remedy}},
+		"a log of two regions":         {[]Configuration{nodeConfig("us-east", "a", hour, "logs[STOCK].regions=[eu-west, us-east]"), nodeConfig("eu-west", "b", hour, "logs[STOCK].regions=[eu-west, us-east]"), nodeConfig("ap-south", "c", hour, "regions=x")}, false, nil},
+		"a node of an earlier version": {[]Configuration{nodeConfig("us-east", "a", hour, topics), nodeConfig("eu-west", "b", hour)}, false, nil},
+		"a field that is new":          {[]Configuration{nodeConfig("us-east", "a", hour, topics, "colour=red"), nodeConfig("eu-west", "b", hour, topics)}, false, nil},
 	} {
-		got := troubles(Status{Configurations: c.all})
+		got := findProblems(Status{Configurations: c.all})
 		v := Verdict{Troubles: got}
-		if len(got) != len(c.texts) || v.Grave() != c.grave {
+		if len(got) != len(c.texts) || v.Grave() != c.critical {
 			t.Errorf("%s: %+v", name, got)
 			continue
 		}
@@ -60,20 +60,20 @@ func TestFilesThatDiffer(t *testing.T) {
 	}
 }
 
-func TestManyDifferences(t *testing.T) {
+func TestManyDifferencesAreSummarized(t *testing.T) {
 	var a, b []string
 	for c := 'a'; c <= 'z'; c++ {
 		a, b = append(a, string(c)+"=1"), append(b, string(c)+"=2")
 	}
-	got := troubles(Status{Configurations: []Configuration{runsBy("us-east", "a", 9999, a...), runsBy("eu-west", "b", 9999, b...)}})
-	if len(got) != namedSettings+1 || !got[namedSettings].Grave || !strings.Contains(got[namedSettings].Text, "differ in 14 more fields") {
+	got := findProblems(Status{Configurations: []Configuration{nodeConfig("us-east", "a", 9999, a...), nodeConfig("eu-west", "b", 9999, b...)}})
+	if len(got) != maxDifferences+1 || !got[maxDifferences].Grave || !strings.Contains(got[maxDifferences].Text, "differ in 14 more fields") {
 		t.Errorf("%d, %+v", len(got), got[len(got)-1])
 	}
 }
 
-func TestEachNodeTellsItsOwnConfiguration(t *testing.T) {
-	own := Status{Region: "us-east", Node: "a", Configurations: []Configuration{runsBy("us-east", "a", 1)}}
-	others := []answer{{node: Node{Region: "eu-west", Name: "b"}, status: Status{Region: "eu-west", Configurations: []Configuration{runsBy("eu-west", "b", 1), runsBy("us-east", "x", 1)}}}}
+func TestMergeTakesOnlyEachNodesOwnConfiguration(t *testing.T) {
+	own := Status{Region: "us-east", Node: "a", Configurations: []Configuration{nodeConfig("us-east", "a", 1)}}
+	others := []peerStatus{{node: Node{Region: "eu-west", Name: "b"}, status: Status{Region: "eu-west", Configurations: []Configuration{nodeConfig("eu-west", "b", 1), nodeConfig("us-east", "x", 1)}}}}
 	var nodes []string
 	for _, c := range merge(own, nil, others).Configurations {
 		nodes = append(nodes, c.Node)

@@ -18,7 +18,7 @@ type doneLine struct {
 }
 
 // linesPerDeadline is the number of lines after which the write deadline is extended.
-const renewEvery = 64
+const linesPerDeadline = 64
 
 // serveDigests writes one Stretch per line. After the first line the status code is fixed, so an error is sent as the
 // last line.
@@ -100,7 +100,7 @@ func (d *digestStream) write(s verify.Stretch) error {
 	if d.written == 0 {
 		d.w.Header().Set("Content-Type", "application/x-ndjson")
 	}
-	if d.written%renewEvery == 0 {
+	if d.written%linesPerDeadline == 0 {
 		// The whole response may take long. Only a stalled reader times out.
 		http.NewResponseController(d.w).SetWriteDeadline(time.Now().Add(2 * writeTimeout))
 	}

@@ -14,8 +14,8 @@ import (
 
 const (
 	// regionsInterval is how often a Directory polls. regionsTimeout is how long it waits before trying another node.
-	regionsEvery = time.Second
-	askRegions   = 2 * time.Second
+	regionsInterval = time.Second
+	regionsTimeout  = 2 * time.Second
 )
 
 // Directory discovers brokers for a standalone gateway by polling the nodes. It implements gateway.Directory.
@@ -33,14 +33,14 @@ type Directory struct {
 
 // Watch reports the brokers until ctx is cancelled. While no node responds, the last list stays in effect and the
 // gateway keeps probing it.
-func (d *Directory) Watch(ctx context.Context, tell func([]gateway.Entry)) error {
-	ticker := time.NewTicker(regionsEvery)
+func (d *Directory) Watch(ctx context.Context, notify func([]gateway.Entry)) error {
+	ticker := time.NewTicker(regionsInterval)
 	defer ticker.Stop()
 	w := watcher{directory: d, sources: slices.Clone(d.Join)}
 	for {
-		if regions, ok := w.ask(ctx); ok {
-			w.note(regions)
-			tell(w.cache.Entries(w.decided))
+		if regions, ok := w.poll(ctx); ok {
+			w.update(regions)
+			notify(w.cache.Entries(w.decided))
 		}
 		select {
 		case <-ctx.Done():
@@ -60,10 +60,10 @@ type watcher struct {
 }
 
 // poll tries the nodes in turn until one responds.
-func (w *watcher) ask(ctx context.Context) (regions []Region, ok bool) {
+func (w *watcher) poll(ctx context.Context) (regions []Region, ok bool) {
 	var last error
 	for i, source := range w.sources {
-		if regions, last = w.directory.askSource(ctx, source); last != nil {
+		if regions, last = w.directory.fetchRegions(ctx, source); last != nil {
 			continue
 		}
 		w.sources = slices.Insert(slices.Delete(w.sources, i, i+1), 0, source)
@@ -80,20 +80,20 @@ func (w *watcher) ask(ctx context.Context) (regions []Region, ok bool) {
 	return nil, false
 }
 
-func (d *Directory) askSource(ctx context.Context, source string) ([]Region, error) {
+func (d *Directory) fetchRegions(ctx context.Context, source string) ([]Region, error) {
 	client, err := d.Login.Client(source, d.TLS)
 	if err != nil {
 		return nil, err
 	}
 	defer client.Close()
 	var answer struct{ Regions []Region }
-	return answer.Regions, client.readWithin(ctx, askRegions, apiPath+"regions", &answer)
+	return answer.Regions, client.readWithin(ctx, regionsTimeout, apiPath+"regions", &answer)
 }
 
 // update records the brokers and admin addresses in a response.
-func (w *watcher) note(regions []Region) {
-	var there []gateway.Backend
-	learnt := w.sources[:1:1]
+func (w *watcher) update(regions []Region) {
+	var backends []gateway.Backend
+	discovered := w.sources[:1:1]
 	w.decided = states.Table{}
 	for _, r := range regions {
 		if r.Standing.Region == r.Name {
@@ -105,12 +105,12 @@ func (w *watcher) note(regions []Region) {
 				w.directory.Log.Warn("skipping a node with an invalid address", "node", n.Name, "region", n.Region, "error", err)
 				continue
 			}
-			there = append(there, b)
-			learnt = append(learnt, n.Admin)
+			backends = append(backends, b)
+			discovered = append(discovered, n.Admin)
 		}
 	}
-	w.cache.Note(time.Now(), w.directory.Region, there)
-	w.sources = distinct(append(learnt, w.directory.Join...))
+	w.cache.Note(time.Now(), w.directory.Region, backends)
+	w.sources = distinct(append(discovered, w.directory.Join...))
 }
 
 func distinct(texts []string) []string {

@@ -11,7 +11,7 @@ import (
 )
 
 // A gateway with one seed node falls back to the nodes that it discovered.
-func TestAGatewayLearnsBrokersFromWhicheverNodeAnswers(t *testing.T) {
+func TestDirectorySurvivesLossOfSeedNode(t *testing.T) {
 	t.Parallel()
 	east, west := &node{}, &node{}
 	eastServer, westServer := serve(t, east), serve(t, west)
@@ -27,19 +27,19 @@ func TestAGatewayLearnsBrokersFromWhicheverNodeAnswers(t *testing.T) {
 		}
 		return Status{Regions: []Region{region("us-east", eastServer.URL()), region("eu-west", westServer.URL())}}
 	}
-	east.tell(nodes(states.Standing{}))
-	west.tell(nodes(states.Standing{}))
+	east.setStatus(nodes(states.Standing{}))
+	west.setStatus(nodes(states.Standing{}))
 
-	told := make(chan []gateway.Entry, 100)
+	result := make(chan []gateway.Entry, 100)
 	d := &Directory{Join: []string{"127.0.0.1:1", eastServer.URL()}, Region: "us-east", Log: slog.New(slog.DiscardHandler)}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	go d.Watch(ctx, func(entries []gateway.Entry) { told <- entries })
+	go d.Watch(ctx, func(entries []gateway.Entry) { result <- entries })
 	await := func(what string, is func([]gateway.Entry) bool) {
 		t.Helper()
 		for {
 			select {
-			case entries := <-told:
+			case entries := <-result:
 				if is(entries) {
 					return
 				}
@@ -52,6 +52,6 @@ func TestAGatewayLearnsBrokersFromWhicheverNodeAnswers(t *testing.T) {
 		return len(e) == 2 && e[0].Name == "eu-west/eu-west-1" && e[1].NATS == "us-east.example:4222" && e[1].Standing == gateway.Serving
 	})
 	eastServer.Close()
-	west.tell(nodes(states.Standing{Region: "us-east", State: states.Down, Term: 1, StandIn: "eu-west"}))
+	west.setStatus(nodes(states.Standing{Region: "us-east", State: states.Down, Term: 1, StandIn: "eu-west"}))
 	await("that us-east is down", func(e []gateway.Entry) bool { return e[1].Standing == gateway.Returning })
 }

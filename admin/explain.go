@@ -29,15 +29,15 @@ const (
 
 const (
 	// originTimeout is how old the origin's last response may be.
-	originSilent = 5 * time.Second
+	originTimeout = 5 * time.Second
 	// caughtUpSeconds is the lag below which a replica is caught up. The lag is never zero, because the origin is
 	// polled.
-	keepingUp = 2.5
-	mostTime  = 0.5
+	caughtUpSeconds  = 2.5
+	dominantFraction = 0.5
 	// maxIdleSeconds is how long a log may go without a write and still be considered active.
-	writtenLately = 2
+	maxIdleSeconds = 2
 	// saturatedFraction is the share of time above which the mean throughput reflects the network's capacity.
-	fullTime = 0.9
+	saturatedFraction = 0.9
 )
 
 // LinkFlow has a link's statistics for about the last ten seconds. Fractions are shares of that time, from 0 to 1.
@@ -64,44 +64,44 @@ func (l *Link) Holding(at time.Time) Holding {
 		return HeldByPause
 	case l.Cause == LinkNoRoom:
 		return HeldByDisk
-	case l.Silent(at) && l.fills():
-		return l.slowedBy()
+	case l.Silent(at) && l.backfilling():
+		return l.bottleneck()
 	case l.Silent(at):
 		return HeldBySilence
-	case l.LagSeconds != nil && *l.LagSeconds < keepingUp:
+	case l.LagSeconds != nil && *l.LagSeconds < caughtUpSeconds:
 		return HeldByNothing
 	case l.State != LinkStreaming:
 		return HeldBySession
 	}
-	return l.slowedBy()
+	return l.bottleneck()
 }
 
 // Silent reports whether the origin's last offset has not been reported recently.
 func (l *Link) Silent(at time.Time) bool {
-	return l.OriginAsked.IsZero() || at.Sub(l.OriginAsked) > originSilent
+	return l.OriginAsked.IsZero() || at.Sub(l.OriginAsked) > originTimeout
 }
 
 // backfilling reports whether the replica has a large backlog at a source other than the origin.
-func (l *Link) fills() bool {
+func (l *Link) backfilling() bool {
 	return l.State == LinkStreaming && l.From != l.Origin && l.Flow != nil && l.LagEntries != nil &&
-		float64(*l.LagEntries) > l.Flow.AppliedRate*keepingUp
+		float64(*l.LagEntries) > l.Flow.AppliedRate*caughtUpSeconds
 }
 
 // bottleneck returns why a streaming link is lagging.
-func (l *Link) slowedBy() Holding {
+func (l *Link) bottleneck() Holding {
 	f := l.Flow
 	switch {
 	case f == nil:
 		return HeldByPath
-	case f.Capped > mostTime:
+	case f.Capped > dominantFraction:
 		return HeldByCap
-	case f.Unapplied > mostTime:
+	case f.Unapplied > dominantFraction:
 		return HeldBySink
-	case f.Starved != nil && *f.Starved < mostTime && l.underWay():
+	case f.Starved != nil && *f.Starved < dominantFraction && l.backlogInFlight():
 		return HeldByPath
-	case f.Starved != nil && *f.Starved < mostTime:
+	case f.Starved != nil && *f.Starved < dominantFraction:
 		return HeldBySource
-	case l.onTheWay() > float64(l.Credit)/2 && !l.underWay():
+	case l.bandwidthDelayProduct() > float64(l.Credit)/2 && !l.backlogInFlight():
 		return HeldByCredit
 	}
 	return HeldByPath
@@ -109,10 +109,10 @@ func (l *Link) slowedBy() Holding {
 
 // backlogInFlight reports whether the whole backlog fits in the credit, in which case an idle source has already sent
 // it. The lag is unknown while heartbeats are queued behind frames.
-func (l *Link) underWay() bool { return l.LagBytes == nil || *l.LagBytes <= l.Credit }
+func (l *Link) backlogInFlight() bool { return l.LagBytes == nil || *l.LagBytes <= l.Credit }
 
 // bandwidthDelayProduct returns the uncompressed bytes per round trip at the current rate.
-func (l *Link) onTheWay() float64 {
+func (l *Link) bandwidthDelayProduct() float64 {
 	if l.RTTSeconds == nil || l.WireBytes == 0 {
 		return 0
 	}
@@ -138,7 +138,7 @@ type Explanation struct {
 // Explain diagnoses replication from one region to another. It returns nil if there is no such link.
 func (s *Status) Explain(from, to geo.Region) *Explanation {
 	all := *s
-	all.Links = slices.Concat(s.Links, s.unheard())
+	all.Links = slices.Concat(s.Links, s.unreachableLinks())
 	return all.explain(from, to)
 }
 
@@ -157,28 +157,28 @@ func (s *Status) explain(from, to geo.Region) *Explanation {
 		return nil
 	}
 	now := *worst // on a slow network the link's head is stale, and its rates are averages
-	origin := s.held(s.StreamOf(now), from)
-	now.count(origin, s.held(s.StreamOf(now), to))
-	if now.Flow != nil && origin != nil && origin.IdleSeconds != nil && *origin.IdleSeconds > writtenLately {
+	origin := s.findLog(s.StreamOf(now), from)
+	now.count(origin, s.findLog(s.StreamOf(now), to))
+	if now.Flow != nil && origin != nil && origin.IdleSeconds != nil && *origin.IdleSeconds > maxIdleSeconds {
 		flow := *now.Flow
 		flow.WrittenRate = 0
 		now.Flow = &flow
 	}
-	e := &Explanation{From: from, To: to, Log: s.StreamOf(now), By: now.HeldBack, GoneSeconds: now.gone()}
+	e := &Explanation{From: from, To: to, Log: s.StreamOf(now), By: now.HeldBack, GoneSeconds: now.catchUpSeconds()}
 	if e.By == "" { // reported by an older version
 		e.By = worst.Holding(worst.OriginAsked)
 	}
-	e.Text, e.Command = s.say(worst, e.By, e.Log)
-	together, _ := s.beside(worst)
+	e.Text, e.Command = s.diagnose(worst, e.By, e.Log)
+	together, _ := s.sharedThroughput(worst)
 	e.Evidence = now.evidence(e.GoneSeconds, together)
 	return e
 }
 
 // sharedThroughput returns the combined bytes per second of all links between l's two regions. contended reports
 // whether prioritizing one log would help: the network limits several logs, and they would share one rate limit.
-func (s *Status) beside(l *Link) (together float64, contended bool) {
-	behind := map[geo.LogName]bool{}
-	contended = l.Flow != nil && l.Flow.Starved != nil && *l.Flow.Starved >= fullTime
+func (s *Status) sharedThroughput(l *Link) (together float64, contended bool) {
+	lagging := map[geo.LogName]bool{}
+	contended = l.Flow != nil && l.Flow.Starved != nil && *l.Flow.Starved >= saturatedFraction
 	for i := range s.Links {
 		o := &s.Links[i]
 		if o.Origin != l.Origin || o.To != l.To || o.Control() || o.State != LinkStreaming {
@@ -186,15 +186,15 @@ func (s *Status) beside(l *Link) (together float64, contended bool) {
 		}
 		together += o.rate()
 		if o.HeldBack == HeldByPath {
-			behind[o.Log] = true
+			lagging[o.Log] = true
 		}
 		contended = contended && o.From == l.From && o.scope("max-rate") == ""
 	}
-	return together, contended && len(behind) > 1
+	return together, contended && len(lagging) > 1
 }
 
 // findLog returns a region's copy of a stream, or nil if it is not reported.
-func (s *Status) held(stream string, region geo.Region) *Log {
+func (s *Status) findLog(stream string, region geo.Region) *Log {
 	for i := range s.Logs {
 		if s.Logs[i].Stream == stream && s.Logs[i].Region == region {
 			return &s.Logs[i]
@@ -220,7 +220,7 @@ func (l *Link) worse(than *Link) bool {
 }
 
 // catchUpSeconds estimates the time to catch up at the current rates.
-func (l *Link) gone() *float64 {
+func (l *Link) catchUpSeconds() *float64 {
 	var seconds float64
 	switch {
 	case l.Flow == nil || l.LagEntries == nil:
@@ -237,7 +237,7 @@ func (l *Link) gone() *float64 {
 }
 
 // diagnose returns a diagnosis and a suggested command.
-func (s *Status) say(l *Link, by Holding, stream string) (text, command string) {
+func (s *Status) diagnose(l *Link, by Holding, stream string) (text, command string) {
 	path := fmt.Sprintf("%s:%s", l.Origin, l.To)
 	switch by {
 	case HeldByNothing:
@@ -255,7 +255,7 @@ func (s *Status) say(l *Link, by Holding, stream string) (text, command string) 
 		if origin.State == RegionUp || origin.State == RegionSlow {
 			return fmt.Sprintf("Network partition: %s cannot reach %s, but other regions can.", l.To, l.Origin), "geomq region ls"
 		}
-		return origin.silence() + ".", "geomq region ls"
+		return origin.unreachableText() + ".", "geomq region ls"
 	case HeldByCap:
 		return fmt.Sprintf("An operator has limited the rate to %s per second%s.", size(float64(l.MaxRate)), l.until("max-rate")), l.raise(s.At)
 	case HeldBySession:
@@ -268,19 +268,19 @@ func (s *Status) say(l *Link, by Holding, stream string) (text, command string) 
 		// Weaker compression would slow down a path that is only filling up.
 		return fmt.Sprintf("%s sends less than the credit allows: its disk or CPUs are busy, or the connection is still ramping up.", l.From), ""
 	}
-	return s.sayPath(l)
+	return s.diagnoseNetwork(l)
 }
 
 // diagnoseNetwork is diagnose for a saturated network.
-func (s *Status) sayPath(l *Link) (text, command string) {
+func (s *Status) diagnoseNetwork(l *Link) (text, command string) {
 	text = fmt.Sprintf("The network from %s is saturated", l.From)
-	if l.Flow != nil && l.Flow.Starved != nil && *l.Flow.Starved < mostTime {
+	if l.Flow != nil && l.Flow.Starved != nil && *l.Flow.Starved < dominantFraction {
 		text = fmt.Sprintf("The backlog of %s is in flight, delayed by the network from %s", l.To, l.From)
 	}
 	if l.Compression != "zstd" {
 		return text + ".", l.set("compression", "zstd")
 	}
-	together, contended := s.beside(l)
+	together, contended := s.sharedThroughput(l)
 	if rate := uint64(0.95 * together); contended && rate >= LowestRate {
 		return text + ", and several logs share it.", l.set("max-rate", fmt.Sprintf("%dkB/s --first %s --for 1h", rate/1000, l.Log))
 	}
@@ -351,11 +351,11 @@ func (l *Link) rate() float64 {
 }
 
 // evidence lists the measurements behind a diagnosis.
-func (l *Link) evidence(gone *float64, together float64) (all []string) {
+func (l *Link) evidence(catchUpSeconds *float64, together float64) (all []string) {
 	switch {
 	case l.LagSeconds == nil:
 		all = append(all, "the replica's lag is unknown")
-	case *l.LagSeconds < keepingUp:
+	case *l.LagSeconds < caughtUpSeconds:
 		return []string{fmt.Sprintf("the lag is at most %.1f s", *l.LagSeconds)}
 	default:
 		all = append(all, fmt.Sprintf("the oldest unreplicated message is up to %.0f s old", *l.LagSeconds))
@@ -367,19 +367,19 @@ func (l *Link) evidence(gone *float64, together float64) (all []string) {
 		all = append(all, fmt.Sprintf("the source is %s, not %s", l.From, l.Origin))
 	}
 	f := l.Flow
-	came := size(f.WireRate) + " per second received recently"
+	received := size(f.WireRate) + " per second received recently"
 	if together > f.WireRate {
-		came += fmt.Sprintf(", %s including the other logs of %s", size(together), l.Origin)
+		received += fmt.Sprintf(", %s including the other logs of %s", size(together), l.Origin)
 	}
-	all = append(all, fmt.Sprintf("%s; messages per second: %.0f written here, %.0f in %s", came, f.AppliedRate, f.WrittenRate, l.Origin))
+	all = append(all, fmt.Sprintf("%s; messages per second: %.0f written here, %.0f in %s", received, f.AppliedRate, f.WrittenRate, l.Origin))
 	waits := []string{fmt.Sprintf("blocked on the rate limit: %.0f %% of the time", 100*f.Capped), fmt.Sprintf("blocked on the local disk: %.0f %% of the time", 100*f.Unapplied)}
 	if f.Starved != nil {
 		waits = append(waits, fmt.Sprintf("blocked on flow-control credit: %.0f %% of the time at %s", 100**f.Starved, l.From))
 	}
 	all = append(all, waits...)
 	switch {
-	case gone != nil:
-		all = append(all, fmt.Sprintf("at this rate it catches up in %s", ago(time.Duration(*gone*float64(time.Second)))))
+	case catchUpSeconds != nil:
+		all = append(all, fmt.Sprintf("at this rate it catches up in %s", ago(time.Duration(*catchUpSeconds*float64(time.Second)))))
 	case l.LagEntries != nil && l.HeldBack != HeldBySilence:
 		all = append(all, "at this write rate it does not catch up")
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // Each case has a link that lags by 90 s for one reason.
-func TestWhatHoldsACopyBack(t *testing.T) {
+func TestExplainIdentifiesBottleneck(t *testing.T) {
 	now := time.Now()
 	for by, c := range map[Holding]struct {
 		change  func(*Link)
@@ -29,7 +29,7 @@ func TestWhatHoldsACopyBack(t *testing.T) {
 		HeldByPath:    {func(*Link) {}, ""},
 		HeldBySource:  {func(l *Link) { l.Flow.Starved = ptr(0.1) }, ""},
 	} {
-		l := behind(now)
+		l := laggingLink(now)
 		c.change(&l)
 		l.HeldBack = l.Holding(now)
 		e := (&Status{At: now.Add(-time.Hour), Links: []Link{l}}).Explain("us-east", "eu-west") // with a skewed clock
@@ -43,16 +43,16 @@ func TestWhatHoldsACopyBack(t *testing.T) {
 }
 
 // laggingLink returns a network-bound link that lags by 90 s and would catch up in a minute.
-func behind(now time.Time) Link {
+func laggingLink(now time.Time) Link {
 	return Link{Log: "ORDERS", Origin: "us-east", From: "us-east", To: "eu-west", State: LinkStreaming, OriginAsked: now, LagSeconds: ptr(90.0), LagEntries: ptr(uint64(3000)), LagBytes: ptr(uint64(60 << 20)),
 		Compression: "zstd", Credit: 16 << 20, WireBytes: 100, RawBytes: 400, RTTSeconds: ptr(0.08),
 		Flow: &LinkFlow{AppliedRate: 150, WrittenRate: 100, WireRate: 5e6, Starved: ptr(0.9)}}
 }
 
 // The estimate includes entries at the origin that the link does not know about yet.
-func TestWhenACopyHasCaughtUp(t *testing.T) {
+func TestExplainEstimatesCatchUpTime(t *testing.T) {
 	now := time.Now()
-	l := behind(now)
+	l := laggingLink(now)
 	l.LagEntries, l.Applied = ptr(uint64(0)), 100
 	s := &Status{At: now, Links: []Link{l}, Logs: []Log{
 		{Stream: "ORDERS@us-east", Origin: "us-east", Region: "us-east", First: 1, Last: 600}, {Stream: "ORDERS@us-east", Origin: "us-east", Region: "eu-west", First: 1, Last: 100},
@@ -73,7 +73,7 @@ func TestWhenACopyHasCaughtUp(t *testing.T) {
 }
 
 // ORDERS and AUDIT share a path. Advice that helps in one case would hurt in another.
-func TestAdviceMakesNothingWorse(t *testing.T) {
+func TestExplainSuggestsOnlyHelpfulCommands(t *testing.T) {
 	now := time.Now()
 	own := LinkSetting{Name: "max-rate", Log: "ORDERS"}
 	capped := func(l *Link) { l.Flow.Capped, l.MaxRate, l.Settings = 0.9, 100_000, []LinkSetting{own} }
@@ -111,7 +111,7 @@ func TestAdviceMakesNothingWorse(t *testing.T) {
 			orders.From, orders.OriginAsked, orders.LagEntries = "ap-south", now.Add(-time.Minute), ptr(uint64(0))
 		}, HeldBySilence, "geomq region ls"},
 	} {
-		orders, audit := behind(now), behind(now)
+		orders, audit := laggingLink(now), laggingLink(now)
 		audit.Log, audit.LagSeconds = "AUDIT", ptr(80.0)
 		c.change(&orders, &audit)
 		orders.HeldBack, audit.HeldBack = orders.Holding(now), audit.Holding(now)
@@ -122,7 +122,7 @@ func TestAdviceMakesNothingWorse(t *testing.T) {
 	}
 }
 
-func TestACopyInASilentRegion(t *testing.T) {
+func TestExplainUnreachableRegion(t *testing.T) {
 	noon := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	for text, r := range map[string]Region{
 		"eu-west has been down since 2026-03-01T12:00:00Z: start its nodes, or check the network.": {State: RegionUnknown, Standing: states.Standing{State: states.Down, Since: noon}},
@@ -130,7 +130,7 @@ func TestACopyInASilentRegion(t *testing.T) {
 		"eu-west does not respond: start its nodes, or check the network.":                         {State: RegionUnreachable, Standing: states.Standing{State: states.Up, Since: noon}},
 		"eu-west responds too slowly: try again.":                                                  {State: RegionSlow},
 	} {
-		s := three(held("us-east", 9), held("ap-south", 9), pulled("ap-south", 9, 9, ptr(0.1)))
+		s := threeRegionStatus(held("us-east", 9), held("ap-south", 9), pulled("ap-south", 9, 9, ptr(0.1)))
 		r.Name = "eu-west"
 		s.Regions[1] = r
 		if e := s.Explain("us-east", "eu-west"); e == nil || e.By != HeldByRegion || e.Text != text || e.GoneSeconds != nil {
@@ -140,12 +140,12 @@ func TestACopyInASilentRegion(t *testing.T) {
 			t.Errorf("%+v", d.Copies)
 		}
 	}
-	s := three(held("ap-south", 9), pulled("ap-south", 9, 9, ptr(9.0), func(l *Link) { l.HeldBack, l.Flow, l.LagEntries = HeldBySilence, &LinkFlow{}, ptr(uint64(0)) }))
+	s := threeRegionStatus(held("ap-south", 9), pulled("ap-south", 9, 9, ptr(9.0), func(l *Link) { l.HeldBack, l.Flow, l.LagEntries = HeldBySilence, &LinkFlow{}, ptr(uint64(0)) }))
 	s.Regions[0].State, s.Regions[0].Stopped = RegionUnknown, noon
 	if e := s.Explain("us-east", "ap-south"); !strings.HasPrefix(e.Text, "us-east was shut down cleanly at 2026") || strings.Contains(strings.Join(e.Evidence, "\n"), "at this rate") {
 		t.Errorf("with an unreachable origin: %+v", e)
 	}
-	if e := three(held("us-east", 9)); e.Explain("us-east", "eu-west") != nil {
+	if e := threeRegionStatus(held("us-east", 9)); e.Explain("us-east", "eu-west") != nil {
 		t.Error("a reachable region must not get synthesized links")
 	}
 }

@@ -20,14 +20,14 @@ const forwardHeader = "Geomq-Forwarded"
 
 // forward sends r to the nodes of region in turn until one accepts it, and relays the response. body is r's body,
 // already read. declined is why this node, if it is in region, did not handle r.
-func (s *Server) passOn(w http.ResponseWriter, r *http.Request, region geo.Region, body []byte, declined ...error) {
+func (s *Server) forward(w http.ResponseWriter, r *http.Request, region geo.Region, body []byte, declined ...error) {
 	if r.Header.Get(forwardHeader) != "" {
 		fail(w, fmt.Errorf("%w: this request for %s was already forwarded to a node of %s and cannot be forwarded again; try again",
 			ErrElsewhere, region, s.region()))
 		return
 	}
 	reasons := declined
-	taken := false // a node may have accepted it without responding
+	accepted := false // a node may have accepted it without responding
 	node := r.URL.Query().Get("node")
 	for _, n := range s.nodesOf(region) {
 		if node != "" && n.Name != node {
@@ -36,25 +36,25 @@ func (s *Server) passOn(w http.ResponseWriter, r *http.Request, region geo.Regio
 		response, err := s.relay(r, n, body)
 		if err != nil {
 			reasons = append(reasons, err)
-			taken = taken || !untaken(err)
+			accepted = accepted || !notAccepted(err)
 			continue
 		}
 		defer response.Body.Close()
-		copyAnswer(w, response)
+		copyResponse(w, response)
 		return
 	}
-	fail(w, s.nobody(r.Method, region, reasons, taken))
+	fail(w, s.forwardError(r.Method, region, reasons, accepted))
 }
 
 // forwardError returns the error for a request that no node of region answered. An operation that reached no node is
 // refused; one that did may be partly applied.
-func (s *Server) nobody(method string, region geo.Region, reasons []error, taken bool) error {
+func (s *Server) forwardError(method string, region geo.Region, reasons []error, accepted bool) error {
 	if known := s.regions(); len(known) > 0 && !slices.Contains(known, region) {
 		return NoRegion(region, known)
 	}
 	var texts []string
 	for _, reason := range reasons {
-		texts = append(texts, toldByNode(reason))
+		texts = append(texts, peerErrorText(reason))
 	}
 	why := strings.Join(texts, "; ")
 	if why == "" {
@@ -63,7 +63,7 @@ func (s *Server) nobody(method string, region geo.Region, reasons []error, taken
 	switch {
 	case method != http.MethodPost:
 		return fmt.Errorf("%w: no node of %s responds: %s; see geomq region ls", ErrNotReady, region, why)
-	case taken:
+	case accepted:
 		return fmt.Errorf("%w: no node of %s reported the result of the operation, so it may be partly applied: %s; run it again when a node responds (geomq region ls)", ErrNotReady, region, why)
 	case slices.ContainsFunc(reasons, func(err error) bool { return errors.Is(err, ErrElsewhere) }):
 		return fmt.Errorf("%w: no node of %s can run the operation now: %s. Nothing was done. If the master has just failed, a new one is elected within seconds: try again then", ErrRefused, region, why)
@@ -72,16 +72,16 @@ func (s *Server) nobody(method string, region geo.Region, reasons []error, taken
 }
 
 // peerErrorText formats err without the advice meant for command-line users.
-func toldByNode(err error) string {
-	var silent *UnreachableError
-	if errors.As(err, &silent) && errors.Is(err, syscall.ECONNREFUSED) {
-		return "connection refused at " + silent.URL
+func peerErrorText(err error) string {
+	var unreachable *UnreachableError
+	if errors.As(err, &unreachable) && errors.Is(err, syscall.ECONNREFUSED) {
+		return "connection refused at " + unreachable.URL
 	}
 	return err.Error()
 }
 
 // notAccepted reports whether err proves that the node did not start on the request.
-func untaken(err error) bool {
+func notAccepted(err error) bool {
 	var dialled *net.OpError
 	return errors.Is(err, ErrElsewhere) || errors.As(err, &dialled) && dialled.Op == "dial"
 }
@@ -100,24 +100,24 @@ func (s *Server) regions() (names []geo.Region) {
 
 // nodesOf lists the other nodes of region, live ones first.
 func (s *Server) nodesOf(region geo.Region) []Node {
-	var alive, silent []Node
+	var alive, unreachable []Node
 	for _, n := range s.cfg.Backend.Peers() {
 		switch {
 		case n.Self || n.Region != region || n.Admin == "":
 		case n.Answering:
 			alive = append(alive, n)
 		default:
-			silent = append(silent, n)
+			unreachable = append(unreachable, n)
 		}
 	}
-	return append(alive, silent...)
+	return append(alive, unreachable...)
 }
 
 // otherLiveRegion returns another configured region with a live node, or "".
-func (s *Server) another() geo.Region {
+func (s *Server) otherLiveRegion() geo.Region {
 	for _, r := range s.cfg.Backend.Regions() {
-		answers := func(n Node) bool { return n.Answering }
-		if r.Configured && r.Name != s.region() && slices.ContainsFunc(s.nodesOf(r.Name), answers) {
+		responses := func(n Node) bool { return n.Answering }
+		if r.Configured && r.Name != s.region() && slices.ContainsFunc(s.nodesOf(r.Name), responses) {
 			return r.Name
 		}
 	}
@@ -140,28 +140,28 @@ func (s *Server) relay(r *http.Request, n Node, body []byte) (*http.Response, er
 		}
 	}
 	request.Header.Set(forwardHeader, "1")
-	request.Header.Set(userHeader, askerOf(r.Context()).name)
+	request.Header.Set(userHeader, callerOf(r.Context()).name)
 	response, err := s.peers.of(n.Region).Do(request)
 	if err != nil {
 		return nil, &UnreachableError{URL: client.base, Err: unwrapURL(err)}
 	}
 	if response.StatusCode == http.StatusMisdirectedRequest {
 		defer response.Body.Close()
-		return nil, client.refused(response)
+		return nil, client.responseError(response)
 	}
 	return response, nil
 }
 
 // copyResponse relays a response without buffering.
-func copyAnswer(w http.ResponseWriter, response *http.Response) {
+func copyResponse(w http.ResponseWriter, response *http.Response) {
 	w.Header().Set("Content-Type", response.Header.Get("Content-Type"))
 	w.WriteHeader(response.StatusCode)
 	out := http.NewResponseController(w)
-	piece := make([]byte, 32<<10)
+	buf := make([]byte, 32<<10)
 	for {
-		n, err := response.Body.Read(piece)
+		n, err := response.Body.Read(buf)
 		out.SetWriteDeadline(time.Now().Add(2 * writeTimeout))
-		if _, failed := w.Write(piece[:n]); failed != nil || out.Flush() != nil {
+		if _, failed := w.Write(buf[:n]); failed != nil || out.Flush() != nil {
 			return // the client has disconnected
 		}
 		if err == io.EOF {

@@ -18,39 +18,39 @@ func (s *Server) All(ctx context.Context) Status {
 			others = append(others, n)
 		}
 	}
-	timeout := s.cfg.PeerTimeout + min(time.Duration(len(own.Logs))*timeForLog, timeForLogs)
-	answers := askEach(ctx, timeout, others, s.ask)
-	answers = append(answers, askEach(ctx, timeout, hidden(own, peers, answers), s.ask)...)
-	out := merge(own, peers, answers)
+	timeout := s.cfg.PeerTimeout + min(time.Duration(len(own.Logs))*timeoutPerLog, maxExtraTimeout)
+	responses := queryAll(ctx, timeout, others, s.query)
+	responses = append(responses, queryAll(ctx, timeout, unqueriedDuplicates(own, peers, responses), s.query)...)
+	out := merge(own, peers, responses)
 	out.Verdict = Judge(out)
 	out.countLags() // after Judge, which uses only the lags that links report
 	return out
 }
 
 // queryAll queries the nodes concurrently, with a shared timeout.
-func askEach[T any](ctx context.Context, timeout time.Duration, nodes []Node, ask func(context.Context, Node) T) []T {
+func queryAll[T any](ctx context.Context, timeout time.Duration, nodes []Node, query func(context.Context, Node) T) []T {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	answers := make([]T, len(nodes))
-	var asking sync.WaitGroup
+	responses := make([]T, len(nodes))
+	var wg sync.WaitGroup
 	for i, n := range nodes {
-		asking.Go(func() { answers[i] = ask(ctx, n) })
+		wg.Go(func() { responses[i] = query(ctx, n) })
 	}
-	asking.Wait()
-	return answers
+	wg.Wait()
+	return responses
 }
 
-func (s *Server) ask(ctx context.Context, n Node) answer {
+func (s *Server) query(ctx context.Context, n Node) peerStatus {
 	client, err := newClient(n.Admin, s.peers.of(n.Region))
 	if err != nil {
-		return answer{node: n, err: err}
+		return peerStatus{node: n, err: err}
 	}
-	asked := time.Now()
+	start := time.Now()
 	status, err := client.Status(ctx, ScopeLocal)
 	if err == nil && status.Region != n.Region {
 		err = &ForeignError{URL: n.Admin, Reason: "it is in region " + string(status.Region) + " where " + string(n.Region) + " was expected"}
 	}
-	return answer{node: n, status: status, err: err, quiet: err != nil && ctx.Err() != nil && s.quiet(n.Region, asked)}
+	return peerStatus{node: n, status: status, err: err, quiet: err != nil && ctx.Err() != nil && s.quiet(n.Region, start)}
 }
 
 // noHeartbeatSince reports whether this node has links from region and none has received a heartbeat since the given

@@ -96,7 +96,7 @@ func (s *Server) serveDurables(w http.ResponseWriter, r *http.Request) {
 	}
 	switch found, err := adopter.Durables(r.Context(), q); {
 	case errors.Is(err, ErrElsewhere):
-		s.passOn(w, r, s.region(), nil, err)
+		s.forward(w, r, s.region(), nil, err)
 	case err != nil:
 		fail(w, err)
 	default:

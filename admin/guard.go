@@ -28,22 +28,22 @@ func (s *Server) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		w.Header().Set("Cache-Control", "no-store")
-		ordering := strings.HasPrefix(r.URL.Path, orderPath)
+		isOperation := strings.HasPrefix(r.URL.Path, orderPath)
 		switch {
-		case !meantForUs(r.Host, s.cfg.Names):
-			refuse(w, http.StatusMisdirectedRequest, codeHost, fmt.Sprintf(
+		case !allowedHost(r.Host, s.cfg.Names):
+			writeError(w, http.StatusMisdirectedRequest, codeHost, fmt.Sprintf(
 				"unknown host name %q; use the node's IP address, or add the name to its configuration", r.Host))
-		case ordering && r.Method != http.MethodPost:
+		case isOperation && r.Method != http.MethodPost:
 			w.Header().Set("Allow", "POST")
-			refuse(w, http.StatusMethodNotAllowed, codeMethod, "operations must be sent with POST")
-		case !ordering && r.Method != http.MethodGet && r.Method != http.MethodHead:
+			writeError(w, http.StatusMethodNotAllowed, codeMethod, "operations must be sent with POST")
+		case !isOperation && r.Method != http.MethodGet && r.Method != http.MethodHead:
 			w.Header().Set("Allow", "GET, HEAD")
-			refuse(w, http.StatusMethodNotAllowed, codeMethod, "this part of the API is read-only: use GET or HEAD")
+			writeError(w, http.StatusMethodNotAllowed, codeMethod, "this part of the API is read-only: use GET or HEAD")
 		case slices.Contains(openPaths, r.URL.Path):
 			next.ServeHTTP(w, r)
 		default:
 			if a, ok := s.admit(w, r); ok {
-				next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), askerKey{}, a)))
+				next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, a)))
 			}
 		}
 	})
@@ -51,32 +51,32 @@ func (s *Server) guard(next http.Handler) http.Handler {
 
 // admit authenticates the caller, requires read access, and rejects possibly forged operations. The role for each
 // operation is checked by its handler.
-func (s *Server) admit(w http.ResponseWriter, r *http.Request) (asker, bool) {
-	a, err := s.who(w, r)
+func (s *Server) admit(w http.ResponseWriter, r *http.Request) (caller, bool) {
+	a, err := s.authenticate(w, r)
 	if s.users() != nil && !a.known {
-		s.strangers.note(r, err)
+		s.unlisted.record(r, err)
 	}
-	var strange strangerError
+	var unauthenticated unauthenticatedError
 	switch {
-	case errors.As(err, &strange):
-		demand(w, err.Error())
+	case errors.As(err, &unauthenticated):
+		requireLogin(w, err.Error())
 	case err != nil:
 		fail(w, err)
-	case s.cfg.Verify && !proven(r) && !a.known:
+	case s.cfg.Verify && !hasClientCert(r) && !a.known:
 		const text = "this node requires a client certificate signed by its CA; geomq reads one from GEOMQ_CERT and GEOMQ_KEY"
 		if s.users() != nil {
-			demand(w, text+", or a user name and password from GEOMQ_USER and GEOMQ_PASSWORD")
+			requireLogin(w, text+", or a user name and password from GEOMQ_USER and GEOMQ_PASSWORD")
 		} else {
-			refuse(w, http.StatusForbidden, codeForbidden, text)
+			writeError(w, http.StatusForbidden, codeForbidden, text)
 		}
-	case s.lacks(a, users.View, "looking") != "":
-		refuse(w, http.StatusForbidden, codeForbidden, s.lacks(a, users.View, "looking"))
+	case s.denyReason(a, users.View, "looking") != "":
+		writeError(w, http.StatusForbidden, codeForbidden, s.denyReason(a, users.View, "looking"))
 	default:
 		reason := s.forbids(r, a)
 		if !strings.HasPrefix(r.URL.Path, orderPath) || reason == "" {
 			return a, true
 		}
-		refuse(w, http.StatusForbidden, codeForbidden, reason)
+		writeError(w, http.StatusForbidden, codeForbidden, reason)
 	}
 	return a, false
 }
@@ -85,10 +85,10 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request) (asker, bool) {
 var openPaths = []string{"/healthz", "/readyz", "/metrics"}
 
 // hasClientCert reports whether the caller presented a verified certificate.
-func proven(r *http.Request) bool { return r.TLS != nil && len(r.TLS.VerifiedChains) > 0 }
+func hasClientCert(r *http.Request) bool { return r.TLS != nil && len(r.TLS.VerifiedChains) > 0 }
 
 // forbids returns why the operation in r is rejected regardless of a's role, or "".
-func (s *Server) forbids(r *http.Request, a asker) string {
+func (s *Server) forbids(r *http.Request, a caller) string {
 	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	switch {
 	case r.Header.Get(orderHeader) == "" || kind != "application/json":
@@ -102,8 +102,8 @@ func (s *Server) forbids(r *http.Request, a asker) string {
 }
 
 // trusts reports whether the caller is authenticated, local, or allowed by Insecure.
-func (s *Server) trusts(r *http.Request, a asker) bool {
-	return s.cfg.Insecure || a.known || proven(r) || onLoopback(s.listener.Addr())
+func (s *Server) trusts(r *http.Request, a caller) bool {
+	return s.cfg.Insecure || a.known || hasClientCert(r) || onLoopback(s.listener.Addr())
 }
 
 // sameSite reports whether r has no Origin, or this host's.
@@ -122,7 +122,7 @@ func onLoopback(address net.Addr) bool {
 }
 
 // allowedHost reports whether hostport is an IP address, localhost or one of names.
-func meantForUs(hostport string, names []string) bool {
+func allowedHost(hostport string, names []string) bool {
 	host := hostport
 	if h, _, err := net.SplitHostPort(hostport); err == nil {
 		host = h

@@ -15,7 +15,7 @@ const (
 	lagStep  = 30 * time.Second
 	lagSteps = 120
 	// lagSampleInterval is how often lag is sampled. Each step keeps its maximum.
-	lagLook = 5 * time.Second
+	lagSampleInterval = 5 * time.Second
 )
 
 // LagCurve is the replication lag from one region to another over the last hour.
@@ -50,7 +50,7 @@ type lags struct {
 }
 
 // sample records the current lags.
-func (h *lags) look(now time.Time, copies []DeskCopy) {
+func (h *lags) sample(now time.Time, copies []DeskCopy) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	fresh := now.Sub(h.step) >= lagStep
@@ -69,12 +69,12 @@ func (h *lags) look(now time.Time, copies []DeskCopy) {
 		}
 		seconds := h.Of(c.From, c.To).Seconds
 		newest := &seconds[len(seconds)-1]
-		*newest = later(*newest, c.LagSeconds)
+		*newest = maxLag(*newest, c.LagSeconds)
 	}
 }
 
 // maxLag returns the larger of two optional lags.
-func later(a, b *float64) *float64 {
+func maxLag(a, b *float64) *float64 {
 	if a == nil || b != nil && *b > *a {
 		return b
 	}
@@ -94,7 +94,7 @@ func (h *lags) history() LagHistory {
 }
 
 // merge adds another node's history, aligning the newest steps.
-func (h *LagHistory) with(other LagHistory) {
+func (h *LagHistory) merge(other LagHistory) {
 	for _, c := range other.Curves {
 		known := h.Of(c.From, c.To)
 		if known == nil {
@@ -107,7 +107,7 @@ func (h *LagHistory) with(other LagHistory) {
 		}
 		ahead := len(longer) - len(mine)
 		for i := range mine {
-			longer[ahead+i] = later(longer[ahead+i], mine[i])
+			longer[ahead+i] = maxLag(longer[ahead+i], mine[i])
 		}
 		known.Seconds = longer
 	}
@@ -115,7 +115,7 @@ func (h *LagHistory) with(other LagHistory) {
 
 // watchLags samples lags until ctx is cancelled.
 func (s *Server) watchLags(ctx context.Context) {
-	tick := time.NewTicker(lagLook)
+	tick := time.NewTicker(lagSampleInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -123,7 +123,7 @@ func (s *Server) watchLags(ctx context.Context) {
 			return
 		case now := <-tick.C:
 			st := Status{Links: s.cfg.Backend.Links()}
-			s.lags.look(now, st.Desk().Copies)
+			s.lags.sample(now, st.Desk().Copies)
 		}
 	}
 }
@@ -132,19 +132,19 @@ func (s *Server) serveLags(w http.ResponseWriter, r *http.Request) {
 	all := s.lags.history()
 	if Scope(r.URL.Query().Get("scope")) == ScopeAll {
 		others := slices.DeleteFunc(slices.Clone(s.cfg.Backend.Peers()), func(n Node) bool { return n.Self || !n.Answering })
-		for _, other := range askEach(r.Context(), s.cfg.PeerTimeout, others, s.askLags) {
-			all.with(other)
+		for _, other := range queryAll(r.Context(), s.cfg.PeerTimeout, others, s.queryLags) {
+			all.merge(other)
 		}
 	}
 	writeJSON(w, http.StatusOK, all)
 }
 
 // queryLags returns another node's history, which is empty if the node times out or is too old.
-func (s *Server) askLags(ctx context.Context, n Node) (told LagHistory) {
+func (s *Server) queryLags(ctx context.Context, n Node) (result LagHistory) {
 	if client, err := newClient(n.Admin, s.peers.of(n.Region)); err == nil {
-		told, _ = client.Lags(ctx, ScopeLocal)
+		result, _ = client.Lags(ctx, ScopeLocal)
 	}
-	return told
+	return result
 }
 
 // Lags returns the last hour's replication lag for this node's links or for all links.

@@ -22,7 +22,7 @@ type Leaf struct {
 }
 
 // leafProblems reports leaf nodes that cause messages to be stored twice.
-func (s *Status) leafTroubles() (all []Trouble) {
+func (s *Status) leafProblems() (all []Trouble) {
 	for i, l := range s.Leafs {
 		add := func(format string, args ...any) {
 			t := Trouble{Kind: TroubleConfiguration, Region: l.Region, Text: fmt.Sprintf(format, args...)}
@@ -30,7 +30,7 @@ func (s *Status) leafTroubles() (all []Trouble) {
 				all = append(all, t)
 			}
 		}
-		streams := slices.DeleteFunc(slices.Clone(l.Streams), func(stream string) bool { return s.takesOver(l.Region, stream) })
+		streams := slices.DeleteFunc(slices.Clone(l.Streams), func(stream string) bool { return s.migrating(l.Region, stream) })
 		switch {
 		case len(streams) > 0:
 			add("streams in JetStream domain %s, at leaf nodes of %s, overlap with logs: %s; messages are stored twice, and producers may get the wrong acknowledgement; "+
@@ -50,7 +50,7 @@ func (s *Status) leafTroubles() (all []Trouble) {
 }
 
 // migrating reports whether a log in region is migrating the named stream, and therefore rejects producers.
-func (s *Status) takesOver(region geo.Region, stream string) bool {
+func (s *Status) migrating(region geo.Region, stream string) bool {
 	return slices.ContainsFunc(s.Logs, func(l Log) bool {
 		return l.Region == region && l.Taking != nil && strings.HasPrefix(l.Taking.From, "stream "+stream+" of ")
 	})

@@ -6,7 +6,7 @@ import (
 )
 
 // Each problem is reported once, however many nodes of a region see it.
-func TestLeafNodesThatStoreTwice(t *testing.T) {
+func TestOverlappingLeafStreamsAreReported(t *testing.T) {
 	s := Status{Leafs: []Leaf{
 		{Region: "us-east", Node: "us-east-1", Name: "old-1", ID: "A", Domain: "old", Streams: []string{"SALES"}},
 		{Region: "us-east", Node: "us-east-2", Name: "old-2", ID: "B", Domain: "old", Streams: []string{"SALES"}},
@@ -15,7 +15,7 @@ func TestLeafNodesThatStoreTwice(t *testing.T) {
 		{Region: "eu-west", Node: "eu-west-1", Name: "old-1", ID: "D"}, // a different server with the same name
 	}}
 	want := []string{"domain old, at leaf nodes of us-east, overlap", "bare, a leaf node of us-east, subscribes", "old-2 is a leaf node of us-east and of eu-west"}
-	all := s.leafTroubles()
+	all := s.leafProblems()
 	if len(all) != len(want) {
 		t.Fatalf("got %+v", all)
 	}
@@ -27,7 +27,7 @@ func TestLeafNodesThatStoreTwice(t *testing.T) {
 }
 
 // During a migration the log is closed, and the stream keeps its subjects until the cut-over.
-func TestAStreamThatIsTakenOverIsNotStoredTwice(t *testing.T) {
+func TestMigratingStreamIsNotReportedAsOverlap(t *testing.T) {
 	s := Status{
 		Logs: []Log{{Region: "us-east", State: LogTaking, Taking: &Taking{From: "stream SALES of nats://old:4222"}}},
 		Leafs: []Leaf{
@@ -35,7 +35,7 @@ func TestAStreamThatIsTakenOverIsNotStoredTwice(t *testing.T) {
 			{Region: "eu-west", Name: "other", ID: "B", Domain: "other", Streams: []string{"SALES"}},
 		},
 	}
-	all := s.leafTroubles()
+	all := s.leafProblems()
 	if len(all) != 2 || !strings.Contains(all[0].Text, "logs: SALE;") || !strings.Contains(all[1].Text, "logs: SALES;") {
 		t.Errorf("got %+v", all)
 	}

@@ -34,7 +34,7 @@ func (s *Server) serveLaterBacklog(w http.ResponseWriter, r *http.Request) {
 	}
 	switch backlog, err := counter.LaterBacklog(r.Context(), r.URL.Query().Get("log")); {
 	case errors.Is(err, ErrElsewhere):
-		s.passOn(w, r, s.region(), nil, err)
+		s.forward(w, r, s.region(), nil, err)
 	case err != nil:
 		fail(w, err)
 	default:

@@ -51,13 +51,13 @@ func (l Login) Client(base string, secure *tls.Config) (*Client, error) {
 }
 
 // authTransport adds credentials to each request.
-type proving struct {
+type authTransport struct {
 	*http.Transport
 	login Login
 }
 
 // RoundTrip implements http.RoundTripper.
-func (p proving) RoundTrip(r *http.Request) (*http.Response, error) {
+func (p authTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	if p.login.User != "" {
 		r.SetBasicAuth(p.login.User, p.login.Password)

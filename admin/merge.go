@@ -10,7 +10,7 @@ import (
 )
 
 // peerStatus is one node's response to a request for its local Status.
-type answer struct {
+type peerStatus struct {
 	node   Node
 	status Status
 	err    error
@@ -21,8 +21,8 @@ type answer struct {
 
 // merge combines this node's Status with those of its peers. Each node is trusted only about its own region. If several
 // report the same log or link, the best-informed report wins.
-func merge(own Status, peers []Node, answers []answer) Status {
-	own, answers, closed := part(own, peers, answers)
+func merge(own Status, peers []Node, responses []peerStatus) Status {
+	own, responses, closed := splitClosed(own, peers, responses)
 	out := own
 	out.Scope = ScopeAll
 	out.Logs, out.Links, out.Retired = byNode(own.Logs, own.Node), own.namedLinks(), slices.Clone(own.Retired)
@@ -33,39 +33,39 @@ func merge(own Status, peers []Node, answers []answer) Status {
 	out.Unlisted, out.Durables = slices.Clone(own.Unlisted), slices.Clone(own.Durables)
 	out.Leafs = slices.Clone(own.Leafs)
 	answering := map[nodeID]bool{{own.Region, own.Node}: true}
-	for _, a := range answers {
+	for _, a := range responses {
 		if a.err != nil {
 			continue
 		}
 		answering[a.node.id()] = true
-		out.takeFrom(a)
+		out.mergePeer(a)
 	}
 	out.dedupeRetired()
 	out.Logs, out.Links, out.Disks = dedupeLogs(out.Logs), dedupeLinks(out.Links), dedupeDisks(out.Disks)
-	for _, st := range append([]Status{own}, statuses(answers)...) {
+	for _, st := range append([]Status{own}, statuses(responses)...) {
 		out.Problems = append(out.Problems, out.refusals(st)...)
 	}
-	out.weighRivals(answers, closed)
-	out.Regions = regionsFrom(own, withAbsent(own, peers, answers), answering)
+	out.mergeDuplicates(responses, closed)
+	out.Regions = regionsFrom(own, withAbsent(own, peers, responses), answering)
 	for i := range out.Regions {
-		if r := &out.Regions[i]; r.State == RegionUnreachable && out.hears(r.Name) &&
-			!slices.ContainsFunc(answers, func(a answer) bool { return a.quiet && a.node.Region == r.Name }) {
+		if r := &out.Regions[i]; r.State == RegionUnreachable && out.receivingFrom(r.Name) &&
+			!slices.ContainsFunc(responses, func(a peerStatus) bool { return a.quiet && a.node.Region == r.Name }) {
 			r.State = RegionSlow
 		}
 	}
 	for _, r := range out.Regions {
-		out.Problems = append(out.Problems, r.problems(answers)...)
+		out.Problems = append(out.Problems, r.problems(responses)...)
 	}
 	return out
 }
 
 // heartbeatTimeout is the time after which three heartbeats have been missed.
-const heardLately = 3 * time.Second
+const heartbeatTimeout = 3 * time.Second
 
 // receivingFrom reports whether the responding region has a live link from region.
-func (s *Status) hears(region geo.Region) bool {
+func (s *Status) receivingFrom(region geo.Region) bool {
 	return slices.ContainsFunc(s.Links, func(l Link) bool {
-		return l.From == region && l.To == s.Region && l.State == LinkStreaming && s.At.Sub(l.LastHeartbeat) < heardLately
+		return l.From == region && l.To == s.Region && l.State == LinkStreaming && s.At.Sub(l.LastHeartbeat) < heartbeatTimeout
 	})
 }
 
@@ -77,9 +77,9 @@ type nodeID struct {
 func (n Node) id() nodeID { return nodeID{n.Region, n.Name} }
 
 // withAbsent adds the brokers that other nodes of their region report as missing.
-func withAbsent(own Status, peers []Node, answers []answer) []Node {
+func withAbsent(own Status, peers []Node, responses []peerStatus) []Node {
 	peers = slices.Clone(peers)
-	for _, st := range append([]Status{own}, statuses(answers)...) {
+	for _, st := range append([]Status{own}, statuses(responses)...) {
 		for _, r := range st.Regions {
 			for _, n := range r.Nodes {
 				if r.Name == st.Region && !n.Answering && !slices.ContainsFunc(peers, func(p Node) bool { return p.id() == n.id() }) {
@@ -91,8 +91,8 @@ func withAbsent(own Status, peers []Node, answers []answer) []Node {
 	return peers
 }
 
-func statuses(answers []answer) (all []Status) {
-	for _, a := range answers {
+func statuses(responses []peerStatus) (all []Status) {
+	for _, a := range responses {
 		if a.err == nil {
 			all = append(all, a.status)
 		}
@@ -126,7 +126,7 @@ func byNode(logs []Log, node string) []Log {
 }
 
 // mergePeer adds a's data about its own region.
-func (s *Status) takeFrom(a answer) {
+func (s *Status) mergePeer(a peerStatus) {
 	for _, l := range byNode(a.status.Logs, a.node.Name) {
 		if l.Region == a.node.Region {
 			s.Logs = append(s.Logs, l)
@@ -147,25 +147,25 @@ func (s *Status) takeFrom(a answer) {
 			s.Findings = append(s.Findings, t)
 		}
 	}
-	s.takeOwn(a.node.Region, a.status.Own)
-	s.takeBuckets(a.status.Buckets)
+	s.mergeOwn(a.node.Region, a.status.Own)
+	s.mergeBuckets(a.status.Buckets)
 	own := a.node.id()
-	s.Disks = ofItself(s.Disks, a.status.Disks, own, func(d Disk) nodeID { return nodeID{d.Region, d.Node} })
-	s.Drains = ofItself(s.Drains, a.status.Drains, own, func(d Drain) nodeID { return nodeID{d.Region, d.Node} })
-	s.Twins = ofItself(s.Twins, a.status.Twins, own, func(t Twin) nodeID { return nodeID{t.Region, t.Node} })
-	s.Unlisted = ofItself(s.Unlisted, a.status.Unlisted, own, func(u Unlisted) nodeID { return nodeID{u.Region, u.Node} })
-	s.Durables = ofItself(s.Durables, a.status.Durables, own, func(d DurableName) nodeID { return nodeID{d.Region, d.Node} })
-	s.Leafs = ofItself(s.Leafs, a.status.Leafs, own, func(l Leaf) nodeID { return nodeID{l.Region, l.Node} })
-	s.Certificates = ofItself(s.Certificates, a.status.Certificates, own, func(c Certificate) nodeID { return nodeID{c.Region, c.Node} })
-	s.Configurations = ofItself(s.Configurations, a.status.Configurations, own, func(c Configuration) nodeID { return nodeID{c.Region, c.Node} })
+	s.Disks = appendOwn(s.Disks, a.status.Disks, own, func(d Disk) nodeID { return nodeID{d.Region, d.Node} })
+	s.Drains = appendOwn(s.Drains, a.status.Drains, own, func(d Drain) nodeID { return nodeID{d.Region, d.Node} })
+	s.Twins = appendOwn(s.Twins, a.status.Twins, own, func(t Twin) nodeID { return nodeID{t.Region, t.Node} })
+	s.Unlisted = appendOwn(s.Unlisted, a.status.Unlisted, own, func(u Unlisted) nodeID { return nodeID{u.Region, u.Node} })
+	s.Durables = appendOwn(s.Durables, a.status.Durables, own, func(d DurableName) nodeID { return nodeID{d.Region, d.Node} })
+	s.Leafs = appendOwn(s.Leafs, a.status.Leafs, own, func(l Leaf) nodeID { return nodeID{l.Region, l.Node} })
+	s.Certificates = appendOwn(s.Certificates, a.status.Certificates, own, func(c Certificate) nodeID { return nodeID{c.Region, c.Node} })
+	s.Configurations = appendOwn(s.Configurations, a.status.Configurations, own, func(c Configuration) nodeID { return nodeID{c.Region, c.Node} })
 	for _, p := range a.status.Problems {
 		s.Problems = append(s.Problems, fmt.Sprintf("%s/%s: %s", a.node.Region, a.node.Name, p))
 	}
 }
 
 // appendOwn appends the items that describe the node own itself.
-func ofItself[T any](all, told []T, own nodeID, of func(T) nodeID) []T {
-	for _, t := range told {
+func appendOwn[T any](all, result []T, own nodeID, of func(T) nodeID) []T {
+	for _, t := range result {
 		if of(t) == own {
 			all = append(all, t)
 		}
@@ -196,13 +196,13 @@ func regionsFrom(own Status, peers []Node, answering map[nodeID]bool) []Region {
 		r.State = RegionUp // it is responding, although gossip does not list it yet
 	}
 	for i := range regions {
-		regions[i].judge()
+		regions[i].updateState()
 	}
 	return regions
 }
 
 // updateState sorts r's nodes and derives r's state from them.
-func (r *Region) judge() {
+func (r *Region) updateState() {
 	slices.SortFunc(r.Nodes, func(a, b Node) int { return cmp.Compare(a.Name, b.Name) })
 	switch {
 	case len(r.Nodes) == 0:
@@ -214,12 +214,12 @@ func (r *Region) judge() {
 }
 
 // problems describes the nodes of r that did not respond.
-func (r Region) problems(answers []answer) []string {
+func (r Region) problems(responses []peerStatus) []string {
 	switch {
 	case r.State == RegionSlow:
 		return []string{fmt.Sprintf("%s: it is slow: it is still replicating, but none of its %d nodes responded in time, so its logs are not shown; try again, or query one of its nodes with --admin", r.Name, len(r.Nodes))}
 	case r.State == RegionUnreachable:
-		return []string{fmt.Sprintf("%s: none of its %d nodes responds, so its logs are not shown: %s", r.Name, len(r.Nodes), whyNot(r.Nodes[0], answers))}
+		return []string{fmt.Sprintf("%s: none of its %d nodes responds, so its logs are not shown: %s", r.Name, len(r.Nodes), failureReason(r.Nodes[0], responses))}
 	case r.State == RegionUnknown && !r.Stopped.IsZero():
 		return []string{fmt.Sprintf("%s: it was shut down cleanly at %s; start its nodes to resume", r.Name, r.Stopped.UTC().Format(time.RFC3339))}
 	case r.State == RegionUnknown && !r.Standing.Since.IsZero(): // it has joined before
@@ -230,16 +230,16 @@ func (r Region) problems(answers []answer) []string {
 	var out []string
 	for _, n := range r.Nodes {
 		if !n.Answering {
-			out = append(out, fmt.Sprintf("%s/%s does not respond, so its links are not shown: %s", r.Name, n.Name, whyNot(n, answers)))
+			out = append(out, fmt.Sprintf("%s/%s does not respond, so its links are not shown: %s", r.Name, n.Name, failureReason(n, responses)))
 		}
 	}
 	return out
 }
 
-func whyNot(n Node, answers []answer) string {
-	for _, a := range answers {
+func failureReason(n Node, responses []peerStatus) string {
+	for _, a := range responses {
 		if a.node.id() == n.id() {
-			return toldByNode(a.err)
+			return peerErrorText(a.err)
 		}
 	}
 	return ErrNoAnswer.Error()
@@ -266,12 +266,12 @@ func better(a, b Log) Log {
 // dedupeLogs keeps one row per log and holder, with the highest offset and the authoritative state.
 func dedupeLogs(logs []Log) []Log {
 	return dedupe(logs, func(l Log) copyOf { return copyOf{l.Stream, l.Region} }, func(a, b Log) Log {
-		newest, said := a, better(a, b)
+		newest, authoritative := a, better(a, b)
 		if b.Last > a.Last || a.Unknown {
 			newest = b
 		}
-		newest.State, newest.Problem, newest.led = said.State, said.Problem, said.led
-		newest.Opening, newest.Fenced = said.Opening, said.Fenced
+		newest.State, newest.Problem, newest.led = authoritative.State, authoritative.Problem, authoritative.led
+		newest.Opening, newest.Fenced = authoritative.Opening, authoritative.Fenced
 		if newest.Election = a.Election.merge(b.Election); newest.Election != nil {
 			newest.Copies = joinCopies(a.Copies, b.Copies)
 		}

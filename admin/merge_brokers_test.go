@@ -7,7 +7,7 @@ import (
 )
 
 // A log is open if any broker accepts writes. For a single copy, the leader's report wins.
-func TestWhatBrokersOfARegionSayTogether(t *testing.T) {
+func TestMergeLogStateAcrossBrokers(t *testing.T) {
 	kept := func(by ...string) func(*Log) { // the first leads
 		return func(l *Log) {
 			for i, name := range by {
@@ -30,11 +30,11 @@ func TestWhatBrokersOfARegionSayTogether(t *testing.T) {
 		"its master opens it":         {held("us-east", 9, kept("a"), elected, in(LogOpening)), held("us-east", 9, elected), LogOpening, ""},
 		"a slave waits for a master":  {held("us-east", 9, kept("a"), elected), held("us-east", 9, elected, in(LogWaiting)), LogOpen, ""},
 	} {
-		a, b := said("us-east", "a", c.a), said("us-east", "b", c.b)
-		for _, answers := range [][]answer{{a, b}, {b, a}} {
-			own := three()
+		a, b := reported("us-east", "a", c.a), reported("us-east", "b", c.b)
+		for _, responses := range [][]peerStatus{{a, b}, {b, a}} {
+			own := threeRegionStatus()
 			own.Region, own.Node = "eu-west", "n1"
-			out := merge(own, []Node{a.node, b.node}, answers)
+			out := merge(own, []Node{a.node, b.node}, responses)
 			if len(out.Logs) != 1 || out.Logs[0].State != c.want || c.want == LogWaiting && out.Logs[0].Problem == "" {
 				t.Errorf("%s: %+v, want %s", name, out.Logs, c.want)
 			}
@@ -47,10 +47,10 @@ func TestWhatBrokersOfARegionSayTogether(t *testing.T) {
 }
 
 // The other nodes of its region report it as missing.
-func TestABrokerThatGossipHasForgottenIsShown(t *testing.T) {
-	own := three()
+func TestBrokerMissingFromGossipIsShown(t *testing.T) {
+	own := threeRegionStatus()
 	own.Region, own.Node = "eu-west", "n1"
-	out := merge(own, []Node{peer("us-east", "a")}, []answer{said("us-east", "a", func(s *Status) {
+	out := merge(own, []Node{peer("us-east", "a")}, []peerStatus{reported("us-east", "a", func(s *Status) {
 		s.Regions = []Region{{Name: "us-east", Nodes: []Node{peer("us-east", "a"), {Region: "us-east", Name: "b"}}}}
 	})})
 	at := slices.IndexFunc(out.Regions, func(r Region) bool { return r.Name == "us-east" })

@@ -11,14 +11,14 @@ import (
 	"geomq/geo/states"
 )
 
-func said(region, name string, change func(*Status)) answer {
-	a := answer{node: peer(region, name)}
+func reported(region, name string, change func(*Status)) peerStatus {
+	a := peerStatus{node: peer(region, name)}
 	a.status.Region, a.status.Node = a.node.Region, name
 	change(&a.status)
 	return a
 }
 
-func TestTheBetterInformedNodeCounts(t *testing.T) {
+func TestMergePrefersBestInformedNode(t *testing.T) {
 	now := time.Now()
 	idle := func(s *Status) {
 		pulled("eu-west", 3, 3, nil)(s)
@@ -30,11 +30,11 @@ func TestTheBetterInformedNodeCounts(t *testing.T) {
 		s.Links[0].Since, s.Links[0].Node = now.Add(-time.Hour), "a"
 		held("eu-west", 9)(s)
 	}
-	for _, answers := range [][]answer{
-		{said("eu-west", "a", runs), said("eu-west", "b", idle)},
-		{said("eu-west", "b", idle), said("eu-west", "a", runs)},
+	for _, responses := range [][]peerStatus{
+		{reported("eu-west", "a", runs), reported("eu-west", "b", idle)},
+		{reported("eu-west", "b", idle), reported("eu-west", "a", runs)},
 	} {
-		out := merge(three(), []Node{peer("eu-west", "a"), peer("eu-west", "b")}, answers)
+		out := merge(threeRegionStatus(), []Node{peer("eu-west", "a"), peer("eu-west", "b")}, responses)
 		if len(out.Links) != 1 || out.Links[0].Node != "a" || len(out.Logs) != 1 {
 			t.Fatalf("%+v", out)
 		}
@@ -44,20 +44,20 @@ func TestTheBetterInformedNodeCounts(t *testing.T) {
 	}
 }
 
-func TestANodeSpeaksForItsOwnRegionOnly(t *testing.T) {
+func TestMergeIgnoresReportsAboutOtherRegions(t *testing.T) {
 	lies := func(s *Status) { held("us-east", 999)(s); pulled("us-east", 9, 9, nil)(s) }
-	out := merge(three(), []Node{peer("eu-west", "a")}, []answer{said("eu-west", "a", lies)})
+	out := merge(threeRegionStatus(), []Node{peer("eu-west", "a")}, []peerStatus{reported("eu-west", "a", lies)})
 	if len(out.Logs) != 0 || len(out.Links) != 0 {
 		t.Errorf("%+v", out)
 	}
 }
 
-func TestSilentNodesAndRegionsAreTold(t *testing.T) {
+func TestUnreachableNodesAndRegionsAreReported(t *testing.T) {
 	peers := []Node{peer("eu-west", "a"), peer("eu-west", "b"), peer("sa-west", "c")}
-	answers := []answer{
-		said("eu-west", "a", func(*Status) {}), {node: peers[1], err: ErrNoAnswer}, {node: peers[2], err: ErrForeign},
+	responses := []peerStatus{
+		reported("eu-west", "a", func(*Status) {}), {node: peers[1], err: ErrNoAnswer}, {node: peers[2], err: ErrForeign},
 	}
-	out := merge(three(), peers, answers)
+	out := merge(threeRegionStatus(), peers, responses)
 	var states []string
 	for _, r := range out.Regions {
 		states = append(states, fmt.Sprintf("%s %s %d", r.Name, r.State, len(r.Nodes)))
@@ -76,10 +76,10 @@ func TestSilentNodesAndRegionsAreTold(t *testing.T) {
 
 // Replication continues and only the admin API is slow.
 func TestASlowRegionIsNotDead(t *testing.T) {
-	for want, last := range map[RegionState]time.Time{RegionSlow: asked.Add(-time.Second), RegionUnreachable: asked.Add(-10 * time.Second)} {
+	for want, last := range map[RegionState]time.Time{RegionSlow: statusTime.Add(-time.Second), RegionUnreachable: statusTime.Add(-10 * time.Second)} {
 		beat := func(l *Link) { l.From, l.To, l.LastHeartbeat = "eu-west", "us-east", last }
-		own := three(pulled("us-east", 9, 9, ptr(0.0), beat))
-		out := merge(own, []Node{peer("eu-west", "a")}, []answer{{node: peer("eu-west", "a"), err: ErrNoAnswer}})
+		own := threeRegionStatus(pulled("us-east", 9, 9, ptr(0.0), beat))
+		out := merge(own, []Node{peer("eu-west", "a")}, []peerStatus{{node: peer("eu-west", "a"), err: ErrNoAnswer}})
 		out.Verdict = Judge(out)
 		if got := out.Regions[1]; got.Name != "eu-west" || got.State != want || out.Verdict.Regions[1].Safe == Safe {
 			t.Errorf("%+v, want it %s: %s", got, want, out.Verdict.Regions[1].Text)
@@ -88,7 +88,7 @@ func TestASlowRegionIsNotDead(t *testing.T) {
 }
 
 // The message distinguishes a clean shutdown, a failure and a region that never joined.
-func TestARegionThatIsNotThereIsToldAsItWent(t *testing.T) {
+func TestAbsentRegionReportsCause(t *testing.T) {
 	joined := states.Standing{State: states.Up, Since: time.Unix(1, 0)}
 	for part, r := range map[string]Region{
 		"was shut down cleanly at 2026-07-01T12:00:00Z": {Standing: joined, Stopped: time.Date(2026, 7, 1, 12, 0, 0, 0, time.UTC)},
@@ -104,15 +104,15 @@ func TestARegionThatIsNotThereIsToldAsItWent(t *testing.T) {
 
 // The log had one queue and then two. Nodes may differ in what they know, and older versions do not report the streams
 // of links.
-func TestQueuesAreToldApartByTheirStreams(t *testing.T) {
+func TestQueuesAreDistinguishedByStream(t *testing.T) {
 	first := func(l *Log) { l.Stream = "ORDERS-0@us-east" }
 	replicas := func(s *Status) {
 		pulled("eu-west", 9, 9, ptr(0.0))(s)
 		held("eu-west", 9)(s)
 		held("eu-west", 5, first)(s)
 	}
-	own := three(held("us-east", 9, func(l *Log) { l.Queue = SoleQueue }), held("us-east", 8, first))
-	out := merge(own, []Node{peer("eu-west", "a")}, []answer{said("eu-west", "a", replicas)})
+	own := threeRegionStatus(held("us-east", 9, func(l *Log) { l.Queue = SoleQueue }), held("us-east", 8, first))
+	out := merge(own, []Node{peer("eu-west", "a")}, []peerStatus{reported("eu-west", "a", replicas)})
 	if len(out.Logs) != 4 || len(out.Links) != 1 || out.Links[0].Stream != "ORDERS@us-east" {
 		t.Fatalf("%+v", out)
 	}

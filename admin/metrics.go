@@ -55,7 +55,7 @@ func counter[T any](name, help string, value func(*T) uint64) metric[T] {
 }
 
 // storedGauge is a gauge that is absent if no broker reported on the log.
-func holding(name, help string, value func(*Log) float64) metric[Log] {
+func storedGauge(name, help string, value func(*Log) float64) metric[Log] {
 	return optional(name, help, func(l *Log) (float64, bool) { return value(l), !l.Unknown })
 }
 
@@ -91,7 +91,7 @@ func scrubbed(name, help string, value func(*Scrub) uint64) metric[Log] {
 	return m
 }
 
-func truth(b bool) float64 {
+func boolToFloat(b bool) float64 {
 	if b {
 		return 1
 	}
@@ -166,7 +166,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	for _, u := range local.Unlisted {
 		out <- prometheus.MustNewConstMetric(unlistedDesc, prometheus.GaugeValue, float64(len(u.Came)), string(u.Region), u.Node)
 	}
-	for kind, n := range graveTroubles(local) {
+	for kind, n := range criticalProblems(local) {
 		out <- prometheus.MustNewConstMetric(troublesDesc, prometheus.GaugeValue, float64(n), string(kind))
 	}
 	out <- prometheus.MustNewConstMetric(lossDesc, prometheus.GaugeValue, float64(max(local.LossAccepted.Unix(), 0)))
@@ -174,7 +174,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	for _, r := range local.Regions {
 		for _, state := range states.States() {
 			if r.Configured {
-				out <- prometheus.MustNewConstMetric(regionDesc, prometheus.GaugeValue, truth(r.Standing.State == state), string(r.Name), string(state))
+				out <- prometheus.MustNewConstMetric(regionDesc, prometheus.GaugeValue, boolToFloat(r.Standing.State == state), string(r.Name), string(state))
 			}
 		}
 	}
@@ -189,7 +189,7 @@ func (d Disk) collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(diskFreeDesc, prometheus.GaugeValue, ratio, string(d.Region), d.Node)
 	}
 	for _, s := range diskStates {
-		out <- prometheus.MustNewConstMetric(diskStateDesc, prometheus.GaugeValue, truth(d.State == s), string(d.Region), d.Node, string(s))
+		out <- prometheus.MustNewConstMetric(diskStateDesc, prometheus.GaugeValue, boolToFloat(d.State == s), string(d.Region), d.Node, string(s))
 	}
 }
 
@@ -202,7 +202,7 @@ func send[T any](out chan<- prometheus.Metric, metrics []metric[T], row *T, valu
 }
 
 // criticalProblems counts the problems that should alert, by kind, including zero counts.
-func graveTroubles(local Status) map[TroubleKind]int {
+func criticalProblems(local Status) map[TroubleKind]int {
 	count := map[TroubleKind]int{}
 	for _, kind := range troubleKinds {
 		count[kind] = 0
@@ -216,11 +216,11 @@ func graveTroubles(local Status) map[TroubleKind]int {
 // Waking returns the critical problems, which should page an operator. It excludes logs that are closed because their
 // region is drained.
 func (s *Status) Waking() []Trouble {
-	return append(slices.DeleteFunc(troubles(*s), func(t Trouble) bool { return !t.Grave || t.Kind == TroubleLog && s.handsOver(t.Region) }), s.risks()...)
+	return append(slices.DeleteFunc(findProblems(*s), func(t Trouble) bool { return !t.Grave || t.Kind == TroubleLog && s.draining(t.Region) }), s.risks()...)
 }
 
 // draining reports whether region is draining or drained.
-func (s *Status) handsOver(region geo.Region) bool {
+func (s *Status) draining(region geo.Region) bool {
 	return slices.ContainsFunc(s.Regions, func(r Region) bool {
 		return r.Name == region && (r.Standing.State == states.Draining || r.Standing.State == states.Drained)
 	})

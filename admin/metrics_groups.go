@@ -35,11 +35,11 @@ var groupMetrics = []groupMetric{
 	ofGroup("geomq_group_expired_entries", "Entries that retention removed before the group acknowledged them, until the loss is accepted.", prometheus.GaugeValue,
 		func(p *GroupPart) float64 { return float64(p.Expired) }),
 	ofGroup("geomq_group_stuck", "Whether the group is blocked or cannot store a dead letter (1) or not (0).", prometheus.GaugeValue,
-		func(p *GroupPart) float64 { return truth(p.Stuck != "") }),
+		func(p *GroupPart) float64 { return boolToFloat(p.Stuck != "") }),
 	ofGroup("geomq_group_done_offset", "Committed offset of the group.", prometheus.GaugeValue,
 		func(p *GroupPart) float64 { return float64(p.Floor) }),
 	ofGroup("geomq_group_members", "Whether the group has active or waiting members in any region (1) or not (0).", prometheus.GaugeValue,
-		func(p *GroupPart) float64 { return truth(len(p.Members) > 0) }),
+		func(p *GroupPart) float64 { return boolToFloat(len(p.Members) > 0) }),
 	ofGroup("geomq_group_moves_total", "Times the log was reassigned to another region.", prometheus.CounterValue,
 		func(p *GroupPart) float64 { return float64(p.Turn) }),
 	ofGroup("geomq_group_again_total", "Offsets that this node redelivered although another region had processed them.", prometheus.CounterValue,
@@ -52,11 +52,11 @@ var groupMetrics = []groupMetric{
 
 // collectGroups exports the groups' progress in this region only.
 func collectGroups(backend Backend, local *Status, out chan<- prometheus.Metric) {
-	keeper, ok := backend.(GroupKeeper)
+	service, ok := backend.(GroupKeeper)
 	if !ok {
 		return
 	}
-	groups, err := keeper.Groups(context.Background())
+	groups, err := service.Groups(context.Background())
 	if err != nil {
 		return
 	}

@@ -3,14 +3,14 @@ package admin
 import "github.com/prometheus/client_golang/prometheus"
 
 var logMetrics = []metric[Log]{
-	holding("geomq_log_first_offset", "Oldest offset of the log in the region.", func(l *Log) float64 { return float64(l.First) }),
-	holding("geomq_log_last_offset", "Newest offset of the log in the region.", func(l *Log) float64 { return float64(l.Last) }),
-	holding("geomq_log_sealed_offset", "Last offset that a seal covers.", func(l *Log) float64 { return float64(l.SealedTo) }),
-	holding("geomq_log_entries", "Entries of the log stored in the region.", func(l *Log) float64 { return float64(l.Entries) }),
-	holding("geomq_log_bytes", "Bytes of the log stored in the region.", func(l *Log) float64 { return float64(l.Bytes) }),
-	holding("geomq_log_epoch", "Number of the newest epoch.", func(l *Log) float64 { return float64(l.Epoch) }),
-	gauge("geomq_log_open", "Whether the log accepts entries (1) or not (0).", func(l *Log) float64 { return truth(l.State == LogOpen) }),
-	holding("geomq_log_holes", "Offsets between the first and the last that hold no entry for a recorded reason.", func(l *Log) float64 { return float64(l.Holes) }),
+	storedGauge("geomq_log_first_offset", "Oldest offset of the log in the region.", func(l *Log) float64 { return float64(l.First) }),
+	storedGauge("geomq_log_last_offset", "Newest offset of the log in the region.", func(l *Log) float64 { return float64(l.Last) }),
+	storedGauge("geomq_log_sealed_offset", "Last offset that a seal covers.", func(l *Log) float64 { return float64(l.SealedTo) }),
+	storedGauge("geomq_log_entries", "Entries of the log stored in the region.", func(l *Log) float64 { return float64(l.Entries) }),
+	storedGauge("geomq_log_bytes", "Bytes of the log stored in the region.", func(l *Log) float64 { return float64(l.Bytes) }),
+	storedGauge("geomq_log_epoch", "Number of the newest epoch.", func(l *Log) float64 { return float64(l.Epoch) }),
+	gauge("geomq_log_open", "Whether the log accepts entries (1) or not (0).", func(l *Log) float64 { return boolToFloat(l.State == LogOpen) }),
+	storedGauge("geomq_log_holes", "Offsets between the first and the last that hold no entry for a recorded reason.", func(l *Log) float64 { return float64(l.Holes) }),
 	gauge("geomq_log_lacking_offsets", "Offsets without an entry and without a reason.", func(l *Log) float64 { return float64(l.Lacking.Len()) }),
 	gauge("geomq_log_damaged_offsets", "Offsets in blocks that do not match their seal.", func(l *Log) float64 { return float64(l.Damaged.Len()) }),
 	gauge("geomq_log_gap_offsets", "Offsets whose loss an operator accepted for this holder.", func(l *Log) float64 { return float64(l.Gaps.Len()) }),
@@ -26,9 +26,9 @@ var logMetrics = []metric[Log]{
 }
 
 var linkMetrics = []metric[Link]{
-	gauge("geomq_link_up", "Whether the link is streaming.", func(l *Link) float64 { return truth(l.State == LinkStreaming) }),
-	gauge("geomq_link_halted", "Whether the link waits for an operator.", func(l *Link) float64 { return truth(l.State == LinkHalted) }),
-	gauge("geomq_link_paused", "Whether an operator has paused the link.", func(l *Link) float64 { return truth(l.Cause == LinkPaused) }),
+	gauge("geomq_link_up", "Whether the link is streaming.", func(l *Link) float64 { return boolToFloat(l.State == LinkStreaming) }),
+	gauge("geomq_link_halted", "Whether the link waits for an operator.", func(l *Link) float64 { return boolToFloat(l.State == LinkHalted) }),
+	gauge("geomq_link_paused", "Whether an operator has paused the link.", func(l *Link) float64 { return boolToFloat(l.Cause == LinkPaused) }),
 	gauge("geomq_link_applied_offset", "Newest offset that the replica has.", func(l *Link) float64 { return float64(l.Applied) }),
 	gauge("geomq_link_head_offset", "Newest known offset at the source.", func(l *Link) float64 { return float64(l.Head) }),
 	optional("geomq_link_lag_entries", "Replication lag in entries; absent if the head is stale.", func(l *Link) (float64, bool) { return known(l.LagEntries) }),
@@ -49,7 +49,7 @@ var linkMetrics = []metric[Link]{
 	counter("geomq_link_seals_total", "Seals verified successfully.", func(l *Link) uint64 { return l.Seals }),
 	counter("geomq_link_reconnects_total", "Times the link reconnected.", func(l *Link) uint64 { return l.Reconnects }),
 	counter("geomq_link_holder_switches_total", "Times the link changed its source.", func(l *Link) uint64 { return l.Switches }),
-	gauge("geomq_link_relayed", "Whether the link's source is a holder other than the origin.", func(l *Link) float64 { return truth(l.From != l.Origin) }),
+	gauge("geomq_link_relayed", "Whether the link's source is a holder other than the origin.", func(l *Link) float64 { return boolToFloat(l.From != l.Origin) }),
 	gauge("geomq_link_missing_offsets", "Offsets that a halted link cannot get from any holder.", func(l *Link) float64 { return float64(l.Missing.Len()) }),
 }
 

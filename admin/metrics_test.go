@@ -78,7 +78,7 @@ func TestMetricsKeepTheirNamesAndTheConventions(t *testing.T) {
 	}
 }
 
-func TestWhatIsUnknownIsAbsentAndNotZero(t *testing.T) {
+func TestUnknownMetricsAreAbsent(t *testing.T) {
 	b := full()
 	b.status.Links[0].LagEntries, b.status.Links[0].LagBytes, b.status.Links[0].LagSeconds = nil, nil, nil
 	b.status.Logs[0].Ledger, b.status.Logs[0].Scrub, b.status.Disks[0].Total = nil, nil, 0
@@ -89,7 +89,7 @@ func TestWhatIsUnknownIsAbsentAndNotZero(t *testing.T) {
 	}
 }
 
-func TestFiguresAndLabels(t *testing.T) {
+func TestMetricValuesAndLabels(t *testing.T) {
 	want := `
 # HELP geomq_disk_state Whether the node's disk is in this state (1) or not (0).
 # TYPE geomq_disk_state gauge

@@ -20,18 +20,18 @@ type operator struct {
 	events []Event
 	kept   []OrderRecord
 	// polled is closed on the next read of the events.
-	looked chan struct{}
+	polled chan struct{}
 }
 
 // nextPoll returns a channel that is closed on the next read of the events.
-func (o *operator) asked() <-chan struct{} {
+func (o *operator) nextPoll() <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.looked = make(chan struct{})
-	return o.looked
+	o.polled = make(chan struct{})
+	return o.polled
 }
 
-func (o *operator) note(ctx context.Context, order Order, report Report) (Outcome, error) {
+func (o *operator) record(ctx context.Context, order Order, report Report) (Outcome, error) {
 	o.mu.Lock()
 	o.orders = append(o.orders, order)
 	do := o.do
@@ -49,62 +49,62 @@ func (o *operator) KeepOrder(r OrderRecord) {
 	o.kept = append(o.kept, r)
 }
 
-func (o *operator) took() []Order { o.mu.Lock(); defer o.mu.Unlock(); return o.orders }
+func (o *operator) received() []Order { o.mu.Lock(); defer o.mu.Unlock(); return o.orders }
 
 func (o *operator) DrainRegion(ctx context.Context, order DrainRegionOrder, report Report) (Outcome, error) {
-	return o.note(ctx, order, report)
+	return o.record(ctx, order, report)
 }
 
 func (o *operator) AddRegion(ctx context.Context, order AddRegionOrder, report Report) (Outcome, error) {
-	return o.note(ctx, order, report)
+	return o.record(ctx, order, report)
 }
 
 func (o *operator) RemoveRegion(ctx context.Context, order RemoveRegionOrder, report Report) (Outcome, error) {
-	return o.note(ctx, order, report)
+	return o.record(ctx, order, report)
 }
 
 func (o *operator) RebuildRegion(ctx context.Context, order RebuildRegionOrder, report Report) (Outcome, error) {
-	return o.note(ctx, order, report)
+	return o.record(ctx, order, report)
 }
 
 func (o *operator) Failover(ctx context.Context, order FailoverOrder, report Report) (Outcome, error) {
-	return o.note(ctx, order, report)
+	return o.record(ctx, order, report)
 }
 
 func (o *operator) Failback(ctx context.Context, order FailbackOrder, report Report) (Outcome, error) {
-	return o.note(ctx, order, report)
+	return o.record(ctx, order, report)
 }
 
 func (o *operator) Purge(ctx context.Context, order PurgeOrder, report Report) (Outcome, error) {
-	return o.note(ctx, order, report)
+	return o.record(ctx, order, report)
 }
 
 func (o *operator) Delete(ctx context.Context, order DeleteOrder, report Report) (Outcome, error) {
-	return o.note(ctx, order, report)
+	return o.record(ctx, order, report)
 }
 
 func (o *operator) Repair(ctx context.Context, order RepairOrder, report Report) (Outcome, error) {
-	return o.note(ctx, order, report)
+	return o.record(ctx, order, report)
 }
 
 func (o *operator) AcceptGap(ctx context.Context, order AcceptGapOrder, report Report) (Outcome, error) {
-	return o.note(ctx, order, report)
+	return o.record(ctx, order, report)
 }
 
 func (o *operator) Admit(ctx context.Context, order AdmitOrder, report Report) (Outcome, error) {
-	return o.note(ctx, order, report)
+	return o.record(ctx, order, report)
 }
 
 func (o *operator) Even(ctx context.Context, order EvenOrder, report Report) (Outcome, error) {
-	return o.note(ctx, order, report)
+	return o.record(ctx, order, report)
 }
 
 func (o *operator) Queues(ctx context.Context, order QueuesOrder, report Report) (Outcome, error) {
-	return o.note(ctx, order, report)
+	return o.record(ctx, order, report)
 }
 
 func (o *operator) Republish(ctx context.Context, order RepublishOrder, report Report) (Outcome, error) {
-	return o.note(ctx, order, report)
+	return o.record(ctx, order, report)
 }
 
 // LedgerEntries uses the number of preceding records as its cursor.
@@ -146,9 +146,9 @@ func (o *operator) LedgerEntry(_ context.Context, id string) (LedgerEntry, error
 func (o *operator) Events(_ context.Context, after EventCursor, limit int) (EventPage, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.looked != nil {
-		close(o.looked)
-		o.looked = nil
+	if o.polled != nil {
+		close(o.polled)
+		o.polled = nil
 	}
 	page := EventPage{Next: EventCursor{}}
 	for region, offset := range after {
@@ -166,7 +166,7 @@ func (o *operator) Events(_ context.Context, after EventCursor, limit int) (Even
 	return page, nil
 }
 
-func (o *operator) happen(events ...Event) {
+func (o *operator) addEvents(events ...Event) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.events = append(o.events, events...)
@@ -198,21 +198,21 @@ func (l *lines) Write(p []byte) (int, error) { l.written += string(p); return le
 func (l *lines) WriteHeader(int)             {}
 
 func (o *operator) SetLinks(ctx context.Context, order SetLinksOrder, report Report) (Outcome, error) {
-	return o.note(ctx, order, report)
+	return o.record(ctx, order, report)
 }
 
 func (o *operator) PauseLinks(ctx context.Context, order PauseLinksOrder, report Report) (Outcome, error) {
-	return o.note(ctx, order, report)
+	return o.record(ctx, order, report)
 }
 
 func (o *operator) CreateBucket(ctx context.Context, order CreateBucketOrder, report Report) (Outcome, error) {
-	return o.note(ctx, order, report)
+	return o.record(ctx, order, report)
 }
 
 func (o *operator) MoveBucket(ctx context.Context, order MoveBucketOrder, report Report) (Outcome, error) {
-	return o.note(ctx, order, report)
+	return o.record(ctx, order, report)
 }
 
 func (o *operator) DeleteBucket(ctx context.Context, order DeleteBucketOrder, report Report) (Outcome, error) {
-	return o.note(ctx, order, report)
+	return o.record(ctx, order, report)
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // copying returns a node that replicates the other two regions' logs, with the given lag for us-east's.
-func copying(region geo.Region, lag float64, change ...func(*Link)) *lively {
+func copying(region geo.Region, lag float64, change ...func(*Link)) *activeNode {
 	b := orders(region, 9)
 	for _, origin := range []geo.Region{"us-east", "eu-west", "ap-south"} {
 		if origin == region {
@@ -30,16 +30,16 @@ func copying(region geo.Region, lag float64, change ...func(*Link)) *lively {
 		}
 		pulled(region, 9, 9, &seconds, changes...)(&b.status)
 	}
-	return &lively{node: b, began: time.Now()}
+	return &activeNode{node: b, began: time.Now()}
 }
 
 // activeNode is a node whose region receives messages continuously.
-type lively struct {
+type activeNode struct {
 	*node
 	began time.Time
 }
 
-func (b *lively) Local() Status {
+func (b *activeNode) Local() Status {
 	s := b.node.Local()
 	s.At, s.Logs, s.Links = time.Now(), append([]Log{}, s.Logs...), append([]Link{}, s.Links...)
 	rate := map[geo.Region]float64{"us-east": 1410, "eu-west": 620, "ap-south": 95}
@@ -80,7 +80,7 @@ func threeRegions(t *testing.T, others map[geo.Region]Backend, change ...func(*C
 	return serve(t, us, change...)
 }
 
-func TestSlowThePageInABrowser(t *testing.T) {
+func TestSlowDashboardInBrowser(t *testing.T) {
 	capped := func(l *Link) { l.MaxRate, l.HeldBack = 5e6, HeldByCap }
 	halted := func(l *Link) { l.State, l.Reason = LinkHalted, `<img src=x onerror="document.title='taken'">` }
 	b := browse(t)
@@ -116,10 +116,10 @@ func TestSlowThePageInABrowser(t *testing.T) {
 }
 
 // The test also covers browser login while unlisted users are still allowed.
-func TestSlowWhoMayOnlyLookSeesNoButtons(t *testing.T) {
+func TestSlowViewerSeesNoButtons(t *testing.T) {
 	b := browse(t)
 	for _, refuse := range []bool{true, false} {
-		url := threeRegions(t, map[geo.Region]Backend{"eu-west": copying("eu-west", 0.4), "ap-south": copying("ap-south", 0.6)}, newStaff(t, refuse, everybody).guards).URL()
+		url := threeRegions(t, map[geo.Region]Backend{"eu-west": copying("eu-west", 0.4), "ap-south": copying("ap-south", 0.6)}, newTestUsers(t, refuse, allRoles).configure).URL()
 		path := map[bool]string{true: "/", false: "/login"}[refuse]
 		for user, buttons := range map[string]bool{"viewer": false, "operator": true} {
 			b.open(strings.Replace(url, "://", "://"+user+":"+user+"@", 1)+path, 1240, "en", "light")
@@ -133,15 +133,15 @@ func TestSlowWhoMayOnlyLookSeesNoButtons(t *testing.T) {
 }
 
 // activeOperator is an activeNode that runs operations.
-type ordered struct {
+type activeOperator struct {
 	*operator
-	lively *lively
+	activeNode *activeNode
 }
 
-func (o *ordered) Local() Status { return o.lively.Local() }
+func (o *activeOperator) Local() Status { return o.activeNode.Local() }
 
 // A risky limit requires typing the region's name, and removing a limit shows how to restore it.
-func TestSlowACapInABrowser(t *testing.T) {
+func TestSlowRateLimitInBrowser(t *testing.T) {
 	const danger, again = "no other region has them", "geomq link set us-east:ap-south --max-rate 5MB/s --until 2100-01-02T06:00:00Z --reason 'backup'"
 	ap := copying("ap-south", 0.4)
 	var given SetLinksOrder
@@ -161,7 +161,7 @@ func TestSlowACapInABrowser(t *testing.T) {
 		return Outcome{Text: "so it is", Undo: []string{again}}, nil
 	}
 	b := browse(t)
-	taking := &ordered{operator: &operator{node: ap.node, do: do}, lively: ap}
+	taking := &activeOperator{operator: &operator{node: ap.node, do: do}, activeNode: ap}
 	b.open(threeRegions(t, map[geo.Region]Backend{"eu-west": copying("eu-west", 0.3), "ap-south": taking}).URL(), 1240, "en", "light")
 	b.until("desk && desk.copies.length > 5")
 	b.js("chosen = 'us-east → ap-south'; draw()")
@@ -207,7 +207,7 @@ func TestSlowACapInABrowser(t *testing.T) {
 }
 
 // This test takes the screenshots for the documentation. With GEOMQ_SHOTS=1 it replaces those in docs/images.
-func TestSlowPicturesOfThePage(t *testing.T) {
+func TestSlowDashboardScreenshots(t *testing.T) {
 	dir := t.TempDir()
 	if os.Getenv("GEOMQ_SHOTS") != "" {
 		dir = filepath.Join("..", "docs", "images")

@@ -51,8 +51,8 @@ func (s *Server) serveReach(w http.ResponseWriter, r *http.Request) {
 	reacher, able := s.cfg.Backend.(Reacher)
 	q := r.URL.Query()
 	switch {
-	case !askerOf(r.Context()).node:
-		refuse(w, http.StatusForbidden, codeForbidden, "only nodes of this deployment, with the same gossip.key, may make this request")
+	case !callerOf(r.Context()).node:
+		writeError(w, http.StatusForbidden, codeForbidden, "only nodes of this deployment, with the same gossip.key, may make this request")
 	case !able:
 		fail(w, fmt.Errorf("%w: this node does not support connectivity checks", ErrNotReady))
 	default:

@@ -15,7 +15,7 @@ func (reaching) Reach(_ context.Context, to Ports) Reached {
 }
 
 // Other callers could use it to scan the node's network.
-func TestOnlyNodesHavePortsTried(t *testing.T) {
+func TestReachIsRestrictedToNodes(t *testing.T) {
 	s := serve(t, reaching{orders("us-east", 1)}, func(cfg *Config) { cfg.Secret = []byte("ours") })
 	for name, login := range map[string]Login{"node": {Secret: []byte("ours")}, "other key": {Secret: []byte("theirs")}, "somebody": {}} {
 		c, err := login.Client(s.URL(), nil)

@@ -59,7 +59,7 @@ func (s *Status) addRetired(byStream map[string]*evidence) {
 }
 
 // allResponded reports whether all configured regions responded.
-func (s *Status) everybodySpoke() bool {
+func (s *Status) allResponded() bool {
 	return s.Scope == ScopeAll && !slices.ContainsFunc(s.Regions, func(r Region) bool { return r.Configured && r.State != RegionUp })
 }
 
@@ -107,7 +107,7 @@ func (s *Status) retired() (all []Trouble) {
 
 // onlyThere counts the entries of a retired log that only its origin has. It returns 0 unless all regions responded.
 func (s *Status) onlyThere(l *Log) uint64 {
-	if l.Region != l.Origin || !s.everybodySpoke() {
+	if l.Region != l.Origin || !s.allResponded() {
 		return 0
 	}
 	last := l.First - 1
@@ -123,7 +123,7 @@ func (s *Status) onlyThere(l *Log) uint64 {
 }
 
 func (f *leftover) sentence(log geo.LogName, region geo.Region) string {
-	text := fmt.Sprintf("%s still stores %s of %s, which it is not configured to hold: %s; ", region, geo.Entries(f.entries), namedOf(f.streams), f.why)
+	text := fmt.Sprintf("%s still stores %s of %s, which it is not configured to hold: %s; ", region, geo.Entries(f.entries), joinNames(f.streams), f.why)
 	if f.alone > 0 {
 		return text + fmt.Sprintf("%s in no other region: to replicate them, assign %s to %s in all configurations again, start the nodes, and before removing it run: geomq log retire %s --region %s",
 			countedAre(f.alone), log, region, log, region)

@@ -17,7 +17,7 @@ func left(origin, region geo.Region, last geo.Offset) func(*Status) {
 	}
 }
 
-func TestWhatIsRetiredCounts(t *testing.T) {
+func TestAssessmentIncludesRetiredLogs(t *testing.T) {
 	silent := func(s *Status) { s.Regions[1].State = RegionUnreachable }
 	for name, c := range map[string]struct {
 		status Status
@@ -25,16 +25,16 @@ func TestWhatIsRetiredCounts(t *testing.T) {
 		safe   Safety
 		lost   uint64
 	}{
-		"kept only at its origin":                   {three(left("us-east", "us-east", 7)), "us-east", Unsafe, 7},
-		"behind elsewhere":                          {three(left("us-east", "us-east", 7), left("us-east", "eu-west", 5)), "us-east", Unsafe, 2},
-		"elsewhere, too":                            {three(left("us-east", "us-east", 7), left("us-east", "eu-west", 7)), "us-east", Safe, 0},
-		"empty":                                     {three(left("us-east", "us-east", 0)), "us-east", Safe, 0},
-		"kept only by a region that copied it":      {three(left("us-east", "eu-west", 7)), "eu-west", Unsafe, 7},
-		"which does not endanger the origin":        {three(left("us-east", "eu-west", 7)), "us-east", Safe, 0},
-		"kept by two that copied it":                {three(left("us-east", "eu-west", 7), left("us-east", "ap-south", 7)), "eu-west", Safe, 0},
-		"perhaps in a region that does not answer":  {three(silent, left("us-east", "us-east", 7)), "us-east", Uncertain, 7},
-		"an old copy of a log that is written":      {three(held("us-east", 9), left("us-east", "ap-south", 9)), "us-east", Uncertain, 9},
-		"a view, which can be made again, is alone": {three(left("all", "us-east", 9)), "us-east", Safe, 0},
+		"kept only at its origin":                   {threeRegionStatus(left("us-east", "us-east", 7)), "us-east", Unsafe, 7},
+		"behind elsewhere":                          {threeRegionStatus(left("us-east", "us-east", 7), left("us-east", "eu-west", 5)), "us-east", Unsafe, 2},
+		"elsewhere, too":                            {threeRegionStatus(left("us-east", "us-east", 7), left("us-east", "eu-west", 7)), "us-east", Safe, 0},
+		"empty":                                     {threeRegionStatus(left("us-east", "us-east", 0)), "us-east", Safe, 0},
+		"kept only by a region that copied it":      {threeRegionStatus(left("us-east", "eu-west", 7)), "eu-west", Unsafe, 7},
+		"which does not endanger the origin":        {threeRegionStatus(left("us-east", "eu-west", 7)), "us-east", Safe, 0},
+		"kept by two that copied it":                {threeRegionStatus(left("us-east", "eu-west", 7), left("us-east", "ap-south", 7)), "eu-west", Safe, 0},
+		"perhaps in a region that does not answer":  {threeRegionStatus(silent, left("us-east", "us-east", 7)), "us-east", Uncertain, 7},
+		"an old copy of a log that is written":      {threeRegionStatus(held("us-east", 9), left("us-east", "ap-south", 9)), "us-east", Uncertain, 9},
+		"a view, which can be made again, is alone": {threeRegionStatus(left("all", "us-east", 9)), "us-east", Safe, 0},
 	} {
 		for _, v := range Judge(c.status).Regions {
 			if v.Region == c.region && (v.Safe != c.safe || v.Entries != c.lost) {
@@ -44,31 +44,31 @@ func TestWhatIsRetiredCounts(t *testing.T) {
 	}
 }
 
-func TestWhatARegionIsNotToHaveIsNamed(t *testing.T) {
-	all := Judge(three(held("us-east", 7), left("us-east", "ap-south", 7), left("ap-south", "ap-south", 2), left("ap-south", "us-east", 2), left("us-east", "eu-west", 0), left("gone", "eu-west", 5))).Troubles
+func TestUnconfiguredLogsAreReported(t *testing.T) {
+	all := Judge(threeRegionStatus(held("us-east", 7), left("us-east", "ap-south", 7), left("ap-south", "ap-south", 2), left("ap-south", "us-east", 2), left("us-east", "eu-west", 0), left("gone", "eu-west", 5))).Troubles
 	if len(all) != 1 || all[0].Grave || !strings.Contains(all[0].Text, "9 entries") || !strings.HasSuffix(all[0].Text, "geomq log remove ORDERS --region ap-south") {
 		t.Errorf("%+v", all)
 	}
 }
 
 // Entries from a removed origin are part of a log that the region holds, so no removal is suggested.
-func TestARegionKeepsWhatAFormerRegionWrote(t *testing.T) {
-	all := Judge(three(held("us-east", 3), held("eu-west", 3), left("ap-south", "us-east", 7), left("ap-south", "eu-west", 7), left("ap-south", "ap-south", 7))).Troubles
+func TestEntriesOfRemovedOriginAreKept(t *testing.T) {
+	all := Judge(threeRegionStatus(held("us-east", 3), held("eu-west", 3), left("ap-south", "us-east", 7), left("ap-south", "eu-west", 7), left("ap-south", "ap-south", 7))).Troubles
 	if len(all) != 1 || !strings.HasPrefix(all[0].Text, "ap-south still stores 7 entries of ORDERS@ap-south, ") {
 		t.Errorf("%+v", all)
 	}
 }
 
 // Replication is suggested before removal.
-func TestWhatOnlyAFormerRegionHas(t *testing.T) {
-	all := Judge(three(held("us-east", 3), left("ap-south", "us-east", 5), left("ap-south", "ap-south", 7))).Troubles
+func TestUnreplicatedEntriesOfRemovedOriginAreReported(t *testing.T) {
+	all := Judge(threeRegionStatus(held("us-east", 3), left("ap-south", "us-east", 5), left("ap-south", "ap-south", 7))).Troubles
 	if len(all) != 1 || !strings.Contains(all[0].Text, "2 entries are in no other region") || !strings.HasSuffix(all[0].Text, "geomq log retire ORDERS --region ap-south") {
 		t.Errorf("%+v", all)
 	}
 }
 
-func TestANodeThatLacksALogInItsConfigurationDoesNotSpeakForItsRegion(t *testing.T) {
-	s := three(held("us-east", 7), left("us-east", "us-east", 7), left("us-east", "ap-south", 7), left("us-east", "ap-south", 5))
+func TestLogIsNotRetiredIfAnyNodeConfiguresIt(t *testing.T) {
+	s := threeRegionStatus(held("us-east", 7), left("us-east", "us-east", 7), left("us-east", "ap-south", 7), left("us-east", "ap-south", 5))
 	s.dedupeRetired()
 	if len(s.Retired) != 1 || s.Retired[0].Region != "ap-south" || s.Retired[0].Last != 7 {
 		t.Errorf("%+v", s.Retired)

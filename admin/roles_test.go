@@ -21,18 +21,18 @@ import (
 )
 
 // testUsers is a users file in which each password equals the user name.
-type staff struct {
+type testUsers struct {
 	atomic.Pointer[users.Directory]
 }
 
-func newStaff(t *testing.T, refuse bool, roles map[string]users.Role) *staff {
+func newTestUsers(t *testing.T, refuse bool, roles map[string]users.Role) *testUsers {
 	t.Helper()
-	s := &staff{}
+	s := &testUsers{}
 	s.list(t, refuse, roles)
 	return s
 }
 
-func (s *staff) list(t *testing.T, refuse bool, roles map[string]users.Role) {
+func (s *testUsers) list(t *testing.T, refuse bool, roles map[string]users.Role) {
 	t.Helper()
 	var all []users.User
 	for name, role := range roles {
@@ -50,9 +50,11 @@ func (s *staff) list(t *testing.T, refuse bool, roles map[string]users.Role) {
 }
 
 // configure makes a server use the file and a shared node secret.
-func (s *staff) guards(cfg *Config) { cfg.Users, cfg.Secret = s.Load, []byte("of the deployment") }
+func (s *testUsers) configure(cfg *Config) {
+	cfg.Users, cfg.Secret = s.Load, []byte("of the deployment")
+}
 
-var everybody = map[string]users.Role{"app": "", "viewer": users.View, "operator": users.Operate, "root": users.Admin}
+var allRoles = map[string]users.Role{"app": "", "viewer": users.View, "operator": users.Operate, "root": users.Admin}
 
 // as returns a client that logs in as name.
 func as(t *testing.T, s *Server, name string) *Client {
@@ -66,12 +68,12 @@ func as(t *testing.T, s *Server, name string) *Client {
 }
 
 // The test covers every route in routes.go, so that none is left open by mistake.
-func TestEachRouteTakesARole(t *testing.T) {
+func TestEachRouteRequiresARole(t *testing.T) {
 	source, err := os.ReadFile("routes.go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := serve(t, &operator{node: orders("us-east", 5)}, newStaff(t, true, everybody).guards)
+	s := serve(t, &operator{node: orders("us-east", 5)}, newTestUsers(t, true, allRoles).configure)
 	ask := func(path, user string) int {
 		method, order := http.MethodGet, strings.HasPrefix(path, orderPath)
 		if order {
@@ -128,8 +130,8 @@ func TestEachRouteTakesARole(t *testing.T) {
 	}
 }
 
-func TestARefusalNamesWhoMay(t *testing.T) {
-	s := serve(t, &operator{node: orders("us-east", 5)}, newStaff(t, true, everybody).guards)
+func TestDenialNamesAuthorizedUsers(t *testing.T) {
+	s := serve(t, &operator{node: orders("us-east", 5)}, newTestUsers(t, true, allRoles).configure)
 	_, err := as(t, s, "operator").Do(t.Context(), purge, nil)
 	if !errors.Is(err, ErrForbidden) || !strings.Contains(err.Error(), "operator has the role operate, but log purge requires the role admin; ask root") {
 		t.Errorf("%v", err)
@@ -140,11 +142,11 @@ func TestARefusalNamesWhoMay(t *testing.T) {
 }
 
 // Unlisted callers keep access until the file refuses them. A removed user is rejected immediately.
-func TestUsersComeInStepByStep(t *testing.T) {
-	file, b := newStaff(t, false, everybody), &operator{node: orders("us-east", 5)}
-	s := serve(t, b, file.guards)
-	stranger, root := dial(t, s.URL()), as(t, s, "root")
-	for _, c := range []*Client{stranger, root} {
+func TestUsersFileRollout(t *testing.T) {
+	file, b := newTestUsers(t, false, allRoles), &operator{node: orders("us-east", 5)}
+	s := serve(t, b, file.configure)
+	anonymous, root := dial(t, s.URL()), as(t, s, "root")
+	for _, c := range []*Client{anonymous, root} {
 		if _, err := c.Do(t.Context(), purge, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -153,15 +155,15 @@ func TestUsersComeInStepByStep(t *testing.T) {
 		t.Errorf("%+v", b.kept)
 	}
 	file.list(t, true, map[string]users.Role{"viewer": users.View})
-	for _, c := range []*Client{stranger, root} {
+	for _, c := range []*Client{anonymous, root} {
 		if _, err := c.Do(t.Context(), purge, nil); !errors.Is(err, ErrForbidden) {
 			t.Errorf("%v", err)
 		}
 	}
-	if err := stranger.Ready(t.Context()); err != nil {
+	if err := anonymous.Ready(t.Context()); err != nil {
 		t.Errorf("health checks need no login: %v", err)
 	}
-	b.tell(Status{Region: "us-east", Node: "n1", Unlisted: []Unlisted{{Region: "us-east", Node: "n1", Refuses: true}}})
+	b.setStatus(Status{Region: "us-east", Node: "n1", Unlisted: []Unlisted{{Region: "us-east", Node: "n1", Refuses: true}}})
 	st, err := as(t, s, "viewer").Status(t.Context(), ScopeLocal)
 	if err != nil || len(st.Unlisted[0].Came) != 1 || len(st.Unlisted[0].Refused) != 2 || !slices.ContainsFunc(st.Unlisted[0].Refused, func(v Visitor) bool { return v.User == "root" }) {
 		t.Errorf("%v: unlisted callers are not reported: %+v", err, st.Unlisted)
@@ -169,9 +171,9 @@ func TestUsersComeInStepByStep(t *testing.T) {
 }
 
 // The executing node authorizes the original user, and only a node may assert a user.
-func TestAnOrderThatIsPassedOnIsStillItsUsers(t *testing.T) {
-	all, here, there := operators("us-east", "eu-west"), newStaff(t, true, everybody), newStaff(t, true, everybody)
-	servers := map[geo.Region]*Server{"us-east": serve(t, all["us-east"], there.guards), "eu-west": serve(t, all["eu-west"], here.guards)}
+func TestForwardedOperationKeepsItsUser(t *testing.T) {
+	all, here, there := operators("us-east", "eu-west"), newTestUsers(t, true, allRoles), newTestUsers(t, true, allRoles)
+	servers := map[geo.Region]*Server{"us-east": serve(t, all["us-east"], there.configure), "eu-west": serve(t, all["eu-west"], here.configure)}
 	introduce(all, servers)
 	root := as(t, servers["eu-west"], "root")
 	if _, err := root.Do(t.Context(), purge, nil); err != nil {
@@ -187,7 +189,7 @@ func TestAnOrderThatIsPassedOnIsStillItsUsers(t *testing.T) {
 	if _, err := root.Do(t.Context(), purge, nil); !errors.Is(err, ErrForbidden) {
 		t.Errorf("us-east lists root as somebody who may look: %v", err)
 	}
-	there.list(t, true, everybody)
+	there.list(t, true, allRoles)
 
 	body, err := json.Marshal(purge)
 	if err != nil {
@@ -214,10 +216,10 @@ func TestAnOrderThatIsPassedOnIsStillItsUsers(t *testing.T) {
 	}
 }
 
-func TestWhoAsksOverTLS(t *testing.T) {
-	folder := t.TempDir()
+func TestAuthenticationOverTLS(t *testing.T) {
+	dir := t.TempDir()
 	identity := func(name string, hosts ...string) *certs.Identity {
-		files, err := certs.Create(folder, name, hosts)
+		files, err := certs.Create(dir, name, hosts)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -230,9 +232,9 @@ func TestWhoAsksOverTLS(t *testing.T) {
 	node, bare := identity("node", "127.0.0.1"), &tls.Config{}
 	bare.RootCAs = node.Client().RootCAs
 	viewer, laptop := identity("viewer").Client(), identity("laptop").Client()
-	file := newStaff(t, true, everybody)
+	file := newTestUsers(t, true, allRoles)
 	for _, verify := range []bool{false, true} {
-		s := serve(t, &operator{node: orders("us-east", 5)}, file.guards, func(cfg *Config) { cfg.Identity, cfg.Verify = node, verify })
+		s := serve(t, &operator{node: orders("us-east", 5)}, file.configure, func(cfg *Config) { cfg.Identity, cfg.Verify = node, verify })
 		for name, c := range map[string]struct {
 			login  Login
 			secure *tls.Config
@@ -248,27 +250,27 @@ func TestWhoAsksOverTLS(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			var told self
-			err = client.read(t.Context(), apiPath+"self", &told)
+			var result self
+			err = client.read(t.Context(), apiPath+"self", &result)
 			client.Close()
-			if told.User != c.user || (err == nil) != (c.user != "") {
-				t.Errorf("%s, verify %v: %+v, %v", name, verify, told, err)
+			if result.User != c.user || (err == nil) != (c.user != "") {
+				t.Errorf("%s, verify %v: %+v, %v", name, verify, result, err)
 			}
-			if purges := slices.Contains(told.Orders, "log/purge"); purges != (c.user == "root") {
-				t.Errorf("%s may run %q", name, told.Orders)
+			if purges := slices.Contains(result.Orders, "log/purge"); purges != (c.user == "root") {
+				t.Errorf("%s may run %q", name, result.Orders)
 			}
 		}
 	}
 }
 
-func TestNoPasswordGoesInClear(t *testing.T) {
+func TestPasswordsRequireTLSOrLoopback(t *testing.T) {
 	root := Login{User: "root", Password: "root"}
 	for base, taken := range map[string]bool{"http://10.0.0.5:8300": false, "10.0.0.5:8300": false, "https://10.0.0.5:8300": true, "localhost:8300": true, "http://[::1]:8300": true} {
 		if _, err := root.Client(base, nil); (err == nil) != taken || err != nil && !strings.Contains(err.Error(), "https://") {
 			t.Errorf("%s: %v", base, err)
 		}
 	}
-	s := &Server{cfg: Config{Users: newStaff(t, false, everybody).Load}}
+	s := &Server{cfg: Config{Users: newTestUsers(t, false, allRoles).Load}}
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody)
 	if err != nil {
 		t.Fatal(err)
@@ -276,15 +278,15 @@ func TestNoPasswordGoesInClear(t *testing.T) {
 	request.SetBasicAuth("root", "root")
 	for from, taken := range map[string]bool{"10.0.0.9:5000": false, "127.0.0.1:5000": true, "[::1]:5000": true} {
 		request.RemoteAddr = from
-		if _, err := s.who(nil, request); (err == nil) != taken {
+		if _, err := s.authenticate(nil, request); (err == nil) != taken {
 			t.Errorf("from %s: %v", from, err)
 		}
 	}
 }
 
 // This lets people test their credentials before they are enforced.
-func TestABrowserMayLogInBeforeItHasTo(t *testing.T) {
-	s := serve(t, orders("us-east", 5), newStaff(t, false, everybody).guards)
+func TestBrowserLoginWhileUnlistedAreAllowed(t *testing.T) {
+	s := serve(t, orders("us-east", 5), newTestUsers(t, false, allRoles).configure)
 	for user, want := range map[string]int{"": http.StatusUnauthorized, "viewer": http.StatusSeeOther} {
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.URL()+"/login", http.NoBody)
 		if err != nil {

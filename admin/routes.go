@@ -23,7 +23,7 @@ func (s *Server) routes(metrics http.Handler) http.Handler {
 	mux.HandleFunc("/readyz", s.serveReady)
 	mux.Handle("/metrics", metrics)
 	mux.HandleFunc(apiPath+"status", s.serve(func(st Status) any { return st }))
-	mux.HandleFunc(apiPath+"desk", s.serveDesk)
+	mux.HandleFunc(apiPath+"desk", s.serveDashboard)
 	mux.HandleFunc(apiPath+"lags", s.serveLags)
 	mux.HandleFunc(apiPath+"regions", s.serveRegions)
 	mux.HandleFunc(apiPath+"logs", s.serve(func(st Status) any {
@@ -53,9 +53,9 @@ func (s *Server) routes(metrics http.Handler) http.Handler {
 	mux.HandleFunc(orderPath+"log/admit", serveOrder(s, users.Operate, Operator.Admit))
 	mux.HandleFunc(orderPath+"log/even", serveOrder(s, users.Operate, Operator.Even))
 	mux.HandleFunc(orderPath+"log/queues", serveOrder(s, users.Admin, Operator.Queues))
-	mux.HandleFunc(orderPath+"log/retire", serveOrder(s, users.Operate, ifAble(errNoRetirer, Retirer.RetireLog)))
-	mux.HandleFunc(orderPath+"log/remove", serveOrder(s, users.Admin, ifAble(errNoRetirer, Retirer.RemoveLog)))
-	mux.HandleFunc(orderPath+"log/take", serveOrder(s, users.Operate, ifAble(errNoTaker, Taker.TakeLog)))
+	mux.HandleFunc(orderPath+"log/retire", serveOrder(s, users.Operate, ifImplements(errNoRetirer, Retirer.RetireLog)))
+	mux.HandleFunc(orderPath+"log/remove", serveOrder(s, users.Admin, ifImplements(errNoRetirer, Retirer.RemoveLog)))
+	mux.HandleFunc(orderPath+"log/take", serveOrder(s, users.Operate, ifImplements(errNoTaker, Taker.TakeLog)))
 	mux.HandleFunc(orderPath+"link/accept-gap", serveOrder(s, users.Admin, Operator.AcceptGap))
 	mux.HandleFunc(orderPath+"link/pause", serveOrder(s, users.Operate, Operator.PauseLinks))
 	mux.HandleFunc(orderPath+"link/set", serveOrder(s, users.Operate, Operator.SetLinks))
@@ -63,21 +63,21 @@ func (s *Server) routes(metrics http.Handler) http.Handler {
 	mux.HandleFunc(orderPath+"ledger/republish", serveOrder(s, users.Operate, Operator.Republish))
 	mux.HandleFunc(apiPath+"groups", s.serveGroups)
 	mux.HandleFunc(apiPath+"groups/{name}/dead-letters", s.serveDeadLetters)
-	mux.HandleFunc(orderPath+"group/republish-dead", serveOrder(s, users.Operate, ifAble(errNoGroups, GroupKeeper.RepublishDead)))
-	mux.HandleFunc(orderPath+"group/retry-dead", serveOrder(s, users.Operate, ifAble(errNoGroups, GroupRecoverer.RetryDead)))
-	mux.HandleFunc(orderPath+"group/accept-loss", serveOrder(s, users.Operate, ifAble(errNoGroups, GroupRecoverer.AcceptGroupLoss)))
-	mux.HandleFunc(orderPath+"group/create", serveOrder(s, users.Operate, ifAble(errNoGroups, GroupKeeper.CreateGroup)))
+	mux.HandleFunc(orderPath+"group/republish-dead", serveOrder(s, users.Operate, ifImplements(errNoGroups, GroupKeeper.RepublishDead)))
+	mux.HandleFunc(orderPath+"group/retry-dead", serveOrder(s, users.Operate, ifImplements(errNoGroups, GroupRecoverer.RetryDead)))
+	mux.HandleFunc(orderPath+"group/accept-loss", serveOrder(s, users.Operate, ifImplements(errNoGroups, GroupRecoverer.AcceptGroupLoss)))
+	mux.HandleFunc(orderPath+"group/create", serveOrder(s, users.Operate, ifImplements(errNoGroups, GroupKeeper.CreateGroup)))
 	mux.HandleFunc(apiPath+"durables/{name}", s.serveDurables)
-	mux.HandleFunc(orderPath+"group/adopt", serveOrder(s, users.Operate, ifAble(errNoGroups, GroupAdopter.AdoptGroup)))
-	mux.HandleFunc(orderPath+"group/delete", serveOrder(s, users.Admin, ifAble(errNoGroups, GroupKeeper.DeleteGroup)))
-	mux.HandleFunc(orderPath+"group/reset", serveOrder(s, users.Operate, ifAble(errNoGroups, GroupKeeper.ResetGroup)))
+	mux.HandleFunc(orderPath+"group/adopt", serveOrder(s, users.Operate, ifImplements(errNoGroups, GroupAdopter.AdoptGroup)))
+	mux.HandleFunc(orderPath+"group/delete", serveOrder(s, users.Admin, ifImplements(errNoGroups, GroupKeeper.DeleteGroup)))
+	mux.HandleFunc(orderPath+"group/reset", serveOrder(s, users.Operate, ifImplements(errNoGroups, GroupKeeper.ResetGroup)))
 	mux.HandleFunc(apiPath+"later", s.serveLater)
 	mux.HandleFunc(apiPath+"later/backlog", s.serveLaterBacklog)
-	mux.HandleFunc(orderPath+"later/drop", serveOrder(s, users.Operate, ifAble(errNoLater, LaterKeeper.DropLater)))
-	mux.HandleFunc(orderPath+"bucket/create", serveOrder(s, users.Operate, ifAble(errNoBuckets, BucketKeeper.CreateBucket)))
-	mux.HandleFunc(orderPath+"bucket/move", serveOrder(s, users.Operate, ifAble(errNoBuckets, BucketKeeper.MoveBucket)))
-	mux.HandleFunc(orderPath+"bucket/delete", serveOrder(s, users.Admin, ifAble(errNoBuckets, BucketKeeper.DeleteBucket)))
-	mux.HandleFunc(orderPath+"broker/drain", serveOrder(s, users.Operate, ifAble(errNoDrainer, Drainer.Drain)))
+	mux.HandleFunc(orderPath+"later/drop", serveOrder(s, users.Operate, ifImplements(errNoLater, LaterKeeper.DropLater)))
+	mux.HandleFunc(orderPath+"bucket/create", serveOrder(s, users.Operate, ifImplements(errNoBuckets, BucketKeeper.CreateBucket)))
+	mux.HandleFunc(orderPath+"bucket/move", serveOrder(s, users.Operate, ifImplements(errNoBuckets, BucketKeeper.MoveBucket)))
+	mux.HandleFunc(orderPath+"bucket/delete", serveOrder(s, users.Admin, ifImplements(errNoBuckets, BucketKeeper.DeleteBucket)))
+	mux.HandleFunc(orderPath+"broker/drain", serveOrder(s, users.Operate, ifImplements(errNoDrainer, Drainer.Drain)))
 	mux.HandleFunc(orderPath+"region/drain", serveOrder(s, users.Operate, Operator.DrainRegion))
 	mux.HandleFunc(orderPath+"region/rebuild", serveOrder(s, users.Admin, Operator.RebuildRegion))
 	mux.HandleFunc(orderPath+"region/add", serveOrder(s, users.Operate, Operator.AddRegion))
@@ -99,7 +99,7 @@ func (s *Server) serveReady(w http.ResponseWriter, r *http.Request) {
 			io.WriteString(w, "ready: the gateway sends clients to another region\n")
 			return
 		}
-		refuse(w, http.StatusServiceUnavailable, codeNotReady, err.Error())
+		writeError(w, http.StatusServiceUnavailable, codeNotReady, err.Error())
 		return
 	}
 	for _, brake := range s.cfg.Backend.Brakes() {
@@ -190,7 +190,7 @@ func (s *Server) localOf(stream string) Status {
 			l.IdleSeconds = &idle
 		}
 	}
-	st.Unlisted = s.strangers.with(st.Unlisted, st.At)
+	st.Unlisted = s.unlisted.with(st.Unlisted, st.At)
 	if stream == "" {
 		st.Verdict = Judge(st)
 	} else { // one log is not enough to assess a region
@@ -218,9 +218,9 @@ func serveUnknown(w http.ResponseWriter, r *http.Request) {
 	rest, isAPI := strings.CutPrefix(r.URL.Path, "/api/")
 	version, _, _ := strings.Cut(rest, "/")
 	if isAPI && version != APIVersion {
-		refuse(w, http.StatusNotFound, codeVersion, fmt.Sprintf(
+		writeError(w, http.StatusNotFound, codeVersion, fmt.Sprintf(
 			"this node serves API %s, not %q: use a geomq command line of the node's version", APIVersion, version))
 		return
 	}
-	refuse(w, http.StatusNotFound, codeNotFound, fmt.Sprintf("there is nothing at %s; the API begins at %sstatus", r.URL.Path, apiPath))
+	writeError(w, http.StatusNotFound, codeNotFound, fmt.Sprintf("there is nothing at %s; the API begins at %sstatus", r.URL.Path, apiPath))
 }

@@ -15,8 +15,8 @@ import (
 const (
 	pageSize = 100
 	// maxWait limits a long poll for events and must be below writeTimeout. pollInterval is how often it checks.
-	maxWait   = 20 * time.Second
-	lookEvery = 200 * time.Millisecond
+	maxWait      = 20 * time.Second
+	pollInterval = 200 * time.Millisecond
 )
 
 // archive returns the Backend as an Archive, or an error.
@@ -37,7 +37,7 @@ func (s *Server) elsewhere(w http.ResponseWriter, r *http.Request) bool {
 	if region == self.Region && (node == "" || node == self.Node) {
 		return false
 	}
-	s.passOn(w, r, region, nil)
+	s.forward(w, r, region, nil)
 	return true
 }
 
@@ -120,7 +120,7 @@ func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
-	late := time.Now().Add(query.Wait)
+	deadline := time.Now().Add(query.Wait)
 	for {
 		page, err := archive.Events(r.Context(), query.After, query.Limit)
 		if err != nil {
@@ -128,13 +128,13 @@ func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		query.After = page.Next
-		page.Events = slices.DeleteFunc(slices.Clone(page.Events), func(e Event) bool { return !query.wants(e) })
-		if done := len(page.Events) > 0 || !page.More && !time.Now().Before(late); done {
+		page.Events = slices.DeleteFunc(slices.Clone(page.Events), func(e Event) bool { return !query.matches(e) })
+		if done := len(page.Events) > 0 || !page.More && !time.Now().Before(deadline); done {
 			page.Events = append([]Event{}, page.Events...)
 			writeJSON(w, http.StatusOK, page)
 			return
 		}
-		if !page.More && !sleep.For(r.Context(), lookEvery) {
+		if !page.More && !sleep.For(r.Context(), pollInterval) {
 			fail(w, fmt.Errorf("%w: the node is stopping", ErrNotReady)) // or the client has disconnected
 			return
 		}

@@ -8,12 +8,12 @@ import (
 )
 
 func (s *Server) serveGroups(w http.ResponseWriter, r *http.Request) {
-	keeper, ok := s.cfg.Backend.(GroupKeeper)
+	service, ok := s.cfg.Backend.(GroupKeeper)
 	if !ok {
 		fail(w, errNoGroups)
 		return
 	}
-	groups, err := keeper.Groups(r.Context())
+	groups, err := service.Groups(r.Context())
 	if err != nil {
 		fail(w, err)
 		return
@@ -33,7 +33,7 @@ func (c *Client) Groups(ctx context.Context) ([]Group, error) {
 }
 
 func (s *Server) serveDeadLetters(w http.ResponseWriter, r *http.Request) {
-	keeper, ok := s.cfg.Backend.(GroupKeeper)
+	service, ok := s.cfg.Backend.(GroupKeeper)
 	if !ok {
 		fail(w, errNoGroups)
 		return
@@ -42,7 +42,7 @@ func (s *Server) serveDeadLetters(w http.ResponseWriter, r *http.Request) {
 	err := limitParam(r.URL.Query(), &limit)
 	var letters []DeadLetter
 	if err == nil {
-		letters, err = keeper.DeadLetters(r.Context(), r.PathValue("name"), limit)
+		letters, err = service.DeadLetters(r.Context(), r.PathValue("name"), limit)
 	}
 	if err != nil {
 		fail(w, err)

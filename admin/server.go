@@ -33,8 +33,8 @@ type Server struct {
 	cancel    context.CancelFunc // cancels all requests
 	stop      sync.Once
 	lags      lags
-	desk      deskOfAll
-	strangers strangers
+	dashboard dashboardCache
+	unlisted  unlistedCallers
 	needs     map[string]users.Role // required role by operation path; written only by New
 }
 
@@ -61,7 +61,7 @@ func NewMonitor(cfg Config, pages http.Handler) (*Server, error) {
 	return open(cfg, func(*Server) http.Handler { return pages })
 }
 
-func open(cfg Config, answers func(*Server) http.Handler) (*Server, error) {
+func open(cfg Config, responses func(*Server) http.Handler) (*Server, error) {
 	listener, err := net.Listen("tcp", cfg.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("listen for HTTP at %s: %w", cfg.Listen, err)
@@ -70,7 +70,7 @@ func open(cfg Config, answers func(*Server) http.Handler) (*Server, error) {
 	s := &Server{cfg: cfg, listener: listener, cancel: cancel, needs: map[string]users.Role{}}
 	s.peers = peers{secure: s.secure(), login: s.cfg.login()}
 	s.http = &http.Server{
-		Handler:     s.guard(answers(s)),
+		Handler:     s.guard(responses(s)),
 		ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxRequest,
 		ErrorLog:    log.New(httpLog{cfg}, "", 0),
 		BaseContext: func(net.Listener) context.Context { return ctx },
@@ -120,8 +120,8 @@ func (s *Server) secure() *tls.Config {
 func (s *Server) Run(ctx context.Context) error {
 	served := make(chan error, 1)
 	go func() { served <- s.http.Serve(s.listener) }()
-	watching, enough := context.WithCancel(ctx)
-	defer enough()
+	watching, stopWatching := context.WithCancel(ctx)
+	defer stopWatching()
 	go s.watchLags(watching)
 	select {
 	case err := <-served:

@@ -70,7 +70,7 @@ func TestErrorsAreJSONWithTheRightStatus(t *testing.T) {
 }
 
 // This is the defence against DNS rebinding.
-func TestAnotherHostsNameIsRefused(t *testing.T) {
+func TestUnknownHostIsRejected(t *testing.T) {
 	s := serve(t, orders("us-east", 1), func(c *Config) { c.Names = []string{"mq.example.org"} })
 	for host, want := range map[string]int{
 		"": 200, "localhost": 200, "LocalHost:8300": 200, "[::1]:8300": 200, "10.1.2.3": 200, "mq.example.org:8300": 200,
@@ -108,7 +108,7 @@ func TestPartsOfTheStatus(t *testing.T) {
 }
 
 // blackHole listens but never responds, like a suspended process.
-func black(t *testing.T) string {
+func blackHole(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -119,14 +119,14 @@ func black(t *testing.T) string {
 }
 
 // One region responds, one is suspended, one is gone, and one node is in a different region than gossip says.
-func TestAllRegionsAreAskedAndSilenceBlocksNobody(t *testing.T) {
+func TestStatusIsNotBlockedByUnreachableNodes(t *testing.T) {
 	europe := orders("eu-west", 7)
 	pulled("eu-west", 7, 9, ptr(0.5))(&europe.status)
 	at := func(region, name, url string) Node { n := peer(region, name); n.Admin = url; return n }
 	us := orders("us-east", 9)
 	us.peers = []Node{
 		{Region: "us-east", Name: "n1", Self: true}, at("eu-west", "n1", serve(t, europe).URL()),
-		at("ap-south", "n1", black(t)), at("ap-south", "n2", "http://127.0.0.1:1"),
+		at("ap-south", "n1", blackHole(t)), at("ap-south", "n2", "http://127.0.0.1:1"),
 		at("sa-west", "n1", serve(t, orders("eu-west", 1000)).URL()),
 	}
 	s := serve(t, us, func(c *Config) { c.PeerTimeout = 300 * time.Millisecond })
@@ -154,7 +154,7 @@ func TestAllRegionsAreAskedAndSilenceBlocksNobody(t *testing.T) {
 func TestAFrozenRegionIsNotSlow(t *testing.T) {
 	for want, beat := range map[RegionState]time.Duration{RegionUnreachable: -time.Millisecond, RegionSlow: time.Minute} {
 		us, eu := orders("us-east", 9), peer("eu-west", "n1")
-		eu.Admin = black(t)
+		eu.Admin = blackHole(t)
 		us.peers, us.status.At = []Node{eu}, time.Now()
 		pulled("us-east", 9, 9, ptr(0.0), func(l *Link) { l.From, l.To, l.LastHeartbeat = "eu-west", "us-east", time.Now().Add(beat) })(&us.status)
 		got := serve(t, us, func(c *Config) { c.PeerTimeout = 50 * time.Millisecond }).All(t.Context())
@@ -164,7 +164,7 @@ func TestAFrozenRegionIsNotSlow(t *testing.T) {
 	}
 }
 
-func TestWhoHasManyLogsIsWaitedForLonger(t *testing.T) {
+func TestPeerTimeoutGrowsWithLogs(t *testing.T) {
 	europe := orders("eu-west", 7).status
 	europe.API = APIVersion
 	slow := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -187,7 +187,7 @@ func TestWhoHasManyLogsIsWaitedForLonger(t *testing.T) {
 }
 
 // A node that shuts down during a query must not report its peers as unreachable.
-func TestWhoIsStoppedJudgesNobody(t *testing.T) {
+func TestShutdownDuringStatusReturnsError(t *testing.T) {
 	asked := make(chan struct{})
 	other := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		close(asked)
@@ -204,9 +204,9 @@ func TestWhoIsStoppedJudgesNobody(t *testing.T) {
 	}
 }
 
-func TestANodeDoesNotAskItself(t *testing.T) {
+func TestNodeDoesNotQueryItself(t *testing.T) {
 	us := orders("us-east", 9)
-	us.peers = []Node{{Region: "us-east", Name: "n1", Self: true, Admin: black(t)}}
+	us.peers = []Node{{Region: "us-east", Name: "n1", Self: true, Admin: blackHole(t)}}
 	s := serve(t, us, func(c *Config) { c.PeerTimeout = time.Minute })
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
@@ -215,7 +215,7 @@ func TestANodeDoesNotAskItself(t *testing.T) {
 	}
 }
 
-func TestABusyPortIsTold(t *testing.T) {
+func TestPortInUseIsReported(t *testing.T) {
 	s := serve(t, orders("us-east", 1))
 	if _, err := New(Config{Listen: s.Addr(), Backend: orders("us-east", 1)}); !errors.Is(err, syscall.EADDRINUSE) {
 		t.Errorf("%v", err)

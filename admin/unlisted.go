@@ -56,13 +56,13 @@ func (v Visitor) String() string {
 
 const (
 	// maxNamedClients limits the clients that a message lists.
-	namedVisitors = 5
+	maxNamedClients = 5
 	// refusedWindow is how long rejected clients are reported. A legitimate client keeps retrying.
-	refusedLately = 10 * time.Minute
+	refusedWindow = 10 * time.Minute
 )
 
 // problems reports the clients that are rejected, or would be with unlisted: refuse.
-func (u *Unlisted) troubles(now time.Time) (all []Trouble) {
+func (u *Unlisted) problems(now time.Time) (all []Trouble) {
 	add := func(format string, args ...any) {
 		all = append(all, Trouble{Kind: TroubleConfiguration, Region: u.Region, Node: u.Node, Text: fmt.Sprintf("%s/%s ", u.Region, u.Node) + fmt.Sprintf(format, args...)})
 	}
@@ -71,22 +71,22 @@ func (u *Unlisted) troubles(now time.Time) (all []Trouble) {
 	case len(u.Came) == 0:
 		add("accepts unlisted users; none connected in the last 24 h: set unlisted: refuse once that is true of all nodes")
 	default:
-		add("accepts unlisted users: %s; create users for them, then set unlisted: refuse", visitors(u.Came))
+		add("accepts unlisted users: %s; create users for them, then set unlisted: refuse", formatClients(u.Came))
 	}
-	late := slices.DeleteFunc(slices.Clone(u.Refused), func(v Visitor) bool { return now.Sub(v.Last) > refusedLately })
-	if len(late) > 0 {
-		add("recently rejected: %s", visitors(late))
+	recent := slices.DeleteFunc(slices.Clone(u.Refused), func(v Visitor) bool { return now.Sub(v.Last) > refusedWindow })
+	if len(recent) > 0 {
+		add("recently rejected: %s", formatClients(recent))
 	}
 	return all
 }
 
-func visitors(all []Visitor) string {
+func formatClients(all []Visitor) string {
 	var names []string
-	for _, v := range all[:min(namedVisitors, len(all))] {
+	for _, v := range all[:min(maxNamedClients, len(all))] {
 		names = append(names, v.String())
 	}
 	text := strings.Join(names, ", ")
-	if more := len(all) - namedVisitors; more > 0 {
+	if more := len(all) - maxNamedClients; more > 0 {
 		text += fmt.Sprintf(" and %d more, listed by geomq status --json", more)
 	}
 	return text

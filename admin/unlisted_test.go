@@ -7,7 +7,7 @@ import (
 )
 
 // They are reported both before and after the file starts refusing them.
-func TestWhoIsNotListedIsNamed(t *testing.T) {
+func TestUnlistedClientsAreReported(t *testing.T) {
 	now := time.Now()
 	app := Visitor{Address: "10.0.0.7", Client: "old app", Certificate: "CN=shop", Last: now}
 	lost := Visitor{Address: "10.0.0.8", User: "billing", Reason: "no user has this name and password", Last: now}
@@ -22,7 +22,7 @@ func TestWhoIsNotListedIsNamed(t *testing.T) {
 		{Unlisted{Refuses: true, Refused: []Visitor{lost, long}}, []string{`recently rejected: 10.0.0.8 as "billing" (no user has this name and password)`}},
 	} {
 		st := Status{At: now, Unlisted: []Unlisted{c.of}}
-		found := troubles(st)
+		found := findProblems(st)
 		if len(found) != min(1, len(c.want)) || len(found) > 0 && found[0].Grave {
 			t.Fatalf("%+v gives %+v", c.of, found)
 		}

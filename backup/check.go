@@ -31,10 +31,10 @@ type Report struct {
 
 // Check verifies a whole backup: each object against its checksum, and each sealed block against its origin's seal.
 // Corruption is listed in the Report; an error means that the check could not be completed.
-func Check(ctx context.Context, from store.Store, x *Index, tell func(Progress)) (*Report, error) {
-	c := &checking{from: from, index: x, report: &Report{}, tell: tell}
+func Check(ctx context.Context, from store.Store, x *Index, onProgress func(Progress)) (*Report, error) {
+	c := &checker{from: from, index: x, report: &Report{}, onProgress: onProgress}
 	c.progress.Total, _ = x.Totals()
-	if err := c.learnDeletions(ctx); err != nil {
+	if err := c.loadDeletions(ctx); err != nil {
 		return c.report, err
 	}
 	for i := range x.Streams {
@@ -42,13 +42,13 @@ func Check(ctx context.Context, from store.Store, x *Index, tell func(Progress))
 		c.progress.Stream = s.String()
 		before := c.report.Messages
 		err := c.stream(ctx, s)
-		if come := c.report.Messages - before; err == nil && come != s.Messages {
-			c.report.Damage = append(c.report.Damage, fmt.Sprintf("stream %s has %d of its %d messages", s, come, s.Messages))
+		if got := c.report.Messages - before; err == nil && got != s.Messages {
+			c.report.Damage = append(c.report.Damage, fmt.Sprintf("stream %s has %d of its %d messages", s, got, s.Messages))
 		}
 		var bad *SegmentError
 		if errors.As(err, &bad) && errors.Is(err, ErrDamaged) {
 			c.report.Damage = append(c.report.Damage, bad.Error())
-			_ = keep(ctx, from, damaged+bad.Segment.Object, struct{}{}) // a tar file is read-only and is never reused
+			_ = putJSON(ctx, from, damaged+bad.Segment.Object, struct{}{}) // a tar file is read-only and is never reused
 			err = nil
 		}
 		if err != nil {
@@ -59,7 +59,7 @@ func Check(ctx context.Context, from store.Store, x *Index, tell func(Progress))
 }
 
 // CheckNew is like Check, but reads only the segments written for this backup, plus the seals and journals.
-func CheckNew(ctx context.Context, from store.Store, x *Index, tell func(Progress)) (*Report, error) {
+func CheckNew(ctx context.Context, from store.Store, x *Index, onProgress func(Progress)) (*Report, error) {
 	fresh := *x
 	fresh.Streams = slices.Clone(x.Streams)
 	for i := range fresh.Streams {
@@ -75,28 +75,28 @@ func CheckNew(ctx context.Context, from store.Store, x *Index, tell func(Progres
 		}
 		s.Stream = upTo(s.Stream, s.Last)
 	}
-	return Check(ctx, from, &fresh, tell)
+	return Check(ctx, from, &fresh, onProgress)
 }
 
-type checking struct {
-	from      store.Store
-	index     *Index
-	report    *Report
-	tell      func(Progress)
-	progress  Progress
-	deletions *deletions.Journal
+type checker struct {
+	from       store.Store
+	index      *Index
+	report     *Report
+	onProgress func(Progress)
+	progress   Progress
+	deletions  *deletions.Journal
 }
 
-func (c *checking) count(e *entry.Entry) {
+func (c *checker) count(e *entry.Entry) {
 	c.report.Messages++
 	c.report.Bytes += size(e)
-	if c.progress.Messages++; c.tell != nil && c.progress.Messages%1024 == 0 {
+	if c.progress.Messages++; c.onProgress != nil && c.progress.Messages%1024 == 0 {
 		c.progress.Bytes = c.report.Bytes
-		c.tell(c.progress)
+		c.onProgress(c.progress)
 	}
 }
 
-func (c *checking) stream(ctx context.Context, s *Stream) error {
+func (c *checker) stream(ctx context.Context, s *Stream) error {
 	if _, is := s.Log(); is {
 		return c.log(ctx, s)
 	}
@@ -110,16 +110,16 @@ func (c *checking) stream(ctx context.Context, s *Stream) error {
 }
 
 // log reads a log and verifies it against its seals.
-func (c *checking) log(ctx context.Context, s *Stream) error {
+func (c *checker) log(ctx context.Context, s *Stream) error {
 	id, _ := s.Log()
 	form, err := archives.FormOf(s.Stream)
 	if err != nil {
 		return err
 	}
-	p := &proof{check: c, judge: mirror.NewBlockReader(mirror.ProveConfig{
-		Log: id, At: c.index.Region.Region, Held: held{c.deletions, id, form.Extent}, Gaps: form.Gaps,
+	p := &sealVerifier{check: c, reader: mirror.NewBlockReader(mirror.ProveConfig{
+		Log: id, At: c.index.Region.Region, Held: savedLog{c.deletions, id, form.Extent}, Gaps: form.Gaps,
 	})}
-	if p.due, err = c.seals(ctx, id, s.Range()); err != nil {
+	if p.pending, err = c.seals(ctx, id, s.Range()); err != nil {
 		return err
 	}
 	for m, err := range Messages(ctx, c.from, s) {
@@ -134,34 +134,34 @@ func (c *checking) log(ctx context.Context, s *Stream) error {
 		if err != nil || !is {
 			continue
 		}
-		if err := p.reach(ctx, geo.BlockOf(e.Offset)); err != nil {
+		if err := p.advance(ctx, geo.BlockOf(e.Offset)); err != nil {
 			return err
 		}
 		p.digests.Set(e.Offset, p.hasher.Entry(&e))
 	}
-	return p.reach(ctx, geo.BlockOf(s.Last)+1)
+	return p.advance(ctx, geo.BlockOf(s.Last)+1)
 }
 
 // sealVerifier compares the blocks of a log with their seals. Entries must arrive in order.
-type proof struct {
-	check   *checking
-	judge   *mirror.BlockReader
-	due     []geo.Seal
+type sealVerifier struct {
+	check   *checker
+	reader  *mirror.BlockReader
+	pending []geo.Seal
 	at      geo.Block
 	digests mirror.BlockDigests
 	hasher  entry.Hasher
 }
 
 // advance verifies all blocks before next.
-func (p *proof) reach(ctx context.Context, next geo.Block) error {
+func (p *sealVerifier) advance(ctx context.Context, next geo.Block) error {
 	if next == p.at {
 		return nil
 	}
-	for ; len(p.due) > 0 && p.due[0].Block < next; p.due = p.due[1:] {
-		if p.due[0].Block != p.at { // no entries: all were deleted or are missing
-			p.digests.Begin(p.due[0].Block)
+	for ; len(p.pending) > 0 && p.pending[0].Block < next; p.pending = p.pending[1:] {
+		if p.pending[0].Block != p.at { // no entries: all were deleted or are missing
+			p.digests.Begin(p.pending[0].Block)
 		}
-		err := p.judge.Judge(ctx, p.due[0], &p.digests)
+		err := p.reader.Judge(ctx, p.pending[0], &p.digests)
 		var differs *mirror.BlockError
 		switch {
 		case err == nil:
@@ -178,7 +178,7 @@ func (p *proof) reach(ctx context.Context, next geo.Block) error {
 }
 
 // find returns the stream with the given role and name, or nil.
-func (c *checking) find(role saved.Role, name string) *Stream {
+func (c *checker) find(role saved.Role, name string) *Stream {
 	at := slices.IndexFunc(c.index.Streams, func(s Stream) bool { return s.Role == role && s.Name == name })
 	if at < 0 {
 		return nil
@@ -187,7 +187,7 @@ func (c *checking) find(role saved.Role, name string) *Stream {
 }
 
 // seals returns the seals of the blocks that lie entirely within r.
-func (c *checking) seals(ctx context.Context, log geo.CommitLog, r geo.Range) (all []geo.Seal, err error) {
+func (c *checker) seals(ctx context.Context, log geo.CommitLog, r geo.Range) (all []geo.Seal, err error) {
 	s := c.find(saved.Seals, archives.SealsOf(log))
 	if s == nil {
 		return nil, nil
@@ -209,7 +209,7 @@ func (c *checking) seals(ctx context.Context, log geo.CommitLog, r geo.Range) (a
 }
 
 // loadDeletions reads the journal of intentional deletions.
-func (c *checking) learnDeletions(ctx context.Context) error {
+func (c *checker) loadDeletions(ctx context.Context) error {
 	records := journal{}
 	c.deletions = deletions.New(records, false)
 	s := c.find(saved.Journal, deletionsStream)
@@ -245,22 +245,22 @@ func (journal) Put(context.Context, string, []byte) (uint64, error) { return 0, 
 func (journal) Delete(context.Context, uint64) error                { return errors.ErrUnsupported }
 
 // savedLog presents a backed-up log to mirror.BlockReader.
-type held struct {
+type savedLog struct {
 	deletions *deletions.Journal
 	log       geo.CommitLog
 	extent    geo.Extent
 }
 
-func (h held) Extent(context.Context) (geo.Extent, error) { return h.extent, nil }
+func (h savedLog) Extent(context.Context) (geo.Extent, error) { return h.extent, nil }
 
-func (h held) Deletions(ctx context.Context, after uint64) ([]geo.Deletion, error) {
+func (h savedLog) Deletions(ctx context.Context, after uint64) ([]geo.Deletion, error) {
 	return h.deletions.After(ctx, h.log, after)
 }
 
-func (held) Read(context.Context, geo.Offset) (mirror.Reader, error) {
+func (savedLog) Read(context.Context, geo.Offset) (mirror.Reader, error) {
 	return nil, errors.ErrUnsupported
 }
 
-func (held) Seals(context.Context, geo.Block, geo.Block) ([]geo.Seal, error) {
+func (savedLog) Seals(context.Context, geo.Block, geo.Block) ([]geo.Seal, error) {
 	return nil, errors.ErrUnsupported
 }

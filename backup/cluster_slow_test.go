@@ -22,7 +22,7 @@ import (
 
 // TestSlowClusterIsRestored restores a three-broker region after the loss of all disks: its log, and the streams,
 // buckets, object stores and consumer positions of a client and a team.
-func TestSlowAClusterComesBack(t *testing.T) {
+func TestSlowClusterIsRestored(t *testing.T) {
 	sidebyside.Deploy(t, 3)
 	listed := filepath.Join(t.TempDir(), "users.yaml")
 	text := fmt.Sprintf("users: [{name: buyer, password: %q, team: shop}]\nteams: [{name: shop, read: [ORDERS]}]\n", must(users.Hash("secret"))(t))
@@ -36,13 +36,13 @@ func TestSlowAClusterComesBack(t *testing.T) {
 		}
 		return all
 	}
-	live := together(t, brokers("MDEyMzQ1Njc4OWFiY2RlZg=="))
+	live := startAll(t, brokers("MDEyMzQ1Njc4OWFiY2RlZg=="))
 	live[1].publish(t, 1, 3000)
 	owners := func(of []*region) map[string]jetstream.JetStream {
 		return map[string]jetstream.JetStream{"a client": of[0].js, "a team": of[1].as(t, "buyer")}
 	}
 	for owner, js := range owners(live) {
-		own(t, js, owner)
+		createClientData(t, js, owner)
 	}
 	at := t.TempDir()
 	index := live[2].backUp(t, at, 0)
@@ -53,21 +53,21 @@ func TestSlowAClusterComesBack(t *testing.T) {
 		r.stop()
 	}
 
-	anew := brokers("ZmVkY2JhOTg3NjU0MzIxMA==")
-	if _, err := restoring.Into(t.Context(), restoring.Config{Store: folder(t, at), Index: index}, anew...); err != nil {
+	fresh := brokers("ZmVkY2JhOTg3NjU0MzIxMA==")
+	if _, err := restoring.Into(t.Context(), restoring.Config{Store: openStore(t, at), Index: index}, fresh...); err != nil {
 		t.Fatal(err)
 	}
-	again := together(t, anew)
-	stream := must(again[0].js.Stream(t.Context(), "ORDERS@us-east"))(t)
+	restored := startAll(t, fresh)
+	stream := must(restored[0].js.Stream(t.Context(), "ORDERS@us-east"))(t)
 	for _, offset := range []uint64{1, 1500, 3000} {
 		if m := must(stream.GetMsg(t.Context(), offset))(t); string(m.Data) != fmt.Sprintf("order %d", offset) {
 			t.Errorf("offset %d has %q", offset, m.Data)
 		}
 	}
-	for owner, js := range owners(again) {
-		isBack(t, js, owner)
+	for owner, js := range owners(restored) {
+		checkClientData(t, js, owner)
 	}
-	if ack := must(again[2].js.Publish(t.Context(), "orders.1", nil))(t); ack.Sequence <= uint64(geo.GrowthBound(0)) {
+	if ack := must(restored[2].js.Publish(t.Context(), "orders.1", nil))(t); ack.Sequence <= uint64(geo.GrowthBound(0)) {
 		t.Errorf("I2: offset %d may have been used before the loss", ack.Sequence)
 	}
 }
@@ -76,7 +76,7 @@ func TestSlowAClusterComesBack(t *testing.T) {
 func cluster(t *testing.T, key string) (all []*configs.Config) {
 	routes := []string{geotest.FreePort(t), geotest.FreePort(t), geotest.FreePort(t)}
 	for i := range routes {
-		cfg := alone(t)
+		cfg := singleRegion(t)
 		cfg.Node, cfg.Gossip.Key = fmt.Sprintf("us-east-%d", i+1), configs.GossipKey(key)
 		cfg.Broker.Brokers, cfg.Broker.Routes, cfg.Listen.Cluster = 3, routes, routes[i]
 		if cfg.Logs[0].Mode = ""; i > 0 {
@@ -93,7 +93,7 @@ const readers = 30
 
 // createClientData creates the unreplicated stream STOCK, with 7 of 10 messages consumed, and a replicated bucket and
 // object store. Each contains the owner's name.
-func own(t *testing.T, js jetstream.JetStream, owner string) {
+func createClientData(t *testing.T, js jetstream.JetStream, owner string) {
 	t.Helper()
 	must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "STOCK", Subjects: []string{"stock"}}))(t)
 	for range 10 {
@@ -124,7 +124,7 @@ func own(t *testing.T, js jetstream.JetStream, owner string) {
 	must(store.PutString(t.Context(), "large", strings.Repeat(owner, 100_000)))(t)
 }
 
-func isBack(t *testing.T, js jetstream.JetStream, owner string) {
+func checkClientData(t *testing.T, js jetstream.JetStream, owner string) {
 	t.Helper()
 	next := must(must(js.Consumer(t.Context(), "STOCK", "reader"))(t).Next())(t)
 	if meta := must(next.Metadata())(t); meta.Sequence.Stream != 8 || string(next.Data()) != owner {

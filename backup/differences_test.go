@@ -24,7 +24,7 @@ func TestRestoreReportsWhatItCannotKeep(t *testing.T) {
 	t.Parallel()
 	sidebyside.SkipInShort(t)
 	sidebyside.Deploy(t, 1)
-	cfg := alone(t)
+	cfg := singleRegion(t)
 	cfg.Logs[0].Retention.MaxAge = time.Hour
 	cfg.UsersFile = filepath.Join(t.TempDir(), "users.yaml")
 	listed := fmt.Sprintf("users: [{name: buyer, password: %q, team: shop}]\nteams: [{name: shop}]\n", must(users.Hash("secret"))(t))
@@ -43,7 +43,7 @@ func TestRestoreReportsWhatItCannotKeep(t *testing.T) {
 	log.Config = []byte(strings.NewReplacer(`"max_age":3600000000000`, `"max_age":100000000`, `"duplicate_window":120000000000`, `"duplicate_window":100000000`).Replace(string(log.Config)))
 	time.Sleep(time.Until(index.Ended.Add(100 * time.Millisecond)))
 	cfg.Data, cfg.UsersFile, cfg.Logs[0].Retention.MaxAge = filepath.Join(t.TempDir(), "data"), "", 100*time.Millisecond
-	differences := must(restoring.Into(t.Context(), restoring.Config{Store: folder(t, at), Index: index, Rejoin: true}, cfg))(t)
+	differences := must(restoring.Into(t.Context(), restoring.Config{Store: openStore(t, at), Index: index, Rejoin: true}, cfg))(t)
 	if len(differences) != 2 ||
 		!differences[0].Unexpected || differences[0].String() != "shop/CART: it was not restored: its team is not in the users file" ||
 		differences[1].Unexpected || !strings.HasPrefix(differences[1].String(), "ORDERS@us-east: 100 of 100 entries are older than retention.max_age") {

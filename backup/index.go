@@ -101,7 +101,7 @@ func newID(now time.Time, region geo.Region) string {
 }
 
 // startTime returns the start time encoded in a backup ID.
-func begun(id string) time.Time {
+func startTime(id string) time.Time {
 	text, _, _ := strings.Cut(id, "-")
 	at, _ := time.Parse(idLayout, text) // an invalid ID counts as very old
 	return at
@@ -134,7 +134,7 @@ func List(ctx context.Context, from store.Store) (all []*Index, err error) {
 // Open reads the index of one backup. The error wraps ErrNone if the backup does not exist.
 func Open(ctx context.Context, from store.Store, id string) (*Index, error) {
 	var x Index
-	err := load(ctx, from, indexes+id, &x)
+	err := getJSON(ctx, from, indexes+id, &x)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, fmt.Errorf("%w: %s", ErrNone, id)
@@ -155,7 +155,7 @@ func Newest(ctx context.Context, from store.Store, region geo.Region) (*Index, e
 			continue
 		}
 		if err != nil {
-			return newestBehind(ctx, from, region, x)
+			return newestByID(ctx, from, region, x)
 		}
 		return x, nil
 	}
@@ -169,14 +169,14 @@ func Newest(ctx context.Context, from store.Store, region geo.Region) (*Index, e
 }
 
 // newestByID returns x, or opens the latest backup whose ID shows that it started after x.
-func newestBehind(ctx context.Context, from store.Store, region geo.Region, x *Index) (*Index, error) {
+func newestByID(ctx context.Context, from store.Store, region geo.Region, x *Index) (*Index, error) {
 	last := x.ID
 	for object, err := range from.List(ctx, indexes) {
 		if err != nil {
 			return nil, err
 		}
 		id := strings.TrimPrefix(object.Name, indexes)
-		if begun(id).After(begun(last)) && (region == "" || regionOf(id) == region) {
+		if startTime(id).After(startTime(last)) && (region == "" || regionOf(id) == region) {
 			last = id
 		}
 	}
@@ -186,7 +186,7 @@ func newestBehind(ctx context.Context, from store.Store, region geo.Region, x *I
 	return Open(ctx, from, last)
 }
 
-func load(ctx context.Context, from store.Store, name string, value any) error {
+func getJSON(ctx context.Context, from store.Store, name string, value any) error {
 	object, err := from.Get(ctx, name)
 	if err != nil {
 		return err
@@ -202,7 +202,7 @@ func load(ctx context.Context, from store.Store, name string, value any) error {
 	return nil
 }
 
-func keep(ctx context.Context, in store.Store, name string, value any) error {
+func putJSON(ctx context.Context, in store.Store, name string, value any) error {
 	text, err := json.Marshal(value)
 	if err != nil {
 		return err

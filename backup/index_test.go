@@ -9,10 +9,10 @@ import (
 	"geomq/geo"
 )
 
-func TestNoOlderBackupPassesForTheNewest(t *testing.T) {
+func TestNewestFailsIfLatestIndexIsUnreadable(t *testing.T) {
 	t.Parallel()
 	const whole, cut = "20260102T000000Z-east-000002", "20260103T000000Z-us-east-000003"
-	in := folder(t, t.TempDir())
+	in := openStore(t, t.TempDir())
 	for name, text := range map[string]string{
 		"20260101T000000Z-east-000001": `{"format":`,
 		whole:                          `{"format":1,"id":"` + whole + `","region":{"region":"east"}}`,

@@ -9,11 +9,11 @@ import (
 )
 
 // TestLostSegmentsAreNotReused covers shared segments that a lifecycle rule deleted or an interrupted copy truncated.
-func TestWhatTheStoreHasLostIsReadAgain(t *testing.T) {
+func TestLostSegmentsAreNotReused(t *testing.T) {
 	t.Parallel()
 	sidebyside.SkipInShort(t)
 	sidebyside.Deploy(t, 1)
-	live := start(t, alone(t))
+	live := start(t, singleRegion(t))
 	live.publish(t, 1, 1500)
 	for how, lose := range map[string]func(string) error{
 		"gone":    os.Remove,

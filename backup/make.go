@@ -35,15 +35,15 @@ type Progress struct {
 }
 
 // builder holds the state of a backup in progress.
-type making struct {
+type builder struct {
 	Config
 	index    Index
-	before   map[string][]Segment // existing segments, by stream identity
+	existing map[string][]Segment // existing segments, by stream identity
 	number   int
 	progress Progress
 }
 
-func (m *making) tell() {
+func (m *builder) reportProgress() {
 	if m.Tell != nil {
 		m.Tell(m.progress)
 	}
@@ -59,14 +59,14 @@ func Make(ctx context.Context, cfg Config) (*Index, error) {
 		return nil, err
 	}
 	now := cfg.Now()
-	m := &making{Config: cfg, index: Index{Format: format, ID: newID(now, region.Region), Began: now.UTC(), Region: region}}
+	m := &builder{Config: cfg, index: Index{Format: format, ID: newID(now, region.Region), Began: now.UTC(), Region: region}}
 	streams := inOrder(region.Streams)
 	m.index.Region.Streams = nil
 	// This marker stops a concurrent Prune from deleting segments that this backup may reuse.
-	if err := keep(ctx, m.Store, running+m.index.ID+"/begun", struct{}{}); err != nil {
+	if err := putJSON(ctx, m.Store, running+m.index.ID+"/begun", struct{}{}); err != nil {
 		return nil, err
 	}
-	if err := m.learn(ctx); err != nil {
+	if err := m.findSegments(ctx); err != nil {
 		return nil, err
 	}
 	for _, s := range streams {
@@ -81,10 +81,10 @@ func Make(ctx context.Context, cfg Config) (*Index, error) {
 		return nil, err
 	}
 	m.index.Ended = m.Now().UTC()
-	if err := keep(ctx, m.Store, indexes+m.index.ID, &m.index); err != nil {
+	if err := putJSON(ctx, m.Store, indexes+m.index.ID, &m.index); err != nil {
 		return nil, err
 	}
-	return &m.index, m.tidy(ctx)
+	return &m.index, m.cleanUp(ctx)
 }
 
 // inOrder sorts streams so that each is saved before those it refers to, with geomq's journals last. The reason for a
@@ -107,8 +107,8 @@ func inOrder(streams []saved.Stream) []saved.Stream {
 }
 
 // findSegments collects the existing segments that may be reused.
-func (m *making) learn(ctx context.Context) error {
-	m.before = map[string][]Segment{}
+func (m *builder) findSegments(ctx context.Context) error {
+	m.existing = map[string][]Segment{}
 	all, err := List(ctx, m.Store)
 	if len(all) == 0 && err != nil && !errors.Is(err, store.ErrArchived) {
 		return err // an unreadable index beside readable ones, or an archived index, does not prevent a backup
@@ -118,7 +118,7 @@ func (m *making) learn(ctx context.Context) error {
 			continue
 		}
 		for _, s := range x.Streams {
-			m.before[identity(s.Stream)] = s.Segments
+			m.existing[identity(s.Stream)] = s.Segments
 		}
 		break
 	}
@@ -130,8 +130,8 @@ func (m *making) learn(ctx context.Context) error {
 			continue
 		}
 		var p part
-		if err := load(ctx, m.Store, object.Name, &p); err == nil { // otherwise its backup has just finished
-			m.before[p.Stream] = append(m.before[p.Stream], p.Segment)
+		if err := getJSON(ctx, m.Store, object.Name, &p); err == nil { // otherwise its backup has just finished
+			m.existing[p.Stream] = append(m.existing[p.Stream], p.Segment)
 		}
 	}
 	return m.dropLost(ctx)
@@ -139,19 +139,19 @@ func (m *making) learn(ctx context.Context) error {
 
 // dropLost excludes segments that cannot be read from reuse. Reused segments are not read back, so every later
 // backup would otherwise succeed without their messages.
-func (m *making) dropLost(ctx context.Context) error {
+func (m *builder) dropLost(ctx context.Context) error {
 	lost, err := lostSegments(ctx, m.Store)
 	if err != nil {
 		return err
 	}
-	for stream, segments := range m.before {
-		m.before[stream] = slices.DeleteFunc(segments, lost)
+	for stream, segments := range m.existing {
+		m.existing[stream] = slices.DeleteFunc(segments, lost)
 	}
 	return nil
 }
 
 // confirm fails if a segment of the new backup was deleted or archived while the backup ran.
-func (m *making) confirm(ctx context.Context) error {
+func (m *builder) confirm(ctx context.Context) error {
 	lost, err := lostSegments(ctx, m.Store)
 	if err != nil {
 		return err
@@ -183,9 +183,9 @@ func lostSegments(ctx context.Context, in store.Store) (func(Segment) bool, erro
 }
 
 // save adds the current contents of a stream to the backup.
-func (m *making) save(ctx context.Context, brief saved.Stream) error {
+func (m *builder) save(ctx context.Context, brief saved.Stream) error {
 	m.progress.Stream = brief.String()
-	m.tell()
+	m.reportProgress()
 	s, err := m.Source.Stream(ctx, brief)
 	if errors.Is(err, admin.ErrNotFound) {
 		return nil // deleted meanwhile
@@ -200,8 +200,8 @@ func (m *making) save(ctx context.Context, brief saved.Stream) error {
 	for _, segment := range segments {
 		m.progress.Messages += segment.Messages
 	}
-	m.tell()
-	todo := lacking(s, segments)
+	m.reportProgress()
+	todo := missingRanges(s, segments)
 	for _, r := range todo {
 		segment, err := m.write(ctx, s, r)
 		if err != nil {

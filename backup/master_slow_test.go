@@ -18,12 +18,12 @@ import (
 
 // TestSlowMasterSlaveRegionIsRestored checks that the backup is taken from the master, that any node can be elected
 // after the restore, and that a standalone copy is a single node.
-func TestSlowAMasterIsBackedUp(t *testing.T) {
+func TestSlowMasterSlaveRegionIsRestored(t *testing.T) {
 	sidebyside.Deploy(t, 3)
 	names := []string{"us-east-1", "us-east-2", "us-east-3"}
 	var cfgs []*configs.Config
 	for _, name := range names {
-		cfg := alone(t)
+		cfg := singleRegion(t)
 		cfg.Node, cfg.Data, cfg.Broker.Nodes = name, filepath.Join(t.TempDir(), "data"), names
 		if cfg.Logs[0].Mode = ""; len(cfgs) > 0 {
 			cfg.Gossip.Join = []string{cfgs[0].Listen.Gossip}
@@ -31,7 +31,7 @@ func TestSlowAMasterIsBackedUp(t *testing.T) {
 		cfg.FillDefaults()
 		cfgs = append(cfgs, cfg)
 	}
-	live := together(t, cfgs)
+	live := startAll(t, cfgs)
 	master := masterOf(t, live)
 	master.publish(t, 1, 3000)
 	reader := must(master.js.CreateConsumer(t.Context(), "ORDERS@us-east", jetstream.ConsumerConfig{Durable: "reader", AckPolicy: jetstream.AckExplicitPolicy}))(t)
@@ -51,14 +51,14 @@ func TestSlowAMasterIsBackedUp(t *testing.T) {
 	for _, cfg := range cfgs {
 		cfg.Data = filepath.Join(t.TempDir(), "anew")
 	}
-	r := restoring.Config{Store: folder(t, at), Index: index, Rejoin: true}
+	r := restoring.Config{Store: openStore(t, at), Index: index, Rejoin: true}
 	if _, err := restoring.Into(t.Context(), r, cfgs[0]); !errors.Is(err, restoring.ErrConfig) {
 		t.Errorf("restoring only one node of a master/slave region: %v", err)
 	}
 	if _, err := restoring.Into(t.Context(), r, cfgs...); err != nil {
 		t.Fatal(err)
 	}
-	back := together(t, cfgs)
+	back := startAll(t, cfgs)
 	next := masterOf(t, back)
 	await(t, "the next master has opened the log", func() bool {
 		ack, err := next.js.Publish(t.Context(), "orders.1", []byte("new"))

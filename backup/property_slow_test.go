@@ -13,6 +13,6 @@ import (
 func TestSlowRepeatedRestoresPreserveWhatClientsSee(t *testing.T) {
 	sidebyside.Deploy(t, 3)
 	seed := geotest.Seed(t)
-	t.Run("one broker", func(t *testing.T) { checkRestores(t, seed, 3, alone(t)) })
+	t.Run("one broker", func(t *testing.T) { checkRestores(t, seed, 3, singleRegion(t)) })
 	t.Run("three brokers", func(t *testing.T) { checkRestores(t, seed, 1, cluster(t, "MDEyMzQ1Njc4OWFiY2RlZg==")...) })
 }

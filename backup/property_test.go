@@ -32,7 +32,7 @@ func TestRestorePreservesWhatClientsSee(t *testing.T) {
 	t.Parallel()
 	sidebyside.SkipInShort(t)
 	sidebyside.Deploy(t, 1)
-	checkRestores(t, geotest.Seed(t), 1, alone(t))
+	checkRestores(t, geotest.Seed(t), 1, singleRegion(t))
 }
 
 // checkRestores fills a region, and then backs up, erases and restores it the given number of times.
@@ -41,7 +41,7 @@ func checkRestores(t *testing.T, seed uint64, rounds int, nodes ...*configs.Conf
 	for _, cfg := range nodes {
 		cfg.Logs[0].View = true
 	}
-	live := together(t, nodes)
+	live := startAll(t, nodes)
 	live[0].publish(t, 1, 1+rng.IntN(100))
 	c := &contents{t: t, rng: rng, js: live[0].js, replicas: len(nodes), downstream: map[string]string{}}
 	for i, kind := range rng.Perm(len(streamKinds)) {
@@ -64,12 +64,12 @@ func checkRestores(t *testing.T, seed uint64, rounds int, nodes ...*configs.Conf
 			}
 		}
 		time.Sleep(time.Until(c.expired)) // the server's clock cannot be faked
-		differences, err := restoring.Into(t.Context(), restoring.Config{Store: folder(t, at), Index: index, Rejoin: true}, nodes...)
+		differences, err := restoring.Into(t.Context(), restoring.Config{Store: openStore(t, at), Index: index, Rejoin: true}, nodes...)
 		if err != nil {
 			t.Fatal(err)
 		}
 		c.checkDifferences(differences, index.Streams)
-		live = together(t, nodes)
+		live = startAll(t, nodes)
 		c.js = live[0].js
 		after := observe(t, c.js)
 		for _, name := range slices.Sorted(maps.Keys(before)) {

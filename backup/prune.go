@@ -11,10 +11,10 @@ import (
 )
 
 // abandonedAfter is the age at which a backup without an index is considered dead.
-const abandoned = 24 * time.Hour
+const abandonedAfter = 24 * time.Hour
 
 // cleanUp removes the backup's temporary objects and prunes old backups.
-func (m *making) tidy(ctx context.Context) error {
+func (m *builder) cleanUp(ctx context.Context) error {
 	err := remove(ctx, m.Store, running+m.index.ID+"/")
 	if errors.Is(err, errors.ErrUnsupported) { // a single file
 		return nil
@@ -27,13 +27,13 @@ func (m *making) tidy(ctx context.Context) error {
 
 // Prune deletes all but the newest backups of a region, and then the unreferenced segments. While another backup is
 // running, segments are left for the next call.
-func Prune(ctx context.Context, in store.Store, region geo.Region, deployment string, most int, now time.Time) error {
+func Prune(ctx context.Context, in store.Store, region geo.Region, deployment string, limit int, now time.Time) error {
 	all, err := List(ctx, in)
 	if err != nil {
 		return err // an unreadable index may reference any segment
 	}
-	named := map[string]bool{}
-	left := most
+	referenced := map[string]bool{}
+	left := limit
 	for i := len(all) - 1; i >= 0; i-- {
 		x := all[i]
 		if x.Region.Region == region && x.Region.Deployment == deployment {
@@ -46,18 +46,18 @@ func Prune(ctx context.Context, in store.Store, region geo.Region, deployment st
 		}
 		for _, s := range x.Streams {
 			for _, segment := range s.Segments {
-				named[segment.Object] = true
+				referenced[segment.Object] = true
 			}
 		}
 	}
 	// Order matters: a backup that starts after this check cannot see the indexes deleted above.
-	busy, err := forget(ctx, in, now)
+	busy, err := removeAbandoned(ctx, in, now)
 	if err != nil || busy {
 		return err
 	}
 	for _, kind := range []string{data, damaged} {
 		for object, err := range in.List(ctx, kind) {
-			if err == nil && !named[strings.TrimPrefix(object.Name, damaged)] {
+			if err == nil && !referenced[strings.TrimPrefix(object.Name, damaged)] {
 				err = in.Delete(ctx, object.Name)
 			}
 			if err != nil {
@@ -69,13 +69,13 @@ func Prune(ctx context.Context, in store.Store, region geo.Region, deployment st
 }
 
 // removeAbandoned deletes the metadata of abandoned backups, and reports whether any backup is still running.
-func forget(ctx context.Context, in store.Store, now time.Time) (busy bool, err error) {
+func removeAbandoned(ctx context.Context, in store.Store, now time.Time) (busy bool, err error) {
 	for object, err := range in.List(ctx, running) {
 		if err != nil {
 			return false, err
 		}
 		id, _, _ := strings.Cut(strings.TrimPrefix(object.Name, running), "/")
-		if now.Sub(begun(id)) > abandoned {
+		if now.Sub(startTime(id)) > abandonedAfter {
 			if err := in.Delete(ctx, object.Name); err != nil {
 				return false, err
 			}

@@ -35,7 +35,7 @@ func Messages(ctx context.Context, from store.Store, s *Stream) iter.Seq2[*entry
 	return func(yield func(*entry.Entry, error) bool) {
 		left := s.Gaps
 		for _, segment := range s.Segments {
-			err := eachOf(ctx, from, segment, func(e *entry.Entry) bool {
+			err := readSegment(ctx, from, segment, func(e *entry.Entry) bool {
 				for len(left) > 0 && left[0].Last < e.Offset {
 					left = left[1:]
 				}
@@ -44,7 +44,7 @@ func Messages(ctx context.Context, from store.Store, s *Stream) iter.Seq2[*entry
 				}
 				return yield(e, nil)
 			})
-			if errors.Is(err, errEnough) {
+			if errors.Is(err, errStopped) {
 				return
 			}
 			if err != nil {
@@ -55,10 +55,10 @@ func Messages(ctx context.Context, from store.Store, s *Stream) iter.Seq2[*entry
 	}
 }
 
-var errEnough = errors.New("iteration stopped")
+var errStopped = errors.New("iteration stopped")
 
 // readSegment calls each for every message in a segment, and then verifies the checksum.
-func eachOf(ctx context.Context, from store.Store, segment Segment, each func(*entry.Entry) bool) error {
+func readSegment(ctx context.Context, from store.Store, segment Segment, each func(*entry.Entry) bool) error {
 	object, err := from.Get(ctx, segment.Object)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w: it is missing", ErrDamaged)
@@ -81,7 +81,7 @@ func eachOf(ctx context.Context, from store.Store, segment Segment, each func(*e
 				return context.Cause(ctx)
 			}
 			if !each(&messages[i]) {
-				return errEnough
+				return errStopped
 			}
 		}
 	}

@@ -22,8 +22,8 @@ const segmentBytes = 128 << 20
 
 // reusable returns the existing segments that can be reused for s, in order and without overlaps. It skips segments
 // whose messages are mostly deleted, and stops at the last one whose tail still matches the stream.
-func (m *making) reusable(ctx context.Context, s saved.Stream) ([]Segment, error) {
-	candidates := slices.Clone(m.before[identity(s)])
+func (m *builder) reusable(ctx context.Context, s saved.Stream) ([]Segment, error) {
+	candidates := slices.Clone(m.existing[identity(s)])
 	slices.SortFunc(candidates, func(a, b Segment) int {
 		return cmp.Or(cmp.Compare(a.First, b.First), -cmp.Compare(a.Last, b.Last))
 	})
@@ -40,7 +40,7 @@ func (m *making) reusable(ctx context.Context, s saved.Stream) ([]Segment, error
 		kept, next = append(kept, c), c.Last+1
 	}
 	for len(kept) > 0 {
-		same, err := m.ends(ctx, s, kept[len(kept)-1])
+		same, err := m.tailMatches(ctx, s, kept[len(kept)-1])
 		if err != nil || same {
 			return m.merged(s, kept), err
 		}
@@ -56,7 +56,7 @@ func identity(s saved.Stream) string {
 
 // tailMatches reports whether the stream still has a segment's last message, or knows that it was deleted. After a
 // power failure, the message may be lost and its sequence number reused.
-func (m *making) ends(ctx context.Context, s saved.Stream, last Segment) (bool, error) {
+func (m *builder) tailMatches(ctx context.Context, s saved.Stream, last Segment) (bool, error) {
 	if last.Messages == 0 || last.Tail < s.First || s.Gaps.Contains(last.Tail) {
 		return true, nil
 	}
@@ -77,7 +77,7 @@ func (m *making) ends(ctx context.Context, s saved.Stream, last Segment) (bool, 
 
 // merged drops small trailing segments that are followed by at least as many new messages, so that they are rewritten
 // as one. This keeps the number of segments low however often backups run.
-func (m *making) merged(s saved.Stream, kept []Segment) []Segment {
+func (m *builder) merged(s saved.Stream, kept []Segment) []Segment {
 	for len(kept) > 0 {
 		last := kept[len(kept)-1]
 		if last.Bytes >= segmentBytes/2 || last.covers().Len() > uint64(s.Last-last.Last) {
@@ -89,17 +89,17 @@ func (m *making) merged(s saved.Stream, kept []Segment) []Segment {
 }
 
 // missingRanges returns the ranges of s that no segment covers, split to segment size.
-func lacking(s saved.Stream, have []Segment) (all []geo.Range) {
+func missingRanges(s saved.Stream, have []Segment) (all []geo.Range) {
 	covered := geo.Ranges{}
 	for _, segment := range have {
 		covered = covered.Add(segment.covers())
 	}
-	most := uint64(segmentBytes)
+	limit := uint64(segmentBytes)
 	if s.Messages > 0 {
-		most = max(segmentBytes/max(s.Bytes/s.Messages, 1), 1)
+		limit = max(segmentBytes/max(s.Bytes/s.Messages, 1), 1)
 	}
-	if most > geo.BlockSize { // keep each sealed block within one segment
-		most -= most % geo.BlockSize
+	if limit > geo.BlockSize { // keep each sealed block within one segment
+		limit -= limit % geo.BlockSize
 	}
 	for _, r := range covered.Without(s.Range()) {
 		for r.Len() > 0 {
@@ -107,7 +107,7 @@ func lacking(s saved.Stream, have []Segment) (all []geo.Range) {
 			if gaps := s.Gaps.Intersect(geo.Range{First: r.First, Last: r.Last}); len(gaps) > 0 && gaps[0].First == r.First {
 				next = gaps[0].Last + 1
 			}
-			end := min(r.Last, (next-1)/geo.Offset(most)*geo.Offset(most)+geo.Offset(most))
+			end := min(r.Last, (next-1)/geo.Offset(limit)*geo.Offset(limit)+geo.Offset(limit))
 			all = append(all, geo.Range{First: r.First, Last: end})
 			r.First = end + 1
 		}
@@ -116,7 +116,7 @@ func lacking(s saved.Stream, have []Segment) (all []geo.Range) {
 }
 
 // write stores a range of a stream as a new segment.
-func (m *making) write(ctx context.Context, s saved.Stream, r geo.Range) (Segment, error) {
+func (m *builder) write(ctx context.Context, s saved.Stream, r geo.Range) (Segment, error) {
 	m.number++
 	segment := Segment{Object: fmt.Sprintf("%s%s/%06d", data, m.index.ID, m.number), First: r.First, Last: r.Last}
 	reading, cancel := context.WithCancel(ctx)
@@ -136,7 +136,7 @@ func (m *making) write(ctx context.Context, s saved.Stream, r geo.Range) (Segmen
 		return segment, err
 	}
 	segment.Size, segment.Sum = int64(size), hex.EncodeToString(sum.Sum(nil))
-	if err := keep(ctx, m.Store, fmt.Sprintf("%s%s/%06d", running, m.index.ID, m.number), part{identity(s), segment}); err != nil {
+	if err := putJSON(ctx, m.Store, fmt.Sprintf("%s%s/%06d", running, m.index.ID, m.number), part{identity(s), segment}); err != nil {
 		return segment, err
 	}
 	return segment, nil
@@ -145,13 +145,13 @@ func (m *making) write(ctx context.Context, s saved.Stream, r geo.Range) (Segmen
 // download writes the messages in a segment's range to w, and records them in the segment. A node closes a response
 // that is not read for a minute, which happens while a store is slow or unavailable. download therefore resumes
 // after the last message for as long as each response delivers some.
-func (m *making) download(ctx context.Context, s saved.Stream, segment *Segment, w *frames.Writer) error {
+func (m *builder) download(ctx context.Context, s saved.Stream, segment *Segment, w *frames.Writer) error {
 	for rest := segment.covers(); rest.Len() > 0; rest.First = segment.Tail + 1 {
 		body, err := m.Source.Messages(ctx, s, rest)
 		if err != nil {
 			return err
 		}
-		err = w.Append(body, func(messages []entry.Entry) error { return m.note(segment, messages) })
+		err = w.Append(body, func(messages []entry.Entry) error { return m.record(segment, messages) })
 		body.Close()
 		if err == nil {
 			break
@@ -171,7 +171,7 @@ type part struct {
 	Segment Segment `json:"segment"`
 }
 
-func (m *making) note(to *Segment, messages []entry.Entry) error {
+func (m *builder) record(to *Segment, messages []entry.Entry) error {
 	bytes := uint64(0)
 	for i := range messages {
 		if o := messages[i].Offset; !to.covers().Contains(o) || o <= to.Tail {
@@ -186,7 +186,7 @@ func (m *making) note(to *Segment, messages []entry.Entry) error {
 	m.index.Written += bytes
 	m.progress.Messages += uint64(len(messages))
 	m.progress.Bytes += bytes
-	m.tell()
+	m.reportProgress()
 	return nil
 }
 

@@ -16,7 +16,7 @@ import (
 // 10,000 more, a check and a restore.
 func BenchmarkBackupOfAMillion(b *testing.B) {
 	const n, later = 1_000_000, 10_000
-	live := start(b, alone(b))
+	live := start(b, singleRegion(b))
 	publish := func(n int) {
 		for i, e := range geotest.Events(b, n) {
 			must(live.js.PublishAsync(fmt.Sprint("orders.created.", i%500), e.Body))(b)
@@ -27,10 +27,10 @@ func BenchmarkBackupOfAMillion(b *testing.B) {
 		<-live.js.PublishAsyncComplete()
 	}
 	timed := func(what string, work func() *backup.Index) *backup.Index {
-		began, busy := time.Now(), processor(b)
+		began, busy := time.Now(), cpuTime(b)
 		x := work()
 		took := time.Since(began)
-		busy = processor(b) - busy
+		busy = cpuTime(b) - busy
 		b.ReportMetric(took.Seconds(), what+"-s")
 		messages, bytes := x.Totals()
 		b.Logf("%s: %s, %s of processor time, the node's included; %d messages, %d MB, of which %d MB were read; objects of %d MB", what, took.Round(10*time.Millisecond), busy.Round(10*time.Millisecond), messages, bytes/1e6, x.Written/1e6, x.Size()/1e6)
@@ -54,7 +54,7 @@ func BenchmarkBackupOfAMillion(b *testing.B) {
 }
 
 // cpuTime returns the CPU time used by this process.
-func processor(t testing.TB) time.Duration {
+func cpuTime(t testing.TB) time.Duration {
 	var used syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &used); err != nil {
 		t.Fatal(err)

@@ -78,11 +78,11 @@ func expectGenerated(t *testing.T, from store.Store, x *backup.Index) {
 
 func TestBackupResumesInterruptedResponses(t *testing.T) {
 	for _, cause := range []error{io.ErrUnexpectedEOF, syscall.ECONNRESET} {
-		in := folder(t, t.TempDir())
+		in := openStore(t, t.TempDir())
 		x := must(backup.Make(t.Context(), backup.Config{Source: generated{400 << 10, cause}, Store: in}))(t)
 		expectGenerated(t, in, x)
 	}
-	_, err := backup.Make(t.Context(), backup.Config{Source: generated{1000, syscall.ECONNRESET}, Store: folder(t, t.TempDir())})
+	_, err := backup.Make(t.Context(), backup.Config{Source: generated{1000, syscall.ECONNRESET}, Store: openStore(t, t.TempDir())})
 	if !errors.Is(err, admin.ErrNoAnswer) {
 		t.Errorf("with responses that deliver no message: %v", err)
 	}
@@ -118,7 +118,7 @@ func (s tiered) List(ctx context.Context, prefix string) iter.Seq2[store.Object,
 }
 
 func TestBackupDoesNotReuseArchivedObjects(t *testing.T) {
-	in := tiered{folder(t, t.TempDir()), map[string]bool{}}
+	in := tiered{openStore(t, t.TempDir()), map[string]bool{}}
 	now := time.Now()
 	cfg := backup.Config{Source: generated{}, Store: in, Now: func() time.Time { now = now.Add(time.Minute); return now }}
 	must(backup.Make(t.Context(), cfg))(t)

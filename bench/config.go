@@ -40,7 +40,7 @@ func (c *Config) validate() error {
 	return nil
 }
 
-func (c *Config) say(format string, args ...any) {
+func (c *Config) logf(format string, args ...any) {
 	if c.Progress != nil {
 		c.Progress(fmt.Sprintf(format, args...))
 	}

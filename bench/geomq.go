@@ -83,7 +83,7 @@ func (s *geomqSide) attach(ctx context.Context, _ string, roundTrip time.Duratio
 	if err != nil {
 		return nil, err
 	}
-	late := time.NewTimer(patience)
+	late := time.NewTimer(stallTimeout)
 	defer late.Stop()
 	select {
 	case <-path.Used():
@@ -91,7 +91,7 @@ func (s *geomqSide) attach(ctx context.Context, _ string, roundTrip time.Duratio
 	case err = <-n.ended:
 		n.ended <- err // for close
 	case <-late.C:
-		err = fmt.Errorf("%w: no link after %s", ErrStuck, patience)
+		err = fmt.Errorf("%w: no link after %s", ErrStuck, stallTimeout)
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
@@ -114,10 +114,10 @@ func (r *geomqReplica) clients() string  { return r.node.NATS() }
 func (r *geomqReplica) settle(ctx context.Context, last uint64) error {
 	sealed := func(l admin.Link) bool { return l.Log == logName && l.Seals >= last/geo.BlockSize }
 	for began := time.Now(); !slices.ContainsFunc(r.node.Links(), sealed); {
-		if time.Since(began) > patience {
-			return fmt.Errorf("%w: %s is missing seals after %s", ErrStuck, copied, patience)
+		if time.Since(began) > stallTimeout {
+			return fmt.Errorf("%w: %s is missing seals after %s", ErrStuck, copied, stallTimeout)
 		}
-		if !sleep.For(ctx, 10*lookEvery) {
+		if !sleep.For(ctx, 10*pollInterval) {
 			return ctx.Err()
 		}
 	}

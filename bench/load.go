@@ -19,9 +19,9 @@ const (
 	topics = "orders.>"
 	topic  = "orders.created."
 	// stallTimeout is the longest wait without progress.
-	patience = 30 * time.Second
+	stallTimeout = 30 * time.Second
 	// pollInterval is how often a replica's position is checked.
-	lookEvery = 5 * time.Millisecond
+	pollInterval = 5 * time.Millisecond
 )
 
 // producer publishes to one origin.
@@ -53,7 +53,7 @@ func newProducer(url, stream string) (*producer, error) {
 
 // publish blocks while inFlight events are unacknowledged.
 func (p *producer) publish(subject string, body []byte) error {
-	if _, err := p.js.PublishAsync(subject, body, jetstream.WithStallWait(patience)); err != nil {
+	if _, err := p.js.PublishAsync(subject, body, jetstream.WithStallWait(stallTimeout)); err != nil {
 		return fmt.Errorf("%s: %w", p.stream, err)
 	}
 	return nil
@@ -61,12 +61,12 @@ func (p *producer) publish(subject string, body []byte) error {
 
 // settle waits until everything is acked.
 func (p *producer) settle(ctx context.Context) error {
-	late := time.NewTimer(patience)
+	late := time.NewTimer(stallTimeout)
 	defer late.Stop()
 	select {
 	case <-p.js.PublishAsyncComplete():
 	case <-late.C:
-		return fmt.Errorf("%s: no ack for %s", p.stream, patience)
+		return fmt.Errorf("%s: no ack for %s", p.stream, stallTimeout)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -90,7 +90,7 @@ func load(ctx context.Context, cfg *Config, sides []side) (meanBytes float64, er
 		defer p.conn.Close()
 		producers = append(producers, p)
 	}
-	cfg.say("publishing %d events to both origins", cfg.Events)
+	cfg.logf("publishing %d events to both origins", cfg.Events)
 	var size, sent int
 	for e, err := range events.From(cfg.Input, cfg.Events) {
 		if err != nil {
@@ -127,8 +127,8 @@ func await(ctx context.Context, url, stream string, last uint64) (time.Time, err
 	if err != nil {
 		return time.Time{}, err
 	}
-	look := time.NewTicker(lookEvery)
-	defer look.Stop()
+	ticker := time.NewTicker(pollInterval)
+	defer ticker.Stop()
 	var state jetstream.StreamState
 	for moved := time.Now(); ; {
 		before := state.LastSeq
@@ -137,21 +137,21 @@ func await(ctx context.Context, url, stream string, last uint64) (time.Time, err
 		}
 		switch {
 		case state.LastSeq >= last:
-			return time.Now(), whole(&state, stream, last)
+			return time.Now(), checkComplete(&state, stream, last)
 		case state.LastSeq != before:
 			moved = time.Now()
-		case time.Since(moved) > patience:
-			return time.Time{}, fmt.Errorf("%w: %s has stalled at %d of %d for %s", ErrStuck, stream, before, last, patience)
+		case time.Since(moved) > stallTimeout:
+			return time.Time{}, fmt.Errorf("%w: %s has stalled at %d of %d for %s", ErrStuck, stream, before, last, stallTimeout)
 		}
 		select {
-		case <-look.C:
+		case <-ticker.C:
 		case <-ctx.Done():
 			return time.Time{}, ctx.Err()
 		}
 	}
 }
 
-func whole(state *jetstream.StreamState, stream string, last uint64) error {
+func checkComplete(state *jetstream.StreamState, stream string, last uint64) error {
 	if state.FirstSeq != 1 || state.LastSeq != last || state.Msgs != last {
 		return fmt.Errorf("%w: %s holds %d entries from %d to %d, should hold %d", ErrIncomplete, stream, state.Msgs, state.FirstSeq, state.LastSeq, last)
 	}

@@ -62,7 +62,7 @@ func measure(ctx context.Context, cfg Config, open func(ctx context.Context, dir
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	cfg.say("starting the origins in %s", dir)
+	cfg.logf("starting the origins in %s", dir)
 	sides, err := open(ctx, dir)
 	if err != nil {
 		return nil, err
@@ -113,7 +113,7 @@ func (r *run) series(delay time.Duration, one func(side side, number int) (Round
 				return fmt.Errorf("%s, round %d at %s: %w", side.name(), number, delay, err)
 			}
 			s.Rounds = append(s.Rounds, round)
-			r.cfg.say("%s", describe(&round, delay, r.cfg.Rounds))
+			r.cfg.logf("%s", describe(&round, delay, r.cfg.Rounds))
 		}
 	}
 	r.report.Series = append(r.report.Series, s)

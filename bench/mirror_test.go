@@ -65,7 +65,7 @@ func TestAMeasurementEndsWithItsContext(t *testing.T) {
 	}
 }
 
-func TestWhatCanNotBeMeasuredIsRefused(t *testing.T) {
+func TestInvalidConfigIsRejected(t *testing.T) {
 	t.Parallel()
 	good := Config{Events: 1, Rounds: 1, Delays: []time.Duration{0}}
 	for name, spoil := range map[string]func(*Config){

@@ -10,14 +10,14 @@ import (
 )
 
 // DefaultVariant names the Tuning side with default settings.
-const Usual = "defaults"
+const DefaultVariant = "defaults"
 
 // variants each change one setting of links.
 var variants = []struct {
 	name string
 	set  func(*configs.Link)
 }{
-	{Usual, func(*configs.Link) {}},
+	{DefaultVariant, func(*configs.Link) {}},
 	{"credit 4MiB", func(l *configs.Link) { l.Credit = 4 << 20 }},
 	{"credit 64MiB", func(l *configs.Link) { l.Credit = 64 << 20 }},
 	{"frame 64KiB", func(l *configs.Link) { l.Frame = 64 << 10 }},
@@ -58,7 +58,7 @@ func Tuning(ctx context.Context, cfg Config, rates []int) (*Report, error) {
 		for _, rate := range rates {
 			g.proxy.Rate(rate)
 			for _, delay := range r.cfg.Delays {
-				r.cfg.say("a path of %s, %s", delay, Width(rate))
+				r.cfg.logf("a path of %s, %s", delay, FormatBandwidth(rate))
 				if err := r.series(delay, func(side side, number int) (Round, error) { return r.round(ctx, side, number, delay) }); err != nil {
 					return err
 				}
@@ -70,7 +70,7 @@ func Tuning(ctx context.Context, cfg Config, rates []int) (*Report, error) {
 }
 
 // FormatBandwidth formats a rate given in bytes per second.
-func Width(rate int) string {
+func FormatBandwidth(rate int) string {
 	if rate == 0 {
 		return "no limit"
 	}
@@ -85,5 +85,5 @@ func (s *Series) Best() (side string, ratio float64) {
 			side, best = v.name, rate
 		}
 	}
-	return side, s.PerSecond(Usual) / best
+	return side, s.PerSecond(DefaultVariant) / best
 }

@@ -12,9 +12,9 @@ import (
 )
 
 // It covers a replica and a restored origin.
-func TestEntriesAreKeptAsTheyAre(t *testing.T) {
+func TestAppendPreservesAgeAndHeaders(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
-	t.Run("replica", func(t *testing.T) { keptAsTheyAre(t, openReplica(t, b, 1)) })
+	t.Run("replica", func(t *testing.T) { checkAgesPreserved(t, openReplica(t, b, 1)) })
 	for _, id := range []geo.CommitLog{{Log: "SOLE", Queue: geo.SoleQueue, Origin: "us-east"}, {Log: "MANY", Queue: 0, Origin: "us-east"}} {
 		t.Run("origin "+id.Stream(), func(t *testing.T) {
 			cfg := LogConfig{ID: id, Topics: []geo.Topic{geo.Topic(id.Log) + ".>"}, Fenced: true, MaxMsgSize: 1000, MaxAge: 24 * time.Hour}
@@ -28,19 +28,19 @@ func TestEntriesAreKeptAsTheyAre(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			keptAsTheyAre(t, l)
+			checkAgesPreserved(t, l)
 		})
 	}
 }
 
 // checkAgesPreserved appends entries of several ages to an empty log, and republishes the stored messages with their
 // headers.
-func keptAsTheyAre(t *testing.T, l *CommitLog) {
+func checkAgesPreserved(t *testing.T, l *CommitLog) {
 	t.Helper()
 	now := time.Now()
 	ages := []time.Duration{3 * time.Hour, 2 * time.Hour, 4 * time.Hour, 0, -time.Hour}
 	kept := []time.Duration{3 * time.Hour, 2 * time.Hour, 2 * time.Hour, 0, 0} // timestamps never decrease or exceed the clock
-	entries := made(1, geo.Offset(len(ages)))
+	entries := makeEntries(1, geo.Offset(len(ages)))
 	for i := range entries {
 		entries[i].Header = []byte("NATS/1.0\r\nNats-Msg-Id: same\r\nNats-Expected-Last-Sequence: 77\r\nNats-TTL: 5s\r\n\r\n")
 		entries[i].Subject = []byte("a.b.c.d.e.f.g.h")

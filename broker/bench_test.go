@@ -14,7 +14,7 @@ import (
 
 // benchEntries returns entries of 436 bytes on average, including headers.
 func benchEntries(n int) []entry.Entry {
-	entries := made(1, geo.Offset(n))
+	entries := makeEntries(1, geo.Offset(n))
 	body := make([]byte, 800)
 	for i := range body {
 		body[i] = byte('a' + i*7%23)

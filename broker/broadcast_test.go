@@ -44,7 +44,7 @@ func TestBroadcastEntersNoStream(t *testing.T) {
 	remote := func(b *Broker) *server.RemoteLeafOpts {
 		return &server.RemoteLeafOpts{URLs: []*url.URL{{Scheme: "nats-leaf", Host: b.cfg.LeafListen}}}
 	}
-	atLeaf, js, _ := at(t, plainServer(t, "old", remote(east), remote(west)))
+	atLeaf, js, _ := clientOf(t, plainServer(t, "old", remote(east), remote(west)))
 	leafStream, err := js.CreateStream(deadline(t), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}})
 	if err != nil {
 		t.Fatal(err)

@@ -46,16 +46,16 @@ type Broker struct {
 	// configs is held from reading a stream's configuration to updating it. A log's lock also covers its auxiliary
 	// streams.
 	configs jsapi.Locks
-	unsaved sync.Map          // logs whose last update failed: the server may have applied it without persisting it
-	spoilt  datafolder.Spoilt // directories to remove before the next server starts
+	unsaved sync.Map             // logs whose last update failed: the server may have applied it without persisting it
+	stale   datafolder.StaleDirs // directories to remove before the next server starts
 	owners  appending.Owners
 
-	inner   []byte           // the secret for connections to this process's own server
-	logins  *logins.Logins   // nil if anyone may connect
-	members *members.Waiting // holds back the requests of group members
-	teams   *teams.Teams
-	own     *own.Streams    // clients' streams; set when the first server starts
-	buckets buckets.Buckets // multi-region buckets; set when the first server starts
+	localSecret []byte           // the secret for connections to this process's own server
+	logins      *logins.Logins   // nil if anyone may connect
+	members     *members.Waiting // holds back the requests of group members
+	teams       *teams.Teams
+	own         *own.Streams    // clients' streams; set when the first server starts
+	buckets     buckets.Buckets // multi-region buckets; set when the first server starts
 
 	courier     courierCache
 	stopVirtual func() // nil until the first server runs
@@ -76,9 +76,9 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open broker %s: %w", cfg.Name, err)
 	}
-	b := &Broker{cfg: cfg, lock: lock, inner: cfg.Secret, reports: leads.NewReports(cfg.Name)}
+	b := &Broker{cfg: cfg, lock: lock, localSecret: cfg.Secret, reports: leads.NewReports(cfg.Name)}
 	if len(cfg.Keys) > 0 { // otherwise the holder of a revoked key could derive it
-		b.inner = []byte(rand.Text())
+		b.localSecret = []byte(rand.Text())
 	}
 	b.teams = teams.New(b.server, cfg.clustered(), cfg.Users.BrokerTeams())
 	b.openLogins()
@@ -101,11 +101,11 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 func (b *Broker) embedded() embedded.Config {
 	c := b.cfg.embedded()
 	if len(b.cfg.Keys) > 0 {
-		c.Secret, c.Shown = b.inner, b.cfg.Keys[0]
+		c.Secret, c.Shown = b.localSecret, b.cfg.Keys[0]
 	}
 	c.Teams = b.teams.Accounts
 	c.Before = func(opts *server.Options) error {
-		if err := b.spoilt.Remove(); err != nil {
+		if err := b.stale.Remove(); err != nil {
 			return fmt.Errorf("remove a copy that must be rebuilt: %w", err)
 		}
 		if b.logins != nil {
@@ -128,11 +128,11 @@ func (b *Broker) start(ctx context.Context) error {
 		return err
 	}
 	b.api = b.engine.API()
-	b.holdings = inventory.Of(b.cfg.Name, b.api, &b.spoilt, b.reports)
+	b.holdings = inventory.Of(b.cfg.Name, b.api, &b.stale, b.reports)
 	virtual := serveVirtual(b)
 	b.own = own.New(b.api, b.infos.For, b.cfg.NoOwn, virtual)
-	b.own.Take(b.cfg.Shut)
-	b.buckets = buckets.Buckets{API: b.api, Remove: b.removeBeside}
+	b.own.Reserve(b.cfg.Shut)
+	b.buckets = buckets.Buckets{API: b.api, Remove: b.removeAuxiliary}
 	if err := errors.Join(b.gate.Serve(b.api.Conn), b.own.Serve(), b.own.ServeGroups(b.gate.ProtectedAPI(), b.isGroup), b.teams.Serve(b.api.Conn, b.own)); err != nil {
 		return fmt.Errorf("%w: serve clients: %w", ErrStart, err)
 	}
@@ -146,19 +146,19 @@ func (b *Broker) start(ctx context.Context) error {
 	if err := b.engine.Ready(ctx); err != nil {
 		return err
 	}
-	again, err := b.isolation.Meet(ctx, b.api, b.holdings)
+	again, err := b.isolation.Join(ctx, b.api, b.holdings)
 	if again {
 		err = b.engine.Restart(ctx)
 	}
 	if err == nil {
-		b.settleTeams()
+		b.applyTeamLimits()
 	}
 	return err
 }
 
 // applyTeamLimits applies the teams' storage limits. A failure does not keep logs from opening.
-func (b *Broker) settleTeams() {
-	if err := b.teams.Settle(); err != nil {
+func (b *Broker) applyTeamLimits() {
+	if err := b.teams.ApplyLimits(); err != nil {
 		b.cfg.Log.Error("could not fully configure teams on this broker", "error", err)
 	}
 }
@@ -190,7 +190,7 @@ func (b *Broker) Restart(ctx context.Context) error {
 	if err := b.engine.Restart(ctx); err != nil {
 		return err
 	}
-	b.settleTeams()
+	b.applyTeamLimits()
 	return nil
 }
 
@@ -234,8 +234,8 @@ func (b *Broker) Conn() *nats.Conn { return b.api.Conn }
 // HandOver transfers all of this broker's leaderships to brokers that fit accepts, and reports the number of streams
 // done to progress. Producers may see one or two rejections while a log has no leader, for about 100 ms. If some
 // streams could not be transferred, the error wraps ErrStillLeads and the next call retries them.
-func (b *Broker) HandOver(ctx context.Context, fit func(broker string) bool, told func(done, total int)) error {
-	return b.leads().HandOver(ctx, fit, told)
+func (b *Broker) HandOver(ctx context.Context, fit func(broker string) bool, progress func(done, total int)) error {
+	return b.leads().HandOver(ctx, fit, progress)
 }
 
 // EvenOut transfers the leadership of one stream to a broker that leads at least two fewer, and reports whether it did.

@@ -72,7 +72,7 @@ func connect(t testing.TB, b *Broker, opts ...nats.Option) *nats.Conn {
 }
 
 // makeEntries returns the entries from first to last, with content derived from the offset.
-func made(first, last geo.Offset) []entry.Entry {
+func makeEntries(first, last geo.Offset) []entry.Entry {
 	var entries []entry.Entry
 	for o := first; o <= last; o++ {
 		entries = append(entries, entry.Entry{

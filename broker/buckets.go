@@ -11,7 +11,7 @@ import (
 type BucketState = buckets.State
 
 // Reserve prevents clients' own streams from using a bucket's name and topic.
-func (b *Broker) Reserve(bucket geo.Bucket) { b.own.Take([]geo.Topic{bucket.Topic()}) }
+func (b *Broker) Reserve(bucket geo.Bucket) { b.own.Reserve([]geo.Topic{bucket.Topic()}) }
 
 // Release undoes Reserve.
 func (b *Broker) Release(bucket geo.Bucket) { b.own.Release([]geo.Topic{bucket.Topic()}) }

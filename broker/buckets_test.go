@@ -32,7 +32,7 @@ func openBucket(t testing.TB, b *Broker, open func(context.Context) (*CommitLog,
 	return log
 }
 
-func atHome(t *testing.T) (*Broker, *CommitLog) {
+func openHomeBucket(t *testing.T) (*Broker, *CommitLog) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	return b, openBucket(t, b, func(ctx context.Context) (*CommitLog, error) {
 		return b.OpenOrigin(ctx, LogConfig{ID: conf, Topics: []geo.Topic{"$KV.conf.>"}, History: 2})
@@ -53,7 +53,7 @@ func keyValue(t *testing.T, b *Broker) jetstream.KeyValue {
 }
 
 // awaitHistory waits until a key's history has exactly the given revisions.
-func shows(t *testing.T, kv jetstream.KeyValue, key string, want ...uint64) {
+func awaitHistory(t *testing.T, kv jetstream.KeyValue, key string, want ...uint64) {
 	t.Helper()
 	await(t, func() bool {
 		var got []uint64
@@ -66,9 +66,9 @@ func shows(t *testing.T, kv jetstream.KeyValue, key string, want ...uint64) {
 }
 
 // The revisions are the log's offsets.
-func TestABucketAtHome(t *testing.T) {
+func TestBucketOperationsInHomeRegion(t *testing.T) {
 	t.Parallel()
-	b, _ := atHome(t)
+	b, _ := openHomeBucket(t)
 	kv := keyValue(t, b)
 	ctx := deadline(t)
 	revision, err := kv.Create(ctx, "color", []byte("red"))
@@ -91,20 +91,20 @@ func TestABucketAtHome(t *testing.T) {
 	if _, err = kv.Put(ctx, "color", []byte("green")); err != nil {
 		t.Fatal(err)
 	}
-	shows(t, kv, "color", 2, 3)
+	awaitHistory(t, kv, "color", 2, 3)
 	if err = kv.Purge(ctx, "color"); err != nil {
 		t.Fatal(err)
 	}
-	shows(t, kv, "color", 4)
+	awaitHistory(t, kv, "color", 4)
 	if revision, err = kv.Create(ctx, "color", []byte("new")); err != nil || revision != 5 {
 		t.Errorf("create it after a purge: %d, %v", revision, err)
 	}
 }
 
 // The bucket has the same revisions as at its home, and clients do not see it as a mirror.
-func TestABucketElsewhere(t *testing.T) {
+func TestBucketMirrorsReplica(t *testing.T) {
 	t.Parallel()
-	home, origin := atHome(t)
+	home, origin := openHomeBucket(t)
 	first := keyValue(t, home)
 	for _, key := range []string{"a", "b", "a", "a"} {
 		if _, err := first.Put(deadline(t), key, []byte(key)); err != nil {
@@ -125,17 +125,17 @@ func TestABucketElsewhere(t *testing.T) {
 		}
 	}))
 	kv := keyValue(t, b)
-	shows(t, kv, "a", 3, 4)
-	shows(t, kv, "b", 5)
+	awaitHistory(t, kv, "a", 3, 4)
+	awaitHistory(t, kv, "b", 5)
 	if stream := kv.(interface{ Bucket() string }).Bucket(); stream != "conf" {
 		t.Errorf("clients see the bucket as %s", stream)
 	}
 }
 
 // Only a create request with the same settings succeeds.
-func TestABucketThatAllRegionsHaveIsNoClients(t *testing.T) {
+func TestClientsCannotChangeMultiRegionBucket(t *testing.T) {
 	t.Parallel()
-	b, _ := atHome(t)
+	b, _ := openHomeBucket(t)
 	js, err := jetstream.New(connect(t, b))
 	if err != nil {
 		t.Fatal(err)
@@ -166,7 +166,7 @@ func TestABucketThatAllRegionsHaveIsNoClients(t *testing.T) {
 }
 
 // The client's bucket is left unchanged.
-func TestAClientsBucketIsInTheWay(t *testing.T) {
+func TestClientBucketConflictsWithMultiRegionBucket(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "eu-west"))
 	js, err := jetstream.New(connect(t, b))
@@ -195,9 +195,9 @@ func TestAClientsBucketIsInTheWay(t *testing.T) {
 }
 
 // The history limit is suspended while the log is fenced.
-func TestABucketsLogKeepsItsHistoryThroughAFence(t *testing.T) {
+func TestBucketHistoryLimitSurvivesFence(t *testing.T) {
 	t.Parallel()
-	b, log := atHome(t)
+	b, log := openHomeBucket(t)
 	kv := keyValue(t, b)
 	put := func() {
 		t.Helper()

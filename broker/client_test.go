@@ -32,7 +32,7 @@ func regionOf(t *testing.T, cfg Config) (b *Broker, origin, replica *CommitLog) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, replica, AppendConfig{}, made(1, 10))
+	appendAll(t, replica, AppendConfig{}, makeEntries(1, 10))
 	js, err := connect(t, b).JetStream()
 	if err != nil {
 		t.Fatal(err)
@@ -71,7 +71,7 @@ func TestClientsMayNotChangeLogs(t *testing.T) {
 	b, origin, replica := region(t)
 	c, errs := plainClient(t, b)
 	for _, prefix := range []string{"$JS.API.", "$JS.us-east.API."} {
-		ordersAreRefused(t, c, prefix)
+		checkAdminRequestsRefused(t, c, prefix)
 	}
 	for _, subject := range []string{
 		streams.IngestPrefix(replica.id, secret) + "x", seals.Subject(access.Token(secret, seals.Stream(replica.id)), 1), "geomq.inbox.x",
@@ -94,7 +94,7 @@ func TestClientsMayNotChangeLogs(t *testing.T) {
 }
 
 // checkAdminRequestsRefused sends every request that changes a log, and expects an explanatory error.
-func ordersAreRefused(t *testing.T, c *nats.Conn, prefix string) {
+func checkAdminRequestsRefused(t *testing.T, c *nats.Conn, prefix string) {
 	t.Helper()
 	for _, endpoint := range []string{
 		"STREAM.UPDATE.ORDERS@us-east", "STREAM.DELETE.ORDERS@us-east", "STREAM.PURGE.ORDERS@us-east", "STREAM.CREATE.GEOMQ-NEW",
@@ -107,8 +107,8 @@ func ordersAreRefused(t *testing.T, c *nats.Conn, prefix string) {
 		if err != nil {
 			t.Fatalf("%s: %v", prefix+endpoint, err)
 		}
-		var said server.ApiResponse
-		if err := json.Unmarshal(answer.Data, &said); err != nil || said.Error == nil || said.Error.Code != 403 || !strings.Contains(said.Error.Description, "geomq ") {
+		var resp server.ApiResponse
+		if err := json.Unmarshal(answer.Data, &resp); err != nil || resp.Error == nil || resp.Error.Code != 403 || !strings.Contains(resp.Error.Description, "geomq ") {
 			t.Errorf("%s is answered by %s", prefix+endpoint, answer.Data)
 		}
 	}
@@ -171,11 +171,11 @@ func TestClientsNeverLearnTokens(t *testing.T) {
 	c, _ := plainClient(t, b)
 	secrets := []string{access.Token(secret, foreign.Stream()), access.Token(secret, seals.Stream(foreign)), access.Token(secret, seals.Stream(orders))}
 	var mu sync.Mutex
-	heard := 0
-	look := func(m *nats.Msg) {
+	seen := 0
+	inspect := func(m *nats.Msg) {
 		mu.Lock()
 		defer mu.Unlock()
-		heard++
+		seen++
 		all, _ := json.Marshal(m.Header)
 		for _, s := range secrets {
 			if strings.Contains(m.Subject+m.Reply+string(all)+string(m.Data), s) {
@@ -184,7 +184,7 @@ func TestClientsNeverLearnTokens(t *testing.T) {
 		}
 	}
 	for _, subject := range []string{">", "$JS.>", "$SYS.>", "_INBOX.>", "$JS.EVENT.>"} {
-		if _, err := c.Subscribe(subject, look); err != nil {
+		if _, err := c.Subscribe(subject, inspect); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -193,7 +193,7 @@ func TestClientsNeverLearnTokens(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, replica, AppendConfig{}, made(1, 1500))
+	appendAll(t, replica, AppendConfig{}, makeEntries(1, 1500))
 	readTo(t, replica, 1, 1500)
 	if err := errors.Join(replica.PutSeal(deadline(t), sealOf(0)), replica.Trim(deadline(t), 3)); err != nil {
 		t.Fatal(err)
@@ -209,20 +209,20 @@ func TestClientsNeverLearnTokens(t *testing.T) {
 			if answer, err := c.Request(subject, []byte(body), 5*time.Second); err != nil {
 				t.Errorf("%s: %v", subject, err)
 			} else {
-				look(answer)
+				inspect(answer)
 			}
 		}
 	}
 	mu.Lock()
 	defer mu.Unlock()
-	if heard < 20 {
-		t.Fatalf("only %d messages were looked at", heard)
+	if seen < 20 {
+		t.Fatalf("only %d messages were looked at", seen)
 	}
 }
 
 // JetStream publishes for a client without checking its permissions, but must not call its own API that way. A consumer
 // that delivers to an API subject is rejected (10112), and so is a request with such a reply subject.
-func TestJetStreamIsNobodysCourier(t *testing.T) {
+func TestConsumerCannotDeliverToAPISubjects(t *testing.T) {
 	b, origin, _ := region(t)
 	c, _ := plainClient(t, b)
 	target := "$JS.API.STREAM.PURGE." + orders.Stream()
@@ -256,7 +256,7 @@ func TestJetStreamIsNobodysCourier(t *testing.T) {
 	}
 }
 
-func TestLinksAndClientsDontMeet(t *testing.T) {
+func TestLinksAndClientsAreIsolated(t *testing.T) {
 	b, _, _ := region(t)
 	c, _ := plainClient(t, b)
 	seen, err := c.SubscribeSync(">")

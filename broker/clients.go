@@ -48,12 +48,12 @@ func (b *Broker) openGate() {
 // Messages that were already accepted may still be stored; CommitLog.Fence waits for those. In a cluster, each broker
 // blocks only its own clients.
 func (b *Broker) Shut(topics []geo.Topic) error {
-	b.own.Take(topics)
+	b.own.Reserve(topics)
 	return b.gate.Shut(topics)
 }
 
 // Keep prevents clients' own streams from capturing topics that geomq subscribes to without a log.
-func (b *Broker) Keep(topics []geo.Topic) { b.own.Take(topics) }
+func (b *Broker) Keep(topics []geo.Topic) { b.own.Reserve(topics) }
 
 // OwnStream is a stream that a client has created.
 type OwnStream = own.Stream
@@ -62,8 +62,8 @@ type OwnStream = own.Stream
 func (b *Broker) OwnStreams(ctx context.Context) ([]OwnStream, error) {
 	all, err := b.own.List(ctx)
 	for _, team := range b.teams.Names() {
-		its, failed := b.own.ListOf(ctx, team, teams.Account(team))
-		all, err = append(all, its...), errors.Join(err, failed)
+		teamStreams, failed := b.own.ListOf(ctx, team, teams.Account(team))
+		all, err = append(all, teamStreams...), errors.Join(err, failed)
 	}
 	return all, err
 }
@@ -110,7 +110,7 @@ func (b *Broker) Withhold(streams []string, reason string) error {
 
 // TakeTurns adds groups whose members must wait, on every log, until they are admitted. A standalone Broker starts with
 // Config.Groups. In a cluster it does nothing, because members wait at the paused consumers.
-func (b *Broker) TakeTurns(groups ...string) error { return b.gate.TakeTurns(groups...) }
+func (b *Broker) TakeTurns(groups ...string) error { return b.gate.HoldMembers(groups...) }
 
 // ProtectGroup keeps clients from reconfiguring the consumers of a group; see Config.IsGroup.
 func (b *Broker) ProtectGroup(name string) error { return b.gate.Protect(name) }
@@ -153,7 +153,7 @@ func (b *Broker) Courier(streams []string) (*Courier, error) {
 }
 
 // About sets a function whose result is added to the metadata in each stream info response to clients.
-func (b *Broker) About(of func(stream string) map[string]string) { b.infos.About(of) }
+func (b *Broker) About(of func(stream string) map[string]string) { b.infos.SetMetadataFunc(of) }
 
 // Monitoring serves the NATS monitoring endpoints with secrets redacted. While no server is running, it reports on the
 // last one.
@@ -168,7 +168,7 @@ func (b *Broker) Leafs(ctx context.Context, topics []geo.Topic) ([]Leaf, error) 
 	for i, topic := range topics {
 		texts[i] = string(topic)
 	}
-	return leafs.Look(ctx, b.api.Conn, b.server(), texts)
+	return leafs.List(ctx, b.api.Conn, b.server(), texts)
 }
 
 // ConfirmSubject, followed by a stream name, receives clients' confirmation requests. Responders must reply on Conn.
@@ -177,21 +177,21 @@ const ConfirmSubject = access.ConfirmSubject
 // AskProducer asks the named producer for the outcome of a transactional message to subject. The request reaches the
 // whole cluster, including the accounts of teams that may publish to subject. It returns the first reply, and fails
 // when ctx is cancelled or there are no responders. The latter is not detected if teams are asked too.
-func (b *Broker) AskProducer(ctx context.Context, name, subject string, question []byte) (answer []byte, err error) {
+func (b *Broker) AskProducer(ctx context.Context, name, subject string, request []byte) (answer []byte, err error) {
 	inbox := nats.NewInbox()
-	answers, err := b.api.Conn.SubscribeSync(inbox)
+	replies, err := b.api.Conn.SubscribeSync(inbox)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = answers.Unsubscribe() }() // fails only if the connection is closed
-	accounts := append(b.teams.Asks(name, subject), later.AskSubject(name))
+	defer func() { _ = replies.Unsubscribe() }() // fails only if the connection is closed
+	accounts := append(b.teams.CheckSubjects(name, subject), later.AskSubject(name))
 	for _, at := range accounts {
-		if err := b.api.Conn.PublishRequest(at, inbox, question); err != nil {
+		if err := b.api.Conn.PublishRequest(at, inbox, request); err != nil {
 			return nil, err
 		}
 	}
 	for {
-		m, err := answers.NextMsgWithContext(ctx)
+		m, err := replies.NextMsgWithContext(ctx)
 		if errors.Is(err, nats.ErrNoResponders) && len(accounts) > 1 { // another account may still reply
 			continue
 		}
@@ -209,7 +209,7 @@ const LinkUser = access.Link
 func LinkPassword(secret []byte) string { return access.Password(secret, access.Link) }
 
 // OwnLinkPassword returns the password with which this process connects to its own broker as LinkUser.
-func (b *Broker) OwnLinkPassword() string { return access.Password(b.inner, access.Link) }
+func (b *Broker) OwnLinkPassword() string { return access.Password(b.localSecret, access.Link) }
 
 // Snippet returns the configuration that makes an external NATS cluster route messages to a log's queues as an embedded
 // broker does.
@@ -220,14 +220,14 @@ func Snippet(log geo.LogName, origin geo.Region, topics []geo.Topic, s geo.Sprea
 // TakenIn returns the number of messages that the logs' account has received since the server started. It sends no
 // request, so it can be polled ten times a second.
 func (b *Broker) TakenIn() (uint64, error) {
-	told, err := b.server().AccountStatz(&server.AccountStatzOptions{Accounts: []string{datafolder.AppAccount}, IncludeUnused: true})
+	stats, err := b.server().AccountStatz(&server.AccountStatzOptions{Accounts: []string{datafolder.AppAccount}, IncludeUnused: true})
 	if err != nil {
 		return 0, err
 	}
-	if len(told.Accounts) != 1 {
+	if len(stats.Accounts) != 1 {
 		return 0, fmt.Errorf("the server of %s reports no message count", b.cfg.Name)
 	}
-	return uint64(told.Accounts[0].Received.Msgs), nil
+	return uint64(stats.Accounts[0].Received.Msgs), nil
 }
 
 // openLogins enables custom authentication if there are users, rotatable keys or leaf nodes.
@@ -236,7 +236,7 @@ func (b *Broker) openLogins() {
 		return
 	}
 	b.logins = logins.New(logins.Config{
-		Server: b.server, Account: teams.Account, Plain: access.Password(b.inner, access.Client), Keys: b.keys(), Log: b.cfg.Log,
+		Server: b.server, Account: teams.Account, Plain: access.Password(b.localSecret, access.Client), Keys: b.keys(), Log: b.cfg.Log,
 		RequireCertificate: b.cfg.Identity != nil && b.cfg.Verify && !b.cfg.Optional,
 	}, b.cfg.Users)
 }
@@ -273,15 +273,15 @@ func (b *Broker) Plain(name string) wire.Config {
 	cfg := b.engine.Wire()
 	cfg.Name, cfg.User, cfg.Password = name, "", ""
 	if b.cfg.Users != nil {
-		cfg.User, cfg.Password = access.Client, access.Password(b.inner, access.Client)
+		cfg.User, cfg.Password = access.Client, access.Password(b.localSecret, access.Client)
 	}
 	return cfg
 }
 
 // Shown returns the address and certificate of the remote link that subscribes to subject. The certificate is nil if it
 // is unknown.
-func (b *Broker) Shown(subject string) (address string, shown *x509.Certificate) {
-	return b.engine.Shown(subject)
+func (b *Broker) Shown(subject string) (address string, cert *x509.Certificate) {
+	return b.engine.PeerCertificate(subject)
 }
 
 // Visitor is a client that connected without being listed as a user.

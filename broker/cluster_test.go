@@ -36,7 +36,7 @@ func clusterConfigs(t *testing.T) []Config {
 	for range size {
 		routes = append(routes, geotest.FreePort(t)) // stays reserved while a broker is closed
 	}
-	all, log := make([]Config, size), toldOnFailure(t)
+	all, log := make([]Config, size), logOnFailure(t)
 	for i := range all {
 		all[i] = testConfig(t, "us-east")
 		all[i].Name = fmt.Sprintf("us-east-%d", i+1)
@@ -48,7 +48,7 @@ func clusterConfigs(t *testing.T) []Config {
 }
 
 // logOnFailure returns a debug logger whose output is printed if the test fails.
-func toldOnFailure(t *testing.T) *slog.Logger {
+func logOnFailure(t *testing.T) *slog.Logger {
 	file, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	if err != nil {
 		t.Fatal(err)
@@ -108,7 +108,7 @@ func openBrokers(t *testing.T, cfgs []Config) []*Broker {
 
 // Open must wait for the routes of all accounts, not only for an election. Brokers that start together often collide
 // when they dial each other. Rarely two have not connected at all, so one failure is tolerated.
-func TestBrokersThatAreOpenReachEachOther(t *testing.T) {
+func TestOpenWaitsForAllRoutes(t *testing.T) {
 	t.Parallel()
 	const starts, all = 5, 2 * (server.DEFAULT_ROUTE_POOL_SIZE + 1)
 	var early atomic.Int32
@@ -139,7 +139,7 @@ func openCluster(t *testing.T) []*Broker {
 }
 
 // TestCluster shares one cluster, which takes seconds to start. Each subtest has its own logs.
-func TestACluster(t *testing.T) {
+func TestCluster(t *testing.T) {
 	t.Parallel()
 	brokers := openCluster(t)
 	t.Run("all brokers open an origin at once", func(t *testing.T) {
@@ -168,52 +168,52 @@ func TestACluster(t *testing.T) {
 		}
 	})
 	t.Run("users log in at any broker", func(t *testing.T) { usersAtAnyBroker(t, brokers) })
-	t.Run("a fetch returns no more than requested", func(t *testing.T) { asManyAsAskedFor(t, brokers) })
-	t.Run("GroupSubjects matches the server's Raft subjects", func(t *testing.T) { groupsAreHeard(t, brokers) })
+	t.Run("a fetch returns no more than requested", func(t *testing.T) { checkFetchLimit(t, brokers) })
+	t.Run("GroupSubjects matches the server's Raft subjects", func(t *testing.T) { checkRaftSubjects(t, brokers) })
 	for name, w := range writers {
 		if w != chained { // replicated streams never use this transport
-			t.Run("a replica while its leader steps down, "+name, func(t *testing.T) { t.Parallel(); stepDowns(t, brokers, name, w) })
+			t.Run("a replica while its leader steps down, "+name, func(t *testing.T) { t.Parallel(); appendDuringStepDowns(t, brokers, name, w) })
 		}
 	}
-	t.Run("copies are rebuilt while another broker opens the log", func(t *testing.T) { renewedWhileOpened(t, brokers) })
+	t.Run("copies are rebuilt while another broker opens the log", func(t *testing.T) { renewWhileOpening(t, brokers) })
 	t.Run("the next leader deduplicates restored entries", func(t *testing.T) { retriesAtTheNextLeader(t, brokers) })
 	t.Run("a reader at a lagging follower misses nothing", func(t *testing.T) { readAtLaggingFollower(t, brokers) })
 	t.Run("a bucket whose log begins with a gap stops no broker", func(t *testing.T) { bucketAfterGap(t, brokers) })
-	t.Run("all copies skip a large range", func(t *testing.T) { copiesLeap(t, brokers) })
+	t.Run("all copies skip a large range", func(t *testing.T) { skipOnAllCopies(t, brokers) })
 	t.Run("entries keep their age and can be republished", func(t *testing.T) {
 		t.Parallel()
 		l, err := brokers[0].OpenReplica(deadline(t), ReplicaConfig{ID: geo.CommitLog{Log: "AGES", Queue: geo.SoleQueue, Origin: "eu-west"}, Replicas: 3})
 		if err != nil {
 			t.Fatal(err)
 		}
-		keptAsTheyAre(t, atLeader(t, brokers, l))
+		checkAgesPreserved(t, atLeader(t, brokers, l))
 	})
 	t.Run("queues with three copies are fenced while they are written", func(t *testing.T) { t.Parallel(); fencedCopiesAgree(t, brokers) })
 }
 
 // TestClusterBrokerRestarts is separate because its subtests stop brokers.
-func TestBrokersOfAClusterStartAgain(t *testing.T) {
+func TestClusterBrokerRestarts(t *testing.T) {
 	t.Parallel()
 	brokers := openCluster(t)
-	t.Run("leaf nodes", func(t *testing.T) { leafsOfACluster(t, brokers) })
+	t.Run("leaf nodes", func(t *testing.T) { checkClusterLeafs(t, brokers) })
 	t.Run("readers of a queue that moves", func(t *testing.T) { readersMoveAlong(t, brokers) })
 	t.Run("a journal during a broker restart", func(t *testing.T) { journalInACluster(t, brokers) })
-	t.Run("all brokers know the leader until quorum is lost", func(t *testing.T) { leadsAreReported(t, brokers) })
+	t.Run("all brokers know the leader until quorum is lost", func(t *testing.T) { checkLeaderReports(t, brokers) })
 }
 
 // TestClusterQueuesSurviveRestarts has its own clusters, so that it can run in parallel with TestClusterBrokerRestarts.
-func TestQueuesOfAClusterWhoseBrokersStartAgain(t *testing.T) {
+func TestClusterQueuesSurviveRestarts(t *testing.T) {
 	t.Parallel()
 	for name, spread := range map[string]geo.Spread{"by a token": {Queues: 3, Key: 2}, "by a header": {Queues: 3, Header: "Customer"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			queuesAtHome(t, openCluster(t), spread)
+			checkPinnedQueues(t, openCluster(t), spread)
 		})
 	}
 }
 
 // checkLeaderReports leaves only one broker running.
-func leadsAreReported(t *testing.T, brokers []*Broker) {
+func checkLeaderReports(t *testing.T, brokers []*Broker) {
 	id := geo.CommitLog{Log: "REPORTED", Queue: geo.SoleQueue, Origin: "eu-west"}
 	l, err := brokers[0].OpenReplica(deadline(t), ReplicaConfig{ID: id, Replicas: len(brokers)})
 	if err != nil {
@@ -229,12 +229,12 @@ func leadsAreReported(t *testing.T, brokers []*Broker) {
 		}
 	}
 	l = atLeader(t, brokers, l)
-	appendAll(t, l, AppendConfig{}, made(1, 10))
+	appendAll(t, l, AppendConfig{}, makeEntries(1, 10))
 	knownToAll(l.broker, 10)
 	for first := l.broker; l.broker == first; l = atLeader(t, brokers, l) {
-		depose(first, id)
+		stepDown(first, id)
 	}
-	appendAll(t, l, AppendConfig{Last: 10}, made(11, 15))
+	appendAll(t, l, AppendConfig{Last: 10}, makeEntries(11, 15))
 	knownToAll(l.broker, 15)
 
 	for _, b := range brokers {
@@ -249,7 +249,7 @@ func leadsAreReported(t *testing.T, brokers []*Broker) {
 }
 
 // checkFetchLimit checks that only one broker serves a fetch, whichever receives it. Clients drop excess messages.
-func asManyAsAskedFor(t *testing.T, brokers []*Broker) {
+func checkFetchLimit(t *testing.T, brokers []*Broker) {
 	for _, b := range brokers {
 		js, err := connect(t, b).JetStream()
 		if err != nil {
@@ -274,7 +274,7 @@ func asManyAsAskedFor(t *testing.T, brokers []*Broker) {
 
 // checkRaftSubjects fails if a new nats-server version changes the subjects of Raft groups. A broker could then vote on
 // logs whose tail it has lost, so package isolation must be updated.
-func groupsAreHeard(t *testing.T, brokers []*Broker) {
+func checkRaftSubjects(t *testing.T, brokers []*Broker) {
 	for _, b := range brokers {
 		subjects, err := isolation.GroupSubjects(b.cfg.Data)
 		if err != nil || len(subjects) == 0 {
@@ -288,7 +288,7 @@ func groupsAreHeard(t *testing.T, brokers []*Broker) {
 
 // A duplicate is rejected before its server starts, even if its routes list only the other brokers. It is accepted once
 // the original has stopped.
-func TestASecondBrokerOfOneName(t *testing.T) {
+func TestDuplicateBrokerNameIsRejected(t *testing.T) {
 	t.Parallel()
 	brokers := openCluster(t)
 	cfg := brokers[2].cfg
@@ -303,7 +303,7 @@ func TestASecondBrokerOfOneName(t *testing.T) {
 	if err := brokers[2].Close(); err != nil {
 		t.Fatal(err)
 	}
-	if named, _ := cfg.embedded().HasNamesake(t.Context()); named {
+	if named, _ := cfg.embedded().HasDuplicate(t.Context()); named {
 		t.Errorf("%s has stopped, but is still reported as running", cfg.Name)
 	}
 	if brokers[2], err = Open(deadline(t), cfg); err != nil {
@@ -313,7 +313,7 @@ func TestASecondBrokerOfOneName(t *testing.T) {
 
 // appendDuringStepDowns appends to a replicated replica while its leader repeatedly steps down, and resumes from Extent
 // after each failure.
-func stepDowns(t *testing.T, brokers []*Broker, name string, w writer) {
+func appendDuringStepDowns(t *testing.T, brokers []*Broker, name string, w writer) {
 	id := geo.CommitLog{Log: geo.LogName(fmt.Sprintf("R%d", len(name))), Queue: geo.SoleQueue, Origin: "eu-west"}
 	l, err := brokers[0].OpenReplica(deadline(t), ReplicaConfig{ID: id, Replicas: 3})
 	if err != nil {
@@ -321,7 +321,7 @@ func stepDowns(t *testing.T, brokers []*Broker, name string, w writer) {
 	}
 	l.as(w)
 	const last = 20_000
-	all := made(1, last)
+	all := makeEntries(1, last)
 	attempts := 0
 	for end := geo.Offset(0); end < last; attempts++ {
 		if w == direct {
@@ -333,7 +333,7 @@ func stepDowns(t *testing.T, brokers []*Broker, name string, w writer) {
 		}
 		for from := end; from < last && err == nil; from += 1000 {
 			if err = a.Append(deadline(t), all[from:min(from+1000, last)], true); (from/1000)%7 == 3 && attempts < 3 {
-				depose(brokers[0], id)
+				stepDown(brokers[0], id)
 			}
 		}
 		settled := errors.Join(err, a.Settle(deadline(t)))
@@ -353,7 +353,7 @@ func stepDowns(t *testing.T, brokers []*Broker, name string, w writer) {
 
 // renewWhileOpening simulates brokers that return one by one after a power failure. Each requests the configured number
 // of copies while the first rebuilds them.
-func renewedWhileOpened(t *testing.T, brokers []*Broker) {
+func renewWhileOpening(t *testing.T, brokers []*Broker) {
 	cfg := LogConfig{ID: geo.CommitLog{Log: "RENEWED", Queue: geo.SoleQueue, Origin: "us-east"}, Topics: []geo.Topic{"renewed.>"}, Replicas: len(brokers), Fenced: true}
 	l, err := brokers[0].OpenOrigin(deadline(t), cfg)
 	if err != nil {
@@ -379,7 +379,7 @@ func renewedWhileOpened(t *testing.T, brokers []*Broker) {
 
 // skipOnAllCopies skips more offsets than could be filled individually, as recovery after a power failure must, and
 // checks every copy.
-func copiesLeap(t *testing.T, brokers []*Broker) {
+func skipOnAllCopies(t *testing.T, brokers []*Broker) {
 	const through = 1_000_000_000
 	id := geo.CommitLog{Log: "LEAPS", Queue: geo.SoleQueue, Origin: "eu-west"}
 	l, err := brokers[0].OpenReplica(deadline(t), ReplicaConfig{ID: id, Replicas: len(brokers)})
@@ -387,9 +387,9 @@ func copiesLeap(t *testing.T, brokers []*Broker) {
 		t.Fatal(err)
 	}
 	l = atLeader(t, brokers, l)
-	appendAll(t, l, AppendConfig{}, made(1, 10))
+	appendAll(t, l, AppendConfig{}, makeEntries(1, 10))
 	skip(t, l, 10, through)
-	appendAll(t, l, AppendConfig{Last: through}, made(through+1, through+5))
+	appendAll(t, l, AppendConfig{Last: through}, makeEntries(through+1, through+5))
 	skip(t, l, through+5, through+8)
 	for _, b := range brokers {
 		await(t, func() bool {
@@ -398,7 +398,7 @@ func copiesLeap(t *testing.T, brokers []*Broker) {
 			return err == nil && has.First == 1 && has.Last == through+8 && has.Entries == 15
 		})
 	}
-	sameEntries(t, readTo(t, l, 1, through+5), append(made(1, 10), made(through+1, through+5)...))
+	sameEntries(t, readTo(t, l, 1, through+5), append(makeEntries(1, 10), makeEntries(through+1, through+5)...))
 }
 
 func readAtLaggingFollower(t *testing.T, brokers []*Broker) {
@@ -418,7 +418,7 @@ func readAtLaggingFollower(t *testing.T, brokers []*Broker) {
 		return err == nil && raft != nil && raft.Current() && raft.PauseApply() == nil
 	})
 	defer raft.ResumeApply()
-	appendAll(t, l, AppendConfig{}, made(1, 3))
+	appendAll(t, l, AppendConfig{}, makeEntries(1, 3))
 
 	var r *Reader
 	await(t, func() bool { // the cluster places consumers at random
@@ -463,19 +463,19 @@ func atLeader(t *testing.T, brokers []*Broker, l *CommitLog) *CommitLog {
 				at, err = b.Lookup(deadline(t), l.id)
 			}
 		}
-		return err == nil && at != nil && writesItself(at)
+		return err == nil && at != nil && writesDirectly(at)
 	})
 	return at
 }
 
 // writesDirectly reports whether Appenders can call the server directly for the log.
-func writesItself(l *CommitLog) bool {
+func writesDirectly(l *CommitLog) bool {
 	_, err := private.WriterOf(l.broker.server(), datafolder.AppAccount, l.id.Stream())
 	return err == nil
 }
 
 // stepDown asks the leader to step down. It ignores the timeout that occurs while there is none.
-func depose(b *Broker, id geo.CommitLog) {
+func stepDown(b *Broker, id geo.CommitLog) {
 	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
 	defer cancel()
 	_ = b.api.Call(ctx, "STREAM.LEADER.STEPDOWN."+id.Stream(), nil, nil)

@@ -20,11 +20,11 @@ import (
 // concurrent use. Several handles may refer to the same log.
 type CommitLog struct {
 	groupConsumers
-	sealed
-	remembered
-	placed
-	fenced
-	holed
+	sealLog
+	metadataLog
+	placementLog
+	fenceLog
+	holeLog
 	broker   *Broker
 	id       geo.CommitLog
 	role     Role
@@ -130,7 +130,7 @@ func (l *CommitLog) change(ctx context.Context, edit func(*server.StreamInfo) (s
 	defer l.broker.configs.Lock(l.id.Stream())()
 	info, err := l.broker.api.StreamInfo(ctx, l.id.Stream()) // a private copy, which edit may modify
 	if err != nil {
-		return notInfo(l.id, err)
+		return lookupError(l.id, err)
 	}
 	before := info.Config
 	before.Metadata = maps.Clone(info.Config.Metadata)

@@ -23,7 +23,7 @@ func TestReplicaMayBeginAnywhere(t *testing.T) {
 			if e := extentOf(t, l); e.First != 1_000_001 || e.Last != 1_000_000 || e.Entries != 0 {
 				t.Fatalf("new replica holds %+v", e)
 			}
-			want := made(1_000_001, 1_000_500)
+			want := makeEntries(1_000_001, 1_000_500)
 			appendAll(t, l, AppendConfig{Last: 1_000_000, Plain: w == single}, want)
 			sameEntries(t, readTo(t, l, 1_000_001, 1_000_500), want)
 			// The first offset applies only at creation.
@@ -40,7 +40,7 @@ func TestReplicaMayBeginAnywhere(t *testing.T) {
 
 func TestTrimRemovesFromTheFront(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, AppendConfig{}, made(1, 100))
+	appendAll(t, l, AppendConfig{}, makeEntries(1, 100))
 	for _, step := range []struct{ trim, first geo.Offset }{{1, 1}, {41, 41}, {20, 41}, {101, 101}} {
 		if err := l.Trim(deadline(t), step.trim); err != nil {
 			t.Fatal(err)
@@ -52,12 +52,12 @@ func TestTrimRemovesFromTheFront(t *testing.T) {
 	if err := l.Trim(deadline(t), 102); !errors.Is(err, ErrBeyondEnd) {
 		t.Fatalf("got %v", err)
 	}
-	appendAll(t, l, AppendConfig{Last: 100}, made(101, 110))
-	sameEntries(t, readTo(t, l, 101, 110), made(101, 110))
+	appendAll(t, l, AppendConfig{Last: 100}, makeEntries(101, 110))
+	sameEntries(t, readTo(t, l, 101, 110), makeEntries(101, 110))
 }
 
 // An operator's purge must not make a live log skip offsets.
-func TestAnOriginIsTrimmedWhileItIsWritten(t *testing.T) {
+func TestTrimLiveOrigin(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	origin := openOrigin(t, b)
 	publish := func() {
@@ -88,7 +88,7 @@ func TestRestartKeepsEverything(t *testing.T) {
 			cfg.SyncAlways = sync
 			b := openBroker(t, cfg)
 			l := openReplica(t, b, 1)
-			appendAll(t, l, AppendConfig{}, made(1, 700))
+			appendAll(t, l, AppendConfig{}, makeEntries(1, 700))
 			epochs := geo.Epochs{{Number: 1, First: 1}, {Number: 2, PrevEnd: 700, First: 10_701}}
 			if err := l.SetEpochs(deadline(t), epochs); err != nil {
 				t.Fatal(err)
@@ -108,13 +108,13 @@ func TestRestartKeepsEverything(t *testing.T) {
 			if e := extentOf(t, l); e.Last != 700 || e.Entries != 700 || e.Epochs.String() != epochs.String() {
 				t.Fatalf("the log holds %+v", e)
 			}
-			appendAll(t, l, AppendConfig{Last: 700}, made(701, 710))
-			sameEntries(t, readTo(t, l, 1, 710), made(1, 710))
+			appendAll(t, l, AppendConfig{Last: 700}, makeEntries(701, 710))
+			sameEntries(t, readTo(t, l, 1, 710), makeEntries(1, 710))
 		})
 	}
 }
 
-func TestEpochsAreOnlyAdded(t *testing.T) {
+func TestEpochsAreAppendOnly(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	if err := l.SetEpochs(deadline(t), geo.FirstEpochs()); err != nil {
 		t.Fatal(err)
@@ -137,7 +137,7 @@ func TestLookupAndList(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, replica, AppendConfig{}, made(1, 5))
+	appendAll(t, replica, AppendConfig{}, makeEntries(1, 5))
 	held, err := b.CommitLogs(deadline(t))
 	if err != nil || len(held) != 2 {
 		t.Fatalf("got %+v, %v", held, err)
@@ -153,7 +153,7 @@ func TestLookupAndList(t *testing.T) {
 	}
 }
 
-func TestManyMayOpenALogAtOnce(t *testing.T) {
+func TestConcurrentOpenOrigin(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	var all sync.WaitGroup
 	for range 8 {
@@ -169,7 +169,7 @@ func TestManyMayOpenALogAtOnce(t *testing.T) {
 	}
 }
 
-func TestWhatMayChangeIsChanged(t *testing.T) {
+func TestOpenOriginUpdatesSettings(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	openOrigin(t, b)
 	cfg := LogConfig{ID: orders, Topics: []geo.Topic{"orders.>", "refunds.*"}, MaxAge: time.Hour, MaxBytes: 1 << 20,

@@ -22,11 +22,11 @@ import (
 // CommitLog embeds these types for their methods.
 type (
 	groupConsumers = consumers.Log
-	sealed         = seals.Log
-	remembered     = metadata.Log
-	placed         = placement.Log
-	fenced         = fence.Log
-	holed          = holes.Log
+	sealLog        = seals.Log
+	metadataLog    = metadata.Log
+	placementLog   = placement.Log
+	fenceLog       = fence.Log
+	holeLog        = holes.Log
 )
 
 // compose wires up the log's components for the stream described by info.
@@ -37,18 +37,18 @@ func (l *CommitLog) compose(info *server.StreamInfo) {
 	written := &ingest.Log{
 		ID: id, Replica: l.role == Replica, API: b.api, Secret: b.cfg.Secret, Info: ask, End: l.end, Change: l.change,
 	}
-	l.placed = placement.Of(placement.Config{
+	l.placementLog = placement.Of(placement.Config{
 		ID: id, Broker: b.cfg.Name, API: b.api, Neighbours: b.Neighbours, Placement: home, Change: l.change,
 		Replicas: func() int { return l.replicas }, OpenSeals: openSeals,
 	})
-	l.remembered = metadata.Of(id, metadata.Stream{
+	l.metadataLog = metadata.Of(id, metadata.Stream{
 		Info:   ask,
 		Seen:   func(ctx context.Context) (*server.StreamInfo, error) { return b.seenLog(ctx, id) },
 		Change: l.change,
 	})
 	l.groupConsumers = consumers.Of(id, b.api, b.members, l.end)
-	l.sealed = seals.Of(id, b.api, b.sealToken(id), func(ctx context.Context) error { return openSeals(ctx, l.replicas) })
-	l.fenced = fence.Of(fence.Config{Log: written, Hidden: b.isolation.Hides})
+	l.sealLog = seals.Of(id, b.api, b.sealToken(id), func(ctx context.Context) error { return openSeals(ctx, l.replicas) })
+	l.fenceLog = fence.Of(fence.Config{Log: written, Hidden: b.isolation.Hides})
 	l.reading = reading.Log{
 		ID: id, Replica: l.role == Replica, API: b.api, Dial: b.engine.Dial, MaxMessage: int(b.cfg.MaxPayload) + embedded.Overhead, End: l.end,
 		Escaped: func(ctx context.Context) (geo.Ranges, error) {
@@ -59,7 +59,7 @@ func (l *CommitLog) compose(info *server.StreamInfo) {
 			return streams.Escaped(&info.Config)
 		},
 	}
-	l.holed = holes.Of(holes.Config{ID: id, API: b.api, Info: ask, Extent: l.Extent, Flush: l.Flush, Reading: l.reading})
+	l.holeLog = holes.Of(holes.Config{ID: id, API: b.api, Info: ask, Extent: l.Extent, Flush: l.Flush, Reading: l.reading})
 	l.appending = appending.Log{
 		Log: written, Dial: b.engine.Dial, Server: b.server, Owner: b.owners.Of(id.Stream()),
 		Alone: l.role == Replica && info.Config.Replicas <= 1 && !b.cfg.clustered(), FastIngest: info.Config.AllowBatchPublish,

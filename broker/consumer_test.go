@@ -59,12 +59,12 @@ func offsetsOf(t *testing.T, all []jetstream.Msg) []geo.Offset {
 }
 
 // errOf returns only the error of a call that returns a Consumer.
-func failed(_ Consumer, err error) error { return err }
+func errOf(_ Consumer, err error) error { return err }
 
-func TestAConsumerOfAGroup(t *testing.T) {
+func TestGroupConsumerLifecycle(t *testing.T) {
 	t.Parallel()
 	b, _, replica := region(t)
-	if err := failed(replica.MakeConsumer(deadline(t), billing)); err != nil {
+	if err := errOf(replica.MakeConsumer(deadline(t), billing)); err != nil {
 		t.Fatal(err)
 	}
 	state := func() Consumer {
@@ -87,7 +87,7 @@ func TestAConsumerOfAGroup(t *testing.T) {
 	steps := []error{
 		replica.ResetConsumer(deadline(t), billing.Name, 3),
 		replica.MarkConsumer(deadline(t), billing.Name, Marks{Life: 7, Turn: 2}),
-		failed(replica.MakeConsumer(deadline(t), billing)), // updates only the settings
+		errOf(replica.MakeConsumer(deadline(t), billing)), // updates only the settings
 		replica.ResumeConsumer(deadline(t), billing.Name),
 	}
 	if err := errors.Join(steps...); err != nil {
@@ -124,7 +124,7 @@ func TestAConsumerOfAGroup(t *testing.T) {
 	}
 }
 
-func TestAConsumerOfSomebodyElseIsLeftAlone(t *testing.T) {
+func TestMakeConsumerRejectsForeignConsumer(t *testing.T) {
 	b, _, replica := region(t)
 	js, err := jetstream.New(connect(t, b))
 	if err != nil {
@@ -133,7 +133,7 @@ func TestAConsumerOfSomebodyElseIsLeftAlone(t *testing.T) {
 	if _, err := js.CreateConsumer(deadline(t), foreign.Stream(), jetstream.ConsumerConfig{Durable: billing.Name}); err != nil {
 		t.Fatal(err)
 	}
-	if err := failed(replica.MakeConsumer(deadline(t), billing)); !errors.Is(err, ErrConflict) {
+	if err := errOf(replica.MakeConsumer(deadline(t), billing)); !errors.Is(err, ErrConflict) {
 		t.Errorf("got %v", err)
 	}
 	if all, err := replica.Consumers(deadline(t)); err != nil || len(all) != 0 {
@@ -142,7 +142,7 @@ func TestAConsumerOfSomebodyElseIsLeftAlone(t *testing.T) {
 }
 
 // Acked must decode the server's state file correctly for any mix of acks, naks and terminations.
-func TestAckedIsWhatClientsDid(t *testing.T) {
+func TestAckedMatchesClientAcks(t *testing.T) {
 	b, origin, _ := region(t)
 	js, err := connect(t, b).JetStream()
 	if err != nil {
@@ -156,7 +156,7 @@ func TestAckedIsWhatClientsDid(t *testing.T) {
 	}
 	<-js.PublishAsyncComplete()
 	steps := []error{
-		failed(origin.MakeConsumer(deadline(t), billing)), origin.ResetConsumer(deadline(t), billing.Name, 5),
+		errOf(origin.MakeConsumer(deadline(t), billing)), origin.ResetConsumer(deadline(t), billing.Name, 5),
 		origin.ResumeConsumer(deadline(t), billing.Name),
 	}
 	if err := errors.Join(steps...); err != nil {
@@ -216,7 +216,7 @@ func sorted(set map[geo.Offset]bool) []geo.Offset {
 // A group's position is shared by all regions.
 func TestClientsMayNotResetConsumers(t *testing.T) {
 	b, origin, _ := region(t)
-	if err := failed(origin.MakeConsumer(deadline(t), billing)); err != nil {
+	if err := errOf(origin.MakeConsumer(deadline(t), billing)); err != nil {
 		t.Fatal(err)
 	}
 	c, errs := plainClient(t, b)
@@ -228,7 +228,7 @@ func TestClientsMayNotResetConsumers(t *testing.T) {
 }
 
 // A member consumes throughout, and must receive exactly the unacknowledged entries.
-func TestAPositionIsGivenExactly(t *testing.T) {
+func TestPrimeConsumerSetsExactPosition(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
 	cfg.Groups = []string{billing.Name}
@@ -247,7 +247,7 @@ func TestAPositionIsGivenExactly(t *testing.T) {
 	<-js.PublishAsyncComplete()
 	topic := billing
 	topic.Topic, topic.MaxDeliver = "orders.a", 3 // odd offsets
-	if err := failed(log.MakeConsumer(deadline(t), topic)); err != nil {
+	if err := errOf(log.MakeConsumer(deadline(t), topic)); err != nil {
 		t.Fatal(err)
 	}
 	c, err := js.Consumer(deadline(t), log.ID().Stream(), billing.Name)
@@ -322,12 +322,12 @@ func TestAPositionIsGivenExactly(t *testing.T) {
 }
 
 // JetStream treats such an entry as done, but geomq must track it until it is dead-lettered.
-func TestWhatIsGivenUpIsNotForgotten(t *testing.T) {
+func TestExhaustedEntriesStayTracked(t *testing.T) {
 	t.Parallel()
 	b, origin, _ := region(t)
 	twice := billing
 	twice.MaxDeliver = 2
-	steps := []error{failed(origin.MakeConsumer(deadline(t), twice)), origin.ResumeConsumer(deadline(t), billing.Name)}
+	steps := []error{errOf(origin.MakeConsumer(deadline(t), twice)), origin.ResumeConsumer(deadline(t), billing.Name)}
 	if err := errors.Join(steps...); err != nil {
 		t.Fatal(err)
 	}
@@ -358,7 +358,7 @@ func TestWhatIsGivenUpIsNotForgotten(t *testing.T) {
 }
 
 // The request may name the domain, and the group may be registered at startup or later.
-func TestMembersWaitWhateverWayTheyAsk(t *testing.T) {
+func TestMembersAreHeldForAllRequestSubjects(t *testing.T) {
 	for _, later := range []bool{false, true} {
 		cfg := testConfig(t, "us-east")
 		if !later {
@@ -371,7 +371,7 @@ func TestMembersWaitWhateverWayTheyAsk(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := failed(log.MakeConsumer(deadline(t), billing)); err != nil {
+		if err := errOf(log.MakeConsumer(deadline(t), billing)); err != nil {
 			t.Fatal(err)
 		}
 		c := connect(t, b)
@@ -402,7 +402,7 @@ func TestMembersWaitWhateverWayTheyAsk(t *testing.T) {
 }
 
 // A power failure may leave the state file empty, truncated or zeroed.
-func TestAConsumerWhoseStateWasTornBeginsAnew(t *testing.T) {
+func TestCorruptConsumerStateIsReset(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
@@ -413,7 +413,7 @@ func TestAConsumerWhoseStateWasTornBeginsAnew(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := errors.Join(failed(origin.MakeConsumer(deadline(t), billing)), origin.ResumeConsumer(deadline(t), billing.Name)); err != nil {
+	if err := errors.Join(errOf(origin.MakeConsumer(deadline(t), billing)), origin.ResumeConsumer(deadline(t), billing.Name)); err != nil {
 		t.Fatal(err)
 	}
 	for _, torn := range []string{"", "\x00\x00\x00\x00\x00\x00\x00\x00", "\x16\x02\x05"} {

@@ -8,17 +8,17 @@ import (
 	"geomq/geo/entry"
 )
 
-func TestAnAppenderThatAnotherHasFollowedWritesNothing(t *testing.T) {
+func TestSupersededAppenderCannotWrite(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	first, err := l.Appender(deadline(t), AppendConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer first.Close()
-	if err := first.Append(deadline(t), made(1, 20), true); err != nil {
+	if err := first.Append(deadline(t), makeEntries(1, 20), true); err != nil {
 		t.Fatal(err)
 	}
-	if !writesItself(l) {
+	if !writesDirectly(l) {
 		t.Fatal("it writes over a connection")
 	}
 	second, err := l.Appender(deadline(t), AppendConfig{Last: 20})
@@ -26,11 +26,11 @@ func TestAnAppenderThatAnotherHasFollowedWritesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer second.Close()
-	if err := second.Append(deadline(t), made(21, 21), true); err != nil {
+	if err := second.Append(deadline(t), makeEntries(21, 21), true); err != nil {
 		t.Fatal(err)
 	}
 	var end *FencedError // would mean that it passed the owner check
-	if err := first.Append(deadline(t), made(21, 21), true); !errors.Is(err, ErrFenced) || errors.As(err, &end) {
+	if err := first.Append(deadline(t), makeEntries(21, 21), true); !errors.Is(err, ErrFenced) || errors.As(err, &end) {
 		t.Errorf("the superseded Appender returned %v", err)
 	}
 	if last := extentOf(t, l).Last; last != 21 {
@@ -39,7 +39,7 @@ func TestAnAppenderThatAnotherHasFollowedWritesNothing(t *testing.T) {
 }
 
 // A waiting consumer is woken, and its pending count is correct.
-func TestConsumersHearOfWhatIsStoredDirectly(t *testing.T) {
+func TestDirectWritesNotifyConsumers(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	r, err := l.Read(deadline(t), 1, 1<<20)
 	if err != nil {
@@ -53,7 +53,7 @@ func TestConsumersHearOfWhatIsStoredDirectly(t *testing.T) {
 	defer a.Close()
 	var got []entry.Entry
 	for o := geo.Offset(1); o < 500; o += 100 {
-		if err := a.Append(deadline(t), made(o, o+99), true); err != nil {
+		if err := a.Append(deadline(t), makeEntries(o, o+99), true); err != nil {
 			t.Fatal(err)
 		}
 		for len(got) < int(o)+99 {
@@ -66,7 +66,7 @@ func TestConsumersHearOfWhatIsStoredDirectly(t *testing.T) {
 			}
 		}
 	}
-	sameEntries(t, got, made(1, 500))
+	sameEntries(t, got, makeEntries(1, 500))
 	if n := r.Pending(); n != 0 {
 		t.Errorf("%d entries are reported as pending", n)
 	}

@@ -41,8 +41,8 @@ func fullDisk(t *testing.T, size uint64) (free func()) {
 }
 
 // After a failed write, JetStream stops responding to producers even if space is freed.
-func TestAFullDiskIsNoticedAndARestartGoesOn(t *testing.T) {
-	if sidebyside.Apart(t) {
+func TestFullDiskIsDetectedAndRestartRecovers(t *testing.T) {
+	if sidebyside.Isolate(t) {
 		return
 	}
 	b := openBroker(t, testConfig(t, "us-east"))
@@ -85,8 +85,8 @@ func TestAFullDiskIsNoticedAndARestartGoesOn(t *testing.T) {
 	}
 }
 
-func TestAJournalTellsWhyItDoesNotWrite(t *testing.T) {
-	if sidebyside.Apart(t) {
+func TestJournalReportsFullDisk(t *testing.T) {
+	if sidebyside.Isolate(t) {
 		return
 	}
 	b := openBroker(t, testConfig(t, "us-east"))
@@ -110,7 +110,7 @@ func TestAJournalTellsWhyItDoesNotWrite(t *testing.T) {
 }
 
 // A restart during replication leaves no gaps or duplicates.
-func TestReadersAndAppendersEndAndGoOn(t *testing.T) {
+func TestReadersAndAppendersResumeAfterRestart(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
@@ -119,7 +119,7 @@ func TestReadersAndAppendersEndAndGoOn(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer a.Close()
-	if err := errors.Join(a.Append(deadline(t), made(1, 1000), true), a.Settle(deadline(t))); err != nil {
+	if err := errors.Join(a.Append(deadline(t), makeEntries(1, 1000), true), a.Settle(deadline(t))); err != nil {
 		t.Fatal(err)
 	}
 	r, err := l.Read(deadline(t), 1001, 1<<20)
@@ -134,18 +134,18 @@ func TestReadersAndAppendersEndAndGoOn(t *testing.T) {
 		t.Errorf("the reader ends with %v", err)
 	}
 	<-a.Done()
-	if err := a.Append(deadline(t), made(1001, 1001), false); err == nil {
+	if err := a.Append(deadline(t), makeEntries(1001, 1001), false); err == nil {
 		t.Error("the appender did not fail")
 	}
 	if e := extentOf(t, l); e.Last != 1000 || e.Entries != 1000 {
 		t.Fatalf("the replica holds %+v", e)
 	}
-	appendAll(t, l, AppendConfig{Last: 1000}, made(1001, 2000))
-	sameEntries(t, readTo(t, l, 1, 2000), made(1, 2000))
+	appendAll(t, l, AppendConfig{Last: 1000}, makeEntries(1001, 2000))
+	sameEntries(t, readTo(t, l, 1, 2000), makeEntries(1, 2000))
 }
 
 // No record is lost or duplicated.
-func TestARestartUnderAJournalsWriters(t *testing.T) {
+func TestRestartDuringJournalWrites(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
 	j := openJournal(t, b, JournalConfig{})
@@ -201,7 +201,7 @@ func TestClientsAreServedAfterARestart(t *testing.T) {
 	}
 }
 
-func TestAServerThatDoesNotComeBack(t *testing.T) {
+func TestFailedRestartCanBeRetried(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)

@@ -40,32 +40,32 @@ func flood(t *testing.T, b *Broker) (stop func() (highest uint64)) {
 			}
 		}()
 	}
-	return func() (most uint64) {
+	return func() (limit uint64) {
 		close(quit)
 		for range publishers {
-			most = max(most, <-highest)
+			limit = max(limit, <-highest)
 		}
-		return most
+		return limit
 	}
 }
 
 // newestAck waits until the acks stop coming.
-func newestAck(futures []nats.PubAckFuture) (most uint64) {
+func newestAck(futures []nats.PubAckFuture) (limit uint64) {
 	quiet := time.After(time.Second)
 	for _, f := range futures {
 		select {
 		case ack := <-f.Ok():
-			most = max(most, ack.Sequence)
+			limit = max(limit, ack.Sequence)
 		case <-f.Err():
 		case <-quiet:
-			return most
+			return limit
 		}
 	}
-	return most
+	return limit
 }
 
 // Under load, nothing may be stored or acknowledged after the end that Fence returns.
-func TestTheFencesEndIsExact(t *testing.T) {
+func TestFenceReturnsExactEnd(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
 	l := openOrigin(t, b)
@@ -75,12 +75,12 @@ func TestTheFencesEndIsExact(t *testing.T) {
 		before := extentOf(t, l).Last
 		stop := flood(t, b)
 		await(t, func() bool { return extentOf(t, l).Last > before+3000 })
-		told := extentOf(t, l).Last
+		reported := extentOf(t, l).Last
 		end, err := l.Fence(deadline(t))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if end > told {
+		if end > reported {
 			late++
 		}
 		highest := stop()
@@ -107,7 +107,7 @@ func TestTheFencesEndIsExact(t *testing.T) {
 }
 
 // A log left fenced by an interrupted recovery must stay fenced when it is opened again.
-func TestAFenceOutlivesRestartsAndOpening(t *testing.T) {
+func TestFenceSurvivesRestartAndOpen(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
 	want := LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, MaxEntries: 100, MaxBytes: 1 << 20, MaxMsgSize: 5000}
@@ -160,10 +160,10 @@ func TestAFenceOutlivesRestartsAndOpening(t *testing.T) {
 }
 
 // For a replica, Fence only returns the exact end.
-func TestOnlyOriginsHaveTopicsToTakeAway(t *testing.T) {
+func TestFenceOnReplica(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
-	appendAll(t, l, AppendConfig{}, made(1, 77))
+	appendAll(t, l, AppendConfig{}, makeEntries(1, 77))
 	fenced, err := l.Fenced(deadline(t))
 	end, failed := l.Fence(deadline(t))
 	if err != nil || failed != nil || !fenced || end != 77 {
@@ -177,11 +177,11 @@ func TestOnlyOriginsHaveTopicsToTakeAway(t *testing.T) {
 			t.Errorf("%s a replica: %v", what, err)
 		}
 	}
-	appendAll(t, l, AppendConfig{Last: 77}, made(78, 80))
+	appendAll(t, l, AppendConfig{Last: 77}, makeEntries(78, 80))
 }
 
 // Another stream has captured the topics in the meantime.
-func TestUnfencingNeedsFreeTopics(t *testing.T) {
+func TestUnfenceFailsOnSubjectOverlap(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	l := openOrigin(t, b)
 	if _, err := l.Fence(deadline(t)); err != nil {

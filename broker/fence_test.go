@@ -21,25 +21,25 @@ import (
 	"geomq/geotest"
 )
 
-func TestAppendRefusesWhatDoesNotFollow(t *testing.T) {
+func TestAppendRejectsNonConsecutiveOffsets(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	a, err := l.Appender(deadline(t), AppendConfig{Last: 0})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer a.Close()
-	swapped := made(1, 4)
+	swapped := makeEntries(1, 4)
 	swapped[1], swapped[2] = swapped[2], swapped[1]
 	for name, entries := range map[string][]entry.Entry{
-		"skipped":  made(2, 3),
+		"skipped":  makeEntries(2, 3),
 		"swapped":  swapped,
-		"repeated": append(made(1, 2), made(2, 3)...),
+		"repeated": append(makeEntries(1, 2), makeEntries(2, 3)...),
 	} {
 		if err := a.Append(deadline(t), entries, false); !errors.Is(err, ErrSequence) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
-	if err := a.Append(deadline(t), made(1, 5), false); err != nil {
+	if err := a.Append(deadline(t), makeEntries(1, 5), false); err != nil {
 		t.Fatal("after refusals nothing else should have changed:", err)
 	}
 	if err := a.Settle(deadline(t)); err != nil {
@@ -51,7 +51,7 @@ func TestAppendRefusesWhatDoesNotFollow(t *testing.T) {
 }
 
 // The test bypasses the Appender's own check, to see what the server accepts from a faulty link.
-func TestOnlyTheNextOffsetEnters(t *testing.T) {
+func TestServerAcceptsOnlyNextOffset(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	conn, err := l.broker.engine.Dial(deadline(t), "test")
 	if err != nil {
@@ -59,7 +59,7 @@ func TestOnlyTheNextOffsetEnters(t *testing.T) {
 	}
 	defer conn.Close()
 	for _, o := range []geo.Offset{2, 1, 1, 3, 2, 5, 4, 3, 2, 4, 9} {
-		e := made(o, o)[0]
+		e := makeEntries(o, o)[0]
 		_, header, body := e.Expecting(nil)
 		p := wire.Pub{Subject: append([]byte(streams.IngestPrefix(l.id, secret)), e.Subject...), Header: header, Body: body}
 		if err := conn.PublishParts(p); err != nil {
@@ -67,30 +67,30 @@ func TestOnlyTheNextOffsetEnters(t *testing.T) {
 		}
 	}
 	await(t, func() bool { return extentOf(t, l).Last >= 4 })
-	sameEntries(t, readTo(t, l, 1, 4), made(1, 4))
+	sameEntries(t, readTo(t, l, 1, 4), makeEntries(1, 4))
 	if e := extentOf(t, l); e.Last != 4 || e.Entries != 4 {
 		t.Fatalf("the log holds %+v", e)
 	}
 }
 
-func TestASecondWriterIsFenced(t *testing.T) {
+func TestSecondWriterIsFenced(t *testing.T) {
 	for name, w := range writers {
 		t.Run(name, func(t *testing.T) {
 			l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1).as(w)
-			appendAll(t, l, AppendConfig{Plain: w == single}, made(1, 100))
+			appendAll(t, l, AppendConfig{Plain: w == single}, makeEntries(1, 100))
 			connection := lastDialled(l)
 			late, err := l.Appender(deadline(t), AppendConfig{Last: 40, Plain: w == single})
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer late.Close()
-			err = errors.Join(late.Append(deadline(t), made(41, 1500), false), late.Settle(deadline(t)))
+			err = errors.Join(late.Append(deadline(t), makeEntries(41, 1500), false), late.Settle(deadline(t)))
 			var fenced *FencedError
 			if !errors.As(err, &fenced) || fenced.Last != 100 || fenced.Offset != 41 {
 				t.Fatalf("got %v", err)
 			}
 			<-late.Done()
-			if err := late.Append(deadline(t), made(1501, 1501), false); !errors.Is(err, ErrFenced) && !errors.Is(err, ErrSequence) {
+			if err := late.Append(deadline(t), makeEntries(1501, 1501), false); !errors.Is(err, ErrFenced) && !errors.Is(err, ErrSequence) {
 				t.Fatalf("a fenced appender continued: %v", err)
 			}
 			if w == direct || w == chained { // these check the end before their first entry
@@ -104,7 +104,7 @@ func TestASecondWriterIsFenced(t *testing.T) {
 			if w == batched && last != 100 {
 				t.Fatalf("the log ends at %d", last)
 			}
-			sameEntries(t, readTo(t, l, 1, last), made(1, last))
+			sameEntries(t, readTo(t, l, 1, last), makeEntries(1, last))
 		})
 	}
 }
@@ -130,32 +130,32 @@ func probedEnd(t *testing.T, l *CommitLog) geo.Offset {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var said server.JSPubAckResponse
-	if err := json.Unmarshal(answer.Data, &said); err != nil {
+	var resp server.JSPubAckResponse
+	if err := json.Unmarshal(answer.Data, &resp); err != nil {
 		t.Fatal(err)
 	}
 	var fenced *FencedError
-	if !errors.As(jsapi.Refusal("", 0, said.Error), &fenced) {
+	if !errors.As(jsapi.Refusal("", 0, resp.Error), &fenced) {
 		t.Fatalf("the probe was answered %s", answer.Data)
 	}
 	return fenced.Last
 }
 
 // The test closes the appender's connection at random times and resumes from the replica's end, as a link does.
-func TestLostConnectionsLeaveNeitherHoleNorDouble(t *testing.T) {
+func TestLostConnectionsCauseNoGapsOrDuplicates(t *testing.T) {
 	t.Parallel()
 	for name, w := range writers {
 		t.Run(name, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(geotest.Seed(t), 1))
 			l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1).as(w)
 			last := geo.Offset(10_000)
-			all := made(1, last)
-			rounds, told := 0, geo.Offset(0)
+			all := makeEntries(1, last)
+			rounds, reported := 0, geo.Offset(0)
 			for end := extentOf(t, l).Last; end < last; end = extentOf(t, l).Last {
-				if told > end {
-					t.Fatalf("offset %d was reported as applied, but the log ends at %d", told, end)
+				if reported > end {
+					t.Fatalf("offset %d was reported as applied, but the log ends at %d", reported, end)
 				}
-				told = max(told, appendUntilCut(t, l, all[end:], int(last)/60, w, random))
+				reported = max(reported, appendUntilCut(t, l, all[end:], int(last)/60, w, random))
 				rounds++
 			}
 			if rounds < 5 {
@@ -169,9 +169,9 @@ func TestLostConnectionsLeaveNeitherHoleNorDouble(t *testing.T) {
 
 // appendUntilCut appends chunks of random size, and closes the connection at a random time during the first eight. It
 // returns the newest offset reported as applied.
-func appendUntilCut(t *testing.T, l *CommitLog, entries []entry.Entry, most int, w writer, random *rand.Rand) geo.Offset {
+func appendUntilCut(t *testing.T, l *CommitLog, entries []entry.Entry, limit int, w writer, random *rand.Rand) geo.Offset {
 	t.Helper()
-	var told atomic.Uint64
+	var reported atomic.Uint64
 	connection := lastDialled(l)
 	cut := func() {
 		if conn := connection(); conn != nil {
@@ -179,7 +179,7 @@ func appendUntilCut(t *testing.T, l *CommitLog, entries []entry.Entry, most int,
 		}
 	}
 	a, err := l.Appender(deadline(t), AppendConfig{
-		Last: entries[0].Offset - 1, Plain: w == single, OnApplied: func(o geo.Offset) { told.Store(uint64(o)) },
+		Last: entries[0].Offset - 1, Plain: w == single, OnApplied: func(o geo.Offset) { reported.Store(uint64(o)) },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -192,17 +192,17 @@ func appendUntilCut(t *testing.T, l *CommitLog, entries []entry.Entry, most int,
 		case 8: // a busy machine's timer may be late
 			cut()
 		}
-		n := min(len(entries), 1+random.IntN(most))
+		n := min(len(entries), 1+random.IntN(limit))
 		// The error is due to the cut or to the previous Appender's entries in flight. The caller checks Extent.
 		_ = a.Append(deadline(t), entries[:n], random.IntN(2) == 0)
 		entries = entries[n:]
 	}
 	_ = a.Settle(deadline(t))
 	a.Close()
-	return geo.Offset(told.Load())
+	return geo.Offset(reported.Load())
 }
 
-func TestABatchThatIsNotContinuedIsEndedByItself(t *testing.T) {
+func TestOpenBatchEndsAfterLinger(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	applied := make(chan geo.Offset, 10)
 	a, err := l.Appender(deadline(t), AppendConfig{OnApplied: func(o geo.Offset) { applied <- o }})
@@ -211,7 +211,7 @@ func TestABatchThatIsNotContinuedIsEndedByItself(t *testing.T) {
 	}
 	defer a.Close()
 	for o := geo.Offset(1); o < 20; o += 2 {
-		if err := a.Append(deadline(t), made(o, o+1), true); err != nil {
+		if err := a.Append(deadline(t), makeEntries(o, o+1), true); err != nil {
 			t.Fatal(err)
 		}
 		for got := geo.Offset(0); got < o+1; {

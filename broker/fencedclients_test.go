@@ -16,11 +16,11 @@ import (
 )
 
 // While a log is fenced, restored and skipped, clients can neither write to it nor learn its subjects.
-func TestClientsCantWriteBehindAFence(t *testing.T) {
+func TestClientsCannotWriteFencedLog(t *testing.T) {
 	b, origin, _ := region(t)
 	c, errs := plainClient(t, b)
 	secret := access.Token(secret, orders.Stream())
-	heard, err := c.SubscribeSync(">")
+	received, err := c.SubscribeSync(">")
 	if err = errors.Join(err, c.Flush()); err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func TestClientsCantWriteBehindAFence(t *testing.T) {
 	if err := origin.BeginRestore(deadline(t), 20); err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, origin, AppendConfig{Last: 10}, made(11, 20))
+	appendAll(t, origin, AppendConfig{Last: 10}, makeEntries(11, 20))
 	skip(t, origin, 20, 600)
 
 	js, err := c.JetStream()
@@ -70,7 +70,7 @@ func TestClientsCantWriteBehindAFence(t *testing.T) {
 		t.Fatalf("the fenced log was written: it ends at %d, %v", end, err)
 	}
 	sameExtent(t, origin, 1, 600, 20)
-	for m, err := heard.NextMsg(0); err == nil; m, err = heard.NextMsg(0) {
+	for m, err := received.NextMsg(0); err == nil; m, err = received.NextMsg(0) {
 		if all, _ := json.Marshal(m.Header); strings.Contains(m.Subject+m.Reply+string(all)+string(m.Data), secret) {
 			t.Errorf("the token leaked in %s %s", m.Subject, m.Data)
 		}
@@ -78,7 +78,7 @@ func TestClientsCantWriteBehindAFence(t *testing.T) {
 }
 
 // A JetStream response to a topic bypasses the gate, but not a fence.
-func TestOnlyAFenceKeepsJetStreamOut(t *testing.T) {
+func TestFenceBlocksJetStreamReplies(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	origin := openOrigin(t, b)
 	other := geo.CommitLog{Log: "OTHER", Queue: geo.SoleQueue, Origin: "us-east"}
@@ -118,7 +118,7 @@ func TestOnlyAFenceKeepsJetStreamOut(t *testing.T) {
 }
 
 // Epochs are set while the log is fenced, and survive opening, unfencing and a restart.
-func TestEpochsOfAnOriginSurviveEverything(t *testing.T) {
+func TestOriginEpochsPersist(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
 	l := openOrigin(t, b)

@@ -10,7 +10,7 @@ import (
 )
 
 // Other teams cannot fetch for the group. A Courier's delivery looks like JetStream's.
-func TestATeamFetchesForItsGroups(t *testing.T) {
+func TestTeamFetchesOnlyForOwnGroups(t *testing.T) {
 	t.Parallel()
 	b, _, _ := teamRegion(t)
 	asked, err := b.Conn().SubscribeSync(FetchSubject + "*")

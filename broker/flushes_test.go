@@ -26,7 +26,7 @@ func (s flushSpy) FlushAllPending() error {
 }
 
 // With SyncAlways, entries are synced in groups, and before they are reported as applied.
-func TestEntriesAreFlushedTogether(t *testing.T) {
+func TestAppenderUsesGroupCommit(t *testing.T) {
 	t.Parallel()
 	for name, w := range writers {
 		t.Run(name, func(t *testing.T) {
@@ -34,14 +34,14 @@ func TestEntriesAreFlushedTogether(t *testing.T) {
 			cfg.SyncAlways = true
 			l := openReplica(t, openBroker(t, cfg), 1).as(w)
 			store, each := l.broker.api.Store(l.id.Stream()), l.flusher().Each
-			var flushed, told atomic.Uint64
+			var flushed, reported atomic.Uint64
 			l.appending.Flusher = func() *private.Flusher {
 				f := l.flusher()
 				f.Store = flushSpy{store, &flushed}
 				return f
 			}
 			a, err := l.Appender(deadline(t), AppendConfig{Plain: w == single, OnApplied: func(o geo.Offset) {
-				if told.Store(uint64(o)); uint64(o) > flushed.Load() {
+				if reported.Store(uint64(o)); uint64(o) > flushed.Load() {
 					t.Errorf("%d is reported as applied, but only up to %d is flushed", o, flushed.Load())
 				}
 			}})
@@ -49,19 +49,19 @@ func TestEntriesAreFlushedTogether(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer a.Close()
-			if err := errors.Join(a.Append(deadline(t), made(1, 2), false), a.Settle(deadline(t))); err != nil {
+			if err := errors.Join(a.Append(deadline(t), makeEntries(1, 2), false), a.Settle(deadline(t))); err != nil {
 				t.Fatal(err)
 			}
 			if each.Load() {
 				t.Fatal("the store flushes every message")
 			}
-			if err := errors.Join(a.Append(deadline(t), made(3, 1000), false), a.Settle(deadline(t))); err != nil {
+			if err := errors.Join(a.Append(deadline(t), makeEntries(3, 1000), false), a.Settle(deadline(t))); err != nil {
 				t.Fatal(err)
 			}
-			if err := a.Close(); err != nil || told.Load() != 1000 || !each.Load() {
-				t.Errorf("%v; applied up to %d; afterwards every message is flushed: %t", err, told.Load(), each.Load())
+			if err := a.Close(); err != nil || reported.Load() != 1000 || !each.Load() {
+				t.Errorf("%v; applied up to %d; afterwards every message is flushed: %t", err, reported.Load(), each.Load())
 			}
-			sameEntries(t, readTo(t, l, 1, 1000), made(1, 1000))
+			sameEntries(t, readTo(t, l, 1, 1000), makeEntries(1, 1000))
 		})
 	}
 }

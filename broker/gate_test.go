@@ -26,15 +26,15 @@ func publishes(c *nats.Conn, subject string) error {
 }
 
 // It covers existing connections, all forms of topics, and a wildcard subscriber.
-func TestAShutTopicTakesNothing(t *testing.T) {
+func TestBlockedTopicRejectsPublishes(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	l, err := b.OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: wildTopics})
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, nosy := connect(t, b), connect(t, b)
-	everything, err := nosy.SubscribeSync(">")
-	if err = errors.Join(err, nosy.Flush()); err != nil {
+	c, observer := connect(t, b), connect(t, b)
+	everything, err := observer.SubscribeSync(">")
+	if err = errors.Join(err, observer.Flush()); err != nil {
 		t.Fatal(err)
 	}
 	stored := geo.Offset(0)
@@ -53,19 +53,19 @@ func TestAShutTopicTakesNothing(t *testing.T) {
 				t.Fatalf("round %d, %s while shut: %v", round, subject, err)
 			}
 		}
-		readsGoOn(t, c)
+		checkReadsWork(t, c)
 		if e := extentOf(t, l); e.Last != stored {
 			t.Fatalf("round %d: %d are stored, %d were let in", round, e.Last, stored)
 		}
 		b.Admit(wildTopics)
 		b.Admit(wildTopics)
 	}
-	if heard := bodies(everything); heard != int(stored) {
-		t.Fatalf("%d messages were received, %d admitted", heard, stored)
+	if received := bodies(everything); received != int(stored) {
+		t.Fatalf("%d messages were received, %d admitted", received, stored)
 	}
 }
 
-func readsGoOn(t *testing.T, c *nats.Conn) {
+func checkReadsWork(t *testing.T, c *nats.Conn) {
 	t.Helper()
 	js, err := c.JetStream()
 	if err != nil {
@@ -80,18 +80,18 @@ func readsGoOn(t *testing.T, c *nats.Conn) {
 }
 
 // bodies counts the test messages that a subscription has received.
-func bodies(s *nats.Subscription) (heard int) {
+func bodies(s *nats.Subscription) (received int) {
 	for m, err := s.NextMsg(time.Second); err == nil; m, err = s.NextMsg(50 * time.Millisecond) {
 		if string(m.Data) == "body" && !strings.HasPrefix(m.Subject, nats.InboxPrefix) {
-			heard++
+			received++
 		}
 	}
-	return heard
+	return received
 }
 
 // A client that could subscribe to the destination of blocked publishes could acknowledge messages that were never
 // stored.
-func TestNobodyAnswersForAShutLog(t *testing.T) {
+func TestClientsCannotAckBlockedPublishes(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	cfg.Shut = []geo.Topic{"orders.>"}
 	b := openBroker(t, cfg)
@@ -120,7 +120,7 @@ func TestNobodyAnswersForAShutLog(t *testing.T) {
 
 // Clients publish in a loop from before the port opens. Nothing may be stored until Admit, and then every acknowledged
 // message must be.
-func TestPublishersThatWaitAtTheGate(t *testing.T) {
+func TestTopicsAreBlockedFromStartup(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
@@ -130,45 +130,45 @@ func TestPublishersThatWaitAtTheGate(t *testing.T) {
 	for round := range 3 {
 		before := extentOf(t, openOrigin(t, b)).Last
 		b.Close()
-		var crowd crowd
-		crowd.gather(cfg.Listen)
+		var producerPool producerPool
+		producerPool.start(cfg.Listen)
 		b = openBroker(t, cfg)
-		await(t, func() bool { return crowd.refused.Load() > 200 })
+		await(t, func() bool { return producerPool.refused.Load() > 200 })
 		l, err := b.Lookup(deadline(t), orders)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if e := extentOf(t, l); e.Last != before || crowd.acked.Load() > 0 {
-			t.Fatalf("round %d: shut, the log went from %d to %d, %d acks", round, before, e.Last, crowd.acked.Load())
+		if e := extentOf(t, l); e.Last != before || producerPool.acked.Load() > 0 {
+			t.Fatalf("round %d: shut, the log went from %d to %d, %d acks", round, before, e.Last, producerPool.acked.Load())
 		}
 		b.Admit(cfg.Shut)
-		await(t, func() bool { return crowd.acked.Load() > 200 })
-		crowd.disperse()
-		if e := extentOf(t, l); e.Last < before+geo.Offset(crowd.acked.Load()) {
-			t.Fatalf("%d acks, the log went from %d to %d", crowd.acked.Load(), before, e.Last)
+		await(t, func() bool { return producerPool.acked.Load() > 200 })
+		producerPool.shutdown()
+		if e := extentOf(t, l); e.Last < before+geo.Offset(producerPool.acked.Load()) {
+			t.Fatalf("%d acks, the log went from %d to %d", producerPool.acked.Load(), before, e.Last)
 		}
 	}
 }
 
 // producerPool is a set of clients that publish as soon as they can connect.
-type crowd struct {
+type producerPool struct {
 	clients        sync.WaitGroup
 	stop           atomic.Bool
 	acked, refused atomic.Uint64
 }
 
-func (c *crowd) gather(address string) {
+func (c *producerPool) start(address string) {
 	for i := range 4 {
 		c.clients.Go(func() { c.publish("nats://"+address, fmt.Sprintf("orders.%d", i)) })
 	}
 }
 
-func (c *crowd) disperse() {
+func (c *producerPool) shutdown() {
 	c.stop.Store(true)
 	c.clients.Wait()
 }
 
-func (c *crowd) publish(url, subject string) {
+func (c *producerPool) publish(url, subject string) {
 	conn, err := nats.Connect(url, nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1),
 		nats.ReconnectWait(time.Millisecond), nats.ReconnectJitter(0, 0))
 	if err != nil {

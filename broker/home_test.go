@@ -14,7 +14,7 @@ import (
 
 // checkPinnedQueues pins a queue to each of three brokers. All clients can write each queue, including while it moves,
 // but not between its broker's start and its recovery.
-func queuesAtHome(t *testing.T, brokers []*Broker, s geo.Spread) {
+func checkPinnedQueues(t *testing.T, brokers []*Broker, s geo.Spread) {
 	const log = "HOMES"
 	topics := []geo.Topic{geo.Topic(log + ".>")}
 	var queues []*CommitLog

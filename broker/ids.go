@@ -33,7 +33,7 @@ func (l *CommitLog) RecallIDs(ctx context.Context) error {
 		return err
 	}
 	stream, err := private.StreamOf(s, datafolder.AppAccount, l.id.Stream())
-	if err != nil && !errors.Is(err, private.ErrOther) {
+	if err != nil && !errors.Is(err, private.ErrUnsupported) {
 		return nil // this broker has no copy of the log
 	}
 	var ids []private.ID
@@ -70,7 +70,7 @@ func idsSince(ctx context.Context, stream private.Stream, escaped geo.Ranges, si
 			if at = before; at < uint64(r.First) {
 				break
 			}
-			m := private.See(&loaded)
+			m := private.AsMessage(&loaded)
 			e, err := entry.FromStored(geo.Offset(at), m.SubjectBytes(), m.Header, m.Body)
 			if err != nil {
 				continue // readers of the log report the error

@@ -12,7 +12,7 @@ import (
 )
 
 // A producer whose ack was lost with the origin's tail retries after the tail has been restored.
-func TestRetriesOfWhatWasWrittenBackAreKnown(t *testing.T) {
+func TestRestoredEntriesAreDeduplicated(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
@@ -43,15 +43,15 @@ func TestRetriesOfWhatWasWrittenBackAreKnown(t *testing.T) {
 	if err := l.BeginRestore(deadline(t), 1000); err != nil {
 		t.Fatal(err)
 	}
-	back := made(2, 300)
-	for i := range back {
-		back[i].Header = fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: back-%d\r\n\r\n", back[i].Offset)
-		back[i].Time = time.Now().Add(-time.Minute).UnixNano()
+	restored := makeEntries(2, 300)
+	for i := range restored {
+		restored[i].Header = fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: back-%d\r\n\r\n", restored[i].Offset)
+		restored[i].Time = time.Now().Add(-time.Minute).UnixNano()
 	}
-	back[0].Time = time.Now().Add(-time.Hour).UnixNano()
+	restored[0].Time = time.Now().Add(-time.Hour).UnixNano()
 	long := strings.Repeat("x", 61<<10) // too large to be stored as a header
-	back[100].Header = fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: back-102\r\nLong: %s\r\n\r\n", long)
-	appendAll(t, l, AppendConfig{Last: 1}, back)
+	restored[100].Header = fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: back-102\r\nLong: %s\r\n\r\n", long)
+	appendAll(t, l, AppendConfig{Last: 1}, restored)
 	skip(t, l, 300, 100_000)
 	again := func() {
 		t.Helper()
@@ -91,9 +91,9 @@ func retriesAtTheNextLeader(t *testing.T, brokers []*Broker) {
 	if err := l.BeginRestore(deadline(t), 1); err != nil {
 		t.Fatal(err)
 	}
-	back := made(1, 1)
-	back[0].Time = time.Now().UnixNano()
-	appendAll(t, l, AppendConfig{}, back)
+	restored := makeEntries(1, 1)
+	restored[0].Time = time.Now().UnixNano()
+	appendAll(t, l, AppendConfig{}, restored)
 	if err := l.Unfence(deadline(t), cfg.Topics); err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func retriesAtTheNextLeader(t *testing.T, brokers []*Broker) {
 		if !ack.Duplicate || ack.Sequence != 1 {
 			t.Fatalf("%s acknowledges a retry as %+v", l.broker.Name(), ack)
 		}
-		depose(l.broker, cfg.ID)
+		stepDown(l.broker, cfg.ID)
 	}
 }
 
@@ -125,12 +125,12 @@ func BenchmarkRecallIDs(b *testing.B) {
 	if err := l.BeginRestore(deadline(b), n); err != nil {
 		b.Fatal(err)
 	}
-	back := made(1, n)
-	for i := range back {
-		back[i].Header = fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: 0197f3a2-1c5e-7000-8000-%012d\r\n\r\n", i)
-		back[i].Time = time.Now().UnixNano()
+	restored := makeEntries(1, n)
+	for i := range restored {
+		restored[i].Header = fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: 0197f3a2-1c5e-7000-8000-%012d\r\n\r\n", i)
+		restored[i].Time = time.Now().UnixNano()
 	}
-	appendAll(b, l, AppendConfig{}, back)
+	appendAll(b, l, AppendConfig{}, restored)
 	for b.Loop() {
 		if err := l.RecallIDs(deadline(b)); err != nil {
 			b.Fatal(err)

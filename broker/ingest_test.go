@@ -12,7 +12,7 @@ import (
 )
 
 // writeForeign publishes well-formed entries to an ingest prefix without an Appender.
-func stranger(t *testing.T, l *CommitLog, ingest string, entries []entry.Entry) {
+func writeForeign(t *testing.T, l *CommitLog, ingest string, entries []entry.Entry) {
 	t.Helper()
 	conn, err := l.broker.engine.Dial(deadline(t), "stranger")
 	if err != nil {
@@ -31,55 +31,55 @@ func stranger(t *testing.T, l *CommitLog, ingest string, entries []entry.Entry) 
 }
 
 // A foreign entry would silently replace one of the chain's.
-func TestNobodyWritesIntoTheMiddleOfAChain(t *testing.T) {
+func TestForeignWriteCannotEnterChain(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	a, err := l.Appender(deadline(t), AppendConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer a.Close()
-	if err := a.Append(deadline(t), made(1, 50), true); err != nil {
+	if err := a.Append(deadline(t), makeEntries(1, 50), true); err != nil {
 		t.Fatal(err)
 	}
 	await(t, func() bool { return extentOf(t, l).Last == 50 })
-	forged := made(51, 51)
+	forged := makeEntries(51, 51)
 	forged[0].Body = []byte("not of this log")
-	stranger(t, l, streams.IngestPrefix(l.id, secret), forged)
-	if err := errors.Join(a.Append(deadline(t), made(51, 200), false), a.Settle(deadline(t))); err != nil {
+	writeForeign(t, l, streams.IngestPrefix(l.id, secret), forged)
+	if err := errors.Join(a.Append(deadline(t), makeEntries(51, 200), false), a.Settle(deadline(t))); err != nil {
 		t.Fatal(err)
 	}
-	sameEntries(t, readTo(t, l, 1, 200), made(1, 200))
+	sameEntries(t, readTo(t, l, 1, 200), makeEntries(1, 200))
 }
 
 // A superseded Appender's entries arrive late, at offsets where they would fit into its successor's chain.
-func TestWhatAnEarlierChainLeftOnItsWayNeverEnters(t *testing.T) {
+func TestLateEntriesOfEarlierChainAreRejected(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	first, second := twoAppenders(t, l)
 	before := strings.TrimSuffix(capturedBy(t, l), ">")
-	if err := second.Append(deadline(t), made(11, 20), true); err != nil {
+	if err := second.Append(deadline(t), makeEntries(11, 20), true); err != nil {
 		t.Fatal(err)
 	}
 	await(t, func() bool { return extentOf(t, l).Last == 20 })
-	late := made(21, 21)
+	late := makeEntries(21, 21)
 	late[0].Body = []byte("of another holder's history")
-	stranger(t, l, before, late)
-	if err := errors.Join(second.Append(deadline(t), made(21, 300), false), second.Settle(deadline(t))); err != nil {
+	writeForeign(t, l, before, late)
+	if err := errors.Join(second.Append(deadline(t), makeEntries(21, 300), false), second.Settle(deadline(t))); err != nil {
 		t.Fatal(err)
 	}
-	sameEntries(t, readTo(t, l, 1, 300), made(1, 300))
-	if err := errors.Join(first.Append(deadline(t), made(11, 11), false), first.Settle(deadline(t))); !errors.Is(err, ErrFenced) {
+	sameEntries(t, readTo(t, l, 1, 300), makeEntries(1, 300))
+	if err := errors.Join(first.Append(deadline(t), makeEntries(11, 11), false), first.Settle(deadline(t))); !errors.Is(err, ErrFenced) {
 		t.Errorf("the superseded Appender returned %v", err)
 	}
 }
 
 // The end is checked at the takeover.
-func TestAChainDoesNotBeginBehindAWrongEnd(t *testing.T) {
+func TestChainRejectsWrongLastOffset(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, AppendConfig{}, made(1, 100))
+	appendAll(t, l, AppendConfig{}, makeEntries(1, 100))
 	for _, last := range []geo.Offset{40, 101} {
 		a, err := l.Appender(deadline(t), AppendConfig{Last: last})
 		if err == nil {
-			err = a.Append(deadline(t), made(last+1, last+1), false)
+			err = a.Append(deadline(t), makeEntries(last+1, last+1), false)
 			a.Close()
 		}
 		var fenced *FencedError
@@ -91,7 +91,7 @@ func TestAChainDoesNotBeginBehindAWrongEnd(t *testing.T) {
 
 // Opening a replica must not take the subject from its Appender. A subject that does not match the secret is still
 // rejected.
-func TestAnAppendersSubjectOutlivesRestartsAndOpening(t *testing.T) {
+func TestOpenReplicaKeepsAppenderSubject(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
 	a, err := l.Appender(deadline(t), AppendConfig{})
@@ -100,10 +100,10 @@ func TestAnAppendersSubjectOutlivesRestartsAndOpening(t *testing.T) {
 	}
 	defer a.Close()
 	again := openReplica(t, b, 1)
-	if err := errors.Join(a.Append(deadline(t), made(1, 200), false), a.Settle(deadline(t))); err != nil {
+	if err := errors.Join(a.Append(deadline(t), makeEntries(1, 200), false), a.Settle(deadline(t))); err != nil {
 		t.Fatal(err)
 	}
-	sameEntries(t, readTo(t, again, 1, 200), made(1, 200))
+	sameEntries(t, readTo(t, again, 1, 200), makeEntries(1, 200))
 	info, err := b.info(deadline(t), l.id)
 	if err != nil {
 		t.Fatal(err)
@@ -122,7 +122,7 @@ func TestAnAppendersSubjectOutlivesRestartsAndOpening(t *testing.T) {
 }
 
 // The rejection itself has no ack, but nothing is stored after it, and a retry reports it.
-func TestAnEntryRefusedInsideAChainIsNamedByTheNextAppender(t *testing.T) {
+func TestNextAppenderReportsRejectionInChain(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1).as(chained)
 	info, err := b.info(deadline(t), l.id)
@@ -133,7 +133,7 @@ func TestAnEntryRefusedInsideAChainIsNamedByTheNextAppender(t *testing.T) {
 	if err := b.api.UpdateStream(deadline(t), info.Config); err != nil {
 		t.Fatal(err)
 	}
-	entries := made(1, 300)
+	entries := makeEntries(1, 300)
 	entries[149].Body = make([]byte, 2000)
 	try := func(last geo.Offset) error {
 		a, err := l.Appender(deadline(t), AppendConfig{Last: last})
@@ -154,7 +154,7 @@ func TestAnEntryRefusedInsideAChainIsNamedByTheNextAppender(t *testing.T) {
 }
 
 // Most links are idle, so the connection and the takeover wait for the first entry.
-func TestAnAppenderAtRestHoldsNothing(t *testing.T) {
+func TestIdleAppenderHoldsNoResources(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
 	before, clients := capturedBy(t, l), b.server().NumClients()
@@ -168,13 +168,13 @@ func TestAnAppenderAtRestHoldsNothing(t *testing.T) {
 	if now := capturedBy(t, l); now != before || b.server().NumClients() != clients {
 		t.Errorf("it is written at %s, was at %s, by %d clients, %d before", now, before, b.server().NumClients(), clients)
 	}
-	if err := errors.Join(a.Append(deadline(t), made(1, 1), false), a.Settle(deadline(t)), a.Close()); err != nil {
+	if err := errors.Join(a.Append(deadline(t), makeEntries(1, 1), false), a.Settle(deadline(t)), a.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if capturedBy(t, l) == before {
 		t.Error("it was written without a subject of its own")
 	}
-	if err := a.Append(deadline(t), made(2, 2), false); !errors.Is(err, ErrClosed) {
+	if err := a.Append(deadline(t), makeEntries(2, 2), false); !errors.Is(err, ErrClosed) {
 		t.Errorf("a closed Appender returned %v", err)
 	}
 }
@@ -200,7 +200,7 @@ func twoAppenders(t *testing.T, l *CommitLog) (first, second *Appender) {
 		return a
 	}
 	first = open(AppendConfig{})
-	if err := errors.Join(first.Append(deadline(t), made(1, 10), false), first.Settle(deadline(t))); err != nil {
+	if err := errors.Join(first.Append(deadline(t), makeEntries(1, 10), false), first.Settle(deadline(t))); err != nil {
 		t.Fatal(err)
 	}
 	return first, open(AppendConfig{Last: 10})

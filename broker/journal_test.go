@@ -62,7 +62,7 @@ func sameContents(t testing.TB, j *Journal, want ...string) {
 }
 
 // Two writers compete, and one retries after a lost response.
-func TestTheFirstRecordOfAKeyStays(t *testing.T) {
+func TestJournalFirstWriteWins(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
 	j := openJournal(t, b, JournalConfig{})
@@ -83,16 +83,16 @@ func TestTheFirstRecordOfAKeyStays(t *testing.T) {
 	if _, err := j.Put(deadline(t), "a", nil); !errors.Is(err, ErrTaken) {
 		t.Errorf("after a restart: %v", err)
 	}
-	if r, any, err := j.RecordOf(deadline(t), "b"); err != nil || !any || string(r.Data) != "2" || r.Seq != 2 || r.Key != "b" {
-		t.Errorf("got %+v, %t, %v", r, any, err)
+	if r, ok, err := j.RecordOf(deadline(t), "b"); err != nil || !ok || string(r.Data) != "2" || r.Seq != 2 || r.Key != "b" {
+		t.Errorf("got %+v, %t, %v", r, ok, err)
 	}
-	if _, any, err := j.RecordOf(deadline(t), "c"); err != nil || any {
-		t.Errorf("a missing key: %t, %v", any, err)
+	if _, ok, err := j.RecordOf(deadline(t), "c"); err != nil || ok {
+		t.Errorf("a missing key: %t, %v", ok, err)
 	}
 	sameContents(t, j, "1 a=1", "2 b=2")
 }
 
-func TestOfManyWritersOneIsFirst(t *testing.T) {
+func TestJournalConcurrentPutsHaveOneWinner(t *testing.T) {
 	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{})
 	var all sync.WaitGroup
 	var mu sync.Mutex
@@ -116,7 +116,7 @@ func TestOfManyWritersOneIsFirst(t *testing.T) {
 }
 
 // A writer with a stale view must fail.
-func TestAnAppendFollowsWhatItsWriterSaw(t *testing.T) {
+func TestJournalAppendIsConditional(t *testing.T) {
 	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{})
 	for i, data := range []string{"one", "two"} {
 		for range 2 { // the second simulates a retry after a lost response
@@ -183,7 +183,7 @@ func TestEachEndsWithTheCallersError(t *testing.T) {
 }
 
 // A replica records a long orphaned tail, is killed partway, and repeats it.
-func TestManyRecordsAtOnce(t *testing.T) {
+func TestJournalPutAll(t *testing.T) {
 	t.Parallel()
 	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{Flush: true})
 	const many = 20_000
@@ -225,7 +225,7 @@ func TestManyRecordsAtOnce(t *testing.T) {
 }
 
 // PutAll reports the keys that have different records, and stores the others.
-func TestWhatIsTakenIsShown(t *testing.T) {
+func TestJournalPutAllReportsConflicts(t *testing.T) {
 	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{})
 	put(t, j, "b", "first")
 	put(t, j, "d", "same")
@@ -247,22 +247,22 @@ func TestWhatIsTakenIsShown(t *testing.T) {
 	}
 }
 
-func TestALargestRecordFits(t *testing.T) {
+func TestJournalMaxRecordSize(t *testing.T) {
 	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{})
 	data := bytes.Repeat([]byte("x"), j.MaxData())
 	key := strings.Repeat("\xff", journals.MaxKey)
 	if _, err := j.Append(deadline(t), 0, key, data); err != nil {
 		t.Fatal(err)
 	}
-	if r, any, err := j.RecordOf(deadline(t), key); err != nil || !any || !bytes.Equal(r.Data, data) || r.Key != key {
-		t.Fatalf("%d bytes, %t, %v", len(r.Data), any, err)
+	if r, ok, err := j.RecordOf(deadline(t), key); err != nil || !ok || !bytes.Equal(r.Data, data) || r.Key != key {
+		t.Fatalf("%d bytes, %t, %v", len(r.Data), ok, err)
 	}
 	if _, err := j.Put(deadline(t), "larger", append(data, 'x')); !errors.Is(err, journals.ErrTooLarge) {
 		t.Fatalf("got %v", err)
 	}
 }
 
-func TestAStreamThatIsNoJournalIsLeftAlone(t *testing.T) {
+func TestOpenJournalRejectsOtherStreams(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	if err := openOrigin(t, b).PutSeal(deadline(t), sealOf(0)); err != nil {
 		t.Fatal(err)
@@ -281,7 +281,7 @@ func TestAStreamThatIsNoJournalIsLeftAlone(t *testing.T) {
 	}
 }
 
-func TestAJournalSurvivesANewSecret(t *testing.T) {
+func TestJournalSurvivesSecretChange(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
 	put(t, openJournal(t, b, JournalConfig{}), "a", "1")
@@ -293,23 +293,23 @@ func TestAJournalSurvivesANewSecret(t *testing.T) {
 }
 
 // A forged record would be trusted as the origin's decision.
-func TestClientsReadJournalsAndDontWriteThem(t *testing.T) {
+func TestJournalsAreReadOnlyForClients(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	c, errs := plainClient(t, b)
 	token := access.Token(secret, "GEOMQ-LEDGER")
 	var mu sync.Mutex
-	heard := 0
-	look := func(m *nats.Msg) {
+	received := 0
+	inspect := func(m *nats.Msg) {
 		mu.Lock()
 		defer mu.Unlock()
-		heard++
+		received++
 		all, _ := json.Marshal(m.Header)
 		if strings.Contains(m.Subject+m.Reply+string(all)+string(m.Data), token) {
 			t.Errorf("the token is in %s %s %s", m.Subject, m.Reply, m.Data)
 		}
 	}
 	for _, subject := range []string{">", "$JS.>", "$JS.EVENT.>"} {
-		if _, err := c.Subscribe(subject, look); err != nil {
+		if _, err := c.Subscribe(subject, inspect); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -333,7 +333,7 @@ func TestClientsReadJournalsAndDontWriteThem(t *testing.T) {
 			t.Errorf("%s: %v", subject, err)
 			continue
 		}
-		look(answer)
+		inspect(answer)
 	}
 	js, err := c.JetStream()
 	if err != nil {
@@ -345,7 +345,7 @@ func TestClientsReadJournalsAndDontWriteThem(t *testing.T) {
 	sameContents(t, j, "1 a/b=1")
 	mu.Lock()
 	defer mu.Unlock()
-	if heard < 6 {
-		t.Errorf("only %d messages were looked at", heard)
+	if received < 6 {
+		t.Errorf("only %d messages were looked at", received)
 	}
 }

@@ -38,7 +38,7 @@ func (s *syncs) of(name string) int {
 }
 
 // Each Put syncs the block that holds its record before it returns.
-func TestARecordIsOnTheDiskWhenPutReturns(t *testing.T) {
+func TestPutSyncsBeforeReturning(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
 	j := openJournal(t, b, JournalConfig{Flush: true})
@@ -60,7 +60,7 @@ func TestARecordIsOnTheDiskWhenPutReturns(t *testing.T) {
 }
 
 // The first writer died between the ack and the sync.
-func TestAnotherHandleSyncsWhatItFinds(t *testing.T) {
+func TestPutSyncsExistingRecord(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	put(t, openJournal(t, b, JournalConfig{}), "a", "1")
 	j := openJournal(t, b, JournalConfig{Flush: true})
@@ -78,7 +78,7 @@ func TestWithoutFlushNothingIsSynced(t *testing.T) {
 	}
 }
 
-func TestManyRecordsShareASync(t *testing.T) {
+func TestPutAllSyncsOnce(t *testing.T) {
 	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{Flush: true})
 	s := countSyncs(j)
 	err := j.PutAll(deadline(t), func(yield func(string, []byte) bool) {
@@ -91,7 +91,7 @@ func TestManyRecordsShareASync(t *testing.T) {
 }
 
 // The caller must not act on a record that a power failure could lose, and may put it again.
-func TestADiskThatDoesNotSync(t *testing.T) {
+func TestPutReportsSyncFailure(t *testing.T) {
 	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{Flush: true})
 	s := countSyncs(j)
 	s.fail = errors.New("input/output error")

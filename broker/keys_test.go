@@ -13,7 +13,7 @@ import (
 )
 
 // Links authenticate with the current keys, and ordinary clients are unaffected.
-func TestKeysChangeWhileABrokerRuns(t *testing.T) {
+func TestKeyRotation(t *testing.T) {
 	old, next := []byte("old"), []byte("next")
 	cfg := testConfig(t, "us-east")
 	cfg.Keys = [][]byte{old}

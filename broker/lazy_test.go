@@ -10,7 +10,7 @@ import (
 )
 
 // Another log syncs every message. The policy must survive a configuration update and a restart.
-func TestALazyLogLeavesTheDiskToTheSystem(t *testing.T) {
+func TestLazyLogIsNotSynced(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	cfg.SyncAlways, cfg.Lazy = true, func(id geo.CommitLog) bool { return id == orders }
 	b := openBroker(t, cfg)
@@ -27,7 +27,7 @@ func TestALazyLogLeavesTheDiskToTheSystem(t *testing.T) {
 		}
 		return l
 	}
-	look := func(when string) {
+	check := func(when string) {
 		t.Helper()
 		for stream, always := range map[string]bool{
 			clicks.Stream(): true, seals.Stream(clicks): true, orders.Stream(): false, seals.Stream(orders): false,
@@ -42,11 +42,11 @@ func TestALazyLogLeavesTheDiskToTheSystem(t *testing.T) {
 		}
 	}
 	l := open()
-	look("opened,")
+	check("opened,")
 	if err := l.SetEpochs(deadline(t), geo.Epochs{{Number: 1, First: 1}, {Number: 2, PrevEnd: 0, First: 1001}}); err != nil {
 		t.Fatal(err)
 	}
-	look("changed,")
+	check("changed,")
 	if l.flusher() != nil {
 		t.Error("an Appender waits for the disk")
 	}
@@ -54,5 +54,5 @@ func TestALazyLogLeavesTheDiskToTheSystem(t *testing.T) {
 		t.Fatal(err)
 	}
 	open()
-	look("started again,")
+	check("started again,")
 }

@@ -15,7 +15,7 @@ import (
 func TestLeafNodesReachConfirmAndFetch(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, leafConfig(t, "us-east"))
-	nc, _, _ := at(t, attached(t, "old", nil, b))
+	nc, _, _ := clientOf(t, attached(t, "old", nil, b))
 	for public, internal := range map[string]string{confirm.Subject(orders.Stream()): ConfirmSubject, group.FetchSubject("BILLING"): FetchSubject} {
 		if _, err := b.Conn().QueueSubscribe(internal+"*", "geomq", func(m *nats.Msg) { _ = m.Respond(nil) }); err != nil {
 			t.Fatal(err)

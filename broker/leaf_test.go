@@ -45,7 +45,7 @@ func attached(t testing.TB, domain string, identity *certs.Identity, brokers ...
 		remote.TLS, remote.TLSConfig, remote.TLSTimeout = true, identity.Client(), 5
 	}
 	s := plainServer(t, domain, remote)
-	_, _, far := at(t, s)
+	_, _, far := clientOf(t, s)
 	await(t, func() bool { _, err := far.AccountInfo(deadline(t)); return err == nil })
 	return s
 }
@@ -69,7 +69,7 @@ func plainServer(t testing.TB, domain string, remotes ...*server.RemoteLeafOpts)
 }
 
 // clientOf connects to a plain server, and returns JetStream contexts for its own domain and the region's.
-func at(t testing.TB, s *server.Server) (nc *nats.Conn, own, region jetstream.JetStream) {
+func clientOf(t testing.TB, s *server.Server) (nc *nats.Conn, own, region jetstream.JetStream) {
 	t.Helper()
 	nc, err := nats.Connect(s.ClientURL())
 	if err != nil {
@@ -90,7 +90,7 @@ func at(t testing.TB, s *server.Server) (nc *nats.Conn, own, region jetstream.Je
 // create streams there.
 func worksFromALeaf(t *testing.T, leaf *server.Server, replicas int) {
 	t.Helper()
-	_, js, far := at(t, leaf)
+	_, js, far := clientOf(t, leaf)
 	var ack *jetstream.PubAck
 	var err error
 	await(t, func() bool { ack, err = js.Publish(deadline(t), "orders.leaf", []byte("from afar")); return err == nil })
@@ -127,7 +127,7 @@ func TestLeafNodesUseARegion(t *testing.T) {
 	}
 }
 
-func TestLeafNodesShowACertificate(t *testing.T) {
+func TestLeafNodesNeedCertificate(t *testing.T) {
 	t.Parallel()
 	cfg := leafConfig(t, "us-east")
 	cfg.Identity, cfg.Verify = brokersIdentity(t), true
@@ -141,7 +141,7 @@ func TestLeafNodesShowACertificate(t *testing.T) {
 }
 
 // checkClusterLeafs checks leaf nodes' permissions in a cluster, and that they reconnect when their broker stops.
-func leafsOfACluster(t *testing.T, brokers []*Broker) {
+func checkClusterLeafs(t *testing.T, brokers []*Broker) {
 	var origin *CommitLog
 	for _, b := range brokers {
 		var err error
@@ -153,7 +153,7 @@ func leafsOfACluster(t *testing.T, brokers []*Broker) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rulesHold(t, brokers, origin, replica)
+	checkLeafRestrictions(t, brokers, origin, replica)
 	leaf := attached(t, "moving", brokers[0].cfg.Identity, brokers...)
 	worksFromALeaf(t, leaf, 3)
 	for _, b := range brokers {
@@ -194,7 +194,7 @@ func rawLeaf(t testing.TB, b *Broker, identity *certs.Identity, more string) (co
 	return conn, send, lines
 }
 
-func TestRulesHoldForLeafNodes(t *testing.T) {
+func TestClientRestrictionsApplyToLeafNodes(t *testing.T) {
 	t.Parallel()
 	cfg := leafConfig(t, "us-east")
 	cfg.Log = slog.New(slog.NewTextHandler(t.Output(), nil)) // says why a leaf node was cut off
@@ -204,12 +204,12 @@ func TestRulesHoldForLeafNodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, replica, AppendConfig{}, made(1, 10))
-	rulesHold(t, []*Broker{b}, origin, replica)
+	appendAll(t, replica, AppendConfig{}, makeEntries(1, 10))
+	checkLeafRestrictions(t, []*Broker{b}, origin, replica)
 }
 
 // checkLeafRestrictions tries every forbidden operation through a leaf node. Nothing else may write the logs meanwhile.
-func rulesHold(t *testing.T, brokers []*Broker, origin, replica *CommitLog) {
+func checkLeafRestrictions(t *testing.T, brokers []*Broker, origin, replica *CommitLog) {
 	t.Helper()
 	for _, b := range brokers {
 		if err := b.Shut([]geo.Topic{"later.>"}); err != nil {
@@ -218,7 +218,7 @@ func rulesHold(t *testing.T, brokers []*Broker, origin, replica *CommitLog) {
 	}
 	b := brokers[0]
 	leaf := attached(t, "old", b.cfg.Identity, b)
-	nc, _, far := at(t, leaf)
+	nc, _, far := clientOf(t, leaf)
 	for subject, body := range map[string]string{"orders.nothing": "", "orders.empty": "{}", "orders.reset": `{"seq":1}`, "orders.pause": `{"pause_until":"2999-01-01T00:00:00Z"}`} {
 		if _, err := far.Publish(deadline(t), subject, []byte(body), jetstream.WithRetryAttempts(40)); err != nil { // interest propagates gradually
 			t.Fatal(err)
@@ -227,11 +227,11 @@ func rulesHold(t *testing.T, brokers []*Broker, origin, replica *CommitLog) {
 	group := workedOn(t, origin, far)
 	before, copied := extentOf(t, origin), extentOf(t, replica)
 	copied.Last, copied.Entries = copied.Last+2, copied.Entries+2 // appended by sendRawRequests
-	t.Run("administrative requests", func(t *testing.T) { ordersAreRefused(t, nc, "$JS.us-east.API.") })
+	t.Run("administrative requests", func(t *testing.T) { checkAdminRequestsRefused(t, nc, "$JS.us-east.API.") })
 	t.Run("streams at the region", func(t *testing.T) { logsAreUntouched(t, far) })
 	t.Run("streams at the leaf node", func(t *testing.T) { mirrorsAtALeaf(t, b, leaf) })
 	for _, more := range []string{"", `,"is_hub":true`} {
-		t.Run("whatever is sent"+more, func(t *testing.T) { rawOrders(t, b, replica, group, more) })
+		t.Run("whatever is sent"+more, func(t *testing.T) { sendRawRequests(t, b, replica, group, more) })
 	}
 	if o, r := extentOf(t, origin), extentOf(t, replica); o.Range() != before.Range() || o.Entries != before.Entries || r.Range() != copied.Range() || r.Entries != copied.Entries {
 		t.Errorf("the origin was %+v and is %+v, the replica was %+v and is %+v", before, o, copied, r)
@@ -262,7 +262,7 @@ func workedOn(t *testing.T, origin *CommitLog, js jetstream.JetStream) (name str
 
 // mirrorsAtALeaf checks that a leaf node may mirror a log, but cannot answer direct gets for it.
 func mirrorsAtALeaf(t *testing.T, b *Broker, leaf *server.Server) {
-	_, own, _ := at(t, leaf)
+	_, own, _ := clientOf(t, leaf)
 	external := &jetstream.ExternalStream{APIPrefix: "$JS.us-east.API"}
 	mirror, err := own.CreateStream(deadline(t), jetstream.StreamConfig{Name: "COPY", Mirror: &jetstream.StreamSource{Name: orders.Stream(), External: external}})
 	if err != nil {
@@ -295,7 +295,7 @@ func mirrorsAtALeaf(t *testing.T, b *Broker, leaf *server.Server) {
 }
 
 // sendRawRequests sends the requests that a leaf node without permissions would forward.
-func rawOrders(t *testing.T, b *Broker, replica *CommitLog, group, more string) {
+func sendRawRequests(t *testing.T, b *Broker, replica *CommitLog, group, more string) {
 	reset := "CONSUMER.RESET." + orders.Stream() + "." + group
 	for _, subject := range []string{
 		streams.IngestPrefix(replica.id, secret) + "x", seals.Subject(access.Token(secret, seals.Stream(replica.id)), 1), "geomq.raw.STREAM.PURGE." + orders.Stream(),
@@ -313,15 +313,15 @@ func rawOrders(t *testing.T, b *Broker, replica *CommitLog, group, more string) 
 	}
 	conn, send, lines := rawLeaf(t, b, b.cfg.Identity, more)
 	fmt.Fprint(conn, "LS+ >\r\nLS+ $JS.>\r\nLS+ *.*.*.*.*.>\r\n")
-	askForCouriers(send)
+	sendWithAPIReplies(send)
 	for _, stored := range []string{"orders.reset", "orders.empty"} {
 		for _, prefix := range []string{"$JS.API.", "$JS.us-east.API.", "geomq.raw."} {
 			send("$JS.us-east.API.DIRECT.GET."+orders.Stream()+"."+stored, prefix+reset, "")
 		}
 	}
-	appendAll(t, replica, AppendConfig{Last: extentOf(t, replica).Last}, made(extentOf(t, replica).Last+1, extentOf(t, replica).Last+1))
+	appendAll(t, replica, AppendConfig{Last: extentOf(t, replica).Last}, makeEntries(extentOf(t, replica).Last+1, extentOf(t, replica).Last+1))
 	send("$JS.us-east.API.STREAM.INFO."+replica.id.Stream(), "_INBOX.raw", "")
-	for told := false; !told; {
+	for reported := false; !reported; {
 		line, err := lines.ReadString('\n')
 		if err != nil {
 			t.Fatal(err)
@@ -329,12 +329,12 @@ func rawOrders(t *testing.T, b *Broker, replica *CommitLog, group, more string) 
 		if strings.Contains(line, access.Token(secret, replica.id.Stream())) {
 			t.Errorf("a leaf node learns a token: %s", line)
 		}
-		told = strings.Contains(line, `"name":"`+replica.id.Stream())
+		reported = strings.Contains(line, `"name":"`+replica.id.Stream())
 	}
 }
 
 // They cannot be listed if the leaf node's JetStream has no domain.
-func TestStreamsThatTakeWhatALogTakes(t *testing.T) {
+func TestLeafsReportsOverlappingStreams(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, leafConfig(t, "us-east"))
 	openOrigin(t, b)
@@ -344,7 +344,7 @@ func TestStreamsThatTakeWhatALogTakes(t *testing.T) {
 	}
 	for _, domain := range []string{"old", ""} {
 		leaf := attached(t, domain, nil, b)
-		_, js, _ := at(t, leaf)
+		_, js, _ := clientOf(t, leaf)
 		for name, subject := range map[string]string{"SALES": "orders.sold", "OTHER": "other.>"} {
 			if _, err := js.CreateStream(deadline(t), jetstream.StreamConfig{Name: name, Subjects: []string{subject}}); err != nil {
 				t.Fatal(err)
@@ -365,7 +365,7 @@ func TestStreamsThatTakeWhatALogTakes(t *testing.T) {
 	}
 }
 
-func TestMonitoringTellsNoTokens(t *testing.T) {
+func TestMonitoringRevealsNoSecrets(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, leafConfig(t, "us-east"))
 	openOrigin(t, b)
@@ -373,11 +373,11 @@ func TestMonitoringTellsNoTokens(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, replica, AppendConfig{}, made(1, 10))
+	appendAll(t, replica, AppendConfig{}, makeEntries(1, 10))
 	pages := httptest.NewServer(b.Monitoring())
 	defer pages.Close()
 	all := "?subs=detail&subscriptions=1&streams=1&config=1&consumers=1&accounts=1&auth=1&raft=1&details=1"
-	for path, tells := range map[string]string{
+	for path, want := range map[string]string{
 		"/varz": `"in_msgs"`, "/connz": `"num_connections"`, "/healthz": `"ok"`, "/leafz": `"leafnodes"`, "/routez": `"num_routes"`, "/jsz": foreign.Stream(),
 	} {
 		answer, err := http.Get(pages.URL + path + all)
@@ -386,7 +386,7 @@ func TestMonitoringTellsNoTokens(t *testing.T) {
 		}
 		text, err := io.ReadAll(answer.Body)
 		answer.Body.Close()
-		if err != nil || answer.StatusCode != http.StatusOK || !strings.Contains(string(text), tells) {
+		if err != nil || answer.StatusCode != http.StatusOK || !strings.Contains(string(text), want) {
 			t.Errorf("%s: %s, %v, %s", path, answer.Status, err, text)
 		}
 		for _, hidden := range []string{access.Token(secret, foreign.Stream()), "geomq.r.", access.Password(secret, access.Agent), "subscriptions_list"} {

@@ -62,7 +62,7 @@ func someSubject(random *rand.Rand, topic geo.Topic) string {
 
 func checkMappings(t *testing.T, topic geo.Topic, s geo.Spread, all []gate.Mapping, subject string) {
 	t.Helper()
-	var led []string
+	var mapped []string
 	for _, m := range all {
 		if !geo.Topic(m.Source).Matches(subject) {
 			continue
@@ -77,21 +77,21 @@ func checkMappings(t *testing.T, topic geo.Topic, s geo.Spread, all []gate.Mappi
 		if err != nil {
 			t.Fatal(err)
 		}
-		led = append(led, transform.TransformSubject(subject))
+		mapped = append(mapped, transform.TransformSubject(subject))
 	}
 	if !topic.Matches(subject) {
-		if len(led) > 0 {
-			t.Fatalf("%s does not match %s but is mapped to %v", subject, topic, led)
+		if len(mapped) > 0 {
+			t.Fatalf("%s does not match %s but is mapped to %v", subject, topic, mapped)
 		}
 		return
 	}
-	if len(led) != 1 {
-		t.Fatalf("%s of %s over %s is mapped to %v", subject, topic, s, led)
+	if len(mapped) != 1 {
+		t.Fatalf("%s of %s over %s is mapped to %v", subject, topic, s, mapped)
 	}
-	queue, rest, _ := strings.Cut(strings.TrimPrefix(led[0], "Q."), "."+gate.BothEntrances)
+	queue, rest, _ := strings.Cut(strings.TrimPrefix(mapped[0], "Q."), "."+gate.BothEntrances)
 	number, err := strconv.Atoi(queue)
 	if err != nil || number < 0 || number >= s.Queues || rest != subject {
-		t.Fatalf("%s of %s over %s is mapped to %v", subject, topic, s, led)
+		t.Fatalf("%s of %s over %s is mapped to %v", subject, topic, s, mapped)
 	}
 	if want, keyed := s.Of(subject); keyed && want != geo.Queue(number) {
 		t.Fatalf("%s of %s over %s is mapped to queue %d, want %d", subject, topic, s, number, want)

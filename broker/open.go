@@ -58,11 +58,11 @@ func (b *Broker) OpenOrigin(ctx context.Context, cfg LogConfig) (*CommitLog, err
 // claim reserves topics for a log. It fails if a client's stream captures any of them, because JetStream would reject a
 // single-queue log, and a log with several queues would divert that stream's messages.
 func (b *Broker) claim(ctx context.Context, id geo.CommitLog, topics []geo.Topic) error {
-	b.own.Take(topics)
+	b.own.Reserve(topics)
 	if info, err := b.api.Seen(ctx, id.Stream()); err == nil && slices.Equal(streams.TopicsOf(&info.Config), topics) {
 		return nil
 	}
-	names, err := b.own.Touching(ctx, topics)
+	names, err := b.own.Overlapping(ctx, topics)
 	if err != nil || len(names) == 0 {
 		return err
 	}
@@ -88,16 +88,16 @@ type adoption func(have *server.StreamInfo, want *server.StreamConfig) (next ser
 
 // open retries because other brokers may create the stream concurrently, and because a cluster rejects requests while
 // it starts.
-func (b *Broker) open(ctx context.Context, id geo.CommitLog, want server.StreamConfig, judge adoption) (*CommitLog, error) {
+func (b *Broker) open(ctx context.Context, id geo.CommitLog, want server.StreamConfig, compare adoption) (*CommitLog, error) {
 	ctx, cancel := context.WithTimeout(ctx, jsapi.StartTimeout)
 	defer cancel()
 	if err := b.finishRemoval(ctx, id); err != nil {
 		return nil, err
 	}
-	if err := jsapi.Retry(ctx, func() error { return b.createOrAdopt(ctx, want, judge) }); err != nil {
+	if err := jsapi.Retry(ctx, func() error { return b.createOrAdopt(ctx, want, compare) }); err != nil {
 		return nil, err
 	}
-	if seals.There(b.api, id) {
+	if seals.Expected(b.api, id) {
 		if err := b.openSeals(ctx, id, want.Replicas, want.Placement); err != nil {
 			return nil, err
 		}
@@ -110,7 +110,7 @@ func (b *Broker) open(ctx context.Context, id geo.CommitLog, want server.StreamC
 	return log, log.RemoveFillers(ctx)
 }
 
-func (b *Broker) createOrAdopt(ctx context.Context, want server.StreamConfig, judge adoption) error {
+func (b *Broker) createOrAdopt(ctx context.Context, want server.StreamConfig, compare adoption) error {
 	defer b.configs.Lock(want.Name)()
 	info, err := b.api.Seen(ctx, want.Name)
 	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
@@ -124,7 +124,7 @@ func (b *Broker) createOrAdopt(ctx context.Context, want server.StreamConfig, ju
 	if err != nil {
 		return err
 	}
-	return b.adopt(ctx, info, &want, judge)
+	return b.adopt(ctx, info, &want, compare)
 }
 
 // create creates the stream unless it exists. A single-copy queue starts fenced, because the cluster can route to it
@@ -136,8 +136,8 @@ func (b *Broker) create(ctx context.Context, want server.StreamConfig) error {
 	return b.api.Create(ctx, want)
 }
 
-func (b *Broker) adopt(ctx context.Context, have *server.StreamInfo, want *server.StreamConfig, judge adoption) error {
-	next, differs, found := judge(have, want)
+func (b *Broker) adopt(ctx context.Context, have *server.StreamInfo, want *server.StreamConfig, compare adoption) error {
+	next, differs, found := compare(have, want)
 	if len(found) > 0 {
 		return &ConflictError{Stream: want.Name, Differences: found}
 	}
@@ -166,7 +166,7 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 	if !isLog {
 		return nil, fmt.Errorf("look up %s: %w", id, &ConflictError{Stream: id.Stream(), Differences: []string{"it was not opened as a log"}})
 	}
-	if err := b.showTeams(id); err != nil {
+	if err := b.exposeToTeams(id); err != nil {
 		return nil, err
 	}
 	b.relax(id)
@@ -182,7 +182,7 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 // errors are those of Lookup.
 func (b *Broker) Leader(ctx context.Context, id geo.CommitLog) (string, error) {
 	if name, known := b.KnownLeader(id); known {
-		return name, b.showTeams(id)
+		return name, b.exposeToTeams(id)
 	}
 	held, err := b.Lookup(ctx, id)
 	if err != nil {
@@ -192,8 +192,8 @@ func (b *Broker) Leader(ctx context.Context, id geo.CommitLog) (string, error) {
 }
 
 // exposeToTeams lets teams read a log on this broker, whichever broker created it.
-func (b *Broker) showTeams(id geo.CommitLog) error {
-	if err := b.teams.Has(id.Stream()); err != nil {
+func (b *Broker) exposeToTeams(id geo.CommitLog) error {
+	if err := b.teams.AddLog(id.Stream()); err != nil {
 		return fmt.Errorf("give teams read access to %s: %w", id, err)
 	}
 	return nil
@@ -202,7 +202,7 @@ func (b *Broker) showTeams(id geo.CommitLog) error {
 func (b *Broker) info(ctx context.Context, id geo.CommitLog) (*server.StreamInfo, error) {
 	info, err := b.api.Current(ctx, id.Stream())
 	if err != nil {
-		return nil, notInfo(id, err)
+		return nil, lookupError(id, err)
 	}
 	return info, nil
 }
@@ -211,13 +211,13 @@ func (b *Broker) info(ctx context.Context, id geo.CommitLog) (*server.StreamInfo
 func (b *Broker) seenLog(ctx context.Context, id geo.CommitLog) (*server.StreamInfo, error) {
 	info, err := b.api.Seen(ctx, id.Stream())
 	if err != nil {
-		return nil, notInfo(id, err)
+		return nil, lookupError(id, err)
 	}
 	return info, nil
 }
 
 // lookupError converts the error of a failed stream info request.
-func notInfo(id geo.CommitLog, err error) error {
+func lookupError(id geo.CommitLog, err error) error {
 	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
 		return fmt.Errorf("%w: %s", ErrNoLog, id)
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // Unmodified nats.go works as with any NATS server.
-func TestClientsHaveStreamsOfTheirOwn(t *testing.T) {
+func TestClientsCanCreateOwnStreams(t *testing.T) {
 	t.Parallel()
 	b, _, _ := region(t)
 	c, errs := plainClient(t, b)
@@ -30,7 +30,7 @@ func TestClientsHaveStreamsOfTheirOwn(t *testing.T) {
 }
 
 // Each broker is used, with one to three replicas.
-func TestClientsOfAClusterHaveStreamsOfTheirOwn(t *testing.T) {
+func TestClusterClientsCanCreateOwnStreams(t *testing.T) {
 	t.Parallel()
 	for i, b := range openBrokers(t, clusterConfigs(t)) {
 		js, err := jetstream.New(connect(t, b))
@@ -148,7 +148,7 @@ func useOwn(t *testing.T, js jetstream.JetStream, replicas int) {
 	must("delete an object store", js.DeleteObjectStore(ctx, "files"))
 }
 
-func TestNoStreamOfAClientTouchesALog(t *testing.T) {
+func TestClientStreamsCannotOverlapLogs(t *testing.T) {
 	t.Parallel()
 	b, origin, replica := region(t)
 	c, _ := plainClient(t, b)
@@ -179,7 +179,7 @@ func logsAreUntouched(t *testing.T, js jetstream.JetStream) {
 	external := &jetstream.ExternalStream{APIPrefix: "$JS.other.API", DeliverPrefix: "deliver"}
 	for what, c := range map[string]struct {
 		cfg  jetstream.StreamConfig
-		says string
+		want string
 	}{
 		"a log's topic":             {jetstream.StreamConfig{Subjects: []string{"orders.x"}}, "orders.>"},
 		"a log that opens later":    {jetstream.StreamConfig{Subjects: []string{"later.x"}}, "later.>"},
@@ -196,14 +196,14 @@ func logsAreUntouched(t *testing.T, js jetstream.JetStream) {
 			c.cfg.Name = "MINE"
 		}
 		var refused *jetstream.APIError
-		if _, err := js.CreateStream(deadline(t), c.cfg); !errors.As(err, &refused) || !strings.Contains(err.Error(), c.says) {
+		if _, err := js.CreateStream(deadline(t), c.cfg); !errors.As(err, &refused) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
 }
 
 // The client's stream was created first.
-func TestALogTellsWhichStreamHasItsTopics(t *testing.T) {
+func TestOpenOriginNamesOverlappingStream(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
 	js, err := jetstream.New(connect(t, b))

@@ -12,7 +12,7 @@ import (
 
 // A block in the middle of one broker's copy is corrupt. JetStream continues with a hole and reports the copy as
 // current. Rebuilding it restores all entries.
-func TestACopyWithAHoleIsRenewed(t *testing.T) {
+func TestRenewOwnCopyRepairsHole(t *testing.T) {
 	t.Parallel()
 	brokers := openCluster(t)
 	l, err := brokers[0].OpenOrigin(deadline(t), LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3})

@@ -11,8 +11,8 @@ import (
 
 func TestReadBeginsAnywhereUpToTheEnd(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, AppendConfig{}, made(1, 50))
-	sameEntries(t, readTo(t, l, 31, 50), made(31, 50))
+	appendAll(t, l, AppendConfig{}, makeEntries(1, 50))
+	sameEntries(t, readTo(t, l, 31, 50), makeEntries(31, 50))
 	for _, from := range []geo.Offset{0, 52} {
 		if _, err := l.Read(deadline(t), from, 1<<20); !errors.Is(err, ErrBeyondEnd) {
 			t.Errorf("read from %d: %v", from, err)
@@ -23,7 +23,7 @@ func TestReadBeginsAnywhereUpToTheEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer tail.Close()
-	appendAll(t, l, AppendConfig{Last: 50}, made(51, 51))
+	appendAll(t, l, AppendConfig{Last: 50}, makeEntries(51, 51))
 	if got, err := tail.Next(deadline(t)); err != nil || len(got) != 1 || got[0].Offset != 51 {
 		t.Fatalf("got %d entries, %v", len(got), err)
 	}
@@ -43,9 +43,9 @@ func TestReaderEndsWithTheServer(t *testing.T) {
 }
 
 // A message that no Appender wrote fails the Reader after the earlier entries.
-func TestReaderStopsAtWhatIsNoEntry(t *testing.T) {
+func TestReaderStopsAtInvalidEntry(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, AppendConfig{}, made(1, 3))
+	appendAll(t, l, AppendConfig{}, makeEntries(1, 3))
 	ingest := strings.TrimSuffix(capturedBy(t, l), ">")
 	if _, err := l.broker.api.Conn.RequestWithContext(deadline(t), ingest+"orders.x", []byte("forged")); err != nil {
 		t.Fatal(err)
@@ -66,11 +66,11 @@ func TestReaderStopsAtWhatIsNoEntry(t *testing.T) {
 	if !errors.Is(err, entry.ErrStored) {
 		t.Fatalf("got %v", err)
 	}
-	sameEntries(t, got, made(1, 3))
+	sameEntries(t, got, makeEntries(1, 3))
 }
 
 // Entries are still in flight when the Reader is closed.
-func TestAClosedReaderLeavesNoConsumer(t *testing.T) {
+func TestReaderCloseDeletesConsumer(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
 	l := openOrigin(t, b)

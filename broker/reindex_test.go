@@ -11,12 +11,12 @@ import (
 )
 
 // The newest block matches the index, so the server would trust the index for the others.
-func TestABlockThatLostItsEndIsNoticed(t *testing.T) {
+func TestDropIndexesRevealsTruncatedBlock(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "eu-west")
 	b := openBroker(t, cfg)
 	l := openReplica(t, b, 1)
-	all := made(1, 300)
+	all := makeEntries(1, 300)
 	for i := range all {
 		all[i].Body = make([]byte, 100_000)
 	}
@@ -40,8 +40,8 @@ func TestABlockThatLostItsEndIsNoticed(t *testing.T) {
 	if found, err := datafolder.DropIndexes(cfg.Data); !found || err != nil {
 		t.Fatal(found, err)
 	}
-	if notes, err := filepath.Glob(filepath.Join(datafolder.Streams(cfg.Data), "*", "msgs", "index.db")); err != nil || len(notes) > 0 {
-		t.Fatalf("indexes remain: %v, %v", notes, err)
+	if indexes, err := filepath.Glob(filepath.Join(datafolder.Streams(cfg.Data), "*", "msgs", "index.db")); err != nil || len(indexes) > 0 {
+		t.Fatalf("indexes remain: %v, %v", indexes, err)
 	}
 	l, err = openBroker(t, cfg).Lookup(deadline(t), orders)
 	if err != nil {
@@ -56,7 +56,7 @@ func TestABlockThatLostItsEndIsNoticed(t *testing.T) {
 	sameEntries(t, readTo(t, l, missing[0].Last+1, 300), all[missing[0].Last:])
 }
 
-func TestAFolderWithoutStreamsHasNoIndexes(t *testing.T) {
+func TestDropIndexesWithoutStreams(t *testing.T) {
 	if found, err := datafolder.DropIndexes(t.TempDir()); found || err != nil {
 		t.Error(found, err)
 	}

@@ -84,7 +84,7 @@ func (b *Broker) finishRemoval(ctx context.Context, id geo.CommitLog) error {
 }
 
 // removeAuxiliary removes a stream that is not a log.
-func (b *Broker) removeBeside(ctx context.Context, stream string) error {
+func (b *Broker) removeAuxiliary(ctx context.Context, stream string) error {
 	ctx, cancel := context.WithTimeout(ctx, jsapi.StartTimeout)
 	defer cancel()
 	defer b.configs.Lock(stream)()

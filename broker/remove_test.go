@@ -21,7 +21,7 @@ func removalJournal(t *testing.T, b *Broker) *Journal {
 
 // The replica is recreated right after each of twenty removals, at a different first offset, and then the server
 // restarts.
-func TestARemovedReplicaBringsNothingBack(t *testing.T) {
+func TestRecreatedReplicaIsEmpty(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "eu-west")
 	b := openBroker(t, cfg)
@@ -29,13 +29,13 @@ func TestARemovedReplicaBringsNothingBack(t *testing.T) {
 	for round := range 20 {
 		l := openReplica(t, b, first)
 		sameExtent(t, l, first, first-1, 0)
-		if _, any, err := l.SealedTo(deadline(t)); any || err != nil {
-			t.Fatalf("round %d: an old seal is back: %t, %v", round, any, err)
+		if _, ok, err := l.SealedTo(deadline(t)); ok || err != nil {
+			t.Fatalf("round %d: an old seal is back: %t, %v", round, ok, err)
 		}
 		if seq, err := removalJournal(t, b).Append(deadline(t), 0, "1", nil); err != nil || seq != 1 {
 			t.Fatalf("round %d: an old deletion is back: %d, %v", round, seq, err)
 		}
-		appendAll(t, l, AppendConfig{Last: first - 1}, made(first, first+1999))
+		appendAll(t, l, AppendConfig{Last: first - 1}, makeEntries(first, first+1999))
 		if err := errors.Join(l.PutSeal(deadline(t), sealOf(0)), b.Remove(deadline(t), orders)); err != nil {
 			t.Fatal(err)
 		}
@@ -51,30 +51,30 @@ func TestARemovedReplicaBringsNothingBack(t *testing.T) {
 		t.Fatal("what is gone can't be removed again:", err)
 	}
 	l := openReplica(t, b, first)
-	appendAll(t, l, AppendConfig{Last: first - 1}, made(first, first+4))
+	appendAll(t, l, AppendConfig{Last: first - 1}, makeEntries(first, first+4))
 	b.Close()
 	l = openReplica(t, openBroker(t, cfg), 1)
 	sameExtent(t, l, first, first+4, 5)
-	sameEntries(t, readTo(t, l, first, first+4), made(first, first+4))
+	sameEntries(t, readTo(t, l, first, first+4), makeEntries(first, first+4))
 }
 
 // It is completed at the next start or before the log is recreated. The marker must never remove a newer log.
-func TestARemovalThatWasCutOffIsCompleted(t *testing.T) {
+func TestInterruptedRemovalIsCompleted(t *testing.T) {
 	cfg := testConfig(t, "eu-west")
 	b := openBroker(t, cfg)
-	appendAll(t, openReplica(t, b, 1), AppendConfig{}, made(1, 100))
+	appendAll(t, openReplica(t, b, 1), AppendConfig{}, makeEntries(1, 100))
 	if err := datafolder.NoteRemoval(b.cfg.Data, orders.Stream()); err != nil {
 		t.Fatal(err)
 	}
 	b.Close()
-	breakOff(t, b)
+	removeMeta(t, b)
 	b = openBroker(t, cfg)
 	if err := datafolder.AwaitGone(deadline(t), datafolder.Stream(b.cfg.Data, orders.Stream())); err != nil {
 		t.Fatal("the start left it:", err)
 	}
 	l := openReplica(t, b, 501)
 	sameExtent(t, l, 501, 500, 0)
-	appendAll(t, l, AppendConfig{Last: 500}, made(501, 510))
+	appendAll(t, l, AppendConfig{Last: 500}, makeEntries(501, 510))
 	b.Close()
 	b = openBroker(t, cfg)
 	sameExtent(t, openReplica(t, b, 1), 501, 510, 10)
@@ -84,13 +84,13 @@ func TestARemovalThatWasCutOffIsCompleted(t *testing.T) {
 	}
 	l = openReplica(t, b, 901)
 	sameExtent(t, l, 901, 900, 0)
-	appendAll(t, l, AppendConfig{Last: 900}, made(901, 905))
+	appendAll(t, l, AppendConfig{Last: 900}, makeEntries(901, 905))
 	b.Close()
 	b = openBroker(t, cfg)
 	sameExtent(t, openReplica(t, b, 1), 901, 905, 5)
 
 	b.Close()
-	breakOff(t, b)
+	removeMeta(t, b)
 	b = openBroker(t, cfg)
 	if err := b.Remove(deadline(t), orders); err != nil {
 		t.Fatal(err)
@@ -100,14 +100,14 @@ func TestARemovalThatWasCutOffIsCompleted(t *testing.T) {
 
 // removeMeta deletes the configuration, as the server does first when it deletes a stream. The server does not load
 // such a stream, but a new one of the same name finds its entries.
-func breakOff(t *testing.T, b *Broker) {
+func removeMeta(t *testing.T, b *Broker) {
 	t.Helper()
 	if err := os.Remove(filepath.Join(datafolder.Stream(b.cfg.Data, orders.Stream()), "meta.inf")); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestAnOriginIsNotRemoved(t *testing.T) {
+func TestRemoveRejectsOrigin(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	l := openOrigin(t, b)
 	produce(t, l, unkeyed(1, 3))
@@ -117,7 +117,7 @@ func TestAnOriginIsNotRemoved(t *testing.T) {
 	sameExtent(t, l, 1, 3, 3)
 }
 
-func TestAReplicasSealsAreDroppedWithItsTail(t *testing.T) {
+func TestDropSealsOnReplica(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	for block := range geo.Block(3) {
 		if err := l.PutSeal(deadline(t), sealOf(block)); err != nil {
@@ -127,7 +127,7 @@ func TestAReplicasSealsAreDroppedWithItsTail(t *testing.T) {
 	if err := l.DropSeals(deadline(t), geo.BlockSize); err != nil {
 		t.Fatal(err)
 	}
-	if to, any, err := l.SealedTo(deadline(t)); to != 0 || !any || err != nil {
-		t.Fatalf("sealed to %d, %t, %v", to, any, err)
+	if to, ok, err := l.SealedTo(deadline(t)); to != 0 || !ok || err != nil {
+		t.Fatalf("sealed to %d, %t, %v", to, ok, err)
 	}
 }

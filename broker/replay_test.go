@@ -48,32 +48,32 @@ func upTo(t testing.TB, r *Replay, to geo.Offset) []entry.Entry {
 }
 
 // except returns entries without those at the given offsets.
-func lacking(entries []entry.Entry, offsets ...geo.Offset) []entry.Entry {
+func except(entries []entry.Entry, offsets ...geo.Offset) []entry.Entry {
 	return slices.DeleteFunc(slices.Clone(entries), func(e entry.Entry) bool { return slices.Contains(offsets, e.Offset) })
 }
 
 // It covers large and unusual entries, a hole, deleted entries and concurrent writes.
-func TestAReplayReadsWhatAReaderReads(t *testing.T) {
+func TestReplayMatchesReader(t *testing.T) {
 	t.Parallel()
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	all := strangeEntries(500_000)
 	n := geo.Offset(len(all))
-	all = append(all, made(n+1, n+6000)...)
+	all = append(all, makeEntries(n+1, n+6000)...)
 	appendAll(t, l, AppendConfig{}, all)
 	skipTo(t, l, n+6000, n+7000)
 	if err := l.DeleteEntries(deadline(t), []geo.Offset{2, n + 100, n + 6000}); err != nil {
 		t.Fatal(err)
 	}
-	want := lacking(all, 2, n+100, n+6000)
+	want := except(all, 2, n+100, n+6000)
 	r := replayed(t, l, 1)
 	got := upTo(t, r, 10)
-	live := made(n+7001, n+7010)
+	live := makeEntries(n+7001, n+7010)
 	appendAll(t, l, AppendConfig{Last: n + 7000}, live)
 	got = append(got, upTo(t, r, n+7010)...)
 	sameEntries(t, got, append(want, live...))
 	sameEntries(t, got, readTo(t, l, 1, n+7010))
-	appendAll(t, l, AppendConfig{Last: n + 7010}, made(n+7011, n+7011))
-	sameEntries(t, upTo(t, r, n+7011), made(n+7011, n+7011))
+	appendAll(t, l, AppendConfig{Last: n + 7010}, makeEntries(n+7011, n+7011))
+	sameEntries(t, upTo(t, r, n+7011), makeEntries(n+7011, n+7011))
 }
 
 func skipTo(t testing.TB, l *CommitLog, last, through geo.Offset) {
@@ -89,7 +89,7 @@ func skipTo(t testing.TB, l *CommitLog, last, through geo.Offset) {
 }
 
 // Entries are returned as their producers sent them.
-func TestAReplayOfAnOrigin(t *testing.T) {
+func TestReplayOfOrigin(t *testing.T) {
 	l := openOrigin(t, openBroker(t, testConfig(t, "us-east")))
 	produce(t, l, unkeyed(1, 5000))
 	got := upTo(t, replayed(t, l, 1), 5000)
@@ -101,11 +101,11 @@ func TestAReplayOfAnOrigin(t *testing.T) {
 
 // Retention and deletions rewrite and remove blocks during the replay, which must return all remaining entries in
 // order.
-func TestAReplayWhileItsLogIsCompacted(t *testing.T) {
+func TestReplayDuringCompaction(t *testing.T) {
 	t.Parallel()
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	const last = 12_000
-	all := made(1, last)
+	all := makeEntries(1, last)
 	for i := range all {
 		all[i].Body = bytes.Repeat(all[i].Body, 200)
 	}
@@ -124,11 +124,11 @@ func TestAReplayWhileItsLogIsCompacted(t *testing.T) {
 	if next := got[read].Offset; next != 8000 {
 		t.Errorf("after the trimmed entries it continues at %d", next)
 	}
-	sameEntries(t, got[read:], lacking(all[7999:], deleted...))
+	sameEntries(t, got[read:], except(all[7999:], deleted...))
 }
 
 // It must not continue with a new log of the same name.
-func TestAReplayEndsWithItsLog(t *testing.T) {
+func TestReplayFailsWhenLogIsGone(t *testing.T) {
 	t.Parallel()
 	ends := map[string]func(*Broker) error{
 		"removed":        func(b *Broker) error { return b.Remove(t.Context(), orders) },
@@ -141,7 +141,7 @@ func TestAReplayEndsWithItsLog(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := openBroker(t, testConfig(t, "eu-west"))
 			l := openReplica(t, b, 1)
-			appendAll(t, l, AppendConfig{}, made(1, 6000))
+			appendAll(t, l, AppendConfig{}, makeEntries(1, 6000))
 			r := replayed(t, l, 1)
 			upTo(t, r, 1)
 			if err := end(b); err != nil {
@@ -155,12 +155,12 @@ func TestAReplayEndsWithItsLog(t *testing.T) {
 }
 
 // The server omits an entry whose checksum fails, so that verifying the block finds it missing.
-func TestADamagedEntryIsNotReplayed(t *testing.T) {
+func TestReplaySkipsCorruptEntry(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "eu-west")
 	b := openBroker(t, cfg)
 	l := openReplica(t, b, 1)
-	all := made(1, 6000)
+	all := makeEntries(1, 6000)
 	for i := range all {
 		all[i].Body = bytes.Repeat(all[i].Body, 400)
 	}
@@ -182,12 +182,12 @@ func TestADamagedEntryIsNotReplayed(t *testing.T) {
 	if l, err = openBroker(t, cfg).Lookup(deadline(t), orders); err != nil {
 		t.Fatal(err)
 	}
-	sameEntries(t, upTo(t, replayed(t, l, 1), 6000), lacking(all, 500))
+	sameEntries(t, upTo(t, replayed(t, l, 1), 6000), except(all, 500))
 }
 
-func TestAReplayThatIsClosed(t *testing.T) {
+func TestReplayClose(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, AppendConfig{}, made(1, 6000))
+	appendAll(t, l, AppendConfig{}, makeEntries(1, 6000))
 	for _, read := range []geo.Offset{1, 6000} {
 		r := replayed(t, l, 1)
 		upTo(t, r, read)
@@ -200,8 +200,8 @@ func TestAReplayThatIsClosed(t *testing.T) {
 
 // A Replay switches to the store when producers outrun its Reader, and back to a Reader, which has a consumer, when
 // they pause.
-func TestAReplayReadsTheStoreWhileProducersAreBusy(t *testing.T) {
-	if sidebyside.Apart(t) { // the busy state is process-wide
+func TestReplayReadsStoreWhileProducersAreBusy(t *testing.T) {
+	if sidebyside.Isolate(t) { // the busy state is process-wide
 		return
 	}
 	b := openBroker(t, testConfig(t, "us-east"))

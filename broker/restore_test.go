@@ -30,7 +30,7 @@ func produce(t testing.TB, l *CommitLog, entries []entry.Entry) {
 
 // unkeyed is makeEntries without headers, so that no entry is dropped as a duplicate.
 func unkeyed(first, last geo.Offset) []entry.Entry {
-	entries := made(first, last)
+	entries := makeEntries(first, last)
 	for i := range entries {
 		entries[i].Header = nil
 	}
@@ -53,13 +53,13 @@ func bare(entries []entry.Entry) []entry.Entry {
 
 // An origin restores its lost tail from a replica and continues, and a producer imitates the escaped format. Every
 // offset must return its original entry, including for a reader that was open throughout.
-func TestWhatWasPulledBackReadsLikeBefore(t *testing.T) {
+func TestRestoredEntriesReadUnchanged(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
 	l := openOrigin(t, b)
 	topics := []geo.Topic{"orders.>"}
-	raw := made(1, 20)
+	raw := makeEntries(1, 20)
 	for i := range raw {
 		raw[i].Header = fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: raw-%d\r\n\r\n", i)
 	}
@@ -78,8 +78,8 @@ func TestWhatWasPulledBackReadsLikeBefore(t *testing.T) {
 	if err := l.BeginRestore(deadline(t), 2000); err != nil {
 		t.Fatal(err)
 	}
-	back := made(21, 1500) // the holder died before it had sent everything
-	appendAll(t, l, AppendConfig{Last: 20}, back)
+	restored := makeEntries(21, 1500) // the holder died before it had sent everything
+	appendAll(t, l, AppendConfig{Last: 20}, restored)
 	if err := l.Unfence(deadline(t), topics); err != nil {
 		t.Fatal(err)
 	}
@@ -91,18 +91,18 @@ func TestWhatWasPulledBackReadsLikeBefore(t *testing.T) {
 	}
 	produce(t, l, later)
 
-	want := append(append(raw, back...), later...)
-	look := func(name string, l *CommitLog) {
+	want := append(append(raw, restored...), later...)
+	check := func(name string, l *CommitLog) {
 		t.Helper()
 		got := readTo(t, l, 1, 1520)
-		sameEntries(t, got[20:1500], back)
+		sameEntries(t, got[20:1500], restored)
 		sameEntries(t, bare(got), bare(clones(want)))
 		sameEntries(t, bare(readTo(t, l, 1501, 1520)), bare(clones(later)))
 	}
-	look("now", l)
+	check("now", l)
 	sameEntries(t, bare(readRest(t, open, 1520)), bare(clones(want)))
 	b.Close()
-	look("after a restart", openOrigin(t, openBroker(t, cfg)))
+	check("after a restart", openOrigin(t, openBroker(t, cfg)))
 }
 
 func clones(entries []entry.Entry) []entry.Entry {
@@ -127,7 +127,7 @@ func readRest(t *testing.T, r *Reader, to geo.Offset) []entry.Entry {
 }
 
 // The origin is killed partway and restores the rest. Announced offsets that were not written are dropped.
-func TestPullingBackIsTakenUpAfterACrash(t *testing.T) {
+func TestRestoreResumesAfterCrash(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
@@ -138,14 +138,14 @@ func TestPullingBackIsTakenUpAfterACrash(t *testing.T) {
 	if err := l.BeginRestore(deadline(t), 500); err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, l, AppendConfig{}, made(1, 100))
+	appendAll(t, l, AppendConfig{}, makeEntries(1, 100))
 	b.Close()
 	b = openBroker(t, cfg)
 	l = openOrigin(t, b)
 	if err := l.BeginRestore(deadline(t), 200); err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, l, AppendConfig{Last: 100}, made(101, 150))
+	appendAll(t, l, AppendConfig{Last: 100}, makeEntries(101, 150))
 	skip(t, l, 150, 10_150)
 	for range 2 {
 		if err := l.EndRestore(deadline(t)); err != nil {
@@ -155,29 +155,29 @@ func TestPullingBackIsTakenUpAfterACrash(t *testing.T) {
 	if err := l.Unfence(deadline(t), []geo.Topic{"orders.>"}); err != nil {
 		t.Fatal(err)
 	}
-	imitation := []entry.Entry{forged(made(10_151, 10_151)[0])}
+	imitation := []entry.Entry{forged(makeEntries(10_151, 10_151)[0])}
 	produce(t, l, imitation)
 	got := readTo(t, l, 1, 10_151)
-	sameEntries(t, got[:150], made(1, 150))
+	sameEntries(t, got[:150], makeEntries(1, 150))
 	sameEntries(t, bare(got[150:]), bare(imitation))
 	sameExtent(t, l, 1, 10_151, 151)
 }
 
 // An old disk image has metadata that is newer than its entries. New messages at those offsets must not be decoded as
 // escaped.
-func TestAShorterLogForgetsItsPulledBackRanges(t *testing.T) {
+func TestEscapedRangesBeyondEndAreDropped(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	l := openOrigin(t, b)
 	info, err := b.api.StreamInfo(deadline(t), orders.Stream())
 	if err != nil {
 		t.Fatal(err)
 	}
-	produce(t, l, made(1, 1))
+	produce(t, l, makeEntries(1, 1))
 	if err := b.api.UpdateStream(deadline(t), metadata.With(info.Config, metadata.EscapedKey, "1-50,90-99")); err != nil {
 		t.Fatal(err)
 	}
 	l = openOrigin(t, b)
-	want := []entry.Entry{forged(made(2, 2)[0])}
+	want := []entry.Entry{forged(makeEntries(2, 2)[0])}
 	produce(t, l, want)
 	sameEntries(t, bare(readTo(t, l, 2, 2)), bare(want))
 	// Offset 1 is wrongly recorded as escaped, which must be an error.
@@ -201,7 +201,7 @@ func TestAShorterLogForgetsItsPulledBackRanges(t *testing.T) {
 }
 
 // Only announced offsets may be written.
-func TestAnOriginIsWrittenBehindItsFenceOnly(t *testing.T) {
+func TestAppenderRequiresFencedOrigin(t *testing.T) {
 	l := openOrigin(t, openBroker(t, testConfig(t, "us-east")))
 	if _, err := l.Appender(deadline(t), AppendConfig{}); !errors.Is(err, ErrRole) {
 		t.Fatalf("got %v", err)
@@ -220,11 +220,11 @@ func TestAnOriginIsWrittenBehindItsFenceOnly(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer a.Close()
-	if err := a.Append(deadline(t), made(1, 11), false); !errors.Is(err, ErrRole) {
+	if err := a.Append(deadline(t), makeEntries(1, 11), false); !errors.Is(err, ErrRole) {
 		t.Fatalf("got %v", err)
 	}
-	if err := errors.Join(a.Append(deadline(t), made(1, 10), false), a.Settle(deadline(t))); err != nil {
+	if err := errors.Join(a.Append(deadline(t), makeEntries(1, 10), false), a.Settle(deadline(t))); err != nil {
 		t.Fatal(err)
 	}
-	sameEntries(t, readTo(t, l, 1, 10), made(1, 10))
+	sameEntries(t, readTo(t, l, 1, 10), makeEntries(1, 10))
 }

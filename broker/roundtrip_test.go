@@ -37,12 +37,12 @@ func (l *CommitLog) as(w writer) *CommitLog {
 	return l
 }
 
-func TestReplicaGivesBackWhatWasAppended(t *testing.T) {
+func TestReplicaRoundTrip(t *testing.T) {
 	t.Parallel()
 	for name, w := range writers {
 		t.Run(name, func(t *testing.T) {
 			l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1).as(w)
-			want := made(1, 3000)
+			want := makeEntries(1, 3000)
 			var applied []geo.Offset
 			appendAll(t, l, AppendConfig{Plain: w == single, OnApplied: func(o geo.Offset) { applied = append(applied, o) }}, want)
 			sameEntries(t, readTo(t, l, 1, 3000), want)
@@ -76,9 +76,9 @@ func strangeHeaders() [][]byte {
 	return append(blocks, nil, []byte(long), []byte("NATS/1.0 503\r\n\r\n"))
 }
 
-func strangeEntries(most int) []entry.Entry {
+func strangeEntries(limit int) []entry.Entry {
 	random := rand.New(rand.NewPCG(1, 2))
-	binary := make([]byte, most)
+	binary := make([]byte, limit)
 	for i := range binary {
 		binary[i] = byte(random.Uint32())
 	}
@@ -95,12 +95,12 @@ func strangeEntries(most int) []entry.Entry {
 	}
 	add(nil, binary)
 	header := []byte("NATS/1.0\r\nNats-Msg-Id: large\r\n\r\n")
-	add(header, binary[:most-len(header)])
+	add(header, binary[:limit-len(header)])
 	entries[3].Subject = []byte("orders." + strings.Repeat("x.", 1000) + "y")
 	return entries
 }
 
-func TestReplicaKeepsWhateverAProducerMaySend(t *testing.T) {
+func TestReplicaPreservesUnusualMessages(t *testing.T) {
 	t.Parallel()
 	for name, w := range writers {
 		t.Run(name, func(t *testing.T) {
@@ -114,7 +114,7 @@ func TestReplicaKeepsWhateverAProducerMaySend(t *testing.T) {
 }
 
 // The test publishes unusual messages verbatim and replicates them.
-func TestOriginAndReplicaMeanTheSame(t *testing.T) {
+func TestOriginAndReplicaHaveSameCanonicalEntries(t *testing.T) {
 	origin := openOrigin(t, openBroker(t, testConfig(t, "us-east")))
 	replica := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	conn, err := wire.Dial(deadline(t), wire.Config{URL: origin.broker.URL()})
@@ -170,7 +170,7 @@ func await(t testing.TB, holds func() bool) {
 	}
 }
 
-func TestLiveEntriesArriveAtOnce(t *testing.T) {
+func TestReaderDeliversNewEntriesImmediately(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	l := openOrigin(t, b)
 	js, err := connect(t, b).JetStream()

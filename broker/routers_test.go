@@ -75,7 +75,7 @@ func customer(n int) (name string, queue geo.Queue) {
 }
 
 // A message reaches its key's queue unchanged, and every kind of JetStream response reaches the producer.
-func TestAHeaderIsTheKey(t *testing.T) {
+func TestRoutingByHeader(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	queues := openByCustomer(t, b)
 	c, _ := plainClient(t, b)
@@ -119,11 +119,11 @@ func TestAHeaderIsTheKey(t *testing.T) {
 }
 
 // They skip closed queues, and retries are deduplicated.
-func TestMessagesWithoutTheHeaderGoRound(t *testing.T) {
+func TestMessagesWithoutKeyHeaderUseRoundRobin(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	queues := openByCustomer(t, b)
 	c := connect(t, b)
-	came := func(header ...string) map[string]int {
+	destinations := func(header ...string) map[string]int {
 		t.Helper()
 		streams := map[string]int{}
 		for range 40 {
@@ -135,22 +135,22 @@ func TestMessagesWithoutTheHeaderGoRound(t *testing.T) {
 		}
 		return streams
 	}
-	if streams := came(); len(streams) != 4 {
+	if streams := destinations(); len(streams) != 4 {
 		t.Errorf("they came to %v", streams)
 	}
-	if streams := came("Customer", ""); len(streams) != 4 {
+	if streams := destinations("Customer", ""); len(streams) != 4 {
 		t.Errorf("with an empty header they came to %v", streams)
 	}
 	if _, err := queues[2].Fence(deadline(t)); err != nil {
 		t.Fatal(err)
 	}
-	if streams := came(); len(streams) != 3 {
+	if streams := destinations(); len(streams) != 3 {
 		t.Errorf("while a queue is fenced they came to %v", streams)
 	}
 	if err := b.Spread("ORDERS", []geo.Topic{"orders.>", "paid.*"}, byCustomer, 0, 1); err != nil {
 		t.Fatal(err)
 	}
-	if streams := came(); len(streams) != 1 {
+	if streams := destinations(); len(streams) != 1 {
 		t.Errorf("while two others are away, too, they came to %v", streams)
 	}
 	for n := range 20 {
@@ -163,13 +163,13 @@ func TestMessagesWithoutTheHeaderGoRound(t *testing.T) {
 }
 
 // The same applies to a blocked log, and clients cannot bypass the gate.
-func TestAClosedQueueOfAHeaderAnswersAtOnce(t *testing.T) {
+func TestRouterRejectsClosedQueueImmediately(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	queues := openByCustomer(t, b)
 	c, errs := plainClient(t, b)
 	for _, subject := range []string{">", "*.*.*.*.>"} {
-		nosy := connect(t, b)
-		if _, err := nosy.SubscribeSync(subject); errors.Join(err, nosy.Flush()) != nil {
+		observer := connect(t, b)
+		if _, err := observer.SubscribeSync(subject); errors.Join(err, observer.Flush()) != nil {
 			t.Fatal(err)
 		}
 	}
@@ -216,15 +216,15 @@ func TestAClosedQueueOfAHeaderAnswersAtOnce(t *testing.T) {
 
 // Router connections are dropped while producers publish asynchronously. Every acknowledged message is stored, in each
 // producer's order per queue.
-func TestRoutersAreLost(t *testing.T) {
+func TestRouterKeepsOrderAcrossDisconnects(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
 	queues := openByCustomer(t, b)
-	producers := make([]*eager, 3)
+	producers := make([]*asyncProducer, 3)
 	var writing sync.WaitGroup
 	stop := make(chan struct{})
 	for i := range producers {
-		producers[i] = newEager(t, b, i)
+		producers[i] = newAsyncProducer(t, b, i)
 		writing.Go(func() { producers[i].write(stop) })
 	}
 	for round := range 8 {
@@ -269,7 +269,7 @@ func TestRoutersAreLost(t *testing.T) {
 }
 
 // dropRouter makes the server close the router's inbound or outbound connection.
-func dropRouter(t *testing.T, b *Broker, hears bool) {
+func dropRouter(t *testing.T, b *Broker, inbound bool) {
 	t.Helper()
 	await(t, func() bool {
 		all, err := b.server().Connz(&server.ConnzOptions{Subscriptions: true, Limit: 1000})
@@ -277,7 +277,7 @@ func dropRouter(t *testing.T, b *Broker, hears bool) {
 			t.Fatal(err)
 		}
 		for _, c := range all.Conns {
-			if strings.HasPrefix(c.Name, "geomq router") && (c.NumSubs > 0) == hears {
+			if strings.HasPrefix(c.Name, "geomq router") && (c.NumSubs > 0) == inbound {
 				return b.server().DisconnectClientByID(c.Cid) == nil
 			}
 		}
@@ -286,7 +286,7 @@ func dropRouter(t *testing.T, b *Broker, hears bool) {
 }
 
 // asyncProducer publishes numbers under a few keys, a hundred at a time.
-type eager struct {
+type asyncProducer struct {
 	id   int
 	conn *nats.Conn
 	sent int
@@ -295,9 +295,9 @@ type eager struct {
 	acked map[int]string // stream and offset by number
 }
 
-func newEager(t *testing.T, b *Broker, id int) *eager {
+func newAsyncProducer(t *testing.T, b *Broker, id int) *asyncProducer {
 	t.Helper()
-	p := &eager{id: id, conn: connect(t, b), acked: map[int]string{}}
+	p := &asyncProducer{id: id, conn: connect(t, b), acked: map[int]string{}}
 	_, err := p.conn.Subscribe(fmt.Sprintf("answers.%d.*", id), func(m *nats.Msg) {
 		var answer stored
 		if json.Unmarshal(m.Data, &answer) != nil || answer.Seq == 0 {
@@ -314,19 +314,19 @@ func newEager(t *testing.T, b *Broker, id int) *eager {
 	return p
 }
 
-func (p *eager) count() int {
+func (p *asyncProducer) count() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.acked)
 }
 
-func (p *eager) answers() map[int]string {
+func (p *asyncProducer) answers() map[int]string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return maps.Clone(p.acked)
 }
 
-func (p *eager) write(stop chan struct{}) {
+func (p *asyncProducer) write(stop chan struct{}) {
 	for {
 		select {
 		case <-stop:
@@ -345,7 +345,7 @@ func (p *eager) write(stop chan struct{}) {
 	}
 }
 
-func TestARouterComesBackWithItsServer(t *testing.T) {
+func TestRouterReconnectsAfterRestart(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
 	openByCustomer(t, b)

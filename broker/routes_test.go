@@ -10,7 +10,7 @@ import (
 )
 
 // The brokers switch to TLS one at a time. While one is down, a write succeeds only if the other two are connected.
-func TestBrokersOfARegionChangeOverToTLS(t *testing.T) {
+func TestRollingSwitchToTLS(t *testing.T) {
 	t.Parallel()
 	identity, cfgs := brokersIdentity(t), clusterConfigs(t)
 	brokers := openBrokers(t, cfgs)

@@ -20,8 +20,8 @@ func TestSealsAreWrittenOnce(t *testing.T) {
 	cfg := testConfig(t, "eu-west")
 	b := openBroker(t, cfg)
 	l := openReplica(t, b, 1)
-	if _, any, err := l.SealedTo(deadline(t)); any || err != nil {
-		t.Fatalf("got %v, %v", any, err)
+	if _, ok, err := l.SealedTo(deadline(t)); ok || err != nil {
+		t.Fatalf("got %v, %v", ok, err)
 	}
 	var want []geo.Seal
 	for block := geo.Block(3); block < 20; block++ {
@@ -41,8 +41,8 @@ func TestSealsAreWrittenOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if to, any, err := l.SealedTo(deadline(t)); to != 19 || !any || err != nil {
-		t.Fatalf("got %d, %v, %v", to, any, err)
+	if to, ok, err := l.SealedTo(deadline(t)); to != 19 || !ok || err != nil {
+		t.Fatalf("got %d, %v, %v", to, ok, err)
 	}
 	if got, err := l.Seals(deadline(t), 0, 1000); err != nil || !reflect.DeepEqual(got, want) {
 		t.Fatalf("got %v, %v", got, err)
@@ -52,7 +52,7 @@ func TestSealsAreWrittenOnce(t *testing.T) {
 	}
 }
 
-func TestAnOriginSurvivesANewSecret(t *testing.T) {
+func TestOriginSurvivesSecretChange(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
 	if err := openOrigin(t, b).PutSeal(deadline(t), sealOf(0)); err != nil {
@@ -92,7 +92,7 @@ func TestSealsAreTrimmedWithTheirBlocks(t *testing.T) {
 	}
 }
 
-func TestSealsBehindALostTailAreDropped(t *testing.T) {
+func TestSealsOfLostTailAreDropped(t *testing.T) {
 	l := openOrigin(t, openBroker(t, testConfig(t, "us-east")))
 	for block := geo.Block(0); block < 5; block++ {
 		if err := l.PutSeal(deadline(t), sealOf(block)); err != nil {
@@ -102,8 +102,8 @@ func TestSealsBehindALostTailAreDropped(t *testing.T) {
 	if err := l.DropSeals(deadline(t), 3*geo.BlockSize+1); err != nil {
 		t.Fatal(err)
 	}
-	if to, any, err := l.SealedTo(deadline(t)); to != 2 || !any || err != nil {
-		t.Fatalf("sealed to block %d, %t, %v", to, any, err)
+	if to, ok, err := l.SealedTo(deadline(t)); to != 2 || !ok || err != nil {
+		t.Fatalf("sealed to block %d, %t, %v", to, ok, err)
 	}
 	other := sealOf(3)
 	other.Digest[0] ^= 1
@@ -113,8 +113,8 @@ func TestSealsBehindALostTailAreDropped(t *testing.T) {
 	if err := l.DropSeals(deadline(t), 0); err != nil {
 		t.Fatal(err)
 	}
-	if _, any, err := l.SealedTo(deadline(t)); any || err != nil {
-		t.Fatalf("still sealed: %t, %v", any, err)
+	if _, ok, err := l.SealedTo(deadline(t)); ok || err != nil {
+		t.Fatalf("still sealed: %t, %v", ok, err)
 	}
 }
 

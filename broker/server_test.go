@@ -33,7 +33,7 @@ func TestBusyPortIsNamed(t *testing.T) {
 	openBroker(t, cfg) // the failed attempt released the directory
 }
 
-func TestDataBelongsToOneProcess(t *testing.T) {
+func TestDataDirectoryIsLocked(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
@@ -58,7 +58,7 @@ func TestConfigurationIsChecked(t *testing.T) {
 	}
 }
 
-func TestAStartThatFailsTellsWhy(t *testing.T) {
+func TestFailedStartReportsReason(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	if err := os.WriteFile(filepath.Join(cfg.Data, "jetstream"), nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -78,7 +78,7 @@ func TestConfigurationFileIsPrivate(t *testing.T) {
 	}
 }
 
-func TestTheServerGetsItsSettings(t *testing.T) {
+func TestServerSettingsAreApplied(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	cfg.SyncAlways, cfg.MaxStore, cfg.MaxPayload = true, 123<<20, 2<<20
 	cfg.ClientAdvertise = "geomq.example:4222"

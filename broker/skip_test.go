@@ -23,8 +23,8 @@ import (
 // skip opens an Appender after last and skips through an offset.
 func skip(t testing.TB, l *CommitLog, last, through geo.Offset) {
 	t.Helper()
-	var told []geo.Offset
-	a, err := l.Appender(deadline(t), AppendConfig{Last: last, OnApplied: func(o geo.Offset) { told = append(told, o) }})
+	var reported []geo.Offset
+	a, err := l.Appender(deadline(t), AppendConfig{Last: last, OnApplied: func(o geo.Offset) { reported = append(reported, o) }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,11 +32,11 @@ func skip(t testing.TB, l *CommitLog, last, through geo.Offset) {
 	if err := a.Skip(deadline(t), through); err != nil {
 		t.Fatal(err)
 	}
-	if len(told) != 1 || told[0] != through || a.Applied() != through {
-		t.Fatalf("applied %v, want %d", told, through)
+	if len(reported) != 1 || reported[0] != through || a.Applied() != through {
+		t.Fatalf("applied %v, want %d", reported, through)
 	}
-	if err := a.Skip(deadline(t), through); err != nil || len(told) != 1 {
-		t.Fatalf("repeated skip: %v, reported %v", err, told)
+	if err := a.Skip(deadline(t), through); err != nil || len(reported) != 1 {
+		t.Fatalf("repeated skip: %v, reported %v", err, reported)
 	}
 }
 
@@ -48,7 +48,7 @@ func sameExtent(t testing.TB, l *CommitLog, first, last geo.Offset, entries uint
 }
 
 // The holes must be the same for a reader and after a restart.
-func TestSkippedOffsetsHoldNothing(t *testing.T) {
+func TestSkippedOffsetsHaveNoEntries(t *testing.T) {
 	t.Parallel()
 	for name, w := range writers {
 		t.Run(name, func(t *testing.T) {
@@ -61,13 +61,13 @@ func TestSkippedOffsetsHoldNothing(t *testing.T) {
 			}
 			defer a.Close()
 			steps := []error{
-				a.Append(deadline(t), made(1, 100), true), a.Skip(deadline(t), 10_100), a.Append(deadline(t), made(10_101, 10_110), false),
-				a.Skip(deadline(t), 10_111), a.Append(deadline(t), made(10_112, 10_120), true), a.Settle(deadline(t)),
+				a.Append(deadline(t), makeEntries(1, 100), true), a.Skip(deadline(t), 10_100), a.Append(deadline(t), makeEntries(10_101, 10_110), false),
+				a.Skip(deadline(t), 10_111), a.Append(deadline(t), makeEntries(10_112, 10_120), true), a.Settle(deadline(t)),
 			}
 			if err := errors.Join(steps...); err != nil {
 				t.Fatal(err)
 			}
-			want := append(append(made(1, 100), made(10_101, 10_110)...), made(10_112, 10_120)...)
+			want := append(append(makeEntries(1, 100), makeEntries(10_101, 10_110)...), makeEntries(10_112, 10_120)...)
 			sameExtent(t, l, 1, 10_120, uint64(len(want)))
 			sameEntries(t, readTo(t, l, 1, 10_120), want)
 			b.Close()
@@ -79,7 +79,7 @@ func TestSkippedOffsetsHoldNothing(t *testing.T) {
 }
 
 // The reader sees the fillers before they are purged.
-func TestAReaderPassesOverFillers(t *testing.T) {
+func TestReaderSkipsFillers(t *testing.T) {
 	t.Parallel()
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	leaveFillers(t, l, 0, 500)
@@ -92,7 +92,7 @@ func TestAReaderPassesOverFillers(t *testing.T) {
 	if entries, err := r.TryNext(); len(entries) > 0 || err != nil {
 		t.Fatalf("fillers were read as %d entries, %v", len(entries), err)
 	}
-	appendAll(t, l, AppendConfig{Last: 500}, made(501, 502))
+	appendAll(t, l, AppendConfig{Last: 500}, makeEntries(501, 502))
 	entries, err := r.Next(deadline(t))
 	if err != nil || entries[0].Offset != 501 {
 		t.Fatalf("got %d entries, %v", len(entries), err)
@@ -113,10 +113,10 @@ func leaveFillers(t *testing.T, l *CommitLog, last, through geo.Offset) {
 }
 
 // Opening the log removes them, and skipping continues from there.
-func TestFillersThatACrashLeftBecomeHoles(t *testing.T) {
+func TestLeftoverFillersBecomeHoles(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
-	appendAll(t, l, AppendConfig{}, made(1, 10))
+	appendAll(t, l, AppendConfig{}, makeEntries(1, 10))
 	leaveFillers(t, l, 10, 300)
 	sameExtent(t, l, 1, 300, 300)
 	skip(t, l, 300, 1000)
@@ -134,7 +134,7 @@ func TestSkippingIsFenced(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer late.Close()
-	appendAll(t, l, AppendConfig{}, made(1, 10))
+	appendAll(t, l, AppendConfig{}, makeEntries(1, 10))
 	if err := late.Skip(deadline(t), 5000); !errors.Is(err, ErrFenced) {
 		t.Fatalf("got %v", err)
 	}
@@ -187,7 +187,7 @@ func skipAndHang(data string) {
 			a, err = l.Appender(ctx, AppendConfig{})
 		}
 		if err == nil {
-			err = errors.Join(a.Append(ctx, made(1, c.entries), true), skipTwice(ctx, a, name, c.through))
+			err = errors.Join(a.Append(ctx, makeEntries(1, c.entries), true), skipTwice(ctx, a, name, c.through))
 		}
 	}
 	if err != nil {
@@ -207,7 +207,7 @@ func skipTwice(ctx context.Context, a *Appender, name geo.LogName, through geo.O
 }
 
 // The process is killed right after the skips, and then the index is removed too. The end must not move back.
-func TestAHoleSurvivesAKill(t *testing.T) {
+func TestHoleSurvivesKill(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
 	program := exec.CommandContext(deadline(t), os.Args[0])
@@ -266,7 +266,7 @@ func BenchmarkSkip(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			for range b.N {
 				l := openReplica(b, openBroker(b, testConfig(b, "eu-west")), 1)
-				appendAll(b, l, AppendConfig{}, made(1, 10))
+				appendAll(b, l, AppendConfig{}, makeEntries(1, 10))
 				begin := time.Now()
 				skip(b, l, 10, 10+n)
 				b.ReportMetric(time.Since(begin).Seconds(), "s/skip")
@@ -276,9 +276,9 @@ func BenchmarkSkip(b *testing.B) {
 }
 
 // Entries in the range are kept.
-func TestFillersThatNoPurgeFindsGoOneByOne(t *testing.T) {
+func TestRemoveStraysDeletesOnlyFillers(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, AppendConfig{}, made(1, 10))
+	appendAll(t, l, AppendConfig{}, makeEntries(1, 10))
 	leaveFillers(t, l, 10, 50)
 	if e := extentOf(t, l); e.Entries != 50 {
 		t.Fatalf("%d messages", e.Entries)
@@ -289,5 +289,5 @@ func TestFillersThatNoPurgeFindsGoOneByOne(t *testing.T) {
 	if e := extentOf(t, l); e.Entries != 10 || e.Last != 50 {
 		t.Errorf("%d entries up to %d", e.Entries, e.Last)
 	}
-	sameEntries(t, readTo(t, l, 1, 10), made(1, 10))
+	sameEntries(t, readTo(t, l, 1, 10), makeEntries(1, 10))
 }

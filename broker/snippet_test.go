@@ -15,7 +15,7 @@ import (
 )
 
 // The snippet is applied to a server without geomq.
-func TestASnippetMakesAPlainClusterSpreadALog(t *testing.T) {
+func TestSnippetRoutesToQueuesOnPlainServer(t *testing.T) {
 	if text, err := Snippet("ORDERS", "us-east", []geo.Topic{"orders.>"}, byCustomer, secret); err == nil || !strings.Contains(err.Error(), "use geomq's brokers") {
 		t.Errorf("for a header there is %q, %v", text, err)
 	}
@@ -24,9 +24,9 @@ func TestASnippetMakesAPlainClusterSpreadALog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	folder := t.TempDir()
-	text := fmt.Sprintf("port: -1\njetstream {store_dir: %q}\naccounts {\n  A {\n    jetstream: enabled\n%s\n    users: [{user: a, password: a}]\n  }\n}\nno_auth_user: a\n", folder, snippet)
-	file := filepath.Join(folder, "server.conf")
+	dir := t.TempDir()
+	text := fmt.Sprintf("port: -1\njetstream {store_dir: %q}\naccounts {\n  A {\n    jetstream: enabled\n%s\n    users: [{user: a, password: a}]\n  }\n}\nno_auth_user: a\n", dir, snippet)
+	file := filepath.Join(dir, "server.conf")
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

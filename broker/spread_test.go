@@ -50,7 +50,7 @@ func publishKey(c *nats.Conn, subject string) (stream string, err error) {
 
 // Subject and headers are preserved. A fenced queue rejects messages while the others continue, and the gate blocks all
 // queues.
-func TestAPlainPublishLandsInItsKeysQueue(t *testing.T) {
+func TestPublishIsRoutedByKey(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
 	s, queues := spreadOrders(t, b)
@@ -105,7 +105,7 @@ func TestAPlainPublishLandsInItsKeysQueue(t *testing.T) {
 	}
 }
 
-func TestKeylessMessagesGoRound(t *testing.T) {
+func TestKeylessMessagesReachAllQueues(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	_, queues := spreadOrders(t, b)
 	c := connect(t, b)
@@ -123,16 +123,16 @@ func TestKeylessMessagesGoRound(t *testing.T) {
 
 // Whatever clients publish, directly or through JetStream, is dropped or reaches its key's queue. Responses that cross
 // accounts are mapped like any publish.
-func TestNothingReachesAQueueButByItsKey(t *testing.T) {
+func TestClientsCannotBypassKeyRouting(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
 	s, queues := spreadOrders(t, b)
 	c, _ := plainClient(t, b)
 	prefix := streams.QueuesPrefix("ORDERS", s, secret)
 	token := strings.Split(prefix, ".")[2]
-	nosy := connect(t, b)
-	heard, err := nosy.SubscribeSync(">")
-	if err = errors.Join(err, nosy.Flush()); err != nil {
+	observer := connect(t, b)
+	received, err := observer.SubscribeSync(">")
+	if err = errors.Join(err, observer.Flush()); err != nil {
 		t.Fatal(err)
 	}
 	subject := "orders.created.7"
@@ -179,7 +179,7 @@ func TestNothingReachesAQueueButByItsKey(t *testing.T) {
 	if _, err := js.StreamInfo(stream); err != nil {
 		t.Fatal(err)
 	}
-	for m, err := heard.NextMsg(200 * time.Millisecond); err == nil; m, err = heard.NextMsg(50 * time.Millisecond) {
+	for m, err := received.NextMsg(200 * time.Millisecond); err == nil; m, err = received.NextMsg(50 * time.Millisecond) {
 		if all, _ := json.Marshal(m.Header); strings.Contains(m.Subject+m.Reply+string(all)+string(m.Data), token) {
 			t.Errorf("the token leaked in %s %v %s", m.Subject, m.Header, m.Data)
 		}
@@ -203,7 +203,7 @@ func TestNothingReachesAQueueButByItsKey(t *testing.T) {
 }
 
 // The fence, queue assignment and topics survive a restart, even if the log is opened with a different assignment.
-func TestAQueueComesBackAsItWas(t *testing.T) {
+func TestQueueStateSurvivesRestart(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)

@@ -15,7 +15,7 @@ import (
 	"geomq/geo"
 )
 
-func TestALogLooksAsTheServerSays(t *testing.T) {
+func TestStoreLookupMatchesAPI(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
 	same := func(when string) {
@@ -30,7 +30,7 @@ func TestALogLooksAsTheServerSays(t *testing.T) {
 		}
 	}
 	same("empty,")
-	appendAll(t, l, AppendConfig{}, made(1, 300))
+	appendAll(t, l, AppendConfig{}, makeEntries(1, 300))
 	same("with entries")
 	if err := l.SetEpochs(deadline(t), geo.Epochs{{Number: 1, First: 1}, {Number: 2, PrevEnd: 300, First: 1301}}); err != nil {
 		t.Fatal(err)
@@ -58,7 +58,7 @@ func TestALogLooksAsTheServerSays(t *testing.T) {
 }
 
 // On a full disk, the server applies a configuration that its store could not write.
-func TestAChangeThatCantBeWrittenIsSeenAsTheServerHasIt(t *testing.T) {
+func TestUnpersistedChangeIsVisible(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
 	l := openOrigin(t, b)
@@ -79,18 +79,18 @@ func TestAChangeThatCantBeWrittenIsSeenAsTheServerHasIt(t *testing.T) {
 }
 
 // The retry must write the change although the server has already applied it.
-func TestAChangeThatWasNotWrittenIsWrittenWhenItIsMadeAgain(t *testing.T) {
+func TestUnpersistedChangeIsWrittenOnRetry(t *testing.T) {
 	cfg := testConfig(t, "eu-west")
 	b := openBroker(t, cfg)
 	l := openReplica(t, b, 1)
-	mend := unwritable(t, cfg.Data)
+	repair := unwritable(t, cfg.Data)
 	epochs := geo.Epochs{{Number: 1, First: 1}, {Number: 2, PrevEnd: 0, First: 1301}}
 	for try := range 2 {
 		if err := l.SetEpochs(deadline(t), epochs); err == nil {
 			t.Fatalf("try %d has written the epochs", try+1)
 		}
 	}
-	mend()
+	repair()
 	if err := l.SetEpochs(deadline(t), epochs); err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +100,7 @@ func TestAChangeThatWasNotWrittenIsWrittenWhenItIsMadeAgain(t *testing.T) {
 }
 
 // unwritable prevents the server from writing the configuration of orders.
-func unwritable(t *testing.T, data string) (mend func()) {
+func unwritable(t *testing.T, data string) (repair func()) {
 	file := filepath.Join(datafolder.Stream(data, orders.Stream()), server.JetStreamMetaFile)
 	if err := errors.Join(os.Remove(file), os.MkdirAll(filepath.Join(file, "in the way"), 0o700)); err != nil {
 		t.Fatal(err)

@@ -2,7 +2,7 @@ package broker
 
 import "testing"
 
-func TestWhatABrokerHasTakenIn(t *testing.T) {
+func TestTakenInCountsReceivedMessages(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
 	before, err := b.TakenIn()

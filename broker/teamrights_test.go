@@ -29,12 +29,12 @@ func withPayments(t *testing.T, b *Broker, replicas int) *CommitLog {
 	if err != nil {
 		t.Fatal(err)
 	}
-	anybody(t, b, "payments.x")
+	publishUnlisted(t, b, "payments.x")
 	return l
 }
 
 // publishUnlisted publishes as a client without a team.
-func anybody(t *testing.T, b *Broker, subject string) {
+func publishUnlisted(t *testing.T, b *Broker, subject string) {
 	t.Helper()
 	js, err := jetstream.New(connect(t, b))
 	if err == nil {
@@ -46,16 +46,16 @@ func anybody(t *testing.T, b *Broker, subject string) {
 }
 
 // This includes what it can make JetStream publish.
-func TestATeamThatReadsOneLogDoesNothingElse(t *testing.T) {
+func TestTeamIsLimitedToItsRights(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
 	cfg.Users = teamed(t, reader, stock)
 	b, origin, _ := regionOf(t, cfg)
-	keepsOut(t, b, b, origin, withPayments(t, b, 1))
+	checkTeamIsolation(t, b, b, origin, withPayments(t, b, 1))
 }
 
 // Another broker may lead the log.
-func TestATeamOfAClusterThatReadsOneLogDoesNothingElse(t *testing.T) {
+func TestTeamIsLimitedToItsRightsInCluster(t *testing.T) {
 	t.Parallel()
 	cfgs := clusterConfigs(t)
 	for i := range cfgs {
@@ -71,14 +71,14 @@ func TestATeamOfAClusterThatReadsOneLogDoesNothingElse(t *testing.T) {
 		other = withPayments(t, b, 3)
 	}
 	for range 10 {
-		anybody(t, brokers[0], "orders.a")
+		publishUnlisted(t, brokers[0], "orders.a")
 	}
-	keepsOut(t, brokers[0], brokers[1], origin, other)
+	checkTeamIsolation(t, brokers[0], brokers[1], origin, other)
 }
 
 // checkTeamIsolation tries every forbidden operation as team "reader" on b, while another client consumes on another
 // broker.
-func keepsOut(t *testing.T, b, elsewhere *Broker, readable, other *CommitLog) {
+func checkTeamIsolation(t *testing.T, b, elsewhere *Broker, readable, other *CommitLog) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -100,7 +100,7 @@ func keepsOut(t *testing.T, b, elsewhere *Broker, readable, other *CommitLog) {
 			t.Errorf("publish to %s: %v after %v", subject, err, time.Since(began))
 		}
 	}
-	refusals(t, js, log)
+	checkRefusals(t, js, log)
 	readOnlyUserCannotWrite(t, b)
 
 	// JetStream publishes responses and deliveries to these subjects.
@@ -180,7 +180,7 @@ func readOnlyUserCannotWrite(t *testing.T, b *Broker) {
 }
 
 // checkRefusals checks that forbidden requests fail immediately and name an alternative.
-func refusals(t *testing.T, js jetstream.JetStream, log jetstream.Stream) {
+func checkRefusals(t *testing.T, js jetstream.JetStream, log jetstream.Stream) {
 	t.Helper()
 	ctx := deadline(t)
 	make := func(cfg jetstream.StreamConfig) error {
@@ -192,7 +192,7 @@ func refusals(t *testing.T, js jetstream.JetStream, log jetstream.Stream) {
 	_, hidden := js.CreateConsumer(ctx, payments.Stream(), jetstream.ConsumerConfig{Durable: "mine"})
 	for what, c := range map[string]struct {
 		err  error
-		says string
+		want string
 	}{
 		"another log":            {unread, "may not read PAYMENTS@us-east"},
 		"a consumer on it":       {hidden, "may not read PAYMENTS@us-east"},
@@ -206,8 +206,8 @@ func refusals(t *testing.T, js jetstream.JetStream, log jetstream.Stream) {
 		"a source":               {make(jetstream.StreamConfig{Sources: []*jetstream.StreamSource{{Name: orders.Stream()}}}), "consumer"},
 		"a source by an account": {make(jetstream.StreamConfig{Sources: []*jetstream.StreamSource{{Name: "X", External: &jetstream.ExternalStream{APIPrefix: "$JS.API", DeliverPrefix: "d"}}}}), "this region directly"},
 	} {
-		if c.err == nil || !strings.Contains(c.err.Error(), c.says) {
-			t.Errorf("%s: %v, which should say %q", what, c.err, c.says)
+		if c.err == nil || !strings.Contains(c.err.Error(), c.want) {
+			t.Errorf("%s: %v, which should say %q", what, c.err, c.want)
 		}
 	}
 }
@@ -272,20 +272,20 @@ func TestTeamsDoNotSeeEachOther(t *testing.T) {
 	if got := strings.Join(append(streams, consumers...), " "); got != "KV_conf ORDERS@eu-west ORDERS@us-east reader" {
 		t.Errorf("a team's lists name %s", got)
 	}
-	heard, err := d.SubscribeSync("news")
+	received, err := d.SubscribeSync("news")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := errors.Join(d.Flush(), c.Publish("news", nil), c.Flush()); err != nil {
 		t.Fatal(err)
 	}
-	if m, err := heard.NextMsg(50 * time.Millisecond); err == nil {
+	if m, err := received.NextMsg(50 * time.Millisecond); err == nil {
 		t.Errorf("a team received another team's message: %s", m.Subject)
 	}
 }
 
 // The change applies at run time and after a restart.
-func TestWhatATeamMayDoChanges(t *testing.T) {
+func TestTeamRightsCanChange(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
 	cfg.Users = teamed(t, stock)
@@ -346,7 +346,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func TestAClosedLogAnswersATeam(t *testing.T) {
+func TestBlockedLogRejectsTeamImmediately(t *testing.T) {
 	t.Parallel()
 	b, origin, _ := teamRegion(t)
 	_, js := inTeam(t, b, "shop")
@@ -374,12 +374,12 @@ func TestAClosedLogAnswersATeam(t *testing.T) {
 }
 
 // The member waits for admission and uses package client.
-func TestATeamWorksForAGroup(t *testing.T) {
+func TestTeamConsumesAsGroupMember(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
 	cfg.Users, cfg.Groups = teamed(t, shop), []string{billing.Name}
 	b, origin, _ := regionOf(t, cfg)
-	if err := failed(origin.MakeConsumer(deadline(t), billing)); err != nil {
+	if err := errOf(origin.MakeConsumer(deadline(t), billing)); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(deadline(t))
@@ -425,7 +425,7 @@ func TestATeamWorksForAGroup(t *testing.T) {
 }
 
 // They are listed and blocked together with other clients' streams.
-func TestTeamsOwnStreamsCount(t *testing.T) {
+func TestOwnStreamsIncludeTeams(t *testing.T) {
 	t.Parallel()
 	b, _, _ := teamRegion(t)
 	_, js := inTeam(t, b, "shop")

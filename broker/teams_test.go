@@ -59,7 +59,7 @@ func teamRegion(t *testing.T) (b *Broker, origin, replica *CommitLog) {
 }
 
 // It covers each consumption style of nats.go.
-func TestATeamUsesALogAsAnyClient(t *testing.T) {
+func TestTeamUsesLogLikeAnyClient(t *testing.T) {
 	t.Parallel()
 	b, _, _ := teamRegion(t)
 	c, js := inTeam(t, b, "shop")
@@ -68,7 +68,7 @@ func TestATeamUsesALogAsAnyClient(t *testing.T) {
 }
 
 // Teams use a log and their own streams through each broker.
-func TestTeamsOfACluster(t *testing.T) {
+func TestTeamsInCluster(t *testing.T) {
 	t.Parallel()
 	cfgs := clusterConfigs(t)
 	for i := range cfgs {
@@ -229,7 +229,7 @@ func pushed(t *testing.T, c *nats.Conn, from uint64) {
 }
 
 // JetStream rejects streams beyond max_bytes. A limit that exceeds the store does not keep the broker from opening.
-func TestATeamHasItsRoom(t *testing.T) {
+func TestTeamStorageLimit(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
 	cfg.MaxStore = 100 << 20
@@ -246,7 +246,7 @@ func TestATeamHasItsRoom(t *testing.T) {
 }
 
 // TestTeamsGuideExample runs the example program for teams in docs/users.md.
-func TestTheGuidesTeam(t *testing.T) {
+func TestTeamsGuideExample(t *testing.T) {
 	t.Parallel()
 	guide, err := os.ReadFile("../docs/users.md")
 	if err != nil {
@@ -266,7 +266,7 @@ func TestTheGuidesTeam(t *testing.T) {
 	if err := os.WriteFile(file, []byte(strings.Replace(program, "nats://127.0.0.1:4222", b.URL(), 1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if said, err := exec.Command("go", "run", file).CombinedOutput(); err != nil || string(said) != "orders.created.42 paid <nil>\n1 <nil>\n" {
-		t.Errorf("the program says %s, %v", said, err)
+	if output, err := exec.Command("go", "run", file).CombinedOutput(); err != nil || string(output) != "orders.created.42 paid <nil>\n1 <nil>\n" {
+		t.Errorf("the program says %s, %v", output, err)
 	}
 }

@@ -12,12 +12,12 @@ import (
 )
 
 // lostPower creates a data directory with a log of 100 entries and two epochs, and lets done damage the log's files.
-func lostPower(t *testing.T, done func(folder string) error) Config {
+func lostPower(t *testing.T, done func(dir string) error) Config {
 	t.Helper()
 	cfg := testConfig(t, "eu-west")
 	b := openBroker(t, cfg)
 	l := openReplica(t, b, 1)
-	appendAll(t, l, AppendConfig{}, made(1, 100))
+	appendAll(t, l, AppendConfig{}, makeEntries(1, 100))
 	if err := l.SetEpochs(deadline(t), twoEpochs); err != nil {
 		t.Fatal(err)
 	}
@@ -30,9 +30,9 @@ func lostPower(t *testing.T, done func(folder string) error) Config {
 
 var twoEpochs = append(geo.FirstEpochs(), geo.Epoch{Number: 2, PrevEnd: 100, First: 201})
 
-func cutOff(file string) func(string) error {
-	return func(folder string) error {
-		path := filepath.Join(folder, file)
+func truncateHalf(file string) func(string) error {
+	return func(dir string) error {
+		path := filepath.Join(dir, file)
 		info, err := os.Stat(path)
 		if err != nil {
 			return err
@@ -42,22 +42,22 @@ func cutOff(file string) func(string) error {
 }
 
 // Otherwise the server would skip the stream, and recreating it would lose its epochs.
-func TestATornChecksumIsMended(t *testing.T) {
+func TestCorruptChecksumIsRepaired(t *testing.T) {
 	t.Parallel()
 	for name, done := range map[string]func(string) error{
-		"half of it": cutOff("meta.sum"),
-		"none of it": func(folder string) error { return os.Remove(filepath.Join(folder, "meta.sum")) },
-		"another one": func(folder string) error {
-			return os.WriteFile(filepath.Join(folder, "meta.sum"), []byte("0123"), 0o600)
+		"half of it": truncateHalf("meta.sum"),
+		"none of it": func(dir string) error { return os.Remove(filepath.Join(dir, "meta.sum")) },
+		"another one": func(dir string) error {
+			return os.WriteFile(filepath.Join(dir, "meta.sum"), []byte("0123"), 0o600)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			cfg := lostPower(t, done)
 			stream := orders.Stream()
-			mended, unloaded, err := datafolder.Mend(cfg.Data)
-			if err != nil || !slices.Equal(mended, []string{stream}) || len(unloaded) > 0 {
-				t.Fatalf("repaired %v, unloaded %v, %v", mended, unloaded, err)
+			repaired, unloaded, err := datafolder.Repair(cfg.Data)
+			if err != nil || !slices.Equal(repaired, []string{stream}) || len(unloaded) > 0 {
+				t.Fatalf("repaired %v, unloaded %v, %v", repaired, unloaded, err)
 			}
 			b := openBroker(t, cfg)
 			l, err := b.Lookup(deadline(t), orders)
@@ -67,8 +67,8 @@ func TestATornChecksumIsMended(t *testing.T) {
 			if e := extentOf(t, l); e.Last != 100 || e.Epochs.String() != twoEpochs.String() {
 				t.Errorf("%+v", e)
 			}
-			sameEntries(t, readTo(t, l, 1, 100), made(1, 100))
-			if _, _, err := datafolder.Mend(cfg.Data); !errors.Is(err, datafolder.ErrDataInUse) {
+			sameEntries(t, readTo(t, l, 1, 100), makeEntries(1, 100))
+			if _, _, err := datafolder.Repair(cfg.Data); !errors.Is(err, datafolder.ErrDataInUse) {
 				t.Errorf("in a directory that a broker uses: %v", err)
 			}
 		})
@@ -76,20 +76,20 @@ func TestATornChecksumIsMended(t *testing.T) {
 }
 
 // The power failed while the server was overwriting it.
-func TestATornConfigurationComesBackFromItsCopy(t *testing.T) {
+func TestCorruptConfigurationIsRestoredFromCopy(t *testing.T) {
 	t.Parallel()
 	for name, done := range map[string]func(string) error{
-		"half of it": cutOff("meta.inf"),
-		"none of it": func(folder string) error {
-			return errors.Join(os.Truncate(filepath.Join(folder, "meta.inf"), 0), os.Truncate(filepath.Join(folder, "meta.sum"), 0))
+		"half of it": truncateHalf("meta.inf"),
+		"none of it": func(dir string) error {
+			return errors.Join(os.Truncate(filepath.Join(dir, "meta.inf"), 0), os.Truncate(filepath.Join(dir, "meta.sum"), 0))
 		},
-		"no file": func(folder string) error { return os.Remove(filepath.Join(folder, "meta.inf")) },
+		"no file": func(dir string) error { return os.Remove(filepath.Join(dir, "meta.inf")) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := lostPower(t, done)
-			mended, unloaded, err := datafolder.Mend(cfg.Data)
-			if err != nil || !slices.Equal(mended, []string{orders.Stream()}) || len(unloaded) > 0 {
-				t.Fatalf("repaired %v, unloaded %v, %v", mended, unloaded, err)
+			repaired, unloaded, err := datafolder.Repair(cfg.Data)
+			if err != nil || !slices.Equal(repaired, []string{orders.Stream()}) || len(unloaded) > 0 {
+				t.Fatalf("repaired %v, unloaded %v, %v", repaired, unloaded, err)
 			}
 			l, err := openBroker(t, cfg).Lookup(deadline(t), orders)
 			if err != nil {
@@ -98,14 +98,14 @@ func TestATornConfigurationComesBackFromItsCopy(t *testing.T) {
 			if e := extentOf(t, l); e.Last != 100 || e.Epochs.String() != twoEpochs.String() {
 				t.Errorf("%+v", e)
 			}
-			sameEntries(t, readTo(t, l, 1, 100), made(1, 100))
+			sameEntries(t, readTo(t, l, 1, 100), makeEntries(1, 100))
 		})
 	}
 }
 
 // The metadata is lost, so the stream is reported and left unchanged.
-func TestATornConfigurationIsNotMadeAnew(t *testing.T) {
-	cfg := lostPower(t, cutOff("meta.inf"))
+func TestCorruptConfigurationWithoutCopyIsReported(t *testing.T) {
+	cfg := lostPower(t, truncateHalf("meta.inf"))
 	if err := os.RemoveAll(filepath.Join(cfg.Data, "stream-configurations")); err != nil {
 		t.Fatal(err)
 	}
@@ -113,9 +113,9 @@ func TestATornConfigurationIsNotMadeAnew(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	mended, unloaded, err := datafolder.Mend(cfg.Data)
-	if err != nil || len(mended) > 0 || len(unloaded) != 1 || unloaded[0].Stream != orders.Stream() || unloaded[0].Reason == "" || !unloaded[0].Present() {
-		t.Fatalf("repaired %v, unloaded %+v, %v", mended, unloaded, err)
+	repaired, unloaded, err := datafolder.Repair(cfg.Data)
+	if err != nil || len(repaired) > 0 || len(unloaded) != 1 || unloaded[0].Stream != orders.Stream() || unloaded[0].Reason == "" || !unloaded[0].Present() {
+		t.Fatalf("repaired %v, unloaded %+v, %v", repaired, unloaded, err)
 	}
 	if after, err := os.ReadFile(unloaded[0].File); err != nil || string(after) != string(before) {
 		t.Errorf("the file has changed, %v", err)

@@ -69,14 +69,14 @@ func mustLogin(t *testing.T, b *Broker, opts ...nats.Option) person {
 }
 
 // expectRejected expects a login to fail with the given reason.
-func turnedAway(t *testing.T, b *Broker, reason string, opts ...nats.Option) {
+func expectRejected(t *testing.T, b *Broker, reason string, opts ...nats.Option) {
 	t.Helper()
 	if _, err := login(t, b, opts...); err == nil || !strings.Contains(err.Error(), reason) {
 		t.Errorf("the login ended with %v, expected %q", err, reason)
 	}
 }
 
-func (p person) isOut(t *testing.T, who string) {
+func (p person) expectDisconnected(t *testing.T, who string) {
 	t.Helper()
 	select {
 	case <-p.out:
@@ -85,7 +85,7 @@ func (p person) isOut(t *testing.T, who string) {
 	}
 }
 
-func (p person) isIn(t *testing.T, who string) {
+func (p person) expectConnected(t *testing.T, who string) {
 	t.Helper()
 	if err := p.FlushTimeout(5 * time.Second); err != nil {
 		t.Errorf("%s: %v", who, err)
@@ -106,7 +106,7 @@ func signer(t *testing.T) (public string, shown nats.Option) {
 
 // Users are added while unlisted clients are connected. Then unlisted clients are rejected, users change, and the
 // server restarts.
-func TestUsersComeAndGo(t *testing.T) {
+func TestUserDirectoryChanges(t *testing.T) {
 	t.Parallel()
 	key, byKey := signer(t)
 	_, byOtherKey := signer(t)
@@ -132,24 +132,24 @@ func TestUsersComeAndGo(t *testing.T) {
 			t.Errorf("%s purged a log: %v", who, err)
 		}
 	}
-	turnedAway(t, b, "no user has this name and password", nats.UserInfo("billing", "pay you"))
-	turnedAway(t, b, "no user has this name and password", nats.UserInfo("nobody", "pay me"))
-	turnedAway(t, b, "no user has this name and password", nats.Token("pay me"))
-	turnedAway(t, b, "no user has this name and password", nats.UserInfo("geomq", "pay me"))
-	turnedAway(t, b, "no user has this nkey", byOtherKey)
-	if seen := came(b, ""); len(seen) != 1 || seen[0].Client != "old app" || seen[0].Address != "127.0.0.1" {
+	expectRejected(t, b, "no user has this name and password", nats.UserInfo("billing", "pay you"))
+	expectRejected(t, b, "no user has this name and password", nats.UserInfo("nobody", "pay me"))
+	expectRejected(t, b, "no user has this name and password", nats.Token("pay me"))
+	expectRejected(t, b, "no user has this name and password", nats.UserInfo("geomq", "pay me"))
+	expectRejected(t, b, "no user has this nkey", byOtherKey)
+	if seen := visitorsWith(b, ""); len(seen) != 1 || seen[0].Client != "old app" || seen[0].Address != "127.0.0.1" {
 		t.Errorf("came in unlisted: %+v", seen)
 	}
 
 	operator := billing
 	operator.Admin = users.Operate
 	setUsers(t, b, listed(t, true, operator, robot))
-	plain.isOut(t, "an unlisted client")
-	turnedAway(t, b, "only listed users may connect", nats.Name("old app"))
-	if seen := came(b, "only listed users may connect"); len(seen) != 1 || seen[0].Client != "old app" {
+	plain.expectDisconnected(t, "an unlisted client")
+	expectRejected(t, b, "only listed users may connect", nats.Name("old app"))
+	if seen := visitorsWith(b, "only listed users may connect"); len(seen) != 1 || seen[0].Client != "old app" {
 		t.Errorf("rejected: %+v", seen)
 	}
-	bill.isIn(t, "billing, which is now an operator")
+	bill.expectConnected(t, "billing, which is now an operator")
 	own, err := wire.Dial(deadline(t), b.Plain("geomq republish"))
 	if err != nil {
 		t.Errorf("geomq itself can't publish as an ordinary client: %v", err)
@@ -159,23 +159,23 @@ func TestUsersComeAndGo(t *testing.T) {
 
 	billing.Password = hashed(t, "pay us")
 	setUsers(t, b, listed(t, true, billing))
-	bill.isOut(t, "billing with the old password")
-	bot.isOut(t, "robot, who is no user any more")
-	turnedAway(t, b, "no user has this name and password", byPassword)
-	turnedAway(t, b, "no user has this nkey", byKey)
+	bill.expectDisconnected(t, "billing with the old password")
+	bot.expectDisconnected(t, "robot, who is no user any more")
+	expectRejected(t, b, "no user has this name and password", byPassword)
+	expectRejected(t, b, "no user has this nkey", byKey)
 
 	if err := b.Restart(deadline(t)); err != nil {
 		t.Fatal(err)
 	}
-	turnedAway(t, b, "only listed users may connect")
-	turnedAway(t, b, "no user has this name and password", byPassword)
+	expectRejected(t, b, "only listed users may connect")
+	expectRejected(t, b, "no user has this name and password", byPassword)
 	bill = mustLogin(t, b, nats.UserInfo("billing", "pay us"))
 	setUsers(t, b, listed(t, true, robot))
-	bill.isOut(t, "billing, who came after the restart")
+	bill.expectDisconnected(t, "billing, who came after the restart")
 }
 
 // visitorsWith returns the unlisted clients that were admitted, or rejected for the given reason.
-func came(b *Broker, refused string) (all []Visitor) {
+func visitorsWith(b *Broker, refused string) (all []Visitor) {
 	for _, v := range b.Visitors() {
 		if v.Refused == refused || refused != "" && strings.Contains(v.Refused, refused) {
 			all = append(all, v)
@@ -186,10 +186,10 @@ func came(b *Broker, refused string) (all []Visitor) {
 
 // This also applies if certificates are optional. An unlisted certificate is recorded, and its client is disconnected
 // once it is listed, so that it logs in again.
-func TestCertificatesNameUsers(t *testing.T) {
-	folder := t.TempDir()
+func TestCertificateLogin(t *testing.T) {
+	dir := t.TempDir()
 	known := func(name string) *certs.Identity {
-		files, err := certs.Create(folder, name, []string{"127.0.0.1"})
+		files, err := certs.Create(dir, name, []string{"127.0.0.1"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -206,13 +206,13 @@ func TestCertificatesNameUsers(t *testing.T) {
 	bill, shop := nats.Secure(known("billing").Client()), nats.Secure(known("shop").Client())
 	mustLogin(t, b, bill)
 	shopper := mustLogin(t, b, shop)
-	if seen := came(b, ""); len(seen) != 1 || seen[0].Certificate != "CN=shop" {
+	if seen := visitorsWith(b, ""); len(seen) != 1 || seen[0].Certificate != "CN=shop" {
 		t.Errorf("came in unlisted: %+v", seen)
 	}
 	setUsers(t, b, listed(t, true, users.User{Name: "shop", Certificate: "CN=shop"}))
-	shopper.isOut(t, "shop, who is a user now")
+	shopper.expectDisconnected(t, "shop, who is a user now")
 	mustLogin(t, b, shop)
-	turnedAway(t, b, "only listed users may connect", bill)
+	expectRejected(t, b, "only listed users may connect", bill)
 }
 
 // usersAtAnyBroker checks that a listed user can write a log through each broker.
@@ -224,7 +224,7 @@ func usersAtAnyBroker(t *testing.T, brokers []*Broker) {
 			t.Fatal(err)
 		}
 		await(t, func() bool { _, err = js.Publish("orders.a", nil); return err == nil })
-		turnedAway(t, b, "no user has this name and password", secure, nats.UserInfo("billing", "pay you"))
+		expectRejected(t, b, "no user has this name and password", secure, nats.UserInfo("billing", "pay you"))
 	}
 }
 
@@ -237,16 +237,16 @@ func TestLeafNodesLogIn(t *testing.T) {
 	remote := func(who *url.Userinfo) *server.RemoteLeafOpts {
 		return &server.RemoteLeafOpts{URLs: []*url.URL{{Scheme: "nats-leaf", Host: cfg.LeafListen, User: who}}}
 	}
-	stranger := plainServer(t, "strange", remote(nil))
+	anonymous := plainServer(t, "strange", remote(nil))
 	leaf := plainServer(t, "old", remote(url.UserPassword("billing", "pay me")))
-	nc, _, _ := at(t, leaf)
+	nc, _, _ := clientOf(t, leaf)
 	await(t, func() bool {
 		answer, err := nc.Request("orders.a", nil, time.Second)
 		return err == nil && strings.Contains(string(answer.Data), "ORDERS@us-east")
 	})
 	setUsers(t, b, listed(t, true, users.User{Name: "ann", Certificate: "CN=ann"}))
 	await(t, func() bool { return leaf.NumLeafNodes() == 0 && b.server().NumLeafNodes() == 0 })
-	if stranger.NumLeafNodes() > 0 {
+	if anonymous.NumLeafNodes() > 0 {
 		t.Error("a server attached without a login")
 	}
 }

@@ -55,7 +55,7 @@ func (v virtualBroker) Intercept(name string) (pullPrefixes []string, err error)
 }
 
 func (v virtualBroker) Holds(stream, consumer string) bool {
-	return v.b.members.Keeps(members.Consumer{Stream: stream, Name: consumer})
+	return v.b.members.Holds(members.Consumer{Stream: stream, Name: consumer})
 }
 
 func (v virtualBroker) Withheld(stream string) string          { return v.b.gate.Withheld(stream) }

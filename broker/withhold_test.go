@@ -12,10 +12,10 @@ import (
 )
 
 // It covers every way of reading until the stream is released. The broker itself can still read it.
-func TestAWithheldStreamIsNotRead(t *testing.T) {
+func TestClientsCannotReadWithheldStream(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
-	appendAll(t, l, AppendConfig{}, made(1, 10))
+	appendAll(t, l, AppendConfig{}, makeEntries(1, 10))
 	nc := connect(t, b)
 	plain, err := jetstream.New(nc)
 	if err != nil {
@@ -53,7 +53,7 @@ func TestAWithheldStreamIsNotRead(t *testing.T) {
 				}
 			}
 		}
-		sameEntries(t, readTo(t, l, 1, 10), made(1, 10))
+		sameEntries(t, readTo(t, l, 1, 10), makeEntries(1, 10))
 	}
 	var refused *jetstream.APIError
 	if err := b.Withhold([]string{orders.Stream()}, why); err != nil {

@@ -45,16 +45,16 @@ func addBroker(t *testing.T, mode configs.Mode, copies int) {
 	go func() { written <- writeKeys(ctx, clients...) }()
 	after(t, 2*time.Second)
 	added := r.add(t, "us-east")
-	if kept := r.keepers(t, "us-east"); kept[added] > 0 {
+	if kept := r.queuesPerBroker(t, "us-east"); kept[added] > 0 {
 		t.Errorf("copies were moved without a rebalance: %v", kept)
 	}
-	order := []string{"log", "even", Log, "--region", "us-east", "--yes", "--admin", r.admin("us-east")}
-	out, code := geotest.Run(t, order...)
+	command := []string{"log", "even", Log, "--region", "us-east", "--yes", "--admin", r.admin("us-east")}
+	out, code := geotest.Run(t, command...)
 	if t.Log(out); code != 0 {
 		t.Fatalf("exit code %d", code)
 	}
 	geotest.Await(t, 30*time.Second, func(context.Context) error { // a copy may lag briefly under load
-		for name, n := range r.keepers(t, "us-east") {
+		for name, n := range r.queuesPerBroker(t, "us-east") {
 			if n != queues*copies/4 {
 				return fmt.Errorf("%s keeps %d copies of %d queues", name, n, queues)
 			}
@@ -72,9 +72,9 @@ func addBroker(t *testing.T, mode configs.Mode, copies int) {
 	if all.pause > 10*time.Second || len(all.streams) != queues {
 		t.Errorf("publishing stalled for %s; %d queues received messages", all.pause, len(all.streams))
 	}
-	keeps(t, r.site(t, added).Region, all)
+	checkLocalCopies(t, r.site(t, added).Region, all)
 	for _, region := range r.All() {
-		geotest.Await(t, 3*time.Minute, func(ctx context.Context) error { return shown(ctx, region, all.keys) })
+		geotest.Await(t, 3*time.Minute, func(ctx context.Context) error { return checkKeyOrder(ctx, region, all.keys) })
 	}
 }
 
@@ -92,7 +92,7 @@ func (r *Regions) add(t *testing.T, region string) (name string) {
 	c.Listen = configs.Listen{NATS: geotest.FreePort(t), Cluster: geotest.FreePort(t), Gossip: geotest.FreePort(t), Admin: geotest.FreePort(t)}
 	c.Broker.Brokers++
 	c.FillDefaults()
-	s := write(t, c, name)
+	s := writeConfig(t, c, name)
 	last := slices.IndexFunc(r.sites, func(s *site) bool { return s.Name == nodes[len(nodes)-1] })
 	r.sites = slices.Insert(r.sites, last+1, s)
 	r.launch(t, s)
@@ -101,7 +101,7 @@ func (r *Regions) add(t *testing.T, region string) (name string) {
 }
 
 // queuesPerBroker returns how many of the region's queues each broker stores.
-func (r *Regions) keepers(t *testing.T, region string) map[string]int {
+func (r *Regions) queuesPerBroker(t *testing.T, region string) map[string]int {
 	t.Helper()
 	kept := map[string]int{}
 	for _, name := range r.Nodes(region) {

@@ -13,7 +13,7 @@ import (
 
 // produceAsync is like produce, but publishes asynchronously in bursts. Every tenth message has a key; the others share
 // one order.
-func (s *shop) sellAsync(ctx context.Context, url string, quit <-chan struct{}) error {
+func (s *producerApp) produceAsync(ctx context.Context, url string, quit <-chan struct{}) error {
 	p, err := client.NewProducer(ctx, client.ProducerConfig{URL: url, AckTimeout: 2 * time.Second})
 	if err != nil {
 		return err
@@ -43,7 +43,7 @@ func (s *shop) sellAsync(ctx context.Context, url string, quit <-chan struct{}) 
 				failed = fmt.Errorf("message %d: %w", n, err)
 				return
 			}
-			s.made[ack.MsgID] = true
+			s.acked[ack.MsgID] = true
 			if !strings.HasSuffix(ack.Stream, "@"+s.name) {
 				s.away++
 			}
@@ -56,13 +56,13 @@ func (s *shop) sellAsync(ctx context.Context, url string, quit <-chan struct{}) 
 
 // A region is killed and restarted with messages in flight. A consumer in another region receives each message once, in
 // order per origin.
-func TestARegionIsKilledWithMessagesUnderWay(t *testing.T) {
+func TestRegionKilledWithMessagesInFlight(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{})
 	regions := r.All()
-	s, c := &shop{name: "us-east", made: map[string]bool{}}, &customer{name: "the consumer", seen: map[string]bool{}}
+	s, c := &producerApp{name: "us-east", acked: map[string]bool{}}, &consumerApp{name: "the consumer", seen: map[string]bool{}}
 	quit, ended := make(chan struct{}), make(chan error, 1)
-	go func() { ended <- s.sellAsync(t.Context(), regions[0].NATS+","+regions[1].NATS, quit) }()
+	go func() { ended <- s.produceAsync(t.Context(), regions[0].NATS+","+regions[1].NATS, quit) }()
 	go func() {
 		if err := c.consume(t.Context(), regions[2].NATS); t.Context().Err() == nil {
 			t.Errorf("%s has ended: %v", c.name, err)
@@ -87,7 +87,7 @@ func TestARegionIsKilledWithMessagesUnderWay(t *testing.T) {
 	if err := <-ended; err != nil {
 		t.Fatal(err)
 	}
-	geotest.Await(t, time.Minute, func(context.Context) error { return c.has([]*shop{s}) })
+	geotest.Await(t, time.Minute, func(context.Context) error { return c.has([]*producerApp{s}) })
 	if len(c.wrong) > 0 {
 		t.Errorf("I3: %d messages came twice or out of order, first %s", len(c.wrong), c.wrong[0])
 	}

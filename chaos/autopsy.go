@@ -13,14 +13,14 @@ import (
 // that runs on a copy of the directory, so the region is not modified.
 func (r *Regions) Autopsy(t testing.TB, region string, histories map[string]*History) map[string]Holding {
 	t.Helper()
-	lone := r.exhume(t, region)
-	t.Cleanup(lone.process.Kill)
-	defer lone.process.Kill()
+	isolated := r.startFromCopy(t, region)
+	t.Cleanup(isolated.process.Kill)
+	defer isolated.process.Kill()
 	found := map[string]Holding{}
 	for origin, h := range histories {
-		holding, err := h.holdPatiently(t.Context(), lone.Region, stream(origin))
+		holding, err := h.holdWithRetry(t.Context(), isolated.Region, stream(origin))
 		if err != nil {
-			t.Fatalf("read the surviving data in %s of %s: %v\n%s", region, stream(origin), err, lone.process.Output())
+			t.Fatalf("read the surviving data in %s of %s: %v\n%s", region, stream(origin), err, isolated.process.Output())
 		}
 		found[origin] = holding
 	}
@@ -28,15 +28,15 @@ func (r *Regions) Autopsy(t testing.TB, region string, histories map[string]*His
 }
 
 // startFromCopy starts an isolated node on a copy of the region's data directory.
-func (r *Regions) exhume(t testing.TB, region string) *site {
+func (r *Regions) startFromCopy(t testing.TB, region string) *site {
 	t.Helper()
 	s := r.site(t, region)
 	c, err := configs.Load(s.config)
 	if err != nil {
 		t.Fatal(err)
 	}
-	folder := t.TempDir()
-	c.Data = filepath.Join(folder, "data")
+	dir := t.TempDir()
+	c.Data = filepath.Join(dir, "data")
 	if err := os.CopyFS(c.Data, os.DirFS(s.data)); err != nil {
 		t.Fatal(err)
 	}
@@ -48,15 +48,15 @@ func (r *Regions) exhume(t testing.TB, region string) *site {
 			c.Link.Via[other] = geotest.FreePort(t) // an unused port
 		}
 	}
-	lone := &site{config: filepath.Join(folder, "config.yaml"), data: c.Data}
-	lone.Region = Region{Name: region, NATS: "nats://" + c.Listen.NATS, Admin: "http://" + c.Listen.Admin}
+	isolated := &site{config: filepath.Join(dir, "config.yaml"), data: c.Data}
+	isolated.Region = Region{Name: region, NATS: "nats://" + c.Listen.NATS, Admin: "http://" + c.Listen.Admin}
 	text, err := c.Marshal()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(lone.config, text, 0o600); err != nil {
+	if err := os.WriteFile(isolated.config, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	lone.process = geotest.Start(t, "server", "-c", lone.config)
-	return lone
+	isolated.process = geotest.Start(t, "server", "-c", isolated.config)
+	return isolated
 }

@@ -10,7 +10,7 @@ import (
 	"geomq/geotest"
 )
 
-func TestSlowBenchGrowMeasuresAllThatGrows(t *testing.T) {
+func TestSlowBenchGrowMeasuresEachDimension(t *testing.T) {
 	out, code := geotest.Run(t, "bench", "grow", "--json", "--dir", t.TempDir(), "--logs", "3", "--regions", "3", "--groups", "2")
 	at := strings.Index(out, "{\n")
 	if code != 0 || at < 0 {

@@ -37,7 +37,7 @@ func benchHA(t *testing.T, args ...string) []benchRow {
 	return answer.Rows
 }
 
-func TestSlowBenchHAMeasuresEitherFlush(t *testing.T) {
+func TestSlowBenchHAMeasuresBothFlushPolicies(t *testing.T) {
 	sidebyside.SkipInShort(t)
 	rows := benchHA(t, "--mode", "single", "--kills", "1", "--burst", "200ms", "--rate", "200")
 	if len(rows) != 2 || rows[0].Flush != "async" || rows[1].Flush != "sync" {

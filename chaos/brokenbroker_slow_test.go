@@ -16,7 +16,7 @@ import (
 )
 
 // One of three brokers restarts with an empty disk and later becomes leader.
-func TestSlowABrokerLosesItsDataFolder(t *testing.T) {
+func TestSlowBrokerLosesDataDirectory(t *testing.T) {
 	r := cluster(t, configs.FlushAsync, false)
 	load := StartWorkload(t, r, 400, geotest.Seed(t), "us-east")
 	reached(t, load, "us-east", "us-east", 1000)
@@ -24,12 +24,12 @@ func TestSlowABrokerLosesItsDataFolder(t *testing.T) {
 	r.Kill(t, broken)
 	r.Wipe(t, broken)
 	r.Restart(t, broken)
-	leadsAndTellsAll(t, r, load, broken)
+	promoteAndCheck(t, r, load, broken)
 }
 
 // A block is corrupted on one of three brokers while it is down. The broker must rebuild its copy instead of serving
 // it.
-func TestSlowABrokerHasADamagedBlock(t *testing.T) {
+func TestSlowBrokerWithCorruptBlock(t *testing.T) {
 	r := StartRegions(t, Options{
 		Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": 3},
 		Configure: func(c *configs.Config) { c.Logs[0].Retention.MaxBytes = 12 << 20 }, // makes blocks of 3 MB
@@ -43,23 +43,23 @@ func TestSlowABrokerHasADamagedBlock(t *testing.T) {
 	r.Restart(t, broken)
 	after(t, 15*time.Second) // copies are compared every three seconds, unless JetStream repairs the block first
 	t.Logf("noticed: %t", strings.Contains(r.Output(t, broken), "a copy is corrupt and is being fetched again"))
-	leadsAndTellsAll(t, r, load, broken)
+	promoteAndCheck(t, r, load, broken)
 	if strings.Contains(r.Output(t, broken), "the master's copy is corrupt") {
 		t.Error("intact copies were reported as corrupt")
 	}
 }
 
 // promoteAndCheck makes the repaired broker the leader and runs the checker.
-func leadsAndTellsAll(t *testing.T, r *Regions, load *Workload, broken string) {
+func promoteAndCheck(t *testing.T, r *Regions, load *Workload, broken string) {
 	t.Helper()
-	leads(t, r, load, broken)
-	if account := settled(t, r, load); account.Nowhere.Len() > 0 {
+	makeLeader(t, r, load, broken)
+	if account := checkConverged(t, r, load); account.Nowhere.Len() > 0 {
 		t.Errorf("I1: %d acknowledged messages were lost", account.Nowhere.Len())
 	}
 }
 
 // makeLeader waits until a broker is in sync and makes it the log's leader.
-func leads(t *testing.T, r *Regions, load *Workload, broker string) {
+func makeLeader(t *testing.T, r *Regions, load *Workload, broker string) {
 	t.Helper()
 	inSync(t, r, broker)
 	for _, name := range r.Nodes("us-east") {

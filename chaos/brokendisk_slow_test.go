@@ -18,9 +18,9 @@ import (
 )
 
 // The disk of the leader of three brokers fills up. The others continue, and the broker recovers once space is freed.
-func TestSlowABrokersDiskIsFull(t *testing.T) {
-	diskBreaks(t, func(t *testing.T, d *volume) (mended func()) {
-		ballast := filepath.Join(d.folder, "ballast")
+func TestSlowBrokerDiskFull(t *testing.T) {
+	diskBreaks(t, func(t *testing.T, d *volume) (repair func()) {
+		ballast := filepath.Join(d.dir, "ballast")
 		d.fill(t, ballast)
 		return func() {
 			if err := os.Remove(ballast); err != nil {
@@ -31,8 +31,8 @@ func TestSlowABrokersDiskIsFull(t *testing.T) {
 }
 
 // The kernel makes the leader's disk read-only (EROFS) after an error, until it is remounted.
-func TestSlowABrokersDiskIsReadOnly(t *testing.T) {
-	diskBreaks(t, func(t *testing.T, d *volume) (mended func()) {
+func TestSlowBrokerDiskReadOnly(t *testing.T) {
+	diskBreaks(t, func(t *testing.T, d *volume) (repair func()) {
 		d.abort(t)
 		return nil
 	})
@@ -40,7 +40,7 @@ func TestSlowABrokersDiskIsReadOnly(t *testing.T) {
 
 // diskBreaks breaks the leader's disk under load. If the fault returns no repair function, the broker is killed and
 // restarted on the remounted disk.
-func diskBreaks(t *testing.T, how func(*testing.T, *volume) (mended func())) {
+func diskBreaks(t *testing.T, how func(*testing.T, *volume) (repair func())) {
 	r := cluster(t, configs.FlushAsync, false)
 	load := StartWorkload(t, r, 400, geotest.Seed(t), "us-east")
 	reached(t, load, "us-east", "us-east", 1000)
@@ -49,7 +49,7 @@ func diskBreaks(t *testing.T, how func(*testing.T, *volume) (mended func())) {
 	r.Wipe(t, broken)
 	disk := newVolume(t, r.site(t, broken).data)
 	r.Restart(t, broken)
-	leads(t, r, load, broken)
+	makeLeader(t, r, load, broken)
 	for _, name := range r.Nodes("us-east") {
 		if out, code := geotest.Run(t, "broker", "drain", name, "--undo", "--yes", "--admin", r.admin("us-east")); name != broken && code != 0 {
 			t.Fatalf("exit code %d\n%s", code, out)
@@ -67,55 +67,55 @@ func diskBreaks(t *testing.T, how func(*testing.T, *volume) (mended func())) {
 	defer stop()
 	load.Histories["us-east"].Sent("") // by the observer, whose messages have no key
 	timers, o := watchTimers(), observe(ctx, t, r, "us-east")
-	mended := how(t, disk)
+	repair := how(t, disk)
 	for range 10 { // long enough to detect the fault, hand over and retry
 		after(t, time.Second)
 		progress(t, load)
 	}
 	stop()
-	o.judge(t, timers)
+	o.check(t, timers)
 	if out, code := geotest.Run(t, "status", "--admin", r.admin("us-east")); code == 0 || !strings.Contains(out, broken) {
 		t.Errorf("status ends with %d and does not name %s:\n%s", code, broken, out)
 	}
-	if mended != nil {
-		mended()
+	if repair != nil {
+		repair()
 	} else {
 		r.Kill(t, broken)
 		disk.remount(t)
 		r.Restart(t, broken)
 	}
-	leadsAndTellsAll(t, r, load, broken)
+	promoteAndCheck(t, r, load, broken)
 	if n := strings.Count(r.Output(t, broken), "restarting the broker"); n > 20 {
 		t.Errorf("the broker was started again %d times", n)
 	}
 }
 
 // volume is a small file system mounted on a directory.
-type volume struct{ image, folder string }
+type volume struct{ image, dir string }
 
-func newVolume(t *testing.T, folder string) *volume {
+func newVolume(t *testing.T, dir string) *volume {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("only root may mount a file system")
 	}
-	v := &volume{image: filepath.Join(t.TempDir(), "disk"), folder: folder}
-	if err := errors.Join(os.WriteFile(v.image, nil, 0o600), os.Truncate(v.image, 512<<20), os.MkdirAll(folder, 0o755)); err != nil {
+	v := &volume{image: filepath.Join(t.TempDir(), "disk"), dir: dir}
+	if err := errors.Join(os.WriteFile(v.image, nil, 0o600), os.Truncate(v.image, 512<<20), os.MkdirAll(dir, 0o755)); err != nil {
 		t.Fatal(err)
 	}
 	runTool(t, "mkfs.ext4", "-q", "-m", "0", "-E", "root_owner=0:0", v.image)
 	v.mount(t)
-	t.Cleanup(func() { _ = exec.Command("umount", "-l", folder).Run() }) // a process may still hold it
+	t.Cleanup(func() { _ = exec.Command("umount", "-l", dir).Run() }) // a process may still hold it
 	return v
 }
 
 func (v *volume) mount(t *testing.T) {
 	t.Helper()
-	runTool(t, "mount", "-o", "loop,errors=remount-ro", v.image, v.folder)
+	runTool(t, "mount", "-o", "loop,errors=remount-ro", v.image, v.dir)
 }
 
 func (v *volume) remount(t *testing.T) {
 	t.Helper()
-	runTool(t, "umount", v.folder)
+	runTool(t, "umount", v.dir)
 	runTool(t, "fsck.ext4", "-y", v.image)
 	v.mount(t)
 }
@@ -123,8 +123,8 @@ func (v *volume) remount(t *testing.T) {
 // abort simulates the kernel's reaction to a device error.
 func (v *volume) abort(t *testing.T) {
 	t.Helper()
-	_ = exec.Command("mount", "-o", "remount,abort", v.folder).Run() // mount reports failure even on success
-	if err := os.WriteFile(filepath.Join(v.folder, "probe"), nil, 0o600); !errors.Is(err, syscall.EROFS) {
+	_ = exec.Command("mount", "-o", "remount,abort", v.dir).Run() // mount reports failure even on success
+	if err := os.WriteFile(filepath.Join(v.dir, "probe"), nil, 0o600); !errors.Is(err, syscall.EROFS) {
 		t.Fatalf("the disk is not read-only: %v", err)
 	}
 }

@@ -18,7 +18,7 @@ import (
 )
 
 // brokerConfigs derives the configuration of each broker from the region's configuration.
-func spread(t testing.TB, c *configs.Config) []*configs.Config {
+func brokerConfigs(t testing.TB, c *configs.Config) []*configs.Config {
 	t.Helper()
 	brokers := make([]*configs.Config, c.Broker.Brokers)
 	var routes []string
@@ -34,7 +34,7 @@ func spread(t testing.TB, c *configs.Config) []*configs.Config {
 	}
 	for _, b := range brokers {
 		if len(brokers) == 2 {
-			b.Broker.Brokers, b.Broker.Nodes, b.Broker.Witness = 1, []string{brokers[0].Node, brokers[1].Node}, elsewhere(c)
+			b.Broker.Brokers, b.Broker.Nodes, b.Broker.Witness = 1, []string{brokers[0].Node, brokers[1].Node}, witnessNode(c)
 			b.Listen.Gateway, b.Gateway.Elsewhere = geotest.FreePort(t), false
 			b.Logs = slices.Clone(b.Logs)
 			for i := range b.Logs {
@@ -49,13 +49,13 @@ func spread(t testing.TB, c *configs.Config) []*configs.Config {
 }
 
 // witnessNode returns the name of a node in another region.
-func elsewhere(c *configs.Config) string {
+func witnessNode(c *configs.Config) string {
 	others := slices.DeleteFunc(slices.Clone(c.Regions), func(r geo.Region) bool { return r == c.Region })
 	return string(others[0]) + "-1"
 }
 
 // routeViaGateway makes the clients of a master or slave connect through its gateway.
-func lead(s *site, c *configs.Config) *site {
+func routeViaGateway(s *site, c *configs.Config) *site {
 	if len(c.Broker.Nodes) > 0 {
 		own := s.Region
 		s.own, s.NATS = &own, "nats://"+c.Listen.Gateway

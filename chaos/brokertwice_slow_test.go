@@ -13,7 +13,7 @@ import (
 
 // A duplicate of a running cluster broker exits with instructions, and the original stays leader. Once the original has
 // stopped, the duplicate can replace it.
-func TestSlowABrokerOfSeveralIsStartedTwice(t *testing.T) {
+func TestSlowDuplicateClusterBrokerExits(t *testing.T) {
 	t.Parallel()
 	r := cluster(t, configs.FlushAsync, false)
 	master := r.Master(t, "us-east")
@@ -37,7 +37,7 @@ func TestSlowABrokerOfSeveralIsStartedTwice(t *testing.T) {
 	r.launch(t, second)
 	second.awaitReady(t)
 	*first = *second
-	if account := settled(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
+	if account := checkConverged(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
 		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Nowhere.Len(), account.Ledger)
 	}
 }

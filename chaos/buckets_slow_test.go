@@ -18,18 +18,18 @@ import (
 
 // While a bucket's home region is down, plain clients can read it and their writes fail fast. Writes resume when the
 // region returns or an operator moves the bucket.
-func TestSlowBucketsLoseTheirHome(t *testing.T) {
-	t.Run("single broker", func(t *testing.T) { bucketsLoseTheirHome(t, nil) })
-	t.Run("move to a cluster", func(t *testing.T) { bucketsLoseTheirHome(t, map[string]int{"eu-west": 3}) })
+func TestSlowBucketHomeRegionDown(t *testing.T) {
+	t.Run("single broker", func(t *testing.T) { bucketHomeRegionDown(t, nil) })
+	t.Run("move to a cluster", func(t *testing.T) { bucketHomeRegionDown(t, map[string]int{"eu-west": 3}) })
 }
 
-func bucketsLoseTheirHome(t *testing.T, brokers map[string]int) {
+func bucketHomeRegionDown(t *testing.T, brokers map[string]int) {
 	t.Parallel()
 	r := StartRegions(t, Options{Brokers: brokers})
-	order := func(args ...string) (string, int) {
+	run := func(args ...string) (string, int) {
 		return geotest.Run(t, append(append([]string{"bucket"}, args...), "--admin", r.admin("eu-west"))...)
 	}
-	if out, code := order("create", "conf", "--home", "us-east", "--yes"); code != 0 {
+	if out, code := run("create", "conf", "--home", "us-east", "--yes"); code != 0 {
 		t.Fatal(out)
 	}
 	far, near := r.bucket(t, "ap-south"), r.bucket(t, "eu-west")
@@ -37,7 +37,7 @@ func bucketsLoseTheirHome(t *testing.T, brokers map[string]int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	heard := func(value string) {
+	awaitUpdate := func(value string) {
 		t.Helper()
 		for late := time.After(time.Minute); ; {
 			select {
@@ -51,7 +51,7 @@ func bucketsLoseTheirHome(t *testing.T, brokers map[string]int) {
 		}
 	}
 	putWhenOpen(t, near, "red")
-	heard("red")
+	awaitUpdate("red")
 
 	r.Kill(t, "us-east")
 	began := time.Now()
@@ -64,17 +64,17 @@ func bucketsLoseTheirHome(t *testing.T, brokers map[string]int) {
 	}
 	r.Launch(t, "us-east")
 	putWhenOpen(t, near, "blue")
-	heard("blue")
+	awaitUpdate("blue")
 
 	r.Kill(t, "us-east")
 	geotest.Await(t, time.Minute, func(context.Context) error { // a region counts as lost only after a timeout
-		if out, code := order("move", "conf", "--home", "eu-west", "--lost", "--yes"); code != 0 {
+		if out, code := run("move", "conf", "--home", "eu-west", "--lost", "--yes"); code != 0 {
 			return fmt.Errorf("%d: %s", code, out)
 		}
 		return nil
 	})
 	putWhenOpen(t, far, "green")
-	heard("green")
+	awaitUpdate("green")
 	r.Launch(t, "us-east")
 	home := r.bucket(t, "us-east")
 	geotest.Await(t, time.Minute, func(ctx context.Context) error {
@@ -84,7 +84,7 @@ func bucketsLoseTheirHome(t *testing.T, brokers map[string]int) {
 		}
 		return err
 	})
-	if out, code := order("show", "conf"); code != 0 || strings.Count(out, "open") != 3 {
+	if out, code := run("show", "conf"); code != 0 || strings.Count(out, "open") != 3 {
 		t.Errorf("%d: %s", code, out)
 	}
 }

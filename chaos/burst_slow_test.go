@@ -81,12 +81,12 @@ func burst(server string, events []geotest.Event) (longest time.Duration, err er
 	defer nc.Close()
 	var mu sync.Mutex
 	last := time.Now()
-	heard := func(jetstream.JetStream, *nats.Msg, *jetstream.PubAck) {
+	onAck := func(jetstream.JetStream, *nats.Msg, *jetstream.PubAck) {
 		mu.Lock()
 		defer mu.Unlock()
 		longest, last = max(longest, time.Since(last)), time.Now()
 	}
-	js, err := jetstream.New(nc, jetstream.WithPublishAsyncMaxPending(2000), jetstream.WithPublishAsyncAckHandler(heard))
+	js, err := jetstream.New(nc, jetstream.WithPublishAsyncMaxPending(2000), jetstream.WithPublishAsyncAckHandler(onAck))
 	if err != nil {
 		return 0, err
 	}

@@ -13,12 +13,12 @@ const sysCachestat = 451
 const tmpfs = 0x01021994
 
 // reportsDirty reports whether the kernel reports dirty pages for the files in dir.
-func tellsDirty(folder string) bool {
+func reportsDirty(dir string) bool {
 	var fs syscall.Statfs_t
-	if syscall.Statfs(folder, &fs) != nil || int64(fs.Type) == tmpfs {
+	if syscall.Statfs(dir, &fs) != nil || int64(fs.Type) == tmpfs {
 		return false
 	}
-	f, err := os.Open(folder)
+	f, err := os.Open(dir)
 	if err != nil {
 		return false
 	}

@@ -68,11 +68,11 @@ func TestSlowCampaign(t *testing.T) {
 	if done, err = readResults(path); err != nil {
 		t.Fatal(err)
 	}
-	tellCampaign(t, done)
+	logCampaignSummary(t, done)
 }
 
 // logCampaignSummary logs the totals of all results.
-func tellCampaign(t *testing.T, done map[string]result) {
+func logCampaignSummary(t *testing.T, done map[string]result) {
 	t.Helper()
 	good, operations, faults, recovery := 0, 0, 0, 0.0
 	for _, r := range done {

@@ -12,10 +12,10 @@ import (
 )
 
 // CheckOptions holds the inputs of Evaluate other than the history.
-type Terms struct {
+type CheckOptions struct {
 	// Order returns a key's position in its producer's sequence, or a negative number if it has none. If Order is nil,
 	// I3 is not checked.
-	Order func(key string) (place int)
+	Order func(key string) (position int)
 	// Producer returns the producer of a key. It is nil if the log has a single producer.
 	Producer func(key string) string
 	// Holes are offsets that may be empty, for example after deletions. Offsets skipped by the epoch table need not be
@@ -25,7 +25,7 @@ type Terms struct {
 	Ledger map[uint64]string
 	// ExactLedger requires that ledgers hold only orphaned entries. Otherwise an entry that was restored to the log may
 	// be in both.
-	Spare bool
+	ExactLedger bool
 }
 
 // Account summarizes the fate of the acknowledged messages.
@@ -39,18 +39,18 @@ type Account struct {
 }
 
 // Check calls Evaluate with only the Order option.
-func (h *History) Check(holdings []Holding, order func(key string) (place int)) error {
-	_, err := h.Judge(holdings, Terms{Order: order})
+func (h *History) Check(holdings []Holding, order func(key string) (position int)) error {
+	_, err := h.Evaluate(holdings, CheckOptions{Order: order})
 	return err
 }
 
 // Evaluate compares the final state of the regions with the history in linear time. It returns every violation of I1
 // (acknowledged messages are in every region; losses explained by a disk fault are counted instead), I2 (no unpublished
 // or duplicate keys), I3 (order), I4 (same offset, same entry) and I5 (no gaps or changed entries).
-func (h *History) Judge(holdings []Holding, terms Terms) (Account, error) {
+func (h *History) Evaluate(holdings []Holding, opts CheckOptions) (Account, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	j := &judgement{History: h, Terms: terms, broken: violations{}, account: Account{Acked: len(h.acked)}}
+	j := &evaluation{History: h, CheckOptions: opts, broken: violations{}, account: Account{Acked: len(h.acked)}}
 	for _, broken := range h.broken {
 		j.broken.add(strings.SplitN(broken, ":", 2)[0], "%s", broken)
 	}
@@ -64,7 +64,7 @@ func (h *History) Judge(holdings []Holding, terms Terms) (Account, error) {
 		j.acknowledged(holding, keys[i], anywhere)
 	}
 	j.shownOnly(anywhere)
-	if terms.Spare {
+	if opts.ExactLedger {
 		j.surplus(anywhere)
 	}
 	j.settle(anywhere)
@@ -72,15 +72,15 @@ func (h *History) Judge(holdings []Holding, terms Terms) (Account, error) {
 }
 
 // evaluation is the state of one call to Evaluate.
-type judgement struct {
+type evaluation struct {
 	*History
-	Terms
+	CheckOptions
 	broken  violations
 	account Account
 }
 
 // entries checks one region's entries and returns the offset of each key.
-func (j *judgement) entries(holding Holding, anywhere map[uint64]bool) map[string]uint64 {
+func (j *evaluation) entries(holding Holding, anywhere map[uint64]bool) map[string]uint64 {
 	at := make(map[string]uint64, len(holding.Entries))
 	last, next := map[string]int{}, uint64(1) // last position by producer
 	holes := j.Holes
@@ -109,18 +109,18 @@ func (j *judgement) entries(holding Holding, anywhere map[uint64]bool) map[strin
 }
 
 // same compares an entry with the first observation of its offset in any region.
-func (j *judgement) same(region string, e Held) {
+func (j *evaluation) same(region string, e Held) {
 	seen, ok := j.seen[e.Offset]
 	switch {
 	case !ok:
-		j.seen[e.Offset] = sight{e.What, region, time.Now()}
+		j.seen[e.Offset] = observation{e.What, region, time.Now()}
 	case seen.what != e.What:
 		j.broken.add("I4", "I4/I5: at offset %d %s holds another entry than %s", e.Offset, region, seen)
 	}
 }
 
 // ordered checks that an entry follows the previous entry of its producer.
-func (j *judgement) ordered(region string, e Held, last map[string]int) {
+func (j *evaluation) ordered(region string, e Held, last map[string]int) {
 	if j.Order == nil {
 		return
 	}
@@ -128,19 +128,19 @@ func (j *judgement) ordered(region string, e Held, last map[string]int) {
 	if j.Producer != nil {
 		producer = j.Producer(e.Key)
 	}
-	place := j.Order(e.Key)
-	if place < 0 {
+	position := j.Order(e.Key)
+	if position < 0 {
 		return
 	}
-	if before, ok := last[producer]; ok && place <= before {
+	if before, ok := last[producer]; ok && position <= before {
 		j.broken.add("I3", "I3: %s holds %s at offset %d after a later message", region, e.Key, e.Offset)
 		return
 	}
-	last[producer] = place
+	last[producer] = position
 }
 
 // epochs checks that no two regions have conflicting epoch tables.
-func (j *judgement) epochs(holdings []Holding) {
+func (j *evaluation) epochs(holdings []Holding) {
 	for i, a := range holdings {
 		for _, b := range holdings[i+1:] {
 			if !a.Epochs.Extends(b.Epochs) && !b.Epochs.Extends(a.Epochs) {
@@ -154,7 +154,7 @@ func (j *judgement) epochs(holdings []Holding) {
 type violations map[string][]string
 
 // maxReported limits the violations of one kind that are listed.
-const maxTold = 5
+const maxReported = 5
 
 func (v violations) add(kind, format string, args ...any) {
 	v[kind] = append(v[kind], fmt.Sprintf(format, args...))
@@ -164,10 +164,10 @@ func (v violations) err() error {
 	var errs []error
 	for _, kind := range slices.Sorted(maps.Keys(v)) {
 		all := v[kind]
-		for _, text := range all[:min(len(all), maxTold)] {
+		for _, text := range all[:min(len(all), maxReported)] {
 			errs = append(errs, errors.New(text))
 		}
-		if more := len(all) - maxTold; more > 0 {
+		if more := len(all) - maxReported; more > 0 {
 			errs = append(errs, fmt.Errorf("… and %d more like it", more))
 		}
 	}

@@ -13,8 +13,8 @@ func entry(offset uint64, key string) Held {
 	return Held{Offset: offset, Key: key, What: See("s", key, nil)}
 }
 
-// four is the history of four entries that were published and acknowledged.
-func four() (*History, []Held) {
+// fourAcked is the history of four entries that were published and acknowledged.
+func fourAcked() (*History, []Held) {
 	h := NewHistory()
 	good := []Held{entry(1, "1"), entry(2, "2"), entry(3, "3"), entry(4, "4")}
 	for _, e := range good {
@@ -25,8 +25,8 @@ func four() (*History, []Held) {
 }
 
 // All other tests rely on the checker, so each kind of violation is tested once.
-func TestTheCheckerFindsEachBreak(t *testing.T) {
-	_, good := four()
+func TestCheckerDetectsEachViolation(t *testing.T) {
+	_, good := fourAcked()
 	for _, c := range []struct {
 		name, want string
 		holds      []Held
@@ -52,16 +52,16 @@ func TestTheCheckerFindsEachBreak(t *testing.T) {
 			func(h *History) { h.Acked("2", 7); h.Acked("2", 2) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			h, _ := four()
+			h, _ := fourAcked()
 			if c.before != nil {
 				c.before(h)
 			}
-			mustSay(t, c.want, h.Check([]Holding{{Region: "r", Entries: c.holds}}, placeOf))
+			wantViolation(t, c.want, h.Check([]Holding{{Region: "r", Entries: c.holds}}, positionOf))
 		})
 	}
 }
 
-func mustSay(t *testing.T, want string, err error) {
+func wantViolation(t *testing.T, want string, err error) {
 	t.Helper()
 	switch {
 	case want == "" && err != nil:
@@ -72,84 +72,84 @@ func mustSay(t *testing.T, want string, err error) {
 }
 
 // A hole is allowed if the epoch table or the test lists it.
-func TestTheCheckerKnowsHoles(t *testing.T) {
-	h, good := four()
+func TestCheckerAllowsDeclaredHoles(t *testing.T) {
+	h, good := fourAcked()
 	h.Sent("5")
 	h.Acked("5", 105)
 	second := geo.Epochs{{Number: 1, First: 1}, {Number: 2, PrevEnd: 4, First: 105}}
 	holds := append(good[:4:4], entry(105, "5"))
-	mustSay(t, "", h.Check([]Holding{{Region: "r", Entries: holds, Epochs: second}}, placeOf))
-	mustSay(t, "I5: r shows offset 105 after 4", h.Check([]Holding{{Region: "r", Entries: holds, Epochs: geo.FirstEpochs()}}, placeOf))
-	mustSay(t, "I4: the epochs are", h.Check([]Holding{{Region: "r", Entries: holds, Epochs: second},
-		{Region: "s", Entries: holds, Epochs: geo.Epochs{{Number: 1, First: 1}, {Number: 2, PrevEnd: 4, First: 104}}}}, placeOf))
-	_, err := h.Judge([]Holding{{Region: "r", Entries: holds}}, Terms{Holes: geo.Ranges{{First: 5, Last: 104}}})
-	mustSay(t, "", err)
-	_, err = h.Judge([]Holding{{Region: "r", Entries: holds}}, Terms{Holes: geo.Ranges{{First: 4, Last: 104}}})
-	mustSay(t, "I5: r holds an entry at offset 4, which should be a hole", err)
+	wantViolation(t, "", h.Check([]Holding{{Region: "r", Entries: holds, Epochs: second}}, positionOf))
+	wantViolation(t, "I5: r shows offset 105 after 4", h.Check([]Holding{{Region: "r", Entries: holds, Epochs: geo.FirstEpochs()}}, positionOf))
+	wantViolation(t, "I4: the epochs are", h.Check([]Holding{{Region: "r", Entries: holds, Epochs: second},
+		{Region: "s", Entries: holds, Epochs: geo.Epochs{{Number: 1, First: 1}, {Number: 2, PrevEnd: 4, First: 104}}}}, positionOf))
+	_, err := h.Evaluate([]Holding{{Region: "r", Entries: holds}}, CheckOptions{Holes: geo.Ranges{{First: 5, Last: 104}}})
+	wantViolation(t, "", err)
+	_, err = h.Evaluate([]Holding{{Region: "r", Entries: holds}}, CheckOptions{Holes: geo.Ranges{{First: 4, Last: 104}}})
+	wantViolation(t, "I5: r holds an entry at offset 4, which should be a hole", err)
 }
 
-func TestTheCheckerKnowsProducers(t *testing.T) {
+func TestCheckerOrdersPerProducer(t *testing.T) {
 	h := NewHistory()
-	terms := Terms{Order: func(key string) int { return placeOf(lineOf(key)) }, Producer: func(key string) string { return key[:1] }}
+	opts := CheckOptions{Order: func(key string) int { return positionOf(lineOf(key)) }, Producer: func(key string) string { return key[:1] }}
 	for _, c := range []struct{ want, third string }{{"", "a-3"}, {"I3: r holds a-1 at offset 3 after a later message", "a-1"}} {
-		_, err := h.Judge([]Holding{{Region: "r", Entries: []Held{entry(1, "a-2"), entry(2, "b-1"), entry(3, c.third)}}}, terms)
-		mustSay(t, c.want, err)
+		_, err := h.Evaluate([]Holding{{Region: "r", Entries: []Held{entry(1, "a-2"), entry(2, "b-1"), entry(3, c.third)}}}, opts)
+		wantViolation(t, c.want, err)
 		h = NewHistory()
 	}
 }
 
 // Entries that a disk lost before they were read in another region are counted. All others must be in the log or a
 // ledger.
-func TestTheCheckerCountsWhatHarmedDisksTook(t *testing.T) {
+func TestCheckerCountsDiskLosses(t *testing.T) {
 	began := time.Now()
 	lossy := func() (*History, []Held) {
-		h, good := four()
+		h, good := fourAcked()
 		h.Saw("replica", 1, good[0].What)
 		h.Saw("replica", 2, good[1].What)
-		h.Harmed(h.Origin, began.Add(-time.Minute))
+		h.RecordDiskLoss(h.Origin, began.Add(-time.Minute))
 		return h, good
 	}
 	h, good := lossy()
-	account, err := h.Judge([]Holding{{Region: "r", Entries: good[:2]}}, Terms{})
-	mustSay(t, "", err)
+	account, err := h.Evaluate([]Holding{{Region: "r", Entries: good[:2]}}, CheckOptions{})
+	wantViolation(t, "", err)
 	if want := (geo.Ranges{{First: 3, Last: 4}}); !slices.Equal(account.Nowhere, want) {
 		t.Errorf("lost offsets: got %v, want %v", account.Nowhere, want)
 	}
 	h, good = lossy()
-	_, err = h.Judge([]Holding{{Region: "r", Entries: good[:1]}}, Terms{})
-	mustSay(t, "I1: r is missing 1 acknowledged messages at offsets 2, after its last offset 1 (postfix)", err)
+	_, err = h.Evaluate([]Holding{{Region: "r", Entries: good[:1]}}, CheckOptions{})
+	wantViolation(t, "I1: r is missing 1 acknowledged messages at offsets 2, after its last offset 1 (postfix)", err)
 	h, good = lossy()
-	account, err = h.Judge([]Holding{{Region: "r", Entries: good[:1]}}, Terms{Ledger: map[uint64]string{2: "2", 3: "3"}})
-	mustSay(t, "", err)
+	account, err = h.Evaluate([]Holding{{Region: "r", Entries: good[:1]}}, CheckOptions{Ledger: map[uint64]string{2: "2", 3: "3"}})
+	wantViolation(t, "", err)
 	if account.Ledger != 2 || account.Nowhere.Len() != 1 {
 		t.Errorf("the account is %+v", account)
 	}
 	h, good = lossy()
-	_, err = h.Judge([]Holding{{Region: "r", Entries: good[:2]}}, Terms{Ledger: map[uint64]string{2: "2", 3: "3"}, Spare: true})
-	mustSay(t, `I8: a ledger holds "2" at offset 2, where the log has an entry`, err)
+	_, err = h.Evaluate([]Holding{{Region: "r", Entries: good[:2]}}, CheckOptions{Ledger: map[uint64]string{2: "2", 3: "3"}, ExactLedger: true})
+	wantViolation(t, `I8: a ledger holds "2" at offset 2, where the log has an entry`, err)
 	h, good = lossy()
-	_, err = h.Judge([]Holding{{Region: "r", Entries: good[:2]}}, Terms{Ledger: map[uint64]string{4: "3"}})
-	mustSay(t, `I4: a ledger holds "3" at offset 4, but 4 was acknowledged there`, err)
+	_, err = h.Evaluate([]Holding{{Region: "r", Entries: good[:2]}}, CheckOptions{Ledger: map[uint64]string{4: "3"}})
+	wantViolation(t, `I4: a ledger holds "3" at offset 4, but 4 was acknowledged there`, err)
 	h, good = lossy()
-	_, err = h.Judge([]Holding{{Region: "r", Entries: good[:2]}, {Region: "s", Entries: good[:3]}}, Terms{})
-	mustSay(t, "I1: r is missing 1 acknowledged messages at offsets 3, after its last offset 2 (postfix)", err)
+	_, err = h.Evaluate([]Holding{{Region: "r", Entries: good[:2]}, {Region: "s", Entries: good[:3]}}, CheckOptions{})
+	wantViolation(t, "I1: r is missing 1 acknowledged messages at offsets 3, after its last offset 2 (postfix)", err)
 }
 
 // A region that lost its tail continues at higher offsets. The offsets in between do not count as observed.
-func TestTheCheckerForgetsNothingButWhatWasHarmed(t *testing.T) {
-	w := &witness{}
+func TestObserverRollsBackOnlyLostOffsets(t *testing.T) {
+	w := &observer{}
 	at := func(second int) time.Time { return time.Unix(int64(second), 0) }
 	for i := 1; i <= 10; i++ {
 		w.saw(geo.Offset(i), at(i))
 	}
-	w.harmed(at(7))
+	w.rollBack(at(7))
 	for _, o := range []geo.Offset{1, 2, 3, 100, 101, 1, 2, 102} { // restarts from the beginning and skips a hole
 		w.saw(o, at(20))
 	}
 	if want := (geo.Ranges{{First: 1, Last: 6}, {First: 100, Last: 102}}); !slices.Equal(w.shown, want) {
 		t.Errorf("observed %v, want %v", w.shown, want)
 	}
-	w.harmed(time.Time{})
+	w.rollBack(time.Time{})
 	if len(w.shown) > 0 {
 		t.Errorf("observed %v after a total loss", w.shown)
 	}

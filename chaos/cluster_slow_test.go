@@ -27,12 +27,12 @@ func TestSlowFailoverIsWithinItsBound(t *testing.T) {
 				took = append(took, time.Duration(seconds*float64(time.Second)))
 			}
 		}
-		timers.keeps(t, 3*time.Second, took...)
+		timers.checkWithin(t, 3*time.Second, took...)
 	}
 }
 
 // The leader's host loses power while the other two brokers keep running.
-func TestSlowAMastersMachineLosesPower(t *testing.T) {
+func TestSlowLeaderPowerCut(t *testing.T) {
 	seed := geotest.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	r := cluster(t, configs.FlushAsync, true)
@@ -44,12 +44,12 @@ func TestSlowAMastersMachineLosesPower(t *testing.T) {
 		progress(t, load)
 		r.Restart(t, master)
 	}
-	if account := settled(t, r, load); account.Nowhere.Len() > 0 {
+	if account := checkConverged(t, r, load); account.Nowhere.Len() > 0 {
 		t.Errorf("I1: %d acknowledged messages were lost", account.Nowhere.Len())
 	}
 }
 
 // With `flush: sync`, a power cut of the whole region loses no acknowledged message.
-func TestSlowAllMachinesOfAFlushedRegionLosePower(t *testing.T) {
+func TestSlowClusterPowerCutWithSyncFlush(t *testing.T) {
 	allMachinesLosePower(t, configs.FlushSync)
 }

@@ -14,26 +14,26 @@ import (
 
 // Two of three brokers lose power while the third lags behind. The log must be recovered from the other region, and
 // must not reuse an offset.
-func TestSlowTwoMachinesOfThreeLosePower(t *testing.T) {
+func TestSlowTwoOfThreeBrokersLosePower(t *testing.T) {
 	t.Parallel()
 	seed := geotest.Seed(t)
 	r := cluster(t, configs.FlushAsync, true)
 	load := StartWorkload(t, r, 400, seed, "us-east")
 	reached(t, load, "eu-west", "us-east", 500)
-	master, door := r.Master(t, "us-east"), load.clients["us-east"].Conn().ConnectedUrl()
+	master, connectedURL := r.Master(t, "us-east"), load.clients["us-east"].Conn().ConnectedUrl()
 	lost := r.Nodes("us-east")
-	at := slices.IndexFunc(lost, func(name string) bool { return name != master && r.site(t, name).NATS != door })
-	behind := lost[at]
+	at := slices.IndexFunc(lost, func(name string) bool { return name != master && r.site(t, name).NATS != connectedURL })
+	lagging := lost[at]
 	lost = slices.Delete(lost, at, at+1)
-	r.Stop(t, behind)
+	r.Stop(t, lagging)
 	end, err := load.end(t.Context(), "eu-west", "us-east")
 	if err != nil {
 		t.Fatal(err)
 	}
 	reached(t, load, "eu-west", "us-east", end+5000) // longer than maxRollback
 	since := r.PowerCut(t, rand.New(rand.NewPCG(seed, 0)), lost...)
-	load.Harmed("us-east", since)
-	r.Continue(t, behind)
+	load.RecordDiskLoss("us-east", since)
+	r.Continue(t, lagging)
 	after(t, time.Second)
 	for _, name := range lost {
 		r.Launch(t, name)
@@ -41,7 +41,7 @@ func TestSlowTwoMachinesOfThreeLosePower(t *testing.T) {
 	for _, name := range lost {
 		r.site(t, name).awaitReady(t)
 	}
-	load.Harmed("us-east", since) // reads before recovery may have come from a single broker's disk
+	load.RecordDiskLoss("us-east", since) // reads before recovery may have come from a single broker's disk
 	progress(t, load)
-	settled(t, r, load)
+	checkConverged(t, r, load)
 }

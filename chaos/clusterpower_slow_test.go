@@ -13,7 +13,7 @@ import (
 
 // A whole region loses power with `flush: async`. Lost messages are recovered from the other region or counted. The log
 // continues in a new epoch and the regions converge.
-func TestSlowAllMachinesOfARegionLosePower(t *testing.T) {
+func TestSlowClusterPowerCut(t *testing.T) {
 	allMachinesLosePower(t, configs.FlushAsync)
 }
 
@@ -27,7 +27,7 @@ func allMachinesLosePower(t *testing.T, flush configs.Flush) {
 	nodes := r.Nodes("us-east")
 	since := r.PowerCut(t, rand.New(rand.NewPCG(seed, 0)), nodes...)
 	if flush == configs.FlushAsync {
-		load.Harmed("us-east", since)
+		load.RecordDiskLoss("us-east", since)
 	}
 	nodes = append(nodes, "eu-west")
 	for _, name := range nodes {
@@ -37,10 +37,10 @@ func allMachinesLosePower(t *testing.T, flush configs.Flush) {
 		r.site(t, name).awaitReady(t)
 	}
 	if flush == configs.FlushAsync { // reads before recovery may have come from a single broker's disk
-		load.Harmed("us-east", since)
+		load.RecordDiskLoss("us-east", since)
 	}
 	progress(t, load)
-	account := settled(t, r, load)
+	account := checkConverged(t, r, load)
 	if lost := account.Nowhere.Len(); flush == configs.FlushSync && lost > 0 {
 		t.Errorf("I1: %d acknowledged messages were lost", lost)
 	}

@@ -58,10 +58,10 @@ func testCompatibility(t *testing.T, column string, brokers, queues int) {
 	needsNATSJS(t)
 	cli := natsCLI{path: buildNATSCLI(t), home: t.TempDir()}
 	r := StartRegions(t, Options{Brokers: map[string]int{compatHome: brokers}, Configure: func(c *configs.Config) {
-		soonHome(c)
+		fastFailback(c)
 		c.Logs[0].Queues = queues
 	}})
-	joined(t, r, "us-east", "eu-west", "ap-south")
+	awaitJoined(t, r, "us-east", "eu-west", "ap-south")
 	cli.url = "nats://" + startGateway(t, r, compatHome)
 	run := &compatRun{t: t, regions: r, acked: map[string]time.Time{}}
 
@@ -98,7 +98,7 @@ func testCompatibility(t *testing.T, column string, brokers, queues int) {
 	run.restartStalled()
 	run.awaitAll()
 	// A message whose acknowledgement was lost is redelivered after the ack wait.
-	after(t, time.Until(run.lastDisconnect().Add(compatAckWait+known)))
+	after(t, time.Until(run.lastDisconnect().Add(compatAckWait+ackSyncDelay)))
 	run.checkTable(column, interval{began, ended})
 }
 
@@ -119,7 +119,7 @@ func (c *compatRun) producer(region Region) func(context.Context) {
 	return func(ctx context.Context) {
 		n++
 		body, sent := fmt.Sprintf("%s-%d", region.Name, n), time.Now()
-		err := children.Until(ctx, homePatience, func(ctx context.Context) error {
+		err := children.Until(ctx, failbackTimeout, func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 			defer cancel()
 			_, err := js.Publish(ctx, fmt.Sprint("orders.created.", n%16), []byte(body), jetstream.WithMsgID(body))
@@ -143,7 +143,7 @@ func (c *compatRun) acknowledged() map[string]time.Time {
 func (c *compatRun) injectFaults() {
 	t, r, nodes := c.t, c.regions, c.regions.Nodes(compatHome)
 	c.awaitProgress("the start", "us-east", "eu-west", "ap-south")
-	after(t, lately+known) // so that some messages are too old to be redelivered
+	after(t, ackLossWindow+ackSyncDelay) // so that some messages are too old to be redelivered
 	if len(nodes) > 1 {
 		c.kill(nodes[0]) // the gateway was configured with this node
 		c.awaitProgress("the kill of one broker", "us-east", "eu-west", "ap-south")
@@ -152,13 +152,13 @@ func (c *compatRun) injectFaults() {
 	}
 	c.kill(nodes...)
 	c.awaitProgress("the kill of the region", "eu-west", "ap-south")
-	c.awaitStanding(false)
+	c.awaitServedBy(false)
 	for _, node := range nodes {
 		r.Launch(t, node)
 	}
 	restarted := time.Now()
-	c.awaitStanding(true)
-	if err := children.Until(t.Context(), homePatience, func(context.Context) error { return c.allReconnected(restarted) }); err != nil {
+	c.awaitServedBy(true)
+	if err := children.Until(t.Context(), failbackTimeout, func(context.Context) error { return c.allReconnected(restarted) }); err != nil {
 		t.Error(err)
 	}
 	c.awaitProgress("the failback", "us-east", "eu-west", "ap-south")
@@ -173,9 +173,9 @@ func (c *compatRun) kill(nodes ...string) {
 }
 
 // awaitServedBy waits until the home region has failed back, or until it has failed over.
-func (c *compatRun) awaitStanding(home bool) {
-	err := children.Until(c.t.Context(), homePatience, func(ctx context.Context) error {
-		s, err := c.regions.Standing(ctx, "eu-west", compatHome)
+func (c *compatRun) awaitServedBy(home bool) {
+	err := children.Until(c.t.Context(), failbackTimeout, func(ctx context.Context) error {
+		s, err := c.regions.RegionStatus(ctx, "eu-west", compatHome)
 		if err == nil && (s.StandIn == compatHome) != home {
 			err = fmt.Errorf("eu-west says: %s", s)
 		}
@@ -434,7 +434,7 @@ func (s receipts) duplicates(interruptions []time.Time) (n int, unexplained []st
 	for body, times := range s.deliveries {
 		for i, at := range times[:len(times)-1] {
 			n++
-			if !slices.ContainsFunc(interruptions, func(t time.Time) bool { return interval{t.Add(-lately), t.Add(known)}.overlaps(at, at) }) {
+			if !slices.ContainsFunc(interruptions, func(t time.Time) bool { return interval{t.Add(-ackLossWindow), t.Add(ackSyncDelay)}.overlaps(at, at) }) {
 				unexplained = append(unexplained, fmt.Sprintf("%s at %s and %s", body, timeOfDay(at), timeOfDay(times[i+1])))
 			}
 		}

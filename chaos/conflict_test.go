@@ -14,7 +14,7 @@ import (
 // An origin loses its disk while its only replica is down, so it restarts at offset 1. When the replica returns, its
 // link halts with a reason. `log repair` rebuilds the replica and moves its old entries to the ledger, so neither side
 // loses data.
-func TestAnOriginThatBeganAnewAndItsReplica(t *testing.T) {
+func TestWipedOriginConflictsWithReplica(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
 	publish(t, r, "us-east", 500)
@@ -32,12 +32,12 @@ func TestAnOriginThatBeganAnewAndItsReplica(t *testing.T) {
 	})
 	holds(t, r, old, "eu-west", 500)
 
-	steps := order(t, r, "log", "repair", stream("us-east"), "--region", "eu-west", "--dry-run")
+	steps := runOperation(t, r, "log", "repair", stream("us-east"), "--region", "eu-west", "--dry-run")
 	if !strings.Contains(steps, "ledger") {
 		t.Errorf("the steps don't mention the ledger:\n%s", steps)
 	}
 	holds(t, r, old, "eu-west", 500)
-	order(t, r, "log", "repair", stream("us-east"), "--region", "eu-west")
+	runOperation(t, r, "log", "repair", stream("us-east"), "--region", "eu-west")
 	holds(t, r, NewHistory(), "eu-west", 1100)
 	records, err := r.ledger(t, "eu-west")
 	if err != nil || len(records) != 500 {
@@ -52,7 +52,7 @@ func holds(t *testing.T, r *Regions, h *History, region string, n int) {
 	geotest.Await(t, 30*time.Second, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
-		holding, err := h.holdWhole(ctx, r.site(t, region).Region, stream("us-east"), n)
+		holding, err := h.holdAtLeast(ctx, r.site(t, region).Region, stream("us-east"), n)
 		if err == nil && len(holding.Entries) != n {
 			err = fmt.Errorf("%s holds %d entries, not %d", region, len(holding.Entries), n)
 		}
@@ -64,7 +64,7 @@ func holds(t *testing.T, r *Regions, h *History, region string, n int) {
 }
 
 // runOperation runs a mutating command with --yes and requires it to succeed.
-func order(t *testing.T, r *Regions, command ...string) string {
+func runOperation(t *testing.T, r *Regions, command ...string) string {
 	t.Helper()
 	out, code := geotest.Run(t, append(command, "--yes", "--admin", r.All()[0].Admin)...)
 	if code != 0 {

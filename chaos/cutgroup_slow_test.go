@@ -16,9 +16,9 @@ import (
 
 // us-east is partitioned while a group has a backlog there. Its members and those of the failover region process the
 // same messages. After failback, the number of duplicates is reported.
-func TestSlowWhatBothSidesOfACutWorkedOnIsCounted(t *testing.T) {
+func TestSlowPartitionDuplicatesAreCounted(t *testing.T) {
 	r := StartRegions(t, Options{CutGossip: true})
-	l := startLabour(t, r, 30*time.Second)
+	l := startGroupWorkload(t, r, 30*time.Second)
 	region, log := l.regions[0], stream(l.regions[0].Name)
 	js := connect(t, region)
 	const entries = 2000
@@ -35,12 +35,12 @@ func TestSlowWhatBothSidesOfACutWorkedOnIsCounted(t *testing.T) {
 		}
 		return err
 	})
-	l.takes.Store(int64(8 * time.Millisecond))
-	l.hire(t, r)
+	l.processingTime.Store(int64(8 * time.Millisecond))
+	l.startMembers(t, r)
 	l.await(t, 200, region.Name, time.Time{})
 	cut := time.Now()
 	r.isolate(t, region.Name)
-	l.taken(t, region.Name, cut)
+	l.awaitTakeover(t, region.Name, cut)
 	geotest.Await(t, time.Minute, func(ctx context.Context) error { return l.idle(ctx, log) })
 	geotest.Await(t, time.Minute, func(context.Context) error {
 		if n := l.of(log, region.Name, time.Time{}); n < entries {
@@ -49,18 +49,18 @@ func TestSlowWhatBothSidesOfACutWorkedOnIsCounted(t *testing.T) {
 		return nil
 	})
 	r.rejoin(t, region.Name)
-	geotest.Await(t, 2*time.Minute, func(ctx context.Context) error { return l.atHome(ctx, region) })
-	least, most := l.onBothSides(log, region.Name)
+	geotest.Await(t, 2*time.Minute, func(ctx context.Context) error { return l.checkFailedBack(ctx, region) })
+	lower, upper := l.onBothSides(log, region.Name)
 	var part admin.GroupPart
 	geotest.Await(t, 20*time.Second, func(ctx context.Context) (err error) {
-		if part, err = l.part(ctx, log); err == nil && (part.Twice < least || part.Twice > most) {
-			err = fmt.Errorf("%d duplicates reported, want %d to %d", part.Twice, least, most)
+		if part, err = l.part(ctx, log); err == nil && (part.Twice < lower || part.Twice > upper) {
+			err = fmt.Errorf("%d duplicates reported, want %d to %d", part.Twice, lower, upper)
 		}
 		return err
 	})
-	t.Logf("%d messages, %d duplicates reported, %d to %d observed by members", entries, part.Twice, least, most)
-	if least < 100 {
-		t.Errorf("only %d messages were processed on both sides, too few to test", least)
+	t.Logf("%d messages, %d duplicates reported, %d to %d observed by members", entries, part.Twice, lower, upper)
+	if lower < 100 {
+		t.Errorf("only %d messages were processed on both sides, too few to test", lower)
 	}
 	geotest.Await(t, 20*time.Second, func(ctx context.Context) error {
 		page, err := l.node.Events(ctx, admin.EventQuery{Kinds: []string{string(control.GroupTwice)}, Limit: 10})
@@ -73,7 +73,7 @@ func TestSlowWhatBothSidesOfACutWorkedOnIsCounted(t *testing.T) {
 
 // onBothSides returns bounds for the number of messages that were processed both in region and elsewhere. The lower
 // bound counts only confirmed acknowledgements.
-func (l *labour) onBothSides(log, region string) (least, most uint64) {
+func (l *groupWorkload) onBothSides(log, region string) (lower, upper uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for at, deliveries := range l.done {
@@ -87,11 +87,11 @@ func (l *labour) onBothSides(log, region string) (least, most uint64) {
 			continue
 		}
 		if here && there {
-			most++
+			upper++
 		}
 		if ackedHere && ackedThere {
-			least++
+			lower++
 		}
 	}
-	return least, most
+	return lower, upper
 }

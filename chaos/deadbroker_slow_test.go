@@ -19,7 +19,7 @@ import (
 
 // One of four brokers that share a log's queues is killed or paused. The status must respond quickly, show the region
 // as up throughout, and name the queues that wait for that broker.
-func TestSlowStatusWithoutABroker(t *testing.T) {
+func TestSlowStatusWithBrokerDown(t *testing.T) {
 	t.Parallel()
 	for how, end := range map[string]func(*Regions, testing.TB, string){"dead": (*Regions).Kill, "stopped": (*Regions).Stop} {
 		t.Run(how, func(t *testing.T) {
@@ -48,7 +48,7 @@ func statusWithout(t *testing.T, end func(*Regions, testing.TB, string)) {
 	own := queuesOf(statusOf(t, r, "eu-west"), gone)
 	end(r, t, gone)
 	fastest := time.Hour
-	for looks, since := 0, time.Now(); looks < 5; {
+	for matches, since := 0, time.Now(); matches < 5; {
 		began := time.Now()
 		st := statusOf(t, r, "eu-west")
 		fastest = min(fastest, time.Since(began))
@@ -56,10 +56,10 @@ func statusWithout(t *testing.T, end func(*Regions, testing.TB, string)) {
 		if st.Regions[at].State != admin.RegionUp {
 			t.Fatalf("three brokers are up, but the region is %s: %s", st.Regions[at].State, strings.Join(st.Problems, "\n"))
 		}
-		if told := waiting(st); slices.Equal(told, own) {
-			looks++
-		} else if len(told) > 0 || time.Since(since) > time.Minute {
-			t.Fatalf("waiting queues: got %v, want %v", told, own)
+		if got := waiting(st); slices.Equal(got, own) {
+			matches++
+		} else if len(got) > 0 || time.Since(since) > time.Minute {
+			t.Fatalf("waiting queues: got %v, want %v", got, own)
 		}
 		after(t, 200*time.Millisecond)
 	}

@@ -21,7 +21,7 @@ func TestDeletedEntriesAreGoneEverywhere(t *testing.T) {
 		holds(t, r, h, region.Name, 2100)
 	}
 	r.Kill(t, "ap-south")
-	order(t, r, "log", "delete", stream("us-east"), "5,7-9,2000", "--reason", "asked to forget them")
+	runOperation(t, r, "log", "delete", stream("us-east"), "5,7-9,2000", "--reason", "asked to forget them")
 	r.Kill(t, "us-east")
 	r.Restart(t, "us-east")
 	r.Restart(t, "ap-south")
@@ -35,7 +35,7 @@ func TestDeletedEntriesAreGoneEverywhere(t *testing.T) {
 				err = fmt.Errorf("%s holds %d entries", region.Name, len(holding.Entries))
 			}
 			if err == nil {
-				_, err = NewHistory().Judge([]Holding{holding}, Terms{Holes: holes})
+				_, err = NewHistory().Evaluate([]Holding{holding}, CheckOptions{Holes: holes})
 			}
 			return err
 		})

@@ -12,8 +12,8 @@ import (
 
 // TestSlowRegionRemovalAfterMasterWasDemoted: a former master must stop voting, or it waits for ever for the change of voters.
 func TestSlowRegionRemovalAfterMasterWasDemoted(t *testing.T) {
-	r := StartRegions(t, Options{Brokers: map[string]int{"us-east": 2}, Configure: soonHome})
-	joined(t, r, "us-east", "eu-west", "ap-south")
+	r := StartRegions(t, Options{Brokers: map[string]int{"us-east": 2}, Configure: fastFailback})
+	awaitJoined(t, r, "us-east", "eu-west", "ap-south")
 	r.Stop(t, "us-east-1")
 	js := connect(t, r.site(t, "us-east-2").Region)
 	geotest.Await(t, time.Minute, func(ctx context.Context) error {
@@ -22,7 +22,7 @@ func TestSlowRegionRemovalAfterMasterWasDemoted(t *testing.T) {
 	})
 	r.Continue(t, "us-east-1")
 	for _, at := range []string{"eu-west", "ap-south"} {
-		r.AwaitStanding(t, time.Minute, "us-east", "us-east", at)
+		r.AwaitFailover(t, time.Minute, "us-east", "us-east", at)
 	}
 	removal := geotest.Start(t, "region", "remove", "ap-south", "--yes", "--admin", r.admins())
 	if removal.Wait(t, time.Minute); removal.ExitCode() != 0 {

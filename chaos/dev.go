@@ -73,9 +73,9 @@ func (d *Dev) Region(t testing.TB, name string) Region {
 }
 
 // Verify runs `geomq verify` until it finds all holders equal.
-func (d *Dev) Verify(t testing.TB, patience time.Duration) {
+func (d *Dev) Verify(t testing.TB, timeout time.Duration) {
 	t.Helper()
-	geotest.Await(t, patience, func(context.Context) error {
+	geotest.Await(t, timeout, func(context.Context) error {
 		out, code := geotest.Run(t, "verify", "--admin", d.Regions[0].Admin)
 		if code != 0 {
 			return fmt.Errorf("geomq verify exits with %d:\n%s", code, out)

@@ -12,7 +12,7 @@ import (
 	"geomq/geotest"
 )
 
-func TestASecondStartCarriesOn(t *testing.T) {
+func TestDevResumesAfterRestart(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
 	d := StartDev(t, data, "--regions", "north,south")
@@ -51,7 +51,7 @@ func TestASecondStartCarriesOn(t *testing.T) {
 	d.Verify(t, 10*time.Second)
 }
 
-func TestABusyDefaultPortShifts(t *testing.T) {
+func TestDevAvoidsBusyDefaultPort(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:4222")
 	if err == nil {
 		defer l.Close()
@@ -70,7 +70,7 @@ func TestABusyDefaultPortShifts(t *testing.T) {
 	}
 }
 
-func TestTwoDeploymentsCannotShareAFolder(t *testing.T) {
+func TestDevLocksDataDirectory(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
 	StartDev(t, data, "--regions", "solo")

@@ -17,27 +17,27 @@ import (
 
 // maxDetectionTime is how long a client with the guide's settings stays connected to an unresponsive broker. It then
 // has one second to reconnect.
-const silentFor = 15 * time.Second
+const maxDetectionTime = 15 * time.Second
 
 // goSettings must match the guide's table exactly.
 const goSettings = `nats.PingInterval(5*time.Second), nats.MaxPingsOutstanding(2), nats.MaxReconnects(-1), nats.DontRandomize()`
 
 // Clients without a gateway use the guide's settings and the URLs of two regions. Their region freezes with all
 // connections open.
-func TestSlowClientsWithoutAGatewayLeaveASilentRegion(t *testing.T) {
+func TestSlowDirectClientsLeaveFrozenRegion(t *testing.T) {
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
 	brokers := r.All()[0].NATS + "," + r.All()[1].NATS
 	leaves := func(t *testing.T, elsewhere func(since time.Time) time.Duration) {
 		r.Stop(t, "us-east")
 		took := elsewhere(time.Now())
 		r.Continue(t, "us-east")
-		if t.Logf("it published elsewhere after %s", took); took > silentFor+time.Second {
-			t.Errorf("that is more than %s and a second", silentFor)
+		if t.Logf("it published elsewhere after %s", took); took > maxDetectionTime+time.Second {
+			t.Errorf("that is more than %s and a second", maxDetectionTime)
 		}
 	}
 	t.Run("nats.go", func(t *testing.T) {
-		if told := settingsFor(t, "nats.go"); told != goSettings {
-			t.Fatalf("the guide recommends %s for Go, but the test uses %s", told, goSettings)
+		if documented := settingsFor(t, "nats.go"); documented != goSettings {
+			t.Fatalf("the guide recommends %s for Go, but the test uses %s", documented, goSettings)
 		}
 		nc, err := nats.Connect(brokers, nats.PingInterval(5*time.Second), nats.MaxPingsOutstanding(2), nats.MaxReconnects(-1), nats.DontRandomize())
 		if err != nil {
@@ -48,7 +48,7 @@ func TestSlowClientsWithoutAGatewayLeaveASilentRegion(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		client := traveller{js}
+		client := gatewayClient{js}
 		client.until(t, "us-east")
 		leaves(t, func(since time.Time) time.Duration {
 			geotest.Await(t, time.Minute, func(ctx context.Context) error { return client.elsewhere(ctx, "us-east") })

@@ -38,7 +38,7 @@ func (s *site) startTraced(t testing.TB, args ...string) *geotest.Process {
 	s.trace = &directoryTrace{output: filepath.Join(t.TempDir(), "strace"), existing: map[string]bool{}}
 	err := filepath.WalkDir(s.data, func(path string, _ fs.DirEntry, err error) error {
 		s.trace.existing[path] = true
-		return gone(err)
+		return ignoreNotExist(err)
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -9,7 +9,7 @@ func powerCut(l *lab) fault {
 	return fault{name: "power cut", target: region,
 		begin: func() { since = l.regions.PowerCut(l.t, l.rng, region) },
 		end: func() {
-			l.load.Harmed(region, since)
+			l.load.RecordDiskLoss(region, since)
 			l.regions.Restart(l.t, region)
 		}}
 }
@@ -25,7 +25,7 @@ func powerCutEverywhere(l *lab) fault {
 		begin: func() { since = l.regions.PowerCut(l.t, l.rng, names...) },
 		end: func() {
 			for _, name := range names {
-				l.load.Harmed(name, since)
+				l.load.RecordDiskLoss(name, since)
 				l.regions.Launch(l.t, name)
 			}
 			for _, name := range names {
@@ -44,7 +44,7 @@ func oldImage(l *lab) fault {
 			l.regions.Kill(l.t, region)
 			l.regions.PutBack(l.t, region, image)
 			l.sleep(l.between(50*time.Millisecond, time.Second))
-			l.load.Harmed(region, image.Taken)
+			l.load.RecordDiskLoss(region, image.Taken)
 			l.regions.Restart(l.t, region)
 		}}
 }
@@ -58,7 +58,7 @@ func wipe(l *lab) fault {
 			l.regions.Wipe(l.t, region)
 		},
 		end: func() {
-			l.load.Harmed(region, time.Time{})
+			l.load.RecordDiskLoss(region, time.Time{})
 			l.regions.Restart(l.t, region)
 		}}
 }

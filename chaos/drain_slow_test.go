@@ -14,34 +14,34 @@ import (
 
 // us-east is drained while its members have a backlog: once with all regions up, and once with ap-south down, which
 // requires --without. The failover region processes the backlog, and no acknowledged message is redelivered.
-func TestSlowDrainsRepeatNothing(t *testing.T) {
-	r := StartRegions(t, Options{Configure: soonHome})
-	joined(t, r, "us-east", "eu-west", "ap-south")
-	l := boundedLabour(t, r, 30*time.Second, 200)
-	l.hire(t, r)
+func TestSlowDrainCausesNoRedeliveries(t *testing.T) {
+	r := StartRegions(t, Options{Configure: fastFailback})
+	awaitJoined(t, r, "us-east", "eu-west", "ap-south")
+	l := boundedGroupWorkload(t, r, 30*time.Second, 200)
+	l.startMembers(t, r)
 	w := StartWorkload(t, r, 200, 1)
 
 	l.drain(t, r)
-	l.bringHome(t, r)
+	l.failBack(t, r)
 
 	killed := time.Now()
 	r.Kill(t, "ap-south")
-	l.taken(t, "ap-south", killed)
-	lost := spell{from: killed.Add(-lately), to: time.Now()}
+	l.awaitTakeover(t, "ap-south", killed)
+	lost := outage{from: killed.Add(-ackLossWindow), to: time.Now()}
 	out, code := geotest.Run(t, "region", "drain", "us-east", "--yes", "--admin", r.admins())
 	if code != 5 || !strings.Contains(out, "--without ap-south") {
 		t.Errorf("a drain that can't reach ap-south ends with %d:\n%s", code, out)
 	}
 	l.drain(t, r, "--without", "ap-south")
 	r.Restart(t, "ap-south")
-	l.bringHome(t, r)
+	l.failBack(t, r)
 
-	settled(t, r, w)
-	entries, twice, err := l.account(t.Context(), homePatience)
+	checkConverged(t, r, w)
+	entries, twice, err := l.account(t.Context(), failbackTimeout)
 	if err != nil {
 		t.Error(err)
 	}
-	if err := l.repeated(twice, []spell{lost}); err != nil {
+	if err := l.checkRedeliveries(twice, []outage{lost}); err != nil {
 		t.Error(err)
 	}
 	logs := map[string]int{}
@@ -52,17 +52,17 @@ func TestSlowDrainsRepeatNothing(t *testing.T) {
 }
 
 // drain drains us-east while it has a backlog.
-func (l *labour) drain(t *testing.T, r *Regions, more ...string) {
+func (l *groupWorkload) drain(t *testing.T, r *Regions, more ...string) {
 	t.Helper()
 	log := stream("us-east")
-	l.fallBehind(t, "us-east", 500)
+	l.buildBacklog(t, "us-east", 500)
 	out, code := geotest.Run(t, append([]string{"region", "drain", "us-east", "--yes", "--admin", r.admins()}, more...)...)
 	drained := time.Now()
 	if code != 0 {
 		t.Fatalf("the drain ends with %d:\n%s", code, out)
 	}
-	l.taken(t, "us-east", drained)
-	l.takes.Store(0)
+	l.awaitTakeover(t, "us-east", drained)
+	l.processingTime.Store(0)
 	geotest.Await(t, time.Minute, func(ctx context.Context) error { return l.idle(ctx, log) })
 	rest := l.of(log, "eu-west", drained)
 	if rest == 0 {
@@ -72,13 +72,13 @@ func (l *labour) drain(t *testing.T, r *Regions, more ...string) {
 }
 
 // failBack ends the drain of us-east and waits until every region is assigned its own log.
-func (l *labour) bringHome(t *testing.T, r *Regions) {
+func (l *groupWorkload) failBack(t *testing.T, r *Regions) {
 	t.Helper()
-	geotest.Await(t, homePatience, func(context.Context) error {
+	geotest.Await(t, failbackTimeout, func(context.Context) error {
 		if out, code := geotest.Run(t, "failback", "us-east", "--yes", "--admin", r.admins()); code != 0 {
 			return fmt.Errorf("failback ends with %d:\n%s", code, out)
 		}
 		return nil
 	})
-	geotest.Await(t, homePatience, func(ctx context.Context) error { return l.atHome(ctx, l.regions...) })
+	geotest.Await(t, failbackTimeout, func(ctx context.Context) error { return l.checkFailedBack(ctx, l.regions...) })
 }

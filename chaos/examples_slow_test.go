@@ -36,7 +36,7 @@ func example(t *testing.T, name string) string {
 func billing(t *testing.T) (r *Regions, urls string) {
 	t.Helper()
 	r = StartRegions(t, Options{Configure: func(c *configs.Config) { c.Failover.HomeAfter = 2 * time.Second }})
-	joined(t, r, "us-east", "eu-west", "ap-south")
+	awaitJoined(t, r, "us-east", "eu-west", "ap-south")
 	if out, code := geotest.Run(t, "group", "create", "BILLING", "--topic", "orders.created.*", "--max-deliver", "20", "--ack-wait", "5s", "--yes", "--admin", r.admins()); code != 0 {
 		t.Fatal(out)
 	}
@@ -48,7 +48,7 @@ func billing(t *testing.T) (r *Regions, urls string) {
 }
 
 // awaitOutput waits until a program's output matches pattern the given number of times.
-func prints(t *testing.T, p *geotest.Process, times int, pattern string) {
+func awaitOutput(t *testing.T, p *geotest.Process, times int, pattern string) {
 	t.Helper()
 	wanted := regexp.MustCompile(pattern)
 	geotest.Await(t, 4*time.Minute, func(context.Context) error {
@@ -67,17 +67,17 @@ func TestSlowOrdersAreStoredOnceAndBilled(t *testing.T) {
 	program := example(t, "orders")
 	r, urls := billing(t)
 	app := geotest.StartCommand(t, exec.Command(program, urls, filepath.Join(t.TempDir(), "orders.db"), "30000"))
-	prints(t, app, 1, `(?m)^\d{4} orders, `)
+	awaitOutput(t, app, 1, `(?m)^\d{4} orders, `)
 	r.Kill(t, "us-east")
-	prints(t, app, 3, "moved from=us-east to=eu-west") // producer, reader and member
-	r.AwaitStanding(t, time.Minute, "us-east", "eu-west", "eu-west")
+	awaitOutput(t, app, 3, "moved from=us-east to=eu-west") // producer, reader and member
+	r.AwaitFailover(t, time.Minute, "us-east", "eu-west", "eu-west")
 	r.Restart(t, "us-east")
-	prints(t, app, 1, "moved from=eu-west to=us-east")
+	awaitOutput(t, app, 1, "moved from=eu-west to=us-east")
 	r.Stop(t, "us-east")
 	after(t, 40*time.Second)
 	r.Continue(t, "us-east")
-	prints(t, app, 4, "moved from=us-east to=eu-west")
-	prints(t, app, 1, `(?m)^30000 orders, 0 twice, 29970 billed, [1-9]`)
+	awaitOutput(t, app, 4, "moved from=us-east to=eu-west")
+	awaitOutput(t, app, 1, `(?m)^30000 orders, 0 twice, 29970 billed, [1-9]`)
 	eu, err := admin.NewClient(r.admin("eu-west"))
 	if err != nil {
 		t.Fatal(err)
@@ -98,23 +98,23 @@ func TestSlowOrdersAreStoredOnceAndBilled(t *testing.T) {
 		}
 		return err
 	})
-	prints(t, app, strings.Count(app.Output(), "30000 orders, 0 twice")+2, "30000 orders, 0 twice, ")
+	awaitOutput(t, app, strings.Count(app.Output(), "30000 orders, 0 twice")+2, "30000 orders, 0 twice, ")
 }
 
 // examples/plain/tour.mjs places and bills 200 orders while its region is killed.
-func TestSlowTheTourInJavaScript(t *testing.T) {
+func TestSlowJavaScriptTour(t *testing.T) {
 	t.Parallel()
 	needsNATSJS(t)
 	r, urls := billing(t)
-	folder := t.TempDir()
+	dir := t.TempDir()
 	modules, _ := filepath.Abs("natsjs/node_modules") // fails only without a working directory
-	if err := errors.Join(os.CopyFS(folder, os.DirFS("../examples/plain")), os.Symlink(modules, filepath.Join(folder, "node_modules"))); err != nil {
+	if err := errors.Join(os.CopyFS(dir, os.DirFS("../examples/plain")), os.Symlink(modules, filepath.Join(dir, "node_modules"))); err != nil {
 		t.Fatal(err)
 	}
-	app := geotest.StartCommand(t, exec.Command("node", filepath.Join(folder, "tour.mjs"), urls, "200"))
-	prints(t, app, 40, "placed .* in ORDERS@us-east")
+	app := geotest.StartCommand(t, exec.Command("node", filepath.Join(dir, "tour.mjs"), urls, "200"))
+	awaitOutput(t, app, 40, "placed .* in ORDERS@us-east")
 	r.Kill(t, "us-east")
-	prints(t, app, 200, "placed ")
+	awaitOutput(t, app, 200, "placed ")
 	geotest.Await(t, time.Minute, func(context.Context) error {
 		out := app.Output()
 		for n, placed := range regexp.MustCompile(`placed (\S+)`).FindAllStringSubmatch(out, -1) {
@@ -132,16 +132,16 @@ func TestSlowTheTourInJavaScript(t *testing.T) {
 
 // examples/shop writes orders to SQLite and publishes a transactional message for each. It is killed ten times, and its
 // region once. Exactly the paid orders must have a message.
-func TestSlowAnOrderAndItsMessageNeverPart(t *testing.T) {
-	folder, program := t.TempDir(), example(t, "shop")
-	r := StartRegions(t, Options{Configure: postpones})
-	p := &postponed{Regions: r, clients: map[string]jetstream.JetStream{}}
+func TestSlowTransactionalMessagesMatchDatabase(t *testing.T) {
+	dir, program := t.TempDir(), example(t, "shop")
+	r := StartRegions(t, Options{Configure: enableDelayed})
+	p := &delayedLoad{Regions: r, clients: map[string]jetstream.JetStream{}}
 	var urls []string
 	for _, region := range r.All() {
 		p.clients[region.Name], urls = connect(t, region), append(urls, region.NATS)
 	}
 	opens := func(orders int) *geotest.Process {
-		return geotest.StartCommand(t, exec.Command(program, strings.Join(urls, ","), filepath.Join(folder, "shop.db"), fmt.Sprint(orders)))
+		return geotest.StartCommand(t, exec.Command(program, strings.Join(urls, ","), filepath.Join(dir, "shop.db"), fmt.Sprint(orders)))
 	}
 	messages := func(ctx context.Context) map[string]bool {
 		all := map[string]bool{}
@@ -152,16 +152,16 @@ func TestSlowAnOrderAndItsMessageNeverPart(t *testing.T) {
 		}
 		return all
 	}
-	for life := range 10 {
+	for run := range 10 {
 		before := len(messages(t.Context()))
 		s := opens(1_000_000)
 		geotest.Await(t, time.Minute, func(ctx context.Context) error {
 			if n := len(messages(ctx)); n < before+20 {
-				return fmt.Errorf("%d new messages in run %d, after %d", n-before, life, before)
+				return fmt.Errorf("%d new messages in run %d, after %d", n-before, run, before)
 			}
 			return nil
 		})
-		if life == 4 {
+		if run == 4 {
 			r.Kill(t, "us-east")
 		}
 		s.Kill()
@@ -184,15 +184,15 @@ func TestSlowAnOrderAndItsMessageNeverPart(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		came := messages(ctx)
-		t.Logf("%d messages", len(came))
+		delivered := messages(ctx)
+		t.Logf("%d messages", len(delivered))
 		for _, id := range strings.Fields(string(reply.Data)) {
-			if !came[id] {
+			if !delivered[id] {
 				err = errors.Join(err, fmt.Errorf("I1: order %s was paid, and has no message", id))
 			}
-			delete(came, id)
+			delete(delivered, id)
 		}
-		for id := range came {
+		for id := range delivered {
 			err = errors.Join(err, fmt.Errorf("I2: message %s is there without an order that was paid", id))
 		}
 		return err

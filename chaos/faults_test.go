@@ -11,9 +11,9 @@ type mix struct {
 	name string
 	draw []func(*lab) fault
 	// maxFaults limits the faults of one round. minDuration and maxDuration bound how long they overlap.
-	atOnce      int
-	least, most time.Duration
-	weather     func(*lab)
+	maxFaults                int
+	minDuration, maxDuration time.Duration
+	network                  func(*lab)
 	// disks is set if the mix includes disk faults.
 	disks bool
 	// group adds a consumer group and operator commands.
@@ -44,36 +44,36 @@ type fault struct {
 
 // mixes are the fault mixes of TestSlowLab and TestSlowCampaign. TestLab runs the last one.
 var mixes = []mix{
-	{name: "kill -9 and restart", atOnce: 3, least: 50 * time.Millisecond, most: 2 * time.Second, weather: fair,
+	{name: "kill -9 and restart", maxFaults: 3, minDuration: 50 * time.Millisecond, maxDuration: 2 * time.Second, network: healthyNetwork,
 		draw: []func(*lab) fault{kill, kill, killTwice}},
-	{name: "cuts", atOnce: 2, least: 200 * time.Millisecond, most: 5 * time.Second, weather: fair,
+	{name: "cuts", maxFaults: 2, minDuration: 200 * time.Millisecond, maxDuration: 5 * time.Second, network: healthyNetwork,
 		draw: []func(*lab) fault{cut(CutReset), cut(CutBlackHole), cut(CutOneWay), cut(CutHalfOpen)}},
-	{name: "stop and continue", atOnce: 1, least: 200 * time.Millisecond, most: 8 * time.Second, weather: fair,
+	{name: "stop and continue", maxFaults: 1, minDuration: 200 * time.Millisecond, maxDuration: 8 * time.Second, network: healthyNetwork,
 		draw: []func(*lab) fault{stop}},
-	{name: "bad weather", atOnce: 3, least: 100 * time.Millisecond, most: 4 * time.Second, weather: rough,
-		draw: []func(*lab) fault{squeeze, lag, kill, killTwice, stop, cut(CutReset), cut(CutBlackHole), cut(CutOneWay), cut(CutHalfOpen)}},
-	{name: "power cuts and disk images", atOnce: 2, least: 100 * time.Millisecond, most: 3 * time.Second, weather: fair, disks: true,
+	{name: "bad weather", maxFaults: 3, minDuration: 100 * time.Millisecond, maxDuration: 4 * time.Second, network: degradedNetwork,
+		draw: []func(*lab) fault{throttle, lag, kill, killTwice, stop, cut(CutReset), cut(CutBlackHole), cut(CutOneWay), cut(CutHalfOpen)}},
+	{name: "power cuts and disk images", maxFaults: 2, minDuration: 100 * time.Millisecond, maxDuration: 3 * time.Second, network: healthyNetwork, disks: true,
 		draw: []func(*lab) fault{powerCut, powerCut, powerCut, powerCutEverywhere, oldImage, wipe}},
-	{name: "lost regions and orders", atOnce: 3, least: time.Second, most: 10 * time.Second, weather: fair, group: true, configure: soonHome,
+	{name: "lost regions and orders", maxFaults: 3, minDuration: time.Second, maxDuration: 10 * time.Second, network: healthyNetwork, group: true, configure: fastFailback,
 		draw: []func(*lab) fault{
 			loss("kill", (*Regions).Kill, (*Regions).Launch), loss("stop", (*Regions).Stop, (*Regions).Continue), loss("isolate", (*Regions).isolate, (*Regions).rejoin),
 			command("region drain REGION"), command("region drain REGION"), command("failover --from REGION"), command("failback REGION"),
 			command("region rebuild REGION"), command("region rebuild REGION --set-aside"), command("region remove REGION"), command("region remove REGION"), command("region add REGION"),
 			command("region drain REGION --dry-run"), command("failover --from REGION --dry-run"), command("group reset BILLING --to beginning --dry-run"),
 		}},
-	{name: "regions of several brokers", atOnce: 2, least: 100 * time.Millisecond, most: 8 * time.Second, weather: fair,
-		brokers: map[string]int{"us-east": 3, "eu-west": 2}, configure: slavesAreRead, draw: []func(*lab) fault{kill, kill, killTwice, stop}},
-	{name: "everything at once", atOnce: 3, least: 100 * time.Millisecond, most: 4 * time.Second, weather: rough, disks: true,
-		draw: []func(*lab) fault{kill, killTwice, stop, squeeze, lag, cut(CutReset), cut(CutBlackHole), cut(CutOneWay), cut(CutHalfOpen), powerCut, powerCut, powerCutEverywhere, oldImage, wipe}},
+	{name: "regions of several brokers", maxFaults: 2, minDuration: 100 * time.Millisecond, maxDuration: 8 * time.Second, network: healthyNetwork,
+		brokers: map[string]int{"us-east": 3, "eu-west": 2}, configure: enableSlaveReads, draw: []func(*lab) fault{kill, kill, killTwice, stop}},
+	{name: "everything at once", maxFaults: 3, minDuration: 100 * time.Millisecond, maxDuration: 4 * time.Second, network: degradedNetwork, disks: true,
+		draw: []func(*lab) fault{kill, killTwice, stop, throttle, lag, cut(CutReset), cut(CutBlackHole), cut(CutOneWay), cut(CutHalfOpen), powerCut, powerCut, powerCutEverywhere, oldImage, wipe}},
 }
 
-func fair(*lab) {}
+func healthyNetwork(*lab) {}
 
 // enableSlaveReads lets the checker read from slaves.
-func slavesAreRead(c *configs.Config) { c.Logs[0].SlaveReads = true }
+func enableSlaveReads(c *configs.Config) { c.Logs[0].SlaveReads = true }
 
 // degradedNetwork gives each path a random latency and fragments its traffic.
-func rough(l *lab) {
+func degradedNetwork(l *lab) {
 	for _, p := range l.pairs() {
 		l.regions.Delay(l.t, p[0], p[1], l.between(time.Millisecond, 40*time.Millisecond))
 		l.regions.Slice(l.t, p[0], p[1], 500+l.rng.IntN(3000))
@@ -101,7 +101,7 @@ func killTwice(l *lab) fault {
 }
 
 // throttle limits a path to less than the publish rate, so that replicas lag.
-func squeeze(l *lab) fault {
+func throttle(l *lab) fault {
 	pairs := l.pairs()
 	p, rate := pairs[l.rng.IntN(len(pairs))], 20_000+l.rng.IntN(100_000)
 	return fault{name: "squeeze", target: p[0] + " and " + p[1],

@@ -34,7 +34,7 @@ func openBucket(t *testing.T, region Region) (kv jetstream.KeyValue) {
 
 func currentKey() string { return time.Now().UTC().Truncate(keyLifetime).Format("key-150405") }
 
-func observation(e jetstream.KeyValueEntry) bucketRead {
+func newBucketRead(e jetstream.KeyValueEntry) bucketRead {
 	return bucketRead{key: e.Key(), value: string(e.Value()), revision: e.Revision(), at: time.Now()}
 }
 
@@ -46,7 +46,7 @@ func (w *featureWorkload) writeBucket(c *featureClient) {
 		defer cancel()
 		if e, err := c.bucket.Get(ctx, write.key); err == nil {
 			write.expected = e.Revision()
-			w.locked(func() { w.history.bucket.reads = append(w.history.bucket.reads, observation(e)) })
+			w.locked(func() { w.history.bucket.reads = append(w.history.bucket.reads, newBucketRead(e)) })
 		}
 	}
 	_ = w.sendWrite(c, write)
@@ -84,7 +84,7 @@ func (w *featureWorkload) watchBucket(c *featureClient) {
 	w.locked(func() { w.history.bucket.watches = append(w.history.bucket.watches, watch) })
 	for e := range watcher.Updates() {
 		if e != nil {
-			w.locked(func() { watch.updates = append(watch.updates, observation(e)) })
+			w.locked(func() { watch.updates = append(watch.updates, newBucketRead(e)) })
 		}
 	}
 	w.locked(func() { watch.closed = true })
@@ -116,7 +116,7 @@ func (c *featureClient) readBucket(ctx context.Context) (map[string]bucketRead, 
 		if e == nil { // marks the end of the existing keys
 			return content, nil
 		}
-		content[e.Key()] = observation(e)
+		content[e.Key()] = newBucketRead(e)
 	}
 	return nil, fmt.Errorf("the watcher ended after %d keys", len(content))
 }

@@ -22,7 +22,7 @@ func (l *lab) outages() []func(*lab) fault {
 	draw := []func(*lab) fault{killRegion, killRegion, freezeRegion, freezeRegion, killBehindPausedLink, wipeRegion, restoreRegion}
 	if len(l.pairs()) > 0 {
 		draw = append(draw, func(l *lab) fault {
-			draw := []func(*lab) fault{cut(CutReset), cut(CutBlackHole), cut(CutOneWay), cut(CutHalfOpen), lag, squeeze}
+			draw := []func(*lab) fault{cut(CutReset), cut(CutBlackHole), cut(CutOneWay), cut(CutHalfOpen), lag, throttle}
 			f := draw[l.rng.IntN(len(draw))](l)
 			f.affects = strings.Split(f.target, " and ")
 			return f
@@ -197,7 +197,7 @@ func wipeRegion(l *lab) fault {
 	return l.withLoss(fault{name: "wipe region", target: region, affects: []string{region}, alone: true,
 		begin: func() { l.wipeNodes(nodes) },
 		end: func() {
-			l.load.Harmed(region, time.Time{})
+			l.load.RecordDiskLoss(region, time.Time{})
 			l.restart(nodes)
 		}}, true)
 }
@@ -218,7 +218,7 @@ func restoreRegion(l *lab) fault {
 				args = append(args, "-c", l.regions.site(l.t, node).config)
 			}
 			l.mustSucceed(args...)
-			l.load.Harmed(region, time.Time{})
+			l.load.RecordDiskLoss(region, time.Time{})
 			l.restart(nodes)
 		}}, true)
 }
@@ -260,7 +260,7 @@ func pauseLink(l *lab) fault {
 	return fault{name: "link pause", target: link, affects: []string{from, to},
 		begin: func() { pause = l.startCommand("link pause " + link + " --for 2m") },
 		undo: func() {
-			pause.Wait(l.t, homePatience)
+			pause.Wait(l.t, failbackTimeout)
 			l.resumeLink(link)
 		}}
 }

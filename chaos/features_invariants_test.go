@@ -38,7 +38,7 @@ func (c call) String() string {
 	return text
 }
 
-func timeOfDay(t time.Time) string { return t.UTC().Format(clock) }
+func timeOfDay(t time.Time) string { return t.UTC().Format(timeLayout) }
 
 // interval is a period of time, including both ends.
 type interval struct{ from, to time.Time }

@@ -27,7 +27,7 @@ const featureMixName = "features"
 
 // featureMix returns the mix that tests delayed messages, transactions, buckets and groups. The seed selects its shape.
 func featureMix(seed uint64) mix {
-	m := mix{name: featureMixName, features: true, atOnce: 3, least: time.Second, most: 12 * time.Second, weather: fair, configure: configureFeatures}
+	m := mix{name: featureMixName, features: true, maxFaults: 3, minDuration: time.Second, maxDuration: 12 * time.Second, network: healthyNetwork, configure: configureFeatures}
 	if shape := shapes[seed%uint64(len(shapes))]; len(shape) > 0 {
 		m.brokers = shape
 	} else {
@@ -37,8 +37,8 @@ func featureMix(seed uint64) mix {
 }
 
 func configureFeatures(c *configs.Config) {
-	soonHome(c)
-	slavesAreRead(c)
+	fastFailback(c)
+	enableSlaveReads(c)
 	c.Logs = append(c.Logs, configs.Log{Name: featureLog, Topics: []geo.Topic{"shop.>"}, Later: time.Hour})
 }
 
@@ -50,7 +50,7 @@ var groupCommands = map[string]string{
 
 // startFeatures creates the groups and the bucket, and starts the feature workload.
 func (l *lab) startFeatures() {
-	joined(l.t, l.regions, l.names()...)
+	awaitJoined(l.t, l.regions, l.names()...)
 	l.bucketHome = l.anyBucketHome()
 	l.ensure(groupCommands[retryGroup])
 	l.ensure(groupCommands[orderedGroup])
@@ -84,14 +84,14 @@ func (l *lab) featureRound(m mix) {
 		optional(f.prepare)
 	}
 	description := strings.Join(names, ", ")
-	duration, delay := l.between(m.least, m.most), total+l.between(time.Second, 6*time.Second)
+	duration, delay := l.between(m.minDuration, m.maxDuration), total+l.between(time.Second, 6*time.Second)
 	region, healthyMajority := affectedRegion(faults, l.anyRegion())
 
 	var pending *pendingWork
 	if healthyMajority {
 		var err error
 		pending, err = l.features.leaveWork(region, delay)
-		l.fails(err)
+		l.recordError(err)
 	}
 	for i, f := range faults {
 		l.sleep(pauses[i])
@@ -113,7 +113,7 @@ func (l *lab) featureRound(m mix) {
 	for _, f := range faults {
 		optional(f.undo)
 	}
-	l.comeHome()
+	l.awaitFailback()
 	for _, link := range l.pausedLinks { // a region that was removed has refused the first attempt
 		l.ensure("link resume "+link, exitRefused)
 	}
@@ -143,7 +143,7 @@ func (l *lab) logf(format string, args ...any) {
 func (l *lab) drawFeatureFaults(m mix) (faults []fault) {
 	outages := l.outages()
 	taken := map[string]bool{}
-	for n := range 2 + l.rng.IntN(m.atOnce-1) {
+	for n := range 2 + l.rng.IntN(m.maxFaults-1) {
 		draw := operations
 		if n == 0 && l.rng.IntN(6) > 0 || l.rng.IntN(4) == 0 {
 			draw = outages
@@ -178,7 +178,7 @@ func affectedRegion(faults []fault, fallback string) (string, bool) {
 // startCommand runs a geomq command in the background. awaitFailback waits for it.
 func (l *lab) startCommand(line string) *geotest.Process {
 	p := geotest.Start(l.t, l.arguments(line)...)
-	l.orders = append(l.orders, p)
+	l.commands = append(l.commands, p)
 	return p
 }
 
@@ -192,7 +192,7 @@ const exitRefused = 5
 // ensure repeats a command until it succeeds, or exits with one of the other codes.
 func (l *lab) ensure(line string, otherCodes ...int) {
 	l.t.Helper()
-	geotest.Await(l.t, homePatience, func(context.Context) error {
+	geotest.Await(l.t, failbackTimeout, func(context.Context) error {
 		if out, code := geotest.Run(l.t, l.arguments(line)...); code != 0 && !slices.Contains(otherCodes, code) {
 			return fmt.Errorf("geomq %s exits with %d:\n%s", line, code, out)
 		}
@@ -217,10 +217,10 @@ func (l *lab) checkFeatures() {
 		return violated
 	})
 	if err != nil && !errors.Is(err, violated) {
-		l.fails(errors.Unwrap(err))
+		l.recordError(errors.Unwrap(err))
 	}
 	w.locked(func() {
-		l.fails(w.history.check())
+		l.recordError(w.history.check())
 		l.result.Outcomes = w.history.outcomes()
 		for _, p := range w.history.probes {
 			l.result.Resume = max(l.result.Resume, p.end.Sub(p.start).Seconds())

@@ -22,7 +22,7 @@ import (
 
 // TestSlowMigrationFromNATS runs the commands and server configuration in docs/from-nats.md: migrate a stream, abort,
 // migrate again, attach, cut over and roll back. The publisher stays connected to the old server.
-func TestSlowComingFromNATS(t *testing.T) {
+func TestSlowMigrationFromNATS(t *testing.T) {
 	t.Parallel()
 	guide, err := os.ReadFile("../docs/from-nats.md")
 	if err != nil {
@@ -37,7 +37,7 @@ func TestSlowComingFromNATS(t *testing.T) {
 		}
 		return found
 	}
-	leaf, listen, folder := geotest.FreePort(t), geotest.FreePort(t), t.TempDir()
+	leaf, listen, dir := geotest.FreePort(t), geotest.FreePort(t), t.TempDir()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) {
 		if c.Logs = append(c.Logs, configs.Log{Name: "SALES", Topics: []geo.Topic{"sales.>"}}); c.Region == "us-east" {
 			c.Listen.Leaf = leaf
@@ -54,10 +54,10 @@ func TestSlowComingFromNATS(t *testing.T) {
 	}
 	attached := regexp.MustCompile(`10\.0\.0\.\d:7422`).ReplaceAllString(quoted(`(?s)jetstream \{domain.*?\n\}`), leaf)
 	alone, _, _ := strings.Cut(attached, "\n")
-	file := filepath.Join(folder, "old.conf")
+	file := filepath.Join(dir, "old.conf")
 	configure := func(text string) {
 		t.Helper()
-		if err := os.WriteFile(file, fmt.Appendf(nil, "server_name: old\nlisten: %q\nstore_dir: %q\n%s\n", listen, folder, text), 0o600); err != nil {
+		if err := os.WriteFile(file, fmt.Appendf(nil, "server_name: old\nlisten: %q\nstore_dir: %q\n%s\n", listen, dir, text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -77,7 +77,7 @@ func TestSlowComingFromNATS(t *testing.T) {
 	if _, err := there.CreateStream(t.Context(), sales); err != nil {
 		t.Fatal(err)
 	}
-	sold := func(what, want string) {
+	publish := func(what, want string) {
 		t.Helper()
 		geotest.Await(t, time.Minute, func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -90,7 +90,7 @@ func TestSlowComingFromNATS(t *testing.T) {
 		})
 	}
 
-	sold("apples", "SALES/1")
+	publish("apples", "SALES/1")
 	geomq(`geomq log take SALES --from .* --dry-run`, "")
 	geomq(`geomq log take SALES --from .* --yes`, "")
 	geomq(`geomq log take SALES --abort`, " --yes")
@@ -105,14 +105,14 @@ func TestSlowComingFromNATS(t *testing.T) {
 		}
 		return nil
 	})
-	sold("pears", "SALES/2")
-	said := geomq(`geomq log take SALES --cut-over`, " --yes")
-	sold("plums", "SALES@us-east/3")
+	publish("pears", "SALES/2")
+	output := geomq(`geomq log take SALES --cut-over`, " --yes")
+	publish("plums", "SALES@us-east/3")
 	geotest.Await(t, time.Minute, func(ctx context.Context) error { return r.reaches(ctx, t, "eu-west", 3) })
 	verified(t, r)
 
-	if !strings.Contains(said, `stream edit SALES --subjects "sales.>"`) {
-		t.Errorf("the cut-over shows no way back:\n%s", said)
+	if !strings.Contains(output, `stream edit SALES --subjects "sales.>"`) {
+		t.Errorf("the cut-over shows no way back:\n%s", output)
 	}
 	old.Shutdown()
 	old.WaitForShutdown()
@@ -123,5 +123,5 @@ func TestSlowComingFromNATS(t *testing.T) {
 	if behind := geomq(`geomq sub SALES@us-east --from OFFSET --json`, " --count 1"); !strings.Contains(behind, "plums") {
 		t.Errorf("message after the cut-over: %s", behind)
 	}
-	sold("plums", "SALES/3")
+	publish("plums", "SALES/3")
 }

@@ -17,10 +17,10 @@ import (
 
 // A plain client behind a gateway with one seed node fails over when its region is killed, and fails back when the
 // region returns.
-func TestClientsOfALostRegionGoOnElsewhereAndComeHome(t *testing.T) {
+func TestGatewayClientFailsOverAndBack(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
-	c := behindAGateway(t, r, "us-east")
+	c := newGatewayClient(t, r, "us-east")
 	c.until(t, "us-east")
 	r.Kill(t, "us-east")
 	t.Logf("us-east was killed; eu-west acknowledged %s later", c.until(t, "eu-west"))
@@ -29,10 +29,10 @@ func TestClientsOfALostRegionGoOnElsewhereAndComeHome(t *testing.T) {
 }
 
 // gatewayClient is a plain NATS client with its own gateway.
-type traveller struct{ js jetstream.JetStream }
+type gatewayClient struct{ js jetstream.JetStream }
 
 // newGatewayClient connects a client through a new gateway in region.
-func behindAGateway(t *testing.T, r *Regions, region string) traveller {
+func newGatewayClient(t *testing.T, r *Regions, region string) gatewayClient {
 	t.Helper()
 	nc, err := nats.Connect("nats://"+startGateway(t, r, region), nats.MaxReconnects(-1))
 	if err != nil {
@@ -43,7 +43,7 @@ func behindAGateway(t *testing.T, r *Regions, region string) traveller {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return traveller{js}
+	return gatewayClient{js}
 }
 
 // startGateway runs a gateway in region with one seed node and a short failback delay. It returns the address once the
@@ -76,7 +76,7 @@ func configuredGateway(t *testing.T, r *Regions, region string, more ...string) 
 }
 
 // until publishes until region acknowledges a message, and returns the elapsed time.
-func (c traveller) until(t *testing.T, region string) time.Duration {
+func (c gatewayClient) until(t *testing.T, region string) time.Duration {
 	t.Helper()
 	began := time.Now()
 	geotest.Await(t, 60*time.Second, func(ctx context.Context) error {

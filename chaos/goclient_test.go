@@ -16,16 +16,16 @@ import (
 )
 
 // producerApp is a Go application that keeps publishing through a region failure.
-type shop struct {
-	name string
-	mu   sync.Mutex
-	made map[string]bool // acknowledged message IDs
-	away int             // messages stored by another region
+type producerApp struct {
+	name  string
+	mu    sync.Mutex
+	acked map[string]bool // acknowledged message IDs
+	away  int             // messages stored by another region
 }
 
 // produce publishes with four keys in turn until quit is closed. Every second message has an application-defined ID, as
 // clients in other languages use.
-func (s *shop) sell(ctx context.Context, url string, quit <-chan struct{}) error {
+func (s *producerApp) produce(ctx context.Context, url string, quit <-chan struct{}) error {
 	p, err := client.NewProducer(ctx, client.ProducerConfig{URL: url, AckTimeout: 2 * time.Second})
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func (s *shop) sell(ctx context.Context, url string, quit <-chan struct{}) error
 			return fmt.Errorf("message %d of %s: %w", n, s.name, err)
 		}
 		s.mu.Lock()
-		s.made[ack.MsgID] = true
+		s.acked[ack.MsgID] = true
 		if !strings.HasSuffix(ack.Stream, "@"+s.name) {
 			s.away++
 		}
@@ -55,14 +55,14 @@ func (s *shop) sell(ctx context.Context, url string, quit <-chan struct{}) error
 	}
 }
 
-func (s *shop) count() (made, away int) {
+func (s *producerApp) count() (acked, away int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.made), s.away
+	return len(s.acked), s.away
 }
 
 // consumerApp is a Go application that consumes the messages of all regions.
-type customer struct {
+type consumerApp struct {
 	name  string
 	mu    sync.Mutex
 	seen  map[string]bool
@@ -70,7 +70,7 @@ type customer struct {
 }
 
 // consume records duplicate and out-of-order messages.
-func (c *customer) consume(ctx context.Context, url string) error {
+func (c *consumerApp) consume(ctx context.Context, url string) error {
 	offsets, numbers := map[string]geo.Offset{}, map[string]int{}
 	return client.Consume(ctx, client.FollowConfig{URL: url, Log: Log}, func(r client.Received) error {
 		var key string
@@ -89,21 +89,21 @@ func (c *customer) consume(ctx context.Context, url string) error {
 	})
 }
 
-func (c *customer) count() int {
+func (c *consumerApp) count() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.seen)
 }
 
 // has returns an error unless exactly the published messages were received.
-func (c *customer) has(shops []*shop) error {
+func (c *consumerApp) has(producers []*producerApp) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := 0
-	for _, s := range shops {
+	for _, s := range producers {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		for id := range s.made {
+		for id := range s.acked {
 			if all++; !c.seen[id] {
 				return fmt.Errorf("I1: %s has %d messages, and %s of %s is missing", c.name, len(c.seen), id, s.name)
 			}
@@ -117,7 +117,7 @@ func (c *customer) has(shops []*shop) error {
 
 // us-east is killed and restarted while applications produce and consume in all regions. Each consumer receives each
 // message once, in order per origin and queue.
-func TestProgramsInGoThroughTheLossOfARegion(t *testing.T) {
+func TestGoClientsSurviveRegionFailure(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Configure: func(c *configs.Config) {
 		c.Logs[0].Queues, c.Logs[0].Key.Token = 2, 3
@@ -125,13 +125,13 @@ func TestProgramsInGoThroughTheLossOfARegion(t *testing.T) {
 	regions := r.All()
 	quit := make(chan struct{})
 	ended := make(chan error, 2*len(regions))
-	var shops []*shop
-	var customers []*customer
+	var producers []*producerApp
+	var consumers []*consumerApp
 	for i, at := range regions {
 		url := at.NATS + "," + regions[(i+1)%len(regions)].NATS
-		s, c := &shop{name: at.Name, made: map[string]bool{}}, &customer{name: "the consumer of " + at.Name, seen: map[string]bool{}}
-		shops, customers = append(shops, s), append(customers, c)
-		go func() { ended <- s.sell(t.Context(), url, quit) }()
+		s, c := &producerApp{name: at.Name, acked: map[string]bool{}}, &consumerApp{name: "the consumer of " + at.Name, seen: map[string]bool{}}
+		producers, consumers = append(producers, s), append(consumers, c)
+		go func() { ended <- s.produce(t.Context(), url, quit) }()
 		go func() {
 			if err := c.consume(t.Context(), url); t.Context().Err() == nil {
 				t.Errorf("%s has ended: %v", c.name, err)
@@ -147,31 +147,31 @@ func TestProgramsInGoThroughTheLossOfARegion(t *testing.T) {
 			return nil
 		})
 	}
-	made := func() int { n, _ := shops[0].count(); return n }
-	away := func() int { _, n := shops[0].count(); return n }
-	atLeast("were published in us-east", made, 250)
+	acked := func() int { n, _ := producers[0].count(); return n }
+	away := func() int { _, n := producers[0].count(); return n }
+	atLeast("were published in us-east", acked, 250)
 	r.Kill(t, "us-east")
 	atLeast("of us-east were stored in other regions", away, 150)
-	atLeast("have reached its consumer", customers[0].count, customers[0].count()+150)
+	atLeast("have reached its consumer", consumers[0].count, consumers[0].count()+150)
 	r.Restart(t, "us-east")
-	atLeast("were published by the producer of us-east", made, made()+150)
+	atLeast("were published by the producer of us-east", acked, acked()+150)
 	close(quit)
-	for range shops {
+	for range producers {
 		if err := <-ended; err != nil {
 			t.Fatal(err)
 		}
 	}
-	for _, c := range customers {
-		geotest.Await(t, time.Minute, func(context.Context) error { return c.has(shops) })
+	for _, c := range consumers {
+		geotest.Await(t, time.Minute, func(context.Context) error { return c.has(producers) })
 		if len(c.wrong) > 0 {
 			t.Errorf("I3: %s got %d messages twice or out of order, first %s", c.name, len(c.wrong), c.wrong[0])
 		}
 	}
-	t.Logf("%d messages, of which eu-west took %d in place of us-east", len(customers[0].seen), away())
+	t.Logf("%d messages, of which eu-west took %d in place of us-east", len(consumers[0].seen), away())
 }
 
 // Confirm reports the holders of a message with healthy links, during a partition, and after the origin is killed.
-func TestAProducerKnowsWhoHasItsMessage(t *testing.T) {
+func TestConfirmReportsHolders(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{})
 	regions := r.All()

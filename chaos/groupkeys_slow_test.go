@@ -21,13 +21,13 @@ import (
 // us-east stores hundreds of messages whose acknowledgements are lost, and is killed before replicating them. The
 // producer retries with the same IDs through its gateway, and eu-west stores them. After us-east returns, both copies
 // exist everywhere, but the group processes only one.
-func TestSlowGroupWorksOncePerKey(t *testing.T) {
+func TestSlowGroupDeduplicatesAcrossRegions(t *testing.T) {
 	r := StartRegions(t, Options{Configure: func(c *configs.Config) { c.Failover.HomeAfter = 5 * time.Second }})
-	l := startLabour(t, r, 30*time.Second)
+	l := startGroupWorkload(t, r, 30*time.Second)
 	away, home := l.regions[1:], l.regions[:1]
-	l.employ(t, away)
+	l.startMembersIn(t, away)
 	path := geotest.StartProxy(t, startGateway(t, r, home[0].Name))
-	p := startPersistent(t, path.Addr())
+	p := startRetryingProducer(t, path.Addr())
 	lost := stream(home[0].Name)
 	geotest.Await(t, 2*time.Minute, func(context.Context) error { // the log is assigned to a region that has members
 		if n := l.of(lost, away[0].Name, time.Time{}) + l.of(lost, away[1].Name, time.Time{}); n < 500 {
@@ -46,8 +46,8 @@ func TestSlowGroupWorksOncePerKey(t *testing.T) {
 	p.await(t, 500)
 	r.Restart(t, home[0].Name)
 	p.await(t, 500)
-	l.employ(t, home)
-	geotest.Await(t, 2*time.Minute, func(ctx context.Context) error { return l.atHome(ctx, l.regions...) })
+	l.startMembersIn(t, home)
+	geotest.Await(t, 2*time.Minute, func(ctx context.Context) error { return l.checkFailedBack(ctx, l.regions...) })
 	p.stop()
 
 	places := l.byKey(t)
@@ -59,20 +59,20 @@ func TestSlowGroupWorksOncePerKey(t *testing.T) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		copies, twice = 0, 0
-		for key, stand := range places {
+		for key, positions := range places {
 			var deliveries []delivery
-			for _, at := range stand {
+			for _, at := range positions {
 				deliveries = append(deliveries, l.done[at]...)
 			}
 			if len(deliveries) == 0 {
-				return fmt.Errorf("I6: %s was never processed; it is stored at %v", key, stand)
+				return fmt.Errorf("I6: %s was never processed; it is stored at %v", key, positions)
 			}
-			if len(stand) > 1 {
+			if len(positions) > 1 {
 				copies++
 			}
 			if len(deliveries) > 1 {
 				twice++
-				t.Logf("%s at %v was processed twice: %+v", key, stand, deliveries)
+				t.Logf("%s at %v was processed twice: %+v", key, positions, deliveries)
 			}
 		}
 		return nil
@@ -91,24 +91,24 @@ func TestSlowGroupWorksOncePerKey(t *testing.T) {
 }
 
 // byKey returns the positions of each message. Publishing must have ended.
-func (l *labour) byKey(t *testing.T) map[string][]place {
+func (l *groupWorkload) byKey(t *testing.T) map[string][]position {
 	t.Helper()
-	places := map[string][]place{}
+	places := map[string][]position{}
 	for _, region := range l.regions {
 		log := stream(region.Name)
-		holding, err := NewHistory().holdPatiently(t.Context(), region, log)
+		holding, err := NewHistory().holdWithRetry(t.Context(), region, log)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, e := range holding.Entries {
-			places[e.Key] = append(places[e.Key], place{log, e.Offset})
+			places[e.Key] = append(places[e.Key], position{log, e.Offset})
 		}
 	}
 	return places
 }
 
 // retryingProducer publishes 200 messages per second, and retries each with the same ID until it is acknowledged.
-type persistent struct {
+type retryingProducer struct {
 	js     jetstream.JetStream
 	ending context.CancelFunc
 	tries  sync.WaitGroup
@@ -117,7 +117,7 @@ type persistent struct {
 	acked int
 }
 
-func startPersistent(t *testing.T, address string) *persistent {
+func startRetryingProducer(t *testing.T, address string) *retryingProducer {
 	t.Helper()
 	nc, err := nats.Connect("nats://"+address, nats.MaxReconnects(-1), nats.ReconnectWait(100*time.Millisecond), nats.ReconnectBufSize(-1))
 	if err != nil {
@@ -129,7 +129,7 @@ func startPersistent(t *testing.T, address string) *persistent {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	p := &persistent{js: js, ending: cancel}
+	p := &retryingProducer{js: js, ending: cancel}
 	p.tries.Go(func() {
 		ticker := time.NewTicker(5 * time.Millisecond)
 		defer ticker.Stop()
@@ -141,7 +141,7 @@ func startPersistent(t *testing.T, address string) *persistent {
 	return p
 }
 
-func (p *persistent) publish(ctx context.Context, id string) {
+func (p *retryingProducer) publish(ctx context.Context, id string) {
 	for ctx.Err() == nil {
 		trying, cancel := context.WithTimeout(ctx, 3*time.Second)
 		_, err := p.js.Publish(trying, strings.Replace(Topic, ">", "retried", 1), []byte(id), jetstream.WithMsgID(id), jetstream.WithRetryAttempts(0))
@@ -160,7 +160,7 @@ func (p *persistent) publish(ctx context.Context, id string) {
 }
 
 // await waits until so many more messages are acknowledged.
-func (p *persistent) await(t *testing.T, more int) {
+func (p *retryingProducer) await(t *testing.T, more int) {
 	t.Helper()
 	count := func() int {
 		p.mu.Lock()
@@ -177,7 +177,7 @@ func (p *persistent) await(t *testing.T, more int) {
 }
 
 // stop waits until all messages are acknowledged.
-func (p *persistent) stop() {
+func (p *retryingProducer) stop() {
 	p.ending()
 	p.tries.Wait()
 }

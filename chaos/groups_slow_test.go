@@ -16,42 +16,42 @@ import (
 )
 
 // maxTakeoverTime is how long a failed region's backlog may stay unprocessed.
-const takenWithin = 10 * time.Second
+const maxTakeoverTime = 10 * time.Second
 
 // regionLoss describes how a region fails and recovers while a group is consuming.
 type regionLoss struct {
-	options    Options
-	hire       func(*labour, *testing.T, *Regions)
-	lose, back func(*Regions, testing.TB, string)
+	options      Options
+	startMembers func(*groupWorkload, *testing.T, *Regions)
+	lose, back   func(*Regions, testing.TB, string)
 	// partitioned is set if the region's members keep processing the same messages as those of the failover region.
-	apart bool
+	partitioned bool
 }
 
 // us-east is killed under load, with members in every region. Its assignment fails over and back. No message is
 // skipped, and duplicates are limited to messages that were in flight or acknowledged in the last second.
-func TestSlowGroupWithoutARegion(t *testing.T) {
-	groupWithoutARegion(t, regionLoss{hire: (*labour).hire, lose: (*Regions).Kill, back: (*Regions).Restart})
+func TestSlowGroupFailover(t *testing.T) {
+	groupWithRegionDown(t, regionLoss{startMembers: (*groupWorkload).startMembers, lose: (*Regions).Kill, back: (*Regions).Restart})
 }
 
 // The same with client.Work behind gateways. Duplicates are limited to messages processed in the last second, and those
 // in progress when a member's connection moves.
-func TestSlowMembersInGoWithoutARegion(t *testing.T) {
-	groupWithoutARegion(t, regionLoss{hire: (*labour).hireInGo, lose: (*Regions).Kill, back: (*Regions).Restart})
+func TestSlowGroupFailoverWithGoClient(t *testing.T) {
+	groupWithRegionDown(t, regionLoss{startMembers: (*groupWorkload).startGoMembers, lose: (*Regions).Kill, back: (*Regions).Restart})
 }
 
 // startGoMembers runs client.Work in each region, behind a gateway.
-func (l *labour) hireInGo(t *testing.T, r *Regions) {
+func (l *groupWorkload) startGoMembers(t *testing.T, r *Regions) {
 	t.Helper()
-	const atOnce = 4
-	l.exact, l.pending = true, 2*atOnce // in progress at failover and at failback
+	const concurrency = 4
+	l.exact, l.pending = true, 2*concurrency // in progress at failover and at failback
 	for _, at := range l.regions {
 		l.watch(t, at)
-		cfg := client.WorkConfig{URL: startGateway(t, r, at.Name), Group: l.group, AtOnce: atOnce}
+		cfg := client.WorkConfig{URL: startGateway(t, r, at.Name), Group: l.group, AtOnce: concurrency}
 		go func() {
 			err := client.Work(t.Context(), cfg, func(_ context.Context, e client.Received) error {
 				began := time.Now()
-				l.toil()
-				l.note(place{e.Stream, uint64(e.Offset)}, delivery{region: at.Name, began: began})
+				l.simulateWork()
+				l.record(position{e.Stream, uint64(e.Offset)}, delivery{region: at.Name, began: began})
 				return nil
 			})
 			if t.Context().Err() == nil {
@@ -62,13 +62,13 @@ func (l *labour) hireInGo(t *testing.T, r *Regions) {
 }
 
 // watch records the acknowledgements that reach a region's broker, because client.Work does not report them.
-func (l *labour) watch(t *testing.T, at Region) {
+func (l *groupWorkload) watch(t *testing.T, at Region) {
 	t.Helper()
 	nc := connect(t, at).Conn()
 	_, err := nc.Subscribe("$JS.ACK.>", func(m *nats.Msg) {
 		m.Reply = m.Subject // Metadata parses the reply subject
 		if about, err := m.Metadata(); err == nil && about.Consumer == l.group && string(m.Data) == "+ACK" {
-			l.acked(place{about.Stream, about.Sequence.Stream})
+			l.acked(position{about.Stream, about.Sequence.Stream})
 		}
 	})
 	if err == nil {
@@ -80,7 +80,7 @@ func (l *labour) watch(t *testing.T, at Region) {
 }
 
 // acked marks the latest delivery of a message as acknowledged.
-func (l *labour) acked(at place) {
+func (l *groupWorkload) acked(at position) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if deliveries := l.done[at]; len(deliveries) > 0 && deliveries[len(deliveries)-1].acked.IsZero() {
@@ -89,7 +89,7 @@ func (l *labour) acked(at place) {
 }
 
 // ackedCount returns the number of messages with a confirmed acknowledgement.
-func (l *labour) ackedCount() (n int) {
+func (l *groupWorkload) ackedCount() (n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, deliveries := range l.done {
@@ -103,41 +103,41 @@ func (l *labour) ackedCount() (n int) {
 // us-east is partitioned, and both its members and those of the failover region keep consuming. Duplicates are counted
 // and no message is skipped. Messages acknowledged more than a second before the partition, or after the failback, are
 // delivered once.
-func TestSlowGroupWithARegionCutOff(t *testing.T) {
-	groupWithoutARegion(t, regionLoss{
-		options: Options{CutGossip: true}, hire: (*labour).hire, lose: (*Regions).isolate, back: (*Regions).rejoin, apart: true,
+func TestSlowGroupFailoverDuringPartition(t *testing.T) {
+	groupWithRegionDown(t, regionLoss{
+		options: Options{CutGossip: true}, startMembers: (*groupWorkload).startMembers, lose: (*Regions).isolate, back: (*Regions).rejoin, partitioned: true,
 	})
 }
 
 // groupWithRegionDown fails and recovers us-east while a group is consuming.
-func groupWithoutARegion(t *testing.T, how regionLoss) {
+func groupWithRegionDown(t *testing.T, how regionLoss) {
 	r := StartRegions(t, how.options)
-	l := boundedLabour(t, r, 30*time.Second, 200)
-	how.hire(l, t, r)
+	l := boundedGroupWorkload(t, r, 30*time.Second, 200)
+	how.startMembers(l, t, r)
 	w := StartWorkload(t, r, 300, 1)
 	region := l.regions[0]
 	lost := stream(region.Name)
 	l.await(t, 1500, region.Name, time.Time{})
-	l.fallBehind(t, region.Name, 500)
+	l.buildBacklog(t, region.Name, 500)
 	killed := time.Now()
 	how.lose(r, t, region.Name)
-	l.takes.Store(0)
-	may := spell{from: killed.Add(-known), to: time.Now()}
-	taken := l.taken(t, region.Name, killed)
-	if taken > takenWithin {
+	l.processingTime.Store(0)
+	window := outage{from: killed.Add(-ackSyncDelay), to: time.Now()}
+	taken := l.awaitTakeover(t, region.Name, killed)
+	if taken > maxTakeoverTime {
 		t.Errorf("the takeover took %s", taken)
 	}
 	geotest.Await(t, 10*time.Second, func(ctx context.Context) error { return l.idle(ctx, lost) })
 	elsewhere := l.of(lost, l.regions[1].Name, killed) + l.of(lost, l.regions[2].Name, killed)
 	returned := time.Now()
 	how.back(r, t, region.Name)
-	geotest.Await(t, 2*time.Minute, func(ctx context.Context) error { return l.atHome(ctx, region) })
+	geotest.Await(t, 2*time.Minute, func(ctx context.Context) error { return l.checkFailedBack(ctx, region) })
 	home := time.Since(returned)
-	if how.apart {
-		may.to = time.Now()
+	if how.partitioned {
+		window.to = time.Now()
 	}
 	l.await(t, 500, region.Name, time.Now())
-	settled(t, r, w)
+	checkConverged(t, r, w)
 	entries, twice, err := l.account(t.Context(), time.Minute)
 	if err != nil {
 		t.Error(err)
@@ -145,7 +145,7 @@ func groupWithoutARegion(t *testing.T, how regionLoss) {
 	if n := l.ackedCount(); n < entries*9/10 {
 		t.Errorf("of %d messages only %d have a confirmed acknowledgement, too few to test", entries, n)
 	}
-	if err := l.repeated(twice, []spell{may}); err != nil {
+	if err := l.checkRedeliveries(twice, []outage{window}); err != nil {
 		t.Errorf("%v\n(us-east was lost from %s to %s)", err, killed, returned)
 	}
 	t.Logf("%d messages; takeover after %s, %d processed elsewhere, failback %s after the restart; %d processed twice, none skipped",
@@ -153,7 +153,7 @@ func groupWithoutARegion(t *testing.T, how regionLoss) {
 }
 
 // await waits until a region has processed want of its own messages since the given time.
-func (l *labour) await(t *testing.T, want int, region string, since time.Time) {
+func (l *groupWorkload) await(t *testing.T, want int, region string, since time.Time) {
 	t.Helper()
 	geotest.Await(t, 30*time.Second, func(context.Context) error {
 		if n := l.of(stream(region), region, since); n < want {
@@ -169,7 +169,7 @@ func TestSlowGroupThroughFaults(t *testing.T) {
 	seed := geotest.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	r := StartRegions(t, Options{CutGossip: true})
-	l := atWork(t, r)
+	l := runningGroup(t, r)
 	w := StartWorkload(t, r, 100, seed)
 	faults := []struct {
 		name       string
@@ -179,19 +179,19 @@ func TestSlowGroupThroughFaults(t *testing.T) {
 		{"stopped", (*Regions).Stop, (*Regions).Continue},
 		{"cut off", (*Regions).isolate, (*Regions).rejoin},
 	}
-	var away []spell
+	var away []outage
 	for range 8 {
 		hit, fault := l.regions[rng.IntN(len(l.regions))].Name, faults[rng.IntN(len(faults))]
 		lasts := time.Duration(1+rng.IntN(15)) * time.Second
 		t.Logf("%s is %s for %s", hit, fault.name, lasts)
-		lost := justNow()
+		lost := outageNow()
 		fault.lose(r, t, hit)
 		after(t, lasts)
 		fault.back(r, t, hit)
-		lost.to = time.Now().Add(lately) // a partitioned region keeps processing too
+		lost.to = time.Now().Add(ackLossWindow) // a partitioned region keeps processing too
 		away = append(away, lost)
 		after(t, time.Duration(rng.IntN(12))*time.Second)
 	}
-	settled(t, r, w)
-	l.judge(t, away...)
+	checkConverged(t, r, w)
+	l.check(t, away...)
 }

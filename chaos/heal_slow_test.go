@@ -12,7 +12,7 @@ import (
 
 // A link moves data within a second after a partition of ten seconds heals, with or without a reset. The test allows
 // another half second, which is only enough if no other test runs.
-func TestSlowLabLinksAreBackAfterTheHeal(t *testing.T) {
+func TestSlowLabLinksResumeAfterHeal(t *testing.T) {
 	const (
 		cutFor = 10 * time.Second
 		limit  = 1500 * time.Millisecond
@@ -21,7 +21,7 @@ func TestSlowLabLinksAreBackAfterTheHeal(t *testing.T) {
 		t.Run(string(how), func(t *testing.T) {
 			r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
 			load := StartWorkload(t, r, 200, geotest.Seed(t))
-			geotest.Await(t, healPatience, func(ctx context.Context) error {
+			geotest.Await(t, convergeTimeout, func(ctx context.Context) error {
 				return load.Reached(ctx, map[string]uint64{"us-east": 100, "eu-west": 100})
 			})
 			r.Cut(t, "us-east", "eu-west", how)
@@ -36,18 +36,18 @@ func TestSlowLabLinksAreBackAfterTheHeal(t *testing.T) {
 			}
 			began := time.Now()
 			r.Heal(t, "us-east", "eu-west")
-			geotest.Await(t, healPatience, func(ctx context.Context) error { return load.Reached(ctx, next) })
+			geotest.Await(t, convergeTimeout, func(ctx context.Context) error { return load.Reached(ctx, next) })
 			took := time.Since(began)
 			t.Logf("after a %s of %s both links moved data %s after the heal", how, cutFor, took.Round(time.Millisecond))
 			if took > limit {
 				t.Errorf("the links moved data only %s after the heal; they should within 1s", took)
 			}
-			load.Finish(t, healPatience)
+			load.Finish(t, convergeTimeout)
 			ends, err := load.Ends(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
-			geotest.Await(t, healPatience, func(ctx context.Context) error { return load.Reached(ctx, ends) })
+			geotest.Await(t, convergeTimeout, func(ctx context.Context) error { return load.Reached(ctx, ends) })
 			if err := load.Check(t.Context()); err != nil {
 				t.Error(err)
 			}

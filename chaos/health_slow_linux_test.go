@@ -15,11 +15,11 @@ import (
 )
 
 // awaitFailoverReason waits until us-east has failed over to eu-west, and checks the reason.
-func (r *Regions) awaitFailover(t *testing.T, reason string) {
+func (r *Regions) awaitFailoverReason(t *testing.T, reason string) {
 	t.Helper()
 	began := time.Now()
-	r.AwaitStanding(t, 45*time.Second, "us-east", "eu-west", "eu-west", "ap-south")
-	s, err := r.Standing(t.Context(), "eu-west", "us-east")
+	r.AwaitFailover(t, 45*time.Second, "us-east", "eu-west", "eu-west", "ap-south")
+	s, err := r.RegionStatus(t.Context(), "eu-west", "us-east")
 	if err != nil || s.State != states.Down || !strings.Contains(s.Reason, reason) {
 		t.Fatalf("%s, %v; want the reason %q", s, err, reason)
 	}
@@ -28,8 +28,8 @@ func (r *Regions) awaitFailover(t *testing.T, reason string) {
 
 func TestSlowRegionFailsOverOnlyWithoutQuorum(t *testing.T) {
 	t.Parallel()
-	r := StartRegions(t, Options{Brokers: map[string]int{"us-east": 3}, Configure: soonHome})
-	joined(t, r, "us-east", "eu-west", "ap-south")
+	r := StartRegions(t, Options{Brokers: map[string]int{"us-east": 3}, Configure: fastFailback})
+	awaitJoined(t, r, "us-east", "eu-west", "ap-south")
 	nodes := r.Nodes("us-east")
 	for _, node := range nodes {
 		r.Kill(t, node)
@@ -38,14 +38,14 @@ func TestSlowRegionFailsOverOnlyWithoutQuorum(t *testing.T) {
 	}
 	r.Stop(t, nodes[0])
 	time.Sleep(15 * time.Second) // longer than a failover takes
-	if s, err := r.Standing(t.Context(), "eu-west", "us-east"); err != nil || s.Term != 0 {
+	if s, err := r.RegionStatus(t.Context(), "eu-west", "us-east"); err != nil || s.Term != 0 {
 		t.Fatalf("failover although two brokers were running: %s, %v", s, err)
 	}
 	r.Stop(t, nodes[1])
-	r.awaitFailover(t, "no quorum")
+	r.awaitFailoverReason(t, "no quorum")
 	r.Continue(t, nodes[0])
 	r.Continue(t, nodes[1])
-	r.AwaitStanding(t, time.Minute, "us-east", "us-east", "eu-west", "ap-south")
+	r.AwaitFailover(t, time.Minute, "us-east", "us-east", "eu-west", "ap-south")
 }
 
 // limitFileSize makes a node's writes fail beyond that position of any file.
@@ -64,8 +64,8 @@ func (r *Regions) limitFileSize(t *testing.T, node string, size uint64) {
 
 func TestSlowRegionWithFailedDiskFailsOver(t *testing.T) {
 	t.Parallel()
-	r := StartRegions(t, Options{Configure: soonHome})
-	joined(t, r, "us-east", "eu-west", "ap-south")
+	r := StartRegions(t, Options{Configure: fastFailback})
+	awaitJoined(t, r, "us-east", "eu-west", "ap-south")
 	nc, err := nats.Connect(r.site(t, "us-east").NATS)
 	if err != nil {
 		t.Fatal(err)
@@ -75,7 +75,7 @@ func TestSlowRegionWithFailedDiskFailsOver(t *testing.T) {
 	if err := nc.Publish("orders.created", nil); err != nil {
 		t.Fatal(err)
 	}
-	r.awaitFailover(t, "has failed")
+	r.awaitFailoverReason(t, "has failed")
 	r.limitFileSize(t, "us-east", 1<<62)
-	r.AwaitStanding(t, time.Minute, "us-east", "us-east", "eu-west", "ap-south")
+	r.AwaitFailover(t, time.Minute, "us-east", "us-east", "eu-west", "ap-south")
 }

@@ -22,29 +22,29 @@ type History struct {
 	Origin string
 
 	mu      sync.Mutex
-	acked   map[string]uint64 // key → offset
-	sent    map[string]bool   // keys that were published, acknowledged or not
-	seen    map[uint64]sight  // first observation of each offset in any region
-	shown   map[string]*witness
+	acked   map[string]uint64      // key → offset
+	sent    map[string]bool        // keys that were published, acknowledged or not
+	seen    map[uint64]observation // first observation of each offset in any region
+	shown   map[string]*observer
 	reading map[string]int // number of readers by region
 	broken  []string
 }
 
 // observation is an entry that was read in a region at some time.
-type sight struct {
+type observation struct {
 	what   Seen
 	region string
 	at     time.Time
 }
 
-func (s sight) String() string { return s.region + " showed at " + s.at.UTC().Format(clock) }
+func (s observation) String() string { return s.region + " showed at " + s.at.UTC().Format(timeLayout) }
 
 // timeLayout matches the timestamps in node logs.
-const clock = "15:04:05.000"
+const timeLayout = "15:04:05.000"
 
 // NewHistory returns an empty History.
 func NewHistory() *History {
-	return &History{acked: make(map[string]uint64), sent: make(map[string]bool), seen: make(map[uint64]sight), shown: make(map[string]*witness), reading: make(map[string]int)}
+	return &History{acked: make(map[string]uint64), sent: make(map[string]bool), seen: make(map[uint64]observation), shown: make(map[string]*observer), reading: make(map[string]int)}
 }
 
 // Sent records that the message with key is about to be published. After the first call, a key that was never sent is a
@@ -63,15 +63,15 @@ func (h *History) Acked(key string, offset uint64) {
 		h.broken = append(h.broken, fmt.Sprintf("I2: key %s was acknowledged at offset %d and at %d", key, before, offset))
 	}
 	h.acked[key] = offset
-	h.witness(h.Origin).saw(geo.Offset(offset), time.Now())
+	h.observer(h.Origin).saw(geo.Offset(offset), time.Now())
 }
 
 // Saw records that a region returned an entry at offset.
 func (h *History) Saw(region string, offset uint64, what Seen) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	now := sight{what, region, time.Now()}
-	h.witness(region).saw(geo.Offset(offset), now.at)
+	now := observation{what, region, time.Now()}
+	h.observer(region).saw(geo.Offset(offset), now.at)
 	before, ok := h.seen[offset]
 	if !ok {
 		h.seen[offset] = now

@@ -67,11 +67,11 @@ func (h *History) name(id string) string {
 
 // Hold reads a region's whole copy of stream as a plain NATS client.
 func (h *History) Hold(ctx context.Context, region Region, stream string) (Holding, error) {
-	return h.holdWhole(ctx, region, stream, 0)
+	return h.holdAtLeast(ctx, region, stream, 0)
 }
 
 // holdAtLeast is like Hold, but fails without reading if the stream has fewer than n entries. This makes polling cheap.
-func (h *History) holdWhole(ctx context.Context, region Region, stream string, n int) (Holding, error) {
+func (h *History) holdAtLeast(ctx context.Context, region Region, stream string, n int) (Holding, error) {
 	holding := Holding{Region: region.Name}
 	nc, err := nats.Connect(region.NATS, region.trust)
 	if err != nil {
@@ -104,7 +104,7 @@ func (h *History) holdWhole(ctx context.Context, region Region, stream string, n
 }
 
 // holdWithRetry retries Hold until the region responds. A missing stream counts as empty.
-func (h *History) holdPatiently(ctx context.Context, region Region, stream string) (Holding, error) {
+func (h *History) holdWithRetry(ctx context.Context, region Region, stream string) (Holding, error) {
 	holding := Holding{Region: region.Name}
 	err := children.Until(ctx, time.Minute, func(ctx context.Context) (err error) {
 		trying, cancel := context.WithTimeout(ctx, 10*time.Second)

@@ -14,11 +14,11 @@ import (
 
 // relayTimeout is how soon replication resumes through another region after a cut, plus half a second for a busy
 // machine.
-const relayWithin = 5*time.Second + 500*time.Millisecond
+const relayTimeout = 5*time.Second + 500*time.Millisecond
 
 // The path between us-east and ap-south is cut, while eu-west reaches both. ap-south replicates us-east's log through
 // eu-west, and returns to the origin after the heal.
-func TestSlowARelayStandsInForACutPath(t *testing.T) {
+func TestSlowReplicationIsRelayedAroundCut(t *testing.T) {
 	t.Parallel()
 	for _, how := range []Cut{CutReset, CutBlackHole} {
 		t.Run(string(how), func(t *testing.T) {
@@ -35,7 +35,7 @@ func TestSlowARelayStandsInForACutPath(t *testing.T) {
 				reached(t, load, sink, origin, ends[origin]+1) // published after the cut
 				took := time.Since(began)
 				t.Logf("%s received %s's log through eu-west %s after the cut", sink, origin, took.Round(time.Millisecond))
-				if took > relayWithin {
+				if took > relayTimeout {
 					t.Errorf("%s received nothing of %s's log for %s after the cut; it should within 5s", sink, origin, took)
 				}
 				r.AwaitLink(t, 5*time.Second, sink, origin, "from eu-west", func(l admin.Link) bool { return l.From == "eu-west" })
@@ -46,13 +46,13 @@ func TestSlowARelayStandsInForACutPath(t *testing.T) {
 					return string(l.From) == origin && l.State == admin.LinkStreaming
 				})
 			}
-			settled(t, r, load)
+			checkConverged(t, r, load)
 		})
 	}
 }
 
 // The replicas of a dead origin converge without it, whichever of them is ahead.
-func TestSlowReplicasOfADeadOriginBecomeEqual(t *testing.T) {
+func TestSlowReplicasConvergeWithoutOrigin(t *testing.T) {
 	t.Parallel()
 	for _, behind := range []string{"eu-west", "ap-south"} {
 		t.Run(behind+" is behind", func(t *testing.T) {
@@ -64,18 +64,18 @@ func TestSlowReplicasOfADeadOriginBecomeEqual(t *testing.T) {
 			r.Cut(t, ahead, behind, CutReset)
 			reached(t, load, ahead, "us-east", 1500)
 			r.Kill(t, "us-east")
-			end := standsStill(t, load, ahead, "us-east")
+			end := awaitStableEnd(t, load, ahead, "us-east")
 			r.Heal(t, "us-east", behind)
 			r.Heal(t, ahead, behind)
 			reached(t, load, behind, "us-east", end)
 			r.Restart(t, "us-east")
-			settled(t, r, load)
+			checkConverged(t, r, load)
 		})
 	}
 }
 
 // awaitStableEnd waits until a region's replica stops growing, and returns its last offset.
-func standsStill(t *testing.T, load *Workload, region, origin string) uint64 {
+func awaitStableEnd(t *testing.T, load *Workload, region, origin string) uint64 {
 	t.Helper()
 	var last uint64
 	var since time.Time

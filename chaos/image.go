@@ -13,8 +13,8 @@ import (
 // Image is a point-in-time copy of a region's data directory, like a disk snapshot.
 type Image struct {
 	// Taken is the time of the copy.
-	Taken  time.Time
-	folder string
+	Taken time.Time
+	dir   string
 }
 
 // Image copies a region's data directory. A running region is paused (SIGSTOP) to make the copy consistent.
@@ -26,8 +26,8 @@ func (r *Regions) Image(t testing.TB, region string) *Image {
 		defer s.process.Resume()
 		awaitHalt(t, s.process.Cmd.Process.Pid)
 	}
-	i := &Image{Taken: time.Now(), folder: filepath.Join(t.TempDir(), "image")}
-	if err := os.CopyFS(i.folder, os.DirFS(s.data)); err != nil {
+	i := &Image{Taken: time.Now(), dir: filepath.Join(t.TempDir(), "image")}
+	if err := os.CopyFS(i.dir, os.DirFS(s.data)); err != nil {
 		t.Fatal(err)
 	}
 	return i
@@ -38,7 +38,7 @@ func (r *Regions) Image(t testing.TB, region string) *Image {
 func (r *Regions) PutBack(t testing.TB, region string, i *Image) {
 	t.Helper()
 	r.Wipe(t, region)
-	if err := os.CopyFS(r.site(t, region).data, os.DirFS(i.folder)); err != nil {
+	if err := os.CopyFS(r.site(t, region).data, os.DirFS(i.dir)); err != nil {
 		t.Fatal(err)
 	}
 }

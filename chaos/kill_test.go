@@ -64,7 +64,7 @@ func TestKill(t *testing.T) {
 	var holdings []Holding
 	for _, r := range d.Regions {
 		geotest.Await(t, 30*time.Second, func(ctx context.Context) error {
-			holding, err := h.holdWhole(ctx, r, "ORDERS@us-east", events)
+			holding, err := h.holdAtLeast(ctx, r, "ORDERS@us-east", events)
 			if err == nil && len(holding.Entries) < events {
 				err = fmt.Errorf("%s holds %d of %d", r.Name, len(holding.Entries), events)
 			}
@@ -77,7 +77,7 @@ func TestKill(t *testing.T) {
 	if got := h.AckCount(); got != events {
 		t.Errorf("%d events were acknowledged, want %d", got, events)
 	}
-	if err := h.Check(holdings, placeOf); err != nil {
+	if err := h.Check(holdings, positionOf); err != nil {
 		t.Error(err)
 	}
 	t.Logf("%d kills, %d events acknowledged, %d offsets watched in %d regions", kills, h.AckCount(), h.SeenCount(), len(holdings))

@@ -18,21 +18,21 @@ import (
 
 // failbackTimeout is how long regions may take to fail back after the last heal. It covers log convergence and the
 // backoff after repeated failures.
-const homePatience = 2 * time.Minute
+const failbackTimeout = 2 * time.Minute
 
 // ackLossWindow is the maximum age of an acknowledgement that is lost with its region. It exceeds ackSyncDelay to allow
 // for busy machines.
-const lately = 3 * known
+const ackLossWindow = 3 * ackSyncDelay
 
 // outage is a period whose acknowledged messages a group may redeliver.
-type spell struct{ from, to time.Time }
+type outage struct{ from, to time.Time }
 
 // startGroup starts a consumer group that runs through the faults. It first waits for all regions to join, because none
 // can be declared down before that.
 func (l *lab) startGroup() {
-	joined(l.t, l.regions, l.names()...)
-	l.labour = boundedLabour(l.t, l.regions, 5*time.Second, 200)
-	l.labour.employOnPlainName(l.t)
+	awaitJoined(l.t, l.regions, l.names()...)
+	l.groupLoad = boundedGroupWorkload(l.t, l.regions, 5*time.Second, 200)
+	l.groupLoad.startMembersOnPlainName(l.t)
 }
 
 func (l *lab) names() (names []string) {
@@ -43,7 +43,7 @@ func (l *lab) names() (names []string) {
 }
 
 // fastFailback shortens the failback delay, so that a run has more rounds.
-func soonHome(c *configs.Config) { c.Failover.HomeAfter = time.Second }
+func fastFailback(c *configs.Config) { c.Failover.HomeAfter = time.Second }
 
 // loss returns a fault that fails a whole region.
 func loss(name string, lose, back func(*Regions, testing.TB, string)) func(*lab) fault {
@@ -52,7 +52,7 @@ func loss(name string, lose, back func(*Regions, testing.TB, string)) func(*lab)
 		return fault{name: name, target: region,
 			begin: func() {
 				if n := len(l.away); n == 0 || !l.away[n-1].to.IsZero() {
-					l.away = append(l.away, spell{from: time.Now().Add(-lately)})
+					l.away = append(l.away, outage{from: time.Now().Add(-ackLossWindow)})
 				}
 				lose(l.regions, l.t, region)
 			},
@@ -71,35 +71,35 @@ func command(line string) func(*lab) fault {
 				if !strings.Contains(line, "--dry-run") {
 					args = append(args, "--yes")
 				}
-				l.orders = append(l.orders, geotest.Start(l.t, args...))
+				l.commands = append(l.commands, geotest.Start(l.t, args...))
 			}}
 	}
 }
 
 // awaitFailback waits until all commands have exited and every region has failed back. It fails back drained regions
 // and adds removed ones.
-func (l *lab) comeHome() {
+func (l *lab) awaitFailback() {
 	l.t.Helper()
-	for _, p := range l.orders {
-		p.Wait(l.t, homePatience)
+	for _, p := range l.commands {
+		p.Wait(l.t, failbackTimeout)
 		l.logf("geomq %s exited with %d%s", strings.Join(p.Cmd.Args[1:slices.Index(p.Cmd.Args, "--admin")], " "), p.ExitCode(), failureOf(p))
 		if strings.Contains(p.Output(), "panic: ") {
-			l.fails(fmt.Errorf("geomq %v ends with %d:\n%s", p.Cmd.Args[1:], p.ExitCode(), p.Output()))
+			l.recordError(fmt.Errorf("geomq %v ends with %d:\n%s", p.Cmd.Args[1:], p.ExitCode(), p.Output()))
 		}
 	}
-	l.orders = nil
-	l.fails(children.Until(l.t.Context(), homePatience, func(ctx context.Context) error {
+	l.commands = nil
+	l.recordError(children.Until(l.t.Context(), failbackTimeout, func(ctx context.Context) error {
 		var errs []error
 		for _, about := range l.names() {
 			for _, node := range l.regions.sites { // the nodes of a region apply region add one after the other
 				at := node.Name
-				s, err := l.regions.Standing(ctx, at, about)
+				s, err := l.regions.RegionStatus(ctx, at, about)
 				if err == nil && (s.State != states.Up || s.StandIn != geo.Region(about)) {
 					err = fmt.Errorf("%s says: %s", at, s)
 				}
 				if err != nil {
-					for _, order := range [][]string{{"failback"}, {"region", "add"}} { // refused until the region has caught up, or if it does not apply
-						if out, code := geotest.Run(l.t, append(order, about, "--yes", "--admin", l.regions.admins())...); code != 0 {
+					for _, op := range [][]string{{"failback"}, {"region", "add"}} { // refused until the region has caught up, or if it does not apply
+						if out, code := geotest.Run(l.t, append(op, about, "--yes", "--admin", l.regions.admins())...); code != 0 {
 							err = fmt.Errorf("%w\n%s", err, out)
 						}
 					}
@@ -126,9 +126,9 @@ func failureOf(p *geotest.Process) string {
 
 // checkGroup counts the group's duplicates. It checks that no message was skipped, and that no message acknowledged
 // while all regions were up was redelivered, regardless of operations.
-func (l *lab) accountFor() {
-	entries, twice, err := l.labour.account(l.t.Context(), homePatience)
-	l.fails(err)
+func (l *lab) checkGroup() {
+	entries, twice, err := l.groupLoad.account(l.t.Context(), failbackTimeout)
+	l.recordError(err)
 	l.result.Worked, l.result.Twice = entries, len(twice)
-	l.fails(l.labour.repeated(twice, l.away))
+	l.recordError(l.groupLoad.checkRedeliveries(twice, l.away))
 }

@@ -20,19 +20,19 @@ func TestLab(t *testing.T) {
 
 // convergeTimeout is how long replicas may take to converge after the last heal (I9). Transferring the backlog over
 // loopback takes almost no time.
-const healPatience = 30 * time.Second
+const convergeTimeout = 30 * time.Second
 
 // lab is one deployment under one mix of faults.
 type lab struct {
-	t       *testing.T
-	regions *Regions
-	load    *Workload
-	rng     *rand.Rand
-	result  *result
-	labour  *labour            // or nil
-	orders  []*geotest.Process // operator commands that may still be running
-	// outages are the periods from a region's failure to its failback. The last one has no end while a region is down.
-	away []spell
+	t         *testing.T
+	regions   *Regions
+	load      *Workload
+	rng       *rand.Rand
+	result    *result
+	groupLoad *groupWorkload     // or nil
+	commands  []*geotest.Process // operator commands that may still be running
+	// away are the periods from a region's failure to its failback. The last one has no end while a region is down.
+	away []outage
 
 	features    *featureWorkload // or nil
 	bucketHome  string
@@ -50,7 +50,7 @@ func (m mix) into(t *testing.T, r *result) {
 	duration := time.Duration(r.Seconds * float64(time.Second))
 	t.Cleanup(func() { l.result.end(t) })
 	l.regions = StartRegions(t, Options{CutGossip: m.brokers == nil, PowerCuts: m.disks, Configure: m.configure, Brokers: m.brokers})
-	t.Cleanup(l.tell)
+	t.Cleanup(l.logFaults)
 	if m.group {
 		l.startGroup()
 	}
@@ -62,36 +62,36 @@ func (m mix) into(t *testing.T, r *result) {
 	l.load = StartWorkload(t, l.regions, rate, r.Seed)
 	l.load.Include(t, l.regions.Slaves()...)
 	l.recover() // a log that was never replicated can lose even its offsets with a disk
-	m.weather(l)
+	m.network(l)
 	for began := time.Now(); time.Since(began) < duration && !t.Failed(); {
 		round(m)
 	}
-	l.calm()
+	l.resetNetwork()
 	if m.features {
 		l.checkFeatures()
 	}
 	if m.group {
-		l.comeHome()
+		l.awaitFailback()
 	}
-	l.load.Finish(t, healPatience)
+	l.load.Finish(t, convergeTimeout)
 	l.recover()
-	l.fails(l.verified())
-	l.judge()
+	l.recordError(l.verified())
+	l.check()
 	if m.group {
-		l.accountFor()
+		l.checkGroup()
 	}
 }
 
 // check runs the checker, even after earlier failures.
-func (l *lab) judge() {
-	l.load.Excuse(l.t, l.regions)
-	account, err := l.load.Judge(l.t.Context(), l.regions.ledgers(l.t))
-	l.fails(err)
+func (l *lab) check() {
+	l.load.AllowWrittenOff(l.t, l.regions)
+	account, err := l.load.Evaluate(l.t.Context(), l.regions.ledgers(l.t))
+	l.recordError(err)
 	l.result.account(l.load, account)
 }
 
 // recordError records a non-nil error without stopping the run.
-func (l *lab) fails(err error) {
+func (l *lab) recordError(err error) {
 	l.t.Helper()
 	if err != nil {
 		l.t.Error(err)
@@ -105,7 +105,7 @@ func (l *lab) round(m mix) {
 	var active []fault
 	taken := map[string]bool{}
 	alone := false
-	for n := 1 + l.rng.IntN(m.atOnce); n > 0 && !alone; n-- {
+	for n := 1 + l.rng.IntN(m.maxFaults); n > 0 && !alone; n-- {
 		f := m.draw[l.rng.IntN(len(m.draw))](l)
 		pause := l.between(0, 300*time.Millisecond)
 		if taken[f.target] || f.alone && len(active) > 0 {
@@ -117,21 +117,21 @@ func (l *lab) round(m mix) {
 		l.result.Faults[f.name]++
 		active = append(active, f)
 	}
-	l.sleep(l.between(m.least, m.most))
+	l.sleep(l.between(m.minDuration, m.maxDuration))
 	l.rng.Shuffle(len(active), func(i, j int) { active[i], active[j] = active[j], active[i] })
 	for _, f := range active {
 		f.end()
 	}
 	if l.rng.IntN(2) == 0 || alone {
 		if m.group {
-			l.comeHome()
+			l.awaitFailback()
 		}
 		l.recover()
 	}
 }
 
-func (l *lab) between(least, most time.Duration) time.Duration {
-	return least + time.Duration(l.rng.Int64N(int64(most-least)))
+func (l *lab) between(lo, hi time.Duration) time.Duration {
+	return lo + time.Duration(l.rng.Int64N(int64(hi-lo)))
 }
 
 // sleep lets the workload run. The test fails if a region exits unexpectedly.
@@ -151,7 +151,7 @@ func (l *lab) recover() {
 	l.t.Helper()
 	began := time.Now()
 	var ends map[string]uint64
-	err := children.Until(l.t.Context(), healPatience, func(ctx context.Context) error {
+	err := children.Until(l.t.Context(), convergeTimeout, func(ctx context.Context) error {
 		if ends == nil {
 			found, err := l.load.Ends(ctx)
 			if err != nil {
@@ -162,13 +162,13 @@ func (l *lab) recover() {
 		return l.load.Reached(ctx, ends)
 	})
 	if err != nil {
-		l.fails(fmt.Errorf("I9: %w", err))
+		l.recordError(fmt.Errorf("I9: %w", err))
 	}
 	l.result.recovered(time.Since(began))
 }
 
 // resetNetwork removes latency and fragmentation.
-func (l *lab) calm() {
+func (l *lab) resetNetwork() {
 	for _, p := range l.pairs() {
 		l.regions.Delay(l.t, p[0], p[1], 0)
 		l.regions.Slice(l.t, p[0], p[1], 0)
@@ -177,7 +177,7 @@ func (l *lab) calm() {
 
 // verified runs `geomq verify` until all holders are equal.
 func (l *lab) verified() error {
-	return children.Until(l.t.Context(), healPatience, func(context.Context) error {
+	return children.Until(l.t.Context(), convergeTimeout, func(context.Context) error {
 		out, code := geotest.Run(l.t, "verify", "--admin", l.regions.All()[0].Admin)
 		if code != 0 {
 			return fmt.Errorf("geomq verify exits with %d:\n%s", code, out)
@@ -201,8 +201,8 @@ func (l *lab) pairs() [][2]string {
 }
 
 // logFaults logs the injected faults if the test failed.
-func (l *lab) tell() {
+func (l *lab) logFaults() {
 	if l.t.Failed() {
-		l.t.Logf("faults so far: %s", l.result.told())
+		l.t.Logf("faults so far: %s", l.result.faultSummary())
 	}
 }

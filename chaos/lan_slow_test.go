@@ -57,7 +57,7 @@ func mac(i int) string { return fmt.Sprintf("02:00:00:00:00:%02x", i+1) }
 
 // maxHosts limits the hosts on a lan. All have static neighbour entries, so that ARP does not reveal a disconnected
 // host.
-const most = 9
+const maxHosts = 9
 
 func (l *lan) host() *host {
 	l.t.Helper()
@@ -72,7 +72,7 @@ func (l *lan) host() *host {
 	inside("link", "set", "lo", "up")
 	inside("link", "set", "eth0", "up")
 	inside("address", "add", h.address+"/24", "dev", "eth0")
-	for i := range most {
+	for i := range maxHosts {
 		if i != l.count {
 			inside("neighbour", "replace", l.address(i), "lladdr", mac(i), "dev", "eth0", "nud", "permanent")
 		}
@@ -93,11 +93,11 @@ func (h *host) start(t testing.TB, args ...string) *geotest.Process {
 	return geotest.StartCommand(t, exec.Command("ip", append([]string{"netns", "exec", h.name, geotest.Binary(t)}, args...)...))
 }
 
-func (h *host) vanish() { h.lan.ip("link", "set", h.port, "nomaster") }
-func (h *host) appear() { h.lan.ip("link", "set", h.port, "master", h.lan.name) }
+func (h *host) disconnect() { h.lan.ip("link", "set", h.port, "nomaster") }
+func (h *host) reconnect()  { h.lan.ip("link", "set", h.port, "master", h.lan.name) }
 
 // configure makes a node listen on the host's default ports.
-func (h *host) settle(c *configs.Config) {
+func (h *host) configure(c *configs.Config) {
 	at := func(port int) string { return fmt.Sprintf("%s:%d", h.address, port) }
 	c.Listen = configs.Listen{NATS: at(4222), Cluster: at(6222), Gossip: at(7946), Admin: at(8300)}
 	c.Insecure, c.Gossip.Key = true, "MDEyMzQ1Njc4OWFiY2RlZg=="

@@ -21,7 +21,7 @@ import (
 
 // An application uses its own NATS server, attached to us-east as a leaf node. Its messages reach all regions, also
 // after us-east restarts. The status reports setups that store messages twice.
-func TestSlowAServerThatWasThereBefore(t *testing.T) {
+func TestSlowExistingServerAsLeafNode(t *testing.T) {
 	t.Parallel()
 	leafs, monitor := map[string]string{"us-east": geotest.FreePort(t), "eu-west": geotest.FreePort(t)}, geotest.FreePort(t)
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(cfg *configs.Config) {
@@ -76,18 +76,18 @@ func TestSlowAServerThatWasThereBefore(t *testing.T) {
 	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "SALES", Subjects: []string{"orders.sold"}}); err != nil {
 		t.Fatal(err)
 	}
-	statusTells(t, r, "overlap with logs: SALES")
+	awaitStatusText(t, r, "overlap with logs: SALES")
 	old.Close()
 	twice, err := native.OpenLeaf(t.TempDir(), leafs["us-east"], leafs["eu-west"])
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer twice.Close()
-	statusTells(t, r, "leaf is a leaf node of")
+	awaitStatusText(t, r, "leaf is a leaf node of")
 }
 
 // awaitStatusText waits until the output of geomq status contains a text.
-func statusTells(t *testing.T, r *Regions, what string) {
+func awaitStatusText(t *testing.T, r *Regions, what string) {
 	t.Helper()
 	geotest.Await(t, 40*time.Second, func(context.Context) error {
 		if out, _ := geotest.Run(t, "status", "--admin", r.All()[1].Admin); !strings.Contains(out, what) {

@@ -14,7 +14,7 @@ type lost struct{ prefix, middle, postfix []uint64 }
 
 // acknowledged reports acknowledged messages that are missing from a region although they exist, or must exist,
 // elsewhere.
-func (j *judgement) acknowledged(holding Holding, at map[string]uint64, anywhere map[uint64]bool) {
+func (j *evaluation) acknowledged(holding Holding, at map[string]uint64, anywhere map[uint64]bool) {
 	first, last := uint64(1), uint64(0)
 	if n := len(holding.Entries); n > 0 {
 		first, last = holding.Entries[0].Offset, holding.Entries[n-1].Offset
@@ -34,12 +34,12 @@ func (j *judgement) acknowledged(holding Holding, at map[string]uint64, anywhere
 			l.middle = append(l.middle, offset)
 		}
 	}
-	j.lacks(holding.Region, "prefix", fmt.Sprintf("before its first offset %d", first), l.prefix)
-	j.lacks(holding.Region, "middle", "inside the log", l.middle)
-	j.lacks(holding.Region, "postfix", fmt.Sprintf("after its last offset %d", last), l.postfix)
+	j.reportMissing(holding.Region, "prefix", fmt.Sprintf("before its first offset %d", first), l.prefix)
+	j.reportMissing(holding.Region, "middle", "inside the log", l.middle)
+	j.reportMissing(holding.Region, "postfix", fmt.Sprintf("after its last offset %d", last), l.postfix)
 }
 
-func (j *judgement) lacks(region, part, where string, offsets []uint64) {
+func (j *evaluation) reportMissing(region, part, where string, offsets []uint64) {
 	if len(offsets) > 0 {
 		j.broken.add("I1 "+part, "I1: %s is missing %d acknowledged messages at offsets %s, %s (%s)", region, len(offsets), spans(offsets), where, part)
 	}
@@ -47,19 +47,19 @@ func (j *judgement) lacks(region, part, where string, offsets []uint64) {
 
 // excused reports whether an acknowledged entry may be missing: its origin lost it before it was observed elsewhere, or
 // a ledger holds it.
-func (j *judgement) excused(offset uint64, anywhere map[uint64]bool) bool {
+func (j *evaluation) excused(offset uint64, anywhere map[uint64]bool) bool {
 	_, safe := j.holder(offset)
 	return !anywhere[offset] && (j.kept(offset) || !safe)
 }
 
 // kept reports whether a ledger holds the entry at offset.
-func (j *judgement) kept(offset uint64) bool {
+func (j *evaluation) kept(offset uint64) bool {
 	_, ok := j.Ledger[offset]
 	return ok
 }
 
 // shownOnly reports observed entries, acknowledged or not, that should have survived but are in no region.
-func (j *judgement) shownOnly(anywhere map[uint64]bool) {
+func (j *evaluation) shownOnly(anywhere map[uint64]bool) {
 	missing := map[string][]uint64{}
 	for offset := range j.seen {
 		if region, ok := j.holder(offset); ok && !anywhere[offset] && !j.kept(offset) {
@@ -73,7 +73,7 @@ func (j *judgement) shownOnly(anywhere map[uint64]bool) {
 }
 
 // surplus reports ledger entries that are still in the log or were never published.
-func (j *judgement) surplus(anywhere map[uint64]bool) {
+func (j *evaluation) surplus(anywhere map[uint64]bool) {
 	for offset, id := range j.Ledger {
 		switch {
 		case anywhere[offset]:
@@ -85,7 +85,7 @@ func (j *judgement) surplus(anywhere map[uint64]bool) {
 }
 
 // settle counts the acknowledged messages that are in no log.
-func (j *judgement) settle(anywhere map[uint64]bool) {
+func (j *evaluation) settle(anywhere map[uint64]bool) {
 	var nowhere []uint64
 	for key, offset := range j.acked {
 		switch {
@@ -118,15 +118,15 @@ func ranges(offsets []uint64) geo.Ranges {
 // spans formats the first few ranges of offsets.
 func spans(offsets []uint64) string {
 	all := ranges(offsets)
-	texts := make([]string, 0, maxTold+1)
-	for _, r := range all[:min(len(all), maxTold)] {
+	texts := make([]string, 0, maxReported+1)
+	for _, r := range all[:min(len(all), maxReported)] {
 		if r.First == r.Last {
 			texts = append(texts, fmt.Sprint(r.First))
 		} else {
 			texts = append(texts, fmt.Sprintf("%d–%d", r.First, r.Last))
 		}
 	}
-	if more := len(all) - maxTold; more > 0 {
+	if more := len(all) - maxReported; more > 0 {
 		texts = append(texts, fmt.Sprintf("and %d more ranges", more))
 	}
 	return strings.Join(texts, ", ")

@@ -13,17 +13,17 @@ import (
 )
 
 // masterFault describes how a master fails and recovers.
-type mishap struct {
+type masterFault struct {
 	name       string
 	lose, back func(*pair, *host, string)
 }
 
-var mishaps = []mishap{
+var masterFaults = []masterFault{
 	{"killed", func(p *pair, _ *host, master string) { p.nodes[master].process.Kill() },
 		func(p *pair, h *host, master string) {
 			p.nodes[master].process = h.start(p.t, "server", "-c", p.nodes[master].config)
 		}},
-	{"vanished", func(_ *pair, h *host, _ string) { h.vanish() }, func(_ *pair, h *host, _ string) { h.appear() }},
+	{"vanished", func(_ *pair, h *host, _ string) { h.disconnect() }, func(_ *pair, h *host, _ string) { h.reconnect() }},
 	{"stands still", func(p *pair, _ *host, master string) { p.nodes[master].process.Pause() },
 		func(p *pair, _ *host, master string) { p.nodes[master].process.Resume() }},
 }
@@ -31,34 +31,34 @@ var mishaps = []mishap{
 // A master fails behind a gateway at 2,000 messages per second. Acknowledgements resume within 3 s with three brokers,
 // and within 6 s with a slave. The master returns after 30 s, and every acknowledged message is in the log or its
 // ledger.
-func TestSlowAMasterIsLost(t *testing.T) {
-	for _, m := range mishaps {
-		t.Run("sync, "+m.name, func(t *testing.T) { aMasterIsLost(t, m, 3, 3*time.Second) })
-		t.Run("async, "+m.name, func(t *testing.T) { aMasterIsLost(t, m, 2, 6*time.Second) })
+func TestSlowMasterFailoverLatency(t *testing.T) {
+	for _, m := range masterFaults {
+		t.Run("sync, "+m.name, func(t *testing.T) { masterFailover(t, m, 3, 3*time.Second) })
+		t.Run("async, "+m.name, func(t *testing.T) { masterFailover(t, m, 2, 6*time.Second) })
 	}
 }
 
-func aMasterIsLost(t *testing.T, m mishap, nodes int, bound time.Duration) {
+func masterFailover(t *testing.T, m masterFault, nodes int, bound time.Duration) {
 	l := newLAN(t)
 	p := &pair{t: t, nodes: map[string]*site{}, History: NewHistory()}
 	p.Origin = "us-east"
 	hosts, plans := map[string]*host{}, map[string]*configs.Config{}
 	var joins, routes, region []string
-	gate := geotest.FreePort(t)
-	way := []string{"gateway", "--listen", gate, "--admin", geotest.FreePort(t)}
+	gatewayAddr := geotest.FreePort(t)
+	gatewayArgs := []string{"gateway", "--listen", gatewayAddr, "--admin", geotest.FreePort(t)}
 	for i := range nodes + 1 {
-		c := draft(t, "us-east", []string{"us-east", "eu-west"})
+		c := baseConfig(t, "us-east", []string{"us-east", "eu-west"})
 		if c.Node = fmt.Sprintf("us-east-%d", i+1); i == nodes {
 			c.Region, c.Node = "eu-west", "eu-west-1"
 		} else {
 			region = append(region, c.Node)
 		}
 		h := l.host()
-		h.settle(c)
+		h.configure(c)
 		hosts[c.Node], plans[c.Node] = h, c
 		joins, routes = append(joins, c.Listen.Gossip), append(routes, c.Listen.Cluster)
 		if c.Region == "us-east" {
-			way = append(way, "--backend", fmt.Sprintf("us-east=nats://%s,admin=http://%s,name=%s", c.Listen.NATS, c.Listen.Admin, c.Node))
+			gatewayArgs = append(gatewayArgs, "--backend", fmt.Sprintf("us-east=nats://%s,admin=http://%s,name=%s", c.Listen.NATS, c.Listen.Admin, c.Node))
 		}
 	}
 	for name, c := range plans {
@@ -71,13 +71,13 @@ func aMasterIsLost(t *testing.T, m mishap, nodes int, bound time.Duration) {
 			c.Broker.Nodes, c.Broker.Witness, c.Logs[0].SlaveReads = region, "eu-west-1", true
 		}
 		c.FillDefaults()
-		p.nodes[name] = write(t, c, name)
+		p.nodes[name] = writeConfig(t, c, name)
 		p.nodes[name].process = hosts[name].start(t, "server", "-c", p.nodes[name].config)
 	}
-	geotest.Start(t, way...)
+	geotest.Start(t, gatewayArgs...)
 	load := &steadyLoad{histories: map[string]*History{p.Origin: p.History}}
-	load.start(t, gate, 2000)
-	master := p.leads(nodes)
+	load.start(t, gatewayAddr, 2000)
+	master := p.leader(nodes)
 	rate := load.rate(t)
 	m.lose(p, hosts[master], master)
 	took := load.next(t)
@@ -89,11 +89,11 @@ func aMasterIsLost(t *testing.T, m mishap, nodes int, bound time.Duration) {
 	load.stop()
 	after(t, 25*time.Second)
 	m.back(p, hosts[master], master)
-	p.settledAt(region, append(region, "eu-west-1"))
+	p.checkConvergedAt(region, append(region, "eu-west-1"))
 }
 
 // leader returns the node that writes the log, in a region of two or three brokers.
-func (p *pair) leads(nodes int) (master string) {
+func (p *pair) leader(nodes int) (master string) {
 	p.t.Helper()
 	if nodes == 2 {
 		master, _ = p.master()

@@ -13,11 +13,11 @@ import (
 )
 
 // retryOperation repeats a command at a region until it succeeds.
-func (r *Regions) orders(t *testing.T, at string, order ...string) {
+func (r *Regions) retryOperation(t *testing.T, at string, op ...string) {
 	t.Helper()
 	geotest.Await(t, 3*time.Minute, func(context.Context) error {
-		if out, code := geotest.Run(t, append(order, "--admin", r.admin(at))...); code != 0 {
-			return fmt.Errorf("geomq %v exits with %d:\n%s", order, code, out)
+		if out, code := geotest.Run(t, append(op, "--admin", r.admin(at))...); code != 0 {
+			return fmt.Errorf("geomq %v exits with %d:\n%s", op, code, out)
 		}
 		return nil
 	})
@@ -25,30 +25,30 @@ func (r *Regions) orders(t *testing.T, at string, order ...string) {
 
 // A region is removed while another one dies, and is added again right after that one restarts. All regions agree on
 // the voters and can make decisions.
-func TestSlowARegionIsTakenOutWhileAnotherDies(t *testing.T) {
-	r := StartRegions(t, Options{Configure: soonHome})
+func TestSlowRegionRemovalDuringFailure(t *testing.T) {
+	r := StartRegions(t, Options{Configure: fastFailback})
 	all := []string{"us-east", "eu-west", "ap-south"}
-	joined(t, r, all...)
+	awaitJoined(t, r, all...)
 	r.Kill(t, "ap-south")
-	r.AwaitStanding(t, time.Minute, "ap-south", "us-east", "us-east", "eu-west")
-	r.orders(t, "us-east", "region", "remove", "ap-south", "--lost", "--dry-run")
-	order := geotest.Start(t, "region", "remove", "ap-south", "--lost", "--yes", "--admin", r.admin("us-east"))
+	r.AwaitFailover(t, time.Minute, "ap-south", "us-east", "us-east", "eu-west")
+	r.retryOperation(t, "us-east", "region", "remove", "ap-south", "--lost", "--dry-run")
+	op := geotest.Start(t, "region", "remove", "ap-south", "--lost", "--yes", "--admin", r.admin("us-east"))
 	geotest.Await(t, time.Minute, func(context.Context) error {
 		out, _ := geotest.Run(t, "events", "--kind", "region.changed", "--admin", r.admin("us-east"))
 		if !strings.Contains(out, "no longer part of the deployment") {
-			return fmt.Errorf("the region is not removed: %s; %s", out, order.Output())
+			return fmt.Errorf("the region is not removed: %s; %s", out, op.Output())
 		}
 		return nil
 	})
 	r.Kill(t, "eu-west")
-	order.Wait(t, 3*time.Minute)
+	op.Wait(t, 3*time.Minute)
 
 	r.Launch(t, "ap-south")
 	r.Launch(t, "eu-west")
-	r.orders(t, "us-east", "region", "remove", "ap-south", "--yes")
-	r.orders(t, "us-east", "region", "add", "ap-south", "--yes")
-	r.AwaitStanding(t, 3*time.Minute, "ap-south", "ap-south", all...)
-	r.AwaitStanding(t, 3*time.Minute, "eu-west", "eu-west", all...)
-	r.orders(t, "eu-west", "region", "drain", "eu-west", "--yes")
-	r.AwaitStanding(t, time.Minute, "eu-west", "ap-south", all...)
+	r.retryOperation(t, "us-east", "region", "remove", "ap-south", "--yes")
+	r.retryOperation(t, "us-east", "region", "add", "ap-south", "--yes")
+	r.AwaitFailover(t, 3*time.Minute, "ap-south", "ap-south", all...)
+	r.AwaitFailover(t, 3*time.Minute, "eu-west", "eu-west", all...)
+	r.retryOperation(t, "eu-west", "region", "drain", "eu-west", "--yes")
+	r.AwaitFailover(t, time.Minute, "eu-west", "ap-south", all...)
 }

@@ -18,7 +18,7 @@ import (
 
 // A view that is killed while merging has each key exactly once afterwards. Every third message is published in both
 // regions with the same key.
-func TestAViewIsKilledWhileItMerges(t *testing.T) {
+func TestViewSurvivesKillWhileMerging(t *testing.T) {
 	t.Parallel()
 	const kills = 2
 	random := rand.New(rand.NewPCG(geotest.Seed(t), 0))
@@ -88,7 +88,7 @@ func produceUntil(ctx context.Context, one func(n int) error) error {
 		if err := one(n); err != nil {
 			return err
 		}
-		<-time.After(breath)
+		<-time.After(publishDelay)
 	}
 	return nil
 }
@@ -147,7 +147,7 @@ func checkView(t *testing.T, region Region, keys map[string]bool) {
 }
 
 // After a power cut, a view merges the lost messages again without duplicating the surviving ones.
-func TestAViewLosesPower(t *testing.T) {
+func TestViewSurvivesPowerCut(t *testing.T) {
 	t.Parallel()
 	const cuts = 1
 	random := rand.New(rand.NewPCG(geotest.Seed(t), 0))

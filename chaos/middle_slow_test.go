@@ -20,7 +20,7 @@ const largeBody = 100 << 10
 
 // tearBlock simulates a power cut in a killed region: the host has rebooted, and the second half of one block of
 // us-east's log is lost although the next block survived.
-func blockCut(t *testing.T, r *Regions, region string, block int) {
+func tearBlock(t *testing.T, r *Regions, region string, block int) {
 	t.Helper()
 	cutBlock(t, r, region, block)
 	if err := reboot(r.site(t, region).data); err != nil {
@@ -40,7 +40,7 @@ func cutBlock(t *testing.T, r *Regions, region string, block int) {
 		err = os.Truncate(path, info.Size()/2)
 	}
 	if err == nil {
-		err = gone(os.Remove(filepath.Join(msgs, "index.db")))
+		err = ignoreNotExist(os.Remove(filepath.Join(msgs, "index.db")))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -48,7 +48,7 @@ func cutBlock(t *testing.T, r *Regions, region string, block int) {
 }
 
 // countEntries returns the number of entries in a region's copy of us-east's log.
-func counts(t *testing.T, r *Regions, region string) int {
+func countEntries(t *testing.T, r *Regions, region string) int {
 	t.Helper()
 	holding, err := NewHistory().Hold(t.Context(), r.site(t, region).Region, stream("us-east"))
 	if err != nil {
@@ -58,12 +58,12 @@ func counts(t *testing.T, r *Regions, region string) int {
 }
 
 // awaitRepaired waits until the regions hold all n entries, and checks them.
-func mended(t *testing.T, r *Regions, h *History, n int, regions ...string) {
+func awaitRepaired(t *testing.T, r *Regions, h *History, n int, regions ...string) {
 	t.Helper()
-	geotest.Await(t, healPatience, func(ctx context.Context) error {
+	geotest.Await(t, convergeTimeout, func(ctx context.Context) error {
 		var holdings []Holding
 		for _, region := range regions {
-			holding, err := h.holdWhole(ctx, r.site(t, region).Region, stream("us-east"), n)
+			holding, err := h.holdAtLeast(ctx, r.site(t, region).Region, stream("us-east"), n)
 			if err == nil && len(holding.Entries) != n {
 				err = fmt.Errorf("%s holds %d entries, not %d", region, len(holding.Entries), n)
 			}
@@ -72,15 +72,15 @@ func mended(t *testing.T, r *Regions, h *History, n int, regions ...string) {
 			}
 			holdings = append(holdings, holding)
 		}
-		_, err := h.Judge(holdings, Terms{})
+		_, err := h.Evaluate(holdings, CheckOptions{})
 		return err
 	})
 }
 
 // awaitCommandText waits until a command's output in a region contains text, or does not if has is false.
-func says(t *testing.T, r *Regions, region, text string, has bool, command ...string) {
+func awaitCommandText(t *testing.T, r *Regions, region, text string, has bool, command ...string) {
 	t.Helper()
-	geotest.Await(t, healPatience, func(context.Context) error {
+	geotest.Await(t, convergeTimeout, func(context.Context) error {
 		out, _ := geotest.Run(t, append(command, "--admin", r.site(t, region).Admin)...)
 		if strings.Contains(out, text) != has {
 			return fmt.Errorf("geomq %s in %s has %q: %t\n%s", strings.Join(command, " "), region, text, !has, out)
@@ -90,8 +90,8 @@ func says(t *testing.T, r *Regions, region, text string, has bool, command ...st
 }
 
 const (
-	lacks   = "is missing offsets"
-	madeNew = "rebuilt from "
+	missingText = "is missing offsets"
+	rebuiltText = "rebuilt from "
 )
 
 // threeFilled starts three regions that each hold 250 large entries of us-east.
@@ -109,29 +109,29 @@ func threeFilled(t *testing.T) (*Regions, *History) {
 // A stream's files reach the disk independently, so a power cut can truncate an older block of a replica while a newer
 // one survives. The replica is rebuilt automatically from any complete holder, without loss. It is not rebuilt after a
 // mere process crash.
-func TestSlowAReplicaWithAHoleInItsMiddle(t *testing.T) {
+func TestSlowReplicaWithHoleIsRebuilt(t *testing.T) {
 	t.Parallel()
 	r, h := threeFilled(t)
 
 	r.Kill(t, "eu-west")
 	fillWith(t, r, h, 251, 260, largeBody)
-	blockCut(t, r, "eu-west", 1)
+	tearBlock(t, r, "eu-west", 1)
 	r.Restart(t, "eu-west")
-	mended(t, r, h, 260, "us-east", "eu-west", "ap-south")
-	says(t, r, "eu-west", madeNew+"us-east", true, "events")
+	awaitRepaired(t, r, h, 260, "us-east", "eu-west", "ap-south")
+	awaitCommandText(t, r, "eu-west", rebuiltText+"us-east", true, "events")
 	verified(t, r)
 
 	// The origin is down.
 	r.Kill(t, "us-east")
 	r.Kill(t, "ap-south")
-	blockCut(t, r, "ap-south", 2)
+	tearBlock(t, r, "ap-south", 2)
 	r.Restart(t, "ap-south")
-	mended(t, r, h, 260, "eu-west", "ap-south")
-	says(t, r, "ap-south", madeNew+"eu-west", true, "events")
+	awaitRepaired(t, r, h, 260, "eu-west", "ap-south")
+	awaitCommandText(t, r, "ap-south", rebuiltText+"eu-west", true, "events")
 	r.Restart(t, "us-east")
 	verified(t, r)
 	for _, region := range r.All() {
-		says(t, r, region.Name, lacks, false, "status")
+		awaitCommandText(t, r, region.Name, missingText, false, "status")
 	}
 
 	// Without a power cut the cause is unknown, so there is no automatic repair.
@@ -140,7 +140,7 @@ func TestSlowAReplicaWithAHoleInItsMiddle(t *testing.T) {
 	r.Restart(t, "ap-south")
 	fillWith(t, r, h, 261, 270, largeBody)
 	reaches(t, r, "ap-south", 270)
-	if n := counts(t, r, "ap-south"); n >= 270 {
+	if n := countEntries(t, r, "ap-south"); n >= 270 {
 		t.Errorf("ap-south holds %d entries", n)
 	}
 }
@@ -148,7 +148,7 @@ func TestSlowAReplicaWithAHoleInItsMiddle(t *testing.T) {
 // reaches waits until a region's replica has reached offset.
 func reaches(t *testing.T, r *Regions, region string, offset uint64) {
 	t.Helper()
-	r.AwaitLink(t, healPatience, region, "us-east", fmt.Sprintf("at %d", offset), func(l admin.Link) bool { return uint64(l.Applied) >= offset })
+	r.AwaitLink(t, convergeTimeout, region, "us-east", fmt.Sprintf("at %d", offset), func(l admin.Link) bool { return uint64(l.Applied) >= offset })
 }
 
 // All regions lose power, and the origin and one replica have different holes. While no other region is up, nothing is
@@ -159,34 +159,34 @@ func TestSlowHolesEverywhereAfterAPowerCut(t *testing.T) {
 	for _, region := range r.All() {
 		r.Kill(t, region.Name)
 	}
-	h.Harmed("us-east", time.Time{})
-	blockCut(t, r, "us-east", 1)
-	blockCut(t, r, "eu-west", 2)
+	h.RecordDiskLoss("us-east", time.Time{})
+	tearBlock(t, r, "us-east", 1)
+	tearBlock(t, r, "eu-west", 2)
 	if err := reboot(r.site(t, "ap-south").data); err != nil {
 		t.Fatal(err)
 	}
 	r.Restart(t, "eu-west")
-	says(t, r, "eu-west", lacks, true, "status")
-	says(t, r, "eu-west", "as soon as another region is usable", true, "log", "show", stream("us-east"))
-	left := counts(t, r, "eu-west")
+	awaitCommandText(t, r, "eu-west", missingText, true, "status")
+	awaitCommandText(t, r, "eu-west", "as soon as another region is usable", true, "log", "show", stream("us-east"))
+	left := countEntries(t, r, "eu-west")
 	if left >= 250 {
 		t.Fatal("eu-west has no hole")
 	}
 	r.Kill(t, "eu-west") // a process crash keeps the unclean state
 	r.Restart(t, "eu-west")
-	says(t, r, "eu-west", lacks, true, "status")
-	if n := counts(t, r, "eu-west"); n != left {
+	awaitCommandText(t, r, "eu-west", missingText, true, "status")
+	if n := countEntries(t, r, "eu-west"); n != left {
 		t.Errorf("of %d entries %d are left, although no other region is up", left, n)
 	}
 	r.Launch(t, "us-east")
 	r.Restart(t, "ap-south")
 	r.site(t, "us-east").awaitReady(t)
-	mended(t, r, h, 250, "us-east", "eu-west", "ap-south")
+	awaitRepaired(t, r, h, 250, "us-east", "eu-west", "ap-south")
 	fillWith(t, r, h, 251, 260, largeBody)
-	mended(t, r, h, 260, "us-east", "eu-west", "ap-south")
+	awaitRepaired(t, r, h, 260, "us-east", "eu-west", "ap-south")
 	verified(t, r)
-	says(t, r, "eu-west", madeNew, true, "events")
+	awaitCommandText(t, r, "eu-west", rebuiltText, true, "events")
 	for _, region := range r.All() {
-		says(t, r, region.Name, lacks, false, "status")
+		awaitCommandText(t, r, region.Name, missingText, false, "status")
 	}
 }

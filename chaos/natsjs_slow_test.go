@@ -30,14 +30,14 @@ const rateVariable = "GEOMQ_NATSJS_RATE"
 func TestSlowClientsInJavaScript(t *testing.T) {
 	needsNATSJS(t)
 	r := StartRegions(t, Options{Configure: func(c *configs.Config) { c.Failover.HomeAfter = 2 * time.Second }})
-	joined(t, r, "us-east", "eu-west", "ap-south")
+	awaitJoined(t, r, "us-east", "eu-west", "ap-south")
 	w := watchAll(t, r)
-	l := startLabour(t, r, 15*time.Second)
+	l := startGroupWorkload(t, r, 15*time.Second)
 	apps := map[string]*natsJS{}
 	for _, region := range l.regions {
 		apps[region.Name] = startNATSJS(t, startGateway(t, r, region.Name), region.Name, w, l)
 	}
-	var away []spell
+	var away []outage
 	for _, loss := range []struct {
 		name       string
 		lose, back func(*Regions, testing.TB, string)
@@ -47,17 +47,17 @@ func TestSlowClientsInJavaScript(t *testing.T) {
 		lost := time.Now()
 		loss.lose(r, t, "us-east")
 		elsewhere := apps["us-east"].until(t, lost, func(log string) bool { return log != stream("us-east") })
-		taken := l.taken(t, "us-east", lost)
+		taken := l.awaitTakeover(t, "us-east", lost)
 		geotest.Await(t, time.Minute, func(ctx context.Context) error { return l.idle(ctx, stream("us-east")) })
 		done, returned := time.Since(lost), time.Now()
 		loss.back(r, t, "us-east")
 		home := apps["us-east"].until(t, returned, func(log string) bool { return log == stream("us-east") })
 		l.await(t, 500, "us-east", returned)
-		away = append(away, spell{lost.Add(-lately), time.Now()})
+		away = append(away, outage{lost.Add(-ackLossWindow), time.Now()})
 		t.Logf("us-east was %s at %.0f messages/s: client failover after %s, group takeover after %s, backlog done after %s; client failback %s after the return",
 			loss.name, rate, elsewhere, taken, done, home)
-		if elsewhere > 5*time.Second || taken > takenWithin {
-			t.Errorf("%s is more than 5 s, or %s more than %s", elsewhere, taken, takenWithin)
+		if elsewhere > 5*time.Second || taken > maxTakeoverTime {
+			t.Errorf("%s is more than 5 s, or %s more than %s", elsewhere, taken, maxTakeoverTime)
 		}
 	}
 	for _, app := range apps {
@@ -67,11 +67,11 @@ func TestSlowClientsInJavaScript(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
-	if err := l.repeated(twice, away); err != nil {
+	if err := l.checkRedeliveries(twice, away); err != nil {
 		t.Error(err)
 	}
 	verified(t, r)
-	w.judge(t)
+	w.check(t)
 	t.Logf("%d entries, none skipped, %d processed twice", entries, len(twice))
 }
 
@@ -101,13 +101,13 @@ func needsNATSJS(t *testing.T) {
 }
 
 // logHistories records all logs as seen from all regions. Any client may write to any log.
-type logs struct {
+type logHistories struct {
 	regions   []Region
 	histories map[string]*History // by stream
 }
 
-func watchAll(t *testing.T, r *Regions) *logs {
-	w := &logs{regions: r.All(), histories: map[string]*History{}}
+func watchAll(t *testing.T, r *Regions) *logHistories {
+	w := &logHistories{regions: r.All(), histories: map[string]*History{}}
 	for _, origin := range w.regions {
 		h := NewHistory()
 		h.Origin = origin.Name
@@ -120,22 +120,22 @@ func watchAll(t *testing.T, r *Regions) *logs {
 }
 
 // check compares the final state of all regions with the clients' acknowledgements and reads.
-func (w *logs) judge(t *testing.T) {
+func (w *logHistories) check(t *testing.T) {
 	t.Helper()
-	terms := Terms{
-		Order:    func(id string) int { return placeOf(lineOf(id)) },
+	opts := CheckOptions{
+		Order:    func(id string) int { return positionOf(lineOf(id)) },
 		Producer: func(id string) string { return strings.TrimSuffix(id, lineOf(id)) },
 	}
 	for log, h := range w.histories {
 		var holdings []Holding
 		for _, region := range w.regions {
-			holding, err := h.holdPatiently(t.Context(), region, log)
+			holding, err := h.holdWithRetry(t.Context(), region, log)
 			if err != nil {
 				t.Fatal(err)
 			}
 			holdings = append(holdings, holding)
 		}
-		account, err := h.Judge(holdings, terms)
+		account, err := h.Evaluate(holdings, opts)
 		if err != nil || account.Nowhere.Len() > 0 {
 			t.Errorf("I1: %s: %d acknowledged messages were lost, %v", log, account.Nowhere.Len(), err)
 		}
@@ -160,13 +160,13 @@ type ack struct {
 }
 
 // appEvent is one line of the application's output.
-type told struct {
+type appEvent struct {
 	Did, ID, Stream, Subject, Body string
 	Offset                         uint64
 	At                             int64 // milliseconds since 1970
 }
 
-func startNATSJS(t *testing.T, address, region string, w *logs, l *labour) *natsJS {
+func startNATSJS(t *testing.T, address, region string, w *logHistories, l *groupWorkload) *natsJS {
 	t.Helper()
 	args := []string{address, region, cmp.Or(os.Getenv(rateVariable), "500"), l.group}
 	for log := range w.histories {
@@ -176,7 +176,7 @@ func startNATSJS(t *testing.T, address, region string, w *logs, l *labour) *nats
 }
 
 // runNATSJS runs natsjs/app.mjs. Empty settings select its default connection options.
-func runNATSJS(t *testing.T, region string, w *logs, l *labour, settings string, args ...string) *natsJS {
+func runNATSJS(t *testing.T, region string, w *logHistories, l *groupWorkload, settings string, args ...string) *natsJS {
 	t.Helper()
 	cmd := exec.Command("node", append([]string{"natsjs/app.mjs"}, args...)...)
 	cmd.Env = append(os.Environ(), "NATS_SETTINGS="+settings)
@@ -197,9 +197,9 @@ func runNATSJS(t *testing.T, region string, w *logs, l *labour, settings string,
 	go func() {
 		defer close(ended)
 		for lines := bufio.NewScanner(output); lines.Scan(); {
-			var line told
+			var line appEvent
 			if json.Unmarshal(lines.Bytes(), &line) == nil {
-				a.heard(line, w, l)
+				a.record(line, w, l)
 			}
 		}
 	}()
@@ -214,7 +214,7 @@ func runNATSJS(t *testing.T, region string, w *logs, l *labour, settings string,
 }
 
 // record records an event of the application.
-func (a *natsJS) heard(line told, w *logs, l *labour) {
+func (a *natsJS) record(line appEvent, w *logHistories, l *groupWorkload) {
 	switch h := w.histories[line.Stream]; line.Did {
 	case "publish":
 		for _, any := range w.histories { // an attempt without an answer may have been stored anywhere
@@ -227,7 +227,7 @@ func (a *natsJS) heard(line told, w *logs, l *labour) {
 	case "work":
 		h.Saw(a.region, line.Offset, See(line.Subject, line.ID, []byte(line.Body)))
 		at := time.UnixMilli(line.At)
-		l.note(place{line.Stream, line.Offset}, delivery{region: a.region, began: at, acked: at})
+		l.record(position{line.Stream, line.Offset}, delivery{region: a.region, began: at, acked: at})
 	case "finish":
 		close(a.done)
 	}

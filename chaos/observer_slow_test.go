@@ -22,20 +22,20 @@ import (
 
 // statusObserver polls every node twice per second for its reports about a multi-broker region. It also probes each
 // broker for the ground truth: whether it responds, and whether a plain client can publish there.
-type observer struct {
+type statusObserver struct {
 	region string
 	began  time.Time
 	group  sync.WaitGroup
 
-	mu    sync.Mutex               // guards the fields below
-	tries map[string][]probeResult // by probe and broker
-	looks []healthReport
+	mu      sync.Mutex               // guards the fields below
+	probes  map[string][]probeResult // by probe and broker
+	reports []healthReport
 }
 
 // probeResult is one probe. Its time is the end of a successful probe, or the start of a failed one.
 type probeResult struct {
-	at   time.Time
-	well bool
+	at      time.Time
+	healthy bool
 }
 
 // healthReport is one claim by a node that something is healthy or unhealthy.
@@ -43,14 +43,14 @@ type healthReport struct {
 	by, about string
 	asked     time.Time
 	answered  time.Time
-	well      bool
+	healthy   bool
 	text      string
 	// probePrefix selects the probes that the claim is compared with.
-	tried string
+	probePrefix string
 }
 
-func observe(ctx context.Context, t testing.TB, r *Regions, region string) *observer {
-	o := &observer{region: region, began: time.Now(), tries: map[string][]probeResult{}}
+func observe(ctx context.Context, t testing.TB, r *Regions, region string) *statusObserver {
+	o := &statusObserver{region: region, began: time.Now(), probes: map[string][]probeResult{}}
 	each := func(pause time.Duration, what func()) {
 		o.group.Go(func() {
 			for ctx.Err() == nil {
@@ -90,8 +90,8 @@ func observe(ctx context.Context, t testing.TB, r *Regions, region string) *obse
 	return o
 }
 
-func fetch(ctx context.Context, patience time.Duration, url string) (code int, body []byte) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func fetch(ctx context.Context, timeout time.Duration, url string) (code int, body []byte) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
@@ -108,27 +108,27 @@ func fetch(ctx context.Context, patience time.Duration, url string) (code int, b
 	return answer.StatusCode, body
 }
 
-func (o *observer) try(what string, attempt func() bool) {
+func (o *statusObserver) try(what string, attempt func() bool) {
 	one := probeResult{at: time.Now()}
-	if one.well = attempt(); one.well {
+	if one.healthy = attempt(); one.healthy {
 		one.at = time.Now()
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.tries[what] = append(o.tries[what], one)
+	o.probes[what] = append(o.probes[what], one)
 }
 
 // poll records a node's reports about itself and the region.
-func (o *observer) poll(ctx context.Context, s *site) {
-	said := func(about, tried string, asked time.Time, well bool, text string) {
+func (o *statusObserver) poll(ctx context.Context, s *site) {
+	record := func(about, probePrefix string, asked time.Time, healthy bool, text string) {
 		o.mu.Lock()
 		defer o.mu.Unlock()
-		o.looks = append(o.looks, healthReport{s.Name, about, asked, time.Now(), well, text, tried})
+		o.reports = append(o.reports, healthReport{s.Name, about, asked, time.Now(), healthy, text, probePrefix})
 	}
 	if s.region == o.region {
 		asked := time.Now()
 		if code, body := fetch(ctx, 5*time.Second, s.Admin+"/readyz"); code != 0 {
-			said("readyz", "publish at "+s.Name, asked, code == http.StatusOK, string(body))
+			record("readyz", "publish at "+s.Name, asked, code == http.StatusOK, string(body))
 		}
 		asked = time.Now()
 		_, body := fetch(ctx, 5*time.Second, s.Admin+"/metrics")
@@ -138,7 +138,7 @@ func (o *observer) poll(ctx context.Context, s *site) {
 				if !open { // a broker that cannot serve reports only on itself
 					where += " at " + s.Name
 				}
-				said("geomq_log_open", where, asked, open, line)
+				record("geomq_log_open", where, asked, open, line)
 			}
 		}
 	}
@@ -150,23 +150,23 @@ func (o *observer) poll(ctx context.Context, s *site) {
 	}
 	for _, l := range st.Logs {
 		if l.Stream == stream(o.region) && string(l.Region) == o.region {
-			said("state of the log", "publish", asked, l.State == admin.LogOpen, fmt.Sprintf("%s: %s", l.State, l.Problem))
+			record("state of the log", "publish", asked, l.State == admin.LogOpen, fmt.Sprintf("%s: %s", l.State, l.Problem))
 		}
 	}
-	told := slices.ContainsFunc(st.Regions, func(r admin.Region) bool { return string(r.Name) == o.region && r.State == admin.RegionUp })
+	regionUp := slices.ContainsFunc(st.Regions, func(r admin.Region) bool { return string(r.Name) == o.region && r.State == admin.RegionUp })
 	refused := slices.IndexFunc(st.Verdict.Troubles, func(t admin.Trouble) bool { return strings.Contains(strings.ToLower(t.Text), "producers are refused") })
-	if told { // otherwise no node of the region has reported
-		said("troubles", "publish", asked, refused < 0, fmt.Sprint(st.Verdict.Troubles))
+	if regionUp { // otherwise no node of the region has reported
+		record("troubles", "publish", asked, refused < 0, fmt.Sprint(st.Verdict.Troubles))
 	}
 	for _, l := range st.Links {
 		if l.State == admin.LinkHalted {
-			said("link", "never", asked, false, l.Reason)
+			record("link", "never", asked, false, l.Reason)
 		}
 	}
 	for _, r := range st.Regions {
 		for _, n := range r.Nodes {
 			if string(r.Name) == o.region {
-				said("broker "+n.Name, "answer of "+n.Name, asked, n.Answering, "")
+				record("broker "+n.Name, "answer of "+n.Name, asked, n.Answering, "")
 			}
 		}
 	}
@@ -174,47 +174,47 @@ func (o *observer) poll(ctx context.Context, s *site) {
 
 // falseFor returns how long a claim had been false when it was requested. A probe that succeeds on any broker counts as
 // a success.
-func (o *observer) falseFor(l healthReport) time.Duration {
-	least, most := l.asked.Sub(o.began), time.Duration(0)
-	for what, tries := range o.tries {
-		if !strings.HasPrefix(what, l.tried) {
+func (o *statusObserver) falseFor(l healthReport) time.Duration {
+	shortest, longest := l.asked.Sub(o.began), time.Duration(0)
+	for what, probes := range o.probes {
+		if !strings.HasPrefix(what, l.probePrefix) {
 			continue
 		}
 		agreed, opposite := o.began, false
-		for _, one := range tries {
-			if one.well == l.well && one.at.After(agreed) && one.at.Before(l.answered.Add(time.Second)) { // include the next probe
+		for _, one := range probes {
+			if one.healthy == l.healthy && one.at.After(agreed) && one.at.Before(l.answered.Add(time.Second)) { // include the next probe
 				agreed = one.at
 			}
 		}
-		for _, one := range tries {
-			opposite = opposite || one.well != l.well && one.at.After(agreed) && one.at.Before(l.asked)
+		for _, one := range probes {
+			opposite = opposite || one.healthy != l.healthy && one.at.After(agreed) && one.at.Before(l.asked)
 		}
 		long := max(l.asked.Sub(agreed), 0)
-		if least = min(least, long); opposite {
-			most = max(most, long)
+		if shortest = min(shortest, long); opposite {
+			longest = max(longest, long)
 		}
 	}
-	if l.well {
-		return least
+	if l.healthy {
+		return shortest
 	}
-	return most
+	return longest
 }
 
 // check verifies that no claim was false for more than two heartbeats, allowing for scheduling delay.
-func (o *observer) judge(t *testing.T, timers overdue) {
+func (o *statusObserver) check(t *testing.T, timers timerMonitor) {
 	t.Helper()
 	o.group.Wait()
-	worst, looks, times := map[string]healthReport{}, map[string]int{}, []time.Duration{}
-	for _, l := range o.looks {
+	worst, reports, times := map[string]healthReport{}, map[string]int{}, []time.Duration{}
+	for _, l := range o.reports {
 		key := fmt.Sprintf("%s of %s", l.about, l.by)
-		if looks[key]++; looks[key] == 1 || o.falseFor(l) > o.falseFor(worst[key]) {
+		if reports[key]++; reports[key] == 1 || o.falseFor(l) > o.falseFor(worst[key]) {
 			worst[key] = l
 		}
 	}
 	for key, l := range worst {
 		long := o.falseFor(l)
 		times = append(times, long)
-		t.Logf("%-36s false for %4.1f s at most in %d looks, at %.1f s: %t, %s", key, long.Seconds(), looks[key], l.asked.Sub(o.began).Seconds(), l.well, strings.TrimSpace(l.text))
+		t.Logf("%-36s false for %4.1f s at most in %d looks, at %.1f s: %t, %s", key, long.Seconds(), reports[key], l.asked.Sub(o.began).Seconds(), l.healthy, strings.TrimSpace(l.text))
 	}
-	timers.keeps(t, 2*time.Second, times...)
+	timers.checkWithin(t, 2*time.Second, times...)
 }

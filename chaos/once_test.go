@@ -12,7 +12,7 @@ import (
 
 // us-east stores messages without replicating them, and fails before the producer sees the acknowledgements. The
 // producer retries in eu-west with the same keys. Then us-east returns with its tail.
-func TestAKeyInTwoRegionsIsSeenOnce(t *testing.T) {
+func TestKeyInTwoRegionsIsDeliveredOnce(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{})
 	at := map[string]string{}

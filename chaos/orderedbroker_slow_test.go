@@ -15,11 +15,11 @@ import (
 // 30 s after any other error.
 func TestSlowOrderedConsumerOfAKilledBrokerIsNotFound(t *testing.T) {
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": 3}})
-	joined(t, r, "us-east", "eu-west")
+	awaitJoined(t, r, "us-east", "eu-west")
 	owner, other := connect(t, r.site(t, "us-east-1").Region), connect(t, r.site(t, "us-east-2").Region)
 	var names []string
 	for i := range 12 { // JetStream places backing consumers at random, and some must be on the killed broker
-		cfg := jetstream.ConsumerConfig{Name: fmt.Sprintf("%022d_1", i), AckPolicy: jetstream.AckNonePolicy, InactiveThreshold: homePatience}
+		cfg := jetstream.ConsumerConfig{Name: fmt.Sprintf("%022d_1", i), AckPolicy: jetstream.AckNonePolicy, InactiveThreshold: failbackTimeout}
 		names = append(names, must(owner.CreateConsumer(t.Context(), Log, cfg))(t).CachedInfo().Name)
 	}
 	r.Kill(t, "us-east-1")

@@ -54,7 +54,7 @@ func fillWith(t *testing.T, r *Regions, h *History, first, last, size int) {
 }
 
 // punchHole simulates a power cut in us-east that loses only the end of the log's first block file and its index.
-func punch(t *testing.T, r *Regions, h *History) {
+func punchHole(t *testing.T, r *Regions, h *History) {
 	t.Helper()
 	r.Kill(t, "us-east")
 	data := r.site(t, "us-east").data
@@ -71,17 +71,17 @@ func punch(t *testing.T, r *Regions, h *History) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := gone(os.Remove(filepath.Join(msgs, "index.db"))); err != nil {
+	if err := ignoreNotExist(os.Remove(filepath.Join(msgs, "index.db"))); err != nil {
 		t.Fatal(err)
 	}
 	if err := reboot(data); err != nil {
 		t.Fatal(err)
 	}
-	h.Harmed("us-east", time.Time{})
+	h.RecordDiskLoss("us-east", time.Time{})
 }
 
 // awaitEqual waits until every region holds the same n entries, and checks them.
-func equal(t *testing.T, r *Regions, h *History, n int, holes geo.Ranges) Account {
+func awaitEqual(t *testing.T, r *Regions, h *History, n int, holes geo.Ranges) Account {
 	t.Helper()
 	var account Account
 	geotest.Await(t, 40*time.Second, func(ctx context.Context) error {
@@ -89,7 +89,7 @@ func equal(t *testing.T, r *Regions, h *History, n int, holes geo.Ranges) Accoun
 		defer cancel()
 		var holdings []Holding
 		for _, region := range r.All() {
-			holding, err := h.holdWhole(ctx, region, stream("us-east"), n)
+			holding, err := h.holdAtLeast(ctx, region, stream("us-east"), n)
 			if err == nil && len(holding.Entries) != n {
 				err = fmt.Errorf("%s holds %d entries, not %d", region.Name, len(holding.Entries), n)
 			}
@@ -102,7 +102,7 @@ func equal(t *testing.T, r *Regions, h *History, n int, holes geo.Ranges) Accoun
 			holdings = append(holdings, holding)
 		}
 		var err error
-		account, err = h.Judge(holdings, Terms{Holes: holes, Ledger: r.ledgers(t)["us-east"]})
+		account, err = h.Evaluate(holdings, CheckOptions{Holes: holes, Ledger: r.ledgers(t)["us-east"]})
 		return err
 	})
 	verified(t, r)
@@ -125,7 +125,7 @@ func holeHistory() *History {
 }
 
 // The replicas are complete, so the origin is rebuilt from them and continues in a new epoch without loss.
-func TestAnOriginWithAHoleIsMadeAnewFromItsReplicas(t *testing.T) {
+func TestOriginWithHoleIsRebuiltFromReplicas(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Configure: smallBlocks})
 	h := holeHistory()
@@ -133,16 +133,16 @@ func TestAnOriginWithAHoleIsMadeAnewFromItsReplicas(t *testing.T) {
 	for _, region := range r.All() {
 		holds(t, r, h, region.Name, 240)
 	}
-	punch(t, r, h)
+	punchHole(t, r, h)
 	r.Restart(t, "us-east")
 	fill(t, r, h, 241, 260)
-	if a := equal(t, r, h, 260, nil); a.Nowhere.Len() > 0 || a.Ledger > 0 {
+	if a := awaitEqual(t, r, h, 260, nil); a.Nowhere.Len() > 0 || a.Ledger > 0 {
 		t.Errorf("%+v", a)
 	}
 }
 
 // The replica can fill the hole but is missing the origin's tail, which is appended again after the rebuild.
-func TestAnOriginMadeAnewKeepsWhatItHasAlone(t *testing.T) {
+func TestRebuiltOriginKeepsUnreplicatedTail(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: smallBlocks})
 	h := holeHistory()
@@ -150,18 +150,18 @@ func TestAnOriginMadeAnewKeepsWhatItHasAlone(t *testing.T) {
 	holds(t, r, h, "eu-west", 150)
 	r.Kill(t, "eu-west")
 	fill(t, r, h, 151, 260)
-	punch(t, r, h)
+	punchHole(t, r, h)
 	r.Launch(t, "us-east")
 	r.Restart(t, "eu-west")
 	r.site(t, "us-east").awaitReady(t)
 	fill(t, r, h, 261, 270)
-	if a := equal(t, r, h, 270, nil); a.Nowhere.Len() > 0 {
+	if a := awaitEqual(t, r, h, 270, nil); a.Nowhere.Len() > 0 {
 		t.Errorf("%+v", a)
 	}
 }
 
 // No region can fill the hole. The loss is recorded and reported, and replication continues.
-func TestAHoleOfAnOriginThatNobodyCanFill(t *testing.T) {
+func TestUnrecoverableHoleIsReported(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: smallBlocks})
 	h := holeHistory()
@@ -169,7 +169,7 @@ func TestAHoleOfAnOriginThatNobodyCanFill(t *testing.T) {
 	holds(t, r, h, "eu-west", 10)
 	r.Kill(t, "eu-west")
 	fill(t, r, h, 11, 240)
-	punch(t, r, h)
+	punchHole(t, r, h)
 	r.Launch(t, "us-east")
 	r.Restart(t, "eu-west")
 	r.site(t, "us-east").awaitReady(t)
@@ -181,29 +181,29 @@ func TestAHoleOfAnOriginThatNobodyCanFill(t *testing.T) {
 	for _, e := range holding.Entries {
 		left[e.Offset] = true
 	}
-	var nowhere []uint64
+	var lostOffsets []uint64
 	for o := uint64(1); o <= 240; o++ {
 		if !left[o] {
-			nowhere = append(nowhere, o)
+			lostOffsets = append(lostOffsets, o)
 		}
 	}
-	if len(nowhere) == 0 {
+	if len(lostOffsets) == 0 {
 		t.Fatal("the disk has no hole")
 	}
-	holes := ranges(nowhere)
+	holes := ranges(lostOffsets)
 	fill(t, r, h, 241, 250)
-	account := equal(t, r, h, 250-len(nowhere), holes)
-	if account.Nowhere.Len() != uint64(len(nowhere)) {
-		t.Errorf("I8: %d messages were lost, but %d are counted", len(nowhere), account.Nowhere.Len())
+	account := awaitEqual(t, r, h, 250-len(lostOffsets), holes)
+	if account.Nowhere.Len() != uint64(len(lostOffsets)) {
+		t.Errorf("I8: %d messages were lost, but %d are counted", len(lostOffsets), account.Nowhere.Len())
 	}
 	out, _ := geotest.Run(t, "events", "--admin", r.All()[0].Admin)
-	if told := offsetsWrittenOff(out)["us-east"]; !slices.Equal(told, holes) {
-		t.Errorf("I5: events report %v, but %v were lost:\n%s", told, holes, out)
+	if reported := offsetsWrittenOff(out)["us-east"]; !slices.Equal(reported, holes) {
+		t.Errorf("I5: events report %v, but %v were lost:\n%s", reported, holes, out)
 	}
 }
 
 // The origin is killed twice during its rebuild, with the same final result.
-func TestAnOriginIsKilledWhileItIsMadeAnew(t *testing.T) {
+func TestOriginKilledDuringRebuild(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: smallBlocks})
 	h := holeHistory()
@@ -211,7 +211,7 @@ func TestAnOriginIsKilledWhileItIsMadeAnew(t *testing.T) {
 	holds(t, r, h, "eu-west", 180)
 	r.Kill(t, "eu-west")
 	fill(t, r, h, 181, 240)
-	punch(t, r, h)
+	punchHole(t, r, h)
 	r.Rate(t, "eu-west", "us-east", 20_000)
 	r.Rate(t, "us-east", "eu-west", 20_000)
 	r.Launch(t, "us-east")
@@ -237,21 +237,21 @@ func TestAnOriginIsKilledWhileItIsMadeAnew(t *testing.T) {
 	r.Rate(t, "us-east", "eu-west", 0)
 	r.site(t, "us-east").awaitReady(t)
 	fill(t, r, h, 241, 250)
-	if a := equal(t, r, h, 250, nil); a.Nowhere.Len() > 0 {
+	if a := awaitEqual(t, r, h, 250, nil); a.Nowhere.Len() > 0 {
 		t.Errorf("%+v", a)
 	}
 }
 
 // The region that can fill the hole is down. The log opens with the hole and reports it, and is repaired at the next
 // start that reaches the region.
-func TestAHoleIsLeftWhileNobodyTells(t *testing.T) {
+func TestHoleRemainsWhileReplicaIsDown(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: smallBlocks})
 	h := holeHistory()
 	fill(t, r, h, 1, 240)
 	holds(t, r, h, "eu-west", 240)
 	r.Kill(t, "eu-west")
-	punch(t, r, h)
+	punchHole(t, r, h)
 	r.Restart(t, "us-east")
 	fill(t, r, h, 241, 245)
 	out, _ := geotest.Run(t, "status", "--admin", r.All()[0].Admin)
@@ -262,7 +262,7 @@ func TestAHoleIsLeftWhileNobodyTells(t *testing.T) {
 	r.Kill(t, "us-east")
 	r.Restart(t, "us-east")
 	fill(t, r, h, 246, 250)
-	if a := equal(t, r, h, 250, nil); a.Nowhere.Len() > 0 {
+	if a := awaitEqual(t, r, h, 250, nil); a.Nowhere.Len() > 0 {
 		t.Errorf("%+v", a)
 	}
 }

@@ -13,10 +13,10 @@ import (
 )
 
 // The master is paused until it is replaced. Messages that it acknowledges on resuming must be in its ledger.
-func TestSlowMasterStandsStill(t *testing.T) {
+func TestSlowPausedMasterIsReplaced(t *testing.T) {
 	p := startPair(t, true)
 	master, slave := p.master()
-	p.through(slave)
+	p.connectVia(slave)
 	p.publishFor(2 * time.Second)
 	direct := connect(t, p.nodes[master].Region)
 	p.nodes[master].process.Pause()
@@ -36,7 +36,7 @@ func TestSlowMasterStandsStill(t *testing.T) {
 		}
 	}
 	p.publishFor(time.Second)
-	if lost := p.settled(); lost < zombie {
+	if lost := p.checkConverged(); lost < zombie {
 		t.Errorf("I8: %d were acknowledged by a master that had been replaced, and the ledger has %d", zombie, lost)
 	}
 	t.Logf("%d were acknowledged on waking", zombie)
@@ -61,30 +61,30 @@ func TestSlowFailovers(t *testing.T) {
 	rng := rand.New(rand.NewPCG(geotest.Seed(t), 0))
 	for range 8 {
 		master, slave := p.master()
-		p.through(slave)
+		p.connectVia(slave)
 		p.publishFor(time.Second + time.Duration(rng.Int64N(int64(2*time.Second))))
 		p.nodes[master].process.Kill()
 		if both := rng.IntN(3) == 0; both {
 			p.nodes[slave].process.Kill()
 			p.launch(slave)
 		}
-		took := p.publishFor(firstAck + time.Duration(rng.Int64N(int64(time.Second))))
+		took := p.publishFor(maxFailoverTime + time.Duration(rng.Int64N(int64(time.Second))))
 		t.Logf("%s was killed, the first new acknowledgement took %s", master, took)
 		p.launch(master)
 		p.publishFor(time.Duration(rng.Int64N(int64(2 * time.Second))))
 	}
-	p.publishFor(firstAck)
-	p.settled()
+	p.publishFor(maxFailoverTime)
+	p.checkConverged()
 }
 
 // Without a witness, only an operator can promote a slave.
-func TestSlowAPersonPromotes(t *testing.T) {
+func TestSlowManualPromotion(t *testing.T) {
 	p := startPair(t, false)
 	master, slave := p.master()
-	p.through(slave)
+	p.connectVia(slave)
 	p.publishFor(time.Second)
 	p.nodes[master].process.Kill()
-	throughout(t, firstAck, func(ctx context.Context) error {
+	throughout(t, maxFailoverTime, func(ctx context.Context) error {
 		if p.ready(ctx, slave) == nil {
 			return errors.New("a slave took over by itself")
 		}
@@ -94,8 +94,8 @@ func TestSlowAPersonPromotes(t *testing.T) {
 	if code != 0 {
 		t.Fatalf("exit code %d:\n%s", code, out)
 	}
-	p.publishFor(2 * firstAck)
+	p.publishFor(2 * maxFailoverTime)
 	p.launch(master)
 	p.publishFor(time.Second)
-	p.settled()
+	p.checkConverged()
 }

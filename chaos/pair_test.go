@@ -25,27 +25,27 @@ import (
 
 // maxFailoverTime bounds the time from a master's failure to the next acknowledgement. It assumes two idle cores; see
 // timerMonitor.
-const firstAck = 6 * time.Second
+const maxFailoverTime = 6 * time.Second
 
 // pair is a deployment of us-east with a master and a slave (mode async), and eu-west with one node that may be their
 // witness. Each node is a process.
 type pair struct {
-	t     testing.TB
-	nodes map[string]*site
-	gates map[string]string // the gateways of us-east
+	t        testing.TB
+	nodes    map[string]*site
+	gateways map[string]string // the gateways of us-east
 	// paths lead from each node of us-east to the other one, and votePaths to the witness in eu-west.
-	paths, voices map[string]*proxy.Proxy
+	paths, votePaths map[string]*proxy.Proxy
 	*History
 	sent int
 	pad  string // makes messages longer
 	js   jetstream.JetStream
 	// lossAllowed is set once a fault may have lost acknowledged messages.
-	forgets bool
+	lossAllowed bool
 	// order gives the publish order of a key. It is nil for concurrent publishers.
 	order func(key string) int
 }
 
-var names = []string{"us-east-1", "us-east-2", "eu-west-1"}
+var pairNodes = []string{"us-east-1", "us-east-2", "eu-west-1"}
 
 func startPair(t testing.TB, witness bool) *pair { return startPairOf(t, witness, configs.FlushAsync) }
 
@@ -56,23 +56,23 @@ func startPairOf(t testing.TB, witness bool, flush configs.Flush) *pair {
 
 func startPairWith(t testing.TB, witness bool, configure func(*configs.Config)) *pair {
 	t.Helper()
-	p := layPair(t, witness, configure)
-	for _, name := range names {
+	p := preparePair(t, witness, configure)
+	for _, name := range pairNodes {
 		p.launch(name)
 	}
 	return p
 }
 
 // preparePair configures a pair without launching it.
-func layPair(t testing.TB, witness bool, configure func(*configs.Config)) *pair {
+func preparePair(t testing.TB, witness bool, configure func(*configs.Config)) *pair {
 	t.Helper()
 	sidebyside.SkipInShort(t)
-	p := &pair{t: t, nodes: map[string]*site{}, gates: map[string]string{}, History: NewHistory(), order: placeOf}
-	p.paths, p.voices = map[string]*proxy.Proxy{}, map[string]*proxy.Proxy{}
+	p := &pair{t: t, nodes: map[string]*site{}, gateways: map[string]string{}, History: NewHistory(), order: positionOf}
+	p.paths, p.votePaths = map[string]*proxy.Proxy{}, map[string]*proxy.Proxy{}
 	p.Origin = "us-east"
 	plans := map[string]*configs.Config{}
-	for _, name := range names {
-		c := draft(t, name[:7], []string{"us-east", "eu-west"})
+	for _, name := range pairNodes {
+		c := baseConfig(t, name[:7], []string{"us-east", "eu-west"})
 		c.Node, c.Data = name, filepath.Join(sidebyside.OnDisk(t), name)
 		c.Logs[0].SlaveReads = true
 		configure(c)
@@ -90,27 +90,27 @@ func layPair(t testing.TB, witness bool, configure func(*configs.Config)) *pair 
 		}
 		c.Listen.Gateway = geotest.FreePort(t)
 		c.Gateway.Elsewhere = false
-		p.gates[name] = "nats://" + c.Listen.Gateway
-		c.Broker.Nodes = names[:2]
-		p.voices[name] = geotest.StartProxy(t, plans["eu-west-1"].Listen.NATS)
+		p.gateways[name] = "nats://" + c.Listen.Gateway
+		c.Broker.Nodes = pairNodes[:2]
+		p.votePaths[name] = geotest.StartProxy(t, plans["eu-west-1"].Listen.NATS)
 		if witness {
 			c.Broker.Witness = "eu-west-1"
-			c.Link.Via["eu-west-1"] = p.voices[name].Addr()
+			c.Link.Via["eu-west-1"] = p.votePaths[name].Addr()
 		}
-		other := names[1-slices.Index(names, name)]
+		other := pairNodes[1-slices.Index(pairNodes, name)]
 		p.paths[name] = geotest.StartProxy(t, plans[other].Listen.NATS)
 		c.Link.Via[geo.Region(other)] = p.paths[name].Addr()
 	}
-	for _, name := range names {
-		p.nodes[name] = write(t, plans[name], name)
+	for _, name := range pairNodes {
+		p.nodes[name] = writeConfig(t, plans[name], name)
 	}
 	return p
 }
 
 // connectVia routes publishes through a node's gateway. The gateway dies with its node, so choose a node that survives.
-func (p *pair) through(node string) {
+func (p *pair) connectVia(node string) {
 	p.t.Helper()
-	nc, err := nats.Connect(p.gates[node], nats.MaxReconnects(-1), nats.RetryOnFailedConnect(true))
+	nc, err := nats.Connect(p.gateways[node], nats.MaxReconnects(-1), nats.RetryOnFailedConnect(true))
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -148,8 +148,8 @@ func (p *pair) admin(name string) *admin.Client {
 // master waits for a master, and returns it and the slave.
 func (p *pair) master() (master, slave string) {
 	p.t.Helper()
-	master = p.masterOf(names[:2])
-	return master, names[1-slices.Index(names, master)]
+	master = p.masterOf(pairNodes[:2])
+	return master, pairNodes[1-slices.Index(pairNodes, master)]
 }
 
 func (p *pair) masterOf(region []string) (master string) {
@@ -171,7 +171,7 @@ func (p *pair) masterOf(region []string) (master string) {
 
 // publish sends messages sequentially without retries until ctx is cancelled. The test fails if none is acknowledged
 // within timeout. It returns the time to the first acknowledgement, or 0 if there was none.
-func (p *pair) publish(ctx context.Context, patience time.Duration) (first time.Duration) {
+func (p *pair) publish(ctx context.Context, timeout time.Duration) (first time.Duration) {
 	p.t.Helper()
 	began := time.Now()
 	for ctx.Err() == nil {
@@ -187,9 +187,9 @@ func (p *pair) publish(ctx context.Context, patience time.Duration) (first time.
 			if first == 0 {
 				first = time.Since(began)
 			}
-			after(p.t, breath)
-		case first == 0 && time.Since(began) > patience:
-			p.t.Fatalf("nothing is acknowledged for %s: %v\n%s", patience, err, p.said())
+			after(p.t, publishDelay)
+		case first == 0 && time.Since(began) > timeout:
+			p.t.Fatalf("nothing is acknowledged for %s: %v\n%s", timeout, err, p.recentOutput())
 		default:
 			after(p.t, 10*time.Millisecond)
 		}
@@ -217,13 +217,13 @@ func (p *pair) resumes() time.Duration {
 			return before + first
 		}
 		if before > time.Minute {
-			p.t.Fatalf("nothing is acknowledged for %s\n%s", before, p.said())
+			p.t.Fatalf("nothing is acknowledged for %s\n%s", before, p.recentOutput())
 		}
 	}
 }
 
 // recentOutput returns the end of each node's output.
-func (p *pair) said() string {
+func (p *pair) recentOutput() string {
 	var b strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(p.nodes)) {
 		out := p.nodes[name].process.Output()
@@ -234,16 +234,16 @@ func (p *pair) said() string {
 
 // checkConverged waits until all copies are equal, and checks that every acknowledged message is in all of them or in a
 // former master's ledger.
-func (p *pair) settled() (lost int) { return p.settledAt(names[:2], names) }
+func (p *pair) checkConverged() (lost int) { return p.checkConvergedAt(pairNodes[:2], pairNodes) }
 
 // checkConvergedAt is checkConverged for the given nodes of the region and of the deployment.
-func (p *pair) settledAt(region, all []string) (lost int) {
+func (p *pair) checkConvergedAt(region, all []string) (lost int) {
 	p.t.Helper()
-	return p.settledLog(p.History, "ORDERS@us-east", region, all)
+	return p.checkLogConverged(p.History, "ORDERS@us-east", region, all)
 }
 
 // checkLogConverged is checkConvergedAt for one queue.
-func (p *pair) settledLog(history *History, stream string, region, all []string) (lost int) {
+func (p *pair) checkLogConverged(history *History, stream string, region, all []string) (lost int) {
 	p.t.Helper()
 	ledger := map[uint64]string{}
 	var holdings []Holding
@@ -265,9 +265,9 @@ func (p *pair) settledLog(history *History, stream string, region, all []string)
 	for offset, id := range p.ledger(region)[stream] {
 		ledger[offset] = history.name(id)
 	}
-	account, err := history.Judge(holdings, Terms{Order: p.order, Ledger: ledger, Spare: true})
-	if err != nil || account.Nowhere.Len() > 0 && !p.forgets {
-		p.t.Fatalf("I1: %v; lost: %v\n%s", err, account.Nowhere, p.said())
+	account, err := history.Evaluate(holdings, CheckOptions{Order: p.order, Ledger: ledger, ExactLedger: true})
+	if err != nil || account.Nowhere.Len() > 0 && !p.lossAllowed {
+		p.t.Fatalf("I1: %v; lost: %v\n%s", err, account.Nowhere, p.recentOutput())
 	}
 	p.t.Logf("%s: %d acknowledged, %d of them in a ledger, %d lost, epochs %s", stream, account.Acked, account.Ledger, account.Nowhere.Len(), holdings[0].Epochs)
 	return account.Ledger
@@ -298,7 +298,7 @@ func (p *pair) ledger(nodes []string) map[string]map[uint64]string {
 }
 
 // checkOffline checks that node shows the copies of dead as offline.
-func (p *pair) misses(node, dead string) {
+func (p *pair) checkOffline(node, dead string) {
 	p.t.Helper()
 	status, err := p.admin(node).Status(p.t.Context(), admin.ScopeAll)
 	if err != nil {
@@ -314,19 +314,19 @@ func (p *pair) misses(node, dead string) {
 
 // A master is killed under load. Its slave takes over, and the unreplicated messages are in the old master's ledger
 // after it restarts.
-func TestAMasterIsKilled(t *testing.T) {
+func TestSlaveTakesOverFromKilledMaster(t *testing.T) {
 	sidebyside.Long(t)
 	p := startPair(t, true)
 	master, slave := p.master()
-	p.through(slave)
+	p.connectVia(slave)
 	p.publishFor(2 * time.Second)
 	timers := watchTimers()
 	p.nodes[master].process.Kill()
-	timers.keeps(t, firstAck, p.resumes())
-	p.misses(slave, master)
+	timers.checkWithin(t, maxFailoverTime, p.resumes())
+	p.checkOffline(slave, master)
 	p.launch(master)
 	p.publishFor(time.Second)
-	p.settled()
+	p.checkConverged()
 	if now, _ := p.master(); now != slave {
 		t.Errorf("%s is master, though nothing happened to %s", now, slave)
 	}
@@ -334,7 +334,7 @@ func TestAMasterIsKilled(t *testing.T) {
 
 // A master is killed after an operator promoted it without the other node. After both restart, the node that reports
 // ready accepts publishes.
-func TestAPromotedMasterIsKilled(t *testing.T) {
+func TestPromotedMasterIsKilled(t *testing.T) {
 	t.Parallel()
 	p := startPair(t, false)
 	master, slave := p.master()
@@ -355,6 +355,6 @@ func TestAPromotedMasterIsKilled(t *testing.T) {
 	master, _ = p.master()
 	js := connect(t, p.nodes[master].Region)
 	if _, err := js.Publish(t.Context(), "orders.created", []byte("the first one")); err != nil {
-		t.Fatalf("%s is ready, but rejects publishes: %v\n%s", master, err, p.said())
+		t.Fatalf("%s is ready, but rejects publishes: %v\n%s", master, err, p.recentOutput())
 	}
 }

@@ -20,9 +20,9 @@ import (
 
 // The disk of a master or slave fills up. Producers continue on the other node, and the pair recovers once space is
 // freed.
-func TestSlowADiskOfAPairIsFull(t *testing.T) {
-	harmPair(t, func(p *pair, _ string, disk *volume) (mend func()) {
-		ballast := filepath.Join(disk.folder, "ballast")
+func TestSlowPairDiskFull(t *testing.T) {
+	testPairDiskFault(t, func(p *pair, _ string, disk *volume) (repair func()) {
+		ballast := filepath.Join(disk.dir, "ballast")
 		disk.fill(p.t.(*testing.T), ballast)
 		return func() {
 			if err := os.Remove(ballast); err != nil {
@@ -33,8 +33,8 @@ func TestSlowADiskOfAPairIsFull(t *testing.T) {
 }
 
 // The disk becomes read-only until it is remounted and the node restarts.
-func TestSlowADiskOfAPairIsReadOnly(t *testing.T) {
-	harmPair(t, func(p *pair, node string, disk *volume) (mend func()) {
+func TestSlowPairDiskReadOnly(t *testing.T) {
+	testPairDiskFault(t, func(p *pair, node string, disk *volume) (repair func()) {
 		t := p.t.(*testing.T)
 		disk.abort(t)
 		return func() {
@@ -46,11 +46,11 @@ func TestSlowADiskOfAPairIsReadOnly(t *testing.T) {
 }
 
 // A node restarts with an empty disk and recovers everything from the other node.
-func TestSlowANodeOfAPairLosesItsDataFolder(t *testing.T) {
-	harmPair(t, func(p *pair, node string, disk *volume) (mend func()) {
+func TestSlowPairNodeLosesDataDirectory(t *testing.T) {
+	testPairDiskFault(t, func(p *pair, node string, disk *volume) (repair func()) {
 		p.nodes[node].process.Kill()
-		p.Harmed(p.Origin, time.Now().Add(-known))
-		p.forgets = true
+		p.RecordDiskLoss(p.Origin, time.Now().Add(-ackSyncDelay))
+		p.lossAllowed = true
 		return func() {
 			if err := disk.empty(); err != nil {
 				p.t.Fatal(err)
@@ -61,8 +61,8 @@ func TestSlowANodeOfAPairLosesItsDataFolder(t *testing.T) {
 }
 
 // A byte of a log is corrupted while its node is down. The node rebuilds its copy instead of serving it.
-func TestSlowANodeOfAPairHasADamagedBlock(t *testing.T) {
-	harmPair(t, func(p *pair, node string, _ *volume) (mend func()) {
+func TestSlowPairNodeWithCorruptBlock(t *testing.T) {
+	testPairDiskFault(t, func(p *pair, node string, _ *volume) (repair func()) {
 		p.nodes[node].process.Kill()
 		return func() {
 			damage(p.t.(*testing.T), p.nodes[node])
@@ -73,50 +73,50 @@ func TestSlowANodeOfAPairHasADamagedBlock(t *testing.T) {
 
 // testPairDiskFault injects a disk fault under load, into a master and then into another pair's slave. The status must
 // report it, producers must continue, and both copies must converge.
-func harmPair(t *testing.T, how func(p *pair, node string, disk *volume) (mend func())) {
+func testPairDiskFault(t *testing.T, how func(p *pair, node string, disk *volume) (repair func())) {
 	for _, part := range []string{"master", "slave"} {
 		t.Run(part, func(t *testing.T) {
-			p := layPair(t, true, func(c *configs.Config) { c.Logs[0].Retention.MaxBytes = 30 << 20 }) // makes blocks of 4 MB
+			p := preparePair(t, true, func(c *configs.Config) { c.Logs[0].Retention.MaxBytes = 30 << 20 }) // makes blocks of 4 MB
 			disks := map[string]*volume{}
-			for _, name := range names[:2] {
+			for _, name := range pairNodes[:2] {
 				disks[name] = newVolume(t, p.nodes[name].data)
 			}
-			for _, name := range names {
+			for _, name := range pairNodes {
 				p.launch(name)
 			}
 			t.Cleanup(func() {
 				if t.Failed() {
-					t.Log(p.said())
+					t.Log(p.recentOutput())
 				}
 			})
-			harmed, other := p.master()
+			faulty, other := p.master()
 			if part == "slave" {
-				harmed, other = other, harmed
+				faulty, other = other, faulty
 			}
-			p.through(other)
+			p.connectVia(other)
 			for p.pad = strings.Repeat("+", 4000); p.AckCount() < 2000; {
 				p.publishFor(time.Second)
 			}
 			p.pad = ""
-			for _, name := range names {
+			for _, name := range pairNodes {
 				go p.Observe(t.Context(), p.nodes[name].Region, "ORDERS@us-east")
 			}
-			mend := how(p, harmed, disks[harmed])
+			repair := how(p, faulty, disks[faulty])
 			p.publishFor(3 * time.Second) // allow time for detection
-			if took := p.publishFor(12 * time.Second); took == 0 || took > 2*firstAck {
-				t.Errorf("the first new acknowledgement took %s\n%s", took, p.said())
+			if took := p.publishFor(12 * time.Second); took == 0 || took > 2*maxFailoverTime {
+				t.Errorf("the first new acknowledgement took %s\n%s", took, p.recentOutput())
 			}
-			p.names(other, harmed)
-			mend()
-			p.publishFor(firstAck)
-			p.settled()
-			p.well(other)
+			p.checkStatusNames(other, faulty)
+			repair()
+			p.publishFor(maxFailoverTime)
+			p.checkConverged()
+			p.awaitHealthy(other)
 			p.nodes[other].process.Kill()
-			p.through(harmed)
-			p.publishFor(2 * firstAck)
+			p.connectVia(faulty)
+			p.publishFor(2 * maxFailoverTime)
 			p.launch(other)
-			p.settled()
-			if n := strings.Count(p.nodes[harmed].process.Output(), "restarting the broker"); n > 20 {
+			p.checkConverged()
+			if n := strings.Count(p.nodes[faulty].process.Output(), "restarting the broker"); n > 20 {
 				t.Errorf("the broker was started again %d times", n)
 			}
 		})
@@ -124,26 +124,26 @@ func harmPair(t *testing.T, how func(p *pair, node string, disk *volume) (mend f
 }
 
 // checkStatusNames checks that the status reports a problem with node.
-func (p *pair) names(at, node string) {
+func (p *pair) checkStatusNames(at, node string) {
 	p.t.Helper()
 	out, code := geotest.Run(p.t, "status", "--admin", p.nodes[at].Admin)
 	p.t.Logf("status, exit code %d:\n%s", code, out)
-	told := slices.ContainsFunc(strings.Split(out, "\n"), func(line string) bool { return strings.HasPrefix(line, "! ") && strings.Contains(line, node) })
-	if code == 0 || !told {
-		p.t.Errorf("status ends with %d and does not say what is wrong with %s:\n%s", code, node, p.said())
+	reported := slices.ContainsFunc(strings.Split(out, "\n"), func(line string) bool { return strings.HasPrefix(line, "! ") && strings.Contains(line, node) })
+	if code == 0 || !reported {
+		p.t.Errorf("status ends with %d and does not say what is wrong with %s:\n%s", code, node, p.recentOutput())
 	}
 }
 
 // awaitHealthy waits until there is no critical problem.
-func (p *pair) well(at string) {
+func (p *pair) awaitHealthy(at string) {
 	p.t.Helper()
 	geotest.Await(p.t, time.Minute, func(ctx context.Context) error {
 		status, err := p.admin(at).Status(ctx, admin.ScopeAll)
 		if err != nil {
 			return err
 		}
-		if verdict := admin.Judge(status); verdict.Grave() {
-			return fmt.Errorf("%+v", verdict.Troubles)
+		if assessment := admin.Judge(status); assessment.Grave() {
+			return fmt.Errorf("%+v", assessment.Troubles)
 		}
 		return nil
 	})
@@ -151,7 +151,7 @@ func (p *pair) well(at string) {
 
 // empty removes all files from the volume.
 func (v *volume) empty() error {
-	all, err := filepath.Glob(filepath.Join(v.folder, "*"))
+	all, err := filepath.Glob(filepath.Join(v.dir, "*"))
 	for _, path := range all {
 		err = errors.Join(err, os.RemoveAll(path))
 	}

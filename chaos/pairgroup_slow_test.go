@@ -48,7 +48,7 @@ func (m *member) work(ctx context.Context, js jetstream.JetStream) {
 
 // Masters are killed one after another. A group reprocesses only messages that were acknowledged in the last second
 // before a kill.
-func TestSlowAGroupWhoseMasterIsKilled(t *testing.T) {
+func TestSlowGroupSurvivesMasterFailover(t *testing.T) {
 	p := startPair(t, true)
 	master, slave := p.master()
 	out, code := geotest.Run(t, "group", "create", "BILLING", "--topic", "orders.>", "--ack-wait", "5s", "--yes", "--admin", p.nodes[master].Admin)
@@ -58,14 +58,14 @@ func TestSlowAGroupWhoseMasterIsKilled(t *testing.T) {
 	m := &member{done: map[string][]time.Time{}}
 	var killed []time.Time
 	for range 3 {
-		p.through(slave)
+		p.connectVia(slave)
 		ctx, leave := context.WithCancel(t.Context())
 		var working sync.WaitGroup
 		working.Go(func() { m.work(ctx, p.js) })
 		p.publishFor(6 * time.Second)
 		killed = append(killed, time.Now())
 		p.nodes[master].process.Kill()
-		p.publishFor(2 * firstAck)
+		p.publishFor(2 * maxFailoverTime)
 		p.launch(master)
 		p.publishFor(2 * time.Second)
 		geotest.Await(t, time.Minute, func(context.Context) error {
@@ -90,7 +90,7 @@ func TestSlowAGroupWhoseMasterIsKilled(t *testing.T) {
 		twice++
 		excused := false
 		for _, k := range killed {
-			excused = excused || at[0].After(k.Add(-known)) && at[0].Before(k.Add(known))
+			excused = excused || at[0].After(k.Add(-ackSyncDelay)) && at[0].Before(k.Add(ackSyncDelay))
 		}
 		if !excused {
 			t.Errorf("%s was done at %v, masters were killed at %v", key, at, killed)

@@ -22,14 +22,14 @@ func (p *pair) powerCut(rng *rand.Rand, names ...string) {
 		s := p.nodes[name]
 		s.losePower(p.t, rng, at)
 		if !s.flushed {
-			p.Harmed(p.Origin, at.Add(-2*recall)) // acknowledgements are recorded under the origin's name
-			p.forgets = true
+			p.RecordDiskLoss(p.Origin, at.Add(-2*maxRollback)) // acknowledgements are recorded under the origin's name
+			p.lossAllowed = true
 		}
 	}
 }
 
 func (p *pair) record() {
-	for _, name := range names[:2] {
+	for _, name := range pairNodes[:2] {
 		s := p.nodes[name]
 		s.recorded, s.recorder = true, startRecorder(s.data)
 		p.t.Cleanup(func() { s.endRecorder(p.t) })
@@ -47,22 +47,22 @@ func TestSlowMastersLosePower(t *testing.T) {
 			p.record()
 			for round := range 4 {
 				master, slave := p.master()
-				p.through(slave)
+				p.connectVia(slave)
 				p.publishFor(2*time.Second + time.Duration(rng.Int64N(int64(time.Second))))
 				cut := []string{master}
 				if round == 3 {
-					cut = names[:2]
+					cut = pairNodes[:2]
 				}
 				p.powerCut(rng, cut...)
 				if round == 3 {
 					p.launch(slave)
 				}
-				t.Logf("%v lost power, the first new acknowledgement took %s", cut, p.publishFor(2*firstAck))
+				t.Logf("%v lost power, the first new acknowledgement took %s", cut, p.publishFor(2*maxFailoverTime))
 				p.launch(master)
 				p.publishFor(time.Second)
 			}
-			p.publishFor(firstAck)
-			p.settled()
+			p.publishFor(maxFailoverTime)
+			p.checkConverged()
 		})
 	}
 }

@@ -21,19 +21,19 @@ import (
 
 // Two successive masters are killed under load. Each queue behaves like a single-queue log: its copies converge, keys
 // stay in order, and unreplicated messages are in the old master's ledger.
-func TestSlowAMasterOfSeveralQueuesIsKilled(t *testing.T) {
+func TestSlowMasterFailoverWithSeveralQueues(t *testing.T) {
 	t.Parallel()
 	p := startPairWith(t, true, func(c *configs.Config) { c.Logs[0].Queues, c.Logs[0].Key.Token = keyed.Queues, keyed.Key })
 	w := keyWriter{pair: p, histories: map[string]*History{}}
 	master, slave := p.master()
 	for range 2 {
-		p.through(slave)
+		p.connectVia(slave)
 		w.publishFor(2 * time.Second)
 		p.nodes[master].process.Kill()
 		t.Logf("%s is killed, the first new acknowledgement took %s", master, w.publishFor(6*time.Second))
 		p.launch(master)
 		w.publishFor(2 * time.Second)
-		geotest.Await(t, time.Minute, func(ctx context.Context) error { return p.whole(ctx, master) })
+		geotest.Await(t, time.Minute, func(ctx context.Context) error { return p.checkInSync(ctx, master) })
 		master, slave = p.master()
 	}
 	for subject, stream := range w.last {
@@ -44,11 +44,11 @@ func TestSlowAMasterOfSeveralQueuesIsKilled(t *testing.T) {
 	if len(w.histories) != keyed.Queues {
 		t.Errorf("%d of %d queues got something", len(w.histories), keyed.Queues)
 	}
-	w.settled()
+	w.checkConverged()
 }
 
 // checkInSync returns an error unless the slave's copy of every queue is in sync.
-func (p *pair) whole(ctx context.Context, slave string) error {
+func (p *pair) checkInSync(ctx context.Context, slave string) error {
 	status, err := p.admin(slave).Status(ctx, admin.ScopeLocal)
 	if err != nil {
 		return err
@@ -81,12 +81,12 @@ func (w *keyWriter) publishFor(d time.Duration) (first time.Duration) {
 	w.t.Helper()
 	began := time.Now()
 	for time.Since(began) < d || first == 0 {
-		err := w.one()
+		err := w.publishOne()
 		switch {
 		case err == nil && first == 0:
 			first = time.Since(began)
 		case err != nil && first == 0 && time.Since(began) > time.Minute:
-			w.t.Fatalf("nothing is acknowledged: %v\n%s", err, w.said())
+			w.t.Fatalf("nothing is acknowledged: %v\n%s", err, w.recentOutput())
 		case err != nil:
 			after(w.t, 10*time.Millisecond)
 		}
@@ -94,7 +94,7 @@ func (w *keyWriter) publishFor(d time.Duration) (first time.Duration) {
 	return first
 }
 
-func (w *keyWriter) one() error {
+func (w *keyWriter) publishOne() error {
 	w.sent++
 	m := &nats.Msg{Subject: "orders.created." + strconv.Itoa(rand.IntN(50)), Data: []byte(strconv.Itoa(w.sent)), Header: nats.Header{"Nats-Msg-Id": {"m-" + strconv.Itoa(w.sent)}}}
 	ctx, cancel := context.WithTimeout(w.t.Context(), 500*time.Millisecond)
@@ -117,9 +117,9 @@ func (w *keyWriter) one() error {
 }
 
 // checkConverged checks each queue.
-func (w *keyWriter) settled() {
+func (w *keyWriter) checkConverged() {
 	w.t.Helper()
 	for stream, h := range w.histories {
-		w.settledLog(h, stream, names[:2], names)
+		w.checkLogConverged(h, stream, pairNodes[:2], pairNodes)
 	}
 }

@@ -18,7 +18,7 @@ import (
 
 // maxRollback is how far a power cut may roll a file back. Writes that JetStream has not synced stay in the page cache
 // until writeback.
-const recall = 5 * time.Second
+const maxRollback = 5 * time.Second
 
 // PowerCut simulates a simultaneous power failure in the given regions: it kills their processes and discards a random
 // part of each page cache. It returns the earliest time whose writes may be lost. After Launch or Restart, a node sees
@@ -49,11 +49,11 @@ func (r *Regions) PowerCut(t testing.TB, rng *rand.Rand, regions ...string) (sin
 	since = at
 	for _, name := range regions {
 		if s := r.site(t, name); s.recorder != nil {
-			since = slices.MinFunc([]time.Time{since, s.recorder.known(at.Add(-2 * recall))}, time.Time.Compare)
+			since = slices.MinFunc([]time.Time{since, s.recorder.lastScanBefore(at.Add(-2 * maxRollback))}, time.Time.Compare)
 		}
 		r.site(t, name).losePower(t, rng, at)
 	}
-	t.Logf("power cut at %s; writes before %s are on disk", at.UTC().Format(clock), since.UTC().Format(clock))
+	t.Logf("power cut at %s; writes before %s are on disk", at.UTC().Format(timeLayout), since.UTC().Format(timeLayout))
 	return since
 }
 
@@ -63,7 +63,7 @@ func (s *site) losePower(t testing.TB, rng *rand.Rand, at time.Time) {
 	if recorded == nil {
 		t.Fatalf("%s is not being recorded: set Options.PowerCuts", s.Name)
 	}
-	recorded.look(time.Now())
+	recorded.scan(time.Now())
 	s.endRecorder(t)
 	var unlinked []string
 	if s.trace != nil {
@@ -72,7 +72,7 @@ func (s *site) losePower(t testing.TB, rng *rand.Rand, at time.Time) {
 		recorded.noteSynced(sizes)
 	}
 	rng = rand.New(rand.NewPCG(rng.Uint64(), 0)) // consume a fixed amount of the caller's randomness
-	names := at.Add(-time.Duration(rng.Int64N(int64(recall))))
+	names := at.Add(-time.Duration(rng.Int64N(int64(maxRollback))))
 	taken, err := recorded.rollBack(rng, names, s.durable)
 	if err != nil {
 		t.Fatalf("roll %s back by %s: %v", s.data, at.Sub(names), err)
@@ -80,7 +80,7 @@ func (s *site) losePower(t testing.TB, rng *rand.Rand, at time.Time) {
 	t.Logf("power cut in %s: %d files are older or shorter, %d bytes of blocks gone", s.Name, taken.files, taken.bytes)
 	for _, block := range unlinked {
 		t.Logf("power cut in %s: the directory entry of %s was not synced", s.Name, recorded.relative(block))
-		if err := gone(os.Remove(block)); err != nil {
+		if err := ignoreNotExist(os.Remove(block)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -126,7 +126,7 @@ const bootID = "/proc/sys/kernel/random/boot_id"
 func reboot(data string) error {
 	text, err := os.ReadFile(bootID)
 	if err != nil {
-		return gone(err) // the system has no boot ID
+		return ignoreNotExist(err) // the system has no boot ID
 	}
 	boot := bytes.TrimSpace(text)
 	return filepath.WalkDir(data, func(path string, d fs.DirEntry, err error) error {
@@ -148,12 +148,12 @@ func replace(path string, old, fresh []byte) error {
 	if err != nil || !bytes.Contains(text, old) {
 		return err
 	}
-	return os.WriteFile(path, resealed(text, bytes.ReplaceAll(text, old, fresh)), info.Mode())
+	return os.WriteFile(path, fixChecksum(text, bytes.ReplaceAll(text, old, fresh)), info.Mode())
 }
 
 // fixChecksum recomputes the checksum of changed if text had one: a first line with the hexadecimal CRC-32C of the
 // rest.
-func resealed(text, changed []byte) []byte {
+func fixChecksum(text, changed []byte) []byte {
 	sum := func(body []byte) string {
 		return fmt.Sprintf("%08x", crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)))
 	}

@@ -16,15 +16,15 @@ func TestPowerCutOfAReplica(t *testing.T) {
 	seed := geotest.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, PowerCuts: true})
-	work := atWork(t, r)
+	work := runningGroup(t, r)
 	load := StartWorkload(t, r, 400, seed, "us-east")
 	for range cuts {
 		after(t, time.Second+time.Duration(rng.Int64N(int64(2*time.Second))))
-		load.Harmed("eu-west", r.PowerCut(t, rng, "eu-west"))
+		load.RecordDiskLoss("eu-west", r.PowerCut(t, rng, "eu-west"))
 		r.Restart(t, "eu-west")
 	}
-	settled(t, r, load)
-	work.judge(t) // us-east had no outage
+	checkConverged(t, r, load)
+	work.check(t) // us-east had no outage
 }
 
 // after lets the workload run for d.
@@ -37,19 +37,19 @@ func after(t testing.TB, d time.Duration) {
 }
 
 // checkConverged stops the workload, waits until all replicas have caught up, runs the checker and returns its account.
-func settled(t *testing.T, r *Regions, load *Workload) Account {
+func checkConverged(t *testing.T, r *Regions, load *Workload) Account {
 	t.Helper()
-	load.Finish(t, healPatience)
+	load.Finish(t, convergeTimeout)
 	var ends map[string]uint64
-	geotest.Await(t, healPatience, func(ctx context.Context) (err error) {
+	geotest.Await(t, convergeTimeout, func(ctx context.Context) (err error) {
 		if ends, err = load.Ends(ctx); err == nil {
 			err = load.Reached(ctx, ends)
 		}
 		return err
 	})
 	verified(t, r)
-	load.Excuse(t, r)
-	account, err := load.Judge(t.Context(), r.ledgers(t))
+	load.AllowWrittenOff(t, r)
+	account, err := load.Evaluate(t.Context(), r.ledgers(t))
 	if err != nil {
 		t.Error(err)
 	}

@@ -15,19 +15,19 @@ import (
 
 // producer publishes in one region.
 type producer struct {
-	js      jetstream.JetStream
-	history *History
-	region  string
-	calm    *atomic.Bool
-	every   time.Duration
-	rng     *rand.Rand
-	stop    chan struct{}
-	done    chan struct{}
+	js        jetstream.JetStream
+	history   *History
+	region    string
+	throttled *atomic.Bool
+	interval  time.Duration
+	rng       *rand.Rand
+	stop      chan struct{}
+	done      chan struct{}
 }
 
 func (p *producer) run(ctx context.Context) {
 	defer close(p.done)
-	ticker := time.NewTicker(p.every)
+	ticker := time.NewTicker(p.interval)
 	defer ticker.Stop()
 	for n, tick := 1, 0; ; tick++ {
 		select {
@@ -37,7 +37,7 @@ func (p *producer) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if p.calm.Load() && tick%16 > 0 {
+		if p.throttled.Load() && tick%16 > 0 {
 			continue
 		}
 		p.publish(ctx, n)
@@ -70,7 +70,7 @@ func (p *producer) publish(ctx context.Context, n int) {
 
 // publishDelay is the pause between messages of producers that have no fixed rate. Without it, each would use a whole
 // CPU.
-const breath = 2 * time.Millisecond
+const publishDelay = 2 * time.Millisecond
 
 // letters is the alphabet of message bodies. It includes non-text bytes.
 const letters = "abcdefgh\x00\xff{}\": ,"
@@ -95,7 +95,7 @@ func (p *producer) body() []byte {
 func lineOf(id string) string { return id[strings.LastIndexByte(id, '-')+1:] }
 
 // positionOf returns the position of a key in its producer's sequence.
-func placeOf(key string) int {
+func positionOf(key string) int {
 	n, err := strconv.Atoi(key)
 	if err != nil {
 		return -1

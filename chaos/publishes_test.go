@@ -13,15 +13,15 @@ import (
 )
 
 // publishLoad tries every message up to twice, with the client library's defaults.
-type publishes struct {
-	group               sync.WaitGroup
-	sent, again, failed atomic.Int64
-	last                atomic.Value
-	subject             string
+type publishLoad struct {
+	group                 sync.WaitGroup
+	sent, retried, failed atomic.Int64
+	last                  atomic.Value
+	subject               string
 }
 
 // publishTo publishes rate messages a second from one client until ctx ends.
-func publishTo(ctx context.Context, t *testing.T, rate int, subject, url string, options ...nats.Option) *publishes {
+func publishTo(ctx context.Context, t *testing.T, rate int, subject, url string, options ...nats.Option) *publishLoad {
 	t.Helper()
 	nc, err := nats.Connect(url, append(options, nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))...)
 	if err != nil {
@@ -32,7 +32,7 @@ func publishTo(ctx context.Context, t *testing.T, rate int, subject, url string,
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &publishes{subject: subject}
+	p := &publishLoad{subject: subject}
 	p.group.Go(func() { atPace(ctx, rate, func(number int) { p.publish(js, strconv.Itoa(number)) }) })
 	return p
 }
@@ -59,13 +59,13 @@ func atPace(ctx context.Context, rate int, each func(number int)) {
 	}
 }
 
-func (p *publishes) publish(js jetstream.JetStream, id string) {
+func (p *publishLoad) publish(js jetstream.JetStream, id string) {
 	p.sent.Add(1)
 	_, err := js.Publish(context.Background(), p.subject, []byte(id), jetstream.WithMsgID(id))
 	if err == nil {
 		return
 	}
-	p.again.Add(1)
+	p.retried.Add(1)
 	if _, err = js.Publish(context.Background(), p.subject, []byte(id), jetstream.WithMsgID(id)); err != nil {
 		p.failed.Add(1)
 		p.last.Store(err.Error())

@@ -67,7 +67,7 @@ func queuesAgree(t *testing.T, r *Regions, histories map[string]*History) (acked
 		for _, region := range r.All() {
 			holdings = append(holdings, h.awaitAll(t, region, name))
 		}
-		if err := h.Check(holdings, placeOf); err != nil {
+		if err := h.Check(holdings, positionOf); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 		if h.AckCount() == 0 {
@@ -82,7 +82,7 @@ func queuesAgree(t *testing.T, r *Regions, histories map[string]*History) (acked
 func (h *History) awaitAll(t *testing.T, region Region, stream string) (holding Holding) {
 	t.Helper()
 	geotest.Await(t, time.Minute, func(ctx context.Context) (err error) {
-		holding, err = h.holdWhole(ctx, region, stream, h.AckCount())
+		holding, err = h.holdAtLeast(ctx, region, stream, h.AckCount())
 		if err == nil && len(holding.Entries) < h.AckCount() {
 			err = fmt.Errorf("%s holds %d of %d entries of %s", region.Name, len(holding.Entries), h.AckCount(), stream)
 		}
@@ -120,7 +120,7 @@ func publishKeys(ctx context.Context, js jetstream.JetStream, histories map[stri
 			default:
 				histories[stream].Acked(strconv.Itoa(n), ack.Sequence)
 				acked = true
-				<-time.After(breath)
+				<-time.After(publishDelay)
 			}
 		}
 	}

@@ -26,7 +26,7 @@ func TestSlowQueuesChangeWhileBrokersAreKilled(t *testing.T) { changeQueues(t, c
 // The same with one copy of each queue, so the other brokers wait for the killed one.
 func TestSlowMultiMasterQueuesChange(t *testing.T) { changeQueues(t, configs.ModeMultiMaster, 2) }
 
-func changeQueues(t *testing.T, mode configs.Mode, least int) {
+func changeQueues(t *testing.T, mode configs.Mode, minQueues int) {
 	seed := geotest.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	r := StartRegions(t, Options{
@@ -49,18 +49,18 @@ func changeQueues(t *testing.T, mode configs.Mode, least int) {
 	go func() { written <- writeKeys(ctx, clients...) }()
 	nodes := r.Nodes("us-east")
 	for queues, i := 2, 0; i < 6; i++ {
-		queues = least + (queues-least+1+rng.IntN(4))%5
-		order := []string{"log", "queues", Log, strconv.Itoa(queues), "--region", "us-east", "--yes", "--admin", r.admin("us-east")}
-		geotest.Start(t, order...)
+		queues = minQueues + (queues-minQueues+1+rng.IntN(4))%5
+		command := []string{"log", "queues", Log, strconv.Itoa(queues), "--region", "us-east", "--yes", "--admin", r.admin("us-east")}
+		geotest.Start(t, command...)
 		after(t, time.Duration(rng.Int64N(int64(time.Second))))
 		killed := nodes[rng.IntN(len(nodes))]
 		r.Kill(t, killed)
 		t.Logf("to %d queues, and %s is killed", queues, killed)
 		r.Launch(t, killed)
 		geotest.Await(t, 3*time.Minute, func(context.Context) error {
-			order[len(order)-1] = r.admin(nodes[rng.IntN(len(nodes))])
-			if out, code := geotest.Run(t, order...); code != 0 {
-				return fmt.Errorf("%v: exit code %d: %s", order, code, out)
+			command[len(command)-1] = r.admin(nodes[rng.IntN(len(nodes))])
+			if out, code := geotest.Run(t, command...); code != 0 {
+				return fmt.Errorf("%v: exit code %d: %s", command, code, out)
 			}
 			return nil
 		})
@@ -70,11 +70,11 @@ func changeQueues(t *testing.T, mode configs.Mode, least int) {
 	t.Logf("%d entries are acknowledged in %d streams", all.count(), len(all.streams))
 	for _, s := range r.sites {
 		if s.region == "us-east" {
-			keeps(t, s.Region, all)
+			checkLocalCopies(t, s.Region, all)
 		}
 	}
 	for _, region := range r.All() {
-		geotest.Await(t, 3*time.Minute, func(ctx context.Context) error { return shown(ctx, region, all.keys) })
+		geotest.Await(t, 3*time.Minute, func(ctx context.Context) error { return checkKeyOrder(ctx, region, all.keys) })
 	}
 }
 
@@ -105,10 +105,10 @@ func TestSlowFiveBrokersShareTheQueues(t *testing.T) {
 		t.Errorf("only %d of five queues took anything", len(all.streams))
 	}
 	for _, s := range r.sites {
-		keeps(t, s.Region, all)
+		checkLocalCopies(t, s.Region, all)
 	}
 	for _, region := range r.All() {
-		geotest.Await(t, 3*time.Minute, func(ctx context.Context) error { return shown(ctx, region, all.keys) })
+		geotest.Await(t, 3*time.Minute, func(ctx context.Context) error { return checkKeyOrder(ctx, region, all.keys) })
 	}
 }
 
@@ -155,9 +155,9 @@ func TestSlowOneOfFiveBrokersLosesItsDisk(t *testing.T) {
 	if all.pause > 10*time.Second {
 		t.Errorf("publishing stalled for %s", all.pause)
 	}
-	keeps(t, r.site(t, lost).Region, all)
+	checkLocalCopies(t, r.site(t, lost).Region, all)
 	for _, region := range r.All() {
-		geotest.Await(t, 3*time.Minute, func(ctx context.Context) error { return shown(ctx, region, all.keys) })
+		geotest.Await(t, 3*time.Minute, func(ctx context.Context) error { return checkKeyOrder(ctx, region, all.keys) })
 	}
 }
 
@@ -170,12 +170,12 @@ func (r *Regions) queues(t *testing.T, at, broker string) map[string][]string {
 		if !strings.HasSuffix(s.Config.Name, "@"+region) {
 			continue
 		}
-		others, whole := []string{s.Cluster.Leader}, s.Cluster.Leader == broker
+		others, current := []string{s.Cluster.Leader}, s.Cluster.Leader == broker
 		for _, peer := range s.Cluster.Replicas {
-			whole = whole || peer.Name == broker && peer.Current && !peer.Offline
+			current = current || peer.Name == broker && peer.Current && !peer.Offline
 			others = append(others, peer.Name)
 		}
-		if whole {
+		if current {
 			kept[s.Config.Name] = slices.DeleteFunc(others, func(name string) bool { return name == broker })
 		}
 	}
@@ -203,7 +203,7 @@ func (r *Regions) streams(t *testing.T, at string) (all []*jetstream.StreamInfo)
 }
 
 // checkLocalCopies reads every message with direct gets, which a broker serves from its own copies.
-func keeps(t *testing.T, broker Region, all writtenKeys) {
+func checkLocalCopies(t *testing.T, broker Region, all writtenKeys) {
 	t.Helper()
 	js := connect(t, broker)
 	for name, entries := range all.streams {

@@ -36,15 +36,15 @@ func TestSlowQueuesChangeThroughKills(t *testing.T) {
 	go func() { written <- writeKeys(ctx, js) }()
 	for queues, i := 2, 0; i < 12; i++ {
 		queues = 1 + (queues+rng.IntN(4))%5
-		order := []string{"log", "queues", Log, strconv.Itoa(queues), "--region", "us-east", "--yes", "--admin", r.admin("us-east")}
-		geotest.Start(t, order...)
+		command := []string{"log", "queues", Log, strconv.Itoa(queues), "--region", "us-east", "--yes", "--admin", r.admin("us-east")}
+		geotest.Start(t, command...)
 		after(t, time.Duration(rng.Int64N(int64(400*time.Millisecond))))
 		r.Kill(t, "us-east")
 		r.Restart(t, "us-east")
-		order[len(order)-1] = r.admin("us-east")
+		command[len(command)-1] = r.admin("us-east")
 		geotest.Await(t, time.Minute, func(context.Context) error {
-			if out, code := geotest.Run(t, order...); code != 0 {
-				return fmt.Errorf("%v: exit code %d: %s", order, code, out)
+			if out, code := geotest.Run(t, command...); code != 0 {
+				return fmt.Errorf("%v: exit code %d: %s", command, code, out)
 			}
 			return nil
 		})
@@ -52,7 +52,7 @@ func TestSlowQueuesChangeThroughKills(t *testing.T) {
 	stop()
 	acked := <-written
 	for _, region := range r.All() {
-		geotest.Await(t, time.Minute, func(ctx context.Context) error { return shown(ctx, region, acked.keys) })
+		geotest.Await(t, time.Minute, func(ctx context.Context) error { return checkKeyOrder(ctx, region, acked.keys) })
 	}
 }
 
@@ -100,7 +100,7 @@ func writeKeysTo(ctx context.Context, topic string, clients ...jetstream.JetStre
 
 // checkKeyOrder follows a log in a region until all acknowledged messages have arrived, in order per subject. It
 // ignores unacknowledged messages.
-func shown(ctx context.Context, region Region, acked map[string][]int) error {
+func checkKeyOrder(ctx context.Context, region Region, acked map[string][]int) error {
 	left, all := map[string][]int{}, 0
 	for subject, numbers := range acked {
 		left[subject] = numbers

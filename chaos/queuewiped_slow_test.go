@@ -16,7 +16,7 @@ import (
 
 // The only broker of a queue loses its disk while clients of the other brokers keep publishing. The queue must be
 // recovered from eu-west before it accepts a publish.
-func TestSlowAWipedBrokerOfSeveral(t *testing.T) {
+func TestSlowWipedBrokerRecoversItsQueue(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{
 		Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": 3},
@@ -60,7 +60,7 @@ func TestSlowAWipedBrokerOfSeveral(t *testing.T) {
 }
 
 // The same for a log with one queue.
-func TestSlowAWipedBrokerWithASingleLog(t *testing.T) {
+func TestSlowWipedBrokerRecoversSingleLog(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{
 		Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": 3},
@@ -71,10 +71,10 @@ func TestSlowAWipedBrokerWithASingleLog(t *testing.T) {
 	home := r.Master(t, "us-east")
 	r.Kill(t, home)
 	r.Wipe(t, home)
-	load.Harmed("us-east", time.Time{})
+	load.RecordDiskLoss("us-east", time.Time{})
 	r.Restart(t, home)
 	progress(t, load)
-	settled(t, r, load)
+	checkConverged(t, r, load)
 }
 
 // wipedAlone wipes a broker while the other region is down, so the cluster itself must know which offsets were used.

@@ -15,20 +15,20 @@ import (
 
 const (
 	// scanInterval is how often a recorder scans the data directory.
-	lookEvery = 100 * time.Millisecond
+	scanInterval = 100 * time.Millisecond
 	// historyWindow is how long a recorder keeps old versions.
-	memory = 12 * time.Second
+	historyWindow = 12 * time.Second
 )
 
 // recorder tracks the files of a data directory so that PowerCut can roll it back. A hard link to each file keeps
 // replaced and removed files available with the same inode. Most files are append-only, so only their sizes are
 // recorded. Where the kernel reports it, the recorder also tracks how much of each file is on disk.
 type recorder struct {
-	data   string // directory
-	shadow string // directory of the hard links, named by inode
-	tells  bool   // the kernel reports dirty pages
-	group  sync.WaitGroup
-	stop   chan struct{}
+	data         string // directory
+	shadow       string // directory of the hard links, named by inode
+	hasCachestat bool   // the kernel reports dirty pages
+	group        sync.WaitGroup
+	stop         chan struct{}
 
 	mu    sync.Mutex // guards the fields below
 	files map[string][]version
@@ -37,7 +37,7 @@ type recorder struct {
 	// synced is the time of the last observed fsync. Directory entries up to then are on disk too.
 	synced time.Time
 	// scans holds the scan times. On a busy machine they are more than scanInterval apart.
-	looks []time.Time
+	scans []time.Time
 	err   error
 }
 
@@ -51,8 +51,8 @@ type version struct {
 // startRecorder scans the data directory until end is called.
 func startRecorder(data string) *recorder {
 	r := newRecorder(data)
-	r.tells = tellsDirty(r.shadow)
-	r.look(time.Time{})
+	r.hasCachestat = reportsDirty(r.shadow)
+	r.scan(time.Time{})
 	r.group.Go(r.run)
 	return r
 }
@@ -66,14 +66,14 @@ func newRecorder(data string) *recorder {
 }
 
 func (r *recorder) run() {
-	ticker := time.NewTicker(lookEvery)
+	ticker := time.NewTicker(scanInterval)
 	defer ticker.Stop()
 	for n := 1; ; n++ {
 		select {
 		case now := <-ticker.C:
-			r.look(now)
+			r.scan(now)
 			if n%20 == 0 {
-				r.forget(now.Add(-memory))
+				r.forget(now.Add(-historyWindow))
 			}
 		case <-r.stop:
 			return
@@ -91,17 +91,17 @@ func (r *recorder) end() error {
 }
 
 // scan records the changes since the last scan.
-func (r *recorder) look(now time.Time) {
+func (r *recorder) scan(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.looks = append(r.looks, now)
+	r.scans = append(r.scans, now)
 	there := map[string]bool{}
 	err := filepath.WalkDir(r.data, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
-			return gone(err)
+			return ignoreNotExist(err)
 		}
 		there[path] = true
-		return r.note(path, now)
+		return r.record(path, now)
 	})
 	for path, versions := range r.files {
 		if last := versions[len(versions)-1]; !there[path] && last.inode != 0 {
@@ -112,10 +112,10 @@ func (r *recorder) look(now time.Time) {
 }
 
 // record records one file. It links a new file first.
-func (r *recorder) note(path string, now time.Time) error {
+func (r *recorder) record(path string, now time.Time) error {
 	info, err := os.Lstat(path)
 	if err != nil || !info.Mode().IsRegular() {
-		return gone(err)
+		return ignoreNotExist(err)
 	}
 	versions := r.files[path]
 	is := version{at: now, inode: inodeOf(info), size: info.Size()}
@@ -129,7 +129,7 @@ func (r *recorder) note(path string, now time.Time) error {
 	fresh := len(versions) == 0 || versions[len(versions)-1].inode != is.inode
 	if fresh {
 		if is.inode, is.size, err = r.link(path); err != nil {
-			return gone(err)
+			return ignoreNotExist(err)
 		}
 	}
 	r.files[path] = append(versions, is)
@@ -143,14 +143,14 @@ func (r *recorder) note(path string, now time.Time) error {
 // measure records how much of the file is on disk. Writeback takes half a minute, so data that is clean sooner was
 // synced. The exception is a file that just replaced another, which some file systems write immediately.
 func (r *recorder) measure(path string, is version, now time.Time) {
-	if !r.tells || r.onDisk[is.inode] >= is.size {
+	if !r.hasCachestat || r.onDisk[is.inode] >= is.size {
 		return
 	}
 	inode, size, written := clean(path)
 	if !written || size <= r.onDisk[inode] {
 		return
 	}
-	if _, known := r.onDisk[inode]; known {
+	if _, lastScanBefore := r.onDisk[inode]; lastScanBefore {
 		r.synced = now
 	}
 	r.onDisk[inode] = size
@@ -178,19 +178,19 @@ func (r *recorder) link(path string) (inode uint64, size int64, err error) {
 func (r *recorder) held(inode uint64) string { return filepath.Join(r.shadow, fmt.Sprint(inode)) }
 
 // lastScanBefore returns the time of the last scan before at. A rollback to at loses all writes after that scan.
-func (r *recorder) known(at time.Time) time.Time {
+func (r *recorder) lastScanBefore(at time.Time) time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	i, _ := slices.BinarySearchFunc(r.looks, at, time.Time.Compare)
-	return r.looks[max(i-1, 0)]
+	i, _ := slices.BinarySearchFunc(r.scans, at, time.Time.Compare)
+	return r.scans[max(i-1, 0)]
 }
 
 // forget drops what was replaced or removed before horizon.
 func (r *recorder) forget(horizon time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for len(r.looks) > 1 && r.looks[1].Before(horizon) {
-		r.looks = r.looks[1:]
+	for len(r.scans) > 1 && r.scans[1].Before(horizon) {
+		r.scans = r.scans[1:]
 	}
 	wanted := map[uint64]bool{}
 	for path, versions := range r.files {
@@ -224,7 +224,7 @@ func (r *recorder) relative(path string) string {
 }
 
 // ignoreNotExist returns nil if err is fs.ErrNotExist, and err otherwise.
-func gone(err error) error {
+func ignoreNotExist(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

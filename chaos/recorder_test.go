@@ -12,16 +12,16 @@ import (
 	"geomq/geotest/sidebyside"
 )
 
-func TestAPowerCutTakesBackWhatNobodyFsynced(t *testing.T) {
+func TestPowerCutDiscardsUnsyncedWrites(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	blocks := filepath.Join(data, "jetstream", "APP", "streams", "ORDERS@us-east", "msgs")
 	flushed := filepath.Join(data, "jetstream", "APP", "streams", "GEOMQ-LEDGER", "msgs")
-	put := func(folder, name, text string) {
+	put := func(dir, name, text string) {
 		t.Helper()
-		if err := os.MkdirAll(folder, 0o700); err != nil {
+		if err := os.MkdirAll(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		path := filepath.Join(folder, name)
+		path := filepath.Join(dir, name)
 		if err := os.WriteFile(path+".tmp", []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -29,9 +29,9 @@ func TestAPowerCutTakesBackWhatNobodyFsynced(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	extend := func(folder, name, text string) {
+	extend := func(dir, name, text string) {
 		t.Helper()
-		f, err := os.OpenFile(filepath.Join(folder, name), os.O_APPEND|os.O_WRONLY, 0)
+		f, err := os.OpenFile(filepath.Join(dir, name), os.O_APPEND|os.O_WRONLY, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,9 +55,9 @@ func TestAPowerCutTakesBackWhatNobodyFsynced(t *testing.T) {
 		return inodeOf(info)
 	}
 	index := inode(filepath.Join(blocks, "index.db"))
-	r.look(time.Time{})
+	r.scan(time.Time{})
 	extend(blocks, "1.blk", "bbbb")
-	r.look(began.Add(20 * time.Second))
+	r.scan(began.Add(20 * time.Second))
 	extend(blocks, "1.blk", "cccc") // after the rollback time
 	extend(flushed, "1.blk", "y")
 	put(blocks, "index.db", "newer")
@@ -67,12 +67,12 @@ func TestAPowerCutTakesBackWhatNobodyFsynced(t *testing.T) {
 	if err := os.Remove(filepath.Join(blocks, "gone")); err != nil {
 		t.Fatal(err)
 	}
-	r.look(began.Add(30 * time.Second))
+	r.scan(began.Add(30 * time.Second))
 	r.forget(began.Add(10 * time.Second))
 	if r.err != nil {
 		t.Fatal(r.err)
 	}
-	if last := r.known(began.Add(29 * time.Second)); !last.Equal(began.Add(20 * time.Second)) {
+	if last := r.lastScanBefore(began.Add(29 * time.Second)); !last.Equal(began.Add(20 * time.Second)) {
 		t.Errorf("last scan is at %s, want 20 s", last.Sub(began))
 	}
 	s := &site{}
@@ -80,7 +80,7 @@ func TestAPowerCutTakesBackWhatNobodyFsynced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := (taken{files: 5, bytes: 4}); took != want {
+	if want := (rollbackLoss{files: 5, bytes: 4}); took != want {
 		t.Errorf("rollBack reports %+v, want %+v", took, want)
 	}
 
@@ -108,7 +108,7 @@ func TestAPowerCutTakesBackWhatNobodyFsynced(t *testing.T) {
 
 // Half of the files get contents older than their directory entries. A new file may then be empty, and one that
 // replaced another has its initial contents.
-func TestWhatWasWrittenBeforeAMoment(t *testing.T) {
+func TestWrittenSizeAtEarlierTime(t *testing.T) {
 	second := func(n int) time.Time { return time.Unix(int64(n), 0) }
 	grown := []version{{inode: 7, size: 4}, {at: second(10), inode: 7, size: 8}, {at: second(20), inode: 7, size: 12}}
 	fresh := []version{{at: second(10), inode: 7, size: 8}, {at: second(20), inode: 7, size: 12}}
@@ -126,21 +126,21 @@ func TestWhatWasWrittenBeforeAMoment(t *testing.T) {
 		{"new, not yet", fresh, 9, 0},
 		{"replaced, not yet", replaced, 9, 8},
 	} {
-		if got := written(c.versions, standing(c.versions, second(25)), second(c.contents)); got != c.want {
+		if got := written(c.versions, versionAt(c.versions, second(25)), second(c.contents)); got != c.want {
 			t.Errorf("%s: %d bytes are left, not %d", c.name, got, c.want)
 		}
 	}
 }
 
 // Synced data survives, and so do the directory entries that existed at the time of the fsync.
-func TestAPowerCutLeavesWhatWasFsynced(t *testing.T) {
+func TestPowerCutKeepsSyncedWrites(t *testing.T) {
 	data := filepath.Join(sidebyside.OnDisk(t), "data")
 	msgs := filepath.Join(data, "jetstream", "APP", "streams", "ORDERS@us-east", "msgs")
 	if err := os.MkdirAll(msgs, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	r := newRecorder(data)
-	if r.tells = tellsDirty(r.shadow); !r.tells {
+	if r.hasCachestat = reportsDirty(r.shadow); !r.hasCachestat {
 		t.Skip("the kernel has no cachestat")
 	}
 	grow := func(name string, sync bool) {
@@ -160,18 +160,18 @@ func TestAPowerCutLeavesWhatWasFsynced(t *testing.T) {
 		}
 	}
 	began := time.Now()
-	r.look(time.Time{})
+	r.scan(time.Time{})
 	grow("1.blk", true)
 	grow("2.blk", false)
-	r.look(began.Add(10 * time.Second))
+	r.scan(began.Add(10 * time.Second))
 	grow("1.blk", true)
 	grow("2.blk", false)
 	grow("3.blk", false)
-	r.look(began.Add(20 * time.Second))
+	r.scan(began.Add(20 * time.Second))
 	grow("1.blk", false)
 	grow("2.blk", false)
 	grow("4.blk", false)
-	r.look(began.Add(30 * time.Second))
+	r.scan(began.Add(30 * time.Second))
 	if _, err := r.rollBack(rand.New(rand.NewPCG(2, 1)), began.Add(15*time.Second), (&site{}).durable); err != nil {
 		t.Fatal(err)
 	}
@@ -186,14 +186,14 @@ func TestAPowerCutLeavesWhatWasFsynced(t *testing.T) {
 	}
 }
 
-func TestRebootKeepsChecksumsRight(t *testing.T) {
+func TestRebootUpdatesChecksums(t *testing.T) {
 	for _, c := range [][2]string{
 		{"ae808324\nboot one", "d6cc826e\nboot two"},
 		{"07d554f4\nboot one", "07d554f4\nboot two"},
 		{"boot one", "boot two"},
 	} {
 		changed := strings.ReplaceAll(c[0], "one", "two")
-		if got := string(resealed([]byte(c[0]), []byte(changed))); got != c[1] {
+		if got := string(fixChecksum([]byte(c[0]), []byte(changed))); got != c[1] {
 			t.Errorf("%q becomes %q, not %q", c[0], got, c[1])
 		}
 	}

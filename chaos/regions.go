@@ -47,7 +47,7 @@ type Options struct {
 	Configure func(*configs.Config)
 	// assignHost, if set, puts a region on its own host and returns the function that runs geomq there. Such regions
 	// have no proxies between them; their hosts can be disconnected instead.
-	settle func(*configs.Config) (run program)
+	assignHost func(*configs.Config) (run program)
 	// run, if set, starts geomq in place of the program under test.
 	run program
 	// Secure is the client TLS configuration for regions that require TLS.
@@ -91,7 +91,7 @@ type site struct {
 	trace    *directoryTrace // of the current process; nil without Options.StrictDirectories
 	flushed  bool
 	lazy     []string
-	lives    int
+	launches int
 	earlier  []*geotest.Process // the processes before the current one, for their output
 	up       bool               // desired state; Failed detects unexpected exits
 }
@@ -109,12 +109,12 @@ func StartRegions(t testing.TB, o Options) *Regions {
 	relays := make(map[string]*relay, len(o.Regions))
 	hosts := map[string]program{}
 	for _, name := range o.Regions {
-		plans[name] = draft(t, name, o.Regions)
+		plans[name] = baseConfig(t, name, o.Regions)
 		if o.PowerCuts {
 			plans[name].Data = filepath.Join(sidebyside.OnDisk(t), name)
 		}
-		if o.settle != nil {
-			hosts[name] = o.settle(plans[name])
+		if o.assignHost != nil {
+			hosts[name] = o.assignHost(plans[name])
 		}
 		plans[name].Broker.Brokers = max(1, o.Brokers[name])
 		if o.CutGossip {
@@ -124,7 +124,7 @@ func StartRegions(t testing.TB, o Options) *Regions {
 		plans[name].FillDefaults()
 	}
 	for _, name := range o.Regions {
-		for _, s := range r.lay(t, plans, name, o) {
+		for _, s := range r.writeConfigs(t, plans, name, o) {
 			s.relay, s.recorded, s.Secure = relays[name], o.PowerCuts, o.Secure
 			if o.run != nil {
 				s.run = o.run
@@ -132,14 +132,14 @@ func StartRegions(t testing.TB, o Options) *Regions {
 			if o.StrictDirectories {
 				s.run = s.startTraced
 			}
-			if o.settle != nil {
+			if o.assignHost != nil {
 				s.run = hosts[name]
 			}
 			t.Cleanup(func() { s.endRecorder(t) })
 			r.sites = append(r.sites, s)
 		}
 	}
-	t.Cleanup(func() { r.tell(t) })
+	t.Cleanup(func() { r.dumpLogs(t) })
 	for _, s := range r.sites {
 		r.launch(t, s)
 	}
@@ -150,7 +150,7 @@ func StartRegions(t testing.TB, o Options) *Regions {
 }
 
 // baseConfig returns a region's configuration without its peers.
-func draft(t testing.TB, name string, regions []string) *configs.Config {
+func baseConfig(t testing.TB, name string, regions []string) *configs.Config {
 	c := configs.Defaults()
 	c.Region, c.Data = geo.Region(name), filepath.Join(t.TempDir(), name)
 	for _, other := range regions {
@@ -163,7 +163,7 @@ func draft(t testing.TB, name string, regions []string) *configs.Config {
 }
 
 // writeConfigs writes the configurations of a region's brokers, with a proxy on the path to each other region.
-func (r *Regions) lay(t testing.TB, plans map[string]*configs.Config, name string, o Options) []*site {
+func (r *Regions) writeConfigs(t testing.TB, plans map[string]*configs.Config, name string, o Options) []*site {
 	t.Helper()
 	c := plans[name]
 	c.Link.Via = map[geo.Region]string{}
@@ -172,7 +172,7 @@ func (r *Regions) lay(t testing.TB, plans map[string]*configs.Config, name strin
 			continue
 		}
 		c.Gossip.Join = append(c.Gossip.Join, plan.Advertise.Gossip)
-		if plan.Broker.Brokers > 1 || o.settle != nil {
+		if plan.Broker.Brokers > 1 || o.assignHost != nil {
 			continue
 		}
 		path := geotest.StartProxy(t, plan.Listen.NATS)
@@ -183,17 +183,17 @@ func (r *Regions) lay(t testing.TB, plans map[string]*configs.Config, name strin
 		o.Configure(c)
 	}
 	if c.Broker.Brokers == 1 {
-		return []*site{write(t, c, name)}
+		return []*site{writeConfig(t, c, name)}
 	}
 	var sites []*site
-	for _, broker := range spread(t, c) {
-		sites = append(sites, lead(write(t, broker, broker.Node), broker))
+	for _, broker := range brokerConfigs(t, c) {
+		sites = append(sites, routeViaGateway(writeConfig(t, broker, broker.Node), broker))
 	}
 	return sites
 }
 
 // writeConfig writes a broker's configuration file.
-func write(t testing.TB, c *configs.Config, name string) *site {
+func writeConfig(t testing.TB, c *configs.Config, name string) *site {
 	t.Helper()
 	text, err := c.Marshal()
 	if err != nil {
@@ -229,11 +229,11 @@ func (r *Regions) launch(t testing.TB, s *site) {
 		s.earlier = append(s.earlier, s.process)
 	}
 	s.process = s.run(t, "server", "-c", s.config)
-	s.lives, s.up = s.lives+1, true
+	s.launches, s.up = s.launches+1, true
 }
 
 // insecureClient probes readiness without verifying certificates.
-var unsuspecting = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+var insecureClient = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 
 // awaitReady waits until the region's own logs are open. A master or slave only has to be live.
 func (s *site) awaitReady(t testing.TB) {
@@ -250,7 +250,7 @@ func (s *site) awaitReady(t testing.TB) {
 		if err != nil {
 			return err
 		}
-		answer, err := unsuspecting.Do(request)
+		answer, err := insecureClient.Do(request)
 		if err != nil {
 			return err
 		}
@@ -339,18 +339,18 @@ func (r *Regions) path(t testing.TB, sink, source string) *proxy.Proxy {
 const logsVariable = "GEOMQ_LAB_LOGS"
 
 // dumpLogs prints the node logs of a failed test.
-func (r *Regions) tell(t testing.TB) {
+func (r *Regions) dumpLogs(t testing.TB) {
 	if !t.Failed() {
 		return
 	}
-	folder := os.Getenv(logsVariable)
+	dir := os.Getenv(logsVariable)
 	for _, s := range r.sites {
 		if s.process == nil {
 			continue // it was never started
 		}
 		out := s.process.Output()
-		if folder != "" {
-			path := filepath.Join(folder, fmt.Sprintf("%s-%d-%s.log", strings.ReplaceAll(t.Name(), "/", "-"), os.Getpid(), s.Name))
+		if dir != "" {
+			path := filepath.Join(dir, fmt.Sprintf("%s-%d-%s.log", strings.ReplaceAll(t.Name(), "/", "-"), os.Getpid(), s.Name))
 			var all []byte
 			for _, p := range s.earlier {
 				all = append(all, p.Output()...)

@@ -11,14 +11,14 @@ import (
 )
 
 // A wiped region that published nothing replicates the other logs again, at the same offsets.
-func TestAWipedReplicaFillsUpAgain(t *testing.T) {
+func TestWipedReplicaCatchesUp(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
 	publish(t, r, "us-east", 1500)
 	h := NewHistory()
 	whole := func(region Region) func(context.Context) error {
 		return func(ctx context.Context) error {
-			holding, err := h.holdWhole(ctx, region, stream("us-east"), 1500)
+			holding, err := h.holdAtLeast(ctx, region, stream("us-east"), 1500)
 			if err == nil && len(holding.Entries) != 1500 {
 				err = fmt.Errorf("%s holds %d of 1500", region.Name, len(holding.Entries))
 			}
@@ -39,7 +39,7 @@ func TestAWipedReplicaFillsUpAgain(t *testing.T) {
 }
 
 // Regions lose each other during a gossip partition, and rejoin afterwards.
-func TestGossipIsCutBetweenTwoRegions(t *testing.T) {
+func TestGossipPartitionHeals(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, CutGossip: true})
 	sees := func(n int) func(context.Context) error {

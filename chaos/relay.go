@@ -65,32 +65,32 @@ func (r *relay) run() {
 		if err != nil {
 			return // closed
 		}
-		blocked, delay := r.weather(from.String())
+		blocked, delay := r.faultsFor(from.String())
 		switch {
 		case blocked:
 		case delay > 0:
 			late := slices.Clone(datagram[:n])
-			r.group.Go(func() { r.later(delay, late) })
+			r.group.Go(func() { r.forwardAfter(delay, late) })
 		default:
-			r.pass(datagram[:n])
+			r.forward(datagram[:n])
 		}
 	}
 }
 
-func (r *relay) pass(datagram []byte) { _, _ = r.udp.WriteToUDP(datagram, r.target) } // best effort
+func (r *relay) forward(datagram []byte) { _, _ = r.udp.WriteToUDP(datagram, r.target) } // best effort
 
-func (r *relay) later(delay time.Duration, datagram []byte) {
+func (r *relay) forwardAfter(delay time.Duration, datagram []byte) {
 	timer := time.NewTimer(delay)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-		r.pass(datagram)
+		r.forward(datagram)
 	case <-r.closed:
 	}
 }
 
 // faultsFor returns the faults that apply to datagrams from sender.
-func (r *relay) weather(sender string) (blocked bool, delay time.Duration) {
+func (r *relay) faultsFor(sender string) (blocked bool, delay time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.blocked[sender], r.delays[sender]
@@ -115,7 +115,7 @@ func (r *relay) delay(sender string, d time.Duration) {
 	r.delays[sender] = d
 }
 
-func (r *relay) admit(sender string) {
+func (r *relay) unblock(sender string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.blocked, sender)

@@ -20,7 +20,7 @@ import (
 
 // A recorded link session is replayed into the next session: to the sink, to the source, and as a hello that starts
 // another source. All replayed messages are rejected and counted, and the link continues.
-func TestMessagesOfACaptureAreSentAgain(t *testing.T) {
+func TestReplayedSessionIsRejected(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
 	load := StartWorkload(t, r, 200, geotest.Seed(t), "us-east")
@@ -37,20 +37,20 @@ func TestMessagesOfACaptureAreSentAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	say := func(subject, reply string, data []byte) {
+	send := func(subject, reply string, data []byte) {
 		t.Helper()
 		if err := nc.PublishMsg(&nats.Msg{Subject: subject, Reply: reply, Data: data}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, data := range old.toSink {
-		say(live.sink(), "", data)
+		send(live.sink(), "", data)
 	}
 	for _, data := range old.toSource {
-		say(live.source(), "", data)
+		send(live.source(), "", data)
 	}
 	for _, data := range old.hello {
-		say(openSubject, live.sink(), data)
+		send(openSubject, live.sink(), data)
 	}
 	if err := nc.Flush(); err != nil {
 		t.Fatal(err)
@@ -63,7 +63,7 @@ func TestMessagesOfACaptureAreSentAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	reached(t, load, "eu-west", "us-east", end+100)
-	settled(t, r, load)
+	checkConverged(t, r, load)
 }
 
 // captured is the traffic of one session.

@@ -55,7 +55,7 @@ func (r *result) end(t *testing.T) {
 		return
 	}
 	t.Logf("%s: %d operations acknowledged and %d offsets watched; faults: %s; lost 0, duplicates 0, longest recovery %.1f s; removed by disk faults: %d kept in ledgers, %d lost",
-		r.Mix, r.Operations, r.Watched, r.told(), r.Recovery, r.Ledger, r.Nowhere)
+		r.Mix, r.Operations, r.Watched, r.faultSummary(), r.Recovery, r.Ledger, r.Nowhere)
 	if r.Outcomes != nil {
 		t.Logf("features: %v; work resumed within %.1f s", r.Outcomes, r.Resume)
 	}
@@ -65,7 +65,7 @@ func (r *result) end(t *testing.T) {
 }
 
 // faultSummary lists the injected faults.
-func (r *result) told() string {
+func (r *result) faultSummary() string {
 	var texts []string
 	for name, n := range r.Faults {
 		texts = append(texts, fmt.Sprintf("%d × %s", n, name))

@@ -14,7 +14,7 @@ import (
 
 // Retention at the origin removes entries that a stopped replica still needs. The link halts and names the gap. The
 // replica serves nothing beyond it until an operator accepts the gap.
-func TestRetentionOvertakesAReplicaThatWasAway(t *testing.T) {
+func TestRetentionOvertakesStoppedReplica(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) {
 		c.Logs[0].Retention.MaxEntries = 200
@@ -40,7 +40,7 @@ func TestRetentionOvertakesAReplicaThatWasAway(t *testing.T) {
 		t.Errorf("the link halted with %s: %s; want offsets 101 to 500", l.Cause, l.Reason)
 	}
 	ends(100)
-	order(t, r, "link", "accept-gap", stream("us-east"), "--region", "eu-west")
+	runOperation(t, r, "link", "accept-gap", stream("us-east"), "--region", "eu-west")
 	ends(700)
 	r.AwaitLink(t, 20*time.Second, "eu-west", "us-east", "streaming", func(l admin.Link) bool { return l.State == admin.LinkStreaming })
 }

@@ -13,17 +13,17 @@ import (
 )
 
 // rollbackLoss summarizes the data lost in a power cut.
-type taken struct {
+type rollbackLoss struct {
 	files int
 	bytes int64 // truncated bytes
 }
 
 // rollBack restores the directory entries of the given time. Each file gets its contents of that time or slightly
 // earlier, but at least the part known to be on disk. Durable files keep their final names.
-func (r *recorder) rollBack(rng *rand.Rand, names time.Time, durable func(path string) bool) (taken, error) {
+func (r *recorder) rollBack(rng *rand.Rand, names time.Time, durable func(path string) bool) (rollbackLoss, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var sum taken
+	var sum rollbackLoss
 	var errs []error
 	if r.synced.After(names) {
 		names = r.synced
@@ -31,31 +31,31 @@ func (r *recorder) rollBack(rng *rand.Rand, names time.Time, durable func(path s
 	for _, path := range slices.Sorted(maps.Keys(r.files)) {
 		was, contents := names, names
 		if rng.IntN(2) == 0 {
-			contents = names.Add(-time.Duration(rng.Int64N(int64(recall))))
+			contents = names.Add(-time.Duration(rng.Int64N(int64(maxRollback))))
 		}
 		if durable(r.relative(path)) {
-			if !r.tells {
+			if !r.hasCachestat {
 				continue
 			}
 			was = time.Now()
 		}
-		bytes, changed, err := r.bringBack(path, was, contents)
+		bytes, changed, err := r.rollBackFile(path, was, contents)
 		if changed {
 			sum.files++
 		}
 		sum.bytes += bytes
 		errs = append(errs, err)
 	}
-	errs = append(errs, r.sweepFolders(names))
+	errs = append(errs, r.removeEmptyDirs(names))
 	return sum, errors.Join(errs...)
 }
 
 // rollBackFile restores the file that was at path at time names, with its length at time contents.
-func (r *recorder) bringBack(path string, names, contents time.Time) (taken int64, changed bool, err error) {
+func (r *recorder) rollBackFile(path string, names, contents time.Time) (rollbackLoss int64, changed bool, err error) {
 	versions := r.files[path]
-	was := standing(versions, names)
+	was := versionAt(versions, names)
 	info, err := os.Lstat(path)
-	if gone(err) != nil {
+	if ignoreNotExist(err) != nil {
 		return 0, false, err
 	}
 	there := err == nil
@@ -81,14 +81,14 @@ func (r *recorder) bringBack(path string, names, contents time.Time) (taken int6
 
 // restore puts the file of that inode back to its path.
 func (r *recorder) restore(path string, inode uint64) error {
-	if err := errors.Join(gone(os.Remove(path)), os.MkdirAll(filepath.Dir(path), 0o700)); err != nil {
+	if err := errors.Join(ignoreNotExist(os.Remove(path)), os.MkdirAll(filepath.Dir(path), 0o700)); err != nil {
 		return err
 	}
 	return os.Link(r.held(inode), path)
 }
 
 // versionAt returns the version that was current at the given time.
-func standing(versions []version, at time.Time) version {
+func versionAt(versions []version, at time.Time) version {
 	var was version
 	for _, v := range versions {
 		if v.at.After(at) {
@@ -102,7 +102,7 @@ func standing(versions []version, at time.Time) version {
 // written returns how much of was had reached the disk at an earlier time. File systems guarantee that a file that
 // replaced another has its initial contents. A new file may be empty.
 func written(versions []version, was version, at time.Time) int64 {
-	if then := standing(versions, at); then.inode == was.inode {
+	if then := versionAt(versions, at); then.inode == was.inode {
 		return then.size
 	}
 	for i, v := range versions {
@@ -117,26 +117,26 @@ func written(versions []version, was version, at time.Time) int64 {
 }
 
 // removeEmptyDirs removes the directories that were empty at the given time.
-func (r *recorder) sweepFolders(at time.Time) error {
+func (r *recorder) removeEmptyDirs(at time.Time) error {
 	held := map[string]bool{r.data: true}
 	for path, versions := range r.files {
-		if standing(versions, at).inode == 0 {
+		if versionAt(versions, at).inode == 0 {
 			continue
 		}
-		for folder := filepath.Dir(path); len(folder) > len(r.data); folder = filepath.Dir(folder) {
-			held[folder] = true
+		for dir := filepath.Dir(path); len(dir) > len(r.data); dir = filepath.Dir(dir) {
+			held[dir] = true
 		}
 	}
-	var folders []string
+	var dirs []string
 	err := filepath.WalkDir(r.data, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() && !held[path] && strings.Contains(path, "jetstream") {
-			folders = append(folders, path)
+			dirs = append(dirs, path)
 		}
 		return err
 	})
-	slices.Reverse(folders) // children first
-	for _, folder := range folders {
-		_ = os.Remove(folder) // fails if it contains a durable file
+	slices.Reverse(dirs) // children first
+	for _, dir := range dirs {
+		_ = os.Remove(dir) // fails if it contains a durable file
 	}
 	return err
 }

@@ -39,7 +39,7 @@ func TestSlowRollingRestartUnderLoad(t *testing.T) {
 	stop()
 	rate := float64(load.sent.Load()) / time.Since(began).Seconds()
 	load.group.Wait()
-	t.Logf("%d publishes, %.0f a second, %d needed a second try", load.sent.Load(), rate, load.again.Load())
+	t.Logf("%d publishes, %.0f a second, %d needed a second try", load.sent.Load(), rate, load.retried.Load())
 	if n := load.failed.Load(); n > 0 {
 		t.Errorf("%d publishes failed twice, the last with: %v", n, load.last.Load())
 	}
@@ -47,7 +47,7 @@ func TestSlowRollingRestartUnderLoad(t *testing.T) {
 		t.Errorf("only %.0f messages a second were published", rate)
 	}
 	// Three connections were moved, each with a few milliseconds of messages in flight.
-	if again, few := load.again.Load(), load.sent.Load()/100; again > few {
+	if again, few := load.retried.Load(), load.sent.Load()/100; again > few {
 		t.Errorf("%d publishes needed a second try, more than %d", again, few)
 	}
 }

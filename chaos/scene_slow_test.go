@@ -12,14 +12,14 @@ import (
 )
 
 // `geomq dev --scene region-loss` stays within its bounds, loses nothing, and reports consistent figures.
-func TestSlowSceneOfALostRegion(t *testing.T) {
+func TestSlowRegionLossScene(t *testing.T) {
 	p := geotest.Start(t, "dev", "--scene", "region-loss", "--json", "--ports", "random", "--data", t.TempDir())
 	p.Wait(t, 6*time.Minute)
 	progress, document, _ := strings.Cut(p.Output(), "\n{")
 	if p.ExitCode() != 0 {
 		t.Errorf("exit code %d:\n%s", p.ExitCode(), p.Output())
 	}
-	var told struct {
+	var report struct {
 		Scene, Region string
 		Steps         []struct {
 			What  string
@@ -31,11 +31,11 @@ func TestSlowSceneOfALostRegion(t *testing.T) {
 		Allowed                   int `json:"twice_allowed"`
 		Missed                    []string
 	}
-	if err := json.NewDecoder(strings.NewReader("{" + document)).Decode(&told); err != nil {
+	if err := json.NewDecoder(strings.NewReader("{" + document)).Decode(&report); err != nil {
 		t.Fatalf("%v after\n%s", err, progress)
 	}
 	bounds := 0
-	for _, s := range told.Steps {
+	for _, s := range report.Steps {
 		if s.What == "" || s.After <= 0 || s.Bound > 0 && s.After > s.Bound {
 			t.Errorf("%+v", s)
 		}
@@ -43,9 +43,9 @@ func TestSlowSceneOfALostRegion(t *testing.T) {
 			bounds++
 		}
 	}
-	if told.Scene != "region-loss" || told.Region != "us-east" || len(told.Steps) != 5 || bounds != 2 ||
-		told.Acknowledged == 0 || told.Worked != told.Acknowledged || told.Lost != 0 || told.Twice > told.Allowed || len(told.Missed) > 0 {
-		t.Errorf("%+v", told)
+	if report.Scene != "region-loss" || report.Region != "us-east" || len(report.Steps) != 5 || bounds != 2 ||
+		report.Acknowledged == 0 || report.Worked != report.Acknowledged || report.Lost != 0 || report.Twice > report.Allowed || len(report.Missed) > 0 {
+		t.Errorf("%+v", report)
 	}
-	t.Logf("%+v", told)
+	t.Logf("%+v", report)
 }

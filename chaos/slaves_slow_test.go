@@ -18,16 +18,16 @@ import (
 // opposite direction and votes are direct.
 func startTrio(t *testing.T) (p *pair, region []string, path *proxy.Proxy) {
 	t.Helper()
-	p = &pair{t: t, nodes: map[string]*site{}, gates: map[string]string{}, History: NewHistory(), order: placeOf}
+	p = &pair{t: t, nodes: map[string]*site{}, gateways: map[string]string{}, History: NewHistory(), order: positionOf}
 	p.Origin = "us-east"
 	region = []string{"us-east-1", "us-east-2", "us-east-3"}
 	plans := make([]*configs.Config, len(region))
 	var joins []string
 	for i, name := range region {
-		c := draft(t, "us-east", []string{"us-east"})
+		c := baseConfig(t, "us-east", []string{"us-east"})
 		c.Node, c.Broker.Nodes, c.Logs[0].SlaveReads = name, region, true
 		c.Listen.Gateway, c.Gateway.Elsewhere = geotest.FreePort(t), false
-		p.gates[name] = "nats://" + c.Listen.Gateway
+		p.gateways[name] = "nats://" + c.Listen.Gateway
 		plans[i], joins = c, append(joins, c.Listen.Gossip)
 	}
 	path = geotest.StartProxy(t, plans[0].Listen.NATS)
@@ -35,7 +35,7 @@ func startTrio(t *testing.T) (p *pair, region []string, path *proxy.Proxy) {
 	for i, name := range region {
 		plans[i].Gossip.Join = joins
 		plans[i].FillDefaults()
-		p.nodes[name] = write(t, plans[i], name)
+		p.nodes[name] = writeConfig(t, plans[i], name)
 	}
 	for _, name := range region {
 		p.launch(name)
@@ -54,12 +54,12 @@ func (p *pair) end(ctx context.Context, node string) (uint64, error) {
 
 // The master dies while one slave is complete and the preferred one lags. The new master has every acknowledged
 // message, and no ledger is needed.
-func TestSlowTheFurthestOfTwoSlaves(t *testing.T) {
+func TestSlowFailoverUsesMostCompleteSlave(t *testing.T) {
 	p, region, path := startTrio(t)
 	if master := p.masterOf(region); master != region[0] {
 		t.Fatalf("%s is master, and not the first", master)
 	}
-	p.through(region[2])
+	p.connectVia(region[2])
 	p.publishFor(2 * time.Second)
 	path.Lose(proxy.Upward, proxy.Downward)
 	p.publishFor(3 * time.Second)
@@ -74,12 +74,12 @@ func TestSlowTheFurthestOfTwoSlaves(t *testing.T) {
 	}
 	timers := watchTimers()
 	p.nodes[region[0]].process.Kill()
-	timers.keeps(t, firstAck, p.resumes())
+	timers.checkWithin(t, maxFailoverTime, p.resumes())
 	t.Logf("%s lagged by %d entries; now %s is master", region[1], last-behind, p.masterOf(region[1:]))
 	path.Heal()
 	p.launch(region[0])
 	p.publishFor(time.Second)
-	if lost := p.settledAt(region, region); lost > 0 {
+	if lost := p.checkConvergedAt(region, region); lost > 0 {
 		t.Errorf("I1: %d entries that a slave had are in a ledger", lost)
 	}
 }

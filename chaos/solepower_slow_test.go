@@ -79,7 +79,7 @@ func soleCopiesLosePower(t *testing.T, mode configs.Mode, brokers int, flush con
 
 // Of two logs on one broker, the one with flush: sync keeps every acknowledged message. The other one detects its loss
 // and reuses no offset.
-func TestSlowLogsOfBothKindsLosePower(t *testing.T) {
+func TestSlowPowerCutWithMixedFlushPolicies(t *testing.T) {
 	rng := rand.New(rand.NewPCG(geotest.Seed(t), 0))
 	r := StartRegions(t, Options{Regions: []string{"us-east"}, PowerCuts: true, Configure: func(c *configs.Config) {
 		c.Logs[0].Flush = configs.FlushSync
@@ -130,12 +130,12 @@ func missing(t *testing.T, broker Region, all writtenKeys) int {
 	js := connect(t, broker)
 	var lost atomic.Int64
 	var asking sync.WaitGroup
-	turns := make(chan struct{}, 16)
+	slots := make(chan struct{}, 16)
 	for name, entries := range all.streams {
 		for offset, want := range entries {
-			turns <- struct{}{}
+			slots <- struct{}{}
 			asking.Go(func() {
-				defer func() { <-turns }()
+				defer func() { <-slots }()
 				err := children.Until(t.Context(), time.Minute, func(ctx context.Context) error {
 					got, err := entryAt(ctx, js, name, offset)
 					if got == "" && err == nil {

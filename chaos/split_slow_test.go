@@ -22,28 +22,28 @@ import (
 )
 
 // publishers are concurrent clients of both nodes of a pair, connected directly and through the gateways.
-type crowd struct {
+type publishers struct {
 	*pair
 	sent atomic.Int64
 	stop func()
 
 	mu sync.Mutex
 	// ackedBy maps each offset to the node that acknowledged it.
-	took map[uint64]string
+	ackedBy map[uint64]string
 	// writers lists the nodes in the order in which they acknowledged messages.
-	turns []string
+	writers []string
 }
 
 // startPublishers starts clients that publish until stop is called.
-func (p *pair) gather() *crowd {
+func (p *pair) startPublishers() *publishers {
 	p.t.Helper()
 	p.order = nil
-	c := &crowd{pair: p, took: map[uint64]string{}}
+	c := &publishers{pair: p, ackedBy: map[uint64]string{}}
 	ctx, cancel := context.WithCancel(p.t.Context())
 	var clients sync.WaitGroup
-	for _, name := range names[:2] {
-		for _, way := range []string{p.nodes[name].NATS, p.gates[name]} {
-			js := connect(p.t, Region{NATS: way})
+	for _, name := range pairNodes[:2] {
+		for _, url := range []string{p.nodes[name].NATS, p.gateways[name]} {
+			js := connect(p.t, Region{NATS: url})
 			clients.Go(func() {
 				for ctx.Err() == nil {
 					c.publish(js)
@@ -57,7 +57,7 @@ func (p *pair) gather() *crowd {
 }
 
 // publish sends one message without retrying.
-func (c *crowd) publish(js jetstream.JetStream) {
+func (c *publishers) publish(js jetstream.JetStream) {
 	key := strconv.FormatInt(c.sent.Add(1), 10)
 	c.Sent(key)
 	node := js.Conn().ConnectedServerName()
@@ -74,20 +74,20 @@ func (c *crowd) publish(js jetstream.JetStream) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if before := c.took[ack.Sequence]; before != "" {
+	if before := c.ackedBy[ack.Sequence]; before != "" {
 		c.t.Errorf("I4: offset %d was acknowledged by %s, and by %s for another message", ack.Sequence, before, node)
 	}
-	c.took[ack.Sequence] = node
-	if n := len(c.turns); n == 0 || c.turns[n-1] != node {
-		c.turns = append(c.turns, node)
+	c.ackedBy[ack.Sequence] = node
+	if n := len(c.writers); n == 0 || c.writers[n-1] != node {
+		c.writers = append(c.writers, node)
 	}
 }
 
 // count returns the number of messages that a node acknowledged.
-func (c *crowd) count(node string) (n int) {
+func (c *publishers) count(node string) (n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, by := range c.took {
+	for _, by := range c.ackedBy {
 		if by == node {
 			n++
 		}
@@ -96,26 +96,26 @@ func (c *crowd) count(node string) (n int) {
 }
 
 // awaitProgress waits until a node acknowledges more messages.
-func (c *crowd) goesOn(node string) {
+func (c *publishers) awaitProgress(node string) {
 	c.t.Helper()
 	before := c.count(node)
 	geotest.Await(c.t, 30*time.Second, func(context.Context) error {
 		if c.count(node) < before+100 {
-			return fmt.Errorf("%s has acknowledged nothing more than %d messages\n%s", node, before, c.said())
+			return fmt.Errorf("%s has acknowledged nothing more than %d messages\n%s", node, before, c.recentOutput())
 		}
 		return nil
 	})
 }
 
 // checkOneWriterPerEpoch checks that each epoch has one writer (I7) and that epochs do not overlap.
-func (c *crowd) oneWriterEach() {
+func (c *publishers) checkOneWriterPerEpoch() {
 	c.t.Helper()
-	held, err := c.Hold(c.t.Context(), c.nodes[names[0]].Region, stream("us-east"))
+	held, err := c.Hold(c.t.Context(), c.nodes[pairNodes[0]].Region, stream("us-east"))
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	writers := map[uint64]string{}
-	for offset, node := range c.took {
+	for offset, node := range c.ackedBy {
 		epoch := held.Epochs.At(geo.Offset(offset))
 		if epoch == 0 {
 			continue // past the end of a replaced master, so it is in the ledger
@@ -125,9 +125,9 @@ func (c *crowd) oneWriterEach() {
 		}
 		writers[epoch] = node
 	}
-	c.t.Logf("%d acknowledged; who wrote which epoch: %v", len(c.took), writers)
-	if len(c.turns) > len(held.Epochs) {
-		c.t.Errorf("I7: %d times another node acknowledged, in %d epochs: there were two masters at once", len(c.turns)-1, len(held.Epochs))
+	c.t.Logf("%d acknowledged; who wrote which epoch: %v", len(c.ackedBy), writers)
+	if len(c.writers) > len(held.Epochs) {
+		c.t.Errorf("I7: %d times another node acknowledged, in %d epochs: there were two masters at once", len(c.writers)-1, len(held.Epochs))
 	}
 }
 
@@ -140,26 +140,26 @@ func votesOnly(c *configs.Config) {
 }
 
 // partition separates the two nodes, and the master from the witness if isolateMaster is set.
-func (p *pair) lose(master string, lonely bool) {
+func (p *pair) partition(master string, isolateMaster bool) {
 	for _, path := range p.paths {
 		path.Lose(proxy.Upward, proxy.Downward)
 	}
-	if lonely {
-		p.voices[master].Lose(proxy.Upward, proxy.Downward)
+	if isolateMaster {
+		p.votePaths[master].Lose(proxy.Upward, proxy.Downward)
 	}
 }
 
 func (p *pair) heal() {
-	for _, name := range names[:2] {
+	for _, name := range pairNodes[:2] {
 		p.paths[name].Heal()
-		p.voices[name].Heal()
+		p.votePaths[name].Heal()
 	}
 }
 
 // checkElection requires one master if there is a witness. Otherwise it requires no master and a request for an
 // operator. Two masters abort the test.
-func (p *pair) stands(ctx context.Context, witness bool) error {
-	a, b := p.ready(ctx, names[0]), p.ready(ctx, names[1])
+func (p *pair) checkElection(ctx context.Context, witness bool) error {
+	a, b := p.ready(ctx, pairNodes[0]), p.ready(ctx, pairNodes[1])
 	switch {
 	case a == nil && b == nil:
 		p.t.Fatal("both are master")
@@ -185,8 +185,8 @@ func follows(ctx context.Context, p *pair, slave string) error {
 
 // splits are the partitions between the nodes of a pair. Clients reach both nodes.
 var splits = []struct {
-	name            string
-	witness, lonely bool
+	name                   string
+	witness, isolateMaster bool
 }{
 	{"with a witness", true, false},
 	{"without", false, false},
@@ -196,40 +196,40 @@ var splits = []struct {
 // The nodes of a pair are partitioned while clients publish to both. The master stays if it reaches the vote-only
 // witness, and is replaced otherwise. Without a witness there is no master until the heal, and both nodes say why. No
 // epoch has two writers (I7), and every acknowledged message is in the log or a ledger.
-func TestSlowNodesLoseEachOther(t *testing.T) {
+func TestSlowPairPartitionHasOneWriter(t *testing.T) {
 	for _, split := range splits {
 		t.Run(split.name, func(t *testing.T) {
 			p := startPairWith(t, split.witness, votesOnly)
 			master, slave := p.master()
-			c := p.gather()
-			c.goesOn(master)
+			c := p.startPublishers()
+			c.awaitProgress(master)
 			geotest.Await(t, time.Minute, func(ctx context.Context) error { return follows(ctx, p, slave) })
-			p.lose(master, split.lonely)
+			p.partition(master, split.isolateMaster)
 			switch {
-			case split.lonely:
-				c.goesOn(slave)
+			case split.isolateMaster:
+				c.awaitProgress(slave)
 			case split.witness:
-				c.goesOn(master)
+				c.awaitProgress(master)
 			}
-			stand := func(ctx context.Context) error { return p.stands(ctx, split.witness) }
-			geotest.Await(t, 30*time.Second, stand)
+			check := func(ctx context.Context) error { return p.checkElection(ctx, split.witness) }
+			geotest.Await(t, 30*time.Second, check)
 			after(t, 200*time.Millisecond) // let in-flight messages finish
 			before := c.AckCount()
-			throughout(t, 6*time.Second, stand)
+			throughout(t, 6*time.Second, check)
 			if more := c.AckCount() - before; !split.witness && more > 0 {
 				t.Errorf("I7: %d messages were acknowledged without a master", more)
 			}
 			if split.witness {
-				if now, _ := p.master(); (now == slave) != split.lonely {
+				if now, _ := p.master(); (now == slave) != split.isolateMaster {
 					t.Errorf("%s is master, and %s was", now, master)
 				}
 			}
 			p.heal()
 			now, _ := p.master()
-			c.goesOn(now)
+			c.awaitProgress(now)
 			c.stop()
-			p.settledAt(names[:2], names[:2])
-			c.oneWriterEach()
+			p.checkConvergedAt(pairNodes[:2], pairNodes[:2])
+			c.checkOneWriterPerEpoch()
 		})
 	}
 }

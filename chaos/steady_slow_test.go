@@ -39,11 +39,11 @@ type steadyLoad struct {
 	histories map[string]*History
 	pace      int // in messages a second
 
-	mu    sync.Mutex
-	heard chan struct{} // closed when a message is acknowledged that was first sent after since
-	since time.Time
-	acks  int
-	stop  func()
+	mu      sync.Mutex
+	nextAck chan struct{} // closed when a message is acknowledged that was first sent after since
+	since   time.Time
+	acks    int
+	stop    func()
 }
 
 // start publishes rate messages per second through a gateway, retrying each until it is acknowledged. It returns after
@@ -94,7 +94,7 @@ func (l *steadyLoad) publish(t *testing.T, js jetstream.JetStream, key string) {
 			if history := l.histories[strings.TrimPrefix(ack.Stream, Log+"@")]; history != nil {
 				history.Acked(key, ack.Sequence)
 			}
-			l.tell(began)
+			l.recordAck(began)
 			return
 		}
 		after(t, 20*time.Millisecond)
@@ -122,13 +122,13 @@ func keepUp(t *testing.T, clients []*steadyLoad) {
 	}
 }
 
-func (l *steadyLoad) tell(began time.Time) {
+func (l *steadyLoad) recordAck(began time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.acks++
-	if l.heard != nil && began.After(l.since) {
-		close(l.heard)
-		l.heard = nil
+	if l.nextAck != nil && began.After(l.since) {
+		close(l.nextAck)
+		l.nextAck = nil
 	}
 }
 
@@ -148,13 +148,13 @@ func (l *steadyLoad) rate(t *testing.T) float64 {
 // next returns the time until a message first sent after this call is acknowledged.
 func (l *steadyLoad) next(t *testing.T) time.Duration {
 	t.Helper()
-	heard := make(chan struct{})
+	nextAck := make(chan struct{})
 	l.mu.Lock()
-	l.heard, l.since = heard, time.Now()
+	l.nextAck, l.since = nextAck, time.Now()
 	began := l.since
 	l.mu.Unlock()
 	select {
-	case <-heard:
+	case <-nextAck:
 	case <-time.After(time.Minute):
 		t.Fatal("nothing is acknowledged for a minute")
 	}

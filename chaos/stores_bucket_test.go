@@ -21,7 +21,7 @@ func checkStoredBucket(t *testing.T, r *Regions, history []string) {
 	awaitBucketHistory(t, r, history)
 	js := connect(t, r.All()[1])
 	var revision uint64
-	geotest.Await(t, healPatience, func(ctx context.Context) error {
+	geotest.Await(t, convergeTimeout, func(ctx context.Context) error {
 		kv, err := js.KeyValue(ctx, storedBucket)
 		if err != nil {
 			return err
@@ -42,7 +42,7 @@ func awaitBucketHistory(t *testing.T, r *Regions, want []string) {
 	t.Helper()
 	for _, region := range r.All() {
 		js := connect(t, region)
-		geotest.Await(t, healPatience, func(ctx context.Context) error {
+		geotest.Await(t, convergeTimeout, func(ctx context.Context) error {
 			got, err := bucketHistory(ctx, js)
 			if err == nil && !slices.Equal(got, want) {
 				err = fmt.Errorf("bucket %s in %s has the history %q, want %q", storedBucket, region.Name, got, want)

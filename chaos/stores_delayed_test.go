@@ -60,7 +60,7 @@ func (d *delayedContents) await(t *testing.T, r *Regions, committed bool) {
 	t.Helper()
 	for _, region := range r.All() {
 		js := connect(t, region)
-		geotest.Await(t, healPatience, func(ctx context.Context) error {
+		geotest.Await(t, convergeTimeout, func(ctx context.Context) error {
 			var list admin.LaterList
 			if err := r.view(t, region.Name, &list, "later", "ls"); err != nil {
 				return err
@@ -130,7 +130,7 @@ func delayedDeliveries(ctx context.Context, js jetstream.JetStream) (map[string]
 // decideDelayed sends a Commit or Drop request for a message, and waits for the given outcome.
 func decideDelayed(t *testing.T, js jetstream.JetStream, header, message, outcome string) {
 	t.Helper()
-	geotest.Await(t, healPatience, func(ctx context.Context) error {
+	geotest.Await(t, convergeTimeout, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
 		reply, err := js.Conn().RequestMsgWithContext(ctx, &nats.Msg{Subject: "later." + delayedSubject, Header: nats.Header{header: {message}}})

@@ -32,7 +32,7 @@ const storeVariable = "GEOMQ_WRITE_STORE"
 // fixture is temporary. To record a release, build its binary and run:
 //
 //	GEOMQ_BINARY=$PWD/geomq GEOMQ_WRITE_STORE=$PWD/chaos/testdata/stores/NUMBER-COMMIT.tar.gz go test -tags slow -run TestSlowWriteStoreFixture ./chaos
-func TestSlowAStoreIsWritten(t *testing.T) {
+func TestSlowWriteStoreFixture(t *testing.T) {
 	path := cmp.Or(os.Getenv(storeVariable), filepath.Join(t.TempDir(), "store.tar.gz"))
 	if t.Run("write", func(t *testing.T) { writeStore(t, path) }) {
 		checkStore(t, path)
@@ -47,14 +47,14 @@ func writeStore(t *testing.T, path string) {
 	for i, region := range r.All() {
 		fillStore(t, region, i*100)
 	}
-	order(t, r, "group", "create", storedGroup, "--topic", Topic, "--max-deliver", "1")
+	runOperation(t, r, "group", "create", storedGroup, "--topic", Topic, "--max-deliver", "1")
 	rejected := workSome(t, r.All()[0])
-	order(t, r, "log", "queues", Log, "3", "--region", "us-east")
+	runOperation(t, r, "log", "queues", Log, "3", "--region", "us-east")
 	fillStore(t, r.All()[0], 1000)
-	order(t, r, "log", "purge", "EVENTS@us-east", "--before", "10")
-	order(t, r, "log", "delete", "EVENTS@us-east", "15")
+	runOperation(t, r, "log", "purge", "EVENTS@us-east", "--before", "10")
+	runOperation(t, r, "log", "delete", "EVENTS@us-east", "15")
 	verified(t, r)
-	loseATail(t, r)
+	loseTail(t, r)
 	// A rejected message may become a dead letter only after the ack timeout. That must not happen
 	// when the fixture is opened.
 	geotest.Await(t, 2*time.Minute, func(ctx context.Context) error {
@@ -130,7 +130,7 @@ func writeTeamStream(t *testing.T, r *Regions) map[uint64]string {
 // writeStoredBucket creates a replicated bucket with overwritten and deleted keys, and returns its history.
 func writeStoredBucket(t *testing.T, r *Regions) []string {
 	t.Helper()
-	order(t, r, "bucket", "create", storedBucket, "--home", "us-east", "--history", "5")
+	runOperation(t, r, "bucket", "create", storedBucket, "--home", "us-east", "--history", "5")
 	var kv jetstream.KeyValue
 	for i, region := range r.All() {
 		js := connect(t, region)
@@ -236,7 +236,7 @@ func workSome(t *testing.T, region Region) (rejected int) {
 }
 
 // loseTail restores an old image of us-east while eu-west is down, so that eu-west's extra entries move to its ledger.
-func loseATail(t *testing.T, r *Regions) {
+func loseTail(t *testing.T, r *Regions) {
 	t.Helper()
 	image := r.Image(t, "us-east")
 	fillStore(t, r.All()[0], 2000)
@@ -251,12 +251,12 @@ func loseATail(t *testing.T, r *Regions) {
 }
 
 // pack archives a directory for unpack.
-func pack(folder, path string) error {
+func pack(dir, path string) error {
 	file, err := os.Create(path)
 	if err != nil {
 		return err
 	}
 	compressed := gzip.NewWriter(file)
 	all := tar.NewWriter(compressed)
-	return errors.Join(all.AddFS(os.DirFS(folder)), all.Close(), compressed.Close(), file.Close())
+	return errors.Join(all.AddFS(os.DirFS(dir)), all.Close(), compressed.Close(), file.Close())
 }

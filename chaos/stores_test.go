@@ -152,7 +152,7 @@ func mustRun(t *testing.T, args ...string) {
 
 // check verifies that a deployment has these contents and accepts new writes.
 func (c contents) check(t *testing.T, r *Regions) {
-	geotest.Await(t, healPatience, func(ctx context.Context) error { return c.differs(contentsOf(ctx, t, r)) })
+	geotest.Await(t, convergeTimeout, func(ctx context.Context) error { return c.differs(contentsOf(ctx, t, r)) })
 	if c.Delayed != nil {
 		c.Delayed.check(t, r)
 	}
@@ -291,7 +291,7 @@ func digestOf(m jetstream.Msg, stored time.Time) string {
 }
 
 // unpack extracts a fixture into a directory.
-func unpack(t *testing.T, store, folder string) {
+func unpack(t *testing.T, store, dir string) {
 	t.Helper()
 	file, err := os.Open(store)
 	if err != nil {
@@ -310,7 +310,7 @@ func unpack(t *testing.T, store, folder string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := unpackOne(filepath.Join(folder, filepath.FromSlash(entry.Name)), entry.FileInfo(), all); err != nil {
+		if err := unpackOne(filepath.Join(dir, filepath.FromSlash(entry.Name)), entry.FileInfo(), all); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -42,7 +42,7 @@ func connectAsTeam(t *testing.T, r *Regions) jetstream.JetStream {
 func checkStoredTeam(t *testing.T, r *Regions, want map[uint64]string) {
 	t.Helper()
 	js := connectAsTeam(t, r)
-	geotest.Await(t, healPatience, func(ctx context.Context) error {
+	geotest.Await(t, convergeTimeout, func(ctx context.Context) error {
 		got, err := readAll(ctx, js, storedTeamStream)
 		if err == nil && !maps.Equal(got, want) {
 			err = fmt.Errorf("the team's stream has %v, want %v", got, want)
@@ -53,7 +53,7 @@ func checkStoredTeam(t *testing.T, r *Regions, want map[uint64]string) {
 		t.Errorf("looking up the team's stream without logging in: got %v, want not found", err)
 	}
 	for _, subject := range []string{"carts.new", "orders.created.1"} {
-		geotest.Await(t, healPatience, func(ctx context.Context) error {
+		geotest.Await(t, convergeTimeout, func(ctx context.Context) error {
 			if _, err := js.Publish(ctx, subject, nil); err != nil {
 				return fmt.Errorf("the team publishes to %s: %w", subject, err)
 			}

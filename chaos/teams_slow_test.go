@@ -22,7 +22,7 @@ import (
 
 // A team's plain client writes to a log and to its own bucket in a three-broker region. It keeps its data and
 // permissions when its broker is killed, and when all brokers restart.
-func TestSlowATeamOutlivesABroker(t *testing.T) {
+func TestSlowTeamSurvivesBrokerFailure(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "users.yaml")
 	hash, err := users.Hash("secret")
 	if err != nil {
@@ -37,14 +37,14 @@ func TestSlowATeamOutlivesABroker(t *testing.T) {
 	}})
 	js := dialTo(t, r.All()[0].NATS, nats.UserInfo("anna", "secret"), nats.MaxReconnects(-1))
 	var bucket jetstream.KeyValue
-	geotest.Await(t, healPatience, func(ctx context.Context) (err error) { // the cluster may still be forming
+	geotest.Await(t, convergeTimeout, func(ctx context.Context) (err error) { // the cluster may still be forming
 		bucket, err = js.CreateOrUpdateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "conf", Replicas: 3})
 		return err
 	})
 	stored := uint64(0)
 	works := func(color string) {
 		t.Helper()
-		geotest.Await(t, healPatience, func(ctx context.Context) error {
+		geotest.Await(t, convergeTimeout, func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 			defer cancel()
 			ack, err := js.Publish(ctx, "orders.created", []byte(color))
@@ -57,7 +57,7 @@ func TestSlowATeamOutlivesABroker(t *testing.T) {
 			}
 			return err
 		})
-		geotest.Await(t, healPatience, func(ctx context.Context) error {
+		geotest.Await(t, convergeTimeout, func(ctx context.Context) error {
 			log, err := js.Stream(ctx, "ORDERS@us-east")
 			if err != nil {
 				return err
@@ -73,7 +73,7 @@ func TestSlowATeamOutlivesABroker(t *testing.T) {
 	}
 	sees := func(color string) {
 		t.Helper()
-		geotest.Await(t, healPatience, func(ctx context.Context) error {
+		geotest.Await(t, convergeTimeout, func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 			defer cancel()
 			e, err := bucket.Get(ctx, "color")

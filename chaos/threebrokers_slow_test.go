@@ -19,7 +19,7 @@ func BenchmarkRegionsOfThree(b *testing.B) {
 	b.Setenv("GOGC", "") // tests set GOGC, which disables geomq's own GC tuning
 	first := releases[0]
 	old := released(b, first.commit)
-	b.Run(first.commit, func(b *testing.B) { publishAndCopy(b, runs(old, first.later)) })
+	b.Run(first.commit, func(b *testing.B) { publishAndCopy(b, oldProgram(old, first.newerOptions)) })
 	b.Run("now", func(b *testing.B) { publishAndCopy(b, geotest.Start) })
 }
 

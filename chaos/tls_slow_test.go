@@ -10,8 +10,8 @@ import (
 
 // Regions that require TLS rotate their CA. They first trust both CAs, then replace each certificate at runtime, and
 // finally drop the old CA.
-func TestSlowAnAuthorityIsReplaced(t *testing.T) {
-	c := startChange(t, func(c *rollout, cfg *configs.Config) { cfg.TLS = c.tls(string(cfg.Region), false) })
+func TestSlowCARotation(t *testing.T) {
+	c := startRollout(t, func(c *rollout, cfg *configs.Config) { cfg.TLS = c.tls(string(cfg.Region), false) })
 	c.round(func(cfg *configs.Config) { cfg.TLS.CA = c.both })
 	for _, name := range []string{"client", "us-east", "eu-west", "ap-south"} {
 		c.renew(name)

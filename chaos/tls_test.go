@@ -21,11 +21,11 @@ import (
 )
 
 // Plaintext regions switch to TLS one at a time under load. They first accept both, and then require certificates.
-func TestChangingOverToTLS(t *testing.T) {
-	if sidebyside.Apart(t) {
+func TestRollingSwitchToTLS(t *testing.T) {
+	if sidebyside.Isolate(t) {
 		return
 	}
-	c := startChange(t, func(*rollout, *configs.Config) {}, "us-east", "eu-west")
+	c := startRollout(t, func(*rollout, *configs.Config) {}, "us-east", "eu-west")
 	c.round(func(cfg *configs.Config) { cfg.TLS = c.tls(string(cfg.Region), true) })
 	c.round(func(cfg *configs.Config) { cfg.TLS.Optional = false })
 	c.finish()
@@ -34,17 +34,17 @@ func TestChangingOverToTLS(t *testing.T) {
 // rollout is a deployment whose regions restart in rounds, each with a new configuration.
 type rollout struct {
 	t       *testing.T
-	folder  string      // certificate directory
+	dir     string      // certificate directory
 	next    certs.Files // issued by the next CA
 	both    string      // bundle of both CAs
 	regions *Regions
 	load    *Workload
-	abroad  *publishes // a client that connects to any region
+	roaming *publishLoad // a client that connects to any region
 	stop    context.CancelFunc
 }
 
-func startChange(t *testing.T, configure func(*rollout, *configs.Config), regions ...string) *rollout {
-	c := &rollout{t: t, folder: t.TempDir(), both: filepath.Join(t.TempDir(), "both.crt")}
+func startRollout(t *testing.T, configure func(*rollout, *configs.Config), regions ...string) *rollout {
+	c := &rollout{t: t, dir: t.TempDir(), both: filepath.Join(t.TempDir(), "both.crt")}
 	files := c.files("client")
 	var err error
 	if c.next, err = certs.Create(t.TempDir(), "client", []string{"127.0.0.1"}); err != nil {
@@ -72,14 +72,14 @@ func startChange(t *testing.T, configure func(*rollout, *configs.Config), region
 	publishing, stop := context.WithCancel(t.Context())
 	c.stop = stop
 	t.Cleanup(stop)
-	c.abroad = publishTo(publishing, t, 200, "audit.abroad", strings.Join(urls, ","), c.regions.All()[0].trust, nats.MaxReconnects(-1))
+	c.roaming = publishTo(publishing, t, 200, "audit.abroad", strings.Join(urls, ","), c.regions.All()[0].trust, nats.MaxReconnects(-1))
 	return c
 }
 
 // files creates a certificate for the loopback address.
 func (c *rollout) files(name string) certs.Files {
 	c.t.Helper()
-	files, err := certs.Create(c.folder, name, []string{"127.0.0.1"})
+	files, err := certs.Create(c.dir, name, []string{"127.0.0.1"})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -110,14 +110,14 @@ func (c *rollout) put(file string, from ...string) {
 // renew replaces a certificate in use with one from the next CA.
 func (c *rollout) renew(name string) {
 	c.t.Helper()
-	folder := filepath.Dir(c.next.CA)
+	dir := filepath.Dir(c.next.CA)
 	if name != "client" {
-		if _, err := certs.Create(folder, name, []string{"127.0.0.1"}); err != nil {
+		if _, err := certs.Create(dir, name, []string{"127.0.0.1"}); err != nil {
 			c.t.Fatal(err)
 		}
 	}
 	for _, kind := range []string{".key", ".crt"} {
-		c.put(filepath.Join(c.folder, name+kind), filepath.Join(folder, name+kind))
+		c.put(filepath.Join(c.dir, name+kind), filepath.Join(dir, name+kind))
 	}
 }
 
@@ -175,12 +175,12 @@ func (c *rollout) finish() {
 	t := c.t
 	t.Helper()
 	c.stop()
-	c.abroad.group.Wait()
-	t.Logf("%d publishes by a client of all regions, %d needed a second try", c.abroad.sent.Load(), c.abroad.again.Load())
-	if n := c.abroad.failed.Load(); n > 0 || c.abroad.sent.Load() < 500 {
-		t.Errorf("of %d publishes %d failed twice, the last with: %v", c.abroad.sent.Load(), n, c.abroad.last.Load())
+	c.roaming.group.Wait()
+	t.Logf("%d publishes by a client of all regions, %d needed a second try", c.roaming.sent.Load(), c.roaming.retried.Load())
+	if n := c.roaming.failed.Load(); n > 0 || c.roaming.sent.Load() < 500 {
+		t.Errorf("of %d publishes %d failed twice, the last with: %v", c.roaming.sent.Load(), n, c.roaming.last.Load())
 	}
-	settled(t, c.regions, c.load)
+	checkConverged(t, c.regions, c.load)
 	page, err := nodeAt(t, c.regions, "eu-west").Events(t.Context(), admin.EventQuery{Kinds: []string{string(control.RegionState)}, Limit: 1000})
 	if err != nil {
 		t.Fatal(err)

@@ -17,11 +17,11 @@ import (
 // JetStream writes a stream's configuration and its checksum separately. A kill in between, most likely during
 // creation, leaves a stream that no longer loads. For each stream of a log, at the origin and at the replica, the log
 // must work after the restart and after the next one.
-func TestSlowAKillWhileAStreamIsCreated(t *testing.T) {
+func TestSlowKillDuringStreamCreation(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
 	h, written := NewHistory(), 0
-	goesOn := func(after string, more int) {
+	checkReplicates := func(after string, more int) {
 		t.Helper()
 		publish(t, r, "us-east", more)
 		written += more
@@ -29,7 +29,7 @@ func TestSlowAKillWhileAStreamIsCreated(t *testing.T) {
 			geotest.Await(t, time.Minute, func(ctx context.Context) error {
 				ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 				defer cancel()
-				holding, err := h.holdWhole(ctx, region, stream("us-east"), written)
+				holding, err := h.holdAtLeast(ctx, region, stream("us-east"), written)
 				if err == nil && len(holding.Entries) != written {
 					err = fmt.Errorf("%s: %s holds %d of %d", after, region.Name, len(holding.Entries), written)
 				}
@@ -40,8 +40,8 @@ func TestSlowAKillWhileAStreamIsCreated(t *testing.T) {
 			})
 		}
 	}
-	goesOn("at first", 1100) // one sealed block
-	const nothing = ""       // one more restart, without damage
+	checkReplicates("at first", 1100) // one sealed block
+	const nothing = ""                // one more restart, without damage
 	for _, region := range []string{"us-east", "eu-west"} {
 		for _, torn := range []string{"ORDERS@us-east", "GEOMQ-SEALS-ORDERS@us-east", nothing} {
 			sum := filepath.Join(r.site(t, region).data, "jetstream", "APP", "streams", torn, "meta.sum")
@@ -55,7 +55,7 @@ func TestSlowAKillWhileAStreamIsCreated(t *testing.T) {
 				}
 			}
 			r.Restart(t, region)
-			goesOn(fmt.Sprintf("%s was torn in %s", cmp.Or(torn, "nothing"), region), 100)
+			checkReplicates(fmt.Sprintf("%s was torn in %s", cmp.Or(torn, "nothing"), region), 100)
 		}
 	}
 	verified(t, r)

@@ -21,8 +21,8 @@ import (
 
 // A release is a commit of main that counts as released.
 type release struct {
-	commit string
-	later  []string // options that were added after it, and that its binary rejects
+	commit       string
+	newerOptions []string // options that were added after it, and that its binary rejects
 }
 
 // releases are ordered from oldest to newest. CI upgrades from the first and the last.
@@ -41,52 +41,52 @@ func TestSlowUpgradeFromInterimReleases(t *testing.T) {
 
 func upgrades(t *testing.T, brokers int, from ...release) {
 	for _, release := range from {
-		t.Run(release.commit, func(t *testing.T) { upgrade(t, released(t, release.commit), release.later, brokers) })
+		t.Run(release.commit, func(t *testing.T) { upgrade(t, released(t, release.commit), release.newerOptions, brokers) })
 	}
 }
 
 // upgrade replaces the binary of one node at a time under load. Meanwhile old and new nodes replicate
 // each other's logs, and old and new commands query both.
-func upgrade(t *testing.T, old string, later []string, brokers int) {
-	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}, run: runs(old, later)})
+func upgrade(t *testing.T, old string, newerOptions []string, brokers int) {
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}, run: oldProgram(old, newerOptions)})
 	load := StartWorkload(t, r, 300, geotest.Seed(t))
-	work := atWork(t, r)
-	var away []spell
+	work := runningGroup(t, r)
+	var away []outage
 	for _, s := range r.sites {
-		away = append(away, r.change(t, load, s, geotest.Start))
+		away = append(away, r.switchBinary(t, load, s, geotest.Start))
 		for _, program := range []string{old, geotest.Binary(t)} {
 			for _, asked := range r.sites {
-				commandsAnswer(t, program, asked.Admin)
+				checkCommands(t, program, asked.Admin)
 			}
 		}
 	}
-	if account := settled(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
+	if account := checkConverged(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
 		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Nowhere.Len(), account.Ledger)
 	}
-	work.judge(t, away...)
+	work.check(t, away...)
 	if out, code := geotest.Run(t, "events", "--kind", "link.halted", "--admin", r.admin("us-east")); code != 0 || strings.Contains(out, "halted") {
 		t.Errorf("a link has halted (exit code %d):\n%s", code, out)
 	}
 }
 
 // switchBinary restarts a node with another binary, and returns the outage.
-func (r *Regions) change(t *testing.T, load *Workload, s *site, run program) spell {
+func (r *Regions) switchBinary(t *testing.T, load *Workload, s *site, run program) outage {
 	t.Helper()
 	progress(t, load)
-	stopped := time.Now().Add(-lately)
+	stopped := time.Now().Add(-ackLossWindow)
 	s.up = false
 	s.process.Interrupt()
 	s.run = run
 	r.Restart(t, s.Name)
 	progress(t, load)
-	return spell{from: stopped, to: time.Now().Add(known)}
+	return outage{from: stopped, to: time.Now().Add(ackSyncDelay)}
 }
 
 // oldProgram starts nodes with an older binary, without the options that it does not know.
-func runs(old string, later []string) program {
+func oldProgram(old string, newerOptions []string) program {
 	return func(t testing.TB, args ...string) *geotest.Process {
 		t.Helper()
-		args[len(args)-1] = without(t, later, args[len(args)-1])
+		args[len(args)-1] = without(t, newerOptions, args[len(args)-1])
 		return geotest.StartCommand(t, exec.Command(old, args...))
 	}
 }
@@ -95,10 +95,10 @@ func runs(old string, later []string) program {
 const notSafe = 3
 
 // checkCommands runs the usual diagnostic commands of a binary against a node.
-func commandsAnswer(t *testing.T, program, node string) {
+func checkCommands(t *testing.T, program, node string) {
 	t.Helper()
 	for _, command := range []string{"status", "log ls", "group ls", "events --tail 5", "verify"} {
-		geotest.Await(t, healPatience, func(ctx context.Context) error {
+		geotest.Await(t, convergeTimeout, func(ctx context.Context) error {
 			asking := exec.CommandContext(ctx, program, append(strings.Fields(command), "--admin", node)...)
 			out, err := asking.CombinedOutput()
 			if err != nil && (command != "status" || asking.ProcessState.ExitCode() != notSafe) {

@@ -95,10 +95,10 @@ func (r *Regions) view(t testing.TB, region string, to any, command ...string) e
 }
 
 // AwaitLink waits until the link over which region replicates the log of origin satisfies the predicate.
-func (r *Regions) AwaitLink(t testing.TB, patience time.Duration, region, origin, want string, is func(admin.Link) bool) admin.Link {
+func (r *Regions) AwaitLink(t testing.TB, timeout time.Duration, region, origin, want string, is func(admin.Link) bool) admin.Link {
 	t.Helper()
 	var found admin.Link
-	geotest.Await(t, patience, func(context.Context) error {
+	geotest.Await(t, timeout, func(context.Context) error {
 		var err error
 		if found, err = r.Link(t, region, origin); err != nil {
 			return err

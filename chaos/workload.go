@@ -27,7 +27,7 @@ type Workload struct {
 	quit     context.CancelFunc    // ends the readers
 	lost     map[string]geo.Ranges // written-off offsets by origin; see AllowWrittenOff
 	// throttled reduces the publish rate to a sixteenth while the test is not waiting for messages.
-	calm atomic.Bool
+	throttled atomic.Bool
 }
 
 // StartWorkload starts a producer in each of the origins, or in all regions if none is given. Each publishes rate
@@ -46,7 +46,7 @@ func StartWorkload(t testing.TB, r *Regions, rate int, seed uint64, origins ...s
 		for _, region := range w.regions {
 			go h.Observe(reading, region, stream(origin.Name))
 		}
-		p := &producer{js: w.clients[origin.Name], history: h, region: origin.Name, calm: &w.calm, every: time.Second / time.Duration(rate), stop: make(chan struct{}), done: make(chan struct{})}
+		p := &producer{js: w.clients[origin.Name], history: h, region: origin.Name, throttled: &w.throttled, interval: time.Second / time.Duration(rate), stop: make(chan struct{}), done: make(chan struct{})}
 		p.rng = rand.New(rand.NewPCG(seed, uint64(i)))
 		w.producer[origin.Name] = p
 		go p.run(t.Context())
@@ -98,17 +98,17 @@ func connect(t testing.TB, region Region) jetstream.JetStream {
 func stream(origin string) string { return Log + "@" + origin }
 
 // Finish stops the producers and waits until their last messages are acknowledged. The test fails after timeout.
-func (w *Workload) Finish(t testing.TB, patience time.Duration) {
+func (w *Workload) Finish(t testing.TB, timeout time.Duration) {
 	t.Helper()
 	for _, p := range w.producer {
 		close(p.stop)
 	}
-	late := time.After(patience)
+	late := time.After(timeout)
 	for region, p := range w.producer {
 		select {
 		case <-p.done:
 		case <-late:
-			t.Fatalf("the producer of %s has not finished within %s", region, patience)
+			t.Fatalf("the producer of %s has not finished within %s", region, timeout)
 		}
 	}
 }
@@ -163,15 +163,15 @@ func (w *Workload) Reached(ctx context.Context, ends map[string]uint64) error {
 
 // RecordDiskLoss records that a region's disk may have lost all writes after since. Call it after the region's readers
 // have disconnected and before the region restarts.
-func (w *Workload) Harmed(region string, since time.Time) {
+func (w *Workload) RecordDiskLoss(region string, since time.Time) {
 	for _, h := range w.Histories {
-		h.Harmed(region, since)
+		h.RecordDiskLoss(region, since)
 	}
 }
 
 // RecordSurvivors records the result of Autopsy. Everything else on the region's disk counts as lost.
-func (w *Workload) Found(region string, holdings map[string]Holding) {
-	w.Harmed(region, time.Time{})
+func (w *Workload) RecordSurvivors(region string, holdings map[string]Holding) {
+	w.RecordDiskLoss(region, time.Time{})
 	for origin, holding := range holdings {
 		for _, e := range holding.Entries {
 			w.Histories[origin].Saw(region, e.Offset, e.What)
@@ -181,7 +181,7 @@ func (w *Workload) Found(region string, holdings map[string]Holding) {
 
 // Check compares the final state of the regions with all reads and acknowledgements.
 func (w *Workload) Check(ctx context.Context) error {
-	account, err := w.Judge(ctx, nil)
+	account, err := w.Evaluate(ctx, nil)
 	if err == nil && account.Nowhere.Len() > 0 {
 		err = fmt.Errorf("I1: %d acknowledged messages were lost", account.Nowhere.Len())
 	}
@@ -190,7 +190,7 @@ func (w *Workload) Check(ctx context.Context) error {
 
 // Evaluate is like Check, but tolerates disk faults and returns the fate of the acknowledged messages. ledger holds the
 // message IDs in any ledger, by origin and offset.
-func (w *Workload) Judge(ctx context.Context, ledger map[string]map[uint64]string) (Account, error) {
+func (w *Workload) Evaluate(ctx context.Context, ledger map[string]map[uint64]string) (Account, error) {
 	w.quit()
 	var sum Account
 	var errs []error
@@ -199,7 +199,7 @@ func (w *Workload) Judge(ctx context.Context, ledger map[string]map[uint64]strin
 		if err != nil {
 			return sum, err
 		}
-		account, err := h.Judge(holdings, Terms{Order: placeOf, Ledger: ledger[origin], Holes: w.lost[origin]})
+		account, err := h.Evaluate(holdings, CheckOptions{Order: positionOf, Ledger: ledger[origin], Holes: w.lost[origin]})
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", stream(origin), err))
 		}

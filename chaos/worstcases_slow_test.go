@@ -15,18 +15,18 @@ import (
 )
 
 // threeRegions starts three regions with a producer in each and a group, and waits until all have joined.
-func world(t *testing.T, configure func(*configs.Config)) (*Regions, *Workload, *labour, []string) {
+func threeRegions(t *testing.T, configure func(*configs.Config)) (*Regions, *Workload, *groupWorkload, []string) {
 	t.Helper()
 	r := StartRegions(t, Options{Configure: configure})
 	all := []string{"us-east", "eu-west", "ap-south"}
-	work := atWork(t, r)
+	work := runningGroup(t, r)
 	load := StartWorkload(t, r, 100, geotest.Seed(t))
-	joined(t, r, all...)
+	awaitJoined(t, r, all...)
 	return r, load, work, all
 }
 
 // failBack retries a region's failback until it succeeds.
-func (r *Regions) goesHome(t *testing.T, region string, all ...string) {
+func (r *Regions) failBack(t *testing.T, region string, all ...string) {
 	t.Helper()
 	geotest.Await(t, 30*time.Second, func(context.Context) error {
 		if out, code := geotest.Run(t, "failback", region, "--yes", "--admin", r.admin(region)); code != 0 {
@@ -34,14 +34,14 @@ func (r *Regions) goesHome(t *testing.T, region string, all ...string) {
 		}
 		return nil
 	})
-	r.AwaitStanding(t, 30*time.Second, region, region, all...)
+	r.AwaitFailover(t, 30*time.Second, region, region, all...)
 }
 
 // awaitState waits until region at reports one of the states for region about.
-func (r *Regions) says(t *testing.T, at, about string, want ...states.State) {
+func (r *Regions) awaitState(t *testing.T, at, about string, want ...states.State) {
 	t.Helper()
 	geotest.Await(t, 30*time.Second, func(ctx context.Context) error {
-		s, err := r.Standing(ctx, at, about)
+		s, err := r.RegionStatus(ctx, at, about)
 		for _, state := range want {
 			if err == nil && s.State == state {
 				t.Logf("%s says: %s", at, s)
@@ -53,22 +53,22 @@ func (r *Regions) says(t *testing.T, at, about string, want ...states.State) {
 }
 
 // manualFailover leaves failover and failback to the operator.
-func byOrder(c *configs.Config) {
+func manualFailover(c *configs.Config) {
 	c.Failover.Takeover, c.Failover.Failback = configs.TakeoverManual, configs.FailbackManual
 }
 
 // One operator drains a region while another declares it down. If it is unreachable, the majority's decision wins and
 // the drain fails. If it is reachable, the failover is refused and the drain completes. All regions agree afterwards.
-func TestSlowARegionIsDrainedAndGivenUpAtOnce(t *testing.T) {
+func TestSlowConcurrentDrainAndFailover(t *testing.T) {
 	t.Parallel()
-	r, load, work, all := world(t, byOrder)
-	drains := func() *geotest.Process {
+	r, load, work, all := threeRegions(t, manualFailover)
+	startDrain := func() *geotest.Process {
 		return geotest.Start(t, "region", "drain", "us-east", "--yes", "--admin", r.admin("us-east"))
 	}
-	givesUp := func() *geotest.Process {
+	startFailover := func() *geotest.Process {
 		return geotest.Start(t, "failover", "--from", "us-east", "--yes", "--admin", r.admin("eu-west"))
 	}
-	ends := func(p *geotest.Process, code int) {
+	wantExit := func(p *geotest.Process, code int) {
 		t.Helper()
 		p.Wait(t, time.Minute)
 		t.Logf("exit code %d: %s", p.ExitCode(), p.Output())
@@ -76,72 +76,72 @@ func TestSlowARegionIsDrainedAndGivenUpAtOnce(t *testing.T) {
 			t.Errorf("exit code %d, want %d", p.ExitCode(), code)
 		}
 	}
-	apart := justNow() // members in us-east and eu-west both keep consuming
+	apart := outageNow() // members in us-east and eu-west both keep consuming
 	r.isolate(t, "us-east")
-	drain := drains() // must start before us-east notices its isolation and refuses
-	r.says(t, "eu-west", "us-east", states.Suspect)
-	ends(givesUp(), 0)
-	r.says(t, "ap-south", "us-east", states.Down)
+	drain := startDrain() // must start before us-east notices its isolation and refuses
+	r.awaitState(t, "eu-west", "us-east", states.Suspect)
+	wantExit(startFailover(), 0)
+	r.awaitState(t, "ap-south", "us-east", states.Down)
 	r.rejoin(t, "us-east")
-	apart.to = time.Now().Add(lately)
-	ends(drain, 1)
-	r.AwaitStanding(t, 30*time.Second, "us-east", "eu-west", all...)
-	r.goesHome(t, "us-east", all...)
+	apart.to = time.Now().Add(ackLossWindow)
+	wantExit(drain, 1)
+	r.AwaitFailover(t, 30*time.Second, "us-east", "eu-west", all...)
+	r.failBack(t, "us-east", all...)
 
-	drain, failover := drains(), givesUp()
-	ends(failover, 5)
-	ends(drain, 0)
-	r.says(t, "ap-south", "us-east", states.Drained)
-	r.AwaitStanding(t, 30*time.Second, "us-east", "eu-west", all...)
-	r.goesHome(t, "us-east", all...)
-	settled(t, r, load)
-	work.judge(t, apart)
+	drain, failover := startDrain(), startFailover()
+	wantExit(failover, 5)
+	wantExit(drain, 0)
+	r.awaitState(t, "ap-south", "us-east", states.Drained)
+	r.AwaitFailover(t, 30*time.Second, "us-east", "eu-west", all...)
+	r.failBack(t, "us-east", all...)
+	checkConverged(t, r, load)
+	work.check(t, apart)
 }
 
 // The failover region fails too. The last of three regions has no majority and declares nothing down. Decisions resume
 // when either of the others returns.
-func TestSlowTheStandInIsLostAsWell(t *testing.T) {
+func TestSlowFailoverRegionFails(t *testing.T) {
 	t.Parallel()
-	r, load, work, all := world(t, soonHome)
-	first := justNow()
+	r, load, work, all := threeRegions(t, fastFailback)
+	first := outageNow()
 	r.Kill(t, "us-east")
-	r.AwaitStanding(t, 30*time.Second, "us-east", "eu-west", "eu-west", "ap-south")
-	second := justNow()
+	r.AwaitFailover(t, 30*time.Second, "us-east", "eu-west", "eu-west", "ap-south")
+	second := outageNow()
 	r.Kill(t, "eu-west")
-	r.says(t, "ap-south", "eu-west", states.Suspect)
-	r.says(t, "ap-south", "us-east", states.Down)
+	r.awaitState(t, "ap-south", "eu-west", states.Suspect)
+	r.awaitState(t, "ap-south", "us-east", states.Down)
 	r.Launch(t, "us-east")
-	r.AwaitStanding(t, 30*time.Second, "eu-west", "ap-south", "us-east", "ap-south")
-	r.AwaitStanding(t, 30*time.Second, "us-east", "us-east", "us-east", "ap-south")
+	r.AwaitFailover(t, 30*time.Second, "eu-west", "ap-south", "us-east", "ap-south")
+	r.AwaitFailover(t, 30*time.Second, "us-east", "us-east", "us-east", "ap-south")
 	r.Launch(t, "eu-west")
 	for _, about := range all {
-		r.AwaitStanding(t, 30*time.Second, about, about, all...)
+		r.AwaitFailover(t, 30*time.Second, about, about, all...)
 	}
-	settled(t, r, load)
-	work.judge(t, first, second)
+	checkConverged(t, r, load)
+	work.check(t, first, second)
 }
 
 // A returning region dies during its failback. Whatever was decided by then, it fails over again, and the next failback
 // succeeds.
-func TestSlowAReturningRegionDiesDuringItsFailback(t *testing.T) {
+func TestSlowRegionDiesDuringFailback(t *testing.T) {
 	t.Parallel()
-	r, load, work, all := world(t, func(c *configs.Config) { c.Failover.Failback = configs.FailbackManual })
-	first := justNow()
+	r, load, work, all := threeRegions(t, func(c *configs.Config) { c.Failover.Failback = configs.FailbackManual })
+	first := outageNow()
 	r.Kill(t, "us-east")
-	r.AwaitStanding(t, 30*time.Second, "us-east", "eu-west", "eu-west", "ap-south")
+	r.AwaitFailover(t, 30*time.Second, "us-east", "eu-west", "eu-west", "ap-south")
 	r.Launch(t, "us-east")
-	r.says(t, "eu-west", "us-east", states.Returning)
+	r.awaitState(t, "eu-west", "us-east", states.Returning)
 	client, err := admin.NewClient(r.admin("us-east"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	var second spell
+	var second outage
 	geotest.Await(t, time.Minute, func(ctx context.Context) error {
 		died := false
 		_, err := client.Do(ctx, admin.FailbackOrder{Region: "us-east"}, func(step admin.Step) {
 			if !died && step.State == admin.StepRunning {
-				died, second = true, justNow()
+				died, second = true, outageNow()
 				r.Kill(t, "us-east")
 			}
 		})
@@ -151,10 +151,10 @@ func TestSlowAReturningRegionDiesDuringItsFailback(t *testing.T) {
 		}
 		return fmt.Errorf("the failback has not begun: %w", err)
 	})
-	r.says(t, "ap-south", "us-east", states.Down)
-	r.AwaitStanding(t, 30*time.Second, "us-east", "eu-west", "eu-west", "ap-south")
+	r.awaitState(t, "ap-south", "us-east", states.Down)
+	r.AwaitFailover(t, 30*time.Second, "us-east", "eu-west", "eu-west", "ap-south")
 	r.Launch(t, "us-east")
-	r.goesHome(t, "us-east", all...)
-	settled(t, r, load)
-	work.judge(t, first, second)
+	r.failBack(t, "us-east", all...)
+	checkConverged(t, r, load)
+	work.check(t, first, second)
 }

@@ -16,7 +16,7 @@ var writtenOff = regexp.MustCompile(`acknowledged (?:messages|entries) of ` + Lo
 
 // AllowWrittenOff reads the written-off offsets from `geomq events`. Evaluate treats them as holes and counts their
 // acknowledged messages as lost.
-func (w *Workload) Excuse(t testing.TB, r *Regions) {
+func (w *Workload) AllowWrittenOff(t testing.TB, r *Regions) {
 	t.Helper()
 	for _, s := range r.sites {
 		out, _ := geotest.Run(t, "events", "--kind", "log.deleted", "--admin", s.Admin)
@@ -30,13 +30,13 @@ func (w *Workload) Excuse(t testing.TB, r *Regions) {
 
 func offsetsWrittenOff(events string) map[string]geo.Ranges {
 	found := map[string]geo.Ranges{}
-	for _, told := range writtenOff.FindAllStringSubmatch(events, -1) {
-		for stretch := range strings.SplitSeq(told[2], ", ") {
+	for _, match := range writtenOff.FindAllStringSubmatch(events, -1) {
+		for span := range strings.SplitSeq(match[2], ", ") {
 			var r geo.Range
-			if n, _ := fmt.Sscanf(stretch, "%d…%d", &r.First, &r.Last); n == 1 {
+			if n, _ := fmt.Sscanf(span, "%d…%d", &r.First, &r.Last); n == 1 {
 				r.Last = r.First
 			}
-			found[told[1]] = found[told[1]].Add(r)
+			found[match[1]] = found[match[1]].Add(r)
 		}
 	}
 	return found

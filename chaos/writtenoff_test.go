@@ -7,7 +7,7 @@ import (
 	"geomq/geo"
 )
 
-func TestWhatIsWrittenOffIsRead(t *testing.T) {
+func TestParseWrittenOffOffsets(t *testing.T) {
 	want := geo.Ranges{{First: 41, Last: 81}, {First: 90, Last: 90}, {First: 200, Last: 200}}
 	for _, event := range []string{
 		"43 acknowledged messages of ORDERS@us-east, offsets 41…81, 90, 200…200, are lost: a power cut destroyed them",

@@ -25,5 +25,5 @@ func TestSlowZombie(t *testing.T) {
 		}
 		reached(t, load, "eu-west", "us-east", end+200)
 	}
-	settled(t, r, load)
+	checkConverged(t, r, load)
 }

@@ -17,15 +17,15 @@ import (
 
 // A master is paused until another one is elected. By then its lease has expired and the gateways have closed their
 // connections to it, so no client receives an acknowledgement for the messages in its sockets.
-func TestSlowGatewaysLeaveAMasterBeforeItWakes(t *testing.T) {
+func TestSlowGatewaysDisconnectPausedMaster(t *testing.T) {
 	p := startPair(t, true)
-	p.gates["alone"] = "nats://" + gatewayOf(t, "us-east", p.nodes[names[0]], p.nodes[names[1]])
+	p.gateways["alone"] = "nats://" + gatewayOf(t, "us-east", p.nodes[pairNodes[0]], p.nodes[pairNodes[1]])
 	for _, gate := range []string{"alone", "the slave's"} {
 		master, slave := p.master()
 		if gate != "alone" {
 			gate = slave
 		}
-		p.through(gate)
+		p.connectVia(gate)
 		p.resumes()
 		geotest.Await(t, time.Minute, func(ctx context.Context) error { return p.caughtUp(ctx, master, slave) })
 		client := p.js.Conn()
@@ -50,7 +50,7 @@ func TestSlowGatewaysLeaveAMasterBeforeItWakes(t *testing.T) {
 		}
 		cancel()
 		p.publishFor(2 * time.Second)
-		if lost := p.settled(); lost > 0 || acked > 0 {
+		if lost := p.checkConverged(); lost > 0 || acked > 0 {
 			t.Errorf("I8: by way of gateway %s, %d were acknowledged by a master that had been replaced, and %d are in its ledger", gate, acked, lost)
 		}
 	}

@@ -21,7 +21,7 @@ type addressPicker struct {
 
 // connect connects to the first address of url that has not failed and that answers.
 func (p *addressPicker) connect(ctx context.Context, url, name string, options []nats.Option) (nc *nats.Conn, err error) {
-	nc, p.current, err = reachAny(ctx, strings.Join(p.remaining(url), ","), name, options)
+	nc, p.current, err = connectAny(ctx, strings.Join(p.remaining(url), ","), name, options)
 	return nc, err
 }
 
@@ -41,7 +41,7 @@ func (p *addressPicker) fail(url string, err error) error {
 	}
 	if p.current != "" {
 		p.failed = append(p.failed, p.current)
-		p.errs = append(p.errs, fmt.Errorf("%w at %s: %w", ErrUnreachable, shown(p.current), err))
+		p.errs = append(p.errs, fmt.Errorf("%w at %s: %w", ErrUnreachable, redactURL(p.current), err))
 		if len(p.remaining(url)) > 0 {
 			return nil
 		}

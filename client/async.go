@@ -8,7 +8,7 @@ import (
 )
 
 // defaultMaxInFlight is the default of ProducerConfig.UnderWay.
-const underWay = 4000
+const defaultMaxInFlight = 4000
 
 // ProduceAsync is like Produce but does not wait for the acknowledgement. It calls done with the Ack, or with the error
 // that Produce would return. It blocks only while ProducerConfig.UnderWay messages are in flight. If it returns an
@@ -23,10 +23,10 @@ const underWay = 4000
 // Calls to done are made sequentially from one goroutine and must not wait for the Producer. If done is nil, Flush
 // returns the error.
 func (p *Producer) ProduceAsync(ctx context.Context, m Message, done func(Ack, error)) error {
-	x := &parcel{ctx: ctx, done: done, hook: p.cfg.Hooks.produce(ctx, &m)}
+	x := &asyncMessage{ctx: ctx, done: done, hook: p.cfg.Hooks.produce(ctx, &m)}
 	var err error
-	if x.cfg, x.ack, err = p.ready(m); err == nil {
-		err = p.flow.admit(ctx, x)
+	if x.cfg, x.ack, err = p.prepare(m); err == nil {
+		err = p.pipeline.admit(ctx, x)
 	}
 	if err != nil && x.hook != nil {
 		x.hook(x.ack, err)
@@ -62,19 +62,19 @@ func (p *Producer) ProduceAll(ctx context.Context, messages []Message) ([]Ack, e
 }
 
 // admit blocks until an in-flight slot is free and then enqueues x.
-func (f *flow) admit(ctx context.Context, x *parcel) error {
+func (f *pipeline) admit(ctx context.Context, x *asyncMessage) error {
 	select {
-	case f.room <- struct{}{}:
+	case f.slots <- struct{}{}:
 	case <-f.ending.Done():
 		return ErrClosed
 	case <-ctx.Done():
-		return fmt.Errorf("%d messages are in flight, and none completed in time: %w", cap(f.room), ctx.Err())
+		return fmt.Errorf("%d messages are in flight, and none completed in time: %w", cap(f.slots), ctx.Err())
 	}
 	if f.ending.Err() != nil {
-		f.leave()
+		f.release()
 		return ErrClosed
 	}
-	f.taken <- x
+	f.submitted <- x
 	return nil
 }
 
@@ -82,24 +82,24 @@ func (f *flow) admit(ctx context.Context, x *parcel) error {
 // or the error of the first message without a callback that failed since the last Flush. The error also wraps ErrNoAck
 // if the outcome of any such message is unknown.
 func (p *Producer) Flush(ctx context.Context) error {
-	return p.flow.flush(ctx)
+	return p.pipeline.flush(ctx)
 }
 
 // Close waits up to 25 s for in-flight messages of ProduceAsync and closes the Producer. Blocked calls to Produce
 // return an error. Close is idempotent.
 func (p *Producer) Close() {
-	f := &p.flow
+	f := &p.pipeline
 	f.end()
-	f.idle(finish)
-	for _, d := range p.doors {
+	f.drain(defaultFinishTimeout)
+	for _, d := range p.endpoints {
 		d.close()
 	}
-	f.idle(ackTimeout) // wait for the callbacks of the remaining messages
+	f.drain(ackTimeout) // wait for the callbacks of the remaining messages
 }
 
 // drain is flush with a timeout, ignoring the error.
-func (f *flow) idle(patience time.Duration) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+func (f *pipeline) drain(timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	_ = f.flush(ctx)
 }

@@ -22,7 +22,7 @@ import (
 //	go test ./client -run '^$' -bench VersusNatsGo -benchtime 5x
 //
 // A Producer gives each message an idempotency key, so nats.go is measured with and without one.
-func BenchmarkBesideNatsGo(b *testing.B) {
+func BenchmarkProducerVersusNatsGo(b *testing.B) {
 	var bodies [][]byte
 	for e, err := range events.From(os.Getenv("GEOMQ_EVENTS"), 50_000) {
 		if err != nil {
@@ -57,17 +57,17 @@ func BenchmarkBesideNatsGo(b *testing.B) {
 				return p.ProduceAsync(b.Context(), Message{Subject: "orders.x", Body: body}, nil)
 			}
 			theirs := func(body []byte) error {
-				_, err := r.js.PublishMsgAsync(ofNatsGo(c.key, body), jetstream.WithStallWait(time.Minute))
+				_, err := r.js.PublishMsgAsync(natsMessage(c.key, body), jetstream.WithStallWait(time.Minute))
 				return err
 			}
 			if c.wait {
 				own = func(body []byte) error {
 					return second(p.Produce(b.Context(), Message{Subject: "orders.x", Body: body}))
 				}
-				theirs = func(body []byte) error { return second(r.js.PublishMsg(b.Context(), ofNatsGo(c.key, body))) }
+				theirs = func(body []byte) error { return second(r.js.PublishMsg(b.Context(), natsMessage(c.key, body))) }
 			}
 			round := func(publish func([]byte) error, all func() error) float64 {
-				began := time.Now()
+				started := time.Now()
 				var group sync.WaitGroup
 				for part := range slices.Chunk(bodies[:c.messages], c.messages/c.goroutines) {
 					group.Go(func() {
@@ -83,7 +83,7 @@ func BenchmarkBesideNatsGo(b *testing.B) {
 				if err := all(); err != nil {
 					b.Error(err)
 				}
-				return float64(c.messages) / time.Since(began).Seconds()
+				return float64(c.messages) / time.Since(started).Seconds()
 			}
 			var geomq, natsgo []float64
 			for n := range b.N {
@@ -108,7 +108,7 @@ func BenchmarkBesideNatsGo(b *testing.B) {
 	}
 }
 
-func ofNatsGo(key bool, body []byte) *nats.Msg {
+func natsMessage(key bool, body []byte) *nats.Msg {
 	m := &nats.Msg{Subject: "orders.x", Data: body}
 	if key {
 		m.Header = nats.Header{entry.MessageID: {uuid.Must(uuid.NewV7()).String()}}

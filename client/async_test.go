@@ -37,7 +37,7 @@ func (r *region) bodies(stream string) map[geo.Offset]string {
 
 // Both regions fail in turn. Each message must be stored at its acknowledged offset, and no log may have duplicates or
 // reordered messages.
-func TestRegionsAreLostWithMessagesUnderWay(t *testing.T) {
+func TestProduceAsyncKeepsOrderAcrossFailovers(t *testing.T) {
 	t.Parallel()
 	home, away := twoRegions(t)
 	p := producer(t, ProducerConfig{URL: home.url() + "," + away.url(), UnderWay: 500})
@@ -89,17 +89,17 @@ func TestRegionsAreLostWithMessagesUnderWay(t *testing.T) {
 }
 
 // A stalled region delays asynchronous messages by at most five seconds.
-func TestARegionStandsStillWithMessagesUnderWay(t *testing.T) {
+func TestProduceAsyncFailsOverFromAStalledRegion(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
-		f := newFrozen(t, "ORDERS@us-east", "ORDERS@eu-west")
-		p := producer(t, ProducerConfig{URL: frozenRegions, Options: []nats.Option{nats.SetCustomDialer(f)}})
+		f := newStallableRegions(t, "ORDERS@us-east", "ORDERS@eu-west")
+		p := producer(t, ProducerConfig{URL: stallableURL, Options: []nats.Option{nats.SetCustomDialer(f)}})
 		for n := range 1000 {
 			if n == 300 {
-				f.stand(1, true)
+				f.setStalled(1, true)
 			}
-			began := time.Now()
+			started := time.Now()
 			err := p.ProduceAsync(t.Context(), Message{Subject: "orders.x"}, func(ack Ack, err error) {
-				if took := time.Since(began); err != nil || took > 5*time.Second {
+				if took := time.Since(started); err != nil || took > 5*time.Second {
 					t.Errorf("message %d took %v: %+v, %v", n, took, ack, err)
 				}
 			})
@@ -111,28 +111,28 @@ func TestARegionStandsStillWithMessagesUnderWay(t *testing.T) {
 		if err := p.Flush(t.Context()); err != nil {
 			t.Error(err)
 		}
-		f.stand(1, false)
+		f.setStalled(1, false)
 	})
 }
 
 // Temporarily rejected messages are retried, and messages with the same key wait for them. Undeliverable messages do
 // not block others.
-func TestRefusedMessagesKeepNobodyElse(t *testing.T) {
+func TestRejectedMessagesDoNotBlockOtherSubjects(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
-		f := newFrozen(t, "ORDERS@us-east")
+		f := newStallableRegions(t, "ORDERS@us-east")
 		p := producer(t, ProducerConfig{URL: "nats://127.0.0.1:1", AckTimeout: 150 * time.Millisecond, Options: []nats.Option{nats.SetCustomDialer(f)}})
-		f.js(1, func(js jetstream.JetStream) { refusedKeepNobodyElse(t, &region{t, js.Conn(), js}, p) })
+		f.js(1, func(js jetstream.JetStream) { testRejectedMessages(t, &region{t, js.Conn(), js}, p) })
 	})
 }
 
-func refusedKeepNobodyElse(t *testing.T, r *region, p *Producer) {
-	r.refusing("busy.7", busy, busy) // the first retry is immediate
-	r.refusing("soon.x", busy, inProcess, busy)
-	r.refusing("never.x", headerful)
-	var told []string
+func testRejectedMessages(t *testing.T, r *region, p *Producer) {
+	r.rejecting("busy.7", busy, busy) // the first retry is immediate
+	r.rejecting("soon.x", busy, inProcess, busy)
+	r.rejecting("never.x", headerTooLarge)
+	var results []string
 	produce := func(subject, key, body string) {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), betweenTries)
+		ctx, cancel := context.WithTimeout(t.Context(), deadlineBetweenRetries)
 		t.Cleanup(cancel)
 		m := Message{Subject: subject, Body: []byte(body)}
 		if key != "" {
@@ -147,7 +147,7 @@ func refusedKeepNobodyElse(t *testing.T, r *region, p *Producer) {
 			if api := (*jetstream.APIError)(nil); errors.As(err, &api) {
 				body += ": refused"
 			}
-			told = append(told, body)
+			results = append(results, body)
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -174,7 +174,7 @@ func refusedKeepNobodyElse(t *testing.T, r *region, p *Producer) {
 	if err := p.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	order := strings.Join(told, ", ")
+	order := strings.Join(results, ", ")
 	at := func(body string) int {
 		i := strings.Index(order+",", body+",")
 		if i < 0 {
@@ -184,17 +184,17 @@ func refusedKeepNobodyElse(t *testing.T, r *region, p *Producer) {
 	}
 	if at("quick") > at("first") || at("first") > at("second") || at("second") > at("third") || at("third") > at("lost: no log") ||
 		at("one") > at("two") || at("two") > at("three") ||
-		at("large: refused") > at("first") || at("deaf: no answer") < at("third") || len(told) != 10 {
+		at("large: refused") > at("first") || at("deaf: no answer") < at("third") || len(results) != 10 {
 		t.Errorf("they were done in the order %s", order)
 	}
 }
 
 // This includes messages sent on a route that has since been replaced.
-func TestWhatALostConnectionHadIsSentFirst(t *testing.T) {
-	l := &line{}
+func TestInFlightMessagesAreResentFirst(t *testing.T) {
+	l := &connection{}
 	l.gone, l.lost = context.WithCancel(t.Context())
-	before, now := &outlet{line: l}, &outlet{line: l}
-	f := flow{outlets: []*outlet{now}, sent: map[uint64]*parcel{2: {number: 2, outlet: now}, 1: {number: 1, outlet: before}}, waiting: []*parcel{{number: 3}}}
+	before, now := &route{connection: l}, &route{connection: l}
+	f := pipeline{routes: []*route{now}, sent: map[uint64]*asyncMessage{2: {number: 2, route: now}, 1: {number: 1, route: before}}, waiting: []*asyncMessage{{number: 3}}}
 	l.lost()
 	f.resend()
 	if !slices.IsSortedFunc(f.waiting, byNumber) || len(f.waiting) != 3 || len(f.sent) > 0 {
@@ -203,19 +203,19 @@ func TestWhatALostConnectionHadIsSentFirst(t *testing.T) {
 }
 
 // The connection is lost while the rejected message is retried. The order must hold with and without a new connection.
-func TestOrderIsKeptBehindARefusedMessage(t *testing.T) {
-	l := &line{}
+func TestOrderIsKeptAfterARejectedMessage(t *testing.T) {
+	l := &connection{}
 	l.gone, l.lost = context.WithCancel(t.Context())
 	l.lost()
-	for _, next := range []*outlet{nil, {line: &line{gone: t.Context()}}} {
-		var all []*parcel
+	for _, next := range []*route{nil, {connection: &connection{gone: t.Context()}}} {
+		var all []*asyncMessage
 		for n := range uint64(6) {
-			all = append(all, &parcel{number: n, ack: Ack{Subject: "orders.x"}, outlet: &outlet{line: l}})
+			all = append(all, &asyncMessage{number: n, ack: Ack{Subject: "orders.x"}, route: &route{connection: l}})
 		}
-		all[0].alone = true
-		f := flow{
-			p: &Producer{}, outlets: []*outlet{next, all[1].outlet}, opening: next == nil, finished: make(chan *parcel, 1),
-			sent: map[uint64]*parcel{1: all[1], 2: all[2]}, queues: map[string][]*parcel{"orders.x": {all[3], all[4]}}, waiting: []*parcel{all[5]},
+		all[0].exclusive = true
+		f := pipeline{
+			p: &Producer{}, routes: []*route{next, all[1].route}, opening: next == nil, finished: make(chan *asyncMessage, 1),
+			sent: map[uint64]*asyncMessage{1: all[1], 2: all[2]}, queues: map[string][]*asyncMessage{"orders.x": {all[3], all[4]}}, waiting: []*asyncMessage{all[5]},
 		}
 		f.send()
 		f.finish(all[0], nil)
@@ -225,29 +225,29 @@ func TestOrderIsKeptBehindARefusedMessage(t *testing.T) {
 	}
 }
 
-func TestWhoProducesTooMuchWaits(t *testing.T) {
+func TestProduceAsyncBlocksAtTheInFlightLimit(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
-		f := newFrozen(t, "ORDERS@us-east")
+		f := newStallableRegions(t, "ORDERS@us-east")
 		p := producer(t, ProducerConfig{URL: "nats://127.0.0.1:1", UnderWay: 3, Options: []nats.Option{nats.SetCustomDialer(f)}})
 		produce := func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			time.AfterFunc(time.Minute, cancel)
 			return p.ProduceAsync(ctx, Message{Subject: "orders.x"}, nil)
 		}
-		f.stand(1, true)
+		f.setStalled(1, true)
 		for range 3 {
 			if err := produce(); err != nil {
 				t.Fatal(err)
 			}
 		}
-		began := time.Now()
-		if err := produce(); time.Since(began) < time.Second/2 || err != nil && !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("the fourth waited for %v: %v", time.Since(began), err)
+		started := time.Now()
+		if err := produce(); time.Since(started) < time.Second/2 || err != nil && !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the fourth waited for %v: %v", time.Since(started), err)
 		}
 		if err := p.Flush(t.Context()); !errors.Is(err, ErrNoAck) {
 			t.Errorf("unacknowledged messages: %v", err)
 		}
-		f.stand(1, false)
+		f.setStalled(1, false)
 		if err := p.Flush(t.Context()); err != nil {
 			t.Errorf("an error was reported twice: %v", err)
 		}
@@ -255,12 +255,12 @@ func TestWhoProducesTooMuchWaits(t *testing.T) {
 }
 
 // Close waits for in-flight messages, up to a timeout.
-func TestAClosedProducerHasToldAll(t *testing.T) {
+func TestCloseRunsAllCallbacks(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
-		f := newFrozen(t, "ORDERS@us-east")
+		f := newStallableRegions(t, "ORDERS@us-east")
 		for _, still := range []bool{false, true} {
 			p := producer(t, ProducerConfig{URL: "nats://127.0.0.1:1", Options: []nats.Option{nats.SetCustomDialer(f)}})
-			f.stand(1, still)
+			f.setStalled(1, still)
 			took, failed := 0, 0
 			for range 1000 {
 				err := p.ProduceAsync(t.Context(), Message{Subject: "orders.x"}, func(_ Ack, err error) {
@@ -274,27 +274,27 @@ func TestAClosedProducerHasToldAll(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			began := time.Now()
+			started := time.Now()
 			p.Close()
-			if want := map[bool]int{true: 1000}[still]; failed != want || took != 1000-want || time.Since(began) > finish+time.Second {
-				t.Errorf("closed after %v with %d messages taken and %d failed", time.Since(began), took, failed)
+			if want := map[bool]int{true: 1000}[still]; failed != want || took != 1000-want || time.Since(started) > defaultFinishTimeout+time.Second {
+				t.Errorf("closed after %v with %d messages taken and %d failed", time.Since(started), took, failed)
 			}
 			if err := p.ProduceAsync(t.Context(), Message{Subject: "orders.x"}, nil); !errors.Is(err, ErrClosed) {
 				t.Errorf("closed: %v", err)
 			}
-			f.stand(1, false)
+			f.setStalled(1, false)
 		}
 	})
 }
 
-func TestManyMessagesAreConfirmedByOneQuestion(t *testing.T) {
+func TestConfirmAllSendsOneRequestPerLog(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
 	r := b.region()
-	var asked []string // owned by the handler until ConfirmAll returns
+	var requests []string // owned by the handler until ConfirmAll returns
 	_, err := r.nc.Subscribe(confirm.Subject("*"), func(m *nats.Msg) {
 		question, _, err := confirm.ParseRequest(m.Data)
-		asked = append(asked, fmt.Sprintf("%s %d %d %v", strings.TrimPrefix(m.Subject, confirm.Subject("")), question.Offset, question.Regions, err))
+		requests = append(requests, fmt.Sprintf("%s %d %d %v", strings.TrimPrefix(m.Subject, confirm.Subject("")), question.Offset, question.Regions, err))
 		_ = m.Respond([]byte(`{"confirmed": true}`))
 	})
 	if err == nil {
@@ -308,9 +308,9 @@ func TestManyMessagesAreConfirmedByOneQuestion(t *testing.T) {
 	if err := p.ConfirmAll(t.Context(), acks, 2); err != nil {
 		t.Fatal(err)
 	}
-	slices.Sort(asked)
-	if want := []string{"ORDERS@eu-west 3 2 <nil>", "ORDERS@us-east 9 2 <nil>"}; !slices.Equal(asked, want) {
-		t.Errorf("the requests were %q, want %q", asked, want)
+	slices.Sort(requests)
+	if want := []string{"ORDERS@eu-west 3 2 <nil>", "ORDERS@us-east 9 2 <nil>"}; !slices.Equal(requests, want) {
+		t.Errorf("the requests were %q, want %q", requests, want)
 	}
 	if err := p.ConfirmAll(t.Context(), append(acks, Ack{}), 2); !errors.Is(err, ErrUnconfirmed) {
 		t.Errorf("one message was not acknowledged: %v", err)

@@ -20,21 +20,21 @@ import (
 // call Confirm again instead of resending it. ErrUnconfirmed is returned immediately if too few regions hold the log or
 // ack is empty.
 func (p *Producer) Confirm(ctx context.Context, ack Ack, k int) (confirm.Answer, error) {
-	var known confirm.Answer
+	var last confirm.Answer
 	if ack.Stream == "" || ack.Offset == 0 {
-		return known, fmt.Errorf("%w: the Ack is empty; check the error returned by Produce", ErrUnconfirmed)
+		return last, fmt.Errorf("%w: the Ack is empty; check the error returned by Produce", ErrUnconfirmed)
 	}
-	for at := p.first.Load(); ; at++ {
-		answer, err := p.doors[int(at)%len(p.doors)].confirm(ctx, ack, k)
+	for at := p.active.Load(); ; at++ {
+		answer, err := p.endpoints[int(at)%len(p.endpoints)].confirm(ctx, ack, k)
 		if err == nil {
-			if known = answer; answer.Confirmed {
+			if last = answer; answer.Confirmed {
 				return answer, nil
 			}
 			err = fmt.Errorf("%d of %d regions have it", answer.Count(), k)
 			at-- // stay with the address that responds
 		}
-		if errors.Is(err, ErrClosed) || answer.Mistaken || !sleep.For(ctx, confirmPause) {
-			return known, fmt.Errorf("%w: offset %d of %s: %w", ErrUnconfirmed, ack.Offset, ack.Stream, err)
+		if errors.Is(err, ErrClosed) || answer.Mistaken || !sleep.For(ctx, confirmRetryDelay) {
+			return last, fmt.Errorf("%w: offset %d of %s: %w", ErrUnconfirmed, ack.Offset, ack.Stream, err)
 		}
 	}
 }
@@ -64,16 +64,16 @@ func confirmOne(ctx context.Context, nc *nats.Conn, ack *Ack, cfg *PublishConfig
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	for began := time.Now(); ; {
-		answer, err := ask(ctx, nc, *ack, cfg.Confirm)
+	for started := time.Now(); ; {
+		answer, err := requestConfirmation(ctx, nc, *ack, cfg.Confirm)
 		if err == nil && answer.Confirmed {
-			ack.Held, ack.Confirming = answer.Holders(), time.Since(began)
+			ack.Held, ack.Confirming = answer.Holders(), time.Since(started)
 			return nil
 		}
 		if err == nil {
 			err = fmt.Errorf("%d of %d regions have it", answer.Count(), cfg.Confirm)
 		}
-		if answer.Mistaken || !sleep.For(ctx, confirmPause) {
+		if answer.Mistaken || !sleep.For(ctx, confirmRetryDelay) {
 			return fmt.Errorf("%w: the message is stored at offset %d of %s: %w", ErrUnconfirmed, ack.Offset, ack.Stream, err)
 		}
 	}
@@ -81,24 +81,24 @@ func confirmOne(ctx context.Context, nc *nats.Conn, ack *Ack, cfg *PublishConfig
 
 const (
 	// confirmRetryDelay is the time between two requests.
-	confirmPause = 10 * time.Millisecond
+	confirmRetryDelay = 10 * time.Millisecond
 	// confirmWait is how long a region may wait for replication before it replies. confirmReplyTimeout is the
 	// additional time allowed for the reply.
-	confirmWait     = 2 * time.Second
-	confirmPatience = 2 * time.Second
+	confirmWait         = 2 * time.Second
+	confirmReplyTimeout = 2 * time.Second
 )
 
 // confirm sends one request.
-func (d *door) confirm(ctx context.Context, ack Ack, k int) (confirm.Answer, error) {
-	l, err := d.open(ctx, addressPatience)
+func (d *endpoint) confirm(ctx context.Context, ack Ack, k int) (confirm.Answer, error) {
+	l, err := d.open(ctx, fallbackDelay)
 	if err != nil {
 		return confirm.Answer{}, err
 	}
-	return ask(ctx, l.nc, ack, k)
+	return requestConfirmation(ctx, l.nc, ack, k)
 }
 
 // requestConfirmation sends a request whose timeout lets the region reply before ctx ends.
-func ask(ctx context.Context, nc *nats.Conn, ack Ack, k int) (answer confirm.Answer, err error) {
+func requestConfirmation(ctx context.Context, nc *nats.Conn, ack Ack, k int) (answer confirm.Answer, err error) {
 	wait := confirmWait
 	if end, ok := ctx.Deadline(); ok {
 		wait = max(min(wait, time.Until(end)*9/10), 0)
@@ -107,7 +107,7 @@ func ask(ctx context.Context, nc *nats.Conn, ack Ack, k int) (answer confirm.Ans
 	if err != nil {
 		return answer, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, wait+confirmPatience)
+	ctx, cancel := context.WithTimeout(ctx, wait+confirmReplyTimeout)
 	defer cancel()
 	reply, err := nc.RequestWithContext(ctx, confirm.Subject(ack.Stream), request)
 	if err != nil {

@@ -22,7 +22,7 @@ const (
 	maxPingsOut   = 2
 	reconnectWait = 100 * time.Millisecond
 	// fallbackDelay is how long an address may take to respond before the next one is tried in parallel.
-	addressPatience = time.Second
+	fallbackDelay = time.Second
 )
 
 // Options are NATS connection options.
@@ -67,7 +67,7 @@ func Connect(url, name string, options ...nats.Option) (*nats.Conn, error) {
 		if strings.Contains(err.Error(), "Authorization Violation: ") {
 			err = refusedLogin{err}
 		}
-		return nil, fmt.Errorf("%w at %s: %w; %s", ErrUnreachable, shown(url), err, whyNot(err))
+		return nil, fmt.Errorf("%w at %s: %w; %s", ErrUnreachable, redactURL(url), err, connectHint(err))
 	}
 	return nc, nil
 }
@@ -86,7 +86,7 @@ func (refusedLogin) Is(target error) bool { return target == nats.ErrAuthorizati
 func SpeaksNoTLS(err error) bool { return errors.Is(err, nats.ErrSecureConnWanted) }
 
 // connectHint returns troubleshooting advice for a connection error.
-func whyNot(err error) string {
+func connectHint(err error) string {
 	switch {
 	case SpeaksNoTLS(err):
 		return "the broker does not use TLS: connect without a certificate and a CA"
@@ -99,7 +99,7 @@ func whyNot(err error) string {
 }
 
 // connectContext is like Connect but returns when ctx ends.
-func reach(ctx context.Context, url, name string, options ...nats.Option) (*nats.Conn, error) {
+func connectContext(ctx context.Context, url, name string, options ...nats.Option) (*nats.Conn, error) {
 	done := make(chan struct{})
 	var nc *nats.Conn
 	var err error
@@ -117,16 +117,16 @@ func reach(ctx context.Context, url, name string, options ...nats.Option) (*nats
 			nc.Close()
 		}
 	}()
-	return nil, notYet(ctx, url)
+	return nil, connectTimeoutError(ctx, url)
 }
 
 // connectTimeoutError returns the error for a ctx that ended before any broker responded.
-func notYet(ctx context.Context, url string) error {
-	return fmt.Errorf("%w at %s yet: %w", ErrUnreachable, shown(url), ctx.Err())
+func connectTimeoutError(ctx context.Context, url string) error {
+	return fmt.Errorf("%w at %s yet: %w", ErrUnreachable, redactURL(url), ctx.Err())
 }
 
 // connectionLostError wraps errLost and the connection's last error.
-func lostFrom(nc *nats.Conn) error {
+func connectionLostError(nc *nats.Conn) error {
 	err := fmt.Errorf("%w: %s", errLost, addressOf(nc))
 	if last := nc.LastError(); last != nil {
 		err = fmt.Errorf("%w: %w", err, last)
@@ -135,18 +135,18 @@ func lostFrom(nc *nats.Conn) error {
 }
 
 // withLogger returns a non-nil logger, and options that send it the errors that nats.go would write to standard error.
-func logging(logger *slog.Logger, options []nats.Option) (*slog.Logger, []nats.Option) {
+func withLogger(logger *slog.Logger, options []nats.Option) (*slog.Logger, []nats.Option) {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
 	}
-	heard := nats.ErrorHandler(func(nc *nats.Conn, _ *nats.Subscription, err error) {
+	handler := nats.ErrorHandler(func(nc *nats.Conn, _ *nats.Subscription, err error) {
 		logger.Warn("connection error", "address", addressOf(nc), "error", err)
 	})
-	return logger, append([]nats.Option{heard}, options...)
+	return logger, append([]nats.Option{handler}, options...)
 }
 
 // logReconnect logs the reason for a reconnect: a lost connection as a warning, and each retry at debug level.
-func noteLoss(logger *slog.Logger, err error, key, name string) {
+func logReconnect(logger *slog.Logger, err error, key, name string) {
 	level := slog.LevelDebug
 	if errors.Is(err, errLost) || errors.Is(err, nats.ErrConnectionClosed) {
 		level = slog.LevelWarn
@@ -163,10 +163,10 @@ func addresses(url string) (all []string) {
 }
 
 // addressOf returns the redacted address of nc, even after it is closed.
-func addressOf(nc *nats.Conn) string { return shown(strings.Join(nc.Opts.Servers, ",")) }
+func addressOf(nc *nats.Conn) string { return redactURL(strings.Join(nc.Opts.Servers, ",")) }
 
 // redactURL removes users and passwords from url.
-func shown(url string) string {
+func redactURL(url string) string {
 	all := addresses(url)
 	for i, address := range all {
 		if at := strings.LastIndexByte(address, '@'); at >= 0 {
@@ -181,7 +181,7 @@ func shown(url string) string {
 
 // connectAny tries the addresses of url in order and connects to the first that responds. The connection does not
 // reconnect, and it closes if the broker stalls.
-func reachAny(ctx context.Context, url, name string, options []nats.Option) (nc *nats.Conn, address string, err error) {
+func connectAny(ctx context.Context, url, name string, options []nats.Option) (nc *nats.Conn, address string, err error) {
 	type answer struct {
 		nc      *nats.Conn
 		address string
@@ -192,7 +192,7 @@ func reachAny(ctx context.Context, url, name string, options []nats.Option) (nc 
 	answers := make(chan answer)
 	try := func(address string) {
 		own := append([]nats.Option{nats.NoReconnect()}, options...)
-		nc, err := reach(trying, address, name, new(pulse).pulsing(own)...)
+		nc, err := connectContext(trying, address, name, new(liveness).options(own)...)
 		select {
 		case answers <- answer{nc, address, err}:
 		case <-trying.Done(): // another address was faster
@@ -207,7 +207,7 @@ func reachAny(ctx context.Context, url, name string, options []nats.Option) (nc 
 		var late <-chan time.Time
 		if len(left) > 0 {
 			go try(left[0])
-			left, late = left[1:], time.After(addressPatience)
+			left, late = left[1:], time.After(fallbackDelay)
 		}
 		select {
 		case a := <-answers:
@@ -217,7 +217,7 @@ func reachAny(ctx context.Context, url, name string, options []nats.Option) (nc 
 			failed = append(failed, a.err)
 		case <-late:
 		case <-ctx.Done():
-			return nil, "", notYet(ctx, url)
+			return nil, "", connectTimeoutError(ctx, url)
 		}
 	}
 	return nil, "", errors.Join(failed...)

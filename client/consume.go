@@ -16,13 +16,13 @@ import (
 
 const (
 	// defaultRediscoverInterval is the default of FollowConfig.Rediscover.
-	rediscover = 2 * time.Second
+	defaultRediscoverInterval = 2 * time.Second
 	// clockMargin is the clock skew between regions that a start by time tolerates. A replica is searched by its own
 	// broker's timestamps and then filtered by the origin's.
 	clockMargin = time.Minute
 	followBatch = 256
 	// reconnectDelay is the time between connection attempts.
-	sessionPause = 200 * time.Millisecond
+	reconnectDelay = 200 * time.Millisecond
 )
 
 // FollowConfig configures Follow and Consume.
@@ -53,7 +53,7 @@ type FollowConfig struct {
 	Options []nats.Option
 
 	// onIdle, if not nil, is called before the reader blocks. An error stops the reader.
-	rest func() error
+	onIdle func() error
 }
 
 // source is one stream that is followed.
@@ -72,15 +72,15 @@ type source struct {
 type follower struct {
 	cfg FollowConfig
 	// positions holds the resume position of each stream.
-	places   map[string]place
-	began    bool // a region with the requested log was reached
-	at       Broker
-	picker   addressPicker
-	keyRules keyRules
-	count    int
+	positions map[string]readPosition
+	started   bool // a region with the requested log was reached
+	at        Broker
+	picker    addressPicker
+	keyRules  keyRules
+	count     int
 	// horizon is nil if deduplication is off.
-	horizon *dedupe.Horizon
-	unsure  time.Time // when the horizon was last reported to be too small
+	horizon             *dedupe.Horizon
+	lastCapacityWarning time.Time // when the horizon was last reported to be too small
 	// unread are CommitLogs for which the Cursor has a position but no record of the keys that were read.
 	unread map[geo.CommitLog]dedupe.Trail
 
@@ -90,7 +90,7 @@ type follower struct {
 }
 
 // readPosition is the resume position in one stream.
-type place struct {
+type readPosition struct {
 	since   time.Time  // messages stored earlier are skipped
 	read    geo.Offset // the last offset read, or the offset before the first one to read
 	epoch   uint64     // the epoch of read; 0 if no entry was read there
@@ -125,12 +125,12 @@ func Follow(ctx context.Context, cfg FollowConfig, each func(Received) error) er
 		final, err := f.session(ctx, func(r Received) error {
 			done := cfg.Hooks.receive(ctx, &r)
 			err := each(r)
-			done(unlessLeft(err))
+			done(ignoreStopped(err))
 			return err
 		})
 		why := withheld(err)
 		if !final && why != nil {
-			final, err = f.elsewhere(why)
+			final, err = f.rotateAddress(why)
 		}
 		switch {
 		case final:
@@ -138,28 +138,28 @@ func Follow(ctx context.Context, cfg FollowConfig, each func(Received) error) er
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case why == nil:
-			if err := f.picker.fail(f.cfg.URL, err); err != nil && !f.began {
+			if err := f.picker.fail(f.cfg.URL, err); err != nil && !f.started {
 				return err
 			}
 		}
-		if err := f.rest(); err != nil {
+		if err := f.onIdle(); err != nil {
 			return err
 		}
-		noteLoss(f.cfg.Logger, err, "log", string(cfg.Log))
+		logReconnect(f.cfg.Logger, err, "log", string(cfg.Log))
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(sessionPause):
+		case <-time.After(reconnectDelay):
 		}
 	}
 }
 
 func newFollower(cfg FollowConfig) (*follower, error) {
 	if cfg.Rediscover <= 0 {
-		cfg.Rediscover = rediscover
+		cfg.Rediscover = defaultRediscoverInterval
 	}
-	cfg.Logger, cfg.Options = logging(cfg.Logger, cfg.Options)
-	f := &follower{cfg: cfg, places: map[string]place{}, unread: map[geo.CommitLog]dedupe.Trail{}}
+	cfg.Logger, cfg.Options = withLogger(cfg.Logger, cfg.Options)
+	f := &follower{cfg: cfg, positions: map[string]readPosition{}, unread: map[geo.CommitLog]dedupe.Trail{}}
 	if cfg.Once {
 		f.horizon = dedupe.NewHorizon(dedupe.HorizonConfig{})
 	}
@@ -167,31 +167,31 @@ func newFollower(cfg FollowConfig) (*follower, error) {
 }
 
 // onIdle notifies the caller that the reader is about to block.
-func (f *follower) rest() error {
-	if f.cfg.rest == nil {
+func (f *follower) onIdle() error {
+	if f.cfg.onIdle == nil {
 		return nil
 	}
-	return f.cfg.rest()
+	return f.cfg.onIdle()
 }
 
 // start returns the initial position in a stream that has not been read yet.
-func (f *follower) start(s source) place {
+func (f *follower) start(s source) readPosition {
 	from := f.cfg.From
 	switch {
-	case f.began: // created after reading started
-		return place{}
+	case f.started: // created after reading started
+		return readPosition{}
 	case !from.since.IsZero():
-		return place{since: from.since}
+		return readPosition{since: from.since}
 	case len(f.cfg.Cursor) > 0:
-		return place{}
+		return readPosition{}
 	case from.new:
-		return place{read: s.last}
+		return readPosition{read: s.last}
 	}
-	return place{read: max(from.offset, 1) - 1}
+	return readPosition{read: max(from.offset, 1) - 1}
 }
 
 // readConfig returns the configuration that resumes reading s.
-func readConfig(s source, at place, filter string) ordered.Config {
+func readConfig(s source, at readPosition, filter string) ordered.Config {
 	cfg := ordered.Config{Stream: s.stream, Filter: filter, Batch: followBatch}
 	switch {
 	case at.read > 0 || at.since.IsZero():

@@ -88,7 +88,7 @@ func TestFollowReadsEveryOriginInItsOrder(t *testing.T) {
 	}
 }
 
-func TestFollowFromElsewhereThanTheBeginning(t *testing.T) {
+func TestFollowStartPositionsAndFilters(t *testing.T) {
 	b, _ := twoOrigins(t)
 	for name, c := range map[string]struct {
 		cfg  FollowConfig
@@ -130,7 +130,7 @@ func TestFollowFindsALogThatAppearsLater(t *testing.T) {
 	}
 }
 
-func TestFollowGoesOnAfterARestartOfTheBroker(t *testing.T) {
+func TestFollowResumesAfterABrokerRestart(t *testing.T) {
 	t.Parallel()
 	b, r := twoOrigins(t)
 	var offsets []geo.Offset
@@ -189,7 +189,7 @@ func until(t testing.TB, what string, met func() bool) {
 	}
 }
 
-func TestEntriesThatAReplicaKeepsInOtherForms(t *testing.T) {
+func TestFollowDecodesAllReplicaEncodings(t *testing.T) {
 	b := newBroker(t)
 	r := b.region()
 	r.replica(west)
@@ -222,7 +222,7 @@ func TestEntriesThatAReplicaKeepsInOtherForms(t *testing.T) {
 	}
 }
 
-func TestWhatEndsAFollow(t *testing.T) {
+func TestFollowTerminationErrors(t *testing.T) {
 	b, _ := twoOrigins(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	own := errors.New("enough")
@@ -249,7 +249,7 @@ func TestWhatEndsAFollow(t *testing.T) {
 	cancel()
 }
 
-func TestAFollowEndsWhileTheBrokerIsAway(t *testing.T) {
+func TestFollowCanBeCancelledWhileTheBrokerIsDown(t *testing.T) {
 	b, _ := twoOrigins(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	n := 0

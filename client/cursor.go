@@ -36,7 +36,7 @@ const minEpochGap = 10_000
 // cursor returns the current read positions.
 func (f *follower) cursor() Cursor {
 	c := Cursor{}
-	for stream, at := range f.places {
+	for stream, at := range f.positions {
 		if at.read == 0 && !at.since.IsZero() {
 			continue // it will be searched by time again
 		}
@@ -55,7 +55,7 @@ func (f *follower) cursor() Cursor {
 // resume restores the positions in c. The error wraps ErrCursor.
 func (f *follower) resume(c Cursor) error {
 	for stream, p := range c {
-		f.places[stream] = place{read: p.Offset, epoch: p.Epoch, exact: p.Exact}
+		f.positions[stream] = readPosition{read: p.Offset, epoch: p.Epoch, exact: p.Exact}
 		id, err := geo.ParseCommitLog(stream)
 		if err != nil || f.horizon == nil {
 			continue
@@ -74,7 +74,7 @@ func (f *follower) resume(c Cursor) error {
 
 // checkEpoch returns an error if s cannot be the stream that p was read from. Epoch tables are append-only, so the
 // epoch of an offset may be higher than the one recorded from a stale table, but never lower.
-func (p place) fits(s source) error {
+func (p readPosition) checkEpoch(s source) error {
 	here := s.epochs.At(p.read)
 	if p.read == 0 || p.read > s.last || here == 0 || here >= p.epoch {
 		return nil
@@ -84,7 +84,7 @@ func (p place) fits(s source) error {
 
 // adopt replaces the epoch table of p. It logs a warning if the last entry that was read has since been lost. The
 // error wraps ErrCursor if its offset was reused, because continuing would skip the entries up to it.
-func (f *follower) adopt(stream string, p *place, epochs geo.Epochs) error {
+func (f *follower) adopt(stream string, p *readPosition, epochs geo.Epochs) error {
 	known := p.epochs
 	p.epochs = epochs
 	if p.epoch == 0 { // nothing was read
@@ -109,11 +109,11 @@ func (f *follower) adopt(stream string, p *place, epochs geo.Epochs) error {
 // refreshEpochs fetches the epoch table before the first entry of a connection and after each large gap, so that
 // the epoch of the entry at offset is known.
 func (s *session) refreshEpochs(ctx context.Context, stream string, offset geo.Offset) error {
-	at := s.places[stream]
+	at := s.positions[stream]
 	if offset <= at.checked+minEpochGap {
 		return nil
 	}
-	info, err := s.led(ctx, stream)
+	info, err := s.leaderStream(ctx, stream)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		return nil
 	}
@@ -121,6 +121,6 @@ func (s *session) refreshEpochs(ctx context.Context, stream string, offset geo.O
 		return fmt.Errorf("look up the epochs of %s: %w", stream, err)
 	}
 	err = s.adopt(stream, &at, form.Epochs(&info.CachedInfo().Config))
-	s.places[stream] = at
+	s.positions[stream] = at
 	return err
 }

@@ -19,16 +19,16 @@ import (
 // Listing streams is retried: after another broker of the region fails, a broker waits 4 s for it, or does not reply
 // until a new leader is elected.
 const (
-	listPatience = 5 * time.Second
-	listPause    = time.Second
-	listTries    = 3
+	listTimeout    = 5 * time.Second
+	listRetryDelay = time.Second
+	listAttempts   = 3
 )
 
 // listStreams returns the streams of a region.
 func listStreams(ctx context.Context, js jetstream.JetStream) ([]*jetstream.StreamInfo, error) {
 	for try := 1; ; try++ {
-		soon, cancel := context.WithTimeout(ctx, listPatience)
-		lister := js.ListStreams(soon)
+		attemptCtx, cancel := context.WithTimeout(ctx, listTimeout)
+		lister := js.ListStreams(attemptCtx)
 		var all []*jetstream.StreamInfo
 		for info := range lister.Info() {
 			all = append(all, info)
@@ -38,8 +38,8 @@ func listStreams(ctx context.Context, js jetstream.JetStream) ([]*jetstream.Stre
 		if err == nil {
 			return all, nil
 		}
-		passing := errors.Is(err, context.DeadlineExceeded) || refusalOf(err) == refusals.Passing
-		if !passing || try == listTries || !js.Conn().IsConnected() || !sleep.For(ctx, listPause) {
+		transient := errors.Is(err, context.DeadlineExceeded) || refusalOf(err) == refusals.Passing
+		if !transient || try == listAttempts || !js.Conn().IsConnected() || !sleep.For(ctx, listRetryDelay) {
 			return nil, fmt.Errorf("list the logs of the region: %w", err)
 		}
 	}
@@ -97,7 +97,7 @@ func listLogNames(ctx context.Context, js jetstream.JetStream) (logs []geo.Commi
 
 // notFoundError explains why discover found nothing. The error wraps ErrNoLog only if none of the requested logs
 // exists.
-func (s *session) nothingHere(ctx context.Context) error {
+func (s *session) notFoundError(ctx context.Context) error {
 	wanted := s.cfg.Streams
 	if s.cfg.Log != "" {
 		wanted = append([]string{string(s.cfg.Log)}, wanted...)

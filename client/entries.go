@@ -7,11 +7,11 @@ import (
 )
 
 // errStopped ends reading when the caller breaks out of its loop.
-var errLeft = errors.New("iteration stopped")
+var errStopped = errors.New("iteration stopped")
 
 // ignoreStopped returns err unless it is errStopped.
-func unlessLeft(err error) error {
-	if errors.Is(err, errLeft) {
+func ignoreStopped(err error) error {
+	if errors.Is(err, errStopped) {
 		return nil
 	}
 	return err
@@ -22,11 +22,11 @@ func Entries(ctx context.Context, cfg FollowConfig) iter.Seq2[Received, error] {
 	return func(yield func(Received, error) bool) {
 		err := Consume(ctx, cfg, func(r Received) error {
 			if !yield(r, nil) {
-				return errLeft
+				return errStopped
 			}
 			return nil
 		})
-		if unlessLeft(err) != nil {
+		if ignoreStopped(err) != nil {
 			yield(Received{}, err)
 		}
 	}
@@ -35,32 +35,32 @@ func Entries(ctx context.Context, cfg FollowConfig) iter.Seq2[Received, error] {
 // Batches is like Entries but yields up to limit messages at a time, for callers that process many in one transaction.
 // A batch holds the messages that arrived while the previous one was processed; Batches does not wait to fill it. Every
 // Received.Cursor in a batch is the position after the whole batch.
-func Batches(ctx context.Context, cfg FollowConfig, most int) iter.Seq2[[]Received, error] {
+func Batches(ctx context.Context, cfg FollowConfig, limit int) iter.Seq2[[]Received, error] {
 	return func(yield func([]Received, error) bool) {
 		var batch []Received
 		cfg, hooks := cfg, cfg.Hooks
 		cfg.Hooks.Receive = nil // called below, when the batch is yielded
-		cfg.rest = func() error {
+		cfg.onIdle = func() error {
 			whole := batch
 			batch = nil
 			for i := range whole {
 				defer hooks.receive(ctx, &whole[i])(nil)
 			}
 			if len(whole) > 0 && !yield(whole, nil) {
-				return errLeft
+				return errStopped
 			}
 			return nil
 		}
 		err := Consume(ctx, cfg, func(r Received) error {
-			if batch = append(batch, r); len(batch) < most {
+			if batch = append(batch, r); len(batch) < limit {
 				return nil
 			}
-			return cfg.rest()
+			return cfg.onIdle()
 		})
 		if err == nil {
-			err = cfg.rest()
+			err = cfg.onIdle()
 		}
-		if unlessLeft(err) != nil {
+		if ignoreStopped(err) != nil {
 			yield(nil, err)
 		}
 	}

@@ -13,9 +13,9 @@ import (
 
 // Each message appears in exactly one batch, even if the loop is restarted. A single message is delivered without
 // delay, even after the region has stalled.
-func TestBatchesGoOnBehindTheirCursor(t *testing.T) {
+func TestBatchesResumeAfterTheirCursor(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
-		f := newFrozen(t, "ORDERS@us-east")
+		f := newStallableRegions(t, "ORDERS@us-east")
 		publish := func(first, last int) {
 			f.js(1, func(js jetstream.JetStream) {
 				for n := first; n <= last; n++ {
@@ -56,21 +56,21 @@ func TestBatchesGoOnBehindTheirCursor(t *testing.T) {
 		if full < 2 {
 			t.Errorf("%d batches were full", full)
 		}
-		time.AfterFunc(5*time.Second, func() { f.stand(1, true) })
-		time.AfterFunc(15*time.Second, func() { f.stand(1, false) })
+		time.AfterFunc(5*time.Second, func() { f.setStalled(1, true) })
+		time.AfterFunc(15*time.Second, func() { f.setStalled(1, false) })
 		published := make(chan struct{})
 		defer func() { <-published }() // the entry may be read before it is acknowledged
 		time.AfterFunc(time.Minute, func() { defer close(published); publish(201, 201) })
-		began := time.Now()
+		started := time.Now()
 		work(201)
-		if took := time.Since(began); took > 61*time.Second {
+		if took := time.Since(started); took > 61*time.Second {
 			t.Errorf("a single entry came after %v", took)
 		}
 	})
 }
 
 // Breaking out of the loop yields no error.
-func TestALoopEndsWithTheError(t *testing.T) {
+func TestEntriesYieldsTheFinalError(t *testing.T) {
 	b := newBroker(t)
 	r := b.region()
 	r.origin("ORDERS@us-east", "orders.>")

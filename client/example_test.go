@@ -39,7 +39,7 @@ func Example() {
 	// <nil>
 }
 
-func TestThePageBeginsWithWhatRuns(t *testing.T) {
+func TestPackageDocMatchesExample(t *testing.T) {
 	page, err := os.ReadFile("doc.go")
 	must(err)
 	tests, err := os.ReadFile("example_test.go")

@@ -19,7 +19,7 @@ const (
 	// A member fails back after failbackChecks consecutive successful health checks, plus up to failbackJitter. That is
 	// later than any producer, so that the member still consumes the producers' last messages in the failover region, and
 	// well within the 10 s for which a region keeps a group's work without members.
-	failbackChecks = 2*fewestLooks + 1
+	failbackChecks = 2*minHealthChecks + 1
 	failbackJitter = 2
 	// failbackMemory is how long a member remembers a message that it acknowledged on a draining connection. The home
 	// region may have taken over the work, and may deliver that message, before the acknowledgement reaches it.
@@ -34,14 +34,14 @@ type failbackTarget struct {
 
 // watchPreferred checks the addresses that precede current in the URL, and sends those that are ready for a failback. The
 // receiver owns the target's connection. stop ends the checks and waits for them.
-func (s *shift) watchPreferred(ctx context.Context, current string) (targets <-chan *failbackTarget, stop func()) {
+func (s *workSession) watchPreferred(ctx context.Context, current string) (targets <-chan *failbackTarget, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	ready := make(chan *failbackTarget)
 	var watchers sync.WaitGroup
 	if all := addresses(s.cfg.URL); !s.cfg.Stay {
 		for _, address := range all[:slices.Index(all, current)] {
 			watchers.Go(func() {
-				for sleep.For(ctx, homePause) {
+				for sleep.For(ctx, failbackInterval) {
 					s.watchAddress(ctx, address, ready)
 				}
 			})
@@ -51,8 +51,8 @@ func (s *shift) watchPreferred(ctx context.Context, current string) (targets <-c
 }
 
 // watchAddress connects to address and returns when it has sent that connection to ready, the connection is lost or ctx ends.
-func (s *shift) watchAddress(ctx context.Context, address string, ready chan<- *failbackTarget) {
-	nc, _, err := reachAny(ctx, address, s.connectionName(), s.cfg.Options)
+func (s *workSession) watchAddress(ctx context.Context, address string, ready chan<- *failbackTarget) {
+	nc, _, err := connectAny(ctx, address, s.connectionName(), s.cfg.Options)
 	if err != nil {
 		return
 	}
@@ -67,7 +67,7 @@ func (s *shift) watchAddress(ctx context.Context, address string, ready chan<- *
 }
 
 // awaitRecovery blocks until the member can fail back to nc. It returns false if nc is lost or ctx ends first.
-func (s *shift) awaitRecovery(ctx context.Context, nc *nats.Conn) bool {
+func (s *workSession) awaitRecovery(ctx context.Context, nc *nats.Conn) bool {
 	current, region := s.js.Conn(), brokerOf(nc).Region
 	required := failbackChecks + rand.IntN(failbackJitter+1)
 	for passed := 0; !nc.IsClosed(); {
@@ -84,7 +84,7 @@ func (s *shift) awaitRecovery(ctx context.Context, nc *nats.Conn) bool {
 			}
 			passed = 0
 		}
-		if !sleep.For(ctx, homePause) {
+		if !sleep.For(ctx, failbackInterval) {
 			break
 		}
 	}
@@ -96,7 +96,7 @@ func reportsHealthy(ctx context.Context, nc *nats.Conn, region geo.Region) bool 
 	if region == "" {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*addressPatience)
+	ctx, cancel := context.WithTimeout(ctx, 2*fallbackDelay)
 	defer cancel()
 	answer, err := nc.RequestWithContext(ctx, states.WellSubject+string(region), nil)
 	return err == nil && string(answer.Data) == states.Well

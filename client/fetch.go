@@ -13,28 +13,28 @@ import (
 
 const (
 	// fetchWait is how long a pull request waits at the broker, and therefore how long an idle member takes to stop.
-	waitForWork = 2 * time.Second
+	fetchWait = 2 * time.Second
 	// fetchReplyTimeout is the additional time allowed for the reply.
-	answerPatience = 3 * time.Second
+	fetchReplyTimeout = 3 * time.Second
 )
 
 // fetcher pulls messages from a group's consumer and always waits for a request to finish. Fetch in nats.go drops
 // in-flight messages when its context ends; they would count as delivered and be redelivered only after the ack wait.
 type fetcher struct {
-	nc      *nats.Conn
-	stream  string
-	subject string // for pull requests
-	inbox   string // reply prefix, followed by the request number
-	answers *nats.Subscription
-	asked   int
+	nc       *nats.Conn
+	stream   string
+	subject  string // for pull requests
+	inbox    string // reply prefix, followed by the request number
+	replies  *nats.Subscription
+	requests int
 }
 
 // delivery is a message delivered to a member.
 type delivery struct {
 	msg  *nats.Msg
 	meta *nats.MsgMetadata
-	at   spot
-	deed *deed
+	at   messagePosition
+	deed *task
 }
 
 func (d *delivery) Subject() string      { return d.msg.Subject }
@@ -44,33 +44,33 @@ func (d *delivery) Data() []byte         { return d.msg.Data }
 // newFetcher subscribes for the lifetime of the connection.
 func newFetcher(nc *nats.Conn, stream, name string) (f *fetcher, err error) {
 	f = &fetcher{nc: nc, stream: stream, subject: "$JS.API.CONSUMER.MSG.NEXT." + stream + "." + name, inbox: nc.NewInbox() + "."}
-	if f.answers, err = nc.SubscribeSync(f.inbox + "*"); err != nil {
+	if f.replies, err = nc.SubscribeSync(f.inbox + "*"); err != nil {
 		return nil, err
 	}
-	return f, f.answers.SetPendingLimits(-1, -1) // bounded by the batch size
+	return f, f.replies.SetPendingLimits(-1, -1) // bounded by the batch size
 }
 
 // fetch waits for one message and adds any others that are immediately available. It may return no messages, or both
 // messages and an error.
-func (f *fetcher) fetch(most int) ([]*delivery, error) {
-	batch, err := f.ask(1, fmt.Sprintf(`"expires": %d`, waitForWork), waitForWork)
-	if len(batch) == 0 || most == 1 {
+func (f *fetcher) fetch(limit int) ([]*delivery, error) {
+	batch, err := f.request(1, fmt.Sprintf(`"expires": %d`, fetchWait), fetchWait)
+	if len(batch) == 0 || limit == 1 {
 		return batch, err
 	}
-	more, err := f.ask(most-1, `"no_wait": true`, 0)
+	more, err := f.request(limit-1, `"no_wait": true`, 0)
 	return append(batch, more...), err
 }
 
 // request sends one pull request and blocks until it finishes.
-func (f *fetcher) ask(count int, terms string, wait time.Duration) (batch []*delivery, err error) {
-	f.asked++
-	reply := fmt.Sprint(f.inbox, f.asked)
-	if err := f.nc.PublishRequest(f.subject, reply, fmt.Appendf(nil, `{"batch": %d, %s}`, count, terms)); err != nil {
+func (f *fetcher) request(count int, options string, wait time.Duration) (batch []*delivery, err error) {
+	f.requests++
+	reply := fmt.Sprint(f.inbox, f.requests)
+	if err := f.nc.PublishRequest(f.subject, reply, fmt.Appendf(nil, `{"batch": %d, %s}`, count, options)); err != nil {
 		return nil, err
 	}
 	for len(batch) < count {
-		ctx, cancel := context.WithTimeout(context.Background(), wait+answerPatience)
-		m, err := f.answers.NextMsgWithContext(ctx)
+		ctx, cancel := context.WithTimeout(context.Background(), wait+fetchReplyTimeout)
+		m, err := f.replies.NextMsgWithContext(ctx)
 		if cancel(); errors.Is(err, context.DeadlineExceeded) {
 			break // the request was lost
 		}
@@ -78,7 +78,7 @@ func (f *fetcher) ask(count int, terms string, wait time.Duration) (batch []*del
 			return batch, err
 		}
 		if meta, err := m.Metadata(); err == nil {
-			batch = append(batch, &delivery{msg: m, meta: meta, at: spot{f.stream, geo.Offset(meta.Sequence.Stream)}})
+			batch = append(batch, &delivery{msg: m, meta: meta, at: messagePosition{f.stream, geo.Offset(meta.Sequence.Stream)}})
 			continue
 		}
 		switch status := m.Header.Get("Status"); {

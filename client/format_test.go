@@ -57,7 +57,7 @@ func TestJSON(t *testing.T) {
 	}
 }
 
-func TestNumbersForPeople(t *testing.T) {
+func TestThousandsAndShort(t *testing.T) {
 	for n, want := range map[uint64]string{0: "0", 999: "999", 1000: "1,000", 12345: "12,345", 1234567890: "1,234,567,890"} {
 		if got := Thousands(n); got != want {
 			t.Errorf("%d is %q", n, got)

@@ -19,27 +19,27 @@ import (
 // including queues that this region does not have yet.
 
 // generationPollInterval is how often a blocked reader checks the progress of the others.
-const turnPause = 20 * time.Millisecond
+const generationPollInterval = 20 * time.Millisecond
 
 // streamReader is the state of reading one stream.
-type reading struct {
+type streamReader struct {
 	source
 	log geo.CommitLog // zero if the stream is not a CommitLog
-	at  place         // the start position
+	at  readPosition  // the start position
 	// position is the last offset that was delivered or skipped.
 	position atomic.Uint64
 
 	// table is the epoch table as of offset known. generation is the newest generation that may be delivered, and
 	// lastDelivered the last offset delivered since the reader started or resumed. These fields are owned by the
 	// reading goroutine.
-	table geo.Epochs
-	known geo.Offset
-	turn  uint64
-	shown geo.Offset
+	table         geo.Epochs
+	known         geo.Offset
+	generation    uint64
+	lastDelivered geo.Offset
 }
 
-func newReading(one source, at place) *reading {
-	r := &reading{source: one, at: at}
+func newStreamReader(one source, at readPosition) *streamReader {
+	r := &streamReader{source: one, at: at}
 	if c, err := geo.ParseCommitLog(one.stream); err == nil {
 		r.log = c
 	}
@@ -47,10 +47,10 @@ func newReading(one source, at place) *reading {
 }
 
 // siblings returns the readers of the other queues of the same log and origin.
-func (s *session) siblings(r *reading) []*reading {
+func (s *session) siblings(r *streamReader) []*streamReader {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var all []*reading
+	var all []*streamReader
 	for _, other := range s.followed {
 		if other != r && other.log.Log == r.log.Log && other.log.Origin == r.log.Origin {
 			all = append(all, other)
@@ -61,43 +61,43 @@ func (s *session) siblings(r *reading) []*reading {
 
 // awaitGeneration blocks until the entry at offset may be delivered. Each generation starts after a hole, so
 // consecutive offsets are always in the same generation.
-func (s *session) inTurn(ctx context.Context, r *reading, offset geo.Offset) error {
-	if r.shown > 0 && offset == r.shown+1 || s.cfg.Filter != "" && len(s.siblings(r)) == 0 {
+func (s *session) awaitGeneration(ctx context.Context, r *streamReader, offset geo.Offset) error {
+	if r.lastDelivered > 0 && offset == r.lastDelivered+1 || s.cfg.Filter != "" && len(s.siblings(r)) == 0 {
 		return nil
 	}
 	for offset > r.known {
-		if err := s.learn(ctx, r); err != nil {
+		if err := s.fetchEpochs(ctx, r); err != nil {
 			return err
 		}
 	}
 	generation := r.table.GenerationAt(offset)
-	if generation <= r.turn {
+	if generation <= r.generation {
 		return nil
 	}
 	for _, former := range r.table.Former(r.log, offset) {
 		for s.wantsAll(former) && !s.hasReader(former.Stream()) && !s.isGone(former.Stream()) {
-			if !sleep.For(ctx, turnPause) {
+			if !sleep.For(ctx, generationPollInterval) {
 				return ctx.Err()
 			}
 		}
 	}
 	for _, other := range s.siblings(r) {
 		for !s.passed(ctx, other, generation) {
-			if !sleep.For(ctx, turnPause) {
+			if !sleep.For(ctx, generationPollInterval) {
 				return ctx.Err()
 			}
 		}
 	}
-	r.turn = generation
+	r.generation = generation
 	return nil
 }
 
 // errNoLeader means that a stream has no elected leader.
-var errNotLed = errors.New("the stream has no leader")
+var errNoLeader = errors.New("the stream has no leader")
 
 // leaderStream returns a stream as its leader sees it. Followers may lag, and they reply while there is no leader and
 // to direct gets.
-func (s *session) led(ctx context.Context, name string) (jetstream.Stream, error) {
+func (s *session) leaderStream(ctx context.Context, name string) (jetstream.Stream, error) {
 	stream, err := s.js.Stream(ctx, name)
 	if err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func (s *session) led(ctx context.Context, name string) (jetstream.Stream, error
 		return stream, nil
 	}
 	if info.Cluster == nil || info.Cluster.LeaderSince == nil {
-		return nil, errNotLed
+		return nil, errNoLeader
 	}
 	info.Config.AllowDirect = false // makes GetMsg query the leader
 	return stream, nil
@@ -115,28 +115,28 @@ func (s *session) led(ctx context.Context, name string) (jetstream.Stream, error
 
 // fetchEpochs fetches the last offset before the epochs, because in a single response the offset may be newer than the
 // epochs.
-func (s *session) learn(ctx context.Context, r *reading) error {
-	before, err := s.led(ctx, r.stream)
+func (s *session) fetchEpochs(ctx context.Context, r *streamReader) error {
+	before, err := s.leaderStream(ctx, r.stream)
 	if err == nil {
 		var after jetstream.Stream
-		if after, err = s.led(ctx, r.stream); err == nil {
+		if after, err = s.leaderStream(ctx, r.stream); err == nil {
 			r.known = geo.Offset(before.CachedInfo().State.LastSeq)
 			r.table = form.Epochs(&after.CachedInfo().Config)
 			return nil
 		}
 	}
-	if !sleep.For(ctx, turnPause) { // the broker is temporarily unavailable
+	if !sleep.For(ctx, generationPollInterval) { // the broker is temporarily unavailable
 		return ctx.Err()
 	}
 	return nil
 }
 
 // passed reports whether all entries of a stream from earlier generations were delivered.
-func (s *session) passed(ctx context.Context, r *reading, generation uint64) bool {
+func (s *session) passed(ctx context.Context, r *streamReader, generation uint64) bool {
 	if !s.hasReader(r.stream) {
 		return true
 	}
-	stream, err := s.led(ctx, r.stream)
+	stream, err := s.leaderStream(ctx, r.stream)
 	if err != nil {
 		return errors.Is(err, jetstream.ErrStreamNotFound)
 	}

@@ -40,7 +40,7 @@ func (r *region) skip(stream string) {
 
 // The log grows from one queue to two and then three, and a key moves between them. Its messages must arrive in
 // publishing order from any start position, even if a queue is empty.
-func TestGenerationsAreReadOneAfterTheOther(t *testing.T) {
+func TestKeyOrderIsKeptAcrossRepartitioning(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
 	r := b.region()
@@ -88,7 +88,7 @@ func TestGenerationsAreReadOneAfterTheOther(t *testing.T) {
 }
 
 // A replica that knows where a generation ends, but does not have all of it yet, blocks the next one.
-func TestAReaderWaitsForAQueueThatIsBehind(t *testing.T) {
+func TestReaderWaitsForALaggingQueue(t *testing.T) {
 	b := newBroker(t)
 	r := b.region()
 	r.queue("ORDERS-0@us-east", "zero.>", "1:0:1,2:2:4:1:2:0")
@@ -111,7 +111,7 @@ func TestAReaderWaitsForAQueueThatIsBehind(t *testing.T) {
 }
 
 // This happens with the replica of a queue that existed only briefly.
-func TestAReaderWaitsForAQueueThatHasYetToAppear(t *testing.T) {
+func TestReaderWaitsForAMissingQueue(t *testing.T) {
 	b := newBroker(t)
 	r := b.region()
 	r.queue("ORDERS-0@us-east", "zero.>", "1:0:1,2:1:3:1:2:0")
@@ -134,7 +134,7 @@ func TestAReaderWaitsForAQueueThatHasYetToAppear(t *testing.T) {
 }
 
 // The placeholder that briefly precedes a generation is not part of it.
-func TestAHoleThatIsBeingMadeIsNoEntry(t *testing.T) {
+func TestHolePlaceholderIsNotDelivered(t *testing.T) {
 	b := newBroker(t)
 	r := b.region()
 	r.queue("ORDERS-0@us-east", "zero.>", "1:0:1,2:1:3:1:2:0")

@@ -21,7 +21,7 @@ import (
 
 // member processes the batches of one CommitLog sequentially.
 type member struct {
-	*shift
+	*workSession
 	consumer jetstream.ConsumerConfig
 	from     source
 }
@@ -32,17 +32,17 @@ func (m *member) run(ctx context.Context) {
 		return // the connection is closed, which ends the session
 	}
 	for ctx.Err() == nil && !m.draining.Load() {
-		batch, err := f.fetch(m.most)
+		batch, err := f.fetch(m.limit)
 		if ctx.Err() != nil { // these were already in flight
 			for _, d := range batch {
-				err = errors.Join(err, m.breakOff(d))
+				err = errors.Join(err, m.release(d))
 			}
 		} else if len(batch) > 0 {
 			err = m.work(batch)
 		}
 		if err != nil && ctx.Err() == nil {
 			m.cfg.Logger.Debug("could not process a message", "group", m.cfg.Group, "log", m.from.stream, "error", err)
-			sleep.For(ctx, sessionPause)
+			sleep.For(ctx, reconnectDelay)
 		}
 	}
 }
@@ -50,20 +50,20 @@ func (m *member) run(ctx context.Context) {
 // work processes a batch and reports the outcome of each message to the broker. It returns the errors of messages that
 // failed without RetryAfter or DeadLetter.
 func (m *member) work(batch []*delivery) error {
-	release := m.keep(batch)
-	var mine []*delivery
+	release := m.keepAlive(batch)
+	var owned []*delivery
 	for _, d := range batch {
 		if m.begin(d) {
-			mine = append(mine, d)
+			owned = append(owned, d)
 		}
 	}
-	m.once(mine)
-	for _, d := range mine {
-		close(d.deed.over)
+	m.runHandler(owned)
+	for _, d := range owned {
+		close(d.deed.done)
 	}
 	var done, failed []*delivery
 	for _, d := range batch {
-		if <-d.deed.over; d.deed.err == nil || isDead(d.deed.err) && m.giveUp(d) {
+		if <-d.deed.done; d.deed.err == nil || isDeadLetter(d.deed.err) && m.deadLetter(d) {
 			done = append(done, d)
 		} else {
 			failed = append(failed, d)
@@ -73,17 +73,17 @@ func (m *member) work(batch []*delivery) error {
 	err := m.acknowledge(done)
 	for _, d := range failed {
 		m.forget(d)
-		err = errors.Join(err, m.handBack(d))
+		err = errors.Join(err, m.nak(d))
 	}
 	return err
 }
 
 // runHandler passes messages to the handler and records the results in their tasks.
-func (m *member) once(all []*delivery) {
+func (m *member) runHandler(all []*delivery) {
 	var batch []Received
-	var deeds []*deed
+	var deeds []*task
 	for _, d := range all {
-		r, err := receive(m.working, m.from, ordered.Message{Content: d, Offset: d.at.offset, Stored: d.meta.Timestamp}, time.Now())
+		r, err := receive(m.handlerCtx, m.from, ordered.Message{Content: d, Offset: d.at.offset, Stored: d.meta.Timestamp}, time.Now())
 		if d.deed.err = err; err != nil {
 			continue
 		}
@@ -97,23 +97,23 @@ func (m *member) once(all []*delivery) {
 		if !m.matches(r.Header) {
 			continue // acknowledged with the rest of the batch
 		}
-		done := m.cfg.Hooks.receive(m.working, &r)
+		done := m.cfg.Hooks.receive(m.handlerCtx, &r)
 		defer func() { done(d.deed.err) }()
 		batch, deeds = append(batch, r), append(deeds, d.deed)
 	}
 	if len(batch) == 0 {
 		return
 	}
-	err := m.do(m.working, slices.Clone(batch)) // the handler may sort or retain it
-	_, putOff := delayOf(err)
+	err := m.do(m.handlerCtx, slices.Clone(batch)) // the handler may sort or retain it
+	_, delayed := delayOf(err)
 	for i, d := range deeds {
 		switch {
-		case err == nil || putOff || len(batch) == 1:
+		case err == nil || delayed || len(batch) == 1:
 			d.err = err
-		case m.working.Err() != nil:
-			d.err = m.working.Err()
+		case m.handlerCtx.Err() != nil:
+			d.err = m.handlerCtx.Err()
 		default:
-			d.err = m.do(m.working, batch[i:i+1:i+1])
+			d.err = m.do(m.handlerCtx, batch[i:i+1:i+1])
 		}
 	}
 }
@@ -128,14 +128,14 @@ func (w *worker) matches(header nats.Header) bool {
 // acknowledge acknowledges messages, even if Work's context has ended. The consumer processes acknowledgements in
 // order, so its reply to the last one covers all. If one is lost anyway, its message is redelivered.
 func (m *member) acknowledge(done []*delivery) error {
-	acking, cancel := context.WithTimeout(context.Background(), ackPatience)
+	ackCtx, cancel := context.WithTimeout(context.Background(), ackRetryTimeout)
 	defer cancel()
 	for i, d := range done {
-		var answered []nats.AckOpt
+		var options []nats.AckOpt
 		if i == len(done)-1 {
-			answered = append(answered, nats.Context(acking))
+			options = append(options, nats.Context(ackCtx))
 		}
-		if err := d.msg.Ack(answered...); err != nil {
+		if err := d.msg.Ack(options...); err != nil {
 			return fmt.Errorf("processed, but not acknowledged: %w", err)
 		}
 	}
@@ -150,7 +150,7 @@ func (m *member) acknowledge(done []*delivery) error {
 }
 
 // nak schedules the redelivery of a failed message, unless that is left to the group's backoff.
-func (m *member) handBack(d *delivery) error {
+func (m *member) nak(d *delivery) error {
 	if delay, ok := delayOf(d.deed.err); ok {
 		// JetStream counts a delay from the end of the ack wait, and then waits for the step of the back-off instead.
 		if cfg := m.consumer; len(cfg.BackOff) > 0 {
@@ -158,27 +158,27 @@ func (m *member) handBack(d *delivery) error {
 		}
 		return d.msg.Respond(fmt.Appendf(nil, `-NAK {"delay": %d}`, delay))
 	}
-	if m.working.Err() == nil {
+	if m.handlerCtx.Err() == nil {
 		return d.deed.err
 	}
-	return errors.Join(d.deed.err, m.breakOff(d))
+	return errors.Join(d.deed.err, m.release(d))
 }
 
 // release returns a message for immediate redelivery, and asks the region not to count this delivery, which plain NATS
 // would.
-func (m *member) breakOff(d *delivery) error {
+func (m *member) release(d *delivery) error {
 	if m.consumer.MaxDeliver > 0 {
-		_, _ = m.js.Conn().Request(group.BrokenOff(d.at.stream, m.cfg.Group), fmt.Append(nil, d.at.offset), ackPatience)
+		_, _ = m.js.Conn().Request(group.BrokenOff(d.at.stream, m.cfg.Group), fmt.Append(nil, d.at.offset), ackRetryTimeout)
 	}
 	return d.msg.Nak()
 }
 
 // deadLetter asks the region to dead-letter a message, and reports whether it was stored.
-func (m *member) giveUp(d *delivery) bool {
-	told := group.GivenUp{Offset: d.at.offset, Deliveries: int(d.meta.NumDelivered), Reason: d.deed.err.Error()}
-	told.Reason = told.Why()
-	request, _ := json.Marshal(told) // strings and numbers cannot fail
-	answer, err := m.js.Conn().Request(group.GiveUp(d.at.stream, m.cfg.Group), request, ackPatience)
+func (m *member) deadLetter(d *delivery) bool {
+	letter := group.GivenUp{Offset: d.at.offset, Deliveries: int(d.meta.NumDelivered), Reason: d.deed.err.Error()}
+	letter.Reason = letter.Why()
+	request, _ := json.Marshal(letter) // strings and numbers cannot fail
+	answer, err := m.js.Conn().Request(group.GiveUp(d.at.stream, m.cfg.Group), request, ackRetryTimeout)
 	if err == nil && len(answer.Data) > 0 {
 		err = errors.New(string(answer.Data))
 	}
@@ -189,11 +189,11 @@ func (m *member) giveUp(d *delivery) bool {
 }
 
 // keepAlive sends progress acknowledgements for a batch until release is called.
-func (m *member) keep(batch []*delivery) (release func()) {
+func (m *member) keepAlive(batch []*delivery) (release func()) {
 	stop := make(chan struct{})
-	var telling sync.WaitGroup
-	telling.Go(func() {
-		ticker := time.NewTicker(m.patience() / 3)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		ticker := time.NewTicker(m.minAckWait() / 3)
 		defer ticker.Stop()
 		for {
 			select {
@@ -206,11 +206,11 @@ func (m *member) keep(batch []*delivery) (release func()) {
 			}
 		}
 	})
-	return func() { close(stop); telling.Wait() }
+	return func() { close(stop); wg.Wait() }
 }
 
 // minAckWait returns the shortest time after which the broker redelivers a message.
-func (m *member) patience() time.Duration {
+func (m *member) minAckWait() time.Duration {
 	wait := m.consumer.AckWait
 	for _, step := range m.consumer.BackOff {
 		wait = min(wait, step)
@@ -219,14 +219,14 @@ func (m *member) patience() time.Duration {
 }
 
 // begin attaches d to the task for its message, and reports whether the caller created the task and must run it.
-func (w *worker) begin(d *delivery) (mine bool) {
+func (w *worker) begin(d *delivery) (owned bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if d.deed = w.deeds[d.at]; d.deed != nil {
+	if d.deed = w.tasks[d.at]; d.deed != nil {
 		return false
 	}
-	d.deed = &deed{over: make(chan struct{})}
-	w.deeds[d.at] = d.deed
+	d.deed = &task{done: make(chan struct{})}
+	w.tasks[d.at] = d.deed
 	return true
 }
 
@@ -234,7 +234,7 @@ func (w *worker) begin(d *delivery) (mine bool) {
 func (w *worker) forget(d *delivery) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.deeds[d.at] == d.deed {
-		delete(w.deeds, d.at)
+	if w.tasks[d.at] == d.deed {
+		delete(w.tasks, d.at)
 	}
 }

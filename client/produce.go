@@ -23,7 +23,7 @@ const (
 	// ackTimeout is the default acknowledgement timeout.
 	ackTimeout = 5 * time.Second
 	// transientRetryDelay is the time before a transiently rejected message is retried.
-	passingPause = 50 * time.Millisecond
+	transientRetryDelay = 50 * time.Millisecond
 )
 
 // PublishConfig configures Publish.
@@ -86,7 +86,7 @@ func Publish(ctx context.Context, cfg PublishConfig, each func(Ack) error) error
 			cancel()
 		}
 	})
-	nc, err := reach(ctx, cfg.URL, "geomq pub", append([]nats.Option{onViolation}, cfg.Options...)...)
+	nc, err := connectContext(ctx, cfg.URL, "geomq pub", append([]nats.Option{onViolation}, cfg.Options...)...)
 	if err != nil {
 		return err
 	}
@@ -95,10 +95,10 @@ func Publish(ctx context.Context, cfg PublishConfig, each func(Ack) error) error
 	if err != nil {
 		return fmt.Errorf("publish to %s: %w", subject, err)
 	}
-	beat := newBeat(cfg.Interval)
-	defer beat.stop()
+	pacer := newPacer(cfg.Interval)
+	defer pacer.stop()
 	for n := range max(cfg.Count, 1) {
-		if n > 0 && !beat.wait(ctx) {
+		if n > 0 && !pacer.wait(ctx) {
 			return ctx.Err()
 		}
 		ack, err := publishOne(ctx, js, subject, &cfg)
@@ -146,16 +146,16 @@ func publishOne(ctx context.Context, js jetstream.JetStream, subject string, cfg
 	ack := Ack{Subject: subject, MsgID: msg.Header.Get(entry.MessageID)}
 	begin := time.Now()
 	got, err := js.PublishMsg(ctx, msg, options...)
-	doubt := false
-	for refusalOf(err) == refusals.Passing && sleep.For(ctx, passingPause) {
-		doubt = doubt || errors.Is(explainPublish(ctx, js.Conn(), err, ack), ErrNoAck)
+	indeterminate := false
+	for refusalOf(err) == refusals.Passing && sleep.For(ctx, transientRetryDelay) {
+		indeterminate = indeterminate || errors.Is(explainPublish(ctx, js.Conn(), err, ack), ErrNoAck)
 		got, err = js.PublishMsg(ctx, msg, options...)
 	}
 	if errors.Is(err, jetstream.ErrNoStreamResponse) {
 		err = cmp.Or(CheckRight(ctx, js.Conn(), subject), err)
 	}
 	if err != nil {
-		return ack, doubtful(explainPublish(ctx, js.Conn(), err, ack), ack, doubt)
+		return ack, withNoAck(explainPublish(ctx, js.Conn(), err, ack), ack, indeterminate)
 	}
 	ack.RTT = time.Since(begin)
 	ack.Stream, ack.Offset, ack.Duplicate = got.Stream, geo.Offset(got.Sequence), got.Duplicate
@@ -180,17 +180,17 @@ func newMessage(subject string, cfg *PublishConfig) (*nats.Msg, error) {
 }
 
 // pacer spaces messages by an interval.
-type beat struct{ ticker *time.Ticker }
+type pacer struct{ ticker *time.Ticker }
 
-func newBeat(interval time.Duration) *beat {
+func newPacer(interval time.Duration) *pacer {
 	if interval <= 0 {
-		return &beat{}
+		return &pacer{}
 	}
-	return &beat{ticker: time.NewTicker(interval)}
+	return &pacer{ticker: time.NewTicker(interval)}
 }
 
 // wait returns false when ctx ends first.
-func (b *beat) wait(ctx context.Context) bool {
+func (b *pacer) wait(ctx context.Context) bool {
 	if b.ticker == nil {
 		return ctx.Err() == nil
 	}
@@ -202,7 +202,7 @@ func (b *beat) wait(ctx context.Context) bool {
 	}
 }
 
-func (b *beat) stop() {
+func (b *pacer) stop() {
 	if b.ticker != nil {
 		b.ticker.Stop()
 	}

@@ -15,7 +15,7 @@ import (
 	"geomq/geo/entry"
 )
 
-func TestPublishTellsWhereTheMessageLies(t *testing.T) {
+func TestPublishReturnsTheOffset(t *testing.T) {
 	b := newBroker(t)
 	r := b.region()
 	r.origin("ORDERS@us-east", "orders.>")
@@ -64,7 +64,7 @@ func TestPublishingAgainWithTheSameIDIsRecognised(t *testing.T) {
 }
 
 // rejecting replies to messages with the given JetStream errors in order, and then acknowledges them.
-func (r *region) refusing(subject string, refusals ...string) {
+func (r *region) rejecting(subject string, refusals ...string) {
 	r.t.Helper()
 	_, err := r.nc.Subscribe(subject, func(m *nats.Msg) {
 		answer := `{"stream":"BUSY@us-east","seq":1}`
@@ -82,28 +82,30 @@ func (r *region) refusing(subject string, refusals ...string) {
 }
 
 const (
-	busy      = `{"code":429,"err_code":10167,"description":"too many requests"}`
-	inProcess = `{"code":409,"err_code":10158,"description":"duplicate message id is in process"}`
-	headerful = `{"code":400,"err_code":10097,"description":"header size exceeds maximum allowed of 64k"}`
+	busy           = `{"code":429,"err_code":10167,"description":"too many requests"}`
+	inProcess      = `{"code":409,"err_code":10158,"description":"duplicate message id is in process"}`
+	headerTooLarge = `{"code":400,"err_code":10097,"description":"header size exceeds maximum allowed of 64k"}`
 )
 
 // If the caller gives up while the ID is still in process, the error says that the message may have been stored.
-func TestRefusalsThatPassBy(t *testing.T) {
+func TestTransientRejectionsAreRetried(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
-		f := newFrozen(t, "ORDERS@us-east")
-		f.js(1, func(js jetstream.JetStream) { refusalsPassBy(t, &region{t, js.Conn(), js}, nats.SetCustomDialer(f)) })
+		f := newStallableRegions(t, "ORDERS@us-east")
+		f.js(1, func(js jetstream.JetStream) {
+			testTransientRejections(t, &region{t, js.Conn(), js}, nats.SetCustomDialer(f))
+		})
 	})
 }
 
-func refusalsPassBy(t *testing.T, r *region, options ...nats.Option) {
-	const url, patience = "nats://127.0.0.1:1", 3*passingPause + passingPause/2
-	r.refusing("soon.x", busy, inProcess, busy)
-	r.refusing("busy.x", slices.Repeat([]string{busy}, 1000)...)
-	r.refusing("doubt.x", slices.Repeat([]string{inProcess}, 1000)...)
-	r.refusing("never.x", headerful, headerful, busy)
-	p := producer(t, ProducerConfig{URL: url, AckTimeout: patience, Options: options})
-	for subject, c := range map[string]struct{ failed, doubt bool }{
-		"soon.x": {}, "busy.x": {failed: true}, "doubt.x": {failed: true, doubt: true}, "never.x": {failed: true},
+func testTransientRejections(t *testing.T, r *region, options ...nats.Option) {
+	const url, timeout = "nats://127.0.0.1:1", 3*transientRetryDelay + transientRetryDelay/2
+	r.rejecting("soon.x", busy, inProcess, busy)
+	r.rejecting("busy.x", slices.Repeat([]string{busy}, 1000)...)
+	r.rejecting("doubt.x", slices.Repeat([]string{inProcess}, 1000)...)
+	r.rejecting("never.x", headerTooLarge, headerTooLarge, busy)
+	p := producer(t, ProducerConfig{URL: url, AckTimeout: timeout, Options: options})
+	for subject, c := range map[string]struct{ failed, indeterminate bool }{
+		"soon.x": {}, "busy.x": {failed: true}, "doubt.x": {failed: true, indeterminate: true}, "never.x": {failed: true},
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -111,16 +113,16 @@ func refusalsPassBy(t *testing.T, r *region, options ...nats.Option) {
 		if subject == "never.x" && ctx.Err() != nil {
 			t.Error("a permanently rejected message was retried")
 		}
-		published := Publish(t.Context(), PublishConfig{URL: url, Subject: subject, AckTimeout: patience, Options: options}, func(Ack) error { return nil })
+		published := Publish(t.Context(), PublishConfig{URL: url, Subject: subject, AckTimeout: timeout, Options: options}, func(Ack) error { return nil })
 		for how, err := range map[string]error{"Produce": produced, "Publish": published} {
-			if errors.Is(err, ErrNoAck) != c.doubt || (err != nil) != c.failed {
+			if errors.Is(err, ErrNoAck) != c.indeterminate || (err != nil) != c.failed {
 				t.Errorf("%s to %s: %v", how, subject, err)
 			}
 		}
 	}
 }
 
-func TestWhatIsWrongWithPublishing(t *testing.T) {
+func TestPublishErrors(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
 	r := b.region()

@@ -51,14 +51,14 @@ type Message struct {
 // Producer publishes messages, and fails over when a broker or a region goes down. It is safe for concurrent use.
 // Messages that one goroutine produces keep their order within a log.
 type Producer struct {
-	cfg   ProducerConfig
-	doors []*door
+	cfg       ProducerConfig
+	endpoints []*endpoint
 	// active is the index of the endpoint to try first.
-	first atomic.Int64
+	active atomic.Int64
 	// used is the connection that last stored a message.
-	used atomic.Pointer[line]
+	used atomic.Pointer[connection]
 	// pipeline holds the messages of ProduceAsync.
-	flow flow
+	pipeline pipeline
 }
 
 // NewProducer connects to the first reachable address. The error wraps ErrUnreachable. The caller must close the
@@ -67,33 +67,33 @@ func NewProducer(ctx context.Context, cfg ProducerConfig) (*Producer, error) {
 	if cfg.AckTimeout <= 0 {
 		cfg.AckTimeout = ackTimeout
 	}
-	cfg.Logger, cfg.Options = logging(cfg.Logger, cfg.Options)
+	cfg.Logger, cfg.Options = withLogger(cfg.Logger, cfg.Options)
 	p := &Producer{cfg: cfg}
 	for i, address := range addresses(cfg.URL) {
-		p.doors = append(p.doors, newDoor(address, &p.cfg, func() { p.passBy(i) }))
+		p.endpoints = append(p.endpoints, newEndpoint(address, &p.cfg, func() { p.failOver(i) }))
 	}
-	p.flow.start(p)
-	err := p.enter(ctx, addressPatience) // skip slow addresses
+	p.pipeline.start(p)
+	err := p.connectFirst(ctx, fallbackDelay) // skip slow addresses
 	if err != nil {
-		err = p.enter(ctx, time.Hour) // nats.go times out sooner
+		err = p.connectFirst(ctx, time.Hour) // nats.go times out sooner
 	}
 	if err != nil {
 		p.Close()
 		return nil, err
 	}
-	if len(p.doors) > 1 && !cfg.Stay {
-		go p.comeHome()
+	if len(p.endpoints) > 1 && !cfg.Stay {
+		go p.runFailback()
 	}
 	return p, nil
 }
 
 // connectFirst activates the first endpoint that connects within timeout.
-func (p *Producer) enter(ctx context.Context, patience time.Duration) error {
+func (p *Producer) connectFirst(ctx context.Context, timeout time.Duration) error {
 	var failed []error
-	for i, d := range p.doors {
-		l, err := d.open(ctx, patience)
+	for i, d := range p.endpoints {
+		l, err := d.open(ctx, timeout)
 		if err == nil {
-			p.first.Store(int64(i))
+			p.active.Store(int64(i))
 			p.used.Store(l)
 			return nil
 		}
@@ -104,10 +104,10 @@ func (p *Producer) enter(ctx context.Context, patience time.Duration) error {
 
 // failOver activates the address after at. It starts connecting even if no call is waiting, because callers with short
 // deadlines would never wait long enough.
-func (p *Producer) passBy(at int) {
-	next := (at + 1) % len(p.doors)
-	if p.doors[at].closing.Err() == nil && p.first.CompareAndSwap(int64(at), int64(next)) {
-		p.doors[next].line()
+func (p *Producer) failOver(at int) {
+	next := (at + 1) % len(p.endpoints)
+	if p.endpoints[at].closing.Err() == nil && p.active.CompareAndSwap(int64(at), int64(next)) {
+		p.endpoints[next].connection()
 	}
 }
 
@@ -122,7 +122,7 @@ func (p *Producer) passBy(at int) {
 // ErrNoAck first. To retry a message with Terms, see Drop.
 func (p *Producer) Produce(ctx context.Context, m Message) (Ack, error) {
 	done := p.cfg.Hooks.produce(ctx, &m)
-	cfg, ack, err := p.ready(m)
+	cfg, ack, err := p.prepare(m)
 	if err == nil {
 		ack, err = p.deliver(ctx, &cfg, ack, false)
 	}
@@ -134,7 +134,7 @@ func (p *Producer) Produce(ctx context.Context, m Message) (Ack, error) {
 
 // prepare validates m and assigns its idempotency key, so that it can be resent safely. The Ack has the subject and the
 // ID.
-func (p *Producer) ready(m Message) (cfg PublishConfig, ack Ack, err error) {
+func (p *Producer) prepare(m Message) (cfg PublishConfig, ack Ack, err error) {
 	cfg = PublishConfig{Key: m.Key, Body: m.Body, AckTimeout: p.cfg.AckTimeout}
 	cfg.Subject, cfg.Header = m.Terms.of(m.Subject, maps.Clone(m.Header))
 	subject, err := cfg.subject()
@@ -147,28 +147,28 @@ func (p *Producer) ready(m Message) (cfg PublishConfig, ack Ack, err error) {
 }
 
 // deliver sends a message to each address in turn. indeterminate is true if an earlier attempt may have stored it.
-func (p *Producer) deliver(ctx context.Context, cfg *PublishConfig, ack Ack, doubt bool) (Ack, error) {
-	for at, tries := int(p.first.Load()), 1; ; at, tries = (at+1)%len(p.doors), tries+1 {
-		cfg.markRetry(doubt)
-		got, by, err := p.doors[at].publish(ctx, ack.Subject, cfg)
+func (p *Producer) deliver(ctx context.Context, cfg *PublishConfig, ack Ack, indeterminate bool) (Ack, error) {
+	for at, tries := int(p.active.Load()), 1; ; at, tries = (at+1)%len(p.endpoints), tries+1 {
+		cfg.markRetry(indeterminate)
+		got, by, err := p.endpoints[at].publish(ctx, ack.Subject, cfg)
 		if err == nil {
 			if tries > 1 {
-				p.first.Store(int64(at))
+				p.active.Store(int64(at))
 			}
-			p.taken(at, by, got)
+			p.recordAck(at, by, got)
 			return got, nil
 		}
-		doubt = doubt || errors.Is(err, ErrNoAck)
+		indeterminate = indeterminate || errors.Is(err, ErrNoAck)
 		final := refusalOf(err) == refusals.Final || errors.Is(err, ErrClosed) || ctx.Err() != nil
-		if final || tries%len(p.doors) == 0 && !sleep.For(ctx, sessionPause) {
-			return ack, doubtful(err, ack, doubt)
+		if final || tries%len(p.endpoints) == 0 && !sleep.For(ctx, reconnectDelay) {
+			return ack, withNoAck(err, ack, indeterminate)
 		}
 	}
 }
 
 // withNoAck wraps ErrNoAck around err if an earlier attempt may have stored the message.
-func doubtful(err error, ack Ack, doubt bool) error {
-	if doubt && !errors.Is(err, ErrNoAck) {
+func withNoAck(err error, ack Ack, indeterminate bool) error {
+	if indeterminate && !errors.Is(err, ErrNoAck) {
 		return fmt.Errorf("%w for message %s to %s, which an earlier attempt may have stored; the last attempt: %w", ErrNoAck, ack.MsgID, ack.Subject, err)
 	}
 	return err
@@ -176,21 +176,21 @@ func doubtful(err error, ack Ack, doubt bool) error {
 
 // firstFailure combines the errors of several messages. It keeps the first one, and adds the first
 // that wraps ErrNoAck, so that a rejection does not hide an unknown outcome.
-func firstFailure(first, next error) error {
+func firstFailure(active, next error) error {
 	switch {
-	case first == nil:
+	case active == nil:
 		return next
-	case errors.Is(next, ErrNoAck) && !errors.Is(first, ErrNoAck):
-		return errors.Join(first, next)
+	case errors.Is(next, ErrNoAck) && !errors.Is(active, ErrNoAck):
+		return errors.Join(active, next)
 	}
-	return first
+	return active
 }
 
 // recordAck records the connection that stored a message, and reports a move if it changed. It ignores late
 // acknowledgements from an address that the Producer has left.
-func (p *Producer) taken(at int, by *line, ack Ack) {
+func (p *Producer) recordAck(at int, by *connection, ack Ack) {
 	before := p.used.Load()
-	if before != by && int(p.first.Load()) == at && p.used.CompareAndSwap(before, by) && before.broker != by.broker {
+	if before != by && int(p.active.Load()) == at && p.used.CompareAndSwap(before, by) && before.broker != by.broker {
 		p.cfg.Logger.Info("producer switched to another address", "address", by.broker.Address, "log", ack.Stream)
 		p.cfg.Hooks.move(before.broker, by.broker)
 	}

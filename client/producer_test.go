@@ -36,7 +36,7 @@ func producer(t *testing.T, cfg ProducerConfig) *Producer {
 }
 
 // The producer returns to the first region when the second one fails too.
-func TestAProducerGoesOnInAnotherRegion(t *testing.T) {
+func TestProducerFailsOver(t *testing.T) {
 	home, away := twoRegions(t)
 	p := producer(t, ProducerConfig{URL: home.url() + ", " + away.url()})
 	last := map[string]geo.Offset{}
@@ -61,20 +61,20 @@ func TestAProducerGoesOnInAnotherRegion(t *testing.T) {
 }
 
 // ackDroppingConn breaks when the reply to a certain message arrives.
-type deaf struct {
+type ackDroppingConn struct {
 	net.Conn
-	word []byte
-	sent *atomic.Bool
+	trigger []byte
+	sent    *atomic.Bool
 }
 
-func (d *deaf) Write(b []byte) (int, error) {
-	if bytes.Contains(b, d.word) {
+func (d *ackDroppingConn) Write(b []byte) (int, error) {
+	if bytes.Contains(b, d.trigger) {
 		d.sent.Store(true)
 	}
 	return d.Conn.Write(b)
 }
 
-func (d *deaf) Read(b []byte) (int, error) {
+func (d *ackDroppingConn) Read(b []byte) (int, error) {
 	n, err := d.Conn.Read(b)
 	if d.sent.Load() {
 		d.Conn.Close()
@@ -83,20 +83,20 @@ func (d *deaf) Read(b []byte) (int, error) {
 	return n, err
 }
 
-type deafDialer struct{ port, word string }
+type ackDroppingDialer struct{ port, trigger string }
 
-func (d deafDialer) Dial(network, address string) (net.Conn, error) {
+func (d ackDroppingDialer) Dial(network, address string) (net.Conn, error) {
 	c, err := net.Dial(network, address)
 	if _, port, _ := net.SplitHostPort(address); err != nil || port != d.port {
 		return c, err
 	}
-	return &deaf{c, []byte(d.word), new(atomic.Bool)}, nil
+	return &ackDroppingConn{c, []byte(d.trigger), new(atomic.Bool)}, nil
 }
 
 // The message is stored in both regions under one key, and a consumer of both receives it once.
-func TestALostAcknowledgement(t *testing.T) {
+func TestLostAcknowledgementIsDeduplicated(t *testing.T) {
 	home, away := twoRegions(t)
-	dialer := deafDialer{port: fmt.Sprint(home.port), word: "pay 12"}
+	dialer := ackDroppingDialer{port: fmt.Sprint(home.port), trigger: "pay 12"}
 	p := producer(t, ProducerConfig{
 		URL: home.url() + "," + away.url(), Options: []nats.Option{nats.SetCustomDialer(dialer)},
 	})
@@ -121,12 +121,12 @@ func TestALostAcknowledgement(t *testing.T) {
 func second[T any](_ T, err error) error { return err }
 
 // deadlineBetweenRetries expires, in fake time, while no attempt is in flight. Otherwise the outcome would be unknown.
-const betweenTries = 5*sessionPause + sessionPause/2
+const deadlineBetweenRetries = 5*reconnectDelay + reconnectDelay/2
 
-func TestAProducerFindsNoLog(t *testing.T) {
+func TestProduceWithoutALog(t *testing.T) {
 	inFakeTime(t, func(t *testing.T) {
-		p := producer(t, ProducerConfig{URL: "nats://127.0.0.1:1", Options: []nats.Option{nats.SetCustomDialer(newFrozen(t, "ORDERS@us-east"))}})
-		ctx, cancel := context.WithTimeout(t.Context(), betweenTries)
+		p := producer(t, ProducerConfig{URL: "nats://127.0.0.1:1", Options: []nats.Option{nats.SetCustomDialer(newStallableRegions(t, "ORDERS@us-east"))}})
+		ctx, cancel := context.WithTimeout(t.Context(), deadlineBetweenRetries)
 		defer cancel()
 		if _, err := p.Produce(ctx, Message{Subject: "invoices.x"}); !errors.Is(err, ErrNoLog) || errors.Is(err, ErrNoAck) {
 			t.Error(err)
@@ -134,7 +134,7 @@ func TestAProducerFindsNoLog(t *testing.T) {
 	})
 }
 
-func TestWhatAProducerGivesUp(t *testing.T) {
+func TestProducerPermanentErrors(t *testing.T) {
 	t.Parallel()
 	home, _ := twoRegions(t)
 	p := producer(t, ProducerConfig{URL: home.url()})
@@ -151,7 +151,7 @@ func TestWhatAProducerGivesUp(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	began := time.Now()
+	started := time.Now()
 	ctx, cancel := context.WithTimeout(t.Context(), deadline)
 	defer cancel()
 	for name, c := range map[string]struct {
@@ -168,7 +168,7 @@ func TestWhatAProducerGivesUp(t *testing.T) {
 			t.Errorf("%s: %v", name, c.err)
 		}
 	}
-	if took := time.Since(began); took > deadline/2 {
+	if took := time.Since(started); took > deadline/2 {
 		t.Errorf("the permanent errors took %v", took)
 	}
 	if err := Publish(ctx, PublishConfig{URL: home.url(), Subject: "orders.x"}, nil); err != nil {

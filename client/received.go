@@ -43,9 +43,9 @@ type Received struct {
 	// 0 outside of Work. After a failover the count restarts, possibly at 2.
 	Deliveries int
 
-	ctx    context.Context
-	cursor func() Cursor
-	kept   time.Time // when the region that it was read from stored it
+	ctx           context.Context
+	cursor        func() Cursor
+	storedLocally time.Time // when the region that it was read from stored it
 }
 
 // Age returns the time from when the origin stored the message until it arrived here.
@@ -69,7 +69,7 @@ func receive(ctx context.Context, s source, m ordered.Message, now time.Time) (R
 	r := Received{
 		Origin: s.origin, Stream: s.stream, Replica: s.replica,
 		Offset: m.Offset, Subject: m.Subject(), Header: m.Headers(), Body: m.Data(),
-		Time: m.Stored, Arrived: now, kept: m.Stored,
+		Time: m.Stored, Arrived: now, storedLocally: m.Stored,
 	}
 	e, escaped, err := s.form.Entry(ctx, m)
 	switch {

@@ -27,7 +27,7 @@ func refusalOf(err error) refusals.Kind {
 }
 
 // rejectionHint returns advice for a permanently rejected message.
-func whatToDo(err error) string {
+func rejectionHint(err error) string {
 	var answer *jetstream.APIError
 	switch {
 	case errors.Is(err, nats.ErrMaxPayload), errors.As(err, &answer) && answer.ErrorCode == refusals.TooLarge:
@@ -74,7 +74,7 @@ func explainPublish(ctx context.Context, nc *nats.Conn, err error, ack Ack) erro
 	case errors.Is(err, jetstream.ErrNoStreamResponse), errors.Is(err, nats.ErrNoResponders):
 		return NoLogFor(ack.Subject)
 	case errors.As(err, &answer) && answer.ErrorCode != refusals.InProcess, refusalOf(err) == refusals.Final:
-		return fmt.Errorf("publish to %s: the message was rejected: %w%s", ack.Subject, err, whatToDo(err))
+		return fmt.Errorf("publish to %s: the message was rejected: %w%s", ack.Subject, err, rejectionHint(err))
 	case ctx.Err() != nil && answer == nil:
 		err = context.Cause(ctx)
 	}
@@ -83,7 +83,7 @@ func explainPublish(ctx context.Context, nc *nats.Conn, err error, ack Ack) erro
 
 // NoLogFor returns the error for a subject that no log stores. It wraps ErrNoLog.
 func NoLogFor(subject string) error {
-	if topic, waits := strings.CutPrefix(subject, later.Before); waits {
+	if topic, delayed := strings.CutPrefix(subject, later.Before); delayed {
 		return fmt.Errorf("%w accepts delayed messages to %q, or the one that does is temporarily closed to producers; delayed messages need the log option \"later\"; see topics and states with: geomq log ls", ErrNoLog, topic)
 	}
 	return fmt.Errorf("%w captures subject %q, or the log that does is temporarily closed to producers; see topics and states with: geomq log ls", ErrNoLog, subject)

@@ -9,22 +9,22 @@ import (
 // RetryAfter returns an error for Work's handler that redelivers the message after delay instead of the group's
 // backoff. The redelivery counts towards --max-deliver. After a failover, the new region does not wait for the delay.
 func RetryAfter(delay time.Duration, err error) error {
-	return &verdict{err: err, delay: max(delay, 0)}
+	return &handlerError{err: err, delay: max(delay, 0)}
 }
 
 // DeadLetter returns an error for Work's handler that dead-letters the message immediately, with err as the reason.
 // Only groups with --max-deliver have a dead-letter log. If the dead letter cannot be stored, the reason is logged and
 // the message is redelivered.
-func DeadLetter(err error) error { return &verdict{err: err, dead: true} }
+func DeadLetter(err error) error { return &handlerError{err: err, dead: true} }
 
 // handlerError is an error that determines what happens to its message.
-type verdict struct {
+type handlerError struct {
 	err   error
 	delay time.Duration
 	dead  bool
 }
 
-func (v *verdict) Error() string {
+func (v *handlerError) Error() string {
 	switch {
 	case v.err != nil:
 		return v.err.Error()
@@ -34,11 +34,11 @@ func (v *verdict) Error() string {
 	return fmt.Sprint("retry after ", v.delay)
 }
 
-func (v *verdict) Unwrap() error { return v.err }
+func (v *handlerError) Unwrap() error { return v.err }
 
 // delayOf returns the delay of an error from RetryAfter.
 func delayOf(err error) (delay time.Duration, ok bool) {
-	v, ok := errors.AsType[*verdict](err)
+	v, ok := errors.AsType[*handlerError](err)
 	if !ok || v.dead {
 		return 0, false
 	}
@@ -46,7 +46,7 @@ func delayOf(err error) (delay time.Duration, ok bool) {
 }
 
 // isDeadLetter reports whether err comes from DeadLetter.
-func isDead(err error) bool {
-	v, ok := errors.AsType[*verdict](err)
+func isDeadLetter(err error) bool {
+	v, ok := errors.AsType[*handlerError](err)
 	return ok && v.dead
 }

@@ -32,8 +32,8 @@ type session struct {
 	readers sync.WaitGroup
 
 	mu       sync.Mutex
-	followed map[string]*reading // active readers by stream
-	gone     map[string]bool     // streams that were deleted while being read
+	followed map[string]*streamReader // active readers by stream
+	gone     map[string]bool          // streams that were deleted while being read
 }
 
 // session reads over one connection. If final is true, Follow must return err.
@@ -47,14 +47,14 @@ func (f *follower) session(ctx context.Context, each func(Received) error) (fina
 		nc.Close()
 		return true, fmt.Errorf("follow %s: %w", f.cfg.Log, err)
 	}
-	if f.began {
+	if f.started {
 		f.cfg.Logger.Info("reading resumed", "log", f.cfg.Log, "address", addressOf(nc))
 	}
 	f.at = f.cfg.Hooks.move(f.at, brokerOf(nc))
 	inner, cancel := context.WithCancel(ctx)
 	s := &session{
 		follower: f, js: js, received: make(chan Received, followBatch),
-		found: make(chan source), failed: make(chan error, 1), followed: map[string]*reading{}, gone: map[string]bool{},
+		found: make(chan source), failed: make(chan error, 1), followed: map[string]*streamReader{}, gone: map[string]bool{},
 	}
 	defer s.readers.Wait()
 	// Closing the connection ends requests that would outlive the context.
@@ -66,8 +66,8 @@ func (f *follower) session(ctx context.Context, each func(Received) error) (fina
 	if err != nil {
 		return false, err
 	}
-	if len(sources) == 0 && !f.began {
-		why := s.nothingHere(inner)
+	if len(sources) == 0 && !f.started {
+		why := s.notFoundError(inner)
 		if errors.Is(why, ErrNoLog) {
 			return true, why
 		}
@@ -85,7 +85,7 @@ func (f *follower) session(ctx context.Context, each func(Received) error) (fina
 	if err := s.read(inner, sources...); err != nil {
 		return true, err
 	}
-	f.began = true
+	f.started = true
 	f.picker.served()
 	s.readers.Go(func() { s.rediscover(inner) })
 	return s.deliver(inner, nc, each)
@@ -95,11 +95,11 @@ func (f *follower) session(ctx context.Context, each func(Received) error) (fina
 func (s *session) deliver(ctx context.Context, nc *nats.Conn, each func(Received) error) (final bool, err error) {
 	closed := nc.StatusChanged(nats.CLOSED)
 	if nc.IsClosed() {
-		return false, lostFrom(nc)
+		return false, connectionLostError(nc)
 	}
 	for {
 		if len(s.received) == 0 {
-			if err := s.rest(); err != nil {
+			if err := s.onIdle(); err != nil {
 				return true, err
 			}
 		}
@@ -107,7 +107,7 @@ func (s *session) deliver(ctx context.Context, nc *nats.Conn, each func(Received
 		case <-ctx.Done():
 			return true, ctx.Err()
 		case <-closed:
-			return false, lostFrom(nc)
+			return false, connectionLostError(nc)
 		case err := <-s.failed:
 			return !errors.Is(err, nats.ErrConnectionClosed) && withheld(err) == nil, err
 		case found := <-s.found:
@@ -139,13 +139,13 @@ func (s *session) take(ctx context.Context, r Received) (wanted bool, err error)
 		return false, err
 	}
 	if s.horizon != nil {
-		if wanted, err = s.first(ctx, &r); err != nil {
+		if wanted, err = s.isFirstCopy(ctx, &r); err != nil {
 			return false, err
 		}
 	}
-	at := s.places[r.Stream]
+	at := s.positions[r.Stream]
 	at.read, at.checked, at.epoch, at.exact = r.Offset, r.Offset, at.epochs.At(r.Offset), true
-	s.places[r.Stream] = at
+	s.positions[r.Stream] = at
 	return wanted || s.horizon == nil, nil
 }
 
@@ -191,7 +191,7 @@ func (s *session) isGone(stream string) bool {
 }
 
 // setReader records the reader of a stream, or removes it if r is nil.
-func (s *session) setReader(stream string, r *reading) {
+func (s *session) setReader(stream string, r *streamReader) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.followed[stream] = r; r == nil {
@@ -202,63 +202,63 @@ func (s *session) setReader(stream string, r *reading) {
 // read starts readers for the sources that have none, at their saved positions. All readers are registered before any
 // starts, because they may have to wait for each other (see generations.go). The error wraps ErrCursor.
 func (s *session) read(ctx context.Context, sources ...source) error {
-	var begun []*reading
+	var started []*streamReader
 	for _, one := range sources {
 		if s.hasReader(one.stream) {
 			continue
 		}
-		at, known := s.places[one.stream]
+		at, known := s.positions[one.stream]
 		if !known {
 			at = s.start(one)
 			if id, err := geo.ParseCommitLog(one.stream); err == nil && s.horizon != nil && at.read > 0 {
 				s.horizon.Resume(id, dedupe.TrailBehind(at.read))
 			}
 		}
-		if err := at.fits(one); err != nil {
+		if err := at.checkEpoch(one); err != nil {
 			return err
 		}
 		at.checked = 0
 		if err := s.adopt(one.stream, &at, one.epochs); err != nil {
 			return err
 		}
-		s.places[one.stream] = at
-		r := newReading(one, at)
+		s.positions[one.stream] = at
+		r := newStreamReader(one, at)
 		s.setReader(one.stream, r)
-		begun = append(begun, r)
+		started = append(started, r)
 	}
-	for _, r := range begun {
+	for _, r := range started {
 		s.readers.Go(func() { s.readOne(ctx, r) })
 	}
 	return nil
 }
 
-func (s *session) readOne(ctx context.Context, r *reading) {
+func (s *session) readOne(ctx context.Context, r *streamReader) {
 	defer s.setReader(r.stream, nil)
 	cfg := readConfig(r.source, r.at, s.cfg.Filter)
-	cfg.Began = func(behind geo.Offset) {
+	cfg.OnStart = func(behind geo.Offset) {
 		s.served.Store(true)
-		r.shown = 0
+		r.lastDelivered = 0
 		r.position.Store(uint64(behind))
 	}
 	err := ordered.Read(ctx, s.js, cfg, func(m ordered.Message) error {
 		if form.IsFiller(m.Subject()) { // a placeholder for a hole that is being created
 			return nil
 		}
-		if err := s.inTurn(ctx, r, m.Offset); err != nil {
+		if err := s.awaitGeneration(ctx, r, m.Offset); err != nil {
 			return err
 		}
-		if err := s.hand(ctx, r.source, r.at.since, m); err != nil {
+		if err := s.enqueue(ctx, r.source, r.at.since, m); err != nil {
 			return err
 		}
-		r.shown = m.Offset
+		r.lastDelivered = m.Offset
 		r.position.Store(uint64(m.Offset))
 		return nil
 	})
-	s.ended(ctx, r.source, err)
+	s.readerStopped(ctx, r.source, err)
 }
 
 // readerStopped handles a reader that stopped before the session ended.
-func (s *session) ended(ctx context.Context, one source, err error) {
+func (s *session) readerStopped(ctx context.Context, one source, err error) {
 	switch {
 	case ctx.Err() != nil:
 	case errors.Is(err, ordered.ErrGone):
@@ -274,7 +274,7 @@ func (s *session) ended(ctx context.Context, one source, err error) {
 	}
 }
 
-func (s *session) hand(ctx context.Context, one source, since time.Time, m ordered.Message) error {
+func (s *session) enqueue(ctx context.Context, one source, since time.Time, m ordered.Message) error {
 	r, err := receive(ctx, one, m, time.Now())
 	if err != nil {
 		return err

@@ -15,11 +15,11 @@ const (
 	maxToken = 200
 	// truncationMarker separates the prefix of a long text from its hash. It cannot be confused with an escape, which
 	// has two hexadecimal digits after the '%'.
-	cutMark = "%~"
+	truncationMarker = "%~"
 	// emptyToken encodes the empty string.
-	emptyToken = "%"
-	cutHash    = 16
-	upperHex   = "0123456789ABCDEF"
+	emptyToken        = "%"
+	truncationHashLen = 16
+	upperHex          = "0123456789ABCDEF"
 )
 
 // Token encodes text as a single subject token. Letters of any script, digits and most punctuation are unchanged. '%',
@@ -40,7 +40,7 @@ func Token(text string) string {
 		r, size := utf8.DecodeRuneInString(text[i:])
 		appendRune(&b, text[i:i+size], r, i == 0)
 		i += size
-		if b.Len() <= maxToken-len(cutMark)-2*cutHash {
+		if b.Len() <= maxToken-len(truncationMarker)-2*truncationHashLen {
 			fits = b.Len()
 		}
 	}
@@ -48,7 +48,7 @@ func Token(text string) string {
 		return b.String()
 	}
 	sum := sha256.Sum256([]byte(text))
-	return b.String()[:fits] + cutMark + hex.EncodeToString(sum[:cutHash])
+	return b.String()[:fits] + truncationMarker + hex.EncodeToString(sum[:truncationHashLen])
 }
 
 // appendRune writes one character of a token, escaping it if necessary.
@@ -81,7 +81,7 @@ func Untoken(token string) (string, error) {
 	if token == emptyToken {
 		return "", nil
 	}
-	if strings.Contains(token, cutMark) {
+	if strings.Contains(token, truncationMarker) {
 		return "", fmt.Errorf("%w: %q", ErrCutToken, token)
 	}
 	text := make([]byte, 0, len(token))

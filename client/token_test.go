@@ -70,7 +70,7 @@ func textGenerator() *rapid.Generator[string] {
 	)
 }
 
-func TestNoTwoTextsHaveOneToken(t *testing.T) {
+func TestTokenIsInjective(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, b := textGenerator().Draw(t, "a"), textGenerator().Draw(t, "b")
 		checkToken(t, Token(a))

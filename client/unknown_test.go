@@ -165,7 +165,7 @@ func TestReadersSkipAnAddressThatFailsAfterConnecting(t *testing.T) {
 			b := newBroker(t)
 			r := b.region()
 			r.origin("ORDERS@us-east", "orders.>")
-			r.hires("BILLING", "ORDERS@us-east")
+			r.createGroupConsumer("BILLING", "ORDERS@us-east")
 			r.publish("orders.created", "x")
 			ctx, cancel := context.WithTimeout(t.Context(), deadline)
 			defer cancel()
@@ -228,7 +228,7 @@ func TestLogCreatedDuringDiscoveryIsRead(t *testing.T) {
 			r := b.region()
 			create := sync.OnceFunc(func() {
 				r.origin("ORDERS@us-east", "orders.>")
-				r.hires("BILLING", "ORDERS@us-east")
+				r.createGroupConsumer("BILLING", "ORDERS@us-east")
 				r.publish("orders.created", "x")
 			})
 			ctx, cancel := context.WithTimeout(t.Context(), deadline)

@@ -21,7 +21,7 @@ func withheld(err error) *jetstream.APIError {
 // rotateAddress makes the next session start at the next address, after a broker has refused to serve the log. final is
 // true if all addresses have refused. A reader that has already received messages keeps waiting instead: its broker was
 // the master, and the next master may not be elected yet.
-func (f *follower) elsewhere(why *jetstream.APIError) (final bool, err error) {
+func (f *follower) rotateAddress(why *jetstream.APIError) (final bool, err error) {
 	first, others, several := strings.Cut(f.cfg.URL, ",")
 	if several {
 		f.cfg.URL = others + "," + first

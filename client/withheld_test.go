@@ -28,7 +28,7 @@ func (b *testBroker) withhold(stream string) {
 }
 
 // If every address is a slave, the error says so.
-func TestALogThatIsWithheldIsReadElsewhere(t *testing.T) {
+func TestFollowSkipsSlaves(t *testing.T) {
 	slave, _ := twoOrigins(t)
 	slave.withhold(east.Stream())
 	slave.withhold(west.Stream())

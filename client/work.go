@@ -25,12 +25,12 @@ import (
 const (
 	// ackRetryTimeout is how long an acknowledgement is retried. After that the message may have been redelivered
 	// elsewhere.
-	ackPatience = 5 * time.Second
+	ackRetryTimeout = 5 * time.Second
 	// groupDiscoveryTimeout is how long a group that was created in another region may take to appear in this one.
-	groupPatience = 2 * time.Second
+	groupDiscoveryTimeout = 2 * time.Second
 	// defaultFinishTimeout is the default of WorkConfig.Finish: 5 s less than the termination grace period of
 	// Kubernetes.
-	finish = 25 * time.Second
+	defaultFinishTimeout = 25 * time.Second
 )
 
 // WorkConfig configures a member of a consumer group.
@@ -96,7 +96,7 @@ func Work(ctx context.Context, cfg WorkConfig, do func(context.Context, Received
 // If do returns nil, the whole batch is acknowledged. An error from RetryAfter also applies to the whole batch. After
 // any other error, do is called again for each message separately, so that one bad message does not fail the others. A
 // failed call must therefore leave no partial results.
-func WorkBatches(ctx context.Context, cfg WorkConfig, most int, do func(context.Context, []Received) error) error {
+func WorkBatches(ctx context.Context, cfg WorkConfig, limit int, do func(context.Context, []Received) error) error {
 	condition, err := parseFilter(cfg.Filter)
 	if err != nil {
 		return err
@@ -110,18 +110,18 @@ func WorkBatches(ctx context.Context, cfg WorkConfig, most int, do func(context.
 		cfg.AtOnce = runtime.GOMAXPROCS(0)
 	}
 	cfg.Rediscover = cmp.Or(cfg.Rediscover, 10*time.Second)
-	cfg.Finish = cmp.Or(cfg.Finish, finish)
-	most = min(max(most, 1), group.MostAckPending)
-	cfg.Logger, cfg.Options = logging(cfg.Logger, cfg.Options)
-	cfg.Options = append(cfg.Options, nats.SyncQueueLen(most+64)) // one batch plus late replies; the default costs half a megabyte per member
-	working, stop := context.WithCancel(context.WithoutCancel(ctx))
+	cfg.Finish = cmp.Or(cfg.Finish, defaultFinishTimeout)
+	limit = min(max(limit, 1), group.MostAckPending)
+	cfg.Logger, cfg.Options = withLogger(cfg.Logger, cfg.Options)
+	cfg.Options = append(cfg.Options, nats.SyncQueueLen(limit+64)) // one batch plus late replies; the default costs half a megabyte per member
+	handlerCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	defer context.AfterFunc(ctx, func() {
-		if sleep.For(working, cfg.Finish) {
+		if sleep.For(handlerCtx, cfg.Finish) {
 			stop()
 		}
 	})()
-	w := &worker{cfg: cfg, filter: condition, do: do, most: most, working: working, start: time.Now(), deeds: map[spot]*deed{}}
+	w := &worker{cfg: cfg, filter: condition, do: do, limit: limit, handlerCtx: handlerCtx, start: time.Now(), tasks: map[messagePosition]*task{}}
 	defer w.members.Wait()
 	for {
 		nc, err := w.picker.connect(ctx, w.cfg.URL, w.connectionName(), w.cfg.Options)
@@ -131,11 +131,11 @@ func WorkBatches(ctx context.Context, cfg WorkConfig, most int, do func(context.
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if err := w.picker.fail(w.cfg.URL, err); err != nil && !w.began {
+		if err := w.picker.fail(w.cfg.URL, err); err != nil && !w.started {
 			return err
 		}
-		noteLoss(cfg.Logger, err, "group", cfg.Group)
-		sleep.For(ctx, sessionPause)
+		logReconnect(cfg.Logger, err, "group", cfg.Group)
+		sleep.For(ctx, reconnectDelay)
 	}
 }
 
@@ -155,37 +155,37 @@ func parseFilter(condition string) (*filter.Filter, error) {
 type worker struct {
 	cfg      WorkConfig
 	do       func(context.Context, []Received) error
-	most     int            // maximum batch size
+	limit    int            // maximum batch size
 	filter   *filter.Filter // nil matches all messages
 	keyRules keyRules
 	// handlerCtx is the context of do. It survives lost connections, and outlives Work's context by cfg.Finish.
-	working context.Context
-	start   time.Time
-	began   bool // a region with the group was reached
-	at      Broker
-	picker  addressPicker
-	members sync.WaitGroup
+	handlerCtx context.Context
+	start      time.Time
+	started    bool // a region with the group was reached
+	at         Broker
+	picker     addressPicker
+	members    sync.WaitGroup
 
 	mu sync.Mutex
 	// tasks holds the messages that are being processed, and processed messages whose acknowledgement was never
 	// confirmed. They may be redelivered on another connection.
-	deeds map[spot]*deed
+	tasks map[messagePosition]*task
 }
 
 // task is the processing of one message.
-type deed struct {
-	over chan struct{} // closed once err is set
+type task struct {
+	done chan struct{} // closed once err is set
 	err  error
 }
 
 // messagePosition identifies a message.
-type spot struct {
+type messagePosition struct {
 	stream string
 	offset geo.Offset
 }
 
 // workSession is a worker's use of one connection. Like session, it never reconnects.
-type shift struct {
+type workSession struct {
 	*worker
 	js     jetstream.JetStream
 	joined map[string]bool // streams
@@ -206,11 +206,11 @@ func (w *worker) session(ctx context.Context, nc *nats.Conn) (next *nats.Conn, e
 		nc.Close()
 		return nil, err
 	}
-	if w.began {
+	if w.started {
 		w.cfg.Logger.Info("processing resumed", "group", w.cfg.Group, "address", addressOf(nc))
 	}
 	w.at = w.cfg.Hooks.move(w.at, brokerOf(nc))
-	s := &shift{worker: w, js: js, joined: map[string]bool{}}
+	s := &workSession{worker: w, js: js, joined: map[string]bool{}}
 	inner, cancel := context.WithCancel(ctx)
 	target, err := s.serve(inner)
 	if target != nil {
@@ -228,7 +228,7 @@ func (w *worker) session(ctx context.Context, nc *nats.Conn) (next *nats.Conn, e
 }
 
 // serve starts members for the group's CommitLogs as they appear. It returns either a failback target or an error.
-func (s *shift) serve(ctx context.Context) (*failbackTarget, error) {
+func (s *workSession) serve(ctx context.Context) (*failbackTarget, error) {
 	if s.cfg.Create != nil {
 		name, err := createGroup(ctx, s.js, s.cfg.Group, s.cfg.Create)
 		if err != nil {
@@ -244,10 +244,10 @@ func (s *shift) serve(ctx context.Context) (*failbackTarget, error) {
 		if err := s.join(ctx); err != nil && (len(s.joined) == 0 || nc.IsClosed()) {
 			return nil, err
 		}
-		if !s.began && time.Since(s.start) < groupPatience && sleep.For(ctx, sessionPause) {
+		if !s.started && time.Since(s.start) < groupDiscoveryTimeout && sleep.For(ctx, reconnectDelay) {
 			continue
 		}
-		if !s.began {
+		if !s.started {
 			if err := s.joinOrFail(ctx); err != nil {
 				return nil, err
 			}
@@ -262,16 +262,16 @@ func (s *shift) serve(ctx context.Context) (*failbackTarget, error) {
 		case <-time.After(s.cfg.Rediscover):
 		}
 	}
-	return nil, lostFrom(nc)
+	return nil, connectionLostError(nc)
 }
 
 // joinOrFail is the last attempt to find the group. It fails with ErrNoGroup only if it could search every log.
-func (s *shift) joinOrFail(ctx context.Context) error {
+func (s *workSession) joinOrFail(ctx context.Context) error {
 	logs, err := listLogNames(ctx, s.js) // first, or a log that is created meanwhile would seem unavailable
 	if err != nil {
 		return err
 	}
-	if err := s.join(ctx); err != nil || s.began {
+	if err := s.join(ctx); err != nil || s.started {
 		return err
 	}
 	for _, log := range logs {
@@ -283,7 +283,7 @@ func (s *shift) joinOrFail(ctx context.Context) error {
 }
 
 // join starts members for the group's CommitLogs that have none yet.
-func (s *shift) join(ctx context.Context) error {
+func (s *workSession) join(ctx context.Context) error {
 	all, err := listStreams(ctx, s.js)
 	s.keyRules.update(all)
 	s.listed = nil
@@ -304,9 +304,9 @@ func (s *shift) join(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("look for the group %s at %s: %w", s.cfg.Group, id, denied(s.js.Conn(), "$JS.API", err))
 		}
-		s.joined[name], s.began = true, true
+		s.joined[name], s.started = true, true
 		for range s.cfg.AtOnce {
-			m := &member{shift: s, consumer: consumer.CachedInfo().Config}
+			m := &member{workSession: s, consumer: consumer.CachedInfo().Config}
 			m.from = source{stream: name, log: id.Log, keys: &s.keyRules, origin: id.Origin, replica: form.IsReplica(&info.Config), form: form.Of(s.js, info)}
 			s.active.Go(func() { m.run(ctx) })
 		}

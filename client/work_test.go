@@ -18,7 +18,7 @@ import (
 	"geomq/geo/entry"
 )
 
-func (r *region) hires(group, stream string) {
+func (r *region) createGroupConsumer(group, stream string) {
 	r.t.Helper()
 	cfg := jetstream.ConsumerConfig{Durable: group, AckPolicy: jetstream.AckExplicitPolicy, AckWait: 3 * time.Second}
 	if _, err := r.js.CreateConsumer(r.t.Context(), stream, cfg); err != nil {
@@ -28,12 +28,12 @@ func (r *region) hires(group, stream string) {
 
 // This includes a log that appears later and a message whose acknowledgement was lost with the broker. Failed messages
 // are redelivered.
-func TestAMemberDoesEachEntryOnce(t *testing.T) {
+func TestMemberProcessesEachMessageOnce(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
 	r := b.region()
 	r.origin("ORDERS@us-east", "orders.>")
-	r.hires("BILLING", "ORDERS@us-east")
+	r.createGroupConsumer("BILLING", "ORDERS@us-east")
 	for i := range 5 {
 		r.publish("orders.created", fmt.Sprint("order ", i))
 	}
@@ -68,7 +68,7 @@ func TestAMemberDoesEachEntryOnce(t *testing.T) {
 	b.start()
 	c := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "eu-west"}
 	r.replica(c)
-	r.hires("BILLING", c.Stream())
+	r.createGroupConsumer("BILLING", c.Stream())
 	r.apply(c, entry.Entry{Offset: 1, Subject: []byte("orders.created"), Body: []byte("from afar"), Time: time.Now().UnixNano()})
 	until(t, "everything acknowledged", func() bool {
 		for _, stream := range []string{"ORDERS@us-east", c.Stream()} {
@@ -90,12 +90,12 @@ func TestAMemberDoesEachEntryOnce(t *testing.T) {
 	}
 }
 
-func TestAMemberKeepsWhatItWorksOn(t *testing.T) {
+func TestLongHandlerSendsProgressAcks(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
 	r := b.region()
 	r.origin("ORDERS@us-east", "orders.>")
-	r.hires("BILLING", "ORDERS@us-east")
+	r.createGroupConsumer("BILLING", "ORDERS@us-east")
 	r.publish("orders.created", "a long one")
 	words := make(chan string, 100)
 	if _, err := r.nc.Subscribe("$JS.ACK.>", func(m *nats.Msg) { words <- string(m.Data) }); err != nil {
@@ -128,7 +128,7 @@ func TestAMemberKeepsWhatItWorksOn(t *testing.T) {
 	}
 }
 
-func TestAMemberOfNoGroup(t *testing.T) {
+func TestWorkWithAnUnknownGroup(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
 	b.region().origin("ORDERS@us-east", "orders.>")
@@ -138,12 +138,12 @@ func TestAMemberOfNoGroup(t *testing.T) {
 }
 
 // The other messages of the batch are acknowledged immediately, and only the bad one is redelivered.
-func TestABadEntryTakesNoBatchWithIt(t *testing.T) {
+func TestBadMessageDoesNotFailItsBatch(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
 	r := b.region()
 	r.origin("ORDERS@us-east", "orders.>")
-	r.hires("BILLING", "ORDERS@us-east")
+	r.createGroupConsumer("BILLING", "ORDERS@us-east")
 	for i := range 7 {
 		r.publish("orders.created", fmt.Sprint(i+1))
 	}
@@ -172,7 +172,7 @@ func TestABadEntryTakesNoBatchWithIt(t *testing.T) {
 }
 
 // Batches run on all processors by default. RetryAfter's delay applies even if the group's backoff is an hour.
-func TestBatchesAtOnceAndPutOff(t *testing.T) {
+func TestBatchConcurrencyAndRetryAfter(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
 	r := b.region()
@@ -189,14 +189,14 @@ func TestBatchesAtOnceAndPutOff(t *testing.T) {
 	var together sync.WaitGroup
 	together.Add(processors)
 	var done atomic.Int64
-	var putOff sync.Map
+	var retriedAt sync.Map
 	ctx, cancel := context.WithTimeout(t.Context(), deadline)
 	defer cancel()
 	met := make(chan struct{})
 	go func() { together.Wait(); close(met) }()
 	_ = WorkBatches(ctx, WorkConfig{URL: b.url(), Group: "BILLING"}, 1, func(_ context.Context, one []Received) error {
 		e := one[0]
-		if last, again := putOff.Load(e.Offset); again && time.Since(last.(time.Time)) < delay {
+		if last, again := retriedAt.Load(e.Offset); again && time.Since(last.(time.Time)) < delay {
 			t.Errorf("delivery %d came after %s", e.Deliveries, time.Since(last.(time.Time)))
 		}
 		switch e.Deliveries {
@@ -212,7 +212,7 @@ func TestBatchesAtOnceAndPutOff(t *testing.T) {
 			}
 			return nil
 		}
-		putOff.Store(e.Offset, time.Now())
+		retriedAt.Store(e.Offset, time.Now())
 		return fmt.Errorf("bill: %w", RetryAfter(delay, nil))
 	})
 	if int(done.Load()) != processors {
@@ -222,7 +222,7 @@ func TestBatchesAtOnceAndPutOff(t *testing.T) {
 
 // Members restart repeatedly while messages are in flight. A message that a member fetched but never processed must not
 // wait for the ack wait, which would block an ordered group.
-func TestWhatIsOnItsWayIsHandedBack(t *testing.T) {
+func TestInFlightMessagesAreReleasedOnShutdown(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
 	r := b.region()
@@ -236,7 +236,7 @@ func TestWhatIsOnItsWayIsHandedBack(t *testing.T) {
 		r.publish("orders.created", "")
 	}
 	var done atomic.Int64
-	for life := 0; done.Load() < entries; life++ {
+	for run := 0; done.Load() < entries; run++ {
 		ctx, cancel := context.WithTimeout(t.Context(), deadline)
 		_ = Work(ctx, WorkConfig{URL: b.url(), Group: "BILLING", AtOnce: 8}, func(context.Context, Received) error {
 			if done.Add(1)%20 == 0 {
@@ -246,7 +246,7 @@ func TestWhatIsOnItsWayIsHandedBack(t *testing.T) {
 		})
 		if cancel(); errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			info, err := consumer.Info(t.Context())
-			t.Fatalf("after %d runs, %d messages are done and no more arrive: %+v, %v", life, done.Load(), info, err)
+			t.Fatalf("after %d runs, %d messages are done and no more arrive: %+v, %v", run, done.Load(), info, err)
 		}
 	}
 }

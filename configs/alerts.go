@@ -60,7 +60,7 @@ func (a *Alerts) validate(ps *Problems) {
 		}
 	}
 	if a.Format != "" {
-		checkWord(ps, "alerts.format", a.Format, AlertJSON, AlertDingTalk, AlertWeCom, AlertFeishu, AlertSlack)
+		checkEnum(ps, "alerts.format", a.Format, AlertJSON, AlertDingTalk, AlertWeCom, AlertFeishu, AlertSlack)
 	}
 	if a.Secret != "" && a.Written() != AlertDingTalk && a.Written() != AlertFeishu {
 		ps.add("alerts.secret", "applies only to DingTalk and Feishu; remove it, or set alerts.format: dingtalk or feishu")

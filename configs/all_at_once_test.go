@@ -28,7 +28,7 @@ logs:
   regions: *everywhere
 `
 
-func TestAllProblemsComeAtOnce(t *testing.T) {
+func TestAllProblemsAreReportedAtOnce(t *testing.T) {
 	// An alias without an anchor is a syntax error. With an anchor it is one problem among many.
 	file := strings.Replace(everythingWrong, "regions: [", "regions: &everywhere [", 1)
 	_, err := Parse([]byte(file))
@@ -88,7 +88,7 @@ func write(t *testing.T, config string, keyFile string) string {
 	return filepath.Join(dir, "node.yaml")
 }
 
-func TestKeyFileCountsFromTheConfigurationsFolder(t *testing.T) {
+func TestKeyFileIsRelativeToConfiguration(t *testing.T) {
 	path := write(t, good+"gossip: {key_file: gossip.key}\n", "# our key\n\n  MDEyMzQ1Njc4OWFiY2RlZg==  \n")
 	c, err := Load(path)
 	if err != nil {

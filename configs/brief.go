@@ -21,7 +21,7 @@ func (c *Config) MarshalBrief(comments map[string]string) ([]byte, error) {
 		return nil, err
 	}
 	own, base := *c, Defaults()
-	root := own.fields().beyond("", base.fields(), comments)
+	root := own.fields().diff("", base.fields(), comments)
 	for i, item := range root.Content {
 		if i > 0 && root.Content[i-1].Value == "logs" {
 			filled.briefLogs(item, comments)
@@ -38,13 +38,13 @@ func (c *Config) MarshalBrief(comments map[string]string) ([]byte, error) {
 }
 
 // diff encodes the fields that differ from base, a section of the same kind.
-func (s section) beyond(path string, base section, comments map[string]string) *yaml.Node {
+func (s section) diff(path string, base section, comments map[string]string) *yaml.Node {
 	n := &yaml.Node{Kind: yaml.MappingNode}
 	for i, f := range s {
 		at := join(path, f.key)
 		item := f.value.encode()
 		if below, ok := f.value.(section); ok {
-			item = below.beyond(at, base[i].value.(section), comments)
+			item = below.diff(at, base[i].value.(section), comments)
 		}
 		if item == nil || reflect.DeepEqual(item, base[i].value.encode()) || item.Kind == yaml.MappingNode && len(item.Content) == 0 {
 			continue
@@ -62,7 +62,7 @@ func (c *Config) briefLogs(list *yaml.Node, comments map[string]string) {
 		base := Log{Retention: Retention{MaxAge: c.Logs[i].Retention.MaxAge}} // the default dedupe window depends on it
 		c.fillLog(&base)
 		base.Retention = Retention{}
-		list.Content[i] = c.Logs[i].fields().beyond("logs[]", base.fields(), comments)
+		list.Content[i] = c.Logs[i].fields().diff("logs[]", base.fields(), comments)
 		comments = nil // comment only the first log
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"geomq/geo"
 )
 
-func TestBriefFilesMeanTheSame(t *testing.T) {
+func TestMarshalBriefRoundTrip(t *testing.T) {
 	t.Parallel()
 	for _, file := range exampleFiles(t) {
 		text, err := os.ReadFile(file)

@@ -14,7 +14,7 @@ import (
 // read is false.
 func (c *Config) CheckCertificate() (read bool, ps Problems) {
 	files := []string{c.TLS.Cert, c.TLS.Key, c.TLS.CA}
-	if !c.TLS.On() || !slices.ContainsFunc(files, isThere) {
+	if !c.TLS.On() || !slices.ContainsFunc(files, fileExists) {
 		return false, nil
 	}
 	id, err := certs.Load(certs.Files{Cert: c.TLS.Cert, Key: c.TLS.Key, CA: c.TLS.CA})
@@ -31,7 +31,7 @@ func (c *Config) CheckCertificate() (read bool, ps Problems) {
 	return true, ps
 }
 
-func isThere(file string) bool {
+func fileExists(file string) bool {
 	_, err := os.Stat(file)
 	return err == nil
 }

@@ -183,8 +183,8 @@ func (b *Broker) Elects() bool { return len(b.Nodes) > 0 }
 
 // Copies returns the default replication factor for mode sync.
 func (b *Broker) Copies() int {
-	if b.Brokers >= mostCopies {
-		return mostCopies
+	if b.Brokers >= maxCopies {
+		return maxCopies
 	}
 	return syncBrokers
 }

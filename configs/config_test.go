@@ -184,7 +184,7 @@ func TestValidateOfAnEmptyConfig(t *testing.T) {
 	}
 }
 
-func TestTheKeyStaysOutOfSight(t *testing.T) {
+func TestGossipKeyIsRedacted(t *testing.T) {
 	c := parsed(t, exposed)
 	asJSON, err := json.Marshal(c)
 	if err != nil {
@@ -243,7 +243,7 @@ func snake(name string) string {
 	return b.String()
 }
 
-func TestTheReferenceTellsTheRealDefaults(t *testing.T) {
+func TestReferenceShowsActualDefaults(t *testing.T) {
 	want := map[string]string{
 		"region": "required", "listen.nats": "127.0.0.1:4222", "insecure": "false", "broker.max_payload": "1MiB",
 		"broker.max_store": "0", "link.credit": "16MiB", "link.frame": "256KiB", "link.heartbeat": "1s", "logs[].flush": "async",
@@ -256,7 +256,7 @@ func TestTheReferenceTellsTheRealDefaults(t *testing.T) {
 }
 
 // The leaf address must be advertised, stable and on a writable broker.
-func TestLeafNodesFindANodeAgain(t *testing.T) {
+func TestLeafListenerValidation(t *testing.T) {
 	for text, says := range map[string]string{
 		"listen: {leaf: 127.0.0.1:7422}": "",
 		"listen: {leaf: 127.0.0.1:0}":    "a port that changes",

@@ -18,14 +18,14 @@ type decoder struct {
 	// expands enables references to the environment and to files; see expand.go. Files are relative to dir, and are not
 	// allowed if it is empty.
 	expands bool
-	folder  string
+	dir     string
 	files   []string // referenced files
 }
 
 // newExpander returns a decoder that expands references.
-func newExpander(folder string) *decoder {
+func newExpander(dir string) *decoder {
 	d := newDecoder()
-	d.expands, d.folder = true, folder
+	d.expands, d.dir = true, dir
 	return d
 }
 
@@ -59,7 +59,7 @@ func (d *decoder) report(path string, line int, format string, args ...any) {
 }
 
 // addProblems adds validation problems with their lines, except those caused by values that could not be decoded.
-func (d *decoder) judge(found Problems) {
+func (d *decoder) addProblems(found Problems) {
 	for _, p := range found {
 		if d.underFailure(p.Path) {
 			continue
@@ -147,17 +147,17 @@ func parentOf(path string) string { return path[:max(strings.LastIndexAny(path, 
 
 // suggest names the closest field, or lists all of them.
 func (s section) suggest(key *yaml.Node) string {
-	const farthest = 64 // longer keys are not typos
+	const maxKeyLength = 64 // longer keys are not typos
 	if key.Kind == yaml.ScalarNode && key.Value == "<<" {
 		return "merge keys are not supported, write the fields out"
 	}
-	best, least := "", farthest
-	if key.Kind == yaml.ScalarNode && len(key.Value) < farthest {
+	best, least := "", maxKeyLength
+	if key.Kind == yaml.ScalarNode && len(key.Value) < maxKeyLength {
 		word := strings.ReplaceAll(strings.ToLower(key.Value), "-", "_")
 		least = max(1, len(word)/3) + 1
 		for name, last := range s.names {
-			if far := distance(word, last); far < least {
-				best, least = name, far
+			if edits := distance(word, last); edits < least {
+				best, least = name, edits
 			}
 		}
 	}

@@ -13,7 +13,7 @@ const (
 	// syncBrokers is the smallest Raft group of mode sync.
 	syncBrokers = 3
 	// maxCopies is the largest one.
-	mostCopies = 5
+	maxCopies = 5
 )
 
 // Defaults returns a Config with all constant defaults. Set Region, Data, Logs and any other fields, then call

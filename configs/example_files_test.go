@@ -48,13 +48,13 @@ func TestEveryExampleLoads(t *testing.T) {
 
 // The three files in each directory describe one deployment. Their shared settings must match, and each must join an
 // address that another advertises.
-func TestExamplesOfThreePlacesFitTogether(t *testing.T) {
-	for _, folder := range []string{"three-regions", "two-sites-and-a-witness"} {
-		t.Run(folder, func(t *testing.T) { fitTogether(t, "examples/"+folder+"/*.yaml") })
+func TestThreeSiteExamplesAreConsistent(t *testing.T) {
+	for _, dir := range []string{"three-regions", "two-sites-and-a-witness"} {
+		t.Run(dir, func(t *testing.T) { checkConsistent(t, "examples/"+dir+"/*.yaml") })
 	}
 }
 
-func fitTogether(t *testing.T, pattern string) {
+func checkConsistent(t *testing.T, pattern string) {
 	files, _ := filepath.Glob(pattern)
 	var nodes []*Config
 	gossips := map[string]geo.Region{}

@@ -26,7 +26,7 @@ func (d *decoder) expanded(path string, n *yaml.Node, v value) *yaml.Node {
 	if !d.expands || n.Kind != yaml.ScalarNode || !strings.Contains(n.Value, "${") {
 		return n
 	}
-	if path == "data" && isThere(n.Value) { // a version without expansion created this directory, and the logs are in it
+	if path == "data" && fileExists(n.Value) { // a version without expansion created this directory, and the logs are in it
 		return n
 	}
 	var failed error
@@ -34,7 +34,7 @@ func (d *decoder) expanded(path string, n *yaml.Node, v value) *yaml.Node {
 		if strings.HasPrefix(r, "$$") {
 			return r[1:]
 		}
-		value, err := d.referred(r)
+		value, err := d.resolve(r)
 		failed = errors.Join(failed, err)
 		return value
 	})
@@ -51,7 +51,7 @@ func (d *decoder) expanded(path string, n *yaml.Node, v value) *yaml.Node {
 }
 
 // resolve returns the value of a reference. Errors never include the value.
-func (d *decoder) referred(reference string) (string, error) {
+func (d *decoder) resolve(reference string) (string, error) {
 	name, closed := strings.CutSuffix(strings.TrimPrefix(reference, "${"), "}")
 	file, isFile := strings.CutPrefix(name, "file:")
 	switch {
@@ -72,11 +72,11 @@ func (d *decoder) referred(reference string) (string, error) {
 
 // textOf returns the content of a small file without trailing newlines.
 func (d *decoder) textOf(file string) (string, error) {
-	if d.folder == "" {
+	if d.dir == "" {
 		return "", fmt.Errorf("names the file %s, which is allowed only in a configuration loaded from a file", quote(file))
 	}
 	if !filepath.IsAbs(file) {
-		file = filepath.Join(d.folder, file)
+		file = filepath.Join(d.dir, file)
 	}
 	d.files = append(d.files, file)
 	data, err := readFile(file, maxSecret+1)

@@ -8,16 +8,16 @@ import (
 	"testing"
 )
 
-func TestSecretsStandElsewhere(t *testing.T) {
+func TestReferencesAreExpanded(t *testing.T) {
 	const odd = `a: [b] # "c" 'd' ${HOME} \`
 	t.Setenv("GEOMQ_TEST_ODD", odd)
 	t.Setenv("GEOMQ_TEST_REGION", "us-east")
 	t.Setenv("GEOMQ_TEST_QUEUES", "4")
 	t.Setenv("GEOMQ_TEST_YES", "true")
-	folder := t.TempDir()
+	dir := t.TempDir()
 	write := func(name, text string) string {
 		t.Helper()
-		path := filepath.Join(folder, name)
+		path := filepath.Join(dir, name)
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -27,7 +27,7 @@ func TestSecretsStandElsewhere(t *testing.T) {
 	c, err := Load(write("geomq.yaml", `
 region: ${GEOMQ_TEST_REGION}
 node: "${GEOMQ_TEST_REGION}-7"
-data: `+folder+`/$${HOME}
+data: `+dir+`/$${HOME}
 insecure: "${GEOMQ_TEST_YES}"
 alerts:
   webhook: ${file:webhook}
@@ -39,7 +39,7 @@ logs:
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.Node != "us-east-7" || !c.Insecure || c.Logs[0].Queues != 4 || c.Data != folder+"/${HOME}" {
+	if c.Node != "us-east-7" || !c.Insecure || c.Logs[0].Queues != 4 || c.Data != dir+"/${HOME}" {
 		t.Errorf("%+v", c)
 	}
 	if c.Alerts.Webhook != "http://127.0.0.1:9/hook?a=1&b=2" || string(c.Alerts.Secret) != odd {
@@ -47,7 +47,7 @@ logs:
 	}
 	write("old.key", "# before May\nMDEyMzQ1Njc4OWFiY2RlZg==\n")
 	write("new.key", "ZmVkY2JhOTg3NjU0MzIxMA==\n")
-	keyed, err := Load(write("keyed.yaml", "region: us-east\ndata: "+folder+"\ngossip: {key_file: new.key, other_keys: [\"${file:old.key}\"]}\n"))
+	keyed, err := Load(write("keyed.yaml", "region: us-east\ndata: "+dir+"\ngossip: {key_file: new.key, other_keys: [\"${file:old.key}\"]}\n"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,18 +66,18 @@ logs:
 		t.Errorf("%+v, %v", g, err)
 	}
 	write("password", "secret\n")
-	if g, err = LoadGateway(filepath.Join(folder, "gateway.yaml")); err != nil || g.Backends[0].Server != "nats://probe:secret@127.0.0.1:4223" {
+	if g, err = LoadGateway(filepath.Join(dir, "gateway.yaml")); err != nil || g.Backends[0].Server != "nats://probe:secret@127.0.0.1:4223" {
 		t.Errorf("%+v, %v", g, err)
 	}
 }
 
 // Each is one problem that names the field and line and reveals no secret.
-func TestReferencesThatLeadNowhere(t *testing.T) {
+func TestInvalidReferencesAreReported(t *testing.T) {
 	t.Setenv("GEOMQ_TEST_EMPTY", "")
 	t.Setenv("GEOMQ_TEST_SECRET", "hunter2")
-	folder := t.TempDir()
+	dir := t.TempDir()
 	for name, text := range map[string]string{"empty": "\n", "utf16": utf16Text("\ufeffsecret"), "large": strings.Repeat("x", 5000)} {
-		if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -91,11 +91,11 @@ func TestReferencesThatLeadNowhere(t *testing.T) {
 		"${file:empty}":                           "which is empty",
 		"${file:utf16}":                           "not UTF-8 text",
 		"${file:large}":                           "larger than 4KiB",
-		"${file:" + folder + "}":                  "is a directory",
+		"${file:" + dir + "}":                     "is a directory",
 		"not-a-url-${GEOMQ_TEST_SECRET}":          "is not a URL",
 	} {
-		file := filepath.Join(folder, "geomq.yaml")
-		if err := os.WriteFile(file, []byte("region: us-east\ndata: "+folder+"\nalerts:\n  webhook: "+value+"\n"), 0o600); err != nil {
+		file := filepath.Join(dir, "geomq.yaml")
+		if err := os.WriteFile(file, []byte("region: us-east\ndata: "+dir+"\nalerts:\n  webhook: "+value+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		_, err := Load(file)

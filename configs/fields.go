@@ -147,7 +147,7 @@ func (l *Link) fields() section {
 		{"frame", sizeOf(&l.Frame), "", "Uncompressed size of a frame, 64KiB to 256KiB."},
 		{"compression", textOf(&l.Compression), "", "zstd, s2 or none. zstd uses a higher level when the network is the bottleneck."},
 		{"heartbeat", spanOf(&l.Heartbeat), "", "Heartbeat interval of an idle link, 100ms to 10s."},
-		{"via", detoursOf(&l.Via), "none", "REGION: host:port to dial for a region's links instead of its advertised addresses, such as a tunnel."},
+		{"via", addressOverridesOf(&l.Via), "none", "REGION: host:port to dial for a region's links instead of its advertised addresses, such as a tunnel."},
 	}
 }
 

@@ -171,8 +171,8 @@ func LoadGateway(path string) (*Gateway, error) {
 // error is Problems.
 func ParseGateway(data []byte) (*Gateway, error) { return parseGateway(data, "") }
 
-func parseGateway(data []byte, folder string) (*Gateway, error) {
-	g, d := GatewayDefaults(), newExpander(folder)
+func parseGateway(data []byte, dir string) (*Gateway, error) {
+	g, d := GatewayDefaults(), newExpander(dir)
 	if len(data) > maxFile {
 		d.report("", 0, "the file is larger than 1MiB")
 		return nil, d.problems
@@ -185,7 +185,7 @@ func parseGateway(data []byte, folder string) (*Gateway, error) {
 		g.fields().decode(d, "", root)
 	}
 	if !d.failed[""] {
-		d.judge(g.Validate())
+		d.addProblems(g.Validate())
 	}
 	if err := d.sorted().Err(); err != nil {
 		return nil, err

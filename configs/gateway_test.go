@@ -19,7 +19,7 @@ func TestTheGatewayExampleLoads(t *testing.T) {
 	}
 }
 
-func TestAWrongGatewayIsToldEverythingAtOnce(t *testing.T) {
+func TestAllGatewayProblemsAreReportedAtOnce(t *testing.T) {
 	_, err := ParseGateway([]byte(`
 listen: 0.0.0.0:4222
 admin: 127.0.0.1
@@ -69,7 +69,7 @@ backends:
 }
 
 // A gateway with a client certificate must not lend it to unauthenticated clients.
-func TestAGatewayLetsNobodyInByItsOwnCertificate(t *testing.T) {
+func TestGatewayBackendCertRequiresClientCA(t *testing.T) {
 	const anybody = "listen: '0.0.0.0:4222'\nbackends: [{region: us-east, server: 'nats://a:4222'}]\n" +
 		"tls: {cert: c, key: k, backend_ca: a, backend_cert: c, backend_key: k"
 	if _, err := ParseGateway([]byte(anybody + "}\n")); err == nil || !strings.Contains(err.Error(), "tls.client_ca") {

@@ -42,7 +42,7 @@ func Load(path string) (*Config, error) {
 		}
 		c.Gossip.Key, c.Gossip.KeyFile = key, ""
 	}
-	c.judgeTyping(d)
+	c.checkTypos(d)
 	if err := d.sorted().Err(); err != nil {
 		return nil, fmt.Errorf("%s is not a valid configuration:\n%w", path, err)
 	}
@@ -61,8 +61,8 @@ func Parse(data []byte) (*Config, error) {
 
 // Outline is like Parse for another machine's configuration, stored in dir. It ignores errors about secrets, which may
 // exist only on that machine, so the result cannot start a node.
-func Outline(data []byte, folder string) (*Config, error) {
-	c, d := decode(data, folder)
+func Outline(data []byte, dir string) (*Config, error) {
+	c, d := decode(data, dir)
 	problems := slices.DeleteFunc(d.sorted(), func(p Problem) bool {
 		field, _, _ := strings.Cut(p.Path, "[")
 		return slices.Contains([]string{"gossip.key", "gossip.other_keys", "alerts.webhook", "alerts.secret"}, field)
@@ -74,8 +74,8 @@ func Outline(data []byte, folder string) (*Config, error) {
 }
 
 // decode implements Parse and leaves the problems in the decoder.
-func decode(data []byte, folder string) (*Config, *decoder) {
-	c, d := Defaults(), newExpander(folder)
+func decode(data []byte, dir string) (*Config, *decoder) {
+	c, d := Defaults(), newExpander(dir)
 	if len(data) > maxFile {
 		d.report("", 0, "the file is larger than 1MiB")
 		return &c, d
@@ -93,7 +93,7 @@ func decode(data []byte, folder string) (*Config, *decoder) {
 	}
 	c.FillDefaults()
 	if !d.failed[""] {
-		d.judge(c.Validate())
+		d.addProblems(c.Validate())
 	}
 	return &c, d
 }
@@ -130,7 +130,7 @@ func (d *decoder) syntax(data []byte, err error) {
 			line, text = n, reason
 		}
 	}
-	if at, slip := slip(data, line); slip != "" {
+	if at, slip := findTypo(data, line); slip != "" {
 		d.report("", at, "the file is not valid YAML (%s): this line %s", text, slip)
 		return
 	}

@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestBytesReadBackWhatTheyWrite(t *testing.T) {
+func TestBytesRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		unit := rapid.SampledFrom(byteUnits).Draw(t, "unit").bytes
 		most := int64(math.MaxInt64 / unit)
@@ -30,7 +30,7 @@ func checkBytes(t interface{ Errorf(string, ...any) }, b Bytes) {
 	}
 }
 
-func TestDurationsReadBackWhatTheyWrite(t *testing.T) {
+func TestDurationRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		unit := rapid.SampledFrom([]time.Duration{1, time.Microsecond, time.Millisecond, time.Second, time.Minute, time.Hour, day, week}).Draw(t, "unit")
 		most := int64(math.MaxInt64 / unit)
@@ -47,7 +47,7 @@ func checkDuration(t interface{ Errorf(string, ...any) }, d Duration) {
 	}
 }
 
-func TestUnitsMeanWhatTheySay(t *testing.T) {
+func TestUnits(t *testing.T) {
 	for text, want := range map[string]Bytes{
 		"0": 0, "1500": 1500, "17B": 17, "1KiB": 1024, "1kB": 1000, "2KB": 2000, "3MiB": 3 << 20, "3MB": 3e6,
 		"4GiB": 4 << 30, "10GB": 10e9, "5TiB": 5 << 40, "5TB": 5e12, "16 MiB": 16 << 20, "16\u00a0MiB": 16 << 20, "-1KiB": -1024,

@@ -258,7 +258,7 @@ func numbered(format string, n int) string {
 	return b.String()
 }
 
-func TestEachMistakeIsRefusedWithItsPath(t *testing.T) {
+func TestEachErrorIsReportedWithItsPath(t *testing.T) {
 	for _, r := range refusals {
 		t.Run(r.name, func(t *testing.T) {
 			c, err := Parse([]byte(r.file))

@@ -10,7 +10,7 @@ import (
 )
 
 // Logs in all regions extend to new ones, explicit lists do not, and removed regions disappear.
-func TestOtherRegionsThanTheFileNames(t *testing.T) {
+func TestWithRegions(t *testing.T) {
 	c := configs.Defaults()
 	c.Region, c.Regions, c.Data = "us-east", []geo.Region{"us-east", "eu-west", "ap-south"}, "data"
 	c.Gateway.Prefer = []geo.Region{"ap-south", "eu-west"}

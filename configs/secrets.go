@@ -13,8 +13,8 @@ func Secrets(path string) (files []string) {
 	if err != nil {
 		return nil
 	}
-	folder := filepath.Dir(path)
-	c, d := decode(data, folder)
+	dir := filepath.Dir(path)
+	c, d := decode(data, dir)
 	for _, secret := range []string{string(c.Gossip.Key), string(c.Alerts.Secret), string(c.Alerts.Webhook)} {
 		if secret != "" && bytes.Contains(data, []byte(secret)) && !slices.Contains(files, path) {
 			files = append(files, path)
@@ -23,7 +23,7 @@ func Secrets(path string) (files []string) {
 	named := d.files // already resolved
 	for _, file := range []string{c.Gossip.KeyFile, c.TLS.Key, c.UsersFile} {
 		if file != "" && !filepath.IsAbs(file) {
-			file = filepath.Join(folder, file)
+			file = filepath.Join(dir, file)
 		}
 		named = append(named, file)
 	}

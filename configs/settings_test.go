@@ -9,7 +9,7 @@ import (
 )
 
 // A renamed field would otherwise no longer be compared.
-func TestNodesAgreeOnFieldsThatThereAre(t *testing.T) {
+func TestAgreedFieldsExist(t *testing.T) {
 	known := map[string]bool{}
 	for _, f := range Reference() {
 		known[f.Path] = true
@@ -22,7 +22,7 @@ func TestNodesAgreeOnFieldsThatThereAre(t *testing.T) {
 }
 
 // Agreed omits per-node settings and secrets, and normalizes equivalent values.
-func TestWhatNodesAgreeOn(t *testing.T) {
+func TestAgreedSettings(t *testing.T) {
 	logs := "logs:\n- {name: ORDERS, topics: [b.>, a.>], retention: {max_age: 24h}}\n- {name: B, topics: [c], regions: [us-east]}\n"
 	c := parsed(t, "region: us-east\ndata: d\nregions: [us-east, eu-west]\ngossip: {key: MDEyMzQ1Njc4OWFiY2RlZg==}\n"+logs)
 	got := map[string]Setting{}

@@ -7,14 +7,14 @@ import (
 )
 
 // maxQuoteLength limits the input that a message repeats.
-const longestQuote = 60
+const maxQuoteLength = 60
 
 // clip truncates text to maxQuoteLength.
 func clip(text string) string {
-	if len(text) <= longestQuote {
+	if len(text) <= maxQuoteLength {
 		return text
 	}
-	end := longestQuote
+	end := maxQuoteLength
 	for end > 0 && !utf8.RuneStart(text[end]) {
 		end--
 	}

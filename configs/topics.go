@@ -21,7 +21,7 @@ func validateTopics(ps *Problems, logs []Log) {
 		ps.add("logs", "have %d topics, the limit is %d", count, maxTopics)
 		return
 	}
-	var seen []place
+	var seen []topicRef
 	tree := newTopicTree()
 	for i := range logs {
 		at := index("logs", i) + ".topics"
@@ -29,7 +29,7 @@ func validateTopics(ps *Problems, logs []Log) {
 			ps.add(at, "is required; name the subjects that the log stores, e.g. [orders.>]")
 		}
 		for j, topic := range logs[i].Topics {
-			here := place{log: i, topic: topic, path: index(at, j)}
+			here := topicRef{log: i, topic: topic, path: index(at, j)}
 			if bad := badName(string(topic), geo.ParseTopic); bad != "" {
 				ps.add(here.path, "%s", bad)
 				continue
@@ -43,13 +43,13 @@ func validateTopics(ps *Problems, logs []Log) {
 }
 
 // topicRef locates a topic in the configuration.
-type place struct {
+type topicRef struct {
 	log   int
 	topic geo.Topic
 	path  string
 }
 
-func (p place) overlap(first place, logs []Log) string {
+func (p topicRef) overlap(first topicRef, logs []Log) string {
 	if p.log == first.log {
 		return fmt.Sprintf("%s overlaps %s of the same log; keep the wider one", quote(string(p.topic)), quote(string(first.topic)))
 	}

@@ -28,7 +28,7 @@ const (
 // team is a users.Team with a size that has a unit.
 type team struct {
 	users.Team
-	most Bytes
+	maxBytes Bytes
 }
 
 func (f *usersFile) fields() section {
@@ -58,7 +58,7 @@ func teamFields(t *team) section {
 		{"read", textsOf(&t.Read), "none", "Logs that it may read."},
 		{"groups", textsOf(&t.Groups), "none", "The team's consumer groups on these logs."},
 		{"create_groups", optionalFlagOf(&t.CreateGroups), "false", "Whether the team's applications may create, update and delete the groups listed in groups, as durable consumers on the log's name."},
-		{"max_bytes", sizeOf(&t.most), unlimited, "Limit on the size of its own streams in a region."},
+		{"max_bytes", sizeOf(&t.maxBytes), unlimited, "Limit on the size of its own streams in a region."},
 	}
 }
 
@@ -108,7 +108,7 @@ func ParseUsers(data []byte) (*users.Directory, error) {
 	f.fields().decode(d, "", root)
 	directory, found := f.directory()
 	if !d.failed[""] {
-		d.judge(found)
+		d.addProblems(found)
 	}
 	if err := d.sorted().Err(); err != nil {
 		return nil, err
@@ -118,13 +118,13 @@ func ParseUsers(data []byte) (*users.Directory, error) {
 
 func (f *usersFile) directory() (*users.Directory, Problems) {
 	var ps Problems
-	checkWord(&ps, "unlisted", f.unlisted, unlistedAllow, unlistedRefuse)
+	checkEnum(&ps, "unlisted", f.unlisted, unlistedAllow, unlistedRefuse)
 	teams := make([]users.Team, len(f.teams))
 	for i, t := range f.teams {
 		teams[i] = t.Team
-		teams[i].MaxBytes = uint64(max(t.most, 0))
-		if t.most < 0 {
-			ps.add(index("teams", i)+".max_bytes", "%v is negative; leave the field out for no limit", t.most)
+		teams[i].MaxBytes = uint64(max(t.maxBytes, 0))
+		if t.maxBytes < 0 {
+			ps.add(index("teams", i)+".max_bytes", "%v is negative; leave the field out for no limit", t.maxBytes)
 		}
 	}
 	directory, err := users.New(f.users, teams, f.unlisted == unlistedRefuse)

@@ -51,7 +51,7 @@ func TestUsersAreRead(t *testing.T) {
 }
 
 // All errors are reported at once, with their lines.
-func TestWrongUsers(t *testing.T) {
+func TestInvalidUsersFile(t *testing.T) {
 	_, err := ParseUsers([]byte(`unlisted: never
 users:
   - {name: billing, password: secret}
@@ -112,7 +112,7 @@ func TestUsersAreChanged(t *testing.T) {
 	}
 }
 
-func TestUsersBegin(t *testing.T) {
+func TestChangeUsersCreatesFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "users.yaml")
 	list := []users.User{{Name: "ann", Certificate: "CN=ann,O=Shop"}}
 	if err := ChangeUsers(path, func(d *users.Directory) (*users.Directory, error) { return users.New(list, nil, false) }); err != nil {

@@ -21,7 +21,7 @@ func ChangeUsers(path string, change func(*users.Directory) (*users.Directory, e
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real // do not replace the symlink
 	}
-	release, err := lockFolder(filepath.Dir(path))
+	release, err := lockDir(filepath.Dir(path))
 	if err != nil {
 		return fmt.Errorf("change the users: %w", err)
 	}
@@ -48,14 +48,14 @@ func ChangeUsers(path string, change func(*users.Directory) (*users.Directory, e
 }
 
 // lockDir takes an exclusive lock on a directory.
-func lockFolder(folder string) (release func(), err error) {
-	dir, err := os.Open(folder)
+func lockDir(path string) (release func(), err error) {
+	dir, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX); err != nil {
 		dir.Close()
-		return nil, fmt.Errorf("lock %s: %w", folder, err)
+		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
 	return func() { dir.Close() }, nil
 }
@@ -114,7 +114,7 @@ func fileOf(d *users.Directory) *usersFile {
 		f.unlisted = unlistedRefuse
 	}
 	for _, t := range d.Teams() {
-		f.teams = append(f.teams, team{Team: t, most: Bytes(t.MaxBytes)})
+		f.teams = append(f.teams, team{Team: t, maxBytes: Bytes(t.MaxBytes)})
 	}
 	return f
 }
@@ -133,7 +133,7 @@ func merged(old, next *yaml.Node) *yaml.Node {
 		old.Content = mergedFields(old.Content, next.Content)
 	case old.Kind == yaml.SequenceNode:
 		for i, item := range next.Content {
-			if was := namesake(old.Content, item); was != nil {
+			if was := findMatching(old.Content, item); was != nil {
 				next.Content[i] = merged(was, item)
 			}
 		}
@@ -170,7 +170,7 @@ func valueOf(fields []*yaml.Node, key string) *yaml.Node {
 }
 
 // findMatching returns the item in old with the same scalar value or name as item.
-func namesake(old []*yaml.Node, item *yaml.Node) *yaml.Node {
+func findMatching(old []*yaml.Node, item *yaml.Node) *yaml.Node {
 	for _, was := range old {
 		if was.Kind != item.Kind {
 			continue

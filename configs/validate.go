@@ -23,7 +23,7 @@ const (
 	maxKeyHeader = 64
 	// maxNameLength limits names and topics before their parsers repeat them in a message. Topics need a limit anyway:
 	// NATS rejects control lines over 4 KiB, and replicas add a prefix to the subject.
-	longestName = 255
+	maxNameLength = 255
 
 	minPayload, maxPayload     = 64 * kib, LargestPayload
 	minCredit, maxCredit       = mib, gib
@@ -153,12 +153,12 @@ func (l *Link) validate(ps *Problems) {
 		ps.add("link.frame", "%v is more than half of link.credit (%v); a link needs two frames in flight", l.Frame, l.Credit)
 	}
 	checkRange(ps, "link.heartbeat", Duration(l.Heartbeat), Duration(minHeartbeat), Duration(maxHeartbeat))
-	checkWord(ps, "link.compression", l.Compression, CompressionZstd, CompressionS2, CompressionNone)
+	checkEnum(ps, "link.compression", l.Compression, CompressionZstd, CompressionS2, CompressionNone)
 }
 
 // badName returns why parse rejects text, or "".
 func badName[T any](text string, parse func(string) (T, error)) string {
-	if len(text) > longestName {
+	if len(text) > maxNameLength {
 		return fmt.Sprintf("%s has %d characters, which is too long", quote(text), len(text))
 	}
 	if _, err := parse(text); err != nil {
@@ -173,7 +173,7 @@ func checkRange[T int | Bytes | Duration](ps *Problems, path string, v, least, m
 	}
 }
 
-func checkWord[T ~string](ps *Problems, path string, word T, known ...T) {
+func checkEnum[T ~string](ps *Problems, path string, word T, known ...T) {
 	if !slices.Contains(known, word) {
 		ps.add(path, "%s is unknown; valid values are %s", quote(string(word)), list(known))
 	}

@@ -15,16 +15,16 @@ const (
 )
 
 func (f *Failover) validate(ps *Problems) {
-	checkWord(ps, "failover.takeover", f.Takeover, TakeoverAuto, TakeoverManual)
-	checkWord(ps, "failover.on_silence", f.OnSilence, SilenceWait, SilenceTakeover)
-	checkWord(ps, "failover.failback", f.Failback, FailbackAuto, FailbackManual)
+	checkEnum(ps, "failover.takeover", f.Takeover, TakeoverAuto, TakeoverManual)
+	checkEnum(ps, "failover.on_silence", f.OnSilence, SilenceWait, SilenceTakeover)
+	checkEnum(ps, "failover.failback", f.Failback, FailbackAuto, FailbackManual)
 	checkRange(ps, "failover.down_after", Duration(f.DownAfter), Duration(minDownAfter), Duration(maxDownAfter))
 	checkRange(ps, "failover.home_after", Duration(f.HomeAfter), Duration(minHomeAfter), Duration(maxHomeAfter))
 }
 
 // validateWitnesses checks the witnesses, and that the node is one of them if and only if it has that role.
 func (c *Config) validateWitnesses(ps *Problems) {
-	checkWord(ps, "role", c.Role, RoleRegion, RoleWitness)
+	checkEnum(ps, "role", c.Role, RoleRegion, RoleWitness)
 	if len(c.Witnesses) > maxWitnesses {
 		ps.add("witnesses", "names %d witnesses, the limit is %d", len(c.Witnesses), maxWitnesses)
 		return

@@ -23,7 +23,7 @@ func (g *Gateway) Validate() Problems {
 	var ps Problems
 	g.validateListeners(&ps)
 	g.validateRegions(&ps)
-	checkWord(&ps, "failback", g.Failback, FailbackAuto, FailbackManual)
+	checkEnum(&ps, "failback", g.Failback, FailbackAuto, FailbackManual)
 	checkRange(&ps, "home_after", Duration(g.HomeAfter), Duration(minHome), Duration(maxHome))
 	checkRange(&ps, "dead_after", Duration(g.DeadAfter), Duration(minDeadAfter), Duration(maxDeadAfter))
 	checkRange(&ps, "probe", Duration(g.Probe), Duration(minProbe), max(Duration(g.DeadAfter/2), Duration(minProbe)))
@@ -95,7 +95,7 @@ func (c *Config) validateGateway(ps *Problems) {
 			ps.add(index("gateway.prefer", i), "%s is not in regions; name one of those", quote(string(r)))
 		}
 	}
-	checkWord(ps, "gateway.failback", c.Gateway.Failback, FailbackAuto, FailbackManual)
+	checkEnum(ps, "gateway.failback", c.Gateway.Failback, FailbackAuto, FailbackManual)
 	checkRange(ps, "gateway.home_after", Duration(c.Gateway.HomeAfter), Duration(minHome), Duration(maxHome))
 }
 
@@ -145,7 +145,7 @@ func (g *Gateway) validateBackends(ps *Problems) {
 			ps.add(at, "%v", err)
 			continue
 		}
-		if g.leadsHere(made.NATS) {
+		if g.isOwnAddress(made.NATS) {
 			ps.add(at+".server", "%s is where the gateway itself listens; name a NATS server", quote(made.NATS)) // Server may hold a password
 			continue
 		}
@@ -158,7 +158,7 @@ func (g *Gateway) validateBackends(ps *Problems) {
 }
 
 // isOwnAddress reports whether server is the gateway's own listener.
-func (g *Gateway) leadsHere(server string) bool {
+func (g *Gateway) isOwnAddress(server string) bool {
 	own, err := parseAddress(g.Listen)
 	if err != nil {
 		return false

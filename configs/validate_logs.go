@@ -19,7 +19,7 @@ func (c *Config) validateLogs(ps *Problems) {
 		c.validateLogRegions(ps, at, l)
 		c.validateMode(ps, at, l)
 		c.validateCopies(ps, at+".copies", l)
-		checkWord(ps, at+".flush", l.Flush, FlushAsync, FlushSync)
+		checkEnum(ps, at+".flush", l.Flush, FlushAsync, FlushSync)
 		l.validateTimes(ps, at)
 		l.validateLimits(ps, at)
 		l.validateUnreplicated(ps, at+".max_unreplicated")
@@ -90,7 +90,7 @@ func (c *Config) validateMode(ps *Problems, at string, l *Log) {
 			ps.add(at, "sync needs a majority of %d brokers or more in the region, but broker.brokers is 1; use single, or add brokers", syncBrokers)
 		}
 	default:
-		checkWord(ps, at, l.Mode, ModeSingle, ModeMultiMaster, ModeAsync, ModeSync)
+		checkEnum(ps, at, l.Mode, ModeSingle, ModeMultiMaster, ModeAsync, ModeSync)
 	}
 	if l.Mode != ModeAsync && len(c.Broker.Nodes) > 0 && here {
 		ps.add(at, "%s cannot be combined with broker.nodes, where one node is master of all the region's logs; use async", l.Mode)
@@ -101,8 +101,8 @@ func (c *Config) validateMode(ps *Problems, at string, l *Log) {
 // of logs.
 func (c *Config) validateCopies(ps *Problems, at string, l *Log) {
 	switch {
-	case l.Copies != 0 && l.Copies != syncBrokers && l.Copies != mostCopies:
-		ps.add(at, "%d is not possible: %d survive the loss of one broker, %d of two", l.Copies, syncBrokers, mostCopies)
+	case l.Copies != 0 && l.Copies != syncBrokers && l.Copies != maxCopies:
+		ps.add(at, "%d is not possible: %d survive the loss of one broker, %d of two", l.Copies, syncBrokers, maxCopies)
 	case l.Mode == ModeSync && l.Copies > c.Broker.Brokers && c.Broker.Brokers > 1:
 		ps.add(at, "is %d, but the region has %d brokers; add some, or use %d", l.Copies, c.Broker.Brokers, syncBrokers)
 	}
@@ -138,7 +138,7 @@ func (l *Log) validateUnreplicated(ps *Problems, at string) {
 	if others := len(l.Regions) - 1; m.Entries > 0 && (m.Regions < 1 || m.Regions > others) {
 		ps.add(at+".regions", "%d is not possible: the log is in %d regions besides each origin", m.Regions, others)
 	}
-	checkWord(ps, at+".action", m.Action, ActionWarn, ActionSlow, ActionRefuse)
+	checkEnum(ps, at+".action", m.Action, ActionWarn, ActionSlow, ActionRefuse)
 }
 
 func (l *Log) validateQueues(ps *Problems, at string) {

@@ -41,7 +41,7 @@ func (c *Config) validateNodes(ps *Problems) {
 		ps.add("logs", "names %d logs, the limit is %d in a region with broker.nodes", n, maxAsyncLogs)
 	}
 	for i, name := range b.Nodes {
-		c.validateParty(ps, index("broker.nodes", i), name)
+		c.validateNodeName(ps, index("broker.nodes", i), name)
 		if slices.Index(b.Nodes, name) < i {
 			ps.add(index("broker.nodes", i), "%s is a duplicate; keep one", quote(name))
 		}
@@ -49,14 +49,14 @@ func (c *Config) validateNodes(ps *Problems) {
 	if b.Witness == "" {
 		return
 	}
-	c.validateParty(ps, "broker.witness", b.Witness)
+	c.validateNodeName(ps, "broker.witness", b.Witness)
 	if slices.Contains(b.Nodes, b.Witness) {
 		ps.add("broker.witness", "%s is one of broker.nodes, which vote anyway; name a node outside of the region", quote(b.Witness))
 	}
 }
 
 // validateNodeName checks the name of a node that others address by name.
-func (c *Config) validateParty(ps *Problems, at, name string) {
+func (c *Config) validateNodeName(ps *Problems, at, name string) {
 	if bad := badName(name, geo.ParseRegion); bad != "" {
 		ps.add(at, "%s", strings.Replace(bad, geo.ErrRegion.Error(), "not a node name", 1))
 	} else if slices.Contains(c.Regions, geo.Region(name)) {

@@ -9,11 +9,11 @@ import (
 )
 
 // addressOverrides maps regions to addresses.
-type detours struct{ at *map[geo.Region]string }
+type addressOverrides struct{ at *map[geo.Region]string }
 
-func detoursOf(at *map[geo.Region]string) value { return detours{at} }
+func addressOverridesOf(at *map[geo.Region]string) value { return addressOverrides{at} }
 
-func (v detours) decode(d *decoder, path string, n *yaml.Node) {
+func (v addressOverrides) decode(d *decoder, path string, n *yaml.Node) {
 	if n.Kind != yaml.MappingNode || n.ShortTag() != "!!map" {
 		d.fail(path, "is %s, not a mapping; write e.g. {eu-west: \"10.0.0.9:4222\"}", kindOf(n))
 		return
@@ -51,7 +51,7 @@ func kindOfKey(n *yaml.Node) string {
 	return kindOf(n)
 }
 
-func (v detours) encode() *yaml.Node {
+func (v addressOverrides) encode() *yaml.Node {
 	if *v.at == nil {
 		return nil
 	}

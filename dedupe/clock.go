@@ -9,8 +9,8 @@ import (
 const (
 	// observationWindow is how long entries must arrive with a steady delay before a clock is considered slow or set
 	// back. maxJitter is how much the delay may vary.
-	watched = time.Minute
-	inTime  = time.Second
+	observationWindow = time.Minute
+	maxJitter         = time.Second
 )
 
 // Clock estimates the skew of an origin's clock relative to the local region's. The zero Clock has no skew.
@@ -41,11 +41,11 @@ func (c *Clock) See(stored, here time.Time) {
 	}
 	c.least = min(c.least, off)
 	passed := here.Sub(c.here)
-	if passed < watched {
+	if passed < observationWindow {
 		return
 	}
 	// The same time elapsed on both clocks, so the entries arrived in real time.
-	if apart := stored.Sub(c.stored) - passed; apart.Abs() <= inTime {
+	if apart := stored.Sub(c.stored) - passed; apart.Abs() <= maxJitter {
 		c.off = c.least
 	}
 	c.stored, c.here, c.least = stored, here, off

@@ -8,7 +8,7 @@ import (
 	"geomq/geo"
 )
 
-func TestAClockIsKnownByWhatComesInTime(t *testing.T) {
+func TestClockSkewIgnoresBacklogs(t *testing.T) {
 	const fast, late = -time.Hour, 2 * time.Hour
 	type stretch struct {
 		off   time.Duration // of the origin's clock, as seen locally
@@ -52,7 +52,7 @@ func TestAClockIsKnownByWhatComesInTime(t *testing.T) {
 }
 
 // The key's time comes only from region clocks, one of which is skewed. More keys than fit in memory arrive in between.
-func TestAPlainKeyWhoseFirstCopyComesTwoHoursLater(t *testing.T) {
+func TestPlainKeyDuplicateAfterTwoHours(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("-short: a single goroutine has no races")
@@ -67,7 +67,7 @@ func TestAPlainKeyWhoseFirstCopyComesTwoHoursLater(t *testing.T) {
 		restarts bool
 	}{{atEast, 0, true}, {atEast, time.Hour, true}, {atEast, -time.Hour, false}, {atWest, time.Hour, false}, {atWest, -time.Hour, true}} {
 		t.Run(fmt.Sprintf("%s off by %s, restarts %v", c.wrong.Origin, c.off, c.restarts), func(t *testing.T) {
-			s := newShelf(HorizonConfig{Room: 5_000})
+			s := newTestReader(HorizonConfig{Room: 5_000})
 			s.horizon.stretch /= 10 // the test is scaled down by ten
 			publish := func(log geo.CommitLog, n int, at, here time.Time) Finding {
 				if log == c.wrong {
@@ -80,7 +80,7 @@ func TestAPlainKeyWhoseFirstCopyComesTwoHoursLater(t *testing.T) {
 			}
 			when := func(n int) time.Time { return noon.Add(time.Duration(n) * 2 * time.Hour / many) }
 			for n := range many {
-				log := threeOfU[n%3]
+				log := allOrigins[n%3]
 				if log == atEast && n > lost {
 					log = atWest // us-east is lost
 				}

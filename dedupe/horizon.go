@@ -10,8 +10,8 @@ const (
 	// sliceWidth is the time covered by one slice of a Horizon's cache.
 	sliceWidth = time.Minute
 	// defaultMaxKeys uses about 80 MB when full.
-	defaultRoom   = 4_000_000
-	defaultSpread = 2 * time.Minute
+	defaultMaxKeys = 4_000_000
+	defaultSpread  = 2 * time.Minute
 )
 
 // HorizonConfig limits a Horizon's memory.
@@ -79,7 +79,7 @@ type Horizon struct {
 	// recalling holds the slices being reloaded. They are unusable until complete.
 	recalling map[slice]*keys
 	count     int // keys in memory and recalling
-	judged    uint64
+	lookups   uint64
 	center    slice  // the slice of the current key
 	stretch   uint64 // offsets per trail step
 }
@@ -87,7 +87,7 @@ type Horizon struct {
 // NewHorizon returns a Horizon that has processed nothing.
 func NewHorizon(cfg HorizonConfig) *Horizon {
 	if cfg.Room <= 0 {
-		cfg.Room = defaultRoom
+		cfg.Room = defaultMaxKeys
 	}
 	if cfg.Spread <= 0 {
 		cfg.Spread = defaultSpread
@@ -131,7 +131,7 @@ func (h *Horizon) Judge(c Copy) Finding {
 		h.trails[n].pass(c.Offset, h.stretch)
 		return Finding{Verdict: Fresh}
 	}
-	h.judged++
+	h.lookups++
 	k := identify(c.Key, c.Stored)
 	if !k.timed && !h.compared {
 		if read := h.compare(); len(read) > 0 {
@@ -144,7 +144,7 @@ func (h *Horizon) Judge(c Copy) Finding {
 		reach := slice((h.cfg.Spread + sliceWidth - 1) / sliceWidth)
 		first, last = h.center-min(reach, h.center), h.center+reach
 	}
-	if read := h.lacking(first, last); len(read) > 0 {
+	if read := h.missing(first, last); len(read) > 0 {
 		return Finding{Verdict: Forgotten, Read: read}
 	}
 	h.trails[n].add(c.Offset, k.slice, h.stretch)
@@ -160,19 +160,19 @@ func (h *Horizon) Judge(c Copy) Finding {
 }
 
 // missing creates the empty slices from first to last and returns the ranges to read for those that are not cached.
-func (h *Horizon) lacking(first, last slice) []Stretch {
+func (h *Horizon) missing(first, last slice) []Stretch {
 	var wanted []slice
 	for s := first; s <= last; s++ {
 		have := h.memory[s]
 		if have == nil {
-			if h.stands(s) {
+			if h.mayContain(s) {
 				wanted = append(wanted, s)
 				continue
 			}
 			have = newKeys()
 			h.memory[s] = have
 		}
-		have.used = h.judged
+		have.used = h.lookups
 	}
 	if len(wanted) == 0 {
 		return nil
@@ -181,7 +181,7 @@ func (h *Horizon) lacking(first, last slice) []Stretch {
 }
 
 // mayContain reports whether a processed key may belong to slice s.
-func (h *Horizon) stands(s slice) bool {
+func (h *Horizon) mayContain(s slice) bool {
 	for n := range h.trails {
 		if len(h.where(n, s)) > 0 {
 			return true

@@ -12,11 +12,11 @@ import (
 )
 
 var (
-	noon     = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	atEast   = geo.CommitLog{Log: "ORDERS", Origin: "us-east", Queue: geo.SoleQueue}
-	atWest   = geo.CommitLog{Log: "ORDERS", Origin: "eu-west", Queue: geo.SoleQueue}
-	atSouth  = geo.CommitLog{Log: "ORDERS", Origin: "ap-south", Queue: geo.SoleQueue}
-	threeOfU = []geo.CommitLog{atEast, atWest, atSouth}
+	noon       = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	atEast     = geo.CommitLog{Log: "ORDERS", Origin: "us-east", Queue: geo.SoleQueue}
+	atWest     = geo.CommitLog{Log: "ORDERS", Origin: "eu-west", Queue: geo.SoleQueue}
+	atSouth    = geo.CommitLog{Log: "ORDERS", Origin: "ap-south", Queue: geo.SoleQueue}
+	allOrigins = []geo.CommitLog{atEast, atWest, atSouth}
 )
 
 // keyOf returns a deterministic UUIDv7 for t and n.
@@ -32,24 +32,24 @@ func keyOf(t time.Time, n int) string {
 }
 
 // testReader is a region's copy of some logs, with a Horizon.
-type shelf struct {
+type testReader struct {
 	logs    map[geo.CommitLog][]Copy
 	horizon *Horizon
 	read    int // entries that were read again
 }
 
-func newShelf(cfg HorizonConfig) *shelf {
-	return &shelf{logs: map[geo.CommitLog][]Copy{}, horizon: NewHorizon(cfg)}
+func newTestReader(cfg HorizonConfig) *testReader {
+	return &testReader{logs: map[geo.CommitLog][]Copy{}, horizon: NewHorizon(cfg)}
 }
 
 // store appends an entry to its log.
-func (s *shelf) store(log geo.CommitLog, key string, stored time.Time) Copy {
+func (s *testReader) store(log geo.CommitLog, key string, stored time.Time) Copy {
 	c := Copy{Place: Place{Log: log, Offset: geo.Offset(len(s.logs[log]) + 1)}, Key: key, Stored: stored}
 	s.logs[log] = append(s.logs[log], c)
 	return c
 }
 
-func (s *shelf) judge(c Copy) Finding {
+func (s *testReader) judge(c Copy) Finding {
 	f := s.horizon.Judge(c)
 	for ; f.Verdict == Forgotten; f = s.horizon.Judge(c) {
 		for _, stretch := range f.Read {
@@ -64,7 +64,7 @@ func (s *shelf) judge(c Copy) Finding {
 }
 
 // restart keeps only the saved Trails.
-func (s *shelf) restart(t interface{ Fatal(...any) }) {
+func (s *testReader) restart(t interface{ Fatal(...any) }) {
 	next := NewHorizon(s.horizon.cfg)
 	next.stretch = s.horizon.stretch
 	for log := range s.logs {
@@ -81,10 +81,10 @@ func (s *shelf) restart(t interface{ Fatal(...any) }) {
 // restarts at random.
 func TestEachKeyIsFreshOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s := newShelf(HorizonConfig{Room: rapid.IntRange(1, 60).Draw(t, "room")})
+		s := newTestReader(HorizonConfig{Room: rapid.IntRange(1, 60).Draw(t, "room")})
 		s.horizon.stretch = uint64(rapid.IntRange(1, 5).Draw(t, "stretch"))
 		wrong := map[geo.CommitLog]time.Duration{}
-		for _, log := range threeOfU {
+		for _, log := range allOrigins {
 			wrong[log] = time.Duration(rapid.IntRange(-90, 90).Draw(t, "clock")) * time.Minute
 		}
 		keys, now := []string{}, noon
@@ -98,13 +98,13 @@ func TestEachKeyIsFreshOnce(t *testing.T) {
 				key = rapid.SampledFrom(keys).Draw(t, "again")
 			}
 			keys = append(keys, key)
-			log := rapid.SampledFrom(threeOfU).Draw(t, "log")
+			log := rapid.SampledFrom(allOrigins).Draw(t, "log")
 			s.store(log, key, now.Add(wrong[log]))
 		}
 		next, seen := map[geo.CommitLog]int{}, map[string]bool{}
 		for left := len(keys); left > 0; left-- {
 			open := []geo.CommitLog{}
-			for _, log := range threeOfU {
+			for _, log := range allOrigins {
 				if next[log] < len(s.logs[log]) {
 					open = append(open, log)
 				}
@@ -129,14 +129,14 @@ func TestEachKeyIsFreshOnce(t *testing.T) {
 
 // us-east, whose clock is an hour off, stores a message and fails before replicating it. The producer retries in
 // eu-west. The original arrives when us-east returns.
-func TestTheFirstCopySurfacesTwoHoursLater(t *testing.T) {
+func TestUUIDDuplicateAfterTwoHours(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("-short: a single goroutine has no races")
 	}
 	for _, off := range []time.Duration{0, time.Hour, -time.Hour} {
 		for _, restarts := range []bool{false, true} {
-			s := newShelf(HorizonConfig{Room: 500})
+			s := newTestReader(HorizonConfig{Room: 500})
 			s.horizon.stretch /= 10 // the test is scaled down by ten
 			lost := keyOf(noon.Add(off), 1)
 			if f := s.judge(s.store(atWest, lost, noon.Add(3*time.Second))); f.Verdict != Fresh {
@@ -165,7 +165,7 @@ func TestTheFirstCopySurfacesTwoHoursLater(t *testing.T) {
 
 // Such keys are compared within Spread of the origin's time.
 func TestKeysWithoutATime(t *testing.T) {
-	s := newShelf(HorizonConfig{Spread: 10 * time.Minute})
+	s := newTestReader(HorizonConfig{Spread: 10 * time.Minute})
 	for i, step := range []struct {
 		log  geo.CommitLog
 		key  string
@@ -192,8 +192,8 @@ func TestKeysWithoutATime(t *testing.T) {
 }
 
 // Duplicates that are close in time are still detected.
-func TestTheSpreadShrinksWhereThereIsNoRoom(t *testing.T) {
-	s := newShelf(HorizonConfig{Room: 100})
+func TestSpreadShrinksWhenMemoryIsFull(t *testing.T) {
+	s := newTestReader(HorizonConfig{Room: 100})
 	for n := range 3000 { // 60 in a minute, of which five are needed at a time
 		at := noon.Add(time.Duration(n) * time.Second)
 		if f := s.judge(s.store(atWest, fmt.Sprint("order-", n), at)); f.Verdict != Fresh {
@@ -211,8 +211,8 @@ func TestTheSpreadShrinksWhereThereIsNoRoom(t *testing.T) {
 	}
 }
 
-func TestMoreKeysInAMinuteThanThereIsRoomFor(t *testing.T) {
-	s := newShelf(HorizonConfig{Room: 10})
+func TestOverfullSliceIsReportedAsUnsure(t *testing.T) {
+	s := newTestReader(HorizonConfig{Room: 10})
 	for n := range 20 {
 		f := s.judge(s.store(atWest, keyOf(noon, n), noon))
 		if f.Verdict != Fresh || f.Unsure != (n > 10) {
@@ -257,8 +257,8 @@ func TestATrailStaysSmallAndLeavesNothingOut(t *testing.T) {
 }
 
 // A reader that starts in the middle has not seen the earlier keys.
-func TestWhatLiesInFrontOfTheBeginningIsNotKnown(t *testing.T) {
-	s := newShelf(HorizonConfig{})
+func TestKeysBeforeStartAreUnknown(t *testing.T) {
+	s := newTestReader(HorizonConfig{})
 	for n := range 3 {
 		s.store(atWest, keyOf(noon, n), noon)
 	}
@@ -271,7 +271,7 @@ func TestWhatLiesInFrontOfTheBeginningIsNotKnown(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoTrail(t *testing.T) {
+func TestParseTrailRejectsInvalidInput(t *testing.T) {
 	for _, text := range []string{"x", "5,5", "5,4", "5:", "5:3", "5:4-3", "5:1-2+", "5:1-99999999999999999999"} {
 		if got, err := ParseTrail(text); err == nil {
 			t.Errorf("%q is %v", text, got)

@@ -18,7 +18,7 @@ func newKeys() *keys { return &keys{ids: map[keyID]struct{}{}} }
 
 // readAhead is the number of later slices that are loaded along with the needed ones if they are in the same ranges.
 // After an outage, a region delivers hours of entries in time order.
-const ahead = 30
+const readAhead = 30
 
 // recall starts reloading the wanted slices and returns the ranges to read.
 func (h *Horizon) recall(wanted []slice) []Stretch {
@@ -27,14 +27,14 @@ func (h *Horizon) recall(wanted []slice) []Stretch {
 	ranges := make([]geo.Ranges, len(h.trails))
 	for _, s := range wanted {
 		h.recalling[s] = newKeys()
-		h.recalling[s].used = h.judged
+		h.recalling[s].used = h.lookups
 		for n := range h.trails {
 			for _, r := range h.where(n, s) {
 				ranges[n] = ranges[n].Add(r)
 			}
 		}
 	}
-	for s := wanted[len(wanted)-1] + 1; s <= wanted[len(wanted)-1]+ahead; s++ {
+	for s := wanted[len(wanted)-1] + 1; s <= wanted[len(wanted)-1]+readAhead; s++ {
 		if h.memory[s] == nil && h.covered(s, ranges) {
 			h.recalling[s] = newKeys()
 		}
@@ -110,7 +110,7 @@ func (h *Horizon) remember(into *keys, id keyID) {
 func (h *Horizon) evict(into *keys) bool {
 	var from map[slice]*keys
 	var oldest slice
-	used := h.judged
+	used := h.lookups
 	for _, held := range []map[slice]*keys{h.memory, h.recalling} {
 		for s, k := range held {
 			if k != into && k.used < used {
@@ -130,11 +130,11 @@ func (h *Horizon) evict(into *keys) bool {
 // close together. It returns false if that slice is into.
 func (h *Horizon) shed(into *keys) bool {
 	var furthest *keys
-	most := slice(0)
+	maxDistance := slice(0)
 	for _, held := range []map[slice]*keys{h.memory, h.recalling} {
 		for s, k := range held {
-			if away := max(s, h.center) - min(s, h.center); len(k.ids) > 0 && (furthest == nil || away > most) {
-				furthest, most = k, away
+			if distance := max(s, h.center) - min(s, h.center); len(k.ids) > 0 && (furthest == nil || distance > maxDistance) {
+				furthest, maxDistance = k, distance
 			}
 		}
 	}

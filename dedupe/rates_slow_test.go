@@ -89,7 +89,7 @@ func TestSlowPlainKeysOfTwoHours(t *testing.T) {
 		}
 	}
 	t.Logf("%.0f million keys, %.0f/s, at most %d MB; the last %d of us-east took %s, for which %d entries were read again",
-		float64(h.judged)/1e6, float64(h.judged)/took.Seconds(), most>>20, retried/2, time.Since(began), read)
+		float64(h.lookups)/1e6, float64(h.lookups)/took.Seconds(), most>>20, retried/2, time.Since(began), read)
 	if wrong > 0 {
 		t.Errorf("%d keys were misclassified", wrong)
 	}

@@ -60,7 +60,7 @@ func (r *Recent) Judge(e *entry.Entry, digest entry.Digest) Verdict {
 	case e.Offset > r.last+1:
 		return Ahead
 	case e.Offset <= r.last:
-		return r.again(e.Offset, digest)
+		return r.classifyExisting(e.Offset, digest)
 	}
 	key := r.hash(e)
 	_, repeated := r.keys[key]
@@ -73,7 +73,7 @@ func (r *Recent) Judge(e *entry.Entry, digest entry.Digest) Verdict {
 
 // classifyExisting classifies an entry at an existing offset. A digest covers offset, time, header and body, so equal
 // digests mean the same entry.
-func (r *Recent) again(offset geo.Offset, digest entry.Digest) Verdict {
+func (r *Recent) classifyExisting(offset geo.Offset, digest entry.Digest) Verdict {
 	if len(r.ring) == 0 || offset == 0 {
 		return Forgotten
 	}

@@ -33,7 +33,7 @@ func TestKeys(t *testing.T) {
 	}
 }
 
-func TestWhatComesAgainIsRecognised(t *testing.T) {
+func TestRecentClassifiesEntries(t *testing.T) {
 	r := NewRecent(10, 4)
 	for i, step := range []struct {
 		e    *entry.Entry

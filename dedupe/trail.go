@@ -88,7 +88,7 @@ func (t *Trail) add(offset geo.Offset, s slice, size uint64) {
 	if newest.times.Contains(at) {
 		return
 	}
-	newest.times = fewer(newest.times.Add(geo.Range{First: at, Last: at}))
+	newest.times = mergeRanges(newest.times.Add(geo.Range{First: at, Last: at}))
 }
 
 // begin returns the offset before step n.
@@ -113,12 +113,12 @@ func (t *Trail) coarsen() {
 	for _, r := range steps[at].times {
 		both.times = both.times.Add(r)
 	}
-	both.times = fewer(both.times)
+	both.times = mergeRanges(both.times)
 	*t = append(append(steps[:at:at], both), steps[at+2:]...)
 }
 
 // mergeRanges closes the smallest gaps until at most maxTimes ranges remain.
-func fewer(times geo.Ranges) geo.Ranges {
+func mergeRanges(times geo.Ranges) geo.Ranges {
 	for len(times) > maxTimes {
 		at := 1
 		for i := 2; i < len(times); i++ {
@@ -189,9 +189,9 @@ func parseTimes(text string) (geo.Ranges, error) {
 	var times geo.Ranges
 	for part := range strings.SplitSeq(text, "+") {
 		first, last, _ := strings.Cut(part, "-")
-		from, bad := strconv.ParseUint(first, 10, 63)
-		to, worse := strconv.ParseUint(last, 10, 63)
-		if bad != nil || worse != nil || to < from {
+		from, fromErr := strconv.ParseUint(first, 10, 63)
+		to, toErr := strconv.ParseUint(last, 10, 63)
+		if fromErr != nil || toErr != nil || to < from {
 			return nil, fmt.Errorf("%w: %q is not from-to", ErrTrail, part)
 		}
 		times = times.Add(geo.Range{First: geo.Offset(from), Last: geo.Offset(to)})

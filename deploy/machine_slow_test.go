@@ -82,7 +82,7 @@ func (m *machine) run(line string) (string, error) {
 }
 
 // mustRun runs a command that must succeed.
-func (m *machine) does(t *testing.T, line string) string {
+func (m *machine) mustRun(t *testing.T, line string) string {
 	t.Helper()
 	out, err := m.run(line)
 	if err != nil {
@@ -92,7 +92,7 @@ func (m *machine) does(t *testing.T, line string) string {
 }
 
 // await retries a command until it succeeds and prints text.
-func (m *machine) comesTo(t *testing.T, line, text string) {
+func (m *machine) await(t *testing.T, line, text string) {
 	t.Helper()
 	geotest.Await(t, time.Minute, func(context.Context) error {
 		if out, err := m.run(line); err != nil || !strings.Contains(out, text) {

@@ -24,7 +24,7 @@ import (
 )
 
 // releaseEnv names the directory that deploy/release wrote.
-const made = "GEOMQ_RELEASE"
+const releaseEnv = "GEOMQ_RELEASE"
 
 // platforms are those for which a release has a program.
 var platforms = []string{"linux_amd64", "linux_arm64", "darwin_amd64", "darwin_arm64"}
@@ -32,9 +32,9 @@ var platforms = []string{"linux_amd64", "linux_arm64", "darwin_amd64", "darwin_a
 // released returns the only release file that matches pattern.
 func released(t *testing.T, pattern string) string {
 	t.Helper()
-	dir := os.Getenv(made)
+	dir := os.Getenv(releaseEnv)
 	if dir == "" {
-		t.Skipf("run deploy/release DIR first, and name DIR in %s", made)
+		t.Skipf("run deploy/release DIR first, and name DIR in %s", releaseEnv)
 	}
 	files, err := filepath.Glob(filepath.Join(dir, pattern))
 	if err != nil || len(files) != 1 {
@@ -100,70 +100,70 @@ func TestSlowTheArchives(t *testing.T) {
 }
 
 // The package is installed in a container where systemd runs the node. No later package operation may delete messages.
-func TestSlowThePackage(t *testing.T) {
+func TestSlowDebianPackage(t *testing.T) {
 	deb := released(t, "geomq_*_"+runtime.GOARCH+".deb")
 	m := boot(t)
 	command(t, "cp", deb, filepath.Join(m.root, "root/geomq.deb"))
 	message := func() {
 		t.Helper()
-		m.comesTo(t, "geomq sub ORDERS --region berlin --from beginning --count 1", "paid")
+		m.await(t, "geomq sub ORDERS --region berlin --from beginning --count 1", "paid")
 	}
-	pid := func() string { return m.does(t, "systemctl show -P MainPID geomq") }
+	pid := func() string { return m.mustRun(t, "systemctl show -P MainPID geomq") }
 
-	m.does(t, "dpkg --force-confold -i /root/geomq.deb")
+	m.mustRun(t, "dpkg --force-confold -i /root/geomq.deb")
 	if out, _ := m.run("systemctl is-active geomq"); out != "inactive" {
 		t.Errorf("before its region has a name the node is %s", out)
 	}
-	m.does(t, "systemd-analyze verify --man=no geomq.service")
-	m.does(t, "systemd-analyze security --offline=yes --threshold=20 geomq.service")
-	m.does(t, "sed -i 's/us-east/berlin/' /etc/geomq/geomq.yaml && systemctl enable --now geomq")
-	m.comesTo(t, "geomq pub orders.created.42 paid", "ORDERS@berlin  offset 1 ")
+	m.mustRun(t, "systemd-analyze verify --man=no geomq.service")
+	m.mustRun(t, "systemd-analyze security --offline=yes --threshold=20 geomq.service")
+	m.mustRun(t, "sed -i 's/us-east/berlin/' /etc/geomq/geomq.yaml && systemctl enable --now geomq")
+	m.await(t, "geomq pub orders.created.42 paid", "ORDERS@berlin  offset 1 ")
 	message()
-	if user := m.does(t, "stat -c %U:%G:%a /proc/"+pid()+" /etc/geomq/geomq.yaml /var/lib/geomq"); user != "geomq:geomq:555\nroot:geomq:640\ngeomq:geomq:750" {
+	if user := m.mustRun(t, "stat -c %U:%G:%a /proc/"+pid()+" /etc/geomq/geomq.yaml /var/lib/geomq"); user != "geomq:geomq:555\nroot:geomq:640\ngeomq:geomq:750" {
 		t.Errorf("the process, its configuration and its data belong to\n%s", user)
 	}
 
 	running := pid()
-	m.does(t, "systemctl reload geomq")
-	m.does(t, "cp -p /etc/geomq/geomq.yaml /root && echo 'lgos: []' >> /etc/geomq/geomq.yaml")
+	m.mustRun(t, "systemctl reload geomq")
+	m.mustRun(t, "cp -p /etc/geomq/geomq.yaml /root && echo 'lgos: []' >> /etc/geomq/geomq.yaml")
 	if out, err := m.run("systemctl reload geomq"); err == nil || !strings.Contains(m.journal(), "lgos") {
 		t.Errorf("a file with a mistake is taken, or the mistake isn't named: %s\n%s", out, m.journal())
 	}
-	m.does(t, "cp -p /root/geomq.yaml /etc/geomq")
+	m.mustRun(t, "cp -p /root/geomq.yaml /etc/geomq")
 	if running != pid() {
 		t.Error("a reload has ended the node")
 	}
-	m.does(t, "kill -9 "+running)
+	m.mustRun(t, "kill -9 "+running)
 	message()
 
 	running = pid()
-	m.does(t, `cd /root && dpkg-deb -R geomq.deb next && sed -i 's/^Version: .*/Version: 99.0.0/' next/DEBIAN/control &&
+	m.mustRun(t, `cd /root && dpkg-deb -R geomq.deb next && sed -i 's/^Version: .*/Version: 99.0.0/' next/DEBIAN/control &&
 		sed -i 's/^# A log/# Each log/' next/etc/geomq/geomq.yaml && dpkg-deb -Znone -b next next.deb && dpkg --force-confold -i next.deb`)
 	if running != pid() {
 		t.Error("the upgrade restarted the node, which a rolling upgrade must control")
 	}
 	began := time.Now()
-	m.does(t, "systemctl restart geomq")
+	m.mustRun(t, "systemctl restart geomq")
 	t.Logf("a restart took %s", time.Since(began))
 	message()
 
-	m.does(t, "dpkg --remove geomq")
+	m.mustRun(t, "dpkg --remove geomq")
 	if out, err := m.run("pgrep -x geomq || test -e /usr/bin/geomq"); err == nil {
 		t.Errorf("the program is still there: %s", out)
 	}
-	m.does(t, "test -s /etc/geomq/geomq.yaml && dpkg --force-confold -i /root/geomq.deb && systemctl start geomq")
+	m.mustRun(t, "test -s /etc/geomq/geomq.yaml && dpkg --force-confold -i /root/geomq.deb && systemctl start geomq")
 	message()
 
-	if out := m.does(t, "dpkg --purge geomq"); !strings.Contains(out, "the messages stay in /var/lib/geomq") {
+	if out := m.mustRun(t, "dpkg --purge geomq"); !strings.Contains(out, "the messages stay in /var/lib/geomq") {
 		t.Errorf("purging tells nothing of the messages: %s", out)
 	}
-	m.does(t, "test ! -e /etc/geomq && dpkg --force-confold -i /root/geomq.deb && sed -i 's/us-east/berlin/' /etc/geomq/geomq.yaml && systemctl start geomq")
+	m.mustRun(t, "test ! -e /etc/geomq && dpkg --force-confold -i /root/geomq.deb && sed -i 's/us-east/berlin/' /etc/geomq/geomq.yaml && systemctl start geomq")
 	message()
 }
 
 // The RPM must have the same files as the Debian package and must not delete messages either. The test runs on Debian,
 // with rpm ignoring dependencies and a stub systemctl that logs its calls.
-func TestSlowTheOtherPackage(t *testing.T) {
+func TestSlowRPMPackage(t *testing.T) {
 	needs(t, "rpm", "dpkg-deb", "mmdebstrap")
 	arch := map[string]string{"amd64": "x86_64", "arm64": "aarch64"}[runtime.GOARCH]
 	pkg := released(t, "geomq-*."+arch+".rpm")
@@ -184,7 +184,7 @@ func TestSlowTheOtherPackage(t *testing.T) {
 	rpm := func(args ...string) string {
 		return command(t, "rpm", append([]string{"--root", root, "--nodeps", "--force-debian"}, args...)...)
 	}
-	told := func(want string) {
+	checkSystemctl := func(want string) {
 		t.Helper()
 		if got := in("cat /told; : > /told"); got != want {
 			t.Errorf("systemd was told\n%s\nand not\n%s", got, want)
@@ -193,7 +193,7 @@ func TestSlowTheOtherPackage(t *testing.T) {
 	in(`mkdir -p /run/systemd/system && printf '#!/bin/sh\necho "$*" >> /told\n' > /usr/bin/systemctl && chmod +x /usr/bin/systemctl`)
 
 	rpm("-i", pkg)
-	told("daemon-reload\nis-active --quiet geomq")
+	checkSystemctl("daemon-reload\nis-active --quiet geomq")
 	if owners := in("stat -c %U:%G:%a /etc/geomq /etc/geomq/geomq.yaml /var/lib/geomq"); owners != "root:geomq:750\nroot:geomq:640\ngeomq:geomq:750" {
 		t.Errorf("configuration and data belong to\n%s", owners)
 	}
@@ -205,14 +205,14 @@ func TestSlowTheOtherPackage(t *testing.T) {
 	}
 
 	rpm("-U", later(t, root))
-	told("daemon-reload\nis-active --quiet geomq\ndaemon-reload") // the node runs on
+	checkSystemctl("daemon-reload\nis-active --quiet geomq\ndaemon-reload") // the node runs on
 	kept("/etc/geomq/geomq.yaml")
 	in("grep -q '# Each log' /etc/geomq/geomq.yaml.rpmnew")
 
 	if out := rpm("-e", "geomq"); !strings.Contains(out, "the messages stay in /var/lib/geomq") {
 		t.Errorf("removing tells nothing of the messages: %s", out)
 	}
-	told("disable --now geomq\ndaemon-reload")
+	checkSystemctl("disable --now geomq\ndaemon-reload")
 	kept("/etc/geomq/geomq.yaml.rpmsave")
 	in("test ! -e /usr/bin/geomq")
 	rpm("-i", pkg)

@@ -62,10 +62,10 @@ func TestSlowFromAGitAddress(t *testing.T) {
 		"GOPRIVATE=127.0.0.1", "GIT_ALLOW_PROTOCOL=file:https",
 		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://"+repository+".insteadOf", "GIT_CONFIG_VALUE_0=https://"+strings.TrimSuffix(address, ".git"),
 		"GOBIN="+dir+"/bin")
-	in := func(folder string, words ...string) string {
+	in := func(subdir string, words ...string) string {
 		t.Helper()
 		cmd := exec.Command(words[0], words[1:]...)
-		cmd.Dir, cmd.Env = filepath.Join(dir, folder), settings
+		cmd.Dir, cmd.Env = filepath.Join(dir, subdir), settings
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", strings.Join(words, " "), err, out)

@@ -50,9 +50,9 @@ func (s Ranges) List() string {
 
 // Brief is like List, but abbreviates long lists.
 func (s Ranges) Brief() string {
-	const some = 5
-	text := s[:min(len(s), some)].List()
-	if len(s) > some {
+	const maxListed = 5
+	text := s[:min(len(s), maxListed)].List()
+	if len(s) > maxListed {
 		text += fmt.Sprintf(" and more (%d in all)", s.Len())
 	}
 	return text

@@ -21,7 +21,7 @@ func TestRegionsAreDNSLabels(t *testing.T) {
 	}
 }
 
-func TestLogNamesLeaveRoomForQueuesAndRegions(t *testing.T) {
+func TestParseLogName(t *testing.T) {
 	for _, good := range []string{"ORDERS", "orders_v2", "A-b", "A-1x", "a--b", strings.Repeat("A", 64)} {
 		if l, err := ParseLogName(good); err != nil || string(l) != good {
 			t.Errorf("%q: %q, %v", good, l, err)
@@ -35,7 +35,7 @@ func TestLogNamesLeaveRoomForQueuesAndRegions(t *testing.T) {
 }
 
 // TestStreamNameIdentifiesCommitLog checks that stream names map one-to-one to CommitLogs.
-func TestAStreamNamesOneCommitLog(t *testing.T) {
+func TestStreamNameIdentifiesCommitLog(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		name := rapid.StringMatching(`[A-Z_][A-Za-z0-9_-]{0,20}`).Draw(t, "log")
 		log, err := ParseLogName(name)
@@ -73,7 +73,7 @@ func FuzzParseCommitLog(f *testing.F) {
 	})
 }
 
-func TestTopicsThatALogMayCapture(t *testing.T) {
+func TestParseTopic(t *testing.T) {
 	for _, good := range []string{"orders.>", "orders.*.eu", "a", "orders.{x}", "geomqx.a"} {
 		if _, err := ParseTopic(good); err != nil {
 			t.Errorf("%q: %v", good, err)

@@ -99,7 +99,7 @@ func TestGenerations(t *testing.T) {
 	}
 }
 
-func TestEpochTablesThatContradictThemselves(t *testing.T) {
+func TestParseEpochsRejectsInvalidTables(t *testing.T) {
 	for _, bad := range []string{"", "1:0", "a:0:1", "1:0:0", "0:0:1", "1:5:5", "1:0:1,1:5:6", "2:0:1,1:5:6", "1:9:10,2:3:20", "1:0:1,", "1:0:-1", "1:0:18446744073709551616", "1:0:1,2:5:6:2:0:1,3:8:9:2:0:1", "1:0:1:1:1", "1:0:1:1:65:0", "1:0:1:1:1:2", "1:0:1:0:0:1"} {
 		if table, err := ParseEpochs(bad); !errors.Is(err, ErrEpochs) {
 			t.Errorf("%q: %v, %v", bad, table, err)

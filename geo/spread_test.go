@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestASpreadIsReadAsItIsWritten(t *testing.T) {
+func TestSpreadRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := Spread{Queues: rapid.IntRange(1, MaxQueues).Draw(t, "queues"), Key: rapid.IntRange(0, 20).Draw(t, "key")}
 		if rapid.Bool().Draw(t, "by header") {
@@ -28,7 +28,7 @@ func TestASpreadIsReadAsItIsWritten(t *testing.T) {
 }
 
 // TestKeyToQueueMappingIsStable pins the mapping, because stored messages are looked up by it.
-func TestKeysHaveQueuesForGood(t *testing.T) {
+func TestKeyToQueueMappingIsStable(t *testing.T) {
 	s := Spread{Queues: 4, Key: 3}
 	for subject, want := range map[string]Queue{"orders.created.1": 0, "orders.created.2": 1, "orders.paid.2.x": 1, "orders.created.ann": 0} {
 		if got, keyed := s.Of(subject); got != want || !keyed {

@@ -2,7 +2,7 @@ package geo
 
 import "testing"
 
-func TestATopicCoversWhatItCapturesWhole(t *testing.T) {
+func TestTopicCovers(t *testing.T) {
 	for _, c := range []struct {
 		topic, other Topic
 		covers       bool

@@ -33,11 +33,11 @@ var shared = []string{
 }
 
 // feature returns the directory of the feature that a package belongs to, or "".
-func job(path string) string {
+func feature(path string) string {
 	name, below := strings.CutPrefix(path, "geomq/node/")
 	name, _, _ = strings.Cut(name, "/")
-	if folder := "geomq/node/" + name; below && name != "dev" && !slices.Contains(shared, folder) {
-		return folder
+	if dir := "geomq/node/" + name; below && name != "dev" && !slices.Contains(shared, dir) {
+		return dir
 	}
 	return ""
 }
@@ -78,10 +78,10 @@ func TestDependenciesPointInward(t *testing.T) {
 			if to == "unsafe" && from == "broker" && fields[0] != private {
 				t.Errorf("%s imports unsafe, which only %s may", fields[0], private)
 			}
-			if own := job(fields[0]); own != "" && strings.HasPrefix(to, "geomq/node") && job(to) != own && among(shared, to) == "" {
+			if own := feature(fields[0]); own != "" && strings.HasPrefix(to, "geomq/node") && feature(to) != own && among(shared, to) == "" {
 				t.Errorf("%s imports %s, which is outside its feature", fields[0], to)
 			}
-			if among(shared, fields[0]) != "" && job(to) != "" {
+			if among(shared, fields[0]) != "" && feature(to) != "" {
 				t.Errorf("%s is shared by all features but imports %s", fields[0], to)
 			}
 			for library, users := range foreign {
@@ -102,10 +102,10 @@ func top(path string) string {
 }
 
 // among returns the directory in dirs that contains the package, or "".
-func among(folders []string, path string) string {
-	at := slices.IndexFunc(folders, func(f string) bool { return path == f || strings.HasPrefix(path, f+"/") })
+func among(dirs []string, path string) string {
+	at := slices.IndexFunc(dirs, func(f string) bool { return path == f || strings.HasPrefix(path, f+"/") })
 	if at < 0 {
 		return ""
 	}
-	return folders[at]
+	return dirs[at]
 }

@@ -12,18 +12,18 @@ const shownLines = 150
 
 // Log returns a logger for in-process nodes. Its output is printed if the test fails.
 func Log(t testing.TB) *slog.Logger {
-	said := new(lines)
+	output := new(lines)
 	t.Cleanup(func() {
-		said.mu.Lock()
-		defer said.mu.Unlock()
-		if all := said.all; t.Failed() {
+		output.mu.Lock()
+		defer output.mu.Unlock()
+		if all := output.all; t.Failed() {
 			if len(all) > 2*shownLines {
 				all = append(append(all[:shownLines:shownLines], "…\n"), all[len(all)-shownLines:]...)
 			}
 			t.Logf("node logs:\n%s", strings.Join(all, ""))
 		}
 	})
-	return slog.New(slog.NewTextHandler(said, nil))
+	return slog.New(slog.NewTextHandler(output, nil))
 }
 
 type lines struct {

@@ -27,11 +27,11 @@ func Binary(t testing.TB) string {
 		if binary = os.Getenv("GEOMQ_BINARY"); binary != "" {
 			return
 		}
-		var folder string
-		if folder, buildErr = sidebyside.Folder(); buildErr != nil {
+		var dir string
+		if dir, buildErr = sidebyside.TempDir(); buildErr != nil {
 			return
 		}
-		binary = filepath.Join(folder, "geomq")
+		binary = filepath.Join(dir, "geomq")
 		// Unlike go build, go run caches the linked binary, so all packages share one link step.
 		out, err := exec.Command("go", "run", "-exec", "cp", "geomq/cmd/geomq", binary).CombinedOutput()
 		if err != nil {
@@ -74,19 +74,19 @@ func Run(t testing.TB, args ...string) (output string, code int) {
 }
 
 // Wait waits for the process to exit, and fails the test after timeout.
-func (p *Process) Wait(t testing.TB, patience time.Duration) {
+func (p *Process) Wait(t testing.TB, timeout time.Duration) {
 	t.Helper()
 	select {
 	case <-p.Done():
-	case <-time.After(patience):
-		t.Fatalf("geomq %v still runs after %s; its output ends:\n%s", p.Cmd.Args[1:], patience, p.Output())
+	case <-time.After(timeout):
+		t.Fatalf("geomq %v still runs after %s; its output ends:\n%s", p.Cmd.Args[1:], timeout, p.Output())
 	}
 }
 
 // Await waits until condition returns nil. After timeout it fails the test with the last error.
-func Await(t testing.TB, patience time.Duration, condition func(ctx context.Context) error) {
+func Await(t testing.TB, timeout time.Duration, condition func(ctx context.Context) error) {
 	t.Helper()
-	if err := children.Until(t.Context(), patience, condition); err != nil {
+	if err := children.Until(t.Context(), timeout, condition); err != nil {
 		t.Fatal(err)
 	}
 }

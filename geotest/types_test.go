@@ -11,9 +11,9 @@ import (
 )
 
 // maxFiles limits the files in which a type has methods. A type that needs more has too many responsibilities.
-const mostFiles = 5
+const maxFiles = 5
 
-func TestATypeCanBeReadWhole(t *testing.T) {
+func TestMethodsOfATypeAreInFewFiles(t *testing.T) {
 	files := map[string]map[string]bool{} // by type
 	for _, root := range []string{"node", "broker"} {
 		err := filepath.WalkDir(filepath.Join("..", root), func(path string, _ fs.DirEntry, err error) error {
@@ -43,8 +43,8 @@ func TestATypeCanBeReadWhole(t *testing.T) {
 		t.Fatalf("%d types with methods are too few to be all", len(files))
 	}
 	for name, in := range files {
-		if len(in) > mostFiles {
-			t.Errorf("%s has methods in %d files, the limit is %d: split it into several types", name, len(in), mostFiles)
+		if len(in) > maxFiles {
+			t.Errorf("%s has methods in %d files, the limit is %d: split it into several types", name, len(in), maxFiles)
 		}
 	}
 }

@@ -11,13 +11,13 @@ import (
 
 const (
 	// minAdmitted is the lower bound of the concurrency limit for one holder.
-	leastAdmitted = 8
+	minAdmitted = 8
 	// promptMargin is how much slower than the fastest reply a reply may be and still count as prompt. It is well below
 	// handshakeTimeout.
-	promptWithin = 200 * time.Millisecond
+	promptMargin = 200 * time.Millisecond
 	// minAttemptDuration is how long a failed attempt holds its slot, so that a holder that refuses immediately is not
 	// retried in a busy loop.
-	leastTry = 100 * time.Millisecond
+	minAttemptDuration = 100 * time.Millisecond
 )
 
 // Admission limits how many links of a node wait for a reply from the same holder. Without it, a thousand links that
@@ -25,8 +25,8 @@ const (
 // filled within a few round trips; each timeout halves it. The zero value is ready for use, and a nil Admission imposes
 // no limit.
 type Admission struct {
-	mu    sync.Mutex // guards queues and their contents
-	lines map[destination]*line
+	mu     sync.Mutex // guards queues and their contents
+	queues map[destination]*waitQueue
 }
 
 // destination identifies a wait queue. Queries have their own queues because they are faster than opening a session.
@@ -36,91 +36,91 @@ type destination struct {
 }
 
 // waitQueue exists while any link is attempting to reach a destination or waiting to.
-type line struct {
-	trying, most int
-	quickest     time.Duration // lowest reply latency; 0 before the first reply
-	waiting      list.List     // of chan struct{}, each closed on admission
+type waitQueue struct {
+	active, limit int
+	minLatency    time.Duration // lowest reply latency; 0 before the first reply
+	waiting       list.List     // of chan struct{}, each closed on admission
 }
 
 // attempt is the slot of an admitted link.
-type try struct {
+type attempt struct {
 	admission *Admission
 	to        destination
-	began     time.Time
-	over      bool
+	start     time.Time
+	ended     bool
 }
 
 // admit blocks until a slot is free or ctx is cancelled. The caller must end the attempt.
-func (a *Admission) admit(ctx context.Context, to destination) (*try, error) {
+func (a *Admission) admit(ctx context.Context, to destination) (*attempt, error) {
 	if a == nil {
-		return &try{over: true}, nil
+		return &attempt{ended: true}, nil
 	}
 	admitted := make(chan struct{})
 	a.mu.Lock()
-	if a.lines == nil {
-		a.lines = map[destination]*line{}
+	if a.queues == nil {
+		a.queues = map[destination]*waitQueue{}
 	}
-	if a.lines[to] == nil {
-		a.lines[to] = &line{most: leastAdmitted}
+	if a.queues[to] == nil {
+		a.queues[to] = &waitQueue{limit: minAdmitted}
 	}
-	l := a.lines[to]
-	place := l.waiting.PushBack(admitted)
+	l := a.queues[to]
+	elem := l.waiting.PushBack(admitted)
 	a.advance(to)
 	a.mu.Unlock()
 	select {
 	case <-admitted:
-		return &try{admission: a, to: to, began: time.Now()}, nil
+		return &attempt{admission: a, to: to, start: time.Now()}, nil
 	case <-ctx.Done():
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	select {
 	case <-admitted:
-		l.trying--
+		l.active--
 		a.advance(to)
 	default:
-		l.waiting.Remove(place)
+		l.waiting.Remove(elem)
 	}
 	return nil, ctx.Err()
 }
 
 // advance admits waiters while slots are free. The caller holds mu.
 func (a *Admission) advance(to destination) {
-	l := a.lines[to]
-	for ; l.trying < l.most && l.waiting.Len() > 0; l.trying++ {
+	l := a.queues[to]
+	for ; l.active < l.limit && l.waiting.Len() > 0; l.active++ {
 		close(l.waiting.Remove(l.waiting.Front()).(chan struct{}))
 	}
-	if l.trying == 0 {
-		delete(a.lines, to) // the path may differ next time
+	if l.active == 0 {
+		delete(a.queues, to) // the path may differ next time
 	}
 }
 
 // end releases the slot. Only the first call has an effect.
-func (t *try) end(answered bool) {
-	if t.over {
+func (t *attempt) end(answered bool) {
+	if t.ended {
 		return
 	}
-	t.over = true
-	a, took := t.admission, time.Since(t.began)
-	leave := func() {
+	t.ended = true
+	a, elapsed := t.admission, time.Since(t.start)
+	release := func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		l := a.lines[t.to]
-		if answered && (l.quickest == 0 || took < l.quickest) {
-			l.quickest = max(took, 1)
+		l := a.queues[t.to]
+		if answered && (l.minLatency == 0 || elapsed < l.minLatency) {
+			l.minLatency = max(elapsed, 1)
 		}
-		switch prompt := took <= l.quickest+promptWithin; {
+		switch prompt := elapsed <= l.minLatency+promptMargin; {
 		case prompt && answered && l.waiting.Len() > 0:
-			l.most++
+			l.limit++
 		case !prompt && !answered:
-			l.most = max(l.most/2, leastAdmitted)
+			l.limit = max(l.limit/2, minAdmitted)
 		}
-		l.trying--
+		l.active--
 		a.advance(t.to)
 	}
 	if answered {
-		leave()
+		release()
 		return
 	}
-	time.AfterFunc(leastTry-took, leave)
+	time.AfterFunc(minAttemptDuration-elapsed, release)
 }

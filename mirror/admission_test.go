@@ -14,7 +14,7 @@ import (
 )
 
 // manyLinks simulates a node with many logs. All its links pull the world's log, each into its own replica.
-type crowd struct {
+type manyLinks struct {
 	*regions
 	links []*Link
 	dials atomic.Int64
@@ -25,21 +25,21 @@ type crowd struct {
 	busy  time.Time     // when that CPU is free again
 }
 
-const crowded = 300
+const linkCount = 300
 
 // withManyLinks runs setup and then starts the links.
-func inCrowd(t *testing.T, relays []geo.Region, setup, test func(*crowd)) {
+func withManyLinks(t *testing.T, relays []geo.Region, setup, test func(*manyLinks)) {
 	// In fake time, two processors synchronise at each tick, which takes ten times as long on a busy machine.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	withRelays(t, relays, func(r *regions) { r.origin.change(func() { r.origin.last, r.origin.entries = 0, nil }) }, func(r *regions) {
-		c := &crowd{regions: r}
+		c := &manyLinks{regions: r}
 		r.stopLink()
 		setup(c)
 		ctx, stop := context.WithCancel(r.ctx)
 		var running sync.WaitGroup
 		cfg := r.cfg
 		cfg.Dialer, cfg.Admission, cfg.Logger = c, new(Admission), slog.New(slog.NewTextHandler(c, &slog.HandlerOptions{Level: slog.LevelWarn}))
-		for range crowded {
+		for range linkCount {
 			cfg.Replicas = &memCluster{}
 			link := NewLink(cfg)
 			c.links = append(c.links, link)
@@ -48,22 +48,22 @@ func inCrowd(t *testing.T, relays []geo.Region, setup, test func(*crowd)) {
 		test(c)
 		stop()
 		running.Wait()
-		time.Sleep(leastTry + time.Millisecond)
+		time.Sleep(minAttemptDuration + time.Millisecond)
 		cfg.Admission.mu.Lock()
 		defer cfg.Admission.mu.Unlock()
-		for to, l := range cfg.Admission.lines {
-			t.Errorf("no link is running, but %d attempts are active and %d wait for %+v", l.trying, l.waiting.Len(), to)
+		for to, l := range cfg.Admission.queues {
+			t.Errorf("no link is running, but %d attempts are active and %d wait for %+v", l.active, l.waiting.Len(), to)
 		}
 	})
 }
 
-func (c *crowd) Write(line []byte) (int, error) {
+func (c *manyLinks) Write(line []byte) (int, error) {
 	c.lines.Add(1)
 	return len(line), nil
 }
 
 // Dial makes the holder process a hello even if its sink has timed out.
-func (c *crowd) Dial(ctx context.Context, to geo.Region, hello []byte) (Conn, error) {
+func (c *manyLinks) Dial(ctx context.Context, to geo.Region, hello []byte) (Conn, error) {
 	c.dials.Add(1)
 	c.mu.Lock()
 	c.busy = time.Now().Add(max(time.Until(c.busy), 0) + c.takes)
@@ -77,14 +77,14 @@ func (c *crowd) Dial(ctx context.Context, to geo.Region, hello []byte) (Conn, er
 	}
 }
 
-func (c *crowd) asked(holder geo.Region) int {
+func (c *manyLinks) asked(holder geo.Region) int {
 	c.regions.mu.Lock()
 	defer c.regions.mu.Unlock()
 	return c.asks[holder]
 }
 
 // stream waits until all links stream from a holder.
-func (c *crowd) stream(limit time.Duration, from geo.Region) {
+func (c *manyLinks) stream(limit time.Duration, from geo.Region) {
 	c.t.Helper()
 	c.within(limit, func() string {
 		time.Sleep(50 * time.Millisecond)
@@ -101,36 +101,36 @@ func (c *crowd) stream(limit time.Duration, from geo.Region) {
 	})
 }
 
-func TestACrowdOfLinksDoesNotChokeASlowHolder(t *testing.T) {
+func TestAdmissionDoesNotOverloadSlowHolder(t *testing.T) {
 	const takes = 20 * time.Millisecond
-	inCrowd(t, nil, func(c *crowd) { c.takes = takes }, func(c *crowd) {
-		c.stream(crowded*takes*11/10, "us-east")
-		if dials := c.dials.Load(); dials != crowded {
-			t.Errorf("%d dials for %d links", dials, crowded)
+	withManyLinks(t, nil, func(c *manyLinks) { c.takes = takes }, func(c *manyLinks) {
+		c.stream(linkCount*takes*11/10, "us-east")
+		if dials := c.dials.Load(); dials != linkCount {
+			t.Errorf("%d dials for %d links", dials, linkCount)
 		}
 	})
 }
 
-func TestACrowdOfLinksThinsOutWhenItsHolderGetsSlow(t *testing.T) {
+func TestAdmissionBacksOffWhenHolderSlowsDown(t *testing.T) {
 	const takes = 40 * time.Millisecond
-	inCrowd(t, nil, func(c *crowd) { c.takes = time.Millisecond }, func(c *crowd) {
+	withManyLinks(t, nil, func(c *manyLinks) { c.takes = time.Millisecond }, func(c *manyLinks) {
 		time.Sleep(30 * time.Millisecond)
 		c.mu.Lock()
 		c.takes = takes
 		c.mu.Unlock()
-		c.stream(crowded*takes*5/4, "us-east")
+		c.stream(linkCount*takes*5/4, "us-east")
 	})
 }
 
-func TestACrowdOfLinksFillsALongPath(t *testing.T) {
+func TestAdmissionFillsHighLatencyPath(t *testing.T) {
 	const trip = 600 * time.Millisecond // minAdmitted alone would need 38 round trips
-	inCrowd(t, nil, func(c *crowd) { c.net.set(func() { c.net.delay = trip / 2 }) }, func(c *crowd) {
+	withManyLinks(t, nil, func(c *manyLinks) { c.net.set(func() { c.net.delay = trip / 2 }) }, func(c *manyLinks) {
 		c.stream(7*trip, "us-east")
 	})
 }
 
-func TestACrowdOfLinksSparesItsNodeWhileTheHolderIsDead(t *testing.T) {
-	inCrowd(t, nil, func(c *crowd) { c.kill("us-east") }, func(c *crowd) {
+func TestAdmissionLimitsDialsWhileHolderIsDown(t *testing.T) {
+	withManyLinks(t, nil, func(c *manyLinks) { c.kill("us-east") }, func(c *manyLinks) {
 		time.Sleep(10 * time.Second)
 		if dials := c.dials.Load(); dials > 900 {
 			t.Errorf("%d dials in 10 s", dials)
@@ -141,7 +141,7 @@ func TestACrowdOfLinksSparesItsNodeWhileTheHolderIsDead(t *testing.T) {
 				waiting++
 			}
 		}
-		if waiting < crowded-leastAdmitted {
+		if waiting < linkCount-minAdmitted {
 			t.Errorf("only %d links report waiting for a lost holder", waiting)
 		}
 		c.revive("us-east")
@@ -149,23 +149,23 @@ func TestACrowdOfLinksSparesItsNodeWhileTheHolderIsDead(t *testing.T) {
 	})
 }
 
-func TestACrowdOfLinksWarnsOnceOfACutPath(t *testing.T) {
-	inCrowd(t, nil, func(c *crowd) { c.hole(true) }, func(c *crowd) {
+func TestLinksWarnOncePerPartition(t *testing.T) {
+	withManyLinks(t, nil, func(c *manyLinks) { c.hole(true) }, func(c *manyLinks) {
 		time.Sleep(5 * time.Minute)
-		if lines := c.lines.Load(); lines != crowded {
-			t.Errorf("%d links have warned %d times", crowded, lines)
+		if lines := c.lines.Load(); lines != linkCount {
+			t.Errorf("%d links have warned %d times", linkCount, lines)
 		}
 	})
 }
 
-func TestACrowdOfLinksFindsARelayAndComesBack(t *testing.T) {
-	inCrowd(t, []geo.Region{"ap-south"}, func(*crowd) {}, func(c *crowd) {
+func TestManyLinksFailOverToRelayAndBack(t *testing.T) {
+	withManyLinks(t, []geo.Region{"ap-south"}, func(*manyLinks) {}, func(c *manyLinks) {
 		c.stream(time.Second, "us-east")
 		c.hole(true)
 		c.stream(5*time.Second, "ap-south")
 		before := c.asked("us-east")
 		time.Sleep(10 * time.Second)
-		if asks := c.asked("us-east") - before; asks > crowded {
+		if asks := c.asked("us-east") - before; asks > linkCount {
 			t.Errorf("%d queries in 10 s to an unresponsive origin", asks)
 		}
 		c.hole(false)

@@ -13,7 +13,7 @@ import (
 )
 
 // recentEntries is how many resent entries a session recognises from memory; older ones are compared with the replica.
-const remembered = 4096
+const recentEntries = 4096
 
 // batch is an unpacked frame passed from the unpack stage to the apply stage, or another action that must stay ordered
 // with the frames.
@@ -36,7 +36,7 @@ func (s *sinkSession) applyAll(ctx context.Context, appender Appender, last geo.
 	free <- &batch{unpacker: Unpacker{stream: stream}}
 	s.group.Go(func() {
 		defer close(full)
-		s.unpackAll(ctx, free, full, dedupe.NewRecent(last, remembered))
+		s.unpackAll(ctx, free, full, dedupe.NewRecent(last, recentEntries))
 	})
 	defer func() { // let unpackAll finish
 		for range full {
@@ -47,7 +47,7 @@ func (s *sinkSession) applyAll(ctx context.Context, appender Appender, last geo.
 			s.fail(*b.err)
 			return
 		}
-		if err := s.carryOut(ctx, appender, b); err != nil {
+		if err := s.execute(ctx, appender, b); err != nil {
 			s.fail(Failed{localCause(err), err.Error()})
 			return
 		}
@@ -59,10 +59,10 @@ func (s *sinkSession) applyAll(ctx context.Context, appender Appender, last geo.
 	}
 }
 
-func (s *sinkSession) carryOut(ctx context.Context, appender Appender, b *batch) error {
+func (s *sinkSession) execute(ctx context.Context, appender Appender, b *batch) error {
 	switch work := b.work.(type) {
 	case Leave:
-		return s.leave(ctx, appender, geo.Range{First: work.First, Last: work.Last})
+		return s.skip(ctx, appender, geo.Range{First: work.First, Last: work.Last})
 	case Delete:
 		return s.delete(ctx, appender, work.Deletion)
 	case Apply:
@@ -79,7 +79,7 @@ func (s *sinkSession) append(ctx context.Context, appender Appender, b *batch, w
 	}
 	newest := &b.fresh[len(b.fresh)-1]
 	s.marks.put(newest.Offset, newest.Time)
-	s.link.age(b.fresh)
+	s.link.adjustAge(b.fresh)
 	rest := b.fresh
 	for _, r := range without {
 		at := int(r.First - rest[0].Offset)
@@ -88,7 +88,7 @@ func (s *sinkSession) append(ctx context.Context, appender Appender, b *batch, w
 				return err
 			}
 		}
-		if err := s.leave(ctx, appender, r); err != nil {
+		if err := s.skip(ctx, appender, r); err != nil {
 			return err
 		}
 		if rest = rest[at+int(r.Len()):]; len(rest) == 0 {
@@ -101,7 +101,7 @@ func (s *sinkSession) append(ctx context.Context, appender Appender, b *batch, w
 
 // adjustAge sets the retention time of entries so that they have the same age here as at the origin, however late they
 // arrive.
-func (l *Link) age(entries []entry.Entry) {
+func (l *Link) adjustAge(entries []entry.Entry) {
 	l.clock.See(entries[len(entries)-1].When(), time.Now())
 	for i := range entries {
 		entries[i].Kept = entries[i].Time + int64(l.clock.Off())
@@ -109,9 +109,9 @@ func (l *Link) age(entries []entry.Entry) {
 }
 
 // skip records r, which must follow the replica's end, as a hole.
-func (s *sinkSession) leave(ctx context.Context, appender Appender, r geo.Range) error {
+func (s *sinkSession) skip(ctx context.Context, appender Appender, r geo.Range) error {
 	s.handed = r.Last
-	s.applied.over(r)
+	s.applied.expectHole(r)
 	if err := appender.Skip(ctx, r.Last); err != nil {
 		return err
 	}
@@ -155,7 +155,7 @@ func (s *sinkSession) unpackAll(ctx context.Context, free, full chan *batch, rec
 			if work.Why == WhyEpochs {
 				s.sums.hole(geo.Range{First: work.First, Last: work.Last})
 			}
-			recent = dedupe.NewRecent(work.Last, remembered)
+			recent = dedupe.NewRecent(work.Last, recentEntries)
 		}
 		select {
 		case full <- b:
@@ -184,14 +184,14 @@ func (s *sinkSession) unpack(ctx context.Context, b *batch, a Apply, recent *ded
 	b.fresh = b.entries[a.Skip:]
 	for i := range b.entries {
 		e := &b.entries[i]
-		if failed := s.judge(ctx, e, b.digests[i], recent.Judge(e, b.digests[i])); failed != nil {
+		if failed := s.checkEntry(ctx, e, b.digests[i], recent.Judge(e, b.digests[i])); failed != nil {
 			return failed
 		}
 	}
 	return nil
 }
 
-func (s *sinkSession) judge(ctx context.Context, e *entry.Entry, digest entry.Digest, verdict dedupe.Verdict) *Failed {
+func (s *sinkSession) checkEntry(ctx context.Context, e *entry.Entry, digest entry.Digest, verdict dedupe.Verdict) *Failed {
 	switch verdict {
 	case dedupe.Repeat:
 		s.link.stats.repeated.Add(1)
@@ -243,7 +243,7 @@ func (s *sinkSession) check(ctx context.Context) {
 
 func (s *sinkSession) checkSeal(ctx context.Context, seal geo.Seal) *Failed {
 	if sum, ok := s.sums.take(seal.Block); !ok || sum != entry.Digest(seal.Digest) {
-		if proved, failed := s.link.prove(ctx, s.replica, seal); !proved {
+		if proved, failed := s.link.verify(ctx, s.replica, seal); !proved {
 			return failed
 		}
 	}
@@ -255,7 +255,7 @@ func (s *sinkSession) checkSeal(ctx context.Context, seal geo.Seal) *Failed {
 }
 
 // verifyFailure converts the error from verifying a block against its seal into a session failure.
-func unproved(err error) *Failed {
+func verifyFailure(err error) *Failed {
 	var block *BlockError
 	switch {
 	case !errors.As(err, &block):

@@ -12,12 +12,12 @@ import (
 // own clock, so the result does not depend on clock skew. It is accurate to within half the round trip.
 func AskAge(ctx context.Context, a Asker, log geo.CommitLog, self geo.Region, offset geo.Offset) (time.Duration, error) {
 	behind := offset - 1
-	s, took, err := askHolder(ctx, a, log.Origin, log, Ask{Log: log.Stream(), To: self, Behind: &behind})
+	s, elapsed, err := askHolder(ctx, a, log.Origin, log, Ask{Log: log.Stream(), To: self, Behind: &behind})
 	if err != nil {
 		return 0, err
 	}
 	if s.Age == nil || s.Extent.First > offset { // otherwise Age belongs to a later entry
 		return 0, fmt.Errorf("%s does not know the age of offset %d of %s", log.Origin, offset, log)
 	}
-	return *s.Age + took/2, nil
+	return *s.Age + elapsed/2, nil
 }

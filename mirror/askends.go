@@ -14,9 +14,9 @@ import (
 
 const (
 	// maxEndsPerAsk limits the logs named in one Ask, so that it stays below maxAsk.
-	endsAtOnce = 400
+	maxEndsPerAsk = 400
 	// maxConcurrentAsks limits how many logs are inspected or queried individually at the same time.
-	asksAtOnce = 32
+	maxConcurrentAsks = 32
 )
 
 // Ended is an upper bound on the last offset of a log at its origin, as of Ago before the reply.
@@ -32,13 +32,13 @@ type Ended struct {
 
 // ends answers Ask.Ends.
 func (s *Sources) ends(ctx context.Context, logs []string, to geo.Region) []*Ended {
-	ctx, cancel := context.WithTimeout(ctx, lookPatience)
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	found := make([]*Ended, len(logs))
 	if s.Ended == nil {
 		return found
 	}
-	together(len(logs), func(i int) {
+	inParallel(len(logs), func(i int) {
 		id, err := geo.ParseCommitLog(logs[i])
 		if err != nil {
 			return
@@ -51,29 +51,29 @@ func (s *Sources) ends(ctx context.Context, logs []string, to geo.Region) []*End
 }
 
 // inParallel calls do for 0 to n-1 with bounded concurrency and waits for all calls.
-func together(n int, do func(int)) {
+func inParallel(n int, do func(int)) {
 	var all sync.WaitGroup
-	places := make(chan struct{}, asksAtOnce)
+	slots := make(chan struct{}, maxConcurrentAsks)
 	for i := range n {
-		places <- struct{}{}
+		slots <- struct{}{}
 		all.Go(func() {
 			do(i)
-			<-places
+			<-slots
 		})
 	}
 	all.Wait()
 }
 
 // ageAfter returns the age of the first entry after an offset.
-func ageBehind(ctx context.Context, log HeldLog, behind geo.Offset) (*time.Duration, error) {
-	if cheap, can := innermost(log).(interface {
+func ageAfter(ctx context.Context, log HeldLog, after geo.Offset) (*time.Duration, error) {
+	if cheap, ok := innermost(log).(interface {
 		Entry(context.Context, geo.Offset) (entry.Entry, error)
-	}); can {
-		if e, err := cheap.Entry(ctx, behind+1); err == nil {
+	}); ok {
+		if e, err := cheap.Entry(ctx, after+1); err == nil {
 			return ageOf(&e), nil
 		}
 	}
-	reader, err := log.Read(ctx, behind+1) // the next offset is a hole
+	reader, err := log.Read(ctx, after+1) // the next offset is a hole
 	if err != nil {
 		return nil, err
 	}
@@ -94,8 +94,8 @@ func ageOf(e *entry.Entry) *time.Duration {
 // LinkStatus.Lag is relative to that offset. A relay returns the latest value it knows. An origin that does not support
 // the batched query is queried log by log. AskEnds returns the error of the first query that fails.
 func AskEnds(ctx context.Context, a Asker, to geo.Region, links []*Link) error {
-	for some := range slices.Chunk(links, endsAtOnce) {
-		if err := askEnds(ctx, a, to, some); err != nil {
+	for chunk := range slices.Chunk(links, maxEndsPerAsk) {
+		if err := askEnds(ctx, a, to, chunk); err != nil {
 			return err
 		}
 	}
@@ -122,15 +122,15 @@ func askEnds(ctx context.Context, a Asker, to geo.Region, links []*Link) error {
 	}
 	for i, ended := range s.Ends[:min(len(s.Ends), len(links))] {
 		if ended != nil {
-			links[i].ended(endAt{asked.Add(-max(0, ended.Ago)), ended.Last})
-			links[i].hearStarved(to, ended.Starved)
+			links[i].ended(endSample{asked.Add(-max(0, ended.Ago)), ended.Last})
+			links[i].setStarved(to, ended.Starved)
 		}
 		if links[i].cfg.Holders[0] == to {
-			links[i].hearOpen(ended != nil && !ended.Shut)
+			links[i].setOriginReady(ended != nil && !ended.Shut)
 		}
 	}
-	links = slices.DeleteFunc(slices.Clone(links), func(l *Link) bool { return l.cfg.Holders[0] != to || !l.vague(s.Ends == nil) })
-	together(len(links), func(i int) { links[i].askAge(ctx, a, to) })
+	links = slices.DeleteFunc(slices.Clone(links), func(l *Link) bool { return l.cfg.Holders[0] != to || !l.needsAgeQuery(s.Ends == nil) })
+	inParallel(len(links), func(i int) { links[i].askAge(ctx, a, to) })
 	return nil
 }
 
@@ -144,9 +144,9 @@ func (l *Link) askAge(ctx context.Context, a Asker, to geo.Region) {
 	if err != nil || !s.Exists || !s.Origin {
 		return // the lag stays unknown until the next query
 	}
-	l.ended(endAt{asked, s.Extent.Last})
+	l.ended(endSample{asked, s.Extent.Last})
 	if s.Age != nil {
-		l.ended(endAt{asked.Add(-*s.Age), applied})
+		l.ended(endSample{asked.Add(-*s.Age), applied})
 	}
 }
 
@@ -167,20 +167,20 @@ func (l *Link) Stand(last geo.Offset) {
 }
 
 // recoveringTTL is how long the origin's report that it is still recovering the log remains valid.
-const shutFor = 3 * time.Second
+const recoveringTTL = 3 * time.Second
 
 // setOriginReady records whether the origin serves the log, and wakes a link that is waiting for it.
-func (l *Link) hearOpen(open bool) {
+func (l *Link) setOriginReady(open bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !open {
-		l.shut = time.Now()
+		l.recoveringAt = time.Now()
 		return
 	}
-	if !l.shut.IsZero() {
-		l.shut = time.Time{}
+	if !l.recoveringAt.IsZero() {
+		l.recoveringAt = time.Time{}
 		select {
-		case l.opens <- struct{}{}:
+		case l.originReady <- struct{}{}:
 		default: // a signal is already pending
 		}
 	}
@@ -190,35 +190,35 @@ func (l *Link) hearOpen(open bool) {
 func (l *Link) Shut() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Since(l.shut) < shutFor
+	return time.Since(l.recoveringAt) < recoveringTTL
 }
 
 // setStarved records the credit starvation that the link's source reported.
-func (l *Link) hearStarved(from geo.Region, part *float64) {
+func (l *Link) setStarved(from geo.Region, fraction *float64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.status.From != from {
 		return
 	}
-	if l.meter.flow.Starved = -1; part != nil {
-		l.meter.flow.Starved = *part
+	if l.meter.flow.Starved = -1; fraction != nil {
+		l.meter.flow.Starved = *fraction
 	}
 }
 
 // recordEnd records a sample of the origin's last offset.
-func (l *Link) ended(e endAt) {
+func (l *Link) ended(e endSample) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.meter.hear(e)
+	l.meter.recordEnd(e)
 	l.ends = l.ends.add(e, l.status.Applied)
 }
 
 // needsAgeQuery reports whether the origin must be queried for this log individually. always is set if the origin does
 // not support batched queries. The result is false until the replica's last offset is known.
-func (l *Link) vague(always bool) bool {
+func (l *Link) needsAgeQuery(always bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.stood && (always || l.ends.vague(l.status.Applied))
+	return l.stood && (always || l.ends.imprecise(l.status.Applied))
 }
 
 // Ended returns the most recent sample of the origin's last offset and its time. ok is false if there is none.

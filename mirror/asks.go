@@ -96,7 +96,7 @@ func (s *Sources) standing(ctx context.Context, ask []byte) (Standing, error) {
 	if err != nil {
 		return Standing{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookPatience)
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	standing := Standing{Region: s.Region, Origin: id.Origin == s.Region}
 	log, err := s.Holder.Held(ctx, id)
@@ -114,21 +114,21 @@ func (s *Sources) standing(ctx context.Context, ask []byte) (Standing, error) {
 		standing.Heard = s.Heard(id)
 	}
 	if a.Behind != nil && standing.Origin && standing.Extent.Last > *a.Behind {
-		if standing.Age, err = ageBehind(ctx, log, *a.Behind); err != nil {
+		if standing.Age, err = ageAfter(ctx, log, *a.Behind); err != nil {
 			return Standing{}, err
 		}
 	}
 	if a.Lacking {
-		if standing.Lacking, standing.Looked, err = lackingOf(ctx, log); err != nil {
+		if standing.Lacking, standing.Looked, err = missingOf(ctx, log); err != nil {
 			return Standing{}, err
 		}
 	}
-	room := deletedRoom
+	remaining := maxDeletedBytes
 	err = eachDeletion(ctx, log, 0, func(d *geo.Deletion) {
 		standing.Deletions = d.Number
-		if a.After != nil && d.Number > *a.After && room > 0 {
+		if a.After != nil && d.Number > *a.After && remaining > 0 {
 			note := Encode(nil, &DeletionNote{Deletion: *d})
-			standing.Deleted, room = append(standing.Deleted, note), room-len(note)
+			standing.Deleted, remaining = append(standing.Deleted, note), remaining-len(note)
 		}
 	})
 	return standing, err
@@ -137,20 +137,20 @@ func (s *Sources) standing(ctx context.Context, ask []byte) (Standing, error) {
 const (
 	// longPollTimeout is how long an Ask may wait for an offset. It is short because a partition can only be detected
 	// by a missing reply.
-	beyondPatience = 500 * time.Millisecond
+	longPollTimeout = 500 * time.Millisecond
 	// The log's end is polled with backoff from minPollInterval to maxPollInterval: an awaited entry usually arrives
 	// either immediately or much later.
-	firstLook = time.Millisecond
-	lastLook  = 16 * time.Millisecond
+	minPollInterval = time.Millisecond
+	maxPollInterval = 16 * time.Millisecond
 )
 
 // extentBeyond returns the extent of log. If beyond is not nil, it first waits up to longPollTimeout for the log to
 // grow past it.
 func extentBeyond(ctx context.Context, log HeldLog, beyond *geo.Offset) (geo.Extent, error) {
-	began := time.Now()
-	for pause := firstLook; ; pause = min(2*pause, lastLook) {
+	start := time.Now()
+	for pause := minPollInterval; ; pause = min(2*pause, maxPollInterval) {
 		extent, err := log.Extent(ctx)
-		if err != nil || beyond == nil || extent.Last > *beyond || time.Since(began) > beyondPatience {
+		if err != nil || beyond == nil || extent.Last > *beyond || time.Since(start) > longPollTimeout {
 			return extent, err
 		}
 		select {
@@ -162,13 +162,13 @@ func extentBeyond(ctx context.Context, log HeldLog, beyond *geo.Offset) (geo.Ext
 }
 
 // maxMissingRanges limits the missing ranges in a reply, which must fit in one message.
-const mostLacking = 256
+const maxMissingRanges = 256
 
 // innermost unwraps log.
 func innermost(log HeldLog) HeldLog {
 	for {
-		wrapped, is := log.(interface{ Unwrap() HeldLog })
-		if !is {
+		wrapped, ok := log.(interface{ Unwrap() HeldLog })
+		if !ok {
 			return log
 		}
 		log = wrapped.Unwrap()
@@ -176,22 +176,22 @@ func innermost(log HeldLog) HeldLog {
 }
 
 // missingOf returns the offsets that log is missing for no recorded reason, if log supports the query.
-func lackingOf(ctx context.Context, log HeldLog) (lacking geo.Ranges, looked bool, err error) {
-	s, can := innermost(log).(interface {
+func missingOf(ctx context.Context, log HeldLog) (missing geo.Ranges, checked bool, err error) {
+	s, ok := innermost(log).(interface {
 		Lacking(context.Context) (geo.Ranges, error)
 	})
-	if !can {
+	if !ok {
 		return nil, false, nil
 	}
-	if lacking, err = s.Lacking(ctx); err != nil || len(lacking) > mostLacking {
+	if missing, err = s.Lacking(ctx); err != nil || len(missing) > maxMissingRanges {
 		return nil, false, err
 	}
-	return lacking, true, nil
+	return missing, true, nil
 }
 
 // maxDeletedBytes limits the size of the deletions in a reply, not counting the last one. It leaves space for the epoch
 // table even if the last one has the maximum size, after base64 encoding.
-const deletedRoom = 4 << 10
+const maxDeletedBytes = 4 << 10
 
 // AskHolder queries region to for the state of log on behalf of region self, and also returns the latency of the query.
 // A Standing with a Problem is not an error. The error wraps ErrMessage if the reply is inconsistent, ErrNoSource if
@@ -242,17 +242,17 @@ func askHolder(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog, a
 	if err != nil {
 		return Standing{}, 0, fmt.Errorf("query %s for %s: %w", to, log, err)
 	}
-	began := time.Now()
+	start := time.Now()
 	answer, err := a.Ask(ctx, to, request)
-	took := time.Since(began)
+	elapsed := time.Since(start)
 	if err != nil {
-		return Standing{}, took, fmt.Errorf("query %s for %s: %w", to, log, err)
+		return Standing{}, elapsed, fmt.Errorf("query %s for %s: %w", to, log, err)
 	}
 	standing, err := parseStanding(answer, to, log)
 	if err != nil {
-		return Standing{}, took, fmt.Errorf("the reply of %s for %s: %w", to, log, err)
+		return Standing{}, elapsed, fmt.Errorf("the reply of %s for %s: %w", to, log, err)
 	}
-	return standing, took, nil
+	return standing, elapsed, nil
 }
 
 func parseStanding(answer []byte, to geo.Region, log geo.CommitLog) (Standing, error) {

@@ -10,7 +10,7 @@ import (
 )
 
 // An origin that lost its deletion records gets all of them back, over several pages and including one of maximum size.
-func TestAHolderTellsItsDeletions(t *testing.T) {
+func TestAskDeletionsReturnsAllPages(t *testing.T) {
 	log := newMemLog(1)
 	log.publish(rand.New(rand.NewPCG(1, 1)), 3*geo.BlockSize)
 	whole := geo.Block(1).Range()
@@ -59,7 +59,7 @@ func TestAHolderTellsItsDeletions(t *testing.T) {
 }
 
 // If an origin lost a deletion and reused its number, the link halts and the replica is unchanged.
-func TestAnotherDeletionAtTheSameNumber(t *testing.T) {
+func TestConflictingDeletionNumberHaltsLink(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.origin.publish(w.rand, 100)
 		w.origin.withdraw(true, 7)

@@ -30,7 +30,7 @@ func sourcesOf(log *memLog) *Sources {
 	return &Sources{Region: "us-east", Holder: &memCluster{log: log}, Log: slog.New(slog.DiscardHandler)}
 }
 
-func TestAHolderTellsWhereItStands(t *testing.T) {
+func TestAskHolderReportsExtent(t *testing.T) {
 	log := newMemLog(1)
 	log.publish(rand.New(rand.NewPCG(1, 1)), 20)
 	log.reopen(20, 500)
@@ -50,7 +50,7 @@ func TestAHolderTellsWhereItStands(t *testing.T) {
 	}
 }
 
-func TestAHolderWithoutTheLogSaysSo(t *testing.T) {
+func TestAskHolderReportsMissingLog(t *testing.T) {
 	got, _, err := AskHolder(t.Context(), direct{sources: sourcesOf(nil)}, "us-east", ordersLog, "eu-west")
 	if err != nil || got.Exists || got.Problem != "" || !got.Origin {
 		t.Errorf("%+v, %v", got, err)
@@ -63,7 +63,7 @@ func (brokenHolder) Held(context.Context, geo.CommitLog) (HeldLog, error) {
 	return nil, errors.New("the broker is down")
 }
 
-func TestAHolderThatCantTellSaysWhy(t *testing.T) {
+func TestAskHolderReportsBrokerError(t *testing.T) {
 	sources := sourcesOf(nil)
 	sources.Holder = brokenHolder{}
 	got, _, err := AskHolder(t.Context(), direct{sources: sources}, "us-east", ordersLog, "eu-west")
@@ -72,7 +72,7 @@ func TestAHolderThatCantTellSaysWhy(t *testing.T) {
 	}
 }
 
-func TestBadAsksAreAnsweredWithAProblem(t *testing.T) {
+func TestInvalidQueryReturnsProblem(t *testing.T) {
 	for name, ask := range map[string]string{
 		"nothing": "", "no JSON": "hello", "no log": `{"log":""}`, "another kind": `{"log":7}`, "endless": `{"log":"` + strings.Repeat("x", maxAsk) + `"}`,
 	} {
@@ -83,7 +83,7 @@ func TestBadAsksAreAnsweredWithAProblem(t *testing.T) {
 	}
 }
 
-func TestAnswersThatContradictThemselvesAreRefused(t *testing.T) {
+func TestInconsistentRepliesAreRejected(t *testing.T) {
 	for name, answer := range map[string]string{
 		"nothing":          "",
 		"another region":   `{"region":"ap-south","exists":true,"origin":true}`,
@@ -100,7 +100,7 @@ func TestAnswersThatContradictThemselvesAreRefused(t *testing.T) {
 	}
 }
 
-func TestNobodyAnswersAnAsk(t *testing.T) {
+func TestQueryWithoutResponder(t *testing.T) {
 	a := direct{answer: func([]byte) ([]byte, error) { return nil, ErrNoSource }}
 	if _, _, err := AskHolder(t.Context(), a, "us-east", ordersLog, "eu-west"); !errors.Is(err, ErrNoSource) {
 		t.Error(err)
@@ -123,7 +123,7 @@ func FuzzStanding(f *testing.F) {
 	})
 }
 
-func TestAnOriginThatIsNotReadyServesNoLink(t *testing.T) {
+func TestRecoveringOriginRefusesLinks(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.origin.publish(w.rand, 10)
 		w.net.sources.Ready = func(geo.CommitLog) bool { return w.calm.Load() }

@@ -37,7 +37,7 @@ const (
 )
 
 // knownCauses lists the causes that this build defines.
-var known = []Cause{
+var knownCauses = []Cause{
 	CauseDone, CauseLost, CauseSilent, CauseDamaged, CauseSession, CauseNumber, CauseOffset, CauseProtocol, CauseCredit,
 	CauseNoLog, CauseAnswering, CauseLocal, CauseFenced, CauseStale,
 	CauseVersion, CauseEpochs, CauseAhead, CauseConflict, CauseTrimmed, CauseGap, CauseRefused, CauseDenied,
@@ -45,8 +45,8 @@ var known = []Cause{
 
 // sanitized returns c, or CauseProtocol if this build does not know c, so that a peer cannot create arbitrary metric
 // labels.
-func (c Cause) told() Cause {
-	if slices.Contains(known, c) {
+func (c Cause) sanitized() Cause {
+	if slices.Contains(knownCauses, c) {
 		return c
 	}
 	return CauseProtocol

@@ -17,7 +17,7 @@ var (
 
 // TestReplicaMatchesOriginUnderNetworkFaults runs random fault schedules. A failure prints its seed, which -chaos.seed
 // replays.
-func TestWhateverThePathDoesTheReplicaIsTheOrigin(t *testing.T) {
+func TestReplicaMatchesOriginUnderNetworkFaults(t *testing.T) {
 	seen := map[Cause]uint64{}
 	for run := range *chaosRuns {
 		seed := uint64(run) + 1
@@ -41,7 +41,7 @@ func chaos(t *testing.T, seed uint64, seen map[Cause]uint64) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	inWorld(t, func(w *world) { prepareChaos(w, r) }, func(w *world) {
 		for range 5 + r.IntN(20) {
-			misfortune(w, r)
+			injectFault(w, r)
 			w.origin.publish(w.rand, r.IntN(200))
 			time.Sleep(time.Duration(r.IntN(400)) * time.Millisecond)
 		}
@@ -76,7 +76,7 @@ func prepareChaos(w *world, r *rand.Rand) {
 }
 
 // injectFault changes the network's behaviour at random.
-func misfortune(w *world, r *rand.Rand) {
+func injectFault(w *world, r *rand.Rand) {
 	switch r.IntN(8) {
 	case 0:
 		w.net.cutAll()

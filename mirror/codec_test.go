@@ -74,11 +74,11 @@ func drawMessage(t *rapid.T) Message {
 	case KindCredit:
 		return &Credit{Session: session, Granted: number.Draw(t, "granted"), Applied: offset("applied")}
 	default:
-		return &Bye{Session: session, Cause: rapid.SampledFrom(known).Draw(t, "cause")}
+		return &Bye{Session: session, Cause: rapid.SampledFrom(knownCauses).Draw(t, "cause")}
 	}
 }
 
-func TestEveryMessageComesBackAsItWent(t *testing.T) {
+func TestMessageRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := drawMessage(t)
 		front := rapid.SliceOfN(rapid.Byte(), 0, 8).Draw(t, "front")
@@ -130,7 +130,7 @@ func sampleFrame(codec Codec, entries int) *Frame {
 	return f
 }
 
-func TestAFlippedBitOrACutIsRefusedInEveryMessage(t *testing.T) {
+func TestDecodeRejectsBitFlipsAndTruncation(t *testing.T) {
 	for _, m := range samples() {
 		data := Encode(nil, m)
 		for bit := range 8 * len(data) {
@@ -153,7 +153,7 @@ func signed(body []byte) []byte {
 	return binary.LittleEndian.AppendUint32(bytes.Clone(body), crc32.Checksum(body, castagnoli))
 }
 
-func TestFieldsThatContradictThemselvesAreRefused(t *testing.T) {
+func TestDecodeRejectsInvalidFields(t *testing.T) {
 	frame := func(change func(*Frame)) []byte {
 		f := sampleFrame(None, 1)
 		change(f)
@@ -215,7 +215,7 @@ func TestFieldsOfLaterVersionsAreIgnored(t *testing.T) {
 	}
 }
 
-func TestALongReasonIsCutOnTheWay(t *testing.T) {
+func TestLongDeletionReasonIsTruncated(t *testing.T) {
 	d := sampleDeletion(1, 11)
 	d.Reason = strings.Repeat("x", maxReason+5)
 	m, err := Decode(Encode(nil, &DeletionNote{Session: 7, Deletion: d}))
@@ -234,7 +234,7 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		var m Message
 		var err error
-		used := least(func() { m, err = Decode(signed(body)) })
+		used := minAllocated(func() { m, err = Decode(signed(body)) })
 		if limit := uint64(64<<10 + 64*len(body)); used > limit {
 			t.Errorf("%d bytes made Decode allocate %d", len(body), used)
 		}

@@ -80,7 +80,7 @@ func (c Codec) compress(dst, raw []byte) []byte {
 
 // decompress decompresses packed into dst[:0]. It rejects a result whose length is not raw before allocating memory for
 // it. The error wraps ErrFrame.
-func (c Codec) expand(dst, packed []byte, raw int) ([]byte, error) {
+func (c Codec) decompress(dst, packed []byte, raw int) ([]byte, error) {
 	if raw < 0 || raw > MaxRaw {
 		return nil, fmt.Errorf("%w: %d bytes, at most %d are allowed", ErrFrame, raw, MaxRaw)
 	}
@@ -93,9 +93,9 @@ func (c Codec) expand(dst, packed []byte, raw int) ([]byte, error) {
 			err = errLength
 		}
 	case S2:
-		dst, err = expandS2(dst, packed, raw)
+		dst, err = decompressS2(dst, packed, raw)
 	case Zstd:
-		dst, err = expandZstd(dst, packed, raw)
+		dst, err = decompressZstd(dst, packed, raw)
 	default:
 		return nil, fmt.Errorf("%w: unknown %s", ErrFrame, c)
 	}
@@ -113,7 +113,7 @@ var errLength = errors.New("length does not match the header")
 
 // decompressZstd limits the decoder's output to raw bytes. Our encoder records the content size unless it is under 256,
 // so a payload that contradicts its frame is rejected before allocation.
-func expandZstd(dst, packed []byte, raw int) ([]byte, error) {
+func decompressZstd(dst, packed []byte, raw int) ([]byte, error) {
 	var header zstd.Header
 	if err := header.Decode(packed); err != nil {
 		return nil, err
@@ -134,7 +134,7 @@ func expandZstd(dst, packed []byte, raw int) ([]byte, error) {
 	return out, nil
 }
 
-func expandS2(dst, packed []byte, raw int) ([]byte, error) {
+func decompressS2(dst, packed []byte, raw int) ([]byte, error) {
 	n, err := s2.DecodedLen(packed)
 	if err != nil {
 		return nil, err

@@ -9,7 +9,7 @@ import (
 )
 
 // endSample records that a log's last offset was at most last at a time of the local clock.
-type endAt struct {
+type endSample struct {
 	at   time.Time
 	last geo.Offset
 }
@@ -17,17 +17,17 @@ type endAt struct {
 // endHistory holds samples of the origin's last offset, in increasing order of both time and offset. It bounds the age
 // of an entry that a replica is missing without comparing the clocks of two regions: the entry was written after the
 // origin's log ended where the replica ends now.
-type ends []endAt
+type endHistory []endSample
 
 // maxEndSamples limits the history of a replica that lags far behind to the first 17 minutes. The origin is queried for
 // the age of later entries.
-const mostEnds = 1024
+const maxEndSamples = 1024
 
 // maxSampleGap is the largest useful interval between two samples, slightly more than the query interval.
-const vagueTime = 1500 * time.Millisecond
+const maxSampleGap = 1500 * time.Millisecond
 
 // add inserts a sample and drops those that are irrelevant for a replica whose last offset is applied.
-func (e ends) add(n endAt, applied geo.Offset) ends {
+func (e endHistory) add(n endSample, applied geo.Offset) endHistory {
 	next := sort.Search(len(e), func(i int) bool { return e[i].at.After(n.at) })
 	if next < len(e) && e[next].last <= n.last {
 		return e // a later sample has no higher offset
@@ -40,27 +40,27 @@ func (e ends) add(n endAt, applied geo.Offset) ends {
 	if first := e.reached(applied); first > 0 {
 		e = slices.Clone(e[first:]) // release the large backing array
 	}
-	if len(e) > mostEnds {
-		e = slices.Delete(e, mostEnds-1, len(e)-1)
+	if len(e) > maxEndSamples {
+		e = slices.Delete(e, maxEndSamples-1, len(e)-1)
 	}
 	return e
 }
 
 // reached returns the index of the last sample at or below applied, or -1 if there is none.
-func (e ends) reached(applied geo.Offset) int {
+func (e endHistory) reached(applied geo.Offset) int {
 	return sort.Search(len(e), func(i int) bool { return e[i].last > applied }) - 1
 }
 
 // imprecise reports whether the origin should be queried for the age of the first entry after applied, because the
 // samples do not bound it tightly enough, as after a restart.
-func (e ends) vague(applied geo.Offset) bool {
+func (e endHistory) imprecise(applied geo.Offset) bool {
 	i := e.reached(applied)
-	return i < 0 || i+1 < len(e) && e[i].last < applied && e[i+1].at.Sub(e[i].at) > vagueTime
+	return i < 0 || i+1 < len(e) && e[i].last < applied && e[i+1].at.Sub(e[i].at) > maxSampleGap
 }
 
 // lag returns an upper bound on the age of the oldest entry that the origin has acknowledged after applied. It returns
 // false if the bound is unknown.
-func (e ends) lag(applied geo.Offset, now time.Time) (time.Duration, bool) {
+func (e endHistory) lag(applied geo.Offset, now time.Time) (time.Duration, bool) {
 	i := e.reached(applied)
 	if i < 0 {
 		return 0, false

@@ -15,15 +15,15 @@ import (
 // lag that the link reports.
 type observer struct {
 	*world
-	trip time.Duration // of a query
-	deaf bool          // the origin answers no queries
-	old  bool          // the origin's version does not support Ask.Ends
+	trip         time.Duration // of a query
+	unresponsive bool          // the origin answers no queries
+	old          bool          // the origin's version does not support Ask.Ends
 }
 
 // Ask implements Asker.
 func (o *observer) Ask(ctx context.Context, _ geo.Region, request []byte) ([]byte, error) {
 	time.Sleep(o.trip / 2)
-	if o.deaf {
+	if o.unresponsive {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
@@ -67,19 +67,19 @@ func (o *observer) watch(length time.Duration, rate int, bounded bool) {
 			time.Sleep(time.Second)
 		}
 	})
-	for began := time.Now(); time.Since(began) < length; time.Sleep(50 * time.Millisecond) {
+	for start := time.Now(); time.Since(start) < length; time.Sleep(50 * time.Millisecond) {
 		if o.rand.IntN(20) < rate {
 			o.write(max(1, rate/20), 1000)
 		}
-		s, truth, answered := o.link.Status(), o.truth(), time.Since(began) > time.Second
+		s, truth, answered := o.link.Status(), o.truth(), time.Since(start) > time.Second
 		if answered && s.Asked.IsZero() || !s.Asked.IsZero() && s.Age < truth || answered && bounded && s.Age > truth+2*time.Second+o.trip {
-			o.t.Errorf("after %s the lag is %s, the link says %s, asked %s ago", time.Since(began), truth, s.Age, time.Since(s.Asked))
+			o.t.Errorf("after %s the lag is %s, the link says %s, asked %s ago", time.Since(start), truth, s.Age, time.Since(s.Asked))
 			return
 		}
 	}
 }
 
-func TestLagIsTheAgeOfTheOldestEntryThatIsLacking(t *testing.T) {
+func TestLagIsAgeOfOldestMissingEntry(t *testing.T) {
 	t.Parallel()
 	o := &observer{trip: 80 * time.Millisecond}
 	inWorld(t, func(w *world) { o.world = w }, func(w *world) {
@@ -92,17 +92,17 @@ func TestLagIsTheAgeOfTheOldestEntryThatIsLacking(t *testing.T) {
 		w.narrow(0)
 		w.net.set(func() { w.net.hole = true }) // only the link; queries still pass
 		o.watch(20*time.Second, 5, true)
-		o.deaf = true
+		o.unresponsive = true
 		o.watch(20*time.Second, 5, false)
 		w.net.set(func() { w.net.hole = false })
-		o.deaf = false
+		o.unresponsive = false
 		time.Sleep(10 * time.Second)
 		o.watch(10*time.Second, 5, true)
 	})
 }
 
 // The link does not reconnect repeatedly, and resumes as soon as it learns that the log is open.
-func TestALinkWaitsForAnOriginToOpen(t *testing.T) {
+func TestLinkWaitsForOriginRecovery(t *testing.T) {
 	o, open := &observer{}, atomic.Bool{}
 	inWorld(t, func(w *world) {
 		o.world = w
@@ -115,7 +115,7 @@ func TestALinkWaitsForAnOriginToOpen(t *testing.T) {
 			}
 			return w.behind()
 		}
-		for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(time.Second) {
+		for start := time.Now(); time.Since(start) < time.Minute; time.Sleep(time.Second) {
 			ask()
 		}
 		w.net.set(func() {
@@ -128,7 +128,7 @@ func TestALinkWaitsForAnOriginToOpen(t *testing.T) {
 	})
 }
 
-func TestAnOldOriginIsAskedLogByLog(t *testing.T) {
+func TestOlderOriginIsQueriedPerLog(t *testing.T) {
 	o := &observer{trip: 80 * time.Millisecond, old: true}
 	inWorld(t, func(w *world) { o.world = w }, func(w *world) {
 		o.watch(10*time.Second, 40, true)
@@ -138,16 +138,16 @@ func TestAnOldOriginIsAskedLogByLog(t *testing.T) {
 }
 
 // Dropping samples does not change the result.
-func TestEndsTellWhatAllOfThemWould(t *testing.T) {
+func TestEndHistoryMatchesFullHistory(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	for range 200 {
-		var kept ends
-		var all []endAt
+		var kept endHistory
+		var all []endSample
 		now, last, applied := time.Now(), geo.Offset(0), geo.Offset(0)
 		for range 50 {
 			now, last = now.Add(time.Second), last+geo.Offset(r.IntN(3))
 			applied = max(applied, last-min(last, geo.Offset(r.IntN(5))))
-			e := endAt{now.Add(-time.Duration(r.IntN(3000)) * time.Millisecond), last} // a relay's sample may be stale
+			e := endSample{now.Add(-time.Duration(r.IntN(3000)) * time.Millisecond), last} // a relay's sample may be stale
 			all, kept = append(all, e), kept.add(e, applied)
 			var want time.Time
 			for _, e := range all {
@@ -163,20 +163,20 @@ func TestEndsTellWhatAllOfThemWould(t *testing.T) {
 }
 
 // If too few samples are kept, the origin is queried instead.
-func TestADayBehindTakesLittleMemory(t *testing.T) {
-	var e ends
-	began := time.Now()
+func TestEndHistoryIsBounded(t *testing.T) {
+	var e endHistory
+	start := time.Now()
 	for i := range 86400 {
-		e = e.add(endAt{began.Add(time.Duration(i) * time.Second), geo.Offset(10 * i)}, 10)
+		e = e.add(endSample{start.Add(time.Duration(i) * time.Second), geo.Offset(10 * i)}, 10)
 	}
-	if len(e) > mostEnds {
+	if len(e) > maxEndSamples {
 		t.Errorf("%d are kept", len(e))
 	}
-	now := began.Add(24 * time.Hour)
-	if lag, _ := e.lag(15, now); lag != now.Sub(began)-time.Second || e.vague(15) {
-		t.Errorf("%s, imprecise: %t", lag, e.vague(15))
+	now := start.Add(24 * time.Hour)
+	if lag, _ := e.lag(15, now); lag != now.Sub(start)-time.Second || e.imprecise(15) {
+		t.Errorf("%s, imprecise: %t", lag, e.imprecise(15))
 	}
-	if lag, known := e.lag(400_005, now); !known || lag < now.Sub(began.Add(40_001*time.Second)) || !e.vague(400_005) {
-		t.Errorf("%s, imprecise: %t", lag, e.vague(400_005))
+	if lag, known := e.lag(400_005, now); !known || lag < now.Sub(start.Add(40_001*time.Second)) || !e.imprecise(400_005) {
+		t.Errorf("%s, imprecise: %t", lag, e.imprecise(400_005))
 	}
 }

@@ -88,7 +88,7 @@ func spaced(entries []entry.Entry) []entry.Entry {
 	return entries
 }
 
-func madeUpEvents() []entry.Entry {
+func syntheticEvents() []entry.Entry {
 	r := rand.New(rand.NewPCG(7, 7))
 	var entries []entry.Entry
 	for i := range 20_000 {
@@ -130,9 +130,9 @@ func TestRealEventsAreSmallOnTheWire(t *testing.T) {
 
 // TestSyntheticEventsAreSmallOnTheWire detects a less compact layout. Each event has a random comment of 40 bytes in
 // hexadecimal, and about 40 more incompressible bytes.
-func TestMadeUpEventsStaySmallOnTheWire(t *testing.T) {
+func TestSyntheticEventsAreSmallOnTheWire(t *testing.T) {
 	const limit = 72
-	entries := madeUpEvents()
+	entries := syntheticEvents()
 	for _, as := range []packedAs{{zstdStream, true}, {zstdStream, false}} {
 		each := onTheWire(t, entries, as)
 		if each > limit {
@@ -165,7 +165,7 @@ func BenchmarkUnpack(b *testing.B) { benchmark(b, false) }
 func benchmark(b *testing.B, packing bool) {
 	entries := realEvents(b)
 	if entries == nil {
-		entries = madeUpEvents()
+		entries = syntheticEvents()
 	}
 	for _, as := range allWays {
 		b.Run(as.String(), func(b *testing.B) {

@@ -24,48 +24,48 @@ type Flow struct {
 }
 
 // updateAverage adds a value that held for the given duration to a moving average.
-func fade(mean *float64, now float64, took time.Duration) {
-	*mean += (now - *mean) * -math.Expm1(-took.Seconds()/flowSpan.Seconds())
+func updateAverage(mean *float64, now float64, elapsed time.Duration) {
+	*mean += (now - *mean) * -math.Expm1(-elapsed.Seconds()/flowSpan.Seconds())
 }
 
 // meter computes a Flow.
 type meter struct {
-	flow         Flow
-	at           time.Time // of the last sample
-	unpaid, full float64   // 1 if true at the last sample
-	counted      time.Time // when entries and wire were read
-	entries      uint64
-	wire         uint64
-	told         endAt // last reported by the origin
+	flow            Flow
+	at              time.Time // of the last sample
+	throttled, full float64   // 1 if true at the last sample
+	counted         time.Time // when entries and wire were read
+	entries         uint64
+	wire            uint64
+	lastEnd         endSample // last reported by the origin
 }
 
 // sample records the current state of a session.
-func (m *meter) look(now time.Time, unpaid, full bool, totals *stats) {
-	took := min(now.Sub(m.at), flowSpan)
-	fade(&m.flow.Unpaid, m.unpaid, took)
-	fade(&m.flow.Full, m.full, took)
-	m.at, m.unpaid, m.full = now, float64(count(unpaid)), float64(count(full))
-	if took = now.Sub(m.counted); took < time.Second {
+func (m *meter) sample(now time.Time, throttled, full bool, totals *stats) {
+	elapsed := min(now.Sub(m.at), flowSpan)
+	updateAverage(&m.flow.Unpaid, m.throttled, elapsed)
+	updateAverage(&m.flow.Full, m.full, elapsed)
+	m.at, m.throttled, m.full = now, float64(count(throttled)), float64(count(full))
+	if elapsed = now.Sub(m.counted); elapsed < time.Second {
 		return
 	}
 	entries, wire := totals.entries.Load(), totals.wire.Load()
-	if took < flowSpan {
-		fade(&m.flow.Applied, float64(entries-m.entries)/took.Seconds(), took)
-		fade(&m.flow.Wire, float64(wire-m.wire)/took.Seconds(), took)
+	if elapsed < flowSpan {
+		updateAverage(&m.flow.Applied, float64(entries-m.entries)/elapsed.Seconds(), elapsed)
+		updateAverage(&m.flow.Wire, float64(wire-m.wire)/elapsed.Seconds(), elapsed)
 	}
 	m.counted, m.entries, m.wire = now, entries, wire
 }
 
 // recordEnd records the last offset that the origin reported.
-func (m *meter) hear(e endAt) {
-	took := e.at.Sub(m.told.at)
-	if took < time.Second {
+func (m *meter) recordEnd(e endSample) {
+	elapsed := e.at.Sub(m.lastEnd.at)
+	if elapsed < time.Second {
 		return
 	}
-	if took < flowSpan && e.last >= m.told.last {
-		fade(&m.flow.Written, float64(e.last-m.told.last)/took.Seconds(), took)
+	if elapsed < flowSpan && e.last >= m.lastEnd.last {
+		updateAverage(&m.flow.Written, float64(e.last-m.lastEnd.last)/elapsed.Seconds(), elapsed)
 	}
-	m.told = e
+	m.lastEnd = e
 }
 
 // now returns the current Flow. For a link that is not running, only Written is known.
@@ -85,42 +85,42 @@ func count(b bool) int {
 
 // starving measures the fraction of time in which a source had a frame ready that it could not send.
 type starving struct {
-	mu   sync.Mutex // guards the fields below
-	part float64
-	at   time.Time
-	now  bool
+	mu       sync.Mutex // guards the fields below
+	fraction float64
+	at       time.Time
+	now      bool
 }
 
 // set records whether the source is blocked from now on.
-func (s *starving) note(now bool) {
+func (s *starving) set(now bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.bring()
+	s.update()
 	s.now = now
 }
 
-func (s *starving) bring() float64 {
+func (s *starving) update() float64 {
 	now := time.Now()
-	fade(&s.part, float64(count(s.now)), min(now.Sub(s.at), flowSpan))
+	updateAverage(&s.fraction, float64(count(s.now)), min(now.Sub(s.at), flowSpan))
 	s.at = now
-	return s.part
+	return s.fraction
 }
 
 // starved returns the starvation of the session that serves log to a region, or nil if there is none.
 func (s *Sources) starved(log string, to geo.Region) *float64 {
-	session, ok := s.sessions.Load(feeding{log, to})
+	session, ok := s.sessions.Load(sessionKey{log, to})
 	if !ok {
 		return nil
 	}
 	starving := &session.(*sourceSession).starving
 	starving.mu.Lock()
 	defer starving.mu.Unlock()
-	part := starving.bring()
-	return &part
+	fraction := starving.update()
+	return &fraction
 }
 
 // sessionKey identifies a source session by log and sink region.
-type feeding struct {
+type sessionKey struct {
 	log string
 	to  geo.Region
 }

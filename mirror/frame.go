@@ -87,11 +87,11 @@ func (p *Packer) addHeader(header []byte) {
 
 // shared returns the lengths of the common prefix and the non-overlapping common suffix of a and b.
 func shared(a, b []byte) (prefix, suffix int) {
-	most := min(len(a), len(b))
-	for prefix < most && a[prefix] == b[prefix] {
+	limit := min(len(a), len(b))
+	for prefix < limit && a[prefix] == b[prefix] {
 		prefix++
 	}
-	for suffix < most-prefix && a[len(a)-1-suffix] == b[len(b)-1-suffix] {
+	for suffix < limit-prefix && a[len(a)-1-suffix] == b[len(b)-1-suffix] {
 		suffix++
 	}
 	return prefix, suffix

@@ -30,7 +30,7 @@ func allocated(f func()) uint64 {
 }
 
 // minAllocated returns the minimum of three runs of f, because the fuzzer's own goroutines allocate concurrently.
-func least(f func()) uint64 { return min(allocated(f), allocated(f), allocated(f)) }
+func minAllocated(f func()) uint64 { return min(allocated(f), allocated(f), allocated(f)) }
 
 func heapTotal() uint64 {
 	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
@@ -79,7 +79,7 @@ func random(r *rand.Rand, n int) []byte {
 	return b
 }
 
-func TestFramesGiveBackTheirEntries(t *testing.T) {
+func TestFrameRoundTrip(t *testing.T) {
 	var p Packer
 	var u Unpacker
 	rapid.Check(t, func(t *rapid.T) {
@@ -109,7 +109,7 @@ func TestFramesGiveBackTheirEntries(t *testing.T) {
 	})
 }
 
-func TestAJumboEntryTravelsAndItsMemoryIsGivenBack(t *testing.T) {
+func TestJumboEntryRoundTripsAndReleasesMemory(t *testing.T) {
 	for _, codec := range codecs {
 		var p Packer
 		var u Unpacker
@@ -164,7 +164,7 @@ func streamed(t *testing.T, raw []byte) []byte {
 	return out.Bytes()
 }
 
-func TestDecompressionBombsAreRefusedBeforeTheyTakeMemory(t *testing.T) {
+func TestDecompressionBombsAreRejectedBeforeAllocation(t *testing.T) {
 	zeros := make([]byte, 64<<20)
 	lie := append(binary.AppendUvarint(nil, 1<<31), 0, 0, 0)
 	twice := zstdOf(t, zeros[:100])
@@ -199,7 +199,7 @@ func TestDecompressionBombsAreRefusedBeforeTheyTakeMemory(t *testing.T) {
 	}
 }
 
-func TestATableOfEmptyEntriesTakesLittle(t *testing.T) {
+func TestManyEmptyEntriesUseBoundedMemory(t *testing.T) {
 	const entries = 2 << 20 // 8 MiB of table, a few hundred bytes compressed
 	raw := rawOf(make([]byte, entries), make([]byte, entries), make([]byte, entries), make([]byte, entries))
 	f := &Frame{First: 1, Count: entries, Raw: uint32(len(raw)), Codec: Zstd, Payload: Zstd.compress(nil, raw)}
@@ -226,7 +226,7 @@ func rawOf(given ...[]byte) (raw []byte) {
 	return raw
 }
 
-func TestHeadersThatRepeatThemselvesTakeLittle(t *testing.T) {
+func TestRepeatedHeadersUseBoundedMemory(t *testing.T) {
 	const entries = 4000 // each repeats a 60 KB header
 	long := make([]byte, 60_000)
 	lengths, prefixes := binary.AppendUvarint(nil, 60_001), binary.AppendUvarint(nil, 0)
@@ -244,7 +244,7 @@ func TestHeadersThatRepeatThemselvesTakeLittle(t *testing.T) {
 	}
 }
 
-func TestDamagedTablesAreRefused(t *testing.T) {
+func TestCorruptColumnsAreRejected(t *testing.T) {
 	frame := func(count uint32, columns ...[]byte) *Frame {
 		raw := rawOf(columns...)
 		return &Frame{First: 1, Count: count, Raw: uint32(len(raw)), Payload: raw}

@@ -17,7 +17,7 @@ func (s *sourceSession) readFront(ctx context.Context, extent geo.Extent) geo.Ex
 	if err != nil {
 		return extent
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookPatience)
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	entries, err := reader.Next(ctx)
 	now := extent

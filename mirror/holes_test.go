@@ -88,7 +88,7 @@ func (l *memLog) ledger() (offsets []geo.Offset) {
 	return offsets
 }
 
-func TestAnEpochThatBeginsWhileStreamingIsTakenOver(t *testing.T) {
+func TestNewEpochIsAdoptedWhileStreaming(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.origin.publish(w.rand, 1500)
 		w.matched()
@@ -105,7 +105,7 @@ func TestAnEpochThatBeginsWhileStreamingIsTakenOver(t *testing.T) {
 	})
 }
 
-func TestAnEpochWithoutEntriesReachesTheReplica(t *testing.T) {
+func TestEmptyEpochIsReplicated(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.origin.publish(w.rand, 10)
 		w.matched()
@@ -121,7 +121,7 @@ func TestAnEpochWithoutEntriesReachesTheReplica(t *testing.T) {
 	})
 }
 
-func TestADeletionWaitsForTheEntriesItNames(t *testing.T) {
+func TestDeletionWaitsForInFlightEntries(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.home.faults.apply = 2500 * time.Millisecond
 		w.origin.publish(w.rand, 100)
@@ -139,7 +139,7 @@ func TestADeletionWaitsForTheEntriesItNames(t *testing.T) {
 	})
 }
 
-func TestWhatAnEpochLeavesBehindGoesToTheLedger(t *testing.T) {
+func TestOrphanedEntriesMoveToLedger(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.origin.publish(w.rand, 3000)
 		w.matched()
@@ -163,7 +163,7 @@ func TestWhatAnEpochLeavesBehindGoesToTheLedger(t *testing.T) {
 	})
 }
 
-func TestANodeThatDiesBetweenTheStepsOfANewEpoch(t *testing.T) {
+func TestCrashWhileAdoptingEpoch(t *testing.T) {
 	for dies := range 6 {
 		t.Run(fmt.Sprint(dies), func(t *testing.T) {
 			inWorld(t, func(w *world) { w.origin.publish(w.rand, 2500) }, func(w *world) {
@@ -185,7 +185,7 @@ func TestANodeThatDiesBetweenTheStepsOfANewEpoch(t *testing.T) {
 	}
 }
 
-func TestAReplicaBeyondANewEpochHalts(t *testing.T) {
+func TestReplicaBeyondNewEpochHalts(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.origin.publish(w.rand, 100)
 		w.caughtUp()
@@ -201,7 +201,7 @@ func TestAReplicaBeyondANewEpochHalts(t *testing.T) {
 	})
 }
 
-func TestDeletedEntriesGoAndTheirBlocksStayProved(t *testing.T) {
+func TestBlocksVerifyAfterDeletions(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.origin.publish(w.rand, 500)
 		w.caughtUp()
@@ -223,7 +223,7 @@ func TestDeletedEntriesGoAndTheirBlocksStayProved(t *testing.T) {
 	})
 }
 
-func TestAReplicaMadeBehindDeletionsHasThemToo(t *testing.T) {
+func TestNewReplicaReceivesEarlierDeletions(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.origin.publish(w.rand, 3000)
 		for o := geo.Offset(1); o < 3000; o += 10 { // more than one page
@@ -238,7 +238,7 @@ func TestAReplicaMadeBehindDeletionsHasThemToo(t *testing.T) {
 }
 
 // The origin crashed between recording a deletion and executing it.
-func TestADeletionThatIsRecordedButNotCarriedOut(t *testing.T) {
+func TestRecordedButUnexecutedDeletionIsApplied(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.origin.publish(w.rand, 100)
 		w.origin.withdraw(false, 40, 41, 60)
@@ -259,7 +259,7 @@ func TestADeletionThatIsRecordedButNotCarriedOut(t *testing.T) {
 	})
 }
 
-func TestWhatAPowerCutBringsBackIsTakenOutAgain(t *testing.T) {
+func TestResurrectedEntriesAreRemovedAgain(t *testing.T) {
 	inWorld(t, func(w *world) { w.origin.publish(w.rand, 100) }, func(w *world) {
 		w.caughtUp()
 		deleted, retired := w.replica().at(7), w.replica().at(95)
@@ -290,7 +290,7 @@ func TestWhatAPowerCutBringsBackIsTakenOutAgain(t *testing.T) {
 
 // Fillers of an interrupted session may arrive while the next session inspects the replica. They are not orphaned
 // entries and must not go to the ledger.
-func TestFillersThatComeInLateAreNoEntries(t *testing.T) {
+func TestLateFillersAreNotOrphans(t *testing.T) {
 	inWorld(t, func(w *world) { w.origin.publish(w.rand, 100) }, func(w *world) {
 		w.caughtUp()
 		w.origin.reopen(100, 12_000)
@@ -315,7 +315,7 @@ func TestFillersThatComeInLateAreNoEntries(t *testing.T) {
 	})
 }
 
-func TestAnAcceptedGapIsAHoleInThisReplica(t *testing.T) {
+func TestAcceptedGapBecomesHole(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.origin.publish(w.rand, 100)
 		w.caughtUp()
@@ -339,7 +339,7 @@ func control(w *world) {
 	w.sealer.ID = w.cfg.Log
 }
 
-func TestACompactedControlLogIsFollowed(t *testing.T) {
+func TestCompactedControlLogIsReplicated(t *testing.T) {
 	inWorld(t, func(w *world) {
 		control(w)
 		w.origin.publish(w.rand, 500)
@@ -363,7 +363,7 @@ func TestACompactedControlLogIsFollowed(t *testing.T) {
 }
 
 // Otherwise the replica would have the new epoch's entries without knowing the epoch.
-func TestAnEpochOfAControlLogIsNotTakenForCompaction(t *testing.T) {
+func TestControlLogEpochIsNotMistakenForCompaction(t *testing.T) {
 	inWorld(t, control, func(w *world) {
 		w.origin.publish(w.rand, 20)
 		w.caughtUp()
@@ -383,7 +383,7 @@ func TestAnEpochOfAControlLogIsNotTakenForCompaction(t *testing.T) {
 	})
 }
 
-func TestADeletionThatFailsIsToldAndTriedAgain(t *testing.T) {
+func TestFailedDeletionIsReportedAndRetried(t *testing.T) {
 	var failing atomic.Bool
 	inWorld(t, func(w *world) {
 		w.home.faults.step = failing.Load
@@ -406,7 +406,7 @@ func TestADeletionThatFailsIsToldAndTriedAgain(t *testing.T) {
 
 // TestReplicaMatchesOriginUnderLogFaults runs random schedules of deletions, new epochs and power cuts over a faulty
 // network. -chaos.seed replays one.
-func TestWhateverHappensToTheLogTheReplicaIsTheOrigin(t *testing.T) {
+func TestReplicaMatchesOriginUnderLogFaults(t *testing.T) {
 	t.Parallel()
 	ledgers := 0
 	for run := range max(*chaosRuns/2, 1) {
@@ -414,7 +414,7 @@ func TestWhateverHappensToTheLogTheReplicaIsTheOrigin(t *testing.T) {
 		if *chaosSeed != 0 {
 			seed = *chaosSeed
 		}
-		ok := t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) { ledgers += upheaval(t, seed) })
+		ok := t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) { ledgers += runLogFaults(t, seed) })
 		if !ok || *chaosSeed != 0 {
 			break
 		}
@@ -425,7 +425,7 @@ func TestWhateverHappensToTheLogTheReplicaIsTheOrigin(t *testing.T) {
 	}
 }
 
-func upheaval(t *testing.T, seed uint64) (ledger int) {
+func runLogFaults(t *testing.T, seed uint64) (ledger int) {
 	r := rand.New(rand.NewPCG(seed, 7))
 	inWorld(t, func(w *world) {
 		prepareChaos(w, r)
@@ -445,10 +445,10 @@ func upheaval(t *testing.T, seed uint64) (ledger int) {
 		})
 		for range 5 + r.IntN(15) {
 			if r.IntN(2) == 0 {
-				misfortune(w, r)
+				injectFault(w, r)
 			}
 			w.origin.publish(w.rand, r.IntN(300))
-			deed(w, r)
+			mutateLog(w, r)
 			time.Sleep(time.Duration(r.IntN(400)) * time.Millisecond)
 		}
 		w.net.set(func() { w.net.fault, w.net.hole, w.net.jam = nil, false, false })
@@ -478,7 +478,7 @@ func upheaval(t *testing.T, seed uint64) (ledger int) {
 }
 
 // mutateLog applies a random deletion, new epoch or power cut.
-func deed(w *world, r *rand.Rand) {
+func mutateLog(w *world, r *rand.Rand) {
 	end := w.origin.end()
 	switch r.IntN(4) {
 	case 0:

@@ -7,13 +7,13 @@ import (
 )
 
 // The link is idle for two hours of fake time.
-func TestAnIdleLinkDoesNotGrow(t *testing.T) {
+func TestIdleLinkDoesNotLeak(t *testing.T) {
 	inWorld(t, func(w *world) { w.origin.publish(w.rand, 3000) }, func(w *world) {
 		w.caughtUp()
 		w.sealed()
 		time.Sleep(time.Minute)
 		before, goroutines := heapInUse(), runtime.NumGoroutine()
-		began := heapTotal()
+		start := heapTotal()
 		time.Sleep(2 * time.Hour)
 		if grown := int64(heapInUse()) - int64(before); grown > 256<<10 {
 			t.Errorf("the heap grew by %d bytes", grown)
@@ -22,7 +22,7 @@ func TestAnIdleLinkDoesNotGrow(t *testing.T) {
 			t.Errorf("%d goroutines, before it were %d", got, goroutines)
 		}
 		// This includes both sides, the Sealer, and the fake broker and network.
-		if each := (heapTotal() - began) / 7200; each > 16<<10 {
+		if each := (heapTotal() - start) / 7200; each > 16<<10 {
 			t.Errorf("%d bytes are allocated per heartbeat", each)
 		}
 	})

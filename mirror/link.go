@@ -19,9 +19,9 @@ import (
 // heartbeat timeout. That drops to one in rareLongAttemptEvery once a handshake has succeeded, because a path that
 // heals during a long attempt is only found by the next.
 const (
-	quickAnswer = 800 * time.Millisecond
-	patientTry  = 4
-	rareTry     = 16
+	handshakeTimeout     = 800 * time.Millisecond
+	longAttemptEvery     = 4
+	rareLongAttemptEvery = 16
 )
 
 // LinkConfig configures a Link.
@@ -53,32 +53,32 @@ type LinkConfig struct {
 // context is cancelled. Each session resumes at the replica's end, so it needs no state from earlier sessions and may
 // use a different holder.
 type Link struct {
-	cfg   LinkConfig
-	stats stats
-	tries map[geo.Region]*tries // tries and clock are used by one session at a time
-	clock dedupe.Clock          // estimate of the origin's clock
+	cfg      LinkConfig
+	stats    stats
+	attempts map[geo.Region]*attempts // tries and clock are used by one session at a time
+	clock    dedupe.Clock             // estimate of the origin's clock
 
-	mu     sync.Mutex // guards the fields below
-	broken *geo.Seal  // a seal that the replica's block does not match
-	status LinkStatus
-	tuning Tuning
-	meter  meter
-	heard  heard
-	choice choice
-	stood  bool      // Applied is known
-	ends   ends      // of the log's origin
-	shut   time.Time // when the origin reported that it is recovering the log; zero if it is ready or unknown
+	mu            sync.Mutex // guards the fields below
+	corrupt       *geo.Seal  // a seal that the replica's block does not match
+	status        LinkStatus
+	tuning        Tuning
+	meter         meter
+	lastHeartbeat lastHeartbeat
+	choice        choice
+	stood         bool       // Applied is known
+	ends          endHistory // of the log's origin
+	recoveringAt  time.Time  // when the origin reported that it is recovering the log; zero if it is ready or unknown
 
 	retuned chan struct{} // closed when the session must restart with new settings
-	payer   payer
+	account limiterAccount
 
-	opens chan struct{} // capacity 1: signals that the origin has finished recovery
+	originReady chan struct{} // capacity 1: signals that the origin has finished recovery
 }
 
 // NewLink returns a Link that is ready to Run. The heartbeat is clamped to between 50 ms and 30 s.
 func NewLink(cfg LinkConfig) *Link {
 	cfg.Heartbeat = min(max(cfg.Heartbeat, minHeartbeat), maxHeartbeat)
-	l := &Link{cfg: cfg, tries: make(map[geo.Region]*tries), opens: make(chan struct{}, 1), retuned: make(chan struct{})}
+	l := &Link{cfg: cfg, attempts: make(map[geo.Region]*attempts), originReady: make(chan struct{}, 1), retuned: make(chan struct{})}
 	l.tuning = Tuning{Credit: cfg.Credit, Frame: cfg.Frame, Codec: cfg.Codec}
 	l.status = LinkStatus{Log: cfg.Log, From: cfg.Holders[0], Origin: !cfg.NoOrigin, To: cfg.To, State: StateConnecting, Since: time.Now(), Codec: cfg.Codec, Credit: cfg.Credit}
 	return l
@@ -87,7 +87,7 @@ func NewLink(cfg LinkConfig) *Link {
 // Run replicates until ctx is cancelled or the replica has reached LinkConfig.Until, and then returns nil. It may be
 // called again, but not concurrently.
 func (l *Link) Run(ctx context.Context) error {
-	defer l.note(StateClosed, "", "")
+	defer l.setState(StateClosed, "", "")
 	newLinkRun(l).loop(ctx)
 	return nil
 }
@@ -104,65 +104,65 @@ func (l *Link) session(ctx context.Context, path *path, stood func(Stand), admit
 	if path.holder == l.cfg.Holders[0] && l.Shut() { // hundreds of links may be waiting, and each attempt costs both sides a connection
 		return End{Cause: CauseLocal, Text: fmt.Sprintf("%s is still recovering the log", path.holder)}
 	}
-	if end := l.stillBroken(ctx, replica); end != nil {
+	if end := l.checkCorrupt(ctx, replica); end != nil {
 		return *end
 	}
-	try, err := l.cfg.Admission.admit(ctx, destination{holder: path.holder})
+	attempt, err := l.cfg.Admission.admit(ctx, destination{holder: path.holder})
 	if err != nil {
 		return End{Cause: CauseDone, Text: "this node is shutting down"}
 	}
-	defer try.end(false)
+	defer attempt.end(false)
 	admitted()
-	tries := l.triesOf(path.holder)
+	attempts := l.attemptsFor(path.holder)
 	tuning, retuned := l.tuned()
-	_, allowance := tuning.Purse.look(&l.payer)
-	s := &sinkSession{link: l, log: path.log, replica: replica, open: path.open, try: try, retuned: retuned, machine: NewSink(SinkConfig{
+	_, allowance := tuning.Purse.status(&l.account)
+	s := &sinkSession{link: l, log: path.log, replica: replica, open: path.open, attempt: attempt, retuned: retuned, machine: NewSink(SinkConfig{
 		Session: Session(rand.Uint64()), Log: l.cfg.Log, To: l.cfg.To, MaxEntry: l.cfg.MaxEntry, Credit: tuning.Credit,
 		Frame: tuning.Frame, Codecs: []string{tuning.Codec.String()}, Heartbeat: l.cfg.Heartbeat,
-		Answer: tries.patience(patience(l.cfg.Heartbeat)), Pace: &tries.pace, RoundTrip: l.Status().RoundTrip, Allowance: allowance,
+		Answer: attempts.timeout(peerTimeout(l.cfg.Heartbeat)), Pace: &attempts.pace, RoundTrip: l.Status().RoundTrip, Allowance: allowance,
 	})}
 	s.bank = tuning.Bank
-	s.bill = bill{purse: tuning.Purse, payer: &l.payer, allowance: allowance}
+	s.throttle = throttle{limiter: tuning.Purse, account: &l.account, allowance: allowance}
 	end := s.run(ctx, stand)
-	tries.answered(s.welcome)
+	attempts.answered(s.welcome)
 	return end
 }
 
 // checkCorrupt prevents a session from starting while the replica has a block that does not match the origin's seal, so
 // that nothing is appended to a corrupt replica.
-func (l *Link) stillBroken(ctx context.Context, replica Replica) *End {
+func (l *Link) checkCorrupt(ctx context.Context, replica Replica) *End {
 	l.mu.Lock()
-	seal := l.broken
+	seal := l.corrupt
 	l.mu.Unlock()
 	if seal == nil || replica == nil {
 		return nil
 	}
-	if _, failed := l.prove(ctx, replica, *seal); failed != nil && failed.Cause.Contradicts() {
+	if _, failed := l.verify(ctx, replica, *seal); failed != nil && failed.Cause.Contradicts() {
 		return &End{Cause: failed.Cause, Text: failed.Text}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.broken = nil
+	l.corrupt = nil
 	return nil
 }
 
 // verify compares a block of the replica with its seal. proved is false without a failure if the block cannot be
 // verified, because the replica starts, was trimmed or has an accepted gap inside it.
-func (l *Link) prove(ctx context.Context, replica Replica, seal geo.Seal) (proved bool, failed *Failed) {
+func (l *Link) verify(ctx context.Context, replica Replica, seal geo.Seal) (proved bool, failed *Failed) {
 	gaps, err := replica.Gaps(ctx)
 	if err != nil {
 		return false, &Failed{CauseLocal, err.Error()}
 	}
 	check := blockCheck{Log: l.cfg.Log, At: l.cfg.To, Held: replica, Gaps: gaps}
 	err = check.check(ctx, seal)
-	if err == nil || errors.Is(err, errUnprovable) {
+	if err == nil || errors.Is(err, errUnverifiable) {
 		return err == nil, nil
 	}
-	failed = unproved(err)
+	failed = verifyFailure(err)
 	if failed.Cause.Contradicts() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.broken = &seal
+		l.corrupt = &seal
 	}
 	return false, failed
 }
@@ -170,20 +170,20 @@ func (l *Link) prove(ctx context.Context, replica Replica, seal geo.Seal) (prove
 // Appends of an earlier session may reach the broker late. A replica that appears to have surplus entries is therefore
 // inspected again, up to maxRechecks times.
 const (
-	lateLooks = 5
-	latePause = 200 * time.Millisecond
+	maxRechecks  = 5
+	recheckDelay = 200 * time.Millisecond
 )
 
 // stand opens the replica, if there is one, and returns its state.
 func (l *Link) stand(ctx context.Context) (replica Replica, stand Stand, err error) {
 	for i := 0; ; i++ {
 		last := stand.Last
-		replica, stand, err = l.look(ctx)
-		if err != nil || !stand.Surplus || i > 0 && stand.Last == last || i == lateLooks {
+		replica, stand, err = l.inspect(ctx)
+		if err != nil || !stand.Surplus || i > 0 && stand.Last == last || i == maxRechecks {
 			return replica, stand, err
 		}
 		select {
-		case <-time.After(latePause):
+		case <-time.After(recheckDelay):
 		case <-ctx.Done():
 			return nil, Stand{}, ctx.Err()
 		}
@@ -191,7 +191,7 @@ func (l *Link) stand(ctx context.Context) (replica Replica, stand Stand, err err
 }
 
 // inspect opens the replica, which cleans up after an interrupted session.
-func (l *Link) look(ctx context.Context) (Replica, Stand, error) {
+func (l *Link) inspect(ctx context.Context) (Replica, Stand, error) {
 	replica, err := l.cfg.Replicas.Open(ctx, l.cfg.Log)
 	if errors.Is(err, ErrNoLog) {
 		return nil, Stand{}, nil
@@ -199,43 +199,43 @@ func (l *Link) look(ctx context.Context) (Replica, Stand, error) {
 	if err != nil {
 		return nil, Stand{}, err
 	}
-	stand, err := standOf(ctx, l.cfg.Log, replica)
+	stand, err := replicaState(ctx, l.cfg.Log, replica)
 	return replica, stand, err
 }
 
 // attempts records how a holder responded to earlier sessions.
-type tries struct {
+type attempts struct {
 	unanswered int           // consecutive attempts without a Welcome
 	handshake  time.Duration // of the last Welcome; zero if there was none
 	pace       pace          // of the path
 }
 
-func (l *Link) triesOf(holder geo.Region) *tries {
-	if l.tries[holder] == nil {
-		l.tries[holder] = new(tries)
+func (l *Link) attemptsFor(holder geo.Region) *attempts {
+	if l.attempts[holder] == nil {
+		l.attempts[holder] = new(attempts)
 	}
-	return l.tries[holder]
+	return l.attempts[holder]
 }
 
 // timeout returns how long this attempt waits for a Welcome. full is the heartbeat timeout.
-func (t *tries) patience(full time.Duration) time.Duration {
-	every := patientTry
+func (t *attempts) timeout(full time.Duration) time.Duration {
+	every := longAttemptEvery
 	if t.handshake > 0 {
-		every = rareTry
+		every = rareLongAttemptEvery
 	}
 	if t.unanswered%every == every-1 {
 		return full
 	}
-	return min(max(quickAnswer, 2*t.handshake), full)
+	return min(max(handshakeTimeout, 2*t.handshake), full)
 }
 
 // answered records the latency of the Welcome, or 0 if none arrived.
-func (t *tries) answered(took time.Duration) {
-	if took == 0 {
+func (t *attempts) answered(elapsed time.Duration) {
+	if elapsed == 0 {
 		t.unanswered++
 		return
 	}
-	t.unanswered, t.handshake = 0, took
+	t.unanswered, t.handshake = 0, elapsed
 }
 
 // localCause returns the Cause for an error of the local broker.
@@ -255,11 +255,11 @@ func localCause(err error) Cause {
 func classOf(c Cause) holders.Class {
 	switch c {
 	case CauseLocal, CauseFenced:
-		return holders.Own
+		return holders.Local
 	case CauseGap, CauseTrimmed:
-		return holders.Lacks
+		return holders.Missing
 	case CauseRefused, CauseDenied:
-		return holders.Unfit
+		return holders.Unusable
 	}
 	if c.Halts() {
 		return holders.Contradicts

@@ -46,7 +46,7 @@ func TestEachFaultIsCountedUnderItsCause(t *testing.T) {
 	}
 }
 
-func TestTheLastFrameBeforeASilenceIsNotLost(t *testing.T) {
+func TestLossOfLastFrameIsDetected(t *testing.T) {
 	lose := false
 	inWorld(t, func(w *world) {
 		w.net.fault = func(toSink bool, data []byte) fault {
@@ -65,8 +65,8 @@ func TestTheLastFrameBeforeASilenceIsNotLost(t *testing.T) {
 	})
 }
 
-func TestCreditBoundsWhatIsUnderWay(t *testing.T) {
-	var most uint64
+func TestCreditBoundsBytesInFlight(t *testing.T) {
+	var peak uint64
 	inWorld(t, func(w *world) {
 		w.origin.publish(w.rand, 20000)
 		w.cfg.Credit, w.cfg.Frame = 100_000, 16<<10
@@ -88,18 +88,18 @@ func TestCreditBoundsWhatIsUnderWay(t *testing.T) {
 					under += uint64(f.Raw)
 				}
 			}
-			most = max(most, under)
+			peak = max(peak, under)
 		}
 	}, func(w *world) {
 		w.caughtUp()
 		w.equal()
 	})
-	if most > 100_000 || most < 80_000 {
-		t.Errorf("%d uncompressed bytes were in flight, the credit is 100,000", most)
+	if peak > 100_000 || peak < 80_000 {
+		t.Errorf("%d uncompressed bytes were in flight, the credit is 100,000", peak)
 	}
 }
 
-func TestEntriesLargerThanTheCreditTravelAlone(t *testing.T) {
+func TestEntriesLargerThanCreditAreSentAlone(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.cfg.Credit = 10_000
 		w.origin.change(func() {
@@ -114,7 +114,7 @@ func TestEntriesLargerThanTheCreditTravelAlone(t *testing.T) {
 	})
 }
 
-func TestARestartedSinkGoesOnAtItsReplicasEnd(t *testing.T) {
+func TestRestartedSinkResumesAtReplicaEnd(t *testing.T) {
 	inWorld(t, func(w *world) { w.origin.publish(w.rand, 3000) }, func(w *world) {
 		w.caughtUp()
 		w.restartLink()
@@ -127,7 +127,7 @@ func TestARestartedSinkGoesOnAtItsReplicasEnd(t *testing.T) {
 	})
 }
 
-func TestABlackHoleEndsTheSessionAndHealsFast(t *testing.T) {
+func TestLinkRecoversQuicklyFromBlackHole(t *testing.T) {
 	for _, jam := range []bool{false, true} {
 		for _, length := range []time.Duration{4200 * time.Millisecond, 5 * time.Second, 6500 * time.Millisecond, 12 * time.Second, time.Minute} {
 			t.Run(fmt.Sprintf("%s, sends block: %t", length, jam), func(t *testing.T) {
@@ -136,7 +136,7 @@ func TestABlackHoleEndsTheSessionAndHealsFast(t *testing.T) {
 					w.caughtUp()
 					w.net.set(func() { w.net.hole, w.net.jam = true, jam })
 					w.origin.publish(w.rand, 10)
-					began := time.Now()
+					start := time.Now()
 					w.within(4200*time.Millisecond, func() string {
 						if w.link.Status().State == StateStreaming {
 							return "still streaming into a black hole"
@@ -146,7 +146,7 @@ func TestABlackHoleEndsTheSessionAndHealsFast(t *testing.T) {
 					if s := w.link.Status(); s.Fresh {
 						t.Error("the head still counts as fresh")
 					}
-					time.Sleep(length - time.Since(began))
+					time.Sleep(length - time.Since(start))
 					w.net.set(func() { w.net.hole, w.net.jam = false, false })
 					limit := time.Second
 					if length == time.Minute { // one of the rare long attempts may be in flight
@@ -173,7 +173,7 @@ func TestLateHandshakeDoesNotDelayRecovery(t *testing.T) {
 	}
 }
 
-func TestASlowPathIsServedInTheEnd(t *testing.T) {
+func TestHighLatencyPathEventuallyConnects(t *testing.T) {
 	inWorld(t, func(w *world) { w.net.delay = 600 * time.Millisecond; w.origin.publish(w.rand, 100) }, func(w *world) {
 		w.caughtUp()
 		w.net.cutAll()
@@ -185,7 +185,7 @@ func TestASlowPathIsServedInTheEnd(t *testing.T) {
 	})
 }
 
-func TestALinkThatRetentionOvertookHaltsAndDoesNotJump(t *testing.T) {
+func TestLinkOvertakenByRetentionHalts(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.origin.publish(w.rand, 100)
 		w.caughtUp()
@@ -208,7 +208,7 @@ func TestALinkThatRetentionOvertookHaltsAndDoesNotJump(t *testing.T) {
 	})
 }
 
-func TestRetentionOvertakesInTheMiddleOfASession(t *testing.T) {
+func TestRetentionOvertakesDuringSession(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.origin.publish(w.rand, 20_000)
 		w.cfg.Credit = 20_000
@@ -226,7 +226,7 @@ func TestRetentionOvertakesInTheMiddleOfASession(t *testing.T) {
 	})
 }
 
-func TestAnUnexplainedHoleHaltsTheLink(t *testing.T) {
+func TestUnexplainedHoleHaltsLink(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.origin.publish(w.rand, 100)
 		delete(w.origin.entries, 50)
@@ -251,7 +251,7 @@ func TestAnUnexplainedHoleHaltsTheLink(t *testing.T) {
 	})
 }
 
-func TestAReplicaAheadOfItsHolderHalts(t *testing.T) {
+func TestReplicaAheadOfHolderHalts(t *testing.T) {
 	inWorld(t, func(w *world) { w.origin.publish(w.rand, 100) }, func(w *world) {
 		w.caughtUp()
 		w.stopLink()
@@ -270,7 +270,7 @@ func TestAReplicaAheadOfItsHolderHalts(t *testing.T) {
 }
 
 // A log's leader may store entries later than the broker from which they are read. That must not halt the link.
-func TestAnOriginShowsLateWhatItHas(t *testing.T) {
+func TestLaggingLeaderDoesNotHaltLink(t *testing.T) {
 	inWorld(t, func(w *world) { w.origin.publish(w.rand, 100) }, func(w *world) {
 		w.caughtUp()
 		time.Sleep(1500 * time.Millisecond)
@@ -293,7 +293,7 @@ func TestAnOriginShowsLateWhatItHas(t *testing.T) {
 	})
 }
 
-func TestAHolderThatLosesItsTailHaltsTheLink(t *testing.T) {
+func TestLostTailAtHolderHaltsLink(t *testing.T) {
 	inWorld(t, func(w *world) { w.origin.publish(w.rand, 100) }, func(w *world) {
 		w.caughtUp()
 		time.Sleep(1500 * time.Millisecond)
@@ -302,7 +302,7 @@ func TestAHolderThatLosesItsTailHaltsTheLink(t *testing.T) {
 	})
 }
 
-func TestAnotherEntryAtTheReplicasEndIsFoundAtTheHandshake(t *testing.T) {
+func TestHandshakeDetectsDivergedLastEntry(t *testing.T) {
 	inWorld(t, func(w *world) { w.origin.publish(w.rand, 100) }, func(w *world) {
 		w.caughtUp()
 		w.stopLink()
@@ -317,7 +317,7 @@ func TestAnotherEntryAtTheReplicasEndIsFoundAtTheHandshake(t *testing.T) {
 	})
 }
 
-func TestAnotherEntryInsideABlockIsFoundByItsSeal(t *testing.T) {
+func TestSealDetectsDivergedEntry(t *testing.T) {
 	inWorld(t, func(w *world) { w.origin.publish(w.rand, 2000) }, func(w *world) {
 		w.within(900*time.Millisecond, w.behind) // before the first seals arrive
 		w.stopLink()
@@ -350,22 +350,22 @@ func forge(l *memLog, offset geo.Offset) {
 	})
 }
 
-func TestSealsThatComeLateAreCheckedByReadingTheReplica(t *testing.T) {
+func TestLateSealsAreVerifiedByReadingReplica(t *testing.T) {
 	inWorld(t, func(w *world) { w.origin.publish(w.rand, 3000) }, func(w *world) {
 		w.within(900*time.Millisecond, w.behind)
 		w.restartLink() // discards the cached block sums
-		before := w.replica().began()
+		before := w.replica().readers()
 		w.sealed()
 		if s := w.link.Status(); s.Seals != 2 {
 			t.Errorf("%d seals proved, want 2", s.Seals)
 		}
-		if w.replica().began() == before {
+		if w.replica().readers() == before {
 			t.Error("the replica was not read")
 		}
 	})
 }
 
-func TestALiveEntryArrivesWithinTheLinger(t *testing.T) {
+func TestLiveEntryArrivesWithinLinger(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.origin.publish(w.rand, 1)
 		w.caughtUp()
@@ -380,7 +380,7 @@ func TestALiveEntryArrivesWithinTheLinger(t *testing.T) {
 	})
 }
 
-func TestABusyLiveLogTakesAFramePerLinger(t *testing.T) {
+func TestBusyLogSendsOneFramePerLinger(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.origin.publish(w.rand, 1)
 		w.caughtUp()
@@ -396,7 +396,7 @@ func TestABusyLiveLogTakesAFramePerLinger(t *testing.T) {
 	})
 }
 
-func TestAnIdleLinkSendsOneBeatAndOneCreditPerHeartbeat(t *testing.T) {
+func TestIdleLinkSendsOnlyHeartbeats(t *testing.T) {
 	sent := map[Kind]int{}
 	inWorld(t, func(w *world) {
 		w.origin.publish(w.rand, 5000)
@@ -418,7 +418,7 @@ func TestAnIdleLinkSendsOneBeatAndOneCreditPerHeartbeat(t *testing.T) {
 	})
 }
 
-func TestTheReplicaFollowsItsOriginsRetention(t *testing.T) {
+func TestReplicaFollowsOriginRetention(t *testing.T) {
 	inWorld(t, func(w *world) { w.origin.publish(w.rand, 5000) }, func(w *world) {
 		w.caughtUp()
 		w.sealed()
@@ -444,7 +444,7 @@ func TestTheReplicaFollowsItsOriginsRetention(t *testing.T) {
 	})
 }
 
-func TestAReplicaMayBeginInsideABlock(t *testing.T) {
+func TestReplicaMayStartInsideBlock(t *testing.T) {
 	for _, first := range []geo.Offset{2, 500, 1024, 1025, 1026, 3001} {
 		t.Run(fmt.Sprint(first), func(t *testing.T) {
 			inWorld(t, func(w *world) {
@@ -469,7 +469,7 @@ func TestAReplicaMayBeginInsideABlock(t *testing.T) {
 	}
 }
 
-func TestALogTooYoungForTheSinkIsAwaited(t *testing.T) {
+func TestLinkWaitsForLogCreation(t *testing.T) {
 	inWorld(t, func(w *world) { w.holder.log = nil }, func(w *world) {
 		time.Sleep(3 * time.Second)
 		if s := w.link.Status(); s.Refused[CauseNoLog] < 3 || s.State == StateHalted {
@@ -499,7 +499,7 @@ type laggingHolder struct{ log laggingLog }
 
 func (h laggingHolder) Held(context.Context, geo.CommitLog) (HeldLog, error) { return h.log, nil }
 
-func TestAnExtentThatComesLateIsNoLostTail(t *testing.T) {
+func TestStaleExtentIsNotALostTail(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.net.sources.Holder = laggingHolder{laggingLog{w.origin, 200 * time.Millisecond}}
 	}, func(w *world) {
@@ -515,20 +515,20 @@ func TestAnExtentThatComesLateIsNoLostTail(t *testing.T) {
 }
 
 // hungLog never answers.
-type deafLog struct{ *memLog }
+type hungLog struct{ *memLog }
 
-func (l deafLog) Extent(ctx context.Context) (geo.Extent, error) {
+func (l hungLog) Extent(ctx context.Context) (geo.Extent, error) {
 	<-ctx.Done()
 	return geo.Extent{}, ctx.Err()
 }
 
-type deafHolder struct{ log deafLog }
+type hungHolder struct{ log hungLog }
 
-func (h deafHolder) Held(context.Context, geo.CommitLog) (HeldLog, error) { return h.log, nil }
+func (h hungHolder) Held(context.Context, geo.CommitLog) (HeldLog, error) { return h.log, nil }
 
-func TestAHolderWhoseBrokerHangsRefusesInTheEnd(t *testing.T) {
+func TestHolderWithHungBrokerTimesOut(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.net.sources.Holder = deafHolder{deafLog{w.origin}}
+		w.net.sources.Holder = hungHolder{hungLog{w.origin}}
 		w.cfg.Heartbeat = 3 * time.Second
 	}, func(w *world) {
 		w.within(20*time.Second, func() string {
@@ -557,9 +557,9 @@ func TestRefusedAppendsAndForeignWritersEndTheSession(t *testing.T) {
 	})
 }
 
-func TestAReplicaThatCannotBeMadeHaltsTheLink(t *testing.T) {
+func TestUncreatableReplicaHaltsLink(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.cfg.Replicas = unfit{}
+		w.cfg.Replicas = unusableReplicas{}
 		w.origin.publish(w.rand, 1)
 	}, func(w *world) {
 		if s := w.halted(CauseRefused); !strings.Contains(s.Reason, "limits") {
@@ -568,15 +568,15 @@ func TestAReplicaThatCannotBeMadeHaltsTheLink(t *testing.T) {
 	})
 }
 
-type unfit struct{}
+type unusableReplicas struct{}
 
-func (unfit) Open(context.Context, geo.CommitLog) (Replica, error) { return nil, ErrNoLog }
-func (unfit) Create(context.Context, geo.CommitLog, geo.Offset, geo.Epochs) (Replica, error) {
+func (unusableReplicas) Open(context.Context, geo.CommitLog) (Replica, error) { return nil, ErrNoLog }
+func (unusableReplicas) Create(context.Context, geo.CommitLog, geo.Offset, geo.Epochs) (Replica, error) {
 	return nil, fmt.Errorf("%w: it has limits of its own", ErrStream)
 }
 
-func TestNobodyAnswering(t *testing.T) {
-	inWorld(t, func(w *world) { w.cfg.Dialer = nobody{} }, func(w *world) {
+func TestLinkRetriesWithoutResponder(t *testing.T) {
+	inWorld(t, func(w *world) { w.cfg.Dialer = noResponder{} }, func(w *world) {
 		time.Sleep(2 * time.Second)
 		if s := w.link.Status(); s.Refused[CauseAnswering] < 3 || len(s.Refused) != 1 {
 			t.Errorf("refused %v", s.Refused)
@@ -584,9 +584,9 @@ func TestNobodyAnswering(t *testing.T) {
 	})
 }
 
-type nobody struct{}
+type noResponder struct{}
 
-func (nobody) Dial(context.Context, geo.Region, []byte) (Conn, error) {
+func (noResponder) Dial(context.Context, geo.Region, []byte) (Conn, error) {
 	return deadConn{ErrNoSource}, nil
 }
 
@@ -605,7 +605,7 @@ func TestLagIsUnknownWithoutAFreshHead(t *testing.T) {
 	}
 }
 
-func TestOffsetsBetweenEpochsAreNoLag(t *testing.T) {
+func TestLagExcludesOffsetsBetweenEpochs(t *testing.T) {
 	s := LinkStatus{Fresh: true, Applied: 9, Head: Head{Last: 50_010, Entries: 10}, Skipped: geo.Ranges{{First: 10, Last: 50_009}}}
 	if entries, _, ok := s.Lag(); !ok || entries != 1 {
 		t.Errorf("%d entries, %t", entries, ok)
@@ -616,7 +616,7 @@ func TestOffsetsBetweenEpochsAreNoLag(t *testing.T) {
 	}
 }
 
-func TestAppliedTimeIsThatOfAppliedEntries(t *testing.T) {
+func TestAppliedTimeExcludesInFlightEntries(t *testing.T) {
 	inWorld(t, func(w *world) { w.home.faults.apply = 300 * time.Millisecond }, func(w *world) {
 		w.origin.publish(w.rand, 1)
 		w.caughtUp()
@@ -637,20 +637,20 @@ func TestAppliedTimeIsThatOfAppliedEntries(t *testing.T) {
 	})
 }
 
-func TestClosingInABlackHoleIsSwift(t *testing.T) {
+func TestCloseIsFastInBlackHole(t *testing.T) {
 	inWorld(t, func(w *world) { w.origin.publish(w.rand, 1) }, func(w *world) {
 		w.caughtUp()
 		w.net.set(func() { w.net.hole, w.net.jam = true, true })
-		began := time.Now()
+		start := time.Now()
 		w.close()
-		if took := time.Since(began); took > time.Second {
-			t.Errorf("closing took %s", took)
+		if elapsed := time.Since(start); elapsed > time.Second {
+			t.Errorf("closing took %s", elapsed)
 		}
 		w.net.set(func() { w.net.hole, w.net.jam = false, false })
 	})
 }
 
-func TestAnEntryLargerThanAnyFrameHaltsTheLink(t *testing.T) {
+func TestOversizedEntryHaltsLink(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.cfg.Codec = S2
 		w.origin.change(func() {
@@ -662,7 +662,7 @@ func TestAnEntryLargerThanAnyFrameHaltsTheLink(t *testing.T) {
 
 var _ error = (*GapError)(nil)
 
-func TestGapErrorsSayWhatToDo(t *testing.T) {
+func TestGapErrorIncludesAdvice(t *testing.T) {
 	var gap *GapError
 	err := error(&GapError{Log: ordersLog, Missing: geo.Range{First: 5, Last: 9}, At: "us-east"})
 	if !errors.As(err, &gap) || !strings.Contains(err.Error(), "5…9") || !strings.Contains(err.Error(), "geomq verify") {

@@ -80,7 +80,7 @@ func (r *regions) startRelay(relay *relay) {
 			cfg.Holders = append(cfg.Holders, name)
 		}
 	}
-	way := &wayOf{regions: r, from: relay}
+	way := &relayDialer{regions: r, from: relay}
 	cfg.Dialer, cfg.Asker = way, way
 	relay.link = NewLink(cfg)
 	ctx, stop := context.WithCancel(r.ctx)
@@ -92,19 +92,19 @@ func (r *regions) startRelay(relay *relay) {
 }
 
 // relayDialer is a relay's Dialer and Asker, with its own network to the origin.
-type wayOf struct {
+type relayDialer struct {
 	*regions
 	from *relay
 }
 
-func (w *wayOf) Dial(ctx context.Context, to geo.Region, hello []byte) (Conn, error) {
+func (w *relayDialer) Dial(ctx context.Context, to geo.Region, hello []byte) (Conn, error) {
 	if to == "us-east" && !w.isDead(to) {
 		return w.from.back.Dial(ctx, to, hello)
 	}
 	return w.regions.Dial(ctx, to, hello)
 }
 
-func (w *wayOf) Ask(ctx context.Context, to geo.Region, request []byte) ([]byte, error) {
+func (w *relayDialer) Ask(ctx context.Context, to geo.Region, request []byte) ([]byte, error) {
 	if to == "us-east" {
 		return w.askOver(ctx, to, w.from.back, request)
 	}
@@ -209,7 +209,7 @@ func (r *regions) relayed(name geo.Region) {
 
 var apSouth = []geo.Region{"ap-south"}
 
-func TestACutToTheOriginIsBridgedByARelay(t *testing.T) {
+func TestLinkFailsOverToRelayDuringPartition(t *testing.T) {
 	for _, kind := range []string{"black hole", "jam", "reset"} {
 		t.Run(kind, func(t *testing.T) {
 			withRelays(t, apSouth, func(r *regions) { r.relays["ap-south"].net.delay = 20 * time.Millisecond }, func(r *regions) {
@@ -252,7 +252,7 @@ func TestACutToTheOriginIsBridgedByARelay(t *testing.T) {
 
 // The origin's last heartbeat survives sessions with other holders, and estimates how much the origin accepted until
 // the next one was due.
-func TestTheLastWordOfADeadOrigin(t *testing.T) {
+func TestLastHeartbeatOfFailedOrigin(t *testing.T) {
 	withRelays(t, apSouth, nil, func(r *regions) {
 		r.caughtUp()
 		r.relayed("ap-south")
@@ -277,7 +277,7 @@ func TestTheLastWordOfADeadOrigin(t *testing.T) {
 	})
 }
 
-func TestAConnectionThatBreaksIsNoReasonToLeaveTheOrigin(t *testing.T) {
+func TestBrokenConnectionCausesNoFailover(t *testing.T) {
 	withRelays(t, apSouth, nil, func(r *regions) {
 		r.caughtUp()
 		r.relayed("ap-south")
@@ -293,7 +293,7 @@ func TestAConnectionThatBreaksIsNoReasonToLeaveTheOrigin(t *testing.T) {
 	})
 }
 
-func TestNobodyIsAskedWhileTheOriginServes(t *testing.T) {
+func TestNoQueriesWhileOriginServes(t *testing.T) {
 	withRelays(t, apSouth, nil, func(r *regions) {
 		r.caughtUp()
 		time.Sleep(time.Hour)
@@ -306,7 +306,7 @@ func TestNobodyIsAskedWhileTheOriginServes(t *testing.T) {
 }
 
 // Both replicas of a dead origin end up equal, whichever was ahead.
-func TestReplicasOfADeadOriginPullFromEachOtherUntilTheyAreEqual(t *testing.T) {
+func TestReplicasOfFailedOriginConverge(t *testing.T) {
 	for _, ahead := range []string{"the relay", "the link"} {
 		t.Run(ahead, func(t *testing.T) {
 			withRelays(t, apSouth, nil, func(r *regions) {
@@ -403,7 +403,7 @@ func (r stuckReader) Next(ctx context.Context) ([]entry.Entry, error) {
 	return found, err
 }
 
-func TestAHolderThatStallsIsLeftForAnother(t *testing.T) {
+func TestLinkSwitchesFromStalledHolder(t *testing.T) {
 	origin, south := new(stuckHolder), new(stuckHolder)
 	withRelays(t, []geo.Region{"ap-south", "sa-east"}, func(r *regions) {
 		r.relays["sa-east"].net.delay = 30 * time.Millisecond
@@ -432,7 +432,7 @@ func avoidedFor(r *regions) time.Duration {
 	return max(time.Until(r.link.Status().Holders[0].AvoidedUntil), 0) + 3*time.Second
 }
 
-func TestARelayWithAnOlderTableIsPassedOver(t *testing.T) {
+func TestRelayWithOlderEpochsIsSkipped(t *testing.T) {
 	withRelays(t, []geo.Region{"ap-south", "sa-east"}, func(r *regions) { r.relays["sa-east"].net.delay = 30 * time.Millisecond }, func(r *regions) {
 		r.caughtUp()
 		r.relayed("ap-south")
@@ -451,7 +451,7 @@ func TestARelayWithAnOlderTableIsPassedOver(t *testing.T) {
 	})
 }
 
-func TestARelayThatContradictsDoesNotHaltTheLink(t *testing.T) {
+func TestDivergedRelayDoesNotHaltLink(t *testing.T) {
 	withRelays(t, []geo.Region{"ap-south", "sa-east"}, func(r *regions) { r.relays["sa-east"].net.delay = 30 * time.Millisecond }, func(r *regions) {
 		r.caughtUp()
 		r.relayed("ap-south")
@@ -471,7 +471,7 @@ func TestARelayThatContradictsDoesNotHaltTheLink(t *testing.T) {
 	})
 }
 
-func TestTheOriginsWordHaltsTheLinkWhateverRelaysSay(t *testing.T) {
+func TestDivergedOriginHaltsLinkDespiteRelays(t *testing.T) {
 	withRelays(t, apSouth, nil, func(r *regions) {
 		r.caughtUp()
 		r.relayed("ap-south")
@@ -488,7 +488,7 @@ func TestTheOriginsWordHaltsTheLinkWhateverRelaysSay(t *testing.T) {
 	})
 }
 
-func TestWhatTheOriginLacksComesFromARelay(t *testing.T) {
+func TestOffsetsTrimmedAtOriginComeFromRelay(t *testing.T) {
 	withRelays(t, apSouth, nil, func(r *regions) {
 		r.caughtUp()
 		r.stopLink()
@@ -508,7 +508,7 @@ func TestWhatTheOriginLacksComesFromARelay(t *testing.T) {
 	})
 }
 
-func TestWhatNobodyHasHaltsTheLink(t *testing.T) {
+func TestOffsetsTrimmedEverywhereHaltLink(t *testing.T) {
 	withRelays(t, apSouth, nil, func(r *regions) {
 		r.caughtUp()
 		r.stopLink()
@@ -525,7 +525,7 @@ func TestWhatNobodyHasHaltsTheLink(t *testing.T) {
 }
 
 // An origin that pulls its tail back from its replicas is a sink of its own log.
-func TestALinkEndsWhereItIsTold(t *testing.T) {
+func TestLinkStopsAtUntil(t *testing.T) {
 	withRelays(t, apSouth, nil, func(r *regions) {
 		r.caughtUp()
 		r.relayed("ap-south")
@@ -539,9 +539,9 @@ func TestALinkEndsWhereItIsTold(t *testing.T) {
 		cfg := r.cfg
 		cfg.Holders, cfg.NoOrigin, cfg.Until = apSouth, true, 2000
 		link := NewLink(cfg)
-		began := time.Now()
-		if err := link.Run(r.ctx); err != nil || r.replica().end() != 2000 || time.Since(began) > 2*time.Second {
-			t.Errorf("%v after %s; the log ends at %d", err, time.Since(began), r.replica().end())
+		start := time.Now()
+		if err := link.Run(r.ctx); err != nil || r.replica().end() != 2000 || time.Since(start) > 2*time.Second {
+			t.Errorf("%v after %s; the log ends at %d", err, time.Since(start), r.replica().end())
 		}
 		if s := link.Status(); s.State != StateClosed || s.Origin {
 			t.Errorf("%s from %s", s.State, s.From)
@@ -551,18 +551,18 @@ func TestALinkEndsWhereItIsTold(t *testing.T) {
 	})
 }
 
-func TestTheLinkClosesSwiftlyWhileItAsks(t *testing.T) {
+func TestCloseIsFastDuringQueries(t *testing.T) {
 	withRelays(t, apSouth, nil, func(r *regions) {
 		r.caughtUp()
 		r.hole(true)
 		r.from(6*time.Second, "ap-south")
 		for range 30 {
 			time.Sleep(100 * time.Millisecond)
-			began := time.Now()
+			start := time.Now()
 			r.stopLink()
 			<-r.linkDone
-			if took := time.Since(began); took > 500*time.Millisecond {
-				t.Fatalf("closing took %s", took)
+			if elapsed := time.Since(start); elapsed > 500*time.Millisecond {
+				t.Fatalf("closing took %s", elapsed)
 			}
 			r.startLink()
 		}

@@ -13,30 +13,30 @@ import (
 // path is the connection of one session to its holder. It never blocks the link: dialling or closing a dead connection
 // may take long, and continues in the background after the session has ended.
 type path struct {
-	dialer Dialer
-	holder geo.Region
-	log    *slog.Logger
-	start  time.Time       // of the link's run
-	group  *sync.WaitGroup // tracks the background goroutines
-	heard  atomic.Int64    // when data last arrived, relative to start; 0 if never
-	came   atomic.Uint64   // bytes received as of the last complete message or call of Came
-	parts  atomic.Uint64   // heartbeat intervals in which part of a large message arrived
+	dialer   Dialer
+	holder   geo.Region
+	log      *slog.Logger
+	start    time.Time       // of the link's run
+	group    *sync.WaitGroup // tracks the background goroutines
+	lastSeen atomic.Int64    // when data last arrived, relative to start; 0 if never
+	received atomic.Uint64   // bytes received as of the last complete message or call of Came
+	parts    atomic.Uint64   // heartbeat intervals in which part of a large message arrived
 }
 
 // partSize exceeds the size of any small message, in bytes.
 const partSize = 1 << 10
 
-type dialled struct {
+type dialResult struct {
 	conn Conn
 	err  error
 }
 
 // open dials the holder and sends hello. It returns early if ctx is cancelled.
 func (p *path) open(ctx context.Context, hello []byte) (Conn, error) {
-	result := make(chan dialled, 1)
+	result := make(chan dialResult, 1)
 	p.group.Go(func() {
 		conn, err := p.dialer.Dial(ctx, p.holder, hello)
-		result <- dialled{conn, err}
+		result <- dialResult{conn, err}
 	})
 	select {
 	case d := <-result:
@@ -54,7 +54,7 @@ func (p *path) open(ctx context.Context, hello []byte) (Conn, error) {
 	}
 }
 
-func (p *path) hear() { p.heard.Store(int64(time.Since(p.start))) }
+func (p *path) touch() { p.lastSeen.Store(int64(time.Since(p.start))) }
 
 // pathConn records when data arrives from the holder.
 type pathConn struct {
@@ -65,20 +65,20 @@ type pathConn struct {
 func (c *pathConn) Receive(ctx context.Context) ([]byte, error) {
 	data, err := c.Conn.Receive(ctx)
 	if err == nil {
-		c.path.hear()
-		c.path.came.Store(c.count())
+		c.path.touch()
+		c.path.received.Store(c.count())
 	}
 	return data, err
 }
 
 // Came returns 0 if the connection is not a Counter.
 func (c *pathConn) Came() uint64 {
-	came := c.count()
-	if came > c.path.came.Swap(came)+partSize {
-		c.path.hear()
+	received := c.count()
+	if received > c.path.received.Swap(received)+partSize {
+		c.path.touch()
 		c.path.parts.Add(1)
 	}
-	return came
+	return received
 }
 
 func (c *pathConn) count() uint64 {

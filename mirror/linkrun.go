@@ -13,47 +13,47 @@ import (
 
 // Backoff between sessions with the same holder.
 const (
-	firstPause = 50 * time.Millisecond
-	longPause  = 500 * time.Millisecond
+	minBackoff = 50 * time.Millisecond
+	maxBackoff = 500 * time.Millisecond
 	// recoveryBackoff applies while the origin is recovering the log. It is cut short when the origin reports that it
 	// is ready.
-	shutPause = 5 * time.Second
+	recoveryBackoff = 5 * time.Second
 )
 
 // drainTimeout limits how long a link that has reached LinkConfig.Until waits for further received entries to be
 // applied.
-const untilApplied = time.Second
+const drainTimeout = time.Second
 
 // linkRun is the state of one call of Link.Run. Only its loop touches the Chooser; the session and the queries run in
 // other goroutines and report to it.
 type linkRun struct {
-	link    *Link
-	chooser *holders.Chooser
-	start   time.Time // time 0 of the Chooser
-	events  chan holders.Event
-	ended   chan End
-	group   sync.WaitGroup
-	silent  map[geo.Region]int // consecutive unanswered queries
+	link       *Link
+	chooser    *holders.Chooser
+	start      time.Time // time 0 of the Chooser
+	events     chan holders.Event
+	ended      chan End
+	group      sync.WaitGroup
+	unanswered map[geo.Region]int // consecutive unanswered queries
 
-	path      *path              // of the current session; nil between sessions
-	opened    time.Time          // time of admission; set by the session, read by the loop between sessions
-	stop      context.CancelFunc // ends the current session
-	leaving   holders.Reason
-	streaming bool
-	pause     time.Duration
-	told      string // holder and cause that were logged last
-	word      End    // the reason for the halt, if halted
-	reached   time.Time
-	ahead     time.Time // since when the origin reports an end before the replica's; otherwise zero
-	before    uint64    // switches of earlier runs
+	path       *path              // of the current session; nil between sessions
+	opened     time.Time          // time of admission; set by the session, read by the loop between sessions
+	stop       context.CancelFunc // ends the current session
+	leaving    holders.Reason
+	streaming  bool
+	backoff    time.Duration
+	lastLogged string // holder and cause that were logged last
+	haltReason End    // the reason for the halt, if halted
+	reached    time.Time
+	ahead      time.Time // since when the origin reports an end before the replica's; otherwise zero
+	before     uint64    // switches of earlier runs
 }
 
 func newLinkRun(l *Link) *linkRun {
 	return &linkRun{
 		link: l, start: time.Now(), events: make(chan holders.Event, len(l.cfg.Holders)), ended: make(chan End, 1),
-		silent: make(map[geo.Region]int), pause: firstPause, before: l.stats.switches.Load(),
+		unanswered: make(map[geo.Region]int), backoff: minBackoff, before: l.stats.switches.Load(),
 		chooser: holders.New(holders.Config{
-			Holders: l.cfg.Holders, NoOrigin: l.cfg.NoOrigin, Mute: l.cfg.Asker == nil, Patience: patience(l.cfg.Heartbeat),
+			Holders: l.cfg.Holders, NoOrigin: l.cfg.NoOrigin, Mute: l.cfg.Asker == nil, Patience: peerTimeout(l.cfg.Heartbeat),
 		}),
 	}
 }
@@ -77,9 +77,9 @@ func (r *linkRun) loop(ctx context.Context) {
 			r.step(ctx, ev)
 		case end := <-r.ended:
 			r.end(ctx, end)
-		case <-r.link.opens:
-			r.pause = firstPause // a session in progress may still fail because the log was closed
-			r.step(ctx, holders.Opened{})
+		case <-r.link.originReady:
+			r.backoff = minBackoff // a session in progress may still fail because the log was closed
+			r.step(ctx, holders.OriginReady{})
 		case <-timer.C:
 			r.step(ctx, holders.Tick{})
 		}
@@ -101,29 +101,29 @@ func (r *linkRun) done() bool {
 	case r.reached.IsZero():
 		r.reached = time.Now()
 	}
-	return used == 0 || time.Since(r.reached) > untilApplied
+	return used == 0 || time.Since(r.reached) > drainTimeout
 }
 
 // step passes the session's progress and ev to the Chooser and executes its decisions.
 func (r *linkRun) step(ctx context.Context, ev holders.Event) {
-	news := false
+	changed := false
 	if r.path != nil {
 		progress := r.progress()
-		news, r.streaming = progress.Streaming != r.streaming, progress.Streaming
+		changed, r.streaming = progress.Streaming != r.streaming, progress.Streaming
 		r.act(ctx, r.chooser.Step(r.now(), progress))
 	}
-	if told, ok := ev.(holders.Told); ok {
-		r.silent[told.Holder] = 0
+	if lastLogged, ok := ev.(holders.Reply); ok {
+		r.unanswered[lastLogged.Holder] = 0
 	}
 	decision := r.chooser.Step(r.now(), ev)
 	r.act(ctx, decision)
-	if _, tick := ev.(holders.Tick); !tick || news || decision.Pull != "" || decision.Leave != "" {
-		r.show()
+	if _, tick := ev.(holders.Tick); !tick || changed || decision.Pull != "" || decision.Leave != "" {
+		r.publishView()
 	}
 }
 
 // publishView makes the Chooser's state available to Status.
-func (r *linkRun) show() {
+func (r *linkRun) publishView() {
 	view := r.chooser.View(r.now())
 	r.link.stats.switches.Store(r.before + view.Switches)
 	r.link.view(view, r.start)
@@ -131,8 +131,8 @@ func (r *linkRun) show() {
 
 func (r *linkRun) act(ctx context.Context, d holders.Decision) {
 	for _, to := range d.Ask {
-		limit := r.link.askPatience(r.silent[to])
-		r.silent[to]++
+		limit := r.link.askTimeout(r.unanswered[to])
+		r.unanswered[to]++
 		r.group.Go(func() { r.ask(ctx, to, limit) })
 	}
 	if d.Leave != "" {
@@ -143,8 +143,8 @@ func (r *linkRun) act(ctx context.Context, d holders.Decision) {
 		r.open(ctx, d.Pull)
 	}
 	if r.path == nil && r.chooser.Halted() {
-		r.link.note(StateHalted, r.word.Cause, r.word.Text)
-		r.link.lacks(r.word.Missing)
+		r.link.setState(StateHalted, r.haltReason.Cause, r.haltReason.Text)
+		r.link.setMissing(r.haltReason.Missing)
 	}
 }
 
@@ -155,7 +155,7 @@ func (r *linkRun) progress() holders.Progress {
 	defer l.mu.Unlock()
 	return holders.Progress{
 		Streaming: l.status.State == StateStreaming, Applied: l.status.Applied, Head: l.status.Head.Last,
-		Arrived: l.stats.frames.Load() + r.path.parts.Load(), Busy: l.status.Used+l.status.Unpaid > 0, Heard: time.Duration(r.path.heard.Load()),
+		Arrived: l.stats.frames.Load() + r.path.parts.Load(), Busy: l.status.Used+l.status.Unpaid > 0, Heard: time.Duration(r.path.lastSeen.Load()),
 	}
 }
 
@@ -165,7 +165,7 @@ func (r *linkRun) open(ctx context.Context, holder geo.Region) {
 	halted := r.chooser.Halted() // a halted link stays halted until a retry succeeds
 	admitted := func() {
 		if r.opened = time.Now(); !halted {
-			l.note(StateConnecting, "", "")
+			l.setState(StateConnecting, "", "")
 		}
 	}
 	if r.opened.IsZero() { // later attempts stay in the waiting state until admitted
@@ -173,7 +173,7 @@ func (r *linkRun) open(ctx context.Context, holder geo.Region) {
 	}
 	l.mu.Lock()
 	if l.status.From != holder {
-		r.pause = firstPause
+		r.backoff = minBackoff
 		l.status.RoundTrip = 0
 	}
 	l.status.From, l.status.Origin = holder, !l.cfg.NoOrigin && holder == l.cfg.Holders[0]
@@ -184,16 +184,16 @@ func (r *linkRun) open(ctx context.Context, holder geo.Region) {
 	r.path, r.stop, r.opened, r.leaving = path, stop, time.Now(), ""
 	r.group.Go(func() {
 		defer stop()
-		r.ended <- l.session(session, path, func(stand Stand) { r.stood(session, stand) }, admitted)
+		r.ended <- l.session(session, path, func(stand Stand) { r.reportState(session, stand) }, admitted)
 	})
 }
 
 // reportState passes the replica's state to the Chooser.
-func (r *linkRun) stood(ctx context.Context, stand Stand) {
+func (r *linkRun) reportState(ctx context.Context, stand Stand) {
 	r.link.mu.Lock()
 	r.link.status.Applied, r.link.stood = stand.Last, true
 	r.link.mu.Unlock()
-	r.report(ctx, holders.Stood{Exists: stand.Exists, Last: stand.Last, Epochs: stand.Epochs})
+	r.report(ctx, holders.ReplicaState{Exists: stand.Exists, Last: stand.Last, Epochs: stand.Epochs})
 }
 
 func (r *linkRun) report(ctx context.Context, ev holders.Event) {
@@ -208,16 +208,16 @@ func (r *linkRun) end(ctx context.Context, end End) {
 	if ctx.Err() != nil {
 		return
 	}
-	took := time.Since(r.opened)
-	end = r.proved(end)
+	elapsed := time.Since(r.opened)
+	end = r.confirmAhead(end)
 	ended := holders.Ended{Class: classOf(end.Cause), Cause: string(end.Cause) + ": " + end.Text}
 	if r.leaving != "" && end.Cause == CauseDone {
 		ended = holders.Ended{Class: holders.Left}
 		r.path.log.Info("switching to another holder", "reason", string(r.leaving))
 	} else {
-		ended.Pause = r.failed(end, took)
+		ended.Pause = r.failed(end, elapsed)
 		if end.Renewed {
-			ended.Class, ended.Pause = holders.Renewed, rand.N(firstPause)
+			ended.Class, ended.Pause = holders.Renewed, rand.N(minBackoff)
 		}
 	}
 	r.act(ctx, r.chooser.Step(r.now(), r.progress()))
@@ -226,17 +226,17 @@ func (r *linkRun) end(ctx context.Context, end End) {
 	switch {
 	case r.chooser.Halted(): // act records the reason
 	case ended.Class == holders.Left:
-		r.link.note(StateWaiting, "", "")
+		r.link.setState(StateWaiting, "", "")
 	default:
-		r.link.note(StateWaiting, end.Cause, end.Text)
+		r.link.setState(StateWaiting, end.Cause, end.Text)
 	}
 	r.act(ctx, decision)
-	r.show()
+	r.publishView()
 }
 
 // confirmAhead returns end, but downgrades CauseAhead from the origin to a transient error until it has persisted for
 // tailTimeout.
-func (r *linkRun) proved(end End) End {
+func (r *linkRun) confirmAhead(end End) End {
 	r.link.mu.Lock()
 	origin := r.link.status.Origin
 	r.link.mu.Unlock()
@@ -247,7 +247,7 @@ func (r *linkRun) proved(end End) End {
 	if r.streaming || r.ahead.IsZero() {
 		r.ahead = time.Now()
 	}
-	if time.Since(r.ahead) < tailPatience {
+	if time.Since(r.ahead) < tailTimeout {
 		end.Cause, end.Text = CauseLocal, fmt.Sprintf("%s does not yet show all entries that the replica received from it: retrying", r.path.holder)
 	}
 	return end
@@ -255,52 +255,52 @@ func (r *linkRun) proved(end End) End {
 
 // failed counts and logs the cause of a failed session, and returns the delay before the next session with the same
 // holder.
-func (r *linkRun) failed(end End, took time.Duration) time.Duration {
+func (r *linkRun) failed(end End, elapsed time.Duration) time.Duration {
 	r.link.stats.refuse(end.Cause)
 	if end.Cause.Halts() {
-		r.word = end
+		r.haltReason = end
 	}
-	if took > 10*longPause {
-		r.pause, r.told = firstPause, ""
+	if elapsed > 10*maxBackoff {
+		r.backoff, r.lastLogged = minBackoff, ""
 	}
-	if what := string(r.path.holder) + string(end.Cause); what != r.told { // once per cause, not per attempt
-		r.told = what
+	if what := string(r.path.holder) + string(end.Cause); what != r.lastLogged { // once per cause, not per attempt
+		r.lastLogged = what
 		r.path.log.Warn("link ended, reconnecting", "cause", end.Cause, "reason", end.Text)
 	}
 	// Time spent waiting for a reply counts towards the backoff.
-	wait := max(r.pause/2+rand.N(r.pause/2+1)-took, rand.N(firstPause))
-	r.pause = min(2*r.pause, longPause)
+	wait := max(r.backoff/2+rand.N(r.backoff/2+1)-elapsed, rand.N(minBackoff))
+	r.backoff = min(2*r.backoff, maxBackoff)
 	if r.path.holder == r.link.cfg.Holders[0] && r.link.Shut() {
-		return shutPause
+		return recoveryBackoff
 	}
 	return wait
 }
 
 // ask queries a holder's state.
 func (r *linkRun) ask(ctx context.Context, to geo.Region, limit time.Duration) {
-	try, err := r.link.cfg.Admission.admit(ctx, destination{holder: to, ask: true})
+	attempt, err := r.link.cfg.Admission.admit(ctx, destination{holder: to, ask: true})
 	if err != nil {
 		return // the run is over
 	}
 	asking, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	standing, trip, err := AskHolder(asking, r.link.cfg.Asker, to, r.link.cfg.Log, r.link.cfg.To)
-	try.end(err == nil)
+	attempt.end(err == nil)
 	if err != nil {
-		r.report(ctx, holders.Silent{Holder: to})
+		r.report(ctx, holders.Unreachable{Holder: to})
 		return
 	}
-	r.report(ctx, holders.Told{
+	r.report(ctx, holders.Reply{
 		Holder: to, Ready: standing.Exists && standing.Ready, First: standing.Extent.First, Last: standing.Extent.Last,
 		Time: standing.Extent.LastTime, Epochs: standing.Extent.Epochs, RoundTrip: trip,
 	})
 }
 
 // askTimeout returns the timeout of a query, given the number of consecutive unanswered ones.
-func (l *Link) askPatience(silent int) time.Duration {
-	full := patience(l.cfg.Heartbeat)
-	if silent%rareTry == rareTry-1 {
+func (l *Link) askTimeout(unanswered int) time.Duration {
+	full := peerTimeout(l.cfg.Heartbeat)
+	if unanswered%rareLongAttemptEvery == rareLongAttemptEvery-1 {
 		return full
 	}
-	return min(quickAnswer, full)
+	return min(handshakeTimeout, full)
 }

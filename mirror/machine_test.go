@@ -10,7 +10,7 @@ import (
 )
 
 // TestSinkInvariantsUnderRandomEvents feeds a sink mostly valid messages and checks its actions against a simple model.
-func TestASinkKeepsItsPromisesWhateverComes(t *testing.T) {
+func TestSinkInvariantsUnderRandomEvents(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		last := geo.Offset(rapid.IntRange(0, 3000).Draw(t, "last"))
 		credit := uint64(rapid.IntRange(1, 2000).Draw(t, "credit"))
@@ -67,7 +67,7 @@ func TestASinkKeepsItsPromisesWhateverComes(t *testing.T) {
 	})
 }
 
-func TestASourceSendsEveryOffsetOnceWhateverItIsTold(t *testing.T) {
+func TestSourceSendsEachOffsetOnceUnderRandomEvents(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		credit := uint64(rapid.IntRange(1, 2000).Draw(t, "credit"))
 		s := NewSource()

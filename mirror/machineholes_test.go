@@ -32,12 +32,12 @@ type modelLog struct {
 
 func drawLog(t *rapid.T, withMissing bool) *modelLog {
 	l := &modelLog{kinds: map[geo.Offset]offsetKind{}, last: 10, epochs: geo.FirstEpochs()}
-	most := int(acceptedThere)
+	lastKind := int(acceptedThere)
 	if withMissing {
-		most = int(missingThere)
+		lastKind = int(missingThere)
 	}
 	for range rapid.IntRange(1, 12).Draw(t, "stretches") {
-		kind := offsetKind(rapid.IntRange(0, most).Draw(t, "kind"))
+		kind := offsetKind(rapid.IntRange(0, lastKind).Draw(t, "kind"))
 		r := geo.Range{First: l.last + 1, Last: l.last + geo.Offset(rapid.IntRange(1, 8).Draw(t, "length"))}
 		l.last = r.Last
 		l.put(kind, r)
@@ -80,7 +80,7 @@ func (l *modelLog) firstMissing() geo.Offset {
 
 // Whatever lies between the entries, a source skips no offset, never reports an entry as a hole, and stops at an
 // unexplained offset. It learns some deletions only through a Look.
-func TestASourceExplainsEveryJump(t *testing.T) {
+func TestSourceExplainsEverySkippedOffset(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := drawLog(t, true)
 		early := rapid.IntRange(0, len(l.deletions)).Draw(t, "early")
@@ -151,13 +151,13 @@ func TestASourceExplainsEveryJump(t *testing.T) {
 }
 
 // The test sends a sink holes of random size and position.
-func TestASinkLeavesOutOnlyWhatItCanProve(t *testing.T) {
+func TestSinkAcceptsOnlyVerifiableHoles(t *testing.T) {
 	for range 10 { // few runs reach a second epoch
-		sinkLeavesOut(t)
+		checkSinkHoles(t)
 	}
 }
 
-func sinkLeavesOut(t *testing.T) {
+func checkSinkHoles(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := drawLog(t, false)
 		s := NewSink(SinkConfig{Session: 7, Log: ordersLog, Credit: 1 << 20, Heartbeat: time.Second, Answer: time.Hour})

@@ -10,7 +10,7 @@ import (
 func TestMain(m *testing.M) {
 	for _, c := range codecs {
 		packed := c.compress(nil, make([]byte, 1000))
-		if _, err := c.expand(nil, packed, 1000); err != nil {
+		if _, err := c.decompress(nil, packed, 1000); err != nil {
 			panic(err)
 		}
 	}

@@ -38,23 +38,23 @@ func (m *applyMarks) take(last geo.Offset) (time int64, ok bool) {
 }
 
 // lagTracker records since when the replica has been known to lag.
-type behind struct {
+type lagTracker struct {
 	head  geo.Offset // known at since, and not applied yet
 	since time.Time
 }
 
 // update records the current last offsets of holder and replica.
-func (b *behind) update(head, applied geo.Offset, now time.Time) {
+func (b *lagTracker) update(head, applied geo.Offset, now time.Time) {
 	switch {
 	case head <= applied:
-		*b = behind{}
+		*b = lagTracker{}
 	case b.since.IsZero() || applied >= b.head:
-		*b = behind{head: head, since: now}
+		*b = lagTracker{head: head, since: now}
 	}
 }
 
 // lastHeartbeat records the origin's last heartbeat. It survives sessions with other holders.
-type heard struct {
+type lastHeartbeat struct {
 	at   time.Time // zero: none yet
 	head Head
 	pace float64 // entries per heartbeat interval, as last measured
@@ -63,7 +63,7 @@ type heard struct {
 // update records a heartbeat that arrived at the given time. Growth is only measured within a session, because an epoch
 // that started in between skips offsets. Delayed heartbeats arrive in a burst, so each counts for at least one
 // interval.
-func (h *heard) update(head Head, at, session time.Time, beat time.Duration) {
+func (h *lastHeartbeat) update(head Head, at, session time.Time, beat time.Duration) {
 	if grown := head.Last - min(h.head.Last, head.Last); !h.at.Before(session) {
 		h.pace = float64(grown) * float64(beat) / float64(max(at.Sub(h.at), beat))
 	}
@@ -72,7 +72,7 @@ func (h *heard) update(head Head, at, session time.Time, beat time.Duration) {
 
 // summary returns the origin's last known state for a replica that ends at applied. newest is the origin time of the
 // replica's last entry, or 0 if unknown.
-func (h *heard) word(applied geo.Offset, newest int64, beat time.Duration) geo.LastWord {
+func (h *lastHeartbeat) summary(applied geo.Offset, newest int64, beat time.Duration) geo.LastWord {
 	if h.at.IsZero() {
 		return geo.LastWord{}
 	}

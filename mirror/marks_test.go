@@ -7,8 +7,8 @@ import (
 	"geomq/geo"
 )
 
-func TestTheAgeOfALagGrowsWhileNothingIsApplied(t *testing.T) {
-	var b behind
+func TestLagAgeGrowsWhileNothingIsApplied(t *testing.T) {
+	var b lagTracker
 	start := time.Unix(1000, 0)
 	for i, step := range []struct {
 		head, applied geo.Offset
@@ -30,7 +30,7 @@ func TestTheAgeOfALagGrowsWhileNothingIsApplied(t *testing.T) {
 }
 
 // The estimate uses the origin's last rate, regardless of earlier ones.
-func TestWhatAnOriginTookInUnheard(t *testing.T) {
+func TestEstimateOfWritesSinceLastHeartbeat(t *testing.T) {
 	const beat = time.Second
 	start := time.Unix(1e9, 0)
 	for name, c := range map[string]struct {
@@ -43,13 +43,13 @@ func TestWhatAnOriginTookInUnheard(t *testing.T) {
 		"slower than before":    {[]time.Duration{beat, beat}, []geo.Offset{5000, 20}, 20},
 		"the path held it back": {[]time.Duration{3 * beat, 0, 0}, []geo.Offset{500, 500, 500}, 500},
 	} {
-		h, at, last := heard{}, start, geo.Offset(0)
+		h, at, last := lastHeartbeat{}, start, geo.Offset(0)
 		h.update(Head{}, at, at, beat)
 		for i, grown := range c.grown {
 			at, last = at.Add(c.after[i]), last+grown
 			h.update(Head{Last: last}, at, start, beat)
 		}
-		if w := h.word(last, 0, beat); w.Unheard != c.unheard || w.Beyond(last) != c.unheard {
+		if w := h.summary(last, 0, beat); w.Unheard != c.unheard || w.Beyond(last) != c.unheard {
 			t.Errorf("%s: %d, want %d", name, w.Unheard, c.unheard)
 		}
 	}

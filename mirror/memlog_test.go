@@ -44,7 +44,7 @@ type memFaults struct {
 	apply, ack time.Duration // delays per batch
 	refuse     func() bool   // an append is refused
 	step       func() bool   // a removal step fails halfway
-	deaf       bool          // new readers return one entry and then stall
+	stalled    bool          // new readers return one entry and then stall
 }
 
 var errStep = errors.New("the node died")
@@ -78,7 +78,7 @@ func (l *memLog) end() geo.Offset {
 
 // start returns the first offset, and readers the number of readers opened.
 func (l *memLog) start() geo.Offset { l.mu.Lock(); defer l.mu.Unlock(); return l.first }
-func (l *memLog) began() int        { l.mu.Lock(); defer l.mu.Unlock(); return l.reads }
+func (l *memLog) readers() int      { l.mu.Lock(); defer l.mu.Unlock(); return l.reads }
 
 func (l *memLog) at(o geo.Offset) entry.Entry {
 	l.mu.Lock()
@@ -145,14 +145,14 @@ func (l *memLog) Read(_ context.Context, from geo.Offset) (Reader, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.reads++
-	return &memReader{log: l, next: from, deaf: l.faults.deaf}, nil
+	return &memReader{log: l, next: from, stalled: l.faults.stalled}, nil
 }
 
 type memReader struct {
-	log  *memLog
-	next geo.Offset
-	deaf bool
-	gave bool
+	log     *memLog
+	next    geo.Offset
+	stalled bool
+	gave    bool
 }
 
 func (r *memReader) Next(ctx context.Context) ([]entry.Entry, error) {
@@ -172,7 +172,7 @@ func (r *memReader) Next(ctx context.Context) ([]entry.Entry, error) {
 func (r *memReader) some() (found []entry.Entry, changed chan struct{}) {
 	r.log.mu.Lock()
 	defer r.log.mu.Unlock()
-	if r.deaf {
+	if r.stalled {
 		if e, ok := r.log.entries[r.next]; ok && !r.gave {
 			r.gave, found = true, []entry.Entry{e}
 		}

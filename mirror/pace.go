@@ -19,7 +19,7 @@ type pace struct {
 	// path may have been down during the other.
 	rates [2]float64
 	// ratio is the compression ratio, or 0 if unknown.
-	shrunk float64
+	ratio float64
 }
 
 func (p *pace) rate() float64 { return max(p.rates[0], p.rates[1]) }
@@ -33,34 +33,34 @@ func (p *pace) frame(longest int) int {
 }
 
 // unpacked estimates the uncompressed size of the given wire bytes.
-func (p *pace) unpacked(bytes float64) uint64 { return uint64(bytes * max(1, p.shrunk)) }
+func (p *pace) unpacked(bytes float64) uint64 { return uint64(bytes * max(1, p.ratio)) }
 
 // tickSample is the state of a session at one tick.
-type mark struct {
-	at             time.Duration
-	full           bool   // the holder has entries that have not arrived
-	received, came uint64 // uncompressed bytes of complete frames; wire bytes
+type tickSample struct {
+	at                  time.Duration
+	full                bool   // the holder has entries that have not arrived
+	received, wireBytes uint64 // uncompressed bytes of complete frames; wire bytes
 }
 
 // overdue reports whether heartbeats are delayed or missing.
-func (s *Sink) overdue() bool { return s.now-s.headAt > patience(s.cfg.Heartbeat)/2 }
+func (s *Sink) overdue() bool { return s.now-s.headAt > peerTimeout(s.cfg.Heartbeat)/2 }
 
 // measure updates the bandwidth estimate from the bytes received since the last tick.
 func (s *Sink) measure() {
-	last := s.mark
-	s.mark = mark{at: s.now, full: s.handed < s.head.Last, received: s.received, came: s.came}
-	if s.received > 0 && s.came > 0 {
-		s.cfg.Pace.shrunk = float64(s.received) / float64(s.came)
+	last := s.sample
+	s.sample = tickSample{at: s.now, full: s.handed < s.head.Last, received: s.received, wireBytes: s.wireBytes}
+	if s.received > 0 && s.wireBytes > 0 {
+		s.cfg.Pace.ratio = float64(s.received) / float64(s.wireBytes)
 	}
 	if s.allowed.PerSec > 0 {
 		return // this would measure the rate limit, not the path
 	}
 	carried := float64(s.received - last.received)
-	if s.came > 0 { // a large frame spans several heartbeats but is counted as received in one
-		carried = float64(s.came-last.came) * max(1, float64(s.received)/float64(s.came))
+	if s.wireBytes > 0 { // a large frame spans several heartbeats but is counted as received in one
+		carried = float64(s.wireBytes-last.wireBytes) * max(1, float64(s.received)/float64(s.wireBytes))
 	}
-	if took := s.now - last.at; last.full && s.mark.full && carried > 0 && took >= s.cfg.Heartbeat/2 {
-		s.cfg.Pace.rates = [2]float64{s.cfg.Pace.rates[1], carried / took.Seconds()}
+	if elapsed := s.now - last.at; last.full && s.sample.full && carried > 0 && elapsed >= s.cfg.Heartbeat/2 {
+		s.cfg.Pace.rates = [2]float64{s.cfg.Pace.rates[1], carried / elapsed.Seconds()}
 	}
 }
 
@@ -95,7 +95,7 @@ func (s *Sink) refit() []Action {
 	case rate > 0:
 		carries = fmt.Sprintf("the path from %s carries %.0f kB/s", s.holder, rate/1000)
 	}
-	return s.again(fmt.Sprintf("%s: continuing with frames of %d bytes instead of %d", carries, frame, s.size))
+	return s.restart(fmt.Sprintf("%s: continuing with frames of %d bytes instead of %d", carries, frame, s.size))
 }
 
 // allow records how many received bytes the rate limiter has released, and the link's share of the limit.
@@ -107,7 +107,7 @@ func (s *Sink) allow(ev Allowed) []Action {
 	if actions := s.refit(); actions != nil {
 		return actions
 	}
-	return s.tellRoom(nil)
+	return s.maybeSendCredit(nil)
 }
 
 // window returns how many bytes may be on the path. On a slow path that is its throughput over one round trip plus
@@ -118,7 +118,7 @@ func (s *Sink) window() uint64 {
 		window = uint64(1.25 * s.cfg.Pace.rate() * (s.cfg.RoundTrip + queueTime).Seconds())
 	}
 	if s.allowed.PerSec > 0 {
-		window = min(window, s.cfg.Pace.unpacked(float64(s.allowed.PerSec)*(s.cfg.RoundTrip+debtTime).Seconds()))
+		window = min(window, s.cfg.Pace.unpacked(float64(s.allowed.PerSec)*(s.cfg.RoundTrip+maxDebtTime).Seconds()))
 	}
 	return min(max(window, s.first), s.credit())
 }
@@ -126,12 +126,12 @@ func (s *Sink) window() uint64 {
 // credit returns how many bytes may be in flight. It exceeds the configured credit by no more than the borrowed credit,
 // and only up to the backlog, so that no borrowed credit stays granted after the replica has caught up.
 func (s *Sink) credit() uint64 {
-	return max(s.cfg.Credit, min(s.cfg.Credit+s.lent, s.lacks()))
+	return max(s.cfg.Credit, min(s.cfg.Credit+s.lent, s.backlog()))
 }
 
 // backlog estimates the uncompressed bytes that the holder has and the replica does not, from the entries received so
 // far.
-func (s *Sink) lacks() uint64 {
+func (s *Sink) backlog() uint64 {
 	if s.handed < s.from || s.handed >= s.head.Last {
 		return s.UnderWay()
 	}
@@ -142,7 +142,7 @@ func (s *Sink) lacks() uint64 {
 func (s *Sink) wants(rate float64) uint64 {
 	credit := s.cfg.Credit
 	if s.state == sinkStreaming && s.allowed.PerSec == 0 {
-		credit = max(credit, min(uint64(heldTrips*rate*s.cfg.RoundTrip.Seconds()), s.lacks(), mostCredit*credit))
+		credit = max(credit, min(uint64(creditRoundTrips*rate*s.cfg.RoundTrip.Seconds()), s.backlog(), maxCreditFactor*credit))
 	}
 	return max(credit, s.granted-min(s.freed, s.granted)) - s.cfg.Credit
 }

@@ -21,7 +21,7 @@ func (w *world) write(n, size int) {
 func (w *world) narrow(rate int) { w.net.set(func() { w.net.rate = rate }) }
 
 // One frame of the configured size would take longer than three heartbeats.
-func TestANarrowPathCatchesUp(t *testing.T) {
+func TestLinkCatchesUpOnSlowPath(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.cfg.Credit, w.cfg.Frame = 16<<20, 256<<10
 		w.write(1500, 2000)
@@ -42,7 +42,7 @@ func TestANarrowPathCatchesUp(t *testing.T) {
 }
 
 // No other message arrives while the entry is in transit.
-func TestALargeEntryPassesANarrowPath(t *testing.T) {
+func TestLargeEntryOnSlowPath(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.write(100, 2000)
 		w.write(1, 600_000)
@@ -58,7 +58,7 @@ func TestALargeEntryPassesANarrowPath(t *testing.T) {
 }
 
 // Settings for a slow path must not limit the link permanently.
-func TestAPathBecomesWide(t *testing.T) {
+func TestLinkAdaptsToMoreBandwidth(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.cfg.Credit, w.cfg.Frame = 16<<20, 256<<10
 		w.net.delay = 40 * time.Millisecond
@@ -79,7 +79,7 @@ func TestAPathBecomesWide(t *testing.T) {
 }
 
 // The full credit is in flight when the bandwidth drops.
-func TestAPathBecomesNarrow(t *testing.T) {
+func TestLinkAdaptsToLessBandwidth(t *testing.T) {
 	inWorld(t, func(w *world) { w.write(5000, 2000) }, func(w *world) {
 		w.caughtUp()
 		w.narrow(60_000)

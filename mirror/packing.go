@@ -16,7 +16,7 @@ import (
 const linger = 3 * time.Millisecond
 
 // maxLinger is the limit for a source that always has more entries to read but is too slow to fill a frame.
-const lingerBehind = 10 * linger
+const maxLinger = 10 * linger
 
 // packing turns a reader's entries into frames: full frames while it lags, and at most one per linger once it has
 // caught up.
@@ -28,7 +28,7 @@ type packing struct {
 	size   int
 	out    chan<- *Frame
 	sent   time.Time
-	effort effort
+	tuner  compressionTuner
 }
 
 func (p *packing) run(ctx context.Context) error {
@@ -36,7 +36,7 @@ func (p *packing) run(ctx context.Context) error {
 	for {
 		entries, err := p.wait(ctx)
 		if err == nil {
-			err = p.emitBegun(ctx, len(entries) > 0)
+			err = p.emitPartial(ctx, len(entries) > 0)
 		}
 		if err != nil {
 			return err
@@ -50,13 +50,13 @@ func (p *packing) run(ctx context.Context) error {
 }
 
 // emitPartial sends a partial frame if no more entries are available or maxLinger has passed.
-func (p *packing) emitBegun(ctx context.Context, more bool) error {
+func (p *packing) emitPartial(ctx context.Context, more bool) error {
 	switch {
 	case p.packer.Count() == 0:
 		return nil
 	case !more:
 		return p.emit(ctx, p.packer.Pack)
-	case time.Since(p.sent) >= lingerBehind:
+	case time.Since(p.sent) >= maxLinger:
 		return p.emit(ctx, p.packer.PackFull)
 	}
 	return nil
@@ -100,7 +100,7 @@ func (p *packing) emit(ctx context.Context, pack func(Codec) *Frame) error {
 	select {
 	case p.out <- frame:
 		if !p.sent.IsZero() {
-			p.effort.sent(packed.Sub(p.sent), time.Since(packed))
+			p.tuner.sent(packed.Sub(p.sent), time.Since(packed))
 		}
 		p.sent = time.Now() // after the send, which may have waited for credit
 		return nil
@@ -114,7 +114,7 @@ func (p *packing) choose() Codec {
 	switch {
 	case p.codec != zstdStrong && p.codec != zstdShapes:
 		return p.codec
-	case p.effort.strong && !producers.Busy():
+	case p.tuner.strong && !producers.Busy():
 		return zstdStrong
 	}
 	return zstdStream

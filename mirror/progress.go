@@ -33,7 +33,7 @@ func (a *applied) end() geo.Offset {
 }
 
 // expectHole records that r is about to become a hole.
-func (a *applied) over(r geo.Range) {
+func (a *applied) expectHole(r geo.Range) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.hole = r

@@ -34,7 +34,7 @@ func Prove(ctx context.Context, cfg ProveConfig, from geo.Offset) (Reader, error
 	}
 	p := &provingReader{
 		blockCheck: blockCheck(cfg),
-		from:       from, start: from, deleted: deletionIndex{held: cfg.Held}, seals: sealsAhead{held: cfg.Held},
+		from:       from, start: from, deleted: deletionIndex{held: cfg.Held}, seals: sealCache{held: cfg.Held},
 	}
 	if block := geo.BlockOf(from); extent.First <= block.Range().First && block.Range().Last <= extent.Last {
 		_, sealed, err := p.seals.of(ctx, block)
@@ -62,24 +62,24 @@ type provingReader struct {
 	next        geo.Offset    // all earlier offsets have been processed
 	hasher      entry.Hasher
 	deleted     deletionIndex
-	seals       sealsAhead
+	seals       sealCache
 
-	treatment treatment
+	blockMode blockMode
 	inside    bool         // digests.block is valid
 	digests   BlockDigests // unused in mode passing
 	seal      geo.Seal
 	due       geo.Offset // last offset with an entry according to the seal
-	held      heldBack
+	held      blockBuffer
 
 	ready [2][]entry.Entry // entries to return
 	err   error            // sticky
 }
 
 // blockMode is how the entries of the current block are handled.
-type treatment int
+type blockMode int
 
 const (
-	passing   treatment = iota // cannot be verified
+	passing   blockMode = iota // cannot be verified
 	proving                    // buffered until verified
 	proved                     // verified; no more entries may follow
 	replaying                  // verified, but too large to buffer and therefore read again
@@ -125,7 +125,7 @@ func (p *provingReader) step(ctx context.Context) error {
 	piece := p.batch[:1]
 	block := geo.BlockOf(piece[0].Offset)
 	if !p.inside || block != p.digests.block {
-		if p.treatment == proving { // the rest of the previous block is holes or missing
+		if p.blockMode == proving { // the rest of the previous block is holes or missing
 			return p.settle(ctx, nil, nil)
 		}
 		if err := p.enter(ctx, block); err != nil {
@@ -147,12 +147,12 @@ func (p *provingReader) step(ctx context.Context) error {
 // read fetches the next batch. It uses a timeout for the rest of a block under verification, since those entries must
 // exist.
 func (p *provingReader) read(ctx context.Context) (err error) {
-	if p.treatment != proving {
+	if p.blockMode != proving {
 		p.batch, err = p.reader.Next(ctx)
 	} else {
-		p.batch, err = nextSoon(ctx, p.reader)
+		p.batch, err = nextWithTimeout(ctx, p.reader)
 		if ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
-			return p.settle(ctx, nil, errLate)
+			return p.settle(ctx, nil, errReadTimeout)
 		}
 	}
 	switch {
@@ -172,10 +172,10 @@ func (p *provingReader) enter(ctx context.Context, block geo.Block) error {
 	if err != nil {
 		return err
 	}
-	p.inside, p.treatment, p.seal, p.due = true, passing, seal, 0
+	p.inside, p.blockMode, p.seal, p.due = true, passing, seal, 0
 	p.digests.block = block
 	if sealed && block.Range().First >= p.start {
-		p.treatment, p.due = proving, lastDue(seal)
+		p.blockMode, p.due = proving, lastSealedOffset(seal)
 		p.digests.Begin(block)
 		p.held.reset()
 	}
@@ -184,7 +184,7 @@ func (p *provingReader) enter(ctx context.Context, block geo.Block) error {
 
 // work processes entries of the current block.
 func (p *provingReader) work(ctx context.Context, piece []entry.Entry) error {
-	switch p.treatment {
+	switch p.blockMode {
 	case passing:
 		p.give(nil, piece)
 	case proved:
@@ -213,20 +213,20 @@ func (p *provingReader) work(ctx context.Context, piece []entry.Entry) error {
 // settle verifies the current block, whose last entries are piece.
 func (p *provingReader) settle(ctx context.Context, piece []entry.Entry, late error) error {
 	err := p.judge(ctx, &p.digests, p.seal, &p.deleted, late)
-	if err != nil && !errors.Is(err, errUnprovable) {
+	if err != nil && !errors.Is(err, errUnverifiable) {
 		return err
 	}
 	if p.held.dropped {
 		if failed := p.reopen(ctx, p.digests.block.Range().First); failed != nil {
 			return failed
 		}
-		p.treatment = replaying
+		p.blockMode = replaying
 	} else {
 		p.give(p.held.entries, piece)
-		p.treatment = proved
+		p.blockMode = proved
 	}
 	if err != nil {
-		p.treatment = passing
+		p.blockMode = passing
 	}
 	return nil
 }

@@ -34,9 +34,9 @@ func NewBlockReader(cfg ProveConfig) *BlockReader {
 // intact block is reported as incomplete.
 func (r *BlockReader) Check(ctx context.Context, seal geo.Seal, d *BlockDigests) (bytes int, whole bool, err error) {
 	bytes, unreadable, err := r.read(ctx, seal, d)
-	if errors.Is(err, errLate) && ctx.Err() == nil {
+	if errors.Is(err, errReadTimeout) && ctx.Err() == nil {
 		r.Close()
-		if bytes, unreadable, err = r.read(ctx, seal, d); errors.Is(err, errLate) {
+		if bytes, unreadable, err = r.read(ctx, seal, d); errors.Is(err, errReadTimeout) {
 			r.Close()
 			err = nil
 		}
@@ -46,7 +46,7 @@ func (r *BlockReader) Check(ctx context.Context, seal geo.Seal, d *BlockDigests)
 		return bytes, false, err
 	}
 	err = r.Judge(ctx, seal, d)
-	if errors.Is(err, errUnprovable) {
+	if errors.Is(err, errUnverifiable) {
 		return bytes, false, nil
 	}
 	var block *BlockError
@@ -64,7 +64,7 @@ func (r *BlockReader) Judge(ctx context.Context, seal geo.Seal, d *BlockDigests)
 
 // read computes the digests of the seal's block. unreadable is the error for an entry that could not be decoded.
 func (r *BlockReader) read(ctx context.Context, seal geo.Seal, d *BlockDigests) (bytes int, unreadable, err error) {
-	first, due := seal.Block.Range().First, lastDue(seal)
+	first, due := seal.Block.Range().First, lastSealedOffset(seal)
 	d.Begin(seal.Block)
 	if r.scan.reader == nil || r.scan.next != first {
 		if err := r.scan.reopen(ctx, first); err != nil {
@@ -94,5 +94,5 @@ func (r *BlockReader) Close() { r.scan.close() }
 // Due returns the range from a sealed block's first offset to its last entry according to the seal. It is empty if the
 // block has no entries.
 func Due(seal geo.Seal) geo.Range {
-	return geo.Range{First: seal.Block.Range().First, Last: lastDue(seal)}
+	return geo.Range{First: seal.Block.Range().First, Last: lastSealedOffset(seal)}
 }

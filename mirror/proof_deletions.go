@@ -15,7 +15,7 @@ type deletionIndex struct {
 	held    HeldLog
 	after   uint64 // all up to this number are in numbers
 	numbers map[geo.Block][]uint64
-	answer  []geo.Deletion
+	page    []geo.Deletion
 }
 
 // fill sets the digests of deleted offsets in d and returns the missing offsets that no deletion names.
@@ -60,13 +60,13 @@ func (x *deletionIndex) fillKnown(ctx context.Context, d *BlockDigests, missing 
 // refresh indexes the deletions recorded since the last call.
 func (x *deletionIndex) refresh(ctx context.Context) error {
 	for {
-		if err := x.ask(ctx, x.after); err != nil || len(x.answer) == 0 {
+		if err := x.fetch(ctx, x.after); err != nil || len(x.page) == 0 {
 			return err
 		}
 		if x.numbers == nil {
 			x.numbers = make(map[geo.Block][]uint64)
 		}
-		for _, deletion := range x.answer {
+		for _, deletion := range x.page {
 			x.numbers[deletion.Block] = append(x.numbers[deletion.Block], deletion.Number)
 			x.after = deletion.Number
 		}
@@ -75,12 +75,12 @@ func (x *deletionIndex) refresh(ctx context.Context) error {
 
 // fetch reads the deletions numbered higher than after. Invalid or out-of-order deletions are an error, because a wrong
 // digest would invalidate the verification.
-func (x *deletionIndex) ask(ctx context.Context, after uint64) error {
-	answer, err := x.held.Deletions(ctx, after)
+func (x *deletionIndex) fetch(ctx context.Context, after uint64) error {
+	page, err := x.held.Deletions(ctx, after)
 	if err != nil {
 		return fmt.Errorf("read the deletions after number %d: %w", after, err)
 	}
-	for _, deletion := range answer {
+	for _, deletion := range page {
 		if err := deletion.Validate(); err != nil {
 			return fmt.Errorf("deletion %d: %w", deletion.Number, err)
 		}
@@ -89,18 +89,18 @@ func (x *deletionIndex) ask(ctx context.Context, after uint64) error {
 		}
 		after = deletion.Number
 	}
-	x.answer = answer
+	x.page = page
 	return nil
 }
 
 func (x *deletionIndex) numbered(ctx context.Context, number uint64) (geo.Deletion, error) {
 	for range 2 {
-		for _, deletion := range x.answer {
+		for _, deletion := range x.page {
 			if deletion.Number == number {
 				return deletion, nil
 			}
 		}
-		if err := x.ask(ctx, number-1); err != nil {
+		if err := x.fetch(ctx, number-1); err != nil {
 			return geo.Deletion{}, err
 		}
 	}

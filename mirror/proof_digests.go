@@ -53,7 +53,7 @@ func (d *BlockDigests) unseen(absent []geo.Offset) (missing geo.Ranges) {
 func (d *BlockDigests) sum() entry.Digest { return entry.Combine(d.digests[:]) }
 
 // lastSealedOffset returns the last offset of the block that has an entry according to the seal, or 0.
-func lastDue(seal geo.Seal) geo.Offset {
+func lastSealedOffset(seal geo.Seal) geo.Offset {
 	r := seal.Block.Range()
 	for o := r.Last; o >= r.First; o-- {
 		if _, absent := slices.BinarySearch(seal.Absent, o); !absent {

@@ -57,4 +57,4 @@ func (e *BlockError) Cause() Cause { return CauseGap }
 
 // errUnverifiable indicates that a block cannot be compared with its seal because retention or an operator has removed
 // part of it.
-var errUnprovable = errors.New("only part of the block is stored here")
+var errUnverifiable = errors.New("only part of the block is stored here")

@@ -52,7 +52,7 @@ func Fetch(ctx context.Context, cfg FetchConfig, each func([]entry.Entry) error)
 	}
 	f := &fetch{cfg: cfg, each: each, start: time.Now(), machine: NewSink(SinkConfig{
 		Session: Session(rand.Uint64()), Log: cfg.Log, To: cfg.To, Credit: fetchCredit, Frame: maxFrame / 4,
-		Codecs: []string{cfg.Codec.String()}, Heartbeat: cfg.Heartbeat, Answer: patience(cfg.Heartbeat),
+		Codecs: []string{cfg.Codec.String()}, Heartbeat: cfg.Heartbeat, Answer: peerTimeout(cfg.Heartbeat),
 	})}
 	return f.run(ctx, stand)
 }
@@ -80,14 +80,14 @@ type fetch struct {
 
 	unpacker Unpacker
 	entries  []entry.Entry
-	stands   Applied // the position of the hypothetical replica
+	position Applied // the position of the hypothetical replica
 	done     bool
 	err      error // why the session ended early
 }
 
 func (f *fetch) run(ctx context.Context, stand Stand) error {
 	in := make(chan received, 4)
-	f.stands = Applied{Last: stand.Last, Deletions: stand.Deletions}
+	f.position = Applied{Last: stand.Last, Deletions: stand.Deletions}
 	f.step(ctx, Start{stand})
 	if f.conn == nil {
 		return f.err
@@ -119,7 +119,7 @@ func (f *fetch) run(ctx context.Context, stand Stand) error {
 
 // bye tells the holder that the fetch is complete.
 func (f *fetch) bye(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), farewell)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer cancel()
 	// The session is over whether or not this arrives.
 	_ = f.conn.Send(ctx, Encode(nil, &Bye{Session: f.machine.cfg.Session, Cause: CauseDone}))
@@ -127,14 +127,14 @@ func (f *fetch) bye(ctx context.Context) {
 
 // step passes an event to the state machine and executes its actions.
 func (f *fetch) step(ctx context.Context, ev Event) {
-	before := f.stands
+	before := f.position
 	for _, action := range f.machine.Step(ev) {
 		if f.do(ctx, action); f.done || f.err != nil {
 			return
 		}
 	}
-	if f.stands != before {
-		f.step(ctx, f.stands)
+	if f.position != before {
+		f.step(ctx, f.position)
 	}
 }
 
@@ -151,7 +151,7 @@ func (f *fetch) do(ctx context.Context, action Action) {
 	case Leave:
 		f.reach(a.Last)
 	case Delete:
-		f.stands.Deletions = a.Deletion.Number
+		f.position.Deletions = a.Deletion.Number
 	case End:
 		f.err = f.failed(a.Cause, a.Text)
 	}
@@ -162,7 +162,7 @@ func (f *fetch) failed(cause Cause, text string) error {
 }
 
 func (f *fetch) send(ctx context.Context, m Message) {
-	ctx, cancel := context.WithTimeout(ctx, patience(f.cfg.Heartbeat))
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout(f.cfg.Heartbeat))
 	defer cancel()
 	var err error
 	if f.conn == nil {
@@ -205,6 +205,6 @@ func (f *fetch) apply(frame *Frame) {
 }
 
 func (f *fetch) reach(last geo.Offset) {
-	f.stands.Last = max(f.stands.Last, last)
-	f.done = f.stands.Last >= f.cfg.Range.Last
+	f.position.Last = max(f.position.Last, last)
+	f.done = f.position.Last >= f.cfg.Range.Last
 }

@@ -56,7 +56,7 @@ func fetched(t *testing.T, origin *memLog, cfg FetchConfig) (got []geo.Offset, e
 	return got, err
 }
 
-func TestARangeIsFetchedAndNothingElse(t *testing.T) {
+func TestFetchReturnsExactRange(t *testing.T) {
 	for _, r := range []geo.Range{{First: 1, Last: 1024}, {First: 1025, Last: 2048}, {First: 1500, Last: 1500}, {First: 2000, Last: 5000}} {
 		fetching(t, 5000, func(t *testing.T, _ *memNet, origin *memLog, cfg FetchConfig) {
 			cfg.Range = r
@@ -69,7 +69,7 @@ func TestARangeIsFetchedAndNothingElse(t *testing.T) {
 	}
 }
 
-func TestHolesOfAFetchedRangeAreLeftOut(t *testing.T) {
+func TestFetchSkipsHoles(t *testing.T) {
 	fetching(t, 5000, func(t *testing.T, _ *memNet, origin *memLog, cfg FetchConfig) {
 		origin.deleteEntries(t, 1025, 1500, 1501, 2048)
 		got, err := fetched(t, origin, cfg)
@@ -87,13 +87,13 @@ func TestHolesOfAFetchedRangeAreLeftOut(t *testing.T) {
 	})
 }
 
-func TestABlockThatIsBadThereCantBeFetched(t *testing.T) {
+func TestFetchFailsOnCorruptBlock(t *testing.T) {
 	for _, spoil := range []func(*memLog){func(l *memLog) { l.flip(1100) }, func(l *memLog) { l.remove(1100) }} {
-		badThere(t, spoil)
+		checkCorruptFetch(t, spoil)
 	}
 }
 
-func badThere(t *testing.T, spoil func(*memLog)) {
+func checkCorruptFetch(t *testing.T, spoil func(*memLog)) {
 	fetching(t, 5000, func(t *testing.T, _ *memNet, origin *memLog, cfg FetchConfig) {
 		spoil(origin)
 		got, err := fetched(t, origin, cfg)
@@ -104,7 +104,7 @@ func badThere(t *testing.T, spoil func(*memLog)) {
 	})
 }
 
-func TestFetchFailsForAReason(t *testing.T) {
+func TestFetchErrorCauses(t *testing.T) {
 	for name, c := range map[string]struct {
 		spoil func(*memNet, *memLog, *FetchConfig)
 		cause Cause
@@ -152,7 +152,7 @@ func TestFetchFailsForAReason(t *testing.T) {
 	}
 }
 
-func TestFetchEndsWithItsCaller(t *testing.T) {
+func TestFetchStopsOnCallerErrorOrCancel(t *testing.T) {
 	fetching(t, 5000, func(t *testing.T, _ *memNet, _ *memLog, cfg FetchConfig) {
 		enough := errors.New("enough")
 		err := Fetch(t.Context(), cfg, func([]entry.Entry) error { return enough })
@@ -172,14 +172,14 @@ func TestFetchEndsWithItsCaller(t *testing.T) {
 }
 
 // The holder has a flipped bit in its second block, and a new replica is filled from it.
-func TestALinkNeverBringsADamagedEntry(t *testing.T) {
-	var well entry.Entry
+func TestLinkNeverReplicatesCorruptEntry(t *testing.T) {
+	var intact entry.Entry
 	inWorld(t, func(w *world) {
 		w.origin.publish(w.rand, 5000)
 		if err := w.sealer.Seal(w.t.Context()); err != nil {
 			w.t.Fatal(err)
 		}
-		well = w.origin.at(1500)
+		intact = w.origin.at(1500)
 		w.origin.flip(1500)
 	}, func(w *world) {
 		status := w.halted(CauseGap)
@@ -189,7 +189,7 @@ func TestALinkNeverBringsADamagedEntry(t *testing.T) {
 		if end := w.replica().end(); end > 1024 {
 			w.t.Errorf("the replica ends at %d", end)
 		}
-		w.origin.change(func() { w.origin.entries[1500] = well })
+		w.origin.change(func() { w.origin.entries[1500] = intact })
 		w.caughtUp()
 		w.equal()
 	})

@@ -10,7 +10,7 @@ import (
 )
 
 // errReadTimeout indicates that an entry that should exist did not arrive: it is missing, or the broker is slow.
-var errLate = fmt.Errorf("nothing arrived within %s", lookPatience)
+var errReadTimeout = fmt.Errorf("nothing arrived within %s", inspectTimeout)
 
 // scan reads a log's blocks sequentially to compute their digests. It is not safe for concurrent use.
 type scan struct {
@@ -70,9 +70,9 @@ func (s *scan) fill(ctx context.Context, d *BlockDigests, due geo.Offset) (bytes
 // peek returns the next entry without consuming it.
 func (s *scan) peek(ctx context.Context) (*entry.Entry, error) {
 	for len(s.batch) == 0 {
-		batch, err := nextSoon(ctx, s.reader)
+		batch, err := nextWithTimeout(ctx, s.reader)
 		if err != nil && ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
-			return nil, errLate
+			return nil, errReadTimeout
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read at %d: %w", s.next, err)
@@ -83,8 +83,8 @@ func (s *scan) peek(ctx context.Context) (*entry.Entry, error) {
 }
 
 // nextWithTimeout is reader.Next for entries that should already exist.
-func nextSoon(ctx context.Context, reader Reader) ([]entry.Entry, error) {
-	ctx, cancel := context.WithTimeout(ctx, lookPatience)
+func nextWithTimeout(ctx context.Context, reader Reader) ([]entry.Entry, error) {
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	return reader.Next(ctx)
 }

@@ -161,7 +161,7 @@ func consecutive(t *testing.T, got []geo.Offset, first, last geo.Offset) {
 	}
 }
 
-func TestProvedEntriesAreThoseOfTheLog(t *testing.T) {
+func TestProveReturnsLogEntries(t *testing.T) {
 	for _, from := range []geo.Offset{1, 2, 1000, 1024, 1025, 3000, 4096, 4097, 5000, 5001} {
 		for _, size := range []int{1, 7, 64, 100, 5000} {
 			provingLog(t, 5000, func(t *testing.T, log *proofLog) {
@@ -177,7 +177,7 @@ func TestProvedEntriesAreThoseOfTheLog(t *testing.T) {
 	}
 }
 
-func TestAFlippedBitNeverLeaves(t *testing.T) {
+func TestProveWithholdsCorruptBlock(t *testing.T) {
 	for _, at := range []geo.Offset{2049, 2500, 3072} {
 		for _, from := range []geo.Offset{1, 2049, 2300, 3072} {
 			provingLog(t, 5000, func(t *testing.T, log *proofLog) {
@@ -193,7 +193,7 @@ func TestAFlippedBitNeverLeaves(t *testing.T) {
 	}
 }
 
-func TestAWrongSealStopsItsBlock(t *testing.T) {
+func TestProveWithholdsBlockWithWrongSeal(t *testing.T) {
 	provingLog(t, 3000, func(t *testing.T, log *proofLog) {
 		seal := log.seals[1]
 		seal.Digest[3] ^= 8
@@ -207,7 +207,7 @@ func TestAWrongSealStopsItsBlock(t *testing.T) {
 	})
 }
 
-func TestAMissingEntryIsLackingUnlessItsDeletionIsRecorded(t *testing.T) {
+func TestProveReportsMissingEntryWithoutDeletion(t *testing.T) {
 	for _, at := range []geo.Offset{1025, 1600, 2047, 2048} {
 		provingLog(t, 3000, func(t *testing.T, log *proofLog) {
 			kept := log.at(at)
@@ -227,7 +227,7 @@ func TestAMissingEntryIsLackingUnlessItsDeletionIsRecorded(t *testing.T) {
 	}
 }
 
-func TestADeletionOfAnotherEntryProvesNothing(t *testing.T) {
+func TestProveRejectsDeletionWithWrongDigest(t *testing.T) {
 	provingLog(t, 3000, func(t *testing.T, log *proofLog) {
 		log.flip(1500)
 		log.deleteEntries(t, 1500)
@@ -240,7 +240,7 @@ func TestADeletionOfAnotherEntryProvesNothing(t *testing.T) {
 }
 
 // The end of the block never arrives, and only the deletions explain that.
-func TestTheLogsLastEntriesMayBeDeleted(t *testing.T) {
+func TestProveHandlesDeletedTail(t *testing.T) {
 	provingLog(t, 2048, func(t *testing.T, log *proofLog) {
 		log.deleteEntries(t, 2040, 2046, 2047, 2048)
 		got, err := proveFrom(t, log, 1)
@@ -249,13 +249,13 @@ func TestTheLogsLastEntriesMayBeDeleted(t *testing.T) {
 		}
 		log.remove(2045) // without a deletion record
 		got, err = proveFrom(t, log, 1)
-		if !errors.Is(err, errLate) || len(got) != 1024 {
+		if !errors.Is(err, errReadTimeout) || len(got) != 1024 {
 			t.Errorf("%d entries, %v", len(got), err)
 		}
 	})
 }
 
-func TestTheTailPassesAtOnce(t *testing.T) {
+func TestProvePassesUnsealedTailImmediately(t *testing.T) {
 	provingLog(t, 1500, func(t *testing.T, log *proofLog) {
 		reader, err := Prove(t.Context(), ProveConfig{Log: ordersLog, At: "eu-west", Held: log}, 1400)
 		if err != nil {
@@ -263,7 +263,7 @@ func TestTheTailPassesAtOnce(t *testing.T) {
 		}
 		asks := 0
 		log.asked = func(geo.Block, geo.Block) { asks++ }
-		began, count := time.Now(), 0
+		start, count := time.Now(), 0
 		r := rand.New(rand.NewPCG(1, 1))
 		for count < 20_000 {
 			entries, err := reader.Next(t.Context())
@@ -274,13 +274,13 @@ func TestTheTailPassesAtOnce(t *testing.T) {
 				log.publish(r, 500)
 			}
 		}
-		if time.Since(began) > 0 || asks > 1 {
-			t.Errorf("it waited %s and looked for seals %d times", time.Since(began), asks)
+		if time.Since(start) > 0 || asks > 1 {
+			t.Errorf("it waited %s and looked for seals %d times", time.Since(start), asks)
 		}
 	})
 }
 
-func TestALargeBlockIsReadTwiceAndNotHeldBack(t *testing.T) {
+func TestProveRereadsLargeBlock(t *testing.T) {
 	large := func(t *testing.T, test func(*testing.T, *proofLog)) {
 		sealing(t, 3000, func(t *testing.T, log *memLog, s *Sealer) {
 			for o := geo.Offset(1025); o <= 2048; o++ {
@@ -317,7 +317,7 @@ func TestALargeBlockIsReadTwiceAndNotHeldBack(t *testing.T) {
 	})
 }
 
-func TestRetentionMayCutWhereverItWants(t *testing.T) {
+func TestProveToleratesRetention(t *testing.T) {
 	for _, first := range []geo.Offset{2, 1024, 1025, 1030, 2049, 2600} {
 		provingLog(t, 5000, func(t *testing.T, log *proofLog) {
 			log.cut(first)
@@ -338,7 +338,7 @@ func TestRetentionMayCutWhereverItWants(t *testing.T) {
 	}
 }
 
-func TestShortPatienceLosesNothing(t *testing.T) {
+func TestProveLosesNothingOnTimeouts(t *testing.T) {
 	provingLog(t, 5000, func(t *testing.T, log *proofLog) {
 		log.pause = 2 * time.Millisecond
 		reader, err := Prove(t.Context(), ProveConfig{Log: ordersLog, At: "eu-west", Held: log}, 700)
@@ -363,7 +363,7 @@ func TestShortPatienceLosesNothing(t *testing.T) {
 	})
 }
 
-func TestWhatCantBeDecodedIsDamage(t *testing.T) {
+func TestUndecodableEntryIsCorruption(t *testing.T) {
 	provingLog(t, 3000, func(t *testing.T, log *proofLog) {
 		log.broken = map[geo.Offset]bool{1700: true}
 		got, err := proveFrom(t, log, 1)
@@ -376,7 +376,7 @@ func TestWhatCantBeDecodedIsDamage(t *testing.T) {
 }
 
 // The log's second epoch starts 4,500 offsets later, in the middle of a block.
-func TestWhatEpochsSkipIsAbsent(t *testing.T) {
+func TestOffsetsBetweenEpochsAreSealedAsAbsent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := rand.New(rand.NewPCG(3, 4))
 		log := newMemLog(1)

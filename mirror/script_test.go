@@ -11,18 +11,18 @@ import (
 )
 
 // TestSinkScripts and TestSourceScripts run testdata/*/*.txt.
-func TestScriptsOfTheSink(t *testing.T) {
+func TestSinkScripts(t *testing.T) {
 	playAll(t, "sink", func() player { return &sinkPlayer{} })
 }
 
-func TestScriptsOfTheSource(t *testing.T) {
+func TestSourceScripts(t *testing.T) {
 	playAll(t, "source", func() player { return &sourcePlayer{machine: NewSource()} })
 }
 
 type player interface{ play(line words) []Action }
 
-func playAll(t *testing.T, folder string, begin func() player) {
-	stories.Play(t, folder, func() stories.Teller {
+func playAll(t *testing.T, dir string, begin func() player) {
+	stories.Play(t, dir, func() stories.Handler {
 		p := begin()
 		return func(line stories.Line) (done []string) {
 			for _, action := range p.play(words{line}) {

@@ -15,8 +15,8 @@ import (
 // sealInterval is how often a Sealer checks its log. While producers are busy it waits for up to maxSealIntervals
 // intervals, so that a burst gets the CPU and is sealed afterwards.
 const (
-	sealPause  = time.Second
-	sealPauses = 5
+	sealInterval     = time.Second
+	maxSealIntervals = 5
 )
 
 // Sealer writes the seals of a log at its origin, once per aligned block, when the block is complete. Two Sealers on
@@ -34,7 +34,7 @@ type Sealer struct {
 
 // Run seals blocks until ctx is cancelled and then returns nil.
 func (s *Sealer) Run(ctx context.Context) error {
-	ticker := time.NewTicker(sealPause)
+	ticker := time.NewTicker(sealInterval)
 	defer ticker.Stop()
 	settled := false
 	for {
@@ -43,8 +43,8 @@ func (s *Sealer) Run(ctx context.Context) error {
 			return nil
 		}
 		settled = settled || err == nil
-		s.note(err)
-		for range sealPauses {
+		s.setProblem(err)
+		for range maxSealIntervals {
 			select {
 			case <-ticker.C:
 			case <-ctx.Done():
@@ -90,7 +90,7 @@ func (s *Sealer) Problem() string {
 	return s.problem
 }
 
-func (s *Sealer) note(err error) {
+func (s *Sealer) setProblem(err error) {
 	text := ""
 	if err != nil {
 		text = err.Error()
@@ -131,7 +131,7 @@ func (s *Sealer) Seal(ctx context.Context) error {
 			return missed
 		}
 		var gap *GapError
-		if !errors.As(missed, &gap) && !errors.Is(missed, errLate) {
+		if !errors.As(missed, &gap) && !errors.Is(missed, errReadTimeout) {
 			return missed
 		}
 		if now, err := s.Log.Extent(ctx); err != nil || now.First <= extent.First {

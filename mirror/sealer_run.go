@@ -30,8 +30,8 @@ func (s *Sealer) sealRun(ctx context.Context, r geo.Range, skipped geo.Ranges) e
 // digest, so that the seal is the same whether it is written before or after the deletion.
 func (s *Sealer) sealBlock(ctx context.Context, read *scan, d *BlockDigests, skipped geo.Ranges, deleted *deletionIndex) error {
 	seal := geo.Seal{Block: d.block, Absent: offsetsOf(skipped)}
-	_, late := read.fill(ctx, d, lastDue(seal))
-	if late != nil && !errors.Is(late, errLate) {
+	_, late := read.fill(ctx, d, lastSealedOffset(seal))
+	if late != nil && !errors.Is(late, errReadTimeout) {
 		return fmt.Errorf("seal block %d of %s: %w", d.block, s.ID, late)
 	}
 	for _, o := range seal.Absent {

@@ -58,7 +58,7 @@ func deletedDigest(log *memLog, o geo.Offset) (digest entry.Digest, ok bool) {
 	return digest, false
 }
 
-func TestWholeBlocksAreSealedAndNoOthers(t *testing.T) {
+func TestOnlyCompleteBlocksAreSealed(t *testing.T) {
 	for n, want := range map[int]int{0: 0, 1: 0, 1023: 0, 1024: 1, 1025: 1, 2047: 1, 2048: 2, 5000: 4} {
 		sealing(t, n, func(t *testing.T, log *memLog, s *Sealer) {
 			for range 2 { // the second time finds nothing to do
@@ -69,14 +69,14 @@ func TestWholeBlocksAreSealedAndNoOthers(t *testing.T) {
 			if got := sealedBlocks(t, log); len(got) != want {
 				t.Errorf("%d entries: %d blocks sealed, want %d", n, len(got), want)
 			}
-			if n == 5000 && log.began() != 1 {
-				t.Errorf("reading began %d times for one run", log.began())
+			if n == 5000 && log.readers() != 1 {
+				t.Errorf("reading began %d times for one run", log.readers())
 			}
 		})
 	}
 }
 
-func TestTwoSealersAtOnceWriteTheSame(t *testing.T) {
+func TestConcurrentSealersAgree(t *testing.T) {
 	sealing(t, 10_000, func(t *testing.T, log *memLog, s *Sealer) {
 		other := &Sealer{ID: ordersLog, Log: log, Logger: s.Logger}
 		var group sync.WaitGroup
@@ -94,7 +94,7 @@ func TestTwoSealersAtOnceWriteTheSame(t *testing.T) {
 	})
 }
 
-func TestABlockThatRetentionCutIsPassedOver(t *testing.T) {
+func TestSealerSkipsTruncatedBlock(t *testing.T) {
 	for first, want := range map[geo.Offset]geo.Block{1: 0, 2: 1, 1024: 1, 1025: 1, 1026: 2, 3000: 3, 4097: 4} {
 		sealing(t, 6000, func(t *testing.T, log *memLog, s *Sealer) {
 			log.cut(first)
@@ -119,7 +119,7 @@ func (l *cuttingLog) Read(ctx context.Context, from geo.Offset) (Reader, error) 
 	return l.memLog.Read(ctx, from)
 }
 
-func TestRetentionThatCutsWhileSealingIsNoGap(t *testing.T) {
+func TestRetentionDuringSealingIsNotAGap(t *testing.T) {
 	sealing(t, 6000, func(t *testing.T, log *memLog, s *Sealer) {
 		s.Log = &cuttingLog{memLog: log}
 		if err := s.Seal(t.Context()); err != nil {
@@ -131,7 +131,7 @@ func TestRetentionThatCutsWhileSealingIsNoGap(t *testing.T) {
 	})
 }
 
-func TestAnUnexplainedHoleStopsTheSealer(t *testing.T) {
+func TestUnexplainedHoleStopsSealer(t *testing.T) {
 	sealing(t, 6000, func(t *testing.T, log *memLog, s *Sealer) {
 		for o := geo.Offset(2000); o <= 2002; o++ {
 			delete(log.entries, o)
@@ -147,7 +147,7 @@ func TestAnUnexplainedHoleStopsTheSealer(t *testing.T) {
 }
 
 // The seals are the same whether entries are deleted before or after their blocks are sealed.
-func TestADeletedEntryIsSealedAsItWas(t *testing.T) {
+func TestDeletionDoesNotChangeSeal(t *testing.T) {
 	var before, after []geo.Seal
 	offsets := []geo.Offset{1, 500, 1024, 2047, 2048} // the last two end the log
 	sealing(t, 2048, func(t *testing.T, log *memLog, s *Sealer) {
@@ -168,7 +168,7 @@ func TestADeletedEntryIsSealedAsItWas(t *testing.T) {
 	}
 }
 
-func TestADeletionThatIsNotRecordedYetStopsTheSealer(t *testing.T) {
+func TestUnrecordedDeletionStopsSealer(t *testing.T) {
 	sealing(t, 2048, func(t *testing.T, log *memLog, s *Sealer) {
 		log.deleteEntries(t, 100)
 		log.remove(101)
@@ -179,7 +179,7 @@ func TestADeletionThatIsNotRecordedYetStopsTheSealer(t *testing.T) {
 	})
 }
 
-func TestAControlLogHasNoSeals(t *testing.T) {
+func TestControlLogHasNoSeals(t *testing.T) {
 	sealing(t, 3000, func(t *testing.T, log *memLog, s *Sealer) {
 		s.ID = geo.ControlLog("us-east")
 		log.remove(5, 7, 2000)
@@ -189,7 +189,7 @@ func TestAControlLogHasNoSeals(t *testing.T) {
 	})
 }
 
-func TestAnEntryBetweenTwoEpochsIsNotSealed(t *testing.T) {
+func TestEntryBetweenEpochsIsNotSealed(t *testing.T) {
 	sealing(t, 3000, func(t *testing.T, log *memLog, s *Sealer) {
 		log.epochs = append(log.epochs, geo.Epoch{Number: 2, PrevEnd: 1500, First: 1502})
 		if err := s.Seal(t.Context()); err == nil || !strings.Contains(err.Error(), "offset 1501") {
@@ -203,20 +203,20 @@ func TestAnEntryBetweenTwoEpochsIsNotSealed(t *testing.T) {
 }
 
 // Producers have priority, but a log under constant load is still sealed.
-func TestSealsWaitForABurstButNotForEver(t *testing.T) {
+func TestSealerYieldsToProducersForBoundedTime(t *testing.T) {
 	sealing(t, 0, func(t *testing.T, log *memLog, s *Sealer) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		defer producers.Wrote(-time.Hour) // reset for other tests
 		go s.Run(ctx)
-		time.Sleep(sealPause / 2)
+		time.Sleep(sealInterval / 2)
 		var sealed []int
 		for _, busy := range []bool{true, true, false, true, true, true, true, true, true, false, false} {
 			log.publish(rand.New(rand.NewPCG(3, 4)), geo.BlockSize)
 			if busy {
-				producers.Wrote(sealPause)
+				producers.Wrote(sealInterval)
 			}
-			time.Sleep(sealPause)
+			time.Sleep(sealInterval)
 			sealed = append(sealed, len(sealedBlocks(t, log)))
 		}
 		if want := []int{0, 0, 3, 3, 3, 3, 3, 8, 8, 10, 11}; !slices.Equal(sealed, want) {
@@ -225,7 +225,7 @@ func TestSealsWaitForABurstButNotForEver(t *testing.T) {
 	})
 }
 
-func TestTheSealersProblemIsToldAndTakenBack(t *testing.T) {
+func TestSealerProblemIsReportedAndCleared(t *testing.T) {
 	sealing(t, 1100, func(t *testing.T, log *memLog, s *Sealer) {
 		ctx, cancel := context.WithCancel(context.Background())
 		lost := log.at(7)
@@ -237,7 +237,7 @@ func TestTheSealersProblemIsToldAndTakenBack(t *testing.T) {
 			t.Errorf("the problem is reported as %q", p)
 		}
 		log.change(func() { log.entries[7] = lost })
-		time.Sleep(sealPause)
+		time.Sleep(sealInterval)
 		if p := s.Problem(); p != "" || len(sealedBlocks(t, log)) != 1 {
 			t.Errorf("still %q", p)
 		}
@@ -248,7 +248,7 @@ func TestTheSealersProblemIsToldAndTakenBack(t *testing.T) {
 	})
 }
 
-func TestSumsOfBlocksThatPassedWhole(t *testing.T) {
+func TestBlockSumsCoverOnlyCompleteBlocks(t *testing.T) {
 	var sums blockSums
 	var want []entry.Digest
 	add := func(o geo.Offset) { sums.add(o, entry.Digest{byte(o), byte(o >> 8), 1}) }
@@ -277,7 +277,7 @@ func TestSumsOfBlocksThatPassedWhole(t *testing.T) {
 }
 
 // The holes between the epochs end inside a block, cover whole blocks, and lie within one block.
-func TestSumsWithHolesAreThoseOfTheSeals(t *testing.T) {
+func TestBlockSumsWithHolesMatchSeals(t *testing.T) {
 	sealing(t, 1500, func(t *testing.T, log *memLog, s *Sealer) {
 		r := rand.New(rand.NewPCG(3, 4))
 		for _, e := range []geo.Epoch{{Number: 2, PrevEnd: 1500, First: 9001}, {Number: 3, PrevEnd: 9500, First: 9601}, {Number: 4, PrevEnd: 12288, First: 13313}} {
@@ -311,7 +311,7 @@ func TestSumsWithHolesAreThoseOfTheSeals(t *testing.T) {
 	})
 }
 
-func TestSealsOfALostTailMakeRoomForNewOnes(t *testing.T) {
+func TestSealsOfLostTailAreReplaced(t *testing.T) {
 	sealing(t, 1500, func(t *testing.T, log *memLog, s *Sealer) {
 		// The log had two blocks, and half of the second was lost with the page cache.
 		if err := s.Seal(t.Context()); err != nil {
@@ -325,7 +325,7 @@ func TestSealsOfALostTailMakeRoomForNewOnes(t *testing.T) {
 		running.Go(func() { s.Run(ctx) })
 		synctest.Wait()
 		log.publish(rand.New(rand.NewPCG(5, 6)), 1000)
-		time.Sleep(2 * sealPause)
+		time.Sleep(2 * sealInterval)
 		cancel()
 		running.Wait()
 		if got := sealedBlocks(t, log); len(got) != 2 {
@@ -334,14 +334,14 @@ func TestSealsOfALostTailMakeRoomForNewOnes(t *testing.T) {
 	})
 }
 
-func TestSealsGoWithTheEntriesThatRetentionRemoves(t *testing.T) {
+func TestSealsAreTrimmedWithRetention(t *testing.T) {
 	sealing(t, 5000, func(t *testing.T, log *memLog, s *Sealer) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { s.Run(ctx) })
 		synctest.Wait()
 		log.cut(2049)
-		time.Sleep(2 * sealPause)
+		time.Sleep(2 * sealInterval)
 		cancel()
 		running.Wait()
 		if got := sealedBlocks(t, log); len(got) != 2 || got[0] != 2 {

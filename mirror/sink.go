@@ -8,7 +8,7 @@ import (
 )
 
 // maxMissedHeartbeats is the number of missed heartbeats after which a peer is considered gone.
-const silentBeats = 3
+const maxMissedHeartbeats = 3
 
 // SinkConfig configures the sink of one session.
 type SinkConfig struct {
@@ -38,15 +38,15 @@ type Sink struct {
 	version int
 	holder  geo.Region
 
-	now, heard, told time.Duration // relative to the start of the session
-	came             uint64        // wire bytes received, including incomplete messages
-	mark             mark
-	first            uint64 // credit in the Hello
-	size             int    // frame size in the Hello
-	narrow           bool   // the path is slow, and the credit is reduced to suit it
-	allowed          Allowance
-	paid             uint64 // uncompressed bytes released by the rate limiter, if any
-	lent             uint64 // credit borrowed from the pool
+	now, lastSeen, lastSent time.Duration // relative to the start of the session
+	wireBytes               uint64        // wire bytes received, including incomplete messages
+	sample                  tickSample
+	first                   uint64 // credit in the Hello
+	size                    int    // frame size in the Hello
+	narrow                  bool   // the path is slow, and the credit is reduced to suit it
+	allowed                 Allowance
+	paid                    uint64 // uncompressed bytes released by the rate limiter, if any
+	lent                    uint64 // credit borrowed from the pool
 
 	nextFrame uint64     // expected number of the next frame, hole or deletion
 	from      geo.Offset // first offset of the session
@@ -55,7 +55,7 @@ type Sink struct {
 	known     holes
 	deletions uint64 // number of the last deletion emitted
 	recorded  uint64 // number of the last deletion known to be in the replica
-	waiting   []handedBytes
+	waiting   []pendingBytes
 	received  uint64 // total uncompressed bytes received
 	freed     uint64 // of these, applied
 	granted   uint64 // last grant sent to the source
@@ -73,14 +73,14 @@ type sinkState int
 
 const (
 	sinkIdle sinkState = iota
-	sinkAsking
+	sinkConnecting
 	sinkRenewing
 	sinkStreaming
 	sinkEnded
 )
 
 // pendingBytes is the credit held by an unapplied frame that ends at last, or by a deletion.
-type handedBytes struct {
+type pendingBytes struct {
 	last     geo.Offset
 	deletion uint64 // its number; 0 for a frame
 	raw      uint64
@@ -107,20 +107,20 @@ func (s *Sink) Step(ev Event) []Action {
 	case Applied:
 		return s.advance(ev.Last, ev.Deletions)
 	case Came:
-		if ev.Bytes > s.came { // any received byte shows that the peer is alive
-			s.came, s.heard = ev.Bytes, s.now
+		if ev.Bytes > s.wireBytes { // any received byte shows that the peer is alive
+			s.wireBytes, s.lastSeen = ev.Bytes, s.now
 		}
 	case Tick:
 		return s.tick(ev.Now)
 	case Renewed:
-		return s.again(fmt.Sprintf("the replica has adopted the epochs %s from %s", s.stand.Epochs, s.holder))
+		return s.restart(fmt.Sprintf("the replica has adopted the epochs %s from %s", s.stand.Epochs, s.holder))
 	case Allowed:
 		return s.allow(ev)
 	case Lent:
 		s.lent = ev.Bytes
-		return s.tellRoom(nil)
+		return s.maybeSendCredit(nil)
 	case Retuned:
-		return s.again("credit, frame size or compression was changed")
+		return s.restart("credit, frame size or compression was changed")
 	case Failed:
 		return s.end(ev.Cause, ev.Text)
 	}
@@ -133,7 +133,7 @@ func (s *Sink) Streaming() bool { return s.state == sinkStreaming }
 // Head returns the holder's last reported extent. fresh is false if there is none, or if it is too old to compute a lag
 // from.
 func (s *Sink) Head() (head Head, fresh bool) {
-	return s.head, s.state == sinkStreaming && s.now-s.headAt <= patience(s.cfg.Heartbeat)
+	return s.head, s.state == sinkStreaming && s.now-s.headAt <= peerTimeout(s.cfg.Heartbeat)
 }
 
 // Skipped returns the offsets between the log's epochs, which have no entries.
@@ -143,24 +143,26 @@ func (s *Sink) Skipped() geo.Ranges { return s.known.skipped }
 func (s *Sink) UnderWay() uint64 { return s.received - s.freed }
 
 // peerTimeout returns how long to wait for a peer with the given heartbeat interval.
-func patience(heartbeat time.Duration) time.Duration { return max(silentBeats*heartbeat, time.Second) }
+func peerTimeout(heartbeat time.Duration) time.Duration {
+	return max(maxMissedHeartbeats*heartbeat, time.Second)
+}
 
 func (s *Sink) receive(m Message) []Action {
 	if m.Of() != s.cfg.Session {
 		return s.end(CauseSession, fmt.Sprintf("a %s of another session", m.Kind()))
 	}
-	s.heard = s.now
+	s.lastSeen = s.now
 	switch m := m.(type) {
 	case *Refusal:
 		s.missing = m.Missing
 		if m.Denied {
 			return s.end(CauseDenied, m.Text)
 		}
-		return s.end(m.Cause.told(), m.Text)
+		return s.end(m.Cause.sanitized(), m.Text)
 	case *Bye:
-		return s.end(m.Cause.told(), "the source closed the link")
+		return s.end(m.Cause.sanitized(), "the source closed the link")
 	case *Welcome:
-		if s.state == sinkAsking {
+		if s.state == sinkConnecting {
 			return s.welcome(m)
 		}
 	default:
@@ -168,7 +170,7 @@ func (s *Sink) receive(m Message) []Action {
 			return s.stream(m)
 		}
 	}
-	return s.misplaced(m)
+	return s.unexpected(m)
 }
 
 // stream handles a message that is only valid after the Welcome.
@@ -189,10 +191,10 @@ func (s *Sink) stream(m Message) []Action {
 			return s.deletion(m)
 		}
 	}
-	return s.misplaced(m)
+	return s.unexpected(m)
 }
 
-func (s *Sink) misplaced(m Message) []Action {
+func (s *Sink) unexpected(m Message) []Action {
 	return s.end(CauseProtocol, fmt.Sprintf("unexpected %s", m.Kind()))
 }
 
@@ -201,11 +203,11 @@ func (s *Sink) tick(now time.Duration) []Action {
 	if s.state == sinkIdle {
 		return nil
 	}
-	if s.state == sinkAsking && now >= s.cfg.Answer {
+	if s.state == sinkConnecting && now >= s.cfg.Answer {
 		return s.end(CauseSilent, fmt.Sprintf("no answer within %s", now.Round(time.Millisecond)))
 	}
-	if now-s.heard > patience(s.cfg.Heartbeat) {
-		return s.end(CauseSilent, fmt.Sprintf("nothing received for %s", (now-s.heard).Round(time.Millisecond)))
+	if now-s.lastSeen > peerTimeout(s.cfg.Heartbeat) {
+		return s.end(CauseSilent, fmt.Sprintf("nothing received for %s", (now-s.lastSeen).Round(time.Millisecond)))
 	}
 	if s.state == sinkStreaming && s.cfg.Pace != nil {
 		s.measure()
@@ -215,21 +217,21 @@ func (s *Sink) tick(now time.Duration) []Action {
 	}
 	// Ticks are about one heartbeat apart. Half an interval distinguishes a Credit sent in this interval from one sent
 	// in the previous.
-	if s.state == sinkStreaming && now-s.told > s.cfg.Heartbeat/2 {
-		return []Action{s.tell()}
+	if s.state == sinkStreaming && now-s.lastSent > s.cfg.Heartbeat/2 {
+		return []Action{s.sendCredit()}
 	}
 	return nil
 }
 
 // sendCredit returns the sink's heartbeat with its current grant.
-func (s *Sink) tell() Action {
-	s.told = s.now
+func (s *Sink) sendCredit() Action {
+	s.lastSent = s.now
 	s.granted = s.grant()
 	return Send{&Credit{Session: s.cfg.Session, Granted: s.granted, Applied: s.applied}}
 }
 
 // restart ends the session so that the next one starts immediately with the same holder.
-func (s *Sink) again(text string) []Action {
+func (s *Sink) restart(text string) []Action {
 	s.state = sinkEnded
 	return []Action{Send{&Bye{Session: s.cfg.Session, Cause: CauseDone}}, End{Cause: CauseDone, Renewed: true, Text: text}}
 }

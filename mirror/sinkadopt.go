@@ -21,7 +21,7 @@ func (s *sinkSession) adopt(ctx context.Context, a Adopt) *Failed {
 	last := a.From - 1
 	s.applied.begin(last)
 	if a.Mend {
-		if err := s.mend(ctx, a.Epochs, last); err != nil {
+		if err := s.repair(ctx, a.Epochs, last); err != nil {
 			return &Failed{localCause(err), fmt.Sprintf("could not remove resurrected entries from the replica of %s: %v", log, err)}
 		}
 	}
@@ -32,7 +32,7 @@ func (s *sinkSession) adopt(ctx context.Context, a Adopt) *Failed {
 	s.handed = last
 	s.welcome = max(time.Since(s.start), 1)
 	s.link.stats.sessions.Add(1)
-	s.link.note(StateStreaming, "", "")
+	s.link.setState(StateStreaming, "", "")
 	s.group.Go(func() { s.check(ctx) })
 	s.group.Go(func() { s.trimAll(ctx) })
 	s.group.Go(func() {
@@ -82,7 +82,7 @@ func retired(epochs geo.Epochs) string {
 
 // repair removes retired or deleted entries that reappeared because a power cut lost their removal. It also removes
 // seals that outlived their entries.
-func (s *sinkSession) mend(ctx context.Context, epochs geo.Epochs, last geo.Offset) error {
+func (s *sinkSession) repair(ctx context.Context, epochs geo.Epochs, last geo.Offset) error {
 	s.log.Warn("removed entries or seals have reappeared in the replica, probably after a power cut; removing them again")
 	if err := s.replica.DropSeals(ctx, last); err != nil {
 		return err

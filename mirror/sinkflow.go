@@ -18,15 +18,15 @@ func (s *Sink) frame(f *Frame) []Action {
 		return s.end(CauseOffset, fmt.Sprintf("frame %d begins at %d, the replica needs %d", f.Number, f.First, s.handed+1))
 	case len(between) > 0:
 		return s.end(CauseConflict, fmt.Sprintf("%s has entries at offsets %s of %s, which lie between two epochs", s.holder, between[0], s.cfg.Log))
-	case !s.affords(uint64(f.Raw)):
-		return s.beyondCredit(f, f.Number, uint64(f.Raw))
+	case !s.hasCredit(uint64(f.Raw)):
+		return s.creditExceeded(f, f.Number, uint64(f.Raw))
 	}
 	s.nextFrame++
 	skip := uint32(min(s.handed+1-f.First, geo.Offset(f.Count)))
 	without := s.known.deleted.in(geo.Range{First: f.First + geo.Offset(skip), Last: f.Last()})
 	s.handed = max(s.handed, f.Last())
-	s.handOver(handedBytes{last: f.Last(), raw: uint64(f.Raw)})
-	return s.tellRoom([]Action{Apply{Frame: f, Skip: skip, Without: without}})
+	s.addPending(pendingBytes{last: f.Last(), raw: uint64(f.Raw)})
+	return s.maybeSendCredit([]Action{Apply{Frame: f, Skip: skip, Without: without}})
 }
 
 // hole accepts only holes that the replica's own epochs and deletions explain.
@@ -58,13 +58,13 @@ func (s *Sink) deletion(m *DeletionNote) []Action {
 		return s.misnumbered(m, m.Number)
 	case m.Deletion.Number != s.deletions+1:
 		return s.end(CauseNumber, fmt.Sprintf("received deletion %d of the log, expected %d", m.Deletion.Number, s.deletions+1))
-	case !s.affords(size):
-		return s.beyondCredit(m, m.Number, size)
+	case !s.hasCredit(size):
+		return s.creditExceeded(m, m.Number, size)
 	}
 	s.nextFrame++
 	s.deletions++
 	s.known.add(&m.Deletion)
-	s.handOver(handedBytes{deletion: m.Deletion.Number, raw: size})
+	s.addPending(pendingBytes{deletion: m.Deletion.Number, raw: size})
 	return []Action{Delete{m.Deletion}}
 }
 
@@ -74,15 +74,15 @@ func (s *Sink) misnumbered(m Message, number uint64) []Action {
 
 // hasCredit reports whether a message of size bytes is within the credit, by the same rule as the source: an oversized
 // message is allowed once the Hello's full credit is available.
-func (s *Sink) affords(size uint64) bool {
+func (s *Sink) hasCredit(size uint64) bool {
 	return s.received+size <= s.granted || s.granted >= s.received+s.first
 }
 
-func (s *Sink) beyondCredit(m Message, number, size uint64) []Action {
+func (s *Sink) creditExceeded(m Message, number, size uint64) []Action {
 	return s.end(CauseCredit, fmt.Sprintf("%s %d exceeds the credit by %d bytes", m.Kind(), number, s.received+size-s.granted))
 }
 
-func (s *Sink) handOver(h handedBytes) {
+func (s *Sink) addPending(h pendingBytes) {
 	s.received += h.raw
 	s.waiting = append(s.waiting, h)
 }
@@ -101,15 +101,15 @@ func (s *Sink) advance(last geo.Offset, deletions uint64) []Action {
 		done++
 	}
 	s.waiting = s.waiting[done:]
-	return s.tellRoom(s.readyChecks())
+	return s.maybeSendCredit(s.readyChecks())
 }
 
 // maybeSendCredit grants new credit immediately if it amounts to a quarter of the window, or if the source may be
 // waiting for the full window because its next frame is too large for the remainder.
-func (s *Sink) tellRoom(actions []Action) []Action {
-	room := s.grant() - s.granted
-	if room > 0 && (room >= s.window()/4 || s.UnderWay() == 0 && s.granted-min(s.received, s.granted) < MaxRaw) {
-		actions = append(actions, s.tell())
+func (s *Sink) maybeSendCredit(actions []Action) []Action {
+	newCredit := s.grant() - s.granted
+	if newCredit > 0 && (newCredit >= s.window()/4 || s.UnderWay() == 0 && s.granted-min(s.received, s.granted) < MaxRaw) {
+		actions = append(actions, s.sendCredit())
 	}
 	return actions
 }

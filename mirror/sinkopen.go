@@ -8,7 +8,7 @@ import (
 )
 
 func (s *Sink) start(stand Stand) []Action {
-	s.state, s.stand = sinkAsking, stand
+	s.state, s.stand = sinkConnecting, stand
 	hello := &Hello{
 		Session: s.cfg.Session, MinVersion: MinVersion, MaxVersion: MaxVersion,
 		Log: s.cfg.Log.Stream(), To: s.cfg.To, Credit: s.first, Frame: s.size,
@@ -25,7 +25,7 @@ func (s *Sink) start(stand Stand) []Action {
 
 func (s *Sink) welcome(m *Welcome) []Action {
 	s.version, s.holder = m.Version, m.Holder
-	if cause, text := s.objection(m); cause != "" {
+	if cause, text := s.validate(m); cause != "" {
 		return s.end(cause, text)
 	}
 	if s.stand.Exists && len(m.Epochs) > len(s.stand.Epochs) {
@@ -40,14 +40,14 @@ func (s *Sink) welcome(m *Welcome) []Action {
 	}
 	s.known = holes{compacted: s.cfg.Log.Compacted(), skipped: m.Epochs.Skipped(), deleted: s.stand.Deleted, gaps: s.stand.Gaps}
 	s.head, s.headAt = m.Head, s.now
-	s.mark = mark{at: s.now, full: s.handed < s.head.Last, came: s.came}
+	s.sample = tickSample{at: s.now, full: s.handed < s.head.Last, wireBytes: s.wireBytes}
 	// The source measures the round trip by the sink's first message, so the Credit goes first.
-	actions := []Action{s.tell(), Adopt{From: m.From, Epochs: m.Epochs, Exists: s.stand.Exists, Mend: s.stand.Surplus}}
+	actions := []Action{s.sendCredit(), Adopt{From: m.From, Epochs: m.Epochs, Exists: s.stand.Exists, Mend: s.stand.Surplus}}
 	return append(actions, s.trim()...)
 }
 
 // validate returns the reason to reject the Welcome, if any.
-func (s *Sink) objection(m *Welcome) (Cause, string) {
+func (s *Sink) validate(m *Welcome) (Cause, string) {
 	if m.Version < MinVersion || m.Version > MaxVersion {
 		return CauseVersion, fmt.Sprintf("%s replied with protocol version %d, but this node supports %d to %d", m.Holder, m.Version, MinVersion, MaxVersion)
 	}
@@ -58,7 +58,7 @@ func (s *Sink) objection(m *Welcome) (Cause, string) {
 		return CauseEpochs, fmt.Sprintf("%s: %v", m.Holder, err)
 	}
 	if s.stand.Exists {
-		if cause, text := s.epochObjection(m); cause != "" {
+		if cause, text := s.validateEpochs(m); cause != "" {
 			return cause, text
 		}
 	}
@@ -73,7 +73,7 @@ func (s *Sink) objection(m *Welcome) (Cause, string) {
 }
 
 // validateEpochs compares the holder's epochs with the replica's.
-func (s *Sink) epochObjection(m *Welcome) (Cause, string) {
+func (s *Sink) validateEpochs(m *Welcome) (Cause, string) {
 	ours := s.stand.Epochs
 	if m.From != s.stand.Last+1 || !m.Epochs.Extends(ours) {
 		cause := CauseEpochs

@@ -25,7 +25,7 @@ type sinkSession struct {
 	machine *Sink
 	replica Replica
 	open    func(ctx context.Context, hello []byte) (Conn, error) // dials the holder
-	try     *try                                                  // released when the Welcome arrives
+	attempt *attempt                                              // released when the Welcome arrives
 	conn    Conn
 
 	start    time.Time
@@ -40,13 +40,13 @@ type sinkSession struct {
 	handed   geo.Offset      // last offset passed to the appender; used only by the apply stage
 	sums     blockSums
 	marks    applyMarks
-	behind   behind
+	lag      lagTracker
 	headAt   time.Time
 	welcome  time.Duration   // latency of the Welcome; 0 until it arrives
 	retuned  <-chan struct{} // closed when the link's settings change
-	bill     bill
+	throttle throttle
 	bank     *Bank  // nil for a fixed credit
-	loan     uint64 // credit borrowed from the pool
+	borrowed uint64 // credit borrowed from the pool
 	end      *End
 	group    sync.WaitGroup
 }
@@ -70,18 +70,18 @@ func (s *sinkSession) run(ctx context.Context, stand Stand) End {
 		return *s.end
 	}
 	defer s.conn.Close()
-	defer func() { s.bank.lend(s.loan, 0) }()
+	defer func() { s.bank.resize(s.borrowed, 0) }()
 	s.group.Go(func() { receiveAll(ctx, s.conn, s.in) })
 	ticker := time.NewTicker(s.link.cfg.Heartbeat)
 	defer ticker.Stop()
 	answer := time.NewTimer(s.machine.cfg.Answer - time.Since(s.start))
 	defer answer.Stop()
-	s.bill.due = time.NewTimer(payPause)
-	defer s.bill.due.Stop()
+	s.throttle.due = time.NewTimer(maxLimiterPoll)
+	defer s.throttle.due.Stop()
 	for s.end == nil {
 		s.step(ctx, s.next(ctx, ticker.C, answer.C))
-		s.pay(ctx)
-		s.borrow(ctx)
+		s.updateThrottle(ctx)
+		s.updateCredit(ctx)
 		s.publish()
 	}
 	return *s.end
@@ -99,9 +99,9 @@ func (s *sinkSession) next(ctx context.Context, ticks, answer <-chan time.Time) 
 		return s.arrived(r)
 	case <-s.retuned:
 		return Retuned{}
-	case <-s.bill.due.C:
+	case <-s.throttle.due.C:
 		return Applied{s.applied.end(), s.recorded.Load()}
-	case <-s.bill.purse.news():
+	case <-s.throttle.limiter.updated():
 		return Applied{s.applied.end(), s.recorded.Load()}
 	case <-s.advanced:
 		return Applied{s.applied.end(), s.recorded.Load()}
@@ -123,7 +123,7 @@ func (s *sinkSession) arrived(r received) Event {
 	if received, ok := ev.(Received); ok {
 		switch received.Message.(type) {
 		case *Welcome:
-			s.try.end(true)
+			s.attempt.end(true)
 			s.headAt = time.Now()
 		case *Beat:
 			s.headAt = time.Now()
@@ -177,9 +177,9 @@ func (s *sinkSession) send(ctx context.Context, m Message) *Failed {
 	if s.conn == nil {
 		return s.dial(ctx, m)
 	}
-	limit := patience(s.link.cfg.Heartbeat)
+	limit := peerTimeout(s.link.cfg.Heartbeat)
 	if m.Kind() == KindBye { // sent even if the session's context is cancelled
-		ctx, limit = context.WithoutCancel(ctx), farewell
+		ctx, limit = context.WithoutCancel(ctx), closeTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -254,14 +254,14 @@ func (s *sinkSession) publish() {
 	l := s.link
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.status.Origin && s.headAt.After(l.heard.at) {
-		l.heard.update(head, s.headAt, s.start, l.cfg.Heartbeat)
+	if l.status.Origin && s.headAt.After(l.lastHeartbeat.at) {
+		l.lastHeartbeat.update(head, s.headAt, s.start, l.cfg.Heartbeat)
 	}
 	l.status.HeadAt = s.headAt
 	l.status.Head, l.status.Fresh, l.status.Used, l.status.Unpaid = head, fresh, s.machine.UnderWay(), s.machine.Unpaid()
 	l.status.Skipped, l.status.Applied = s.machine.Skipped(), s.applied.end()
-	s.behind.update(head.Last, l.status.Applied, time.Now())
-	l.status.Credit, l.status.Window = s.machine.cfg.Credit+s.loan, s.machine.window()
-	l.meter.look(time.Now(), l.status.Unpaid > 0, 2*l.status.Used > l.status.Window, &l.stats)
-	l.status.Behind = s.behind.since
+	s.lag.update(head.Last, l.status.Applied, time.Now())
+	l.status.Credit, l.status.Window = s.machine.cfg.Credit+s.borrowed, s.machine.window()
+	l.meter.sample(time.Now(), l.status.Unpaid > 0, 2*l.status.Used > l.status.Window, &l.stats)
+	l.status.Behind = s.lag.since
 }

@@ -14,7 +14,7 @@ const (
 	minFrame     = 4 << 10
 	maxFrame     = 256 << 10
 	// sealsPerSeek is how many blocks one Seek covers.
-	sealsAtOnce = 4096
+	sealsPerSeek = 4096
 )
 
 // Source is the sending side of one session, as a pure state machine. It is not safe for concurrent use.
@@ -24,7 +24,7 @@ type Source struct {
 	state   sourceState
 	version int
 
-	now, heard time.Duration // relative to the start of the session
+	now, lastSeen time.Duration // relative to the start of the session
 
 	number  uint64     // of the last frame, hole or deletion sent
 	sent    geo.Offset // last offset sent
@@ -32,30 +32,30 @@ type Source struct {
 	granted uint64
 	pending *Frame
 
-	looking bool
-	looked  geo.Offset    // last offset sent when the last Look was issued
-	whole   time.Duration // when the log was last seen to contain everything sent
-	again   bool          // skipped offsets were found during a Look, so another is needed to explain them
-	judging bool          // the Look in flight started after the skipped offsets were found
-	judged  bool          // that Look has been answered
+	looking     bool
+	looked      geo.Offset    // last offset sent when the last Look was issued
+	completeAt  time.Duration // when the log was last seen to contain everything sent
+	recheck     bool          // skipped offsets were found during a Look, so another is needed to explain them
+	checkingGap bool          // the Look in flight started after the skipped offsets were found
+	gapChecked  bool          // that Look has been answered
 
-	known holes
-	notes []geo.Deletion // deletions not yet sent
-	told  uint64         // number of the last deletion sent or queued
-	more  bool           // further deletions may already exist
+	known           holes
+	unsentDeletions []geo.Deletion // deletions not yet sent
+	lastDeletion    uint64         // number of the last deletion sent or queued
+	more            bool           // further deletions may already exist
 
 	unsent  geo.Block // first block whose seal may still have to be sent
 	noted   geo.Block // first block that no SealNote has covered
 	seeking bool
 
-	still   standstill
+	stall   stallDetector
 	missing *geo.Range // the missing offsets, if they are the reason for refusing
 }
 
 // tailTimeout is how long a log may appear to end before an offset that is known to be in it. In a clustered region,
 // the log's leader may store a committed entry later than the broker from which it was read. A tail that is really lost
 // stays missing.
-const tailPatience = 5 * time.Second
+const tailTimeout = 5 * time.Second
 
 type sourceState int
 
@@ -86,7 +86,7 @@ func (s *Source) Step(ev Event) []Action {
 	case Sealed:
 		return s.sealed(ev.Seals)
 	case Brought:
-		s.still.brought = ev.Batches
+		s.stall.batches = ev.Batches
 	case Tick:
 		return s.tick(ev.Now)
 	case Failed:
@@ -107,11 +107,11 @@ func (s *Source) receive(m Message) []Action {
 	if s.state != sourceStreaming || m.Of() != s.hello.Session {
 		return s.refuse(nil, CauseSession, fmt.Sprintf("a %s of another session", m.Kind()))
 	}
-	s.heard = s.now
+	s.lastSeen = s.now
 	switch m := m.(type) {
 	case *Bye:
 		s.state = sourceEnded
-		return []Action{End{Cause: m.Cause.told(), Text: "the sink closed the link"}}
+		return []Action{End{Cause: m.Cause.sanitized(), Text: "the sink closed the link"}}
 	case *Credit:
 		if m.Applied > s.sent {
 			return s.refuse(nil, CauseConflict, fmt.Sprintf("%s reports offset %d, but was only sent up to %d", s.hello.To, m.Applied, s.sent))
@@ -127,8 +127,8 @@ func (s *Source) tick(now time.Duration) []Action {
 	if s.state != sourceStreaming {
 		return nil
 	}
-	if now-s.heard > patience(s.Heartbeat())+s.Heartbeat() {
-		return s.refuse(nil, CauseSilent, fmt.Sprintf("nothing received from %s for %s", s.hello.To, (now-s.heard).Round(time.Millisecond)))
+	if now-s.lastSeen > peerTimeout(s.Heartbeat())+s.Heartbeat() {
+		return s.refuse(nil, CauseSilent, fmt.Sprintf("nothing received from %s for %s", s.hello.To, (now-s.lastSeen).Round(time.Millisecond)))
 	}
 	if s.looking {
 		return nil
@@ -139,7 +139,7 @@ func (s *Source) tick(now time.Duration) []Action {
 // look appends a Look to actions. Only one is in flight at a time.
 func (s *Source) look(actions []Action) []Action {
 	s.looking, s.looked = true, s.sent
-	return append(actions, Look{After: s.told})
+	return append(actions, Look{After: s.lastDeletion})
 }
 
 // headed processes the result of a Look.
@@ -153,22 +153,22 @@ func (s *Source) headed(extent geo.Extent, deletions []geo.Deletion) []Action {
 	}
 	last := extent.Last
 	if last >= s.looked {
-		s.whole = s.now
-	} else if extent.Last = s.looked; s.now-s.whole >= tailPatience {
+		s.completeAt = s.now
+	} else if extent.Last = s.looked; s.now-s.completeAt >= tailTimeout {
 		return s.refuse(nil, CauseAhead, fmt.Sprintf("%s ends at %d in %s, but %d was sent from it: it has lost its tail", s.hello.Log, last, s.held.Region, s.looked))
 	}
 	s.held.Extent = extent
-	s.learn(deletions)
-	s.passOver(extent)
+	s.addDeletions(deletions)
+	s.skipTrimmedSeals(extent)
 	head := HeadOf(extent)
 	head.Last = max(head.Last, s.sent) // the log grew while the Look was in flight
-	s.judged, s.judging = s.judging, false
+	s.gapChecked, s.checkingGap = s.checkingGap, false
 	actions := []Action{Send{&Beat{Session: s.hello.Session, Frames: s.number, Sealed: s.noted, Head: head}}}
-	if actions = s.unstick(s.announce(s.flush(actions))); s.state != sourceStreaming {
+	if actions = s.checkStall(s.announce(s.flush(actions))); s.state != sourceStreaming {
 		return actions
 	}
-	if s.again {
-		s.again, s.judging = false, true
+	if s.recheck {
+		s.recheck, s.checkingGap = false, true
 		actions = s.look(actions)
 	}
 	return append(actions, s.seek()...)

@@ -12,12 +12,12 @@ func (s *Source) flush(actions []Action) []Action {
 	if s.state != sourceStreaming {
 		return actions
 	}
-	for len(s.notes) > 0 {
-		if !s.affords(deletionSize(&s.notes[0])) {
+	for len(s.unsentDeletions) > 0 {
+		if !s.hasCredit(deletionSize(&s.unsentDeletions[0])) {
 			return actions
 		}
-		actions = append(actions, s.note(s.notes[0]))
-		s.notes = s.notes[1:]
+		actions = append(actions, s.sendDeletion(s.unsentDeletions[0]))
+		s.unsentDeletions = s.unsentDeletions[1:]
 	}
 	if s.more {
 		if !s.looking {
@@ -32,17 +32,17 @@ func (s *Source) flush(actions []Action) []Action {
 }
 
 // addDeletions records the deletions that were found after s.lastDeletion.
-func (s *Source) learn(deletions []geo.Deletion) {
+func (s *Source) addDeletions(deletions []geo.Deletion) {
 	s.more = false
 	for i := range deletions {
-		if deletions[i].Number <= s.told {
+		if deletions[i].Number <= s.lastDeletion {
 			continue // already found by an overlapping Look
 		}
 		s.known.add(&deletions[i])
-		s.told = deletions[i].Number
+		s.lastDeletion = deletions[i].Number
 		if s.version > 1 {
-			s.notes = append(s.notes, deletions[i])
-			s.more = len(deletions) >= deletionsAtOnce
+			s.unsentDeletions = append(s.unsentDeletions, deletions[i])
+			s.more = len(deletions) >= deletionPageSize
 		}
 	}
 }
@@ -50,12 +50,12 @@ func (s *Source) learn(deletions []geo.Deletion) {
 // hasCredit reports whether size bytes are within the credit. A message larger than the whole credit may be sent alone
 // once everything before it has been applied. Otherwise it could never be sent, because the sink grants only the
 // applied bytes plus the credit.
-func (s *Source) affords(size uint64) bool {
+func (s *Source) hasCredit(size uint64) bool {
 	alone := s.granted >= s.bytes+s.hello.Credit
 	return alone || s.bytes+size <= s.granted
 }
 
-func (s *Source) note(d geo.Deletion) Action {
+func (s *Source) sendDeletion(d geo.Deletion) Action {
 	s.number++
 	s.bytes += deletionSize(&d)
 	return Send{&DeletionNote{Session: s.hello.Session, Number: s.number, Deletion: d}}
@@ -75,7 +75,7 @@ func (s *Source) flushFrame(actions []Action) []Action {
 			return actions
 		}
 	}
-	if !s.affords(uint64(f.Raw)) {
+	if !s.hasCredit(uint64(f.Raw)) {
 		return actions
 	}
 	s.pending = nil
@@ -90,27 +90,27 @@ func (s *Source) flushFrame(actions []Action) []Action {
 // because deletions and retention run concurrently, and refuses if they are still unexplained.
 func (s *Source) bridge(actions []Action, jump geo.Range) []Action {
 	known, left := s.known.explain(jump)
-	if s.known.compacted && jump.Last >= s.held.Extent.Last && !s.judged {
+	if s.known.compacted && jump.Last >= s.held.Extent.Last && !s.gapChecked {
 		left = jump // it may end at the start of an epoch that this session does not know
 	}
 	switch {
 	case left.Len() == 0:
-		s.again, s.judging, s.judged = false, false, false
-		return s.leave(actions, known)
-	case s.judged:
-		return s.lack(actions, left)
-	case s.judging || s.again:
+		s.recheck, s.checkingGap, s.gapChecked = false, false, false
+		return s.sendHoles(actions, known)
+	case s.gapChecked:
+		return s.refuseMissing(actions, left)
+	case s.checkingGap || s.recheck:
 	case s.looking: // started before the skipped offsets were found
-		s.again = true
+		s.recheck = true
 	default:
-		s.judging = true
+		s.checkingGap = true
 		actions = s.look(actions)
 	}
 	return actions
 }
 
 // refuseMissing ends the session because of unexplained missing offsets.
-func (s *Source) lack(actions []Action, missing geo.Range) []Action {
+func (s *Source) refuseMissing(actions []Action, missing geo.Range) []Action {
 	s.missing = &missing
 	if first := s.held.Extent.First; first > missing.First {
 		return s.refuse(actions, CauseTrimmed, fmt.Sprintf("retention removed %s of %s before it was sent; %s now begins at %d", missing, s.hello.Log, s.held.Region, first))
@@ -120,7 +120,7 @@ func (s *Source) lack(actions []Action, missing geo.Range) []Action {
 }
 
 // sendHoles sends consecutive holes that start at s.sent+1.
-func (s *Source) leave(actions []Action, known []Hole) []Action {
+func (s *Source) sendHoles(actions []Action, known []Hole) []Action {
 	if s.version < 2 && len(known) > 0 {
 		return s.refuse(actions, CauseVersion, s.outdated(fmt.Sprintf("no entries at offsets %s", known[0].Range())))
 	}
@@ -137,7 +137,7 @@ func (s *Source) leave(actions []Action, known []Hole) []Action {
 // entry, except for offsets that its last epoch skips.
 func (s *Source) announce(actions []Action) []Action {
 	rest := geo.Range{First: s.sent + 1, Last: s.held.Extent.Last}
-	if s.state != sourceStreaming || s.pending != nil || len(s.notes) > 0 || s.more || rest.Len() == 0 {
+	if s.state != sourceStreaming || s.pending != nil || len(s.unsentDeletions) > 0 || s.more || rest.Len() == 0 {
 		return actions
 	}
 	if s.known.compacted && !s.known.skipped.Covers(rest) { // its entries may still be in the reader
@@ -147,5 +147,5 @@ func (s *Source) announce(actions []Action) []Action {
 	if left.Len() > 0 {
 		return actions
 	}
-	return s.leave(actions, known)
+	return s.sendHoles(actions, known)
 }

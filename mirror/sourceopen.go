@@ -16,7 +16,7 @@ func (s *Source) open(hello *Hello, held Held) []Action {
 			hello.To, hello.MinVersion, hello.MaxVersion, held.Region, MinVersion, MaxVersion))
 	}
 	s.known = holes{compacted: id.Compacted(), skipped: held.Extent.Epochs.Skipped(), deleted: held.Deleted, gaps: hello.Gaps}
-	if cause, text := s.objection(id); cause != "" {
+	if cause, text := s.validate(id); cause != "" {
 		return s.refuse(nil, cause, text)
 	}
 	from := hello.From
@@ -24,19 +24,19 @@ func (s *Source) open(hello *Hello, held Held) []Action {
 		from = max(held.Extent.First, 1)
 	}
 	s.state, s.sent = sourceStreaming, from-1
-	s.granted, s.unsent, s.told = hello.Credit, hello.Unsealed, hello.Deletions
+	s.granted, s.unsent, s.lastDeletion = hello.Credit, hello.Unsealed, hello.Deletions
 	if hello.From == 0 {
 		s.unsent = geo.BlockOf(from)
 	}
 	s.noted = s.unsent
-	s.passOver(held.Extent)
+	s.skipTrimmedSeals(held.Extent)
 	codec := s.codec()
 	welcome := &Welcome{
 		Session: hello.Session, Version: s.version, Holder: held.Region, From: from,
 		Head: HeadOf(held.Extent), Codec: codec.String(), Epochs: held.Extent.Epochs,
 	}
 	actions := []Action{Send{welcome}, Read{From: from, Codec: codec, Frame: min(max(hello.Frame, minFrame), maxFrame)}}
-	s.learn(held.Deletions)
+	s.addDeletions(held.Deletions)
 	return s.announce(s.flush(actions))
 }
 
@@ -51,7 +51,7 @@ func (s *Source) codec() Codec {
 }
 
 // validate returns the reason to refuse the Hello, if any.
-func (s *Source) objection(id geo.CommitLog) (Cause, string) {
+func (s *Source) validate(id geo.CommitLog) (Cause, string) {
 	h := s.hello
 	switch {
 	case s.held.Denied != "":
@@ -66,14 +66,14 @@ func (s *Source) objection(id geo.CommitLog) (Cause, string) {
 	case h.From == 0:
 		return "", ""
 	}
-	if cause, text := s.epochObjection(id); cause != "" {
+	if cause, text := s.validateEpochs(id); cause != "" {
 		return cause, text
 	}
-	return s.endObjection(id)
+	return s.validateExtent(id)
 }
 
 // validateEpochs compares the epoch tables.
-func (s *Source) epochObjection(id geo.CommitLog) (Cause, string) {
+func (s *Source) validateEpochs(id geo.CommitLog) (Cause, string) {
 	h, ours := s.hello, s.held.Extent.Epochs
 	switch {
 	case !ours.Extends(h.Epochs):
@@ -105,7 +105,7 @@ func (s *Source) outdated(what string) string {
 }
 
 // validateExtent compares the first and last offsets of the two copies.
-func (s *Source) endObjection(id geo.CommitLog) (Cause, string) {
+func (s *Source) validateExtent(id geo.CommitLog) (Cause, string) {
 	h, extent := s.hello, s.held.Extent
 	if h.From > extent.Last+1 {
 		return CauseAhead, fmt.Sprintf("%s ends at %d in %s, but %s holds up to %d: %s has lost its tail",

@@ -13,7 +13,7 @@ import (
 )
 
 // closeTimeout limits the time spent on sending the peer the reason why a session ends.
-const farewell = 250 * time.Millisecond
+const closeTimeout = 250 * time.Millisecond
 
 // sourceSession drives one Source.
 type sourceSession struct {
@@ -31,7 +31,7 @@ type sourceSession struct {
 	looks  chan Look
 	seeks  chan Seek
 	// batches counts the batches that the log's reader has returned.
-	brought  atomic.Uint64
+	batches  atomic.Uint64
 	ended    bool
 	starving starving
 	group    sync.WaitGroup
@@ -70,7 +70,7 @@ func (s *sourceSession) run(ctx context.Context, opened Opened) {
 		if s.machine.Wants() {
 			frames = s.frames
 		}
-		s.starving.note(frames == nil)
+		s.starving.set(frames == nil)
 		select {
 		case <-ctx.Done():
 			s.step(context.WithoutCancel(ctx), Failed{CauseDone, "the source's node is shutting down"})
@@ -143,9 +143,9 @@ func (s *sourceSession) step(ctx context.Context, ev Event) {
 // send times out if the peer accepts nothing for the heartbeat timeout. A failure to send a Refusal is ignored, since
 // the session is over.
 func (s *sourceSession) send(ctx context.Context, m Message) *Failed {
-	limit := patience(s.machine.Heartbeat())
+	limit := peerTimeout(s.machine.Heartbeat())
 	if m.Kind() == KindRefusal {
-		limit = farewell
+		limit = closeTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -169,7 +169,7 @@ func (s *sourceSession) watch(ctx context.Context) {
 			}
 			ev = Sealed{seals}
 		case look := <-s.looks:
-			s.report(ctx, Brought{s.brought.Load()})
+			s.report(ctx, Brought{s.batches.Load()})
 			ev = s.look(ctx, look)
 		}
 		s.report(ctx, ev)
@@ -202,7 +202,7 @@ func (s *sourceSession) read(ctx context.Context, a Read) {
 	if reader == nil {
 		var err error
 		if reader, err = s.openReader(ctx, a.From); err != nil {
-			s.report(ctx, unread(err))
+			s.report(ctx, readFailure(err))
 			return
 		}
 		defer reader.Close()
@@ -211,19 +211,19 @@ func (s *sourceSession) read(ctx context.Context, a Read) {
 	defer p.packer.Close()
 	err := p.run(ctx)
 	if ctx.Err() == nil {
-		s.report(ctx, unread(err))
+		s.report(ctx, readFailure(err))
 	}
 }
 
 func (s *sourceSession) openReader(ctx context.Context, from geo.Offset) (Reader, error) {
 	proof := s.proof
-	proof.Held = countedLog{proof.Held, &s.brought}
+	proof.Held = countedLog{proof.Held, &s.batches}
 	return Prove(ctx, proof, from)
 }
 
 // readFailure converts a reader's error into a session failure. A reader that withholds entries that failed
 // verification supplies the Cause in its error.
-func unread(err error) Failed {
+func readFailure(err error) Failed {
 	var cause interface{ Cause() Cause }
 	if errors.As(err, &cause) {
 		return Failed{cause.Cause(), err.Error()}

@@ -13,7 +13,7 @@ import (
 )
 
 // inspectTimeout limits a query for a log's state.
-const lookPatience = 2 * time.Second
+const inspectTimeout = 2 * time.Second
 
 // Sources serves the sinks of other regions. It keeps no state between sessions and is safe for concurrent use.
 type Sources struct {
@@ -56,8 +56,8 @@ func (s *Sources) Serve(ctx context.Context, conn Conn, hello []byte) {
 	}
 	session := &sourceSession{machine: NewSource(), conn: conn, log: s.Log.With("log", h.Log, "to", h.To)}
 	defer session.wait()
-	s.sessions.Store(feeding{h.Log, h.To}, session)
-	defer s.sessions.CompareAndDelete(feeding{h.Log, h.To}, session)
+	s.sessions.Store(sessionKey{h.Log, h.To}, session)
+	defer s.sessions.CompareAndDelete(sessionKey{h.Log, h.To}, session)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if s.Strange != nil {
@@ -79,7 +79,7 @@ func (s *Sources) Serve(ctx context.Context, conn Conn, hello []byte) {
 // held returns the local state of the log, including the digest by which sink and source check that they have not
 // diverged.
 func (s *Sources) held(ctx context.Context, h *Hello, session *sourceSession) (Held, error) {
-	ctx, cancel := context.WithTimeout(ctx, lookPatience)
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	held := Held{Region: s.Region, MaxEntry: s.MaxEntry}
 	id, err := geo.ParseCommitLog(h.Log)
@@ -114,7 +114,7 @@ func (s *Sources) held(ctx context.Context, h *Hello, session *sourceSession) (H
 		if d.Number == h.Deletions {
 			held.DeletionSum = deletionSum(d)
 		}
-		if d.Number > h.Deletions && len(held.Deletions) < deletionsAtOnce {
+		if d.Number > h.Deletions && len(held.Deletions) < deletionPageSize {
 			held.Deletions = append(held.Deletions, *d)
 		}
 	})
@@ -128,7 +128,7 @@ func (s *Sources) held(ctx context.Context, h *Hello, session *sourceSession) (H
 // digestAt returns the digest of the entry at offset, or nil if there is none. It fails if there is no entry at or
 // after offset.
 func digestAt(ctx context.Context, log HeldLog, offset geo.Offset) (*entry.Digest, error) {
-	ctx, cancel := context.WithTimeout(ctx, lookPatience)
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	reader, err := log.Read(ctx, offset)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 
 // skipTrimmedSeals skips the seals of blocks that the holder no longer has. They may never have been sealed, and the
 // search would stop at the first gap.
-func (s *Source) passOver(extent geo.Extent) {
+func (s *Source) skipTrimmedSeals(extent geo.Extent) {
 	s.unsent = max(s.unsent, geo.BlockOf(max(extent.First, 1)))
 }
 
@@ -21,7 +21,7 @@ func (s *Source) seek() []Action {
 	}
 	s.seeking = true
 	// The window must reach a block that can have a seal, or one without a seal before a large gap is never passed.
-	last := s.known.skipped.BlockOutside(s.unsent + sealsAtOnce - 1)
+	last := s.known.skipped.BlockOutside(s.unsent + sealsPerSeek - 1)
 	return []Action{Seek{First: s.unsent, Last: min(whole-1, last)}}
 }
 

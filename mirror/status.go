@@ -164,7 +164,7 @@ func (l *Link) Status() LinkStatus {
 	l.mu.Lock()
 	status, choice := l.status, l.choice
 	status.Flow = l.meter.now()
-	status.Heard = l.heard.word(status.Applied, status.AppliedTime, l.cfg.Heartbeat)
+	status.Heard = l.lastHeartbeat.summary(status.Applied, status.AppliedTime, l.cfg.Heartbeat)
 	if age, known := l.ends.lag(status.Applied, time.Now()); known && l.stood {
 		status.Age, status.Asked = age, l.ends[len(l.ends)-1].at
 	}
@@ -179,7 +179,7 @@ func (l *Link) Status() LinkStatus {
 
 // setState changes the link's state. Waiting and connecting keep the previous session's reason, which is what an
 // operator needs to see meanwhile.
-func (l *Link) note(state State, cause Cause, reason string) {
+func (l *Link) setState(state State, cause Cause, reason string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.status.State != state {
@@ -189,7 +189,7 @@ func (l *Link) note(state State, cause Cause, reason string) {
 		l.status.Cause, l.status.Reason = cause, reason
 	}
 	if state != StateHalted {
-		l.status.Missing = nothing
+		l.status.Missing = emptyRange
 	}
 	if state != StateStreaming {
 		l.status.Fresh, l.status.Used, l.status.Unpaid, l.status.Credit = false, 0, 0, l.tuning.Credit
@@ -197,10 +197,10 @@ func (l *Link) note(state State, cause Cause, reason string) {
 }
 
 // setMissing records the offsets that a halted link cannot get; nil if it is halted for another reason.
-func (l *Link) lacks(missing *geo.Range) {
+func (l *Link) setMissing(missing *geo.Range) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.status.Missing = nothing; missing != nil {
+	if l.status.Missing = emptyRange; missing != nil {
 		l.status.Missing = *missing
 	}
 }
@@ -238,4 +238,4 @@ func (k choice) holders() []HolderStatus {
 }
 
 // emptyRange contains no offsets, unlike the zero Range, which contains offset 0.
-var nothing = geo.Range{First: 1}
+var emptyRange = geo.Range{First: 1}

@@ -41,13 +41,13 @@ func (c Codec) streamed() bool { return c == zstdFirst || c == zstdNext || c == 
 
 const (
 	// fastWindow and strongWindow are the zstd window sizes in bytes.
-	quickWindow  = 1 << 20
+	fastWindow   = 1 << 20
 	strongWindow = 2 << 20
 	// maxStreamed is the largest uncompressed payload of a frame in a stream. Larger frames compress well enough alone.
 	maxStreamed = maxFrame + 64<<10
 	// maxFast and maxStrong limit the concurrent streams of a process. A fast stream uses 4 MiB and a strong one 9 MiB.
 	// Further links send standalone frames.
-	maxQuick  = 16
+	maxFast   = 16
 	maxStrong = 8
 )
 
@@ -61,20 +61,20 @@ func offered(codecs []string) []string {
 }
 
 // encoderPool is a bounded pool of stream encoders with the same settings.
-type encoders struct {
-	idle sync.Pool
-	busy atomic.Int32
-	most int32
+type encoderPool struct {
+	idle  sync.Pool
+	busy  atomic.Int32
+	limit int32
 }
 
 var (
-	quickly  = newEncoders(zstd.SpeedFastest, quickWindow, maxQuick)
-	unshaped = newEncoders(zstd.SpeedDefault, quickWindow, maxQuick) // fast encoders for older sinks
-	strongly = newEncoders(zstd.SpeedBetterCompression, strongWindow, maxStrong)
+	fastEncoders   = newEncoderPool(zstd.SpeedFastest, fastWindow, maxFast)
+	legacyEncoders = newEncoderPool(zstd.SpeedDefault, fastWindow, maxFast) // fast encoders for older sinks
+	strongEncoders = newEncoderPool(zstd.SpeedBetterCompression, strongWindow, maxStrong)
 )
 
-func newEncoders(level zstd.EncoderLevel, window int, most int32) *encoders {
-	return &encoders{most: most, idle: sync.Pool{New: func() any {
+func newEncoderPool(level zstd.EncoderLevel, window int, limit int32) *encoderPool {
+	return &encoderPool{limit: limit, idle: sync.Pool{New: func() any {
 		e, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(level), zstd.WithEncoderCRC(false),
 			zstd.WithWindowSize(window), zstd.WithEncoderConcurrency(1))
 		if err != nil {
@@ -85,15 +85,15 @@ func newEncoders(level zstd.EncoderLevel, window int, most int32) *encoders {
 }
 
 // take returns nil if the pool's limit is reached.
-func (e *encoders) take() *zstd.Encoder {
-	if e.busy.Add(1) > e.most {
+func (e *encoderPool) take() *zstd.Encoder {
+	if e.busy.Add(1) > e.limit {
 		e.busy.Add(-1)
 		return nil
 	}
 	return e.idle.Get().(*zstd.Encoder)
 }
 
-func (e *encoders) give(encoder *zstd.Encoder) {
+func (e *encoderPool) put(encoder *zstd.Encoder) {
 	encoder.Reset(nil)
 	e.idle.Put(encoder)
 	e.busy.Add(-1)
@@ -110,8 +110,8 @@ func newStreamDecoder() *zstd.Decoder {
 // packStream compresses the frames of successive streams. The zero value is ready for use. Call end, or its encoder is
 // never returned to the pool.
 type packStream struct {
-	codec    Codec     // as requested: zstdStream or zstdStrong
-	from     *encoders // the pool of encoder
+	codec    Codec        // as requested: zstdStream or zstdStrong
+	from     *encoderPool // the pool of encoder
 	encoder  *zstd.Encoder
 	splitter shapes.Splitter
 	out      bytes.Buffer
@@ -119,14 +119,14 @@ type packStream struct {
 
 // open continues the stream, or starts a new one if the requested codec has changed. ok is false if no stream is open
 // and no encoder is available.
-func (s *packStream) open(asked Codec, shaped bool) (first, ok bool) {
-	if asked != s.codec {
+func (s *packStream) open(requested Codec, shaped bool) (first, ok bool) {
+	if requested != s.codec {
 		s.end()
 	}
 	if s.encoder != nil {
 		return false, true
 	}
-	return true, s.begin(asked, shaped)
+	return true, s.begin(requested, shaped)
 }
 
 // next returns head unchanged, followed by numbers and texts compressed as the next part of the open stream. The result
@@ -144,14 +144,14 @@ func (s *packStream) next(head, numbers, texts []byte) []byte {
 }
 
 // begin falls back to a fast encoder if no strong one is available.
-func (s *packStream) begin(asked Codec, shaped bool) bool {
-	s.codec = asked
-	if asked == zstdStrong {
-		s.from, s.encoder = strongly, strongly.take()
+func (s *packStream) begin(requested Codec, shaped bool) bool {
+	s.codec = requested
+	if requested == zstdStrong {
+		s.from, s.encoder = strongEncoders, strongEncoders.take()
 	}
 	if s.encoder == nil {
-		if s.from = quickly; !shaped {
-			s.from = unshaped
+		if s.from = fastEncoders; !shaped {
+			s.from = legacyEncoders
 		}
 		s.encoder = s.from.take()
 	}
@@ -165,7 +165,7 @@ func (s *packStream) begin(asked Codec, shaped bool) bool {
 // end closes the stream and releases its window.
 func (s *packStream) end() {
 	if s.encoder != nil {
-		s.from.give(s.encoder)
+		s.from.put(s.encoder)
 		*s = packStream{}
 	}
 }
@@ -183,7 +183,7 @@ var errStream = errors.New("not the stream's next part")
 
 // next decompresses a part of the stream into dst[:0]. raw is its length. An error ends the stream.
 func (s *unpackStream) next(codec Codec, dst, packed []byte, raw int) ([]byte, error) {
-	dst, err := s.expand(codec, dst, packed, raw)
+	dst, err := s.decompress(codec, dst, packed, raw)
 	if err != nil {
 		s.end()
 		return nil, fmt.Errorf("%w: %s: %w", ErrFrame, codec, err)
@@ -191,7 +191,7 @@ func (s *unpackStream) next(codec Codec, dst, packed []byte, raw int) ([]byte, e
 	return dst, nil
 }
 
-func (s *unpackStream) expand(codec Codec, dst, packed []byte, raw int) ([]byte, error) {
+func (s *unpackStream) decompress(codec Codec, dst, packed []byte, raw int) ([]byte, error) {
 	if raw > maxStreamed {
 		return nil, fmt.Errorf("%d bytes, at most %d are allowed", raw, maxStreamed)
 	}
@@ -210,7 +210,7 @@ func (s *unpackStream) expand(codec Codec, dst, packed []byte, raw int) ([]byte,
 		return s.read(dst, packed, raw)
 	}
 	length, packed, ok := uvarint(packed)
-	if !ok || length > uint64(shapes.Longest(raw)) {
+	if !ok || length > uint64(shapes.MaxLen(raw)) {
 		return nil, errLength
 	}
 	var err error

@@ -30,7 +30,7 @@ func filled(n int, shapes bool, codec ...Codec) (frames []*Frame, entries [][]en
 }
 
 // A stream continues until the source changes the codec.
-func TestFullFramesInARowAreOneStream(t *testing.T) {
+func TestConsecutiveFullFramesShareStream(t *testing.T) {
 	t.Run("plain", func(t *testing.T) { areOneStream(t, zstdFirst) })
 	t.Run("by shapes", func(t *testing.T) { areOneStream(t, shapesFirst) })
 }
@@ -59,12 +59,12 @@ func areOneStream(t *testing.T, first Codec) {
 	}
 }
 
-func TestAStreamThatDoesNotBeginOrIsDamagedIsRefused(t *testing.T) {
-	t.Run("plain", func(t *testing.T) { damageIsRefused(t, false) })
-	t.Run("by shapes", func(t *testing.T) { damageIsRefused(t, true) })
+func TestCorruptStreamIsRejected(t *testing.T) {
+	t.Run("plain", func(t *testing.T) { checkCorruptStream(t, false) })
+	t.Run("by shapes", func(t *testing.T) { checkCorruptStream(t, true) })
 }
 
-func damageIsRefused(t *testing.T, shapes bool) {
+func checkCorruptStream(t *testing.T, shapes bool) {
 	frames, _ := filled(3, shapes, zstdStrong)
 	cut := *frames[1]
 	cut.Payload = cut.Payload[:len(cut.Payload)/2]
@@ -96,7 +96,7 @@ func damageIsRefused(t *testing.T, shapes bool) {
 }
 
 // The frame after a run of full frames is standalone, and both sides release the stream's memory.
-func TestALinkThatKeepsUpHoldsNoWindow(t *testing.T) {
+func TestCaughtUpLinkReleasesWindow(t *testing.T) {
 	var p Packer
 	var u Unpacker
 	for i, pack := range []func(Codec) *Frame{p.PackFull, p.PackFull, p.Pack, p.PackFull, p.Pack} {
@@ -105,31 +105,31 @@ func TestALinkThatKeepsUpHoldsNoWindow(t *testing.T) {
 			t.Fatalf("frame %d: %v", i, err)
 		}
 	}
-	if p.stream.encoder != nil || u.stream.decoder != nil || unshaped.busy.Load() != 0 {
+	if p.stream.encoder != nil || u.stream.decoder != nil || legacyEncoders.busy.Load() != 0 {
 		t.Error("a window is kept")
 	}
 }
 
 // Links beyond the limit send standalone frames.
-func TestOnlySoManyStreamsAreSentAtOnce(t *testing.T) {
-	var packers [maxStrong + maxQuick + 1]Packer
+func TestConcurrentStreamsAreLimited(t *testing.T) {
+	var packers [maxStrong + maxFast + 1]Packer
 	for i := range packers {
 		p := &packers[i]
 		defer p.Close()
 		p.Add(&entry.Entry{Offset: 1, Subject: []byte("s"), Body: make([]byte, 1000)})
 		want := zstdFirst
-		if i == maxStrong+maxQuick {
+		if i == maxStrong+maxFast {
 			want = Zstd
 		}
 		if f := p.PackFull(zstdStrong); f.Codec != want {
 			t.Fatalf("stream %d: its frame has %s, not %s", i, f.Codec, want)
 		}
 	}
-	if got := [...]int32{strongly.busy.Load(), unshaped.busy.Load()}; got != [...]int32{maxStrong, maxQuick} {
+	if got := [...]int32{strongEncoders.busy.Load(), legacyEncoders.busy.Load()}; got != [...]int32{maxStrong, maxFast} {
 		t.Errorf("of all streams %d are strong and %d quick", got[0], got[1])
 	}
 	packers[0].Close()
-	last := &packers[maxStrong+maxQuick]
+	last := &packers[maxStrong+maxFast]
 	last.Add(&entry.Entry{Offset: 2, Subject: []byte("s"), Body: make([]byte, 1000)})
 	if f := last.PackFull(zstdStrong); f.Codec != zstdFirst {
 		t.Errorf("a slot is free, and the frame has %s", f.Codec)
@@ -137,7 +137,7 @@ func TestOnlySoManyStreamsAreSentAtOnce(t *testing.T) {
 }
 
 // A sink of an older release would treat the frame as corrupt.
-func TestOnlyASinkThatKnowsShapesGetsThem(t *testing.T) {
+func TestShapesRequireNegotiation(t *testing.T) {
 	for agreed, want := range map[Codec]Codec{zstdShapes: shapesFirst, zstdStrong: zstdFirst, zstdStream: zstdFirst} {
 		out := make(chan *Frame, 1)
 		_, entries := filled(1, false, None)
@@ -163,7 +163,7 @@ func (r *readOnce) Next(context.Context) (entries []entry.Entry, err error) {
 func (*readOnce) Close() error { return nil }
 
 // An older source finds a codec that it knows, and nothing is offered that the sink cannot decompress.
-func TestWhatIsOffered(t *testing.T) {
+func TestOfferedCodecs(t *testing.T) {
 	for _, c := range []struct {
 		sink []string
 		want string

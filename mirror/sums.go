@@ -97,7 +97,7 @@ type blockCheck struct {
 // not, errUnverifiable if only part of the block is stored, and any other error if the check could not be done.
 func (c blockCheck) check(ctx context.Context, seal geo.Seal) error {
 	if len(c.Gaps.Intersect(seal.Block.Range())) > 0 {
-		return errUnprovable
+		return errUnverifiable
 	}
 	s, err := openScan(ctx, c.Held, seal.Block.Range().First)
 	if err != nil {
@@ -106,8 +106,8 @@ func (c blockCheck) check(ctx context.Context, seal geo.Seal) error {
 	defer s.close()
 	var d BlockDigests
 	d.Begin(seal.Block)
-	_, late := s.fill(ctx, &d, lastDue(seal))
-	if late != nil && !errors.Is(late, errLate) {
+	_, late := s.fill(ctx, &d, lastSealedOffset(seal))
+	if late != nil && !errors.Is(late, errReadTimeout) {
 		return c.unreadable(seal.Block, late)
 	}
 	return c.judge(ctx, &d, seal, &deletionIndex{held: c.Held}, late)
@@ -138,18 +138,18 @@ func (c blockCheck) judge(ctx context.Context, d *BlockDigests, seal geo.Seal, d
 	}
 	switch {
 	case extent.First > seal.Block.Range().First:
-		return errUnprovable
+		return errUnverifiable
 	case len(missing) == 0:
 		return &BlockError{Log: c.Log, Block: seal.Block, At: c.At, Kind: Damaged}
-	case c.givenUp(missing):
-		return errUnprovable
+	case c.accepted(missing):
+		return errUnverifiable
 	case late != nil:
 		return fmt.Errorf("offset %d of %s in %s: %w", missing[0].First, c.Log, c.At, late)
 	}
 	return &BlockError{Log: c.Log, Block: seal.Block, At: c.At, Kind: Lacking, Missing: missing}
 }
 
-func (c blockCheck) givenUp(missing geo.Ranges) bool {
+func (c blockCheck) accepted(missing geo.Ranges) bool {
 	for _, r := range missing {
 		if !c.Gaps.Covers(r) {
 			return false

@@ -23,11 +23,11 @@ func (l *Link) Tune(t Tuning) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if t.Purse != nil {
-		t.Purse.goFirst(&l.payer, t.First)
+		t.Purse.setPriority(&l.account, t.First)
 	}
-	was := l.tuning
+	prev := l.tuning
 	l.tuning, l.status.Credit, l.status.Codec = t, t.Credit, t.Codec
-	if was.First = t.First; was != t {
+	if prev.First = t.First; prev != t {
 		close(l.retuned)
 		l.retuned = make(chan struct{})
 	}
@@ -42,34 +42,34 @@ func (l *Link) tuned() (Tuning, <-chan struct{}) {
 
 // throttle tracks the bytes that a session has received and the rate limiter has not released. It is empty without a
 // rate limit.
-type bill struct {
-	purse     *Purse
-	payer     *payer
+type throttle struct {
+	limiter   *Purse
+	account   *limiterAccount
 	allowance Allowance
 	wire      uint64 // wire bytes received
 	received  uint64 // uncompressed bytes of frames
 	paid      uint64 // of these, released
-	open      []message
+	open      []byteCounts
 	due       *time.Timer // fires when the first of open may be released
 }
 
 // byteCounts holds a session's counters after one or more messages.
-type message struct{ wire, received uint64 }
+type byteCounts struct{ wire, received uint64 }
 
 // updateThrottle charges the bytes received since the last call, and tells the state machine how many are released.
-func (s *sinkSession) pay(ctx context.Context) {
-	b := &s.bill
+func (s *sinkSession) updateThrottle(ctx context.Context) {
+	b := &s.throttle
 	if path, counts := s.conn.(*pathConn); counts {
 		came := path.count()
-		b.purse.owe(b.payer, came-b.wire)
+		b.limiter.charge(b.account, came-b.wire)
 		b.wire = came
 	}
-	debt, allowance := b.purse.look(b.payer)
+	debt, allowance := b.limiter.status(b.account)
 	if received := s.machine.received; received > b.received {
 		b.received = received
-		b.open = append(b.open, message{b.wire, received})
+		b.open = append(b.open, byteCounts{b.wire, received})
 	}
-	was := b.paid
+	prev := b.paid
 	if debt == 0 {
 		b.paid, b.open = b.received, b.open[:0]
 	}
@@ -78,9 +78,9 @@ func (s *sinkSession) pay(ctx context.Context) {
 	}
 	if len(b.open) > 0 {
 		wait := float64(b.open[0].wire+debt-b.wire) / float64(allowance.PerSec)
-		b.due.Reset(min(time.Duration(wait*float64(time.Second))+time.Millisecond, payPause))
+		b.due.Reset(min(time.Duration(wait*float64(time.Second))+time.Millisecond, maxLimiterPoll))
 	}
-	if allowance != b.allowance || allowance.PerSec > 0 && b.paid != was {
+	if allowance != b.allowance || allowance.PerSec > 0 && b.paid != prev {
 		b.allowance = allowance
 		s.step(ctx, Allowed{b.paid, allowance})
 	}

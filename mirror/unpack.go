@@ -25,7 +25,7 @@ func (u *Unpacker) Unpack(dst []entry.Entry, f *Frame) ([]entry.Entry, error) {
 	if f.Count > MaxEntries {
 		return dst, fmt.Errorf("%w: %d entries, at most %d are allowed", ErrFrame, f.Count, MaxEntries)
 	}
-	raw, err := u.expand(f)
+	raw, err := u.decompress(f)
 	if err != nil {
 		return dst, err
 	}
@@ -54,7 +54,7 @@ func (u *Unpacker) Unpack(dst []entry.Entry, f *Frame) ([]entry.Entry, error) {
 }
 
 // decompress returns the uncompressed payload of f.
-func (u *Unpacker) expand(f *Frame) ([]byte, error) {
+func (u *Unpacker) decompress(f *Frame) ([]byte, error) {
 	if u.stream == nil {
 		u.stream = new(unpackStream)
 	}
@@ -62,7 +62,7 @@ func (u *Unpacker) expand(f *Frame) ([]byte, error) {
 		return u.stream.next(f.Codec, shrink(u.raw), f.Payload, int(f.Raw))
 	}
 	u.stream.end()
-	return f.Codec.expand(shrink(u.raw), f.Payload, int(f.Raw))
+	return f.Codec.decompress(shrink(u.raw), f.Payload, int(f.Raw))
 }
 
 // cursor walks the columns of a payload.

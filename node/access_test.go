@@ -73,7 +73,7 @@ type accessIdentity struct {
 
 // accessFixture is a node that requires client certificates, with every path to it.
 type accessFixture struct {
-	*world
+	*deployment
 	dir        string
 	cfg        *configs.Config
 	users      string // the users file without its "unlisted" line
@@ -144,7 +144,7 @@ func (f *accessFixture) checkPublishErrors(t *testing.T) {
 	} {
 		t.Run(c.user+" to "+c.subject, func(t *testing.T) {
 			t.Parallel()
-			ctx, cancel := context.WithTimeout(t.Context(), startPatience)
+			ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 			defer cancel()
 			options := append(client.Login(c.user, "secret"), nats.Secure(f.identities[0].tls))
 			err := client.Publish(ctx, client.PublishConfig{URL: f.cfg.Listen.NATS, Subject: c.subject, Options: options, AckTimeout: time.Hour}, nil)
@@ -193,7 +193,7 @@ func (f *accessFixture) checkCraftedLogins(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		_ = conn.SetDeadline(time.Now().Add(startPatience))
+		_ = conn.SetDeadline(time.Now().Add(startTimeout))
 		if _, err := bufio.NewReader(conn).ReadString('\n'); err != nil { // INFO
 			t.Fatal(err)
 		}
@@ -237,12 +237,12 @@ func newAccessFixture(t *testing.T) *accessFixture {
 		accessIdentity{name: "unlisted", method: "unlisted", tls: anonymous, rights: allRights, role: users.Admin},
 		accessIdentity{name: "wrong password", method: "password", tls: anonymous, user: "full", password: "guess"})
 	f.writeUsers(t, "allow")
-	f.world = newWorld(t, func(c *configs.Config) { f.configure(t, c) }, "us-east")
+	f.deployment = newDeployment(t, func(c *configs.Config) { f.configure(t, c) }, "us-east")
 	f.cfg = f.cfgs["us-east"]
-	f.owner = dial(t, f.cfg.Listen.NATS, nats.Secure(anonymous), nats.UserInfo("full", "secret"), nats.Timeout(startPatience))
+	f.owner = dial(t, f.cfg.Listen.NATS, nats.Secure(anonymous), nats.UserInfo("full", "secret"), nats.Timeout(startTimeout))
 	f.bucket("conf", "us-east")
 	for _, subject := range []string{"orders.first", "hr.first", "$KV.conf.first"} {
-		geotest.Await(t, startPatience, func(ctx context.Context) error { _, err := f.owner.Publish(ctx, subject, nil); return err })
+		geotest.Await(t, startTimeout, func(ctx context.Context) error { _, err := f.owner.Publish(ctx, subject, nil); return err })
 	}
 	edge := f.certificate(t, "edge")
 	f.passthrough = f.startGateway(t, gateway.TLS{Backend: edge.Client()})
@@ -284,8 +284,8 @@ func (f *accessFixture) writeUsers(t *testing.T, unlisted string) {
 func (f *accessFixture) setUnlisted(t *testing.T, unlisted string) {
 	t.Helper()
 	f.writeUsers(t, unlisted)
-	geotest.Await(t, startPatience, func(context.Context) error {
-		if st := f.nodes["us-east"].Orders().Local(); st.Unlisted[0].Refuses != (unlisted == "refuse") {
+	geotest.Await(t, startTimeout, func(context.Context) error {
+		if st := f.nodes["us-east"].Backend().Local(); st.Unlisted[0].Refuses != (unlisted == "refuse") {
 			return errors.New("the node has not read the users file")
 		}
 		return nil
@@ -295,7 +295,7 @@ func (f *accessFixture) setUnlisted(t *testing.T, unlisted string) {
 func (f *accessFixture) startGateway(t *testing.T, secure gateway.TLS) (address string) {
 	t.Helper()
 	g, err := gateway.New(gateway.Config{
-		Listen: "127.0.0.1:0", TLS: secure, Log: f.said, DialTimeout: startPatience, DrainTime: time.Millisecond,
+		Listen: "127.0.0.1:0", TLS: secure, Log: f.logger, DialTimeout: startTimeout, DrainTime: time.Millisecond,
 		Directory: gateway.Static{{Name: "us-east-1", Region: "us-east", NATS: f.cfg.Listen.NATS}},
 	})
 	if err != nil {
@@ -310,12 +310,12 @@ func (f *accessFixture) startGateway(t *testing.T, secure gateway.TLS) (address 
 // at connects to a broker or a gateway.
 func (id accessIdentity) at(address string) func(*testing.T) (*nats.Conn, error) {
 	return func(t *testing.T) (nc *nats.Conn, err error) {
-		options := []nats.Option{nats.Secure(id.tls), nats.UserInfo(id.user, id.password), nats.Timeout(startPatience), nats.IgnoreDiscoveredServers(), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})}
+		options := []nats.Option{nats.Secure(id.tls), nats.UserInfo(id.user, id.password), nats.Timeout(startTimeout), nats.IgnoreDiscoveredServers(), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})}
 		if id.key != nil {
 			public, _ := id.key.PublicKey()
 			options = append(options, nats.Nkey(public, id.key.Sign))
 		}
-		geotest.Await(t, startPatience, func(context.Context) error { // a gateway drops the connection if its broker is slow
+		geotest.Await(t, startTimeout, func(context.Context) error { // a gateway drops the connection if its broker is slow
 			if nc, err = nats.Connect(address, options...); err != nil && !strings.Contains(err.Error(), "Authorization Violation") {
 				return err
 			}
@@ -364,12 +364,12 @@ func (id accessIdentity) throughLeaf(address string) func(*testing.T) (*nats.Con
 		leaf.SetLogger(refused, false, false)
 		leaf.Start()
 		t.Cleanup(func() { leaf.Shutdown(); leaf.WaitForShutdown() })
-		nc, err := nats.Connect("", nats.InProcessServer(leaf), nats.Timeout(startPatience))
+		nc, err := nats.Connect("", nats.InProcessServer(leaf), nats.Timeout(startTimeout))
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(nc.Close)
-		deadline := time.After(startPatience)
+		deadline := time.After(startTimeout)
 		for !leaf.GlobalAccount().SubscriptionInterest("$JS.us-east.API.INFO") {
 			select {
 			case err := <-refused:
@@ -385,7 +385,7 @@ func (id accessIdentity) throughLeaf(address string) func(*testing.T) (*nats.Con
 
 // checkRights tries every right. A missing right must be refused explicitly: a timeout fails the test.
 func (f *accessFixture) checkRights(t *testing.T, nc *nats.Conn, want []string) {
-	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	if _, err := f.owner.CreateOrUpdateConsumer(ctx, "ORDERS@us-east", jetstream.ConsumerConfig{Durable: "foreign", MemoryStorage: true}); err != nil {
 		t.Fatal(err)
@@ -395,7 +395,7 @@ func (f *accessFixture) checkRights(t *testing.T, nc *nats.Conn, want []string) 
 		t.Fatal(err)
 	}
 	read := func(stream string) error {
-		c, err := js.CreateConsumer(ctx, stream, jetstream.ConsumerConfig{MemoryStorage: true, InactiveThreshold: startPatience})
+		c, err := js.CreateConsumer(ctx, stream, jetstream.ConsumerConfig{MemoryStorage: true, InactiveThreshold: startTimeout})
 		if err != nil {
 			return err
 		}
@@ -434,7 +434,7 @@ func (f *accessFixture) checkRights(t *testing.T, nc *nats.Conn, want []string) 
 		},
 	}
 	for _, right := range want { // retried, because a leaf node learns the broker's subjects gradually
-		geotest.Await(t, startPatience, func(context.Context) error {
+		geotest.Await(t, startTimeout, func(context.Context) error {
 			if err := probes[right](); err != nil {
 				return fmt.Errorf("%s: %w", right, err)
 			}
@@ -478,7 +478,7 @@ func TestGatewayForwardsAnOptionalCertificate(t *testing.T) {
 	t.Parallel()
 	f := &accessFixture{dir: t.TempDir(), users: "teams: [{name: shop}]\nusers: [{name: member, team: shop, certificate: CN=member}]\n"}
 	f.writeUsers(t, "allow")
-	w := newWorld(t, func(c *configs.Config) {
+	w := newDeployment(t, func(c *configs.Config) {
 		f.configure(t, c)
 		c.TLS.Verify, c.TLS.Optional = false, true
 	}, "us-east")
@@ -486,7 +486,7 @@ func TestGatewayForwardsAnOptionalCertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	reply, err := nc.Request("$JS.API.STREAM.INFO.ORDERS@us-east", nil, startPatience)
+	reply, err := nc.Request("$JS.API.STREAM.INFO.ORDERS@us-east", nil, startTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -499,7 +499,7 @@ func TestGatewayForwardsAnOptionalCertificate(t *testing.T) {
 func newGatewayFixture(t *testing.T, users string) *accessFixture {
 	f := &accessFixture{dir: t.TempDir(), users: users}
 	f.writeUsers(t, "allow")
-	f.world = newWorld(t, func(c *configs.Config) {
+	f.deployment = newDeployment(t, func(c *configs.Config) {
 		f.configure(t, c)
 		c.TLS.Verify = false
 	}, "us-east")
@@ -540,7 +540,7 @@ func TestImportStopsWithoutThePublishRight(t *testing.T) {
 users: [{name: member, team: audit, certificate: CN=member}, {name: reader, rights: read, certificate: CN=reader}, {name: outsider, team: other, certificate: CN=outsider}]
 `}
 	f.writeUsers(t, "allow")
-	w := newWorld(t, func(c *configs.Config) { f.configure(t, c) }, "us-east")
+	w := newDeployment(t, func(c *configs.Config) { f.configure(t, c) }, "us-east")
 	logins := map[string]nats.Option{}
 	for _, user := range []string{"unlisted", "member", "reader", "outsider"} {
 		logins[user] = nats.Secure(f.certificate(t, user).Client())
@@ -552,7 +552,7 @@ users: [{name: member, team: audit, certificate: CN=member}, {name: reader, righ
 		}
 	}
 	// An earlier import left the second line in the log, so a run with Dedupe has an acknowledged line from the start.
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		_, err := importer.Run(ctx, config("unlisted", true, 2))
 		return err
 	})
@@ -576,7 +576,7 @@ func TestStatusReportsProblemsOfUsersFiles(t *testing.T) {
 		}
 	}
 	write("users: [{name: ann, certificate: CN=ann}]\nteams: [{name: shop, read: [ORDERS], groups: [BILING]}]\n")
-	w := newWorld(t, func(c *configs.Config) {
+	w := newDeployment(t, func(c *configs.Config) {
 		if c.Gossip.Key = "MDEyMzQ1Njc4OWFiY2RlZg=="; c.Region == "us-east" {
 			c.UsersFile = file
 		}
@@ -586,9 +586,9 @@ func TestStatusReportsProblemsOfUsersFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer api.Close()
-	awaitTroubles := func(want ...string) (st admin.Status) {
+	awaitProblems := func(want ...string) (st admin.Status) {
 		t.Helper()
-		geotest.Await(t, startPatience, func(ctx context.Context) (err error) {
+		geotest.Await(t, startTimeout, func(ctx context.Context) (err error) {
 			st, err = api.Status(ctx, admin.ScopeAll)
 			for _, text := range want {
 				if got := fmt.Sprint(st.Verdict.Troubles); err == nil && !strings.Contains(got, text) {
@@ -599,10 +599,10 @@ func TestStatusReportsProblemsOfUsersFiles(t *testing.T) {
 		})
 		return st
 	}
-	st := awaitTroubles("differ in users_file", "none (unrestricted access) in eu-west", "(users: 1) in us-east", "do not exist: BILING (team shop)")
+	st := awaitProblems("differ in users_file", "none (unrestricted access) in eu-west", "(users: 1) in us-east", "do not exist: BILING (team shop)")
 	if len(st.Unlisted) != 1 || !slices.Equal(st.Unlisted[0].Unrestricted, []string{"ann"}) {
 		t.Errorf("got %+v, want the unrestricted user ann", st.Unlisted)
 	}
 	write("unlisted: allow\n")
-	awaitTroubles("(users: 0) in us-east")
+	awaitProblems("(users: 0) in us-east")
 }

@@ -18,7 +18,7 @@ import (
 
 // backend implements the admin API's queries and operations for a node.
 type backend struct {
-	*status.Keeper
+	*status.Collector
 	events.Archive
 	groupOperations
 	admin.BucketKeeper
@@ -49,7 +49,7 @@ func (s statusNode) show(to *admin.Status, held []broker.Held) {
 	to.Witnesses = n.regions.Witnesses()
 	to.Findings = s.findings()
 	to.LossAccepted = n.recent.Latest(control.LossAccepted)
-	to.Twins, to.Certificates = n.rivals.Show(), n.identity.Show()
+	to.Twins, to.Certificates = n.duplicates.Show(), n.identity.Show()
 	to.Configurations = []admin.Configuration{n.users.AddTo(n.settings.Show())}
 	if since := n.handover.Drained(); !since.IsZero() {
 		to.Drains = []admin.Drain{{Region: n.cfg.Region, Node: n.cfg.Node, Since: since}}
@@ -97,11 +97,11 @@ func (s statusNode) unlisted() []admin.Unlisted {
 	all := admin.Unlisted{Region: n.cfg.Region, Node: n.cfg.Node, Refuses: n.users.Now().RefusesUnlisted(), Came: []admin.Visitor{}, Refused: []admin.Visitor{}}
 	all.Unrestricted = n.users.Now().Unrestricted()
 	for _, v := range n.broker.Visitors() {
-		visitor := admin.Visitor{Address: v.Address, Client: v.Client, User: v.User, Certificate: v.Certificate, Reason: v.Refused, Last: v.Last}
+		client := admin.Visitor{Address: v.Address, Client: v.Client, User: v.User, Certificate: v.Certificate, Reason: v.Refused, Last: v.Last}
 		if v.Refused == "" {
-			all.Came = append(all.Came, visitor)
+			all.Came = append(all.Came, client)
 		} else {
-			all.Refused = append(all.Refused, visitor)
+			all.Refused = append(all.Refused, client)
 		}
 	}
 	return []admin.Unlisted{all}

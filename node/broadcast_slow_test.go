@@ -51,15 +51,15 @@ func (c *logCapture) await(t *testing.T, pattern string) {
 
 func TestSlowBroadcastSkipsTheBacklog(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, withBroadcast, "us-east", "eu-west")
+	w := newDeployment(t, withBroadcast, "us-east", "eu-west")
 	var logged logCapture
-	w.said = slog.New(slog.NewTextHandler(&logged, nil))
+	w.logger = slog.New(slog.NewTextHandler(&logged, nil))
 	w.stops["eu-west"]()
 	w.start("eu-west")
 	w.await("eu-west")
 	east, s := w.client("us-east"), subscribe(t, "a subscriber", "", w.client("eu-west"))
 	s.awaitBroadcast(east)
-	err := w.nodes["eu-west"].Rest(t.Context(), orders, func() error {
+	err := w.nodes["eu-west"].WithLinkPaused(t.Context(), orders, func() error {
 		publishDistinct(t, east, "old", 5000)
 		time.Sleep(broadcast.MaxAge + time.Second)
 		return nil
@@ -74,15 +74,15 @@ func TestSlowBroadcastSkipsTheBacklog(t *testing.T) {
 
 func TestSlowBroadcastFollowsReloadsAndQueueChanges(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	east, west := w.client("us-east"), w.client("eu-west")
 	near, far := subscribe(t, "a subscriber in us-east", "", east), subscribe(t, "a subscriber in eu-west", "", west)
 	near.expect(publishDistinct(t, east, "off", 10)...)
 	w.holds("eu-west", orders.Stream(), 10)
-	w.reloads(withBroadcast, "us-east", "eu-west")
-	for i, order := range []admin.QueuesOrder{{Queues: 4}, {Queues: 1}, {Queues: 2, KeyHeader: "Key"}} {
-		order.Log, order.Region = "ORDERS", "us-east"
-		if _, err := w.nodes["us-east"].Orders().Queues(t.Context(), order, silent); err != nil {
+	w.reload(withBroadcast, "us-east", "eu-west")
+	for i, op := range []admin.QueuesOrder{{Queues: 4}, {Queues: 1}, {Queues: 2, KeyHeader: "Key"}} {
+		op.Log, op.Region = "ORDERS", "us-east"
+		if _, err := w.nodes["us-east"].Backend().Queues(t.Context(), op, ignoreSteps); err != nil {
 			t.Fatal(err)
 		}
 		far.awaitBroadcast(east)
@@ -92,7 +92,7 @@ func TestSlowBroadcastFollowsReloadsAndQueueChanges(t *testing.T) {
 		expectStored(t, east, "us-east", uint64(30+20*i))
 		expectStored(t, west, "eu-west", uint64(20+20*i))
 	}
-	w.reloads(func(c *configs.Config) { c.Logs[0].Broadcast = false }, "eu-west")
+	w.reload(func(c *configs.Config) { c.Logs[0].Broadcast = false }, "eu-west")
 	near.expect(publishDistinct(t, east, "off-again", 10)...)
 	far.expect()
 }
@@ -152,7 +152,7 @@ func TestSlowBroadcastInAClusterIsAtMostOnce(t *testing.T) {
 
 func TestSlowBroadcastMovesToTheNewMaster(t *testing.T) {
 	t.Parallel()
-	w := newPairedWorld(t, withBroadcast)
+	w := newPairDeployment(t, withBroadcast)
 	master, slave := w.master()
 	west := w.client("eu-west-1")
 	atMaster, atSlave := subscribe(t, "the master", "", w.client(master)), subscribe(t, "the slave", "", w.client(slave))
@@ -175,7 +175,7 @@ func BenchmarkBroadcast(b *testing.B) {
 		b.Run(c.name, func(b *testing.B) {
 			const n = 200_000
 			events := geotest.Events(b, n)
-			w := newWorld(b, func(cfg *configs.Config) { cfg.Logs[0].Broadcast = c.on }, "us-east", "eu-west")
+			w := newDeployment(b, func(cfg *configs.Config) { cfg.Logs[0].Broadcast = c.on }, "us-east", "eu-west")
 			w.holds("eu-west", orders.Stream(), 0)
 			var received atomic.Int64
 			for range c.subscribers {
@@ -184,7 +184,7 @@ func BenchmarkBroadcast(b *testing.B) {
 					b.Fatal(err)
 				}
 			}
-			js, began, cpu := w.client("us-east"), time.Now(), processor(b)
+			js, began, cpu := w.client("us-east"), time.Now(), processCPUTime(b)
 			for i, e := range events {
 				if _, err := js.PublishAsync("orders.created."+fmt.Sprint(i%500), e.Body); err != nil {
 					b.Fatal(err)
@@ -198,7 +198,7 @@ func BenchmarkBroadcast(b *testing.B) {
 			for deadline := time.Now().Add(broadcast.MaxAge); received.Load() < int64(n*c.subscribers) && time.Now().Before(deadline); {
 				time.Sleep(10 * time.Millisecond)
 			}
-			b.ReportMetric(float64((processor(b)-cpu).Nanoseconds())/n, "cpu-ns/event")
+			b.ReportMetric(float64((processCPUTime(b)-cpu).Nanoseconds())/n, "cpu-ns/event")
 			b.ReportMetric(float64(received.Load()), "received")
 		})
 	}

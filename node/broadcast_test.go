@@ -150,7 +150,7 @@ func TestBroadcastReachesEachSubscriberOnce(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "users.yaml")
 	writeBroadcastUsers(t, file, "read: [ORDERS], publish: [orders.*.*]")
-	w := newWorld(t, func(c *configs.Config) {
+	w := newDeployment(t, func(c *configs.Config) {
 		c.UsersFile, c.Gossip.Key = file, "MDEyMzQ1Njc4OWFiY2RlZg=="
 		if withBroadcast(c); c.Region == "eu-west" {
 			c.Logs[0].Queues = 4
@@ -160,7 +160,7 @@ func TestBroadcastReachesEachSubscriberOnce(t *testing.T) {
 		return dial(t, w.nodes[region].NATS(), nats.UserInfo(user, "secret"))
 	}
 	east, west := w.client("us-east"), w.client("eu-west")
-	var readers, strangers []*subscriber
+	var readers, unauthorized []*subscriber
 	for _, region := range []geo.Region{"us-east", "eu-west"} {
 		at := " in " + string(region)
 		readers = append(readers,
@@ -169,7 +169,7 @@ func TestBroadcastReachesEachSubscriberOnce(t *testing.T) {
 			subscribe(t, "a team"+at, "", as("shop", region)),
 			subscribe(t, "a team's queue group"+at, "workers", as("shop", region), as("shop", region)),
 			subscribe(t, "a read-only user"+at, "", as("audit", region)))
-		strangers = append(strangers, subscribe(t, "a team without the right"+at, "", as("other", region)))
+		unauthorized = append(unauthorized, subscribe(t, "a team without the right"+at, "", as("other", region)))
 	}
 	w.holds("eu-west", "ORDERS@us-east", 0)
 	for queue := range geo.Queue(4) {
@@ -187,7 +187,7 @@ func TestBroadcastReachesEachSubscriberOnce(t *testing.T) {
 			}
 		}
 	}
-	for _, s := range strangers {
+	for _, s := range unauthorized {
 		s.expect()
 	}
 	expectStored(t, east, "us-east", 20)
@@ -200,7 +200,7 @@ func TestBroadcastReachesEachSubscriberOnce(t *testing.T) {
 
 	// The redirect of a team's messages does not outlive its right to publish.
 	writeBroadcastUsers(t, file, "read: [ORDERS]")
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		js := as("shop", "us-east")
 		defer js.Conn().Close()
 		for _, subject := range []string{"orders.late.1", "GEOMQ.IN.orders.late.1"} {

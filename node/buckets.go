@@ -15,12 +15,12 @@ type bucketNode struct{ node *Node }
 
 func (b bucketNode) Begin(bucket geo.Bucket, log configs.Log, id geo.CommitLog) {
 	n := b.node
-	for _, d := range n.duties.all() {
+	for _, d := range n.workers.all() {
 		if of, _, is := d.ID.Log.Bucket(); is && of == bucket && d.ID != id {
-			n.duties.drop(d.ID)
+			n.workers.drop(d.ID)
 		}
 	}
-	if _, named := n.logs.Named(id.Log); !named || len(n.duties.all()) == 0 {
+	if _, named := n.logs.Named(id.Log); !named || len(n.workers.all()) == 0 {
 		return // deleted, or started later by plan
 	}
 	if id.Origin == n.cfg.Region {
@@ -33,14 +33,14 @@ func (b bucketNode) Begin(bucket geo.Bucket, log configs.Log, id geo.CommitLog) 
 
 func (b bucketNode) End(ctx context.Context, id geo.CommitLog, through geo.Offset, why string) error {
 	n := b.node
-	n.duties.drop(id)
+	n.workers.drop(id)
 	held, err := n.store.Lookup(ctx, id)
 	if err != nil {
 		return err
 	}
 	last, err := held.Fence(ctx)
 	if err == nil && last > through {
-		_, _, err = n.records.KeepReadable(ctx, held, geo.Range{First: through + 1, Last: last}, why)
+		_, _, err = n.records.CopyReadable(ctx, held, geo.Range{First: through + 1, Last: last}, why)
 	}
 	if err != nil {
 		return err
@@ -57,18 +57,18 @@ func (b bucketNode) Close(ctx context.Context, id geo.CommitLog, why string) err
 }
 
 func (b bucketNode) Make(ctx context.Context, log configs.Log, id geo.CommitLog, like geo.Extent) (logs.Stored, error) {
-	cfg := b.node.bareDuty(id, log).originConfig()
+	cfg := b.node.workerWithoutLink(id, log).originConfig()
 	cfg.Fenced, cfg.First, cfg.Epochs = true, like.First, like.Epochs
 	made, err := b.node.broker.OpenOrigin(ctx, cfg)
 	return b.node.store.Of(made), err
 }
 
 func (b bucketNode) Settle(id geo.CommitLog, end geo.Offset) error {
-	return b.node.folder.Settle(id, end)
+	return b.node.dataDir.Settle(id, end)
 }
 
 func (b bucketNode) Blocked(id geo.CommitLog) string {
-	d := b.node.duties.of(id)
+	d := b.node.workers.of(id)
 	if d == nil || d.Link == nil {
 		return ""
 	}
@@ -79,4 +79,4 @@ func (b bucketNode) Blocked(id geo.CommitLog) string {
 	return why
 }
 
-func (b bucketNode) Worked(id geo.CommitLog) *logs.Log { return b.node.duties.logOf(id) }
+func (b bucketNode) Worked(id geo.CommitLog) *logs.Log { return b.node.workers.logOf(id) }

@@ -18,7 +18,7 @@ import (
 
 func putEventually(t *testing.T, kv jetstream.KeyValue, key, value string) (revision uint64) {
 	t.Helper()
-	geotest.Await(t, startPatience, func(ctx context.Context) (err error) {
+	geotest.Await(t, startTimeout, func(ctx context.Context) (err error) {
 		revision, err = kv.PutString(ctx, key, value)
 		return err
 	})
@@ -27,10 +27,10 @@ func putEventually(t *testing.T, kv jetstream.KeyValue, key, value string) (revi
 
 func TestSlowBucketConvergesAfterItsHomeIsRestored(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, func(c *configs.Config) { c.Broker.OpenWait = 2 * time.Second }, "us-east", "eu-west")
+	w := newDeployment(t, func(c *configs.Config) { c.Broker.OpenWait = 2 * time.Second }, "us-east", "eu-west")
 	kv := w.bucket("conf", "us-east", "us-east", "eu-west")
 	putEventually(t, kv["us-east"], "color", "old")
-	w.sees(kv["eu-west"], "color", "old", 1)
+	w.awaitValue(kv["eu-west"], "color", "old", 1)
 	created := func() time.Time {
 		stream, err := w.client("us-east").Stream(t.Context(), "KV_conf")
 		if err != nil {
@@ -47,7 +47,7 @@ func TestSlowBucketConvergesAfterItsHomeIsRestored(t *testing.T) {
 	w.start("us-east")
 	w.await("us-east")
 	putEventually(t, kv["us-east"], "color", "new")
-	w.sees(kv["eu-west"], "color", "newer", putEventually(t, kv["us-east"], "color", "newer")) // revision 1 leaves the history
+	w.awaitValue(kv["eu-west"], "color", "newer", putEventually(t, kv["us-east"], "color", "newer")) // revision 1 leaves the history
 	if after := created(); after.Sub(before).Abs() > 100*time.Millisecond {
 		t.Errorf("a restart rebuilt the bucket: created at %v, then at %v", before, after)
 	}
@@ -56,8 +56,8 @@ func TestSlowBucketConvergesAfterItsHomeIsRestored(t *testing.T) {
 	w.start("us-east")
 	w.await("us-east")
 	w.start("eu-west")
-	w.sees(kv["eu-west"], "color", "old", 1)
-	if page, err := w.nodes["eu-west"].Orders().LedgerEntries(t.Context(), admin.LedgerQuery{Limit: 10}); err != nil || len(page.Records) != 2 {
+	w.awaitValue(kv["eu-west"], "color", "old", 1)
+	if page, err := w.nodes["eu-west"].Backend().LedgerEntries(t.Context(), admin.LedgerQuery{Limit: 10}); err != nil || len(page.Records) != 2 {
 		t.Errorf("the ledger has %+v, want the two lost puts: %v", page.Records, err)
 	}
 	w.awaitEvent("eu-west", "eu-west", "bucket conf is being rebuilt")
@@ -65,24 +65,24 @@ func TestSlowBucketConvergesAfterItsHomeIsRestored(t *testing.T) {
 
 func TestSlowBucketMoveOverPausedLinkAndRecreation(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	kv := w.bucket("conf", "us-east", "us-east", "eu-west")
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	pause := admin.PauseLinksOrder{From: "us-east", To: "eu-west", Seconds: 3600, Anyway: true}
-	ordered(t, 0)(w.nodes["eu-west"].Orders().PauseLinks(ctx, pause, silent))
-	if _, err := w.nodes["eu-west"].Orders().MoveBucket(ctx, admin.MoveBucketOrder{Bucket: "conf", Home: "eu-west"}, silent); !errors.Is(err, admin.ErrRefused) {
+	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().PauseLinks(ctx, pause, ignoreSteps))
+	if _, err := w.nodes["eu-west"].Backend().MoveBucket(ctx, admin.MoveBucketOrder{Bucket: "conf", Home: "eu-west"}, ignoreSteps); !errors.Is(err, admin.ErrRefused) {
 		t.Fatalf("move over a paused link: %v", err)
 	}
 	old := putEventually(t, kv["us-east"], "color", "old")
 	pause.Seconds = 0
-	ordered(t, 0)(w.nodes["eu-west"].Orders().PauseLinks(ctx, pause, silent))
+	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().PauseLinks(ctx, pause, ignoreSteps))
 
-	ordered(t, 0)(w.nodes["us-east"].Orders().DeleteBucket(ctx, admin.DeleteBucketOrder{Bucket: "conf"}, silent))
+	wantOutcome(t, 0)(w.nodes["us-east"].Backend().DeleteBucket(ctx, admin.DeleteBucketOrder{Bucket: "conf"}, ignoreSteps))
 	kv = w.bucket("conf", "us-east", "us-east", "eu-west")
 	revision := putEventually(t, kv["eu-west"], "color", "new")
 	if revision <= old {
 		t.Errorf("the recreated bucket reuses revision %d", revision)
 	}
-	w.sees(kv["eu-west"], "color", "new", revision)
+	w.awaitValue(kv["eu-west"], "color", "new", revision)
 }

@@ -18,10 +18,10 @@ import (
 )
 
 // bucket creates a bucket and opens it as a client in each of the regions.
-func (w *world) bucket(name geo.Bucket, home geo.Region, regions ...geo.Region) map[geo.Region]jetstream.KeyValue {
+func (w *deployment) bucket(name geo.Bucket, home geo.Region, regions ...geo.Region) map[geo.Region]jetstream.KeyValue {
 	w.t.Helper()
-	order := admin.CreateBucketOrder{Bucket: name, Home: home, History: 2}
-	if _, err := w.nodes[home].Orders().CreateBucket(w.t.Context(), order, func(admin.Step) {}); err != nil {
+	op := admin.CreateBucketOrder{Bucket: name, Home: home, History: 2}
+	if _, err := w.nodes[home].Backend().CreateBucket(w.t.Context(), op, func(admin.Step) {}); err != nil {
 		w.t.Fatal(err)
 	}
 	all := map[geo.Region]jetstream.KeyValue{}
@@ -36,9 +36,9 @@ func (w *world) bucket(name geo.Bucket, home geo.Region, regions ...geo.Region) 
 }
 
 // awaitValue waits until a client reads the value at the given revision.
-func (w *world) sees(kv jetstream.KeyValue, key, value string, revision uint64) {
+func (w *deployment) awaitValue(kv jetstream.KeyValue, key, value string, revision uint64) {
 	w.t.Helper()
-	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
+	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
 		e, err := kv.Get(ctx, key)
 		if err == nil && (string(e.Value()) != value || e.Revision() != revision) {
 			err = fmt.Errorf("%s is %q with revision %d, not %q with %d", key, e.Value(), e.Revision(), value, revision)
@@ -49,13 +49,13 @@ func (w *world) sees(kv jetstream.KeyValue, key, value string, revision uint64) 
 
 // Plain clients write and watch a bucket in any region, across restarts, and its home region orders the writes.
 // Deletion removes it everywhere.
-func TestABucketIsOneInAllRegions(t *testing.T) {
+func TestBucketIsConsistentAcrossRegions(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	kv := w.bucket("conf", "us-east", "us-east", "eu-west")
 	near, far := kv["us-east"], kv["eu-west"]
-	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	watch, err := far.Watch(ctx, "color")
 	if err != nil {
@@ -67,7 +67,7 @@ func TestABucketIsOneInAllRegions(t *testing.T) {
 	if _, err := near.Create(ctx, "color", nil); !errors.Is(err, jetstream.ErrKeyExists) {
 		t.Errorf("create an existing key in the home region: %v", err)
 	}
-	w.sees(near, "color", "red", 1)
+	w.awaitValue(near, "color", "red", 1)
 	if revision, err := near.Update(ctx, "color", []byte("blue"), 1); err != nil || revision != 2 {
 		t.Fatalf("update at home: %d, %v", revision, err)
 	}
@@ -78,7 +78,7 @@ func TestABucketIsOneInAllRegions(t *testing.T) {
 	if _, err := far.Create(ctx, "short", nil, jetstream.KeyTTL(time.Minute)); err == nil || !strings.Contains(err.Error(), "TTL") {
 		t.Errorf("unsupported TTL: %v", err)
 	}
-	w.sees(far, "color", "blue", 2)
+	w.awaitValue(far, "color", "blue", 2)
 	if err := far.Delete(ctx, "color"); err != nil {
 		t.Fatal(err)
 	}
@@ -103,21 +103,21 @@ func TestABucketIsOneInAllRegions(t *testing.T) {
 	}
 	w.start("eu-west")
 	w.await("eu-west")
-	w.sees(far, "count", "4", 8)
+	w.awaitValue(far, "count", "4", 8)
 	w.stops["us-east"]()
 	w.start("us-east")
 	w.await("us-east")
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		_, err := far.Update(ctx, "count", []byte("5"), 8)
 		return err
 	})
-	w.sees(near, "count", "5", 9)
+	w.awaitValue(near, "count", "5", 9)
 
-	if _, err := w.nodes["eu-west"].Orders().DeleteBucket(ctx, admin.DeleteBucketOrder{Bucket: "conf"}, func(admin.Step) {}); err != nil {
+	if _, err := w.nodes["eu-west"].Backend().DeleteBucket(ctx, admin.DeleteBucketOrder{Bucket: "conf"}, func(admin.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 	for region := range kv { // the name is now free for a plain bucket
-		geotest.Await(t, startPatience, func(ctx context.Context) error {
+		geotest.Await(t, startTimeout, func(ctx context.Context) error {
 			own, err := w.client(region).CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "conf", TTL: time.Hour})
 			if err == nil {
 				_, err = own.Put(ctx, "mine", nil)
@@ -128,37 +128,37 @@ func TestABucketIsOneInAllRegions(t *testing.T) {
 }
 
 // While its home region is down, a bucket serves reads and rejects writes immediately.
-func TestABucketWithoutItsHome(t *testing.T) {
+func TestBucketIsReadOnlyWhileHomeIsDown(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	kv := w.bucket("conf", "us-east", "eu-west")["eu-west"]
 	if _, err := kv.Put(t.Context(), "color", []byte("red")); err != nil {
 		t.Fatal(err)
 	}
-	w.sees(kv, "color", "red", 1)
+	w.awaitValue(kv, "color", "red", 1)
 	w.stops["us-east"]()
 	began := time.Now()
 	if _, err := kv.Put(t.Context(), "color", []byte("blue")); err == nil || !strings.Contains(err.Error(), "us-east") || time.Since(began) > 5*time.Second {
 		t.Errorf("put without its home, after %v: %v", time.Since(began), err)
 	}
-	w.sees(kv, "color", "red", 1)
+	w.awaitValue(kv, "color", "red", 1)
 	w.start("us-east")
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		_, err := kv.Put(ctx, "color", []byte("green"))
 		return err
 	})
 }
 
 // move changes a bucket's home region.
-func (w *world) move(name geo.Bucket, home geo.Region, lost bool) (admin.Outcome, error) {
-	order := admin.MoveBucketOrder{Bucket: name, Home: home, Lost: lost}
-	return w.nodes[home].Orders().MoveBucket(w.t.Context(), order, func(admin.Step) {})
+func (w *deployment) move(name geo.Bucket, home geo.Region, lost bool) (admin.Outcome, error) {
+	op := admin.MoveBucketOrder{Bucket: name, Home: home, Lost: lost}
+	return w.nodes[home].Backend().MoveBucket(w.t.Context(), op, func(admin.Step) {})
 }
 
 // Moving a bucket, and moving it back, preserves values and revisions.
-func TestABucketGetsAnotherHome(t *testing.T) {
+func TestBucketMovePreservesRevisions(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	kv := w.bucket("conf", "us-east", "us-east", "eu-west")
 	for i := range 5 {
 		if _, err := kv["us-east"].Put(t.Context(), "count", fmt.Append(nil, i)); err != nil {
@@ -177,7 +177,7 @@ func TestABucketGetsAnotherHome(t *testing.T) {
 			t.Fatalf("to %s: %v", home, err)
 		}
 		for _, region := range []geo.Region{"us-east", "eu-west"} {
-			w.sees(kv[region], "count", "4", 5)
+			w.awaitValue(kv[region], "count", "4", 5)
 			next, err := kv[region].Update(t.Context(), "color", []byte(region), revision)
 			if err != nil || next != revision+1 {
 				t.Fatalf("update in %s with the home in %s: %d, %v", region, home, next, err)
@@ -189,16 +189,16 @@ func TestABucketGetsAnotherHome(t *testing.T) {
 
 // A bucket continues in another region from its replicated state. The old home's unreplicated writes are in its ledger
 // after it returns.
-func TestABucketLosesItsHome(t *testing.T) {
+func TestBucketMovesFromLostHome(t *testing.T) {
 	sidebyside.Long(t)
 	soon := func(c *configs.Config) { c.Failover.DownAfter = 5 * time.Second }
-	w := newWorld(t, soon, "eu-west", "us-east", "ap-south") // the first region is the gossip seed
+	w := newDeployment(t, soon, "eu-west", "us-east", "ap-south") // the first region is the gossip seed
 	kv := w.bucket("conf", "us-east", "us-east", "eu-west", "ap-south")
 	if _, err := kv["us-east"].Put(t.Context(), "color", []byte("red")); err != nil {
 		t.Fatal(err)
 	}
 	for region := range kv {
-		w.sees(kv[region], "color", "red", 1)
+		w.awaitValue(kv[region], "color", "red", 1)
 	}
 	for _, region := range []geo.Region{"eu-west", "ap-south"} {
 		w.stops[region]()
@@ -209,17 +209,17 @@ func TestABucketLosesItsHome(t *testing.T) {
 	w.stops["us-east"]()
 	w.start("eu-west", "ap-south")
 	w.await("eu-west")
-	geotest.Await(t, startPatience, func(context.Context) error {
+	geotest.Await(t, startTimeout, func(context.Context) error {
 		_, err := w.move("conf", "eu-west", true)
 		return err // fails until the home region is seen as unreachable
 	})
-	w.sees(kv["ap-south"], "color", "red", 1)
-	geotest.Await(t, startPatience, func(ctx context.Context) error { // new clients find it too
+	w.awaitValue(kv["ap-south"], "color", "red", 1)
+	geotest.Await(t, startTimeout, func(ctx context.Context) error { // new clients find it too
 		_, err := w.client("eu-west").KeyValue(ctx, "conf")
 		return err
 	})
 	revision := uint64(0)
-	geotest.Await(t, startPatience, func(ctx context.Context) (err error) { // the third region may have just started
+	geotest.Await(t, startTimeout, func(ctx context.Context) (err error) { // the third region may have just started
 		revision, err = kv["ap-south"].Update(ctx, "color", []byte("green"), 1)
 		return err
 	})
@@ -227,9 +227,9 @@ func TestABucketLosesItsHome(t *testing.T) {
 		t.Errorf("revisions continue at %d, which the old home may have used", revision)
 	}
 	w.start("us-east")
-	w.sees(kv["us-east"], "color", "green", revision)
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
-		page, err := w.nodes["us-east"].Orders().LedgerEntries(ctx, admin.LedgerQuery{Limit: 10})
+	w.awaitValue(kv["us-east"], "color", "green", revision)
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+		page, err := w.nodes["us-east"].Backend().LedgerEntries(ctx, admin.LedgerQuery{Limit: 10})
 		if err == nil && (len(page.Records) != 1 || page.Records[0].Subject != "$KV.conf.color" || page.Records[0].Offset != 2) {
 			err = fmt.Errorf("the ledger has %+v", page.Records)
 		}

@@ -45,7 +45,7 @@ func (c *catalog) Parts(log geo.LogName) (parts []geo.CommitLog) {
 	if !c.ready.Load() {
 		return nil
 	}
-	for _, d := range c.node.duties.all() {
+	for _, d := range c.node.workers.all() {
 		if d.ID.Log == log {
 			parts = append(parts, d.ID)
 		}
@@ -92,7 +92,9 @@ func (c *catalog) Group(name string) *group.Definition {
 
 // The remaining methods take a group or follow a call of Parts, so the components exist.
 
-func (c *catalog) groups() groups.Applications { return groups.Applications{Keeper: c.node.groups} }
+func (c *catalog) groups() groups.Applications {
+	return groups.Applications{Coordinator: c.node.groups}
+}
 
 func (c *catalog) Clients(g *group.Definition) []*group.Client { return c.groups().Clients(g) }
 func (c *catalog) Idle(g *group.Definition) bool               { return c.groups().Idle(g) }

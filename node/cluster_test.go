@@ -20,11 +20,11 @@ import (
 
 // newCluster starts us-east with three brokers and eu-west with one. The deployment's maps use the brokers' names in
 // place of region names.
-func newCluster(t *testing.T, changes ...func(*configs.Config)) (w *world, brokers []geo.Region) {
+func newCluster(t *testing.T, changes ...func(*configs.Config)) (w *deployment, brokers []geo.Region) {
 	t.Helper()
 	sidebyside.SkipInShort(t)
 	sidebyside.Deploy(t, 4)
-	w = emptyWorld(t)
+	w = emptyDeployment(t)
 	data, seed := t.TempDir(), geotest.FreePort(t)
 	routes := []string{geotest.FreePort(t), geotest.FreePort(t), geotest.FreePort(t)}
 	add := func(name geo.Region, region geo.Region, adjust func(*configs.Config)) {
@@ -58,9 +58,9 @@ func newCluster(t *testing.T, changes ...func(*configs.Config)) (w *world, broke
 }
 
 // leader returns the node that leads us-east's log.
-func (w *world) leader(at geo.Region) (leader geo.Region) {
+func (w *deployment) leader(at geo.Region) (leader geo.Region) {
 	w.t.Helper()
-	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
+	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
 		log, err := w.nodes[at].Broker().Lookup(ctx, orders)
 		if err != nil {
 			return err
@@ -76,11 +76,11 @@ func (w *world) leader(at geo.Region) (leader geo.Region) {
 
 // Every node's events are recorded, whichever node leads the control log. A fence for one node's full disk ends when
 // that node loses leadership.
-func TestAClusterWhoseNodesHaveTroubles(t *testing.T) {
+func TestClusterWithFullDisksAndLostFence(t *testing.T) {
 	sidebyside.Long(t)
 	w, brokers := newCluster(t)
 	for _, name := range brokers {
-		w.nodes[name].Event(note("trouble of "+string(name), "trouble of "+string(name)))
+		w.nodes[name].Event(testRecord("trouble of "+string(name), "trouble of "+string(name)))
 	}
 	for _, name := range brokers {
 		w.awaitEvent("eu-west", "us-east", "trouble of "+string(name))
@@ -94,7 +94,7 @@ func TestAClusterWhoseNodesHaveTroubles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	soon, cancel := context.WithTimeout(t.Context(), startPatience)
+	soon, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	for range 2 {
 		for fenced := false; !fenced && err == nil; time.Sleep(time.Millisecond) {
@@ -108,7 +108,7 @@ func TestAClusterWhoseNodesHaveTroubles(t *testing.T) {
 		}
 	}
 	for _, name := range brokers {
-		w.nodes[name].Event(note("fence seen by "+string(name), "fence seen by "+string(name)))
+		w.nodes[name].Event(testRecord("fence seen by "+string(name), "fence seen by "+string(name)))
 	}
 	for _, name := range brokers {
 		w.awaitEvent("eu-west", "us-east", "fence seen by "+string(name))
@@ -121,20 +121,20 @@ func TestAClusterWhoseNodesHaveTroubles(t *testing.T) {
 		other = brokers[1]
 	}
 	js := w.client(other)
-	w.free(full, 3)
-	geotest.Await(t, startPatience, func(context.Context) error {
+	w.setFree(full, 3)
+	geotest.Await(t, startTimeout, func(context.Context) error {
 		if w.leader(other) == full {
 			return fmt.Errorf("%s still leads, with a full disk", full)
 		}
 		return nil
 	})
-	last = max(last, w.taken(js))
+	last = max(last, w.awaitAccepted(js))
 
 	// With all disks full, publishes are rejected until a broker with free space leads.
 	for _, name := range brokers {
-		w.free(name, 3)
+		w.setFree(name, 3)
 	}
-	last = max(last, w.refused(js))
+	last = max(last, w.awaitRejected(js))
 	w.awaitEvent("eu-west", "us-east", "producers are refused")
 	full = w.leader(brokers[0])
 	if other = brokers[0]; other == full {
@@ -143,12 +143,12 @@ func TestAClusterWhoseNodesHaveTroubles(t *testing.T) {
 	js = w.client(other)
 	for _, name := range brokers {
 		if name != full {
-			w.free(name, 50)
+			w.setFree(name, 50)
 		}
 	}
 	w.stops[full]()
 	next := uint64(0)
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		ack, err := js.Publish(ctx, "orders.x", []byte("again"), jetstream.WithRetryAttempts(0))
@@ -168,22 +168,22 @@ func TestLogsOfSeveralBrokers(t *testing.T) {
 	sidebyside.RunInShort(t)
 	sidebyside.Long(t)
 	w, brokers := newCluster(t)
-	eachBrokerKeepsItsNoteAhead(t, w, brokers)
-	aLeadIsLostInTheMiddleOfAnEpoch(t, w, brokers)
-	anOpenLogGetsItsCopiesBack(t, w, brokers)
-	eachBrokerHasOtherRegionsControlLogs(t, w, brokers)
+	checkFollowerCheckpoints(t, w, brokers)
+	checkInterruptedEpoch(t, w, brokers)
+	checkOpenLogRestoresCopies(t, w, brokers)
+	checkControlLogCopies(t, w, brokers)
 }
 
 // checkFollowerCheckpoints checks that followers keep their checkpoints ahead of the log, without polling JetStream
 // while idle.
-func eachBrokerKeepsItsNoteAhead(t *testing.T, w *world, brokers []geo.Region) {
+func checkFollowerCheckpoints(t *testing.T, w *deployment, brokers []geo.Region) {
 	t.Helper()
 	js := w.client(brokers[0])
 	w.publish(js, 1)
 	promised := map[geo.Region]geo.Offset{}
 	for _, name := range brokers {
-		geotest.Await(t, startPatience, func(context.Context) error {
-			if promised[name] = w.nodes[name].Promised(orders); promised[name] == 0 {
+		geotest.Await(t, startTimeout, func(context.Context) error {
+			if promised[name] = w.nodes[name].NextEpochStart(orders); promised[name] == 0 {
 				return fmt.Errorf("%s has no checkpoint", name)
 			}
 			return nil
@@ -198,16 +198,16 @@ func eachBrokerKeepsItsNoteAhead(t *testing.T, w *world, brokers []geo.Region) {
 		w.publish(js, 1)
 	}
 	for name, before := range promised {
-		geotest.Await(t, startPatience, func(context.Context) error {
-			if w.nodes[name].Promised(orders) <= before {
+		geotest.Await(t, startTimeout, func(context.Context) error {
+			if w.nodes[name].NextEpochStart(orders) <= before {
 				return fmt.Errorf("the checkpoint of %s stays at %d", name, before)
 			}
 			return nil
 		})
 	}
 	// Two brokers polling the ends of this log and the control log would send 27 requests per second.
-	const span, most = 3 * time.Second, 20
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	const span, maxRate = 3 * time.Second, 20
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		before, err := js.AccountInfo(ctx)
 		if err != nil {
 			return err
@@ -217,7 +217,7 @@ func eachBrokerKeepsItsNoteAhead(t *testing.T, w *world, brokers []geo.Region) {
 		if err != nil {
 			return err
 		}
-		if asked := float64(after.API.Total-before.API.Total) / span.Seconds(); asked > most {
+		if asked := float64(after.API.Total-before.API.Total) / span.Seconds(); asked > maxRate {
 			return fmt.Errorf("%.0f JetStream requests per second while idle", asked)
 		}
 		return nil
@@ -226,7 +226,7 @@ func eachBrokerKeepsItsNoteAhead(t *testing.T, w *world, brokers []geo.Region) {
 
 // checkInterruptedEpoch simulates a leader that fenced the log and recorded a new epoch, but did not create its holes.
 // No message may be written into them.
-func aLeadIsLostInTheMiddleOfAnEpoch(t *testing.T, w *world, brokers []geo.Region) {
+func checkInterruptedEpoch(t *testing.T, w *deployment, brokers []geo.Region) {
 	t.Helper()
 	js := w.client(brokers[0])
 	last := geo.Offset(w.publish(js, 50))
@@ -245,7 +245,7 @@ func aLeadIsLostInTheMiddleOfAnEpoch(t *testing.T, w *world, brokers []geo.Regio
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := geo.Offset(w.taken(js)); got < next.First {
+	if got := geo.Offset(w.awaitAccepted(js)); got < next.First {
 		t.Errorf("got offset %d, before the epoch that begins at %d", got, next.First)
 	}
 	w.holds("eu-west", orders.Stream(), uint64(next.First))
@@ -253,9 +253,9 @@ func aLeadIsLostInTheMiddleOfAnEpoch(t *testing.T, w *world, brokers []geo.Regio
 
 // checkOpenLogRestoresCopies simulates copies that were dropped after a power cut while one broker was merely
 // disconnected. That broker does not restart, so it never requests a copy.
-func anOpenLogGetsItsCopiesBack(t *testing.T, w *world, brokers []geo.Region) {
+func checkOpenLogRestoresCopies(t *testing.T, w *deployment, brokers []geo.Region) {
 	t.Helper()
-	w.keptBy(brokers[0], orders, 3)
+	w.awaitCopies(brokers[0], orders, 3)
 	log, err := w.nodes[brokers[0]].Broker().Lookup(t.Context(), orders)
 	if err != nil {
 		t.Fatal(err)
@@ -263,14 +263,14 @@ func anOpenLogGetsItsCopiesBack(t *testing.T, w *world, brokers []geo.Region) {
 	if err := log.KeepCopies(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
-	w.keptBy(brokers[0], orders, 1)
-	w.keptBy(brokers[0], orders, 3)
+	w.awaitCopies(brokers[0], orders, 1)
+	w.awaitCopies(brokers[0], orders, 3)
 }
 
 // awaitCopies waits until a log has want copies, and every other log at least three.
-func (w *world) keptBy(at geo.Region, id geo.CommitLog, want int) {
+func (w *deployment) awaitCopies(at geo.Region, id geo.CommitLog, want int) {
 	w.t.Helper()
-	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
+	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
 		held, err := w.nodes[at].Broker().CommitLogs(ctx)
 		if err == nil && !slices.ContainsFunc(held, func(h broker.Held) bool { return h.ID == id }) {
 			err = fmt.Errorf("%s is not there", id)
@@ -287,10 +287,10 @@ func (w *world) keptBy(at geo.Region, id geo.CommitLog, want int) {
 
 // checkControlLogCopies checks that every broker gets the other regions' control logs, even if an older version kept
 // one copy, and that no record is lost.
-func eachBrokerHasOtherRegionsControlLogs(t *testing.T, w *world, brokers []geo.Region) {
+func checkControlLogCopies(t *testing.T, w *deployment, brokers []geo.Region) {
 	t.Helper()
 	control := geo.ControlLog("eu-west")
-	w.keptBy(brokers[0], control, 3)
+	w.awaitCopies(brokers[0], control, 3)
 	log, err := w.nodes[brokers[0]].Broker().Lookup(t.Context(), control)
 	if err != nil {
 		t.Fatal(err)
@@ -302,10 +302,10 @@ func eachBrokerHasOtherRegionsControlLogs(t *testing.T, w *world, brokers []geo.
 	if err := log.KeepCopies(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
-	w.keptBy(brokers[0], control, 1)
-	w.nodes["eu-west"].Event(note("while it is copied", "while it is copied"))
+	w.awaitCopies(brokers[0], control, 1)
+	w.nodes["eu-west"].Event(testRecord("while it is copied", "while it is copied"))
 	w.awaitEvent(brokers[0], "eu-west", "while it is copied")
-	w.keptBy(brokers[0], control, 3)
+	w.awaitCopies(brokers[0], control, 3)
 	if now, err := log.Extent(t.Context()); err != nil || now.Entries <= before.Entries {
 		t.Errorf("%+v was %+v: %v", now, before, err)
 	}
@@ -314,7 +314,7 @@ func eachBrokerHasOtherRegionsControlLogs(t *testing.T, w *world, brokers []geo.
 		t.Fatal(err)
 	}
 	w.stops[geo.Region(leader)]()
-	w.nodes["eu-west"].Event(note("without a broker", "without a broker"))
+	w.nodes["eu-west"].Event(testRecord("without a broker", "without a broker"))
 	for _, name := range brokers {
 		if string(name) != leader {
 			w.awaitEvent(name, "eu-west", "without a broker")

@@ -16,7 +16,7 @@ import (
 )
 
 // requestConfirm sends a confirmation request as a plain NATS client.
-func (w *world) ask(region geo.Region, stream, request string) confirm.Answer {
+func (w *deployment) requestConfirm(region geo.Region, stream, request string) confirm.Answer {
 	w.t.Helper()
 	nc, err := nats.Connect(w.nodes[region].NATS())
 	if err != nil {
@@ -43,10 +43,10 @@ func states(a confirm.Answer) map[geo.Region]confirm.State {
 }
 
 // Other regions confirm a message and report whether it is flushed. A stopped region is reported as unreachable.
-func TestOtherRegionsConfirmAMessage(t *testing.T) {
+func TestOtherRegionsConfirmMessage(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
-	w := newWorld(t, func(c *configs.Config) {
+	w := newDeployment(t, func(c *configs.Config) {
 		if c.Region == "ap-south" {
 			c.Logs[0].Flush = configs.FlushSync
 		}
@@ -56,11 +56,11 @@ func TestOtherRegionsConfirmAMessage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	both := w.ask("us-east", ack.Stream, `{"offset": 1, "regions": 2, "timeout": "30s"}`)
+	both := w.requestConfirm("us-east", ack.Stream, `{"offset": 1, "regions": 2, "timeout": "30s"}`)
 	if got := states(both); !both.Confirmed || got["eu-west"] != confirm.Held || got["ap-south"] != confirm.Flushed || len(both.Digest) != 32 {
 		t.Fatalf("%+v", both)
 	}
-	if there := w.ask("eu-west", ack.Stream, `{"offset": 1, "regions": 2, "timeout": "30s"}`); !there.Confirmed || there.Digest != both.Digest {
+	if there := w.requestConfirm("eu-west", ack.Stream, `{"offset": 1, "regions": 2, "timeout": "30s"}`); !there.Confirmed || there.Digest != both.Digest {
 		t.Errorf("asked in another region: %+v, want %+v", there, both)
 	}
 
@@ -68,27 +68,27 @@ func TestOtherRegionsConfirmAMessage(t *testing.T) {
 	if ack, err = js.Publish(t.Context(), "orders.x", []byte("pay again")); err != nil {
 		t.Fatal(err)
 	}
-	if one := w.ask("us-east", ack.Stream, "2"); !one.Confirmed || states(one)["eu-west"] != confirm.Held {
+	if one := w.requestConfirm("us-east", ack.Stream, "2"); !one.Confirmed || states(one)["eu-west"] != confirm.Held {
 		t.Errorf("one region is enough: %+v", one)
 	}
-	two := w.ask("us-east", ack.Stream, `{"offset": 2, "regions": 2, "timeout": "1500ms"}`)
+	two := w.requestConfirm("us-east", ack.Stream, `{"offset": 2, "regions": 2, "timeout": "1500ms"}`)
 	if got := states(two); two.Confirmed || got["eu-west"] != confirm.Held || got["ap-south"] != confirm.Silent {
 		t.Errorf("one region is away: %+v", two)
 	}
-	if later := w.ask("us-east", ack.Stream, `{"offset": 3, "timeout": "1500ms"}`); later.Confirmed || states(later)["eu-west"] != confirm.Behind {
+	if later := w.requestConfirm("us-east", ack.Stream, `{"offset": 3, "timeout": "1500ms"}`); later.Confirmed || states(later)["eu-west"] != confirm.Behind {
 		t.Errorf("an offset that is yet to come: %+v", later)
 	}
 	for stream, request := range map[string]string{ack.Stream: "?", "BILLS@us-east": "1", "GEOMQ@us-east": "1", "ORDERS@eu-west": `{"offset":1,"regions":3}`} {
-		if wrong := w.ask("us-east", stream, request); wrong.Error == "" || wrong.Confirmed {
+		if wrong := w.requestConfirm("us-east", stream, request); wrong.Error == "" || wrong.Confirmed {
 			t.Errorf("%s, %s: %+v", stream, request, wrong)
 		}
 	}
 }
 
 // TestConfirmLatency measures the latency that waiting for one other region adds.
-func TestConfirmationsAddLittle(t *testing.T) {
+func TestConfirmLatency(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	js := w.client("us-east")
 	nc := js.Conn()
 	var took []time.Duration

@@ -10,9 +10,9 @@ import (
 
 // All brokers of a region are restored from old disks, while another region has more of their control log. New records
 // wait until the log is recovered.
-func TestSlowNobodyWritesAControlLogBeforeItIsOpen(t *testing.T) {
+func TestSlowControlLogIsNotWrittenDuringRecovery(t *testing.T) {
 	t.Parallel()
-	w, brokers := newCluster(t, waits(t))
+	w, brokers := newCluster(t, longOpenWait(t))
 	w.stopAll()
 	for _, name := range brokers {
 		if err := os.CopyFS(w.cfgs[name].Data+"-old", os.DirFS(w.cfgs[name].Data)); err != nil {
@@ -21,7 +21,7 @@ func TestSlowNobodyWritesAControlLogBeforeItIsOpen(t *testing.T) {
 	}
 	w.start(append(brokers, "eu-west")...)
 	for i := range 20 {
-		w.nodes[brokers[0]].Event(note(fmt.Sprint("before ", i), fmt.Sprint("before ", i)))
+		w.nodes[brokers[0]].Event(testRecord(fmt.Sprint("before ", i), fmt.Sprint("before ", i)))
 	}
 	w.awaitEvent("eu-west", "us-east", "before 19")
 	w.stopAll()
@@ -30,9 +30,9 @@ func TestSlowNobodyWritesAControlLogBeforeItIsOpen(t *testing.T) {
 	}
 	w.start(brokers...)
 	for _, name := range brokers {
-		w.nodes[name].Event(note("after "+string(name), "after "+string(name)))
+		w.nodes[name].Event(testRecord("after "+string(name), "after "+string(name)))
 	}
-	w.opening(brokers...)
+	w.awaitRecovering(brokers...)
 	w.start("eu-west")
 	for _, name := range brokers {
 		w.await(name)

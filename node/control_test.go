@@ -20,10 +20,10 @@ import (
 )
 
 // events returns the events of region of after a cursor, as seen in region at.
-func (w *world) events(at, of geo.Region, after admin.EventCursor) (found []admin.Event, next admin.EventCursor) {
+func (w *deployment) events(at, of geo.Region, after admin.EventCursor) (found []admin.Event, next admin.EventCursor) {
 	w.t.Helper()
 	for more := true; more; after = next {
-		page, err := w.nodes[at].Orders().Events(w.t.Context(), after, 3)
+		page, err := w.nodes[at].Backend().Events(w.t.Context(), after, 3)
 		if err != nil {
 			w.t.Fatal(err)
 		}
@@ -34,9 +34,9 @@ func (w *world) events(at, of geo.Region, after admin.EventCursor) (found []admi
 }
 
 // awaitEvent waits until region at shows an event of region of that contains text.
-func (w *world) awaitEvent(at, of geo.Region, text string) {
+func (w *deployment) awaitEvent(at, of geo.Region, text string) {
 	w.t.Helper()
-	geotest.Await(w.t, startPatience, func(context.Context) error {
+	geotest.Await(w.t, startTimeout, func(context.Context) error {
 		found, _ := w.events(at, of, nil)
 		if !slices.ContainsFunc(found, func(e admin.Event) bool { return strings.Contains(e.Text, text) }) {
 			return fmt.Errorf("%s does not show %q, but %v", at, text, found)
@@ -45,32 +45,32 @@ func (w *world) awaitEvent(at, of geo.Region, text string) {
 	})
 }
 
-func note(key, text string) control.Record {
+func testRecord(key, text string) control.Record {
 	return control.Record{Kind: control.DiskState, Key: key, Text: text}
 }
 
 // An event is held until the entries that it names are replicated. Later events wait too, because a cursor never moves
 // back.
-func TestAnEventWaitsForTheEntriesThatItNames(t *testing.T) {
+func TestEventWaitsForReferencedEntries(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	js := w.client("us-east")
 	w.holds("eu-west", "ORDERS@us-east", w.publish(js, 10))
 	w.awaitEvent("eu-west", "us-east", "is open")
 	w.awaitEvent("us-east", "us-east", "is open")
 	_, cursor := w.events("us-east", "us-east", nil) // cursors are valid on every node
-	w.free("eu-west", 8)
-	w.link("eu-west", func(l admin.Link) bool { return l.State == admin.LinkWaiting })
+	w.setFree("eu-west", 8)
+	w.awaitLink("eu-west", func(l admin.Link) bool { return l.State == admin.LinkWaiting })
 	w.publish(js, 10)
 	w.nodes["us-east"].Event(control.Record{Kind: control.LogEpoch, Key: "named", Log: "ORDERS@us-east", Epoch: 1, Offset: 20, Text: "it names offset 20"})
-	w.nodes["us-east"].Event(note("later", "it comes later"))
+	w.nodes["us-east"].Event(testRecord("later", "it comes later"))
 	w.awaitEvent("us-east", "us-east", "it comes later")
-	w.holds("eu-west", "GEOMQ@us-east", w.ends("us-east", "GEOMQ@us-east"))
+	w.holds("eu-west", "GEOMQ@us-east", w.lastOffset("us-east", "GEOMQ@us-east"))
 	<-time.After(1500 * time.Millisecond) // held records are checked every second
 	if found, _ := w.events("eu-west", "us-east", cursor); len(found) > 0 {
 		t.Errorf("eu-west shows %v before it holds what they name", found)
 	}
-	w.free("eu-west", 50)
+	w.setFree("eu-west", 50)
 	w.awaitEvent("eu-west", "us-east", "it comes later")
 	found, _ := w.events("eu-west", "us-east", cursor)
 	if len(found) != 2 || found[0].Key != "named" || found[1].Key != "later" {
@@ -79,11 +79,11 @@ func TestAnEventWaitsForTheEntriesThatItNames(t *testing.T) {
 }
 
 // The record of a cancelled operation is kept alongside that of a completed one.
-func TestEachOrderAboutARegionIsKept(t *testing.T) {
+func TestEveryRegionOperationIsRecorded(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east")
+	w := newDeployment(t, nil, "us-east")
 	for i, text := range []string{"whoever asked has gone", "it may be stopped"} {
-		w.nodes["us-east"].Orders().KeepOrder(admin.OrderRecord{
+		w.nodes["us-east"].Backend().KeepOrder(admin.OrderRecord{
 			Verb: "region drain", Region: "us-east", Began: time.Unix(int64(i), 0).UTC(), Done: i == 1, Text: text,
 			Steps: []admin.Step{{Name: "close the logs", State: admin.StepDone, Seconds: 0.25}},
 		})
@@ -107,7 +107,7 @@ func TestEachOrderAboutARegionIsKept(t *testing.T) {
 }
 
 // lastOffset returns the last offset of a log in a region.
-func (w *world) ends(region geo.Region, stream string) uint64 {
+func (w *deployment) lastOffset(region geo.Region, stream string) uint64 {
 	w.t.Helper()
 	s, err := w.client(region).Stream(w.t.Context(), stream)
 	if err != nil {
@@ -117,33 +117,33 @@ func (w *world) ends(region geo.Region, stream string) uint64 {
 }
 
 // Compaction keeps the last record of each key, across a restart and in a rebuilt replica.
-func TestOfEachKeyTheLastRecordStays(t *testing.T) {
+func TestControlLogKeepsLastRecordPerKey(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	for i := range 30 {
-		w.nodes["us-east"].Event(note(fmt.Sprint("key ", i%3), fmt.Sprint("text ", i)))
+		w.nodes["us-east"].Event(testRecord(fmt.Sprint("key ", i%3), fmt.Sprint("text ", i)))
 	}
 	w.awaitEvent("eu-west", "us-east", "text 29")
 	w.stops["us-east"]()
 	w.start("us-east")
 	w.await("us-east")
-	w.nodes["us-east"].Event(note("key 0", "the last of all"))
+	w.nodes["us-east"].Event(testRecord("key 0", "the last of all"))
 	w.awaitEvent("us-east", "us-east", "the last of all")
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
-		end := w.ends("us-east", "GEOMQ@us-east")
-		keys, err := w.nodes["us-east"].Learn(ctx, "us-east")
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+		end := w.lastOffset("us-east", "GEOMQ@us-east")
+		keys, err := w.nodes["us-east"].CountControlKeys(ctx, "us-east")
 		if err != nil || keys < 3 {
 			t.Fatalf("it has %d keys: %v", keys, err)
 		}
 		if n, err := w.records(ctx, "us-east"); err != nil || n != keys {
 			return fmt.Errorf("%d keys have %d records: %v", keys, n, err)
 		}
-		if _, err := w.nodes["eu-west"].Orders().Repair(ctx, admin.RepairOrder{Log: "GEOMQ@us-east", Region: "eu-west"}, func(admin.Step) {}); err != nil {
+		if _, err := w.nodes["eu-west"].Backend().Repair(ctx, admin.RepairOrder{Log: "GEOMQ@us-east", Region: "eu-west"}, func(admin.Step) {}); err != nil {
 			t.Fatal(err)
 		}
 		w.holds("eu-west", "GEOMQ@us-east", end)
 		n, err := w.records(ctx, "eu-west")
-		if w.ends("us-east", "GEOMQ@us-east") != end {
+		if w.lastOffset("us-east", "GEOMQ@us-east") != end {
 			return errors.New("the node is still recording startup events")
 		}
 		if err != nil || n != keys {
@@ -154,7 +154,7 @@ func TestOfEachKeyTheLastRecordStays(t *testing.T) {
 }
 
 // records counts the records of us-east's control log in a region.
-func (w *world) records(ctx context.Context, region geo.Region) (int, error) {
+func (w *deployment) records(ctx context.Context, region geo.Region) (int, error) {
 	s, err := w.client(region).Stream(ctx, "GEOMQ@us-east")
 	if err != nil {
 		return 0, err
@@ -162,14 +162,14 @@ func (w *world) records(ctx context.Context, region geo.Region) (int, error) {
 	return int(s.CachedInfo().State.Msgs), nil
 }
 
-func TestAControlLogThatIsShorterThanWhatWasRead(t *testing.T) {
+func TestTruncatedControlLogIsReread(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
-	w.nodes["us-east"].Event(note("a", "before"))
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	w.nodes["us-east"].Event(testRecord("a", "before"))
 	w.awaitEvent("eu-west", "us-east", "before")
 	id := geo.ControlLog("us-east")
-	err := w.nodes["eu-west"].Rest(t.Context(), id, func() error {
-		w.replace("eu-west", id, []entry.Entry{record(t, note("a", "another world"))})
+	err := w.nodes["eu-west"].WithLinkPaused(t.Context(), id, func() error {
+		w.replace("eu-west", id, []entry.Entry{record(t, testRecord("a", "another world"))})
 		w.awaitEvent("eu-west", "us-east", "another world")
 		if found, _ := w.events("eu-west", "us-east", nil); len(found) != 1 {
 			return fmt.Errorf("it shows %v", found)
@@ -191,7 +191,7 @@ func record(t *testing.T, r control.Record) entry.Entry {
 }
 
 // replace rebuilds a replica with the given entries.
-func (w *world) replace(region geo.Region, id geo.CommitLog, held []entry.Entry) *broker.CommitLog {
+func (w *deployment) replace(region geo.Region, id geo.CommitLog, held []entry.Entry) *broker.CommitLog {
 	w.t.Helper()
 	b, ctx := w.nodes[region].Broker(), w.t.Context()
 	first := held[0].Offset
@@ -207,7 +207,7 @@ func (w *world) replace(region geo.Region, id geo.CommitLog, held []entry.Entry)
 }
 
 // forge writes entries into a replica that its origin never had.
-func (w *world) forge(log *broker.CommitLog, forged []entry.Entry) {
+func (w *deployment) forge(log *broker.CommitLog, forged []entry.Entry) {
 	w.t.Helper()
 	a, err := log.Appender(w.t.Context(), broker.AppendConfig{Last: forged[0].Offset - 1})
 	if err != nil {
@@ -220,18 +220,18 @@ func (w *world) forge(log *broker.CommitLog, forged []entry.Entry) {
 }
 
 // Reading a control log takes time in proportion to its records, not its holes.
-func TestAControlLogWithManyHoles(t *testing.T) {
+func TestSparseControlLogIsReadQuickly(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east")
+	w := newDeployment(t, nil, "us-east")
 	b := w.nodes["us-east"].Broker()
 	id := geo.ControlLog("elsewhere")
 	log, err := b.OpenReplica(t.Context(), broker.ReplicaConfig{ID: id, First: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.forge(log, []entry.Entry{record(t, note("a", "first"))})
+	w.forge(log, []entry.Entry{record(t, testRecord("a", "first"))})
 	holes := geo.Offset(300_000)
-	if raced {
+	if raceEnabled {
 		holes = 10_000
 	}
 	a, err := log.Appender(t.Context(), broker.AppendConfig{Last: 1})
@@ -239,22 +239,22 @@ func TestAControlLogWithManyHoles(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer a.Close()
-	last := record(t, note("b", "last"))
+	last := record(t, testRecord("b", "last"))
 	last.Offset = holes + 2
 	if err := errors.Join(a.Skip(t.Context(), holes+1), a.Append(t.Context(), []entry.Entry{last}, false), a.Settle(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 	began := time.Now()
-	keys, err := w.nodes["us-east"].Learn(t.Context(), "elsewhere")
+	keys, err := w.nodes["us-east"].CountControlKeys(t.Context(), "elsewhere")
 	if took := time.Since(began); err != nil || keys != 2 || took > 2*time.Second {
 		t.Errorf("it took %v to find %d keys: %v", took, keys, err)
 	}
 }
 
 // A node records its start, its stop, and how its previous run ended.
-func TestANodeTellsThatItStartsAndStops(t *testing.T) {
+func TestNodeRecordsStartAndStop(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	name := w.nodes["us-east"].Name()
 	w.awaitEvent("eu-west", "us-east", "node "+name+" started, version test, with a new data directory")
 	w.stops["us-east"]()
@@ -282,9 +282,9 @@ func TestANodeTellsThatItStartsAndStops(t *testing.T) {
 }
 
 // The record of a halted link is replaced when the link resumes after a restart.
-func TestAHaltedLinkThatGoesOnBehindARestart(t *testing.T) {
+func TestHaltedLinkRecordIsClearedAfterRestart(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	w.holds("eu-west", "ORDERS@us-east", w.publish(w.client("us-east"), 10))
 	key := "link.halted/ORDERS@us-east/eu-west"
 	// A link that has not checked for such a record yet replaces the first one.
@@ -295,8 +295,8 @@ func TestAHaltedLinkThatGoesOnBehindARestart(t *testing.T) {
 	w.stops["eu-west"]()
 	w.start("eu-west")
 	w.await("eu-west")
-	w.link("eu-west", streaming)
-	geotest.Await(t, startPatience, func(context.Context) error {
+	w.awaitLink("eu-west", streaming)
+	geotest.Await(t, startTimeout, func(context.Context) error {
 		if last := w.lastEvent("eu-west", key); last != string(control.LinkStreaming) {
 			return fmt.Errorf("the last record of the link is %q", last)
 		}
@@ -311,7 +311,7 @@ func TestAHaltedLinkThatGoesOnBehindARestart(t *testing.T) {
 }
 
 // lastEvent returns the kind of a key's last record in a region's control log.
-func (w *world) lastEvent(of geo.Region, key string) (kind string) {
+func (w *deployment) lastEvent(of geo.Region, key string) (kind string) {
 	found, _ := w.events("us-east", of, nil)
 	for _, e := range found {
 		if e.Key == key {
@@ -322,19 +322,19 @@ func (w *world) lastEvent(of geo.Region, key string) (kind string) {
 }
 
 // Rebuilding a control log adds nothing to the ledger, because the differing records are superseded.
-func TestAControlLogThatIsMadeAnew(t *testing.T) {
+func TestControlLogRebuildLeavesLedgerEmpty(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	w.awaitEvent("eu-west", "us-east", "is open")
 	id := geo.ControlLog("us-east")
-	err := w.nodes["eu-west"].Rest(t.Context(), id, func() error {
-		w.replace("eu-west", id, []entry.Entry{record(t, note("a", "another world"))})
+	err := w.nodes["eu-west"].WithLinkPaused(t.Context(), id, func() error {
+		w.replace("eu-west", id, []entry.Entry{record(t, testRecord("a", "another world"))})
 		return nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	ordered(t, 0)(w.nodes["eu-west"].Orders().Repair(t.Context(), admin.RepairOrder{Log: id.Stream(), Region: "eu-west"}, silent))
+	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().Repair(t.Context(), admin.RepairOrder{Log: id.Stream(), Region: "eu-west"}, ignoreSteps))
 	w.awaitEvent("eu-west", "us-east", "is open")
 	if found := w.ledger("eu-west"); len(found) > 0 {
 		t.Errorf("the ledger has %v", found)

@@ -12,7 +12,7 @@ import (
 )
 
 // memDeletionStore is an in-memory Store that simulates a crash after left deletions.
-type deletionMemory struct {
+type memDeletionStore struct {
 	seq     uint64
 	records map[string]broker.Record
 	left    int
@@ -20,22 +20,22 @@ type deletionMemory struct {
 
 var errCrash = errors.New("crash")
 
-func newDeletionMemory() *deletionMemory {
-	return &deletionMemory{records: map[string]broker.Record{}, left: 1000}
+func newMemDeletionStore() *memDeletionStore {
+	return &memDeletionStore{records: map[string]broker.Record{}, left: 1000}
 }
 
-func (m *deletionMemory) RecordOf(_ context.Context, key string) (broker.Record, bool, error) {
+func (m *memDeletionStore) RecordOf(_ context.Context, key string) (broker.Record, bool, error) {
 	r, ok := m.records[key]
 	return r, ok, nil
 }
 
-func (m *deletionMemory) Put(_ context.Context, key string, data []byte) (uint64, error) {
+func (m *memDeletionStore) Put(_ context.Context, key string, data []byte) (uint64, error) {
 	m.seq++
 	m.records[key] = broker.Record{Seq: m.seq, Key: key, Data: data}
 	return m.seq, nil
 }
 
-func (m *deletionMemory) Delete(_ context.Context, seq uint64) error {
+func (m *memDeletionStore) Delete(_ context.Context, seq uint64) error {
 	if m.left == 0 {
 		return errCrash
 	}
@@ -69,8 +69,8 @@ func wantLast(t *testing.T, j *deletions.Journal, want uint64) {
 }
 
 // Deletion numbers stay contiguous, also if a crash interrupts their removal.
-func TestNumbersHaveNoGap(t *testing.T) {
-	m := newDeletionMemory()
+func TestDeletionNumbersAreContiguous(t *testing.T) {
+	m := newMemDeletionStore()
 	j := deletions.New(m, false)
 	recordAll(t, j, 1, 2, 3, 3)
 	if err := j.Record(t.Context(), orders, deletion(5, 5)); !errors.Is(err, geo.ErrDeletion) {
@@ -88,8 +88,8 @@ func TestNumbersHaveNoGap(t *testing.T) {
 }
 
 // Cached deletions are discarded after another node has rebuilt the log.
-func TestAnotherNodeMadeTheLogAnew(t *testing.T) {
-	m := newDeletionMemory()
+func TestDeletionCacheAfterRebuildByOtherNode(t *testing.T) {
+	m := newMemDeletionStore()
 	one, other := deletions.New(m, true), deletions.New(m, true)
 	recordAll(t, one, 1, 2)
 	wantLast(t, one, 2)
@@ -106,24 +106,24 @@ func TestAnotherNodeMadeTheLogAnew(t *testing.T) {
 }
 
 // The unconfirmed state survives a crash, but the replies do not: all regions are queried again.
-func TestDoubtOutlivesACrash(t *testing.T) {
-	m, regions := newDeletionMemory(), []geo.Region{"us-east", "eu-west", "ap-south"}
+func TestUnconfirmedDeletionsSurviveCrash(t *testing.T) {
+	m, regions := newMemDeletionStore(), []geo.Region{"us-east", "eu-west", "ap-south"}
 	j := deletions.New(m, false)
-	if err := j.Doubt(t.Context(), orders); err != nil {
+	if err := j.MarkUnverified(t.Context(), orders); err != nil {
 		t.Fatal(err)
 	}
-	j.Hears(orders, "eu-west")
-	if silent := j.Silent(orders, regions); !slices.Equal(silent, []geo.Region{"ap-south"}) {
+	j.MarkReported(orders, "eu-west")
+	if silent := j.Unreported(orders, regions); !slices.Equal(silent, []geo.Region{"ap-south"}) {
 		t.Errorf("%v have not replied", silent)
 	}
 	j = deletions.New(m, false)
-	if doubted, err := j.Doubted(t.Context(), orders); !doubted || err != nil || len(j.Silent(orders, regions)) != 2 {
-		t.Errorf("after a crash: %v, %v, %v", doubted, err, j.Silent(orders, regions))
+	if doubted, err := j.Unverified(t.Context(), orders); !doubted || err != nil || len(j.Unreported(orders, regions)) != 2 {
+		t.Errorf("after a crash: %v, %v, %v", doubted, err, j.Unreported(orders, regions))
 	}
-	if err := j.Sure(t.Context(), orders); err != nil {
+	if err := j.MarkVerified(t.Context(), orders); err != nil {
 		t.Fatal(err)
 	}
-	if doubted, err := j.Doubted(t.Context(), orders); doubted || err != nil {
+	if doubted, err := j.Unverified(t.Context(), orders); doubted || err != nil {
 		t.Errorf("after confirmation: %v, %v", doubted, err)
 	}
 	wantLast(t, j, 0)

@@ -16,15 +16,15 @@ import (
 
 // A region that is excluded from a log, but misconfigured to hold it, is denied by the origin and by other holders, and
 // reports it.
-func TestARegionThatForgotItIsNotToHaveALogGetsNothing(t *testing.T) {
+func TestExcludedRegionIsDeniedLog(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, func(c *configs.Config) {
+	w := newDeployment(t, func(c *configs.Config) {
 		quickFailover(c)
 		if c.Region != "ap-south" {
 			c.Logs[0].Regions = []geo.Region{"us-east", "eu-west"}
 		}
 	}, "us-east", "eu-west", "ap-south")
-	if err := w.publishes("us-east"); err != nil {
+	if err := w.tryPublish("us-east"); err != nil {
 		t.Fatal(err)
 	}
 	w.holds("eu-west", "ORDERS@us-east", 1)
@@ -35,7 +35,7 @@ func TestARegionThatForgotItIsNotToHaveALogGetsNothing(t *testing.T) {
 	if _, err := w.nodes["ap-south"].Broker().OpenReplica(t.Context(), broker.ReplicaConfig{ID: log}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := w.removes("ap-south", admin.RemoveLogOrder{Log: "ORDERS@us-east"}); err != nil {
+	if _, err := w.removeLog("ap-south", admin.RemoveLogOrder{Log: "ORDERS@us-east"}); err != nil {
 		t.Errorf("remove the excluded replica: %v", err)
 	}
 
@@ -44,8 +44,8 @@ func TestARegionThatForgotItIsNotToHaveALogGetsNothing(t *testing.T) {
 	if _, err := w.client("ap-south").Stream(t.Context(), "ORDERS@us-east"); err == nil {
 		t.Error("an excluded region holds a replica")
 	}
-	for _, trouble := range admin.Judge(w.nodes["ap-south"].Orders().Local()).Troubles {
-		if trouble.Kind == admin.TroubleLink && trouble.Log == "ORDERS@us-east" && strings.Contains(trouble.Text, "remove ap-south from the log's regions") {
+	for _, problem := range admin.Judge(w.nodes["ap-south"].Backend().Local()).Troubles {
+		if problem.Kind == admin.TroubleLink && problem.Log == "ORDERS@us-east" && strings.Contains(problem.Text, "remove ap-south from the log's regions") {
 			return
 		}
 	}
@@ -53,9 +53,9 @@ func TestARegionThatForgotItIsNotToHaveALogGetsNothing(t *testing.T) {
 }
 
 // denied waits until a region denies ap-south the log of us-east.
-func (w *world) denied(by geo.Region) {
+func (w *deployment) denied(by geo.Region) {
 	w.t.Helper()
-	geotest.Await(w.t, startPatience, func(context.Context) error {
+	geotest.Await(w.t, startTimeout, func(context.Context) error {
 		for _, l := range w.nodes["ap-south"].Links() {
 			if l.Origin == "us-east" && l.Log == "ORDERS" {
 				if l.State == admin.LinkHalted && l.Cause == "denied" && strings.HasPrefix(l.Reason, string(by)+" does not replicate") {
@@ -69,15 +69,15 @@ func (w *world) denied(by geo.Region) {
 }
 
 // A log that only the returning region has configured has nothing to replicate, so it must not block the failback.
-func TestALogOfOneFileKeepsNoRegionFromComingHome(t *testing.T) {
+func TestLocallyConfiguredLogDoesNotBlockFailback(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, quickFailover, "us-east", "eu-west", "ap-south")
+	w := newDeployment(t, quickFailover, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {
-		w.standing(region, geostates.Up, region)
+		w.awaitState(region, geostates.Up, region)
 	}
 	w.stops["eu-west"]()
 	delete(w.nodes, "eu-west")
-	w.standing("eu-west", geostates.Down, "ap-south")
-	w.restarts(withLogs(append(w.cfgs["eu-west"].Logs, configs.Log{Name: "STOCK", Topics: []geo.Topic{"stock.>"}})...), "eu-west")
-	w.standing("eu-west", geostates.Up, "eu-west")
+	w.awaitState("eu-west", geostates.Down, "ap-south")
+	w.restart(withLogs(append(w.cfgs["eu-west"].Logs, configs.Log{Name: "STOCK", Topics: []geo.Topic{"stock.>"}})...), "eu-west")
+	w.awaitState("eu-west", geostates.Up, "eu-west")
 }

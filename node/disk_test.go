@@ -22,10 +22,12 @@ import (
 var orders = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 
 // setFree sets the free space of a region's disk.
-func (w *world) free(region geo.Region, percent uint64) { node.SetFree(w.cfgs[region].Data, percent) }
+func (w *deployment) setFree(region geo.Region, percent uint64) {
+	node.SetFree(w.cfgs[region].Data, percent)
+}
 
 // publish sends n messages one after the other and returns the last offset.
-func (w *world) publish(js jetstream.JetStream, n int) (last uint64) {
+func (w *deployment) publish(js jetstream.JetStream, n int) (last uint64) {
 	w.t.Helper()
 	for i := range n {
 		ack, err := js.Publish(w.t.Context(), fmt.Sprintf("orders.created.%d", i%7), fmt.Appendf(nil, "message %d", i),
@@ -39,9 +41,9 @@ func (w *world) publish(js jetstream.JetStream, n int) (last uint64) {
 }
 
 // publishID retries a message with the given ID until it is acknowledged, and returns its offset.
-func (w *world) sent(js jetstream.JetStream, id string) (offset uint64) {
+func (w *deployment) publishID(js jetstream.JetStream, id string) (offset uint64) {
 	w.t.Helper()
-	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
+	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
 		ack, err := js.Publish(ctx, "orders.created.0", nil, jetstream.WithMsgID(id))
 		if err == nil {
 			offset = ack.Sequence
@@ -52,9 +54,9 @@ func (w *world) sent(js jetstream.JetStream, id string) (offset uint64) {
 }
 
 // awaitRejected waits until publishes fail with no responders, and returns the last offset acknowledged before.
-func (w *world) refused(js jetstream.JetStream) (last uint64) {
+func (w *deployment) awaitRejected(js jetstream.JetStream) (last uint64) {
 	w.t.Helper()
-	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
+	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 		defer cancel()
 		ack, err := js.Publish(ctx, "orders.x", nil, jetstream.WithRetryAttempts(0))
@@ -70,9 +72,9 @@ func (w *world) refused(js jetstream.JetStream) (last uint64) {
 }
 
 // awaitAccepted waits until a publish succeeds, and returns its offset.
-func (w *world) taken(js jetstream.JetStream) (offset uint64) {
+func (w *deployment) awaitAccepted(js jetstream.JetStream) (offset uint64) {
 	w.t.Helper()
-	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
+	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond) // a failing engine does not reply
 		defer cancel()
 		ack, err := js.Publish(ctx, "orders.x", []byte("again"), jetstream.WithRetryAttempts(0))
@@ -85,9 +87,9 @@ func (w *world) taken(js jetstream.JetStream) (offset uint64) {
 }
 
 // awaitLink waits until the link for us-east's log in a region satisfies wanted.
-func (w *world) link(region geo.Region, wanted func(admin.Link) bool) {
+func (w *deployment) awaitLink(region geo.Region, wanted func(admin.Link) bool) {
 	w.t.Helper()
-	geotest.Await(w.t, startPatience, func(context.Context) error {
+	geotest.Await(w.t, startTimeout, func(context.Context) error {
 		for _, l := range w.nodes[region].Links() {
 			if l.Log == "ORDERS" && l.Origin == "us-east" {
 				if wanted(l) {
@@ -101,8 +103,8 @@ func (w *world) link(region geo.Region, wanted func(admin.Link) bool) {
 }
 
 // log returns a region's status of us-east's log.
-func (w *world) log(region geo.Region) admin.Log {
-	for _, l := range w.nodes[region].Orders().Local().Logs {
+func (w *deployment) log(region geo.Region) admin.Log {
+	for _, l := range w.nodes[region].Backend().Local().Logs {
 		if l.Stream == orders.Stream() {
 			return l
 		}
@@ -114,14 +116,14 @@ func streaming(l admin.Link) bool { return l.State == admin.LinkStreaming }
 
 // When a replica's disk fills up, its link pauses with a reason and resumes once space is freed. Stored entries stay,
 // and control logs keep replicating.
-func TestAReplicaWhoseDiskFillsUpWaits(t *testing.T) {
+func TestReplicaPausesOnFullDisk(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	js := w.client("us-east")
 	last := w.publish(js, 100)
 	w.holds("eu-west", "ORDERS@us-east", last)
-	w.free("eu-west", 8)
-	w.link("eu-west", func(l admin.Link) bool {
+	w.setFree("eu-west", 8)
+	w.awaitLink("eu-west", func(l admin.Link) bool {
 		return l.State == admin.LinkWaiting && strings.Contains(l.Reason, "the disk of node") && !l.Since.IsZero()
 	})
 	last = w.publish(js, 100)
@@ -136,21 +138,21 @@ func TestAReplicaWhoseDiskFillsUpWaits(t *testing.T) {
 			t.Errorf("the control log is not streaming: %+v", l)
 		}
 	}
-	w.free("eu-west", 50)
-	w.link("eu-west", streaming)
+	w.setFree("eu-west", 50)
+	w.awaitLink("eu-west", streaming)
 	w.holds("eu-west", "ORDERS@us-east", last)
 }
 
 // An origin with a full disk rejects publishes immediately, also after a restart, until space is freed. Acknowledged
 // messages stay.
-func TestAnOriginWhoseDiskIsFull(t *testing.T) {
+func TestOriginRejectsPublishesOnFullDisk(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	js := w.client("us-east")
 	last := w.publish(js, 200)
-	w.free("us-east", 3)
-	last = max(last, w.refused(js))
-	geotest.Await(t, startPatience, func(context.Context) error {
+	w.setFree("us-east", 3)
+	last = max(last, w.awaitRejected(js))
+	geotest.Await(t, startTimeout, func(context.Context) error {
 		if l := w.log("us-east"); l.State != admin.LogFenced || !strings.Contains(l.Fenced, "free some space") || l.Last != geo.Offset(last) {
 			return fmt.Errorf("the log is %s (%s) and ends at %d, not %d", l.State, l.Fenced, l.Last, last)
 		}
@@ -162,48 +164,48 @@ func TestAnOriginWhoseDiskIsFull(t *testing.T) {
 	w.start("us-east")
 	w.await("us-east")
 	js = w.client("us-east")
-	w.refused(js)
+	w.awaitRejected(js)
 	if l := w.log("us-east"); l.State != admin.LogFenced || l.Last != geo.Offset(last) {
 		t.Errorf("after a restart the log is %s and ends at %d", l.State, l.Last)
 	}
-	w.free("us-east", 20)
-	if next := w.taken(js); next != last+1 {
+	w.setFree("us-east", 20)
+	if next := w.awaitAccepted(js); next != last+1 {
 		t.Errorf("the log continues at %d after %d", next, last)
 	}
 	w.holds("eu-west", "ORDERS@us-east", last+1)
 }
 
 // A node that starts on a full disk must not accept messages before its first disk check.
-func TestNobodyGetsInBeforeTheDiskWasLookedAt(t *testing.T) {
+func TestDiskIsCheckedBeforeAcceptingPublishes(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, func(c *configs.Config) { node.SetFree(c.Data, 2) }, "us-east")
+	w := newDeployment(t, func(c *configs.Config) { node.SetFree(c.Data, 2) }, "us-east")
 	if l := w.log("us-east"); l.State != admin.LogFenced {
 		t.Fatalf("the log is %s as soon as the node is ready", l.State)
 	}
-	w.refused(w.client("us-east"))
+	w.awaitRejected(w.client("us-east"))
 }
 
 // A repair may free space, so it must be able to pause a link that is waiting for space.
-func TestAnOrderFindsALinkThatWaitsForRoom(t *testing.T) {
+func TestOperationPausesLinkWaitingForSpace(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	w.holds("eu-west", "ORDERS@us-east", w.publish(w.client("us-east"), 10))
-	w.free("eu-west", 8)
-	w.link("eu-west", func(l admin.Link) bool { return l.State == admin.LinkWaiting })
+	w.setFree("eu-west", 8)
+	w.awaitLink("eu-west", func(l admin.Link) bool { return l.State == admin.LinkWaiting })
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	err := w.nodes["eu-west"].Rest(ctx, orders, func() error {
-		w.link("eu-west", func(l admin.Link) bool { return strings.Contains(l.Reason, "operation") })
+	err := w.nodes["eu-west"].WithLinkPaused(ctx, orders, func() error {
+		w.awaitLink("eu-west", func(l admin.Link) bool { return strings.Contains(l.Reason, "operation") })
 		return nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.link("eu-west", func(l admin.Link) bool { return strings.Contains(l.Reason, "disk") })
+	w.awaitLink("eu-west", func(l admin.Link) bool { return strings.Contains(l.Reason, "disk") })
 }
 
 // longOpenWait makes recovery wait a minute for other regions, with a known admin port to observe it.
-func waits(t *testing.T) func(*configs.Config) {
+func longOpenWait(t *testing.T) func(*configs.Config) {
 	return func(c *configs.Config) {
 		c.Broker.OpenWait = time.Minute
 		c.Listen.Admin = geotest.FreePort(t)
@@ -211,9 +213,9 @@ func waits(t *testing.T) func(*configs.Config) {
 }
 
 // awaitRecovering waits until the recovery of us-east's log is waiting for another region, on one of the brokers.
-func (w *world) opening(brokers ...geo.Region) {
+func (w *deployment) awaitRecovering(brokers ...geo.Region) {
 	w.t.Helper()
-	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
+	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
 		var logs []admin.Log
 		for _, name := range brokers {
 			client, err := admin.NewClient("http://" + w.cfgs[name].Listen.Admin)

@@ -13,21 +13,21 @@ import (
 
 const (
 	// engineCheckInterval is how often the broker's storage engine is checked.
-	enginePause = time.Second
+	engineCheckInterval = time.Second
 	// restartDelay is the delay between attempts to start the broker.
-	restartPause = 5 * time.Second
+	restartDelay = 5 * time.Second
 	// freeSpaceTimeout is how long a failed broker waits for free disk space.
-	roomPatience = time.Minute
+	freeSpaceTimeout = time.Minute
 )
 
 // runWorkers runs the workers and storage-dependent components until ctx is cancelled. If the storage engine fails, it
 // stops them, restarts the broker and starts them again.
-func (n *Node) fulfil(ctx context.Context) {
-	n.disk.Tell(n.gate) // before any log accepts publishes
-	for n.rivals.AwaitAlone(ctx) {
+func (n *Node) runWorkers(ctx context.Context) {
+	n.disk.UpdateGate(n.gate) // before any log accepts publishes
+	for n.duplicates.AwaitAlone(ctx) {
 		working, stop := context.WithCancel(ctx)
 		var group sync.WaitGroup
-		n.duties.start(func(d *duty) {
+		n.workers.start(func(d *worker) {
 			d.running.Add(1)
 			group.Go(func() {
 				defer d.running.Done()
@@ -35,22 +35,22 @@ func (n *Node) fulfil(ctx context.Context) {
 			})
 		})
 		group.Go(func() { n.lead.Run(working) })
-		for _, region := range append(n.cfg.Parties(), n.places.Gone()...) { // decisions of removed regions still apply
+		for _, region := range append(n.cfg.Parties(), n.membership.Gone()...) { // decisions of removed regions still apply
 			group.Go(func() { n.newFollower(region).Run(working) })
 		}
 		group.Go(func() { n.views.Run(working) })
 		group.Go(func() { n.retired.Run(working) })
-		group.Go(func() { n.opening.Watch(working) })
-		group.Go(func() { n.disk.Watch(working, n.gate, n.heirs) })
-		group.Go(func() { n.opening.Obey(working) })
+		group.Go(func() { n.recovery.Watch(working) })
+		group.Go(func() { n.disk.Watch(working, n.gate, n.hasSuccessor) })
+		group.Go(func() { n.recovery.SyncFences(working) })
 		group.Go(func() { n.queues.WatchBrokers(working) })
-		group.Go(func() { n.replicas.Tell(working) })
+		group.Go(func() { n.replicas.ReportEvents(working) })
 		group.Go(func() { n.groups.Run(working) })
-		group.Go(func() { n.handover.Share(working) })
+		group.Go(func() { n.handover.Run(working) })
 		group.Go(func() { n.copies.Run(working) })
 		group.Go(func() { n.buckets.Run(working) })
 		failing := n.awaitFailure(ctx)
-		n.duties.stop()
+		n.workers.stop()
 		stop()
 		group.Wait()
 		if failing != nil {
@@ -63,7 +63,7 @@ func (n *Node) fulfil(ctx context.Context) {
 // or a duplicate node has taken over. It returns nil when ctx is cancelled.
 func (n *Node) awaitFailure(ctx context.Context) error {
 	for {
-		if err := n.rivals.AwaitOutdone(ctx, enginePause); err != nil || ctx.Err() != nil {
+		if err := n.duplicates.AwaitSuperseded(ctx, engineCheckInterval); err != nil || ctx.Err() != nil {
 			return err
 		}
 		if err := n.broker.Failing(); err != nil {
@@ -83,12 +83,12 @@ func (n *Node) restartBroker(ctx context.Context, why error) {
 	if n.gate.For(gate.Rival) == "" {
 		n.events.Record(control.Record{Kind: control.EngineFailing, Key: string(control.EngineFailing) + "/" + n.cfg.Node, Text: why.Error()})
 	}
-	for _, d := range n.duties.all() {
+	for _, d := range n.workers.all() {
 		d.interrupt(why)
 	}
 	for {
 		err := n.broker.Shut(n.logs.Topics())
-		if err == nil && !n.awaitRoom(ctx) {
+		if err == nil && !n.awaitFreeSpace(ctx) {
 			return
 		}
 		if err == nil {
@@ -98,7 +98,7 @@ func (n *Node) restartBroker(ctx context.Context, why error) {
 			return
 		}
 		n.log.Error("could not start the broker, retrying", "error", err)
-		if !sleep.For(ctx, restartPause) {
+		if !sleep.For(ctx, restartDelay) {
 			return
 		}
 	}
@@ -106,12 +106,12 @@ func (n *Node) restartBroker(ctx context.Context, why error) {
 
 // awaitFreeSpace waits while the disk is full, because a new engine would fail too. The wait is bounded, because a
 // failed engine cannot serve reads either. It returns false if ctx is cancelled.
-func (n *Node) awaitRoom(ctx context.Context) bool {
+func (n *Node) awaitFreeSpace(ctx context.Context) bool {
 	for began := time.Now(); ; {
-		if n.disk.Tell(n.gate); n.disk.Refusal() == "" || time.Since(began) > roomPatience {
+		if n.disk.UpdateGate(n.gate); n.disk.Refusal() == "" || time.Since(began) > freeSpaceTimeout {
 			return ctx.Err() == nil
 		}
-		if !sleep.For(ctx, space.Pause) {
+		if !sleep.For(ctx, space.CheckInterval) {
 			return false
 		}
 	}

@@ -16,7 +16,7 @@ import (
 
 // limitFileSize makes this process's writes fail beyond size bytes per file, like a failing disk. The returned function
 // lifts the limit.
-func smallFiles(t *testing.T, size uint64) (free func()) {
+func limitFileSize(t *testing.T, size uint64) (free func()) {
 	t.Helper()
 	signal.Ignore(syscall.SIGXFSZ)
 	var before syscall.Rlimit
@@ -38,11 +38,11 @@ func smallFiles(t *testing.T, size uint64) (free func()) {
 
 // A broker whose engine rejects writes is restarted. Its workers restart, publishes resume after the last acknowledged
 // offset, and links resume in both directions.
-func TestAnEngineThatRefusesWritesIsStartedAgain(t *testing.T) {
-	if sidebyside.Apart(t) {
+func TestBrokerRestartsAfterWriteFailure(t *testing.T) {
+	if sidebyside.Isolate(t) {
 		return
 	}
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	nc, err := nats.Connect(w.nodes["us-east"].NATS(), nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
@@ -53,7 +53,7 @@ func TestAnEngineThatRefusesWritesIsStartedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	server := w.nodes["us-east"].Broker().ServerID()
-	free := smallFiles(t, 4<<20)
+	free := limitFileSize(t, 4<<20)
 	acked := uint64(0)
 	for acked < 100 {
 		ack, err := js.Publish(t.Context(), "orders.large", make([]byte, 100<<10), jetstream.WithRetryAttempts(0))
@@ -66,13 +66,13 @@ func TestAnEngineThatRefusesWritesIsStartedAgain(t *testing.T) {
 	if acked == 0 || acked == 100 {
 		t.Fatalf("the disk failed after %d messages", acked)
 	}
-	next := w.taken(js)
+	next := w.awaitAccepted(js)
 	if next <= acked || w.nodes["us-east"].Broker().ServerID() == server {
 		t.Fatalf("%d messages were acknowledged, the next one is at %d", acked, next)
 	}
 	w.holds("eu-west", "ORDERS@us-east", next)
 	compare(t, w, "ORDERS@us-east", next)
-	if err := w.nodes["us-east"].Orders().Ready(); err != nil {
+	if err := w.nodes["us-east"].Backend().Ready(); err != nil {
 		t.Errorf("the node is not ready: %v", err)
 	}
 	if l := w.log("us-east"); l.State != admin.LogOpen || l.Entries != uint64(l.Last) {
@@ -82,9 +82,9 @@ func TestAnEngineThatRefusesWritesIsStartedAgain(t *testing.T) {
 
 // A log that was never open has no tail to lose, even if its first recovery was interrupted while it waited for another
 // region.
-func TestAnInterruptedFirstOpeningIsNoLostTail(t *testing.T) {
+func TestInterruptedFirstRecoveryStartsNoEpoch(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, waits(t), "us-east", "eu-west")
+	w := newDeployment(t, longOpenWait(t), "us-east", "eu-west")
 	w.stops["us-east"]()
 	w.stops["eu-west"]()
 	for _, region := range []geo.Region{"us-east", "eu-west"} {
@@ -92,7 +92,7 @@ func TestAnInterruptedFirstOpeningIsNoLostTail(t *testing.T) {
 	}
 	w.start("us-east") // waits for eu-west
 	first := w.nodes["us-east"]
-	w.opening("us-east")
+	w.awaitRecovering("us-east")
 	<-time.After(600 * time.Millisecond) // two checkpoint intervals
 	w.stops["us-east"]()
 	select {

@@ -12,9 +12,9 @@ import (
 // entryNode adapts a Node for package entries.
 type entryNode struct{ node *Node }
 
-func (e entryNode) Logs() []*logs.Log            { return e.node.duties.logs() }
+func (e entryNode) Logs() []*logs.Log            { return e.node.workers.logs() }
 func (e entryNode) Configured() []configs.Log    { return e.node.logs.All() }
-func (e entryNode) Problem(log *logs.Log) string { return e.node.duties.of(log.ID).problem() }
+func (e entryNode) Problem(log *logs.Log) string { return e.node.workers.of(log.ID).problem() }
 
 func (e entryNode) QueueFor(log geo.LogName, subject string) geo.CommitLog {
 	return e.node.queues.QueueFor(log, subject)
@@ -24,11 +24,11 @@ func (e entryNode) Retired(id geo.CommitLog) *logs.Log {
 	if !e.node.retired.Retired(id) {
 		return nil
 	}
-	return e.node.former.of(e.node, id).Log
+	return e.node.retiredWorkers.of(e.node, id).Log
 }
 
 func (e entryNode) BeginDeletion(ctx context.Context, log *logs.Log) (end func(), err error) {
-	return e.node.dutyOf(log).origin.BeginDeletion(ctx)
+	return e.node.workerOf(log).origin.BeginDeletion(ctx)
 }
 
 func (e entryNode) Removed(ctx context.Context, log *logs.Log) {

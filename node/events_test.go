@@ -23,7 +23,7 @@ func texts(found []events.Event) (all []string) {
 }
 
 // Two nodes receive the same events in different orders. A client that switches between them sees every event once.
-func TestACursorGoesOnAtAnotherNode(t *testing.T) {
+func TestEventCursorResumesOnOtherNode(t *testing.T) {
 	one, two := events.NewRecent(100), events.NewRecent(100)
 	for o := geo.Offset(1); o <= 3; o++ {
 		one.Add(event("us-east", o))
@@ -50,7 +50,7 @@ func TestACursorGoesOnAtAnotherNode(t *testing.T) {
 
 // Events are sorted by time, although a starting node reads the control logs one after another. Within a region, log
 // order overrides a clock that moved back.
-func TestEventsComeByTime(t *testing.T) {
+func TestEventsAreOrderedByTime(t *testing.T) {
 	b := events.NewRecent(100)
 	for region, at := range map[geo.Region][]int64{"us-east": {1, 4, 2, 6}, "eu-west": {3, 5}} {
 		for i, seconds := range at {
@@ -66,7 +66,7 @@ func TestEventsComeByTime(t *testing.T) {
 	}
 }
 
-func TestTheOldestEventsAreForgotten(t *testing.T) {
+func TestOldestEventsAreEvicted(t *testing.T) {
 	b := events.NewRecent(10)
 	for o := geo.Offset(1); o <= 50; o++ {
 		b.Add(event("us-east", o))
@@ -77,22 +77,22 @@ func TestTheOldestEventsAreForgotten(t *testing.T) {
 	}
 }
 
-func TestARegionIsStoppedWhenAllItsNodesAre(t *testing.T) {
+func TestRegionIsStoppedWhenAllNodesAre(t *testing.T) {
 	b := events.NewRecent(100)
-	tell := func(node string, kind control.Kind, at int64) {
+	add := func(node string, kind control.Kind, at int64) {
 		b.Add(events.Event{Record: control.Record{Kind: kind, Node: node, At: time.Unix(at, 0)}, Origin: "us-east"})
 	}
-	tell("a", control.NodeStarted, 1)
-	tell("b", control.NodeStarted, 2)
-	tell("b", control.NodeStopped, 3)
+	add("a", control.NodeStarted, 1)
+	add("b", control.NodeStarted, 2)
+	add("b", control.NodeStopped, 3)
 	if at := b.Stopped("us-east"); !at.IsZero() {
 		t.Errorf("a runs, and the region was stopped at %v", at)
 	}
-	tell("a", control.NodeStopped, 4)
+	add("a", control.NodeStopped, 4)
 	if at := b.Stopped("us-east"); at.Unix() != 4 {
 		t.Errorf("it was stopped at %v", at)
 	}
-	tell("b", control.NodeStarted, 5)
+	add("b", control.NodeStarted, 5)
 	if at := b.Stopped("us-east"); !at.IsZero() {
 		t.Errorf("b runs again, and the region was stopped at %v", at)
 	}

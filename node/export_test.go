@@ -29,30 +29,30 @@ var disks sync.Map
 
 func init() {
 	later.AskAfter, later.AskPause = 300*time.Millisecond, 500*time.Millisecond
-	measureDisk = func(folder string) (disk.Usage, error) {
-		if said, ok := disks.Load(folder); ok {
-			return said.(disk.Usage), nil
+	measureDisk = func(dataDir string) (disk.Usage, error) {
+		if usage, ok := disks.Load(dataDir); ok {
+			return usage.(disk.Usage), nil
 		}
 		return disk.Usage{Free: 1 << 40, Total: 1 << 40}, nil
 	}
 }
 
 // SetFree sets the free percentage that the next disk check reports.
-func SetFree(folder string, percent uint64) {
-	disks.Store(folder, disk.Usage{Free: percent << 30, Total: 100 << 30})
+func SetFree(dataDir string, percent uint64) {
+	disks.Store(dataDir, disk.Usage{Free: percent << 30, Total: 100 << 30})
 }
 
 // Broker returns the node's broker, so that tests can simulate damage.
 func (n *Node) Broker() *broker.Broker { return n.broker }
 
 // Backend returns the implementation of the node's admin API.
-func (n *Node) Orders() Backend { return n.backend() }
+func (n *Node) Backend() Backend { return n.backend() }
 
 // Backend implements the admin API.
 type Backend = backend
 
 // Decide injects a decision about a region.
-func (n *Node) Decide(s states.Standing) { n.decisions.Take(s) }
+func (n *Node) Decide(s states.Standing) { n.decisions.Apply(s) }
 
 // RecordQueues records a new queue layout without applying it, as if the node had crashed.
 func (n *Node) RecordQueues(ctx context.Context, log geo.LogName, s geo.Spread) error {
@@ -63,8 +63,8 @@ func (n *Node) RecordQueues(ctx context.Context, log geo.LogName, s geo.Spread) 
 }
 
 // WithLinkPaused runs work while the log's link is paused.
-func (n *Node) Rest(ctx context.Context, id geo.CommitLog, work func() error) error {
-	for _, d := range n.duties.all() {
+func (n *Node) WithLinkPaused(ctx context.Context, id geo.CommitLog, work func() error) error {
+	for _, d := range n.workers.all() {
 		if d.ID == id {
 			return d.copy.Pause(ctx, func(context.Context) error { return work() })
 		}
@@ -76,7 +76,7 @@ func (n *Node) Rest(ctx context.Context, id geo.CommitLog, work func() error) er
 func (n *Node) Event(r control.Record) { n.events.Record(r) }
 
 // CountControlKeys reads a control log as its writer does, and returns the number of keys.
-func (n *Node) Learn(ctx context.Context, region geo.Region) (int, error) {
+func (n *Node) CountControlKeys(ctx context.Context, region geo.Region) (int, error) {
 	held, err := n.store.Lookup(ctx, geo.ControlLog(region))
 	if err != nil {
 		return 0, err
@@ -145,8 +145,8 @@ func (n *Node) Held(ctx context.Context, id geo.CommitLog) (all []entry.Entry, e
 
 // NextEpochStart returns the first offset at which a new epoch of an own log could start if its tail were lost now, or
 // 0 without a checkpoint.
-func (n *Node) Promised(id geo.CommitLog) geo.Offset {
-	note, ok := n.folder.Notes.Note(id.Stream())
+func (n *Node) NextEpochStart(id geo.CommitLog) geo.Offset {
+	note, ok := n.dataDir.Notes.Checkpoint(id.Stream())
 	if !ok {
 		return 0
 	}
@@ -159,7 +159,7 @@ func (n *Node) Replica(ctx context.Context, id geo.CommitLog) (mirror.Replica, e
 }
 
 // TailSafe reports whether a replica is recorded as having no holes, and otherwise why it may have one.
-func (n *Node) Whole(id geo.CommitLog) (bool, string) { return n.folder.Mark.TailSafe(id.Stream()) }
+func (n *Node) TailSafe(id geo.CommitLog) (bool, string) { return n.dataDir.Mark.TailSafe(id.Stream()) }
 
 // Forget drops a replica's metadata, which is the first step of a rebuild.
 func (n *Node) Forget(ctx context.Context, id geo.CommitLog) error { return n.records.Forget(ctx, id) }

@@ -12,17 +12,17 @@ import (
 // A session is cancelled while it creates holes, and its last writes land after the next session has started. That
 // session must not mistake them for entries restored by a power cut, or it would wait for unreadable entries and fail
 // too.
-func TestASessionBreaksOffWhileItMakesHoles(t *testing.T) {
+func TestSessionCancelledWhileCreatingHoles(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	last := geo.Offset(w.publish(w.client("us-east"), 20))
 	w.holds("eu-west", orders.Stream(), uint64(last))
 	n := w.nodes["eu-west"]
-	err := n.Rest(t.Context(), orders, func() error {
+	err := n.WithLinkPaused(t.Context(), orders, func() error {
 		for range 3 {
 			next, err := n.Replica(t.Context(), orders) // opened before the holes land
 			if err == nil {
-				last, err = breakOff(t.Context(), n)
+				last, err = interruptSkip(t.Context(), n)
 			}
 			if err == nil {
 				err = next.Retire(t.Context(), geo.Range{First: 21, Last: last}, "beyond the end of an epoch")
@@ -46,7 +46,7 @@ type replicas interface {
 }
 
 // interruptSkip starts creating holes after the end, cancels midway, and returns the replica's last offset.
-func breakOff(ctx context.Context, n replicas) (geo.Offset, error) {
+func interruptSkip(ctx context.Context, n replicas) (geo.Offset, error) {
 	replica, err := n.Replica(ctx, orders)
 	if err != nil {
 		return 0, err
@@ -57,7 +57,7 @@ func breakOff(ctx context.Context, n replicas) (geo.Offset, error) {
 	}
 	appender, err := replica.Append(ctx, before.Last, func(geo.Offset) {})
 	if errors.Is(err, mirror.ErrFenced) {
-		return breakOff(ctx, n) // more has landed since
+		return interruptSkip(ctx, n) // more has landed since
 	}
 	if err != nil {
 		return 0, err

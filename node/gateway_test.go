@@ -23,7 +23,7 @@ import (
 )
 
 // dialGateway connects a reconnecting client to a gateway, which may still be starting.
-func through(t *testing.T, gateway string) (*nats.Conn, jetstream.JetStream) {
+func dialGateway(t *testing.T, gateway string) (*nats.Conn, jetstream.JetStream) {
 	t.Helper()
 	nc, err := nats.Connect("nats://"+gateway, nats.MaxReconnects(-1), nats.RetryOnFailedConnect(true))
 	if err != nil {
@@ -38,10 +38,10 @@ func through(t *testing.T, gateway string) (*nats.Conn, jetstream.JetStream) {
 }
 
 // awaitAck retries a publish until it is acknowledged or timeout has passed.
-func acknowledged(t *testing.T, js jetstream.JetStream, patience time.Duration) (took time.Duration) {
+func awaitAck(t *testing.T, js jetstream.JetStream, timeout time.Duration) (took time.Duration) {
 	t.Helper()
 	began := time.Now()
-	geotest.Await(t, patience, func(ctx context.Context) error {
+	geotest.Await(t, timeout, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 		defer cancel()
 		_, err := js.Publish(ctx, "orders.x", []byte("through a gateway"), jetstream.WithRetryAttempts(0))
@@ -50,13 +50,13 @@ func acknowledged(t *testing.T, js jetstream.JetStream, patience time.Duration) 
 	return time.Since(began)
 }
 
-func TestANodesGatewayTakesClientsToItsBrokerAndIsInItsMetrics(t *testing.T) {
+func TestEmbeddedGatewayServesClientsAndMetrics(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, func(c *configs.Config) { c.Listen.Gateway = "127.0.0.1:0" }, "us-east")
+	w := newDeployment(t, func(c *configs.Config) { c.Listen.Gateway = "127.0.0.1:0" }, "us-east")
 	n := w.nodes["us-east"]
-	nc, js := through(t, n.Gateway())
-	acknowledged(t, js, 20*time.Second)
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	nc, js := dialGateway(t, n.Gateway())
+	awaitAck(t, js, 20*time.Second)
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.Admin()+"/metrics", nil)
 		if err != nil {
 			return err
@@ -75,7 +75,7 @@ func TestANodesGatewayTakesClientsToItsBrokerAndIsInItsMetrics(t *testing.T) {
 		return err
 	})
 	w.stops["us-east"]()
-	geotest.Await(t, startPatience, func(context.Context) error {
+	geotest.Await(t, startTimeout, func(context.Context) error {
 		if nc.IsConnected() {
 			return fmt.Errorf("the client is still connected to a node that has stopped")
 		}
@@ -124,7 +124,7 @@ func brokerProcesses(t *testing.T, adjust ...func(*configs.Config)) (processes m
 
 // With three brokers, embedded gateways and a standalone one, a client survives the simultaneous kill of all brokers
 // and the kill of its own.
-func TestClientsOfGatewaysOutliveTheirBrokers(t *testing.T) {
+func TestGatewayClientsSurviveBrokerKills(t *testing.T) {
 	t.Parallel()
 	sidebyside.SkipInShort(t)
 	processes, cfgs := brokerProcesses(t)
@@ -133,21 +133,21 @@ func TestClientsOfGatewaysOutliveTheirBrokers(t *testing.T) {
 		args = append(args, "--backend", fmt.Sprintf("us-east=nats://%s,admin=http://%s,name=%s", cfg.Listen.NATS, cfg.Listen.Admin, cfg.Node))
 	}
 	geotest.Start(t, append(args, "--listen", alone, "--admin", geotest.FreePort(t))...)
-	nc, js := through(t, alone)
-	acknowledged(t, js, startPatience)
-	dieTogether(t, processes, cfgs, js)
+	nc, js := dialGateway(t, alone)
+	awaitAck(t, js, startTimeout)
+	killAndRestartAll(t, processes, cfgs, js)
 	for _, cfg := range cfgs { // all three must be ready before one may fail
 		client, err := admin.NewClient(cfg.Listen.Admin)
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(client.Close)
-		geotest.Await(t, startPatience, client.Ready)
+		geotest.Await(t, startTimeout, client.Ready)
 	}
 
 	killed := nc.ConnectedServerName()
 	processes[killed].Kill()
-	t.Logf("%s was killed; the next ack came after %s", killed, acknowledged(t, js, 40*time.Second))
+	t.Logf("%s was killed; the next ack came after %s", killed, awaitAck(t, js, 40*time.Second))
 
 	var left string
 	for name := range processes {
@@ -155,13 +155,13 @@ func TestClientsOfGatewaysOutliveTheirBrokers(t *testing.T) {
 			left = name
 		}
 	}
-	_, beside := through(t, cfgs[left].Listen.Gateway)
-	acknowledged(t, beside, 40*time.Second)
+	_, wg := dialGateway(t, cfgs[left].Listen.Gateway)
+	awaitAck(t, wg, 40*time.Second)
 }
 
 // killAndRestartAll kills all brokers under load and restarts them. Every acknowledged message must be at its offset
 // afterwards.
-func dieTogether(t *testing.T, processes map[string]*geotest.Process, cfgs map[string]*configs.Config, js jetstream.JetStream) {
+func killAndRestartAll(t *testing.T, processes map[string]*geotest.Process, cfgs map[string]*configs.Config, js jetstream.JetStream) {
 	t.Helper()
 	var sent []jetstream.PubAckFuture
 	for range 2000 {
@@ -188,16 +188,16 @@ func dieTogether(t *testing.T, processes map[string]*geotest.Process, cfgs map[s
 	for name, cfg := range cfgs {
 		processes[name] = geotest.Start(t, "server", "-c", cfg.Data+"/geomq.yaml")
 	}
-	t.Logf("all brokers were killed after %d acks; the next one came after %s", len(ids), acknowledged(t, js, startPatience))
+	t.Logf("all brokers were killed after %d acks; the next one came after %s", len(ids), awaitAck(t, js, startTimeout))
 	var s jetstream.Stream
-	geotest.Await(t, startPatience, func(ctx context.Context) (err error) { // requests during an election get no reply
+	geotest.Await(t, startTimeout, func(ctx context.Context) (err error) { // requests during an election get no reply
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
 		s, err = js.Stream(ctx, "ORDERS@us-east")
 		return err
 	})
 	for offset, id := range ids {
-		geotest.Await(t, startPatience, func(ctx context.Context) error { // the responding broker may still be catching up
+		geotest.Await(t, startTimeout, func(ctx context.Context) error { // the responding broker may still be catching up
 			ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 			defer cancel()
 			m, err := s.GetMsg(ctx, offset)

@@ -24,22 +24,22 @@ import (
 // A log goes from one queue to three, to two keyed by a header, and back to one, under load. In both regions, readers
 // get every message in order per key. An operation that a crash interrupts completes at the next start. A configuration
 // with a different count is reported but not applied.
-func TestTheNumberOfQueuesChanges(t *testing.T) {
+func TestQueueCountChangePreservesKeyOrder(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	writer := w.write("orders", "us-east")
 	readers := []*reader{w.follow("us-east", "ORDERS"), w.follow("eu-west", "ORDERS")}
 	key := 3
 	change := func(queues int, header string) {
 		t.Helper()
 		writer.more(100)
-		order := admin.QueuesOrder{Log: "ORDERS", Region: "us-east", Queues: queues, KeyHeader: header}
+		op := admin.QueuesOrder{Log: "ORDERS", Region: "us-east", Queues: queues, KeyHeader: header}
 		if header == "" {
-			order.KeyToken = &key
+			op.KeyToken = &key
 		}
 		began := time.Now()
-		outcome, err := w.nodes["us-east"].Orders().Queues(t.Context(), order, silent)
+		outcome, err := w.nodes["us-east"].Backend().Queues(t.Context(), op, ignoreSteps)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -56,8 +56,8 @@ func TestTheNumberOfQueuesChanges(t *testing.T) {
 	w.stops["us-east"]()
 	w.start("us-east")
 	w.await("us-east")
-	if said := fmt.Sprintf("%+v", w.nodes["us-east"].Orders().Local().Logs); strings.Count(said, "set queues: 4 and key: {token: 3} there") != 1 {
-		t.Errorf("the configuration mismatch is reported as %s", said)
+	if status := fmt.Sprintf("%+v", w.nodes["us-east"].Backend().Local().Logs); strings.Count(status, "set queues: 4 and key: {token: 3} there") != 1 {
+		t.Errorf("the configuration mismatch is reported as %s", status)
 	}
 	writer = w.write("orders", "us-east")
 	writer.more(100)
@@ -77,11 +77,11 @@ func TestTheNumberOfQueuesChanges(t *testing.T) {
 			t.Errorf("%s takes %v", stream, s.CachedInfo().Config.Subjects)
 		}
 	}
-	w.standing("us-east", geostates.Up, "us-east")
+	w.awaitState("us-east", geostates.Up, "us-east")
 	drain := admin.DrainRegionOrder{Region: "us-east"} // must not wait for permanently closed queues
-	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
-	if _, err := w.nodes["us-east"].Orders().DrainRegion(ctx, drain, silent); err != nil {
+	if _, err := w.nodes["us-east"].Backend().DrainRegion(ctx, drain, ignoreSteps); err != nil {
 		t.Error(err)
 	}
 }
@@ -99,7 +99,7 @@ type writer struct {
 }
 
 // write starts a writer. Numbers start at the current time, so a later writer's are higher.
-func (w *world) write(topic string, regions ...geo.Region) *writer {
+func (w *deployment) write(topic string, regions ...geo.Region) *writer {
 	one := &writer{t: w.t, ended: make(chan struct{}), done: make(chan struct{})}
 	var clients []jetstream.JetStream
 	for _, region := range regions {
@@ -154,7 +154,7 @@ func (w *writer) count() int {
 func (w *writer) more(n int) {
 	w.t.Helper()
 	enough := w.count() + n
-	geotest.Await(w.t, startPatience, func(context.Context) error {
+	geotest.Await(w.t, startTimeout, func(context.Context) error {
 		if got := w.count(); got < enough {
 			return fmt.Errorf("%d of %d are acknowledged", got, enough)
 		}
@@ -180,7 +180,7 @@ type reader struct {
 	from map[int]string // stream and offset by number
 }
 
-func (w *world) follow(at geo.Region, log geo.LogName) *reader {
+func (w *deployment) follow(at geo.Region, log geo.LogName) *reader {
 	r := &reader{t: w.t, at: at, seen: map[int]int{}, keys: map[int]string{}, from: map[int]string{}}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -220,7 +220,7 @@ func (r *reader) began(context.Context) error {
 // await waits until the reader has all the numbers, and checks their order per key.
 func (r *reader) await(numbers []int) {
 	r.t.Helper()
-	geotest.Await(r.t, startPatience, func(context.Context) error {
+	geotest.Await(r.t, startTimeout, func(context.Context) error {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		for i, number := range numbers {

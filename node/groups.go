@@ -40,7 +40,7 @@ func (n groupCatalog) groupNames() (names []string) {
 }
 
 func (n groupCatalog) adopter() groups.Adopter {
-	return groups.Adopter{Orders: groups.Orders{Keeper: n.groups}}
+	return groups.Adopter{Operations: groups.Operations{Coordinator: n.groups}}
 }
 
 // GroupsOf implements groups.Teams.

@@ -30,9 +30,9 @@ func replaced(name string) jetstream.ConsumerConfig {
 	return jetstream.ConsumerConfig{Durable: name, DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 1}
 }
 
-func (w *world) mustAdopt(at geo.Region, order admin.AdoptGroupOrder) {
+func (w *deployment) mustAdopt(at geo.Region, op admin.AdoptGroupOrder) {
 	w.t.Helper()
-	if _, err := w.adopt(at, order); err != nil {
+	if _, err := w.adopt(at, op); err != nil {
 		w.t.Fatal(err)
 	}
 }
@@ -40,9 +40,9 @@ func (w *world) mustAdopt(at geo.Region, order admin.AdoptGroupOrder) {
 func TestSlowAdoptReplacesConsumers(t *testing.T) {
 	t.Parallel()
 	const east, west = "ORDERS@us-east", "ORDERS@eu-west"
-	w := newWorld(t, nil, "us-east", "eu-west")
-	w.sell("us-east", 6)
-	w.sell("eu-west", 6)
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	w.publishOrders("us-east", 6)
+	w.publishOrders("eu-west", 6)
 	w.holds("us-east", west, 6)
 
 	// Of a push consumer's messages, 2 is never acknowledged, and 5 only during the conversion.
@@ -53,7 +53,7 @@ func TestSlowAdoptReplacesConsumers(t *testing.T) {
 	}
 	for offset := 1; offset <= 6 && err == nil; offset++ {
 		var m *nats.Msg
-		switch m, err = pushed.NextMsg(startPatience); {
+		switch m, err = pushed.NextMsg(startTimeout); {
 		case err != nil, offset == 2:
 		case offset == 5:
 			time.AfterFunc(2*time.Second, func() { _ = m.Ack() })
@@ -104,7 +104,7 @@ func TestSlowAdoptReplacesConsumers(t *testing.T) {
 		w.receives("us-east", east, cfg.Durable, 5, 6)
 	}
 
-	w.sell("eu-west", 1)
+	w.publishOrders("eu-west", 1)
 	expectPush(west, 7) // --from now
 }
 
@@ -113,7 +113,7 @@ func TestSlowAdoptReplacesConsumers(t *testing.T) {
 func TestSlowAdoptWhileApplicationsRun(t *testing.T) {
 	t.Parallel()
 	regions := []geo.Region{"us-east", "eu-west"}
-	w := newWorld(t, nil, regions...)
+	w := newDeployment(t, nil, regions...)
 	done := map[string]*work{}
 	var restart []func() jetstream.ConsumeContext
 	for _, name := range []string{"pull", "pull-new", "pull-no-ack", "push"} {
@@ -203,8 +203,8 @@ func TestSlowAdoptWhileApplicationsRun(t *testing.T) {
 func TestSlowAdoptedPositionSurvivesLossOfPositionsFile(t *testing.T) {
 	t.Parallel()
 	const east = "ORDERS@us-east"
-	w := newWorld(t, nil, "us-east")
-	w.sell("us-east", 6)
+	w := newDeployment(t, nil, "us-east")
+	w.publishOrders("us-east", 6)
 	ackExcept(t, w.durable("us-east", east, replaced("billing")), 5, 2, 4)
 	w.mustAdopt("us-east", admin.AdoptGroupOrder{Name: "billing"})
 	w.stops["us-east"]()
@@ -225,8 +225,8 @@ func TestSlowAdoptedPositionSurvivesLossOfPositionsFile(t *testing.T) {
 func TestSlowAdoptWithARegionDown(t *testing.T) {
 	t.Parallel()
 	const west = "ORDERS@eu-west"
-	w := newWorld(t, nil, "us-east", "eu-west")
-	w.sell("eu-west", 6)
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	w.publishOrders("eu-west", 6)
 	w.holds("us-east", west, 6)
 	ackExcept(t, w.durable("eu-west", west, replaced("billing")), 5, 2)
 	w.durable("us-east", "ORDERS@us-east", jetstream.ConsumerConfig{Durable: "billing"})
@@ -237,7 +237,7 @@ func TestSlowAdoptWithARegionDown(t *testing.T) {
 	// eu-west stops after it has reported its consumer, and before the group is recorded.
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	_, err := w.nodes["us-east"].Orders().AdoptGroup(ctx, admin.AdoptGroupOrder{Name: "billing"}, func(s admin.Step) {
+	_, err := w.nodes["us-east"].Backend().AdoptGroup(ctx, admin.AdoptGroupOrder{Name: "billing"}, func(s admin.Step) {
 		if s.Name == "record the group" && s.State == admin.StepPlanned {
 			w.stops["eu-west"]()
 		} else if strings.HasSuffix(s.Name, "in eu-west") {
@@ -247,18 +247,18 @@ func TestSlowAdoptWithARegionDown(t *testing.T) {
 	if !errors.Is(err, admin.ErrNotReady) {
 		t.Errorf("an incomplete adoption returned %v", err)
 	}
-	_, err = w.nodes["us-east"].Orders().AdoptGroup(t.Context(), admin.AdoptGroupOrder{Name: "other"}, func(admin.Step) {})
+	_, err = w.nodes["us-east"].Backend().AdoptGroup(t.Context(), admin.AdoptGroupOrder{Name: "other"}, func(admin.Step) {})
 	if !errors.Is(err, admin.ErrNotReady) || !strings.Contains(err.Error(), "eu-west did not report") {
 		t.Errorf("an adoption without eu-west returned %v", err)
 	}
 	// A change of settings must not cancel the adoption.
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "billing", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "billing", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	w.start("eu-west")
 	w.await("eu-west")
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
-		if left, err := w.nodes["eu-west"].Orders().Durables(ctx, admin.DurableQuery{Name: "billing"}); err != nil || len(left) > 0 {
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+		if left, err := w.nodes["eu-west"].Backend().Durables(ctx, admin.DurableQuery{Name: "billing"}); err != nil || len(left) > 0 {
 			return fmt.Errorf("not converted: %+v, %v", left, err)
 		}
 		return nil
@@ -269,19 +269,19 @@ func TestSlowAdoptWithARegionDown(t *testing.T) {
 func TestSlowAdoptKeepsTheProgressOfAnExistingGroup(t *testing.T) {
 	t.Parallel()
 	const east = "ORDERS@us-east"
-	w := newWorld(t, nil, "us-east", "eu-west")
-	w.sell("us-east", 4)
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	w.publishOrders("us-east", 4)
 	w.holds("eu-west", east, 4)
-	w.sell("eu-west", 1)
+	w.publishOrders("eu-west", 1)
 	w.holds("us-east", "ORDERS@eu-west", 1)
 	ackExcept(t, w.durable("eu-west", east, jetstream.ConsumerConfig{Durable: "billing"}), 2)
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "billing", Topic: "orders.>", Scope: group.Once, New: true}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "billing", Topic: "orders.>", Scope: group.Once, New: true}); err != nil {
 		t.Fatal(err)
 	}
-	w.sell("us-east", 2)
+	w.publishOrders("us-east", 2)
 	w.receives("us-east", east, "billing", 5, 6)
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
-		all, err := w.nodes["us-east"].Orders().Groups(ctx)
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+		all, err := w.nodes["us-east"].Backend().Groups(ctx)
 		if err != nil || !slices.ContainsFunc(all[0].Parts, func(p admin.GroupPart) bool { return p.Floor == 6 }) {
 			return fmt.Errorf("the position is not synced: %+v, %v", all, err)
 		}
@@ -294,13 +294,13 @@ func TestSlowAdoptKeepsTheProgressOfAnExistingGroup(t *testing.T) {
 func TestSlowRestartDoesNotPauseAnUnadoptedConsumer(t *testing.T) {
 	t.Parallel()
 	const east = "ORDERS@us-east"
-	w := newWorld(t, nil, "us-east", "eu-west")
-	w.sell("us-east", 2)
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	w.publishOrders("us-east", 2)
 	w.durable("us-east", east, jetstream.ConsumerConfig{Durable: "billing"})
-	if err := w.create("eu-west", admin.CreateGroupOrder{Name: "billing", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("eu-west", admin.CreateGroupOrder{Name: "billing", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
-	geotest.Await(t, startPatience, func(context.Context) error {
+	geotest.Await(t, startTimeout, func(context.Context) error {
 		if w.nodes["us-east"].Definition("billing") == nil {
 			return errors.New("us-east does not know the group")
 		}
@@ -320,7 +320,7 @@ func TestSlowAdoptInACluster(t *testing.T) {
 	const east = "ORDERS@us-east"
 	w, brokers := newCluster(t)
 	at := brokers[0]
-	w.sell(at, 6)
+	w.publishOrders(at, 6)
 	ackExcept(t, w.durable(at, east, jetstream.ConsumerConfig{Durable: "billing"}), 5, 2, 4)
 	ackExcept(t, w.durable(at, east, replaced("audit")), 4)
 	ackExcept(t, w.durable(at, east, jetstream.ConsumerConfig{Durable: "single", Replicas: 1}), 3)
@@ -340,9 +340,9 @@ func TestSlowAdoptInACluster(t *testing.T) {
 func TestSlowAdoptedPositionReachesTheNextMaster(t *testing.T) {
 	t.Parallel()
 	const east = "ORDERS@us-east"
-	w := newPairedWorld(t)
+	w := newPairDeployment(t)
 	master, slave := w.master()
-	w.sell(master, 6)
+	w.publishOrders(master, 6)
 	ackExcept(t, w.durable(master, east, jetstream.ConsumerConfig{Durable: "billing"}), 5, 2, 4)
 	w.mustAdopt("eu-west-1", admin.AdoptGroupOrder{Name: "billing"})
 	w.inSync(master, slave)
@@ -365,8 +365,8 @@ func TestSlowAdoptATeamsConsumer(t *testing.T) {
 		}
 	}
 	write("")
-	w := newWorld(t, func(c *configs.Config) { c.UsersFile, c.Gossip.Key = file, "MDEyMzQ1Njc4OWFiY2RlZg==" }, "us-east", "eu-west")
-	w.sell("us-east", 6)
+	w := newDeployment(t, func(c *configs.Config) { c.UsersFile, c.Gossip.Key = file, "MDEyMzQ1Njc4OWFiY2RlZg==" }, "us-east", "eu-west")
+	w.publishOrders("us-east", 6)
 	login := func() jetstream.JetStream {
 		return dial(t, "nats://"+w.cfgs["us-east"].Listen.NATS, nats.UserInfo("app", "secret"))
 	}
@@ -378,13 +378,13 @@ func TestSlowAdoptATeamsConsumer(t *testing.T) {
 	if hints := w.adoptHints("us-east"); len(hints) != 1 || hints[0] != "geomq group adopt billing --log ORDERS --team shop" {
 		t.Errorf("status suggests %q", hints)
 	}
-	order := admin.AdoptGroupOrder{Name: "billing", Team: "shop"}
-	if _, err := w.adopt("us-east", order); !errors.Is(err, admin.ErrRefused) {
+	op := admin.AdoptGroupOrder{Name: "billing", Team: "shop"}
+	if _, err := w.adopt("us-east", op); !errors.Is(err, admin.ErrRefused) {
 		t.Errorf("without the right to the group: %v", err)
 	}
 	write("billing")
-	geotest.Await(t, startPatience, func(context.Context) error {
-		_, err := w.adopt("us-east", order)
+	geotest.Await(t, startTimeout, func(context.Context) error {
+		_, err := w.adopt("us-east", op)
 		return err
 	})
 	if _, err := login().Consumer(t.Context(), east, "billing"); err != nil {

@@ -19,11 +19,11 @@ import (
 )
 
 // durable creates a client's pull consumer with explicit acknowledgements, unless cfg has another policy.
-func (w *world) durable(at geo.Region, stream string, cfg jetstream.ConsumerConfig) (c jetstream.Consumer) {
+func (w *deployment) durable(at geo.Region, stream string, cfg jetstream.ConsumerConfig) (c jetstream.Consumer) {
 	w.t.Helper()
 	js := w.client(at)
-	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
-		return soon(ctx, func(ctx context.Context) (err error) {
+	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+		return withShortTimeout(ctx, func(ctx context.Context) (err error) {
 			c, err = js.CreateConsumer(ctx, stream, cfg)
 			return err
 		})
@@ -55,10 +55,10 @@ func ackExcept(t testing.TB, c jetstream.Consumer, n int, rejected ...uint64) {
 }
 
 // adopt runs the operation, retrying until the regions have discovered each other.
-func (w *world) adopt(at geo.Region, order admin.AdoptGroupOrder) (outcome admin.Outcome, err error) {
+func (w *deployment) adopt(at geo.Region, op admin.AdoptGroupOrder) (outcome admin.Outcome, err error) {
 	w.t.Helper()
-	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
-		if outcome, err = w.nodes[at].Orders().AdoptGroup(ctx, order, func(admin.Step) {}); errors.Is(err, admin.ErrNotReady) {
+	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+		if outcome, err = w.nodes[at].Backend().AdoptGroup(ctx, op, func(admin.Step) {}); errors.Is(err, admin.ErrNotReady) {
 			return err
 		}
 		return nil
@@ -67,12 +67,12 @@ func (w *world) adopt(at geo.Region, order admin.AdoptGroupOrder) (outcome admin
 }
 
 // receives checks that a member gets exactly these offsets from the consumer name of a stream.
-func (w *world) receives(at geo.Region, stream, name string, want ...uint64) {
+func (w *deployment) receives(at geo.Region, stream, name string, want ...uint64) {
 	w.t.Helper()
 	js := w.client(at)
 	var got []uint64
-	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
-		return soon(ctx, func(ctx context.Context) error {
+	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+		return withShortTimeout(ctx, func(ctx context.Context) error {
 			c, err := js.Consumer(ctx, stream, name)
 			if err != nil {
 				return err
@@ -97,8 +97,8 @@ func (w *world) receives(at geo.Region, stream, name string, want ...uint64) {
 	}
 }
 
-func (w *world) adoptHints(at geo.Region) (commands []string) {
-	status := w.nodes[at].Orders().Local()
+func (w *deployment) adoptHints(at geo.Region) (commands []string) {
+	status := w.nodes[at].Backend().Local()
 	for _, d := range status.SingleOriginDurables() {
 		commands = append(commands, d.AdoptCommand())
 	}
@@ -108,9 +108,9 @@ func (w *world) adoptHints(at geo.Region) (commands []string) {
 func TestAdoptGroup(t *testing.T) {
 	t.Parallel()
 	const east, west = "ORDERS@us-east", "ORDERS@eu-west"
-	w := newWorld(t, nil, "us-east", "eu-west")
-	w.sell("us-east", 6)
-	w.sell("eu-west", 6)
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	w.publishOrders("us-east", 6)
+	w.publishOrders("eu-west", 6)
 	w.holds("us-east", west, 6)
 	w.holds("eu-west", east, 6)
 
@@ -125,7 +125,7 @@ func TestAdoptGroup(t *testing.T) {
 	w.durable("eu-west", west, jetstream.ConsumerConfig{Durable: "all", AckPolicy: jetstream.AckAllPolicy})
 	w.durable("eu-west", west, jetstream.ConsumerConfig{Durable: "slow", ReplayPolicy: jetstream.ReplayOriginalPolicy})
 
-	geotest.Await(t, startPatience, func(context.Context) error {
+	geotest.Await(t, startTimeout, func(context.Context) error {
 		want := []string{"geomq group adopt audit --log ORDERS", "geomq group adopt billing --log ORDERS", "geomq group adopt late --log ORDERS"}
 		if got := w.adoptHints("us-east"); !slices.Equal(got, want) {
 			return fmt.Errorf("status suggests %q, want %q", got, want)
@@ -177,11 +177,11 @@ func TestAdoptGroup(t *testing.T) {
 	t.Run("existing group that started at the end keeps the backlog", func(t *testing.T) {
 		t.Parallel()
 		w := w.in(t)
-		if err := w.create("eu-west", admin.CreateGroupOrder{Name: "late", Topic: "orders.>", Scope: group.Once, New: true}); err != nil {
+		if err := w.createGroup("eu-west", admin.CreateGroupOrder{Name: "late", Topic: "orders.>", Scope: group.Once, New: true}); err != nil {
 			t.Fatal(err)
 		}
-		geotest.Await(t, startPatience, func(ctx context.Context) error {
-			groups, err := w.nodes["us-east"].Orders().Groups(ctx)
+		geotest.Await(t, startTimeout, func(ctx context.Context) error {
+			groups, err := w.nodes["us-east"].Backend().Groups(ctx)
 			if text := fmt.Sprint(groups); !strings.Contains(text, "geomq group adopt late --log ORDERS") {
 				return fmt.Errorf("no problem names the command: %s, %v", text, err)
 			}
@@ -195,7 +195,7 @@ func TestAdoptGroup(t *testing.T) {
 }
 
 // in returns the deployment for use in a subtest that neither starts nor stops nodes.
-func (w *world) in(t *testing.T) *world {
+func (w *deployment) in(t *testing.T) *deployment {
 	sub := *w
 	sub.t = t
 	return &sub

@@ -22,8 +22,8 @@ import (
 // one after them.
 func TestLargeDeadLetters(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1, AckWait: time.Second}); err != nil {
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1, AckWait: time.Second}); err != nil {
 		t.Fatal(err)
 	}
 	js := w.client("us-east")
@@ -44,10 +44,10 @@ func TestLargeDeadLetters(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sizes, well := make(chan int, 10), make(chan bool)
+	sizes, healthy := make(chan int, 10), make(chan bool)
 	consuming, err := c.Consume(func(m jetstream.Msg) {
 		select {
-		case <-well:
+		case <-healthy:
 			_ = m.Ack()
 			sizes <- len(m.Data())
 		default:
@@ -59,16 +59,16 @@ func TestLargeDeadLetters(t *testing.T) {
 	}
 	defer consuming.Stop()
 	geotest.Await(t, 20*time.Second, func(ctx context.Context) error {
-		letters, err := w.nodes["eu-west"].Orders().DeadLetters(ctx, "BILLING", 10)
+		letters, err := w.nodes["eu-west"].Backend().DeadLetters(ctx, "BILLING", 10)
 		if err != nil || len(letters) != 2 || letters[0].Subject != "orders.large" || letters[1].Subject != "orders.small" {
-			groups, _ := w.nodes["us-east"].Orders().Groups(ctx)
+			groups, _ := w.nodes["us-east"].Backend().Groups(ctx)
 			return fmt.Errorf("eu-west knows of %+v, %v; us-east says %q; groups: %+v", letters, err, w.log("us-east").Problem, groups)
 		}
 		return nil
 	})
-	w.troubled("us-east", "geomq log delete ORDERS@us-east 2")
-	close(well)
-	outcome, err := w.nodes["us-east"].Orders().RepublishDead(t.Context(), admin.RepublishDeadOrder{Name: "BILLING", Region: "us-east"}, func(admin.Step) {})
+	w.awaitProblem("us-east", "geomq log delete ORDERS@us-east 2")
+	close(healthy)
+	outcome, err := w.nodes["us-east"].Backend().RepublishDead(t.Context(), admin.RepublishDeadOrder{Name: "BILLING", Region: "us-east"}, func(admin.Step) {})
 	if err != nil || outcome.Entries != 2 {
 		t.Fatalf("%+v, %v", outcome, err)
 	}
@@ -83,23 +83,23 @@ func TestLargeDeadLetters(t *testing.T) {
 }
 
 // The listing has the newest dead letters of all regions.
-func TestTheNewestDeadLettersAreListed(t *testing.T) {
+func TestNewestDeadLettersAreListed(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
 		t.Fatal(err)
 	}
 	newest := func(ctx context.Context, limit int) (from []string) {
-		letters, _ := w.nodes["us-east"].Orders().DeadLetters(ctx, "BILLING", limit) // an error yields an empty list
+		letters, _ := w.nodes["us-east"].Backend().DeadLetters(ctx, "BILLING", limit) // an error yields an empty list
 		for _, l := range letters {
 			from = append(from, l.From)
 		}
 		return from
 	}
 	for i, region := range []geo.Region{"eu-west", "us-east", "eu-west"} {
-		w.sell(region, 1)
+		w.publishOrders(region, 1)
 		js := w.client(region)
-		geotest.Await(t, startPatience, func(ctx context.Context) error {
+		geotest.Await(t, startTimeout, func(ctx context.Context) error {
 			if from := newest(ctx, 10); len(from) > i {
 				return nil
 			}

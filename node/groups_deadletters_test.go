@@ -20,9 +20,9 @@ import (
 )
 
 // nextMessage waits for the next message of a group's consumer in us-east.
-func (w *world) nextMessage(js jetstream.JetStream, stream, name string) (m jetstream.Msg) {
+func (w *deployment) nextMessage(js jetstream.JetStream, stream, name string) (m jetstream.Msg) {
 	w.t.Helper()
-	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
+	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
 		c, err := js.Consumer(ctx, stream, name)
 		if err == nil {
 			m, err = c.Next(jetstream.FetchMaxWait(2 * time.Second))
@@ -33,7 +33,7 @@ func (w *world) nextMessage(js jetstream.JetStream, stream, name string) (m jets
 }
 
 // rejectAll receives n messages of a group with one delivery per message, and rejects them.
-func (w *world) rejectAll(js jetstream.JetStream, name string, n int) {
+func (w *deployment) rejectAll(js jetstream.JetStream, name string, n int) {
 	w.t.Helper()
 	for range n {
 		if err := w.nextMessage(js, "ORDERS@us-east", name).Nak(); err != nil {
@@ -51,10 +51,10 @@ func (w *world) rejectAll(js jetstream.JetStream, name string, n int) {
 }
 
 // awaitDeadLetters waits until us-east lists exactly n dead letters of a group.
-func (w *world) awaitDeadLetters(name string, n int) (letters []admin.DeadLetter) {
+func (w *deployment) awaitDeadLetters(name string, n int) (letters []admin.DeadLetter) {
 	w.t.Helper()
-	geotest.Await(w.t, startPatience, func(ctx context.Context) (err error) {
-		if letters, err = w.nodes["us-east"].Orders().DeadLetters(ctx, name, 100); err == nil && len(letters) != n {
+	geotest.Await(w.t, startTimeout, func(ctx context.Context) (err error) {
+		if letters, err = w.nodes["us-east"].Backend().DeadLetters(ctx, name, 100); err == nil && len(letters) != n {
 			err = fmt.Errorf("%d dead letters, want %d", len(letters), n)
 		}
 		return err
@@ -64,8 +64,8 @@ func (w *world) awaitDeadLetters(name string, n int) (letters []admin.DeadLetter
 
 func TestDeadLettersPreserveUnusualMessages(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east")
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
+	w := newDeployment(t, nil, "us-east")
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
 		t.Fatal(err)
 	}
 	sent := []*nats.Msg{
@@ -89,7 +89,7 @@ func TestDeadLettersPreserveUnusualMessages(t *testing.T) {
 			t.Errorf("dead letter %d has the subject %.40q, want %.40q", i, letter.Subject, sent[i].Subject)
 		}
 	}
-	if _, err := w.nodes["us-east"].Orders().RepublishDead(t.Context(), admin.RepublishDeadOrder{Name: "BILLING", Region: "us-east"}, func(admin.Step) {}); err != nil {
+	if _, err := w.nodes["us-east"].Backend().RepublishDead(t.Context(), admin.RepublishDeadOrder{Name: "BILLING", Region: "us-east"}, func(admin.Step) {}); err != nil {
 		t.Fatalf("%.300v", err)
 	}
 	for i, want := range sent {
@@ -102,14 +102,14 @@ func TestDeadLettersPreserveUnusualMessages(t *testing.T) {
 
 func TestDeadLetterLogFollowsReloadedRetention(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, func(c *configs.Config) { c.Logs[0].Retention.MaxAge = time.Hour }, "us-east")
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
+	w := newDeployment(t, func(c *configs.Config) { c.Logs[0].Retention.MaxAge = time.Hour }, "us-east")
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
 		t.Fatal(err)
 	}
 	js := w.client("us-east")
 	await := func(maxAge, window time.Duration) {
 		t.Helper()
-		geotest.Await(t, startPatience, func(ctx context.Context) error {
+		geotest.Await(t, startTimeout, func(ctx context.Context) error {
 			s, err := js.Stream(ctx, "ORDERS-DLQ@us-east")
 			if err != nil {
 				return err
@@ -120,9 +120,9 @@ func TestDeadLetterLogFollowsReloadedRetention(t *testing.T) {
 			return nil
 		})
 	}
-	w.reloads(func(c *configs.Config) { c.Logs[0].Retention.MaxAge, c.Logs[0].DedupeWindow = 2*time.Hour, time.Minute }, "us-east")
+	w.reload(func(c *configs.Config) { c.Logs[0].Retention.MaxAge, c.Logs[0].DedupeWindow = 2*time.Hour, time.Minute }, "us-east")
 	await(2*time.Hour, time.Minute)
-	w.reloads(func(c *configs.Config) {
+	w.reload(func(c *configs.Config) {
 		c.Logs = append(c.Logs, configs.Log{
 			Name: "ORDERS-DLQ", Topics: []geo.Topic{"dead-letters.ORDERS.>"}, Retention: configs.Retention{MaxAge: 3 * time.Hour}, DedupeWindow: time.Minute,
 		})

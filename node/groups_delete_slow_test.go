@@ -12,15 +12,15 @@ import (
 )
 
 func TestSlowGroupDeletionIsRefusedWhileRetriesAreUnfinished(t *testing.T) {
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	js := w.client("us-east")
 	for i, scope := range []group.Scope{group.Once, group.Everywhere} {
 		name := strings.ToUpper(string(scope))
-		if err := w.create("us-east", admin.CreateGroupOrder{Name: name, Topic: "orders.>", Scope: scope, MaxDeliver: 1}); err != nil {
+		if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: name, Topic: "orders.>", Scope: scope, MaxDeliver: 1}); err != nil {
 			t.Fatal(err)
 		}
 		if i == 0 {
-			w.sell("us-east", 1)
+			w.publishOrders("us-east", 1)
 		}
 		w.rejectAll(js, name, 1)
 		w.awaitDeadLetters(name, 1)
@@ -38,18 +38,18 @@ func TestSlowGroupDeletionIsRefusedWhileRetriesAreUnfinished(t *testing.T) {
 }
 
 func TestSlowGroupCommandsDoNotTrustALaggingReplica(t *testing.T) {
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	w.startGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", MaxDeliver: 1})
 	w.holds("eu-west", "ORDERS-DLQ@us-east", 0)
-	ordered(t, 0)(w.nodes["eu-west"].Orders().PauseLinks(t.Context(), admin.PauseLinksOrder{From: "us-east", To: "eu-west", Seconds: 3600, Anyway: true}, silent))
-	w.sell("us-east", 1)
+	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().PauseLinks(t.Context(), admin.PauseLinksOrder{From: "us-east", To: "eu-west", Seconds: 3600, Anyway: true}, ignoreSteps))
+	w.publishOrders("us-east", 1)
 	w.rejectAll(w.client("us-east"), "BILLING", 1)
 	w.holds("us-east", "ORDERS-DLQ@us-east", 1)
 
-	orders := w.nodes["eu-west"].Orders()
+	orders := w.nodes["eu-west"].Backend()
 	_, list := orders.DeadLetters(t.Context(), "BILLING", 10)
-	_, reset := orders.ResetGroup(t.Context(), admin.ResetGroupOrder{Name: "BILLING", Now: true, DryRun: true}, silent)
-	_, remove := orders.DeleteGroup(t.Context(), admin.DeleteGroupOrder{Name: "BILLING", DryRun: true}, silent)
+	_, reset := orders.ResetGroup(t.Context(), admin.ResetGroupOrder{Name: "BILLING", Now: true, DryRun: true}, ignoreSteps)
+	_, remove := orders.DeleteGroup(t.Context(), admin.DeleteGroupOrder{Name: "BILLING", DryRun: true}, ignoreSteps)
 	for command, err := range map[string]error{"dead-letters ls": list, "reset": reset, "delete": remove} {
 		if !errors.Is(err, admin.ErrNotReady) || !strings.Contains(err.Error(), "geomq link ls") {
 			t.Errorf("%s: %v, want an error about the replica", command, err)

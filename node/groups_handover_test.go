@@ -14,17 +14,17 @@ import (
 )
 
 // After a drain, the failover region already has the group assignments and the latest acknowledgements.
-func TestADrainedRegionMayBeStoppedAtOnce(t *testing.T) {
+func TestDrainedRegionCanStopImmediately(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	for region := range w.nodes {
-		w.standing(region, geostates.Up, region)
+		w.awaitState(region, geostates.Up, region)
 	}
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	const n = 200
-	w.sell("us-east", n)
+	w.publishOrders("us-east", n)
 	did := &work{done: map[string][]geo.Region{}}
 	c, err := w.client("us-east").Consumer(t.Context(), "ORDERS@us-east", "BILLING")
 	if err != nil {
@@ -41,7 +41,7 @@ func TestADrainedRegionMayBeStoppedAtOnce(t *testing.T) {
 		}
 		did.done[fmt.Sprintf("ORDERS@us-east/%d", meta.Sequence.Stream)] = []geo.Region{"us-east"}
 	}
-	if _, err := w.nodes["us-east"].Orders().DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east"}, func(admin.Step) {}); err != nil {
+	if _, err := w.nodes["us-east"].Backend().DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east"}, func(admin.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 	w.stops["us-east"]()

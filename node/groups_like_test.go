@@ -16,14 +16,14 @@ import (
 )
 
 // In a group of scope everywhere, one region takes over the position of another. The third keeps its own.
-func TestAGroupGoesOnWhereAnotherRegionIs(t *testing.T) {
+func TestGroupResetToOtherRegionsPosition(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, threeRegions...)
+	w := newDeployment(t, nil, threeRegions...)
 	did := &work{done: map[string][]geo.Region{}}
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "CACHES", Topic: "orders.>", Scope: group.Everywhere}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "CACHES", Topic: "orders.>", Scope: group.Everywhere}); err != nil {
 		t.Fatal(err)
 	}
-	w.sell("us-east", 60)
+	w.publishOrders("us-east", 60)
 	leave := w.join("eu-west", "CACHES", did)
 	geotest.Await(t, 20*time.Second, func(context.Context) error {
 		if n := did.count(); n != 60 {
@@ -33,8 +33,8 @@ func TestAGroupGoesOnWhereAnotherRegionIs(t *testing.T) {
 	})
 	leave()
 	reset := func(dry bool) (admin.Outcome, error) {
-		order := admin.ResetGroupOrder{Name: "CACHES", Log: "ORDERS@us-east", Region: "us-east", Like: "eu-west", DryRun: dry}
-		return w.nodes["ap-south"].Orders().ResetGroup(t.Context(), order, func(admin.Step) {})
+		op := admin.ResetGroupOrder{Name: "CACHES", Log: "ORDERS@us-east", Region: "us-east", Like: "eu-west", DryRun: dry}
+		return w.nodes["ap-south"].Backend().ResetGroup(t.Context(), op, func(admin.Step) {})
 	}
 	geotest.Await(t, 20*time.Second, func(context.Context) error { // until ap-south knows the position of eu-west
 		plan, err := reset(true)
@@ -46,10 +46,10 @@ func TestAGroupGoesOnWhereAnotherRegionIs(t *testing.T) {
 	if _, err := reset(false); err != nil {
 		t.Fatal(err)
 	}
-	w.awaitFloor("us-east", "ORDERS@us-east", "us-east", 60)
+	w.awaitCommitted("us-east", "ORDERS@us-east", "us-east", 60)
 	w.join("us-east", "CACHES", did)
 	w.join("ap-south", "CACHES", did)
-	w.sell("us-east", 20)
+	w.publishOrders("us-east", 20)
 	geotest.Await(t, 30*time.Second, func(context.Context) error {
 		did.mu.Lock()
 		defer did.mu.Unlock()
@@ -68,10 +68,10 @@ func TestAGroupGoesOnWhereAnotherRegionIs(t *testing.T) {
 }
 
 // awaitCommitted waits until region at sees the given committed offset for a region and log.
-func (w *world) awaitFloor(at geo.Region, log string, region geo.Region, floor geo.Offset) {
+func (w *deployment) awaitCommitted(at geo.Region, log string, region geo.Region, floor geo.Offset) {
 	w.t.Helper()
 	geotest.Await(w.t, 20*time.Second, func(ctx context.Context) error {
-		all, err := w.nodes[at].Orders().Groups(ctx)
+		all, err := w.nodes[at].Backend().Groups(ctx)
 		if err != nil || len(all) != 1 {
 			return fmt.Errorf("%d groups, %v", len(all), err)
 		}
@@ -85,14 +85,14 @@ func (w *world) awaitFloor(at geo.Region, log string, region geo.Region, floor g
 }
 
 // Redeliveries follow the backoff schedule, and other messages are delivered meanwhile.
-func TestAnEntryComesAgainAfterItsBackOff(t *testing.T) {
+func TestRedeliveryFollowsBackoff(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east")
+	w := newDeployment(t, nil, "us-east")
 	backoff := []time.Duration{500 * time.Millisecond, 1500 * time.Millisecond, 3 * time.Second}
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, Backoff: backoff}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, Backoff: backoff}); err != nil {
 		t.Fatal(err)
 	}
-	w.sell("us-east", 3)
+	w.publishOrders("us-east", 3)
 	c, err := w.client("us-east").Consumer(t.Context(), "ORDERS@us-east", "BILLING")
 	if err != nil {
 		t.Fatal(err)

@@ -16,19 +16,19 @@ import (
 
 // The only member in us-east crashes with a message in flight. The members in eu-west get that message and all later
 // ones.
-func TestSlowAnEntryOfNobodyKeepsNoGroup(t *testing.T) {
+func TestSlowAbandonedMessageDoesNotBlockReassignment(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	did := &work{done: map[string][]geo.Region{}}
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: 2 * time.Second}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: 2 * time.Second}); err != nil {
 		t.Fatal(err)
 	}
-	w.sell("us-east", 10)
-	w.halfDone("us-east", "BILLING", did, 2)
+	w.publishOrders("us-east", 10)
+	w.ackHalf("us-east", "BILLING", did, 2)
 	w.join("eu-west", "BILLING", did)
 	geotest.Await(t, time.Minute, func(ctx context.Context) error {
 		if did.count() < 10 {
-			all, err := w.nodes["us-east"].Orders().Groups(ctx)
+			all, err := w.nodes["us-east"].Backend().Groups(ctx)
 			return fmt.Errorf("%d of 10 are done; us-east knows %+v, %v", did.count(), all, err)
 		}
 		return nil
@@ -38,17 +38,17 @@ func TestSlowAnEntryOfNobodyKeepsNoGroup(t *testing.T) {
 
 // The only member in us-east fetches a message that is older than the ack wait, and holds it for most of the ack wait.
 // The members in eu-west get nothing meanwhile.
-func TestSlowAMemberWorksLongOnAnOldEntry(t *testing.T) {
+func TestSlowBusyMemberKeepsAssignment(t *testing.T) {
 	t.Parallel()
 	const ackWait = 40 * time.Second
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	did := &work{done: map[string][]geo.Region{}}
-	w.sell("us-east", 10)
+	w.publishOrders("us-east", 10)
 	time.Sleep(ackWait)
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: ackWait}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: ackWait}); err != nil {
 		t.Fatal(err)
 	}
-	w.halfDone("us-east", "BILLING", did, 2)
+	w.ackHalf("us-east", "BILLING", did, 2)
 	w.join("eu-west", "BILLING", did)
 	time.Sleep(ackWait - 5*time.Second)
 	if did.count() != 1 {

@@ -22,18 +22,18 @@ import (
 )
 
 // orderRecorder processes numbered messages and records their order.
-type clerk struct {
-	mu     sync.Mutex
-	worked []int
-	rests  int // this message blocks until resume is closed
-	goesOn chan struct{}
+type orderRecorder struct {
+	mu      sync.Mutex
+	worked  []int
+	blockAt int // this message blocks until resume is closed
+	resume  chan struct{}
 }
 
 // startMember runs a member on a log in a region until the test ends.
-func (c *clerk) employs(w *world, region geo.Region, stream string) {
+func (c *orderRecorder) startMember(w *deployment, region geo.Region, stream string) {
 	w.t.Helper()
 	var consumer jetstream.Consumer
-	geotest.Await(w.t, startPatience, func(ctx context.Context) (err error) {
+	geotest.Await(w.t, startTimeout, func(ctx context.Context) (err error) {
 		consumer, err = w.client(region).Consumer(ctx, stream, "LEDGER")
 		return err
 	})
@@ -41,11 +41,11 @@ func (c *clerk) employs(w *world, region geo.Region, stream string) {
 	var working sync.WaitGroup
 	w.t.Cleanup(func() { cancel(); working.Wait() })
 	working.Go(func() {
-		worksOn(ctx, consumer, func(m jetstream.Msg) {
+		consumeUntilDone(ctx, consumer, func(m jetstream.Msg) {
 			n, _ := strconv.Atoi(string(m.Data())) // the test publishes only numbers
-			if n == c.rests {
+			if n == c.blockAt {
 				select {
-				case <-c.goesOn:
+				case <-c.resume:
 				case <-ctx.Done():
 				}
 			}
@@ -59,9 +59,9 @@ func (c *clerk) employs(w *world, region geo.Region, stream string) {
 }
 
 // awaitInOrder waits until last messages are processed, and checks their order.
-func (c *clerk) through(t *testing.T, last int) {
+func (c *orderRecorder) awaitInOrder(t *testing.T, last int) {
 	t.Helper()
-	geotest.Await(t, startPatience, func(context.Context) error {
+	geotest.Await(t, startTimeout, func(context.Context) error {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if len(c.worked) < last {
@@ -84,60 +84,60 @@ func numbers(first, last int) (all []string) {
 }
 
 // A producer fails over to eu-west and back to us-east, each time leaving a backlog. An ordered group keeps the order.
-func TestStrictOrderThroughALossAndBack(t *testing.T) {
+func TestOrderedGroupAcrossFailoverAndFailback(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "LEDGER", Topic: "orders.created.*", Scope: group.Once, Ordered: true}); err != nil {
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "LEDGER", Topic: "orders.created.*", Scope: group.Once, Ordered: true}); err != nil {
 		t.Fatal(err)
 	}
 	w.send("us-east", numbers(1, 20))
 	w.holds("eu-west", "ORDERS@us-east", 20)
-	w.knowsOf("eu-west", "ORDERS@us-east", func(admin.GroupPart) bool { return true })
+	w.awaitPart("eu-west", "ORDERS@us-east", func(admin.GroupPart) bool { return true })
 	w.stops["us-east"]()
 	w.nodes["eu-west"].Decide(decided.Standing{Region: "us-east", State: decided.Down, Term: 1, StandIn: "eu-west"})
 	w.send("eu-west", numbers(21, 40))
-	c := &clerk{rests: 41, goesOn: make(chan struct{})}
-	w.knowsOf("eu-west", "ORDERS@eu-west", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@us-east" })
-	c.employs(w, "eu-west", "ORDERS@eu-west")
-	c.employs(w, "eu-west", "ORDERS@us-east")
-	c.through(t, 40)
+	c := &orderRecorder{blockAt: 41, resume: make(chan struct{})}
+	w.awaitPart("eu-west", "ORDERS@eu-west", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@us-east" })
+	c.startMember(w, "eu-west", "ORDERS@eu-west")
+	c.startMember(w, "eu-west", "ORDERS@us-east")
+	c.awaitInOrder(t, 40)
 
 	w.send("eu-west", numbers(41, 60))
 	w.start("us-east")
 	w.await("us-east")
-	c.employs(w, "us-east", "ORDERS@us-east")
+	c.startMember(w, "us-east", "ORDERS@us-east")
 	for _, region := range []geo.Region{"eu-west", "us-east"} {
 		w.nodes[region].Decide(decided.Standing{Region: "us-east", State: decided.Up, Term: 2, StandIn: "us-east"})
 	}
-	w.knowsOf("us-east", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@eu-west" })
+	w.awaitPart("us-east", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@eu-west" })
 	w.send("us-east", numbers(61, 80))
-	close(c.goesOn)
-	c.through(t, 80)
+	close(c.resume)
+	c.awaitInOrder(t, 80)
 }
 
 // Without a key, related messages would be spread over several queues.
-func TestStrictOrderNeedsAKey(t *testing.T) {
+func TestOrderedGroupRequiresKey(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, func(c *configs.Config) { c.Logs[0].Queues = 2 }, "us-east")
-	order := admin.CreateGroupOrder{Name: "LEDGER", Topic: "orders.>", Scope: group.Once, Ordered: true}
-	if err := w.create("us-east", order); !errors.Is(err, admin.ErrRefused) {
+	w := newDeployment(t, func(c *configs.Config) { c.Logs[0].Queues = 2 }, "us-east")
+	op := admin.CreateGroupOrder{Name: "LEDGER", Topic: "orders.>", Scope: group.Once, Ordered: true}
+	if err := w.createGroup("us-east", op); !errors.Is(err, admin.ErrRefused) {
 		t.Errorf("there is no key: %v", err)
 	}
 }
 
 // The plan warns if an update would turn off a group's ordering.
-func TestThePlanSaysThatStrictOrderEnds(t *testing.T) {
+func TestPlanWarnsWhenOrderingIsDisabled(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east")
-	order := admin.CreateGroupOrder{Name: "LEDGER", Topic: "orders.>", Scope: group.Once, Ordered: true, AckWait: time.Minute, MaxAckPending: 1}
-	if err := w.create("us-east", order); err != nil {
+	w := newDeployment(t, nil, "us-east")
+	op := admin.CreateGroupOrder{Name: "LEDGER", Topic: "orders.>", Scope: group.Once, Ordered: true, AckWait: time.Minute, MaxAckPending: 1}
+	if err := w.createGroup("us-east", op); err != nil {
 		t.Fatal(err)
 	}
-	for _, order.Ordered = range []bool{true, false} {
-		order.DryRun = true
-		outcome, err := w.nodes["us-east"].Orders().CreateGroup(t.Context(), order, silent)
-		if err != nil || strings.Contains(outcome.Text, "no longer ordered") == order.Ordered {
-			t.Errorf("ordered: %t: %s, %v", order.Ordered, outcome.Text, err)
+	for _, op.Ordered = range []bool{true, false} {
+		op.DryRun = true
+		outcome, err := w.nodes["us-east"].Backend().CreateGroup(t.Context(), op, ignoreSteps)
+		if err != nil || strings.Contains(outcome.Text, "no longer ordered") == op.Ordered {
+			t.Errorf("ordered: %t: %s, %v", op.Ordered, outcome.Text, err)
 		}
 	}
 }

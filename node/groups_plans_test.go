@@ -12,16 +12,16 @@ import (
 
 func TestQueuesPlanWarnsAboutOrderedGroups(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, func(c *configs.Config) { c.Logs[0].Queues, c.Logs[0].Key = 2, configs.Key{Token: 3} }, "us-east")
+	w := newDeployment(t, func(c *configs.Config) { c.Logs[0].Queues, c.Logs[0].Key = 2, configs.Key{Token: 3} }, "us-east")
 	for name, ordered := range map[string]bool{"LEDGER": true, "BILLING": false} {
-		if err := w.create("us-east", admin.CreateGroupOrder{Name: name, Topic: "orders.>", Scope: group.Once, Ordered: ordered}); err != nil {
+		if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: name, Topic: "orders.>", Scope: group.Once, Ordered: ordered}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for queues, warns := range map[int]bool{2: false, 4: true} {
 		var plan string
-		order := admin.QueuesOrder{Log: "ORDERS", Region: "us-east", Queues: queues, DryRun: true}
-		if _, err := w.nodes["us-east"].Orders().Queues(t.Context(), order, func(s admin.Step) { plan += s.Name + ": " + s.Note + "\n" }); err != nil {
+		op := admin.QueuesOrder{Log: "ORDERS", Region: "us-east", Queues: queues, DryRun: true}
+		if _, err := w.nodes["us-east"].Backend().Queues(t.Context(), op, func(s admin.Step) { plan += s.Name + ": " + s.Note + "\n" }); err != nil {
 			t.Fatal(err)
 		}
 		if strings.Contains(plan, "LEDGER") != warns || strings.Contains(plan, "BILLING") {
@@ -32,29 +32,29 @@ func TestQueuesPlanWarnsAboutOrderedGroups(t *testing.T) {
 
 func TestOrderedGroupAcceptsAKeySetAtRuntime(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east")
-	if _, err := w.nodes["us-east"].Orders().Queues(t.Context(), admin.QueuesOrder{Log: "ORDERS", Region: "us-east", Queues: 2, KeyToken: new(3)}, silent); err != nil {
+	w := newDeployment(t, nil, "us-east")
+	if _, err := w.nodes["us-east"].Backend().Queues(t.Context(), admin.QueuesOrder{Log: "ORDERS", Region: "us-east", Queues: 2, KeyToken: new(3)}, ignoreSteps); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "LEDGER", Topic: "orders.>", Scope: group.Once, Ordered: true}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "LEDGER", Topic: "orders.>", Scope: group.Once, Ordered: true}); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestRepublishPlanNamesTheReceivingGroups(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east")
+	w := newDeployment(t, nil, "us-east")
 	for name, topic := range map[string]geo.Topic{"BILLING": "orders.>", "SHIPPING": "orders.created.*", "REFUNDS": "orders.refunded.*"} {
-		if err := w.create("us-east", admin.CreateGroupOrder{Name: name, Topic: topic, Scope: group.Once, MaxDeliver: 1}); err != nil {
+		if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: name, Topic: topic, Scope: group.Once, MaxDeliver: 1}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	w.sell("us-east", 1)
+	w.publishOrders("us-east", 1)
 	w.rejectAll(w.client("us-east"), "BILLING", 1)
 	w.awaitDeadLetters("BILLING", 1)
 	var plan string
-	order := admin.RepublishDeadOrder{Name: "BILLING", Region: "us-east", DryRun: true}
-	if _, err := w.nodes["us-east"].Orders().RepublishDead(t.Context(), order, func(s admin.Step) { plan += s.Note + "\n" }); err != nil {
+	op := admin.RepublishDeadOrder{Name: "BILLING", Region: "us-east", DryRun: true}
+	if _, err := w.nodes["us-east"].Backend().RepublishDead(t.Context(), op, func(s admin.Step) { plan += s.Note + "\n" }); err != nil {
 		t.Fatal(err)
 	}
 	if !strings.Contains(plan, "group BILLING, group SHIPPING,") || strings.Contains(plan, "REFUNDS") {

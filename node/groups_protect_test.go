@@ -18,9 +18,9 @@ import (
 func TestClientsCannotReconfigureAGroupConsumer(t *testing.T) {
 	t.Parallel()
 	const stream = "ORDERS@us-east"
-	w := newWorld(t, func(c *configs.Config) { c.Logs = append(c.Logs, payments) }, "us-east")
+	w := newDeployment(t, func(c *configs.Config) { c.Logs = append(c.Logs, payments) }, "us-east")
 	for name, scope := range map[string]group.Scope{"BILLING": group.Once, "CACHES": group.Everywhere} {
-		if err := w.create("us-east", admin.CreateGroupOrder{Name: name, Topic: "orders.created.*", Scope: scope, MaxDeliver: 7}); err != nil {
+		if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: name, Topic: "orders.created.*", Scope: scope, MaxDeliver: 7}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -68,14 +68,14 @@ func TestClientsCannotReconfigureAGroupConsumer(t *testing.T) {
 	}
 	check("BILLING")
 	check("CACHES")
-	w.restarts(func(*configs.Config) {}, "us-east")
+	w.restart(func(*configs.Config) {}, "us-east")
 	check("CACHES")
 
-	if _, err := w.nodes["us-east"].Orders().DeleteGroup(t.Context(), admin.DeleteGroupOrder{Name: "CACHES"}, func(admin.Step) {}); err != nil {
+	if _, err := w.nodes["us-east"].Backend().DeleteGroup(t.Context(), admin.DeleteGroupOrder{Name: "CACHES"}, func(admin.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 	js := w.client("us-east")
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		_, err := js.CreateConsumer(ctx, stream, jetstream.ConsumerConfig{Durable: "CACHES", FilterSubject: "orders.paid"})
 		return err
 	})

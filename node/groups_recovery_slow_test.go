@@ -21,10 +21,10 @@ import (
 )
 
 // awaitGroupPart waits until a node's view of a group's work on ORDERS@us-east satisfies ok.
-func (w *world) awaitGroupPart(at geo.Region, name string, ok func(admin.GroupPart) bool) {
+func (w *deployment) awaitGroupPart(at geo.Region, name string, ok func(admin.GroupPart) bool) {
 	w.t.Helper()
 	geotest.Await(w.t, time.Minute, func(ctx context.Context) error {
-		all, err := w.nodes[at].Orders().Groups(ctx)
+		all, err := w.nodes[at].Backend().Groups(ctx)
 		for _, g := range all {
 			if g.Name == name && slices.ContainsFunc(g.Parts, func(p admin.GroupPart) bool { return p.Log == "ORDERS@us-east" && ok(p) }) {
 				return nil
@@ -34,41 +34,41 @@ func (w *world) awaitGroupPart(at geo.Region, name string, ok func(admin.GroupPa
 	})
 }
 
-func (w *world) awaitExpired(at geo.Region, name string, n uint64) {
+func (w *deployment) awaitExpired(at geo.Region, name string, n uint64) {
 	w.t.Helper()
 	w.awaitGroupPart(at, name, func(p admin.GroupPart) bool { return p.Expired == n })
 }
 
-func (w *world) awaitBacklog(at geo.Region, name string, n uint64) {
+func (w *deployment) awaitBacklog(at geo.Region, name string, n uint64) {
 	w.t.Helper()
 	w.awaitGroupPart(at, name, func(p admin.GroupPart) bool { return p.Left == n && p.LeftUnknown == "" })
 }
 
-func (w *world) hasGroupTrouble(at geo.Region, text string) bool {
-	return slices.ContainsFunc(w.nodes[at].Orders().Local().Findings, func(t admin.Trouble) bool {
+func (w *deployment) hasGroupProblem(at geo.Region, text string) bool {
+	return slices.ContainsFunc(w.nodes[at].Backend().Local().Findings, func(t admin.Trouble) bool {
 		return t.Kind == admin.TroubleGroup && t.Grave && strings.Contains(t.Text, text)
 	})
 }
 
-func (w *world) startGroup(at geo.Region, order admin.CreateGroupOrder) {
+func (w *deployment) startGroup(at geo.Region, op admin.CreateGroupOrder) {
 	w.t.Helper()
-	order.Scope = group.Once
-	if err := w.create(at, order); err != nil {
+	op.Scope = group.Once
+	if err := w.createGroup(at, op); err != nil {
 		w.t.Fatal(err)
 	}
-	w.awaitGroupPart(at, order.Name, func(p admin.GroupPart) bool { return p.LeftUnknown == "" })
+	w.awaitGroupPart(at, op.Name, func(p admin.GroupPart) bool { return p.LeftUnknown == "" })
 }
 
 // forEachRegionKind runs test with us-east as one broker, three brokers, and a master with a slave.
 // at is the node that leads ORDERS@us-east, and remote the node of eu-west.
-func forEachRegionKind(t *testing.T, adjust func(*configs.Config), test func(t *testing.T, w *world, at, remote geo.Region)) {
-	t.Run("single", func(t *testing.T) { test(t, newWorld(t, adjust, threeRegions...), "us-east", "eu-west") })
+func forEachRegionKind(t *testing.T, adjust func(*configs.Config), test func(t *testing.T, w *deployment, at, remote geo.Region)) {
+	t.Run("single", func(t *testing.T) { test(t, newDeployment(t, adjust, threeRegions...), "us-east", "eu-west") })
 	t.Run("cluster", func(t *testing.T) {
 		w, brokers := newCluster(t, adjust)
 		test(t, w, w.leader(brokers[0]), "eu-west")
 	})
 	t.Run("pair", func(t *testing.T) {
-		w := newPairedWorld(t, adjust)
+		w := newPairDeployment(t, adjust)
 		master, slave := w.master()
 		w.inSync(master, slave)
 		test(t, w, master, "eu-west-1")
@@ -76,29 +76,29 @@ func forEachRegionKind(t *testing.T, adjust func(*configs.Config), test func(t *
 }
 
 func TestSlowRetentionLossIsReportedUntilAccepted(t *testing.T) {
-	forEachRegionKind(t, func(c *configs.Config) { c.Logs[0].Retention.MaxEntries = 100 }, func(t *testing.T, w *world, at, remote geo.Region) {
+	forEachRegionKind(t, func(c *configs.Config) { c.Logs[0].Retention.MaxEntries = 100 }, func(t *testing.T, w *deployment, at, remote geo.Region) {
 		for name, topic := range map[string]geo.Topic{"IDLE": "orders.>", "FILTERED": "orders.created.*", "UNRELATED": "orders.paid.*", "REMOTE": "orders.>"} {
 			w.startGroup(at, admin.CreateGroupOrder{Name: name, Topic: topic})
 		}
 		w.join(remote, "REMOTE", &work{done: map[string][]geo.Region{}})
-		w.sell(at, 100)
+		w.publishOrders(at, 100)
 		w.awaitBacklog(at, "FILTERED", 100)
 		w.awaitGroupPart(at, "REMOTE", func(p admin.GroupPart) bool { return p.Floor >= 100 })
-		w.sell(at, 30)
+		w.publishOrders(at, 30)
 		w.startGroup(at, admin.CreateGroupOrder{Name: "LATE", Topic: "orders.>"})
 		w.awaitExpired(remote, "IDLE", 30)
 		w.awaitExpired(remote, "FILTERED", 30)
 		w.awaitEvent(remote, "us-east", "at least 30 entries of ORDERS@us-east before group IDLE")
-		if !w.hasGroupTrouble(at, "accept-loss IDLE") {
+		if !w.hasGroupProblem(at, "accept-loss IDLE") {
 			t.Error("the loss is not in the status")
 		}
-		if out, err := w.nodes[at].Orders().AcceptGroupLoss(t.Context(), admin.AcceptGroupLossOrder{Name: "IDLE"}, func(admin.Step) {}); err != nil || out.Entries != 30 {
+		if out, err := w.nodes[at].Backend().AcceptGroupLoss(t.Context(), admin.AcceptGroupLossOrder{Name: "IDLE"}, func(admin.Step) {}); err != nil || out.Entries != 30 {
 			t.Fatalf("accept the loss: %+v, %v", out, err)
 		}
-		if w.hasGroupTrouble(at, "accept-loss IDLE") {
+		if w.hasGroupProblem(at, "accept-loss IDLE") {
 			t.Error("the accepted loss is still in the status")
 		}
-		w.sell(at, 5)
+		w.publishOrders(at, 5)
 		w.awaitExpired(remote, "FILTERED", 35)
 		for name, want := range map[string]uint64{"IDLE": 5, "LATE": 5, "UNRELATED": 0, "REMOTE": 0} {
 			w.awaitExpired(remote, name, want)
@@ -107,11 +107,11 @@ func TestSlowRetentionLossIsReportedUntilAccepted(t *testing.T) {
 }
 
 func TestSlowRetentionLossExcludesDeletionsAndSurvivesRestarts(t *testing.T) {
-	w := newWorld(t, nil, "us-east")
+	w := newDeployment(t, nil, "us-east")
 	w.startGroup("us-east", admin.CreateGroupOrder{Name: "ALL", Topic: "orders.>"})
 	w.startGroup("us-east", admin.CreateGroupOrder{Name: "FILTERED", Topic: "orders.created.*"})
-	w.sell("us-east", 100)
-	if _, err := w.nodes["us-east"].Orders().Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Before: 21}, func(admin.Step) {}); err != nil {
+	w.publishOrders("us-east", 100)
+	if _, err := w.nodes["us-east"].Backend().Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Before: 21}, func(admin.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := w.delete(geo.Range{First: 21, Last: 25}, geo.Range{First: 41, Last: 45}); err != nil {
@@ -121,21 +121,21 @@ func TestSlowRetentionLossExcludesDeletionsAndSurvivesRestarts(t *testing.T) {
 	w.nextMessage(w.client("us-east"), "ORDERS@us-east", "ALL") // expires in flight
 	w.awaitGroupPart("us-east", "ALL", func(p admin.GroupPart) bool { return p.Floor == 25 })
 	for range 2 {
-		w.restarts(func(c *configs.Config) { c.Logs[0].Retention.MaxEntries = 10 }, "us-east")
+		w.restart(func(c *configs.Config) { c.Logs[0].Retention.MaxEntries = 10 }, "us-east")
 		w.awaitExpired("us-east", "ALL", 60)
 		w.awaitGroupPart("us-east", "FILTERED", func(p admin.GroupPart) bool { return p.Expired > 0 })
 	}
 }
 
 func TestSlowDeadLetterRetryReachesOneGroup(t *testing.T) {
-	forEachRegionKind(t, quickFailover, func(t *testing.T, w *world, at, remote geo.Region) {
+	forEachRegionKind(t, quickFailover, func(t *testing.T, w *deployment, at, remote geo.Region) {
 		for _, name := range []string{"BILLING", "SHIPPING"} {
 			w.startGroup(at, admin.CreateGroupOrder{Name: name, Topic: "orders.>", MaxDeliver: 1, AckWait: 2 * time.Second})
 		}
 		awaitLetters := func(n int) {
 			t.Helper()
-			geotest.Await(t, startPatience, func(ctx context.Context) error {
-				letters, err := w.nodes[remote].Orders().DeadLetters(ctx, "BILLING", 10)
+			geotest.Await(t, startTimeout, func(ctx context.Context) error {
+				letters, err := w.nodes[remote].Backend().DeadLetters(ctx, "BILLING", 10)
 				if err == nil && (len(letters) != n || n > 0 && (letters[0].Subject != "orders.created.1" || letters[0].From != "ORDERS@us-east/1")) {
 					err = fmt.Errorf("dead letters %+v, want %d", letters, n)
 				}
@@ -143,15 +143,15 @@ func TestSlowDeadLetterRetryReachesOneGroup(t *testing.T) {
 			})
 		}
 		js := w.client(at)
-		w.sell(at, 1)
+		w.publishOrders(at, 1)
 		// The message times out in the log, and then once more as a retry.
 		for _, stream := range []string{"ORDERS@us-east", "ORDERS-DLQ@us-east"} {
 			w.nextMessage(js, stream, "BILLING")
 			awaitLetters(1)
 			for _, dry := range []bool{true, false} {
-				geotest.Await(t, startPatience, func(ctx context.Context) error {
+				geotest.Await(t, startTimeout, func(ctx context.Context) error {
 					for _, n := range w.nodes { // only the leader of the dead-letter log can do it
-						if out, err := n.Orders().RetryDead(ctx, admin.RetryDeadOrder{Name: "BILLING", Region: "us-east", DryRun: dry}, func(admin.Step) {}); err == nil && out.Entries == 1 {
+						if out, err := n.Backend().RetryDead(ctx, admin.RetryDeadOrder{Name: "BILLING", Region: "us-east", DryRun: dry}, func(admin.Step) {}); err == nil && out.Entries == 1 {
 							return nil
 						}
 					}
@@ -188,7 +188,7 @@ func TestSlowDeadLetterRetryReachesOneGroup(t *testing.T) {
 }
 
 func TestSlowGroupBacklogIsUnknownWithoutCurrentData(t *testing.T) {
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	w.startGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>"})
 	w.join("eu-west", "BILLING", &work{done: map[string][]geo.Region{}})
 	w.awaitGroupPart("us-east", "BILLING", func(p admin.GroupPart) bool { return p.Region == "eu-west" && p.LeftUnknown == "" })
@@ -202,20 +202,20 @@ func TestSlowGroupBacklogIsUnknownWithoutCurrentData(t *testing.T) {
 }
 
 func TestSlowGroupLeavesARegionWhoseLinkIsPaused(t *testing.T) {
-	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")
+	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
 	w.startGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>"})
 	did := &work{done: map[string][]geo.Region{}}
 	w.join("eu-west", "BILLING", did)
 	w.awaitGroupPart("us-east", "BILLING", func(p admin.GroupPart) bool { return p.Region == "eu-west" })
-	ordered(t, 0)(w.nodes["eu-west"].Orders().PauseLinks(t.Context(), admin.PauseLinksOrder{From: "us-east", To: "eu-west", Seconds: 3600, Anyway: true}, silent))
+	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().PauseLinks(t.Context(), admin.PauseLinksOrder{From: "us-east", To: "eu-west", Seconds: 3600, Anyway: true}, ignoreSteps))
 	time.Sleep(3 * time.Second) // long enough for a handover, which must not happen while no other region has members
-	if all, err := w.nodes["eu-west"].Orders().Groups(t.Context()); err != nil || !slices.ContainsFunc(all[0].Parts, func(p admin.GroupPart) bool {
+	if all, err := w.nodes["eu-west"].Backend().Groups(t.Context()); err != nil || !slices.ContainsFunc(all[0].Parts, func(p admin.GroupPart) bool {
 		return p.Log == "ORDERS@us-east" && p.Region == "eu-west" && slices.Contains(p.Members, "eu-west")
 	}) {
 		t.Errorf("the only region with members did not keep the work: %+v, %v", all, err)
 	}
 	w.join("ap-south", "BILLING", did)
-	w.sell("us-east", 10)
+	w.publishOrders("us-east", 10)
 	w.awaitGroupPart("us-east", "BILLING", func(p admin.GroupPart) bool { return p.Region == "ap-south" && did.count() == 10 })
 }
 
@@ -232,13 +232,13 @@ func TestSlowGroupBacklogIsUnknownWithoutQuorum(t *testing.T) {
 }
 
 func TestSlowStuckGroupIsReported(t *testing.T) {
-	w := newWorld(t, nil, "us-east")
+	w := newDeployment(t, nil, "us-east")
 	w.startGroup("us-east", admin.CreateGroupOrder{Name: "ORDERED", Topic: "orders.>", Ordered: true, AckWait: time.Second})
 	w.startGroup("us-east", admin.CreateGroupOrder{Name: "LIMITED", Topic: "orders.>", MaxDeliver: 1, AckWait: time.Second})
-	w.sell("us-east", 1)
+	w.publishOrders("us-east", 1)
 	js := w.client("us-east")
-	w.free("us-east", 0) // closes the dead-letter log
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	w.setFree("us-east", 0) // closes the dead-letter log
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		if _, err := js.Publish(ctx, "dead-letters.ORDERS.probe.x", nil); err == nil {
 			return fmt.Errorf("the dead-letter log is still open")
 		}
@@ -251,11 +251,11 @@ func TestSlowStuckGroupIsReported(t *testing.T) {
 	}
 	for name, cause := range map[string]string{"ORDERED": "members keep failing", "LIMITED": "cannot be stored"} {
 		w.awaitGroupPart("us-east", name, func(p admin.GroupPart) bool { return strings.Contains(p.Stuck, cause) && p.Left == 1 })
-		if !w.hasGroupTrouble("us-east", cause) {
+		if !w.hasGroupProblem("us-east", cause) {
 			t.Errorf("the status does not report %s", name)
 		}
 	}
-	w.free("us-east", 90)
+	w.setFree("us-east", 90)
 	if err := poison.Ack(); err != nil {
 		t.Fatal(err)
 	}
@@ -264,14 +264,14 @@ func TestSlowStuckGroupIsReported(t *testing.T) {
 		w.awaitEvent("us-east", "us-east", name+" is no longer stuck")
 	}
 	w.awaitDeadLetters("LIMITED", 1)
-	if w.hasGroupTrouble("us-east", "stuck") {
+	if w.hasGroupProblem("us-east", "stuck") {
 		t.Error("the status still reports a stuck group")
 	}
 }
 
 // The log turns over several times between two checks, so offsets alone cannot tell the groups apart.
 func TestSlowRetentionLossDistinguishesFastAndSlowMembers(t *testing.T) {
-	forEachRegionKind(t, func(c *configs.Config) { c.Logs[0].Retention.MaxEntries = 50 }, func(t *testing.T, w *world, at, _ geo.Region) {
+	forEachRegionKind(t, func(c *configs.Config) { c.Logs[0].Retention.MaxEntries = 50 }, func(t *testing.T, w *deployment, at, _ geo.Region) {
 		js, consumers := w.client(at), map[string]jetstream.Consumer{}
 		for _, name := range []string{"FAST", "SLOW"} {
 			w.startGroup(at, admin.CreateGroupOrder{Name: name, Topic: "orders.>"})
@@ -283,7 +283,7 @@ func TestSlowRetentionLossDistinguishesFastAndSlowMembers(t *testing.T) {
 		}
 		const rounds = 300
 		for range rounds {
-			w.sell(at, 10)
+			w.publishOrders(at, 10)
 			for name, n := range map[string]int{"FAST": 10, "SLOW": 1} {
 				batch, err := consumers[name].Fetch(n)
 				if err != nil {

@@ -58,7 +58,7 @@ func (w *work) check(t *testing.T, logs []geo.Region, last, times int) {
 }
 
 // join runs one plain NATS member per log in a region until leave is called.
-func (w *world) join(region geo.Region, name string, did *work) (leave func()) {
+func (w *deployment) join(region geo.Region, name string, did *work) (leave func()) {
 	w.t.Helper()
 	js := w.client(region)
 	ctx, cancel := context.WithCancel(w.t.Context())
@@ -66,8 +66,8 @@ func (w *world) join(region geo.Region, name string, did *work) (leave func()) {
 	for _, origin := range w.cfgs[region].Regions {
 		stream := "ORDERS@" + string(origin)
 		var c jetstream.Consumer
-		geotest.Await(w.t, startPatience, func(ctx context.Context) (err error) {
-			return soon(ctx, func(ctx context.Context) error {
+		geotest.Await(w.t, startTimeout, func(ctx context.Context) (err error) {
+			return withShortTimeout(ctx, func(ctx context.Context) error {
 				c, err = js.Consumer(ctx, stream, name)
 				return err
 			})
@@ -98,7 +98,7 @@ func (w *world) join(region geo.Region, name string, did *work) (leave func()) {
 }
 
 // withShortTimeout limits a request so that it can be retried. A cluster does not reply during an election.
-func soon(ctx context.Context, ask func(context.Context) error) error {
+func withShortTimeout(ctx context.Context, ask func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	return ask(ctx)
@@ -115,7 +115,7 @@ func acked(ctx context.Context, m jetstream.Msg) bool {
 }
 
 // ackHalf fetches n messages of a region's log, acknowledges every second one and abandons the rest.
-func (w *world) halfDone(region geo.Region, name string, did *work, n int) {
+func (w *deployment) ackHalf(region geo.Region, name string, did *work, n int) {
 	w.t.Helper()
 	stream := "ORDERS@" + string(region)
 	c, err := w.client(region).Consumer(w.t.Context(), stream, name)
@@ -144,27 +144,27 @@ func (w *world) halfDone(region geo.Region, name string, did *work, n int) {
 }
 
 // publishOrders publishes n messages, retrying each because the region may briefly have no master.
-func (w *world) sell(region geo.Region, n int) {
+func (w *deployment) publishOrders(region geo.Region, n int) {
 	w.t.Helper()
 	js := w.client(region)
-	sold := map[string]jetstream.PubAckFuture{}
+	futures := map[string]jetstream.PubAckFuture{}
 	for range n {
 		id := nats.NewInbox()
-		future, err := js.PublishAsync("orders.created.1", []byte("x"), jetstream.WithMsgID(id), jetstream.WithStallWait(startPatience))
+		future, err := js.PublishAsync("orders.created.1", []byte("x"), jetstream.WithMsgID(id), jetstream.WithStallWait(startTimeout))
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		sold[id] = future
+		futures[id] = future
 	}
-	for id, future := range sold {
+	for id, future := range futures {
 		select {
 		case <-future.Ok():
 			continue
 		case <-future.Err():
 		case <-time.After(5 * time.Second):
 		}
-		geotest.Await(w.t, startPatience, func(ctx context.Context) error {
-			return soon(ctx, func(ctx context.Context) error {
+		geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+			return withShortTimeout(ctx, func(ctx context.Context) error {
 				_, err := js.Publish(ctx, "orders.created.1", []byte("x"), jetstream.WithMsgID(id))
 				return err
 			})
@@ -172,15 +172,15 @@ func (w *world) sell(region geo.Region, n int) {
 	}
 }
 
-func (w *world) create(region geo.Region, order admin.CreateGroupOrder) (err error) {
-	if order.AckWait == 0 {
-		order.AckWait = time.Minute
+func (w *deployment) createGroup(region geo.Region, op admin.CreateGroupOrder) (err error) {
+	if op.AckWait == 0 {
+		op.AckWait = time.Minute
 	}
-	if order.MaxAckPending = 100; order.Ordered {
-		order.MaxAckPending = 1
+	if op.MaxAckPending = 100; op.Ordered {
+		op.MaxAckPending = 1
 	}
-	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
-		if _, err = w.nodes[region].Orders().CreateGroup(ctx, order, func(admin.Step) {}); errors.Is(err, admin.ErrNotReady) {
+	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+		if _, err = w.nodes[region].Backend().CreateGroup(ctx, op, func(admin.Step) {}); errors.Is(err, admin.ErrNotReady) {
 			return err // the group is recorded, but its consumers do not exist yet
 		}
 		return nil
@@ -188,14 +188,14 @@ func (w *world) create(region geo.Region, order admin.CreateGroupOrder) (err err
 	return err
 }
 
-func TestAGroupWorksOnceOrEverywhere(t *testing.T) {
+func TestGroupScopes(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, threeRegions...)
+	w := newDeployment(t, nil, threeRegions...)
 	once, everywhere := &work{done: map[string][]geo.Region{}}, &work{done: map[string][]geo.Region{}}
-	if err := w.create("eu-west", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.created.*", Scope: group.Once}); err != nil {
+	if err := w.createGroup("eu-west", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.created.*", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.create("ap-south", admin.CreateGroupOrder{Name: "CACHES", Topic: "orders.>", Scope: group.Everywhere}); err != nil {
+	if err := w.createGroup("ap-south", admin.CreateGroupOrder{Name: "CACHES", Topic: "orders.>", Scope: group.Everywhere}); err != nil {
 		t.Fatal(err)
 	}
 	for _, region := range threeRegions {
@@ -204,7 +204,7 @@ func TestAGroupWorksOnceOrEverywhere(t *testing.T) {
 	}
 	const n = 300
 	for _, region := range threeRegions {
-		w.sell(region, n)
+		w.publishOrders(region, n)
 	}
 	geotest.Await(t, time.Minute, func(context.Context) error {
 		var each int
@@ -228,7 +228,7 @@ func TestAGroupWorksOnceOrEverywhere(t *testing.T) {
 	// Every region knows all positions.
 	geotest.Await(t, 10*time.Second, func(ctx context.Context) error {
 		for _, region := range threeRegions {
-			all, err := w.nodes[region].Orders().Groups(ctx)
+			all, err := w.nodes[region].Backend().Groups(ctx)
 			if err != nil || len(all) != 2 || len(all[0].Parts) != 3 || len(all[1].Parts) != 9 {
 				return fmt.Errorf("%s knows %+v, %v", region, all, err)
 			}
@@ -240,10 +240,10 @@ func TestAGroupWorksOnceOrEverywhere(t *testing.T) {
 		}
 		return nil
 	})
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.paid", Scope: group.Once}); !errors.Is(err, admin.ErrRefused) {
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.paid", Scope: group.Once}); !errors.Is(err, admin.ErrRefused) {
 		t.Errorf("another topic: %v", err)
 	}
-	if _, err := w.nodes["us-east"].Orders().DeleteGroup(t.Context(), admin.DeleteGroupOrder{Name: "BILLING"}, func(admin.Step) {}); err != nil {
+	if _, err := w.nodes["us-east"].Backend().DeleteGroup(t.Context(), admin.DeleteGroupOrder{Name: "BILLING"}, func(admin.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 	for _, region := range threeRegions {
@@ -258,15 +258,15 @@ func TestAGroupWorksOnceOrEverywhere(t *testing.T) {
 }
 
 // us-east fails with messages in flight. The failover region resumes at its position, and later hands the log back.
-func TestAnotherRegionTakesOver(t *testing.T) {
+func TestGroupFailoverAndFailback(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
-	w := newWorld(t, nil, threeRegions...)
+	w := newDeployment(t, nil, threeRegions...)
 	did := &work{done: map[string][]geo.Region{}}
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
-	w.sell("us-east", 500)
+	w.publishOrders("us-east", 500)
 	leave := w.join("us-east", "BILLING", did)
 	geotest.Await(t, time.Minute, func(context.Context) error {
 		if did.count() < 500 {
@@ -275,11 +275,11 @@ func TestAnotherRegionTakesOver(t *testing.T) {
 		return nil
 	})
 	leave()
-	w.sell("us-east", 500)
-	w.halfDone("us-east", "BILLING", did, 100)
+	w.publishOrders("us-east", 500)
+	w.ackHalf("us-east", "BILLING", did, 100)
 	w.holds("eu-west", "ORDERS@us-east", 1000)
 	geotest.Await(t, 10*time.Second, func(ctx context.Context) error {
-		all, _ := w.nodes["eu-west"].Orders().Groups(ctx)
+		all, _ := w.nodes["eu-west"].Backend().Groups(ctx)
 		for _, part := range all[0].Parts {
 			if part.Log == "ORDERS@us-east" && part.Floor == 500 && part.Above == 50 {
 				return nil
@@ -310,7 +310,7 @@ func TestAnotherRegionTakesOver(t *testing.T) {
 		w.nodes[region].Decide(decided.Standing{Region: "us-east", State: decided.Up, Term: 2, StandIn: "us-east"})
 	}
 	geotest.Await(t, 30*time.Second, func(ctx context.Context) error {
-		all, _ := w.nodes["ap-south"].Orders().Groups(ctx)
+		all, _ := w.nodes["ap-south"].Backend().Groups(ctx)
 		for _, part := range all[0].Parts {
 			if part.Log == "ORDERS@us-east" && part.Region == "us-east" {
 				return nil
@@ -318,7 +318,7 @@ func TestAnotherRegionTakesOver(t *testing.T) {
 		}
 		return fmt.Errorf("ap-south knows %+v", all)
 	})
-	w.sell("us-east", 300)
+	w.publishOrders("us-east", 300)
 	geotest.Await(t, 10*time.Second, func(context.Context) error {
 		if did.count() < 1300 {
 			return fmt.Errorf("%d are done", did.count())
@@ -334,15 +334,15 @@ func TestAnotherRegionTakesOver(t *testing.T) {
 }
 
 // A group can be reset by offset or by origin time, also through a replica.
-func TestAGroupIsReset(t *testing.T) {
+func TestGroupReset(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	did := &work{done: map[string][]geo.Region{}}
-	w.sell("us-east", 200)
+	w.publishOrders("us-east", 200)
 	between := time.Now()
-	w.sell("us-east", 100)
+	w.publishOrders("us-east", 100)
 	w.holds("eu-west", "ORDERS@us-east", 300)
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	w.join("us-east", "BILLING", did)
@@ -361,13 +361,13 @@ func TestAGroupIsReset(t *testing.T) {
 		})
 	}
 	await(300, 1)
-	try := func(order admin.ResetGroupOrder) (admin.Outcome, error) {
-		order.Name = "BILLING"
-		return w.nodes["eu-west"].Orders().ResetGroup(t.Context(), order, func(admin.Step) {})
+	try := func(op admin.ResetGroupOrder) (admin.Outcome, error) {
+		op.Name = "BILLING"
+		return w.nodes["eu-west"].Backend().ResetGroup(t.Context(), op, func(admin.Step) {})
 	}
-	reset := func(order admin.ResetGroupOrder) {
+	reset := func(op admin.ResetGroupOrder) {
 		t.Helper()
-		if _, err := try(order); err != nil {
+		if _, err := try(op); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -390,7 +390,7 @@ func TestAGroupIsReset(t *testing.T) {
 	await(300, 3)
 	// A deleted consumer is recreated at its last known position.
 	geotest.Await(t, 10*time.Second, func(ctx context.Context) error {
-		all, err := w.nodes["eu-west"].Orders().Groups(ctx)
+		all, err := w.nodes["eu-west"].Backend().Groups(ctx)
 		for _, part := range all[0].Parts {
 			if part.Log == "ORDERS@us-east" && part.Floor == 300 {
 				return nil
@@ -401,7 +401,7 @@ func TestAGroupIsReset(t *testing.T) {
 	if err := w.client("us-east").DeleteConsumer(t.Context(), "ORDERS@us-east", "BILLING"); err != nil {
 		t.Fatal(err)
 	}
-	w.sell("us-east", 10)
+	w.publishOrders("us-east", 10)
 	await(310, 1)
 	for o, want := range map[int]int{1: 1, 200: 1, 201: 2, 290: 2, 291: 3, 300: 3, 301: 1} {
 		if got := times(o); got != want {
@@ -425,20 +425,20 @@ func TestAGroupIsReset(t *testing.T) {
 func TestDeadLetters(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 2, AckWait: time.Second}); err != nil {
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 2, AckWait: time.Second}); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "MOURNERS", Topic: "dead-letters.>", Scope: group.Once, MaxDeliver: 2}); !errors.Is(err, admin.ErrRefused) {
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "MOURNERS", Topic: "dead-letters.>", Scope: group.Once, MaxDeliver: 2}); !errors.Is(err, admin.ErrRefused) {
 		t.Errorf("a group on dead letters may dead-letter: %v", err)
 	}
-	w.sell("us-east", 10)
+	w.publishOrders("us-east", 10)
 	c, err := w.client("us-east").Consumer(t.Context(), "ORDERS@us-east", "BILLING")
 	if err != nil {
 		t.Fatal(err)
 	}
 	var mu sync.Mutex
-	given, sick := map[uint64]int{}, true
+	given, failing := map[uint64]int{}, true
 	consuming, err := c.Consume(func(m jetstream.Msg) {
 		meta, err := m.Metadata()
 		if err != nil {
@@ -447,7 +447,7 @@ func TestDeadLetters(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		given[meta.Sequence.Stream]++
-		if meta.Sequence.Stream%5 == 0 && sick {
+		if meta.Sequence.Stream%5 == 0 && failing {
 			_ = m.Nak()
 			return
 		}
@@ -459,7 +459,7 @@ func TestDeadLetters(t *testing.T) {
 	defer consuming.Stop()
 	var letters []admin.DeadLetter
 	geotest.Await(t, 20*time.Second, func(ctx context.Context) error {
-		if letters, err = w.nodes["eu-west"].Orders().DeadLetters(ctx, "BILLING", 10); err != nil || len(letters) != 2 {
+		if letters, err = w.nodes["eu-west"].Backend().DeadLetters(ctx, "BILLING", 10); err != nil || len(letters) != 2 {
 			return fmt.Errorf("eu-west knows of %+v, %v", letters, err)
 		}
 		return nil
@@ -483,7 +483,7 @@ func TestDeadLetters(t *testing.T) {
 		t.Errorf("the producer's id %q became %q", id, got)
 	}
 	geotest.Await(t, 10*time.Second, func(ctx context.Context) error {
-		all, err := w.nodes["eu-west"].Orders().Groups(ctx)
+		all, err := w.nodes["eu-west"].Backend().Groups(ctx)
 		for _, p := range all[0].Parts {
 			if p.Log == "ORDERS@us-east" && p.Floor == 10 {
 				return nil
@@ -491,18 +491,18 @@ func TestDeadLetters(t *testing.T) {
 		}
 		return fmt.Errorf("%+v, %v", all, err)
 	})
-	w.traces("eu-west", id, "ORDERS@us-east/5 BILLING done in us-east", letters[0].Log+fmt.Sprintf("/%d", letters[0].Offset))
+	w.wantTrace("eu-west", id, "ORDERS@us-east/5 BILLING done in us-east", letters[0].Log+fmt.Sprintf("/%d", letters[0].Offset))
 	mu.Lock()
-	sick = false
+	failing = false
 	mu.Unlock()
 	// Dead letters remain after the group's delivery limit is removed.
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Second}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Second}); err != nil {
 		t.Fatal(err)
 	}
 	w.stops["us-east"]()
 	w.start("us-east")
 	w.await("us-east")
-	outcome, err := w.nodes["us-east"].Orders().RepublishDead(t.Context(), admin.RepublishDeadOrder{Name: "BILLING", Region: "us-east"}, func(admin.Step) {})
+	outcome, err := w.nodes["us-east"].Backend().RepublishDead(t.Context(), admin.RepublishDeadOrder{Name: "BILLING", Region: "us-east"}, func(admin.Step) {})
 	if err != nil || outcome.Entries != 2 {
 		t.Fatalf("%+v, %v", outcome, err)
 	}
@@ -512,7 +512,7 @@ func TestDeadLetters(t *testing.T) {
 	geotest.Await(t, 10*time.Second, func(ctx context.Context) error {
 		mu.Lock()
 		defer mu.Unlock()
-		left, err := w.nodes["us-east"].Orders().DeadLetters(ctx, "BILLING", 10)
+		left, err := w.nodes["us-east"].Backend().DeadLetters(ctx, "BILLING", 10)
 		if given[11] != 1 || given[12] != 1 || len(left) > 0 || err != nil {
 			return fmt.Errorf("members got %v; %d letters are left, %v", given, len(left), err)
 		}
@@ -525,15 +525,15 @@ func TestDeadLetters(t *testing.T) {
 
 // createDeadLetterLog creates a group, which adds a dead-letter log at runtime with the same placement as its source
 // log.
-func (w *world) takeDeadLetters(brokers []geo.Region, queue string) {
+func (w *deployment) createDeadLetterLog(brokers []geo.Region, queue string) {
 	w.t.Helper()
-	if err := w.create("eu-west", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 5, AckWait: 5 * time.Second}); err != nil {
+	if err := w.createGroup("eu-west", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 5, AckWait: 5 * time.Second}); err != nil {
 		w.t.Fatal(err)
 	}
 	w.holds("eu-west", queue, 0)
 	for _, broker := range brokers {
 		js := w.client(broker)
-		geotest.Await(w.t, startPatience, func(ctx context.Context) error {
+		geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
 			_, err := js.Publish(ctx, "dead-letters.ORDERS.BILLING.orders.x", nil)
 			return err
 		})
@@ -541,18 +541,18 @@ func (w *world) takeDeadLetters(brokers []geo.Region, queue string) {
 }
 
 // The log's leader stops while the group is consuming.
-func TestAGroupInARegionOfThreeBrokers(t *testing.T) {
+func TestGroupSurvivesLeaderChange(t *testing.T) {
 	t.Parallel()
 	w, brokers := newCluster(t)
 	did := &work{done: map[string][]geo.Region{}}
-	w.takeDeadLetters(brokers, "ORDERS-DLQ@us-east")
+	w.createDeadLetterLog(brokers, "ORDERS-DLQ@us-east")
 	leader := w.leader("us-east-1")
 	other := geo.Region("us-east-1")
 	if leader == other {
 		other = "us-east-2"
 	}
 	w.join(other, "BILLING", did)
-	w.sell(other, 300)
+	w.publishOrders(other, 300)
 	awaitWork := func(n int) {
 		t.Helper()
 		geotest.Await(t, time.Minute, func(context.Context) error {
@@ -565,15 +565,15 @@ func TestAGroupInARegionOfThreeBrokers(t *testing.T) {
 	awaitWork(300)
 	w.stops[leader]()
 	geotest.Await(t, time.Minute, func(ctx context.Context) error { // until a new leader is elected
-		return soon(ctx, func(ctx context.Context) error {
+		return withShortTimeout(ctx, func(ctx context.Context) error {
 			_, err := w.client(other).Publish(ctx, "orders.created.1", nil)
 			return err
 		})
 	})
-	w.sell(other, 299)
+	w.publishOrders(other, 299)
 	awaitWork(600)
 	geotest.Await(t, 20*time.Second, func(ctx context.Context) error {
-		all, err := w.nodes["eu-west"].Orders().Groups(ctx)
+		all, err := w.nodes["eu-west"].Backend().Groups(ctx)
 		for _, part := range all[0].Parts {
 			if part.Log == "ORDERS@us-east" && part.Floor >= 600 {
 				return nil
@@ -584,26 +584,26 @@ func TestAGroupInARegionOfThreeBrokers(t *testing.T) {
 }
 
 // The startup delays of many new groups must not add up.
-func TestManyGroupsBeginAtOnce(t *testing.T) {
+func TestManyGroupsStartConcurrently(t *testing.T) {
 	t.Parallel()
 	const groups = 60
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	orders, err := w.client("us-east").Stream(t.Context(), "ORDERS@us-east")
 	if err != nil {
 		t.Fatal(err)
 	}
-	begin := func(from, to int, patience time.Duration) (took time.Duration) {
+	begin := func(from, to int, timeout time.Duration) (took time.Duration) {
 		var making sync.WaitGroup
 		for i := from; i < to; i++ {
 			making.Go(func() {
-				if err := w.create("us-east", admin.CreateGroupOrder{Name: fmt.Sprint("G-", i), Topic: "orders.>", Scope: group.Once}); err != nil {
+				if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: fmt.Sprint("G-", i), Topic: "orders.>", Scope: group.Once}); err != nil {
 					t.Error(err)
 				}
 			})
 		}
 		making.Wait()
 		made := time.Now()
-		geotest.Await(t, patience, func(ctx context.Context) error {
+		geotest.Await(t, timeout, func(ctx context.Context) error {
 			working, all := 0, orders.ListConsumers(ctx)
 			for c := range all.Info() {
 				if !c.Paused {
@@ -617,15 +617,15 @@ func TestManyGroupsBeginAtOnce(t *testing.T) {
 		})
 		return time.Since(made)
 	}
-	one := begin(0, 1, startPatience) // the baseline for this machine
+	one := begin(0, 1, startTimeout) // the baseline for this machine
 	begin(1, groups, max(groups*time.Second/8, 20*one))
 }
 
 // Each queue has its own consumer and position.
-func TestAGroupOnSeveralQueues(t *testing.T) {
+func TestGroupOnSeveralQueues(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, func(c *configs.Config) { c.Logs[0].Queues = 2 }, "us-east", "eu-west")
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	w := newDeployment(t, func(c *configs.Config) { c.Logs[0].Queues = 2 }, "us-east", "eu-west")
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	js := w.client("us-east")
@@ -653,7 +653,7 @@ func TestAGroupOnSeveralQueues(t *testing.T) {
 		t.Errorf("%d of 100 are done", done)
 	}
 	geotest.Await(t, 10*time.Second, func(ctx context.Context) error {
-		all, err := w.nodes["eu-west"].Orders().Groups(ctx)
+		all, err := w.nodes["eu-west"].Backend().Groups(ctx)
 		known := uint64(0)
 		if len(all) != 1 || len(all[0].Parts) != 4 {
 			return fmt.Errorf("%+v, %v", all, err)
@@ -669,19 +669,19 @@ func TestAGroupOnSeveralQueues(t *testing.T) {
 }
 
 // The dead-letter log cannot open while a region is down. The operation reports that instead of waiting.
-func TestAGroupIsMadeWhileARegionIsLost(t *testing.T) {
+func TestCreateGroupWhileRegionIsDown(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, quickFailover, "us-east", "eu-west", "ap-south")
+	w := newDeployment(t, quickFailover, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {
-		w.standing(region, decided.Up, region)
+		w.awaitState(region, decided.Up, region)
 	}
 	w.stops["ap-south"]()
 	delete(w.nodes, "ap-south")
-	w.standing("ap-south", decided.Down, "us-east")
+	w.awaitState("ap-south", decided.Down, "us-east")
 	var last admin.Step
 	began := time.Now()
-	order := admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 2, AckWait: time.Minute, MaxAckPending: 100}
-	_, err := w.nodes["us-east"].Orders().CreateGroup(t.Context(), order, func(s admin.Step) {
+	op := admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 2, AckWait: time.Minute, MaxAckPending: 100}
+	_, err := w.nodes["us-east"].Backend().CreateGroup(t.Context(), op, func(s admin.Step) {
 		if strings.HasPrefix(s.Name, "create the dead-letter log") {
 			last = s
 		}
@@ -693,13 +693,13 @@ func TestAGroupIsMadeWhileARegionIsLost(t *testing.T) {
 }
 
 // Members are unblocked if pausing or resuming their consumer times out halfway.
-func TestMembersWaitNoLongerThanTheirConsumer(t *testing.T) {
+func TestInterruptedPauseDoesNotBlockMembers(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east")
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	w := newDeployment(t, nil, "us-east")
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		c, err := w.client("us-east").Consumer(ctx, "ORDERS@us-east", "BILLING")
 		if err == nil && c.CachedInfo().Paused {
 			err = errors.New("the group does not work yet")
@@ -722,10 +722,10 @@ func TestMembersWaitNoLongerThanTheirConsumer(t *testing.T) {
 }
 
 // The clients fail back to us-east before the assignment does. The status reports the stalled group.
-func TestAGroupStandsStillUntilItsMembersRegionIsBack(t *testing.T) {
+func TestStalledGroupIsReportedBeforeFailback(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, threeRegions...)
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	w := newDeployment(t, nil, threeRegions...)
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	for _, region := range threeRegions {
@@ -736,7 +736,7 @@ func TestAGroupStandsStillUntilItsMembersRegionIsBack(t *testing.T) {
 		if _, err := w.client("us-east").Publish(ctx, "orders.created.1", nil); err != nil {
 			return err
 		}
-		found := w.nodes["eu-west"].Orders().Local().Findings
+		found := w.nodes["eu-west"].Backend().Local().Findings
 		for _, f := range found {
 			if f.Log == "ORDERS@us-east" && strings.Contains(f.Text, "BILLING is stalled") {
 				return nil

@@ -16,9 +16,9 @@ import (
 )
 
 // awaitReason waits until a node reports the state of us-east with a reason that contains the text.
-func (w *world) awaitReason(node geo.Region, state geostates.State, text string) {
+func (w *deployment) awaitReason(node geo.Region, state geostates.State, text string) {
 	w.t.Helper()
-	geotest.Await(w.t, startPatience, func(context.Context) error {
+	geotest.Await(w.t, startTimeout, func(context.Context) error {
 		if s := w.nodes[node].States().Of("us-east"); s.State != state || !strings.Contains(s.Reason, text) {
 			return fmt.Errorf("%s reports: %s", node, s)
 		}
@@ -28,22 +28,22 @@ func (w *world) awaitReason(node geo.Region, state geostates.State, text string)
 
 func TestSlowRegionWithFullDiskFailsOver(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, quickFailover, "us-east", "eu-west", "ap-south")
+	w := newDeployment(t, quickFailover, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {
-		w.standing(region, geostates.Up, region)
+		w.awaitState(region, geostates.Up, region)
 	}
-	w.free("us-east", 1)
-	w.standing("us-east", geostates.Down, "eu-west")
+	w.setFree("us-east", 1)
+	w.awaitState("us-east", geostates.Down, "eu-west")
 	w.awaitReason("ap-south", geostates.Down, "is full")
-	w.free("us-east", 50)
-	w.standing("us-east", geostates.Up, "us-east")
+	w.setFree("us-east", 50)
+	w.awaitState("us-east", geostates.Up, "us-east")
 }
 
 // Two regions have no majority without the impaired one, so the operator decides.
 func TestSlowOperatorFailsOverRegionWithoutMaster(t *testing.T) {
 	t.Parallel()
-	w := newPairedWorld(t, quickFailover)
-	w.standing("us-east", geostates.Up, "us-east")
+	w := newPairDeployment(t, quickFailover)
+	w.awaitState("us-east", geostates.Up, "us-east")
 	master, slave := w.master()
 	w.stops[slave]()
 	w.cfgs[slave].Link.Via = map[geo.Region]string{"eu-west-1": geotest.FreePort(t)} // cuts it off from the election's witness
@@ -53,11 +53,11 @@ func TestSlowOperatorFailsOverRegionWithoutMaster(t *testing.T) {
 	w.awaitReason("eu-west-1", geostates.Suspect, "no master")
 	w.awaitReason(slave, geostates.Suspect, "no master")
 
-	_, err := w.nodes[slave].Orders().DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east"}, func(admin.Step) {})
+	_, err := w.nodes[slave].Backend().DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east"}, func(admin.Step) {})
 	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "geomq failover --from us-east") {
 		t.Errorf("drain does not name the next command: %v", err)
 	}
-	if _, err := w.nodes["eu-west-1"].Orders().Failover(t.Context(), admin.FailoverOrder{From: "us-east", To: "eu-west"}, func(admin.Step) {}); err != nil {
+	if _, err := w.nodes["eu-west-1"].Backend().Failover(t.Context(), admin.FailoverOrder{From: "us-east", To: "eu-west"}, func(admin.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 	w.awaitReason(slave, geostates.Down, "an operator declared it down")
@@ -65,23 +65,23 @@ func TestSlowOperatorFailsOverRegionWithoutMaster(t *testing.T) {
 		t.Error("I11: us-east counts as stopped without --stopped, so drops would not wait for it")
 	}
 	w.start(master)
-	w.standing("us-east", geostates.Up, "us-east")
+	w.awaitState("us-east", geostates.Up, "us-east")
 }
 
 func TestSlowForcedFailoverOfHealthyRegion(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	for region := range w.nodes {
-		w.standing(region, geostates.Up, region)
+		w.awaitState(region, geostates.Up, region)
 	}
-	order := admin.FailoverOrder{From: "us-east", To: "eu-west", Force: true}
-	if _, err := w.nodes["eu-west"].Orders().Failover(t.Context(), order, func(admin.Step) {}); err != nil {
+	op := admin.FailoverOrder{From: "us-east", To: "eu-west", Force: true}
+	if _, err := w.nodes["eu-west"].Backend().Failover(t.Context(), op, func(admin.Step) {}); err != nil {
 		t.Fatal(err)
 	}
-	w.standing("us-east", geostates.Down, "eu-west")
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
-		_, err := w.nodes["us-east"].Orders().Failback(ctx, admin.FailbackOrder{Region: "us-east"}, func(admin.Step) {})
+	w.awaitState("us-east", geostates.Down, "eu-west")
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+		_, err := w.nodes["us-east"].Backend().Failback(ctx, admin.FailbackOrder{Region: "us-east"}, func(admin.Step) {})
 		return err
 	})
-	w.standing("us-east", geostates.Up, "us-east")
+	w.awaitState("us-east", geostates.Up, "us-east")
 }

@@ -24,34 +24,34 @@ func newKey() configs.GossipKey {
 }
 
 // measureStall measures the longest time without progress until the returned function is called.
-func standstill(progress func() int) (longest func() time.Duration) {
-	ended, most := make(chan struct{}), time.Duration(0)
+func measureStall(progress func() int) (longest func() time.Duration) {
+	ended, worst := make(chan struct{}), time.Duration(0)
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		look := time.NewTicker(10 * time.Millisecond)
-		defer look.Stop()
+		ticker := time.NewTicker(10 * time.Millisecond)
+		defer ticker.Stop()
 		for at, since := -1, time.Now(); ; {
 			select {
 			case <-ended:
 				return
-			case <-look.C:
+			case <-ticker.C:
 			}
 			if now := progress(); now != at {
 				at, since = now, time.Now()
 			}
-			most = max(most, time.Since(since))
+			worst = max(worst, time.Since(since))
 		}
 	})
-	return func() time.Duration { close(ended); watching.Wait(); return most }
+	return func() time.Duration { close(ended); watching.Wait(); return worst }
 }
 
 // The gossip key is rotated in three rounds of reloads, one region at a time. Links and a group keep working, and the
 // old key is rejected afterwards.
-func TestTheGossipKeyIsChanged(t *testing.T) {
+func TestGossipKeyRotation(t *testing.T) {
 	t.Parallel()
 	old, next := newKey(), newKey()
-	w := newWorld(t, func(c *configs.Config) { c.Gossip.Key = old }, "us-east", "eu-west", "ap-south")
-	if err := w.create("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	w := newDeployment(t, func(c *configs.Config) { c.Gossip.Key = old }, "us-east", "eu-west", "ap-south")
+	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	did := &work{done: map[string][]geo.Region{}}
@@ -60,13 +60,13 @@ func TestTheGossipKeyIsChanged(t *testing.T) {
 	}
 	producer, replica := w.write("orders", "us-east"), w.follow("ap-south", "ORDERS")
 	producer.more(100)
-	linked := standstill(func() int { replica.mu.Lock(); defer replica.mu.Unlock(); return len(replica.seen) })
-	grouped := standstill(did.count)
+	linked := measureStall(func() int { replica.mu.Lock(); defer replica.mu.Unlock(); return len(replica.seen) })
+	grouped := measureStall(did.count)
 	for _, keys := range [][]configs.GossipKey{{old, next}, {next, old}, {next}} {
 		for region := range w.nodes {
-			w.reloads(func(c *configs.Config) { c.Gossip.Key, c.Gossip.OtherKeys = keys[0], keys[1:] }, region)
+			w.reload(func(c *configs.Config) { c.Gossip.Key, c.Gossip.OtherKeys = keys[0], keys[1:] }, region)
 			producer.more(30)
-			w.configured(region, "")
+			w.awaitConfigProblem(region, "")
 		}
 	}
 	producer.more(100)
@@ -82,13 +82,13 @@ func TestTheGossipKeyIsChanged(t *testing.T) {
 			nc.Close()
 		}
 	}
-	w.restarts(func(*configs.Config) {}, "us-east")
+	w.restart(func(*configs.Config) {}, "us-east")
 	producer = w.write("orders", "us-east")
 	producer.more(100)
 	replica.await(producer.stop())
-	if err := w.publishes("eu-west"); err != nil {
+	if err := w.tryPublish("eu-west"); err != nil {
 		t.Error(err)
 	}
 	w.holds("us-east", "ORDERS@eu-west", 1)
-	w.configured("us-east", "")
+	w.awaitConfigProblem("us-east", "")
 }

@@ -8,14 +8,14 @@ import (
 )
 
 // A replica that is paused for disk space reports its lag, also after a restart has lost the time of the pause.
-func TestAReplicaWithoutRoomTellsHowFarItIsBehind(t *testing.T) {
+func TestPausedReplicaReportsLag(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	js := w.client("us-east")
 	w.holds("eu-west", "ORDERS@us-east", w.publish(js, 100))
-	w.link("eu-west", func(l admin.Link) bool { return streaming(l) && l.LagSeconds != nil && *l.LagSeconds < 1 })
-	w.free("eu-west", 8)
-	w.link("eu-west", func(l admin.Link) bool { return !streaming(l) })
+	w.awaitLink("eu-west", func(l admin.Link) bool { return streaming(l) && l.LagSeconds != nil && *l.LagSeconds < 1 })
+	w.setFree("eu-west", 8)
+	w.awaitLink("eu-west", func(l admin.Link) bool { return !streaming(l) })
 	w.publish(js, 1)
 	began := time.Now()
 	behind := func(l admin.Link) bool {
@@ -25,11 +25,11 @@ func TestAReplicaWithoutRoomTellsHowFarItIsBehind(t *testing.T) {
 		}
 		return l.LagSeconds != nil && *l.LagSeconds < truth+1.5 && truth > 2
 	}
-	w.link("eu-west", behind)
+	w.awaitLink("eu-west", behind)
 	w.stops["eu-west"]()
 	w.start("eu-west")
 	w.await("eu-west")
-	w.link("eu-west", behind)
-	w.free("eu-west", 50)
-	w.link("eu-west", func(l admin.Link) bool { return streaming(l) && l.LagSeconds != nil && *l.LagSeconds < 1 })
+	w.awaitLink("eu-west", behind)
+	w.setFree("eu-west", 50)
+	w.awaitLink("eu-west", func(l admin.Link) bool { return streaming(l) && l.LagSeconds != nil && *l.LagSeconds < 1 })
 }

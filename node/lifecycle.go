@@ -24,16 +24,16 @@ import (
 // missing.
 func registerFeatures(n *Node) {
 	n.features = lifecycle.Registry{Events: n.events, Features: []lifecycle.Feature{
-		groups.Lifecycle{Keeper: n.groups},
-		deadletters.Lifecycle{Keeper: n.groups.Dead},
-		later.Lifecycle{Keeper: n.later, Peers: &n.peers},
-		later.Lifecycle{Keeper: n.later, Peers: &n.peers, Transactions: true},
-		buckets.Lifecycle{Keeper: n.buckets},
-		view.Lifecycle{Keeper: n.views},
-		own.Lifecycle{Keeper: n.own},
+		groups.Lifecycle{Coordinator: n.groups},
+		deadletters.Lifecycle{Store: n.groups.Dead},
+		later.Lifecycle{Scheduler: n.later, Peers: &n.peers},
+		later.Lifecycle{Scheduler: n.later, Peers: &n.peers, Transactions: true},
+		buckets.Lifecycle{Manager: n.buckets},
+		view.Lifecycle{Manager: n.views},
+		own.Lifecycle{Monitor: n.own},
 		settings.Lifecycle{Users: n.users},
 	}}
-	n.definitions = &lifecycle.DefinitionCopier{Region: n.cfg.Region, Node: n.cfg.Node, Log: n.control, Members: n.places, Features: n.features.Features}
+	n.definitions = &lifecycle.DefinitionCopier{Region: n.cfg.Region, Node: n.cfg.Node, Log: n.control, Members: n.membership, Features: n.features.Features}
 }
 
 // definingLead is the lead.Lead of features that write definitions. It refuses their operations in a removed region,
@@ -44,7 +44,7 @@ type definingLead struct {
 }
 
 func (l definingLead) Elsewhere() error {
-	if region := l.node.cfg.Region; l.node.places.Of(region).Gone {
+	if region := l.node.cfg.Region; l.node.membership.Of(region).Gone {
 		return fmt.Errorf("%w: %s was removed from the deployment: send the command to another region, with --admin", admin.ErrRefused, region)
 	}
 	return l.Lead.Elsewhere()
@@ -56,25 +56,25 @@ type replicaOperations struct {
 	node *Node
 }
 
-func (o replicaOperations) Repair(ctx context.Context, order admin.RepairOrder, report admin.Report) (admin.Outcome, error) {
-	out, err := o.ReplicaOperator.Repair(ctx, order, report)
-	id, _ := geo.ParseCommitLog(order.Log) // Repair has rejected an invalid name
-	if log := o.node.duties.logOf(id); err == nil && log != nil {
-		o.node.features.DescribeRecovery(steps.New(report, order.DryRun), log)
+func (o replicaOperations) Repair(ctx context.Context, op admin.RepairOrder, report admin.Report) (admin.Outcome, error) {
+	out, err := o.ReplicaOperator.Repair(ctx, op, report)
+	id, _ := geo.ParseCommitLog(op.Log) // Repair has rejected an invalid name
+	if log := o.node.workers.logOf(id); err == nil && log != nil {
+		o.node.features.DescribeRecovery(steps.New(report, op.DryRun), log)
 	}
 	return out, err
 }
 
-func (o replicaOperations) PauseLinks(ctx context.Context, order admin.PauseLinksOrder, report admin.Report) (admin.Outcome, error) {
-	out, err := o.ReplicaOperator.PauseLinks(ctx, order, report)
-	if err == nil && order.Seconds > 0 {
-		o.node.features.Describe(ctx, steps.New(report, order.DryRun), lifecycle.Operation{Kind: lifecycle.LinkPause, Region: order.From, Log: order.Log})
+func (o replicaOperations) PauseLinks(ctx context.Context, op admin.PauseLinksOrder, report admin.Report) (admin.Outcome, error) {
+	out, err := o.ReplicaOperator.PauseLinks(ctx, op, report)
+	if err == nil && op.Seconds > 0 {
+		o.node.features.Describe(ctx, steps.New(report, op.DryRun), lifecycle.Operation{Kind: lifecycle.LinkPause, Region: op.From, Log: op.Log})
 	}
 	return out, err
 }
 
 // restartWarnings describes what the local region would abandon if it were restarted with next.
-func (n changes) restartWarnings(ctx context.Context, next *configs.Config) (all []string) {
+func (n reloader) restartWarnings(ctx context.Context, next *configs.Config) (all []string) {
 	now, region := n.now(), n.cfg.Region
 	kept := func(name geo.LogName) bool {
 		return slices.ContainsFunc(append(next.LaterLogs(), next.Logs...), func(l configs.Log) bool {

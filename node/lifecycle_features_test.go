@@ -25,7 +25,7 @@ func TestEveryFeatureIsRegistered(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &Node{cfg: &configs.Config{}, groups: &groups.Keeper{}}
+	n := &Node{cfg: &configs.Config{}, groups: &groups.Coordinator{}}
 	registerFeatures(n)
 	known := slices.Clone(infrastructure)
 	for _, f := range n.features.Features {

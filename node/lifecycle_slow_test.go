@@ -20,10 +20,10 @@ import (
 	"geomq/geotest"
 )
 
-func newRemovalWorld(t *testing.T, regions ...geo.Region) *world {
-	w := newWorld(t, func(c *configs.Config) { quickFailover(c); postpones(c) }, regions...)
+func newRemovalDeployment(t *testing.T, regions ...geo.Region) *deployment {
+	w := newDeployment(t, func(c *configs.Config) { quickFailover(c); enableDelayed(c) }, regions...)
 	for _, region := range regions {
-		w.standing(region, geostates.Up, region)
+		w.awaitState(region, geostates.Up, region)
 	}
 	return w
 }
@@ -32,46 +32,46 @@ var removeUsEast = admin.RemoveRegionOrder{Region: "us-east", By: "us-east"}
 
 func TestSlowRegionRemovalRefusesLossesUntilAccepted(t *testing.T) {
 	t.Parallel()
-	w := newRemovalWorld(t, "us-east", "eu-west")
+	w := newRemovalDeployment(t, "us-east", "eu-west")
 	js := w.client("us-east")
 	w.createBilling("us-east")
-	w.sell("us-east", 1)
+	w.publishOrders("us-east", 1)
 	w.rejectAll(js, "BILLING", 1)
 	w.awaitDeadLetters("BILLING", 1)
-	w.postpone(js, "reminder", "Deliver-After", "30m")
+	w.schedule(js, "reminder", "Deliver-After", "30m")
 	w.bucket("conf", "us-east")
 	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "PRIVATE"}); err != nil {
 		t.Fatal(err)
 	}
 	w.needsAcceptance("us-east", admin.RebuildRegionOrder{Region: "us-east", SetAside: true, DryRun: true}, "client-streams")
-	order := removeUsEast
-	order.AcceptLoss = "dead-letters,delayed-messages,buckets,client-streams"
-	w.needsAcceptance("us-east", removeUsEast, order.AcceptLoss)
+	op := removeUsEast
+	op.AcceptLoss = "dead-letters,delayed-messages,buckets,client-streams"
+	w.needsAcceptance("us-east", removeUsEast, op.AcceptLoss)
 	if now := w.nodes["us-east"].States().Of("us-east"); now.State != geostates.Up {
 		t.Fatalf("after a refusal: %s", now)
 	}
-	w.mustExecute("us-east", order)
-	w.anew("eu-west")
-	for name := range strings.SplitSeq(order.AcceptLoss, ",") {
+	w.mustExecute("us-east", op)
+	w.awaitRestart("eu-west")
+	for name := range strings.SplitSeq(op.AcceptLoss, ",") {
 		w.awaitEvent("eu-west", "us-east", "region remove us-east with --accept-loss "+name)
 	}
 }
 
 func TestSlowRegionRemovalDeliversMessagesThatAreDueSoon(t *testing.T) {
 	t.Parallel()
-	w := newRemovalWorld(t, "us-east", "eu-west")
-	w.postpone(w.client("us-east"), "reminder", "Deliver-After", "15s")
+	w := newRemovalDeployment(t, "us-east", "eu-west")
+	w.schedule(w.client("us-east"), "reminder", "Deliver-After", "15s")
 	w.mustExecute("us-east", removeUsEast)
-	w.anew("eu-west")
-	w.comes("eu-west", "us-east/1", "reminder")
+	w.awaitRestart("eu-west")
+	w.awaitDelivered("eu-west", "us-east/1", "reminder")
 }
 
 func TestSlowRegionRemovalChecksAgainAfterTheDrain(t *testing.T) {
 	t.Parallel()
-	w := newRemovalWorld(t, "us-east", "eu-west")
-	_, err := w.nodes["us-east"].Orders().RemoveRegion(t.Context(), removeUsEast, func(s admin.Step) {
+	w := newRemovalDeployment(t, "us-east", "eu-west")
+	_, err := w.nodes["us-east"].Backend().RemoveRegion(t.Context(), removeUsEast, func(s admin.Step) {
 		if s.Name == "close the logs to producers" && s.State == admin.StepPlanned {
-			w.postpone(w.client("us-east"), "reminder", "Deliver-After", "30m")
+			w.schedule(w.client("us-east"), "reminder", "Deliver-After", "30m")
 		}
 	})
 	if err == nil || errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "--accept-loss delayed-messages. us-east stays drained") {
@@ -81,20 +81,20 @@ func TestSlowRegionRemovalChecksAgainAfterTheDrain(t *testing.T) {
 
 func TestSlowRegionRemovalSeesABacklogBeforeItIsCounted(t *testing.T) {
 	t.Parallel()
-	w := newRemovalWorld(t, "us-east", "eu-west")
+	w := newRemovalDeployment(t, "us-east", "eu-west")
 	w.createBilling("us-east")
-	w.sell("us-east", 1)
-	order := removeUsEast
-	order.DryRun = true
-	if plan := fmt.Sprint(w.mustExecute("us-east", order).Steps); !strings.Contains(plan, "geomq group reset BILLING") {
+	w.publishOrders("us-east", 1)
+	op := removeUsEast
+	op.DryRun = true
+	if plan := fmt.Sprint(w.mustExecute("us-east", op).Steps); !strings.Contains(plan, "geomq group reset BILLING") {
 		t.Errorf("the plan does not wait for the group: %s", plan)
 	}
 }
 
 func TestSlowEveryNodeOfARegionKnowsItsDelayedMessages(t *testing.T) {
-	for name, start := range map[string]func(*testing.T) *world{
-		"cluster":          func(t *testing.T) *world { w, _ := newCluster(t, postpones); return w },
-		"master and slave": func(t *testing.T) *world { return newPairedWorld(t, postpones) },
+	for name, start := range map[string]func(*testing.T) *deployment{
+		"cluster":          func(t *testing.T) *deployment { w, _ := newCluster(t, enableDelayed); return w },
+		"master and slave": func(t *testing.T) *deployment { return newPairDeployment(t, enableDelayed) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := start(t)
@@ -103,11 +103,11 @@ func TestSlowEveryNodeOfARegionKnowsItsDelayedMessages(t *testing.T) {
 				master, slave := w.master()
 				nodes = []geo.Region{master, slave}
 			}
-			w.postpone(w.client(nodes[0]), "reminder", "Deliver-After", "30m")
+			w.schedule(w.client(nodes[0]), "reminder", "Deliver-After", "30m")
 			w.needsAcceptance(nodes[1], removeUsEast, "delayed-messages")
-			w.reloads(func(c *configs.Config) { c.Logs[0].Later = 0 }, nodes...)
+			w.reload(func(c *configs.Config) { c.Logs[0].Later = 0 }, nodes...)
 			for _, node := range nodes {
-				w.configured(node, "would abandon delayed-messages: 1 in ORDERS-LATER@us-east")
+				w.awaitConfigProblem(node, "would abandon delayed-messages: 1 in ORDERS-LATER@us-east")
 			}
 		})
 	}
@@ -116,19 +116,19 @@ func TestSlowEveryNodeOfARegionKnowsItsDelayedMessages(t *testing.T) {
 func TestSlowDefinitionsSurviveTheRegionThatIssuedThem(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		t.Run(fmt.Sprintf("lost=%t", lost), func(t *testing.T) {
-			w := newRemovalWorld(t, "us-east", "eu-west", "ap-south")
+			w := newRemovalDeployment(t, "us-east", "eu-west", "ap-south")
 			w.createBilling("ap-south")
 			w.bucket("conf", "ap-south")
 			w.awaitEvent("us-east", "ap-south", "group BILLING consumes")
 			w.mustExecute("us-east", admin.DeleteGroupOrder{Name: "BILLING"})
 			w.mustExecute("us-east", admin.DeleteBucketOrder{Bucket: "conf"})
-			if err := w.create("us-east", admin.CreateGroupOrder{Name: "SHIPPING", Topic: "orders.>", Scope: group.Once}); err != nil {
+			if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "SHIPPING", Topic: "orders.>", Scope: group.Once}); err != nil {
 				t.Fatal(err)
 			}
 			if lost {
 				w.awaitEvent("ap-south", "us-east", "group SHIPPING consumes")
 				w.stops["us-east"]()
-				geotest.Await(t, startPatience, func(context.Context) error {
+				geotest.Await(t, startTimeout, func(context.Context) error {
 					_, err := w.execute("eu-west", admin.RemoveRegionOrder{Region: "us-east", By: "eu-west", Lost: true})
 					return err
 				})
@@ -139,8 +139,8 @@ func TestSlowDefinitionsSurviveTheRegionThatIssuedThem(t *testing.T) {
 				}
 				w.stops["us-east"]()
 			}
-			w.anew("ap-south")
-			w.anew("eu-west")
+			w.awaitRestart("ap-south")
+			w.awaitRestart("eu-west")
 			w.stops["eu-west"]()
 			if err := os.RemoveAll(w.cfgs["eu-west"].Data); err != nil {
 				t.Fatal(err)
@@ -150,9 +150,9 @@ func TestSlowDefinitionsSurviveTheRegionThatIssuedThem(t *testing.T) {
 			w.start("eu-west")
 			w.await("eu-west")
 			w.awaitEvent("eu-west", "ap-south", "bucket conf is deleted")
-			geotest.Await(t, startPatience, func(ctx context.Context) error {
-				groups, err := w.nodes["eu-west"].Orders().Groups(ctx)
-				if buckets := w.nodes["eu-west"].Orders().Local().Buckets; len(groups) != 1 || groups[0].Name != "SHIPPING" || len(buckets) > 0 {
+			geotest.Await(t, startTimeout, func(ctx context.Context) error {
+				groups, err := w.nodes["eu-west"].Backend().Groups(ctx)
+				if buckets := w.nodes["eu-west"].Backend().Local().Buckets; len(groups) != 1 || groups[0].Name != "SHIPPING" || len(buckets) > 0 {
 					return fmt.Errorf("I14: the new disk has the groups %+v and the buckets %+v", groups, buckets)
 				}
 				return err
@@ -163,13 +163,13 @@ func TestSlowDefinitionsSurviveTheRegionThatIssuedThem(t *testing.T) {
 
 func TestSlowLogRemovalNamesTheLogsThatStay(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, postpones, "us-east")
+	w := newDeployment(t, enableDelayed, "us-east")
 	w.createBilling("us-east")
-	w.sell("us-east", 1)
+	w.publishOrders("us-east", 1)
 	w.rejectAll(w.client("us-east"), "BILLING", 1)
 	w.awaitDeadLetters("BILLING", 1)
-	w.postpone(w.client("us-east"), "reminder", "Deliver-After", "30m")
-	w.restarts(func(c *configs.Config) { c.Logs = []configs.Log{payments} }, "us-east")
+	w.schedule(w.client("us-east"), "reminder", "Deliver-After", "30m")
+	w.restart(func(c *configs.Config) { c.Logs = []configs.Log{payments} }, "us-east")
 	plan := fmt.Sprint(w.mustExecute("us-east", admin.RemoveLogOrder{Log: "ORDERS", Region: "us-east", LastCopy: true, DryRun: true}).Steps)
 	if !strings.Contains(plan, "ORDERS-LATER stays") || !strings.Contains(plan, "ORDERS-DLQ stays") {
 		t.Errorf("the plan: %s", plan)
@@ -178,16 +178,16 @@ func TestSlowLogRemovalNamesTheLogsThatStay(t *testing.T) {
 
 func TestSlowRegionRemovalWaitsForRetriedDeadLetters(t *testing.T) {
 	t.Parallel()
-	w := newRemovalWorld(t, "us-east", "eu-west")
+	w := newRemovalDeployment(t, "us-east", "eu-west")
 	js := w.client("us-east")
 	w.createBilling("us-east")
-	w.sell("us-east", 1)
+	w.publishOrders("us-east", 1)
 	w.rejectAll(js, "BILLING", 1)
 	w.awaitDeadLetters("BILLING", 1)
 	w.mustExecute("us-east", admin.RetryDeadOrder{Name: "BILLING", Region: "us-east"})
-	order := removeUsEast
-	order.DryRun = true
-	if plan := fmt.Sprint(w.mustExecute("us-east", order).Steps); !strings.Contains(plan, "ORDERS-DLQ@us-east left (to skip them: geomq group reset BILLING --log ORDERS-DLQ@us-east --to now)") {
+	op := removeUsEast
+	op.DryRun = true
+	if plan := fmt.Sprint(w.mustExecute("us-east", op).Steps); !strings.Contains(plan, "ORDERS-DLQ@us-east left (to skip them: geomq group reset BILLING --log ORDERS-DLQ@us-east --to now)") {
 		t.Errorf("the plan does not wait for the retry, or names no remedy that works without the origin: %s", plan)
 	}
 	if err := w.nextMessage(js, "ORDERS-DLQ@us-east", "BILLING").DoubleAck(t.Context()); err != nil {

@@ -14,44 +14,44 @@ import (
 )
 
 // execute sends an operation to a node's admin API.
-func (w *world) execute(at geo.Region, order admin.Order) (admin.Outcome, error) {
+func (w *deployment) execute(at geo.Region, op admin.Order) (admin.Outcome, error) {
 	api, err := admin.NewClient(w.nodes[at].Admin())
 	if err != nil {
 		return admin.Outcome{}, err
 	}
 	defer api.Close()
-	return api.Do(w.t.Context(), order, silent)
+	return api.Do(w.t.Context(), op, ignoreSteps)
 }
 
-func (w *world) mustExecute(at geo.Region, order admin.Order) admin.Outcome {
+func (w *deployment) mustExecute(at geo.Region, op admin.Order) admin.Outcome {
 	w.t.Helper()
-	out, err := w.execute(at, order)
+	out, err := w.execute(at, op)
 	if err != nil {
-		w.t.Fatalf("%s: %v", order.Verb(), err)
+		w.t.Fatalf("%s: %v", op.Verb(), err)
 	}
 	return out
 }
 
 // needsAcceptance checks that an operation is refused for the losses of exactly these features.
-func (w *world) needsAcceptance(at geo.Region, order admin.Order, features string) {
+func (w *deployment) needsAcceptance(at geo.Region, op admin.Order, features string) {
 	w.t.Helper()
-	if _, err := w.execute(at, order); !errors.Is(err, admin.ErrRefused) || !strings.HasSuffix(err.Error(), "--accept-loss "+features) {
-		w.t.Fatalf("%s: got %v, want a refusal for %s", order.Verb(), err, features)
+	if _, err := w.execute(at, op); !errors.Is(err, admin.ErrRefused) || !strings.HasSuffix(err.Error(), "--accept-loss "+features) {
+		w.t.Fatalf("%s: got %v, want a refusal for %s", op.Verb(), err, features)
 	}
 }
 
-func (w *world) createBilling(at geo.Region) {
+func (w *deployment) createBilling(at geo.Region) {
 	w.t.Helper()
-	if err := w.create(at, admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
+	if err := w.createGroup(at, admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
 func TestDeletingEntriesConsultsFeatures(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, postpones, "us-east")
+	w := newDeployment(t, enableDelayed, "us-east")
 	const delayed = "ORDERS-LATER@us-east"
-	w.say("us-east", "Drop", w.postpone(w.client("us-east"), "recalled", "Deliver-After", "30m"))
+	w.decide("us-east", "Drop", w.schedule(w.client("us-east"), "recalled", "Deliver-After", "30m"))
 	if out := w.mustExecute("us-east", admin.PurgeOrder{Log: delayed, Subject: "orders.>", DryRun: true}); out.Entries != 1 {
 		t.Errorf("a purge by subject removes %d entries, want the message without its outcome records", out.Entries)
 	}
@@ -69,7 +69,7 @@ func TestDeletingEntriesConsultsFeatures(t *testing.T) {
 	}
 
 	w.createBilling("us-east")
-	w.sell("us-east", 1)
+	w.publishOrders("us-east", 1)
 	plan := w.mustExecute("us-east", admin.PurgeOrder{Log: "ORDERS@us-east", Before: 2, DryRun: true})
 	if !strings.Contains(fmt.Sprint(plan.Steps), "group BILLING has not processed") {
 		t.Errorf("the plan does not name the group: %+v", plan.Steps)

@@ -24,27 +24,27 @@ import (
 
 // newSlaveLink creates the link over which a slave replicates one of its region's logs, from the master or else from
 // another region.
-func (n *Node) newSlaveLink(d *duty) *mirror.Link {
+func (n *Node) newSlaveLink(d *worker) *mirror.Link {
 	holders := []geo.Region{d.ID.Origin}
 	return n.master.Link(d.Log, n.linkConfig(d.ID, append(holders, d.OtherRegions()...)))
 }
 
 // handleNodeMessage handles a message addressed to this node: group positions from its master, or an election message.
-func (n *Node) hearAsVoter(text []byte) []byte {
-	if news := n.hearOfGroups(text); news != nil {
-		answer, _ := json.Marshal(n.groupMessage(news)) // cannot fail: the payload is valid JSON
+func (n *Node) handleNodeMessage(text []byte) []byte {
+	if update := n.handleGroupUpdate(text); update != nil {
+		answer, _ := json.Marshal(n.groupMessage(update)) // cannot fail: the payload is valid JSON
 		return answer
 	}
 	return n.master.Vote(text)
 }
 
 // sendGroupUpdate sends an update to all nodes of a region and returns one reply.
-func (n *Node) tellOfGroups(ctx context.Context, region geo.Region, news []byte) ([]byte, error) {
-	text, err := json.Marshal(n.groupMessage(news))
+func (n *Node) sendGroupUpdate(ctx context.Context, region geo.Region, update []byte) ([]byte, error) {
+	text, err := json.Marshal(n.groupMessage(update))
 	if err != nil {
 		return nil, err
 	}
-	answer, err := n.dialer.Tell(ctx, region, text)
+	answer, err := n.dialer.Notify(ctx, region, text)
 	var m regions.Message
 	if err == nil {
 		err = json.Unmarshal(answer, &m)
@@ -53,24 +53,24 @@ func (n *Node) tellOfGroups(ctx context.Context, region geo.Region, news []byte)
 	return m.Groups, err
 }
 
-func (n *Node) groupMessage(news []byte) regions.Message {
+func (n *Node) groupMessage(update []byte) regions.Message {
 	m := n.regions.NewMessage()
-	m.Groups = news
+	m.Groups = update
 	return m
 }
 
 // handleGroupUpdate applies the group update in a message and returns the reply, or nil if the message has no update.
-func (n *Node) hearOfGroups(text []byte) json.RawMessage {
+func (n *Node) handleGroupUpdate(text []byte) json.RawMessage {
 	var m regions.Message
 	if json.Unmarshal(text, &m) != nil || len(m.Groups) == 0 {
 		return nil
 	}
 	n.regions.Adopt(m)
-	return n.positions.Hear(m.Groups)
+	return n.positions.Handle(m.Groups)
 }
 
 // newLink creates the link that replicates d's log from its origin or another holder.
-func (n *Node) newLink(d *duty) *mirror.Link {
+func (n *Node) newLink(d *worker) *mirror.Link {
 	holders := []geo.Region{d.ID.Origin}
 	for _, region := range d.Config.Regions {
 		if region != d.ID.Origin && region != n.cfg.Region {
@@ -107,9 +107,9 @@ func (n *Node) listener() *natslink.Listener { return n.listenerAs(n.cfg.Region)
 // ownListener serves requests addressed to this node rather than to its region.
 func (n *Node) ownListener() *natslink.Listener {
 	l := n.listenerAs(geo.Region(n.cfg.Node))
-	l.Node, l.Hear, l.Put = n.cfg.Node, n.witness.Answer, nil
+	l.Node, l.OnNotify, l.Put = n.cfg.Node, n.witness.Answer, nil
 	if n.master != nil {
-		l.Hear = n.hearAsVoter
+		l.OnNotify = n.handleNodeMessage
 	}
 	return l
 }
@@ -120,7 +120,7 @@ func (n *Node) listenerAs(name geo.Region) *natslink.Listener {
 	return &natslink.Listener{
 		URL: n.broker.LocalURL(), TLS: n.broker.LocalTLS(), User: broker.LinkUser, Password: n.broker.OwnLinkPassword(),
 		Name: n.cfg.Node, Serve: sources.Serve, Log: n.log,
-		Answer: sources.Answer, Put: n.relay, Hear: func(text []byte) []byte { return n.regions.Hear(text, n.hearOfGroups(text)) },
+		Answer: sources.Answer, Put: n.relay, OnNotify: func(text []byte) []byte { return n.regions.Handle(text, n.handleGroupUpdate(text)) },
 	}
 }
 
@@ -134,25 +134,25 @@ func (n *Node) relay(ctx context.Context, m *nats.Msg) []byte {
 
 func (n *Node) sources() *mirror.Sources {
 	return &mirror.Sources{
-		Region: n.cfg.Region, Holder: n.store, MaxEntry: n.maxEntry(), Ready: n.serves, Denies: n.regions.Denies, Strange: n.strange, Heard: n.heard, Ended: n.replicas.Ended, Flushed: n.logs.Flushes, Log: n.log,
+		Region: n.cfg.Region, Holder: n.store, MaxEntry: n.maxEntry(), Ready: n.serves, Denies: n.regions.Denies, Strange: n.checkPeerRegion, Heard: n.lastHeartbeat, Ended: n.replicas.Ended, Flushed: n.logs.Flushes, Log: n.log,
 	}
 }
 
 // checkPeerRegion returns a reason to reject a session if the sink's certificate is for another region.
-func (n *Node) strange(conn mirror.Conn, to geo.Region) string {
+func (n *Node) checkPeerRegion(conn mirror.Conn, to geo.Region) string {
 	link, ok := conn.(interface{ Peer() string })
 	if !ok || n.identity.Identity == nil {
 		return ""
 	}
-	address, shown := n.broker.Shown(link.Peer())
-	if shown == nil {
+	address, cert := n.broker.Shown(link.Peer())
+	if cert == nil {
 		return ""
 	}
 	region := (&natslink.Addresses{Config: n.cfg, Members: n.gossip}).RegionOf(to) // slaves use their node names
 	if region == "" {
 		return ""
 	}
-	err := certs.Speaks(shown, region)
+	err := certs.Speaks(cert, region)
 	if err == nil {
 		return ""
 	}
@@ -162,7 +162,7 @@ func (n *Node) strange(conn mirror.Conn, to geo.Region) string {
 
 // serves reports whether other regions may replicate a log. A log of this region is served only once it is open.
 func (n *Node) serves(id geo.CommitLog) bool {
-	d := n.duties.of(id)
+	d := n.workers.of(id)
 	switch {
 	case d == nil:
 		return true
@@ -173,8 +173,8 @@ func (n *Node) serves(id geo.CommitLog) bool {
 }
 
 // lastHeartbeat returns the last heartbeat received from the origin of another region's log.
-func (n *Node) heard(id geo.CommitLog) *geo.LastWord {
-	if d := n.duties.of(id); d != nil && !d.IsOwn() {
+func (n *Node) lastHeartbeat(id geo.CommitLog) *geo.LastWord {
+	if d := n.workers.of(id); d != nil && !d.IsOwn() {
 		s := d.Link.Status()
 		return s.LastWord()
 	}
@@ -186,7 +186,7 @@ func (n *Node) newDialer() *natslink.Dialer {
 	addresses := &natslink.Addresses{Config: n.cfg, Via: func() map[geo.Region]string { return n.now().Link.Via }, Members: n.gossip}
 	return &natslink.Dialer{
 		Name: n.cfg.Node, User: broker.LinkUser, Password: func() string { return broker.LinkPassword(n.secret()) },
-		TLS: n.identity.Towards(), Clear: n.identity.Spoke(), Addresses: addresses.Of, Nodes: addresses.IsNode,
+		TLS: n.identity.ClientTLS(), Plaintext: n.identity.OnConnect(), Addresses: addresses.Of, Nodes: addresses.IsNode,
 		Region: addresses.RegionOf, Refused: n.identity.Refused,
 	}
 }
@@ -196,7 +196,7 @@ func (n *Node) confirm(ctx context.Context) error {
 	return confirms.Run(ctx, confirms.Config{
 		Region: n.cfg.Region, Conn: n.broker.Conn(), Subject: broker.ConfirmSubject, Asker: n,
 		Regions: func(id geo.CommitLog) ([]geo.Region, bool) {
-			if d := n.duties.of(id); d != nil {
+			if d := n.workers.of(id); d != nil {
 				return d.Config.Regions, true
 			}
 			return nil, false
@@ -212,9 +212,9 @@ func (n *Node) confirm(ctx context.Context) error {
 }
 
 // serveFailbackChecks tells producers whether they may fail back, until ctx is cancelled.
-func (n *Node) tellWell(ctx context.Context) error {
-	const atOnce = 1000
-	return requests.Serve(ctx, n.broker.Conn(), states.WellSubject, atOnce, func(m *nats.Msg) {
+func (n *Node) serveFailbackChecks(ctx context.Context) error {
+	const maxConcurrent = 1000
+	return requests.Serve(ctx, n.broker.Conn(), states.WellSubject, maxConcurrent, func(m *nats.Msg) {
 		region, answer := geo.Region(strings.TrimPrefix(m.Subject, states.WellSubject)), states.Well
 		if s := n.States().Of(region); s.State != states.Up {
 			answer = "the region is " + string(s.State)
@@ -234,7 +234,7 @@ func (n *Node) fetch(ctx context.Context) error {
 			hidden := func(stream string) bool { return !n.broker.Reads(inbox, stream) }
 			return fetches.Work{Here: slices.DeleteFunc(here, hidden), Elsewhere: slices.DeleteFunc(elsewhere, hidden), Group: g}
 		},
-		Courier: func() (fetches.Courier, error) {
+		Sender: func() (fetches.Sender, error) {
 			return n.broker.Courier(nil)
 		},
 	})

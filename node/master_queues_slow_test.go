@@ -12,9 +12,9 @@ import (
 
 // A master changes the queue count under load. Its slave learns the layout only from the voters and the master, and
 // continues with it.
-func TestSlowAMastersQueuesChange(t *testing.T) {
+func TestSlowSlaveInheritsQueueChanges(t *testing.T) {
 	t.Parallel()
-	w := newPairedWorld(t)
+	w := newPairDeployment(t)
 	master, slave := w.master()
 	writer := w.write("orders", master)
 	readers := []*reader{w.follow(master, "ORDERS"), w.follow("eu-west-1", "ORDERS")}
@@ -22,12 +22,12 @@ func TestSlowAMastersQueuesChange(t *testing.T) {
 		t.Helper()
 		writer.more(100)
 		key := 3
-		order := admin.QueuesOrder{Log: "ORDERS", Region: "us-east", Queues: queues, KeyHeader: header}
+		op := admin.QueuesOrder{Log: "ORDERS", Region: "us-east", Queues: queues, KeyHeader: header}
 		if header == "" {
-			order.KeyToken = &key
+			op.KeyToken = &key
 		}
 		began := time.Now()
-		outcome, err := w.nodes[at].Orders().Queues(t.Context(), order, silent)
+		outcome, err := w.nodes[at].Backend().Queues(t.Context(), op, ignoreSteps)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -42,7 +42,7 @@ func TestSlowAMastersQueuesChange(t *testing.T) {
 		r.await(published)
 	}
 	w.holds(slave, "ORDERS-2@us-east", 2)
-	w.succeeds(slave, master)
+	w.failOverTo(slave, master)
 	master = slave
 	writer = w.write("orders", master)
 	change(master, 1, "")

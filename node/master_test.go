@@ -22,11 +22,11 @@ import (
 
 // newPairDeployment starts us-east with a master and a slave, and eu-west with one node as their witness. Its maps are
 // keyed by node name.
-func newPairedWorld(t *testing.T, changes ...func(*configs.Config)) *world {
+func newPairDeployment(t *testing.T, changes ...func(*configs.Config)) *deployment {
 	t.Helper()
 	sidebyside.SkipInShort(t)
 	sidebyside.Deploy(t, 3)
-	w := emptyWorld(t)
+	w := emptyDeployment(t)
 	data, seed := t.TempDir(), geotest.FreePort(t)
 	for _, name := range []geo.Region{"eu-west-1", "us-east-1", "us-east-2"} {
 		cfg := configs.Defaults()
@@ -56,9 +56,9 @@ func newPairedWorld(t *testing.T, changes ...func(*configs.Config)) *world {
 }
 
 // master waits for us-east to have a master, and returns it and the slave.
-func (w *world) master() (master, slave geo.Region) {
+func (w *deployment) master() (master, slave geo.Region) {
 	w.t.Helper()
-	geotest.Await(w.t, startPatience, func(context.Context) error {
+	geotest.Await(w.t, startTimeout, func(context.Context) error {
 		for _, name := range []geo.Region{"us-east-1", "us-east-2"} {
 			if master = w.nodes[name].Master(); master != "" {
 				return nil
@@ -74,61 +74,61 @@ func (w *world) master() (master, slave geo.Region) {
 
 // After a clean shutdown of the master, the slave has all its messages and continues the log. The other region's link
 // resumes automatically.
-func TestASlaveBecomesMasterInPlace(t *testing.T) {
+func TestSlaveTakesOverAfterCleanShutdown(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
-	w := newPairedWorld(t)
+	w := newPairDeployment(t)
 	master, slave := w.master()
 	if master != "us-east-1" {
 		t.Errorf("%s is master, though us-east-1 is preferred", master)
 	}
-	at := w.nodes[slave].Orders() // redirects operations to the master
-	_, drain := at.DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east", DryRun: true}, silent)
-	_, purge := at.Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", DryRun: true}, silent)
-	_, create := at.CreateGroup(t.Context(), admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", DryRun: true}, silent)
+	at := w.nodes[slave].Backend() // redirects operations to the master
+	_, drain := at.DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east", DryRun: true}, ignoreSteps)
+	_, purge := at.Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", DryRun: true}, ignoreSteps)
+	_, create := at.CreateGroup(t.Context(), admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", DryRun: true}, ignoreSteps)
 	for _, err := range []error{drain, purge, create} {
 		if !errors.Is(err, admin.ErrElsewhere) {
 			t.Errorf("a slave handled an operation: %v", err)
 		}
 	}
-	_, js := through(t, w.cfgs[slave].Listen.Gateway)
-	acknowledged(t, js, startPatience)
+	_, js := dialGateway(t, w.cfgs[slave].Listen.Gateway)
+	awaitAck(t, js, startTimeout)
 	for i := range 98 {
-		w.sent(js, fmt.Sprint("first", i))
+		w.publishID(js, fmt.Sprint("first", i))
 	}
-	sent := w.sent(js, "once")
-	ordered := make(chan error, 1)
-	go func() { ordered <- w.ordersWhileItOpens(slave) }()
+	sent := w.publishID(js, "once")
+	opErr := make(chan error, 1)
+	go func() { opErr <- w.retryOperationDuringFailover(slave) }()
 	w.stops[master]()
-	if err := <-ordered; err != nil {
+	if err := <-opErr; err != nil {
 		t.Errorf("an operation while the next master opens its logs: %v", err)
 	}
-	t.Logf("the first new ack took %s", acknowledged(t, js, 20*time.Second))
-	if again := w.sent(js, "once"); again != sent {
+	t.Logf("the first new ack took %s", awaitAck(t, js, 20*time.Second))
+	if again := w.publishID(js, "once"); again != sent {
 		t.Errorf("I2: a retry is stored at %d, though the slave had the message at %d", again, sent)
 	}
-	w.holdsEntries("eu-west-1", 101)
+	w.awaitEntries("eu-west-1", 101)
 	w.start(master)
 	w.await(master)
-	w.holdsEntries(master, 101)
+	w.awaitEntries(master, 101)
 	if now, _ := w.master(); now != slave {
 		t.Errorf("%s is master, though nothing happened to %s", now, slave)
 	}
-	w.wants(w.same(slave, "eu-west-1"), w.same(slave, master))
+	w.wantOffsets(w.awaitEqual(slave, "eu-west-1"), w.awaitEqual(slave, master))
 }
 
 // A stopping master rejects publishes and reports not ready while it waits for its slave to catch up.
-func TestAMasterThatStopsSaysThatItTakesNothing(t *testing.T) {
+func TestStoppingMasterReportsNotReady(t *testing.T) {
 	t.Parallel()
-	w := newPairedWorld(t)
+	w := newPairDeployment(t)
 	master, slave := w.master()
 	js := w.client(master)
-	acknowledged(t, js, startPatience)
+	awaitAck(t, js, startTimeout)
 	w.stops[slave]()
 	w.publish(js, 10) // not replicated to the slave
-	at, stopped := w.nodes[master].Orders(), make(chan struct{})
+	at, stopped := w.nodes[master].Backend(), make(chan struct{})
 	go func() { defer close(stopped); w.stops[master]() }()
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		if _, err := js.Publish(ctx, "orders.late", nil); err == nil {
 			return errors.New("producers are still let in")
 		}
@@ -148,32 +148,32 @@ func TestAMasterThatStopsSaysThatItTakesNothing(t *testing.T) {
 
 // While a slave is down, a purge (like retention) removes entries that it has not replicated. It copies the rest,
 // reports the gap, and can become master.
-func TestASlaveGoesOnBehindWhatItMissed(t *testing.T) {
+func TestSlaveSkipsPurgedEntries(t *testing.T) {
 	t.Parallel()
-	w := newPairedWorld(t)
+	w := newPairDeployment(t)
 	master, slave := w.master()
 	w.publish(w.client(master), 20)
 	w.inSync(master, slave)
 	w.stops[slave]()
 	w.publish(w.client(master), 100)
-	if _, err := w.nodes[master].Orders().Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Before: 111}, silent); err != nil {
+	if _, err := w.nodes[master].Backend().Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Before: 111}, ignoreSteps); err != nil {
 		t.Fatal(err)
 	}
 	w.publish(w.client(master), 10)
 	w.start(slave)
 	w.await(slave)
 	w.inSync(master, slave)
-	if same := w.same(master, slave); len(same) != 20 {
+	if same := w.awaitEqual(master, slave); len(same) != 20 {
 		t.Errorf("what both hold is %v", same)
 	}
-	w.succeeds(slave, master)
-	w.holdsEntries(slave, 20)
+	w.failOverTo(slave, master)
+	w.awaitEntries(slave, 20)
 }
 
 // inSync waits until the slave reports being in sync, and verifies that.
-func (w *world) inSync(master, slave geo.Region) {
+func (w *deployment) inSync(master, slave geo.Region) {
 	w.t.Helper()
-	geotest.Await(w.t, startPatience, func(context.Context) error {
+	geotest.Await(w.t, startTimeout, func(context.Context) error {
 		for _, c := range w.log(slave).Copies {
 			if c.Node != string(slave) || !c.InSync {
 				continue
@@ -183,16 +183,16 @@ func (w *world) inSync(master, slave geo.Region) {
 			}
 			return nil
 		}
-		return fmt.Errorf("the copy is %+v, findings %+v", w.log(slave), w.nodes[slave].Orders().Local().Findings)
+		return fmt.Errorf("the copy is %+v, findings %+v", w.log(slave), w.nodes[slave].Backend().Local().Findings)
 	})
 }
 
 // retryOperationDuringFailover sends an operation to the next master until it succeeds. It returns the first refusal
 // that does not advise waiting.
-func (w *world) ordersWhileItOpens(slave geo.Region) error {
-	at := w.nodes[slave].Orders()
-	for late := time.Now().Add(startPatience); time.Now().Before(late); <-time.After(200 * time.Microsecond) {
-		_, err := at.Purge(w.t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Before: 1, DryRun: true}, silent)
+func (w *deployment) retryOperationDuringFailover(slave geo.Region) error {
+	at := w.nodes[slave].Backend()
+	for late := time.Now().Add(startTimeout); time.Now().Before(late); <-time.After(200 * time.Microsecond) {
+		_, err := at.Purge(w.t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Before: 1, DryRun: true}, ignoreSteps)
 		if err == nil || !errors.Is(err, admin.ErrElsewhere) && !strings.Contains(err.Error(), "opens automatically") {
 			return err
 		}
@@ -201,9 +201,9 @@ func (w *world) ordersWhileItOpens(slave geo.Region) error {
 }
 
 // The master republishes the entries in a slave's ledger, whichever node gets the request, and the slave records it.
-func TestTheMasterPublishesWhatASlavesLedgerHas(t *testing.T) {
+func TestMasterRepublishesSlaveLedger(t *testing.T) {
 	t.Parallel()
-	w := newPairedWorld(t)
+	w := newPairDeployment(t)
 	_, slave := w.master()
 	lost := entry.Entry{Offset: 7, Time: time.Now().UnixNano(), Subject: []byte("orders.lost"), Header: []byte("NATS/1.0\r\nNats-Msg-Id: K7\r\n\r\n"), Body: []byte("seven")}
 	if err := w.nodes[slave].Keep(t.Context(), orders, lost); err != nil {
@@ -215,9 +215,9 @@ func TestTheMasterPublishesWhatASlavesLedgerHas(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		order := admin.RepublishOrder{Region: "us-east", Node: string(slave), Log: orders.Stream()}
-		geotest.Await(t, startPatience, func(ctx context.Context) error {
-			_, err := c.Do(ctx, order, nil)
+		op := admin.RepublishOrder{Region: "us-east", Node: string(slave), Log: orders.Stream()}
+		geotest.Await(t, startTimeout, func(ctx context.Context) error {
+			_, err := c.Do(ctx, op, nil)
 			return err
 		})
 		page, err := c.Ledger(t.Context(), "us-east", admin.LedgerQuery{Node: string(slave)})
@@ -230,15 +230,15 @@ func TestTheMasterPublishesWhatASlavesLedgerHas(t *testing.T) {
 		t.Fatal(err)
 	}
 	master, _ := w.master()
-	order := admin.RepublishOrder{Region: "us-east", Node: string(slave), Log: orders.Stream(), DryRun: true}
-	if plan, err := w.nodes[master].Orders().Republish(t.Context(), order, silent); err != nil || plan.Entries != 0 || !strings.Contains(plan.Text, "1 are already in the log") {
+	op := admin.RepublishOrder{Region: "us-east", Node: string(slave), Log: orders.Stream(), DryRun: true}
+	if plan, err := w.nodes[master].Backend().Republish(t.Context(), op, ignoreSteps); err != nil || plan.Entries != 0 || !strings.Contains(plan.Text, "1 are already in the log") {
 		t.Errorf("what is in the log already: %v, %+v", err, plan)
 	}
-	order.DryRun = false
-	if done, err := w.nodes[master].Orders().Republish(t.Context(), order, silent); err != nil || len(done.Again) != 1 || !done.Again[0].Duplicate {
+	op.DryRun = false
+	if done, err := w.nodes[master].Backend().Republish(t.Context(), op, ignoreSteps); err != nil || len(done.Again) != 1 || !done.Again[0].Duplicate {
 		t.Errorf("what is in the log already: %v, %+v", err, done)
 	}
-	w.holdsEntries("eu-west-1", 1)
+	w.awaitEntries("eu-west-1", 1)
 	js := w.client("eu-west-1")
 	s, err := js.Stream(t.Context(), "ORDERS@us-east")
 	if err != nil {
@@ -250,10 +250,10 @@ func TestTheMasterPublishesWhatASlavesLedgerHas(t *testing.T) {
 }
 
 // awaitEntries waits until a node holds at least want entries of us-east's log.
-func (w *world) holdsEntries(node geo.Region, want uint64) {
+func (w *deployment) awaitEntries(node geo.Region, want uint64) {
 	w.t.Helper()
 	js := w.client(node)
-	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
+	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
 		s, err := js.Stream(ctx, "ORDERS@us-east")
 		if err != nil {
 			return err
@@ -267,27 +267,27 @@ func (w *world) holdsEntries(node geo.Region, want uint64) {
 
 // A group resumes at its position on the next master, both on a node that never served it and on one with a stale
 // consumer.
-func TestAGroupGoesOnWithTheNextMaster(t *testing.T) {
+func TestGroupResumesOnNextMaster(t *testing.T) {
 	t.Parallel()
-	w := newPairedWorld(t)
+	w := newPairDeployment(t)
 	master, slave := w.master()
 	did := &work{done: map[string][]geo.Region{}}
-	if err := w.create(master, admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup(master, admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	const n, open = 200, 10
 	for round := 1; round <= 3; round++ {
 		leave := w.join(master, "BILLING", did)
-		w.sell(master, n)
+		w.publishOrders(master, n)
 		want := round*n + (round-1)*open
-		geotest.Await(t, startPatience, func(context.Context) error {
+		geotest.Await(t, startTimeout, func(context.Context) error {
 			if did.count() < want {
 				return fmt.Errorf("%d of %d are done in round %d", did.count(), want, round)
 			}
 			return nil
 		})
 		leave()
-		w.sell(master, open) // fetched by a member that never acknowledges them
+		w.publishOrders(master, open) // fetched by a member that never acknowledges them
 		if c, err := w.client(master).Consumer(t.Context(), "ORDERS@us-east", "BILLING"); err != nil {
 			t.Fatal(err)
 		} else if _, err := c.Fetch(open); err != nil {
@@ -296,16 +296,16 @@ func TestAGroupGoesOnWithTheNextMaster(t *testing.T) {
 		if round == 3 {
 			break
 		}
-		floor := w.floor(master)
-		geotest.Await(t, startPatience, func(context.Context) error {
-			if knows := w.floor(slave); knows < floor || floor == 0 {
-				return fmt.Errorf("%s knows of work up to %d, %s up to %d", slave, knows, master, floor)
+		committed := w.committed(master)
+		geotest.Await(t, startTimeout, func(context.Context) error {
+			if knows := w.committed(slave); knows < committed || committed == 0 {
+				return fmt.Errorf("%s knows of work up to %d, %s up to %d", slave, knows, master, committed)
 			}
 			return nil
 		})
 		w.stops[master]()
 		master, slave = slave, master
-		geotest.Await(t, startPatience, func(context.Context) error {
+		geotest.Await(t, startTimeout, func(context.Context) error {
 			if now := w.nodes[master].Master(); now != master {
 				return fmt.Errorf("%s is master", now)
 			}
@@ -323,33 +323,33 @@ func TestAGroupGoesOnWithTheNextMaster(t *testing.T) {
 }
 
 // A dead-letter log that is created under the second master survives the next master change.
-func TestTheNextMasterHasTheDeadLetters(t *testing.T) {
+func TestDeadLettersSurviveMasterChange(t *testing.T) {
 	t.Parallel()
-	w := newPairedWorld(t)
+	w := newPairDeployment(t)
 	slave, master := w.master()
-	w.succeeds(master, slave)
+	w.failOverTo(master, slave)
 	w.start(slave)
 	w.await(slave)
-	if err := w.create(master, admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1, AckWait: time.Second}); err != nil {
+	if err := w.createGroup(master, admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1, AckWait: time.Second}); err != nil {
 		t.Fatal(err)
 	}
-	w.diesOver(master, 1, master, slave, "eu-west-1")
-	geotest.Await(t, startPatience, func(ctx context.Context) error { // otherwise the next master may redeliver the message
+	w.abandonMessage(master, 1, master, slave, "eu-west-1")
+	geotest.Await(t, startTimeout, func(ctx context.Context) error { // otherwise the next master may redeliver the message
 		log, err := w.client(master).Stream(ctx, "ORDERS@us-east")
-		if err == nil && uint64(w.floor(slave)) < log.CachedInfo().State.LastSeq {
+		if err == nil && uint64(w.committed(slave)) < log.CachedInfo().State.LastSeq {
 			err = errors.New("the slave lacks the group's position")
 		}
 		return err
 	})
-	w.succeeds(slave, master)
-	w.diesOver(slave, 2, slave, "eu-west-1")
+	w.failOverTo(slave, master)
+	w.abandonMessage(slave, 2, slave, "eu-west-1")
 }
 
 // failOverTo stops the master and waits until the slave has replaced it.
-func (w *world) succeeds(slave, master geo.Region) {
+func (w *deployment) failOverTo(slave, master geo.Region) {
 	w.t.Helper()
 	w.stops[master]()
-	geotest.Await(w.t, startPatience, func(context.Context) error {
+	geotest.Await(w.t, startTimeout, func(context.Context) error {
 		if now := w.nodes[slave].Master(); now != slave {
 			return fmt.Errorf("%s is master", now)
 		}
@@ -359,11 +359,11 @@ func (w *world) succeeds(slave, master geo.Region) {
 
 // abandonMessage fetches a new message without acknowledging it, and waits until the nodes list the given number of
 // dead letters.
-func (w *world) diesOver(master geo.Region, letters int, nodes ...geo.Region) {
+func (w *deployment) abandonMessage(master geo.Region, letters int, nodes ...geo.Region) {
 	w.t.Helper()
-	w.sell(master, 1)
+	w.publishOrders(master, 1)
 	js := w.client(master)
-	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
+	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
 		c, err := js.Consumer(ctx, "ORDERS@us-east", "BILLING")
 		if err != nil {
 			return err
@@ -375,8 +375,8 @@ func (w *world) diesOver(master geo.Region, letters int, nodes ...geo.Region) {
 		return err
 	})
 	for _, node := range nodes {
-		geotest.Await(w.t, startPatience, func(ctx context.Context) error {
-			found, err := w.nodes[node].Orders().DeadLetters(ctx, "BILLING", 10)
+		geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+			found, err := w.nodes[node].Backend().DeadLetters(ctx, "BILLING", 10)
 			if err != nil || len(found) != letters {
 				return fmt.Errorf("%s, with %s as master, knows of %+v, %v; its links: %+v", node, master, found, err, w.nodes[node].Links())
 			}
@@ -386,8 +386,8 @@ func (w *world) diesOver(master geo.Region, letters int, nodes ...geo.Region) {
 }
 
 // committed returns the group's committed offset in us-east's log, as known to a node.
-func (w *world) floor(node geo.Region) geo.Offset {
-	all, _ := w.nodes[node].Orders().Groups(w.t.Context())
+func (w *deployment) committed(node geo.Region) geo.Offset {
+	all, _ := w.nodes[node].Backend().Groups(w.t.Context())
 	for _, g := range all {
 		for _, part := range g.Parts {
 			if part.Log == "ORDERS@us-east" {
@@ -399,18 +399,18 @@ func (w *world) floor(node geo.Region) geo.Offset {
 }
 
 // A slave serves reads of logs with slave_reads and identifies itself. Other logs are read from the current master.
-func TestASlaveIsReadWhereTheLogAllowsIt(t *testing.T) {
+func TestSlaveReads(t *testing.T) {
 	t.Parallel()
-	w := newPairedWorld(t)
+	w := newPairDeployment(t)
 	master, slave := w.master()
 	js := w.client(master)
 	for _, subject := range []string{"orders.created", "bills.sent"} {
-		geotest.Await(t, startPatience, func(ctx context.Context) error {
+		geotest.Await(t, startTimeout, func(ctx context.Context) error {
 			_, err := js.Publish(ctx, subject, []byte(subject))
 			return err
 		})
 	}
-	w.holdsEntries(slave, 1)
+	w.awaitEntries(slave, 1)
 	read := func(stream string) (servedBy string, err error) {
 		js := w.client(slave)
 		s, err := js.Stream(t.Context(), stream)
@@ -427,7 +427,7 @@ func TestASlaveIsReadWhereTheLogAllowsIt(t *testing.T) {
 	if by, err := read("ORDERS@us-east"); err != nil || by != "slave "+string(slave) {
 		t.Errorf("the slave's copy is served by %q: %v", by, err)
 	}
-	geotest.Await(t, startPatience, func(context.Context) error {
+	geotest.Await(t, startTimeout, func(context.Context) error {
 		if _, err := read("BILLS@us-east"); err == nil || !strings.Contains(err.Error(), "slave_reads") {
 			return fmt.Errorf("a log that is read at its master only: %v", err) // the copy may not be there yet
 		}
@@ -435,7 +435,7 @@ func TestASlaveIsReadWhereTheLogAllowsIt(t *testing.T) {
 	})
 	w.stops[master]()
 	for _, stream := range []string{"ORDERS@us-east", "BILLS@us-east"} {
-		geotest.Await(t, startPatience, func(context.Context) error {
+		geotest.Await(t, startTimeout, func(context.Context) error {
 			by, err := read(stream)
 			if err == nil && by != "" {
 				err = fmt.Errorf("%s is served by %q", stream, by)

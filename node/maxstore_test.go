@@ -15,7 +15,7 @@ import (
 )
 
 // fill publishes until the region stores about the given number of bytes.
-func (w *world) fill(js jetstream.JetStream, bytes uint64) (last uint64) {
+func (w *deployment) fill(js jetstream.JetStream, bytes uint64) (last uint64) {
 	w.t.Helper()
 	body := make([]byte, 60<<10)
 	for {
@@ -36,17 +36,17 @@ func (w *world) fill(js jetstream.JetStream, bytes uint64) (last uint64) {
 
 // As the store approaches broker.max_store, replication pauses first. Then publishes are rejected, before JetStream
 // itself fails them. The messages name the setting, and both resume once space is freed.
-func TestABrokerThatMayKeepNoMore(t *testing.T) {
+func TestMaxStoreLimit(t *testing.T) {
 	t.Parallel()
 	const limit = 16 << 20
-	w := newWorld(t, func(c *configs.Config) {
+	w := newDeployment(t, func(c *configs.Config) {
 		if c.Region == "us-east" {
 			c.Broker.MaxStore = limit
 		}
 	}, "us-east", "eu-west")
 	js := w.client("us-east")
 	w.fill(js, limit*91/100)
-	geotest.Await(t, startPatience, func(context.Context) error {
+	geotest.Await(t, startTimeout, func(context.Context) error {
 		for _, l := range w.nodes["us-east"].Links() {
 			if l.Origin == "eu-west" && !l.Control() && l.State == admin.LinkWaiting && strings.Contains(l.Reason, "broker.max_store (16MiB)") {
 				return nil
@@ -55,8 +55,8 @@ func TestABrokerThatMayKeepNoMore(t *testing.T) {
 		return fmt.Errorf("%+v", w.nodes["us-east"].Links())
 	})
 	last := w.fill(js, limit*96/100)
-	last = max(last, w.refused(js))
-	geotest.Await(t, startPatience, func(context.Context) error {
+	last = max(last, w.awaitRejected(js))
+	geotest.Await(t, startTimeout, func(context.Context) error {
 		l := w.log("us-east")
 		if l.State != admin.LogFenced || !strings.Contains(l.Fenced, "raise broker.max_store") || l.Last != geo.Offset(last) {
 			return fmt.Errorf("the log is %s (%s) and ends at %d, not %d", l.State, l.Fenced, l.Last, last)
@@ -71,10 +71,10 @@ func TestABrokerThatMayKeepNoMore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if next := w.taken(js); next != last+1 {
+	if next := w.awaitAccepted(js); next != last+1 {
 		t.Errorf("the log continues at %d after %d", next, last)
 	}
-	geotest.Await(t, startPatience, func(context.Context) error {
+	geotest.Await(t, startTimeout, func(context.Context) error {
 		for _, l := range w.nodes["us-east"].Links() {
 			if !streaming(l) {
 				return fmt.Errorf("%+v", l)

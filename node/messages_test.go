@@ -72,9 +72,9 @@ func messages(limit int) []message {
 	return append(all, message{"orders.key", headers("Nats-Msg-Id: twice"), []byte("a")}, message{"orders.key", headers("Nats-Msg-Id: twice"), []byte("b")})
 }
 
-func TestEveryKindOfMessageIsTheSameEntryInTheReplica(t *testing.T) {
+func TestEveryKindOfMessageReplicatesExactly(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, func(c *configs.Config) { c.Logs[0].DedupeWindow = 100 * time.Millisecond }, "us-east", "eu-west")
+	w := newDeployment(t, func(c *configs.Config) { c.Logs[0].DedupeWindow = 100 * time.Millisecond }, "us-east", "eu-west")
 	conn, err := wire.Dial(t.Context(), wire.Config{URL: w.nodes["us-east"].NATS()})
 	if err != nil {
 		t.Fatal(err)
@@ -112,7 +112,7 @@ func TestEveryKindOfMessageIsTheSameEntryInTheReplica(t *testing.T) {
 }
 
 // compare checks that both regions return the same entry at every offset.
-func compare(t *testing.T, w *world, stream string, last uint64) {
+func compare(t *testing.T, w *deployment, stream string, last uint64) {
 	t.Helper()
 	clients := map[geo.Region]*admin.Client{}
 	for region, n := range w.nodes {
@@ -136,7 +136,7 @@ func compare(t *testing.T, w *world, stream string, last uint64) {
 			t.Errorf("offset %d (%s): the origin has\n%.300q\n%.300q, the replica\n%.300q\n%.300q", offset, a.Subject, a.Header, a.Body, b.Header, b.Body)
 		}
 	}
-	geotest.Await(t, startPatience, func(context.Context) error {
+	geotest.Await(t, startTimeout, func(context.Context) error {
 		for _, l := range w.nodes["eu-west"].Links() {
 			if l.State != admin.LinkStreaming || l.LagEntries == nil || *l.LagEntries != 0 {
 				return fmt.Errorf("link %+v", l)
@@ -148,9 +148,9 @@ func compare(t *testing.T, w *world, stream string, last uint64) {
 
 // TestUnusualRawSubjects publishes on subjects that client libraries reject, but nats-server stores from a raw
 // connection.
-func TestSubjectsThatNoClientLibrarySends(t *testing.T) {
+func TestUnusualRawSubjects(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	conn, err := net.Dial("tcp", strings.TrimPrefix(w.nodes["us-east"].NATS(), "nats://"))
 	if err != nil {
 		t.Fatal(err)
@@ -169,7 +169,7 @@ func TestSubjectsThatNoClientLibrarySends(t *testing.T) {
 	}
 	js := w.client("us-east")
 	var last uint64
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		s, err := js.Stream(ctx, "ORDERS@us-east")
 		if err != nil {
 			return err

@@ -65,7 +65,7 @@ import (
 )
 
 // leaveTimeout limits how long a closing node announces its departure over gossip.
-const leavePatience = time.Second
+const leaveTimeout = time.Second
 
 // Node is one node of a region.
 type Node struct {
@@ -73,65 +73,65 @@ type Node struct {
 	logs     logs.Configured
 	opts     Options
 	log      *slog.Logger
-	identity *identity.Keeper
+	identity *identity.Manager
 	boot     string
 	started  time.Time
 
-	broker    *broker.Broker
-	members   *gossip.Members
-	admin     *admin.Server
-	monitor   *admin.Server    // serves NATS monitoring; may be nil
-	gateway   *gateway.Gateway // may be nil
-	ready     chan struct{}
-	anew      chan struct{} // closed to request a restart
-	ending    atomic.Bool   // set once restart is closed
-	dialer    *natslink.Dialer
-	admission mirror.Admission
-	records   *logs.Records
-	store     *logs.Store
-	folder    *marks.Folder
-	control   *controllog.Writer
-	recent    *events.Recent
-	events    events.Recorder
-	peers     peers.Peers
-	disk      *space.Space
-	unloaded  opening.Unloaded
-	opening   *opening.Keeper
-	retired   *retired.Keeper
-	former    formerDuties
-	pace      *scrub.Pace // nil if scrubbing is disabled
-	lead      lead.Part
-	master    *master.Part // nil unless the region uses master/slave replication
-	witness   *election.Witness
-	duties    duties
-	queues    *queues.Keeper
-	replicas  *replicas.Keeper
-	views     *view.Keeper
-	broadcast *broadcast.Service
-	taking    *taking.Keeper
-	ledger    entries.Ledger
-	status    *status.Keeper
-	decisions regions.Decisions
-	regions   *regions.Keeper
-	places    *places.Register
-	settings  *settings.File
-	users     *settings.Users // nil without a users file
-	handover  *handover.Keeper
-	copies    *copies.Keeper
-	gate      *gate.Gate
-	rivals    *rivals.Keeper
-	alerts    *alerts.Watcher
-	own       *own.Keeper
-	known     *buckets.Definitions
-	buckets   *buckets.Keeper
-	leafs     *leafs.Keeper
-	group     sync.WaitGroup
+	broker         *broker.Broker
+	members        *gossip.Members
+	admin          *admin.Server
+	monitor        *admin.Server    // serves NATS monitoring; may be nil
+	gateway        *gateway.Gateway // may be nil
+	ready          chan struct{}
+	restart        chan struct{} // closed to request a restart
+	restarting     atomic.Bool   // set once restart is closed
+	dialer         *natslink.Dialer
+	admission      mirror.Admission
+	records        *logs.Records
+	store          *logs.Store
+	dataDir        *marks.DataDir
+	control        *controllog.Writer
+	recent         *events.Recent
+	events         events.Recorder
+	peers          peers.Peers
+	disk           *space.Space
+	unloaded       opening.Unloaded
+	recovery       *opening.Manager
+	retired        *retired.Manager
+	retiredWorkers retiredWorkers
+	pace           *scrub.RateLimiter // nil if scrubbing is disabled
+	lead           lead.Role
+	master         *master.Member // nil unless the region uses master/slave replication
+	witness        *election.Witness
+	workers        workerSet
+	queues         *queues.Manager
+	replicas       *replicas.Manager
+	views          *view.Manager
+	broadcast      *broadcast.Service
+	migration      *taking.Migrator
+	ledger         entries.Ledger
+	status         *status.Collector
+	decisions      regions.Decisions
+	regions        *regions.Controller
+	membership     *places.Registry
+	settings       *settings.File
+	users          *settings.Users // nil without a users file
+	handover       *handover.Balancer
+	copies         *copies.Reconciler
+	gate           *gate.Gate
+	duplicates     *rivals.Guard
+	alerts         *alerts.Watcher
+	own            *own.Monitor
+	bucketDefs     *buckets.Definitions
+	buckets        *buckets.Manager
+	leafs          *leafs.Monitor
+	group          sync.WaitGroup
 
 	positions *positions.Table // of consumer groups
 	dead      *deadletters.Logs
-	groups    *groups.Keeper
+	groups    *groups.Coordinator
 	catalog   catalog
-	later     *later.Keeper
+	later     *later.Scheduler
 
 	features    lifecycle.Registry
 	definitions *lifecycle.DefinitionCopier
@@ -143,11 +143,11 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, problems
 	}
-	known, err := places.Open(cfg)
+	bucketDefs, err := places.Open(cfg)
 	if err != nil {
 		return nil, err
 	}
-	cfg = known.Begin()
+	cfg = bucketDefs.Begin()
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, fmt.Errorf("after applying the recorded region additions and removals: %w", problems)
 	}
@@ -166,10 +166,10 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	n := &Node{
 		cfg: cfg, opts: opts, boot: uuid.NewString(), started: time.Now(),
 		log:   opts.Log.With("region", cfg.Region, "node", cfg.Node),
-		ready: make(chan struct{}), anew: make(chan struct{}), recent: events.NewRecent(events.Remembered),
+		ready: make(chan struct{}), restart: make(chan struct{}), recent: events.NewRecent(events.MaxRecent),
 		positions: positions.New(cfg.Region), gate: gate.New(), lead: lead.Alone{},
-		control: controllog.NewWriter(opts.Log.With("region", cfg.Region, "node", cfg.Node)),
-		places:  known,
+		control:    controllog.NewWriter(opts.Log.With("region", cfg.Region, "node", cfg.Node)),
+		membership: bucketDefs,
 	}
 	if n.identity, err = identity.New(cfg, n.log); err != nil {
 		return nil, err
@@ -178,18 +178,18 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 		return nil, err
 	}
 	n.events = events.Recorder{Region: cfg.Region, Node: cfg.Node, Put: n.control.Put}
-	n.peers = peers.Peers{Region: cfg.Region, Boot: n.boot, Members: n.gossip, TLS: n.identity.Towards, Secret: n.secret}
-	if file := known.File().Regions; !slices.Equal(file, cfg.Regions) {
+	n.peers = peers.Peers{Region: cfg.Region, Boot: n.boot, Members: n.gossip, TLS: n.identity.ClientTLS, Secret: n.secret}
+	if file := bucketDefs.File().Regions; !slices.Equal(file, cfg.Regions) {
 		n.log.Warn("the configured regions differ from the recorded membership, which takes precedence; change it with geomq region add or geomq region remove", "named", file, "are", cfg.Regions)
 	}
 	n.dead, n.alerts = deadletters.NewLogs(n.now, n.log), n.newAlerts()
-	n.known = buckets.NewDefinitions(cfg, n.log)
-	n.logs = logs.Configured{Config: cfg, Logs: func() []configs.Log { return n.now().Logs }, Made: func() []configs.Log { return slices.Concat(n.dead.All(), n.now().LaterLogs(), n.known.Logs()) }}
+	n.bucketDefs = buckets.NewDefinitions(cfg, n.log)
+	n.logs = logs.Configured{Config: cfg, Logs: func() []configs.Log { return n.now().Logs }, Implicit: func() []configs.Log { return slices.Concat(n.dead.All(), n.now().LaterLogs(), n.bucketDefs.Logs()) }}
 	n.disk = n.newSpace()
 	if n.cfg.Scrub.Rate > 0 {
-		n.pace = scrub.NewPace(int64(n.cfg.Scrub.Rate))
+		n.pace = scrub.NewRateLimiter(int64(n.cfg.Scrub.Rate))
 	}
-	n.settings = settings.New(settings.Deps{Disk: n.disk, Pace: n.pace, Log: n.log, Regions: known.With, Record: n.events.Record}, known.File())
+	n.settings = settings.New(settings.Deps{Disk: n.disk, Pace: n.pace, Log: n.log, Regions: bucketDefs.With, Record: n.events.Record}, bucketDefs.File())
 	return n, nil
 }
 
@@ -206,7 +206,7 @@ func (n *Node) NATS() string { return natsURL(n.cfg, n.broker) }
 func (n *Node) Admin() string { return adminURL(n.cfg, n.admin.Addr()) }
 
 // Links describes the links that this node runs.
-func (n *Node) Links() []admin.Link { return status.Links(n.duties.shown(), n.cfg.Node) }
+func (n *Node) Links() []admin.Link { return status.Links(n.workers.statusLogs(), n.cfg.Node) }
 
 // Run serves until ctx is cancelled, shuts down and returns nil. It must be called only once. It returns an error if a
 // component fails, or if an operation requires a restart, which the package-level Run handles.
@@ -219,8 +219,8 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	n.catalog.ready.Store(true)
 	n.records.Added = n.events.Kept
-	n.events.Started(n.opts.Version, n.folder.Mark.Previous())
-	n.queues.TellAll()
+	n.events.Started(n.opts.Version, n.dataDir.Mark.Previous())
+	n.queues.AnnounceAll()
 	links, stopLinks := context.WithCancel(context.WithoutCancel(ctx))
 	answers, stopAnswers := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopAnswers()
@@ -242,31 +242,31 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	n.group.Go(func() { report(failed, n.confirm(links)) })
 	n.group.Go(func() { report(failed, n.fetch(links)) })
-	n.group.Go(func() { report(failed, n.tellWell(links)) })
-	n.group.Go(func() { n.fulfil(links) })
+	n.group.Go(func() { report(failed, n.serveFailbackChecks(links)) })
+	n.group.Go(func() { n.runWorkers(links) })
 	n.group.Go(func() { n.regions.Run(links) })
 	n.group.Go(func() { n.announce(links) })
-	n.group.Go(func() { n.ledger.ForgetOld(links) })
+	n.group.Go(func() { n.ledger.RunRetention(links) })
 	n.group.Go(func() { n.replicas.WatchLag(links) })
-	n.group.Go(func() { n.rivals.Watch(links) })
+	n.group.Go(func() { n.duplicates.Watch(links) })
 	n.group.Go(func() { n.identity.Watch(links, n.gossip, n.events.Record) })
 	n.group.Go(func() { n.alerts.Run(links) })
 	n.group.Go(func() { n.definitions.Run(links) })
 	n.group.Go(func() { n.own.Run(links) })
-	n.group.Go(func() { n.users.Watch(links, changes{n}.setUsers) })
+	n.group.Go(func() { n.users.Watch(links, reloader{n}.setUsers) })
 	n.group.Go(func() { n.broadcast.Run(links) })
 	n.group.Go(func() { n.leafs.Run(links) })
-	n.group.Go(func() { changes{n}.follow(links) })
+	n.group.Go(func() { reloader{n}.follow(links) })
 	var err error
 	select {
 	case <-ctx.Done():
 	case err = <-failed:
-	case <-n.anew:
-		err = errAnew
+	case <-n.restart:
+		err = errRestart
 	case <-n.members.Moved():
-		err = errAnew
+		err = errRestart
 	}
-	if own := n.duties.logOf(geo.ControlLog(n.cfg.Region)); own != nil && own.IsOrigin() && own.Opened() { // otherwise the event cannot be written
+	if own := n.workers.logOf(geo.ControlLog(n.cfg.Region)); own != nil && own.IsOrigin() && own.Opened() { // otherwise the event cannot be written
 		n.events.Stopped()
 	}
 	n.handover.Leave()
@@ -287,15 +287,15 @@ func report(failed chan<- error, err error) {
 func (n *Node) open(ctx context.Context) error {
 	// First, so that the broker does not lead streams while the node waits for DNS.
 	advertised, err := gossip.AwaitAddress(ctx, n.opts.Resolver, n.cfg.Advertise.Gossip, n.log)
-	var shut []geo.Topic
+	var blocked []geo.Topic
 	if err == nil {
-		shut, err = n.openStore(ctx)
+		blocked, err = n.openStore(ctx)
 	}
 	if err == nil {
-		err = n.openJobs(ctx, shut)
+		err = n.openComponents(ctx, blocked)
 	}
 	if err == nil {
-		err = n.openDoors(advertised)
+		err = n.openEndpoints(advertised)
 	}
 	if err != nil {
 		return fmt.Errorf("region %s: %w", n.cfg.Region, err)
@@ -306,56 +306,56 @@ func (n *Node) open(ctx context.Context) error {
 
 // openStore repairs the data directory and starts the broker. It returns the topics of retired logs, on which publishes
 // are blocked.
-func (n *Node) openStore(ctx context.Context) (shut []geo.Topic, err error) {
+func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	flushed := func(stream string) bool {
 		id, err := geo.ParseCommitLog(stream)
 		return err == nil && n.logs.Flushes(id) && !n.cfg.Broker.Elects() // with elections, another node may have accepted messages
 	}
-	if n.folder, err = marks.OpenFolder(n.cfg.Data, n.cfg.Region, n.cfg.Broker.Clustered(), flushed); err != nil {
+	if n.dataDir, err = marks.OpenDataDir(n.cfg.Data, n.cfg.Region, n.cfg.Broker.Clustered(), flushed); err != nil {
 		return nil, err
 	}
-	if n.unloaded, err = opening.MendStreams(n.cfg.Data, n.folder.Doubt(), n.cfg.Broker.Clustered(), n.log); err != nil {
+	if n.unloaded, err = opening.RepairStreams(n.cfg.Data, n.dataDir.UncleanReason(), n.cfg.Broker.Clustered(), n.log); err != nil {
 		return nil, err
 	}
-	taking := n.loadGroups()
-	n.known.Load()
-	shut, err = n.retiredRule().Topics(n.cfg.Data, n.logs.Topics())
+	migration := n.loadGroups()
+	n.bucketDefs.Load()
+	blocked, err = n.retiredRule().Topics(n.cfg.Data, n.logs.Topics())
 	if err != nil {
 		return nil, err
 	}
-	inner, keys, err := brokerSecrets(n.now())
+	storageSecret, keys, err := brokerSecrets(n.now())
 	if err != nil {
 		return nil, err
 	}
-	cfg := brokerConfig(n.cfg, inner, keys, n.identity.Identity, slices.Concat(n.logs.Topics(), shut), n.opts.BrokerLog)
+	cfg := brokerConfig(n.cfg, storageSecret, keys, n.identity.Identity, slices.Concat(n.logs.Topics(), blocked), n.opts.BrokerLog)
 	cfg.NoOwn, cfg.Users = own.Refusal(n.cfg), n.users.Now()
-	cfg.SyncAlways, cfg.Groups, cfg.Permit = n.logs.SomeFlushed(), taking, func() error { return n.lead.Permit() }
+	cfg.SyncAlways, cfg.Groups, cfg.Permit = n.logs.SomeFlushed(), migration, func() error { return n.lead.Permit() }
 	cfg.Protected, cfg.IsGroup = groupCatalog{n}.groupNames(), groupCatalog{n}.isGroup
 	n.catalog.node, cfg.Catalog = n, &n.catalog
 	cfg.Plain, cfg.Lazy = func(empty bool) bool { return n.replicas.Plain(empty) }, func(id geo.CommitLog) bool { return !n.logs.Flushes(id) }
-	if n.cfg.Broker.Clustered() && n.folder.Mark.Strange() {
-		opening.Strange(&cfg, n.cfg.Logs, n.folder)
+	if n.cfg.Broker.Clustered() && n.dataDir.Mark.NeedsRejoin() {
+		opening.ConfigureUncleanBroker(&cfg, n.cfg.Logs, n.dataDir)
 	}
 	if n.broker, err = broker.Open(ctx, cfg); err != nil {
 		return nil, err
 	}
 	if n.cfg.Broker.Clustered() {
-		if err = n.folder.Mark.Meet(); err != nil {
+		if err = n.dataDir.Mark.MarkRejoined(); err != nil {
 			return nil, err
 		}
 	}
 	if n.records, err = logs.OpenRecords(ctx, n.broker, n.cfg.Region, n.logs.RecordCopies()); err != nil {
 		return nil, err
 	}
-	return shut, nil
+	return blocked, nil
 }
 
 // openComponents creates the components and the worker of each log.
-func (n *Node) openJobs(ctx context.Context, shut []geo.Topic) (err error) {
+func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err error) {
 	n.store = n.newStore()
 	n.dialer = n.newDialer()
 	n.copies = copies.New(copies.Deps{Logs: n.logs, Broker: n.broker, Log: n.log, Record: n.events.Record, Drained: func() time.Time { return n.handover.Drained() }})
-	n.handover, n.rivals = n.newHandover(), n.newRivals()
+	n.handover, n.duplicates = n.newHandover(), n.newDuplicateDetector()
 	if n.master, err = n.newMaster(); err != nil {
 		return err
 	}
@@ -363,23 +363,23 @@ func (n *Node) openJobs(ctx context.Context, shut []geo.Topic) (err error) {
 	n.status = n.newStatus()
 	n.own, n.leafs = n.newOwn(), n.newLeafs()
 	n.groups = n.newGroups()
-	n.later = n.newLater()
+	n.later = n.newDelayed()
 	n.buckets = n.newBuckets()
 	n.regions = n.newRegions()
-	n.opening = n.newOpening()
+	n.recovery = n.newRecovery()
 	n.witness = &election.Witness{
-		Self: vote.Party(n.cfg.Node), Folder: filepath.Join(n.cfg.Data, "votes"), Forgetful: n.folder.Mark.Previous().Restored, Log: n.log,
+		Self: vote.Party(n.cfg.Node), Dir: filepath.Join(n.cfg.Data, "votes"), Restored: n.dataDir.Mark.Previous().Restored, Log: n.log,
 	}
 	n.queues, n.ledger = n.newQueues(), n.newLedger()
-	n.replicas, n.retired, n.views, n.taking = n.newReplicas(), n.newRetired(shut), n.newViews(), n.newTaking()
+	n.replicas, n.retired, n.views, n.migration = n.newReplicas(), n.newRetired(blocked), n.newViews(), n.newMigration()
 	n.broadcast = broadcast.New(n.broker, n.settings, n.log)
 	registerFeatures(n)
 	held, err := n.queues.Start(ctx)
 	if err != nil {
 		return err
 	}
-	n.duties.add(n.plan(held)...)
-	n.groups.Rest(ctx)
+	n.workers.add(n.plan(held)...)
+	n.groups.PauseAll(ctx)
 	if n.master != nil {
 		return n.master.Open()
 	}
@@ -387,7 +387,7 @@ func (n *Node) openJobs(ctx context.Context, shut []geo.Topic) (err error) {
 }
 
 // openEndpoints opens the gateway, the admin API and gossip.
-func (n *Node) openDoors(advertised netip.Addr) (err error) {
+func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 	if n.gateway, err = n.newGateway(); err != nil {
 		return err
 	}
@@ -395,18 +395,18 @@ func (n *Node) openDoors(advertised netip.Addr) (err error) {
 	if n.users != nil {
 		listed = n.users.Now
 	}
-	reached := admin.Config{
+	adminConfig := admin.Config{
 		Listen: n.cfg.Listen.Admin, Names: hostNames(n.cfg.Advertise.Admin), Backend: n.backend(), Version: n.opts.Version, Log: n.log, Users: listed, Secrets: n.secrets,
 		Insecure: n.cfg.Insecure, Identity: n.identity.Identity, Verify: n.cfg.TLS.Proves(), Optional: n.cfg.TLS.Optional, Collectors: gatewayhttp.Collectors(n.gateway),
 	}
 	if n.gateway != nil {
-		reached.Gateway = n.gateway.Status
+		adminConfig.Gateway = n.gateway.Status
 	}
-	if n.admin, err = admin.New(reached); err != nil {
+	if n.admin, err = admin.New(adminConfig); err != nil {
 		return err
 	}
-	if reached.Listen = n.cfg.Listen.Monitor; reached.Listen != "" {
-		if n.monitor, err = admin.NewMonitor(reached, n.broker.Monitoring()); err != nil {
+	if adminConfig.Listen = n.cfg.Listen.Monitor; adminConfig.Listen != "" {
+		if n.monitor, err = admin.NewMonitor(adminConfig, n.broker.Monitoring()); err != nil {
 			return fmt.Errorf("listen.monitor: %w", err)
 		}
 	}
@@ -430,7 +430,7 @@ func (n *Node) openDoors(advertised netip.Addr) (err error) {
 func (n *Node) close() error {
 	var errs []error
 	if n.members != nil {
-		if err := n.members.Leave(leavePatience); err != nil {
+		if err := n.members.Leave(leaveTimeout); err != nil {
 			n.log.Debug("could not announce the shutdown to all nodes", "error", err)
 		}
 		errs = append(errs, n.members.Close())
@@ -452,8 +452,8 @@ func (n *Node) close() error {
 	}
 	if n.broker != nil {
 		errs = append(errs, n.broker.Close())
-		if len(n.duties.all()) > 0 {
-			errs = append(errs, n.folder.Close(n.cfg.Data))
+		if len(n.workers.all()) > 0 {
+			errs = append(errs, n.dataDir.Close(n.cfg.Data))
 		}
 	}
 	return errors.Join(errs...)
@@ -479,9 +479,9 @@ func (n *Node) announce(ctx context.Context) {
 func (n *Node) unready() error { return n.status.Unready() }
 
 // requestRestart shuts the node down gracefully so that the package-level Run restarts it.
-func (n *Node) beginAnew() {
-	if !n.ending.Swap(true) {
-		close(n.anew)
+func (n *Node) requestRestart() {
+	if !n.restarting.Swap(true) {
+		close(n.restart)
 	}
 }
 

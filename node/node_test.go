@@ -24,34 +24,34 @@ import (
 )
 
 // startTimeout is how long a node may take to become ready.
-var startPatience = time.Minute
+var startTimeout = time.Minute
 
 // heartbeat is the link heartbeat interval. A session ends after three missed heartbeats, so a shorter one makes links
 // on a busy machine reconnect repeatedly, which adds load.
 const heartbeat = time.Second
 
-func emptyWorld(t testing.TB) *world {
-	return &world{
-		t: t, said: geotest.Log(t), cfgs: map[geo.Region]*configs.Config{}, nodes: map[geo.Region]*node.Node{},
-		stops: map[geo.Region]func(){}, lives: map[geo.Region]chan *node.Node{},
+func emptyDeployment(t testing.TB) *deployment {
+	return &deployment{
+		t: t, logger: geotest.Log(t), cfgs: map[geo.Region]*configs.Config{}, nodes: map[geo.Region]*node.Node{},
+		stops: map[geo.Region]func(){}, instances: map[geo.Region]chan *node.Node{},
 	}
 }
 
 // deployment runs the nodes of several regions in this process.
-type world struct {
-	t     testing.TB
-	said  *slog.Logger
-	cfgs  map[geo.Region]*configs.Config
-	nodes map[geo.Region]*node.Node
-	stops map[geo.Region]func()
-	lives map[geo.Region]chan *node.Node // receives each new Node, also after a restart by an operation
+type deployment struct {
+	t         testing.TB
+	logger    *slog.Logger
+	cfgs      map[geo.Region]*configs.Config
+	nodes     map[geo.Region]*node.Node
+	stops     map[geo.Region]func()
+	instances map[geo.Region]chan *node.Node // receives each new Node, also after a restart by an operation
 }
 
-func newWorld(t testing.TB, adjust func(*configs.Config), regions ...geo.Region) *world {
+func newDeployment(t testing.TB, adjust func(*configs.Config), regions ...geo.Region) *deployment {
 	t.Helper()
 	sidebyside.SkipInShort(t)
 	sidebyside.Deploy(t, len(regions))
-	w := emptyWorld(t)
+	w := emptyDeployment(t)
 	data := t.TempDir()
 	seed := geotest.FreePort(t)
 	for i, region := range regions {
@@ -85,7 +85,7 @@ func listen(t testing.TB) configs.Listen {
 }
 
 // start starts the regions' nodes without waiting for readiness.
-func (w *world) start(regions ...geo.Region) {
+func (w *deployment) start(regions ...geo.Region) {
 	if len(w.stops) == 0 {
 		w.t.Cleanup(w.stopAll)
 	}
@@ -95,7 +95,7 @@ func (w *world) start(regions ...geo.Region) {
 	}
 	for i, region := range regions {
 		select {
-		case w.nodes[region] = <-w.lives[region]:
+		case w.nodes[region] = <-w.instances[region]:
 		case err := <-ended[i]:
 			ended[i] <- nil
 			w.t.Fatal(err)
@@ -103,13 +103,13 @@ func (w *world) start(regions ...geo.Region) {
 	}
 }
 
-func (w *world) launch(region geo.Region) (ended chan error) {
+func (w *deployment) launch(region geo.Region) (ended chan error) {
 	ctx, cancel := context.WithCancel(context.Background())
-	ended, lives := make(chan error, 1), make(chan *node.Node, 9)
+	ended, instances := make(chan error, 1), make(chan *node.Node, 9)
 	go func() {
-		ended <- node.Run(ctx, w.cfgs[region], node.Options{Version: "test", Log: w.said}, func(_ context.Context, n *node.Node) { lives <- n })
+		ended <- node.Run(ctx, w.cfgs[region], node.Options{Version: "test", Log: w.logger}, func(_ context.Context, n *node.Node) { instances <- n })
 	}()
-	w.lives[region] = lives
+	w.instances[region] = instances
 	w.stops[region] = func() {
 		cancel()
 		if err := <-ended; err != nil {
@@ -121,7 +121,7 @@ func (w *world) launch(region geo.Region) (ended chan error) {
 }
 
 // stopAll stops all regions concurrently, so that none waits for another.
-func (w *world) stopAll() {
+func (w *deployment) stopAll() {
 	var all sync.WaitGroup
 	for _, stop := range w.stops {
 		all.Go(stop)
@@ -130,25 +130,25 @@ func (w *world) stopAll() {
 }
 
 // awaitRestart waits until an operation has restarted a region's node and it is ready.
-func (w *world) anew(region geo.Region) {
+func (w *deployment) awaitRestart(region geo.Region) {
 	select {
-	case w.nodes[region] = <-w.lives[region]:
-	case <-time.After(startPatience):
+	case w.nodes[region] = <-w.instances[region]:
+	case <-time.After(startTimeout):
 		w.t.Fatalf("the node of %s did not restart", region)
 	}
 	w.await(region)
 }
 
-func (w *world) await(region geo.Region) {
+func (w *deployment) await(region geo.Region) {
 	select {
 	case <-w.nodes[region].Ready():
-	case <-time.After(startPatience):
+	case <-time.After(startTimeout):
 		w.t.Fatalf("region %s is not ready", region)
 	}
 }
 
 // client connects a plain NATS client to a region.
-func (w *world) client(region geo.Region) jetstream.JetStream {
+func (w *deployment) client(region geo.Region) jetstream.JetStream {
 	return dial(w.t, "nats://"+w.cfgs[region].Listen.NATS)
 }
 
@@ -168,10 +168,10 @@ func dial(t testing.TB, url string, options ...nats.Option) jetstream.JetStream 
 }
 
 // holds waits until a region holds a stream up to last.
-func (w *world) holds(region geo.Region, stream string, last uint64) {
+func (w *deployment) holds(region geo.Region, stream string, last uint64) {
 	w.t.Helper()
 	js := w.client(region)
-	geotest.Await(w.t, startPatience, func(ctx context.Context) error {
+	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
 		s, err := js.Stream(ctx, stream)
 		if err != nil {
 			return err
@@ -183,10 +183,10 @@ func (w *world) holds(region geo.Region, stream string, last uint64) {
 	})
 }
 
-func TestEveryLogReachesEveryRegionAtTheSameOffsets(t *testing.T) {
+func TestLogsReplicateAtSameOffsets(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")
+	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
 	const n = 3000
 	for region := range w.cfgs {
 		js := w.client(region)
@@ -237,9 +237,9 @@ func TestEveryLogReachesEveryRegionAtTheSameOffsets(t *testing.T) {
 	}
 }
 
-func TestARegionThatWasAwayCatchesUp(t *testing.T) {
+func TestRestartedRegionCatchesUp(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	js := w.client("us-east")
 	publish := func(n int) {
 		for range n {

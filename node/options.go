@@ -28,14 +28,14 @@ type Options struct {
 	Resolver gossip.Resolver
 }
 
-func brokerConfig(cfg *configs.Config, inner []byte, keys [][]byte, identity *certs.Identity, shut []geo.Topic, log *slog.Logger) broker.Config {
+func brokerConfig(cfg *configs.Config, storageSecret []byte, keys [][]byte, identity *certs.Identity, blocked []geo.Topic, log *slog.Logger) broker.Config {
 	return broker.Config{
 		Name: cfg.Node, Cluster: string(cfg.Region), Data: cfg.Data,
 		Listen: cfg.Listen.NATS, ClientAdvertise: cfg.Advertise.NATS,
 		Brokers: cfg.Broker.Brokers, ClusterListen: cfg.Listen.Cluster, Routes: cfg.Broker.Routes,
 		LeafListen: cfg.Listen.Leaf, LeafAdvertise: cfg.Advertise.Leaf,
 		MaxPayload: int64(cfg.Broker.MaxPayload), MaxStore: int64(cfg.Broker.MaxStore),
-		Secret: inner, Keys: keys, Identity: identity, Verify: cfg.TLS.Verify, Optional: cfg.TLS.Optional, Shut: shut, Log: log,
+		Secret: storageSecret, Keys: keys, Identity: identity, Verify: cfg.TLS.Verify, Optional: cfg.TLS.Optional, Shut: blocked, Log: log,
 	}
 }
 

@@ -17,9 +17,9 @@ import (
 
 // A client's own bucket rejects writes while the disk is full or own.max_bytes is exceeded. Surviving regions report
 // the client streams of a stopped region.
-func TestClientsOwnStreamsShareTheDisk(t *testing.T) {
+func TestClientStreamsRespectDiskLimits(t *testing.T) {
 	sidebyside.Long(t)
-	w := newWorld(t, func(c *configs.Config) { c.Own.MaxBytes = 1 << 20 }, "us-east", "eu-west")
+	w := newDeployment(t, func(c *configs.Config) { c.Own.MaxBytes = 1 << 20 }, "us-east", "eu-west")
 	js := w.client("us-east")
 	kv, err := js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "conf"})
 	if err != nil {
@@ -37,7 +37,7 @@ func TestClientsOwnStreamsShareTheDisk(t *testing.T) {
 	// closed waits until writes fail, and checks that creating a bucket fails with the reason.
 	closed := func(reason string) {
 		t.Helper()
-		geotest.Await(t, startPatience, func(ctx context.Context) error {
+		geotest.Await(t, startTimeout, func(ctx context.Context) error {
 			if put("c", 1) == nil {
 				return fmt.Errorf("the bucket takes keys")
 			}
@@ -48,14 +48,14 @@ func TestClientsOwnStreamsShareTheDisk(t *testing.T) {
 			return nil
 		})
 	}
-	open := func() { geotest.Await(t, startPatience, func(context.Context) error { return put("c", 1) }) }
-	w.free("us-east", 2)
+	open := func() { geotest.Await(t, startTimeout, func(context.Context) error { return put("c", 1) }) }
+	w.setFree("us-east", 2)
 	closed("free")
-	w.free("us-east", 50)
+	w.setFree("us-east", 50)
 	open()
 	w.stops["us-east"]()
-	geotest.Await(t, startPatience, func(context.Context) error { // the surviving region knows of the stream
-		if own := w.nodes["eu-west"].Orders().Local().Own; len(own) != 1 || !slices.Equal(own[0].Streams, []string{"KV_conf"}) {
+	geotest.Await(t, startTimeout, func(context.Context) error { // the surviving region knows of the stream
+		if own := w.nodes["eu-west"].Backend().Local().Own; len(own) != 1 || !slices.Equal(own[0].Streams, []string{"KV_conf"}) {
 			return fmt.Errorf("status says %+v", own)
 		}
 		return nil
@@ -67,19 +67,19 @@ func TestClientsOwnStreamsShareTheDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	closed("own.max_bytes")
-	w.free("us-east", 2) // the reason changes, and the bucket is deleted before the next check
+	w.setFree("us-east", 2) // the reason changes, and the bucket is deleted before the next check
 	if err := js.DeleteKeyValue(t.Context(), "conf"); err != nil {
 		t.Fatal(err)
 	}
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		_, err := js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "more"})
 		if err == nil || !strings.Contains(err.Error(), "free") {
 			return fmt.Errorf("another bucket: %w", err)
 		}
 		return nil
 	})
-	w.free("us-east", 50)
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	w.setFree("us-east", 50)
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		_, err := js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "conf"})
 		return err
 	})

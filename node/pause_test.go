@@ -14,9 +14,9 @@ import (
 )
 
 // Link settings survive a restart. When a temporary rate limit expires, the previous one applies again.
-func TestLinksGoByOrders(t *testing.T) {
+func TestLinkSettingsPersistAndExpire(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "ap-south")
+	w := newDeployment(t, nil, "us-east", "ap-south")
 	js, log := w.client("us-east"), orders.Stream()
 	w.holds("ap-south", log, w.publish(js, 10))
 	is := func(values ...string) func(admin.Link) bool {
@@ -28,13 +28,13 @@ func TestLinksGoByOrders(t *testing.T) {
 			return slices.Equal(found, values)
 		}
 	}
-	set := func(order admin.SetLinksOrder) error {
-		order.From, order.To = "us-east", "ap-south"
-		_, err := w.nodes["ap-south"].Orders().SetLinks(t.Context(), order, silent)
+	set := func(op admin.SetLinksOrder) error {
+		op.From, op.To = "us-east", "ap-south"
+		_, err := w.nodes["ap-south"].Backend().SetLinks(t.Context(), op, ignoreSteps)
 		return err
 	}
 	usual := is("none by default", "none by default", "16MiB by default", "256KiB by default", "zstd by default")
-	w.link("ap-south", usual)
+	w.awaitLink("ap-south", usual)
 
 	first := admin.LinkSettings{First: []geo.LogName{orders.Log}}
 	if err := set(admin.SetLinksOrder{LinkSettings: first}); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "--max-rate") {
@@ -43,56 +43,56 @@ func TestLinksGoByOrders(t *testing.T) {
 	if err := set(admin.SetLinksOrder{DryRun: true, LinkSettings: admin.LinkSettings{MaxRate: 1e6}}); err != nil {
 		t.Error(err)
 	}
-	w.link("ap-south", usual)
+	w.awaitLink("ap-south", usual)
 	first.MaxRate, first.Credit = 2e6, 8<<20
-	for _, order := range []admin.SetLinksOrder{{LinkSettings: first}, {LinkSettings: admin.LinkSettings{MaxRate: 1e6}, Seconds: 4}, {Log: orders.Log, LinkSettings: admin.LinkSettings{Compression: "s2"}}} {
-		if err := set(order); err != nil {
+	for _, op := range []admin.SetLinksOrder{{LinkSettings: first}, {LinkSettings: admin.LinkSettings{MaxRate: 1e6}, Seconds: 4}, {Log: orders.Log, LinkSettings: admin.LinkSettings{Compression: "s2"}}} {
+		if err := set(op); err != nil {
 			t.Error(err)
 		}
 	}
 	w.stops["ap-south"]()
 	w.start("ap-south")
-	w.link("ap-south", is("2MB/s by order", string(orders.Log)+" by order", "8MiB by order", "256KiB by default", "s2 by order"))
+	w.awaitLink("ap-south", is("2MB/s by order", string(orders.Log)+" by order", "8MiB by order", "256KiB by default", "s2 by order"))
 	w.holds("ap-south", log, w.publish(js, 10))
 	if err := errors.Join(set(admin.SetLinksOrder{}), set(admin.SetLinksOrder{Log: orders.Log, Last: true})); err != nil {
 		t.Error(err)
 	}
-	w.link("ap-south", usual)
+	w.awaitLink("ap-south", usual)
 	w.holds("ap-south", log, w.publish(js, 10))
 }
 
 // A paused link replicates nothing, also after a restart. It catches up when the pause expires or is lifted.
-func TestLinksThatArePaused(t *testing.T) {
+func TestPauseLinks(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")
+	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
 	js, log := w.client("us-east"), orders.Stream()
 	w.holds("ap-south", log, w.publish(js, 10))
-	rests := func(l admin.Link) bool { return l.Cause == admin.LinkPaused && l.Applied == 10 }
-	order := admin.PauseLinksOrder{From: "us-east", To: "ap-south", Seconds: 3600, Reason: "the cable is needed"}
+	paused := func(l admin.Link) bool { return l.Cause == admin.LinkPaused && l.Applied == 10 }
+	op := admin.PauseLinksOrder{From: "us-east", To: "ap-south", Seconds: 3600, Reason: "the cable is needed"}
 
-	dry := order
+	dry := op
 	dry.DryRun = true
-	ordered(t, 0)(w.nodes["ap-south"].Orders().PauseLinks(t.Context(), dry, silent))
-	ordered(t, 0)(w.nodes["ap-south"].Orders().PauseLinks(t.Context(), order, silent))
-	w.link("ap-south", rests)
+	wantOutcome(t, 0)(w.nodes["ap-south"].Backend().PauseLinks(t.Context(), dry, ignoreSteps))
+	wantOutcome(t, 0)(w.nodes["ap-south"].Backend().PauseLinks(t.Context(), op, ignoreSteps))
+	w.awaitLink("ap-south", paused)
 	w.holds("eu-west", log, w.publish(js, 20))
-	w.link("ap-south", rests)
+	w.awaitLink("ap-south", paused)
 	w.stops["ap-south"]()
 	w.start("ap-south")
-	w.link("ap-south", func(l admin.Link) bool { return l.Cause == admin.LinkPaused })
+	w.awaitLink("ap-south", func(l admin.Link) bool { return l.Cause == admin.LinkPaused })
 
 	other := admin.PauseLinksOrder{From: "us-east", To: "eu-west", Seconds: 3600}
-	_, err := w.nodes["eu-west"].Orders().PauseLinks(t.Context(), other, silent)
+	_, err := w.nodes["eu-west"].Backend().PauseLinks(t.Context(), other, ignoreSteps)
 	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "--anyway") {
 		t.Errorf("pausing the last active replica: %v", err)
 	}
-	order.Seconds = 0
-	ordered(t, 0)(w.nodes["ap-south"].Orders().PauseLinks(t.Context(), order, silent))
+	op.Seconds = 0
+	wantOutcome(t, 0)(w.nodes["ap-south"].Backend().PauseLinks(t.Context(), op, ignoreSteps))
 	w.holds("ap-south", log, 30)
 
 	other.Anyway, other.Seconds = true, 1
 	began := time.Now()
-	ordered(t, 0)(w.nodes["eu-west"].Orders().PauseLinks(t.Context(), other, silent))
+	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().PauseLinks(t.Context(), other, ignoreSteps))
 	w.holds("eu-west", log, w.publish(js, 10)) // resumes automatically
 	if time.Since(began) > 20*time.Second {
 		t.Errorf("the link resumed after %s", time.Since(began))
@@ -100,15 +100,15 @@ func TestLinksThatArePaused(t *testing.T) {
 }
 
 // While eu-west is down, ap-south is the only replica. A rate limit below the publish rate then requires --anyway.
-func TestACapOnTheLastCopy(t *testing.T) {
+func TestRateLimitOnLastReplica(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")
+	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
 	js, log := w.client("us-east"), orders.Stream()
 	w.holds("ap-south", log, w.publish(js, 10))
 	w.holds("eu-west", log, 10)
-	set := func(order admin.SetLinksOrder, rate uint64) error {
-		order.From, order.To, order.MaxRate = "us-east", "ap-south", rate
-		_, err := w.nodes["ap-south"].Orders().SetLinks(t.Context(), order, silent)
+	set := func(op admin.SetLinksOrder, rate uint64) error {
+		op.From, op.To, op.MaxRate = "us-east", "ap-south", rate
+		_, err := w.nodes["ap-south"].Backend().SetLinks(t.Context(), op, ignoreSteps)
 		return err
 	}
 	dry := admin.SetLinksOrder{DryRun: true}
@@ -149,22 +149,22 @@ func TestACapOnTheLastCopy(t *testing.T) {
 }
 
 // A link into eu-west is paused for an hour, which must not delay its failback.
-func TestARegionComesHomeThoughItsCopyRests(t *testing.T) {
+func TestPausedLinkDoesNotBlockFailback(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, quickFailover, "us-east", "eu-west", "ap-south")
+	w := newDeployment(t, quickFailover, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {
-		w.standing(region, geostates.Up, region)
+		w.awaitState(region, geostates.Up, region)
 	}
 	js, log := w.client("us-east"), orders.Stream()
 	w.holds("ap-south", log, w.publish(js, 10))
 	w.holds("eu-west", log, 10)
-	order := admin.PauseLinksOrder{From: "us-east", To: "eu-west", Seconds: 3600}
-	ordered(t, 0)(w.nodes["eu-west"].Orders().PauseLinks(t.Context(), order, silent))
+	op := admin.PauseLinksOrder{From: "us-east", To: "eu-west", Seconds: 3600}
+	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().PauseLinks(t.Context(), op, ignoreSteps))
 	w.stops["eu-west"]()
 	delete(w.nodes, "eu-west")
-	w.standing("eu-west", geostates.Down, "ap-south")
+	w.awaitState("eu-west", geostates.Down, "ap-south")
 	w.publish(js, 10)
 	w.start("eu-west")
-	w.standing("eu-west", geostates.Up, "eu-west")
-	w.link("eu-west", func(l admin.Link) bool { return l.Cause == admin.LinkPaused && l.Applied == 10 })
+	w.awaitState("eu-west", geostates.Up, "eu-west")
+	w.awaitLink("eu-west", func(l admin.Link) bool { return l.Cause == admin.LinkPaused && l.Applied == 10 })
 }

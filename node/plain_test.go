@@ -12,18 +12,18 @@ import (
 
 // While a client that predates the plain replica format is connected to eu-west, entries there keep the headers that it
 // expects.
-func TestAnOlderProgramStillReadsReplicas(t *testing.T) {
+func TestOldClientKeepsLegacyReplicaFormat(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")
+	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
 	older, err := nats.Connect(w.nodes["eu-west"].NATS(), nats.Name("geomq group BILLING"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer older.Close()
-	w.sell("us-east", 10)
+	w.publishOrders("us-east", 10)
 	for region, plain := range map[geo.Region]bool{"eu-west": false, "ap-south": true} {
 		js := w.client(region)
-		geotest.Await(t, startPatience, func(ctx context.Context) error {
+		geotest.Await(t, startTimeout, func(ctx context.Context) error {
 			stream, err := js.Stream(ctx, orders.Stream())
 			if err != nil {
 				return err

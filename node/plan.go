@@ -18,20 +18,20 @@ import (
 
 // plan creates the node's workers: first for the control logs, then for the configured logs and their stored former
 // queues.
-func (n *Node) plan(held []broker.Held) []*duty {
-	duties := []*duty{}
+func (n *Node) plan(held []broker.Held) []*worker {
+	workers := []*worker{}
 	for _, region := range n.cfg.Parties() {
-		duties = append(duties, n.newDuty(geo.ControlLog(region), controllog.Settings(n.cfg, region)))
+		workers = append(workers, n.newWorker(geo.ControlLog(region), controllog.Settings(n.cfg, region)))
 	}
 	for _, log := range n.logs.All() {
 		if !slices.Contains(log.Regions, n.cfg.Region) {
 			continue
 		}
 		for _, id := range n.queuesOf(&log, held) {
-			duties = append(duties, n.newDuty(id, log))
+			workers = append(workers, n.newWorker(id, log))
 		}
 	}
-	return duties
+	return workers
 }
 
 // queuesOf returns the log's locally known CommitLogs, with each origin's closed queues first. Others are learned from
@@ -55,8 +55,8 @@ func (n *Node) queuesOf(log *configs.Log, held []broker.Held) (all []geo.CommitL
 	return all
 }
 
-func (n *Node) newDuty(id geo.CommitLog, log configs.Log) *duty {
-	d := n.bareDuty(id, log)
+func (n *Node) newWorker(id geo.CommitLog, log configs.Log) *worker {
+	d := n.workerWithoutLink(id, log)
 	switch {
 	case id.Origin != n.cfg.Region:
 		d.Link = n.newLink(d)
@@ -67,13 +67,13 @@ func (n *Node) newDuty(id geo.CommitLog, log configs.Log) *duty {
 }
 
 // workerWithoutLink creates a worker that has no replication link.
-func (n *Node) bareDuty(id geo.CommitLog, config configs.Log) *duty {
+func (n *Node) workerWithoutLink(id geo.CommitLog, config configs.Log) *worker {
 	log := n.newLog(id, config)
 	queue := n.queues.Queue(log)
-	d := &duty{node: n, Log: log, queue: queue, origin: n.opening.Origin(log, queue), copy: n.replicas.Copy(log), unreplicated: unreplicated.New(log, queue)}
-	d.over, d.end = context.WithCancel(context.Background())
-	d.shown = &status.Log{
-		Log: log, Queue: queue, Copy: d.copy, Tuner: d.copy.Tuner(), Problem: d.problem, Undone: func() string { return cmp.Or(n.groups.Undone(log), n.later.Undone(log)) },
+	d := &worker{node: n, Log: log, queue: queue, origin: n.recovery.Origin(log, queue), copy: n.replicas.Copy(log), unreplicated: unreplicated.New(log, queue)}
+	d.lifetime, d.end = context.WithCancel(context.Background())
+	d.statusLog = &status.Log{
+		Log: log, Queue: queue, Copy: d.copy, Tuner: d.copy.Tuner(), Problem: d.problem, Undone: func() string { return cmp.Or(n.groups.RefusedDeadLetters(log), n.later.Problem(log)) },
 		Waiting: func() *admin.Waiting { return n.later.Show(log) }, Note: func() string { return n.queues.Outdated(config) },
 		Late: d.origin.Late.Load,
 	}
@@ -82,7 +82,7 @@ func (n *Node) bareDuty(id geo.CommitLog, config configs.Log) *duty {
 
 // newLog creates the handle of a log. In a cluster, the node starts as a non-leader.
 func (n *Node) newLog(id geo.CommitLog, log configs.Log) *logs.Log {
-	l := &logs.Log{ID: id, Config: log, Region: n.cfg.Region, Store: n.store, Logger: n.log.With("log", id.Stream()), Record: n.events.Record, Gate: n.gate.Log(), Folder: n.folder, Asker: n.dialer}
+	l := &logs.Log{ID: id, Config: log, Region: n.cfg.Region, Store: n.store, Logger: n.log.With("log", id.Stream()), Record: n.events.Record, Gate: n.gate.Log(), DataDir: n.dataDir, Asker: n.dialer}
 	l.Leads.Store(!n.cfg.Broker.Clustered())
 	l.Pinned = n.cfg.Broker.Clustered() && log.Mode != configs.ModeSync
 	return l
@@ -90,16 +90,16 @@ func (n *Node) newLog(id geo.CommitLog, log configs.Log) *logs.Log {
 
 // tailOf returns the tail state of a log that this region writes, or nil.
 func (n *Node) tailOf(id geo.CommitLog) *ends.Tail {
-	if d := n.duties.of(id); d != nil && d.IsOrigin() {
+	if d := n.workers.of(id); d != nil && d.IsOrigin() {
 		return &d.origin.Tail
 	}
 	return nil
 }
 
 // workerOf returns the worker of an active or retired log.
-func (n *Node) dutyOf(log *logs.Log) *duty {
-	if d := n.duties.of(log.ID); d != nil {
+func (n *Node) workerOf(log *logs.Log) *worker {
+	if d := n.workers.of(log.ID); d != nil {
 		return d
 	}
-	return n.former.of(n, log.ID)
+	return n.retiredWorkers.of(n, log.ID)
 }

@@ -14,11 +14,11 @@ import (
 
 // us-east goes from one queue to two and back, loses its disk, and restarts configured with three. It recovers the
 // queue layouts of both regions from the other region.
-func TestARegionKeepsItsQueuesWithoutItsDisk(t *testing.T) {
+func TestQueueLayoutSurvivesDiskLoss(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	for _, queues := range []int{2, 1} {
-		if _, err := w.nodes["us-east"].Orders().Queues(t.Context(), admin.QueuesOrder{Log: "ORDERS", Region: "us-east", Queues: queues}, silent); err != nil {
+		if _, err := w.nodes["us-east"].Backend().Queues(t.Context(), admin.QueuesOrder{Log: "ORDERS", Region: "us-east", Queues: queues}, ignoreSteps); err != nil {
 			t.Fatal(err)
 		}
 		w.publish(w.client("us-east"), 10)
@@ -29,7 +29,7 @@ func TestARegionKeepsItsQueuesWithoutItsDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.holds("eu-west", ack.Stream, ack.Sequence)
-	w.labelled(map[string]string{"ORDERS@us-east": admin.SoleQueue, "ORDERS-0@us-east": "0", "ORDERS-1@us-east": "1", "ORDERS@eu-west": "0"})
+	w.awaitQueueLabels(map[string]string{"ORDERS@us-east": admin.SoleQueue, "ORDERS-0@us-east": "0", "ORDERS-1@us-east": "1", "ORDERS@eu-west": "0"})
 
 	w.stops["us-east"]()
 	if err := os.RemoveAll(w.cfgs["us-east"].Data); err != nil {
@@ -40,11 +40,11 @@ func TestARegionKeepsItsQueuesWithoutItsDisk(t *testing.T) {
 	w.await("us-east")
 	w.holds("us-east", "ORDERS@eu-west", last)
 	js := w.client("us-east")
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		if ack, err := js.Publish(ctx, "orders.x", nil, jetstream.WithRetryAttempts(0)); err != nil || ack.Stream != "ORDERS@us-east" {
 			return fmt.Errorf("%+v, %w", ack, err)
 		}
-		for _, l := range w.nodes["us-east"].Orders().Local().Logs {
+		for _, l := range w.nodes["us-east"].Backend().Local().Logs {
 			if l.Origin == "us-east" && !l.Control() && (l.State == admin.LogClosed) == (l.Stream == "ORDERS@us-east") {
 				return fmt.Errorf("%s is %s: %s", l.Stream, l.State, l.Problem)
 			}
@@ -54,11 +54,11 @@ func TestARegionKeepsItsQueuesWithoutItsDisk(t *testing.T) {
 }
 
 // awaitQueueLabels waits until eu-west shows the queues with these labels, and links for those of us-east.
-func (w *world) labelled(want map[string]string) {
+func (w *deployment) awaitQueueLabels(want map[string]string) {
 	w.t.Helper()
-	geotest.Await(w.t, startPatience, func(context.Context) error {
+	geotest.Await(w.t, startTimeout, func(context.Context) error {
 		got, links := map[string]string{}, map[string]string{}
-		s := w.nodes["eu-west"].Orders().Local()
+		s := w.nodes["eu-west"].Backend().Local()
 		for _, l := range s.Logs {
 			got[l.Stream] = l.Queue
 		}

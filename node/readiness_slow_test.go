@@ -21,13 +21,13 @@ import (
 )
 
 // TestSlowGatewayStaysReadyWithoutQuorum checks the readiness probe of the Helm chart.
-func TestSlowAGatewayIsReadyAfterItsRegionLosesQuorum(t *testing.T) {
+func TestSlowGatewayStaysReadyWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	w, brokers := newCluster(t, func(c *configs.Config) { c.Listen.Gateway = geotest.FreePort(t) })
 	survivor := w.nodes[brokers[0]]
 	answers := func(path string, want int) {
 		t.Helper()
-		geotest.Await(t, startPatience, func(context.Context) error {
+		geotest.Await(t, startTimeout, func(context.Context) error {
 			response, err := http.Get(survivor.Admin() + path)
 			if err != nil {
 				return err
@@ -45,8 +45,8 @@ func TestSlowAGatewayIsReadyAfterItsRegionLosesQuorum(t *testing.T) {
 	w.stops[brokers[2]]()
 	answers("/readyz", http.StatusServiceUnavailable)
 	answers("/readyz?gateway=true", http.StatusOK)
-	_, js := through(t, survivor.Gateway())
-	acknowledged(t, js, startPatience)
+	_, js := dialGateway(t, survivor.Gateway())
+	awaitAck(t, js, startTimeout)
 
 	w.stops["eu-west"]()
 	answers("/readyz?gateway=true", http.StatusServiceUnavailable)
@@ -67,7 +67,7 @@ func (c *changingName) LookupNetIP(_ context.Context, _, host string) ([]netip.A
 }
 
 // A node starts before its advertised name resolves, and the name's address then changes.
-func TestSlowANodeFollowsItsAdvertisedName(t *testing.T) {
+func TestSlowNodeFollowsAdvertisedName(t *testing.T) {
 	t.Parallel()
 	sidebyside.Deploy(t, 1)
 	cfg := configs.Defaults()
@@ -95,7 +95,7 @@ func TestSlowANodeFollowsItsAdvertisedName(t *testing.T) {
 		}
 	}()
 	defer func() { stop(); <-ended }()
-	geotest.Await(t, startPatience, func(context.Context) error {
+	geotest.Await(t, startTimeout, func(context.Context) error {
 		if n := name.lookups.Load(); n < 2 {
 			return fmt.Errorf("the name was looked up %d times", n)
 		}
@@ -107,7 +107,7 @@ func TestSlowANodeFollowsItsAdvertisedName(t *testing.T) {
 		case <-ready:
 		case <-ended:
 			t.Fatal("the node has stopped")
-		case <-time.After(startPatience):
+		case <-time.After(startTimeout):
 			t.Fatalf("the node did not start with the address %s", address)
 		}
 	}

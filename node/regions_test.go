@@ -14,16 +14,16 @@ import (
 
 // awaitState waits until all running nodes report the given state of a region. It requires an explicit entry, because a
 // node that just started defaults every region to up.
-func (w *world) standing(region geo.Region, state geostates.State, standIn geo.Region) (took time.Duration) {
+func (w *deployment) awaitState(region geo.Region, state geostates.State, failoverRegion geo.Region) (took time.Duration) {
 	w.t.Helper()
 	began := time.Now()
-	geotest.Await(w.t, startPatience, func(context.Context) error {
+	geotest.Await(w.t, startTimeout, func(context.Context) error {
 		for at, n := range w.nodes {
-			s, judged := n.States()[region]
-			if !judged {
+			s, known := n.States()[region]
+			if !known {
 				return fmt.Errorf("%s has no state for %s yet", at, region)
 			}
-			if s.State != state || s.StandIn != standIn {
+			if s.State != state || s.StandIn != failoverRegion {
 				return fmt.Errorf("%s says: %s", at, s)
 			}
 		}
@@ -37,10 +37,10 @@ func quickFailover(c *configs.Config) {
 }
 
 // A witness holds only control logs. Its vote enables a failover between two regions.
-func TestTwoSitesAndAWitness(t *testing.T) {
+func TestWitnessEnablesFailover(t *testing.T) {
 	t.Parallel()
 	sites := []geo.Region{"shanghai", "hangzhou"}
-	w := newWorld(t, func(c *configs.Config) {
+	w := newDeployment(t, func(c *configs.Config) {
 		quickFailover(c)
 		c.Regions, c.Witnesses = sites, []geo.Region{"office"}
 		if c.Region == "office" {
@@ -48,7 +48,7 @@ func TestTwoSitesAndAWitness(t *testing.T) {
 		}
 	}, "shanghai", "hangzhou", "office")
 	for _, region := range sites {
-		w.standing(region, geostates.Up, region)
+		w.awaitState(region, geostates.Up, region)
 	}
 	held, err := w.nodes["office"].Broker().CommitLogs(t.Context())
 	if err != nil || len(held) != 3 {
@@ -56,19 +56,19 @@ func TestTwoSitesAndAWitness(t *testing.T) {
 	}
 	w.stops["hangzhou"]()
 	delete(w.nodes, "hangzhou")
-	w.standing("hangzhou", geostates.Down, "shanghai")
+	w.awaitState("hangzhou", geostates.Down, "shanghai")
 }
 
-func TestALostRegionIsStoodInForAndComesHome(t *testing.T) {
+func TestAutomaticFailoverAndFailback(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, quickFailover, "us-east", "eu-west", "ap-south")
+	w := newDeployment(t, quickFailover, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {
-		w.standing(region, geostates.Up, region)
+		w.awaitState(region, geostates.Up, region)
 	}
 	w.stops["us-east"]()
 	delete(w.nodes, "us-east")
-	t.Logf("declared down after %v", w.standing("us-east", geostates.Down, "eu-west"))
+	t.Logf("declared down after %v", w.awaitState("us-east", geostates.Down, "eu-west"))
 	w.start("us-east")
 	w.await("us-east")
-	t.Logf("failed back after %v", w.standing("us-east", geostates.Up, "us-east"))
+	t.Logf("failed back after %v", w.awaitState("us-east", geostates.Up, "us-east"))
 }

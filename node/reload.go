@@ -18,28 +18,28 @@ import (
 const restartWarningInterval = 10 * time.Second
 
 // reloader applies configuration changes to a running node.
-type changes struct{ *Node }
+type reloader struct{ *Node }
 
 // follow pushes configuration changes to the components that do not poll for them, until ctx is cancelled.
-func (n changes) follow(ctx context.Context) {
+func (n reloader) follow(ctx context.Context) {
 	for was := n.cfg; ; {
 		now, changed := n.settings.Now()
-		err := n.goBy(ctx, was, now)
+		err := n.apply(ctx, was, now)
 		if ctx.Err() != nil {
 			return
 		}
 		n.settings.Applied(err)
-		var again <-chan time.Time
+		var retry <-chan time.Time
 		if next := n.settings.Next(); next != nil {
 			n.settings.SetRestartWarnings(n.restartWarnings(ctx, next))
-			again = time.After(restartWarningInterval)
+			retry = time.After(restartWarningInterval)
 		}
 		if was = now; err != nil {
-			was, again = n.cfg, time.After(time.Second) // retry everything; apply is idempotent
+			was, retry = n.cfg, time.After(time.Second) // retry everything; apply is idempotent
 		}
 		select {
 		case <-changed:
-		case <-again:
+		case <-retry:
 		case <-ctx.Done():
 			return
 		}
@@ -47,7 +47,7 @@ func (n changes) follow(ctx context.Context) {
 }
 
 // apply applies the differences between two configurations. It is idempotent.
-func (n changes) goBy(ctx context.Context, was, now *configs.Config) error {
+func (n reloader) apply(ctx context.Context, was, now *configs.Config) error {
 	if was == now {
 		return nil
 	}
@@ -62,7 +62,7 @@ func (n changes) goBy(ctx context.Context, was, now *configs.Config) error {
 	n.members.Join(now.Gossip.Join)
 	n.replicas.Tuning.Retune()
 	if n.gateway != nil {
-		n.gateway.Follow(n.newDirectory(), gatewayTerms(now))
+		n.gateway.Follow(n.newDirectory(), gatewayOptions(now))
 	}
 	var errs []error
 	before := append(was.LaterLogs(), was.Logs...)
@@ -70,14 +70,14 @@ func (n changes) goBy(ctx context.Context, was, now *configs.Config) error {
 		at := slices.IndexFunc(before, func(l configs.Log) bool { return l.Name == log.Name })
 		switch {
 		case at < 0:
-			errs = append(errs, n.beginLog(ctx, log))
+			errs = append(errs, n.startLog(ctx, log))
 		case before[at].Retention != log.Retention, before[at].DedupeWindow != log.DedupeWindow:
 			errs = append(errs, n.changeLog(ctx, log.Name))
 		}
 	}
 	known, _ := n.positions.Definitions()
 	for _, dead := range n.dead.Provide(known) {
-		n.beginDead(dead)
+		n.startDeadLetterLog(dead)
 	}
 	for _, dead := range n.dead.All() { // these follow their source log, or a configuration that names them now
 		errs = append(errs, n.changeLog(ctx, dead.Name))
@@ -86,15 +86,15 @@ func (n changes) goBy(ctx context.Context, was, now *configs.Config) error {
 }
 
 // setUsers applies a changed users file.
-func (n changes) setUsers(directory *users.Directory) error {
+func (n reloader) setUsers(directory *users.Directory) error {
 	return errors.Join(n.broker.SetUsers(directory), n.broadcast.SyncTeams())
 }
 
 // startLog starts the workers of a log that was added at runtime. Some origins may have workers already, because a
 // control record about their queues also starts them.
-func (n changes) beginLog(ctx context.Context, log configs.Log) error {
+func (n reloader) startLog(ctx context.Context, log configs.Log) error {
 	missing := slices.DeleteFunc(slices.Clone(log.Origins()), func(origin geo.Region) bool {
-		return slices.ContainsFunc(n.duties.all(), func(d *duty) bool { return d.ID.Log == log.Name && d.ID.Origin == origin })
+		return slices.ContainsFunc(n.workers.all(), func(d *worker) bool { return d.ID.Log == log.Name && d.ID.Origin == origin })
 	})
 	if !slices.Contains(log.Regions, n.cfg.Region) || len(missing) == 0 {
 		return nil
@@ -122,8 +122,8 @@ func (n changes) beginLog(ctx context.Context, log configs.Log) error {
 }
 
 // changeLog applies a log's current limits to the region's own queues. Replicas take their limits from their origins.
-func (n changes) changeLog(ctx context.Context, log geo.LogName) error {
-	for _, d := range n.duties.all() {
+func (n reloader) changeLog(ctx context.Context, log geo.LogName) error {
+	for _, d := range n.workers.all() {
 		if d.ID.Log != log || !d.IsOwn() {
 			continue
 		}

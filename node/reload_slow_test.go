@@ -16,7 +16,7 @@ import (
 
 // A reload adds a log, both in a cluster whose brokers reload one at a time, and on a master and slave that then fail
 // over.
-func TestSlowALogIsMadeWhileBrokersRun(t *testing.T) {
+func TestSlowReloadAddsLogOnSeveralBrokers(t *testing.T) {
 	more := func(c *configs.Config) {
 		log := payments
 		log.SlaveReads = c.Broker.Elects()
@@ -25,42 +25,42 @@ func TestSlowALogIsMadeWhileBrokersRun(t *testing.T) {
 	t.Run("cluster", func(t *testing.T) {
 		w, brokers := newCluster(t)
 		for _, broker := range brokers {
-			w.reloads(more, broker)
+			w.reload(more, broker)
 			time.Sleep(time.Second) // the first broker creates the log before the last one reloads
 		}
-		sends(t, w.client(brokers[0]), "payments.made.1")
-		sends(t, w.client(brokers[2]), "payments.made.1")
+		publishEventually(t, w.client(brokers[0]), "payments.made.1")
+		publishEventually(t, w.client(brokers[2]), "payments.made.1")
 		w.holds(brokers[1], "PAYMENTS@us-east", 2)
-		w.reloads(more, "eu-west")
+		w.reload(more, "eu-west")
 		w.holds("eu-west", "PAYMENTS@us-east", 2)
 		for _, broker := range brokers {
-			w.configured(broker, "")
+			w.awaitConfigProblem(broker, "")
 		}
 	})
 	t.Run("master", func(t *testing.T) {
-		w := newPairedWorld(t)
+		w := newPairDeployment(t)
 		master, slave := w.master()
-		w.reloads(more, slave, master)
-		sends(t, w.client(master), "payments.made.1")
+		w.reload(more, slave, master)
+		publishEventually(t, w.client(master), "payments.made.1")
 		w.holds(slave, "PAYMENTS@us-east", 1)
 		w.stops[master]()
-		sends(t, w.client(slave), "payments.made.1")
+		publishEventually(t, w.client(slave), "payments.made.1")
 		w.start(master)
 		w.await(master)
 		w.holds(master, "PAYMENTS@us-east", 2)
-		w.reloads(more, "eu-west-1")
+		w.reload(more, "eu-west-1")
 		w.holds("eu-west-1", "PAYMENTS@us-east", 2)
 	})
 }
 
 func TestSlowReloadedRetentionKeepsTheMasterOpenAndTheSlaveFenced(t *testing.T) {
-	w := newPairedWorld(t)
+	w := newPairDeployment(t)
 	master, slave := w.master()
-	sends(t, w.client(master), "orders.created.1")
+	publishEventually(t, w.client(master), "orders.created.1")
 	w.holds(slave, "ORDERS@us-east", 1)
-	w.reloads(func(c *configs.Config) { c.Logs[0].Retention.MaxAge = 2 * time.Hour }, master, slave)
+	w.reload(func(c *configs.Config) { c.Logs[0].Retention.MaxAge = 2 * time.Hour }, master, slave)
 	for node, wantFenced := range map[geo.Region]bool{master: false, slave: true} {
-		geotest.Await(t, startPatience, func(ctx context.Context) error {
+		geotest.Await(t, startTimeout, func(ctx context.Context) error {
 			stream, err := w.client(node).Stream(ctx, "ORDERS@us-east")
 			if err != nil {
 				return err
@@ -75,6 +75,6 @@ func TestSlowReloadedRetentionKeepsTheMasterOpenAndTheSlaveFenced(t *testing.T) 
 			return nil
 		})
 	}
-	sends(t, w.client(master), "orders.created.1")
+	publishEventually(t, w.client(master), "orders.created.1")
 	w.holds(slave, "ORDERS@us-east", 2)
 }

@@ -19,7 +19,7 @@ import (
 )
 
 // reload changes the configuration of the nodes and reloads it.
-func (w *world) reloads(change func(*configs.Config), nodes ...geo.Region) {
+func (w *deployment) reload(change func(*configs.Config), nodes ...geo.Region) {
 	w.t.Helper()
 	for _, name := range nodes {
 		next := *w.cfgs[name]
@@ -35,11 +35,11 @@ func (w *world) reloads(change func(*configs.Config), nodes ...geo.Region) {
 }
 
 // awaitConfigProblem waits until a node's configuration problems contain text, or are empty if text is.
-func (w *world) configured(at geo.Region, text string) {
+func (w *deployment) awaitConfigProblem(at geo.Region, text string) {
 	w.t.Helper()
-	geotest.Await(w.t, startPatience, func(context.Context) error {
+	geotest.Await(w.t, startTimeout, func(context.Context) error {
 		var all []string
-		for _, f := range w.nodes[at].Orders().Local().Findings {
+		for _, f := range w.nodes[at].Backend().Local().Findings {
 			if f.Kind == admin.TroubleConfiguration {
 				all = append(all, f.Text)
 			}
@@ -52,9 +52,9 @@ func (w *world) configured(at geo.Region, text string) {
 }
 
 // publishEventually retries a publish while the log is opening.
-func sends(t *testing.T, js jetstream.JetStream, subject string) {
+func publishEventually(t *testing.T, js jetstream.JetStream, subject string) {
 	t.Helper()
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		_, err := js.Publish(ctx, subject, []byte("x"))
 		return err
 	})
@@ -64,17 +64,17 @@ var payments = configs.Log{Name: "PAYMENTS", Topics: []geo.Topic{"payments.>"}}
 
 // A reload adds logs and changes limits without disturbing other logs. Settings that need a restart are reported, and
 // an invalid file changes nothing.
-func TestANodeGoesByItsFileWhileItRuns(t *testing.T) {
+func TestReloadAppliesConfiguration(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	js := w.client("us-east")
 	for range 9 {
 		if _, err := js.Publish(t.Context(), "orders.created.1", []byte("x")); err != nil {
 			t.Fatal(err)
 		}
 	}
-	w.reloads(func(c *configs.Config) {
+	w.reload(func(c *configs.Config) {
 		several := payments
 		several.Queues, several.View = 2, true
 		c.Logs = append(c.Logs, several)
@@ -84,9 +84,9 @@ func TestANodeGoesByItsFileWhileItRuns(t *testing.T) {
 		t.Errorf("a log that was there before refuses producers: %v", err)
 	}
 	for i := range 8 {
-		sends(t, js, fmt.Sprintf("payments.made.%d", i))
+		publishEventually(t, js, fmt.Sprintf("payments.made.%d", i))
 	}
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		s, err := js.Stream(ctx, "ORDERS@us-east")
 		if err == nil && s.CachedInfo().State.Msgs != 3 {
 			err = fmt.Errorf("%+v", s.CachedInfo().State)
@@ -95,7 +95,7 @@ func TestANodeGoesByItsFileWhileItRuns(t *testing.T) {
 	})
 	w.awaitEvent("us-east", "us-east", "reloaded its configuration, and applied logs[ORDERS].retention.max_entries, logs[PAYMENTS]")
 
-	w.reloads(func(c *configs.Config) {
+	w.reload(func(c *configs.Config) {
 		several := payments
 		several.Queues, several.View = 2, true
 		c.Logs = append(c.Logs, several)
@@ -108,37 +108,37 @@ func TestANodeGoesByItsFileWhileItRuns(t *testing.T) {
 		}
 		w.holds("eu-west", stream, held.CachedInfo().State.LastSeq)
 	}
-	sends(t, w.client("eu-west"), "payments.made.1")
+	publishEventually(t, w.client("eu-west"), "payments.made.1")
 	w.holds("us-east", "PAYMENTS@all", 9)
 	w.holds("eu-west", "PAYMENTS@all", 9)
-	w.configured("us-east", "")
+	w.awaitConfigProblem("us-east", "")
 
 	w.nodes["us-east"].Reload(nil, errors.New("geomq.yaml is not a valid configuration:\nline 7: a tab"))
-	w.configured("us-east", "keeps the previous one: geomq.yaml is not a valid configuration: line 7: a tab")
-	w.reloads(func(c *configs.Config) { c.Logs, c.Own.Allow = c.Logs[:1], false }, "us-east")
-	w.configured("us-east", "us-east-1 must be restarted to apply the changes to own.allow, logs[PAYMENTS]")
-	sends(t, js, "payments.made.1")
-	w.reloads(func(c *configs.Config) {
+	w.awaitConfigProblem("us-east", "keeps the previous one: geomq.yaml is not a valid configuration: line 7: a tab")
+	w.reload(func(c *configs.Config) { c.Logs, c.Own.Allow = c.Logs[:1], false }, "us-east")
+	w.awaitConfigProblem("us-east", "us-east-1 must be restarted to apply the changes to own.allow, logs[PAYMENTS]")
+	publishEventually(t, js, "payments.made.1")
+	w.reload(func(c *configs.Config) {
 		c.Own.Allow = true
 		c.Logs = append(c.Logs, payments)
 		c.Logs[1].Queues, c.Logs[1].View = 2, true
 	}, "us-east")
-	w.configured("us-east", "")
+	w.awaitConfigProblem("us-east", "")
 
-	w.restarts(func(*configs.Config) {}, "us-east")
-	sends(t, w.client("us-east"), "payments.made.1")
+	w.restart(func(*configs.Config) {}, "us-east")
+	publishEventually(t, w.client("us-east"), "payments.made.1")
 	w.holds("eu-west", "PAYMENTS@all", 11)
 }
 
 // A reload adds a log with delayed messages, whose delay log is started first.
-func TestALogWithAnotherBesideItComesByAReload(t *testing.T) {
+func TestReloadAddsLogWithDelayLog(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
-	w.reloads(func(c *configs.Config) {
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	w.reload(func(c *configs.Config) {
 		log := payments
 		log.Later = time.Hour
 		c.Logs = append(c.Logs, log)
 	}, "us-east", "eu-west")
-	sends(t, w.client("us-east"), "payments.made.1")
+	publishEventually(t, w.client("us-east"), "payments.made.1")
 	w.holds("eu-west", "PAYMENTS@us-east", 1)
 }

@@ -19,9 +19,9 @@ import (
 
 // forgeConflict makes a region's replica of us-east's log conflict with the origin: a different entry at 700, and an
 // extra tail.
-func (w *world) forged(region geo.Region, tail ...entry.Entry) {
+func (w *deployment) forgeConflict(region geo.Region, tail ...entry.Entry) {
 	w.t.Helper()
-	err := w.nodes[region].Rest(w.t.Context(), orders, func() error {
+	err := w.nodes[region].WithLinkPaused(w.t.Context(), orders, func() error {
 		held := w.held(region)
 		held[699].Body = []byte("another one")
 		for i := range tail {
@@ -37,55 +37,55 @@ func (w *world) forged(region geo.Region, tail ...entry.Entry) {
 }
 
 // ledger returns the records of a region's ledger.
-func (w *world) ledger(region geo.Region) []admin.LedgerRecord {
+func (w *deployment) ledger(region geo.Region) []admin.LedgerRecord {
 	w.t.Helper()
-	page, err := w.nodes[region].Orders().LedgerEntries(w.t.Context(), admin.LedgerQuery{Limit: 100})
+	page, err := w.nodes[region].Backend().LedgerEntries(w.t.Context(), admin.LedgerQuery{Limit: 100})
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	return page.Records
 }
 
-var demanding = []byte("NATS/1.0\r\nb: 1\r\nNats-Expected-Last-Sequence: 7\r\nA: x\r\na:y\r\nA: z\r\n\r\n")
+var expectationHeaders = []byte("NATS/1.0\r\nb: 1\r\nNats-Expected-Last-Sequence: 7\r\nA: x\r\na:y\r\nA: z\r\n\r\n")
 
 // A conflicting replica is rebuilt. Its own entries move to the ledger and its old metadata is dropped. Ledger entries
 // can be republished once.
 func TestRepair(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	js := w.client("us-east")
 	w.publish(js, 1500)
 	w.holds("eu-west", "ORDERS@us-east", 1500)
-	w.forged("eu-west",
-		entry.Entry{Subject: []byte("orders.only"), Header: demanding, Body: []byte("a")},
+	w.forgeConflict("eu-west",
+		entry.Entry{Subject: []byte("orders.only"), Header: expectationHeaders, Body: []byte("a")},
 		entry.Entry{Subject: []byte("elsewhere.x"), Body: []byte("b")},
 		entry.Entry{Subject: []byte("orders.only"), Body: []byte("c")})
 	// A previous incarnation of the log had a deletion that the origin does not know.
 	if err := w.nodes["eu-west"].RecordDeletion(t.Context(), orders, geo.Deletion{Number: 1, Offsets: []geo.Offset{3}, Digests: [][16]byte{{1}}}); err != nil {
 		t.Fatal(err)
 	}
-	w.link("eu-west", func(l admin.Link) bool { return l.State == admin.LinkHalted && l.Cause == "ahead" })
-	eu, ctx := w.nodes["eu-west"].Orders(), t.Context()
-	order := admin.RepairOrder{Log: orders.Stream(), Region: "eu-west"}
-	dry := order
+	w.awaitLink("eu-west", func(l admin.Link) bool { return l.State == admin.LinkHalted && l.Cause == "ahead" })
+	eu, ctx := w.nodes["eu-west"].Backend(), t.Context()
+	op := admin.RepairOrder{Log: orders.Stream(), Region: "eu-west"}
+	dry := op
 	dry.DryRun = true
-	ordered(t, 4)(eu.Repair(ctx, dry, silent))
+	wantOutcome(t, 4)(eu.Repair(ctx, dry, ignoreSteps))
 	if n := len(w.held("eu-west")); n != 1503 || len(w.ledger("eu-west")) != 0 {
 		t.Fatalf("planning a repair leaves %d entries and a ledger of %d", n, len(w.ledger("eu-west")))
 	}
-	ordered(t, 4)(eu.Repair(ctx, order, silent))
+	wantOutcome(t, 4)(eu.Repair(ctx, op, ignoreSteps))
 	w.awaitEvent("eu-west", "eu-west", "entries of ORDERS@us-east (offsets 1501…1503) are in the ledger of eu-west")
-	w.same("us-east", "eu-west")
-	w.link("eu-west", streaming)
+	w.awaitEqual("us-east", "eu-west")
+	w.awaitLink("eu-west", streaming)
 	w.holds("eu-west", "ORDERS@us-east", w.publish(js, 10))
-	geotest.Await(t, startPatience, func(context.Context) error {
+	geotest.Await(t, startTimeout, func(context.Context) error {
 		if l := w.log("eu-west"); l.Deletions != 0 || l.Ledger == nil || l.Ledger.Open != 4 {
 			return fmt.Errorf("the rebuilt replica is %+v, its ledger %+v", l, l.Ledger)
 		}
 		return nil
 	})
-	ordered(t, 0)(eu.Repair(ctx, order, silent))
-	w.same("us-east", "eu-west")
+	wantOutcome(t, 0)(eu.Repair(ctx, op, ignoreSteps))
+	w.awaitEqual("us-east", "eu-west")
 
 	var ids []string
 	for _, r := range w.ledger("eu-west") {
@@ -94,24 +94,24 @@ func TestRepair(t *testing.T) {
 	if want := "ORDERS@us-east/1/700 ORDERS@us-east/1/1501 ORDERS@us-east/1/1502 ORDERS@us-east/1/1503"; strings.Join(ids, " ") != want {
 		t.Fatalf("the ledger has %v", ids)
 	}
-	republished(t, w)
+	checkRepublish(t, w)
 }
 
 // checkRepublish republishes TestRepair's ledger into eu-west's own log.
-func republished(t *testing.T, w *world) {
+func checkRepublish(t *testing.T, w *deployment) {
 	eu, ctx := w.nodes["eu-west"], t.Context()
 	dry := admin.RepublishOrder{Region: "eu-west", Log: orders.Stream(), DryRun: true}
-	ordered(t, 4)(eu.Orders().Republish(ctx, dry, silent))
+	wantOutcome(t, 4)(eu.Backend().Republish(ctx, dry, ignoreSteps))
 	// Simulate a crash between publishing and recording it.
 	first, err := eu.PublishAgain(ctx, "ORDERS@us-east/1/1501")
 	if err != nil || first.Duplicate || first.As != "ORDERS@eu-west/1/1" {
 		t.Fatalf("published as %+v, %v", first, err)
 	}
-	outcome, err := eu.Orders().Republish(ctx, admin.RepublishOrder{Region: "eu-west", Log: orders.Stream()}, silent)
+	outcome, err := eu.Backend().Republish(ctx, admin.RepublishOrder{Region: "eu-west", Log: orders.Stream()}, ignoreSteps)
 	if err == nil || errors.Is(err, admin.ErrRefused) || !strings.Contains(fmt.Sprint(err), "elsewhere.x") || len(outcome.Again) != 3 {
 		t.Errorf("of four entries, one with a foreign subject: %+v, %v", outcome.Again, err)
 	}
-	if outcome, err = eu.Orders().Republish(ctx, admin.RepublishOrder{Region: "eu-west", Log: orders.Stream()}, silent); !errors.Is(err, admin.ErrRefused) || len(outcome.Again) != 0 {
+	if outcome, err = eu.Backend().Republish(ctx, admin.RepublishOrder{Region: "eu-west", Log: orders.Stream()}, ignoreSteps); !errors.Is(err, admin.ErrRefused) || len(outcome.Again) != 0 {
 		t.Errorf("of the one with a foreign subject: %+v, %v", outcome.Again, err)
 	}
 	for _, again := range outcome.Again {
@@ -119,10 +119,10 @@ func republished(t *testing.T, w *world) {
 			t.Errorf("the broker did not recognise the key: %+v", again)
 		}
 	}
-	if n := w.ends("eu-west", "ORDERS@eu-west"); n != 3 {
+	if n := w.lastOffset("eu-west", "ORDERS@eu-west"); n != 3 {
 		t.Errorf("three entries are published again, the log ends at %d", n)
 	}
-	e, err := eu.Orders().Entry(ctx, "ORDERS@eu-west", 1)
+	e, err := eu.Backend().Entry(ctx, "ORDERS@eu-west", 1)
 	want := "NATS/1.0\r\nNats-Msg-Id: ORDERS@us-east/1/1501\r\nb: 1\r\nA: x\r\na:y\r\nA: z\r\n\r\n"
 	if err != nil || string(e.Header) != want || string(e.Body) != "a" || e.Subject != "orders.only" {
 		t.Errorf("the entry is %s %q %q: %v", e.Subject, e.Header, e.Body, err)
@@ -139,9 +139,9 @@ func republished(t *testing.T, w *world) {
 }
 
 // Retention overtakes a stopped replica. It reports the gap, and continues once an operator accepts it.
-func TestAGapThatIsAccepted(t *testing.T) {
+func TestAcceptGap(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	js := w.client("us-east")
 	w.holds("eu-west", "ORDERS@us-east", w.publish(js, 20))
 	ctx := t.Context()
@@ -149,32 +149,32 @@ func TestAGapThatIsAccepted(t *testing.T) {
 	w.refusesGap("eu-west", "no gap to accept", nil)
 	w.stops["eu-west"]()
 	w.publish(js, 80)
-	ordered(t, 50)(w.nodes["us-east"].Orders().Purge(ctx, admin.PurgeOrder{Log: orders.Stream(), Before: 51}, silent))
+	wantOutcome(t, 50)(w.nodes["us-east"].Backend().Purge(ctx, admin.PurgeOrder{Log: orders.Stream(), Before: 51}, ignoreSteps))
 	w.start("eu-west")
 	w.await("eu-west")
-	w.link("eu-west", func(l admin.Link) bool {
+	w.awaitLink("eu-west", func(l admin.Link) bool {
 		return l.State == admin.LinkHalted && l.Missing.Len() == 30 && l.Missing.Covers(geo.Range{First: 21, Last: 50})
 	})
-	eu := w.nodes["eu-west"].Orders()
+	eu := w.nodes["eu-west"].Backend()
 	w.refusesGap("eu-west", "has already reached offset 20", geo.Ranges{{First: 10, Last: 50}})
 	w.refusesGap("eu-west", "us-east has entries of ORDERS@us-east at offsets 51…60", geo.Ranges{{First: 21, Last: 60}})
 	w.refusesGap("eu-west", "has not been written yet", geo.Ranges{{First: 21, Last: 50}, {First: 101, Last: 120}})
-	order := admin.AcceptGapOrder{Log: orders.Stream(), Region: "eu-west"}
-	dry := order
+	op := admin.AcceptGapOrder{Log: orders.Stream(), Region: "eu-west"}
+	dry := op
 	dry.DryRun = true
-	ordered(t, 30)(eu.AcceptGap(ctx, dry, silent))
+	wantOutcome(t, 30)(eu.AcceptGap(ctx, dry, ignoreSteps))
 	if l := w.log("eu-west"); len(l.Gaps) != 0 || l.Last != 20 {
 		t.Fatalf("a dry run accepted %v", l.Gaps)
 	}
-	ordered(t, 30)(eu.AcceptGap(ctx, order, silent))
+	wantOutcome(t, 30)(eu.AcceptGap(ctx, op, ignoreSteps))
 	w.holds("eu-west", "ORDERS@us-east", 100)
-	w.wants(w.same("us-east", "eu-west"), upTo(100)[50:])
+	w.wantOffsets(w.awaitEqual("us-east", "eu-west"), upTo(100)[50:])
 }
 
 // refusesGap checks that accepting the given ranges is refused with the reason.
-func (w *world) refusesGap(region geo.Region, why string, ranges geo.Ranges) {
+func (w *deployment) refusesGap(region geo.Region, why string, ranges geo.Ranges) {
 	w.t.Helper()
-	_, err := w.nodes[region].Orders().AcceptGap(w.t.Context(), admin.AcceptGapOrder{Log: orders.Stream(), Region: region, Ranges: ranges}, silent)
+	_, err := w.nodes[region].Backend().AcceptGap(w.t.Context(), admin.AcceptGapOrder{Log: orders.Stream(), Region: region, Ranges: ranges}, ignoreSteps)
 	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), why) {
 		w.t.Errorf("accepting %v: %v, want a refusal with %s", ranges, err, why)
 	}
@@ -184,9 +184,9 @@ func (w *world) refusesGap(region geo.Region, why string, ranges geo.Ranges) {
 }
 
 // Entries vanish from an origin without a record. A gap that one replica accepts does not propagate to another.
-func TestAGapIsNotServedOn(t *testing.T) {
+func TestAcceptedGapDoesNotPropagate(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")
+	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
 	js := w.client("us-east")
 	w.publish(js, 20)
 	for _, region := range []geo.Region{"eu-west", "ap-south"} {
@@ -202,34 +202,34 @@ func TestAGapIsNotServedOn(t *testing.T) {
 	if err := log.DeleteEntries(ctx, []geo.Offset{30, 31}); err != nil {
 		t.Fatal(err)
 	}
-	lacking := func(l admin.Link) bool {
+	haltedAtGap := func(l admin.Link) bool {
 		return l.State == admin.LinkHalted && l.Applied <= 29 && l.Missing.Len() == 2 && l.Missing.Contains(30)
 	}
 	w.start("eu-west")
 	w.await("eu-west")
-	w.link("eu-west", lacking)
-	outcome, err := w.nodes["eu-west"].Orders().AcceptGap(ctx, admin.AcceptGapOrder{Log: orders.Stream(), Region: "eu-west"}, silent)
-	ordered(t, 2)(outcome, err)
+	w.awaitLink("eu-west", haltedAtGap)
+	outcome, err := w.nodes["eu-west"].Backend().AcceptGap(ctx, admin.AcceptGapOrder{Log: orders.Stream(), Region: "eu-west"}, ignoreSteps)
+	wantOutcome(t, 2)(outcome, err)
 	if !strings.Contains(outcome.Text, "us-east cannot serve them; ap-south did not answer") {
 		t.Errorf("it says %q", outcome.Text)
 	}
 	w.holds("eu-west", "ORDERS@us-east", 100)
-	w.wants(w.same("us-east", "eu-west"), upTo(100, 30, 31))
+	w.wantOffsets(w.awaitEqual("us-east", "eu-west"), upTo(100, 30, 31))
 	if l := w.log("eu-west"); !l.Gaps.Covers(geo.Range{First: 30, Last: 31}) {
 		t.Errorf("the gaps are %v", l.Gaps)
 	}
 
 	w.start("ap-south")
 	w.await("ap-south")
-	w.link("ap-south", lacking)
+	w.awaitLink("ap-south", haltedAtGap)
 	w.stops["us-east"]()
-	w.link("ap-south", func(l admin.Link) bool { return l.From == "eu-west" && lacking(l) })
+	w.awaitLink("ap-south", func(l admin.Link) bool { return l.From == "eu-west" && haltedAtGap(l) })
 }
 
 // Two regions are asked to rebuild their replicas from each other. At most one does, and no entry is lost.
-func TestTwoRepairsFromEachOther(t *testing.T) {
+func TestMutualRepairsLoseNothing(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")
+	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
 	w.publish(w.client("us-east"), 900)
 	for _, region := range []geo.Region{"eu-west", "ap-south"} {
 		w.holds(region, "ORDERS@us-east", 900)
@@ -242,7 +242,7 @@ func TestTwoRepairsFromEachOther(t *testing.T) {
 	var group sync.WaitGroup
 	for region, from := range from {
 		group.Go(func() {
-			_, err := w.nodes[region].Orders().Repair(ctx, admin.RepairOrder{Log: orders.Stream(), Region: region, From: from}, silent)
+			_, err := w.nodes[region].Backend().Repair(ctx, admin.RepairOrder{Log: orders.Stream(), Region: region, From: from}, ignoreSteps)
 			mu.Lock()
 			defer mu.Unlock()
 			done[region] = err
@@ -261,70 +261,70 @@ func TestTwoRepairsFromEachOther(t *testing.T) {
 	if made > 1 {
 		t.Error("both were rebuilt from each other")
 	}
-	w.wants(w.same("eu-west", "ap-south"), upTo(900))
+	w.wantOffsets(w.awaitEqual("eu-west", "ap-south"), upTo(900))
 	w.start("us-east")
 	w.await("us-east")
-	w.wants(w.same("us-east", "eu-west")[:900], upTo(900))
+	w.wantOffsets(w.awaitEqual("us-east", "eu-west")[:900], upTo(900))
 }
 
 // Without the origin, a repair uses a complete holder. If there is none, the operator must name a source.
-func TestARepairWhoseOriginIsDown(t *testing.T) {
+func TestRepairWhileOriginIsDown(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")
+	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
 	w.publish(w.client("us-east"), 900)
 	for _, region := range []geo.Region{"eu-west", "ap-south"} {
 		w.holds(region, "ORDERS@us-east", 900)
 	}
-	w.free("ap-south", 8) // pauses its links
-	w.link("ap-south", func(l admin.Link) bool { return l.State == admin.LinkWaiting })
-	w.forged("eu-west")
+	w.setFree("ap-south", 8) // pauses its links
+	w.awaitLink("ap-south", func(l admin.Link) bool { return l.State == admin.LinkWaiting })
+	w.forgeConflict("eu-west")
 	w.stops["us-east"]()
-	eu, ctx := w.nodes["eu-west"].Orders(), t.Context()
-	order := admin.RepairOrder{Log: orders.Stream(), Region: "eu-west", DryRun: true}
-	outcome, err := eu.Repair(ctx, order, silent)
-	ordered(t, 1)(outcome, err)
+	eu, ctx := w.nodes["eu-west"].Backend(), t.Context()
+	op := admin.RepairOrder{Log: orders.Stream(), Region: "eu-west", DryRun: true}
+	outcome, err := eu.Repair(ctx, op, ignoreSteps)
+	wantOutcome(t, 1)(outcome, err)
 	if !strings.Contains(outcome.Text, "from ap-south: 899 entries are the same there, 1 that only") {
 		t.Errorf("it says %q", outcome.Text)
 	}
-	w.forged("eu-west", entry.Entry{Subject: []byte("orders.only"), Body: []byte("a")})
-	if _, err = eu.Repair(ctx, order, silent); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "--from to name one of ap-south (offsets 1…900)") {
+	w.forgeConflict("eu-west", entry.Entry{Subject: []byte("orders.only"), Body: []byte("a")})
+	if _, err = eu.Repair(ctx, op, ignoreSteps); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "--from to name one of ap-south (offsets 1…900)") {
 		t.Errorf("no other holder has offset 901: %v", err)
 	}
-	order.From, order.DryRun = "ap-south", false
-	ordered(t, 2)(eu.Repair(ctx, order, silent))
-	w.wants(w.same("eu-west", "ap-south"), upTo(900))
+	op.From, op.DryRun = "ap-south", false
+	wantOutcome(t, 2)(eu.Repair(ctx, op, ignoreSteps))
+	w.wantOffsets(w.awaitEqual("eu-west", "ap-south"), upTo(900))
 	w.stops["ap-south"]()
-	order.From = ""
-	if _, err = eu.Repair(ctx, order, silent); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "no other region serves") {
+	op.From = ""
+	if _, err = eu.Repair(ctx, op, ignoreSteps); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "no other region serves") {
 		t.Errorf("no holder is left: %v", err)
 	}
 }
 
 // Unreadable entries are counted separately from those that move to the ledger.
-func TestAnEntryThatCanNotBeRead(t *testing.T) {
+func TestRepairCountsUnreadableEntries(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	w.publish(w.client("us-east"), 900)
 	w.holds("eu-west", "ORDERS@us-east", 900)
-	w.forged("eu-west")
+	w.forgeConflict("eu-west")
 	w.stops["eu-west"]()
-	w.garble("eu-west", "message 799")
+	w.corrupt("eu-west", "message 799")
 	w.start("eu-west")
 	w.await("eu-west")
-	eu, ctx := w.nodes["eu-west"].Orders(), t.Context()
-	order := admin.RepairOrder{Log: orders.Stream(), Region: "eu-west", DryRun: true}
-	for _, order.DryRun = range []bool{true, false} {
-		outcome, err := eu.Repair(ctx, order, silent)
-		ordered(t, 1)(outcome, err)
+	eu, ctx := w.nodes["eu-west"].Backend(), t.Context()
+	op := admin.RepairOrder{Log: orders.Stream(), Region: "eu-west", DryRun: true}
+	for _, op.DryRun = range []bool{true, false} {
+		outcome, err := eu.Repair(ctx, op, ignoreSteps)
+		wantOutcome(t, 1)(outcome, err)
 		if !strings.Contains(outcome.Text, "898 entries are the same there, 1 that only") || !strings.Contains(outcome.Text, "1 can't be read here: offsets 800") {
 			t.Errorf("it says %q", outcome.Text)
 		}
 	}
-	w.wants(w.same("us-east", "eu-west"), upTo(900))
+	w.wantOffsets(w.awaitEqual("us-east", "eu-west"), upTo(900))
 }
 
 // corrupt flips a bit in the first block of a region's replica.
-func (w *world) garble(region geo.Region, body string) {
+func (w *deployment) corrupt(region geo.Region, body string) {
 	w.t.Helper()
 	path := filepath.Join(w.cfgs[region].Data, "jetstream", "APP", "streams", orders.Stream(), "msgs", "1.blk")
 	block, err := os.ReadFile(path)

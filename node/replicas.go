@@ -13,14 +13,14 @@ import (
 type replicaNode struct{ node *Node }
 
 func (r replicaNode) Copies() (all []*replicas.Copy) {
-	for _, d := range r.node.duties.all() {
+	for _, d := range r.node.workers.all() {
 		all = append(all, d.copy)
 	}
 	return all
 }
 
 func (r replicaNode) CopyOf(id geo.CommitLog) *replicas.Copy {
-	if d := r.node.duties.of(id); d != nil {
+	if d := r.node.workers.of(id); d != nil {
 		return d.copy
 	}
 	return nil

@@ -10,20 +10,20 @@ import (
 )
 
 // retiredWorkers holds idle workers for operations on retired logs. They are not in the node's workerSet.
-type formerDuties struct {
+type retiredWorkers struct {
 	mu   sync.Mutex // guards byID
-	byID map[geo.CommitLog]*duty
+	byID map[geo.CommitLog]*worker
 }
 
-func (f *formerDuties) of(n *Node, id geo.CommitLog) *duty {
+func (f *retiredWorkers) of(n *Node, id geo.CommitLog) *worker {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.byID == nil {
-		f.byID = map[geo.CommitLog]*duty{}
+		f.byID = map[geo.CommitLog]*worker{}
 	}
 	if f.byID[id] == nil {
-		f.byID[id] = n.bareDuty(id, configs.Log{Name: id.Log})
-		f.byID[id].Change(func(s *logs.State) { s.Open, s.Fenced = true, "it is retired" })
+		f.byID[id] = n.workerWithoutLink(id, configs.Log{Name: id.Log})
+		f.byID[id].Update(func(s *logs.State) { s.Open, s.Fenced = true, "it is retired" })
 	}
 	return f.byID[id]
 }
@@ -31,17 +31,19 @@ func (f *formerDuties) of(n *Node, id geo.CommitLog) *duty {
 // retiredNode adapts a Node for package retired.
 type retiredNode struct{ node *Node }
 
-func (r retiredNode) Retired(id geo.CommitLog) *logs.Log { return r.node.former.of(r.node, id).Log }
+func (r retiredNode) Retired(id geo.CommitLog) *logs.Log {
+	return r.node.retiredWorkers.of(r.node, id).Log
+}
 
 func (r retiredNode) Worked(id geo.CommitLog) *logs.Log {
-	if d := r.node.duties.of(id); d != nil {
+	if d := r.node.workers.of(id); d != nil {
 		return d.Log
 	}
 	return nil
 }
 
 func (r retiredNode) Written(log geo.LogName) (queues []*logs.Log) {
-	for _, d := range r.node.duties.all() {
+	for _, d := range r.node.workers.all() {
 		if d.IsOwn() && d.ID.Log == log && !d.queue.Former() {
 			queues = append(queues, d.Log)
 		}
@@ -56,18 +58,18 @@ func (r retiredNode) Remove(ctx context.Context, id geo.CommitLog) error {
 	if id.Origin == logs.ViewRegion {
 		return n.views.Remove(ctx, id)
 	}
-	remove := func(ctx context.Context, d *duty) error {
+	remove := func(ctx context.Context, d *worker) error {
 		if err := n.records.Forget(ctx, id); err != nil {
 			return err
 		}
 		return d.copy.Remove(ctx)
 	}
-	if d := n.duties.of(id); d != nil {
+	if d := n.workers.of(id); d != nil {
 		return d.copy.Pause(ctx, func(ctx context.Context) error { return remove(ctx, d) })
 	}
-	d := n.former.of(n, id)
+	d := n.retiredWorkers.of(n, id)
 	if err := remove(ctx, d); err != nil || !d.IsOwn() {
 		return err
 	}
-	return n.folder.Notes.Removed(id.Stream())
+	return n.dataDir.Notes.Removed(id.Stream())
 }

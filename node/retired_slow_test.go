@@ -15,18 +15,18 @@ import (
 
 // A log stays open while any broker's configuration names it, because the others may be wrong. When it is configured
 // again, it continues at the same offset.
-func TestSlowALogLeavesARegionOfThreeBrokers(t *testing.T) {
+func TestSlowUnconfigureLogInCluster(t *testing.T) {
 	w, brokers := newCluster(t)
 	last := w.publish(w.client(brokers[1]), 50)
 	for _, name := range brokers[:2] {
-		w.restarts(withLogs(), name)
-		w.retired(name, "ORDERS@us-east", last)
+		w.restart(withLogs(), name)
+		w.awaitRetired(name, "ORDERS@us-east", last)
 	}
-	if offset := w.taken(w.client(brokers[2])); offset != last+1 {
+	if offset := w.awaitAccepted(w.client(brokers[2])); offset != last+1 {
 		t.Errorf("the log continues at %d, want %d", offset, last+1)
 	}
-	w.restarts(withLogs(), brokers[2])
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	w.restart(withLogs(), brokers[2])
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		log, err := w.nodes[brokers[0]].Broker().Lookup(ctx, orders)
 		if err != nil {
 			return err
@@ -48,53 +48,53 @@ func TestSlowALogLeavesARegionOfThreeBrokers(t *testing.T) {
 	for _, name := range brokers {
 		w.await(name)
 	}
-	if offset := w.taken(w.client(brokers[0])); offset != last+2 {
+	if offset := w.awaitAccepted(w.client(brokers[0])); offset != last+2 {
 		t.Errorf("it came back at %d, not %d", offset, last+2)
 	}
 	w.holds("eu-west", "ORDERS@us-east", uint64(last+2))
 }
 
 // Slaves follow deletions in a retired log, and no offset is reused under the next master.
-func TestSlowALogLeavesAnElectedMaster(t *testing.T) {
-	w := newPairedWorld(t)
+func TestSlowUnconfigureLogOnMasterAndSlave(t *testing.T) {
+	w := newPairDeployment(t)
 	master, slave := w.master()
 	last := w.publish(w.client(master), 50)
 	w.holds(slave, "ORDERS@us-east", last)
 	w.holds("eu-west-1", "ORDERS@us-east", last)
 	bills := configs.Log{Name: "BILLS", Topics: []geo.Topic{"bills.>"}}
-	w.restarts(withLogs(bills), "us-east-1", "us-east-2", "eu-west-1")
+	w.restart(withLogs(bills), "us-east-1", "us-east-2", "eu-west-1")
 	master, slave = w.master()
-	if w.publishes(master) == nil {
+	if w.tryPublish(master) == nil {
 		t.Error("an unconfigured log accepts publishes")
 	}
 	purge := func() error {
-		_, err := w.nodes[master].Orders().Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Before: 11}, func(admin.Step) {})
+		_, err := w.nodes[master].Backend().Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Before: 11}, func(admin.Step) {})
 		return err
 	}
-	geotest.Await(t, startPatience, func(context.Context) error { return purge() })
+	geotest.Await(t, startTimeout, func(context.Context) error { return purge() })
 	for _, name := range []geo.Region{master, slave, "eu-west-1"} {
-		w.retired(name, "ORDERS@us-east", last-10)
+		w.awaitRetired(name, "ORDERS@us-east", last-10)
 	}
 	orders := configs.Log{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}, SlaveReads: true}
-	w.restarts(withLogs(orders, bills), "us-east-1", "us-east-2", "eu-west-1")
+	w.restart(withLogs(orders, bills), "us-east-1", "us-east-2", "eu-west-1")
 	master, _ = w.master()
-	if offset := w.taken(w.client(master)); offset <= last {
+	if offset := w.awaitAccepted(w.client(master)); offset <= last {
 		t.Errorf("I2: offset %d is used again", offset)
 	}
 
-	order := admin.RetireOrder{Log: "ORDERS", Region: "us-east"}
-	if _, err := w.nodes[master].Orders().RetireLog(t.Context(), order, func(admin.Step) {}); err != nil {
+	op := admin.RetireOrder{Log: "ORDERS", Region: "us-east"}
+	if _, err := w.nodes[master].Backend().RetireLog(t.Context(), op, func(admin.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 	w.stops[master]()
 	_, next := w.master()
-	geotest.Await(t, startPatience, func(context.Context) error {
+	geotest.Await(t, startTimeout, func(context.Context) error {
 		if next = w.nodes[slave].Master(); next == master || next == "" {
 			return errors.New("there is no other master yet")
 		}
 		return nil
 	})
-	if w.publishes(next) == nil {
+	if w.tryPublish(next) == nil {
 		t.Error("the next master opens a retired log")
 	}
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // restart stops all the nodes, and then starts them with a changed configuration.
-func (w *world) restarts(change func(*configs.Config), nodes ...geo.Region) {
+func (w *deployment) restart(change func(*configs.Config), nodes ...geo.Region) {
 	w.t.Helper()
 	for _, name := range nodes {
 		w.stops[name]()
@@ -36,10 +36,10 @@ func withLogs(logs ...configs.Log) func(*configs.Config) {
 }
 
 // awaitRetired waits until a node shows a log as retired with the given number of entries.
-func (w *world) retired(at geo.Region, stream string, entries uint64) {
+func (w *deployment) awaitRetired(at geo.Region, stream string, entries uint64) {
 	w.t.Helper()
-	geotest.Await(w.t, startPatience, func(context.Context) error {
-		all := w.nodes[at].Orders().Local().Retired
+	geotest.Await(w.t, startTimeout, func(context.Context) error {
+		all := w.nodes[at].Backend().Local().Retired
 		i := slices.IndexFunc(all, func(l admin.Log) bool { return l.Stream == stream })
 		if i < 0 || all[i].Entries != entries {
 			return fmt.Errorf("%s does not show %s with %d entries as retired: %+v", at, stream, entries, all)
@@ -48,18 +48,18 @@ func (w *world) retired(at geo.Region, stream string, entries uint64) {
 	})
 }
 
-func (w *world) removes(at geo.Region, order admin.RemoveLogOrder) (admin.Outcome, error) {
-	order.Region = w.cfgs[at].Region
-	return w.nodes[at].Orders().RemoveLog(w.t.Context(), order, func(admin.Step) {})
+func (w *deployment) removeLog(at geo.Region, op admin.RemoveLogOrder) (admin.Outcome, error) {
+	op.Region = w.cfgs[at].Region
+	return w.nodes[at].Backend().RemoveLog(w.t.Context(), op, func(admin.Step) {})
 }
 
 // A region without the log rejects publishes, but shows its copies and follows deletions. When the log is configured
 // again, it continues at the same offsets. Removed copies are recovered from other regions, and no offset is reused.
-func TestALogLeavesARegionAndComesBack(t *testing.T) {
+func TestUnconfigureAndReconfigureLog(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")
+	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
 	for _, region := range []geo.Region{"us-east", "us-east", "ap-south", "ap-south"} {
-		if err := w.publishes(region); err != nil {
+		if err := w.tryPublish(region); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -70,45 +70,45 @@ func TestALogLeavesARegionAndComesBack(t *testing.T) {
 	log := configs.Log{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}
 	two := log
 	two.Regions = []geo.Region{"us-east", "eu-west"}
-	w.restarts(withLogs(two), "ap-south", "us-east", "eu-west")
+	w.restart(withLogs(two), "ap-south", "us-east", "eu-west")
 
-	if w.publishes("ap-south") == nil {
+	if w.tryPublish("ap-south") == nil {
 		t.Error("a region without the log accepts publishes")
 	}
-	w.retired("ap-south", "ORDERS@us-east", 2)
-	w.retired("ap-south", "ORDERS@ap-south", 2)
-	w.retired("us-east", "ORDERS@ap-south", 2)
+	w.awaitRetired("ap-south", "ORDERS@us-east", 2)
+	w.awaitRetired("ap-south", "ORDERS@ap-south", 2)
+	w.awaitRetired("us-east", "ORDERS@ap-south", 2)
 	if _, err := w.delete(geo.Range{First: 1, Last: 1}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := w.nodes["ap-south"].Orders().Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@ap-south", Before: 2}, func(admin.Step) {}); err != nil {
+	if _, err := w.nodes["ap-south"].Backend().Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@ap-south", Before: 2}, func(admin.Step) {}); err != nil {
 		t.Errorf("a retired log can't be purged: %v", err)
 	}
-	w.retired("ap-south", "ORDERS@us-east", 1)
-	w.retired("us-east", "ORDERS@ap-south", 1)
-	if _, err := w.removes("eu-west", admin.RemoveLogOrder{Log: "ORDERS@us-east"}); !errors.Is(err, admin.ErrRefused) {
+	w.awaitRetired("ap-south", "ORDERS@us-east", 1)
+	w.awaitRetired("us-east", "ORDERS@ap-south", 1)
+	if _, err := w.removeLog("eu-west", admin.RemoveLogOrder{Log: "ORDERS@us-east"}); !errors.Is(err, admin.ErrRefused) {
 		t.Errorf("a log that the configuration names is removed: %v", err)
 	}
 
-	w.restarts(withLogs(log), "ap-south", "us-east", "eu-west")
-	if offset := w.taken(w.client("ap-south")); offset != 3 {
+	w.restart(withLogs(log), "ap-south", "us-east", "eu-west")
+	if offset := w.awaitAccepted(w.client("ap-south")); offset != 3 {
 		t.Errorf("the log continues at offset %d, want 3", offset)
 	}
 	w.holds("us-east", "ORDERS@ap-south", 3)
-	if err := w.publishes("us-east"); err != nil {
+	if err := w.tryPublish("us-east"); err != nil {
 		t.Fatal(err)
 	}
 	w.holds("ap-south", "ORDERS@us-east", 3)
 
-	w.restarts(withLogs(two), "ap-south")
-	if _, err := w.removes("ap-south", admin.RemoveLogOrder{Log: "ORDERS"}); err != nil {
+	w.restart(withLogs(two), "ap-south")
+	if _, err := w.removeLog("ap-south", admin.RemoveLogOrder{Log: "ORDERS"}); err != nil {
 		t.Fatal(err)
 	}
-	if left := w.nodes["ap-south"].Orders().Local().Retired; len(left) > 0 {
+	if left := w.nodes["ap-south"].Backend().Local().Retired; len(left) > 0 {
 		t.Errorf("it keeps %+v", left)
 	}
-	w.restarts(withLogs(log), "ap-south")
-	if offset := w.taken(w.client("ap-south")); offset <= 3 {
+	w.restart(withLogs(log), "ap-south")
+	if offset := w.awaitAccepted(w.client("ap-south")); offset <= 3 {
 		t.Errorf("I2: offset %d is used again", offset)
 	}
 	w.awaitEvent("ap-south", "ap-south", "Nothing is missing except what an operator removed")
@@ -116,81 +116,81 @@ func TestALogLeavesARegionAndComesBack(t *testing.T) {
 
 // After a misspelt log name is corrected, the old log stays readable and its last copy is protected. It does not block
 // the topics of the correct log.
-func TestAMisspeltLogIsMended(t *testing.T) {
+func TestCorrectMisspeltLogName(t *testing.T) {
 	t.Parallel()
 	right := configs.Log{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}
 	wrong := configs.Log{Name: "ODRERS", Topics: []geo.Topic{"orders.x"}}
-	w := newWorld(t, func(c *configs.Config) { c.Logs = []configs.Log{wrong} }, "us-east", "eu-west")
-	if err := w.publishes("us-east"); err != nil {
+	w := newDeployment(t, func(c *configs.Config) { c.Logs = []configs.Log{wrong} }, "us-east", "eu-west")
+	if err := w.tryPublish("us-east"); err != nil {
 		t.Fatal(err)
 	}
 	w.holds("eu-west", "ODRERS@us-east", 1)
-	w.restarts(withLogs(right), "us-east")
-	w.retired("us-east", "ODRERS@us-east", 1)
-	if offset := w.taken(w.client("us-east")); offset != 1 {
+	w.restart(withLogs(right), "us-east")
+	w.awaitRetired("us-east", "ODRERS@us-east", 1)
+	if offset := w.awaitAccepted(w.client("us-east")); offset != 1 {
 		t.Errorf("the first entry of the right log has offset %d", offset)
 	}
-	if _, err := w.removes("us-east", admin.RemoveLogOrder{Log: "ODRERS@us-east", DryRun: true}); err != nil {
+	if _, err := w.removeLog("us-east", admin.RemoveLogOrder{Log: "ODRERS@us-east", DryRun: true}); err != nil {
 		t.Errorf("eu-west has the entry, too: %v", err)
 	}
-	w.restarts(withLogs(right), "eu-west")
-	if _, err := w.removes("eu-west", admin.RemoveLogOrder{Log: "ODRERS"}); err != nil {
+	w.restart(withLogs(right), "eu-west")
+	if _, err := w.removeLog("eu-west", admin.RemoveLogOrder{Log: "ODRERS"}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := w.removes("us-east", admin.RemoveLogOrder{Log: "ODRERS"}); !errors.Is(err, admin.ErrRefused) {
+	if _, err := w.removeLog("us-east", admin.RemoveLogOrder{Log: "ODRERS"}); !errors.Is(err, admin.ErrRefused) {
 		t.Errorf("the last copy was removed without LastCopy: %v", err)
 	}
-	if out, err := w.removes("us-east", admin.RemoveLogOrder{Log: "ODRERS", LastCopy: true}); err != nil || out.Entries != 1 {
+	if out, err := w.removeLog("us-east", admin.RemoveLogOrder{Log: "ODRERS", LastCopy: true}); err != nil || out.Entries != 1 {
 		t.Errorf("%+v, %v", out, err)
 	}
 }
 
 // A retired log stays closed and readable across a restart. It reopens on undo, or when it is unconfigured and
 // configured again.
-func TestALogIsRetiredByOrder(t *testing.T) {
+func TestRetireLog(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	retire := func(undo bool) {
 		t.Helper()
-		order := admin.RetireOrder{Log: "ORDERS", Region: "us-east", Undo: undo}
-		if _, err := w.nodes["us-east"].Orders().RetireLog(t.Context(), order, func(admin.Step) {}); err != nil {
+		op := admin.RetireOrder{Log: "ORDERS", Region: "us-east", Undo: undo}
+		if _, err := w.nodes["us-east"].Backend().RetireLog(t.Context(), op, func(admin.Step) {}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	last := w.publish(w.client("us-east"), 50)
 	retire(false)
-	if held := w.ends("eu-west", "ORDERS@us-east"); held != last {
+	if held := w.lastOffset("eu-west", "ORDERS@us-east"); held != last {
 		t.Errorf("eu-west has the retired log up to %d of %d", held, last)
 	}
 	log := configs.Log{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}
-	w.restarts(withLogs(log), "us-east")
-	if w.publishes("us-east") == nil {
+	w.restart(withLogs(log), "us-east")
+	if w.tryPublish("us-east") == nil {
 		t.Error("a retired log takes entries after a restart")
 	}
 	if state := w.log("us-east").State; state != admin.LogRetired {
 		t.Errorf("it is %s", state)
 	}
-	if verdict := admin.Judge(w.nodes["us-east"].Orders().Local()); verdict.Grave() {
-		t.Errorf("a retired log is a critical problem: %+v", verdict.Troubles)
+	if assessment := admin.Judge(w.nodes["us-east"].Backend().Local()); assessment.Grave() {
+		t.Errorf("a retired log is a critical problem: %+v", assessment.Troubles)
 	}
 	retire(true)
-	if offset := w.taken(w.client("us-east")); offset != last+1 {
+	if offset := w.awaitAccepted(w.client("us-east")); offset != last+1 {
 		t.Errorf("the log continues at %d, want %d", offset, last+1)
 	}
 	retire(false)
-	w.restarts(withLogs(), "us-east")
-	w.retired("us-east", "ORDERS@us-east", last+1)
+	w.restart(withLogs(), "us-east")
+	w.awaitRetired("us-east", "ORDERS@us-east", last+1)
 	retire(false) // retiring an already unconfigured log succeeds
-	w.restarts(withLogs(log), "us-east")
-	if offset := w.taken(w.client("us-east")); offset != last+2 {
+	w.restart(withLogs(log), "us-east")
+	if offset := w.awaitAccepted(w.client("us-east")); offset != last+2 {
 		t.Errorf("it came back at %d, not %d", offset, last+2)
 	}
 }
 
 // Retiring a log that no other region holds completes, and says so.
-func TestALogOfOneRegionIsRetired(t *testing.T) {
+func TestRetireSingleRegionLog(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, func(c *configs.Config) {
+	w := newDeployment(t, func(c *configs.Config) {
 		if c.Region == "us-east" {
 			c.Logs = append(c.Logs, configs.Log{Name: "EXTRA", Topics: []geo.Topic{"extra.>"}})
 		}
@@ -198,35 +198,35 @@ func TestALogOfOneRegionIsRetired(t *testing.T) {
 	if _, err := w.client("us-east").Publish(t.Context(), "extra.x", nil); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	var last admin.Step
-	_, err := w.nodes["us-east"].Orders().RetireLog(ctx, admin.RetireOrder{Log: "EXTRA", Region: "us-east"}, func(s admin.Step) { last = s })
+	_, err := w.nodes["us-east"].Backend().RetireLog(ctx, admin.RetireOrder{Log: "EXTRA", Region: "us-east"}, func(s admin.Step) { last = s })
 	if err != nil || !strings.Contains(last.Note, "stay only in us-east: the configurations of eu-west have no log EXTRA") {
 		t.Errorf("%+v, %v", last, err)
 	}
 }
 
 // The procedure that status suggests replicates the messages that only a former holder has.
-func TestWhatOnlyAFormerRegionHasIsBroughtToOthers(t *testing.T) {
+func TestReplicateFromFormerHolder(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")
+	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
 	log := configs.Log{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}
 	two := log
 	two.Regions = []geo.Region{"us-east", "eu-west"}
-	w.restarts(withLogs(two), "us-east", "eu-west")
-	if err := w.publishes("ap-south"); err != nil { // still has the old configuration
+	w.restart(withLogs(two), "us-east", "eu-west")
+	if err := w.tryPublish("ap-south"); err != nil { // still has the old configuration
 		t.Fatal(err)
 	}
-	w.restarts(withLogs(two), "ap-south")
-	w.retired("ap-south", "ORDERS@ap-south", 1)
+	w.restart(withLogs(two), "ap-south")
+	w.awaitRetired("ap-south", "ORDERS@ap-south", 1)
 
-	w.restarts(withLogs(log), "ap-south", "us-east", "eu-west")
-	if _, err := w.nodes["ap-south"].Orders().RetireLog(t.Context(), admin.RetireOrder{Log: "ORDERS", Region: "ap-south"}, func(admin.Step) {}); err != nil {
+	w.restart(withLogs(log), "ap-south", "us-east", "eu-west")
+	if _, err := w.nodes["ap-south"].Backend().RetireLog(t.Context(), admin.RetireOrder{Log: "ORDERS", Region: "ap-south"}, func(admin.Step) {}); err != nil {
 		t.Fatal(err)
 	}
-	w.restarts(withLogs(two), "ap-south", "us-east", "eu-west")
+	w.restart(withLogs(two), "ap-south", "us-east", "eu-west")
 	for region := range w.nodes {
-		w.retired(region, "ORDERS@ap-south", 1)
+		w.awaitRetired(region, "ORDERS@ap-south", 1)
 	}
 }

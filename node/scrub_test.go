@@ -14,10 +14,10 @@ import (
 )
 
 // flip flips a bit in one entry of a region's replica of us-east's log, and keeps the original seals.
-func (w *world) flip(region geo.Region, offset geo.Offset) {
+func (w *deployment) flip(region geo.Region, offset geo.Offset) {
 	w.t.Helper()
 	ctx := w.t.Context()
-	err := w.nodes[region].Rest(ctx, orders, func() error {
+	err := w.nodes[region].WithLinkPaused(ctx, orders, func() error {
 		log, err := w.nodes[region].Broker().Lookup(ctx, orders)
 		if err != nil {
 			return err
@@ -43,13 +43,13 @@ func (w *world) flip(region geo.Region, offset geo.Offset) {
 
 // The scrubber detects and reports a corrupt block. Another holder's copy is served in its place, and a repair removes
 // the corruption.
-func TestADamagedBlock(t *testing.T) {
+func TestScrubDetectsCorruptBlock(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west", "ap-south")
-	w.free("ap-south", 8) // pauses its links
+	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
+	w.setFree("ap-south", 8) // pauses its links
 	w.publish(w.client("us-east"), 2100)
 	w.holds("eu-west", "ORDERS@us-east", 2100)
-	geotest.Await(t, startPatience, func(context.Context) error {
+	geotest.Await(t, startTimeout, func(context.Context) error {
 		if l := w.log("eu-west"); l.SealedTo != 2048 {
 			return fmt.Errorf("it is sealed to %d", l.SealedTo)
 		}
@@ -66,22 +66,22 @@ func TestADamagedBlock(t *testing.T) {
 			return nil
 		}
 	}
-	geotest.Await(t, startPatience, damaged(1024))
+	geotest.Await(t, startTimeout, damaged(1024))
 	w.awaitEvent("eu-west", "eu-west", "the entries of us-east are served in its place")
 	if stored := w.held("eu-west"); reflect.DeepEqual(stored, right) {
 		t.Fatal("the stream itself is not damaged")
 	}
 	w.stops["us-east"]()
-	w.free("ap-south", 50)
+	w.setFree("ap-south", 50)
 	w.holds("ap-south", "ORDERS@us-east", 2100)
 	if got := w.held("ap-south"); !reflect.DeepEqual(got, right) {
 		t.Error("the corrupt block was replicated")
 	}
 
-	order := admin.RepairOrder{Log: orders.Stream(), Region: "eu-west", From: "ap-south"}
-	ordered(t, 1)(w.nodes["eu-west"].Orders().Repair(t.Context(), order, silent))
+	op := admin.RepairOrder{Log: orders.Stream(), Region: "eu-west", From: "ap-south"}
+	wantOutcome(t, 1)(w.nodes["eu-west"].Backend().Repair(t.Context(), op, ignoreSteps))
 	w.holds("eu-west", "ORDERS@us-east", 2100)
-	geotest.Await(t, startPatience, damaged(0))
+	geotest.Await(t, startTimeout, damaged(0))
 	if got := w.held("eu-west"); !reflect.DeepEqual(got, right) {
 		t.Error("the rebuilt replica differs from the origin")
 	}

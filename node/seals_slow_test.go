@@ -19,7 +19,7 @@ import (
 // TestSlowSealsAreWrittenUnderSustainedLoad: sealing yields to busy producers, but only for a
 // bounded time. The test is not parallel, because producers.Busy applies to the whole process.
 func TestSlowSealsAreWrittenUnderSustainedLoad(t *testing.T) {
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	id := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 	js := w.client("us-east")
 	w.holds("eu-west", id.Stream(), 0)

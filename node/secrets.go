@@ -32,7 +32,7 @@ const secretFile = "secret"
 
 // brokerSecrets returns the broker's permanent storage secret and the keys that other nodes may authenticate with.
 // Without a gossip key there are no such keys, so none can be rotated.
-func brokerSecrets(cfg *configs.Config) (inner []byte, keys [][]byte, err error) {
+func brokerSecrets(cfg *configs.Config) (storageSecret []byte, keys [][]byte, err error) {
 	if keys, err = secrets(cfg); err != nil {
 		return nil, nil, err
 	}
@@ -40,14 +40,14 @@ func brokerSecrets(cfg *configs.Config) (inner []byte, keys [][]byte, err error)
 		return keys[0], nil, nil
 	}
 	path := filepath.Join(cfg.Data, secretFile)
-	if inner, err = keptSecret(path, keys[0]); err != nil {
+	if storageSecret, err = loadOrCreateSecret(path, keys[0]); err != nil {
 		return nil, nil, fmt.Errorf("load the broker's storage secret (%s): %w; copy the file from another broker of the region, or remove it if gossip.key was never changed", path, err)
 	}
-	return inner, keys, nil
+	return storageSecret, keys, nil
 }
 
 // loadOrCreateSecret reads the secret at path. If the file does not exist, it creates it with initial.
-func keptSecret(path string, first []byte) ([]byte, error) {
+func loadOrCreateSecret(path string, initial []byte) ([]byte, error) {
 	text, err := marks.Load(path)
 	if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func keptSecret(path string, first []byte) ([]byte, error) {
 		if _, err := os.Stat(path); err == nil { // a new secret would not match the existing streams
 			return nil, errors.New("the file is corrupt")
 		}
-		return first, marks.Save(path, []byte(hex.EncodeToString(first)))
+		return initial, marks.Save(path, []byte(hex.EncodeToString(initial)))
 	}
 	return hex.DecodeString(string(text))
 }

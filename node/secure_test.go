@@ -17,18 +17,18 @@ import (
 
 // With mTLS in two regions, a client with a certificate publishes through a gateway and reads in the other region. A
 // client without one can only check readiness.
-func TestNobodyGetsInWithoutACertificate(t *testing.T) {
+func TestMutualTLSRejectsClientsWithoutCertificate(t *testing.T) {
 	t.Parallel()
-	folder := t.TempDir()
-	w := newWorld(t, func(c *configs.Config) {
-		files, err := certs.Create(folder, string(c.Region), []string{"127.0.0.1"})
+	dataDir := t.TempDir()
+	w := newDeployment(t, func(c *configs.Config) {
+		files, err := certs.Create(dataDir, string(c.Region), []string{"127.0.0.1"})
 		if err != nil {
 			t.Fatal(err)
 		}
 		c.TLS = configs.TLS{Cert: files.Cert, Key: files.Key, CA: files.CA, Verify: true}
 		c.Listen.Gateway = geotest.FreePort(t)
 	}, "us-east", "eu-west")
-	files, err := certs.Create(folder, "app", nil)
+	files, err := certs.Create(dataDir, "app", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func TestNobodyGetsInWithoutACertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	reader := dial(t, west.NATS(), secure)
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		replica, err := reader.Stream(ctx, "ORDERS@us-east")
 		if err == nil && replica.CachedInfo().State.LastSeq != 1 {
 			err = fmt.Errorf("the replica ends at %d", replica.CachedInfo().State.LastSeq)
@@ -63,11 +63,11 @@ func TestNobodyGetsInWithoutACertificate(t *testing.T) {
 			t.Errorf("%s accepts a client without a certificate", address)
 		}
 	}
-	for _, asks := range []struct {
+	for _, c := range []struct {
 		who  *certs.Identity
 		want error
 	}{{known, nil}, {unknown, admin.ErrForbidden}} {
-		api, err := admin.NewSecureClient(west.Admin(), asks.who.Client())
+		api, err := admin.NewSecureClient(west.Admin(), c.who.Client())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -75,8 +75,8 @@ func TestNobodyGetsInWithoutACertificate(t *testing.T) {
 		if err := api.Ready(t.Context()); err != nil {
 			t.Error(err)
 		}
-		if st, err := api.Status(t.Context(), admin.ScopeAll); !errors.Is(err, asks.want) || err == nil && len(st.Regions) != 2 {
-			t.Errorf("the node says %d regions, %v; expected %v", len(st.Regions), err, asks.want)
+		if st, err := api.Status(t.Context(), admin.ScopeAll); !errors.Is(err, c.want) || err == nil && len(st.Regions) != 2 {
+			t.Errorf("the node says %d regions, %v; expected %v", len(st.Regions), err, c.want)
 		}
 	}
 }

@@ -25,7 +25,7 @@ import (
 // plain NATS client in another region has it, at 1,000 events/s.
 func BenchmarkReplicationLatency(b *testing.B) {
 	const n, bound = 5000, 20 * time.Millisecond
-	w := newWorld(b, nil, "us-east", "eu-west", "ap-south")
+	w := newDeployment(b, nil, "us-east", "eu-west", "ap-south")
 	events := geotest.Events(b, n)
 	js := w.client("us-east")
 	if _, err := js.Publish(b.Context(), "orders.created.0", []byte("first")); err != nil {
@@ -97,7 +97,7 @@ func BenchmarkCatchUp(b *testing.B) {
 // catchUp publishes 200,000 events while a region is down, restarts it, and waits for its replica.
 func catchUp(t testing.TB) (bytesPerEvent, eventsPerSecond float64) {
 	const n = 200_000
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	w.holds("eu-west", "ORDERS@eu-west", 0)
 	w.stops["eu-west"]()
 	js := w.client("us-east")
@@ -133,7 +133,7 @@ func catchUp(t testing.TB) (bytesPerEvent, eventsPerSecond float64) {
 }
 
 // linkOf returns the link into a region's replica of a log. The links of control logs come first in the list.
-func (w *world) linkOf(region geo.Region, log geo.CommitLog) admin.Link {
+func (w *deployment) linkOf(region geo.Region, log geo.CommitLog) admin.Link {
 	w.t.Helper()
 	for _, l := range w.nodes[region].Links() {
 		if l.Log == log.Log && l.Origin == log.Origin {
@@ -145,7 +145,7 @@ func (w *world) linkOf(region geo.Region, log geo.CommitLog) admin.Link {
 }
 
 // awaitAllStreaming waits until all links are streaming.
-func (w *world) stream() {
+func (w *deployment) awaitAllStreaming() {
 	geotest.Await(w.t, 2*time.Minute, func(context.Context) error {
 		for region, n := range w.nodes {
 			for _, l := range n.Links() {
@@ -158,7 +158,7 @@ func (w *world) stream() {
 	})
 }
 
-func processor(t testing.TB) time.Duration {
+func processCPUTime(t testing.TB) time.Duration {
 	var usage syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
 		t.Fatal(err)
@@ -171,7 +171,7 @@ func processor(t testing.TB) time.Duration {
 func BenchmarkIdleLink(b *testing.B) {
 	const bound, more = 0.1, 40 // per cent of a core; logs, and links in each of two directions
 	idle := func(logs int) float64 {
-		w := newWorld(b, func(c *configs.Config) {
+		w := newDeployment(b, func(c *configs.Config) {
 			c.Link.Heartbeat = time.Second
 			c.Logs = nil
 			for i := range logs {
@@ -184,11 +184,11 @@ func BenchmarkIdleLink(b *testing.B) {
 		}
 		defer w.stops["us-east"]()
 		defer w.stops["eu-west"]()
-		w.stream() // opening a session costs far more than keeping it
+		w.awaitAllStreaming() // opening a session costs far more than keeping it
 		const d = 8 * time.Second
-		before := processor(b)
+		before := processCPUTime(b)
 		<-time.After(d)
-		return 100 * (processor(b) - before).Seconds() / d.Seconds()
+		return 100 * (processCPUTime(b) - before).Seconds() / d.Seconds()
 	}
 	few, many := idle(1), idle(1+more)
 	perLink := (many - few) / (2 * more)
@@ -203,7 +203,7 @@ func BenchmarkIdleLink(b *testing.B) {
 // regions with 100 logs each.
 func BenchmarkIdleMemory(b *testing.B) {
 	const logs, bound = 100, 300 << 20
-	w := newWorld(b, func(c *configs.Config) {
+	w := newDeployment(b, func(c *configs.Config) {
 		c.Link.Heartbeat = time.Second
 		c.Logs = nil
 		for i := range logs {

@@ -11,12 +11,12 @@ import (
 	"geomq/geo"
 )
 
-func init() { startPatience = 5 * time.Minute } // two nodes with 400 streams on one machine
+func init() { startTimeout = 5 * time.Minute } // two nodes with 400 streams on one machine
 
 // BenchmarkStatusOf200Logs measures the slowest of five status requests. Each log takes several
 // requests to the broker.
 func BenchmarkStatusOf200Logs(b *testing.B) {
-	w := newWorld(b, func(c *configs.Config) {
+	w := newDeployment(b, func(c *configs.Config) {
 		c.Logs = nil
 		for i := range 100 {
 			c.Logs = append(c.Logs, configs.Log{Name: geo.LogName(fmt.Sprintf("L%d", i)), Topics: []geo.Topic{geo.Topic(fmt.Sprintf("l%d.>", i))}})
@@ -25,7 +25,7 @@ func BenchmarkStatusOf200Logs(b *testing.B) {
 	var slowest time.Duration
 	for range 5 {
 		began := time.Now()
-		s := w.nodes["us-east"].Orders().Local()
+		s := w.nodes["us-east"].Backend().Local()
 		took := time.Since(began)
 		slowest = max(slowest, took)
 		if took > time.Second || len(s.Logs) != 202 || len(s.Problems) > 0 {

@@ -13,7 +13,7 @@ import (
 
 // An operation waits for the control log's leader and reports that. The wait is bounded, and permanent errors are not
 // retried.
-func TestOrdersWaitForAnElection(t *testing.T) {
+func TestOperationWaitsForElection(t *testing.T) {
 	for name, c := range map[string]struct {
 		err    error
 		lasts  time.Duration
@@ -25,16 +25,16 @@ func TestOrdersWaitForAnElection(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				began, told := time.Now(), 0
-				s := steps.Steps{Report: func(admin.Step) { told++ }}
-				err := s.Patiently(t.Context(), "decide", func(context.Context) error {
+				began, reports := time.Now(), 0
+				s := steps.Steps{Report: func(admin.Step) { reports++ }}
+				err := s.Retry(t.Context(), "decide", func(context.Context) error {
 					if time.Since(began) < c.lasts {
 						return c.err
 					}
 					return nil
 				})
-				if failed := errors.Is(err, c.err); failed != c.failed || (told > 0) != errors.Is(c.err, context.DeadlineExceeded) {
-					t.Errorf("%v after %s, with %d reports", err, time.Since(began), told)
+				if failed := errors.Is(err, c.err); failed != c.failed || (reports > 0) != errors.Is(c.err, context.DeadlineExceeded) {
+					t.Errorf("%v after %s, with %d reports", err, time.Since(began), reports)
 				}
 				if time.Since(began) > time.Minute {
 					t.Errorf("it took %s", time.Since(began))

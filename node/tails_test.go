@@ -11,9 +11,9 @@ import (
 
 // An idle log receives a burst at full speed. At every acknowledgement, the checkpoint must reserve offsets beyond it,
 // so that a power cut cannot cause their reuse.
-func TestABurstDoesNotOutrunItsNote(t *testing.T) {
+func TestCheckpointStaysAheadOfBurst(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east")
+	w := newDeployment(t, nil, "us-east")
 	const n = 120_000
 	orders := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 	js := w.client("us-east")
@@ -29,13 +29,13 @@ func TestABurstDoesNotOutrunItsNote(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if promised := w.nodes["us-east"].Promised(orders); promised <= geo.Offset(ack.Sequence) {
-			t.Fatalf("I2: offset %d is acknowledged, but offsets from %d would be reused", ack.Sequence, promised)
+		if next := w.nodes["us-east"].NextEpochStart(orders); next <= geo.Offset(ack.Sequence) {
+			t.Fatalf("I2: offset %d is acknowledged, but offsets from %d would be reused", ack.Sequence, next)
 		}
 	}
-	geotest.Await(t, startPatience, func(context.Context) error {
-		if promised := w.nodes["us-east"].Promised(orders); promised < n+75_000 {
-			return fmt.Errorf("the log ends at %d, but the next epoch would start at %d", n, promised)
+	geotest.Await(t, startTimeout, func(context.Context) error {
+		if next := w.nodes["us-east"].NextEpochStart(orders); next < n+75_000 {
+			return fmt.Errorf("the log ends at %d, but the next epoch would start at %d", n, next)
 		}
 		return nil
 	})

@@ -38,8 +38,8 @@ func teamUserDeadLetters(t *testing.T, n *node.Node, login []nats.Option) {
 			t.Errorf("the member stopped: %v", err)
 		}
 	})
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
-		letters, err := n.Orders().DeadLetters(ctx, refunds.Name, 10)
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+		letters, err := n.Backend().DeadLetters(ctx, refunds.Name, 10)
 		if err != nil || len(letters) != 1 || letters[0].Subject != "orders.refunded.1" || letters[0].Reason != reason {
 			return fmt.Errorf("dead letters %+v, %v; want one with the reason %q", letters, err, reason)
 		}
@@ -50,7 +50,7 @@ func teamUserDeadLetters(t *testing.T, n *node.Node, login []nats.Option) {
 // teamUserChecksRegionHealth sends the request by which a client.Producer decides to fail back.
 func teamUserChecksRegionHealth(t *testing.T, n *node.Node, login []nats.Option) {
 	conn := dial(t, n.NATS(), login...).Conn()
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		reply, err := conn.RequestWithContext(ctx, regionstates.WellSubject+"us-east", nil)
 		if err == nil && string(reply.Data) != regionstates.Well {
 			err = fmt.Errorf("the health check returned %q, want %q", reply.Data, regionstates.Well)

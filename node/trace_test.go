@@ -10,12 +10,12 @@ import (
 )
 
 // wantTrace checks that a message is traced to exactly these positions and group states.
-func (w *world) traces(at geo.Region, id string, want ...string) {
+func (w *deployment) wantTrace(at geo.Region, id string, want ...string) {
 	w.t.Helper()
 	var found []string
 	for _, stream := range []string{"ORDERS@us-east", "ORDERS@eu-west", "ORDERS-DLQ@us-east"} {
 		q := admin.TraceQuery{Stream: stream, ID: id, Since: time.Now().Add(-time.Hour), Until: time.Now().Add(time.Hour)}
-		page, err := w.nodes[at].Orders().Trace(w.t.Context(), q)
+		page, err := w.nodes[at].Backend().Trace(w.t.Context(), q)
 		if err != nil || page.Rest != nil {
 			w.t.Fatalf("%s in %s: %+v, %v", id, stream, page, err)
 		}
@@ -27,7 +27,7 @@ func (w *world) traces(at geo.Region, id string, want ...string) {
 			found = append(found, text)
 		}
 		q.Until = time.Now().Add(-time.Minute)
-		if page, err := w.nodes[at].Orders().Trace(w.t.Context(), q); err != nil || page.Read > 0 {
+		if page, err := w.nodes[at].Backend().Trace(w.t.Context(), q); err != nil || page.Read > 0 {
 			w.t.Errorf("%s was read beyond a minute ago: %+v, %v", stream, page, err)
 		}
 	}

@@ -20,23 +20,23 @@ import (
 
 // tear stops a region, truncates a file of us-east's log, removes the backup stream configurations and restarts the
 // region. It returns the stream's directory.
-func (w *world) tear(region geo.Region, file string) (folder string) {
+func (w *deployment) tear(region geo.Region, file string) (dataDir string) {
 	w.t.Helper()
 	w.stops[region]()
-	folder = filepath.Join(w.cfgs[region].Data, "jetstream", "APP", "streams", orders.Stream())
+	dataDir = filepath.Join(w.cfgs[region].Data, "jetstream", "APP", "streams", orders.Stream())
 	copies := filepath.Join(w.cfgs[region].Data, "stream-configurations")
-	if err := errors.Join(os.Truncate(filepath.Join(folder, file), 11), os.RemoveAll(copies)); err != nil {
+	if err := errors.Join(os.Truncate(filepath.Join(dataDir, file), 11), os.RemoveAll(copies)); err != nil {
 		w.t.Fatal(err)
 	}
 	w.start(region)
-	return folder
+	return dataDir
 }
 
 // restartWithout restarts a region after moving a directory away, as an operator would.
-func (w *world) without(region geo.Region, folder string) {
+func (w *deployment) restartWithout(region geo.Region, dataDir string) {
 	w.t.Helper()
 	w.stops[region]()
-	if err := os.Rename(folder, filepath.Join(w.t.TempDir(), "away")); err != nil {
+	if err := os.Rename(dataDir, filepath.Join(w.t.TempDir(), "away")); err != nil {
 		w.t.Fatal(err)
 	}
 	w.start(region)
@@ -44,9 +44,9 @@ func (w *world) without(region geo.Region, folder string) {
 }
 
 // awaitUnloadable waits until text reports that the log cannot be loaded.
-func (w *world) problem(text func() string) {
+func (w *deployment) awaitUnloadable(text func() string) {
 	w.t.Helper()
-	geotest.Await(w.t, startPatience, func(context.Context) error {
+	geotest.Await(w.t, startTimeout, func(context.Context) error {
 		if got := text(); !strings.Contains(got, "JetStream can't load it") || !strings.Contains(got, "meta.inf") || !strings.Contains(got, "move") {
 			return fmt.Errorf("it says %q", got)
 		}
@@ -55,9 +55,9 @@ func (w *world) problem(text func() string) {
 }
 
 // A torn checksum file has no effect, at the origin or at the replica.
-func TestAPowerCutTearsAStreamsChecksum(t *testing.T) {
+func TestTornStreamChecksum(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	last := w.publish(w.client("us-east"), 50)
 	w.holds("eu-west", "ORDERS@us-east", last)
 	for _, region := range []geo.Region{"us-east", "eu-west"} {
@@ -71,14 +71,14 @@ func TestAPowerCutTearsAStreamsChecksum(t *testing.T) {
 }
 
 // A replica with a torn configuration is not recreated. The link reports a remedy, which works.
-func TestAPowerCutTearsAReplicasConfiguration(t *testing.T) {
+func TestTornReplicaConfiguration(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	last := w.publish(w.client("us-east"), 50)
 	w.holds("eu-west", "ORDERS@us-east", last)
-	folder := w.tear("eu-west", "meta.inf")
+	dataDir := w.tear("eu-west", "meta.inf")
 	w.await("eu-west")
-	w.problem(func() string {
+	w.awaitUnloadable(func() string {
 		for _, l := range w.nodes["eu-west"].Links() {
 			if l.Log == "ORDERS" && l.Origin == "us-east" && l.State == admin.LinkHalted {
 				return l.Reason
@@ -89,36 +89,36 @@ func TestAPowerCutTearsAReplicasConfiguration(t *testing.T) {
 	if _, err := w.client("eu-west").Stream(t.Context(), orders.Stream()); err == nil {
 		t.Error("a replica was made in its place")
 	}
-	w.without("eu-west", folder)
+	w.restartWithout("eu-west", dataDir)
 	w.holds("eu-west", "ORDERS@us-east", last)
 }
 
 // An origin with a torn configuration stays closed instead of starting empty. It is recovered once its directory is
 // moved away.
-func TestAPowerCutTearsAnOriginsConfiguration(t *testing.T) {
+func TestTornOriginConfiguration(t *testing.T) {
 	t.Parallel()
 	address := geotest.FreePort(t)
-	w := newWorld(t, func(cfg *configs.Config) {
+	w := newDeployment(t, func(cfg *configs.Config) {
 		if cfg.Region == "us-east" {
 			cfg.Listen.Admin = address
 		}
 	}, "us-east", "eu-west")
 	last := w.publish(w.client("us-east"), 50)
 	w.holds("eu-west", "ORDERS@us-east", last)
-	folder := w.tear("us-east", "meta.inf")
-	w.problem(func() string {
+	dataDir := w.tear("us-east", "meta.inf")
+	w.awaitUnloadable(func() string {
 		answer, err := http.Get("http://" + address + "/readyz")
 		if err != nil {
 			return err.Error()
 		}
 		defer answer.Body.Close()
-		said, _ := io.ReadAll(answer.Body)
-		return string(said)
+		body, _ := io.ReadAll(answer.Body)
+		return string(body)
 	})
-	if _, err := os.Stat(filepath.Join(folder, "meta.sum")); err != nil {
+	if _, err := os.Stat(filepath.Join(dataDir, "meta.sum")); err != nil {
 		t.Errorf("the files are not as they were: %v", err)
 	}
-	w.without("us-east", folder)
+	w.restartWithout("us-east", dataDir)
 	js := w.client("us-east")
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()

@@ -20,9 +20,9 @@ import (
 
 // Publishes are rejected beyond max_unreplicated, unless an operator admits them, and resume when the links have caught
 // up.
-func TestProducersAreRefusedWhileOtherRegionsLackTooMuch(t *testing.T) {
+func TestMaxUnreplicatedRejectsPublishes(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, func(c *configs.Config) {
+	w := newDeployment(t, func(c *configs.Config) {
 		c.Logs[0].MaxUnreplicated = configs.MaxUnreplicated{Entries: 50, Action: configs.ActionRefuse}
 	}, "us-east", "eu-west")
 	js := w.client("us-east")
@@ -30,15 +30,15 @@ func TestProducersAreRefusedWhileOtherRegionsLackTooMuch(t *testing.T) {
 	w.holds("eu-west", "ORDERS@us-east", uint64(taken))
 	w.stops["eu-west"]()
 
-	refused := func() error { // one plain publish
+	publish := func() error { // one plain publish
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		_, err := js.Publish(ctx, "orders.x", nil, jetstream.WithRetryAttempts(0))
 		return err
 	}
 	sent := 0
-	geotest.Await(t, startPatience, func(context.Context) error {
-		err := refused()
+	geotest.Await(t, startTimeout, func(context.Context) error {
+		err := publish()
 		if errors.Is(err, jetstream.ErrNoStreamResponse) {
 			return nil
 		}
@@ -48,39 +48,39 @@ func TestProducersAreRefusedWhileOtherRegionsLackTooMuch(t *testing.T) {
 	if sent <= 50 {
 		t.Errorf("refused after %d entries, 50 are allowed", sent)
 	}
-	geotest.Await(t, startPatience, func(context.Context) error { // the fence takes effect before the status shows it
+	geotest.Await(t, startTimeout, func(context.Context) error { // the fence takes effect before the status shows it
 		if l := w.log("us-east"); l.State != admin.LogFenced || !strings.Contains(l.Fenced, "max_unreplicated allows 50") {
 			return fmt.Errorf("the log is shown as %+v", l)
 		}
 		return nil
 	})
-	us := w.nodes["us-east"].Orders()
-	if _, err := us.Admit(t.Context(), admin.AdmitOrder{Log: orders.Stream(), Seconds: 3600}, silent); err != nil {
+	us := w.nodes["us-east"].Backend()
+	if _, err := us.Admit(t.Context(), admin.AdmitOrder{Log: orders.Stream(), Seconds: 3600}, ignoreSteps); err != nil {
 		t.Fatal(err)
 	}
-	geotest.Await(t, startPatience, func(context.Context) error { return refused() })
-	if _, err := us.Admit(t.Context(), admin.AdmitOrder{Log: orders.Stream(), Seconds: 1}, silent); err != nil {
+	geotest.Await(t, startTimeout, func(context.Context) error { return publish() })
+	if _, err := us.Admit(t.Context(), admin.AdmitOrder{Log: orders.Stream(), Seconds: 1}, ignoreSteps); err != nil {
 		t.Fatal(err)
 	}
-	geotest.Await(t, startPatience, func(context.Context) error {
-		if refused() == nil {
+	geotest.Await(t, startTimeout, func(context.Context) error {
+		if publish() == nil {
 			return errors.New("producers are still let in")
 		}
 		return nil
 	})
 	w.start("eu-west")
-	geotest.Await(t, startPatience, func(context.Context) error { return refused() })
+	geotest.Await(t, startTimeout, func(context.Context) error { return publish() })
 }
 
 // With action slow, a gateway delays publishes increasingly, but accepts them.
-func TestProducersAreSlowedWhileOtherRegionsLackTooMuch(t *testing.T) {
+func TestMaxUnreplicatedAppliesBackpressure(t *testing.T) {
 	sidebyside.Long(t)
-	w := newWorld(t, func(c *configs.Config) {
+	w := newDeployment(t, func(c *configs.Config) {
 		c.Listen.Gateway = "127.0.0.1:0"
 		c.Logs[0].MaxUnreplicated = configs.MaxUnreplicated{Entries: 50, Action: configs.ActionSlow}
 	}, "us-east", "eu-west")
 	w.holds("eu-west", "ORDERS@us-east", uint64(w.publish(w.client("us-east"), 10)))
-	brake := func() string {
+	backpressure := func() string {
 		answer, err := http.Get(w.nodes["us-east"].Admin() + "/readyz")
 		if err != nil {
 			t.Fatal(err)
@@ -88,27 +88,27 @@ func TestProducersAreSlowedWhileOtherRegionsLackTooMuch(t *testing.T) {
 		defer answer.Body.Close()
 		return answer.Header.Get(gateway.BrakeHeader)
 	}
-	if b := brake(); b != "" {
+	if b := backpressure(); b != "" {
 		t.Errorf("producers are held back from the start: %s", b)
 	}
 	w.stops["eu-west"]()
 	direct := w.client("us-east")
-	geotest.Await(t, startPatience, func(context.Context) error { // entries present at the first check count as replicated
-		if brake() == "" {
+	geotest.Await(t, startTimeout, func(context.Context) error { // entries present at the first check count as replicated
+		if backpressure() == "" {
 			w.publish(direct, 10)
 			return errors.New("producers are not held back")
 		}
 		return nil
 	})
 	w.publish(direct, 50) // beyond the limit
-	geotest.Await(t, startPatience, func(context.Context) error {
-		if b := brake(); b != "orders.> 1s" {
+	geotest.Await(t, startTimeout, func(context.Context) error {
+		if b := backpressure(); b != "orders.> 1s" {
 			return fmt.Errorf("the backpressure header is %q", b)
 		}
 		return nil
 	})
-	_, js := through(t, w.nodes["us-east"].Gateway())
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	_, js := dialGateway(t, w.nodes["us-east"].Gateway())
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		began := time.Now()
 		_, err := js.Publish(ctx, "orders.x", nil)
 		if took := time.Since(began); err == nil && took < time.Second/2 {
@@ -117,8 +117,8 @@ func TestProducersAreSlowedWhileOtherRegionsLackTooMuch(t *testing.T) {
 		return err
 	})
 	w.start("eu-west")
-	geotest.Await(t, startPatience, func(context.Context) error {
-		if b := brake(); b != "" {
+	geotest.Await(t, startTimeout, func(context.Context) error {
+		if b := backpressure(); b != "" {
 			return fmt.Errorf("other regions have caught up, but the backpressure header is still %q", b)
 		}
 		return nil

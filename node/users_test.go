@@ -21,7 +21,7 @@ import (
 
 // In two regions that refuse unlisted clients, a user publishes through a gateway and with package client, and
 // replication works. An invalid users file changes nothing. A valid one without the user disconnects them.
-func TestAUsersFileWhileNodesRun(t *testing.T) {
+func TestUsersFileReload(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "users.yaml")
 	hash, err := bcrypt.GenerateFromPassword([]byte("pay me"), bcrypt.MinCost)
@@ -37,7 +37,7 @@ func TestAUsersFileWhileNodesRun(t *testing.T) {
 	const ann = "  - {name: ann, certificate: CN=ann}\n"
 	billing := fmt.Sprintf("  - {name: billing, password: %s}\n", hash)
 	write(ann + billing)
-	w := newWorld(t, func(c *configs.Config) {
+	w := newDeployment(t, func(c *configs.Config) {
 		c.UsersFile, c.Gossip.Key = file, "MDEyMzQ1Njc4OWFiY2RlZg=="
 		if c.Region == "us-east" {
 			c.Listen.Gateway = geotest.FreePort(t)
@@ -56,7 +56,7 @@ func TestAUsersFileWhileNodesRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	replica := dial(t, w.nodes["eu-west"].NATS(), login...)
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		got, err := replica.Stream(ctx, "ORDERS@us-east")
 		if err == nil && got.CachedInfo().State.LastSeq != 2 {
 			err = fmt.Errorf("the replica ends at %d", got.CachedInfo().State.LastSeq)
@@ -70,10 +70,10 @@ func TestAUsersFileWhileNodesRun(t *testing.T) {
 	}
 
 	write(ann + "  - {name: billing, password: pay me}\n")
-	says := func(text string) {
+	awaitFinding := func(text string) {
 		t.Helper()
-		geotest.Await(t, startPatience, func(context.Context) error {
-			st := east.Orders().Local()
+		geotest.Await(t, startTimeout, func(context.Context) error {
+			st := east.Backend().Local()
 			for _, found := range st.Findings {
 				if text != "" && found.Kind == admin.TroubleConfiguration && strings.Contains(found.Text, text) {
 					return nil
@@ -85,12 +85,12 @@ func TestAUsersFileWhileNodesRun(t *testing.T) {
 			return fmt.Errorf("%+v", st.Findings)
 		})
 	}
-	says("users[1].password (line 4): is not a bcrypt hash")
+	awaitFinding("users[1].password (line 4): is not a bcrypt hash")
 	if _, err := js.Publish(t.Context(), "orders.created", nil); err != nil {
 		t.Errorf("a broken file has cut off a user: %v", err)
 	}
 	write(ann)
-	says("")
+	awaitFinding("")
 	<-cut
 	if _, err := nats.Connect(byURL); err == nil || !strings.Contains(err.Error(), "no user has this name and password") {
 		t.Errorf("a removed user can reconnect: %v", err)
@@ -101,7 +101,7 @@ func TestAUsersFileWhileNodesRun(t *testing.T) {
 	if _, err := js.Publish(t.Context(), "orders.created", nil); !errors.Is(err, nats.ErrConnectionClosed) && !errors.Is(err, jetstream.ErrNoStreamResponse) {
 		t.Errorf("publishing still works: %v", err)
 	}
-	if st := east.Orders().Local(); len(st.Unlisted) != 1 || !st.Unlisted[0].Refuses || len(st.Unlisted[0].Came) > 0 || len(st.Unlisted[0].Refused) == 0 {
+	if st := east.Backend().Local(); len(st.Unlisted) != 1 || !st.Unlisted[0].Refuses || len(st.Unlisted[0].Came) > 0 || len(st.Unlisted[0].Refused) == 0 {
 		t.Errorf("unlisted clients in the status: %+v", st.Unlisted)
 	}
 }

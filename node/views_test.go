@@ -19,13 +19,13 @@ import (
 )
 
 // readView reads the first count entries of a region's view as a plain NATS client.
-func (w *world) readView(region geo.Region, count int) []jetstream.Msg {
+func (w *deployment) readView(region geo.Region, count int) []jetstream.Msg {
 	w.t.Helper()
 	js := w.client(region)
 	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
 	defer cancel()
 	var consumer jetstream.Consumer
-	geotest.Await(w.t, startPatience, func(ctx context.Context) (err error) {
+	geotest.Await(w.t, startTimeout, func(ctx context.Context) (err error) {
 		consumer, err = js.OrderedConsumer(ctx, "ORDERS@all", jetstream.OrderedConsumerConfig{FilterSubjects: []string{"orders.>"}})
 		return err
 	})
@@ -46,11 +46,11 @@ func (w *world) readView(region geo.Region, count int) []jetstream.Msg {
 }
 
 // Every region's view has each key once, even if several logs have it, and clients cannot modify the view.
-func TestTheMergedViewHasEachKeyOnce(t *testing.T) {
+func TestViewHasEachKeyOnce(t *testing.T) {
 	sidebyside.RunInShort(t)
 	t.Parallel()
 	regions := []geo.Region{"us-east", "eu-west"}
-	w := newWorld(t, func(c *configs.Config) { c.Logs[0].View = true }, regions...)
+	w := newDeployment(t, func(c *configs.Config) { c.Logs[0].View = true }, regions...)
 	clients := map[geo.Region]jetstream.JetStream{}
 	for _, region := range regions {
 		clients[region] = w.client(region)
@@ -83,14 +83,14 @@ func TestTheMergedViewHasEachKeyOnce(t *testing.T) {
 			t.Errorf("%s: a client has purged the view", region)
 		}
 	}
-	w.forgets(t, regions)
-	w.purges(t, regions)
+	w.checkViewDeletion(t, regions)
+	w.checkViewPurge(t, regions)
 
 	w.stops["eu-west"]()
 	w.cfgs["eu-west"].Logs[0].View = false
 	w.start("eu-west")
 	w.await("eu-west")
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		if _, err := w.client("eu-west").Stream(ctx, "ORDERS@all"); !errors.Is(err, jetstream.ErrStreamNotFound) {
 			return fmt.Errorf("the disabled view still exists: %v", err)
 		}
@@ -99,12 +99,12 @@ func TestTheMergedViewHasEachKeyOnce(t *testing.T) {
 }
 
 // checkViewDeletion checks that deleting an entry removes it from the views.
-func (w *world) forgets(t *testing.T, regions []geo.Region) {
-	order := admin.DeleteOrder{Log: orders.Stream(), Offsets: geo.Ranges{{First: 2, Last: 2}}} // "1us-east"
-	ordered(t, 1)(w.nodes["us-east"].Orders().Delete(t.Context(), order, silent))
+func (w *deployment) checkViewDeletion(t *testing.T, regions []geo.Region) {
+	op := admin.DeleteOrder{Log: orders.Stream(), Offsets: geo.Ranges{{First: 2, Last: 2}}} // "1us-east"
+	wantOutcome(t, 1)(w.nodes["us-east"].Backend().Delete(t.Context(), op, ignoreSteps))
 	for _, region := range regions {
 		js := w.client(region)
-		geotest.Await(t, startPatience, func(ctx context.Context) error {
+		geotest.Await(t, startTimeout, func(ctx context.Context) error {
 			stream, err := js.Stream(ctx, "ORDERS@all")
 			if err == nil && stream.CachedInfo().State.Msgs != 499 {
 				err = fmt.Errorf("the view of %s has %d entries", region, stream.CachedInfo().State.Msgs)
@@ -121,16 +121,16 @@ func (w *world) forgets(t *testing.T, regions []geo.Region) {
 
 // checkViewPurge purges us-east's log, and then the views' last entry. The views follow immediately, and merging
 // continues normally.
-func (w *world) purges(t *testing.T, regions []geo.Region) {
+func (w *deployment) checkViewPurge(t *testing.T, regions []geo.Region) {
 	last := w.log("us-east").Last
-	ordered(t, uint64(last)-1)(w.nodes["us-east"].Orders().Purge(t.Context(), admin.PurgeOrder{Log: orders.Stream(), Before: last + 1}, silent))
-	w.viewed(regions, "orders.0", 0)
+	wantOutcome(t, uint64(last)-1)(w.nodes["us-east"].Backend().Purge(t.Context(), admin.PurgeOrder{Log: orders.Stream(), Before: last + 1}, ignoreSteps))
+	w.awaitViewCount(regions, "orders.0", 0)
 	if _, err := w.client("us-east").Publish(t.Context(), "orders.0", []byte("newest")); err != nil {
 		t.Fatal(err)
 	}
-	w.viewed(regions, "orders.0", 1)
-	ordered(t, 1)(w.nodes["us-east"].Orders().Purge(t.Context(), admin.PurgeOrder{Log: orders.Stream(), Subject: "orders.0"}, silent))
-	w.viewed(regions, "orders.0", 0)
+	w.awaitViewCount(regions, "orders.0", 1)
+	wantOutcome(t, 1)(w.nodes["us-east"].Backend().Purge(t.Context(), admin.PurgeOrder{Log: orders.Stream(), Subject: "orders.0"}, ignoreSteps))
+	w.awaitViewCount(regions, "orders.0", 0)
 	others := map[geo.Region]uint64{}
 	for _, region := range regions {
 		others[region] = w.inView(t.Context(), region, "orders.1")
@@ -141,7 +141,7 @@ func (w *world) purges(t *testing.T, regions []geo.Region) {
 	if _, err := w.client("us-east").Publish(t.Context(), "orders.0", []byte("next")); err != nil {
 		t.Fatal(err)
 	}
-	w.viewed(regions, "orders.0", 1)
+	w.awaitViewCount(regions, "orders.0", 1)
 	for _, region := range regions {
 		if now := w.inView(t.Context(), region, "orders.1"); now != others[region] {
 			t.Errorf("the view of %s had %d entries of eu-west, and has %d", region, others[region], now)
@@ -150,10 +150,10 @@ func (w *world) purges(t *testing.T, regions []geo.Region) {
 }
 
 // awaitViewCount waits until all views have want entries on a subject.
-func (w *world) viewed(regions []geo.Region, subject string, want uint64) {
+func (w *deployment) awaitViewCount(regions []geo.Region, subject string, want uint64) {
 	w.t.Helper()
 	for _, region := range regions {
-		geotest.Await(w.t, startPatience, func(ctx context.Context) error {
+		geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
 			if got := w.inView(ctx, region, subject); got != want {
 				return fmt.Errorf("the view of %s has %d entries at %s, not %d", region, got, subject, want)
 			}
@@ -163,12 +163,12 @@ func (w *world) viewed(regions []geo.Region, subject string, want uint64) {
 }
 
 // inView counts the entries on a subject in a region's view. It returns MaxUint64 on error.
-func (w *world) inView(ctx context.Context, region geo.Region, subject string) uint64 {
+func (w *deployment) inView(ctx context.Context, region geo.Region, subject string) uint64 {
 	return w.count(ctx, region, "ORDERS@all", subject)
 }
 
 // count is inView for any stream.
-func (w *world) count(ctx context.Context, region geo.Region, name, subject string) (count uint64) {
+func (w *deployment) count(ctx context.Context, region geo.Region, name, subject string) (count uint64) {
 	stream, err := w.client(region).Stream(ctx, name)
 	if err != nil {
 		return math.MaxUint64
@@ -186,7 +186,7 @@ func (w *world) count(ctx context.Context, region geo.Region, name, subject stri
 // A view merges all queues of all origins. Confirmations are requested per queue.
 func TestSeveralQueuesInOneView(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, func(c *configs.Config) { c.Logs[0].View, c.Logs[0].Queues = true, 3 }, "us-east", "eu-west")
+	w := newDeployment(t, func(c *configs.Config) { c.Logs[0].View, c.Logs[0].Queues = true, 3 }, "us-east", "eu-west")
 	streams := map[string]uint64{}
 	for _, region := range []geo.Region{"us-east", "eu-west"} {
 		js := w.client(region)
@@ -202,7 +202,7 @@ func TestSeveralQueuesInOneView(t *testing.T) {
 		t.Fatalf("messages went to %v", streams)
 	}
 	for stream, last := range streams {
-		if answer := w.ask("us-east", stream, fmt.Sprintf(`{"offset": %d, "timeout": "30s"}`, last)); !answer.Confirmed {
+		if answer := w.requestConfirm("us-east", stream, fmt.Sprintf(`{"offset": %d, "timeout": "30s"}`, last)); !answer.Confirmed {
 			t.Errorf("%+v", answer)
 		}
 	}

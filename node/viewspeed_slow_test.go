@@ -18,7 +18,7 @@ import (
 // BenchmarkViewBuild measures how fast a view is built from an existing log.
 func BenchmarkViewBuild(b *testing.B) {
 	const entries = 200_000
-	w := newWorld(b, func(c *configs.Config) {}, "us-east")
+	w := newDeployment(b, func(c *configs.Config) {}, "us-east")
 	js := w.client("us-east")
 	body := make([]byte, 400)
 	for n := range entries {

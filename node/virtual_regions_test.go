@@ -41,13 +41,13 @@ users:
 	return func(c *configs.Config) { c.UsersFile, c.Gossip.Key = file, "MDEyMzQ1Njc4OWFiY2RlZg==" }
 }
 
-func (w *world) login(node geo.Region, user string) jetstream.JetStream {
+func (w *deployment) login(node geo.Region, user string) jetstream.JetStream {
 	return dial(w.t, w.cfgs[node].Listen.NATS, nats.UserInfo(user, "secret"))
 }
 
 func TestTeamsConsumeWithinTheirRights(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, withTeams(t), "us-east", "eu-west")
+	w := newDeployment(t, withTeams(t), "us-east", "eu-west")
 	consumeEverywhere(t, w, w.login("eu-west", "shop"), "us-east", "eu-west")
 
 	ctx, audit, hr := t.Context(), w.login("eu-west", "audit"), w.login("eu-west", "hr")
@@ -55,7 +55,7 @@ func TestTeamsConsumeWithinTheirRights(t *testing.T) {
 		_, err := audit.CreateConsumer(ctx, "ORDERS", jetstream.ConsumerConfig{Durable: name})
 		wantError(t, err, "create_groups: true")
 	}
-	if _, err := audit.Conn().Request("$JS.API.CONSUMER.MSG.NEXT.ORDERS.consume", nil, startPatience); !errors.Is(err, nats.ErrNoResponders) {
+	if _, err := audit.Conn().Request("$JS.API.CONSUMER.MSG.NEXT.ORDERS.consume", nil, startTimeout); !errors.Is(err, nats.ErrNoResponders) {
 		t.Errorf("a pull from another team's group: %v", err)
 	}
 	if err := audit.DeleteConsumer(ctx, "ORDERS", "consume"); !errors.Is(err, jetstream.ErrConsumerNotFound) {
@@ -84,14 +84,14 @@ func TestTeamsConsumeWithinTheirRights(t *testing.T) {
 	}
 }
 
-func TestApplicationsConsumeInACluster(t *testing.T) {
+func TestApplicationsConsumeInCluster(t *testing.T) {
 	t.Parallel()
 	w, brokers := newCluster(t, withTeams(t))
 	follower := brokers[slices.IndexFunc(brokers, func(b geo.Region) bool { return b != w.leader(brokers[0]) })]
 	consumeEverywhere(t, w, w.login(follower, "shop"), brokers[0], "eu-west")
 
 	// Any broker serves a group, and forwards the requests for another broker's ephemeral consumer.
-	for _, cfg := range []jetstream.ConsumerConfig{{Durable: "shared"}, {Name: "named", InactiveThreshold: startPatience}} {
+	for _, cfg := range []jetstream.ConsumerConfig{{Durable: "shared"}, {Name: "named", InactiveThreshold: startTimeout}} {
 		name := need(w.client(brokers[0]).CreateConsumer(t.Context(), "ORDERS", cfg))(t).CachedInfo().Name
 		seen := map[string]bool{}
 		for _, node := range brokers {
@@ -108,7 +108,7 @@ func TestApplicationsConsumeInACluster(t *testing.T) {
 
 func TestApplicationsConsumeAtAMaster(t *testing.T) {
 	t.Parallel()
-	w := newPairedWorld(t)
+	w := newPairDeployment(t)
 	master, slave := w.master()
 	consumeEverywhere(t, w, dial(t, w.cfgs[slave].Listen.Gateway), master, "eu-west-1")
 	_, err := w.client(slave).OrderedConsumer(t.Context(), "BILLS", jetstream.OrderedConsumerConfig{})
@@ -117,14 +117,14 @@ func TestApplicationsConsumeAtAMaster(t *testing.T) {
 
 func TestApplicationsConsumeAtALeafNode(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, func(c *configs.Config) { c.Listen.Leaf = geotest.FreePort(t) }, "us-east", "eu-west")
+	w := newDeployment(t, func(c *configs.Config) { c.Listen.Leaf = geotest.FreePort(t) }, "us-east", "eu-west")
 	remote := &server.RemoteLeafOpts{URLs: []*url.URL{{Scheme: "nats-leaf", Host: w.cfgs["eu-west"].Listen.Leaf}}}
 	leaf := need(server.NewServer(&server.Options{
 		DontListen: true, NoSigs: true, NoSystemAccount: true, LeafNode: server.LeafNodeOpts{Remotes: []*server.RemoteLeafOpts{remote}},
 	}))(t)
 	leaf.Start()
 	t.Cleanup(func() { leaf.Shutdown(); leaf.WaitForShutdown() })
-	nc := need(nats.Connect("", nats.InProcessServer(leaf), nats.Timeout(startPatience)))(t)
+	nc := need(nats.Connect("", nats.InProcessServer(leaf), nats.Timeout(startTimeout)))(t)
 	t.Cleanup(nc.Close)
 	js := need(jetstream.NewWithDomain(nc, "eu-west"))(t)
 	awaitMessages(t, js, "ORDERS", 0)
@@ -134,7 +134,7 @@ func TestApplicationsConsumeAtALeafNode(t *testing.T) {
 // A client's stream that is older than the log's virtual stream keeps its name.
 func TestRealStreamShadowsAVirtualStream(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, withTeams(t), "us-east")
+	w := newDeployment(t, withTeams(t), "us-east")
 	users := map[string]string{"": "OLD", "shop": "KEPT"}
 	connect := func(user string) jetstream.JetStream {
 		if user == "" {
@@ -163,7 +163,7 @@ func TestRealStreamShadowsAVirtualStream(t *testing.T) {
 // A consumer that waits for messages must not make the broker exchange any in short intervals.
 func TestIdleConsumerDoesNotPoll(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, nil, "us-east")
+	w := newDeployment(t, nil, "us-east")
 	js := w.client("us-east")
 	c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "idle"}))(t)
 	in := new(inbox)

@@ -48,7 +48,7 @@ func (in *inbox) all() []string {
 // expect waits for n messages, and checks that there is no duplicate and that each region's are in order.
 func (in *inbox) expect(t *testing.T, n int) {
 	t.Helper()
-	geotest.Await(t, startPatience, func(context.Context) error {
+	geotest.Await(t, startTimeout, func(context.Context) error {
 		if got := len(in.all()); got < n {
 			return fmt.Errorf("received %d of %d messages", got, n)
 		}
@@ -69,13 +69,13 @@ func (in *inbox) expect(t *testing.T, n int) {
 }
 
 // publishRange publishes the messages "REGION first" to "REGION last".
-func (w *world) publishRange(node geo.Region, subject string, first, last int) {
+func (w *deployment) publishRange(node geo.Region, subject string, first, last int) {
 	w.t.Helper()
 	js := w.client(node)
 	for i := first; i <= last; i++ {
 		body := fmt.Sprint(w.cfgs[node].Region, " ", i)
-		geotest.Await(w.t, startPatience, func(ctx context.Context) error {
-			return soon(ctx, func(ctx context.Context) error {
+		geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+			return withShortTimeout(ctx, func(ctx context.Context) error {
 				_, err := js.Publish(ctx, subject, []byte(body), jetstream.WithMsgID(subject+body))
 				return err
 			})
@@ -85,7 +85,7 @@ func (w *world) publishRange(node geo.Region, subject string, first, last int) {
 
 func awaitMessages(t *testing.T, js jetstream.JetStream, stream string, n uint64) {
 	t.Helper()
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		s, err := js.Stream(ctx, stream)
 		if err == nil && s.CachedInfo().State.Msgs != n {
 			err = fmt.Errorf("%s has %d messages, want %d", stream, s.CachedInfo().State.Msgs, n)
@@ -165,7 +165,7 @@ func legacy(t testing.TB, js jetstream.JetStream) nats.JetStreamContext {
 }
 
 // consumeEverywhere runs all applications at a connection, and checks that each receives the old and new messages of all producers.
-func consumeEverywhere(t *testing.T, w *world, js jetstream.JetStream, producers ...geo.Region) {
+func consumeEverywhere(t *testing.T, w *deployment, js jetstream.JetStream, producers ...geo.Region) {
 	const before, after = 10, 5
 	for _, node := range producers {
 		w.publishRange(node, "orders.created.1", 1, before)
@@ -185,13 +185,13 @@ func consumeEverywhere(t *testing.T, w *world, js jetstream.JetStream, producers
 
 func TestApplicationsConsumeAllRegions(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, func(c *configs.Config) { c.Logs[0].Queues = 2 }, "us-east", "eu-west", "ap-south")
+	w := newDeployment(t, func(c *configs.Config) { c.Logs[0].Queues = 2 }, "us-east", "eu-west", "ap-south")
 	consumeEverywhere(t, w, w.client("eu-west"), "us-east", "eu-west", "ap-south")
 }
 
 func TestVirtualStream(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, func(c *configs.Config) {
+	w := newDeployment(t, func(c *configs.Config) {
 		c.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}, Retention: configs.Retention{MaxAge: time.Hour}, Aliases: []configs.Alias{
 			{Name: "orders"}, {Name: "orders_paid", Topics: []geo.Topic{"orders.paid"}},
 		}}, {Name: "BILLS", Topics: []geo.Topic{"bills.>", "refunds.*"}}, {Name: "PRICES", Topics: []geo.Topic{"prices.*"}}}
@@ -203,7 +203,7 @@ func TestVirtualStream(t *testing.T) {
 	w.publishRange("us-east", "orders.paid", 4, 4)
 	js := w.client("eu-west")
 	awaitMessages(t, js, "ORDERS", 8)
-	for name, test := range map[string]func(*testing.T, *world, jetstream.JetStream){
+	for name, test := range map[string]func(*testing.T, *deployment, jetstream.JetStream){
 		"lookup":       virtualLookup,
 		"declaration":  virtualDeclaration,
 		"refusals":     virtualRefusals,
@@ -219,7 +219,7 @@ func TestVirtualStream(t *testing.T) {
 		"pager":        virtualPager,
 		"native":       virtualNativeConsumer,
 		"dead letters": virtualDeadLetters,
-		"policies":     func(t *testing.T, _ *world, js jetstream.JetStream) { virtualDeliverPolicies(t, js, middle) },
+		"policies":     func(t *testing.T, _ *deployment, js jetstream.JetStream) { virtualDeliverPolicies(t, js, middle) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -228,7 +228,7 @@ func TestVirtualStream(t *testing.T) {
 	}
 }
 
-func virtualLookup(t *testing.T, w *world, js jetstream.JetStream) {
+func virtualLookup(t *testing.T, w *deployment, js jetstream.JetStream) {
 	if name := need(js.StreamNameBySubject(t.Context(), "orders.created"))(t); name != "ORDERS" {
 		t.Errorf("the lookup by subject returned %s", name)
 	}
@@ -260,7 +260,7 @@ func virtualLookup(t *testing.T, w *world, js jetstream.JetStream) {
 	}
 }
 
-func virtualDeclaration(t *testing.T, _ *world, js jetstream.JetStream) {
+func virtualDeclaration(t *testing.T, _ *deployment, js jetstream.JetStream) {
 	need(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.*"}, MaxAge: time.Hour, Replicas: 3}))(t)
 	need(js.UpdateStream(t.Context(), need(js.Stream(t.Context(), "ORDERS"))(t).CachedInfo().Config))(t)
 	for want, cfg := range map[string]jetstream.StreamConfig{
@@ -275,7 +275,7 @@ func virtualDeclaration(t *testing.T, _ *world, js jetstream.JetStream) {
 	}
 }
 
-func virtualRefusals(t *testing.T, _ *world, js jetstream.JetStream) {
+func virtualRefusals(t *testing.T, _ *deployment, js jetstream.JetStream) {
 	for want, cfg := range map[string]jetstream.ConsumerConfig{
 		"ack policies explicit and none": {Durable: "refused", AckPolicy: jetstream.AckAllPolicy},
 		"replay_policy original":         {ReplayPolicy: jetstream.ReplayOriginalPolicy},
@@ -297,7 +297,7 @@ func virtualRefusals(t *testing.T, _ *world, js jetstream.JetStream) {
 	if _, err := stream.Consumer(t.Context(), "refused"); !errors.Is(err, jetstream.ErrConsumerNotFound) {
 		t.Errorf("a refused consumer: %v", err)
 	}
-	if _, err := js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT.ORDERS.refused", nil, startPatience); !errors.Is(err, nats.ErrNoResponders) {
+	if _, err := js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT.ORDERS.refused", nil, startTimeout); !errors.Is(err, nats.ErrNoResponders) {
 		t.Errorf("a pull from a consumer that does not exist: %v", err)
 	}
 }
@@ -308,7 +308,7 @@ func fetchN(t *testing.T, c jetstream.Consumer, n int) (msgs []jetstream.Msg) {
 	if n == 0 {
 		return nil
 	}
-	batch := need(c.Fetch(n, jetstream.FetchMaxWait(startPatience)))(t)
+	batch := need(c.Fetch(n, jetstream.FetchMaxWait(startTimeout)))(t)
 	for m := range batch.Messages() {
 		msgs = append(msgs, m)
 	}
@@ -327,7 +327,7 @@ func bodiesOf(msgs []jetstream.Msg) (bodies []string) {
 
 func awaitCounts(t *testing.T, c jetstream.Consumer, pending uint64, ackPending int) {
 	t.Helper()
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		info, err := c.Info(ctx)
 		if err == nil && (info.NumPending != pending || info.NumAckPending != ackPending) {
 			err = fmt.Errorf("%d pending and %d unacknowledged, want %d and %d", info.NumPending, info.NumAckPending, pending, ackPending)
@@ -336,7 +336,7 @@ func awaitCounts(t *testing.T, c jetstream.Consumer, pending uint64, ackPending 
 	})
 }
 
-func virtualCounts(t *testing.T, w *world, js jetstream.JetStream) {
+func virtualCounts(t *testing.T, w *deployment, js jetstream.JetStream) {
 	c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "counted", AckWait: time.Minute}))(t)
 	if n := c.CachedInfo().NumPending; n != 8 {
 		t.Errorf("a new consumer has %d pending messages, want 8", n)
@@ -350,7 +350,7 @@ func virtualCounts(t *testing.T, w *world, js jetstream.JetStream) {
 		need(0, m.DoubleAck(t.Context()))(t)
 	}
 	var remote jetstream.Consumer
-	geotest.Await(t, startPatience, func(ctx context.Context) (err error) {
+	geotest.Await(t, startTimeout, func(ctx context.Context) (err error) {
 		remote, err = w.client("us-east").Consumer(ctx, "orders", "counted")
 		return err
 	})
@@ -365,8 +365,8 @@ func virtualCounts(t *testing.T, w *world, js jetstream.JetStream) {
 		t.Error("the consumer is not listed with its counts")
 	}
 	fetchN(t, c, 2)
-	waiting := need(c.Fetch(1, jetstream.FetchMaxWait(startPatience)))(t)
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	waiting := need(c.Fetch(1, jetstream.FetchMaxWait(startTimeout)))(t)
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		if info, err := c.Info(ctx); err != nil || info.NumWaiting != 1 {
 			return fmt.Errorf("the request is not waiting: %v", err)
 		}
@@ -376,7 +376,7 @@ func virtualCounts(t *testing.T, w *world, js jetstream.JetStream) {
 	if <-waiting.Messages(); !errors.Is(waiting.Error(), jetstream.ErrConsumerDeleted) {
 		t.Errorf("a waiting request ended with %v", waiting.Error())
 	}
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
 		if _, err := remote.Info(ctx); !errors.Is(err, jetstream.ErrConsumerNotFound) {
 			return fmt.Errorf("the consumer still exists in us-east: %v", err)
 		}
@@ -409,7 +409,7 @@ func virtualDeliverPolicies(t *testing.T, js jetstream.JetStream, middle time.Ti
 	}
 }
 
-func virtualOperatorSettings(t *testing.T, w *world, js jetstream.JetStream) {
+func virtualOperatorSettings(t *testing.T, w *deployment, js jetstream.JetStream) {
 	cfg := jetstream.ConsumerConfig{Durable: "tuned", FilterSubjects: []string{"orders.created", "orders.paid"}, AckWait: 5 * time.Second}
 	need(js.CreateOrUpdateConsumer(t.Context(), "ORDERS", cfg))(t)
 	cfg.AckWait = 7 * time.Second
@@ -420,7 +420,7 @@ func virtualOperatorSettings(t *testing.T, w *world, js jetstream.JetStream) {
 		t.Errorf("the ack wait is %s after an update", got)
 	}
 	fetchN(t, need(js.Consumer(t.Context(), "ORDERS", "tuned"))(t), 8)
-	need(0, w.create("eu-west", admin.CreateGroupOrder{Name: "tuned", Topic: "orders.paid", Scope: group.Once, AckWait: time.Hour}))(t)
+	need(0, w.createGroup("eu-west", admin.CreateGroupOrder{Name: "tuned", Topic: "orders.paid", Scope: group.Once, AckWait: time.Hour}))(t)
 	c := need(js.CreateOrUpdateConsumer(t.Context(), "ORDERS", cfg))(t)
 	if got := c.CachedInfo().Config.AckWait; got != time.Hour {
 		t.Errorf("the application changed the operator's ack wait to %s", got)
@@ -430,13 +430,13 @@ func virtualOperatorSettings(t *testing.T, w *world, js jetstream.JetStream) {
 	_, err := js.CreateOrUpdateConsumer(t.Context(), "ORDERS", cfg)
 	wantError(t, err, "an operator has configured")
 
-	need(0, w.create("eu-west", admin.CreateGroupOrder{Name: "provided", Topic: "orders.paid", Scope: group.Once}))(t)
+	need(0, w.createGroup("eu-west", admin.CreateGroupOrder{Name: "provided", Topic: "orders.paid", Scope: group.Once}))(t)
 	need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "provided", FilterSubjects: []string{"orders.paid"}}))(t)
 	_, err = js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "provided", HeadersOnly: true})
 	wantError(t, err, "headers_only false")
 }
 
-func virtualSameNameOnTwoStreams(t *testing.T, w *world, js jetstream.JetStream) {
+func virtualSameNameOnTwoStreams(t *testing.T, w *deployment, js jetstream.JetStream) {
 	w.publishRange("us-east", "refunds.1", 1, 2)
 	awaitMessages(t, js, "BILLS", 2)
 	for stream, n := range map[string]int{"ORDERS": 8, "BILLS": 2, "orders_paid": 3} {
@@ -447,7 +447,7 @@ func virtualSameNameOnTwoStreams(t *testing.T, w *world, js jetstream.JetStream)
 }
 
 // Both regions create the group before they know of each other's, with different deliver subjects.
-func virtualPushCreatedInTwoRegions(t *testing.T, w *world, js jetstream.JetStream) {
+func virtualPushCreatedInTwoRegions(t *testing.T, w *deployment, js jetstream.JetStream) {
 	var wg sync.WaitGroup
 	in := new(inbox)
 	for _, region := range []geo.Region{"us-east", "eu-west"} {
@@ -461,8 +461,8 @@ func virtualPushCreatedInTwoRegions(t *testing.T, w *world, js jetstream.JetStre
 	}
 	wg.Wait()
 	in.expect(t, 8)
-	geotest.Await(t, startPatience, func(ctx context.Context) error {
-		groups, _ := w.nodes["eu-west"].Orders().Groups(ctx)
+	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+		groups, _ := w.nodes["eu-west"].Backend().Groups(ctx)
 		for _, part := range groups[slices.IndexFunc(groups, func(g admin.Group) bool { return g.Name == "raced" })].Parts {
 			if len(part.Members) != 2 {
 				return fmt.Errorf("%s has members in %v", part.Log, part.Members)
@@ -472,7 +472,7 @@ func virtualPushCreatedInTwoRegions(t *testing.T, w *world, js jetstream.JetStre
 	})
 }
 
-func virtualResume(t *testing.T, w *world, js jetstream.JetStream) {
+func virtualResume(t *testing.T, w *deployment, js jetstream.JetStream) {
 	ordered := func(js jetstream.JetStream, name string, start uint64) jetstream.Consumer {
 		return need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{
 			Name: name, AckPolicy: jetstream.AckNonePolicy, DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: start,
@@ -501,7 +501,7 @@ func virtualResume(t *testing.T, w *world, js jetstream.JetStream) {
 	}
 }
 
-func virtualRequestLimits(t *testing.T, _ *world, js jetstream.JetStream) {
+func virtualRequestLimits(t *testing.T, _ *deployment, js jetstream.JetStream) {
 	c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Name: "limited", MaxWaiting: 1, MaxRequestBatch: 20, HeadersOnly: true}))(t)
 	drain := func(batch jetstream.MessageBatch, err error) (n int, _ error) {
 		for m := range need(batch, err)(t).Messages() {
@@ -516,17 +516,17 @@ func virtualRequestLimits(t *testing.T, _ *world, js jetstream.JetStream) {
 	}
 	_, err := drain(c.Fetch(21))
 	wantError(t, err, "Exceeded MaxRequestBatch")
-	refusal := need(js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT.ORDERS.limited", []byte("21"), startPatience))(t)
+	refusal := need(js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT.ORDERS.limited", []byte("21"), startTimeout))(t)
 	if refusal.Header.Get("Nats-Pending-Messages") != "" {
 		t.Errorf("nats.js would take this refusal for a normal end: %v", refusal.Header)
 	}
-	need(c.Fetch(1, jetstream.FetchMaxWait(startPatience)))(t)
+	need(c.Fetch(1, jetstream.FetchMaxWait(startTimeout)))(t)
 	_, err = drain(c.Fetch(1))
 	wantError(t, err, "Exceeded MaxWaiting")
 }
 
 // nats stream view creates this consumer, and takes the first page that is not full for the end of the stream.
-func virtualPager(t *testing.T, _ *world, js jetstream.JetStream) {
+func virtualPager(t *testing.T, _ *deployment, js jetstream.JetStream) {
 	c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{
 		Durable: "stream_pager_1", FilterSubject: ">", InactiveThreshold: time.Hour, MemoryStorage: true, Replicas: 1,
 	}))(t)
@@ -544,10 +544,10 @@ func virtualPager(t *testing.T, _ *world, js jetstream.JetStream) {
 }
 
 // An application found ORDERS@eu-west by subject before virtual streams existed, and now finds ORDERS.
-func virtualNativeConsumer(t *testing.T, _ *world, js jetstream.JetStream) {
+func virtualNativeConsumer(t *testing.T, _ *deployment, js jetstream.JetStream) {
 	old := need(js.CreateConsumer(t.Context(), "ORDERS@eu-west", jetstream.ConsumerConfig{Durable: "native", FilterSubject: "orders.>"}))(t)
 	need(0, fetchN(t, old, 1)[0].DoubleAck(t.Context()))(t)
-	msgs := need(need(legacy(t, js).PullSubscribe("orders.>", "native"))(t).Fetch(1, nats.MaxWait(startPatience)))(t)
+	msgs := need(need(legacy(t, js).PullSubscribe("orders.>", "native"))(t).Fetch(1, nats.MaxWait(startTimeout)))(t)
 	if got := string(msgs[0].Data); got != "eu-west 2" {
 		t.Errorf("continued with %q", got)
 	}
@@ -555,7 +555,7 @@ func virtualNativeConsumer(t *testing.T, _ *world, js jetstream.JetStream) {
 	awaitCounts(t, c, 2, 1)
 }
 
-func virtualDeadLetters(t *testing.T, w *world, js jetstream.JetStream) {
+func virtualDeadLetters(t *testing.T, w *deployment, js jetstream.JetStream) {
 	cfg := jetstream.ConsumerConfig{Durable: "failing", FilterSubject: "orders.paid", MaxDeliver: 2, AckWait: 200 * time.Millisecond, DeliverPolicy: jetstream.DeliverLastPolicy}
 	c := need(js.CreateConsumer(t.Context(), "ORDERS", cfg))(t)
 	if n := need(fetchN(t, c, 2)[1].Metadata())(t).NumDelivered; n != 2 {
@@ -564,19 +564,19 @@ func virtualDeadLetters(t *testing.T, w *world, js jetstream.JetStream) {
 	retried := make(chan jetstream.Msg, 9)
 	defer need(c.Consume(func(m jetstream.Msg) { retried <- m }))(t).Stop()
 	awaitMessages(t, js, "ORDERS-DLQ", 1)
-	need(w.nodes["eu-west"].Orders().RetryDead(t.Context(), admin.RetryDeadOrder{Name: "failing", Region: "eu-west"}, func(admin.Step) {}))(t)
+	need(w.nodes["eu-west"].Backend().RetryDead(t.Context(), admin.RetryDeadOrder{Name: "failing", Region: "eu-west"}, func(admin.Step) {}))(t)
 	select {
 	case m := <-retried:
 		if m.Subject() != "orders.paid" || string(m.Data()) != "us-east 4" {
 			t.Errorf("the retry is %q on %s", m.Data(), m.Subject())
 		}
-	case <-time.After(startPatience):
+	case <-time.After(startTimeout):
 		t.Error("the retry was not delivered")
 	}
 }
 
 // The messages exceed the bytes of one pull, at which JetStream would drop one.
-func virtualLastPerSubject(t *testing.T, w *world, js jetstream.JetStream) {
+func virtualLastPerSubject(t *testing.T, w *deployment, js jetstream.JetStream) {
 	const subjects = 30
 	for i := range 2 * subjects {
 		need(js.Publish(t.Context(), fmt.Sprint("prices.", i%subjects), make([]byte, 64<<10)))(t)
@@ -592,14 +592,14 @@ func virtualLastPerSubject(t *testing.T, w *world, js jetstream.JetStream) {
 }
 
 // A subscriber learns from the heartbeat that it has lost messages while it was disconnected.
-func virtualHeartbeatAfterResubscribing(t *testing.T, _ *world, js jetstream.JetStream) {
-	cfg := &nats.ConsumerConfig{DeliverSubject: nats.NewInbox(), Heartbeat: 100 * time.Millisecond, AckPolicy: nats.AckNonePolicy, InactiveThreshold: startPatience}
+func virtualHeartbeatAfterResubscribing(t *testing.T, _ *deployment, js jetstream.JetStream) {
+	cfg := &nats.ConsumerConfig{DeliverSubject: nats.NewInbox(), Heartbeat: 100 * time.Millisecond, AckPolicy: nats.AckNonePolicy, InactiveThreshold: startTimeout}
 	need(legacy(t, js).AddConsumer("ORDERS", cfg))(t)
 	for range 2 {
 		sub := need(js.Conn().SubscribeSync(cfg.DeliverSubject))(t)
-		m := need(sub.NextMsg(startPatience))(t)
+		m := need(sub.NextMsg(startTimeout))(t)
 		for m.Reply != "" {
-			m = need(sub.NextMsg(startPatience))(t)
+			m = need(sub.NextMsg(startTimeout))(t)
 		}
 		if got := m.Header.Get("Nats-Last-Consumer"); got != "8" {
 			t.Errorf("the heartbeat reports the consumer sequence %s, want 8", got)
@@ -610,7 +610,7 @@ func virtualHeartbeatAfterResubscribing(t *testing.T, _ *world, js jetstream.Jet
 }
 
 // A job that only fetches what is available must still count as a member, and receive the other regions' messages.
-func virtualPeriodicJob(t *testing.T, _ *world, js jetstream.JetStream) {
+func virtualPeriodicJob(t *testing.T, _ *deployment, js jetstream.JetStream) {
 	c := need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "periodic"}))(t)
 	in := new(inbox)
 	run := func() {
@@ -621,14 +621,14 @@ func virtualPeriodicJob(t *testing.T, _ *world, js jetstream.JetStream) {
 	if run(); len(in.all()) < 4 {
 		t.Errorf("the first run received %v, want at least this region's messages", in.all())
 	}
-	geotest.Await(t, startPatience, func(ctx context.Context) error { // no request is waiting meanwhile
+	geotest.Await(t, startTimeout, func(ctx context.Context) error { // no request is waiting meanwhile
 		remote := need(js.Consumer(ctx, "ORDERS@us-east", "periodic"))(t).CachedInfo()
 		if remote.Paused {
 			return errors.New("the work on the log of us-east has not moved to the job's region")
 		}
 		return nil
 	})
-	geotest.Await(t, startPatience, func(context.Context) error {
+	geotest.Await(t, startTimeout, func(context.Context) error {
 		if run(); len(in.all()) < 8 {
 			return fmt.Errorf("received %v", in.all())
 		}

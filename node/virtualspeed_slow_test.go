@@ -19,11 +19,11 @@ import (
 // nats-server. Each iteration runs both sides; the results are medians.
 func BenchmarkVirtualStream(b *testing.B) {
 	const backlog, paced, maxAdded = 200_000, 500, 2 * time.Millisecond
-	w := newWorld(b, nil, "us-east", "eu-west", "ap-south")
+	w := newDeployment(b, nil, "us-east", "eu-west", "ap-south")
 	plain := need(server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, JetStream: true, StoreDir: b.TempDir()}))(b)
 	plain.Start()
 	defer plain.Shutdown()
-	if !plain.ReadyForConnections(startPatience) {
+	if !plain.ReadyForConnections(startTimeout) {
 		b.Fatal("the plain server did not start")
 	}
 	sides := [2]jetstream.JetStream{dial(b, plain.ClientURL()), w.client("us-east")}
@@ -31,7 +31,7 @@ func BenchmarkVirtualStream(b *testing.B) {
 	for _, js := range sides {
 		need(js.CreateStream(b.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}}))(b)
 		for i, e := range events {
-			need(js.PublishAsync(fmt.Sprint("orders.backlog.", i%100), e.Body, jetstream.WithStallWait(startPatience)))(b)
+			need(js.PublishAsync(fmt.Sprint("orders.backlog.", i%100), e.Body, jetstream.WithStallWait(startTimeout)))(b)
 		}
 		<-js.PublishAsyncComplete()
 	}

@@ -49,7 +49,7 @@ func (c Collector) Collect(out chan<- prometheus.Metric) {
 	count := func(d *prometheus.Desc, v float64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, v, labels...)
 	}
-	gauge(servesDesc, truth(st.Serves))
+	gauge(servesDesc, boolToFloat(st.Serves))
 	gauge(limitDesc, float64(st.MaxConnections))
 	for cause, n := range st.Closed {
 		count(closedDesc, float64(n), "", "", string(cause))
@@ -67,13 +67,13 @@ func (c Collector) Collect(out chan<- prometheus.Metric) {
 			count(closedDesc, float64(n), with(string(cause))...)
 		}
 		for _, s := range gateway.States() {
-			gauge(stateDesc, truth(s == b.State), with(string(s))...)
+			gauge(stateDesc, boolToFloat(s == b.State), with(string(s))...)
 			count(transitionsDesc, float64(b.Became[s]), with(string(s))...)
 		}
 	}
 }
 
-func truth(b bool) float64 {
+func boolToFloat(b bool) float64 {
 	if b {
 		return 1
 	}

@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	patience   = 5 * time.Second
-	maxRequest = 16 << 10 // bytes of request headers
-	maxStatus  = 8 << 20
+	requestTimeout = 5 * time.Second
+	maxRequest     = 16 << 10 // bytes of request headers
+	maxStatus      = 8 << 20
 )
 
 // ErrNoAnswer is returned by Fetch if no gateway responds at the address.
@@ -53,7 +53,7 @@ func New(listen string, source Source) (*Server, error) {
 	mux.HandleFunc("/readyz", func(w http.ResponseWriter, _ *http.Request) { serveReady(w, source()) })
 	mux.HandleFunc("/status", func(w http.ResponseWriter, _ *http.Request) { serveStatus(w, source()) })
 	return &Server{listener: listener, http: &http.Server{
-		Handler: guard(mux), ReadTimeout: patience, WriteTimeout: 2 * patience, IdleTimeout: time.Minute, MaxHeaderBytes: maxRequest,
+		Handler: guard(mux), ReadTimeout: requestTimeout, WriteTimeout: 2 * requestTimeout, IdleTimeout: time.Minute, MaxHeaderBytes: maxRequest,
 	}}, nil
 }
 
@@ -108,7 +108,7 @@ func guard(next http.Handler) http.Handler {
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		w.Header().Set("Cache-Control", "no-store")
 		switch {
-		case !meantForUs(r.Host):
+		case !allowedHost(r.Host):
 			http.Error(w, "use an IP address or localhost as the host", http.StatusMisdirectedRequest)
 		case r.Method != http.MethodGet && r.Method != http.MethodHead:
 			http.Error(w, "this API is read-only: use GET or HEAD", http.StatusMethodNotAllowed)
@@ -118,7 +118,7 @@ func guard(next http.Handler) http.Handler {
 	})
 }
 
-func meantForUs(host string) bool {
+func allowedHost(host string) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}
@@ -129,7 +129,7 @@ func meantForUs(host string) bool {
 // Fetch returns the status of the gateway whose Server is at base, such as http://127.0.0.1:8310. The error wraps
 // ErrNoAnswer.
 func Fetch(ctx context.Context, base string) (*gateway.Status, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if !strings.Contains(base, "://") {
 		base = "http://" + base
@@ -138,18 +138,18 @@ func Fetch(ctx context.Context, base string) (*gateway.Status, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoAnswer, err)
 	}
-	answer, err := http.DefaultClient.Do(request)
+	response, err := http.DefaultClient.Do(request)
 	if failed, ok := errors.AsType[*url.Error](err); ok {
 		err = failed.Err // the address is named below
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w at %s: %w", ErrNoAnswer, base, err)
 	}
-	defer answer.Body.Close()
+	defer response.Body.Close()
 	var st gateway.Status
-	text, err := io.ReadAll(io.LimitReader(answer.Body, maxStatus))
-	if err == nil && answer.StatusCode != http.StatusOK {
-		err = fmt.Errorf("it responded with %s", answer.Status)
+	text, err := io.ReadAll(io.LimitReader(response.Body, maxStatus))
+	if err == nil && response.StatusCode != http.StatusOK {
+		err = fmt.Errorf("it responded with %s", response.Status)
 	}
 	if err == nil {
 		err = json.Unmarshal(text, &st)

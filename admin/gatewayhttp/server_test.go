@@ -65,7 +65,7 @@ func get(t *testing.T, url string, change func(*http.Request)) (int, string) {
 	return answer.StatusCode, string(text)
 }
 
-func TestMetricsCarryEveryFigure(t *testing.T) {
+func TestMetricsIncludeAllValues(t *testing.T) {
 	_, text := get(t, start(t, fixed)+"/metrics", nil)
 	for _, want := range []string{
 		"geomq_gateway_serves 1", "geomq_gateway_max_connections 10",
@@ -86,7 +86,7 @@ func TestMetricsCarryEveryFigure(t *testing.T) {
 	}
 }
 
-func TestTheStatusComesBackAsItWas(t *testing.T) {
+func TestStatusRoundTrip(t *testing.T) {
 	st, err := Fetch(t.Context(), start(t, fixed))
 	if err != nil || st.Backends[0].Closed[gateway.CauseDead] != 2 || st.Region != "us-east" {
 		t.Errorf("%+v, %v", st, err)
@@ -108,7 +108,7 @@ func TestReadyFollowsTheBackends(t *testing.T) {
 	}
 }
 
-func TestPagesOfOtherSitesReadNothing(t *testing.T) {
+func TestForeignHostsAndWritesAreRejected(t *testing.T) {
 	base := start(t, fixed)
 	if code, _ := get(t, base+"/status", func(r *http.Request) { r.Host = "evil.example" }); code != http.StatusMisdirectedRequest {
 		t.Errorf("for another name: %d", code)

@@ -21,14 +21,14 @@ import (
 )
 
 // ConfigFile returns the path at which Beside writes a region's configuration.
-func ConfigFile(folder, region string) string {
-	return filepath.Join(folder, region, saved.Configuration)
+func ConfigFile(dir, region string) string {
+	return filepath.Join(dir, region, saved.Configuration)
 }
 
 // Beside restores a standalone copy of a region into a directory. It writes a configuration for a single node on
 // loopback, with a new gossip key. Regions restored into the same directory form one deployment.
-func Beside(ctx context.Context, folder string, r Config) (*configs.Config, []Difference, error) {
-	folder, err := filepath.Abs(folder)
+func Beside(ctx context.Context, dir string, r Config) (*configs.Config, []Difference, error) {
+	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -37,17 +37,17 @@ func Beside(ctx context.Context, folder string, r Config) (*configs.Config, []Di
 	if err != nil {
 		return nil, nil, fmt.Errorf("the configuration in the backup: %w", err)
 	}
-	path := ConfigFile(folder, string(region))
+	path := ConfigFile(dir, string(region))
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, fmt.Errorf("%s: %w: restore into an empty directory", filepath.Dir(path), errors.Join(ErrNotEmpty, err))
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, nil, err
 	}
-	if cfg.Gossip.Key, err = key(filepath.Join(folder, "key")); err != nil {
+	if cfg.Gossip.Key, err = key(filepath.Join(dir, "key")); err != nil {
 		return nil, nil, err
 	}
-	if err := alone(cfg, folder); err != nil {
+	if err := makeStandalone(cfg, dir); err != nil {
 		return nil, nil, err
 	}
 	cfg.Data = filepath.Join(filepath.Dir(path), "data")
@@ -85,7 +85,7 @@ func key(path string) (configs.GossipKey, error) {
 }
 
 // makeStandalone removes the settings that refer to or depend on other machines.
-func alone(cfg *configs.Config, folder string) error {
+func makeStandalone(cfg *configs.Config, dir string) error {
 	var listen configs.Listen
 	for _, to := range []*string{&listen.NATS, &listen.Cluster, &listen.Gossip, &listen.Admin} {
 		port, err := ports.Any()
@@ -106,7 +106,7 @@ func alone(cfg *configs.Config, folder string) error {
 		cfg.Logs[i].Retention.MaxAge = 0 // or an old backup would expire at the first start
 	}
 	for _, region := range cfg.Regions { // join regions restored into this directory earlier
-		if other, err := configs.Load(ConfigFile(folder, string(region))); err == nil {
+		if other, err := configs.Load(ConfigFile(dir, string(region))); err == nil {
 			cfg.Gossip.Join = append([]string{other.Listen.Gossip}, cfg.Gossip.Join...)
 		}
 	}

@@ -37,7 +37,7 @@ var (
 )
 
 // stagingDir is the subdirectory of the data directory that holds an incomplete restore.
-const unfinished = "restoring"
+const stagingDir = "restoring"
 
 // Config configures a restore.
 type Config struct {
@@ -61,16 +61,16 @@ type Config struct {
 //
 // It returns how the result differs from the backup. The directories are usable whenever the error is nil.
 func Into(ctx context.Context, r Config, nodes ...*configs.Config) (found []Difference, err error) {
-	if err := fits(r, nodes); err != nil {
+	if err := validate(r, nodes); err != nil {
 		return nil, err
 	}
 	for _, cfg := range nodes {
-		lock, err := vacant(cfg.Data)
+		lock, err := lockEmpty(cfg.Data)
 		if err != nil {
 			return nil, err
 		}
 		defer lock.Close()
-		defer os.RemoveAll(work(cfg))
+		defer os.RemoveAll(stagingPath(cfg))
 	}
 	clusters := slices.Collect(slices.Chunk(nodes, max(nodes[0].Broker.Brokers, 1))) // in a master/slave region, each node is its own cluster
 	total, _ := r.Index.Totals()
@@ -86,7 +86,7 @@ func Into(ctx context.Context, r Config, nodes ...*configs.Config) (found []Diff
 		if err := marks.RecordBackup(cfg.Data, r.Index.Began, r.ceilings(cfg)); err != nil {
 			return nil, err
 		}
-		if err := r.show(cfg.Data, work(cfg)); err != nil {
+		if err := r.commit(cfg.Data, stagingPath(cfg)); err != nil {
 			return nil, err
 		}
 	}
@@ -118,9 +118,9 @@ func (r Config) ceilings(cfg *configs.Config) map[geo.CommitLog]geo.Offset {
 }
 
 // stagingPath returns the directory that holds a node's files until the restore is complete.
-func work(cfg *configs.Config) string { return filepath.Join(cfg.Data, unfinished) }
+func stagingPath(cfg *configs.Config) string { return filepath.Join(cfg.Data, stagingDir) }
 
-func fits(r Config, nodes []*configs.Config) error {
+func validate(r Config, nodes []*configs.Config) error {
 	of, names := &r.Index.Region, map[string]bool{}
 	for _, cfg := range nodes {
 		all := max(cfg.Broker.Brokers, len(cfg.Broker.Nodes), 1)
@@ -145,7 +145,7 @@ func fits(r Config, nodes []*configs.Config) error {
 }
 
 // lockEmpty creates and locks a data directory. It fails if a node has run there.
-func vacant(data string) (io.Closer, error) {
+func lockEmpty(data string) (io.Closer, error) {
 	if err := os.MkdirAll(data, 0o700); err != nil {
 		return nil, err
 	}
@@ -159,7 +159,7 @@ func vacant(data string) (io.Closer, error) {
 			return nil, fmt.Errorf("%s: %w: restore into an empty directory", data, errors.Join(ErrNotEmpty, err))
 		}
 	}
-	if err := os.RemoveAll(filepath.Join(data, unfinished)); err != nil { // left by an interrupted restore
+	if err := os.RemoveAll(filepath.Join(data, stagingDir)); err != nil { // left by an interrupted restore
 		lock.Close()
 		return nil, err
 	}
@@ -210,7 +210,7 @@ func (r Config) open(ctx context.Context, nodes []*configs.Config) ([]*broker.Br
 	for i, cfg := range nodes {
 		all.Go(func() {
 			brokers[i], failed[i] = broker.Open(ctx, broker.Config{
-				Name: cfg.Node, Cluster: string(cfg.Region), Data: work(cfg), Listen: "127.0.0.1:0",
+				Name: cfg.Node, Cluster: string(cfg.Region), Data: stagingPath(cfg), Listen: "127.0.0.1:0",
 				Brokers: len(nodes), ClusterListen: routes[i], Routes: routes,
 				MaxPayload: int64(configs.LargestPayload), // the limit may have been lowered since a message was stored
 				MaxStore:   int64(cfg.Broker.MaxStore), Secret: secret, Users: listed, Log: r.Log,
@@ -222,11 +222,11 @@ func (r Config) open(ctx context.Context, nodes []*configs.Config) ([]*broker.Br
 }
 
 // commit atomically moves the staged files into the data directory.
-func (r Config) show(data, work string) error {
-	if err := marks.FsyncTree(work); err != nil {
+func (r Config) commit(data, stagingPath string) error {
+	if err := marks.FsyncTree(stagingPath); err != nil {
 		return err
 	}
-	for _, name := range backups.Remembered {
+	for _, name := range backups.StateFiles {
 		text, is := r.Index.Region.Files[name]
 		if !is {
 			continue
@@ -235,7 +235,7 @@ func (r Config) show(data, work string) error {
 			return err
 		}
 	}
-	if err := os.Rename(filepath.Join(work, "jetstream"), filepath.Join(data, "jetstream")); err != nil {
+	if err := os.Rename(filepath.Join(stagingPath, "jetstream"), filepath.Join(data, "jetstream")); err != nil {
 		return err
 	}
 	return files.Sync(data)

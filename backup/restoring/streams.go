@@ -44,7 +44,7 @@ func (r Config) streams(cfg *configs.Config, withLedger bool) (ordered []*stream
 			continue
 		}
 		s := &stream{Stream: from}
-		if s.Stream.Stream, err = resting(from.Stream); err != nil {
+		if s.Stream.Stream, err = withMigrationPaused(from.Stream); err != nil {
 			return nil, err
 		}
 		if s.settings, err = archives.SettingsOf(s.Stream.Stream); err != nil {
@@ -188,7 +188,7 @@ func (r Config) counted(messages iter.Seq2[*entry.Entry, error], s *stream, p *b
 }
 
 // withMigrationPaused returns s with its migration paused, so that a restored copy does not contact the source server.
-func resting(s saved.Stream) (saved.Stream, error) {
+func withMigrationPaused(s saved.Stream) (saved.Stream, error) {
 	log, is := s.Log()
 	if !is {
 		return s, nil
@@ -201,7 +201,7 @@ func resting(s saved.Stream) (saved.Stream, error) {
 	if err := json.Unmarshal(cfg["metadata"], &about); err != nil || about[metadata.TakingKey] == "" {
 		return s, err
 	}
-	taken, why, err := taking.Resting(log.Log, about[metadata.TakenKey])
+	taken, why, err := taking.Suspend(log.Log, about[metadata.TakenKey])
 	if err != nil {
 		return s, err
 	}

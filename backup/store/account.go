@@ -45,7 +45,7 @@ func connect(stall time.Duration) (*minio.Core, error) {
 	}
 	return minio.NewCore(endpoint.Host, &minio.Options{
 		Creds: keys, Secure: endpoint.Scheme == "https", Region: p.region(), BucketLookup: lookup,
-		Transport:  watched{transport, stall},
+		Transport:  retryTransport{transport, stall},
 		MaxRetries: 10_000, // the call's retryState paces and ends the retries
 	})
 }
@@ -92,7 +92,7 @@ func newTransport(p *profile, stall time.Duration) (*http.Transport, error) {
 		if err != nil {
 			return nil, err
 		}
-		return lively{conn, stall}, nil
+		return stallConn{conn, stall}, nil
 	}
 	return transport, nil
 }

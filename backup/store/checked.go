@@ -20,15 +20,15 @@ func (c checked) Put(ctx context.Context, name string, r io.Reader, size int64) 
 	if err == nil {
 		err = c.Store.Put(ctx, name, &source{ctx: ctx, r: r, size: size}, size)
 	}
-	return c.named("put", name, err)
+	return c.wrap("put", name, err)
 }
 
 func (c checked) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	if err := validName(name); err != nil {
-		return nil, c.named("get", name, err)
+		return nil, c.wrap("get", name, err)
 	}
 	r, err := c.Store.Get(ctx, name)
-	return r, c.named("get", name, err)
+	return r, c.wrap("get", name, err)
 }
 
 func (c checked) List(ctx context.Context, prefix string) iter.Seq2[Object, error] {
@@ -52,10 +52,10 @@ func (c checked) Delete(ctx context.Context, name string) error {
 	if err == nil {
 		err = c.Store.Delete(ctx, name)
 	}
-	return c.named("delete", name, err)
+	return c.wrap("delete", name, err)
 }
 
-func (c checked) named(verb, name string, err error) error {
+func (c checked) wrap(verb, name string, err error) error {
 	if err == nil {
 		return nil
 	}

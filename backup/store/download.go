@@ -21,10 +21,10 @@ type download struct {
 }
 
 // maxEmptyReads limits consecutive connections that deliver no data.
-const breaks = 5
+const maxEmptyReads = 5
 
 func (d *download) open() error {
-	ctx, end := patient(d.ctx, d.bucket.limits.later)
+	ctx, end := withRetryLimit(d.ctx, d.bucket.timeouts.later)
 	var options minio.GetObjectOptions
 	if d.at > 0 {
 		_ = options.SetRange(d.at, 0) // fails only for negative offsets
@@ -53,8 +53,8 @@ func (d *download) Read(p []byte) (int, error) {
 		if err == nil || d.at == d.size && err == io.EOF {
 			return 0, err
 		}
-		if d.broken++; d.broken > breaks || d.ctx.Err() != nil {
-			return 0, d.bucket.explain(d.ctx, notEnd(err))
+		if d.broken++; d.broken > maxEmptyReads || d.ctx.Err() != nil {
+			return 0, d.bucket.explain(d.ctx, noEOF(err))
 		}
 		d.Close()
 		if err := d.open(); err != nil {
@@ -64,7 +64,7 @@ func (d *download) Read(p []byte) (int, error) {
 }
 
 // noEOF keeps a closed connection from being mistaken for the end of the object.
-func notEnd(err error) error {
+func noEOF(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF
 	}

@@ -127,10 +127,10 @@ func (f *file) begin() (err error) {
 	if f.tar != nil {
 		return nil
 	}
-	folder, name := filepath.Split(f.path)
-	f.tar, err = os.CreateTemp(folder, name+".*.new")
+	dir, name := filepath.Split(f.path)
+	f.tar, err = os.CreateTemp(dir, name+".*.new")
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("directory %s does not exist: mount its disk, or create it", filepath.Clean(folder))
+		return fmt.Errorf("directory %s does not exist: mount its disk, or create it", filepath.Clean(dir))
 	}
 	return err
 }
@@ -198,9 +198,9 @@ func (f *file) Close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.closed || f.tar == nil || f.finished {
-		return f.shut()
+		return f.release()
 	}
-	err := f.whole()
+	err := f.checkComplete()
 	if err == nil {
 		err = f.tar.Truncate(f.end + 2*block) // the end-of-archive marker
 	}
@@ -208,15 +208,15 @@ func (f *file) Close() error {
 		err = f.tar.Sync()
 	}
 	if err == nil {
-		err = take(f.tar.Name(), f.path)
+		err = renameNoReplace(f.tar.Name(), f.path)
 	}
-	if err = errors.Join(err, f.shut()); err != nil {
+	if err = errors.Join(err, f.release()); err != nil {
 		return fmt.Errorf("finish %s: %w", f.path, err)
 	}
 	return files.Sync(filepath.Dir(f.path))
 }
 
-func (f *file) whole() error {
+func (f *file) checkComplete() error {
 	for name, err := range f.missing {
 		return fmt.Errorf("the incomplete backup was removed, %q is missing: %w", name, err)
 	}
@@ -225,7 +225,7 @@ func (f *file) whole() error {
 
 // renameNoReplace moves a file to a name that must not exist. It falls back to a rename on file systems without hard
 // links.
-func take(temporary, name string) error {
+func renameNoReplace(temporary, name string) error {
 	err := os.Link(temporary, name)
 	if errors.Is(err, fs.ErrExist) {
 		return ErrFinished
@@ -242,11 +242,11 @@ func take(temporary, name string) error {
 func (f *file) discard() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.shut()
+	return f.release()
 }
 
 // release closes the file and removes its temporary name.
-func (f *file) shut() error {
+func (f *file) release() error {
 	if f.closed || f.tar == nil {
 		f.closed = true
 		return nil

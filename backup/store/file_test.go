@@ -11,12 +11,12 @@ import (
 	"testing/iotest"
 )
 
-func TestASingleFileKeepsABackup(t *testing.T) {
-	story(t, filepath.Join(t.TempDir(), "backup.tar"), 3<<20)
+func TestTarStore(t *testing.T) {
+	testStore(t, filepath.Join(t.TempDir(), "backup.tar"), 3<<20)
 }
 
 // A backup can be unpacked with tar, and is still valid after tar has packed it again.
-func TestAnyTarOpensABackup(t *testing.T) {
+func TestTarStoreIsCompatibleWithTar(t *testing.T) {
 	if _, err := exec.LookPath("tar"); err != nil {
 		t.Skip("there is no tar here")
 	}
@@ -46,7 +46,7 @@ func run(t *testing.T, command string, args ...string) {
 	}
 }
 
-func TestAFileHasItsNameOnlyWhenItIsWhole(t *testing.T) {
+func TestTarFileAppearsOnlyWhenComplete(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "backup.tar")
 	s := opened(t, path)
 	put(t, s, "1", []byte("x"))
@@ -60,21 +60,21 @@ func TestAFileHasItsNameOnlyWhenItIsWhole(t *testing.T) {
 	if err := s.Close(); !errors.Is(err, lost) {
 		t.Errorf("a backup without one of its objects was finished: %v", err)
 	}
-	nothingIn(t, filepath.Dir(path))
+	expectEmpty(t, filepath.Dir(path))
 
 	s = opened(t, path)
 	put(t, s, "1", []byte("x"))
 	if err := errors.Join(Discard(s), s.Close()); err != nil {
 		t.Error(err)
 	}
-	nothingIn(t, filepath.Dir(path))
+	expectEmpty(t, filepath.Dir(path))
 	if err := opened(t, path).Close(); err != nil {
 		t.Error(err)
 	}
-	nothingIn(t, filepath.Dir(path))
+	expectEmpty(t, filepath.Dir(path))
 }
 
-func nothingIn(t *testing.T, folder string) {
+func expectEmpty(t *testing.T, folder string) {
 	t.Helper()
 	if left, err := os.ReadDir(folder); err != nil || len(left) > 0 {
 		t.Errorf("%v is left, %v", left, err)
@@ -82,7 +82,7 @@ func nothingIn(t *testing.T, folder string) {
 }
 
 // If two backups are written to one name, concurrently or in sequence, the first is kept.
-func TestAFinishedFileTakesNothing(t *testing.T) {
+func TestFinishedTarFileIsReadOnly(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "backup.tar")
 	first, second := opened(t, path), opened(t, path)
 	put(t, first, "1", []byte("first"))
@@ -106,7 +106,7 @@ func TestAFinishedFileTakesNothing(t *testing.T) {
 	}
 }
 
-func TestFilesThatAreNoBackup(t *testing.T) {
+func TestOpenRejectsInvalidFiles(t *testing.T) {
 	folder := t.TempDir()
 	s := opened(t, filepath.Join(folder, "whole.tar"))
 	put(t, s, "1", noise(10_000))
@@ -118,7 +118,7 @@ func TestFilesThatAreNoBackup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, c := range map[string]struct{ body, says string }{
+	for name, c := range map[string]struct{ body, want string }{
 		"empty":   {"", "not a backup"},
 		"text":    {strings.Repeat("text ", 1000), "not a backup"},
 		"gzip":    {"\x1f\x8b" + strings.Repeat("x", 1000), "not a backup"},
@@ -129,14 +129,14 @@ func TestFilesThatAreNoBackup(t *testing.T) {
 		if err := os.WriteFile(path, []byte(c.body), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Open(t.Context(), path); err == nil || !strings.Contains(err.Error(), c.says) {
+		if _, err := Open(t.Context(), path); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
-func TestAddressesThatAreNone(t *testing.T) {
-	for address, says := range map[string]string{
+func TestOpenRejectsInvalidAddresses(t *testing.T) {
+	for address, want := range map[string]string{
 		"":                   "specify a directory",
 		"gs://bucket":        "unknown scheme gs://",
 		"/nowhere/b.tar.gz":  "ends in .tar",
@@ -144,7 +144,7 @@ func TestAddressesThatAreNone(t *testing.T) {
 		"/dev/null/b.tar":    "not a directory",
 		"https://host/b.tar": "unknown scheme https://",
 	} {
-		if _, err := Open(t.Context(), address); err == nil || !strings.Contains(err.Error(), says) {
+		if _, err := Open(t.Context(), address); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", address, err)
 		}
 	}

@@ -43,12 +43,12 @@ func inProcessBucket(t *testing.T, host string, handler inProcess) *bucket {
 	t.Helper()
 	client, err := minio.NewCore(host, &minio.Options{
 		Creds: credentials.NewStaticV4("key", "secret", ""), Secure: true, Region: "auto",
-		Transport: watched{handler, usual.stall}, MaxRetries: 10_000,
+		Transport: retryTransport{handler, defaultTimeouts.stall}, MaxRetries: 10_000,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &bucket{client: client, name: "backups", limits: usual}
+	return &bucket{client: client, name: "backups", timeouts: defaultTimeouts}
 }
 
 const googleHost = "storage.googleapis.com"
@@ -94,7 +94,7 @@ func TestRetriesKeepTheirBackoff(t *testing.T) {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		})
 		err := b.Put(ctx, "log", strings.NewReader("x"), 1)
-		if took := time.Since(began); err == nil || !strings.Contains(err.Error(), "503") || took < usual.later || took > usual.later+5*time.Second {
+		if took := time.Since(began); err == nil || !strings.Contains(err.Error(), "503") || took < defaultTimeouts.later || took > defaultTimeouts.later+5*time.Second {
 			t.Errorf("%d requests in %v: %v", requests, took, err)
 		}
 	})
@@ -119,7 +119,7 @@ func TestCompletionErrorsWithStatus200AreFailures(t *testing.T) {
 			}
 		})
 		err := b.Put(ctx, "log", bytes.NewReader(make([]byte, partSize)), partSize)
-		if took := time.Since(began); err == nil || !strings.Contains(err.Error(), "InternalError") || took < usual.later || took > usual.later+5*time.Second {
+		if took := time.Since(began); err == nil || !strings.Contains(err.Error(), "InternalError") || took < defaultTimeouts.later || took > defaultTimeouts.later+5*time.Second {
 			t.Errorf("%d completions in %v: %v", completions, took, err)
 		}
 	})
@@ -130,7 +130,7 @@ func TestLongRequestThatFailsIsRetried(t *testing.T) {
 		requests := 0
 		b := inProcessBucket(t, "s3.test", func(w http.ResponseWriter, _ *http.Request) {
 			if requests++; requests == 1 {
-				time.Sleep(2 * usual.later)
+				time.Sleep(2 * defaultTimeouts.later)
 				w.WriteHeader(http.StatusInternalServerError)
 			}
 		})
@@ -216,7 +216,7 @@ func TestProfileSelectsEndpointAndAddressingStyle(t *testing.T) {
 		{"missing profile", "http://s3.test", "nigth", "[profile night]\n", "has no [profile nigth]"},
 		{"no scheme", "", "", "[default]\nendpoint_url = s3.test\n", `config is "s3.test"`},
 	} {
-		asks(t, c.variable, "key", "secret")
+		setAWSEnv(t, c.variable, "key", "secret")
 		t.Setenv("AWS_REGION", "eu-west-1")
 		t.Setenv("AWS_PROFILE", c.profile)
 		configure(t, c.config)
@@ -236,7 +236,7 @@ func TestKeysInTheEnvironmentNeedNoCredentialsFile(t *testing.T) {
 	// A directory in place of the file is unreadable even for root.
 	for name, path := range map[string]string{"malformed": "credentials", "unreadable": "credentials/file"} {
 		t.Run(name, func(t *testing.T) {
-			answers(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, emptyList) })
+			startS3(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, emptyList) })
 			write(t, filepath.Join(os.Getenv("HOME"), ".aws", path), "[default\n")
 			opened(t, "s3://backups")
 			for _, c := range []struct{ profile, secret string }{{"night", "secret"}, {"", ""}} {
@@ -253,7 +253,7 @@ func TestKeysInTheEnvironmentNeedNoCredentialsFile(t *testing.T) {
 func TestCABundleIsTrusted(t *testing.T) {
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, emptyList) }))
 	defer server.Close()
-	asks(t, server.URL, "key", "secret")
+	setAWSEnv(t, server.URL, "key", "secret")
 	t.Setenv("AWS_REGION", "eu-west-1")
 	bundle := filepath.Join(t.TempDir(), "ca.pem")
 	write(t, bundle, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
@@ -274,7 +274,7 @@ type tokenService struct {
 
 // startTokenService starts STS and S3 servers, and configures both endpoints and a role. It returns the path of the token.
 func startTokenService(t *testing.T, s *tokenService) string {
-	answers(t, func(w http.ResponseWriter, r *http.Request) {
+	startS3(t, func(w http.ResponseWriter, r *http.Request) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.signature = r.Header.Get("Authorization") + " " + r.Header.Get("X-Amz-Security-Token")

@@ -18,22 +18,22 @@ import (
 
 // bucket stores objects in S3 or a compatible service.
 type bucket struct {
-	client *minio.Core
-	name   string
-	prefix string // empty, or ends with a slash
-	limits limits
+	client   *minio.Core
+	name     string
+	prefix   string // empty, or ends with a slash
+	timeouts timeouts
 }
 
 // timeouts bound how long failing requests are retried.
-type limits struct {
+type timeouts struct {
 	first time.Duration // during Open; short, because the endpoint may be mistyped
 	later time.Duration
 	stall time.Duration // for a connection without progress
 }
 
-var usual = limits{first: 10 * time.Second, later: 2 * time.Minute, stall: time.Minute}
+var defaultTimeouts = timeouts{first: 10 * time.Second, later: 2 * time.Minute, stall: time.Minute}
 
-func openBucket(ctx context.Context, address string, l limits) (*bucket, error) {
+func openBucket(ctx context.Context, address string, l timeouts) (*bucket, error) {
 	name, prefix, _ := strings.Cut(strings.TrimRight(address, "/"), "/")
 	if prefix != "" {
 		if err := validName(prefix); err != nil {
@@ -45,7 +45,7 @@ func openBucket(ctx context.Context, address string, l limits) (*bucket, error) 
 	if err != nil {
 		return nil, err
 	}
-	b := &bucket{client: client, name: name, prefix: prefix, limits: limits{later: l.first}}
+	b := &bucket{client: client, name: name, prefix: prefix, timeouts: timeouts{later: l.first}}
 	if err := b.locate(ctx); err != nil {
 		return nil, err
 	}
@@ -55,20 +55,20 @@ func openBucket(ctx context.Context, address string, l limits) (*bucket, error) 
 		}
 		break
 	}
-	b.limits = l
+	b.timeouts = l
 	return b, nil
 }
 
 // locate looks up the bucket's region if none is configured. minio-go does not retry this request itself.
 func (b *bucket) locate(ctx context.Context) error {
-	ctx, end := patient(ctx, b.limits.later)
+	ctx, end := withRetryLimit(ctx, b.timeouts.later)
 	defer end()
 	for {
 		_, err := b.client.GetBucketLocation(ctx, b.name)
-		var lost *url.Error
+		var urlErr *url.Error
 		var answer minio.ErrorResponse
-		passes := errors.As(err, &lost) || errors.As(err, &answer) && answer.StatusCode >= http.StatusInternalServerError
-		if !passes || ctx.Err() != nil { // retryTransport delays the next request
+		transient := errors.As(err, &urlErr) || errors.As(err, &answer) && answer.StatusCode >= http.StatusInternalServerError
+		if !transient || ctx.Err() != nil { // retryTransport delays the next request
 			return b.explain(ctx, err)
 		}
 	}
@@ -84,7 +84,7 @@ func (b *bucket) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 
 func (b *bucket) List(ctx context.Context, prefix string) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
-		ctx, end := patient(ctx, b.limits.later)
+		ctx, end := withRetryLimit(ctx, b.timeouts.later)
 		defer end()
 		options := minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: true}
 		for found := range b.client.ListObjectsIter(ctx, b.name, options) {
@@ -123,7 +123,7 @@ func (b *bucket) archived(ctx context.Context, object minio.ObjectInfo) (bool, e
 	}
 	// A listing does not show the tier. HEAD does, and unlike GET it is not an access that moves the object back to the
 	// frequent tier. Its failure must not count against the listing's retry limit.
-	ctx, end := patient(ctx, b.limits.later)
+	ctx, end := withRetryLimit(ctx, b.timeouts.later)
 	defer end()
 	info, err := b.client.StatObject(ctx, b.name, object.Key, minio.StatObjectOptions{})
 	if err = b.explain(ctx, err); errors.Is(err, fs.ErrNotExist) { // deleted since it was listed
@@ -133,7 +133,7 @@ func (b *bucket) archived(ctx context.Context, object minio.ObjectInfo) (bool, e
 }
 
 func (b *bucket) Delete(ctx context.Context, name string) error {
-	ctx, end := patient(ctx, b.limits.later)
+	ctx, end := withRetryLimit(ctx, b.timeouts.later)
 	defer end()
 	err := b.explain(ctx, b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{}))
 	if errors.Is(err, fs.ErrNotExist) {

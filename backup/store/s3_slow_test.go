@@ -53,12 +53,12 @@ func newServer(t *testing.T) *server {
 	if err := ports.Addresses(&s.address); err != nil {
 		t.Fatal(err)
 	}
-	for _, folder := range []string{"buckets/backups", "about"} {
-		if err := os.MkdirAll(filepath.Join(s.files, folder), 0o700); err != nil {
+	for _, dir := range []string{"buckets/backups", "about"} {
+		if err := os.MkdirAll(filepath.Join(s.files, dir), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
-	asks(t, "http://"+s.address, "owl", "secret")
+	setAWSEnv(t, "http://"+s.address, "owl", "secret")
 	s.start()
 	t.Cleanup(s.kill)
 	return s
@@ -89,10 +89,10 @@ func (s *server) kill() {
 	_ = s.process.Wait()
 }
 
-func TestSlowS3KeepsBackups(t *testing.T) {
+func TestSlowS3Store(t *testing.T) {
 	newServer(t)
 	for _, address := range []string{"s3://backups/geomq/nightly/", "s3://backups"} {
-		story(t, address, 70<<20)
+		testStore(t, address, 70<<20)
 	}
 }
 
@@ -136,7 +136,7 @@ type once struct{ do func() }
 
 func (o *once) Read([]byte) (int, error) { o.do(); return 0, io.EOF }
 
-func TestSlowS3ServerIsKilledMeanwhile(t *testing.T) {
+func TestSlowS3SurvivesServerRestart(t *testing.T) {
 	server := newServer(t)
 	s := opened(t, "s3://backups/geomq")
 	body := noise(150 << 20)
@@ -169,9 +169,9 @@ func TestSlowS3ServerIsKilledMeanwhile(t *testing.T) {
 }
 
 // The parts of a failed upload are deleted, because they would be billed.
-func TestSlowS3UploadsThatFailLeaveNothing(t *testing.T) {
+func TestSlowS3FailedUploadsAreAborted(t *testing.T) {
 	newServer(t)
-	b, err := openBucket(t.Context(), "backups/geomq", usual)
+	b, err := openBucket(t.Context(), "backups/geomq", defaultTimeouts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -209,46 +209,46 @@ func TestSlowS3UploadsThatFailLeaveNothing(t *testing.T) {
 }
 
 // heapWatcher records the peak heap size during reads.
-type watching struct {
+type heapWatcher struct {
 	io.Reader
-	most uint64
+	peak uint64
 }
 
-func (w *watching) Read(p []byte) (int, error) {
+func (w *heapWatcher) Read(p []byte) (int, error) {
 	var memory runtime.MemStats
 	runtime.ReadMemStats(&memory)
-	w.most = max(w.most, memory.HeapAlloc)
+	w.peak = max(w.peak, memory.HeapAlloc)
 	return w.Reader.Read(p)
 }
 
-func TestSlowS3TakesLittleMemory(t *testing.T) {
+func TestSlowS3UploadMemoryIsBounded(t *testing.T) {
 	newServer(t)
 	s := opened(t, "s3://backups/geomq")
 	const size = 500 << 20
 	runtime.GC() // exclude garbage from other tests
-	r := &watching{Reader: io.LimitReader(rand.NewChaCha8([32]byte{}), size)}
+	r := &heapWatcher{Reader: io.LimitReader(rand.NewChaCha8([32]byte{}), size)}
 	if err := s.Put(t.Context(), "log", r, -1); err != nil {
 		t.Fatal(err)
 	}
 	if found := list(t, s, ""); len(found) != 1 || found[0].Size != size {
 		t.Errorf("%v is there", found)
 	}
-	t.Logf("%d MiB", r.most>>20)
-	if r.most > 150<<20 {
+	t.Logf("%d MiB", r.peak>>20)
+	if r.peak > 150<<20 {
 		t.Error("the peak heap size exceeds the limit")
 	}
 }
 
-func TestSlowS3SaysWhatIsWrong(t *testing.T) {
+func TestSlowS3ErrorsNameTheCause(t *testing.T) {
 	server := newServer(t)
-	for name, c := range map[string]struct{ key, secret, address, says string }{
+	for name, c := range map[string]struct{ key, secret, address, want string }{
 		"key":    {"hawk", "secret", "s3://backups", "access key"},
 		"secret": {"owl", "wrong", "s3://backups", "secret key is wrong"},
 		"bucket": {"owl", "secret", "s3://nobodys", "the bucket does not exist"},
 	} {
 		t.Setenv("AWS_ACCESS_KEY_ID", c.key)
 		t.Setenv("AWS_SECRET_ACCESS_KEY", c.secret)
-		if _, err := Open(t.Context(), c.address); err == nil || !strings.Contains(err.Error(), c.says) {
+		if _, err := Open(t.Context(), c.address); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // setAWSEnv points this process at a test server, and hides the developer's own AWS settings.
-func asks(t *testing.T, endpoint, key, secret string) {
+func setAWSEnv(t *testing.T, endpoint, key, secret string) {
 	t.Helper()
 	for _, name := range []string{
 		"AWS_ENDPOINT_URL_S3", "AWS_DEFAULT_REGION", "AWS_REGION", "AWS_PROFILE", "AWS_SESSION_TOKEN", "AWS_ACCESS_KEY", "AWS_SECRET_KEY",
@@ -30,20 +30,20 @@ func asks(t *testing.T, endpoint, key, secret string) {
 }
 
 // startS3 starts a server that handles all requests with one handler.
-func answers(t *testing.T, answer http.HandlerFunc) {
+func startS3(t *testing.T, answer http.HandlerFunc) {
 	t.Helper()
 	server := httptest.NewServer(answer)
 	t.Cleanup(server.Close)
-	asks(t, server.URL, "key", "secret")
+	setAWSEnv(t, server.URL, "key", "secret")
 	t.Setenv("AWS_REGION", "eu-west-1")
 }
 
-var hasty = limits{first: 100 * time.Millisecond, later: 100 * time.Millisecond, stall: 100 * time.Millisecond}
+var shortTimeouts = timeouts{first: 100 * time.Millisecond, later: 100 * time.Millisecond, stall: 100 * time.Millisecond}
 
 const emptyList = `<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>`
 
-func TestErrorsOfS3SayWhatToDo(t *testing.T) {
-	for code, says := range map[string]string{
+func TestS3ErrorsSuggestRemedies(t *testing.T) {
+	for code, want := range map[string]string{
 		"NoSuchBucket":          "create it",
 		"AccessDenied":          "access is denied",
 		"InvalidAccessKeyId":    "check AWS_ACCESS_KEY_ID",
@@ -53,19 +53,19 @@ func TestErrorsOfS3SayWhatToDo(t *testing.T) {
 		"ExpiredToken":          "expired",
 		"SomethingElse":         "returned 403 SomethingElse: for a reason",
 	} {
-		answers(t, func(w http.ResponseWriter, _ *http.Request) {
+		startS3(t, func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(http.StatusForbidden)
 			fmt.Fprintf(w, "<Error><Code>%s</Code><Message>for a reason</Message></Error>", code)
 		})
-		if _, err := openBucket(t.Context(), "backups/geomq", hasty); err == nil || !strings.Contains(err.Error(), says) {
+		if _, err := openBucket(t.Context(), "backups/geomq", shortTimeouts); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", code, err)
 		}
 	}
 }
 
-func TestABusyServerIsAskedAgain(t *testing.T) {
+func TestBusyServerIsRetried(t *testing.T) {
 	var asked atomic.Int32
-	answers(t, func(w http.ResponseWriter, _ *http.Request) {
+	startS3(t, func(w http.ResponseWriter, _ *http.Request) {
 		if asked.Add(1) < 3 {
 			w.WriteHeader(http.StatusServiceUnavailable)
 			return
@@ -75,31 +75,31 @@ func TestABusyServerIsAskedAgain(t *testing.T) {
 	for _, region := range []string{"eu-west-1", ""} {
 		asked.Store(0)
 		t.Setenv("AWS_REGION", region)
-		if _, err := openBucket(t.Context(), "backups", usual); err != nil || asked.Load() < 3 {
+		if _, err := openBucket(t.Context(), "backups", defaultTimeouts); err != nil || asked.Load() < 3 {
 			t.Errorf("region %q, asked %d times: %v", region, asked.Load(), err)
 		}
 	}
 }
 
-func TestAServerInTroubleIsGivenUp(t *testing.T) {
+func TestFailingServerTimesOut(t *testing.T) {
 	for name, answer := range map[string]http.HandlerFunc{
 		"the server returned 503": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) },
 		"timeout":                 func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
 	} {
-		answers(t, answer)
-		if _, err := openBucket(t.Context(), "backups", hasty); err == nil || !strings.Contains(err.Error(), name) {
+		startS3(t, answer)
+		if _, err := openBucket(t.Context(), "backups", shortTimeouts); err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
 func TestServersThatAreNotS3(t *testing.T) {
-	answers(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>Welcome</html>") })
-	if _, err := openBucket(t.Context(), "backups", hasty); err == nil || !strings.Contains(err.Error(), "not an S3 server") {
+	startS3(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>Welcome</html>") })
+	if _, err := openBucket(t.Context(), "backups", shortTimeouts); err == nil || !strings.Contains(err.Error(), "not an S3 server") {
 		t.Errorf("a web site: %v", err)
 	}
 	t.Setenv("AWS_ENDPOINT_URL", strings.Replace(os.Getenv("AWS_ENDPOINT_URL"), "http:", "https:", 1))
-	if _, err := openBucket(t.Context(), "backups", hasty); err == nil || !strings.Contains(err.Error(), "HTTP response to HTTPS client") {
+	if _, err := openBucket(t.Context(), "backups", shortTimeouts); err == nil || !strings.Contains(err.Error(), "HTTP response to HTTPS client") {
 		t.Errorf("https where there is none: %v", err)
 	}
 	t.Setenv("AWS_ENDPOINT_URL", "127.0.0.1:1")
@@ -109,9 +109,9 @@ func TestServersThatAreNotS3(t *testing.T) {
 }
 
 // Credentials come from the environment or from files. Without any, no request is sent.
-func TestWhoAsksS3(t *testing.T) {
+func TestS3CredentialSources(t *testing.T) {
 	var asked atomic.Value
-	answers(t, func(w http.ResponseWriter, r *http.Request) {
+	startS3(t, func(w http.ResponseWriter, r *http.Request) {
 		asked.Store(r.Header.Get("Authorization"))
 		fmt.Fprint(w, emptyList)
 	})
@@ -119,8 +119,8 @@ func TestWhoAsksS3(t *testing.T) {
 	for _, name := range []string{"AWS_ENDPOINT_URL", "AWS_REGION", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"} {
 		t.Setenv(name, "")
 	}
-	folder := filepath.Join(os.Getenv("HOME"), ".aws")
-	write(t, filepath.Join(folder, "config"), "[profile night]\r\nregion = eu-north-1\r\nendpoint_url = "+server+"\r\n")
+	dir := filepath.Join(os.Getenv("HOME"), ".aws")
+	write(t, filepath.Join(dir, "config"), "[profile night]\r\nregion = eu-north-1\r\nendpoint_url = "+server+"\r\n")
 	t.Setenv("AWS_PROFILE", "night")
 	if _, err := Open(t.Context(), "s3://backups"); err == nil || !strings.Contains(err.Error(), "set AWS_ACCESS_KEY_ID") {
 		t.Errorf("without keys: %v", err)
@@ -128,7 +128,7 @@ func TestWhoAsksS3(t *testing.T) {
 	if asked.Load() != nil {
 		t.Error("a server was asked without keys")
 	}
-	write(t, filepath.Join(folder, "credentials"), "[night]\naws_access_key_id = owl\naws_secret_access_key = secret\n")
+	write(t, filepath.Join(dir, "credentials"), "[night]\naws_access_key_id = owl\naws_secret_access_key = secret\n")
 	if _, err := Open(t.Context(), "s3://backups"); err != nil {
 		t.Fatal(err)
 	}
@@ -148,9 +148,9 @@ func write(t *testing.T, path, text string) {
 }
 
 // After a broken connection, the rest of the same object version is requested.
-func TestADownloadGoesOnWhereItWas(t *testing.T) {
+func TestDownloadResumes(t *testing.T) {
 	whole := noise(100_000)
-	answers(t, func(w http.ResponseWriter, r *http.Request) {
+	startS3(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Has("list-type") {
 			fmt.Fprint(w, emptyList)
 			return
@@ -167,7 +167,7 @@ func TestADownloadGoesOnWhereItWas(t *testing.T) {
 		}
 		_, _ = w.Write(whole[from:min(from+30_000, len(whole))])
 	})
-	b, err := openBucket(context.Background(), "backups", usual)
+	b, err := openBucket(context.Background(), "backups", defaultTimeouts)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -40,11 +40,11 @@ var ErrArchived = errors.New("the object is in an archival storage class such as
 // Open returns the store at an address: "/path/dir", "/path/file.tar" or "s3://bucket/prefix". Nothing is created
 // before the first Put. An existing file is opened read-only, whatever its extension.
 func Open(ctx context.Context, address string) (Store, error) {
-	kept, err := open(ctx, address)
+	s, err := open(ctx, address)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", address, err)
 	}
-	return checked{kept, address}, nil
+	return checked{s, address}, nil
 }
 
 func open(ctx context.Context, address string) (Store, error) {
@@ -52,7 +52,7 @@ func open(ctx context.Context, address string) (Store, error) {
 		return nil, errors.New("no address: specify a directory, a file that ends in .tar, or s3://bucket/prefix")
 	}
 	if scheme, rest, is := strings.Cut(address, "://"); is && scheme == "s3" {
-		return openBucket(ctx, rest, usual)
+		return openBucket(ctx, rest, defaultTimeouts)
 	} else if is {
 		return nil, fmt.Errorf("unknown scheme %s://: specify a directory, a file that ends in .tar, or s3://bucket/prefix", scheme)
 	}
@@ -69,14 +69,14 @@ func open(ctx context.Context, address string) (Store, error) {
 		return nil, err
 	case err != nil && strings.HasSuffix(path, ".tar"):
 		return newFile(path), nil
-	case err != nil && packed(path):
+	case err != nil && hasCompressedExt(path):
 		return nil, errors.New("backups are already compressed: use a name that ends in .tar")
 	}
-	return openFolder(path), nil
+	return openDir(path), nil
 }
 
 // hasCompressedExt reports whether path names a compressed archive, which would otherwise become a directory.
-func packed(path string) bool {
+func hasCompressedExt(path string) bool {
 	for _, end := range []string{".tar.gz", ".tgz", ".tar.zst", ".tar.bz2", ".tar.xz", ".zip"} {
 		if strings.HasSuffix(path, end) {
 			return true

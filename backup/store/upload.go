@@ -23,7 +23,7 @@ const (
 // Put sends an object that is smaller than a part in one request, and any other as a multipart upload. It splits
 // the object itself, because minio-go never uses multipart uploads with Google Cloud Storage.
 func (b *bucket) Put(ctx context.Context, name string, r io.Reader, size int64) error {
-	ctx, end := patient(ctx, b.limits.later)
+	ctx, end := withRetryLimit(ctx, b.timeouts.later)
 	defer end()
 	key := b.prefix + name
 	parts := &partReader{r: r, size: max(partSize, (size+maxParts-1)/maxParts)}
@@ -41,7 +41,7 @@ func (b *bucket) Put(ctx context.Context, name string, r io.Reader, size int64) 
 	if err = b.explain(ctx, b.putParts(ctx, key, id, parts)); err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
 		defer cancel()
-		ctx, end := patient(ctx, b.limits.first)
+		ctx, end := withRetryLimit(ctx, b.timeouts.first)
 		defer end()
 		_ = b.client.AbortMultipartUpload(ctx, b.name, key, id) // otherwise left to the bucket's lifecycle rule
 	}

@@ -65,11 +65,11 @@ func (w *webIdentity) Retrieve() (credentials.Value, error) { return w.RetrieveW
 // RetrieveWithCredContext implements credentials.Provider. It retries transient failures for as long as the
 // calling operation would retry those of S3.
 func (w *webIdentity) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
-	ctx, limit := context.Background(), usual.later
+	ctx, limit := context.Background(), defaultTimeouts.later
 	if cc != nil && cc.Context != nil {
 		ctx = cc.Context
 	}
-	if t, ok := ctx.Value(trialKey{}).(*trial); ok {
+	if t, ok := ctx.Value(retryKey{}).(*retryState); ok {
 		limit = t.limit
 	}
 	for began, failures := time.Now(), 1; ; failures++ {

@@ -43,19 +43,19 @@ func (n *Node) AwaitReady(ctx context.Context) error {
 // Ready returns nil if the node's own logs are open, and otherwise the reason.
 func (n *Node) Ready(ctx context.Context) error {
 	if n.Ended() {
-		return fmt.Errorf("it has exited; last output:\n%s", n.Words())
+		return fmt.Errorf("it has exited; last output:\n%s", n.ShortOutput())
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.Admin+"/readyz", nil)
 	if err != nil {
 		return err
 	}
-	answer, err := http.DefaultClient.Do(request)
+	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return err
 	}
-	answer.Body.Close()
-	if answer.StatusCode != http.StatusOK {
-		return fmt.Errorf("/readyz returned %s; last output:\n%s", answer.Status, n.Words())
+	response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("/readyz returned %s; last output:\n%s", response.Status, n.ShortOutput())
 	}
 	return nil
 }

@@ -95,10 +95,10 @@ func (p *Process) ExitCode() int { return p.Cmd.ProcessState.ExitCode() }
 func (p *Process) Output() string { return p.output.String() }
 
 // ShortOutput returns a tail of the output that is short enough for an error message.
-func (p *Process) Words() string {
-	const enough = 2000
+func (p *Process) ShortOutput() string {
+	const maxLength = 2000
 	text := p.Output()
-	return text[max(0, len(text)-enough):]
+	return text[max(0, len(text)-maxLength):]
 }
 
 // tail keeps the last part of what is written to it.

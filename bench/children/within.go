@@ -11,11 +11,11 @@ import (
 var ErrStuck = errors.New("no progress")
 
 // Timeout is how long Within retries.
-const Patience = 90 * time.Second
+const Timeout = 90 * time.Second
 
 // Within retries until condition returns nil. After Timeout it returns ErrStuck with the last error.
 func Within(ctx context.Context, what string, condition func(context.Context) error) error {
-	err := Until(ctx, Patience, func(ctx context.Context) error {
+	err := Until(ctx, Timeout, func(ctx context.Context) error {
 		once, done := context.WithTimeout(ctx, 2*time.Second)
 		defer done()
 		return condition(once)
@@ -30,8 +30,8 @@ func Within(ctx context.Context, what string, condition func(context.Context) er
 }
 
 // Until retries until condition returns nil. After timeout it returns the last error.
-func Until(ctx context.Context, patience time.Duration, condition func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func Until(ctx context.Context, timeout time.Duration, condition func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var last error
 	for {
@@ -46,7 +46,7 @@ func Until(ctx context.Context, patience time.Duration, condition func(context.C
 		select {
 		case <-time.After(min(max(20*time.Millisecond, 4*time.Since(began)), time.Second)): // back off, because polling uses CPU too
 		case <-ctx.Done():
-			return fmt.Errorf("not within %s: %w", patience, last)
+			return fmt.Errorf("not within %s: %w", timeout, last)
 		}
 	}
 }

@@ -30,7 +30,7 @@ func From(path string, n int) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		if path == "" {
 			for i := range n {
-				if !yield(madeUp(rng, i), nil) {
+				if !yield(generate(rng, i), nil) {
 					return
 				}
 			}

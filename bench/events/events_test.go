@@ -22,7 +22,7 @@ func collect(t *testing.T, path string, n int) []Event {
 	return all
 }
 
-func TestEveryEventIsADifferentJSONObjectAndComesTheSameAgain(t *testing.T) {
+func TestGeneratedEventsAreDistinctAndDeterministic(t *testing.T) {
 	const n = 2000
 	all, again := collect(t, "", n), collect(t, "", n)
 	seen, size := map[string]bool{}, 0
@@ -46,7 +46,7 @@ func TestEveryEventIsADifferentJSONObjectAndComesTheSameAgain(t *testing.T) {
 
 const three = `{"page":"A","time":"t","user":"u","delta":17,"big":12345678901234567890}` + "\n\n" + `{"page":7,"user":"v"}` + "\n" + `{"x":1}` + "\n"
 
-func TestAFileComesAgainWithOtherValues(t *testing.T) {
+func TestFileIsRepeatedWithVariations(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.ndjson")
 	if err := os.WriteFile(path, []byte(three), 0o600); err != nil {
 		t.Fatal(err)
@@ -73,7 +73,7 @@ func TestAFileComesAgainWithOtherValues(t *testing.T) {
 	}
 }
 
-func TestAZippedFileIsReadWhateverItsName(t *testing.T) {
+func TestGzipIsDetectedByContent(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events")
 	var zipped bytes.Buffer
 	w := gzip.NewWriter(&zipped)
@@ -88,7 +88,7 @@ func TestAZippedFileIsReadWhateverItsName(t *testing.T) {
 	}
 }
 
-func TestWhatCanNotBeReadIsNamed(t *testing.T) {
+func TestErrorsNameFileAndLine(t *testing.T) {
 	dir := t.TempDir()
 	for name, c := range map[string]struct{ text, want string }{
 		"broken": {three + "{", "line 5"},

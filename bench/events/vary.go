@@ -38,7 +38,7 @@ func vary(rng *rand.Rand, e Event, i, round int) Event {
 			fields[name], varied = encoded(other), true
 		}
 	}
-	set("time", moment(i))
+	set("time", timestamp(i))
 	set("delta", rng.IntN(4000)-1000)
 	set("added", rng.IntN(3000))
 	set("user", text(fields["user"])+strconv.Itoa(round))
@@ -58,7 +58,7 @@ func encoded(v any) json.RawMessage {
 }
 
 // timestamp returns the time of event i, about two seconds after the previous one.
-func moment(i int) string {
+func timestamp(i int) string {
 	nanos := int64(uint32(i)*2654435761) % 1e9 // distinct and unordered
 	return time.Unix(1_700_000_000+int64(2*i), nanos).UTC().Format("2006-01-02T15:04:05.000Z")
 }
@@ -82,10 +82,10 @@ func words(rng *rand.Rand, n int) string {
 }
 
 // generate returns synthetic event i.
-func madeUp(rng *rand.Rand, i int) Event {
+func generate(rng *rand.Rand, i int) Event {
 	page := words(rng, 1+rng.IntN(3))
 	return Event{Key: page, Body: encoded(map[string]any{
-		"time": moment(i), "channel": "#" + syllables[rng.IntN(12)] + ".encyclopedia", "page": page, "number": i,
+		"time": timestamp(i), "channel": "#" + syllables[rng.IntN(12)] + ".encyclopedia", "page": page, "number": i,
 		"user": word(rng) + fmt.Sprint(rng.IntN(100)), "comment": words(rng, rng.IntN(16)),
 		"delta": rng.IntN(4000) - 1000, "added": rng.IntN(3000), "deleted": rng.IntN(100), "namespace": "Main",
 		"isRobot": rng.IntN(3) == 0, "isMinor": rng.IntN(4) == 0, "isNew": rng.IntN(20) == 0, "isAnonymous": rng.IntN(10) == 0,

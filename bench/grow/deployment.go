@@ -27,7 +27,7 @@ type deployment struct {
 }
 
 // writeConfigs writes default configurations, apart from names, addresses, brokers and the heartbeat.
-func lay(cfg *Config, size Size) (d *deployment, err error) {
+func writeConfigs(cfg *Config, size Size) (d *deployment, err error) {
 	d = &deployment{cfg: cfg, size: size}
 	if d.dir, err = os.MkdirTemp(cfg.Dir, "geomq-bench-grow-"); err != nil {
 		return d, err
@@ -75,7 +75,7 @@ func lay(cfg *Config, size Size) (d *deployment, err error) {
 func topic(log int) string { return fmt.Sprintf("topic-%d.", log+1) }
 
 // maxPollDelay is the longest pause between health checks.
-const askPause = 100 * time.Millisecond
+const maxPollDelay = 100 * time.Millisecond
 
 // start launches nodes and returns the time until the deployment is healthy.
 func (d *deployment) start(ctx context.Context, nodes ...*children.Node) (time.Duration, error) {
@@ -90,15 +90,15 @@ func (d *deployment) start(ctx context.Context, nodes ...*children.Node) (time.D
 			return 0, err
 		}
 	}
-	patience, cancel := context.WithTimeout(ctx, children.Patience)
+	deadline, cancel := context.WithTimeout(ctx, children.Timeout)
 	defer cancel()
 	for {
-		asked := time.Now()
-		err := d.well(patience)
+		polled := time.Now()
+		err := d.healthy(deadline)
 		if err == nil {
 			return time.Since(began), nil
 		}
-		if !sleep.For(patience, min(time.Since(asked), askPause)) { // constant polling would slow down the start
+		if !sleep.For(deadline, min(time.Since(polled), maxPollDelay)) { // constant polling would slow down the start
 			if ctx.Err() != nil {
 				return 0, ctx.Err()
 			}
@@ -108,7 +108,7 @@ func (d *deployment) start(ctx context.Context, nodes ...*children.Node) (time.D
 }
 
 // healthy returns nil if every link is streaming and there are no critical problems.
-func (d *deployment) well(ctx context.Context) error {
+func (d *deployment) healthy(ctx context.Context) error {
 	client, err := admin.NewClient(d.nodes[0].Admin)
 	if err != nil {
 		return err
@@ -135,7 +135,7 @@ func (d *deployment) well(ctx context.Context) error {
 }
 
 // createConcurrency is the number of groups created in parallel.
-const createAtOnce = 16
+const createConcurrency = 16
 
 // create makes the groups, spread over the logs.
 func (d *deployment) create(ctx context.Context) (time.Duration, error) {
@@ -148,16 +148,16 @@ func (d *deployment) create(ctx context.Context) (time.Duration, error) {
 	}
 	defer client.Close()
 	began := time.Now()
-	var making sync.WaitGroup
-	places, failed := make(chan struct{}, createAtOnce), make(chan error, 1)
+	var wg sync.WaitGroup
+	slots, failed := make(chan struct{}, createConcurrency), make(chan error, 1)
 	for i := range d.size.Groups {
 		order := admin.CreateGroupOrder{
 			Name: fmt.Sprintf("group-%d", i+1), Topic: geo.Topic(topic(i%d.size.Logs) + ">"), Scope: group.Once,
 			AckWait: 30 * time.Second, MaxAckPending: 1000,
 		}
-		places <- struct{}{}
-		making.Go(func() {
-			defer func() { <-places }()
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
 			err := children.Within(ctx, "group "+order.Name, func(context.Context) error {
 				_, err := client.Do(ctx, order, nil) // a retry waits for the consumers again
 				return err
@@ -170,7 +170,7 @@ func (d *deployment) create(ctx context.Context) (time.Duration, error) {
 			}
 		})
 	}
-	making.Wait()
+	wg.Wait()
 	select {
 	case err := <-failed:
 		return 0, err

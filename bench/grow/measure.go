@@ -20,9 +20,9 @@ import (
 
 const (
 	// samples is the number of status and metrics requests.
-	looks = 5
+	samples = 5
 	// idlePeriod is how long idle cost is measured. It covers all periodic work of a node.
-	calm = 6 * time.Second
+	idlePeriod = 6 * time.Second
 )
 
 // Measure measures every Size. On error it also returns the completed points. The error is ErrConfig, ErrStuck, ctx's
@@ -49,7 +49,7 @@ func (s Size) String() string {
 
 func measure(ctx context.Context, cfg *Config, size Size) (p Point, err error) {
 	p.Size = size
-	d, err := lay(cfg, size)
+	d, err := writeConfigs(cfg, size)
 	defer func() { err = errors.Join(err, d.close()) }()
 	if err != nil {
 		return p, err
@@ -57,13 +57,13 @@ func measure(ctx context.Context, cfg *Config, size Size) (p Point, err error) {
 	if p.Start, err = d.start(ctx, d.nodes...); err != nil {
 		return p, err
 	}
-	if seconds, err := d.processor(ctx); err == nil { // CPU time is barely affected by other load
-		cfg.say("%s: healthy %s after the start, using %.1f s of CPU time", size, p.Start.Round(time.Millisecond), seconds)
+	if seconds, err := d.cpuSeconds(ctx); err == nil { // CPU time is barely affected by other load
+		cfg.logf("%s: healthy %s after the start, using %.1f s of CPU time", size, p.Start.Round(time.Millisecond), seconds)
 	}
 	if p.Create, err = d.create(ctx); err != nil {
 		return p, err
 	}
-	if err = d.look(ctx, &p); err != nil {
+	if err = d.measureIdle(ctx, &p); err != nil {
 		return p, err
 	}
 	last := d.nodes[len(d.nodes)-1]
@@ -71,21 +71,21 @@ func measure(ctx context.Context, cfg *Config, size Size) (p Point, err error) {
 	if p.Restart, err = d.start(ctx, last); err != nil {
 		return p, err
 	}
-	cfg.say("%s: healthy again %s after restarting a killed node", size, p.Restart.Round(time.Millisecond))
+	cfg.logf("%s: healthy again %s after restarting a killed node", size, p.Restart.Round(time.Millisecond))
 	return p, nil
 }
 
 // measureIdle measures an idle deployment.
-func (d *deployment) look(ctx context.Context, p *Point) error {
-	before, err := d.processor(ctx)
+func (d *deployment) measureIdle(ctx context.Context, p *Point) error {
+	before, err := d.cpuSeconds(ctx)
 	if err != nil {
 		return err
 	}
 	began := time.Now()
-	if !sleep.For(ctx, calm) {
+	if !sleep.For(ctx, idlePeriod) {
 		return ctx.Err()
 	}
-	after, err := d.processor(ctx)
+	after, err := d.cpuSeconds(ctx)
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (d *deployment) look(ctx context.Context, p *Point) error {
 		p.Memory = max(p.Memory, u.memory)
 	}
 	if p.Status, err = median(func() error {
-		return children.Until(ctx, children.Patience, d.status) // retries count toward the latency
+		return children.Until(ctx, children.Timeout, d.status) // retries count toward the latency
 	}); err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func (d *deployment) status(ctx context.Context) error {
 	out, err := exec.CommandContext(ctx, d.cfg.Program, "status", "--admin", d.nodes[0].Admin).CombinedOutput()
 	if err != nil {
 		verdict, _, _ := strings.Cut(string(out), "\nREGION ") // a line for each link follows
-		d.cfg.say("%s: retrying geomq status (%v)", d.size, err)
+		d.cfg.logf("%s: retrying geomq status (%v)", d.size, err)
 		return fmt.Errorf("geomq status: %w:\n%s", err, verdict)
 	}
 	return nil
@@ -122,7 +122,7 @@ func (d *deployment) status(ctx context.Context) error {
 
 // median returns the median duration of work.
 func median(work func() error) (time.Duration, error) {
-	var took [looks]time.Duration
+	var took [samples]time.Duration
 	for i := range took {
 		began := time.Now()
 		if err := work(); err != nil {
@@ -131,12 +131,12 @@ func median(work func() error) (time.Duration, error) {
 		took[i] = time.Since(began)
 	}
 	slices.Sort(took[:])
-	return took[looks/2], nil
+	return took[samples/2], nil
 }
 
 // cpuSeconds returns the total CPU time of all nodes. It reads /proc on Linux. Elsewhere it uses the metrics, which
 // adds the cost of scraping.
-func (d *deployment) processor(ctx context.Context) (seconds float64, err error) {
+func (d *deployment) cpuSeconds(ctx context.Context) (seconds float64, err error) {
 	for _, n := range d.nodes {
 		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.Cmd.Process.Pid))
 		if fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:])); len(fields) > 12 {
@@ -149,15 +149,15 @@ func (d *deployment) processor(ctx context.Context) (seconds float64, err error)
 		if err != nil {
 			return 0, err
 		}
-		seconds += u.processor
+		seconds += u.cpuSeconds
 	}
 	return seconds, nil
 }
 
 // usage is a node's CPU time in seconds and memory in bytes.
 type usage struct {
-	processor float64
-	memory    uint64
+	cpuSeconds float64
+	memory     uint64
 }
 
 // usageOf reads a node's usage from its metrics.
@@ -166,18 +166,18 @@ func usageOf(ctx context.Context, n *children.Node) (u usage, err error) {
 	if err != nil {
 		return u, err
 	}
-	answer, err := http.DefaultClient.Do(request)
+	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return u, err
 	}
-	defer answer.Body.Close()
-	lines := bufio.NewScanner(answer.Body)
+	defer response.Body.Close()
+	lines := bufio.NewScanner(response.Body)
 	for lines.Scan() {
 		name, value, _ := strings.Cut(lines.Text(), " ")
 		number, _ := strconv.ParseFloat(value, 64) // comment lines do not parse
 		switch name {
 		case "process_cpu_seconds_total":
-			u.processor = number
+			u.cpuSeconds = number
 		case "process_resident_memory_bytes":
 			u.memory = uint64(number)
 		}

@@ -17,7 +17,7 @@ import (
 // account checks that each acknowledged message is in the log at its acknowledged position. lost counts those that are
 // not, and kept counts the lost ones that are in a ledger.
 func (r *region) account(ctx context.Context) (lost, kept int, err error) {
-	if err := r.level(ctx); err != nil {
+	if err := r.awaitSlaves(ctx); err != nil {
 		return 0, 0, err
 	}
 	r.client.mu.Lock()
@@ -27,7 +27,7 @@ func (r *region) account(ctx context.Context) (lost, kept int, err error) {
 	err = children.Within(ctx, "reading the log", func(context.Context) error {
 		missing = maps.Clone(acked)
 		for _, stream := range r.streams {
-			if err := r.client.strike(ctx, stream, missing); err != nil {
+			if err := r.client.removeFound(ctx, stream, missing); err != nil {
 				return err
 			}
 		}
@@ -38,7 +38,7 @@ func (r *region) account(ctx context.Context) (lost, kept int, err error) {
 	}
 	lost = len(missing)
 	for _, n := range r.nodes {
-		if err := strikeLedger(ctx, n, missing); err != nil {
+		if err := removeLedgered(ctx, n, missing); err != nil {
 			return lost, lost - len(missing), err
 		}
 	}
@@ -46,7 +46,7 @@ func (r *region) account(ctx context.Context) (lost, kept int, err error) {
 }
 
 // removeFound reads a whole stream and removes its messages from missing.
-func (c *client) strike(ctx context.Context, stream string, missing map[int]place) error {
+func (c *client) removeFound(ctx context.Context, stream string, missing map[int]position) error {
 	s, err := c.js.Stream(ctx, stream)
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func (c *client) strike(ctx context.Context, stream string, missing map[int]plac
 		if err != nil {
 			return err
 		}
-		strikeOne(missing, numberOf(m.Data()), place{stream, meta.Sequence.Stream})
+		removeIfAt(missing, numberOf(m.Data()), position{stream, meta.Sequence.Stream})
 		if meta.Sequence.Stream >= last || meta.NumPending == 0 {
 			return nil
 		}
@@ -80,7 +80,7 @@ func (c *client) strike(ctx context.Context, stream string, missing map[int]plac
 }
 
 // removeLedgered removes the entries in n's ledger from missing.
-func strikeLedger(ctx context.Context, n *children.Node, missing map[int]place) error {
+func removeLedgered(ctx context.Context, n *children.Node, missing map[int]position) error {
 	api, err := admin.NewClient(n.Admin)
 	if err != nil {
 		return err
@@ -93,7 +93,7 @@ func strikeLedger(ctx context.Context, n *children.Node, missing map[int]place) 
 		}
 		for _, e := range page.Records {
 			if number, err := strconv.Atoi(e.Key); err == nil {
-				strikeOne(missing, number, place{e.Log, uint64(e.Offset)})
+				removeIfAt(missing, number, position{e.Log, uint64(e.Offset)})
 			}
 		}
 		if q.After = page.Next; page.Next == "" {
@@ -102,7 +102,7 @@ func strikeLedger(ctx context.Context, n *children.Node, missing map[int]place) 
 	}
 }
 
-func strikeOne(missing map[int]place, number int, at place) {
+func removeIfAt(missing map[int]position, number int, at position) {
 	if missing[number] == at {
 		delete(missing, number)
 	}
@@ -110,7 +110,7 @@ func strikeOne(missing map[int]place, number int, at place) {
 
 // awaitSlaves waits until every node of a master-slave region has the last acknowledged message. Any entries that it
 // truncated are then in its ledger.
-func (r *region) level(ctx context.Context) error {
+func (r *region) awaitSlaves(ctx context.Context) error {
 	if !r.setup.elects {
 		return nil
 	}
@@ -127,7 +127,7 @@ func (r *region) level(ctx context.Context) error {
 }
 
 // last returns the highest acknowledged position.
-func (c *client) last() (last place) {
+func (c *client) last() (last position) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, at := range c.acked {
@@ -139,7 +139,7 @@ func (c *client) last() (last place) {
 }
 
 // holds returns nil if the node's own copy has reached p.
-func holds(ctx context.Context, n *children.Node, p place) error {
+func holds(ctx context.Context, n *children.Node, p position) error {
 	conn, err := nats.Connect("nats://" + n.NATS)
 	if err != nil {
 		return err

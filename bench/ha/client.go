@@ -27,15 +27,15 @@ type client struct {
 	conn *nats.Conn
 	js   jetstream.JetStream
 
-	mu    sync.Mutex
-	sent  int                     // messages so far; the next one's number
-	acked map[int]place           // by number
-	tries int                     // publishes that failed in spite of the library's own retries
-	heard map[chan<- ack]struct{} // subscribers to acks
+	mu        sync.Mutex
+	sent      int                     // messages so far; the next one's number
+	acked     map[int]position        // by number
+	tries     int                     // publishes that failed in spite of the library's own retries
+	listeners map[chan<- ack]struct{} // subscribers to acks
 }
 
 // position is where a message was stored.
-type place struct {
+type position struct {
 	stream string
 	offset uint64
 }
@@ -48,7 +48,7 @@ type ack struct {
 }
 
 func connect(ctx context.Context, address string) (*client, error) {
-	c := &client{acked: map[int]place{}, heard: map[chan<- ack]struct{}{}}
+	c := &client{acked: map[int]position{}, listeners: map[chan<- ack]struct{}{}}
 	err := children.Within(ctx, "a client at the gateway", func(context.Context) (err error) {
 		c.conn, err = nats.Connect("nats://"+address, nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // the default handler prints
 		return err
@@ -74,9 +74,9 @@ func (c *client) publish(ctx context.Context) error {
 	published := time.Now()
 	for ctx.Err() == nil {
 		began := time.Now()
-		told, err := c.js.PublishMsg(ctx, m)
+		result, err := c.js.PublishMsg(ctx, m)
 		if err == nil {
-			c.note(number, told.Sequence, ack{told.Stream, began, time.Since(published)})
+			c.recordAck(number, result.Sequence, ack{result.Stream, began, time.Since(published)})
 			return nil
 		}
 		c.mu.Lock()
@@ -102,11 +102,11 @@ func numberOf(body []byte) int {
 	return int(binary.BigEndian.Uint64(body))
 }
 
-func (c *client) note(number int, offset uint64, a ack) {
+func (c *client) recordAck(number int, offset uint64, a ack) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.acked[number] = place{a.stream, offset}
-	for to := range c.heard {
+	c.acked[number] = position{a.stream, offset}
+	for to := range c.listeners {
 		select {
 		case to <- a:
 		default: // the listener's buffer is full
@@ -119,20 +119,20 @@ func (c *client) listen(size int) (acks chan ack, stop func()) {
 	acks = make(chan ack, size)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.heard[acks] = struct{}{}
+	c.listeners[acks] = struct{}{}
 	return acks, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		delete(c.heard, acks)
+		delete(c.listeners, acks)
 	}
 }
 
 // burst publishes as fast as a fixed number of messages in flight allows, and returns the rate.
 func (c *client) burst(ctx context.Context, last time.Duration) (perSecond float64) {
-	const underWay = 256
+	const inFlight = 256
 	began := time.Now()
 	var each sync.WaitGroup
-	counts := make([]int, underWay)
+	counts := make([]int, inFlight)
 	for i := range counts {
 		each.Go(func() {
 			for time.Since(began) < last && c.publish(ctx) == nil {

@@ -13,9 +13,9 @@ import (
 
 const (
 	// settleTime is the duration of the latency measurement and the pause between failures.
-	calm = 3 * time.Second
+	settleTime = 3 * time.Second
 	// pauseTime is how long a master stays suspended.
-	hang = 10 * time.Second
+	pauseTime = 10 * time.Second
 )
 
 // Row has the results for one mode and flush setting.
@@ -73,10 +73,10 @@ func Measure(ctx context.Context, cfg Config) ([]Row, error) {
 
 func measure(ctx context.Context, cfg *Config, s setup, flush configs.Flush) (row Row, err error) {
 	row = Row{Mode: s.mode, Flush: flush}
-	say := func(format string, args ...any) {
-		cfg.say("mode %s, flush %s: %s", s.mode, flush, fmt.Sprintf(format, args...))
+	logf := func(format string, args ...any) {
+		cfg.logf("mode %s, flush %s: %s", s.mode, flush, fmt.Sprintf(format, args...))
 	}
-	say("starting %d brokers and a gateway", s.brokers)
+	logf("starting %d brokers and a gateway", s.brokers)
 	r, err := startRegion(ctx, cfg, s, flush)
 	if err != nil {
 		return row, err
@@ -85,7 +85,7 @@ func measure(ctx context.Context, cfg *Config, s setup, flush configs.Flush) (ro
 
 	row.PerSecond = r.client.burst(ctx, cfg.Burst)
 	row.Rate = max(1, min(cfg.Rate, int(row.PerSecond/2)))
-	say("%.0f publishes/s at most, continuing with %d", row.PerSecond, row.Rate)
+	logf("%.0f publishes/s at most, continuing with %d", row.PerSecond, row.Rate)
 
 	stop, done := make(chan struct{}), make(chan struct{})
 	publishing, quit := context.WithCancel(ctx)
@@ -94,31 +94,31 @@ func measure(ctx context.Context, cfg *Config, s setup, flush configs.Flush) (ro
 		defer close(done)
 		r.client.steady(publishing, row.Rate, stop)
 	}()
-	if row.P50, row.P99, err = r.client.latencies(ctx, row.Rate, calm); err != nil {
+	if row.P50, row.P99, err = r.client.latencies(ctx, row.Rate, settleTime); err != nil {
 		return row, err
 	}
-	say("acks after %s (p50) and %s (p99)", row.P50.Round(time.Microsecond), row.P99.Round(time.Microsecond))
+	logf("acks after %s (p50) and %s (p99)", row.P50.Round(time.Microsecond), row.P99.Round(time.Microsecond))
 	for i := range cfg.Kills {
-		d, err := r.endMaster(ctx, r.streams[i%len(r.streams)])
+		d, err := r.failMaster(ctx, r.streams[i%len(r.streams)])
 		if err != nil {
 			return row, err
 		}
 		row.FirstAcks, row.AllQueues = append(row.FirstAcks, d.first), append(row.AllQueues, d.all)
-		say("master %d of %d, %s, has failed; %s", i+1, cfg.Kills, d.node, d)
+		logf("master %d of %d, %s, has failed; %s", i+1, cfg.Kills, d.node, d)
 	}
 	close(stop)
 	select {
 	case <-done:
-	case <-time.After(children.Patience):
-		return row, fmt.Errorf("%w: publishes are still not acknowledged after %s", ErrStuck, children.Patience)
+	case <-time.After(children.Timeout):
+		return row, fmt.Errorf("%w: publishes are still not acknowledged after %s", ErrStuck, children.Timeout)
 	}
 	row.Acked, row.Failed = len(r.client.acked), r.client.tries
 	row.Lost, row.Ledger, err = r.account(ctx)
-	say("of %d acknowledged messages the log is missing %d, of which %d are in a ledger", row.Acked, row.Lost, row.Ledger)
+	logf("of %d acknowledged messages the log is missing %d, of which %d are in a ledger", row.Acked, row.Lost, row.Ledger)
 	return row, err
 }
 
-func rest(ctx context.Context, d time.Duration) error {
+func sleepFor(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
 		return nil

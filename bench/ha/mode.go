@@ -29,7 +29,7 @@ var setups = []setup{
 	{mode: configs.ModeSingle, brokers: 1, waits: true, master: soleBroker},
 	{mode: configs.ModeMultiMaster, brokers: 3, queues: 3, waits: true, master: streamLeader},
 	{mode: configs.ModeSync, brokers: 3, master: streamLeader},
-	{mode: configs.ModeAsync, brokers: 2, elects: true, master: whoIsReady},
+	{mode: configs.ModeAsync, brokers: 2, elects: true, master: readyNode},
 }
 
 // Modes returns the supported modes in measurement order.
@@ -46,7 +46,7 @@ func (s *setup) fill(c *configs.Config, names, routes []string) {
 	c.Logs[0].Mode, c.Logs[0].Queues = s.mode, max(1, s.queues)
 	switch {
 	case s.elects:
-		c.Regions = []geo.Region{regionName, elsewhere}
+		c.Regions = []geo.Region{regionName, witnessRegion}
 		c.Logs[0].Regions = c.Regions[:1]
 		c.Logs[0].SlaveReads = true // to inspect their copies
 		if c.Region == regionName {
@@ -74,7 +74,7 @@ func streamLeader(ctx context.Context, r *region, stream string) (string, error)
 }
 
 // readyNode returns the elected master. Slaves report that they are not ready.
-func whoIsReady(ctx context.Context, r *region, _ string) (string, error) {
+func readyNode(ctx context.Context, r *region, _ string) (string, error) {
 	why := []error{errNoMaster}
 	for _, n := range r.nodes {
 		err := n.Ready(ctx)

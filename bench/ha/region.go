@@ -19,7 +19,7 @@ const (
 	logName    geo.LogName = "ORDERS"
 	topics     geo.Topic   = "orders.>"
 	// witnessRegion is the region of the witness.
-	elsewhere geo.Region = "eu-west"
+	witnessRegion geo.Region = "eu-west"
 )
 
 const witnessName = "eu-west-1"
@@ -50,7 +50,7 @@ func startRegion(ctx context.Context, cfg *Config, s setup, flush configs.Flush)
 	if r.dir, err = os.MkdirTemp(cfg.Dir, "geomq-bench-ha-"); err != nil {
 		return r, err
 	}
-	if err = r.lay(flush); err != nil {
+	if err = r.writeConfigs(flush); err != nil {
 		return r, err
 	}
 	for _, n := range r.all() {
@@ -72,7 +72,7 @@ func startRegion(ctx context.Context, cfg *Config, s setup, flush configs.Flush)
 	if r.client, err = connect(ctx, address); err != nil {
 		return r, err
 	}
-	return r, r.level(ctx)
+	return r, r.awaitSlaves(ctx)
 }
 
 // all returns all `geomq server` processes.
@@ -84,7 +84,7 @@ func (r *region) all() []*children.Node {
 }
 
 // writeConfigs writes default configurations, apart from names, addresses and the mode.
-func (r *region) lay(flush configs.Flush) error {
+func (r *region) writeConfigs(flush configs.Flush) error {
 	addresses := make([]configs.Listen, r.setup.brokers)
 	var names, routes []string
 	for i := range addresses {
@@ -122,7 +122,7 @@ func (r *region) lay(flush configs.Flush) error {
 	var l configs.Listen
 	err := ports.Addresses(&l.NATS, &l.Cluster, &l.Gossip, &l.Admin)
 	if err == nil {
-		r.witness, err = write(elsewhere, witnessName, l)
+		r.witness, err = write(witnessRegion, witnessName, l)
 	}
 	return err
 }

@@ -19,12 +19,12 @@ import (
 const (
 	group = "BILLING"
 	// batchSize is the fetch size.
-	atOnce = 50
+	batchSize = 50
 	// maxInFlight limits unacknowledged publishes, as nats.go's publisher does, so that slow acknowledgements delay
 	// publishing instead of adding load.
-	underWay = 500
+	maxInFlight = 500
 	// publishTimeout is the time before a retry. It is nats.go's default.
-	patience = 5 * time.Second
+	publishTimeout = 5 * time.Second
 )
 
 // app is a region's application: a plain client at the region's gateway.
@@ -37,12 +37,12 @@ type app struct {
 	held atomic.Pointer[string]
 
 	mu    sync.Mutex
-	heard func(published time.Time, stream string) // called for each acknowledgement
+	onAck func(published time.Time, stream string) // called for each acknowledgement
 	got   func(work)
 }
 
 func newApp(ctx context.Context, region geo.Region, address string, t *tally) (*app, error) {
-	a := &app{region: region, tally: t, heard: func(time.Time, string) {}, got: func(work) {}}
+	a := &app{region: region, tally: t, onAck: func(time.Time, string) {}, got: func(work) {}}
 	err := children.Within(ctx, "a client at the gateway of "+string(region), func(context.Context) (err error) {
 		a.conn, err = nats.Connect("nats://"+address, nats.MaxReconnects(-1), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // the default handler prints
 		return err
@@ -70,7 +70,7 @@ func (a *app) publish(ctx context.Context, rate int, stop <-chan struct{}) {
 		case <-ctx.Done():
 			return
 		}
-		for due := int(time.Since(began).Seconds() * float64(rate)); sent < due && waiting.Load() < underWay; sent++ {
+		for due := int(time.Since(began).Seconds() * float64(rate)); sent < due && waiting.Load() < maxInFlight; sent++ {
 			id := fmt.Sprintf("%s-%d", a.region, sent)
 			waiting.Add(1)
 			each.Go(func() {
@@ -87,15 +87,15 @@ func (a *app) publishOne(ctx context.Context, id string) {
 	m.Data = []byte(id)
 	for ctx.Err() == nil {
 		began := time.Now()
-		trying, cancel := context.WithTimeout(ctx, patience)
+		trying, cancel := context.WithTimeout(ctx, publishTimeout)
 		ack, err := a.js.PublishMsg(trying, m)
 		cancel()
 		if err == nil {
 			a.tally.acked(id)
 			a.mu.Lock()
-			heard := a.heard
+			onAck := a.onAck
 			a.mu.Unlock()
-			heard(began, ack.Stream)
+			onAck(began, ack.Stream)
 			return
 		}
 		sleep.For(ctx, 50*time.Millisecond)
@@ -126,12 +126,12 @@ func (a *app) fetch(ctx context.Context, stream string) error {
 		if held := a.held.Load(); held != nil && *held == stream {
 			return nil
 		}
-		batch, err := consumer.Fetch(atOnce, jetstream.FetchMaxWait(time.Second))
+		batch, err := consumer.Fetch(batchSize, jetstream.FetchMaxWait(time.Second))
 		if err != nil {
 			return err
 		}
 		for m := range batch.Messages() {
-			if err := a.workOn(m); err != nil {
+			if err := a.process(m); err != nil {
 				return err
 			}
 		}
@@ -142,12 +142,12 @@ func (a *app) fetch(ctx context.Context, stream string) error {
 	return nil
 }
 
-func (a *app) workOn(m jetstream.Msg) error {
+func (a *app) process(m jetstream.Msg) error {
 	meta, err := m.Metadata()
 	if err != nil {
 		return err
 	}
-	w := work{id: string(m.Data()), at: place{meta.Stream, meta.Sequence.Stream}, member: a.region}
+	w := work{id: string(m.Data()), at: position{meta.Stream, meta.Sequence.Stream}, member: a.region}
 	a.tally.worked(w)
 	a.mu.Lock()
 	got := a.got
@@ -162,7 +162,7 @@ func (a *app) nextAck(suffix string) <-chan time.Time {
 	first, from := make(chan time.Time, 1), time.Now()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.heard = func(published time.Time, stream string) {
+	a.onAck = func(published time.Time, stream string) {
 		if published.After(from) && strings.HasSuffix(stream, suffix) {
 			select {
 			case first <- time.Now():

@@ -51,10 +51,10 @@ func TestLateMessagesAreNotLost(t *testing.T) {
 
 // With a 3 s ack latency, the application slows down and does not retry. Early retries would overload a slow region
 // further.
-func TestAnApplicationIsPatient(t *testing.T) {
+func TestApplicationDoesNotRetrySlowAcks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		region := &slowRegion{after: 3 * time.Second}
-		a := &app{region: "us-east", js: region, tally: newTally(), heard: func(time.Time, string) {}}
+		a := &app{region: "us-east", js: region, tally: newTally(), onAck: func(time.Time, string) {}}
 		stop := make(chan struct{})
 		time.AfterFunc(30*time.Second, func() { close(stop) })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -65,7 +65,7 @@ func TestAnApplicationIsPatient(t *testing.T) {
 				t.Fatalf("%d messages were sent, and %s was not acknowledged", region.got.Load(), id)
 			}
 		}
-		if got, most := region.got.Load(), region.most.Load(); got < 4000 || most > underWay {
+		if got, most := region.got.Load(), region.most.Load(); got < 4000 || most > maxInFlight {
 			t.Errorf("%d messages in 30 s, up to %d in flight", got, most)
 		}
 	})

@@ -52,7 +52,7 @@ func (c *Config) fill() error {
 	return nil
 }
 
-func (c *Config) say(format string, args ...any) {
+func (c *Config) logf(format string, args ...any) {
 	if c.Progress != nil {
 		c.Progress(fmt.Sprintf(format, args...))
 	}

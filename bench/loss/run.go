@@ -31,7 +31,7 @@ func Run(ctx context.Context, cfg Config) (report *Report, err error) {
 	if err := cfg.fill(); err != nil {
 		return nil, err
 	}
-	w, err := openWorld(ctx, &cfg)
+	w, err := startDeployment(ctx, &cfg)
 	defer func() { err = errors.Join(err, w.close()) }()
 	if err != nil {
 		return nil, err
@@ -39,7 +39,7 @@ func Run(ctx context.Context, cfg Config) (report *Report, err error) {
 	if err := w.command(ctx, "group", "create", group, "--topic", string(topics), "--yes"); err != nil {
 		return nil, err
 	}
-	s := &scene{world: w, lost: cfg.Regions[0], tally: newTally()}
+	s := &scenario{deployment: w, lost: cfg.Regions[0], tally: newTally()}
 	s.report.Lost = s.lost
 	s.report.AllowedTwice = ackPending + cfg.Rate*len(cfg.Regions)
 	if err := s.openApps(ctx); err != nil {
@@ -48,15 +48,15 @@ func Run(ctx context.Context, cfg Config) (report *Report, err error) {
 	return &s.report, s.play(ctx)
 }
 
-type scene struct {
-	*world
+type scenario struct {
+	*deployment
 	lost   geo.Region
 	apps   []*app
 	tally  *tally
 	report Report
 }
 
-func (s *scene) openApps(ctx context.Context) error {
+func (s *scenario) openApps(ctx context.Context) error {
 	for i, region := range s.cfg.Regions {
 		a, err := newApp(ctx, region, s.clients[i], s.tally)
 		if err != nil {
@@ -72,7 +72,7 @@ func stream(origin geo.Region) string {
 }
 
 // play runs the applications, the failure and the recovery.
-func (s *scene) play(ctx context.Context) error {
+func (s *scenario) play(ctx context.Context) error {
 	working, stopWork := context.WithCancel(ctx)
 	stopPublishing := make(chan struct{})
 	var publishers, members sync.WaitGroup
@@ -86,14 +86,14 @@ func (s *scene) play(ctx context.Context) error {
 	defer members.Wait()
 	defer publishers.Wait()
 	defer stopWork()
-	s.cfg.say("%d regions; each application publishes %d messages per second and consumes in the group %s", len(s.apps), s.cfg.Rate, group)
+	s.cfg.logf("%d regions; each application publishes %d messages per second and consumes in the group %s", len(s.apps), s.cfg.Rate, group)
 	if err := s.settle(ctx); err != nil {
 		return err
 	}
 	if err := s.lose(ctx); err != nil {
 		return err
 	}
-	s.cfg.say("%s stays down for %s", s.lost, s.cfg.Away)
+	s.cfg.logf("%s stays down for %s", s.lost, s.cfg.Away)
 	sleep.For(ctx, s.cfg.Away)
 	if err := s.bringBack(ctx); err != nil {
 		return err
@@ -107,7 +107,7 @@ func (s *scene) play(ctx context.Context) error {
 
 // settle waits until each region has processed its own messages and the first region has joined. A region that has not
 // joined is never declared down.
-func (s *scene) settle(ctx context.Context) error {
+func (s *scenario) settle(ctx context.Context) error {
 	var mu sync.Mutex
 	seen := map[geo.Region]bool{}
 	onWork(s.apps, func(w work) {
@@ -132,7 +132,7 @@ func (s *scene) settle(ctx context.Context) error {
 }
 
 // awaitUp waits until the first region is declared up.
-func (s *scene) awaitUp(ctx context.Context) error {
+func (s *scenario) awaitUp(ctx context.Context) error {
 	return children.Within(ctx, fmt.Sprintf("the decision that %s is up", s.lost), func(ctx context.Context) error {
 		standing, err := s.decided(ctx)
 		if err == nil && standing.State != states.Up {
@@ -143,7 +143,7 @@ func (s *scene) awaitUp(ctx context.Context) error {
 }
 
 // lose kills the region and waits for the failover.
-func (s *scene) lose(ctx context.Context) error {
+func (s *scenario) lose(ctx context.Context) error {
 	left := stream(s.lost)
 	for _, a := range s.apps {
 		a.held.Store(&left)
@@ -154,7 +154,7 @@ func (s *scene) lose(ctx context.Context) error {
 	}
 	s.nodes[0].Kill()
 	killed := time.Now()
-	s.cfg.say("%s is killed", s.lost)
+	s.cfg.logf("%s is killed", s.lost)
 	published := s.apps[0].nextAck("")
 	taken := make(chan time.Time, 1)
 	onWork(s.apps, func(w work) {
@@ -172,44 +172,44 @@ func (s *scene) lose(ctx context.Context) error {
 }
 
 // bringBack restarts the region and waits for the failback.
-func (s *scene) bringBack(ctx context.Context) error {
+func (s *scenario) bringBack(ctx context.Context) error {
 	home := s.apps[0].nextAck("@" + string(s.lost))
 	began := time.Now()
 	if err := s.nodes[0].Launch(s.cfg.Program); err != nil {
 		return err
 	}
-	s.cfg.say("%s is restarted", s.lost)
+	s.cfg.logf("%s is restarted", s.lost)
 	if err := s.awaitUp(ctx); err != nil {
 		return err
 	}
-	s.note(Step{Name: fmt.Sprintf("%s has caught up and is declared up", s.lost), Took: time.Since(began)})
+	s.record(Step{Name: fmt.Sprintf("%s has caught up and is declared up", s.lost), Took: time.Since(began)})
 	return s.step(ctx, fmt.Sprintf("%s's application has failed back", s.lost), began, 0, home)
 }
 
 // step waits for an event and records how long it took.
-func (s *scene) step(ctx context.Context, name string, since time.Time, bound time.Duration, happened <-chan time.Time) error {
+func (s *scenario) step(ctx context.Context, name string, since time.Time, bound time.Duration, happened <-chan time.Time) error {
 	select {
 	case at := <-happened:
-		s.note(Step{Name: name, Took: at.Sub(since), Bound: bound})
+		s.record(Step{Name: name, Took: at.Sub(since), Bound: bound})
 		return nil
-	case <-time.After(children.Patience):
-		return fmt.Errorf("%w: %s: timed out after %s", children.ErrStuck, name, children.Patience)
+	case <-time.After(children.Timeout):
+		return fmt.Errorf("%w: %s: timed out after %s", children.ErrStuck, name, children.Timeout)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-func (s *scene) note(step Step) {
+func (s *scenario) record(step Step) {
 	s.report.Steps = append(s.report.Steps, step)
-	s.cfg.say("%s: after %s", step.Name, step.Took.Round(time.Millisecond))
+	s.cfg.logf("%s: after %s", step.Name, step.Took.Round(time.Millisecond))
 }
 
 // compare verifies that all regions have equal logs.
-func (s *scene) compare(ctx context.Context) error {
+func (s *scenario) compare(ctx context.Context) error {
 	began := time.Now()
 	err := children.Within(ctx, "equal logs in all regions", func(context.Context) error { return s.command(ctx, "verify") })
 	if err == nil {
-		s.note(Step{Name: "geomq verify finds all regions equal", Took: time.Since(began)})
+		s.record(Step{Name: "geomq verify finds all regions equal", Took: time.Since(began)})
 	}
 	return err
 }

@@ -16,12 +16,12 @@ type tally struct {
 }
 
 type message struct {
-	acked  bool
-	places map[place]int // deliveries by position
+	acked     bool
+	positions map[position]int // deliveries by position
 }
 
 // position is where a message is stored.
-type place struct {
+type position struct {
 	stream string
 	offset uint64
 }
@@ -29,7 +29,7 @@ type place struct {
 // work is one delivery to a member.
 type work struct {
 	id     string
-	at     place
+	at     position
 	member geo.Region
 }
 
@@ -38,13 +38,13 @@ func newTally() *tally { return &tally{messages: map[string]*message{}, changed:
 func (t *tally) of(id string) *message {
 	m := t.messages[id]
 	if m == nil {
-		m = &message{places: map[place]int{}}
+		m = &message{positions: map[position]int{}}
 		t.messages[id] = m
 	}
 	return m
 }
 
-func (t *tally) news() {
+func (t *tally) notify() {
 	close(t.changed)
 	t.changed = make(chan struct{})
 }
@@ -58,8 +58,8 @@ func (t *tally) acked(id string) {
 func (t *tally) worked(w work) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.of(w.id).places[w.at]++
-	t.news()
+	t.of(w.id).positions[w.at]++
+	t.notify()
 }
 
 // idle waits until all acknowledged messages are processed or nothing is processed for rest, so that a slow machine
@@ -85,7 +85,7 @@ func (t *tally) idle(ctx context.Context, rest time.Duration) {
 // left counts acknowledged but unprocessed messages. mu must be held.
 func (t *tally) left() (n int) {
 	for _, m := range t.messages {
-		if m.acked && len(m.places) == 0 {
+		if m.acked && len(m.positions) == 0 {
 			n++
 		}
 	}
@@ -98,7 +98,7 @@ func (t *tally) count(r *Report) {
 	defer t.mu.Unlock()
 	for _, m := range t.messages {
 		times := 0
-		for _, n := range m.places {
+		for _, n := range m.positions {
 			times += n
 		}
 		if m.acked {
@@ -110,7 +110,7 @@ func (t *tally) count(r *Report) {
 		if times > 1 {
 			r.Twice++
 		}
-		if len(m.places) > 1 {
+		if len(m.positions) > 1 {
 			r.Stored++
 		}
 	}

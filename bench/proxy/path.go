@@ -15,7 +15,7 @@ type Path struct {
 // Open starts a new Path with the given round-trip time. Existing connections still count toward their old Path.
 // Connecting is not delayed.
 func (p *Proxy) Open(roundTrip time.Duration) *Path {
-	p.change(func(w *weather) { w.delay, w.ready = roundTrip/2, true })
+	p.change(func(w *conditions) { w.delay, w.ready = roundTrip/2, true })
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.path = &Path{used: make(chan struct{})}
@@ -23,7 +23,7 @@ func (p *Proxy) Open(roundTrip time.Duration) *Path {
 }
 
 // accepted returns the Path for a newly accepted connection.
-func (p *Proxy) took() *Path {
+func (p *Proxy) accepted() *Path {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.path != nil && p.path.Began().IsZero() {

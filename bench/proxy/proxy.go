@@ -18,15 +18,15 @@ type Proxy struct {
 	closed   chan struct{}
 	closing  sync.Once
 
-	mu      sync.Mutex // guards the fields below
-	weather weather
-	calls   map[*call]struct{}
-	tapes   *[]*Tape // of the connections since Capture, or nil
-	path    *Path    // of the connections since Open, or nil
+	mu         sync.Mutex // guards the fields below
+	conditions conditions
+	sessions   map[*session]struct{}
+	tapes      *[]*Tape // of the connections since Capture, or nil
+	path       *Path    // of the connections since Open, or nil
 }
 
 // conditions are the simulated network conditions.
-type weather struct {
+type conditions struct {
 	reset bool
 	lose  [2]bool       // by direction
 	delay time.Duration // in each direction
@@ -60,7 +60,7 @@ func Listen(target string) (*Proxy, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open a proxy in front of %s: %w", target, err)
 	}
-	p := &Proxy{listener: l, target: target, closed: make(chan struct{}), calls: map[*call]struct{}{}}
+	p := &Proxy{listener: l, target: target, closed: make(chan struct{}), sessions: map[*session]struct{}{}}
 	p.group.Go(p.accept)
 	return p, nil
 }
@@ -70,7 +70,7 @@ func (p *Proxy) Addr() string { return p.listener.Addr().String() }
 
 // Reset resets all existing and new connections until Heal.
 func (p *Proxy) Reset() {
-	p.change(func(w *weather) { w.reset = true })
+	p.change(func(w *conditions) { w.reset = true })
 	for _, c := range p.open() {
 		c.reset()
 	}
@@ -90,7 +90,7 @@ func (p *Proxy) HalfOpen(towardsTarget bool) {
 
 // Lose drops all bytes in the given directions until Heal.
 func (p *Proxy) Lose(directions ...Direction) {
-	p.change(func(w *weather) {
+	p.change(func(w *conditions) {
 		for _, d := range directions {
 			w.lose[d] = true
 		}
@@ -104,37 +104,37 @@ func (p *Proxy) Lose(directions ...Direction) {
 
 // Delay sets the one-way latency in both directions.
 func (p *Proxy) Delay(d time.Duration) {
-	p.change(func(w *weather) { w.delay, w.ready = d, false })
+	p.change(func(w *conditions) { w.delay, w.ready = d, false })
 }
 
 // Slice splits the stream into writes of at most n bytes. Zero disables it.
-func (p *Proxy) Slice(n int) { p.change(func(w *weather) { w.slice = n }) }
+func (p *Proxy) Slice(n int) { p.change(func(w *conditions) { w.slice = n }) }
 
 // Rate limits each direction to n bytes per second. Zero disables it.
-func (p *Proxy) Rate(n int) { p.change(func(w *weather) { w.rate = n }) }
+func (p *Proxy) Rate(n int) { p.change(func(w *conditions) { w.rate = n }) }
 
 // Heal undoes Reset and Lose. Connections that lost bytes stay black-holed.
 func (p *Proxy) Heal() {
-	p.change(func(w *weather) { w.reset, w.lose = false, [2]bool{} })
+	p.change(func(w *conditions) { w.reset, w.lose = false, [2]bool{} })
 }
 
-func (p *Proxy) change(f func(*weather)) {
+func (p *Proxy) change(f func(*conditions)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	f(&p.weather)
+	f(&p.conditions)
 }
 
-func (p *Proxy) now() weather {
+func (p *Proxy) now() conditions {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.weather
+	return p.conditions
 }
 
-func (p *Proxy) open() []*call {
+func (p *Proxy) open() []*session {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var all []*call
-	for c := range p.calls {
+	var all []*session
+	for c := range p.sessions {
 		all = append(all, c)
 	}
 	return all
@@ -146,7 +146,7 @@ func (p *Proxy) accept() {
 		if err != nil {
 			return // closed
 		}
-		path := p.took()
+		path := p.accepted()
 		p.group.Go(func() { p.serve(near.(*net.TCPConn), path) })
 	}
 }
@@ -164,7 +164,7 @@ func (p *Proxy) serve(near *net.TCPConn, path *Path) {
 		near.Close()
 		return
 	}
-	c := &call{proxy: p, path: path, ended: make(chan struct{})}
+	c := &session{proxy: p, path: path, ended: make(chan struct{})}
 	c.conns = [2]*net.TCPConn{near, far.(*net.TCPConn)}
 	if !p.add(c) {
 		c.reset()
@@ -173,11 +173,11 @@ func (p *Proxy) serve(near *net.TCPConn, path *Path) {
 	c.run()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.calls, c)
+	delete(p.sessions, c)
 }
 
 // add registers c. It returns false if the proxy was reset or closed meanwhile.
-func (p *Proxy) add(c *call) bool {
+func (p *Proxy) add(c *session) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	select {
@@ -185,15 +185,15 @@ func (p *Proxy) add(c *call) bool {
 		return false
 	default:
 	}
-	for d, lose := range p.weather.lose {
+	for d, lose := range p.conditions.lose {
 		c.lost[d].Store(lose)
 	}
-	p.calls[c] = struct{}{}
+	p.sessions[c] = struct{}{}
 	if p.tapes != nil {
 		c.tape = &Tape{}
 		*p.tapes = append(*p.tapes, c.tape)
 	}
-	return !p.weather.reset
+	return !p.conditions.reset
 }
 
 // connects simulates the TCP handshake and reports whether it succeeds. Lost packets are retransmitted after 1, 3 and 7

@@ -56,8 +56,8 @@ func dial(t *testing.T, p *Proxy) net.Conn {
 }
 
 // roundTripText sends text and returns what is echoed within timeout.
-func ask(conn net.Conn, text string, patience time.Duration) (string, error) {
-	if err := conn.SetDeadline(time.Now().Add(patience)); err != nil {
+func roundTripText(conn net.Conn, text string, timeout time.Duration) (string, error) {
+	if err := conn.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return "", err
 	}
 	if _, err := io.WriteString(conn, text); err != nil {
@@ -70,19 +70,19 @@ func ask(conn net.Conn, text string, patience time.Duration) (string, error) {
 
 func mustAnswer(t *testing.T, conn net.Conn, text string) {
 	t.Helper()
-	if got, err := ask(conn, text, 10*time.Second); got != text {
+	if got, err := roundTripText(conn, text, 10*time.Second); got != text {
 		t.Fatalf("%q came back for %q: %v", got, text, err)
 	}
 }
 
 func mustBeSilent(t *testing.T, conn net.Conn) {
 	t.Helper()
-	if got, err := ask(conn, "anybody?", 100*time.Millisecond); !errors.Is(err, os.ErrDeadlineExceeded) || got != "" {
+	if got, err := roundTripText(conn, "anybody?", 100*time.Millisecond); !errors.Is(err, os.ErrDeadlineExceeded) || got != "" {
 		t.Fatalf("want silence, got %q, %v", got, err)
 	}
 }
 
-func TestAResetTellsBothOldAndNewConnections(t *testing.T) {
+func TestResetAffectsOldAndNewConnections(t *testing.T) {
 	p := listen(t, echo(t))
 	conn := dial(t, p)
 	mustAnswer(t, conn, "hello")
@@ -93,19 +93,19 @@ func TestAResetTellsBothOldAndNewConnections(t *testing.T) {
 			t.Errorf("want a reset, got %v", err)
 		}
 	}
-	_, err := ask(conn, "hello", 10*time.Second)
+	_, err := roundTripText(conn, "hello", 10*time.Second)
 	told(err)
 	fresh, err := net.Dial("tcp", p.Addr())
 	if err == nil { // otherwise the dial was reset
 		defer fresh.Close()
-		_, err = ask(fresh, "hello", 10*time.Second)
+		_, err = roundTripText(fresh, "hello", 10*time.Second)
 	}
 	told(err)
 	p.Heal()
 	mustAnswer(t, dial(t, p), "hello again")
 }
 
-func TestABlackHoleTellsNobodyEvenAfterTheHeal(t *testing.T) {
+func TestBlackHoledConnectionsStaySilentAfterHeal(t *testing.T) {
 	t.Parallel()
 	p := listen(t, echo(t))
 	old := dial(t, p)
@@ -158,7 +158,7 @@ func TestOneWayLosesOneDirection(t *testing.T) {
 	}
 }
 
-func TestHalfOpenConnectionsHearNothingMore(t *testing.T) {
+func TestHalfOpenResetsOnlyOneSide(t *testing.T) {
 	for _, towardsTarget := range []bool{false, true} {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -188,7 +188,7 @@ func TestHalfOpenConnectionsHearNothingMore(t *testing.T) {
 		if towardsTarget {
 			told, silent = silent, told
 		}
-		if _, err := ask(told, "hello", 10*time.Second); !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
+		if _, err := roundTripText(told, "hello", 10*time.Second); !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
 			t.Errorf("the reset side got %v, want a reset", err)
 		}
 		mustBeSilent(t, silent)
@@ -219,7 +219,7 @@ func TestDelaySlicesAndRateChangeNoByte(t *testing.T) {
 }
 
 // A peer that dies is noticed through the proxy as without it.
-func TestTheEndOfAStreamPasses(t *testing.T) {
+func TestEOFIsForwarded(t *testing.T) {
 	p := listen(t, echo(t))
 	conn := dial(t, p)
 	mustAnswer(t, conn, "hello")
@@ -232,7 +232,7 @@ func TestTheEndOfAStreamPasses(t *testing.T) {
 }
 
 // Latency must not limit bandwidth.
-func TestALongPathIsNoNarrowOne(t *testing.T) {
+func TestLatencyDoesNotLimitBandwidth(t *testing.T) {
 	const size, roundTrip, bound = 8 << 20, 50 * time.Millisecond, 10 * time.Second
 	p := listen(t, echo(t))
 	path := p.Open(roundTrip)
@@ -272,7 +272,7 @@ func TestConnectionsAreCountedOnTheirPath(t *testing.T) {
 	}
 }
 
-func TestCloseEndsWhatIsUnderWay(t *testing.T) {
+func TestCloseEndsOpenConnections(t *testing.T) {
 	p := listen(t, echo(t))
 	conn := dial(t, p)
 	mustAnswer(t, conn, "x")

@@ -46,54 +46,54 @@ func appMappings() [][2]string {
 // tokens matches Tokens in stream subjects.
 var tokens = regexp.MustCompile(`(geomq\.(?:r|seal|j|q)|GEOMQ\.Q)\.[0-9a-f]{32}`)
 
-func withoutTokens(answer []byte) []byte {
-	return tokens.ReplaceAll(answer, []byte("$1.hidden"))
+func withoutTokens(response []byte) []byte {
+	return tokens.ReplaceAll(response, []byte("$1.hidden"))
 }
 
 // Infos rewrites JetStream's stream info responses for clients.
 type Infos struct {
-	about atomic.Pointer[func(stream string) map[string]string]
+	extraMetadata atomic.Pointer[func(stream string) map[string]string]
 }
 
 // IsInfoEndpoint reports whether endpoint returns stream info.
-func Tells(endpoint string) bool {
+func IsInfoEndpoint(endpoint string) bool {
 	return endpoint == "STREAM.LIST" || strings.HasPrefix(endpoint, infoEndpoint)
 }
 
 const infoEndpoint = "STREAM.INFO."
 
 // For returns the response of endpoint as clients may see it.
-func (i *Infos) For(endpoint string, answer []byte) []byte {
-	answer = withAnEnd(withoutMirrors(withoutTokens(answer)))
-	if about := i.about.Load(); about != nil {
-		answer = withMore(answer, (*about)(strings.TrimPrefix(endpoint, infoEndpoint)))
+func (i *Infos) For(endpoint string, response []byte) []byte {
+	response = withReachableTotal(withoutMirrors(withoutTokens(response)))
+	if extraMetadata := i.extraMetadata.Load(); extraMetadata != nil {
+		response = withMetadata(response, (*extraMetadata)(strings.TrimPrefix(endpoint, infoEndpoint)))
 	}
-	return answer
+	return response
 }
 
 // withReachableTotal excludes unresponsive streams from the total on the last page of a list. Clients request pages
 // until they reach the total, so they would loop forever while the broker that hosts the last stream is stalled.
-func withAnEnd(answer []byte) []byte {
+func withReachableTotal(response []byte) []byte {
 	var page struct {
 		server.ApiPaged
 		Streams []json.RawMessage
 	}
 	var list map[string]json.RawMessage
-	if !bytes.Contains(answer, []byte(`"missing"`)) || json.Unmarshal(answer, &page) != nil || page.Streams == nil ||
-		!jsapi.IsLast(page.ApiPaged) || json.Unmarshal(answer, &list) != nil {
-		return answer
+	if !bytes.Contains(response, []byte(`"missing"`)) || json.Unmarshal(response, &page) != nil || page.Streams == nil ||
+		!jsapi.IsLast(page.ApiPaged) || json.Unmarshal(response, &list) != nil {
+		return response
 	}
 	list["total"] = strconv.AppendInt(nil, int64(page.Offset+len(page.Streams)), 10)
-	answer, _ = json.Marshal(list) // cannot fail: it was parsed from JSON
-	return answer
+	response, _ = json.Marshal(list) // cannot fail: it was parsed from JSON
+	return response
 }
 
 // withoutMirrors hides that a multi-region bucket mirrors its log. Otherwise clients would send puts to a bucket named
 // after the log.
-func withoutMirrors(answer []byte) []byte {
+func withoutMirrors(response []byte) []byte {
 	var info, config map[string]json.RawMessage
-	if !bytes.Contains(answer, []byte(jsapi.MetaBucket)) || json.Unmarshal(answer, &info) != nil {
-		return answer
+	if !bytes.Contains(response, []byte(jsapi.MetaBucket)) || json.Unmarshal(response, &info) != nil {
+		return response
 	}
 	var streams []json.RawMessage
 	if json.Unmarshal(info["streams"], &streams) == nil {
@@ -106,24 +106,24 @@ func withoutMirrors(answer []byte) []byte {
 		delete(config, "mirror")
 		info["config"], _ = json.Marshal(config)
 	}
-	answer, _ = json.Marshal(info)
-	return answer
+	response, _ = json.Marshal(info)
+	return response
 }
 
 // SetMetadataFunc sets a function whose result is added to the metadata in each stream info response.
-func (i *Infos) About(of func(stream string) map[string]string) { i.about.Store(&of) }
+func (i *Infos) SetMetadataFunc(of func(stream string) map[string]string) { i.extraMetadata.Store(&of) }
 
 // withMetadata adds metadata to a stream info response.
-func withMore(answer []byte, more map[string]string) []byte {
+func withMetadata(response []byte, more map[string]string) []byte {
 	var info, config map[string]json.RawMessage
 	metadata := map[string]string{}
-	if len(more) == 0 || json.Unmarshal(answer, &info) != nil || json.Unmarshal(info["config"], &config) != nil {
-		return answer // an error response
+	if len(more) == 0 || json.Unmarshal(response, &info) != nil || json.Unmarshal(info["config"], &config) != nil {
+		return response // an error response
 	}
 	_ = json.Unmarshal(config["metadata"], &metadata) // may be absent
 	maps.Copy(metadata, more)
 	config["metadata"], _ = json.Marshal(metadata) // cannot fail: only strings and parsed JSON
 	info["config"], _ = json.Marshal(config)
-	answer, _ = json.Marshal(info)
-	return answer
+	response, _ = json.Marshal(info)
+	return response
 }

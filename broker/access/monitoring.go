@@ -10,8 +10,8 @@ import (
 // page is a NATS monitoring endpoint and its allowed query parameters. Parameters that list subscriptions or stream
 // configurations are not allowed, because those contain Tokens.
 type page struct {
-	serve func(*server.Server, http.ResponseWriter, *http.Request)
-	may   []string
+	serve   func(*server.Server, http.ResponseWriter, *http.Request)
+	allowed []string
 }
 
 // Monitoring serves the monitoring endpoints of the running server, with secrets redacted.
@@ -28,25 +28,25 @@ func Monitoring(running func() *server.Server) http.Handler {
 	mux := http.NewServeMux()
 	for path, p := range pages {
 		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
-			asked, may := r.URL.Query(), url.Values{}
-			for _, name := range p.may {
-				if asked.Has(name) {
-					may.Set(name, asked.Get(name))
+			query, allowed := r.URL.Query(), url.Values{}
+			for _, name := range p.allowed {
+				if query.Has(name) {
+					allowed.Set(name, query.Get(name))
 				}
 			}
 			r = r.Clone(r.Context())
-			r.URL.RawQuery = may.Encode()
-			p.serve(running(), discreet{w}, r)
+			r.URL.RawQuery = allowed.Encode()
+			p.serve(running(), redactingWriter{w}, r)
 		})
 	}
 	return mux
 }
 
 // redactingWriter removes Tokens from responses. It relies on each response being written in one call.
-type discreet struct{ http.ResponseWriter }
+type redactingWriter struct{ http.ResponseWriter }
 
 // Write implements io.Writer.
-func (d discreet) Write(answer []byte) (int, error) {
+func (d redactingWriter) Write(answer []byte) (int, error) {
 	_, err := d.ResponseWriter.Write(withoutTokens(answer))
 	return len(answer), err
 }

@@ -21,7 +21,7 @@ const resetsConsumers = "CONSUMER.RESET.>"
 // subject, as the system user on behalf of APP.
 
 // InterceptAPI is the prefix to which requests for jsapi.Intercepted are redirected. Package own serves them.
-const JudgedAPI = "geomq.judged."
+const InterceptAPI = "geomq.judged."
 
 // TeamsAPI is the prefix to which all requests of team accounts are redirected, except those that fetch messages.
 // Package teams serves them.
@@ -30,8 +30,8 @@ const TeamsAPI = "geomq.teams."
 // systemMappings returns the subject mappings of the system account as (source, destination) pairs.
 func systemMappings() [][2]string {
 	mappings := [][2]string{{jsapi.RawPrefix + ">", jsapi.Prefix + ">"}}
-	for _, endpoint := range jsapi.Judged {
-		mappings = append(mappings, [2]string{jsapi.Prefix + endpoint, JudgedAPI + endpoint})
+	for _, endpoint := range jsapi.Intercepted {
+		mappings = append(mappings, [2]string{jsapi.Prefix + endpoint, InterceptAPI + endpoint})
 	}
 	return mappings
 }

@@ -20,11 +20,11 @@ import (
 
 const (
 	// ackTimeout is how long an Appender waits for any progress.
-	ackPatience = 5 * time.Second
+	ackTimeout = 5 * time.Second
 	// lingerDelay is how long a batch stays open for further entries. The server discards a batch after 10 s.
-	lingerFor = 20 * time.Millisecond
+	lingerDelay = 20 * time.Millisecond
 	// beginTimeout limits the setup before the first entry is sent. A server opens concurrent Appenders one at a time.
-	beginPatience = 60 * time.Second
+	beginTimeout = 60 * time.Second
 )
 
 // Log holds the dependencies for writing a CommitLog.
@@ -66,11 +66,11 @@ type Config struct {
 // Appender writes a replica or a fenced origin. Every entry carries the expected previous offset, so only the next
 // offset can be stored, even if entries are lost, duplicated or written by others.
 type Appender struct {
-	log    *Log
-	inbox  string
-	token  string // makes batch ids unique in the stream
-	window int
-	tell   func(geo.Offset)
+	log       *Log
+	inbox     string
+	token     string // makes batch ids unique in the stream
+	window    int
+	onApplied func(geo.Offset)
 
 	sending sync.Mutex // serializes Append and Settle; guards the fields below
 	conn    *wire.Conn // nil before the first entry; written with mu also held
@@ -87,10 +87,10 @@ type Appender struct {
 	reply   []byte
 	linger  *time.Timer // ends an open batch
 
-	underWay
+	inFlight
 
-	telling sync.Mutex // held while OnApplied runs; guards notified
-	told    geo.Offset
+	notifyMu sync.Mutex // held while OnApplied runs; guards notified
+	notified geo.Offset
 
 	watcher sync.WaitGroup
 	closing sync.Once
@@ -119,7 +119,7 @@ func (a *Appender) begin(ctx context.Context) error {
 	if err := a.Err(); a.conn != nil || err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, beginPatience)
+	ctx, cancel := context.WithTimeout(ctx, beginTimeout)
 	defer cancel()
 	a.watcher.Go(func() { // Close must not wait for the server
 		select {
@@ -134,7 +134,7 @@ func (a *Appender) begin(ctx context.Context) error {
 	}
 	if err = a.findIngest(ctx); err == nil {
 		a.sync = a.log.Flusher()
-		_, err = conn.Subscribe(a.inbox+".>", a.onAnswer)
+		_, err = conn.Subscribe(a.inbox+".>", a.onResponse)
 	}
 	if err == nil && a.transport == proposed { // proposals bypass the connection, so an ack could precede the subscription
 		err = conn.Ping(ctx)
@@ -166,7 +166,7 @@ func (a *Appender) use(conn *wire.Conn) error {
 // findIngest resolves the ingest subject. For the chained transport it also verifies the log's last offset.
 func (a *Appender) findIngest(ctx context.Context) (err error) {
 	a.log.Owner.take(a)
-	if a.writer = a.log.writer(); a.writer != nil && a.writer.Led() {
+	if a.writer = a.log.writer(); a.writer != nil && a.writer.Replicated() {
 		a.transport = proposed
 	}
 	if a.transport != chained {
@@ -212,10 +212,10 @@ func newAppender(l *Log, cfg Config) *Appender {
 	}
 	a := &Appender{
 		log: l, inbox: jsapi.NewInbox(), token: rand.Text(),
-		tell:   cfg.OnApplied,
-		window: max(cfg.Window, batchShare*(l.MaxMessage)),
-		next:   cfg.Last + 1, told: cfg.Last,
-		underWay: underWay{id: l.ID, transport: l.transport(cfg.Plain), applied: cfg.Last, done: make(chan struct{})},
+		onApplied: cfg.OnApplied,
+		window:    max(cfg.Window, batchShare*(l.MaxMessage)),
+		next:      cfg.Last + 1, notified: cfg.Last,
+		inFlight: inFlight{id: l.ID, transport: l.transport(cfg.Plain), applied: cfg.Last, done: make(chan struct{})},
 	}
 	a.changed.L = &a.mu
 	// Both timers are created here and only reset later, so they are never nil.
@@ -251,7 +251,7 @@ func (a *Appender) Append(ctx context.Context, entries []entry.Entry, more bool)
 		if err := a.begin(ctx); err != nil {
 			return a.fail(err)
 		}
-		a.choose()
+		a.chooseFormat()
 	}
 	for i := range entries {
 		if a.writer != nil && a.transport != proposed {
@@ -265,7 +265,7 @@ func (a *Appender) Append(ctx context.Context, entries []entry.Entry, more bool)
 		}
 	}
 	if a.open != nil {
-		a.linger.Reset(lingerFor)
+		a.linger.Reset(lingerDelay)
 	}
 	return nil
 }
@@ -282,7 +282,7 @@ func (a *Appender) Settle(ctx context.Context) error {
 		a.changed.Broadcast()
 	})
 	defer stop()
-	return a.quiet(ctx)
+	return a.drain(ctx)
 }
 
 // Close stops the Appender and waits for its goroutines. Entries in flight may or may not be applied, so call Settle

@@ -45,11 +45,11 @@ func logOf(t *testing.T, maxPayload int32) *Log {
 		if err != nil {
 			return nil, err
 		}
-		var said server.JSApiStreamInfoResponse
-		if err := json.Unmarshal(answer.Data, &said); err != nil || said.Error == nil {
-			return said.StreamInfo, err
+		var resp server.JSApiStreamInfoResponse
+		if err := json.Unmarshal(answer.Data, &resp); err != nil || resp.Error == nil {
+			return resp.StreamInfo, err
 		}
-		return nil, said.Error
+		return nil, resp.Error
 	}
 	info := func(ctx context.Context) (*server.StreamInfo, error) { return ask(ctx, "STREAM.INFO.", nil) }
 	if _, err := ask(t.Context(), "STREAM.CREATE.", streams.OfReplica(streams.ReplicaConfig{ID: orders}, []byte("secret"))); err != nil {
@@ -86,7 +86,7 @@ func logOf(t *testing.T, maxPayload int32) *Log {
 }
 
 // openAppender opens an Appender that is closed when the test ends.
-func opened(t *testing.T, l *Log, cfg Config) *Appender {
+func openAppender(t *testing.T, l *Log, cfg Config) *Appender {
 	t.Helper()
 	a, err := Open(t.Context(), l, cfg)
 	if err != nil {
@@ -96,7 +96,7 @@ func opened(t *testing.T, l *Log, cfg Config) *Appender {
 	return a
 }
 
-func made(first, last geo.Offset) (entries []entry.Entry) {
+func makeEntries(first, last geo.Offset) (entries []entry.Entry) {
 	for o := first; o <= last; o++ {
 		entries = append(entries, entry.Entry{Offset: o, Time: int64(o), Subject: []byte("orders.a"), Body: []byte{byte(o)}})
 	}
@@ -104,7 +104,7 @@ func made(first, last geo.Offset) (entries []entry.Entry) {
 }
 
 // awaitEnd waits until the log ends at want.
-func endsAt(t *testing.T, l *Log, want geo.Offset) {
+func awaitEnd(t *testing.T, l *Log, want geo.Offset) {
 	t.Helper()
 	for began := time.Now(); ; time.Sleep(time.Millisecond) {
 		end, err := l.End(t.Context())
@@ -117,33 +117,33 @@ func endsAt(t *testing.T, l *Log, want geo.Offset) {
 	}
 }
 
-func TestASecondWriterWithinABatch(t *testing.T) {
+func TestSecondWriterWithinBatchIsDetected(t *testing.T) {
 	l := logOf(t, 1<<20)
 	l.Alone = false
-	first := opened(t, l, Config{})
+	first := openAppender(t, l, Config{})
 	first.linger = time.AfterFunc(time.Hour, func() {}) // the batch stays open
-	if err := first.Append(t.Context(), made(1, 10), true); err != nil {
+	if err := first.Append(t.Context(), makeEntries(1, 10), true); err != nil {
 		t.Fatal(err)
 	}
-	endsAt(t, l, 10)
-	second := opened(t, l, Config{Last: 10})
-	if err := errors.Join(second.Append(t.Context(), made(11, 12), false), second.Settle(t.Context())); err != nil {
+	awaitEnd(t, l, 10)
+	second := openAppender(t, l, Config{Last: 10})
+	if err := errors.Join(second.Append(t.Context(), makeEntries(11, 12), false), second.Settle(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	err := errors.Join(first.Append(t.Context(), made(11, 20), false), first.Settle(t.Context()))
+	err := errors.Join(first.Append(t.Context(), makeEntries(11, 20), false), first.Settle(t.Context()))
 	var fenced *jsapi.FencedError
 	if !errors.As(err, &fenced) || fenced.Last != 12 || fenced.Offset != 11 {
 		t.Fatalf("got %v", err)
 	}
-	endsAt(t, l, 12)
+	awaitEnd(t, l, 12)
 }
 
-func TestAppendBlocksWhileItsWindowIsUnderWay(t *testing.T) {
+func TestAppendBlocksWhileWindowIsFull(t *testing.T) {
 	l := logOf(t, 32<<10)
-	a := opened(t, l, Config{Window: 1 << 19})
-	most := 0
+	a := openAppender(t, l, Config{Window: 1 << 19})
+	peak := 0
 	for o := geo.Offset(1); o < 4000; o += 100 {
-		entries := made(o, o+99)
+		entries := makeEntries(o, o+99)
 		for i := range entries {
 			entries[i].Body = make([]byte, 5000)
 		}
@@ -151,22 +151,22 @@ func TestAppendBlocksWhileItsWindowIsUnderWay(t *testing.T) {
 			t.Fatal(err)
 		}
 		a.mu.Lock()
-		most = max(most, a.bytes)
+		peak = max(peak, a.bytes)
 		a.mu.Unlock()
 	}
 	if err := a.Settle(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if most > a.window || most == 0 {
-		t.Fatalf("%d bytes were in flight in a window of %d", most, a.window)
+	if peak > a.window || peak == 0 {
+		t.Fatalf("%d bytes were in flight in a window of %d", peak, a.window)
 	}
 }
 
-func TestAppenderNoticesSilence(t *testing.T) {
-	a := opened(t, logOf(t, 1<<20), Config{})
+func TestAppenderTimesOutWithoutAcks(t *testing.T) {
+	a := openAppender(t, logOf(t, 1<<20), Config{})
 	a.mu.Lock()
 	a.batches = append(a.batches, &batch{number: 1, first: 1, last: 1, ended: true})
-	a.progress = time.Now().Add(-ackPatience - time.Second)
+	a.progress = time.Now().Add(-ackTimeout - time.Second)
 	a.mu.Unlock()
 	a.watch()
 	if err := a.Settle(t.Context()); !errors.Is(err, jsapi.ErrSilent) {
@@ -175,26 +175,26 @@ func TestAppenderNoticesSilence(t *testing.T) {
 }
 
 // A stalled link is better than diverging offsets.
-func TestAnAckOfAnotherSequenceEndsTheAppender(t *testing.T) {
-	for name, said := range map[string]answer{
+func TestUnexpectedAckFailsAppender(t *testing.T) {
+	for name, resp := range map[string]response{
 		"other sequence":  {Seq: 12, Count: 10},
 		"fewer entries":   {Seq: 11, Count: 9},
 		"a duplicate":     {Seq: 11, Count: 10, Duplicate: true},
 		"missing entries": {Type: "gap"},
 	} {
-		a := &underWay{id: orders, batches: []*batch{{number: 1, first: 2, last: 11, ended: true}}}
+		a := &inFlight{id: orders, batches: []*batch{{number: 1, first: 2, last: 11, ended: true}}}
 		a.changed.L = &a.mu
-		if _, err := a.judge(1, said); !errors.Is(err, jsapi.ErrRefused) {
+		if _, err := a.check(1, resp); !errors.Is(err, jsapi.ErrRefused) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
 }
 
 // The first entry of a chain has its own ack. If that is lost, the Appender probes the end and continues.
-func TestALostAckIsMadeGoodByAProbe(t *testing.T) {
+func TestProbeRecoversLostAck(t *testing.T) {
 	t.Parallel()
 	l := logOf(t, 1<<20)
-	a := opened(t, l, Config{})
+	a := openAppender(t, l, Config{})
 	a.sending.Lock()
 	if err := a.begin(t.Context()); err != nil {
 		t.Fatal(err)
@@ -203,31 +203,31 @@ func TestALostAckIsMadeGoodByAProbe(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.next++
-	subject, header, body := made(1, 1)[0].Expecting(nil)
+	subject, header, body := makeEntries(1, 1)[0].Expecting(nil)
 	if err := a.conn.PublishParts(wire.Pub{Subject: append([]byte(a.ingest), subject...), Header: header, Body: body}); err != nil { // no ack is asked for
 		t.Fatal(err)
 	}
 	a.sending.Unlock()
-	endsAt(t, l, 1)
+	awaitEnd(t, l, 1)
 	if a.Applied() != 0 {
 		t.Fatal("an ack came")
 	}
-	if err := errors.Join(a.Settle(t.Context()), a.Append(t.Context(), made(2, 300), false), a.Settle(t.Context())); err != nil {
+	if err := errors.Join(a.Settle(t.Context()), a.Append(t.Context(), makeEntries(2, 300), false), a.Settle(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	endsAt(t, l, 300)
+	awaitEnd(t, l, 300)
 }
 
 // One entry is dropped from an open chain.
-func TestAProbeFindsALostEntry(t *testing.T) {
-	a := opened(t, logOf(t, 1<<20), Config{})
-	if err := a.Append(t.Context(), made(1, 10), true); err != nil {
+func TestProbeDetectsLostEntry(t *testing.T) {
+	a := openAppender(t, logOf(t, 1<<20), Config{})
+	if err := a.Append(t.Context(), makeEntries(1, 10), true); err != nil {
 		t.Fatal(err)
 	}
 	a.sending.Lock()
 	a.next++ // as if offset 11 had been sent and lost
 	a.sending.Unlock()
-	if err := a.Append(t.Context(), made(12, 20), true); err != nil {
+	if err := a.Append(t.Context(), makeEntries(12, 20), true); err != nil {
 		t.Fatal(err)
 	}
 	var fenced *jsapi.FencedError

@@ -77,7 +77,7 @@ func batchNumber(rest []byte) (n uint64, probed, ok bool) {
 }
 
 // response is a server response about a batch.
-type answer struct {
+type response struct {
 	// Type is "ack" for progress, "gap" or "err" for a failed batch, and empty for the ack of a complete batch.
 	Type      string           `json:"type"`
 	Stream    string           `json:"stream"`
@@ -88,11 +88,11 @@ type answer struct {
 }
 
 // parseResponse decodes a response. Acks of single entries are frequent, so they bypass encoding/json.
-func parseAnswer(body []byte) (answer, error) {
+func parseResponse(body []byte) (response, error) {
 	if a, ok := parsePlainAck(body); ok {
 		return a, nil
 	}
-	var a answer
+	var a response
 	if err := json.Unmarshal(body, &a); err != nil {
 		return a, fmt.Errorf("%w: unexpected response %q", jsapi.ErrRefused, jsapi.Shortened(body))
 	}
@@ -101,7 +101,7 @@ func parseAnswer(body []byte) (answer, error) {
 
 // parsePlainAck reads {"stream":"NAME","domain":"NAME","seq":N}, with or without
 // the domain.
-func parsePlainAck(body []byte) (a answer, ok bool) {
+func parsePlainAck(body []byte) (a response, ok bool) {
 	rest, isAck := bytes.CutPrefix(body, []byte(`{"stream":"`))
 	_, rest, _ = bytes.Cut(rest, []byte(`","`))
 	if domain, has := bytes.CutPrefix(rest, []byte(`domain":"`)); has {

@@ -9,7 +9,7 @@ import (
 	"geomq/broker/jsapi"
 )
 
-func TestPlainAcksAreReadByHand(t *testing.T) {
+func TestParsePlainAck(t *testing.T) {
 	for body, want := range map[string]uint64{
 		`{"stream":"ORDERS@us-east","seq":17}`:                    17,
 		`{"stream":"ORDERS@us-east","domain":"eu-west","seq":18}`: 18,
@@ -26,7 +26,7 @@ func TestPlainAcksAreReadByHand(t *testing.T) {
 	}
 }
 
-func TestRefusalNamesTheStreamsEnd(t *testing.T) {
+func TestRefusalReportsLastOffset(t *testing.T) {
 	err := jsapi.Refusal("S", 12, &server.ApiError{Code: 400, ErrCode: jsapi.CodeWrongLast, Description: "wrong last sequence: 5"})
 	var fenced *jsapi.FencedError
 	if !errors.As(err, &fenced) || fenced.Last != 5 || fenced.Offset != 12 || !errors.Is(err, jsapi.ErrFenced) {
@@ -45,7 +45,7 @@ func FuzzAnswer(f *testing.F) {
 		if a, ok := parsePlainAck(body); ok && a.Error != nil {
 			t.Fatal("a plain ack has no error")
 		}
-		_, _ = parseAnswer(body)
+		_, _ = parseResponse(body)
 		batchNumber(body)
 	})
 }

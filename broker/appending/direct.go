@@ -52,7 +52,7 @@ func (l *Log) writer() *private.Writer {
 		return nil
 	}
 	if l.Replica { // a replica has no limits that remove entries
-		if err := w.Together(streams.Reserve); err != nil {
+		if err := w.EnableBatching(streams.Reserve); err != nil {
 			l.API.Log.Debug("batched writes are unavailable; writing entries individually", "log", l.ID.String(), "err", err)
 		}
 	}
@@ -60,7 +60,7 @@ func (l *Log) writer() *private.Writer {
 }
 
 // writeError converts the error of a direct write.
-func (l *Log) unwritten(err error) error {
+func (l *Log) writeError(err error) error {
 	if end := new(private.EndError); errors.As(err, &end) {
 		return &jsapi.FencedError{Stream: l.ID.Stream(), Offset: end.Offset, Last: end.End}
 	}
@@ -86,40 +86,40 @@ func (a *appended) TakenAt(subject []byte) string {
 
 // skipRange skips any number of offsets with a single record. The log must end just before r, or the error is a
 // *jsapi.FencedError. It does nothing if another broker leads the stream or the nats-server version is unsupported.
-func (l *Log) leaveOut(ctx context.Context, r geo.Range) (done bool, err error) {
+func (l *Log) skipRange(ctx context.Context, r geo.Range) (done bool, err error) {
 	s := l.Server()
 	if s == nil {
 		return false, nil
 	}
-	if w := l.writer(); w != nil && w.Led() {
-		return true, l.leaveOutTogether(ctx, w, r)
+	if w := l.writer(); w != nil && w.Replicated() {
+		return true, l.skipReplicated(ctx, w, r)
 	}
 	stream, err := private.StreamOf(s, datafolder.AppAccount, l.ID.Stream())
 	if err != nil {
 		return false, nil
 	}
 	done, err = stream.Skip(r)
-	if errors.Is(err, private.ErrOther) {
+	if errors.Is(err, private.ErrUnsupported) {
 		l.API.Log.Debug("range skip is unavailable; skipping offsets individually", "log", l.ID.String(), "err", err)
 		return false, nil
 	}
 	if err != nil {
-		return false, l.unwritten(err)
+		return false, l.writeError(err)
 	}
 	return done, nil
 }
 
 // skipReplicated proposes the skip to all copies of the stream and waits until the local copy has applied it.
-func (l *Log) leaveOutTogether(ctx context.Context, w *private.Writer, r geo.Range) error {
+func (l *Log) skipReplicated(ctx context.Context, w *private.Writer, r geo.Range) error {
 	leads, err := w.Skip(r)
 	if err != nil {
-		return l.unwritten(err)
+		return l.writeError(err)
 	}
 	for err == nil && w.End() < r.Last {
 		if !leads() {
-			return l.unwritten(private.ErrFollows)
+			return l.writeError(private.ErrNotLeader)
 		}
-		if !sleep.For(ctx, ingest.ProbePause) {
+		if !sleep.For(ctx, ingest.ProbeInterval) {
 			err = context.Cause(ctx)
 		}
 	}

@@ -31,7 +31,7 @@ func (a *Appender) propose(e *entry.Entry, last bool) error {
 	}
 	a.next++
 	if err := a.writer.Propose((*appended)(a), e, string(a.reply)); err != nil {
-		return a.log.unwritten(err)
+		return a.log.writeError(err)
 	}
 	return nil
 }
@@ -86,12 +86,12 @@ func (a *Appender) enter(offset geo.Offset, size int, last bool) (*batch, error)
 		a.opened++
 		b = &batch{number: a.opened, first: offset}
 		a.batches = append(a.batches, b)
-		a.watchOver()
+		a.startWatchdog()
 	}
 	b.last = offset
 	b.bytes += size
 	a.bytes += size
-	b.ended = last || b.count() >= a.transport.most(b.number) || b.bytes >= a.window/batchShare
+	b.ended = last || b.count() >= a.transport.maxEntries(b.number) || b.bytes >= a.window/batchShare
 	if a.open = b; b.ended {
 		a.open = nil
 	}
@@ -137,14 +137,14 @@ func (a *Appender) watch() {
 	idle, silence := len(a.batches) == 0, time.Since(a.progress)
 	a.watching = !idle && a.err == nil
 	if a.watching {
-		a.watchdog.Reset(ackPatience / 5)
+		a.watchdog.Reset(ackTimeout / 5)
 	}
 	a.mu.Unlock()
 	switch {
 	case idle:
-	case silence > ackPatience:
-		a.fail(fmt.Errorf("%w: no ack for %v", jsapi.ErrSilent, ackPatience))
-	case silence > ackPatience/10 && a.transport != single && a.transport != proposed:
+	case silence > ackTimeout:
+		a.fail(fmt.Errorf("%w: no ack for %v", jsapi.ErrSilent, ackTimeout))
+	case silence > ackTimeout/10 && a.transport != single && a.transport != proposed:
 		a.ping()
 	}
 }

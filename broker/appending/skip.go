@@ -14,10 +14,10 @@ import (
 // maxFillers limits the fillers in a log. Each takes 95 bytes of disk until it is purged. The limit is high because a
 // killed server may lose a purge that follows another one in the same log. The fillers then reappear until the log is
 // next opened.
-const fillersAtOnce = 2_000_000
+const maxFillers = 2_000_000
 
 // maxFilled limits the offsets that are skipped with fillers. Filling the gap after a restore would take hours.
-const maxFilled = 25 * fillersAtOnce
+const maxFilled = 25 * maxFillers
 
 // Skip turns the offsets after the last entry, up to through, into holes. It waits for entries in flight, writes
 // fillers and purges them, and then calls OnApplied. It does nothing if through is not after the last entry.
@@ -36,7 +36,7 @@ func (a *Appender) Skip(ctx context.Context, through geo.Offset) error {
 	}
 	stop := context.AfterFunc(ctx, func() { a.fail(context.Cause(ctx)) })
 	defer stop()
-	if done, err := a.skipAtOnce(ctx, through); done || err != nil {
+	if done, err := a.skipDirect(ctx, through); done || err != nil {
 		if err != nil {
 			return a.fail(fmt.Errorf("skip to %d: %w", through, err))
 		}
@@ -46,13 +46,13 @@ func (a *Appender) Skip(ctx context.Context, through geo.Offset) error {
 	if through-a.Applied() > maxFilled {
 		return a.fail(fmt.Errorf("skip to %d: only the broker that leads the stream can skip that many offsets", through))
 	}
-	a.fill(true)
-	for from := a.Applied() + 1; from <= through; from += fillersAtOnce {
-		if err := a.skipTo(ctx, min(through, from+fillersAtOnce-1)); err != nil {
+	a.setSkipping(true)
+	for from := a.Applied() + 1; from <= through; from += maxFillers {
+		if err := a.skipTo(ctx, min(through, from+maxFillers-1)); err != nil {
 			return a.fail(fmt.Errorf("skip to %d: %w", through, err))
 		}
 	}
-	a.fill(false)
+	a.setSkipping(false)
 	a.announce(a.Applied())
 	return nil
 }
@@ -87,7 +87,7 @@ func (a *Appender) sendFillers(ctx context.Context, through geo.Offset) error {
 }
 
 // skipDirect skips all offsets up to through with one record, if possible. No entries may be in flight.
-func (a *Appender) skipAtOnce(ctx context.Context, through geo.Offset) (done bool, err error) {
+func (a *Appender) skipDirect(ctx context.Context, through geo.Offset) (done bool, err error) {
 	a.sending.Lock()
 	defer a.sending.Unlock()
 	if err := a.begin(ctx); err != nil {
@@ -99,7 +99,7 @@ func (a *Appender) skipAtOnce(ctx context.Context, through geo.Offset) (done boo
 	if a.transport == chained && o.owner != a {
 		return false, fmt.Errorf("%w: another Appender was opened", jsapi.ErrFenced)
 	}
-	if done, err = a.log.leaveOut(ctx, geo.Range{First: a.next, Last: through}); !done {
+	if done, err = a.log.skipRange(ctx, geo.Range{First: a.next, Last: through}); !done {
 		return false, err
 	}
 	a.next = through + 1

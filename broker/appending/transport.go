@@ -50,7 +50,7 @@ const (
 
 // maxEntries returns the size limit of the batch with the given number. The first entry of a chain is sent alone, so
 // that the next Appender reproduces and reports a rejection that had no ack.
-func (w transport) most(number uint64) uint64 {
+func (w transport) maxEntries(number uint64) uint64 {
 	switch {
 	case w == batched:
 		return batchEntries

@@ -14,15 +14,15 @@ import (
 )
 
 // writeBatch is the number of entries written between checks that the Appender may continue.
-const writeAtOnce = 128
+const writeBatch = 128
 
 // write stores entries directly. They are applied when it returns. The caller must hold a.sending.
 func (a *Appender) write(entries []entry.Entry) error {
-	if err := a.quiet(context.Background()); err != nil {
+	if err := a.drain(context.Background()); err != nil {
 		return err
 	}
 	for len(entries) > 0 {
-		some := entries[:min(len(entries), writeAtOnce)]
+		some := entries[:min(len(entries), writeBatch)]
 		entries = entries[len(some):]
 		if err := a.writeSome(some); err != nil {
 			return err
@@ -42,7 +42,7 @@ func (a *Appender) writeSome(entries []entry.Entry) error {
 	var err error
 	producers.First(func() { err = a.writer.Write((*appended)(a), entries) })
 	if err != nil {
-		return a.log.unwritten(err)
+		return a.log.writeError(err)
 	}
 	due := entries[len(entries)-1].Offset
 	if err := a.flush(due); err != nil {
@@ -76,7 +76,7 @@ func (a *Appender) stored(e *entry.Entry) (subject, header, body []byte) {
 
 // chooseFormat switches to the plain format once all readers support it, which is implied if the last entry already
 // uses it. The caller must hold a.sending.
-func (a *Appender) choose() {
+func (a *Appender) chooseFormat() {
 	if a.writer == nil || a.plain {
 		return
 	}
@@ -86,5 +86,5 @@ func (a *Appender) choose() {
 	var found server.StoreMsg
 	last, err := store.LoadMsg(state.LastSeq, &found)
 	plain := a.log.Plain
-	a.plain = plain == nil || err == nil && entry.IsPlain(private.See(last).Header) || plain(state.Msgs == 0)
+	a.plain = plain == nil || err == nil && entry.IsPlain(private.AsMessage(last).Header) || plain(state.Msgs == 0)
 }

@@ -44,9 +44,9 @@ var ErrNoStream = errors.New("stream not found on this broker")
 
 const (
 	// catchUpInterval is how often a lagging copy of a clustered stream is polled.
-	levelPause = 20 * time.Millisecond
+	catchUpInterval = 20 * time.Millisecond
 	// catchUpTimeout limits the wait for that copy.
-	levelWait = 10 * time.Second
+	catchUpTimeout = 10 * time.Second
 )
 
 // Archives exports and restores the streams of one server.
@@ -76,13 +76,13 @@ func (a *Archives) api(team string) *jsapi.Client {
 // store returns a stream's store and the info that the store reports.
 func (a *Archives) store(team, name string) (server.StreamStore, *server.StreamInfo, error) {
 	store, err := private.StoreOf(a.Server(), account(team), name)
-	if errors.Is(err, private.ErrOther) {
+	if errors.Is(err, private.ErrUnsupported) {
 		return nil, nil, fmt.Errorf("read stream %s: %w", name, err)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: %s", ErrNoStream, name)
 	}
-	info := private.Look(store)
+	info := private.StoreInfo(store)
 	if info == nil { // in memory
 		info = &server.StreamInfo{}
 		store.FastState(&info.State)
@@ -100,8 +100,8 @@ func (a *Archives) Streams(ctx context.Context) (all []saved.Stream, err error) 
 		}
 		slices.Sort(names)
 		for _, name := range names {
-			s, err := a.brief(ctx, team, name)
-			if errors.Is(err, ErrNoStream) || errors.Is(err, errShown) {
+			s, err := a.summary(ctx, team, name)
+			if errors.Is(err, ErrNoStream) || errors.Is(err, errBucketMirror) {
 				continue
 			}
 			if err != nil {
@@ -113,10 +113,10 @@ func (a *Archives) Streams(ctx context.Context) (all []saved.Stream, err error) 
 	return all, nil
 }
 
-var errShown = errors.New("the stream only mirrors a log")
+var errBucketMirror = errors.New("the stream only mirrors a log")
 
-func (a *Archives) brief(ctx context.Context, team, name string) (s saved.Stream, err error) {
-	_, look, err := a.store(team, name)
+func (a *Archives) summary(ctx context.Context, team, name string) (s saved.Stream, err error) {
+	_, local, err := a.store(team, name)
 	if err != nil {
 		return s, err
 	}
@@ -127,12 +127,12 @@ func (a *Archives) brief(ctx context.Context, team, name string) (s saved.Stream
 	case err != nil:
 		return s, fmt.Errorf("get info of stream %s: %w", name, err)
 	case info.Config.Metadata[jsapi.MetaBucket] != "":
-		return s, errShown
+		return s, errBucketMirror
 	}
 	cfg := info.Config
 	s = saved.Stream{
 		Team: team, Name: name, Role: saved.Role(cfg.Metadata[jsapi.MetaRole]), Created: info.Created,
-		First: geo.Offset(look.State.FirstSeq), Last: geo.Offset(info.State.LastSeq), Messages: info.State.Msgs, Bytes: info.State.Bytes,
+		First: geo.Offset(local.State.FirstSeq), Last: geo.Offset(info.State.LastSeq), Messages: info.State.Msgs, Bytes: info.State.Bytes,
 	}
 	if s.Messages == 0 {
 		s.First = s.Last + 1
@@ -151,12 +151,12 @@ func (a *Archives) Stream(ctx context.Context, team, name string) (saved.Stream,
 		return saved.Stream{}, err
 	}
 	sources := sourcePositions(store) // first: a position beyond the saved messages would skip some after a restore
-	s, err := a.brief(ctx, team, name)
+	s, err := a.summary(ctx, team, name)
 	if err != nil {
 		return s, err
 	}
 	s.Sources = sources
-	if store, err = a.level(ctx, team, name, s.Last); err != nil {
+	if store, err = a.awaitOffset(ctx, team, name, s.Last); err != nil {
 		return s, err
 	}
 	stored, gaps, err := jsapi.StoredOffsets(store)
@@ -170,31 +170,31 @@ func (a *Archives) Stream(ctx context.Context, team, name string) (saved.Stream,
 }
 
 // awaitOffset waits until the local copy has reached through.
-func (a *Archives) level(ctx context.Context, team, name string, through geo.Offset) (server.StreamStore, error) {
+func (a *Archives) awaitOffset(ctx context.Context, team, name string, through geo.Offset) (server.StreamStore, error) {
 	for began := time.Now(); ; {
 		store, info, err := a.store(team, name)
 		if err != nil || geo.Offset(info.State.LastSeq) >= through {
 			return store, err
 		}
-		if time.Since(began) > levelWait {
+		if time.Since(began) > catchUpTimeout {
 			return nil, fmt.Errorf("this broker's copy of %s ends at %d, but the leader's ends at %d", name, info.State.LastSeq, through)
 		}
 		select {
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
-		case <-time.After(levelPause):
+		case <-time.After(catchUpInterval):
 		}
 	}
 }
 
 // Messages calls each for the stream's messages in r. A message is valid only during the call.
 func (a *Archives) Messages(ctx context.Context, team, name string, r geo.Range, each func(*entry.Entry) error) error {
-	store, err := a.level(ctx, team, name, r.Last)
+	store, err := a.awaitOffset(ctx, team, name, r.Last)
 	if err != nil {
 		return err
 	}
 	var loaded server.StoreMsg
-	m := private.See(&loaded)
+	m := private.AsMessage(&loaded)
 	for next := r.First; next <= r.Last; next = geo.Offset(m.Sequence) + 1 {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -220,11 +220,11 @@ func (a *Archives) Messages(ctx context.Context, team, name string, r geo.Range,
 
 // consumers returns the consumers that outlive their clients.
 func (a *Archives) consumers(ctx context.Context, store server.StreamStore, team, name string) (all []json.RawMessage, err error) {
-	states := a.states
+	localStates := a.localStates
 	if !a.API.Alone {
-		states = a.told
+		localStates = a.reportedStates
 	}
-	found, err := states(ctx, store, team, name)
+	found, err := localStates(ctx, store, team, name)
 	if err != nil {
 		return nil, fmt.Errorf("read the consumers of %s: %w", name, err)
 	}
@@ -242,7 +242,7 @@ func (a *Archives) consumers(ctx context.Context, store server.StreamStore, team
 }
 
 // localStates returns the exact consumer states on a standalone server.
-func (a *Archives) states(_ context.Context, store server.StreamStore, _, _ string) (all []server.SnapshotConsumerState, err error) {
+func (a *Archives) localStates(_ context.Context, store server.StreamStore, _, _ string) (all []server.SnapshotConsumerState, err error) {
 	for c := range store.Consumers() {
 		state, err := c.State()
 		if err != nil {
@@ -255,7 +255,7 @@ func (a *Archives) states(_ context.Context, store server.StreamStore, _, _ stri
 
 // reportedStates returns the states that the consumers' leaders report. Messages acknowledged after the first
 // unacknowledged one will be redelivered.
-func (a *Archives) told(ctx context.Context, _ server.StreamStore, team, name string) (all []server.SnapshotConsumerState, err error) {
+func (a *Archives) reportedStates(ctx context.Context, _ server.StreamStore, team, name string) (all []server.SnapshotConsumerState, err error) {
 	for offset := 0; ; {
 		var page server.JSApiConsumerListResponse
 		if err := a.api(team).Read(ctx, "CONSUMER.LIST."+name, map[string]int{"offset": offset}, &page); err != nil {

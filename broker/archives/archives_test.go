@@ -54,7 +54,7 @@ func messages(ctx context.Context, b *broker.Broker, s saved.Stream) iter.Seq2[*
 
 // The target has a different secret. The data is a log with holes, a client's bucket, and a consumer with out-of-order
 // acks.
-func TestABrokerIsRebuilt(t *testing.T) {
+func TestRestoreIntoAnotherBroker(t *testing.T) {
 	t.Parallel()
 	from, to := open(t, "one"), open(t, "another")
 	id := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}

@@ -39,7 +39,7 @@ func (a *Archives) send(ctx context.Context, s saved.Stream, cfg server.StreamCo
 	for {
 		n, err := io.ReadFull(from, piece)
 		if n > 0 {
-			if failed := hand(ctx, conn, begun.DeliverSubject, piece[:n]); failed != nil {
+			if failed := sendChunk(ctx, conn, begun.DeliverSubject, piece[:n]); failed != nil {
 				return failed
 			}
 		}
@@ -50,18 +50,18 @@ func (a *Archives) send(ctx context.Context, s saved.Stream, cfg server.StreamCo
 			return err
 		}
 	}
-	if err := hand(ctx, conn, begun.DeliverSubject, nil); err != nil {
+	if err := sendChunk(ctx, conn, begun.DeliverSubject, nil); err != nil {
 		return err
 	}
-	return a.whole(ctx, s)
+	return a.awaitCopies(ctx, s)
 }
 
 // sendChunk sends one chunk and returns the server's error, if any. An empty chunk ends the restore.
-func hand(ctx context.Context, conn *nats.Conn, to string, piece []byte) error {
+func sendChunk(ctx context.Context, conn *nats.Conn, to string, piece []byte) error {
 	answer, err := conn.RequestWithContext(ctx, to, piece)
 	// The server's subscription can propagate later than its response. Retrying is safe, because the chunk was not
 	// delivered.
-	for began := time.Now(); errors.Is(err, nats.ErrNoResponders) && time.Since(began) < jsapi.Timeout && sleep.For(ctx, levelPause); {
+	for began := time.Now(); errors.Is(err, nats.ErrNoResponders) && time.Since(began) < jsapi.Timeout && sleep.For(ctx, catchUpInterval); {
 		answer, err = conn.RequestWithContext(ctx, to, piece)
 	}
 	if err != nil {
@@ -79,53 +79,53 @@ func hand(ctx context.Context, conn *nats.Conn, to string, piece []byte) error {
 
 // awaitCopies waits until every copy is complete, because any of them may become leader after a restart. The cluster
 // learns of the consumers after the stream.
-func (a *Archives) whole(ctx context.Context, s saved.Stream) error {
+func (a *Archives) awaitCopies(ctx context.Context, s saved.Stream) error {
 	copies := 0
-	err := settled(ctx, func() (bool, error) {
+	err := poll(ctx, func() (bool, error) {
 		info, err := a.api(s.Team).StreamInfo(ctx, s.Name)
 		if err != nil {
 			return false, err
 		}
 		copies = info.Config.Replicas
-		return level(info.Cluster, copies), nil
+		return allCurrent(info.Cluster, copies), nil
 	})
 	for i := 0; i < len(s.Consumers) && err == nil; i++ {
-		err = a.consumerWhole(ctx, s, s.Consumers[i], copies)
+		err = a.awaitConsumer(ctx, s, s.Consumers[i], copies)
 	}
 	return err
 }
 
-func (a *Archives) consumerWhole(ctx context.Context, of saved.Stream, text []byte, copies int) error {
+func (a *Archives) awaitConsumer(ctx context.Context, of saved.Stream, text []byte, copies int) error {
 	c, err := consumerOf(text)
 	if err != nil {
 		return err
 	}
 	began := time.Now()
-	return settled(ctx, func() (bool, error) {
+	return poll(ctx, func() (bool, error) {
 		var info server.JSApiConsumerInfoResponse
 		err := a.api(of.Team).Read(ctx, "CONSUMER.INFO."+of.Name+"."+nameOf(c), nil, &info)
 		if jsapi.HasCode(err, jsapi.CodeConsumerNotFound) { // not created yet, or already removed as inactive
 			return c.InactiveThreshold > 0 && time.Since(began) > c.InactiveThreshold, nil
 		}
-		return err == nil && level(info.Cluster, copies), err
+		return err == nil && allCurrent(info.Cluster, copies), err
 	})
 }
 
 // poll calls is until it returns true.
-func settled(ctx context.Context, is func() (bool, error)) error {
+func poll(ctx context.Context, is func() (bool, error)) error {
 	for {
 		yes, err := is()
 		if yes || err != nil && !jsapi.Temporary(err) && !jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
 			return err
 		}
-		if !sleep.For(ctx, levelPause) {
+		if !sleep.For(ctx, catchUpInterval) {
 			return fmt.Errorf("wait for all copies: %w", context.Cause(ctx))
 		}
 	}
 }
 
 // allCurrent reports whether all copies are present and current.
-func level(c *server.ClusterInfo, copies int) bool {
+func allCurrent(c *server.ClusterInfo, copies int) bool {
 	if copies <= 1 {
 		return true
 	}

@@ -96,7 +96,7 @@ func (a *Archives) load(ctx context.Context, s saved.Stream, cfg server.StreamCo
 	stop := context.AfterFunc(ctx, func() { out.CloseWithError(context.Cause(ctx)) })
 	defer stop()
 	if a.API.Alone {
-		err = a.give(s, cfg, out)
+		err = a.restoreLocal(s, cfg, out)
 	} else {
 		err = a.send(ctx, s, cfg, out)
 	}
@@ -109,7 +109,7 @@ func (a *Archives) load(ctx context.Context, s saved.Stream, cfg server.StreamCo
 }
 
 // restoreLocal restores a stream on the in-process server.
-func (a *Archives) give(s saved.Stream, cfg server.StreamConfig, from io.Reader) error {
+func (a *Archives) restoreLocal(s saved.Stream, cfg server.StreamConfig, from io.Reader) error {
 	to, err := a.Server().LookupAccount(account(s.Team))
 	if err != nil {
 		return err

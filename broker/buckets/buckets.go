@@ -23,7 +23,7 @@ type Buckets struct {
 }
 
 // catchUpInterval is how often a new bucket is polled until it has caught up.
-const completePause = 10 * time.Millisecond
+const catchUpInterval = 10 * time.Millisecond
 
 // metaSource is the metadata key for the creation time of the log's stream, which distinguishes it from a later
 // one of the same name.
@@ -77,12 +77,12 @@ func (b Buckets) Open(ctx context.Context, log geo.CommitLog) error {
 	if err := b.API.Create(ctx, stream(bucket, &unfenced, source.Created)); err != nil {
 		return err
 	}
-	return b.complete(ctx, bucket, log)
+	return b.enableReads(ctx, bucket, log)
 }
 
 // enableReads waits until the bucket has caught up with the log, and then enables the direct gets with which clients
 // read. Before that, existing keys would appear to be missing.
-func (b Buckets) complete(ctx context.Context, bucket geo.Bucket, log geo.CommitLog) error {
+func (b Buckets) enableReads(ctx context.Context, bucket geo.Bucket, log geo.CommitLog) error {
 	last := uint64(0)
 	newest, err := b.API.NewestAt(ctx, log.Stream(), string(bucket.Topic()))
 	if err == nil {
@@ -103,7 +103,7 @@ func (b Buckets) complete(ctx context.Context, bucket geo.Bucket, log geo.Commit
 			}
 			return b.API.SyncConfiguration(bucket.Stream())
 		}
-		if !sleep.For(ctx, completePause) {
+		if !sleep.For(ctx, catchUpInterval) {
 			return context.Cause(ctx)
 		}
 	}

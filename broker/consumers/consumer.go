@@ -128,7 +128,7 @@ func (l *Log) groupConsumer(info *server.ConsumerInfo) (c Consumer, ok bool) {
 		return c, false
 	}
 	c = Consumer{
-		Name: info.Name, Paused: info.Paused, Shut: l.members.Keeps(l.consumer(info.Name)), New: info.Delivered.Consumer == 0,
+		Name: info.Name, Paused: info.Paused, Shut: l.members.Holds(l.consumer(info.Name)), New: info.Delivered.Consumer == 0,
 		Open: info.NumAckPending, Inside: info.NumWaiting, Pending: info.NumPending, Deliveries: info.Delivered.Consumer,
 		Waiting: info.NumWaiting + l.members.Present(members.Consumer{Stream: l.id.Stream(), Name: info.Name}),
 	}
@@ -152,13 +152,13 @@ func (l *Log) MakeConsumer(ctx context.Context, cfg Config) (Consumer, error) {
 		l.members.Shut(l.consumer(cfg.Name))
 		paused := time.Now().AddDate(pauseYears, 0, 0)
 		fresh := server.ConsumerConfig{PauseUntil: &paused, Metadata: map[string]string{metaLife: "0", metaTurn: "0"}}
-		info, err = l.putConsumer(ctx, cfg.in(fresh), server.ActionCreate)
+		info, err = l.putConsumer(ctx, cfg.applyTo(fresh), server.ActionCreate)
 	case err != nil:
 	case info.Config.Metadata[metaLife] == "":
 		l.members.Admit(l.consumer(cfg.Name)) // its clients must not wait for the group's assignment
 		err = fmt.Errorf("%w: %s has a consumer %s that a client has created; convert it with: geomq group adopt %[3]s --log %s", jsapi.ErrConflict, l.id, cfg.Name, l.id.Log)
 	default:
-		if want := cfg.in(*info.Config); !reflect.DeepEqual(want, *info.Config) {
+		if want := cfg.applyTo(*info.Config); !reflect.DeepEqual(want, *info.Config) {
 			info, err = l.putConsumer(ctx, want, server.ActionUpdate)
 		}
 	}
@@ -170,7 +170,7 @@ func (l *Log) MakeConsumer(ctx context.Context, cfg Config) (Consumer, error) {
 }
 
 // applyTo returns c with the settings of cfg.
-func (cfg *Config) in(c server.ConsumerConfig) server.ConsumerConfig {
+func (cfg *Config) applyTo(c server.ConsumerConfig) server.ConsumerConfig {
 	c.Name, c.Durable, c.Description = cfg.Name, cfg.Name, "geomq group "+cfg.Name
 	// Deliver from the first offset, so that the consumer can be reset to any.
 	c.DeliverPolicy, c.ReplayPolicy = server.DeliverAll, server.ReplayInstant

@@ -112,7 +112,7 @@ func (l *Log) ConvertDurable(ctx context.Context, cfg Config, marks Marks) error
 			MaxWaiting: info.Config.MaxWaiting, PauseUntil: info.Config.PauseUntil,
 			Metadata: map[string]string{metaLife: fmt.Sprint(marks.Life), metaTurn: fmt.Sprint(marks.Turn)},
 		}
-		_, err = l.putConsumer(ctx, cfg.in(kept), server.ActionUpdate)
+		_, err = l.putConsumer(ctx, cfg.applyTo(kept), server.ActionUpdate)
 	}
 	if err != nil {
 		return fmt.Errorf("convert the consumer %s of %s: %w", cfg.Name, l.id, err)

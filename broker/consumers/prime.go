@@ -15,20 +15,20 @@ import (
 
 const (
 	// primeBatch is the number of entries per fetch.
-	primeAtOnce = 500
+	primeBatch = 500
 	// primeFetchTimeout limits one fetch, which returns nothing if all remaining entries have other topics.
-	primePatience = 500 * time.Millisecond
+	primeFetchTimeout = 500 * time.Millisecond
 	// primeTimeout limits the whole operation, during which members wait.
-	primeAtMost = 5 * time.Second
+	primeTimeout = 5 * time.Second
 	// drainTimeout limits the wait for requests that reached the consumer before its members were held back.
-	leavePatience = time.Second
+	drainTimeout = time.Second
 )
 
 // PrimeConsumer sets a paused consumer's state so that exactly the offsets in done are acknowledged. It returns the
 // number of those offsets that will be redelivered. That is 0 unless a member waits at the consumer itself, the
 // operation times out, or MaxDeliver or MaxAckPending is 1. A floor beyond the log's end is rejected with ErrBeyondEnd.
 // An interrupted call can be repeated.
-func (l *Log) PrimeConsumer(ctx context.Context, name string, done geo.Ranges) (again uint64, err error) {
+func (l *Log) PrimeConsumer(ctx context.Context, name string, done geo.Ranges) (redelivered uint64, err error) {
 	floor := geo.Offset(0)
 	if len(done) > 0 && done[0].First == 1 {
 		floor, done = done[0].Last, done[1:]
@@ -36,7 +36,7 @@ func (l *Log) PrimeConsumer(ctx context.Context, name string, done geo.Ranges) (
 	if err := l.ResetConsumer(ctx, name, floor); err != nil || len(done) == 0 {
 		return 0, err
 	}
-	if alone, err := l.aloneAt(ctx, name); err != nil || !alone {
+	if alone, err := l.canPrime(ctx, name); err != nil || !alone {
 		return done.Len(), err
 	}
 	// Members are still held back (package members).
@@ -54,11 +54,11 @@ func (l *Log) PrimeConsumer(ctx context.Context, name string, done geo.Ranges) (
 }
 
 // canPrime reports whether the consumer would deliver only to this process, and its limits allow priming.
-func (l *Log) aloneAt(ctx context.Context, name string) (bool, error) {
-	if !l.members.Keeps(l.consumer(name)) {
+func (l *Log) canPrime(ctx context.Context, name string) (bool, error) {
+	if !l.members.Holds(l.consumer(name)) {
 		return false, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, leavePatience)
+	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	for {
 		info, err := l.consumerInfo(ctx, name)
@@ -79,7 +79,7 @@ func (l *Log) aloneAt(ctx context.Context, name string) (bool, error) {
 // ackAll fetches the entries after floor up to the end of done, acknowledges those in done and naks the others. It
 // returns the last offset handled.
 func (l *Log) ackAll(ctx context.Context, name string, floor geo.Offset, done geo.Ranges) (through geo.Offset, err error) {
-	ctx, cancel := context.WithTimeout(ctx, primeAtMost)
+	ctx, cancel := context.WithTimeout(ctx, primeTimeout)
 	defer cancel()
 	inbox := jsapi.NewInbox()
 	sub, err := l.api.Conn.SubscribeSync(inbox)
@@ -89,7 +89,7 @@ func (l *Log) ackAll(ctx context.Context, name string, floor geo.Offset, done ge
 	defer sub.Unsubscribe()
 	p := &priming{log: l, name: name, done: done, inbox: inbox, sub: sub, through: floor}
 	for more := true; more && err == nil; {
-		more, err = p.some(ctx)
+		more, err = p.fetch(ctx)
 	}
 	if err == nil {
 		err = p.settle(ctx)
@@ -110,13 +110,13 @@ type priming struct {
 }
 
 // fetch handles one batch and reports whether to continue.
-func (p *priming) some(ctx context.Context) (more bool, err error) {
+func (p *priming) fetch(ctx context.Context) (more bool, err error) {
 	conn, last := p.log.api.Conn, p.done[len(p.done)-1].Last
 	if p.through >= last {
 		return false, nil
 	}
-	n := int(min(last-p.through, primeAtOnce))
-	request, _ := json.Marshal(server.JSApiConsumerGetNextRequest{Batch: n, Expires: primePatience}) // cannot fail: only numbers
+	n := int(min(last-p.through, primeBatch))
+	request, _ := json.Marshal(server.JSApiConsumerGetNextRequest{Batch: n, Expires: primeFetchTimeout}) // cannot fail: only numbers
 	if err := conn.PublishRequest(jsapi.RawPrefix+jsapi.NextEndpoint+p.log.id.Stream()+"."+p.name, p.inbox, request); err != nil {
 		return false, err
 	}

@@ -25,15 +25,15 @@ func (e *UnopenableError) Error() string {
 // the first one that it cannot.
 func Check(data string) error { return checkFiles(filepath.Join(data, "jetstream")) }
 
-func checkFiles(folder string) error {
-	return filepath.WalkDir(folder, func(path string, entry fs.DirEntry, err error) error {
+func checkFiles(dir string) error {
+	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if err == nil && !entry.IsDir() {
 			err = openable(path)
 		}
 		if err == nil || errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
-		return &UnopenableError{File: path, Reason: whyNotOpened(path, err)}
+		return &UnopenableError{File: path, Reason: openFailure(path, err)}
 	})
 }
 
@@ -46,7 +46,7 @@ func openable(path string) error {
 }
 
 // openFailure describes err without its path, and names the file's owner if that is the cause.
-func whyNotOpened(path string, err error) string {
+func openFailure(path string, err error) string {
 	if at := new(fs.PathError); errors.As(err, &at) {
 		err = at.Err
 	}

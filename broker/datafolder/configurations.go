@@ -49,7 +49,7 @@ func HasCopy(data, stream string) bool {
 
 // restoreMeta replaces an unreadable configuration and its checksum from the copy. It returns false if there is no
 // valid copy.
-func restoreMeta(data, stream, folder string) (bool, error) {
+func restoreMeta(data, stream, dir string) (bool, error) {
 	meta, err := os.ReadFile(filepath.Join(copies(data), stream))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && unreadable(stream, meta) != "" {
 		return false, nil
@@ -63,8 +63,8 @@ func restoreMeta(data, stream, folder string) (bool, error) {
 	}
 	// Write the configuration first. The next start repairs a mismatched checksum, but not one that matches an empty
 	// file.
-	if err := files.ReplaceSafely(filepath.Join(folder, server.JetStreamMetaFile), meta); err != nil {
+	if err := files.ReplaceSafely(filepath.Join(dir, server.JetStreamMetaFile), meta); err != nil {
 		return false, err
 	}
-	return true, files.ReplaceSafely(filepath.Join(folder, server.JetStreamMetaFileSum), []byte(sum))
+	return true, files.ReplaceSafely(filepath.Join(dir, server.JetStreamMetaFileSum), []byte(sum))
 }

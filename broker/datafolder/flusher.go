@@ -33,11 +33,11 @@ const (
 
 // Flusher syncs a stream's files to disk.
 type Flusher struct {
-	folders []string // block directories; some may not exist on this server
-	top     string   // the data directory
+	dirs []string // block directories; some may not exist on this server
+	top  string   // the data directory
 	// replicated is set if a quorum of other servers stores the stream, so this one may have no copy.
-	elsewhere bool
-	Sync      func(path string) error
+	replicated bool
+	Sync       func(path string) error
 
 	acked atomic.Uint64 // newest sequence that the server acknowledged
 
@@ -48,12 +48,12 @@ type Flusher struct {
 
 func NewFlusher(data string, info *server.StreamInfo) *Flusher {
 	f := &Flusher{
-		folders: []string{filepath.Join(Stream(data, info.Config.Name), "msgs")},
-		top:     data, Sync: files.Sync, closed: map[string]int{},
+		dirs: []string{filepath.Join(Stream(data, info.Config.Name), "msgs")},
+		top:  data, Sync: files.Sync, closed: map[string]int{},
 	}
 	if info.Cluster != nil && info.Cluster.RaftGroup != "" {
-		f.elsewhere = info.Config.Replicas > 1
-		f.folders = append(f.folders, filepath.Join(Group(data, info.Cluster.RaftGroup), "msgs"))
+		f.replicated = info.Config.Replicas > 1
+		f.dirs = append(f.dirs, filepath.Join(Group(data, info.Cluster.RaftGroup), "msgs"))
 	}
 	return f
 }
@@ -64,19 +64,19 @@ func (f *Flusher) Created() error {
 	if err := f.All(); err != nil {
 		return err
 	}
-	for _, folder := range f.folders {
-		err := f.files(filepath.Dir(folder))
+	for _, dir := range f.dirs {
+		err := f.files(filepath.Dir(dir))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		for folder != f.top {
-			if folder = filepath.Dir(folder); len(folder) < len(f.top) {
+		for dir != f.top {
+			if dir = filepath.Dir(dir); len(dir) < len(f.top) {
 				break
 			}
-			if err := f.Sync(folder); err != nil {
+			if err := f.Sync(dir); err != nil {
 				return err
 			}
 		}
@@ -85,8 +85,8 @@ func (f *Flusher) Created() error {
 }
 
 // files syncs the regular files in a directory.
-func (f *Flusher) files(folder string) error {
-	entries, err := os.ReadDir(folder)
+func (f *Flusher) files(dir string) error {
+	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (f *Flusher) files(folder string) error {
 		if !e.Type().IsRegular() {
 			continue
 		}
-		if err := f.present(filepath.Join(folder, e.Name())); err != nil {
+		if err := f.syncIfExists(filepath.Join(dir, e.Name())); err != nil {
 			return err
 		}
 	}
@@ -102,7 +102,7 @@ func (f *Flusher) files(folder string) error {
 }
 
 // syncIfExists syncs a file unless it is gone. The server removes empty blocks and rewrites others.
-func (f *Flusher) present(path string) error {
+func (f *Flusher) syncIfExists(path string) error {
 	err := f.Sync(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -138,15 +138,15 @@ func (f *Flusher) All() error {
 // blocks syncs the blocks that may have changed since the last call. The caller must hold f.mu.
 func (f *Flusher) blocks() error {
 	found := false
-	for _, folder := range f.folders {
-		exists, err := f.directory(folder)
+	for _, dir := range f.dirs {
+		exists, err := f.directory(dir)
 		if err != nil {
 			return err
 		}
 		found = found || exists
 	}
-	if !found && !f.elsewhere {
-		return fmt.Errorf("%w in %s", ErrNoCopy, f.folders[0])
+	if !found && !f.replicated {
+		return fmt.Errorf("%w in %s", ErrNoCopy, f.dirs[0])
 	}
 	return nil
 }
@@ -184,25 +184,25 @@ func absent(path string) bool {
 
 // syncBlocks syncs a directory and its blocks. Only the newest block grows, so blocks older than the newest at the
 // previous call are skipped.
-func (f *Flusher) syncBlocks(folder string) error {
-	names, err := os.ReadDir(folder)
+func (f *Flusher) syncBlocks(dir string) error {
+	names, err := os.ReadDir(dir)
 	if err != nil {
 		return err
 	}
-	newest := f.closed[folder]
+	newest := f.closed[dir]
 	for _, e := range names {
 		number, err := strconv.Atoi(strings.TrimSuffix(e.Name(), blockSuffix))
-		if err != nil || !strings.HasSuffix(e.Name(), blockSuffix) || number < f.closed[folder] {
+		if err != nil || !strings.HasSuffix(e.Name(), blockSuffix) || number < f.closed[dir] {
 			continue
 		}
 		newest = max(newest, number)
-		if err := f.present(filepath.Join(folder, e.Name())); err != nil {
+		if err := f.syncIfExists(filepath.Join(dir, e.Name())); err != nil {
 			return err
 		}
 	}
-	if err := f.Sync(folder); err != nil {
+	if err := f.Sync(dir); err != nil {
 		return err
 	}
-	f.closed[folder] = newest
+	f.closed[dir] = newest
 	return nil
 }

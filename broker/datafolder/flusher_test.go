@@ -14,12 +14,12 @@ import (
 )
 
 // Another server of the cluster has the stream.
-func TestAStreamWithoutACopyHere(t *testing.T) {
-	f := &Flusher{folders: []string{filepath.Join(t.TempDir(), "msgs")}, Sync: files.Sync, closed: map[string]int{}}
+func TestFlushWithoutLocalCopy(t *testing.T) {
+	f := &Flusher{dirs: []string{filepath.Join(t.TempDir(), "msgs")}, Sync: files.Sync, closed: map[string]int{}}
 	if err := f.To(1); !errors.Is(err, ErrNoCopy) {
 		t.Errorf("got %v", err)
 	}
-	f.elsewhere = true
+	f.replicated = true
 	if err := f.To(1); err != nil {
 		t.Errorf("for a replicated stream: %v", err)
 	}
@@ -48,7 +48,7 @@ func TestFlushWaitsForDirectorySwap(t *testing.T) {
 					time.AfterFunc(time.Second, func() { rename(next, msgs) })
 				})
 				var synced []string
-				f := &Flusher{folders: []string{msgs}, top: store, closed: map[string]int{}, Sync: func(path string) error {
+				f := &Flusher{dirs: []string{msgs}, top: store, closed: map[string]int{}, Sync: func(path string) error {
 					swap()
 					err := files.Sync(path)
 					if err == nil {

@@ -32,8 +32,8 @@ func Group(data, group string) string {
 
 // SyncConfiguration syncs a stream's configuration files, if they exist.
 func SyncConfiguration(data, stream string) error {
-	folder := Stream(data, stream)
-	for _, path := range []string{filepath.Join(folder, server.JetStreamMetaFile), filepath.Join(folder, server.JetStreamMetaFileSum), folder} {
+	dir := Stream(data, stream)
+	for _, path := range []string{filepath.Join(dir, server.JetStreamMetaFile), filepath.Join(dir, server.JetStreamMetaFileSum), dir} {
 		if err := files.Sync(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

@@ -14,7 +14,7 @@ const (
 	// LockFile is locked by the process that uses the data directory.
 	LockFile = "LOCK"
 	// lockTimeout is how long Lock waits for a process that is exiting or has called Hold.
-	lockPatience = 3 * time.Second
+	lockTimeout = 3 * time.Second
 )
 
 // ErrDataInUse is returned, as a *DataInUseError, if a running process has locked the data directory.
@@ -32,39 +32,39 @@ func (e *DataInUseError) Is(target error) bool { return target == ErrDataInUse }
 
 // Lock creates a data directory if necessary and locks it until the result is closed. The kernel releases the lock
 // shortly after the process dies, so Lock waits up to 3 s before it returns a *DataInUseError.
-func Lock(folder string) (io.Closer, error) {
-	if err := os.MkdirAll(folder, 0o700); err != nil {
+func Lock(dir string) (io.Closer, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the data directory: %w", err)
 	}
-	file, err := os.OpenFile(filepath.Join(folder, LockFile), os.O_CREATE|os.O_RDWR, 0o600)
+	file, err := os.OpenFile(filepath.Join(dir, LockFile), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("lock the data directory: %w", err)
 	}
-	return take(file, folder, lockPatience)
+	return lockOrClose(file, dir, lockTimeout)
 }
 
 // Hold locks a data directory briefly, without writing or waiting. A process that starts meanwhile waits for it. The
 // error is a *DataInUseError if the directory is locked, and wraps fs.ErrNotExist if it has never been used.
-func Hold(folder string) (io.Closer, error) {
-	file, err := os.Open(filepath.Join(folder, LockFile))
+func Hold(dir string) (io.Closer, error) {
+	file, err := os.Open(filepath.Join(dir, LockFile))
 	if err != nil {
 		return nil, err
 	}
-	return take(file, folder, 0)
+	return lockOrClose(file, dir, 0)
 }
 
 // lockOrClose locks an open file, and closes it on failure.
-func take(file *os.File, folder string, patience time.Duration) (io.Closer, error) {
+func lockOrClose(file *os.File, dir string, timeout time.Duration) (io.Closer, error) {
 	const pause = 50 * time.Millisecond
 	var err error
 	for began := time.Now(); ; time.Sleep(pause) {
 		err = syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-		if !errors.Is(err, syscall.EWOULDBLOCK) || time.Since(began) >= patience {
+		if !errors.Is(err, syscall.EWOULDBLOCK) || time.Since(began) >= timeout {
 			break
 		}
 	}
 	if errors.Is(err, syscall.EWOULDBLOCK) {
-		err = &DataInUseError{Folder: folder}
+		err = &DataInUseError{Folder: dir}
 	}
 	if err != nil {
 		file.Close()

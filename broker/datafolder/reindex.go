@@ -39,7 +39,7 @@ func DropIndexes(data string) (found bool, err error) {
 		}
 		consumers, _ := os.ReadDir(filepath.Join(Streams(data), stream.Name(), "obs")) // usually absent
 		for _, consumer := range consumers {
-			if err := private.EmptyTorn(Stream(data, stream.Name()), consumer.Name()); err != nil {
+			if err := private.ResetCorrupt(Stream(data, stream.Name()), consumer.Name()); err != nil {
 				return false, fmt.Errorf("check the consumers of stream %s: %w", stream.Name(), err)
 			}
 		}

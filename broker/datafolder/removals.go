@@ -33,8 +33,8 @@ func NoteRemoval(data, stream string) error {
 	if err := os.MkdirAll(removals(data), 0o700); err != nil {
 		return err
 	}
-	note := filepath.Join(removals(data), stream)
-	return errors.Join(os.WriteFile(note, nil, 0o600), files.Sync(note), files.Sync(removals(data)))
+	marker := filepath.Join(removals(data), stream)
+	return errors.Join(os.WriteFile(marker, nil, 0o600), files.Sync(marker), files.Sync(removals(data)))
 }
 
 // ForgetRemoval deletes the marker once the stream's files are gone.
@@ -52,12 +52,12 @@ func ForgetRemoval(data, stream string) error {
 
 // CompleteRemovals finishes the removals that an earlier process began. Call it before the server starts.
 func CompleteRemovals(data string) error {
-	notes, err := os.ReadDir(removals(data))
+	markers, err := os.ReadDir(removals(data))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	for _, note := range notes {
-		stream := note.Name()
+	for _, marker := range markers {
+		stream := marker.Name()
 		err = errors.Join(err, os.RemoveAll(Stream(data, stream)), os.RemoveAll(Removed(data, stream)))
 		if err == nil {
 			err = ForgetRemoval(data, stream)
@@ -70,18 +70,18 @@ func CompleteRemovals(data string) error {
 func Removed(data, stream string) string { return Stream(data, "."+stream) }
 
 // AwaitGone waits until the given directories no longer exist.
-func AwaitGone(ctx context.Context, folders ...string) error {
+func AwaitGone(ctx context.Context, dirs ...string) error {
 	pause := time.NewTicker(removalPoll)
 	defer pause.Stop()
-	for _, folder := range folders {
+	for _, dir := range dirs {
 		for {
-			_, err := os.Stat(folder)
+			_, err := os.Stat(dir)
 			if errors.Is(err, fs.ErrNotExist) {
 				break
 			}
 			select {
 			case <-ctx.Done():
-				return fmt.Errorf("files in %s have not been removed: %w", folder, context.Cause(ctx))
+				return fmt.Errorf("files in %s have not been removed: %w", dir, context.Cause(ctx))
 			case <-pause.C:
 			}
 		}

@@ -20,7 +20,7 @@ import (
 func percent(free float64) Usage { return Usage{Free: uint64(free * 1000), Total: 100_000} }
 
 // Each state is entered at its threshold and left one percentage point above it.
-func TestADiskFillsUpAndIsFreed(t *testing.T) {
+func TestStateHysteresis(t *testing.T) {
 	state := OK
 	for i, step := range []struct {
 		free float64
@@ -36,7 +36,7 @@ func TestADiskFillsUpAndIsFreed(t *testing.T) {
 	}
 }
 
-func TestTheStoresOwnLimitCounts(t *testing.T) {
+func TestStoreLimitApplies(t *testing.T) {
 	for _, c := range []struct {
 		u    Usage
 		want State
@@ -55,7 +55,7 @@ func TestTheStoresOwnLimitCounts(t *testing.T) {
 	}
 }
 
-func TestThresholdsCanBeChosen(t *testing.T) {
+func TestCustomThresholds(t *testing.T) {
 	th := Thresholds{Replicas: 0.5, Origins: 0.9, Margin: 0.1} // origins never before replicas
 	for free, want := range map[float64]State{51: OK, 49: OriginsFence} {
 		if got := th.Next(OK, percent(free)); got != want {
@@ -68,7 +68,7 @@ func TestThresholdsCanBeChosen(t *testing.T) {
 }
 
 // Next is also idempotent.
-func TestMoreRoomNeverAllowsLess(t *testing.T) {
+func TestNextIsMonotonic(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		th := Thresholds{Replicas: rapid.Float64Range(0, 1).Draw(t, "replicas"), Origins: rapid.Float64Range(0, 1).Draw(t, "origins")}
 		now := State(rapid.IntRange(0, 2).Draw(t, "state"))
@@ -86,11 +86,11 @@ func TestMoreRoomNeverAllowsLess(t *testing.T) {
 	})
 }
 
-func TestAWatcherTellsChanges(t *testing.T) {
+func TestWatcherReportsChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		free := []float64{50, 50, 8, 8, 3, 3, 5.5, 7, -1, -1, 20, 20}
-		var said bytes.Buffer
-		w := New(Config{Folder: "data", Log: slog.New(slog.NewTextHandler(&said, nil)), Measure: func() (Usage, error) {
+		var logged bytes.Buffer
+		w := New(Config{Folder: "data", Log: slog.New(slog.NewTextHandler(&logged, nil)), Measure: func() (Usage, error) {
 			now := free[0]
 			free = free[1:]
 			if now < 0 {
@@ -100,18 +100,18 @@ func TestAWatcherTellsChanges(t *testing.T) {
 		}})
 		ctx, cancel := context.WithTimeout(t.Context(), 11*time.Second+time.Millisecond)
 		defer cancel()
-		var told []string
+		var reported []string
 		begin := time.Now()
-		err := w.Run(ctx, time.Second, func(s State) { told = append(told, fmt.Sprint(time.Since(begin), " ", s)) })
+		err := w.Run(ctx, time.Second, func(s State) { reported = append(reported, fmt.Sprint(time.Since(begin), " ", s)) })
 		want := []string{"0s ok", "2s replicas stop", "4s origins fence", "7s replicas stop", "10s ok"}
-		if !errors.Is(err, context.DeadlineExceeded) || !slices.Equal(told, want) {
-			t.Errorf("reported %q, want %q, %v", told, want, err)
+		if !errors.Is(err, context.DeadlineExceeded) || !slices.Equal(reported, want) {
+			t.Errorf("reported %q, want %q, %v", reported, want, err)
 		}
-		if n := strings.Count(said.String(), "cannot measure"); n != 1 {
-			t.Errorf("%d lines about measuring in\n%s", n, said.String())
+		if n := strings.Count(logged.String(), "cannot measure"); n != 1 {
+			t.Errorf("%d lines about measuring in\n%s", n, logged.String())
 		}
-		if n := strings.Count(said.String(), "\n"); n != 5 {
-			t.Errorf("%d lines\n%s", n, said.String())
+		if n := strings.Count(logged.String(), "\n"); n != 5 {
+			t.Errorf("%d lines\n%s", n, logged.String())
 		}
 		if w.State() != OK || w.Usage() != percent(20) {
 			t.Errorf("%s, %+v", w.State(), w.Usage())
@@ -127,13 +127,13 @@ func TestStatfs(t *testing.T) {
 	if _, err := Statfs(filepath.Join(t.TempDir(), "none")); err == nil {
 		t.Error("Statfs succeeded for a missing directory")
 	}
-	state, _ := New(Config{Folder: t.TempDir(), Thresholds: Thresholds{Replicas: 1e-12, Origins: 1e-12, Margin: 1e-12}}).Look()
+	state, _ := New(Config{Folder: t.TempDir(), Thresholds: Thresholds{Replicas: 1e-12, Origins: 1e-12, Margin: 1e-12}}).Check()
 	if state != OK {
 		t.Errorf("%s", state)
 	}
 }
 
-func TestStatesAreNamed(t *testing.T) {
+func TestStateString(t *testing.T) {
 	if OK.String() != "ok" || State(7).String() != "state 7" || !OK.Replicas() || ReplicasStop.Replicas() || !ReplicasStop.Origins() || OriginsFence.Origins() {
 		t.Error("names or meanings of states")
 	}

@@ -84,7 +84,7 @@ func (t Thresholds) WithDefaults() Thresholds {
 }
 
 // epsilon absorbs floating-point error in sums of fractions.
-const grain = 1e-9
+const epsilon = 1e-9
 
 // Next returns the state that follows now for the given usage. It applies the defaults.
 func (t Thresholds) Next(now State, u Usage) State {
@@ -95,7 +95,7 @@ func (t Thresholds) Next(now State, u Usage) State {
 		state State
 		below float64
 	}{{ReplicasStop, t.Replicas}, {OriginsFence, t.Origins}} {
-		if free < s.below || now >= s.state && free < s.below+t.Margin-grain {
+		if free < s.below || now >= s.state && free < s.below+t.Margin-epsilon {
 			next = s.state
 		}
 	}

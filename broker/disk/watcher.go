@@ -21,15 +21,15 @@ type Config struct {
 }
 
 // Statfs returns the usage of the file system that contains a directory.
-func Statfs(folder string) (Usage, error) {
+func Statfs(dir string) (Usage, error) {
 	var s syscall.Statfs_t
-	if err := syscall.Statfs(folder, &s); err != nil {
-		return Usage{}, fmt.Errorf("get the free space of %s: %w", folder, err)
+	if err := syscall.Statfs(dir, &s); err != nil {
+		return Usage{}, fmt.Errorf("get the free space of %s: %w", dir, err)
 	}
 	block, available := uint64(s.Bsize), uint64(max(s.Bavail, 0)) // signed, and possibly negative, on some systems
 	// Space reserved for root counts as neither free nor usable.
-	kept := s.Bfree - min(available, s.Bfree)
-	return Usage{Free: available * block, Total: (s.Blocks - min(kept, s.Blocks)) * block}, nil
+	reserved := s.Bfree - min(available, s.Bfree)
+	return Usage{Free: available * block, Total: (s.Blocks - min(reserved, s.Blocks)) * block}, nil
 }
 
 // Watcher monitors the free space of a data directory.
@@ -76,7 +76,7 @@ func (w *Watcher) Usage() Usage {
 }
 
 // Check measures once, and returns the state and whether it changed.
-func (w *Watcher) Look() (state State, changed bool) {
+func (w *Watcher) Check() (state State, changed bool) {
 	usage, err := w.cfg.Measure()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -90,13 +90,13 @@ func (w *Watcher) Look() (state State, changed bool) {
 	before := w.state
 	w.failed, w.usage, w.state = false, usage, w.cfg.Thresholds.Next(before, usage)
 	if w.state != before {
-		w.tell(before)
+		w.logChange(before)
 	}
 	return w.state, w.state != before
 }
 
 // logChange logs a state change. The caller must hold w.mu.
-func (w *Watcher) tell(before State) {
+func (w *Watcher) logChange(before State) {
 	level, text := slog.LevelWarn, "the data directory's disk is filling up: "
 	switch {
 	case w.state == OriginsFence:
@@ -115,7 +115,7 @@ func (w *Watcher) tell(before State) {
 // Run checks immediately and then at every interval until ctx is cancelled, and returns the error of ctx. It calls
 // changed with the initial state and with each change. The next check waits until changed returns.
 func (w *Watcher) Run(ctx context.Context, every time.Duration, changed func(State)) error {
-	state, _ := w.Look()
+	state, _ := w.Check()
 	changed(state)
 	ticker := time.NewTicker(every)
 	defer ticker.Stop()
@@ -124,7 +124,7 @@ func (w *Watcher) Run(ctx context.Context, every time.Duration, changed func(Sta
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-ticker.C:
-			if state, news := w.Look(); news {
+			if state, differs := w.Check(); differs {
 				changed(state)
 			}
 		}

@@ -47,36 +47,36 @@ func (c Config) Clustered() bool { return c.Brokers > 1 }
 // Validate reports every problem at once; the error wraps ErrConfig.
 func (c Config) Validate() error {
 	var all []error
-	complain := func(format string, args ...any) { all = append(all, fmt.Errorf(format, args...)) }
+	addErr := func(format string, args ...any) { all = append(all, fmt.Errorf(format, args...)) }
 	if c.Name == "" {
-		complain("the server has no name")
+		addErr("the server has no name")
 	}
 	if _, err := geo.ParseRegion(c.Cluster); err != nil {
-		complain("cluster: %w", err)
+		addErr("cluster: %w", err)
 	}
 	if c.Data == "" {
-		complain("no data directory is set")
+		addErr("no data directory is set")
 	}
 	if len(c.Secret) == 0 {
-		complain("no secret is set to derive passwords from")
+		addErr("no secret is set to derive passwords from")
 	}
 	if c.MaxPayload <= streams.Reserve {
-		complain("max payload %d does not exceed the %d bytes reserved for replicas", c.MaxPayload, streams.Reserve)
+		addErr("max payload %d does not exceed the %d bytes reserved for replicas", c.MaxPayload, streams.Reserve)
 	}
 	if _, _, err := hostPort(c.Listen); err != nil {
-		complain("client address: %w", err)
+		addErr("client address: %w", err)
 	}
 	if c.LeafListen != "" {
 		if _, _, err := hostPort(c.LeafListen); err != nil {
-			complain("address for leaf nodes: %w", err)
+			addErr("address for leaf nodes: %w", err)
 		}
 	}
 	if c.Clustered() {
 		if _, _, err := hostPort(c.ClusterListen); err != nil {
-			complain("cluster address: %w", err)
+			addErr("cluster address: %w", err)
 		}
 		if len(c.Routes) == 0 {
-			complain("a cluster of %d brokers needs routes", c.Brokers)
+			addErr("a cluster of %d brokers needs routes", c.Brokers)
 		}
 	}
 	if len(all) > 0 {

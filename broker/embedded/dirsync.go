@@ -21,7 +21,7 @@ var errNotRecovered = errors.New("the server did not report the recovery of its 
 func (e *Server) startSynced(s *server.Server, log *serverLog) error {
 	dirs, err := private.NewDirSyncer(s, e.cfg.Data), errNotRecovered
 	log.recovered = func() { err = dirs.Scan() }
-	if s.Start(); log.gaveUp() {
+	if s.Start(); log.isFatal() {
 		return nil // launch reports the server's reason
 	}
 	if err != nil {
@@ -41,7 +41,7 @@ func (e *Server) startSynced(s *server.Server, log *serverLog) error {
 				return
 			case <-ticker.C:
 				if err := dirs.Scan(); err != nil {
-					log.note(err.Error())
+					log.recordWriteFailure(err.Error())
 				}
 			}
 		}

@@ -59,7 +59,7 @@ func (l *serverLog) Warnf(format string, args ...any) {
 }
 
 func (l *serverLog) Errorf(format string, args ...any) {
-	text := l.remember(fmt.Sprintf(format, args...))
+	text := l.recordError(fmt.Sprintf(format, args...))
 	if l.identity.Hears(text) {
 		return // identity reports it once instead of at each attempt
 	}
@@ -67,24 +67,24 @@ func (l *serverLog) Errorf(format string, args ...any) {
 	if match := divergedBucket.FindStringSubmatch(text); match != nil {
 		l.diverged.Store(match[1], true)
 	} else if strings.Contains(strings.ToLower(text), writeError) {
-		l.note(text)
+		l.recordWriteFailure(text)
 	}
 }
 
 func (l *serverLog) Fatalf(format string, args ...any) {
-	l.log.Error(l.remember(fmt.Sprintf(format, args...)), "fatal", true)
+	l.log.Error(l.recordError(fmt.Sprintf(format, args...)), "fatal", true)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.fatal = true
 }
 
-func (l *serverLog) gaveUp() bool {
+func (l *serverLog) isFatal() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.fatal
 }
 
-func (l *serverLog) remember(text string) string {
+func (l *serverLog) recordError(text string) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.fatal {
@@ -94,7 +94,7 @@ func (l *serverLog) remember(text string) string {
 }
 
 // lastError returns the last error that the server logged.
-func (l *serverLog) complaint() string {
+func (l *serverLog) lastError() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.last == "" {
@@ -103,7 +103,7 @@ func (l *serverLog) complaint() string {
 	return l.last
 }
 
-func (l *serverLog) note(failure string) {
+func (l *serverLog) recordWriteFailure(failure string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.failure == "" {

@@ -18,25 +18,25 @@ import (
 
 // handshakeTimeout is the server's TLS timeout in seconds. The default of 2 is too short on a machine that starts many
 // brokers.
-const handshakePatience = 5.0
+const handshakeTimeout = 5.0
 
 // secure enables TLS, with certificates that are reloaded when they change.
 func (c Config) secure(opts *server.Options) {
 	if c.Identity == nil {
 		return
 	}
-	opts.TLSConfig, opts.TLSTimeout = c.Identity.Server(c.clientele()), handshakePatience
+	opts.TLSConfig, opts.TLSTimeout = c.Identity.Server(c.clientAuth()), handshakeTimeout
 	opts.AllowNonTLS = c.Optional
 	if c.LeafListen != "" { // TLS cannot be optional for leaf nodes
-		opts.LeafNode.TLSConfig, opts.LeafNode.TLSTimeout = c.Identity.Server(c.clientele()), handshakePatience
+		opts.LeafNode.TLSConfig, opts.LeafNode.TLSTimeout = c.Identity.Server(c.clientAuth()), handshakeTimeout
 	}
 	if c.Clustered() && !c.Optional { // see openRoutes
-		opts.Cluster.TLSConfig, opts.Cluster.TLSTimeout = c.Identity.Peers(), handshakePatience
+		opts.Cluster.TLSConfig, opts.Cluster.TLSTimeout = c.Identity.Peers(), handshakeTimeout
 	}
 }
 
 // clientAuth returns the policy for client certificates.
-func (c Config) clientele() certs.Clients {
+func (c Config) clientAuth() certs.Clients {
 	if c.Users && !c.Verify {
 		return certs.Known
 	}
@@ -87,7 +87,7 @@ func (e *Server) LocalTLS() *tls.Config {
 // LocalURL returns the URL at which this process reaches the server. The advertised address may be a proxy or reachable
 // only from outside.
 func (e *Server) LocalURL() string {
-	address := e.listens()
+	address := e.listenAddr()
 	host := address.IP.String()
 	if len(address.IP) == 0 || address.IP.IsUnspecified() {
 		host = "127.0.0.1"
@@ -131,7 +131,7 @@ func (e *Server) keepPorts(s *server.Server) {
 }
 
 // listenAddr returns the server's client address, even during a restart.
-func (e *Server) listens() net.TCPAddr {
+func (e *Server) listenAddr() net.TCPAddr {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	if e.address == nil {

@@ -61,7 +61,7 @@ func (e *Server) Start(ctx context.Context) error {
 	if err := e.checkPorts(); err != nil {
 		return err
 	}
-	if err := e.cfg.AwaitSoleName(ctx); err != nil {
+	if err := e.cfg.AwaitUniqueName(ctx); err != nil {
 		return err
 	}
 	if err := e.openRoutes(); err != nil {
@@ -91,7 +91,7 @@ func (e *Server) Ready(ctx context.Context) error {
 	if err := e.api.Await(ctx, "a leader of the brokers", func() error { return e.api.Ready(ctx) }); err != nil {
 		return err
 	}
-	for late := time.Now().Add(routesPatience); e.halfConnected() && time.Now().Before(late); {
+	for deadline := time.Now().Add(routesTimeout); e.halfConnected() && time.Now().Before(deadline); {
 		if !sleep.For(ctx, 20*time.Millisecond) {
 			return ctx.Err()
 		}
@@ -103,8 +103,8 @@ func (e *Server) Ready(ctx context.Context) error {
 // carries elections. If they dial each other simultaneously, both drop the connection and retry a second later.
 // Messages for a missing route are silently dropped, so clients would time out.
 const (
-	routesToEach   = server.DEFAULT_ROUTE_POOL_SIZE + 1
-	routesPatience = 5 * time.Second
+	routesToEach  = server.DEFAULT_ROUTE_POOL_SIZE + 1
+	routesTimeout = 5 * time.Second
 )
 
 // halfConnected reports whether the server has some but not all of its routes to a peer.
@@ -144,7 +144,7 @@ func (e *Server) Failing() error {
 	case log.writeFailure() != "":
 		return fmt.Errorf("%w: server %s logged: %s", ErrEngine, e.cfg.Name, log.writeFailure())
 	case !s.JetStreamEnabled():
-		return fmt.Errorf("%w: server %s has shut its storage down: %s", ErrEngine, e.cfg.Name, log.complaint())
+		return fmt.Errorf("%w: server %s has shut its storage down: %s", ErrEngine, e.cfg.Name, log.lastError())
 	}
 	return nil
 }
@@ -173,7 +173,7 @@ func (e *Server) Restart(ctx context.Context) error {
 	defer e.restarting.Unlock()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	err := e.restarts(cancel)
+	err := e.beginRestart(cancel)
 	if err == nil {
 		err = e.restart(ctx)
 	}
@@ -190,12 +190,12 @@ func (e *Server) Restart(ctx context.Context) error {
 func (e *Server) restart(ctx context.Context) error {
 	e.stop()
 	// Another socket may briefly have received the port as an ephemeral one.
-	err := again(ctx, ErrPortBusy, func() error { return e.launch(ctx) })
+	err := retryOn(ctx, ErrPortBusy, func() error { return e.launch(ctx) })
 	if err != nil {
 		return err
 	}
 	for _, conn := range []*nats.Conn{e.api.Conn, e.api.System} {
-		if err := again(ctx, jsapi.ErrNotYet, func() error { return connected(conn) }); err != nil {
+		if err := retryOn(ctx, jsapi.ErrNotYet, func() error { return connected(conn) }); err != nil {
 			return err
 		}
 	}
@@ -203,18 +203,18 @@ func (e *Server) restart(ctx context.Context) error {
 }
 
 // retryOn repeats attempt while it fails with target, for at most StartTimeout.
-func again(ctx context.Context, with error, attempt func() error) error {
-	ticker, late := time.NewTicker(20*time.Millisecond), time.After(jsapi.StartTimeout)
+func retryOn(ctx context.Context, target error, attempt func() error) error {
+	ticker, deadline := time.NewTicker(20*time.Millisecond), time.After(jsapi.StartTimeout)
 	defer ticker.Stop()
 	for {
 		err := attempt()
-		if !errors.Is(err, with) {
+		if !errors.Is(err, target) {
 			return err
 		}
 		select {
 		case <-ctx.Done():
 			return err
-		case <-late:
+		case <-deadline:
 			return err
 		case <-ticker.C:
 		}
@@ -230,7 +230,7 @@ func (e *Server) stop() {
 	}
 }
 
-func (e *Server) restarts(cancel context.CancelFunc) error {
+func (e *Server) beginRestart(cancel context.CancelFunc) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.closed {
@@ -307,10 +307,10 @@ func (e *Server) launch(ctx context.Context) error {
 	} else if err := e.startSynced(s, log); err != nil {
 		return fmt.Errorf("%w: %w", ErrStart, err)
 	}
-	late := time.Now().Add(jsapi.StartTimeout)
+	deadline := time.Now().Add(jsapi.StartTimeout)
 	for ready := false; !ready; ready = s.ReadyForConnections(100 * time.Millisecond) {
-		if ctx.Err() != nil || time.Now().After(late) || log.gaveUp() || !s.Running() {
-			return e.startError(log.complaint())
+		if ctx.Err() != nil || time.Now().After(deadline) || log.isFatal() || !s.Running() {
+			return e.startError(log.lastError())
 		}
 	}
 	e.keepPorts(s)
@@ -318,11 +318,11 @@ func (e *Server) launch(ctx context.Context) error {
 }
 
 // startError classifies the server's last error. A port may have been taken after checkPorts.
-func (e *Server) startError(complaint string) error {
-	if strings.Contains(complaint, "address already in use") {
+func (e *Server) startError(lastError string) error {
+	if strings.Contains(lastError, "address already in use") {
 		return &PortBusyError{Address: e.cfg.Listen}
 	}
-	return fmt.Errorf("%w: %s", ErrStart, complaint)
+	return fmt.Errorf("%w: %s", ErrStart, lastError)
 }
 
 // maxConsumers is the limit for one stream. It leaves room for groups and links when several brokers have reached their

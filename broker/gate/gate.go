@@ -99,7 +99,7 @@ func (g *Gate) Shut(topics []geo.Topic) error {
 // Admit unblocks publishes to topics. Topics that are not blocked are unaffected. Use Spread for a log with several
 // queues; after Admit, such a log has one queue. The error is that of Config.Permit.
 func (g *Gate) Admit(topics []geo.Topic) error {
-	defer g.dismiss(func(r *keyed.Router) bool { return slices.Contains(topics, r.Topic) })
+	defer g.closeRouters(func(r *keyed.Router) bool { return slices.Contains(topics, r.Topic) })
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if err := g.permit(); err != nil {
@@ -150,8 +150,8 @@ func (g *Gate) Install(s *server.Server, use func()) error {
 			return err
 		}
 	}
-	if g.waits() {
-		if err := g.leadMembers(s); err != nil {
+	if g.holdsMembers() {
+		if err := g.redirectPulls(s); err != nil {
 			return err
 		}
 	}
@@ -163,7 +163,7 @@ func (g *Gate) Install(s *server.Server, use func()) error {
 }
 
 // Close stops the routers. Config.Closed must already return true.
-func (g *Gate) Close() { g.dismiss(func(*keyed.Router) bool { return true }) }
+func (g *Gate) Close() { g.closeRouters(func(*keyed.Router) bool { return true }) }
 
 func shut(s *server.Server, topic geo.Topic) error {
 	app, err := s.LookupAccount(datafolder.AppAccount)

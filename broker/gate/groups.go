@@ -10,11 +10,11 @@ import (
 )
 
 // holdsMembers reports whether any group's members must wait for admission.
-func (g *Gate) waits() bool { return g.cfg.Members != nil && g.cfg.Members.Used() }
+func (g *Gate) holdsMembers() bool { return g.cfg.Members != nil && g.cfg.Members.Used() }
 
 // HoldMembers adds groups whose members must wait, on every log, until they are admitted. In a cluster it does nothing,
 // because members wait at the paused consumers.
-func (g *Gate) TakeTurns(groups ...string) error {
+func (g *Gate) HoldMembers(groups ...string) error {
 	if g.cfg.Members == nil || len(groups) == 0 {
 		return nil
 	}
@@ -23,14 +23,14 @@ func (g *Gate) TakeTurns(groups ...string) error {
 	if !g.cfg.Members.Add(groups) {
 		return nil
 	}
-	return g.leadMembers(g.cfg.Server())
+	return g.redirectPulls(g.cfg.Server())
 }
 
 // redirectPulls maps pull requests to Config.Members.
-func (g *Gate) leadMembers(s *server.Server) error {
+func (g *Gate) redirectPulls(s *server.Server) error {
 	app, err := s.LookupAccount(datafolder.AppAccount)
 	if err == nil {
-		err = g.cfg.Members.Lead(app)
+		err = g.cfg.Members.Redirect(app)
 	}
 	if err == nil {
 		err = g.domainLast(app)

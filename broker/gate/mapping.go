@@ -37,18 +37,18 @@ func MappingsOf(topic geo.Topic, s geo.Spread, prefix string, away ...geo.Queue)
 func mappingTo(source []string, s geo.Spread, prefix string, away []geo.Queue) Mapping {
 	m := Mapping{Source: strings.Join(source, ".")}
 	for _, queue := range queueTokens(source, s, away) {
-		m.Destinations = append(m.Destinations, prefix+queue+"."+BothEntrances+whole(source))
+		m.Destinations = append(m.Destinations, prefix+queue+"."+BothEntrances+originalSubject(source))
 	}
 	return m
 }
 
 // mappingToRouter maps a topic to a header router at prefix, followed by the original subject.
 func mappingToRouter(topic geo.Topic, prefix string) Mapping {
-	return Mapping{string(topic), []string{prefix + whole(strings.Split(string(topic), "."))}}
+	return Mapping{string(topic), []string{prefix + originalSubject(strings.Split(string(topic), "."))}}
 }
 
 // originalSubject returns a destination template that reproduces the subject matched by source.
-func whole(source []string) string {
+func originalSubject(source []string) string {
 	repeated, wildcards := slices.Clone(source), 0
 	for i, token := range source {
 		if token == "*" {
@@ -86,16 +86,16 @@ func queueTokens(source []string, s geo.Spread, away []geo.Queue) []string {
 }
 
 // anyQueue returns the queue tokens for messages without a key.
-func anyQueue(s geo.Spread, away []geo.Queue) (there []string) {
+func anyQueue(s geo.Spread, away []geo.Queue) (available []string) {
 	for queue := range geo.Queue(s.Queues) {
 		if !slices.Contains(away, queue) {
-			there = append(there, queue.Label())
+			available = append(available, queue.Label())
 		}
 	}
-	if len(there) == s.Queues || len(there) == 0 {
+	if len(available) == s.Queues || len(available) == 0 {
 		return []string{fmt.Sprintf("{{random(%d)}}", s.Queues)}
 	}
-	return there
+	return available
 }
 
 // weighted returns the destinations with weights that add up to 100 percent.

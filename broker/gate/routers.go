@@ -35,7 +35,7 @@ func (g *Gate) openRouter(log geo.LogName, topics []geo.Topic, s geo.Spread, awa
 		at = len(g.routers)
 		g.routers = append(g.routers, keyed.Open(keyed.Config{
 			Log: log, Topic: topics[0], Spread: s,
-			Hears: g.routerPrefix(log, s), Leads: QueuesPrefix(log, s, g.cfg.Token), Entrance: BothEntrances,
+			InPrefix: g.routerPrefix(log, s), OutPrefix: QueuesPrefix(log, s, g.cfg.Token), Entrance: BothEntrances,
 			Server: g.cfg.Server, Account: datafolder.AppAccount, Wire: g.cfg.Wire, Logger: g.cfg.Log,
 		}))
 	}
@@ -46,7 +46,7 @@ func (g *Gate) openRouter(log geo.LogName, topics []geo.Topic, s geo.Spread, awa
 }
 
 // closeRouters stops the Routers for which idle returns true.
-func (g *Gate) dismiss(idle func(*keyed.Router) bool) {
+func (g *Gate) closeRouters(idle func(*keyed.Router) bool) {
 	g.mu.Lock()
 	var former []*keyed.Router
 	g.routers = slices.DeleteFunc(g.routers, func(r *keyed.Router) bool {

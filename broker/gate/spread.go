@@ -39,15 +39,15 @@ func QueuesPrefix(log geo.LogName, s geo.Spread, token func(string) string) stri
 // away. The routing applies until Shut or the next call.
 func (g *Gate) Spread(log geo.LogName, topics []geo.Topic, s geo.Spread, away ...geo.Queue) error {
 	g.openRouter(log, topics, s, away)
-	if err := g.lead(log, topics, s, away); err != nil {
+	if err := g.route(log, topics, s, away); err != nil {
 		return err
 	}
-	g.dismiss(func(r *keyed.Router) bool { return r.Log == log && r.Spread != s })
+	g.closeRouters(func(r *keyed.Router) bool { return r.Log == log && r.Spread != s })
 	return nil
 }
 
 // route installs the mappings for s.
-func (g *Gate) lead(log geo.LogName, topics []geo.Topic, s geo.Spread, away []geo.Queue) error {
+func (g *Gate) route(log geo.LogName, topics []geo.Topic, s geo.Spread, away []geo.Queue) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if err := g.permit(); err != nil {
@@ -58,13 +58,13 @@ func (g *Gate) lead(log geo.LogName, topics []geo.Topic, s geo.Spread, away []ge
 		return fmt.Errorf("route %s to its queues: %w", log, err)
 	}
 	for _, topic := range topics {
-		lead := g.mappingsOf(log, topic, s, away)
-		if err := addMappings(g.cfg.Server(), lead); err != nil {
+		route := g.mappingsOf(log, topic, s, away)
+		if err := addMappings(g.cfg.Server(), route); err != nil {
 			return fmt.Errorf("route %s to its queues: %w", log, err)
 		}
 		// A blocked topic stays blocked up to here, because the older mapping wins.
-		g.removeMappings(app, append(g.spread[topic], Mapping{Source: string(topic)}), lead)
-		g.spread[topic] = lead
+		g.removeMappings(app, append(g.spread[topic], Mapping{Source: string(topic)}), route)
+		g.spread[topic] = route
 		delete(g.shut, topic)
 	}
 	return nil
@@ -85,7 +85,7 @@ func (g *Gate) removeMappings(app *server.Account, old, kept []Mapping) {
 			removed = app.RemoveMapping(m.Source) || removed
 		}
 	}
-	if removed && (len(g.withheld) > 0 || len(g.virtual) > 0 || g.waits()) {
+	if removed && (len(g.withheld) > 0 || len(g.virtual) > 0 || g.holdsMembers()) {
 		_ = g.domainLast(app) // cannot fail: the mappings are unchanged
 	}
 }

@@ -21,7 +21,7 @@ const withheldAPI = "GEOMQ.API.WITHHELD."
 
 // readEndpoints pairs each endpoint that gives access to a stream's messages with the format of its error response. %s
 // is the stream.
-var readsStreams = [][2]string{
+var readEndpoints = [][2]string{
 	{"CONSUMER.CREATE.%s", "json"}, {"CONSUMER.CREATE.%s.>", "json.>"}, {"CONSUMER.DURABLE.CREATE.%s.*", "json"},
 	{"STREAM.MSG.GET.%s", "json"}, {"DIRECT.GET.%s", "header"}, {"DIRECT.GET.%s.>", "header.>"},
 }
@@ -87,7 +87,7 @@ func (g *Gate) domainLast(app *server.Account) error {
 
 func (g *Gate) eachRead(stream string, do func(source, destination string) error) error {
 	for _, prefix := range []string{jsapi.Prefix, "$JS." + g.cfg.Cluster + ".API."} {
-		for _, endpoint := range readsStreams {
+		for _, endpoint := range readEndpoints {
 			if err := do(prefix+fmt.Sprintf(endpoint[0], stream), withheldAPI+endpoint[1]); err != nil {
 				return err
 			}
@@ -100,8 +100,8 @@ func (g *Gate) eachRead(stream string, do func(source, destination string) error
 func (g *Gate) Serve(conn *nats.Conn) error {
 	_, err := conn.Subscribe(withheldAPI+">", func(m *nats.Msg) {
 		why := "it is withheld"
-		if told := g.withheldWhy.Load(); told != nil {
-			why = *told
+		if reason := g.withheldWhy.Load(); reason != nil {
+			why = *reason
 		}
 		answer := nats.NewMsg(m.Reply)
 		if strings.HasPrefix(m.Subject, withheldAPI+"header") {

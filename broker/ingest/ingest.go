@@ -22,7 +22,7 @@ const (
 	Impossible = 1 << 62
 	// ProbeInterval separates the two probes that must agree. A server goroutine that looked up the stream before it
 	// was fenced may deliver its message slightly later.
-	ProbePause = 5 * time.Millisecond
+	ProbeInterval = 5 * time.Millisecond
 )
 
 // Log is a CommitLog that Appenders write.
@@ -74,16 +74,16 @@ func (l *Log) TakeOver(ctx context.Context) (prefix string, end geo.Offset, err 
 // ExactEnd returns the log's end after all messages that the server has accepted at prefix.
 func (l *Log) ExactEnd(ctx context.Context, prefix string) (geo.Offset, error) {
 	// Two probes and the stream's state must agree.
-	pause := time.NewTicker(ProbePause)
+	pause := time.NewTicker(ProbeInterval)
 	defer pause.Stop()
 	for before, probed := geo.Offset(0), false; ; probed = true {
 		end, err := l.probe(ctx, prefix)
 		if err != nil {
 			return 0, err
 		}
-		if shown, err := l.End(ctx); err != nil {
+		if visible, err := l.End(ctx); err != nil {
 			return 0, err
-		} else if probed && end == before && end == shown {
+		} else if probed && end == before && end == visible {
 			return end, nil
 		}
 		before = end
@@ -102,7 +102,7 @@ func (l *Log) probe(ctx context.Context, prefix string) (geo.Offset, error) {
 	m.Header.Set(server.JSExpectedLastSeq, strconv.Itoa(Impossible))
 	ctx, cancel := context.WithTimeout(ctx, jsapi.StartTimeout)
 	defer cancel()
-	var said server.JSPubAckResponse
+	var resp server.JSPubAckResponse
 	err := jsapi.Retry(ctx, func() error {
 		// The probe may time out behind a long queue, which is then shorter for the next attempt.
 		attempt, done := context.WithTimeout(ctx, jsapi.Timeout)
@@ -111,15 +111,15 @@ func (l *Log) probe(ctx context.Context, prefix string) (geo.Offset, error) {
 		if err != nil {
 			return err
 		}
-		said = server.JSPubAckResponse{}
-		if err := json.Unmarshal(reply.Data, &said); err != nil {
+		resp = server.JSPubAckResponse{}
+		if err := json.Unmarshal(reply.Data, &resp); err != nil {
 			return err
 		}
-		if said.Error == nil {
+		if resp.Error == nil {
 			return fmt.Errorf("%w: a probe was stored", jsapi.ErrRefused)
 		}
-		if said.Error.ErrCode != jsapi.CodeWrongLast {
-			return said.Error
+		if resp.Error.ErrCode != jsapi.CodeWrongLast {
+			return resp.Error
 		}
 		return nil
 	})
@@ -127,8 +127,8 @@ func (l *Log) probe(ctx context.Context, prefix string) (geo.Offset, error) {
 		return 0, fmt.Errorf("probe the end: %w", err)
 	}
 	var fenced *jsapi.FencedError
-	if !errors.As(jsapi.Refusal(l.ID.Stream(), Impossible+1, said.Error), &fenced) {
-		return 0, fmt.Errorf("%w: unexpected response to the probe: %q", jsapi.ErrRefused, said.Error.Description)
+	if !errors.As(jsapi.Refusal(l.ID.Stream(), Impossible+1, resp.Error), &fenced) {
+		return 0, fmt.Errorf("%w: unexpected response to the probe: %q", jsapi.ErrRefused, resp.Error.Description)
 	}
 	return fenced.Last, nil
 }

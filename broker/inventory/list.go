@@ -26,16 +26,16 @@ import (
 
 const (
 	// replyTimeout is the time without any reply after which the remaining leaders count as unreachable.
-	silence = 300 * time.Millisecond
+	replyTimeout = 300 * time.Millisecond
 	// namesTimeout limits the wait for the meta leader, which may be the dead broker, before the cached names are used.
-	namesPatience = 150 * time.Millisecond
+	namesTimeout = 150 * time.Millisecond
 )
 
 // Inventory lists a cluster's logs as one broker sees them.
 type Inventory struct {
 	name    string
 	api     *jsapi.Client
-	spoilt  *datafolder.Spoilt
+	stale   *datafolder.StaleDirs
 	cache   stateCache
 	reports Reports
 }
@@ -46,8 +46,8 @@ type Reports interface {
 }
 
 // Of returns the Inventory of the named broker. Directories to remove before its next start are added to stale.
-func Of(name string, api *jsapi.Client, spoilt *datafolder.Spoilt, reports Reports) *Inventory {
-	return &Inventory{name: name, api: api, spoilt: spoilt, reports: reports}
+func Of(name string, api *jsapi.Client, stale *datafolder.StaleDirs, reports Reports) *Inventory {
+	return &Inventory{name: name, api: api, stale: stale, reports: reports}
 }
 
 // Held is a snapshot of one CommitLog in a cluster.
@@ -78,20 +78,20 @@ type Held struct {
 
 // Agrees reports whether a quorum of the log's copies is online.
 func (h *Held) Agrees() bool {
-	away := 0
+	offline := 0
 	for _, c := range h.Copies {
 		if c.Offline {
-			away++
+			offline++
 		}
 	}
-	return away == 0 || 2*away < len(h.Copies)
+	return offline == 0 || 2*offline < len(h.Copies)
 }
 
 // CommitLogs lists the cluster's logs, sorted by stream name. It takes about 300 ms longer if a log's leader does not
 // respond.
 func (v *Inventory) CommitLogs(ctx context.Context) ([]Held, error) {
 	if !v.api.Alone {
-		return v.askLeaders(ctx)
+		return v.queryLeaders(ctx)
 	}
 	logs, err := v.logNames(ctx)
 	if err != nil {
@@ -135,48 +135,48 @@ type stateCache struct {
 
 // timeout returns how long to wait for leaders. Without a recent query, a single request decides, so a busy leader gets
 // more time.
-func (h *stateCache) patience() time.Duration {
+func (h *stateCache) timeout() time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if time.Since(h.at) > leads.Silence {
-		return leads.Silence
+	if time.Since(h.at) > leads.LeaderTimeout {
+		return leads.LeaderTimeout
 	}
-	return silence
+	return replyTimeout
 }
 
 // queryLeaders requests each log's stream info from its leader.
-func (v *Inventory) askLeaders(ctx context.Context) ([]Held, error) {
-	there, err := v.logNames(ctx)
+func (v *Inventory) queryLeaders(ctx context.Context) ([]Held, error) {
+	existing, err := v.logNames(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list the logs of %s: %w", v.api.Cluster, err)
 	}
-	streams := make([]string, len(there))
-	for i, id := range there {
+	streams := make([]string, len(existing))
+	for i, id := range existing {
 		streams[i] = id.Stream()
 	}
-	infos, err := v.api.Infos(ctx, streams, v.cache.patience())
+	infos, err := v.api.Infos(ctx, streams, v.cache.timeout())
 	if err != nil {
 		return nil, fmt.Errorf("query the logs of %s: %w", v.api.Cluster, err)
 	}
-	return v.remember(there, infos), nil
+	return v.merge(existing, infos), nil
 }
 
 // merge updates the cache from infos and returns all existing logs, with cached state for those whose leader did not
 // respond.
-func (v *Inventory) remember(there []geo.CommitLog, infos map[string]*server.StreamInfo) []Held {
+func (v *Inventory) merge(existing []geo.CommitLog, infos map[string]*server.StreamInfo) []Held {
 	v.cache.mu.Lock()
 	defer v.cache.mu.Unlock()
-	all := make(map[geo.CommitLog]Held, len(there))
-	for _, id := range there {
+	all := make(map[geo.CommitLog]Held, len(existing))
+	for _, id := range existing {
 		now, isLog := v.cache.logs[id], true
 		info := infos[id.Stream()]
-		speaks := info != nil && jsapi.Led(info)
-		if speaks || info != nil && now.Role == "" { // a follower's info may be older than the cache
+		fromLeader := info != nil && jsapi.Led(info)
+		if fromLeader || info != nil && now.Role == "" { // a follower's info may be older than the cache
 			now, isLog = v.heldBy(info)
 		}
 		switch now.ID = id; {
-		case speaks:
-		case now.Role != "" && together(v.raft(now.group)):
+		case fromLeader:
+		case now.Role != "" && hasQuorum(v.raft(now.group)):
 			now.Silent = time.Time{}
 		case now.Silent.IsZero():
 			if report := v.reports.Of(id); report.At.After(now.heard) {
@@ -199,7 +199,7 @@ func (v *Inventory) logNames(ctx context.Context) ([]geo.CommitLog, error) {
 	v.cache.mu.Unlock()
 	if len(known) > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, namesPatience)
+		ctx, cancel = context.WithTimeout(ctx, namesTimeout)
 		defer cancel()
 	}
 	names, err := v.api.Names(ctx)

@@ -35,7 +35,7 @@ func TestLogOfDeadLeaderIsListedWithNewestKnownEnd(t *testing.T) {
 				id: {ID: id, Role: streams.Origin, Leader: "b", Extent: geo.Extent{First: 1, Last: 10}, heard: responded},
 			}
 			for query := 1; query <= 2; query++ {
-				listed := v.remember([]geo.CommitLog{id}, nil) // no broker responds
+				listed := v.merge([]geo.CommitLog{id}, nil) // no broker responds
 				if len(listed) != 1 {
 					t.Fatalf("query %d lists %+v, want one log", query, listed)
 				}

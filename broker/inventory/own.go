@@ -63,6 +63,6 @@ func (v *Inventory) RenewOwnCopy(id geo.CommitLog) error {
 	if !ok || own.group == "" || v.api.Alone {
 		return fmt.Errorf("rebuild the copy of %s on %s: %w: it is the only copy", id, v.name, streams.ErrRole)
 	}
-	v.spoilt.Add(datafolder.Stream(v.api.Data, id.Stream()), datafolder.Group(v.api.Data, own.group))
+	v.stale.Add(datafolder.Stream(v.api.Data, id.Stream()), datafolder.Group(v.api.Data, own.group))
 	return nil
 }

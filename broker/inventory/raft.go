@@ -26,14 +26,14 @@ func (v *Inventory) raft(group string) (part server.RaftzGroup) {
 
 // hasQuorum reports whether a Raft member has recent evidence of a quorum: a leader from its followers, or a follower
 // from its leader. On a busy machine, heartbeats arrive long before API responses.
-func together(part server.RaftzGroup) bool {
-	heard := 1
+func hasQuorum(part server.RaftzGroup) bool {
+	seen := 1
 	for _, peer := range part.Peers {
-		if ago, err := time.ParseDuration(peer.LastSeen); err == nil && ago < placement.Silence {
-			heard++
+		if ago, err := time.ParseDuration(peer.LastSeen); err == nil && ago < placement.FollowerTimeout {
+			seen++
 		}
 	}
-	return part.Leader != "" && heard >= part.QuorumNeeded
+	return part.Leader != "" && seen >= part.QuorumNeeded
 }
 
 func groupOf(info *server.StreamInfo) string {

@@ -7,7 +7,7 @@ import (
 )
 
 // A follower relies on its leader's heartbeats, and a leader on its followers' responses.
-func TestWhoKnowsOfAMajority(t *testing.T) {
+func TestHasQuorum(t *testing.T) {
 	peers := func(seen ...string) map[string]server.RaftzGroupPeer {
 		all := map[string]server.RaftzGroupPeer{}
 		for i, ago := range seen {
@@ -25,7 +25,7 @@ func TestWhoKnowsOfAMajority(t *testing.T) {
 		"one that knows of no leader": {server.RaftzGroup{QuorumNeeded: 2, Peers: peers("200ms", "")}, false},
 		"one that has no copy":        {server.RaftzGroup{}, false},
 	} {
-		if got := together(c.part); got != c.want {
+		if got := hasQuorum(c.part); got != c.want {
 			t.Errorf("%s: %t", name, got)
 		}
 	}

@@ -57,15 +57,15 @@ func New(cfg Config) (i *Isolation, err error) {
 // Join waits until the queues assigned to the first server exist, and fences the logs that may have lost entries. It
 // reports whether the server must be restarted to rejoin the cluster. If that is interrupted, the next New needs the
 // same Config.
-func (i *Isolation) Meet(ctx context.Context, api *jsapi.Client, held *inventory.Inventory) (again bool, err error) {
+func (i *Isolation) Join(ctx context.Context, api *jsapi.Client, held *inventory.Inventory) (restart bool, err error) {
 	if len(i.subjects) == 0 {
 		return false, nil
 	}
 	i.api, i.held = api, held
 	began := time.Now()
-	err = api.Await(ctx, "the streams that the cluster has assigned to it", func() error { return i.hasItsStreams(ctx, time.Since(began) > strangePatience) })
+	err = api.Await(ctx, "the streams that the cluster has assigned to it", func() error { return i.hasItsStreams(ctx, time.Since(began) > missingStreamTimeout) })
 	if err == nil {
-		err = i.doubtOwn(ctx)
+		err = i.markUnclean(ctx)
 	}
 	if err != nil {
 		return false, fmt.Errorf("%w: get the streams assigned to this broker: %w", embedded.ErrStart, err)
@@ -76,7 +76,7 @@ func (i *Isolation) Meet(ctx context.Context, api *jsapi.Client, held *inventory
 
 // missingStreamTimeout limits the wait for an unresponsive stream. This server creates its own streams as soon as it
 // has caught up with the cluster. Other streams may be waiting for brokers that are down.
-const strangePatience = 10 * time.Second
+const missingStreamTimeout = 10 * time.Second
 
 // hasItsStreams returns jsapi.ErrNotYet while this server lags behind the cluster or is missing a stream that is
 // assigned to it. If late is set, it ignores streams whose placement is unknown.

@@ -31,7 +31,7 @@ const (
 //
 // If a key has a different record, PutAll calls taken with that record and the new bytes, and stops if it returns an
 // error. taken may use the journal. If taken is nil, the error is ErrTaken.
-func (j *Journal) PutAll(ctx context.Context, records iter.Seq2[string, []byte], taken func(there Record, data []byte) error) error {
+func (j *Journal) PutAll(ctx context.Context, records iter.Seq2[string, []byte], taken func(existing Record, data []byte) error) error {
 	err := j.putAll(ctx, records, taken)
 	if err != nil {
 		return fmt.Errorf("write into journal %s: %w", j.Name(), err)
@@ -39,7 +39,7 @@ func (j *Journal) PutAll(ctx context.Context, records iter.Seq2[string, []byte],
 	return nil
 }
 
-func (j *Journal) putAll(ctx context.Context, records iter.Seq2[string, []byte], taken func(there Record, data []byte) error) error {
+func (j *Journal) putAll(ctx context.Context, records iter.Seq2[string, []byte], taken func(existing Record, data []byte) error) error {
 	inbox := jsapi.NewInbox()
 	acks, err := j.home.API.Conn.SubscribeSync(inbox + ".*")
 	if err != nil {
@@ -63,7 +63,7 @@ type bulk struct {
 	journal *Journal
 	inbox   string
 	acks    *nats.Subscription
-	taken   func(there Record, data []byte) error
+	taken   func(existing Record, data []byte) error
 	number  uint64 // of the last record sent
 	waiting map[uint64]bulkRecord
 	bytes   int      // total size of waiting
@@ -111,13 +111,13 @@ func (p *bulk) settleAll(ctx context.Context) error {
 // settle handles one ack. Records that were rejected or timed out are retried as by Put.
 func (p *bulk) settle(ctx context.Context) error {
 	if len(p.refused) >= bulkRefused || len(p.refused) == len(p.waiting) {
-		return p.again(ctx, p.refused)
+		return p.retry(ctx, p.refused)
 	}
-	patience, cancel := context.WithTimeout(ctx, ackWait)
+	waitCtx, cancel := context.WithTimeout(ctx, ackWait)
 	defer cancel()
-	m, err := p.acks.NextMsgWithContext(patience)
+	m, err := p.acks.NextMsgWithContext(waitCtx)
 	if err != nil {
-		return p.again(ctx, slices.Sorted(maps.Keys(p.waiting)))
+		return p.retry(ctx, slices.Sorted(maps.Keys(p.waiting)))
 	}
 	number, err := strconv.ParseUint(strings.TrimPrefix(m.Subject, p.inbox+"."), 10, 64)
 	if _, expected := p.waiting[number]; err != nil || !expected {
@@ -132,7 +132,7 @@ func (p *bulk) settle(ctx context.Context) error {
 }
 
 // retry puts records concurrently and handles the results in order.
-func (p *bulk) again(ctx context.Context, numbers []uint64) error {
+func (p *bulk) retry(ctx context.Context, numbers []uint64) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -152,17 +152,17 @@ func (p *bulk) again(ctx context.Context, numbers []uint64) error {
 	all.Wait()
 	p.refused = nil
 	for i, number := range numbers {
-		if err := p.judge(number, outcomes[i].seq, outcomes[i].err); err != nil {
+		if err := p.handleResult(number, outcomes[i].seq, outcomes[i].err); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (p *bulk) judge(number, seq uint64, err error) error {
+func (p *bulk) handleResult(number, seq uint64, err error) error {
 	record := p.waiting[number]
 	if taken := (*takenError)(nil); p.taken != nil && errors.As(err, &taken) {
-		seq, err = taken.there.Seq, p.taken(taken.there, record.data)
+		seq, err = taken.existing.Seq, p.taken(taken.existing, record.data)
 	}
 	if err != nil {
 		return fmt.Errorf("%.100q: %w", record.key, err)

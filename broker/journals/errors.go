@@ -22,10 +22,10 @@ var (
 )
 
 // takenError is ErrTaken with the existing record.
-type takenError struct{ there Record }
+type takenError struct{ existing Record }
 
 func (e *takenError) Error() string {
-	return fmt.Sprintf("the key already has a different record, number %d", e.there.Seq)
+	return fmt.Sprintf("the key already has a different record, number %d", e.existing.Seq)
 }
 
 // Is matches ErrTaken.

@@ -44,7 +44,7 @@ func (j *Journal) put(ctx context.Context, key string, data []byte) (seq uint64,
 	err = jsapi.Retry(ctx, func() error {
 		seq, err = j.publish(ctx, m)
 		if jsapi.HasCode(err, jsapi.CodePerSubjectFull) {
-			seq, err = j.same(ctx, key, data, err)
+			seq, err = j.checkExisting(ctx, key, data, err)
 		}
 		return err
 	})
@@ -126,40 +126,40 @@ func sequenceOf(answer []byte) (uint64, error) {
 
 // checkExisting reads the record of a key that appears to be taken. The server uses one error code for all storage
 // failures.
-func (j *Journal) same(ctx context.Context, key string, data []byte, refused error) (uint64, error) {
-	there, any, err := j.recordOf(ctx, key)
+func (j *Journal) checkExisting(ctx context.Context, key string, data []byte, refused error) (uint64, error) {
+	existing, found, err := j.recordOf(ctx, key)
 	switch {
 	case err != nil:
 		return 0, err
-	case !any:
-		return 0, underWay(refused)
-	case !bytes.Equal(there.Data, data):
-		return 0, &takenError{there}
+	case !found:
+		return 0, classifyRejection(refused)
+	case !bytes.Equal(existing.Data, data):
+		return 0, &takenError{existing}
 	}
-	return there.Seq, nil
+	return existing.Seq, nil
 }
 
 // appended checks whether an earlier attempt stored the rejected record.
 func (j *Journal) appended(ctx context.Context, after uint64, key string, data []byte, refused error) (uint64, error) {
-	there, any, err := j.recordOf(ctx, key)
+	existing, found, err := j.recordOf(ctx, key)
 	switch {
 	case err != nil:
 		return 0, err
-	case any && there.Seq == after+1 && bytes.Equal(there.Data, data):
-		return there.Seq, nil
+	case found && existing.Seq == after+1 && bytes.Equal(existing.Data, data):
+		return existing.Seq, nil
 	case jsapi.HasCode(refused, jsapi.CodeWrongLast):
 		var apiErr *server.ApiError
 		errors.As(refused, &apiErr)
 		return 0, jsapi.Refusal(j.stream, offsetOf(after+1), apiErr)
-	case any:
-		return 0, &takenError{there}
+	case found:
+		return 0, &takenError{existing}
 	}
-	return 0, underWay(refused)
+	return 0, classifyRejection(refused)
 }
 
 // classifyRejection handles a rejection for a key without a record. A cluster's leader counts proposals that are not
 // stored yet, so the record will appear shortly.
-func underWay(refused error) error {
+func classifyRejection(refused error) error {
 	if strings.Contains(refused.Error(), server.ErrMaxMsgsPerSubject.Error()) {
 		return fmt.Errorf("%w: %w", jsapi.ErrNotYet, refused)
 	}

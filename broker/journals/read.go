@@ -14,7 +14,7 @@ import (
 )
 
 // idleTimeout is how long Each waits for the next record before it rechecks the journal's end.
-const quiet = time.Second
+const idleTimeout = time.Second
 
 // Last returns the sequence of the last record written, even if it was deleted, or 0.
 func (j *Journal) Last(ctx context.Context) (uint64, error) {
@@ -27,11 +27,11 @@ func (j *Journal) Last(ctx context.Context) (uint64, error) {
 
 // RecordOf returns a key's record and whether it exists. It sees every completed Put.
 func (j *Journal) RecordOf(ctx context.Context, key string) (Record, bool, error) {
-	record, any, err := j.recordOf(ctx, key)
+	record, exists, err := j.recordOf(ctx, key)
 	if err != nil {
 		return Record{}, false, j.failed(fmt.Sprintf("read %.100q in", key), err)
 	}
-	return record, any, nil
+	return record, exists, nil
 }
 
 func (j *Journal) recordOf(ctx context.Context, key string) (Record, bool, error) {
@@ -94,31 +94,31 @@ func (j *Journal) Each(ctx context.Context, from uint64, each func(Record) error
 // behind the leader.
 func (j *Journal) each(ctx context.Context, from uint64, each func(Record) error) error {
 	for {
-		newest, any, err := j.newest(ctx)
-		if err != nil || !any || newest.Seq < from {
+		newest, exists, err := j.newest(ctx)
+		if err != nil || !exists || newest.Seq < from {
 			return err
 		}
 		if newest.Seq == from {
 			return each(newest)
 		}
-		if from, err = j.some(ctx, from, newest.Seq, each); err != nil || from > newest.Seq {
+		if from, err = j.readRange(ctx, from, newest.Seq, each); err != nil || from > newest.Seq {
 			return err
 		}
 	}
 }
 
-func (j *Journal) newest(ctx context.Context) (r Record, any bool, err error) {
+func (j *Journal) newest(ctx context.Context) (r Record, exists bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, jsapi.StartTimeout)
 	defer cancel()
 	err = jsapi.Retry(ctx, func() error {
-		r, any, err = j.stored(ctx, server.JSApiMsgGetRequest{LastFor: prefix + "*"})
+		r, exists, err = j.stored(ctx, server.JSApiMsgGetRequest{LastFor: prefix + "*"})
 		return err
 	})
-	return r, any, err
+	return r, exists, err
 }
 
 // readRange reads up to last with a consumer and returns the next sequence. It returns early after idleTimeout.
-func (j *Journal) some(ctx context.Context, from, last uint64, each func(Record) error) (uint64, error) {
+func (j *Journal) readRange(ctx context.Context, from, last uint64, each func(Record) error) (uint64, error) {
 	js, err := jetstream.New(j.home.API.Conn)
 	if err != nil {
 		return from, err
@@ -129,7 +129,7 @@ func (j *Journal) some(ctx context.Context, from, last uint64, each func(Record)
 	if err != nil {
 		return from, err
 	}
-	records, err := consumer.Messages(jetstream.PullExpiry(2 * quiet))
+	records, err := consumer.Messages(jetstream.PullExpiry(2 * idleTimeout))
 	if err != nil {
 		return from, err
 	}
@@ -143,30 +143,30 @@ func (j *Journal) some(ctx context.Context, from, last uint64, each func(Record)
 			break
 		}
 	}
-	if errors.Is(err, errQuiet) && ctx.Err() == nil {
+	if errors.Is(err, errIdle) && ctx.Err() == nil {
 		err = nil
 	}
 	return from, err
 }
 
 // errIdle means that no record arrived within idleTimeout.
-var errQuiet = errors.New("no record arrived")
+var errIdle = errors.New("no record arrived")
 
 func next(ctx context.Context, records jetstream.MessagesContext, from uint64, each func(Record) error) (uint64, error) {
-	patience, cancel := context.WithTimeout(ctx, quiet)
+	waitCtx, cancel := context.WithTimeout(ctx, idleTimeout)
 	defer cancel()
-	m, err := records.Next(jetstream.NextContext(patience))
-	if err != nil && patience.Err() != nil {
-		return from, fmt.Errorf("%w: %w", errQuiet, err)
+	m, err := records.Next(jetstream.NextContext(waitCtx))
+	if err != nil && waitCtx.Err() != nil {
+		return from, fmt.Errorf("%w: %w", errIdle, err)
 	}
 	if err != nil {
 		return from, err
 	}
-	about, err := m.Metadata()
+	meta, err := m.Metadata()
 	if err != nil {
 		return from, err
 	}
-	record, err := RecordFrom(about.Sequence.Stream, m.Subject(), m.Data(), about.Timestamp)
+	record, err := RecordFrom(meta.Sequence.Stream, m.Subject(), m.Data(), meta.Timestamp)
 	if err != nil {
 		return from, err
 	}
@@ -194,7 +194,7 @@ func (j *Journal) remove(ctx context.Context, seq uint64) error {
 		return err
 	}
 	// The server has several error codes for a missing message.
-	if _, any, lookErr := j.stored(ctx, server.JSApiMsgGetRequest{Seq: seq}); lookErr == nil && !any {
+	if _, exists, lookErr := j.stored(ctx, server.JSApiMsgGetRequest{Seq: seq}); lookErr == nil && !exists {
 		return nil
 	}
 	return err

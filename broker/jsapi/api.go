@@ -22,10 +22,10 @@ const Timeout = 5 * time.Second
 
 // maxConcurrent limits concurrent requests to a standalone broker. It handles them one at a time, so more would only
 // time out in its queue.
-const askedAtOnce = 32
+const maxConcurrent = 32
 
 // leaderInterval is the time between requests for a stream that has no leader.
-const leaderPause = 50 * time.Millisecond
+const leaderInterval = 50 * time.Millisecond
 
 // JetStream API error codes that geomq handles.
 const (
@@ -74,7 +74,7 @@ func (a *Client) In(account string) *Client {
 func New(cfg Config) *Client {
 	a := &Client{Config: cfg}
 	if cfg.Alone {
-		a.slots = make(chan struct{}, askedAtOnce)
+		a.slots = make(chan struct{}, maxConcurrent)
 	}
 	return a
 }
@@ -99,7 +99,7 @@ func (a *Client) Call(ctx context.Context, endpoint string, request, response an
 	}
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
-	answer, err := a.ask(ctx, endpoint, body)
+	answer, err := a.send(ctx, endpoint, body)
 	if err != nil {
 		return fmt.Errorf("JetStream request %s: %w", endpoint, err)
 	}
@@ -119,15 +119,15 @@ func (a *Client) Call(ctx context.Context, endpoint string, request, response an
 	return json.Unmarshal(answer.Data, response)
 }
 
-func (a *Client) ask(ctx context.Context, endpoint string, body []byte) (*nats.Msg, error) {
-	if !IsJudged(endpoint) && a.account == "" {
+func (a *Client) send(ctx context.Context, endpoint string, body []byte) (*nats.Msg, error) {
+	if !IsIntercepted(endpoint) && a.account == "" {
 		return a.Conn.RequestWithContext(ctx, EndpointSubject(endpoint), body)
 	}
-	return a.System.RequestMsgWithContext(ctx, a.past(endpoint, body))
+	return a.System.RequestMsgWithContext(ctx, a.systemRequest(endpoint, body))
 }
 
 // systemRequest builds a request in the system account that bypasses geomq's interception.
-func (a *Client) past(endpoint string, body []byte) *nats.Msg {
+func (a *Client) systemRequest(endpoint string, body []byte) *nats.Msg {
 	request := nats.NewMsg(EndpointSubject(endpoint))
 	request.Data = body
 	account := cmp.Or(a.account, datafolder.AppAccount)
@@ -146,8 +146,8 @@ func (a *Client) Read(ctx context.Context, endpoint string, request, response an
 	}
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
-	for patience := Timeout / 20; ; patience *= 2 {
-		attempt, done := context.WithTimeout(ctx, patience)
+	for timeout := Timeout / 20; ; timeout *= 2 {
+		attempt, done := context.WithTimeout(ctx, timeout)
 		err := a.Call(attempt, endpoint, request, response)
 		done()
 		if ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded) {
@@ -171,7 +171,7 @@ func (a *Client) StreamInfo(ctx context.Context, stream string) (*server.StreamI
 			return info, err
 		}
 		select {
-		case <-time.After(leaderPause):
+		case <-time.After(leaderInterval):
 		case <-ctx.Done():
 			return nil, fmt.Errorf("%w: %s", errNoLeader, stream)
 		}
@@ -291,14 +291,14 @@ func Temporary(err error) bool {
 }
 
 // waitLogInterval is how often Await logs that it is waiting.
-const waitShown = 10 * time.Second
+const waitLogInterval = 10 * time.Second
 
 // Await is Retry for startup steps that depend on the cluster. They take as long as its slowest machine, so only ctx
 // limits them, and Await logs what it is waiting for. A standalone broker, or one with JetStream disabled, gives up
 // after StartTimeout.
 func (a *Client) Await(ctx context.Context, what string, attempt func() error) error {
 	for began := time.Now(); ; {
-		short, cancel := context.WithTimeout(ctx, waitShown)
+		short, cancel := context.WithTimeout(ctx, waitLogInterval)
 		err := Retry(short, attempt)
 		cancel()
 		waited := time.Since(began)

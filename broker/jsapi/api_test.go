@@ -17,14 +17,14 @@ import (
 )
 
 // A request sent during a meta election is never answered, so waiting for it would delay startup by five seconds.
-func TestWhatIsAskedDuringAnElectionIsAskedAgain(t *testing.T) {
+func TestRequestsAreRetriedDuringElection(t *testing.T) {
 	t.Parallel()
 	conn := plainServer(t)
-	asked, elected := map[string]int{}, false
+	requests, elected := map[string]int{}, false
 	if _, err := conn.Subscribe(RawPrefix+">", func(m *nats.Msg) {
 		endpoint := strings.TrimPrefix(m.Subject, RawPrefix)
-		asked[endpoint]++
-		if elected = elected || asked["INFO"] > 1; elected {
+		requests[endpoint]++
+		if elected = elected || requests["INFO"] > 1; elected {
 			_ = m.Respond([]byte(`{}`))
 		}
 	}); err != nil {
@@ -39,33 +39,33 @@ func TestWhatIsAskedDuringAnElectionIsAskedAgain(t *testing.T) {
 
 // A standalone broker handles requests serially. If hundreds of logs sent and retried requests at once, all would time
 // out.
-func TestALoneBrokerIsAskedNoMoreThanItCanAnswer(t *testing.T) {
+func TestStandaloneRequestConcurrencyIsLimited(t *testing.T) {
 	t.Parallel()
-	const logs, most = 12, 4
+	const logs, limit = 12, 4
 	conn := plainServer(t)
-	var underWay, peak, asked atomic.Int32
+	var inFlight, peak, requests atomic.Int32
 	if _, err := conn.Subscribe(EndpointSubject(">"), func(m *nats.Msg) {
-		asked.Add(1)
-		peak.Store(max(peak.Load(), underWay.Add(1)))
+		requests.Add(1)
+		peak.Store(max(peak.Load(), inFlight.Add(1)))
 		time.AfterFunc(Timeout/16, func() { // longer than the first attempt's timeout in a cluster
-			underWay.Add(-1)
+			inFlight.Add(-1)
 			_ = m.Respond([]byte(`{}`))
 		})
 	}); err != nil {
 		t.Fatal(err)
 	}
-	lone := &Client{Config: Config{Conn: conn, System: conn}, slots: make(chan struct{}, most)}
+	standalone := &Client{Config: Config{Conn: conn, System: conn}, slots: make(chan struct{}, limit)}
 	var all sync.WaitGroup
 	for range logs {
 		all.Go(func() {
-			if _, err := lone.StreamInfo(t.Context(), "ORDERS"); err != nil {
+			if _, err := standalone.StreamInfo(t.Context(), "ORDERS"); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 	all.Wait()
-	if asked.Load() != logs || peak.Load() > most {
-		t.Errorf("%d requests for %d logs, %d concurrent", asked.Load(), logs, peak.Load())
+	if requests.Load() != logs || peak.Load() > limit {
+		t.Errorf("%d requests for %d logs, %d concurrent", requests.Load(), logs, peak.Load())
 	}
 }
 
@@ -87,7 +87,7 @@ func plainServer(t *testing.T) *nats.Conn {
 }
 
 // Journals and fences rely on retrying a busy server's rejections.
-func TestRefusalsThatPassByAreNoFailure(t *testing.T) {
+func TestRetryRepeatsTemporaryErrors(t *testing.T) {
 	tries := 0
 	err := Retry(t.Context(), func() error {
 		if tries++; tries < 3 {
@@ -101,7 +101,7 @@ func TestRefusalsThatPassByAreNoFailure(t *testing.T) {
 }
 
 // Await logs while it waits. A standalone broker, or one with JetStream disabled, gives up.
-func TestAStartWaitsForItsCluster(t *testing.T) {
+func TestAwaitWaitsForCluster(t *testing.T) {
 	s, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true, JetStream: true, StoreDir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
@@ -109,8 +109,8 @@ func TestAStartWaitsForItsCluster(t *testing.T) {
 	s.Start()
 	defer s.Shutdown()
 	synctest.Test(t, func(t *testing.T) {
-		var said strings.Builder
-		a := New(Config{Server: func() *server.Server { return s }, Log: slog.New(slog.NewTextHandler(&said, nil))})
+		var logged strings.Builder
+		a := New(Config{Server: func() *server.Server { return s }, Log: slog.New(slog.NewTextHandler(&logged, nil))})
 		await := func() (time.Duration, error) {
 			began := time.Now()
 			err := a.Await(t.Context(), "journal QUEUES", func() error {
@@ -121,8 +121,8 @@ func TestAStartWaitsForItsCluster(t *testing.T) {
 			})
 			return time.Since(began), err
 		}
-		if took, err := await(); err != nil || !strings.Contains(said.String(), "waiting for journal QUEUES") {
-			t.Errorf("after %s: %v; logged %q", took, err, said.String())
+		if took, err := await(); err != nil || !strings.Contains(logged.String(), "waiting for journal QUEUES") {
+			t.Errorf("after %s: %v; logged %q", took, err, logged.String())
 		}
 		a.Alone = true
 		if took, err := await(); !errors.Is(err, ErrNotYet) || took > 2*StartTimeout {

@@ -24,7 +24,7 @@ func NewInbox() string { return InboxPrefix + "." + rand.Text() }
 
 // Intercepted lists the JetStream API endpoints, without Prefix, at which geomq serves clients itself: those that
 // change a stream or the cluster, and those that reveal a stream's subjects.
-var Judged = []string{
+var Intercepted = []string{
 	"STREAM.CREATE.>", "STREAM.UPDATE.>", "STREAM.DELETE.>", "STREAM.PURGE.>",
 	"STREAM.MSG.DELETE.>", "STREAM.SNAPSHOT.>", "STREAM.RESTORE.>",
 	"STREAM.PEER.>", "STREAM.LEADER.>", "STREAM.CANCEL_MOVE.>",
@@ -35,8 +35,8 @@ var Judged = []string{
 }
 
 // IsIntercepted reports whether endpoint matches Intercepted.
-func IsJudged(endpoint string) bool {
-	for _, pattern := range Judged {
+func IsIntercepted(endpoint string) bool {
+	for _, pattern := range Intercepted {
 		if strings.HasPrefix(endpoint, strings.TrimSuffix(pattern, ">")) {
 			return true
 		}

@@ -11,7 +11,7 @@ import (
 )
 
 // followerTimeout is the maximum age of a live follower's last response. Followers respond four times a second.
-const heardLately = time.Second
+const followerTimeout = time.Second
 
 // Leading returns the info of a stream that this clustered broker leads with a recently seen quorum, and otherwise nil.
 // It lists no followers. While copies are being moved or added, it has the current placement and replica count instead
@@ -33,7 +33,7 @@ func (a *Client) Leading(stream string) *server.StreamInfo {
 	if err != nil {
 		return nil
 	}
-	info := private.Look(store)
+	info := private.StoreInfo(store)
 	if info == nil {
 		return nil
 	}
@@ -67,11 +67,11 @@ func (a *Client) AllLeading() iter.Seq[*server.StreamInfo] {
 }
 
 func hasMajority(raft server.RaftNode) bool {
-	heard, self := 0, raft.ID()
+	live, self := 0, raft.ID()
 	for _, peer := range raft.Peers() {
-		if peer.ID == self || time.Since(peer.Last) < heardLately {
-			heard++
+		if peer.ID == self || time.Since(peer.Last) < followerTimeout {
+			live++
 		}
 	}
-	return heard >= raft.QuorumNeeded()
+	return live >= raft.QuorumNeeded()
 }

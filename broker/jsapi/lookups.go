@@ -35,7 +35,7 @@ func (a *Client) Look(ctx context.Context, stream string) *server.StreamInfo {
 	if store == nil || ctx.Err() != nil {
 		return nil
 	}
-	return private.Look(store)
+	return private.StoreInfo(store)
 }
 
 // Seen returns a stream's configuration and state. It uses the JetStream API, which handles requests serially, only if
@@ -90,7 +90,7 @@ func (a *Client) LastFor(ctx context.Context, stream, subject string) (last *ser
 	if _, err := store.LoadLastMsg(subject, &found); err != nil {
 		return nil, errors.Is(err, server.ErrStoreMsgNotFound)
 	}
-	m := private.See(&found)
+	m := private.AsMessage(&found)
 	return &server.StoredMsg{Subject: m.Subject, Sequence: m.Sequence, Header: m.Header, Data: m.Body, Time: time.Unix(0, m.Time).UTC()}, true
 }
 
@@ -122,7 +122,7 @@ func (a *Client) Create(ctx context.Context, want server.StreamConfig) error {
 
 // Infos requests the info of several streams concurrently. It omits those that have not responded once no response has
 // arrived for timeout.
-func (a *Client) Infos(ctx context.Context, streams []string, patience time.Duration) (map[string]*server.StreamInfo, error) {
+func (a *Client) Infos(ctx context.Context, streams []string, timeout time.Duration) (map[string]*server.StreamInfo, error) {
 	inbox := a.System.NewInbox()
 	answers, err := a.System.SubscribeSync(inbox + ".*")
 	if err != nil {
@@ -133,7 +133,7 @@ func (a *Client) Infos(ctx context.Context, streams []string, patience time.Dura
 	for i, name := range streams {
 		reply := fmt.Sprintf("%s.%d", inbox, i)
 		awaited[reply] = name
-		request := a.past("STREAM.INFO."+name, nil)
+		request := a.systemRequest("STREAM.INFO."+name, nil)
 		request.Reply = reply
 		if err := a.System.PublishMsg(request); err != nil {
 			return nil, err
@@ -141,7 +141,7 @@ func (a *Client) Infos(ctx context.Context, streams []string, patience time.Dura
 	}
 	infos := map[string]*server.StreamInfo{}
 	for len(awaited) > 0 {
-		m, err := nextWithin(ctx, answers, patience)
+		m, err := nextWithin(ctx, answers, timeout)
 		if errors.Is(err, context.DeadlineExceeded) {
 			break
 		}
@@ -157,8 +157,8 @@ func (a *Client) Infos(ctx context.Context, streams []string, patience time.Dura
 	return infos, nil
 }
 
-func nextWithin(ctx context.Context, answers *nats.Subscription, patience time.Duration) (*nats.Msg, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func nextWithin(ctx context.Context, answers *nats.Subscription, timeout time.Duration) (*nats.Msg, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return answers.NextMsgWithContext(ctx)
 }

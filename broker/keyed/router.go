@@ -21,12 +21,12 @@ import (
 const (
 	// connTimeout is the ping interval and write timeout. It is long because the server is in the same process, so a
 	// dead connection is always closed.
-	patience = 10 * time.Minute
+	connTimeout = 10 * time.Minute
 	// reconnectDelay lets the server finish the messages of a lost connection, which must be stored before those of the
 	// next.
-	between = time.Second
+	reconnectDelay = time.Second
 	// waitTimeout limits the wait for a Router to start, and for its messages to drain when it stops.
-	start = 5 * time.Second
+	waitTimeout = 5 * time.Second
 )
 
 // Config configures a Router.
@@ -36,11 +36,11 @@ type Config struct {
 	Spread geo.Spread
 	// InPrefix precedes the subjects of incoming messages. An outgoing subject consists of OutPrefix, the queue number,
 	// Entrance and the original subject.
-	Hears, Leads, Entrance string
-	Server                 func() *server.Server // returns the running server
-	Account                string
-	Wire                   func() wire.Config // returns the connection settings
-	Logger                 *slog.Logger
+	InPrefix, OutPrefix, Entrance string
+	Server                        func() *server.Server // returns the running server
+	Account                       string
+	Wire                          func() wire.Config // returns the connection settings
+	Logger                        *slog.Logger
 }
 
 // Router routes the messages of one log to its queues.
@@ -81,7 +81,7 @@ func (r *Router) Await() {
 	select {
 	case <-r.ready:
 	case <-r.done:
-	case <-time.After(start):
+	case <-time.After(waitTimeout):
 	}
 }
 
@@ -97,7 +97,7 @@ func (r *Router) run(ctx context.Context) {
 		if err := r.serve(ctx); err != nil && ctx.Err() == nil {
 			r.Logger.Info("routing of messages to their queues is briefly interrupted", "log", string(r.Log), "err", err)
 		}
-		sleep.For(ctx, between)
+		sleep.For(ctx, reconnectDelay)
 	}
 }
 
@@ -115,21 +115,21 @@ func (r *Router) serve(ctx context.Context) (err error) {
 		r.Logger.Debug("clients may time out on a closed queue instead of failing immediately", "log", string(r.Log), "err", err)
 	}
 	for ctx.Err() == nil && r.out.Err() == nil {
-		if err := r.hear(ctx); err != nil {
-			sleep.For(ctx, between/10)
+		if err := r.receive(ctx); err != nil {
+			sleep.For(ctx, reconnectDelay/10)
 		}
 	}
 	return r.out.Err()
 }
 
 // receive routes messages until a connection is lost or ctx is cancelled.
-func (r *Router) hear(ctx context.Context) error {
+func (r *Router) receive(ctx context.Context) error {
 	in, err := r.dial(ctx)
 	if err != nil {
 		return err
 	}
 	defer in.Close() // waits for the current message
-	if _, err = in.Subscribe(r.Hears+">", r.lead); err == nil {
+	if _, err = in.Subscribe(r.InPrefix+">", r.route); err == nil {
 		err = in.Ping(ctx)
 	}
 	if err != nil {
@@ -142,13 +142,13 @@ func (r *Router) hear(ctx context.Context) error {
 	case <-r.out.Done():
 		return nil
 	case <-ctx.Done():
-		return r.leave(in)
+		return r.drain(in)
 	}
 }
 
 // drain waits until the messages received so far have reached the queues.
-func (r *Router) leave(in *wire.Conn) error {
-	ctx, cancel := context.WithTimeout(context.Background(), start)
+func (r *Router) drain(in *wire.Conn) error {
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	if err := in.Ping(ctx); err != nil {
 		return err
@@ -158,7 +158,7 @@ func (r *Router) leave(in *wire.Conn) error {
 
 func (r *Router) dial(ctx context.Context) (*wire.Conn, error) {
 	cfg := r.Wire()
-	cfg.Name, cfg.PingInterval, cfg.WriteTimeout = "geomq router "+string(r.Log), patience, patience
+	cfg.Name, cfg.PingInterval, cfg.WriteTimeout = "geomq router "+string(r.Log), connTimeout, connTimeout
 	return wire.Dial(ctx, cfg)
 }
 
@@ -166,10 +166,10 @@ func (r *Router) dial(ctx context.Context) (*wire.Conn, error) {
 var noResponders = []byte("NATS/1.0 503\r\n\r\n")
 
 // route publishes a message to its queue. A message without a key goes to any open queue.
-func (r *Router) lead(m *wire.Msg) {
+func (r *Router) route(m *wire.Msg) {
 	queue, keyed := r.queueOf(m.Header)
 	for range r.Spread.Queues {
-		if r.takes(queue, keyed, m.Subject[len(r.Hears):]) &&
+		if r.accepts(queue, keyed, m.Subject[len(r.InPrefix):]) &&
 			r.out.PublishParts(wire.Pub{Subject: r.subject, Reply: m.Reply, Header: m.Header, Body: m.Body}) == nil {
 			return
 		}
@@ -197,11 +197,11 @@ func (r *Router) queueOf(header []byte) (queue geo.Queue, keyed bool) {
 }
 
 // accepts builds the outgoing subject in r.subject and reports whether the queue's stream captures it.
-func (r *Router) takes(queue geo.Queue, keyed bool, subject []byte) bool {
+func (r *Router) accepts(queue geo.Queue, keyed bool, subject []byte) bool {
 	if away := *r.away.Load(); !keyed && len(away) < r.Spread.Queues && slices.Contains(away, queue) {
 		return false
 	}
-	r.subject = strconv.AppendInt(append(r.subject[:0], r.Leads...), int64(queue), 10)
+	r.subject = strconv.AppendInt(append(r.subject[:0], r.OutPrefix...), int64(queue), 10)
 	r.subject = append(append(append(r.subject, '.'), r.Entrance...), subject...)
-	return r.streams.At(r.subject, r.Leads)
+	return r.streams.At(r.subject, r.OutPrefix)
 }

@@ -61,7 +61,7 @@ func handOvers(leads []lead, from string) []move {
 
 // balancingMove returns a transfer to a broker with at least two fewer leaderships, if there is one. fit is called only
 // for such brokers.
-func evening(leads []lead, from string, fit func(string) bool) (move, bool) {
+func balancingMove(leads []lead, from string, fit func(string) bool) (move, bool) {
 	held := map[string]int{}
 	for _, one := range leads {
 		held[one.leader]++
@@ -99,7 +99,7 @@ func (l *Leads) sharedStreams(ctx context.Context) (shared []*server.StreamInfo,
 	if err != nil {
 		return nil, err
 	}
-	infos, err := l.api.Infos(ctx, names, Silence)
+	infos, err := l.api.Infos(ctx, names, LeaderTimeout)
 	for _, name := range names {
 		if info := infos[name]; info != nil && info.Config.Replicas > 1 {
 			shared = append(shared, info)
@@ -109,7 +109,7 @@ func (l *Leads) sharedStreams(ctx context.Context) (shared []*server.StreamInfo,
 }
 
 // LeaderTimeout is how long a stream's leader may be unresponsive before it counts as dead.
-const Silence = time.Second
+const LeaderTimeout = time.Second
 
 func newLead(group string, cluster *server.ClusterInfo, fit func(string) bool) lead {
 	l := lead{group: group}
@@ -153,7 +153,7 @@ func (l *Leads) consumerLeads(ctx context.Context, fit func(string) bool) ([]lea
 // HandOver transfers all of this broker's leaderships to brokers that fit accepts, and reports the number of streams
 // done to progress. Producers may see one or two rejections while a log has no leader, for about 100 ms. If some
 // streams could not be transferred, the error wraps ErrStillLeads and the next call retries them.
-func (l *Leads) HandOver(ctx context.Context, fit func(broker string) bool, told func(done, total int)) error {
+func (l *Leads) HandOver(ctx context.Context, fit func(broker string) bool, progress func(done, total int)) error {
 	if l.api.Alone {
 		return nil
 	}
@@ -163,17 +163,17 @@ func (l *Leads) HandOver(ctx context.Context, fit func(broker string) bool, told
 	}
 	moves := handOvers(leads, l.name)
 	for i, m := range moves {
-		told(i, len(moves))
-		if err := l.carryOut(ctx, m); err != nil {
+		progress(i, len(moves))
+		if err := l.transfer(ctx, m); err != nil {
 			return err
 		}
 	}
-	told(len(moves), len(moves))
+	progress(len(moves), len(moves))
 	if leads, err = l.consumerLeads(ctx, fit); err != nil {
 		return err
 	}
 	for _, m := range handOvers(leads, l.name) {
-		if err := l.carryOut(ctx, m); err != nil && !jsapi.HasCode(err, jsapi.CodeConsumerNotFound) {
+		if err := l.transfer(ctx, m); err != nil && !jsapi.HasCode(err, jsapi.CodeConsumerNotFound) {
 			return err
 		}
 	}
@@ -185,11 +185,11 @@ func (l *Leads) HandOver(ctx context.Context, fit func(broker string) bool, told
 	return l.stillLeads(ctx)
 }
 
-func anybody(string) bool { return true }
+func anyBroker(string) bool { return true }
 
 // stillLeads returns ErrStillLeads if this broker leads any stream.
 func (l *Leads) stillLeads(ctx context.Context) error {
-	leads, err := l.streamLeads(ctx, anybody)
+	leads, err := l.streamLeads(ctx, anyBroker)
 	if err != nil {
 		return err
 	}
@@ -207,24 +207,24 @@ func (l *Leads) stillLeads(ctx context.Context) error {
 
 // EvenOut transfers the leadership of one stream to a broker that leads at least two fewer, and reports whether it did.
 func (l *Leads) EvenOut(ctx context.Context, fit func(broker string) bool) (moved bool, err error) {
-	leads, err := l.streamLeads(ctx, anybody)
+	leads, err := l.streamLeads(ctx, anyBroker)
 	if err != nil {
 		return false, err
 	}
-	m, uneven := evening(leads, l.name, fit)
+	m, uneven := balancingMove(leads, l.name, fit)
 	if !uneven {
 		return false, nil
 	}
-	return true, l.carryOut(ctx, m)
+	return true, l.transfer(ctx, m)
 }
 
 // TakeLead makes this broker the leader of a replicated log.
 func (l *Leads) TakeLead(ctx context.Context, id geo.CommitLog) error {
-	return l.carryOut(ctx, move{lead{group: "STREAM.LEADER.STEPDOWN." + id.Stream()}, l.name})
+	return l.transfer(ctx, move{lead{group: "STREAM.LEADER.STEPDOWN." + id.Stream()}, l.name})
 }
 
-func (l *Leads) carryOut(ctx context.Context, m move) error {
-	ctx, cancel := context.WithTimeout(ctx, handOverPatience)
+func (l *Leads) transfer(ctx context.Context, m move) error {
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	request := server.JSApiLeaderStepdownRequest{Placement: &server.Placement{Preferred: m.to}}
 	err := l.api.Call(ctx, m.group, request, nil)
@@ -238,4 +238,4 @@ func (l *Leads) carryOut(ctx context.Context, m move) error {
 }
 
 // transferTimeout limits one leadership transfer.
-const handOverPatience = 2 * time.Second
+const transferTimeout = 2 * time.Second

@@ -18,16 +18,16 @@ func TestLeadsAreSpreadEvenly(t *testing.T) {
 	if want := []string{"s1 to c", "s2 to b", "s3 to c"}; !slices.Equal(to, want) {
 		t.Errorf("a hands over %q, want %q", to, want)
 	}
-	if m, uneven := evening(leads, "a", anybody); !uneven || m.group != "s1" || m.to != "b" {
+	if m, uneven := balancingMove(leads, "a", anyBroker); !uneven || m.group != "s1" || m.to != "b" {
 		t.Errorf("a, which leads four, gives %+v", m)
 	}
-	if m, uneven := evening(leads, "a", func(to string) bool { return to != "b" }); !uneven || m.to != "c" {
+	if m, uneven := balancingMove(leads, "a", func(to string) bool { return to != "b" }); !uneven || m.to != "c" {
 		t.Errorf("a gives %+v, though b is not fit", m)
 	}
-	if m, uneven := evening(leads, "b", func(string) bool { t.Error("fit was called unnecessarily"); return true }); uneven {
+	if m, uneven := balancingMove(leads, "b", func(string) bool { t.Error("fit was called unnecessarily"); return true }); uneven {
 		t.Errorf("b, which leads one, gives %+v", m)
 	}
-	if m, uneven := evening([]lead{{"s1", "a", []string{"b"}}, {"s2", "a", []string{"b"}}, {"s3", "b", []string{"a"}}}, "a", anybody); uneven {
+	if m, uneven := balancingMove([]lead{{"s1", "a", []string{"b"}}, {"s2", "a", []string{"b"}}, {"s3", "b", []string{"a"}}}, "a", anyBroker); uneven {
 		t.Errorf("with two and one, %+v would go back and forth", m)
 	}
 }

@@ -20,7 +20,7 @@ import (
 
 const (
 	// ReportInterval is the time between two reports of a broker.
-	ReportPause = 150 * time.Millisecond
+	ReportInterval = 150 * time.Millisecond
 	// reportSubject is in the system account, which has no clients.
 	reportSubject = "$GEOMQ.LEADS"
 )
@@ -33,7 +33,7 @@ type Report struct {
 }
 
 // Recent reports whether the report is still valid.
-func (r Report) Recent() bool { return time.Since(r.At) < 2*ReportPause }
+func (r Report) Recent() bool { return time.Since(r.At) < 2*ReportInterval }
 
 // message is the wire format of a broker's report.
 type message struct {
@@ -45,7 +45,7 @@ type message struct {
 // Reports holds the reports of a cluster's other brokers. It is safe for concurrent use.
 type Reports struct {
 	name    string
-	news    chan struct{}
+	updates chan struct{}
 	stop    func()
 	sending sync.WaitGroup
 
@@ -55,19 +55,19 @@ type Reports struct {
 
 // NewReports returns the Reports of the named broker, which are empty until Exchange.
 func NewReports(name string) *Reports {
-	return &Reports{name: name, news: make(chan struct{}, 1), stop: func() {}, last: map[string]message{}}
+	return &Reports{name: name, updates: make(chan struct{}, 1), stop: func() {}, last: map[string]message{}}
 }
 
 // Exchange starts sending and receiving reports until Close.
 func (r *Reports) Exchange(api *jsapi.Client) error {
-	_, err := api.System.Subscribe(reportSubject, func(m *nats.Msg) { r.take(m.Data) })
+	_, err := api.System.Subscribe(reportSubject, func(m *nats.Msg) { r.receive(m.Data) })
 	if err != nil {
 		return err
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	r.stop = stop
 	r.sending.Go(func() {
-		for sleep.For(ctx, ReportPause) {
+		for sleep.For(ctx, ReportInterval) {
 			if api.System.IsConnected() { // a buffered report would be stale on arrival
 				_ = api.System.Publish(reportSubject, r.own(api)) // on failure, other brokers use the API
 			}
@@ -88,7 +88,7 @@ func (r *Reports) own(api *jsapi.Client) []byte {
 	return body
 }
 
-func (r *Reports) take(body []byte) {
+func (r *Reports) receive(body []byte) {
 	m := message{at: time.Now()}
 	if json.Unmarshal(body, &m) != nil || m.Broker == r.name {
 		return
@@ -100,7 +100,7 @@ func (r *Reports) take(body []byte) {
 	for stream, end := range m.Ends {
 		if end != before.Ends[stream] {
 			select {
-			case r.news <- struct{}{}:
+			case r.updates <- struct{}{}:
 			default:
 			}
 			return
@@ -129,7 +129,7 @@ func (r *Reports) Of(id geo.CommitLog) (found Report) {
 }
 
 // News returns a channel that is signalled when a report changes a log's end. It supports one receiver.
-func (r *Reports) News() <-chan struct{} { return r.news }
+func (r *Reports) News() <-chan struct{} { return r.updates }
 
 // Close stops sending reports.
 func (r *Reports) Close() {

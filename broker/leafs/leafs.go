@@ -19,7 +19,7 @@ import (
 )
 
 // replyTimeout is how long replies are collected. Several servers may reply to one request.
-const patience = time.Second
+const replyTimeout = time.Second
 
 // Leaf describes a leaf node.
 type Leaf struct {
@@ -34,34 +34,34 @@ type Leaf struct {
 }
 
 // List returns the leaf nodes attached to s. The region's other brokers may have more.
-func Look(ctx context.Context, conn *nats.Conn, s *server.Server, topics []string) (all []Leaf, err error) {
+func List(ctx context.Context, conn *nats.Conn, s *server.Server, topics []string) (all []Leaf, err error) {
 	if s.NumLeafNodes() == 0 {
 		return nil, nil
 	}
-	told, err := s.Leafz(&server.LeafzOptions{Subscriptions: true})
+	leafz, err := s.Leafz(&server.LeafzOptions{Subscriptions: true})
 	if err != nil {
 		return nil, fmt.Errorf("query leaf nodes: %w", err)
 	}
-	answers, err := ask(ctx, conn, "$SYS.REQ.USER.INFO", []byte("{}"))
+	replies, err := gather(ctx, conn, "$SYS.REQ.USER.INFO", []byte("{}"))
 	if err != nil {
 		return nil, err
 	}
-	for _, answer := range answers {
-		var said struct {
+	for _, reply := range replies {
+		var resp struct {
 			Server server.ServerInfo `json:"server"`
 		}
-		who := &said.Server
-		if json.Unmarshal(answer, &said) != nil || slices.ContainsFunc(all, func(l Leaf) bool { return l.ID == who.ID }) {
+		info := &resp.Server
+		if json.Unmarshal(reply, &resp) != nil || slices.ContainsFunc(all, func(l Leaf) bool { return l.ID == info.ID }) {
 			continue
 		}
-		at := slices.IndexFunc(told.Leafs, func(l *server.LeafInfo) bool { return l.Name == who.Name })
+		at := slices.IndexFunc(leafz.Leafs, func(l *server.LeafInfo) bool { return l.Name == info.Name })
 		if at < 0 {
 			continue // one of the region's brokers, or attached to another broker
 		}
-		leaf := Leaf{Name: who.Name, ID: who.ID, Domain: who.Domain}
-		if heard := heard(told.Leafs[at].Subs, topics); len(heard) > 0 && who.JetStream {
-			if leaf.Unknown = who.Domain == ""; !leaf.Unknown {
-				leaf.Streams, err = taking(ctx, conn, who.Domain, heard)
+		leaf := Leaf{Name: info.Name, ID: info.ID, Domain: info.Domain}
+		if subscribed := subscribed(leafz.Leafs[at].Subs, topics); len(subscribed) > 0 && info.JetStream {
+			if leaf.Unknown = info.Domain == ""; !leaf.Unknown {
+				leaf.Streams, err = capturing(ctx, conn, info.Domain, subscribed)
 			}
 		}
 		if err != nil {
@@ -74,7 +74,7 @@ func Look(ctx context.Context, conn *nats.Conn, s *server.Server, topics []strin
 }
 
 // subscribed returns the topics that overlap any of the subscriptions.
-func heard(subscriptions, topics []string) (all []string) {
+func subscribed(subscriptions, topics []string) (all []string) {
 	for _, topic := range topics {
 		if slices.ContainsFunc(subscriptions, func(subject string) bool { return server.SubjectsCollide(subject, topic) }) {
 			all = append(all, topic)
@@ -84,16 +84,16 @@ func heard(subscriptions, topics []string) (all []string) {
 }
 
 // capturing returns the streams of a domain that capture any of the topics.
-func taking(ctx context.Context, conn *nats.Conn, domain string, topics []string) (names []string, err error) {
-	var questions [][]byte
+func capturing(ctx context.Context, conn *nats.Conn, domain string, topics []string) (names []string, err error) {
+	var requests [][]byte
 	for _, topic := range topics {
-		question, _ := json.Marshal(server.JSApiStreamNamesRequest{Subject: topic}) // cannot fail: only strings
-		questions = append(questions, question)
+		request, _ := json.Marshal(server.JSApiStreamNamesRequest{Subject: topic}) // cannot fail: only strings
+		requests = append(requests, request)
 	}
-	answers, err := ask(ctx, conn, "$JS."+domain+".API.STREAM.NAMES", questions...)
-	for _, answer := range answers {
+	replies, err := gather(ctx, conn, "$JS."+domain+".API.STREAM.NAMES", requests...)
+	for _, reply := range replies {
 		var page server.JSApiStreamNamesResponse
-		if json.Unmarshal(answer, &page) == nil {
+		if json.Unmarshal(reply, &page) == nil {
 			names = append(names, page.Streams...)
 		}
 	}
@@ -103,25 +103,25 @@ func taking(ctx context.Context, conn *nats.Conn, domain string, topics []string
 
 // gather sends requests and collects the replies. It uses a default inbox, because leaf nodes may not publish to
 // geomq's.
-func ask(ctx context.Context, conn *nats.Conn, subject string, questions ...[]byte) (answers [][]byte, err error) {
+func gather(ctx context.Context, conn *nats.Conn, subject string, requests ...[]byte) (replies [][]byte, err error) {
 	inbox := nats.NewInbox()
 	sub, err := conn.SubscribeSync(inbox)
 	if err != nil {
 		return nil, fmt.Errorf("query leaf nodes (%s): %w", subject, err)
 	}
 	defer func() { _ = sub.Unsubscribe() }() // fails only if the connection is closed
-	for _, question := range questions {
-		if err := conn.PublishRequest(subject, inbox, question); err != nil {
+	for _, request := range requests {
+		if err := conn.PublishRequest(subject, inbox, request); err != nil {
 			return nil, fmt.Errorf("query leaf nodes (%s): %w", subject, err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
 	for {
 		m, err := sub.NextMsgWithContext(ctx)
 		if err != nil {
-			return answers, nil
+			return replies, nil
 		}
-		answers = append(answers, m.Data)
+		replies = append(replies, m.Data)
 	}
 }

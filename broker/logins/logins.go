@@ -37,10 +37,10 @@ type Logins struct {
 	mu        sync.Mutex       // guards the fields below
 	directory *users.Directory // nil if all clients have the same permissions
 	keys      [][]byte
-	ours      map[string]*server.User // geomq's internal users
+	internal  map[string]*server.User // geomq's internal users
 	unlisted  *server.User            // permissions of unlisted clients
 	open      map[uint64]login        // by connection ID; may include closed connections
-	room      int                     // size of open at which closed connections are pruned
+	pruneAt   int                     // size of open at which closed connections are pruned
 	seen      visits
 }
 
@@ -60,14 +60,14 @@ func New(cfg Config, directory *users.Directory) *Logins {
 func (l *Logins) Before(opts *server.Options) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.ours = map[string]*server.User{}
+	l.internal = map[string]*server.User{}
 	for _, u := range opts.Users {
-		l.ours[u.Username] = u
+		l.internal[u.Username] = u
 	}
-	plain := *l.ours[opts.NoAuthUser]
+	plain := *l.internal[opts.NoAuthUser]
 	plain.Password = l.cfg.Plain
-	l.unlisted, l.ours[plain.Username] = &plain, &plain
-	l.open, l.room = map[uint64]login{}, fewest
+	l.unlisted, l.internal[plain.Username] = &plain, &plain
+	l.open, l.pruneAt = map[uint64]login{}, minPruneAt
 	opts.CustomClientAuthentication = l
 	if l.directory != nil {
 		opts.AlwaysEnableNonce = true
@@ -77,23 +77,23 @@ func (l *Logins) Before(opts *server.Options) {
 
 // Check implements server.Authentication.
 func (l *Logins) Check(c server.ClientAuthentication) bool {
-	shown := c.GetOpts()
-	if u := l.own(shown); u != nil {
+	creds := c.GetOpts()
+	if u := l.own(creds); u != nil {
 		return l.admit(c, u.Username, u.Account.Name, u.Permissions)
 	}
 	if u := l.node(c); u != nil {
 		return l.admit(c, u.Username, u.Account.Name, u.Permissions)
 	}
 	for {
-		directory := l.now()
+		directory := l.current()
 		if directory == nil {
-			return (shown.Username == "" || shown.Username == access.Client) && shown.Password == "" && shown.Token == "" &&
+			return (creds.Username == "" || creds.Username == access.Client) && creds.Password == "" && creds.Token == "" &&
 				l.admit(c, l.unlisted.Username, l.unlisted.Account.Name, l.unlisted.Permissions)
 		}
 		v := l.visitOf(c)
-		user, no := l.prove(directory, c, v)
-		if no != "" {
-			l.refuse(c, v, no)
+		user, reason := l.authenticate(directory, c, v)
+		if reason != "" {
+			l.refuse(c, v, reason)
 			return false
 		}
 		if !l.enter(c, directory, login{user: user, visit: v}) {
@@ -119,18 +119,18 @@ func teamPermissions(user *users.User) *server.Permissions {
 	return &server.Permissions{Publish: &server.SubjectPermission{Allow: []string{"$JS.>", states.WellSubject + "*", refusals.RightsSubject}}}
 }
 
-func (l *Logins) now() *users.Directory {
+func (l *Logins) current() *users.Directory {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.directory
 }
 
 // own returns the internal user that the credentials identify, or nil.
-func (l *Logins) own(shown *server.ClientOpts) *server.User {
+func (l *Logins) own(creds *server.ClientOpts) *server.User {
 	l.mu.Lock()
-	u := l.ours[shown.Username]
+	u := l.internal[creds.Username]
 	l.mu.Unlock()
-	if u == nil || shown.Nkey != "" || subtle.ConstantTimeCompare([]byte(u.Password), []byte(shown.Password)) != 1 {
+	if u == nil || creds.Nkey != "" || subtle.ConstantTimeCompare([]byte(u.Password), []byte(creds.Password)) != 1 {
 		return nil
 	}
 	return u
@@ -138,16 +138,16 @@ func (l *Logins) own(shown *server.ClientOpts) *server.User {
 
 // node returns the user of another node that presents a current key, or nil.
 func (l *Logins) node(c server.ClientAuthentication) *server.User {
-	shown := c.GetOpts()
-	if shown.Username != access.Link && shown.Username != access.System || shown.Nkey != "" {
+	creds := c.GetOpts()
+	if creds.Username != access.Link && creds.Username != access.System || creds.Nkey != "" {
 		return nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, key := range l.keys {
-		if subtle.ConstantTimeCompare([]byte(access.Password(key, shown.Username)), []byte(shown.Password)) == 1 {
-			l.note(c.GetID(), login{key: key})
-			return l.ours[shown.Username]
+		if subtle.ConstantTimeCompare([]byte(access.Password(key, creds.Username)), []byte(creds.Password)) == 1 {
+			l.track(c.GetID(), login{key: key})
+			return l.internal[creds.Username]
 		}
 	}
 	return nil
@@ -175,17 +175,17 @@ func (l *Logins) disconnect(ids []uint64) {
 }
 
 // admit binds a connection to its account.
-func (l *Logins) admit(c server.ClientAuthentication, name, account string, may *server.Permissions) bool {
+func (l *Logins) admit(c server.ClientAuthentication, name, account string, perms *server.Permissions) bool {
 	to, err := l.cfg.Server().LookupAccount(account)
 	if err != nil {
 		l.cfg.Log.Error("a user cannot connect because its account is missing on this broker", "user", name, "account", account, "error", err)
-		private.Tell(c, refusal+"this user's team is not ready on this broker; try again")
+		private.SendError(c, refusal+"this user's team is not ready on this broker; try again")
 		return false
 	}
 	if c.Kind() == server.LEAF {
-		may = access.ForLeaf(may)
+		perms = access.ForLeaf(perms)
 	}
-	c.RegisterUser(&server.User{Username: name, Account: to, Permissions: may})
+	c.RegisterUser(&server.User{Username: name, Account: to, Permissions: perms})
 	return true
 }
 
@@ -193,48 +193,48 @@ func (l *Logins) admit(c server.ClientAuthentication, name, account string, may 
 const refusal = "Authorization Violation: "
 
 func (l *Logins) refuse(c server.ClientAuthentication, v visit, why string) {
-	private.Tell(c, refusal+why)
+	private.SendError(c, refusal+why)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.seen.note(v, why) {
+	if l.seen.record(v, why) {
 		l.cfg.Log.Warn("a client was refused", "address", v.address, "client", v.client, "user", v.user, "certificate", v.certificate, "reason", why)
 	}
 }
 
 // enter records a login, unless the directory has changed since it was checked.
-func (l *Logins) enter(c server.ClientAuthentication, judgedBy *users.Directory, entered login) bool {
+func (l *Logins) enter(c server.ClientAuthentication, checked *users.Directory, entered login) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.directory != judgedBy {
+	if l.directory != checked {
 		return false
 	}
 	if entered.user == nil {
-		l.seen.note(entered.visit, "")
+		l.seen.record(entered.visit, "")
 	}
-	l.note(c.GetID(), entered)
+	l.track(c.GetID(), entered)
 	return true
 }
 
 // track records an open connection. The caller must hold l.mu.
-func (l *Logins) note(id uint64, entered login) {
+func (l *Logins) track(id uint64, entered login) {
 	l.open[id] = entered
-	if len(l.open) > l.room {
-		l.forget()
+	if len(l.open) > l.pruneAt {
+		l.prune()
 	}
 }
 
 // minPruneAt is the minimum number of tracked connections at which closed ones are pruned.
-const fewest = 1000
+const minPruneAt = 1000
 
 // prune drops closed connections. The caller must hold l.mu.
-func (l *Logins) forget() {
+func (l *Logins) prune() {
 	s := l.cfg.Server()
 	for id := range l.open {
 		if s.GetClient(id) == nil && s.GetLeafNode(id) == nil {
 			delete(l.open, id)
 		}
 	}
-	l.room = max(fewest, 2*len(l.open))
+	l.pruneAt = max(minPruneAt, 2*len(l.open))
 }
 
 // Set replaces the directory and disconnects the clients whose permissions change. They may reconnect with the new
@@ -258,10 +258,10 @@ func (l *Logins) stays(in login, directory *users.Directory) bool {
 		return true
 	}
 	if in.user == nil {
-		user, no := l.byCertificate(directory, in.visit)
-		return user == nil && no == ""
+		user, reason := l.byCertificate(directory, in.visit)
+		return user == nil && reason == ""
 	}
-	now, listed := directory.User(in.user.Name)
-	now.Admin = in.user.Admin // Admin applies only to operations
-	return listed && now == *in.user
+	current, listed := directory.User(in.user.Name)
+	current.Admin = in.user.Admin // Admin applies only to operations
+	return listed && current == *in.user
 }

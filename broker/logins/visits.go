@@ -10,10 +10,10 @@ import (
 
 const (
 	// visitRetention is how long unlisted clients are remembered, and maxVisits how many.
-	lately   = 24 * time.Hour
-	mostSeen = 1000
+	visitRetention = 24 * time.Hour
+	maxVisits      = 1000
 	// maxNameLen is the length to which client-supplied names are truncated.
-	longestName = 100
+	maxNameLen = 100
 )
 
 // Visitor is a client that connected, or tried to, without being listed as a user.
@@ -46,21 +46,21 @@ func (v visit) visitor(refused string) Visitor {
 	return Visitor{Address: v.address, Client: clip(v.client), User: clip(v.user), Certificate: clip(v.certificate), Refused: refused}
 }
 
-func clip(text string) string { return text[:min(len(text), longestName)] }
+func clip(text string) string { return text[:min(len(text), maxNameLen)] }
 
 // record records a visit and reports whether the client is new.
-func (vs visits) note(v visit, refused string) bool {
+func (vs visits) record(v visit, refused string) bool {
 	who := v.visitor(refused)
 	_, known := vs[who]
-	if !known && len(vs) >= mostSeen {
-		vs.forget()
+	if !known && len(vs) >= maxVisits {
+		vs.evict()
 	}
 	vs[who] = time.Now()
 	return !known
 }
 
 // evict drops the older half.
-func (vs visits) forget() {
+func (vs visits) evict() {
 	var times []time.Time
 	for _, at := range vs {
 		times = append(times, at)
@@ -77,14 +77,14 @@ func (vs visits) forget() {
 func (l *Logins) Seen() (all []Visitor) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.forget()
+	l.prune()
 	for _, login := range l.open {
 		if login.user == nil && login.key == nil {
-			l.seen.note(login.visit, "") // still connected
+			l.seen.record(login.visit, "") // still connected
 		}
 	}
 	for who, at := range l.seen {
-		if time.Since(at) > lately {
+		if time.Since(at) > visitRetention {
 			delete(l.seen, who)
 			continue
 		}

@@ -21,7 +21,7 @@ import (
 const Subject = "GEOMQ.NEXT."
 
 // maxWaiting limits the held requests. Further ones wait in their paused consumers.
-const mostWaiting = 10_000
+const maxWaiting = 10_000
 
 // Config configures a Waiting.
 type Config struct {
@@ -47,7 +47,7 @@ type Waiting struct {
 	admitted map[Consumer]bool
 	waiting  map[Consumer]map[*request]bool
 	count    int
-	speaks   *wire.Conn
+	status   *wire.Conn
 }
 
 // New returns a Waiting. Call Redirect and Serve to receive requests.
@@ -76,14 +76,14 @@ type Consumer struct{ Stream, Name string }
 type request struct {
 	Consumer
 	msg   *nats.Msg
-	asks  server.JSApiConsumerGetNextRequest
+	pull  server.JSApiConsumerGetNextRequest
 	until time.Time // zero if it never expires
 	timer *time.Timer
 }
 
 // Redirect maps an account's pull requests to Subject. The server's own mappings for those requests must come after
 // these.
-func (w *Waiting) Lead(app *server.Account) error {
+func (w *Waiting) Redirect(app *server.Account) error {
 	for _, prefix := range []string{jsapi.Prefix, "$JS." + w.cfg.Cluster + ".API."} {
 		if err := app.AddMapping(prefix+jsapi.NextEndpoint+"*.*", Subject+"{{wildcard(1)}}.{{wildcard(2)}}"); err != nil {
 			return err
@@ -102,53 +102,53 @@ func (w *Waiting) Used() bool {
 // Serve takes requests until the agent's connection is closed. It ignores those for virtual streams, which have their own subscriber.
 func (w *Waiting) Serve(conn *nats.Conn, isVirtual func(stream string) bool) error {
 	w.conn, w.isVirtual = conn, isVirtual
-	_, err := conn.Subscribe(Subject+"*.*", w.take)
+	_, err := conn.Subscribe(Subject+"*.*", w.handle)
 	return err
 }
 
 // handle holds or forwards a request.
-func (w *Waiting) take(m *nats.Msg) {
+func (w *Waiting) handle(m *nats.Msg) {
 	stream, consumer, _ := strings.Cut(strings.TrimPrefix(m.Subject, Subject), ".")
 	if w.isVirtual(stream) {
 		return
 	}
 	v := &request{Consumer: Consumer{stream, consumer}, msg: m}
-	if w.cfg.IsGroup != nil && !w.cfg.IsGroup(stream, consumer) || !w.keep(v) {
-		w.handOn(v)
+	if w.cfg.IsGroup != nil && !w.cfg.IsGroup(stream, consumer) || !w.hold(v) {
+		w.forward(v)
 	}
 }
 
 // hold holds a request, or returns false if it should be forwarded.
-func (w *Waiting) keep(v *request) bool {
+func (w *Waiting) hold(v *request) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if m := v.msg; !w.groups[v.Name] || w.admitted[v.Consumer] || w.count >= mostWaiting || m.Reply == "" {
+	if m := v.msg; !w.groups[v.Name] || w.admitted[v.Consumer] || w.count >= maxWaiting || m.Reply == "" {
 		return false
 	}
-	if json.Unmarshal(v.msg.Data, &v.asks) != nil { // empty or a plain batch size; never expires
-		v.asks = server.JSApiConsumerGetNextRequest{}
+	if json.Unmarshal(v.msg.Data, &v.pull) != nil { // empty or a plain batch size; never expires
+		v.pull = server.JSApiConsumerGetNextRequest{}
 	}
-	if v.asks.NoWait && v.asks.Expires == 0 {
-		w.say(v, "404 No Messages")
+	if v.pull.NoWait && v.pull.Expires == 0 {
+		w.sendStatus(v, "404 No Messages")
 		return true
 	}
-	if v.asks.Expires > 0 {
-		v.until = time.Now().Add(v.asks.Expires)
+	if v.pull.Expires > 0 {
+		v.until = time.Now().Add(v.pull.Expires)
 	}
 	if w.waiting[v.Consumer] == nil {
 		w.waiting[v.Consumer] = map[*request]bool{}
 	}
 	w.waiting[v.Consumer][v] = true
 	w.count++
-	v.timer = time.AfterFunc(v.next(), func() { w.look(v) })
+	v.timer = time.AfterFunc(v.next(), func() { w.onTimer(v) })
 	return true
 }
 
 // next returns the delay until the next heartbeat, expiry or interest check.
 func (v *request) next() time.Duration {
 	wait := time.Minute
-	if v.asks.Heartbeat > 0 {
-		wait = min(wait, v.asks.Heartbeat)
+	if v.pull.Heartbeat > 0 {
+		wait = min(wait, v.pull.Heartbeat)
 	}
 	if !v.until.IsZero() {
 		wait = min(wait, time.Until(v.until))
@@ -157,49 +157,49 @@ func (v *request) next() time.Duration {
 }
 
 // onTimer expires a request or sends its heartbeat.
-func (w *Waiting) look(v *request) {
+func (w *Waiting) onTimer(v *request) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
 	case !w.waiting[v.Consumer][v]:
 	case !v.until.IsZero() && !time.Now().Before(v.until):
-		w.say(v, fmt.Sprintf("408 Request Timeout\r\nNats-Pending-Messages: %d\r\nNats-Pending-Bytes: %d", max(v.asks.Batch, 1), v.asks.MaxBytes))
-		w.forget(v)
-	case !w.there(v):
-		w.forget(v)
+		w.sendStatus(v, fmt.Sprintf("408 Request Timeout\r\nNats-Pending-Messages: %d\r\nNats-Pending-Bytes: %d", max(v.pull.Batch, 1), v.pull.MaxBytes))
+		w.remove(v)
+	case !w.hasInterest(v):
+		w.remove(v)
 	default:
-		if v.asks.Heartbeat > 0 {
-			w.say(v, "100 Idle Heartbeat\r\nNats-Last-Consumer: 0\r\nNats-Last-Stream: 0")
+		if v.pull.Heartbeat > 0 {
+			w.sendStatus(v, "100 Idle Heartbeat\r\nNats-Last-Consumer: 0\r\nNats-Last-Stream: 0")
 		}
 		v.timer.Reset(v.next())
 	}
 }
 
 // remove drops a held request. The caller must hold w.mu.
-func (w *Waiting) forget(v *request) {
+func (w *Waiting) remove(v *request) {
 	v.timer.Stop()
 	delete(w.waiting[v.Consumer], v)
 	w.count--
 }
 
 // hasInterest reports whether the request's reply subject has a subscriber.
-func (w *Waiting) there(v *request) bool {
+func (w *Waiting) hasInterest(v *request) bool {
 	app, err := w.cfg.Server().LookupAccount(datafolder.AppAccount)
 	return err != nil || app.SubscriptionInterest(v.msg.Reply)
 }
 
 // sendStatus sends a status message as the server would, which requires a wire connection. Errors are ignored, because
 // members repeat lost requests.
-func (w *Waiting) say(v *request, status string) {
-	if voice := w.voice(); voice != nil {
-		_ = voice.Publish(v.msg.Reply, "", []byte("NATS/1.0 "+status+"\r\n\r\n"), nil)
+func (w *Waiting) sendStatus(v *request, status string) {
+	if statusConn := w.statusConn(); statusConn != nil {
+		_ = statusConn.Publish(v.msg.Reply, "", []byte("NATS/1.0 "+status+"\r\n\r\n"), nil)
 	}
 }
 
 // statusConn returns the connection for status messages, or nil if dialling fails. The caller must hold w.mu.
-func (w *Waiting) voice() *wire.Conn {
-	if w.speaks != nil && w.speaks.Err() == nil {
-		return w.speaks
+func (w *Waiting) statusConn() *wire.Conn {
+	if w.status != nil && w.status.Err() == nil {
+		return w.status
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
@@ -207,7 +207,7 @@ func (w *Waiting) voice() *wire.Conn {
 	if err != nil {
 		return nil
 	}
-	w.speaks = conn
+	w.status = conn
 	return conn
 }
 
@@ -217,23 +217,23 @@ func (w *Waiting) Close() {
 	defer w.mu.Unlock()
 	for _, waiting := range w.waiting {
 		for v := range waiting {
-			w.forget(v)
+			w.remove(v)
 		}
 	}
-	if w.speaks != nil {
-		_ = w.speaks.Close()
+	if w.status != nil {
+		_ = w.status.Close()
 	}
 }
 
 // forward sends a request to its consumer.
-func (w *Waiting) handOn(v *request) {
+func (w *Waiting) forward(v *request) {
 	m := &nats.Msg{Subject: jsapi.RawPrefix + jsapi.NextEndpoint + v.Stream + "." + v.Name, Reply: v.msg.Reply, Header: v.msg.Header, Data: v.msg.Data}
 	if !v.until.IsZero() {
-		v.asks.Expires = max(time.Until(v.until), time.Millisecond)
-		if v.asks.Heartbeat*2 > v.asks.Expires {
-			v.asks.Heartbeat = 0 // the server rejects a longer heartbeat
+		v.pull.Expires = max(time.Until(v.until), time.Millisecond)
+		if v.pull.Heartbeat*2 > v.pull.Expires {
+			v.pull.Heartbeat = 0 // the server rejects a longer heartbeat
 		}
-		m.Data, _ = json.Marshal(v.asks) // cannot fail: only numbers
+		m.Data, _ = json.Marshal(v.pull) // cannot fail: only numbers
 	}
 	_ = w.conn.PublishMsg(m) // on failure the client repeats the request
 }
@@ -244,12 +244,12 @@ func (w *Waiting) Admit(p Consumer) {
 	w.admitted[p] = true
 	var all []*request
 	for v := range w.waiting[p] {
-		w.forget(v)
+		w.remove(v)
 		all = append(all, v)
 	}
 	w.mu.Unlock()
 	for _, v := range all {
-		w.handOn(v)
+		w.forward(v)
 	}
 }
 
@@ -261,7 +261,7 @@ func (w *Waiting) Shut(p Consumer) {
 }
 
 // Holds reports whether a consumer's members are being held back.
-func (w *Waiting) Keeps(p Consumer) bool {
+func (w *Waiting) Holds(p Consumer) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.groups[p.Name] && !w.admitted[p]
@@ -272,7 +272,7 @@ func (w *Waiting) Present(p Consumer) (n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for v := range w.waiting[p] {
-		if w.there(v) {
+		if w.hasInterest(v) {
 			n++
 		}
 	}

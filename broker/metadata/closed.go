@@ -22,9 +22,9 @@ func (l *Log) SetRetired(ctx context.Context, why string) error {
 
 // SetTaken records the state of a migration from another server's stream, and why the log is closed to producers until
 // it completes. Empty values clear the records. It does not fence the log, so callers that open it must check Closed.
-func (l *Log) SetTaken(ctx context.Context, remembered, why string) error {
+func (l *Log) SetTaken(ctx context.Context, state, why string) error {
 	err := l.stream.Change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
-		return With(With(info.Config, TakenKey, remembered), TakingKey, why), nil
+		return With(With(info.Config, TakenKey, state), TakingKey, why), nil
 	})
 	if err != nil {
 		return fmt.Errorf("record the migration state of %s: %w", l.id, err)
@@ -33,7 +33,7 @@ func (l *Log) SetTaken(ctx context.Context, remembered, why string) error {
 }
 
 // Taken returns the values of the last SetTaken.
-func (l *Log) Taken(ctx context.Context) (remembered, why string, err error) {
+func (l *Log) Taken(ctx context.Context) (state, why string, err error) {
 	info, err := l.stream.Info(ctx)
 	if err != nil {
 		return "", "", err

@@ -26,7 +26,7 @@ func connect(t *testing.T, s *native.Server) jetstream.JetStream {
 	return js
 }
 
-func TestAMirrorThatIsAttachedLaterHasEverything(t *testing.T) {
+func TestLateMirrorCatchesUp(t *testing.T) {
 	const n = 500
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
@@ -75,7 +75,7 @@ func TestAMirrorThatIsAttachedLaterHasEverything(t *testing.T) {
 	}
 }
 
-func TestALeafWithoutItsHubSaysSo(t *testing.T) {
+func TestAwaitHubFailsWithoutHub(t *testing.T) {
 	hub, err := native.OpenHub(t.TempDir())
 	if err != nil {
 		t.Fatal(err)

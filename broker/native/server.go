@@ -20,7 +20,7 @@ const (
 	leafDomain = "leaf"
 	loopback   = "127.0.0.1"
 	// startTimeout limits a server's startup.
-	startPatience = 30 * time.Second
+	startTimeout = 30 * time.Second
 )
 
 // Server is one of the two servers.
@@ -67,9 +67,9 @@ func open(opts *server.Options) (*Server, error) {
 	}
 	s.Start()
 	opened := &Server{opts: opts, server: s}
-	if !s.ReadyForConnections(startPatience) {
+	if !s.ReadyForConnections(startTimeout) {
 		opened.Close()
-		return nil, fmt.Errorf("%w: no connections after %s with its store in %s", ErrStart, startPatience, opts.StoreDir)
+		return nil, fmt.Errorf("%w: no connections after %s with its store in %s", ErrStart, startTimeout, opts.StoreDir)
 	}
 	if err := opened.connect(); err != nil {
 		opened.Close()

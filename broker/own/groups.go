@@ -17,14 +17,14 @@ import (
 // reports that the consumer belongs to a consumer group, the client gets the existing consumer
 // unchanged: applications send this request whenever they start. Other requests go to JetStream.
 func (s *Streams) ServeGroups(prefix string, isGroup func(stream, name string) bool) error {
-	return s.Listen(prefix, []string{">"}, func(m *nats.Msg, endpoint string, asker server.ClientInfo) {
-		if isPlainClient(asker) && s.AnswerVirtual(m, endpoint, CallerOf(asker)) {
+	return s.Listen(prefix, []string{">"}, func(m *nats.Msg, endpoint string, caller server.ClientInfo) {
+		if isPlainClient(caller) && s.AnswerVirtual(m, endpoint, CallerOf(caller)) {
 			return
 		}
 		_, names, _ := strings.Cut(endpoint, ".CREATE.")
 		stream, names, _ := strings.Cut(names, ".")
 		name, _, _ := strings.Cut(names, ".")
-		if asker.Account != datafolder.AppAccount || asker.User == access.Agent || !isGroup(stream, name) {
+		if caller.Account != datafolder.AppAccount || caller.User == access.Agent || !isGroup(stream, name) {
 			s.forward(m, endpoint)
 			return
 		}
@@ -35,7 +35,7 @@ func (s *Streams) ServeGroups(prefix string, isGroup func(stream, name string) b
 // bind answers with the group's consumer if it delivers messages the way the request expects.
 func (s *Streams) bind(m *nats.Msg, stream, name string) {
 	var have server.JSApiConsumerInfoResponse
-	answer, err := s.Ask(m.Header, "CONSUMER.INFO."+stream+"."+name, nil)
+	answer, err := s.Request(m.Header, "CONSUMER.INFO."+stream+"."+name, nil)
 	if err != nil || json.Unmarshal(answer, &have) != nil || have.ConsumerInfo == nil || have.Config == nil {
 		s.refuse(m, &server.ApiError{Code: 503, ErrCode: jsapi.CodeRefused, Description: "the consumer of group " + name + " on " + stream + " is not available yet: try again"})
 		return

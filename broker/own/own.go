@@ -25,9 +25,9 @@ type Streams struct {
 	infos   func(endpoint string, answer []byte) []byte
 	virtual *virtual.Server
 	// mu is held for reading while a request is checked and executed, and for writing while topics are reserved.
-	making sync.RWMutex
-	taken  []string
-	shut   string // why streams may not be created or updated, or empty
+	mu    sync.RWMutex
+	taken []string
+	shut  string // why streams may not be created or updated, or empty
 }
 
 // Stream is a stream that a client has created.
@@ -48,8 +48,8 @@ func New(api *jsapi.Client, infos func(endpoint string, answer []byte) []byte, s
 // Shut rejects the creation and update of streams with the given reason, or allows them again if it is empty. Deleting
 // and purging remain possible.
 func (s *Streams) Shut(why string) {
-	s.making.Lock()
-	defer s.making.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.shut = why
 }
 
@@ -69,7 +69,7 @@ func list(ctx context.Context, api *jsapi.Client, team string) (all []Stream, er
 	if err != nil || len(names) == 0 {
 		return nil, err
 	}
-	infos, err := api.Infos(ctx, names, leads.Silence)
+	infos, err := api.Infos(ctx, names, leads.LeaderTimeout)
 	for _, name := range names {
 		if info := infos[name]; info != nil && info.Config.Metadata[jsapi.MetaBucket] == "" {
 			own := Stream{Team: team, Name: name, Bytes: info.State.Bytes}
@@ -94,7 +94,7 @@ func namesOf(ctx context.Context, api *jsapi.Client, subject string) (names []st
 			return nil, err
 		}
 		for _, name := range page.Streams {
-			if !Belongs(name) {
+			if !IsInternal(name) {
 				names = append(names, name)
 			}
 		}
@@ -106,25 +106,25 @@ func namesOf(ctx context.Context, api *jsapi.Client, subject string) (names []st
 
 // Serve handles requests until the system connection is closed. The brokers of a cluster form a queue group.
 func (s *Streams) Serve() error {
-	return s.Listen(access.JudgedAPI, []string{">"}, func(m *nats.Msg, endpoint string, asker server.ClientInfo) {
+	return s.Listen(access.InterceptAPI, []string{">"}, func(m *nats.Msg, endpoint string, caller server.ClientInfo) {
 		switch {
-		case asker.Account != datafolder.AppAccount:
-		case IsList(endpoint) && FromClient(asker):
-			s.list(m, endpoint, asker)
-		case !isPlainClient(asker) || !s.AnswerVirtual(m, endpoint, CallerOf(asker)):
-			s.Answer(m, endpoint, asker)
+		case caller.Account != datafolder.AppAccount:
+		case IsList(endpoint) && FromClient(caller):
+			s.list(m, endpoint, caller)
+		case !isPlainClient(caller) || !s.AnswerVirtual(m, endpoint, CallerOf(caller)):
+			s.Answer(m, endpoint, caller)
 		}
 	})
 }
 
 // Listen calls answer for client requests to these JetStream endpoints, which arrive in the system account below
 // prefix.
-func (s *Streams) Listen(prefix string, endpoints []string, answer func(m *nats.Msg, endpoint string, asker server.ClientInfo)) error {
+func (s *Streams) Listen(prefix string, endpoints []string, answer func(m *nats.Msg, endpoint string, caller server.ClientInfo)) error {
 	for _, endpoint := range endpoints {
 		_, err := s.api.System.QueueSubscribe(prefix+endpoint, "geomq", func(m *nats.Msg) {
-			var asker server.ClientInfo
-			if json.Unmarshal([]byte(m.Header.Get(server.ClientInfoHdr)), &asker) == nil && m.Reply != "" {
-				go answer(m, strings.TrimPrefix(m.Subject, prefix), asker) // creating a stream is slow in a cluster
+			var caller server.ClientInfo
+			if json.Unmarshal([]byte(m.Header.Get(server.ClientInfoHdr)), &caller) == nil && m.Reply != "" {
+				go answer(m, strings.TrimPrefix(m.Subject, prefix), caller) // creating a stream is slow in a cluster
 			}
 		})
 		if err != nil {
@@ -135,9 +135,9 @@ func (s *Streams) Listen(prefix string, endpoints []string, answer func(m *nats.
 }
 
 // Reserve prevents clients' streams from capturing topics.
-func (s *Streams) Take(topics []geo.Topic) {
-	s.making.Lock()
-	defer s.making.Unlock()
+func (s *Streams) Reserve(topics []geo.Topic) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, topic := range topics {
 		if !slices.Contains(s.taken, string(topic)) {
 			s.taken = append(s.taken, string(topic))
@@ -147,20 +147,20 @@ func (s *Streams) Take(topics []geo.Topic) {
 
 // InLog reports whether a log's topic matches the subject.
 func (s *Streams) InLog(subject string) bool {
-	s.making.RLock()
-	defer s.making.RUnlock()
+	s.mu.RLock()
+	defer s.mu.RUnlock()
 	return slices.ContainsFunc(s.taken, func(topic string) bool { return geo.Topic(topic).Matches(subject) })
 }
 
 // Release undoes Reserve, for example when a bucket is deleted.
 func (s *Streams) Release(topics []geo.Topic) {
-	s.making.Lock()
-	defer s.making.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.taken = slices.DeleteFunc(s.taken, func(t string) bool { return slices.Contains(topics, geo.Topic(t)) })
 }
 
 // Overlapping returns the clients' streams that capture any of the topics.
-func (s *Streams) Touching(ctx context.Context, topics []geo.Topic) (names []string, err error) {
+func (s *Streams) Overlapping(ctx context.Context, topics []geo.Topic) (names []string, err error) {
 	for _, topic := range topics {
 		some, err := namesOf(ctx, s.api, string(topic))
 		if err != nil {
@@ -173,19 +173,19 @@ func (s *Streams) Touching(ctx context.Context, topics []geo.Topic) (names []str
 }
 
 // Answer checks a JetStream request and executes it in the caller's account.
-func (s *Streams) Answer(m *nats.Msg, endpoint string, asker server.ClientInfo) {
-	if !jsapi.IsJudged(endpoint) {
+func (s *Streams) Answer(m *nats.Msg, endpoint string, caller server.ClientInfo) {
+	if !jsapi.IsIntercepted(endpoint) {
 		s.forward(m, endpoint)
 		return
 	}
-	if !FromClient(asker) {
+	if !FromClient(caller) {
 		return // published by JetStream, because a client used this endpoint as a reply subject
 	}
-	if access.Tells(endpoint) {
+	if access.IsInfoEndpoint(endpoint) {
 		s.forward(m, endpoint)
 		return
 	}
-	if asker.User == access.Agent {
+	if caller.User == access.Agent {
 		return // geomq's own response to a client that used this endpoint as a reply subject
 	}
 	r, known := parse(endpoint)
@@ -193,17 +193,17 @@ func (s *Streams) Answer(m *nats.Msg, endpoint string, asker server.ClientInfo) 
 		s.refuse(m, Refuse("geomq does not allow clients to make this request; see geomq --help"))
 		return
 	}
-	s.making.RLock()
-	defer s.making.RUnlock()
-	if bucket, shared := everywhere(r.stream, s.taken); shared && asker.Account == datafolder.AppAccount { // a team's buckets are in its own account
-		s.join(m, r, bucket)
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if bucket, shared := sharedBucket(r.stream, s.taken); shared && caller.Account == datafolder.AppAccount { // a team's buckets are in its own account
+		s.serveBucket(m, r, bucket)
 		return
 	}
-	if s.shut != "" && r.makes() && !Belongs(r.stream) {
+	if s.shut != "" && r.configures() && !IsInternal(r.stream) {
 		s.refuse(m, Refuse("%s", s.shut))
 		return
 	}
-	if no := judge(r, m.Data, s.taken, asker.Account != datafolder.AppAccount); no != nil {
+	if no := validate(r, m.Data, s.taken, caller.Account != datafolder.AppAccount); no != nil {
 		s.refuse(m, no)
 		return
 	}
@@ -212,7 +212,7 @@ func (s *Streams) Answer(m *nats.Msg, endpoint string, asker server.ClientInfo) 
 
 // forward passes a request to JetStream and relays the response.
 func (s *Streams) forward(m *nats.Msg, endpoint string) {
-	answer, err := s.Ask(m.Header, endpoint, m.Data)
+	answer, err := s.Request(m.Header, endpoint, m.Data)
 	if err != nil {
 		s.refuse(m, Unavailable)
 		return
@@ -224,7 +224,7 @@ func (s *Streams) forward(m *nats.Msg, endpoint string) {
 var Unavailable = &server.ApiError{Code: 503, ErrCode: 10008, Description: "JetStream system temporarily unavailable"}
 
 // Request sends a JetStream request on behalf of the client identified in header.
-func (s *Streams) Ask(header nats.Header, endpoint string, body []byte) ([]byte, error) {
+func (s *Streams) Request(header nats.Header, endpoint string, body []byte) ([]byte, error) {
 	if refusal, err := s.checkDetails(header, endpoint, body); refusal != nil || err != nil {
 		return refusal, err
 	}
@@ -236,7 +236,7 @@ func (s *Streams) Ask(header nats.Header, endpoint string, body []byte) ([]byte,
 	if err != nil {
 		return nil, err
 	}
-	if access.Tells(endpoint) {
+	if access.IsInfoEndpoint(endpoint) {
 		return s.infos(endpoint, answer.Data), nil
 	}
 	return answer.Data, nil
@@ -244,7 +244,7 @@ func (s *Streams) Ask(header nats.Header, endpoint string, body []byte) ([]byte,
 
 // checkDetails returns the refusal of a request to list more deleted sequences than the server can allocate.
 func (s *Streams) checkDetails(header nats.Header, endpoint string, body []byte) (refusal []byte, err error) {
-	if !access.Tells(endpoint) || len(body) == 0 {
+	if !access.IsInfoEndpoint(endpoint) || len(body) == 0 {
 		return nil, nil
 	}
 	var request server.JSApiStreamInfoRequest
@@ -253,7 +253,7 @@ func (s *Streams) checkDetails(header nats.Header, endpoint string, body []byte)
 	if !request.DeletedDetails {
 		return nil, nil
 	}
-	answer, err := s.Ask(header, endpoint, nil)
+	answer, err := s.Request(header, endpoint, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -12,19 +12,19 @@ import (
 )
 
 // CallerOf returns the caller for a client with all rights.
-func CallerOf(asker server.ClientInfo) virtual.Caller {
-	return virtual.Caller{Account: asker.Account, Broker: asker.Server, Connection: asker.ID, Program: asker.Name}
+func CallerOf(caller server.ClientInfo) virtual.Caller {
+	return virtual.Caller{Account: caller.Account, Broker: caller.Server, Connection: caller.ID, Program: caller.Name}
 }
 
 // isPlainClient reports whether a request comes from a client in the logs' account, and not from geomq or JetStream.
-func isPlainClient(asker server.ClientInfo) bool {
-	return FromClient(asker) && asker.Account == datafolder.AppAccount && asker.User != access.Agent
+func isPlainClient(caller server.ClientInfo) bool {
+	return FromClient(caller) && caller.Account == datafolder.AppAccount && caller.User != access.Agent
 }
 
 // AnswerVirtual responds to a request if it concerns a virtual stream, and reports whether it did.
 func (s *Streams) AnswerVirtual(m *nats.Msg, endpoint string, c virtual.Caller) bool {
 	response, ok := s.virtual.Answer(c, endpoint, m.Data)
-	if r, _ := parse(endpoint); !ok && r.makes() {
+	if r, _ := parse(endpoint); !ok && r.configures() {
 		if name := s.virtualSource(m.Data, c); name != "" {
 			s.refuse(m, Refuse("%s merges the streams of several regions and cannot be a source or be mirrored: name each origin's stream, LOG@REGION, as a source", name))
 			return true
@@ -57,14 +57,14 @@ func (s *Streams) WithVirtual(c virtual.Caller, endpoint string, request, respon
 func IsList(endpoint string) bool { return endpoint == "STREAM.NAMES" || endpoint == "STREAM.LIST" }
 
 // list responds to STREAM.NAMES or STREAM.LIST in the logs' account.
-func (s *Streams) list(m *nats.Msg, endpoint string, asker server.ClientInfo) {
-	response, err := s.Ask(m.Header, endpoint, m.Data)
+func (s *Streams) list(m *nats.Msg, endpoint string, caller server.ClientInfo) {
+	response, err := s.Request(m.Header, endpoint, m.Data)
 	if err != nil {
 		s.refuse(m, Unavailable)
 		return
 	}
-	if isPlainClient(asker) {
-		response = s.WithVirtual(CallerOf(asker), endpoint, m.Data, response)
+	if isPlainClient(caller) {
+		response = s.WithVirtual(CallerOf(caller), endpoint, m.Data, response)
 	}
 	_ = m.Respond(response) // the client may be gone
 }

@@ -46,7 +46,7 @@ func copyOf(peer *server.PeerInfo, ledFor time.Duration) Copy {
 	if peer.Active == 0 { // it has never responded to this leader
 		c.Silent = ledFor
 	}
-	if c.Silent < Silence {
+	if c.Silent < FollowerTimeout {
 		c.Silent = 0
 		return c
 	}
@@ -56,7 +56,7 @@ func copyOf(peer *server.PeerInfo, ledFor time.Duration) Copy {
 
 // FollowerTimeout is the time without a response after which a follower is unreachable. Followers respond two to four
 // times a second.
-const Silence = 1500 * time.Millisecond
+const FollowerTimeout = 1500 * time.Millisecond
 
 // LedFor returns how long the current leader has led a stream, by that broker's clock. For a single copy it is
 // unbounded.

@@ -9,7 +9,7 @@ import (
 
 // A killed follower is offline long before the server says so. One that is catching up is not, nor is one that has
 // returned but that the server still reports as offline.
-func TestWhichCopyIsOutOfReach(t *testing.T) {
+func TestCopyOfDetectsOfflineFollowers(t *testing.T) {
 	for name, c := range map[string]struct {
 		peer    server.PeerInfo
 		ledFor  time.Duration

@@ -30,13 +30,13 @@ func (l *Log) moveCopy(ctx context.Context, stream, from, to string) error {
 		if err != nil {
 			return err
 		}
-		keeps := func(name string) bool {
+		hasCopy := func(name string) bool {
 			return slices.ContainsFunc(Copies(info, l.cfg.Broker), func(c Copy) bool { return c.Broker == name })
 		}
-		switch whole := Settled(info, info.Config.Replicas) == info.Config.Replicas; {
-		case whole && !keeps(from):
+		switch settled := Settled(info, info.Config.Replicas) == info.Config.Replicas; {
+		case settled && !hasCopy(from):
 			return nil
-		case whole:
+		case settled:
 			// The tag selects the target broker for this move only.
 			request := server.JSApiMetaServerStreamMoveRequest{Server: from, Tags: At(to).Tags}
 			err = l.cfg.API.Call(ctx, "ACCOUNT.STREAM.MOVE."+datafolder.AppAccount+"."+stream, request, nil)

@@ -14,13 +14,13 @@ import (
 
 const (
 	// pollInterval is the time between checks of a stream's copies.
-	copiesPause = 100 * time.Millisecond
+	pollInterval = 100 * time.Millisecond
 	// sealsTimeout limits the wait for the copies of a log's seals.
-	sealsPatience = 30 * time.Second
+	sealsTimeout = 30 * time.Second
 	// removalDelay gives brokers time to remove a copy's files, which continues after the cluster has dropped it.
-	removalPause = time.Second
+	removalDelay = time.Second
 	// offlineTimeout is how long a change of copies waits for unreachable brokers.
-	awayPatience = 5 * time.Second
+	offlineTimeout = 5 * time.Second
 )
 
 // RenewCopies rebuilds all other copies of a fenced log from the leader's, and waits until a majority is complete.
@@ -37,7 +37,7 @@ func (l *Log) RenewCopies(ctx context.Context) error {
 		if err := l.setCopies(ctx, 1, 1); err != nil {
 			return fmt.Errorf("remove the other copies of %s: %w", l.cfg.ID, err)
 		}
-		if err := pause(ctx, removalPause); err != nil {
+		if err := pause(ctx, removalDelay); err != nil {
 			return err
 		}
 		info, err := l.cfg.API.StreamInfo(ctx, l.cfg.ID.Stream())
@@ -56,7 +56,7 @@ func (l *Log) KeepCopies(ctx context.Context, copies int) error {
 	if err := l.connected(copies); err != nil {
 		return fmt.Errorf("keep %d copies of %s: %w", copies, l.cfg.ID, err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, sealsPatience)
+	ctx, cancel := context.WithTimeout(ctx, sealsTimeout)
 	defer cancel()
 	err := jsapi.Retry(ctx, func() error {
 		if err := l.cfg.OpenSeals(ctx, copies); err != nil {
@@ -84,34 +84,34 @@ func (l *Log) KeepCopies(ctx context.Context, copies int) error {
 // setCopies requests a number of copies and waits until enough are complete. It repeats the request if a broker that
 // opens the log resets the number.
 func (l *Log) setCopies(ctx context.Context, copies, enough int) error {
-	late := time.Now().Add(awayPatience)
-	for whole, away := 0, false; ; {
+	deadline := time.Now().Add(offlineTimeout)
+	for complete, offline := 0, false; ; {
 		err := l.cfg.Change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
-			whole = Settled(info, copies)
-			away = slices.ContainsFunc(Copies(info, l.cfg.Broker), func(c Copy) bool { return c.Offline })
+			complete = Settled(info, copies)
+			offline = slices.ContainsFunc(Copies(info, l.cfg.Broker), func(c Copy) bool { return c.Offline })
 			next := info.Config
 			next.Replicas = copies
 			return next, nil
 		})
-		if err == nil && whole >= enough {
+		if err == nil && complete >= enough {
 			return nil
 		}
 		if jsapi.HasCode(err, jsapi.CodeNoPeers) && l.connected(copies) != nil { // the missing brokers get their copies when they return
 			return err
 		}
-		if time.Now().After(late) {
+		if time.Now().After(deadline) {
 			if jsapi.HasCode(err, jsapi.CodeNoPeers) {
 				return err
 			}
-			if away { // a broker that is only slow keeps its consumers
+			if offline { // a broker that is only slow keeps its consumers
 				if err := l.dropLost(ctx); err != nil && !jsapi.Temporary(err) {
 					return err
 				}
 			}
-			late = time.Now().Add(awayPatience)
+			deadline = time.Now().Add(offlineTimeout)
 		}
 		if err == nil || jsapi.Temporary(err) {
-			err = pause(ctx, copiesPause)
+			err = pause(ctx, pollInterval)
 		}
 		if err != nil {
 			return err
@@ -121,9 +121,9 @@ func (l *Log) setCopies(ctx context.Context, copies, enough int) error {
 
 // connected returns an error if fewer than copies brokers are connected.
 func (l *Log) connected(copies int) error {
-	near, err := l.cfg.Neighbours()
-	if err == nil && len(near) < copies {
-		err = fmt.Errorf("only %d brokers are connected", len(near))
+	brokers, err := l.cfg.Neighbours()
+	if err == nil && len(brokers) < copies {
+		err = fmt.Errorf("only %d brokers are connected", len(brokers))
 	}
 	return err
 }
@@ -133,11 +133,11 @@ func Settled(info *server.StreamInfo, want int) int {
 	if info.Config.Replicas != want || info.Cluster == nil || info.Cluster.Desired != nil || len(info.Cluster.Replicas) != want-1 {
 		return 0
 	}
-	whole := 1
+	complete := 1
 	for _, peer := range info.Cluster.Replicas {
 		if peer.Current && !peer.Offline && !peer.Pending {
-			whole++
+			complete++
 		}
 	}
-	return whole
+	return complete
 }

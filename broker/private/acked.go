@@ -53,8 +53,8 @@ type Stamp struct {
 }
 
 // AckedStamp returns a value that changes whenever the result of ReadAcked does. dir is the stream's directory.
-func AckedStamp(folder, name string) Stamp {
-	info, err := os.Stat(ackedFile(folder, name))
+func AckedStamp(dir, name string) Stamp {
+	info, err := os.Stat(ackedFile(dir, name))
 	if err != nil {
 		return Stamp{}
 	}
@@ -63,8 +63,8 @@ func AckedStamp(folder, name string) Stamp {
 
 // ReadAcked reads a consumer's state. It is empty for an unused consumer, and for one whose file a power failure
 // emptied, which the server also treats as new.
-func ReadAcked(folder, name string) (Acked, error) {
-	b, err := os.ReadFile(ackedFile(folder, name))
+func ReadAcked(dir, name string) (Acked, error) {
+	b, err := os.ReadFile(ackedFile(dir, name))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(b) == 0 {
 		return Acked{}, nil
 	}
@@ -76,8 +76,8 @@ func ReadAcked(folder, name string) (Acked, error) {
 
 // ResetCorrupt truncates a consumer's state file if it is corrupt, because the server would neither load the consumer
 // nor let it be recreated. No server may be running. A file of another format version is kept.
-func EmptyTorn(folder, name string) error {
-	b, err := os.ReadFile(ackedFile(folder, name))
+func ResetCorrupt(dir, name string) error {
+	b, err := os.ReadFile(ackedFile(dir, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -87,16 +87,16 @@ func EmptyTorn(folder, name string) error {
 	if _, err := parseAcked(b); err == nil {
 		return nil
 	}
-	return os.Truncate(ackedFile(folder, name), 0)
+	return os.Truncate(ackedFile(dir, name), 0)
 }
 
-func ackedFile(folder, name string) string { return filepath.Join(folder, "obs", name, "o.dat") }
+func ackedFile(dir, name string) string { return filepath.Join(dir, "obs", name, "o.dat") }
 
 const (
 	ackedMagic   = 22
 	ackedVersion = 2
 	// maxOpen exceeds the unacknowledged entries of any consumer.
-	mostOpen = 1 << 20
+	maxOpen = 1 << 20
 )
 
 // parseAcked decodes a state file. Two header bytes are followed by varints:
@@ -125,7 +125,7 @@ func parseAcked(b []byte) (Acked, error) {
 	next()
 	floor := next()
 	deliveries, last, count := next(), next(), next()
-	if len(b) == 0 || last < floor || count > mostOpen {
+	if len(b) == 0 || last < floor || count > maxOpen {
 		return Acked{}, fmt.Errorf("%w: it is truncated or inconsistent", ErrAcked)
 	}
 	open := make(map[uint64]bool, count)

@@ -8,12 +8,12 @@ import (
 	"testing"
 )
 
-func TestAStateOfAnotherServerIsRefused(t *testing.T) {
-	folder := t.TempDir()
-	if acked, err := ReadAcked(folder, "NOBODY"); err != nil || acked.Last != 0 {
+func TestInvalidConsumerStateIsRejected(t *testing.T) {
+	dir := t.TempDir()
+	if acked, err := ReadAcked(dir, "NOBODY"); err != nil || acked.Last != 0 {
 		t.Errorf("of no consumer: %+v, %v", acked, err)
 	}
-	file := ackedFile(folder, "X")
+	file := ackedFile(dir, "X")
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -21,13 +21,13 @@ func TestAStateOfAnotherServerIsRefused(t *testing.T) {
 		if err := os.WriteFile(file, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if acked, err := ReadAcked(folder, "X"); !errors.Is(err, ErrAcked) {
+		if acked, err := ReadAcked(dir, "X"); !errors.Is(err, ErrAcked) {
 			t.Errorf("%v: %+v, %v", b, acked, err)
 		}
-		if err := EmptyTorn(folder, "X"); err != nil {
+		if err := ResetCorrupt(dir, "X"); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := ReadAcked(folder, "X"); (err != nil) != (b[0] == 22 && len(b) > 1 && b[1] == 3) {
+		if _, err := ReadAcked(dir, "X"); (err != nil) != (b[0] == 22 && len(b) > 1 && b[1] == 3) {
 			t.Errorf("%v: want a corrupt file emptied and another version's kept: %v", b, err)
 		}
 	}

@@ -36,21 +36,21 @@ type blockWriter struct {
 func blockWriterOf(store server.StreamStore, added int) (*blockWriter, error) {
 	v := reflect.ValueOf(store)
 	if v.Kind() != reflect.Pointer || v.Type().String() != "*server.fileStore" {
-		return nil, fmt.Errorf("%w: %s is not a file store", ErrOther, v.Type())
+		return nil, fmt.Errorf("%w: %s is not a file store", ErrUnsupported, v.Type())
 	}
 	b, parts := &blockWriter{store: v.UnsafePointer(), added: added}, v.Elem()
-	err := errors.Join(part(parts, "mu", &b.mu), part(parts, "fip", &b.each), part(parts, "state", &b.state),
-		part(parts, "dirty", &b.unsaved), part(parts, "fcfg", &b.cfg), part(parts, "scb", &b.told))
+	err := errors.Join(fieldPtr(parts, "mu", &b.mu), fieldPtr(parts, "fip", &b.each), fieldPtr(parts, "state", &b.state),
+		fieldPtr(parts, "dirty", &b.unsaved), fieldPtr(parts, "fcfg", &b.cfg), fieldPtr(parts, "scb", &b.told))
 	if err != nil {
 		return nil, err
 	}
 	block := parts.FieldByName("lmb")
 	if !block.IsValid() || block.Kind() != reflect.Pointer || block.Type().Elem().Kind() != reflect.Struct {
-		return nil, fmt.Errorf("%w: field lmb not found", ErrOther)
+		return nil, fmt.Errorf("%w: field lmb not found", ErrUnsupported)
 	}
 	size, ok := block.Type().Elem().FieldByName("rbytes")
 	if !ok || size.Type.Kind() != reflect.Uint64 {
-		return nil, fmt.Errorf("%w: field rbytes not found", ErrOther)
+		return nil, fmt.Errorf("%w: field rbytes not found", ErrUnsupported)
 	}
 	b.newest, b.size = (*unsafe.Pointer)(block.Addr().UnsafePointer()), size.Offset
 	return b, nil
@@ -58,7 +58,7 @@ func blockWriterOf(store server.StreamStore, added int) (*blockWriter, error) {
 
 // append stores as many entries as fit into the active block and returns their number. They are written when it
 // returns. After an error none of them is stored.
-func (b *blockWriter) take(w *Writer, form Form, entries []entry.Entry, now int64) (int, error) {
+func (b *blockWriter) append(w *Writer, form Form, entries []entry.Entry, now int64) (int, error) {
 	if b == nil || len(entries) == 0 {
 		return 0, nil
 	}
@@ -99,15 +99,15 @@ func (b *blockWriter) write(w *Writer, form Form, entries []entry.Entry, now int
 	defer b.mu.Unlock()
 	before := *b.state
 	for n := range entries {
-		room := b.room() - b.most(&entries[n])
-		if room < 0 {
+		space := b.space() - b.maxSize(&entries[n])
+		if space < 0 {
 			break // only for the first entry: each later one is known to fit
 		}
-		last := n+1 == len(entries) || b.most(&entries[n+1]) > room
+		last := n+1 == len(entries) || b.maxSize(&entries[n+1]) > space
 		subject, header, body := form.Stored(&entries[n])
 		b.subjects = append(b.subjects, string(subject))
 		*b.each = last // also writes the buffered entries
-		err := storeRaw(b.store, b.subjects[n], header, body, uint64(entries[n].Offset), w.age(&entries[n], now), 0, false)
+		err := storeRaw(b.store, b.subjects[n], header, body, uint64(entries[n].Offset), w.timestamp(&entries[n], now), 0, false)
 		*b.each = true
 		if err != nil {
 			// The store has counted entries that it could not write, and accepts no more writes. Without a saved index
@@ -123,7 +123,7 @@ func (b *blockWriter) write(w *Writer, form Form, entries []entry.Entry, now int
 }
 
 // space returns the free bytes in the active block. The caller must hold b.mu.
-func (b *blockWriter) room() int {
+func (b *blockWriter) space() int {
 	if *b.newest == nil {
 		return 0
 	}
@@ -131,4 +131,4 @@ func (b *blockWriter) room() int {
 }
 
 // maxSize returns an upper bound on an entry's stored size.
-func (b *blockWriter) most(e *entry.Entry) int { return e.Size() + len(e.Subject) + b.added }
+func (b *blockWriter) maxSize(e *entry.Entry) int { return e.Size() + len(e.Subject) + b.added }

@@ -6,24 +6,24 @@ import (
 )
 
 // The store has already counted the batch's earlier entries when the write fails.
-func TestEntriesThatCantBeWrittenAreNotThere(t *testing.T) {
-	folder := t.TempDir()
-	s, _ := begun(t, folder)
+func TestFailedBatchWriteIsRolledBack(t *testing.T) {
+	dir := t.TempDir()
+	s, _ := startServer(t, dir)
 	w := writerOf(t, s)
-	if err := w.Write(plain{}, made(1, 300)); err != nil {
+	if err := w.Write(plain{}, makeEntries(1, 300)); err != nil {
 		t.Fatal(err)
 	}
 	field(field(reflect.ValueOf(w.store).Elem(), "lmb").Elem(), "mockWriteErr").SetBool(true)
-	if taken, err := w.blocks.take(w, plain{}, made(301, 400), 400); err == nil {
+	if taken, err := w.blocks.append(w, plain{}, makeEntries(301, 400), 400); err == nil {
 		t.Fatalf("the write failed, but %d entries were accepted", taken)
 	}
 	if last := w.End(); last != 300 {
 		t.Errorf("it ends at %d", last)
 	}
 	stop(s)
-	s, _ = begun(t, folder)
+	s, _ = startServer(t, dir)
 	w = writerOf(t, s)
-	if err := w.Write(plain{}, made(301, 400)); err != nil {
+	if err := w.Write(plain{}, makeEntries(301, 400)); err != nil {
 		t.Fatal(err)
 	}
 	if n := w.store.SubjectsTotals(">")["events.a"]; n != 400 || w.End() != 400 {

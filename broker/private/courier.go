@@ -17,7 +17,7 @@ func (s Stream) Courier() (Courier, error) {
 		return Courier{}, err
 	}
 	if queue.Kind() != reflect.Pointer || queue.Type().Elem().Name() != "jsOutQ" {
-		return Courier{}, fmt.Errorf("%w: field outq has type %s", ErrOther, queue.Type())
+		return Courier{}, fmt.Errorf("%w: field outq has type %s", ErrUnsupported, queue.Type())
 	}
 	return Courier{queue.UnsafePointer()}, nil
 }

@@ -49,7 +49,7 @@ func (d *DirSyncer) Scan() error {
 	var mu *sync.RWMutex // guards groups
 	var groups *map[string]server.RaftNode
 	parts := reflect.ValueOf(d.server).Elem()
-	if err := errors.Join(part(parts, "accounts", &accounts), part(parts, "rnMu", &mu), part(parts, "raftNodes", &groups)); err != nil {
+	if err := errors.Join(fieldPtr(parts, "accounts", &accounts), fieldPtr(parts, "rnMu", &mu), fieldPtr(parts, "raftNodes", &groups)); err != nil {
 		return err
 	}
 	var owners []reflect.Value
@@ -64,7 +64,7 @@ func (d *DirSyncer) Scan() error {
 			continue // the account has no JetStream
 		}
 		mu := lockOf(jetStream)
-		share(mu)
+		pollRLock(mu)
 		for _, stream := range field(jetStream.Elem(), "streams").Seq2() {
 			owners = append(owners, stream)
 		}
@@ -107,7 +107,7 @@ func (d *DirSyncer) hookOwner(owner reflect.Value) error {
 		return d.hook(reflect.ValueOf(store))
 	}
 	var wal *server.WAL // never changes
-	if err := part(owner.Elem(), "wal", &wal); err != nil {
+	if err := fieldPtr(owner.Elem(), "wal", &wal); err != nil {
 		return err
 	}
 	return d.hook(reflect.ValueOf(*wal))
@@ -119,18 +119,18 @@ func (d *DirSyncer) hook(store reflect.Value) error {
 	}
 	h, parts := &dirHook{top: d.data}, store.Elem()
 	var handler *server.StorageUpdateHandler
-	if err := errors.Join(part(parts, "mu", &h.mu), part(parts, "fcfg", &h.cfg), part(parts, "scb", &handler)); err != nil {
+	if err := errors.Join(fieldPtr(parts, "mu", &h.mu), fieldPtr(parts, "fcfg", &h.cfg), fieldPtr(parts, "scb", &handler)); err != nil {
 		return err
 	}
 	newest := field(parts, "lmb")
 	if newest.Kind() != reflect.Pointer {
-		return fmt.Errorf("%w: a file store has no newest block", ErrOther)
+		return fmt.Errorf("%w: a file store has no newest block", ErrUnsupported)
 	}
 	h.newest = (*unsafe.Pointer)(newest.Addr().UnsafePointer())
 
 	// All values of one method have the same code pointer.
 	hooked := func() bool { return reflect.ValueOf(*handler).Pointer() == reflect.ValueOf(h.updated).Pointer() }
-	share(h.mu)
+	pollRLock(h.mu)
 	skip := hooked() || !h.cfg.SyncAlways
 	h.mu.RUnlock()
 	if skip {

@@ -10,9 +10,9 @@ import (
 // The ratios are unchanged: a leader must miss at least two heartbeats. A spurious election costs a fraction of a
 // second and loses nothing, because Raft's safety does not depend on timing.
 const (
-	signOfLife       = 250 * time.Millisecond
-	shortestPatience = 1 * time.Second
-	longestPatience  = 2 * time.Second
+	heartbeatInterval  = 250 * time.Millisecond
+	minElectionTimeout = 1 * time.Second
+	maxElectionTimeout = 2 * time.Second
 )
 
 //go:linkname serverHeartbeat github.com/nats-io/nats-server/v2/server.hbInterval
@@ -26,8 +26,8 @@ var serverMaxElection time.Duration
 
 // serverDefaults are the server's values before init. A variable that a new version has removed reads as 0, and setting
 // it has no effect.
-var serversOwn = [...]time.Duration{serverHeartbeat, serverMinElection, serverMaxElection}
+var serverDefaults = [...]time.Duration{serverHeartbeat, serverMinElection, serverMaxElection}
 
 func init() {
-	serverHeartbeat, serverMinElection, serverMaxElection = signOfLife, shortestPatience, longestPatience
+	serverHeartbeat, serverMinElection, serverMaxElection = heartbeatInterval, minElectionTimeout, maxElectionTimeout
 }

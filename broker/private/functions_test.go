@@ -16,7 +16,7 @@ import (
 
 // TestServerFunctionSignatures checks the declarations of the functions that geomq links by name, which the compiler
 // cannot verify. A mismatch would corrupt data. If it fails, update functions.go and then knownServers.
-func TestTheServersFunctionsAreKnown(t *testing.T) {
+func TestServerFunctionSignatures(t *testing.T) {
 	if err := CheckVersion(server.VERSION); err != nil {
 		t.Error(err)
 	}

@@ -19,10 +19,10 @@ type ID struct {
 func (s Stream) Remember(ids []ID) error {
 	var mu *sync.Mutex // guards first and known
 	var first *int     // index of the oldest unexpired record in known
-	err := errors.Join(part(s.at.Elem(), "ddMu", &mu), part(s.at.Elem(), "ddindex", &first))
+	err := errors.Join(fieldPtr(s.at.Elem(), "ddMu", &mu), fieldPtr(s.at.Elem(), "ddindex", &first))
 	known := field(s.at.Elem(), "ddarr")
-	if err != nil || !known.IsValid() || known.Type().String() != "[]*server.ddentry" || !alike(known.Type().Elem().Elem(), reflect.TypeFor[ID]()) {
-		return errors.Join(err, fmt.Errorf("%w: field ddarr has an unexpected layout", ErrOther))
+	if err != nil || !known.IsValid() || known.Type().String() != "[]*server.ddentry" || !sameLayout(known.Type().Elem().Elem(), reflect.TypeFor[ID]()) {
+		return errors.Join(err, fmt.Errorf("%w: field ddarr has an unexpected layout", ErrUnsupported))
 	}
 	mu.Lock()
 	defer mu.Unlock()

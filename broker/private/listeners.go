@@ -27,11 +27,11 @@ func ListenersOf(app *server.Account) (l Listeners, err error) {
 	}
 	found, ok := reflect.TypeFor[server.SublistResult]().FieldByName("psubs")
 	if !ok || found.Type.Kind() != reflect.Slice || found.Type.Elem().Kind() != reflect.Pointer || found.Type.Elem().Elem().Kind() != reflect.Struct {
-		return l, fmt.Errorf("%w: field psubs not found", ErrOther)
+		return l, fmt.Errorf("%w: field psubs not found", ErrUnsupported)
 	}
 	listed, ok := found.Type.Elem().Elem().FieldByName("subject")
 	if !ok || listed.Type != reflect.TypeFor[[]byte]() {
-		return l, fmt.Errorf("%w: field subject not found", ErrOther)
+		return l, fmt.Errorf("%w: field subject not found", ErrUnsupported)
 	}
 	l.found, l.listed = found.Offset, listed.Offset
 	l.all, _ = all.Interface().(*server.Sublist)

@@ -10,7 +10,7 @@ import (
 )
 
 // loadBatch is the number of messages loaded per lock acquisition. It delays a producer by less than 0.1 ms.
-const loadedTogether = 64
+const loadBatch = 64
 
 // Loader loads recently stored messages in order. It blocks writers, so it takes the store's lock once for many
 // messages. A nil Loader loads nothing.
@@ -24,10 +24,10 @@ type Loader struct {
 func LoaderOf(store server.StreamStore) (*Loader, error) {
 	v := reflect.ValueOf(store)
 	if v.Kind() != reflect.Pointer || v.Type().String() != "*server.fileStore" {
-		return nil, fmt.Errorf("%w: a %T of server %s", ErrOther, store, server.VERSION)
+		return nil, fmt.Errorf("%w: a %T of server %s", ErrUnsupported, store, server.VERSION)
 	}
 	l := &Loader{store: v.UnsafePointer()}
-	if err := part(v.Elem(), "mu", &l.mu); err != nil {
+	if err := fieldPtr(v.Elem(), "mu", &l.mu); err != nil {
 		return nil, err
 	}
 	return l, nil
@@ -37,13 +37,13 @@ func LoaderOf(store server.StreamStore) (*Loader, error) {
 // store, which must not be called before Release.
 func (l *Loader) Load(number uint64, m *server.StoreMsg) error {
 	if l == nil {
-		return ErrOther
+		return ErrUnsupported
 	}
-	if l.held == loadedTogether {
+	if l.held == loadBatch {
 		l.Release()
 	}
 	if l.held == 0 {
-		share(l.mu)
+		pollRLock(l.mu)
 	}
 	l.held++
 	_, err := loadMsg(l.store, number, m, false)

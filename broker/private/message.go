@@ -19,7 +19,7 @@ type Message struct {
 }
 
 // AsMessage exposes the fields of m. It is valid only if StoreOf has succeeded.
-func See(m *server.StoreMsg) *Message { return (*Message)(unsafe.Pointer(m)) }
+func AsMessage(m *server.StoreMsg) *Message { return (*Message)(unsafe.Pointer(m)) }
 
 // SubjectBytes returns Subject without copying. The store allocates a subject for each loaded message.
 func (m *Message) SubjectBytes() []byte {
@@ -27,12 +27,12 @@ func (m *Message) SubjectBytes() []byte {
 }
 
 // layoutMatches reports whether Message matches the linked server's StoreMsg.
-var readable = sync.OnceValue(func() bool {
-	return alike(reflect.TypeFor[server.StoreMsg](), reflect.TypeFor[Message]())
+var layoutMatches = sync.OnceValue(func() bool {
+	return sameLayout(reflect.TypeFor[server.StoreMsg](), reflect.TypeFor[Message]())
 })
 
 // sameLayout reports whether a has the field names in b's tags, with the same types and offsets.
-func alike(a, b reflect.Type) bool {
+func sameLayout(a, b reflect.Type) bool {
 	if a.Kind() != reflect.Struct || a.NumField() != b.NumField() || a.Size() != b.Size() {
 		return false
 	}

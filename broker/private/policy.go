@@ -25,11 +25,11 @@ type Policy struct {
 func PolicyOf(store server.StreamStore) (*Policy, error) {
 	v := reflect.ValueOf(store)
 	if v.Kind() != reflect.Pointer || v.Elem().Kind() != reflect.Struct {
-		return nil, fmt.Errorf("%w: there is no store", ErrOther)
+		return nil, fmt.Errorf("%w: there is no store", ErrUnsupported)
 	}
 	p, parts := &Policy{}, v.Elem()
-	return p, errors.Join(part(parts, "mu", &p.mu), part(parts, "fcfg", &p.cfg),
-		part(parts, "syncAlways", &p.Each), part(parts, "syncOnFlush", &p.Asked))
+	return p, errors.Join(fieldPtr(parts, "mu", &p.mu), fieldPtr(parts, "fcfg", &p.cfg),
+		fieldPtr(parts, "syncAlways", &p.Each), fieldPtr(parts, "syncOnFlush", &p.Asked))
 }
 
 // Always reports whether messages are synced before they are acknowledged. Configuration updates do not affect it.

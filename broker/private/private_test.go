@@ -20,9 +20,9 @@ import (
 const stream = "EVENTS"
 
 // startServer starts a server with its store in dir and a stream for "events.>".
-func begun(t *testing.T, folder string) (*server.Server, jetstream.JetStream) {
+func startServer(t *testing.T, dir string) (*server.Server, jetstream.JetStream) {
 	t.Helper()
-	s, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true, JetStream: true, StoreDir: folder, SyncAlways: true})
+	s, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true, JetStream: true, StoreDir: dir, SyncAlways: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func (plain) Stored(e *entry.Entry) (subject, header, body []byte) {
 }
 func (plain) TakenAt(subject []byte) string { return string(subject) }
 
-func made(first, last geo.Offset) (entries []entry.Entry) {
+func makeEntries(first, last geo.Offset) (entries []entry.Entry) {
 	for o := first; o <= last; o++ {
 		entries = append(entries, entry.Entry{Offset: o, Kept: int64(o), Subject: []byte("events.a"), Body: fmt.Append(nil, o)})
 	}
@@ -78,7 +78,7 @@ func writerOf(t *testing.T, s *server.Server) *Writer {
 	if err != nil {
 		t.Fatalf("%v: bring writer.go up to date", err)
 	}
-	if err := w.Together(100); err != nil {
+	if err := w.EnableBatching(100); err != nil {
 		t.Fatalf("%v: bring blockwriter.go up to date", err)
 	}
 	return w
@@ -86,13 +86,13 @@ func writerOf(t *testing.T, s *server.Server) *Writer {
 
 // TestServerStoreLayout fails if a new nats-server version changes how stores are found or messages are passed. Logs
 // would then be read and written over connections, at twice the CPU cost.
-func TestTheServersStoresAreFound(t *testing.T) {
-	s, js := begun(t, t.TempDir())
+func TestServerStoreLayout(t *testing.T) {
+	s, js := startServer(t, t.TempDir())
 	store, w := storeOf(t, s), writerOf(t, s)
 	if _, err := StoreOf(s, server.DEFAULT_GLOBAL_ACCOUNT, "MISSING"); err == nil {
 		t.Error("there is a store of a stream that doesn't exist")
 	}
-	if err := w.Write(plain{}, made(1, 10)); err != nil {
+	if err := w.Write(plain{}, makeEntries(1, 10)); err != nil {
 		t.Errorf("%v: bring writer.go and blockwriter.go up to date", err)
 	}
 	found, err := StreamOf(s, server.DEFAULT_GLOBAL_ACCOUNT, stream)
@@ -106,7 +106,7 @@ func TestTheServersStoresAreFound(t *testing.T) {
 	if err != nil || ack.Sequence != 1001 {
 		t.Fatalf("the message after the write and the skip got %+v, %v", ack, err)
 	}
-	if info := Look(store); info == nil || info.Config.Name != stream || info.State.LastSeq != 1001 || info.State.Msgs != 11 {
+	if info := StoreInfo(store); info == nil || info.Config.Name != stream || info.State.LastSeq != 1001 || info.State.Msgs != 11 {
 		t.Errorf("the stream looks like %+v: bring stream.go up to date", info)
 	}
 	if cfg, err := found.Config(); err != nil || cfg.Name != stream {
@@ -122,7 +122,7 @@ func TestTheServersStoresAreFound(t *testing.T) {
 	if _, err := store.LoadMsg(1001, &loaded); err != nil {
 		t.Fatal(err)
 	}
-	m := See(&loaded)
+	m := AsMessage(&loaded)
 	if m.Subject != "events.b" || string(m.Header) != "NATS/1.0\r\nA: b\r\n\r\n" || string(m.Body) != "body" || m.Sequence != 1001 || time.Since(time.Unix(0, m.Time)) > time.Minute {
 		t.Errorf("its last message looks like %+v: bring message.go up to date", m)
 	}
@@ -139,10 +139,10 @@ func TestTheServersStoresAreFound(t *testing.T) {
 }
 
 // A producer waits for one batch, not for all messages that are loaded.
-func TestALoaderLetsOthersStore(t *testing.T) {
-	s, js := begun(t, t.TempDir())
+func TestLoaderYieldsToWriters(t *testing.T) {
+	s, js := startServer(t, t.TempDir())
 	store, w := storeOf(t, s), writerOf(t, s)
-	if err := w.Write(plain{}, made(1, 2*loadedTogether)); err != nil {
+	if err := w.Write(plain{}, makeEntries(1, 2*loadBatch)); err != nil {
 		t.Fatal(err)
 	}
 	l, err := LoaderOf(store)
@@ -151,9 +151,9 @@ func TestALoaderLetsOthersStore(t *testing.T) {
 	}
 	var loaded server.StoreMsg
 	stored := make(chan error, 1)
-	for n := range uint64(2 * loadedTogether) {
-		if l.Load(n+1, &loaded) != nil || See(&loaded).Sequence != n+1 || string(See(&loaded).Body) != fmt.Sprint(n+1) {
-			t.Fatalf("number %d is %+v", n+1, See(&loaded))
+	for n := range uint64(2 * loadBatch) {
+		if l.Load(n+1, &loaded) != nil || AsMessage(&loaded).Sequence != n+1 || string(AsMessage(&loaded).Body) != fmt.Sprint(n+1) {
+			t.Fatalf("number %d is %+v", n+1, AsMessage(&loaded))
 		}
 		if n == 0 {
 			go func() {
@@ -164,7 +164,7 @@ func TestALoaderLetsOthersStore(t *testing.T) {
 				l.mu.RUnlock()
 			}
 		}
-		if n < loadedTogether && len(stored) > 0 {
+		if n < loadBatch && len(stored) > 0 {
 			t.Fatal("a message was stored while the Loader held the lock")
 		}
 	}
@@ -181,8 +181,8 @@ func TestALoaderLetsOthersStore(t *testing.T) {
 }
 
 // Without it, clients would time out on a closed queue.
-func TestTheServersListenersAreFound(t *testing.T) {
-	s, js := begun(t, t.TempDir())
+func TestServerSublistLayout(t *testing.T) {
+	s, js := startServer(t, t.TempDir())
 	l, err := ListenersOf(s.GlobalAccount())
 	if err != nil || l.all == nil {
 		t.Fatalf("%+v, %v: bring listeners.go up to date", l, err)
@@ -196,15 +196,15 @@ func TestTheServersListenersAreFound(t *testing.T) {
 }
 
 // If this fails, replacing a dead leader takes the default 4 to 9 seconds. Update election.go.
-func TestTheServersElectionTimesAreThere(t *testing.T) {
-	if serversOwn != [...]time.Duration{time.Second, 4 * time.Second, 9 * time.Second} {
-		t.Errorf("they are %v", serversOwn)
+func TestServerElectionVariablesExist(t *testing.T) {
+	if serverDefaults != [...]time.Duration{time.Second, 4 * time.Second, 9 * time.Second} {
+		t.Errorf("they are %v", serverDefaults)
 	}
 }
 
 // If this fails, retries of restored entries are stored twice. Update ids.go.
-func TestTheServersIDsAreThere(t *testing.T) {
-	s, js := begun(t, t.TempDir())
+func TestServerMessageIDLayout(t *testing.T) {
+	s, js := startServer(t, t.TempDir())
 	if _, err := js.Publish(t.Context(), "events.b", nil, jetstream.WithMsgID("own")); err != nil {
 		t.Fatal(err)
 	}
@@ -224,10 +224,10 @@ func TestTheServersIDsAreThere(t *testing.T) {
 }
 
 // If this fails, group positions are not replicated. Update acked.go.
-func TestTheServersConsumersAreRead(t *testing.T) {
-	folder := t.TempDir()
-	s, js := begun(t, folder)
-	if err := writerOf(t, s).Write(plain{}, made(1, 10)); err != nil {
+func TestServerConsumerStateFormat(t *testing.T) {
+	dir := t.TempDir()
+	s, js := startServer(t, dir)
+	if err := writerOf(t, s).Write(plain{}, makeEntries(1, 10)); err != nil {
 		t.Fatal(err)
 	}
 	c, err := js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "READS", AckPolicy: jetstream.AckExplicitPolicy})
@@ -243,15 +243,15 @@ func TestTheServersConsumersAreRead(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	folder = filepath.Join(folder, "jetstream", server.DEFAULT_GLOBAL_ACCOUNT, "streams", stream)
+	dir = filepath.Join(dir, "jetstream", server.DEFAULT_GLOBAL_ACCOUNT, "streams", stream)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	for {
-		acked, err := ReadAcked(folder, "READS")
+		acked, err := ReadAcked(dir, "READS")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if acked.Last == 5 && slices.Equal(acked.Open, []geo.Offset{2}) && AckedStamp(folder, "READS") != (Stamp{}) {
+		if acked.Last == 5 && slices.Equal(acked.Open, []geo.Offset{2}) && AckedStamp(dir, "READS") != (Stamp{}) {
 			return
 		}
 		select {

@@ -21,7 +21,7 @@ func (s Stream) Skip(r geo.Range) (done bool, err error) {
 	lock, end, raft := field(s.at.Elem(), "mu"), field(s.at.Elem(), "lseq"), field(s.at.Elem(), "node")
 	if !lock.IsValid() || lock.Type() != reflect.TypeFor[sync.RWMutex]() ||
 		!end.IsValid() || end.Kind() != reflect.Uint64 || !raft.IsValid() || raft.Kind() != reflect.Interface {
-		return false, fmt.Errorf("%w: field mu, lseq or node not found", ErrOther)
+		return false, fmt.Errorf("%w: field mu, lseq or node not found", ErrUnsupported)
 	}
 	mu := lock.Addr().Interface().(*sync.RWMutex)
 	mu.Lock() // blocks concurrent writes
@@ -46,7 +46,7 @@ func (w *Writer) Skip(r geo.Range) (leads func() bool, err error) {
 	raft, term := *w.raft, *w.term
 	w.mu.RUnlock()
 	leads = func() bool { return raft.Leader() && raft.Term() == term }
-	return leads, w.agree(r, func(uint64) []byte {
+	return leads, w.propose(r, func(uint64) []byte {
 		return encodeGap(&server.DeleteRange{First: uint64(r.First), Num: r.Len()})
 	})
 }

@@ -12,7 +12,7 @@ import (
 
 // ErrUnsupported means that the server's internals do not have the expected layout. Callers fall back to the public
 // API.
-var ErrOther = errors.New("unsupported nats-server version")
+var ErrUnsupported = errors.New("unsupported nats-server version")
 
 // The server does not export its streams, so they are found by reflection, and every type is checked before use.
 
@@ -37,9 +37,9 @@ func Names(s *server.Server, account string) (names []string, err error) {
 	}
 	mu, streams := lockOf(jetStream), field(jetStream.Elem(), "streams")
 	if mu == nil || streams.Kind() != reflect.Map {
-		return nil, fmt.Errorf("%w: %s has no lock or no streams", ErrOther, jetStream.Type())
+		return nil, fmt.Errorf("%w: %s has no lock or no streams", ErrUnsupported, jetStream.Type())
 	}
-	share(mu)
+	pollRLock(mu)
 	defer mu.RUnlock()
 	for _, name := range streams.MapKeys() {
 		names = append(names, name.String())
@@ -59,7 +59,7 @@ func StoreUsed(s *server.Server, account string) (uint64, error) {
 		return 0, err
 	}
 	var used *int64
-	if err := part(ofServer.Elem(), "storeUsed", &used); err != nil {
+	if err := fieldPtr(ofServer.Elem(), "storeUsed", &used); err != nil {
 		return 0, err
 	}
 	return uint64(max(atomic.LoadInt64(used), 0)), nil
@@ -77,10 +77,10 @@ func jetStreamOf(s *server.Server, account string) (reflect.Value, error) {
 func (s Stream) Raft() (server.RaftNode, error) {
 	var mu *sync.RWMutex
 	var node *server.RaftNode
-	if err := errors.Join(part(s.at.Elem(), "mu", &mu), part(s.at.Elem(), "node", &node)); err != nil {
+	if err := errors.Join(fieldPtr(s.at.Elem(), "mu", &mu), fieldPtr(s.at.Elem(), "node", &node)); err != nil {
 		return nil, err
 	}
-	share(mu)
+	pollRLock(mu)
 	defer mu.RUnlock()
 	return *node, nil
 }
@@ -93,7 +93,7 @@ func (s Stream) Store() (server.StreamStore, error) {
 	}
 	store, ok := found.Interface().(server.StreamStore)
 	if !ok {
-		return nil, fmt.Errorf("%w: the store of a %s is a %s", ErrOther, s.at.Type(), found.Type())
+		return nil, fmt.Errorf("%w: the store of a %s is a %s", ErrUnsupported, s.at.Type(), found.Type())
 	}
 	return store, nil
 }
@@ -102,7 +102,7 @@ func (s Stream) Store() (server.StreamStore, error) {
 func (s Stream) Config() (server.StreamConfig, error) {
 	var mu *sync.RWMutex
 	var cfg *server.StreamConfig
-	if err := errors.Join(part(s.at.Elem(), "cfgMu", &mu), part(s.at.Elem(), "cfg", &cfg)); err != nil {
+	if err := errors.Join(fieldPtr(s.at.Elem(), "cfgMu", &mu), fieldPtr(s.at.Elem(), "cfg", &cfg)); err != nil {
 		return server.StreamConfig{}, err
 	}
 	mu.RLock()
@@ -113,8 +113,8 @@ func (s Stream) Config() (server.StreamConfig, error) {
 // StoreOf returns a stream's store, from which consumers are also served. It reflects purges and deletions and verifies
 // checksums. It fails once its server has stopped or the stream is removed. Use AsMessage to read loaded messages.
 func StoreOf(s *server.Server, account, stream string) (server.StreamStore, error) {
-	if !readable() {
-		return nil, fmt.Errorf("%w: StoreMsg has an unexpected layout", ErrOther)
+	if !layoutMatches() {
+		return nil, fmt.Errorf("%w: StoreMsg has an unexpected layout", ErrUnsupported)
 	}
 	found, err := StreamOf(s, account, stream)
 	if err != nil {
@@ -125,7 +125,7 @@ func StoreOf(s *server.Server, account, stream string) (server.StreamStore, erro
 
 // StoreInfo returns a stream's configuration and state at about 1 % of the cost of a stream info request, or nil if a
 // request is needed.
-func Look(store server.StreamStore) *server.StreamInfo {
+func StoreInfo(store server.StreamStore) *server.StreamInfo {
 	at := reflect.ValueOf(store)
 	cfg, err := lockedField(at, "cfg")
 	if err != nil {
@@ -136,7 +136,7 @@ func Look(store server.StreamStore) *server.StreamInfo {
 		return nil
 	}
 	info := &server.StreamInfo{Config: kept.StreamConfig}
-	await(lockOf(at))
+	awaitUnlocked(lockOf(at))
 	store.FastState(&info.State)
 	return info
 }
@@ -146,25 +146,25 @@ func Look(store server.StreamStore) *server.StreamInfo {
 func lockedField(v reflect.Value, name string, key ...string) (reflect.Value, error) {
 	none := reflect.Value{}
 	if v.Kind() != reflect.Pointer || v.IsNil() || v.Elem().Kind() != reflect.Struct {
-		return none, fmt.Errorf("%w: a %s has no fields", ErrOther, v.Type())
+		return none, fmt.Errorf("%w: a %s has no fields", ErrUnsupported, v.Type())
 	}
-	mu, there := lockOf(v), field(v.Elem(), name)
-	if mu == nil || !there.IsValid() {
-		return none, fmt.Errorf("%w: %s has no lock or no %s", ErrOther, v.Type(), name)
+	mu, value := lockOf(v), field(v.Elem(), name)
+	if mu == nil || !value.IsValid() {
+		return none, fmt.Errorf("%w: %s has no lock or no %s", ErrUnsupported, v.Type(), name)
 	}
-	share(mu)
+	pollRLock(mu)
 	defer mu.RUnlock()
 	for _, k := range key {
-		if there.Kind() != reflect.Map || there.Type().Key().Kind() != reflect.String {
-			return none, fmt.Errorf("%w: %s of %s is not a map", ErrOther, name, v.Type())
+		if value.Kind() != reflect.Map || value.Type().Key().Kind() != reflect.String {
+			return none, fmt.Errorf("%w: %s of %s is not a map", ErrUnsupported, name, v.Type())
 		}
-		there = there.MapIndex(reflect.ValueOf(k))
+		value = value.MapIndex(reflect.ValueOf(k))
 	}
-	if !there.IsValid() || there.IsZero() {
+	if !value.IsValid() || value.IsZero() {
 		return none, fmt.Errorf("%s of %s is empty", name, v.Type())
 	}
-	copied := reflect.New(there.Type()).Elem()
-	copied.Set(there)
+	copied := reflect.New(value.Type()).Elem()
+	copied.Set(value)
 	return copied, nil
 }
 
@@ -178,7 +178,7 @@ func lockOf(v reflect.Value) *sync.RWMutex {
 }
 
 // fieldIndexes caches field lookups. The server's structs are large, and each check of a log's end needs several.
-var places = struct {
+var fieldIndexes = struct {
 	sync.RWMutex
 	of map[fieldName][]int
 }{of: map[fieldName][]int{}}
@@ -190,28 +190,28 @@ type fieldName struct {
 
 // field returns a field of an addressable struct as if it were exported.
 func field(v reflect.Value, name string) reflect.Value {
-	places.RLock()
-	index, known := places.of[fieldName{v.Type(), name}]
-	places.RUnlock()
+	fieldIndexes.RLock()
+	index, known := fieldIndexes.of[fieldName{v.Type(), name}]
+	fieldIndexes.RUnlock()
 	if !known {
 		found, ok := v.Type().FieldByName(name)
 		if !ok {
 			return reflect.Value{}
 		}
 		index = found.Index
-		places.Lock()
-		places.of[fieldName{v.Type(), name}] = index
-		places.Unlock()
+		fieldIndexes.Lock()
+		fieldIndexes.of[fieldName{v.Type(), name}] = index
+		fieldIndexes.Unlock()
 	}
 	f := v.FieldByIndex(index)
 	return reflect.NewAt(f.Type(), f.Addr().UnsafePointer()).Elem()
 }
 
 // fieldPtr sets *at to the address of a struct's field, if it exists and has type T.
-func part[T any](v reflect.Value, name string, at **T) error {
+func fieldPtr[T any](v reflect.Value, name string, at **T) error {
 	f := field(v, name)
 	if !f.IsValid() || f.Type() != reflect.TypeFor[T]() {
-		return fmt.Errorf("%w: %s has no field %s of the expected type", ErrOther, v.Type(), name)
+		return fmt.Errorf("%w: %s has no field %s of the expected type", ErrUnsupported, v.Type(), name)
 	}
 	*at = (*T)(f.Addr().UnsafePointer())
 	return nil

@@ -25,12 +25,12 @@ func SubscribersOf(account *server.Account) (*Subscribers, error) {
 	}
 	queued, ok := reflect.TypeFor[server.SublistResult]().FieldByName("qsubs")
 	if !ok || queued.Type.Kind() != reflect.Slice || listeners.all == nil {
-		return nil, fmt.Errorf("%w: field qsubs not found", ErrOther)
+		return nil, fmt.Errorf("%w: field qsubs not found", ErrUnsupported)
 	}
 	plain, _ := reflect.TypeFor[server.SublistResult]().FieldByName("psubs") // checked by ListenersOf
 	callback, ok := plain.Type.Elem().Elem().FieldByName("icb")
 	if !ok || callback.Type.Kind() != reflect.Func {
-		return nil, fmt.Errorf("%w: field icb not found", ErrOther)
+		return nil, fmt.Errorf("%w: field icb not found", ErrUnsupported)
 	}
 	return &Subscribers{list: listeners.all, plain: plain.Offset, queued: queued.Offset, callback: callback.Offset}, nil
 }

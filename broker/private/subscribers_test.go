@@ -3,7 +3,7 @@ package private
 import "testing"
 
 func TestSubscribersExcludeStreams(t *testing.T) {
-	s, js := begun(t, t.TempDir())
+	s, js := startServer(t, t.TempDir())
 	subscribers, err := SubscribersOf(s.GlobalAccount())
 	if err != nil {
 		t.Fatalf("%v: update subscribers.go", err)

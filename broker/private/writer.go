@@ -17,7 +17,7 @@ import (
 // and timestamp. Entries therefore need no header for these and keep their age.
 
 // ErrNotLeader is returned for a write to a replicated stream that another broker leads.
-var ErrFollows = errors.New("another broker leads the stream")
+var ErrNotLeader = errors.New("another broker leads the stream")
 
 // EndError reports an entry that does not follow the stream's last offset.
 type EndError struct{ Offset, End geo.Offset }
@@ -64,27 +64,27 @@ func WriterOf(s *server.Server, account, stream string) (*Writer, error) {
 		return nil, err
 	}
 	parts := found.at.Elem()
-	err = errors.Join(part(parts, "mu", &w.mu), part(parts, "lseq", &w.last), part(parts, "active", &w.active),
-		part(parts, "node", &w.raft), part(parts, "term", &w.term),
-		part(parts, "clMu", &w.clMu), part(parts, "clseq", &w.proposed), part(parts, "clfs", &w.failed))
+	err = errors.Join(fieldPtr(parts, "mu", &w.mu), fieldPtr(parts, "lseq", &w.last), fieldPtr(parts, "active", &w.active),
+		fieldPtr(parts, "node", &w.raft), fieldPtr(parts, "term", &w.term),
+		fieldPtr(parts, "clMu", &w.clMu), fieldPtr(parts, "clseq", &w.proposed), fieldPtr(parts, "clfs", &w.failed))
 	if err != nil {
 		return nil, err
 	}
-	if w.Led() && !w.leads() {
-		return nil, ErrFollows
+	if w.Replicated() && !w.leads() {
+		return nil, ErrNotLeader
 	}
 	return w, nil
 }
 
 // EnableBatching makes Write store many entries per file write. The stream must have no limits that remove entries, and
 // Form may add at most added bytes to an entry. After an error, entries are written individually.
-func (w *Writer) Together(added int) (err error) {
+func (w *Writer) EnableBatching(added int) (err error) {
 	w.blocks, err = blockWriterOf(w.store, added)
 	return err
 }
 
 // Replicated reports whether the stream has a Raft group.
-func (w *Writer) Led() bool {
+func (w *Writer) Replicated() bool {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	return *w.raft != nil
@@ -101,7 +101,7 @@ func (w *Writer) leads() bool {
 func (w *Writer) Store() server.StreamStore { return w.store }
 
 // timestamp returns the time with which an entry is stored.
-func (w *Writer) age(e *entry.Entry, now int64) int64 {
+func (w *Writer) timestamp(e *entry.Entry, now int64) int64 {
 	if e.Kept > 0 {
 		now = min(now, e.Kept)
 	}
@@ -119,18 +119,18 @@ func (w *Writer) End() geo.Offset {
 // Write stores entries in a single-copy stream. After an error, those before the offset in the error are stored.
 func (w *Writer) Write(form Form, entries []entry.Entry) error {
 	first, now := entries[0].Offset, time.Now().UnixNano()
-	if end := w.End(); end != first-1 || w.Led() { // an empty stream would accept any first sequence
+	if end := w.End(); end != first-1 || w.Replicated() { // an empty stream would accept any first sequence
 		return &EndError{Offset: first, End: end}
 	}
 	for len(entries) > 0 {
 		// The stream validates the first entry, and the following ones go directly to the store.
 		e := &entries[0]
 		subject, header, body := form.Stored(e)
-		err := storeMsg(w.stream, form.TakenAt(subject), "", header, body, uint64(e.Offset)-1, w.age(e, now), nil, true, true)
+		err := storeMsg(w.stream, form.TakenAt(subject), "", header, body, uint64(e.Offset)-1, w.timestamp(e, now), nil, true, true)
 		if err != nil {
 			return w.refused(e.Offset, err)
 		}
-		taken, err := w.blocks.take(w, form, entries[1:], now)
+		taken, err := w.blocks.append(w, form, entries[1:], now)
 		if err != nil {
 			return w.refused(e.Offset+1, err)
 		}
@@ -150,20 +150,20 @@ func (w *Writer) refused(offset geo.Offset, err error) error {
 // Propose proposes an entry to the stream's Raft group. The leader acknowledges at reply.
 func (w *Writer) Propose(form Form, e *entry.Entry, reply string) error {
 	subject, header, body := form.Stored(e)
-	return w.agree(geo.Range{First: e.Offset, Last: e.Offset}, func(before uint64) []byte {
-		return encodeMsg(form.TakenAt(subject), reply, header, body, before, w.age(e, time.Now().UnixNano()), false)
+	return w.propose(geo.Range{First: e.Offset, Last: e.Offset}, func(before uint64) []byte {
+		return encodeMsg(form.TakenAt(subject), reply, header, body, before, w.timestamp(e, time.Now().UnixNano()), false)
 	})
 }
 
 // propose proposes a record that covers the offsets in r. record receives the last proposed sequence.
-func (w *Writer) agree(r geo.Range, record func(before uint64) []byte) error {
+func (w *Writer) propose(r geo.Range, record func(before uint64) []byte) error {
 	w.mu.RLock()
 	raft, last, term, active := *w.raft, *w.last, *w.term, *w.active
 	w.clMu.Lock() // before the stream can advance
 	defer w.clMu.Unlock()
 	w.mu.RUnlock()
 	if raft == nil || !active || !raft.Leader() {
-		return ErrFollows
+		return ErrNotLeader
 	}
 	if *w.proposed == 0 || *w.proposed < last+*w.failed {
 		*w.proposed = last + *w.failed

@@ -13,14 +13,14 @@ import (
 
 // backlog reads stored entries directly from the server's store. It is not safe for concurrent use.
 type backlog struct {
-	store server.StreamStore
-	young *private.Loader // loads recent entries; may be nil
-	next  geo.Offset
-	form  form
-	share int // bytes per read
-	msg   server.StoreMsg
-	lent  segment
-	err   error // returned after the entries that were read before it
+	store      server.StreamStore
+	loader     *private.Loader // loads recent entries; may be nil
+	next       geo.Offset
+	form       form
+	batchBytes int // bytes per read
+	msg        server.StoreMsg
+	lent       segment
+	err        error // returned after the entries that were read before it
 }
 
 // read returns the next entries, or none at the log's end. They are valid until the next call.
@@ -29,10 +29,10 @@ func (b *backlog) read() ([]entry.Entry, error) {
 		return nil, b.err
 	}
 	b.lent.reset()
-	if cap(b.lent.bytes) > 2*b.share { // grown by a large entry
+	if cap(b.lent.bytes) > 2*b.batchBytes { // grown by a large entry
 		b.lent.bytes = nil
 	}
-	for b.lent.size < b.share {
+	for b.lent.size < b.batchBytes {
 		err := b.load()
 		if errors.Is(err, server.ErrStoreEOF) {
 			break
@@ -41,11 +41,11 @@ func (b *backlog) read() ([]entry.Entry, error) {
 			b.err = err
 			break
 		}
-		if m := private.See(&b.msg); !bytes.HasPrefix(m.SubjectBytes(), fillerSubject) {
-			b.lent.lend(m)
+		if m := private.AsMessage(&b.msg); !bytes.HasPrefix(m.SubjectBytes(), fillerSubject) {
+			b.lent.addLoaded(m)
 		}
 	}
-	b.young.Release() // decoding may query the server
+	b.loader.Release() // decoding may query the server
 	entries, err := b.lent.canonical(&b.form)
 	if err != nil {
 		b.err = err
@@ -57,21 +57,21 @@ func (b *backlog) read() ([]entry.Entry, error) {
 }
 
 // useLoader switches to the loader for recently stored entries.
-func (b *backlog) near() {
-	if b.young == nil {
-		b.young, _ = private.LoaderOf(b.store) // without it, messages are loaded individually
+func (b *backlog) useLoader() {
+	if b.loader == nil {
+		b.loader, _ = private.LoaderOf(b.store) // without it, messages are loaded individually
 	}
 }
 
 // load reads the next message, skipping holes as a consumer would.
 func (b *backlog) load() error {
-	m := private.See(&b.msg)
+	m := private.AsMessage(&b.msg)
 	m.Buffer = b.lent.bytes[len(b.lent.bytes):]
-	if err := b.young.Load(uint64(b.next), &b.msg); err != nil {
+	if err := b.loader.Load(uint64(b.next), &b.msg); err != nil {
 		if errors.Is(err, server.ErrStoreEOF) {
 			return err
 		}
-		b.young.Release()
+		b.loader.Release()
 		if _, err := b.store.LoadMsg(uint64(b.next), &b.msg); err != nil {
 			if _, _, err = b.store.LoadNextMsg(">", true, uint64(b.next), &b.msg); err != nil {
 				return err
@@ -84,7 +84,7 @@ func (b *backlog) load() error {
 
 // addLoaded adds a message that the store has loaded into the segment's spare capacity, or into a new buffer if that
 // was too small.
-func (s *segment) lend(m *private.Message) {
+func (s *segment) addLoaded(m *private.Message) {
 	if free := s.bytes[len(s.bytes):cap(s.bytes)]; len(m.Buffer) <= len(free) {
 		s.bytes = s.bytes[:len(s.bytes)+len(m.Buffer)]
 	} else {

@@ -11,7 +11,7 @@ import (
 func (r *Reader) swap() (*segment, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.giveBack()
+	r.release()
 	switch {
 	case len(r.full) > 0:
 		r.lent = r.full[0]
@@ -26,25 +26,25 @@ func (r *Reader) swap() (*segment, error) {
 }
 
 // release frees the borrowed segment and requests more entries. The caller must hold r.mu.
-func (r *Reader) giveBack() {
+func (r *Reader) release() {
 	if r.lent == nil {
 		return
 	}
 	r.buffered -= r.lent.size
 	r.lent.reset()
 	r.free, r.lent = append(r.free, r.lent), nil
-	r.ask()
+	r.renew()
 }
 
 // add buffers a delivery. The caller must hold r.mu.
-func (r *Reader) take(d jsapi.Delivery, m *wire.Msg, size int) {
+func (r *Reader) add(d jsapi.Delivery, m *wire.Msg, size int) {
 	r.buffered += size
 	r.filling.add(d, m.Subject, m.Header, m.Body, size)
 	if r.filling.size >= r.segment {
 		r.full = append(r.full, r.filling)
 		r.filling = r.empty()
 	}
-	r.ring()
+	r.notify()
 }
 
 func (r *Reader) empty() *segment {
@@ -57,7 +57,7 @@ func (r *Reader) empty() *segment {
 }
 
 // notify wakes a waiting Next. The caller must hold r.mu.
-func (r *Reader) ring() {
+func (r *Reader) notify() {
 	if r.waiting {
 		r.waiting = false
 		select {

@@ -18,7 +18,7 @@ type form struct {
 
 // refresh reloads the escaped ranges. It reads the end first, because the end in a single response may be newer than
 // the ranges.
-func (f *form) learn(ctx context.Context) error {
+func (f *form) refresh(ctx context.Context) error {
 	if f.log.Replica {
 		return nil
 	}
@@ -62,7 +62,7 @@ func (f *form) isEscaped(stored *entry.Entry) (bool, error) {
 		if _, err := entry.FromStored(stored.Offset, stored.Subject, stored.Header, stored.Body); err != nil {
 			return false, nil
 		}
-		if err := f.learn(context.Background()); err != nil {
+		if err := f.refresh(context.Background()); err != nil {
 			return false, fmt.Errorf("check whether offset %d was restored: %w", stored.Offset, err)
 		}
 	}

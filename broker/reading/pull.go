@@ -20,13 +20,13 @@ const (
 	// heartbeat is the interval of the server's idle heartbeats.
 	heartbeat = 5 * time.Second
 	// maxMissed is the number of heartbeats that may be missed.
-	patience = 2
+	maxMissed = 2
 	// pullExpires is how long an idle request waits before it is renewed.
 	pullExpires = 2 * time.Minute
 	// noRespondersDelay and maxNoResponders control retries while this broker has not yet learned of a consumer that
 	// another one leads.
-	unheardPause = 20 * time.Millisecond
-	mostUnheard  = 100 * pulls
+	noRespondersDelay = 20 * time.Millisecond
+	maxNoResponders   = 100 * pulls
 )
 
 // pull is one of a Reader's pull requests. It is guarded by the Reader's lock.
@@ -39,10 +39,10 @@ type pull struct {
 
 // Codes of status messages.
 const (
-	statusHeartbeat = 100
-	statusTimeout   = 408
-	statusConflict  = 409
-	statusUnheard   = 503
+	statusHeartbeat    = 100
+	statusTimeout      = 408
+	statusConflict     = 409
+	statusNoResponders = 503
 )
 
 // Descriptions of statusConflict that only end the request.
@@ -52,11 +52,11 @@ const (
 )
 
 // handle is called on the connection's read goroutine for each message to the request's inbox.
-func (p *pull) on(m *wire.Msg) {
+func (p *pull) handle(m *wire.Msg) {
 	r := p.reader
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.signs++
+	r.received++
 	if r.err != nil {
 		return
 	}
@@ -91,10 +91,10 @@ func (p *pull) message(m *wire.Msg) {
 		p.open, p.left = false, 0
 	}
 	if r.pending = d.Pending; !bytes.HasPrefix(m.Subject, fillerSubject) {
-		r.take(d, m, size)
+		r.add(d, m, size)
 	}
 	if !p.open {
-		r.ask()
+		r.renew()
 	}
 }
 
@@ -108,10 +108,10 @@ func (p *pull) status(m *wire.Msg) {
 	case code == statusConflict && description == requestFull && p.left == r.quota:
 		// Not even one message fitted, so it was stored under a larger max_payload.
 		r.quota *= 2
-	case code == statusUnheard && r.consumerSeq == 0 && r.unheard < mostUnheard:
-		r.unheard++
+	case code == statusNoResponders && r.consumerSeq == 0 && r.noResponders < maxNoResponders:
+		r.noResponders++
 		p.open, p.left = false, 0
-		time.AfterFunc(unheardPause, r.askAgain)
+		time.AfterFunc(noRespondersDelay, r.lockAndRenew)
 		return
 	case code == statusTimeout, code == statusConflict && (description == requestFull || description == requestDone):
 	default:
@@ -119,12 +119,12 @@ func (p *pull) status(m *wire.Msg) {
 		return
 	}
 	p.open, p.left = false, 0
-	r.ask()
+	r.renew()
 }
 
 // onLeaderElected renews the requests if the consumer has moved to another broker with its queue, which silently drops
 // them.
-func (r *Reader) led(m *wire.Msg) {
+func (r *Reader) onLeaderElected(m *wire.Msg) {
 	var now server.JSConsumerLeaderElectedAdvisory
 	if json.Unmarshal(m.Body, &now) != nil {
 		return
@@ -138,27 +138,27 @@ func (r *Reader) led(m *wire.Msg) {
 	for i := range r.pulls {
 		r.pulls[i].open, r.pulls[i].left = false, 0
 	}
-	r.ask()
+	r.renew()
 }
 
-func (r *Reader) askAgain() {
+func (r *Reader) lockAndRenew() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.ask()
+	r.renew()
 }
 
 // renew renews requests as far as the window allows. The caller must hold r.mu.
-func (r *Reader) ask() {
+func (r *Reader) renew() {
 	for i := range r.pulls {
 		p := &r.pulls[i]
 		if r.err != nil || p.open {
 			continue
 		}
-		underWay := r.buffered
+		inFlight := r.buffered
 		for j := range r.pulls {
-			underWay += r.pulls[j].left
+			inFlight += r.pulls[j].left
 		}
-		if underWay > 0 && underWay+r.quota > r.window {
+		if inFlight > 0 && inFlight+r.quota > r.window {
 			return
 		}
 		p.open, p.left = true, r.quota

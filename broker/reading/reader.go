@@ -48,23 +48,23 @@ type Reader struct {
 	lent *segment // last result of Next; owned by the caller's goroutine
 	form form     // owned by the caller's goroutine
 
-	mu          sync.Mutex // guards the fields below
-	pulls       [pulls]pull
-	quota       int        // bytes of one request
-	full        []*segment // oldest first
-	filling     *segment
-	free        []*segment
-	buffered    int    // bytes in full, filling and lent
-	consumerSeq uint64 // of the last delivery
-	streamSeq   uint64
-	pending     uint64 // entries remaining after the last delivery
-	signs       uint64 // messages received from the server
-	lastSigns   uint64 // received at the watchdog's last check
-	missed      int    // heartbeats
-	unheard     int    // requests that had no responders
-	broker      string // hosts the consumer
-	waiting     bool   // Next wants to be woken
-	err         error  // why the Reader has stopped
+	mu           sync.Mutex // guards the fields below
+	pulls        [pulls]pull
+	quota        int        // bytes of one request
+	full         []*segment // oldest first
+	filling      *segment
+	free         []*segment
+	buffered     int    // bytes in full, filling and lent
+	consumerSeq  uint64 // of the last delivery
+	streamSeq    uint64
+	pending      uint64 // entries remaining after the last delivery
+	received     uint64 // messages received from the server
+	lastReceived uint64 // received at the watchdog's last check
+	missed       int    // heartbeats
+	noResponders int    // requests that had no responders
+	broker       string // hosts the consumer
+	waiting      bool   // Next wants to be woken
+	err          error  // why the Reader has stopped
 }
 
 // Open opens a Reader at from, or at the first retained offset after it. It returns ErrBeyondEnd if from is after the
@@ -107,7 +107,7 @@ func newReader(ctx context.Context, log Log, from geo.Offset, window int) (*Read
 	if consumer.Cluster != nil {
 		r.broker = consumer.Cluster.Leader
 	}
-	if err = r.form.learn(ctx); err == nil {
+	if err = r.form.refresh(ctx); err == nil {
 		err = r.begin()
 	}
 	if err != nil {
@@ -143,19 +143,19 @@ func (r *Reader) begin() error {
 	for i := range r.pulls {
 		p := &r.pulls[i]
 		p.reader, p.inbox = r, inbox+"."+strconv.Itoa(i)
-		if _, err := r.conn.Subscribe(p.inbox, p.on); err != nil {
+		if _, err := r.conn.Subscribe(p.inbox, p.handle); err != nil {
 			return err
 		}
 	}
 	if !r.log.API.Alone {
-		if _, err := r.conn.Subscribe(server.JSAdvisoryConsumerLeaderElectedPre+"."+r.log.ID.Stream()+"."+r.consumer, r.led); err != nil {
+		if _, err := r.conn.Subscribe(server.JSAdvisoryConsumerLeaderElectedPre+"."+r.log.ID.Stream()+"."+r.consumer, r.onLeaderElected); err != nil {
 			return err
 		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.watchdog = time.AfterFunc(heartbeat, r.watch)
-	r.ask()
+	r.renew()
 	return r.err
 }
 
@@ -235,7 +235,7 @@ func (r *Reader) fail(err error) {
 	if r.err == nil {
 		r.err = fmt.Errorf("read %s: %w", r.log.ID, err)
 	}
-	r.ring()
+	r.notify()
 }
 
 func (r *Reader) lost() {
@@ -248,15 +248,15 @@ func (r *Reader) lost() {
 func (r *Reader) watch() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	owes := false
+	pullOpen := false
 	for i := range r.pulls {
-		owes = owes || r.pulls[i].open
+		pullOpen = pullOpen || r.pulls[i].open
 	}
-	if r.missed++; r.signs != r.lastSigns || !owes {
-		r.lastSigns, r.missed = r.signs, 0
+	if r.missed++; r.received != r.lastReceived || !pullOpen {
+		r.lastReceived, r.missed = r.received, 0
 	}
-	if r.missed > patience {
-		r.fail(fmt.Errorf("%w: missed %d heartbeats of %v", jsapi.ErrSilent, patience, heartbeat))
+	if r.missed > maxMissed {
+		r.fail(fmt.Errorf("%w: missed %d heartbeats of %v", jsapi.ErrSilent, maxMissed, heartbeat))
 	}
 	if r.err == nil {
 		r.watchdog.Reset(heartbeat)

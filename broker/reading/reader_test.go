@@ -83,7 +83,7 @@ func write(t *testing.T, l Log, entries []entry.Entry) {
 	}
 }
 
-func made(first, last geo.Offset) (entries []entry.Entry) {
+func makeEntries(first, last geo.Offset) (entries []entry.Entry) {
 	for o := first; o <= last; o++ {
 		entries = append(entries, entry.Entry{Offset: o, Time: int64(o), Subject: []byte("orders.a"), Body: fmt.Append(nil, o)})
 	}
@@ -92,7 +92,7 @@ func made(first, last geo.Offset) (entries []entry.Entry) {
 
 func TestReaderHoldsNoMoreThanItsWindow(t *testing.T) {
 	const last = 2000
-	entries := made(1, last)
+	entries := makeEntries(1, last)
 	for i := range entries {
 		entries[i].Body = make([]byte, (i*37)%9000)
 	}
@@ -103,7 +103,7 @@ func TestReaderHoldsNoMoreThanItsWindow(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	under := func() (bytes int, full bool) {
+	inFlight := func() (bytes int, full bool) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		bytes = r.buffered
@@ -117,7 +117,7 @@ func TestReaderHoldsNoMoreThanItsWindow(t *testing.T) {
 	for next := geo.Offset(1); next <= last; {
 		// Simulate a slow caller: wait until the window is full.
 		if next == 1 {
-			for full := false; !full; _, full = under() {
+			for full := false; !full; _, full = inFlight() {
 				select {
 				case <-ctx.Done():
 					t.Fatal("the window is never full")
@@ -135,14 +135,14 @@ func TestReaderHoldsNoMoreThanItsWindow(t *testing.T) {
 			}
 			next++
 		}
-		if n, _ := under(); n > window {
+		if n, _ := inFlight(); n > window {
 			t.Fatalf("%d bytes are in flight in a window of %d", n, window)
 		}
 	}
 }
 
-func TestAMessageLargerThanTheWindowPasses(t *testing.T) {
-	entries := made(1, 20)
+func TestReaderDeliversMessageLargerThanWindow(t *testing.T) {
+	entries := makeEntries(1, 20)
 	for i := range entries {
 		entries[i].Body = make([]byte, 700<<10)
 	}
@@ -164,7 +164,7 @@ func TestAMessageLargerThanTheWindowPasses(t *testing.T) {
 }
 
 func TestReaderEndsWhenItsConsumerIsGone(t *testing.T) {
-	l := logOf(t, 1<<20, made(1, 10))
+	l := logOf(t, 1<<20, makeEntries(1, 10))
 	r, err := Open(t.Context(), l, 1, 1<<20)
 	if err != nil {
 		t.Fatal(err)
@@ -187,7 +187,7 @@ func TestReaderEndsWhenItsConsumerIsGone(t *testing.T) {
 }
 
 // In a cluster, the Reader's broker may learn late of a consumer that another broker leads.
-func TestReaderAsksAgain(t *testing.T) {
+func TestReaderRetriesOnNoResponders(t *testing.T) {
 	l := logOf(t, 1<<20, nil)
 	r, err := Open(t.Context(), l, 1, 1<<20)
 	if err != nil {
@@ -195,9 +195,9 @@ func TestReaderAsksAgain(t *testing.T) {
 	}
 	defer r.Close()
 	for i := range r.pulls {
-		r.pulls[i].on(&wire.Msg{Header: []byte("NATS/1.0 503\r\n\r\n")})
+		r.pulls[i].handle(&wire.Msg{Header: []byte("NATS/1.0 503\r\n\r\n")})
 	}
-	write(t, l, made(1, 10))
+	write(t, l, makeEntries(1, 10))
 	if got, err := r.Next(t.Context()); err != nil || got[0].Offset != 1 {
 		t.Fatalf("got %v, %v", got, err)
 	}
@@ -214,7 +214,7 @@ func openedReader(t *testing.T) *Reader {
 	return r
 }
 
-func TestReaderNoticesWhatIsMissing(t *testing.T) {
+func TestReaderDetectsDeliveryGaps(t *testing.T) {
 	for name, replies := range map[string][]string{
 		"a delivery is lost":   {"$JS.ACK.S.C.1.1.1.5.0", "$JS.ACK.S.C.1.3.3.5.0"},
 		"a delivery repeats":   {"$JS.ACK.S.C.1.1.1.5.0", "$JS.ACK.S.C.1.1.1.5.0"},
@@ -223,9 +223,9 @@ func TestReaderNoticesWhatIsMissing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := openedReader(t)
 			for i, reply := range replies {
-				e := made(1, 1)[0]
+				e := makeEntries(1, 1)[0]
 				_, header, body := e.Stored(nil)
-				r.pulls[i].on(&wire.Msg{Subject: e.Subject, Reply: []byte(reply), Header: header, Body: body})
+				r.pulls[i].handle(&wire.Msg{Subject: e.Subject, Reply: []byte(reply), Header: header, Body: body})
 			}
 			r.mu.Lock()
 			defer r.mu.Unlock()
@@ -236,11 +236,11 @@ func TestReaderNoticesWhatIsMissing(t *testing.T) {
 	}
 }
 
-func TestReaderNoticesSilence(t *testing.T) {
+func TestReaderDetectsMissedHeartbeats(t *testing.T) {
 	r := openedReader(t)
-	for range patience + 2 {
+	for range maxMissed + 2 {
 		r.mu.Lock()
-		r.lastSigns = r.signs
+		r.lastReceived = r.received
 		r.mu.Unlock()
 		r.watch()
 	}

@@ -17,18 +17,18 @@ import (
 )
 
 // minBacklog is the lag, in entries, from which a Replay reads the store directly.
-const farBehind = 4096
+const minBacklog = 4096
 
 // A Reader involves four goroutines and a connection, which delay producers on a saturated machine. While producers are
 // busy, a Replay therefore switches to the store once a Reader returns largeBatch entries at once, and polls it every
 // pollInterval.
 const (
-	many      = 100
-	lookEvery = 10 * time.Millisecond
+	largeBatch   = 100
+	pollInterval = 10 * time.Millisecond
 )
 
 // tailWindow limits the window of a Replay's Reader. A larger backlog is soon read from the store.
-const nearWindow = 1 << 20
+const tailWindow = 1 << 20
 
 // Replay is like Reader, but much cheaper for a large backlog, which it reads directly from the in-process store. At
 // the log's end it switches to a Reader once producers are not busy. One goroutine may call Next, and any may call
@@ -54,9 +54,9 @@ func OpenReplay(ctx context.Context, log Log, from geo.Offset, window int) (*Rep
 		return nil, err
 	}
 	r := &Replay{log: log, window: window, store: log.API.Store(log.ID.Stream()), cancel: func() {}}
-	if r.store != nil && from > 0 && from+farBehind <= end {
+	if r.store != nil && from > 0 && from+minBacklog <= end {
 		r.backlog = r.newBacklog(from, form{log: log})
-		return r, r.backlog.form.learn(ctx)
+		return r, r.backlog.form.refresh(ctx)
 	}
 	r.reader, err = r.open(ctx, from)
 	return r, err
@@ -65,13 +65,13 @@ func OpenReplay(ctx context.Context, log Log, from geo.Offset, window int) (*Rep
 func (r *Replay) open(ctx context.Context, from geo.Offset) (*Reader, error) {
 	window := r.window
 	if r.store != nil {
-		window = min(window, nearWindow)
+		window = min(window, tailWindow)
 	}
 	return Open(ctx, r.log, from, window)
 }
 
 func (r *Replay) newBacklog(from geo.Offset, f form) *backlog {
-	return &backlog{store: r.store, next: from, form: f, share: max(r.window/(8*pulls), 1)}
+	return &backlog{store: r.store, next: from, form: f, batchBytes: max(r.window/(8*pulls), 1)}
 }
 
 // Next is like Reader.Next. After an error, open a new Replay.
@@ -81,7 +81,7 @@ func (r *Replay) Next(ctx context.Context) ([]entry.Entry, error) {
 		return nil, err
 	}
 	if r.passed > 0 && producers.Busy() {
-		r.leave(reader)
+		r.switchToStore(reader)
 	}
 	if r.backlog != nil {
 		entries, err := r.stored(ctx)
@@ -103,7 +103,7 @@ func (r *Replay) Next(ctx context.Context) ([]entry.Entry, error) {
 	}
 	entries, err := reader.Next(ctx)
 	r.passed = 0
-	if len(entries) >= many {
+	if len(entries) >= largeBatch {
 		last := &entries[len(entries)-1]
 		if !r.log.Replica && time.Since(time.Unix(0, last.Kept)) < time.Second {
 			producers.Wrote(0)
@@ -121,13 +121,13 @@ func (r *Replay) stored(ctx context.Context) ([]entry.Entry, error) {
 	for {
 		entries, err := r.backlog.read()
 		if err != nil {
-			return nil, r.unread(err)
+			return nil, r.readError(err)
 		}
 		if len(entries) > 0 || !producers.Busy() {
 			return entries, nil
 		}
-		r.backlog.near()
-		if !sleep.For(ctx, lookEvery) {
+		r.backlog.useLoader()
+		if !sleep.For(ctx, pollInterval) {
 			return nil, context.Cause(ctx)
 		}
 		if _, err := r.tail(); err != nil { // closed meanwhile
@@ -137,9 +137,9 @@ func (r *Replay) stored(ctx context.Context) ([]entry.Entry, error) {
 }
 
 // switchToStore closes reader and continues from the store after its last entry.
-func (r *Replay) leave(reader *Reader) {
+func (r *Replay) switchToStore(reader *Reader) {
 	r.backlog = r.newBacklog(r.passed, reader.form)
-	r.backlog.near()
+	r.backlog.useLoader()
 	r.passed = 0
 	r.mu.Lock()
 	r.reader = nil
@@ -153,7 +153,7 @@ func (r *Replay) tail() (*Reader, error) {
 	return r.reader, r.err
 }
 
-func (r *Replay) unread(err error) error {
+func (r *Replay) readError(err error) error {
 	if !errors.Is(err, entry.ErrStored) {
 		err = fmt.Errorf("%w: %w", ErrReader, err)
 	}

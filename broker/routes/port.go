@@ -38,12 +38,12 @@ func (p *Port) run() {
 			p.log.Warn("could not accept a route from a broker of this region; it will retry", "error", err)
 			continue
 		}
-		p.group.Go(func() { p.lead(conn) })
+		p.group.Go(func() { p.proxy(conn) })
 	}
 }
 
 // proxy copies data between a peer and the server until either closes.
-func (p *Port) lead(conn net.Conn) {
+func (p *Port) proxy(conn net.Conn) {
 	defer conn.Close()
 	at := p.server()
 	if at == nil {
@@ -54,10 +54,10 @@ func (p *Port) lead(conn net.Conn) {
 		return // the server is restarting
 	}
 	defer server.Close()
-	if !p.keep(conn, server) {
+	if !p.track(conn, server) {
 		return
 	}
-	defer p.forget(conn, server)
+	defer p.untrack(conn, server)
 	ended := make(chan struct{}, 2)
 	pass := func(to, from net.Conn) {
 		_, _ = io.Copy(to, from) // the servers detect the loss and reconnect
@@ -69,7 +69,7 @@ func (p *Port) lead(conn net.Conn) {
 }
 
 // track registers connections for Close. It returns false if the Port is closed.
-func (p *Port) keep(conns ...net.Conn) bool {
+func (p *Port) track(conns ...net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, conn := range conns {
@@ -78,7 +78,7 @@ func (p *Port) keep(conns ...net.Conn) bool {
 	return !p.closed
 }
 
-func (p *Port) forget(conns ...net.Conn) {
+func (p *Port) untrack(conns ...net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, conn := range conns {

@@ -15,7 +15,7 @@ import (
 //	CRC-32C of all that, little-endian
 const (
 	sealVersion = 1
-	sealLeast   = 1 + 1 + 16 + 1 + crcSize
+	minSealSize = 1 + 1 + 16 + 1 + crcSize
 	crcSize     = 4
 )
 
@@ -37,7 +37,7 @@ func Encode(s geo.Seal) []byte {
 // Decode decodes the output of Encode. The error wraps ErrSeal.
 func Decode(b []byte) (geo.Seal, error) {
 	var s geo.Seal
-	if len(b) < sealLeast {
+	if len(b) < minSealSize {
 		return s, fmt.Errorf("%w: %d bytes are too few", ErrSeal, len(b))
 	}
 	body, sum := b[:len(b)-crcSize], binary.LittleEndian.Uint32(b[len(b)-crcSize:])

@@ -58,7 +58,7 @@ func Subject(token string, block geo.Block) string {
 
 // Expected reports whether the seal stream should exist. A standalone broker creates it with the first seal, because
 // most logs are small, and checks the disk for it.
-func There(api *jsapi.Client, id geo.CommitLog) bool {
+func Expected(api *jsapi.Client, id geo.CommitLog) bool {
 	if !api.Alone {
 		return true
 	}
@@ -102,7 +102,7 @@ func Open(ctx context.Context, api *jsapi.Client, token string, id geo.CommitLog
 // PutSeal stores a seal. Blocks must be sealed in ascending order. It is idempotent, and returns ErrSealed if the block
 // has a different seal.
 func (l *Log) PutSeal(ctx context.Context, seal geo.Seal) error {
-	if !There(l.api, l.id) {
+	if !Expected(l.api, l.id) {
 		if err := l.open(ctx); err != nil {
 			return fmt.Errorf("seal block %d of %s: %w", seal.Block, l.id, err)
 		}
@@ -124,8 +124,8 @@ func (l *Log) PutSeal(ctx context.Context, seal geo.Seal) error {
 }
 
 func (l *Log) sameSeal(ctx context.Context, block geo.Block, payload []byte) error {
-	there, err := l.sealMessage(ctx, stored(block))
-	if err == nil && !bytes.Equal(there.Data, payload) {
+	msg, err := l.sealMessage(ctx, stored(block))
+	if err == nil && !bytes.Equal(msg.Data, payload) {
 		return ErrSealed
 	}
 	return err
@@ -151,20 +151,20 @@ func (l *Log) publish(ctx context.Context, subject string, payload []byte) error
 // Seals returns the existing seals of the blocks from first to last inclusive, in order. A corrupt seal results in
 // ErrSeal.
 func (l *Log) Seals(ctx context.Context, first, last geo.Block) ([]geo.Seal, error) {
-	newest, any, err := l.SealedTo(ctx)
-	if err != nil || !any {
+	newest, ok, err := l.SealedTo(ctx)
+	if err != nil || !ok {
 		return nil, err
 	}
 	var seals []geo.Seal
 	for block, last := first, min(last, newest); block <= last; block++ {
-		var there *server.StoredMsg
-		if block, there, err = l.next(ctx, block, last); err != nil {
+		var msg *server.StoredMsg
+		if block, msg, err = l.next(ctx, block, last); err != nil {
 			return nil, fmt.Errorf("read the seal of block %d of %s: %w", block, l.id, err)
 		}
-		if there == nil {
+		if msg == nil {
 			break
 		}
-		seal, err := Decode(there.Data)
+		seal, err := Decode(msg.Data)
 		if err == nil && seal.Block != block {
 			err = fmt.Errorf("%w: it belongs to block %d", ErrSeal, seal.Block)
 		}
@@ -178,8 +178,8 @@ func (l *Log) Seals(ctx context.Context, first, last geo.Block) ([]geo.Seal, err
 
 // SealedTo returns the newest sealed block, and false if there is none.
 func (l *Log) SealedTo(ctx context.Context) (geo.Block, bool, error) {
-	stored, any, err := l.newestSeal(ctx)
-	if err != nil || !any {
+	stored, ok, err := l.newestSeal(ctx)
+	if err != nil || !ok {
 		return 0, false, err
 	}
 	block, err := blockOf(stored)
@@ -191,7 +191,7 @@ func (l *Log) SealedTo(ctx context.Context) (geo.Block, bool, error) {
 
 // newestSeal returns the last message of the seal stream. After DropSeals its sequence may be below the stream's last.
 func (l *Log) newestSeal(ctx context.Context) (*server.StoredMsg, bool, error) {
-	if !There(l.api, l.id) {
+	if !Expected(l.api, l.id) {
 		return nil, false, nil
 	}
 	const last = prefix + "*"
@@ -216,8 +216,8 @@ func (l *Log) newestSeal(ctx context.Context) (*server.StoredMsg, bool, error) {
 // otherwise never seal new entries at those offsets.
 func (l *Log) DropSeals(ctx context.Context, last geo.Offset) error {
 	for {
-		newest, any, err := l.SealedTo(ctx)
-		if err != nil || !any || newest.Range().Last <= last {
+		newest, ok, err := l.SealedTo(ctx)
+		if err != nil || !ok || newest.Range().Last <= last {
 			return err
 		}
 		stored, _, err := l.newestSeal(ctx)
@@ -233,8 +233,8 @@ func (l *Log) DropSeals(ctx context.Context, last geo.Offset) error {
 
 // TrimSeals removes the seals of blocks that end before first.
 func (l *Log) TrimSeals(ctx context.Context, first geo.Offset) error {
-	newest, any, err := l.SealedTo(ctx)
-	if err != nil || !any || first == 0 {
+	newest, ok, err := l.SealedTo(ctx)
+	if err != nil || !ok || first == 0 {
 		return err
 	}
 	keep, err := l.firstKept(ctx, geo.BlockOf(first), newest)
@@ -251,14 +251,14 @@ func (l *Log) TrimSeals(ctx context.Context, first geo.Offset) error {
 // firstKept returns the sequence of the first seal at or after block. If there is none it returns the newest seal's,
 // which is kept for SealedTo.
 func (l *Log) firstKept(ctx context.Context, block, newest geo.Block) (uint64, error) {
-	_, there, err := l.next(ctx, min(block, newest), newest)
+	_, msg, err := l.next(ctx, min(block, newest), newest)
 	if err != nil {
 		return 0, fmt.Errorf("trim the seals of %s: %w", l.id, err)
 	}
-	if there == nil { // dropped meanwhile
+	if msg == nil { // dropped meanwhile
 		return 0, nil
 	}
-	return there.Sequence, nil
+	return msg.Sequence, nil
 }
 
 // sealMessage returns the newest seal that matches subject.

@@ -57,7 +57,7 @@ func ingestTransform(ingest string) *server.SubjectTransformConfig {
 
 // anyPrefix strips the prefix from a numbered queue's subjects. Producers (GEOMQ.Q.<token>.<queue>.<entrance>.) and
 // Appenders (FencePrefix) both add six tokens, and there are no other writers.
-const anyWay = "*.*.*.*.*.*.>"
+const anyPrefix = "*.*.*.*.*.*.>"
 
 // FencePrefix returns the ingest prefix of a fenced origin.
 func FencePrefix(id geo.CommitLog, secret []byte) string {
@@ -70,7 +70,7 @@ func FencePrefix(id geo.CommitLog, secret []byte) string {
 
 func fenceTransform(id geo.CommitLog, secret []byte) *server.SubjectTransformConfig {
 	if id.Queue != geo.SoleQueue {
-		return &server.SubjectTransformConfig{Source: anyWay, Destination: ">"}
+		return &server.SubjectTransformConfig{Source: anyPrefix, Destination: ">"}
 	}
 	return ingestTransform(FencePrefix(id, secret))
 }
@@ -85,8 +85,8 @@ func OriginTransform(id geo.CommitLog, replicas int, secret []byte) *server.Subj
 }
 
 // preservesSubjects reports whether t stores producers' messages under their original subjects.
-func leavesSubjects(t *server.SubjectTransformConfig) bool {
-	ours := t.Source == anyWay
+func preservesSubjects(t *server.SubjectTransformConfig) bool {
+	ours := t.Source == anyPrefix
 	for _, start := range []string{IngestStart, gate.QueueSubject, gate.RoutedSubject} {
 		ours = ours || strings.HasPrefix(t.Source, start)
 	}

@@ -67,21 +67,21 @@ func ingestOf(id geo.CommitLog, token string) string {
 
 // withOwnIngest returns have normalized for comparison, and the configuration to apply. An Appender's own subject is
 // kept, unless the server has joined a cluster, where such subjects are not used.
-func withOwnIngest(have, want *server.StreamConfig, secret []byte, clustered bool) (judged, wanted server.StreamConfig) {
-	judged, wanted = *have, *want
+func withOwnIngest(have, want *server.StreamConfig, secret []byte, clustered bool) (normalized, wanted server.StreamConfig) {
+	normalized, wanted = *have, *want
 	id, err := geo.ParseCommitLog(want.Name)
 	if err != nil {
-		return judged, wanted
+		return normalized, wanted
 	}
 	if slices.Equal(have.Subjects, want.Subjects) && reflect.DeepEqual(have.SubjectTransform, ingestTransform(IngestPrefix(id, secret))) {
-		judged.SubjectTransform = want.SubjectTransform // the transform of older versions; TakeOver replaces it
+		normalized.SubjectTransform = want.SubjectTransform // the transform of older versions; TakeOver replaces it
 	}
 	if !IsOwnIngest(id, secret, have) {
-		return judged, wanted
+		return normalized, wanted
 	}
-	judged.Subjects = want.Subjects
+	normalized.Subjects = want.Subjects
 	if !clustered {
 		wanted.Subjects = have.Subjects
 	}
-	return judged, wanted
+	return normalized, wanted
 }

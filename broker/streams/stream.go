@@ -31,7 +31,7 @@ func baseStream(id geo.CommitLog, role Role, form string, replicas int, epochs g
 
 // setHistory makes a bucket's log keep only the newest entries per key, and only the last of a purged key. It disables
 // direct gets, which the bucket's mirror would otherwise answer for the log.
-func keep(s *server.StreamConfig, history int) {
+func setHistory(s *server.StreamConfig, history int) {
 	if history > 0 {
 		s.MaxMsgsPer, s.AllowRollup, s.AllowDirect = int64(history), true, false
 	}
@@ -46,7 +46,7 @@ func OfOrigin(c LogConfig, secret []byte) server.StreamConfig {
 	if c.Spread.Several() {
 		s.Metadata[metadata.SpreadKey], s.Metadata[metadata.TopicsKey] = c.Spread.String(), Joined(c.Topics)
 	}
-	keep(&s, c.History)
+	setHistory(&s, c.History)
 	s.Placement = placement.At(c.Home)
 	s.MaxAge = c.MaxAge
 	s.MaxBytes = limit(c.MaxBytes)
@@ -70,7 +70,7 @@ func epochsOr(epochs geo.Epochs) geo.Epochs {
 // first offset, and a minimal duplicate window, because its message ID headers are escaped.
 func OfReplica(c ReplicaConfig, secret []byte) server.StreamConfig {
 	s := baseStream(c.ID, Replica, formEscaped, c.Replicas, epochsOr(c.Epochs))
-	keep(&s, c.History)
+	setHistory(&s, c.History)
 	s.Placement = placement.At(c.Home)
 	ingest := IngestPrefix(c.ID, secret)
 	s.Subjects = []string{ingest + ">"}

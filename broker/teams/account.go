@@ -27,7 +27,7 @@ type account struct {
 
 // mappings returns the mappings of a team's account: its blocked topics and localMappings. The caller must hold t.mu.
 func (t *Teams) mappings(name string) map[string]string {
-	all := t.kept(name, t.logs)
+	all := t.localMappings(name, t.logs)
 	for _, topic := range t.shut[name] {
 		all[string(topic)] = gate.ShutDestination(topic)
 	}
@@ -36,14 +36,14 @@ func (t *Teams) mappings(name string) map[string]string {
 
 // localMappings returns the mappings that keep a team's pull requests and acks on this broker. The server tries each
 // mapping for every message of the team, so a standalone broker has none.
-func (t *Teams) kept(name string, streams []string) map[string]string {
+func (t *Teams) localMappings(name string, streams []string) map[string]string {
 	all := map[string]string{}
 	if !t.clustered {
 		return all
 	}
 	team, _ := t.of(name)
 	for _, stream := range t.readable(team, streams) {
-		for _, subject := range near(stream) {
+		for _, subject := range localSubjects(stream) {
 			all[subject] = t.here + strings.Replace(subject, "*", "{{wildcard(1)}}", 1)
 		}
 	}
@@ -77,18 +77,18 @@ func (a *account) add(wanted map[string]string) error {
 
 // make creates or updates a team's account on a server. The caller must hold t.mu.
 func (t *Teams) make(s *server.Server, team rights) error {
-	if t.made[team.Name] == nil {
+	if t.accounts[team.Name] == nil {
 		made, err := open(s, team)
 		if err != nil {
 			return err
 		}
-		t.made[team.Name] = made
+		t.accounts[team.Name] = made
 	}
-	err := errors.Join(t.made[team.Name].publishTo(team.imports()), t.made[team.Name].remap(t.mappings(team.Name)))
+	err := errors.Join(t.accounts[team.Name].publishTo(team.imports()), t.accounts[team.Name].remap(t.mappings(team.Name)))
 	if err != nil || !s.JetStreamEnabled() {
 		return err
 	}
-	return t.made[team.Name].store(team.MaxBytes)
+	return t.accounts[team.Name].setStoreLimit(team.MaxBytes)
 }
 
 // open creates an account with its imports and exports. They are fixed while the server runs, because existing
@@ -124,7 +124,7 @@ func open(s *server.Server, team rights) (*account, error) {
 		func() error { return logs.AddStreamExport(team.inbox()+">", nil) },
 		func() error { return a.of.AddMappedStreamImport(logs, team.inbox()+">", ">") },
 		func() error { return a.of.AddServiceExport(asked, nil) },
-		func() error { return logs.AddServiceImport(a.of, team.asks()+">", asked) },
+		func() error { return logs.AddServiceImport(a.of, team.checkPrefix()+">", asked) },
 	} {
 		if err := step(); err != nil {
 			return nil, err
@@ -135,19 +135,19 @@ func open(s *server.Server, team rights) (*account, error) {
 
 // setStoreLimit enables JetStream for the account with a limit in bytes, or none for 0. A server that has not started
 // yet enables it itself.
-func (a *account) store(most uint64) error {
+func (a *account) setStoreLimit(maxBytes uint64) error {
 	if !a.of.JetStreamEnabled() {
 		if err := a.of.EnableJetStream(nil, nil); err != nil {
 			return err
 		}
 	}
 	limits := server.JetStreamAccountLimits{MaxMemory: -1, MaxStore: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1, MemoryMaxStreamBytes: -1, StoreMaxStreamBytes: -1}
-	if most > 0 {
-		limits.MaxStore = int64(min(most, math.MaxInt64))
+	if maxBytes > 0 {
+		limits.MaxStore = int64(min(maxBytes, math.MaxInt64))
 	}
 	err := a.of.UpdateJetStreamLimits(map[string]server.JetStreamAccountLimits{"": limits})
-	if err != nil && most > 0 {
-		return fmt.Errorf("its max_bytes of %d does not fit into this broker's store together with the limits of other teams, so it keeps its previous limit: %w", most, err)
+	if err != nil && maxBytes > 0 {
+		return fmt.Errorf("its max_bytes of %d does not fit into this broker's store together with the limits of other teams, so it keeps its previous limit: %w", maxBytes, err)
 	}
 	return err
 }

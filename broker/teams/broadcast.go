@@ -40,7 +40,7 @@ func (r *Redirects) Apply(t *Teams) error {
 	defer t.mu.Unlock()
 	var errs []error
 	active := map[*account]geo.Topics{} // drops the accounts of a server that has stopped
-	for name, a := range t.made {
+	for name, a := range t.accounts {
 		team, _ := t.of(name) // a removed team has no rights
 		var err error
 		if active[a], err = a.redirect(r.active[a], r.topicsOf(team)); err != nil {

@@ -13,7 +13,7 @@ import (
 // A team's stream list has its own streams, followed by the logs that it may read.
 
 // pageSize is the number of items per page.
-const longestPage = 200
+const pageSize = 200
 
 // list is a page of streams or consumers, as names or full infos.
 type list struct {
@@ -24,10 +24,10 @@ type list struct {
 }
 
 // requester sends a JetStream request.
-type asks func(endpoint string, body []byte) ([]byte, error)
+type requester func(endpoint string, body []byte) ([]byte, error)
 
 // collect appends the items of all pages, as transformed by keep, which returns nil to drop one.
-func (all *list) collect(ask asks, endpoint string, request map[string]any, keep func(json.RawMessage) json.RawMessage) error {
+func (all *list) collect(ask requester, endpoint string, request map[string]any, keep func(json.RawMessage) json.RawMessage) error {
 	request = maps.Clone(request)
 	for offset := 0; ; {
 		request["offset"] = offset
@@ -65,15 +65,15 @@ func appended(all []json.RawMessage, one json.RawMessage) []json.RawMessage {
 }
 
 // paginate cuts the list to the requested page.
-func (all *list) from(request map[string]any) {
+func (all *list) paginate(request map[string]any) {
 	offset, _ := request["offset"].(float64)
 	cut := func(some []json.RawMessage) []json.RawMessage {
 		all.Total = max(all.Total, len(some))
 		some = some[min(max(int(offset), 0), len(some)):]
-		return some[:min(longestPage, len(some))]
+		return some[:min(pageSize, len(some))]
 	}
 	all.Streams, all.Consumers = cut(all.Streams), cut(all.Consumers)
-	all.Offset, all.Limit = int(offset), longestPage
+	all.Offset, all.Limit = int(offset), pageSize
 }
 
 // options decodes the body of a list request.
@@ -90,7 +90,7 @@ func options(body []byte) map[string]any {
 func (t *Teams) streams(team rights, r request) (any, error) {
 	var all list
 	request := options(r.msg.Data)
-	own := func(endpoint string, body []byte) ([]byte, error) { return t.own.Ask(r.msg.Header, endpoint, body) }
+	own := func(endpoint string, body []byte) ([]byte, error) { return t.own.Request(r.msg.Header, endpoint, body) }
 	err := all.collect(own, r.verb, request, slices.Clone[json.RawMessage])
 	if err == nil {
 		err = all.collect(t.ask, r.verb, request, func(one json.RawMessage) json.RawMessage {
@@ -105,7 +105,7 @@ func (t *Teams) streams(team rights, r request) (any, error) {
 			return one
 		})
 	}
-	all.from(request)
+	all.paginate(request)
 	return all, err
 }
 
@@ -117,14 +117,14 @@ func (t *Teams) consumers(team rights, r request) (any, error) {
 		var name string
 		var info server.ConsumerInfo
 		if json.Unmarshal(one, &name) == nil {
-			if name, its := team.VisibleConsumer(name); its {
+			if name, visible := team.VisibleConsumer(name); visible {
 				kept, _ = json.Marshal(name) // cannot fail: a string
 			}
-		} else if json.Unmarshal(one, &info) == nil && team.show(&info) {
+		} else if json.Unmarshal(one, &info) == nil && team.rewrite(&info) {
 			kept, _ = json.Marshal(info) // cannot fail: it was parsed from JSON
 		}
 		return kept
 	})
-	all.from(request)
+	all.paginate(request)
 	return all, err
 }

@@ -29,7 +29,9 @@ func (t *Teams) Reads(inbox, stream string) bool {
 // localSubjects returns the subjects of a log's pull requests and acks. If any broker's agent relayed them, a request
 // could reach the consumer before the interest in its inbox and be dropped. They are therefore mapped below Teams.here,
 // to which only the client's own broker subscribes, which preserves their order.
-func near(stream string) []string { return []string{nexts + stream + ".*", acks + stream + ".>"} }
+func localSubjects(stream string) []string {
+	return []string{nexts + stream + ".*", acks + stream + ".>"}
+}
 
 // relayed returns a team's subjects for a log, both as published and as mapped.
 func (t *Teams) relayed(stream string) []string {
@@ -37,7 +39,7 @@ func (t *Teams) relayed(stream string) []string {
 	if strings.Contains(stream, "@") { // a virtual stream has no direct gets
 		all = append(all, directGets+stream, directGets+stream+".>")
 	}
-	for _, subject := range near(stream) {
+	for _, subject := range localSubjects(stream) {
 		all = append(all, subject, t.here+subject)
 	}
 	return all
@@ -58,24 +60,24 @@ func (t *Teams) relay(m *nats.Msg) {
 		return
 	}
 	subject = strings.TrimPrefix(subject, t.here)
-	on := &nats.Msg{Subject: subject, Data: m.Data, Header: m.Header}
+	out := &nats.Msg{Subject: subject, Data: m.Data, Header: m.Header}
 	if m.Reply != "" {
-		on.Reply = team.inbox() + m.Reply
+		out.Reply = team.inbox() + m.Reply
 	}
 	if subject == refusals.RightsSubject {
-		_ = t.conn.Publish(on.Reply, []byte(t.whyDenied(team, string(m.Data)))) // the client may be gone
+		_ = t.conn.Publish(out.Reply, []byte(t.whyDenied(team, string(m.Data)))) // the client may be gone
 		return
 	}
 	if consumer, found := strings.CutPrefix(subject, nexts); found {
 		stream, consumer, _ := strings.Cut(consumer, ".")
-		on.Subject = nexts + stream + "." + team.StoredConsumer(consumer)
+		out.Subject = nexts + stream + "." + team.StoredConsumer(consumer)
 	} else if !strings.HasPrefix(subject, directGets) && !strings.HasPrefix(subject, group.FetchSubject("")) {
 		tokens := strings.SplitN(subject, ".", 5) // $JS, ACK or FC, the stream, the consumer
-		if _, its := team.VisibleConsumer(tokens[3]); !its {
+		if _, visible := team.VisibleConsumer(tokens[3]); !visible {
 			return // not this team's consumer
 		}
 	}
-	_ = t.conn.PublishMsg(on) // on failure the client repeats the request
+	_ = t.conn.PublishMsg(out) // on failure the client repeats the request
 }
 
 // whyDenied returns why the team may not publish to a log's subject. It returns "" if the team may, or if no log has the subject.

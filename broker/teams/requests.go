@@ -20,22 +20,22 @@ import (
 
 // servedEndpoints are all endpoints except those that streams and consumers serve themselves in a team's account:
 // fetches and resets.
-var answered = []string{
+var servedEndpoints = []string{
 	"INFO", "STREAM.>", "CONSUMER.CREATE.>", "CONSUMER.DURABLE.CREATE.>", "CONSUMER.INFO.>", "CONSUMER.LIST.>", "CONSUMER.NAMES.>",
 	"CONSUMER.DELETE.>", "CONSUMER.PAUSE.>", "CONSUMER.UNPIN.>", "CONSUMER.LEADER.>", "CONSUMER.PEER.>", "ACCOUNT.>", "META.>", "SERVER.>",
 }
 
 // logHandlers has the endpoints with which teams read logs. A stream name, and possibly a consumer name, follows each.
-var onLogs = map[string]func(*Teams, rights, request) (any, error){
-	"STREAM.INFO":             (*Teams).pass,
-	"STREAM.MSG.GET":          (*Teams).pass,
+var logHandlers = map[string]func(*Teams, rights, request) (any, error){
+	"STREAM.INFO":             (*Teams).forward,
+	"STREAM.MSG.GET":          (*Teams).forward,
 	"CONSUMER.LIST":           (*Teams).consumers,
 	"CONSUMER.NAMES":          (*Teams).consumers,
 	"CONSUMER.INFO":           (*Teams).consumer,
 	"CONSUMER.DELETE":         (*Teams).changeConsumer,
 	"CONSUMER.UNPIN":          (*Teams).changeConsumer,
-	"CONSUMER.CREATE":         (*Teams).makeConsumer,
-	"CONSUMER.DURABLE.CREATE": (*Teams).makeConsumer,
+	"CONSUMER.CREATE":         (*Teams).createConsumer,
+	"CONSUMER.DURABLE.CREATE": (*Teams).createConsumer,
 }
 
 // request is a parsed request for a log.
@@ -47,7 +47,7 @@ type request struct {
 
 // parse returns false unless endpoint is one that teams may use on a log.
 func parse(endpoint string) (r request, ok bool) {
-	for verb := range onLogs {
+	for verb := range logHandlers {
 		names, found := strings.CutPrefix(endpoint, verb+".")
 		if !found {
 			continue
@@ -55,7 +55,7 @@ func parse(endpoint string) (r request, ok bool) {
 		r.verb = verb
 		r.stream, names, _ = strings.Cut(names, ".")
 		r.consumer, r.rest, _ = strings.Cut(names, ".")
-		if own.Belongs(r.stream) {
+		if own.IsInternal(r.stream) {
 			return r, true
 		}
 	}
@@ -63,12 +63,12 @@ func parse(endpoint string) (r request, ok bool) {
 }
 
 // answer serves one request.
-func (t *Teams) answer(m *nats.Msg, endpoint string, asker server.ClientInfo) {
-	team, known := t.of(strings.TrimPrefix(asker.Account, accountPrefix))
+func (t *Teams) answer(m *nats.Msg, endpoint string, caller server.ClientInfo) {
+	team, known := t.of(strings.TrimPrefix(caller.Account, accountPrefix))
 	if !known {
 		return // it was removed
 	}
-	if own.FromClient(asker) && t.own.AnswerVirtual(m, endpoint, team.caller(asker)) {
+	if own.FromClient(caller) && t.own.AnswerVirtual(m, endpoint, team.caller(caller)) {
 		return
 	}
 	r, logs := parse(endpoint)
@@ -79,16 +79,16 @@ func (t *Teams) answer(m *nats.Msg, endpoint string, asker server.ClientInfo) {
 	case logs && !team.reads(r.stream):
 		t.respond(m, nil, own.Refuse("team %s may not read %s: see its rights in the users file", team.Name, r.stream))
 	case logs:
-		answer, err := onLogs[r.verb](t, team, r)
+		answer, err := logHandlers[r.verb](t, team, r)
 		t.respond(m, answer, err)
 	case own.IsList(endpoint):
 		page, err := t.streams(team, request{verb: endpoint, msg: m})
 		answer, _ := json.Marshal(page) // cannot fail: it was parsed from JSON
-		t.respond(m, t.own.WithVirtual(team.caller(asker), endpoint, m.Data, answer), err)
-	case team.readOnly() && endpoint != "INFO" && !access.Tells(endpoint):
-		t.respond(m, nil, own.Refuse("user %s may only read logs (rights: read in the users file)", asker.User))
+		t.respond(m, t.own.WithVirtual(team.caller(caller), endpoint, m.Data, answer), err)
+	case team.readOnly() && endpoint != "INFO" && !access.IsInfoEndpoint(endpoint):
+		t.respond(m, nil, own.Refuse("user %s may only read logs (rights: read in the users file)", caller.User))
 	default:
-		t.own.Answer(m, endpoint, asker)
+		t.own.Answer(m, endpoint, caller)
 	}
 }
 
@@ -115,29 +115,29 @@ func (t *Teams) ask(endpoint string, body []byte) ([]byte, error) {
 	return m.Data, nil
 }
 
-func (t *Teams) pass(_ rights, r request) (any, error) {
+func (t *Teams) forward(_ rights, r request) (any, error) {
 	return t.ask(r.verb+"."+r.stream, r.msg.Data)
 }
 
 // consumer returns the info of one of the team's consumers.
 func (t *Teams) consumer(team rights, r request) (any, error) {
-	return t.about(team, "CONSUMER.INFO."+r.stream+"."+team.StoredConsumer(r.consumer), nil)
+	return t.consumerRequest(team, "CONSUMER.INFO."+r.stream+"."+team.StoredConsumer(r.consumer), nil)
 }
 
 // changeConsumer forwards a request for one of the team's own consumers.
 func (t *Teams) changeConsumer(team rights, r request) (any, error) {
-	if team.works(r.consumer) {
-		return nil, grouped(r.consumer)
+	if team.hasGroup(r.consumer) {
+		return nil, groupError(r.consumer)
 	}
-	return t.about(team, r.verb+"."+r.stream+"."+team.StoredConsumer(r.consumer), r.msg.Data)
+	return t.consumerRequest(team, r.verb+"."+r.stream+"."+team.StoredConsumer(r.consumer), r.msg.Data)
 }
 
-func grouped(name string) error {
+func groupError(name string) error {
 	return own.Refuse("%s is a consumer group in every region: see geomq group --help", name)
 }
 
 // createConsumer creates or updates one of the team's own consumers.
-func (t *Teams) makeConsumer(team rights, r request) (any, error) {
+func (t *Teams) createConsumer(team rights, r request) (any, error) {
 	var wanted server.CreateConsumerRequest
 	if err := json.Unmarshal(r.msg.Data, &wanted); err != nil {
 		return nil, &server.ApiError{Code: 400, ErrCode: uint16(server.JSInvalidJSONErr), Description: "invalid JSON: " + err.Error()}
@@ -148,8 +148,8 @@ func (t *Teams) makeConsumer(team rights, r request) (any, error) {
 			r.consumer = name
 		}
 	}
-	if team.works(r.consumer) {
-		return nil, grouped(r.consumer)
+	if team.hasGroup(r.consumer) {
+		return nil, groupError(r.consumer)
 	}
 	for _, name := range []*string{&cfg.Durable, &cfg.Name} {
 		if *name != "" && *name != r.consumer {
@@ -165,20 +165,20 @@ func (t *Teams) makeConsumer(team rights, r request) (any, error) {
 	}
 	body, _ := json.Marshal(wanted) // cannot fail: it was parsed from JSON
 	endpoint := strings.TrimSuffix(fmt.Sprintf("%s.%s.%s.%s", r.verb, r.stream, cfg.Name, r.rest), ".")
-	return t.about(team, endpoint, body)
+	return t.consumerRequest(team, endpoint, body)
 }
 
 // consumerRequest sends a request that returns a consumer info, and rewrites the info for the team.
-func (t *Teams) about(team rights, endpoint string, body []byte) (any, error) {
+func (t *Teams) consumerRequest(team rights, endpoint string, body []byte) (any, error) {
 	answer, err := t.ask(endpoint, body)
 	if err != nil {
 		return nil, err
 	}
-	var told server.JSApiConsumerCreateResponse
-	if err := json.Unmarshal(answer, &told); err != nil || !team.show(told.ConsumerInfo) {
+	var resp server.JSApiConsumerCreateResponse
+	if err := json.Unmarshal(answer, &resp); err != nil || !team.rewrite(resp.ConsumerInfo) {
 		return answer, err // an error response
 	}
-	return told, nil
+	return resp, nil
 }
 
 func apiError(err error) *server.ApiError {

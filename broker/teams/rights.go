@@ -33,15 +33,15 @@ func (r rights) reads(stream string) bool {
 func (r rights) readOnly() bool { return r.Name == users.Readers }
 
 // hasGroup reports whether consumer is the name of one of the team's groups.
-func (r rights) works(consumer string) bool { return slices.Contains(r.Groups, consumer) }
+func (r rights) hasGroup(consumer string) bool { return slices.Contains(r.Groups, consumer) }
 
 // rewrite converts a consumer info to the team's names. It returns false for another team's consumer.
-func (r rights) show(info *server.ConsumerInfo) bool {
+func (r rights) rewrite(info *server.ConsumerInfo) bool {
 	if info == nil {
 		return false
 	}
-	name, its := r.VisibleConsumer(info.Name)
-	if !its {
+	name, visible := r.VisibleConsumer(info.Name)
+	if !visible {
 		return false
 	}
 	if info.Name = name; info.Config != nil {
@@ -65,7 +65,7 @@ func (r rights) outbox() string { return outboxes + r.Name + "." }
 const outboxes = "geomq.of."
 
 // checkPrefix returns the prefix in the logs' account below which the team's producers receive transaction checks.
-func (r rights) asks() string { return "geomq.ask." + r.Name + "." }
+func (r rights) checkPrefix() string { return "geomq.ask." + r.Name + "." }
 
 // writes reports whether the team may publish to a subject.
 func (r rights) writes(subject string) bool {

@@ -35,20 +35,20 @@ type Teams struct {
 	mu   sync.Mutex // guards the fields below and serializes changes
 	logs []string   // stream names
 	// virtual holds the virtual streams that each team can consume.
-	virtual map[string][]string
-	made    map[string]*account
-	relays  map[string]*nats.Subscription
-	shut    map[string][]geo.Topic // blocked topics of teams' own streams
+	virtual  map[string][]string
+	accounts map[string]*account
+	relays   map[string]*nats.Subscription
+	shut     map[string][]geo.Topic // blocked topics of teams' own streams
 }
 
 // New returns Teams with the initial list of teams. runs returns the running server.
 func New(runs func() *server.Server, clustered bool, teams []users.Team) *Teams {
-	t := &Teams{server: runs, clustered: clustered, here: "$JS.AT." + rand.Text() + ".", made: map[string]*account{}, relays: map[string]*nats.Subscription{}}
-	t.know(teams)
+	t := &Teams{server: runs, clustered: clustered, here: "$JS.AT." + rand.Text() + ".", accounts: map[string]*account{}, relays: map[string]*nats.Subscription{}}
+	t.setKnown(teams)
 	return t
 }
 
-func (t *Teams) know(teams []users.Team) {
+func (t *Teams) setKnown(teams []users.Team) {
 	known := map[string]rights{}
 	for _, team := range teams {
 		known[team.Name] = rights{team}
@@ -64,10 +64,10 @@ func (t *Teams) of(name string) (rights, bool) {
 
 // CheckSubjects returns the subjects in the logs' account at which the named producer receives transaction checks, one
 // for each team that may publish to subject.
-func (t *Teams) Asks(name, subject string) (subjects []string) {
+func (t *Teams) CheckSubjects(name, subject string) (subjects []string) {
 	for _, team := range *t.known.Load() {
 		if team.writes(subject) {
-			subjects = append(subjects, team.asks()+name)
+			subjects = append(subjects, team.checkPrefix()+name)
 		}
 	}
 	return subjects
@@ -91,8 +91,8 @@ func (t *Teams) Accounts() []string {
 func (t *Teams) Set(teams []users.Team) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.know(teams)
-	return errors.Join(t.bring(t.server()), t.listen())
+	t.setKnown(teams)
+	return errors.Join(t.apply(t.server()), t.listen())
 }
 
 // Shut replaces the blocked topics of teams' own streams. Publishes to them get "no responders".
@@ -100,22 +100,22 @@ func (t *Teams) Shut(topics map[string][]geo.Topic) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.shut = topics
-	return t.bring(t.server())
+	return t.apply(t.server())
 }
 
 // ApplyLimits applies the teams' storage limits after a server has started.
-func (t *Teams) Settle() error {
+func (t *Teams) ApplyLimits() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.bring(t.server())
+	return t.apply(t.server())
 }
 
 // Install creates the accounts of all teams on s before it starts.
 func (t *Teams) Install(s *server.Server) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.made = map[string]*account{}
-	return t.bring(s)
+	t.accounts = map[string]*account{}
+	return t.apply(s)
 }
 
 // Serve handles teams' requests until conn and the connection of streams are closed.
@@ -123,39 +123,39 @@ func (t *Teams) Serve(conn *nats.Conn, streams *own.Streams) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.conn, t.own = conn, streams
-	err := streams.Listen(access.TeamsAPI, answered, t.answer)
+	err := streams.Listen(access.TeamsAPI, servedEndpoints, t.answer)
 	return errors.Join(err, t.listen())
 }
 
 // AddLog registers a log's stream.
-func (t *Teams) Has(stream string) error {
+func (t *Teams) AddLog(stream string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if slices.Contains(t.logs, stream) {
 		return nil
 	}
 	t.logs = append(t.logs, stream)
-	failed := []error{t.subscribe(t.subjectsOf([]string{stream}))}
-	for name, account := range t.made {
-		failed = append(failed, account.add(t.kept(name, []string{stream})))
+	errs := []error{t.subscribe(t.subjectsOf([]string{stream}))}
+	for name, account := range t.accounts {
+		errs = append(errs, account.add(t.localMappings(name, []string{stream})))
 	}
-	return errors.Join(failed...)
+	return errors.Join(errs...)
 }
 
 // apply updates the accounts on a server. The caller must hold t.mu.
-func (t *Teams) bring(s *server.Server) error {
-	var failed []error
+func (t *Teams) apply(s *server.Server) error {
+	var errs []error
 	for name, team := range *t.known.Load() {
 		if err := t.make(s, team); err != nil {
-			failed = append(failed, fmt.Errorf("set up the account of team %s: %w", name, err))
+			errs = append(errs, fmt.Errorf("set up the account of team %s: %w", name, err))
 		}
 	}
-	for name, account := range t.made {
+	for name, account := range t.accounts {
 		if _, known := t.of(name); !known {
 			account.publishTo(nil)
 		}
 	}
-	return errors.Join(failed...)
+	return errors.Join(errs...)
 }
 
 // listen subscribes to exactly the subjects that teams may use on logs. The caller must hold t.mu.
@@ -218,8 +218,8 @@ func (t *Teams) subscribe(wanted map[string]bool) error {
 }
 
 // caller returns the caller for a request of one of the team's users.
-func (r rights) caller(asker server.ClientInfo) virtual.Caller {
-	c := own.CallerOf(asker)
+func (r rights) caller(caller server.ClientInfo) virtual.Caller {
+	c := own.CallerOf(caller)
 	c.Account, c.Team, c.Inbox = Account(r.Name), &r.Team, r.inbox()
 	return c
 }
@@ -237,11 +237,11 @@ func (t *Teams) Expose(names map[string][]string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.virtual = names
-	failed := []error{t.listen()}
-	for name, account := range t.made {
-		failed = append(failed, account.remap(t.mappings(name)))
+	errs := []error{t.listen()}
+	for name, account := range t.accounts {
+		errs = append(errs, account.remap(t.mappings(name)))
 	}
-	return errors.Join(failed...)
+	return errors.Join(errs...)
 }
 
 // readable returns the streams that a team may read: those among streams, and its virtual streams. It requires mu.

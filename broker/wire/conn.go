@@ -135,12 +135,12 @@ func (c *Conn) Err() error {
 // Close is idempotent.
 func (c *Conn) Close() error {
 	c.out.close()
-	patience := time.NewTimer(c.cfg.CloseTimeout)
-	defer patience.Stop()
+	timeout := time.NewTimer(c.cfg.CloseTimeout)
+	defer timeout.Stop()
 	select {
 	case <-c.writerDone:
 	case <-c.done:
-	case <-patience.C:
+	case <-timeout.C:
 	}
 	c.end(ErrClosed)
 	c.running.Wait()

@@ -32,11 +32,11 @@ func decodeSlices(t testing.TB, bufferSize, maxMessage int, slices ...[]byte) (o
 	in := newInbound(bufferSize, maxMessage)
 	for _, slice := range slices {
 		for len(slice) > 0 {
-			room := in.free()
-			if len(room) == 0 {
+			space := in.free()
+			if len(space) == 0 {
 				t.Fatal("free returned no space: reading would spin")
 			}
-			n := copy(room, slice)
+			n := copy(space, slice)
 			in.add(n)
 			slice = slice[n:]
 			for {
@@ -54,7 +54,7 @@ func decodeSlices(t testing.TB, bufferSize, maxMessage int, slices ...[]byte) (o
 	return ops, nil
 }
 
-func TestTheSameStreamSplitAnywhereGivesTheSameOperations(t *testing.T) {
+func TestDecodeIsIndependentOfSplits(t *testing.T) {
 	if testing.Short() {
 		t.Skip("-short: a single goroutine has no races")
 	}
@@ -73,7 +73,7 @@ func TestTheSameStreamSplitAnywhereGivesTheSameOperations(t *testing.T) {
 	}
 }
 
-func TestAnOperationIsOutAsSoonAsItsLastByteIsIn(t *testing.T) {
+func TestOperationIsDecodedAtItsLastByte(t *testing.T) {
 	stream, in := []byte(everyOperation), newInbound(16, 1<<20)
 	for start := 0; start < len(stream); {
 		var whole, o op
@@ -92,7 +92,7 @@ func TestAnOperationIsOutAsSoonAsItsLastByteIsIn(t *testing.T) {
 	}
 }
 
-func TestDecodedPartsAreExactlyThoseOfTheMessage(t *testing.T) {
+func TestDecodeMessageParts(t *testing.T) {
 	var o op
 	stream := []byte("HMSG a 3 b.c 23 29\r\nNATS/1.0\r\na:1\r\na: 2\r\n\r\nbo\r\ndy\r\nPING\r\n")
 	n, _, err := decode(stream, 1000, &o)
@@ -118,7 +118,7 @@ func TestDecodedPartsAreExactlyThoseOfTheMessage(t *testing.T) {
 	}
 }
 
-func TestWhatIsNotTheProtocolIsRefused(t *testing.T) {
+func TestDecodeRejectsInvalidInput(t *testing.T) {
 	for name, c := range map[string]struct {
 		stream string
 		want   error
@@ -151,7 +151,7 @@ func TestWhatIsNotTheProtocolIsRefused(t *testing.T) {
 	}
 }
 
-func TestAnAnnouncedSizeAloneGetsNoMemory(t *testing.T) {
+func TestAnnouncedSizeDoesNotAllocate(t *testing.T) {
 	in := newInbound(64, 1<<30)
 	received := []byte("MSG a 1 1000000000\r\n" + strings.Repeat("b", 1000))
 	for rest := received; len(rest) > 0; {
@@ -168,9 +168,9 @@ func TestAnAnnouncedSizeAloneGetsNoMemory(t *testing.T) {
 	}
 }
 
-func TestAnOutsizedBufferShrinksOnceItsMessageIsGone(t *testing.T) {
+func TestBufferShrinksAfterLargeMessage(t *testing.T) {
 	in := newInbound(1024, 1<<30)
-	body := strings.Repeat("b", keepBuffer+1)
+	body := strings.Repeat("b", maxKeptBuffer+1)
 	rest := []byte(fmt.Sprintf("MSG a 1 %d\r\n%s\r\nPIN", len(body), body))
 	for len(rest) > 0 {
 		n := copy(in.free(), rest)
@@ -267,9 +267,9 @@ func FuzzPublish(f *testing.F) {
 }
 
 // The buffer grows under load and shrinks when the connection is idle.
-func TestAConnectionAtRestTakesLittle(t *testing.T) {
+func TestIdleConnectionUsesSmallBuffer(t *testing.T) {
 	in := newInbound(128<<10, 1<<20)
-	if len(in.free()) > restBuffer {
+	if len(in.free()) > idleBuffer {
 		t.Fatalf("%d bytes before anything has come", len(in.buf))
 	}
 	in.add(copy(in.free(), strings.Repeat("+OK\r\n", 1000)))
@@ -278,10 +278,10 @@ func TestAConnectionAtRestTakesLittle(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if room := in.free(); len(room) < 120<<10 {
-		t.Fatalf("only %d bytes of space after a read filled the buffer", len(room))
+	if space := in.free(); len(space) < 120<<10 {
+		t.Fatalf("only %d bytes of space after a read filled the buffer", len(space))
 	}
-	if in.rest(); len(in.buf) < 128<<10 || in.pending() != 1 {
+	if in.shrink(); len(in.buf) < 128<<10 || in.pending() != 1 {
 		t.Fatal("the partial operation was dropped")
 	}
 	in.add(copy(in.free(), "OK\r\n"))
@@ -290,7 +290,7 @@ func TestAConnectionAtRestTakesLittle(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if in.rest(); len(in.buf) > restBuffer {
+	if in.shrink(); len(in.buf) > idleBuffer {
 		t.Errorf("%d bytes while idle", len(in.buf))
 	}
 }

@@ -100,7 +100,7 @@ func (h *handshake) readInfo() error {
 	if o.kind != kindInfo {
 		return fmt.Errorf("%w: the server did not begin with INFO", ErrProtocol)
 	}
-	if err := h.noteInfo(o.text); err != nil {
+	if err := h.applyInfo(o.text); err != nil {
 		return err
 	}
 	if !h.info.Headers {
@@ -109,7 +109,7 @@ func (h *handshake) readInfo() error {
 	return nil
 }
 
-func (h *handshake) noteInfo(text []byte) error {
+func (h *handshake) applyInfo(text []byte) error {
 	if err := json.Unmarshal(text, &h.info); err != nil {
 		return fmt.Errorf("%w: INFO: %v", ErrProtocol, err)
 	}
@@ -174,7 +174,7 @@ func (h *handshake) awaitPong() error {
 		case kindPing:
 			err = h.send("PONG\r\n")
 		case kindInfo:
-			err = h.noteInfo(o.text)
+			err = h.applyInfo(o.text)
 		}
 		if err != nil {
 			return err

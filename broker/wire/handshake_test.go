@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-func TestAHandshakeThatStopsIsBounded(t *testing.T) {
+func TestStalledHandshakeTimesOut(t *testing.T) {
 	for name, script := range map[string]string{
 		"says nothing":    "",
 		"stops at INFO":   "INFO {\"headers\":true}\r\n",
@@ -32,7 +32,7 @@ func TestAHandshakeThatStopsIsBounded(t *testing.T) {
 	}
 }
 
-func TestAHandshakeWithSomethingElseFails(t *testing.T) {
+func TestInvalidHandshakeFails(t *testing.T) {
 	for script, want := range map[string]error{
 		"HTTP/1.1 400 Bad Request\r\n":       ErrProtocol,
 		"PING\r\n":                           ErrProtocol,
@@ -51,7 +51,7 @@ func TestAHandshakeWithSomethingElseFails(t *testing.T) {
 	}
 }
 
-func TestAnUnusableURLIsRefusedBeforeDialling(t *testing.T) {
+func TestInvalidURLIsRejected(t *testing.T) {
 	for _, text := range []string{"", "localhost:4222", "http://localhost:4222", "nats://", "nats://a b"} {
 		if _, err := Dial(t.Context(), Config{URL: text}); !errors.Is(err, ErrConfig) {
 			t.Errorf("%q: %v", text, err)

@@ -1,11 +1,11 @@
 package wire
 
 // maxKeptBuffer is the largest read buffer that is kept after a large message.
-const keepBuffer = 4 << 20
+const maxKeptBuffer = 4 << 20
 
 // idleBuffer is the read buffer size of an idle connection. It is small because a process has several connections per
 // log.
-const restBuffer = 4 << 10
+const idleBuffer = 4 << 10
 
 // inbound decodes a byte stream into operations. The caller reads into free, passes the count to add, and calls next
 // until it needs more input. An operation's slices are valid until the next call of free.
@@ -19,7 +19,7 @@ type inbound struct {
 }
 
 func newInbound(size, maxMessage int) *inbound {
-	return &inbound{buf: make([]byte, min(size, restBuffer)), base: size, maxMessage: maxMessage}
+	return &inbound{buf: make([]byte, min(size, idleBuffer)), base: size, maxMessage: maxMessage}
 }
 
 // next decodes one operation; o.kind is kindNone when more bytes are needed.
@@ -37,7 +37,7 @@ func (in *inbound) next(o *op) error {
 // free returns non-empty space to read into. The buffer doubles only as bytes arrive, so a peer cannot force an
 // allocation by announcing a large message.
 func (in *inbound) free() []byte {
-	in.settle()
+	in.compact()
 	if in.end == len(in.buf) {
 		in.move(2 * len(in.buf))
 	}
@@ -45,12 +45,12 @@ func (in *inbound) free() []byte {
 }
 
 // compact resizes the buffer, or moves the undecoded bytes to its front, when that is cheap or necessary.
-func (in *inbound) settle() {
+func (in *inbound) compact() {
 	pending := in.pending()
 	switch {
 	case in.filled && len(in.buf) < in.base:
 		in.move(in.base)
-	case len(in.buf) > keepBuffer && pending < in.base && in.need <= in.base:
+	case len(in.buf) > maxKeptBuffer && pending < in.base && in.need <= in.base:
 		in.move(in.base)
 	case pending == 0:
 		in.start, in.end = 0, 0
@@ -72,9 +72,9 @@ func (in *inbound) add(n int) {
 }
 
 // shrink releases memory while the connection is idle.
-func (in *inbound) rest() {
-	if len(in.buf) > restBuffer && in.pending() == 0 && in.need <= restBuffer && in.base > restBuffer {
-		in.move(restBuffer)
+func (in *inbound) shrink() {
+	if len(in.buf) > idleBuffer && in.pending() == 0 && in.need <= idleBuffer && in.base > idleBuffer {
+		in.move(idleBuffer)
 	}
 }
 

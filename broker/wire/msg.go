@@ -14,14 +14,14 @@ type Msg struct {
 
 // Clone returns a deep copy.
 func (m *Msg) Clone() *Msg {
-	room := make([]byte, 0, len(m.Subject)+len(m.Reply)+len(m.Header)+len(m.Body))
+	buf := make([]byte, 0, len(m.Subject)+len(m.Reply)+len(m.Header)+len(m.Body))
 	keep := func(b []byte) []byte {
 		if b == nil {
 			return nil
 		}
-		start := len(room)
-		room = append(room, b...)
-		return room[start:len(room):len(room)]
+		start := len(buf)
+		buf = append(buf, b...)
+		return buf[start:len(buf):len(buf)]
 	}
 	return &Msg{Subject: keep(m.Subject), Reply: keep(m.Reply), Header: keep(m.Header), Body: keep(m.Body)}
 }

@@ -14,7 +14,7 @@ import (
 	"geomq/broker/wire"
 )
 
-func TestAServerThatStopsEndsTheConnection(t *testing.T) {
+func TestServerShutdownEndsConnection(t *testing.T) {
 	s := startServer(t, nil)
 	c := dial(t, s, wire.Config{})
 	s.Shutdown()
@@ -24,7 +24,7 @@ func TestAServerThatStopsEndsTheConnection(t *testing.T) {
 	}
 }
 
-func TestABlackHoleOnTCPEndsTheConnection(t *testing.T) {
+func TestTCPBlackHoleEndsConnection(t *testing.T) {
 	s := startServer(t, nil)
 	p := startProxy(t, s.Addr().String())
 	c, err := wire.Dial(t.Context(), wire.Config{URL: "nats://" + p.address(), PingInterval: 100 * time.Millisecond})

@@ -42,7 +42,7 @@ func publish[S string | []byte](ob *outbox, subject, reply S, header, body []byt
 	for ob.err == nil && len(ob.pending) > 0 && len(ob.pending)+size > ob.limit {
 		ob.drained.Wait()
 	}
-	if err := ob.refusal(); err != nil {
+	if err := ob.appendError(); err != nil {
 		return err
 	}
 	before := len(ob.pending)
@@ -55,7 +55,7 @@ func publish[S string | []byte](ob *outbox, subject, reply S, header, body []byt
 func (ob *outbox) control(command string) error {
 	ob.mu.Lock()
 	defer ob.mu.Unlock()
-	if err := ob.refusal(); err != nil {
+	if err := ob.appendError(); err != nil {
 		return err
 	}
 	before := len(ob.pending)
@@ -65,7 +65,7 @@ func (ob *outbox) control(command string) error {
 }
 
 // appendError returns the reason why nothing can be appended, or nil. The caller must hold ob.mu.
-func (ob *outbox) refusal() error {
+func (ob *outbox) appendError() error {
 	if ob.err == nil && ob.closing {
 		return ErrClosed
 	}

@@ -9,19 +9,19 @@ import (
 )
 
 // maxIdleIntervals is the number of ping intervals without input that close a Conn.
-const silentIntervals = 3
+const maxIdleIntervals = 3
 
 // read decodes and dispatches until the connection ends, and returns why.
 func (c *Conn) read() error {
 	// Reusing one op avoids allocations, and is why a Msg is valid only during its handler.
 	var o op
-	silent := 0
+	idle := 0
 	for {
 		if err := c.in.next(&o); err != nil {
 			return err
 		}
 		if o.kind == kindNone {
-			if err := c.fill(&silent); err != nil {
+			if err := c.fill(&idle); err != nil {
 				return err
 			}
 			continue
@@ -33,7 +33,7 @@ func (c *Conn) read() error {
 }
 
 // fill reads once. The deadline starts here, so that time spent in handlers does not count as idle time.
-func (c *Conn) fill(silent *int) error {
+func (c *Conn) fill(idle *int) error {
 	if err := c.conn.SetReadDeadline(time.Now().Add(c.cfg.PingInterval)); err != nil {
 		return c.readError(err)
 	}
@@ -41,17 +41,17 @@ func (c *Conn) fill(silent *int) error {
 	c.in.add(n)
 	switch {
 	case n > 0 || err == nil:
-		*silent = 0
+		*idle = 0
 		return nil
 	case !errors.Is(err, os.ErrDeadlineExceeded):
 		return c.readError(err)
 	}
-	c.in.rest()
-	*silent++
-	if *silent >= silentIntervals {
-		return fmt.Errorf("%w: server %q sent nothing for %v", ErrSilent, c.server, silentIntervals*c.cfg.PingInterval)
+	c.in.shrink()
+	*idle++
+	if *idle >= maxIdleIntervals {
+		return fmt.Errorf("%w: server %q sent nothing for %v", ErrSilent, c.server, maxIdleIntervals*c.cfg.PingInterval)
 	}
-	return unlessClosing(c.pongs.ask(c.out, nil))
+	return unlessClosing(c.pongs.ping(c.out, nil))
 }
 
 // unlessClosing ignores ErrClosed, so that reading continues while Close flushes the buffer.
@@ -77,15 +77,15 @@ func (c *Conn) handle(o *op) error {
 	case kindPong:
 		c.pongs.answered()
 	case kindInfo:
-		return c.noteInfo(o.text)
+		return c.applyInfo(o.text)
 	case kindErr:
-		return c.noteError(&ServerError{Text: string(o.text)})
+		return c.handleError(&ServerError{Text: string(o.text)})
 	}
 	return nil
 }
 
 // applyInfo handles a later INFO, which may change limits or announce a shutdown.
-func (c *Conn) noteInfo(text []byte) error {
+func (c *Conn) applyInfo(text []byte) error {
 	old := c.info.Load()
 	info := *old
 	if err := json.Unmarshal(text, &info); err != nil {
@@ -99,7 +99,7 @@ func (c *Conn) noteInfo(text []byte) error {
 	return nil
 }
 
-func (c *Conn) noteError(err *ServerError) error {
+func (c *Conn) handleError(err *ServerError) error {
 	if !err.concernsOneOperation() {
 		return err
 	}

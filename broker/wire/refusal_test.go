@@ -14,7 +14,7 @@ import (
 	"geomq/broker/wire"
 )
 
-func TestAMessageAboveMaxPayloadIsRefusedAndTheConnectionLives(t *testing.T) {
+func TestMaxPayloadErrorKeepsConnection(t *testing.T) {
 	s := startServer(t, func(o *server.Options) { o.MaxPayload = 1000 })
 	c := dial(t, s, wire.Config{})
 	err := c.Publish("orders.big", "", make([]byte, 500), make([]byte, 501))
@@ -24,7 +24,7 @@ func TestAMessageAboveMaxPayloadIsRefusedAndTheConnectionLives(t *testing.T) {
 	ping(t, c)
 }
 
-func TestMaxPayloadLoweredBehindOurBackEndsTheConnection(t *testing.T) {
+func TestUnannouncedMaxPayloadEndsConnection(t *testing.T) {
 	opts := &server.Options{Host: "127.0.0.1", Port: -1, NoLog: true, NoSigs: true, MaxPayload: 1000}
 	s := startServer(t, func(o *server.Options) { *o = *opts })
 	c := dial(t, s, wire.Config{})
@@ -42,7 +42,7 @@ func TestMaxPayloadLoweredBehindOurBackEndsTheConnection(t *testing.T) {
 	}
 }
 
-func TestRefusedCredentialsAreNamed(t *testing.T) {
+func TestRejectedCredentialsReturnErrAuth(t *testing.T) {
 	s := startServer(t, func(o *server.Options) { o.Username, o.Password = "ann", "secret" })
 	for name, c := range map[string]struct {
 		cfg wire.Config
@@ -69,33 +69,33 @@ func TestRefusedCredentialsAreNamed(t *testing.T) {
 	inURL.Close()
 }
 
-func TestATokenIsSent(t *testing.T) {
+func TestTokenAuthentication(t *testing.T) {
 	s := startServer(t, func(o *server.Options) { o.Authorization = "token" })
 	dial(t, s, wire.Config{Token: "token"})
 }
 
-func TestAMissingPermissionIsToldAndTheConnectionLives(t *testing.T) {
+func TestPermissionViolationKeepsConnection(t *testing.T) {
 	only := &server.SubjectPermission{Allow: []string{"may.>"}}
 	s := startServer(t, func(o *server.Options) {
 		o.Users = []*server.User{{Username: "ann", Password: "p", Permissions: &server.Permissions{Publish: only, Subscribe: only}}}
 	})
-	told := make(chan error, 2)
+	errs := make(chan error, 2)
 	var logged lines
 	c := dial(t, s, wire.Config{
 		User: "ann", Password: "p",
-		OnError: func(err error) { told <- err },
+		OnError: func(err error) { errs <- err },
 		Log:     slog.New(slog.NewTextHandler(&logged, nil)),
 	})
 	if err := c.Publish("not.this", "", nil, nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := await(t, "the violation", told); !errors.Is(err, wire.ErrPermission) || !strings.Contains(err.Error(), "not.this") {
+	if err := await(t, "the violation", errs); !errors.Is(err, wire.ErrPermission) || !strings.Contains(err.Error(), "not.this") {
 		t.Errorf("publish: %v", err)
 	}
 	if _, err := c.Subscribe("nor.this", func(*wire.Msg) {}); err != nil {
 		t.Fatal(err)
 	}
-	if err := await(t, "the violation", told); !errors.Is(err, wire.ErrPermission) || !strings.Contains(err.Error(), "nor.this") {
+	if err := await(t, "the violation", errs); !errors.Is(err, wire.ErrPermission) || !strings.Contains(err.Error(), "nor.this") {
 		t.Errorf("subscribe: %v", err)
 	}
 	got := collect(t, c, "may.>")
@@ -126,10 +126,10 @@ func (l *lines) String() string {
 	return l.text.String()
 }
 
-func TestARequestNobodyAnswers(t *testing.T) {
+func TestRequestWithoutReply(t *testing.T) {
 	s := startServer(t, nil)
 	c := dial(t, s, wire.Config{})
-	bounded, stop := context.WithTimeout(t.Context(), patience)
+	bounded, stop := context.WithTimeout(t.Context(), testTimeout)
 	defer stop()
 	if _, err := c.Request(bounded, "nobody.here", nil, nil); !errors.Is(err, wire.ErrNoResponders) {
 		t.Errorf("without a subscriber: %v", err)
@@ -142,7 +142,7 @@ func TestARequestNobodyAnswers(t *testing.T) {
 	}
 }
 
-func TestForeignTextInASubjectDoesNotBecomeACommand(t *testing.T) {
+func TestSubjectCannotInjectCommands(t *testing.T) {
 	s := startServer(t, nil)
 	c := dial(t, s, wire.Config{})
 	for _, bad := range []string{"", "a b", "a\r\nPUB b 0\r\n", "a\tb", "a\x00"} {

@@ -15,7 +15,7 @@ const statusNoResponders = 503
 // ends.
 func (c *Conn) Ping(ctx context.Context) error {
 	answer := make(chan struct{})
-	if err := c.pongs.ask(c.out, answer); err != nil {
+	if err := c.pongs.ping(c.out, answer); err != nil {
 		return err
 	}
 	select {
@@ -36,7 +36,7 @@ type pongs struct {
 
 // ping sends a PING and arranges for answer to be closed at its PONG. The lock covers the write, so that PINGs are sent
 // in queue order.
-func (p *pongs) ask(out *outbox, answer chan struct{}) error {
+func (p *pongs) ping(out *outbox, answer chan struct{}) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err := out.control("PING\r\n"); err != nil {

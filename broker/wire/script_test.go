@@ -27,9 +27,9 @@ func dialPeer(t *testing.T, cfg Config) (*Conn, *peer) {
 	ours, theirs := net.Pipe()
 	p := &peer{t: t, conn: theirs, in: bufio.NewReader(theirs)}
 	go func() {
-		p.say(`INFO {"server_id":"ID","server_name":"script","headers":true,"max_payload":1000}` + "\r\n")
+		p.send(`INFO {"server_id":"ID","server_name":"script","headers":true,"max_payload":1000}` + "\r\n")
 		p.readUntil("PING\r\n")
-		p.say("PONG\r\n")
+		p.send("PONG\r\n")
 	}()
 	cfg.Dial = func(context.Context) (net.Conn, error) { return ours, nil }
 	c, err := Dial(t.Context(), cfg)
@@ -40,7 +40,7 @@ func dialPeer(t *testing.T, cfg Config) (*Conn, *peer) {
 	return c, p
 }
 
-func (p *peer) say(text string) {
+func (p *peer) send(text string) {
 	if _, err := io.WriteString(p.conn, text); err != nil {
 		p.t.Errorf("peer says %q: %v", text, err)
 	}
@@ -62,7 +62,7 @@ func (p *peer) readUntil(line string) {
 // swallow discards all input.
 func (p *peer) swallow() { io.Copy(io.Discard, p.in) }
 
-func TestABlackHoleEndsTheConnectionInSixSeconds(t *testing.T) {
+func TestBlackHoleEndsConnectionAfterSixSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := dialPeer(t, Config{})
 		go p.swallow()
@@ -84,12 +84,12 @@ func TestABlackHoleEndsTheConnectionInSixSeconds(t *testing.T) {
 	})
 }
 
-func TestAnIdlePeerThatAnswersStays(t *testing.T) {
+func TestIdleConnectionStaysOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := dialPeer(t, Config{})
 		for range 100 {
 			p.readUntil("PING\r\n")
-			p.say("PONG\r\n")
+			p.send("PONG\r\n")
 		}
 		if err := c.Err(); err != nil {
 			t.Errorf("after 200 s of idling: %v", err)
@@ -106,7 +106,7 @@ func TestHandlerTimeIsNotIdleTime(t *testing.T) {
 		if _, err := c.Subscribe("a", func(*Msg) { time.Sleep(time.Minute) }); err != nil {
 			t.Fatal(err)
 		}
-		p.say("MSG a 1 0\r\n\r\n")
+		p.send("MSG a 1 0\r\n\r\n")
 		time.Sleep(61 * time.Second)
 		if err := c.Err(); err != nil {
 			t.Errorf("ended: %v", err)
@@ -115,7 +115,7 @@ func TestHandlerTimeIsNotIdleTime(t *testing.T) {
 	})
 }
 
-func TestAPeerThatTakesNoBytesEndsTheConnection(t *testing.T) {
+func TestWriteTimeoutEndsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := dialPeer(t, Config{PingInterval: time.Hour, WriteBuffer: 100})
 		start := time.Now()
@@ -135,7 +135,7 @@ func TestAPeerThatTakesNoBytesEndsTheConnection(t *testing.T) {
 	})
 }
 
-func TestAPublisherWaitsForRoomAndGoesOn(t *testing.T) {
+func TestPublishBlocksOnFullBuffer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := dialPeer(t, Config{WriteBuffer: 100, PingInterval: time.Hour})
 		published := 0
@@ -160,13 +160,13 @@ func TestAPublisherWaitsForRoomAndGoesOn(t *testing.T) {
 	})
 }
 
-func TestALaterInfoIsTakenOver(t *testing.T) {
+func TestLaterInfoIsApplied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := dialPeer(t, Config{})
 		if c.LameDuck() || c.MaxPayload() != 1000 || c.ServerID() != "ID" || c.ServerName() != "script" {
 			t.Errorf("at first: %+v", c.info.Load())
 		}
-		p.say(`INFO {"max_payload":10,"ldm":true}` + "\r\n")
+		p.send(`INFO {"max_payload":10,"ldm":true}` + "\r\n")
 		synctest.Wait()
 		if !c.LameDuck() || c.MaxPayload() != 10 || c.ServerID() != "ID" {
 			t.Errorf("afterwards: %+v", c.info.Load())
@@ -193,7 +193,7 @@ func TestMessagesForAnEndedSubscriptionAreDropped(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p.say("MSG a 1 1\r\n1\r\nMSG a 1 1\r\n2\r\nMSG a 99 1\r\n3\r\n")
+		p.send("MSG a 1 1\r\n1\r\nMSG a 1 1\r\n2\r\nMSG a 99 1\r\n3\r\n")
 		synctest.Wait()
 		if fmt.Sprint(got) != "[1]" {
 			t.Errorf("handler got %v", got)
@@ -205,7 +205,7 @@ func TestMessagesForAnEndedSubscriptionAreDropped(t *testing.T) {
 	})
 }
 
-func TestFlushReturnsOnceTheBytesAreOut(t *testing.T) {
+func TestFlushWaitsForWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := dialPeer(t, Config{PingInterval: time.Hour})
 		c.Publish("a", "", nil, nil)
@@ -229,19 +229,19 @@ func TestFlushReturnsOnceTheBytesAreOut(t *testing.T) {
 	})
 }
 
-func TestTheLimitOfOneMessageFollowsMaxPayload(t *testing.T) {
+func TestMessageLimitFollowsMaxPayload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := dialPeer(t, Config{MaxMessage: 10})
 		go p.swallow()
 		message := func(size int) string {
 			return fmt.Sprintf("MSG a 1 %d\r\n%s\r\n", size, strings.Repeat("b", size))
 		}
-		p.say(message(1000) + "INFO {\"max_payload\":2000}\r\n" + message(2000))
+		p.send(message(1000) + "INFO {\"max_payload\":2000}\r\n" + message(2000))
 		synctest.Wait()
 		if err := c.Err(); err != nil {
 			t.Errorf("messages within max_payload: %v", err)
 		}
-		p.say("MSG a 1 2001\r\n")
+		p.send("MSG a 1 2001\r\n")
 		<-c.Done()
 		if !errors.Is(c.Err(), ErrTooLarge) {
 			t.Errorf("a message above it: %v", c.Err())

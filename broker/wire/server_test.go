@@ -15,7 +15,7 @@ import (
 )
 
 // testTimeout limits waits in real time.
-const patience = 10 * time.Second
+const testTimeout = 10 * time.Second
 
 // startServer runs a real server on an ephemeral loopback port.
 func startServer(t testing.TB, change func(*server.Options)) *server.Server {
@@ -33,7 +33,7 @@ func startServer(t testing.TB, change func(*server.Options)) *server.Server {
 		s.Shutdown()
 		s.WaitForShutdown()
 	})
-	if !s.ReadyForConnections(patience) {
+	if !s.ReadyForConnections(testTimeout) {
 		t.Fatal("server doesn't accept connections")
 	}
 	return s
@@ -63,7 +63,7 @@ func collect(t testing.TB, c *wire.Conn, subject string) <-chan *wire.Msg {
 
 func ping(t testing.TB, c *wire.Conn) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	if err := c.Ping(ctx); err != nil {
 		t.Fatal(err)
@@ -75,8 +75,8 @@ func await[T any](t testing.TB, what string, c <-chan T) T {
 	select {
 	case v := <-c:
 		return v
-	case <-time.After(patience):
-		t.Fatalf("waited %v for %s", patience, what)
+	case <-time.After(testTimeout):
+		t.Fatalf("waited %v for %s", testTimeout, what)
 		panic("unreachable")
 	}
 }
@@ -138,7 +138,7 @@ func assertSame(t *testing.T, want wire.Pub, got *wire.Msg) {
 	}
 }
 
-func TestTheInProcessConnectionIsAConnectionToo(t *testing.T) {
+func TestInProcessConnection(t *testing.T) {
 	s := startServer(t, func(o *server.Options) { o.DontListen = true })
 	c, err := wire.Dial(t.Context(), wire.Config{
 		Dial: func(context.Context) (net.Conn, error) { return s.InProcessConn() },

@@ -42,7 +42,7 @@ func certificate(t *testing.T) (tls.Certificate, *x509.CertPool) {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, pool
 }
 
-func TestTLSIsUsedWhereItIsAskedFor(t *testing.T) {
+func TestTLS(t *testing.T) {
 	cert, pool := certificate(t)
 	s := startServer(t, func(o *server.Options) {
 		o.TLS = true
@@ -73,7 +73,7 @@ func TestTLSIsUsedWhereItIsAskedFor(t *testing.T) {
 	}
 }
 
-func TestTLSThatIsNotOfferedIsNotGivenUpSilently(t *testing.T) {
+func TestNoFallbackToPlaintext(t *testing.T) {
 	s := startServer(t, nil)
 	if _, err := wire.Dial(t.Context(), wire.Config{URL: s.ClientURL(), TLS: &tls.Config{}}); !errors.Is(err, wire.ErrTLS) {
 		t.Errorf("with a TLS config: %v", err)

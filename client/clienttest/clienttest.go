@@ -22,7 +22,7 @@ import (
 )
 
 // waitTimeout bounds every wait. It is generous to allow for overloaded machines.
-const patience = 2 * time.Minute
+const waitTimeout = 2 * time.Minute
 
 // Config describes a deployment. The zero value is three regions with one log.
 type Config struct {
@@ -42,7 +42,7 @@ type Group = admin.CreateGroupOrder
 
 // Deployment is a set of single-node regions.
 type Deployment struct {
-	folder  string
+	dir     string
 	ports   []int
 	regions []*region
 	// fail reports errors that occur after startup.
@@ -81,10 +81,10 @@ func Open(cfg Config) (*Deployment, error) {
 }
 
 func (d *Deployment) open(cfg Config) (err error) {
-	if d.folder, err = os.MkdirTemp("", "geomq-clienttest-"); err != nil {
+	if d.dir, err = os.MkdirTemp("", "geomq-clienttest-"); err != nil {
 		return err
 	}
-	if err := d.lay(cfg); err != nil {
+	if err := d.configure(cfg); err != nil {
 		return err
 	}
 	for _, r := range d.regions {
@@ -108,7 +108,7 @@ func (d *Deployment) create(g Group) error {
 			g.MaxAckPending = 1
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	var err error
 	for _, r := range d.regions { // not every region holds the group's log
@@ -119,21 +119,21 @@ func (d *Deployment) create(g Group) error {
 	if err != nil {
 		return err
 	}
-	return d.awaitAll(func(r *region, ctx context.Context) error { return r.knows(ctx, g.Name) })
+	return d.awaitAll(func(r *region, ctx context.Context) error { return r.hasGroup(ctx, g.Name) })
 }
 
 // awaitAll blocks until every running region meets the condition.
 func (d *Deployment) awaitAll(condition func(*region, context.Context) error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	for {
 		var unmet error
 		for _, r := range d.regions {
-			runs, err := r.runs()
+			running, err := r.running()
 			if err != nil {
 				return err
 			}
-			if runs && unmet == nil {
+			if running && unmet == nil {
 				unmet = condition(r, ctx)
 			}
 		}
@@ -141,7 +141,7 @@ func (d *Deployment) awaitAll(condition func(*region, context.Context) error) er
 			return nil
 		}
 		if !sleep.For(ctx, 20*time.Millisecond) {
-			return fmt.Errorf("after %s: %w", patience, unmet)
+			return fmt.Errorf("after %s: %w", waitTimeout, unmet)
 		}
 	}
 }
@@ -192,7 +192,7 @@ func (d *Deployment) Close() {
 	all.Wait()
 	ports.Release(d.ports...)
 	d.ports = nil
-	if err := errors.Join(append(errs, os.RemoveAll(d.folder))...); err != nil {
+	if err := errors.Join(append(errs, os.RemoveAll(d.dir))...); err != nil {
 		d.fail(err)
 	}
 }

@@ -60,7 +60,7 @@ func Example() {
 	// billed pears
 }
 
-func TestMistakesAreNamed(t *testing.T) {
+func TestInvalidConfigIsReported(t *testing.T) {
 	t.Parallel()
 	for want, cfg := range map[string]clienttest.Config{
 		"topics":        {Logs: []configs.Log{{Name: "ORDERS"}}},
@@ -72,7 +72,7 @@ func TestMistakesAreNamed(t *testing.T) {
 	}
 }
 
-func TestAGroupOnALogThatTheFirstRegionLacks(t *testing.T) {
+func TestGroupOnALogThatTheFirstRegionDoesNotHold(t *testing.T) {
 	t.Parallel()
 	d := clienttest.Start(t, clienttest.Config{
 		Logs:   []configs.Log{{Name: "VAT", Topics: []geo.Topic{"vat.>"}, Regions: []geo.Region{"eu-west"}}},

@@ -20,7 +20,7 @@ import (
 // awaitGroup waits until region knows the named group, and it satisfies the condition.
 func awaitGroup(t *testing.T, d *clienttest.Deployment, region geo.Region, name string, condition func(admin.Group) bool) {
 	t.Helper()
-	geotest.Await(t, patience/2, func(ctx context.Context) error {
+	geotest.Await(t, waitTimeout/2, func(ctx context.Context) error {
 		groups, err := d.Admin(region).Groups(ctx)
 		if slices.ContainsFunc(groups, func(g admin.Group) bool { return g.Name == name && condition(g) }) {
 			return nil
@@ -106,7 +106,7 @@ func TestCreateRespectsExistingGroups(t *testing.T) {
 	for topic, want := range map[string]string{
 		"shop.vat.due": "an operator has configured", "shop.>": "several logs (ORDERS, VAT)", "unknown.>": "no log in this region",
 	} {
-		ctx, cancel := context.WithTimeout(t.Context(), patience/2)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout/2)
 		err := client.Work(ctx, config(topic), sendTo(vat))
 		if cancel(); !errors.Is(err, client.ErrCreateGroup) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want ErrCreateGroup with %q", topic, err, want)

@@ -33,7 +33,7 @@ func groupPart(ctx context.Context, d *clienttest.Deployment, stream string) adm
 
 func awaitActiveRegion(t *testing.T, d *clienttest.Deployment, stream string, want geo.Region) {
 	t.Helper()
-	geotest.Await(t, patience, func(ctx context.Context) error {
+	geotest.Await(t, waitTimeout, func(ctx context.Context) error {
 		if got := groupPart(ctx, d, stream).Region; got != want {
 			return fmt.Errorf("%s is consumed in %q, want %s", stream, got, want)
 		}
@@ -120,7 +120,7 @@ func testFailbackUnderLoad(t *testing.T, outage time.Duration) {
 	}
 	stop()
 	want := <-produced
-	geotest.Await(t, patience, func(context.Context) error {
+	geotest.Await(t, waitTimeout, func(context.Context) error {
 		mu.Lock()
 		defer mu.Unlock()
 		if len(processed) < want {
@@ -189,7 +189,7 @@ func TestSlowMemberFailsBackWithoutInterruptingItsHandler(t *testing.T) {
 		t.Errorf("received %+v, want orders.home from its origin", r)
 	}
 	close(release)
-	awaitFloor(t, d, "us-east", "BILLING", "ORDERS@eu-west", 1)
+	awaitCommitted(t, d, "us-east", "BILLING", "ORDERS@eu-west", 1)
 	select {
 	case move := <-moves:
 		t.Errorf("unexpected move: %s", move)
@@ -231,5 +231,5 @@ func TestSlowMessageInFlightDuringFailbackIsProcessedOnce(t *testing.T) {
 	if r := next(t, received, "the next message"); r.Subject != "orders.next" || r.Replica {
 		t.Errorf("received %+v, want orders.next from its origin", r)
 	}
-	awaitFloor(t, d, "us-east", "BILLING", home, 2)
+	awaitCommitted(t, d, "us-east", "BILLING", home, 2)
 }

@@ -42,7 +42,7 @@ func next[T any](t *testing.T, c <-chan T, what string) (value T) {
 	t.Helper()
 	select {
 	case value = <-c:
-	case <-time.After(patience / 2):
+	case <-time.After(waitTimeout / 2):
 		t.Fatalf("timed out waiting for %s", what)
 	}
 	return value
@@ -56,9 +56,9 @@ func produceAll(t *testing.T, url string, messages ...client.Message) {
 }
 
 // awaitCommitted waits until region reports that the named group has acknowledged all of stream up to offset.
-func awaitFloor(t *testing.T, d *clienttest.Deployment, region geo.Region, name, stream string, offset geo.Offset) {
+func awaitCommitted(t *testing.T, d *clienttest.Deployment, region geo.Region, name, stream string, offset geo.Offset) {
 	t.Helper()
-	geotest.Await(t, patience/2, func(ctx context.Context) error {
+	geotest.Await(t, waitTimeout/2, func(ctx context.Context) error {
 		groups, err := d.Admin(region).Groups(ctx)
 		for _, g := range groups {
 			for _, p := range g.Parts {
@@ -89,7 +89,7 @@ func TestFilterAcknowledgesMessagesThatDoNotMatch(t *testing.T) {
 				t.Errorf("%s delivered total %q, want %q", region, got, want)
 			}
 		}
-		awaitFloor(t, d, "us-east", "LARGE", "ORDERS@us-east", 6)
+		awaitCommitted(t, d, "us-east", "LARGE", "ORDERS@us-east", 6)
 		if len(received) > 0 {
 			t.Errorf("%s also delivered %+v", region, <-received)
 		}
@@ -125,7 +125,7 @@ func TestReceivedKeyFollowsTheLogsKeyOption(t *testing.T) {
 		client.Message{Subject: "k.token.paid", Key: new("ann.lee")}, client.Message{Subject: "k.token.paid.100%.eu"},
 		client.Message{Subject: "k.token.short"}, client.Message{Subject: "k.header.with", Header: map[string][]string{"Customer": {"bob"}}},
 		client.Message{Subject: "k.header.without"}, client.Message{Subject: "k.single.paid", Key: new("42")})
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for _, region := range []geo.Region{"us-east", "eu-west"} { // the origin and a replica
 		received, worked, consumed := make(chan client.Received, 10), map[string]string{}, map[string]string{}
@@ -165,7 +165,7 @@ func TestRetriedDeadLetterKeepsItsKeyAndPassesTheFilter(t *testing.T) {
 		retried <- r
 		return nil
 	})
-	geotest.Await(t, patience, func(ctx context.Context) error {
+	geotest.Await(t, waitTimeout, func(ctx context.Context) error {
 		if letters, err := d.Admin("us-east").DeadLetters(ctx, "BILLING", 1); len(letters) == 0 {
 			return errors.Join(errors.New("there is no dead letter"), err)
 		}

@@ -25,7 +25,7 @@ import (
 
 // These tests cover package client against real nodes.
 
-const patience = time.Minute
+const waitTimeout = time.Minute
 
 func producer(t *testing.T, cfg client.ProducerConfig) *client.Producer {
 	t.Helper()
@@ -39,7 +39,7 @@ func producer(t *testing.T, cfg client.ProducerConfig) *client.Producer {
 
 func produce(t *testing.T, p *client.Producer, subject string) client.Ack {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	ack, err := p.Produce(ctx, client.Message{Subject: subject})
 	if err != nil {
@@ -48,7 +48,7 @@ func produce(t *testing.T, p *client.Producer, subject string) client.Ack {
 	return ack
 }
 
-// request returns a region's reply.
+// ask returns a region's reply.
 func ask(t *testing.T, url, subject, request string) string {
 	t.Helper()
 	nc, err := nats.Connect(url)
@@ -56,7 +56,7 @@ func ask(t *testing.T, url, subject, request string) string {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	answer, err := nc.Request(subject, []byte(request), patience)
+	answer, err := nc.Request(subject, []byte(request), waitTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func ask(t *testing.T, url, subject, request string) string {
 
 // A continuously busy producer fails back once the other regions report its region as up, without storing duplicates. A
 // producer with Stay does not.
-func TestAProducerComesHome(t *testing.T) {
+func TestProducerFailsBack(t *testing.T) {
 	t.Parallel()
 	d := clienttest.Start(t, clienttest.Config{})
 	moves := make(chan string, 100)
@@ -76,7 +76,7 @@ func TestAProducerComesHome(t *testing.T) {
 	d.Lose("us-east")
 	produce(t, p, "orders.away")
 	produce(t, stays, "orders.away")
-	geotest.Await(t, patience, func(context.Context) error {
+	geotest.Await(t, waitTimeout, func(context.Context) error {
 		if answer := ask(t, d.URL("eu-west"), states.WellSubject+"us-east", ""); answer != "the region is down" {
 			return fmt.Errorf("eu-west says %q", answer)
 		}
@@ -87,7 +87,7 @@ func TestAProducerComesHome(t *testing.T) {
 	var atHome atomic.Int64
 	sent := uint64(3) // including the producer with Stay
 	for began := time.Now(); atHome.Load() < 100; sent++ {
-		if time.Since(began) > patience {
+		if time.Since(began) > waitTimeout {
 			t.Fatal("the producer did not fail back")
 		}
 		err := p.ProduceAsync(t.Context(), client.Message{Subject: "orders.created"}, func(ack client.Ack, err error) {
@@ -127,7 +127,7 @@ func (l lines) Write(line []byte) (int, error) {
 
 // A dead-lettered message is acknowledged, and its reason is sanitized. In a group without a dead-letter log, the
 // message is redelivered instead.
-func TestAMemberGivesAnEntryUp(t *testing.T) {
+func TestDeadLetterFromAMember(t *testing.T) {
 	t.Parallel()
 	d := clienttest.Start(t, clienttest.Config{Regions: []geo.Region{"us-east"}, Groups: []clienttest.Group{
 		{Name: "BILLING", Topic: "orders.paid", MaxDeliver: 9}, {Name: "PLAIN", Topic: "orders.paid", AckWait: time.Second},
@@ -136,7 +136,7 @@ func TestAMemberGivesAnEntryUp(t *testing.T) {
 	produce(t, p, "orders.paid")
 	produce(t, p, "orders.secret")
 	logged, plain := make(lines, 100), make(chan int, 100)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	var members sync.WaitGroup
 	defer members.Wait()
 	defer cancel()
@@ -158,14 +158,14 @@ func TestAMemberGivesAnEntryUp(t *testing.T) {
 			t.Errorf("%+v, %v", letter, err)
 		}
 	}
-	geotest.Await(t, patience, func(ctx context.Context) error {
+	geotest.Await(t, waitTimeout, func(ctx context.Context) error {
 		groups, err := d.Admin("us-east").Groups(ctx)
 		if err == nil && slices.ContainsFunc(groups, func(g admin.Group) bool { return g.Name == "BILLING" && g.Parts[0].Floor < 1 }) {
 			err = fmt.Errorf("the message was not acknowledged: %+v", groups)
 		}
 		return err
 	})
-	geotest.Await(t, patience, func(context.Context) error {
+	geotest.Await(t, waitTimeout, func(context.Context) error {
 		if len(plain) < 2 {
 			return errors.New("the message was not redelivered to the group without a dead-letter log")
 		}
@@ -194,22 +194,22 @@ func TestHooksCarryAContextAcrossRegions(t *testing.T) {
 	})
 	type trace struct{}
 	var mu sync.Mutex
-	var story []string
-	tell := func(words ...any) {
+	var calls []string
+	record := func(words ...any) {
 		mu.Lock()
 		defer mu.Unlock()
-		story = append(story, strings.TrimSpace(fmt.Sprintln(words...)))
+		calls = append(calls, strings.TrimSpace(fmt.Sprintln(words...)))
 	}
 	hooks := client.Hooks{
 		Produce: func(ctx context.Context, subject string, header nats.Header) func(client.Ack, error) {
 			header.Set("traceparent", ctx.Value(trace{}).(string))
-			return func(ack client.Ack, err error) { tell("produced", subject, ack.Offset, err != nil) }
+			return func(ack client.Ack, err error) { record("produced", subject, ack.Offset, err != nil) }
 		},
 		Receive: func(ctx context.Context, r client.Received) (context.Context, func(error)) {
-			return context.WithValue(ctx, trace{}, r.Header.Get("traceparent")), func(err error) { tell("done", err) }
+			return context.WithValue(ctx, trace{}, r.Header.Get("traceparent")), func(err error) { record("done", err) }
 		},
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	own := map[string][]string{"Customer": {"ann"}}
 	acks, err := producer(t, client.ProducerConfig{URL: d.URL(), Hooks: hooks}).ProduceAll(context.WithValue(ctx, trace{}, "00-42"),
@@ -220,22 +220,22 @@ func TestHooksCarryAContextAcrossRegions(t *testing.T) {
 
 	follow := client.FollowConfig{URL: d.URL("eu-west"), Log: "ORDERS", Max: 1, Hooks: hooks}
 	for r := range client.Entries(ctx, follow) {
-		tell("entry", r.Context().Value(trace{}))
+		record("entry", r.Context().Value(trace{}))
 		break
 	}
 	for batch, err := range client.Batches(ctx, follow, 10) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		tell("batch", batch[0].Context().Value(trace{}))
+		record("batch", batch[0].Context().Value(trace{}))
 	}
 	_ = client.Work(ctx, client.WorkConfig{URL: d.URL("eu-west"), Group: "CACHES", Hooks: hooks}, func(ctx context.Context, _ client.Received) error {
-		tell("work", ctx.Value(trace{}))
+		record("work", ctx.Value(trace{}))
 		cancel()
 		return errors.New("too hard")
 	})
 	want := "produced orders..created 0 true; produced orders.created 1 false; entry 00-42; done <nil>; batch 00-42; done <nil>; work 00-42; done too hard"
-	if got := strings.Join(story, "; "); got != want {
+	if got := strings.Join(calls, "; "); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }

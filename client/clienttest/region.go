@@ -22,23 +22,23 @@ type region struct {
 	logger *slog.Logger
 	admin  *admin.Client
 
-	mu   sync.Mutex // guards nodeRun
-	life *life      // nil while the region is stopped
+	mu      sync.Mutex // guards nodeRun
+	nodeRun *nodeRun   // nil while the region is stopped
 }
 
 // nodeRun is one run of a node.
-type life struct {
+type nodeRun struct {
 	end   context.CancelFunc
 	ended chan struct{} // closed once err is set
 	err   error
 }
 
 // configure creates the configuration of each region.
-func (d *Deployment) lay(cfg Config) error {
+func (d *Deployment) configure(cfg Config) error {
 	var seeds []string
 	for _, name := range cfg.Regions {
 		c := configs.Defaults()
-		c.Region, c.Regions, c.Data, c.Logs = name, cfg.Regions, filepath.Join(d.folder, string(name)), slices.Clone(cfg.Logs)
+		c.Region, c.Regions, c.Data, c.Logs = name, cfg.Regions, filepath.Join(d.dir, string(name)), slices.Clone(cfg.Logs)
 		for _, address := range []*string{&c.Listen.NATS, &c.Listen.Cluster, &c.Listen.Gossip, &c.Listen.Admin} {
 			port, err := ports.Any()
 			if err != nil {
@@ -53,11 +53,11 @@ func (d *Deployment) lay(cfg Config) error {
 		if problems := c.Validate(); len(problems) > 0 {
 			return problems
 		}
-		asked, err := admin.NewClient(c.Listen.Admin)
+		adminClient, err := admin.NewClient(c.Listen.Admin)
 		if err != nil {
 			return err
 		}
-		d.regions = append(d.regions, &region{cfg: &c, logger: cfg.Logger, admin: asked})
+		d.regions = append(d.regions, &region{cfg: &c, logger: cfg.Logger, admin: adminClient})
 	}
 	return nil
 }
@@ -66,12 +66,12 @@ func (d *Deployment) lay(cfg Config) error {
 func (r *region) start() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.life != nil {
+	if r.nodeRun != nil {
 		return
 	}
 	ctx, end := context.WithCancel(context.Background())
-	l := &life{end: end, ended: make(chan struct{})}
-	r.life = l
+	l := &nodeRun{end: end, ended: make(chan struct{})}
+	r.nodeRun = l
 	go func() {
 		defer close(l.ended)
 		l.err = node.Run(ctx, r.cfg, node.Options{Version: "clienttest", Log: r.logger}, func(context.Context, *node.Node) {})
@@ -82,8 +82,8 @@ func (r *region) start() {
 func (r *region) stop() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	l := r.life
-	if r.life = nil; l == nil {
+	l := r.nodeRun
+	if r.nodeRun = nil; l == nil {
 		return nil
 	}
 	l.end()
@@ -92,15 +92,15 @@ func (r *region) stop() error {
 }
 
 // running reports whether the region should be running, and the error if it has exited unexpectedly.
-func (r *region) runs() (bool, error) {
+func (r *region) running() (bool, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.life == nil {
+	if r.nodeRun == nil {
 		return false, nil
 	}
 	select {
-	case <-r.life.ended:
-		return true, r.life.err
+	case <-r.nodeRun.ended:
+		return true, r.nodeRun.err
 	default:
 		return true, nil
 	}
@@ -128,7 +128,7 @@ func (r *region) joined(ctx context.Context) error {
 	return err
 }
 
-func (r *region) knows(ctx context.Context, name string) error {
+func (r *region) hasGroup(ctx context.Context, name string) error {
 	groups, err := r.admin.Groups(ctx)
 	if err == nil && !slices.ContainsFunc(groups, func(g admin.Group) bool { return g.Name == name }) {
 		err = fmt.Errorf("%s does not have the group yet", r.cfg.Region)

@@ -110,7 +110,7 @@ func (b *testBroker) log(js jetstream.JetStream, window time.Duration) {
 	}
 }
 
-type held struct {
+type storedMessage struct {
 	offset  geo.Offset
 	subject string
 	id      string
@@ -118,9 +118,11 @@ type held struct {
 }
 
 // contents reads the whole log.
-func contents(t *testing.T, js jetstream.JetStream) []held { return contentsOf(t, js, testStream) }
+func contents(t *testing.T, js jetstream.JetStream) []storedMessage {
+	return contentsOf(t, js, testStream)
+}
 
-func contentsOf(t *testing.T, js jetstream.JetStream, name string) []held {
+func contentsOf(t *testing.T, js jetstream.JetStream, name string) []storedMessage {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), deadline)
 	defer cancel()
@@ -132,9 +134,9 @@ func contentsOf(t *testing.T, js jetstream.JetStream, name string) []held {
 	if last == 0 {
 		return nil
 	}
-	var all []held
+	var all []storedMessage
 	err = ordered.Read(ctx, js, ordered.Config{Stream: name, Until: last}, func(m ordered.Message) error {
-		all = append(all, held{m.Offset, m.Subject(), m.Headers().Get(entry.MessageID), string(m.Data())})
+		all = append(all, storedMessage{m.Offset, m.Subject(), m.Headers().Get(entry.MessageID), string(m.Data())})
 		return nil
 	})
 	if err != nil {
@@ -144,7 +146,7 @@ func contentsOf(t *testing.T, js jetstream.JetStream, name string) []held {
 }
 
 // awaitDedupeExpiry waits until all current IDs have left the log's duplicate window.
-func forgotten(t *testing.T, js jetstream.JetStream) {
+func awaitDedupeExpiry(t *testing.T, js jetstream.JetStream) {
 	t.Helper()
 	const probe = "forgotten-probe"
 	deadline := time.Now().Add(deadline)

@@ -48,11 +48,11 @@ const (
 )
 
 const (
-	defaultPatience    = time.Minute
-	defaultWindow      = 4096
-	defaultWindowBytes = 16 << 20
-	defaultReports     = 20
-	defaultAckWait     = 5 * time.Second
+	defaultStallTimeout = time.Minute
+	defaultWindow       = 4096
+	defaultWindowBytes  = 16 << 20
+	defaultReports      = 20
+	defaultAckWait      = 5 * time.Second
 )
 
 // Config configures an import. URL, Input and Topic are required.
@@ -104,7 +104,7 @@ type Config struct {
 }
 
 // validate checks c and fills in the defaults.
-func (c *Config) complete() error {
+func (c *Config) validate() error {
 	if c.Input == nil {
 		return fmt.Errorf("%w: there is no input", ErrConfig)
 	}
@@ -124,7 +124,7 @@ func (c *Config) complete() error {
 	setDefault(&c.Window, defaultWindow)
 	setDefault(&c.WindowBytes, defaultWindowBytes)
 	setDefault(&c.MaxReports, defaultReports)
-	setDefault(&c.Patience, defaultPatience)
+	setDefault(&c.Patience, defaultStallTimeout)
 	setDefault(&c.AckWait, defaultAckWait)
 	if c.Progress == nil {
 		c.Progress = func(Progress) {}

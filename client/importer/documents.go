@@ -11,13 +11,13 @@ import (
 // documents splits JSON that is not one object per line: arrays of objects, indented objects and concatenated objects.
 // Multi-line objects are compacted. Invalid JSON affects only one object, provided that its brackets balance.
 type documents struct {
-	in    *bufio.Reader
-	limit int
-	line  int // the current line
-	given int // the line of the last piece
-	array bool
-	due   bool // in an array: a comma or ']' must come next
-	text  []byte
+	in        *bufio.Reader
+	limit     int
+	line      int // the current line
+	lastLine  int // the line of the last piece
+	array     bool
+	wantComma bool // in an array: a comma or ']' must come next
+	text      []byte
 	// oneArray makes next return errArrayEnd after the closing bracket of the first array.
 	oneArray bool
 }
@@ -32,8 +32,8 @@ func indentedLimit(limit int) int64 { return 4 * int64(limit) }
 func hasDocuments(content *bufio.Reader) bool {
 	for {
 		seen, _ := content.Peek(max(content.Buffered(), 1))
-		if is, certain := isDocument(bytes.TrimLeft(skipMark(seen), jsonSpace)); certain {
-			return is
+		if ok, certain := isDocument(bytes.TrimLeft(skipMark(seen), jsonSpace)); certain {
+			return ok
 		}
 		if _, err := content.Peek(len(seen) + 1); err != nil { // end of input, or the buffer is full
 			seen = bytes.TrimSpace(skipMark(seen))
@@ -44,7 +44,7 @@ func hasDocuments(content *bufio.Reader) bool {
 
 // isDocument classifies a text by its beginning. NDJSON with a truncated first line is not a document, because the
 // following lines make it invalid JSON.
-func isDocument(text []byte) (is, certain bool) {
+func isDocument(text []byte) (ok, certain bool) {
 	if len(text) == 0 || bytes.HasPrefix(byteOrderMark, text) {
 		return false, false
 	}
@@ -73,15 +73,15 @@ func (d *documents) ready() bool {
 
 func (d *documents) next() (piece, error) {
 	first, err := d.begin()
-	d.given = max(d.given+1, d.line)
-	p := piece{line: d.given}
+	d.lastLine = max(d.lastLine+1, d.line)
+	p := piece{line: d.lastLine}
 	if err != nil {
 		return p, err
 	}
-	begun := d.line
+	startLine := d.line
 	length, err := d.value(first)
 	if err == io.EOF {
-		err = broken("the file ends inside the value that starts at line %d", begun)
+		err = broken("the file ends inside the value that starts at line %d", startLine)
 	}
 	if err != nil {
 		return p, err
@@ -110,20 +110,20 @@ func (d *documents) begin() (byte, error) {
 			return 0, err
 		case bytes.IndexByte([]byte(jsonSpace), c) >= 0:
 		case d.array && c == ']':
-			if d.array, d.due = false, false; d.oneArray {
+			if d.array, d.wantComma = false, false; d.oneArray {
 				return 0, errArrayEnd
 			}
 		case c == byteOrderMark[0] && d.skip(byteOrderMark[1:]): // each of several concatenated files can have one
-		case d.due && c == ',':
-			d.due = false
-		case d.due:
+		case d.wantComma && c == ',':
+			d.wantComma = false
+		case d.wantComma:
 			return 0, broken("found %q instead of a comma or the end of the array", c)
 		case !d.array && c == ':': // its value must not be imported as an object
 			return 0, broken("a field at line %d is outside any object: check the brackets before it", d.line)
 		case !d.array && c == '[':
 			d.array = true
 		default:
-			d.due = d.array
+			d.wantComma = d.array
 			return c, nil
 		}
 	}

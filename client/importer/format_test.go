@@ -57,7 +57,7 @@ func pieces(t rapid.TB, content io.Reader, cfg Config) (got []string, err error)
 	}
 }
 
-func TestObjectsHoweverTheyStand(t *testing.T) {
+func TestJSONLayouts(t *testing.T) {
 	const nested = `not a JSON object: "{}" is nested in a malformed value`
 	for name, c := range map[string]struct {
 		content string
@@ -261,7 +261,7 @@ func TestEncodingsAndCompressions(t *testing.T) {
 	}
 }
 
-func TestFormsThatAreNotReadAreNamed(t *testing.T) {
+func TestUnsupportedFormatsAreNamed(t *testing.T) {
 	tar := make([]byte, 1024)
 	copy(tar, "orders.json")
 	copy(tar[257:], "ustar")
@@ -275,7 +275,7 @@ func TestFormsThatAreNotReadAreNamed(t *testing.T) {
 	}
 }
 
-func TestLinesThatComeOneByOneAreNotWaitedFor(t *testing.T) {
+func TestStreamedLinesAreNotBuffered(t *testing.T) {
 	r, w := io.Pipe()
 	defer w.Close()
 	go func() { w.Write([]byte("{}\n")) }()
@@ -311,7 +311,7 @@ func TestAnotherEncodingStopsARun(t *testing.T) {
 	}
 }
 
-func TestAnArrayIsImportedOnceHoweverItIsPacked(t *testing.T) {
+func TestDedupeIgnoresCompressionAndEncoding(t *testing.T) {
 	t.Parallel()
 	_, js, cfg := setup(t, 500*time.Millisecond)
 	cfg.Dedupe = true
@@ -319,16 +319,16 @@ func TestAnArrayIsImportedOnceHoweverItIsPacked(t *testing.T) {
 	content := "[" + strings.Join(lines, ",") + "]"
 	for i, form := range [][]byte{[]byte(content), inZstd(t, []byte(content)), inUTF16("\ufeff"+content, 1)} {
 		cfg.Input = bytes.NewReader(form)
-		result := imported(t, cfg)
+		result := mustImport(t, cfg)
 		if i == 0 && result.Published != len(lines) || i > 0 && result.AlreadyThere != len(lines) {
 			t.Fatalf("run %d: %+v", i+1, result)
 		}
-		forgotten(t, js)
+		awaitDedupeExpiry(t, js)
 	}
 	expectOnce(t, contents(t, js), lines)
 }
 
-func TestWhatCutsACharacterIsWaitedFor(t *testing.T) {
+func TestDigestHandlesSplitCharacters(t *testing.T) {
 	var want identity
 	for _, size := range []int{1, 2, 3, 1000} {
 		in := bufio.NewReaderSize(iotest.OneByteReader(strings.NewReader("東\n🎈,é\n")), max(size, 16))

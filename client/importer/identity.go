@@ -60,7 +60,7 @@ func digest(ctx context.Context, content *bufio.Reader, tick func()) (id, alias 
 	lines := lineCounter{ctx: ctx, sum: io.MultiWriter(sum, other), tick: tick}
 	_, err = io.Copy(&lines, onlyReader{content})
 	if len(lines.text) > 0 && err == nil {
-		err = lines.foreign()
+		err = lines.encodingError()
 	}
 	return identityOf(sum), identityOf(other), lines.ends + lines.bound + 1, err
 }
@@ -92,14 +92,14 @@ func (c *lineCounter) Write(p []byte) (int, error) {
 	c.ends += bytes.Count(c.text[:valid], []byte{'\n'})
 	c.bound += bytes.Count(c.text[:valid], []byte{','}) + bytes.Count(c.text[:valid], []byte{'}'})
 	if utf8.FullRune(c.text[valid:]) {
-		return 0, c.foreign()
+		return 0, c.encodingError()
 	}
 	c.text = append(c.text[:0], c.text[valid:]...) // keep an incomplete trailing character
 	c.tick()
 	return c.sum.Write(p)
 }
 
-func (c *lineCounter) foreign() error {
+func (c *lineCounter) encodingError() error {
 	return fmt.Errorf("%w: line %d: %w", ErrFormat, c.ends+1, errNotUTF8)
 }
 

@@ -30,7 +30,7 @@ func setup(t *testing.T, window time.Duration) (*testBroker, jetstream.JetStream
 	return b, js, Config{URL: b.url(), Topic: testTopic, Key: "page"}
 }
 
-func imported(t *testing.T, cfg Config) Result {
+func mustImport(t *testing.T, cfg Config) Result {
 	t.Helper()
 	result, err := Run(t.Context(), cfg)
 	if err != nil {
@@ -39,7 +39,7 @@ func imported(t *testing.T, cfg Config) Result {
 	return result
 }
 
-func TestEveryFormOfAFileGivesTheSameEntries(t *testing.T) {
+func TestEveryEncodingOfAFileGivesTheSameMessages(t *testing.T) {
 	lines := edits(1, 3000)
 	plain := joined(lines)
 	half := bytes.IndexByte(plain[len(plain)/2:], '\n') + len(plain)/2
@@ -58,7 +58,7 @@ func TestEveryFormOfAFileGivesTheSameEntries(t *testing.T) {
 			t.Parallel()
 			_, js, cfg := setup(t, time.Minute)
 			cfg.Input = form
-			result := imported(t, cfg)
+			result := mustImport(t, cfg)
 			if result.Published != len(lines) || result.Lines != len(lines) || result.NextLine != len(lines)+1 {
 				t.Fatalf("result %+v", result)
 			}
@@ -83,7 +83,7 @@ func pipe(content []byte) io.Reader {
 func TestWithoutAKeyTheTopicIsTheSubject(t *testing.T) {
 	_, js, cfg := setup(t, time.Minute)
 	cfg.Key, cfg.Input = "", strings.NewReader("{\"a\":1}\n\n  \r\n {\"b\":2} ")
-	if result := imported(t, cfg); result.Published != 2 || result.Blank != 2 || result.Lines != 4 {
+	if result := mustImport(t, cfg); result.Published != 2 || result.Blank != 2 || result.Lines != 4 {
 		t.Fatalf("result %+v", result)
 	}
 	got := contents(t, js)
@@ -106,34 +106,34 @@ func malformed() string {
 	}, "\n")
 }
 
-func TestSkipReportsMalformedLinesAndGoesOn(t *testing.T) {
+func TestSkipReportsMalformedLinesAndContinues(t *testing.T) {
 	_, js, cfg := setup(t, time.Minute)
 	cfg.Input, cfg.MaxLine, cfg.MaxReports = strings.NewReader(malformed()), 1000, 3
-	result := imported(t, cfg)
+	result := mustImport(t, cfg)
 	if result.Published != 3 || result.Lines != 7 || result.SkippedLines() != 4 {
 		t.Fatalf("result %+v", result)
 	}
 	if result.Skipped[NotAnObject] != 1 || result.Skipped[NoKey] != 2 || result.Skipped[TooLong] != 1 {
 		t.Fatalf("skipped %v", result.Skipped)
 	}
-	var told []string
+	var progress []string
 	for _, f := range result.Faults {
-		told = append(told, f.String())
+		progress = append(progress, f.String())
 	}
 	want := []string{
 		`line 2: not a JSON object: "[\"page\"]"`,
 		`line 4: no key: field page is null; a key is a string, a number or a boolean`,
 		`line 5: no key: field page is missing`,
 	}
-	if fmt.Sprint(told) != fmt.Sprint(want) {
-		t.Fatalf("reported %q, want %q", told, want)
+	if fmt.Sprint(progress) != fmt.Sprint(want) {
+		t.Fatalf("reported %q, want %q", progress, want)
 	}
 	if got := contents(t, js); len(got) != 3 || got[2].subject != testTopic+".three" {
 		t.Fatalf("the log holds %+v", got)
 	}
 }
 
-func TestStopPublishesNothingBehindAMalformedLine(t *testing.T) {
+func TestStopPublishesNothingAfterAMalformedLine(t *testing.T) {
 	_, js, cfg := setup(t, time.Minute)
 	lines := edits(2, 2000)
 	content := append(append(joined(lines[:1500]), "{broken\n"...), joined(lines[1500:])...)
@@ -146,7 +146,7 @@ func TestStopPublishesNothingBehindAMalformedLine(t *testing.T) {
 	expectOnce(t, contents(t, js), lines[:1500])
 }
 
-func TestATruncatedGzipIsReportedWhereItBreaksOff(t *testing.T) {
+func TestTruncatedGzipIsReportedAtItsLastLine(t *testing.T) {
 	t.Parallel()
 	lines := edits(3, 2000)
 	whole := zipped(t, joined(lines))
@@ -168,7 +168,7 @@ func TestATruncatedGzipIsReportedWhereItBreaksOff(t *testing.T) {
 	}
 }
 
-func TestDamagedGzipOfOtherKinds(t *testing.T) {
+func TestCorruptGzip(t *testing.T) {
 	flipped := zipped(t, joined(edits(4, 200)))
 	flipped[len(flipped)-6] ^= 1 // in the checksum
 	for name, content := range map[string][]byte{
@@ -179,7 +179,7 @@ func TestDamagedGzipOfOtherKinds(t *testing.T) {
 	} {
 		_, _, cfg := setup(t, time.Minute)
 		cfg.Input = bytes.NewReader(content)
-		if result := imported(t, cfg); result.Skipped[Damaged] != 1 {
+		if result := mustImport(t, cfg); result.Skipped[Damaged] != 1 {
 			t.Errorf("%s: %+v", name, result)
 		}
 	}
@@ -217,15 +217,15 @@ func TestASecondRunOfTheSameFileAddsNothing(t *testing.T) {
 	}
 	defer file.Close()
 	cfg.Input = file
-	if result := imported(t, cfg); result.Published != len(lines) {
+	if result := mustImport(t, cfg); result.Published != len(lines) {
 		t.Fatalf("first run: %+v", result)
 	}
 	for name, again := range map[string]io.Reader{
 		"plain": bytes.NewReader(content), "gzip": bytes.NewReader(zipped(t, content)), "pipe": pipe(content),
 	} {
-		forgotten(t, js)
+		awaitDedupeExpiry(t, js)
 		cfg.Input = again
-		result := imported(t, cfg)
+		result := mustImport(t, cfg)
 		if result.Published != 0 || result.AlreadyThere != len(lines) {
 			t.Fatalf("%s: %+v", name, result)
 		}
@@ -234,34 +234,34 @@ func TestASecondRunOfTheSameFileAddsNothing(t *testing.T) {
 }
 
 // Both forms keep their own IDs, for compatibility, and each recognizes the other's.
-func TestAByteOrderMarkMakesNoOtherFile(t *testing.T) {
+func TestDedupeIgnoresAByteOrderMark(t *testing.T) {
 	t.Parallel()
 	plain := joined(edits(12, 100))
 	marked := append(bytes.Clone(byteOrderMark), plain...)
 	for _, forms := range [][][]byte{{plain, marked}, {marked, plain}} {
 		_, js, cfg := setup(t, 100*time.Millisecond)
 		cfg.Dedupe, cfg.Input = true, bytes.NewReader(forms[0])
-		imported(t, cfg)
+		mustImport(t, cfg)
 		sum := sha256.Sum256(forms[0])
 		if got, want := contents(t, js)[0].id, hex.EncodeToString(sum[:8])+"-1"; got != want {
 			t.Errorf("the first line has the id %s, want %s", got, want)
 		}
-		forgotten(t, js)
+		awaitDedupeExpiry(t, js)
 		cfg.Input = bytes.NewReader(forms[1])
-		if result := imported(t, cfg); result.Published != 0 || result.AlreadyThere != 100 {
+		if result := mustImport(t, cfg); result.Published != 0 || result.AlreadyThere != 100 {
 			t.Errorf("%+v", result)
 		}
 	}
 }
 
 // A file that was imported under the wrong topic or key adds nothing under the right one, which must be reported.
-func TestLinesThatStandUnderAnotherSubject(t *testing.T) {
+func TestDedupeReportsAChangedSubject(t *testing.T) {
 	t.Parallel()
 	_, js, cfg := setup(t, 100*time.Millisecond)
 	const content = "{\"page\":\"a\",\"user\":\"ann\"}\n{\"page\":\"b\",\"user\":\"b\"}\n"
 	cfg.Dedupe, cfg.Input = true, strings.NewReader(content)
-	imported(t, cfg)
-	forgotten(t, js)
+	mustImport(t, cfg)
+	awaitDedupeExpiry(t, js)
 	for name, c := range map[string]struct {
 		topic, key string
 		want       *Moved
@@ -272,7 +272,7 @@ func TestLinesThatStandUnderAnotherSubject(t *testing.T) {
 		"no key":        {testTopic, "", &Moved{1, testTopic + ".a", testTopic}},
 	} {
 		cfg.Topic, cfg.Key, cfg.Input = c.topic, c.key, strings.NewReader(content)
-		if r := imported(t, cfg); r.AlreadyThere != 2 || !reflect.DeepEqual(r.Moved, c.want) {
+		if r := mustImport(t, cfg); r.AlreadyThere != 2 || !reflect.DeepEqual(r.Moved, c.want) {
 			t.Errorf("%s: %+v", name, r)
 		}
 	}
@@ -282,7 +282,7 @@ func TestWithoutDedupeASecondRunAddsEverything(t *testing.T) {
 	_, js, cfg := setup(t, time.Minute)
 	for range 2 {
 		cfg.Input = bytes.NewReader(joined(edits(7, 100)))
-		if result := imported(t, cfg); result.Published != 100 {
+		if result := mustImport(t, cfg); result.Published != 100 {
 			t.Fatalf("%+v", result)
 		}
 	}
@@ -316,31 +316,31 @@ func TestARunThatWasCancelledIsCompletedByTheNext(t *testing.T) {
 	if n := strings.Count(logged.String(), "\n"); n != acked {
 		t.Fatalf("%d lines in the list of %d", n, acked)
 	}
-	forgotten(t, js)
+	awaitDedupeExpiry(t, js)
 	cfg.Input, cfg.OnAck, cfg.Window = bytes.NewReader(joined(lines)), nil, 0
-	second := imported(t, cfg)
+	second := mustImport(t, cfg)
 	if second.AlreadyThere < acked || second.AlreadyThere+second.Published != len(lines) {
 		t.Fatalf("second run: %+v", second)
 	}
 	expectOnce(t, contents(t, js), lines)
 }
 
-func TestGoingOnFromALine(t *testing.T) {
+func TestFromLine(t *testing.T) {
 	_, js, cfg := setup(t, time.Minute)
 	lines := edits(9, 500)
 	cfg.Input, cfg.FromLine = bytes.NewReader(joined(lines)), 401
-	if result := imported(t, cfg); result.Published != 100 || result.Lines != 100 || result.NextLine != 501 {
+	if result := mustImport(t, cfg); result.Published != 100 || result.Lines != 100 || result.NextLine != 501 {
 		t.Fatalf("%+v", result)
 	}
 	expectOnce(t, contents(t, js), lines[400:])
 }
 
-func TestTheListOfAcknowledgedLinesIsWhatTheLogHolds(t *testing.T) {
+func TestAckLogMatchesTheLog(t *testing.T) {
 	_, js, cfg := setup(t, time.Minute)
 	var logged bytes.Buffer
 	lines := edits(10, 2500)
 	cfg.Input, cfg.AckLog = bytes.NewReader(joined(lines)), &logged
-	imported(t, cfg)
+	mustImport(t, cfg)
 	at := map[geo.Offset]string{}
 	for _, h := range contents(t, js) {
 		at[h.offset] = h.body
@@ -373,18 +373,18 @@ func TestProgressIsReportedInOrderAndAtTheEnd(t *testing.T) {
 		last = p
 		times = append(times, time.Now())
 	}
-	imported(t, cfg)
+	mustImport(t, cfg)
 	if last.Phase != Publishing || last.Done != int64(len(content)) || last.Total != last.Done || last.Lines != 2000 || last.Rate <= 0 {
 		t.Fatalf("ended with %+v", last)
 	}
 	for i := 1; i < len(times)-1; i++ {
-		if gap := times[i].Sub(times[i-1]); gap < reportEvery/2 {
+		if gap := times[i].Sub(times[i-1]); gap < progressInterval/2 {
 			t.Fatalf("two reports within %s", gap)
 		}
 	}
 }
 
-func TestWhatIsWrongBeforeTheFirstLine(t *testing.T) {
+func TestSetupErrors(t *testing.T) {
 	_, js, good := setup(t, time.Minute)
 	good.Input = strings.NewReader(`{"page":"a"}`)
 	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "OTHER@us-east", Subjects: []string{"other.>"}}); err != nil {

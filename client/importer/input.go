@@ -26,18 +26,18 @@ type input struct {
 	failure error
 	spool   *os.File
 	// compressionCause is the Cause for corrupt compressed data, or empty if the input is not compressed.
-	packing Cause
+	compressionCause Cause
 }
 
 // openInput wraps r. If rereadable is set and r cannot seek, it first copies r to a temporary file, which close
 // removes.
-func openInput(ctx context.Context, r io.Reader, again bool) (*input, error) {
+func openInput(ctx context.Context, r io.Reader, rereadable bool) (*input, error) {
 	in := &input{raw: r}
 	if in.seekable(r) {
 		return in, nil
 	}
 	in.raw = newPump(ctx, r)
-	if !again {
+	if !rereadable {
 		return in, nil
 	}
 	file, err := os.CreateTemp("", "geomq-import-*")
@@ -100,7 +100,7 @@ func (in *input) open() (*bufio.Reader, error) {
 			return nil, fmt.Errorf("%w: %w", ErrInput, err)
 		}
 	}
-	return in.unpack(bufio.NewReaderSize(in, readBuffer))
+	return in.decode(bufio.NewReaderSize(in, readBuffer))
 }
 
 // damaged converts err to a Fault if it was caused by the content rather than by I/O.
@@ -108,7 +108,7 @@ func (in *input) damaged(line int, err error) (*Fault, bool) {
 	if in.failure != nil {
 		return nil, false
 	}
-	f := &Fault{Line: line, Cause: cmp.Or(in.packing, Broken), Detail: err.Error()}
+	f := &Fault{Line: line, Cause: cmp.Or(in.compressionCause, Broken), Detail: err.Error()}
 	var broken *brokenError
 	switch {
 	case errors.As(err, &broken):

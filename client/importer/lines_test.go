@@ -11,7 +11,7 @@ import (
 )
 
 // The result must not depend on read sizes or the buffer size.
-func TestLinesAreSplitLikeTheObviousWay(t *testing.T) {
+func TestLineReaderMatchesReference(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		content := rapid.SliceOfN(rapid.SampledFrom([]byte("ab\r\n\n{\xef\xbb\xbf")), 0, 120).Draw(t, "content")
 		limit := rapid.IntRange(1, 40).Draw(t, "limit")
@@ -20,7 +20,7 @@ func TestLinesAreSplitLikeTheObviousWay(t *testing.T) {
 			in = iotest.OneByteReader(in)
 		}
 		l := lineReader{in: bufio.NewReaderSize(in, 16), limit: limit}
-		for n, want := range obvious(content) {
+		for n, want := range referenceLines(content) {
 			text, length, err := l.next()
 			switch {
 			case err != nil:
@@ -37,7 +37,7 @@ func TestLinesAreSplitLikeTheObviousWay(t *testing.T) {
 	})
 }
 
-func obvious(content []byte) [][]byte {
+func referenceLines(content []byte) [][]byte {
 	content = bytes.TrimPrefix(content, byteOrderMark)
 	lines := bytes.Split(content, []byte("\n"))
 	if len(lines[len(lines)-1]) == 0 {
@@ -71,7 +71,7 @@ func (zeros) Read(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func TestIdentitiesOfLines(t *testing.T) {
+func TestLineIDsRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, b := newIdentity(), newIdentity()
 		line := rapid.IntRange(1, 1<<40).Draw(t, "line")

@@ -17,7 +17,7 @@ import (
 const (
 	lookupBatch = 5000
 	// lookupIdleTimeout aborts a search during a run if the broker sends nothing. recovery then retries it.
-	lookupSilence = 10 * time.Second
+	lookupIdleTimeout = 10 * time.Second
 )
 
 // lookup searches a log for the lines of a run or a file.
@@ -30,18 +30,18 @@ type lookup struct {
 	// from is the first offset to search.
 	from geo.Offset
 	// idleTimeout aborts the search if the broker sends nothing for this long.
-	silence time.Duration
+	idleTimeout time.Duration
 	// found is called for each matching line, and progress periodically.
-	found func(line int, at geo.Offset, subject string)
-	told  func(at, end geo.Offset)
+	found    func(line int, at geo.Offset, subject string)
+	progress func(at, end geo.Offset)
 }
 
 // run searches up to the log's current end. It reads only headers.
 func (l *lookup) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silence := time.AfterFunc(l.silence, func() { cancel(errSilent) })
-	defer silence.Stop()
+	idleTimeout := time.AfterFunc(l.idleTimeout, func() { cancel(errNoReply) })
+	defer idleTimeout.Stop()
 
 	stream, err := l.js.Stream(ctx, l.stream)
 	if err != nil {
@@ -54,7 +54,7 @@ func (l *lookup) run(ctx context.Context) error {
 	forms := form.Of(l.js, stream.CachedInfo())
 	cfg := ordered.Config{Stream: l.stream, Start: max(l.from, 1), Until: end, HeadersOnly: true, Batch: lookupBatch}
 	err = ordered.Read(ctx, l.js, cfg, func(m ordered.Message) error {
-		key, subject, err := identified(ctx, forms, m)
+		key, subject, err := idAndSubject(ctx, forms, m)
 		if err != nil {
 			return err
 		}
@@ -66,8 +66,8 @@ func (l *lookup) run(ctx context.Context) error {
 			l.found(line, m.Offset, subject)
 		}
 		if m.Offset%1024 == 0 {
-			silence.Reset(l.silence)
-			l.told(m.Offset, end)
+			idleTimeout.Reset(l.idleTimeout)
+			l.progress(m.Offset, end)
 		}
 		return nil
 	})
@@ -75,7 +75,7 @@ func (l *lookup) run(ctx context.Context) error {
 }
 
 // idAndSubject returns the message ID and subject of an entry, including one that was restored from another region.
-func identified(ctx context.Context, forms *form.Stream, m ordered.Message) (key, subject string, err error) {
+func idAndSubject(ctx context.Context, forms *form.Stream, m ordered.Message) (key, subject string, err error) {
 	e, escaped, err := forms.Entry(ctx, m)
 	if err != nil && !errors.Is(err, entry.ErrStored) {
 		return "", "", err

@@ -14,7 +14,7 @@ import (
 )
 
 // The broker restarts on another port during the import.
-func TestABrokerThatHasMovedIsFoundAgain(t *testing.T) {
+func TestFindLocatesAMovedBroker(t *testing.T) {
 	t.Parallel()
 	b, _, cfg := setup(t, time.Minute)
 	lines := edits(20, 3000)
@@ -30,13 +30,13 @@ func TestABrokerThatHasMovedIsFoundAgain(t *testing.T) {
 			at.Store(b.url())
 		}
 	}
-	if result := imported(t, cfg); result.Published != len(lines) || result.Resent == 0 {
+	if result := mustImport(t, cfg); result.Published != len(lines) || result.Resent == 0 {
 		t.Fatalf("%+v", result)
 	}
 	expectOnce(t, contents(t, b.connect()), lines)
 }
 
-func TestTheKeyStandsInTheHeaderByWhichALogIsSpread(t *testing.T) {
+func TestKeyIsSetInThePartitionHeader(t *testing.T) {
 	b := newBroker(t)
 	js := b.connect()
 	stream, err := js.CreateStream(t.Context(), jetstream.StreamConfig{
@@ -46,7 +46,7 @@ func TestTheKeyStandsInTheHeaderByWhichALogIsSpread(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	imported(t, Config{URL: b.url(), Topic: testTopic, Key: "who", Input: bytes.NewReader([]byte(`{"who":"A & B"}`))})
+	mustImport(t, Config{URL: b.url(), Topic: testTopic, Key: "who", Input: bytes.NewReader([]byte(`{"who":"A & B"}`))})
 	m, err := stream.GetMsg(t.Context(), 1)
 	if err != nil || m.Header.Get("Customer") != "A & B" {
 		t.Errorf("%+v, %v", m, err)
@@ -55,13 +55,13 @@ func TestTheKeyStandsInTheHeaderByWhichALogIsSpread(t *testing.T) {
 
 // A gateway fails over while lines are in flight. Lines that the new region has replicated from the old log are not
 // published again.
-func TestAGatewayThatChangesRegion(t *testing.T) {
+func TestGatewayFailoverStoresNoDuplicates(t *testing.T) {
 	t.Parallel()
 	east, home, cfg := setup(t, time.Minute)
 	west := newBroker(t)
 	js := west.connect()
-	const there = "ORDERS@eu-west"
-	for name, subjects := range map[string]string{there: "orders.>", testStream: "replica.>"} {
+	const imported = "ORDERS@eu-west"
+	for name, subjects := range map[string]string{imported: "orders.>", testStream: "replica.>"} {
 		if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: name, Subjects: []string{subjects}}); err != nil {
 			t.Fatal(err)
 		}
@@ -69,7 +69,7 @@ func TestAGatewayThatChangesRegion(t *testing.T) {
 	gateway := newProxy(t, east.url())
 	lines := edits(31, 3000)
 	cfg.URL, cfg.Input, cfg.Window = gateway.url(), bytes.NewReader(joined(lines)), 500
-	var before []held
+	var before []storedMessage
 	acked := 0
 	cfg.OnAck = func(int, geo.Offset, bool) {
 		if acked++; acked < 1000 || before != nil || entries(t, home) == acked {
@@ -83,14 +83,14 @@ func TestAGatewayThatChangesRegion(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		gateway.lead(west.url())
+		gateway.redirect(west.url())
 		gateway.heal()
 	}
-	result := imported(t, cfg)
-	if result.Published != len(lines) || result.Stream != testStream+", "+there || result.FirstOffset != 0 {
+	result := mustImport(t, cfg)
+	if result.Published != len(lines) || result.Stream != testStream+", "+imported || result.FirstOffset != 0 {
 		t.Errorf("%+v", result)
 	}
-	expectOnce(t, append(before, contentsOf(t, js, there)...), lines)
+	expectOnce(t, append(before, contentsOf(t, js, imported)...), lines)
 }
 
 func entries(t *testing.T, js jetstream.JetStream) int {
@@ -102,7 +102,7 @@ func entries(t *testing.T, js jetstream.JetStream) int {
 	return int(s.CachedInfo().State.Msgs)
 }
 
-func TestALogGetsMoreQueues(t *testing.T) {
+func TestImportDuringRepartitioning(t *testing.T) {
 	t.Parallel()
 	_, js, cfg := setup(t, time.Minute)
 	lines := edits(32, 400)
@@ -125,7 +125,7 @@ func TestALogGetsMoreQueues(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if result := imported(t, cfg); result.Published != len(lines) {
+	if result := mustImport(t, cfg); result.Published != len(lines) {
 		t.Errorf("%+v", result)
 	}
 	if got := len(contents(t, js)) + len(contentsOf(t, js, "ORDERS-1@us-east")); got != len(lines) {
@@ -133,7 +133,7 @@ func TestALogGetsMoreQueues(t *testing.T) {
 	}
 }
 
-func TestAKeyThatNoHeaderHoldsCostsItsLineOnly(t *testing.T) {
+func TestOversizedKeySkipsOnlyItsLine(t *testing.T) {
 	b := newBroker(t)
 	_, err := b.connect().CreateStream(t.Context(), jetstream.StreamConfig{
 		Name: "ORDERS-0@us-east", Subjects: []string{"orders.>"},
@@ -143,7 +143,7 @@ func TestAKeyThatNoHeaderHoldsCostsItsLineOnly(t *testing.T) {
 		t.Fatal(err)
 	}
 	content := `{"who":"ann"}` + "\n" + `{"who":"` + strings.Repeat("x", 64<<10) + `"}` + "\n" + `{"who":"bob"}`
-	result := imported(t, Config{URL: b.url(), Topic: testTopic, Key: "who", Input: strings.NewReader(content)})
+	result := mustImport(t, Config{URL: b.url(), Topic: testTopic, Key: "who", Input: strings.NewReader(content)})
 	if result.Published != 2 || result.Skipped[Refused] != 1 {
 		t.Errorf("%+v", result)
 	}

@@ -68,7 +68,7 @@ func pageOf(line string) string {
 
 // expectOnce checks that the log holds each of the lines exactly once, under the
 // subject of its key, and those of a subject in the order of the file.
-func expectOnce(t *testing.T, got []held, lines []string) {
+func expectOnce(t *testing.T, got []storedMessage, lines []string) {
 	t.Helper()
 	number := map[string]int{}
 	for i, line := range lines {

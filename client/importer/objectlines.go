@@ -13,10 +13,10 @@ import (
 // objectLines splits NDJSON, and any multi-line objects and arrays between its lines. A malformed line costs only
 // itself. The objects that are nested in a malformed multi-line value are reported, and never imported.
 type objectLines struct {
-	lines  lineReader
-	source *pushback
-	line   int // the last line that was read to its end
-	given  int // the line of the last piece
+	lines    lineReader
+	source   *pushback
+	line     int // the last line that was read to its end
+	lastLine int // the line of the last piece
 	// midLine is set after a multi-line value, whose last line has not been read to its end.
 	midLine bool
 	array   *documents // the multi-line array that is being read, or nil
@@ -47,7 +47,7 @@ func (l *objectLines) next() (piece, error) {
 	for {
 		if l.array != nil {
 			if p, err := l.array.next(); err != errArrayEnd {
-				l.given = p.line
+				l.lastLine = p.line
 				return p, err
 			}
 			l.line, l.array, l.midLine, l.open = l.array.line-1, nil, true, false
@@ -55,7 +55,7 @@ func (l *objectLines) next() (piece, error) {
 		l.line++
 		text, length, err := l.lines.next()
 		text = skipMark(text) // each of several concatenated files can have a byte-order mark
-		p := piece{line: max(l.line, l.given+1), text: text}
+		p := piece{line: max(l.line, l.lastLine+1), text: text}
 		trimmed, midLine := bytes.Trim(text, jsonSpace), l.midLine
 		l.midLine = false
 		inside := l.open && (midLine || indentOf(text) > l.indent)
@@ -76,12 +76,12 @@ func (l *objectLines) next() (piece, error) {
 				break
 			}
 			l.unread(slices.Concat(p.text, []byte{'\n'}))
-			l.array = &documents{in: l.lines.in, limit: l.lines.limit, line: l.line, given: l.given, oneArray: true}
+			l.array = &documents{in: l.lines.in, limit: l.lines.limit, line: l.line, lastLine: l.lastLine, oneArray: true}
 			continue
 		default:
 			l.examine(&p, false)
 		}
-		l.given = p.line
+		l.lastLine = p.line
 		return p, err
 	}
 }

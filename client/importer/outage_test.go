@@ -19,7 +19,7 @@ import (
 	"geomq/geo"
 )
 
-func TestRestartsOfTheBrokerLoseRepeatAndReorderNothing(t *testing.T) {
+func TestBrokerRestartsCauseNoLossDuplicatesOrReordering(t *testing.T) {
 	t.Parallel()
 	b, js, cfg := setup(t, time.Minute)
 	lines := edits(20, 8000)
@@ -31,7 +31,7 @@ func TestRestartsOfTheBrokerLoseRepeatAndReorderNothing(t *testing.T) {
 			b.restart() // with a window of lines in flight
 		}
 	}
-	result := imported(t, cfg)
+	result := mustImport(t, cfg)
 	if result.Published != len(lines) || result.AlreadyThere != 0 || result.Reordered != 0 {
 		t.Fatalf("%+v", result)
 	}
@@ -75,7 +75,7 @@ func TestARestartDuringADedupeRunOfAHalfImportedFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.start()
-	forgotten(t, js)
+	awaitDedupeExpiry(t, js)
 	n = 0
 	cfg.Input = bytes.NewReader(joined(lines))
 	cfg.OnAck = func(int, geo.Offset, bool) {
@@ -83,7 +83,7 @@ func TestARestartDuringADedupeRunOfAHalfImportedFile(t *testing.T) {
 			b.restart()
 		}
 	}
-	if result := imported(t, cfg); result.AlreadyThere < 1000 || result.Acknowledged() != len(lines) {
+	if result := mustImport(t, cfg); result.AlreadyThere < 1000 || result.Acknowledged() != len(lines) {
 		t.Fatalf("%+v", result)
 	}
 	expectOnce(t, contents(t, js), lines)
@@ -101,7 +101,7 @@ func TestAnOutageLongerThanTheDuplicateWindowStoresNothingTwice(t *testing.T) {
 	var acked atomic.Uint64
 	cfg.OnAck = func(int, geo.Offset, bool) {
 		if acked.Add(1) == 1000 {
-			proxy.deafen()
+			proxy.blackholeReplies()
 			close(cut)
 		}
 	}
@@ -111,10 +111,10 @@ func TestAnOutageLongerThanTheDuplicateWindowStoresNothingTwice(t *testing.T) {
 			runtime.Gosched()
 		}
 		proxy.drop()
-		forgotten(t, js)
+		awaitDedupeExpiry(t, js)
 		proxy.heal()
 	}()
-	result := imported(t, cfg)
+	result := mustImport(t, cfg)
 	if result.Recognised == 0 || result.Reordered != 0 || result.Published != len(lines) {
 		t.Fatalf("%+v", result)
 	}
@@ -129,7 +129,7 @@ func endOf(js jetstream.JetStream) uint64 {
 	return stream.CachedInfo().State.LastSeq
 }
 
-func TestADeadPathIsGivenUpAndReplaced(t *testing.T) {
+func TestDeadConnectionIsReplaced(t *testing.T) {
 	t.Parallel()
 	b, js, cfg := setup(t, time.Minute)
 	lines := edits(23, 2000)
@@ -139,16 +139,16 @@ func TestADeadPathIsGivenUpAndReplaced(t *testing.T) {
 	n := 0
 	cfg.OnAck = func(int, geo.Offset, bool) {
 		if n++; n == 700 {
-			proxy.deafen() // only this connection, and it stays open
+			proxy.blackholeReplies() // only this connection, and it stays open
 		}
 	}
-	if result := imported(t, cfg); result.Recognised == 0 || result.Published != len(lines) {
+	if result := mustImport(t, cfg); result.Recognised == 0 || result.Published != len(lines) {
 		t.Fatalf("%+v", result)
 	}
 	expectOnce(t, contents(t, js), lines)
 }
 
-func TestPatienceEndsAndSaysWhereToGoOn(t *testing.T) {
+func TestStallTimeoutReportsTheResumeLine(t *testing.T) {
 	t.Parallel()
 	b, js, cfg := setup(t, time.Minute)
 	lines := edits(24, 3000)
@@ -171,7 +171,7 @@ func TestPatienceEndsAndSaysWhereToGoOn(t *testing.T) {
 	}
 	b.start()
 	cfg.Input, cfg.FromLine, cfg.OnAck = bytes.NewReader(joined(lines)), stopped.NextLine, nil
-	imported(t, cfg)
+	mustImport(t, cfg)
 	have := map[string]bool{}
 	for _, h := range contents(t, js) {
 		have[h.body] = true
@@ -181,7 +181,7 @@ func TestPatienceEndsAndSaysWhereToGoOn(t *testing.T) {
 	}
 }
 
-func TestWhileTheLogIsMissingLinesWait(t *testing.T) {
+func TestMissingLogStallsTheImport(t *testing.T) {
 	t.Parallel()
 	_, js, cfg := setup(t, time.Minute)
 	cfg.Input, cfg.Patience = io.Reader(bytes.NewReader(joined(edits(25, 500)))), 300*time.Millisecond
@@ -198,7 +198,7 @@ func TestWhileTheLogIsMissingLinesWait(t *testing.T) {
 	}
 }
 
-func TestALogThatWillNotTakeALine(t *testing.T) {
+func TestPermanentlyRejectedLine(t *testing.T) {
 	for _, policy := range []Policy{Skip, Stop} {
 		_, js, cfg := setup(t, time.Minute)
 		long := fmt.Sprintf(`{"page":"long","text":"%0900d"}`, 0)
@@ -261,7 +261,7 @@ func TestATopicThatAnotherLogCapturesIsNoticed(t *testing.T) {
 	}
 }
 
-func TestAPublisherWithoutPermissionIsToldAtOnce(t *testing.T) {
+func TestMissingPermissionFailsImmediately(t *testing.T) {
 	b := newBroker(t,
 		&server.User{Username: "admin", Password: "a"},
 		&server.User{Username: "reader", Password: "r", Permissions: &server.Permissions{

@@ -13,13 +13,13 @@ import (
 
 // record is one parsed line of the input.
 type record struct {
-	line    int
-	subject string
-	key     string // unescaped; empty if Config.Key is not set
-	body    []byte
-	fault   *Fault // set if the line is malformed
-	blank   bool
-	there   bool // already in the log
+	line     int
+	subject  string
+	key      string // unescaped; empty if Config.Key is not set
+	body     []byte
+	fault    *Fault // set if the line is malformed
+	blank    bool
+	imported bool // already in the log
 	// moved is set if the log has the line under another subject.
 	moved *Moved
 }
@@ -32,14 +32,14 @@ const (
 
 // parser turns lines into records on its own goroutine.
 type parser struct {
-	in    *input
-	split splitter
-	topic string
-	key   string
-	from  int
-	there *lineSet
-	under map[int]string
-	out   chan []record
+	in               *input
+	split            splitter
+	topic            string
+	key              string
+	from             int
+	imported         *lineSet
+	importedSubjects map[int]string
+	out              chan []record
 	// err is the error that ended reading early. It is set before out is closed.
 	err error
 }
@@ -103,8 +103,8 @@ func (p *parser) next() (record, error) {
 		return r, err
 	case r.line < p.from:
 		return r, nil
-	case p.there.has(r.line):
-		r.there, r.moved = true, p.moved(r.line, text)
+	case p.imported.has(r.line):
+		r.imported, r.moved = true, p.moved(r.line, text)
 		return r, nil
 	case piece.fault != nil:
 		r.fault = piece.fault
@@ -139,7 +139,7 @@ func (p *parser) subject(object []byte) (subject, key, detail string) {
 
 // moved returns a non-nil result if the log is known to have the line under another subject.
 func (p *parser) moved(line int, text []byte) *Moved {
-	is, known := p.under[line]
+	is, known := p.importedSubjects[line]
 	if !known || !isObject(text) {
 		return nil
 	}
@@ -151,9 +151,9 @@ func (p *parser) moved(line int, text []byte) *Moved {
 
 // excerpt returns the quoted beginning of a line.
 func excerpt(text []byte) string {
-	const most = 40
-	if len(text) > most {
-		return fmt.Sprintf("%q…", text[:most])
+	const limit = 40
+	if len(text) > limit {
+		return fmt.Sprintf("%q…", text[:limit])
 	}
 	return fmt.Sprintf("%q", text)
 }

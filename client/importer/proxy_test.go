@@ -23,7 +23,7 @@ type proxy struct {
 // link is one connection through the proxy.
 type link struct {
 	client, broker net.Conn
-	deaf           bool // discard data from the broker
+	dropReplies    bool // discard data from the broker
 }
 
 func newProxy(t *testing.T, target string) *proxy {
@@ -73,11 +73,11 @@ func (p *proxy) open(conn net.Conn) {
 	l := &link{client: conn, broker: broker}
 	p.links[l] = true
 	p.ended.Go(func() { p.copy(l, broker, conn, nil) })
-	p.ended.Go(func() { p.copy(l, conn, broker, &l.deaf) })
+	p.ended.Go(func() { p.copy(l, conn, broker, &l.dropReplies) })
 }
 
 // copy moves bytes until either end closes.
-func (p *proxy) copy(l *link, to, from net.Conn, deaf *bool) {
+func (p *proxy) copy(l *link, to, from net.Conn, dropReplies *bool) {
 	defer l.client.Close()
 	defer l.broker.Close()
 	buffer := make([]byte, 32<<10)
@@ -87,7 +87,7 @@ func (p *proxy) copy(l *link, to, from net.Conn, deaf *bool) {
 			return
 		}
 		p.mu.Lock()
-		lost := deaf != nil && *deaf
+		lost := dropReplies != nil && *dropReplies
 		p.mu.Unlock()
 		if lost {
 			continue
@@ -100,11 +100,11 @@ func (p *proxy) copy(l *link, to, from net.Conn, deaf *bool) {
 
 // blackholeReplies discards all further data from the broker on existing connections. Data from the client still
 // arrives.
-func (p *proxy) deafen() {
+func (p *proxy) blackholeReplies() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for l := range p.links {
-		l.deaf = true
+		l.dropReplies = true
 	}
 }
 
@@ -121,7 +121,7 @@ func (p *proxy) drop() {
 }
 
 // redirect sends new connections to another broker.
-func (p *proxy) lead(url string) {
+func (p *proxy) redirect(url string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.broker = strings.TrimPrefix(url, "nats://")

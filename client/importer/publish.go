@@ -17,9 +17,9 @@ const (
 	// tick is the interval at which timeouts are checked.
 	tick = 20 * time.Millisecond
 	// cancelGracePeriod is how long a cancelled run waits for lines in flight.
-	quitWait = 2 * time.Second
+	cancelGracePeriod = 2 * time.Second
 	// progressInterval is the minimum time between calls of Config.Progress.
-	reportEvery = 100 * time.Millisecond
+	progressInterval = 100 * time.Millisecond
 )
 
 // publish is the main loop of a run. It returns io.EOF at the end of the input.
@@ -34,13 +34,13 @@ func (r *run) publish(ctx context.Context) error {
 		select {
 		case <-done:
 			done = nil // advance handles the cancellation
-		case batch, ok := <-r.wanted():
+		case batch, ok := <-r.nextRecords():
 			r.receive(batch, ok)
-		case a := <-r.answers:
+		case a := <-r.replies:
 			if err := r.take(ctx, a); err != nil {
 				return err
 			}
-		case err := <-r.wire.losses():
+		case err := <-r.publishConn.losses():
 			if p := r.flight.first(); p != nil && errors.Is(err, ErrLog) {
 				if denied := r.checkRight(ctx, p); denied != nil {
 					return denied
@@ -52,7 +52,7 @@ func (r *run) publish(ctx context.Context) error {
 			r.cfg.Logger.Info("import interrupted", "log", r.target.name, "reason", err)
 			r.recovery.lost(time.Now(), err)
 		case d := <-r.dialled:
-			r.wire, r.dialling = d.wire, false
+			r.publishConn, r.dialling = d.publishConn, false
 			if d.err == nil {
 				r.move(d.target)
 			}
@@ -64,7 +64,7 @@ func (r *run) publish(ctx context.Context) error {
 }
 
 // nextRecords returns the channel of parsed lines, or nil while no more are needed.
-func (r *run) wanted() <-chan []record {
+func (r *run) nextRecords() <-chan []record {
 	if len(r.backlog) > 0 || r.halt != nil || r.quit != nil || r.recovery.stage != flowing {
 		return nil
 	}
@@ -87,10 +87,10 @@ func (r *run) receive(batch []record, ok bool) {
 // advance does all work that does not block. An error ends the run.
 func (r *run) advance(ctx context.Context) error {
 	if r.quit == nil && ctx.Err() != nil {
-		r.quit, r.deadline = ctx.Err(), time.Now().Add(quitWait)
+		r.quit, r.deadline = ctx.Err(), time.Now().Add(cancelGracePeriod)
 	}
 	if r.quit != nil {
-		if r.flight.out == 0 || r.recovery.stage != flowing || time.Now().After(r.deadline) {
+		if r.flight.outstanding == 0 || r.recovery.stage != flowing || time.Now().After(r.deadline) {
 			return r.quit
 		}
 		return nil
@@ -120,11 +120,11 @@ func (r *run) act(ctx context.Context) (again bool, err error) {
 		r.sendNext(now)
 	case search:
 		r.search(ctx)
-	case hangUp:
-		r.wire.close()
-	case dialUp:
+	case disconnect:
+		r.publishConn.close()
+	case reconnect:
 		r.dial(ctx)
-	case giveUp:
+	case abort:
 		return false, fmt.Errorf("%w for %s with %s: %w", ErrStalled, r.cfg.Patience, r.target.name, r.recovery.reason)
 	default:
 		return false, nil
@@ -134,26 +134,26 @@ func (r *run) act(ctx context.Context) (again bool, err error) {
 
 func (r *run) view(now time.Time) view {
 	return view{
-		now: now, connected: r.wire.connected(), dialling: r.dialling,
-		out: r.flight.out, open: r.flight.len(),
-		doubt: r.flight.doubtful(now.Add(-r.target.window / 2)),
+		now: now, connected: r.publishConn.connected(), dialling: r.dialling,
+		outstanding: r.flight.outstanding, open: r.flight.len(),
+		needsSearch: r.flight.needsSearch(now.Add(-r.target.window / 2)),
 	}
 }
 
 // dial replaces a broken connection. It tries all known servers of the cluster, and then Config.Find.
 func (r *run) dial(ctx context.Context) {
 	url := strings.Join(append([]string{r.cfg.URL}, r.control.DiscoveredServers()...), ",")
-	r.wire.close()
-	r.wire, r.dialling = nil, true
+	r.publishConn.close()
+	r.publishConn, r.dialling = nil, true
 	log := r.target.name
 	go func() {
-		w, err := dial(&r.cfg, url, r.answers)
+		w, err := dial(&r.cfg, url, r.replies)
 		if err != nil && r.cfg.Find != nil {
 			if now, lost := r.cfg.Find(ctx); lost == nil {
-				w, err = r.follow(now)
+				w, err = r.dialRelocated(now)
 			}
 		}
-		d := dialResult{wire: w, err: err}
+		d := dialResult{publishConn: w, err: err}
 		if err == nil {
 			d.target, d.err = w.target(ctx, &r.cfg)
 		}
@@ -162,18 +162,18 @@ func (r *run) dial(ctx context.Context) {
 		}
 		if d.err != nil {
 			w.close()
-			d.wire = nil
+			d.publishConn = nil
 		}
 		r.dialled <- d
 	}()
 }
 
 // dialRelocated connects to a new URL, and points the control connection to it too.
-func (r *run) follow(url string) (*wire, error) {
+func (r *run) dialRelocated(url string) (*publishConn, error) {
 	if err := r.control.SetServerPool(strings.Split(url, ",")); err != nil {
 		return nil, err
 	}
-	return dial(&r.cfg, url, r.answers)
+	return dial(&r.cfg, url, r.replies)
 }
 
 // fill moves lines from the backlog into the window, and counts those that are not to be sent.
@@ -197,7 +197,7 @@ func (r *run) admit(rec *record) {
 	case rec.blank:
 		r.result.Lines++
 		r.result.Blank++
-	case rec.there:
+	case rec.imported:
 		r.result.Lines++
 		r.result.AlreadyThere++
 		if r.result.Moved == nil {
@@ -222,7 +222,7 @@ func (r *run) stopAt(f Fault) {
 func (r *run) sendAll() {
 	for {
 		now := time.Now()
-		if r.flight.peek() == nil || r.flight.doubtful(now.Add(-r.target.window/2)) || !r.sendNext(now) {
+		if r.flight.peek() == nil || r.flight.needsSearch(now.Add(-r.target.window/2)) || !r.sendNext(now) {
 			return
 		}
 	}
@@ -234,17 +234,17 @@ func (r *run) sendNext(now time.Time) bool {
 	if p == nil {
 		return false
 	}
-	if r.flight.out == 0 {
-		r.recovery.began(now)
+	if r.flight.outstanding == 0 {
+		r.recovery.started(now)
 	}
 	if p.sends > 0 {
 		r.result.Resent++
 	}
 	r.flight.sent(now, r.end)
-	switch err := r.wire.send(p, r.flight.attempt, r.id.of(p.line), r.target.keyHeader); {
+	switch err := r.publishConn.send(p, r.flight.attempt, r.id.of(p.line), r.target.keyHeader); {
 	case err == nil:
 		return true
-	case refusedForGood(err):
+	case isPermanentRejection(err):
 		r.refused(p, err)
 		return true
 	default:
@@ -263,7 +263,7 @@ func (r *run) search(ctx context.Context) {
 			return
 		}
 	}
-	for queue, last := range r.target.left {
+	for queue, last := range r.target.previous {
 		err := r.searchIn(ctx, queue, last+1)
 		if err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) { // not every region has every log
 			r.recovery.failed(time.Now(), err)
@@ -276,13 +276,13 @@ func (r *run) search(ctx context.Context) {
 
 func (r *run) searchIn(ctx context.Context, queue string, from geo.Offset) error {
 	l := lookup{
-		js: r.js, stream: queue, id: r.id, from: from, silence: lookupSilence,
+		js: r.js, stream: queue, id: r.id, from: from, idleTimeout: lookupIdleTimeout,
 		found: func(line int, offset geo.Offset, _ string) {
 			if p := r.flight.openLine(line); p != nil {
 				r.settled(p, queue, offset, recognised)
 			}
 		},
-		told: func(geo.Offset, geo.Offset) {},
+		progress: func(geo.Offset, geo.Offset) {},
 	}
 	return l.run(ctx)
 }

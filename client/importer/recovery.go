@@ -24,26 +24,26 @@ const (
 type action int
 
 const (
-	hold    action = iota // wait for the next event
-	send                  // send as the window allows
-	rewind                // start a new attempt at the first unsettled line
-	sendOne               // send the first unsettled line
-	search                // search the log for unacknowledged lines
-	hangUp                // close the dead connection
-	dialUp                // open a connection, then call dialled
-	giveUp
+	hold       action = iota // wait for the next event
+	send                     // send as the window allows
+	rewind                   // start a new attempt at the first unsettled line
+	sendOne                  // send the first unsettled line
+	search                   // search the log for unacknowledged lines
+	disconnect               // close the dead connection
+	reconnect                // open a connection, then call dialled
+	abort
 )
 
 const (
 	firstBackoff = 100 * time.Millisecond
 	maxBackoff   = 2 * time.Second
-	probeWait    = 2 * time.Second
+	probeTimeout = 2 * time.Second
 )
 
 // Failures that recovery detects itself.
 var (
-	errSilent = errors.New("the broker does not respond")
-	errDoubt  = errors.New("it is unknown which lines the log has stored")
+	errNoReply       = errors.New("the broker does not respond")
+	errIndeterminate = errors.New("it is unknown which lines the log has stored")
 )
 
 // view is the input of recovery's decisions.
@@ -52,20 +52,20 @@ type view struct {
 	connected bool
 	dialling  bool
 	// outstanding counts the lines that were sent and have no reply, and open all unsettled lines.
-	out, open int
+	outstanding, open int
 	// needsSearch is set if the next line may have been stored too long ago for the log to deduplicate it.
-	doubt bool
+	needsSearch bool
 }
 
 // recovery is a pure state machine that decides when to send, wait and abort. Its inputs are rejected, lost, dialled,
 // failed and progress. The caller calls decide after each action until it returns hold, send or abort.
 type recovery struct {
-	patience, ackWait time.Duration
+	stallTimeout, ackWait time.Duration
 
 	stage   stage
 	entered time.Time // when the stage began
 	// lastProgress is when a line was last settled, or when sending started.
-	heard time.Time
+	lastProgress time.Time
 	// stalled is when progress stopped. It is meaningful only outside of flowing.
 	stalled time.Time
 	retryAt time.Time
@@ -99,7 +99,7 @@ func (r *recovery) failed(now time.Time, reason error) {
 }
 
 // rejected records that a line was not stored although the connection is up.
-func (r *recovery) trouble(now time.Time, reason error) {
+func (r *recovery) rejected(now time.Time, reason error) {
 	switch r.stage {
 	case flowing:
 		r.reason = reason
@@ -128,14 +128,14 @@ func (r *recovery) dialled(now time.Time, err error) {
 
 // progress records that a line was settled.
 func (r *recovery) progress(now time.Time) {
-	r.heard, r.stalled = now, now
+	r.lastProgress, r.stalled = now, now
 	if r.stage == probing {
 		r.enter(flowing, now)
 	}
 }
 
 // started records a send while nothing was outstanding.
-func (r *recovery) began(now time.Time) { r.heard = now }
+func (r *recovery) started(now time.Time) { r.lastProgress = now }
 
 // waiting returns how long the run has been stalled, or zero.
 func (r *recovery) waiting(now time.Time) time.Duration {
@@ -147,8 +147,8 @@ func (r *recovery) waiting(now time.Time) time.Duration {
 
 // decide returns the next action.
 func (r *recovery) decide(v view) action {
-	if r.waiting(v.now) > r.patience {
-		return giveUp
+	if r.waiting(v.now) > r.stallTimeout {
+		return abort
 	}
 	switch r.stage {
 	case flowing:
@@ -161,15 +161,17 @@ func (r *recovery) decide(v view) action {
 	return r.wait(v)
 }
 
-func (r *recovery) silent(v view) bool { return v.out > 0 && v.now.Sub(r.heard) > r.ackWait }
+func (r *recovery) ackTimedOut(v view) bool {
+	return v.outstanding > 0 && v.now.Sub(r.lastProgress) > r.ackWait
+}
 
 func (r *recovery) flow(v view) action {
 	switch {
-	case r.silent(v):
-		r.trouble(v.now, errSilent)
+	case r.ackTimedOut(v):
+		r.rejected(v.now, errNoReply)
 		return r.settle(v)
-	case v.doubt:
-		r.trouble(v.now, errDoubt)
+	case v.needsSearch:
+		r.rejected(v.now, errIndeterminate)
 		return r.settle(v)
 	}
 	return send
@@ -177,12 +179,12 @@ func (r *recovery) flow(v view) action {
 
 func (r *recovery) settle(v view) action {
 	switch {
-	case r.silent(v) && v.connected:
+	case r.ackTimedOut(v) && v.connected:
 		r.block(v.now, firstBackoff)
-		return hangUp
-	case v.out == 0 && r.reason == errDoubt:
+		return disconnect
+	case v.outstanding == 0 && r.reason == errIndeterminate:
 		r.block(v.now, 0)
-	case v.out == 0 || !v.connected:
+	case v.outstanding == 0 || !v.connected:
 		r.block(v.now, firstBackoff)
 	default:
 		return hold
@@ -198,11 +200,11 @@ func (r *recovery) wait(v view) action {
 	case v.dialling || v.now.Before(r.retryAt):
 		return hold
 	case !v.connected:
-		return dialUp
+		return reconnect
 	case v.open == 0:
 		r.enter(flowing, v.now)
 		return send
-	case v.doubt && !r.searched:
+	case v.needsSearch && !r.searched:
 		r.searched = true
 		return search
 	}
@@ -211,12 +213,12 @@ func (r *recovery) wait(v view) action {
 }
 
 func (r *recovery) probe(v view) action {
-	if v.out > 0 && v.now.Sub(r.entered) <= probeWait {
+	if v.outstanding > 0 && v.now.Sub(r.entered) <= probeTimeout {
 		return hold
 	}
-	r.failed(v.now, errSilent)
-	if v.out > 0 && v.connected {
-		return hangUp
+	r.failed(v.now, errNoReply)
+	if v.outstanding > 0 && v.connected {
+		return disconnect
 	}
 	return hold
 }

@@ -14,9 +14,9 @@ type script struct {
 }
 
 func newScript(t *testing.T) *script {
-	s := &script{t: t, r: recovery{patience: 60 * time.Second, ackWait: 5 * time.Second}}
+	s := &script{t: t, r: recovery{stallTimeout: 60 * time.Second, ackWait: 5 * time.Second}}
 	s.v = view{now: time.Unix(1000, 0), connected: true, open: 10}
-	s.r.began(s.v.now)
+	s.r.started(s.v.now)
 	return s
 }
 
@@ -26,7 +26,7 @@ func (s *script) wait(d time.Duration) *script {
 }
 
 func (s *script) state(connected bool, out int, doubt bool) *script {
-	s.v.connected, s.v.out, s.v.doubt = connected, out, doubt
+	s.v.connected, s.v.outstanding, s.v.needsSearch = connected, out, doubt
 	return s
 }
 
@@ -42,9 +42,9 @@ func (s *script) want(actions ...action) *script {
 
 var errTest = errors.New("busy")
 
-func TestARefusalLetsTheRestSettleThenProbes(t *testing.T) {
+func TestRejectionDrainsThenProbes(t *testing.T) {
 	s := newScript(t).state(true, 4, false).want(send)
-	s.r.trouble(s.v.now, errTest)
+	s.r.rejected(s.v.now, errTest)
 	s.want(hold).wait(time.Second).want(hold)
 	s.state(true, 0, false).want(rewind, hold).wait(firstBackoff).want(sendOne)
 	s.state(true, 1, false).want(hold)
@@ -52,15 +52,15 @@ func TestARefusalLetsTheRestSettleThenProbes(t *testing.T) {
 	s.want(send)
 }
 
-func TestALostConnectionIsWaitedForAndProbed(t *testing.T) {
+func TestLostConnectionIsRedialledAndProbed(t *testing.T) {
 	s := newScript(t).state(true, 4, false)
 	s.r.lost(s.v.now, errTest)
-	s.state(false, 4, false).want(rewind).state(false, 0, false).want(hold).wait(firstBackoff).want(dialUp)
+	s.state(false, 4, false).want(rewind).state(false, 0, false).want(hold).wait(firstBackoff).want(reconnect)
 	s.v.dialling = true
 	s.want(hold).wait(time.Second).want(hold)
 	s.v.dialling = false
 	s.r.dialled(s.v.now, errTest)
-	s.want(rewind, hold).wait(firstBackoff).want(dialUp)
+	s.want(rewind, hold).wait(firstBackoff).want(reconnect)
 	s.r.dialled(s.v.now, nil)
 	s.state(true, 0, false).want(sendOne)
 	if s.r.waiting(s.v.now) != time.Second+2*firstBackoff {
@@ -68,7 +68,7 @@ func TestALostConnectionIsWaitedForAndProbed(t *testing.T) {
 	}
 }
 
-func TestADoubtIsClearedBeforeAnythingIsSentAgain(t *testing.T) {
+func TestSearchPrecedesAResend(t *testing.T) {
 	s := newScript(t).state(true, 4, false)
 	s.r.lost(s.v.now, errTest)
 	s.state(true, 0, true).want(rewind).wait(firstBackoff).want(search)
@@ -89,45 +89,45 @@ func TestAFailedSearchIsRepeated(t *testing.T) {
 	s.want(rewind, hold).wait(firstBackoff).want(hold).wait(firstBackoff).want(search)
 }
 
-func TestSilenceOnALivingConnectionReplacesIt(t *testing.T) {
+func TestAckTimeoutReplacesTheConnection(t *testing.T) {
 	s := newScript(t).state(true, 4, false).want(send).wait(5 * time.Second).want(send)
-	s.wait(time.Millisecond).want(hangUp).state(false, 4, false).want(rewind).state(false, 0, false).want(hold)
-	s.wait(firstBackoff).want(dialUp)
+	s.wait(time.Millisecond).want(disconnect).state(false, 4, false).want(rewind).state(false, 0, false).want(hold)
+	s.wait(firstBackoff).want(reconnect)
 	s.r.dialled(s.v.now, nil)
 	s.state(true, 0, false).want(sendOne).state(true, 1, false).want(hold)
-	s.wait(probeWait).want(hold).wait(time.Millisecond).want(hangUp)
+	s.wait(probeTimeout).want(hold).wait(time.Millisecond).want(disconnect)
 }
 
-func TestAcknowledgementsThatTrickleAreProgress(t *testing.T) {
+func TestOccasionalAcknowledgementsAreProgress(t *testing.T) {
 	s := newScript(t).state(true, 4, false)
 	for range 30 {
 		s.wait(4 * time.Second).want(send)
 		s.r.progress(s.v.now)
 	}
-	s.r.trouble(s.v.now, errTest)
+	s.r.rejected(s.v.now, errTest)
 	for range 30 {
 		s.wait(4 * time.Second).want(hold)
 		s.r.progress(s.v.now)
 	}
 }
 
-func TestPatienceCountsFromTheLastProgress(t *testing.T) {
+func TestStallTimeoutStartsAtTheLastProgress(t *testing.T) {
 	s := newScript(t).state(true, 0, false).wait(time.Hour).want(send) // a long idle period
 	s.r.lost(s.v.now, errTest)
-	s.state(false, 0, false).want(rewind, hold).wait(59 * time.Second).want(dialUp)
+	s.state(false, 0, false).want(rewind, hold).wait(59 * time.Second).want(reconnect)
 	s.v.dialling = true
 	s.r.progress(s.v.now) // a reply from before the connection was lost
-	s.wait(60 * time.Second).want(hold).wait(time.Millisecond).want(giveUp)
+	s.wait(60 * time.Second).want(hold).wait(time.Millisecond).want(abort)
 }
 
-func TestRepeatedRefusalsOfTheProbeComeFurtherApart(t *testing.T) {
+func TestRejectedProbesBackOff(t *testing.T) {
 	s := newScript(t)
 	s.r.lost(s.v.now, errTest)
 	s.want(rewind).wait(firstBackoff)
 	begin := s.v.now
 	for probes := 0; probes < 8; probes++ {
 		s.state(true, 0, false).want(sendOne)
-		s.r.trouble(s.v.now, errTest)
+		s.r.rejected(s.v.now, errTest)
 		s.want(rewind)
 		for s.r.decide(s.v) == hold {
 			s.wait(10 * time.Millisecond)

@@ -65,7 +65,7 @@ func (r *rows) setHeader(header *csvRow) error {
 	case header.err != nil:
 		return header.err
 	}
-	r.header = slices.Clone(upTo(0, header.fields))
+	r.header = slices.Clone(trimEmptyFields(0, header.fields))
 	seen := map[string]int{}
 	for i, name := range r.header {
 		// Empty cells on both sides of a text are a spreadsheet's title, not an index column.
@@ -104,7 +104,7 @@ func (r *rows) next() (piece, error) {
 	case row.blank():
 		return p, nil
 	}
-	fields := upTo(len(r.keys), row.fields)
+	fields := trimEmptyFields(len(r.keys), row.fields)
 	switch err = row.err; {
 	case err != nil:
 	case len(r.keys) == 1 && len(fields) > 1:
@@ -135,8 +135,8 @@ func (r *rows) next() (piece, error) {
 }
 
 // trimEmptyFields removes trailing empty fields beyond minFields, because many programs end rows with a separator.
-func upTo(least int, fields []string) []string {
-	for len(fields) > least && fields[len(fields)-1] == "" {
+func trimEmptyFields(minFields int, fields []string) []string {
+	for len(fields) > minFields && fields[len(fields)-1] == "" {
 		fields = fields[:len(fields)-1]
 	}
 	return fields

@@ -19,50 +19,50 @@ import (
 // *Stopped. When ctx ends, Run waits up to two seconds for lines in flight.
 func Run(ctx context.Context, cfg Config) (Result, error) {
 	begin := time.Now()
-	if err := cfg.complete(); err != nil {
+	if err := cfg.validate(); err != nil {
 		return Result{}, err
 	}
-	r := &run{cfg: cfg, flight: newFlight(), began: begin}
-	r.answers, r.dialled = make(chan answer, answerBuffer), make(chan dialResult, 1)
-	r.recovery = recovery{patience: cfg.Patience, ackWait: cfg.AckWait}
+	r := &run{cfg: cfg, flight: newFlight(), started: begin}
+	r.replies, r.dialled = make(chan reply, replyBuffer), make(chan dialResult, 1)
+	r.recovery = recovery{stallTimeout: cfg.Patience, ackWait: cfg.AckWait}
 	r.result = Result{Skipped: map[Cause]int{}, NextLine: cfg.FromLine}
-	err := r.all(ctx)
+	err := r.execute(ctx)
 	r.result.Elapsed = time.Since(begin)
 	return r.result, err
 }
 
 // maxComparedSubjects is the number of already imported lines whose subject is compared. A sample is enough, because a
 // different topic or key changes almost all subjects.
-const compared = 1000
+const maxComparedSubjects = 1000
 
 // dialResult is a new connection and its target log, or an error.
 type dialResult struct {
-	wire   *wire
-	target target
-	err    error
+	publishConn *publishConn
+	target      target
+	err         error
 }
 
 // run is the state of one call of Run, owned by the calling goroutine.
 type run struct {
 	cfg Config
 	// control is used to query and search the log. publishConn is used for publishing, and is nil while disconnected.
-	control *nats.Conn
-	js      jetstream.JetStream
-	wire    *wire
-	answers chan answer
+	control     *nats.Conn
+	js          jetstream.JetStream
+	publishConn *publishConn
+	replies     chan reply
 	// dialled receives the new connection while dialling is set.
 	dialled  chan dialResult
 	dialling bool
 
-	target   target
-	input    *input
-	id       identity
-	there    *lineSet
-	under    map[int]string // a sample, by line
-	flight   *flight
-	recovery recovery
-	result   Result
-	acks     *ackLog
+	target           target
+	input            *input
+	id               identity
+	imported         *lineSet
+	importedSubjects map[int]string // a sample, by line
+	flight           *flight
+	recovery         recovery
+	result           Result
+	acks             *ackLog
 
 	records <-chan []record
 	parser  *parser
@@ -76,10 +76,10 @@ type run struct {
 	halt, quit error
 	deadline   time.Time
 
-	began, publishing, reported time.Time
+	started, publishing, reported time.Time
 }
 
-func (r *run) all(ctx context.Context) error {
+func (r *run) execute(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if err := r.connect(); err != nil {
@@ -110,7 +110,7 @@ func (r *run) connect() error {
 		return err
 	}
 	if r.js, err = jetstream.New(r.control); err == nil {
-		r.wire, err = dial(&r.cfg, r.cfg.URL, r.answers)
+		r.publishConn, err = dial(&r.cfg, r.cfg.URL, r.replies)
 	}
 	if err != nil {
 		r.control.Close()
@@ -120,9 +120,9 @@ func (r *run) connect() error {
 
 func (r *run) disconnect() {
 	if r.dialling {
-		(<-r.dialled).wire.close()
+		(<-r.dialled).publishConn.close()
 	}
-	r.wire.close()
+	r.publishConn.close()
 	r.control.Close()
 }
 
@@ -143,16 +143,16 @@ func (r *run) identify(ctx context.Context) error {
 	if err != nil && (r.input.failure != nil || errors.Is(err, ErrFormat)) {
 		return unreadable(err)
 	}
-	r.id, r.there, r.under = id, newLineSet(lines), map[int]string{}
+	r.id, r.imported, r.importedSubjects = id, newLineSet(lines), map[int]string{}
 	for queue := range r.target.queues {
 		l := lookup{
-			js: r.js, stream: queue, id: id, alias: alias, silence: r.cfg.Patience,
+			js: r.js, stream: queue, id: id, alias: alias, idleTimeout: r.cfg.Patience,
 			found: func(line int, _ geo.Offset, subject string) {
-				if r.there.add(line); len(r.under) < compared {
-					r.under[line] = subject
+				if r.imported.add(line); len(r.importedSubjects) < maxComparedSubjects {
+					r.importedSubjects[line] = subject
 				}
 			},
-			told: func(at, end geo.Offset) { r.report(Searching, int64(at), int64(end)) },
+			progress: func(at, end geo.Offset) { r.report(Searching, int64(at), int64(end)) },
 		}
 		if err := l.run(ctx); err != nil {
 			return err
@@ -181,7 +181,7 @@ func (r *run) transfer(ctx context.Context) error {
 	}
 	r.parser = &parser{
 		in: r.input, split: pieces,
-		topic: r.cfg.Topic, key: r.cfg.Key, from: r.cfg.FromLine, there: r.there, under: r.under,
+		topic: r.cfg.Topic, key: r.cfg.Key, from: r.cfg.FromLine, imported: r.imported, importedSubjects: r.importedSubjects,
 		out: make(chan []record, 2),
 	}
 	r.records, r.taken, r.publishing = r.parser.out, r.cfg.FromLine-1, time.Now()

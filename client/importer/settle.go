@@ -16,25 +16,25 @@ import (
 )
 
 // take handles one reply and any others that are queued.
-func (r *run) take(ctx context.Context, a answer) error {
+func (r *run) take(ctx context.Context, a reply) error {
 	for {
-		if err := r.answer(ctx, a); err != nil {
+		if err := r.reply(ctx, a); err != nil {
 			return err
 		}
 		select {
-		case a = <-r.answers:
+		case a = <-r.replies:
 		default:
 			return r.acks.flush()
 		}
 	}
 }
 
-func (r *run) answer(ctx context.Context, a answer) error {
+func (r *run) reply(ctx context.Context, a reply) error {
 	p := r.flight.find(a.serial)
 	if p != nil && a.err == nil && !r.target.has(a.stream) && sameLog(a.stream, r.target.name) {
 		// The log's queues have changed. Reconnecting discovers the new ones.
 		r.target.leave(a.stream, a.offset-1)
-		r.wire.close()
+		r.publishConn.close()
 	}
 	switch {
 	case p == nil:
@@ -43,7 +43,7 @@ func (r *run) answer(ctx context.Context, a answer) error {
 		return fmt.Errorf("%w: %s was stored in %s, not in %s; specify the log that stores the topic", ErrLog, p.subject, a.stream, r.target.name)
 	case a.err == nil:
 		r.settled(p, a.stream, a.offset, outcomeOf(p, a))
-	case refusedForGood(a.err):
+	case isPermanentRejection(a.err):
 		r.refused(p, a.err)
 	case r.flight.refuse(p, a.attempt):
 		// Only the first refusal of an attempt is checked: during an outage a whole window is refused.
@@ -52,13 +52,13 @@ func (r *run) answer(ctx context.Context, a answer) error {
 				return err
 			}
 		}
-		r.recovery.trouble(time.Now(), fmt.Errorf("line %d was rejected: %w", p.line, a.err))
+		r.recovery.rejected(time.Now(), fmt.Errorf("line %d was rejected: %w", p.line, a.err))
 	}
 	return nil
 }
 
 // checkRight returns an error that wraps ErrLog and client.ErrDenied if the user may not publish the line.
-func (r *run) checkRight(ctx context.Context, p *parcel) error {
+func (r *run) checkRight(ctx context.Context, p *pendingLine) error {
 	if err := client.CheckRight(ctx, r.control, p.subject); err != nil {
 		return fmt.Errorf("%w: %w", ErrLog, err)
 	}
@@ -69,25 +69,25 @@ func (r *run) checkRight(ctx context.Context, p *parcel) error {
 type outcome int
 
 const (
-	stored     outcome = iota // by this send
-	recognised                // by an earlier send of this run
-	before                    // before this run
+	stored      outcome = iota // by this send
+	recognised                 // by an earlier send of this run
+	preexisting                // before this run
 )
 
-func outcomeOf(p *parcel, a answer) outcome {
+func outcomeOf(p *pendingLine, a reply) outcome {
 	switch {
 	case !a.duplicate:
 		return stored
 	case p.sends > 1:
 		return recognised
 	}
-	return before
+	return preexisting
 }
 
 // settled counts a line that is in the log.
-func (r *run) settled(p *parcel, queue string, offset geo.Offset, how outcome) {
+func (r *run) settled(p *pendingLine, queue string, offset geo.Offset, how outcome) {
 	r.result.Lines++
-	if how == before {
+	if how == preexisting {
 		r.result.AlreadyThere++
 	} else {
 		r.result.Published++
@@ -111,7 +111,7 @@ func (r *run) settled(p *parcel, queue string, offset geo.Offset, how outcome) {
 }
 
 // refused counts a line that the log has permanently rejected.
-func (r *run) refused(p *parcel, err error) {
+func (r *run) refused(p *pendingLine, err error) {
 	f := Fault{Line: p.line, Cause: Refused, Detail: err.Error()}
 	r.flight.settle(p)
 	r.recovery.progress(time.Now())
@@ -125,7 +125,7 @@ func (r *run) refused(p *parcel, err error) {
 // report calls Progress, at most once per progressInterval.
 func (r *run) report(phase Phase, done, total int64) {
 	now := time.Now()
-	if now.Sub(r.reported) < reportEvery {
+	if now.Sub(r.reported) < progressInterval {
 		return
 	}
 	r.reported = now

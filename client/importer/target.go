@@ -25,7 +25,7 @@ type target struct {
 	queues map[string]geo.Offset
 	// previous holds the streams that were written before a gateway switched to another region. Unacknowledged lines
 	// can only come after these offsets.
-	left map[string]geo.Offset
+	previous map[string]geo.Offset
 	// window is the log's duplicate window.
 	window time.Duration
 	// limit is the maximum body size in bytes.
@@ -36,7 +36,7 @@ type target struct {
 
 // keylessDedupeWindow replaces the duplicate window for keyless lines in a log with several queues. A resent line may
 // go to a queue that has not seen its ID, so the log is searched first; this bounds the age of that search.
-const strayWindow = 10 * time.Second
+const keylessDedupeWindow = 10 * time.Second
 
 // findTarget looks up the log. The error wraps client.ErrNoLog or ErrLog.
 func findTarget(ctx context.Context, nc *nats.Conn, js jetstream.JetStream, cfg *Config) (target, error) {
@@ -66,7 +66,7 @@ func findTarget(ctx context.Context, nc *nats.Conn, js jetstream.JetStream, cfg 
 			t.name = form.LogOf(c.Name)
 			t.keyHeader = spread.Header
 			if _, keyed := spread.Of(subject); !keyed && (cfg.Key == "" || spread.Header == "") {
-				t.window = min(t.window, strayWindow)
+				t.window = min(t.window, keylessDedupeWindow)
 			}
 		}
 	}
@@ -112,8 +112,8 @@ func queuesFor(ctx context.Context, js jetstream.JetStream, subject string) ([]*
 
 func (t *target) has(stream string) bool {
 	_, here := t.queues[stream]
-	_, left := t.left[stream]
-	return here || left
+	_, previous := t.previous[stream]
+	return here || previous
 }
 
 func (t *target) sameStreams(as *target) bool {
@@ -121,7 +121,7 @@ func (t *target) sameStreams(as *target) bool {
 }
 
 // sole reports whether all lines go to one stream.
-func (t *target) sole() bool { return len(t.queues) == 1 && len(t.left) == 0 }
+func (t *target) sole() bool { return len(t.queues) == 1 && len(t.previous) == 0 }
 
 // sameLog reports whether two streams belong to the same log, of any origin.
 func sameLog(one, other string) bool {
@@ -131,16 +131,16 @@ func sameLog(one, other string) bool {
 }
 
 func (t *target) leave(stream string, last geo.Offset) {
-	if t.left == nil {
-		t.left = map[string]geo.Offset{}
+	if t.previous == nil {
+		t.previous = map[string]geo.Offset{}
 	}
-	t.left[stream] = last
+	t.previous[stream] = last
 }
 
 // from returns the first offset of a queue at which a line in flight may be stored.
 func (r *run) from(queue string) geo.Offset {
 	if r.target.sole() {
-		return r.flight.behind() + 1
+		return r.flight.afterOffset() + 1
 	}
 	return r.target.queues[queue] + 1
 }
@@ -151,14 +151,14 @@ func (r *run) move(to target) {
 	if to.sameStreams(&r.target) {
 		return
 	}
-	to.left = maps.Clone(r.target.left)
+	to.previous = maps.Clone(r.target.previous)
 	for queue := range r.target.queues {
 		to.leave(queue, r.from(queue)-1)
 	}
 	for queue := range to.queues {
-		if last, back := to.left[queue]; back {
+		if last, back := to.previous[queue]; back {
 			to.queues[queue] = last
-			delete(to.left, queue)
+			delete(to.previous, queue)
 		}
 	}
 	r.cfg.Logger.Info("import continues in another log", "log", to.name, "before", r.target.name)

@@ -26,7 +26,7 @@ type app struct {
 	// devData returns the default data directory of `geomq dev`.
 	devData func() (string, error)
 	// serve runs one node, and runDev a whole deployment.
-	serve   serving
+	serve   serveFunc
 	runDev  func(context.Context, devRequest) error
 	version string
 }

@@ -21,11 +21,11 @@ ADDRESS is a directory (/backups/us-east) or a bucket (s3://bucket/prefix),
 which can hold many backups, or a .tar file, which holds one.`
 
 type backupFlags struct {
-	where
-	region  string
-	keep    int
-	trusted bool
-	json    bool
+	connectionFlags
+	region    string
+	keep      int
+	skipCheck bool
+	json      bool
 }
 
 func newBackup(a *app) *cobra.Command {
@@ -60,18 +60,18 @@ If the nodes have a users file, the role admin is required.`,
 			return a.backUp(cmd.Context(), &f, args[0])
 		},
 	}
-	f.where.flags(cmd)
+	f.connectionFlags.flags(cmd)
 	cmd.Flags().StringVar(&f.region, "region", "", "back up `REGION` (default: the region of the node that is contacted)")
 	cmd.Flags().IntVar(&f.keep, "keep", 0, "afterwards, delete all but the newest `N` backups of this region (default: keep all)")
-	cmd.Flags().BoolVar(&f.trusted, "no-check", false, "do not verify the backup after writing it")
+	cmd.Flags().BoolVar(&f.skipCheck, "no-check", false, "do not verify the backup after writing it")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object")
-	a.completeFlag(cmd, "region", &f.where, regionNames)
+	a.completeFlag(cmd, "region", &f.connectionFlags, regionNames)
 	cmd.AddCommand(newBackupList(a), newBackupCheck(a))
 	return cmd
 }
 
 // backupSummary is the command's output for one backup.
-type madeBackup struct {
+type backupSummary struct {
 	ID       string     `json:"id"`
 	Region   geo.Region `json:"region"`
 	At       time.Time  `json:"at"`
@@ -86,8 +86,8 @@ type madeBackup struct {
 	Checked *backup.Report `json:"checked,omitempty"`
 }
 
-func made(x *backup.Index) madeBackup {
-	m := madeBackup{
+func summarizeBackup(x *backup.Index) backupSummary {
+	m := backupSummary{
 		ID: x.ID, Region: x.Region.Region, At: x.Began, Seconds: x.Ended.Sub(x.Began).Seconds(), Streams: len(x.Streams), New: x.Written, Stored: uint64(x.Size()),
 	}
 	m.Messages, m.Bytes = x.Totals()
@@ -95,7 +95,7 @@ func made(x *backup.Index) madeBackup {
 }
 
 func (a *app) backUp(ctx context.Context, f *backupFlags, address string) error {
-	d, err := a.find(ctx, f.where)
+	d, err := a.find(ctx, f.connectionFlags)
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (a *app) backUp(ctx context.Context, f *backupFlags, address string) error 
 		return fmt.Errorf("%w; no backup was created, and earlier backups are unchanged", err)
 	}
 	report := &backup.Report{}
-	if !f.trusted {
+	if !f.skipCheck {
 		bar := newBackupBar(a, "verifying")
 		report, err = backup.CheckNew(ctx, in, index, bar.show)
 		bar.clear()
@@ -126,8 +126,8 @@ func (a *app) backUp(ctx context.Context, f *backupFlags, address string) error 
 	if err := in.Close(); err != nil {
 		return err
 	}
-	m := made(index)
-	if !f.trusted {
+	m := summarizeBackup(index)
+	if !f.skipCheck {
 		m.Checked = report
 	}
 	if f.json {
@@ -137,11 +137,11 @@ func (a *app) backUp(ctx context.Context, f *backupFlags, address string) error 
 			m.ID, m.Region, plural(int(m.Messages), "message"), plural(int(m.Streams), "stream"), table.Bytes(m.Bytes), table.Bytes(m.New), table.Bytes(m.Stored),
 			table.Duration(time.Duration(m.Seconds*float64(time.Second))))}, reportLines(m.Checked)...))
 	}
-	return errors.Join(err, damaged(report))
+	return errors.Join(err, corruptionError(report))
 }
 
 // corruptionError returns an error if r reports corruption.
-func damaged(r *backup.Report) error {
+func corruptionError(r *backup.Report) error {
 	if len(r.Damage) == 0 {
 		return nil
 	}
@@ -177,11 +177,11 @@ func newBackupList(a *app) *cobra.Command {
 			if err != nil && len(all) == 0 {
 				return err
 			}
-			shown := []madeBackup{}
+			shown := []backupSummary{}
 			t := table.New(table.Column{Title: "BACKUP"}, table.Column{Title: "REGION"}, table.Column{Title: "MESSAGES", Right: true}, table.Column{Title: "SIZE", Right: true},
 				table.Column{Title: "NEW", Right: true}, table.Column{Title: "STORED", Right: true}, table.Column{Title: "DURATION", Right: true})
 			for _, x := range all {
-				m := made(x)
+				m := summarizeBackup(x)
 				shown = append(shown, m)
 				t.Row(table.Text(m.ID), table.Text(string(m.Region)), table.Text(table.Count(m.Messages)), table.Text(table.Bytes(m.Bytes)),
 					table.Text(table.Bytes(m.New)), table.Text(table.Bytes(m.Stored)), table.Text(table.Duration(x.Ended.Sub(x.Began))))
@@ -226,7 +226,7 @@ seal. If it finds corruption, it lists it and exits with code 1.` + addressHelp,
 			} else {
 				err = a.printLines(append([]string{index.ID}, reportLines(report)...))
 			}
-			return errors.Join(err, damaged(report))
+			return errors.Join(err, corruptionError(report))
 		},
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object")

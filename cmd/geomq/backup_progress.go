@@ -12,16 +12,16 @@ import (
 // backupBar shows the progress of a backup or restore on stderr. It redraws one line on a terminal, and otherwise
 // prints a line every few seconds.
 type backupBar struct {
-	a           *app
-	doing       string
-	live        *term.Live
-	began, told time.Time
+	a                  *app
+	action             string
+	live               *term.Live
+	started, lastShown time.Time
 }
 
-const drawEvery = 100 * time.Millisecond
+const redrawInterval = 100 * time.Millisecond
 
-func newBackupBar(a *app, doing string) *backupBar {
-	b := &backupBar{a: a, doing: doing, began: a.now(), told: a.now()}
+func newBackupBar(a *app, action string) *backupBar {
+	b := &backupBar{a: a, action: action, started: a.now(), lastShown: a.now()}
 	if a.err.Terminal {
 		b.live = term.NewLive(a.err)
 	}
@@ -30,17 +30,17 @@ func newBackupBar(a *app, doing string) *backupBar {
 
 func (b *backupBar) show(p backup.Progress) {
 	now := b.a.now()
-	every := plainEvery
+	every := plainProgressInterval
 	if b.live != nil {
-		every = drawEvery
+		every = redrawInterval
 	}
-	if now.Sub(b.told) < every {
+	if now.Sub(b.lastShown) < every {
 		return
 	}
-	b.told = now
+	b.lastShown = now
 	total := max(p.Total, p.Messages)
-	text := fmt.Sprintf("%s %s: %s of %s messages, %s", b.doing, term.Clean(p.Stream), table.Count(p.Messages), table.Count(total), table.Bytes(p.Bytes))
-	if elapsed := now.Sub(b.began); elapsed > rateAfter && p.Messages > 0 {
+	text := fmt.Sprintf("%s %s: %s of %s messages, %s", b.action, term.Clean(p.Stream), table.Count(p.Messages), table.Count(total), table.Bytes(p.Bytes))
+	if elapsed := now.Sub(b.started); elapsed > etaDelay && p.Messages > 0 {
 		text += "  ETA " + table.Duration(time.Duration(float64(elapsed)*float64(total-p.Messages)/float64(p.Messages)))
 	}
 	if b.live != nil {

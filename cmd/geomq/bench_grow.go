@@ -49,7 +49,7 @@ after Ctrl-C.`,
   geomq bench grow --groups 10,100,1000 --json`,
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			ctx, stop := a.endOnHangup(cmd.Context())
+			ctx, stop := a.cancelOnHangup(cmd.Context())
 			defer stop()
 			return a.runBenchGrow(ctx, &f)
 		},
@@ -176,14 +176,14 @@ func (a *app) benchGrowLines(curves []growCurve) (lines []string) {
 // draw returns a bar for each point, with the growth since the previous one.
 func (c *growCurve) draw(m growMeasure) []string {
 	const width = 40
-	most := 0.0
+	limit := 0.0
 	for i := range c.points {
-		most = max(most, m.value(&c.points[i]))
+		limit = max(limit, m.value(&c.points[i]))
 	}
 	lines := []string{m.title + " by " + c.of}
 	for i := range c.points {
 		v := m.value(&c.points[i])
-		line := fmt.Sprintf("%6d %9s %s", c.counts[i], m.text(&c.points[i]), strings.Repeat("#", int(math.Ceil(width*v/most))))
+		line := fmt.Sprintf("%6d %9s %s", c.counts[i], m.text(&c.points[i]), strings.Repeat("#", int(math.Ceil(width*v/limit))))
 		if i > 0 {
 			if before := m.value(&c.points[i-1]); before > 0 && v > 0 && c.counts[i] != c.counts[i-1] {
 				line += fmt.Sprintf(" n^%.1f", math.Log(v/before)/math.Log(float64(c.counts[i])/float64(c.counts[i-1])))

@@ -8,7 +8,7 @@ import (
 	"geomq/bench/grow"
 )
 
-func TestBenchGrowDrawsWhereACurveBends(t *testing.T) {
+func TestBenchGrowShowsGrowthExponents(t *testing.T) {
 	point := func(logs int, start time.Duration) grow.Point {
 		return grow.Point{Size: grow.Size{Regions: 2, Logs: logs}, Start: start, Memory: 64 << 20}
 	}
@@ -24,7 +24,7 @@ func TestBenchGrowDrawsWhereACurveBends(t *testing.T) {
 	}
 }
 
-func TestBenchGrowRefusesWhatMeasuresNothing(t *testing.T) {
+func TestBenchGrowRejectsInvalidFlags(t *testing.T) {
 	for _, c := range []struct{ flag, message string }{
 		{"--json", "--logs, --regions and --groups"}, {"--logs=10,0", "Logs is 0"}, {"--regions=1", "Regions is 1"}, {"--groups=-1", "Groups is -1"},
 		{"--logs=1 --heartbeat=1m", "link.heartbeat"}, {"--logs=1 --brokers=2", "1, or from 3 to 9"}, {"--logs=1 --brokers=0", "Brokers is 0"},

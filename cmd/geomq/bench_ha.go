@@ -51,7 +51,7 @@ if an acknowledged message is neither in the log nor in a ledger.`,
   geomq bench ha --mode sync --stop`,
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			ctx, stop := a.endOnHangup(cmd.Context())
+			ctx, stop := a.cancelOnHangup(cmd.Context())
 			defer stop()
 			return a.runBenchHA(ctx, &f)
 		},

@@ -63,7 +63,7 @@ func TestBenchTuningFindsTheBest(t *testing.T) {
 	contains(t, r.err, "round 1 of 1: compression s2")
 }
 
-func TestBenchMirrorRefusesWhatMeasuresNothing(t *testing.T) {
+func TestBenchMirrorRejectsInvalidFlags(t *testing.T) {
 	t.Parallel()
 	for flag, message := range map[string]string{
 		"--events=0": "Events is 0", "--rounds=0": "Rounds is 0", "--delay=-1s": "a round trip of -1s",

@@ -55,7 +55,7 @@ func tuningTable(r *bench.Report) *table.Table {
 	for i := range r.Series {
 		s := &r.Series[i]
 		best, ratio := s.Best()
-		t.Row(table.Text(s.Delay.String()), table.Text(bench.Width(s.Rate)), table.Text(table.Count(uint64(s.PerSecond(bench.Usual)))),
+		t.Row(table.Text(s.Delay.String()), table.Text(bench.FormatBandwidth(s.Rate)), table.Text(table.Count(uint64(s.PerSecond(bench.DefaultVariant)))),
 			table.Text(table.Count(uint64(s.PerSecond(best)))), table.Text(best), table.Text(fmt.Sprintf("%.0f %%", 100*ratio)))
 	}
 	return t

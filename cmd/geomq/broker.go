@@ -78,7 +78,7 @@ func brokerRows(st *admin.Status) []brokerRow {
 			}
 			rows = append(rows, row)
 		}
-		for _, name := range awayFrom(st, &r) {
+		for _, name := range missingNodes(st, &r) {
 			row := brokerRow{Region: r.Name, Node: name, State: "silent", Master: []string{}}
 			for i := range st.Logs {
 				row.count(&st.Logs[i])
@@ -91,7 +91,7 @@ func brokerRows(st *admin.Status) []brokerRow {
 }
 
 // missingNodes returns the nodes of a region that gossip no longer lists, but whose copies are reported as offline.
-func awayFrom(st *admin.Status, r *admin.Region) (names []string) {
+func missingNodes(st *admin.Status, r *admin.Region) (names []string) {
 	for i := range st.Logs {
 		l := &st.Logs[i]
 		for _, c := range l.Copies {
@@ -138,7 +138,7 @@ func brokerTable(rows []brokerRow) *table.Table {
 }
 
 func newBrokerDrain(a *app) *cobra.Command {
-	var f orderFlags
+	var f operationFlags
 	var region string
 	var undo bool
 	cmd := &cobra.Command{
@@ -146,17 +146,17 @@ func newBrokerDrain(a *app) *cobra.Command {
 		Short: "Drain a broker so that it can be stopped without disruption",
 		Long: `drain moves all leadership from the broker NODE to the other brokers of its
 region, and gateways gradually move its clients to them. When it finishes, the
-node can be stopped. The drain ends when the node restarts, or with --undo.` + orderHelp,
+node can be stopped. The drain ends when the node restarts, or with --undo.` + operationHelp,
 		Example: `  geomq broker drain us-east-2 --dry-run
   geomq broker drain us-east-2 --yes
   geomq broker drain us-east-2 --undo --yes`,
 		Args: arguments("NODE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			d, err := a.find(cmd.Context(), f.where)
+			d, err := a.find(cmd.Context(), f.connectionFlags)
 			if err != nil {
 				return err
 			}
-			st, err := ask(cmd.Context(), d, admin.ScopeAll, askTimeout)
+			st, err := fetchStatus(cmd.Context(), d, admin.ScopeAll, requestTimeout)
 			if err != nil {
 				return err
 			}
@@ -164,15 +164,15 @@ node can be stopped. The drain ends when the node restarts, or with --undo.` + o
 			if order.Region, err = regionOfBroker(&st, args[0], geo.Region(region)); err != nil {
 				return err
 			}
-			_, err = a.carryOut(cmd.Context(), d, &f, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			_, err = a.execute(cmd.Context(), d, &f, func(dry bool) admin.Order { order.DryRun = dry; return order })
 			return err
 		},
 	}
 	f.flags(cmd)
 	cmd.Flags().StringVar(&region, "region", "", "`REGION` of the broker, if several regions have one of that name")
 	cmd.Flags().BoolVar(&undo, "undo", false, "return a drained broker to service")
-	a.completeFirst(cmd, &f.where, brokerNames)
-	a.completeFlag(cmd, "region", &f.where, regionNames)
+	a.completeFirst(cmd, &f.connectionFlags, brokerNames)
+	a.completeFlag(cmd, "region", &f.connectionFlags, regionNames)
 	return cmd
 }
 

@@ -28,14 +28,14 @@ forwarded to the bucket's home region. A key has the same revisions everywhere.`
 }
 
 func newBucketCreate(a *app) *cobra.Command {
-	var f orderFlags
+	var f operationFlags
 	order := admin.CreateBucketOrder{}
 	cmd := &cobra.Command{
 		Use:   "create NAME --home REGION",
 		Short: "Create a KV bucket in all regions",
 		Long: `create creates the bucket NAME in every region. All writes go through its home
 region, so choose the region with the most writers. While the home region is
-down, the bucket is read-only.` + orderHelp,
+down, the bucket is read-only.` + operationHelp,
 		Example: `  geomq bucket create conf --home us-east --yes
   geomq bucket create flags --home eu-west --history 5 --yes
   nats kv put conf color red   # in any region`,
@@ -51,12 +51,12 @@ down, the bucket is read-only.` + orderHelp,
 	f.flags(cmd)
 	cmd.Flags().StringVar((*string)(&order.Home), "home", "", "`REGION` that handles the bucket's writes (required)")
 	cmd.Flags().IntVar(&order.History, "history", 1, "keep the newest `N` revisions of each key")
-	a.completeFlag(cmd, "home", &f.where, regionNames)
+	a.completeFlag(cmd, "home", &f.connectionFlags, regionNames)
 	return cmd
 }
 
 func newBucketMove(a *app) *cobra.Command {
-	var f orderFlags
+	var f operationFlags
 	order := admin.MoveBucketOrder{}
 	cmd := &cobra.Command{
 		Use:   "move NAME --home REGION",
@@ -67,7 +67,7 @@ are rejected for a few seconds, and watchers resume automatically.
 If the current home is down, --lost moves the bucket without it, using the data
 that the other regions have. Writes that only the old home had acknowledged are
 missing from the bucket, and go to its ledger when that region returns (geomq
-ledger ls). New revisions then start 50,000 higher.` + orderHelp,
+ledger ls). New revisions then start 50,000 higher.` + operationHelp,
 		Example: `  geomq bucket move conf --home eu-west --yes
   geomq bucket move conf --home eu-west --lost --reason "us-east burnt down" --yes`,
 		Args: arguments("NAME"),
@@ -83,18 +83,18 @@ ledger ls). New revisions then start 50,000 higher.` + orderHelp,
 	f.reasonFlag(cmd)
 	cmd.Flags().StringVar((*string)(&order.Home), "home", "", "the new home `REGION` (required)")
 	cmd.Flags().BoolVar(&order.Lost, "lost", false, "the current home is down: move the bucket without it")
-	a.completeFirst(cmd, &f.where, bucketNames)
-	a.completeFlag(cmd, "home", &f.where, regionNames)
+	a.completeFirst(cmd, &f.connectionFlags, bucketNames)
+	a.completeFlag(cmd, "home", &f.connectionFlags, regionNames)
 	return cmd
 }
 
 func newBucketDelete(a *app) *cobra.Command {
-	var f orderFlags
+	var f operationFlags
 	cmd := &cobra.Command{
 		Use:   "delete NAME",
 		Short: "Delete a bucket and its data from all regions",
 		Long: `delete deletes the bucket NAME and all its data from every region. A region that
-is down deletes it when it returns.` + orderHelp,
+is down deletes it when it returns.` + operationHelp,
 		Example: "  geomq bucket delete conf --yes",
 		Args:    arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -104,7 +104,7 @@ is down deletes it when it returns.` + orderHelp,
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
-	a.completeFirst(cmd, &f.where, bucketNames)
+	a.completeFirst(cmd, &f.connectionFlags, bucketNames)
 	return cmd
 }
 
@@ -194,7 +194,7 @@ its latest revision there.`,
 			document: func(st *admin.Status) any { return of(st) },
 		}, nil
 	})
-	a.completeFirst(cmd, &f.where, bucketNames)
+	a.completeFirst(cmd, &f.connectionFlags, bucketNames)
 	return cmd
 }
 

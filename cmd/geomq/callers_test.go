@@ -77,7 +77,7 @@ func commandLines(parent string, cmd *cobra.Command) (lines []string) {
 func exitCodeLines() (lines []string) {
 	for meaning, code := range map[string]int{
 		"ok": exitOK, "failed": exitFailed, "usage": exitUsage, "not-safe": exitNotSafe,
-		"trouble": exitTrouble, "refused": exitRefused, "interrupted": exitKilled,
+		"trouble": exitProblem, "refused": exitRefused, "interrupted": exitKilled,
 	} {
 		lines = append(lines, fmt.Sprintf("exit %s = %d", meaning, code))
 	}

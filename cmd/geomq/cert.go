@@ -16,7 +16,7 @@ import (
 
 func newCert(a *app) *cobra.Command {
 	var hosts []string
-	var folder, region string
+	var dir, region string
 	var days int
 	var browser bool
 	cmd := &cobra.Command{
@@ -45,18 +45,18 @@ and add ca.crt to the browser's trusted CAs; geomq dashboard needs neither. With
 			if days < 1 {
 				return usagef("--days %d: a certificate must be valid for at least one day", days)
 			}
-			files := certs.In(folder, args[0])
+			files := certs.In(dir, args[0])
 			if _, err := geo.ParseRegion(region); region != "" && err != nil {
 				return &usageError{err}
 			}
 			_, err := os.Stat(files.Cert)
 			if !browser || err != nil || cmd.Flags().Changed("host") || cmd.Flags().Changed("days") {
-				err = certs.Issue(folder, files, certs.Bearer{Name: args[0], Hosts: hosts, Region: geo.Region(region), Life: time.Duration(days) * 24 * time.Hour})
+				err = certs.Issue(dir, files, certs.Bearer{Name: args[0], Hosts: hosts, Region: geo.Region(region), Life: time.Duration(days) * 24 * time.Hour})
 			}
 			lines := []string{"cert: " + files.Cert, "key: " + files.Key, "ca: " + files.CA}
 			if browser && err == nil {
 				var password string
-				p12 := filepath.Join(folder, args[0]+".p12")
+				p12 := filepath.Join(dir, args[0]+".p12")
 				password, err = certs.ForBrowser(files, p12)
 				lines = append(lines, "p12: "+p12, "password: "+password)
 			}
@@ -76,6 +76,6 @@ and add ca.crt to the browser's trusted CAs; geomq dashboard needs neither. With
 	cmd.Flags().StringVar(&region, "region", "", "restrict the certificate to nodes of `REGION` (default: any node or client)")
 	cmd.Flags().IntVar(&days, "days", int(certs.Life/(24*time.Hour)), "validity in days; Apple systems accept at most 825")
 	cmd.Flags().BoolVar(&browser, "p12", false, "also write a PKCS #12 file for browsers")
-	cmd.Flags().StringVar(&folder, "dir", ".", "output directory")
+	cmd.Flags().StringVar(&dir, "dir", ".", "output directory")
 	return cmd
 }

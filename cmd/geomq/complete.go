@@ -14,7 +14,7 @@ import (
 type names func(*admin.Status) []string
 
 // completeFlag completes the values of a flag by querying the deployment.
-func (a *app) completeFlag(cmd *cobra.Command, flag string, w *where, pick names) {
+func (a *app) completeFlag(cmd *cobra.Command, flag string, w *connectionFlags, pick names) {
 	// This fails only if the flag does not exist, and a test completes every flag.
 	_ = cmd.RegisterFlagCompletionFunc(flag, func(cmd *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
 		return a.complete(cmd.Context(), *w, pick, typed), cobra.ShellCompDirectiveNoFileComp
@@ -22,7 +22,7 @@ func (a *app) completeFlag(cmd *cobra.Command, flag string, w *where, pick names
 }
 
 // completeFirst completes the first argument by querying the deployment.
-func (a *app) completeFirst(cmd *cobra.Command, w *where, pick names) {
+func (a *app) completeFirst(cmd *cobra.Command, w *connectionFlags, pick names) {
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
@@ -32,7 +32,7 @@ func (a *app) completeFirst(cmd *cobra.Command, w *where, pick names) {
 }
 
 // complete ignores all errors, because printing them would garble the user's command line.
-func (a *app) complete(ctx context.Context, w where, pick names, typed string) []string {
+func (a *app) complete(ctx context.Context, w connectionFlags, pick names, typed string) []string {
 	if ctx == nil {
 		ctx = context.Background()
 	}
@@ -54,7 +54,7 @@ func regionNames(st *admin.Status) []string {
 	for _, r := range st.Regions {
 		all = append(all, string(r.Name))
 	}
-	return sortedOnce(all)
+	return sortedUnique(all)
 }
 
 // logNames lists the logs of st by name and by CommitLog.
@@ -63,7 +63,7 @@ func logNames(st *admin.Status) []string {
 	for _, l := range slices.Concat(st.Logs, st.Retired) {
 		all = append(all, string(l.Log), l.Stream)
 	}
-	return sortedOnce(all)
+	return sortedUnique(all)
 }
 
 // streamNames lists the CommitLogs of st.
@@ -72,7 +72,7 @@ func streamNames(st *admin.Status) []string {
 	for _, l := range slices.Concat(st.Logs, st.Retired) {
 		all = append(all, l.Stream)
 	}
-	return sortedOnce(all)
+	return sortedUnique(all)
 }
 
 // topicNames lists the topics of st without their wildcards.
@@ -83,10 +83,10 @@ func topicNames(st *admin.Status) []string {
 			all = append(all, strings.TrimRight(string(t), ">*"))
 		}
 	}
-	return sortedOnce(all)
+	return sortedUnique(all)
 }
 
-func sortedOnce(all []string) []string {
+func sortedUnique(all []string) []string {
 	slices.Sort(all)
 	return slices.Compact(all)
 }

@@ -58,7 +58,7 @@ the file is valid, and 1 otherwise.
 				err = append(problems, cfg.CheckUsers()...).Err()
 			}
 			if alert && err == nil {
-				err = tryAlert(cmd.Context(), cfg)
+				err = sendTestAlert(cmd.Context(), cfg)
 			}
 			var review usersReview
 			if err == nil {
@@ -125,7 +125,7 @@ func (r usersReview) lines() (lines []string) {
 	return lines
 }
 
-func tryAlert(ctx context.Context, cfg *configs.Config) error {
+func sendTestAlert(ctx context.Context, cfg *configs.Config) error {
 	if cfg.Alerts.Webhook == "" {
 		return usagef("--alert: the file has no alerts.webhook")
 	}

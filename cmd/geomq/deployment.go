@@ -27,17 +27,17 @@ var (
 	// errNoRegion means that the deployment has no usable region of that name.
 	errNoRegion = errors.New("no such region")
 	// errRegionUnreachable means that no broker of a region is known.
-	errAway = errors.New("is unreachable")
+	errRegionUnreachable = errors.New("is unreachable")
 )
 
 // connectionFlags select a deployment.
-type where struct {
+type connectionFlags struct {
 	admin string
 	dev   string
 }
 
 // flags adds --admin and --dev to cmd.
-func (w *where) flags(cmd *cobra.Command) {
+func (w *connectionFlags) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&w.admin, "admin", "", "admin `URL` of any node, or a comma-separated list to try in order")
 	cmd.Flags().StringVar(&w.dev, "dev", "", "use the \"geomq dev\" deployment whose data is in `DIR`")
 }
@@ -58,27 +58,27 @@ type deployment struct {
 }
 
 // find connects to the first reachable node.
-func (a *app) find(ctx context.Context, w where) (*deployment, error) {
+func (a *app) find(ctx context.Context, w connectionFlags) (*deployment, error) {
 	endpoints, err := a.endpoints(w)
 	if err != nil {
 		return nil, err
 	}
-	as, err := a.credentials()
+	creds, err := a.credentials()
 	if err != nil {
 		return nil, err
 	}
 	if len(endpoints) == 1 { // no probe needed: the request itself will fail if the node is down
-		return open(endpoints[0].url, as)
+		return open(endpoints[0].url, creds)
 	}
 	var tried []string
 	var refused []error
 	for i, d := range endpoints {
-		found, err := open(d.url, as)
+		found, err := open(d.url, creds)
 		if err != nil {
 			return nil, err
 		}
-		answers, err := found.answers(ctx, d.region)
-		if answers {
+		probe, err := found.probe(ctx, d.region)
+		if probe {
 			found.next = endpoints[i+1:]
 			return found, nil
 		}
@@ -96,33 +96,33 @@ func (a *app) find(ctx context.Context, w where) (*deployment, error) {
 	return nil, fmt.Errorf("%w at %s; start one with: geomq dev, or specify one with --admin", errNoDeployment, strings.Join(tried, ", "))
 }
 
-func open(url string, as credentials) (*deployment, error) {
-	node, err := as.login.Client(url, as.secure)
+func open(url string, creds credentials) (*deployment, error) {
+	node, err := creds.login.Client(url, creds.secure)
 	if err != nil {
 		return nil, &usageError{err}
 	}
-	return &deployment{node: node, credentials: as}, nil
+	return &deployment{node: node, credentials: creds}, nil
 }
 
 // probe reports whether a node of the given region responds. An empty region matches any. The region is checked because
 // dev.json may be stale, and another deployment may be using its addresses.
-func (d *deployment) answers(ctx context.Context, region geo.Region) (bool, error) {
-	st, err := ask(ctx, d, admin.ScopeLocal, probeTimeout)
+func (d *deployment) probe(ctx context.Context, region geo.Region) (bool, error) {
+	st, err := fetchStatus(ctx, d, admin.ScopeLocal, probeTimeout)
 	return err == nil && (region == "" || st.Region == region), err
 }
 
 // endpoints returns the addresses to try, in the order documented in the root command's help.
-func (a *app) endpoints(w where) ([]endpoint, error) {
+func (a *app) endpoints(w connectionFlags) ([]endpoint, error) {
 	switch {
 	case w.admin != "" && w.dev != "":
 		return nil, usagef("--admin and --dev are mutually exclusive")
 	case w.admin != "":
-		return named(w.admin), nil
+		return parseEndpoints(w.admin), nil
 	case w.dev != "":
 		return readDevFile(w.dev)
 	}
 	if fromEnv, _ := a.lookup(adminEnv); fromEnv != "" {
-		return named(fromEnv), nil
+		return parseEndpoints(fromEnv), nil
 	}
 	var endpoints []endpoint
 	if dir, err := a.devData(); err == nil {
@@ -132,7 +132,7 @@ func (a *app) endpoints(w where) ([]endpoint, error) {
 }
 
 // parseEndpoints parses a comma-separated list of URLs.
-func named(list string) []endpoint {
+func parseEndpoints(list string) []endpoint {
 	var endpoints []endpoint
 	for url := range strings.SplitSeq(list, ",") {
 		if url = strings.TrimSpace(url); url != "" {

@@ -39,7 +39,7 @@ func answeredBy(t *testing.T, c *cli, args ...string) string {
 	return st.Region
 }
 
-func TestWhereADeploymentIsLookedFor(t *testing.T) {
+func TestDeploymentLookupOrder(t *testing.T) {
 	d := newDeployment(t, 1)
 	running := writeDevFile(t, dev.RegionAddresses{Name: "ap-south", Admin: d.url("ap-south")})
 
@@ -60,7 +60,7 @@ func TestWhereADeploymentIsLookedFor(t *testing.T) {
 	}
 }
 
-func TestOfSeveralNodesTheFirstThatAnswersIsAsked(t *testing.T) {
+func TestFirstReachableNodeIsUsed(t *testing.T) {
 	d := newDeployment(t, 1)
 	dead := "http://127.0.0.1:1"
 	if got := answeredBy(t, newCLI(nil), "--admin", dead+","+d.url("eu-west")); got != "eu-west" {
@@ -69,7 +69,7 @@ func TestOfSeveralNodesTheFirstThatAnswersIsAsked(t *testing.T) {
 }
 
 // Another deployment has taken the ports of a stale dev.json.
-func TestAForeignNodeOnAnOldPortIsPassedOver(t *testing.T) {
+func TestStaleDevFileDoesNotMatchAnotherDeployment(t *testing.T) {
 	d := newDeployment(t, 1)
 	stale := writeDevFile(t,
 		dev.RegionAddresses{Name: "tokyo", Admin: d.url("us-east")},
@@ -110,7 +110,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 func TestRegionPicksItsBrokers(t *testing.T) {
 	d := newDeployment(t, 1)
 	for region, want := range map[string]string{"": "us-east", "ap-south": "ap-south"} {
-		p := place{where: where{admin: d.url("us-east")}, region: region}
+		p := brokerFlags{connectionFlags: connectionFlags{admin: d.url("us-east")}, region: region}
 		got, err := p.resolve(t.Context(), newCLI(nil).app)
 		if err != nil {
 			t.Fatal(err)
@@ -142,7 +142,7 @@ func TestTheShellCompletesRegionsAndLogs(t *testing.T) {
 	}
 }
 
-func TestCompletionKeepsSilentWithoutADeployment(t *testing.T) {
+func TestCompletionPrintsNoErrorsWithoutADeployment(t *testing.T) {
 	r := newCLI(map[string]string{adminEnv: "http://127.0.0.1:1"}).run(t.Context(), "__complete", "verify", "")
 	if !strings.HasPrefix(r.out, ":4") || r.code != exitOK {
 		t.Errorf("exit code %d, stdout %q", r.code, r.out)
@@ -150,7 +150,7 @@ func TestCompletionKeepsSilentWithoutADeployment(t *testing.T) {
 }
 
 // The node dies after its first response. An operation is not retried elsewhere, because it may have been applied.
-func TestANodeDiesAfterItsFirstAnswer(t *testing.T) {
+func TestQueriesFailOverButOperationsDoNot(t *testing.T) {
 	d := newDeployment(t, 1)
 	first, err := url.Parse(d.url("us-east"))
 	if err != nil {
@@ -165,20 +165,20 @@ func TestANodeDiesAfterItsFirstAnswer(t *testing.T) {
 		{[]string{"ledger", "ls"}, exitOK}, {[]string{"events"}, exitOK}, {[]string{"verify", "ORDERS"}, exitOK},
 		{[]string{"group", "create", "BILLING", "--topic", "orders.>", "--yes"}, exitFailed},
 	} {
-		var asked atomic.Int32
+		var requests atomic.Int32
 		dying := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if asked.Add(1) > 1 {
+			if requests.Add(1) > 1 {
 				panic(http.ErrAbortHandler)
 			}
 			node.ServeHTTP(w, r)
 		}))
 		r := newCLI(nil).run(t.Context(), append(c.args, "--admin", dying.URL+","+d.url("eu-west"))...)
 		dying.Close()
-		if r.code != c.code || asked.Load() < 2 {
-			t.Errorf("%v: exit code %d after %d requests\n%s", c.args, r.code, asked.Load(), r.err)
+		if r.code != c.code || requests.Load() < 2 {
+			t.Errorf("%v: exit code %d after %d requests\n%s", c.args, r.code, requests.Load(), r.err)
 		}
 	}
-	if given := len(d.regions["eu-west"].took); given > 0 {
+	if given := len(d.regions["eu-west"].received); given > 0 {
 		t.Errorf("%d operations were sent twice", given)
 	}
 }

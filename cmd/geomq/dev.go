@@ -73,7 +73,7 @@ The exit code is 1 if a step took too long or a message was lost.`,
 			if verbose {
 				r.log = slog.New(slog.NewTextHandler(a.err, &slog.HandlerOptions{Level: slog.LevelDebug}))
 			}
-			ctx, stop := a.endOnHangup(cmd.Context())
+			ctx, stop := a.cancelOnHangup(cmd.Context())
 			defer stop()
 			switch {
 			case scene == regionLoss:
@@ -91,8 +91,8 @@ The exit code is 1 if a step took too long or a message was lost.`,
 	cmd.Flags().IntVar(&r.brokers, "brokers", 1, "`N` brokers in each region: 1, or 3 to 5")
 	cmd.Flags().IntVar(&r.queues, "queues", 1, "`N` queues of the log; the key is the subject's third token")
 	cmd.Flags().Func("later", "enable delayed messages with a maximum delay of `TIME`, such as 1d", func(text string) error {
-		most, err := configs.ParseDuration(text)
-		r.later = time.Duration(most)
+		limit, err := configs.ParseDuration(text)
+		r.later = time.Duration(limit)
 		return err
 	})
 	cmd.Flags().StringVar(&ports, "ports", "default", "`PORTS` to listen on: default or random")

@@ -17,13 +17,13 @@ import (
 	"geomq/node/settings"
 )
 
-type patient struct {
+type doctorFlags struct {
 	file, data, user string
-	ask              string
+	peers            string
 }
 
 func newDoctor(a *app) *cobra.Command {
-	var p patient
+	var p doctorFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "doctor [FILE]",
@@ -60,19 +60,19 @@ checks are listed. Exit code 1 means that there is a problem.`,
 			if err != nil {
 				return err
 			}
-			return a.tellFindings(found, asJSON)
+			return a.printFindings(found, asJSON)
 		},
 	}
 	cmd.Flags().StringVarP(&p.file, "config", "c", "", "configuration `FILE`")
 	cmd.Flags().StringVar(&p.data, "data", "", "data directory (`DIR`); overrides the configuration")
 	cmd.Flags().StringVar(&p.user, "user", "", "`NAME` of the user that runs the node (default: the owner of the data directory, or the current user)")
-	cmd.Flags().StringVar(&p.ask, "admin", "", "comma-separated admin `URL`s of other nodes, if gossip.join reaches none")
+	cmd.Flags().StringVar(&p.peers, "admin", "", "comma-separated admin `URL`s of other nodes, if gossip.join reaches none")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print {\"ok\":…,\"checks\":[…]}")
 	return cmd
 }
 
 // examine checks the configuration first, because all other checks depend on it.
-func (a *app) examine(ctx context.Context, p patient) ([]doctor.Finding, error) {
+func (a *app) examine(ctx context.Context, p doctorFlags) ([]doctor.Finding, error) {
 	info, err := os.Stat(p.file)
 	if err != nil {
 		return nil, fmt.Errorf("read the configuration: %w", err)
@@ -95,10 +95,10 @@ func (a *app) examine(ctx context.Context, p patient) ([]doctor.Finding, error) 
 	if len(found) == 0 {
 		found = append(found, doctor.Finding{Check: "configuration", State: doctor.OK, Text: fmt.Sprintf("node %s of region %s, 1 of %s", cfg.Node, cfg.Region, plural(len(cfg.Regions), "region"))})
 	}
-	var ask []string
-	if p.ask != "" {
-		for _, e := range named(p.ask) {
-			ask = append(ask, e.url)
+	var peers []string
+	if p.peers != "" {
+		for _, e := range parseEndpoints(p.peers) {
+			peers = append(peers, e.url)
 		}
 	}
 	own := admin.Configuration{Settings: settings.Agreed(cfg)}
@@ -109,7 +109,7 @@ func (a *app) examine(ctx context.Context, p patient) ([]doctor.Finding, error) 
 		info = users // differences are expected for a while after either file changes
 	}
 	return append(found, doctor.Examine(ctx, doctor.Config{
-		Node: cfg, File: p.file, Changed: info.ModTime(), Settings: own.Settings, Version: a.version, User: p.user, Ask: ask,
+		Node: cfg, File: p.file, Changed: info.ModTime(), Settings: own.Settings, Version: a.version, User: p.user, Ask: peers,
 	})...), ctx.Err()
 }
 
@@ -126,7 +126,7 @@ func configFindings(err error) (found []doctor.Finding, _ error) {
 }
 
 // printFindings prints the findings with problems last, so that they remain visible on a terminal.
-func (a *app) tellFindings(found []doctor.Finding, asJSON bool) error {
+func (a *app) printFindings(found []doctor.Finding, asJSON bool) error {
 	count := map[doctor.State]int{}
 	for _, f := range found {
 		count[f.State]++

@@ -21,21 +21,21 @@ import (
 func TestDoctor(t *testing.T) {
 	sidebyside.SkipInShort(t)
 	t.Parallel()
-	port, folder, data := portOfNodes(t), filepath.Join(t.TempDir(), "deployment"), filepath.Join(t.TempDir(), "data")
+	port, dir, data := freeNodePort(t), filepath.Join(t.TempDir(), "deployment"), filepath.Join(t.TempDir(), "data")
 	c := newCLI(nil)
-	if r := c.run(t.Context(), "init", "--dir", folder, "--region", fmt.Sprintf("us-east=127.0.0.21:%d", port), "--region", fmt.Sprintf("eu-west=127.0.0.22:%d", port)); r.code != exitOK {
+	if r := c.run(t.Context(), "init", "--dir", dir, "--region", fmt.Sprintf("us-east=127.0.0.21:%d", port), "--region", fmt.Sprintf("eu-west=127.0.0.22:%d", port)); r.code != exitOK {
 		t.Fatal(r.err)
 	}
-	file := filepath.Join(folder, "us-east-1", "geomq.yaml")
-	see := func(code int, says ...string) {
+	file := filepath.Join(dir, "us-east-1", "geomq.yaml")
+	expect := func(code int, want ...string) {
 		t.Helper()
 		r := c.run(t.Context(), "doctor", file, "--data", data)
 		if r.code != code {
 			t.Errorf("exit code %d, not %d", r.code, code)
 		}
-		contains(t, r.out+r.err, says...)
+		contains(t, r.out+r.err, want...)
 	}
-	spoilt := func(path, old, now string, code int, says ...string) {
+	withEdit := func(path, old, now string, code int, want ...string) {
 		t.Helper()
 		text, err := os.ReadFile(path)
 		if err != nil || !strings.Contains(string(text), old) {
@@ -45,11 +45,11 @@ func TestDoctor(t *testing.T) {
 		if err := os.WriteFile(path, []byte(strings.Replace(string(text), old, now, 1)), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		see(code, says...)
+		expect(code, want...)
 	}
-	see(exitOK, "no gossip response from 127.0.0.22", "run this again when one has started")
+	expect(exitOK, "no gossip response from 127.0.0.22", "run this again when one has started")
 
-	geotest.Start(t, "server", "-c", filepath.Join(folder, "eu-west-1", "geomq.yaml"), "--data", filepath.Join(t.TempDir(), "eu-west-1"))
+	geotest.Start(t, "server", "-c", filepath.Join(dir, "eu-west-1", "geomq.yaml"), "--data", filepath.Join(t.TempDir(), "eu-west-1"))
 	both := "eu-west/eu-west-1 and this node reach each other on all ports"
 	geotest.Await(t, time.Minute, func(ctx context.Context) error {
 		if r := c.run(ctx, "doctor", file, "--data", data); !strings.Contains(r.out, both) {
@@ -57,15 +57,15 @@ func TestDoctor(t *testing.T) {
 		}
 		return nil
 	})
-	see(exitOK, "the node is not running, and 127.0.0.21", "the configurations of all reachable nodes agree")
-	spoilt(file, "orders.>", "orders.created.>", exitOK, "node configurations differ in logs[ORDERS].topics")
-	spoilt(file, "region: us-east", "region: us-west", exitFailed, "problem  configuration  region")
+	expect(exitOK, "the node is not running, and 127.0.0.21", "the configurations of all reachable nodes agree")
+	withEdit(file, "orders.>", "orders.created.>", exitOK, "node configurations differ in logs[ORDERS].topics")
+	withEdit(file, "region: us-east", "region: us-west", exitFailed, "problem  configuration  region")
 
 	taken, err := net.Listen("tcp", fmt.Sprintf("127.0.0.21:%d", port))
 	if err != nil {
 		t.Fatal(err)
 	}
-	see(exitFailed, "(listen.nats) is in use by another process: find it with ss", "untried  others         could not check whether eu-west/eu-west-1 reaches this node: listen for NATS")
+	expect(exitFailed, "(listen.nats) is in use by another process: find it with ss", "untried  others         could not check whether eu-west/eu-west-1 reaches this node: listen for NATS")
 	taken.Close()
 
 	geotest.Start(t, "server", "-c", file, "--data", data)
@@ -78,11 +78,11 @@ func TestDoctor(t *testing.T) {
 	})
 	geotest.Await(t, time.Minute, func(ctx context.Context) error {
 		r := c.run(ctx, "doctor", "-c", file, "--data", data, "--json")
-		var told struct {
+		var reported struct {
 			OK     bool
 			Checks []doctor.Finding
 		}
-		if err := json.Unmarshal([]byte(r.out), &told); err != nil || !told.OK || r.code != exitOK ||
+		if err := json.Unmarshal([]byte(r.out), &reported); err != nil || !reported.OK || r.code != exitOK ||
 			!strings.Contains(r.out, "the node is running, and listens at 127.0.0.21") || !strings.Contains(r.out, both) {
 			return fmt.Errorf("%w: %+v", err, r)
 		}
@@ -90,7 +90,7 @@ func TestDoctor(t *testing.T) {
 	})
 }
 
-func TestDoctorWantsAConfiguration(t *testing.T) {
+func TestDoctorRequiresAConfiguration(t *testing.T) {
 	for _, args := range [][]string{{"doctor"}, {"doctor", "a.yaml", "-c", "b.yaml"}} {
 		if r := newCLI(nil).run(t.Context(), args...); r.code != exitUsage {
 			t.Errorf("%v: exit code %d", args, r.code)

@@ -24,7 +24,7 @@ const (
 )
 
 type eventFlags struct {
-	where
+	connectionFlags
 	kinds  []string
 	log    string
 	region string
@@ -60,7 +60,7 @@ resume after that event.`,
 			return a.showEvents(cmd.Context(), &f, q)
 		},
 	}
-	f.where.flags(cmd)
+	f.connectionFlags.flags(cmd)
 	cmd.Flags().StringSliceVar(&f.kinds, "kind", nil, "only events of this `KIND`, such as log.epoch, or log for all log events; may be repeated")
 	cmd.Flags().StringVar(&f.log, "log", "", "only events about this `LOG`: ORDERS or ORDERS@us-east")
 	cmd.Flags().StringVar(&f.region, "region", "", "only events recorded by this `REGION`")
@@ -68,8 +68,8 @@ resume after that event.`,
 	cmd.Flags().IntVar(&f.tail, "tail", -1, "show only the last `N` existing events (default: all)")
 	cmd.Flags().BoolVar(&f.follow, "follow", false, "keep printing new events until Ctrl-C")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object for each event")
-	a.completeFlag(cmd, "region", &f.where, regionNames)
-	a.completeFlag(cmd, "log", &f.where, logNames)
+	a.completeFlag(cmd, "region", &f.connectionFlags, regionNames)
+	a.completeFlag(cmd, "log", &f.connectionFlags, logNames)
 	_ = cmd.RegisterFlagCompletionFunc("kind", cobra.FixedCompletions(kindNames(), cobra.ShellCompDirectiveNoFileComp)) // as in completeFlag
 	return cmd
 }
@@ -109,15 +109,15 @@ func kindNames() (names []string) {
 }
 
 func (a *app) showEvents(ctx context.Context, f *eventFlags, q admin.EventQuery) error {
-	d, err := a.find(ctx, f.where)
+	d, err := a.find(ctx, f.connectionFlags)
 	if err != nil {
 		return err
 	}
 	if q.After, err = a.pastEvents(ctx, d, f, q); err != nil {
 		return err
 	}
-	if _, heard := q.After[q.Region]; q.Region != "" && !heard { // a removed region may still have events
-		st, err := ask(ctx, d, admin.ScopeLocal, askTimeout)
+	if _, known := q.After[q.Region]; q.Region != "" && !known { // a removed region may still have events
+		st, err := fetchStatus(ctx, d, admin.ScopeLocal, requestTimeout)
 		if err != nil {
 			return err
 		}
@@ -136,7 +136,7 @@ func (a *app) showEvents(ctx context.Context, f *eventFlags, q admin.EventQuery)
 func (a *app) pastEvents(ctx context.Context, d *deployment, f *eventFlags, q admin.EventQuery) (admin.EventCursor, error) {
 	var last []shownEvent
 	for {
-		page, err := read(ctx, d, func(n *admin.Client) (admin.EventPage, error) { return n.Events(ctx, q) })
+		page, err := queryAny(ctx, d, func(n *admin.Client) (admin.EventPage, error) { return n.Events(ctx, q) })
 		if err != nil {
 			return nil, err
 		}
@@ -159,23 +159,23 @@ func (a *app) pastEvents(ctx context.Context, d *deployment, f *eventFlags, q ad
 // followEvents prints new events until ctx is cancelled. Offsets are the same everywhere, so it can resume on another
 // node.
 func (a *app) followEvents(ctx context.Context, d *deployment, f *eventFlags, q admin.EventQuery) error {
-	for silent := false; ; {
+	for unreachable := false; ; {
 		page, err := d.node.Events(ctx, q)
 		switch {
 		case ctx.Err() != nil:
 			return nil // the normal way to stop following
 		case errors.Is(err, admin.ErrNoAnswer) || errors.Is(err, admin.ErrNotReady):
-			if !silent {
+			if !unreachable {
 				a.notice("geomq: %s", explain(err))
 			}
-			silent = true
-			d = a.findAnother(ctx, f.where, d)
+			unreachable = true
+			d = a.findAnother(ctx, f.connectionFlags, d)
 			sleep.For(ctx, a.tick)
 			continue
 		case err != nil:
 			return err
 		}
-		silent = false
+		unreachable = false
 		if err := a.printEvents(f, withCursors(q.After, page)); err != nil {
 			return err
 		}

@@ -15,7 +15,7 @@ const (
 	exitFailed  = 1
 	exitUsage   = 2
 	exitNotSafe = 3
-	exitTrouble = 4
+	exitProblem = 4
 	exitRefused = 5
 	exitKilled  = 130
 )
@@ -71,8 +71,8 @@ var errDeclined = errors.New("nothing was changed")
 
 // nothingChanged reports whether err means that an operation was refused before it made any change.
 func nothingChanged(err error) bool {
-	var told *admin.Error
-	refused := errors.As(err, &told) && (errors.Is(err, admin.ErrRefused) || errors.Is(err, admin.ErrForbidden))
+	var reported *admin.Error
+	refused := errors.As(err, &reported) && (errors.Is(err, admin.ErrRefused) || errors.Is(err, admin.ErrForbidden))
 	return refused || errors.Is(err, errDeclined) || errors.Is(err, errNothingDone)
 }
 

@@ -44,26 +44,26 @@ func plain(err error) string {
 }
 
 const (
-	hintStart   = "is it running? Start a deployment with: geomq dev; or specify one of its nodes with --admin URL"
-	hintGateway = "is it running? Start one with: geomq gateway; or specify its metrics address with --admin URL"
-	hintVersion = "check that the URL is that of a geomq node's admin API, and compare versions with: geomq version"
-	hintTimeout = "the node is slow or unreachable; try again, or use another node with --admin URL"
-	hintBroker  = "list the regions with: geomq region ls; pick another one with --region"
-	hintPort    = "another process is listening on that port; stop it or change the port"
-	hintAccess  = "the user running geomq lacks permission; check the owner and mode of the path"
-	hintLookup  = "the host name can't be resolved; check it, or use an address"
-	hintPath    = "check the path"
-	hintTrust   = "set GEOMQ_CERT and GEOMQ_KEY to a certificate signed by the nodes' CA, and GEOMQ_CA to that CA; see geomq cert --help"
-	hintClear   = "GEOMQ_CERT, GEOMQ_KEY and GEOMQ_CA are for nodes that use TLS; unset them for this one"
-	hintLogin   = "log in as a user of the nodes' users file, with GEOMQ_USER and GEOMQ_PASSWORD, or in the URL: nats://USER:PASSWORD@HOST:PORT"
-	hintDisk    = "the disk is full; free some space and try again"
+	hintStart     = "is it running? Start a deployment with: geomq dev; or specify one of its nodes with --admin URL"
+	hintGateway   = "is it running? Start one with: geomq gateway; or specify its metrics address with --admin URL"
+	hintVersion   = "check that the URL is that of a geomq node's admin API, and compare versions with: geomq version"
+	hintTimeout   = "the node is slow or unreachable; try again, or use another node with --admin URL"
+	hintBroker    = "list the regions with: geomq region ls; pick another one with --region"
+	hintPort      = "another process is listening on that port; stop it or change the port"
+	hintAccess    = "the user running geomq lacks permission; check the owner and mode of the path"
+	hintLookup    = "the host name can't be resolved; check it, or use an address"
+	hintPath      = "check the path"
+	hintTrust     = "set GEOMQ_CERT and GEOMQ_KEY to a certificate signed by the nodes' CA, and GEOMQ_CA to that CA; see geomq cert --help"
+	hintPlaintext = "GEOMQ_CERT, GEOMQ_KEY and GEOMQ_CA are for nodes that use TLS; unset them for this one"
+	hintLogin     = "log in as a user of the nodes' users file, with GEOMQ_USER and GEOMQ_PASSWORD, or in the URL: nats://USER:PASSWORD@HOST:PORT"
+	hintDisk      = "the disk is full; free some space and try again"
 )
 
 // hintFor returns advice for err, unless its text already has some.
 func hintFor(err error) string {
 	var lookup *net.DNSError
 	switch {
-	case errors.Is(err, errNoDeployment), errors.Is(err, errNoRegion), errors.Is(err, errAway):
+	case errors.Is(err, errNoDeployment), errors.Is(err, errNoRegion), errors.Is(err, errRegionUnreachable):
 		return ""
 	case errors.Is(err, gatewayhttp.ErrNoAnswer):
 		return hintGateway
@@ -78,7 +78,7 @@ func hintFor(err error) string {
 	case client.Refused(err):
 		return hintLogin
 	case client.SpeaksNoTLS(err):
-		return hintClear
+		return hintPlaintext
 	case errors.Is(err, client.ErrUnreachable):
 		return hintBroker
 	case errors.As(err, &lookup):

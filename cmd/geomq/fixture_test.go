@@ -39,7 +39,7 @@ type fakeRegion struct {
 	slave bool
 	// change, if set, modifies the region's status.
 	change func(*admin.Status)
-	orders
+	fakeOperator
 }
 
 // fakeDeployment is three fake regions.
@@ -72,12 +72,12 @@ func newDeployment(t *testing.T, n geo.Offset) *fakeDeployment {
 }
 
 // addSlave adds a slave to us-east, and gives each of its two nodes its own ledger.
-func (d *fakeDeployment) pair(t *testing.T) (slave *fakeRegion) {
+func (d *fakeDeployment) addSlave(t *testing.T) (slave *fakeRegion) {
 	t.Helper()
 	master := d.regions["us-east"]
 	slave = &fakeRegion{name: master.name, entries: master.entries, last: master.last, all: d, slave: true}
-	master.keeper, slave.keeper = "us-east-1", "us-east-2"
-	master.far = &slave.orders
+	master.ledgerOwner, slave.ledgerOwner = "us-east-1", "us-east-2"
+	master.peer = &slave.fakeOperator
 	slave.refuse = fmt.Errorf("%w: us-east-2 is a slave", admin.ErrElsewhere)
 	var err error
 	slave.server, err = admin.New(admin.Config{Listen: "127.0.0.1:0", Backend: slave, Log: slog.New(slog.DiscardHandler)})

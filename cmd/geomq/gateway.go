@@ -20,17 +20,17 @@ import (
 )
 
 type gatewayFlags struct {
-	file     string
-	backends []string
-	join     []string
-	listen   string
-	admin    string
-	region   string
-	prefer   []string
-	tell     []string
-	insecure bool
-	check    bool
-	logs     logFlags
+	file      string
+	backends  []string
+	join      []string
+	listen    string
+	admin     string
+	region    string
+	prefer    []string
+	advertise []string
+	insecure  bool
+	check     bool
+	logs      logFlags
 }
 
 func newGateway(a *app) *cobra.Command {
@@ -74,7 +74,7 @@ and routing preferences take effect; changes that need a restart are reported.`,
 			if err != nil {
 				return err
 			}
-			again := func() (*configs.Gateway, error) {
+			reload := func() (*configs.Gateway, error) {
 				if f.file == "" {
 					return nil, errors.New("it was started with flags and has no configuration file")
 				}
@@ -88,7 +88,7 @@ and routing preferences take effect; changes that need a restart are reported.`,
 			if err != nil {
 				return err
 			}
-			return runGateway(cmd.Context(), cfg, gatewaySite{filepath.Dir(f.file), login}, again, log)
+			return runGateway(cmd.Context(), cfg, gatewayEnv{filepath.Dir(f.file), login}, reload, log)
 		},
 	}
 	cmd.Flags().StringVarP(&f.file, "config", "c", "", "configuration `FILE`; excludes all other flags except --check and the logging flags")
@@ -98,7 +98,7 @@ and routing preferences take effect; changes that need a restart are reported.`,
 	cmd.Flags().StringVar(&f.admin, "admin", configs.GatewayDefaults().Admin, "`HOST:PORT` of metrics and status")
 	cmd.Flags().StringVar(&f.region, "region", "", "the gateway's own `REGION`, whose backends are preferred")
 	cmd.Flags().StringSliceVar(&f.prefer, "prefer", nil, "other `REGIONS` in order of preference (default: by round-trip time)")
-	cmd.Flags().StringSliceVar(&f.tell, "advertise", nil, "`HOST:PORT` of this and other gateways, advertised to clients; with two or more, clients reconnect without delay")
+	cmd.Flags().StringSliceVar(&f.advertise, "advertise", nil, "`HOST:PORT` of this and other gateways, advertised to clients; with two or more, clients reconnect without delay")
 	cmd.Flags().BoolVar(&f.insecure, "insecure", false, "allow non-loopback listeners even though clients may connect in plaintext")
 	cmd.Flags().BoolVar(&f.check, "check", false, "only check the configuration")
 	f.logs.flags(cmd)
@@ -138,7 +138,7 @@ func (f *gatewayFlags) fromFlags() (*configs.Gateway, error) {
 	}
 	cfg := configs.GatewayDefaults()
 	cfg.Listen, cfg.Admin, cfg.Region = f.listen, f.admin, geo.Region(f.region)
-	cfg.Advertise, cfg.Insecure, cfg.Join = f.tell, f.insecure, f.join
+	cfg.Advertise, cfg.Insecure, cfg.Join = f.advertise, f.insecure, f.join
 	for _, r := range f.prefer {
 		cfg.Prefer = append(cfg.Prefer, geo.Region(r))
 	}
@@ -156,14 +156,14 @@ func (f *gatewayFlags) fromFlags() (*configs.Gateway, error) {
 }
 
 // gatewayEnv holds the base directory for relative paths in a gateway's configuration, and the login for nodes.
-type gatewaySite struct {
-	folder string
-	login  admin.Login
+type gatewayEnv struct {
+	dir   string
+	login admin.Login
 }
 
 // runGateway serves until ctx is cancelled. On SIGHUP it applies the configuration that reload returns.
-func runGateway(ctx context.Context, cfg *configs.Gateway, site gatewaySite, again func() (*configs.Gateway, error), log *slog.Logger) error {
-	own, err := gatewayConfig(cfg, site, log)
+func runGateway(ctx context.Context, cfg *configs.Gateway, env gatewayEnv, reload func() (*configs.Gateway, error), log *slog.Logger) error {
+	own, err := gatewayConfig(cfg, env, log)
 	if err != nil {
 		return err
 	}
@@ -172,8 +172,8 @@ func runGateway(ctx context.Context, cfg *configs.Gateway, site gatewaySite, aga
 		return err
 	}
 	defer onHangup(func() {
-		next, err := again()
-		cfg = reloadGateway(g, cfg, next, err, site, log)
+		next, err := reload()
+		cfg = reloadGateway(g, cfg, next, err, env, log)
 	})()
 	status, err := gatewayhttp.New(cfg.Admin, g.Status)
 	if err != nil {
@@ -196,12 +196,12 @@ func runGateway(ctx context.Context, cfg *configs.Gateway, site gatewaySite, aga
 	return errors.Join(err, failed)
 }
 
-func gatewayConfig(cfg *configs.Gateway, site gatewaySite, log *slog.Logger) (gateway.Config, error) {
-	tls, err := gatewayTLS(cfg.TLS, site.folder)
+func gatewayConfig(cfg *configs.Gateway, env gatewayEnv, log *slog.Logger) (gateway.Config, error) {
+	tls, err := gatewayTLS(cfg.TLS, env.dir)
 	if err != nil {
 		return gateway.Config{}, err
 	}
-	directory, err := gatewayDirectory(cfg, tls, site.login, log)
+	directory, err := gatewayDirectory(cfg, tls, env.login, log)
 	return gateway.Config{
 		Listen: cfg.Listen, Directory: directory, TLS: tls, Advertise: cfg.Advertise, Log: log,
 		ProbeEvery: cfg.Probe, DialTimeout: cfg.DialTimeout, MaxConnections: cfg.MaxConnections,
@@ -228,23 +228,23 @@ func gatewayDirectory(cfg *configs.Gateway, tls gateway.TLS, login admin.Login, 
 }
 
 // gatewayTLS reads the files that t names.
-func gatewayTLS(t configs.GatewayTLS, folder string) (gateway.TLS, error) {
-	made := gateway.TLS{HandshakeFirst: t.HandshakeFirst}
+func gatewayTLS(t configs.GatewayTLS, dir string) (gateway.TLS, error) {
+	result := gateway.TLS{HandshakeFirst: t.HandshakeFirst}
 	if t.Cert != "" {
-		own, err := certs.Load(certs.Files{Cert: inFolder(folder, t.Cert), Key: inFolder(folder, t.Key), CA: inFolder(folder, t.ClientCA)})
+		own, err := certs.Load(certs.Files{Cert: resolvePath(dir, t.Cert), Key: resolvePath(dir, t.Key), CA: resolvePath(dir, t.ClientCA)})
 		if err != nil {
-			return made, fmt.Errorf("tls.cert, tls.key and tls.client_ca: %w", err)
+			return result, fmt.Errorf("tls.cert, tls.key and tls.client_ca: %w", err)
 		}
-		made.Server = own.Server(certs.Clientele(t.ClientCA != ""))
+		result.Server = own.Server(certs.Clientele(t.ClientCA != ""))
 	}
 	if t.BackendCA != "" || t.BackendCert != "" {
-		own, err := certs.Load(certs.Files{Cert: inFolder(folder, t.BackendCert), Key: inFolder(folder, t.BackendKey), CA: inFolder(folder, t.BackendCA)})
+		own, err := certs.Load(certs.Files{Cert: resolvePath(dir, t.BackendCert), Key: resolvePath(dir, t.BackendKey), CA: resolvePath(dir, t.BackendCA)})
 		if err != nil {
-			return made, fmt.Errorf("tls.backend_cert, tls.backend_key and tls.backend_ca: %w", err)
+			return result, fmt.Errorf("tls.backend_cert, tls.backend_key and tls.backend_ca: %w", err)
 		}
-		made.Backend = own.Client()
+		result.Backend = own.Client()
 	}
-	return made, nil
+	return result, nil
 }
 
 // trustBackends takes the backend TLS settings from the environment if the configuration has none.
@@ -262,9 +262,9 @@ func (a *app) trustBackends(t *configs.GatewayTLS) error {
 	return err
 }
 
-func inFolder(folder, file string) string {
+func resolvePath(dir, file string) string {
 	if file == "" || filepath.IsAbs(file) {
 		return file
 	}
-	return filepath.Join(folder, file)
+	return filepath.Join(dir, file)
 }

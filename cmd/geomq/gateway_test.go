@@ -20,7 +20,7 @@ import (
 )
 
 // fakeNATSServer sends INFO and replies to PING, which is enough for a gateway's health check.
-func natsLike(t *testing.T) (address string) {
+func fakeNATSServer(t *testing.T) (address string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -98,7 +98,7 @@ func until(t *testing.T, condition func() error) {
 }
 
 func TestAGatewayRunsShowsItsStatusAndStops(t *testing.T) {
-	server, listen, admin := natsLike(t), geotest.FreePort(t), geotest.FreePort(t)
+	server, listen, admin := fakeNATSServer(t), geotest.FreePort(t), geotest.FreePort(t)
 	stop := startGateway(t, "--backend", "us-east=nats://"+server+",name=one", "--backend", "eu-west=nats://127.0.0.1:1,name=two",
 		"--region", "us-east", "--listen", listen, "--admin", admin)
 	var st gateway.Status
@@ -135,7 +135,7 @@ func TestAGatewayRunsShowsItsStatusAndStops(t *testing.T) {
 	contains(t, r.err, "no gateway responds at http://"+admin, "Start one with: geomq gateway")
 }
 
-func TestAGatewayIsToldWhatItNeeds(t *testing.T) {
+func TestGatewayConfigurationErrors(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "gateway.yaml")
 	if err := os.WriteFile(file, []byte("listen: 0.0.0.0:4222\nbackends: [{server: x://y, region: a}]\n"), 0o600); err != nil {
 		t.Fatal(err)

@@ -32,7 +32,7 @@ processed.`,
 }
 
 func newGroupCreate(a *app) *cobra.Command {
-	var f orderFlags
+	var f operationFlags
 	var topic, scope, from string
 	order := admin.CreateGroupOrder{}
 	cmd := &cobra.Command{
@@ -53,7 +53,7 @@ With --ordered, messages with the same key are processed in publishing order,
 one at a time per queue, even during a failover. The log needs one queue, or a
 key.
 
-Run create again to change a group's settings. Topic and scope cannot change.` + orderHelp,
+Run create again to change a group's settings. Topic and scope cannot change.` + operationHelp,
 		Example: `  geomq group create BILLING --topic 'orders.created.*' --yes
   geomq group create CACHES --topic 'orders.>' --scope everywhere --from now
   geomq group create LEDGER --topic 'orders.>' --ordered
@@ -87,13 +87,13 @@ Run create again to change a group's settings. Topic and scope cannot change.` +
 }
 
 func newGroupDelete(a *app) *cobra.Command {
-	var f orderFlags
+	var f operationFlags
 	cmd := &cobra.Command{
 		Use:   "delete NAME",
 		Short: "Delete a group and its offsets in every region",
 		Long: `delete deletes the consumers and committed offsets of the group NAME in every
 region. Members get an error from their client. A region that is down deletes
-them when it returns.` + orderHelp,
+them when it returns.` + operationHelp,
 		Example: "  geomq group delete BILLING --yes",
 		Args:    arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -102,18 +102,18 @@ them when it returns.` + orderHelp,
 		},
 	}
 	f.flags(cmd)
-	a.completeGroup(cmd, &f.where)
+	a.completeGroup(cmd, &f.connectionFlags)
 	return cmd
 }
 
 func newGroupAcceptLoss(a *app) *cobra.Command {
-	var f orderFlags
+	var f operationFlags
 	cmd := &cobra.Command{
 		Use:   "accept-loss NAME",
 		Short: "Clear the report of messages that expired unprocessed",
 		Long: `accept-loss clears the report that retention removed messages before the group
 NAME acknowledged them. The group keeps its position, and a later loss is
-reported again.` + orderHelp,
+reported again.` + operationHelp,
 		Example: "  geomq group accept-loss BILLING --yes",
 		Args:    arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -122,11 +122,11 @@ reported again.` + orderHelp,
 		},
 	}
 	f.flags(cmd)
-	a.completeGroup(cmd, &f.where)
+	a.completeGroup(cmd, &f.connectionFlags)
 	return cmd
 }
 
-func (a *app) completeGroup(cmd *cobra.Command, w *where) {
+func (a *app) completeGroup(cmd *cobra.Command, w *connectionFlags) {
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 		var names []string
 		ctx, cancel := context.WithTimeout(context.Background(), completeTimeout)
@@ -144,12 +144,12 @@ func (a *app) completeGroup(cmd *cobra.Command, w *where) {
 }
 
 type groupFlags struct {
-	where
+	connectionFlags
 	json bool
 }
 
 func (f *groupFlags) flags(cmd *cobra.Command) {
-	f.where.flags(cmd)
+	f.connectionFlags.flags(cmd)
 	cmd.Flags().BoolVar(&f.json, "json", false, "print the result as JSON")
 }
 
@@ -183,11 +183,11 @@ connected members.`,
 }
 
 func (a *app) groups(ctx context.Context, f *groupFlags) ([]admin.Group, error) {
-	d, err := a.find(ctx, f.where)
+	d, err := a.find(ctx, f.connectionFlags)
 	if err != nil {
 		return nil, err
 	}
-	return read(ctx, d, func(n *admin.Client) ([]admin.Group, error) { return n.Groups(ctx) })
+	return queryAny(ctx, d, func(n *admin.Client) ([]admin.Group, error) { return n.Groups(ctx) })
 }
 
 func groupTable(groups []admin.Group) *table.Table {
@@ -201,13 +201,13 @@ func groupTable(groups []admin.Group) *table.Table {
 			logs, members = append(logs, p.Log), append(members, p.Members...)
 		}
 		t.Row(table.Text(g.Name), table.Text(string(g.Topic)), table.Text(string(g.Scope)),
-			table.Text(fmt.Sprint(len(sortedOnce(logs)))), leftCell(g.Parts...), membersCell(members))
+			table.Text(fmt.Sprint(len(sortedUnique(logs)))), lagCell(g.Parts...), membersCell(members))
 	}
 	return t
 }
 
 // lagCell shows the backlog of parts, with a question mark if it may be larger.
-func leftCell(parts ...admin.GroupPart) table.Cell {
+func lagCell(parts ...admin.GroupPart) table.Cell {
 	left, known := uint64(0), len(parts) > 0
 	for _, p := range parts {
 		left, known = left+p.Left, known && p.LeftUnknown == ""
@@ -229,7 +229,7 @@ func membersCell(members []geo.Region) table.Cell {
 	if len(names) == 0 {
 		return table.Cell{Text: "none", Style: term.Warn}
 	}
-	return table.Text(strings.Join(sortedOnce(names), " "))
+	return table.Text(strings.Join(sortedUnique(names), " "))
 }
 
 func newGroupShow(a *app) *cobra.Command {
@@ -269,7 +269,7 @@ twice.`,
 		},
 	}
 	f.flags(cmd)
-	a.completeGroup(cmd, &f.where)
+	a.completeGroup(cmd, &f.connectionFlags)
 	return cmd
 }
 
@@ -283,7 +283,7 @@ func groupLines(out term.Output, g *admin.Group) []string {
 		table.Column{Title: "FAILOVERS", Right: true, Spare: 3}, table.Column{Title: "MEMBERS", Spare: 1})
 	for _, p := range g.Parts {
 		t.Row(table.Text("  "+p.Log), table.Text(string(p.Region)), table.Text(table.Count(p.Floor)), table.Text(table.Count(p.Above)),
-			leftCell(p), table.Text(table.Count(p.Turn)), membersCell(p.Members))
+			lagCell(p), table.Text(table.Count(p.Turn)), membersCell(p.Members))
 	}
 	lines = append(lines, t.Lines(out)...)
 	for _, p := range g.Parts {

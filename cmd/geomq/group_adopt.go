@@ -16,7 +16,7 @@ import (
 const maxAdoptHints = 10
 
 func newGroupAdopt(a *app) *cobra.Command {
-	var f orderFlags
+	var f operationFlags
 	var log, team, from string
 	cmd := &cobra.Command{
 		Use:   "adopt NAME",
@@ -30,7 +30,7 @@ Every region that has the log must be up. Streams without such a consumer are
 read from the beginning, unless you give --from now.
 
 Consumers with ack policy all, priority groups, replay policy original or a rate
-limit cannot be converted.` + orderHelp,
+limit cannot be converted.` + operationHelp,
 		Example: `  geomq group adopt billing --dry-run
   geomq group adopt billing --log ORDERS --from now --yes
   geomq group adopt billing --team shop`,
@@ -63,7 +63,7 @@ func adoptLines(st *admin.Status) (lines []string) {
 			return append(lines, fmt.Sprintf("and %d more such consumers: see durables in geomq status --json", len(regions)-i))
 		}
 		lines = append(lines, term.Clean(fmt.Sprintf("consumer %s in %s receives only its own region's messages; to receive all: %s",
-			names[command], joined(sortedOnce(regions[command])), command)))
+			names[command], joined(sortedUnique(regions[command])), command)))
 	}
 	return lines
 }

@@ -10,7 +10,7 @@ import (
 
 // AdoptGroup implements admin.GroupAdopter.
 func (r *fakeRegion) AdoptGroup(_ context.Context, o admin.AdoptGroupOrder, report admin.Report) (admin.Outcome, error) {
-	return r.carryOut(o, report)
+	return r.execute(o, report)
 }
 
 // Durables implements admin.GroupAdopter.

@@ -41,7 +41,7 @@ position of each, its source, and the region in which it failed.`, deadPage),
   geomq group dead-letters ls BILLING --json | jq '.dead_letters[].from'`,
 		Args: arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			d, err := a.find(cmd.Context(), f.where)
+			d, err := a.find(cmd.Context(), f.connectionFlags)
 			if err != nil {
 				return err
 			}
@@ -58,7 +58,7 @@ position of each, its source, and the region in which it failed.`, deadPage),
 		},
 	}
 	f.flags(cmd)
-	a.completeGroup(cmd, &f.where)
+	a.completeGroup(cmd, &f.connectionFlags)
 	return cmd
 }
 
@@ -68,7 +68,7 @@ func deadTable(letters []admin.DeadLetter) *table.Table {
 		table.Column{Title: "REASON", Spare: 1})
 	for _, l := range letters {
 		t.Row(table.Text(fmt.Sprintf("%s/%d", l.Log, l.Offset)), table.Text(l.From), table.Text(l.Subject), table.Text(string(l.Region)),
-			table.Text(stampText(l.Time)), table.Text(fmt.Sprint(l.Deliveries)), table.Text(fmt.Sprintf("%.40s", cmp.Or(l.Reason, "no deliveries left"))))
+			table.Text(formatTime(l.Time)), table.Text(fmt.Sprint(l.Deliveries)), table.Text(fmt.Sprintf("%.40s", cmp.Or(l.Reason, "no deliveries left"))))
 	}
 	return t
 }
@@ -83,7 +83,7 @@ that fails again becomes a dead letter again.
 Members receive retries from the consumer NAME of the dead-letter streams, such
 as ORDERS-DLQ@us-east, with the original subject in the header
 Dead-Letter-Subject. client.Work and geomq.fetch read these streams already;
-other members must fetch from them too.` + orderHelp,
+other members must fetch from them too.` + operationHelp,
 		Example: "  geomq group dead-letters retry BILLING --dry-run",
 	}
 	return resendCommand(a, cmd, func(name string, region geo.Region, dry bool) admin.Order {
@@ -98,7 +98,7 @@ func newDeadRepublish(a *app) *cobra.Command {
 		Long: `republish publishes the dead letters of the group NAME to their original
 subjects, each in the region where it failed, and removes them from the
 dead-letter log. They become new messages, so every group on that topic receives
-them. To reach one group only, use geomq group dead-letters retry.` + orderHelp,
+them. To reach one group only, use geomq group dead-letters retry.` + operationHelp,
 		Example: "  geomq group dead-letters republish BILLING --dry-run",
 	}
 	return resendCommand(a, cmd, func(name string, region geo.Region, dry bool) admin.Order {
@@ -108,10 +108,10 @@ them. To reach one group only, use geomq group dead-letters retry.` + orderHelp,
 
 // resendCommand makes cmd run an operation in each region that has dead letters of the group.
 func resendCommand(a *app, cmd *cobra.Command, order func(name string, region geo.Region, dry bool) admin.Order) *cobra.Command {
-	var f orderFlags
+	var f operationFlags
 	cmd.Args = arguments("NAME")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		d, err := a.find(cmd.Context(), f.where)
+		d, err := a.find(cmd.Context(), f.connectionFlags)
 		if err != nil {
 			return err
 		}
@@ -119,7 +119,7 @@ func resendCommand(a *app, cmd *cobra.Command, order func(name string, region ge
 		if err != nil {
 			return err
 		}
-		var orders []planned
+		var orders []operationFunc
 		known := map[geo.Region]bool{}
 		for _, l := range letters {
 			log, err := geo.ParseCommitLog(l.Log)
@@ -135,14 +135,14 @@ func resendCommand(a *app, cmd *cobra.Command, order func(name string, region ge
 		if len(letters) == deadPage {
 			a.notice("Only regions with one of the newest %d dead letters are asked. Run this again for the others.", deadPage)
 		}
-		_, err = a.carryOut(cmd.Context(), d, &f, orders...)
+		_, err = a.execute(cmd.Context(), d, &f, orders...)
 		return err
 	}
 	f.flags(cmd)
-	a.completeGroup(cmd, &f.where)
+	a.completeGroup(cmd, &f.connectionFlags)
 	return cmd
 }
 
 func deadLetters(ctx context.Context, d *deployment, group string) ([]admin.DeadLetter, error) {
-	return read(ctx, d, func(n *admin.Client) ([]admin.DeadLetter, error) { return n.DeadLetters(ctx, group, deadPage) })
+	return queryAny(ctx, d, func(n *admin.Client) ([]admin.DeadLetter, error) { return n.DeadLetters(ctx, group, deadPage) })
 }

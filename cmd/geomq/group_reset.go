@@ -12,7 +12,7 @@ import (
 )
 
 func newGroupReset(a *app) *cobra.Command {
-	var f orderFlags
+	var f operationFlags
 	var to, region string
 	order := admin.ResetGroupOrder{}
 	cmd := &cobra.Command{
@@ -28,13 +28,13 @@ given by --log. POSITION is one of:
   90m                   the same, as a duration before now
   REGION                the group's position in that region (--scope everywhere)
 
-Messages that are being processed are redelivered if they come after POSITION.` + orderHelp,
+Messages that are being processed are redelivered if they come after POSITION.` + operationHelp,
 		Example: `  geomq group reset BILLING --to 2h --dry-run
   geomq group reset BILLING --to 120000 --log ORDERS@us-east --yes
   geomq group reset CACHES --to eu-west --region ap-south`,
 		Args: arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := goOn(&order, to, a.now()); err != nil {
+			if err := parseResetTarget(&order, to, a.now()); err != nil {
 				return err
 			}
 			order.Name, order.Region = args[0], geo.Region(region)
@@ -45,15 +45,15 @@ Messages that are being processed are redelivered if they come after POSITION.` 
 	cmd.Flags().StringVar(&to, "to", "", "continue at `POSITION` (required)")
 	cmd.Flags().StringVar(&order.Log, "log", "", "only on `LOG`, one CommitLog (ORDERS@us-east)")
 	cmd.Flags().StringVar(&region, "region", "", "only in `REGION` (--scope everywhere)")
-	a.completeGroup(cmd, &f.where)
-	a.completeFlag(cmd, "log", &f.where, streamNames)
-	a.completeFlag(cmd, "region", &f.where, regionNames)
+	a.completeGroup(cmd, &f.connectionFlags)
+	a.completeFlag(cmd, "log", &f.connectionFlags, streamNames)
+	a.completeFlag(cmd, "region", &f.connectionFlags, regionNames)
 	return cmd
 }
 
 // parseResetTarget parses the value of --to into order.
-func goOn(order *admin.ResetGroupOrder, place string, now time.Time) error {
-	switch place {
+func parseResetTarget(order *admin.ResetGroupOrder, position string, now time.Time) error {
+	switch position {
 	case "beginning":
 		order.Beginning = true
 		return nil
@@ -61,22 +61,22 @@ func goOn(order *admin.ResetGroupOrder, place string, now time.Time) error {
 		order.Now = true
 		return nil
 	}
-	if offset, at, is := placeIn(place, now); is {
+	if offset, at, ok := parsePosition(position, now); ok {
 		if order.Offset = offset; offset == 0 {
 			order.Time = &at
 		}
 		return nil
 	}
-	region, err := geo.ParseRegion(place)
+	region, err := geo.ParseRegion(position)
 	if err != nil || region == "0" {
-		return usagef("--to must be beginning, now, an offset, a time such as 2026-03-01T09:30:00Z or 90m, or a region; not %q", place)
+		return usagef("--to must be beginning, now, an offset, a time such as 2026-03-01T09:30:00Z or 90m, or a region; not %q", position)
 	}
 	order.Like = region
 	return nil
 }
 
 // parsePosition parses an offset, a timestamp, or a duration before now.
-func placeIn(text string, now time.Time) (offset geo.Offset, at time.Time, is bool) {
+func parsePosition(text string, now time.Time) (offset geo.Offset, at time.Time, ok bool) {
 	if offset, err := strconv.ParseUint(strings.ReplaceAll(text, ",", ""), 10, 64); err == nil && offset > 0 {
 		return geo.Offset(offset), at, true
 	}

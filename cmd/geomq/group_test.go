@@ -27,22 +27,22 @@ func (r *fakeRegion) Groups(context.Context) ([]admin.Group, error) {
 
 // CreateGroup implements admin.GroupKeeper.
 func (r *fakeRegion) CreateGroup(_ context.Context, o admin.CreateGroupOrder, report admin.Report) (admin.Outcome, error) {
-	return r.carryOut(o, report)
+	return r.execute(o, report)
 }
 
 // DeleteGroup implements admin.GroupKeeper.
 func (r *fakeRegion) DeleteGroup(_ context.Context, o admin.DeleteGroupOrder, report admin.Report) (admin.Outcome, error) {
-	return r.carryOut(o, report)
+	return r.execute(o, report)
 }
 
 // ResetGroup implements admin.GroupKeeper.
 func (r *fakeRegion) ResetGroup(_ context.Context, o admin.ResetGroupOrder, report admin.Report) (admin.Outcome, error) {
-	return r.carryOut(o, report)
+	return r.execute(o, report)
 }
 
 // RepublishDead implements admin.GroupKeeper.
 func (r *fakeRegion) RepublishDead(_ context.Context, o admin.RepublishDeadOrder, report admin.Report) (admin.Outcome, error) {
-	return r.carryOut(o, report)
+	return r.execute(o, report)
 }
 
 // DeadLetters implements admin.GroupKeeper.
@@ -64,7 +64,7 @@ func TestDeadLetters(t *testing.T) {
 	contains(t, runAgainst(t, d, "group", "dead-letters", "republish", "FLOODED", "--yes").err, "newest 1000", "Run this again")
 }
 
-func TestWhereAGroupGoesOn(t *testing.T) {
+func TestGroupResetPositions(t *testing.T) {
 	for _, c := range []struct {
 		to   string
 		want admin.ResetGroupOrder
@@ -77,12 +77,12 @@ func TestWhereAGroupGoesOn(t *testing.T) {
 		{"eu-west", admin.ResetGroupOrder{Like: "eu-west"}},
 	} {
 		var got admin.ResetGroupOrder
-		if err := goOn(&got, c.to, noon); err != nil || !reflect.DeepEqual(got, c.want) {
+		if err := parseResetTarget(&got, c.to, noon); err != nil || !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: %+v, %v", c.to, got, err)
 		}
 	}
 	for _, to := range []string{"", "0", "Yesterday", "-5m"} {
-		if err := goOn(&admin.ResetGroupOrder{}, to, noon); err == nil {
+		if err := parseResetTarget(&admin.ResetGroupOrder{}, to, noon); err == nil {
 			t.Errorf("%q was accepted as a position", to)
 		}
 	}
@@ -109,7 +109,7 @@ func TestGroupsAreListedAndShown(t *testing.T) {
 	}
 }
 
-func TestOrdersAboutGroups(t *testing.T) {
+func TestGroupCreateAndDelete(t *testing.T) {
 	d := newDeployment(t, 5)
 	r := runAgainst(t, d, "group", "create", "BILLING", "--topic", "orders.created.*", "--backoff", "1s,1m", "--max-deliver", "5", "--from", "now", "--yes")
 	contains(t, r.out, "group create in")
@@ -126,12 +126,12 @@ func TestOrdersAboutGroups(t *testing.T) {
 
 // RetryDead implements admin.GroupRecoverer.
 func (r *fakeRegion) RetryDead(_ context.Context, o admin.RetryDeadOrder, report admin.Report) (admin.Outcome, error) {
-	return r.carryOut(o, report)
+	return r.execute(o, report)
 }
 
 // AcceptGroupLoss implements admin.GroupRecoverer.
 func (r *fakeRegion) AcceptGroupLoss(_ context.Context, o admin.AcceptGroupLossOrder, report admin.Report) (admin.Outcome, error) {
-	return r.carryOut(o, report)
+	return r.execute(o, report)
 }
 
 func TestGroupRecoveryCommands(t *testing.T) {
@@ -150,7 +150,7 @@ func TestGroupRecoveryCommands(t *testing.T) {
 func TestUnknownGroupBacklogIsNotShownAsZero(t *testing.T) {
 	unknown := admin.GroupPart{LeftUnknown: "us-east is unavailable"}
 	for want, parts := range map[string][]admin.GroupPart{"0": {{}}, "?": {{}, unknown}, "7+?": {{Left: 7}, unknown}} {
-		if got := leftCell(parts...).Text; got != want {
+		if got := lagCell(parts...).Text; got != want {
 			t.Errorf("LAG is %q, want %q", got, want)
 		}
 	}

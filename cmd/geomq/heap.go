@@ -13,53 +13,53 @@ import (
 // are frequent, and lowers it while they are rare. When the node becomes idle, it returns memory to the system.
 const (
 	// On a shared machine, a busy node collects about once a second, and an idle node every 30 s or less often.
-	quickCollections = time.Second
-	slowCollections  = 10 * time.Second
+	busyGCInterval = time.Second
+	idleGCInterval = 10 * time.Second
 	// minGrowth and maxGrowth bound the GC percentage.
-	leastGrowth, usualGrowth, mostGrowth = 50, 100, 400
+	minGrowth, defaultGrowth, maxGrowth = 50, 100, 400
 	// maxHeadroom bounds the growth in bytes when it exceeds defaultGrowth.
-	mostHeadroom = 256 << 20
+	maxHeadroom = 256 << 20
 	// idleAfter is the time without a collection after which the node counts as idle. It is longer than the store's
 	// block cache expiry.
-	restAfter = 20 * time.Second
+	idleAfter = 20 * time.Second
 )
 
 // growth returns the next GC percentage, given the current one, the time between the last two collections, and the live
 // bytes.
-func growth(before int, apart time.Duration, live uint64) int {
+func growth(before int, interval time.Duration, live uint64) int {
 	switch {
-	case apart < quickCollections:
+	case interval < busyGCInterval:
 		before *= 2
-	case apart > slowCollections:
+	case interval > idleGCInterval:
 		before /= 2
 	}
-	most := mostGrowth
+	limit := maxGrowth
 	if live > 0 {
-		most = min(most, int(mostHeadroom*100/live))
+		limit = min(limit, int(maxHeadroom*100/live))
 	}
-	return max(min(before, max(most, usualGrowth)), leastGrowth)
+	return max(min(before, max(limit, defaultGrowth)), minGrowth)
 }
 
 // paceHeap starts the pacer, unless GOGC is set.
 func paceHeap() {
 	if os.Getenv("GOGC") == "" {
-		newHeapPace(restAfter)
+		newHeapPacer(idleAfter)
 	}
 }
 
 // heapPacer adjusts the GC percentage after each collection. The runtime calls it sequentially.
-type heapPace struct {
+type heapPacer struct {
 	percent   int
 	last      time.Time
 	samples   []metrics.Sample // live bytes, and the number of automatic collections
 	seen      uint64           // automatic collections seen so far
-	restAfter time.Duration
-	rest      *time.Timer
+	idleAfter time.Duration
+	idle      *time.Timer
 }
 
-func newHeapPace(restAfter time.Duration) *heapPace {
-	p := &heapPace{
-		percent: usualGrowth, last: time.Now(), restAfter: restAfter, rest: time.AfterFunc(restAfter, giveBack),
+func newHeapPacer(idleAfter time.Duration) *heapPacer {
+	p := &heapPacer{
+		percent: defaultGrowth, last: time.Now(), idleAfter: idleAfter, idle: time.AfterFunc(idleAfter, releaseMemory),
 		samples: []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/cycles/automatic:gc-cycles"}},
 	}
 	p.await()
@@ -68,17 +68,17 @@ func newHeapPace(restAfter time.Duration) *heapPace {
 
 // releaseMemory returns free pages to the system. It collects twice, because objects in a sync.Pool survive one
 // collection.
-func giveBack() {
+func releaseMemory() {
 	runtime.GC()
 	debug.FreeOSMemory()
 }
 
 // await allocates an object whose finalizer runs after the next collection.
-func (p *heapPace) await() {
-	runtime.SetFinalizer(&struct{ p *heapPace }{p}, func(*struct{ p *heapPace }) { p.collected() })
+func (p *heapPacer) await() {
+	runtime.SetFinalizer(&struct{ p *heapPacer }{p}, func(*struct{ p *heapPacer }) { p.collected() })
 }
 
-func (p *heapPace) collected() {
+func (p *heapPacer) collected() {
 	defer p.await()
 	metrics.Read(p.samples)
 	live, collections := p.samples[0].Value.Uint64(), p.samples[1].Value.Uint64()
@@ -86,7 +86,7 @@ func (p *heapPace) collected() {
 		return // collections forced by releaseMemory do not indicate load
 	}
 	p.seen = collections
-	p.rest.Reset(p.restAfter)
+	p.idle.Reset(p.idleAfter)
 	now := time.Now()
 	next := growth(p.percent, now.Sub(p.last), live)
 	if p.last = now; next != p.percent {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestTheHeapGrowsMoreWhileMuchIsDone(t *testing.T) {
+func TestGCPercentFollowsLoad(t *testing.T) {
 	const quick, usual, slow = 500 * time.Millisecond, 5 * time.Second, time.Minute
 	for _, c := range []struct {
 		name   string
@@ -33,7 +33,7 @@ func TestTheHeapGrowsMoreWhileMuchIsDone(t *testing.T) {
 }
 
 // The test creates garbage, some of it after the last automatic collection, and then idles.
-func TestMemoryGoesBackAtRest(t *testing.T) {
+func TestIdleNodeReleasesMemory(t *testing.T) {
 	if testing.Short() {
 		t.Skip("-short: measures memory")
 	}
@@ -43,14 +43,14 @@ func TestMemoryGoesBackAtRest(t *testing.T) {
 		runtime.ReadMemStats(&m)
 		return m.HeapSys - m.HeapReleased
 	}
-	giveBack() // garbage from other tests
+	releaseMemory() // garbage from other tests
 	before := held()
-	newHeapPace(200 * time.Millisecond) // runs until the process exits
-	for range 4 {                       // on a loaded machine the idle timer may fire during fill, and not again
+	newHeapPacer(200 * time.Millisecond) // runs until the process exits
+	for range 4 {                        // on a loaded machine the idle timer may fire during fill, and not again
 		if busy := fill(much, held); busy < before+much {
 			t.Fatalf("%d MiB are held after %d MiB came to %d MiB", busy>>20, much>>20, before>>20)
 		}
-		for began := time.Now(); time.Since(began) < 3*time.Second; time.Sleep(50 * time.Millisecond) {
+		for started := time.Now(); time.Since(started) < 3*time.Second; time.Sleep(50 * time.Millisecond) {
 			if held() <= before+little {
 				return
 			}

@@ -96,24 +96,24 @@ func (h *heldLog) holder(st *admin.Status, region geo.Region) verify.Holder {
 			state = regionState(&r).Text
 		}
 	}
-	return silent{region, fmt.Errorf("%w: no node of %s is reachable (the region is %s)", admin.ErrNoAnswer, region, state)}
+	return unreachableHolder{region, fmt.Errorf("%w: no node of %s is reachable (the region is %s)", admin.ErrNoAnswer, region, state)}
 }
 
 // unreachableHolder is a verify.Holder for an unreachable region. All its requests fail.
-type silent struct {
+type unreachableHolder struct {
 	region geo.Region
 	reason error
 }
 
 // Region implements verify.Holder.
-func (s silent) Region() geo.Region { return s.region }
+func (s unreachableHolder) Region() geo.Region { return s.region }
 
 // Extent implements verify.Holder.
-func (s silent) Extent(context.Context, geo.CommitLog) (geo.Extent, error) {
+func (s unreachableHolder) Extent(context.Context, geo.CommitLog) (geo.Extent, error) {
 	return geo.Extent{}, s.reason
 }
 
 // Digests implements verify.Holder.
-func (s silent) Digests(context.Context, geo.CommitLog, geo.Range, uint64, func(verify.Stretch) error) error {
+func (s unreachableHolder) Digests(context.Context, geo.CommitLog, geo.Range, uint64, func(verify.Stretch) error) error {
 	return s.reason
 }

@@ -16,7 +16,7 @@ import (
 )
 
 type importFlags struct {
-	place
+	brokerFlags
 	topic    string
 	key      string
 	stream   string
@@ -73,7 +73,7 @@ failure.`,
 }
 
 func (f *importFlags) flags(a *app, cmd *cobra.Command) {
-	f.place.flags(a, cmd)
+	f.brokerFlags.flags(a, cmd)
 	cmd.Flags().StringVar(&f.topic, "topic", "", "`TOPIC` to publish to (required)")
 	cmd.Flags().StringVar(&f.key, "key", "", "`FIELD` that holds the ordering key; nested fields are written as user.id")
 	cmd.Flags().StringVar(&f.stream, "stream", "", "stream to import into (default: the one that stores the topic)")
@@ -85,7 +85,7 @@ func (f *importFlags) flags(a *app, cmd *cobra.Command) {
 	cmd.Flags().IntVar(&f.fromLine, "from-line", 1, "start at this line")
 	cmd.Flags().BoolVar(&f.quiet, "quiet", false, "do not print progress or a summary")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print the counts as one JSON object")
-	a.completeFlag(cmd, "topic", &f.where, topicNames)
+	a.completeFlag(cmd, "topic", &f.connectionFlags, topicNames)
 }
 
 func (a *app) runImport(ctx context.Context, f *importFlags, file string) (err error) {
@@ -118,14 +118,14 @@ func (a *app) runImport(ctx context.Context, f *importFlags, file string) (err e
 	cfg.AckLog = acks
 	to, err := f.resolve(ctx, a)
 	if err == nil {
-		err = to.shut()
+		err = to.drainedError()
 	}
 	if err != nil {
 		return err
 	}
 	cfg.URL, cfg.Options = to.url, to.options()
 	cfg.Find = func(ctx context.Context) (string, error) {
-		now, err := f.again(ctx, a, to)
+		now, err := f.resolveAgain(ctx, a, to)
 		return now.url, err
 	}
 	return a.transfer(ctx, f, cfg)
@@ -165,7 +165,7 @@ func (a *app) transfer(ctx context.Context, f *importFlags, cfg importer.Config)
 	}
 	a.showFaults(&result)
 	if err == nil {
-		err = shortfall(&result)
+		err = incompleteError(&result)
 	}
 	if f.json {
 		return errors.Join(a.printJSON(importDocument(&result, err)), err)
@@ -177,7 +177,7 @@ func (a *app) transfer(ctx context.Context, f *importFlags, cfg importer.Config)
 }
 
 // incompleteError returns an error if an import that ran to its end did not import what the user wanted.
-func shortfall(r *importer.Result) error {
+func incompleteError(r *importer.Result) error {
 	switch skipped := r.SkippedLines(); {
 	case r.BrokeOff():
 		return fmt.Errorf("the file is truncated at line %d: nothing after it was imported", r.NextLine-1)

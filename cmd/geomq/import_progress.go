@@ -12,25 +12,25 @@ import (
 
 const (
 	// plainProgressInterval is how often progress is printed if stderr is not a terminal.
-	plainEvery = 5 * time.Second
-	barLength  = 24
+	plainProgressInterval = 5 * time.Second
+	barLength             = 24
 	// etaDelay is how long a phase must run before an ETA is shown.
-	rateAfter = time.Second
+	etaDelay = time.Second
 )
 
 // importBar shows the progress of an import on stderr: a bar on a terminal, a
 // line every few seconds elsewhere.
 type importBar struct {
-	a    *app
-	live *term.Live
-	told time.Time
+	a         *app
+	live      *term.Live
+	lastShown time.Time
 	// phase is the current phase, and since its start time.
 	phase importer.Phase
 	since time.Time
 }
 
 func newImportBar(a *app) *importBar {
-	b := &importBar{a: a, told: a.now()}
+	b := &importBar{a: a, lastShown: a.now()}
 	if a.err.Terminal {
 		b.live = term.NewLive(a.err)
 	}
@@ -46,8 +46,8 @@ func (b *importBar) show(p importer.Progress) {
 	switch {
 	case b.live != nil:
 		b.live.Show(text)
-	case now.Sub(b.told) >= plainEvery:
-		b.told = now
+	case now.Sub(b.lastShown) >= plainProgressInterval:
+		b.lastShown = now
 		b.a.notice("%s", text)
 	}
 }
@@ -108,7 +108,7 @@ func amount(p importer.Progress) string {
 
 // remaining estimates the time left in the phase from its average rate.
 func remaining(p importer.Progress, elapsed time.Duration) (time.Duration, bool) {
-	if p.Total <= 0 || p.Done <= 0 || p.Done >= p.Total || elapsed < rateAfter {
+	if p.Total <= 0 || p.Done <= 0 || p.Done >= p.Total || elapsed < etaDelay {
 		return 0, false
 	}
 	return time.Duration(float64(elapsed) * float64(p.Total-p.Done) / float64(p.Done)), true

@@ -8,7 +8,7 @@ import (
 	"geomq/client/importer"
 )
 
-func TestProgressSaysWhereAnImportStands(t *testing.T) {
+func TestImportProgressText(t *testing.T) {
 	for _, c := range []struct {
 		p       importer.Progress
 		elapsed time.Duration
@@ -52,11 +52,11 @@ func TestSummaryOfAnImport(t *testing.T) {
 
 func TestAnImportThatAddsNothingUnderANewTopicFails(t *testing.T) {
 	r := importer.Result{Stream: "ORDERS@us-east", Lines: 2, AlreadyThere: 2}
-	if err := shortfall(&r); err != nil {
+	if err := incompleteError(&r); err != nil {
 		t.Error(err)
 	}
 	r.Moved = &importer.Moved{Line: 1, Is: "orders.piad", Wanted: "orders.paid"}
-	if err := shortfall(&r); err == nil {
+	if err := incompleteError(&r); err == nil {
 		t.Error("no error")
 	} else {
 		contains(t, err.Error(), "line 1 as orders.piad, not orders.paid", "without --dedupe", "geomq log purge")

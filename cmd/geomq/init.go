@@ -14,17 +14,17 @@ import (
 	"geomq/configs/layout"
 )
 
-const defaultFolder = "deployment"
+const defaultInitDir = "deployment"
 
 // initFlags describe the deployment to create.
-type wanted struct {
+type initFlags struct {
 	regions, witnesses, logs []string
-	folder                   string
+	dir                      string
 	dryRun, json, ifMissing  bool
 }
 
 func newInit(a *app) *cobra.Command {
-	var w wanted
+	var w initFlags
 	cmd := &cobra.Command{
 		Use:   "init",
 		Short: "Generate the configurations, certificates and keys of a deployment",
@@ -50,25 +50,25 @@ commands use it.`,
   geomq init --region tokyo=10.4.0.5   # one more`,
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			there, err := layout.Read(w.folder)
+			existing, err := layout.Read(w.dir)
 			if err != nil {
 				return err
 			}
 			if len(w.regions)+len(w.witnesses) == 0 {
-				if !term.Asks(a.in) {
+				if !term.IsInteractive(a.in) {
 					return usagef("specify each region with its hosts, e.g. geomq init --region us-east=host1,host2,host3 --region eu-west=host4 --witness office=host5 --log ORDERS='orders.>'")
 				}
-				if err := a.askWanted(cmd.Context(), &w, there); err != nil {
+				if err := a.promptInit(cmd.Context(), &w, existing); err != nil {
 					return err
 				}
 			}
-			return a.layOut(&w, there)
+			return a.writeLayout(&w, existing)
 		},
 	}
 	cmd.Flags().StringArrayVar(&w.regions, "region", nil, "`REGION=HOSTS`, with comma-separated names or addresses, and the NATS port if it is not 4222; may be repeated")
 	cmd.Flags().StringArrayVar(&w.witnesses, "witness", nil, "`SITE=HOST` of a node that only votes; may be repeated")
 	cmd.Flags().StringArrayVar(&w.logs, "log", nil, "`LOG=TOPICS`, with comma-separated topics; may be repeated (default ORDERS=orders.>)")
-	cmd.Flags().StringVar(&w.folder, "dir", defaultFolder, "output directory")
+	cmd.Flags().StringVar(&w.dir, "dir", defaultInitDir, "output directory")
 	cmd.Flags().BoolVar(&w.ifMissing, "if-missing", false, "succeed if all of these nodes exist already, for use in startup scripts")
 	cmd.Flags().BoolVar(&w.dryRun, "dry-run", false, "show the nodes and ports without writing anything")
 	cmd.Flags().BoolVar(&w.json, "json", false, "print nodes, ports and advice as JSON")
@@ -76,16 +76,16 @@ commands use it.`,
 }
 
 // sheet parses the flags and reports all errors.
-func (w *wanted) sheet() (s layout.Sheet, err error) {
+func (w *initFlags) sheet() (s layout.Sheet, err error) {
 	var problems [3]error
-	s.Regions, problems[0] = parsed(w.regions, layout.ParseRegion)
-	s.Witnesses, problems[1] = parsed(w.witnesses, layout.ParseWitness)
-	s.Logs, problems[2] = parsed(w.logs, layout.ParseLog)
+	s.Regions, problems[0] = parseAll(w.regions, layout.ParseRegion)
+	s.Witnesses, problems[1] = parseAll(w.witnesses, layout.ParseWitness)
+	s.Logs, problems[2] = parseAll(w.logs, layout.ParseLog)
 	return s, errors.Join(problems[:]...)
 }
 
 // parseAll parses all texts and joins their errors.
-func parsed[T any](texts []string, parse func(string) (T, error)) (all []T, err error) {
+func parseAll[T any](texts []string, parse func(string) (T, error)) (all []T, err error) {
 	for _, text := range texts {
 		one, failed := parse(text)
 		all, err = append(all, one), errors.Join(err, failed)
@@ -94,11 +94,11 @@ func parsed[T any](texts []string, parse func(string) (T, error)) (all []T, err 
 }
 
 // writeLayout writes the files of the requested nodes that do not exist yet.
-func (a *app) layOut(w *wanted, there []*configs.Config) error {
+func (a *app) writeLayout(w *initFlags, existing []*configs.Config) error {
 	sheet, err := w.sheet()
 	var plan *layout.Plan
 	if err == nil {
-		plan, err = layout.New(sheet, there)
+		plan, err = layout.New(sheet, existing)
 	}
 	if errors.Is(err, layout.ErrSheet) {
 		return &usageError{err}
@@ -106,17 +106,17 @@ func (a *app) layOut(w *wanted, there []*configs.Config) error {
 	if err != nil {
 		return err
 	}
-	fresh := 0
+	added := 0
 	for _, n := range plan.Nodes() {
 		if n.New {
-			fresh++
+			added++
 		}
 	}
-	if fresh == 0 && !w.ifMissing {
-		return fmt.Errorf("%s has all of these nodes already, and nothing was written; add hosts or regions, or choose another directory with --dir", w.folder)
+	if added == 0 && !w.ifMissing {
+		return fmt.Errorf("%s has all of these nodes already, and nothing was written; add hosts or regions, or choose another directory with --dir", w.dir)
 	}
 	if !w.dryRun {
-		if err := plan.Write(w.folder); err != nil {
+		if err := plan.Write(w.dir); err != nil {
 			return err
 		}
 	}
@@ -126,29 +126,29 @@ func (a *app) layOut(w *wanted, there []*configs.Config) error {
 			Nodes  []layout.Node `json:"nodes"`
 			Ports  []layout.Rule `json:"ports"`
 			Advice []string      `json:"advice"`
-		}{w.folder, plan.Nodes(), plan.Rules(), orEmpty(plan.Advice())})
+		}{w.dir, plan.Nodes(), plan.Rules(), orEmpty(plan.Advice())})
 	}
 	return a.printLines(a.layoutLines(w, plan))
 }
 
 // layoutLines returns the nodes, the ports and the next steps.
-func (a *app) layoutLines(w *wanted, plan *layout.Plan) []string {
+func (a *app) layoutLines(w *initFlags, plan *layout.Plan) []string {
 	t := table.New(table.Column{Title: "NODE"}, table.Column{Title: "HOST"}, table.Column{Title: "COPY TO ITS /etc/geomq"})
 	for _, n := range plan.Nodes() {
-		folder := "unchanged"
+		dir := "unchanged"
 		if n.New {
-			folder = filepath.Join(w.folder, n.Name)
+			dir = filepath.Join(w.dir, n.Name)
 		}
-		t.Row(table.Text(n.Name), table.Text(n.Host), table.Text(folder))
+		t.Row(table.Text(n.Name), table.Text(n.Host), table.Text(dir))
 	}
-	whole := term.Output{Writer: a.out.Writer, Colour: a.out.Colour} // users copy these paths
-	lines := append(t.Lines(whole), "")
+	untruncated := term.Output{Writer: a.out.Writer, Colour: a.out.Colour} // users copy these paths
+	lines := append(t.Lines(untruncated), "")
 	lines = append(lines, strings.Split(layout.Table(plan.Rules()), "\n")...)
 	if w.dryRun {
 		return append(lines, "Nothing was written.")
 	}
 	lines = append(lines,
-		fmt.Sprintf("These ports are also listed in %s.", filepath.Join(w.folder, layout.PortsFile)),
-		fmt.Sprintf("To use geomq commands on this machine:  . %s", filepath.Join(w.folder, layout.EnvFile)))
+		fmt.Sprintf("These ports are also listed in %s.", filepath.Join(w.dir, layout.PortsFile)),
+		fmt.Sprintf("To use geomq commands on this machine:  . %s", filepath.Join(w.dir, layout.EnvFile)))
 	return append(lines, plan.Advice()...)
 }

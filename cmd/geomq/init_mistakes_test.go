@@ -14,17 +14,17 @@ import (
 	"geomq/geotest"
 )
 
-func TestTheMistakesOfTheGuide(t *testing.T) {
+func TestSetupGuideErrorsMatchTheOutput(t *testing.T) {
 	t.Parallel()
 	guide, err := os.ReadFile("../../docs/setup.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	folder := t.TempDir()
+	dir := t.TempDir()
 	c := newCLI(nil)
-	inFolder := func(names ...string) string { return filepath.Join(append([]string{folder}, names...)...) }
+	inFolder := func(names ...string) string { return filepath.Join(append([]string{dir}, names...)...) }
 	initialise := func(flags ...string) result {
-		return c.run(t.Context(), append([]string{"init", "--dir", folder}, flags...)...)
+		return c.run(t.Context(), append([]string{"init", "--dir", dir}, flags...)...)
 	}
 	if r := initialise("--region", "us-east=127.0.0.11", "--region", "eu-west=127.0.0.12"); r.code != exitOK {
 		t.Fatalf("%+v", r)
@@ -44,8 +44,8 @@ func TestTheMistakesOfTheGuide(t *testing.T) {
 		}
 	}
 	mistakes := map[string]func() result{
-		"The service user does not own the gossip key": func() result { return checkAsAnother(t, inFolder("us-east-1"), "gossip.key") },
-		"The service user does not own the TLS key":    func() result { return checkAsAnother(t, inFolder("us-east-1"), "node.key") },
+		"The service user does not own the gossip key": func() result { return checkAsOtherUser(t, inFolder("us-east-1"), "gossip.key") },
+		"The service user does not own the TLS key":    func() result { return checkAsOtherUser(t, inFolder("us-east-1"), "node.key") },
 		"The certificate does not cover the advertised host": func() result {
 			return check("us-east-1", func(copied string) {
 				file := filepath.Join(copied, "geomq.yaml")
@@ -95,45 +95,45 @@ func TestTheMistakesOfTheGuide(t *testing.T) {
 
 // checkAsOtherUser runs config check on a copy of a node's directory, as a user who cannot read the given file. Root
 // can read everything, so it switches to the user nobody.
-func checkAsAnother(t *testing.T, node, file string) result {
+func checkAsOtherUser(t *testing.T, node, file string) result {
 	t.Helper()
-	folder, err := os.MkdirTemp("", "geomq-init")
+	dir, err := os.MkdirTemp("", "geomq-init")
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { os.RemoveAll(folder) })
-	if above, err := os.Stat(filepath.Dir(folder)); err != nil || above.Mode()&0o001 == 0 {
-		if err = errors.Join(err, os.Chmod(filepath.Dir(folder), 0o711)); err != nil {
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	if above, err := os.Stat(filepath.Dir(dir)); err != nil || above.Mode()&0o001 == 0 {
+		if err = errors.Join(err, os.Chmod(filepath.Dir(dir), 0o711)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	program := filepath.Join(folder, "geomq")
+	program := filepath.Join(dir, "geomq")
 	text, err := os.ReadFile(geotest.Binary(t))
-	if err = errors.Join(err, os.CopyFS(folder, os.DirFS(node)), os.Chmod(folder, 0o755)); err != nil {
+	if err = errors.Join(err, os.CopyFS(dir, os.DirFS(node)), os.Chmod(dir, 0o755)); err != nil {
 		t.Fatal(err)
 	}
 	syscall.ForkLock.RLock() // a child that another test forks meanwhile would hold it open for writing
 	err = os.WriteFile(program, text, 0o755)
 	syscall.ForkLock.RUnlock()
-	cmd := exec.Command(program, "config", "check", filepath.Join(folder, "geomq.yaml"))
+	cmd := exec.Command(program, "config", "check", filepath.Join(dir, "geomq.yaml"))
 	if os.Getuid() == 0 {
 		const nobody = 65534
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 		for _, secret := range []string{"gossip.key", "node.key"} {
-			err = errors.Join(err, os.Chmod(filepath.Join(folder, secret), 0o600)) // CopyFS does not preserve modes
+			err = errors.Join(err, os.Chmod(filepath.Join(dir, secret), 0o600)) // CopyFS does not preserve modes
 			if secret != file {
-				err = errors.Join(err, os.Chown(filepath.Join(folder, secret), nobody, nobody))
+				err = errors.Join(err, os.Chown(filepath.Join(dir, secret), nobody, nobody))
 			}
 		}
 	} else {
-		err = errors.Join(err, os.Chmod(filepath.Join(folder, file), 0))
+		err = errors.Join(err, os.Chmod(filepath.Join(dir, file), 0))
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	said, err := cmd.CombinedOutput()
+	output, err := cmd.CombinedOutput()
 	if err != nil && cmd.ProcessState == nil {
 		t.Fatal(err)
 	}
-	return result{code: cmd.ProcessState.ExitCode(), err: string(said)}
+	return result{code: cmd.ProcessState.ExitCode(), err: string(output)}
 }

@@ -33,7 +33,7 @@ never deleted.`,
 }
 
 type ledgerFlags struct {
-	where
+	connectionFlags
 	region string
 	open   bool
 	limit  int
@@ -63,13 +63,13 @@ be in several ledgers. LOG is one CommitLog (ORDERS@us-east).`,
 			return a.listLedgers(cmd.Context(), &f, stream)
 		},
 	}
-	f.where.flags(cmd)
+	f.connectionFlags.flags(cmd)
 	cmd.Flags().StringVar(&f.region, "region", "", "only the ledgers of `REGION`")
 	cmd.Flags().BoolVar(&f.open, "open", false, "only messages that have not been republished")
 	cmd.Flags().IntVar(&f.limit, "limit", 1000, "list at most `N` messages of each ledger")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print {\"records\":[…]}")
-	a.completeFirst(cmd, &f.where, streamNames)
-	a.completeFlag(cmd, "region", &f.where, regionNames)
+	a.completeFirst(cmd, &f.connectionFlags, streamNames)
+	a.completeFlag(cmd, "region", &f.connectionFlags, regionNames)
 	return cmd
 }
 
@@ -77,7 +77,7 @@ func optionalLog(args []string) (string, error) {
 	if len(args) == 0 {
 		return "", nil
 	}
-	log, err := oneLog(args[0])
+	log, err := parseCommitLogArg(args[0])
 	return log.Stream(), err
 }
 
@@ -88,7 +88,7 @@ type ledgers struct {
 }
 
 func (a *app) listLedgers(ctx context.Context, f *ledgerFlags, stream string) error {
-	d, err := a.find(ctx, f.where)
+	d, err := a.find(ctx, f.connectionFlags)
 	if err != nil {
 		return err
 	}
@@ -116,16 +116,16 @@ func (a *app) listLedgers(ctx context.Context, f *ledgerFlags, stream string) er
 // first case, and is listed in Problems in the second.
 func readLedgers(ctx context.Context, d *deployment, region string, q admin.LedgerQuery, limit int) (ledgers, error) {
 	var all ledgers
-	places, err := stacks(ctx, d, region)
+	regions, err := locateLedgers(ctx, d, region)
 	if err != nil {
 		return all, err
 	}
-	for _, s := range places {
+	for _, s := range regions {
 		unread, err := s.read(func(node string) (own bool, err error) {
 			q.Node = node
 			page, err := readLedger(ctx, d, s.region, q, limit)
 			if err == nil && page.Problem != "" {
-				all.Problems = append(all.Problems, fmt.Sprintf("the ledger of %s: %s", shelf{s.region, page.Node}, page.Problem))
+				all.Problems = append(all.Problems, fmt.Sprintf("the ledger of %s: %s", ledgerRef{s.region, page.Node}, page.Problem))
 			}
 			all.Records = append(all.Records, page.Records...)
 			return page.Node != "", err
@@ -146,7 +146,7 @@ func readLedgers(ctx context.Context, d *deployment, region string, q admin.Ledg
 func readLedger(ctx context.Context, d *deployment, region geo.Region, q admin.LedgerQuery, limit int) (all admin.LedgerPage, err error) {
 	for q.After = ""; ; {
 		q.Limit = min(ledgerPage, limit-len(all.Records))
-		page, err := read(ctx, d, func(n *admin.Client) (admin.LedgerPage, error) { return n.Ledger(ctx, region, q) })
+		page, err := queryAny(ctx, d, func(n *admin.Client) (admin.LedgerPage, error) { return n.Ledger(ctx, region, q) })
 		if err != nil {
 			return admin.LedgerPage{}, err
 		}
@@ -168,14 +168,14 @@ func ledgerTable(records []admin.LedgerRecord) *table.Table {
 		table.Column{Title: "REPUBLISHED"}, table.Column{Title: "REASON", Spare: 1},
 	)
 	for _, r := range records {
-		t.Row(table.Text(r.ID), table.Text(shelfOf(r).String()), table.Text(stampText(r.Time)), table.Text(stampText(r.Found)),
-			table.Text(r.Subject), table.Text(table.Bytes(r.Size)), table.Text(r.Key), againText(r.Again), table.Text(r.Reason))
+		t.Row(table.Text(r.ID), table.Text(ledgerRefOf(r).String()), table.Text(formatTime(r.Time)), table.Text(formatTime(r.Found)),
+			table.Text(r.Subject), table.Text(table.Bytes(r.Size)), table.Text(r.Key), republishedCell(r.Again), table.Text(r.Reason))
 	}
 	return t
 }
 
 // republishedCell shows where a record was republished, e.g. "ORDERS@eu-west/1/1204".
-func againText(again *admin.Republished) table.Cell {
+func republishedCell(again *admin.Republished) table.Cell {
 	if again == nil {
 		return table.Cell{Text: "no", Style: term.Warn}
 	}
@@ -189,7 +189,7 @@ func ledgerIDs(ids []string) error {
 		if len(parts) != 3 && len(parts) != 4 {
 			return usagef("%q is not a ledger ID such as ORDERS@us-east/1/42; see geomq ledger ls", id)
 		}
-		if _, err := oneLog(parts[0]); err != nil {
+		if _, err := parseCommitLogArg(parts[0]); err != nil {
 			return err
 		}
 	}

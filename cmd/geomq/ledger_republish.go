@@ -17,12 +17,12 @@ import (
 const (
 	// maxIDsPerOperation limits the IDs in one operation, and maxRepublish the records that one command reads from a
 	// ledger.
-	idsAtOnce    = 10_000
-	maxRepublish = 1_000_000
+	maxIDsPerOperation = 10_000
+	maxRepublish       = 1_000_000
 )
 
 func newRepublish(a *app) *cobra.Command {
-	var f orderFlags
+	var f operationFlags
 	var region, log string
 	cmd := &cobra.Command{
 		Use:   "republish [ID...]",
@@ -36,7 +36,7 @@ skipped, and so are messages of the region's own log that a producer has resent
 with the same Nats-Msg-Id.
 
 Select messages by ID ("geomq ledger ls"), or use --log for all messages of a
-CommitLog that have not been republished.` + orderHelp,
+CommitLog that have not been republished.` + operationHelp,
 		Example: `  geomq ledger republish ORDERS@us-east/1/42
   geomq ledger republish --log ORDERS@us-east --dry-run
   geomq ledger republish --log ORDERS@us-east --region eu-west --yes`,
@@ -49,7 +49,7 @@ CommitLog that have not been republished.` + orderHelp,
 				return err
 			}
 			if log != "" {
-				if _, err := oneLog(log); err != nil {
+				if _, err := parseCommitLogArg(log); err != nil {
 					return err
 				}
 			}
@@ -59,13 +59,13 @@ CommitLog that have not been republished.` + orderHelp,
 	f.flags(cmd)
 	cmd.Flags().StringVar(&region, "region", "", "only from the ledgers of `REGION`")
 	cmd.Flags().StringVar(&log, "log", "", "all messages of the CommitLog `LOG` that have not been republished")
-	a.completeFlag(cmd, "region", &f.where, regionNames)
-	a.completeFlag(cmd, "log", &f.where, streamNames)
+	a.completeFlag(cmd, "region", &f.connectionFlags, regionNames)
+	a.completeFlag(cmd, "log", &f.connectionFlags, streamNames)
 	return cmd
 }
 
-func (a *app) republish(ctx context.Context, f *orderFlags, region, log string, ids []string) error {
-	d, err := a.find(ctx, f.where)
+func (a *app) republish(ctx context.Context, f *operationFlags, region, log string, ids []string) error {
+	d, err := a.find(ctx, f.connectionFlags)
 	if err != nil {
 		return err
 	}
@@ -76,35 +76,35 @@ func (a *app) republish(ctx context.Context, f *orderFlags, region, log string, 
 	for _, p := range found.Problems {
 		a.notice("! %s", p)
 	}
-	c := choose(found.Records, ids)
+	c := planRepublish(found.Records, ids)
 	if missing := c.missing(ids); len(missing) > 0 {
 		return fmt.Errorf("%w: %s is in no ledger that can be read; see geomq ledger ls", admin.ErrNotFound, missing[0])
 	}
-	var orders []planned
-	var from []shelf // the ledger of each operation
-	for _, s := range sortedShelves(c.from) {
-		for some := range slices.Chunk(c.from[s], idsAtOnce) {
+	var orders []operationFunc
+	var from []ledgerRef // the ledger of each operation
+	for _, s := range sortedLedgers(c.from) {
+		for chunk := range slices.Chunk(c.from[s], maxIDsPerOperation) {
 			from = append(from, s)
 			orders = append(orders, func(dry bool) admin.Order {
-				return admin.RepublishOrder{Region: s.region, Node: s.node, IDs: some, DryRun: dry}
+				return admin.RepublishOrder{Region: s.region, Node: s.node, IDs: chunk, DryRun: dry}
 			})
 		}
 	}
-	outcomes, err := a.carryOutSome(ctx, d, f, orders)
+	outcomes, err := a.executeAny(ctx, d, f, orders)
 	if f.dryRun {
 		return err
 	}
 	for i, o := range outcomes {
 		c.published(from[i], o)
 	}
-	return errors.Join(err, noteElsewhere(ctx, d, c.notes))
+	return errors.Join(err, markRepublished(ctx, d, c.notes))
 }
 
 // executeAny is like execute but accepts an empty list.
-func (a *app) carryOutSome(ctx context.Context, d *deployment, f *orderFlags, orders []planned) ([]admin.Outcome, error) {
+func (a *app) executeAny(ctx context.Context, d *deployment, f *operationFlags, orders []operationFunc) ([]admin.Outcome, error) {
 	switch {
 	case len(orders) > 0:
-		return a.carryOut(ctx, d, f, orders...)
+		return a.execute(ctx, d, f, orders...)
 	case f.json:
 		return nil, a.printOutcomes(f, nil)
 	}
@@ -113,46 +113,46 @@ func (a *app) carryOutSome(ctx context.Context, d *deployment, f *orderFlags, or
 
 // entryKey identifies an entry across ledgers. Two ledgers may hold different entries for one position, or the same
 // entry under different IDs.
-type sameEntry struct{ place, digest string }
+type entryKey struct{ place, digest string }
 
-func entryOf(r admin.LedgerRecord) sameEntry {
+func entryOf(r admin.LedgerRecord) entryKey {
 	parts := strings.SplitN(r.ID, "/", 4)
-	return sameEntry{strings.Join(parts[:min(len(parts), 3)], "/"), r.Digest}
+	return entryKey{strings.Join(parts[:min(len(parts), 3)], "/"), r.Digest}
 }
 
 // recordKey identifies a record in one ledger.
-type inLedger struct {
-	shelf
+type recordKey struct {
+	ledgerRef
 	id string
 }
 
 // republishPlan assigns each entry to one ledger, so that none is published twice.
-type choice struct {
+type republishPlan struct {
 	// from lists the IDs to publish from each ledger.
-	from map[shelf][]string
+	from map[ledgerRef][]string
 	// records maps each entry to its records, and entries is the inverse.
-	records map[sameEntry][]admin.LedgerRecord
-	entries map[inLedger]sameEntry
+	records map[entryKey][]admin.LedgerRecord
+	entries map[recordKey]entryKey
 	// notes lists, for each ledger, its entries that were published from another ledger and are not yet marked as
 	// republished.
-	notes map[shelf][]admin.Republished
+	notes map[ledgerRef][]admin.Republished
 }
 
 // planRepublish picks one ledger for each entry that has not been republished. If ids is empty, it selects all entries.
-func choose(records []admin.LedgerRecord, ids []string) choice {
-	c := choice{
-		from: map[shelf][]string{}, records: map[sameEntry][]admin.LedgerRecord{},
-		entries: map[inLedger]sameEntry{}, notes: map[shelf][]admin.Republished{},
+func planRepublish(records []admin.LedgerRecord, ids []string) republishPlan {
+	c := republishPlan{
+		from: map[ledgerRef][]string{}, records: map[entryKey][]admin.LedgerRecord{},
+		entries: map[recordKey]entryKey{}, notes: map[ledgerRef][]admin.Republished{},
 	}
-	var order []sameEntry
-	wanted := map[sameEntry]bool{}
+	var order []entryKey
+	wanted := map[entryKey]bool{}
 	for _, r := range records {
 		e := entryOf(r)
 		if c.records[e] == nil {
 			order = append(order, e)
 		}
 		c.records[e] = append(c.records[e], r)
-		c.entries[inLedger{shelfOf(r), r.ID}] = e
+		c.entries[recordKey{ledgerRefOf(r), r.ID}] = e
 		wanted[e] = wanted[e] || len(ids) == 0 || slices.Contains(ids, r.ID)
 	}
 	for _, e := range order {
@@ -164,20 +164,20 @@ func choose(records []admin.LedgerRecord, ids []string) choice {
 }
 
 // decide plans one entry, given all its records.
-func (c *choice) decide(records []admin.LedgerRecord) {
+func (c *republishPlan) decide(records []admin.LedgerRecord) {
 	at := slices.IndexFunc(records, func(r admin.LedgerRecord) bool { return r.Again != nil })
 	if at < 0 {
 		by := publisher(records)
-		c.from[shelfOf(by)] = append(c.from[shelfOf(by)], by.ID)
+		c.from[ledgerRefOf(by)] = append(c.from[ledgerRefOf(by)], by.ID)
 		return
 	}
-	c.note(records, shelfOf(records[at]), *records[at].Again)
+	c.note(records, ledgerRefOf(records[at]), *records[at].Again)
 }
 
 // note queues an update for every other ledger that holds an entry published from by.
-func (c *choice) note(records []admin.LedgerRecord, by shelf, again admin.Republished) {
+func (c *republishPlan) note(records []admin.LedgerRecord, by ledgerRef, again admin.Republished) {
 	for _, r := range records {
-		if s := shelfOf(r); s != by && r.Again == nil {
+		if s := ledgerRefOf(r); s != by && r.Again == nil {
 			again.ID = r.ID
 			c.notes[s] = append(c.notes[s], again)
 		}
@@ -185,9 +185,9 @@ func (c *choice) note(records []admin.LedgerRecord, by shelf, again admin.Republ
 }
 
 // published records the outcome of the operation on one ledger.
-func (c *choice) published(from shelf, o admin.Outcome) {
+func (c *republishPlan) published(from ledgerRef, o admin.Outcome) {
 	for _, again := range o.Again {
-		c.note(c.records[c.entries[inLedger{from, again.ID}]], from, again)
+		c.note(c.records[c.entries[recordKey{from, again.ID}]], from, again)
 	}
 }
 
@@ -206,7 +206,7 @@ func publisher(records []admin.LedgerRecord) admin.LedgerRecord {
 }
 
 // missing returns the IDs that are in no ledger.
-func (c *choice) missing(ids []string) []string {
+func (c *republishPlan) missing(ids []string) []string {
 	held := map[string]bool{}
 	for at := range c.entries {
 		held[at.id] = true
@@ -215,10 +215,10 @@ func (c *choice) missing(ids []string) []string {
 }
 
 // markRepublished marks entries as republished in the other ledgers that hold them.
-func noteElsewhere(ctx context.Context, d *deployment, notes map[shelf][]admin.Republished) error {
-	for _, s := range sortedShelves(notes) {
-		for some := range slices.Chunk(notes[s], idsAtOnce) {
-			if _, err := d.node.Do(ctx, admin.RepublishOrder{Region: s.region, Node: s.node, Elsewhere: some}, nil); err != nil {
+func markRepublished(ctx context.Context, d *deployment, notes map[ledgerRef][]admin.Republished) error {
+	for _, s := range sortedLedgers(notes) {
+		for chunk := range slices.Chunk(notes[s], maxIDsPerOperation) {
+			if _, err := d.node.Do(ctx, admin.RepublishOrder{Region: s.region, Node: s.node, Elsewhere: chunk}, nil); err != nil {
 				return fmt.Errorf("the messages were republished, but the ledger of %s could not be updated: %w; run the same command again", s, err)
 			}
 		}
@@ -226,6 +226,6 @@ func noteElsewhere(ctx context.Context, d *deployment, notes map[shelf][]admin.R
 	return nil
 }
 
-func sortedShelves[V any](of map[shelf]V) []shelf {
-	return slices.SortedFunc(maps.Keys(of), func(a, b shelf) int { return strings.Compare(a.String(), b.String()) })
+func sortedLedgers[V any](of map[ledgerRef]V) []ledgerRef {
+	return slices.SortedFunc(maps.Keys(of), func(a, b ledgerRef) int { return strings.Compare(a.String(), b.String()) })
 }

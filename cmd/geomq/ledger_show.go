@@ -16,10 +16,10 @@ import (
 	"geomq/cmd/geomq/internal/term"
 )
 
-const shownBody = 4 << 10
+const maxShownBody = 4 << 10
 
 func newLedgerShow(a *app) *cobra.Command {
-	var w where
+	var w connectionFlags
 	var region string
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -59,20 +59,20 @@ base64-encoded.`,
 
 // findLedgerEntry searches the regions' ledgers in turn.
 func findLedgerEntry(ctx context.Context, d *deployment, region, id string) (admin.LedgerEntry, error) {
-	places, err := stacks(ctx, d, region)
+	regions, err := locateLedgers(ctx, d, region)
 	if err != nil {
 		return admin.LedgerEntry{}, err
 	}
-	var silent []string
-	for _, s := range places {
+	var unreachable []string
+	for _, s := range regions {
 		var found *admin.LedgerEntry
 		unread, err := s.read(func(node string) (own bool, err error) {
 			if found != nil {
 				return false, nil
 			}
-			entry, err := read(ctx, d, func(n *admin.Client) (admin.LedgerEntry, error) { return n.LedgerEntry(ctx, s.region, node, id) })
+			entry, err := queryAny(ctx, d, func(n *admin.Client) (admin.LedgerEntry, error) { return n.LedgerEntry(ctx, s.region, node, id) })
 			if errors.Is(err, admin.ErrNotFound) { // another node may have it
-				page, err := read(ctx, d, func(n *admin.Client) (admin.LedgerPage, error) {
+				page, err := queryAny(ctx, d, func(n *admin.Client) (admin.LedgerPage, error) {
 					return n.Ledger(ctx, s.region, admin.LedgerQuery{Node: node, Limit: 1})
 				})
 				return page.Node != "", err
@@ -86,31 +86,31 @@ func findLedgerEntry(ctx context.Context, d *deployment, region, id string) (adm
 		case found != nil:
 			return *found, nil
 		case errors.Is(err, admin.ErrNotReady):
-			silent = append(silent, fmt.Sprintf("the ledger of %s is not shown: %v", s.region, err))
+			unreachable = append(unreachable, fmt.Sprintf("the ledger of %s is not shown: %v", s.region, err))
 		case err != nil:
 			return admin.LedgerEntry{}, err
 		}
-		silent = append(silent, unread...)
+		unreachable = append(unreachable, unread...)
 	}
-	if len(silent) > 0 {
-		return admin.LedgerEntry{}, fmt.Errorf("%w: %s is in no ledger that can be read; %s", admin.ErrNotReady, id, strings.Join(silent, "; "))
+	if len(unreachable) > 0 {
+		return admin.LedgerEntry{}, fmt.Errorf("%w: %s is in no ledger that can be read; %s", admin.ErrNotReady, id, strings.Join(unreachable, "; "))
 	}
 	return admin.LedgerEntry{}, fmt.Errorf("%w: %s is in no ledger; see geomq ledger ls", admin.ErrNotFound, id)
 }
 
 func ledgerSheet(out term.Output, e *admin.LedgerEntry) []string {
 	s := newSheet(out)
-	s.title(term.Strong, "%s in the ledger of %s", e.ID, shelfOf(e.LedgerRecord))
+	s.title(term.Strong, "%s in the ledger of %s", e.ID, ledgerRefOf(e.LedgerRecord))
 	s.pair("position", "offset %s of %s, epoch %d", table.Count(e.Offset), e.Log, e.Epoch)
-	s.pair("found", "%s", stampText(e.Found))
+	s.pair("found", "%s", formatTime(e.Found))
 	s.pair("reason", "%s", e.Reason)
-	s.pair("written", "%s", stampText(e.Time))
+	s.pair("written", "%s", formatTime(e.Time))
 	s.pair("subject", "%s", e.Subject)
 	s.pair("key", "%s", e.Key)
 	if e.Again == nil {
 		s.pair("republished", "no; use: geomq ledger republish %s", e.ID)
 	} else {
-		s.pair("republished", "%s as %s", stampText(e.Again.At), e.Again.As)
+		s.pair("republished", "%s as %s", formatTime(e.Again.At), e.Again.As)
 	}
 	s.pair("header", "%s", bytesText(e.Entry.Header))
 	s.pair("body", "%s", bytesText(e.Entry.Body))
@@ -122,8 +122,8 @@ func ledgerSheet(out term.Output, e *admin.LedgerEntry) []string {
 // bytesText formats data for display, truncated, and quoted if it is not valid UTF-8.
 func bytesText(data []byte) string {
 	more := ""
-	if len(data) > shownBody {
-		data, more = data[:shownBody], "…"
+	if len(data) > maxShownBody {
+		data, more = data[:maxShownBody], "…"
 	}
 	if utf8.Valid(data) {
 		return string(data) + more
@@ -132,7 +132,7 @@ func bytesText(data []byte) string {
 }
 
 // formatTime formats t to the second, or returns None if it is zero.
-func stampText(t time.Time) string {
+func formatTime(t time.Time) string {
 	if t.IsZero() {
 		return table.None
 	}

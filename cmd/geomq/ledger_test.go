@@ -19,7 +19,7 @@ func withCancel(t *testing.T) (context.Context, context.CancelFunc) {
 
 // deploymentWithOrphans returns a deployment in which us-east lost offsets 6 to 8 of its log. The other regions have
 // some or all of them in their ledgers.
-func bereaved(t *testing.T) *fakeDeployment {
+func deploymentWithOrphans(t *testing.T) *fakeDeployment {
 	d := newDeployment(t, 5)
 	d.regions["eu-west"].ledger = []admin.LedgerRecord{lost("eu-west", 6, "a"), lost("eu-west", 7, "b"), lost("eu-west", 8, "c")}
 	d.regions["ap-south"].ledger = []admin.LedgerRecord{lost("ap-south", 6, "a"), lost("ap-south", 7, "b")}
@@ -27,7 +27,7 @@ func bereaved(t *testing.T) *fakeDeployment {
 }
 
 func TestTheLedgersAreListed(t *testing.T) {
-	d := bereaved(t)
+	d := deploymentWithOrphans(t)
 	r := runAgainst(t, d, "ledger", "ls")
 	if r.code != exitOK || strings.Count(r.out, "ORDERS@us-east/1/") != 5 {
 		t.Errorf("exit code %d\n%s", r.code, r.out)
@@ -52,7 +52,7 @@ func TestTheLedgersAreListed(t *testing.T) {
 }
 
 func TestOneEntryOfTheLedger(t *testing.T) {
-	d := bereaved(t)
+	d := deploymentWithOrphans(t)
 	r := runAgainst(t, d, "ledger", "show", "ORDERS@us-east/1/8")
 	contains(t, r.out, "ORDERS@us-east/1/8 in the ledger of eu-west", "offset 8 of ORDERS@us-east, epoch 1", "NATS/1.0", `"total":"12.50"`,
 		"no; use: geomq ledger republish ORDERS@us-east/1/8")
@@ -68,9 +68,9 @@ func TestOneEntryOfTheLedger(t *testing.T) {
 }
 
 // Only the ledger of the former master, now a slave, has the entry.
-func TestEachNodesLedgerIsAskedFor(t *testing.T) {
+func TestEachNodesLedgerIsQueried(t *testing.T) {
 	d := newDeployment(t, 5)
-	slave := d.pair(t)
+	slave := d.addSlave(t)
 	record := lost("us-east", 6, "a")
 	record.Node = slave.node()
 	slave.ledger = []admin.LedgerRecord{record}
@@ -92,7 +92,7 @@ func TestEachNodesLedgerIsAskedFor(t *testing.T) {
 
 // Both ledgers must record the republication.
 func TestAnEntryInTwoLedgersIsPublishedOnce(t *testing.T) {
-	d := bereaved(t)
+	d := deploymentWithOrphans(t)
 	r := runAgainst(t, d, "ledger", "republish", "--log", "ORDERS@us-east", "--yes")
 	if r.code != exitOK {
 		t.Fatalf("exit code %d\n%s", r.code, r.err)
@@ -117,7 +117,7 @@ func TestAnEntryInTwoLedgersIsPublishedOnce(t *testing.T) {
 }
 
 func TestRepublishPlansAndChanges(t *testing.T) {
-	d := bereaved(t)
+	d := deploymentWithOrphans(t)
 	r := runAgainst(t, d, "ledger", "republish", "ORDERS@us-east/1/7", "--dry-run")
 	contains(t, r.out, "ledger republish in ap-south, planned; nothing has been changed yet")
 	r = runAgainst(t, d, "ledger", "republish", "ORDERS@us-east/1/7", "ORDERS@us-east/1/77", "--yes")
@@ -132,7 +132,7 @@ func TestRepublishPlansAndChanges(t *testing.T) {
 	}
 }
 
-func TestWhoPublishesWhat(t *testing.T) {
+func TestRepublishPlan(t *testing.T) {
 	again := lost("eu-west", 6, "a")
 	again.Again = &admin.Republished{ID: again.ID, As: "ORDERS@eu-west/1/100"}
 	second := lost("ap-south", 6, "a")
@@ -151,12 +151,12 @@ func TestWhoPublishesWhat(t *testing.T) {
 		"only what was named":                    {[]admin.LedgerRecord{lost("eu-west", 6, "a"), lost("eu-west", 7, "b")}, []string{"ORDERS@us-east/1/7"}, map[geo.Region]int{"eu-west": 1}, nil},
 		"named by the id of either ledger's own": {[]admin.LedgerRecord{lost("eu-west", 6, "a"), second}, []string{second.ID}, map[geo.Region]int{"ap-south": 1}, nil},
 	} {
-		got := choose(c.records, c.ids)
+		got := planRepublish(c.records, c.ids)
 		for _, region := range threeRegions {
-			if len(got.from[shelf{region: region}]) != c.from[region] {
-				t.Errorf("%s: %s publishes %v", name, region, got.from[shelf{region: region}])
+			if len(got.from[ledgerRef{region: region}]) != c.from[region] {
+				t.Errorf("%s: %s publishes %v", name, region, got.from[ledgerRef{region: region}])
 			}
-			if ids := got.notes[shelf{region: region}]; (c.notes[region] != "") != (len(ids) == 1) || len(ids) == 1 && ids[0].ID != c.notes[region] {
+			if ids := got.notes[ledgerRef{region: region}]; (c.notes[region] != "") != (len(ids) == 1) || len(ids) == 1 && ids[0].ID != c.notes[region] {
 				t.Errorf("%s: %s is told of %+v", name, region, ids)
 			}
 		}
@@ -169,7 +169,7 @@ func event(region geo.Region, offset geo.Offset, text string) admin.Event {
 
 func TestEventsAreListed(t *testing.T) {
 	d := newDeployment(t, 5)
-	d.regions["us-east"].happen(event("us-east", 1, "epoch 2 begins"), event("eu-west", 4, "epoch 3 begins\x1b[2J"), event("us-east", 2, "epoch 4 begins"))
+	d.regions["us-east"].addEvents(event("us-east", 1, "epoch 2 begins"), event("eu-west", 4, "epoch 3 begins\x1b[2J"), event("us-east", 2, "epoch 4 begins"))
 	r := runAgainst(t, d, "events")
 	contains(t, r.out, "2026-03-01T12:00:00Z  us-east  log.epoch  ORDERS@us-east  epoch 2 begins", "epoch 3 begins·[2J")
 	lines := func(args ...string) []string {
@@ -197,12 +197,12 @@ func TestEventsAreListed(t *testing.T) {
 }
 
 // When the node dies, another one resumes at the same position without repeating events.
-func TestFollowingOutlivesTheNode(t *testing.T) {
+func TestEventsFollowFailsOver(t *testing.T) {
 	t.Parallel()
 	d, c := newDeployment(t, 5), newCLI(nil)
 	first := event("us-east", 1, "one")
-	d.regions["us-east"].happen(first)
-	d.regions["eu-west"].happen(first)
+	d.regions["us-east"].addEvents(first)
+	d.regions["eu-west"].addEvents(first)
 	ctx, cancel := withCancel(t)
 	done := make(chan int, 1)
 	go func() {
@@ -211,7 +211,7 @@ func TestFollowingOutlivesTheNode(t *testing.T) {
 	c.outBuffer.await(t, "one\n")
 	d.regions["us-east"].stop()
 	c.errBuffer.await(t, "geomq: ")
-	d.regions["eu-west"].happen(event("us-east", 2, "two"))
+	d.regions["eu-west"].addEvents(event("us-east", 2, "two"))
 	c.outBuffer.await(t, "two\n")
 	cancel()
 	if code := <-done; code != exitOK || strings.Count(c.outBuffer.String(), "one\n") != 1 {
@@ -219,7 +219,7 @@ func TestFollowingOutlivesTheNode(t *testing.T) {
 	}
 }
 
-func TestControlLogsStayInTheBackground(t *testing.T) {
+func TestHealthyControlLogsAreHidden(t *testing.T) {
 	d := newDeployment(t, 5)
 	state := admin.LinkStreaming
 	d.regions["ap-south"].change = func(st *admin.Status) {
@@ -236,7 +236,7 @@ func TestControlLogsStayInTheBackground(t *testing.T) {
 		contains(t, runAgainst(t, d, strings.Fields(line)...).out, "GEOMQ")
 	}
 	state = admin.LinkHalted
-	if r := runAgainst(t, d, "status"); r.code != exitTrouble || strings.Count(r.out, "GEOMQ@us-east") < 2 {
+	if r := runAgainst(t, d, "status"); r.code != exitProblem || strings.Count(r.out, "GEOMQ@us-east") < 2 {
 		t.Errorf("exit code %d\n%s", r.code, r.out)
 	}
 }
@@ -248,7 +248,7 @@ func TestStatusFailsWhereAReplicaHasStopped(t *testing.T) {
 		st.Logs[0].State = admin.LogHalted
 	}
 	r := runAgainst(t, d, "status")
-	if r.code != exitTrouble {
+	if r.code != exitProblem {
 		t.Errorf("exit code %d\n%s", r.code, r.out)
 	}
 	contains(t, r.out, "SAFE to lose us-east: yes", "! the replica of ORDERS@us-east in ap-south stopped", "geomq link accept-gap ORDERS@us-east --region ap-south")

@@ -12,16 +12,16 @@ import (
 )
 
 // ledgerRef identifies the ledger of a region, or of one node if each has its own.
-type shelf struct {
+type ledgerRef struct {
 	region geo.Region
 	// node is empty where the region's nodes share the ledger.
 	node string
 }
 
-func shelfOf(r admin.LedgerRecord) shelf { return shelf{r.Region, r.Node} }
+func ledgerRefOf(r admin.LedgerRecord) ledgerRef { return ledgerRef{r.Region, r.Node} }
 
 // String is e.g. "us-east/us-east-2".
-func (s shelf) String() string {
+func (s ledgerRef) String() string {
 	if s.node == "" {
 		return string(s.region)
 	}
@@ -29,15 +29,15 @@ func (s shelf) String() string {
 }
 
 // regionLedgers lists the nodes of a region, each of which may have a ledger.
-type stack struct {
+type regionLedgers struct {
 	region geo.Region
 	// nodes are reachable, and the others are not.
-	nodes, silent []string
+	nodes, unreachable []string
 }
 
 // locateLedgers returns the nodes of region, or of all regions if it is empty.
-func stacks(ctx context.Context, d *deployment, region string) ([]stack, error) {
-	st, err := ask(ctx, d, admin.ScopeAll, askTimeout)
+func locateLedgers(ctx context.Context, d *deployment, region string) ([]regionLedgers, error) {
+	st, err := fetchStatus(ctx, d, admin.ScopeAll, requestTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -49,28 +49,28 @@ func stacks(ctx context.Context, d *deployment, region string) ([]stack, error) 
 		}
 		regions = []admin.Region{r}
 	}
-	var all []stack
+	var all []regionLedgers
 	for _, r := range regions {
-		all = append(all, stackOf(&st, r))
+		all = append(all, regionLedgersOf(&st, r))
 	}
-	slices.SortFunc(all, func(a, b stack) int { return strings.Compare(string(a.region), string(b.region)) })
+	slices.SortFunc(all, func(a, b regionLedgers) int { return strings.Compare(string(a.region), string(b.region)) })
 	return all, nil
 }
 
 // regionLedgersOf also finds nodes that gossip no longer lists, through their offline copies.
-func stackOf(st *admin.Status, r admin.Region) stack {
-	s := stack{region: r.Name}
+func regionLedgersOf(st *admin.Status, r admin.Region) regionLedgers {
+	s := regionLedgers{region: r.Name}
 	for _, n := range r.Nodes {
 		if n.Answering {
 			s.nodes = append(s.nodes, n.Name)
 		} else {
-			s.silent = append(s.silent, n.Name)
+			s.unreachable = append(s.unreachable, n.Name)
 		}
 	}
 	for _, l := range st.Logs {
 		for _, c := range l.Copies {
-			if l.Region == r.Name && c.Offline && !slices.Contains(s.nodes, c.Node) && !slices.Contains(s.silent, c.Node) {
-				s.silent = append(s.silent, c.Node)
+			if l.Region == r.Name && c.Offline && !slices.Contains(s.nodes, c.Node) && !slices.Contains(s.unreachable, c.Node) {
+				s.unreachable = append(s.unreachable, c.Node)
 			}
 		}
 	}
@@ -79,18 +79,18 @@ func stackOf(st *admin.Status, r admin.Region) stack {
 
 // read calls each for the region's ledgers. each receives a node, or "" for any, and reports whether that node has its
 // own ledger. unread describes the nodes that were unreachable. The error wraps admin.ErrNotReady if all were.
-func (s stack) read(each func(node string) (own bool, err error)) (unread []string, err error) {
-	asked := s.nodes
-	if len(asked) == 0 {
-		asked = []string{""} // the response explains why there is no node
+func (s regionLedgers) read(each func(node string) (own bool, err error)) (unread []string, err error) {
+	candidates := s.nodes
+	if len(candidates) == 0 {
+		candidates = []string{""} // the response explains why there is no node
 	}
-	var silent error
+	var unreachable error
 	read := false
-	for _, node := range asked {
+	for _, node := range candidates {
 		switch own, err := each(node); {
 		case errors.Is(err, admin.ErrNotReady):
-			silent = err
-			unread = append(unread, fmt.Sprintf("the ledger of %s is not shown: %v", shelf{s.region, node}, err))
+			unreachable = err
+			unread = append(unread, fmt.Sprintf("the ledger of %s is not shown: %v", ledgerRef{s.region, node}, err))
 		case err != nil:
 			return nil, err
 		case !own: // the nodes share one ledger
@@ -100,10 +100,10 @@ func (s stack) read(each func(node string) (own bool, err error)) (unread []stri
 		}
 	}
 	if !read {
-		return nil, silent
+		return nil, unreachable
 	}
-	for _, node := range s.silent {
-		unread = append(unread, fmt.Sprintf("the ledger of %s is not shown: the node is unreachable; try again when it is back", shelf{s.region, node}))
+	for _, node := range s.unreachable {
+		unread = append(unread, fmt.Sprintf("the ledger of %s is not shown: the node is unreachable; try again when it is back", ledgerRef{s.region, node}))
 	}
 	return unread, nil
 }

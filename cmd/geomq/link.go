@@ -146,7 +146,7 @@ func ratio(l admin.Link) string {
 }
 
 // maxNotesPerReason is the number of links with the same reason above which they share one line.
-const namedNotes = 5
+const maxNotesPerReason = 5
 
 // linkNotes explains why links are not streaming, or not streaming from the origin.
 func linkNotes(out term.Output, st *admin.Status) []string {
@@ -160,7 +160,7 @@ func linkNotes(out term.Output, st *admin.Status) []string {
 	var lines []string
 	for _, l := range sortedLinks(st.Links) {
 		text, n := linkNote(st, l), sharing[reason(&l)]
-		if n > namedNotes && text != "" {
+		if n > maxNotesPerReason && text != "" {
 			text = fmt.Sprintf("%s; the same applies to %s more logs of %s", text, table.Count(uint64(n-1)), l.Origin)
 			delete(sharing, reason(&l))
 		}

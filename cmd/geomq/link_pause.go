@@ -9,7 +9,7 @@ import (
 )
 
 func newPause(a *app) *cobra.Command {
-	var f orderFlags
+	var f operationFlags
 	var order admin.PauseLinksOrder
 	period := time.Hour
 	cmd := &cobra.Command{
@@ -21,7 +21,7 @@ pause survives restarts. Control logs and delayed messages are still replicated,
 and the pause is suspended while TO is the failover region of FROM.
 
 It is refused if no other region has FROM's newest messages, because they would
-be lost with FROM. --anyway overrides this.` + orderHelp,
+be lost with FROM. --anyway overrides this.` + operationHelp,
 		Example: `  geomq link pause us-east:ap-south --for 2h --reason "backup window"
   geomq link pause us-east:ap-south --log AUDIT --for 30m --yes
   geomq link resume us-east:ap-south`,
@@ -41,13 +41,13 @@ be lost with FROM. --anyway overrides this.` + orderHelp,
 }
 
 func newResume(a *app) *cobra.Command {
-	var f orderFlags
+	var f operationFlags
 	var order admin.PauseLinksOrder
 	cmd := &cobra.Command{
 		Use:   "resume FROM:TO",
 		Short: "Resume paused links",
 		Long: `resume ends all pauses between the two regions, including those of single logs.
-With --log it ends only the pause of that log.` + orderHelp,
+With --log it ends only the pause of that log.` + operationHelp,
 		Example: "  geomq link resume us-east:ap-south --yes",
 		Args:    arguments("FROM:TO"),
 		RunE:    func(cmd *cobra.Command, args []string) error { return a.pauseLinks(cmd, &f, order, args[0]) },
@@ -56,14 +56,14 @@ With --log it ends only the pause of that log.` + orderHelp,
 	return cmd
 }
 
-func (a *app) pauseFlags(cmd *cobra.Command, f *orderFlags, order *admin.PauseLinksOrder) {
+func (a *app) pauseFlags(cmd *cobra.Command, f *operationFlags, order *admin.PauseLinksOrder) {
 	f.flags(cmd)
 	f.reasonFlag(cmd)
 	cmd.Flags().StringVar((*string)(&order.Log), "log", "", "only `LOG` (default: all logs of FROM)")
-	a.completeFlag(cmd, "log", &f.where, logNames)
+	a.completeFlag(cmd, "log", &f.connectionFlags, logNames)
 }
 
-func (a *app) pauseLinks(cmd *cobra.Command, f *orderFlags, order admin.PauseLinksOrder, path string) (err error) {
+func (a *app) pauseLinks(cmd *cobra.Command, f *operationFlags, order admin.PauseLinksOrder, path string) (err error) {
 	if order.From, order.To, err = fromTo(path); err != nil {
 		return err
 	}

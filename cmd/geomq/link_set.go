@@ -14,7 +14,7 @@ import (
 )
 
 func newLinkSet(a *app) *cobra.Command {
-	var f orderFlags
+	var f operationFlags
 	var order admin.SetLinksOrder
 	var period time.Duration
 	cmd := &cobra.Command{
@@ -34,7 +34,7 @@ A limit below the write rate is refused if no other region has FROM's newest
 messages, because they would be lost with FROM. --anyway overrides this.
 
 --credit, --frame and --compression restart the links, which takes one round
-trip. Control messages are never rate-limited.` + orderHelp,
+trip. Control messages are never rate-limited.` + operationHelp,
 		Example: `  geomq link set us-east:ap-south --max-rate 5MB/s --for 4h --reason "backup window"
   geomq link set us-east:ap-south --max-rate 5MB/s --first ORDERS
   geomq link set us-east:ap-south --log AUDIT --compression zstd --yes
@@ -62,14 +62,14 @@ trip. Control messages are never rate-limited.` + orderHelp,
 }
 
 func newLinkUnset(a *app) *cobra.Command {
-	var f orderFlags
+	var f operationFlags
 	var order admin.SetLinksOrder
 	cmd := &cobra.Command{
 		Use:   "unset FROM:TO",
 		Short: "Remove the overrides made with link set",
 		Long: `unset returns links to their configured settings. It removes all overrides
 between the two regions, including those of single logs. With --log it removes
-only the overrides of that log.` + orderHelp,
+only the overrides of that log.` + operationHelp,
 		Example: `  geomq link unset us-east:ap-south
   geomq link unset us-east:ap-south --last --yes`,
 		Args: arguments("FROM:TO"),
@@ -80,15 +80,15 @@ only the overrides of that log.` + orderHelp,
 	return cmd
 }
 
-func (a *app) setFlags(cmd *cobra.Command, f *orderFlags, order *admin.SetLinksOrder) {
+func (a *app) setFlags(cmd *cobra.Command, f *operationFlags, order *admin.SetLinksOrder) {
 	f.flags(cmd)
 	f.reasonFlag(cmd)
 	cmd.Flags().StringVar((*string)(&order.Log), "log", "", "only `LOG` (default: all logs of FROM)")
-	a.completeFlag(cmd, "log", &f.where, logNames)
+	a.completeFlag(cmd, "log", &f.connectionFlags, logNames)
 	cmd.Flags().BoolVar(&order.Anyway, "anyway", false, "apply the limit even if no other region has the newest messages")
 }
 
-func (a *app) setLinks(cmd *cobra.Command, f *orderFlags, order admin.SetLinksOrder, path string) (err error) {
+func (a *app) setLinks(cmd *cobra.Command, f *operationFlags, order admin.SetLinksOrder, path string) (err error) {
 	if order.From, order.To, err = fromTo(path); err != nil {
 		return err
 	}

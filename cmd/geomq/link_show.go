@@ -31,8 +31,8 @@ name (ORDERS, for all origins) or one CommitLog (ORDERS@us-east).`,
 	}
 	cmd.Flags().StringVar(&region, "region", "", "only the link into `REGION`")
 	newViewOf(a, cmd, &f, func(args []string) (view, error) { return linkView(args[0], region) })
-	a.completeFirst(cmd, &f.where, logNames)
-	a.completeFlag(cmd, "region", &f.where, regionNames)
+	a.completeFirst(cmd, &f.connectionFlags, logNames)
+	a.completeFlag(cmd, "region", &f.connectionFlags, regionNames)
 	return cmd
 }
 
@@ -44,7 +44,7 @@ func linkView(name, region string) (view, error) {
 		check: func(st *admin.Status) error {
 			if len(linksNamed(st, name, region)) == 0 {
 				if r, err := regionOf(st, geo.Region(region)); err == nil && r.State != admin.RegionUp {
-					return awayError(st, &r)
+					return unreachableError(st, &r)
 				}
 				return fmt.Errorf("%w: no link replicates %q into %s; see geomq link ls", errNoSuchLog, name, firstOf(region, "any region"))
 			}
@@ -88,8 +88,8 @@ func linkSheet(out term.Output, st *admin.Status, links []admin.Link) []string {
 	for i := range links {
 		l := &links[i]
 		s.title(linkState(*l).Style, "%s into %s: %s", st.StreamOf(*l), l.To, stateFor(st, l))
-		linkWhy(s, l)
-		s.pair("lag", "%s", behindText(l))
+		linkSource(s, l)
+		s.pair("lag", "%s", lagText(l))
 		s.pair("applied", "up to %s; the latest known offset is %s", table.Count(l.Applied), table.Count(max(l.Head, l.Applied)))
 		s.pair("transferred", "%s entries in %s frames, %s on the wire (%s)", table.Count(l.Entries), table.Count(l.Frames), table.Bytes(l.WireBytes), ratio(*l))
 		s.pair("retransmitted", "%s resent, %s duplicates", table.Count(l.Resent), table.Count(l.Repeated))
@@ -128,7 +128,7 @@ func settingText(s admin.LinkSetting) string {
 }
 
 // lagText formats the lag of l, or returns Unknown.
-func behindText(l *admin.Link) string {
+func lagText(l *admin.Link) string {
 	if l.LagEntries == nil && l.LagSeconds == nil {
 		return table.Unknown
 	}
@@ -136,11 +136,11 @@ func behindText(l *admin.Link) string {
 }
 
 // caughtUpSeconds exceeds the lag that a caught-up replica reports, which is the time since it last polled its origin.
-const keepsUp = 2
+const caughtUpSeconds = 2
 
 // lagAge formats an upper bound on the age of the oldest unreplicated entry.
 func lagAge(l *admin.Link) string {
-	if l.LagEntries != nil && *l.LagEntries == 0 && l.LagSeconds != nil && *l.LagSeconds < keepsUp {
+	if l.LagEntries != nil && *l.LagEntries == 0 && l.LagSeconds != nil && *l.LagSeconds < caughtUpSeconds {
 		return table.Duration(0)
 	}
 	return table.SecondsOr(l.LagSeconds)
@@ -149,7 +149,7 @@ func lagAge(l *admin.Link) string {
 func times(n uint64) string { return plural(int(n), "time") }
 
 // linkSource shows the link's source, and why it is not streaming.
-func linkWhy(s *sheet, l *admin.Link) {
+func linkSource(s *sheet, l *admin.Link) {
 	from := string(l.From)
 	if l.From != l.Origin && l.NotOrigin != "" {
 		from += ", not the origin: " + l.NotOrigin

@@ -11,7 +11,7 @@ import (
 )
 
 func newRetire(a *app) *cobra.Command {
-	var f orderFlags
+	var f operationFlags
 	var region string
 	var undo bool
 	cmd := &cobra.Command{
@@ -22,7 +22,7 @@ until all its messages are replicated. They remain readable until you delete
 them, queue by queue: "geomq log purge ORDERS@us-east --keep 0". Remove the log
 from the configuration files at their next change. If it is added again later,
 it continues after its last offset. Until it is removed, --undo reopens it. LOG
-is a log name (ORDERS).` + orderHelp,
+is a log name (ORDERS).` + operationHelp,
 		Example: `  geomq log retire ORDERS --dry-run
   geomq log retire ORDERS --reason "replaced by SALES" --yes
   geomq log retire ORDERS --undo`,
@@ -32,13 +32,13 @@ is a log name (ORDERS).` + orderHelp,
 			if _, err := (admin.RetireOrder{Log: log, Region: "any"}).In(); err != nil {
 				return &usageError{err}
 			}
-			d, err := a.find(cmd.Context(), f.where)
+			d, err := a.find(cmd.Context(), f.connectionFlags)
 			if err != nil {
 				return err
 			}
 			regions := []geo.Region{geo.Region(region)}
 			if region == "" {
-				st, err := ask(cmd.Context(), d, admin.ScopeAll, askTimeout)
+				st, err := fetchStatus(cmd.Context(), d, admin.ScopeAll, requestTimeout)
 				if err != nil {
 					return err
 				}
@@ -46,13 +46,13 @@ is a log name (ORDERS).` + orderHelp,
 					return noSuchLog(&st, log)
 				}
 			}
-			var orders []planned
+			var orders []operationFunc
 			for _, r := range regions {
 				orders = append(orders, func(dry bool) admin.Order {
 					return admin.RetireOrder{Log: log, Region: r, Undo: undo, Reason: f.reason, DryRun: dry}
 				})
 			}
-			_, err = a.carryOut(cmd.Context(), d, &f, orders...)
+			_, err = a.execute(cmd.Context(), d, &f, orders...)
 			return err
 		},
 	}
@@ -60,8 +60,8 @@ is a log name (ORDERS).` + orderHelp,
 	f.reasonFlag(cmd)
 	cmd.Flags().StringVar(&region, "region", "", "retire the log only in `REGION` (default: in every region)")
 	cmd.Flags().BoolVar(&undo, "undo", false, "reopen the log to producers")
-	a.completeFirst(cmd, &f.where, logNames)
-	a.completeFlag(cmd, "region", &f.where, regionNames)
+	a.completeFirst(cmd, &f.connectionFlags, logNames)
+	a.completeFlag(cmd, "region", &f.connectionFlags, regionNames)
 	return cmd
 }
 
@@ -92,7 +92,7 @@ func noSuchLog(st *admin.Status, log geo.LogName) error {
 }
 
 func newRemoveLog(a *app) *cobra.Command {
-	var f orderFlags
+	var f operationFlags
 	var region string
 	var lastCopy bool
 	cmd := &cobra.Command{
@@ -103,7 +103,7 @@ from that region's configuration or restricted to other regions. "geomq log ls"
 shows such logs as retired. Other regions keep their copies; to delete messages
 everywhere, use "geomq log purge". It is refused if this region has the only
 copy of some messages, unless you give --last-copy. LOG is a log name (ORDERS)
-or one CommitLog (ORDERS@us-east).` + orderHelp,
+or one CommitLog (ORDERS@us-east).` + operationHelp,
 		Example: `  geomq log remove ORDERS --region ap-south --dry-run
   geomq log remove ORDERS --region ap-south --reason "may not leave Europe" --yes`,
 		Args: arguments("LOG"),
@@ -119,7 +119,7 @@ or one CommitLog (ORDERS@us-east).` + orderHelp,
 	f.reasonFlag(cmd)
 	cmd.Flags().StringVar(&region, "region", "", "`REGION` to remove the log from (required)")
 	cmd.Flags().BoolVar(&lastCopy, "last-copy", false, "also delete messages that no other region has")
-	a.completeFirst(cmd, &f.where, logNames)
-	a.completeFlag(cmd, "region", &f.where, regionNames)
+	a.completeFirst(cmd, &f.connectionFlags, logNames)
+	a.completeFlag(cmd, "region", &f.connectionFlags, regionNames)
 	return cmd
 }

@@ -27,7 +27,7 @@ all origins) or one CommitLog (ORDERS@us-east).`,
   geomq log show ORDERS --json | jq '.logs[] | {region, epochs, lacking}'`,
 		Args: arguments("LOG"),
 	}
-	a.completeFirst(cmd, &f.where, logNames)
+	a.completeFirst(cmd, &f.connectionFlags, logNames)
 	return newViewOf(a, cmd, &f, func(args []string) (view, error) { return logView(args[0]) })
 }
 
@@ -82,7 +82,7 @@ func logSheet(out term.Output, st *admin.Status, logs []admin.Log) []string {
 		s.title(logStyle(l.State), "%s in %s: %s, %s", l.Stream, l.Region, l.Role, l.State)
 		logState(s, st, l)
 		logContents(s, st, l)
-		logCare(s, st, l)
+		logIntegrity(s, st, l)
 	}
 	return s.end()
 }
@@ -92,9 +92,9 @@ func logState(s *sheet, st *admin.Status, l *admin.Log) {
 	s.pair("problem", "%s", l.Problem)
 	s.pair("note", "%s", l.Note)
 	s.pair("fenced", "%s", l.Fenced)
-	if taking := l.Taking; taking != nil {
-		s.pair("migrating from", "%s; lag %s", taking.From, table.Count(taking.Behind))
-		s.pair("stalled", "%s", taking.Problem)
+	if migration := l.Taking; migration != nil {
+		s.pair("migrating from", "%s; lag %s", migration.From, table.Count(migration.Behind))
+		s.pair("stalled", "%s", migration.Problem)
 	}
 	if o := l.Opening; o != nil {
 		s.pair("recovery", "%s, for %s: %s", o.State, table.Since(o.Since, st.At), o.Text)
@@ -174,7 +174,7 @@ func epochsText(l *admin.Log) string {
 }
 
 // logIntegrity shows corrupt, missing and skipped offsets, scrubbing and the ledger.
-func logCare(s *sheet, st *admin.Status, l *admin.Log) {
+func logIntegrity(s *sheet, st *admin.Status, l *admin.Log) {
 	for _, c := range []struct {
 		name   string
 		ranges geo.Ranges

@@ -16,7 +16,7 @@ import (
 const passwordVariable = "GEOMQ_FROM_PASSWORD"
 
 func newTake(a *app) *cobra.Command {
-	var f orderFlags
+	var f operationFlags
 	var order admin.TakeOrder
 	var region string
 	var access accessFlags
@@ -38,7 +38,7 @@ been used here.
 
 The node connects to the other server, and keeps the credentials in memory only.
 The password is read from ` + passwordVariable + ` or --from-password-file.
-LOG is a log name (SALES), optionally with its origin region (SALES@us-east).` + orderHelp,
+LOG is a log name (SALES), optionally with its origin region (SALES@us-east).` + operationHelp,
 		Example: `  geomq log take SALES --from nats://old:4222 --stream SALES --dry-run
   geomq log take SALES --from nats://old:4222 --from-user ops --from-password-file pw
   geomq log take SALES --cut-over`,
@@ -61,33 +61,33 @@ LOG is a log name (SALES), optionally with its origin region (SALES@us-east).` +
 	flags.BoolVar(&order.Abort, "abort", false, "cancel the migration before the cut-over, and leave the stream unchanged")
 	flags.StringVar(&region, "region", "", "origin `REGION` of LOG (default: its only origin, or the region that is contacted)")
 	access.flags(cmd)
-	a.completeFirst(cmd, &f.where, logNames)
-	a.completeFlag(cmd, "region", &f.where, regionNames)
+	a.completeFirst(cmd, &f.connectionFlags, logNames)
+	a.completeFlag(cmd, "region", &f.connectionFlags, regionNames)
 	return cmd
 }
 
-func (a *app) take(cmd *cobra.Command, f *orderFlags, order admin.TakeOrder, log, region string) error {
+func (a *app) take(cmd *cobra.Command, f *operationFlags, order admin.TakeOrder, log, region string) error {
 	order.Log, order.Region = geo.LogName(log), geo.Region(region)
 	if id, err := geo.ParseCommitLog(log); err == nil {
 		order.Log, order.Region = id.Log, id.Origin
 	}
 	if order.Region == "" {
-		d, err := a.find(cmd.Context(), f.where)
+		d, err := a.find(cmd.Context(), f.connectionFlags)
 		if err != nil {
 			return err
 		}
-		st, err := ask(cmd.Context(), d, admin.ScopeAll, askTimeout)
+		st, err := fetchStatus(cmd.Context(), d, admin.ScopeAll, requestTimeout)
 		if err != nil {
 			return err
 		}
-		order.Region = takerOf(&st, order.Log)
+		order.Region = migrationRegion(&st, order.Log)
 	}
 	return a.order(cmd, f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
 }
 
 // migrationRegion returns the region that is migrating a stream into log. If there is none, it returns the log's only
 // origin, or else the region that reported st.
-func takerOf(st *admin.Status, log geo.LogName) geo.Region {
+func migrationRegion(st *admin.Status, log geo.LogName) geo.Region {
 	for _, l := range st.Logs {
 		if l.Log == log && l.State == admin.LogTaking {
 			return l.Region

@@ -53,7 +53,7 @@ func (a *app) page(cmd *cobra.Command) string {
 	fmt.Fprintf(&b, ".TH %q 1 \"\" \"geomq %s\"\n", strings.ToUpper(pageName(cmd)), a.version)
 	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n", roff(pageName(cmd)), roff(cmd.Short))
 	fmt.Fprintf(&b, ".SH SYNOPSIS\n.B %s\n", roff(cmd.UseLine()))
-	asIs(&b, "DESCRIPTION", cmd.Long)
+	preformatted(&b, "DESCRIPTION", cmd.Long)
 	if cmd.HasAvailableSubCommands() {
 		b.WriteString(".SH COMMANDS\n")
 		for _, child := range cmd.Commands() {
@@ -66,14 +66,14 @@ func (a *app) page(cmd *cobra.Command) string {
 		b.WriteString(".SH OPTIONS\n")
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) { b.WriteString(option(f)) })
 	}
-	asIs(&b, "EXAMPLES", cmd.Example)
+	preformatted(&b, "EXAMPLES", cmd.Example)
 	if cmd.HasParent() {
 		fmt.Fprintf(&b, ".SH SEE ALSO\n.BR %s (1)\n", roff(pageName(cmd.Parent())))
 	}
 	return b.String()
 }
 
-func asIs(b *strings.Builder, title, text string) {
+func preformatted(b *strings.Builder, title, text string) {
 	if text != "" {
 		fmt.Fprintf(b, ".SH %s\n.nf\n%s\n.fi\n", title, roff(text))
 	}

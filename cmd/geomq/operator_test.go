@@ -11,23 +11,23 @@ import (
 )
 
 // fakeOperator makes a fakeRegion an admin.Operator and an admin.Archive.
-type orders struct {
-	mu     sync.Mutex
-	took   []admin.Order
-	refuse error
+type fakeOperator struct {
+	mu       sync.Mutex
+	received []admin.Order
+	refuse   error
 	// failOnce is the error of the next operation only.
 	failOnce error
 	// refuseLate is an error returned after one step has been reported.
 	refuseLate error
 	ledger     []admin.LedgerRecord
 	// ledgerOwner is the node that owns the ledger, if it is not shared. peer is the region's other node.
-	keeper string
-	far    *orders
-	events []admin.Event
+	ledgerOwner string
+	peer        *fakeOperator
+	events      []admin.Event
 }
 
 // execute implements every operation as two steps, the second with a count.
-func (o *orders) carryOut(order admin.Order, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) execute(order admin.Order, report admin.Report) (admin.Outcome, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if err := o.failOnce; err != nil {
@@ -41,7 +41,7 @@ func (o *orders) carryOut(order admin.Order, report admin.Report) (admin.Outcome
 		report(admin.Step{Name: "compare", State: admin.StepPlanned})
 		return admin.Outcome{}, o.refuseLate
 	}
-	o.took = append(o.took, order)
+	o.received = append(o.received, order)
 	state, text := admin.StepDone, "3 entries are gone"
 	if order.Dry() {
 		state, text = admin.StepPlanned, "3 entries would go"
@@ -52,81 +52,81 @@ func (o *orders) carryOut(order admin.Order, report admin.Report) (admin.Outcome
 }
 
 // changed returns the executed operations, without dry runs.
-func (o *orders) changed() []admin.Order {
+func (o *fakeOperator) changed() []admin.Order {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(o.took), admin.Order.Dry)
+	return slices.DeleteFunc(slices.Clone(o.received), admin.Order.Dry)
 }
 
-func (o *orders) DrainRegion(_ context.Context, order admin.DrainRegionOrder, report admin.Report) (admin.Outcome, error) {
-	return o.carryOut(order, report)
+func (o *fakeOperator) DrainRegion(_ context.Context, order admin.DrainRegionOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(order, report)
 }
 
-func (o *orders) AddRegion(_ context.Context, order admin.AddRegionOrder, report admin.Report) (admin.Outcome, error) {
-	return o.carryOut(order, report)
+func (o *fakeOperator) AddRegion(_ context.Context, order admin.AddRegionOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(order, report)
 }
 
-func (o *orders) RemoveRegion(_ context.Context, order admin.RemoveRegionOrder, report admin.Report) (admin.Outcome, error) {
-	return o.carryOut(order, report)
+func (o *fakeOperator) RemoveRegion(_ context.Context, order admin.RemoveRegionOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(order, report)
 }
 
-func (o *orders) RebuildRegion(_ context.Context, order admin.RebuildRegionOrder, report admin.Report) (admin.Outcome, error) {
-	return o.carryOut(order, report)
+func (o *fakeOperator) RebuildRegion(_ context.Context, order admin.RebuildRegionOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(order, report)
 }
 
-func (o *orders) Failover(_ context.Context, order admin.FailoverOrder, report admin.Report) (admin.Outcome, error) {
-	return o.carryOut(order, report)
+func (o *fakeOperator) Failover(_ context.Context, order admin.FailoverOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(order, report)
 }
 
-func (o *orders) Failback(_ context.Context, order admin.FailbackOrder, report admin.Report) (admin.Outcome, error) {
-	return o.carryOut(order, report)
+func (o *fakeOperator) Failback(_ context.Context, order admin.FailbackOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(order, report)
 }
 
-func (o *orders) Purge(_ context.Context, order admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
-	return o.carryOut(order, report)
+func (o *fakeOperator) Purge(_ context.Context, order admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(order, report)
 }
 
-func (o *orders) RetireLog(_ context.Context, order admin.RetireOrder, report admin.Report) (admin.Outcome, error) {
-	return o.carryOut(order, report)
+func (o *fakeOperator) RetireLog(_ context.Context, order admin.RetireOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(order, report)
 }
 
-func (o *orders) RemoveLog(_ context.Context, order admin.RemoveLogOrder, report admin.Report) (admin.Outcome, error) {
-	return o.carryOut(order, report)
+func (o *fakeOperator) RemoveLog(_ context.Context, order admin.RemoveLogOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(order, report)
 }
 
-func (o *orders) TakeLog(_ context.Context, order admin.TakeOrder, report admin.Report) (admin.Outcome, error) {
-	return o.carryOut(order, report)
+func (o *fakeOperator) TakeLog(_ context.Context, order admin.TakeOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(order, report)
 }
 
-func (o *orders) Delete(_ context.Context, order admin.DeleteOrder, report admin.Report) (admin.Outcome, error) {
-	return o.carryOut(order, report)
+func (o *fakeOperator) Delete(_ context.Context, order admin.DeleteOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(order, report)
 }
 
-func (o *orders) Repair(_ context.Context, order admin.RepairOrder, report admin.Report) (admin.Outcome, error) {
-	return o.carryOut(order, report)
+func (o *fakeOperator) Repair(_ context.Context, order admin.RepairOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(order, report)
 }
 
-func (o *orders) Admit(_ context.Context, order admin.AdmitOrder, report admin.Report) (admin.Outcome, error) {
-	return o.carryOut(order, report)
+func (o *fakeOperator) Admit(_ context.Context, order admin.AdmitOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(order, report)
 }
 
-func (o *orders) AcceptGap(_ context.Context, order admin.AcceptGapOrder, report admin.Report) (admin.Outcome, error) {
-	return o.carryOut(order, report)
+func (o *fakeOperator) AcceptGap(_ context.Context, order admin.AcceptGapOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(order, report)
 }
 
-func (o *orders) Even(_ context.Context, order admin.EvenOrder, report admin.Report) (admin.Outcome, error) {
-	return o.carryOut(order, report)
+func (o *fakeOperator) Even(_ context.Context, order admin.EvenOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(order, report)
 }
 
-func (o *orders) Queues(_ context.Context, order admin.QueuesOrder, report admin.Report) (admin.Outcome, error) {
-	return o.carryOut(order, report)
+func (o *fakeOperator) Queues(_ context.Context, order admin.QueuesOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(order, report)
 }
 
 // Republish assigns offsets from 100 on and marks the records.
-func (o *orders) Republish(_ context.Context, order admin.RepublishOrder, report admin.Report) (admin.Outcome, error) {
-	out, err := o.carryOut(order, report)
-	if err == nil && order.Node != o.keeper {
-		o = o.far
+func (o *fakeOperator) Republish(_ context.Context, order admin.RepublishOrder, report admin.Report) (admin.Outcome, error) {
+	out, err := o.execute(order, report)
+	if err == nil && order.Node != o.ledgerOwner {
+		o = o.peer
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -143,7 +143,7 @@ func (o *orders) Republish(_ context.Context, order admin.RepublishOrder, report
 	return out, err
 }
 
-func (o *orders) mark(again admin.Republished) {
+func (o *fakeOperator) mark(again admin.Republished) {
 	for i := range o.ledger {
 		if o.ledger[i].ID == again.ID {
 			o.ledger[i].Again = &again
@@ -151,10 +151,10 @@ func (o *orders) mark(again admin.Republished) {
 	}
 }
 
-func (o *orders) LedgerEntries(_ context.Context, q admin.LedgerQuery) (admin.LedgerPage, error) {
+func (o *fakeOperator) LedgerEntries(_ context.Context, q admin.LedgerQuery) (admin.LedgerPage, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	page := admin.LedgerPage{Node: o.keeper}
+	page := admin.LedgerPage{Node: o.ledgerOwner}
 	behind := q.After == ""
 	for _, r := range o.ledger {
 		if !behind {
@@ -173,7 +173,7 @@ func (o *orders) LedgerEntries(_ context.Context, q admin.LedgerQuery) (admin.Le
 	return page, nil
 }
 
-func (o *orders) LedgerEntry(_ context.Context, id string) (admin.LedgerEntry, error) {
+func (o *fakeOperator) LedgerEntry(_ context.Context, id string) (admin.LedgerEntry, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, r := range o.ledger {
@@ -185,7 +185,7 @@ func (o *orders) LedgerEntry(_ context.Context, id string) (admin.LedgerEntry, e
 	return admin.LedgerEntry{}, fmt.Errorf("%w: no %s", admin.ErrNotFound, id)
 }
 
-func (o *orders) Events(_ context.Context, after admin.EventCursor, limit int) (admin.EventPage, error) {
+func (o *fakeOperator) Events(_ context.Context, after admin.EventCursor, limit int) (admin.EventPage, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	page := admin.EventPage{Next: admin.EventCursor{}}
@@ -200,7 +200,7 @@ func (o *orders) Events(_ context.Context, after admin.EventCursor, limit int) (
 	return page, nil
 }
 
-func (o *orders) happen(events ...admin.Event) {
+func (o *fakeOperator) addEvents(events ...admin.Event) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.events = append(o.events, events...)
@@ -213,10 +213,10 @@ func lost(region geo.Region, offset geo.Offset, digest string) admin.LedgerRecor
 	}
 }
 
-func (o *orders) SetLinks(_ context.Context, order admin.SetLinksOrder, report admin.Report) (admin.Outcome, error) {
-	return o.carryOut(order, report)
+func (o *fakeOperator) SetLinks(_ context.Context, order admin.SetLinksOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(order, report)
 }
 
-func (o *orders) PauseLinks(_ context.Context, order admin.PauseLinksOrder, report admin.Report) (admin.Outcome, error) {
-	return o.carryOut(order, report)
+func (o *fakeOperator) PauseLinks(_ context.Context, order admin.PauseLinksOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(order, report)
 }

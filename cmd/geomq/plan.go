@@ -16,7 +16,7 @@ import (
 )
 
 // planFlags is a plan.Load before parsing.
-type load struct {
+type planFlags struct {
 	plan.Load
 
 	rate, size                     string
@@ -25,7 +25,7 @@ type load struct {
 }
 
 func newPlan(a *app) *cobra.Command {
-	var l load
+	var l planFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "plan",
@@ -72,7 +72,7 @@ or the ratio that "geomq link show" reports for your own messages.`,
 }
 
 // read parses the flags and reports all errors.
-func (l *load) read() error {
+func (l *planFlags) read() error {
 	var all []error
 	note := func(flag string, err error) {
 		if err != nil {
@@ -114,9 +114,9 @@ func (l *load) read() error {
 }
 
 // planLines returns the estimates and the resulting configuration.
-func planLines(out term.Output, p *plan.Plan, l *load) []string {
+func planLines(out term.Output, p *plan.Plan, l *planFlags) []string {
 	s := newSheet(out)
-	s.title(term.Strong, "%s messages/s of %s in %d of %d regions, %s apart", figure(l.Rate), l.Size, l.Writers, l.Regions, l.rtt)
+	s.title(term.Strong, "%s messages/s of %s in %d of %d regions, %s apart", formatNumber(l.Rate), l.Size, l.Writers, l.Regions, l.rtt)
 	s.title(term.Strong, "Bandwidth")
 	s.pair("each link", "%s; %s to catch up within %s after %s", bits(p.Link.Steady), bits(p.Link.CatchUp), l.catchUp, l.outage)
 	s.pair("egress of a region with producers", "%s; %s while another one catches up", bits(p.Out.Steady), bits(p.Out.CatchUp))
@@ -131,22 +131,22 @@ func planLines(out term.Output, p *plan.Plan, l *load) []string {
 	s.pair("normally", "the last %s", messages(p.Lost))
 	s.pair("after a network partition of "+l.outage, "%s", messages(p.LostCutOff))
 	s.title(term.Strong, "Traffic between regions")
-	s.pair("in 30 days", "%s GB of egress from all regions", figure(p.Month/1e9))
+	s.pair("in 30 days", "%s GB of egress from all regions", formatNumber(p.Month/1e9))
 	if l.Price > 0 {
-		s.pair("cost", "%s, at %g per GB", figure(p.Cost), l.Price)
+		s.pair("cost", "%s, at %g per GB", formatNumber(p.Cost), l.Price)
 	}
 	s.title(term.Strong, "Configuration, on every node")
 	lines := s.end()
 	for line := range strings.Lines(p.YAML(l.Load, l.log)) {
 		lines = append(lines, "  "+strings.TrimSuffix(line, "\n"))
 	}
-	for _, doubt := range p.Doubts {
-		lines = append(lines, out.Paint(term.Warn, "! "+doubt))
+	for _, warning := range p.Doubts {
+		lines = append(lines, out.Paint(term.Warn, "! "+warning))
 	}
 	return lines
 }
 
-func measured(l *load) string {
+func measured(l *planFlags) string {
 	if l.Compression != 0 {
 		return ""
 	}
@@ -164,7 +164,7 @@ func bits(bytesPerSecond float64) string {
 }
 
 // formatNumber formats small values with three significant digits, and large ones as integers.
-func figure(value float64) string {
+func formatNumber(value float64) string {
 	if value < 100 {
 		return fmt.Sprintf("%.3g", value)
 	}
@@ -175,10 +175,10 @@ func messages(n float64) string {
 	if n < 1 {
 		return "message, if any"
 	}
-	return figure(n) + " messages"
+	return formatNumber(n) + " messages"
 }
 
-func planDocument(p *plan.Plan, l *load) map[string]any {
+func planDocument(p *plan.Plan, l *planFlags) map[string]any {
 	both := func(b plan.Bandwidth) map[string]float64 {
 		return map[string]float64{"steady": rounded(b.Steady, 0), "catch_up": rounded(b.CatchUp, 0)}
 	}

@@ -14,17 +14,17 @@ func TestPlan(t *testing.T) {
 	}
 	contains(t, r.out, "5,000 messages/s of 1KiB in 3 of 3 regions", "each link", "Mbit/s to catch up within 1h after 12h", "as measured with JSON events", "retention: {max_age: 20h}", "at 0.02 per GB")
 	r = newCLI(nil).run(t.Context(), append(args, "--json", "--regions", "1")...)
-	var told struct {
+	var reported struct {
 		Link   map[string]float64
 		Month  *float64 `json:"bytes_per_month"`
 		Doubts []string
 	}
-	if err := json.Unmarshal([]byte(r.out), &told); err != nil || told.Link["steady"] != 0 || told.Month == nil || *told.Month != 0 || len(told.Doubts) != 1 {
+	if err := json.Unmarshal([]byte(r.out), &reported); err != nil || reported.Link["steady"] != 0 || reported.Month == nil || *reported.Month != 0 || len(reported.Doubts) != 1 {
 		t.Errorf("%v: %+v", err, r)
 	}
 }
 
-func TestPlanTellsAllMistakes(t *testing.T) {
+func TestPlanReportsAllFlagErrors(t *testing.T) {
 	r := newCLI(nil).run(t.Context(), "plan", "--rate", "5 MB/s", "--size", "1KX", "--rtt", "80", "--log", "a b")
 	if r.code != exitUsage || strings.Contains(r.err, "panic") {
 		t.Errorf("%+v", r)

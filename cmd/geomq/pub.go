@@ -20,7 +20,7 @@ import (
 const maxStdin = 64 << 20
 
 type pubFlags struct {
-	place
+	brokerFlags
 	headers  []string
 	key      string
 	count    int
@@ -63,7 +63,7 @@ necessary.`,
 			return a.publish(cmd.Context(), &f, cfg)
 		},
 	}
-	f.place.flags(a, cmd)
+	f.brokerFlags.flags(a, cmd)
 	cmd.Flags().StringVar(&f.key, "key", "", "ordering key")
 	cmd.Flags().StringArrayVar(&f.headers, "header", nil, "header as `NAME:VALUE`; may be repeated")
 	cmd.Flags().IntVar(&f.count, "count", 1, "number of messages")
@@ -72,7 +72,7 @@ necessary.`,
 	cmd.Flags().StringVar(&f.after, "after", "", "delay the messages by `TIME`, such as 30m or 2d")
 	cmd.Flags().StringVar(&f.at, "at", "", "delay the messages until `TIMESTAMP`, such as 2026-12-24T18:00:00Z")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object for each acknowledgement")
-	a.completeFirst(cmd, &f.where, topicNames)
+	a.completeFirst(cmd, &f.connectionFlags, topicNames)
 	return cmd
 }
 
@@ -156,7 +156,7 @@ func (a *app) publish(ctx context.Context, f *pubFlags, cfg client.PublishConfig
 	}
 	cfg.URL, cfg.Options = to.url, to.options()
 	err = client.Publish(ctx, cfg, func(ack client.Ack) error { return a.showAck(f.json, ack) })
-	if why := to.shut(); why != nil && errors.Is(err, client.ErrNoLog) {
+	if why := to.drainedError(); why != nil && errors.Is(err, client.ErrNoLog) {
 		return why
 	}
 	return err

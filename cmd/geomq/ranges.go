@@ -9,7 +9,7 @@ import (
 	"geomq/geo"
 )
 
-const shownRanges = 3
+const maxShownRanges = 3
 
 // rangesText is e.g. "5…9, 12 and 2 more".
 func rangesText(ranges geo.Ranges) string {
@@ -17,11 +17,11 @@ func rangesText(ranges geo.Ranges) string {
 		return table.None
 	}
 	var parts []string
-	for _, r := range ranges[:min(len(ranges), shownRanges)] {
+	for _, r := range ranges[:min(len(ranges), maxShownRanges)] {
 		parts = append(parts, r.String())
 	}
 	text := strings.Join(parts, ", ")
-	if more := len(ranges) - shownRanges; more > 0 {
+	if more := len(ranges) - maxShownRanges; more > 0 {
 		text += fmt.Sprintf(" and %d more", more)
 	}
 	return text

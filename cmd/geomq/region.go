@@ -79,7 +79,7 @@ func regionRows(t *table.Table, st *admin.Status, r admin.Region) {
 		t.Row(table.Text(name), state, table.Text(n.Name), answers, table.Text(n.NATS), table.Text(n.Admin),
 			table.Text(table.Since(n.Started, st.At)), table.Text(n.Version))
 	}
-	for _, away := range awayFrom(st, &r) {
+	for _, away := range missingNodes(st, &r) {
 		none := table.Text(table.None)
 		t.Row(table.Text(name), state, table.Text(away), table.Cell{Text: "no", Style: term.Bad}, none, none, none, none)
 	}

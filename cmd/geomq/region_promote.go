@@ -8,7 +8,7 @@ import (
 )
 
 func newPromote(a *app) *cobra.Command {
-	var f orderFlags
+	var f operationFlags
 	var without []string
 	var stopped bool
 	cmd := &cobra.Command{
@@ -18,7 +18,7 @@ func newPromote(a *app) *cobra.Command {
 reachable for an election. List the unreachable voters in --without. If they
 could elect a master among themselves, verify that they are stopped and confirm
 that with --stopped. Messages that only they have go to their ledgers when they
-return.` + orderHelp,
+return.` + operationHelp,
 		Example: `  geomq region promote us-east us-east-2 --without us-east-1 --reason "its machine is dead"`,
 		Args:    arguments("REGION", "NODE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -30,6 +30,6 @@ return.` + orderHelp,
 	f.reasonFlag(cmd)
 	cmd.Flags().StringSliceVar(&without, "without", nil, "unreachable `NODES` to proceed without (required)")
 	cmd.Flags().BoolVar(&stopped, "stopped", false, "confirm that these nodes are stopped")
-	a.completeFirst(cmd, &f.where, regionNames)
+	a.completeFirst(cmd, &f.connectionFlags, regionNames)
 	return cmd
 }

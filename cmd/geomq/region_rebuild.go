@@ -13,12 +13,12 @@ import (
 
 const (
 	// restartTimeout is how long a restarting node may take to respond.
-	anewPatience = 2 * time.Minute
-	anewPause    = 500 * time.Millisecond
+	restartTimeout      = 2 * time.Minute
+	restartPollInterval = 500 * time.Millisecond
 )
 
 func newRebuild(a *app) *cobra.Command {
-	var f orderFlags
+	var f operationFlags
 	var without []string
 	var order admin.RebuildRegionOrder
 	cmd := &cobra.Command{
@@ -39,7 +39,7 @@ own streams are not rebuilt, which you confirm with --accept-loss
 client-streams.
 
 To recover messages that only the old disks have, start the region on them once
-more. The messages then go to the ledger.` + orderHelp,
+more. The messages then go to the ledger.` + operationHelp,
 		Example: `  geomq region rebuild us-east
   geomq region rebuild us-east --set-aside --dry-run
   geomq region rebuild us-east --set-aside --reason "bit flips" --yes`,
@@ -57,33 +57,33 @@ more. The messages then go to the ledger.` + orderHelp,
 	f.acceptLossFlag(cmd)
 	cmd.Flags().BoolVar(&order.SetAside, "set-aside", false, "move the existing data aside and start empty")
 	cmd.Flags().StringSliceVar(&without, "without", nil, "do not wait for `REGION` to catch up first; may be repeated")
-	a.completeFirst(cmd, &f.where, regionNames)
-	a.completeFlag(cmd, "without", &f.where, regionNames)
+	a.completeFirst(cmd, &f.connectionFlags, regionNames)
+	a.completeFlag(cmd, "without", &f.connectionFlags, regionNames)
 	return cmd
 }
 
 // rebuild sets the region's data aside if requested, and waits until it has caught up. Waiting changes nothing, so it
 // needs no confirmation.
-func (a *app) rebuild(ctx context.Context, f *orderFlags, order admin.RebuildRegionOrder) error {
-	d, err := a.find(ctx, f.where)
+func (a *app) rebuild(ctx context.Context, f *operationFlags, order admin.RebuildRegionOrder) error {
+	d, err := a.find(ctx, f.connectionFlags)
 	if err != nil {
 		return err
 	}
-	in := func(order admin.RebuildRegionOrder) planned {
+	in := func(order admin.RebuildRegionOrder) operationFunc {
 		return func(dry bool) admin.Order { order.DryRun = dry; return order }
 	}
 	wait := in(admin.RebuildRegionOrder{Region: order.Region})
 	if !order.SetAside {
 		yes := *f
 		yes.yes = true
-		_, err := a.carryOut(ctx, d, &yes, wait)
+		_, err := a.execute(ctx, d, &yes, wait)
 		return err
 	}
-	done, err := a.carryOut(ctx, d, f, in(order))
+	done, err := a.execute(ctx, d, f, in(order))
 	if err != nil || f.dryRun || len(done) == 0 {
 		return err
 	}
-	again, err := a.awaitAnew(ctx, d, wait)
+	again, err := a.awaitRestart(ctx, d, wait)
 	if len(again) > 0 {
 		err = errors.Join(a.printOutcomes(f, again), err)
 	}
@@ -91,16 +91,16 @@ func (a *app) rebuild(ctx context.Context, f *orderFlags, order admin.RebuildReg
 }
 
 // awaitRestart retries wait while the region's node restarts.
-func (a *app) awaitAnew(ctx context.Context, d *deployment, wait planned) (done []admin.Outcome, err error) {
-	pause := time.NewTicker(anewPause)
+func (a *app) awaitRestart(ctx context.Context, d *deployment, wait operationFunc) (done []admin.Outcome, err error) {
+	pause := time.NewTicker(restartPollInterval)
 	defer pause.Stop()
-	for began := time.Now(); time.Since(began) < anewPatience; {
+	for started := time.Now(); time.Since(started) < restartTimeout; {
 		select {
 		case <-pause.C:
 		case <-ctx.Done():
-			return nil, brokenOff(wait(false))
+			return nil, interruptedError(wait(false))
 		}
-		if done, err = a.send(ctx, d, false, []planned{wait}); err == nil || ctx.Err() != nil {
+		if done, err = a.send(ctx, d, false, []operationFunc{wait}); err == nil || ctx.Err() != nil {
 			return done, err
 		}
 	}

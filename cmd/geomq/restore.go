@@ -95,7 +95,7 @@ afterwards.` + addressHelp,
 				return err
 			}
 			defer store.Discard(from)
-			began := time.Now()
+			started := time.Now()
 			bar := newBackupBar(a, "restoring")
 			r := restoring.Config{Store: from, Index: index, Rejoin: rejoin, Skip: skip, Tell: bar.show}
 			var differences []restoring.Difference
@@ -114,7 +114,7 @@ afterwards.` + addressHelp,
 				a.notice("the backup is %s old, so each log skips %s offsets, unless another region knows a later end. If a log may have received more messages than that, restore again with --skip",
 					table.Duration(age), table.Count(max(skip, uint64(geo.GrowthBound(age)))))
 			}
-			return errors.Join(a.printLines(restoredLines(index, differences, nodes, files, data, time.Since(began))), incomplete(differences))
+			return errors.Join(a.printLines(restoredLines(index, differences, nodes, files, data, time.Since(started))), incomplete(differences))
 		},
 	}
 	cmd.Flags().StringArrayVarP(&files, "config", "c", nil, "restore into the data directory of the node configuration `FILE`; once for each node of the region")
@@ -150,7 +150,7 @@ func incomplete(differences []restoring.Difference) error {
 
 func restoredLines(x *backup.Index, differences []restoring.Difference, nodes []*configs.Config, files, data []string, took time.Duration) []string {
 	messages, bytes := x.Totals()
-	lines := []string{fmt.Sprintf("restored %s, as it was at %s: %s, %s in %s", nodes[0].Region, stampText(x.Began), plural(int(messages), "message"), table.Bytes(bytes), table.Duration(took))}
+	lines := []string{fmt.Sprintf("restored %s, as it was at %s: %s, %s in %s", nodes[0].Region, formatTime(x.Began), plural(int(messages), "message"), table.Bytes(bytes), table.Duration(took))}
 	lines = append(lines, "compared with the backup: "+plural(len(differences), "difference"))
 	for _, d := range differences {
 		lines = append(lines, "  "+term.Clean(d.String()))

@@ -17,7 +17,7 @@ func run(ctx context.Context, a *app, args []string) int {
 	root.SetOut(a.out)
 	root.SetErr(a.err)
 	started := false
-	noteStart(root, &started)
+	trackStart(root, &started)
 	cmd, err := root.ExecuteContextC(ctx)
 	if err != nil && !started {
 		err = &usageError{err}
@@ -28,7 +28,7 @@ func run(ctx context.Context, a *app, args []string) int {
 
 // trackStart makes every command set started when its RunE begins. Earlier errors are usage errors, which cobra does
 // not mark as such.
-func noteStart(cmd *cobra.Command, started *bool) {
+func trackStart(cmd *cobra.Command, started *bool) {
 	if work := cmd.RunE; work != nil {
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
 			*started = true
@@ -36,7 +36,7 @@ func noteStart(cmd *cobra.Command, started *bool) {
 		}
 	}
 	for _, child := range cmd.Commands() {
-		noteStart(child, started)
+		trackStart(child, started)
 	}
 }
 
@@ -94,8 +94,8 @@ Exit codes:
 	root.AddCommand(
 		newDev(a), newPlan(a), newInit(a), newServer(a), newGateway(a), newDoctor(a), newConfig(a), newCert(a), newUser(a),
 		newImport(a), newPub(a), newSub(a),
-		newStatus(a), newTop(a), newDesk(a), newRegion(a), newFailover(a), newFailback(a), newBroker(a), newLog(a), newLink(a), newLedger(a),
-		newGroup(a), newLater(a), newBucket(a), newTrace(a), newEvents(a), newVerify(a), newBackup(a), newRestore(a),
+		newStatus(a), newTop(a), newDashboard(a), newRegion(a), newFailover(a), newFailback(a), newBroker(a), newLog(a), newLink(a), newLedger(a),
+		newGroup(a), newDelayed(a), newBucket(a), newTrace(a), newEvents(a), newVerify(a), newBackup(a), newRestore(a),
 		newBench(a), newVersion(a), newMan(a),
 	)
 	return root

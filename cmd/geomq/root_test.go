@@ -22,7 +22,7 @@ func walk(cmd *cobra.Command, visit func(*cobra.Command)) {
 	}
 }
 
-func TestEveryCommandExplainsItself(t *testing.T) {
+func TestEveryCommandHasHelp(t *testing.T) {
 	walk(newRoot(newCLI(nil).app), func(cmd *cobra.Command) {
 		path := cmd.CommandPath()
 		if cmd.Short == "" || cmd.Long == "" || cmd.Example == "" {
@@ -203,8 +203,8 @@ func TestVersion(t *testing.T) {
 	if !strings.HasPrefix(line, "geomq 1.2.3 (go") || !strings.HasSuffix(line, ") commit 6e76e34 of 2026-12-22T10:44:00Z\n") {
 		t.Errorf("%q", line)
 	}
-	var told build
-	if err := json.Unmarshal([]byte(newCLI(nil).run(t.Context(), "version", "--json").out), &told); err != nil || told.Version != "1.2.3" || told.Commit != "6e76e34" || told.OS != runtime.GOOS {
-		t.Errorf("%+v, %v", told, err)
+	var reported build
+	if err := json.Unmarshal([]byte(newCLI(nil).run(t.Context(), "version", "--json").out), &reported); err != nil || reported.Version != "1.2.3" || reported.Commit != "6e76e34" || reported.OS != runtime.GOOS {
+		t.Errorf("%+v, %v", reported, err)
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 func TestServerRunsTheConfiguredNodeAndLogsItsAddresses(t *testing.T) {
 	c := newCLI(nil)
-	c.serve = func(_ context.Context, version string, cfg *configs.Config, _ <-chan reading, _ *slog.Logger, ready func(nats, admin string)) error {
+	c.serve = func(_ context.Context, version string, cfg *configs.Config, _ <-chan reloadResult, _ *slog.Logger, ready func(nats, admin string)) error {
 		if version != "1.2.3" || cfg.Region != "us-east" {
 			t.Errorf("version %s, region %s", version, cfg.Region)
 		}
@@ -39,7 +39,7 @@ func TestServerRunsTheConfiguredNodeAndLogsItsAddresses(t *testing.T) {
 
 func TestServerThatCanNotStartSaysWhichNodeAndWhatToDo(t *testing.T) {
 	c := newCLI(nil)
-	c.serve = func(context.Context, string, *configs.Config, <-chan reading, *slog.Logger, func(string, string)) error {
+	c.serve = func(context.Context, string, *configs.Config, <-chan reloadResult, *slog.Logger, func(string, string)) error {
 		return fmt.Errorf("listen on 127.0.0.1:4222: %w", syscall.EADDRINUSE)
 	}
 	r := c.run(t.Context(), "server", "-c", writeConfig(t, validConfig))
@@ -57,7 +57,7 @@ func TestServerRefusesAWrongConfiguration(t *testing.T) {
 	contains(t, r.err, "problems\n", "region (line 1)")
 }
 
-func TestDevPassesOnWhatWasAskedFor(t *testing.T) {
+func TestDevPassesItsFlags(t *testing.T) {
 	c := newCLI(nil)
 	var got devRequest
 	c.runDev = func(_ context.Context, r devRequest) error { got = r; return nil }
@@ -73,7 +73,7 @@ func TestDevPassesOnWhatWasAskedFor(t *testing.T) {
 	}
 }
 
-func TestTheSecondInterruptEndsAtOnce(t *testing.T) {
+func TestSecondInterruptTerminates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		signals, done := make(chan os.Signal), make(chan struct{})
 		calls := make(chan string, 2)
@@ -87,7 +87,7 @@ func TestTheSecondInterruptEndsAtOnce(t *testing.T) {
 		if len(calls) > 0 {
 			t.Error("one Ctrl-C that came twice ended the process at once")
 		}
-		time.Sleep(sameSignal + time.Millisecond)
+		time.Sleep(signalDebounce + time.Millisecond)
 		signals <- syscall.SIGTERM
 		if got := <-calls; got != "second" {
 			t.Errorf("the second signal does what the %s should", got)
@@ -95,7 +95,7 @@ func TestTheSecondInterruptEndsAtOnce(t *testing.T) {
 	})
 }
 
-func TestSignalsAreGivenBack(t *testing.T) {
+func TestSignalCancelsTheContext(t *testing.T) {
 	ctx, stop := interruptible(t.Context(), &strings.Builder{})
 	if err := syscall.Kill(os.Getpid(), syscall.SIGTERM); err != nil {
 		t.Fatal(err)

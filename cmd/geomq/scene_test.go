@@ -27,9 +27,9 @@ func TestASceneThatMissesABoundFails(t *testing.T) {
 		if code := exitCode(err); code != want || err != nil && err.Error() != c.missed {
 			t.Errorf("%s: exit code %d, %v", c.name, code, err)
 		}
-		var told struct{ Missed []string }
-		if err := json.Unmarshal([]byte(cli.outBuffer.take()), &told); err != nil || (len(told.Missed) > 0) != (c.missed != "") {
-			t.Errorf("%s: %q, %v", c.name, told.Missed, err)
+		var reported struct{ Missed []string }
+		if err := json.Unmarshal([]byte(cli.outBuffer.take()), &reported); err != nil || (len(reported.Missed) > 0) != (c.missed != "") {
+			t.Errorf("%s: %q, %v", c.name, reported.Missed, err)
 		}
 	}
 }

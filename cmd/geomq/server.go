@@ -13,10 +13,10 @@ import (
 
 // serveFunc runs one node until ctx is cancelled, and applies each configuration from reloads. It calls ready with the
 // node's addresses once it serves.
-type serving func(ctx context.Context, version string, cfg *configs.Config, again <-chan reading, log *slog.Logger, ready func(nats, admin string)) error
+type serveFunc func(ctx context.Context, version string, cfg *configs.Config, reloads <-chan reloadResult, log *slog.Logger, ready func(nats, admin string)) error
 
 // reloadResult is the result of rereading a node's configuration file.
-type reading struct {
+type reloadResult struct {
 	cfg *configs.Config
 	err error
 }
@@ -83,9 +83,9 @@ in either case.`,
 			if err != nil {
 				return describeConfig(file, err)
 			}
-			again, stop := readAgain(read)
+			reloads, stop := watchReloads(read)
 			defer stop()
-			return a.runServer(cmd.Context(), cfg, again, log)
+			return a.runServer(cmd.Context(), cfg, reloads, log)
 		},
 	}
 	cmd.Flags().StringVarP(&file, "config", "c", "", "configuration `FILE`")
@@ -95,23 +95,23 @@ in either case.`,
 }
 
 // watchReloads rereads the configuration on each SIGHUP until stop is called.
-func readAgain(read func() (*configs.Config, error)) (again <-chan reading, stop func()) {
+func watchReloads(read func() (*configs.Config, error)) (reloads <-chan reloadResult, stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	readings := make(chan reading)
+	results := make(chan reloadResult)
 	release := onHangup(func() {
 		cfg, err := read()
 		select {
-		case readings <- reading{cfg, err}:
+		case results <- reloadResult{cfg, err}:
 		case <-ctx.Done():
 		}
 	})
-	return readings, func() { cancel(); release() }
+	return results, func() { cancel(); release() }
 }
 
-func (a *app) runServer(ctx context.Context, cfg *configs.Config, again <-chan reading, log *slog.Logger) error {
+func (a *app) runServer(ctx context.Context, cfg *configs.Config, reloads <-chan reloadResult, log *slog.Logger) error {
 	own := log.With("region", cfg.Region, "node", cfg.Node) // the node adds the same attributes to its own logs
 	own.Info("starting", "version", a.version, "data", cfg.Data)
-	err := a.serve(ctx, a.version, cfg, again, log, func(nats, admin string) {
+	err := a.serve(ctx, a.version, cfg, reloads, log, func(nats, admin string) {
 		own.Info("ready", "nats", nats, "admin", admin)
 		if _, problems := cfg.CheckCertificate(); len(problems) > 0 {
 			own.Warn("other nodes will reject this node's certificate", "problem", problems.Error())

@@ -36,7 +36,7 @@ func interruptible(parent context.Context, notice io.Writer) (ctx context.Contex
 
 // signalDebounce is how long further signals are treated as duplicates of the first. A Ctrl-C often arrives twice, from
 // the terminal and from the parent process.
-const sameSignal = 300 * time.Millisecond
+const signalDebounce = 300 * time.Millisecond
 
 // watchSignals calls first on the first signal, and second on the next one after signalDebounce.
 func watchSignals(signals <-chan os.Signal, done <-chan struct{}, first, second func()) {
@@ -46,7 +46,7 @@ func watchSignals(signals <-chan os.Signal, done <-chan struct{}, first, second 
 	case <-signals:
 		first()
 	}
-	same := time.NewTimer(sameSignal)
+	same := time.NewTimer(signalDebounce)
 	defer same.Stop()
 	for settled := false; ; {
 		select {
@@ -88,10 +88,10 @@ func onHangup(f func()) (stop func()) {
 
 // cancelOnHangup returns a context that is cancelled when the terminal closes or the output pipe breaks, as with "|
 // head". Commands that start nodes use it to shut them down. Under nohup, SIGHUP stays ignored.
-func (a *app) endOnHangup(parent context.Context) (ctx context.Context, stop func()) {
+func (a *app) cancelOnHangup(parent context.Context) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(parent)
 	out, err := a.out.Writer, a.err.Writer
-	a.out.Writer, a.err.Writer = heard{out, cancel}, heard{err, cancel}
+	a.out.Writer, a.err.Writer = pipeWatcher{out, cancel}, pipeWatcher{err, cancel}
 	signal.Ignore(syscall.SIGPIPE) // it would terminate the process without cleanup
 	release := func() {}
 	if !signal.Ignored(syscall.SIGHUP) {
@@ -109,15 +109,15 @@ func (a *app) endOnHangup(parent context.Context) (ctx context.Context, stop fun
 }
 
 // pipeWatcher is a writer that reports a broken pipe.
-type heard struct {
+type pipeWatcher struct {
 	io.Writer
-	gone func()
+	onBrokenPipe func()
 }
 
-func (h heard) Write(b []byte) (int, error) {
+func (h pipeWatcher) Write(b []byte) (int, error) {
 	n, err := h.Writer.Write(b)
 	if errors.Is(err, syscall.EPIPE) {
-		h.gone()
+		h.onBrokenPipe()
 	}
 	return n, err
 }

@@ -44,7 +44,7 @@ func statusCode(st *admin.Status) int {
 	case st.Verdict.Code != 0:
 		return exitNotSafe
 	case st.Verdict.Grave():
-		return exitTrouble
+		return exitProblem
 	}
 	return exitOK
 }
@@ -52,8 +52,8 @@ func statusCode(st *admin.Status) int {
 // statusLines returns the assessment, the problems, and the tables of regions and links.
 func statusLines(out term.Output, st *admin.Status) []string {
 	st = withoutControl(st)
-	lines := verdictLines(out, st)
-	lines = append(lines, troubleLines(out, st)...)
+	lines := assessmentLines(out, st)
+	lines = append(lines, alertLines(out, st)...)
 	lines = append(lines, problemLines(out, st)...)
 	lines = append(append(lines, ""), regionTable(st).Lines(out)...)
 	if len(st.Links) > 0 {
@@ -62,7 +62,7 @@ func statusLines(out term.Output, st *admin.Status) []string {
 	if masters := masterTable(st); masters.Len() > 0 {
 		lines = append(append(lines, ""), masters.Lines(out)...)
 	}
-	if waiting := waitingLines(st); len(waiting) > 0 {
+	if waiting := delayedLines(st); len(waiting) > 0 {
 		lines = append(append(lines, ""), waiting...)
 	}
 	if names := unrestrictedUsers(st); len(names) > 0 {
@@ -71,7 +71,7 @@ func statusLines(out term.Output, st *admin.Status) []string {
 	if hints := adoptLines(st); len(hints) > 0 {
 		lines = append(append(lines, ""), hints...)
 	}
-	if notes := linkNotes(out, unhalted(st)); len(notes) > 0 {
+	if notes := linkNotes(out, withoutHalted(st)); len(notes) > 0 {
 		lines = append(append(lines, ""), notes...)
 	}
 	return lines
@@ -91,7 +91,7 @@ func unrestrictedLine(names []string) string {
 }
 
 // delayedLines returns the number of pending delayed messages in each log.
-func waitingLines(st *admin.Status) (lines []string) {
+func delayedLines(st *admin.Status) (lines []string) {
 	counts := map[string]int{} // by stream
 	for _, l := range st.Logs {
 		if l.Waiting != nil {
@@ -107,7 +107,7 @@ func waitingLines(st *admin.Status) (lines []string) {
 }
 
 // withoutHalted returns st without halted links, which are already listed as problems.
-func unhalted(st *admin.Status) *admin.Status {
+func withoutHalted(st *admin.Status) *admin.Status {
 	rest := *st
 	rest.Links = slices.DeleteFunc(slices.Clone(st.Links), func(l admin.Link) bool { return l.State == admin.LinkHalted })
 	return &rest
@@ -122,7 +122,7 @@ func withoutControl(st *admin.Status) *admin.Status {
 }
 
 // alertLines lists the problems that need attention.
-func troubleLines(out term.Output, st *admin.Status) []string {
+func alertLines(out term.Output, st *admin.Status) []string {
 	var lines []string
 	for _, t := range st.Verdict.Troubles {
 		style := term.Warn
@@ -134,7 +134,7 @@ func troubleLines(out term.Output, st *admin.Status) []string {
 	return lines
 }
 
-func verdictLines(out term.Output, st *admin.Status) []string {
+func assessmentLines(out term.Output, st *admin.Status) []string {
 	if len(st.Verdict.Regions) == 0 {
 		return []string{"no log is known yet, so there is nothing to lose"}
 	}

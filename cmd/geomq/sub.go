@@ -15,7 +15,7 @@ import (
 )
 
 type subFlags struct {
-	place
+	brokerFlags
 	from    string
 	subject string
 	origins []string
@@ -60,7 +60,7 @@ date. If the file does not exist, --from applies.
 			return a.follow(cmd.Context(), &f, cfg)
 		},
 	}
-	f.place.flags(a, cmd)
+	f.brokerFlags.flags(a, cmd)
 	cmd.Flags().StringVar(&f.from, "from", "new", "where to start: new, beginning, OFFSET, TIME or DURATION")
 	cmd.Flags().StringVar(&f.subject, "subject", "", "only messages whose subject matches `FILTER`")
 	cmd.Flags().StringSliceVar(&f.origins, "origin", nil, "only messages from this origin `REGION`; may be repeated")
@@ -68,8 +68,8 @@ date. If the file does not exist, --from applies.
 	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object for each message")
 	cmd.Flags().BoolVar(&f.once, "once", false, "deduplicate by Nats-Msg-Id across all origins")
 	cmd.Flags().StringVar(&f.cursor, "cursor", "", "`FILE` that stores the read position")
-	a.completeFirst(cmd, &f.where, logNames)
-	a.completeFlag(cmd, "origin", &f.where, regionNames)
+	a.completeFirst(cmd, &f.connectionFlags, logNames)
+	a.completeFlag(cmd, "origin", &f.connectionFlags, regionNames)
 	return cmd
 }
 

@@ -31,12 +31,12 @@ Without a terminal, or with --watch=false, it prints once and exits.`,
 		f.watch = f.watch && (a.out.Terminal || f.json)
 		return view{
 			prepare: func(ctx context.Context, d *deployment) {
-				if told, err := d.node.Lags(ctx, admin.ScopeAll); err == nil { // older nodes keep no history
-					history = told
+				if reported, err := d.node.Lags(ctx, admin.ScopeAll); err == nil { // older nodes keep no history
+					history = reported
 				}
 			},
 			lines: func(out term.Output, st *admin.Status) []string {
-				lines := append(verdictLines(out, st), troubleLines(out, st)...)
+				lines := append(assessmentLines(out, st), alertLines(out, st)...)
 				lines = append(append(lines, problemLines(out, st)...), "")
 				return append(lines, copyTable(st, history).Lines(out)...)
 			},
@@ -68,7 +68,7 @@ func copyTable(st *admin.Status, history admin.LagHistory) *table.Table {
 // copyState summarizes the state of a replica. If its origin is unreachable, it has everything that other replicas
 // have, but may be missing messages that only the origin has.
 func copyState(st *admin.Status, c admin.DeskCopy) table.Cell {
-	silent := slices.ContainsFunc(st.Regions, func(r admin.Region) bool {
+	unreachable := slices.ContainsFunc(st.Regions, func(r admin.Region) bool {
 		return r.Name == c.From && (r.State == admin.RegionUnreachable || r.State == admin.RegionUnknown)
 	})
 	switch {
@@ -78,7 +78,7 @@ func copyState(st *admin.Status, c admin.DeskCopy) table.Cell {
 		return table.Cell{Text: "unreachable", Style: term.Bad}
 	case c.Paused > 0:
 		return table.Cell{Text: admin.LinkPaused, Style: term.Warn}
-	case silent:
+	case unreachable:
 		return table.Cell{Text: "origin unreachable", Style: term.Bad}
 	case c.State == admin.LinkStreaming && c.LagSeconds != nil && *c.LagSeconds > st.ToleranceSeconds:
 		return table.Cell{Text: "lagging", Style: term.Warn}
@@ -88,14 +88,14 @@ func copyState(st *admin.Status, c admin.DeskCopy) table.Cell {
 
 const (
 	sparkSteps = 4 // LagCurve points per character: two minutes
-	sparkSigns = 30
+	sparkWidth = 30
 )
 
 // sparkline draws lags on a logarithmic scale: each level doubles the previous one. The lowest level is within the
 // tolerance.
-func sparkline(seconds []*float64, fine float64) string {
+func sparkline(seconds []*float64, tolerance float64) string {
 	var line strings.Builder
-	for end := len(seconds) - (sparkSigns-1)*sparkSteps; end <= len(seconds); end += sparkSteps {
+	for end := len(seconds) - (sparkWidth-1)*sparkSteps; end <= len(seconds); end += sparkSteps {
 		var worst *float64
 		for _, s := range seconds[max(0, end-sparkSteps):max(0, end)] {
 			if worst == nil || s != nil && *s > *worst {
@@ -107,7 +107,7 @@ func sparkline(seconds []*float64, fine float64) string {
 			continue
 		}
 		height := 0
-		for high := max(fine, 1); *worst > high && height < 7; high *= 2 {
+		for high := max(tolerance, 1); *worst > high && height < 7; high *= 2 {
 			height++
 		}
 		line.WriteRune([]rune("▁▂▃▄▅▆▇█")[height])

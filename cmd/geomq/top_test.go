@@ -8,7 +8,7 @@ import (
 	"geomq/cmd/geomq/internal/term"
 )
 
-func TestAnHourInThirtySigns(t *testing.T) {
+func TestSparkline(t *testing.T) {
 	lags := func(seconds ...float64) (all []*float64) {
 		for _, s := range seconds {
 			if all = append(all, &s); s < 0 {
@@ -29,15 +29,15 @@ func TestAnHourInThirtySigns(t *testing.T) {
 	}
 }
 
-func TestTopShowsWhatIsBehind(t *testing.T) {
-	st := troubled()
+func TestTopShowsLag(t *testing.T) {
+	st := unhealthyStatus()
 	history := admin.LagHistory{Curves: []admin.LagCurve{{From: "us-east", To: "eu-west", Seconds: []*float64{new(float64)}}}}
 	text := strings.Join(copyTable(st, history).Lines(term.Fixed(nil, 200, 50, false)), "\n")
 	contains(t, text, "LAST HOUR", "us-east", "eu-west", "·▁", "halted", "unknown")
 }
 
-func TestTopTellsOfASilentOrigin(t *testing.T) {
-	st := troubled()
+func TestTopReportsAnUnreachableOrigin(t *testing.T) {
+	st := unhealthyStatus()
 	for i := range st.Regions {
 		if st.Regions[i].Name == "us-east" {
 			st.Regions[i].State = admin.RegionUnreachable
@@ -50,7 +50,7 @@ func TestTopTellsOfASilentOrigin(t *testing.T) {
 	}
 }
 
-func TestCopiesInASilentRegionAreNotForgotten(t *testing.T) {
+func TestReplicasInAnUnreachableRegionAreListed(t *testing.T) {
 	d := newDeployment(t, 9)
 	d.regions["eu-west"].stop()
 	contains(t, runAgainst(t, d, "link", "explain", "us-east:eu-west").out, "eu-west does not respond: start its nodes")
@@ -63,7 +63,7 @@ func TestCopiesInASilentRegionAreNotForgotten(t *testing.T) {
 }
 
 // A paused link receives no updates from its source.
-func TestAllCommandsKnowWhatAPausedCopyLacks(t *testing.T) {
+func TestAllCommandsShowTheLagOfAPausedLink(t *testing.T) {
 	d := newDeployment(t, 109)
 	ap := d.regions["ap-south"]
 	ap.last = 9

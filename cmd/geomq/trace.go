@@ -19,7 +19,7 @@ import (
 )
 
 type traceFlags struct {
-	where
+	connectionFlags
 	log, from, to string
 	json          bool
 }
@@ -54,12 +54,12 @@ Exit code 1 means that the message was not found, or that no node was reachable.
 			return a.trace(cmd.Context(), &f, q)
 		},
 	}
-	f.where.flags(cmd)
+	f.connectionFlags.flags(cmd)
 	cmd.Flags().StringVar(&f.log, "log", "", "search only this `LOG`: ORDERS, including its delayed messages and dead letters, or ORDERS@us-east")
 	cmd.Flags().StringVar(&f.from, "from", "1h", "where to start: beginning, OFFSET, TIME or DURATION")
 	cmd.Flags().StringVar(&f.to, "to", "", "where to stop: OFFSET, TIME or DURATION (default: the newest message)")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object")
-	a.completeFlag(cmd, "log", &f.where, logNames)
+	a.completeFlag(cmd, "log", &f.connectionFlags, logNames)
 	return cmd
 }
 
@@ -74,20 +74,20 @@ func (f *traceFlags) query(id string, now time.Time) (q admin.TraceQuery, err er
 		}
 	}
 	if f.from != "beginning" {
-		if q.Range.First, q.Since, err = f.place("from", f.from, now); err != nil {
+		if q.Range.First, q.Since, err = f.parseBound("from", f.from, now); err != nil {
 			return q, err
 		}
 	}
 	if f.to != "" {
-		q.Range.Last, q.Until, err = f.place("to", f.to, now)
+		q.Range.Last, q.Until, err = f.parseBound("to", f.to, now)
 	}
 	return q, err
 }
 
 // parseBound parses an offset or a time.
-func (f *traceFlags) place(flag, text string, now time.Time) (geo.Offset, time.Time, error) {
-	offset, at, is := placeIn(text, now)
-	if !is {
+func (f *traceFlags) parseBound(flag, text string, now time.Time) (geo.Offset, time.Time, error) {
+	offset, at, ok := parsePosition(text, now)
+	if !ok {
 		return 0, at, usagef("--%s must be an offset (1234), a time (2026-03-01T12:00:00Z) or a duration before now (90s), not %q", flag, text)
 	}
 	if _, err := geo.ParseCommitLog(f.log); err != nil && offset > 0 {
@@ -97,7 +97,7 @@ func (f *traceFlags) place(flag, text string, now time.Time) (geo.Offset, time.T
 }
 
 // traceResult is the JSON output of `geomq trace`.
-type traced struct {
+type traceResult struct {
 	ID      string        `json:"id"`
 	Entries []tracedEntry `json:"entries"`
 	// Read is the number of messages scanned, and Logs the number of logs.
@@ -113,15 +113,15 @@ type tracedEntry struct {
 	Regions []geo.Region `json:"regions"`
 	Without []geo.Region `json:"without,omitempty"`
 	// Later is the state of a delayed message.
-	Later laterState `json:"later,omitzero"`
+	Later delayedState `json:"later,omitzero"`
 }
 
 func (a *app) trace(ctx context.Context, f *traceFlags, q admin.TraceQuery) error {
-	d, err := a.find(ctx, f.where)
+	d, err := a.find(ctx, f.connectionFlags)
 	if err != nil {
 		return err
 	}
-	st, err := ask(ctx, d, admin.ScopeAll, askTimeout)
+	st, err := fetchStatus(ctx, d, admin.ScopeAll, requestTimeout)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (a *app) trace(ctx context.Context, f *traceFlags, q admin.TraceQuery) erro
 	if len(held) == 0 && f.log != "" {
 		return fmt.Errorf("%w: %q; there are %s", errNoSuchLog, f.log, strings.Join(logNames(&st), ", "))
 	}
-	found := traced{ID: q.ID, Entries: []tracedEntry{}, Logs: len(held), Problems: st.Problems}
+	found := traceResult{ID: q.ID, Entries: []tracedEntry{}, Logs: len(held), Problems: st.Problems}
 	for _, copies := range held {
 		if err := a.traceIn(ctx, d, copies, q, &found); err != nil {
 			return err
@@ -163,7 +163,7 @@ func tracedLogs(st *admin.Status, name string) (held [][]admin.Log) {
 	}
 	for _, copies := range held {
 		slices.SortStableFunc(copies, func(l, m admin.Log) int {
-			return cmp.Or(cmp.Compare(m.Last, l.Last), whether(m.Region == st.Region)-whether(l.Region == st.Region))
+			return cmp.Or(cmp.Compare(m.Last, l.Last), boolToInt(m.Region == st.Region)-boolToInt(l.Region == st.Region))
 		})
 	}
 	return held
@@ -171,11 +171,11 @@ func tracedLogs(st *admin.Status, name string) (held [][]admin.Log) {
 
 // ofLog reports whether log is the named log, or its delayed-message or dead-letter log.
 func ofLog(log geo.LogName, name string) bool {
-	rest, is := strings.CutPrefix(string(log), name)
-	return is && (rest == "" || rest == "-LATER" || rest == "-DLQ")
+	rest, ok := strings.CutPrefix(string(log), name)
+	return ok && (rest == "" || rest == "-LATER" || rest == "-DLQ")
 }
 
-func whether(yes bool) int {
+func boolToInt(yes bool) int {
 	if yes {
 		return 1
 	}
@@ -183,17 +183,17 @@ func whether(yes bool) int {
 }
 
 // traceIn searches one log, using the most complete copy that is readable.
-func (a *app) traceIn(ctx context.Context, d *deployment, copies []admin.Log, q admin.TraceQuery, found *traced) error {
+func (a *app) traceIn(ctx context.Context, d *deployment, copies []admin.Log, q admin.TraceQuery, found *traceResult) error {
 	var failed []string
 	for i := range copies {
 		q.Stream = copies[i].Stream
-		entries, looked, err := traceCopy(ctx, d, copies[i].Region, q)
+		entries, scanned, err := traceCopy(ctx, d, copies[i].Region, q)
 		if err == nil {
-			found.Read += looked
+			found.Read += scanned
 			for _, e := range entries {
 				t := held(e, copies)
-				if _, is := later.Subject(e.Subject); is {
-					t.Later = askLaterState(ctx, d, e.Log, e.Offset)
+				if _, ok := later.Subject(e.Subject); ok {
+					t.Later = fetchDelayedState(ctx, d, e.Log, e.Offset)
 				}
 				found.Entries = append(found.Entries, t)
 			}
@@ -208,15 +208,15 @@ func (a *app) traceIn(ctx context.Context, d *deployment, copies []admin.Log, q 
 	return nil
 }
 
-func traceCopy(ctx context.Context, d *deployment, region geo.Region, q admin.TraceQuery) (entries []admin.TracedEntry, looked uint64, err error) {
+func traceCopy(ctx context.Context, d *deployment, region geo.Region, q admin.TraceQuery) (entries []admin.TracedEntry, scanned uint64, err error) {
 	for {
-		page, err := read(ctx, d, func(n *admin.Client) (admin.TracePage, error) { return n.Trace(ctx, region, q) })
+		page, err := queryAny(ctx, d, func(n *admin.Client) (admin.TracePage, error) { return n.Trace(ctx, region, q) })
 		if err != nil {
 			return nil, 0, err
 		}
-		entries, looked = append(entries, page.Entries...), looked+page.Read
+		entries, scanned = append(entries, page.Entries...), scanned+page.Read
 		if page.Rest == nil {
-			return entries, looked, nil
+			return entries, scanned, nil
 		}
 		q.Range, q.Since, q.Until = *page.Rest, time.Time{}, time.Time{}
 	}
@@ -226,8 +226,8 @@ func traceCopy(ctx context.Context, d *deployment, region geo.Region, q admin.Tr
 func held(e admin.TracedEntry, copies []admin.Log) tracedEntry {
 	t := tracedEntry{TracedEntry: e}
 	for _, l := range copies {
-		lacks := l.Lacking.Contains(e.Offset) || l.Gaps.Contains(e.Offset)
-		if l.First <= e.Offset && e.Offset <= l.Last && !lacks {
+		missing := l.Lacking.Contains(e.Offset) || l.Gaps.Contains(e.Offset)
+		if l.First <= e.Offset && e.Offset <= l.Last && !missing {
 			t.Regions = append(t.Regions, l.Region)
 		} else {
 			t.Without = append(t.Without, l.Region)
@@ -238,11 +238,11 @@ func held(e admin.TracedEntry, copies []admin.Log) tracedEntry {
 	return t
 }
 
-func tracedLines(out term.Output, found *traced, f *traceFlags) []string {
+func tracedLines(out term.Output, found *traceResult, f *traceFlags) []string {
 	s := newSheet(out)
 	for _, e := range found.Entries {
 		s.title(term.Strong, "offset %s of %s", table.Count(e.Offset), e.Log)
-		if subject, is := later.Subject(e.Subject); is {
+		if subject, ok := later.Subject(e.Subject); ok {
 			e.Subject = subject
 		}
 		s.pair("subject", "%s", e.Subject)
@@ -256,15 +256,15 @@ func tracedLines(out term.Output, found *traced, f *traceFlags) []string {
 		}
 	}
 	lines := s.end()
-	looked := fmt.Sprintf("scanned %s messages in %s, from %s", table.Count(found.Read), plural(found.Logs, "log"), f.from)
+	scanned := fmt.Sprintf("scanned %s messages in %s, from %s", table.Count(found.Read), plural(found.Logs, "log"), f.from)
 	if f.to != "" {
-		looked += " to " + f.to
+		scanned += " to " + f.to
 	}
 	if len(found.Entries) == 0 {
 		lines = append(lines, "no message has the id "+term.Clean(found.ID))
-		looked += "; search further back with --from 24h, or check the orphaned messages: geomq ledger ls"
+		scanned += "; search further back with --from 24h, or check the orphaned messages: geomq ledger ls"
 	}
-	lines = append(lines, out.Paint(term.Faint, looked))
+	lines = append(lines, out.Paint(term.Faint, scanned))
 	for _, problem := range found.Problems {
 		lines = append(lines, out.Paint(term.Warn, term.Clean("! "+problem)))
 	}

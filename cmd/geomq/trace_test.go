@@ -8,7 +8,7 @@ import (
 	"geomq/geo"
 )
 
-func TestTraceLooksWhereMessagesOfALogWaitAndEnd(t *testing.T) {
+func TestTraceSearchesDelayedAndDeadLetterLogs(t *testing.T) {
 	t.Parallel()
 	var st admin.Status
 	for _, name := range []geo.LogName{"ORDERS", "ORDERS-DLQ", "ORDERS-LATER", "SHOP", "SHOP-LATER"} {

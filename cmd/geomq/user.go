@@ -91,7 +91,7 @@ func (f *usersFile) change(with func(list []users.User, teams []users.Team) ([]u
 	})
 }
 
-const spreadUsers = "copy %s to every node that uses it; nodes reload it automatically"
+const distributeUsersHint = "copy %s to every node that uses it; nodes reload it automatically"
 
 // usersChanged reports a change of the file, as JSON or as a notice.
 func (a *app) usersChanged(f *usersFile, path, text string, document map[string]string) error {
@@ -99,7 +99,7 @@ func (a *app) usersChanged(f *usersFile, path, text string, document map[string]
 		document["file"] = path
 		return a.printJSON(document)
 	}
-	a.notice("%s; "+spreadUsers, text, path)
+	a.notice("%s; "+distributeUsersHint, text, path)
 	if password := document["password"]; password != "" {
 		return a.printLines([]string{password})
 	}
@@ -313,7 +313,7 @@ func newUserLs(a *app) *cobra.Command {
 				return a.printJSON(struct {
 					Users    []userRow `json:"users"`
 					Unlisted string    `json:"unlisted"`
-				}{orEmpty(rows), whoIsNot(directory)})
+				}{orEmpty(rows), unlistedPolicy(directory)})
 			}
 			t := table.New(table.Column{Title: "USER"}, table.Column{Title: "TEAM"}, table.Column{Title: "RIGHTS"}, table.Column{Title: "ADMIN"}, table.Column{Title: "LOGIN"})
 			for _, r := range rows {
@@ -330,7 +330,7 @@ func newUserLs(a *app) *cobra.Command {
 	return cmd
 }
 
-func whoIsNot(d *users.Directory) string {
+func unlistedPolicy(d *users.Directory) string {
 	if d.RefusesUnlisted() {
 		return "refuse"
 	}

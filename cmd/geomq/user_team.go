@@ -28,7 +28,7 @@ func newTeam(a *app) *cobra.Command {
 func newTeamAdd(a *app) *cobra.Command {
 	var f usersFile
 	var publish, read, groups []string
-	var most string
+	var maxBytes string
 	var createGroups bool
 	cmd := &cobra.Command{
 		Use:   "add NAME",
@@ -38,7 +38,7 @@ func newTeamAdd(a *app) *cobra.Command {
   geomq user team add audit --read ORDERS --max-bytes 1GiB --file users.yaml`,
 		Args: arguments("NAME"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			bytes, err := configs.ParseBytes(cmp.Or(most, "0"))
+			bytes, err := configs.ParseBytes(cmp.Or(maxBytes, "0"))
 			if err != nil {
 				return usagef("--max-bytes: %w", err)
 			}
@@ -60,7 +60,7 @@ func newTeamAdd(a *app) *cobra.Command {
 	cmd.Flags().StringSliceVar(&read, "read", nil, "`LOGS` that the team may read")
 	cmd.Flags().StringSliceVar(&groups, "group", nil, "consumer `GROUPS` that belong to the team")
 	cmd.Flags().BoolVar(&createGroups, "create-groups", false, "let its applications create, update and delete these groups")
-	cmd.Flags().StringVar(&most, "max-bytes", "", "maximum total `SIZE` of the team's own streams per region, e.g. 1GiB (default: no limit)")
+	cmd.Flags().StringVar(&maxBytes, "max-bytes", "", "maximum total `SIZE` of the team's own streams per region, e.g. 1GiB (default: no limit)")
 	return cmd
 }
 
@@ -147,15 +147,15 @@ func newTeamLs(a *app) *cobra.Command {
 			}
 			t := table.New(table.Column{Title: "TEAM"}, table.Column{Title: "PUBLISHES"}, table.Column{Title: "READS"}, table.Column{Title: "GROUPS"}, table.Column{Title: "OWN STREAMS", Right: true}, table.Column{Title: "USERS"})
 			for _, r := range rows {
-				most := "no limit"
+				maxBytes := "no limit"
 				if r.MaxBytes > 0 {
-					most = table.Bytes(r.MaxBytes)
+					maxBytes = table.Bytes(r.MaxBytes)
 				}
 				groups := orNone(r.Groups)
 				if r.CreateGroups && len(r.Groups) > 0 {
 					groups += " (may create)"
 				}
-				t.Row(table.Text(r.Name), table.Text(orNone(r.Publish)), table.Text(orNone(r.Read)), table.Text(groups), table.Text(most), table.Text(orNone(r.Users)))
+				t.Row(table.Text(r.Name), table.Text(orNone(r.Publish)), table.Text(orNone(r.Read)), table.Text(groups), table.Text(maxBytes), table.Text(orNone(r.Users)))
 			}
 			return a.printLines(t.Lines(a.out))
 		},

@@ -14,7 +14,7 @@ import (
 )
 
 // The generated password is shown once and never stored.
-func TestAUserIsListedWithAPassword(t *testing.T) {
+func TestUserLifecycle(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "users.yaml")
 	user := func(code int, args ...string) result {
 		t.Helper()
@@ -75,7 +75,7 @@ func TestAUserIsListedWithAPassword(t *testing.T) {
 	}
 }
 
-func TestTheUsersFileOfAConfiguration(t *testing.T) {
+func TestUsersFileFromTheConfiguration(t *testing.T) {
 	config := writeConfig(t, validConfig+"\nusers_file: people.yaml\ngossip: {key: MDEyMzQ1Njc4OWFiY2RlZg==}\n")
 	if r := newCLI(nil).run(t.Context(), "user", "add", "alice", "-c", config); r.code != exitOK {
 		t.Fatalf("exit code %d: %s", r.code, r.err)

@@ -20,7 +20,7 @@ import (
 var errNoSuchLog = errors.New("no such log")
 
 func newVerify(a *app) *cobra.Command {
-	var w where
+	var w connectionFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "verify [LOG]",
@@ -48,7 +48,7 @@ not be read completely.`,
 }
 
 // logVerification is the result for one CommitLog.
-type verified struct {
+type logVerification struct {
 	verify.Report
 	// Sides holds each version of the first differing entry.
 	Sides []sideEntry `json:"first_difference,omitempty"`
@@ -56,16 +56,16 @@ type verified struct {
 
 // verification is the JSON document of `geomq verify`.
 type verification struct {
-	Clean bool       `json:"clean"`
-	Logs  []verified `json:"logs"`
+	Clean bool              `json:"clean"`
+	Logs  []logVerification `json:"logs"`
 }
 
-func (a *app) runVerify(ctx context.Context, w where, args []string, asJSON bool) error {
+func (a *app) runVerify(ctx context.Context, w connectionFlags, args []string, asJSON bool) error {
 	d, err := a.find(ctx, w)
 	if err != nil {
 		return err
 	}
-	st, err := ask(ctx, d, admin.ScopeAll, askTimeout)
+	st, err := fetchStatus(ctx, d, admin.ScopeAll, requestTimeout)
 	if err != nil {
 		return err
 	}
@@ -99,14 +99,14 @@ func (a *app) runVerify(ctx context.Context, w where, args []string, asJSON bool
 	return nil
 }
 
-func (a *app) verifyOne(ctx context.Context, h heldLog) (verified, error) {
+func (a *app) verifyOne(ctx context.Context, h heldLog) (logVerification, error) {
 	progress := newVerifyProgress(a, h.log)
 	report, err := verify.Verify(ctx, h.log, h.holders, progress.show)
 	progress.clear()
 	if err != nil {
-		return verified{}, err
+		return logVerification{}, err
 	}
-	return verified{Report: report, Sides: h.sidesOf(ctx, &report)}, nil
+	return logVerification{Report: report, Sides: h.sidesOf(ctx, &report)}, nil
 }
 
 // chooseLogs returns the logs that args select.
@@ -141,32 +141,32 @@ func chooseLogs(st *admin.Status, args []string, as credentials) ([]heldLog, err
 
 // verifyProgress shows the progress of a long verification.
 type verifyProgress struct {
-	a    *app
-	log  geo.CommitLog
-	live *term.Live
-	told time.Time
+	a         *app
+	log       geo.CommitLog
+	live      *term.Live
+	lastShown time.Time
 }
 
 func newVerifyProgress(a *app, log geo.CommitLog) *verifyProgress {
-	p := &verifyProgress{a: a, log: log, told: a.now()}
+	p := &verifyProgress{a: a, log: log, lastShown: a.now()}
 	if a.err.Terminal {
 		p.live = term.NewLive(a.err)
 	}
 	return p
 }
 
-const redrawEvery = 100 * time.Millisecond
+const verifyRedrawInterval = 100 * time.Millisecond
 
 func (p *verifyProgress) show(done, total uint64) {
-	every := plainEvery
+	every := plainProgressInterval
 	if p.live != nil {
-		every = redrawEvery
+		every = verifyRedrawInterval
 	}
 	now := p.a.now()
-	if now.Sub(p.told) < every {
+	if now.Sub(p.lastShown) < every {
 		return
 	}
-	p.told = now
+	p.lastShown = now
 	text := fmt.Sprintf("%s: %s of %s offsets compared", p.log, table.Count(done), table.Count(total))
 	if p.live != nil {
 		p.live.Show(text)

@@ -10,7 +10,7 @@ import (
 )
 
 // verifiedLines formats the result for one CommitLog.
-func verifiedLines(out term.Output, log geo.CommitLog, v verified) []string {
+func verifiedLines(out term.Output, log geo.CommitLog, v logVerification) []string {
 	lines := []string{outcomeLine(out, log, &v.Report)}
 	for _, h := range v.Holders {
 		switch {

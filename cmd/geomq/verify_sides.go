@@ -17,7 +17,7 @@ import (
 
 const (
 	// maxExcerpt is the maximum number of characters shown of a header or body.
-	longestExcerpt = 48
+	maxExcerpt = 48
 	// excerptLead is the number of common bytes shown before the first difference.
 	excerptLead = 12
 )
@@ -162,7 +162,7 @@ func excerpt(data []byte, at int) string {
 		return table.None
 	}
 	before := ""
-	if len(data) > longestExcerpt && at > excerptLead && at < len(data) {
+	if len(data) > maxExcerpt && at > excerptLead && at < len(data) {
 		start := at - excerptLead
 		for start > 0 && !utf8.RuneStart(data[start]) {
 			start--
@@ -173,8 +173,8 @@ func excerpt(data []byte, at int) string {
 		return before + "not text: " + strconv.Quote(string(data[:min(len(data), excerptLead)]))
 	}
 	text := before + strings.ReplaceAll(strings.TrimRight(string(data), "\r\n"), "\r\n", " | ")
-	if utf8.RuneCountInString(text) > longestExcerpt {
-		text = string([]rune(text)[:longestExcerpt]) + "…"
+	if utf8.RuneCountInString(text) > maxExcerpt {
+		text = string([]rune(text)[:maxExcerpt]) + "…"
 	}
 	return text
 }

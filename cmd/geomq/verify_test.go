@@ -62,7 +62,7 @@ func TestVerifyShowsAMissingEntry(t *testing.T) {
 }
 
 // An unreachable holder must not be silently omitted from the comparison.
-func TestVerifyIsIncompleteWhileARegionIsSilent(t *testing.T) {
+func TestVerifyIsIncompleteWhileARegionIsUnreachable(t *testing.T) {
 	d := newDeployment(t, 30)
 	d.regions["ap-south"].stop()
 	for _, r := range d.regions {
@@ -87,7 +87,7 @@ func TestVerifyToleratesAReplicaThatIsBehind(t *testing.T) {
 	contains(t, r.out, "equal up to offset 28 in 3 regions", "eu-west is 2 offsets behind")
 }
 
-func TestExcerptsBeginWhereSidesPart(t *testing.T) {
+func TestExcerptsStartNearTheDifference(t *testing.T) {
 	long := strings.Repeat("0123456789", 20)
 	for _, c := range []struct {
 		data string
@@ -109,7 +109,7 @@ func TestExcerptsBeginWhereSidesPart(t *testing.T) {
 	}
 }
 
-func TestALogThatNoFileNames(t *testing.T) {
+func TestUnconfiguredLogCanStillBeManaged(t *testing.T) {
 	d := newDeployment(t, 30)
 	for _, r := range d.regions {
 		r.change = func(st *admin.Status) {

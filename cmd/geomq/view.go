@@ -27,7 +27,7 @@ type view struct {
 
 // viewFlags are the flags of every view.
 type viewFlags struct {
-	where
+	connectionFlags
 	json  bool
 	watch bool
 }
@@ -40,7 +40,7 @@ func newView(a *app, cmd *cobra.Command, v view) *cobra.Command {
 
 // newViewOf makes cmd show the view that its arguments select.
 func newViewOf(a *app, cmd *cobra.Command, f *viewFlags, choose func(args []string) (view, error)) *cobra.Command {
-	f.where.flags(cmd)
+	f.connectionFlags.flags(cmd)
 	cmd.Flags().BoolVar(&f.json, "json", false, "print JSON in the format of the admin API")
 	cmd.Flags().BoolVar(&f.watch, "watch", f.watch, "refresh every second until Ctrl-C; with --json, print one document per line")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -48,7 +48,7 @@ func newViewOf(a *app, cmd *cobra.Command, f *viewFlags, choose func(args []stri
 		if err != nil {
 			return err
 		}
-		d, err := a.find(cmd.Context(), f.where)
+		d, err := a.find(cmd.Context(), f.connectionFlags)
 		if err != nil {
 			return err
 		}
@@ -61,8 +61,8 @@ func newViewOf(a *app, cmd *cobra.Command, f *viewFlags, choose func(args []stri
 }
 
 // fetchStatus fetches the data for v.
-func (v view) ask(ctx context.Context, d *deployment) (admin.Status, error) {
-	st, err := ask(ctx, d, admin.ScopeAll, askTimeout)
+func (v view) fetchStatus(ctx context.Context, d *deployment) (admin.Status, error) {
+	st, err := fetchStatus(ctx, d, admin.ScopeAll, requestTimeout)
 	if err == nil && v.prepare != nil {
 		v.prepare(ctx, d)
 	}
@@ -71,7 +71,7 @@ func (v view) ask(ctx context.Context, d *deployment) (admin.Status, error) {
 
 // show prints v once.
 func (a *app) show(ctx context.Context, d *deployment, asJSON bool, v view) error {
-	st, err := v.ask(ctx, d)
+	st, err := v.fetchStatus(ctx, d)
 	if err == nil && v.check != nil {
 		err = v.check(&st)
 	}
@@ -94,7 +94,7 @@ func (a *app) watch(ctx context.Context, d *deployment, f viewFlags, v view) err
 	frame, end := a.frames(f.json, v)
 	defer end()
 	for {
-		st, err := v.ask(ctx, d)
+		st, err := v.fetchStatus(ctx, d)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -102,7 +102,7 @@ func (a *app) watch(ctx context.Context, d *deployment, f viewFlags, v view) err
 			return err // permanent error
 		}
 		if err != nil {
-			d = a.findAnother(ctx, f.where, d)
+			d = a.findAnother(ctx, f.connectionFlags, d)
 		}
 		if err == nil && v.check != nil {
 			err = v.check(&st)
@@ -117,16 +117,16 @@ func (a *app) watch(ctx context.Context, d *deployment, f viewFlags, v view) err
 }
 
 // findAnother returns a reachable node, or current if there is none, since it may come back.
-func (a *app) findAnother(ctx context.Context, w where, silent *deployment) *deployment {
+func (a *app) findAnother(ctx context.Context, w connectionFlags, current *deployment) *deployment {
 	if other, err := a.find(ctx, w); err == nil {
 		return other
 	}
-	return silent
+	return current
 }
 
 // frames returns a function that shows one result, and one that cleans up.
 func (a *app) frames(asJSON bool, v view) (frame func(*admin.Status, error) error, end func()) {
-	trouble := func(err error) error {
+	reportError := func(err error) error {
 		a.notice("geomq: %s", explain(err))
 		return nil
 	}
@@ -134,14 +134,14 @@ func (a *app) frames(asJSON bool, v view) (frame func(*admin.Status, error) erro
 	case asJSON:
 		return func(st *admin.Status, err error) error {
 			if err != nil {
-				return trouble(err)
+				return reportError(err)
 			}
 			return a.printJSONLine(v.document(st))
 		}, func() {}
 	case !a.out.Terminal:
 		return func(st *admin.Status, err error) error {
 			if err != nil {
-				return trouble(err)
+				return reportError(err)
 			}
 			return a.printLines(append(v.lines(a.out, st), ""))
 		}, func() {}

@@ -38,7 +38,7 @@ func golden(t *testing.T, name, text string) {
 
 // unhealthyStatus returns a status with many problems: an unreachable region, an unconfigured one, a halted link, a
 // link with unknown lag, a log in conflict, several queues, and text with an escape sequence.
-func troubled() *admin.Status {
+func unhealthyStatus() *admin.Status {
 	at := func(ago time.Duration) time.Time { return noon.Add(-ago) }
 	node := func(region geo.Region, answering bool) admin.Node {
 		return admin.Node{
@@ -94,7 +94,7 @@ func troubled() *admin.Status {
 
 func rendered(lines []string) string { return strings.Join(lines, "\n") + "\n" }
 
-func TestTablesOfAStatusFullOfTrouble(t *testing.T) {
+func TestTablesOfAnUnhealthyStatus(t *testing.T) {
 	pipe := term.Output{Writer: &strings.Builder{}}
 	regions, logs, links := view{lines: func(out term.Output, st *admin.Status) []string { return regionTable(st).Lines(out) }},
 		view{lines: func(out term.Output, st *admin.Status) []string {
@@ -127,7 +127,7 @@ func TestTablesOfAStatusFullOfTrouble(t *testing.T) {
 		{"log-show", logShow, pipe},
 		{"link-show", linkShow, pipe},
 	} {
-		text := rendered(c.view.lines(c.out, troubled()))
+		text := rendered(c.view.lines(c.out, unhealthyStatus()))
 		golden(t, c.name, text)
 		if !c.out.Colour && strings.Contains(text, "\x1b") {
 			t.Errorf("%s: an escape sequence reaches an output without colour", c.name)
@@ -157,7 +157,7 @@ func TestStatusExitCodes(t *testing.T) {
 	}
 }
 
-func TestARegionThatDoesNotAnswerIsNamed(t *testing.T) {
+func TestUnreachableRegionIsListed(t *testing.T) {
 	d := newDeployment(t, 5)
 	d.regions["ap-south"].stop()
 	r := runAgainst(t, d, "region", "ls")
@@ -182,7 +182,7 @@ func TestJSONHasTheFieldsOfTheAPI(t *testing.T) {
 }
 
 // Watching continues and reports the error after the node dies.
-func TestWatchOutlivesTheNode(t *testing.T) {
+func TestWatchSurvivesNodeFailure(t *testing.T) {
 	d := newDeployment(t, 5)
 	c := newCLI(nil)
 	c.tick = time.Millisecond
@@ -206,7 +206,7 @@ func TestWatchOutlivesTheNode(t *testing.T) {
 	}
 }
 
-func TestWatchOnATerminalRedrawsAndGivesItBack(t *testing.T) {
+func TestWatchRedrawsAndRestoresTheTerminal(t *testing.T) {
 	d := newDeployment(t, 5)
 	c := newCLI(nil)
 	c.tick = time.Millisecond

@@ -10,14 +10,14 @@ import (
 )
 
 // serveNode is the serveFunc that runs a real node.
-func serveNode(ctx context.Context, version string, cfg *configs.Config, again <-chan reading, log *slog.Logger, ready func(nats, admin string)) error {
+func serveNode(ctx context.Context, version string, cfg *configs.Config, reloads <-chan reloadResult, log *slog.Logger, ready func(nats, admin string)) error {
 	return node.Run(ctx, cfg, node.Options{Version: version, Log: log}, func(ctx context.Context, n *node.Node) {
 		for up := n.Ready(); ; {
 			select {
 			case <-up:
 				up = nil
 				ready(n.NATS(), n.Admin())
-			case r := <-again:
+			case r := <-reloads:
 				n.Reload(r.cfg, r.err)
 			case <-ctx.Done():
 				return

@@ -23,9 +23,9 @@ const (
 	// data is the data directory used by geomq's packages.
 	data = "/var/lib/geomq"
 	// defaultRetention is the retention of generated logs.
-	keep = 7 * 24 * time.Hour
+	defaultRetention = 7 * 24 * time.Hour
 	// maxSeeds limits the seed nodes in other regions. One reachable node is enough.
-	mostJoined = 4
+	maxSeeds = 4
 )
 
 // configure generates the configurations of new nodes. logs is used if the deployment has none yet.
@@ -34,7 +34,7 @@ func (p *Plan) configure(logs []configs.Log) {
 		logs = []configs.Log{Default}
 	}
 	for _, n := range p.nodes {
-		if !n.fresh {
+		if !n.isNew {
 			continue
 		}
 		c := n.config
@@ -44,12 +44,12 @@ func (p *Plan) configure(logs []configs.Log) {
 		c.Gossip = configs.Gossip{KeyFile: gossipFile}
 		p.inherit(n)
 		if c.Role == configs.RoleRegion {
-			p.shape(n)
+			p.setTopology(n)
 			c.Logs = p.logs(c, logs)
 		}
 	}
 	for _, n := range p.nodes { // all addresses are known now
-		if !n.fresh {
+		if !n.isNew {
 			continue
 		}
 		n.config.Gossip.Join = p.join(n)
@@ -77,7 +77,7 @@ func (p *Plan) inherit(n *node) {
 // existing returns the configuration of the first node of an earlier run that matches, or nil.
 func (p *Plan) existing(match func(*configs.Config) bool) *configs.Config {
 	for _, n := range p.nodes {
-		if !n.fresh && match(n.config) {
+		if !n.isNew && match(n.config) {
 			return n.config
 		}
 	}
@@ -93,9 +93,9 @@ func (p *Plan) usersModel() *configs.Config {
 // addresses sets the node's listen and advertise addresses.
 func (p *Plan) addresses(n *node) {
 	c, host := n.config, n.host
-	on := listens(host)
+	on := listenHost(host)
 	c.Listen.NATS, c.Listen.Gossip, c.Listen.Admin = at(on, n.ports.nats), at(on, n.ports.gossip), at(on, n.ports.admin)
-	if n.ports != usual { // the default could collide with another node
+	if n.ports != defaultPorts { // the default could collide with another node
 		c.Listen.Cluster = at("127.0.0.1", n.ports.cluster)
 	}
 	if on != host {
@@ -104,18 +104,18 @@ func (p *Plan) addresses(n *node) {
 }
 
 // setTopology makes a region's nodes a cluster, or a master and a slave.
-func (p *Plan) shape(n *node) {
+func (p *Plan) setTopology(n *node) {
 	c, here := n.config, p.in(n.config.Region)
 	if len(here) == 2 {
 		for _, one := range here {
 			c.Broker.Nodes = append(c.Broker.Nodes, one.config.Node)
 		}
 		c.Broker.Witness = p.witnessOf(c.Region)
-		c.Listen.Gateway = at(listens(n.host), n.ports.gateway)
+		c.Listen.Gateway = at(listenHost(n.host), n.ports.gateway)
 	}
 	if len(here) > 2 {
 		c.Broker.Brokers = len(here)
-		c.Listen.Cluster = at(listens(n.host), n.ports.cluster)
+		c.Listen.Cluster = at(listenHost(n.host), n.ports.cluster)
 		for _, one := range here {
 			if one != n {
 				c.Broker.Routes = append(c.Broker.Routes, at(one.host, one.ports.cluster))
@@ -141,13 +141,13 @@ func (p *Plan) witnessOf(region geo.Region) (name string) {
 func (p *Plan) logs(c *configs.Config, asked []configs.Log) (all []configs.Log) {
 	var model *configs.Config
 	for _, n := range p.nodes {
-		if !n.fresh && n.config.Role == configs.RoleRegion && (model == nil || n.config.Region == c.Region) {
+		if !n.isNew && n.config.Role == configs.RoleRegion && (model == nil || n.config.Region == c.Region) {
 			model = n.config
 		}
 	}
 	if model == nil {
 		for _, l := range asked {
-			l.Retention.MaxAge = cmp.Or(l.Retention.MaxAge, keep)
+			l.Retention.MaxAge = cmp.Or(l.Retention.MaxAge, defaultRetention)
 			all = append(all, l)
 		}
 		return all
@@ -176,8 +176,8 @@ func (p *Plan) join(n *node) (members []string) {
 			near = append(near, address)
 		}
 	}
-	members = append(members[:min(len(members), mostJoined)], near...)
-	return members[:min(len(members), 2*mostJoined)]
+	members = append(members[:min(len(members), maxSeeds)], near...)
+	return members[:min(len(members), 2*maxSeeds)]
 }
 
 // comments returns the comments for a node's configuration file.

@@ -17,15 +17,15 @@ type Plan struct {
 
 // New plans the files for s in addition to the existing nodes. A host that already has a node of its region gets no new
 // one. The error wraps ErrSheet.
-func New(s Sheet, there []*configs.Config) (*Plan, error) {
+func New(s Sheet, existingConfigs []*configs.Config) (*Plan, error) {
 	p := &Plan{}
-	for _, c := range there {
-		p.nodes = append(p.nodes, old(c))
+	for _, c := range existingConfigs {
+		p.nodes = append(p.nodes, existingNode(c))
 		p.regions = union(p.regions, c.Regions)
 		p.witnesses = union(p.witnesses, c.Witnesses)
 	}
-	if len(s.Regions) == 0 && len(there) == 0 {
-		return nil, refused("a deployment needs a region; name one with its hosts")
+	if len(s.Regions) == 0 && len(existingConfigs) == 0 {
+		return nil, invalid("a deployment needs a region; name one with its hosts")
 	}
 	for _, place := range s.Regions {
 		p.place(place, configs.RoleRegion)
@@ -34,7 +34,7 @@ func New(s Sheet, there []*configs.Config) (*Plan, error) {
 		p.place(place, configs.RoleWitness)
 	}
 	slices.SortStableFunc(p.nodes, byRegion(p.parties()))
-	p.judge(s.Logs)
+	p.validate(s.Logs)
 	if len(p.problems) == 0 {
 		p.configure(s.Logs)
 	}
@@ -56,7 +56,7 @@ func union(all, more []geo.Region) []geo.Region {
 func (p *Plan) parties() []geo.Region { return slices.Concat(p.regions, p.witnesses) }
 
 func (p *Plan) refuse(format string, args ...any) {
-	p.problems = append(p.problems, refused(format, args...))
+	p.problems = append(p.problems, invalid(format, args...))
 }
 
 // place adds a node for each host of a region or witness.
@@ -85,8 +85,8 @@ func (p *Plan) addNode(region geo.Region, role configs.Role, m machine) {
 	here := p.in(region)
 	for _, n := range here {
 		if same(n.host, m.host) && (m.port == 0 || m.port == n.ports.nats) {
-			if n.fresh {
-				p.refuse("%s appears twice in %s; a second node on one machine needs its own port, such as %s", m.host, region, at(m.host, usual.nats+2*beside))
+			if n.isNew {
+				p.refuse("%s appears twice in %s; a second node on one machine needs its own port, such as %s", m.host, region, at(m.host, defaultPorts.nats+2*portStep))
 			}
 			return
 		}
@@ -97,12 +97,12 @@ func (p *Plan) addNode(region geo.Region, role configs.Role, m machine) {
 	}
 	c := configs.Defaults()
 	c.Region, c.Node, c.Role = region, nameOf(region, number), role
-	if i := slices.IndexFunc(here, func(n *node) bool { return !n.fresh }); i >= 0 && !grows(here[i].config, c.Node) {
+	if i := slices.IndexFunc(here, func(n *node) bool { return !n.isNew }); i >= 0 && !grows(here[i].config, c.Node) {
 		p.refuse("%s can't get a node at %s: only a region of three or more brokers can grow while it is running. "+
 			"Add a region with as many hosts as you need, then remove %s", region, m.host, region)
 	}
 	free := p.free(region, m)
-	p.nodes = append(p.nodes, &node{config: &c, fresh: true, host: m.host, ports: free})
+	p.nodes = append(p.nodes, &node{config: &c, isNew: true, host: m.host, ports: free})
 }
 
 // grows reports whether the existing region of one can accept a node with this name.
@@ -129,30 +129,30 @@ func (p *Plan) free(region geo.Region, m machine) ports {
 		}
 		return p.nodes[i]
 	}
-	free := usual
+	free := defaultPorts
 	if m.port == 0 {
 		for taken(free) != nil {
-			free = from(free.nats + beside)
+			free = from(free.nats + portStep)
 		}
 		return free
 	}
 	free = from(m.port)
 	switch other := taken(free); {
 	case !free.valid():
-		p.refuse("%s: the node's other ports are offset from their defaults as %d is from %d, which puts them out of range; choose a closer port", at(m.host, m.port), m.port, usual.nats)
+		p.refuse("%s: the node's other ports are offset from their defaults as %d is from %d, which puts them out of range; choose a closer port", at(m.host, m.port), m.port, defaultPorts.nats)
 	case other != nil:
-		p.refuse("%s of %s: its ports collide with node %s on the same machine; choose a NATS port that is %d higher", at(m.host, m.port), region, other.config.Node, beside)
+		p.refuse("%s of %s: its ports collide with node %s on the same machine; choose a NATS port that is %d higher", at(m.host, m.port), region, other.config.Node, portStep)
 	}
 	return free
 }
 
 // validate checks the deployment as a whole.
-func (p *Plan) judge(logs []configs.Log) {
+func (p *Plan) validate(logs []configs.Log) {
 	for _, n := range p.nodes {
 		if slices.Contains(p.parties(), geo.Region(n.config.Node)) {
 			p.refuse("%s is a region, and the name of a node of %s; give one of these regions another name", n.config.Node, n.config.Region)
 		}
-		if first := p.nodes[0]; n.fresh && loopback(n.host) != loopback(first.host) {
+		if first := p.nodes[0]; n.isNew && loopback(n.host) != loopback(first.host) {
 			p.refuse("%s and %s: one of them is reachable only on its own machine; use addresses that all nodes can dial", first.host, n.host)
 		}
 	}
@@ -166,7 +166,7 @@ func (p *Plan) judge(logs []configs.Log) {
 // has reports whether l matches a log of the existing nodes, or there are none.
 func (p *Plan) has(l configs.Log) bool {
 	for _, n := range p.nodes {
-		if !n.fresh && n.config.Role == configs.RoleRegion {
+		if !n.isNew && n.config.Role == configs.RoleRegion {
 			return slices.ContainsFunc(n.config.Logs, func(one configs.Log) bool { return one.Name == l.Name && slices.Equal(one.Topics, l.Topics) })
 		}
 	}

@@ -32,22 +32,22 @@ func sheetOf(t *testing.T, places ...string) (s Sheet) {
 }
 
 // written writes the deployment to dir and loads each node's configuration.
-func written(t *testing.T, folder string, places ...string) map[string]*configs.Config {
+func written(t *testing.T, dir string, places ...string) map[string]*configs.Config {
 	t.Helper()
-	there, err := Read(folder)
+	existingConfigs, err := Read(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	plan, err := New(sheetOf(t, places...), there)
+	plan, err := New(sheetOf(t, places...), existingConfigs)
 	if err == nil {
-		err = plan.Write(folder)
+		err = plan.Write(dir)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	nodes := map[string]*configs.Config{}
 	for _, n := range plan.Nodes() {
-		c, err := configs.Load(filepath.Join(folder, n.Name, configFile))
+		c, err := configs.Load(filepath.Join(dir, n.Name, configFile))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -59,9 +59,9 @@ func written(t *testing.T, folder string, places ...string) map[string]*configs.
 	return nodes
 }
 
-func TestEveryShapeFitsTogether(t *testing.T) {
+func TestEveryTopologyIsConsistent(t *testing.T) {
 	t.Parallel()
-	for _, shape := range []struct {
+	for _, setTopology := range []struct {
 		name, places string
 		nodes        int
 		of, is       string // a node, and what is special about it
@@ -74,10 +74,10 @@ func TestEveryShapeFitsTogether(t *testing.T) {
 		{"three brokers a region", "us-east=a,b,c eu-west=d,e,f", 6, "eu-west-3", "brokers 3 of [] with"},
 		{"brokers on one machine, by IPv6", "us-east=::1,[::1]:4232,[::1]:4242,[::1]:4252", 4, "us-east-4", "brokers 4 of [] with"},
 	} {
-		t.Run(shape.name, func(t *testing.T) {
+		t.Run(setTopology.name, func(t *testing.T) {
 			t.Parallel()
-			nodes := written(t, t.TempDir(), strings.Fields(shape.places)...)
-			if len(nodes) != shape.nodes {
+			nodes := written(t, t.TempDir(), strings.Fields(setTopology.places)...)
+			if len(nodes) != setTopology.nodes {
 				t.Fatalf("%d nodes", len(nodes))
 			}
 			var dialled []string
@@ -85,11 +85,11 @@ func TestEveryShapeFitsTogether(t *testing.T) {
 				dialled = append(dialled, c.Advertise.Gossip, c.Advertise.NATS, c.Advertise.Admin)
 			}
 			slices.Sort(dialled)
-			if len(slices.Compact(dialled)) != 3*shape.nodes {
+			if len(slices.Compact(dialled)) != 3*setTopology.nodes {
 				t.Errorf("two nodes have one address: %v", dialled)
 			}
 			for name, c := range nodes {
-				if c.Data != "/var/lib/geomq" || len(c.Regions) != len(nodes[shape.of].Regions) || c.Gossip.Key != nodes[shape.of].Gossip.Key {
+				if c.Data != "/var/lib/geomq" || len(c.Regions) != len(nodes[setTopology.of].Regions) || c.Gossip.Key != nodes[setTopology.of].Gossip.Key {
 					t.Errorf("%s: %+v", name, c)
 				}
 				for _, member := range c.Gossip.Join {
@@ -101,25 +101,25 @@ func TestEveryShapeFitsTogether(t *testing.T) {
 					t.Errorf("%s joins nobody", name)
 				}
 			}
-			one := nodes[shape.of]
+			one := nodes[setTopology.of]
 			is := strings.TrimSpace("brokers " + strings.Join([]string{string('0' + rune(one.Broker.Brokers)), "of", "[" + strings.Join(one.Broker.Nodes, " ") + "]", "with", one.Broker.Witness}, " "))
 			if one.Role == configs.RoleWitness {
 				is = "witness"
 			}
-			if is != shape.is || one.Broker.Clustered() && len(one.Broker.Routes) != one.Broker.Brokers-1 {
-				t.Errorf("%s: %s, with the routes %v", shape.of, is, one.Broker.Routes)
+			if is != setTopology.is || one.Broker.Clustered() && len(one.Broker.Routes) != one.Broker.Brokers-1 {
+				t.Errorf("%s: %s, with the routes %v", setTopology.of, is, one.Broker.Routes)
 			}
 		})
 	}
 }
 
 // Keys are readable only by their owner, and no node has the CA key.
-func TestKeysAreTheirOwnersAlone(t *testing.T) {
+func TestKeysArePrivate(t *testing.T) {
 	t.Parallel()
-	folder := t.TempDir()
-	written(t, folder, "us-east=a", "eu-west=b")
+	dir := t.TempDir()
+	written(t, dir, "us-east=a", "eu-west=b")
 	secrets := 0
-	err := filepath.Walk(folder, func(path string, info os.FileInfo, err error) error {
+	err := filepath.Walk(dir, func(path string, info os.FileInfo, err error) error {
 		if err != nil || info.IsDir() {
 			return err
 		}
@@ -131,7 +131,7 @@ func TestKeysAreTheirOwnersAlone(t *testing.T) {
 		if open := info.Mode().Perm()&0o077 != 0; open == secret {
 			t.Errorf("%s: %v", path, info.Mode())
 		}
-		if strings.HasSuffix(path, "ca.key") != (path == filepath.Join(folder, "authority", "ca.key")) {
+		if strings.HasSuffix(path, "ca.key") != (path == filepath.Join(dir, "authority", "ca.key")) {
 			t.Errorf("%s holds the CA key", path)
 		}
 		return err
@@ -144,11 +144,11 @@ func TestKeysAreTheirOwnersAlone(t *testing.T) {
 // Adding a region and a broker leaves the existing files unchanged.
 func TestASecondRunAddsNodes(t *testing.T) {
 	t.Parallel()
-	folder := t.TempDir()
-	written(t, folder, "us-east=a,b,c", "eu-west=d")
-	before := contents(t, folder)
-	nodes := written(t, folder, "us-east=a,b,c,e", "eu-west=d", "tokyo=f,g")
-	after := contents(t, folder)
+	dir := t.TempDir()
+	written(t, dir, "us-east=a,b,c", "eu-west=d")
+	before := contents(t, dir)
+	nodes := written(t, dir, "us-east=a,b,c,e", "eu-west=d", "tokyo=f,g")
+	after := contents(t, dir)
 	for path, text := range before {
 		if after[path] != text && path != PortsFile && path != EnvFile {
 			t.Errorf("%s has changed", path)
@@ -172,56 +172,56 @@ func TestASecondRunAddsNodes(t *testing.T) {
 // Referenced secrets may exist only on the node's machine.
 func TestASecondRunNeedsNoSecrets(t *testing.T) {
 	t.Parallel()
-	folder := t.TempDir()
-	written(t, folder, "us-east=a")
-	text := strings.Replace(contents(t, folder)["us-east-1/"+configFile], "key_file: gossip.key",
+	dir := t.TempDir()
+	written(t, dir, "us-east=a")
+	text := strings.Replace(contents(t, dir)["us-east-1/"+configFile], "key_file: gossip.key",
 		"key: ${GEOMQ_KEY_THAT_IS_NOT_SET}\n  other_keys: [\"${file:gossip.key}\", \"${file:old.key}\"]\nalerts: {webhook: \"${file:hook}\", secret: \"${file:secret}\"}", 1)
-	if err := replace(filepath.Join(folder, "us-east-1", configFile), text); err != nil {
+	if err := replace(filepath.Join(dir, "us-east-1", configFile), text); err != nil {
 		t.Fatal(err)
 	}
-	there, err := Read(folder)
+	existingConfigs, err := Read(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if plan, err := New(sheetOf(t, "eu-west=b"), there); err != nil || len(plan.Nodes()) != 2 {
+	if plan, err := New(sheetOf(t, "eu-west=b"), existingConfigs); err != nil || len(plan.Nodes()) != 2 {
 		t.Errorf("%v, %v", plan, err)
 	}
-	if err := replace(filepath.Join(folder, "us-east-1", configFile), text+"regoin: us-east\n"); err != nil {
+	if err := replace(filepath.Join(dir, "us-east-1", configFile), text+"regoin: us-east\n"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Read(folder); err == nil || !strings.Contains(err.Error(), "regoin") {
+	if _, err := Read(dir); err == nil || !strings.Contains(err.Error(), "regoin") {
 		t.Errorf("a mistake: %v", err)
 	}
 }
 
-func TestARunThatWasBrokenOffGoesOn(t *testing.T) {
+func TestInterruptedRunCanBeRepeated(t *testing.T) {
 	t.Parallel()
 	for _, places := range [][]string{{"us-east=a,b,c", "eu-west=d"}, {"us-east=a,b", "eu-west=d"}} {
-		folder := t.TempDir()
-		written(t, folder, places...)
+		dir := t.TempDir()
+		written(t, dir, places...)
 		for _, lost := range []string{"us-east-2", "us-east-3", "eu-west-1", "client"} {
-			if err := os.RemoveAll(filepath.Join(folder, lost)); err != nil {
+			if err := os.RemoveAll(filepath.Join(dir, lost)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := os.MkdirAll(filepath.Join(folder, ".new-1", "us-east-2"), 0o700); err != nil {
+		if err := os.MkdirAll(filepath.Join(dir, ".new-1", "us-east-2"), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if nodes := written(t, folder, places...); nodes["us-east-2"] == nil || nodes["eu-west-1"] == nil {
+		if nodes := written(t, dir, places...); nodes["us-east-2"] == nil || nodes["eu-west-1"] == nil {
 			t.Errorf("there are %v", nodes)
 		}
 	}
 }
 
-func contents(t *testing.T, folder string) map[string]string {
+func contents(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
-	err := filepath.Walk(folder, func(path string, info os.FileInfo, err error) error {
+	err := filepath.Walk(dir, func(path string, info os.FileInfo, err error) error {
 		if err != nil || info.IsDir() {
 			return err
 		}
 		text, err := os.ReadFile(path)
-		name, _ := filepath.Rel(folder, path)
+		name, _ := filepath.Rel(dir, path)
 		all[name] = string(text)
 		return err
 	})
@@ -232,7 +232,7 @@ func contents(t *testing.T, folder string) map[string]string {
 }
 
 // Each message must say what to write instead.
-func TestWhatMakesNoDeployment(t *testing.T) {
+func TestInvalidSheetsAreRejected(t *testing.T) {
 	t.Parallel()
 	for places, says := range map[string]string{
 		"us-east=a,a":                  "a appears twice in us-east",
@@ -281,35 +281,35 @@ func TestRegionsShareAMachine(t *testing.T) {
 }
 
 // A region with one or two nodes cannot grow, and a missing CA is not recreated.
-func TestWhatASecondRunRefuses(t *testing.T) {
+func TestSecondRunRejectsUnsafeChanges(t *testing.T) {
 	t.Parallel()
-	folder := t.TempDir()
-	written(t, folder, "us-east=a", "eu-west=b,c")
-	there, err := Read(folder)
+	dir := t.TempDir()
+	written(t, dir, "us-east=a", "eu-west=b,c")
+	existingConfigs, err := Read(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, places := range []string{"us-east=d", "eu-west=b,c,d"} {
-		if _, err := New(sheetOf(t, places), there); !errors.Is(err, ErrSheet) || !strings.Contains(err.Error(), "three or more brokers") {
+		if _, err := New(sheetOf(t, places), existingConfigs); !errors.Is(err, ErrSheet) || !strings.Contains(err.Error(), "three or more brokers") {
 			t.Errorf("%s: %v", places, err)
 		}
 	}
 	other := sheetOf(t, "tokyo=d")
 	other.Logs = []configs.Log{{Name: "PAYMENTS", Topics: []geo.Topic{"payments.>"}}}
-	if _, err := New(other, there); !errors.Is(err, ErrSheet) || !strings.Contains(err.Error(), "PAYMENTS") {
+	if _, err := New(other, existingConfigs); !errors.Is(err, ErrSheet) || !strings.Contains(err.Error(), "PAYMENTS") {
 		t.Errorf("a log that the others lack: %v", err)
 	}
-	plan, err := New(sheetOf(t, "tokyo=d"), there)
+	plan, err := New(sheetOf(t, "tokyo=d"), existingConfigs)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Rename(filepath.Join(folder, authority), filepath.Join(t.TempDir(), "safe")); err != nil {
+	if err := os.Rename(filepath.Join(dir, authority), filepath.Join(t.TempDir(), "safe")); err != nil {
 		t.Fatal(err)
 	}
-	if err := plan.Write(folder); err == nil || !strings.Contains(err.Error(), "restore it") {
+	if err := plan.Write(dir); err == nil || !strings.Contains(err.Error(), "restore it") {
 		t.Errorf("without the authority: %v", err)
 	}
-	if _, err := os.Stat(filepath.Join(folder, "tokyo-1")); err == nil {
+	if _, err := os.Stat(filepath.Join(dir, "tokyo-1")); err == nil {
 		t.Error("half of it was written")
 	}
 }
@@ -331,12 +331,12 @@ func TestACertificateNamesItsRegion(t *testing.T) {
 }
 
 func TestNewNodesInheritUsersAndSharedSettings(t *testing.T) {
-	folder := t.TempDir()
-	written(t, folder, "us-east=a.example.com", "eu-west=b.example.com")
+	dir := t.TempDir()
+	written(t, dir, "us-east=a.example.com", "eu-west=b.example.com")
 	const current = "unlisted: refuse\nusers: [{name: ann, certificate: CN=ann}]\n"
 	put := func(node, file, text string, flag int) {
 		t.Helper()
-		f, err := os.OpenFile(filepath.Join(folder, node, file), os.O_WRONLY|os.O_CREATE|flag, 0o600)
+		f, err := os.OpenFile(filepath.Join(dir, node, file), os.O_WRONLY|os.O_CREATE|flag, 0o600)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -350,29 +350,29 @@ func TestNewNodesInheritUsersAndSharedSettings(t *testing.T) {
 	}
 
 	// Without a copy of the file, the new node must fail to start.
-	if c := written(t, folder, "lima=c.example.com")["lima-1"]; len(c.CheckUsers()) == 0 {
+	if c := written(t, dir, "lima=c.example.com")["lima-1"]; len(c.CheckUsers()) == 0 {
 		t.Errorf("a node without the users file is valid; its users_file is %q", c.UsersFile)
 	}
 
 	put("us-east-1", "users.yaml", current, os.O_TRUNC)
 	put("eu-west-1", "users.yaml", "unlisted: allow\n", os.O_TRUNC)
-	there, err := Read(folder)
+	existingConfigs, err := Read(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	plan, err := New(sheetOf(t, "tokyo=d.example.com"), there)
+	plan, err := New(sheetOf(t, "tokyo=d.example.com"), existingConfigs)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := plan.Write(folder); err == nil || !strings.Contains(err.Error(), "differ") {
+	if err := plan.Write(dir); err == nil || !strings.Contains(err.Error(), "differ") {
 		t.Errorf("with two different users files: %v", err)
 	}
 
 	put("eu-west-1", "users.yaml", current, os.O_TRUNC)
-	nodes := written(t, folder, "tokyo=d.example.com", "witness:office=e.example.com")
+	nodes := written(t, dir, "tokyo=d.example.com", "witness:office=e.example.com")
 	for _, name := range []string{"tokyo-1", "office-1"} {
 		c, model := nodes[name], nodes["us-east-1"]
-		if text, err := os.ReadFile(c.UsersFile); string(text) != current || filepath.Dir(c.UsersFile) != filepath.Join(folder, name) {
+		if text, err := os.ReadFile(c.UsersFile); string(text) != current || filepath.Dir(c.UsersFile) != filepath.Join(dir, name) {
 			t.Errorf("%s has the users file %q: %q, %v", name, c.UsersFile, text, err)
 		}
 		if c.Failover != model.Failover || c.Broker.MaxPayload != model.Broker.MaxPayload {

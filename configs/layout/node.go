@@ -13,7 +13,7 @@ import (
 // node is a node of the deployment.
 type node struct {
 	config *configs.Config // with its defaults
-	fresh  bool            // created by this run
+	isNew  bool            // created by this run
 	text   []byte          // a new node's configuration file
 	host   string          // its advertised host
 	ports  ports
@@ -27,7 +27,7 @@ func (n *node) number() int {
 }
 
 // existingNode returns the node for a configuration from an earlier run.
-func old(c *configs.Config) *node {
+func existingNode(c *configs.Config) *node {
 	host, _, _ := net.SplitHostPort(c.Advertise.NATS) // validated by Parse
 	return &node{config: c, host: host, ports: ports{
 		nats: portOf(c.Listen.NATS), gateway: portOf(c.Listen.Gateway), cluster: portOf(c.Listen.Cluster), gossip: portOf(c.Listen.Gossip), admin: portOf(c.Listen.Admin),
@@ -51,7 +51,7 @@ func loopback(host string) bool {
 
 // listenHost returns the listen address for an advertised host. It is a wildcard unless host is loopback, because the
 // advertised address may not be local.
-func listens(host string) string {
+func listenHost(host string) string {
 	ip, err := netip.ParseAddr(host)
 	switch {
 	case loopback(host):

@@ -21,41 +21,41 @@ type Node struct {
 // Nodes returns all nodes, by region.
 func (p *Plan) Nodes() (all []Node) {
 	for _, n := range p.nodes {
-		all = append(all, Node{Name: n.config.Node, Region: n.config.Region, Host: n.host, New: n.fresh})
+		all = append(all, Node{Name: n.config.Node, Region: n.config.Region, Host: n.host, New: n.isNew})
 	}
 	return all
 }
 
 // Advice returns the remaining manual steps and the deployment's limitations.
 func (p *Plan) Advice() (all []string) {
-	say := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
-	grown := slices.ContainsFunc(p.nodes, func(n *node) bool { return !n.fresh })
-	if grown && slices.ContainsFunc(p.nodes, func(n *node) bool { return n.fresh }) {
+	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
+	grown := slices.ContainsFunc(p.nodes, func(n *node) bool { return !n.isNew })
+	if grown && slices.ContainsFunc(p.nodes, func(n *node) bool { return n.isNew }) {
 		if model := p.usersModel(); model != nil {
-			say("New nodes have users_file: %s. Before you start one, make sure that it has the same file as the running nodes.", model.UsersFile)
+			add("New nodes have users_file: %s. Before you start one, make sure that it has the same file as the running nodes.", model.UsersFile)
 		} else {
-			say("New nodes have no users_file, like the files here. If the running nodes have one, add it first: a node without it lets every client use all logs.")
+			add("New nodes have no users_file, like the files here. If the running nodes have one, add it first: a node without it lets every client use all logs.")
 		}
 	}
 	for _, region := range p.parties() {
 		here := p.in(region)
-		if !slices.ContainsFunc(here, func(n *node) bool { return n.fresh }) {
+		if !slices.ContainsFunc(here, func(n *node) bool { return n.isNew }) {
 			continue
 		}
 		switch c := here[0].config; {
 		case grown && c.Role == configs.RoleWitness:
-			say("Write witnesses: [%s] into the file of each other node, and restart them one by one.", joined(p.witnesses))
-		case grown && here[0].fresh:
-			say("Start the nodes of %s, then run: geomq region add %s", region, region)
+			add("Write witnesses: [%s] into the file of each other node, and restart them one by one.", joined(p.witnesses))
+		case grown && here[0].isNew:
+			add("Start the nodes of %s, then run: geomq region add %s", region, region)
 		case grown:
-			say("Start the new broker of %s, then run for each log: geomq log even LOG --region %s", region, region)
-			say("Write brokers: %d and its address into the files of the region's other brokers, for their next start.", len(here))
+			add("Start the new broker of %s, then run for each log: geomq log even LOG --region %s", region, region)
+			add("Write brokers: %d and its address into the files of the region's other brokers, for their next start.", len(here))
 		case c.Broker.Elects() && c.Broker.Witness == "":
-			say("%s has two nodes and no witness: if one fails, the other stops too until an operator intervenes. A --witness on a third machine avoids that.", region)
+			add("%s has two nodes and no witness: if one fails, the other stops too until an operator intervenes. A --witness on a third machine avoids that.", region)
 		}
 	}
 	if len(p.regions) == 2 && len(p.witnesses) == 0 {
-		say("Two regions cannot tell a failure from a partition, so failover needs an operator. A --witness at a third site avoids that.")
+		add("Two regions cannot tell a failure from a partition, so failover needs an operator. A --witness at a third site avoids that.")
 	}
 	return all
 }

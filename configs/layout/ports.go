@@ -17,15 +17,15 @@ import (
 type ports struct{ nats, gateway, cluster, gossip, admin int }
 
 // defaultPorts are the ports of the first node on a machine.
-var usual = ports{nats: 4222, gateway: 4223, cluster: 6222, gossip: 7946, admin: 8300}
+var defaultPorts = ports{nats: 4222, gateway: 4223, cluster: 6222, gossip: 7946, admin: 8300}
 
 // portStep is the port offset between nodes on one machine.
-const beside = 10
+const portStep = 10
 
 // from returns the default ports shifted so that NATS has the given port.
 func from(nats int) ports {
-	by := nats - usual.nats
-	return ports{nats, usual.gateway + by, usual.cluster + by, usual.gossip + by, usual.admin + by}
+	by := nats - defaultPorts.nats
+	return ports{nats, defaultPorts.gateway + by, defaultPorts.cluster + by, defaultPorts.gossip + by, defaultPorts.admin + by}
 }
 
 func (p ports) all() []int { return []int{p.nats, p.gateway, p.cluster, p.gossip, p.admin} }

@@ -16,14 +16,14 @@ import (
 var ErrSheet = errors.New("invalid deployment")
 
 // sheetError is one error in a Sheet. It matches ErrSheet but omits its text, because there may be many.
-type refusal string
+type sheetError string
 
-func refused(format string, args ...any) error { return refusal(fmt.Sprintf(format, args...)) }
+func invalid(format string, args ...any) error { return sheetError(fmt.Sprintf(format, args...)) }
 
-func (r refusal) Error() string { return string(r) }
+func (r sheetError) Error() string { return string(r) }
 
 // Is matches ErrSheet.
-func (r refusal) Is(target error) bool { return target == ErrSheet }
+func (r sheetError) Is(target error) bool { return target == ErrSheet }
 
 // Sheet is the requested deployment.
 type Sheet struct {
@@ -48,7 +48,7 @@ var Default = configs.Log{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}
 func ParseRegion(text string) (Place, error) {
 	name, hosts, found := strings.Cut(text, "=")
 	if !found || strings.TrimSpace(hosts) == "" {
-		return Place{}, refused("%q names no hosts; write e.g. us-east=host1,host2", text)
+		return Place{}, invalid("%q names no hosts; write e.g. us-east=host1,host2", text)
 	}
 	return placeOf(name, hosts)
 }
@@ -61,7 +61,7 @@ func ParseWitness(text string) (Place, error) {
 	}
 	p, err := placeOf(name, host)
 	if err == nil && len(p.Hosts) != 1 {
-		err = refused("%q: a witness is one node on one host; write e.g. office=host", text)
+		err = invalid("%q: a witness is one node on one host; write e.g. office=host", text)
 	}
 	return p, err
 }
@@ -73,7 +73,7 @@ func placeOf(name, hosts string) (Place, error) {
 		if like, failed := geo.ParseRegion(strings.ToLower(strings.NewReplacer("_", "-", " ", "-", ".", "-").Replace(name))); failed == nil {
 			err = fmt.Errorf("%w; write %s", err, like)
 		}
-		return Place{}, refused("%v", err)
+		return Place{}, invalid("%v", err)
 	}
 	p := Place{Name: region}
 	for host := range strings.SplitSeq(hosts, ",") {
@@ -89,13 +89,13 @@ func ParseLog(text string) (configs.Log, error) {
 	name, topics, found := strings.Cut(text, "=")
 	log, err := geo.ParseLogName(strings.TrimSpace(name))
 	if !found || err != nil {
-		return configs.Log{}, refused("%q: a log has a name and topics, e.g. ORDERS=orders.>%s", text, because(err))
+		return configs.Log{}, invalid("%q: a log has a name and topics, e.g. ORDERS=orders.>%s", text, because(err))
 	}
 	l := configs.Log{Name: log}
 	for one := range strings.SplitSeq(topics, ",") {
 		topic, err := geo.ParseTopic(strings.TrimSpace(one))
 		if err != nil {
-			return l, refused("log %s: %v", log, err)
+			return l, invalid("log %s: %v", log, err)
 		}
 		l.Topics = append(l.Topics, topic)
 	}
@@ -117,12 +117,12 @@ type machine struct {
 
 // parseMachine parses host, host:port, ::1, [::1] or [::1]:port.
 func parseMachine(text string) (machine, error) {
-	refuse := func(why string) (machine, error) { return machine{}, refused("%q %s", text, why) }
+	refuse := func(why string) (machine, error) { return machine{}, invalid("%q %s", text, why) }
 	bare := strings.TrimSuffix(strings.TrimPrefix(text, "["), "]")
 	_, err := netip.ParseAddr(bare)
 	address, given := text, err != nil && strings.Contains(text, ":")
 	if !given {
-		address = net.JoinHostPort(bare, strconv.Itoa(usual.nats))
+		address = net.JoinHostPort(bare, strconv.Itoa(defaultPorts.nats))
 	}
 	if strings.Contains(text, "/") {
 		return refuse("is not a host; write only its name or address, e.g. us-east-1.example.com")
@@ -131,7 +131,7 @@ func parseMachine(text string) (machine, error) {
 	ip, _ := netip.ParseAddr(host)
 	switch {
 	case err != nil:
-		return machine{}, refused("%v", err)
+		return machine{}, invalid("%v", err)
 	case port == 0:
 		return refuse("has port 0, which cannot be dialed; write the NATS port, or none")
 	case ip.Zone() != "":

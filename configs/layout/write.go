@@ -34,8 +34,8 @@ const (
 )
 
 // Read returns the configurations from earlier runs in dir, which need not exist.
-func Read(folder string) (there []*configs.Config, err error) {
-	entries, err := os.ReadDir(folder)
+func Read(dir string) (existingConfigs []*configs.Config, err error) {
+	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -43,7 +43,7 @@ func Read(folder string) (there []*configs.Config, err error) {
 		if strings.HasPrefix(e.Name(), ".") {
 			continue // left over from an interrupted run
 		}
-		file := filepath.Join(folder, e.Name(), configFile)
+		file := filepath.Join(dir, e.Name(), configFile)
 		text, err := os.ReadFile(file)
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 			continue
@@ -55,57 +55,57 @@ func Read(folder string) (there []*configs.Config, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s is not a valid configuration:\n%w", file, err)
 		}
-		there = append(there, c)
+		existingConfigs = append(existingConfigs, c)
 	}
-	return there, nil
+	return existingConfigs, nil
 }
 
 // Write creates the directories of new nodes in dir, and those of the CA and the operator if they are missing. It
 // overwrites only PortsFile and EnvFile.
-func (p *Plan) Write(folder string) error {
-	if err := os.MkdirAll(folder, 0o755); err != nil {
+func (p *Plan) Write(dir string) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	stage, err := os.MkdirTemp(folder, ".new-")
+	stage, err := os.MkdirTemp(dir, ".new-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(stage)
-	d := draft{folder: folder, stage: stage, keys: filepath.Join(folder, authority)}
-	if err := p.draw(&d); err != nil {
+	d := staging{dir: dir, stage: stage, keys: filepath.Join(dir, authority)}
+	if err := p.generate(&d); err != nil {
 		return err
 	}
 	for _, name := range d.made {
-		if err := os.Rename(filepath.Join(stage, name), filepath.Join(folder, name)); err != nil {
+		if err := os.Rename(filepath.Join(stage, name), filepath.Join(dir, name)); err != nil {
 			return fmt.Errorf("%w; run the same command again to continue", err)
 		}
 	}
-	env, err := p.env(folder)
+	env, err := p.env(dir)
 	if err != nil {
 		return err
 	}
 	return errors.Join(
-		replace(filepath.Join(folder, PortsFile), "Connections that firewalls must allow, by source.\n\n"+Table(p.Rules())),
-		replace(filepath.Join(folder, EnvFile), env))
+		replace(filepath.Join(dir, PortsFile), "Connections that firewalls must allow, by source.\n\n"+Table(p.Rules())),
+		replace(filepath.Join(dir, EnvFile), env))
 }
 
 // staging holds a run's output before it is renamed into place.
-type draft struct {
-	folder, stage string
-	keys          string   // the CA's directory
-	made          []string // directories in stage
+type staging struct {
+	dir, stage string
+	keys       string   // the CA's directory
+	made       []string // directories in stage
 }
 
-func (p *Plan) draw(d *draft) error {
+func (p *Plan) generate(d *staging) error {
 	if err := p.authority(d); err != nil {
 		return err
 	}
 	for _, n := range p.nodes {
-		if !n.fresh {
+		if !n.isNew {
 			continue
 		}
 		name := n.config.Node
-		err := d.bearer(name, keyFile, certFile, certs.Bearer{Name: name, Hosts: n.hosts(), Region: n.config.Region, Life: certs.Life})
+		err := d.issueCertificate(name, keyFile, certFile, certs.Bearer{Name: name, Hosts: n.hosts(), Region: n.config.Region, Life: certs.Life})
 		if err != nil {
 			return err
 		}
@@ -114,20 +114,20 @@ func (p *Plan) draw(d *draft) error {
 			return err
 		}
 		into := filepath.Join(d.stage, name)
-		if err := errors.Join(write(filepath.Join(into, gossipFile), key, 0o600), write(filepath.Join(into, configFile), n.text, 0o644), p.copyUsers(d.folder, into)); err != nil {
+		if err := errors.Join(write(filepath.Join(into, gossipFile), key, 0o600), write(filepath.Join(into, configFile), n.text, 0o644), p.copyUsers(d.dir, into)); err != nil {
 			return err
 		}
 	}
-	if _, err := os.Stat(filepath.Join(d.folder, client)); err == nil {
+	if _, err := os.Stat(filepath.Join(d.dir, client)); err == nil {
 		return nil
 	}
-	return d.bearer(client, client+".key", client+".crt", certs.Bearer{Name: "operator", Life: certs.Life})
+	return d.issueCertificate(client, client+".key", client+".crt", certs.Bearer{Name: "operator", Life: certs.Life})
 }
 
 // copyUsers copies the users file from the directories of existing nodes into a new node's directory. If they have no
 // copy, the new node does not start until it is given one. Copies that differ are an error, since an old one may list
 // removed users.
-func (p *Plan) copyUsers(folder, into string) error {
+func (p *Plan) copyUsers(dir, into string) error {
 	model := p.usersModel()
 	if model == nil || !filepath.IsLocal(model.UsersFile) {
 		return nil
@@ -135,10 +135,10 @@ func (p *Plan) copyUsers(folder, into string) error {
 	var source string
 	var first *users.Directory
 	for _, n := range p.nodes {
-		if n.fresh || !filepath.IsLocal(n.config.UsersFile) {
+		if n.isNew || !filepath.IsLocal(n.config.UsersFile) {
 			continue
 		}
-		file := filepath.Join(folder, n.config.Node, n.config.UsersFile)
+		file := filepath.Join(dir, n.config.Node, n.config.UsersFile)
 		listed, err := configs.LoadUsers(file)
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
@@ -165,12 +165,12 @@ func (p *Plan) copyUsers(folder, into string) error {
 }
 
 // authority locates the CA directory, or creates it for a new deployment.
-func (p *Plan) authority(d *draft) error {
+func (p *Plan) authority(d *staging) error {
 	_, err := os.Stat(d.keys)
 	if err == nil || !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if slices.ContainsFunc(p.nodes, func(n *node) bool { return !n.fresh }) {
+	if slices.ContainsFunc(p.nodes, func(n *node) bool { return !n.isNew }) {
 		return fmt.Errorf("%s is missing; it holds the CA that signed the existing nodes' certificates: restore it from where you keep it", d.keys)
 	}
 	d.keys = filepath.Join(d.stage, authority)
@@ -182,9 +182,9 @@ func (p *Plan) authority(d *draft) error {
 }
 
 // issueCertificate creates a directory with a certificate.
-func (d *draft) bearer(name, key, cert string, b certs.Bearer) error {
-	if _, err := os.Lstat(filepath.Join(d.folder, name)); err == nil {
-		return fmt.Errorf("%s already exists but has no %s: move it away", filepath.Join(d.folder, name), configFile)
+func (d *staging) issueCertificate(name, key, cert string, b certs.Bearer) error {
+	if _, err := os.Lstat(filepath.Join(d.dir, name)); err == nil {
+		return fmt.Errorf("%s already exists but has no %s: move it away", filepath.Join(d.dir, name), configFile)
 	}
 	into := filepath.Join(d.stage, name)
 	d.made = append(d.made, name)
@@ -195,8 +195,8 @@ func (d *draft) bearer(name, key, cert string, b certs.Bearer) error {
 }
 
 // env returns the content of EnvFile.
-func (p *Plan) env(folder string) (string, error) {
-	folder, err := filepath.Abs(folder)
+func (p *Plan) env(dir string) (string, error) {
+	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return "", err
 	}
@@ -209,9 +209,9 @@ func (p *Plan) env(folder string) (string, error) {
 	text := "# Source this file to point geomq commands at this deployment.\n"
 	for _, v := range [][2]string{
 		{"GEOMQ_ADMIN", strings.Join(nodes, ",")},
-		{"GEOMQ_CERT", filepath.Join(folder, client, client+".crt")},
-		{"GEOMQ_KEY", filepath.Join(folder, client, client+".key")},
-		{"GEOMQ_CA", filepath.Join(folder, client, caFile)},
+		{"GEOMQ_CERT", filepath.Join(dir, client, client+".crt")},
+		{"GEOMQ_KEY", filepath.Join(dir, client, client+".key")},
+		{"GEOMQ_CA", filepath.Join(dir, client, caFile)},
 	} {
 		text += "export " + v[0] + "='" + strings.ReplaceAll(v[1], "'", `'\''`) + "'\n"
 	}

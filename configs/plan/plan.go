@@ -65,22 +65,22 @@ type Bandwidth struct{ Steady, CatchUp float64 }
 const (
 	// wireOverhead is the uncompressed size of an entry's subject, id, offset and time on a link. Measured: 480 to 510
 	// bytes for events of 437.
-	around = 60
+	wireOverhead = 60
 	// storeOverhead is the overhead in a stream's file: the subject, headers with the id, and 34 bytes of framing.
-	stored = 130
+	storeOverhead = 130
 	// batchDelay is how long a link in steady state collects entries for a frame.
-	together = 3 * time.Millisecond
+	batchDelay = 3 * time.Millisecond
 	// catchUpRatio is the compression of JSON events during catch-up: 500 bytes to 64. See docs/tuning.md.
-	behind = 7.8
+	catchUpRatio = 7.8
 	// creditUtilization is the share of the credit that is in flight. With 4 MiB, a link reached 65 % of the
 	// theoretical maximum at 80 ms and 70 % at 200 ms. See docs/tuning.md.
-	used = 0.65
+	creditUtilization = 0.65
 	// replicationLatency excludes the network. Measured: p99 4.3 ms; see docs/performance.md.
-	arrives = 5 * time.Millisecond
+	replicationLatency = 5 * time.Millisecond
 	// maxLinkRate is the measured events per second of one link at 200 ms. See docs/tuning.md.
-	fastest = 90_000
+	maxLinkRate = 90_000
 	// maxPublishRate is the measured rate of one client at one broker. See docs/performance.md.
-	acknowledged = 55_000
+	maxPublishRate = 55_000
 	// freePart is what disk.stop_replicas leaves free.
 	freePart = 0.10
 	month    = 30 * 24 * time.Hour
@@ -88,18 +88,18 @@ const (
 
 // steadyRatios are measured compression ratios by entries per frame, for real events of 437 bytes at 200, 1,000 and
 // 5,000 per second.
-var alone = []struct{ entries, ratio float64 }{{1, 1.6}, {2.5, 2.1}, {14, 4.4}, {350, 6.7}}
+var steadyRatios = []struct{ entries, ratio float64 }{{1, 1.6}, {2.5, 2.1}, {14, 4.4}, {350, 6.7}}
 
 // steadyRatio interpolates the compression ratio for a rate in entries per second.
-func keepingUp(rate float64) float64 {
-	entries := max(1, rate*together.Seconds())
-	for i := 1; i < len(alone); i++ {
-		if a, b := alone[i-1], alone[i]; entries <= b.entries {
+func steadyRatio(rate float64) float64 {
+	entries := max(1, rate*batchDelay.Seconds())
+	for i := 1; i < len(steadyRatios); i++ {
+		if a, b := steadyRatios[i-1], steadyRatios[i]; entries <= b.entries {
 			part := math.Log(entries/a.entries) / math.Log(b.entries/a.entries)
 			return a.ratio + part*(b.ratio-a.ratio)
 		}
 	}
-	return alone[len(alone)-1].ratio
+	return steadyRatios[len(steadyRatios)-1].ratio
 }
 
 // New calculates a plan for l.
@@ -109,9 +109,9 @@ func New(l Load) (*Plan, error) {
 	}
 	p := &Plan{Steady: l.Compression, Behind: l.Compression}
 	if l.Compression == 0 {
-		p.Steady, p.Behind = keepingUp(l.Rate), behind
+		p.Steady, p.Behind = steadyRatio(l.Rate), catchUpRatio
 	}
-	raw := float64(l.Size) + around
+	raw := float64(l.Size) + wireOverhead
 	faster := 1 + l.Outage.Seconds()/l.CatchUp.Seconds() // the backlog plus new messages
 	p.Link = Bandwidth{l.Rate * raw / p.Steady, l.Rate * faster * raw / p.Behind}
 	p.Link.CatchUp = max(p.Link.CatchUp, p.Link.Steady)
@@ -125,26 +125,26 @@ func New(l Load) (*Plan, error) {
 	p.Cost = p.Month / 1e9 * l.Price
 
 	p.Retention = max(l.Retention, retentionFor(l.Outage+l.CatchUp))
-	kept := l.Rate * float64(l.Writers) * p.Retention.Seconds() * (float64(l.Size) + stored)
+	kept := l.Rate * float64(l.Writers) * p.Retention.Seconds() * (float64(l.Size) + storeOverhead)
 	p.Disk = configs.Bytes(math.Ceil(kept / (1 - freePart)))
 	p.Region = p.Disk * configs.Bytes(l.Copies)
 
-	p.Credit, p.Set = credit(l.Rate * faster * raw * l.RTT.Seconds() / used)
-	p.Lost = l.Rate * (l.RTT/2 + arrives).Seconds()
+	p.Credit, p.Set = credit(l.Rate * faster * raw * l.RTT.Seconds() / creditUtilization)
+	p.Lost = l.Rate * (l.RTT/2 + replicationLatency).Seconds()
 	p.LostCutOff = l.Rate * l.Outage.Seconds()
 	if l.Regions == 1 { // no replication and no other copy
 		p.Out, p.Link = Bandwidth{}, Bandwidth{}
 		p.Lost = l.Rate * p.Retention.Seconds()
 		p.LostCutOff = p.Lost
 	}
-	p.doubt(l, faster)
+	p.addWarnings(l, faster)
 	return p, nil
 }
 
 // retentionFor returns 1.5 times the maximum lag, rounded up to hours, or to days above two days.
-func retentionFor(lacks time.Duration) time.Duration {
+func retentionFor(maxLag time.Duration) time.Duration {
 	const day = 24 * time.Hour
-	wanted, unit := lacks+lacks/2, time.Hour
+	wanted, unit := maxLag+maxLag/2, time.Hour
 	if wanted > 2*day {
 		unit = day
 	}
@@ -154,31 +154,31 @@ func retentionFor(lacks time.Duration) time.Duration {
 // credit returns the link.credit for that many bytes in flight, and whether it must be configured.
 func credit(needed float64) (size configs.Bytes, set bool) {
 	const mib = 1 << 20
-	usual := configs.Defaults().Link.Credit
-	size = usual
+	defaultCredit := configs.Defaults().Link.Credit
+	size = defaultCredit
 	for float64(size) < needed && size < 1024*mib {
 		size *= 2
 	}
-	return size, needed > 3*float64(usual) // the default grows this far automatically
+	return size, needed > 3*float64(defaultCredit) // the default grows this far automatically
 }
 
-func (p *Plan) doubt(l Load, faster float64) {
+func (p *Plan) addWarnings(l Load, faster float64) {
 	add := func(format string, args ...any) { p.Doubts = append(p.Doubts, fmt.Sprintf(format, args...)) }
 	catchingUp := l.Rate * faster
-	way := catchingUp * (float64(l.Size) + around) * l.RTT.Seconds() / used
+	inFlight := catchingUp * (float64(l.Size) + wireOverhead) * l.RTT.Seconds() / creditUtilization
 	switch {
 	case l.Regions == 1:
 		add("a single region has no replica: losing its disks loses everything")
-	case catchingUp > fastest:
-		add("catching up needs %.0f messages per second on each link, and the measured maximum is %d: add queues, which have their own links, or allow more time", catchingUp, fastest)
-	case way > float64(p.Credit):
+	case catchingUp > maxLinkRate:
+		add("catching up needs %.0f messages per second on each link, and the measured maximum is %d: add queues, which have their own links, or allow more time", catchingUp, maxLinkRate)
+	case inFlight > float64(p.Credit):
 		add("no credit is large enough for one link on this path: give the log more queues, which have links of their own")
 	}
 	if l.Regions > 1 && l.Retention > 0 && p.Retention > l.Retention {
 		add("a retention of %s is too short for this outage: messages would be removed before the region returns", configs.Duration(l.Retention))
 	}
-	if l.Rate > acknowledged {
-		add("%.0f messages per second exceeds what one broker reached on two cores (%d): spread the log over several brokers, and measure with geomq bench publish", l.Rate, acknowledged)
+	if l.Rate > maxPublishRate {
+		add("%.0f messages per second exceeds what one broker reached on two cores (%d): spread the log over several brokers, and measure with geomq bench publish", l.Rate, maxPublishRate)
 	}
 	if limit := configs.Defaults().Broker.MaxPayload; l.Size > limit {
 		add("messages of more than %s need a larger broker.max_payload on all nodes", limit)
@@ -193,16 +193,16 @@ func (l Load) problems() error {
 			all = append(all, fmt.Errorf("%w: "+format, append([]any{ErrLoad}, args...)...))
 		}
 	}
-	const longest = 10 * 365 * 24 * time.Hour
+	const maxDuration = 10 * 365 * 24 * time.Hour
 	check(l.Rate > 0 && l.Rate <= 1e9, "the rate is %g messages per second; it must be above 0 and at most 1,000,000,000", l.Rate)
 	check(l.Size > 0 && l.Size <= configs.LargestPayload, "the message size is %s; it must be from 1 B to %s", l.Size, configs.LargestPayload)
 	check(l.Regions >= 1 && l.Regions <= 64, "there are %d regions; 1 to 64 are possible", l.Regions)
 	check(l.Writers >= 1 && l.Writers <= l.Regions, "producers publish in %d of %d regions; it must be from 1 to all of them", l.Writers, l.Regions)
 	check(l.Copies >= 1 && l.Copies <= 7, "the number of copies per region is %d; it must be from 1 to 7", l.Copies)
 	check(l.RTT >= 0 && l.RTT <= 10*time.Second, "the round trip is %s; it must be from 0 to 10s", l.RTT)
-	check(l.Outage >= 0 && l.Outage <= longest, "the outage is %s; it must be from 0 to 10 years", configs.Duration(l.Outage))
-	check(l.CatchUp >= time.Second && l.CatchUp <= longest, "the time to catch up is %s; it must be at least a second", configs.Duration(l.CatchUp))
-	check(l.Retention >= 0 && l.Retention <= longest, "the retention is %s; it must be at most 10 years", configs.Duration(l.Retention))
+	check(l.Outage >= 0 && l.Outage <= maxDuration, "the outage is %s; it must be from 0 to 10 years", configs.Duration(l.Outage))
+	check(l.CatchUp >= time.Second && l.CatchUp <= maxDuration, "the time to catch up is %s; it must be at least a second", configs.Duration(l.CatchUp))
+	check(l.Retention >= 0 && l.Retention <= maxDuration, "the retention is %s; it must be at most 10 years", configs.Duration(l.Retention))
 	check(l.Compression == 0 || l.Compression >= 1 && l.Compression <= 1000, "the compression ratio is %g; it must be from 1 (none) to 1,000", l.Compression)
 	check(l.Price >= 0 && l.Price <= 1e6, "the price per gigabyte is %g; it must be from 0 to 1,000,000", l.Price)
 	return errors.Join(all...)

@@ -15,7 +15,7 @@ import (
 const day = 24 * time.Hour
 
 // sampleLoad returns a load whose results are easy to check.
-func usual() Load {
+func sampleLoad() Load {
 	return Load{
 		Rate: 1000, Size: 940, Regions: 3, Writers: 2, Copies: 3, RTT: 90 * time.Millisecond,
 		Outage: 9 * time.Hour, CatchUp: time.Hour, Compression: 2, Price: 0.02,
@@ -31,8 +31,8 @@ func planned(t testing.TB, l Load) *Plan {
 	return p
 }
 
-func TestFigures(t *testing.T) {
-	p := planned(t, usual())
+func TestPlanValues(t *testing.T) {
+	p := planned(t, sampleLoad())
 	for what, c := range map[string][2]float64{
 		"link": {p.Link.Steady, 500_000}, "link, catching up": {p.Link.CatchUp, 5_000_000},
 		"out": {p.Out.Steady, 1_000_000}, "out, one catching up": {p.Out.CatchUp, 5_500_000},
@@ -50,14 +50,14 @@ func TestFigures(t *testing.T) {
 	}
 }
 
-func TestWhatToSet(t *testing.T) {
-	far := usual()
+func TestPlanYAML(t *testing.T) {
+	far := sampleLoad()
 	far.RTT, far.Outage, far.Size = 300*time.Millisecond, 30*time.Hour, 4096
 	p := planned(t, far)
 	if got := p.YAML(far, "ORDERS"); got != "link: {credit: 64MiB}\nlogs:\n  - name: ORDERS\n    retention: {max_age: 47h}\n" {
 		t.Errorf("%s%+v", got, p)
 	}
-	large := usual()
+	large := sampleLoad()
 	large.Size, large.Rate, large.Outage = 3<<20, 1, 3*day
 	p = planned(t, large)
 	text := p.YAML(large, "FILES")
@@ -71,7 +71,7 @@ func TestWhatToSet(t *testing.T) {
 
 // No plan asks for a broker.max_payload that a node refuses.
 func TestTheLargestMessages(t *testing.T) {
-	l := usual()
+	l := sampleLoad()
 	l.Size = 7 << 20
 	if text := planned(t, l).YAML(l, "FILES"); !strings.Contains(text, "broker: {max_payload: 8MiB}") {
 		t.Error(text)
@@ -82,7 +82,7 @@ func TestTheLargestMessages(t *testing.T) {
 	}
 }
 
-func TestDoubts(t *testing.T) {
+func TestWarnings(t *testing.T) {
 	for says, change := range map[string]func(*Load){
 		"too short for this outage": func(l *Load) { l.Retention = time.Hour },
 		"add queues":                func(l *Load) { l.Rate = 20_000 },
@@ -90,7 +90,7 @@ func TestDoubts(t *testing.T) {
 		"several brokers":           func(l *Load) { l.Rate = 80_000 },
 		"no credit is large enough": func(l *Load) { l.Size, l.RTT = 1<<20, 2*time.Second },
 	} {
-		l := usual()
+		l := sampleLoad()
 		change(&l)
 		if p := planned(t, l); !strings.Contains(strings.Join(p.Doubts, "\n"), says) {
 			t.Errorf("%q is missing: %q", says, p.Doubts)
@@ -98,7 +98,7 @@ func TestDoubts(t *testing.T) {
 	}
 }
 
-func TestALoadThatCannotBe(t *testing.T) {
+func TestInvalidLoad(t *testing.T) {
 	l := Load{Rate: math.NaN(), Size: -1, Regions: 2, Writers: 3, RTT: -1, Outage: -1, Retention: -1, Compression: 0.5, Price: math.Inf(1)}
 	_, err := New(l)
 	if !errors.Is(err, ErrLoad) || strings.Count(err.Error(), "\n") != 9 {
@@ -119,9 +119,9 @@ func TestRates(t *testing.T) {
 	}
 }
 
-func TestMoreTakesMore(t *testing.T) {
+func TestPlanIsMonotonicInLoad(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		l := usual()
+		l := sampleLoad()
 		l.Rate, l.Size = rapid.Float64Range(0.001, 1e6).Draw(t, "rate"), configs.Bytes(rapid.IntRange(1, 1<<20).Draw(t, "size"))
 		l.Regions = rapid.IntRange(1, 9).Draw(t, "regions")
 		l.Writers, l.Outage = rapid.IntRange(1, l.Regions).Draw(t, "writers"), time.Duration(rapid.IntRange(0, 1000).Draw(t, "hours"))*time.Hour

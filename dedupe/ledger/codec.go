@@ -46,7 +46,7 @@ func encode(r *Record) []byte {
 	b = append(b, r.Digest[:]...)
 	b = appendText(b, r.Found)
 	b = appendText(b, r.Reason)
-	return sealed(appendTime(b, r.At))
+	return appendChecksum(appendTime(b, r.At))
 }
 
 // decode is the inverse of encode. The record shares b's memory, and its ID and republication fields are empty. The
@@ -74,11 +74,11 @@ func decode(b []byte) (Record, error) {
 	if err := d.end(); err != nil {
 		return Record{}, err
 	}
-	return r, r.understood(stream, found)
+	return r, r.validate(stream, found)
 }
 
 // validate parses r's log and region and verifies its digest.
-func (r *Record) understood(stream, found string) (err error) {
+func (r *Record) validate(stream, found string) (err error) {
 	if r.Log, err = geo.ParseCommitLog(stream); err != nil {
 		return fmt.Errorf("%w: %w", ErrRecord, err)
 	}
@@ -101,7 +101,7 @@ type mark struct {
 }
 
 func (m mark) encode() []byte {
-	return sealed(appendText(appendTime([]byte{codecVersion}, m.at), m.as))
+	return appendChecksum(appendText(appendTime([]byte{codecVersion}, m.at), m.as))
 }
 
 func decodeMark(b []byte) (mark, error) {
@@ -124,7 +124,7 @@ func appendTime(b []byte, t time.Time) []byte {
 	return binary.AppendVarint(b, t.UnixNano())
 }
 
-func sealed(b []byte) []byte {
+func appendChecksum(b []byte) []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-func TestDamageIsNoticed(t *testing.T) {
-	r := lost(orders, 1, 7, "a body").ready()
-	damageIsNoticed(t, "record", encode(&r), func(b []byte) error { _, err := decode(b); return err })
-	damageIsNoticed(t, "mark", mark{at: noon, as: "ORDERS@us-east/2/9"}.encode(), func(b []byte) error { _, err := decodeMark(b); return err })
+func TestCorruptionIsDetected(t *testing.T) {
+	r := lost(orders, 1, 7, "a body").normalized()
+	checkCorruptionDetected(t, "record", encode(&r), func(b []byte) error { _, err := decode(b); return err })
+	checkCorruptionDetected(t, "mark", mark{at: noon, as: "ORDERS@us-east/2/9"}.encode(), func(b []byte) error { _, err := decodeMark(b); return err })
 }
 
 // checkCorruptionDetected also tries truncated data with a valid checksum.
-func damageIsNoticed(t *testing.T, name string, whole []byte, decode func([]byte) error) {
+func checkCorruptionDetected(t *testing.T, name string, whole []byte, decode func([]byte) error) {
 	if err := decode(whole); err != nil {
 		t.Errorf("%s: %v", name, err)
 	}
@@ -23,7 +23,7 @@ func damageIsNoticed(t *testing.T, name string, whole []byte, decode func([]byte
 		flipped[i] ^= 4
 		damaged := map[string][]byte{"cut": whole[:i], "flipped": flipped}
 		if i != len(whole)-sumSize {
-			damaged["cut and sealed"] = sealed(bytes.Clone(whole[:i]))
+			damaged["cut and sealed"] = appendChecksum(bytes.Clone(whole[:i]))
 		}
 		for what, b := range damaged {
 			if err := decode(b); !errors.Is(err, ErrRecord) {
@@ -35,15 +35,15 @@ func damageIsNoticed(t *testing.T, name string, whole []byte, decode func([]byte
 
 // FuzzDecode tries arbitrary bytes with and without a valid checksum.
 func FuzzDecode(f *testing.F) {
-	r := lost(orders, 1, 7, "a body").ready()
+	r := lost(orders, 1, 7, "a body").normalized()
 	f.Add(encode(&r))
 	r.Entry.Header, r.At = []byte{}, time.Time{}
-	r = r.ready()
+	r = r.normalized()
 	f.Add(encode(&r))
 	f.Add(mark{at: noon, as: "ORDERS@us-east/2/9"}.encode())
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		for _, b := range [][]byte{b, sealed(bytes.Clone(b)), sealed(append([]byte{codecVersion}, b...))} {
+		for _, b := range [][]byte{b, appendChecksum(bytes.Clone(b)), appendChecksum(append([]byte{codecVersion}, b...))} {
 			if r, err := decode(b); err == nil {
 				again, err := decode(encode(&r))
 				if err != nil || again.Digest != r.Digest || again.Log != r.Log || !again.At.Equal(r.At) {

@@ -47,7 +47,7 @@ func (l *Ledger) Put(ctx context.Context, r Record) error {
 func (l *Ledger) PutAll(ctx context.Context, records iter.Seq[Record]) error {
 	encoded := func(yield func(string, []byte) bool) {
 		for r := range records {
-			r = r.ready()
+			r = r.normalized()
 			if !yield(r.ID, encode(&r)) {
 				return
 			}
@@ -82,19 +82,19 @@ func (l *Ledger) Show(ctx context.Context, id string) (Record, error) {
 }
 
 func (l *Ledger) show(ctx context.Context, id string) (Record, error) {
-	stored, any, err := l.store.RecordOf(ctx, id)
+	stored, found, err := l.store.RecordOf(ctx, id)
 	if err != nil {
 		return Record{}, err
 	}
-	if !any || isMark(id) {
+	if !found || isMark(id) {
 		return Record{}, ErrUnknown
 	}
 	r, err := record(stored)
 	if err != nil {
 		return Record{}, err
 	}
-	published, any, err := l.store.RecordOf(ctx, markKey(id))
-	if err != nil || !any {
+	published, found, err := l.store.RecordOf(ctx, markKey(id))
+	if err != nil || !found {
 		return r, err
 	}
 	m, err := decodeMark(published.Data)
@@ -126,19 +126,19 @@ func (l *Ledger) MarkRepublished(ctx context.Context, id, as string, at time.Tim
 
 // Forget removes the records for which old returns true, and returns their number.
 func (l *Ledger) Forget(ctx context.Context, old func(*Record) bool) (forgotten int, err error) {
-	var gone []string
+	var expired []string
 	if err := l.Each(ctx, Filter{}, func(r Record) error {
 		if old(&r) {
-			gone = append(gone, r.ID)
+			expired = append(expired, r.ID)
 		}
 		return nil
 	}); err != nil && !errors.Is(err, ErrRecord) {
 		return 0, err
 	}
-	for _, id := range gone {
+	for _, id := range expired {
 		for _, key := range []string{markKey(id), id} { // mark first, so that none is orphaned
-			stored, any, err := l.store.RecordOf(ctx, key)
-			if err == nil && any {
+			stored, found, err := l.store.RecordOf(ctx, key)
+			if err == nil && found {
 				err = l.store.Delete(ctx, stored.Seq)
 			}
 			if err != nil {

@@ -64,7 +64,7 @@ func same(t testing.TB, what string, got any, want any) {
 	}
 }
 
-func TestAnEntryIsKeptAsItWas(t *testing.T) {
+func TestRecordRoundTrip(t *testing.T) {
 	for name, change := range map[string]func(*Record){
 		"plain":             func(*Record) {},
 		"no header":         func(r *Record) { r.Entry.Header = nil },
@@ -80,7 +80,7 @@ func TestAnEntryIsKeptAsItWas(t *testing.T) {
 		l, want := New(newMemory()), lost(orders, 1, 7, "body")
 		change(&want)
 		keep(t, l, want)
-		want = want.ready()
+		want = want.normalized()
 		got, err := l.Show(t.Context(), want.ID)
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %+v, %v, want %+v", name, got, err, want)
@@ -89,7 +89,7 @@ func TestAnEntryIsKeptAsItWas(t *testing.T) {
 }
 
 func TestIDsAndKeys(t *testing.T) {
-	r := lost(events, 3, 17, "x").ready()
+	r := lost(events, 3, 17, "x").normalized()
 	same(t, "ID", r.ID, "EVENTS-3@eu-west/3/17")
 	same(t, "key without the producer's", r.Key(), r.ID)
 	r.Entry.Header = []byte("NATS/1.0\r\nNats-Msg-Id: order-4711\r\n\r\n")
@@ -97,7 +97,7 @@ func TestIDsAndKeys(t *testing.T) {
 }
 
 // The first attempt crashes, and the retry has a different reason and time. No entry may be missing or duplicated.
-func TestARetirementMadeAgain(t *testing.T) {
+func TestPutAllIsIdempotentAfterCrash(t *testing.T) {
 	store := newMemory()
 	l, records := New(store), tail(orders, 1, 101, 150)
 	store.crashAfter = 20
@@ -119,7 +119,7 @@ func TestARetirementMadeAgain(t *testing.T) {
 }
 
 // This happens if offset uniqueness was violated and both entries are orphaned.
-func TestTwoEntriesOfOnePlace(t *testing.T) {
+func TestTwoEntriesAtOnePosition(t *testing.T) {
 	l := New(newMemory())
 	ours, theirs := lost(orders, 1, 7, "ours"), lost(orders, 1, 7, "theirs")
 	for range 3 {
@@ -140,7 +140,7 @@ func TestTwoEntriesOfOnePlace(t *testing.T) {
 	}
 }
 
-func TestWhatWasPublishedAgainIsKnown(t *testing.T) {
+func TestMarkRepublished(t *testing.T) {
 	l := New(newMemory())
 	keep(t, l, tail(orders, 1, 1, 3)...)
 	for _, as := range []string{"ORDERS@us-east/2/20000", "ORDERS@us-east/2/99999"} { // the first mark stays
@@ -162,7 +162,7 @@ func TestWhatWasPublishedAgainIsKnown(t *testing.T) {
 	}
 }
 
-func TestListsAreCutAndGoOn(t *testing.T) {
+func TestListPagination(t *testing.T) {
 	l := New(newMemory())
 	keep(t, l, slices.Concat(tail(orders, 1, 1, 5), tail(events, 2, 9, 9), tail(orders, 2, 20, 21))...)
 	same(t, "first page", list(t, l, Filter{Log: orders, Limit: 3}), []string{"ORDERS@us-east/1/1", "ORDERS@us-east/1/2", "ORDERS@us-east/1/3"})
@@ -180,7 +180,7 @@ func TestListsAreCutAndGoOn(t *testing.T) {
 }
 
 // The republication mark is removed too.
-func TestWhatIsTooOldIsForgotten(t *testing.T) {
+func TestForgetRemovesOldRecords(t *testing.T) {
 	l := New(newMemory())
 	keep(t, l, slices.Concat(tail(orders, 1, 1, 3), tail(events, 1, 1, 1))...)
 	if err := l.MarkRepublished(t.Context(), "ORDERS@us-east/1/2", "x", noon); err != nil {
@@ -226,7 +226,7 @@ func TestSummary(t *testing.T) {
 }
 
 // A corrupt record is reported and never returned, and its entry can be stored again.
-func TestADamagedRecordHidesNoOther(t *testing.T) {
+func TestCorruptRecordDoesNotHideOthers(t *testing.T) {
 	store := newMemory()
 	l := New(store)
 	keep(t, l, tail(orders, 1, 1, 3)...)
@@ -244,9 +244,9 @@ func TestADamagedRecordHidesNoOther(t *testing.T) {
 	}
 }
 
-func TestARecordUnderAnothersKey(t *testing.T) {
+func TestRecordUnderWrongKeyIsRejected(t *testing.T) {
 	store := newMemory()
-	r := lost(orders, 1, 7, "x").ready()
+	r := lost(orders, 1, 7, "x").normalized()
 	err := store.PutAll(t.Context(), func(yield func(string, []byte) bool) { yield("ORDERS@us-east/1/8", encode(&r)) }, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -257,7 +257,7 @@ func TestARecordUnderAnothersKey(t *testing.T) {
 }
 
 // Entries come from a Reader that reuses its buffers.
-func TestBuffersMayBeUsedAgain(t *testing.T) {
+func TestPutAllAllowsBufferReuse(t *testing.T) {
 	l, buffer := New(newMemory()), make([]byte, 8)
 	var records iter.Seq[Record] = func(yield func(Record) bool) {
 		for o := geo.Offset(1); o <= 3; o++ {
@@ -276,7 +276,7 @@ func TestBuffersMayBeUsedAgain(t *testing.T) {
 	}
 }
 
-func TestALongReasonIsCut(t *testing.T) {
+func TestLongReasonIsTruncated(t *testing.T) {
 	l, r := New(newMemory()), lost(orders, 1, 7, "x")
 	r.Reason = strings.Repeat("ä", MaxReason)
 	r.Log.Log = geo.LogName(strings.Repeat("L", 64))

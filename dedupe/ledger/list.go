@@ -67,11 +67,11 @@ func (l *Ledger) Each(ctx context.Context, f Filter, each func(Record) error) er
 }
 
 func (l *Ledger) each(ctx context.Context, f Filter, each func(Record) error) error {
-	from, err := l.behind(ctx, f.After)
+	from, err := l.seqAfter(ctx, f.After)
 	if err != nil {
 		return err
 	}
-	marks, damaged, err := l.marks(ctx, from)
+	marks, corrupt, err := l.marks(ctx, from)
 	if err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func (l *Ledger) each(ctx context.Context, f Filter, each func(Record) error) er
 		}
 		r, err := record(stored)
 		if err != nil {
-			damaged = cmp.Or(damaged, err)
+			corrupt = cmp.Or(corrupt, err)
 			return nil
 		}
 		m := marks[r.ID]
@@ -91,23 +91,23 @@ func (l *Ledger) each(ctx context.Context, f Filter, each func(Record) error) er
 		}
 		return each(r)
 	})
-	return cmp.Or(err, damaged)
+	return cmp.Or(err, corrupt)
 }
 
 // seqAfter returns the sequence that follows a record.
-func (l *Ledger) behind(ctx context.Context, id string) (uint64, error) {
+func (l *Ledger) seqAfter(ctx context.Context, id string) (uint64, error) {
 	if id == "" {
 		return 1, nil
 	}
-	stored, any, err := l.store.RecordOf(ctx, id)
-	if err == nil && !any {
+	stored, found, err := l.store.RecordOf(ctx, id)
+	if err == nil && !found {
 		err = fmt.Errorf("%w: %.100q", ErrUnknown, id)
 	}
 	return stored.Seq + 1, err
 }
 
 // marks collects the republication marks. A mark is always written after its record.
-func (l *Ledger) marks(ctx context.Context, from uint64) (marks map[string]mark, damaged, err error) {
+func (l *Ledger) marks(ctx context.Context, from uint64) (marks map[string]mark, corrupt, err error) {
 	marks = map[string]mark{}
 	err = l.store.Each(ctx, from, func(stored Stored) error {
 		id, is := strings.CutSuffix(stored.Key, markSuffix)
@@ -116,13 +116,13 @@ func (l *Ledger) marks(ctx context.Context, from uint64) (marks map[string]mark,
 		}
 		m, err := decodeMark(stored.Data)
 		if err != nil {
-			damaged = cmp.Or(damaged, fmt.Errorf("mark %d: %w", stored.Seq, err))
+			corrupt = cmp.Or(corrupt, fmt.Errorf("mark %d: %w", stored.Seq, err))
 			return nil
 		}
 		marks[id] = m
 		return nil
 	})
-	return marks, damaged, err
+	return marks, corrupt, err
 }
 
 // Sum summarizes the ledger's entries of one log.

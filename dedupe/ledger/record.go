@@ -46,20 +46,20 @@ func (r *Record) Republished() bool { return !r.RepublishedAt.IsZero() }
 func (r *Record) Key() string { return dedupe.Key(r.Log, r.Epoch, &r.Entry) }
 
 // firstID returns the ID of the first record at a position.
-func place(log geo.CommitLog, epoch uint64, offset geo.Offset) string {
+func firstID(log geo.CommitLog, epoch uint64, offset geo.Offset) string {
 	return log.Stream() + "/" + strconv.FormatUint(epoch, 10) + "/" + strconv.FormatUint(uint64(offset), 10)
 }
 
 // secondID returns the ID of a further record at a position.
-func secondID(place string, digest entry.Digest) string {
-	return place + "/" + hex.EncodeToString(digest[:8])
+func secondID(firstID string, digest entry.Digest) string {
+	return firstID + "/" + hex.EncodeToString(digest[:8])
 }
 
 // normalized returns r as it is stored.
-func (r Record) ready() Record {
+func (r Record) normalized() Record {
 	var h entry.Hasher
 	r.Digest = h.Entry(&r.Entry)
-	r.ID = place(r.Log, r.Epoch, r.Entry.Offset)
+	r.ID = firstID(r.Log, r.Epoch, r.Entry.Offset)
 	if len(r.Reason) > MaxReason {
 		r.Reason = strings.ToValidUTF8(r.Reason[:MaxReason], "")
 	}
@@ -70,7 +70,7 @@ func (r Record) ready() Record {
 // named sets a decoded record's ID to key, which must match its position.
 func (r Record) named(key string) (Record, error) {
 	r.ID = key
-	if first := place(r.Log, r.Epoch, r.Entry.Offset); key != first && key != secondID(first, r.Digest) {
+	if first := firstID(r.Log, r.Epoch, r.Entry.Offset); key != first && key != secondID(first, r.Digest) {
 		return Record{}, fmt.Errorf("%w: %s is stored under %s", ErrRecord, first, key)
 	}
 	return r, nil

@@ -112,23 +112,23 @@ monitoring: {enabled: true}`,
 }
 
 // certified adds a certificate and a gossip key to values, and returns a directory that has both as a pod sees them.
-func certified(t *testing.T, values map[string]any) (folder string) {
+func certified(t *testing.T, values map[string]any) (dir string) {
 	t.Helper()
-	folder = t.TempDir()
+	dir = t.TempDir()
 	hosts := "*.no.geomq.svc,*.null.geomq.svc,*.y.geomq.svc,*.us-east.geomq.svc,us-east-clients.geomq.svc,us-east-1.example.com,us-east-2.example.com,198.51.100.7,2001:db8::7"
-	if out, err := geomq(t, "cert", "tls", "--dir", folder, "--host", hosts); err != nil {
+	if out, err := geomq(t, "cert", "tls", "--dir", dir, "--host", hosts); err != nil {
 		t.Fatal(out)
 	}
-	write(t, filepath.Join(folder, "gossip.key"), "MDEyMzQ1Njc4OWFiY2RlZg==\n")
+	write(t, filepath.Join(dir, "gossip.key"), "MDEyMzQ1Njc4OWFiY2RlZg==\n")
 	if _, set := values["gossip"]; !set {
-		values["gossip"] = map[string]any{"key": read(t, filepath.Join(folder, "gossip.key"))}
+		values["gossip"] = map[string]any{"key": read(t, filepath.Join(dir, "gossip.key"))}
 	}
 	if _, set := values["certificate"]; !set {
 		values["certificate"] = map[string]any{
-			"crt": read(t, filepath.Join(folder, "tls.crt")), "key": read(t, filepath.Join(folder, "tls.key")), "ca": read(t, filepath.Join(folder, "ca.crt")),
+			"crt": read(t, filepath.Join(dir, "tls.crt")), "key": read(t, filepath.Join(dir, "tls.key")), "ca": read(t, filepath.Join(dir, "ca.crt")),
 		}
 	}
-	return folder
+	return dir
 }
 
 // Every release must be valid for Kubernetes and produce valid node configurations.
@@ -137,7 +137,7 @@ func TestSlowTheChart(t *testing.T) {
 	for name, text := range releases {
 		t.Run(name, func(t *testing.T) {
 			values := parsed(t, text)
-			folder := certified(t, values)
+			dir := certified(t, values)
 			for _, m := range lint.RunAll(chart, values, "geomq").Messages {
 				if m.Severity > support.InfoSev {
 					t.Error(m)
@@ -149,7 +149,7 @@ func TestSlowTheChart(t *testing.T) {
 			}
 			nodes := 0
 			for _, o := range all {
-				if err := fits(o); err != nil {
+				if err := validate(o); err != nil {
 					t.Errorf("%s: %v", o, err)
 				}
 				if o["kind"] != "ConfigMap" {
@@ -160,7 +160,7 @@ func TestSlowTheChart(t *testing.T) {
 					if region := parsed(t, config.(string))["region"]; region != o.metadata()["name"] {
 						t.Errorf("%s is for the region %#v", file, region)
 					}
-					path := filepath.Join(folder, file)
+					path := filepath.Join(dir, file)
 					write(t, path, config.(string))
 					if out, err := geomq(t, "config", "check", path); err != nil {
 						t.Errorf("%s\n%s", out, config)

@@ -14,18 +14,18 @@ import (
 var program string
 
 func TestMain(m *testing.M) {
-	folder, err := os.MkdirTemp("", "geomq-lint-")
+	dir, err := os.MkdirTemp("", "geomq-lint-")
 	if err != nil {
 		panic(err)
 	}
-	program = filepath.Join(folder, "geomq")
+	program = filepath.Join(dir, "geomq")
 	code := 1
 	if out, err := exec.Command("go", "build", "-C", "../..", "-o", program, "./cmd/geomq").CombinedOutput(); err != nil {
 		fmt.Fprintf(os.Stderr, "build geomq: %v\n%s", err, out)
 	} else {
 		code = m.Run()
 	}
-	os.RemoveAll(folder)
+	os.RemoveAll(dir)
 	os.Exit(code)
 }
 

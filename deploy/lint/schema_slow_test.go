@@ -34,18 +34,18 @@ var schemas = sync.OnceValues(func() (string, error) {
 })
 
 // validate checks an object against the Kubernetes schema, rejecting unknown fields.
-func fits(o object) error {
+func validate(o object) error {
 	api, kind := o["apiVersion"].(string), o["kind"].(string)
 	if strings.HasPrefix(api, "monitoring.coreos.com/") {
-		return fitsOperator(o, kind)
+		return validateOperator(o, kind)
 	}
-	folder, err := schemas()
+	dir, err := schemas()
 	if err != nil {
 		return err
 	}
-	group, at := "core", filepath.Join(folder, "api", api+".json")
+	group, at := "core", filepath.Join(dir, "api", api+".json")
 	if name, number, grouped := strings.Cut(api, "/"); grouped {
-		group, api, at = name, number, filepath.Join(folder, "apis", name, number+".json")
+		group, api, at = name, number, filepath.Join(dir, "apis", name, number+".json")
 	}
 	schema, err := compiled(at, fmt.Sprintf("io.k8s.api.%s.%s.%s", group, api, kind))
 	if err != nil {
@@ -59,7 +59,7 @@ func compiled(file, kind string) (*jsonschema.Schema, error) {
 	if err != nil {
 		return nil, err
 	}
-	closed(all)
+	disallowUnknownFields(all)
 	compiler := jsonschema.NewCompiler()
 	if err := compiler.AddResource("file://"+file, all); err != nil {
 		return nil, err
@@ -68,24 +68,24 @@ func compiled(file, kind string) (*jsonschema.Schema, error) {
 }
 
 // disallowUnknownFields makes every object type in a schema strict.
-func closed(schema any) {
+func disallowUnknownFields(schema any) {
 	switch s := schema.(type) {
 	case map[string]any:
 		if _, named := s["properties"].(map[string]any); named && s["type"] == "object" {
 			s["additionalProperties"] = false
 		}
 		for _, part := range s {
-			closed(part)
+			disallowUnknownFields(part)
 		}
 	case []any:
 		for _, part := range s {
-			closed(part)
+			disallowUnknownFields(part)
 		}
 	}
 }
 
 // validateOperator strictly decodes a resource of the Prometheus operator.
-func fitsOperator(o object, kind string) error {
+func validateOperator(o object, kind string) error {
 	into, known := map[string]any{"ServiceMonitor": &monitoring.ServiceMonitor{}, "PrometheusRule": &monitoring.PrometheusRule{}}[kind]
 	if !known {
 		return fmt.Errorf("%s is unknown", kind)

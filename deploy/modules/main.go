@@ -24,7 +24,7 @@ func main() {
 }
 
 func run(sbom, licenses string, binaries []string) error {
-	found, err := inside(binaries)
+	found, err := linkedModules(binaries)
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ type module struct {
 }
 
 // linkedModules returns the distinct modules in the binaries, including the standard library.
-func inside(binaries []string) ([]module, error) {
+func linkedModules(binaries []string) ([]module, error) {
 	dirs, err := sources()
 	if err != nil {
 		return nil, err

@@ -19,7 +19,7 @@ func (s *shop) bill(ctx context.Context) error {
 	cfg := client.WorkConfig{URL: s.url, Group: "BILLING", Logger: slog.Default(), Hooks: s.hooks}
 	cfg.Create = &client.GroupConfig{Topics: []string{"orders.created.*"}, MaxDeliver: 10}
 	return client.WorkBatches(ctx, cfg, 100, func(ctx context.Context, batch []client.Received) error {
-		if err := askBank(); err != nil {
+		if err := callBank(); err != nil {
 			return client.RetryAfter(100*time.Millisecond<<min(batch[0].Deliveries, 6), err)
 		}
 		return s.transaction(ctx, func(tx *sql.Tx) error {
@@ -38,7 +38,7 @@ func (s *shop) bill(ctx context.Context) error {
 }
 
 // callBank simulates a bank that rejects one call in ten.
-func askBank() error {
+func callBank() error {
 	if rand.IntN(10) == 0 {
 		return errors.New("the bank is busy")
 	}

@@ -29,7 +29,7 @@ func (s *shop) place(ctx context.Context, count int) error {
 			}
 			batch = append(batch, client.Message{Subject: "orders.created", Key: &o.ID, Body: body, Header: map[string][]string{"Nats-Msg-Id": {o.ID}}})
 		}
-		if err := keepSafe(ctx, producer, batch); err != nil {
+		if err := produceReplicated(ctx, producer, batch); err != nil {
 			return err
 		}
 	}
@@ -40,7 +40,7 @@ func (s *shop) place(ctx context.Context, count int) error {
 // produceReplicated returns when two regions have the messages, at which point an order can be confirmed to the
 // customer. If a region fails after acknowledging messages but before replicating them, they are produced again with
 // the same IDs.
-func keepSafe(ctx context.Context, producer *client.Producer, batch []client.Message) error {
+func produceReplicated(ctx context.Context, producer *client.Producer, batch []client.Message) error {
 	for {
 		acks, err := producer.ProduceAll(ctx, batch)
 		if err != nil {

@@ -93,9 +93,9 @@ func (s *shop) order(id, decision string) error {
 	if decision, err = s.decide(ctx, id, decision); err != nil {
 		return err
 	}
-	word := nats.NewMsg("later.orders.paid")
-	word.Header.Set(map[string]string{paid: "Commit", dropped: "Drop"}[decision], fmt.Sprintf("%s/%d", ack.Stream, ack.Sequence))
-	_, err = s.js.Conn().RequestMsgWithContext(ctx, word)
+	outcome := nats.NewMsg("later.orders.paid")
+	outcome.Header.Set(map[string]string{paid: "Commit", dropped: "Drop"}[decision], fmt.Sprintf("%s/%d", ack.Stream, ack.Sequence))
+	_, err = s.js.Conn().RequestMsgWithContext(ctx, outcome)
 	return err
 }
 
@@ -111,11 +111,11 @@ func (s *shop) decide(ctx context.Context, id, decision string) (counts string, 
 // answer replies to a transaction check. If the order has no row yet, it records a drop, so that a concurrent write of
 // the order sees that it was dropped.
 func (s *shop) answer(m *nats.Msg) {
-	var question struct{ ID string }
-	if json.Unmarshal(m.Data, &question) != nil {
+	var check struct{ ID string }
+	if json.Unmarshal(m.Data, &check) != nil {
 		return
 	}
-	if decision, err := s.decide(context.Background(), question.ID, dropped); err == nil { // on error, geomq repeats the check
+	if decision, err := s.decide(context.Background(), check.ID, dropped); err == nil { // on error, geomq repeats the check
 		_ = m.Respond([]byte(decision))
 	}
 }

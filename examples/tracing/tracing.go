@@ -25,14 +25,14 @@ import (
 // Hooks returns hooks that create a span for each message sent or processed, record its duration, and count failovers.
 func Hooks(traces trace.TracerProvider, meters metric.MeterProvider) (client.Hooks, error) {
 	tracer, meter, w3c := traces.Tracer("geomq"), meters.Meter("geomq"), propagation.TraceContext{}
-	took, errTook := meter.Float64Histogram("geomq.client.duration", metric.WithUnit("s"))
+	duration, errDuration := meter.Float64Histogram("geomq.client.duration", metric.WithUnit("s"))
 	moves, errMoves := meter.Int64Counter("geomq.client.moves")
 	begin := func(ctx context.Context, what string, kind trace.SpanKind, subject string) (context.Context, func(string, error)) {
-		began := time.Now()
+		started := time.Now()
 		ctx, span := tracer.Start(ctx, what, trace.WithSpanKind(kind), trace.WithAttributes(attribute.String("messaging.destination.name", subject)))
 		return ctx, func(stream string, err error) {
 			log := attribute.String("geomq.log", stream)
-			took.Record(ctx, time.Since(began).Seconds(), metric.WithAttributes(log, attribute.String("what", what), attribute.Bool("failed", err != nil)))
+			duration.Record(ctx, time.Since(started).Seconds(), metric.WithAttributes(log, attribute.String("what", what), attribute.Bool("failed", err != nil)))
 			if span.SetAttributes(log); err != nil {
 				span.SetStatus(codes.Error, err.Error())
 			}
@@ -52,7 +52,7 @@ func Hooks(traces trace.TracerProvider, meters metric.MeterProvider) (client.Hoo
 		Move: func(_, to client.Broker) {
 			moves.Add(context.Background(), 1, metric.WithAttributes(attribute.String("geomq.region", string(to.Region))))
 		},
-	}, errors.Join(errTook, errMoves)
+	}, errors.Join(errDuration, errMoves)
 }
 
 // carrier keeps header names in lower case, as other languages expect. NATS headers are case-sensitive.

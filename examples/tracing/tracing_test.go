@@ -19,7 +19,7 @@ import (
 
 // An order is produced after a failover and consumed in a third region. Both spans belong to one trace, and the
 // failover is counted.
-func TestOneTraceThroughALostRegion(t *testing.T) {
+func TestTraceSurvivesAFailover(t *testing.T) {
 	d := clienttest.Start(t, clienttest.Config{})
 	spans, meters := tracetest.NewSpanRecorder(), metric.NewManualReader()
 	traces := sdk.NewTracerProvider(sdk.WithSpanProcessor(spans))

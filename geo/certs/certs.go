@@ -40,7 +40,7 @@ type Identity struct {
 	changed time.Time // modification time of the loaded certificate file
 	refused error     // why the current files were rejected
 
-	strangers strangers
+	strangers rejections
 }
 
 // Load reads the files. The error wraps ErrFiles.
@@ -78,7 +78,7 @@ func (id *Identity) read() error {
 		return fmt.Errorf("%w: %s with %s: %w", ErrFiles, id.files.Cert, id.files.Key, err)
 	}
 	if id.pair != nil {
-		if err := id.worse(&pair, id.pair); err != nil {
+		if err := id.checkReplacement(&pair, id.pair); err != nil {
 			return err
 		}
 	}

@@ -13,9 +13,9 @@ import (
 )
 
 // create returns an identity for hosts, signed by the CA in dir.
-func create(t *testing.T, folder, name string, hosts ...string) (*Identity, Files) {
+func create(t *testing.T, dir, name string, hosts ...string) (*Identity, Files) {
 	t.Helper()
-	files, err := Create(folder, name, hosts)
+	files, err := Create(dir, name, hosts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,32 +27,32 @@ func create(t *testing.T, folder, name string, hosts ...string) (*Identity, File
 }
 
 // connect performs a TLS handshake on loopback. denied is the server's error.
-func meet(t *testing.T, server, client *tls.Config) (state tls.ConnectionState, err, denied error) {
+func connect(t *testing.T, server, client *tls.Config) (state tls.ConnectionState, err, denied error) {
 	t.Helper()
 	listener, err := tls.Listen("tcp", "127.0.0.1:0", server)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer listener.Close()
-	judged := make(chan error, 1)
+	serverErr := make(chan error, 1)
 	go func() {
 		conn, err := listener.Accept()
 		if err == nil {
 			defer conn.Close()
 			err = conn.(*tls.Conn).Handshake()
 		}
-		judged <- err
+		serverErr <- err
 	}()
 	conn, err := tls.DialWithDialer(&net.Dialer{Timeout: time.Minute}, "tcp", listener.Addr().String(), client)
 	if err != nil {
-		return state, err, <-judged
+		return state, err, <-serverErr
 	}
 	defer conn.Close()
-	return conn.ConnectionState(), nil, <-judged
+	return conn.ConnectionState(), nil, <-serverErr
 }
 
 // Windows editors add a byte order mark.
-func TestFilesAsWindowsSavesThem(t *testing.T) {
+func TestLoadAcceptsBOMAndCRLF(t *testing.T) {
 	_, files := create(t, t.TempDir(), "node", "127.0.0.1")
 	for _, file := range []string{files.Cert, files.Key, files.CA} {
 		text, err := os.ReadFile(file)
@@ -72,16 +72,16 @@ func TestFilesAsWindowsSavesThem(t *testing.T) {
 	}
 }
 
-func TestWhoMayConnect(t *testing.T) {
-	folder := t.TempDir()
-	node, files := create(t, folder, "node", "127.0.0.1")
-	app, _ := create(t, folder, "app")
+func TestClientAuthPolicies(t *testing.T) {
+	dir := t.TempDir()
+	node, files := create(t, dir, "node", "127.0.0.1")
+	app, _ := create(t, dir, "app")
 	stranger, _ := create(t, t.TempDir(), "app", "127.0.0.1")
 	nobody, err := Load(Files{CA: files.CA})
 	if err != nil {
 		t.Fatal(err)
 	}
-	elsewhere, _ := create(t, folder, "elsewhere", "elsewhere.example.com")
+	elsewhere, _ := create(t, dir, "elsewhere", "elsewhere.example.com")
 	for _, one := range []struct {
 		name          string
 		server        *tls.Config
@@ -97,7 +97,7 @@ func TestWhoMayConnect(t *testing.T) {
 		{"itself, at any address", elsewhere.Server(Proven), elsewhere.Self(), false, false},
 		{"another node", node.Peers(), node.Peers(), false, false},
 	} {
-		_, err, denied := meet(t, one.server, one.client)
+		_, err, denied := connect(t, one.server, one.client)
 		if (err != nil) != one.fails || (denied != nil) != one.denied {
 			t.Errorf("%s: the client says %v, the server %v", one.name, err, denied)
 		}
@@ -105,12 +105,12 @@ func TestWhoMayConnect(t *testing.T) {
 }
 
 // During a rotation, the certificate and key briefly do not match.
-func TestANewCertificateIsReadWhileConnectionsAreMade(t *testing.T) {
-	folder := t.TempDir()
-	node, files := create(t, folder, "node", "127.0.0.1")
-	_, next := create(t, folder, "next", "127.0.0.1")
+func TestCertificateIsReloaded(t *testing.T) {
+	dir := t.TempDir()
+	node, files := create(t, dir, "node", "127.0.0.1")
+	_, next := create(t, dir, "next", "127.0.0.1")
 	serial := func() string {
-		state, err, denied := meet(t, node.Server(Proven), node.Client())
+		state, err, denied := connect(t, node.Server(Proven), node.Client())
 		if err != nil || denied != nil {
 			t.Fatal(err, denied)
 		}
@@ -136,15 +136,15 @@ func TestANewCertificateIsReadWhileConnectionsAreMade(t *testing.T) {
 	}
 }
 
-func TestFilesAreNeverWrittenOver(t *testing.T) {
-	folder := t.TempDir()
-	create(t, folder, "node", "127.0.0.1")
-	if _, err := Create(folder, "node", nil); !errors.Is(err, fs.ErrExist) {
+func TestCreateDoesNotOverwrite(t *testing.T) {
+	dir := t.TempDir()
+	create(t, dir, "node", "127.0.0.1")
+	if _, err := Create(dir, "node", nil); !errors.Is(err, fs.ErrExist) {
 		t.Errorf("a second certificate of one name: %v", err)
 	}
 	for _, files := range []Files{
-		{CA: filepath.Join(folder, "node.key")}, {CA: filepath.Join(folder, "none")},
-		{Cert: filepath.Join(folder, "node.crt"), Key: filepath.Join(folder, "ca.key")},
+		{CA: filepath.Join(dir, "node.key")}, {CA: filepath.Join(dir, "none")},
+		{Cert: filepath.Join(dir, "node.crt"), Key: filepath.Join(dir, "ca.key")},
 	} {
 		if _, err := Load(files); !errors.Is(err, ErrFiles) {
 			t.Errorf("%+v: %v", files, err)

@@ -24,19 +24,19 @@ import (
 )
 
 const (
-	authorityLife = 10 * 365 * 24 * time.Hour
-	authorityName = "ca"
+	caLifetime = 10 * 365 * 24 * time.Hour
+	caName     = "ca"
 )
 
 // Life is the longest validity period that all systems accept. Apple counts both the first and the last second.
 const Life = 825 * 24 * time.Hour
 
 // backdate is subtracted from NotBefore to tolerate slow clocks.
-const early = time.Hour
+const backdate = time.Hour
 
 // In returns the paths that Create writes.
-func In(folder, name string) Files {
-	return Files{Cert: filepath.Join(folder, name+".crt"), Key: filepath.Join(folder, name+".key"), CA: filepath.Join(folder, authorityName+".crt")}
+func In(dir, name string) Files {
+	return Files{Cert: filepath.Join(dir, name+".crt"), Key: filepath.Join(dir, name+".key"), CA: filepath.Join(dir, caName+".crt")}
 }
 
 // Bearer describes the subject of a certificate.
@@ -54,14 +54,14 @@ type Bearer struct {
 // Create writes NAME.crt and NAME.key to dir: a server and client certificate for the given DNS names and IP addresses.
 // It is signed by the CA in ca.crt and ca.key, which is created if necessary. If a file already exists, the error
 // matches fs.ErrExist.
-func Create(folder, name string, hosts []string) (Files, error) {
-	return CreateFor(folder, name, hosts, Life)
+func Create(dir, name string, hosts []string) (Files, error) {
+	return CreateFor(dir, name, hosts, Life)
 }
 
 // CreateFor is like Create, but the certificate expires after life, or with its CA if that is earlier.
-func CreateFor(folder, name string, hosts []string, life time.Duration) (Files, error) {
-	files := In(folder, name)
-	return files, Issue(folder, files, Bearer{Name: name, Hosts: hosts, Life: life})
+func CreateFor(dir, name string, hosts []string, life time.Duration) (Files, error) {
+	files := In(dir, name)
+	return files, Issue(dir, files, Bearer{Name: name, Hosts: hosts, Life: life})
 }
 
 // Issue writes a certificate and key for b, signed by the CA in the directory from, which is created if necessary. It
@@ -75,14 +75,14 @@ func Issue(from string, files Files, b Bearer) error {
 	if err := os.MkdirAll(from, 0o755); err != nil {
 		return err
 	}
-	root := In(from, authorityName).Cert
-	signer, err := authority(from, root)
+	root := In(from, caName).Cert
+	signer, err := loadOrCreateCA(from, root)
 	if err != nil {
 		return err
 	}
-	called := []rune(b.Name) // X.509 allows 64 characters
+	name := []rune(b.Name) // X.509 allows 64 characters
 	cert := &x509.Certificate{
-		Subject: pkix.Name{CommonName: string(called[:min(len(called), 64)])}, KeyUsage: x509.KeyUsageDigitalSignature,
+		Subject: pkix.Name{CommonName: string(name[:min(len(name), 64)])}, KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	if b.Region != "" {
@@ -121,14 +121,14 @@ func isHost(host string) bool {
 }
 
 // loadOrCreateCA returns the CA in dir, creating it if necessary.
-func authority(folder, cert string) (*tls.Certificate, error) {
-	files := Files{Cert: cert, Key: filepath.Join(folder, authorityName+".key")}
+func loadOrCreateCA(dir, cert string) (*tls.Certificate, error) {
+	files := Files{Cert: cert, Key: filepath.Join(dir, caName+".key")}
 	if _, err := os.Stat(cert); errors.Is(err, fs.ErrNotExist) {
 		self := &x509.Certificate{
-			Subject: pkix.Name{CommonName: "geomq " + authorityName}, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
+			Subject: pkix.Name{CommonName: "geomq " + caName}, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 			IsCA: true, BasicConstraintsValid: true,
 		}
-		if err := write(files, self, authorityLife, nil); err != nil {
+		if err := write(files, self, caLifetime, nil); err != nil {
 			return nil, err
 		}
 	}
@@ -150,7 +150,7 @@ func write(files Files, cert *x509.Certificate, life time.Duration, signer *tls.
 		return err
 	}
 	now := time.Now().Truncate(time.Second)
-	cert.NotBefore, cert.NotAfter = now.Add(-early), now.Add(life)
+	cert.NotBefore, cert.NotAfter = now.Add(-backdate), now.Add(life)
 	if longest := cert.NotBefore.Add(Life - time.Second); life <= Life && cert.NotAfter.After(longest) {
 		cert.NotAfter = longest
 	}
@@ -158,7 +158,7 @@ func write(files Files, cert *x509.Certificate, life time.Duration, signer *tls.
 	if signer != nil {
 		parent, by = signer.Leaf, signer.PrivateKey
 		if now.After(parent.NotAfter) {
-			return fmt.Errorf("%w: the CA expired on %s; create certificates in a new directory, and add its %s.crt to the CA file of all nodes", ErrFiles, parent.NotAfter.Format(time.DateOnly), authorityName)
+			return fmt.Errorf("%w: the CA expired on %s; create certificates in a new directory, and add its %s.crt to the CA file of all nodes", ErrFiles, parent.NotAfter.Format(time.DateOnly), caName)
 		}
 		if cert.NotAfter.After(parent.NotAfter) {
 			cert.NotAfter = parent.NotAfter

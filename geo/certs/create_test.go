@@ -14,9 +14,9 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 )
 
-func leaf(t *testing.T, folder, name string, life time.Duration, hosts ...string) *x509.Certificate {
+func leaf(t *testing.T, dir, name string, life time.Duration, hosts ...string) *x509.Certificate {
 	t.Helper()
-	files, err := CreateFor(folder, name, hosts, life)
+	files, err := CreateFor(dir, name, hosts, life)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,12 +32,12 @@ func leaf(t *testing.T, folder, name string, life time.Duration, hosts ...string
 }
 
 // Apple systems count both the first and the last second, and reject longer periods.
-func TestEverySystemAcceptsACertificate(t *testing.T) {
-	folder := t.TempDir()
+func TestCertificateMeetsPlatformLimits(t *testing.T) {
+	dir := t.TempDir()
 	for name, life := range map[string]time.Duration{"longest": Life, "a-day-less": Life - 24*time.Hour, strings.Repeat("n", 100): time.Hour} {
-		c := leaf(t, folder, name, life, "127.0.0.1", "node_1.example.com", "*.example.com")
+		c := leaf(t, dir, name, life, "127.0.0.1", "node_1.example.com", "*.example.com")
 		good := c.NotAfter.Sub(c.NotBefore) + time.Second
-		if good > 825*24*time.Hour || time.Until(c.NotAfter) < life-early-time.Minute {
+		if good > 825*24*time.Hour || time.Until(c.NotAfter) < life-backdate-time.Minute {
 			t.Errorf("%s is good for %s from %s on", name, good, c.NotBefore)
 		}
 		if len(c.Subject.CommonName) > 64 || c.SerialNumber.Sign() <= 0 || len(c.SerialNumber.Bytes()) > 20 || len(c.AuthorityKeyId) == 0 {
@@ -49,20 +49,20 @@ func TestEverySystemAcceptsACertificate(t *testing.T) {
 	}
 }
 
-func TestACertificateEndsWithItsAuthority(t *testing.T) {
-	folder := t.TempDir()
-	if c := leaf(t, folder, "node", 2*authorityLife); time.Until(c.NotAfter) > authorityLife {
+func TestCertificateExpiresWithItsCA(t *testing.T) {
+	dir := t.TempDir()
+	if c := leaf(t, dir, "node", 2*caLifetime); time.Until(c.NotAfter) > caLifetime {
 		t.Errorf("it is valid until %s, after its CA expires", c.NotAfter)
 	}
 }
 
-func TestABrowserGetsTheCertificateWithItsAuthority(t *testing.T) {
-	folder := t.TempDir()
-	files, err := Create(folder, "alice", nil)
+func TestForBrowserIncludesCA(t *testing.T) {
+	dir := t.TempDir()
+	files, err := Create(dir, "alice", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	path := filepath.Join(folder, "alice.p12")
+	path := filepath.Join(dir, "alice.p12")
 	password, err := ForBrowser(files, path)
 	if err != nil {
 		t.Fatal(err)
@@ -80,7 +80,7 @@ func TestABrowserGetsTheCertificateWithItsAuthority(t *testing.T) {
 	}
 }
 
-func TestHostsThatNoClientWouldFind(t *testing.T) {
+func TestCreateRejectsInvalidHosts(t *testing.T) {
 	for _, host := range []string{"", "a b", "https://a.example", "a.example:4222", "[::1]", "a.example.", "münchen.example", "a.*.example", strings.Repeat("a", 64) + ".example"} {
 		if _, err := Create(t.TempDir(), "node", []string{host}); !errors.Is(err, ErrHost) {
 			t.Errorf("%q: %v", host, err)

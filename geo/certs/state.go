@@ -37,7 +37,7 @@ func (id *Identity) Faults(hosts ...string) []error {
 	if pair == nil {
 		return nil
 	}
-	faults := append(timely(pair.Leaf), lacking(pair.Leaf, hosts)...)
+	faults := append(checkValidity(pair.Leaf), checkHosts(pair.Leaf, hosts)...)
 	if !id.signed(pair) {
 		faults = append(faults, fmt.Errorf("it is not signed by any CA in %s", filepath.Base(id.files.CA)))
 	}
@@ -52,15 +52,15 @@ func (id *Identity) wrapped(faults []error) []error {
 }
 
 // checkReplacement returns an error if peers that accept pair would reject next.
-func (id *Identity) worse(next, pair *tls.Certificate) error {
-	faults := append(timely(next.Leaf), lacking(next.Leaf, hostsOf(pair.Leaf))...)
+func (id *Identity) checkReplacement(next, pair *tls.Certificate) error {
+	faults := append(checkValidity(next.Leaf), checkHosts(next.Leaf, hostsOf(pair.Leaf))...)
 	if id.signed(pair) && !id.signed(next) {
 		faults = append(faults, fmt.Errorf("it is not signed by any CA in %s: add its CA to that file, and restart", filepath.Base(id.files.CA)))
 	}
 	return errors.Join(id.wrapped(faults)...)
 }
 
-func timely(cert *x509.Certificate) []error {
+func checkValidity(cert *x509.Certificate) []error {
 	switch now := time.Now(); {
 	case now.After(cert.NotAfter):
 		return []error{fmt.Errorf("it expired on %s", cert.NotAfter.UTC().Format(time.DateOnly))}
@@ -71,7 +71,7 @@ func timely(cert *x509.Certificate) []error {
 }
 
 // checkHosts returns an error for each host that cert does not cover.
-func lacking(cert *x509.Certificate, hosts []string) (faults []error) {
+func checkHosts(cert *x509.Certificate, hosts []string) (faults []error) {
 	for _, host := range hosts {
 		if !slices.Contains(cert.DNSNames, host) && cert.VerifyHostname(host) != nil {
 			faults = append(faults, fmt.Errorf("it is not valid for %s", host))
@@ -92,14 +92,14 @@ func hostsOf(cert *x509.Certificate) []string {
 func (id *Identity) signed(pair *tls.Certificate) bool { return len(id.chains(pair)) > 0 }
 
 func (id *Identity) chains(pair *tls.Certificate) [][]*x509.Certificate {
-	between := x509.NewCertPool()
+	intermediates := x509.NewCertPool()
 	for _, der := range pair.Certificate[1:] {
 		if cert, err := x509.ParseCertificate(der); err == nil {
-			between.AddCert(cert)
+			intermediates.AddCert(cert)
 		}
 	}
 	chains, _ := pair.Leaf.Verify(x509.VerifyOptions{
-		Roots: id.roots, Intermediates: between, CurrentTime: pair.Leaf.NotBefore, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
+		Roots: id.roots, Intermediates: intermediates, CurrentTime: pair.Leaf.NotBefore, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	})
 	return chains
 }

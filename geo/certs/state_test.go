@@ -29,17 +29,17 @@ func replace(t *testing.T, with, files Files) {
 }
 
 // The current certificate stays in use until a valid replacement appears.
-func TestAWorseCertificateIsNotTaken(t *testing.T) {
-	folder := t.TempDir()
-	node, files := create(t, folder, "node", "127.0.0.1", "node.example.com")
+func TestInvalidReplacementIsRejected(t *testing.T) {
+	dir := t.TempDir()
+	node, files := create(t, dir, "node", "127.0.0.1", "node.example.com")
 	in := node.certificate()
-	expired, err := CreateFor(folder, "expired", []string{"127.0.0.1", "node.example.com"}, -time.Minute)
+	expired, err := CreateFor(dir, "expired", []string{"127.0.0.1", "node.example.com"}, -time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, elsewhere := create(t, folder, "elsewhere", "127.0.0.1", "elsewhere.example.com")
+	_, elsewhere := create(t, dir, "elsewhere", "127.0.0.1", "elsewhere.example.com")
 	_, foreign := create(t, t.TempDir(), "node", "127.0.0.1", "node.example.com")
-	_, better := create(t, folder, "better", "127.0.0.1", "node.example.com", "more.example.com")
+	_, better := create(t, dir, "better", "127.0.0.1", "node.example.com", "more.example.com")
 	torn := Files{Cert: better.Cert, Key: elsewhere.Key}
 	for name, one := range map[string]struct {
 		files Files
@@ -64,9 +64,9 @@ func TestAWorseCertificateIsNotTaken(t *testing.T) {
 	}
 }
 
-func TestWhatIsWrongWithACertificate(t *testing.T) {
-	folder := t.TempDir()
-	files, err := CreateFor(folder, "old", []string{"127.0.0.1"}, -time.Minute)
+func TestFaults(t *testing.T) {
+	dir := t.TempDir()
+	files, err := CreateFor(dir, "old", []string{"127.0.0.1"}, -time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +80,7 @@ func TestWhatIsWrongWithACertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	good, _ := create(t, folder, "good", "127.0.0.1", "*.example.com")
+	good, _ := create(t, dir, "good", "127.0.0.1", "*.example.com")
 	for _, one := range []struct {
 		id    *Identity
 		hosts []string
@@ -96,7 +96,7 @@ func TestWhatIsWrongWithACertificate(t *testing.T) {
 }
 
 // The listener serves TLS and plaintext clients, even while another client is idle.
-func TestOneListenerForBoth(t *testing.T) {
+func TestListenerAcceptsTLSAndPlaintext(t *testing.T) {
 	node, _ := create(t, t.TempDir(), "node", "127.0.0.1")
 	plain, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -15,7 +15,7 @@ func record(key, log string, offset geo.Offset) Record {
 	return Record{Kind: LogOpened, Key: key, Region: "us-east", At: time.Unix(1, 0).UTC(), Log: log, Offset: offset, Text: key}
 }
 
-func TestARecordComesBackAsItWas(t *testing.T) {
+func TestRecordRoundTrip(t *testing.T) {
 	want := record("log/ORDERS@us-east", "ORDERS@us-east", 9)
 	want.Epoch, want.Node, want.Payload = 3, "us-east-1", `{"n":[1,2]}`
 	b, err := want.Encode()
@@ -32,7 +32,7 @@ func TestARecordComesBackAsItWas(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoRecordIsRefused(t *testing.T) {
+func TestDecodeRejectsInvalidRecords(t *testing.T) {
 	for name, b := range map[string]string{
 		"nothing":                 "",
 		"no kind":                 `{"key":"k","region":"r"}`,
@@ -49,7 +49,7 @@ func TestWhatIsNoRecordIsRefused(t *testing.T) {
 }
 
 // TestGateHoldsRecordUntilLogCatchesUp checks that a record about offset 50 is not visible while the log ends at 49.
-func TestARecordWaitsForTheLogItNames(t *testing.T) {
+func TestGateHoldsRecordUntilLogCatchesUp(t *testing.T) {
 	var g Gate
 	g.Add(Placed{Record: record("a", "ORDERS@us-east", 50)})
 	g.Add(Placed{Record: record("b", "", 0)})
@@ -74,7 +74,7 @@ func TestARecordWaitsForTheLogItNames(t *testing.T) {
 	}
 }
 
-func TestAGateLosesNothingAndKeepsTheOrderOfALog(t *testing.T) {
+func TestGateReleasesAllRecordsInLogOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var g Gate
 		ends := map[string]geo.Offset{}
@@ -112,7 +112,7 @@ func TestAGateLosesNothingAndKeepsTheOrderOfALog(t *testing.T) {
 	})
 }
 
-func TestStateIsWrittenAgainBeforeRetentionForgetsIt(t *testing.T) {
+func TestRecordsAreDueBeforeRetention(t *testing.T) {
 	var l Latest
 	start := time.Unix(1000, 0)
 	l.Put(record("old", "", 0), start)

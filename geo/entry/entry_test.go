@@ -10,7 +10,7 @@ import (
 
 // TestGeomqHeadersCannotBeForged checks that a producer cannot change the meaning of a replica's entry by sending
 // geomq's headers.
-func TestGeomqsOwnHeadersCanNotBeForged(t *testing.T) {
+func TestGeomqHeadersCannotBeForged(t *testing.T) {
 	for _, name := range []string{"Geomq-Time", "Geomq-Form", "geomq-form", "GEOMQ-X"} {
 		block := []byte("NATS/1.0\r\n" + name + ": enveloped\r\n\r\n")
 		header, _ := roundTrip(t, Entry{Offset: 3, Subject: []byte("s"), Time: 42, Header: block, Body: []byte("x")})
@@ -20,7 +20,7 @@ func TestGeomqsOwnHeadersCanNotBeForged(t *testing.T) {
 	}
 }
 
-func TestEveryPartOfAnEntryCounts(t *testing.T) {
+func TestDigestCoversEveryField(t *testing.T) {
 	base := Entry{Offset: 5, Time: 6, Subject: []byte("ab"), Header: []byte("cd"), Body: []byte("ef")}
 	changed := map[string]func(*Entry){
 		"offset":                     func(e *Entry) { e.Offset++ },
@@ -47,7 +47,7 @@ func TestEveryPartOfAnEntryCounts(t *testing.T) {
 	}
 }
 
-func TestCombineTellsOrderAndHoles(t *testing.T) {
+func TestCombineDependsOnOrderAndHoles(t *testing.T) {
 	a, b := Digest{1}, Digest{2}
 	seen := map[Digest]bool{}
 	for _, digests := range [][]Digest{nil, {a}, {b}, {a, b}, {b, a}, {a, {}, b}, {a, b, {}}, {{}, a, b}} {
@@ -72,7 +72,7 @@ func TestClonesShareNothing(t *testing.T) {
 	})
 }
 
-func TestValuesOfHeaders(t *testing.T) {
+func TestHeaderValue(t *testing.T) {
 	block := []byte("NATS/1.0\r\nAB: 1\r\nA:  2 \r\nA: 3\r\na: 4\r\nE:\r\n\r\n")
 	for name, want := range map[string]string{"A": "2", "AB": "1", "a": "4", "E": "", "NATS/1.0": "", "X": ""} {
 		if got := Value(block, name); string(got) != want {

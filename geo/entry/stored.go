@@ -30,17 +30,17 @@ const (
 // Stored returns the subject, header block and body with which a replica stores e. The header block is appended to dst.
 // The subject and body alias e unless the entry has to be enveloped.
 func (e *Entry) Stored(dst []byte) (subject, header, body []byte) {
-	return e.behind(strconv.AppendUint(append(dst, HeaderStart+ownOffset...), uint64(e.Offset), 10))
+	return e.appendRest(strconv.AppendUint(append(dst, HeaderStart+ownOffset...), uint64(e.Offset), 10))
 }
 
 // Expecting is like Stored, but returns the legacy form, which the server accepts only at e's offset. Republishing such
 // a message with its headers fails.
 func (e *Entry) Expecting(dst []byte) (subject, header, body []byte) {
-	return e.behind(strconv.AppendUint(append(dst, HeaderStart+expectedSeq...), uint64(e.Offset)-1, 10))
+	return e.appendRest(strconv.AppendUint(append(dst, HeaderStart+expectedSeq...), uint64(e.Offset)-1, 10))
 }
 
 // appendRest appends the headers that follow the offset to dst.
-func (e *Entry) behind(dst []byte) (subject, header, body []byte) {
+func (e *Entry) appendRest(dst []byte) (subject, header, body []byte) {
 	dst = append(dst, crlf+originTime...)
 	dst = strconv.AppendInt(dst, e.Time, 10)
 	dst = append(dst, crlf...)

@@ -44,7 +44,7 @@ var acted = []string{
 	"Nats-Expected-Last-Msg-Id", "Nats-Expected-Last-Subject-Sequence", "Nats-Required-Api-Level", "Nats-Trace-Dest",
 }
 
-func TestNothingOfAProducersHeadersIsActedOnInAReplica(t *testing.T) {
+func TestReplicaEscapesJetStreamHeaders(t *testing.T) {
 	for _, name := range acted {
 		block := []byte("NATS/1.0\r\nA: 1\r\n" + name + ": 7\r\n" + strings.ToLower(name) + ":8\r\nA: 2\r\n\r\n")
 		e := Entry{Offset: 10, Subject: []byte("a.b"), Header: block, Body: []byte("x")}
@@ -72,7 +72,7 @@ func TestEscapesAreInjective(t *testing.T) {
 	}
 }
 
-func TestOddHeaderBlocksTravelInTheBody(t *testing.T) {
+func TestIrregularHeadersAreEnveloped(t *testing.T) {
 	for name, block := range map[string]string{
 		"empty":             "NATS/1.0\r\n\r\n",
 		"status":            "NATS/1.0 503 No Responders\r\n\r\n",
@@ -95,7 +95,7 @@ func TestOddHeaderBlocksTravelInTheBody(t *testing.T) {
 	}
 }
 
-func TestSubjectsThatCannotBePublishedAgainTravelInTheBody(t *testing.T) {
+func TestIrregularSubjectsAreEnveloped(t *testing.T) {
 	for subject, want := range map[string]string{
 		"orders.*": "orders.%2a", "orders.>": "orders.%3e", "orders.\x01": "orders.%01", "a\x00b.c": "%610062.c", "orders..x": "orders.%.x",
 		"orders.a b": "orders.%612062", ".": "%.%", "": "%", "orders.a*b": "orders.a*b", "orders.x>": "orders.x>", "orders.%2a": "orders.%2a",
@@ -110,7 +110,7 @@ func TestSubjectsThatCannotBePublishedAgainTravelInTheBody(t *testing.T) {
 	}
 }
 
-func TestAnEntryUnderAnotherSubjectIsRefused(t *testing.T) {
+func TestFromStoredRejectsWrongSubject(t *testing.T) {
 	e := Entry{Offset: 5, Subject: []byte("orders.*"), Body: []byte("body")}
 	_, header, body := e.Stored(nil)
 	for _, subject := range []string{"orders.*", "orders.%2b", "orders.a"} {
@@ -120,7 +120,7 @@ func TestAnEntryUnderAnotherSubjectIsRefused(t *testing.T) {
 	}
 }
 
-func TestDamagedStoredFormsAreRefused(t *testing.T) {
+func TestFromStoredRejectsCorruptHeaders(t *testing.T) {
 	e := Entry{Offset: 5, Time: 9, Subject: []byte("s"), Header: []byte("NATS/1.0\r\nNats-Msg-Id: 1\r\n\r\n")}
 	_, header, body := e.Stored(nil)
 	_, fenced, _ := e.Expecting(nil)

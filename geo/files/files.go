@@ -14,10 +14,10 @@ func Replace(path string, text []byte) error { return replace(path, text, false)
 // ReplaceSafely is like Replace, but fsyncs the file and its directory.
 func ReplaceSafely(path string, text []byte) error { return replace(path, text, true) }
 
-func replace(path string, text []byte, safely bool) error {
+func replace(path string, text []byte, durable bool) error {
 	temporary := path + ".new"
 	err := os.WriteFile(temporary, text, 0o600)
-	if err == nil && safely {
+	if err == nil && durable {
 		err = Sync(temporary)
 	}
 	if err == nil {
@@ -27,7 +27,7 @@ func replace(path string, text []byte, safely bool) error {
 		os.Remove(temporary)
 		return err
 	}
-	if safely {
+	if durable {
 		return Sync(filepath.Dir(path))
 	}
 	return nil

@@ -8,8 +8,8 @@ import (
 
 // TestReplace checks that a file has either the new or the old contents, and that no temporary file remains.
 func TestReplace(t *testing.T) {
-	folder := t.TempDir()
-	path := filepath.Join(folder, "notes")
+	dir := t.TempDir()
+	path := filepath.Join(dir, "notes")
 	for _, write := range []func(string, []byte) error{Replace, ReplaceSafely} {
 		for _, want := range []string{"a long text", "short"} {
 			if err := write(path, []byte(want)); err != nil {
@@ -19,14 +19,14 @@ func TestReplace(t *testing.T) {
 				t.Errorf("%q, %v instead of %q", text, err, want)
 			}
 		}
-		taken := filepath.Join(folder, "taken", "by")
+		taken := filepath.Join(dir, "taken", "by")
 		if err := os.MkdirAll(taken, 0o700); err != nil {
 			t.Fatal(err)
 		}
 		if err := write(filepath.Dir(taken), nil); err == nil {
 			t.Error("a directory was replaced")
 		}
-		if files, err := os.ReadDir(folder); err != nil || len(files) != 2 {
+		if files, err := os.ReadDir(dir); err != nil || len(files) != 2 {
 			t.Errorf("there are %v, %v", files, err)
 		}
 	}

@@ -25,13 +25,13 @@ func (e *Error) Error() string {
 }
 
 // Headers returns the first value of a message's header.
-type Headers func(name string) (value string, there bool)
+type Headers func(name string) (value string, ok bool)
 
 // Filter is a parsed filter expression.
-type Filter struct{ holds condition }
+type Filter struct{ cond condition }
 
 // Matches reports whether a message with these headers satisfies the filter.
-func (f *Filter) Matches(h Headers) bool { return f.holds(h) == yes }
+func (f *Filter) Matches(h Headers) bool { return f.cond(h) == yes }
 
 // truth is a value in three-valued logic. AND is the minimum, and OR the maximum.
 type truth int8
@@ -81,7 +81,7 @@ func (o operand) of(h Headers) value {
 	if o.name == "" {
 		return o.value
 	}
-	if v, there := h(o.name); there {
+	if v, ok := h(o.name); ok {
 		return value{header, v}
 	}
 	return value{}
@@ -156,9 +156,9 @@ func compares(a operand, operator string, b operand) condition {
 }
 
 // like is a LIKE pattern.
-type like []sign
+type like []patternChar
 
-type sign struct {
+type patternChar struct {
 	is        rune
 	any, many bool // the wildcards _ and %
 }

@@ -43,7 +43,7 @@ func TestConditions(t *testing.T) {
 	}
 }
 
-func TestAnErrorSaysWhereItIs(t *testing.T) {
+func TestErrorsReportPosition(t *testing.T) {
 	for expression, want := range map[string]string{
 		"":                           "at character 1, at the end: expected a header name",
 		"total >":                    "at character 8, at the end: expected a header name, a number, or a string in single quotes",
@@ -77,7 +77,7 @@ func TestAnErrorSaysWhereItIs(t *testing.T) {
 			continue
 		}
 		if at := (*Error)(nil); !errors.As(err, &at) || want == "" || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", cut(expression), err)
+			t.Errorf("%s: %v", excerpt(expression), err)
 		}
 	}
 }
@@ -105,12 +105,12 @@ func FuzzParse(f *testing.F) {
 		}
 		opposite, err := Parse("not (" + expression + ")")
 		if err != nil {
-			if len(expression) > longest-10 {
+			if len(expression) > maxLength-10 {
 				return
 			}
 			t.Fatalf("%q: its opposite: %v", expression, err)
 		}
-		if a, b := parsed.holds(h), opposite.holds(h); a+b != yes {
+		if a, b := parsed.cond(h), opposite.cond(h); a+b != yes {
 			t.Fatalf("%q is %d, its opposite %d", expression, a, b)
 		}
 	})

@@ -8,12 +8,12 @@ import (
 )
 
 // maxLength is the maximum length of an expression in bytes.
-const longest = 4096
+const maxLength = 4096
 
 // Parse parses a filter expression. The error is an *Error.
 func Parse(expression string) (*Filter, error) {
-	if len(expression) > longest {
-		return nil, &Error{At: 1, Near: cut(expression), Text: fmt.Sprintf("it has %d bytes, %d are allowed", len(expression), longest)}
+	if len(expression) > maxLength {
+		return nil, &Error{At: 1, Near: excerpt(expression), Text: fmt.Sprintf("it has %d bytes, %d are allowed", len(expression), maxLength)}
 	}
 	p := &parser{text: expression}
 	p.next()
@@ -56,13 +56,13 @@ func (p *parser) fail(text string) { p.failAt(p.token.at, text) }
 
 func (p *parser) failAt(at int, text string) {
 	if p.err == nil {
-		p.err = &Error{At: utf8.RuneCountInString(p.text[:at]) + 1, Near: cut(p.text[at:]), Text: text}
+		p.err = &Error{At: utf8.RuneCountInString(p.text[:at]) + 1, Near: excerpt(p.text[at:]), Text: text}
 	}
 	p.at, p.token = len(p.text), token{at: len(p.text)}
 }
 
 // excerpt shortens text for an error message.
-func cut(text string) string {
+func excerpt(text string) string {
 	const shown = 20
 	if runes := []rune(text); len(runes) > shown {
 		return string(runes[:shown]) + "…"
@@ -149,34 +149,34 @@ func (p *parser) quotes(rest string, quote rune) {
 }
 
 // keywords must be double-quoted to be used as header names.
-var words = map[string]bool{
+var keywords = map[string]bool{
 	"and": true, "or": true, "not": true, "in": true, "between": true, "like": true, "escape": true, "is": true,
 	"null": true, "true": true, "false": true,
 }
 
 // peek reports whether the next token is the given keyword or symbol.
-func (p *parser) sees(text string) bool {
+func (p *parser) peek(text string) bool {
 	return p.token.kind == word && strings.EqualFold(p.token.text, text) || p.token.kind == symbol && p.token.text == text
 }
 
 // accept consumes the next token if it is the given keyword or symbol.
-func (p *parser) takes(text string) bool {
-	seen := p.sees(text)
+func (p *parser) accept(text string) bool {
+	seen := p.peek(text)
 	if seen {
 		p.next()
 	}
 	return seen
 }
 
-func (p *parser) wants(text string) {
-	if !p.takes(text) {
+func (p *parser) expect(text string) {
+	if !p.accept(text) {
 		p.fail(text + " is missing")
 	}
 }
 
 func (p *parser) or() condition {
 	c := p.and()
-	for p.takes("or") {
+	for p.accept("or") {
 		c = either(c, p.and())
 	}
 	return c
@@ -184,19 +184,19 @@ func (p *parser) or() condition {
 
 func (p *parser) and() condition {
 	c := p.not()
-	for p.takes("and") {
+	for p.accept("and") {
 		c = both(c, p.not())
 	}
 	return c
 }
 
 func (p *parser) not() condition {
-	if p.takes("not") {
+	if p.accept("not") {
 		return not(p.not())
 	}
-	if p.takes("(") {
+	if p.accept("(") {
 		c := p.or()
-		p.wants(")")
+		p.expect(")")
 		return c
 	}
 	return p.predicate()
@@ -208,14 +208,14 @@ func (p *parser) predicate() condition {
 	if p.token.kind == symbol && comparisons[p.token.text] != nil {
 		operator := p.token.text
 		p.next()
-		return compares(a, operator, p.other())
+		return compares(a, operator, p.rightOperand())
 	}
-	if p.takes("is") {
-		wanted := !p.takes("not")
-		p.wants("null")
+	if p.accept("is") {
+		wanted := !p.accept("not")
+		p.expect("null")
 		return func(h Headers) truth { return is((a.of(h).kind == null) == wanted) }
 	}
-	if p.takes("not") {
+	if p.accept("not") {
 		c := p.span(a)
 		if c == nil {
 			p.fail("expected in, between or like after not")
@@ -235,19 +235,19 @@ func (p *parser) predicate() condition {
 // span parses BETWEEN, IN or LIKE. It returns nil if none follows.
 func (p *parser) span(a operand) condition {
 	switch {
-	case p.takes("between"):
-		low := p.other()
-		p.wants("and")
-		return both(compares(a, ">=", low), compares(a, "<=", p.other()))
-	case p.takes("in"):
-		p.wants("(")
-		c := compares(a, "=", p.other())
-		for p.takes(",") {
-			c = either(c, compares(a, "=", p.other()))
+	case p.accept("between"):
+		low := p.rightOperand()
+		p.expect("and")
+		return both(compares(a, ">=", low), compares(a, "<=", p.rightOperand()))
+	case p.accept("in"):
+		p.expect("(")
+		c := compares(a, "=", p.rightOperand())
+		for p.accept(",") {
+			c = either(c, compares(a, "=", p.rightOperand()))
 		}
-		p.wants(")")
+		p.expect(")")
 		return c
-	case p.takes("like"):
+	case p.accept("like"):
 		pattern := p.pattern()
 		return func(h Headers) truth {
 			v := a.of(h)
@@ -262,7 +262,7 @@ func (p *parser) span(a operand) condition {
 
 // rightOperand parses the right side of a comparison. It rejects double quotes, which are most likely a mistyped
 // string: a filter that never matches would make its group skip every message.
-func (p *parser) other() operand {
+func (p *parser) rightOperand() operand {
 	if p.token.kind == quoted {
 		p.fail("put strings in single quotes; a header name in double quotes must be on the left")
 	}
@@ -281,9 +281,9 @@ func (p *parser) operand() operand {
 	case t.kind == digits:
 		p.next()
 		return operand{value: value{number, t.text}}
-	case p.takes("true") || p.takes("false"):
+	case p.accept("true") || p.accept("false"):
 		return operand{value: value{boolean, t.text}}
-	case t.kind == word && !words[strings.ToLower(t.text)]:
+	case t.kind == word && !keywords[strings.ToLower(t.text)]:
 		p.next()
 		return operand{name: t.text}
 	}
@@ -300,7 +300,7 @@ func (p *parser) pattern() (l like) {
 	}
 	p.next()
 	escape := rune(-1)
-	if p.takes("escape") {
+	if p.accept("escape") {
 		if p.token.kind != literal || utf8.RuneCountInString(p.token.text) != 1 {
 			p.fail("expected one character in single quotes")
 			return nil
@@ -315,9 +315,9 @@ func (p *parser) pattern() (l like) {
 			escaped = true
 			continue
 		case escaped:
-			l = append(l, sign{is: c})
+			l = append(l, patternChar{is: c})
 		default:
-			l = append(l, sign{is: c, any: c == '_', many: c == '%'})
+			l = append(l, patternChar{is: c, any: c == '_', many: c == '%'})
 		}
 		escaped = false
 	}

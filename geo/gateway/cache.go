@@ -12,40 +12,40 @@ import (
 const (
 	// cacheTTL is how long a backend stays listed after gossip has lost it. Meanwhile the gateway's probes, which are
 	// faster, decide whether its clients must move.
-	neighbourly = time.Minute
+	cacheTTL = time.Minute
 	// NewsEvery is how often a Directory should refresh its Cache.
-	NewsEvery = neighbourly / 4
+	NewsEvery = cacheTTL / 4
 	// maxRemoteBackends is the number of backends used per remote region. With two, one remains while the other
 	// restarts.
-	foreigners = 2
+	maxRemoteBackends = 2
 )
 
 // Cache holds the backends that a Directory has discovered. The zero value is empty. It is not safe for concurrent use.
 type Cache struct {
-	known map[string]noted // by name
+	known map[string]cachedBackend // by name
 }
 
-type noted struct {
+type cachedBackend struct {
 	backend Backend
 	seen    time.Time
 }
 
 // Note records the current backends, and evicts those absent for a minute. For each region other than own, it records
 // only the first two by name.
-func (c *Cache) Note(now time.Time, own geo.Region, there []Backend) {
+func (c *Cache) Note(now time.Time, own geo.Region, current []Backend) {
 	if c.known == nil {
-		c.known = map[string]noted{}
+		c.known = map[string]cachedBackend{}
 	}
-	there = slices.Clone(there)
-	slices.SortFunc(there, func(x, y Backend) int { return cmp.Compare(x.Name, y.Name) })
+	current = slices.Clone(current)
+	slices.SortFunc(current, func(x, y Backend) int { return cmp.Compare(x.Name, y.Name) })
 	taken := map[geo.Region]int{}
-	for _, backend := range there {
-		if taken[backend.Region]++; backend.Region == own || taken[backend.Region] <= foreigners {
-			c.known[backend.Name] = noted{backend, now}
+	for _, backend := range current {
+		if taken[backend.Region]++; backend.Region == own || taken[backend.Region] <= maxRemoteBackends {
+			c.known[backend.Name] = cachedBackend{backend, now}
 		}
 	}
 	for name, n := range c.known {
-		if now.Sub(n.seen) > neighbourly {
+		if now.Sub(n.seen) > cacheTTL {
 			delete(c.known, name)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"geomq/geo/states"
 )
 
-func TestACacheKeepsWhoIsAwayForAMinuteAndTwoOfEachOtherRegion(t *testing.T) {
+func TestCacheExpiresAndLimitsRemoteBackends(t *testing.T) {
 	var b Cache
 	noon := time.Unix(1e9, 0)
 	names := func() (all []string) {
@@ -31,7 +31,7 @@ func TestACacheKeepsWhoIsAwayForAMinuteAndTwoOfEachOtherRegion(t *testing.T) {
 	}
 }
 
-func TestWhatIsDecidedAboutARegionCountsForItsBackends(t *testing.T) {
+func TestRegionStateAppliesToBackends(t *testing.T) {
 	var b Cache
 	b.Note(time.Unix(1e9, 0), "us-east", []Backend{east(1), west(1)})
 	for state, want := range map[states.State]Standing{

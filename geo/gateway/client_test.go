@@ -19,7 +19,7 @@ import (
 
 // A clustered server advertises its peers in the first INFO and again after the first PING. Neither may reach a client
 // of the gateway.
-func TestClientsAreNotLedAroundTheGateway(t *testing.T) {
+func TestConnectURLsAreHidden(t *testing.T) {
 	t.Parallel()
 	a, b := twoOfACluster(t)
 	direct := connect(t, a.Addr().String())
@@ -68,7 +68,7 @@ func twoOfACluster(t *testing.T) (a, b *server.Server) {
 	return a, b
 }
 
-func TestWhatClientsNeedPassesUnchanged(t *testing.T) {
+func TestTrafficPassesUnchanged(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, "jetstream {store_dir: "+fmt.Sprintf("%q", t.TempDir())+"}\nauthorization {user: u, password: p}\n")
 	b := backendOf("a", s)
@@ -102,7 +102,7 @@ func TestWhatClientsNeedPassesUnchanged(t *testing.T) {
 	})
 }
 
-func TestABackendThatWantsCredentialsTheGatewayHasNotIsProbedByItsGreeting(t *testing.T) {
+func TestProbeWithoutCredentialsUsesInfo(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, "authorization {user: u, password: p}\n")
 	g := startGateway(t, gateway.Config{}, backendOf("a", s))
@@ -121,7 +121,7 @@ func hung(t *testing.T) string {
 	return l.Addr().String()
 }
 
-func TestABackendThatSaysNothingIsPassedOverBeforeTheClientSeesAnything(t *testing.T) {
+func TestHungBackendIsSkipped(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, "")
 	silent := gateway.Backend{Name: "silent", Region: "us-east", NATS: hung(t)}
@@ -135,7 +135,7 @@ func TestABackendThatSaysNothingIsPassedOverBeforeTheClientSeesAnything(t *testi
 	await(t, 5*time.Second, func() error { return g.are(gateway.StateDead, "silent") })
 }
 
-func TestStrangersAreTurnedAway(t *testing.T) {
+func TestNonNATSClientsAreRejected(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, "")
 	g := startGateway(t, gateway.Config{HandshakeTimeout: 300 * time.Millisecond}, backendOf("a", s))
@@ -147,7 +147,7 @@ func TestStrangersAreTurnedAway(t *testing.T) {
 		"a silent client": "",
 	} {
 		t.Run(name, func(t *testing.T) {
-			conn, r := talk(t, g.Addr())
+			conn, r := dialRaw(t, g.Addr())
 			line(t, r)
 			_, _ = io.WriteString(conn, sent) // the gateway may close the connection first
 			ended(t, r)
@@ -163,11 +163,11 @@ func TestStrangersAreTurnedAway(t *testing.T) {
 	connect(t, g.Addr())
 }
 
-func TestAClientThatOnlyFinishesSendingStillGetsItsAnswer(t *testing.T) {
+func TestHalfCloseIsPropagated(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, "")
 	g := startGateway(t, gateway.Config{}, backendOf("a", s))
-	conn, r := talk(t, g.Addr())
+	conn, r := dialRaw(t, g.Addr())
 	line(t, r)
 	if _, err := io.WriteString(conn, "CONNECT {\"verbose\":true}\r\n"); err != nil {
 		t.Fatal(err)
@@ -187,13 +187,13 @@ func TestAClientThatOnlyFinishesSendingStillGetsItsAnswer(t *testing.T) {
 	})
 }
 
-func TestMoreConnectionsThanMayBeAreTurnedAway(t *testing.T) {
+func TestConnectionLimit(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, "")
 	g := startGateway(t, gateway.Config{MaxConnections: 2}, backendOf("a", s))
 	connect(t, g.Addr())
 	second := connect(t, g.Addr())
-	_, r := talk(t, g.Addr())
+	_, r := dialRaw(t, g.Addr())
 	ended(t, r)
 	if g.Status().Closed[gateway.CauseLimit] != 1 {
 		t.Errorf("%+v", g.Status())
@@ -209,11 +209,11 @@ func TestMoreConnectionsThanMayBeAreTurnedAway(t *testing.T) {
 }
 
 // An idle connection costs two goroutines and no buffer, and leaks nothing.
-func TestThousandsOfIdleConnectionsCostLittleAndLeaveNothing(t *testing.T) {
+func TestIdleConnectionsDoNotLeak(t *testing.T) {
 	s := startServer(t, "")
 	before := runtime.NumGoroutine()
-	patient := gateway.Config{DialTimeout: 20 * time.Second, Patience: 20 * time.Second} // for a busy machine
-	g := startGateway(t, patient, backendOf("a", s))
+	longTimeouts := gateway.Config{DialTimeout: 20 * time.Second, Patience: 20 * time.Second} // for a busy machine
+	g := startGateway(t, longTimeouts, backendOf("a", s))
 	clients := 2000
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err == nil {
@@ -257,14 +257,14 @@ func TestThousandsOfIdleConnectionsCostLittleAndLeaveNothing(t *testing.T) {
 }
 
 // A client that stops reading without closing is disconnected, even while data is queued for it.
-func TestAClientThatReadsNothingAnyMoreIsGivenUp(t *testing.T) {
+func TestStalledClientIsDisconnected(t *testing.T) {
 	t.Parallel()
 	if runtime.GOOS != "linux" {
 		t.Skip("TCP_USER_TIMEOUT needs Linux")
 	}
 	s := startServer(t, "")
 	g := startGateway(t, gateway.Config{Unacknowledged: time.Second}, backendOf("a", s))
-	conn, r := talk(t, g.Addr())
+	conn, r := dialRaw(t, g.Addr())
 	line(t, r)
 	if _, err := io.WriteString(conn, "CONNECT {\"verbose\":false}\r\nSUB flood 1\r\nPING\r\n"); err != nil {
 		t.Fatal(err)
@@ -299,7 +299,7 @@ func (d directory) Watch(ctx context.Context, tell func([]gateway.Entry)) error 
 	}
 }
 
-func TestAFencedBackendIsLeftAtOnce(t *testing.T) {
+func TestClientsLeaveFencedBackendImmediately(t *testing.T) {
 	t.Parallel()
 	a, b := startServer(t, ""), startServer(t, "")
 	d := make(directory)

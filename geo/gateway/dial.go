@@ -11,7 +11,7 @@ import (
 )
 
 // backendConn is an established connection to a backend.
-type far struct {
+type backendConn struct {
 	tcp *net.TCPConn
 	// stream is tcp, or a TLS connection over it.
 	stream net.Conn
@@ -21,7 +21,7 @@ type far struct {
 	lines    lines
 	info     info
 	// needsCert is set if the backend requires a client certificate that the gateway does not have.
-	mute bool
+	needsCert bool
 	// took is the time from the first packet to the INFO line.
 	took time.Duration
 }
@@ -31,11 +31,11 @@ type dialer struct {
 	timeout time.Duration
 	tls     TLS
 	// probing is set for the gateway's own connections, and skipVerify for those that carry no secrets.
-	probing, trusting bool
+	probing, skipVerify bool
 }
 
 // dial connects to a backend and waits for its INFO line, within d.timeout in total.
-func (d dialer) dial(ctx context.Context, b Backend) (*far, error) {
+func (d dialer) dial(ctx context.Context, b Backend) (*backendConn, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
 	began := time.Now()
@@ -44,7 +44,7 @@ func (d dialer) dial(ctx context.Context, b Backend) (*far, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &far{tcp: conn.(*net.TCPConn), stream: conn}
+	f := &backendConn{tcp: conn.(*net.TCPConn), stream: conn}
 	release := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(past) })
 	err = d.greet(ctx, f, b)
 	if !release() && err == nil {
@@ -65,7 +65,7 @@ func (d dialer) dial(ctx context.Context, b Backend) (*far, error) {
 var past = time.Unix(1, 0)
 
 // greet reads the backend's INFO line, and starts TLS unless the client will do so itself.
-func (d dialer) greet(ctx context.Context, f *far, b Backend) error {
+func (d dialer) greet(ctx context.Context, f *backendConn, b Backend) error {
 	own := d.tls.Terminates() || d.probing
 	switch {
 	case !d.tls.first():
@@ -85,27 +85,27 @@ func (d dialer) greet(ctx context.Context, f *far, b Backend) error {
 		return err
 	}
 	f.greeting = line
-	if !own || !d.wants(f.info) || f.stream != net.Conn(f.tcp) {
+	if !own || !d.wantsTLS(f.info) || f.stream != net.Conn(f.tcp) {
 		return nil
 	}
-	if f.mute = d.probing && f.info.TLSVerify && !d.certified(); f.mute {
+	if f.needsCert = d.probing && f.info.TLSVerify && !d.hasClientCert(); f.needsCert {
 		return nil
 	}
 	return d.secure(ctx, f, b)
 }
 
 // wantsTLS reports whether the gateway uses TLS with a backend that sent i.
-func (d dialer) wants(i info) bool {
+func (d dialer) wantsTLS(i info) bool {
 	return i.TLSRequired || i.TLSAvailable && d.tls.Backend != nil && !d.tls.Optional
 }
 
 // hasClientCert reports whether the gateway has a certificate to present to backends.
-func (d dialer) certified() bool {
+func (d dialer) hasClientCert() bool {
 	return d.tls.Backend != nil && (len(d.tls.Backend.Certificates) > 0 || d.tls.Backend.GetClientCertificate != nil)
 }
 
 // secure upgrades f to TLS.
-func (d dialer) secure(ctx context.Context, f *far, b Backend) error {
+func (d dialer) secure(ctx context.Context, f *backendConn, b Backend) error {
 	cfg := d.backendTLS().Clone()
 	if cfg.ServerName == "" {
 		cfg.ServerName = b.host()
@@ -124,7 +124,7 @@ func (d dialer) backendTLS() *tls.Config {
 	if d.tls.Backend != nil {
 		return d.tls.Backend
 	}
-	return &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: d.trusting}
+	return &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: d.skipVerify}
 }
 
 // refused reports whether the connection was refused, as opposed to timing out.

@@ -28,7 +28,7 @@ func preferred(a, b *backendProcess) []gateway.Backend {
 	return []gateway.Backend{a.backend("a"), second}
 }
 
-func TestPublishingGoesOnAfterABackendIsKilled(t *testing.T) {
+func TestPublishingResumesAfterBackendIsKilled(t *testing.T) {
 	t.Parallel()
 	a, b := twoProcesses(t)
 	g := startGateway(t, gateway.Config{}, preferred(a, b)...)
@@ -48,7 +48,7 @@ func TestPublishingGoesOnAfterABackendIsKilled(t *testing.T) {
 	await(t, 5*time.Second, func() error { return g.are(gateway.StateDead, "a") })
 }
 
-func TestABlackHoleWithoutAResetIsLeftWithinTheBound(t *testing.T) {
+func TestUnresponsiveBackendFailsOverInTime(t *testing.T) {
 	t.Parallel()
 	a, b := twoProcesses(t)
 	g := startGateway(t, gateway.Config{}, preferred(a, b)...)
@@ -73,7 +73,7 @@ func TestABlackHoleWithoutAResetIsLeftWithinTheBound(t *testing.T) {
 }
 
 // Repeated pauses shorter than DeadAfter move no clients.
-func TestABackendThatFlapsFasterThanTheBoundKeepsItsClients(t *testing.T) {
+func TestShortPausesMoveNoClients(t *testing.T) {
 	t.Parallel()
 	a, b := twoProcesses(t)
 	g := startGateway(t, gateway.Config{}, preferred(a, b)...)
@@ -96,7 +96,7 @@ func TestABackendThatFlapsFasterThanTheBoundKeepsItsClients(t *testing.T) {
 // elapse waits for the duration of an injected fault.
 func elapse(d time.Duration) { <-time.After(d) }
 
-func TestAServerInLameDuckModeHandsItsClientsOver(t *testing.T) {
+func TestLameDuckModeMovesClients(t *testing.T) {
 	t.Parallel()
 	a, b := twoProcesses(t)
 	g := startGateway(t, gateway.Config{}, preferred(a, b)...)
@@ -114,7 +114,7 @@ func TestAServerInLameDuckModeHandsItsClientsOver(t *testing.T) {
 	}
 }
 
-func TestClientsThatComeWhileNobodyServesAreTakenByTheFirstWhoDoes(t *testing.T) {
+func TestClientWaitsForAvailableBackend(t *testing.T) {
 	t.Parallel()
 	a, _ := twoProcesses(t)
 	a.kill()
@@ -142,7 +142,7 @@ func TestClientsThatComeWhileNobodyServesAreTakenByTheFirstWhoDoes(t *testing.T)
 	}
 }
 
-func TestAfterAGatewayIsStartedAgainItsClientsComeBack(t *testing.T) {
+func TestClientsReconnectAfterGatewayRestart(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, "")
 	g := startGateway(t, gateway.Config{}, backendOf("a", s))

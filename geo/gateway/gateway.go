@@ -21,16 +21,16 @@ type Gateway struct {
 	closing  sync.Once
 	brakes   brakes
 
-	mu       sync.Mutex // guards the fields below
-	machine  *Machine
-	unwatch  func() // cancels the current Directory watch; nil before the first
-	remark   string
-	passages map[*passage]struct{}
-	figures  map[string]*figures
-	closed   map[Cause]uint64 // sessions that never reached a backend
-	news     chan struct{}    // closed when a backend changes state
-	stranded bool             // no backend is available, and this was logged
-	full     bool             // the connection limit is reached, and this was logged
+	mu          sync.Mutex // guards the fields below
+	machine     *Machine
+	unwatch     func() // cancels the current Directory watch; nil before the first
+	remark      string
+	sessions    map[*session]struct{}
+	counters    map[string]*counters
+	closed      map[Cause]uint64 // sessions that never reached a backend
+	changed     chan struct{}    // closed when a backend changes state
+	unavailable bool             // no backend is available, and this was logged
+	full        bool             // the connection limit is reached, and this was logged
 }
 
 // New opens the listener, so that Addr is valid and a busy port is detected immediately (the error matches
@@ -46,8 +46,8 @@ func New(cfg Config) (*Gateway, error) {
 	}
 	return &Gateway{
 		cfg: cfg, listener: listener.(*net.TCPListener), dialer: dialer{timeout: cfg.DialTimeout, tls: cfg.TLS},
-		machine: NewMachine(cfg.Terms), passages: map[*passage]struct{}{}, figures: map[string]*figures{},
-		closed: map[Cause]uint64{}, news: make(chan struct{}),
+		machine: NewMachine(cfg.Terms), sessions: map[*session]struct{}{}, counters: map[string]*counters{},
+		closed: map[Cause]uint64{}, changed: make(chan struct{}),
 	}, nil
 }
 
@@ -60,13 +60,13 @@ func (g *Gateway) Run(ctx context.Context) error {
 	watching, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var group sync.WaitGroup
 	group.Go(func() { g.watch(watching) })
-	group.Go(func() { g.beat(watching) })
+	group.Go(func() { g.tickLoop(watching) })
 	g.cfg.Log.Info("gateway is serving clients", "listen", g.Addr())
 	release := context.AfterFunc(ctx, g.Close)
 	err := g.accept(watching)
 	release()
 	g.Close()
-	g.takeLeave()
+	g.drain()
 	stop()
 	group.Wait()
 	g.group.Wait()
@@ -78,7 +78,7 @@ func (g *Gateway) Run(ctx context.Context) error {
 func (g *Gateway) Close() { g.closing.Do(func() { g.listener.Close() }) }
 
 // tickLoop sends Flowed and Tick events to the machine.
-func (g *Gateway) beat(ctx context.Context) {
+func (g *Gateway) tickLoop(ctx context.Context) {
 	for sleep.For(ctx, g.cfg.Terms.Beat) {
 		for _, backend := range g.flowing() {
 			g.step(Flowed{Backend: backend})
@@ -91,9 +91,9 @@ func (g *Gateway) beat(ctx context.Context) {
 func (g *Gateway) flowing() (backends []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for backend, f := range g.figures {
-		if sent := f.sent.Load(); sent != f.known {
-			f.known = sent
+	for backend, f := range g.counters {
+		if sent := f.sent.Load(); sent != f.lastSent {
+			f.lastSent = sent
 			backends = append(backends, backend)
 		}
 	}
@@ -102,19 +102,19 @@ func (g *Gateway) flowing() (backends []string) {
 
 // accept accepts clients until the listener is closed.
 func (g *Gateway) accept(ctx context.Context) error {
-	for trouble := false; ; {
+	for failing := false; ; {
 		client, err := g.listener.AcceptTCP()
 		switch {
 		case errors.Is(err, net.ErrClosed):
 			return nil
 		case err != nil: // such as too many open files
-			if !trouble {
+			if !failing {
 				g.cfg.Log.Error("cannot accept clients; check the open file limit", "listen", g.Addr(), "error", err)
 			}
-			trouble = true
+			failing = true
 			sleep.For(ctx, 50*time.Millisecond)
 		default:
-			trouble = false
+			failing = false
 			g.admit(ctx, client)
 		}
 	}
@@ -123,15 +123,15 @@ func (g *Gateway) accept(ctx context.Context) error {
 // admit starts a session, unless the connection limit is reached.
 func (g *Gateway) admit(ctx context.Context, client *net.TCPConn) {
 	ctx, cancel := context.WithCancel(ctx)
-	p := &passage{gateway: g, client: client, near: client, cancel: cancel, done: ctx.Done(), talk: talk{answered: make(chan struct{}, 1)}}
-	if !g.enrol(p) {
+	p := &session{gateway: g, client: client, clientStream: client, cancel: cancel, done: ctx.Done(), replies: replyTracker{answered: make(chan struct{}, 1)}}
+	if !g.register(p) {
 		cancel()
 		client.Close()
 		return
 	}
 	g.keepAlive(client)
 	g.group.Go(func() {
-		defer g.strike(p)
+		defer g.unregister(p)
 		p.run(ctx)
 	})
 }
@@ -144,13 +144,13 @@ func (g *Gateway) keepAlive(conn *net.TCPConn) {
 }
 
 // drain closes all connections, spread over Config.DrainTime.
-func (g *Gateway) takeLeave() {
+func (g *Gateway) drain() {
 	const rounds = 20
 	for left := rounds; left > 0; left-- {
 		g.mu.Lock()
-		share := (len(g.passages) + left - 1) / left
-		leaving := make([]*passage, 0, share)
-		for p := range g.passages {
+		share := (len(g.sessions) + left - 1) / left
+		leaving := make([]*session, 0, share)
+		for p := range g.sessions {
 			if len(leaving) == share {
 				break
 			}
@@ -168,28 +168,28 @@ func (g *Gateway) takeLeave() {
 }
 
 // counters holds the statistics of one backend.
-type figures struct {
+type counters struct {
 	received, sent atomic.Int64 // bytes from and to clients
 
-	known          int64 // sent at the last tick; this and the fields below are guarded by Gateway.mu
+	lastSent       int64 // sent at the last tick; this and the fields below are guarded by Gateway.mu
 	opened, failed uint64
 	closed         map[Cause]uint64 // sessions
 	became         map[State]uint64
 }
 
 // countersOf returns a backend's counters, which outlive the backend.
-func (g *Gateway) figuresOf(backend string) *figures {
+func (g *Gateway) countersOf(backend string) *counters {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.count(backend)
 }
 
 // count is like countersOf, but the caller holds g.mu.
-func (g *Gateway) count(backend string) *figures {
-	f := g.figures[backend]
+func (g *Gateway) count(backend string) *counters {
+	f := g.counters[backend]
 	if f == nil {
-		f = &figures{closed: map[Cause]uint64{}, became: map[State]uint64{}}
-		g.figures[backend] = f
+		f = &counters{closed: map[Cause]uint64{}, became: map[State]uint64{}}
+		g.counters[backend] = f
 	}
 	return f
 }

@@ -7,13 +7,13 @@ import (
 const (
 	// probation is how long a backend must be healthy after its first failure before it is up again. Each further
 	// failure doubles it, up to maxProbation.
-	probation        = 2 * time.Second
-	longestProbation = time.Minute
+	probation    = 2 * time.Second
+	maxProbation = time.Minute
 	// failureResetAfter is the healthy period after which earlier failures are forgotten.
-	forgiveness = 10 * time.Minute
+	failureResetAfter = 10 * time.Minute
 	// busyFactor times DeadAfter is how long a backend may miss probes while it still sends data to clients. Data that
 	// was buffered when it died can delay detection by at most that long.
-	busy = 4
+	busyFactor = 4
 	// smoothing is the weight of the newest sample in the round-trip time average.
 	smoothing = 0.25
 )
@@ -21,16 +21,16 @@ const (
 // health tracks one backend. Its durations exclude time during which the gateway was paused.
 type health struct {
 	Entry
-	listed bool
-	heard  bool          // has ever answered a probe
-	silent time.Duration // since the last answer, or since it was listed
-	still  time.Duration // since it last sent data to clients, or since it was listed
+	listed       bool
+	answeredOnce bool          // has ever answered a probe
+	silent       time.Duration // since the last answer, or since it was listed
+	idle         time.Duration // since it last sent data to clients, or since it was listed
 	// refused and missed are cleared by the next answer.
 	refused, missed string
 	leaving         bool // in lame duck mode
-	falls           int
-	well            time.Duration // since its last failure
-	trip            time.Duration // smoothed, or 0 if unknown
+	failures        int
+	healthy         time.Duration // since its last failure
+	rtt             time.Duration // smoothed, or 0 if unknown
 	ready           readiness
 	// lease is the lease expiry that the backend reported, or zero. awake is how long it has answered probes since the
 	// expiry.
@@ -48,37 +48,37 @@ type health struct {
 // readiness debounces the responses of the admin API. The first applies at once; a change applies after it has lasted
 // for the hysteresis period.
 type readiness struct {
-	known    bool
-	word     bool
-	stands   time.Duration
-	accepted bool
-	why      string
+	known     bool
+	latest    bool
+	stableFor time.Duration
+	accepted  bool
+	why       string
 }
 
-func (r *readiness) tell(ready bool, why string) {
+func (r *readiness) report(ready bool, why string) {
 	if !r.known {
-		*r = readiness{known: true, word: ready, accepted: ready, why: why}
+		*r = readiness{known: true, latest: ready, accepted: ready, why: why}
 		return
 	}
-	if r.word != ready {
-		r.word, r.stands = ready, 0
+	if r.latest != ready {
+		r.latest, r.stableFor = ready, 0
 	}
 	if !ready {
 		r.why = why
 	}
 }
 
-func (r *readiness) pass(ran, hysteresis time.Duration) {
-	if r.stands += ran; r.stands >= hysteresis {
-		r.accepted = r.word
+func (r *readiness) advance(elapsed, hysteresis time.Duration) {
+	if r.stableFor += elapsed; r.stableFor >= hysteresis {
+		r.accepted = r.latest
 	}
 }
 
 func (r *readiness) refuses() bool { return r.known && !r.accepted }
 
 // updateReadiness records a response from the backend's admin API.
-func (h *health) told(e Told) {
-	h.ready.tell(e.Ready, e.Why)
+func (h *health) updateReadiness(e Told) {
+	h.ready.report(e.Ready, e.Why)
 	h.lease, h.awake = e.Until, 0
 }
 
@@ -94,48 +94,48 @@ func (h *health) lapsed(now time.Time, terms Terms) bool {
 // advance accounts for elapsed time. Lease expiry protects against a master that resumes after a pause. A backend that
 // has answered probes for DeadAfter since the expiry is running, and only its admin API is unreachable, so the lease is
 // cleared.
-func (h *health) pass(ran time.Duration, terms Terms) {
+func (h *health) advance(elapsed time.Duration, terms Terms) {
 	if h.state == StateLapsed && h.silent < terms.DeadAfter/2 {
-		h.awake += ran
+		h.awake += elapsed
 	}
 	if h.awake >= terms.DeadAfter {
 		h.lease, h.awake = time.Time{}, 0
 	}
 	if h.listed { // unlisted backends are not probed
-		h.silent += ran
-		h.still += ran
+		h.silent += elapsed
+		h.idle += elapsed
 	}
-	h.ready.pass(ran, terms.DeadAfter)
+	h.ready.advance(elapsed, terms.DeadAfter)
 	switch h.state {
 	case StateUp, StateRecovering, StateReturning, StateUnready:
-		h.well += ran
+		h.healthy += elapsed
 	}
-	if h.well >= forgiveness {
-		h.falls = 0
+	if h.healthy >= failureResetAfter {
+		h.failures = 0
 	}
-	h.allowance = min(h.allowance+terms.Rate*ran.Seconds(), max(1, terms.Rate))
+	h.allowance = min(h.allowance+terms.Rate*elapsed.Seconds(), max(1, terms.Rate))
 }
 
 func (h *health) answered(e Answered) {
-	h.heard, h.silent, h.refused, h.missed, h.leaving = true, 0, "", "", e.Leaving
+	h.answeredOnce, h.silent, h.refused, h.missed, h.leaving = true, 0, "", "", e.Leaving
 	switch {
 	case e.RoundTrip == 0: // not measured
-	case h.trip == 0:
-		h.trip = e.RoundTrip
+	case h.rtt == 0:
+		h.rtt = e.RoundTrip
 	default:
-		h.trip += time.Duration(smoothing * float64(e.RoundTrip-h.trip))
+		h.rtt += time.Duration(smoothing * float64(e.RoundTrip-h.rtt))
 	}
 }
 
 // evaluate returns the backend's current state and a human-readable reason.
-func (h *health) judge(now time.Time, terms Terms) (State, string) {
+func (h *health) evaluate(now time.Time, terms Terms) (State, string) {
 	switch {
 	case h.Standing == Fenced:
 		return StateFenced, orElse(h.Why, "it is fenced")
 	case h.lapsed(now, terms):
 		return StateLapsed, "its lease has not been renewed"
-	case h.dead(terms) && (h.heard || h.refused == ""):
-		return StateDead, h.silence(terms)
+	case h.dead(terms) && (h.answeredOnce || h.refused == ""):
+		return StateDead, h.deadReason(terms)
 	case !h.listed:
 		return StateDraining, "it is no longer listed"
 	case h.Standing == Draining:
@@ -144,13 +144,13 @@ func (h *health) judge(now time.Time, terms Terms) (State, string) {
 		return StateDraining, "its server is shutting down"
 	case h.refused != "":
 		return StateRefusing, h.refused
-	case !h.heard:
+	case !h.answeredOnce:
 		return StateUnknown, "no probe has been answered yet"
 	case h.ready.refuses():
 		return StateUnready, orElse(h.ready.why, "its node is not ready")
 	case h.Standing == Returning:
 		return StateReturning, orElse(h.Why, "its region is still catching up")
-	case h.well < h.probation():
+	case h.healthy < h.probation():
 		return StateRecovering, "it must stay healthy for " + h.probation().String()
 	case h.missed != "":
 		return StateDoubtful, h.missed
@@ -163,11 +163,11 @@ func (h *health) judge(now time.Time, terms Terms) (State, string) {
 // dead reports whether the backend has been unresponsive for too long. An overloaded backend answers probes late but
 // keeps serving; moving its clients would make them resend messages that it has already stored.
 func (h *health) dead(terms Terms) bool {
-	return h.silent >= terms.DeadAfter && (h.still >= terms.DeadAfter || h.silent >= busy*terms.DeadAfter)
+	return h.silent >= terms.DeadAfter && (h.idle >= terms.DeadAfter || h.silent >= busyFactor*terms.DeadAfter)
 }
 
 // deadReason explains why the backend is considered dead.
-func (h *health) silence(terms Terms) string {
+func (h *health) deadReason(terms Terms) string {
 	text := "no probe has been answered for " + terms.DeadAfter.String()
 	if why := orElse(h.refused, h.missed); why != "" {
 		text += ": " + why
@@ -177,21 +177,21 @@ func (h *health) silence(terms Terms) string {
 
 // probation returns how long the backend must be healthy, given its number of failures.
 func (h *health) probation() time.Duration {
-	if h.falls == 0 {
+	if h.failures == 0 {
 		return 0
 	}
-	return min(probation<<min(h.falls-1, 10), longestProbation)
+	return min(probation<<min(h.failures-1, 10), maxProbation)
 }
 
 // updateState re-evaluates the state and counts failures. It returns the previous state.
-func (h *health) settle(now time.Time, terms Terms) (from State, changed bool) {
-	to, why := h.judge(now, terms)
+func (h *health) updateState(now time.Time, terms Terms) (from State, changed bool) {
+	to, why := h.evaluate(now, terms)
 	from = h.state
-	if fallen(to) && !fallen(from) && h.heard {
-		h.falls++
+	if isFailed(to) && !isFailed(from) && h.answeredOnce {
+		h.failures++
 	}
-	if fallen(to) {
-		h.well = 0
+	if isFailed(to) {
+		h.healthy = 0
 	}
 	if h.why = why; to != from {
 		h.state, h.since = to, now
@@ -199,7 +199,7 @@ func (h *health) settle(now time.Time, terms Terms) (from State, changed bool) {
 	return from, to != from
 }
 
-func fallen(s State) bool { return s == StateDead || s == StateRefusing }
+func isFailed(s State) bool { return s == StateDead || s == StateRefusing }
 
 func orElse(text, otherwise string) string {
 	if text == "" {

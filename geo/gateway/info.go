@@ -21,25 +21,25 @@ type info struct {
 }
 
 var (
-	infoWord    = []byte("INFO")
-	connectWord = []byte("CONNECT")
+	infoOp    = []byte("INFO")
+	connectOp = []byte("CONNECT")
 )
 
 // argument returns the text after the operation op in a protocol line. Like servers, it ignores case.
-func argument(line, word []byte) ([]byte, bool) {
+func argument(line, op []byte) ([]byte, bool) {
 	line = bytes.TrimRight(line, "\r\n")
-	if len(line) <= len(word) || !bytes.EqualFold(line[:len(word)], word) || line[len(word)] != ' ' && line[len(word)] != '\t' {
+	if len(line) <= len(op) || !bytes.EqualFold(line[:len(op)], op) || line[len(op)] != ' ' && line[len(op)] != '\t' {
 		return nil, false
 	}
-	return bytes.TrimSpace(line[len(word):]), true
+	return bytes.TrimSpace(line[len(op):]), true
 }
 
 // parseInfo reads an INFO line. The error wraps ErrStranger.
 func parseInfo(line []byte) (info, error) {
 	var parsed info
-	text, ok := argument(line, infoWord)
+	text, ok := argument(line, infoOp)
 	if !ok || !bytes.HasPrefix(text, []byte("{")) {
-		return info{}, fmt.Errorf("%w: the backend begins with %s", ErrStranger, shown(line))
+		return info{}, fmt.Errorf("%w: the backend begins with %s", ErrStranger, excerpt(line))
 	}
 	if err := json.Unmarshal(text, &parsed); err != nil {
 		return info{}, fmt.Errorf("%w: the backend's INFO: %w", ErrStranger, err)
@@ -49,8 +49,8 @@ func parseInfo(line []byte) (info, error) {
 
 // clientInfo rewrites an INFO line for clients. It replaces connect_urls with the gateways' addresses and, if the
 // gateway terminates TLS, the TLS fields with its own. Other fields are unchanged.
-func ownInfo(line []byte, gateways []string, offers TLS) ([]byte, error) {
-	text, _ := argument(line, infoWord)
+func clientInfo(line []byte, gateways []string, offers TLS) ([]byte, error) {
+	text, _ := argument(line, infoOp)
 	urls, err := json.Marshal(gateways)
 	if err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func ownInfo(line []byte, gateways []string, offers TLS) ([]byte, error) {
 // quietConnect rewrites a CONNECT line to opt out of asynchronous INFO messages, which would reveal server addresses.
 // Other lines are left for the server to validate.
 func quietConnect(line []byte) []byte {
-	text, ok := argument(line, connectWord)
+	text, ok := argument(line, connectOp)
 	if !ok {
 		return line
 	}
@@ -92,9 +92,9 @@ func quietConnect(line []byte) []byte {
 // that the client sent. For any other line it returns an error that wraps ErrStranger.
 func forwardConnect(line []byte, statement string) ([]byte, error) {
 	const field = "proxy_sig"
-	text, ok := argument(line, connectWord)
+	text, ok := argument(line, connectOp)
 	if !ok {
-		return nil, fmt.Errorf("%w: it begins with %s instead of CONNECT", ErrStranger, shown(line))
+		return nil, fmt.Errorf("%w: it begins with %s instead of CONNECT", ErrStranger, excerpt(line))
 	}
 	return rewrite("CONNECT", text, func(fields map[string]json.RawMessage) {
 		maps.DeleteFunc(fields, func(name string, _ json.RawMessage) bool { return strings.EqualFold(name, field) })
@@ -103,18 +103,18 @@ func forwardConnect(line []byte, statement string) ([]byte, error) {
 }
 
 // rewrite changes some fields of a JSON object, and preserves the text of the others.
-func rewrite(word string, text []byte, change func(map[string]json.RawMessage)) ([]byte, error) {
+func rewrite(op string, text []byte, change func(map[string]json.RawMessage)) ([]byte, error) {
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(text, &fields); err != nil || fields == nil {
-		return nil, fmt.Errorf("%w: %s is followed by %s", ErrStranger, word, shown(text))
+		return nil, fmt.Errorf("%w: %s is followed by %s", ErrStranger, op, excerpt(text))
 	}
 	change(fields)
 	var b bytes.Buffer
-	b.WriteString(word + " ")
+	b.WriteString(op + " ")
 	encoder := json.NewEncoder(&b)
 	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(fields); err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", ErrStranger, word, err)
+		return nil, fmt.Errorf("%w: %s: %w", ErrStranger, op, err)
 	}
 	b.Truncate(b.Len() - 1) // the encoder's line feed
 	b.WriteString("\r\n")
@@ -122,10 +122,10 @@ func rewrite(word string, text []byte, change func(map[string]json.RawMessage)) 
 }
 
 // excerpt quotes the start of untrusted text for an error message.
-func shown(text []byte) string {
-	const most = 40
-	if len(text) > most {
-		return fmt.Sprintf("%q…", text[:most])
+func excerpt(text []byte) string {
+	const limit = 40
+	if len(text) > limit {
+		return fmt.Sprintf("%q…", text[:limit])
 	}
 	return fmt.Sprintf("%q", text)
 }

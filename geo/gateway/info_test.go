@@ -11,22 +11,22 @@ import (
 	"testing/iotest"
 )
 
-func TestInfoLosesWhatLeadsAroundTheGatewayAndNothingElse(t *testing.T) {
+func TestClientInfoRemovesOnlyConnectURLs(t *testing.T) {
 	line := []byte(`INFO {"server_id":"N","max_payload":1048576,"connect_urls":["10.0.0.1:4222"],"big":12345678901234567890,"nonce":"a<b>"} ` + "\r\n")
-	got, err := ownInfo(line, nil, TLS{})
+	got, err := clientInfo(line, nil, TLS{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if want := `INFO {"big":12345678901234567890,"max_payload":1048576,"nonce":"a<b>","server_id":"N"}` + "\r\n"; string(got) != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
-	got, err = ownInfo(line, []string{"gw:4222"}, TLS{Server: &tls.Config{}})
+	got, err = clientInfo(line, []string{"gw:4222"}, TLS{Server: &tls.Config{}})
 	if err != nil || !bytes.Contains(got, []byte(`"connect_urls":["gw:4222"]`)) || !bytes.Contains(got, []byte(`"tls_required":true`)) {
 		t.Errorf("%s, %v", got, err)
 	}
 }
 
-func TestConnectAsksForNoFurtherInfo(t *testing.T) {
+func TestConnectDisablesAsyncInfo(t *testing.T) {
 	for line, want := range map[string]string{
 		`CONNECT {"protocol":1,"user":"u"}`: `CONNECT {"protocol":0,"user":"u"}`,
 		`connect {"Protocol": 1}`:           `CONNECT {"Protocol":0}`,
@@ -40,7 +40,7 @@ func TestConnectAsksForNoFurtherInfo(t *testing.T) {
 	}
 }
 
-func TestLinesSurviveAnyCutAndAreBounded(t *testing.T) {
+func TestLinesHandlesShortReadsAndLongLines(t *testing.T) {
 	in := lines{from: iotest.OneByteReader(strings.NewReader("INFO {}\r\nPONG\r\nrest"))}
 	for _, want := range []string{"INFO {}\r\n", "PONG\r\n"} {
 		if got, err := in.next(); err != nil || string(got) != want {
@@ -51,7 +51,7 @@ func TestLinesSurviveAnyCutAndAreBounded(t *testing.T) {
 		t.Errorf("%v, rest %q", err, in.rest())
 	}
 	endless := lines{from: endlessly('x')}
-	if _, err := endless.next(); !errors.Is(err, ErrStranger) || cap(endless.buffer) > longestLine {
+	if _, err := endless.next(); !errors.Is(err, ErrStranger) || cap(endless.buffer) > maxLineLength {
 		t.Errorf("%v with a buffer of %d", err, cap(endless.buffer))
 	}
 }
@@ -78,7 +78,7 @@ func FuzzRewriting(f *testing.F) {
 		text, _, _ = bytes.Cut(text, []byte("\n"))
 		line := append(bytes.Clone(text), '\n')
 		if _, err := parseInfo(line); err == nil {
-			own, err := ownInfo(line, nil, TLS{})
+			own, err := clientInfo(line, nil, TLS{})
 			if err == nil && (bytes.Contains(own, []byte(`"connect_urls"`)) || bytes.Count(own, []byte("\n")) != 1 || !json.Valid(own[5:])) {
 				t.Errorf("%q became %q", line, own)
 			}
@@ -105,7 +105,7 @@ func FuzzParseBackend(f *testing.F) {
 	})
 }
 
-func TestBackendsAreReadFromACommandLine(t *testing.T) {
+func TestParseBackend(t *testing.T) {
 	got, err := ParseBackend("us-east=nats://u:p@10.0.0.1,admin=http://10.0.0.1:8300,name=e1")
 	want := Backend{Name: "e1", Region: "us-east", NATS: "10.0.0.1:4222", User: "u", Password: "p", Admin: "http://10.0.0.1:8300"}
 	if err != nil || got != want {

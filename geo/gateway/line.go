@@ -7,27 +7,27 @@ import (
 )
 
 // maxLineLength limits INFO and CONNECT lines, which may contain a JWT of several KiB.
-const longestLine = 64 << 10
+const maxLineLength = 64 << 10
 
 // lines reads lines of bounded length. Buffered data survives a failed read, so that next can be retried after a
 // timeout.
 type lines struct {
-	from   io.Reader
-	buffer []byte
-	looked int // length of the prefix of buffer that has no line feed
+	from    io.Reader
+	buffer  []byte
+	scanned int // length of the prefix of buffer that has no line feed
 }
 
 // next returns the next line, its line feed included; it is valid until the next
 // call. A line that is too long gives an error wrapping ErrStranger.
 func (l *lines) next() ([]byte, error) {
 	for {
-		if i := bytes.IndexByte(l.buffer[l.looked:], '\n'); i >= 0 {
-			line := l.buffer[:l.looked+i+1]
-			l.buffer, l.looked = l.buffer[len(line):], 0
+		if i := bytes.IndexByte(l.buffer[l.scanned:], '\n'); i >= 0 {
+			line := l.buffer[:l.scanned+i+1]
+			l.buffer, l.scanned = l.buffer[len(line):], 0
 			return line, nil
 		}
-		if l.looked = len(l.buffer); l.looked >= longestLine {
-			return nil, fmt.Errorf("%w: a line is longer than %d bytes", ErrStranger, l.looked)
+		if l.scanned = len(l.buffer); l.scanned >= maxLineLength {
+			return nil, fmt.Errorf("%w: a line is longer than %d bytes", ErrStranger, l.scanned)
 		}
 		if err := l.fill(); err != nil {
 			return nil, err
@@ -38,8 +38,8 @@ func (l *lines) next() ([]byte, error) {
 // fill reads once.
 func (l *lines) fill() error {
 	if len(l.buffer) == cap(l.buffer) {
-		room := min(max(1024, 4*len(l.buffer)), longestLine)
-		l.buffer = append(make([]byte, 0, room), l.buffer...)
+		size := min(max(1024, 4*len(l.buffer)), maxLineLength)
+		l.buffer = append(make([]byte, 0, size), l.buffer...)
 	}
 	n, err := l.from.Read(l.buffer[len(l.buffer):cap(l.buffer)])
 	l.buffer = l.buffer[:len(l.buffer)+n]

@@ -19,39 +19,39 @@ func NewMachine(terms Terms) *Machine { return &Machine{terms: terms.withDefault
 // Step applies an event and returns the resulting actions. now must not decrease between calls. Events about unknown
 // backends are ignored.
 func (m *Machine) Step(now time.Time, event Event) []Action {
-	m.pass(now)
+	m.advance(now)
 	if e, ok := event.(Listed); ok {
 		m.list(e.Entries)
 	} else {
-		m.take(event)
+		m.apply(event)
 	}
-	return m.settle(now)
+	return m.reconcile(now)
 }
 
 // advance accounts for the time since the last event. It is capped, because a suspended gateway cannot have received
 // probe replies and must not declare backends dead.
-func (m *Machine) pass(now time.Time) {
+func (m *Machine) advance(now time.Time) {
 	if !m.last.IsZero() {
-		ran := min(max(now.Sub(m.last), 0), 2*m.terms.Beat)
+		elapsed := min(max(now.Sub(m.last), 0), 2*m.terms.Beat)
 		for _, h := range m.backends {
-			h.pass(ran, m.terms)
+			h.advance(elapsed, m.terms)
 		}
 	}
 	m.last = now
 }
 
-func (m *Machine) take(event Event) {
+func (m *Machine) apply(event Event) {
 	switch e := event.(type) {
 	case Answered:
 		m.with(e.Backend, func(h *health) { h.answered(e) })
 	case Flowed:
-		m.with(e.Backend, func(h *health) { h.still = 0 })
+		m.with(e.Backend, func(h *health) { h.idle = 0 })
 	case Refused:
 		m.with(e.Backend, func(h *health) { h.refused = orElse(e.Why, "connection refused") })
 	case Missed:
 		m.with(e.Backend, func(h *health) { h.missed = orElse(e.Why, "could not connect") })
 	case Told:
-		m.with(e.Backend, func(h *health) { h.told(e) })
+		m.with(e.Backend, func(h *health) { h.updateReadiness(e) })
 	case Opened:
 		m.with(e.Backend, func(h *health) { h.open++ })
 	case Closed:
@@ -86,7 +86,7 @@ func (m *Machine) list(entries []Entry) {
 			m.backends = append(m.backends, h)
 		}
 		if h.NATS != e.NATS && h.NATS != "" {
-			h.heard, h.silent, h.still, h.falls, h.well, h.trip, h.ready, h.lease = false, 0, 0, 0, 0, 0, readiness{}, time.Time{}
+			h.answeredOnce, h.silent, h.idle, h.failures, h.healthy, h.rtt, h.ready, h.lease = false, 0, 0, 0, 0, 0, readiness{}, time.Time{}
 		}
 		h.Entry, h.listed = e, true
 	}
@@ -94,16 +94,16 @@ func (m *Machine) list(entries []Entry) {
 }
 
 // reconcile re-evaluates every backend and returns the resulting actions.
-func (m *Machine) settle(now time.Time) []Action {
+func (m *Machine) reconcile(now time.Time) []Action {
 	var actions []Action
 	for _, h := range m.backends {
-		if from, changed := h.settle(now, m.terms); changed {
+		if from, changed := h.updateState(now, m.terms); changed {
 			actions = append(actions, Changed{Backend: h.Name, From: from, To: h.state, Why: h.why})
 		}
 	}
 	m.rank()
 	for _, h := range m.backends {
-		if c, ok := m.leave(h); ok {
+		if c, ok := m.toClose(h); ok {
 			h.ending += c.Count
 			actions = append(actions, c)
 		}
@@ -113,33 +113,33 @@ func (m *Machine) settle(now time.Time) []Action {
 }
 
 // toClose returns how many of h's connections must close now.
-func (m *Machine) leave(h *health) (Close, bool) {
-	cause, hurry := m.reason(h)
+func (m *Machine) toClose(h *health) (Close, bool) {
+	cause, immediate := m.closeCause(h)
 	count := h.open - h.ending
 	if cause == "" {
 		h.allowance = 0 // tokens accrue only while clients are being moved
 	}
-	if !hurry {
+	if !immediate {
 		count = min(count, int(h.allowance))
 	}
 	if cause == "" || count <= 0 {
 		return Close{}, false
 	}
-	if !hurry {
+	if !immediate {
 		h.allowance -= float64(count)
 	}
-	return Close{Backend: h.Name, Count: count, Cause: cause, Trip: h.trip}, true
+	return Close{Backend: h.Name, Count: count, Cause: cause, Trip: h.rtt}, true
 }
 
 // closeCause returns why h's connections must close, or "" if they may stay, and whether all must close at once.
-func (m *Machine) reason(h *health) (cause Cause, hurry bool) {
+func (m *Machine) closeCause(h *health) (cause Cause, immediate bool) {
 	switch h.state {
 	case StateFenced:
 		return CauseFenced, true
 	case StateLapsed:
 		return CauseLapsed, true
 	}
-	if !m.elsewhere(h) {
+	if !m.hasAlternative(h) {
 		return "", false
 	}
 	switch h.state {
@@ -150,7 +150,7 @@ func (m *Machine) reason(h *health) (cause Cause, hurry bool) {
 	case StateUnready:
 		return CauseUnready, false
 	}
-	if m.homesick(h) {
+	if m.shouldFailBack(h) {
 		return CauseHome, false
 	}
 	return "", false
@@ -158,17 +158,17 @@ func (m *Machine) reason(h *health) (cause Cause, hurry bool) {
 
 // hasAlternative reports whether another backend can take h's clients. If all backends stalled together, as on an
 // overloaded machine, the first to recover takes no clients until the others have had time to answer too.
-func (m *Machine) elsewhere(h *health) bool {
+func (m *Machine) hasAlternative(h *health) bool {
 	return slices.ContainsFunc(m.backends, func(other *health) bool {
-		return other != h && (other.state == StateUp || other.state == StateRecovering && other.well >= m.terms.DeadAfter)
+		return other != h && (other.state == StateUp || other.state == StateRecovering && other.healthy >= m.terms.DeadAfter)
 	})
 }
 
 // shouldFailBack reports whether a more preferred region has been healthy long enough to take h's clients. Round-trip
 // times are ignored, because they vary and would make clients flap.
-func (m *Machine) homesick(h *health) bool {
+func (m *Machine) shouldFailBack(h *health) bool {
 	return !m.terms.Stay && slices.ContainsFunc(m.backends, func(other *health) bool {
-		return other.state == StateUp && other.well >= m.terms.HomeAfter && m.preference(other.Region) < m.preference(h.Region)
+		return other.state == StateUp && other.healthy >= m.terms.HomeAfter && m.preference(other.Region) < m.preference(h.Region)
 	})
 }
 

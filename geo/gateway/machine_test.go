@@ -13,7 +13,7 @@ import (
 )
 
 // driver runs a Machine with a fake clock. Connections close immediately when requested.
-type play struct {
+type driver struct {
 	t        interface{ Fatalf(string, ...any) }
 	m        *Machine
 	now      time.Time
@@ -22,13 +22,13 @@ type play struct {
 	closed   map[Cause]int
 	changes  []Changed
 	answers  map[string]bool          // backends that answer probes
-	trips    map[string]time.Duration // round-trip times, 1 ms by default
+	rtts     map[string]time.Duration // round-trip times, 1 ms by default
 	entries  []Entry
 	answered time.Time
 }
 
-func newPlay(t interface{ Fatalf(string, ...any) }, terms Terms, backends ...Backend) *play {
-	p := &play{t: t, m: NewMachine(terms), now: time.Unix(1e9, 0), open: map[string]int{}, closed: map[Cause]int{}, answers: map[string]bool{}}
+func newDriver(t interface{ Fatalf(string, ...any) }, terms Terms, backends ...Backend) *driver {
+	p := &driver{t: t, m: NewMachine(terms), now: time.Unix(1e9, 0), open: map[string]int{}, closed: map[Cause]int{}, answers: map[string]bool{}}
 	p.beat = terms.withDefaults().Beat
 	for _, b := range backends {
 		p.entries = append(p.entries, Entry{Backend: b})
@@ -39,14 +39,14 @@ func newPlay(t interface{ Fatalf(string, ...any) }, terms Terms, backends ...Bac
 	return p
 }
 
-func (p *play) list() { p.step(Listed{Entries: slices.Clone(p.entries)}) }
+func (p *driver) list() { p.step(Listed{Entries: slices.Clone(p.entries)}) }
 
-func (p *play) entry(name string) *Entry {
+func (p *driver) entry(name string) *Entry {
 	i := slices.IndexFunc(p.entries, func(e Entry) bool { return e.Name == name })
 	return &p.entries[i]
 }
 
-func (p *play) step(e Event) {
+func (p *driver) step(e Event) {
 	for _, action := range p.m.Step(p.now, e) {
 		switch a := action.(type) {
 		case Changed:
@@ -65,7 +65,7 @@ func (p *play) step(e Event) {
 }
 
 // connect routes a client to the first choice.
-func (p *play) connect() string {
+func (p *driver) connect() string {
 	chosen := p.m.Choose()
 	if len(chosen) == 0 {
 		return ""
@@ -76,14 +76,14 @@ func (p *play) connect() string {
 }
 
 // run advances the time. Live backends answer every 500 ms.
-func (p *play) run(d time.Duration) {
+func (p *driver) run(d time.Duration) {
 	for end := p.now.Add(d); p.now.Before(end); {
 		p.now = p.now.Add(p.beat)
 		if p.now.Sub(p.answered) >= 500*time.Millisecond {
 			p.answered = p.now
 			for _, e := range p.entries {
 				if p.answers[e.Name] {
-					p.step(Answered{Backend: e.Name, RoundTrip: cmp.Or(p.trips[e.Name], time.Millisecond)})
+					p.step(Answered{Backend: e.Name, RoundTrip: cmp.Or(p.rtts[e.Name], time.Millisecond)})
 				}
 			}
 		}
@@ -91,9 +91,9 @@ func (p *play) run(d time.Duration) {
 	}
 }
 
-func (p *play) state(name string) State { return p.m.backend(name).state }
+func (p *driver) state(name string) State { return p.m.backend(name).state }
 
-func (p *play) want(name string, state State) {
+func (p *driver) want(name string, state State) {
 	if got := p.state(name); got != state {
 		p.t.Fatalf("%s is %s, not %s: %s", name, got, state, p.m.backend(name).why)
 	}
@@ -108,7 +108,7 @@ func west(n int) Backend {
 }
 
 func TestClientsAreSpreadOverTheBackendsOfTheirRegion(t *testing.T) {
-	p := newPlay(t, Terms{Region: "us-east"}, west(1), east(1), east(2))
+	p := newDriver(t, Terms{Region: "us-east"}, west(1), east(1), east(2))
 	for range 10 {
 		p.connect()
 	}
@@ -117,8 +117,8 @@ func TestClientsAreSpreadOverTheBackendsOfTheirRegion(t *testing.T) {
 	}
 }
 
-func TestASilentBackendLosesItsClientsAfterTheBoundAndNotBefore(t *testing.T) {
-	p := newPlay(t, Terms{}, east(1), east(2))
+func TestUnresponsiveBackendLosesClientsAfterDeadAfter(t *testing.T) {
+	p := newDriver(t, Terms{}, east(1), east(2))
 	p.connect()
 	p.connect()
 	p.answers["east-1"] = false
@@ -136,8 +136,8 @@ func TestASilentBackendLosesItsClientsAfterTheBoundAndNotBefore(t *testing.T) {
 	}
 }
 
-func TestClientsStayAtASilentBackendUntilThereIsSomewhereToGo(t *testing.T) {
-	p := newPlay(t, Terms{}, east(1), east(2))
+func TestClientsStayUntilAnotherBackendIsAvailable(t *testing.T) {
+	p := newDriver(t, Terms{}, east(1), east(2))
 	p.answers["east-2"] = false
 	p.run(5 * time.Second)
 	p.connect()
@@ -153,8 +153,8 @@ func TestClientsStayAtASilentBackendUntilThereIsSomewhereToGo(t *testing.T) {
 	}
 }
 
-func TestOneLostProbeMovesNobody(t *testing.T) {
-	p := newPlay(t, Terms{}, east(1), east(2))
+func TestOneLostProbeMovesNoClients(t *testing.T) {
+	p := newDriver(t, Terms{}, east(1), east(2))
 	p.connect()
 	for range 50 {
 		p.answers["east-1"] = !p.answers["east-1"] // it flaps at the period of the probes
@@ -166,8 +166,8 @@ func TestOneLostProbeMovesNobody(t *testing.T) {
 }
 
 // An overloaded backend answers probes late but keeps serving. Moved clients would resend messages that it has stored.
-func TestABusyBackendKeepsItsClientsForAWhile(t *testing.T) {
-	p := newPlay(t, Terms{Region: "us-east"}, east(1), west(1))
+func TestBusyBackendKeepsClientsLonger(t *testing.T) {
+	p := newDriver(t, Terms{Region: "us-east"}, east(1), west(1))
 	p.connect()
 	p.answers["east-1"] = false
 	began := p.now
@@ -178,7 +178,7 @@ func TestABusyBackendKeepsItsClientsForAWhile(t *testing.T) {
 	if took := p.now.Sub(began); took < 7*time.Second || took > 9*time.Second {
 		t.Errorf("its client was taken away after %s", took)
 	}
-	p = newPlay(t, Terms{Region: "us-east"}, east(1), west(1))
+	p = newDriver(t, Terms{Region: "us-east"}, east(1), west(1))
 	p.connect()
 	p.answers["east-1"] = false
 	p.step(Flowed{Backend: "east-1"}) // the last bytes, then nothing
@@ -188,8 +188,8 @@ func TestABusyBackendKeepsItsClientsForAWhile(t *testing.T) {
 }
 
 // TestSimultaneousStallMovesNoClients stalls both regions, as on an overloaded machine. One recovers slightly earlier.
-func TestNobodyMovesWhenAllWereSilentTogether(t *testing.T) {
-	p := newPlay(t, Terms{Region: "us-east"}, east(1), west(1))
+func TestSimultaneousStallMovesNoClients(t *testing.T) {
+	p := newDriver(t, Terms{Region: "us-east"}, east(1), west(1))
 	p.connect()
 	p.answers["east-1"], p.answers["west-1"] = false, false
 	p.run(8 * time.Second)
@@ -203,8 +203,8 @@ func TestNobodyMovesWhenAllWereSilentTogether(t *testing.T) {
 	}
 }
 
-func TestABackendThatKeepsFallingIsUsedAfterLongerAndLongerHealth(t *testing.T) {
-	p := newPlay(t, Terms{}, east(1), east(2))
+func TestProbationGrowsForFlappingBackend(t *testing.T) {
+	p := newDriver(t, Terms{}, east(1), east(2))
 	var waits []time.Duration
 	for range 5 {
 		p.answers["east-1"] = false
@@ -226,8 +226,8 @@ func TestABackendThatKeepsFallingIsUsedAfterLongerAndLongerHealth(t *testing.T) 
 	}
 }
 
-func TestAGatewayThatSleptBlamesNobody(t *testing.T) {
-	p := newPlay(t, Terms{}, east(1), east(2))
+func TestGatewayPauseDoesNotFailBackends(t *testing.T) {
+	p := newDriver(t, Terms{}, east(1), east(2))
 	p.connect()
 	p.connect()
 	p.now = p.now.Add(time.Hour)
@@ -238,8 +238,8 @@ func TestAGatewayThatSleptBlamesNobody(t *testing.T) {
 	}
 }
 
-func TestAFencedBackendLosesEverybodyAtOnceEvenIfNobodyElseServes(t *testing.T) {
-	p := newPlay(t, Terms{}, east(1))
+func TestFencedBackendLosesAllClientsImmediately(t *testing.T) {
+	p := newDriver(t, Terms{}, east(1))
 	for range 1000 {
 		p.connect()
 	}
@@ -250,8 +250,8 @@ func TestAFencedBackendLosesEverybodyAtOnceEvenIfNobodyElseServes(t *testing.T) 
 	}
 }
 
-func TestALapsedLeaseEndsConnectionsAndARenewedOneDoesNot(t *testing.T) {
-	p := newPlay(t, Terms{}, east(1))
+func TestExpiredLeaseClosesConnections(t *testing.T) {
+	p := newDriver(t, Terms{}, east(1))
 	p.connect()
 	for range 5 {
 		p.entry("east-1").Until = p.now.Add(2 * time.Second)
@@ -274,8 +274,8 @@ func TestALapsedLeaseEndsConnectionsAndARenewedOneDoesNot(t *testing.T) {
 
 // A standalone gateway learns of a lease from the master itself. If the master is paused, its clients must be
 // disconnected before it resumes, even if no other backend is available.
-func TestAMasterThatStandsStillLosesItsClientsWithItsLease(t *testing.T) {
-	p := newPlay(t, Terms{}, east(1))
+func TestPausedMasterLosesClientsWithItsLease(t *testing.T) {
+	p := newDriver(t, Terms{}, east(1))
 	p.connect()
 	renew := func() { p.step(Told{Backend: "east-1", Ready: true, Until: p.now.Add(2 * time.Second)}) }
 	for range 5 {
@@ -306,8 +306,8 @@ func TestAMasterThatStandsStillLosesItsClientsWithItsLease(t *testing.T) {
 	}
 }
 
-func TestAMasterWhoseAdminAPIIsLateKeepsItsClients(t *testing.T) {
-	p := newPlay(t, Terms{}, east(1))
+func TestMasterWithSlowAdminAPIKeepsClients(t *testing.T) {
+	p := newDriver(t, Terms{}, east(1))
 	p.connect()
 	p.step(Told{Backend: "east-1", Ready: true, Until: p.now.Add(2 * time.Second)})
 	p.run(10 * time.Second)
@@ -316,8 +316,8 @@ func TestAMasterWhoseAdminAPIIsLateKeepsItsClients(t *testing.T) {
 	}
 }
 
-func TestADrainIsGentleAndWaitsForSomebodyWhoTakesTheClients(t *testing.T) {
-	p := newPlay(t, Terms{Rate: 10}, east(1))
+func TestDrainIsRateLimitedAndNeedsAlternative(t *testing.T) {
+	p := newDriver(t, Terms{Rate: 10}, east(1))
 	for range 50 {
 		p.connect()
 	}
@@ -340,8 +340,8 @@ func TestADrainIsGentleAndWaitsForSomebodyWhoTakesTheClients(t *testing.T) {
 	}
 }
 
-func TestAServerThatAnnouncesItsEndIsDrained(t *testing.T) {
-	p := newPlay(t, Terms{}, east(1), east(2))
+func TestLameDuckBackendIsDrained(t *testing.T) {
+	p := newDriver(t, Terms{}, east(1), east(2))
 	p.connect()
 	p.answers["east-1"] = false // only the explicit event below
 	p.step(Answered{Backend: "east-1", Leaving: true})
@@ -352,8 +352,8 @@ func TestAServerThatAnnouncesItsEndIsDrained(t *testing.T) {
 	}
 }
 
-func TestABackendThatIsNotListedAnyMoreIsDrainedAndForgotten(t *testing.T) {
-	p := newPlay(t, Terms{}, east(1), east(2))
+func TestUnlistedBackendIsDrainedAndRemoved(t *testing.T) {
+	p := newDriver(t, Terms{}, east(1), east(2))
 	p.connect()
 	p.entries = p.entries[1:]
 	p.list()
@@ -363,8 +363,8 @@ func TestABackendThatIsNotListedAnyMoreIsDrainedAndForgotten(t *testing.T) {
 	}
 }
 
-func TestANodeThatIsNotReadyLosesItsClientsOnceThatHasStood(t *testing.T) {
-	p := newPlay(t, Terms{}, east(1), east(2))
+func TestReadinessIsDebounced(t *testing.T) {
+	p := newDriver(t, Terms{}, east(1), east(2))
 	p.step(Told{Backend: "east-1", Ready: true})
 	p.connect()
 	p.step(Told{Backend: "east-1", Ready: false, Why: "ORDERS@us-east is not open"})
@@ -382,8 +382,8 @@ func TestANodeThatIsNotReadyLosesItsClientsOnceThatHasStood(t *testing.T) {
 	}
 }
 
-func TestClientsGoToTheNextRegionAndGentlyHome(t *testing.T) {
-	p := newPlay(t, Terms{Region: "us-east", Prefer: []geo.Region{"eu", "us-west"}, HomeAfter: 10 * time.Second, Rate: 10}, east(1), west(1))
+func TestClientsFailOverAndFailBackGradually(t *testing.T) {
+	p := newDriver(t, Terms{Region: "us-east", Prefer: []geo.Region{"eu", "us-west"}, HomeAfter: 10 * time.Second, Rate: 10}, east(1), west(1))
 	for range 20 {
 		p.connect()
 	}
@@ -414,12 +414,12 @@ func TestClientsGoToTheNextRegionAndGentlyHome(t *testing.T) {
 // ones stay.
 func TestClientsStayWhereTheyAreWhileRoundTripsVary(t *testing.T) {
 	eu := Backend{Name: "eu-1", Region: "eu", NATS: "10.2.0.1:4222"}
-	p := newPlay(t, Terms{Region: "us-east", HomeAfter: 10 * time.Second}, east(1), west(1), eu)
+	p := newDriver(t, Terms{Region: "us-east", HomeAfter: 10 * time.Second}, east(1), west(1), eu)
 	p.answers["east-1"] = false
 	p.run(5 * time.Second)
 	chosen := map[string]bool{}
 	for minute := range 10 {
-		p.trips = map[string]time.Duration{"west-1": 20 * time.Millisecond, "eu-1": time.Duration(5+30*(minute%2)) * time.Millisecond}
+		p.rtts = map[string]time.Duration{"west-1": 20 * time.Millisecond, "eu-1": time.Duration(5+30*(minute%2)) * time.Millisecond}
 		p.run(time.Minute)
 		chosen[p.connect()] = true
 	}
@@ -428,8 +428,8 @@ func TestClientsStayWhereTheyAreWhileRoundTripsVary(t *testing.T) {
 	}
 }
 
-func TestClientsStayAwayWhereThatIsWanted(t *testing.T) {
-	p := newPlay(t, Terms{Region: "us-east", HomeAfter: time.Second, Stay: true}, east(1), west(1))
+func TestStayDisablesFailback(t *testing.T) {
+	p := newDriver(t, Terms{Region: "us-east", HomeAfter: time.Second, Stay: true}, east(1), west(1))
 	p.step(Refused{Backend: "east-1"})
 	if got := p.connect(); got != "west-1" {
 		t.Fatalf("a client went to %s", got)
@@ -440,30 +440,30 @@ func TestClientsStayAwayWhereThatIsWanted(t *testing.T) {
 	}
 }
 
-func TestRegionsOutsideTheListAreOrderedByRoundTripWithReluctance(t *testing.T) {
-	p := newPlay(t, Terms{Stay: true}, east(1), west(1))
-	trip := func(e, w time.Duration) {
+func TestRegionsAreOrderedByRTTWithHysteresis(t *testing.T) {
+	p := newDriver(t, Terms{Stay: true}, east(1), west(1))
+	rtt := func(e, w time.Duration) {
 		for range 40 {
 			p.step(Answered{Backend: "east-1", RoundTrip: e})
 			p.step(Answered{Backend: "west-1", RoundTrip: w})
 		}
 	}
-	trip(80*time.Millisecond, 20*time.Millisecond)
+	rtt(80*time.Millisecond, 20*time.Millisecond)
 	if got := p.m.Choose()[0].Name; got != "west-1" {
 		t.Errorf("of 80 and 20 ms it chose %s", got)
 	}
-	trip(19*time.Millisecond, 20*time.Millisecond)
+	rtt(19*time.Millisecond, 20*time.Millisecond)
 	if got := p.m.Choose()[0].Name; got != "west-1" {
 		t.Errorf("a millisecond made it choose %s", got)
 	}
-	trip(5*time.Millisecond, 20*time.Millisecond)
+	rtt(5*time.Millisecond, 20*time.Millisecond)
 	if got := p.m.Choose()[0].Name; got != "east-1" {
 		t.Errorf("of 5 and 20 ms it chose %s", got)
 	}
 }
 
-func TestWhatIsLeftIsTriedBeforeAClientIsTurnedAway(t *testing.T) {
-	p := newPlay(t, Terms{}, east(1), east(2))
+func TestDeadBackendsAreTheLastResort(t *testing.T) {
+	p := newDriver(t, Terms{}, east(1), east(2))
 	p.answers["east-1"], p.answers["east-2"] = false, false
 	p.run(5 * time.Second)
 	if len(p.m.Choose()) != 2 || p.m.Serves() {
@@ -473,16 +473,16 @@ func TestWhatIsLeftIsTriedBeforeAClientIsTurnedAway(t *testing.T) {
 
 // Under random faults, no client is routed to an excluded backend; a stable backend in the best region loses no
 // clients; dead, fenced and lapsed backends keep none; and each change is reported once.
-func TestRandomWorlds(t *testing.T) {
+func TestMachineInvariantsUnderRandomFaults(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		p := newPlay(t, Terms{Region: "us-east", HomeAfter: 5 * time.Second}, east(1), east(2), west(1))
+		p := newDriver(t, Terms{Region: "us-east", HomeAfter: 5 * time.Second}, east(1), east(2), west(1))
 		names := []string{"east-1", "east-2", "west-1"}
 		steady := rapid.SampledFrom(names[:2]).Draw(t, "steady")
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			name := rapid.SampledFrom(names).Draw(t, "name")
 			held := p.open[steady]
 			if name != steady {
-				harm(t, p, name)
+				injectFault(t, p, name)
 			}
 			p.run(time.Duration(rapid.IntRange(0, 12).Draw(t, "time")) * p.beat)
 			if p.open[steady] < held {
@@ -496,7 +496,7 @@ func TestRandomWorlds(t *testing.T) {
 	})
 }
 
-func harm(t *rapid.T, p *play, name string) {
+func injectFault(t *rapid.T, p *driver, name string) {
 	switch rapid.SampledFrom([]string{"silent", "well", "refuse", "fence", "drain", "serve", "lease", "unready", "ready", "missed"}).Draw(t, "harm") {
 	case "silent":
 		p.answers[name] = false
@@ -523,7 +523,7 @@ func harm(t *rapid.T, p *play, name string) {
 	p.list()
 }
 
-func (p *play) check(t *rapid.T, names []string) {
+func (p *driver) check(t *rapid.T, names []string) {
 	for _, b := range p.m.Choose() {
 		if s := p.state(b.Name); s == StateFenced || s == StateLapsed || s == StateDraining {
 			t.Fatalf("%s, which is %s, was chosen", b.Name, s)
@@ -534,7 +534,7 @@ func (p *play) check(t *rapid.T, names []string) {
 		if h.open != p.open[name] || h.ending != 0 {
 			t.Fatalf("%s: the machine counts %d and %d, there are %d", name, h.open, h.ending, p.open[name])
 		}
-		gone := h.state == StateFenced || h.state == StateLapsed || h.state == StateDead && p.m.elsewhere(h)
+		gone := h.state == StateFenced || h.state == StateLapsed || h.state == StateDead && p.m.hasAlternative(h)
 		if gone && h.open > 0 {
 			t.Fatalf("%s is %s and keeps %d clients", name, h.state, h.open)
 		}
@@ -548,8 +548,8 @@ func (p *play) check(t *rapid.T, names []string) {
 
 // While a returning region catches up, it keeps its clients. The others fail back once it is up and has been healthy
 // for long enough.
-func TestClientsComeHomeWhenTheirRegionHasCaughtUp(t *testing.T) {
-	p := newPlay(t, Terms{Region: "us-east", HomeAfter: 10 * time.Second}, east(1), west(1))
+func TestClientsFailBackAfterRegionCatchesUp(t *testing.T) {
+	p := newDriver(t, Terms{Region: "us-east", HomeAfter: 10 * time.Second}, east(1), west(1))
 	if at := p.connect(); at != "east-1" {
 		t.Fatalf("began at %s", at)
 	}

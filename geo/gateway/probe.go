@@ -15,10 +15,10 @@ import (
 
 // prober checks the liveness of one backend over a persistent connection.
 type prober struct {
-	backend Backend
-	dialer  dialer
-	every   time.Duration
-	tell    func(Event)
+	backend  Backend
+	dialer   dialer
+	interval time.Duration
+	report   func(Event)
 }
 
 // run probes until ctx is cancelled.
@@ -29,44 +29,44 @@ func (p *prober) run(ctx context.Context) {
 		switch {
 		case ctx.Err() != nil:
 		case refused(err):
-			p.tell(Refused{Backend: p.backend.Name, Why: "connection refused at " + p.backend.NATS})
+			p.report(Refused{Backend: p.backend.Name, Why: "connection refused at " + p.backend.NATS})
 		case err != nil:
-			p.tell(Missed{Backend: p.backend.Name, Why: err.Error()})
+			p.report(Missed{Backend: p.backend.Name, Why: err.Error()})
 		default:
 			p.answered(f.took, f.info.LameDuck)
-			p.keep(ctx, f)
+			p.pingLoop(ctx, f)
 		}
 		if f != nil {
 			f.tcp.Close()
 		}
-		sleep.For(ctx, p.every-time.Since(began))
+		sleep.For(ctx, p.interval-time.Since(began))
 	}
 }
 
-func (p *prober) answered(trip time.Duration, leaving bool) {
-	p.tell(Answered{Backend: p.backend.Name, RoundTrip: trip, Leaving: leaving})
+func (p *prober) answered(rtt time.Duration, leaving bool) {
+	p.report(Answered{Backend: p.backend.Name, RoundTrip: rtt, Leaving: leaving})
 }
 
 // pingLoop pings over one connection until it fails; run then reconnects to find out whether the backend is down. It
 // returns at once if the server requires credentials that the gateway lacks, in which case the INFO line serves as the
 // probe.
-func (p *prober) keep(ctx context.Context, f *far) {
-	if f.mute || f.info.AuthRequired && p.backend.anonymous() {
+func (p *prober) pingLoop(ctx context.Context, f *backendConn) {
+	if f.needsCert || f.info.AuthRequired && p.backend.anonymous() {
 		return
 	}
 	stop := context.AfterFunc(ctx, func() { f.tcp.Close() })
 	defer stop()
-	call := &call{conn: f.stream, lines: f.lines, leaving: f.info.LameDuck}
-	if call.say(p.connect(), p.dialer.timeout) != nil {
+	probeConn := &probeConn{conn: f.stream, lines: f.lines, leaving: f.info.LameDuck}
+	if probeConn.write(p.connect(), p.dialer.timeout) != nil {
 		return
 	}
 	for ctx.Err() == nil {
 		began := time.Now()
-		if call.say([]byte("PING\r\n"), p.dialer.timeout) != nil || call.await(began.Add(2*p.every)) != nil {
+		if probeConn.write([]byte("PING\r\n"), p.dialer.timeout) != nil || probeConn.await(began.Add(2*p.interval)) != nil {
 			return
 		}
-		p.answered(time.Since(began), call.leaving)
-		if call.listen(began.Add(p.every), func() { p.answered(0, true) }) != nil {
+		p.answered(time.Since(began), probeConn.leaving)
+		if probeConn.listen(began.Add(p.interval), func() { p.answered(0, true) }) != nil {
 			return
 		}
 	}
@@ -94,14 +94,14 @@ func (p *prober) connect() []byte {
 }
 
 // probeConn is a prober's connection.
-type call struct {
+type probeConn struct {
 	conn    net.Conn
 	lines   lines
 	leaving bool // the server is in lame duck mode
 	pong    bool // received since the last await
 }
 
-func (c *call) say(text []byte, timeout time.Duration) error {
+func (c *probeConn) write(text []byte, timeout time.Duration) error {
 	if err := c.conn.SetWriteDeadline(time.Now().Add(timeout)); err != nil {
 		return err
 	}
@@ -110,12 +110,12 @@ func (c *call) say(text []byte, timeout time.Duration) error {
 }
 
 // await reads until PONG, or fails at the deadline.
-func (c *call) await(deadline time.Time) error {
+func (c *probeConn) await(deadline time.Time) error {
 	if err := c.conn.SetReadDeadline(deadline); err != nil {
 		return err
 	}
 	for c.pong = false; !c.pong; {
-		if err := c.hear(); err != nil {
+		if err := c.readLine(); err != nil {
 			return err
 		}
 	}
@@ -124,13 +124,13 @@ func (c *call) await(deadline time.Time) error {
 
 // listen reads until the deadline, and then returns nil. Reading detects a broken connection sooner than the next PING
 // would. It calls leaving when the server enters lame duck mode.
-func (c *call) listen(deadline time.Time, leaving func()) error {
+func (c *probeConn) listen(deadline time.Time, leaving func()) error {
 	if err := c.conn.SetReadDeadline(deadline); err != nil {
 		return err
 	}
 	for {
 		knew := c.leaving
-		err := c.hear()
+		err := c.readLine()
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			return nil
 		}
@@ -144,7 +144,7 @@ func (c *call) listen(deadline time.Time, leaving func()) error {
 }
 
 // readLine handles one line from the server.
-func (c *call) hear() error {
+func (c *probeConn) readLine() error {
 	line, err := c.lines.next()
 	if err != nil {
 		return err
@@ -153,9 +153,9 @@ func (c *call) hear() error {
 	case bytes.EqualFold(text, []byte("PONG")):
 		c.pong = true
 	case bytes.EqualFold(text, []byte("PING")):
-		return c.say([]byte("PONG\r\n"), time.Second)
+		return c.write([]byte("PONG\r\n"), time.Second)
 	case bytes.HasPrefix(text, []byte("-ERR")):
-		return fmt.Errorf("the server returned %s", shown(text))
+		return fmt.Errorf("the server returned %s", excerpt(text))
 	default:
 		if i, err := parseInfo(line); err == nil {
 			c.leaving = i.LameDuck

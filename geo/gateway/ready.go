@@ -16,14 +16,14 @@ const (
 	// LeaseHeader is the header in which an elected master reports the remaining time of its lease.
 	LeaseHeader = "Geomq-Lease"
 
-	readyEvery   = time.Second
-	readyTimeout = 2 * time.Second
-	longestWhy   = 2 << 10
+	readyInterval   = time.Second
+	readyTimeout    = 2 * time.Second
+	maxReasonLength = 2 << 10
 )
 
 // watchReady polls a backend's /readyz until ctx is cancelled. An unreachable admin API implies nothing about the
 // broker, and is ignored.
-func watchReady(ctx context.Context, b Backend, secure *tls.Config, tell func(Event), brakes *brakes) {
+func watchReady(ctx context.Context, b Backend, secure *tls.Config, report func(Event), brakes *brakes) {
 	client := &http.Client{
 		Timeout:       readyTimeout,
 		Transport:     &http.Transport{TLSClientConfig: secure, MaxIdleConns: 1, IdleConnTimeout: time.Minute},
@@ -31,52 +31,52 @@ func watchReady(ctx context.Context, b Backend, secure *tls.Config, tell func(Ev
 	}
 	defer client.CloseIdleConnections()
 	address := strings.TrimSuffix(b.Admin, "/") + "/readyz"
-	every := readyEvery
+	every := readyInterval
 	for ctx.Err() == nil {
-		if told, said, ok := askReady(ctx, client, address); ok {
-			told.Backend, every = b.Name, readyEvery
-			if !told.Until.IsZero() {
-				every = min(readyEvery, max(time.Until(told.Until)/4, readyEvery/10)) // poll again before the lease expires
+		if event, reported, ok := checkReady(ctx, client, address); ok {
+			event.Backend, every = b.Name, readyInterval
+			if !event.Until.IsZero() {
+				every = min(readyInterval, max(time.Until(event.Until)/4, readyInterval/10)) // poll again before the lease expires
 			}
-			tell(told)
-			brakes.tell(b, said, time.Now())
+			report(event)
+			brakes.update(b, reported, time.Now())
 		}
 		sleep.For(ctx, every)
 	}
 }
 
-func askReady(ctx context.Context, client *http.Client, address string) (told Told, said []Brake, ok bool) {
+func checkReady(ctx context.Context, client *http.Client, address string) (event Told, reported []Brake, ok bool) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
-		return told, nil, false
+		return event, nil, false
 	}
-	asked := time.Now()
-	answer, err := client.Do(request)
+	sentAt := time.Now()
+	response, err := client.Do(request)
 	if err != nil {
-		return told, nil, false
+		return event, nil, false
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(answer.Body, longestWhy))
+	defer response.Body.Close()
+	text, err := io.ReadAll(io.LimitReader(response.Body, maxReasonLength))
 	if err != nil {
-		return told, nil, false
+		return event, nil, false
 	}
-	switch answer.StatusCode {
+	switch response.StatusCode {
 	case http.StatusOK:
-		return Told{Ready: true, Until: leaseIn(answer.Header, asked)}, brakesIn(answer.Header), true
+		return Told{Ready: true, Until: leaseExpiry(response.Header, sentAt)}, parseBrakes(response.Header), true
 	case http.StatusServiceUnavailable:
 		return Told{Why: "its node is not ready: " + reason(text)}, nil, true
 	}
-	return told, nil, false
+	return event, nil, false
 }
 
 // leaseExpiry returns when the lease in a response expires, or zero if there is none. It counts from the time of the
 // request, which is conservative.
-func leaseIn(h http.Header, asked time.Time) time.Time {
+func leaseExpiry(h http.Header, sentAt time.Time) time.Time {
 	left, err := time.ParseDuration(h.Get(LeaseHeader))
 	if err != nil {
 		return time.Time{}
 	}
-	return asked.Add(left)
+	return sentAt.Add(left)
 }
 
 // reason returns the error message in an admin API response, or else the whole body.

@@ -15,7 +15,7 @@ func relayStream(dst io.Writer, src io.Reader, count *atomic.Int64) error {
 	for {
 		n, err := src.Read(buffer)
 		if n > 0 {
-			if failed := pass(dst, buffer[:n], count); failed != nil {
+			if failed := writeCounted(dst, buffer[:n], count); failed != nil {
 				return failed
 			}
 		}
@@ -34,7 +34,7 @@ type targetError struct{ error }
 func (e *targetError) Unwrap() error { return e.error }
 
 // writeCounted writes bytes and adds their number to count.
-func pass(dst io.Writer, bytes []byte, count *atomic.Int64) error {
+func writeCounted(dst io.Writer, bytes []byte, count *atomic.Int64) error {
 	n, err := dst.Write(bytes)
 	count.Add(int64(n))
 	if err != nil {

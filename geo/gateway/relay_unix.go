@@ -24,7 +24,7 @@ func relay(dst io.Writer, src *net.TCPConn, count *atomic.Int64) error {
 	if err != nil {
 		return err
 	}
-	in := inlet{}
+	in := rawRead{}
 	read := in.read
 	for {
 		if err := raw.Read(read); err != nil {
@@ -32,7 +32,7 @@ func relay(dst io.Writer, src *net.TCPConn, count *atomic.Int64) error {
 		}
 		err := in.failed
 		if in.n > 0 {
-			err = pass(dst, in.buffer[:in.n], count)
+			err = writeCounted(dst, in.buffer[:in.n], count)
 		}
 		buffers.Put(in.buffer)
 		switch {
@@ -45,14 +45,14 @@ func relay(dst io.Writer, src *net.TCPConn, count *atomic.Int64) error {
 }
 
 // rawRead is the result of one non-blocking read. The caller returns its buffer to the pool.
-type inlet struct {
+type rawRead struct {
 	buffer *[bufferSize]byte
 	n      int
 	failed error
 }
 
 // read reports false if no data is available yet.
-func (in *inlet) read(fd uintptr) bool {
+func (in *rawRead) read(fd uintptr) bool {
 	in.buffer = buffers.Get().(*[bufferSize]byte)
 	for {
 		in.n, in.failed = syscall.Read(int(fd), in.buffer[:])

@@ -34,15 +34,15 @@ const gatewayEnv = "GEOMQ_GATEWAY_TEST_GATEWAY"
 
 func TestMain(m *testing.M) {
 	if file := os.Getenv(serverEnv); file != "" {
-		os.Exit(beServer(file))
+		os.Exit(runServer(file))
 	}
 	if address := os.Getenv(gatewayEnv); address != "" {
-		os.Exit(beGateway(address))
+		os.Exit(runGateway(address))
 	}
 	sidebyside.Run(m, 16)
 }
 
-func beServer(file string) int {
+func runServer(file string) int {
 	opts, err := server.ProcessConfigFile(file)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -63,7 +63,7 @@ func beServer(file string) int {
 	return 0
 }
 
-func beGateway(address string) int {
+func runGateway(address string) int {
 	g, err := gateway.New(gateway.Config{
 		Listen: "127.0.0.1:0", Directory: gateway.Static{{Name: "a", Region: "us-east", NATS: address}},
 		Log: slog.New(slog.DiscardHandler),
@@ -110,14 +110,14 @@ func startProcess(t testing.TB, conf string) *backendProcess {
 
 func (b *backendProcess) launch(t testing.TB) {
 	t.Helper()
-	var said string
-	if b.cmd, said = launch(t, serverEnv+"="+b.file); said != "ready" {
-		t.Fatalf("the server says %q", said)
+	var firstLine string
+	if b.cmd, firstLine = launch(t, serverEnv+"="+b.file); firstLine != "ready" {
+		t.Fatalf("the server says %q", firstLine)
 	}
 }
 
 // launch runs the test binary as a helper process until the test ends, and returns its first line of output.
-func launch(t testing.TB, as string) (cmd *exec.Cmd, said string) {
+func launch(t testing.TB, as string) (cmd *exec.Cmd, firstLine string) {
 	t.Helper()
 	cmd = exec.Command(os.Args[0], "-test.run=^$")
 	cmd.Env = append(os.Environ(), as)
@@ -248,9 +248,9 @@ func (r running) are(state gateway.State, names ...string) error {
 }
 
 // await returns when condition returns nil.
-func await(t testing.TB, patience time.Duration, condition func() error) {
+func await(t testing.TB, timeout time.Duration, condition func() error) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(timeout)
 	ticker := time.NewTicker(10 * time.Millisecond)
 	defer ticker.Stop()
 	for {
@@ -261,7 +261,7 @@ func await(t testing.TB, patience time.Duration, condition func() error) {
 		select {
 		case <-ticker.C:
 		case <-deadline:
-			t.Fatalf("not within %s: %v", patience, err)
+			t.Fatalf("not within %s: %v", timeout, err)
 		}
 	}
 }
@@ -295,27 +295,27 @@ func addStream(t testing.TB, address string) jetstream.Stream {
 func serverOf(nc *nats.Conn) string { return nc.ConnectedServerName() }
 
 // publisher publishes 2,000 messages per second, and records the times of the acks.
-type publishing struct {
+type publisher struct {
 	acks   chan time.Time
 	failed chan error
 	stop   chan struct{}
 	done   chan struct{}
 }
 
-func startPublishing(t testing.TB, address string) *publishing {
+func startPublishing(t testing.TB, address string) *publisher {
 	t.Helper()
 	nc := connect(t, address)
 	js, err := jetstream.New(nc)
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &publishing{acks: make(chan time.Time, 1<<20), failed: make(chan error, 1<<20), stop: make(chan struct{}), done: make(chan struct{})}
+	p := &publisher{acks: make(chan time.Time, 1<<20), failed: make(chan error, 1<<20), stop: make(chan struct{}), done: make(chan struct{})}
 	go p.run(js)
 	t.Cleanup(p.end)
 	return p
 }
 
-func (p *publishing) run(js jetstream.JetStream) {
+func (p *publisher) run(js jetstream.JetStream) {
 	defer close(p.done)
 	ticker := time.NewTicker(10 * time.Millisecond)
 	defer ticker.Stop()
@@ -345,7 +345,7 @@ func (p *publishing) run(js jetstream.JetStream) {
 	}
 }
 
-func (p *publishing) end() {
+func (p *publisher) end() {
 	select {
 	case <-p.stop:
 	default:
@@ -355,9 +355,9 @@ func (p *publishing) end() {
 }
 
 // firstAckAfter returns the delay from at to the next ack.
-func (p *publishing) firstAckAfter(t testing.TB, at time.Time, patience time.Duration) time.Duration {
+func (p *publisher) firstAckAfter(t testing.TB, at time.Time, timeout time.Duration) time.Duration {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(timeout)
 	for {
 		select {
 		case ack := <-p.acks:
@@ -365,13 +365,13 @@ func (p *publishing) firstAckAfter(t testing.TB, at time.Time, patience time.Dur
 				return ack.Sub(at)
 			}
 		case <-deadline:
-			t.Fatalf("no ack within %s", patience)
+			t.Fatalf("no ack within %s", timeout)
 		}
 	}
 }
 
 // dialRaw opens a raw TCP connection.
-func talk(t testing.TB, address string) (net.Conn, *bufio.Reader) {
+func dialRaw(t testing.TB, address string) (net.Conn, *bufio.Reader) {
 	t.Helper()
 	conn, err := net.Dial("tcp", address)
 	if err != nil {

@@ -25,7 +25,7 @@ const (
 // machine. It fails if the whole 95% confidence interval misses the bound. If the interval contains the bound, the run
 // is inconclusive.
 func BenchmarkGatewayOverhead(b *testing.B) {
-	const pairs, least, latest = 120, 0.95, 200 * time.Microsecond
+	const pairs, minRatio, maxAdded = 120, 0.95, 200 * time.Microsecond
 	s := startProcess(b, "")
 	addStream(b, s.address)
 	gateway, through := launch(b, gatewayEnv+"="+s.address)
@@ -35,12 +35,12 @@ func BenchmarkGatewayOverhead(b *testing.B) {
 	}
 	var ratios, extra []float64
 	work := func() [2]time.Duration {
-		return [2]time.Duration{processor(b, gateway.Process.Pid), processor(b, s.cmd.Process.Pid) + processor(b, os.Getpid())}
+		return [2]time.Duration{cpuTime(b, gateway.Process.Pid), cpuTime(b, s.cmd.Process.Pid) + cpuTime(b, os.Getpid())}
 	}
 	var gatewayWork, restWork time.Duration // in bursts through the gateway
 	for pair := range pairs {
 		var rate [2]float64
-		var trip [2]time.Duration
+		var rtt [2]time.Duration
 		for i := range sides {
 			side := (i + pair) % 2
 			before := work()
@@ -49,10 +49,10 @@ func BenchmarkGatewayOverhead(b *testing.B) {
 				gatewayWork += after[0] - before[0]
 				restWork += after[1] - before[1]
 			}
-			trip[side] = roundTrip(b, sides[side])
+			rtt[side] = roundTrip(b, sides[side])
 		}
 		ratios = append(ratios, rate[1]/rate[0])
-		extra = append(extra, float64(trip[1]-trip[0]))
+		extra = append(extra, float64(rtt[1]-rtt[0]))
 	}
 	low, ratio, high := interval(ratios)
 	fast, added, slow := interval(extra)
@@ -62,10 +62,10 @@ func BenchmarkGatewayOverhead(b *testing.B) {
 		gatewayWork, restWork, 100*float64(gatewayWork)/float64(restWork))
 	b.ReportMetric(100*ratio, "%throughput")
 	b.ReportMetric(added/1000, "added-µs")
-	if high < least {
+	if high < minRatio {
 		b.Errorf("the gateway costs at least %.1f %% of the throughput", 100*(1-high))
 	}
-	if time.Duration(fast) > latest {
+	if time.Duration(fast) > maxAdded {
 		b.Errorf("the gateway adds at least %s", time.Duration(fast))
 	}
 }
@@ -100,16 +100,16 @@ func throughput(t testing.TB, js jetstream.JetStream) float64 {
 // roundTrip returns the median latency of single publishes.
 func roundTrip(t testing.TB, js jetstream.JetStream) time.Duration {
 	t.Helper()
-	trips := make([]time.Duration, singles)
-	for i := range trips {
+	rtts := make([]time.Duration, singles)
+	for i := range rtts {
 		began := time.Now()
 		if _, err := js.Publish(t.Context(), "orders.created", fmt.Append(nil, i)); err != nil {
 			t.Fatal(err)
 		}
-		trips[i] = time.Since(began)
+		rtts[i] = time.Since(began)
 	}
-	slices.Sort(trips)
-	return trips[len(trips)/2]
+	slices.Sort(rtts)
+	return rtts[len(rtts)/2]
 }
 
 // interval returns the median and its 95% confidence interval.
@@ -121,7 +121,7 @@ func interval(all []float64) (low, middle, high float64) {
 }
 
 // cpuTime returns the CPU time of a process, or 0 if it is unavailable.
-func processor(t testing.TB, pid int) time.Duration {
+func cpuTime(t testing.TB, pid int) time.Duration {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {

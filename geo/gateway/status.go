@@ -51,14 +51,14 @@ func (g *Gateway) Status() Status {
 	defer g.mu.Unlock()
 	st := Status{
 		Listen: g.Addr(), Region: g.cfg.Terms.Region, Serves: g.machine.Serves(), Remark: g.remark,
-		Connections: len(g.passages), MaxConnections: g.cfg.MaxConnections,
+		Connections: len(g.sessions), MaxConnections: g.cfg.MaxConnections,
 		Closed: maps.Clone(g.closed), Backends: []BackendStatus{},
 	}
 	for _, h := range g.machine.backends {
 		f := g.count(h.Name)
 		st.Backends = append(st.Backends, BackendStatus{
 			Name: h.Name, Region: h.Region, NATS: h.NATS, Admin: h.Admin, State: h.state, Why: h.why, Since: h.since,
-			RoundTrip: float64(h.trip.Microseconds()) / 1000, Connections: h.open, Opened: f.opened, DialFailures: f.failed,
+			RoundTrip: float64(h.rtt.Microseconds()) / 1000, Connections: h.open, Opened: f.opened, DialFailures: f.failed,
 			Received: f.received.Load(), Sent: f.sent.Load(), Closed: maps.Clone(f.closed), Became: maps.Clone(f.became),
 		})
 	}

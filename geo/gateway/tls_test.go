@@ -95,7 +95,7 @@ func TestTLSPassesThrough(t *testing.T) {
 	}
 }
 
-func TestTLSWithClientCertificatesPassesThroughAndIsProbedByItsGreeting(t *testing.T) {
+func TestMutualTLSPassesThrough(t *testing.T) {
 	t.Parallel()
 	i := newIdentity(t)
 	g := startGateway(t, gateway.Config{}, backendOf("a", startServer(t, i.block("verify: true"))))
@@ -105,7 +105,7 @@ func TestTLSWithClientCertificatesPassesThroughAndIsProbedByItsGreeting(t *testi
 	}
 }
 
-func TestTLSFromTheFirstByteOnPassesThrough(t *testing.T) {
+func TestTLSHandshakeFirstPassesThrough(t *testing.T) {
 	t.Parallel()
 	i := newIdentity(t)
 	s := startServer(t, i.block("handshake_first: true"))
@@ -115,7 +115,7 @@ func TestTLSFromTheFirstByteOnPassesThrough(t *testing.T) {
 	await(t, 5*time.Second, func() error { return g.are(gateway.StateDead, "a") })
 }
 
-func TestTLSEndsAtTheGateway(t *testing.T) {
+func TestTLSTermination(t *testing.T) {
 	t.Parallel()
 	for name, first := range map[string]bool{"after the greeting": false, "from the first byte on": true} {
 		t.Run(name, func(t *testing.T) {
@@ -134,7 +134,7 @@ func TestTLSEndsAtTheGateway(t *testing.T) {
 			if found := nc.DiscoveredServers(); len(found) > 1 {
 				t.Errorf("the client knows of %v", found)
 			}
-			conn, r := talk(t, g.Addr())
+			conn, r := dialRaw(t, g.Addr())
 			_, _ = io.WriteString(conn, "CONNECT {}\r\nPING\r\n") // the gateway may close the connection first
 			ended(t, r)
 			await(t, 5*time.Second, func() error {
@@ -147,19 +147,19 @@ func TestTLSEndsAtTheGateway(t *testing.T) {
 	}
 }
 
-func TestTLSEndsAtTheGatewayAndBeginsAnewToTheBackend(t *testing.T) {
+func TestTLSTerminationWithBackendTLS(t *testing.T) {
 	t.Parallel()
-	near, far := newIdentity(t), newIdentity(t)
-	s := startServer(t, far.block("verify: true"))
+	front, back := newIdentity(t), newIdentity(t)
+	s := startServer(t, back.block("verify: true"))
 	g := startGateway(t, gateway.Config{TLS: gateway.TLS{
-		Server:  &tls.Config{Certificates: []tls.Certificate{near.pair}},
-		Backend: &tls.Config{RootCAs: far.pool, Certificates: []tls.Certificate{far.pair}},
+		Server:  &tls.Config{Certificates: []tls.Certificate{front.pair}},
+		Backend: &tls.Config{RootCAs: back.pool, Certificates: []tls.Certificate{back.pair}},
 	}}, backendOf("a", s))
-	works(t, connect(t, g.Addr(), near.trusted()))
+	works(t, connect(t, g.Addr(), front.trusted()))
 }
 
 // With optional TLS, the gateway accepts both kinds of clients, and uses TLS with backends that require it.
-func TestClientsMayDoWithoutTLSWhileItIsOptional(t *testing.T) {
+func TestOptionalTLS(t *testing.T) {
 	t.Parallel()
 	i := newIdentity(t)
 	for name, conf := range map[string]string{"a plaintext backend": "", "a backend that wants TLS": i.block("verify: true")} {

@@ -81,29 +81,29 @@ func (p *probes) follow(ctx context.Context, entries []Entry) {
 
 func (p *probes) start(ctx context.Context, b Backend) {
 	g := p.gateway
-	tell := func(e Event) {
+	report := func(e Event) {
 		if ctx.Err() == nil { // ignore results of a stopped prober
 			g.step(e)
 		}
 	}
-	dialer := dialer{timeout: g.cfg.DialTimeout, tls: g.cfg.TLS, probing: true, trusting: b.anonymous()}
-	prober := &prober{backend: b, dialer: dialer, every: g.cfg.ProbeEvery, tell: tell}
+	dialer := dialer{timeout: g.cfg.DialTimeout, tls: g.cfg.TLS, probing: true, skipVerify: b.anonymous()}
+	prober := &prober{backend: b, dialer: dialer, interval: g.cfg.ProbeEvery, report: report}
 	p.group.Go(func() { prober.run(ctx) })
 	if b.Admin != "" {
-		p.group.Go(func() { watchReady(ctx, b, g.cfg.TLS.Backend, tell, &g.brakes) })
+		p.group.Go(func() { watchReady(ctx, b, g.cfg.TLS.Backend, report, &g.brakes) })
 	}
 }
 
 // step applies an event to the machine and executes its actions.
 func (g *Gateway) step(event Event) {
 	g.mu.Lock()
-	after := g.take(event)
+	after := g.stepLocked(event)
 	g.mu.Unlock()
 	after()
 }
 
 // stepLocked is like step, but the caller holds g.mu and must call after once it has unlocked.
-func (g *Gateway) take(event Event) (after func()) {
+func (g *Gateway) stepLocked(event Event) (after func()) {
 	actions := g.machine.Step(time.Now(), event)
 	if len(actions) == 0 {
 		return func() {}
@@ -112,18 +112,18 @@ func (g *Gateway) take(event Event) (after func()) {
 	for _, action := range actions {
 		switch a := action.(type) {
 		case Close:
-			todo = append(todo, g.dismiss(a)...)
+			todo = append(todo, g.closeSessions(a)...)
 		case Changed:
 			g.count(a.Backend).became[a.To]++
 			if a.To == StateFenced || a.To == StateLapsed {
-				todo = append(todo, g.hasten(a.Backend, Cause(a.To))...)
+				todo = append(todo, g.abortDraining(a.Backend, Cause(a.To))...)
 			}
-			todo = append(todo, func() { g.say(a) })
-			close(g.news)
-			g.news = make(chan struct{})
+			todo = append(todo, func() { g.logChange(a) })
+			close(g.changed)
+			g.changed = make(chan struct{})
 		}
 	}
-	todo = append(todo, g.sayStranded())
+	todo = append(todo, g.logAvailability())
 	return func() {
 		for _, do := range todo {
 			do()
@@ -133,10 +133,10 @@ func (g *Gateway) take(event Event) (after func()) {
 
 // closeSessions selects the sessions to close. For a session that is still dialing, only the dial is cancelled: its
 // client has received nothing and is routed elsewhere.
-func (g *Gateway) dismiss(c Close) []func() {
+func (g *Gateway) closeSessions(c Close) []func() {
 	var todo []func()
 	left := c.Count
-	for p := range g.passages {
+	for p := range g.sessions {
 		if left == 0 {
 			break
 		}
@@ -145,12 +145,12 @@ func (g *Gateway) dismiss(c Close) []func() {
 		}
 		left--
 		p.ending = true
-		if p.giveUp != nil {
-			p.giveUp()
+		if p.cancelDial != nil {
+			p.cancelDial()
 			continue
 		}
 		if !c.Cause.urgent() {
-			g.group.Go(func() { p.leave(c.Cause, c.Trip) })
+			g.group.Go(func() { p.closeGracefully(c.Cause, c.Trip) })
 			continue
 		}
 		todo = append(todo, func() { p.end(c.Cause) })
@@ -164,9 +164,9 @@ func (g *Gateway) dismiss(c Close) []func() {
 }
 
 // abortDraining immediately ends the sessions that are closing gracefully on a backend that must not be used any more.
-func (g *Gateway) hasten(backend string, cause Cause) (todo []func()) {
-	for p := range g.passages {
-		if p.backend == backend && p.ending && p.giveUp == nil {
+func (g *Gateway) abortDraining(backend string, cause Cause) (todo []func()) {
+	for p := range g.sessions {
+		if p.backend == backend && p.ending && p.cancelDial == nil {
 			todo = append(todo, func() { p.end(cause) })
 		}
 	}
@@ -174,7 +174,7 @@ func (g *Gateway) hasten(backend string, cause Cause) (todo []func()) {
 }
 
 // logChange logs a backend's state change.
-func (g *Gateway) say(c Changed) {
+func (g *Gateway) logChange(c Changed) {
 	level, text := slog.LevelInfo, ""
 	switch c.To {
 	case StateUp:
@@ -202,14 +202,14 @@ func (g *Gateway) say(c Changed) {
 }
 
 // logAvailability logs once when the last backend becomes unavailable, and once when one is available again.
-func (g *Gateway) sayStranded() func() {
-	stranded := !g.machine.Serves()
-	if stranded == g.stranded {
+func (g *Gateway) logAvailability() func() {
+	unavailable := !g.machine.Serves()
+	if unavailable == g.unavailable {
 		return func() {}
 	}
-	g.stranded = stranded
+	g.unavailable = unavailable
 	return func() {
-		if stranded {
+		if unavailable {
 			g.cfg.Log.Error("no backend is available: clients wait or are rejected until one is", "listen", g.Addr())
 			return
 		}

@@ -68,7 +68,7 @@ func (m *Members) watchName(ctx context.Context, announced netip.AddrPort) {
 	for failures := 0; sleep.For(ctx, m.cfg.Timing.Probe); {
 		addrs, err := lookUp(ctx, m.cfg.Resolver, m.cfg.Advertise)
 		listed := slices.ContainsFunc(addrs, func(a netip.AddrPort) bool { return a.Addr() == announced.Addr() })
-		if err != nil || listed || m.answers(ctx, life{node: m.cfg.Self, addr: announced}) {
+		if err != nil || listed || m.answers(ctx, incarnation{node: m.cfg.Self, addr: announced}) {
 			failures = 0
 		} else if failures++; ctx.Err() == nil && time.Duration(failures)*m.cfg.Timing.Probe >= m.cfg.Timing.Suspect {
 			m.cfg.Log.Warn("this node's advertised name has a new address", "advertise", m.cfg.Advertise, "old", announced.Addr(), "new", addrs[0].Addr())
@@ -94,7 +94,7 @@ func lookUp(ctx context.Context, resolver Resolver, hostPort string) ([]netip.Ad
 	if resolver == nil {
 		resolver = net.DefaultResolver
 	}
-	ctx, cancel := context.WithTimeout(ctx, resolveLimit)
+	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
 	ips, err := resolver.LookupNetIP(ctx, "ip", host)
 	if err != nil {

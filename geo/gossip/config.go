@@ -150,8 +150,8 @@ func (n Node) problems() (problems []error) {
 	}
 	_, err := geo.ParseRegion(string(n.Region))
 	add("region", err)
-	add("name", checkWord(n.Name))
-	add("boot", checkWord(n.Boot))
+	add("name", checkName(n.Name))
+	add("boot", checkName(n.Boot))
 	add("nats", checkText(n.NATS))
 	add("admin", checkText(n.Admin))
 	add("version", checkText(n.Version))
@@ -161,7 +161,7 @@ func (n Node) problems() (problems []error) {
 	n.Epoch = math.MaxInt64 // reserve space for any epoch
 	if n.Protocol < 0 || n.Protocol > 1<<30 {
 		add("protocol", fmt.Errorf("%d is not a version", n.Protocol))
-	} else if size := len(encodeMeta(n, maxLife)); size > maxMeta {
+	} else if size := len(encodeMeta(n, maxIncarnation)); size > maxMeta {
 		problems = append(problems, fmt.Errorf(
 			"self: nats, admin and version need %d bytes of the %d that gossip carries; shorten them", size, maxMeta))
 	}

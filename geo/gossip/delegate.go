@@ -22,8 +22,8 @@ func (delegate) LocalState(bool) []byte          { return nil }
 func (delegate) MergeRemoteState([]byte, bool)   {}
 
 // NotifyJoin and NotifyUpdate report a live member and its metadata.
-func (d delegate) NotifyJoin(n *memberlist.Node)   { d.members.heard(n.Name, nodeAddr(n), n.Meta) }
-func (d delegate) NotifyUpdate(n *memberlist.Node) { d.members.heard(n.Name, nodeAddr(n), n.Meta) }
+func (d delegate) NotifyJoin(n *memberlist.Node)   { d.members.onAlive(n.Name, nodeAddr(n), n.Meta) }
+func (d delegate) NotifyUpdate(n *memberlist.Node) { d.members.onAlive(n.Name, nodeAddr(n), n.Meta) }
 
 // NotifyLeave reports a member that left or was declared dead.
 func (d delegate) NotifyLeave(n *memberlist.Node) { d.members.ended(n.Name) }

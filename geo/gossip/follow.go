@@ -15,12 +15,12 @@ func (m *Members) follow(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-m.stirred:
+		case <-m.wake:
 			nodes := m.Nodes()
 			m.logChanges(known, nodes)
 			known = nodes
-			m.ask(ctx)
-			m.outbid()
+			m.probeIncarnations(ctx)
+			m.supersede()
 			m.remember()
 		}
 	}
@@ -46,14 +46,14 @@ func (m *Members) logChanges(before, after []Node) {
 
 // supersede raises this node's incarnation number above those of ended incarnations and losing duplicates, and
 // announces it.
-func (m *Members) outbid() {
+func (m *Members) supersede() {
 	m.mu.Lock()
 	number := m.number.Load()
-	needed := m.view.outbid(number)
-	untold := m.untold
-	m.untold = false
+	needed := m.view.neededNumber(number)
+	dirty := m.dirty
+	m.dirty = false
 	m.mu.Unlock()
-	if needed > number || untold {
+	if needed > number || dirty {
 		m.number.Store(needed)
 		// A timeout is harmless: the update is still broadcast later.
 		_ = m.list.UpdateNode(m.cfg.Timing.Gossip)

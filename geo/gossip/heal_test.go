@@ -6,15 +6,15 @@ import (
 )
 
 // detectTimeout bounds how long duplicate nodes may both accept messages after a partition heals, on a busy machine.
-const soon = 10 * time.Second
+const detectTimeout = 10 * time.Second
 
 // A machine was partitioned and replaced. It has not declared the others dead, so it does not rejoin, and they have
 // forgotten it. After the partition heals, the two processes must find each other within seconds, even with WAN
 // timings.
-func TestTwoProcessesMeetSoonAfterAPathHeals(t *testing.T) {
+func TestDuplicatesAreDetectedAfterPartitionHeals(t *testing.T) {
 	t.Parallel()
-	unaware, suspicious := WAN(), trusting()
-	unaware.Gossip = brisk().Gossip // flush its broadcasts before the partition heals
+	unaware, suspicious := WAN(), tolerantTiming()
+	unaware.Gossip = fastTiming().Gossip // flush its broadcasts before the partition heals
 	suspicious.Sync, suspicious.Rejoin = WAN().Sync, WAN().Rejoin
 	for name, timing := range map[string]Timing{"it has noticed nothing": unaware, "it suspects them": suspicious} {
 		for range 4 { // they sometimes meet by chance
@@ -44,14 +44,14 @@ func replaced(t *testing.T, f *fault, timing Timing) (old, replacement *Members)
 		f.side[m.Addr()] = side
 		return m
 	}
-	hasty := brisk() // declares nodes dead and forgets them quickly
-	hasty.Sync, hasty.Rejoin, hasty.Remember = WAN().Sync, WAN().Rejoin, time.Millisecond
-	other := open(1, config("eu-west"), hasty)
+	fast := fastTiming() // declares nodes dead and forgets them quickly
+	fast.Sync, fast.Rejoin, fast.Remember = WAN().Sync, WAN().Rejoin, time.Millisecond
+	other := open(1, config("eu-west"), fast)
 	old = open(0, seeded("us-east", other.Addr()), timing) // not a seed of any other node
 	awaitLives(t, []*Members{old, other}, old, other)
 	f.set(true)
 	awaitLives(t, []*Members{other}, other)
-	replacement = open(1, seeded("us-east", other.Addr()), hasty)
+	replacement = open(1, seeded("us-east", other.Addr()), fast)
 	awaitLives(t, []*Members{other}, other, replacement)
 	return old, replacement
 }
@@ -59,7 +59,7 @@ func replaced(t *testing.T, f *fault, timing Timing) (old, replacement *Members)
 // awaitRival waits until a node has detected its duplicate.
 func awaitRival(t *testing.T, m *Members) {
 	t.Helper()
-	late := time.After(soon)
+	late := time.After(detectTimeout)
 	for {
 		rivals, _, changed := m.Rivals()
 		if len(rivals) == 1 {
@@ -68,7 +68,7 @@ func awaitRival(t *testing.T, m *Members) {
 		select {
 		case <-changed:
 		case <-late:
-			t.Fatalf("%s after the partition healed, %s has not detected its duplicate", soon, m.cfg.Self.member())
+			t.Fatalf("%s after the partition healed, %s has not detected its duplicate", detectTimeout, m.cfg.Self.member())
 		}
 	}
 }

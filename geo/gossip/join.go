@@ -13,21 +13,21 @@ import (
 const (
 	// maxConcurrentJoins limits parallel join attempts. They run in parallel so that unresponsive addresses do not
 	// delay the others.
-	joinsAtOnce = 8
+	maxConcurrentJoins = 8
 	// initialSpeedup divides Rejoin for the first retry of an isolated node. The interval then doubles until it reaches
 	// Rejoin.
-	eager = 16
+	initialSpeedup = 16
 )
 
 // joinLoop keeps trying seeds and remembered peers that are not alive. Without it, a partition that outlasts
 // memberlist's memory of dead nodes would never heal.
-func (m *Members) keepJoining(ctx context.Context) {
+func (m *Members) joinLoop(ctx context.Context) {
 	defer m.running.Done()
 	full := m.cfg.Timing.Rejoin
-	pause := full / eager
+	pause := full / initialSpeedup
 	for {
 		err := m.join(ctx)
-		m.meet()
+		m.markJoined()
 		switch {
 		case !m.alone():
 			pause = full
@@ -57,7 +57,7 @@ func (m *Members) join(ctx context.Context) error {
 	errs := []error{err}
 	var mu sync.Mutex
 	var running sync.WaitGroup
-	slots := make(chan struct{}, joinsAtOnce)
+	slots := make(chan struct{}, maxConcurrentJoins)
 	for addr := range targets {
 		slots <- struct{}{}
 		if ctx.Err() != nil {
@@ -67,7 +67,7 @@ func (m *Members) join(ctx context.Context) error {
 			defer func() { <-slots }()
 			_, err := m.list.Join([]string{addr.String()})
 			if err == nil {
-				m.meet()
+				m.markJoined()
 				return
 			}
 			mu.Lock()

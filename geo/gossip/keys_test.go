@@ -7,7 +7,7 @@ import (
 
 // TestKeyRotation checks that nodes stay connected in every step of a rolling key change, and that the old key is
 // rejected at the end.
-func TestAKeyIsChangedInRounds(t *testing.T) {
+func TestKeyRotation(t *testing.T) {
 	a := start(t, keyed(config("us-east"), keyA))
 	b := start(t, keyed(seeded("eu-west", a.Addr()), keyA))
 	both := []*Members{a, b}
@@ -17,12 +17,12 @@ func TestAKeyIsChangedInRounds(t *testing.T) {
 			if err := m.UseKeys(keys); err != nil {
 				t.Fatal(err)
 			}
-			visitor := start(t, keyed(seeded("ap-south", a.Addr()), a.keys.GetPrimaryKey()))
-			awaitLives(t, []*Members{a, b, visitor}, a, b, visitor)
-			if err := visitor.Leave(visitor.cfg.Timing.Stream); err != nil {
+			joiner := start(t, keyed(seeded("ap-south", a.Addr()), a.keys.GetPrimaryKey()))
+			awaitLives(t, []*Members{a, b, joiner}, a, b, joiner)
+			if err := joiner.Leave(joiner.cfg.Timing.Stream); err != nil {
 				t.Fatal(err)
 			}
-			visitor.Close()
+			joiner.Close()
 			awaitLives(t, both, a, b)
 		}
 	}

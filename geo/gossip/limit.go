@@ -7,7 +7,7 @@ import (
 
 const (
 	// logInterval is the minimum time between two log lines with the same cause.
-	logEvery = time.Minute
+	logInterval = time.Minute
 	// maxCauses limits the distinct causes, because untrusted input can influence them. Further causes are counted as
 	// one.
 	maxCauses  = 64
@@ -21,24 +21,24 @@ type limiter struct {
 }
 
 type causeCount struct {
-	next     time.Time
-	withheld int
+	next       time.Time
+	suppressed int
 }
 
 func newLimiter() *limiter { return &limiter{causes: make(map[string]*causeCount)} }
 
 // allow reports whether to log the cause now, and how often it was suppressed since it was last logged.
-func (l *limiter) pass(cause string, now time.Time) (ok bool, withheld int) {
+func (l *limiter) allow(cause string, now time.Time) (ok bool, suppressed int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.of(cause)
 	if now.Before(c.next) {
-		c.withheld++
+		c.suppressed++
 		return false, 0
 	}
-	withheld = c.withheld
-	c.next, c.withheld = now.Add(logEvery), 0
-	return true, withheld
+	suppressed = c.suppressed
+	c.next, c.suppressed = now.Add(logInterval), 0
+	return true, suppressed
 }
 
 func (l *limiter) of(cause string) *causeCount {

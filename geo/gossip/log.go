@@ -34,14 +34,14 @@ func (b *logBridge) logger() *log.Logger { return log.New(b, "", 0) }
 // Write handles one line, e.g. "[ERR] memberlist: Decrypt packet failed: … from=192.0.2.1:7946".
 func (b *logBridge) Write(line []byte) (int, error) {
 	if !b.silent.Load() {
-		b.take(strings.TrimSpace(string(line)))
+		b.handle(strings.TrimSpace(string(line)))
 	}
 	return len(line), nil
 }
 
-func (b *logBridge) take(line string) {
+func (b *logBridge) handle(line string) {
 	level, text := splitLevel(line)
-	what := recognise(text)
+	what := classify(text)
 	if level == slog.LevelDebug || what.expected {
 		b.log.Debug("gossip", "detail", text)
 		return
@@ -56,12 +56,12 @@ func (b *logBridge) take(line string) {
 
 // warn logs a cause unless it was logged within the last minute.
 func (b *logBridge) warn(cause, message string, attrs ...any) {
-	ok, withheld := b.limit.pass(cause, time.Now())
+	ok, suppressed := b.limit.allow(cause, time.Now())
 	if !ok {
 		return
 	}
-	if withheld > 0 {
-		attrs = append(attrs, "withheld", withheld)
+	if suppressed > 0 {
+		attrs = append(attrs, "withheld", suppressed)
 	}
 	b.log.Log(context.Background(), slog.LevelWarn, message, attrs...)
 }
@@ -86,8 +86,8 @@ type finding struct {
 }
 
 const (
-	otherKey     = "gossip refused: it is not encrypted with our key; give all nodes of all regions the same key, and restrict access to the port"
-	otherSpeaker = "gossip refused: the sender is not a geomq node"
+	otherKey      = "gossip refused: it is not encrypted with our key; give all nodes of all regions the same key, and restrict access to the port"
+	foreignSender = "gossip refused: the sender is not a geomq node"
 )
 
 // findings classifies known lines by substring.
@@ -99,7 +99,7 @@ var findings = []struct {
 	{"keys could decrypt", finding{cause: "key", message: otherKey}},
 	{"is configured but remote state is not encrypted", finding{cause: "key", message: otherKey}},
 	{"is encrypted and encryption is not configured", finding{cause: "key", message: otherKey}},
-	{"unacceptable label", finding{cause: "label", message: otherSpeaker}},
+	{"unacceptable label", finding{cause: "label", message: foreignSender}},
 	{"Got ping for unexpected node", finding{expected: true}},
 	{"Push/Pull with", finding{expected: true}},
 	{"Failed fallback TCP ping", finding{expected: true}},
@@ -109,7 +109,7 @@ var findings = []struct {
 
 // classify returns the finding for a line. The cause of an unknown line is its first words, which are constant in
 // memberlist's formats.
-func recognise(text string) finding {
+func classify(text string) finding {
 	for _, known := range findings {
 		if strings.Contains(text, known.part) {
 			return known.finding

@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-func TestLinesOfMemberlistBecomeLogs(t *testing.T) {
+func TestMemberlistLinesAreLogged(t *testing.T) {
 	tests := []struct{ line, want string }{
 		{"[DEBUG] memberlist: Stream connection from=127.0.0.1:1", `level=DEBUG msg=gossip detail="Stream connection from=127.0.0.1:1"`},
 		{"[INFO] memberlist: Suspect x has failed, no acks received", `level=DEBUG msg=gossip detail="Suspect x has failed, no acks received"`},
 		{"[WARN] memberlist: Got ping for unexpected node x from=1.2.3.4:5", `level=DEBUG msg=gossip detail="Got ping for unexpected node x from=1.2.3.4:5"`},
 		{"[ERR] memberlist: Decrypt packet failed: why from=1.2.3.4:5", `level=WARN msg="` + otherKey + `" detail="Decrypt packet failed: why" from=1.2.3.4:5`},
-		{`[ERR] memberlist: discarding packet with unacceptable label "": from=1.2.3.4:5`, `level=WARN msg="` + otherSpeaker + `" detail="discarding packet with unacceptable label \"\":" from=1.2.3.4:5`},
+		{`[ERR] memberlist: discarding packet with unacceptable label "": from=1.2.3.4:5`, `level=WARN msg="` + foreignSender + `" detail="discarding packet with unacceptable label \"\":" from=1.2.3.4:5`},
 		{"[WARN] memberlist: handler queue full", `level=WARN msg="gossip error" detail="handler queue full" from=""`},
 		{"no level", `level=WARN msg="gossip error" detail="no level" from=""`},
 		{"", `level=WARN msg="gossip error" detail="" from=""`},
@@ -54,7 +54,7 @@ func TestCausesAreLoggedAtALimitedRate(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
 	pass := func(cause string, wantOK bool, wantWithheld int) {
 		t.Helper()
-		if ok, withheld := l.pass(cause, now); ok != wantOK || withheld != wantWithheld {
+		if ok, withheld := l.allow(cause, now); ok != wantOK || withheld != wantWithheld {
 			t.Errorf("%s: %v, %d withheld; want %v, %d", cause, ok, withheld, wantOK, wantWithheld)
 		}
 	}
@@ -62,7 +62,7 @@ func TestCausesAreLoggedAtALimitedRate(t *testing.T) {
 	pass("key", false, 0)
 	pass("key", false, 0)
 	pass("label", true, 0)
-	now = now.Add(logEvery)
+	now = now.Add(logInterval)
 	pass("key", true, 2)
 	pass("key", false, 0)
 	pass("label", true, 0)
@@ -74,7 +74,7 @@ func TestCausesAreBounded(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
 	passed := 0
 	for i := range 10_000 {
-		if ok, _ := l.pass(fmt.Sprint(i), now); ok {
+		if ok, _ := l.allow(fmt.Sprint(i), now); ok {
 			passed++
 		}
 	}

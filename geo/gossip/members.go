@@ -15,7 +15,7 @@ import (
 )
 
 // leaveFanout is the number of nodes that a leaving node notifies directly.
-const mostTold = 8
+const leaveFanout = 8
 
 // Members is a node's gossip endpoint and its view of all nodes.
 type Members struct {
@@ -28,7 +28,7 @@ type Members struct {
 	// number is the announced incarnation number.
 	number atomic.Uint64
 	// wake signals follow. One token suffices, because follow re-reads all state.
-	stirred chan struct{}
+	wake    chan struct{}
 	moved   chan struct{} // see Moved
 	stop    context.CancelFunc
 	running sync.WaitGroup
@@ -37,15 +37,15 @@ type Members struct {
 	view    *view
 	nodes   []Node // view.nodes() as last published
 	changed chan struct{}
-	met     bool            // the first join attempt has finished
-	asking  map[string]bool // own incarnations being probed, by member name
+	joined  bool            // the first join attempt has finished
+	probing map[string]bool // own incarnations being probed, by member name
 	rivals  []Rival         // as last published, like sure
 	sure    bool
-	untold  bool // our metadata has changed and must be announced
+	dirty   bool // our metadata has changed and must be announced
 	// rivalsChanged is closed and replaced when rivals or sure changes.
-	rivalled chan struct{}
-	reached  map[string]netip.AddrPort // gossip addresses of all living members, by member name
-	over     bool                      // set by Close; updates are ignored
+	rivalsChanged chan struct{}
+	reached       map[string]netip.AddrPort // gossip addresses of all living members, by member name
+	stopped       bool                      // set by Close; updates are ignored
 
 	peersMu sync.Mutex // guards the peers and their file
 	peers   peers
@@ -113,11 +113,11 @@ func (m *Members) Changed() <-chan struct{} {
 func (m *Members) Addr() string { return m.wire.own }
 
 // onAlive records an update from a live member.
-func (m *Members) heard(member string, addr netip.AddrPort, meta []byte) {
+func (m *Members) onAlive(member string, addr netip.AddrPort, meta []byte) {
 	node, number, err := decodeMeta(member, meta)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.over {
+	if m.stopped {
 		return
 	}
 	m.reached[member] = addr
@@ -125,7 +125,7 @@ func (m *Members) heard(member string, addr netip.AddrPort, meta []byte) {
 		m.logs.log.Debug("gossip member omitted from the view", "member", member, "reason", err)
 		m.view.ended(member)
 	} else {
-		m.view.heard(node, number, addr)
+		m.view.update(node, number, addr)
 	}
 	m.publish()
 }
@@ -134,7 +134,7 @@ func (m *Members) heard(member string, addr netip.AddrPort, meta []byte) {
 func (m *Members) ended(member string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.over {
+	if m.stopped {
 		return
 	}
 	delete(m.reached, member)
@@ -145,11 +145,11 @@ func (m *Members) ended(member string) {
 // publish makes the view visible and wakes its watchers. The caller must hold m.mu.
 func (m *Members) publish() {
 	rivals, sure := m.view.rivals()
-	sure = sure && m.met
+	sure = sure && m.joined
 	if !slices.Equal(rivals, m.rivals) || sure != m.sure {
 		m.rivals, m.sure = rivals, sure
-		close(m.rivalled)
-		m.rivalled = make(chan struct{})
+		close(m.rivalsChanged)
+		m.rivalsChanged = make(chan struct{})
 	}
 	if nodes := m.view.nodes(); !slices.Equal(nodes, m.nodes) {
 		m.nodes = nodes
@@ -157,7 +157,7 @@ func (m *Members) publish() {
 		m.changed = make(chan struct{})
 	}
 	select {
-	case m.stirred <- struct{}{}:
+	case m.wake <- struct{}{}:
 	default:
 	}
 }
@@ -175,18 +175,18 @@ func (m *Members) Leave(timeout time.Duration) error {
 	// memberlist's Leave would wait for four gossip rounds. Mark the node as left without waiting, and use state
 	// exchanges instead, which are immediate and acknowledged.
 	_ = m.list.Leave(time.Nanosecond) // always times out
-	others := m.some(mostTold)
-	told := make(chan struct{}, len(others))
+	others := m.randomPeers(leaveFanout)
+	notified := make(chan struct{}, len(others))
 	for _, addr := range others {
 		m.running.Go(func() {
 			_, _ = m.list.Join([]string{addr.String()}) // a node that refuses is gone as well
-			told <- struct{}{}
+			notified <- struct{}{}
 		})
 	}
 	late := time.After(timeout)
 	for range others {
 		select {
-		case <-told:
+		case <-notified:
 		case <-late:
 			return fmt.Errorf("%w within %s", ErrLeave, timeout)
 		}
@@ -203,7 +203,7 @@ func (m *Members) Close() error {
 		return nil
 	}
 	m.closed = true
-	m.silence()
+	m.mute()
 	m.stop()
 	err := m.wire.Shutdown()
 	m.list.Shutdown()
@@ -212,9 +212,9 @@ func (m *Members) Close() error {
 }
 
 // mute ignores memberlist's further callbacks and logs. Its probes outlive Close and would declare all members dead.
-func (m *Members) silence() {
+func (m *Members) mute() {
 	m.logs.silent.Store(true)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.over = true
+	m.stopped = true
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // Each node has one seed, and all discover each other.
-func TestThreeRegionsEachNamingOneOther(t *testing.T) {
+func TestDiscoveryIsTransitive(t *testing.T) {
 	a := start(t, config("us-east"))
 	b := start(t, seeded("eu-west", a.Addr()))
 	c := start(t, seeded("ap-south", b.Addr()))
@@ -26,7 +26,7 @@ func TestThreeRegionsEachNamingOneOther(t *testing.T) {
 		t.Errorf("us-east sees %v in a region without nodes", got)
 	}
 
-	if err := errors.Join(b.Leave(patience), b.Close()); err != nil {
+	if err := errors.Join(b.Leave(testTimeout), b.Close()); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the node that is gone to be named", func() bool {
@@ -36,7 +36,7 @@ func TestThreeRegionsEachNamingOneOther(t *testing.T) {
 }
 
 // The seed starts after the nodes that list it, and also lists itself.
-func TestSeedThatIsLate(t *testing.T) {
+func TestSeedStartsLate(t *testing.T) {
 	seed := freeAddr(t)
 	a := start(t, seeded("us-east", seed))
 	b := start(t, seeded("eu-west", seed))
@@ -58,7 +58,7 @@ func TestSeedByHostName(t *testing.T) {
 
 // A node restarts at another address while its old incarnation is still believed alive. All nodes must show the new
 // one, including new members, which learn of both at once.
-func TestReturnUnderAnotherAddressWhileOldLifeIsBelievedAlive(t *testing.T) {
+func TestRestartAtNewAddressSupersedesOldIncarnation(t *testing.T) {
 	t.Parallel()
 	// Disable probes, because suspected members are not passed to new members.
 	open := func(cfg Config) *Members { cfg.Timing.Probe = time.Hour; return start(t, cfg) }
@@ -70,14 +70,14 @@ func TestReturnUnderAnotherAddressWhileOldLifeIsBelievedAlive(t *testing.T) {
 	closeAll(t, b)
 	back := open(seeded("eu-west", a.Addr()))
 	awaitLives(t, []*Members{a, c, back}, a, back, c)
-	if !livesAt(a, b.cfg.Self) || !livesAt(c, b.cfg.Self) {
+	if !isAliveAt(a, b.cfg.Self) || !isAliveAt(c, b.cfg.Self) {
 		t.Fatal("the old incarnation was already declared dead; the test proves nothing")
 	}
 
 	for _, region := range []string{"r1", "r2", "r3", "r4", "r5", "r6"} {
 		newcomer := open(seeded(region, c.Addr()))
 		eventually(t, "the new member to learn of both incarnations", func() bool {
-			return livesAt(newcomer, b.cfg.Self) && livesAt(newcomer, back.cfg.Self)
+			return isAliveAt(newcomer, b.cfg.Self) && isAliveAt(newcomer, back.cfg.Self)
 		})
 		await(t, newcomer, "the new incarnation of eu-west", func(nodes []Node) bool {
 			return slices.Contains(nodes, back.cfg.Self)
@@ -85,21 +85,21 @@ func TestReturnUnderAnotherAddressWhileOldLifeIsBelievedAlive(t *testing.T) {
 	}
 }
 
-func livesAt(m *Members, n Node) bool {
+func isAliveAt(m *Members, n Node) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	l, known := m.view.lives[n.member()]
+	l, known := m.view.incarnations[n.member()]
 	return known && l.alive
 }
 
-func TestOldLifeVanishesByItself(t *testing.T) {
+func TestOldIncarnationTimesOut(t *testing.T) {
 	t.Parallel()
 	a := start(t, mortal(config("us-east")))
 	b := start(t, mortal(seeded("eu-west", a.Addr())))
 	awaitLives(t, []*Members{a, b}, a, b)
 	closeAll(t, b)
 	back := start(t, mortal(seeded("eu-west", a.Addr())))
-	eventually(t, "the end of the old incarnation", func() bool { return !livesAt(a, b.cfg.Self) })
+	eventually(t, "the end of the old incarnation", func() bool { return !isAliveAt(a, b.cfg.Self) })
 	awaitLives(t, []*Members{a, back}, a, back)
 }
 
@@ -119,34 +119,34 @@ func TestLeaveIsSeenAtOnce(t *testing.T) {
 	b := start(t, seeded("eu-west", a.Addr()))
 	c := start(t, seeded("ap-south", a.Addr()))
 	awaitLives(t, []*Members{a, b, c}, a, b, c)
-	if err := c.Leave(patience); err != nil {
+	if err := c.Leave(testTimeout); err != nil {
 		t.Fatal(err)
 	}
 	awaitLives(t, []*Members{a, b}, a, b)
 
-	if err := c.Leave(patience); err != nil {
+	if err := c.Leave(testTimeout); err != nil {
 		t.Errorf("a second Leave: %v", err)
 	}
 	closeAll(t, c, c)
-	if err := c.Leave(patience); err != nil {
+	if err := c.Leave(testTimeout); err != nil {
 		t.Errorf("a Leave after Close: %v", err)
 	}
 }
 
 // Leave does not wait for gossip rounds, which take seconds between sites.
-func TestLeaveWaitsForNoRoundOfGossip(t *testing.T) {
+func TestLeaveDoesNotWaitForGossipRounds(t *testing.T) {
 	a := start(t, config("us-east"))
 	quiet := seeded("eu-west", a.Addr())
 	quiet.Timing.Gossip = time.Hour
 	b := start(t, quiet)
 	awaitLives(t, []*Members{a, b}, a, b)
-	if err := errors.Join(b.Leave(patience), b.Close()); err != nil {
+	if err := errors.Join(b.Leave(testTimeout), b.Close()); err != nil {
 		t.Fatal(err)
 	}
 	awaitLives(t, []*Members{a}, a)
 }
 
-func TestLeaveOfWhoIsNotAnswered(t *testing.T) {
+func TestUnacknowledgedLeaveTimesOut(t *testing.T) {
 	a := start(t, config("us-east"))
 	b := start(t, seeded("eu-west", a.Addr()))
 	awaitLives(t, []*Members{a, b}, a, b)
@@ -165,22 +165,22 @@ func TestLeaveOfWhoIsNotAnswered(t *testing.T) {
 func TestLeaveAlone(t *testing.T) {
 	a := start(t, config("us-east"))
 	began := time.Now()
-	if err := a.Leave(patience); err != nil {
+	if err := a.Leave(testTimeout); err != nil {
 		t.Fatal(err)
 	}
-	if took := time.Since(began); took > patience/2 {
+	if took := time.Since(began); took > testTimeout/2 {
 		t.Errorf("it took %s", took)
 	}
 }
 
 // A change between Changed and Nodes is not missed.
-func TestChangedTellsOfEveryChange(t *testing.T) {
+func TestChangedReportsEveryChange(t *testing.T) {
 	a := start(t, config("us-east"))
 	changed := a.Changed()
 	b := start(t, seeded("eu-west", a.Addr()))
 	select {
 	case <-changed:
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("a node was found, but Changed did not fire")
 	}
 	if got := a.Region("eu-west"); len(got) != 1 || got[0] != b.cfg.Self {
@@ -195,13 +195,13 @@ func TestChangedTellsOfEveryChange(t *testing.T) {
 
 // Two processes run under one name. Both detect the duplicate, other nodes show the winner, and the loser replaces it
 // when it leaves.
-func TestTwoProcessesOfOneName(t *testing.T) {
+func TestDuplicateNodes(t *testing.T) {
 	first := start(t, config("us-east"))
 	second := start(t, seeded("us-east", first.Addr()))
-	seer := start(t, seeded("eu-west", second.Addr()))
+	observer := start(t, seeded("eu-west", second.Addr()))
 	awaitRivals(t, first, Rival{Node: second.cfg.Self})
 	awaitRivals(t, second, Rival{Node: first.cfg.Self, Prevails: true})
-	awaitLives(t, []*Members{seer}, seer, first)
+	awaitLives(t, []*Members{observer}, observer, first)
 	if got := second.Region("us-east"); !slices.Equal(got, []Node{second.cfg.Self}) {
 		t.Errorf("a node must see itself as itself, it sees %v", got)
 	}
@@ -211,17 +211,17 @@ func TestTwoProcessesOfOneName(t *testing.T) {
 	open.Epoch = 7
 	awaitRivals(t, first, Rival{Node: open, Prevails: true})
 	awaitRivals(t, second, Rival{Node: first.cfg.Self})
-	await(t, seer, "the process that has the logs open", func(nodes []Node) bool { return slices.Contains(nodes, open) })
+	await(t, observer, "the process that has the logs open", func(nodes []Node) bool { return slices.Contains(nodes, open) })
 
-	if err := second.Leave(patience); err != nil {
+	if err := second.Leave(testTimeout); err != nil {
 		t.Fatal(err)
 	}
 	awaitRivals(t, first)
-	awaitLives(t, []*Members{seer}, seer, first)
+	awaitLives(t, []*Members{observer}, observer, first)
 }
 
 // A killed process is not a duplicate of its successor, even while gossip still lists it.
-func TestAFormerLifeIsNoRival(t *testing.T) {
+func TestEndedIncarnationIsNotADuplicate(t *testing.T) {
 	t.Parallel()
 	a := start(t, config("us-east"))
 	b := start(t, seeded("eu-west", a.Addr()))
@@ -229,7 +229,7 @@ func TestAFormerLifeIsNoRival(t *testing.T) {
 	closeAll(t, b)
 	elsewhere := start(t, seeded("eu-west", a.Addr()))
 	awaitRivals(t, elsewhere)
-	if !livesAt(elsewhere, b.cfg.Self) {
+	if !isAliveAt(elsewhere, b.cfg.Self) {
 		t.Fatal("the old incarnation was already declared dead; the test proves nothing")
 	}
 	awaitLives(t, []*Members{a}, a, elsewhere)

@@ -15,18 +15,18 @@ const (
 	metaVersion = 1
 	maxMeta     = memberlist.MetaMaxSize
 	// maxIncarnation bounds incarnation numbers, which grow by one per restart.
-	maxLife = math.MaxUint32
+	maxIncarnation = math.MaxUint32
 )
 
 // encodeMeta encodes a node's metadata: the version byte, the start time in Unix nanoseconds (0 if unset), the link
 // protocol, the incarnation number, the length-prefixed NATS, admin and version strings, and the epoch unless it is 0.
 // Numbers are uvarints.
-func encodeMeta(n Node, life uint64) []byte {
+func encodeMeta(n Node, incarnation uint64) []byte {
 	meta := make([]byte, 0, 128)
 	meta = append(meta, metaVersion)
 	meta = binary.AppendUvarint(meta, nanos(n.Started))
 	meta = binary.AppendUvarint(meta, uint64(n.Protocol))
-	meta = binary.AppendUvarint(meta, life)
+	meta = binary.AppendUvarint(meta, incarnation)
 	for _, text := range []string{n.NATS, n.Admin, n.Version} {
 		meta = binary.AppendUvarint(meta, uint64(len(text)))
 		meta = append(meta, text...)
@@ -45,7 +45,7 @@ func nanos(t time.Time) uint64 {
 }
 
 // decodeMeta decodes a node and its incarnation number from untrusted input. The error wraps errMeta.
-func decodeMeta(member string, meta []byte) (n Node, life uint64, err error) {
+func decodeMeta(member string, meta []byte) (n Node, incarnation uint64, err error) {
 	if n, err = parseMember(member); err != nil {
 		return Node{}, 0, err
 	}
@@ -57,7 +57,7 @@ func decodeMeta(member string, meta []byte) (n Node, life uint64, err error) {
 		n.Started = time.Unix(0, int64(started)).UTC()
 	}
 	n.Protocol = int(r.number(math.MaxInt32))
-	life = r.number(maxLife)
+	incarnation = r.number(maxIncarnation)
 	n.NATS, n.Admin, n.Version = r.text(), r.text(), r.text()
 	if r.err == nil && len(r.rest) > 0 {
 		n.Epoch = r.number(math.MaxInt64)
@@ -65,7 +65,7 @@ func decodeMeta(member string, meta []byte) (n Node, life uint64, err error) {
 	if r.err != nil {
 		return Node{}, 0, r.err
 	}
-	return n, life, nil
+	return n, incarnation, nil
 }
 
 // metaReader consumes metadata fields. After the first error, it returns zero values.
@@ -74,12 +74,12 @@ type metaReader struct {
 	err  error
 }
 
-func (r *metaReader) number(most uint64) uint64 {
+func (r *metaReader) number(limit uint64) uint64 {
 	if r.err != nil {
 		return 0
 	}
 	v, size := binary.Uvarint(r.rest)
-	if size <= 0 || v > most {
+	if size <= 0 || v > limit {
 		r.err = fmt.Errorf("%w: a number is truncated or too large", errMeta)
 		return 0
 	}

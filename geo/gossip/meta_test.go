@@ -22,10 +22,10 @@ var full = Node{
 	Version:  "0.1.0",
 }
 
-func TestMetaComesBackAsSent(t *testing.T) {
+func TestMetaRoundTrip(t *testing.T) {
 	bare := Node{Region: "eu", Name: "n", Boot: "b"}
 	for _, n := range []Node{full, bare} {
-		for _, number := range []uint64{0, 1, maxLife} {
+		for _, number := range []uint64{0, 1, maxIncarnation} {
 			got, gotNumber, err := decodeMeta(n.member(), encodeMeta(n, number))
 			if err != nil || got != n || gotNumber != number {
 				t.Errorf("%v, life %d came back as %v, life %d, %v", n, number, got, gotNumber, err)
@@ -35,7 +35,7 @@ func TestMetaComesBackAsSent(t *testing.T) {
 }
 
 // Fields that a later release appends are ignored.
-func TestMetaMayGrowAtItsEnd(t *testing.T) {
+func TestMetaIgnoresTrailingFields(t *testing.T) {
 	open := full
 	open.Epoch = 300
 	got, _, err := decodeMeta(full.member(), append(encodeMeta(open, 1), "more to come"...))
@@ -44,7 +44,7 @@ func TestMetaMayGrowAtItsEnd(t *testing.T) {
 	}
 }
 
-func TestEveryCutOffMetaIsRefused(t *testing.T) {
+func TestTruncatedMetaIsRejected(t *testing.T) {
 	meta := encodeMeta(full, 1)
 	for size := range meta {
 		if _, _, err := decodeMeta(full.member(), meta[:size]); !errors.Is(err, errMeta) {
@@ -64,7 +64,7 @@ func TestMetaLayout(t *testing.T) {
 
 func FuzzMeta(f *testing.F) {
 	f.Add(full.member(), encodeMeta(full, 1))
-	f.Add("eu/n/b", encodeMeta(Node{}, maxLife))
+	f.Add("eu/n/b", encodeMeta(Node{}, maxIncarnation))
 	f.Add("", []byte{})
 	f.Add("a/b/c/d", []byte{metaVersion})
 	f.Add("eu/n/b", bytes.Repeat([]byte{0xff}, maxMeta))
@@ -112,7 +112,7 @@ func TestOpenNamesEveryProblem(t *testing.T) {
 	}
 }
 
-func TestOpenRefusesSelfThatDoesNotFit(t *testing.T) {
+func TestOpenRejectsOversizedMeta(t *testing.T) {
 	cfg := config("us-east")
 	cfg.Self.Admin = "http://" + strings.Repeat("a", maxMeta)
 	_, err := Open(cfg)
@@ -122,8 +122,8 @@ func TestOpenRefusesSelfThatDoesNotFit(t *testing.T) {
 	// The largest metadata that fits is gossiped intact.
 	cfg = config("us-east")
 	cfg.Self.Epoch = math.MaxInt64
-	cfg.Self.Admin = strings.Repeat("a", maxMeta-len(encodeMeta(cfg.Self, maxLife))+len(cfg.Self.Admin)-1)
-	if size := len(encodeMeta(cfg.Self, maxLife)); size != maxMeta {
+	cfg.Self.Admin = strings.Repeat("a", maxMeta-len(encodeMeta(cfg.Self, maxIncarnation))+len(cfg.Self.Admin)-1)
+	if size := len(encodeMeta(cfg.Self, maxIncarnation)); size != maxMeta {
 		t.Fatalf("the test's meta has %d bytes", size)
 	}
 	a := start(t, cfg)

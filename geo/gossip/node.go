@@ -12,7 +12,7 @@ import (
 )
 
 // maxNameLength limits node names and boot IDs.
-const maxWord = 64
+const maxNameLength = 64
 
 // Node is the metadata that a geomq node announces.
 type Node struct {
@@ -76,7 +76,7 @@ func parseMember(member string) (Node, error) {
 		return Node{}, fmt.Errorf("%w: %w", errMeta, err)
 	}
 	for _, word := range parts[1:] {
-		if err := checkWord(word); err != nil {
+		if err := checkName(word); err != nil {
 			return Node{}, fmt.Errorf("%w: %w", errMeta, err)
 		}
 	}
@@ -84,22 +84,22 @@ func parseMember(member string) (Node, error) {
 }
 
 // checkName validates a node name or boot ID.
-func checkWord(text string) error {
+func checkName(text string) error {
 	if text == "" {
 		return fmt.Errorf("it is empty")
 	}
-	if len(text) > maxWord {
-		return fmt.Errorf("it has %d characters, at most %d are allowed", len(text), maxWord)
+	if len(text) > maxNameLength {
+		return fmt.Errorf("it has %d characters, at most %d are allowed", len(text), maxNameLength)
 	}
 	for i := range len(text) {
-		if !isWordByte(text[i]) {
+		if !isNameByte(text[i]) {
 			return fmt.Errorf("%q contains %q; use letters, digits, '.', '_' and '-'", text, text[i])
 		}
 	}
 	return nil
 }
 
-func isWordByte(c byte) bool {
+func isNameByte(c byte) bool {
 	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' ||
 		c == '.' || c == '_' || c == '-'
 }

@@ -17,7 +17,7 @@ const (
 	// packetSize fits the MTU of internet paths with a tunnel.
 	packetSize = 1200
 	// resolveTimeout bounds a host name lookup.
-	resolveLimit = 5 * time.Second
+	resolveTimeout = 5 * time.Second
 )
 
 // Open listens and starts gossiping. It does not wait for other nodes; joining continues in the background. The error
@@ -28,15 +28,15 @@ func Open(cfg Config) (*Members, error) {
 		return nil, err
 	}
 	m := &Members{
-		cfg:      cfg,
-		logs:     newLogBridge(cfg.Log),
-		stirred:  make(chan struct{}, 1),
-		view:     newView(cfg.Self),
-		changed:  make(chan struct{}),
-		reached:  make(map[string]netip.AddrPort),
-		asking:   make(map[string]bool),
-		moved:    make(chan struct{}),
-		rivalled: make(chan struct{}),
+		cfg:           cfg,
+		logs:          newLogBridge(cfg.Log),
+		wake:          make(chan struct{}, 1),
+		view:          newView(cfg.Self),
+		changed:       make(chan struct{}),
+		reached:       make(map[string]netip.AddrPort),
+		probing:       make(map[string]bool),
+		moved:         make(chan struct{}),
+		rivalsChanged: make(chan struct{}),
 	}
 	m.number.Store(1)
 	m.seeds.Store(&m.cfg.Join)
@@ -51,8 +51,8 @@ func Open(cfg Config) (*Members, error) {
 	m.running.Add(4)
 	go m.watchName(ctx, announced)
 	go m.follow(ctx)
-	go m.keepJoining(ctx)
-	go m.keepSyncing(ctx)
+	go m.joinLoop(ctx)
+	go m.syncLoop(ctx)
 	return m, nil
 }
 

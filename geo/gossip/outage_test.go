@@ -95,7 +95,7 @@ func TestRestartOfAllFromPeersFiles(t *testing.T) {
 }
 
 // A corrupt peers file causes a warning, and is replaced at the next update.
-func TestDamagedPeersFile(t *testing.T) {
+func TestCorruptPeersFile(t *testing.T) {
 	var log logged
 	cfg := config("us-east")
 	cfg.PeersFile, cfg.Log = peersFile(t), log.logger()
@@ -115,7 +115,7 @@ func TestDamagedPeersFile(t *testing.T) {
 }
 
 // An unwritable peers file causes only a warning.
-func TestPeersFileInMissingFolder(t *testing.T) {
+func TestPeersFileInMissingDir(t *testing.T) {
 	var log logged
 	cfg := config("us-east")
 	cfg.PeersFile, cfg.Log = peersFile(t)+"/none/peers.json", log.logger()

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	keptPeers    = 128
+	maxPeers     = 128
 	maxPeersFile = 1 << 20
 	peersVersion = 1
 )
@@ -42,7 +42,7 @@ func (b *peers) remember(n Node, addr netip.AddrPort) bool {
 	}
 	b.All = slices.DeleteFunc(b.All, func(old peer) bool { return old.Region == p.Region && old.Name == p.Name })
 	b.All = slices.Insert(b.All, 0, p)
-	b.All = b.All[:min(len(b.All), keptPeers)]
+	b.All = b.All[:min(len(b.All), maxPeers)]
 	return true
 }
 
@@ -58,9 +58,9 @@ func decodePeers(text []byte) (peers, error) {
 	b.All = slices.DeleteFunc(b.All, func(p peer) bool {
 		_, regionErr := geo.ParseRegion(string(p.Region))
 		_, addrOK := plainAddr(p.Addr)
-		return regionErr != nil || checkWord(p.Name) != nil || !addrOK
+		return regionErr != nil || checkName(p.Name) != nil || !addrOK
 	})
-	b.All = b.All[:min(len(b.All), keptPeers)]
+	b.All = b.All[:min(len(b.All), maxPeers)]
 	return b, nil
 }
 

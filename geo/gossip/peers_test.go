@@ -13,8 +13,8 @@ func at(text string) netip.AddrPort { return netip.MustParseAddrPort(text) }
 
 func TestPeersKeepTheLatestAddressOfEachNode(t *testing.T) {
 	b := peers{Version: peersVersion}
-	eu, ap := lifeOf("eu", "1", 1), lifeOf("ap", "1", 1)
-	for _, news := range []struct {
+	eu, ap := incarnationOf("eu", "1", 1), incarnationOf("ap", "1", 1)
+	for _, update := range []struct {
 		node Node
 		addr string
 		want bool
@@ -22,11 +22,11 @@ func TestPeersKeepTheLatestAddressOfEachNode(t *testing.T) {
 		{eu, "10.0.0.1:1", true},
 		{ap, "10.0.0.2:1", true},
 		{eu, "10.0.0.1:1", false},
-		{lifeOf("eu", "2", 2), "10.0.0.1:1", false},
-		{lifeOf("eu", "3", 3), "10.0.0.1:2", true},
+		{incarnationOf("eu", "2", 2), "10.0.0.1:1", false},
+		{incarnationOf("eu", "3", 3), "10.0.0.1:2", true},
 	} {
-		if got := b.remember(news.node, at(news.addr)); got != news.want {
-			t.Errorf("%s at %s: news %v, want %v", news.node.member(), news.addr, got, news.want)
+		if got := b.remember(update.node, at(update.addr)); got != update.want {
+			t.Errorf("%s at %s: news %v, want %v", update.node.member(), update.addr, got, update.want)
 		}
 	}
 	want := []peer{{"eu", "eu", "10.0.0.1:2"}, {"ap", "ap", "10.0.0.2:1"}}
@@ -37,10 +37,10 @@ func TestPeersKeepTheLatestAddressOfEachNode(t *testing.T) {
 
 func TestPeersAreBounded(t *testing.T) {
 	b := peers{Version: peersVersion}
-	for i := range 2 * keptPeers {
-		b.remember(lifeOf(fmt.Sprintf("r%d", i), "1", 1), at("10.0.0.1:1"))
+	for i := range 2 * maxPeers {
+		b.remember(incarnationOf(fmt.Sprintf("r%d", i), "1", 1), at("10.0.0.1:1"))
 	}
-	if len(b.All) != keptPeers || b.All[0].Name != fmt.Sprintf("r%d", 2*keptPeers-1) {
+	if len(b.All) != maxPeers || b.All[0].Name != fmt.Sprintf("r%d", 2*maxPeers-1) {
 		t.Errorf("%d peers, the first %v", len(b.All), b.All[0])
 	}
 }
@@ -52,7 +52,7 @@ func TestPeersFile(t *testing.T) {
 	}
 	b := peers{Version: peersVersion}
 	for range 2 {
-		b.remember(lifeOf("eu", "1", 1), at("[2001:db8::1]:7946"))
+		b.remember(incarnationOf("eu", "1", 1), at("[2001:db8::1]:7946"))
 		if err := b.write(path); err != nil {
 			t.Fatal(err)
 		}
@@ -67,7 +67,7 @@ func TestPeersFile(t *testing.T) {
 	}
 }
 
-func TestPeersLeaveOutWhatMakesNoSense(t *testing.T) {
+func TestDecodePeersSkipsInvalidEntries(t *testing.T) {
 	b, err := decodePeers([]byte(`{"version":1,"peers":[
 		{"region":"EU","name":"n","addr":"10.0.0.1:1"},
 		{"region":"eu","name":"","addr":"10.0.0.1:1"},
@@ -92,7 +92,7 @@ func FuzzPeers(f *testing.F) {
 			return
 		}
 		for _, p := range b.All {
-			if _, ok := plainAddr(p.Addr); !ok || checkWord(p.Name) != nil {
+			if _, ok := plainAddr(p.Addr); !ok || checkName(p.Name) != nil {
 				t.Fatalf("%v was let in", p)
 			}
 		}

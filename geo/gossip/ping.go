@@ -29,10 +29,10 @@ const (
 	// pingTries is the number of UDP attempts, since packets may be lost.
 	pingTries = 3
 	// maxReplySize exceeds any valid reply to a ping.
-	longestReply = 64 << 10
+	maxReplySize = 64 << 10
 
 	// memberlist's message types.
-	pingType, ackType, sealedType = 0, 2, 10
+	pingType, ackType, encryptedType = 0, 2, 10
 )
 
 // Ping checks the member at host:port over "tcp" or "udp", without joining. If member is empty, any member answers;
@@ -68,7 +68,7 @@ func pingMessage(member string) []byte {
 }
 
 func pingPacket(ctx context.Context, conn net.Conn, message, key []byte) error {
-	packet, err := sealed(message, []byte(label), key)
+	packet, err := encrypt(message, []byte(label), key)
 	if err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func pingPacket(ctx context.Context, conn net.Conn, message, key []byte) error {
 		deadline = time.Now().Add(pingTries * time.Second)
 	}
 	pause := time.Until(deadline) / pingTries
-	reply := make([]byte, longestReply)
+	reply := make([]byte, maxReplySize)
 	for range pingTries {
 		if _, err = conn.Write(packet); err != nil {
 			return err
@@ -88,7 +88,7 @@ func pingPacket(ctx context.Context, conn net.Conn, message, key []byte) error {
 		conn.SetReadDeadline(time.Now().Add(pause))
 		var n int
 		if n, err = conn.Read(reply); err == nil {
-			return judgePacket(reply[:n], key)
+			return checkReply(reply[:n], key)
 		}
 		if !isTimeout(err) || ctx.Err() != nil {
 			break
@@ -98,12 +98,12 @@ func pingPacket(ctx context.Context, conn net.Conn, message, key []byte) error {
 }
 
 // checkReply accepts any packet that has the right label and key.
-func judgePacket(packet, key []byte) error {
+func checkReply(packet, key []byte) error {
 	body, from, err := memberlist.RemoveLabelHeaderFromPacket(packet)
 	if err != nil || from != label {
 		return fmt.Errorf("%w from a geomq node: another service listens there", ErrSilent)
 	}
-	_, err = unsealed(body, []byte(label), key)
+	_, err = decrypt(body, []byte(label), key)
 	return err
 }
 
@@ -124,8 +124,8 @@ func pingStream(conn net.Conn, message, key []byte) error {
 // writeStream writes a message in memberlist's stream format.
 func writeStream(w io.Writer, message, key []byte) error {
 	if key != nil {
-		head := binary.BigEndian.AppendUint32([]byte{sealedType}, uint32(sealedLength(len(message))))
-		body, err := sealed(message, append(bytes.Clone(head), label...), key)
+		head := binary.BigEndian.AppendUint32([]byte{encryptedType}, uint32(encryptedLength(len(message))))
+		body, err := encrypt(message, append(bytes.Clone(head), label...), key)
 		if err != nil {
 			return err
 		}
@@ -141,7 +141,7 @@ func readStream(r *bufio.Reader, key []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if first[0] != sealedType {
+	if first[0] != encryptedType {
 		if key != nil {
 			return nil, ErrOtherKey
 		}
@@ -155,27 +155,27 @@ func readStream(r *bufio.Reader, key []byte) ([]byte, error) {
 		return nil, err
 	}
 	length := binary.BigEndian.Uint32(head[1:])
-	if length > longestReply {
+	if length > maxReplySize {
 		return nil, fmt.Errorf("%w from a geomq node: another service listens there", ErrSilent)
 	}
 	body := make([]byte, length)
 	if _, err := io.ReadFull(r, body); err != nil {
 		return nil, err
 	}
-	return unsealed(body, append(head, label...), key)
+	return decrypt(body, append(head, label...), key)
 }
 
 // Encrypted gossip consists of a version, a nonce and an AES-GCM ciphertext, with the framing as associated data.
 const (
-	sealVersion = 1
-	nonceLength = 12
-	tagLength   = 16
+	encryptionVersion = 1
+	nonceLength       = 12
+	tagLength         = 16
 )
 
-func sealedLength(message int) int { return 1 + nonceLength + message + tagLength }
+func encryptedLength(message int) int { return 1 + nonceLength + message + tagLength }
 
 // encrypt encrypts message, or returns it unchanged if key is nil.
-func sealed(message, around, key []byte) ([]byte, error) {
+func encrypt(message, aad, key []byte) ([]byte, error) {
 	if key == nil {
 		return message, nil
 	}
@@ -183,16 +183,16 @@ func sealed(message, around, key []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := make([]byte, 1+nonceLength, sealedLength(len(message)))
-	out[0] = sealVersion
+	out := make([]byte, 1+nonceLength, encryptedLength(len(message)))
+	out[0] = encryptionVersion
 	if _, err := rand.Read(out[1:]); err != nil {
 		return nil, err
 	}
-	return gcm.Seal(out, out[1:], message, around), nil
+	return gcm.Seal(out, out[1:], message, aad), nil
 }
 
 // decrypt reverses encrypt. It fails with ErrOtherKey.
-func unsealed(body, around, key []byte) ([]byte, error) {
+func decrypt(body, aad, key []byte) ([]byte, error) {
 	if key == nil {
 		return body, nil
 	}
@@ -200,10 +200,10 @@ func unsealed(body, around, key []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(body) <= sealedLength(0) || body[0] != sealVersion {
+	if len(body) <= encryptedLength(0) || body[0] != encryptionVersion {
 		return nil, ErrOtherKey
 	}
-	message, err := gcm.Open(nil, body[1:1+nonceLength], body[1+nonceLength:], around)
+	message, err := gcm.Open(nil, body[1:1+nonceLength], body[1+nonceLength:], aad)
 	if err != nil {
 		return nil, ErrOtherKey
 	}

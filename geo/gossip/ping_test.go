@@ -51,7 +51,7 @@ func TestPing(t *testing.T) {
 	}
 }
 
-func TestPingOfOthers(t *testing.T) {
+func TestPingOfNonMembers(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -11,17 +11,17 @@ import (
 // syncLoop periodically exchanges state with a random node. memberlist's own exchange skips suspected nodes. A machine
 // that was partitioned and replaced suspects all others, and they have forgotten it, so neither side would learn of the
 // other until it had declared them dead.
-func (m *Members) keepSyncing(ctx context.Context) {
+func (m *Members) syncLoop(ctx context.Context) {
 	defer m.running.Done()
 	for sleep.For(ctx, jitter(m.cfg.Timing.Sync, rand.Float64())) {
-		for _, addr := range m.some(1) {
+		for _, addr := range m.randomPeers(1) {
 			_, _ = m.list.Join([]string{addr.String()}) // probes detect unreachable nodes
 		}
 	}
 }
 
 // randomPeers returns the addresses of up to n random other members that have not been declared dead.
-func (m *Members) some(n int) []netip.AddrPort {
+func (m *Members) randomPeers(n int) []netip.AddrPort {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var all []netip.AddrPort

@@ -8,22 +8,22 @@ import (
 )
 
 // maxEnded is the number of ended incarnations that a view remembers.
-const keptLives = 512
+const maxEnded = 512
 
 // incarnation is one run of a node's process.
-type life struct {
+type incarnation struct {
 	node   Node
 	number uint64 // as announced by the node
 	// rank is the order of discovery. It is kept after the incarnation ends, so that one that reappears, after a false
 	// suspicion or from stale gossip, does not count as newer.
-	rank  uint64
-	alive bool
-	past  past           // only for other incarnations of this node
-	addr  netip.AddrPort // its gossip address
+	rank     uint64
+	alive    bool
+	liveness liveness       // only for other incarnations of this node
+	addr     netip.AddrPort // its gossip address
 }
 
 // newerThan reports whether the view prefers l to another incarnation of the same node.
-func (l life) newerThan(other life) bool {
+func (l incarnation) newerThan(other incarnation) bool {
 	if l.number != other.number {
 		return l.number > other.number
 	}
@@ -32,33 +32,33 @@ func (l life) newerThan(other life) bool {
 
 // view holds the known incarnations and selects those to show. It is pure, and not safe for concurrent use.
 type view struct {
-	self  Node
-	lives map[string]*life // by member name, excluding self
-	ranks uint64
+	self         Node
+	incarnations map[string]*incarnation // by member name, excluding self
+	ranks        uint64
 }
 
 func newView(self Node) *view {
-	return &view{self: self, lives: make(map[string]*life)}
+	return &view{self: self, incarnations: make(map[string]*incarnation)}
 }
 
 // update records that an incarnation is alive, and its metadata.
-func (v *view) heard(n Node, number uint64, addr netip.AddrPort) {
+func (v *view) update(n Node, number uint64, addr netip.AddrPort) {
 	if n.member() == v.self.member() {
 		return
 	}
-	l, known := v.lives[n.member()]
+	l, known := v.incarnations[n.member()]
 	if !known {
 		v.ranks++
-		l = &life{rank: v.ranks}
-		v.lives[n.member()] = l
+		l = &incarnation{rank: v.ranks}
+		v.incarnations[n.member()] = l
 	}
 	l.node, l.number, l.addr, l.alive = n, number, addr, true
 }
 
 // ended records that an incarnation has ended.
 func (v *view) ended(member string) {
-	if l, known := v.lives[member]; known {
-		l.alive, l.past = false, unasked
+	if l, known := v.incarnations[member]; known {
+		l.alive, l.liveness = false, unprobed
 		v.forgetOldest()
 	}
 }
@@ -66,24 +66,24 @@ func (v *view) ended(member string) {
 // forgetOldest bounds the number of ended incarnations.
 func (v *view) forgetOldest() {
 	ended, oldest := 0, ""
-	for member, l := range v.lives {
+	for member, l := range v.incarnations {
 		if l.alive {
 			continue
 		}
 		ended++
-		if oldest == "" || l.rank < v.lives[oldest].rank {
+		if oldest == "" || l.rank < v.incarnations[oldest].rank {
 			oldest = member
 		}
 	}
-	if ended > keptLives {
-		delete(v.lives, oldest)
+	if ended > maxEnded {
+		delete(v.incarnations, oldest)
 	}
 }
 
 // shown returns the newest live incarnation of every other node.
-func (v *view) shown() map[key]life {
-	newest := make(map[key]life, len(v.lives))
-	for _, l := range v.lives {
+func (v *view) shown() map[key]incarnation {
+	newest := make(map[key]incarnation, len(v.incarnations))
+	for _, l := range v.incarnations {
 		k := l.node.key()
 		if !l.alive || k == v.self.key() {
 			continue
@@ -106,22 +106,22 @@ func (v *view) nodes() []Node {
 }
 
 // otherSelves returns the other live incarnations of this node.
-func (v *view) otherSelves() (lives []life) {
-	for _, l := range v.lives {
+func (v *view) otherSelves() (incarnations []incarnation) {
+	for _, l := range v.incarnations {
 		if l.alive && l.node.key() == v.self.key() {
-			lives = append(lives, *l)
+			incarnations = append(incarnations, *l)
 		}
 	}
-	return lives
+	return incarnations
 }
 
 // setLiveness records the status of another incarnation of this node, and reports whether it changed.
-func (v *view) judge(member string, is past) bool {
-	l, known := v.lives[member]
-	if !known || !l.alive || l.past == is {
+func (v *view) setLiveness(member string, is liveness) bool {
+	l, known := v.incarnations[member]
+	if !known || !l.alive || l.liveness == is {
 		return false
 	}
-	l.past = is
+	l.liveness = is
 	return true
 }
 
@@ -129,10 +129,10 @@ func (v *view) judge(member string, is past) bool {
 func (v *view) rivals() (rivals []Rival, sure bool) {
 	sure = true
 	for _, other := range v.otherSelves() {
-		switch other.past {
-		case unasked:
+		switch other.liveness {
+		case unprobed:
 			sure = false
-		case rival:
+		case duplicate:
 			rivals = append(rivals, Rival{Node: other.node, Prevails: other.node.prevails(v.self)})
 		}
 	}
@@ -142,10 +142,10 @@ func (v *view) rivals() (rivals []Rival, sure bool) {
 
 // neededNumber returns the incarnation number that this node needs in order to be preferred to its ended incarnations
 // and losing duplicates. It is never less than number.
-func (v *view) outbid(number uint64) uint64 {
+func (v *view) neededNumber(number uint64) uint64 {
 	for _, other := range v.otherSelves() {
-		below := other.past == former && other.node.olderThan(v.self) || other.past == rival && v.self.prevails(other.node)
-		if below && other.number >= number && other.number < maxLife {
+		below := other.liveness == former && other.node.olderThan(v.self) || other.liveness == duplicate && v.self.prevails(other.node)
+		if below && other.number >= number && other.number < maxIncarnation {
 			number = other.number + 1
 		}
 	}

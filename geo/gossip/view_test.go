@@ -12,51 +12,51 @@ import (
 
 var noAddr netip.AddrPort
 
-func lifeOf(name, boot string, started int64) Node {
+func incarnationOf(name, boot string, started int64) Node {
 	return Node{Region: geo.Region(name), Name: name, Boot: boot, Started: time.Unix(started, 0).UTC()}
 }
 
-func TestViewShowsOneLifeOfEachNode(t *testing.T) {
-	self := lifeOf("us", "me", 100)
-	old, back := lifeOf("eu", "old", 100), lifeOf("eu", "back", 50) // its clock went backwards
+func TestViewShowsOneIncarnationPerNode(t *testing.T) {
+	self := incarnationOf("us", "me", 100)
+	old, back := incarnationOf("eu", "old", 100), incarnationOf("eu", "back", 50) // its clock went backwards
 	tests := []struct {
 		name string
 		play func(v *view)
 		want string
 	}{
 		{"nobody", func(*view) {}, "[us/us/me]"},
-		{"self, received through gossip", func(v *view) { v.heard(self, 9, noAddr) }, "[us/us/me]"},
+		{"self, received through gossip", func(v *view) { v.update(self, 9, noAddr) }, "[us/us/me]"},
 		{"with equal numbers, the incarnation discovered later", func(v *view) {
-			v.heard(old, 1, noAddr)
-			v.heard(back, 1, noAddr)
+			v.update(old, 1, noAddr)
+			v.update(back, 1, noAddr)
 		}, "[eu/eu/back us/us/me]"},
 		{"the higher number, regardless of discovery order", func(v *view) {
-			v.heard(back, 2, noAddr)
-			v.heard(old, 1, noAddr)
+			v.update(back, 2, noAddr)
+			v.update(old, 1, noAddr)
 		}, "[eu/eu/back us/us/me]"},
 		{"a number that rises", func(v *view) {
-			v.heard(back, 1, noAddr)
-			v.heard(old, 1, noAddr)
-			v.heard(back, 2, noAddr)
+			v.update(back, 1, noAddr)
+			v.update(old, 1, noAddr)
+			v.update(back, 2, noAddr)
 		}, "[eu/eu/back us/us/me]"},
 		{"the old incarnation again when the new one ends", func(v *view) {
-			v.heard(old, 1, noAddr)
-			v.heard(back, 1, noAddr)
+			v.update(old, 1, noAddr)
+			v.update(back, 1, noAddr)
 			v.ended(back.member())
 		}, "[eu/eu/old us/us/me]"},
 		{"an ended incarnation that reappears is not newer", func(v *view) {
-			v.heard(old, 1, noAddr)
+			v.update(old, 1, noAddr)
 			v.ended(old.member())
-			v.heard(back, 1, noAddr)
-			v.heard(old, 1, noAddr)
+			v.update(back, 1, noAddr)
+			v.update(old, 1, noAddr)
 		}, "[eu/eu/back us/us/me]"},
 		{"all ended", func(v *view) {
-			v.heard(old, 1, noAddr)
+			v.update(old, 1, noAddr)
 			v.ended(old.member())
 			v.ended("never heard of")
 		}, "[us/us/me]"},
 		{"self, not another incarnation of this node", func(v *view) {
-			v.heard(lifeOf("us", "another", 200), 7, noAddr)
+			v.update(incarnationOf("us", "another", 200), 7, noAddr)
 		}, "[us/us/me]"},
 	}
 	for _, tt := range tests {
@@ -68,49 +68,49 @@ func TestViewShowsOneLifeOfEachNode(t *testing.T) {
 	}
 }
 
-func TestOutbidRisesAboveOlderLivesOnly(t *testing.T) {
-	self := lifeOf("us", "m", 100)
+func TestNumberRisesOnlyAboveOlderIncarnations(t *testing.T) {
+	self := incarnationOf("us", "m", 100)
 	tests := []struct {
 		name   string
 		other  Node
 		number uint64
 		want   uint64
 	}{
-		{"an older incarnation with the same number", lifeOf("us", "x", 99), 3, 4},
-		{"an older incarnation with a higher number", lifeOf("us", "x", 99), 8, 9},
-		{"an older incarnation with a lower number", lifeOf("us", "x", 99), 2, 3},
-		{"a later incarnation", lifeOf("us", "x", 101), 8, 3},
-		{"the same start, a lesser boot", lifeOf("us", "a", 100), 3, 4},
-		{"the same start, a greater boot", lifeOf("us", "z", 100), 3, 3},
-		{"another node", lifeOf("eu", "x", 99), 8, 3},
-		{"the maximum number", lifeOf("us", "x", 99), maxLife, 3},
+		{"an older incarnation with the same number", incarnationOf("us", "x", 99), 3, 4},
+		{"an older incarnation with a higher number", incarnationOf("us", "x", 99), 8, 9},
+		{"an older incarnation with a lower number", incarnationOf("us", "x", 99), 2, 3},
+		{"a later incarnation", incarnationOf("us", "x", 101), 8, 3},
+		{"the same start, a lesser boot", incarnationOf("us", "a", 100), 3, 4},
+		{"the same start, a greater boot", incarnationOf("us", "z", 100), 3, 3},
+		{"another node", incarnationOf("eu", "x", 99), 8, 3},
+		{"the maximum number", incarnationOf("us", "x", 99), maxIncarnation, 3},
 	}
 	for _, tt := range tests {
 		v := newView(self)
-		v.heard(tt.other, tt.number, noAddr)
-		v.judge(tt.other.member(), former)
-		if got := v.outbid(3); got != tt.want {
+		v.update(tt.other, tt.number, noAddr)
+		v.setLiveness(tt.other.member(), former)
+		if got := v.neededNumber(3); got != tt.want {
 			t.Errorf("%s: got %d, want %d", tt.name, got, tt.want)
 		}
 		v.ended(tt.other.member())
-		if got := v.outbid(3); got != 3 {
+		if got := v.neededNumber(3); got != 3 {
 			t.Errorf("%s, ended: got %d, want 3", tt.name, got)
 		}
 	}
 }
 
 // A crash-looping node does not exhaust memory, and live incarnations are never evicted.
-func TestViewForgetsOldestEndedLives(t *testing.T) {
-	v := newView(lifeOf("us", "me", 1))
-	first := lifeOf("ap", "first", 1)
-	v.heard(first, 1, noAddr)
-	for i := range 2 * keptLives {
-		n := lifeOf("eu", fmt.Sprint(i), int64(i))
-		v.heard(n, 1, noAddr)
+func TestViewEvictsOldestEndedIncarnations(t *testing.T) {
+	v := newView(incarnationOf("us", "me", 1))
+	first := incarnationOf("ap", "first", 1)
+	v.update(first, 1, noAddr)
+	for i := range 2 * maxEnded {
+		n := incarnationOf("eu", fmt.Sprint(i), int64(i))
+		v.update(n, 1, noAddr)
 		v.ended(n.member())
 	}
-	if len(v.lives) != keptLives+1 {
-		t.Errorf("%d incarnations are kept, want %d", len(v.lives), keptLives+1)
+	if len(v.incarnations) != maxEnded+1 {
+		t.Errorf("%d incarnations are kept, want %d", len(v.incarnations), maxEnded+1)
 	}
 	if got := names(v.nodes()); got != "[ap/ap/first us/us/me]" {
 		t.Errorf("got %s", got)
@@ -118,9 +118,9 @@ func TestViewForgetsOldestEndedLives(t *testing.T) {
 }
 
 // Both duplicates must pick the same winner.
-func TestOneOfTwoRivalsPrevails(t *testing.T) {
+func TestDuplicatesAgreeOnWinner(t *testing.T) {
 	node := func(boot string, started int64, epoch uint64) Node {
-		n := lifeOf("us", boot, started)
+		n := incarnationOf("us", boot, started)
 		n.Epoch = epoch
 		return n
 	}
@@ -141,11 +141,11 @@ func TestOneOfTwoRivalsPrevails(t *testing.T) {
 				other = tt.goes
 			}
 			v := newView(self)
-			v.heard(other, 7, noAddr)
+			v.update(other, 7, noAddr)
 			if rivals, sure := v.rivals(); len(rivals) > 0 || sure {
 				t.Errorf("%s: %v counts as a duplicate before it was probed", tt.name, rivals)
 			}
-			v.judge(other.member(), rival)
+			v.setLiveness(other.member(), duplicate)
 			want, number := []Rival{{Node: other, Prevails: self == tt.goes}}, uint64(1)
 			if self == tt.stays {
 				number = 8
@@ -153,7 +153,7 @@ func TestOneOfTwoRivalsPrevails(t *testing.T) {
 			if rivals, sure := v.rivals(); !sure || !slices.Equal(rivals, want) {
 				t.Errorf("%s: %s sees %v", tt.name, self.Boot, rivals)
 			}
-			if got := v.outbid(1); got != number {
+			if got := v.neededNumber(1); got != number {
 				t.Errorf("%s: %s has the number %d, want %d", tt.name, self.Boot, got, number)
 			}
 		}

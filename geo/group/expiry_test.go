@@ -34,7 +34,7 @@ func TestExpiryCountsOnlyUnacknowledgedMessages(t *testing.T) {
 	}
 }
 
-func TestExpiryOfAnOutdatedTurnIsDiscarded(t *testing.T) {
+func TestExpiryOfOutdatedAssignmentIsDiscarded(t *testing.T) {
 	stale := Progress{Turn: Turn{Region: "us-east"}, Expiry: Expiry{Version: 9, Lost: 50}}
 	current := Progress{Turn: Turn{Number: 1, Region: "eu-west"}, Expiry: Expiry{Version: 3, Lost: 2}}
 	if a, b := stale.Merge(current).Expiry, current.Merge(stale).Expiry; a != current.Expiry || b != a {

@@ -15,12 +15,12 @@ type Interim struct {
 	Over bool `json:"over,omitempty"`
 }
 
-func (i *Interim) lasts() bool { return i != nil && !i.Over }
+func (i *Interim) active() bool { return i != nil && !i.Over }
 
 // Take assigns the part to self without a handover.
 func (p Progress) Take(self geo.Region) Progress {
 	next := Interim{From: p.Turn.Region, Given: p.Done}
-	if p.Interim.lasts() {
+	if p.Interim.active() {
 		next = *p.Interim
 		if next.From != self { // the intermediate region can no longer report its work
 			next.Worked = next.Worked.Union(p.Done.Without(next.Given))
@@ -32,7 +32,7 @@ func (p Progress) Take(self geo.Region) Progress {
 
 // HandOver assigns the part to another region. here is the position of the local consumer.
 func (p Progress) HandOver(to geo.Region, here Position) Progress {
-	if p.Interim.lasts() {
+	if p.Interim.active() {
 		next := *p.Interim
 		next.Worked = next.Worked.Union(here.Without(next.Given))
 		p.Interim = &next
@@ -43,7 +43,7 @@ func (p Progress) HandOver(to geo.Region, here Position) Progress {
 
 // Give records that a consumer at position here is advanced to the merged position.
 func (p Progress) Give(here Position) Progress {
-	if p.Interim.lasts() {
+	if p.Interim.active() {
 		next := *p.Interim
 		next.Given = next.Given.Union(p.Done.Without(here))
 		p.Interim = &next
@@ -52,7 +52,7 @@ func (p Progress) Give(here Position) Progress {
 }
 
 // Owes reports whether self was declared down and has yet to call Compare.
-func (p Progress) Owes(self geo.Region) bool { return p.Interim.lasts() && p.Interim.From == self }
+func (p Progress) Owes(self geo.Region) bool { return p.Interim.active() && p.Interim.From == self }
 
 // Compare ends the Interim, and returns the offsets that were processed twice. The region that was declared down calls
 // it with its consumer's position, before advancing the consumer.

@@ -12,7 +12,7 @@ import (
 
 // workOn randomly delivers a message to a region's member or completes its oldest one, and records completions.
 // Completions after Compare cannot be counted, and are not simulated.
-func (w *world) workOn(t *rapid.T, p *place, finished map[geo.Region]map[geo.Offset]bool) {
+func (w *world) workOn(t *rapid.T, p *region, finished map[geo.Region]map[geo.Offset]bool) {
 	if rapid.Bool().Draw(t, "next") {
 		w.deliver(p)
 	}
@@ -29,18 +29,18 @@ func (w *world) workOn(t *rapid.T, p *place, finished map[geo.Region]map[geo.Off
 
 // TestDuplicateProcessingIsCounted partitions a while its members continue. b and perhaps c take over. When a is
 // assigned again, it must count the messages completed on both sides.
-func TestWhatTwoRegionsWorkedOnIsCounted(t *testing.T) {
+func TestDuplicateProcessingIsCounted(t *testing.T) {
 	counted := 0
 	rapid.Check(t, func(t *rapid.T) {
 		w, finished := newWorld(), map[geo.Region]map[geo.Offset]bool{}
-		a, b, c := w.places[0], w.places[1], w.places[2]
-		for _, p := range w.places {
+		a, b, c := w.regions[0], w.regions[1], w.regions[2]
+		for _, p := range w.regions {
 			p.end = 40
 		}
 		run := func(steps int, apart bool) {
 			for range steps {
-				p := rapid.SampledFrom(w.places).Draw(t, "region")
-				if q := rapid.SampledFrom(w.places).Draw(t, "other"); !apart || p != a && q != a {
+				p := rapid.SampledFrom(w.regions).Draw(t, "region")
+				if q := rapid.SampledFrom(w.regions).Draw(t, "other"); !apart || p != a && q != a {
 					q.known = q.known.Merge(p.known)
 				}
 				w.look(p, false)
@@ -56,8 +56,8 @@ func TestWhatTwoRegionsWorkedOnIsCounted(t *testing.T) {
 			run(rapid.IntRange(0, 60).Draw(t, "apart with c"), true)
 		}
 		a.alive, b.worker, c.worker = true, "a", "a"
-		away := func(p *place) bool { return p.known.Turn.Region != "a" || p.known.Interim.lasts() }
-		for a.paused || slices.ContainsFunc(w.places, away) {
+		away := func(p *region) bool { return p.known.Turn.Region != "a" || p.known.Interim.active() }
+		for a.paused || slices.ContainsFunc(w.regions, away) {
 			run(20, false)
 		}
 		both := uint64(0)

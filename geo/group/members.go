@@ -28,11 +28,11 @@ type GivenUp struct {
 }
 
 // maxReasonLength is the number of bytes of a Reason that are kept.
-const longestReason = 500
+const maxReasonLength = 500
 
 // Why returns Reason as one short line that is safe to use in a header.
 func (g GivenUp) Why() string {
 	words := strings.FieldsFunc(g.Reason, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) })
 	line := strings.Join(words, " ")
-	return strings.ToValidUTF8(line[:min(len(line), longestReason)], "")
+	return strings.ToValidUTF8(line[:min(len(line), maxReasonLength)], "")
 }

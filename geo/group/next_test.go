@@ -11,7 +11,7 @@ import (
 )
 
 // region is a simulated region with a minimal consumer.
-type place struct {
+type region struct {
 	name   geo.Region
 	alive  bool
 	end    geo.Offset // of its replica
@@ -24,9 +24,9 @@ type place struct {
 	open           map[geo.Offset]bool
 }
 
-func (p *place) String() string { return string(p.name) }
+func (p *region) String() string { return string(p.name) }
 
-func (p *place) here() Here {
+func (p *region) here() Here {
 	var open []geo.Offset
 	for o := range p.open {
 		open = append(open, o)
@@ -41,14 +41,14 @@ func (p *place) here() Here {
 
 // world holds the regions that process one part, origin first.
 type world struct {
-	places []*place
-	starts []Start                       // one per incarnation
-	acked  map[Start]map[geo.Offset]bool // acks by any member, per incarnation
-	begun  map[geo.Offset]int            // deliveries per offset
+	regions []*region
+	starts  []Start                       // one per incarnation
+	acked   map[Start]map[geo.Offset]bool // acks by any member, per incarnation
+	begun   map[geo.Offset]int            // deliveries per offset
 }
 
 // reset resets the group to floor, by an operation that p sees first.
-func (w *world) reset(p *place, floor geo.Offset) {
+func (w *world) reset(p *region, floor geo.Offset) {
 	start := Start{Life: uint64(len(w.starts) + 1), Floor: floor}
 	w.starts, w.acked[start] = append(w.starts, start), map[geo.Offset]bool{}
 	p.known = Begin(start, "a")
@@ -59,26 +59,26 @@ func (w *world) start(life uint64) Start { return w.starts[life-1] }
 func newWorld() *world {
 	w := &world{acked: map[Start]map[geo.Offset]bool{}, begun: map[geo.Offset]int{}}
 	for _, name := range []geo.Region{"a", "b", "c"} {
-		w.places = append(w.places, &place{name: name, alive: true, worker: "a"})
+		w.regions = append(w.regions, &region{name: name, alive: true, worker: "a"})
 	}
-	w.reset(w.places[0], 0)
-	for _, p := range w.places {
-		p.known = w.places[0].known
+	w.reset(w.regions[0], 0)
+	for _, p := range w.regions {
+		p.known = w.regions[0].known
 	}
 	return w
 }
 
-func (w *world) place(name geo.Region) *place {
-	at := slices.IndexFunc(w.places, func(p *place) bool { return p.name == name })
-	return w.places[at]
+func (w *world) region(name geo.Region) *region {
+	at := slices.IndexFunc(w.regions, func(p *region) bool { return p.name == name })
+	return w.regions[at]
 }
 
 // look has a region read its consumer's state and execute the next step.
-func (w *world) look(p *place, settled bool) Step {
+func (w *world) look(p *region, settled bool) Step {
 	if h := p.here(); h.Exists && h.Life == p.known.Life {
 		p.known = p.known.Merge(Progress{Life: h.Life, Done: h.Done})
 	}
-	holder := w.place(p.known.Turn.Region)
+	holder := w.region(p.known.Turn.Region)
 	view := View{
 		Self: p.name, Worker: p.worker, Gone: !holder.alive, Settled: settled, Progress: p.known, Here: p.here(), End: p.end,
 	}
@@ -108,7 +108,7 @@ func (w *world) look(p *place, settled bool) Step {
 }
 
 // deliver delivers the next message to a member.
-func (w *world) deliver(p *place) {
+func (w *world) deliver(p *region) {
 	if p.exists && !p.paused && p.next <= p.end {
 		p.open[p.next] = true
 		w.begun[p.next]++
@@ -116,7 +116,7 @@ func (w *world) deliver(p *place) {
 	}
 }
 
-func (w *world) ack(p *place, o geo.Offset) {
+func (w *world) ack(p *region, o geo.Offset) {
 	if p.open[o] {
 		delete(p.open, o)
 		if p.life > 0 {
@@ -127,7 +127,7 @@ func (w *world) ack(p *place, o geo.Offset) {
 
 // check verifies I6: a position contains only acknowledged offsets.
 func (w *world) check(t *rapid.T) {
-	for _, p := range w.places {
+	for _, p := range w.regions {
 		start := w.start(p.known.Life)
 		for o := range set(p.known.Done) {
 			if o > start.Floor && !w.acked[start][o] {
@@ -139,17 +139,17 @@ func (w *world) check(t *rapid.T) {
 
 // settle connects all regions and runs until all messages are processed.
 func (w *world) settle(t *rapid.T, end geo.Offset) {
-	for _, p := range w.places {
+	for _, p := range w.regions {
 		p.alive, p.worker, p.end = true, "b", end
 	}
 	for range 10 * (int(end) + 20) {
-		for _, p := range w.places {
+		for _, p := range w.regions {
 			w.look(p, true)
 			w.deliver(p)
 			for o := range p.open {
 				w.ack(p, o)
 			}
-			for _, q := range w.places {
+			for _, q := range w.regions {
 				q.known = q.known.Merge(p.known)
 			}
 		}
@@ -158,10 +158,10 @@ func (w *world) settle(t *rapid.T, end geo.Offset) {
 	start := w.starts[len(w.starts)-1]
 	for o := start.Floor + 1; o <= end; o++ {
 		if !w.acked[start][o] {
-			t.Fatalf("offset %d of %d was never processed: %v", o, end, w.place("b").known)
+			t.Fatalf("offset %d of %d was never processed: %v", o, end, w.region("b").known)
 		}
 	}
-	for _, p := range w.places {
+	for _, p := range w.regions {
 		if p.paused != (p.name != "b") {
 			t.Fatalf("%s is paused: %t, while b should work", p.name, p.paused)
 		}
@@ -175,12 +175,12 @@ func TestNothingIsSkipped(t *testing.T) {
 		w := newWorld()
 		end := geo.Offset(0)
 		for range rapid.IntRange(1, 150).Draw(t, "steps") {
-			p := rapid.SampledFrom(w.places).Draw(t, "region")
-			q := rapid.SampledFrom(w.places).Draw(t, "other")
+			p := rapid.SampledFrom(w.regions).Draw(t, "region")
+			q := rapid.SampledFrom(w.regions).Draw(t, "other")
 			switch rapid.IntRange(0, 9).Draw(t, "what") {
 			case 0:
 				end++
-				w.places[0].end = end
+				w.regions[0].end = end
 			case 1:
 				p.end = min(p.end+geo.Offset(rapid.IntRange(1, 3).Draw(t, "copied")), end)
 			case 2:
@@ -213,22 +213,22 @@ func TestNothingIsSkipped(t *testing.T) {
 }
 
 // TestHandoverRedeliversNothing checks that the assigned region lets its members finish first.
-func TestAHandOverRepeatsNothing(t *testing.T) {
+func TestHandoverRedeliversNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld()
 		const end = 30
-		for _, p := range w.places {
+		for _, p := range w.regions {
 			p.end = end
 		}
 		for range 400 {
 			if rapid.IntRange(0, 9).Draw(t, "moved") == 0 {
-				worker := rapid.SampledFrom(w.places).Draw(t, "worker").name
-				for _, p := range w.places {
+				worker := rapid.SampledFrom(w.regions).Draw(t, "worker").name
+				for _, p := range w.regions {
 					p.worker = worker
 				}
 			}
-			p := rapid.SampledFrom(w.places).Draw(t, "region")
-			for _, q := range w.places {
+			p := rapid.SampledFrom(w.regions).Draw(t, "region")
+			for _, q := range w.regions {
 				p.known = p.known.Merge(q.known)
 			}
 			w.look(p, false)
@@ -249,7 +249,7 @@ func TestAHandOverRepeatsNothing(t *testing.T) {
 
 // TestRolledBackConsumerIsRepositioned covers a consumer that had messages in flight when its disk image was taken. It
 // must adopt the position that other regions know.
-func TestAConsumerFromAnOlderDisk(t *testing.T) {
+func TestRolledBackConsumerIsRepositioned(t *testing.T) {
 	here := Here{Exists: true, Paused: true, Life: 1, Done: Except(12, []geo.Offset{11, 12}), Open: 2}
 	for known, want := range map[geo.Offset]Step{10: Resume, 1000: Serve} {
 		progress := Progress{Life: 1, Turn: Turn{Region: "a"}, Done: UpTo(known)}
@@ -259,7 +259,7 @@ func TestAConsumerFromAnOlderDisk(t *testing.T) {
 	}
 }
 
-func TestNewsMergeInAnyOrder(t *testing.T) {
+func TestMergeIsOrderIndependent(t *testing.T) {
 	progress := func(t *rapid.T, name string) Progress {
 		p := Progress{
 			Life: uint64(rapid.IntRange(1, 2).Draw(t, "life")), Done: position(t, name),
@@ -290,7 +290,7 @@ func TestNewsMergeInAnyOrder(t *testing.T) {
 
 // A restarted region with outdated region states can take the assignment and return it at once. The members of the
 // region that was interrupted still have messages in flight.
-func TestReturnedTurnWaitsForMessagesInFlight(t *testing.T) {
+func TestReturnedAssignmentWaitsForMessagesInFlight(t *testing.T) {
 	interrupted := View{
 		Self: "a", Worker: "a", End: 100,
 		Progress: Progress{Life: 1, Turn: Turn{Number: 4, Region: "a"}, Done: UpTo(48)},

@@ -72,11 +72,11 @@ func (l Lines) First(origin geo.Region) geo.Region {
 }
 
 // waits reports whether line i must wait for line j.
-func (l Lines) waits(i, j int) bool { return l.waitsAtHome(i, j) || l.waitsAsHeir(i, j) }
+func (l Lines) waits(i, j int) bool { return l.waitsAfterFailback(i, j) || l.waitsAsFailover(i, j) }
 
 // waitsAsFailover reports whether i is or was the failover region of j, and j has unprocessed messages from before the
 // failover.
-func (l Lines) waitsAsHeir(i, j int) bool {
+func (l Lines) waitsAsFailover(i, j int) bool {
 	lost, through := &l[j], l[j].Last
 	if a := lost.Progress.Ahead; lost.StandIn == lost.Origin && a != nil && a.Origin == l[i].Origin {
 		through = min(through, a.From)
@@ -87,7 +87,7 @@ func (l Lines) waitsAsHeir(i, j int) bool {
 }
 
 // waitsAfterFailback reports whether i has failed back, and must wait for the messages that j accepted meanwhile.
-func (l Lines) waitsAtHome(i, j int) bool {
+func (l Lines) waitsAfterFailback(i, j int) bool {
 	a, other := l[i].Progress.Ahead, &l[j]
 	if i == j || a == nil || a.Origin != other.Origin || l[i].Progress.Done.Floor() < min(a.From, l[i].Last) {
 		return false
@@ -107,15 +107,15 @@ func (l Lines) leads(i, j int) bool {
 	}
 	rank := func(k int) int {
 		for other := range l {
-			if l.waitsAtHome(k, other) && l.reaches(other, k, nil) {
+			if l.waitsAfterFailback(k, other) && l.reaches(other, k, nil) {
 				return 1
 			}
 		}
 		return 0
 	}
 	for k := range l {
-		circle := k != i && l.reaches(i, k, nil) && l.reaches(k, i, nil)
-		if circle && cmp.Or(cmp.Compare(rank(k), rank(i)), cmp.Compare(l[k].Origin, l[i].Origin)) < 0 {
+		inCycle := k != i && l.reaches(i, k, nil) && l.reaches(k, i, nil)
+		if inCycle && cmp.Or(cmp.Compare(rank(k), rank(i)), cmp.Compare(l[k].Origin, l[i].Origin)) < 0 {
 			return false
 		}
 	}

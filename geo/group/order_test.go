@@ -10,27 +10,27 @@ import (
 )
 
 // orderedQueue simulates one queue in three regions, whose producers use one key.
-type market struct {
+type orderedQueue struct {
 	lines   Lines
 	entries [][]int // per line, the sequence numbers published there
 	worked  []int
 	number  int
 }
 
-func newMarket() *market {
-	m := &market{entries: make([][]int, 3)}
+func newOrderedQueue() *orderedQueue {
+	m := &orderedQueue{entries: make([][]int, 3)}
 	for _, r := range []geo.Region{"a", "b", "c"} {
 		m.lines = append(m.lines, Line{Origin: r, StandIn: r, Progress: Progress{Turn: Turn{Region: r}}})
 	}
 	return m
 }
 
-func (m *market) at(r geo.Region) int {
+func (m *orderedQueue) at(r geo.Region) int {
 	return slices.IndexFunc(m.lines, func(l Line) bool { return l.Origin == r })
 }
 
 // publish publishes the next message in the producer's current region.
-func (m *market) publish(to geo.Region) {
+func (m *orderedQueue) publish(to geo.Region) {
 	i := m.at(to)
 	m.number++
 	m.entries[i] = append(m.entries[i], m.number)
@@ -39,7 +39,7 @@ func (m *market) publish(to geo.Region) {
 }
 
 // work processes the next message of a line if allowed, and reports whether it did.
-func (m *market) work(i int) bool {
+func (m *orderedQueue) work(i int) bool {
 	l := &m.lines[i]
 	next, first := l.Progress.Done.Floor()+1, m.lines.First(l.Origin)
 	if first != "" && m.lines.AtHome() {
@@ -54,26 +54,26 @@ func (m *market) work(i int) bool {
 }
 
 // failOver moves a region's work to a serving region.
-func (m *market) lose(i, heir int) {
+func (m *orderedQueue) failOver(i, successor int) {
 	for j := range m.lines {
 		if j == i || m.lines[j].StandIn == m.lines[i].Origin {
-			m.lines[j].StandIn = m.lines[heir].Origin
+			m.lines[j].StandIn = m.lines[successor].Origin
 		}
 	}
 }
 
 // failBack reverses failOver.
-func (m *market) failBack(i int) {
+func (m *orderedQueue) failBack(i int) {
 	l := &m.lines[i]
-	heir := m.lines[m.at(l.StandIn)]
-	ahead := &Ahead{Origin: heir.Origin, Through: heir.Last, From: l.Last}
+	successor := m.lines[m.at(l.StandIn)]
+	ahead := &Ahead{Origin: successor.Origin, Through: successor.Last, From: l.Last}
 	l.StandIn = l.Origin
 	l.Progress = l.Progress.HandOver(l.Origin, nil)
 	l.Progress.Ahead = ahead
 }
 
 // finish runs until no line can proceed, and requires that all messages were processed.
-func (m *market) finish(t *rapid.T) {
+func (m *orderedQueue) finish(t *rapid.T) {
 	for moved := true; moved; {
 		moved = false
 		for i := range m.lines {
@@ -86,9 +86,9 @@ func (m *market) finish(t *rapid.T) {
 }
 
 // TestOrderHoldsAcrossFailover uses random interleavings and backlogs at failover and failback.
-func TestOrderHoldsThroughALossAndBack(t *testing.T) {
+func TestOrderHoldsAcrossFailover(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m := newMarket()
+		m := newOrderedQueue()
 		some := func(at geo.Region) {
 			for range rapid.IntRange(0, 20).Draw(t, "steps") {
 				if rapid.Bool().Draw(t, "publishes") {
@@ -100,7 +100,7 @@ func TestOrderHoldsThroughALossAndBack(t *testing.T) {
 		}
 		for range rapid.IntRange(1, 3).Draw(t, "losses") {
 			some("a")
-			m.lose(0, 1)
+			m.failOver(0, 1)
 			some("b")
 			m.failBack(0)
 			some("a")
@@ -113,9 +113,9 @@ func TestOrderHoldsThroughALossAndBack(t *testing.T) {
 }
 
 // TestOrderingNeverDeadlocks fails regions over and back repeatedly, before their backlogs are processed.
-func TestOrderNeverStopsTheWork(t *testing.T) {
+func TestOrderingNeverDeadlocks(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m := newMarket()
+		m := newOrderedQueue()
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			i := rapid.IntRange(0, 2).Draw(t, "region")
 			j := rapid.IntRange(0, 2).Draw(t, "other")
@@ -129,7 +129,7 @@ func TestOrderNeverStopsTheWork(t *testing.T) {
 				m.work(i)
 			case 3:
 				if i != j && serves(i) && serves(j) {
-					m.lose(i, j)
+					m.failOver(i, j)
 				}
 			case 4:
 				if !serves(i) {
@@ -142,7 +142,7 @@ func TestOrderNeverStopsTheWork(t *testing.T) {
 }
 
 // TestOrderingSkipsRemovedMessages covers messages that are removed before they are processed.
-func TestOrderDoesNotWaitForWhatIsGone(t *testing.T) {
+func TestOrderingSkipsRemovedMessages(t *testing.T) {
 	home := Line{Origin: "a", StandIn: "a", Progress: Progress{Ahead: &Ahead{Origin: "b", Through: 9}}, Last: 5, End: 5}
 	for name, c := range map[string]struct {
 		other Line

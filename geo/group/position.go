@@ -9,7 +9,7 @@ import (
 )
 
 // maxRanges limits an encoded Position. Omitted offsets are processed again.
-const maxStretches = 4096
+const maxRanges = 4096
 
 // Position is the set of offsets of one CommitLog that a group has completed, as ascending ranges that neither overlap
 // nor touch.
@@ -112,7 +112,7 @@ func (p Position) Within(end geo.Offset) Position {
 // position is truncated.
 func (p Position) MarshalJSON() ([]byte, error) {
 	runs, end := []uint64{}, geo.Offset(0)
-	for i, r := range p[:min(len(p), maxStretches)] {
+	for i, r := range p[:min(len(p), maxRanges)] {
 		if i > 0 || r.First > 1 {
 			if i == 0 {
 				runs = append(runs, 0)

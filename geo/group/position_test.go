@@ -65,7 +65,7 @@ func TestPositionsAreSets(t *testing.T) {
 	})
 }
 
-func TestWhatIsOpenIsNotDone(t *testing.T) {
+func TestExceptOmitsOpenOffsets(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		last := geo.Offset(rapid.IntRange(0, 30).Draw(t, "last"))
 		open := map[geo.Offset]bool{}
@@ -87,14 +87,14 @@ func TestWhatIsOpenIsNotDone(t *testing.T) {
 }
 
 // TestLongPositionIsTruncated checks that truncation only causes reprocessing, and never skips a message.
-func TestALongPositionIsCutAtItsEnd(t *testing.T) {
+func TestLongPositionIsTruncated(t *testing.T) {
 	var p Position
-	for o := geo.Offset(1); o <= 3*maxStretches; o += 2 {
+	for o := geo.Offset(1); o <= 3*maxRanges; o += 2 {
 		p = append(p, geo.Range{First: o, Last: o})
 	}
 	text, err := json.Marshal(p)
 	var again Position
-	if err != nil || json.Unmarshal(text, &again) != nil || len(again) != maxStretches || !p.Covers(again) {
+	if err != nil || json.Unmarshal(text, &again) != nil || len(again) != maxRanges || !p.Covers(again) {
 		t.Fatalf("%d ranges are read as %d, %v", len(p), len(again), err)
 	}
 }
@@ -112,7 +112,7 @@ func FuzzPosition(f *testing.F) {
 			return
 		}
 		text, err := json.Marshal(p)
-		if err != nil || json.Unmarshal(text, &again) != nil || len(p) <= maxStretches && !slices.Equal(p, again) {
+		if err != nil || json.Unmarshal(text, &again) != nil || len(p) <= maxRanges && !slices.Equal(p, again) {
 			t.Fatalf("%s is read %v, written %s and read %v, %v", b, p, text, again, err)
 		}
 	})

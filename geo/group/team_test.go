@@ -8,7 +8,7 @@ import (
 	"geomq/geo/states"
 )
 
-func TestWhoShouldWork(t *testing.T) {
+func TestWorkerSelection(t *testing.T) {
 	down := states.Table{"us": {Region: "us", State: states.Down, StandIn: "eu"}}
 	drained := states.Table{"us": {Region: "us", State: states.Drained, StandIn: "eu"}}
 	draining := states.Table{"us": {Region: "us", State: states.Draining, StandIn: "eu"}}

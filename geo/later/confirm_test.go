@@ -155,7 +155,7 @@ func TestMessageInFlightCannotBeDropped(t *testing.T) {
 	r.Take("eu-west", 2, Intent(p))
 	r.Take("eu-west", 3, Withdrawal(2, p))
 	r.Take("eu-west", 4, Withdrawal(2, p))
-	r.say(0, Drop, p)
+	r.write(0, Drop, p)
 	r.due(0, Task{p, Sent})
 	r.Retry(p)
 	r.Take("eu-west", 5, Withdrawal(1, p))
@@ -181,7 +181,7 @@ func TestOriginAdoptsForeignOutcomes(t *testing.T) {
 	expired, own, foreign, pending := r.hold(0, false), r.hold(0, false), r.hold(0, false), r.hold(0, false)
 	r.Trim("us-east", own.Offset)
 	r.Take("eu-west", 1, About(Sent, expired, own, foreign))
-	r.say(0, Sent, own)
+	r.write(0, Sent, own)
 	if got, want := r.Foreign("us-east", 9), []Task{{foreign, Sent}}; !slices.Equal(got, want) {
 		t.Errorf("Foreign = %v, want %v", got, want)
 	}

@@ -54,7 +54,7 @@ func (m *Machine) Take(region geo.Region, at geo.Offset, r Record) {
 	for p := range r.Places() {
 		switch r.Word {
 		case Commit, Drop, Ask:
-			m.say(p, r.Word, r.At)
+			m.apply(p, r.Word, r.At)
 		case Claim:
 			claimant := m.origin(p.Origin)
 			claimant.claimed = max(claimant.claimed, p.Offset)
@@ -92,26 +92,26 @@ func (m *Machine) origin(region geo.Region) *origin {
 }
 
 func (m *Machine) hold(o *origin, p Place, r Record) {
-	word, said := m.early[p]
+	word, decided := m.early[p]
 	delete(m.early, p)
 	m.Identify(p, r.Fingerprint, r.At)
 	if m.Outcome(p) != "" {
 		return
 	}
 	o.add(p.Offset, r.Due, r.Half)
-	if said {
-		o.say(p.Offset, word, r.At)
+	if decided {
+		o.apply(p.Offset, word, r.At)
 	}
 }
 
 // apply applies a Commit, Drop or Ask to a message that may not have been read yet.
-func (m *Machine) say(p Place, w Word, at time.Time) {
+func (m *Machine) apply(p Place, w Word, at time.Time) {
 	o := m.origin(p.Origin)
 	if p.Offset <= o.last {
-		o.say(p.Offset, w, at)
+		o.apply(p.Offset, w, at)
 		return
 	}
-	if _, said := m.early[p]; w != Ask && !said {
+	if _, decided := m.early[p]; w != Ask && !decided {
 		m.early[p] = w
 		m.sweep()
 	}
@@ -131,9 +131,9 @@ func (m *Machine) sweep() {
 }
 
 // Due returns a limited number of due tasks for one origin, oldest first.
-func (m *Machine) Due(now time.Time, region geo.Region, most int) (tasks []Task) {
+func (m *Machine) Due(now time.Time, region geo.Region, limit int) (tasks []Task) {
 	o := m.origin(region)
-	for len(tasks) < most {
+	for len(tasks) < limit {
 		offset, word, due := o.next(now)
 		if !due {
 			break
@@ -177,7 +177,7 @@ func (m *Machine) FirstNeeded(region geo.Region) geo.Offset {
 func (m *Machine) Next(region geo.Region) (time.Time, bool) {
 	o := m.origin(region)
 	for len(o.timers) > 0 {
-		if t := o.timers[0]; o.counts(t) {
+		if t := o.timers[0]; o.valid(t) {
 			return time.UnixMilli(t.at), true
 		}
 		o.pop()

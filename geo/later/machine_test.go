@@ -25,7 +25,7 @@ func (r *reader) hold(due time.Duration, half bool) Place {
 	return Place{"us-east", r.at}
 }
 
-func (r *reader) say(after time.Duration, w Word, places ...Place) {
+func (r *reader) write(after time.Duration, w Word, places ...Place) {
 	r.at++
 	said := About(w, places...)
 	said.At = noon.Add(after)
@@ -49,25 +49,25 @@ func TestMessagesAreDueInTheOrderOfTheirTimes(t *testing.T) {
 	r.due(time.Minute, Task{soon, Sent}, Task{same, Sent})
 	r.due(time.Minute)
 	r.Again(same, noon.Add(2*time.Minute)) // it could not be published
-	r.say(time.Minute, Sent, soon)
+	r.write(time.Minute, Sent, soon)
 	r.due(time.Minute)
 	r.due(time.Hour, Task{same, Sent}, Task{late, Sent})
-	r.say(time.Hour, Sent, same, late)
+	r.write(time.Hour, Sent, same, late)
 	if n := r.Count("us-east"); n != 0 {
 		t.Errorf("%d messages wait", n)
 	}
 }
 
-func TestTheFirstWordCounts(t *testing.T) {
+func TestFirstDecisionWins(t *testing.T) {
 	r := &reader{t: t}
 	commits, drops, recalled := r.hold(AskAfter, true), r.hold(AskAfter, true), r.hold(time.Hour, false)
-	r.say(0, Commit, commits)
-	r.say(0, Drop, commits, drops, recalled)
-	r.say(0, Commit, drops)
+	r.write(0, Commit, commits)
+	r.write(0, Drop, commits, drops, recalled)
+	r.write(0, Commit, drops)
 	r.due(0, Task{commits, Sent}, Task{drops, Dropped}, Task{recalled, Dropped})
 	sent := r.hold(0, false)
 	r.due(0, Task{sent, Sent})
-	r.say(0, Drop, sent) // already dispatched
+	r.write(0, Drop, sent) // already dispatched
 	r.due(time.Hour)
 	r.Again(sent, noon) // the publish failed
 	r.due(0, Task{sent, Dropped})
@@ -78,15 +78,15 @@ func TestProducersAreAskedUntilTheyAnswer(t *testing.T) {
 	silent, answers := r.hold(AskAfter, true), r.hold(AskAfter, true)
 	r.due(AskAfter - time.Millisecond)
 	r.due(AskAfter, Task{silent, Ask}, Task{answers, Ask})
-	r.say(AskAfter, Commit, answers) // concurrent with the query
-	r.say(AskAfter, Ask, silent, answers)
+	r.write(AskAfter, Commit, answers) // concurrent with the query
+	r.write(AskAfter, Ask, silent, answers)
 	r.due(AskAfter, Task{answers, Sent})
 	at := AskAfter
 	for range AskTimes - 1 {
 		at += AskPause
 		r.due(at - time.Millisecond)
 		r.due(at, Task{silent, Ask})
-		r.say(at, Ask, silent)
+		r.write(at, Ask, silent)
 	}
 	r.due(at+AskPause, Task{silent, Lapsed})
 }
@@ -111,14 +111,14 @@ func TestLogsAreReadInAnyOrder(t *testing.T) {
 }
 
 // TestLookupsCreateNoState matters because clients may name any region.
-func TestAskingLeavesNothing(t *testing.T) {
+func TestLookupsCreateNoState(t *testing.T) {
 	var m Machine
 	if _, waits := m.Find(Place{"nowhere", 1}); waits || m.Read("nowhere") != 0 || len(m.origins) > 0 {
 		t.Errorf("state was created for unknown regions: %v", m.origins)
 	}
 }
 
-func TestTermsAreChecked(t *testing.T) {
+func TestMaxDelayIsEnforced(t *testing.T) {
 	for _, c := range []struct {
 		terms Terms
 		fits  bool
@@ -133,7 +133,7 @@ func TestTermsAreChecked(t *testing.T) {
 	}
 }
 
-func TestPlaces(t *testing.T) {
+func TestParsePlace(t *testing.T) {
 	for _, text := range []string{"us-east/17", "SHOP-LATER@us-east/17"} {
 		if p, err := ParsePlace(text, "SHOP-LATER"); err != nil || p != (Place{"us-east", 17}) {
 			t.Errorf("%s: %v, %v", text, p, err)
@@ -146,7 +146,7 @@ func TestPlaces(t *testing.T) {
 	}
 }
 
-func TestManyWait(t *testing.T) {
+func TestPendingMessagesUseLittleMemory(t *testing.T) {
 	const n = 100_000
 	var m Machine
 	var before, after runtime.MemStats

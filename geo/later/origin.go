@@ -34,24 +34,24 @@ type slot struct {
 type state int64
 
 const (
-	half      state = 1 << iota // needs a commit
-	committed                   // was committed
-	dropped                     // must be dropped
-	given                       // its task was returned by Due
+	half       state = 1 << iota // needs a commit
+	committed                    // was committed
+	dropped                      // must be dropped
+	dispatched                   // its task was returned by Due
 
 	asked     state = 1 << 4 // unit of the query count
-	mostAsked state = 15
+	askedMask state = 15
 	dueAt     state = 1 << 8
 
 	gone state = -1 // finished
 )
 
 func (s state) at() int64        { return int64(s / dueAt) }
-func (s state) times() int       { return int(s / asked & mostAsked) }
+func (s state) times() int       { return int(s / asked & askedMask) }
 func (s state) has(f state) bool { return s&f != 0 }
 
 // withDue returns s with another due time.
-func (s state) until(at int64) state { return s&(dueAt-1) | state(max(at, 0))*dueAt }
+func (s state) withDue(at int64) state { return s&(dueAt-1) | state(max(at, 0))*dueAt }
 
 func (s slot) waiting(origin geo.Region) Waiting {
 	return Waiting{
@@ -90,13 +90,13 @@ func (o *origin) add(offset geo.Offset, due time.Time, waits bool) {
 
 // schedule sets the due time of a message's next task.
 func (o *origin) schedule(s *slot, at time.Time) {
-	s.state = (s.state &^ given).until(at.UnixMilli())
+	s.state = (s.state &^ dispatched).withDue(at.UnixMilli())
 	o.push(timer{s.state.at(), s.offset})
 }
 
 // apply applies a Commit, Drop or Ask to a message that was read. The first of Commit and Drop wins. A message with a
 // dispatched task stays dispatched until its record arrives or the task is returned.
-func (o *origin) say(offset geo.Offset, w Word, at time.Time) {
+func (o *origin) apply(offset geo.Offset, w Word, at time.Time) {
 	s := o.find(offset)
 	if s == nil {
 		return
@@ -109,12 +109,12 @@ func (o *origin) say(offset geo.Offset, w Word, at time.Time) {
 		}
 		if !decided {
 			o.schedule(s, at.Add(AskPause))
-		} else if s.state.has(given) {
+		} else if s.state.has(dispatched) {
 			o.schedule(s, time.UnixMilli(0))
 		}
 	case !decided && (w == Drop || w == Commit && s.state.has(half)):
 		s.state |= map[Word]state{Drop: dropped, Commit: committed}[w]
-		if !s.state.has(given) {
+		if !s.state.has(dispatched) {
 			o.schedule(s, time.UnixMilli(0))
 		}
 	}
@@ -141,25 +141,25 @@ func (o *origin) shrink() {
 	}
 	o.slots, o.gone = left, 0
 	// If another region executes the tasks, nothing else removes stale timers.
-	o.timers = slices.Clone(slices.DeleteFunc(o.timers, func(t timer) bool { return !o.counts(t) }))
+	o.timers = slices.Clone(slices.DeleteFunc(o.timers, func(t timer) bool { return !o.valid(t) }))
 	slices.SortFunc(o.timers, timer.compare)
 }
 
 // valid reports whether a timer is current.
-func (o *origin) counts(t timer) bool {
+func (o *origin) valid(t timer) bool {
 	s := o.find(t.offset)
-	return s != nil && s.state.at() == t.at && !s.state.has(given)
+	return s != nil && s.state.at() == t.at && !s.state.has(dispatched)
 }
 
 // next dispatches the first due task.
 func (o *origin) next(now time.Time) (offset geo.Offset, word Word, due bool) {
 	for len(o.timers) > 0 && o.timers[0].at <= now.UnixMilli() {
 		t := o.pop()
-		if !o.counts(t) {
+		if !o.valid(t) {
 			continue
 		}
 		s := o.find(t.offset)
-		s.state |= given
+		s.state |= dispatched
 		return t.offset, s.state.task(), true
 	}
 	return 0, "", false
@@ -179,7 +179,7 @@ func (s state) task() Word {
 }
 
 func (o *origin) again(offset geo.Offset, at time.Time) {
-	if s := o.find(offset); s != nil && s.state.has(given) {
+	if s := o.find(offset); s != nil && s.state.has(dispatched) {
 		o.schedule(s, at)
 	}
 }

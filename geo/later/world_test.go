@@ -16,17 +16,17 @@ var regions = []geo.Region{"ap-south", "eu-west", "us-east"}
 // world simulates regions that crash, restart and replicate late. Each executes tasks as the package requires, and may
 // crash between any two steps.
 type world struct {
-	t       *rapid.T
-	now     time.Time
-	places  map[geo.Region]*place
-	decided []map[geo.Region]geo.Region // failover assignments, newest last
-	held    []Place
-	sent    map[Place]bool // messages published in any log
-	parted  bool           // a region crashed mid-task, or was wrongly declared down
+	t         *rapid.T
+	now       time.Time
+	places    map[geo.Region]*region
+	decided   []map[geo.Region]geo.Region // failover assignments, newest last
+	held      []Place
+	sent      map[Place]bool // messages published in any log
+	disrupted bool           // a region crashed mid-task, or was wrongly declared down
 }
 
 // region is one simulated region. Its volatile state is reset on restart.
-type place struct {
+type region struct {
 	name  geo.Region
 	clock time.Duration // clock skew
 	// The local copies of all regions' logs.
@@ -46,11 +46,11 @@ type publication struct {
 }
 
 func newWorld(t *rapid.T) *world {
-	w := &world{t: t, now: noon, places: map[geo.Region]*place{}, sent: map[Place]bool{}}
+	w := &world{t: t, now: noon, places: map[geo.Region]*region{}, sent: map[Place]bool{}}
 	home := map[geo.Region]geo.Region{}
 	for _, r := range regions {
 		home[r] = r
-		w.places[r] = &place{name: r, later: map[geo.Region][]Record{}, shop: map[geo.Region][]publication{}}
+		w.places[r] = &region{name: r, later: map[geo.Region][]Record{}, shop: map[geo.Region][]publication{}}
 		w.places[r].clock = rapid.SampledFrom([]time.Duration{0, 0, time.Hour, -time.Hour}).Draw(t, "clock of "+string(r))
 		w.places[r].begin()
 	}
@@ -58,11 +58,11 @@ func newWorld(t *rapid.T) *world {
 	return w
 }
 
-func (p *place) begin() {
+func (p *region) begin() {
 	p.dead, p.machine, p.acts, p.wrote, p.heard = false, &Machine{}, map[geo.Region]bool{}, time.Time{}, 0
 }
 
-func (w *world) any(label string, fit func(*place) bool) *place {
+func (w *world) any(label string, fit func(*region) bool) *region {
 	var all []geo.Region
 	for _, r := range regions {
 		if fit(w.places[r]) {
@@ -75,13 +75,13 @@ func (w *world) any(label string, fit func(*place) bool) *place {
 	return w.places[rapid.SampledFrom(all).Draw(w.t, label)]
 }
 
-func lives(p *place) bool { return !p.dead }
+func isAlive(p *region) bool { return !p.dead }
 
 // at returns the time on a region's clock.
-func (w *world) at(p *place) time.Time { return w.now.Add(p.clock) }
+func (w *world) at(p *region) time.Time { return w.now.Add(p.clock) }
 
 // write appends a record, which is durable at once.
-func (w *world) write(p *place, r Record) {
+func (w *world) write(p *region, r Record) {
 	r.At = w.at(p)
 	p.later[p.name] = append(p.later[p.name], r)
 	if r.Word.Ends() {
@@ -90,7 +90,7 @@ func (w *world) write(p *place, r Record) {
 }
 
 // copy replicates some entries from one region to another.
-func (w *world) copy(to, from *place, some int) {
+func (w *world) copy(to, from *region, some int) {
 	for _, r := range regions {
 		if r == to.name {
 			continue
@@ -104,7 +104,7 @@ func (w *world) copy(to, from *place, some int) {
 }
 
 // read feeds the local logs to the machine.
-func (p *place) read() {
+func (p *region) read() {
 	for _, r := range regions {
 		for i := int(p.machine.Read(r)); i < len(p.later[r]); i++ {
 			p.machine.Take(r, geo.Offset(i+1), p.later[r][i])
@@ -113,7 +113,7 @@ func (p *place) read() {
 }
 
 // knows reports whether a region has all records and decisions of the live regions.
-func (w *world) knows(p *place) bool {
+func (w *world) knows(p *region) bool {
 	for _, r := range regions {
 		other := w.places[r]
 		if other.dead {
@@ -132,7 +132,7 @@ func (w *world) knows(p *place) bool {
 }
 
 // act executes the due tasks. The region crashes after the given number of steps.
-func (w *world) act(p *place, steps int) {
+func (w *world) act(p *region, steps int) {
 	p.read()
 	table := w.decided[p.heard]
 	for _, origin := range regions {
@@ -154,7 +154,7 @@ func (w *world) act(p *place, steps int) {
 		if len(tasks) == 0 {
 			continue
 		}
-		step := func() bool { steps--; p.dead, w.parted = steps < 0, w.parted || steps < 0; return !p.dead }
+		step := func() bool { steps--; p.dead, w.disrupted = steps < 0, w.disrupted || steps < 0; return !p.dead }
 		if w.at(p).Sub(p.wrote) > time.Second {
 			if !step() {
 				return
@@ -184,7 +184,7 @@ func (w *world) act(p *place, steps int) {
 }
 
 // unrecorded returns the messages that were published but have no known outcome record.
-func (p *place) unrecorded() (found []Place) {
+func (p *region) unrecorded() (found []Place) {
 	for _, r := range regions {
 		for _, e := range p.shop[r] {
 			if _, waits := p.machine.Find(e.Place); waits && !e.at.Before(p.machine.Wrote(r)) {
@@ -219,37 +219,37 @@ func TestNoMessageIsLostOrSentTwice(t *testing.T) {
 		w := newWorld(t)
 		t.Repeat(map[string]func(*rapid.T){
 			"hold": func(t *rapid.T) {
-				if p := w.any("in", lives); p != nil {
+				if p := w.any("in", isAlive); p != nil {
 					due := w.at(p).Add(time.Duration(rapid.IntRange(0, 5000).Draw(t, "ms")) * time.Millisecond)
 					w.write(p, Record{Word: Hold, Due: due, Half: rapid.IntRange(0, 3).Draw(t, "half") == 0})
 					w.held = append(w.held, Place{p.name, geo.Offset(len(p.later[p.name]))})
 				}
 			},
 			"say": func(t *rapid.T) {
-				if p := w.any("in", lives); p != nil && len(w.held) > 0 {
+				if p := w.any("in", isAlive); p != nil && len(w.held) > 0 {
 					w.write(p, About(rapid.SampledFrom([]Word{Commit, Drop}).Draw(t, "word"), rapid.SampledFrom(w.held).Draw(t, "message")))
 				}
 			},
 			"copy": func(t *rapid.T) {
-				to, from := w.any("to", lives), w.any("from", lives)
+				to, from := w.any("to", isAlive), w.any("from", isAlive)
 				if to != nil {
 					w.copy(to, from, rapid.IntRange(1, 20).Draw(t, "some"))
 				}
 			},
 			"act": func(t *rapid.T) {
-				if p := w.any("in", lives); p != nil {
+				if p := w.any("in", isAlive); p != nil {
 					w.act(p, rapid.SampledFrom([]int{0, 1, 2, 3, 5, 100, 100, 100}).Draw(t, "steps"))
 				}
 			},
 			"return": func(t *rapid.T) {
-				if p := w.any("of", func(p *place) bool { return p.dead }); p != nil {
+				if p := w.any("of", func(p *region) bool { return p.dead }); p != nil {
 					p.begin()
 				}
 			},
 			"decide": func(t *rapid.T) {
 				cut := geo.Region("")
 				if rapid.IntRange(0, 3).Draw(t, "is one cut off") == 0 {
-					cut, w.parted = rapid.SampledFrom(regions).Draw(t, "cut off"), true
+					cut, w.disrupted = rapid.SampledFrom(regions).Draw(t, "cut off"), true
 				}
 				w.decide(cut)
 			},
@@ -316,7 +316,7 @@ func (w *world) all() {
 	}
 	for _, p := range w.held {
 		sent := slices.Contains(ended[p], Sent)
-		if len(ended[p]) == 0 || sent && !w.sent[p] || !sent && w.sent[p] && !w.parted {
+		if len(ended[p]) == 0 || sent && !w.sent[p] || !sent && w.sent[p] && !w.disrupted {
 			w.t.Fatalf("%s: recorded outcomes %v, but sent is %v", p, ended[p], w.sent[p])
 		}
 	}

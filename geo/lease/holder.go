@@ -12,11 +12,11 @@ const history = 64
 type Holder struct {
 	terms  Terms
 	last   uint64
-	asks   [history]ask // ring buffer, indexed by request number
-	grants []Grant      // the newest for each voter and configuration
+	asks   [history]request // ring buffer, indexed by request number
+	grants []Grant          // the newest for each voter and configuration
 }
 
-type ask struct {
+type request struct {
 	number uint64
 	sent   time.Duration
 	scope  uint64
@@ -41,7 +41,7 @@ func NewHolder(terms Terms) *Holder { return &Holder{terms: terms} }
 // scope includes all smaller ones.
 func (h *Holder) Ask(now time.Duration, scope uint64) uint64 {
 	h.last++
-	h.asks[h.last%history] = ask{h.last, now, scope}
+	h.asks[h.last%history] = request{h.last, now, scope}
 	return h.last
 }
 

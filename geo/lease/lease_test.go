@@ -25,7 +25,7 @@ func majorityOf(voters ...string) Quorum {
 }
 
 // TestHolderExpiresBeforeVoter checks one request and grant with random clock rates and network delay.
-func TestTheHoldersPartEndsFirst(t *testing.T) {
+func TestHolderExpiresBeforeVoter(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rate := rapid.Float64Range(1-terms.Drift, 1+terms.Drift)
 		holderRate, voterRate := rate.Draw(t, "holder's rate"), rate.Draw(t, "voter's rate")
@@ -50,7 +50,7 @@ func TestTheHoldersPartEndsFirst(t *testing.T) {
 	})
 }
 
-func TestALeaseLastsAsLongAsAQuorumsParts(t *testing.T) {
+func TestLeaseLastsWhileQuorumGrantsAreValid(t *testing.T) {
 	h, enough := NewHolder(terms), majorityOf("a", "b", "c")
 	grant := func(voter string, number, under uint64) { h.Granted(Grant{Voter: voter, Under: under, Number: number}) }
 	first := h.Ask(100*time.Millisecond, 1)
@@ -86,7 +86,7 @@ func TestALeaseLastsAsLongAsAQuorumsParts(t *testing.T) {
 	}
 }
 
-func TestRequestsThatAreForgottenCountForNothing(t *testing.T) {
+func TestGrantsForForgottenRequestsAreIgnored(t *testing.T) {
 	h := NewHolder(terms)
 	first := h.Ask(time.Second, 1)
 	for range history {
@@ -98,7 +98,7 @@ func TestRequestsThatAreForgottenCountForNothing(t *testing.T) {
 	}
 }
 
-func TestAVoterThatHasForgottenWaits(t *testing.T) {
+func TestRestartedVoterWaits(t *testing.T) {
 	g := NewGranter(terms, 10*time.Second)
 	if g.Lapsed(10*time.Second+terms.Wait()-1, "a") {
 		t.Error("it votes before all possible earlier grants have expired")
@@ -122,7 +122,7 @@ func TestAVoterThatHasForgottenWaits(t *testing.T) {
 }
 
 // TestGuardExpiresDuringPause checks that expiry needs no goroutine to run.
-func TestAMasterThatWasStoppedSeesItFirst(t *testing.T) {
+func TestGuardExpiresDuringPause(t *testing.T) {
 	var c clock.Manual
 	g := NewGuard(&c)
 	if g.Valid() {
@@ -144,7 +144,7 @@ func TestAMasterThatWasStoppedSeesItFirst(t *testing.T) {
 	}
 }
 
-func TestTermsThatCantBe(t *testing.T) {
+func TestInvalidTerms(t *testing.T) {
 	for _, bad := range []Terms{{Length: -1}, {Drift: -0.1}, {Drift: 0.5}} {
 		if err := bad.Validate(); !errors.Is(err, ErrTerms) {
 			t.Errorf("%+v: %v", bad, err)
@@ -155,7 +155,7 @@ func TestTermsThatCantBe(t *testing.T) {
 	}
 }
 
-func TestGuardsAreCheap(t *testing.T) {
+func TestValidDoesNotAllocate(t *testing.T) {
 	g := NewGuard(clock.Boot())
 	g.Extend(1 << 62)
 	if n := testing.AllocsPerRun(100, func() { g.Valid() }); n != 0 {

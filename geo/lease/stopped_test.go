@@ -42,7 +42,7 @@ func serveUntilLapsed() {
 
 // TestLeaseExpiresWhileProcessIsStopped stops a process for longer than its lease. Its first check afterwards must
 // fail.
-func TestAStoppedProcessSeesThatItsLeaseHasLapsed(t *testing.T) {
+func TestLeaseExpiresWhileProcessIsStopped(t *testing.T) {
 	child := exec.Command(os.Args[0])
 	child.Env = append(os.Environ(), stoppedChild+"=1")
 	out, err := child.StdoutPipe()

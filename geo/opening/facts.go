@@ -11,7 +11,7 @@ const MinMargin = 10_000
 
 // maxOffset and maxNumber exceed any real offset and epoch number. Reports that reach them are rejected.
 const (
-	beyond    = geo.Offset(1) << 60
+	maxOffset = geo.Offset(1) << 60
 	maxNumber = uint64(1) << 60
 )
 

@@ -17,22 +17,22 @@ type holder struct {
 	extent         geo.Extent
 	deletions      uint64
 	// ready is set if it serves the log, and scanned if it has reported its gaps.
-	ready, looked bool
-	lacking       geo.Ranges
-	heard         *geo.LastWord
+	ready, scanned bool
+	missing        geo.Ranges
+	heard          *geo.LastWord
 	// unanswered is set after a failed query, and failure is the reason.
-	asked   bool
-	silence string
+	unanswered bool
+	failure    string
 	// contradicts and conflict describe how the copy has diverged from the origin's log, as detected by a link and from
 	// the epoch tables, respectively.
-	contradicts, clash string
+	contradicts, conflict string
 	// exhausted is set if a pull from it failed after the timeout.
-	spent bool
+	exhausted bool
 }
 
 // agrees reports whether the holder's copy is consistent with the origin's.
 func (h *holder) agrees() bool {
-	return h.known && h.exists && h.contradicts == "" && h.clash == ""
+	return h.known && h.exists && h.contradicts == "" && h.conflict == ""
 }
 
 func (m *Machine) holder(region geo.Region) *holder {
@@ -44,15 +44,15 @@ func (m *Machine) holder(region geo.Region) *holder {
 	return nil
 }
 
-func (m *Machine) told(e Told) {
+func (m *Machine) onResponse(e Told) {
 	h := m.holder(e.Region)
 	switch {
 	case h == nil:
 	case e.Problem != "":
-		h.current, h.asked, h.silence = false, true, e.Problem
+		h.current, h.unanswered, h.failure = false, true, e.Problem
 	default:
 		h.current, h.known, h.exists, h.extent, h.deletions = true, true, e.Exists, e.Extent, e.Deletions
-		h.ready, h.looked, h.lacking, h.heard = e.Ready, e.Looked, e.Lacking, e.Heard
+		h.ready, h.scanned, h.missing, h.heard = e.Ready, e.Looked, e.Lacking, e.Heard
 	}
 }
 
@@ -63,14 +63,14 @@ func (m *Machine) awaited() []*holder {
 
 // evaluate selects the newest consistent epoch table, marks diverged holders, and checks the responses for evidence of
 // a lost tail.
-func (m *Machine) judge() {
+func (m *Machine) evaluate() {
 	m.table = m.own.Epochs
 	for _, h := range m.holders {
-		h.clash = ""
+		h.conflict = ""
 		if h.agrees() {
-			h.clash = clash(h.extent, m.own)
-			if before := m.holes.epochs; h.clash == "" && !before.Extends(h.extent.Epochs) && !h.extent.Epochs.Extends(before) {
-				h.clash = fmt.Sprintf("its epochs %s conflict with the origin's %s", h.extent.Epochs, before)
+			h.conflict = conflict(h.extent, m.own)
+			if before := m.holes.epochs; h.conflict == "" && !before.Extends(h.extent.Epochs) && !h.extent.Epochs.Extends(before) {
+				h.conflict = fmt.Sprintf("its epochs %s conflict with the origin's %s", h.extent.Epochs, before)
 			}
 		}
 	}
@@ -82,11 +82,11 @@ func (m *Machine) judge() {
 	m.table = m.withOpened(m.table)
 	for _, h := range m.holders {
 		if h.agrees() && !m.table.Extends(h.extent.Epochs) {
-			h.clash = fmt.Sprintf("its epochs %s conflict with %s", h.extent.Epochs, m.table)
+			h.conflict = fmt.Sprintf("its epochs %s conflict with %s", h.extent.Epochs, m.table)
 		}
 	}
 	if m.doubt == "" && !m.made {
-		m.doubt = m.refuted()
+		m.doubt = m.tailLossEvidence()
 	}
 }
 
@@ -106,14 +106,14 @@ func (m *Machine) withOpened(table geo.Epochs) geo.Epochs {
 }
 
 // conflict returns why a holder's copy cannot be the origin's log, or "".
-func clash(theirs, own geo.Extent) string {
+func conflict(theirs, own geo.Extent) string {
 	if err := theirs.Epochs.Validate(); err != nil {
 		return err.Error()
 	}
-	if latest := theirs.Epochs.Latest(); latest.Number >= maxNumber || latest.First >= beyond {
+	if latest := theirs.Epochs.Latest(); latest.Number >= maxNumber || latest.First >= maxOffset {
 		return fmt.Sprintf("its epochs %s are invalid", theirs.Epochs)
 	}
-	if theirs.Last >= beyond || theirs.First > theirs.Last+1 {
+	if theirs.Last >= maxOffset || theirs.First > theirs.Last+1 {
 		return fmt.Sprintf("it claims to hold %d to %d", theirs.First, theirs.Last)
 	}
 	a, b := theirs.Epochs, own.Epochs
@@ -127,9 +127,9 @@ func clash(theirs, own geo.Extent) string {
 }
 
 // tailLossEvidence returns evidence that the tail is lost, or "".
-func (m *Machine) refuted() string {
+func (m *Machine) tailLossEvidence() string {
 	if m.facts.Fresh {
-		if h := m.someone(func(h *holder) bool { return h.known && h.exists }); h != nil {
+		if h := m.findHolder(func(h *holder) bool { return h.known && h.exists }); h != nil {
 			if h.extent.Last == 0 {
 				return fmt.Sprintf("this region has no copy of it, and %s has an empty replica", h.region)
 			}
@@ -143,21 +143,21 @@ func (m *Machine) refuted() string {
 	if e := m.own.Epochs.Latest(); m.own.Last < e.PrevEnd {
 		return fmt.Sprintf("it ends at %d, but had reached %d before epoch %d", m.own.Last, e.PrevEnd, e.Number)
 	}
-	if h := m.someone(func(h *holder) bool { return h.agrees() && len(h.extent.Epochs) > len(m.own.Epochs) }); h != nil {
+	if h := m.findHolder(func(h *holder) bool { return h.agrees() && len(h.extent.Epochs) > len(m.own.Epochs) }); h != nil {
 		return fmt.Sprintf("%s knows epochs of it that are missing here", h.region)
 	}
-	if h := m.someone(func(h *holder) bool { return h.agrees() && m.position(h.extent) > m.position(m.own) }); h != nil {
+	if h := m.findHolder(func(h *holder) bool { return h.agrees() && m.position(h.extent) > m.position(m.own) }); h != nil {
 		return fmt.Sprintf("it ends at %d, but %s has it up to %d", m.own.Last, h.region, m.reach(h.extent))
 	}
 	// The origin fsyncs deletions before anyone else sees them, so its disk has been rolled back. Later entries may be
 	// lost without any region having seen them.
-	if h := m.someone(func(h *holder) bool { return h.agrees() && h.deletions > m.facts.Deletions }); h != nil {
+	if h := m.findHolder(func(h *holder) bool { return h.agrees() && h.deletions > m.facts.Deletions }); h != nil {
 		return fmt.Sprintf("it has records of %d deletions, but %s knows of %d", m.facts.Deletions, h.region, h.deletions)
 	}
 	return ""
 }
 
-func (m *Machine) someone(is func(*holder) bool) *holder {
+func (m *Machine) findHolder(is func(*holder) bool) *holder {
 	if at := slices.IndexFunc(m.holders, is); at >= 0 {
 		return m.holders[at]
 	}

@@ -14,7 +14,7 @@ import (
 type survey struct {
 	done bool
 	// missing are the unexplained gaps.
-	lacking geo.Ranges
+	missing geo.Ranges
 	// lost are all offsets ever written off, and nowhere those written off by this Machine.
 	lost, nowhere geo.Ranges
 	kept          []Kept
@@ -39,11 +39,11 @@ func (m *Machine) surveyed(e Surveyed) {
 			}
 		}
 	}
-	s.done, s.lacking, s.lost, s.kept = true, e.Lacking, e.Lost, e.Kept
+	s.done, s.missing, s.lost, s.kept = true, e.Lacking, e.Lost, e.Kept
 	if e.Refused != "" {
 		s.left = fmt.Sprintf("and cannot be repaired, because %s: links that need them halt with cause gap. Fix that, then restart the origin's node", e.Refused)
 	}
-	m.stand(e.Own)
+	m.setOwn(e.Own)
 }
 
 // Unsurveyed reports whether the caller must scan the origin's stream for gaps. This is needed once if the tail may be
@@ -51,32 +51,32 @@ func (m *Machine) surveyed(e Surveyed) {
 func (m *Machine) Unsurveyed() bool { return m.doubt != "" && !m.holes.done && !m.made }
 
 // Left returns the unexplained gaps that remain in the log, and the reason.
-func (m *Machine) Left() (geo.Ranges, string) { return m.holes.lacking, m.holes.left }
+func (m *Machine) Left() (geo.Ranges, string) { return m.holes.missing, m.holes.left }
 
 // repair decides how to handle gaps in the middle of the log. It reports false if there are none, or nothing can be
 // done.
-func (m *Machine) mend() (decision Decision, ok bool) {
-	lacking := m.holes.lacking
-	if m.doubt == "" || len(lacking) == 0 || m.holes.left != "" {
+func (m *Machine) repair() (decision Decision, ok bool) {
+	missing := m.holes.missing
+	if m.doubt == "" || len(missing) == 0 || m.holes.left != "" {
 		return nil, false
 	}
-	nowhere := without(lacking, m.copies(func(h *holder) bool { return true }))
-	unserved := without(lacking, m.copies(func(h *holder) bool { return h.ready }))
+	nowhere := without(missing, m.copies(func(h *holder) bool { return true }))
+	unserved := without(missing, m.copies(func(h *holder) bool { return h.ready }))
 	unasked := m.unasked(len(nowhere) == 0)
 	if len(unasked) > 0 && m.elapsed < m.facts.OpenWait {
-		return Wait{Until: m.facts.OpenWait, For: regions(unasked), description: m.sayHoles(unasked)}, true
+		return Wait{Until: m.facts.OpenWait, For: regions(unasked), description: m.describeHoles(unasked)}, true
 	}
-	switch odd := m.someone(func(h *holder) bool { return h.known && h.exists && !h.agrees() }); {
-	case odd != nil:
-		m.holes.left = m.sayOdd(odd)
+	switch diverged := m.findHolder(func(h *holder) bool { return h.known && h.exists && !h.agrees() }); {
+	case diverged != nil:
+		m.holes.left = m.describeDiverged(diverged)
 	case len(nowhere) > 0 && len(unasked) > 0, len(nowhere) == 0 && len(unserved) > 0:
-		m.holes.left = m.sayUnasked(unasked)
+		m.holes.left = m.describeUnasked(unasked)
 	case len(nowhere) > 0 && m.facts.Fed:
 		m.holes.left = "and cannot be restored, because JetStream cannot insert entries: migrate the stream into another log"
 	case len(nowhere) > 0:
-		return WriteOff{Offsets: nowhere, description: m.sayWriteOff(nowhere)}, true
+		return WriteOff{Offsets: nowhere, description: m.describeWriteOff(nowhere)}, true
 	default:
-		return m.anew(), true
+		return m.rebuild(), true
 	}
 	return nil, false
 }
@@ -84,17 +84,17 @@ func (m *Machine) mend() (decision Decision, ok bool) {
 // unasked returns the regions that have not reported their gaps or, if serve is set, do not serve the log yet.
 func (m *Machine) unasked(serve bool) []*holder {
 	return slices.DeleteFunc(slices.Clone(m.holders), func(h *holder) bool {
-		return h.current && (!h.exists || h.looked && (h.ready || !serve))
+		return h.current && (!h.exists || h.scanned && (h.ready || !serve))
 	})
 }
 
 // copies returns the offsets that any of the selected holders has.
-func (m *Machine) copies(meant func(*holder) bool) (have geo.Ranges) {
+func (m *Machine) copies(selected func(*holder) bool) (have geo.Ranges) {
 	for _, h := range m.holders {
-		if !h.current || !h.looked || !h.agrees() || !meant(h) {
+		if !h.current || !h.scanned || !h.agrees() || !selected(h) {
 			continue
 		}
-		for _, r := range h.lacking.Without(geo.Range{First: h.extent.First, Last: m.reach(h.extent)}) {
+		for _, r := range h.missing.Without(geo.Range{First: h.extent.First, Last: m.reach(h.extent)}) {
 			have = have.Add(r)
 		}
 	}
@@ -102,11 +102,11 @@ func (m *Machine) copies(meant func(*holder) bool) (have geo.Ranges) {
 }
 
 // rebuild returns an Anew that saves the entries that no other region has.
-func (m *Machine) anew() Anew {
+func (m *Machine) rebuild() Anew {
 	own := geo.Ranges(nil).Add(geo.Range{First: m.own.First, Last: m.own.Last})
 	keep := without(without(own, m.copies(func(h *holder) bool { return h.ready })), m.own.Epochs.Skipped())
-	from := slices.DeleteFunc(slices.Clone(m.holders), func(h *holder) bool { return !h.current || !h.looked || !h.ready || !h.agrees() })
-	return Anew{Lacking: m.holes.lacking, Keep: keep, From: regions(from), description: m.sayAnew(keep)}
+	from := slices.DeleteFunc(slices.Clone(m.holders), func(h *holder) bool { return !h.current || !h.scanned || !h.ready || !h.agrees() })
+	return Anew{Lacking: m.holes.missing, Keep: keep, From: regions(from), description: m.describeRebuild(keep)}
 }
 
 // putBack returns a PutBack if the next entry is one that was saved. It may start an epoch that the new stream does not
@@ -127,7 +127,7 @@ func (m *Machine) putBack() (PutBack, bool) {
 	for _, kept := range m.holes.kept {
 		if kept.Range.Contains(next) && kept.Epoch == table.At(next) && (n == len(known) || next <= known[n].PrevEnd) {
 			back := PutBack{Range: geo.Range{First: next, Last: kept.Range.Last}}
-			if back.description = m.sayPutBack(back.Range); n > len(m.own.Epochs) {
+			if back.description = m.describePutBack(back.Range); n > len(m.own.Epochs) {
 				back.Table = table
 			}
 			return back, true
@@ -142,13 +142,13 @@ func (m *Machine) putBackDone(e Returned) {
 		m.holes.kept = nil
 	}
 	m.pulled = m.pulled || e.Own.Last > m.own.Last
-	m.stand(e.Own)
+	m.setOwn(e.Own)
 }
 
 // gives returns the last offset that can be pulled from a copy before its own first gap.
 func (m *Machine) gives(h *holder) geo.Offset {
 	reach, next := m.reach(h.extent), m.own.Last+1
-	for _, r := range h.lacking {
+	for _, r := range h.missing {
 		for _, part := range m.holes.lost.Without(r) {
 			if part.Last >= next {
 				return min(reach, max(part.First, next)-1)

@@ -29,14 +29,14 @@ type Machine struct {
 func New(facts Facts) *Machine {
 	facts.Margin = max(facts.Margin, MinMargin)
 	m := &Machine{facts: facts}
-	m.stand(facts.Own)
+	m.setOwn(facts.Own)
 	for _, region := range facts.Others {
 		if region != facts.Log.Origin && m.holder(region) == nil {
 			m.holders = append(m.holders, &holder{region: region})
 		}
 	}
 	m.doubt = firstDoubt(facts)
-	m.judge()
+	m.evaluate()
 	return m
 }
 
@@ -56,17 +56,17 @@ func firstDoubt(f Facts) string {
 func (m *Machine) Step(event Event) Decision {
 	switch e := event.(type) {
 	case Told:
-		m.told(e)
+		m.onResponse(e)
 	case Silent:
 		if h := m.holder(e.Region); h != nil && !h.current {
-			h.asked, h.silence = true, e.Reason
+			h.unanswered, h.failure = true, e.Reason
 		}
 	case PulledBack:
 		m.pulledBack(e)
 	case PullFailed:
 		m.pullFailed(e)
 	case Made:
-		m.carriedOut(e)
+		m.executed(e)
 	case Surveyed:
 		m.surveyed(e)
 	case Returned:
@@ -74,15 +74,15 @@ func (m *Machine) Step(event Event) Decision {
 	case Tick:
 		m.elapsed = max(m.elapsed, e.Elapsed)
 	}
-	m.judge()
+	m.evaluate()
 	return m.Decision()
 }
 
 // Decision returns the current decision.
 func (m *Machine) Decision() Decision {
 	if !m.made {
-		if mend, ok := m.mend(); ok {
-			return mend
+		if repair, ok := m.repair(); ok {
+			return repair
 		}
 		if back, ok := m.putBack(); ok {
 			return back
@@ -93,11 +93,11 @@ func (m *Machine) Decision() Decision {
 			}
 			return pull
 		}
-		if wait, ok := m.wait(m.patience()); ok {
+		if wait, ok := m.wait(m.timeout()); ok {
 			return wait
 		}
-		if m.lost() && !m.facts.Fed {
-			if m.giveUp() {
+		if m.needsNewEpoch() && !m.facts.Fed {
+			if m.dropIncomplete() {
 				return m.Decision()
 			}
 			return m.newEpoch()
@@ -115,7 +115,7 @@ func (m *Machine) Doubt() string { return m.doubt }
 
 // Forgetful reports whether the origin may have lost its other records about the log, such as deletions. They must then
 // be fetched from other regions.
-func (m *Machine) Forgetful() bool { return m.lost() }
+func (m *Machine) Forgetful() bool { return m.needsNewEpoch() }
 
 // Floor returns the highest offset known to be used or reserved. The caller must fsync it before executing a decision,
 // because the region that reported it may be unreachable when an interrupted recovery restarts.
@@ -133,12 +133,12 @@ func (m *Machine) Told() (told []geo.Region) {
 
 // needsNewEpoch reports whether the log cannot continue in its epoch: its tail may be lost, it is new here and some
 // regions have not responded, or it has a new master.
-func (m *Machine) lost() bool {
+func (m *Machine) needsNewEpoch() bool {
 	return m.doubt != "" || m.facts.Fresh && len(m.awaited()) > 0 || m.table.Latest().Number < m.facts.Least
 }
 
 // timeout returns how long to wait for other regions.
-func (m *Machine) patience() time.Duration {
+func (m *Machine) timeout() time.Duration {
 	if !m.facts.Fed && (m.doubt != "" || m.facts.Fresh) {
 		return m.facts.OpenWait
 	}
@@ -147,25 +147,25 @@ func (m *Machine) patience() time.Duration {
 
 // wait returns a Wait if any region is still worth waiting for. If the tail is intact, one failed query is enough to
 // stop waiting for a region.
-func (m *Machine) wait(patience time.Duration) (Wait, bool) {
+func (m *Machine) wait(timeout time.Duration) (Wait, bool) {
 	awaited := m.awaited()
-	if patience <= m.facts.AskWait {
-		awaited = slices.DeleteFunc(awaited, func(h *holder) bool { return h.asked })
+	if timeout <= m.facts.AskWait {
+		awaited = slices.DeleteFunc(awaited, func(h *holder) bool { return h.unanswered })
 	}
-	if len(awaited) == 0 || m.elapsed >= patience {
+	if len(awaited) == 0 || m.elapsed >= timeout {
 		return Wait{}, false
 	}
-	return Wait{Until: patience, For: regions(awaited), description: m.sayWait(awaited, patience)}, true
+	return Wait{Until: timeout, For: regions(awaited), description: m.describeWait(awaited, timeout)}, true
 }
 
 func (m *Machine) finish(through geo.Offset) Finish {
-	return Finish{Through: through, description: m.sayFinish(through)}
+	return Finish{Through: through, description: m.describeFinish(through)}
 }
 
-func (m *Machine) open() Open { return Open{m.sayOpen()} }
+func (m *Machine) open() Open { return Open{m.describeOpen()} }
 
 // setOwn records the extent of the origin's stream.
-func (m *Machine) stand(own geo.Extent) {
+func (m *Machine) setOwn(own geo.Extent) {
 	if len(own.Epochs) == 0 {
 		own.Epochs = geo.FirstEpochs()
 	}
@@ -179,7 +179,7 @@ func (m *Machine) pulledBack(e PulledBack) {
 		return
 	}
 	m.pulled = true
-	m.stand(e.Own)
+	m.setOwn(e.Own)
 }
 
 // pullFailed excludes a holder, permanently or until it responds again. A holder that made progress is retried.
@@ -190,18 +190,18 @@ func (m *Machine) pullFailed(e PullFailed) {
 	}
 	progress := e.Own.Last > m.own.Last
 	m.pulled = m.pulled || progress
-	m.stand(e.Own)
+	m.setOwn(e.Own)
 	switch {
 	case h == nil:
 	case e.Contradicts:
 		h.contradicts = e.Reason
 	case !progress:
-		h.current, h.asked, h.silence = false, false, e.Reason
-		h.spent = m.elapsed >= m.facts.OpenWait
+		h.current, h.unanswered, h.failure = false, false, e.Reason
+		h.exhausted = m.elapsed >= m.facts.OpenWait
 	}
 }
 
-func (m *Machine) carriedOut(e Made) {
-	m.stand(e.Own)
+func (m *Machine) executed(e Made) {
+	m.setOwn(e.Own)
 	m.made = m.own.Epochs.Extends(m.decided)
 }

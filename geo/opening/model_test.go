@@ -19,7 +19,7 @@ import (
 //   - a hole in the middle is filled from other regions, no entry is discarded unless it is in another region or the
 //     ledger, and only entries that no region has are written off;
 //   - with a replaced disk, divergence is always detectable: copies with the same epochs have the same entries.
-func TestNoOffsetIsGivenTwiceWhateverHappens(t *testing.T) {
+func TestRecoveryNeverReusesOffsets(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld()
 		w.run(t)
@@ -207,16 +207,16 @@ func (w *world) start(t *rapid.T, last bool) {
 			d = m.Step(w.survey())
 			continue
 		}
-		if d = w.carryOut(t, m, d); d == nil {
+		if d = w.execute(t, m, d); d == nil {
 			return
 		}
 	}
 }
 
-func (w *world) carryOut(t *rapid.T, m *Machine, d Decision) Decision {
+func (w *world) execute(t *rapid.T, m *Machine, d Decision) Decision {
 	switch d := d.(type) {
 	case Wait:
-		return m.Step(w.news(t, d))
+		return m.Step(w.nextEvent(t, d))
 	case PullBack:
 		return m.Step(w.pull(t, d))
 	case NewEpoch:
@@ -230,7 +230,7 @@ func (w *world) carryOut(t *rapid.T, m *Machine, d Decision) Decision {
 	case WriteOff:
 		return w.writeOff(t, m, d)
 	case Anew:
-		return w.anew(t, m, d)
+		return w.rebuild(t, m, d)
 	case PutBack:
 		return w.putBack(t, m, d)
 	case Open:
@@ -240,7 +240,7 @@ func (w *world) carryOut(t *rapid.T, m *Machine, d Decision) Decision {
 }
 
 // nextEvent returns a random event while the log waits.
-func (w *world) news(t *rapid.T, d Wait) Event {
+func (w *world) nextEvent(t *rapid.T, d Wait) Event {
 	h := w.holder(rapid.SampledFrom(d.For).Draw(t, "asked"))
 	switch {
 	case w.unnoticed:
@@ -282,13 +282,13 @@ func (w *world) writeOff(t *rapid.T, m *Machine, d WriteOff) Decision {
 }
 
 // rebuild may crash before or after the stream is deleted.
-func (w *world) anew(t *rapid.T, m *Machine, d Anew) Decision {
+func (w *world) rebuild(t *rapid.T, m *Machine, d Anew) Decision {
 	if w.ledger == nil {
-		w.ledger = map[geo.Offset]aside{}
+		w.ledger = map[geo.Offset]ledgerEntry{}
 	}
 	for o, id := range w.log.entries {
 		if d.Keep.Contains(o) {
-			w.ledger[o] = aside{id, w.log.table.At(o)}
+			w.ledger[o] = ledgerEntry{id, w.log.table.At(o)}
 		} else if !slices.ContainsFunc(d.From, func(r geo.Region) bool { return w.holder(r).entries[o] == id }) && !w.amnesia {
 			t.Fatalf("entry %d at %d is discarded and has no other copy: %s", id, o, w)
 		}
@@ -395,7 +395,7 @@ func (w *world) check(t *rapid.T, m *Machine, d NewEpoch) {
 		if copied := w.holder(h.region); h.current && copied.exists && d.Epoch.First <= copied.last {
 			t.Fatalf("epoch at %d, but %s reported %d", d.Epoch.First, h.region, copied.last)
 		}
-		if h.current && h.agrees() && m.furthest(h) > m.position(m.own) && !h.spent && m.start(h) <= m.gives(h) {
+		if h.current && h.agrees() && m.furthest(h) > m.position(m.own) && !h.exhausted && m.start(h) <= m.gives(h) {
 			t.Fatalf("%s is ahead, but was not pulled from: %s", h.region, w)
 		}
 	}
@@ -433,7 +433,7 @@ func (w *world) admit(t *rapid.T, m *Machine) {
 			continue
 		}
 		copied, reach := w.holder(h.region), m.reach(h.extent)
-		if len(h.lacking) > 0 {
+		if len(h.missing) > 0 {
 			reach = min(reach, w.log.table.Latest().PrevEnd) // entries after its own gap cannot be pulled
 		}
 		for o, id := range copied.entries {

@@ -25,29 +25,29 @@ func (m *Machine) newEpoch() NewEpoch {
 		Lacking: table.Skipped().Without(geo.Range{First: m.own.Last + 1, Last: epoch.First - 1}),
 		Lost:    m.count(), Nowhere: m.holes.nowhere, Why: m.why(),
 	}
-	decision.description = m.sayNewEpoch(decision)
+	decision.description = m.describeNewEpoch(decision)
 	return decision
 }
 
 // dropIncomplete marks holders as diverged if their epochs depend on entries that could not be fetched. Adopting their
 // table without those entries would look like a trim, which every holder would follow. As diverged copies, they halt
 // and keep their entries. It reports whether it marked any, in which case another holder may now be usable.
-func (m *Machine) giveUp() bool {
-	gave := false
+func (m *Machine) dropIncomplete() bool {
+	dropped := false
 	for _, h := range m.holders {
 		if !h.agrees() || len(h.extent.Epochs) <= len(m.own.Epochs) {
 			continue
 		}
 		if e := h.extent.Epochs.Latest(); m.position(m.own) < e.First-1 {
-			gave = true
+			dropped = true
 			h.contradicts = fmt.Sprintf("its epoch %d begins after %d, and not all entries up to there could be fetched", e.Number, e.PrevEnd)
-			if h.silence != "" {
-				h.contradicts += " (" + h.silence + ")"
+			if h.failure != "" {
+				h.contradicts += " (" + h.failure + ")"
 			}
 		}
 	}
-	m.judge()
-	return gave
+	m.evaluate()
+	return dropped
 }
 
 // number returns an epoch number above all known ones. If a region is unreachable or has diverged, another incarnation
@@ -77,25 +77,25 @@ func (m *Machine) mayRepeatRestore() bool {
 	if m.facts.Backup {
 		return m.lastHeard() == nil
 	}
-	return !m.facts.RestoredFrom.IsZero() && m.someone((*holder).agrees) == nil
+	return !m.facts.RestoredFrom.IsZero() && m.findHolder((*holder).agrees) == nil
 }
 
 // floor returns the highest offset that is used or reserved.
 func (m *Machine) floor() geo.Offset {
 	floor := max(m.own.Last, m.holes.last, m.table.Latest().First-1)
 	for _, h := range m.holders {
-		if h.known && h.exists && h.extent.Last < beyond {
+		if h.known && h.exists && h.extent.Last < maxOffset {
 			floor = max(floor, h.extent.Last)
 		}
 	}
 	if since := m.facts.RestoredFrom; !since.IsZero() {
-		if h := m.lastHeard(); h != nil && h.heard.At.After(since) && h.heard.Last < beyond {
+		if h := m.lastHeard(); h != nil && h.heard.At.After(since) && h.heard.Last < maxOffset {
 			floor, since = max(floor, h.heard.Last), h.heard.At
 		}
 		floor += geo.GrowthBound(m.facts.Now.Sub(since))
 	}
 	if note := m.facts.Note; note.Known {
-		floor = max(floor, min(max(note.Seen, note.Ceiling), beyond))
+		floor = max(floor, min(max(note.Seen, note.Ceiling), maxOffset))
 	}
 	return floor
 }

@@ -12,7 +12,7 @@ import (
 func (m *Machine) pullBack() (PullBack, bool) {
 	next := m.own.Last + 1
 	ahead := slices.DeleteFunc(slices.Clone(m.holders), func(h *holder) bool {
-		return !h.current || h.spent || !h.agrees() || m.furthest(h) <= m.position(m.own) ||
+		return !h.current || h.exhausted || !h.agrees() || m.furthest(h) <= m.position(m.own) ||
 			m.start(h) > m.gives(h)+1 // its entries no longer belong to any epoch
 	})
 	connects := func(h *holder) bool { return m.start(h) <= next }
@@ -36,7 +36,7 @@ func (m *Machine) pullBack() (PullBack, bool) {
 		pull.Table = begun(ahead[0].extent.Epochs, pull.First)
 		ahead = slices.DeleteFunc(ahead, func(h *holder) bool { return len(h.extent.Epochs) < len(pull.Table) })
 	}
-	pull.From, pull.description = regions(ahead), m.sayPullBack(ahead, pull)
+	pull.From, pull.description = regions(ahead), m.describePullBack(ahead, pull)
 	return pull, true
 }
 

@@ -16,17 +16,17 @@ var orders = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east
 // TestStories runs the scripts in testdata/stories. The first line describes the stream and checkpoint of
 // ORDERS@us-east, whose other regions are eu-west and ap-south. Only changed output is shown.
 func TestStories(t *testing.T) {
-	stories.Play(t, "stories", func() stories.Teller { return new(origin).tell })
+	stories.Play(t, "stories", func() stories.Handler { return new(origin).handle })
 }
 
 // origin holds the Machine, its current decision and its last output.
 type origin struct {
 	machine *Machine
 	does    Decision
-	said    []string
+	output  []string
 }
 
-func (o *origin) tell(line stories.Line) []string {
+func (o *origin) handle(line stories.Line) []string {
 	before := o.does
 	if line.At(0) == "origin" {
 		o.machine = New(facts(line))
@@ -35,22 +35,22 @@ func (o *origin) tell(line stories.Line) []string {
 	}
 	m := o.machine
 	o.does = m.Decision()
-	said := []string{describe(o.does)}
+	output := []string{describe(o.does)}
 	if !fewer(before, o.does) {
-		said = append(said, "“"+o.does.String()+"”")
+		output = append(output, "“"+o.does.String()+"”")
 	}
-	said = append(said, m.Warnings()...)
+	output = append(output, m.Warnings()...)
 	if m.Doubt() != "" {
-		said = append(said, "doubt: "+m.Doubt(), fmt.Sprintf("reserves offsets up to %d", m.Floor()))
+		output = append(output, "doubt: "+m.Doubt(), fmt.Sprintf("reserves offsets up to %d", m.Floor()))
 	}
 	if m.Forgetful() {
-		said = append(said, "fetches deletions from other regions")
+		output = append(output, "fetches deletions from other regions")
 	}
 	if m.Unsurveyed() {
-		said = append(said, "scans its stream for gaps")
+		output = append(output, "scans its stream for gaps")
 	}
-	fresh := slices.DeleteFunc(slices.Clone(said), func(s string) bool { return slices.Contains(o.said, s) })
-	o.said = said
+	fresh := slices.DeleteFunc(slices.Clone(output), func(s string) bool { return slices.Contains(o.output, s) })
+	o.output = output
 	return fresh
 }
 

@@ -73,11 +73,11 @@ type disk struct {
 	note    Note
 	settled bool       // the log has been open since its tail was last in doubt
 	durable geo.Offset // the offset through which the log survives a power failure
-	ledger  map[geo.Offset]aside
+	ledger  map[geo.Offset]ledgerEntry
 }
 
 // ledgerEntry is an entry saved in the ledger.
-type aside struct {
+type ledgerEntry struct {
 	id    int
 	epoch uint64
 }

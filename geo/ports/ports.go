@@ -31,16 +31,16 @@ const (
 const first, end = 12_000, 32_000
 
 // reserved holds the socket that reserves each port of this process, or nil if there is none.
-var kept = struct {
+var reserved = struct {
 	sync.Mutex
 	ports map[int]io.Closer
 }{ports: map[int]io.Closer{}}
 
 // Keep reserves a TCP and UDP port for a server at 127.0.0.1, until Release or process exit.
 func Keep(port int) error {
-	kept.Lock()
-	defer kept.Unlock()
-	if _, taken := kept.ports[port]; taken {
+	reserved.Lock()
+	defer reserved.Unlock()
+	if _, taken := reserved.ports[port]; taken {
 		return fmt.Errorf("port %d is already reserved by this process", port)
 	}
 	l, err := reserve(port)
@@ -53,7 +53,7 @@ func Keep(port int) error {
 		}
 		return err
 	}
-	kept.ports[port] = l
+	reserved.ports[port] = l
 	return nil
 }
 
@@ -71,13 +71,13 @@ func reserve(port int) (io.Closer, error) {
 
 // Release releases reservations. Servers that listen on the ports are not affected.
 func Release(ports ...int) {
-	kept.Lock()
-	defer kept.Unlock()
+	reserved.Lock()
+	defer reserved.Unlock()
 	for _, port := range ports {
-		if l := kept.ports[port]; l != nil {
+		if l := reserved.ports[port]; l != nil {
 			l.Close()
 		}
-		delete(kept.ports, port)
+		delete(reserved.ports, port)
 	}
 }
 

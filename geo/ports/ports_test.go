@@ -10,10 +10,10 @@ import (
 )
 
 // keepEnv makes the test binary try to reserve a port, and exit with 0 on success.
-const drawnEnv = "GEOMQ_PORTS_TEST_KEEP"
+const keepEnv = "GEOMQ_PORTS_TEST_KEEP"
 
 func TestMain(m *testing.M) {
-	if port, err := strconv.Atoi(os.Getenv(drawnEnv)); err == nil {
+	if port, err := strconv.Atoi(os.Getenv(keepEnv)); err == nil {
 		if Keep(port) != nil {
 			os.Exit(3)
 		}
@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 func keepElsewhere(t *testing.T, port int) bool {
 	t.Helper()
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), drawnEnv+"="+strconv.Itoa(port))
+	cmd.Env = append(os.Environ(), keepEnv+"="+strconv.Itoa(port))
 	err := cmd.Run()
 	if err != nil && cmd.ProcessState.ExitCode() != 3 {
 		t.Fatal(err)
@@ -34,7 +34,7 @@ func keepElsewhere(t *testing.T, port int) bool {
 	return err == nil
 }
 
-func TestAPortIsKeptForWhoWillListenThere(t *testing.T) {
+func TestPortIsReservedAcrossProcesses(t *testing.T) {
 	port, err := Any()
 	if err != nil {
 		t.Fatal(err)
@@ -60,7 +60,7 @@ func TestAPortIsKeptForWhoWillListenThere(t *testing.T) {
 	Release(port)
 }
 
-func TestWhereOnlyUDPIsServedAPortIsTaken(t *testing.T) {
+func TestKeepFailsIfUDPPortIsInUse(t *testing.T) {
 	gossip, err := net.ListenPacket("udp", at(loopback, 0))
 	if err != nil {
 		t.Fatal(err)
@@ -72,7 +72,7 @@ func TestWhereOnlyUDPIsServedAPortIsTaken(t *testing.T) {
 }
 
 // TestPortIsFreeDuringConcurrentForks guards against a child that inherits the probe listener until it calls exec.
-func TestAPortIsFreeWhileOthersStartProcesses(t *testing.T) {
+func TestPortIsFreeDuringConcurrentForks(t *testing.T) {
 	done := make(chan struct{})
 	var starting sync.WaitGroup
 	defer starting.Wait()

@@ -20,19 +20,19 @@ import (
 const grace = 250 * time.Millisecond
 
 // busyPeriod is a period during which producers count as busy.
-type spell struct {
-	began time.Time
-	lasts time.Duration
+type busyPeriod struct {
+	began  time.Time
+	length time.Duration
 }
 
 var (
-	busy  atomic.Pointer[spell] // the latest period
-	alone sync.Mutex            // serializes work while producers are busy
+	busy   atomic.Pointer[busyPeriod] // the latest period
+	serial sync.Mutex                 // serializes work while producers are busy
 )
 
 // Wrote reports that producers wrote heavily during the last period of length since. They count as busy for about as
 // long again.
-func Wrote(since time.Duration) { busy.Store(&spell{began: time.Now(), lasts: since + grace}) }
+func Wrote(since time.Duration) { busy.Store(&busyPeriod{began: time.Now(), length: since + grace}) }
 
 // Busy reports whether producers have written heavily recently.
 func Busy() bool {
@@ -41,14 +41,14 @@ func Busy() bool {
 		return false
 	}
 	ago := time.Since(s.began)
-	return ago >= 0 && ago < s.lasts
+	return ago >= 0 && ago < s.length
 }
 
 // First runs a link's CPU-bound work, serialized with other such work while producers are busy.
 func First(work func()) {
 	if Busy() {
-		alone.Lock()
-		defer alone.Unlock()
+		serial.Lock()
+		defer serial.Unlock()
 	}
 	work()
 }

@@ -9,14 +9,14 @@ import (
 )
 
 // peak returns the peak concurrency of ten calls of First.
-func most() int32 {
+func peak() int32 {
 	var group sync.WaitGroup
-	var running, most atomic.Int32
+	var running, peak atomic.Int32
 	for range 10 {
 		group.Go(func() {
 			First(func() {
 				n := running.Add(1)
-				for before := most.Load(); n > before && !most.CompareAndSwap(before, n); before = most.Load() {
+				for before := peak.Load(); n > before && !peak.CompareAndSwap(before, n); before = peak.Load() {
 				}
 				time.Sleep(time.Millisecond)
 				running.Add(-1)
@@ -24,19 +24,19 @@ func most() int32 {
 		})
 	}
 	group.Wait()
-	return most.Load()
+	return peak.Load()
 }
 
-func TestLinksWorkOneByOneWhileProducersAreBusy(t *testing.T) {
+func TestLinksAreSerializedWhileProducersAreBusy(t *testing.T) {
 	const since = time.Second
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(2 * since) // outlast an earlier run of this test
-		if n := most(); n != 10 {
+		if n := peak(); n != 10 {
 			t.Errorf("concurrency %d without producers", n)
 		}
 	})
 	Wrote(since)
-	if n := most(); n != 1 {
+	if n := peak(); n != 1 {
 		t.Errorf("%d at once while producers are busy", n)
 	}
 	synctest.Test(t, func(t *testing.T) {
@@ -46,7 +46,7 @@ func TestLinksWorkOneByOneWhileProducersAreBusy(t *testing.T) {
 			t.Error("the busy period ended early")
 		}
 		time.Sleep(time.Nanosecond)
-		if n := most(); n != 10 {
+		if n := peak(); n != 10 {
 			t.Errorf("concurrency %d after the busy period", n)
 		}
 	})

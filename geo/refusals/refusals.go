@@ -29,7 +29,7 @@ const (
 	LargeHeader = 10097
 )
 
-var passing = []uint16{
+var transient = []uint16{
 	10004, // incomplete results
 	10005, // no suitable peers for placement
 	10008, // system temporarily unavailable
@@ -43,7 +43,7 @@ var passing = []uint16{
 }
 
 // brokerFaults have a 4xx status, although the request is not at fault.
-var trouble = []uint16{
+var brokerFaults = []uint16{
 	10002, // the account's resources are exhausted
 	10109, // the stream is sealed
 }
@@ -57,13 +57,13 @@ const (
 // Of classifies a JetStream error by its status, error code and description.
 func Of(status int, code uint16, description string) Kind {
 	switch {
-	case slices.Contains(passing, code):
+	case slices.Contains(transient, code):
 		return Passing
 	case code == codeStoreFailed && description == tooLarge:
 		return Final
 	case code == codeRollup:
 		return Final
-	case slices.Contains(trouble, code), status >= 500:
+	case slices.Contains(brokerFaults, code), status >= 500:
 		return Trouble
 	}
 	return Final

@@ -2,7 +2,7 @@ package refusals
 
 import "testing"
 
-func TestWhatARefusalMeans(t *testing.T) {
+func TestClassification(t *testing.T) {
 	for _, c := range []struct {
 		status int
 		code   uint16

@@ -7,11 +7,11 @@ import (
 	"geomq/geo"
 )
 
-// ErrNoSuccessor means that a region cannot be drained because no other region can take over.
+// ErrNoHeir means that a region cannot be drained because no other region can take over.
 var ErrNoHeir = errors.New("no other region can take over")
 
-// DrainTarget returns the region to which this draining region should hand over. If all remaining regions are draining
-// at once, the first by name proceeds, and the others get an error that wraps ErrNoSuccessor. The first must wait until
+// Heir returns the region to which this draining region should hand over. If all remaining regions are draining
+// at once, the first by name proceeds, and the others get an error that wraps ErrNoHeir. The first must wait until
 // one of them serves again; until then, next is empty.
 //
 // Before handing over, the caller must read all decisions that next has made since this drain was recorded. The last

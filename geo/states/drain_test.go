@@ -10,17 +10,17 @@ import (
 
 // TestDrainTarget expects a serving region if there is one. Of regions that drain at once, the first by name waits, and
 // the others yield.
-func TestWhoIsHandedTheWorkOfADrainedRegion(t *testing.T) {
+func TestDrainTarget(t *testing.T) {
 	for _, c := range []struct {
-		name         string
-		self         geo.Region
-		eu, ap, us   State
-		silent, heir geo.Region
-		yields       bool
+		name           string
+		self           geo.Region
+		eu, ap, us     State
+		silent, target geo.Region
+		yields         bool
 	}{
-		{name: "the next one serves", self: "us-east", eu: Up, ap: Up, us: Draining, heir: "eu-west"},
-		{name: "the next one is being drained", self: "us-east", eu: Draining, ap: Up, us: Draining, heir: "ap-south"},
-		{name: "the next one was drained", self: "us-east", eu: Drained, ap: Up, us: Draining, heir: "ap-south"},
+		{name: "the next one serves", self: "us-east", eu: Up, ap: Up, us: Draining, target: "eu-west"},
+		{name: "the next one is being drained", self: "us-east", eu: Draining, ap: Up, us: Draining, target: "ap-south"},
+		{name: "the next one was drained", self: "us-east", eu: Drained, ap: Up, us: Draining, target: "ap-south"},
 		{name: "two at once, and the first by name", self: "eu-west", eu: Draining, ap: Drained, us: Draining},
 		{name: "two at once, and the second by name", self: "us-east", eu: Draining, ap: Drained, us: Draining, yields: true},
 		{name: "three at once, and the second by name", self: "eu-west", eu: Draining, ap: Draining, us: Draining, yields: true},
@@ -36,9 +36,9 @@ func TestWhoIsHandedTheWorkOfADrainedRegion(t *testing.T) {
 				}
 			}
 		}
-		heir, err := m.Heir()
-		if heir != c.heir || errors.Is(err, ErrNoHeir) != c.yields {
-			t.Errorf("%s: %q, %v", c.name, heir, err)
+		target, err := m.Heir()
+		if target != c.target || errors.Is(err, ErrNoHeir) != c.yields {
+			t.Errorf("%s: %q, %v", c.name, target, err)
 		}
 	}
 }

@@ -14,7 +14,7 @@ func TestImpairedRegionFailsOverAndBack(t *testing.T) {
 	w.party("us-east").fault = noQuorum
 	for _, d := range []time.Duration{11 * time.Second, 5 * time.Minute} {
 		w.run(d)
-		w.standIn("us-east")
+		w.expectFailover("us-east")
 	}
 	for _, p := range w.parties {
 		if s := p.says("us-east"); !strings.Contains(s.Reason, noQuorum) || s.Impairment != noQuorum {
@@ -30,7 +30,7 @@ func TestImpairedRegionFailsOverAndBack(t *testing.T) {
 		t.Errorf("before HomeAfter: %s", s)
 	}
 	w.run(10 * time.Second)
-	w.home("after the recovery")
+	w.expectAllUp("after the recovery")
 	w.check(t)
 }
 
@@ -74,13 +74,13 @@ func TestFaultsThatCauseNoFailover(t *testing.T) {
 			if w.term != 0 {
 				w.fail("there was a failover")
 			}
-			w.home("in the end")
+			w.expectAllUp("in the end")
 			w.check(t)
 		})
 	}
 }
 
-func TestImpairedRegionIsNoStandIn(t *testing.T) {
+func TestImpairedRegionIsNoFailoverTarget(t *testing.T) {
 	w := newWorld(7, Config{Regions: all})
 	w.heal()
 	w.run(20 * time.Second)
@@ -105,12 +105,12 @@ func TestImpairedRegionOfTwoFollowsOnSilence(t *testing.T) {
 	}
 }
 
-func TestForcedFailoverOutlastsItsStandIn(t *testing.T) {
+func TestForcedFailoverOutlastsFailoverRegion(t *testing.T) {
 	w := three(Terms{})
 	w.term++
 	w.party("eu-west").decide(Standing{Region: "us-east", State: Down, StandIn: "eu-west", Term: w.term, Forced: true})
 	w.run(2 * time.Minute)
-	w.standIn("us-east")
+	w.expectFailover("us-east")
 	w.party("eu-west").crash()
 	w.run(2 * time.Minute)
 	if s := w.party("us-east").says("us-east"); s.State != Down || s.StandIn != "ap-south" {

@@ -11,12 +11,12 @@ import (
 	"geomq/geo"
 )
 
-// ErrObsolete is returned by Win if the decision is no longer needed. The claim is then withdrawn.
+// ErrPointless is returned by Win if the decision is no longer needed. The claim is then withdrawn.
 var ErrPointless = errors.New("there is nothing to decide any more")
 
 const (
 	// relapseFactor times the failback delay is how long a region must stay up for a failure not to count as a relapse.
-	soon = 4
+	relapseFactor = 4
 	// maxRelapses limits the failback delay to 16 times HomeAfter.
 	maxRelapses = 4
 )
@@ -39,9 +39,9 @@ type Machine struct {
 	joining time.Duration                // time of the last Join
 	// failedBack is when each region was seen to fail back, and relapses how often it failed soon afterwards. Other
 	// regions remember this for a region that is in a crash loop.
-	home     map[geo.Region]time.Duration
-	relapses map[geo.Region]int
-	actions  []Action
+	failedBack map[geo.Region]time.Duration
+	relapses   map[geo.Region]int
+	actions    []Action
 
 	faults       map[geo.Region]*faults // for Self, those of this node only
 	abstainUntil time.Duration          // see failed
@@ -58,7 +58,7 @@ func New(cfg Config, now time.Duration) *Machine {
 	return &Machine{
 		cfg: cfg, now: now, start: now, awake: now, heard: map[geo.Region]time.Duration{}, sights: map[geo.Region]seen{}, decided: Table{},
 		needed: map[geo.Region]time.Duration{}, claims: map[geo.Region]bool{},
-		home: map[geo.Region]time.Duration{}, relapses: map[geo.Region]int{}, faults: map[geo.Region]*faults{},
+		failedBack: map[geo.Region]time.Duration{}, relapses: map[geo.Region]int{}, faults: map[geo.Region]*faults{},
 	}
 }
 
@@ -70,25 +70,25 @@ func (m *Machine) Step(now time.Duration, event Event) []Action {
 	case Heard:
 		m.heard[e.From] = max(m.heard[e.From], m.now-max(e.Ago, 0))
 	case Told:
-		m.told(e.From, e.Sight)
+		m.onReport(e.From, e.Sight)
 	case Decided:
-		m.take(e.Standing)
+		m.apply(e.Standing)
 	case Ended:
 		delete(m.claims, e.Region)
 	case Tick:
 		m.own = e.Own
 		m.report(m.cfg.Self, e.Own.Fault)
 	}
-	m.look()
+	m.updateHealth()
 	for _, region := range m.cfg.Regions {
-		m.pursue(region)
+		m.updateClaim(region)
 	}
 	m.join()
 	return m.actions
 }
 
 // onReport records a node's report. A node with a fault does not replace the report of a working node of its region.
-func (m *Machine) told(from geo.Region, s Sight) {
+func (m *Machine) onReport(from geo.Region, s Sight) {
 	m.heard[from] = m.now
 	m.report(from, s.Fault)
 	if last, recent := m.sight(from); s.Fault == "" || !recent || last.Fault != "" {
@@ -113,26 +113,26 @@ func (m *Machine) Advance(now time.Duration) {
 }
 
 // apply records a decision unless a later one is known.
-func (m *Machine) take(s Standing) {
+func (m *Machine) apply(s Standing) {
 	if old, ok := m.decided[s.Region]; ok && !s.After(old) {
 		return
 	}
 	m.decided[s.Region] = s
 	delete(m.needed, s.Region)
-	m.remember(s)
+	m.trackRelapses(s)
 }
 
 // trackRelapses counts relapses. Decisions read within Grace of the start are history, and are ignored.
-func (m *Machine) remember(s Standing) {
-	at, came := m.home[s.Region]
+func (m *Machine) trackRelapses(s Standing) {
+	at, came := m.failedBack[s.Region]
 	switch {
 	case m.now-m.start < m.cfg.Terms.Grace:
 	case s.State == Up:
-		m.home[s.Region] = m.now
+		m.failedBack[s.Region] = m.now
 	case s.State == Down && came:
-		delete(m.home, s.Region)
+		delete(m.failedBack, s.Region)
 		m.relapses[s.Region]++
-		if m.now-at > soon*m.failbackDelay(s.Region)+m.cfg.Terms.DownAfter {
+		if m.now-at > relapseFactor*m.failbackDelay(s.Region)+m.cfg.Terms.DownAfter {
 			delete(m.relapses, s.Region)
 		}
 	}
@@ -189,7 +189,7 @@ func (m *Machine) majority(says func(geo.Region) bool) bool {
 
 // updateHealth tracks since when this region has been healthy: its logs are open, and it has two-way connectivity with
 // a majority.
-func (m *Machine) look() {
+func (m *Machine) updateHealth() {
 	hears := func(voter geo.Region) bool {
 		s, ok := m.sight(voter)
 		return voter == m.cfg.Self || ok && !slices.Contains(s.Silent, m.cfg.Self)
@@ -203,7 +203,7 @@ func (m *Machine) look() {
 }
 
 // updateClaim starts or withdraws the claim for a region as needed.
-func (m *Machine) pursue(region geo.Region) {
+func (m *Machine) updateClaim(region geo.Region) {
 	alone, wanted := m.wants(region)
 	switch {
 	case wanted && !m.claims[region]:
@@ -217,12 +217,12 @@ func (m *Machine) pursue(region geo.Region) {
 
 func (m *Machine) wants(region geo.Region) (alone, wanted bool) {
 	if region == m.cfg.Self {
-		return m.wantsHome()
+		return m.wantsFailback()
 	}
-	return m.wantsToStandIn(region)
+	return m.wantsTakeover(region)
 }
 
-// Win returns the decision to record for a region after a claim was won in the given term. The error wraps ErrObsolete.
+// Win returns the decision to record for a region after a claim was won in the given term. The error wraps ErrPointless.
 func (m *Machine) Win(region geo.Region, term uint64) (Standing, error) {
 	if _, wanted := m.wants(region); !wanted {
 		return Standing{}, fmt.Errorf("%w: %s", ErrPointless, m.Table().Of(region))
@@ -235,7 +235,7 @@ func (m *Machine) Win(region geo.Region, term uint64) (Standing, error) {
 		s.State, s.Reason, s.Since = Drained, m.why(region), before.Since
 	case region != m.cfg.Self:
 		s.State, s.Reason, s.Forced = Down, m.why(region), before.Forced
-	case m.stranded() || m.deserted():
+	case m.stranded() || m.failoverRegionFailed():
 		s.Reason = "no other region is serving"
 	}
 	return s, nil
@@ -302,12 +302,12 @@ func (m *Machine) Table() Table {
 		if !known {
 			s = Standing{Region: region, State: Joining, StandIn: region}
 		}
-		table[region] = m.see(s)
+		table[region] = m.observe(s)
 	}
 	return table
 }
 
-func (m *Machine) see(s Standing) Standing {
+func (m *Machine) observe(s Standing) Standing {
 	sight, heard := m.sight(s.Region)
 	back := heard && sight.Returning || s.Region == m.cfg.Self && m.returning()
 	s.Impairment = m.Impairment(s.Region)
@@ -332,7 +332,7 @@ func (m *Machine) progress(region geo.Region) string {
 	if behind = slices.DeleteFunc(slices.Clone(behind), func(r geo.Region) bool { return slices.Contains(paused, r) }); len(behind) > 0 {
 		return "it is back, and is still catching up with " + joined(behind)
 	}
-	if late := m.lacking(region); len(late) > 0 {
+	if late := m.laggingTo(region); len(late) > 0 {
 		return fmt.Sprintf("it is back, and is waiting for its messages to replicate to %s", joined(late))
 	}
 	return "it is back, and has caught up"

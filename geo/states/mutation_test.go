@@ -23,7 +23,7 @@ func TestSlowMistakesAreNoticed(t *testing.T) {
 		{"an earlier decision replaces a later one", "state.go", "return s.Term > t.Term", "return s.Term < t.Term"},
 	} {
 		t.Run(m.name, func(t *testing.T) {
-			t.Log(mistakes.Notice(t, "geo/states/"+m.file, m.old, m.new, "-timeout", "2m", "./geo/states"))
+			t.Log(mistakes.Detect(t, "geo/states/"+m.file, m.old, m.new, "-timeout", "2m", "./geo/states"))
 		})
 	}
 }

@@ -15,7 +15,7 @@ var all = []geo.Region{"us-east", "eu-west", "ap-south", "sa-east", "us-west"}
 
 // TestAllRegionsFailBackAfterRandomFaults crashes, pauses, flaps and partitions regions and witnesses, and heals them.
 // It then checks one more failover and failback.
-func TestWhateverHappensWorkComesHome(t *testing.T) {
+func TestAllRegionsFailBackAfterRandomFaults(t *testing.T) {
 	decisions := 0
 	rapid.Check(t, func(t *rapid.T) {
 		regions := rapid.IntRange(2, len(all)).Draw(t, "regions")
@@ -33,19 +33,19 @@ func TestWhateverHappensWorkComesHome(t *testing.T) {
 			w.fail("a staggered start caused a failover")
 		}
 		for range rapid.IntRange(0, 20).Draw(t, "events") {
-			w.happen()
+			w.randomFault()
 			w.run(w.span(0, 8*time.Second))
 		}
 		w.heal()
 		w.settle()
-		w.home("after all had healed")
+		w.expectAllUp("after all had healed")
 		lost := w.parties[rapid.IntRange(0, regions-1).Draw(t, "lost")]
 		lost.crash()
 		w.run(6 * time.Second)
-		w.standIn(lost.name)
+		w.expectFailover(lost.name)
 		lost.start()
 		w.settle()
-		w.home("after the lost region had returned")
+		w.expectAllUp("after the lost region had returned")
 		decisions += int(w.term)
 		if w.failed != "" {
 			t.Fatalf("%s\n%s", w.failed, strings.Join(w.trace[max(0, len(w.trace)-60):], "\n"))
@@ -54,34 +54,34 @@ func TestWhateverHappensWorkComesHome(t *testing.T) {
 	t.Logf("%d decisions", decisions)
 }
 
-func (w *world) happen() {
+func (w *world) randomFault() {
 	p := w.parties[w.rand.IntN(len(w.parties))]
 	other := w.parties[w.rand.IntN(len(w.parties))]
 	switch w.rand.IntN(10) {
 	case 0, 1:
-		w.say("%s crashes", p.name)
+		w.logf("%s crashes", p.name)
 		p.crash()
 	case 2, 3:
 		if p.machine == nil {
-			w.say("%s starts", p.name)
+			w.logf("%s starts", p.name)
 			p.start()
 		}
 	case 4:
-		w.say("%s sleeps", p.name)
+		w.logf("%s sleeps", p.name)
 		p.asleep = true
 		w.after(w.span(time.Second, 30*time.Second), func() { p.asleep = false })
 	case 5:
-		w.say("%s no longer reaches %s", p.name, other.name)
+		w.logf("%s no longer reaches %s", p.name, other.name)
 		w.cut[pair(p.name, other.name)] = true
 	case 6:
-		w.say("%s is cut off", p.name)
+		w.logf("%s is cut off", p.name)
 		for _, o := range w.parties {
 			w.cut[pair(p.name, o.name)] = true
 		}
 	case 7:
 		w.flaps[p.name] = w.span(time.Second, 5*time.Second)
 	case 8:
-		w.say("%s loses its quorum", p.name)
+		w.logf("%s loses its quorum", p.name)
 		p.fault = noQuorum
 	default:
 		clear(w.cut)
@@ -90,7 +90,7 @@ func (w *world) happen() {
 }
 
 func (w *world) heal() {
-	w.say("all heals")
+	w.logf("all heals")
 	clear(w.cut)
 	clear(w.flaps)
 	for _, p := range w.parties {
@@ -116,7 +116,7 @@ func (w *world) settle() {
 }
 
 // expectAllUp checks that every voter sees every region as up.
-func (w *world) home(when string) {
+func (w *world) expectAllUp(when string) {
 	for _, p := range w.parties {
 		if p.machine == nil {
 			continue
@@ -130,7 +130,7 @@ func (w *world) home(when string) {
 }
 
 // expectFailover checks that every voter sees a lost region as failed over to the next one.
-func (w *world) standIn(lost geo.Region) {
+func (w *world) expectFailover(lost geo.Region) {
 	for _, p := range w.parties {
 		if p.machine == nil {
 			continue
@@ -162,7 +162,7 @@ func (w *world) check(t *testing.T) {
 	}
 }
 
-func TestAFlappingRegionDoesNotFlapBetweenOwners(t *testing.T) {
+func TestFlappingRegionFailsOverOnce(t *testing.T) {
 	for period := time.Second; period < 8*time.Second; period += 200 * time.Millisecond {
 		w := three(Terms{})
 		w.flaps["us-east"] = period
@@ -172,7 +172,7 @@ func TestAFlappingRegionDoesNotFlapBetweenOwners(t *testing.T) {
 		}
 		clear(w.flaps)
 		w.run(time.Minute)
-		w.home("when it had settled")
+		w.expectAllUp("when it had settled")
 		w.check(t)
 	}
 }
@@ -191,19 +191,19 @@ func (w *world) cutOff(region geo.Region, times int, lost, well time.Duration) {
 	}
 }
 
-func TestARegionThatIsLostAgainAndAgainWaitsLongerEachTime(t *testing.T) {
+func TestFailbackDelayGrowsWithRelapses(t *testing.T) {
 	w := three(Terms{})
 	w.cutOff("us-east", 60, 20*time.Second, 40*time.Second) // an hour
 	if n := w.decisions["us-east"]; n > 10 {
 		w.fail("it failed over or back %d times in an hour", n-1)
 	}
 	w.run(10 * time.Minute)
-	w.home("when it had settled")
+	w.expectAllUp("when it had settled")
 	w.check(t)
 }
 
 // TestLateDetectionCountsAsRelapse uses a failback delay that is shorter than the failure detection time.
-func TestALossThatIsNoticedLateIsARelapse(t *testing.T) {
+func TestLateDetectionCountsAsRelapse(t *testing.T) {
 	w := three(Terms{HomeAfter: time.Second})
 	w.cutOff("us-east", 40, 5*time.Second, 7*time.Second) // eight minutes
 	if n := w.decisions["us-east"]; n > 10 {

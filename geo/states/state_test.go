@@ -11,7 +11,7 @@ import (
 	"geomq/geo"
 )
 
-func TestARegionOfWhichNothingIsDecidedDoesItsOwnWork(t *testing.T) {
+func TestRegionWithoutDecisionIsUp(t *testing.T) {
 	table := Table{"us-east": {Region: "us-east", State: Down, Term: 3, StandIn: "eu-west"}}
 	if s := table.Of("us-east"); s.StandIn != "eu-west" || s.State != Down {
 		t.Errorf("us-east: %+v", s)
@@ -24,7 +24,7 @@ func TestARegionOfWhichNothingIsDecidedDoesItsOwnWork(t *testing.T) {
 }
 
 // TestReturningRegionReportsProgress expects the progress to replace the reason for the failover.
-func TestARegionThatIsBackSaysHowFarItIs(t *testing.T) {
+func TestReturningRegionReportsProgress(t *testing.T) {
 	m := New(Config{Self: "eu-west", Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}, 0)
 	m.Step(time.Second, Decided{Standing{Region: "us-east", State: Down, Term: 1, StandIn: "eu-west", Reason: "a majority cannot reach it"}})
 	for _, c := range []struct {
@@ -41,7 +41,7 @@ func TestARegionThatIsBackSaysHowFarItIs(t *testing.T) {
 	}
 }
 
-func TestWhoWasStoppedHasNoReasonLeft(t *testing.T) {
+func TestStallDiscardsFailoverReason(t *testing.T) {
 	m := New(Config{Self: "eu-west", Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}, 0)
 	for _, region := range []geo.Region{"us-east", "eu-west", "ap-south"} {
 		m.Step(time.Second, Decided{Standing{Region: region, State: Up, Term: 1, StandIn: region}})
@@ -61,7 +61,7 @@ func TestWhoWasStoppedHasNoReasonLeft(t *testing.T) {
 }
 
 // TestUnseenVotersAreUnsureDuringGrace expects them to count as unreachable only afterwards.
-func TestOneThatHasJustBegunDoesNotKnowWhoAnswers(t *testing.T) {
+func TestUnseenVotersAreUnsureDuringGrace(t *testing.T) {
 	m := New(Config{Self: "eu-west", Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}, 0)
 	m.Step(time.Second, Told{From: "us-east"})
 	if unsure, silent := m.Unsure(), m.Silent(); !slices.Equal(unsure, []geo.Region{"ap-south"}) || len(silent) > 0 {
@@ -77,7 +77,7 @@ func TestOneThatHasJustBegunDoesNotKnowWhoAnswers(t *testing.T) {
 
 // TestFailbackWaitsForReplication expects failback to wait for lagging replication in either direction, unless it is
 // paused.
-func TestWhatARegionThatIsBackWaitsFor(t *testing.T) {
+func TestFailbackWaitsForReplication(t *testing.T) {
 	for name, c := range map[string]struct {
 		own, south []geo.Region // regions whose logs lag there
 		paused     bool
@@ -96,22 +96,22 @@ func TestWhatARegionThatIsBackWaitsFor(t *testing.T) {
 		if c.paused {
 			own.Paused, south.Paused = c.own, c.south
 		}
-		var home bool
+		var failsBack bool
 		for now := time.Second; now < time.Minute; now += 500 * time.Millisecond {
 			for _, a := range append(m.Step(now, Told{From: "ap-south", Sight: south}), m.Step(now, Tick{Own: own})...) {
 				claim, ok := a.(Claim)
-				home = home || ok && claim.Region == "us-east"
+				failsBack = failsBack || ok && claim.Region == "us-east"
 			}
 		}
-		if unfit := m.Unfit(false); home != (c.path == "") || (unfit == "") != home || !strings.HasSuffix(unfit, c.path) {
-			t.Errorf("%s: home %v, unfit %q", name, home, unfit)
+		if unfit := m.Unfit(false); failsBack != (c.path == "") || (unfit == "") != failsBack || !strings.HasSuffix(unfit, c.path) {
+			t.Errorf("%s: home %v, unfit %q", name, failsBack, unfit)
 		}
 	}
 }
 
 // TestStepIsLinearInRegions matters because a node takes a step for each report of each region. It counts allocations,
 // since each poll of the voters allocates a list.
-func TestManyRegionsAreCheapWhileAllIsWell(t *testing.T) {
+func TestStepIsLinearInRegions(t *testing.T) {
 	const regions = 64
 	cfg := Config{Self: "region-0"}
 	for i := range regions {

@@ -14,24 +14,24 @@ import (
 // TestStories runs the scripts in testdata/stories. The first line names the regions, which start out healthy. The
 // output is each change of a region's state, with the observers if they disagree.
 func TestStories(t *testing.T) {
-	stories.Play(t, "stories", func() stories.Teller { return new(deployment).tell })
+	stories.Play(t, "stories", func() stories.Handler { return new(deployment).handle })
 }
 
 type deployment struct {
 	*world
-	said []string
+	output []string
 }
 
-func (d *deployment) tell(line stories.Line) []string {
+func (d *deployment) handle(line stories.Line) []string {
 	if line.At(0) == "regions" {
 		d.begin(line)
 	} else {
-		d.happens(line)
+		d.apply(line)
 	}
-	said := d.standings()
-	news := slices.DeleteFunc(slices.Clone(said), func(s string) bool { return slices.Contains(d.said, s) })
-	d.said = said
-	return news
+	output := d.standings()
+	changes := slices.DeleteFunc(slices.Clone(output), func(s string) bool { return slices.Contains(d.output, s) })
+	d.output = output
+	return changes
 }
 
 func (d *deployment) begin(line stories.Line) {
@@ -48,7 +48,7 @@ func (d *deployment) begin(line stories.Line) {
 	d.run(20 * time.Second)
 }
 
-func (d *deployment) happens(line stories.Line) {
+func (d *deployment) apply(line stories.Line) {
 	if line.At(0) == "after" {
 		d.run(stories.Duration(line.At(1)))
 		return
@@ -76,7 +76,7 @@ func (d *deployment) happens(line stories.Line) {
 }
 
 // standings returns each region's state as seen by the running voters.
-func (d *deployment) standings() (said []string) {
+func (d *deployment) standings() (output []string) {
 	for _, region := range d.cfg.Regions {
 		by := map[string][]string{}
 		var texts []string
@@ -94,10 +94,10 @@ func (d *deployment) standings() (said []string) {
 			if len(texts) > 1 {
 				text = fmt.Sprintf("%s: %s", strings.Join(by[text], ", "), text)
 			}
-			said = append(said, text)
+			output = append(output, text)
 		}
 	}
-	return said
+	return output
 }
 
 func regionsOf(text string) (all []geo.Region) {

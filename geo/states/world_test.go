@@ -57,12 +57,12 @@ func newWorld(seed uint64, cfg Config) *world {
 	return w
 }
 
-func (w *world) say(format string, args ...any) {
+func (w *world) logf(format string, args ...any) {
 	w.trace = append(w.trace, fmt.Sprintf("%8s ", w.now)+fmt.Sprintf(format, args...))
 }
 
 func (w *world) fail(format string, args ...any) {
-	w.say("FAILED: "+format, args...)
+	w.logf("FAILED: "+format, args...)
 	if w.failed == "" {
 		w.failed = fmt.Sprintf(format, args...)
 	}
@@ -114,13 +114,13 @@ func (w *world) run(d time.Duration) {
 			if (int(w.now/beat)+i)%5 == 0 {
 				p.step(Tick{Own: Own{Serves: true, Fault: p.fault, Ordered: w.ordered[p.name]}})
 			}
-			p.talk(i)
+			p.broadcast(i)
 		}
 	}
 }
 
 // broadcast sends the voter's report and replicates its control logs.
-func (p *party) talk(i int) {
+func (p *party) broadcast(i int) {
 	period := p.w.flaps[p.name]
 	if (int(p.w.now/beat)+2*i)%10 != 0 && (period == 0 || p.w.now%period >= 2*beat) {
 		return
@@ -179,7 +179,7 @@ func (p *party) step(e Event) {
 	for _, a := range actions {
 		switch a := a.(type) {
 		case Claim:
-			p.w.say("%s claims %s", p.name, a.Region)
+			p.w.logf("%s claims %s", p.name, a.Region)
 			p.claims[a.Region] = true
 			p.elect(a)
 		case Withdraw:
@@ -210,7 +210,7 @@ func (p *party) elect(c Claim) {
 		delete(p.claims, c.Region)
 		p.w.term++
 		if s, err := p.machine.Win(c.Region, p.w.term); err == nil {
-			p.w.say("%s decides %d: %s", p.name, p.w.term, s)
+			p.w.logf("%s decides %d: %s", p.name, p.w.term, s)
 			p.decide(s)
 		}
 		p.step(Ended{c.Region})

@@ -25,39 +25,39 @@ import (
 var update = flag.Bool("update", false, "rewrite the expected output of the scripts in testdata")
 
 // Handler executes one line of a script and returns its output.
-type Teller func(Line) []string
+type Handler func(Line) []string
 
 // Play runs the scripts testdata/dir/*.txt, each with a new Handler.
-func Play(t *testing.T, folder string, begin func() Teller) {
+func Play(t *testing.T, dir string, begin func() Handler) {
 	t.Helper()
-	paths, err := filepath.Glob(filepath.Join("testdata", folder, "*.txt"))
+	paths, err := filepath.Glob(filepath.Join("testdata", dir, "*.txt"))
 	if err != nil || len(paths) == 0 {
-		t.Fatalf("no scripts in testdata/%s (%v)", folder, err)
+		t.Fatalf("no scripts in testdata/%s (%v)", dir, err)
 	}
 	for _, path := range paths {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".txt"), func(t *testing.T) {
-			story, err := os.ReadFile(path)
+			script, err := os.ReadFile(path)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if !strings.HasPrefix(string(story), "# ") {
+			if !strings.HasPrefix(string(script), "# ") {
 				t.Error("the script does not begin with a comment that describes it")
 			}
-			got := play(string(story), begin())
+			got := play(string(script), begin())
 			if *update {
 				if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
 					t.Fatal(err)
 				}
 				return
 			}
-			compare(t, got, string(story))
+			compare(t, got, string(script))
 		})
 	}
 }
 
-func play(story string, tell Teller) string {
+func play(script string, handle Handler) string {
 	var out strings.Builder
-	for line := range strings.Lines(story) {
+	for line := range strings.Lines(script) {
 		line = strings.TrimRight(line, "\n")
 		if strings.HasPrefix(line, "  ") {
 			continue
@@ -66,7 +66,7 @@ func play(story string, tell Teller) string {
 		if line == "" || line[0] == '#' {
 			continue
 		}
-		for _, done := range tell(Parse(line)) {
+		for _, done := range handle(Parse(line)) {
 			fmt.Fprintln(&out, "  "+done)
 		}
 	}
@@ -115,29 +115,29 @@ func (l Line) At(i int) string {
 func (l Line) From(i int) string { return strings.Join(l.Words[min(i, len(l.Words)):], " ") }
 
 // Text returns a named value, or fallback.
-func (l Line) Text(name, otherwise string) string {
+func (l Line) Text(name, fallback string) string {
 	if value, ok := l.named[name]; ok {
 		return value
 	}
-	return otherwise
+	return fallback
 }
 
 // Number returns a named number, or fallback.
-func (l Line) Number(name string, otherwise uint64) uint64 {
+func (l Line) Number(name string, fallback uint64) uint64 {
 	if value, ok := l.named[name]; ok {
 		return Number(value)
 	}
-	return otherwise
+	return fallback
 }
 
 // Duration returns a named duration, or fallback.
-func (l Line) Duration(name, otherwise string) time.Duration {
-	return Duration(l.Text(name, otherwise))
+func (l Line) Duration(name, fallback string) time.Duration {
+	return Duration(l.Text(name, fallback))
 }
 
 // Offset returns a named offset, or fallback.
-func (l Line) Offset(name string, otherwise uint64) geo.Offset {
-	return geo.Offset(l.Number(name, otherwise))
+func (l Line) Offset(name string, fallback uint64) geo.Offset {
+	return geo.Offset(l.Number(name, fallback))
 }
 
 // Epochs returns a named epoch table, or that of a new log.

@@ -34,13 +34,13 @@ func (ps *Problems) add(path, format string, args ...any) {
 }
 
 const (
-	longestName = 64
+	maxNameLength = 64
 	// maxBcryptCost takes about a second per login, and each further step doubles that.
-	dearestCost = 14
+	maxBcryptCost = 14
 )
 
 // reservedNames are the users of geomq's own brokers and tools.
-var ours = []string{"geomq", "client", "link", "sys", "route", "leaf"}
+var reservedNames = []string{"geomq", "client", "link", "sys", "route", "leaf"}
 
 func (d *Directory) check() Problems {
 	var ps Problems
@@ -80,7 +80,7 @@ func (d *Directory) check() Problems {
 
 func (u User) check(ps *Problems, at string) {
 	checkName(ps, at+".name", u.Name, "@.") // user names may be email addresses
-	if slices.Contains(ours, u.Name) {
+	if slices.Contains(reservedNames, u.Name) {
 		ps.add(at+".name", "%s is reserved for geomq; choose another name", u.Name)
 	}
 	if u.Password == "" && u.NKey == "" && u.Certificate == "" {
@@ -88,8 +88,8 @@ func (u User) check(ps *Problems, at string) {
 	}
 	if cost := costOf(u.Password); u.Password != "" && (cost == 0 || len(u.Password) != 60) {
 		ps.add(at+".password", "is not a bcrypt hash, which begins with $2a$; never put plaintext passwords in this file")
-	} else if cost > dearestCost {
-		ps.add(at+".password", "takes too long to check: its cost is %d, at most %d is allowed", cost, dearestCost)
+	} else if cost > maxBcryptCost {
+		ps.add(at+".password", "takes too long to check: its cost is %d, at most %d is allowed", cost, maxBcryptCost)
 	}
 	if u.NKey != "" && !nkeys.IsValidPublicUserKey(u.NKey) {
 		ps.add(at+".nkey", "is not a public user key, which has 56 characters and begins with U")
@@ -138,8 +138,8 @@ func checkName(ps *Problems, at, name, more string) {
 	switch {
 	case name == "":
 		ps.add(at, "is required")
-	case len(name) > longestName:
-		ps.add(at, "%s has %d characters, at most %d are allowed", clip(name), len(name), longestName)
+	case len(name) > maxNameLength:
+		ps.add(at, "%s has %d characters, at most %d are allowed", clip(name), len(name), maxNameLength)
 	case strings.Trim(name, letters+"-_"+more) != "" || !strings.Contains(letters, name[:1]):
 		ps.add(at, "%s is not a valid name; use letters, digits, - and _, beginning with a letter or digit", clip(name))
 	}
@@ -147,8 +147,8 @@ func checkName(ps *Problems, at, name, more string) {
 
 // clip quotes and truncates user input for an error message.
 func clip(text string) string {
-	const longest = 60
-	if len(text) > longest {
+	const maxLength = 60
+	if len(text) > maxLength {
 		return fmt.Sprintf("%.60q…", text)
 	}
 	return fmt.Sprintf("%q", text)

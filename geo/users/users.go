@@ -23,8 +23,8 @@ const (
 var roles = []Role{"", View, Operate, Admin}
 
 // Covers reports whether r includes the permissions of the required role.
-func (r Role) Covers(what Role) bool {
-	have, need := slices.Index(roles, r), slices.Index(roles, what)
+func (r Role) Covers(required Role) bool {
+	have, need := slices.Index(roles, r), slices.Index(roles, required)
 	return have >= need && need >= 0
 }
 
@@ -94,7 +94,7 @@ type Directory struct {
 	byName        map[string]*User
 	byKey         map[string]*User
 	byCertificate map[string]*User
-	dearest       string // the hash with the highest cost
+	slowestHash   string // the hash with the highest cost
 }
 
 // New returns a Directory of the given users and teams. If refuseUnlisted is set, no other client may connect. The
@@ -118,7 +118,7 @@ func New(users []User, teams []Team, refuseUnlisted bool) (*Directory, error) {
 			d.byCertificate[subject(u.Certificate)] = u
 		}
 		if its := costOf(u.Password); its > cost {
-			cost, d.dearest = its, u.Password
+			cost, d.slowestHash = its, u.Password
 		}
 	}
 	return d, nil
@@ -206,10 +206,10 @@ func (d *Directory) BySignature(nkey, nonce, signature string) *User {
 
 // ByPassword returns the user with that name and password, or nil.
 func (d *Directory) ByPassword(name, password string) *User {
-	if d == nil || d.dearest == "" {
+	if d == nil || d.slowestHash == "" {
 		return nil
 	}
-	u, hash := d.byName[name], d.dearest // so that timing does not reveal which users exist
+	u, hash := d.byName[name], d.slowestHash // so that timing does not reveal which users exist
 	if u != nil && u.Password != "" {
 		hash = u.Password
 	}

@@ -70,24 +70,24 @@ func TestPasswords(t *testing.T) {
 }
 
 // TestPasswordCacheIsBounded also checks that failures do not evict successes.
-func TestAnswersAreBounded(t *testing.T) {
-	a := newAnswers()
+func TestPasswordCacheIsBounded(t *testing.T) {
+	a := newPasswordCache()
 	hash := hashed(t, "one")
-	a.ask("ann", hash, "one")
-	for i := range most + 10 {
-		a.keep([32]byte{byte(i), byte(i >> 8), byte(i >> 16)}, false)
+	a.verify("ann", hash, "one")
+	for i := range maxCached + 10 {
+		a.store([32]byte{byte(i), byte(i >> 8), byte(i >> 16)}, false)
 	}
-	if len(a.known[false]) != most || len(a.known[true]) != 1 {
+	if len(a.known[false]) != maxCached || len(a.known[true]) != 1 {
 		t.Errorf("%d wrong and %d right ones are remembered", len(a.known[false]), len(a.known[true]))
 	}
 }
 
-func TestAStrangerTakesAsLongAsAWrongPassword(t *testing.T) {
+func TestUnknownUserCostsABcryptCheck(t *testing.T) {
 	d, err := New([]User{{Name: "ann", Password: hashed(t, "one")}}, nil, false)
 	if err != nil {
 		t.Fatal(err)
 	}
-	wrong := func() int { return len(remembered.known[false]) }
+	wrong := func() int { return len(verified.known[false]) }
 	for _, name := range []string{"ann", "nobody"} {
 		for i := range 3 { // results are not shared between names
 			before := wrong()

@@ -26,35 +26,35 @@ func (m *Machine) reconfigure(next Voters) {
 
 // findNewerVoters looks for later configurations in the votes of others. It ignores unrelated peers, which may have
 // started with other voters and have a separate history.
-func (m *Machine) look() {
-	for _, p := range slices.Sorted(maps.Keys(m.parties)) {
-		if vote := m.parties[p].vote; vote != nil && m.matters(p) {
+func (m *Machine) findNewerVoters() {
+	for _, p := range slices.Sorted(maps.Keys(m.peers)) {
+		if vote := m.peers[p].vote; vote != nil && m.matters(p) {
 			m.propose(vote.Voters)
 		}
 	}
 }
 
 func (m *Machine) propose(v Voters) {
-	if v.Version < m.voters.Version || v.Same(m.voters) || v.Version == m.voters.Version && !m.takenUp(v) {
+	if v.Version < m.voters.Version || v.Same(m.voters) || v.Version == m.voters.Version && !m.committed(v) {
 		return
 	}
-	if m.next == nil || v.Version > m.next.Version || m.takenUp(v) {
+	if m.next == nil || v.Version > m.next.Version || m.committed(v) {
 		m.next = &v
 	}
 }
 
 // committed reports whether a majority of the previous members has voted under v, after which no earlier version can
 // decide anything. Votes under later versions do not count, because they may descend from a competitor of v.
-func (m *Machine) takenUp(v Voters) bool {
+func (m *Machine) committed(v Voters) bool {
 	return len(v.Before) == 0 || majority(v.Before, func(p Party) bool {
-		at := m.parties[p]
+		at := m.peers[p]
 		return at != nil && at.vote != nil && at.vote.Voters.Same(v)
 	})
 }
 
 // settle records when the configuration was first known to be committed.
 func (m *Machine) settle() {
-	if m.of != m.voters.Version && m.takenUp(m.voters) {
+	if m.of != m.voters.Version && m.committed(m.voters) {
 		m.of, m.settled = m.voters.Version, m.now
 	}
 }
@@ -62,8 +62,8 @@ func (m *Machine) settle() {
 // adopt switches to a later configuration if that is allowed, and reports whether it wrote a vote. Only members of the
 // old or new configuration must persist it.
 func (m *Machine) adopt() bool {
-	m.look()
-	next := m.untie()
+	m.findNewerVoters()
+	next := m.breakTie()
 	if next == nil && m.next != nil && m.mayAdopt(*m.next) {
 		next = m.next
 	}
@@ -85,7 +85,7 @@ func (m *Machine) adopt() bool {
 // predecessor of next. Such a version may share no voter with next.
 func (m *Machine) decidedBefore(next Voters) (number, epoch uint64) {
 	number, epoch = max(m.passed, m.lastVote().Term.N), m.lastVote().Epoch
-	for _, at := range m.parties {
+	for _, at := range m.peers {
 		switch v := at.vote; {
 		case v == nil:
 		case v.Voters.Version < next.Version || v.Term.N <= v.Passed:
@@ -105,7 +105,7 @@ func member(v Voters, p Party) bool { return v.Has(p) || slices.Contains(v.Befor
 // once, even past versions whose records were compacted while they were away. A non-voter never starts a new version,
 // because no other peer would learn of it.
 func (m *Machine) mayAdopt(next Voters) bool {
-	if m.takenUp(next) || next.Version > m.voters.Version && m.begun(next) {
+	if m.committed(next) || next.Version > m.voters.Version && m.begun(next) {
 		return true
 	}
 	return member(next, m.cfg.Self) && next.follows(m.voters) && m.of == m.voters.Version && m.now >= m.settled+m.cfg.Lease.Wait()
@@ -113,7 +113,7 @@ func (m *Machine) mayAdopt(next Voters) bool {
 
 // begun reports whether a current or previous member has voted under v.
 func (m *Machine) begun(v Voters) bool {
-	for p, at := range m.parties {
+	for p, at := range m.peers {
 		if at.vote != nil && at.vote.Voters.Same(v) && member(m.voters, p) {
 			return true
 		}
@@ -123,14 +123,14 @@ func (m *Machine) begun(v Voters) bool {
 
 // breakTie resolves concurrent reconfigurations of which none can get a majority. Once every previous member has chosen
 // and the split is permanent, nothing can have been decided under any of them, so all adopt the first in sort order.
-func (m *Machine) untie() *Voters {
-	if m.takenUp(m.voters) {
+func (m *Machine) breakTie() *Voters {
+	if m.committed(m.voters) {
 		return nil
 	}
 	first := m.voters
 	for _, p := range m.voters.Before {
-		at := m.parties[p]
-		if at == nil || at.vote == nil || at.vote.Voters.Version != m.voters.Version || m.takenUp(at.vote.Voters) {
+		at := m.peers[p]
+		if at == nil || at.vote == nil || at.vote.Voters.Version != m.voters.Version || m.committed(at.vote.Voters) {
 			return nil
 		}
 		if v := at.vote.Voters; slices.Compare(v.Members, first.Members) < 0 {

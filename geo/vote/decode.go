@@ -20,7 +20,7 @@ const (
 	// that which no other peer has.
 	MaxEpochs = 6
 	// maxNumber bounds numbers and offsets. Records with larger values are rejected.
-	top = 1 << 60
+	maxNumber = 1 << 60
 )
 
 // Encode writes r as JSON. The error wraps ErrRecord.
@@ -78,11 +78,11 @@ func (r Record) head() string {
 	switch {
 	case r.Format != format:
 		return fmt.Sprintf("its format is %d", r.Format)
-	case !named(string(r.Target)):
+	case !validName(string(r.Target)):
 		return fmt.Sprintf("its target is %.40q", r.Target)
-	case !named(string(r.Party)):
+	case !validName(string(r.Party)):
 		return fmt.Sprintf("its peer is %.40q", r.Party)
-	case r.Term.N >= top || r.Epoch >= top || r.Passed >= top:
+	case r.Term.N >= maxNumber || r.Epoch >= maxNumber || r.Passed >= maxNumber:
 		return "its numbers are out of range"
 	}
 	return ""
@@ -95,11 +95,11 @@ func (r Record) body() string {
 			return "it is not a valid claim"
 		}
 	case KindVote:
-		if (r.Term.N == 0) != (r.Term.Claimant == "") || r.Term.N > 0 && !named(string(r.Term.Claimant)) {
+		if (r.Term.N == 0) != (r.Term.Claimant == "") || r.Term.N > 0 && !validName(string(r.Term.Claimant)) {
 			return "it is not a valid vote"
 		}
 	case KindPromise:
-		if r.Term.N == 0 || !named(string(r.Term.Claimant)) || r.Epoch == 0 {
+		if r.Term.N == 0 || !validName(string(r.Term.Claimant)) || r.Epoch == 0 {
 			return "it is not a valid promise"
 		}
 	default:
@@ -121,13 +121,13 @@ func problemOfReaches(reaches []Reach) string {
 	seen := map[string]bool{}
 	for _, r := range reaches {
 		switch {
-		case !named(r.Log) && r.Log != NoteLog || seen[r.Log]:
+		case !validName(r.Log) && r.Log != NoteLog || seen[r.Log]:
 			return fmt.Sprintf("it names a log %.40q", r.Log)
 		case len(r.Epochs) > MaxEpochs:
 			return fmt.Sprintf("it has %d epochs of %s", len(r.Epochs), r.Log)
 		case r.Epochs.Validate() != nil:
 			return fmt.Sprintf("the epochs of %s: %v", r.Log, r.Epochs.Validate())
-		case r.Offset >= top || r.Epochs.Latest().Number >= top || r.Epochs.Latest().First >= top:
+		case r.Offset >= maxNumber || r.Epochs.Latest().Number >= maxNumber || r.Epochs.Latest().First >= maxNumber:
 			return fmt.Sprintf("the position of %s is out of range", r.Log)
 		case (r.Log == NoteLog) != (r.Note != "") || !noteFits(r.Note):
 			return fmt.Sprintf("the note %.40q is invalid or too long", r.Note)
@@ -148,7 +148,7 @@ func (r Record) problemOfOverride() string {
 		return "its override excludes no voters, or too many"
 	}
 	for _, p := range o.Without {
-		if !named(string(p)) {
+		if !validName(string(p)) {
 			return fmt.Sprintf("its override excludes %.40q", p)
 		}
 	}
@@ -156,7 +156,7 @@ func (r Record) problemOfOverride() string {
 }
 
 // validName reports whether text is printable ASCII that needs no JSON escapes, so that a record's size is predictable.
-func named(text string) bool {
+func validName(text string) bool {
 	bad := func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`"\<>&*`, r) }
 	return text != "" && len(text) <= maxName && !strings.ContainsFunc(text, bad)
 }

@@ -37,13 +37,13 @@ type Config struct {
 
 func (c Config) problem() string {
 	switch {
-	case !named(string(c.Self)) || !named(string(c.Target)):
+	case !validName(string(c.Self)) || !validName(string(c.Target)):
 		return fmt.Sprintf("the peer %.40q or the target %.40q has an invalid name", c.Self, c.Target)
 	case len(c.Voters.Members) == 0:
 		return "there are no voters"
 	case len(c.Logs) > maxLogs:
 		return fmt.Sprintf("%d logs exceed the limit of %d: split the target", len(c.Logs), maxLogs)
-	case c.Life >= top:
+	case c.Life >= maxNumber:
 		return "its incarnation number is out of range"
 	case c.Silence <= 0 || c.Patience <= 0:
 		return "Silence and Patience must be positive"
@@ -55,7 +55,7 @@ func (c Config) problem() string {
 		return err.Error()
 	}
 	for _, log := range c.Logs {
-		if !named(log) {
+		if !validName(log) {
 			return fmt.Sprintf("a log has the invalid name %.40q", log)
 		}
 	}
@@ -63,9 +63,9 @@ func (c Config) problem() string {
 }
 
 // peer is the known state of a peer, or of this one.
-type party struct {
+type peer struct {
 	claim, vote, promise *Record // durable
-	heard                time.Duration
+	lastSeen             time.Duration
 	answers              bool // seen, and not excluded by an override since
 }
 
@@ -73,7 +73,7 @@ type party struct {
 type Machine struct {
 	cfg     Config
 	now     time.Duration
-	parties map[Party]*party
+	peers   map[Party]*peer
 	known   map[string]Reach // offsets that any writer may have used
 	actions []Action
 	writes  uint64
@@ -89,7 +89,7 @@ func New(cfg Config, own []Record) (*Machine, error) {
 	if problem := cfg.problem(); problem != "" {
 		return nil, fmt.Errorf("%w: %s", ErrConfig, problem)
 	}
-	m := &Machine{cfg: cfg, now: cfg.Started, parties: map[Party]*party{}, known: map[string]Reach{}}
+	m := &Machine{cfg: cfg, now: cfg.Started, peers: map[Party]*peer{}, known: map[string]Reach{}}
 	m.voters = cfg.Voters
 	m.granter = lease.NewGranter(cfg.Lease, cfg.Started)
 	m.lease = lease.NewHolder(cfg.Lease)
@@ -113,7 +113,7 @@ func (m *Machine) Step(now time.Duration, event Event) []Action {
 	case Written:
 		m.written(e.ID)
 	case Heard:
-		m.heardOf(e.From)
+		m.markSeen(e.From)
 	case Asked:
 		m.asked(e)
 	case Granted:
@@ -134,7 +134,7 @@ func (m *Machine) Step(now time.Duration, event Event) []Action {
 	m.settle()
 	m.consider()
 	m.promise()
-	m.pursue()
+	m.driveClaim()
 	return m.actions
 }
 
@@ -165,12 +165,12 @@ func (m *Machine) written(id uint64) {
 }
 
 // maxPeers limits how many peers are tracked before irrelevant ones are ignored.
-const maxParties = 4 * maxVoters
+const maxPeers = 4 * maxVoters
 
 // read applies a record unless its author is not the owner of the log. It also keeps records of peers that are not
 // relevant yet, because they are not delivered again.
 func (m *Machine) read(e Read) {
-	if e.From == e.Record.Party && e.From != m.cfg.Self && (m.matters(e.From) || len(m.parties) < maxParties) {
+	if e.From == e.Record.Party && e.From != m.cfg.Self && (m.matters(e.From) || len(m.peers) < maxPeers) {
 		m.take(e.From, e.Record)
 	}
 }
@@ -181,26 +181,26 @@ func (m *Machine) matters(p Party) bool {
 		m.next != nil && m.next.Has(p)
 }
 
-func (m *Machine) heardOf(p Party) {
+func (m *Machine) markSeen(p Party) {
 	if p != m.cfg.Self && m.matters(p) {
-		m.at(p).heard, m.at(p).answers = m.now, true
+		m.at(p).lastSeen, m.at(p).answers = m.now, true
 	}
 }
 
 // reachable reports whether p was seen recently.
 func (m *Machine) reachable(p Party) bool {
-	at, known := m.parties[p]
-	return p == m.cfg.Self || known && at.answers && m.now-at.heard < m.cfg.Silence
+	at, known := m.peers[p]
+	return p == m.cfg.Self || known && at.answers && m.now-at.lastSeen < m.cfg.Silence
 }
 
-func (m *Machine) at(p Party) *party {
-	if m.parties[p] == nil {
-		m.parties[p] = &party{}
+func (m *Machine) at(p Party) *peer {
+	if m.peers[p] == nil {
+		m.peers[p] = &peer{}
 	}
-	return m.parties[p]
+	return m.peers[p]
 }
 
-func (m *Machine) own() *party { return m.at(m.cfg.Self) }
+func (m *Machine) own() *peer { return m.at(m.cfg.Self) }
 
 // take stores a durable record, unless a later one of its kind is known.
 func (m *Machine) take(from Party, r Record) {

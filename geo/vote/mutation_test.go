@@ -49,19 +49,19 @@ var rare = []mutation{
 // TestSlowMistakesTurnTheSimulationRed applies one mutation at a time, and expects the simulation to fail. The lease
 // test covers mutations that an election's duration usually hides.
 func TestSlowMistakesTurnTheSimulationRed(t *testing.T) {
-	turnRed(t, mutations, "AtMostOneMaster|HolderExpiresBeforeVoter")
+	expectDetected(t, mutations, "AtMostOneMaster|HolderExpiresBeforeVoter")
 }
 
 // TestSlowRareMistakesTurnStoriesRed covers mutations of reconfiguration and late grants.
 func TestSlowRareMistakesTurnStoriesRed(t *testing.T) {
-	turnRed(t, rare, "ConsecutiveReconfigurations|AbandonedConfiguration|TermNumbersSurvive|EarlierProcess")
+	expectDetected(t, rare, "ConsecutiveReconfigurations|AbandonedConfiguration|TermNumbersSurvive|EarlierProcess")
 }
 
 // expectDetected checks that the given tests fail for each mutation.
-func turnRed(t *testing.T, all []mutation, tests string) {
+func expectDetected(t *testing.T, all []mutation, tests string) {
 	args := []string{"-timeout", "4m", "-run", tests, "./geo/vote", "./geo/lease", "-rapid.checks"}
-	mistakes.None(t, append(args, "100")...)
+	mistakes.Baseline(t, append(args, "100")...)
 	for _, m := range all {
-		t.Run(m.name, func(t *testing.T) { t.Log(mistakes.Notice(t, m.file, m.old, m.new, append(args, "600")...)) })
+		t.Run(m.name, func(t *testing.T) { t.Log(mistakes.Detect(t, m.file, m.old, m.new, append(args, "600")...)) })
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"geomq/geo"
 )
 
-func (n *node) carryOut(a Action) {
+func (n *node) execute(a Action) {
 	w := n.w
 	switch a := a.(type) {
 	case Write:
@@ -22,16 +22,16 @@ func (n *node) carryOut(a Action) {
 			return Frozen{Term: a.Term, Reaches: []Reach{n.reach(n.end)}}
 		})
 	case Opening:
-		w.say("%s opens %s: %s", n.name, a.Term, a.Plans[0].Table)
+		w.logf("%s opens %s: %s", n.name, a.Term, a.Plans[0].Table)
 		n.opening = a.Term
 		n.later(300*time.Millisecond, func() Event { return n.openEpoch(a) })
 	case Extend:
 		n.extend(a)
 	case Fence:
-		w.say("%s fences itself: %s", n.name, a.Why)
+		w.logf("%s fences itself: %s", n.name, a.Why)
 		n.until, n.opening = 0, Term{}
 	case Lost:
-		w.say("%s has lost to %s", n.name, a.To)
+		w.logf("%s has lost to %s", n.name, a.To)
 	}
 }
 
@@ -58,14 +58,14 @@ func (n *node) write(a Write) {
 		}
 		n.w.checkRecord(n, a.Record)
 		n.disk = append(n.disk, wire(a.Record))
-		n.w.say("%s: %s", n.name, a.Record)
+		n.w.logf("%s: %s", n.name, a.Record)
 		n.later(10*time.Millisecond, func() Event { return Written{ID: a.ID} })
-		n.stumble(a.Record.Kind)
+		n.maybeCrash(a.Record.Kind)
 	})
 }
 
 // maybeCrash sometimes crashes the process just after a record reached the disk, before it is told.
-func (n *node) stumble(kind Kind) {
+func (n *node) maybeCrash(kind Kind) {
 	odds := 60
 	if kind == KindPromise {
 		odds = 6
@@ -195,13 +195,13 @@ func (n *node) extend(a Extend) {
 	if n.serves != a.Term {
 		n.serves = a.Term
 		n.w.served++
-		n.w.say("%s serves term %s", n.name, a.Term)
+		n.w.logf("%s serves term %s", n.name, a.Term)
 	}
 	n.w.checkOneWriter(n)
 	n.w.checkOffsets(n, a)
 	n.record(reachOf(a.Reaches, theLog).Epochs)
 	n.until, n.reaches = max(n.until, a.Until), a.Reaches
-	n.obey()
+	n.applyNotes()
 }
 
 // record starts the epochs that are missing from the table.

@@ -19,7 +19,7 @@ type notes struct {
 }
 
 // maxDecisions limits the added logs.
-const mostDecisions = 12
+const maxDecisions = 12
 
 func (s *notes) wants() []Reach {
 	return slices.SortedFunc(maps.Values(s.all), func(a, b Reach) int { return strings.Compare(b.Log, a.Log) })
@@ -62,14 +62,14 @@ func (n *node) decide() {
 		}
 	}
 	last := n.notes.all[NoteLog]
-	if len(last.Note) < 2*mostDecisions && w.rand.IntN(40) == 0 {
+	if len(last.Note) < 2*maxDecisions && w.rand.IntN(40) == 0 {
 		n.notes.note(last.Offset+1, last.Note+string(rune('a'+w.rand.IntN(26)))+".")
 		n.step(Raise{Reaches: n.notes.wants()})
 	}
 }
 
 // applyNotes applies a decision once a majority knows it, and checks that no applied decision is lost.
-func (n *node) obey() {
+func (n *node) applyNotes() {
 	w := n.w
 	if n.notes == nil {
 		return

@@ -43,7 +43,7 @@ type planning struct {
 
 func (p planning) plan() Plan {
 	slices.SortFunc(p.sources, func(a, b Source) int {
-		return cmp.Or(b.Reach.compare(a.Reach), cmp.Compare(p.far(a.Party), p.far(b.Party)), cmp.Compare(a.Party, b.Party))
+		return cmp.Or(b.Reach.compare(a.Reach), cmp.Compare(p.distance(a.Party), p.distance(b.Party)), cmp.Compare(a.Party, b.Party))
 	})
 	furthest := Reach{Log: p.log}
 	if len(p.sources) > 0 {
@@ -58,7 +58,7 @@ func (p planning) plan() Plan {
 }
 
 // distance is 0 for the candidate itself, whose entries need no fetching.
-func (p planning) far(party Party) int {
+func (p planning) distance(party Party) int {
 	if party == p.self {
 		return 0
 	}

@@ -18,7 +18,7 @@ func source(party Party, epochs string, offset geo.Offset) Source {
 	return Source{Party: party, Reach: Reach{Log: theLog, Epochs: table(epochs), Offset: offset}}
 }
 
-func TestWhereALogGoesOn(t *testing.T) {
+func TestPlanNextEpoch(t *testing.T) {
 	for name, c := range map[string]struct {
 		sources []Source
 		known   Reach
@@ -61,7 +61,7 @@ func TestWhereALogGoesOn(t *testing.T) {
 	}
 }
 
-func TestOnlyTheNewestEpochsTravel(t *testing.T) {
+func TestPlanKeepsOnlyNewestEpochs(t *testing.T) {
 	long := geo.Epochs{}
 	for i := range geo.Offset(20) {
 		long = append(long, geo.Epoch{Number: uint64(i + 1), PrevEnd: i * 10, First: i*10 + 1})

@@ -15,7 +15,7 @@ func (m *Machine) promise() {
 		return
 	}
 	var best *Record
-	for _, at := range m.parties {
+	for _, at := range m.peers {
 		if c := at.claim; c != nil && (c.Stage == Elected || c.Stage == Open) && m.mayPromise(*c) &&
 			(best == nil || c.Term.Compare(best.Term) > 0) {
 			best = c

@@ -10,7 +10,7 @@ import (
 )
 
 // passWithOneMaster advances the time, and fails if two peers serve at once.
-func (p *pair) alone(d time.Duration) {
+func (p *pair) passWithOneMaster(d time.Duration) {
 	p.t.Helper()
 	for end := p.now + d; p.now < end; {
 		p.pass(100 * time.Millisecond)
@@ -26,7 +26,7 @@ func (p *pair) serving() []Party {
 
 // TestConsecutiveReconfigurationsWaitForLease covers a majority, two versions later, that contains no voter of the
 // master's lease. The second change must wait for the lease to expire.
-func TestTwoChangesAtOnceLeaveNoTwoMasters(t *testing.T) {
+func TestConsecutiveReconfigurationsWaitForLease(t *testing.T) {
 	first := FirstVoters("a", "b", "c")
 	second, _ := first.With("d")
 	third, _ := second.With("e")
@@ -47,13 +47,13 @@ func TestTwoChangesAtOnceLeaveNoTwoMasters(t *testing.T) {
 	}
 	p.wantServing("a", true)
 	p.tell("d", Claim{})
-	p.alone(5 * time.Second)
+	p.passWithOneMaster(5 * time.Second)
 	p.wantServing("d", true)
 }
 
 // TestGrantsToAnEarlierProcessAreIgnored covers a restarted process that reuses request numbers, after the voters have
 // elected another master.
-func TestAnswersToAnEarlierProcessAreNoLease(t *testing.T) {
+func TestGrantsToAnEarlierProcessAreIgnored(t *testing.T) {
 	p := newPair(t, theTopic, FirstVoters("a", "b", "c"), "a", "b", "c")
 	p.pass(time.Second)
 	p.tell("a", Claim{})
@@ -69,20 +69,20 @@ func TestAnswersToAnEarlierProcessAreNoLease(t *testing.T) {
 	p.away["a"] = true
 	p.restart("a")
 	p.tell("b", Claim{})
-	p.alone(5 * time.Second)
+	p.passWithOneMaster(5 * time.Second)
 	p.wantServing("b", true)
 	p.tell("a", Claim{})
 	for range 10 {
 		for _, answer := range late {
 			p.tell("a", answer)
 		}
-		p.alone(100 * time.Millisecond)
+		p.passWithOneMaster(100 * time.Millisecond)
 	}
 }
 
 // TestAbandonedConfigurationCannotElect covers two concurrent reconfigurations. All others have adopted the one with x,
 // and c votes under its successor. That does not commit the one with y, for which y still counts the votes of a and b.
-func TestWhoTurnedToOtherVotersDecidesNothing(t *testing.T) {
+func TestAbandonedConfigurationCannotElect(t *testing.T) {
 	first := FirstVoters("a", "b", "c", "d")
 	withX, _ := first.With("x")
 	withY, _ := first.With("y")
@@ -113,7 +113,7 @@ func TestWhoTurnedToOtherVotersDecidesNothing(t *testing.T) {
 
 // TestVoterWithTooManyLogsDoesNotGrant expects a master that adds too many logs to lose its lease, and to be re-elected
 // without them.
-func TestWhoKnowsOfTooManyLogsGrantsNothing(t *testing.T) {
+func TestVoterWithTooManyLogsDoesNotGrant(t *testing.T) {
 	p := newPair(t, theTopic, FirstVoters("a", "b", "c"), "a", "b", "c")
 	p.pass(time.Second)
 	p.tell("a", Claim{})

@@ -18,7 +18,7 @@ func claimRecord() Record {
 	}
 }
 
-func TestARecordComesBackAsItWas(t *testing.T) {
+func TestRecordRoundTrip(t *testing.T) {
 	vote := Record{Format: format, Kind: KindVote, Target: "down/eu-west", Party: "us-east", Voters: FirstVoters("us-east")}
 	promise := Record{Format: format, Kind: KindPromise, Target: theTopic, Party: "a", Term: Term{1, "b"}, Epoch: 2}
 	for _, want := range []Record{claimRecord(), vote, promise} {
@@ -38,8 +38,8 @@ func TestARecordComesBackAsItWas(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoRecordIsRefused(t *testing.T) {
-	for name, spoil := range map[string]func(*Record){
+func TestInvalidRecordsAreRejected(t *testing.T) {
+	for name, corrupt := range map[string]func(*Record){
 		"no target":                    func(r *Record) { r.Target = "" },
 		"a target with a blank":        func(r *Record) { r.Target = "a b" },
 		"no party":                     func(r *Record) { r.Party = "" },
@@ -48,8 +48,8 @@ func TestWhatIsNoRecordIsRefused(t *testing.T) {
 		"a claim for another":          func(r *Record) { r.Term.Claimant = "us-east" },
 		"a claim without a stage":      func(r *Record) { r.Stage = "" },
 		"a claim without an epoch":     func(r *Record) { r.Epoch = 0 },
-		"a term beyond all":            func(r *Record) { r.Term.N = top },
-		"an offset beyond all":         func(r *Record) { r.Reaches[0].Offset = top },
+		"a term beyond all":            func(r *Record) { r.Term.N = maxNumber },
+		"an offset beyond all":         func(r *Record) { r.Reaches[0].Offset = maxNumber },
 		"no table":                     func(r *Record) { r.Reaches[0].Epochs = nil },
 		"a log twice":                  func(r *Record) { r.Reaches = append(r.Reaches, r.Reaches[0]) },
 		"a note about a log":           func(r *Record) { r.Reaches[0].Note = "of whom?" },
@@ -67,7 +67,7 @@ func TestWhatIsNoRecordIsRefused(t *testing.T) {
 	} {
 		r := claimRecord()
 		r.Override = &Override{By: "anna", Reason: "why", Without: []Party{"us-east"}}
-		spoil(&r)
+		corrupt(&r)
 		if _, err := r.Encode(); !errors.Is(err, ErrRecord) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -89,12 +89,12 @@ func TestTheLargestRecordFits(t *testing.T) {
 	for i := range maxLogs - 1 {
 		table := geo.Epochs{}
 		for e := range MaxEpochs {
-			first := geo.Offset(top - 100 + 2*e)
-			table = append(table, geo.Epoch{Number: uint64(top - 100 + e), PrevEnd: first - 1, First: first, Generation: uint64(top - 100 + e), Queues: geo.MaxQueues, Sole: true})
+			first := geo.Offset(maxNumber - 100 + 2*e)
+			table = append(table, geo.Epoch{Number: uint64(maxNumber - 100 + e), PrevEnd: first - 1, First: first, Generation: uint64(maxNumber - 100 + e), Queues: geo.MaxQueues, Sole: true})
 		}
-		r.Reaches = append(r.Reaches, Reach{Log: strings.Repeat("L", maxName-2) + string(rune('A'+i/26)) + string(rune('A'+i%26)), Epochs: table, Offset: top - 1})
+		r.Reaches = append(r.Reaches, Reach{Log: strings.Repeat("L", maxName-2) + string(rune('A'+i/26)) + string(rune('A'+i%26)), Epochs: table, Offset: maxNumber - 1})
 	}
-	r.Reaches = append(r.Reaches, Reach{Log: NoteLog, Epochs: geo.FirstEpochs(), Offset: top - 1, Note: strings.Repeat("<", maxNote/6-1)})
+	r.Reaches = append(r.Reaches, Reach{Log: NoteLog, Epochs: geo.FirstEpochs(), Offset: maxNumber - 1, Note: strings.Repeat("<", maxNote/6-1)})
 	if b, err := r.Encode(); err != nil {
 		t.Errorf("%d bytes: %v", len(b), err)
 	}
@@ -103,7 +103,7 @@ func TestTheLargestRecordFits(t *testing.T) {
 // TestOlderVersionsRefuseNotes checks that NoteLog is an invalid log name. Older versions do not know Reach.Note, and
 // must reject it rather than drop it.
 func TestOlderVersionsRefuseNotes(t *testing.T) {
-	if named(NoteLog) {
+	if validName(NoteLog) {
 		t.Errorf("%s can be a log's name", NoteLog)
 	}
 }

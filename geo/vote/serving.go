@@ -9,14 +9,14 @@ import (
 )
 
 // renewalsPerLease is the number of requests per lease length, so that some may be lost.
-const asksPerLease = 5
+const renewalsPerLease = 5
 
 // requestLease sends a lease request to all voters if one is due.
-func (m *Machine) ask(c Record) {
+func (m *Machine) requestLease(c Record) {
 	if m.cfg.Lease.Length <= 0 || m.now < m.askNext {
 		return
 	}
-	m.askNext = m.now + m.cfg.Lease.Length/asksPerLease
+	m.askNext = m.now + m.cfg.Lease.Length/renewalsPerLease
 	request := Ask{
 		Target: m.cfg.Target, Term: c.Term, Life: m.cfg.Life, Number: m.lease.Ask(m.now, m.scope),
 		Length: m.cfg.Lease.Length, Reaches: m.wanted,
@@ -31,9 +31,9 @@ func (m *Machine) ask(c Record) {
 }
 
 func (m *Machine) granted(e Granted) {
-	m.heardOf(e.From)
+	m.markSeen(e.From)
 	g := e.Grant
-	if g.Target == m.cfg.Target && g.Term == m.mine && g.Life == m.cfg.Life && m.matters(e.From) && g.Under < top {
+	if g.Target == m.cfg.Target && g.Term == m.mine && g.Life == m.cfg.Life && m.matters(e.From) && g.Under < maxNumber {
 		m.lease.Granted(lease.Grant{Voter: string(e.From), Under: g.Under, Number: g.Number})
 	}
 }
@@ -92,7 +92,7 @@ func (m *Machine) offsets() (reaches []Reach, ok bool) {
 }
 
 // checkExpiry fences a master whose lease has expired. The Guard has already stopped it.
-func (m *Machine) lapse() {
+func (m *Machine) checkExpiry() {
 	if m.serving && m.now >= m.extended {
 		m.serving, m.extended, m.since = false, 0, m.now
 		m.do(Fence{Term: m.mine, Why: "its lease has expired: too few voters are reachable"})

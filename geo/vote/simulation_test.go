@@ -14,7 +14,7 @@ var names = []Party{"ap-south", "eu-west", "sa-east", "us-east", "us-west", "wit
 
 // TestElectionHasAtMostOneMaster runs crashes, pauses, partitions and concurrent claims with worst-case clocks, and
 // then checks liveness after healing.
-func TestWhateverHappensOneWrites(t *testing.T) {
+func TestElectionHasAtMostOneMaster(t *testing.T) {
 	served, changed := 0, 0
 	rapid.Check(t, func(t *rapid.T) {
 		seed := rapid.Uint64().Draw(t, "seed")
@@ -41,12 +41,12 @@ func TestWhateverHappensOneWrites(t *testing.T) {
 // chaos injects faults at random times.
 func (w *world) chaos(events int) {
 	for range events {
-		w.happen()
+		w.randomFault()
 		w.run(w.span(0, 1500*time.Millisecond))
 	}
 }
 
-func (w *world) happen() {
+func (w *world) randomFault() {
 	n := w.nodes[w.rand.IntN(len(w.nodes))]
 	if at := slices.IndexFunc(w.nodes, (*node).valid); at >= 0 && w.rand.IntN(2) == 0 {
 		n = w.nodes[at] // prefer the master
@@ -66,10 +66,10 @@ func (w *world) happen() {
 			n.sleep(w.span(100*time.Millisecond, 6*time.Second))
 		}
 	case 4:
-		w.say("%s no longer reaches %s", n.name, other.name)
+		w.logf("%s no longer reaches %s", n.name, other.name)
 		w.cut[[2]Party{n.name, other.name}] = true
 	case 5:
-		w.divide()
+		w.partition()
 	case 6, 7, 8:
 		clear(w.cut)
 	case 9:
@@ -88,7 +88,7 @@ func (w *world) happen() {
 // isolate partitions one peer, in one or both directions.
 func (w *world) isolate(n *node) {
 	way := w.rand.IntN(3)
-	w.say("%s is cut off, way %d", n.name, way)
+	w.logf("%s is cut off, way %d", n.name, way)
 	for _, other := range w.nodes {
 		if other != n {
 			w.cut[[2]Party{n.name, other.name}] = way != 0
@@ -129,12 +129,12 @@ func (n *node) restart() {
 }
 
 // partition splits the peers into two sides.
-func (w *world) divide() {
+func (w *world) partition() {
 	side := map[Party]bool{}
 	for _, n := range w.nodes {
 		side[n.name] = w.rand.IntN(2) == 0
 	}
-	w.say("divided: %v", side)
+	w.logf("divided: %v", side)
 	for _, a := range w.nodes {
 		for _, b := range w.nodes {
 			if side[a.name] != side[b.name] {
@@ -167,7 +167,7 @@ func (w *world) change(n *node) {
 	if err != nil || len(next.Members) < 2 {
 		return
 	}
-	w.say("%s is told of %s", n.name, next)
+	w.logf("%s is told of %s", n.name, next)
 	for _, to := range w.nodes {
 		if to == n || w.rand.IntN(2) == 0 {
 			to.step(Reconfigure{next})
@@ -176,7 +176,7 @@ func (w *world) change(n *node) {
 }
 
 func (w *world) heal() {
-	w.say("all is well again")
+	w.logf("all is well again")
 	clear(w.cut)
 	w.calm = true
 	for _, n := range w.nodes {
@@ -191,8 +191,8 @@ func (w *world) heal() {
 }
 
 // agree waits until all peers have the same configuration, and otherwise describes the difference.
-func (w *world) agree(patience time.Duration) (apart string) {
-	for end := w.now + patience; w.now < end; w.run(100 * time.Millisecond) {
+func (w *world) agree(timeout time.Duration) (apart string) {
+	for end := w.now + timeout; w.now < end; w.run(100 * time.Millisecond) {
 		apart = ""
 		first := w.nodes[0].machine.Status()
 		for _, n := range w.nodes {
@@ -209,9 +209,9 @@ func (w *world) agree(patience time.Duration) (apart string) {
 
 // serve returns how long it takes until a master serves for two seconds without interruption. Holders claim whenever
 // there is none.
-func (w *world) serve(patience time.Duration) (took time.Duration) {
+func (w *world) serve(timeout time.Duration) (took time.Duration) {
 	start, since := w.now, w.now
-	for w.failed == "" && w.now < start+patience {
+	for w.failed == "" && w.now < start+timeout {
 		w.run(100 * time.Millisecond)
 		if !slices.ContainsFunc(w.nodes, (*node).valid) {
 			since = w.now

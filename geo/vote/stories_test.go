@@ -11,40 +11,40 @@ import (
 // TestStories runs the scripts in testdata/stories. The first line names the target and the peers, which all vote
 // unless voters= is given. The output is each change of a peer's status.
 func TestStories(t *testing.T) {
-	stories.Play(t, "stories", func() stories.Teller { return (&council{t: t}).tell })
+	stories.Play(t, "stories", func() stories.Handler { return (&scriptRunner{t: t}).tell })
 }
 
-type council struct {
+type scriptRunner struct {
 	*pair
 	t     *testing.T
 	state map[Party]string
 }
 
-func (c *council) tell(line stories.Line) (news []string) {
+func (c *scriptRunner) tell(line stories.Line) (changes []string) {
 	if line.At(0) == "about" {
 		c.begin(line)
 		return nil
 	}
 	c.done = nil
-	c.happens(line)
+	c.apply(line)
 	if why := c.refusal(); why != "" {
-		news = append(news, "refused: "+why)
+		changes = append(changes, "refused: "+why)
 	}
 	for _, a := range c.done {
 		if w, ok := a.(Write); ok && w.Record.Override != nil && w.Record.Stage == Open {
-			news = append(news, fmt.Sprintf("recorded: %s", w.Record.Override))
+			changes = append(changes, fmt.Sprintf("recorded: %s", w.Record.Override))
 		}
 	}
 	for _, self := range sortedParties(c.machines) {
-		if now := standing(c.machines[self]); now != c.state[self] {
-			news = append(news, fmt.Sprintf("%s: %s", self, strings.TrimPrefix(now, string(self)+" ")))
+		if now := summary(c.machines[self]); now != c.state[self] {
+			changes = append(changes, fmt.Sprintf("%s: %s", self, strings.TrimPrefix(now, string(self)+" ")))
 			c.state[self] = now
 		}
 	}
-	return news
+	return changes
 }
 
-func (c *council) begin(line stories.Line) {
+func (c *scriptRunner) begin(line stories.Line) {
 	parties := partiesOf(line.From(2))
 	voters := parties
 	if text := line.Text("voters", ""); text != "" {
@@ -59,7 +59,7 @@ func (c *council) begin(line stories.Line) {
 }
 
 // apply executes a line such as "a claims", "a is cut off" or "after 2s".
-func (c *council) happens(line stories.Line) {
+func (c *scriptRunner) apply(line stories.Line) {
 	if line.At(0) == "after" {
 		c.pass(stories.Duration(line.At(1)))
 		return
@@ -110,7 +110,7 @@ func partiesOf(text string) (all []Party) {
 
 // summary returns a peer's status text without the remaining lease time, its open epoch, the oldest epoch that it
 // accepts, and the voters if they have changed.
-func standing(m *Machine) string {
+func summary(m *Machine) string {
 	s := m.Status()
 	text := s.Text
 	if i := strings.LastIndex(text, " for "); i > 0 && strings.Contains(text, "has granted") {

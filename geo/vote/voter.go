@@ -69,7 +69,7 @@ func (m *Machine) vote(term Term, epoch uint64) {
 // could not use the vote.
 func (m *Machine) bestClaim() (best *Record) {
 	last := m.lastVote()
-	for p, at := range m.parties {
+	for p, at := range m.peers {
 		c := at.claim
 		if c == nil || c.Stage == Withdrawn || c.Term.N <= max(last.Term.N, m.passed) || !c.Voters.Same(m.voters) || !m.reachable(p) {
 			continue
@@ -93,7 +93,7 @@ func (m *Machine) knownEpoch() (number uint64) {
 
 // asked grants a lease to the term of this voter's last vote, once the requested offsets are on disk here.
 func (m *Machine) asked(e Asked) {
-	m.heardOf(e.From)
+	m.markSeen(e.From)
 	if !m.grantable(e) || problemOfReaches(e.Ask.Reaches) != "" {
 		return
 	}
@@ -141,9 +141,9 @@ func (m *Machine) grant(e Asked) {
 }
 
 // covers reports whether have includes all positions in asked.
-func covers(there, asked []Reach) bool {
+func covers(have, asked []Reach) bool {
 	return !slices.ContainsFunc(asked, func(a Reach) bool {
-		return !slices.ContainsFunc(there, func(t Reach) bool {
+		return !slices.ContainsFunc(have, func(t Reach) bool {
 			if a.Note != "" {
 				return t.Log == a.Log && t.compare(a) >= 0
 			}

@@ -83,11 +83,11 @@ func problemOfVoters(v Voters) string {
 	switch {
 	case len(v.Members) == 0 || len(v.Members) > maxVoters:
 		return fmt.Sprintf("there are %d voters, 1 to %d are allowed", len(v.Members), maxVoters)
-	case v.Version == 0 || v.Version >= top || (v.Version == 1) != (len(v.Before) == 0):
+	case v.Version == 0 || v.Version >= maxNumber || (v.Version == 1) != (len(v.Before) == 0):
 		return "the version of the voters is invalid"
 	case !slices.Equal(v.Members, sorted(v.Members)) || !slices.Equal(v.Before, sorted(v.Before)):
 		return "the voters are not sorted, or one is listed twice"
-	case slices.ContainsFunc(append(slices.Clone(v.Members), v.Before...), func(p Party) bool { return !named(string(p)) }):
+	case slices.ContainsFunc(append(slices.Clone(v.Members), v.Before...), func(p Party) bool { return !validName(string(p)) }):
 		return "a voter has an invalid name"
 	case v.Version > 1 && changes(v.Members, v.Before) != 1:
 		return fmt.Sprintf("(%s) and (%s) do not differ by exactly one voter: change one at a time", list(v.Before), list(v.Members))

@@ -143,7 +143,7 @@ func (w *world) run(d time.Duration) {
 	w.now = end
 }
 
-func (w *world) say(format string, args ...any) {
+func (w *world) logf(format string, args ...any) {
 	w.trace = append(w.trace, fmt.Sprintf("%9v ", w.now.Round(time.Millisecond))+fmt.Sprintf(format, args...))
 }
 
@@ -214,7 +214,7 @@ func (n *node) replaced(i int) bool {
 
 // crash ends the process, losing its volatile state.
 func (n *node) crash() {
-	n.w.say("%s crashes", n.name)
+	n.w.logf("%s crashes", n.name)
 	n.machine, n.until, n.life = nil, 0, 0
 }
 
@@ -222,13 +222,13 @@ func (n *node) crash() {
 func (n *node) sleep(d time.Duration) {
 	life := n.life
 	n.asleep = true
-	n.w.say("%s sleeps for %v", n.name, d)
+	n.w.logf("%s sleeps for %v", n.name, d)
 	n.w.after(d, func() {
 		if n.life != life {
 			return
 		}
 		n.asleep = false
-		n.w.say("%s wakes", n.name)
+		n.w.logf("%s wakes", n.name)
 		n.produce() // before it handles any event
 		for _, e := range n.backlog {
 			n.step(e)
@@ -299,7 +299,7 @@ func (n *node) step(e Event) {
 		}
 	default:
 		for _, a := range n.machine.Step(n.clock(), e) {
-			n.carryOut(a)
+			n.execute(a)
 		}
 	}
 }

@@ -14,11 +14,11 @@ import (
 )
 
 // runTimeout limits one run, including its build, on a busy machine.
-const patience = 5 * time.Minute
+const runTimeout = 5 * time.Minute
 
 // Detect runs `go test ARGS` with old replaced by new in file, which is relative to the module root, and expects a
 // failure. It uses an overlay, so mutations can run in parallel. It returns the first test message.
-func Notice(t *testing.T, file, old, new string, args ...string) (verdict string) {
+func Detect(t *testing.T, file, old, new string, args ...string) (failure string) {
 	t.Helper()
 	path := filepath.Join(root(t), file)
 	source, err := os.ReadFile(path)
@@ -28,16 +28,16 @@ func Notice(t *testing.T, file, old, new string, args ...string) (verdict string
 	if n := strings.Count(string(source), old); n != 1 {
 		t.Fatalf("%s contains %q %d times, want once: update the mutation", file, old, n)
 	}
-	mistaken := filepath.Join(t.TempDir(), filepath.Base(file))
-	write(t, mistaken, []byte(strings.Replace(string(source), old, new, 1)))
-	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{path: mistaken}})
+	mutated := filepath.Join(t.TempDir(), filepath.Base(file))
+	write(t, mutated, []byte(strings.Replace(string(source), old, new, 1)))
+	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{path: mutated}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, mistaken+".json", overlay)
-	out, green := run(t, append([]string{"-overlay", mistaken + ".json"}, args...))
+	write(t, mutated+".json", overlay)
+	out, passed := run(t, append([]string{"-overlay", mutated + ".json"}, args...))
 	switch {
-	case green:
+	case passed:
 		t.Errorf("the mutation survived: go test %s", strings.Join(args, " "))
 	case strings.Contains(out, "[build failed]"), strings.Contains(out, "[setup failed]"):
 		t.Errorf("the mutation does not compile:\n%s", out)
@@ -46,18 +46,18 @@ func Notice(t *testing.T, file, old, new string, args ...string) (verdict string
 }
 
 // Baseline expects `go test ARGS` to pass without a mutation.
-func None(t *testing.T, args ...string) {
+func Baseline(t *testing.T, args ...string) {
 	t.Helper()
-	if out, green := run(t, args); !green {
+	if out, passed := run(t, args); !passed {
 		t.Fatalf("the tests fail without a mutation:\n%s", out)
 	}
 }
 
 // run uses a fixed seed for property tests, so that whether a mutation is detected does not depend
 // on chance. It does not shrink counterexamples and leaves no files behind.
-func run(t *testing.T, args []string) (out string, green bool) {
+func run(t *testing.T, args []string) (out string, passed bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), runTimeout)
 	defer cancel()
 	args = append([]string{"test", "-vet", "off"}, args...)
 	cmd := exec.CommandContext(ctx, "go", append(args, "-rapid.seed", "1", "-rapid.shrinktime", "1ms", "-rapid.nofailfile")...)
@@ -72,8 +72,8 @@ func run(t *testing.T, args []string) (out string, green bool) {
 // first returns the first test message in out.
 func first(out string) string {
 	for line := range strings.Lines(out) {
-		if _, said, ok := strings.Cut(line, "_test.go:"); ok {
-			return strings.TrimSpace(said)
+		if _, message, ok := strings.Cut(line, "_test.go:"); ok {
+			return strings.TrimSpace(message)
 		}
 	}
 	return "it timed out"

@@ -25,7 +25,7 @@ var errConfigured = errors.New("geomq nodes do not accept a nats-server configur
 // regions starts a region for each requested instance.
 type regions struct {
 	program string // geomq
-	folder  string
+	dir     string
 	logs    string // of each node, in YAML
 	ports   ports
 
@@ -41,7 +41,7 @@ func (r *regions) Capabilities() []backend.Capability {
 func (r *regions) DefaultVersion() string { return "geomq" }
 
 func (r *regions) Placement(_ context.Context, instance string) (backend.Placement, error) {
-	return place{r, filepath.Join(r.folder, instance)}, nil
+	return placement{r, filepath.Join(r.dir, instance)}, nil
 }
 
 func (r *regions) Provision(ctx context.Context, plan *backend.InstancePlan) ([]backend.Node, error) {
@@ -52,7 +52,7 @@ func (r *regions) Provision(ctx context.Context, plan *backend.InstancePlan) ([]
 		r.refused[test] = true
 		return nil, errConfigured
 	}
-	nodes := r.lay(plan)
+	nodes := r.newNodes(plan)
 	r.mu.Lock()
 	r.nodes[plan.ID] = nodes
 	r.mu.Unlock()
@@ -84,9 +84,9 @@ func hasFiles(nodes []*backend.NodePlan) bool {
 }
 
 // newNodes assigns ports and a directory to each node of a plan.
-func (r *regions) lay(plan *backend.InstancePlan) (nodes []*node) {
+func (r *regions) newNodes(plan *backend.InstancePlan) (nodes []*node) {
 	for _, planned := range plan.Nodes {
-		n := &node{program: r.program, logs: r.logs, name: planned.Name, folder: filepath.Join(r.folder, plan.ID, planned.Dir), plan: planned}
+		n := &node{program: r.program, logs: r.logs, name: planned.Name, dir: filepath.Join(r.dir, plan.ID, planned.Dir), plan: planned}
 		for _, l := range planned.Listeners {
 			if l.Name == "client" {
 				n.nats = l.Endpoint
@@ -113,22 +113,22 @@ func (r *regions) Teardown(ctx context.Context, instance string) error {
 func (r *regions) Close() error { return nil }
 
 // placement assigns an instance's addresses and directories.
-type place struct {
-	of     *regions
-	folder string
+type placement struct {
+	of  *regions
+	dir string
 }
 
-func (p place) ListenerAddress(_, listener string) (backend.Listener, error) {
+func (p placement) ListenerAddress(_, listener string) (backend.Listener, error) {
 	return backend.Listener{Name: listener, Endpoint: p.of.ports.next()}, nil
 }
 
-func (p place) ProxyAddress(string, string) (backend.Endpoint, error) {
+func (p placement) ProxyAddress(string, string) (backend.Endpoint, error) {
 	return backend.Endpoint{}, backend.ErrUnsupported
 }
 
-func (p place) InstanceDir() string { return p.folder }
+func (p placement) InstanceDir() string { return p.dir }
 
-func (p place) StoreDir(dir string) string { return filepath.Join(p.folder, dir) }
+func (p placement) StoreDir(dir string) string { return filepath.Join(p.dir, dir) }
 
 // ports allocates ports below the ephemeral range, so that they are still free when a node restarts.
 type ports struct {

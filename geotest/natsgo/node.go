@@ -18,7 +18,7 @@ import (
 
 // node is a geomq process.
 type node struct {
-	program, name, folder, logs  string
+	program, name, dir, logs     string
 	plan                         *backend.NodePlan
 	nats, cluster, gossip, admin backend.Endpoint
 
@@ -30,7 +30,7 @@ type node struct {
 // write writes the node's configuration file.
 func (n *node) write(all []*node) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "region: us-east\nnode: %s\ndata: %s\n", strings.ToLower(n.name), filepath.Join(n.folder, "data"))
+	fmt.Fprintf(&b, "region: us-east\nnode: %s\ndata: %s\n", strings.ToLower(n.name), filepath.Join(n.dir, "data"))
 	fmt.Fprintf(&b, "listen: {nats: %q, cluster: %q, gossip: %q, admin: %q}\n", n.nats, n.cluster, n.gossip, n.admin)
 	if len(all) > 1 {
 		var routes []string
@@ -40,22 +40,22 @@ func (n *node) write(all []*node) error {
 		fmt.Fprintf(&b, "gossip: {join: [%q]}\nbroker: {brokers: %d, routes: [%s]}\n", all[0].gossip, len(all), strings.Join(routes, ", "))
 	}
 	fmt.Fprintf(&b, "logs: %s\n", n.logs)
-	if err := os.MkdirAll(n.folder, 0o700); err != nil {
+	if err := os.MkdirAll(n.dir, 0o700); err != nil {
 		return err
 	}
 	return os.WriteFile(n.config(), []byte(b.String()), 0o600)
 }
 
-func (n *node) config() string { return filepath.Join(n.folder, "geomq.yaml") }
+func (n *node) config() string { return filepath.Join(n.dir, "geomq.yaml") }
 
 func (n *node) launch() error {
-	said, err := os.OpenFile(filepath.Join(n.folder, "said"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	output, err := os.OpenFile(filepath.Join(n.dir, "said"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
-	defer said.Close()
+	defer output.Close()
 	process, ended := exec.Command(n.program, "server", "-c", n.config()), make(chan struct{})
-	process.Stdout, process.Stderr = said, said
+	process.Stdout, process.Stderr = output, output
 	if err := process.Start(); err != nil {
 		return err
 	}
@@ -74,17 +74,17 @@ func (n *node) await(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for {
-		answer, err := http.Get("http://" + n.admin.String() + "/readyz")
+		response, err := http.Get("http://" + n.admin.String() + "/readyz")
 		if err == nil {
-			answer.Body.Close()
-			if answer.StatusCode == http.StatusOK {
+			response.Body.Close()
+			if response.StatusCode == http.StatusOK {
 				return nil
 			}
 		}
 		select {
 		case <-n.ended:
-			said, _ := os.ReadFile(filepath.Join(n.folder, "said"))
-			return fmt.Errorf("node %s ended:\n%s", n.name, said)
+			output, _ := os.ReadFile(filepath.Join(n.dir, "said"))
+			return fmt.Errorf("node %s ended:\n%s", n.name, output)
 		case <-ctx.Done():
 			return fmt.Errorf("node %s is not ready: %w", n.name, ctx.Err())
 		case <-time.After(20 * time.Millisecond):

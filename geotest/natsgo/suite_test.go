@@ -29,10 +29,10 @@ func TestTheSuiteOfNatsGo(t *testing.T) {
 
 // TestConsumerTestsOnAVirtualStream runs nats.go's consumer tests where the stream that they declare is a log.
 func TestConsumerTestsOnAVirtualStream(t *testing.T) {
-	folder := source(t)
+	dir := source(t)
 	var names []string
 	for _, file := range []string{"consumer", "pull", "push", "ordered", "message", "stream", "jetstream"} {
-		text, err := os.ReadFile(filepath.Join(folder, "jetstream", "test", file+"_test.go"))
+		text, err := os.ReadFile(filepath.Join(dir, "jetstream", "test", file+"_test.go"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -42,12 +42,12 @@ func TestConsumerTestsOnAVirtualStream(t *testing.T) {
 			}
 		}
 	}
-	runSuite(t, folder, "[{name: foo, topics: [FOO.>, foo.>, TEST.>, FOO, foo, test], aliases: [test, TEST, FOO, cluster]}]", "^("+strings.Join(names, "|")+")$", listening+"|^Test(Pull|Push)Consumer/server_restart", "virtual.txt")
+	runSuite(t, dir, "[{name: foo, topics: [FOO.>, foo.>, TEST.>, FOO, foo, test], aliases: [test, TEST, FOO, cluster]}]", "^("+strings.Join(names, "|")+")$", listening+"|^Test(Pull|Push)Consumer/server_restart", "virtual.txt")
 }
 
 // runSuite runs the tests that match pattern, and not skip, against nodes with these logs. Exactly those listed in a file must fail.
-func runSuite(t *testing.T, folder, logs, pattern, skip, file string) {
-	r := &regions{program: build(t), folder: t.TempDir(), logs: logs, nodes: map[string][]*node{}, refused: map[string]bool{}}
+func runSuite(t *testing.T, dir, logs, pattern, skip, file string) {
+	r := &regions{program: build(t), dir: t.TempDir(), logs: logs, nodes: map[string][]*node{}, refused: map[string]bool{}}
 	factory := func(context.Context, backend.Options) (backend.Backend, error) { return r, nil }
 	service, err := ntf.New(t.Context(), ntf.Options{Backends: map[string]backend.Factory{"geomq": factory}, Backend: "geomq"})
 	if err != nil {
@@ -55,7 +55,7 @@ func runSuite(t *testing.T, folder, logs, pattern, skip, file string) {
 	}
 	defer service.Close()
 
-	passed, failed := run(t, folder, service.ClientURL(), cmp.Or(os.Getenv("GEOMQ_NATSGO_RUN"), pattern), skip)
+	passed, failed := run(t, dir, service.ClientURL(), cmp.Or(os.Getenv("GEOMQ_NATSGO_RUN"), pattern), skip)
 	differs := reasons(t, file)
 	for _, name := range slices.Sorted(maps.Keys(failed)) {
 		if differs[name] == "" && !r.refused[name] {
@@ -87,18 +87,18 @@ func source(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	folder := filepath.Join(t.TempDir(), "nats.go")
-	if err := os.CopyFS(folder, os.DirFS(strings.TrimSpace(string(found)))); err != nil {
+	dir := filepath.Join(t.TempDir(), "nats.go")
+	if err := os.CopyFS(dir, os.DirFS(strings.TrimSpace(string(found)))); err != nil {
 		t.Fatal(err)
 	}
-	return folder
+	return dir
 }
 
 // run runs the tests in dir against the service at url, and returns the output of the failed ones.
-func run(t *testing.T, folder, url, pattern, skip string) (passed map[string]bool, failed map[string]string) {
+func run(t *testing.T, dir, url, pattern, skip string) (passed map[string]bool, failed map[string]string) {
 	running := exec.CommandContext(t.Context(), "go", "test", "-modfile=go_test.mod", "-tags=internal_testing", "-vet=off", "-count=1", "-timeout="+cmp.Or(os.Getenv("GEOMQ_NATSGO_TIMEOUT"), "25m"), "-json", "-p=1",
 		"-run", pattern, "-skip", skip, "./jetstream/test", "./micro/test")
-	running.Dir, running.Env = folder, append(os.Environ(), "TESTER_NATS_URL="+url, "GITHUB_ACTIONS=")
+	running.Dir, running.Env = dir, append(os.Environ(), "TESTER_NATS_URL="+url, "GITHUB_ACTIONS=")
 	running.Stderr = os.Stderr
 	out, err := running.StdoutPipe()
 	if err == nil {
@@ -108,29 +108,29 @@ func run(t *testing.T, folder, url, pattern, skip string) (passed map[string]boo
 		t.Fatal(err)
 	}
 	passed, failed = map[string]bool{}, map[string]string{}
-	said := map[string]string{}
+	output := map[string]string{}
 	for lines := json.NewDecoder(bufio.NewReader(out)); lines.More(); {
 		var e struct{ Action, Test, Output string }
 		if err := lines.Decode(&e); err != nil {
 			t.Fatal(err)
 		}
 		name, _, _ := strings.Cut(e.Test, "/")
-		switch said[name] += e.Output; {
+		switch output[name] += e.Output; {
 		case name == "" || name != e.Test: // a package or a subtest
 		case e.Action == "pass":
 			passed[name] = true
 		case e.Action == "fail":
-			failed[name] = said[name]
+			failed[name] = output[name]
 		}
 	}
 	_ = running.Wait() // some tests fail
-	for name, text := range said {
+	for name, text := range output {
 		if _, known := failed[name]; name != "" && !passed[name] && !known && !strings.Contains(text, "--- SKIP") {
 			failed[name] = text // it did not finish
 		}
 	}
 	if len(passed) == 0 {
-		t.Fatalf("no test has passed:\n%s", said[""])
+		t.Fatalf("no test has passed:\n%s", output[""])
 	}
 	return passed, failed
 }

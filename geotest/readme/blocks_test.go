@@ -105,10 +105,10 @@ func steps(b block) []step {
 		case continued:
 			last := &all[len(all)-1]
 			last.command += "\n" + line
-			continued = goesOn(line)
+			continued = continues(line)
 		case isCommand:
 			all = append(all, step{command: command, line: b.line + i + 1})
-			continued = goesOn(line)
+			continued = continues(line)
 		case len(all) > 0:
 			last := &all[len(all)-1]
 			last.output = append(last.output, line)
@@ -118,7 +118,7 @@ func steps(b block) []step {
 }
 
 // continues reports whether a command continues on the next line.
-func goesOn(line string) bool {
+func continues(line string) bool {
 	return strings.HasSuffix(line, `\`) || strings.HasSuffix(line, "|")
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 // Alerts and dashboards must use metrics that exist and link to runbook sections that exist.
-func TestAlertsAndBoardsKnowWhatIsServed(t *testing.T) {
+func TestAlertsAndDashboardsUseServedMetrics(t *testing.T) {
 	var served []string
 	for _, line := range servedMetrics(t) {
 		name, _, _ := strings.Cut(line, " ")

@@ -31,10 +31,10 @@ func TestTheGuides(t *testing.T) {
 				all = append(all, scripts(t, sequel)...)
 			}
 		}
-		for _, s := range stories(all) {
+		for _, s := range scenarios(all) {
 			t.Run(strings.TrimSpace(filepath.Base(document)+" "+s.deployment), func(t *testing.T) {
 				t.Parallel()
-				s.tell(t)
+				s.run(t)
 			})
 		}
 	}
@@ -55,7 +55,7 @@ func scripts(t *testing.T, document string) (all []script) {
 }
 
 // scenario is a document's blocks for one deployment.
-type story struct {
+type scenario struct {
 	deployment string // its data directory
 	functions  string // shell functions that the document defines first
 	blocks     []script
@@ -66,9 +66,9 @@ var deployed = regexp.MustCompile(`(?m)(?:^start|--dev|-C) (\w+)`)
 
 // scenarios groups blocks by deployment, so that they can run in parallel. A block that names no deployment belongs to
 // the previous scenario.
-func stories(all []script) []*story {
-	var found []*story
-	byName := map[string]*story{}
+func scenarios(all []script) []*scenario {
+	var found []*scenario
+	byName := map[string]*scenario{}
 	for i, b := range all {
 		name := ""
 		if i > 0 {
@@ -79,7 +79,7 @@ func stories(all []script) []*story {
 		}
 		s := byName[name]
 		if s == nil {
-			s = &story{deployment: name}
+			s = &scenario{deployment: name}
 			if functions, _, ok := strings.Cut(all[0].text(), "\n\n"); ok && i > 0 {
 				s.functions = functions + "\n"
 			}
@@ -98,12 +98,12 @@ var (
 	network  = fmt.Sprintf("127.%d.%d.", 1+rand.IntN(250), rand.IntN(250))
 )
 
-func (s *story) tell(t *testing.T) {
+func (s *scenario) run(t *testing.T) {
 	if slices.ContainsFunc(s.blocks, func(b script) bool { return machines.MatchString(b.text()) }) {
 		geotest.NeedLoopbackRange(t)
 	}
 	shell := openSession(t)
-	if err := os.CopyFS(filepath.Join(shell.folder, "configs"), os.DirFS(filepath.Join(module(), "configs"))); err != nil {
+	if err := os.CopyFS(filepath.Join(shell.dir, "configs"), os.DirFS(filepath.Join(module(), "configs"))); err != nil {
 		t.Fatal(err)
 	}
 	shell.run(t, s.functions)

@@ -113,23 +113,23 @@ func TestTheMapShowsEveryPackage(t *testing.T) {
 	}
 	shown := mapped(read(t, "docs/ARCHITECTURE.md"))
 	for path := range strings.FieldsSeq(string(out)) {
-		if folder := strings.TrimPrefix(path, "geomq/") + "/"; !slices.Contains(shown, folder) {
-			t.Errorf("docs/ARCHITECTURE.md does not show %s", folder)
+		if dir := strings.TrimPrefix(path, "geomq/") + "/"; !slices.Contains(shown, dir) {
+			t.Errorf("docs/ARCHITECTURE.md does not show %s", dir)
 		}
 	}
-	for _, folder := range shown {
-		if info, err := os.Stat(filepath.Join(module(), folder)); err != nil || !info.IsDir() {
-			t.Errorf("docs/ARCHITECTURE.md shows %s, which is not a directory", folder)
+	for _, dir := range shown {
+		if info, err := os.Stat(filepath.Join(module(), dir)); err != nil || !info.IsDir() {
+			t.Errorf("docs/ARCHITECTURE.md shows %s, which is not a directory", dir)
 		}
 	}
 }
 
 // dirName matches a directory in the map: `node/`, `lease/clock/`.
-var folderName = regexp.MustCompile("`([^`\\s]+/)`")
+var dirName = regexp.MustCompile("`([^`\\s]+/)`")
 
 // mapped returns the directories in the section "Map". The first in each row is relative to the module root, and the
 // others are relative to it.
-func mapped(architecture string) (folders []string) {
+func mapped(architecture string) (dirs []string) {
 	_, section, _ := strings.Cut(architecture, "\n## Map\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	for row := range strings.Lines(section) {
@@ -137,12 +137,12 @@ func mapped(architecture string) (folders []string) {
 			continue
 		}
 		parent := ""
-		for _, found := range folderName.FindAllStringSubmatch(row, -1) {
-			folders = append(folders, parent+found[1])
+		for _, found := range dirName.FindAllStringSubmatch(row, -1) {
+			dirs = append(dirs, parent+found[1])
 			if parent == "" {
 				parent = found[1]
 			}
 		}
 	}
-	return folders
+	return dirs
 }

@@ -20,14 +20,14 @@ import (
 )
 
 // commandTimeout limits one command.
-const patience = 3 * time.Minute
+const commandTimeout = 3 * time.Minute
 
 // session is a bash in its own directory, with geomq available as ./geomq and on the PATH.
 type session struct {
-	folder string
-	in     io.Writer
-	lines  chan string
-	count  int
+	dir   string
+	in    io.Writer
+	lines chan string
+	count int
 }
 
 func openSession(t *testing.T) *session {
@@ -36,14 +36,14 @@ func openSession(t *testing.T) *session {
 	if err != nil {
 		t.Skip("there is no bash to run the documents' commands with")
 	}
-	s := &session{folder: t.TempDir(), lines: make(chan string, 64)}
+	s := &session{dir: t.TempDir(), lines: make(chan string, 64)}
 	program := fmt.Sprintf("#!/bin/sh\n[ \"$1\" = dev ] && { shift; set -- dev --ports random \"$@\"; }\nexec '%s' \"$@\"\n", geotest.Binary(t))
-	if err := writeProgram(filepath.Join(s.folder, "geomq"), program); err != nil {
+	if err := writeProgram(filepath.Join(s.dir, "geomq"), program); err != nil {
 		t.Fatal(err)
 	}
 	cmd := exec.Command(bash, "--noprofile", "--norc")
-	cmd.Dir = s.folder
-	cmd.Env = append(os.Environ(), "PATH="+s.folder+":"+os.Getenv("PATH"), "GEOMQ_ADMIN=")
+	cmd.Dir = s.dir
+	cmd.Env = append(os.Environ(), "PATH="+s.dir+":"+os.Getenv("PATH"), "GEOMQ_ADMIN=")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -96,7 +96,7 @@ func (s *session) run(t *testing.T, command string) (output string, code int) {
 	if _, err := fmt.Fprintf(s.in, "%s\nprintf '\\n%s%%d\\n' $?\n", command, mark); err != nil {
 		t.Fatalf("the shell has ended before %q: %v", command, err)
 	}
-	late := time.After(patience)
+	deadline := time.After(commandTimeout)
 	for {
 		select {
 		case line, ok := <-s.lines:
@@ -111,16 +111,16 @@ func (s *session) run(t *testing.T, command string) (output string, code int) {
 				return strings.TrimSuffix(output, "\n"), code
 			}
 			output += line
-		case <-late:
-			t.Fatalf("%q has not ended after %s:\n%s\n%s", command, patience, output, s.autopsy())
+		case <-deadline:
+			t.Fatalf("%q has not ended after %s:\n%s\n%s", command, commandTimeout, output, s.diagnostics())
 		}
 	}
 }
 
 // diagnostics returns the status and log tails of the running deployments.
-func (s *session) autopsy() string {
+func (s *session) diagnostics() string {
 	cmd := exec.Command("sh", "-c", `for d in */dev.json; do ./geomq status --dev "${d%/dev.json}"; done; grep -h -A 25 -e "^panic" -e "^fatal error" -e "DATA RACE" ./*.log; tail -n 20 ./*.log`)
-	cmd.Dir, cmd.WaitDelay = s.folder, 10*time.Second
+	cmd.Dir, cmd.WaitDelay = s.dir, 10*time.Second
 	text, _ := cmd.CombinedOutput()
 	return string(text)
 }
@@ -132,13 +132,13 @@ type region struct{ NATS, Admin string }
 func (s *session) follow(t *testing.T, data string) []region {
 	t.Helper()
 	var dev struct{ Regions []region }
-	late := time.Now().Add(patience)
+	deadline := time.Now().Add(commandTimeout)
 	for {
-		text, err := os.ReadFile(filepath.Join(s.folder, data, "dev.json"))
+		text, err := os.ReadFile(filepath.Join(s.dir, data, "dev.json"))
 		if err == nil && json.Unmarshal(text, &dev) == nil {
 			break
 		}
-		if time.Now().After(late) {
+		if time.Now().After(deadline) {
 			log, _ := s.run(t, "tail -n 30 *.log")
 			t.Fatalf("geomq dev --data %s does not come up:\n%s", data, log)
 		}

@@ -9,7 +9,7 @@ import (
 )
 
 // Each symptom in docs/on-call.md must appear in the source, so that operators can search for it. "…" is a wildcard.
-func TestSymptomsAreWhatGeomqSays(t *testing.T) {
+func TestDocumentedSymptomsExistInSource(t *testing.T) {
 	source := source(t)
 	for _, heading := range []string{"## Status messages", "## A node does not start"} {
 		rows := table(read(t, "docs/on-call.md"), heading)

@@ -95,7 +95,7 @@ func TestTheTableOfMetricsIsWhatANodeServes(t *testing.T) {
 // servedMetrics lists "name | type | help" for every geomq metric, including optional ones.
 func servedMetrics(t *testing.T) []string {
 	t.Helper()
-	server, err := admin.New(admin.Config{Listen: "127.0.0.1:0", Backend: everything{}, Log: slog.New(slog.DiscardHandler)})
+	server, err := admin.New(admin.Config{Listen: "127.0.0.1:0", Backend: fullBackend{}, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,9 +134,9 @@ func servedMetrics(t *testing.T) []string {
 }
 
 // fullBackend is a node whose log and link report every optional value.
-type everything struct{}
+type fullBackend struct{}
 
-func (everything) Local() admin.Status {
+func (fullBackend) Local() admin.Status {
 	n, seconds := uint64(1), 1.0
 	return admin.Status{
 		At: time.Now(), Region: "eu-west", Node: "eu-west-1",
@@ -152,18 +152,18 @@ func (everything) Local() admin.Status {
 	}
 }
 
-func (e everything) Regions() []admin.Region    { return e.Local().Regions }
-func (e everything) Links() []admin.Link        { return e.Local().Links }
-func (everything) Brakes() []gateway.Brake      { return nil }
-func (everything) Peers() []admin.Node          { return nil }
-func (everything) Ready() error                 { return nil }
-func (everything) Lease() (time.Duration, bool) { return 0, false }
+func (e fullBackend) Regions() []admin.Region    { return e.Local().Regions }
+func (e fullBackend) Links() []admin.Link        { return e.Local().Links }
+func (fullBackend) Brakes() []gateway.Brake      { return nil }
+func (fullBackend) Peers() []admin.Node          { return nil }
+func (fullBackend) Ready() error                 { return nil }
+func (fullBackend) Lease() (time.Duration, bool) { return 0, false }
 
-func (everything) Digests(context.Context, admin.DigestQuery, func(verify.Stretch) error) error {
+func (fullBackend) Digests(context.Context, admin.DigestQuery, func(verify.Stretch) error) error {
 	return admin.ErrNotFound
 }
 
-func (everything) Entry(context.Context, string, geo.Offset) (admin.EntryView, error) {
+func (fullBackend) Entry(context.Context, string, geo.Offset) (admin.EntryView, error) {
 	return admin.EntryView{}, admin.ErrNotFound
 }
 

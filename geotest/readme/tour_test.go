@@ -13,9 +13,9 @@ import (
 )
 
 var (
-	starts = regexp.MustCompile(`geomq dev .*--data (\S+).*&`)
-	killed = regexp.MustCompile(`(?m)^.*line \d+: +\d+ Killed .*\n`)
-	looks  = regexp.MustCompile(`^\./geomq (status|verify|events|trace|(region|link|log) (ls|show))`)
+	starts   = regexp.MustCompile(`geomq dev .*--data (\S+).*&`)
+	killed   = regexp.MustCompile(`(?m)^.*line \d+: +\d+ Killed .*\n`)
+	readOnly = regexp.MustCompile(`^\./geomq (status|verify|events|trace|(region|link|log) (ls|show))`)
 )
 
 // TestTheTour runs the sessions of the README and of the guide, which continues in docs/later.md.
@@ -50,7 +50,7 @@ func (s *session) tour(t *testing.T, document string, least int) {
 			if program, ok := strings.CutPrefix(step.command, "go run "); ok {
 				step.command = s.inModule(t, document, program, regions)
 			}
-			s.keep(t, step)
+			s.checkStep(t, step)
 			if start := starts.FindStringSubmatch(step.command); start != nil {
 				regions = s.follow(t, start[1])
 			}
@@ -59,15 +59,15 @@ func (s *session) tour(t *testing.T, document string, least int) {
 }
 
 // checkStep runs a step and compares its output. Read-only commands are retried, because status lags by a heartbeat.
-func (s *session) keep(t *testing.T, step step) {
+func (s *session) checkStep(t *testing.T, step step) {
 	t.Helper()
-	for late := time.Now().Add(20 * time.Second); ; <-time.After(100 * time.Millisecond) {
+	for deadline := time.Now().Add(20 * time.Second); ; <-time.After(100 * time.Millisecond) {
 		output, code := s.run(t, step.command)
 		output = killed.ReplaceAllString(output, "")
 		if code == 0 && matches(step.output, output) {
 			return
 		}
-		if !looks.MatchString(step.command) || time.Now().After(late) {
+		if !readOnly.MatchString(step.command) || time.Now().After(deadline) {
 			t.Fatalf("line %d: %s\nexit code %d; it prints\n%s\nand should print\n%s",
 				step.line, step.command, code, output, strings.Join(step.output, "\n"))
 		}
@@ -84,7 +84,7 @@ func (s *session) inModule(t *testing.T, document, file string, regions []region
 	for i, port := range []string{"4222", "4223", "4224"} {
 		program = strings.ReplaceAll(program, "nats://127.0.0.1:"+port, regions[i].NATS)
 	}
-	path := filepath.Join(s.folder, file)
+	path := filepath.Join(s.dir, file)
 	if err := os.WriteFile(path, []byte(program), 0o644); err != nil {
 		t.Fatal(err)
 	}

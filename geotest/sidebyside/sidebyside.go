@@ -16,16 +16,16 @@ import (
 
 const (
 	// tmpfsDir is a memory-backed directory, on systems that have one.
-	memory = "/dev/shm"
+	tmpfsDir = "/dev/shm"
 	// minFreeBytes is the free space required to use it.
-	enough = 4 << 30
+	minFreeBytes = 4 << 30
 	// noExecFlag is ST_NOEXEC.
-	noPrograms = 8
+	noExecFlag = 8
 	// prefix begins the names of temporary directories, followed by the process id.
 	prefix = "geomq-test-"
 	// gcPercent reduces garbage collection of the small heaps in tests. A higher value costs more in page faults than
 	// it saves.
-	garbage = 200
+	gcPercent = 200
 )
 
 // disk is the temporary directory before Run changes it.
@@ -35,49 +35,49 @@ var disk = os.TempDir()
 // GOGC, also for child processes, unless they are already set.
 func Run(m *testing.M, n int) {
 	flag.Parse()
-	told := false
-	flag.Visit(func(f *flag.Flag) { told = told || f.Name == "test.parallel" })
-	if !told {
+	explicit := false
+	flag.Visit(func(f *flag.Flag) { explicit = explicit || f.Name == "test.parallel" })
+	if !explicit {
 		_ = flag.Set("test.parallel", strconv.Itoa(n)) // always a valid number
 	}
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(garbage)
-		_ = os.Setenv("GOGC", strconv.Itoa(garbage)) // fails only for an invalid name
+		debug.SetGCPercent(gcPercent)
+		_ = os.Setenv("GOGC", strconv.Itoa(gcPercent)) // fails only for an invalid name
 	}
-	folder := inMemory()
+	dir := inMemory()
 	code := m.Run()
-	if folder != "" {
-		_ = os.RemoveAll(folder) // otherwise a later run removes it
+	if dir != "" {
+		_ = os.RemoveAll(dir) // otherwise a later run removes it
 	}
 	os.Exit(code)
 }
 
 // inMemory points TMPDIR at a memory-backed directory and returns it, or "" if there is not enough space.
 func inMemory() string {
-	var room syscall.Statfs_t
-	if os.Getenv("TMPDIR") != "" || syscall.Statfs(memory, &room) != nil ||
-		uint64(room.Bavail)*uint64(room.Bsize) < enough || uint64(room.Flags)&noPrograms != 0 {
+	var stat syscall.Statfs_t
+	if os.Getenv("TMPDIR") != "" || syscall.Statfs(tmpfsDir, &stat) != nil ||
+		uint64(stat.Bavail)*uint64(stat.Bsize) < minFreeBytes || uint64(stat.Flags)&noExecFlag != 0 {
 		return ""
 	}
-	folder, err := own(memory)
+	dir, err := processDir(tmpfsDir)
 	if err != nil {
 		return ""
 	}
-	_ = os.Setenv("TMPDIR", folder) // as above
-	return folder
+	_ = os.Setenv("TMPDIR", dir) // as above
+	return dir
 }
 
 // TempDir returns a temporary directory for the lifetime of this process.
-func Folder() (string, error) { return own(os.TempDir()) }
+func TempDir() (string, error) { return processDir(os.TempDir()) }
 
 // processDir creates a directory for this process and removes those of dead processes. A process cannot clean up after
 // itself, because tests may kill it.
-func own(parent string) (string, error) {
-	folders, _ := filepath.Glob(filepath.Join(parent, prefix+"*-*")) // the pattern is valid
-	for _, folder := range folders {
+func processDir(parent string) (string, error) {
+	dirs, _ := filepath.Glob(filepath.Join(parent, prefix+"*-*")) // the pattern is valid
+	for _, dir := range dirs {
 		var owner int
-		if _, err := fmt.Sscanf(filepath.Base(folder), prefix+"%d-", &owner); err == nil && errors.Is(syscall.Kill(owner, 0), syscall.ESRCH) {
-			_ = os.RemoveAll(folder) // otherwise a later run retries
+		if _, err := fmt.Sscanf(filepath.Base(dir), prefix+"%d-", &owner); err == nil && errors.Is(syscall.Kill(owner, 0), syscall.ESRCH) {
+			_ = os.RemoveAll(dir) // otherwise a later run retries
 		}
 	}
 	return os.MkdirTemp(parent, fmt.Sprintf("%s%d-", prefix, os.Getpid()))
@@ -86,14 +86,14 @@ func own(parent string) (string, error) {
 // OnDisk returns a temporary directory on a real disk, for tests that depend on fsync.
 func OnDisk(t testing.TB) string {
 	t.Helper()
-	folder, err := own(disk)
+	dir, err := processDir(disk)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := os.RemoveAll(folder); err != nil {
+		if err := os.RemoveAll(dir); err != nil {
 			t.Error(err)
 		}
 	})
-	return folder
+	return dir
 }

@@ -27,9 +27,9 @@ var ErrDamaged = errors.New("corrupt or truncated")
 
 const (
 	// targetFrameSize is the size of the entries at which a frame is written.
-	full = 224 << 10
+	targetFrameSize = 224 << 10
 	// maxFrameSize is the largest message that NATS allows, plus a margin.
-	longest = 80 << 20
+	maxFrameSize = 80 << 20
 )
 
 // Writer packs entries into frames.
@@ -45,7 +45,7 @@ func NewWriter(to io.Writer) *Writer { return &Writer{to: to, codec: mirror.Zstd
 
 // Add buffers an entry for writing. The caller may reuse e afterwards.
 func (w *Writer) Add(e *entry.Entry) error {
-	if n := w.packer.Count(); n > 0 && (w.packer.Next() != e.Offset || n == mirror.MaxEntries || w.packer.Size()+e.Size() > full) {
+	if n := w.packer.Count(); n > 0 && (w.packer.Next() != e.Offset || n == mirror.MaxEntries || w.packer.Size()+e.Size() > targetFrameSize) {
 		if err := w.flush(); err != nil {
 			return err
 		}
@@ -127,7 +127,7 @@ type reader struct {
 func (r *reader) next() ([]entry.Entry, error) {
 	var length [4]byte
 	if _, err := io.ReadFull(r.from, length[:]); err != nil {
-		return nil, cutOff(err)
+		return nil, wrapTruncated(err)
 	}
 	n := binary.LittleEndian.Uint32(length[:])
 	switch {
@@ -136,7 +136,7 @@ func (r *reader) next() ([]entry.Entry, error) {
 			return nil, fmt.Errorf("%w: trailing data after the end", ErrDamaged)
 		}
 		return nil, io.EOF
-	case n > longest:
+	case n > maxFrameSize:
 		return nil, fmt.Errorf("%w: a frame of %d bytes", ErrDamaged, n)
 	}
 	if uint32(cap(r.buffer)) < n {
@@ -144,11 +144,11 @@ func (r *reader) next() ([]entry.Entry, error) {
 	}
 	r.buffer = r.buffer[:n]
 	if _, err := io.ReadFull(r.from, r.buffer); err != nil {
-		return nil, cutOff(err)
+		return nil, wrapTruncated(err)
 	}
 	m, err := mirror.Decode(r.buffer)
-	frame, is := m.(*mirror.Frame)
-	if err == nil && !is {
+	frame, ok := m.(*mirror.Frame)
+	if err == nil && !ok {
 		err = fmt.Errorf("a %s", m.Kind())
 	}
 	if err == nil {
@@ -160,7 +160,7 @@ func (r *reader) next() ([]entry.Entry, error) {
 	return r.entries, nil
 }
 
-func cutOff(err error) error {
+func wrapTruncated(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("%w: the end is missing", ErrDamaged)
 	}

@@ -7,8 +7,8 @@ import (
 )
 
 // dueQueries returns the holders to query now.
-func (c *Chooser) asks(now time.Duration) []geo.Region {
-	if !c.chooses() {
+func (c *Chooser) dueQueries(now time.Duration) []geo.Region {
+	if !c.hasChoice() {
 		return nil
 	}
 	var ask []geo.Region
@@ -22,28 +22,28 @@ func (c *Chooser) asks(now time.Duration) []geo.Region {
 }
 
 // hasChoice reports whether there are alternatives, and so a reason to query holders.
-func (c *Chooser) chooses() bool {
+func (c *Chooser) hasChoice() bool {
 	return !c.cfg.Mute && (len(c.candidates) > 1 || c.origin == nil)
 }
 
 // due returns when a holder must be queried next. ok is false if no query is planned.
 func (c *Chooser) due(now time.Duration, d *candidate) (at time.Duration, ok bool) {
-	every := AskEvery
+	every := QueryInterval
 	switch {
 	case d.asking:
 		return 0, false
-	case c.halted, c.shut(now):
-		every = HaltFor
+	case c.halted, c.originRecovering(now):
+		every = HaltInterval
 	case !c.streaming || c.suspect(now):
-	case c.present == c.origin || d == c.present:
+	case c.current == c.origin || d == c.current:
 		return 0, false
 	case d != c.origin && d.ahead.far == 0:
-		every = RelayEvery
-	case d == c.origin && d.told && !d.says.Ready:
-		every = OpeningEvery
+		every = RelayQueryInterval
+	case d == c.origin && d.replied && !d.reply.Ready:
+		every = RecoveryQueryInterval
 	}
 	if d != c.origin {
-		every = min(every*c.rarer(), Memory) // a link that needs a relay must know of one
+		every = min(every*c.intervalFactor(), ReplyTTL) // a link that needs a relay must know of one
 	}
 	return d.asked + every, true
 }
@@ -51,30 +51,32 @@ func (c *Chooser) due(now time.Duration, d *candidate) (at time.Duration, ok boo
 // baseHolders is the number of holders for which relays are queried at the nominal intervals; with twice as many, they
 // are queried half as often. Otherwise the queries of waiting links grow with the cube of the number of regions and
 // delay the origins' recovery.
-const fewHolders = 3
+const baseHolders = 3
 
-func (c *Chooser) rarer() time.Duration { return time.Duration(max(1, len(c.candidates)/fewHolders)) }
+func (c *Chooser) intervalFactor() time.Duration {
+	return time.Duration(max(1, len(c.candidates)/baseHolders))
+}
 
 // originRecovering reports whether the origin is still recovering the log. It is then retried after a long delay, and
 // announces when it is ready. Hundreds of links may be waiting like this, and no other holder has much more than they
 // do.
-func (c *Chooser) shut(now time.Duration) bool {
-	return c.present == nil && c.origin != nil && c.origin.retry > now+AskEvery
+func (c *Chooser) originRecovering(now time.Duration) bool {
+	return c.current == nil && c.origin != nil && c.origin.retry > now+QueryInterval
 }
 
 // suspect reports whether the current session appears to be failing.
 func (c *Chooser) suspect(now time.Duration) bool {
-	return c.streaming && (c.quiet(now) >= c.cfg.Patience*2/3 || c.stalled != never && now-c.stalled >= StallAfter/2)
+	return c.streaming && (c.quiet(now) >= c.cfg.Patience*2/3 || c.stalled != never && now-c.stalled >= StallTimeout/2)
 }
 
 // Next returns the latest time for the next Tick, unless another event comes first.
 func (c *Chooser) Next(now time.Duration) time.Duration {
 	next := now + time.Second
 	for _, d := range c.candidates {
-		if due, ok := c.due(now, d); ok && c.chooses() {
+		if due, ok := c.due(now, d); ok && c.hasChoice() {
 			next = min(next, max(due, now))
 		}
-		if c.present == nil && d.retry > now {
+		if c.current == nil && d.retry > now {
 			next = min(next, d.retry)
 		}
 	}
@@ -83,12 +85,12 @@ func (c *Chooser) Next(now time.Duration) time.Duration {
 		next = min(next, c.searching+Grace)
 	case c.suspect(now):
 		next = min(next, now+100*time.Millisecond)
-	case c.streaming && c.present == c.origin:
+	case c.streaming && c.current == c.origin:
 		next = min(next, max(c.session.Heard, c.opened)+c.cfg.Patience*2/3)
 	}
 	// Session progress is read on ticks, which must be frequent while a session is being opened or is served by a
 	// relay.
-	if c.present != nil && (!c.streaming || c.present != c.origin) {
+	if c.current != nil && (!c.streaming || c.current != c.origin) {
 		next = min(next, now+250*time.Millisecond)
 	}
 	return max(next, now+time.Millisecond)

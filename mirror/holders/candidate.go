@@ -17,8 +17,8 @@ type candidate struct {
 	asked   time.Duration // when the latest query was sent
 	applied geo.Offset    // the replica's last offset at that time
 	at      time.Duration // when the last query was answered or timed out
-	told    bool          // the last query was answered
-	says    Told
+	replied bool          // the last query was answered
+	reply   Reply
 	good    int // origin only: consecutive replies in favour of failing back
 	short   int // origin only: consecutive replies that end before the replica
 
@@ -26,7 +26,7 @@ type candidate struct {
 	retry        time.Duration // earliest time for the next session
 	avoidedUntil time.Duration
 	avoided      string // human-readable reason
-	blame        Class  // class of the failure for which it is avoided
+	class        Class  // class of the failure for which it is avoided
 
 	ahead ahead
 }
@@ -43,13 +43,13 @@ func (a *ahead) answer(now time.Duration, last, position geo.Offset) {
 	if last > position && a.mark == 0 {
 		a.mark, a.since = last, now
 	}
-	if a.far++; last < position+BehindEntries {
+	if a.far++; last < position+MaxLagEntries {
 		a.far = 0
 	}
 }
 
 // advance records the current holder's position.
-func (a *ahead) pass(position geo.Offset) {
+func (a *ahead) advance(position geo.Offset) {
 	if a.mark <= position {
 		a.mark = 0
 	}
@@ -57,44 +57,44 @@ func (a *ahead) pass(position geo.Offset) {
 
 // leads reports whether the link should switch to the candidate.
 func (a *ahead) leads(now time.Duration) bool {
-	return a.far >= farAnswers || a.mark > 0 && now-a.since >= BehindFor
+	return a.far >= maxFarReplies || a.mark > 0 && now-a.since >= MaxLagDuration
 }
 
-func (d *candidate) avoid(until time.Duration, why string, blame Class) {
-	d.avoidedUntil, d.avoided, d.blame = until, why, blame
+func (d *candidate) avoid(until time.Duration, why string, class Class) {
+	d.avoidedUntil, d.avoided, d.class = until, why, class
 }
 
 func (d *candidate) isAvoided(now time.Duration) bool { return now < d.avoidedUntil }
 
 // fresh reports whether the holder's last reply is still valid.
-func (d *candidate) fresh(now time.Duration) bool { return d.told && now-d.at <= Memory }
+func (d *candidate) fresh(now time.Duration) bool { return d.replied && now-d.at <= ReplyTTL }
 
 // ready reports whether the holder recently said that it serves the log.
-func (d *candidate) ready(now time.Duration) bool { return d.fresh(now) && d.says.Ready }
+func (d *candidate) ready(now time.Duration) bool { return d.fresh(now) && d.reply.Ready }
 
 // forget discards the replies from before a failure.
-func (d *candidate) forget() { d.told, d.good, d.short = false, 0, 0 }
+func (d *candidate) forget() { d.replied, d.good, d.short = false, 0, 0 }
 
 // answer records the holder's reply.
-func (d *candidate) answer(now time.Duration, says Told) {
-	d.asking, d.at, d.told, d.says = false, now, true, says
+func (d *candidate) answer(now time.Duration, reply Reply) {
+	d.asking, d.at, d.replied, d.reply = false, now, true, reply
 	switch {
-	case !says.Ready:
+	case !reply.Ready:
 		d.good, d.short, d.failed = 0, 0, 0 // explains why it refused sessions
 		return
-	case says.Last >= d.applied:
+	case reply.Last >= d.applied:
 		d.short = 0
 	default:
 		// A reply may be stale. If the origin keeps ending before the replica, a session must be opened to detect the
 		// divergence and halt the link.
-		if d.short++; d.short < shortAnswers {
+		if d.short++; d.short < maxShortReplies {
 			return
 		}
 	}
 	d.good++
 }
 
-func (d *candidate) silent(now time.Duration) {
+func (d *candidate) timedOut(now time.Duration) {
 	d.asking, d.at = false, now
 	d.forget()
 }

@@ -11,7 +11,7 @@ func (c *Chooser) decide(now time.Duration) Decision {
 	var d Decision
 	switch {
 	case c.leaving != "":
-	case c.present != nil:
+	case c.current != nil:
 		c.leaving = c.leave(now)
 		d.Leave = c.leaving
 	default:
@@ -20,12 +20,12 @@ func (c *Chooser) decide(now time.Duration) Decision {
 			d.Pull = next.region
 		}
 	}
-	d.Ask = c.asks(now)
+	d.Ask = c.dueQueries(now)
 	return d
 }
 
 func (c *Chooser) open(now time.Duration, next *candidate) {
-	c.present, c.leaving, c.next = next, "", nil
+	c.current, c.leaving, c.next = next, "", nil
 	c.session = Progress{Heard: now, Applied: c.applied, Arrived: c.session.Arrived}
 	c.opened = now
 }
@@ -39,28 +39,28 @@ func (c *Chooser) pick(now time.Duration) *candidate {
 		}
 		return d
 	}
-	if c.halted && !c.lacking(now) {
-		return c.again(now)
+	if c.halted && !c.originMissing(now) {
+		return c.retryTarget(now)
 	}
-	if o != nil && c.inviting(now) {
-		return c.again(now)
+	if o != nil && c.originUsable(now) {
+		return c.retryTarget(now)
 	}
 	if c.settled(now) {
 		if relay := c.relay(now); relay != nil && !c.idle(now, relay) {
 			return relay
 		}
-		if c.lacking(now) && !c.halted {
+		if c.originMissing(now) && !c.halted {
 			c.halt(now)
 		}
 	}
-	if o == nil || now < o.retry || !c.settled(now) && (c.calm > FirstCalm || c.lacking(now)) {
+	if o == nil || now < o.retry || !c.settled(now) && (c.holdDown > MinHoldDown || c.originMissing(now)) {
 		return nil
 	}
 	return o
 }
 
 // retryTarget returns the holder to retry, or nil during its backoff.
-func (c *Chooser) again(now time.Duration) *candidate {
+func (c *Chooser) retryTarget(now time.Duration) *candidate {
 	if c.origin == nil {
 		return c.relay(now)
 	}
@@ -71,9 +71,9 @@ func (c *Chooser) again(now time.Duration) *candidate {
 }
 
 // originUsable reports whether the origin responds and may be pulled from.
-func (c *Chooser) inviting(now time.Duration) bool {
+func (c *Chooser) originUsable(now time.Duration) bool {
 	o := c.origin
-	return o.ready(now) && !o.isAvoided(now) && o.failed < failures && (c.calm == FirstCalm || o.good >= c.wanted())
+	return o.ready(now) && !o.isAvoided(now) && o.failed < maxFailures && (c.holdDown == MinHoldDown || o.good >= c.requiredReplies())
 }
 
 // idle reports whether a relay has no new entries or has stalled while the origin has more. Such an origin is retried
@@ -83,30 +83,30 @@ func (c *Chooser) idle(now time.Duration, relay *candidate) bool {
 	if o == nil || o.isAvoided(now) || c.known(now, o) <= c.applied {
 		return false
 	}
-	return relay.isAvoided(now) || relay.says.Last <= c.applied
+	return relay.isAvoided(now) || relay.reply.Last <= c.applied
 }
 
 // shouldFailBack reports whether the origin has been healthy for long enough to switch back from a relay.
-func (c *Chooser) returns(now time.Duration) bool {
+func (c *Chooser) shouldFailBack(now time.Duration) bool {
 	o := c.origin
-	return o != nil && o.ready(now) && !o.isAvoided(now) && c.reaches(o) && (o.good >= c.wanted() || c.starves(now))
+	return o != nil && o.ready(now) && !o.isAvoided(now) && c.reaches(o) && (o.good >= c.requiredReplies() || c.starves(now))
 }
 
 // starves reports whether the current relay delivers nothing while the origin has more entries or has started an epoch.
 // Failing back then interrupts no transfer, and the origin's new entries are not replicated until some link fails back.
 func (c *Chooser) starves(now time.Duration) bool {
 	o := c.origin
-	more := o.ahead.mark > 0 && now-max(o.ahead.since, c.fed, c.opened) >= StarveAfter
-	return o.failed < failures && (more || len(o.says.Epochs) > len(c.epochs))
+	more := o.ahead.mark > 0 && now-max(o.ahead.since, c.lastData, c.opened) >= StarveTimeout
+	return o.failed < maxFailures && (more || len(o.reply.Epochs) > len(c.epochs))
 }
 
 // requiredReplies returns how many consecutive queries the origin must answer before a failback.
-func (c *Chooser) wanted() int { return 1 + int(c.calm/AskEvery) }
+func (c *Chooser) requiredReplies() int { return 1 + int(c.holdDown/QueryInterval) }
 
 // originMissing reports whether the origin is missing the offset that the replica needs next, so that only a relay that
 // is ahead can help.
-func (c *Chooser) lacking(now time.Duration) bool {
-	return c.origin != nil && c.origin.isAvoided(now) && c.origin.blame == Lacks
+func (c *Chooser) originMissing(now time.Duration) bool {
+	return c.origin != nil && c.origin.isAvoided(now) && c.origin.class == Missing
 }
 
 // settled reports whether enough replies have arrived since the last holder was lost to choose a relay: all of them, or
@@ -134,21 +134,21 @@ func (c *Chooser) relay(now time.Duration) *candidate {
 
 func (c *Chooser) best(now time.Duration, lenient bool) *candidate {
 	var furthest geo.Offset
-	able := func(d *candidate) bool {
-		avoided := d.isAvoided(now) && !(lenient && d.blame == Left)
-		return d != c.origin && d != c.present && !avoided && c.serves(now, d)
+	eligible := func(d *candidate) bool {
+		avoided := d.isAvoided(now) && !(lenient && d.class == Left)
+		return d != c.origin && d != c.current && !avoided && c.serves(now, d)
 	}
 	for _, d := range c.candidates {
-		if able(d) {
-			furthest = max(furthest, d.says.Last)
+		if eligible(d) {
+			furthest = max(furthest, d.reply.Last)
 		}
 	}
 	var best *candidate
 	for _, d := range c.candidates {
-		if !able(d) || d.says.Last+Slack < furthest || d.says.Last <= c.applied && furthest > c.applied {
+		if !eligible(d) || d.reply.Last+Slack < furthest || d.reply.Last <= c.applied && furthest > c.applied {
 			continue
 		}
-		if best == nil || d.says.RoundTrip < best.says.RoundTrip {
+		if best == nil || d.reply.RoundTrip < best.reply.RoundTrip {
 			best = d
 		}
 	}
@@ -160,49 +160,49 @@ func (c *Chooser) serves(now time.Duration, d *candidate) bool {
 	if !d.ready(now) || now < d.retry || !c.fits(d) {
 		return false
 	}
-	if c.lacking(now) {
-		return d.says.Last > c.applied
+	if c.originMissing(now) {
+		return d.reply.Last > c.applied
 	}
-	return d.says.Last >= c.applied
+	return d.reply.Last >= c.applied
 }
 
 // fits reports whether the holder's epoch table extends the replica's, and whether the holder still has the replica's
 // next offset.
-func (c *Chooser) fits(d *candidate) bool { return d.says.Epochs.Extends(c.epochs) && c.reaches(d) }
+func (c *Chooser) fits(d *candidate) bool { return d.reply.Epochs.Extends(c.epochs) && c.reaches(d) }
 
 // reaches reports whether the holder has the offset that the replica needs next, ignoring offsets skipped between
 // epochs.
 func (c *Chooser) reaches(d *candidate) bool {
-	if !c.exists || d.says.First <= c.applied+1 {
+	if !c.exists || d.reply.First <= c.applied+1 {
 		return true
 	}
-	needed := geo.Range{First: c.applied + 1, Last: d.says.First - 1}
-	return d.says.Epochs.Skipped().Covers(needed)
+	needed := geo.Range{First: c.applied + 1, Last: d.reply.First - 1}
+	return d.reply.Epochs.Skipped().Covers(needed)
 }
 
 // leave returns the reason to end the current session, or "".
 func (c *Chooser) leave(now time.Duration) Reason {
 	switch {
-	case !c.streaming && c.present == c.origin:
-		return c.leaveUnheard(now)
+	case !c.streaming && c.current == c.origin:
+		return c.leaveUnresponsive(now)
 	case !c.streaming:
-	case c.quiet(now) >= c.cfg.Patience && c.deaf() && c.relay(now) != nil:
+	case c.quiet(now) >= c.cfg.Patience && c.unresponsive() && c.relay(now) != nil:
 		return Unanswered
-	case c.stalled != never && now-c.stalled >= StallAfter && c.other(now) > c.applied:
+	case c.stalled != never && now-c.stalled >= StallTimeout && c.other(now) > c.applied:
 		return Stalled
-	case c.present == c.origin:
-	case c.returns(now):
-		return OriginWell
+	case c.current == c.origin:
+	case c.shouldFailBack(now):
+		return OriginHealthy
 	case c.overtaken(now):
-		return Behind
+		return Lagging
 	}
 	return ""
 }
 
 // leaveUnresponsive abandons a connection attempt to an origin that answers neither the attempt nor a query.
-func (c *Chooser) leaveUnheard(now time.Duration) Reason {
+func (c *Chooser) leaveUnresponsive(now time.Duration) Reason {
 	o := c.origin
-	trusted := o.failed < failures || now < c.opened+Grace // after repeated failures, a new attempt still gets Grace
+	trusted := o.failed < maxFailures || now < c.opened+Grace // after repeated failures, a new attempt still gets Grace
 	answered := c.session.Heard > c.opened || o.ready(now) && trusted && !o.isAvoided(now)
 	down := o.at >= c.searching || now >= c.searching+Grace
 	if answered || !down || !c.settled(now) || c.halted || c.relay(now) == nil {
@@ -215,13 +215,13 @@ func (c *Chooser) leaveUnheard(now time.Duration) Reason {
 func (c *Chooser) quiet(now time.Duration) time.Duration { return now - max(c.session.Heard, c.opened) }
 
 // unresponsive reports whether a query to the current holder has timed out since its last message.
-func (c *Chooser) deaf() bool { return !c.present.told && c.present.at >= c.session.Heard }
+func (c *Chooser) unresponsive() bool { return !c.current.replied && c.current.at >= c.session.Heard }
 
 // other returns the highest last offset known of any holder but the current one.
 func (c *Chooser) other(now time.Duration) geo.Offset {
 	var end geo.Offset
 	for _, d := range c.candidates {
-		if d != c.present {
+		if d != c.current {
 			end = max(end, c.known(now, d))
 		}
 	}
@@ -230,7 +230,7 @@ func (c *Chooser) other(now time.Duration) geo.Offset {
 
 func (c *Chooser) overtaken(now time.Duration) bool {
 	for _, d := range c.candidates {
-		if d != c.present && d != c.origin && d.ahead.leads(now) {
+		if d != c.current && d != c.origin && d.ahead.leads(now) {
 			return true
 		}
 	}

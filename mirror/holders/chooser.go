@@ -9,32 +9,32 @@ import (
 
 // Parameters of the rules in the package comment.
 const (
-	AskEvery   = time.Second            // for the origin while using a relay, and for all holders while searching
-	RelayEvery = 3 * time.Second        // for other relays while using a relay
-	Grace      = 400 * time.Millisecond // how long to wait for replies before choosing a relay
-	Memory     = 5 * time.Second        // how long a reply stays valid
+	QueryInterval      = time.Second            // for the origin while using a relay, and for all holders while searching
+	RelayQueryInterval = 3 * time.Second        // for other relays while using a relay
+	Grace              = 400 * time.Millisecond // how long to wait for replies before choosing a relay
+	ReplyTTL           = 5 * time.Second        // how long a reply stays valid
 
-	StallAfter    = 3 * time.Second
-	BehindEntries = 10_000
-	BehindFor     = 10 * time.Second
-	Slack         = 1_000                  // entries within which lower latency outweighs a higher offset
-	StarveAfter   = 400 * time.Millisecond // before an idle relay is abandoned for an origin that has more
+	StallTimeout   = 3 * time.Second
+	MaxLagEntries  = 10_000
+	MaxLagDuration = 10 * time.Second
+	Slack          = 1_000                  // entries within which lower latency outweighs a higher offset
+	StarveTimeout  = 400 * time.Millisecond // before an idle relay is abandoned for an origin that has more
 
-	OpeningEvery = 250 * time.Millisecond // for an origin that is about to serve the log
+	RecoveryQueryInterval = 250 * time.Millisecond // for an origin that is about to serve the log
 
-	AvoidFor = 10 * time.Second
-	HaltFor  = 5 * time.Second
+	AvoidPeriod  = 10 * time.Second
+	HaltInterval = 5 * time.Second
 
-	FirstCalm = time.Second
-	LongCalm  = 30 * time.Second
-	Steady    = time.Minute
+	MinHoldDown  = time.Second
+	MaxHoldDown  = 30 * time.Second
+	StablePeriod = time.Minute
 )
 
 const (
-	firstTry     = 800 * time.Millisecond // for the origin to respond when the link starts
-	shortAnswers = 3                      // consecutive replies before believing that the origin ends before the replica
-	farAnswers   = 2                      // consecutive replies before switching to a relay that is far ahead
-	failures     = 3                      // consecutive failed sessions before a holder is avoided
+	initialTimeout  = 800 * time.Millisecond // for the origin to respond when the link starts
+	maxShortReplies = 3                      // consecutive replies before believing that the origin ends before the replica
+	maxFarReplies   = 2                      // consecutive replies before switching to a relay that is far ahead
+	maxFailures     = 3                      // consecutive failed sessions before a holder is avoided
 )
 
 // Config describes a link to its Chooser.
@@ -45,7 +45,7 @@ type Config struct {
 	NoOrigin bool
 	// Mute indicates that holders cannot be queried, so only the first is used.
 	Mute bool
-	// Timeout is how long a session may receive nothing before it is considered lost.
+	// Patience is how long a session may receive nothing before it is considered lost.
 	Patience time.Duration
 }
 
@@ -59,7 +59,7 @@ type Chooser struct {
 	applied geo.Offset
 	epochs  geo.Epochs
 
-	present   *candidate // holder of the session that is open or being opened
+	current   *candidate // holder of the session that is open or being opened
 	opened    time.Duration
 	leaving   Reason     // set while the current session is being closed
 	next      *candidate // if not nil, the holder that must be used next
@@ -67,19 +67,19 @@ type Chooser struct {
 	streaming bool
 	searching time.Duration // start of the search, while not streaming
 	stalled   time.Duration // when the current holder stalled, or never
-	fed       time.Duration // when it last delivered data
+	lastData  time.Duration // when it last delivered data
 	halted    bool
 
-	returned   bool // the current or last session with the origin was a failback
-	returnedAt time.Duration
-	calm       time.Duration // how long the origin must respond before a failback
-	switches   uint64
-	last       *candidate // the holder that streamed last
+	failedBack   bool // the current or last session with the origin was a failback
+	failedBackAt time.Duration
+	holdDown     time.Duration // how long the origin must respond before a failback
+	switches     uint64
+	last         *candidate // the holder that streamed last
 }
 
 // New returns a Chooser for a link that starts at time 0.
 func New(cfg Config) *Chooser {
-	c := &Chooser{cfg: cfg, calm: FirstCalm, stalled: never}
+	c := &Chooser{cfg: cfg, holdDown: MinHoldDown, stalled: never}
 	if cfg.Mute {
 		c.cfg.Holders = cfg.Holders[:min(1, len(cfg.Holders))]
 	}
@@ -88,9 +88,9 @@ func New(cfg Config) *Chooser {
 	}
 	if len(c.candidates) > 0 && (!cfg.NoOrigin || cfg.Mute) {
 		c.origin = c.candidates[0]
-		c.searching = firstTry // the origin is usually healthy, so no queries are needed
+		c.searching = initialTimeout // the origin is usually healthy, so no queries are needed
 		for _, d := range c.candidates {
-			d.asked = firstTry - AskEvery
+			d.asked = initialTimeout - QueryInterval
 		}
 	}
 	return c
@@ -99,22 +99,22 @@ func New(cfg Config) *Chooser {
 // Step processes one event at time now, relative to the link's start, and returns the resulting decision.
 func (c *Chooser) Step(now time.Duration, ev Event) Decision {
 	switch ev := ev.(type) {
-	case Stood:
+	case ReplicaState:
 		c.exists, c.applied, c.epochs = ev.Exists, ev.Last, ev.Epochs
-	case Told:
+	case Reply:
 		if d := c.find(ev.Holder); d != nil {
 			d.answer(now, ev)
 			c.compare(now, d)
 		}
-	case Silent:
+	case Unreachable:
 		if d := c.find(ev.Holder); d != nil {
-			d.silent(now)
+			d.timedOut(now)
 		}
 	case Progress:
 		c.progress(now, ev)
 	case Ended:
 		c.ended(now, ev)
-	case Opened:
+	case OriginReady:
 		if c.origin != nil {
 			c.origin.retry = min(c.origin.retry, now)
 		}
@@ -135,15 +135,15 @@ func (c *Chooser) find(region geo.Region) *candidate {
 
 // progress records the progress of the current session.
 func (c *Chooser) progress(now time.Duration, p Progress) {
-	if c.present == nil {
+	if c.current == nil {
 		return
 	}
 	if p.Streaming && !c.streaming {
-		c.began(now, p)
+		c.startStreaming(now, p)
 	}
 	arrived := p.Arrived != c.session.Arrived
 	if arrived || p.Busy {
-		c.fed = now
+		c.lastData = now
 	}
 	c.session = p
 	if !c.streaming {
@@ -151,7 +151,7 @@ func (c *Chooser) progress(now time.Duration, p Progress) {
 	}
 	c.exists, c.applied = true, max(c.applied, p.Applied)
 	for _, d := range c.candidates {
-		d.ahead.pass(c.position())
+		d.ahead.advance(c.position())
 	}
 	switch {
 	case arrived || p.Busy || c.furthest(now) <= c.applied:
@@ -160,25 +160,25 @@ func (c *Chooser) progress(now time.Duration, p Progress) {
 		c.stalled = now
 	}
 	if arrived {
-		c.present.failed = 0
+		c.current.failed = 0
 	}
-	if c.present == c.origin && now-c.returnedAt >= Steady {
-		c.calm, c.returned = FirstCalm, false
+	if c.current == c.origin && now-c.failedBackAt >= StablePeriod {
+		c.holdDown, c.failedBack = MinHoldDown, false
 	}
 }
 
 // startStreaming records that the current session has started streaming.
-func (c *Chooser) began(now time.Duration, p Progress) {
+func (c *Chooser) startStreaming(now time.Duration, p Progress) {
 	c.streaming, c.halted, c.stalled = true, false, never
 	c.session.Arrived = p.Arrived
-	if c.last != c.present && c.last != nil {
+	if c.last != c.current && c.last != nil {
 		c.switches++
 	}
-	c.last = c.present
-	if c.present == c.origin {
+	c.last = c.current
+	if c.current == c.origin {
 		c.origin.avoid(never, "", Left)
-		if !c.returned {
-			c.returnedAt = now
+		if !c.failedBack {
+			c.failedBackAt = now
 		}
 	}
 	for _, d := range c.candidates {
@@ -188,7 +188,7 @@ func (c *Chooser) began(now time.Duration, p Progress) {
 
 // compare checks whether a holder that has replied is ahead of the current relay.
 func (c *Chooser) compare(now time.Duration, d *candidate) {
-	if c.streaming && c.present != c.origin && d != c.present {
+	if c.streaming && c.current != c.origin && d != c.current {
 		d.ahead.answer(now, c.known(now, d), c.position())
 	}
 }
@@ -200,7 +200,7 @@ func (c *Chooser) position() geo.Offset { return max(c.session.Head, c.session.A
 func (c *Chooser) furthest(now time.Duration) geo.Offset {
 	end := c.session.Head
 	for _, d := range c.candidates {
-		if d != c.present {
+		if d != c.current {
 			end = max(end, c.known(now, d))
 		}
 	}
@@ -212,5 +212,5 @@ func (c *Chooser) known(now time.Duration, d *candidate) geo.Offset {
 	if !d.ready(now) || d.isAvoided(now) || !c.fits(d) {
 		return 0
 	}
-	return d.says.Last
+	return d.reply.Last
 }

@@ -4,7 +4,7 @@ import "time"
 
 // ended handles the end of the current session.
 func (c *Chooser) ended(now time.Duration, ev Ended) {
-	d, why := c.present, c.leaving
+	d, why := c.current, c.leaving
 	if d == nil {
 		return
 	}
@@ -15,7 +15,7 @@ func (c *Chooser) ended(now time.Duration, ev Ended) {
 		c.searching = now - Grace // the better holder is already known
 	}
 	streamed, halted := c.streaming, c.halted
-	c.present, c.leaving, c.streaming, c.halted, c.stalled = nil, "", false, false, never
+	c.current, c.leaving, c.streaming, c.halted, c.stalled = nil, "", false, false, never
 	if ev.Class == Left {
 		c.left(now, d, why)
 		return
@@ -24,7 +24,7 @@ func (c *Chooser) ended(now time.Duration, ev Ended) {
 		c.next, d.retry = d, now+ev.Pause
 		return
 	}
-	if again := d == c.origin && !streamed && d.failed > 0; !halted && !(again && c.rarer() > 1) {
+	if again := d == c.origin && !streamed && d.failed > 0; !halted && !(again && c.intervalFactor() > 1) {
 		c.askAll()
 	}
 	d.retry = now + ev.Pause
@@ -35,19 +35,19 @@ func (c *Chooser) ended(now time.Duration, ev Ended) {
 			d.at = never // replies from before the failure are stale
 		}
 		c.failed(now, d, streamed, ev.Cause)
-	case Own:
+	case Local:
 		c.failed(now, d, streamed, ev.Cause)
-	case Lacks:
-		d.avoid(now+AvoidFor, ev.Cause, ev.Class)
+	case Missing:
+		d.avoid(now+AvoidPeriod, ev.Cause, ev.Class)
 	case Contradicts:
-		d.avoid(now+AvoidFor, ev.Cause, ev.Class)
+		d.avoid(now+AvoidPeriod, ev.Cause, ev.Class)
 		if d == c.origin {
 			c.halt(now)
 		}
-	case Unfit:
+	case Unusable:
 		c.halt(now)
 		for _, d := range c.candidates {
-			d.retry = now + HaltFor
+			d.retry = now + HaltInterval
 		}
 	}
 	c.haltIfAllContradict(now)
@@ -61,22 +61,22 @@ func (c *Chooser) failed(now time.Duration, d *candidate, streamed bool, cause s
 	d.failed++
 	if d == c.origin {
 		c.flapped(now)
-	} else if d.failed >= failures {
-		d.avoid(now+AvoidFor, cause, Failed)
+	} else if d.failed >= maxFailures {
+		d.avoid(now+AvoidPeriod, cause, Failed)
 	}
 }
 
 // left handles a session that ended at the Chooser's request.
 func (c *Chooser) left(now time.Duration, d *candidate, why Reason) {
 	switch why {
-	case Stalled, Behind:
-		d.avoid(now+AvoidFor, string(why), Left)
+	case Stalled, Lagging:
+		d.avoid(now+AvoidPeriod, string(why), Left)
 	case Unanswered:
 		d.forget()
-	case OriginWell: // keep the relay as a fallback, at its last known position
-		c.next, c.returned, c.returnedAt = c.origin, true, now
-		c.origin.failed = min(c.origin.failed, failures-1) // one more failure excludes it again
-		d.at, d.says.Last = now, c.position()
+	case OriginHealthy: // keep the relay as a fallback, at its last known position
+		c.next, c.failedBack, c.failedBackAt = c.origin, true, now
+		c.origin.failed = min(c.origin.failed, maxFailures-1) // one more failure excludes it again
+		d.at, d.reply.Last = now, c.position()
 	}
 	if d == c.origin {
 		c.flapped(now)
@@ -85,31 +85,31 @@ func (c *Chooser) left(now time.Duration, d *candidate, why Reason) {
 
 // flapped doubles the hold-down time if the origin failed soon after a failback.
 func (c *Chooser) flapped(now time.Duration) {
-	if c.returned && now-c.returnedAt < Steady {
-		c.calm = min(2*c.calm, LongCalm)
+	if c.failedBack && now-c.failedBackAt < StablePeriod {
+		c.holdDown = min(2*c.holdDown, MaxHoldDown)
 	}
-	c.returned = false
+	c.failedBack = false
 }
 
 // halt pauses the link. The origin, or any available holder, is retried after HaltInterval.
 func (c *Chooser) halt(now time.Duration) {
 	c.halted = true
 	if c.origin != nil {
-		c.origin.retry = now + HaltFor
+		c.origin.retry = now + HaltInterval
 	}
 }
 
 // haltIfAllContradict also covers a link whose only holder is missing offsets.
 func (c *Chooser) haltIfAllContradict(now time.Duration) {
 	for _, d := range c.candidates {
-		if !d.isAvoided(now) || d.blame != Lacks && d.blame != Contradicts {
+		if !d.isAvoided(now) || d.class != Missing && d.class != Contradicts {
 			return
 		}
 	}
 	c.halt(now)
 	if c.origin == nil {
 		for _, d := range c.candidates {
-			d.avoidedUntil = min(d.avoidedUntil, now+HaltFor)
+			d.avoidedUntil = min(d.avoidedUntil, now+HaltInterval)
 		}
 	}
 }

@@ -12,13 +12,13 @@ type Event interface{ event() }
 // Events.
 type (
 	// ReplicaState reports the replica's position at the start of each session.
-	Stood struct {
+	ReplicaState struct {
 		Exists bool
 		Last   geo.Offset
 		Epochs geo.Epochs
 	}
 	// Reply is a holder's reply to a query.
-	Told struct {
+	Reply struct {
 		Holder geo.Region
 		// Ready reports whether the holder has the log and serves it.
 		Ready       bool
@@ -28,7 +28,7 @@ type (
 		RoundTrip   time.Duration
 	}
 	// Unreachable reports that a holder did not answer a query.
-	Silent struct{ Holder geo.Region }
+	Unreachable struct{ Holder geo.Region }
 	// Progress reports the state of the current session.
 	Progress struct {
 		Streaming bool       // the handshake is complete
@@ -45,7 +45,7 @@ type (
 		Pause time.Duration // delay before retrying the same holder
 	}
 	// OriginReady reports that the origin has started serving the log.
-	Opened struct{}
+	OriginReady struct{}
 	// Tick only advances the time.
 	Tick struct{}
 )
@@ -58,10 +58,10 @@ const (
 	Left        Class = iota // at the Chooser's request
 	Renewed                  // the replica adopted the holder's new epochs and continues with it
 	Failed                   // the holder or the network failed
-	Own                      // the local broker failed; switching holders does not help
-	Lacks                    // the holder is missing the replica's next offset
+	Local                    // the local broker failed; switching holders does not help
+	Missing                  // the holder is missing the replica's next offset
 	Contradicts              // holder and replica have diverged
-	Unfit                    // the replica cannot continue with any holder
+	Unusable                 // the replica cannot continue with any holder
 )
 
 // Decision lists the actions that a link must take now.
@@ -79,16 +79,16 @@ type Reason string
 
 // Reasons.
 const (
-	Unanswered Reason = "it does not respond"
-	Stalled    Reason = "it sends nothing although more entries exist"
-	Behind     Reason = "another holder is far ahead of it"
-	OriginWell Reason = "the origin is healthy again"
+	Unanswered    Reason = "it does not respond"
+	Stalled       Reason = "it sends nothing although more entries exist"
+	Lagging       Reason = "another holder is far ahead of it"
+	OriginHealthy Reason = "the origin is healthy again"
 )
 
-func (Stood) event()    {}
-func (Told) event()     {}
-func (Silent) event()   {}
-func (Progress) event() {}
-func (Ended) event()    {}
-func (Opened) event()   {}
-func (Tick) event()     {}
+func (ReplicaState) event() {}
+func (Reply) event()        {}
+func (Unreachable) event()  {}
+func (Progress) event()     {}
+func (Ended) event()        {}
+func (OriginReady) event()  {}
+func (Tick) event()         {}

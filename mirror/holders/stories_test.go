@@ -9,7 +9,7 @@ import (
 	"geomq/geo"
 )
 
-func TestWhileTheOriginIsWellNobodyIsAsked(t *testing.T) {
+func TestNoQueriesWhileOriginIsHealthy(t *testing.T) {
 	w := three(t)
 	w.at("us").rate = 1
 	w.start().within(time.Second, "us").stays(time.Hour, "us")
@@ -21,15 +21,15 @@ func TestWhileTheOriginIsWellNobodyIsAsked(t *testing.T) {
 	}
 }
 
-func TestABlackHoleIsBridgedWithinFiveSeconds(t *testing.T) {
+func TestFailoverFromBlackHoleWithinFiveSeconds(t *testing.T) {
 	for offset := range 10 {
 		w := three(t)
 		w.start().run(time.Minute + time.Duration(offset)*100*time.Millisecond)
-		for _, p := range w.places {
+		for _, p := range w.regions {
 			p.last += 10
 		}
-		w.at("us").still = true // messages in flight are lost
-		w.cut("us").within(patience+800*time.Millisecond, "eu").run(step)
+		w.at("us").stalled = true // messages in flight are lost
+		w.cut("us").within(sessionTimeout+800*time.Millisecond, "eu").run(step)
 		if w.applied != 1010 {
 			w.fail("nothing comes from the relay")
 		}
@@ -40,7 +40,7 @@ func TestABlackHoleIsBridgedWithinFiveSeconds(t *testing.T) {
 }
 
 // Hundreds of links may wait for a region at once, so none may spin.
-func TestALinkSleepsWhileNobodyCanBeAsked(t *testing.T) {
+func TestNoBusyLoopWithoutHolders(t *testing.T) {
 	w := newWorld(t, "us")
 	looks := 0
 	w.check = func() {
@@ -55,7 +55,7 @@ func TestALinkSleepsWhileNobodyCanBeAsked(t *testing.T) {
 }
 
 // Each region has a waiting link that queries all the others.
-func TestAmongManyRegionsRelaysAreAskedLessOften(t *testing.T) {
+func TestRelayQueriesScaleDownWithManyRegions(t *testing.T) {
 	regions := []geo.Region{"us", "eu", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "m", "n", "o"}
 	w := newWorld(t, regions...)
 	w.start().run(time.Minute)
@@ -69,18 +69,18 @@ func TestAmongManyRegionsRelaysAreAskedLessOften(t *testing.T) {
 	w.start().run(time.Minute)
 	w.kill("us").within(time.Second, "eu")
 	before := w.asks
-	if w.run(time.Minute); w.asks-before < 13*int(time.Minute/Memory-1) { // otherwise it would not know of a better relay
+	if w.run(time.Minute); w.asks-before < 13*int(time.Minute/ReplyTTL-1) { // otherwise it would not know of a better relay
 		t.Errorf("%d queries in a minute on a relay: replies expire before the next ones arrive", w.asks-before)
 	}
 }
 
-func TestALostConnectionIsBridgedWithinASecond(t *testing.T) {
+func TestFailoverFromLostConnectionWithinASecond(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
 	w.kill("us").within(time.Second, "eu").stays(time.Minute, "eu")
 }
 
-func TestAConnectionThatOnlyBreaksIsOpenedAgain(t *testing.T) {
+func TestBrokenConnectionReconnectsToOrigin(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
 	w.over(Failed, "lost")
@@ -90,7 +90,7 @@ func TestAConnectionThatOnlyBreaksIsOpenedAgain(t *testing.T) {
 	}
 }
 
-func TestTheLinkReturnsToAnOriginThatIsWellAgain(t *testing.T) {
+func TestFailbackToHealthyOrigin(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
 	w.kill("us").run(30 * time.Second)
@@ -100,7 +100,7 @@ func TestTheLinkReturnsToAnOriginThatIsWellAgain(t *testing.T) {
 	}
 }
 
-func TestAnOriginThatIsBackButNotOpenIsLeftAlone(t *testing.T) {
+func TestNoFailbackToRecoveringOrigin(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
 	w.kill("us")
@@ -114,7 +114,7 @@ func TestAnOriginThatIsBackButNotOpenIsLeftAlone(t *testing.T) {
 }
 
 // An origin that flaps every few seconds must not interrupt the link each time.
-func TestAFlappingOriginIsLeftAloneMoreAndMore(t *testing.T) {
+func TestHoldDownGrowsForFlappingOrigin(t *testing.T) {
 	for _, period := range []time.Duration{3 * time.Second, 5 * time.Second, 8 * time.Second, 20 * time.Second} {
 		w := three(t)
 		w.at("us").rate, w.at("eu").rate, w.at("ap").rate = 1, 1, 1
@@ -126,13 +126,13 @@ func TestAFlappingOriginIsLeftAloneMoreAndMore(t *testing.T) {
 		if s := w.c.View(w.now).Switches; s > 14 {
 			t.Errorf("period %s: %d switches in 20 minutes", period, s)
 		}
-		w.run(LongCalm+3*time.Second).stays(2*Steady, "us")
+		w.run(MaxHoldDown+3*time.Second).stays(2*StablePeriod, "us")
 		w.kill("us").run(10*time.Second).heal("us").within(3*time.Second, "us") // the hold-down time was reset
 	}
 }
 
 // During a long hold-down, the replicas can only pull from each other, and none receives the origin's new entries.
-func TestAnOriginThatFlappedIsTriedWhereNobodyElseHasMore(t *testing.T) {
+func TestFlappingOriginIsRetriedIfOnlyItHasMore(t *testing.T) {
 	for _, still := range []bool{false, true} { // relays that have more entries but stall
 		w := three(t)
 		w.start().run(10 * time.Second)
@@ -142,22 +142,22 @@ func TestAnOriginThatFlappedIsTriedWhereNobodyElseHasMore(t *testing.T) {
 		}
 		w.kill("us").run(5 * time.Second)
 		w.at("us").last += 1000
-		patience := StallAfter + 2*time.Second
+		limit := StallTimeout + 2*time.Second
 		if still {
-			patience += StallAfter // for the second relay
+			limit += StallTimeout // for the second relay
 			for _, relay := range []geo.Region{"eu", "ap"} {
 				w.at(relay).last += 1000
-				w.at(relay).still = true
+				w.at(relay).stalled = true
 			}
 		}
-		w.heal("us").within(patience, "us").run(time.Second)
+		w.heal("us").within(limit, "us").run(time.Second)
 		if w.applied != w.at("us").last {
 			w.fail("the replica ends at %d", w.applied)
 		}
 	}
 }
 
-func TestEveryOrderOfDeathsLeavesTheLinkWithTheLiving(t *testing.T) {
+func TestLinkFindsSurvivorInAnyFailureOrder(t *testing.T) {
 	names := []geo.Region{"us", "eu", "ap", "sa"}
 	for _, order := range permutations(names) {
 		for _, hole := range []bool{false, true} {
@@ -193,7 +193,7 @@ func permutations(names []geo.Region) [][]geo.Region {
 	return all
 }
 
-func TestTheFurthestIsTakenThenTheNearest(t *testing.T) {
+func TestRelayChosenByOffsetThenLatency(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
 	w.at("eu").last, w.at("ap").last = 1500, 1600
@@ -215,84 +215,84 @@ func TestTheFurthestIsTakenThenTheNearest(t *testing.T) {
 	w.kill("us").within(time.Second, "ap")
 }
 
-func TestARelayThatStallsIsLeft(t *testing.T) {
+func TestSwitchFromStalledRelay(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
 	w.kill("us").within(time.Second, "eu").run(10 * time.Second)
-	w.at("eu").still = true
+	w.at("eu").stalled = true
 	w.at("eu").last, w.at("ap").last = 1100, 1100
-	w.stays(StallAfter, "eu").within(1500*time.Millisecond, "ap").stays(time.Minute, "ap")
+	w.stays(StallTimeout, "eu").within(1500*time.Millisecond, "ap").stays(time.Minute, "ap")
 }
 
-func TestAStallWithoutAnybodyBetterIsWaitedOut(t *testing.T) {
+func TestNoSwitchWithoutBetterHolder(t *testing.T) {
 	w := newWorld(t, "us", "eu")
 	w.start().run(time.Minute)
-	w.at("us").still, w.at("us").last = true, 1100
+	w.at("us").stalled, w.at("us").last = true, 1100
 	w.stays(time.Minute, "us") // the relay has no more than the replica
 	w.at("eu").last = 1100
 	w.within(2*time.Second, "eu")
-	w.at("us").still = false
-	w.within(AvoidFor+3*time.Second, "us")
+	w.at("us").stalled = false
+	w.within(AvoidPeriod+3*time.Second, "us")
 }
 
-func TestARelayThatWasLeftIsBetterThanNone(t *testing.T) {
+func TestAbandonedRelayIsLastResort(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
 	w.kill("us").within(time.Second, "eu").run(10 * time.Second)
-	w.at("eu").still = true
+	w.at("eu").stalled = true
 	w.at("eu").last, w.at("ap").last = 1100, 1100
-	w.within(StallAfter+1500*time.Millisecond, "ap").run(time.Second)
-	w.at("eu").still = false
+	w.within(StallTimeout+1500*time.Millisecond, "ap").run(time.Second)
+	w.at("eu").stalled = false
 	w.kill("ap").within(time.Second, "eu")
 }
 
-func TestARelayThatAnswersAsksButNoSessionsIsAvoided(t *testing.T) {
+func TestRelayThatRefusesSessionsIsAvoided(t *testing.T) {
 	w := three(t)
 	w.at("eu").refuses = Failed
 	w.start().run(time.Minute)
 	w.kill("us").within(3*time.Second, "ap").stays(time.Minute, "ap")
 }
 
-func TestWhatWasToldLongAgoIsForgotten(t *testing.T) {
+func TestRepliesExpire(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
 	w.kill("us").run(10 * time.Second).heal("us").run(time.Hour)
 	w.cut("eu").kill("us").within(time.Second, "ap")
 }
 
-func TestTwoRelaysWithNothingForEachOtherSeeAThird(t *testing.T) {
+func TestIdleRelaysDiscoverThird(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
 	w.kill("us").within(time.Second, "eu").run(time.Minute)
 	w.at("ap").last = 1001
-	w.within(RelayEvery+StallAfter+time.Second, "ap")
+	w.within(RelayQueryInterval+StallTimeout+time.Second, "ap")
 }
 
-func TestARelayFarBehindAnotherIsLeft(t *testing.T) {
+func TestSwitchFromRelayLaggingByEntries(t *testing.T) {
 	w := three(t)
 	w.at("eu").rate, w.at("ap").rate = 10, 10
 	w.at("eu").last, w.at("ap").last = 100_000, 100_000
 	w.start().run(time.Minute)
 	w.kill("us").within(time.Second, "eu").run(10 * time.Second)
-	w.at("ap").last = w.at("eu").last + BehindEntries + 1000
-	w.within(RelayEvery+AskEvery+time.Second, "ap").stays(time.Minute, "ap")
+	w.at("ap").last = w.at("eu").last + MaxLagEntries + 1000
+	w.within(RelayQueryInterval+QueryInterval+time.Second, "ap").stays(time.Minute, "ap")
 }
 
-func TestARelayTenSecondsBehindAnotherIsLeft(t *testing.T) {
+func TestSwitchFromRelayLaggingByTime(t *testing.T) {
 	for lag, left := range map[time.Duration]bool{5 * time.Second: false, 15 * time.Second: true} {
 		w := three(t)
 		w.at("eu").rate, w.at("ap").rate = 1, 1
 		w.start().run(time.Minute)
 		w.kill("us").within(time.Second, "eu").run(time.Second)
 		w.at("ap").last = w.at("eu").last + geo.Offset(lag/step)
-		w.run(BehindFor + RelayEvery + time.Second)
+		w.run(MaxLagDuration + RelayQueryInterval + time.Second)
 		if got := w.from() == "ap"; got != left {
 			w.fail("%s behind: the link is with %s", lag, w.from())
 		}
 	}
 }
 
-func TestTwoRelaysThatTakeTurnsDoNotShakeTheLink(t *testing.T) {
+func TestNoFlappingBetweenAlternatingRelays(t *testing.T) {
 	w := three(t)
 	w.at("us").rate, w.at("eu").rate, w.at("ap").rate = 100, 100, 100 // 10,000 entries a second
 	w.start().run(10 * time.Second)
@@ -310,8 +310,8 @@ func TestTwoRelaysThatTakeTurnsDoNotShakeTheLink(t *testing.T) {
 	}
 }
 
-func TestARelayThatContradictsIsAvoidedAndDoesNotHaltTheLink(t *testing.T) {
-	for _, class := range []Class{Contradicts, Lacks} {
+func TestDivergedRelayIsAvoidedWithoutHalt(t *testing.T) {
+	for _, class := range []Class{Contradicts, Missing} {
 		w := three(t)
 		w.at("eu").refuses = class
 		w.start().run(time.Minute)
@@ -320,13 +320,13 @@ func TestARelayThatContradictsIsAvoidedAndDoesNotHaltTheLink(t *testing.T) {
 			t.Error("halted")
 		}
 		eu := w.c.View(w.now).Holders[1]
-		if eu.AvoidedUntil <= w.now || eu.AvoidedUntil > w.now+AvoidFor || eu.Avoided == "" {
+		if eu.AvoidedUntil <= w.now || eu.AvoidedUntil > w.now+AvoidPeriod || eu.Avoided == "" {
 			t.Errorf("%+v", eu)
 		}
 	}
 }
 
-func TestRelaysThatAllContradictLeaveTheLinkWithItsSilentOrigin(t *testing.T) {
+func TestDivergedRelaysWaitForUnreachableOrigin(t *testing.T) {
 	w := three(t)
 	w.at("eu").refuses, w.at("ap").refuses = Contradicts, Contradicts
 	w.start().run(time.Minute)
@@ -337,7 +337,7 @@ func TestRelaysThatAllContradictLeaveTheLinkWithItsSilentOrigin(t *testing.T) {
 	w.heal("us").within(1500*time.Millisecond, "us")
 }
 
-func TestTheOriginsWordHaltsTheLink(t *testing.T) {
+func TestDivergedOriginHaltsLink(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
 	w.at("us").refuses = Contradicts
@@ -354,16 +354,16 @@ func TestTheOriginsWordHaltsTheLink(t *testing.T) {
 		}
 	}
 	w.at("us").refuses = Left
-	w.within(HaltFor+time.Second, "us").run(time.Second)
+	w.within(HaltInterval+time.Second, "us").run(time.Second)
 	if w.c.Halted() {
 		t.Error("still halted")
 	}
 }
 
-func TestWhatTheOriginLacksIsAskedForElsewhere(t *testing.T) {
+func TestOffsetsMissingAtOriginComeFromRelay(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
-	w.at("us").refuses = Lacks
+	w.at("us").refuses = Missing
 	w.at("ap").last = 1500
 	w.over(Failed, "lost")
 	w.within(2*time.Second, "ap").run(time.Second)
@@ -371,13 +371,13 @@ func TestWhatTheOriginLacksIsAskedForElsewhere(t *testing.T) {
 		w.fail("the gap is not passed")
 	}
 	w.at("us").refuses, w.at("us").last = Left, 1500
-	w.within(AvoidFor+3*time.Second, "us")
+	w.within(AvoidPeriod+3*time.Second, "us")
 }
 
-func TestWhatAllLackHaltsTheLink(t *testing.T) {
+func TestOffsetsMissingEverywhereHaltLink(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
-	w.at("us").refuses = Lacks
+	w.at("us").refuses = Missing
 	w.over(Failed, "lost")
 	w.run(2 * time.Second)
 	if !w.c.Halted() {
@@ -389,13 +389,13 @@ func TestWhatAllLackHaltsTheLink(t *testing.T) {
 		t.Errorf("%d asks in a minute; halted: %t", n, w.c.Halted())
 	}
 	w.at("eu").last = 1500
-	w.within(HaltFor+2*time.Second, "eu").run(time.Second)
+	w.within(HaltInterval+2*time.Second, "eu").run(time.Second)
 	if w.c.Halted() {
 		t.Error("still halted")
 	}
 }
 
-func TestWithoutAnOriginTheFurthestIsPulledFrom(t *testing.T) {
+func TestHighestOffsetWinsWithoutOrigin(t *testing.T) {
 	w := newWorld(t, "eu", "ap", "sa")
 	w.cfg.NoOrigin = true
 	w.at("ap").last = 5000
@@ -403,7 +403,7 @@ func TestWithoutAnOriginTheFurthestIsPulledFrom(t *testing.T) {
 
 	w = newWorld(t, "eu", "ap")
 	w.cfg.NoOrigin = true
-	w.at("eu").refuses, w.at("ap").refuses = Contradicts, Lacks
+	w.at("eu").refuses, w.at("ap").refuses = Contradicts, Missing
 	w.start().run(2 * time.Second)
 	if !w.c.Halted() {
 		w.fail("every holder contradicts, and the link is not halted")
@@ -414,21 +414,21 @@ func TestWithoutAnOriginTheFurthestIsPulledFrom(t *testing.T) {
 		t.Errorf("%d sessions in a minute", n)
 	}
 	w.at("ap").refuses = Left
-	w.within(HaltFor+2*time.Second, "ap")
+	w.within(HaltInterval+2*time.Second, "ap")
 }
 
-func TestAnUnfitReplicaHaltsWhoeverTheHolderIs(t *testing.T) {
+func TestUnusableReplicaHaltsWithAnyHolder(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
 	w.kill("us").within(time.Second, "eu")
-	w.over(Unfit, "refused")
+	w.over(Unusable, "refused")
 	w.run(2 * time.Second)
 	if !w.c.Halted() {
 		t.Error("not halted")
 	}
 }
 
-func TestARelayWithAnOlderTableOrWithoutTheNextOffsetIsNotUsed(t *testing.T) {
+func TestRelayNeedsCurrentEpochsAndNextOffset(t *testing.T) {
 	w := three(t)
 	w.epochs = geo.Epochs{{Number: 1, PrevEnd: 0, First: 1}, {Number: 2, PrevEnd: 500, First: 900}}
 	w.at("us").epochs, w.at("ap").epochs = w.epochs, w.epochs
@@ -442,13 +442,13 @@ func TestARelayWithAnOlderTableOrWithoutTheNextOffsetIsNotUsed(t *testing.T) {
 	w.kill("us").within(time.Second, "ap").stays(time.Minute, "ap")
 }
 
-func TestALinkThatStartsWithADeadOriginGoesElsewhere(t *testing.T) {
+func TestStartWithOriginDownUsesRelay(t *testing.T) {
 	w := three(t)
 	w.cut("us")
 	w.start().within(1500*time.Millisecond, "eu")
 }
 
-func TestADistantOriginIsNotPassedOverAtTheStart(t *testing.T) {
+func TestStartPrefersHighLatencyOrigin(t *testing.T) {
 	w := three(t)
 	w.at("us").handshake = 700 * time.Millisecond
 	w.start().stays(0, "").within(time.Second, "us").stays(time.Minute, "us")
@@ -457,7 +457,7 @@ func TestADistantOriginIsNotPassedOverAtTheStart(t *testing.T) {
 	}
 }
 
-func TestAnOriginThatAnswersAsksButNoSessionsIsPassedOver(t *testing.T) {
+func TestFailoverFromOriginThatRefusesSessions(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
 	w.at("us").refuses = Failed
@@ -469,12 +469,12 @@ func TestAnOriginThatAnswersAsksButNoSessionsIsPassedOver(t *testing.T) {
 		t.Errorf("%d switches", n)
 	}
 	w.at("us").refuses = Left
-	w.within(LongCalm+3*time.Second, "us")
+	w.within(MaxHoldDown+3*time.Second, "us")
 }
 
 // An origin that refused sessions while its queues were changed has grown meanwhile, and its replicas, which all lost
 // it, can only pull from each other.
-func TestAnOriginThatRefusedSessionsIsGivenTimeForTheNext(t *testing.T) {
+func TestOriginThatRefusedSessionsGetsGrace(t *testing.T) {
 	for _, rounds := range []int{1, 4, 10} {
 		w := three(t)
 		w.start().run(time.Minute)
@@ -491,17 +491,17 @@ func TestAnOriginThatRefusedSessionsIsGivenTimeForTheNext(t *testing.T) {
 		w.at("us").refuses = Left
 		for _, relay := range []geo.Region{"eu", "ap"} { // each believes that the other has more
 			w.at(relay).last += 10
-			w.at(relay).still = true
+			w.at(relay).stalled = true
 		}
 		w.at("us").last += 1000
-		w.within(2*StallAfter+4*time.Second, "us").run(time.Second)
+		w.within(2*StallTimeout+4*time.Second, "us").run(time.Second)
 		if w.applied != w.at("us").last {
 			w.fail("the replica ends at %d", w.applied)
 		}
 	}
 }
 
-func TestWithoutAsksOnlyTheFirstIsUsed(t *testing.T) {
+func TestOnlyFirstHolderIsUsedWithoutQueries(t *testing.T) {
 	w := three(t)
 	w.cfg.Mute = true
 	w.start().run(time.Minute)
@@ -513,7 +513,7 @@ func TestWithoutAsksOnlyTheFirstIsUsed(t *testing.T) {
 	}
 }
 
-func TestADeadOriginCausesNoStorm(t *testing.T) {
+func TestOriginDownCausesNoRetryStorm(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
 	w.kill("us").run(10 * time.Second)
@@ -525,7 +525,7 @@ func TestADeadOriginCausesNoStorm(t *testing.T) {
 }
 
 // The replica has entries that its origin has lost.
-func TestAnOriginThatLostItsTailIsHeard(t *testing.T) {
+func TestOriginWithLostTailHaltsLink(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
 	w.kill("us").run(10 * time.Second)
@@ -538,10 +538,10 @@ func TestAnOriginThatLostItsTailIsHeard(t *testing.T) {
 	w.at("us").last = 1000
 	w.run(3 * time.Second)
 	w.at("us").ready = true
-	w.within(HaltFor+3*time.Second, "us")
+	w.within(HaltInterval+3*time.Second, "us")
 }
 
-func TestAnEndThatIsToldLateIsNoLostTail(t *testing.T) {
+func TestStaleReplyIsNotALostTail(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
 	w.kill("us").run(10 * time.Second)
@@ -556,7 +556,7 @@ func TestAnEndThatIsToldLateIsNoLostTail(t *testing.T) {
 
 // An origin that returns in a new epoch without the old epoch's entries has nothing before the epoch's first offset,
 // but the replica needs none of those offsets.
-func TestAnOriginBeginsBehindTheOffsetsThatItsEpochSkips(t *testing.T) {
+func TestOriginStartingAfterSkippedOffsetsIsUsable(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
 	w.kill("us").run(10 * time.Second)
@@ -568,7 +568,7 @@ func TestAnOriginBeginsBehindTheOffsetsThatItsEpochSkips(t *testing.T) {
 
 // An origin that was closed for a while, or returns in a new epoch, accepts entries that no other holder has. However
 // often it has failed recently, its replicas must not wait for the hold-down time.
-func TestAnOriginThatAloneHasMoreIsReturnedToAtOnce(t *testing.T) {
+func TestImmediateFailbackIfOnlyOriginHasMore(t *testing.T) {
 	for losses := range 5 {
 		w := three(t)
 		w.start().run(time.Minute)
@@ -580,20 +580,20 @@ func TestAnOriginThatAloneHasMoreIsReturnedToAtOnce(t *testing.T) {
 		w.at("us").ready = true
 		if losses%2 == 0 {
 			w.at("us").last += 10
-			w.within(OpeningEvery+StarveAfter+400*time.Millisecond, "us")
+			w.within(RecoveryQueryInterval+StarveTimeout+400*time.Millisecond, "us")
 			continue
 		}
 		w.at("us").epochs = append(geo.FirstEpochs(), geo.Epoch{Number: 2, PrevEnd: 1000, First: 5001})
-		w.within(OpeningEvery+400*time.Millisecond, "us")
+		w.within(RecoveryQueryInterval+400*time.Millisecond, "us")
 	}
 }
 
 // The replica adopts its holder's epochs and stays with that holder, even after repeated failures.
-func TestNewEpochsAreNoLoss(t *testing.T) {
+func TestAdoptingEpochsIsNotAFailure(t *testing.T) {
 	w := three(t)
 	w.start().run(time.Minute)
 	for range 3 {
-		w.kill("us").run(4*time.Second).heal("us").within(LongCalm, "us")
+		w.kill("us").run(4*time.Second).heal("us").within(MaxHoldDown, "us")
 	}
 	pulls := w.pulls
 	w.over(Renewed, "new epochs")

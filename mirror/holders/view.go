@@ -9,7 +9,7 @@ import (
 
 // View is a snapshot of a Chooser's state for status output.
 type View struct {
-	// Current is the holder whose session is open or being opened, or "" between sessions.
+	// Present is the holder whose session is open or being opened, or "" between sessions.
 	Present geo.Region
 	// Why is the reason why the link does not pull from the origin, or "" if it does.
 	Why      string
@@ -21,7 +21,7 @@ type View struct {
 type Known struct {
 	Holder geo.Region
 	Origin bool
-	// Replied is false if the holder did not answer the last query or was never queried.
+	// Told is false if the holder did not answer the last query or was never queried.
 	Told  bool
 	Ready bool
 	// At is when the last query was answered or timed out; negative if there was none.
@@ -37,12 +37,12 @@ type Known struct {
 // View returns the state at time now.
 func (c *Chooser) View(now time.Duration) View {
 	v := View{Why: c.why(now), Switches: c.switches, Holders: make([]Known, 0, len(c.candidates))}
-	if c.present != nil {
-		v.Present = c.present.region
+	if c.current != nil {
+		v.Present = c.current.region
 	}
 	for _, d := range c.candidates {
-		k := Known{Holder: d.region, Origin: d == c.origin, Told: d.told, At: d.at,
-			Ready: d.told && d.says.Ready, Last: d.says.Last, Time: d.says.Time, RoundTrip: d.says.RoundTrip}
+		k := Known{Holder: d.region, Origin: d == c.origin, Told: d.replied, At: d.at,
+			Ready: d.replied && d.reply.Ready, Last: d.reply.Last, Time: d.reply.Time, RoundTrip: d.reply.RoundTrip}
 		if d.isAvoided(now) {
 			k.AvoidedUntil, k.Avoided = d.avoidedUntil, d.avoided
 		}
@@ -55,18 +55,18 @@ func (c *Chooser) View(now time.Duration) View {
 func (c *Chooser) why(now time.Duration) string {
 	o := c.origin
 	switch {
-	case o == nil || c.present == o || c.present == nil && !c.lacking(now):
+	case o == nil || c.current == o || c.current == nil && !c.originMissing(now):
 		return ""
 	case o.isAvoided(now):
 		return fmt.Sprintf("%s is avoided: %s", o.region, o.avoided)
-	case o.at == never || !o.told:
+	case o.at == never || !o.replied:
 		return fmt.Sprintf("%s does not answer", o.region)
-	case !o.says.Ready:
+	case !o.reply.Ready:
 		return fmt.Sprintf("%s does not serve the log yet", o.region)
 	case !c.reaches(o):
-		return fmt.Sprintf("%s has the log only from offset %d", o.region, o.says.First)
+		return fmt.Sprintf("%s has the log only from offset %d", o.region, o.reply.First)
 	case o.good == 0:
-		return fmt.Sprintf("%s ends at offset %d, before the replica", o.region, o.says.Last)
+		return fmt.Sprintf("%s ends at offset %d, before the replica", o.region, o.reply.Last)
 	}
-	return fmt.Sprintf("%s responds again; the link fails back after %d consecutive replies, %d so far", o.region, c.wanted(), o.good)
+	return fmt.Sprintf("%s responds again; the link fails back after %d consecutive replies, %d so far", o.region, c.requiredReplies(), o.good)
 }

@@ -18,14 +18,14 @@ type fataler interface {
 // step is the resolution of the simulated clock.
 const step = 10 * time.Millisecond
 
-const patience = 3 * time.Second
+const sessionTimeout = 3 * time.Second
 
 // simRegion is the actual state of a region.
-type place struct {
+type simRegion struct {
 	name        geo.Region
 	up          bool // reachable; otherwise everything sent to it is dropped
 	ready       bool
-	still       bool // its sessions stay open but deliver nothing
+	stalled     bool // its sessions stay open but deliver nothing
 	first, last geo.Offset
 	epochs      geo.Epochs
 	trip        time.Duration
@@ -40,7 +40,7 @@ type world struct {
 	c       *Chooser
 	cfg     Config
 	now     time.Duration
-	places  []*place
+	regions []*simRegion
 	applied geo.Offset
 	epochs  geo.Epochs
 
@@ -55,7 +55,7 @@ type world struct {
 }
 
 type session struct {
-	with      *place
+	with      *simRegion
 	began     time.Duration
 	streaming bool
 	leaving   bool
@@ -73,14 +73,14 @@ type delivery struct {
 func newWorld(t fataler, names ...geo.Region) *world {
 	w := &world{t: t, asked: map[geo.Region]bool{}, applied: 1000, epochs: geo.FirstEpochs()}
 	for i, name := range names {
-		w.places = append(w.places, &place{name: name, up: true, ready: true, first: 1, last: 1000, epochs: geo.FirstEpochs(), trip: time.Duration(20+10*i) * time.Millisecond})
+		w.regions = append(w.regions, &simRegion{name: name, up: true, ready: true, first: 1, last: 1000, epochs: geo.FirstEpochs(), trip: time.Duration(20+10*i) * time.Millisecond})
 	}
-	w.cfg = Config{Holders: names, Patience: patience}
+	w.cfg = Config{Holders: names, Patience: sessionTimeout}
 	return w
 }
 
-func (w *world) at(name geo.Region) *place {
-	return w.places[slices.IndexFunc(w.places, func(p *place) bool { return p.name == name })]
+func (w *world) at(name geo.Region) *simRegion {
+	return w.regions[slices.IndexFunc(w.regions, func(p *simRegion) bool { return p.name == name })]
 }
 
 func (w *world) start() *world {
@@ -139,7 +139,7 @@ func (w *world) do(d Decision) {
 		w.note("pull from %s", d.Pull)
 		w.pulls++
 		w.session = &session{with: w.at(d.Pull), began: w.now}
-		w.later(step, Stood{Exists: true, Last: w.applied, Epochs: w.epochs})
+		w.later(step, ReplicaState{Exists: true, Last: w.applied, Epochs: w.epochs})
 	}
 }
 
@@ -147,19 +147,19 @@ func (w *world) later(after time.Duration, ev Event) {
 	w.queue = append(w.queue, delivery{w.now + after, ev})
 }
 
-func (w *world) answer(p *place) {
+func (w *world) answer(p *simRegion) {
 	if !p.up || p.trip > 800*time.Millisecond {
-		w.later(800*time.Millisecond, Silent{p.name})
+		w.later(800*time.Millisecond, Unreachable{p.name})
 		return
 	}
-	w.later(p.trip, Told{Holder: p.name, Ready: p.ready, First: p.first, Last: p.last, Epochs: p.epochs, RoundTrip: p.trip})
+	w.later(p.trip, Reply{Holder: p.name, Ready: p.ready, First: p.first, Last: p.last, Epochs: p.epochs, RoundTrip: p.trip})
 }
 
 // run advances the simulation by d.
 func (w *world) run(d time.Duration) *world {
 	for end := w.now + d; w.now < end; {
 		w.now += step
-		for _, p := range w.places {
+		for _, p := range w.regions {
 			p.last += geo.Offset(p.rate)
 		}
 		w.deliver()
@@ -188,9 +188,9 @@ func (w *world) deliver() {
 	}
 	for _, d := range due {
 		switch ev := d.ev.(type) {
-		case Told:
+		case Reply:
 			w.asked[ev.Holder] = false
-		case Silent:
+		case Unreachable:
 			w.asked[ev.Holder] = false
 		case Ended:
 			if w.session == nil {
@@ -212,14 +212,14 @@ func (w *world) work() {
 		w.open()
 	case !s.streaming && w.now-s.began >= 800*time.Millisecond:
 		w.over(Failed, "silent")
-	case quiet >= patience+time.Second: // it checks once per heartbeat
+	case quiet >= sessionTimeout+time.Second: // it checks once per heartbeat
 		w.over(Failed, "silent")
 	case p.up && s.streaming:
 		w.stream()
 	}
 }
 
-func (p *place) opening() time.Duration { return max(p.handshake, 2*p.trip) }
+func (p *simRegion) opening() time.Duration { return max(p.handshake, 2*p.trip) }
 
 // open simulates the source's reply to a Hello.
 func (w *world) open() {
@@ -233,7 +233,7 @@ func (w *world) open() {
 	case !p.epochs.Extends(w.epochs), p.last < w.applied:
 		w.over(Contradicts, "ahead or epochs")
 	case !p.epochs.Skipped().Covers(geo.Range{First: w.applied + 1, Last: p.first - 1}):
-		w.over(Lacks, "trimmed")
+		w.over(Missing, "trimmed")
 	default:
 		s.streaming, s.since, s.head = true, w.now, p.last
 		w.note("streaming from %s, %d to %d", p.name, w.applied, p.last)
@@ -247,10 +247,10 @@ func (w *world) over(class Class, cause string) {
 
 func (w *world) stream() {
 	s, p := w.session, w.session.with
-	if w.now%time.Second == 0 || !p.still && p.last > w.applied {
+	if w.now%time.Second == 0 || !p.stalled && p.last > w.applied {
 		s.heard, s.head = w.now, p.last
 	}
-	if !p.still && p.last > w.applied {
+	if !p.stalled && p.last > w.applied {
 		w.applied = min(p.last, w.applied+5000)
 		s.arrived++
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // fetchTimeout limits one attempt to fetch a block from one holder.
-const fetchPatience = 2 * time.Minute
+const fetchTimeout = 2 * time.Minute
 
 // Fetcher fetches entries from other holders.
 type Fetcher interface {
@@ -59,14 +59,14 @@ func (s *Scrubber) fetch(ctx context.Context, seal geo.Seal, broken *mirror.Bloc
 }
 
 func (s *Scrubber) fetchFrom(ctx context.Context, holder geo.Region, seal geo.Seal) (*Patch, error) {
-	ctx, cancel := context.WithTimeout(ctx, fetchPatience)
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	c := comparison{local: s.digests}
-	c.theirs.Begin(seal.Block)
+	c.remote.Begin(seal.Block)
 	if err := s.cfg.Fetcher.Fetch(ctx, holder, mirror.Due(seal), c.take); err != nil {
 		return nil, err
 	}
-	err := s.reader.Judge(ctx, seal, &c.theirs)
+	err := s.reader.Judge(ctx, seal, &c.remote)
 	var broken *mirror.BlockError
 	switch {
 	case errors.As(err, &broken) && broken.Kind == mirror.Lacking:
@@ -84,7 +84,7 @@ func (s *Scrubber) fetchFrom(ctx context.Context, holder geo.Region, seal geo.Se
 // comparison collects the entries of a holder that differ from the local copy.
 type comparison struct {
 	local  *mirror.BlockDigests
-	theirs mirror.BlockDigests
+	remote mirror.BlockDigests
 	hasher entry.Hasher
 	patch  Patch
 	size   int
@@ -94,7 +94,7 @@ func (c *comparison) take(entries []entry.Entry) error {
 	for i := range entries {
 		e := &entries[i]
 		digest := c.hasher.Entry(e)
-		c.theirs.Set(e.Offset, digest)
+		c.remote.Set(e.Offset, digest)
 		if local, ok := c.local.At(e.Offset); ok && local == digest {
 			continue
 		}
@@ -111,7 +111,7 @@ func (c *comparison) finish(block geo.Block) *Patch {
 	r := block.Range()
 	for o := r.First; o <= r.Last; o++ {
 		_, here := c.local.At(o)
-		if _, there := c.theirs.At(o); here && !there {
+		if _, there := c.remote.At(o); here && !there {
 			c.patch.Drop = append(c.patch.Drop, o)
 		}
 	}

@@ -91,7 +91,7 @@ func (m *memory) lose(r geo.Range) {
 	})
 }
 
-func (m *memory) mend(entries []entry.Entry) {
+func (m *memory) repair(entries []entry.Entry) {
 	m.change(func() {
 		clear(m.broken)
 		for i := range entries {
@@ -256,42 +256,42 @@ func (o others) Fetch(ctx context.Context, holder geo.Region, r geo.Range, each 
 }
 
 // fixture is a log in eu-west, the other regions' copies, and its Scrubber.
-type setting struct {
+type fixture struct {
 	t       *testing.T
 	entries []entry.Entry
 	log     *memory
 	others  others
 	patches *memoryPatches
-	shelf   *Shelf
+	overlay *Overlay
 	cfg     Config
 	*Scrubber
 }
 
-func newSetting(t *testing.T, n int) *setting {
+func newFixture(t *testing.T, n int) *fixture {
 	t.Helper()
-	s := &setting{t: t, entries: list(n, 50), patches: &memoryPatches{}}
+	s := &fixture{t: t, entries: list(n, 50), patches: &memoryPatches{}}
 	s.log = logOf(s.entries)
 	s.others = others{"us-east": logOf(s.entries), "ap-south": logOf(s.entries)}
-	s.cfg = Config{Log: orders, Region: "eu-west", Held: s.log, Fetcher: s.others, Pace: NewPace(0),
+	s.cfg = Config{Log: orders, Region: "eu-west", Held: s.log, Fetcher: s.others, RateLimiter: NewRateLimiter(0),
 		Others: func() []geo.Region { return []geo.Region{"us-east", "ap-south"} }, Logger: slog.New(slog.DiscardHandler)}
 	s.restart()
 	return s
 }
 
 // restart simulates a restart of the node.
-func (s *setting) restart() {
+func (s *fixture) restart() {
 	s.t.Helper()
-	shelf, err := OpenShelf(s.t.Context(), s.patches)
+	overlay, err := OpenOverlay(s.t.Context(), s.patches)
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.shelf = shelf
-	s.cfg.Shelf = shelf
+	s.overlay = overlay
+	s.cfg.Overlay = overlay
 	s.Scrubber = New(s.cfg)
 }
 
 // run lets the Scrubber run for a while.
-func (s *setting) run(d time.Duration) Status {
+func (s *fixture) run(d time.Duration) Status {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), d)
 	defer cancel()
@@ -302,9 +302,9 @@ func (s *setting) run(d time.Duration) Status {
 }
 
 // served reads the log like a source, with verification, and compares it with the original entries.
-func (s *setting) served(from geo.Offset) error {
+func (s *fixture) served(from geo.Offset) error {
 	s.t.Helper()
-	reader, err := mirror.Prove(s.t.Context(), mirror.ProveConfig{Log: orders, At: "eu-west", Held: s.shelf.Serve(s.log)}, from)
+	reader, err := mirror.Prove(s.t.Context(), mirror.ProveConfig{Log: orders, At: "eu-west", Held: s.overlay.Serve(s.log)}, from)
 	if err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ func samplePatch(n, size int) Patch {
 	return p
 }
 
-func TestPatchesComeBackFromTheirParts(t *testing.T) {
+func TestPatchRoundTrip(t *testing.T) {
 	var h entry.Hasher
 	for n, size := range map[int]int{0: 0, 1: 10, 2: 200_000, 30: 5000, 600: 100} {
 		p := samplePatch(n, size)
@@ -47,7 +47,7 @@ func TestPatchesComeBackFromTheirParts(t *testing.T) {
 	}
 }
 
-func TestAPatchThatIsNotWholeIsRefused(t *testing.T) {
+func TestIncompletePatchIsRejected(t *testing.T) {
 	p, q := samplePatch(600, 100), samplePatch(600, 100)
 	q.Block = 2
 	for i := range q.Entries {

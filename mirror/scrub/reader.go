@@ -14,18 +14,18 @@ import (
 
 // stallTimeout is how long a reader waits for an entry that precedes a patched one, which may be all that is left of
 // its block.
-const stallPatience = 2 * time.Second
+const stallTimeout = 2 * time.Second
 
 // patchedReader merges a log's entries with the patches of its blocks.
 type patchedReader struct {
-	held   mirror.HeldLog
-	shelf  *Shelf
-	reader mirror.Reader
-	came   geo.Offset // reader will return no earlier offset
-	next   geo.Offset // all earlier offsets have been returned
-	patch  *Patch     // of the block of next or a later one; nil if not looked up
-	out    []entry.Entry
-	batch  []entry.Entry // read but not yet returned
+	held    mirror.HeldLog
+	overlay *Overlay
+	reader  mirror.Reader
+	readPos geo.Offset // reader will return no earlier offset
+	next    geo.Offset // all earlier offsets have been returned
+	patch   *Patch     // of the block of next or a later one; nil if not looked up
+	out     []entry.Entry
+	batch   []entry.Entry // read but not yet returned
 }
 
 // Next implements mirror.Reader.
@@ -58,11 +58,11 @@ func (r *patchedReader) lookUp(ctx context.Context, block geo.Block) error {
 		r.patch = nil
 	}
 	for {
-		first, ok := r.shelf.from(block)
+		first, ok := r.overlay.from(block)
 		if !ok || r.patch != nil && r.patch.Block <= first {
 			return nil
 		}
-		patch, err := r.shelf.patch(ctx, first)
+		patch, err := r.overlay.patch(ctx, first)
 		if err != nil {
 			return err
 		}
@@ -107,7 +107,7 @@ func (r *patchedReader) read(ctx context.Context) (err error) {
 	if !ahead {
 		return r.fetch(ctx)
 	}
-	short, cancel := context.WithTimeout(ctx, stallPatience)
+	short, cancel := context.WithTimeout(ctx, stallTimeout)
 	defer cancel()
 	err = r.fetch(short)
 	if ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
@@ -115,7 +115,7 @@ func (r *patchedReader) read(ctx context.Context) (err error) {
 		return nil
 	}
 	if ctx.Err() == nil && errors.Is(err, entry.ErrStored) {
-		return r.pass(ctx, due)
+		return r.skipUnreadable(ctx, due)
 	}
 	return err
 }
@@ -124,9 +124,9 @@ func (r *patchedReader) read(ctx context.Context) (err error) {
 func (r *patchedReader) fetch(ctx context.Context) (err error) {
 	r.batch, err = r.reader.Next(ctx)
 	if n := len(r.batch); n > 0 {
-		r.came = r.batch[n-1].Offset + 1
+		r.readPos = r.batch[n-1].Offset + 1
 	}
-	if errors.Is(err, entry.ErrStored) && r.came < r.next {
+	if errors.Is(err, entry.ErrStored) && r.readPos < r.next {
 		return r.reopen(ctx, r.next)
 	}
 	return err
@@ -138,7 +138,7 @@ func (r *patchedReader) reopen(ctx context.Context, offset geo.Offset) error {
 		return fmt.Errorf("read from %d: %w", offset, err)
 	}
 	r.reader.Close()
-	r.reader, r.came = reader, offset
+	r.reader, r.readPos = reader, offset
 	return nil
 }
 
@@ -163,7 +163,7 @@ func (r *patchedReader) merge(ctx context.Context) ([]entry.Entry, error) {
 		return nil, nil
 	}
 	last := r.batch[len(r.batch)-1].Offset
-	if first, ok := r.shelf.from(geo.BlockOf(r.next)); !ok || first > geo.BlockOf(last) {
+	if first, ok := r.overlay.from(geo.BlockOf(r.next)); !ok || first > geo.BlockOf(last) {
 		r.next = last + 1
 		return r.give(len(r.batch)), nil
 	}
@@ -214,7 +214,7 @@ func (r *patchedReader) stop(ctx context.Context, offset geo.Offset) (due geo.Of
 
 // skipUnreadable reopens the reader after the patched entries that start at due, because the local entries before or
 // under them cannot be read.
-func (r *patchedReader) pass(ctx context.Context, due geo.Offset) error {
+func (r *patchedReader) skipUnreadable(ctx context.Context, due geo.Offset) error {
 	end := due
 	for at := r.position(due); at < len(r.patch.Entries) && r.patch.Entries[at].Offset == end; at++ {
 		end++

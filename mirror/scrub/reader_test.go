@@ -15,7 +15,7 @@ import (
 )
 
 // The test corrupts a log at random, patches it, and reads it from a random offset in random batches.
-func TestPatchedLogsAreTheOnesOnceWritten(t *testing.T) {
+func TestPatchedLogMatchesOriginal(t *testing.T) {
 	original := list(3*geo.BlockSize+100, 10)
 	for seed := range uint64(40) {
 		synctest.Test(t, func(t *testing.T) {
@@ -28,12 +28,12 @@ func TestPatchedLogsAreTheOnesOnceWritten(t *testing.T) {
 			}
 			sizes := []int{1, 10, 100, 1500}
 			log.batch = func() int { return 1 + r.IntN(sizes[seed%4]) }
-			shelf, err := OpenShelf(t.Context(), patches)
+			overlay, err := OpenOverlay(t.Context(), patches)
 			if err != nil {
 				t.Fatal(err)
 			}
 			from := geo.Offset(1 + r.IntN(len(original)))
-			reader, err := shelf.Serve(log).Read(t.Context(), from)
+			reader, err := overlay.Serve(log).Read(t.Context(), from)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -56,14 +56,14 @@ func TestPatchedLogsAreTheOnesOnceWritten(t *testing.T) {
 
 // hurried calls Next, sometimes with the short timeout of a lingering source.
 func hurried(t *testing.T, r *rand.Rand, reader mirror.Reader) ([]entry.Entry, error) {
-	patience := time.Minute
+	timeout := time.Minute
 	if r.IntN(5) == 0 {
-		patience = time.Millisecond
+		timeout = time.Millisecond
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	entries, err := reader.Next(ctx)
-	if errors.Is(err, context.DeadlineExceeded) && patience < time.Second {
+	if errors.Is(err, context.DeadlineExceeded) && timeout < time.Second {
 		return nil, nil
 	}
 	return entries, err
@@ -106,8 +106,8 @@ func damage(r *rand.Rand, log *memory, block geo.Block, original []entry.Entry) 
 func TestWithoutPatchesEntriesPassUncopied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := logOf(list(3000, 10))
-		shelf, _ := OpenShelf(t.Context(), &memoryPatches{})
-		reader, err := shelf.Serve(log).Read(t.Context(), 5)
+		overlay, _ := OpenOverlay(t.Context(), &memoryPatches{})
+		reader, err := overlay.Serve(log).Read(t.Context(), 5)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -118,14 +118,14 @@ func TestWithoutPatchesEntriesPassUncopied(t *testing.T) {
 	})
 }
 
-func TestAnUnreadableEntryWithoutAPatchIsAnError(t *testing.T) {
+func TestUnreadableEntryWithoutPatchFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := logOf(list(3000, 10))
 		log.broken[50] = true
 		patches := &memoryPatches{}
 		patches.Put(t.Context(), Patch{Block: 1, Entries: list(1100, 10)[1030:1040]})
-		shelf, _ := OpenShelf(t.Context(), patches)
-		reader, err := shelf.Serve(log).Read(t.Context(), 1)
+		overlay, _ := OpenOverlay(t.Context(), patches)
+		reader, err := overlay.Serve(log).Read(t.Context(), 1)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -138,8 +138,8 @@ func TestAnUnreadableEntryWithoutAPatchIsAnError(t *testing.T) {
 	})
 }
 
-func TestADamagedPatchIsNotServedAndIsMadeAgain(t *testing.T) {
-	inTime(t, 3000, func(s *setting) {
+func TestCorruptPatchIsRebuilt(t *testing.T) {
+	inTime(t, 3000, func(s *fixture) {
 		s.log.flip(1500)
 		s.run(time.Minute)
 		parts := s.patches.parts[1]
@@ -158,13 +158,13 @@ func TestADamagedPatchIsNotServedAndIsMadeAgain(t *testing.T) {
 }
 
 // The store loses a record.
-func TestAPatchThatVanishedIsForgotten(t *testing.T) {
-	inTime(t, 3000, func(s *setting) {
+func TestLostPatchIsRebuilt(t *testing.T) {
+	inTime(t, 3000, func(s *fixture) {
 		s.log.flip(1500)
 		s.run(time.Minute)
 		s.patches.Drop(t.Context(), 1)
-		if err := s.served(1); err == nil || len(s.shelf.Blocks()) > 0 {
-			t.Errorf("%v, blocks %v", err, s.shelf.Blocks())
+		if err := s.served(1); err == nil || len(s.overlay.Blocks()) > 0 {
+			t.Errorf("%v, blocks %v", err, s.overlay.Blocks())
 		}
 		if fmt.Sprint(s.run(2 * time.Minute).Broken[0].From) != "us-east" || s.served(1) != nil {
 			t.Error("it was not patched again")
@@ -173,7 +173,7 @@ func TestAPatchThatVanishedIsForgotten(t *testing.T) {
 }
 
 // A block ends in holes after its last patched entry, and the first entry of the next block is corrupt.
-func TestAPatchBehindAHoleIsNotOverlooked(t *testing.T) {
+func TestPatchAfterHoleIsApplied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		original := list(3000, 10)
 		log, patches := logOf(original), &memoryPatches{}
@@ -181,9 +181,9 @@ func TestAPatchBehindAHoleIsNotOverlooked(t *testing.T) {
 		log.flip(1025)
 		patches.Put(t.Context(), Patch{Block: 0, Entries: original[999:1000]})
 		patches.Put(t.Context(), Patch{Block: 1, Entries: original[1024:1025]})
-		shelf, _ := OpenShelf(t.Context(), patches)
+		overlay, _ := OpenOverlay(t.Context(), patches)
 		for _, from := range []geo.Offset{1, 990, 1001, 1025} {
-			reader, err := shelf.Serve(log).Read(t.Context(), from)
+			reader, err := overlay.Serve(log).Read(t.Context(), from)
 			if err != nil {
 				t.Fatal(err)
 			}

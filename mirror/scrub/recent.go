@@ -11,14 +11,14 @@ import (
 const (
 	// minRecent is the minimum number of blocks that count as recent. A replica that was catching up wrote in seconds
 	// what its origin wrote in hours.
-	leastRecent = 256
+	minRecent = 256
 	// lookupTimeout limits the search for one entry.
-	lookPatience = 2 * time.Second
+	lookupTimeout = 2 * time.Second
 )
 
 // recent returns the first of the recent blocks, which are read first at startup.
 func (s *Scrubber) recent(ctx context.Context, oldest, sealed geo.Block) (geo.Block, error) {
-	first := max(oldest, sealed-min(leastRecent, sealed))
+	first := max(oldest, sealed-min(minRecent, sealed))
 	newest, err := s.timeOf(ctx, sealed-1)
 	if err != nil {
 		return oldest, ctx.Err() // a full pass will find the cause
@@ -41,7 +41,7 @@ func (s *Scrubber) recent(ctx context.Context, oldest, sealed geo.Block) (geo.Bl
 
 // timeOf returns the origin time of the first entry in or after block.
 func (s *Scrubber) timeOf(ctx context.Context, block geo.Block) (time.Time, error) {
-	ctx, cancel := context.WithTimeout(ctx, lookPatience)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	reader, err := s.cfg.Held.Read(ctx, block.Range().First)
 	if err != nil {

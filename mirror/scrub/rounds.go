@@ -8,11 +8,11 @@ import (
 
 const (
 	// blocksPerStep is how many blocks are read before the RateLimiter is released.
-	turnBlocks = 64
+	blocksPerStep = 64
 	// maxAttempts is how often an unreadable block is tried in one round.
-	mostTries = 3
+	maxAttempts = 3
 	// idleInterval is the polling interval for a log without sealed blocks.
-	idlePause = 10 * time.Second
+	idleInterval = 10 * time.Second
 )
 
 // rounds schedules the blocks to read: first the newest, then repeated rounds over all blocks from the oldest. It is a
@@ -20,13 +20,13 @@ const (
 type rounds struct {
 	every time.Duration // minimum interval between the starts of two rounds
 
-	warm    bool // the startup pass over the newest blocks has been planned
-	running bool
-	full    bool // the current or last round covers all blocks
-	next    geo.Block
-	tries   int       // failed attempts to read next
-	end     geo.Block // of the current round
-	began   time.Time
+	warm     bool // the startup pass over the newest blocks has been planned
+	running  bool
+	full     bool // the current or last round covers all blocks
+	next     geo.Block
+	attempts int       // failed attempts to read next
+	end      geo.Block // of the current round
+	began    time.Time
 
 	ended time.Time     // when the last full round ended; zero before the first
 	took  time.Duration // how long it took
@@ -37,12 +37,12 @@ type rounds struct {
 func (r *rounds) plan(now time.Time, oldest, sealed geo.Block, recent func() (geo.Block, error)) (first, end geo.Block, wait time.Duration, err error) {
 	if r.running {
 		if r.next = max(r.next, oldest); r.next < r.end {
-			return r.next, min(r.next+turnBlocks, r.end), 0, nil
+			return r.next, min(r.next+blocksPerStep, r.end), 0, nil
 		}
 		r.finish(now)
 	}
 	if oldest >= sealed {
-		return 0, 0, idlePause, nil
+		return 0, 0, idleInterval, nil
 	}
 	from := oldest
 	switch {
@@ -64,14 +64,14 @@ func (r *rounds) plan(now time.Time, oldest, sealed geo.Block, recent func() (ge
 // read records that all blocks before next have been read.
 func (r *rounds) read(next geo.Block) {
 	if next > r.next {
-		r.next, r.tries = next, 0
+		r.next, r.attempts = next, 0
 	}
 }
 
 // failed records that block could not be read. It is skipped after maxAttempts.
 func (r *rounds) failed(block geo.Block) {
 	r.read(block)
-	if r.tries++; r.tries == mostTries {
+	if r.attempts++; r.attempts == maxAttempts {
 		r.read(block + 1)
 	}
 }

@@ -47,7 +47,7 @@ func TestRoundsBeginWithTheNewest(t *testing.T) {
 	}
 }
 
-func TestAFullRoundIsTimedAndRepeated(t *testing.T) {
+func TestFullRoundIsTimedAndRepeated(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	r := &rounds{every: 10 * time.Minute}
 	play(t, r, now, 0, 10, 0)
@@ -78,7 +78,7 @@ func TestRetentionOvertakesARound(t *testing.T) {
 	}
 }
 
-func TestABlockThatCantBeReadIsPassedOverInTheEnd(t *testing.T) {
+func TestUnreadableBlockIsEventuallySkipped(t *testing.T) {
 	r := &rounds{every: time.Minute}
 	recent := func() (geo.Block, error) { return 0, nil }
 	for try := range 4 {
@@ -90,7 +90,7 @@ func TestABlockThatCantBeReadIsPassedOverInTheEnd(t *testing.T) {
 	}
 }
 
-func TestWhereTheNewestBeginIsAskedAgainIfItFails(t *testing.T) {
+func TestRecentLookupIsRetried(t *testing.T) {
 	r := &rounds{every: time.Minute}
 	bad := errors.New("the broker is away")
 	if _, _, _, err := r.plan(time.Unix(1e9, 0), 0, 10, func() (geo.Block, error) { return 0, bad }); !errors.Is(err, bad) {
@@ -101,7 +101,7 @@ func TestWhereTheNewestBeginIsAskedAgainIfItFails(t *testing.T) {
 	}
 }
 
-func TestABudgetSavesNothingUp(t *testing.T) {
+func TestBudgetDoesNotAccumulate(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	b := budget{rate: 1000}
 	for i, want := range []time.Duration{time.Second, 2 * time.Second, 3 * time.Second} {

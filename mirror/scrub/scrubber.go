@@ -14,11 +14,11 @@ import (
 
 const (
 	// retryInterval is the delay before a failure is retried.
-	retryPause = time.Minute
+	retryInterval = time.Minute
 	// maxUnreadableSeals is how many consecutive seals may be unreadable before the broker is assumed to be at fault.
-	unreadableSeals = 3
+	maxUnreadableSeals = 3
 	// minCharge is the minimum that a block is charged to the rate limiter, in bytes.
-	leastCharge = 16 << 10
+	minCharge = 16 << 10
 
 	defaultEvery  = 10 * time.Minute
 	defaultRecent = 4 * time.Minute
@@ -29,12 +29,12 @@ type Config struct {
 	Log    geo.CommitLog
 	Region geo.Region // the local region
 	// Held is the local copy of the log, without patches.
-	Held  mirror.SealedLog
-	Shelf *Shelf // of this log
+	Held    mirror.SealedLog
+	Overlay *Overlay // of this log
 	// Others returns the regions to fetch from, best first.
-	Others  func() []geo.Region
-	Fetcher Fetcher
-	Pace    *Pace
+	Others      func() []geo.Region
+	Fetcher     Fetcher
+	RateLimiter *RateLimiter
 	// Every is the minimum interval between the starts of two rounds. The default is 10 minutes.
 	Every time.Duration
 	// Recent is how much of the log is read first at startup, in origin time before the newest seal. It should be twice
@@ -50,10 +50,10 @@ type Scrubber struct {
 	served *mirror.BlockReader // with patches
 
 	// Only Run's goroutine uses these fields.
-	rounds   rounds
-	digests  *mirror.BlockDigests // of the last block read; allocated lazily, since many logs have no sealed block
-	recalled bool                 // the Overlay's patches have been loaded into failures
-	retried  time.Time
+	rounds        rounds
+	digests       *mirror.BlockDigests // of the last block read; allocated lazily, since many logs have no sealed block
+	patchesLoaded bool                 // the Overlay's patches have been loaded into failures
+	retried       time.Time
 
 	failures failures
 
@@ -71,7 +71,7 @@ func New(cfg Config) *Scrubber {
 	}
 	stored := mirror.ProveConfig{Log: cfg.Log, At: cfg.Region, Held: cfg.Held}
 	served := stored
-	served.Held = cfg.Shelf.Serve(cfg.Held)
+	served.Held = cfg.Overlay.Serve(cfg.Held)
 	return &Scrubber{
 		cfg: cfg, reader: mirror.NewBlockReader(stored), served: mirror.NewBlockReader(served),
 		rounds: rounds{every: cfg.Every},
@@ -85,8 +85,8 @@ func (s *Scrubber) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			break
 		}
-		if s.note(err); err != nil {
-			wait = retryPause
+		if s.setProblem(err); err != nil {
+			wait = retryInterval
 		}
 		select {
 		case <-time.After(wait):
@@ -98,17 +98,17 @@ func (s *Scrubber) Run(ctx context.Context) error {
 
 // step reads a few blocks and returns the delay before the next step.
 func (s *Scrubber) step(ctx context.Context) (wait time.Duration, err error) {
-	if err := s.cfg.Pace.begin(ctx); err != nil {
+	if err := s.cfg.RateLimiter.acquire(ctx); err != nil {
 		return 0, err
 	}
-	defer s.cfg.Pace.end()
+	defer s.cfg.RateLimiter.release()
 	defer s.reader.Close() // hold no reader while waiting for the rate limiter
 	defer s.served.Close()
 	extent, err := s.cfg.Held.Extent(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("query the last offset of %s: %w", s.cfg.Log, err)
 	}
-	if err := s.recall(ctx, extent.First); err != nil {
+	if err := s.loadPatches(ctx, extent.First); err != nil {
 		return 0, err
 	}
 	sealed, err := s.cfg.Held.Unsealed(ctx)
@@ -122,14 +122,14 @@ func (s *Scrubber) step(ctx context.Context) (wait time.Duration, err error) {
 	s.rounds.read(extent.Epochs.Skipped().BlockOutside(s.rounds.next))
 	first, end, wait, err := s.rounds.plan(time.Now(), oldest, sealed, func() (geo.Block, error) { return s.recent(ctx, oldest, sealed) })
 	if err == nil && first < end {
-		err = s.stretch(ctx, first, end)
+		err = s.scrubRange(ctx, first, end)
 	}
-	s.tell()
-	return min(wait, retryPause), err
+	s.publishRound()
+	return min(wait, retryInterval), err
 }
 
 // scrubRange reads the blocks [first, end). An unreadable block is retried in the next steps, up to maxAttempts.
-func (s *Scrubber) stretch(ctx context.Context, first, end geo.Block) error {
+func (s *Scrubber) scrubRange(ctx context.Context, first, end geo.Block) error {
 	seals, err := s.seals(ctx, first, end)
 	for _, seal := range seals {
 		if err := s.block(ctx, seal); err != nil {
@@ -149,7 +149,7 @@ func (s *Scrubber) seals(ctx context.Context, first, end geo.Block) ([]geo.Seal,
 	if err == nil {
 		return seals, nil
 	}
-	for block, inRow := first, 0; block < end && inRow < unreadableSeals && ctx.Err() == nil; block++ {
+	for block, inRow := first, 0; block < end && inRow < maxUnreadableSeals && ctx.Err() == nil; block++ {
 		one, failed := s.cfg.Held.Seals(ctx, block, block)
 		if failed != nil {
 			inRow++
@@ -172,7 +172,7 @@ func (s *Scrubber) block(ctx context.Context, seal geo.Seal) error {
 	case errors.As(err, &broken):
 		err = s.broken(ctx, seal, broken)
 	case err == nil && whole:
-		err = s.well(ctx, seal.Block)
+		err = s.markIntact(ctx, seal.Block)
 	}
 	if err != nil {
 		return err
@@ -180,15 +180,15 @@ func (s *Scrubber) block(ctx context.Context, seal geo.Seal) error {
 	if whole {
 		s.count(func(status *Status) { status.Blocks++ })
 	}
-	return s.cfg.Pace.spend(ctx, max(bytes, leastCharge))
+	return s.cfg.RateLimiter.spend(ctx, max(bytes, minCharge))
 }
 
 // markIntact clears a block's failure and patch.
-func (s *Scrubber) well(ctx context.Context, block geo.Block) error {
+func (s *Scrubber) markIntact(ctx context.Context, block geo.Block) error {
 	if !s.failures.has(block) {
 		return nil
 	}
-	if err := s.cfg.Shelf.drop(ctx, block); err != nil {
+	if err := s.cfg.Overlay.drop(ctx, block); err != nil {
 		return err
 	}
 	s.failures.forget(block)
@@ -209,7 +209,7 @@ func (s *Scrubber) broken(ctx context.Context, seal geo.Seal, broken *mirror.Blo
 	case err == nil && s.failures.patched(seal.Block):
 		return nil
 	case err == nil: // readable again
-		return s.well(ctx, seal.Block)
+		return s.markIntact(ctx, seal.Block)
 	}
 	patch, problem := s.fetch(ctx, seal, broken)
 	if ctx.Err() != nil {
@@ -220,7 +220,7 @@ func (s *Scrubber) broken(ctx context.Context, seal geo.Seal, broken *mirror.Blo
 		return nil // retried after retryInterval
 	}
 	patch.Found = s.failures.since(seal.Block)
-	if err := s.cfg.Shelf.put(ctx, *patch); err != nil {
+	if err := s.cfg.Overlay.put(ctx, *patch); err != nil {
 		s.failures.explain(seal.Block, "", err.Error())
 		return err
 	}
@@ -232,7 +232,7 @@ func (s *Scrubber) broken(ctx context.Context, seal geo.Seal, broken *mirror.Blo
 
 // retry verifies the failed blocks again, once per retryInterval.
 func (s *Scrubber) retry(ctx context.Context) error {
-	if time.Since(s.retried) < retryPause {
+	if time.Since(s.retried) < retryInterval {
 		return nil
 	}
 	s.retried = time.Now()
@@ -251,22 +251,22 @@ func (s *Scrubber) retry(ctx context.Context) error {
 }
 
 // loadPatches loads failures from the Overlay on its first call, and forgets blocks that retention has partly removed.
-func (s *Scrubber) recall(ctx context.Context, first geo.Offset) error {
-	for _, block := range s.cfg.Shelf.Blocks() {
+func (s *Scrubber) loadPatches(ctx context.Context, first geo.Offset) error {
+	for _, block := range s.cfg.Overlay.Blocks() {
 		if block.Range().First < first {
-			if err := s.cfg.Shelf.drop(ctx, block); err != nil {
+			if err := s.cfg.Overlay.drop(ctx, block); err != nil {
 				return err
 			}
 			continue
 		}
-		if s.recalled {
+		if s.patchesLoaded {
 			continue
 		}
-		patch, err := s.cfg.Shelf.patch(ctx, block)
+		patch, err := s.cfg.Overlay.patch(ctx, block)
 		switch {
 		case errors.Is(err, ErrPatch):
 			s.cfg.Logger.Warn("a patch is corrupt and will be rebuilt", "log", s.cfg.Log.Stream(), "block", block, "error", err)
-			if err := s.cfg.Shelf.drop(ctx, block); err != nil {
+			if err := s.cfg.Overlay.drop(ctx, block); err != nil {
 				return err
 			}
 		case err != nil:
@@ -275,7 +275,7 @@ func (s *Scrubber) recall(ctx context.Context, first geo.Offset) error {
 			s.failures.recall(s.cfg.Log, s.cfg.Region, patch)
 		}
 	}
-	s.recalled = true
+	s.patchesLoaded = true
 	s.failures.trim(first)
 	return nil
 }

@@ -16,13 +16,13 @@ import (
 )
 
 // inTime runs test in fake time on a log of n entries.
-func inTime(t *testing.T, n int, test func(*setting)) {
+func inTime(t *testing.T, n int, test func(*fixture)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) { test(newSetting(t, n)) })
+	synctest.Test(t, func(t *testing.T) { test(newFixture(t, n)) })
 }
 
-func TestAWellLogIsReadRoundByRound(t *testing.T) {
-	inTime(t, 5000, func(s *setting) {
+func TestIntactLogIsScrubbedInRounds(t *testing.T) {
+	inTime(t, 5000, func(s *fixture) {
 		status := s.run(time.Minute)
 		if status.Blocks != 4 || status.Failures != 0 || status.Round.IsZero() || len(status.Broken) > 0 || status.Problem != "" {
 			t.Errorf("after a minute: %+v", status)
@@ -34,8 +34,8 @@ func TestAWellLogIsReadRoundByRound(t *testing.T) {
 	})
 }
 
-func TestAFlippedBitIsServedRightAndToldUntilMended(t *testing.T) {
-	inTime(t, 5000, func(s *setting) {
+func TestCorruptBlockIsPatchedAndReportedUntilRepaired(t *testing.T) {
+	inTime(t, 5000, func(s *fixture) {
 		s.log.flip(1500)
 		if err := s.served(1); err == nil {
 			t.Fatal("a corrupt block was served")
@@ -64,14 +64,14 @@ func TestAFlippedBitIsServedRightAndToldUntilMended(t *testing.T) {
 		if status = s.run(time.Millisecond); len(status.Broken) != 1 || !status.Broken[0].Since.Equal(since) || status.Broken[0].From != "us-east" {
 			t.Errorf("after a restart: %+v", status)
 		}
-		s.log.mend(s.entries)
-		if status = s.run(2 * time.Minute); len(status.Broken) > 0 || len(s.shelf.Blocks()) > 0 || len(s.patches.parts) > 0 {
+		s.log.repair(s.entries)
+		if status = s.run(2 * time.Minute); len(status.Broken) > 0 || len(s.overlay.Blocks()) > 0 || len(s.patches.parts) > 0 {
 			t.Errorf("after the repair: %+v", status)
 		}
 	})
 }
 
-func TestWhateverIsLostIsServed(t *testing.T) {
+func TestMissingEntriesAreServedFromPatches(t *testing.T) {
 	for name, spoil := range map[string]func(*memory){
 		"one entry":             func(m *memory) { m.lose(geo.Range{First: 2000, Last: 2000}) },
 		"a block's beginning":   func(m *memory) { m.lose(geo.Range{First: 1025, Last: 1300}) },
@@ -91,7 +91,7 @@ func TestWhateverIsLostIsServed(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inTime(t, 4096, func(s *setting) {
+			inTime(t, 4096, func(s *fixture) {
 				spoil(s.log)
 				status := s.run(5 * time.Minute)
 				if status.Failures == 0 || status.Repaired != status.Failures {
@@ -107,8 +107,8 @@ func TestWhateverIsLostIsServed(t *testing.T) {
 	}
 }
 
-func TestADamageThatGrowsIsPatchedAgain(t *testing.T) {
-	inTime(t, 3000, func(s *setting) {
+func TestGrowingCorruptionIsPatchedAgain(t *testing.T) {
+	inTime(t, 3000, func(s *fixture) {
 		s.log.flip(1500)
 		s.run(time.Minute)
 		s.log.flip(1600)
@@ -122,8 +122,8 @@ func TestADamageThatGrowsIsPatchedAgain(t *testing.T) {
 	})
 }
 
-func TestAHolderThatHasItWrongIsPassedOver(t *testing.T) {
-	inTime(t, 3000, func(s *setting) {
+func TestCorruptHolderIsSkipped(t *testing.T) {
+	inTime(t, 3000, func(s *fixture) {
 		s.log.flip(1500)
 		s.others["us-east"].flip(1100)
 		if status := s.run(time.Minute); len(status.Broken) != 1 || status.Broken[0].From != "ap-south" {
@@ -135,8 +135,8 @@ func TestAHolderThatHasItWrongIsPassedOver(t *testing.T) {
 	})
 }
 
-func TestWhereNobodyHasItTheFailureSaysSoAndIsTriedAgain(t *testing.T) {
-	inTime(t, 3000, func(s *setting) {
+func TestFailedFetchIsReportedAndRetried(t *testing.T) {
+	inTime(t, 3000, func(s *fixture) {
 		s.log.flip(1500)
 		s.others["us-east"].flip(1500, 1501)
 		cut := s.others["ap-south"]
@@ -155,20 +155,20 @@ func TestWhereNobodyHasItTheFailureSaysSoAndIsTriedAgain(t *testing.T) {
 	})
 }
 
-func TestAWrongSealIsNoReasonToPatch(t *testing.T) {
-	inTime(t, 3000, func(s *setting) {
+func TestWrongSealCausesNoPatch(t *testing.T) {
+	inTime(t, 3000, func(s *fixture) {
 		seal := s.log.seals[1]
 		seal.Digest[0] ^= 1
 		s.log.seals[1] = seal
 		status := s.run(time.Minute)
-		if len(status.Broken) != 1 || len(s.shelf.Blocks()) > 0 || !strings.Contains(status.Broken[0].Problem, "the seal itself may be corrupt") {
+		if len(status.Broken) != 1 || len(s.overlay.Blocks()) > 0 || !strings.Contains(status.Broken[0].Problem, "the seal itself may be corrupt") {
 			t.Errorf("%+v", status)
 		}
 	})
 }
 
-func TestASealThatCantBeReadDoesNotHideTheOthers(t *testing.T) {
-	inTime(t, 10_000, func(s *setting) {
+func TestUnreadableSealDoesNotHideOthers(t *testing.T) {
+	inTime(t, 10_000, func(s *fixture) {
 		s.log.lostSeals[4] = true
 		s.log.flip(2500, 7000)
 		status := s.run(5 * time.Minute)
@@ -178,8 +178,8 @@ func TestASealThatCantBeReadDoesNotHideTheOthers(t *testing.T) {
 	})
 }
 
-func TestADeletedEntryIsNotMissed(t *testing.T) {
-	inTime(t, 3000, func(s *setting) {
+func TestDeletedEntryIsNotMissing(t *testing.T) {
+	inTime(t, 3000, func(s *fixture) {
 		var h entry.Hasher
 		gone := s.entries[1499]
 		s.log.deletions = []geo.Deletion{{Number: 1, Block: 1, Offsets: []geo.Offset{1500}, Digests: [][16]byte{h.Entry(&gone)}}}
@@ -202,8 +202,8 @@ func TestADeletedEntryIsNotMissed(t *testing.T) {
 }
 
 // The replica has an entry where the origin sealed a hole.
-func TestAnEntryTooManyIsDropped(t *testing.T) {
-	inTime(t, 3000, func(s *setting) {
+func TestSurplusEntryIsDropped(t *testing.T) {
+	inTime(t, 3000, func(s *fixture) {
 		var h entry.Hasher
 		digests := make([]entry.Digest, geo.BlockSize)
 		for o := geo.Offset(1025); o <= 2048; o++ {
@@ -225,11 +225,11 @@ func TestAnEntryTooManyIsDropped(t *testing.T) {
 	})
 }
 
-func TestTheNewestBlocksComeFirstAfterAStart(t *testing.T) {
+func TestNewestBlocksAreScrubbedFirst(t *testing.T) {
 	if testing.Short() {
 		t.Skip("-short: needs a log of 300 blocks")
 	}
-	inTime(t, 300*geo.BlockSize, func(s *setting) {
+	inTime(t, 300*geo.BlockSize, func(s *fixture) {
 		s.cfg.Recent = 270 * geo.BlockSize * time.Second // one entry a second
 		s.restart()
 		s.log.batch = func() int { return geo.BlockSize }
@@ -243,20 +243,20 @@ func TestTheNewestBlocksComeFirstAfterAStart(t *testing.T) {
 	})
 }
 
-func TestRetentionTakesFailuresAlong(t *testing.T) {
-	inTime(t, 5000, func(s *setting) {
+func TestRetentionClearsFailures(t *testing.T) {
+	inTime(t, 5000, func(s *fixture) {
 		s.log.flip(100, 3000)
 		s.run(time.Minute)
 		s.log.change(func() { s.log.first = 1500 })
 		s.log.lose(geo.Range{First: 1, Last: 1499})
-		if status := s.run(2 * time.Minute); len(status.Broken) != 1 || status.Broken[0].Block != 2 || fmt.Sprint(s.shelf.Blocks()) != "[2]" {
-			t.Errorf("%+v, patches of %v", status.Broken, s.shelf.Blocks())
+		if status := s.run(2 * time.Minute); len(status.Broken) != 1 || status.Broken[0].Block != 2 || fmt.Sprint(s.overlay.Blocks()) != "[2]" {
+			t.Errorf("%+v, patches of %v", status.Broken, s.overlay.Blocks())
 		}
 	})
 }
 
-func TestABrokerThatIsDownIsAProblemAndNoDamage(t *testing.T) {
-	inTime(t, 5000, func(s *setting) {
+func TestBrokerErrorIsNotCorruption(t *testing.T) {
+	inTime(t, 5000, func(s *fixture) {
 		s.log.down = errCut
 		if status := s.run(time.Minute); !strings.Contains(status.Problem, errCut.Error()) || status.Failures != 0 {
 			t.Fatalf("%+v", status)
@@ -269,9 +269,9 @@ func TestABrokerThatIsDownIsAProblemAndNoDamage(t *testing.T) {
 }
 
 // Three logs of 20 blocks each must together take as long as the rate requires.
-func TestScrubbersShareAPace(t *testing.T) {
+func TestScrubbersShareRateLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		pace := NewPace(1 << 20)
+		pace := NewRateLimiter(1 << 20)
 		const n = 20 * geo.BlockSize
 		entries := list(n, 1000)
 		bytes := 0
@@ -284,8 +284,8 @@ func TestScrubbersShareAPace(t *testing.T) {
 		var running sync.WaitGroup
 		var scrubbers []*Scrubber
 		for range 3 {
-			shelf, _ := OpenShelf(ctx, &memoryPatches{})
-			s := New(Config{Log: orders, Region: "eu-west", Held: logOf(entries), Shelf: shelf, Pace: pace, Logger: newSetting(t, 0).cfg.Logger})
+			overlay, _ := OpenOverlay(ctx, &memoryPatches{})
+			s := New(Config{Log: orders, Region: "eu-west", Held: logOf(entries), Overlay: overlay, RateLimiter: pace, Logger: newFixture(t, 0).cfg.Logger})
 			scrubbers = append(scrubbers, s)
 			running.Go(func() { s.Run(ctx) })
 		}

@@ -57,12 +57,12 @@ func (f Failure) String() string {
 			served += " (" + f.Problem + ")"
 		}
 	}
-	mend := fmt.Sprintf("to repair it, run `geomq log repair %s --region %s`", f.Log, f.Region)
+	advice := fmt.Sprintf("to repair it, run `geomq log repair %s --region %s`", f.Log, f.Region)
 	if f.Region == f.Log.Origin {
-		mend = "to repair an origin's copy, have the node fetch the whole log from a replica: see docs/operating.md, repairing an origin"
+		advice = "to repair an origin's copy, have the node fetch the whole log from a replica: see docs/operating.md, repairing an origin"
 	}
 	return fmt.Sprintf("block %d (offsets %s) of %s is %s in %s since %s: %s; %s",
-		f.Block, f.Block.Range(), f.Log, f.Kind, f.Region, f.Since.UTC().Format(time.RFC3339), served, mend)
+		f.Block, f.Block.Range(), f.Log, f.Kind, f.Region, f.Since.UTC().Format(time.RFC3339), served, advice)
 }
 
 // Status returns the Scrubber's progress.
@@ -81,12 +81,12 @@ func (s *Scrubber) count(f func(*Status)) {
 }
 
 // publishRound copies the result of the last round to the status.
-func (s *Scrubber) tell() {
+func (s *Scrubber) publishRound() {
 	s.count(func(status *Status) { status.Round, status.Took = s.rounds.ended, s.rounds.took })
 }
 
 // setProblem records err in the status and logs it if it is new.
-func (s *Scrubber) note(err error) {
+func (s *Scrubber) setProblem(err error) {
 	text := ""
 	if err != nil {
 		text = err.Error()

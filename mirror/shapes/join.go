@@ -14,10 +14,10 @@ func Join(dst, split []byte, length int) ([]byte, error) {
 	if cap(dst) < length {
 		dst = make([]byte, length)
 	}
-	j := joining{room: dst[:length], texts: split}
+	j := joiner{out: dst[:length], texts: split}
 	plan := j.take(&j.texts, j.number(&j.texts))
 	var shapes [][]byte
-	for !j.damaged && len(plan) > 0 {
+	for !j.corrupt && len(plan) > 0 {
 		switch step := j.number(&plan); {
 		case step == stepText:
 			j.put(j.take(&j.texts, j.number(&plan)))
@@ -27,54 +27,54 @@ func Join(dst, split []byte, length int) ([]byte, error) {
 		case step >= stepShape && step-stepShape < uint64(len(shapes)):
 			j.fill(shapes[step-stepShape])
 		default:
-			j.damaged = true
+			j.corrupt = true
 		}
 	}
-	if j.damaged || len(j.room) > 0 || len(j.texts) > 0 {
+	if j.corrupt || len(j.out) > 0 || len(j.texts) > 0 {
 		return nil, ErrDamaged
 	}
 	return dst[:length], nil
 }
 
 // joiner is the state of a Join. Any inconsistency sets corrupt permanently.
-type joining struct {
-	room, texts []byte // unwritten output and unread input
-	damaged     bool
+type joiner struct {
+	out, texts []byte // unwritten output and unread input
+	corrupt    bool
 }
 
-func (j *joining) number(from *[]byte) uint64 {
+func (j *joiner) number(from *[]byte) uint64 {
 	n, length := binary.Uvarint(*from)
 	if length <= 0 {
-		j.damaged = true
+		j.corrupt = true
 		return 0
 	}
 	*from = (*from)[length:]
 	return n
 }
 
-func (j *joining) take(from *[]byte, n uint64) (front []byte) {
+func (j *joiner) take(from *[]byte, n uint64) (front []byte) {
 	if n > uint64(len(*from)) {
-		j.damaged = true
+		j.corrupt = true
 		return nil
 	}
 	front, *from = (*from)[:n], (*from)[n:]
 	return front
 }
 
-func (j *joining) put(b []byte) {
-	j.damaged = j.damaged || len(b) > len(j.room)
-	j.room = j.room[copy(j.room, b):]
+func (j *joiner) put(b []byte) {
+	j.corrupt = j.corrupt || len(b) > len(j.out)
+	j.out = j.out[copy(j.out, b):]
 }
 
-func (j *joining) fill(shape []byte) {
-	for !j.damaged {
-		at := bytes.IndexByte(shape, mark)
+func (j *joiner) fill(shape []byte) {
+	for !j.corrupt {
+		at := bytes.IndexByte(shape, separator)
 		if at < 0 {
 			j.put(shape)
 			return
 		}
-		end := bytes.IndexByte(j.texts, mark)
-		if j.damaged = end < 0; !j.damaged {
+		end := bytes.IndexByte(j.texts, separator)
+		if j.corrupt = end < 0; !j.corrupt {
 			j.put(shape[:at])
 			j.put(j.texts[:end])
 			shape, j.texts = shape[at+1:], j.texts[end+1:]

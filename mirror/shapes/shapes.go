@@ -39,7 +39,7 @@ const (
 )
 
 // separator is the placeholder for a value in a shape, and terminates a value in the texts. JSON never contains it.
-const mark = 0
+const separator = 0
 
 // maxShapes limits the shapes in a plan.
 const maxShapes = 4096
@@ -64,15 +64,15 @@ func (s *Splitter) Begin(first []byte) {
 // Add appends a text, whose first lead bytes are treated as a value.
 func (s *Splitter) Add(text []byte, lead int) {
 	start, end := nextValue(text, lead)
-	if start < 0 || len(s.known) == maxShapes || bytes.IndexByte(text, mark) >= 0 {
+	if start < 0 || len(s.known) == maxShapes || bytes.IndexByte(text, separator) >= 0 {
 		s.texts, s.plain = append(s.texts, text...), s.plain+len(text)
 		return
 	}
 	s.takePlain()
-	shape, texts, done := append(s.shape[:0], mark), append(append(s.texts, text[:lead]...), mark), lead
+	shape, texts, done := append(s.shape[:0], separator), append(append(s.texts, text[:lead]...), separator), lead
 	for ; start >= 0; start, end = nextValue(text, done) {
-		shape = append(append(shape, text[done:start]...), mark)
-		texts, done = append(append(texts, text[start:end]...), mark), end
+		shape = append(append(shape, text[done:start]...), separator)
+		texts, done = append(append(texts, text[start:end]...), separator), end
 	}
 	s.shape, s.texts = append(shape, text[done:]...), texts
 	if i, known := s.known[string(s.shape)]; known {
@@ -93,7 +93,7 @@ func (s *Splitter) End() (front, back []byte) {
 }
 
 // MaxLen returns the maximum size of the result for an input of the given length.
-func Longest(length int) int { return 3*length + 16 }
+func MaxLen(length int) int { return 3*length + 16 }
 
 func (s *Splitter) takePlain() {
 	if s.plain > 0 {

@@ -26,7 +26,7 @@ c no JSON: 3
 d {"id": 4}`
 
 // The format is part of the link protocol, which other releases read.
-func TestTheFormat(t *testing.T) {
+func TestWireFormat(t *testing.T) {
 	const want = "\x32" + "\x00\x02" + "\x01\x1f\x00{\"id\":\x00,\"to\":\"\x00\",\"paid\":true}\n" + "\x02" + "\x00\x0d" + "\x01\x0a\x00{\"id\": \x00}" +
 		"12" + "a \x001\x00x\x00" + "b \x00-2.5\x00y\\\"z\x00" + "c no JSON: 3\n" + "d \x004\x00"
 	if got := split("12", story); string(got) != want {
@@ -34,15 +34,15 @@ func TestTheFormat(t *testing.T) {
 	}
 }
 
-func TestTextsBeyondTheLastShapeStayAsTheyAre(t *testing.T) {
+func TestTextsBeyondMaxShapesRoundTrip(t *testing.T) {
 	var lines strings.Builder
 	for i := range maxShapes + 10 {
 		fmt.Fprintf(&lines, "{\"name %d\":1}\n", i)
 	}
-	comesBack(t, "", lines.String())
+	checkRoundTrip(t, "", lines.String())
 }
 
-func TestWhatDoesNotFitIsRefused(t *testing.T) {
+func TestJoinRejectsCorruptInput(t *testing.T) {
 	for name, c := range map[string]struct {
 		split  string
 		length int
@@ -65,9 +65,9 @@ func TestWhatDoesNotFitIsRefused(t *testing.T) {
 	}
 }
 
-func comesBack(t *testing.T, first, lines string) {
+func checkRoundTrip(t *testing.T, first, lines string) {
 	whole, split := first+lines, split(first, lines)
-	if len(split) > Longest(len(whole)) {
+	if len(split) > MaxLen(len(whole)) {
 		t.Errorf("%d bytes become %d", len(whole), len(split))
 	}
 	if got, err := Join(nil, split, len(whole)); err != nil || string(got) != whole {
@@ -75,19 +75,19 @@ func comesBack(t *testing.T, first, lines string) {
 	}
 }
 
-func FuzzAnyTextComesBack(f *testing.F) {
+func FuzzRoundTrip(f *testing.F) {
 	for _, lines := range []string{story, "", `{"a":"open`, `{"a":"\`, `{"a":"\\","b":1}`, `{"a":`, `{"a": `, "{\"a\":\"\x00\"}", "\x00 {\"a\":1}",
 		strings.Repeat(`":`, 50), strings.Repeat("a\":1\n\n", 50), "{\n  \"a\": [1, {\"b\": \"\xff\"}]\n}"} {
 		f.Add("\x00", lines)
 	}
-	f.Fuzz(comesBack)
+	f.Fuzz(checkRoundTrip)
 }
 
 func FuzzJoin(f *testing.F) {
 	f.Add(split("12", story), uint16(2+len(story)))
 	f.Fuzz(func(t *testing.T, split []byte, length uint16) {
-		room := bytes.Repeat([]byte{'!'}, int(length)+1)
-		if got, err := Join(room, split, int(length)); err == nil && len(got) != int(length) || room[length] != '!' {
+		buf := bytes.Repeat([]byte{'!'}, int(length)+1)
+		if got, err := Join(buf, split, int(length)); err == nil && len(got) != int(length) || buf[length] != '!' {
 			t.Errorf("%d bytes where %d are expected: %v", len(got), length, err)
 		}
 	})

@@ -8,9 +8,9 @@ import (
 
 // compare checks one piece of at most a block.
 func (v *verification) compare(ctx context.Context, piece geo.Range, answers row) {
-	v.report.Entries += answers.mostEntries()
+	v.report.Entries += answers.maxEntries()
 	v.report.Seals += answers.seals()
-	broken := v.breakSeal(answers)
+	broken := v.sealMismatches(answers)
 	if answers.agree() && len(broken) == 0 {
 		return
 	}
@@ -39,7 +39,7 @@ func (v *verification) stillHeld(ctx context.Context, piece geo.Range) geo.Range
 		}
 		first := v.extents[i].First
 		if first > before[i].First {
-			v.noteTrimming(v.holders[i].Region(), geo.Range{First: before[i].First, Last: first - 1})
+			v.recordTrimming(v.holders[i].Region(), geo.Range{First: before[i].First, Last: first - 1})
 		}
 		held.First = max(held.First, first)
 	}
@@ -47,7 +47,7 @@ func (v *verification) stillHeld(ctx context.Context, piece geo.Range) geo.Range
 }
 
 // recordTrimming lists r as trimmed by region, merged with its earlier trimmed range.
-func (v *verification) noteTrimming(region geo.Region, r geo.Range) {
+func (v *verification) recordTrimming(region geo.Region, r geo.Range) {
 	r = r.Intersect(v.report.Compared)
 	if r.Len() == 0 {
 		return
@@ -62,7 +62,7 @@ func (v *verification) noteTrimming(region geo.Region, r geo.Range) {
 }
 
 // sealMismatches returns the holders whose entries do not match their seal.
-func (v *verification) breakSeal(answers row) []geo.Region {
+func (v *verification) sealMismatches(answers row) []geo.Region {
 	var broken []geo.Region
 	for i, s := range answers {
 		if s != nil && s.Sealed != nil && *s.Sealed != s.Digest {
@@ -97,14 +97,14 @@ func (r row) full(piece geo.Range) bool {
 	return true
 }
 
-func (r row) mostEntries() uint64 {
-	most := uint64(0)
+func (r row) maxEntries() uint64 {
+	highest := uint64(0)
 	for _, s := range r {
 		if s != nil {
-			most = max(most, s.Entries)
+			highest = max(highest, s.Entries)
 		}
 	}
-	return most
+	return highest
 }
 
 func (r row) seals() uint64 {

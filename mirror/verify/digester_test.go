@@ -51,7 +51,7 @@ func TestStretchesCoverTheRange(t *testing.T) {
 	})
 }
 
-func TestASealIsOfferedForWholeBlocksOnly(t *testing.T) {
+func TestSealIsReportedOnlyForWholeBlocks(t *testing.T) {
 	m := holder("us-east", listed(3000)).sealAll()
 	for i, s := range stretches(t, m, geo.Range{First: 2, Last: 3000}, geo.BlockSize) {
 		if whole := i == 1; (s.Sealed != nil) != whole || whole && *s.Sealed != s.Digest {
@@ -60,7 +60,7 @@ func TestASealIsOfferedForWholeBlocksOnly(t *testing.T) {
 	}
 }
 
-func TestADigesterRefusesDisorder(t *testing.T) {
+func TestDigesterRejectsInvalidInput(t *testing.T) {
 	yield := func(Stretch) error { return nil }
 	for name, offsets := range map[string][]geo.Offset{
 		"repeated": {5, 5}, "backwards": {6, 5}, "before the range": {4}, "behind the range": {21},
@@ -88,7 +88,7 @@ func TestADigesterRefusesDisorder(t *testing.T) {
 	}
 }
 
-func TestYieldsErrorEndsTheWork(t *testing.T) {
+func TestYieldErrorStopsDigester(t *testing.T) {
 	m := holder("us-east", listed(5000))
 	calls := 0
 	err := m.Digests(t.Context(), orders, geo.Range{First: 1, Last: 5000}, 1024, func(Stretch) error { calls++; return errCut })
@@ -121,7 +121,7 @@ func FuzzStretch(f *testing.F) {
 }
 
 // Deletions reach holders at different times, and must not cause a difference or a seal mismatch.
-func TestAHolderThatHasDeletedAnEntryEqualsOneThatHasNotYet(t *testing.T) {
+func TestRecordedDeletionDoesNotChangeDigest(t *testing.T) {
 	var all []entry.Entry
 	for o := geo.Offset(1); o <= 1500; o++ {
 		all = append(all, entry.Entry{Offset: o, Subject: []byte("orders.created"), Body: []byte{byte(o)}})

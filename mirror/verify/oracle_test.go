@@ -11,7 +11,7 @@ import (
 )
 
 // TestVerifyFindsFirstDifferingOffset compares Verify with the naive oracle.
-func TestTheFirstDifferingOffsetIsFound(t *testing.T) {
+func TestVerifyFindsFirstDifferingOffset(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		list := withHoles(rt, listed(rapid.IntRange(1, 3*geo.BlockSize).Draw(rt, "entries")))
 		origin, replica := holder("us-east", list), holder("eu-west", list)

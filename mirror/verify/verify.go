@@ -13,7 +13,7 @@ import (
 const Drill = 5
 
 // trimDelay is how long a holder's extent may lag behind its trimming.
-const settle = 2 * time.Second
+const trimDelay = 2 * time.Second
 
 // Holder is a region that has a CommitLog or a replica of it. Verify calls a
 // holder's methods from several goroutines at once.
@@ -147,12 +147,12 @@ func (v *verification) lacking() []Lacking {
 		if before := all.Intersect(geo.Range{First: all.First, Last: e.First - 1}); before.Len() > 0 {
 			out = append(out, Lacking{Region: region, Range: before, Reason: ReasonTrimmed})
 		}
-		if behind := all.Intersect(geo.Range{First: e.Last + 1, Last: all.Last}); behind.Len() > 0 {
+		if after := all.Intersect(geo.Range{First: e.Last + 1, Last: all.Last}); after.Len() > 0 {
 			reason := ReasonBehind
 			if region == v.log.Origin {
 				reason = ReasonLost
 			}
-			out = append(out, Lacking{Region: region, Range: behind, Reason: reason})
+			out = append(out, Lacking{Region: region, Range: after, Reason: reason})
 		}
 	}
 	return out

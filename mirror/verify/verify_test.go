@@ -19,7 +19,7 @@ func TestEqualHoldersAreClean(t *testing.T) {
 	}
 }
 
-func TestAChangedEntryIsNamedWithItsSides(t *testing.T) {
+func TestChangedEntryIsReportedWithSides(t *testing.T) {
 	list := listed(3000)
 	report := verified(t, holder("us-east", list), holder("eu-west", changed(list, 2049)), holder("ap-south", list))
 	if report.Outcome != Different || report.DifferingBlocks != 1 {
@@ -39,7 +39,7 @@ func TestAChangedEntryIsNamedWithItsSides(t *testing.T) {
 	}
 }
 
-func TestAMissingEntryIsADifferenceAndNotAHole(t *testing.T) {
+func TestMissingEntryIsADifference(t *testing.T) {
 	list := listed(2000)
 	report := verified(t, holder("us-east", list), holder("eu-west", without(list, 1500)))
 	if report.Outcome != Different || report.Differences[0].First != 1500 {
@@ -50,7 +50,7 @@ func TestAMissingEntryIsADifferenceAndNotAHole(t *testing.T) {
 	}
 }
 
-func TestAllHoldersWithTheSameDamageStillBreakTheSeal(t *testing.T) {
+func TestIdenticalCorruptionIsDetectedBySeal(t *testing.T) {
 	list := listed(2048)
 	origin := holder("us-east", list).sealAll()
 	origin.entries = holder("", changed(list, 1100)).entries
@@ -64,7 +64,7 @@ func TestAllHoldersWithTheSameDamageStillBreakTheSeal(t *testing.T) {
 	}
 }
 
-func TestASoleHolderIsHeldToItsSeals(t *testing.T) {
+func TestSingleHolderIsCheckedAgainstSeals(t *testing.T) {
 	list := listed(1024)
 	origin := holder("us-east", list).sealAll()
 	if report := verified(t, origin); report.Outcome != Clean {
@@ -76,7 +76,7 @@ func TestASoleHolderIsHeldToItsSeals(t *testing.T) {
 	}
 }
 
-func TestManyDifferencesAreCountedAndTheFirstTold(t *testing.T) {
+func TestAllDifferencesAreCountedAndFirstDescribed(t *testing.T) {
 	list := listed(10 * geo.BlockSize)
 	bad := list
 	for b := range geo.Block(10) {
@@ -88,7 +88,7 @@ func TestManyDifferencesAreCountedAndTheFirstTold(t *testing.T) {
 	}
 }
 
-func TestWhatSomeoneLacksIsListedAndNotCompared(t *testing.T) {
+func TestMissingRangesAreListedAsNotComparable(t *testing.T) {
 	list := listed(3000)
 	trimmed, behind := holder("eu-west", list), holder("ap-south", list[:2000])
 	trimmed.first = 1101
@@ -105,7 +105,7 @@ func TestWhatSomeoneLacksIsListedAndNotCompared(t *testing.T) {
 	}
 }
 
-func TestAReplicaAheadOfItsOriginIsADifference(t *testing.T) {
+func TestReplicaAheadOfOriginIsADifference(t *testing.T) {
 	report := verified(t, holder("us-east", listed(2000)), holder("eu-west", listed(2003)), holder("ap-south", listed(1990)))
 	if report.Outcome != Different || report.DifferingBlocks != 0 {
 		t.Fatalf("%s", report)
@@ -115,7 +115,7 @@ func TestAReplicaAheadOfItsOriginIsADifference(t *testing.T) {
 	}
 }
 
-func TestAnEmptyReplicaProvesNothing(t *testing.T) {
+func TestEmptyReplicaIsIncomplete(t *testing.T) {
 	report := verified(t, holder("us-east", listed(10)), holder("eu-west", nil))
 	if report.Outcome != Incomplete || report.Holders[1].BehindBy != 10 {
 		t.Errorf("%s", report)
@@ -128,7 +128,7 @@ func TestAnEmptyReplicaProvesNothing(t *testing.T) {
 }
 
 // A replica trims its first entries before its digests are read, and its extent shows that only later.
-func TestTrimmingDuringVerificationIsNoDifference(t *testing.T) {
+func TestConcurrentTrimIsNotADifference(t *testing.T) {
 	for _, to := range []geo.Offset{2, 1000, 1025, 1500, 2049} {
 		list := listed(2500)
 		replica := holder("eu-west", list).sealAll()
@@ -148,7 +148,7 @@ func TestTrimmingDuringVerificationIsNoDifference(t *testing.T) {
 	}
 }
 
-func TestADifferenceBehindTheTrimmedPartIsFound(t *testing.T) {
+func TestDifferenceAfterTrimmedPartIsFound(t *testing.T) {
 	list := listed(1024)
 	replica := holder("eu-west", changed(list, 700)).sealAll()
 	replica.before = func(uint64) { replica.first = 300 }
@@ -162,7 +162,7 @@ func TestADifferenceBehindTheTrimmedPartIsFound(t *testing.T) {
 }
 
 // Five blocks really differ, and the next two are trimmed before they are read.
-func TestTrimmingBehindManyDifferencesIsNotCounted(t *testing.T) {
+func TestTrimAfterManyDifferencesIsNotCounted(t *testing.T) {
 	list := listed(9 * geo.BlockSize)
 	bad := list
 	for b := range geo.Block(Drill) {
@@ -188,7 +188,7 @@ func TestTrimmingBehindManyDifferencesIsNotCounted(t *testing.T) {
 }
 
 // The test covers every way in which a holder can fail. A difference between the other two must still be found.
-func TestAHolderThatFailsLeavesTheReportIncomplete(t *testing.T) {
+func TestFailedHolderMakesReportIncomplete(t *testing.T) {
 	for name, spoil := range map[string]func(*memory){
 		"unreachable": func(m *memory) { m.extent = func() (geo.Extent, error) { return geo.Extent{}, errCut } },
 		"cut in the middle": func(m *memory) {
@@ -244,7 +244,7 @@ func (h talkative) Digests(ctx context.Context, log geo.CommitLog, r geo.Range, 
 	return yield(Stretch{Range: geo.Range{First: r.Last + 1, Last: r.Last + 1}})
 }
 
-func TestAnAnswerOfTheWrongLengthIsNoProof(t *testing.T) {
+func TestReplyOfWrongLengthIsIncomplete(t *testing.T) {
 	list := listed(1500)
 	for _, h := range []Holder{silent{holder("eu-west", list)}, talkative{holder("eu-west", list)}} {
 		report := verified(t, holder("us-east", list), h)
@@ -254,7 +254,7 @@ func TestAnAnswerOfTheWrongLengthIsNoProof(t *testing.T) {
 	}
 }
 
-func TestABlockThatDiffersOnceOnlyIsStillReported(t *testing.T) {
+func TestTransientDifferenceIsReported(t *testing.T) {
 	list := listed(1024)
 	flaky := holder("eu-west", list)
 	flaky.forge = func(step uint64, s *Stretch) error {
@@ -282,7 +282,7 @@ func TestCancellingEndsVerify(t *testing.T) {
 	}
 }
 
-func TestTheSameRegionTwiceOrNobodyIsRefused(t *testing.T) {
+func TestDuplicateOrNoHoldersAreRejected(t *testing.T) {
 	for _, holders := range [][]Holder{nil, {holder("us-east", nil), holder("us-east", nil)}} {
 		if _, err := Verify(t.Context(), orders, holders, nil); !errors.Is(err, ErrHolders) {
 			t.Errorf("%d holders: %v", len(holders), err)

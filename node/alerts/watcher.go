@@ -33,19 +33,19 @@ import (
 
 const (
 	// checkInterval is the interval of the first node. It doubles with each rank.
-	every = 10 * time.Second
+	checkInterval = 10 * time.Second
 	// maxRank caps the interval at checkInterval<<maxRank.
-	slowest = 6
+	maxRank = 6
 	// A problem scores presentScore for each check that finds it, loses 1 otherwise, and fires at fireScore. It
 	// therefore fires after three consecutive checks, or if it flaps and is present in more than a third of them.
-	standing, enough = 2, 6
+	presentScore, fireScore = 2, 6
 	// resolveChecks is the number of checks for which a problem must be absent to be resolved.
-	calm = 12
+	resolveChecks = 12
 )
 
 // fireScores overrides fireScore for problems that usually resolve themselves. The delays match those of the Prometheus
 // alert rules.
-var patient = map[admin.TroubleKind]int{admin.TroubleLog: 24, admin.TroubleRisk: 12}
+var fireScores = map[admin.TroubleKind]int{admin.TroubleLog: 24, admin.TroubleRisk: 12}
 
 // Watcher monitors a deployment and sends alerts. All fields must be set before Run.
 type Watcher struct {
@@ -60,9 +60,9 @@ type Watcher struct {
 	Send   func(context.Context, configs.Alerts, Message) error
 	Log    *slog.Logger
 
-	mu    sync.Mutex // guards the fields below
-	told  map[string]told
-	looks map[string]int // by alert: progress towards firing or resolving
+	mu          sync.Mutex // guards the fields below
+	alertRecord map[string]alertRecord
+	scores      map[string]int // by alert: progress towards firing or resolving
 	// failed is this node's last failed delivery. It is reset when any node delivers an alert.
 	failed *failure
 }
@@ -76,29 +76,29 @@ type failure struct {
 
 // alertRecord is the payload of a control.AlertTold record. Turn increases with each notification about an alert, which
 // orders the records of different regions without clocks.
-type told struct {
+type alertRecord struct {
 	Turn    int           `json:"turn"`
 	Trouble admin.Trouble `json:"trouble"`
 }
 
 // firing reports whether the last notification announced a problem.
-func (t told) open() bool { return t.Turn%2 == 1 }
+func (t alertRecord) firing() bool { return t.Turn%2 == 1 }
 
 // Apply processes a record from any region's control log.
-func (w *Watcher) Hear(r control.Record) {
-	var t told
+func (w *Watcher) Apply(r control.Record) {
+	var t alertRecord
 	if err := json.Unmarshal([]byte(r.Payload), &t); err != nil {
 		w.Log.Warn("skipping an invalid alert record", "key", r.Key, "error", err)
 		return
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if id := strings.TrimPrefix(r.Key, keyPrefix); t.Turn > w.told[id].Turn {
-		if w.told == nil {
-			w.told = map[string]told{}
+	if id := strings.TrimPrefix(r.Key, keyPrefix); t.Turn > w.alertRecord[id].Turn {
+		if w.alertRecord == nil {
+			w.alertRecord = map[string]alertRecord{}
 		}
-		w.told[id] = t
-		delete(w.looks, id)
+		w.alertRecord[id] = t
+		delete(w.scores, id)
 		w.failed = nil
 	}
 }
@@ -117,7 +117,7 @@ func (w *Watcher) Problems(node string) []string {
 
 // Run checks for problems and sends alerts until ctx is cancelled.
 func (w *Watcher) Run(ctx context.Context) {
-	ticker := time.NewTicker(every)
+	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
 	for n := 1; ; n++ {
 		select {
@@ -125,14 +125,14 @@ func (w *Watcher) Run(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
-		if to := w.Config(); to.Webhook != "" && n%(1<<min(w.before(), slowest)) == 0 {
-			w.look(ctx, to)
+		if to := w.Config(); to.Webhook != "" && n%(1<<min(w.rank(), maxRank)) == 0 {
+			w.check(ctx, to)
 		}
 	}
 }
 
 // rank returns the number of reachable nodes that sort before this one.
-func (w *Watcher) before() int {
+func (w *Watcher) rank() int {
 	nodes := slices.DeleteFunc(slices.Clone(w.Nodes()), func(n admin.Node) bool { return !n.Answering && !n.Self })
 	slices.SortFunc(nodes, func(a, b admin.Node) int {
 		return cmp.Or(cmp.Compare(a.Region, b.Region), cmp.Compare(a.Name, b.Name))
@@ -140,70 +140,70 @@ func (w *Watcher) before() int {
 	return max(0, slices.IndexFunc(nodes, func(n admin.Node) bool { return n.Self }))
 }
 
-func (w *Watcher) look(ctx context.Context, to configs.Alerts) {
+func (w *Watcher) check(ctx context.Context, to configs.Alerts) {
 	status := w.Status(ctx)
-	news := w.weigh(&status)
-	if len(news) == 0 || ctx.Err() != nil {
+	due := w.evaluate(&status)
+	if len(due) == 0 || ctx.Err() != nil {
 		return
 	}
-	m := Message{At: status.At.UTC(), Region: status.Region, Node: status.Node, Alerts: news}
+	m := Message{At: status.At.UTC(), Region: status.Region, Node: status.Node, Alerts: due}
 	if err := w.Send(ctx, to, m); err != nil {
-		w.Log.Warn("could not deliver alerts to the webhook; this node and others will retry", "alerts", len(news), "error", err)
+		w.Log.Warn("could not deliver alerts to the webhook; this node and others will retry", "alerts", len(due), "error", err)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		clear(w.looks)
+		clear(w.scores)
 		w.failed = &failure{to, status.At, err}
 		return
 	}
-	for _, a := range news {
-		w.note(a)
+	for _, a := range due {
+		w.recordSent(a)
 	}
 }
 
 // evaluate returns the alerts that are due.
-func (w *Watcher) weigh(s *admin.Status) (news []Alert) {
+func (w *Watcher) evaluate(s *admin.Status) (due []Alert) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.looks == nil {
-		w.looks = map[string]int{}
+	if w.scores == nil {
+		w.scores = map[string]int{}
 	}
-	stands := map[string]bool{}
+	present := map[string]bool{}
 	for _, t := range s.Waking() {
-		id := name(t)
-		if stands[id] {
+		id := alertID(t)
+		if present[id] {
 			continue
 		}
-		stands[id] = true
-		if w.told[id].open() {
-			delete(w.looks, id)
+		present[id] = true
+		if w.alertRecord[id].firing() {
+			delete(w.scores, id)
 			continue
 		}
-		w.looks[id] += standing
-		if w.looks[id] >= cmp.Or(patient[t.Kind], enough) {
-			news = append(news, Alert{ID: id, Trouble: t})
+		w.scores[id] += presentScore
+		if w.scores[id] >= cmp.Or(fireScores[t.Kind], fireScore) {
+			due = append(due, Alert{ID: id, Trouble: t})
 		}
 	}
-	for id := range w.looks {
-		if !stands[id] && !w.told[id].open() {
-			if w.looks[id]--; w.looks[id] == 0 {
-				delete(w.looks, id)
+	for id := range w.scores {
+		if !present[id] && !w.alertRecord[id].firing() {
+			if w.scores[id]--; w.scores[id] == 0 {
+				delete(w.scores, id)
 			}
 		}
 	}
-	for id, t := range w.told {
-		if t.open() && !stands[id] && tells(s, t.Trouble) {
-			if w.looks[id]++; w.looks[id] >= calm {
-				news = append(news, Alert{ID: id, Over: true, Trouble: t.Trouble})
+	for id, t := range w.alertRecord {
+		if t.firing() && !present[id] && observable(s, t.Trouble) {
+			if w.scores[id]++; w.scores[id] >= resolveChecks {
+				due = append(due, Alert{ID: id, Over: true, Trouble: t.Trouble})
 			}
 		}
 	}
-	return news
+	return due
 }
 
 // recordSent records that a was sent.
-func (w *Watcher) note(a Alert) {
+func (w *Watcher) recordSent(a Alert) {
 	w.mu.Lock()
-	next := told{Turn: w.told[a.ID].Turn + 1, Trouble: a.Trouble}
+	next := alertRecord{Turn: w.alertRecord[a.ID].Turn + 1, Trouble: a.Trouble}
 	w.mu.Unlock()
 	payload, err := json.Marshal(next)
 	if err != nil {
@@ -215,20 +215,20 @@ func (w *Watcher) note(a Alert) {
 		text = "alert resolved: " + a.Text
 	}
 	r := control.Record{Kind: control.AlertTold, Key: keyPrefix + a.ID, Text: text, Payload: control.Payload(payload)}
-	w.Hear(r) // takes effect immediately, even if the control log is unwritable
+	w.Apply(r) // takes effect immediately, even if the control log is unwritable
 	w.Record(r)
 }
 
 const keyPrefix = "alert/"
 
 // alertID identifies a problem independently of the times and numbers in its text.
-func name(t admin.Trouble) string {
+func alertID(t admin.Trouble) string {
 	return fmt.Sprintf("%s/%s/%s", t.Kind, t.Region, cmp.Or(t.Log, t.Node))
 }
 
 // observable reports whether the status can show that t is resolved. It cannot while t's region, its node or its
 // replicas are unreachable.
-func tells(s *admin.Status, t admin.Trouble) bool {
+func observable(s *admin.Status, t admin.Trouble) bool {
 	if t.Kind == admin.TroubleRisk && slices.ContainsFunc(s.Verdict.Regions, func(v admin.RegionVerdict) bool { return v.Region == t.Region && v.Safe == admin.Uncertain }) {
 		return false
 	}

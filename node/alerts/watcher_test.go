@@ -31,7 +31,7 @@ type deployment struct {
 	full   map[geo.Region]bool // disks
 	risk   admin.RegionVerdict // of us-east
 	broken map[geo.Region]bool // the region cannot reach the webhook
-	said   []string
+	sent   []string
 	log    []control.Record
 }
 
@@ -48,7 +48,7 @@ func deploy(t *testing.T) *deployment {
 
 var regions = []geo.Region{"ap-south", "eu-west", "us-east"}
 
-func (d *deployment) hears(a, b geo.Region) bool { return a == b || !d.cut[a] && !d.cut[b] }
+func (d *deployment) reaches(a, b geo.Region) bool { return a == b || !d.cut[a] && !d.cut[b] }
 
 // start restarts a node, which replays the control logs.
 func (d *deployment) start(t *testing.T, self geo.Region) {
@@ -58,7 +58,7 @@ func (d *deployment) start(t *testing.T, self geo.Region) {
 			d.Lock()
 			defer d.Unlock()
 			for _, r := range regions {
-				all = append(all, admin.Node{Region: r, Name: "n", Self: r == self, Answering: d.hears(self, r)})
+				all = append(all, admin.Node{Region: r, Name: "n", Self: r == self, Answering: d.reaches(self, r)})
 			}
 			return all
 		},
@@ -68,8 +68,8 @@ func (d *deployment) start(t *testing.T, self geo.Region) {
 			defer d.Unlock()
 			d.log = append(d.log, r)
 			for other, w := range d.nodes {
-				if d.hears(self, other) {
-					w.Hear(r)
+				if d.reaches(self, other) {
+					w.Apply(r)
 				}
 			}
 		},
@@ -80,14 +80,14 @@ func (d *deployment) start(t *testing.T, self geo.Region) {
 				return errors.New("no way out")
 			}
 			for _, a := range m.Alerts {
-				d.said = append(d.said, fmt.Sprintf("%s: %s over=%v", m.Region, a.ID, a.Over))
+				d.sent = append(d.sent, fmt.Sprintf("%s: %s over=%v", m.Region, a.ID, a.Over))
 			}
 			return nil
 		},
 		Log: slog.New(slog.DiscardHandler),
 	}
 	for _, r := range d.log {
-		w.Hear(r)
+		w.Apply(r)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	d.nodes[self], d.stop[self] = w, cancel
@@ -99,7 +99,7 @@ func (d *deployment) heal(region geo.Region) {
 	d.cut[region], d.lost[region] = false, false
 	for _, w := range d.nodes {
 		for _, r := range d.log {
-			w.Hear(r)
+			w.Apply(r)
 		}
 	}
 }
@@ -113,7 +113,7 @@ func (d *deployment) status(self geo.Region) admin.Status {
 		if d.lost[r] && self != r {
 			region.Standing = states.Standing{State: states.Down, Since: d.began}
 		}
-		if !d.hears(self, r) {
+		if !d.reaches(self, r) {
 			region.State = admin.RegionUnreachable
 			if !d.lost[r] || self == r {
 				region.Standing = states.Standing{State: states.Suspect, Since: d.began}
@@ -138,14 +138,14 @@ func (d *deployment) pass(pause time.Duration) {
 func (d *deployment) after(t *testing.T, pause time.Duration, want ...string) {
 	t.Helper()
 	d.pass(pause)
-	slices.Sort(d.said)
-	if strings.Join(d.said, "; ") != strings.Join(want, "; ") {
-		t.Errorf("after %v, sent:\n%s\nwant:\n%s", time.Since(d.began), strings.Join(d.said, "\n"), strings.Join(want, "\n"))
+	slices.Sort(d.sent)
+	if strings.Join(d.sent, "; ") != strings.Join(want, "; ") {
+		t.Errorf("after %v, sent:\n%s\nwant:\n%s", time.Since(d.began), strings.Join(d.sent, "\n"), strings.Join(want, "\n"))
 	}
-	d.said = nil
+	d.sent = nil
 }
 
-func TestATroubleIsToldOnceAndWhenItIsOver(t *testing.T) {
+func TestAlertFiresOnceAndResolves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := deploy(t)
 		d.after(t, 5*time.Minute)
@@ -166,7 +166,7 @@ func TestATroubleIsToldOnceAndWhenItIsOver(t *testing.T) {
 }
 
 // The alert fires when the Prometheus rule does: entries have been unreplicated for too long, for a minute.
-func TestARegionAtRiskIsTold(t *testing.T) {
+func TestAlertForRegionAtRisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := deploy(t)
 		behind := func(seconds float64) admin.RegionVerdict {
@@ -185,7 +185,7 @@ func TestARegionAtRiskIsTold(t *testing.T) {
 	})
 }
 
-func TestTheRegionThatWouldTellIsLost(t *testing.T) {
+func TestNextRegionSendsWhenFirstIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := deploy(t)
 		d.stop["ap-south"]()
@@ -195,7 +195,7 @@ func TestTheRegionThatWouldTellIsLost(t *testing.T) {
 	})
 }
 
-func TestTheFirstRegionDoesNotReachTheWebhook(t *testing.T) {
+func TestNextRegionSendsWhenFirstCannotReachWebhook(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := deploy(t)
 		d.broken["ap-south"], d.full["us-east"] = true, true
@@ -206,13 +206,13 @@ func TestTheFirstRegionDoesNotReachTheWebhook(t *testing.T) {
 }
 
 // The node that failed to send reports the problem until any node succeeds.
-func TestAWebhookThatFailsIsAFinding(t *testing.T) {
+func TestFailingWebhookIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := deploy(t)
 		wants := func(region geo.Region, want bool) {
 			t.Helper()
-			if said := d.nodes[region].Problems("n"); (len(said) == 1 && strings.Contains(said[0], "no way out")) != want || len(said) > 1 {
-				t.Errorf("after %v %s says %q", time.Since(d.began), region, said)
+			if sent := d.nodes[region].Problems("n"); (len(sent) == 1 && strings.Contains(sent[0], "no way out")) != want || len(sent) > 1 {
+				t.Errorf("after %v %s says %q", time.Since(d.began), region, sent)
 			}
 		}
 		d.broken["ap-south"] = true
@@ -227,7 +227,7 @@ func TestAWebhookThatFailsIsAFinding(t *testing.T) {
 	})
 }
 
-func TestATroubleThatComesAndGoesIsOneAlert(t *testing.T) {
+func TestFlappingProblemIsOneAlert(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := deploy(t)
 		for range 100 {

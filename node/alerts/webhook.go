@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	patience = 10 * time.Second
+	sendTimeout = 10 * time.Second
 	// WeCom accepts at most 2,048 bytes of text.
-	mostText, mostLine = 1800, 600
+	maxText, maxLine = 1800, 600
 )
 
 // TestID is the ID of an alert that only tests delivery.
@@ -67,7 +67,7 @@ func (m Message) Text() string {
 		title := "\n" + part.title()
 		for _, a := range m.Alerts {
 			line := "\n- " + shortened(a.Text)
-			if a.title() != part.title() || text.Len()+len(title)+len(line) > mostText {
+			if a.title() != part.title() || text.Len()+len(title)+len(line) > maxText {
 				continue
 			}
 			text.WriteString(title + line)
@@ -83,19 +83,19 @@ func (m Message) Text() string {
 }
 
 func shortened(text string) string {
-	if len(text) <= mostLine {
+	if len(text) <= maxLine {
 		return text
 	}
-	return strings.ToValidUTF8(text[:mostLine], "") + "…"
+	return strings.ToValidUTF8(text[:maxLine], "") + "…"
 }
 
 // Send posts m to the webhook. Errors contain no part of the webhook's URL.
 func Send(ctx context.Context, to configs.Alerts, m Message) error {
-	body, err := json.Marshal(m.as(to, time.Now()))
+	body, err := json.Marshal(m.payload(to, time.Now()))
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, signed(to, time.Now()), bytes.NewReader(body))
 	if err != nil {
@@ -103,20 +103,20 @@ func Send(ctx context.Context, to configs.Alerts, m Message) error {
 	}
 	request.Header.Set("Content-Type", "application/json")
 	client := http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }} // a redirect would drop the body
-	answer, err := client.Do(request)
+	resp, err := client.Do(request)
 	if outer := (*url.Error)(nil); errors.As(err, &outer) {
 		err = outer.Err // outer contains the URL
 	}
 	if err != nil {
 		return fmt.Errorf("no response: %s", to.Webhook.Without(err.Error()))
 	}
-	defer answer.Body.Close()
-	said, _ := io.ReadAll(io.LimitReader(answer.Body, 4<<10))
-	return refused(to, answer.StatusCode, said)
+	defer resp.Body.Close()
+	respBody, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10))
+	return refused(to, resp.StatusCode, respBody)
 }
 
 // payload returns the request body in the service's format.
-func (m Message) as(to configs.Alerts, now time.Time) any {
+func (m Message) payload(to configs.Alerts, now time.Time) any {
 	type text struct {
 		Content string `json:"content"`
 	}

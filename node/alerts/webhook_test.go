@@ -95,7 +95,7 @@ func TestDingTalkIsSigned(t *testing.T) {
 }
 
 // Servers echo paths, and Go's client includes URLs in errors.
-func TestNoErrorShowsTheToken(t *testing.T) {
+func TestErrorsDoNotLeakTheToken(t *testing.T) {
 	var gone string
 	if err := ports.Addresses(&gone); err != nil {
 		t.Fatal(err)
@@ -119,14 +119,14 @@ func TestNoErrorShowsTheToken(t *testing.T) {
 	}
 }
 
-func TestATestReadsAsOne(t *testing.T) {
+func TestTestAlertHasItsOwnHeading(t *testing.T) {
 	m := Message{Alerts: []Alert{{ID: TestID, Over: true, Trouble: admin.Trouble{Text: "nothing is wrong"}}}}
 	if text := m.Text(); !strings.HasPrefix(text, "geomq\nTest alert:\n- nothing is wrong\n(") {
 		t.Error(text)
 	}
 }
 
-func TestALongMessageFits(t *testing.T) {
+func TestLongMessageIsTruncated(t *testing.T) {
 	m := Message{Node: "n", Region: "r"}
 	for range 300 {
 		m.Alerts = append(m.Alerts, Alert{Trouble: admin.Trouble{Text: strings.Repeat("日志", 500)}})

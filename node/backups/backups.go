@@ -34,7 +34,7 @@ import (
 )
 
 // StateFiles are the files in a data directory that a restored node needs in addition to its streams.
-var Remembered = []string{"regions", "groups.json", "buckets.json"}
+var StateFiles = []string{"regions", "groups.json", "buckets.json"}
 
 // Saver implements admin.Saver.
 type Saver struct {
@@ -78,7 +78,7 @@ func files(cfg configs.Config) (map[string][]byte, error) {
 	}
 	files := map[string][]byte{saved.Configuration: text}
 	paths := map[string]string{saved.Users: cfg.UsersFile}
-	for _, name := range Remembered {
+	for _, name := range StateFiles {
 		paths[name] = filepath.Join(cfg.Data, name)
 	}
 	for name, path := range paths {
@@ -100,7 +100,7 @@ func files(cfg configs.Config) (map[string][]byte, error) {
 // SavedStream implements admin.Saver.
 func (s Saver) SavedStream(ctx context.Context, team, stream string) (saved.Stream, error) {
 	found, err := s.Broker.Archives().Stream(ctx, team, stream)
-	return found, named(err)
+	return found, mapError(err)
 }
 
 // SavedMessages implements admin.Saver.
@@ -110,10 +110,10 @@ func (s Saver) SavedMessages(ctx context.Context, q admin.SavedQuery, to io.Writ
 	if err == nil {
 		err = out.Close()
 	}
-	return named(err)
+	return mapError(err)
 }
 
-func named(err error) error {
+func mapError(err error) error {
 	if errors.Is(err, archives.ErrNoStream) {
 		return fmt.Errorf("%w: %w", admin.ErrNotFound, err)
 	}

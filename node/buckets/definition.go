@@ -30,7 +30,7 @@ type Former struct {
 }
 
 // maxFormer limits the previous logs in a definition. A region that missed more moves uses the oldest one.
-const mostFormer = 20
+const maxFormer = 20
 
 // Log returns the CommitLog that the bucket's home writes.
 func (d Definition) Log() geo.CommitLog {
@@ -54,16 +54,16 @@ func (d Definition) outlives(log geo.CommitLog) bool {
 }
 
 // movedTo returns the definition after a move to home, which has d's log up to through.
-func (d Definition) at(home geo.Region, through geo.Offset) Definition {
+func (d Definition) movedTo(home geo.Region, through geo.Offset) Definition {
 	next := d
 	next.Number, next.Home = d.Number+1, home
 	next.Former = append(slices.Clone(d.Former), Former{d.Log().Stream(), through})
-	next.Former = next.Former[max(0, len(next.Former)-mostFormer):]
+	next.Former = next.Former[max(0, len(next.Former)-maxFormer):]
 	return next
 }
 
 // minOffset returns the offset that a replica must reach to contain everything from the previous log.
-func (d Definition) begins() geo.Offset {
+func (d Definition) minOffset() geo.Offset {
 	if len(d.Former) == 0 {
 		return 0
 	}

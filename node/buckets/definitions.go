@@ -54,7 +54,7 @@ func (b *Definitions) Load() {
 }
 
 // Update stores d unless it is outdated, and reports whether it did.
-func (b *Definitions) Take(d Definition) bool {
+func (b *Definitions) Update(d Definition) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if known, ok := b.known[d.Bucket]; ok && !d.replaces(known) {

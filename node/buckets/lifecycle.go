@@ -11,7 +11,7 @@ import (
 )
 
 // Lifecycle implements lifecycle.Feature and lifecycle.Definer for buckets.
-type Lifecycle struct{ *Keeper }
+type Lifecycle struct{ *Manager }
 
 var _ lifecycle.Definer = Lifecycle{}
 

@@ -37,45 +37,45 @@ type closed struct {
 }
 
 // MoveBucket implements admin.BucketKeeper.
-func (o Orders) MoveBucket(ctx context.Context, order admin.MoveBucketOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) MoveBucket(ctx context.Context, op admin.MoveBucketOrder, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.Elsewhere(); err != nil {
 		return admin.Outcome{}, err
 	}
-	s := steps.New(report, order.DryRun)
-	d, err := o.named(order.Bucket)
+	s := steps.New(report, op.DryRun)
+	d, err := o.lookup(op.Bucket)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	text := fmt.Sprintf("the home of bucket %s is %s", d.Bucket, order.Home)
-	if d.Home == order.Home { // an interrupted move may have left it closed
+	text := fmt.Sprintf("the home of bucket %s is %s", d.Bucket, op.Home)
+	if d.Home == op.Home { // an interrupted move may have left it closed
 		err := s.Do(ctx, "open the bucket in "+string(d.Home), 0, "already its home", func(ctx context.Context, _ func(uint64)) error {
 			return o.Node.Close(ctx, d.Log(), "")
 		})
 		if err == nil {
-			err = o.spread(ctx, s, d)
+			err = o.awaitAvailable(ctx, s, d)
 		}
 		return admin.Outcome{Text: text}, err
 	}
-	if err := o.movable(ctx, d, order); err != nil {
+	if err := o.movable(ctx, d, op); err != nil {
 		return admin.Outcome{}, err
 	}
-	next, err := o.move(ctx, s, d, order)
+	next, err := o.move(ctx, s, d, op)
 	if err == nil {
-		err = o.record(ctx, s, next, text+" now"+steps.Because(order.Reason))
+		err = o.record(ctx, s, next, text+" now"+steps.Because(op.Reason))
 	}
 	if err == nil {
-		err = o.spread(ctx, s, next)
+		err = o.awaitAvailable(ctx, s, next)
 	}
-	if order.DryRun {
-		text = fmt.Sprintf("the home of bucket %s would be %s", d.Bucket, order.Home)
+	if op.DryRun {
+		text = fmt.Sprintf("the home of bucket %s would be %s", d.Bucket, op.Home)
 	}
-	if order.Lost {
+	if op.Lost {
 		text += fmt.Sprintf(". Puts that %s had not replicated are missing, and will be in the ledger of %s when it is back: geomq ledger ls", d.Home, d.Home)
 	}
 	return admin.Outcome{Text: text}, err
 }
 
-func (o Orders) named(bucket geo.Bucket) (Definition, error) {
+func (o Operations) lookup(bucket geo.Bucket) (Definition, error) {
 	d, known := o.Of(bucket)
 	if !known || d.Deleted {
 		return d, fmt.Errorf("%w: there is no replicated bucket %s; see geomq bucket ls", admin.ErrNotFound, bucket)
@@ -84,30 +84,30 @@ func (o Orders) named(bucket geo.Bucket) (Definition, error) {
 }
 
 // movable rejects a move that would lose data without the operator's consent.
-func (o Orders) movable(ctx context.Context, d Definition, order admin.MoveBucketOrder) error {
-	if err := o.possible(ctx, Definition{Bucket: d.Bucket, Home: order.Home}); err != nil {
+func (o Operations) movable(ctx context.Context, d Definition, op admin.MoveBucketOrder) error {
+	if err := o.checkCreate(ctx, Definition{Bucket: d.Bucket, Home: op.Home}); err != nil {
 		return err
 	}
-	silent := o.lost(d.Home)
+	unreachable := o.lost(d.Home)
 	switch log := o.Node.Worked(d.Log()); {
 	case log == nil:
-		return fmt.Errorf("%w: %s has no replica of the bucket yet", admin.ErrNotReady, order.Home)
-	case silent && !order.Lost:
+		return fmt.Errorf("%w: %s has no replica of the bucket yet", admin.ErrNotReady, op.Home)
+	case unreachable && !op.Lost:
 		return fmt.Errorf("%w: %s, the home of %s, is unreachable: start it, or move the bucket without it (--lost). Puts that %s had not replicated then go to its ledger when it is back", admin.ErrRefused, d.Home, d.Bucket, d.Home)
-	case !silent && order.Lost:
+	case !unreachable && op.Lost:
 		return fmt.Errorf("%w: %s, the home of %s, is reachable: move the bucket without --lost, and nothing is lost", admin.ErrRefused, d.Home, d.Bucket)
 	}
 	return nil
 }
 
 // move creates the bucket's next log, which is not yet writable.
-func (o Orders) move(ctx context.Context, s steps.Steps, d Definition, order admin.MoveBucketOrder) (next Definition, err error) {
+func (o Operations) move(ctx context.Context, s steps.Steps, d Definition, op admin.MoveBucketOrder) (next Definition, err error) {
 	log, through := o.Node.Worked(d.Log()), geo.Offset(0)
-	if order.Lost {
+	if op.Lost {
 		through, err = o.longestCopy(ctx, d, log)
 	} else if err = o.blocked(d); err == nil {
 		err = s.Do(ctx, "close the bucket in "+string(d.Home), 0, "puts are rejected until it is reopened", func(ctx context.Context, _ func(uint64)) (err error) {
-			through, err = o.closeAt(ctx, d, order.Home)
+			through, err = o.closeAt(ctx, d, op.Home)
 			return err
 		})
 	}
@@ -123,7 +123,7 @@ func (o Orders) move(ctx context.Context, s steps.Steps, d Definition, order adm
 			}
 			return last >= through || blocked != nil
 		})
-		if blocked != nil && !order.Lost {
+		if blocked != nil && !op.Lost {
 			blocked = fmt.Errorf("%w. The bucket stays closed until then; geomq bucket move %s --home %s opens it where it is", blocked, d.Bucket, d.Home)
 		}
 		return errors.Join(err, blocked)
@@ -131,20 +131,20 @@ func (o Orders) move(ctx context.Context, s steps.Steps, d Definition, order adm
 	if err != nil {
 		return d, err
 	}
-	next = d.at(order.Home, through)
-	err = s.Do(ctx, "copy the bucket into a log of "+string(order.Home), 0, "", func(ctx context.Context, _ func(uint64)) error {
+	next = d.movedTo(op.Home, through)
+	err = s.Do(ctx, "copy the bucket into a log of "+string(op.Home), 0, "", func(ctx context.Context, _ func(uint64)) error {
 		held, err := log.Lookup(ctx)
 		if err != nil {
 			return err
 		}
-		next, err = o.copyInto(ctx, held, d, order)
+		next, err = o.copyInto(ctx, held, d, op)
 		return err
 	})
 	return next, err
 }
 
 // blocked returns an error if this region's copy of the bucket cannot catch up.
-func (o Orders) blocked(d Definition) error {
+func (o Operations) blocked(d Definition) error {
 	if why := o.Node.Blocked(d.Log()); why != "" {
 		return fmt.Errorf("%w: %s cannot fetch the newest puts of bucket %s, because its link is not running (%s): see geomq link ls, resume or repair the link, and move the bucket again", admin.ErrRefused, o.Config.Region, d.Bucket, why)
 	}
@@ -153,14 +153,14 @@ func (o Orders) blocked(d Definition) error {
 
 // longestCopy returns where the most complete copy of a bucket with a lost home ends. A region that is not lost
 // itself has to answer, because it may have puts that no other region has.
-func (o Orders) longestCopy(ctx context.Context, d Definition, log *logs.Log) (last geo.Offset, err error) {
-	told, silent := log.AskAll(ctx, log.OtherRegions())
-	for region, err := range silent {
+func (o Operations) longestCopy(ctx context.Context, d Definition, log *logs.Log) (last geo.Offset, err error) {
+	reply, unreachable := log.QueryAll(ctx, log.OtherRegions())
+	for region, err := range unreachable {
 		if region != d.Home && !o.lost(region) {
 			return 0, fmt.Errorf("%w: %s may have the most complete copy of bucket %s, and did not say where it ends: %w; try again", admin.ErrNotReady, region, d.Bucket, err)
 		}
 	}
-	for _, there := range told {
+	for _, there := range reply {
 		last = max(last, there.Extent.Last)
 	}
 	return last, nil
@@ -177,25 +177,25 @@ func localEnd(ctx context.Context, log *logs.Log) geo.Offset {
 }
 
 // closeAt makes the home reject puts, and returns the last offset of its log.
-func (k *Keeper) closeAt(ctx context.Context, d Definition, next geo.Region) (geo.Offset, error) {
-	ctx, cancel := context.WithTimeout(ctx, logs.AskPatience)
+func (k *Manager) closeAt(ctx context.Context, d Definition, next geo.Region) (geo.Offset, error) {
+	ctx, cancel := context.WithTimeout(ctx, logs.SlowQueryTimeout)
 	defer cancel()
 	answer, err := k.Put(ctx, d.Home, &nats.Msg{Subject: closing + string(d.Bucket), Data: []byte(next)})
-	var told closed
+	var reply closed
 	if err == nil {
-		err = json.Unmarshal(answer, &told)
+		err = json.Unmarshal(answer, &reply)
 	}
-	if err == nil && told.Error != "" {
-		err = errors.New(told.Error)
+	if err == nil && reply.Error != "" {
+		err = errors.New(reply.Error)
 	}
 	if err != nil {
 		return 0, fmt.Errorf("%w: could not ask %s to close the bucket: %w. Repeat the command to retry, or cancel the move with geomq bucket move %s --home %s", admin.ErrNotReady, d.Home, err, d.Bucket, d.Home)
 	}
-	return told.Last, nil
+	return reply.Last, nil
 }
 
 // close handles the request of a bucket's next home to fence the log.
-func (k *Keeper) close(ctx context.Context, m *nats.Msg) []byte {
+func (k *Manager) close(ctx context.Context, m *nats.Msg) []byte {
 	d, known := k.Of(geo.Bucket(strings.TrimPrefix(m.Subject, closing)))
 	answer := closed{}
 	err := errors.New("this region is not its home")
@@ -219,12 +219,12 @@ func (k *Keeper) close(ctx context.Context, m *nats.Msg) []byte {
 }
 
 // copyInto creates the bucket's new log in this region. An incomplete log from an earlier attempt is replaced.
-func (o Orders) copyInto(ctx context.Context, from logs.Stored, d Definition, order admin.MoveBucketOrder) (Definition, error) {
+func (o Operations) copyInto(ctx context.Context, from logs.Stored, d Definition, op admin.MoveBucketOrder) (Definition, error) {
 	extent, err := from.Extent(ctx)
 	if err != nil {
 		return d, err
 	}
-	next := d.at(order.Home, extent.Last)
+	next := d.movedTo(op.Home, extent.Last)
 	if _, err := o.Broker.Lookup(ctx, next.Log()); err == nil {
 		if err := o.Node.End(ctx, next.Log(), extent.Last, ""); err != nil {
 			return d, err
@@ -241,8 +241,8 @@ func (o Orders) copyInto(ctx context.Context, from logs.Stored, d Definition, or
 		return d, err
 	}
 	end := extent.Last
-	if order.Lost {
-		if end, err = leap(ctx, log, extent, o.Node.Worked(d.Log())); err != nil {
+	if op.Lost {
+		if end, err = skipAhead(ctx, log, extent, o.Node.Worked(d.Log())); err != nil {
 			return d, err
 		}
 	}
@@ -279,12 +279,12 @@ func copyEntries(ctx context.Context, from logs.Stored, to logs.Stored, extent g
 }
 
 // skipAhead starts an epoch far above any revision that a lost home may have assigned.
-func leap(ctx context.Context, log logs.Stored, extent geo.Extent, of *logs.Log) (geo.Offset, error) {
+func skipAhead(ctx context.Context, log logs.Stored, extent geo.Extent, of *logs.Log) (geo.Offset, error) {
 	last := extent.Last
 	if of.Link != nil {
 		status := of.Link.Status()
-		if heard := status.LastWord(); heard != nil {
-			last = max(last, heard.Last)
+		if head := status.LastWord(); head != nil {
+			last = max(last, head.Last)
 		}
 	}
 	end := last + ends.Margin

@@ -22,7 +22,7 @@ type checked struct {
 
 // dropStale removes a bucket's stream if it no longer matches the log that it mirrors, so that keep rebuilds it.
 // A mirror only appends: it notices neither that its source was truncated nor that it was replaced.
-func (k *Keeper) dropStale(ctx context.Context, d Definition, log *logs.Log, state broker.BucketState) error {
+func (k *Manager) dropStale(ctx context.Context, d Definition, log *logs.Log, state broker.BucketState) error {
 	held, err := log.Lookup(ctx)
 	if err != nil {
 		return errors.Join(errStale, err)

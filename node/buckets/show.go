@@ -10,7 +10,7 @@ import (
 )
 
 // Show returns the status of the buckets in this region.
-func (k *Keeper) Show(ctx context.Context) (all []admin.Bucket) {
+func (k *Manager) Show(ctx context.Context) (all []admin.Bucket) {
 	for _, d := range k.All() {
 		if !d.Deleted {
 			all = append(all, admin.Bucket{Name: d.Bucket, Home: d.Home, History: d.History, Log: d.Log().Stream(), Copies: []admin.BucketCopy{k.copy(ctx, d)}})
@@ -19,7 +19,7 @@ func (k *Keeper) Show(ctx context.Context) (all []admin.Bucket) {
 	return all
 }
 
-func (k *Keeper) copy(ctx context.Context, d Definition) admin.BucketCopy {
+func (k *Manager) copy(ctx context.Context, d Definition) admin.BucketCopy {
 	c := admin.BucketCopy{Region: k.Config.Region, State: admin.BucketWaiting, Problem: k.problem(d.Bucket)}
 	state, err := k.Broker.Bucket(ctx, d.Bucket)
 	if err != nil || state.Log != d.Log().Stream() || !state.Whole {
@@ -27,18 +27,18 @@ func (k *Keeper) copy(ctx context.Context, d Definition) admin.BucketCopy {
 	}
 	c.State, c.Revision, c.Revisions, c.Bytes = admin.BucketOpen, state.Revision, state.Revisions, state.Bytes
 	log := k.Node.Worked(d.Log())
-	if k.lost(d.Home) || d.Home == k.Config.Region && log != nil && (!log.Opened() || log.Now().Fenced != "") {
+	if k.lost(d.Home) || d.Home == k.Config.Region && log != nil && (!log.Opened() || log.State().Fenced != "") {
 		c.State = admin.BucketReadOnly
 	}
 	if log != nil {
-		if next, is := strings.CutPrefix(log.Now().Fenced, moving); is {
+		if next, is := strings.CutPrefix(log.State().Fenced, moving); is {
 			c.Problem = fmt.Sprintf("puts are refused until its move to %s is finished. If the move was interrupted, repeat it (geomq bucket move %s --home %s), or cancel it (geomq bucket move %s --home %s)", next, d.Bucket, next, d.Bucket, d.Home)
 		}
 	}
 	return c
 }
 
-func (k *Keeper) problem(b geo.Bucket) string {
+func (k *Manager) problem(b geo.Bucket) string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.problems[b]

@@ -20,7 +20,7 @@ import (
 )
 
 // maxPending limits the clients that wait for a confirmation.
-const mostConfirms = 10_000
+const maxPending = 10_000
 
 // Config configures Run. All fields are required.
 type Config struct {
@@ -41,10 +41,10 @@ type Config struct {
 func Run(ctx context.Context, cfg Config) error {
 	c := newConfirmer(ctx, cfg)
 	defer c.group.Wait()
-	return requests.Serve(ctx, cfg.Conn, cfg.Subject, mostConfirms, func(m *nats.Msg) {
+	return requests.Serve(ctx, cfg.Conn, cfg.Subject, maxPending, func(m *nats.Msg) {
 		respond(m, c.answer(ctx, strings.TrimPrefix(m.Subject, cfg.Subject), m.Data))
 	}, func(m *nats.Msg) {
-		respond(m, confirm.Answer{Error: fmt.Sprintf("%d clients are already waiting for confirmations: retry later", mostConfirms)})
+		respond(m, confirm.Answer{Error: fmt.Sprintf("%d clients are already waiting for confirmations: retry later", maxPending)})
 	})
 }
 
@@ -60,15 +60,15 @@ type confirmer struct {
 	group   sync.WaitGroup
 
 	mu   sync.Mutex // guards ends
-	ends map[end]*endWatch
+	ends map[replicaID]*endWatch
 }
 
 func newConfirmer(closing context.Context, cfg Config) *confirmer {
-	return &confirmer{Config: cfg, closing: closing, ends: map[end]*endWatch{}}
+	return &confirmer{Config: cfg, closing: closing, ends: map[replicaID]*endWatch{}}
 }
 
 // replicaID identifies one region's copy of a log.
-type end struct {
+type replicaID struct {
 	log    geo.CommitLog
 	region geo.Region
 }
@@ -105,7 +105,7 @@ func (c *confirmer) await(ctx context.Context, log geo.CommitLog, others []geo.R
 	defer cancel()
 	found := make(chan geo.Region, len(others))
 	for _, region := range others {
-		w := c.watch(end{log, region})
+		w := c.watch(replicaID{log, region})
 		c.group.Go(func() {
 			if !w.await(ctx, request.Offset) {
 				region = ""
@@ -121,7 +121,7 @@ func (c *confirmer) await(ctx context.Context, log geo.CommitLog, others []geo.R
 	}
 	var holdings []confirm.Holding
 	for _, region := range others {
-		holdings = append(holdings, c.watch(end{log, region}).holding(request.Offset, have[region]))
+		holdings = append(holdings, c.watch(replicaID{log, region}).holding(request.Offset, have[region]))
 	}
 	return holdings
 }
@@ -138,11 +138,11 @@ func (c *confirmer) digest(log geo.CommitLog, offset geo.Offset) string {
 	return hex.EncodeToString(sum[:])
 }
 
-func (c *confirmer) watch(e end) *endWatch {
+func (c *confirmer) watch(e replicaID) *endWatch {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ends[e] == nil {
-		c.ends[e] = &endWatch{end: e, confirmer: c, changed: make(chan struct{}), wanted: map[geo.Offset]int{}}
+		c.ends[e] = &endWatch{replicaID: e, confirmer: c, changed: make(chan struct{}), wanted: map[geo.Offset]int{}}
 	}
 	return c.ends[e]
 }

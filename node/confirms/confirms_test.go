@@ -69,7 +69,7 @@ func wantStates(t *testing.T, a confirm.Answer, confirmed bool, states ...confir
 }
 
 // The reply is sent when enough regions have the message, or when the client's timeout expires.
-func TestAnAnswerComesWithEnoughRegions(t *testing.T) {
+func TestConfirmWaitsForEnoughRegions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, others := newTest(t, map[geo.Region]geo.Offset{"eu-west": 7})
 		began := time.Now()
@@ -96,19 +96,19 @@ func TestAnAnswerComesWithEnoughRegions(t *testing.T) {
 }
 
 // The region may have lost its disk since.
-func TestAnOldAnswerDoesNotCount(t *testing.T) {
+func TestStaleReplyDoesNotConfirm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, others := newTest(t, map[geo.Region]geo.Offset{"eu-west": 7, "ap-south": 1})
 		if a := c.answer(t.Context(), "ORDERS@us-east", []byte("7")); !a.Confirmed {
 			t.Errorf("%+v", a)
 		}
-		time.Sleep(2 * endFresh) // polling has stopped
+		time.Sleep(2 * replyTTL) // polling has stopped
 		others.set("eu-west", 0)
 		wantStates(t, c.answer(t.Context(), "ORDERS@us-east", []byte("7")), false, confirm.Behind, confirm.Behind)
 	})
 }
 
-func TestManyClientsAskOneQuestion(t *testing.T) {
+func TestWaitingClientsShareOneQuery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, others := newTest(t, map[geo.Region]geo.Offset{"eu-west": 1000, "ap-south": 1000})
 		var clients sync.WaitGroup

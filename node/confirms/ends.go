@@ -13,17 +13,17 @@ import (
 
 const (
 	// queryTimeout limits one query to a region.
-	askPatience = 5 * time.Second
+	queryTimeout = 5 * time.Second
 	// replyTTL is how long a region's reply stays valid, since the region may lose its disk.
-	endFresh = time.Second
+	replyTTL = time.Second
 	// pollInterval separates two queries to a region that has nothing new.
-	endPause = 100 * time.Millisecond
+	pollInterval = 100 * time.Millisecond
 )
 
 // endWatch tracks the last offset of one region's copy of a log. While there are waiters, they share one query in
 // flight.
 type endWatch struct {
-	end
+	replicaID
 	confirmer *confirmer
 
 	mu      sync.Mutex // guards the fields below
@@ -31,7 +31,7 @@ type endWatch struct {
 	at      time.Time          // of known
 	changed chan struct{}      // closed by the next reply
 	wanted  map[geo.Offset]int // number of waiters per offset
-	asking  bool
+	polling bool
 }
 
 // await returns true once the copy has offset, or false if ctx is cancelled first.
@@ -39,11 +39,11 @@ func (w *endWatch) await(ctx context.Context, offset geo.Offset) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.wanted[offset]++
-	defer w.leave(offset)
+	defer w.removeWaiter(offset)
 	for !w.has(offset) {
-		if !w.asking {
-			w.asking = true
-			w.confirmer.group.Go(w.ask)
+		if !w.polling {
+			w.polling = true
+			w.confirmer.group.Go(w.poll)
 		}
 		changed := w.changed
 		w.mu.Unlock()
@@ -60,25 +60,25 @@ func (w *endWatch) await(ctx context.Context, offset geo.Offset) bool {
 }
 
 // removeWaiter unregisters a waiter for offset. The caller holds mu.
-func (w *endWatch) leave(offset geo.Offset) {
+func (w *endWatch) removeWaiter(offset geo.Offset) {
 	if w.wanted[offset]--; w.wanted[offset] == 0 {
 		delete(w.wanted, offset)
 	}
 }
 
 // poll queries the region repeatedly while there are waiters.
-func (w *endWatch) ask() {
+func (w *endWatch) poll() {
 	c := w.confirmer
 	for next, wanted := w.next(); wanted; next, wanted = w.next() {
 		began := time.Now()
-		ctx, cancel := context.WithTimeout(c.closing, askPatience)
+		ctx, cancel := context.WithTimeout(c.closing, queryTimeout)
 		standing, err := mirror.AskBeyond(ctx, c.Asker, w.region, w.log, c.Region, next-1)
 		cancel()
 		if err == nil && standing.Exists {
-			w.tell(standing)
+			w.update(standing)
 		}
-		if (err != nil || standing.Extent.Last < next) && time.Since(began) < endPause {
-			sleep.For(c.closing, endPause)
+		if (err != nil || standing.Extent.Last < next) && time.Since(began) < pollInterval {
+			sleep.For(c.closing, pollInterval)
 		}
 	}
 }
@@ -92,17 +92,17 @@ func (w *endWatch) next() (next geo.Offset, wanted bool) {
 			next = offset
 		}
 	}
-	w.asking = next > 0 && w.confirmer.closing.Err() == nil
-	return next, w.asking
+	w.polling = next > 0 && w.confirmer.closing.Err() == nil
+	return next, w.polling
 }
 
 // has reports whether the region recently confirmed the entry at offset. An offset between two epochs has no entry. The
 // caller holds mu.
 func (w *endWatch) has(offset geo.Offset) bool {
-	return time.Since(w.at) < endFresh && offset <= w.known.Extent.Last && w.known.Extent.Epochs.At(offset) > 0
+	return time.Since(w.at) < replyTTL && offset <= w.known.Extent.Last && w.known.Extent.Epochs.At(offset) > 0
 }
 
-func (w *endWatch) tell(standing mirror.Standing) {
+func (w *endWatch) update(standing mirror.Standing) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.known, w.at = standing, time.Now()
@@ -121,7 +121,7 @@ func (w *endWatch) holding(offset geo.Offset, confirmed bool) confirm.Holding {
 		h.State = confirm.Flushed
 	case confirmed:
 		h.State = confirm.Held
-	case time.Since(w.at) >= endFresh:
+	case time.Since(w.at) >= replyTTL:
 		h.State = confirm.Silent
 	}
 	return h

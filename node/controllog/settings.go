@@ -8,7 +8,7 @@ import (
 )
 
 // maxEntries limits the records in a control log, in addition to Retention.
-const mostEntries = 100_000
+const maxEntries = 100_000
 
 // Settings returns the log configuration of a region's control log. The log is always fenced, so clients cannot publish
 // to its topic.
@@ -20,7 +20,7 @@ func Settings(cfg *configs.Config, region geo.Region) configs.Log {
 	return configs.Log{
 		Name: geo.ControlLog(region).Log, Topics: []geo.Topic{geo.Topic("geomq.control." + string(region) + ".none")},
 		Regions: cfg.Parties(), Mode: mode, Flush: configs.FlushSync,
-		Retention:    configs.Retention{MaxAge: Retention, MaxEntries: mostEntries},
+		Retention:    configs.Retention{MaxAge: Retention, MaxEntries: maxEntries},
 		DedupeWindow: time.Second,
 	}
 }

@@ -17,11 +17,11 @@ const (
 	// Retention is the maximum age of a record.
 	Retention = 30 * 24 * time.Hour
 	// maxQueued limits the records that wait to be written. Beyond it, Put drops new records and logs an error.
-	mostWaiting = 4096
+	maxQueued = 4096
 	// refreshInterval is the interval between checks for records that must be rewritten.
-	againEvery = time.Hour
+	refreshInterval = time.Hour
 	// maxBatch limits the records in one write.
-	atOnce = 256
+	maxBatch = 256
 )
 
 // Log is the storage of a region's control log.
@@ -49,7 +49,7 @@ type Writer struct {
 
 	mu     sync.Mutex // guards the fields below against goroutines other than Run
 	latest control.Latest
-	learnt bool       // latest includes the records of earlier runs
+	loaded bool       // latest includes the records of earlier runs
 	ended  geo.Offset // copy of known for other goroutines
 	urgent []queued   // records that must not be dropped
 }
@@ -64,7 +64,7 @@ type queued struct {
 
 // NewWriter returns a Writer that reports write failures to log.
 func NewWriter(log *slog.Logger) *Writer {
-	return &Writer{log: log, queue: make(chan queued, mostWaiting), urged: make(chan struct{}, 1), offsets: map[string]geo.Offset{}}
+	return &Writer{log: log, queue: make(chan queued, maxQueued), urged: make(chan struct{}, 1), offsets: map[string]geo.Offset{}}
 }
 
 // Put queues a record without blocking. The returned channel is closed when the record is written.
@@ -80,7 +80,7 @@ func (w *Writer) Put(r control.Record) (written <-chan struct{}) {
 
 // PutReliable queues a record that is retried for the life of the process. The returned channel is closed when the
 // record is written or permit has vetoed it. The zero Record writes nothing, and only reads the records of other nodes.
-func (w *Writer) Insist(r control.Record, permit func(control.Record, geo.Offset) bool) (written <-chan struct{}) {
+func (w *Writer) PutReliable(r control.Record, permit func(control.Record, geo.Offset) bool) (written <-chan struct{}) {
 	q := queued{r, make(chan struct{}), permit}
 	w.mu.Lock()
 	w.urgent = append(w.urgent, q)
@@ -119,20 +119,20 @@ func (w *Writer) Last(key string) (r control.Record, known bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	r, _ = w.latest.Of(key)
-	return r, w.learnt
+	return r, w.loaded
 }
 
 // Run writes records to held until ctx is cancelled. The next call writes any remaining records first. Only the leader
 // rewrites records that are about to expire.
 func (w *Writer) Run(ctx context.Context, held Log, leads func(context.Context) bool) {
-	for w.learn(ctx, held) != nil {
+	for w.catchUp(ctx, held) != nil {
 		if sleep.For(ctx, time.Second); ctx.Err() != nil {
 			return
 		}
 	}
-	ticker := time.NewTicker(againEvery)
+	ticker := time.NewTicker(refreshInterval)
 	defer ticker.Stop()
-	w.again(ctx, leads)
+	w.refresh(ctx, leads)
 	for {
 		w.writeWaiting(ctx, held)
 		select {
@@ -146,13 +146,13 @@ func (w *Writer) Run(ctx context.Context, held Log, leads func(context.Context) 
 		case <-w.urged:
 			w.waiting = append(w.waiting, w.takeUrgent()...)
 		case <-ticker.C:
-			w.again(ctx, leads)
+			w.refresh(ctx, leads)
 		}
 	}
 }
 
 // refresh queues the current records that are about to expire.
-func (w *Writer) again(ctx context.Context, leads func(context.Context) bool) {
+func (w *Writer) refresh(ctx context.Context, leads func(context.Context) bool) {
 	if !leads(ctx) {
 		return
 	}
@@ -184,13 +184,13 @@ func (w *Writer) writeWaiting(ctx context.Context, held Log) {
 // writeNext writes a batch of pending records, which ends before the first record that depends on an earlier one. It
 // deletes the records that they replace, and returns the number of records handled.
 func (w *Writer) writeNext(ctx context.Context, held Log) (n int, err error) {
-	if err := w.learn(ctx, held); err != nil || w.waiting[0].Record == (control.Record{}) {
+	if err := w.catchUp(ctx, held); err != nil || w.waiting[0].Record == (control.Record{}) {
 		return 1, err
 	}
 	var records []control.Record
 	var entries []entry.Entry
 	keys := map[string]bool{}
-	for _, q := range w.waiting[:min(len(w.waiting), atOnce)] {
+	for _, q := range w.waiting[:min(len(w.waiting), maxBatch)] {
 		if q.Record == (control.Record{}) || q.permit != nil && keys[q.Key] {
 			break
 		}
@@ -218,14 +218,14 @@ func (w *Writer) writeNext(ctx context.Context, held Log) (n int, err error) {
 	var replaced []geo.Offset
 	for i, r := range records {
 		w.known = entries[i].Offset
-		replaced = append(replaced, w.note(r, w.known, time.Now())...)
+		replaced = append(replaced, w.index(r, w.known, time.Now())...)
 	}
 	return n, held.DeleteEntries(ctx, replaced)
 }
 
 // index stores a record and returns the offset of the one that it replaces. A record may be seen again after an
 // interrupted read.
-func (w *Writer) note(r control.Record, at geo.Offset, written time.Time) (replaced []geo.Offset) {
+func (w *Writer) index(r control.Record, at geo.Offset, written time.Time) (replaced []geo.Offset) {
 	if r.Kind.Once() {
 		return nil
 	}
@@ -244,7 +244,7 @@ func (w *Writer) note(r control.Record, at geo.Offset, written time.Time) (repla
 
 // catchUp reads the records that the Writer has not seen: initially all, later those of other nodes and its own
 // unacknowledged writes. It deletes replaced records, as their writer would.
-func (w *Writer) learn(ctx context.Context, held Log) error {
+func (w *Writer) catchUp(ctx context.Context, held Log) error {
 	extent, err := held.Extent(ctx)
 	if err != nil {
 		return err
@@ -255,7 +255,7 @@ func (w *Writer) learn(ctx context.Context, held Log) error {
 	if err == nil {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.learnt, w.ended = true, w.known
+		w.loaded, w.ended = true, w.known
 	}
 	return err
 }
@@ -277,7 +277,7 @@ func (w *Writer) read(ctx context.Context, held Log, extent geo.Extent) error {
 			w.log.Warn("skipping an invalid control log record", "offset", e.Offset, "error", err)
 			continue
 		}
-		replaced = append(replaced, w.note(r, e.Offset, e.When())...)
+		replaced = append(replaced, w.index(r, e.Offset, e.When())...)
 	}
 	if err := held.DeleteEntries(ctx, replaced); err != nil {
 		return err

@@ -14,7 +14,7 @@ import (
 )
 
 // pageSize is the maximum number of deletions that After returns.
-const mostAtOnce = 256
+const pageSize = 256
 
 // Store persists the records of a Journal. broker.Journal implements it.
 type Store interface {
@@ -29,14 +29,14 @@ type Journal struct {
 	// shared indicates that other nodes also write to the store.
 	shared bool
 
-	mu    sync.Mutex                       // guards the fields below; not held during store calls
-	known map[geo.CommitLog][]geo.Deletion // cache, from number 1
-	told  map[geo.CommitLog][]geo.Region   // regions that have reported since the log was marked unverified
+	mu       sync.Mutex                       // guards the fields below; not held during store calls
+	known    map[geo.CommitLog][]geo.Deletion // cache, from number 1
+	reported map[geo.CommitLog][]geo.Region   // regions that have reported since the log was marked unverified
 }
 
 // New returns a Journal over store. shared indicates that other nodes also write to it.
 func New(store Store, shared bool) *Journal {
-	return &Journal{store: store, shared: shared, known: map[geo.CommitLog][]geo.Deletion{}, told: map[geo.CommitLog][]geo.Region{}}
+	return &Journal{store: store, shared: shared, known: map[geo.CommitLog][]geo.Deletion{}, reported: map[geo.CommitLog][]geo.Region{}}
 }
 
 func key(log geo.CommitLog, number uint64) string {
@@ -45,30 +45,30 @@ func key(log geo.CommitLog, number uint64) string {
 
 // After returns up to pageSize deletions of a log with numbers above after.
 func (j *Journal) After(ctx context.Context, log geo.CommitLog, after uint64) ([]geo.Deletion, error) {
-	known, err := j.UpTo(ctx, log, after+mostAtOnce)
+	known, err := j.UpTo(ctx, log, after+pageSize)
 	if err != nil || after >= uint64(len(known)) {
 		return nil, err
 	}
-	return known[after:min(after+mostAtOnce, uint64(len(known)))], nil
+	return known[after:min(after+pageSize, uint64(len(known)))], nil
 }
 
 // UpTo returns a log's deletions from number 1 up to at least limit, as far as they exist. The returned slice is never
 // modified.
-func (j *Journal) UpTo(ctx context.Context, log geo.CommitLog, most uint64) ([]geo.Deletion, error) {
-	known, err := j.remembered(ctx, log)
-	for err == nil && uint64(len(known)) < most {
+func (j *Journal) UpTo(ctx context.Context, log geo.CommitLog, limit uint64) ([]geo.Deletion, error) {
+	known, err := j.cached(ctx, log)
+	for err == nil && uint64(len(known)) < limit {
 		deletion, ok, failed := j.read(ctx, log, uint64(len(known))+1)
 		if failed != nil || !ok {
 			err = failed
 			break
 		}
-		known = j.keep(log, deletion)
+		known = j.addToCache(log, deletion)
 	}
 	return known, err
 }
 
 // cached returns the cached deletions, unless another node has dropped them since.
-func (j *Journal) remembered(ctx context.Context, log geo.CommitLog) ([]geo.Deletion, error) {
+func (j *Journal) cached(ctx context.Context, log geo.CommitLog) ([]geo.Deletion, error) {
 	j.mu.Lock()
 	known := j.known[log]
 	j.mu.Unlock()
@@ -110,7 +110,7 @@ func (j *Journal) read(ctx context.Context, log geo.CommitLog, number uint64) (d
 }
 
 // addToCache caches a deletion unless another goroutine already has.
-func (j *Journal) keep(log geo.CommitLog, deletion geo.Deletion) []geo.Deletion {
+func (j *Journal) addToCache(log geo.CommitLog, deletion geo.Deletion) []geo.Deletion {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if deletion.Number == uint64(len(j.known[log]))+1 {

@@ -52,7 +52,7 @@ type RegionAddresses struct {
 func AddressesFile(data string) string { return filepath.Join(data, "dev.json") }
 
 // configure picks ports, creates the gossip key, and writes one configuration per node.
-func (o *Options) lay(p *picker) ([]*configs.Config, error) {
+func (o *Options) configure(p *picker) ([]*configs.Config, error) {
 	key, err := o.key()
 	if err != nil {
 		return nil, err

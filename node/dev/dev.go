@@ -22,13 +22,13 @@ import (
 
 const (
 	// startTimeout is how long startup may make no progress. On a busy machine, many brokers take minutes to start.
-	startPatience = 90 * time.Second
+	startTimeout = 90 * time.Second
 	// progressInterval is the interval between progress messages during startup.
-	tellPause = 10 * time.Second
+	progressInterval = 10 * time.Second
 )
 
 // lockTimeout is how long a killed process may still hold the data directory.
-const lockPatience = 2 * time.Second
+const lockTimeout = 2 * time.Second
 
 // Options configure a deployment. Zero values select the defaults of `geomq dev`.
 type Options struct {
@@ -69,7 +69,7 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	began := time.Now()
-	lock, err := o.take(ctx)
+	lock, err := o.acquire(ctx)
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func Run(ctx context.Context, o Options) error {
 		fmt.Fprintf(o.Out, "port %d is in use: the %s is %d\n", wanted, what, got)
 	}}
 	defer func() { ports.Release(picker.kept...) }()
-	cfgs, err := o.lay(picker)
+	cfgs, err := o.configure(picker)
 	if err != nil {
 		return err
 	}
@@ -89,13 +89,13 @@ func Run(ctx context.Context, o Options) error {
 	failures := make([]error, len(cfgs))
 	for i, cfg := range cfgs {
 		running.Go(func() {
-			failures[i] = node.Run(ctx, cfg, node.Options{Version: o.Version, Log: o.Log}, nodes.begun(i))
+			failures[i] = node.Run(ctx, cfg, node.Options{Version: o.Version, Log: o.Log}, nodes.onStart(i))
 			if failures[i] != nil {
 				cancel(failures[i])
 			}
 		})
 	}
-	fmt.Fprintf(o.Out, "starting %s, data in %s\n", counted(len(o.Regions)), o.Data)
+	fmt.Fprintf(o.Out, "starting %s, data in %s\n", regionCount(len(o.Regions)), o.Data)
 	if err := o.serve(ctx, nodes, began); err != nil {
 		cancel(err)
 	}
@@ -105,7 +105,7 @@ func Run(ctx context.Context, o Options) error {
 	return errors.Join(unless(context.Cause(ctx), context.Canceled), errors.Join(distinct(failures, context.Cause(ctx))...))
 }
 
-func counted(regions int) string {
+func regionCount(regions int) string {
 	if regions == 1 {
 		return "1 region"
 	}
@@ -113,8 +113,8 @@ func counted(regions int) string {
 }
 
 // acquire locks the data directory and removes the addresses of the previous run.
-func (o *Options) take(ctx context.Context) (io.Closer, error) {
-	lock, err := lockFolder(ctx, o.Data)
+func (o *Options) acquire(ctx context.Context) (io.Closer, error) {
+	lock, err := lockDir(ctx, o.Data)
 	if err != nil {
 		return nil, err
 	}
@@ -127,13 +127,13 @@ func (o *Options) take(ctx context.Context) (io.Closer, error) {
 
 // lockDir waits briefly for a directory that is in use, because the kernel takes time to clean up a killed process.
 // This lock is released before the ports and the nodes' directories, so lockDir then waits a little longer.
-func lockFolder(ctx context.Context, folder string) (io.Closer, error) {
-	ctx, cancel := context.WithTimeout(ctx, lockPatience)
+func lockDir(ctx context.Context, dir string) (io.Closer, error) {
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
 	again := time.NewTicker(100 * time.Millisecond)
 	defer again.Stop()
 	for waited := false; ; waited = true {
-		lock, err := broker.LockFolder(folder)
+		lock, err := broker.LockFolder(dir)
 		if err == nil && waited {
 			<-again.C
 		}
@@ -168,24 +168,24 @@ func (o *Options) serve(ctx context.Context, nodes *nodes, began time.Time) erro
 
 // awaitReady blocks until every log is open and every link is streaming, or ctx is cancelled.
 func (o *Options) awaitReady(ctx context.Context, nodes *nodes) error {
-	look := time.NewTicker(50 * time.Millisecond)
-	defer look.Stop()
-	tell := time.NewTicker(tellPause)
-	defer tell.Stop()
-	for most, grown := 0, time.Now(); ; {
+	poll := time.NewTicker(50 * time.Millisecond)
+	defer poll.Stop()
+	progress := time.NewTicker(progressInterval)
+	defer progress.Stop()
+	for best, progressAt := 0, time.Now(); ; {
 		answering, missing := o.missing(nodes.all())
 		if missing == "" {
 			return nil
 		}
-		if answering > most {
-			most, grown = answering, time.Now()
+		if answering > best {
+			best, progressAt = answering, time.Now()
 		}
-		if time.Since(grown) > startPatience {
-			return fmt.Errorf("startup has made no progress for %s: %s; run again with --verbose to see why", startPatience, missing)
+		if time.Since(progressAt) > startTimeout {
+			return fmt.Errorf("startup has made no progress for %s: %s; run again with --verbose to see why", startTimeout, missing)
 		}
 		select {
-		case <-look.C:
-		case <-tell.C:
+		case <-poll.C:
+		case <-progress.C:
 			fmt.Fprintf(o.Out, "still starting: %s\n", missing)
 		case <-ctx.Done():
 			return nil

@@ -9,15 +9,15 @@ import (
 )
 
 // A killed process may hold the lock for a moment.
-func TestAFolderThatIsGivenBackInAMoment(t *testing.T) {
-	folder := t.TempDir()
-	before, err := broker.LockFolder(folder)
+func TestLockWaitsForKilledProcess(t *testing.T) {
+	dir := t.TempDir()
+	before, err := broker.LockFolder(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	time.AfterFunc(300*time.Millisecond, func() { before.Close() })
-	o := Options{Data: folder}
-	lock, err := o.take(t.Context())
+	o := Options{Data: dir}
+	lock, err := o.acquire(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,21 +25,21 @@ func TestAFolderThatIsGivenBackInAMoment(t *testing.T) {
 }
 
 // The error names the directory, and comes only after the timeout.
-func TestAFolderThatStaysInUse(t *testing.T) {
+func TestLockFailsIfDirectoryStaysInUse(t *testing.T) {
 	t.Parallel()
-	folder := t.TempDir()
-	other, err := broker.LockFolder(folder)
+	dir := t.TempDir()
+	other, err := broker.LockFolder(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer other.Close()
-	o := Options{Data: folder}
+	o := Options{Data: dir}
 	began := time.Now()
 	var used *broker.DataInUseError
-	if _, err := o.take(t.Context()); !errors.As(err, &used) || used.Folder != folder {
+	if _, err := o.acquire(t.Context()); !errors.As(err, &used) || used.Folder != dir {
 		t.Errorf("%v", err)
 	}
-	if took := time.Since(began); took < lockPatience {
+	if took := time.Since(began); took < lockTimeout {
 		t.Errorf("gave up after %s", took)
 	}
 }

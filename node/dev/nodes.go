@@ -15,7 +15,7 @@ type nodes struct {
 }
 
 // onStart returns the node.Run callback for node i.
-func (s *nodes) begun(i int) func(context.Context, *node.Node) {
+func (s *nodes) onStart(i int) func(context.Context, *node.Node) {
 	return func(ctx context.Context, n *node.Node) {
 		select {
 		case <-n.Ready():

@@ -7,7 +7,7 @@ import (
 )
 
 // Ports are reserved before any node listens.
-func TestDeploymentsThatStartAtOnceSharePortsNever(t *testing.T) {
+func TestConcurrentDeploymentsGetDistinctPorts(t *testing.T) {
 	for _, random := range []bool{false, true} {
 		var last map[string]listeners
 		taken := map[int]bool{}

@@ -45,7 +45,7 @@ func program() string {
 func (o *Options) watch(ctx context.Context, nodes *nodes) {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
-	b := board{options: o, entries: map[string]uint64{}, shown: map[string]string{}}
+	b := linkTable{options: o, entries: map[string]uint64{}, shown: map[string]string{}}
 	for {
 		var links []admin.Link
 		for _, n := range nodes.all() {
@@ -61,14 +61,14 @@ func (o *Options) watch(ctx context.Context, nodes *nodes) {
 }
 
 // linkTable holds the last output of watch.
-type board struct {
+type linkTable struct {
 	options *Options
 	entries map[string]uint64 // by link, a second ago
 	shown   map[string]string
 	height  int
 }
 
-func (b *board) show(links []admin.Link) {
+func (b *linkTable) show(links []admin.Link) {
 	var lines []string
 	for _, l := range links {
 		name := fmt.Sprintf("%s → %s", l.Stream, l.To)

@@ -31,27 +31,27 @@ type Directory struct {
 }
 
 // Watch reports the brokers known to gossip, with their regions' states, until ctx is cancelled.
-func (d *Directory) Watch(ctx context.Context, tell func([]gateway.Entry)) error {
-	news := time.NewTicker(gateway.NewsEvery)
-	defer news.Stop()
+func (d *Directory) Watch(ctx context.Context, notify func([]gateway.Entry)) error {
+	ticker := time.NewTicker(gateway.NewsEvery)
+	defer ticker.Stop()
 	for {
 		changed, elected := d.Members().Changed(), d.Lead.Changed()
 		table, decided := d.Standings()
-		d.cache.Note(time.Now(), d.Config.Region, d.there())
-		tell(d.Lead.Stand(d.cache.Entries(table)))
+		d.cache.Note(time.Now(), d.Config.Region, d.backends())
+		notify(d.Lead.Annotate(d.cache.Entries(table)))
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-changed:
 		case <-decided:
 		case <-elected:
-		case <-news.C:
+		case <-ticker.C:
 		}
 	}
 }
 
 // backends returns the brokers known to gossip.
-func (d *Directory) there() []gateway.Backend {
+func (d *Directory) backends() []gateway.Backend {
 	regions := d.Config.Regions
 	if !d.Config.Gateway.Elsewhere {
 		regions = []geo.Region{d.Config.Region}

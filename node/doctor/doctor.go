@@ -55,13 +55,13 @@ type Config struct {
 type exam struct {
 	Config
 
-	found  []Finding
-	person Person
-	id     *certs.Identity // nil without TLS, or if the certificate is unusable
-	prober reach.Prober
-	runs   bool // the node responds
-	held   bool // a process has locked the data directory
-	pid    int  // of that process; 0 if unknown
+	found   []Finding
+	account Account
+	id      *certs.Identity // nil without TLS, or if the certificate is unusable
+	prober  reach.Prober
+	runs    bool // the node responds
+	held    bool // a process has locked the data directory
+	pid     int  // of that process; 0 if unknown
 }
 
 // Examine runs all checks. It takes a few seconds, or longer if nodes are unreachable.
@@ -73,7 +73,7 @@ func Examine(ctx context.Context, cfg Config) []Finding {
 	}
 	e.findSelf(ctx)
 	e.files()
-	e.folder()
+	e.dataDir()
 	e.limits()
 	e.clock()
 	e.ports(ctx)
@@ -89,7 +89,7 @@ func (e *exam) add(check string, state State, format string, args ...any) {
 // prepare loads the node's credentials and advertised addresses.
 func (e *exam) prepare() (err error) {
 	c := e.Node
-	if e.person, err = personOf(e.User, c.Data); err != nil {
+	if e.account, err = accountOf(e.User, c.Data); err != nil {
 		return err
 	}
 	if e.prober.Key, err = c.Gossip.Key.Bytes(); err != nil {
@@ -120,6 +120,6 @@ func (e *exam) scheme() string {
 }
 
 // adminClient returns a client for url with the node's credentials. The caller must close it.
-func (e *exam) ask(url string, secure *tls.Config) (*admin.Client, error) {
+func (e *exam) adminClient(url string, secure *tls.Config) (*admin.Client, error) {
 	return admin.Login{Secret: e.prober.Secret}.Client(url, secure)
 }

@@ -14,13 +14,13 @@ import (
 )
 
 // Permissions are evaluated for another user, and the topmost inaccessible directory is reported.
-func TestWhoIsBlocked(t *testing.T) {
-	owner := Person{ID: os.Getuid()}
+func TestBlockedReportsTopmostDirectory(t *testing.T) {
+	owner := Account{ID: os.Getuid()}
 	root := t.TempDir()
 	if err := os.Chmod(filepath.Dir(root), 0o755); err != nil { // the test's own directory, private by default
 		t.Fatal(err)
 	}
-	if at, err := stranger.Blocked(root, toEnter); err != nil || at != "" {
+	if at, err := unprivileged.Blocked(root, toEnter); err != nil || at != "" {
 		t.Skipf("test directories are not accessible to other users: %s, %v", at, err)
 	}
 	closed := filepath.Join(root, "closed")
@@ -36,14 +36,14 @@ func TestWhoIsBlocked(t *testing.T) {
 	if err := os.Chmod(closed, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	group := Person{ID: -1, Groups: []int{os.Getgid()}}
+	group := Account{ID: -1, Groups: []int{os.Getgid()}}
 	for _, c := range []struct {
-		who  Person
+		who  Account
 		file string
 		at   string
 	}{
-		{owner, inner, ""}, {stranger, inner, closed}, {stranger, filepath.Join(root, "open"), ""},
-		{stranger, filepath.Join(root, "secret"), filepath.Join(root, "secret")}, {group, filepath.Join(root, "secret"), ""},
+		{owner, inner, ""}, {unprivileged, inner, closed}, {unprivileged, filepath.Join(root, "open"), ""},
+		{unprivileged, filepath.Join(root, "secret"), filepath.Join(root, "secret")}, {group, filepath.Join(root, "secret"), ""},
 	} {
 		if at, err := c.who.Blocked(c.file, toRead); err != nil || at != c.at {
 			t.Errorf("%+v and %s: blocked at %q, not %q (%v)", c.who, c.file, at, c.at, err)
@@ -63,7 +63,7 @@ func node() *configs.Config {
 }
 
 // summary joins the findings' states and texts.
-func told(found ...Finding) string {
+func summary(found ...Finding) string {
 	var all []string
 	for _, f := range found {
 		all = append(all, string(f.State)+" "+f.Text)
@@ -71,7 +71,7 @@ func told(found ...Finding) string {
 	return strings.Join(all, "; ")
 }
 
-func TestJudgements(t *testing.T) {
+func TestFindings(t *testing.T) {
 	const gib = 1 << 30
 	small := node()
 	small.Broker.MaxStore = 95 * gib
@@ -81,23 +81,23 @@ func TestJudgements(t *testing.T) {
 		got  string
 		want string
 	}{
-		{told(judgeRoom(node(), disk.Usage{Free: 50 * gib, Total: 100 * gib})...), "ok 50.0 GiB of 100.0 GiB are free"},
-		{told(judgeRoom(node(), disk.Usage{Free: 3 * gib, Total: 100 * gib})...), "problem us-east/us-east-1 has 3.0 % of its disk free, below 5 %"},
-		{told(judgeRoom(node(), disk.Usage{Free: 50 * gib, Total: 80 * gib})...), "notice retention.max_bytes allows logs to hold 80.0 GiB, but replication stops at 72.0 GiB"},
-		{told(judgeRoom(small, disk.Usage{Free: 50 * gib, Total: 100 * gib})...), "notice broker.max_store is 95.0 GiB, but replication stops at 90.0 GiB"},
-		{told(judgeFlush(node(), time.Millisecond)), "ok a flush takes 1ms"},
-		{told(judgeFlush(flushing, 30*time.Millisecond)), "notice a flush takes 30ms, and every publish to a log with flush: sync waits"},
-		{told(judgeFiles(node(), 1024, "the node")), "notice the node may open 1024 files, but the node needs 4112"},
-		{told(judgeFiles(node(), 0, "the node")), "untried "},
-		{told(judgeMemory(node(), 256<<20)), "notice the node may use 256.0 MiB of memory, but with 2 logs it may need 318.0 MiB"},
-		{told(judgeClock(false, true, time.Minute)), "notice the clock is not synchronised yet; the machine started 1m0s ago"},
-		{told(judgeClock(false, true, time.Hour)), "notice the clock is not synchronised: start"},
-		{told(judgeClock(true, true, time.Hour)), "ok "},
-		{told(judgeApart("eu-west/eu-west-1", 900*time.Millisecond, 0)...), ""},
-		{told(judgeApart("eu-west/eu-west-1", -3*time.Second, 2500*time.Millisecond)...), ""},
-		{told(judgeApart("eu-west/eu-west-1", -3*time.Second, time.Second)...), "notice this machine's clock is 3s ahead of that of eu-west/eu-west-1"},
-		{told(judgeApart("eu-west/eu-west-1", time.Minute, time.Second)...), "problem this machine's clock is 1m0s behind that of eu-west/eu-west-1"},
-		{told(judgeAttempts("from here to eu-west/eu-west-1", []admin.Attempt{{Port: "NATS", Address: "b:4222"}, {Port: "admin", Address: "https://b:8300", Problem: "no response"}})...),
+		{summary(assessFreeSpace(node(), disk.Usage{Free: 50 * gib, Total: 100 * gib})...), "ok 50.0 GiB of 100.0 GiB are free"},
+		{summary(assessFreeSpace(node(), disk.Usage{Free: 3 * gib, Total: 100 * gib})...), "problem us-east/us-east-1 has 3.0 % of its disk free, below 5 %"},
+		{summary(assessFreeSpace(node(), disk.Usage{Free: 50 * gib, Total: 80 * gib})...), "notice retention.max_bytes allows logs to hold 80.0 GiB, but replication stops at 72.0 GiB"},
+		{summary(assessFreeSpace(small, disk.Usage{Free: 50 * gib, Total: 100 * gib})...), "notice broker.max_store is 95.0 GiB, but replication stops at 90.0 GiB"},
+		{summary(assessFlush(node(), time.Millisecond)), "ok a flush takes 1ms"},
+		{summary(assessFlush(flushing, 30*time.Millisecond)), "notice a flush takes 30ms, and every publish to a log with flush: sync waits"},
+		{summary(assessFiles(node(), 1024, "the node")), "notice the node may open 1024 files, but the node needs 4112"},
+		{summary(assessFiles(node(), 0, "the node")), "untried "},
+		{summary(assessMemory(node(), 256<<20)), "notice the node may use 256.0 MiB of memory, but with 2 logs it may need 318.0 MiB"},
+		{summary(assessClock(false, true, time.Minute)), "notice the clock is not synchronised yet; the machine started 1m0s ago"},
+		{summary(assessClock(false, true, time.Hour)), "notice the clock is not synchronised: start"},
+		{summary(assessClock(true, true, time.Hour)), "ok "},
+		{summary(assessSkew("eu-west/eu-west-1", 900*time.Millisecond, 0)...), ""},
+		{summary(assessSkew("eu-west/eu-west-1", -3*time.Second, 2500*time.Millisecond)...), ""},
+		{summary(assessSkew("eu-west/eu-west-1", -3*time.Second, time.Second)...), "notice this machine's clock is 3s ahead of that of eu-west/eu-west-1"},
+		{summary(assessSkew("eu-west/eu-west-1", time.Minute, time.Second)...), "problem this machine's clock is 1m0s behind that of eu-west/eu-west-1"},
+		{summary(assessAttempts("from here to eu-west/eu-west-1", []admin.Attempt{{Port: "NATS", Address: "b:4222"}, {Port: "admin", Address: "https://b:8300", Problem: "no response"}})...),
 			"problem no connection from here to eu-west/eu-west-1: admin at https://b:8300 (no response); open"},
 	} {
 		if !strings.HasPrefix(c.got, c.want) || c.want == "" && c.got != "" {
@@ -107,12 +107,12 @@ func TestJudgements(t *testing.T) {
 }
 
 // Each cause is reported once, and a fault of another machine is not a problem here.
-func TestANodeIsJudged(t *testing.T) {
+func TestPeerFindings(t *testing.T) {
 	failed := []admin.Attempt{{Port: "admin", Address: "https://b:8300", Problem: "no"}}
 	there := admin.Node{Region: "eu-west", Name: "b", Version: "0.1.0", Answering: true}
 	away := there
 	away.Answering = false
-	for want, o := range map[string]other{
+	for want, o := range map[string]peer{
 		"ok eu-west/b and this node reach each other on all ports":    {Node: there},
 		"problem eu-west/b rejects this node's credentials: ":         {Node: there, err: admin.ErrForbidden, tried: failed},
 		"notice eu-west/b is unreachable from all nodes: ":            {Node: away, err: admin.ErrNoAnswer, tried: failed},
@@ -120,19 +120,19 @@ func TestANodeIsJudged(t *testing.T) {
 		"problem no connection from eu-west/b to this node: admin at": {Node: there, back: failed},
 		"untried eu-west/b runs geomq 0.1.0, which cannot probe":      {Node: there, err: admin.ErrNotFound},
 	} {
-		if found := o.judge(""); len(found) != 1 || !strings.HasPrefix(told(found...), want) {
-			t.Errorf("got  %s\nwant %s", told(found...), want)
+		if found := o.assess(""); len(found) != 1 || !strings.HasPrefix(summary(found...), want) {
+			t.Errorf("got  %s\nwant %s", summary(found...), want)
 		}
 	}
 }
 
 // The guess uses the node's own offset between gossip and admin port.
-func TestTheAdminPortIsGuessed(t *testing.T) {
+func TestGuessAdminPort(t *testing.T) {
 	e := exam{Config: Config{Node: node()}}
 	for member, want := range map[string]string{
 		"b.example.com:7946": "http://b.example.com:8300", "[2001:db8::1]:8046": "http://[2001:db8::1]:8400", "127.0.0.1:7946": "", "b:1x": "", "b:65500": "",
 	} {
-		if got := e.adminBeside(member); got != want {
+		if got := e.guessAdmin(member); got != want {
 			t.Errorf("%s: %q, not %q", member, got, want)
 		}
 	}

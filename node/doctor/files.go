@@ -19,30 +19,30 @@ import (
 func (e *exam) files() {
 	c, before := e.Node, len(e.found)
 	secrets := configs.Secrets(e.File)
-	var looked int
+	var checked int
 	for _, file := range distinct(append([]string{e.File, c.UsersFile, c.TLS.Cert, c.TLS.Key, c.TLS.CA}, secrets...)) {
-		at, err := e.person.Blocked(file, toRead)
+		at, err := e.account.Blocked(file, toRead)
 		switch {
 		case errors.Is(err, fs.ErrNotExist): // the configuration check reports it
 			continue
 		case err != nil:
-			e.add("files", Untried, "%v; run this as root, or as %s", err, e.person.Name)
+			e.add("files", Untried, "%v; run this as root, or as %s", err, e.account.Name)
 			continue
 		case at == file:
-			e.add("files", Problem, "%s, the node's user, cannot read %s: chown %s %s", e.person.Name, file, e.person.Name, file)
+			e.add("files", Problem, "%s, the node's user, cannot read %s: chown %s %s", e.account.Name, file, e.account.Name, file)
 		case at != "":
-			e.add("files", Problem, "%s, the node's user, cannot read %s, because it has no access to %s: chmod o+x %s", e.person.Name, file, at, at)
+			e.add("files", Problem, "%s, the node's user, cannot read %s, because it has no access to %s: chmod o+x %s", e.account.Name, file, at, at)
 		}
-		looked++
+		checked++
 		if !slices.Contains(secrets, file) {
 			continue
 		}
-		if at, err := stranger.Blocked(file, toRead); err == nil && at == "" {
+		if at, err := unprivileged.Blocked(file, toRead); err == nil && at == "" {
 			e.add("files", Problem, "%s contains a secret and is world-readable: chmod o-r %s", file, file)
 		}
 	}
 	if len(e.found) == before {
-		e.add("files", OK, "%s can read all %d configured files, and no secret is world-readable", e.person.Name, looked)
+		e.add("files", OK, "%s can read all %d configured files, and no secret is world-readable", e.account.Name, checked)
 	}
 }
 
@@ -58,7 +58,7 @@ func distinct(texts []string) (once []string) {
 
 const (
 	// maxFilesChecked limits the files in a data directory whose permissions are checked.
-	looksAt = 20_000
+	maxFilesChecked = 20_000
 	// Flush latency is measured with this many one-page writes, for at most this long.
 	flushes, flushing = 20, time.Second
 	// slowFlush is the latency from which a notice is reported.
@@ -66,26 +66,26 @@ const (
 )
 
 // dataDir checks the data directory, which may not exist yet.
-func (e *exam) folder() {
+func (e *exam) dataDir() {
 	data := e.Node.Data
 	info, err := os.Stat(data)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		e.missingFolder()
+		e.missingDir()
 	case err != nil:
-		e.add("data", Untried, "%v; run this as root, or as %s", err, e.person.Name)
+		e.add("data", Untried, "%v; run this as root, or as %s", err, e.account.Name)
 		return
 	case !info.IsDir():
 		e.add("data", Problem, "%s is not a directory: move it, or correct the data option", data)
 		return
 	default:
-		e.ownFolder()
+		e.existingDir()
 	}
 	there := nearest(data)
-	if text := judgeFileSystem(fileSystem(there)); text != "" {
+	if text := assessFileSystem(fileSystem(there)); text != "" {
 		e.add("data", Notice, "%s is %s", data, text)
 	}
-	e.room(there)
+	e.freeSpace(there)
 	e.flushes(there)
 }
 
@@ -106,9 +106,9 @@ func absolute(path string) string {
 }
 
 // missingDir checks that the node can create its data directory.
-func (e *exam) missingFolder() {
-	data, who := e.Node.Data, e.person.Name
-	if at, err := e.person.Blocked(nearest(data), toWrite|toEnter); err == nil && at != "" {
+func (e *exam) missingDir() {
+	data, who := e.Node.Data, e.account.Name
+	if at, err := e.account.Blocked(nearest(data), toWrite|toEnter); err == nil && at != "" {
 		e.add("data", Problem, "%s does not exist, and %s, the node's user, cannot create it: mkdir -p %s && chown %s %s", data, who, data, who, data)
 		return
 	}
@@ -116,15 +116,15 @@ func (e *exam) missingFolder() {
 }
 
 // existingDir looks for files that the node cannot write, such as those left by a run as root.
-func (e *exam) ownFolder() {
-	data, who := e.Node.Data, e.person.Name
-	if at, err := e.person.Blocked(data, toRead|toWrite|toEnter); err == nil && at != "" {
+func (e *exam) existingDir() {
+	data, who := e.Node.Data, e.account.Name
+	if at, err := e.account.Blocked(data, toRead|toWrite|toEnter); err == nil && at != "" {
 		e.add("data", Problem, "%s, the node's user, cannot write to %s: chown -R %s %s", who, data, who, data)
 		return
 	}
 	foreign, count, unseen := "", 0, ""
 	filepath.WalkDir(data, func(path string, entry fs.DirEntry, err error) error {
-		if count++; count > looksAt {
+		if count++; count > maxFilesChecked {
 			return filepath.SkipAll
 		}
 		if errors.Is(err, fs.ErrPermission) {
@@ -134,7 +134,7 @@ func (e *exam) ownFolder() {
 		if err != nil { // a log file that was just deleted
 			return nil
 		}
-		if info, err := entry.Info(); err == nil && info.Mode().Type()&fs.ModeSymlink == 0 && !e.person.may(info, toRead|toWrite) {
+		if info, err := entry.Info(); err == nil && info.Mode().Type()&fs.ModeSymlink == 0 && !e.account.may(info, toRead|toWrite) {
 			foreign = path
 			return filepath.SkipAll
 		}
@@ -151,7 +151,7 @@ func (e *exam) ownFolder() {
 }
 
 // assessFileSystem explains why a file system type is unsuitable for logs, or returns "".
-func judgeFileSystem(kind string) string {
+func assessFileSystem(kind string) string {
 	switch kind {
 	case "tmpfs":
 		return "in memory, and is lost on reboot; put it on a disk"
@@ -164,17 +164,17 @@ func judgeFileSystem(kind string) string {
 }
 
 // freeSpace compares the disk's capacity with the configured storage limits.
-func (e *exam) room(at string) {
+func (e *exam) freeSpace(at string) {
 	usage, err := disk.Statfs(at)
 	if err != nil {
 		e.add("disk", Untried, "%v", err)
 		return
 	}
-	e.found = append(e.found, judgeRoom(e.Node, usage)...)
+	e.found = append(e.found, assessFreeSpace(e.Node, usage)...)
 }
 
 // assessFreeSpace uses the same thresholds and messages as the node.
-func judgeRoom(c *configs.Config, u disk.Usage) (found []Finding) {
+func assessFreeSpace(c *configs.Config, u disk.Usage) (found []Finding) {
 	limits := disk.Thresholds{Replicas: float64(c.Disk.StopReplicas) / 100, Origins: float64(c.Disk.FenceOrigins) / 100}
 	state := map[disk.State]admin.DiskState{disk.OK: admin.DiskOK, disk.ReplicasStop: admin.DiskLow, disk.OriginsFence: admin.DiskFull}[limits.Next(disk.OK, u)]
 	seen := admin.Disk{Region: c.Region, Node: c.Node, State: state, Free: u.Free, Total: u.Total, StopReplicas: c.Disk.StopReplicas, FenceOrigins: c.Disk.FenceOrigins}
@@ -182,8 +182,8 @@ func judgeRoom(c *configs.Config, u disk.Usage) (found []Finding) {
 		found = append(found, Finding{"disk", Problem, t.Text})
 	}
 	usable := int64(float64(u.Total) * (1 - float64(c.Disk.StopReplicas)/100))
-	if most := int64(c.Broker.MaxStore); most > usable {
-		found = append(found, Finding{"disk", Notice, fmt.Sprintf("broker.max_store is %s, but replication stops at %s on this disk: lower it, or use a larger disk", size(most), size(usable))})
+	if limit := int64(c.Broker.MaxStore); limit > usable {
+		found = append(found, Finding{"disk", Notice, fmt.Sprintf("broker.max_store is %s, but replication stops at %s on this disk: lower it, or use a larger disk", size(limit), size(usable))})
 	}
 	if kept, all := retained(c); all && kept > usable {
 		found = append(found, Finding{"disk", Notice, fmt.Sprintf("retention.max_bytes allows logs to hold %s, but replication stops at %s on this disk: lower it, or use a larger disk", size(kept), size(usable))})
@@ -227,12 +227,12 @@ func (e *exam) flushes(at string) {
 		e.add("disk", Untried, "could not measure flush latency: %v", err)
 		return
 	}
-	e.found = append(e.found, judgeFlush(e.Node, took))
+	e.found = append(e.found, assessFlush(e.Node, took))
 }
 
 // flush returns the median fsync latency of a temporary file in the directory.
-func flush(folder string) (time.Duration, error) {
-	file, err := os.CreateTemp(folder, ".doctor-*")
+func flush(dataDir string) (time.Duration, error) {
+	file, err := os.CreateTemp(dataDir, ".doctor-*")
 	if err != nil {
 		return 0, err
 	}
@@ -254,7 +254,7 @@ func flush(folder string) (time.Duration, error) {
 	return took[len(took)/2], nil
 }
 
-func judgeFlush(c *configs.Config, took time.Duration) Finding {
+func assessFlush(c *configs.Config, took time.Duration) Finding {
 	text := fmt.Sprintf("a flush takes %s", took.Round(10*time.Microsecond))
 	waits := slices.ContainsFunc(c.Logs, func(l configs.Log) bool { return l.Flush == configs.FlushSync })
 	switch {

@@ -9,7 +9,7 @@ import (
 
 const (
 	// minFiles is the number of file descriptors for clients, in addition to those of logs.
-	leastFiles = 4096
+	minFiles   = 4096
 	filesOfLog = 8
 
 	// Memory use when idle, and the additional use while links catch up. See docs/performance.md.
@@ -25,7 +25,7 @@ func (e *exam) limits() {
 	if e.pid != 0 {
 		whose = "the node"
 	}
-	e.found = append(e.found, judgeFiles(e.Node, openFiles(e.pid), whose), judgeMemory(e.Node, memory(e.pid)))
+	e.found = append(e.found, assessFiles(e.Node, openFiles(e.pid), whose), assessMemory(e.Node, memory(e.pid)))
 }
 
 // copies returns the number of CommitLogs that the node holds.
@@ -36,35 +36,35 @@ func copies(c *configs.Config) (all int) {
 	return all
 }
 
-func judgeFiles(c *configs.Config, most uint64, whose string) Finding {
-	needs := uint64(leastFiles + filesOfLog*copies(c))
+func assessFiles(c *configs.Config, limit uint64, whose string) Finding {
+	needs := uint64(minFiles + filesOfLog*copies(c))
 	switch {
-	case most == 0:
+	case limit == 0:
 		return Finding{"limits", Untried, "the open file limit is not available on this system"}
-	case most < needs:
-		return Finding{"limits", Notice, fmt.Sprintf("%s may open %d files, but the node needs %d for its logs and clients: set LimitNOFILE=65536 in its systemd unit, or run ulimit -n 65536 before starting it", whose, most, needs)}
+	case limit < needs:
+		return Finding{"limits", Notice, fmt.Sprintf("%s may open %d files, but the node needs %d for its logs and clients: set LimitNOFILE=65536 in its systemd unit, or run ulimit -n 65536 before starting it", whose, limit, needs)}
 	}
-	return Finding{"limits", OK, fmt.Sprintf("%s may open %d files", whose, most)}
+	return Finding{"limits", OK, fmt.Sprintf("%s may open %d files", whose, limit)}
 }
 
-func judgeMemory(c *configs.Config, most uint64) Finding {
+func assessMemory(c *configs.Config, limit uint64) Finding {
 	needs := int64(nodeMemory + logMemory*copies(c) + busyMemory)
 	switch {
-	case most == 0:
+	case limit == 0:
 		return Finding{"limits", Untried, "the memory limit is not available on this system"}
-	case int64(most) < needs:
-		return Finding{"limits", Notice, fmt.Sprintf("the node may use %s of memory, but with %d logs it may need %s while catching up: raise the limit, or the system may kill it", size(int64(most)), copies(c), size(needs))}
+	case int64(limit) < needs:
+		return Finding{"limits", Notice, fmt.Sprintf("the node may use %s of memory, but with %d logs it may need %s while catching up: raise the limit, or the system may kill it", size(int64(limit)), copies(c), size(needs))}
 	}
-	return Finding{"limits", OK, fmt.Sprintf("the node may use %s of memory", size(int64(most)))}
+	return Finding{"limits", OK, fmt.Sprintf("the node may use %s of memory", size(int64(limit)))}
 }
 
 // clock checks that the clock is synchronised. Skew between nodes is checked in others.
 func (e *exam) clock() {
 	is, known := synchronised()
-	e.found = append(e.found, judgeClock(is, known, up()))
+	e.found = append(e.found, assessClock(is, known, up()))
 }
 
-func judgeClock(synchronised, known bool, up time.Duration) Finding {
+func assessClock(synchronised, known bool, up time.Duration) Finding {
 	switch {
 	case !known:
 		return Finding{"clock", Untried, "the clock's synchronisation status is not available on this system"}

@@ -14,12 +14,12 @@ import (
 )
 
 // selfTimeout limits a request to the local node.
-const selfPatience = 3 * time.Second
+const selfTimeout = 3 * time.Second
 
 // findSelf determines whether the node is running.
 func (e *exam) findSelf(ctx context.Context) {
 	e.process()
-	ctx, cancel := context.WithTimeout(ctx, selfPatience)
+	ctx, cancel := context.WithTimeout(ctx, selfTimeout)
 	defer cancel()
 	client, err := e.self()
 	if err != nil {
@@ -49,22 +49,22 @@ func (e *exam) self() (*admin.Client, error) {
 	}
 	url := e.scheme() + net.JoinHostPort(host, port)
 	if e.id == nil {
-		return e.ask(url, nil)
+		return e.adminClient(url, nil)
 	}
-	return e.ask(url, e.id.Self())
+	return e.adminClient(url, e.id.Self())
 }
 
 // endpoint is a listen address and its configuration field.
-type door struct{ field, address string }
+type endpoint struct{ field, address string }
 
 // endpoints returns the node's listen addresses.
-func (e *exam) doors() (all []door) {
+func (e *exam) endpoints() (all []endpoint) {
 	l := e.Node.Listen
-	all = []door{{"listen.nats", l.NATS}, {"listen.gossip", l.Gossip}, {"listen.admin", l.Admin}}
+	all = []endpoint{{"listen.nats", l.NATS}, {"listen.gossip", l.Gossip}, {"listen.admin", l.Admin}}
 	if e.Node.Broker.Clustered() {
-		all = append(all, door{"listen.cluster", l.Cluster})
+		all = append(all, endpoint{"listen.cluster", l.Cluster})
 	}
-	for _, d := range []door{{"listen.gateway", l.Gateway}, {"listen.leaf", l.Leaf}, {"listen.monitor", l.Monitor}} {
+	for _, d := range []endpoint{{"listen.gateway", l.Gateway}, {"listen.leaf", l.Leaf}, {"listen.monitor", l.Monitor}} {
 		if d.address != "" {
 			all = append(all, d)
 		}
@@ -74,28 +74,28 @@ func (e *exam) doors() (all []door) {
 
 // ports checks that the node's ports are free, or in use by the node.
 func (e *exam) ports(ctx context.Context) {
-	var well []string
-	for _, d := range e.doors() {
+	var healthy []string
+	for _, d := range e.endpoints() {
 		if strings.HasSuffix(d.address, ":0") { // any free port
 			continue
 		}
-		if text := e.judgePort(d, e.listen(ctx, d)); text != "" {
+		if text := e.assessPort(d, e.listen(ctx, d)); text != "" {
 			e.add("ports", Problem, "%s", text)
 			continue
 		}
-		well = append(well, d.address)
+		healthy = append(healthy, d.address)
 	}
 	switch {
-	case len(well) == 0:
+	case len(healthy) == 0:
 	case e.runs:
-		e.add("ports", OK, "the node is running, and listens at %s", strings.Join(well, ", "))
+		e.add("ports", OK, "the node is running, and listens at %s", strings.Join(healthy, ", "))
 	default:
-		e.add("ports", OK, "the node is not running, and %s are free", strings.Join(well, ", "))
+		e.add("ports", OK, "the node is not running, and %s are free", strings.Join(healthy, ", "))
 	}
 }
 
 // listen briefly listens on the endpoint.
-func (e *exam) listen(ctx context.Context, d door) error {
+func (e *exam) listen(ctx context.Context, d endpoint) error {
 	var with net.ListenConfig
 	stream, err := with.Listen(ctx, "tcp", d.address)
 	if err != nil {
@@ -113,7 +113,7 @@ func (e *exam) listen(ctx context.Context, d door) error {
 }
 
 // assessPort explains the result of listen, or returns "" if there is no problem.
-func (e *exam) judgePort(d door, err error) string {
+func (e *exam) assessPort(d endpoint, err error) string {
 	_, port, _ := net.SplitHostPort(d.address)
 	at := fmt.Sprintf("%s (%s)", d.address, d.field)
 	switch {
@@ -142,6 +142,6 @@ func (e *exam) holder() string {
 }
 
 // place returns the addresses at which the temporary listener replaces the node.
-func (e *exam) place() reach.Place {
-	return reach.Place{NATS: e.Node.Listen.NATS, Gossip: e.Node.Listen.Gossip, Admin: e.Node.Listen.Admin}
+func (e *exam) place() reach.Addresses {
+	return reach.Addresses{NATS: e.Node.Listen.NATS, Gossip: e.Node.Listen.Gossip, Admin: e.Node.Listen.Admin}
 }

@@ -67,8 +67,8 @@ func openFiles(pid int) uint64 {
 			if len(fields) < 2 {
 				return 0
 			}
-			most, _ := strconv.ParseUint(fields[1], 10, 64) // Go raises the soft limit to the hard limit
-			return most
+			limit, _ := strconv.ParseUint(fields[1], 10, 64) // Go raises the soft limit to the hard limit
+			return limit
 		}
 	}
 	return 0
@@ -95,8 +95,8 @@ func memory(pid int) uint64 {
 		}
 		for group := filepath.Clean("/" + parts[2]); ; group = filepath.Dir(group) {
 			text, err := os.ReadFile(filepath.Join(root, group, file))
-			if most, failed := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64); err == nil && failed == nil && most > 0 {
-				least = min(least, most)
+			if limit, failed := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64); err == nil && failed == nil && limit > 0 {
+				least = min(least, limit)
 			}
 			if group == "/" {
 				break

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// These values are not available on other systems.
+// These values are not available on peer systems.
 
 func fileSystem(string) string       { return "" }
 func holderOf(string) int            { return 0 }

@@ -13,15 +13,15 @@ type Tail struct {
 	busy    atomic.Bool // a poll is in flight
 	sharing atomic.Bool // a call of Log.Share is in flight
 
-	mu     sync.Mutex // guards the fields below
-	at     time.Time  // when extent was observed
-	extent geo.Extent
-	noted  time.Time // when end was checkpointed; zero if never
-	end    geo.Offset
+	mu             sync.Mutex // guards the fields below
+	at             time.Time  // when extent was observed
+	extent         geo.Extent
+	checkpointedAt time.Time // when end was checkpointed; zero if never
+	end            geo.Offset
 }
 
 // Observe records an extent of the log from any source. at must be from before the query was sent.
-func (t *Tail) See(extent geo.Extent, at time.Time) {
+func (t *Tail) Observe(extent geo.Extent, at time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if at.After(t.at) {
@@ -30,7 +30,7 @@ func (t *Tail) See(extent geo.Extent, at time.Time) {
 }
 
 // Recent returns the last observed extent, and false if it is more than two seconds old.
-func (t *Tail) Lately() (geo.Extent, bool) { return t.seen(2 * rest) }
+func (t *Tail) Recent() (geo.Extent, bool) { return t.seen(2 * idleInterval) }
 
 // Latest returns the last observed extent and its time.
 func (t *Tail) Latest() (geo.Extent, time.Time) {
@@ -46,20 +46,20 @@ func (t *Tail) seen(age time.Duration) (geo.Extent, bool) {
 }
 
 // Reset clears the Tail when the log is closed.
-func (t *Tail) Forget() {
+func (t *Tail) Reset() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.at, t.extent, t.noted, t.end = time.Time{}, geo.Extent{}, time.Time{}, 0
+	t.at, t.extent, t.checkpointedAt, t.end = time.Time{}, geo.Extent{}, time.Time{}, 0
 }
 
 // growth records end and returns the growth since the previous call, in total and per second.
-func (t *Tail) note(end geo.Offset, now time.Time) (grown, rate uint64) {
+func (t *Tail) growth(end geo.Offset, now time.Time) (grown, rate uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.noted.IsZero() && end > t.end {
+	if !t.checkpointedAt.IsZero() && end > t.end {
 		grown = uint64(end - t.end)
-		rate = uint64(float64(grown) / min(max(now.Sub(t.noted), pulse), rateSpan).Seconds())
+		rate = uint64(float64(grown) / min(max(now.Sub(t.checkpointedAt), pollInterval), rateSpan).Seconds())
 	}
-	t.noted, t.end = now, end
+	t.checkpointedAt, t.end = now, end
 	return grown, rate
 }

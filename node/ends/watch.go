@@ -30,16 +30,16 @@ const Margin = 50_000
 // servers, every tick is a poll, and a log's leader reports its end at the same interval to the others, which
 // checkpoint it on arrival: 45,000 entries per interval leave 30,000, or 100 ms.
 const (
-	pulse        = 100 * time.Millisecond
-	clusterPulse = 150 * time.Millisecond
+	pollInterval        = 100 * time.Millisecond
+	clusterPollInterval = 150 * time.Millisecond
 	// maxUnpolled is how many messages the account may receive between two polls.
-	unseen = 3_000
+	maxUnpolled = 3_000
 	// idleInterval is the maximum time between polls. An idle poll skips logs that another component, such as a link's
 	// source, has observed within two intervals. Sealers rely on it.
-	rest = time.Second
+	idleInterval = time.Second
 	// rateSpan is the longest period over which a rate is computed, because growth that was detected late may have been
 	// a burst. The shortest is pollInterval, because delayed reports arrive together.
-	rateSpan = rest / 4
+	rateSpan = idleInterval / 4
 )
 
 // Log is a log that accepts writes.
@@ -62,39 +62,39 @@ type Config struct {
 	Open func() []Log
 	// MessageCount returns the total number of messages that the logs have received since the server started. It is nil
 	// if that is unknown, as in a cluster, where clients also connect to other servers.
-	TakenIn func() (uint64, error)
+	MessageCount func() (uint64, error)
 	// Updates signals that a log was reported to have grown. It may be nil.
-	News <-chan struct{}
+	Updates <-chan struct{}
 	// Checkpoint records a log's last offset and its growth per second.
-	Note func(stream string, end geo.Offset, rate uint64) error
+	Checkpoint func(stream string, end geo.Offset, rate uint64) error
 	// Log receives checkpoint failures.
 	Log *slog.Logger
 }
 
 // errNoCount indicates that no total message count is available.
-var errUntold = errors.New("other servers also accept messages")
+var errNoCount = errors.New("other servers also accept messages")
 
 // Run keeps the checkpoints of open logs ahead of their ends until ctx is cancelled.
 func Run(ctx context.Context, cfg Config) {
-	every := pulse
-	if cfg.TakenIn == nil {
-		every, cfg.TakenIn = clusterPulse, func() (uint64, error) { return 0, errUntold }
+	every := pollInterval
+	if cfg.MessageCount == nil {
+		every, cfg.MessageCount = clusterPollInterval, func() (uint64, error) { return 0, errNoCount }
 	}
 	w := watch{cfg: cfg, at: time.Now()}
-	defer w.looking.Wait()
+	defer w.polls.Wait()
 	next := time.NewTimer(every)
 	defer next.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-cfg.News:
-			if all := w.look(ctx, newsDue); !all {
-				next.Reset(pulse / 10)
+		case <-cfg.Updates:
+			if all := w.poll(ctx, updateDue); !all {
+				next.Reset(pollInterval / 10)
 			}
 		case <-next.C:
-			if why := w.due(cfg.TakenIn()); why != notDue {
-				w.look(ctx, why)
+			if why := w.due(cfg.MessageCount()); why != notDue {
+				w.poll(ctx, why)
 			}
 			next.Reset(every)
 		}
@@ -106,34 +106,34 @@ type due int
 
 const (
 	notDue due = iota
-	restDue
-	motionDue
-	newsDue // only for reported logs
+	idleDue
+	growthDue
+	updateDue // only for reported logs
 )
 
 // watch decides when to poll the logs.
 type watch struct {
-	cfg     Config
-	at      time.Time   // of the last poll
-	count   uint64      // the message count just before it
-	again   atomic.Bool // the last poll saw growth or missed a log
-	failed  atomic.Bool // the last checkpoint could not be written
-	looking sync.WaitGroup
+	cfg    Config
+	at     time.Time   // of the last poll
+	count  uint64      // the message count just before it
+	again  atomic.Bool // the last poll saw growth or missed a log
+	failed atomic.Bool // the last checkpoint could not be written
+	polls  sync.WaitGroup
 }
 
 // due decides from the account's message count whether to poll. A counted message may not be stored yet, so a poll that
 // saw growth is always followed by another.
 func (w *watch) due(count uint64, err error) due {
 	now := time.Now()
-	if err == nil && count > w.count+unseen {
+	if err == nil && count > w.count+maxUnpolled {
 		producers.Wrote(now.Sub(w.at))
 	}
 	why := notDue
 	switch again := w.again.Swap(false); {
-	case err != nil || again || count < w.count || count-w.count > unseen:
-		why = motionDue
-	case now.Sub(w.at) >= rest:
-		why = restDue
+	case err != nil || again || count < w.count || count-w.count > maxUnpolled:
+		why = growthDue
+	case now.Sub(w.at) >= idleInterval:
+		why = idleDue
 	default:
 		return notDue
 	}
@@ -143,14 +143,14 @@ func (w *watch) due(count uint64, err error) due {
 
 // poll checkpoints the last offsets of the open logs. A log whose previous query is still in flight is skipped, and all
 // is then false.
-func (w *watch) look(ctx context.Context, why due) (all bool) {
+func (w *watch) poll(ctx context.Context, why due) (all bool) {
 	all = true
 	for _, l := range w.cfg.Open() {
-		if extent, ok := l.Tail.Lately(); ok && why == restDue {
-			w.tell(w.note(l, extent.Last, time.Now()))
+		if extent, ok := l.Tail.Recent(); ok && why == idleDue {
+			w.logFailure(w.checkpoint(l, extent.Last, time.Now()))
 			continue
 		}
-		if why == newsDue && l.ReportedAt.IsZero() {
+		if why == updateDue && l.ReportedAt.IsZero() {
 			continue
 		}
 		if !l.Tail.busy.CompareAndSwap(false, true) {
@@ -158,10 +158,10 @@ func (w *watch) look(ctx context.Context, why due) (all bool) {
 			all = false
 			continue
 		}
-		w.looking.Go(func() {
+		w.polls.Go(func() {
 			defer l.Tail.busy.Store(false)
 			if !l.ReportedAt.IsZero() {
-				w.tell(w.note(l, l.Reported, l.ReportedAt))
+				w.logFailure(w.checkpoint(l, l.Reported, l.ReportedAt))
 				return
 			}
 			extent, err := l.Extent(ctx)
@@ -169,7 +169,7 @@ func (w *watch) look(ctx context.Context, why due) (all bool) {
 				w.again.Store(true)
 				return
 			}
-			w.tell(w.note(l, extent.Last, time.Now()))
+			w.logFailure(w.checkpoint(l, extent.Last, time.Now()))
 			w.share(ctx, l)
 		})
 	}
@@ -181,21 +181,21 @@ func (w *watch) share(ctx context.Context, l Log) {
 	if l.Share == nil || !l.Tail.sharing.CompareAndSwap(false, true) {
 		return
 	}
-	w.looking.Go(func() {
+	w.polls.Go(func() {
 		defer l.Tail.sharing.Store(false)
 		l.Share(ctx)
 	})
 }
 
-func (w *watch) note(l Log, end geo.Offset, at time.Time) error {
-	grown, rate := l.Tail.note(end, at)
-	if grown > unseen {
+func (w *watch) checkpoint(l Log, end geo.Offset, at time.Time) error {
+	grown, rate := l.Tail.growth(end, at)
+	if grown > maxUnpolled {
 		w.again.Store(true)
 	}
-	return w.cfg.Note(l.ID.Stream(), end, rate)
+	return w.cfg.Checkpoint(l.ID.Stream(), end, rate)
 }
 
-func (w *watch) tell(err error) {
+func (w *watch) logFailure(err error) {
 	if was := w.failed.Swap(err != nil); err != nil && !was {
 		w.cfg.Log.Error("could not checkpoint a log's last offset; after a power cut, more of its offsets may be indeterminate", "error", err)
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // erasable returns an origin log whose entries can be deleted, which is either open or retired.
-func (k *Keeper) erasable(ctx context.Context, stream string) (*logs.Log, error) {
+func (k *Service) erasable(ctx context.Context, stream string) (*logs.Log, error) {
 	id, err := geo.ParseCommitLog(stream)
 	if err != nil || id.Origin != k.Config.Region {
 		return k.Own(stream)
@@ -36,22 +36,22 @@ func (k *Keeper) erasable(ctx context.Context, stream string) (*logs.Log, error)
 	if err != nil {
 		return nil, err
 	}
-	log.Use(held)
+	log.SetStream(held)
 	return log, nil
 }
 
 // Delete implements admin.Operator.
-func (k *Keeper) Delete(ctx context.Context, order admin.DeleteOrder, report admin.Report) (admin.Outcome, error) {
-	log, err := k.erasable(ctx, order.Log)
+func (k *Service) Delete(ctx context.Context, op admin.DeleteOrder, report admin.Report) (admin.Outcome, error) {
+	log, err := k.erasable(ctx, op.Log)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	return k.erase(ctx, steps.New(report, order.DryRun), log, deletion{reason: order.Reason, ranges: order.Offsets, acceptLoss: order.AcceptLoss})
+	return k.erase(ctx, steps.New(report, op.DryRun), log, deletion{reason: op.Reason, ranges: op.Offsets, acceptLoss: op.AcceptLoss})
 }
 
 // checkReadable returns an error if an offset in ranges cannot be read. Deletions are recorded with digests, so an
 // unreadable entry would remain in other regions.
-func unread(ctx context.Context, log *logs.Log, held logs.Stored, ranges geo.Ranges, planned []geo.Deletion) error {
+func checkReadable(ctx context.Context, log *logs.Log, held logs.Stored, ranges geo.Ranges, planned []geo.Deletion) error {
 	extent, err := held.Extent(ctx)
 	if err != nil {
 		return err
@@ -76,7 +76,7 @@ func unread(ctx context.Context, log *logs.Log, held logs.Stored, ranges geo.Ran
 }
 
 // Erase deletes the entries at these offsets in all regions.
-func (k *Keeper) Erase(ctx context.Context, s steps.Steps, log *logs.Log, reason string, gone geo.Ranges) error {
+func (k *Service) Erase(ctx context.Context, s steps.Steps, log *logs.Log, reason string, gone geo.Ranges) error {
 	_, err := k.erase(ctx, s, log, deletion{reason: reason, ranges: gone, internal: true})
 	return err
 }
@@ -92,7 +92,7 @@ type deletion struct {
 
 // erase deletes the selected entries. The deletion is recorded first, block by block, so that every holder learns why
 // they are missing.
-func (k *Keeper) erase(ctx context.Context, s steps.Steps, log *logs.Log, d deletion) (admin.Outcome, error) {
+func (k *Service) erase(ctx context.Context, s steps.Steps, log *logs.Log, d deletion) (admin.Outcome, error) {
 	end, err := k.Node.BeginDeletion(ctx, log)
 	if err != nil {
 		return admin.Outcome{}, err
@@ -107,7 +107,7 @@ func (k *Keeper) erase(ctx context.Context, s steps.Steps, log *logs.Log, d dele
 	}
 	planned, count, err := plannedDeletions(ctx, held, d.ranges, d.match)
 	if err == nil && d.match == nil {
-		err = unread(ctx, log, held, d.ranges, planned)
+		err = checkReadable(ctx, log, held, d.ranges, planned)
 	}
 	if err == nil && !d.internal {
 		err = k.Features.Approve(ctx, s, lifecycle.Operation{Kind: lifecycle.LogDelete, Stream: log, Offsets: geo.Deleted(planned), AcceptLoss: d.acceptLoss})
@@ -127,7 +127,7 @@ func (k *Keeper) erase(ctx context.Context, s steps.Steps, log *logs.Log, d dele
 	}
 	return outcome, s.Do(ctx, "remove the entries", count, "", func(ctx context.Context, done func(uint64)) error {
 		// Replicas delete the entries even if the caller disconnects.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), erasePatience)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), eraseTimeout)
 		defer cancel()
 		return k.removeDeleted(ctx, log, held, planned, d.reason, done)
 	})
@@ -135,9 +135,9 @@ func (k *Keeper) erase(ctx context.Context, s steps.Steps, log *logs.Log, d dele
 
 // eraseTimeout limits the removal of entries whose deletion is recorded. The next operation, or the log's recovery,
 // removes the rest.
-const erasePatience = 10 * time.Minute
+const eraseTimeout = 10 * time.Minute
 
-func (k *Keeper) removeDeleted(ctx context.Context, log *logs.Log, held logs.Stored, planned []geo.Deletion, reason string, done func(uint64)) error {
+func (k *Service) removeDeleted(ctx context.Context, log *logs.Log, held logs.Stored, planned []geo.Deletion, reason string, done func(uint64)) error {
 	removed := uint64(0)
 	for _, p := range planned {
 		if err := held.DeleteEntries(ctx, p.Offsets); err != nil {
@@ -155,10 +155,10 @@ func (k *Keeper) removeDeleted(ctx context.Context, log *logs.Log, held logs.Sto
 }
 
 // plannedDeletions returns the deletions for the matching entries. Their numbers are not set.
-func plannedDeletions(ctx context.Context, held logs.Stored, ranges geo.Ranges, meant func(*entry.Entry) bool) (planned []geo.Deletion, count uint64, err error) {
+func plannedDeletions(ctx context.Context, held logs.Stored, ranges geo.Ranges, match func(*entry.Entry) bool) (planned []geo.Deletion, count uint64, err error) {
 	for _, r := range ranges {
 		err := logs.EachDigest(ctx, held, r, func(e *entry.Entry, digest entry.Digest) error {
-			if meant != nil && !meant(e) {
+			if match != nil && !match(e) {
 				return nil
 			}
 			block := geo.BlockOf(e.Offset)

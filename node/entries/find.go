@@ -10,7 +10,7 @@ import (
 )
 
 // Own returns an origin log of this region that is open and led by this node.
-func (k *Keeper) Own(stream string) (*logs.Log, error) {
+func (k *Service) Own(stream string) (*logs.Log, error) {
 	log, err := k.Led(stream)
 	if err == nil && log.IsOwn() {
 		err = k.Lead.Elsewhere()
@@ -27,18 +27,18 @@ func (k *Keeper) Own(stream string) (*logs.Log, error) {
 }
 
 // unopened explains why an origin log is not open, and whether waiting helps.
-func (k *Keeper) unopened(log *logs.Log) (text string) {
+func (k *Service) unopened(log *logs.Log) (text string) {
 	if why := strings.TrimSuffix(k.Node.Problem(log), "."); why != "" {
 		text = ": " + why
 	}
-	if now := log.Now(); now.Away == "" && now.Err == nil { // it may have opened just now
+	if now := log.State(); now.Away == "" && now.Err == nil { // it may have opened just now
 		text += ". It opens automatically, within seconds after a change of master: then repeat the command"
 	}
 	return text
 }
 
 // Led returns a log that this node leads.
-func (k *Keeper) Led(stream string) (*logs.Log, error) {
+func (k *Service) Led(stream string) (*logs.Log, error) {
 	id, err := geo.ParseCommitLog(stream)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)

@@ -28,7 +28,7 @@ func (l Ledger) LedgerEntries(ctx context.Context, q admin.LedgerQuery) (admin.L
 	if err != nil {
 		return admin.LedgerPage{}, err
 	}
-	page := admin.LedgerPage{Node: l.keeper(), Records: []admin.LedgerRecord{}}
+	page := admin.LedgerPage{Node: l.owner(), Records: []admin.LedgerRecord{}}
 	for i := range records {
 		page.Records = append(page.Records, l.ledgerRecord(&records[i]))
 	}
@@ -51,7 +51,7 @@ func (l Ledger) LedgerEntry(ctx context.Context, id string) (admin.LedgerEntry, 
 }
 
 // owner returns this node's name if each node of the region has its own ledger, or "".
-func (l Ledger) keeper() string {
+func (l Ledger) owner() string {
 	if !l.Config.Broker.Elects() {
 		return ""
 	}
@@ -61,7 +61,7 @@ func (l Ledger) keeper() string {
 func (l Ledger) ledgerRecord(r *ledger.Record) admin.LedgerRecord {
 	e := &r.Entry
 	shown := admin.LedgerRecord{
-		ID: r.ID, Digest: verify.FormatDigest(r.Digest), Region: l.Config.Region, Node: l.keeper(), Log: r.Log.Stream(), Epoch: r.Epoch, Offset: e.Offset,
+		ID: r.ID, Digest: verify.FormatDigest(r.Digest), Region: l.Config.Region, Node: l.owner(), Log: r.Log.Stream(), Epoch: r.Epoch, Offset: e.Offset,
 		Found: r.At, Reason: r.Reason, Time: e.When(), Subject: string(e.Subject), Key: r.Key(),
 		Size: uint64(len(e.Subject) + len(e.Header) + len(e.Body)),
 	}

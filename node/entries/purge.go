@@ -19,27 +19,27 @@ import (
 
 // Purge implements admin.Operator. Offsets refer to one queue. A subject may occur in any queue and among delayed
 // messages, so a purge by subject that names no queue covers all current and former queues in this region.
-func (k *Keeper) Purge(ctx context.Context, order admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
-	id, err := geo.ParseCommitLog(order.Log)
+func (k *Service) Purge(ctx context.Context, op admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
+	id, err := geo.ParseCommitLog(op.Log)
 	if err != nil {
 		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
 	}
 	if id.Queue != geo.SoleQueue {
-		return k.purge(ctx, order, report)
+		return k.purge(ctx, op, report)
 	}
 	queues, err := k.WrittenQueues(ctx, id.Log)
-	if order.Subject != "" {
-		queues = append(queues, k.awaiting(id)...)
+	if op.Subject != "" {
+		queues = append(queues, k.delayLogs(id)...)
 	}
 	switch {
 	case err != nil:
 		return admin.Outcome{}, err
 	case len(queues) == 0 || len(queues) == 1 && queues[0] == id:
-		return k.purge(ctx, order, report)
-	case order.Subject != "":
-		return k.purgeAll(ctx, queues, order, report)
+		return k.purge(ctx, op, report)
+	case op.Subject != "":
+		return k.purgeAll(ctx, queues, op, report)
 	}
-	out, err := k.purge(ctx, order, report)
+	out, err := k.purge(ctx, op, report)
 	if err == nil {
 		others := slices.DeleteFunc(queues, func(q geo.CommitLog) bool { return q == id })
 		out.Text += fmt.Sprintf(". %s is one of several queues, each with its own offsets; nothing is purged from %s", id, geo.Streams(others))
@@ -49,7 +49,7 @@ func (k *Keeper) Purge(ctx context.Context, order admin.PurgeOrder, report admin
 
 // WrittenQueues returns all queues of a log that this region's producers have written, including those from before a
 // change of the queue count or the log's retirement.
-func (k *Keeper) WrittenQueues(ctx context.Context, log geo.LogName) (queues []geo.CommitLog, err error) {
+func (k *Service) WrittenQueues(ctx context.Context, log geo.LogName) (queues []geo.CommitLog, err error) {
 	if queues = k.queuesFrom(log, k.Config.Region); len(queues) > 0 {
 		return queues, nil
 	}
@@ -64,7 +64,7 @@ func (k *Keeper) WrittenQueues(ctx context.Context, log geo.LogName) (queues []g
 }
 
 // queuesFrom returns an origin's current and former queues of a log that this region holds.
-func (k *Keeper) queuesFrom(log geo.LogName, origin geo.Region) (queues []geo.CommitLog) {
+func (k *Service) queuesFrom(log geo.LogName, origin geo.Region) (queues []geo.CommitLog) {
 	for _, l := range k.Node.Logs() {
 		if l.ID.Log == log && l.ID.Origin == origin {
 			queues = append(queues, l.ID)
@@ -75,7 +75,7 @@ func (k *Keeper) queuesFrom(log geo.LogName, origin geo.Region) (queues []geo.Co
 }
 
 // delayLogs returns the logs that store delayed messages for id.
-func (k *Keeper) awaiting(id geo.CommitLog) (found []geo.CommitLog) {
+func (k *Service) delayLogs(id geo.CommitLog) (found []geo.CommitLog) {
 	for _, l := range k.Node.Logs() {
 		if into, is := l.Config.Awaited(); is && into == id.Log && l.ID.Origin == id.Origin {
 			found = append(found, l.ID)
@@ -87,21 +87,21 @@ func (k *Keeper) awaiting(id geo.CommitLog) (found []geo.CommitLog) {
 func byQueue(a, b geo.CommitLog) int { return cmp.Compare(a.Queue, b.Queue) }
 
 // purgeAll purges each queue on its leader. A failure does not stop the remaining queues.
-func (k *Keeper) purgeAll(ctx context.Context, queues []geo.CommitLog, order admin.PurgeOrder, report admin.Report) (all admin.Outcome, err error) {
+func (k *Service) purgeAll(ctx context.Context, queues []geo.CommitLog, op admin.PurgeOrder, report admin.Report) (all admin.Outcome, err error) {
 	var failed []error
-	whole := order.Log
+	whole := op.Log
 	for _, id := range queues {
-		order.Log = id.Stream()
+		op.Log = id.Stream()
 		named := func(s admin.Step) {
 			s.Name += ": " + id.Stream()
 			report(s)
 		}
-		out, err := k.purge(ctx, order, named)
+		out, err := k.purge(ctx, op, named)
 		if errors.Is(err, admin.ErrElsewhere) {
-			if order.Log == whole { // this name selects all queues, so its leader must run the whole operation
+			if op.Log == whole { // this name selects all queues, so its leader must run the whole operation
 				return admin.Outcome{}, err
 			}
-			out, err = k.purgeElsewhere(ctx, order, named)
+			out, err = k.purgeElsewhere(ctx, op, named)
 		}
 		if err != nil {
 			failed = append(failed, fmt.Errorf("%s: %w", id, err))
@@ -109,29 +109,29 @@ func (k *Keeper) purgeAll(ctx context.Context, queues []geo.CommitLog, order adm
 		all.Entries += out.Entries
 	}
 	verb := "are"
-	if order.DryRun {
+	if op.DryRun {
 		verb = "would be"
 	}
 	all.Text = fmt.Sprintf("%d entries %s deleted in %s; replicas follow within a heartbeat", all.Entries, verb, geo.Streams(queues))
 	err = errors.Join(failed...)
-	if 0 < len(failed) && len(failed) < len(queues) && !order.DryRun { // not a refusal, because some entries were deleted
+	if 0 < len(failed) && len(failed) < len(queues) && !op.DryRun { // not a refusal, because some entries were deleted
 		err = fmt.Errorf("%d entries are deleted, but not in all queues; repeat the command: %v", all.Entries, err)
 	}
 	return all, err
 }
 
 // purgeElsewhere forwards the purge of a queue to the node that leads it.
-func (k *Keeper) purgeElsewhere(ctx context.Context, order admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
-	far, err := k.Node.Holder(ctx, k.Config.Region)
+func (k *Service) purgeElsewhere(ctx context.Context, op admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
+	peer, err := k.Node.Holder(ctx, k.Config.Region)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	defer far.Close()
-	return far.Do(ctx, order, report)
+	defer peer.Close()
+	return peer.Do(ctx, op, report)
 }
 
 // purge purges one queue. It trims the oldest entries, or deletes those that match a subject.
-func (k *Keeper) purge(ctx context.Context, order admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
+func (k *Service) purge(ctx context.Context, order admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
 	log, err := k.erasable(ctx, order.Log)
 	if err != nil {
 		return admin.Outcome{}, err
@@ -154,19 +154,19 @@ func (k *Keeper) purge(ctx context.Context, order admin.PurgeOrder, report admin
 		}
 		return k.erase(ctx, s, log, deletion{ranges: geo.Ranges{extent.Range()}, match: match, reason: order.Reason, acceptLoss: order.AcceptLoss})
 	}
-	there, err := held.Present(ctx, extent.Range())
+	present, err := held.Present(ctx, extent.Range())
 	if err != nil {
 		return admin.Outcome{}, err
 	}
 	first := order.Before
 	if order.Keep != nil {
-		first = newest(there, *order.Keep, extent)
+		first = newest(present, *order.Keep, extent)
 	}
 	if first > extent.Last+1 {
 		return admin.Outcome{}, fmt.Errorf("%w: %s ends at %d in %s; offset %d is not there yet", admin.ErrRefused, order.Log, extent.Last, log.ID.Origin, first)
 	}
 	gone := geo.Range{First: extent.First, Last: first - 1}
-	op := lifecycle.Operation{Kind: lifecycle.LogPurge, Stream: log, Offsets: there.Intersect(gone), AcceptLoss: order.AcceptLoss}
+	op := lifecycle.Operation{Kind: lifecycle.LogPurge, Stream: log, Offsets: present.Intersect(gone), AcceptLoss: order.AcceptLoss}
 	if err := k.Features.Approve(ctx, s, op); err != nil {
 		return admin.Outcome{}, err
 	}
@@ -174,11 +174,11 @@ func (k *Keeper) purge(ctx context.Context, order admin.PurgeOrder, report admin
 }
 
 // newest returns the first offset of the newest n entries, not counting holes.
-func newest(there geo.Ranges, n uint64, extent geo.Extent) geo.Offset {
+func newest(present geo.Ranges, n uint64, extent geo.Extent) geo.Offset {
 	first := extent.Last + 1
-	for i := len(there) - 1; i >= 0 && n > 0; i-- {
-		take := min(n, there[i].Len())
-		first, n = there[i].Last+1-geo.Offset(take), n-take
+	for i := len(present) - 1; i >= 0 && n > 0; i-- {
+		take := min(n, present[i].Len())
+		first, n = present[i].Last+1-geo.Offset(take), n-take
 	}
 	if n > 0 {
 		return extent.First
@@ -187,7 +187,7 @@ func newest(there geo.Ranges, n uint64, extent geo.Extent) geo.Offset {
 }
 
 // trim removes the range gone, which holds count entries, from the start of the log.
-func (k *Keeper) trim(ctx context.Context, s steps.Steps, log *logs.Log, reason string, gone geo.Range, count uint64) (admin.Outcome, error) {
+func (k *Service) trim(ctx context.Context, s steps.Steps, log *logs.Log, reason string, gone geo.Range, count uint64) (admin.Outcome, error) {
 	first := gone.Last + 1
 	outcome := admin.Outcome{Entries: count}
 	outcome.Text = fmt.Sprintf("%s begins at offset %d; its replicas follow within a heartbeat", log.ID, first)

@@ -18,51 +18,51 @@ import (
 	"geomq/node/steps"
 )
 
-const publishPatience = 5 * time.Second
+const publishTimeout = 5 * time.Second
 
 // Republish implements admin.Operator. It publishes ledger entries, with their keys, to this region's own log of the
 // same name.
-func (l Ledger) Republish(ctx context.Context, order admin.RepublishOrder, report admin.Report) (admin.Outcome, error) {
-	far := l.Config.Broker.Elects() && order.Node != "" && order.Node != l.Config.Node
+func (l Ledger) Republish(ctx context.Context, op admin.RepublishOrder, report admin.Report) (admin.Outcome, error) {
+	remote := l.Config.Broker.Elects() && op.Node != "" && op.Node != l.Config.Node
 	switch {
-	case len(order.Elsewhere) == 0:
+	case len(op.Elsewhere) == 0:
 		if err := l.Lead.Elsewhere(); err != nil {
 			return admin.Outcome{}, err
 		}
-	case far:
-		return admin.Outcome{}, fmt.Errorf("%w: this is %s, but the ledger is on %s", admin.ErrElsewhere, l.Config.Node, order.Node)
+	case remote:
+		return admin.Outcome{}, fmt.Errorf("%w: this is %s, but the ledger is on %s", admin.ErrElsewhere, l.Config.Node, op.Node)
 	default:
-		return l.markElsewhere(ctx, order, steps.New(report, order.DryRun))
+		return l.markElsewhere(ctx, op, steps.New(report, op.DryRun))
 	}
-	var from shelf = l.Store.Records.Ledger
-	if far {
-		other, err := l.ledgerOf(order.Node)
+	var from ledgerStore = l.Store.Records.Ledger
+	if remote {
+		other, err := l.ledgerOf(op.Node)
 		if err != nil {
 			return admin.Outcome{}, err
 		}
 		defer other.client.Close()
 		from = other
 	}
-	ids, err := pending(ctx, from, order)
+	ids, err := pending(ctx, from, op)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	there, err := l.sentAgain(ctx, from, ids)
+	resent, err := l.findResent(ctx, from, ids)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	s, n := steps.New(report, order.DryRun), len(ids)-len(there)
+	s, n := steps.New(report, op.DryRun), len(ids)-len(resent)
 	outcome := admin.Outcome{Entries: uint64(n), Text: fmt.Sprintf("%s %s republished in %s", geo.Entries(n), geo.Are(n), l.Config.Region)}
 	if s.Dry {
 		outcome.Text = fmt.Sprintf("%s would be republished in %s", geo.Entries(n), l.Config.Region)
 	}
-	if len(there) > 0 {
-		outcome.Text += fmt.Sprintf("; %d are already in the log, because their producers resent them", len(there))
+	if len(resent) > 0 {
+		outcome.Text += fmt.Sprintf("; %d are already in the log, because their producers resent them", len(resent))
 	}
 	err = s.Do(ctx, "republish", uint64(len(ids)), "", func(ctx context.Context, done func(uint64)) error {
 		var refused []error
 		for i, id := range ids {
-			again, known := there[id]
+			again, known := resent[id]
 			if known {
 				err = from.MarkRepublished(ctx, id, again.As, again.At)
 			} else {
@@ -84,16 +84,16 @@ func (l Ledger) Republish(ctx context.Context, order admin.RepublishOrder, repor
 }
 
 // ledgerStore is a local or remote ledger.
-type shelf interface {
+type ledgerStore interface {
 	Show(ctx context.Context, id string) (ledger.Record, error)
 	Each(ctx context.Context, f ledger.Filter, each func(ledger.Record) error) error
 	MarkRepublished(ctx context.Context, id, as string, at time.Time) error
 }
 
 // pending returns the selected IDs that have not been republished.
-func pending(ctx context.Context, from shelf, order admin.RepublishOrder) ([]string, error) {
+func pending(ctx context.Context, from ledgerStore, op admin.RepublishOrder) ([]string, error) {
 	var ids []string
-	for _, id := range order.IDs {
+	for _, id := range op.IDs {
 		record, err := from.Show(ctx, id)
 		if errors.Is(err, ledger.ErrUnknown) {
 			return nil, fmt.Errorf("%w: %w", admin.ErrNotFound, err)
@@ -105,10 +105,10 @@ func pending(ctx context.Context, from shelf, order admin.RepublishOrder) ([]str
 			ids = append(ids, id)
 		}
 	}
-	if order.Log == "" {
+	if op.Log == "" {
 		return ids, nil
 	}
-	id, err := geo.ParseCommitLog(order.Log)
+	id, err := geo.ParseCommitLog(op.Log)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
 	}
@@ -119,12 +119,12 @@ func pending(ctx context.Context, from shelf, order admin.RepublishOrder) ([]str
 	return ids, err
 }
 
-func (l Ledger) republish(ctx context.Context, from shelf, id string) (admin.Republished, error) {
+func (l Ledger) republish(ctx context.Context, from ledgerStore, id string) (admin.Republished, error) {
 	record, err := from.Show(ctx, id)
 	if err != nil {
 		return admin.Republished{}, err
 	}
-	log, err := l.taker(l.Node.QueueFor(record.Log.Log, string(record.Entry.Subject)).Stream())
+	log, err := l.writable(l.Node.QueueFor(record.Log.Log, string(record.Entry.Subject)).Stream())
 	if err != nil {
 		return admin.Republished{}, err
 	}
@@ -136,7 +136,7 @@ func (l Ledger) republish(ctx context.Context, from shelf, id string) (admin.Rep
 }
 
 // writable returns an origin log that accepts messages. In a cluster, any broker forwards them to the leader.
-func (l Ledger) taker(stream string) (*logs.Log, error) {
+func (l Ledger) writable(stream string) (*logs.Log, error) {
 	log, err := l.Own(stream)
 	if l.Config.Broker.Brokers <= 1 || !errors.Is(err, admin.ErrElsewhere) {
 		return log, err
@@ -162,7 +162,7 @@ func (l Ledger) PublishAgain(ctx context.Context, log *logs.Log, record *ledger.
 	}
 	ack, err := l.Publish(ctx, log, subject, header, record.Entry.Body)
 	if err == nil {
-		log, err = l.taker(ack.Stream) // a message without a key goes to any queue
+		log, err = l.writable(ack.Stream) // a message without a key goes to any queue
 	}
 	if err != nil {
 		return again, err
@@ -190,7 +190,7 @@ type Ack struct {
 
 // Publish publishes to an origin log as a client would, and preserves the header block byte for byte.
 func (l Ledger) Publish(ctx context.Context, log *logs.Log, subject string, header, body []byte) (ack Ack, err error) {
-	ctx, cancel := context.WithTimeout(ctx, publishPatience)
+	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
 	cfg := l.Broker.Plain("geomq republish")
 	cfg.AnySubject = true
@@ -236,11 +236,11 @@ func republishedHeader(record *ledger.Record, keyed bool) []byte {
 }
 
 // markElsewhere marks entries that another region has republished.
-func (l Ledger) markElsewhere(ctx context.Context, order admin.RepublishOrder, s steps.Steps) (admin.Outcome, error) {
-	n := uint64(len(order.Elsewhere))
+func (l Ledger) markElsewhere(ctx context.Context, op admin.RepublishOrder, s steps.Steps) (admin.Outcome, error) {
+	n := uint64(len(op.Elsewhere))
 	outcome := admin.Outcome{Entries: n, Text: fmt.Sprintf("%d entries were republished elsewhere", n)}
 	err := s.Do(ctx, "mark as republished", n, "", func(ctx context.Context, done func(uint64)) error {
-		for i, again := range order.Elsewhere {
+		for i, again := range op.Elsewhere {
 			err := l.Store.Records.Ledger.MarkRepublished(ctx, again.ID, again.As, again.At)
 			if errors.Is(err, ledger.ErrUnknown) {
 				return fmt.Errorf("%w: %w", admin.ErrNotFound, err)

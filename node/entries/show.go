@@ -15,7 +15,7 @@ import (
 )
 
 // Find opens a log of this region by its stream's name.
-func (k *Keeper) Find(ctx context.Context, stream string) (logs.Stored, error) {
+func (k *Service) Find(ctx context.Context, stream string) (logs.Stored, error) {
 	id, err := geo.ParseCommitLog(stream)
 	if err != nil {
 		return logs.Stored{}, fmt.Errorf("%w: %w", admin.ErrNotFound, err)
@@ -28,7 +28,7 @@ func (k *Keeper) Find(ctx context.Context, stream string) (logs.Stored, error) {
 }
 
 // Digests implements admin.Backend.
-func (k *Keeper) Digests(ctx context.Context, q admin.DigestQuery, yield func(verify.Stretch) error) error {
+func (k *Service) Digests(ctx context.Context, q admin.DigestQuery, yield func(verify.Stretch) error) error {
 	log, err := k.Find(ctx, q.Stream)
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ func deletedDigests(ctx context.Context, log logs.Stored, r geo.Range) (map[geo.
 }
 
 // Entry implements admin.Backend.
-func (k *Keeper) Entry(ctx context.Context, stream string, offset geo.Offset) (admin.EntryView, error) {
+func (k *Service) Entry(ctx context.Context, stream string, offset geo.Offset) (admin.EntryView, error) {
 	log, err := k.Find(ctx, stream)
 	if err != nil {
 		return admin.EntryView{}, err

@@ -11,32 +11,32 @@ import (
 )
 
 // tracePageTimeout limits the scan for one page. The caller then requests the rest.
-const traceAtOnce = 3 * time.Second
+const tracePageTimeout = 3 * time.Second
 
 // Trace searches this region's copy of a log for a message. It scans, because IDs are not indexed. The result has no
 // information about groups.
-func (k *Keeper) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage, error) {
+func (k *Service) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage, error) {
 	log, err := k.Find(ctx, q.Stream)
 	if err != nil {
 		return admin.TracePage{}, err
 	}
-	r, err := traced(ctx, log, q)
+	r, err := traceRange(ctx, log, q)
 	if err != nil {
 		return admin.TracePage{}, err
 	}
-	page, late := admin.TracePage{}, time.Now().Add(traceAtOnce)
+	page, deadline := admin.TracePage{}, time.Now().Add(tracePageTimeout)
 	for e, err := range logs.Entries(ctx, log, r) {
 		if err != nil {
 			return page, err
 		}
 		page.Read++
-		if named(e, q.ID) {
+		if hasID(e, q.ID) {
 			page.Entries = append(page.Entries, admin.TracedEntry{
 				Log: log.ID().Stream(), Offset: e.Offset, Time: e.When().UTC(), Subject: string(e.Subject),
 				Size: uint64(len(e.Subject) + len(e.Header) + len(e.Body)),
 			})
 		}
-		if page.Read%1024 == 0 && e.Offset < r.Last && time.Now().After(late) {
+		if page.Read%1024 == 0 && e.Offset < r.Last && time.Now().After(deadline) {
 			page.Rest = &geo.Range{First: e.Offset + 1, Last: r.Last}
 			break
 		}
@@ -45,7 +45,7 @@ func (k *Keeper) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage
 }
 
 // traceRange returns the existing offsets that q selects.
-func traced(ctx context.Context, log logs.Stored, q admin.TraceQuery) (geo.Range, error) {
+func traceRange(ctx context.Context, log logs.Stored, q admin.TraceQuery) (geo.Range, error) {
 	extent, err := log.Extent(ctx)
 	if err != nil {
 		return geo.Range{}, err
@@ -73,6 +73,6 @@ func traced(ctx context.Context, log logs.Stored, q admin.TraceQuery) (geo.Range
 }
 
 // hasID reports whether the producer gave e that ID, even if e is now a dead letter.
-func named(e *entry.Entry, id string) bool {
+func hasID(e *entry.Entry, id string) bool {
 	return string(entry.Value(e.Header, entry.MessageID)) == id || string(entry.Value(e.Header, entry.ProducersID)) == id
 }

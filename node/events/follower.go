@@ -19,9 +19,9 @@ import (
 
 const (
 	// MaxRecent is the number of events that a node keeps in memory.
-	Remembered = 10_000
+	MaxRecent = 10_000
 	// recheckInterval is the interval at which held records are checked.
-	gatePause = time.Second
+	recheckInterval = time.Second
 )
 
 // Follower reads the local copy of one region's control log. It adds the records to Recent in order, each once the log
@@ -35,8 +35,8 @@ type Follower struct {
 	Find func(geo.CommitLog) *logs.Log
 	// OnRead is called with each record as it is read, and reports whether it is a user-visible event. OnRelease is
 	// called with each such event once its log has caught up.
-	Take func(ctx context.Context, r control.Record) (people bool)
-	Let  func(control.Record)
+	OnRead    func(ctx context.Context, r control.Record) (visible bool)
+	OnRelease func(control.Record)
 	// HasRead is called with the last offset read, or with 0 when reading restarts.
 	HasRead func(geo.Offset)
 
@@ -44,7 +44,7 @@ type Follower struct {
 	gate control.Gate
 	// pending holds the records that are not yet in Recent, in offset order: those that the gate holds, and all after
 	// them. A cursor is an offset, so events must become visible in order.
-	behind []*placed
+	pending []*pendingRecord
 }
 
 // Run reads until ctx is cancelled.
@@ -53,12 +53,12 @@ func (f *Follower) Run(ctx context.Context) {
 		if err := f.read(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, mirror.ErrNoLog) {
 			f.Log.Debug("could not read the control log, retrying", "error", err)
 		}
-		sleep.For(ctx, gatePause)
+		sleep.For(ctx, recheckInterval)
 	}
 }
 
 // pendingRecord is a record that is not yet in Recent.
-type placed struct {
+type pendingRecord struct {
 	control.Placed
 	free bool // released by the gate
 }
@@ -72,7 +72,7 @@ func (f *Follower) read(ctx context.Context) error {
 	reader, err := held.Read(ctx, max(f.next, 1))
 	if errors.Is(err, broker.ErrBeyondEnd) {
 		f.Log.Warn("the control log is shorter than before, and may have been recreated: rereading it", "next", f.next)
-		f.next, f.gate, f.behind = 1, control.Gate{}, nil
+		f.next, f.gate, f.pending = 1, control.Gate{}, nil
 		f.Recent.Forget(f.Region)
 		f.HasRead(0)
 	}
@@ -81,30 +81,30 @@ func (f *Follower) read(ctx context.Context) error {
 	}
 	defer reader.Close()
 	for {
-		some, err := f.some(ctx, reader)
+		nextBatch, err := f.nextBatch(ctx, reader)
 		if err != nil {
 			return err
 		}
-		for i := range some {
-			f.take(ctx, &some[i])
-			f.HasRead(some[i].Offset)
+		for i := range nextBatch {
+			f.take(ctx, &nextBatch[i])
+			f.HasRead(nextBatch[i].Offset)
 		}
 		f.release(ctx)
 	}
 }
 
 // nextBatch returns the next entries. While records are held, it returns none after recheckInterval.
-func (f *Follower) some(ctx context.Context, reader mirror.Reader) ([]entry.Entry, error) {
+func (f *Follower) nextBatch(ctx context.Context, reader mirror.Reader) ([]entry.Entry, error) {
 	if f.gate.Held() == 0 {
 		return reader.Next(ctx)
 	}
-	short, cancel := context.WithTimeout(ctx, gatePause)
+	short, cancel := context.WithTimeout(ctx, recheckInterval)
 	defer cancel()
-	some, err := reader.Next(short)
+	nextBatch, err := reader.Next(short)
 	if err != nil && ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
 		return nil, nil
 	}
-	return some, err
+	return nextBatch, err
 }
 
 func (f *Follower) take(ctx context.Context, e *entry.Entry) {
@@ -114,38 +114,38 @@ func (f *Follower) take(ctx context.Context, e *entry.Entry) {
 		f.Log.Warn("skipping an invalid control log record", "offset", e.Offset, "error", err)
 		return
 	}
-	if !f.Take(ctx, r) {
+	if !f.OnRead(ctx, r) {
 		return
 	}
-	p := &placed{Placed: control.Placed{Record: r, At: e.Offset}}
+	p := &pendingRecord{Placed: control.Placed{Record: r, At: e.Offset}}
 	f.gate.Add(p.Placed)
-	f.behind = append(f.behind, p)
+	f.pending = append(f.pending, p)
 }
 
 func (f *Follower) release(ctx context.Context) {
 	known := map[string]control.Standing{} // many records name the same log
 	released := f.gate.Release(func(log string) control.Standing {
-		standing, ok := known[log]
+		position, ok := known[log]
 		if !ok {
-			standing = f.standing(ctx, log)
-			known[log] = standing
+			position = f.position(ctx, log)
+			known[log] = position
 		}
-		return standing
+		return position
 	})
 	for _, r := range released {
-		f.Let(r.Record)
-		at, _ := slices.BinarySearchFunc(f.behind, r.At, func(p *placed, o geo.Offset) int { return cmp.Compare(p.At, o) })
-		f.behind[at].free = true
+		f.OnRelease(r.Record)
+		at, _ := slices.BinarySearchFunc(f.pending, r.At, func(p *pendingRecord, o geo.Offset) int { return cmp.Compare(p.At, o) })
+		f.pending[at].free = true
 	}
-	for len(f.behind) > 0 && f.behind[0].free {
-		f.Recent.Add(Event{Record: f.behind[0].Record, Origin: f.Region, Offset: f.behind[0].At})
-		f.behind = f.behind[1:]
+	for len(f.pending) > 0 && f.pending[0].free {
+		f.Recent.Add(Event{Record: f.pending[0].Record, Origin: f.Region, Offset: f.pending[0].At})
+		f.pending = f.pending[1:]
 	}
 }
 
 // position returns how far this region has replicated a log. If the broker does not respond, the log counts as lagging.
 // A log that this region does not hold, or whose link is halted, is not waited for.
-func (f *Follower) standing(ctx context.Context, stream string) control.Standing {
+func (f *Follower) position(ctx context.Context, stream string) control.Standing {
 	id, err := geo.ParseCommitLog(stream)
 	d := f.Find(id)
 	if err != nil || d == nil {

@@ -21,21 +21,21 @@ type Event struct {
 
 // Recent holds the newest events in order of arrival.
 type Recent struct {
-	most int
+	capacity int
 
 	mu     sync.Mutex // guards events
 	events []Event
 }
 
 // NewRecent returns a Recent that holds up to capacity events.
-func NewRecent(most int) *Recent { return &Recent{most: most} }
+func NewRecent(capacity int) *Recent { return &Recent{capacity: capacity} }
 
 // Add appends an event. The events of one origin must arrive in offset order.
 func (b *Recent) Add(e Event) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(b.events) >= b.most {
-		b.events = append(b.events[:0], b.events[len(b.events)-b.most/2:]...)
+	if len(b.events) >= b.capacity {
+		b.events = append(b.events[:0], b.events[len(b.events)-b.capacity/2:]...)
 	}
 	b.events = append(b.events, e)
 }
@@ -52,7 +52,7 @@ func (b *Recent) Forget(origin geo.Region) {
 func (b *Recent) After(c admin.EventCursor, limit int) (found []Event, next admin.EventCursor, more bool) {
 	next = admin.EventCursor{}
 	maps.Copy(next, c)
-	found = b.behind(c)
+	found = b.sortedAfter(c)
 	if more = len(found) > limit; more {
 		found = found[:limit]
 	}
@@ -64,7 +64,7 @@ func (b *Recent) After(c admin.EventCursor, limit int) (found []Event, next admi
 
 // sortedAfter returns the events after a cursor, sorted by time, because a starting node reads the control logs one by
 // one. Events of one origin keep their order even if its clock went backwards.
-func (b *Recent) behind(c admin.EventCursor) (found []Event) {
+func (b *Recent) sortedAfter(c admin.EventCursor) (found []Event) {
 	type dated struct {
 		Event
 		at time.Time

@@ -10,7 +10,7 @@ import (
 )
 
 // stopRecordTimeout limits the wait for the shutdown record.
-const farewell = 2 * time.Second
+const stopRecordTimeout = 2 * time.Second
 
 // Recorder writes a node's events to its region's control log.
 type Recorder struct {
@@ -51,7 +51,7 @@ func lastRun(p marks.Previous) string {
 
 // Stopped records that the node is shutting down, and waits briefly for the write.
 func (n Recorder) Stopped() {
-	timer := time.NewTimer(farewell)
+	timer := time.NewTimer(stopRecordTimeout)
 	defer timer.Stop()
 	select {
 	case <-n.Record(control.Record{

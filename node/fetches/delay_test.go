@@ -27,13 +27,13 @@ func TestFetchWaitsForADelayedDelivery(t *testing.T) {
 		t.Fatal(err)
 	}
 	geotest.Await(t, 20*time.Second, func(context.Context) error {
-		member := &slowCourier{}
+		member := &slowSender{}
 		cfg := Config{
 			Conn: conn, Subject: "fetch.",
 			Work: func(string, string) Work {
 				return Work{Group: &group.Definition{Ordered: true, MaxAckPending: 1}, Here: []string{"STALLED"}}
 			},
-			Courier: func() (Courier, error) { return member, nil },
+			Sender: func() (Sender, error) { return member, nil },
 		}
 		cfg.answer(t.Context(), &nats.Msg{Subject: "fetch.BILLING", Reply: "member", Data: []byte(`{"expires":"0s"}`)})
 		if len(member.received) != 2 {

@@ -23,20 +23,20 @@ func TestFetchExpiresWhileSkippingMessages(t *testing.T) {
 		roundTime = 20 * time.Millisecond
 		expires   = 10 * roundTime
 		maxRounds = 15 // 10 fit before the expiry; the rest allows for a late timer
-		backlog   = 4 * maxRounds * mostAhead
+		backlog   = 4 * maxRounds * maxReadAhead
 	)
 	conn := consumerWithBacklog(t, "ORDERS", "BILLING", backlog)
 	request := fmt.Appendf(nil, `{"filter":"total > 5","expires":%q}`, expires)
 
 	// A request that stalls before its first message proves nothing, and is repeated.
 	geotest.Await(t, time.Minute, func(context.Context) error {
-		member := &slowCourier{delay: roundTime}
+		member := &slowSender{delay: roundTime}
 		cfg := Config{
 			Conn: conn, Subject: "fetch.",
 			Work: func(string, string) Work {
 				return Work{Group: &group.Definition{MaxAckPending: backlog}, Here: []string{"ORDERS"}}
 			},
-			Courier: func() (Courier, error) { return member, nil },
+			Sender: func() (Sender, error) { return member, nil },
 		}
 		start := time.Now()
 		cfg.answer(t.Context(), &nats.Msg{Subject: "fetch.BILLING", Reply: "member", Data: request})
@@ -64,19 +64,19 @@ func TestFetchExpiresWhileSkippingMessages(t *testing.T) {
 
 // slowSender delays and counts the rounds of a request: while no message matches the filter, the request calls Hears
 // once per round.
-type slowCourier struct {
+type slowSender struct {
 	delay    time.Duration
 	rounds   int
 	received []*nats.Msg
 }
 
-func (c *slowCourier) Hears(string) bool {
+func (c *slowSender) Hears(string) bool {
 	c.rounds++
 	time.Sleep(c.delay)
 	return true
 }
 
-func (c *slowCourier) Bring(_ string, m *nats.Msg) { c.received = append(c.received, m) }
+func (c *slowSender) Bring(_ string, m *nats.Msg) { c.received = append(c.received, m) }
 
 // consumerWithBacklog starts a server with a pull consumer that has n pending messages without
 // headers, and returns a connection to it.

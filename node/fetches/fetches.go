@@ -22,9 +22,9 @@ import (
 
 const (
 	// maxFetches limits concurrent fetch requests.
-	mostFetches = 1000
+	maxFetches = 1000
 	// senderRetryInterval is the polling interval while the broker cannot deliver to members yet.
-	courierPause = 100 * time.Millisecond
+	senderRetryInterval = 100 * time.Millisecond
 	// The wait for a first message starts at shortWait and doubles up to longWait, because each probe costs every
 	// consumer of the group a reply.
 	shortWait, longWait = time.Second, 8 * time.Second
@@ -34,7 +34,7 @@ const (
 	// pullExpiry ends a pull request whose messages another member has taken since the probe.
 	pullExpiry = 250 * time.Millisecond
 	// maxReadAhead limits the batch size while no message matches.
-	mostAhead = 64
+	maxReadAhead = 64
 	// replyTimeout is how long a broker may take to end a pull request, or to exempt a delivery from MaxDeliver.
 	replyTimeout = 5 * time.Second
 )
@@ -47,7 +47,7 @@ type Config struct {
 	// Work returns the streams of a group that the subscriber of inbox may read.
 	Work func(group, inbox string) Work
 	// Sender returns a Sender, or an error if none is available yet.
-	Courier func() (Courier, error)
+	Sender func() (Sender, error)
 }
 
 // Work lists the streams of a group.
@@ -58,7 +58,7 @@ type Work struct {
 }
 
 // Sender delivers messages to members.
-type Courier interface {
+type Sender interface {
 	// Hears reports whether inbox has a subscriber, and Bring delivers a message to it.
 	Hears(inbox string) bool
 	Bring(inbox string, m *nats.Msg)
@@ -67,13 +67,13 @@ type Courier interface {
 // Run serves fetch requests until ctx is cancelled. It runs on every node that can deliver to members, and each request
 // goes to one node.
 func Run(ctx context.Context, cfg Config) error {
-	for _, err := cfg.Courier(); err != nil; _, err = cfg.Courier() {
-		if !sleep.For(ctx, courierPause) {
+	for _, err := cfg.Sender(); err != nil; _, err = cfg.Sender() {
+		if !sleep.For(ctx, senderRetryInterval) {
 			return nil
 		}
 	}
-	return requests.Serve(ctx, cfg.Conn, cfg.Subject, mostFetches, func(m *nats.Msg) { cfg.answer(ctx, m) }, func(m *nats.Msg) {
-		refuse(m, fmt.Errorf("%d fetch requests are already waiting: try again later", mostFetches))
+	return requests.Serve(ctx, cfg.Conn, cfg.Subject, maxFetches, func(m *nats.Msg) { cfg.answer(ctx, m) }, func(m *nats.Msg) {
+		refuse(m, fmt.Errorf("%d fetch requests are already waiting: try again later", maxFetches))
 	})
 }
 
@@ -93,7 +93,7 @@ func (c Config) answer(ctx context.Context, m *nats.Msg) {
 		err = fmt.Errorf("there is no group %s, or you may not read its logs; see geomq group ls", f.group)
 	}
 	if err == nil {
-		f.courier, err = c.Courier()
+		f.sender, err = c.Sender()
 	}
 	if err != nil {
 		refuse(m, err)
@@ -103,32 +103,32 @@ func (c Config) answer(ctx context.Context, m *nats.Msg) {
 	ctx, cancel := context.WithTimeout(ctx, expires)
 	defer cancel()
 	if err := f.run(ctx); err != nil {
-		f.told.Error = err.Error()
+		f.result.Error = err.Error()
 	}
-	text, _ := json.Marshal(f.told) // cannot fail
-	f.courier.Bring(f.inbox, &nats.Msg{Subject: f.inbox, Data: text})
+	text, _ := json.Marshal(f.result) // cannot fail
+	f.sender.Bring(f.inbox, &nats.Msg{Subject: f.inbox, Data: text})
 }
 
 // fetch is one request of a member.
 type fetch struct {
 	Config
-	courier Courier
-	group   string
-	inbox   string
-	filter  *filter.Filter // nil matches all messages
-	work    Work
-	batch   int
-	told    group.Fetched
+	sender Sender
+	group  string
+	inbox  string
+	filter *filter.Filter // nil matches all messages
+	work   Work
+	batch  int
+	result group.Fetched
 }
 
 // run delivers the available messages, or waits for the first ones until ctx is cancelled.
 func (f *fetch) run(ctx context.Context) error {
 	until, _ := ctx.Deadline()
 	wait := shortWait
-	for ahead := 0; f.told.Entries < f.batch && f.courier.Hears(f.inbox); {
-		before := f.told
+	for ahead := 0; f.result.Entries < f.batch && f.sender.Hears(f.inbox); {
+		before := f.result
 		ready, err := f.probe(context.WithoutCancel(ctx), f.work.Here, 0)
-		if err == nil && len(ready) == 0 && f.told.Entries == 0 && ctx.Err() == nil {
+		if err == nil && len(ready) == 0 && f.result.Entries == 0 && ctx.Err() == nil {
 			begun := time.Now()
 			ready, err = f.probe(ctx, slices.Concat(f.work.Here, f.work.Elsewhere), min(wait, time.Until(until)))
 			if wait = min(2*wait, longWait); err == nil && len(ready) == 0 {
@@ -136,17 +136,17 @@ func (f *fetch) run(ctx context.Context) error {
 			}
 		}
 		for _, at := range rand.Perm(len(ready)) { // random order, so that no stream starves
-			if left := f.batch - f.told.Entries; left > 0 && err == nil {
+			if left := f.batch - f.result.Entries; left > 0 && err == nil {
 				err = f.pull(ready[at], max(left, ahead))
 			}
 		}
 		switch {
-		case err != nil || ctx.Err() != nil || f.told == before && f.told.Entries > 0:
+		case err != nil || ctx.Err() != nil || f.result == before && f.result.Entries > 0:
 			return err
-		case f.told.Entries > before.Entries:
+		case f.result.Entries > before.Entries:
 			ahead = 0
-		case f.told.Passed > before.Passed:
-			ahead = min(2*ahead+1, mostAhead, f.work.Group.MaxAckPending)
+		case f.result.Passed > before.Passed:
+			ahead = min(2*ahead+1, maxReadAhead, f.work.Group.MaxAckPending)
 		}
 	}
 	return nil
@@ -154,14 +154,14 @@ func (f *fetch) run(ctx context.Context) error {
 
 // pullRequest is a JetStream pull request. With NoWait it ends when no more messages are available. If Expires is also
 // set, it waits for the first one.
-type next struct {
+type pullRequest struct {
 	Batch    int           `json:"batch"`
 	MaxBytes int           `json:"max_bytes,omitempty"`
 	NoWait   bool          `json:"no_wait"`
 	Expires  time.Duration `json:"expires,omitempty"`
 }
 
-func (f *fetch) request(stream, inbox string, request next) error {
+func (f *fetch) request(stream, inbox string, request pullRequest) error {
 	data, _ := json.Marshal(request) // cannot fail
 	return f.Conn.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+stream+"."+f.group, inbox, data)
 }
@@ -178,7 +178,7 @@ func (f *fetch) probe(ctx context.Context, streams []string, wait time.Duration)
 	}
 	defer func() { _ = sub.Unsubscribe() }() // fails only on a closed connection
 	for _, i := range rand.Perm(len(streams)) {
-		if err := f.request(streams[i], inbox+strconv.Itoa(i), next{Batch: 1, MaxBytes: 1, NoWait: true, Expires: max(wait, 0)}); err != nil {
+		if err := f.request(streams[i], inbox+strconv.Itoa(i), pullRequest{Batch: 1, MaxBytes: 1, NoWait: true, Expires: max(wait, 0)}); err != nil {
 			return nil, err
 		}
 	}
@@ -210,7 +210,7 @@ func (f *fetch) pull(stream string, n int) error {
 		return err
 	}
 	defer func() { _ = sub.Unsubscribe() }() // fails only on a closed connection
-	if err := f.request(stream, inbox, next{Batch: n, NoWait: true, Expires: pullExpiry}); err != nil {
+	if err := f.request(stream, inbox, pullRequest{Batch: n, NoWait: true, Expires: pullExpiry}); err != nil {
 		return err
 	}
 	for range n {
@@ -219,7 +219,7 @@ func (f *fetch) pull(stream string, n int) error {
 			if m.Reply == "" {
 				return nil
 			}
-			f.judge(m)
+			f.dispatch(m)
 		case <-time.After(pullExpiry + replyTimeout):
 			return fmt.Errorf("the consumer of %s did not answer; messages that it may have sent are redelivered after the ack wait: fetch again", stream)
 		}
@@ -228,16 +228,16 @@ func (f *fetch) pull(stream string, n int) error {
 }
 
 // dispatch delivers a message to the member, acknowledges it, or returns it.
-func (f *fetch) judge(m *nats.Msg) {
+func (f *fetch) dispatch(m *nats.Msg) {
 	meta, err := m.Metadata()
 	switch {
 	case err != nil: // not from a consumer
 	case f.filter != nil && !f.filter.Matches(headers(m, meta.Sequence.Stream)):
-		f.told.Passed++
+		f.result.Passed++
 		_ = f.Conn.Publish(m.Reply, nil) // on failure it is redelivered and filtered again
-	case f.told.Entries < f.batch && f.courier.Hears(f.inbox):
-		f.told.Entries++
-		f.courier.Bring(f.inbox, m)
+	case f.result.Entries < f.batch && f.sender.Hears(f.inbox):
+		f.result.Entries++
+		f.sender.Bring(f.inbox, m)
 	default:
 		if f.work.Group.MaxDeliver > 0 {
 			_, _ = f.Conn.Request(group.BrokenOff(meta.Stream, f.group), fmt.Append(nil, meta.Sequence.Stream), replyTimeout) // on failure the delivery counts towards MaxDeliver
@@ -252,7 +252,7 @@ func headers(m *nats.Msg, offset uint64) filter.Headers {
 	if e, err := entry.FromStored(geo.Offset(offset), []byte(m.Subject), entry.Block(header), m.Data); err == nil {
 		header, _ = nats.DecodeHeadersMsg(e.Header) // invalid headers count as none
 	}
-	return func(name string) (value string, there bool) {
+	return func(name string) (value string, ok bool) {
 		if values := header[name]; len(values) > 0 {
 			return values[0], true
 		}

@@ -52,7 +52,7 @@ func (g *Gate) Close(r Reason, why string) {
 	defer g.mu.Unlock()
 	if g.why[r] != why {
 		g.why[r] = why
-		g.Look()
+		g.Notify()
 	}
 }
 
@@ -82,7 +82,7 @@ func (g *Gate) Why() string {
 func (g *Gate) Changed() <-chan struct{} { return g.changed }
 
 // Notify signals Changed, for example after a log has been opened.
-func (g *Gate) Look() {
+func (g *Gate) Notify() {
 	select {
 	case g.changed <- struct{}{}:
 	default:

@@ -2,21 +2,21 @@ package gate
 
 import "testing"
 
-func TestWhoeverHasAReasonKeepsProducersOut(t *testing.T) {
+func TestGateStaysClosedWhileAnyReasonRemains(t *testing.T) {
 	region := New()
 	orders, bills := region.Log(), region.Log()
-	wants := func(when string, inOrders, inBills string, news bool) {
+	wants := func(when string, inOrders, inBills string, changed bool) {
 		t.Helper()
 		if orders.Why() != inOrders || bills.Why() != inBills {
 			t.Errorf("%s: orders blocked by %q, bills by %q", when, orders.Why(), bills.Why())
 		}
 		select {
 		case <-region.Changed():
-			if !news {
+			if !changed {
 				t.Errorf("%s: unexpected change signal", when)
 			}
 		default:
-			if news {
+			if changed {
 				t.Errorf("%s: no change signal", when)
 			}
 		}

@@ -26,7 +26,7 @@ type adoptionState struct {
 }
 
 // conversion is the part of a log's work loop that adopts clients' consumers.
-type conversion struct{ *work }
+type conversion struct{ *logWorker }
 
 // adopt takes the next step in converting a client's durable consumer, and reports whether the conversion is still in
 // progress. exists says whether the group's consumer does. Each step can be repeated after a crash.
@@ -57,7 +57,7 @@ func (w conversion) adopt(ctx context.Context, g *group.Definition, state *consu
 	}
 	// A consumer that is converted in place keeps its messages in flight. A replaced one would lose their acknowledgements.
 	settled := current && (old.InPlace || old.InFlight == 0)
-	if waited := time.Since(state.adoption.pausedAt); waited < stillPause || !settled && waited < finishPatience {
+	if waited := time.Since(state.adoption.pausedAt); waited < settleDelay || !settled && waited < finishTimeout {
 		return true, nil
 	}
 	done := group.Except(acked.Last, acked.Open) // messages that reached the delivery limit would not have come again either
@@ -69,7 +69,7 @@ func (w conversion) adopt(ctx context.Context, g *group.Definition, state *consu
 	}
 	state.moved, state.members = true, time.Now()
 	if !old.InPlace {
-		state.leaves = exists // the group's consumer must be given the new position
+		state.needsSkip = exists // the group's consumer must be given the new position
 		return true, w.held.RemoveConsumer(ctx, old.Settings.Name)
 	}
 	progress := w.share(g).Progress
@@ -127,13 +127,13 @@ func (w conversion) recordAdopted(ctx context.Context, g *group.Definition, done
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	select {
-	case <-w.keeper.Record(r):
+	case <-w.coord.Record(r):
 	case <-ctx.Done():
 		return fmt.Errorf("record the position of the adopted consumer: %w", context.Cause(ctx))
 	}
 	// The consumer's clients count as members at once, or the work would move to a region that converted earlier.
-	w.keeper.Positions.Note(adopted.Key, share.Merge(adopted.Progress), true, share.Backlog)
-	w.keeper.save()
+	w.coord.Positions.Report(adopted.Key, share.Merge(adopted.Progress), true, share.Backlog)
+	w.coord.save()
 	w.Logger.Info(r.Text)
 	return nil
 }

@@ -19,9 +19,9 @@ import (
 
 const (
 	// arrivalGap is the idle time after which a new entry starts an arrival.
-	quiet = time.Second
+	arrivalGap = time.Second
 	// arrivalTimeout limits how long members are paused for an arrival.
-	arrivalAtMost = 10 * time.Second
+	arrivalTimeout = 10 * time.Second
 )
 
 // arrival tracks a burst of late entries in a replica.
@@ -34,13 +34,13 @@ type arrival struct {
 }
 
 // arriving is called before entries are written to a replica.
-func (d *served) arriving(ctx context.Context) {
+func (d *groupLog) arriving(ctx context.Context) {
 	now := time.Now()
 	before := d.arrival.newest.Swap(now.UnixNano())
-	if d.IsOwn() || d.ID.Control() || now.UnixNano()-before < int64(quiet) {
+	if d.IsOwn() || d.ID.Control() || now.UnixNano()-before < int64(arrivalGap) {
 		return
 	}
-	k := d.keeper
+	k := d.coord
 	if table, _ := k.Regions.Standings(); table.Of(d.ID.Origin).StandIn == d.ID.Origin {
 		return
 	}
@@ -57,7 +57,7 @@ func (d *served) arriving(ctx context.Context) {
 }
 
 // awaitArrival pauses a group's consumer until the replica has caught up.
-func (d *served) awaitArrival(ctx context.Context, name string) {
+func (d *groupLog) awaitArrival(ctx context.Context, name string) {
 	d.arrival.mu.Lock()
 	defer d.arrival.mu.Unlock()
 	d.arrival.began, d.arrival.goal = time.Now(), 0
@@ -71,7 +71,7 @@ func (d *served) awaitArrival(ctx context.Context, name string) {
 }
 
 // resume resumes a consumer unless an arrival is in progress.
-func (d *served) resume(ctx context.Context, held logs.Stored, name string) error {
+func (d *groupLog) resume(ctx context.Context, held logs.Stored, name string) error {
 	d.arrival.mu.Lock()
 	defer d.arrival.mu.Unlock()
 	if !d.arrived() {
@@ -81,7 +81,7 @@ func (d *served) resume(ctx context.Context, held logs.Stored, name string) erro
 }
 
 // hasArrived reports whether the arrival appears to be complete.
-func (d *served) hasArrived() bool {
+func (d *groupLog) hasArrived() bool {
 	d.arrival.mu.Lock()
 	defer d.arrival.mu.Unlock()
 	return d.arrived()
@@ -89,7 +89,7 @@ func (d *served) hasArrived() bool {
 
 // arrived requires mu to be held. Only the origin's last offset is reliable, because another source may still be
 // catching up.
-func (d *served) arrived() bool {
+func (d *groupLog) arrived() bool {
 	a := &d.arrival
 	if a.began.IsZero() {
 		return true
@@ -98,15 +98,15 @@ func (d *served) arrived() bool {
 	if a.goal == 0 && s.State == mirror.StateStreaming && s.Origin && s.HeadAt.After(a.began) {
 		a.goal = s.Head.Last
 	}
-	still := time.Since(time.Unix(0, a.newest.Load())) > quiet
-	if still || a.goal > 0 && s.Applied >= a.goal || time.Since(a.began) > arrivalAtMost {
+	idle := time.Since(time.Unix(0, a.newest.Load())) > arrivalGap
+	if idle || a.goal > 0 && s.Applied >= a.goal || time.Since(a.began) > arrivalTimeout {
 		a.began = time.Time{}
 	}
 	return a.began.IsZero()
 }
 
 // arrivedSince reports whether an arrival began after t.
-func (d *served) arrivedSince(t time.Time) bool {
+func (d *groupLog) arrivedSince(t time.Time) bool {
 	d.arrival.mu.Lock()
 	defer d.arrival.mu.Unlock()
 	return d.arrival.began.After(t)
@@ -115,7 +115,7 @@ func (d *served) arrivedSince(t time.Time) bool {
 // arrivals wraps the replicas that links write, to detect arriving entries.
 type arrivals struct {
 	*logs.Store
-	log *served
+	log *groupLog
 }
 
 // Open implements mirror.Replicas.
@@ -137,7 +137,7 @@ func (f arrivals) replica(r mirror.Replica, err error) (mirror.Replica, error) {
 
 type arrivingLog struct {
 	mirror.Replica
-	log *served
+	log *groupLog
 }
 
 // Append implements mirror.Replica.
@@ -151,7 +151,7 @@ func (l arrivingLog) Append(ctx context.Context, last geo.Offset, applied func(g
 
 type arrivingAppender struct {
 	mirror.Appender
-	log *served
+	log *groupLog
 }
 
 // Append implements mirror.Appender.

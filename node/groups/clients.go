@@ -18,11 +18,11 @@ import (
 )
 
 // Applications manages the groups that applications use as durable consumers of virtual streams.
-type Applications struct{ *Keeper }
+type Applications struct{ *Coordinator }
 
 // Delete deletes an application's group.
 func (k Applications) Delete(ctx context.Context, name string) error {
-	_, err := Orders{Keeper: k.Keeper, ForClient: true}.DeleteGroup(ctx, admin.DeleteGroupOrder{Name: name}, func(admin.Step) {})
+	_, err := Operations{Coordinator: k.Coordinator, ForClient: true}.DeleteGroup(ctx, admin.DeleteGroupOrder{Name: name}, func(admin.Step) {})
 	return err
 }
 
@@ -30,7 +30,7 @@ func (k Applications) Delete(ctx context.Context, name string) error {
 // group starts after the offsets in floors. Of a group that an operator manages, only the delivery settings in g.Client change.
 // It returns group.ErrChanged if the group's definition is no longer old, which is nil for a new group.
 func (k Applications) Put(ctx context.Context, old, g *group.Definition, floors map[geo.CommitLog]geo.Offset) error {
-	o := Orders{Keeper: k.Keeper, ForClient: true}
+	o := Operations{Coordinator: k.Coordinator, ForClient: true}
 	if err := o.Lead.Elsewhere(); err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func (k Applications) Put(ctx context.Context, old, g *group.Definition, floors 
 	case absent && old != nil || !absent && known != old:
 		return group.ErrChanged
 	case absent:
-		g.Life, g.Starts = revisionBehind(known), nil
+		g.Life, g.Starts = nextRevision(known), nil
 		for id, floor := range floors {
 			if g.Starts == nil {
 				g.Starts = map[group.Part]group.Start{}

@@ -10,29 +10,29 @@ import (
 
 // consumer is the worker's state for one group's consumer.
 type consumer struct {
-	stamp    broker.Stamp
-	acked    broker.Acked
-	revision uint64    // of the definition that it is configured with
-	moved    bool      // the broker's last report is outdated, and must be fetched again
-	paused   time.Time // when this node paused it
-	rests    time.Time // since when it is known to be paused; zero if it is not
-	members  time.Time // when it last had members
-	turn     group.Turn
-	since    time.Time  // when this node first saw that assignment
-	seen     bool       // this node has seen the consumer since it became leader
-	informed bool       // other regions had been queried before the latest snapshot
-	passed   bool       // another node has since used its own consumer
-	leaves   bool       // the consumer has yet to skip messages processed in other logs
-	searched time.Time  // when the search for duplicates began
-	home     geo.Offset // the log's last offset when failback became due
-	refused  string     // why it cannot be reconciled
-	retry    time.Time
-	unfit    unfit
-	expiry   expiryMonitor
-	stall    stallMonitor
-	adoption adoptionState
+	stamp         broker.Stamp
+	acked         broker.Acked
+	revision      uint64    // of the definition that it is configured with
+	moved         bool      // the broker's last report is outdated, and must be fetched again
+	paused        time.Time // when this node paused it
+	pausedSince   time.Time // since when it is known to be paused; zero if it is not
+	members       time.Time // when it last had members
+	turn          group.Turn
+	since         time.Time  // when this node first saw that assignment
+	seen          bool       // this node has seen the consumer since it became leader
+	informed      bool       // other regions had been queried before the latest snapshot
+	superseded    bool       // another node has since used its own consumer
+	needsSkip     bool       // the consumer has yet to skip messages processed in other logs
+	searched      time.Time  // when the search for duplicates began
+	failbackAt    geo.Offset // the log's last offset when failback became due
+	refused       string     // why it cannot be reconciled
+	retry         time.Time
+	storeFailures storeFailures
+	expiry        expiryMonitor
+	stall         stallMonitor
+	adoption      adoptionState
 	// cancelled counts, per unacknowledged offset, the deliveries that are exempt from MaxDeliver.
-	brokenOff map[geo.Offset]int
+	cancelled map[geo.Offset]int
 }
 
 // held reports whether a member may still be processing an unacknowledged message. The member has the ack wait, which
@@ -47,7 +47,7 @@ func (s *consumer) held(g *group.Definition, active time.Time) bool {
 }
 
 // quiescent reports whether a paused consumer cannot have changed, because nothing is in flight.
-func (s *consumer) sleeps() bool {
+func (s *consumer) quiescent() bool {
 	nothing := s.stamp != broker.Stamp{} && len(s.acked.Open)+len(s.acked.GivenUp) == 0
-	return nothing && !s.rests.IsZero() && time.Since(s.rests) > finishPatience
+	return nothing && !s.pausedSince.IsZero() && time.Since(s.pausedSince) > finishTimeout
 }

@@ -46,7 +46,7 @@ type expiryMonitor struct {
 
 // check returns the updated Expiry of a part that this region works on. before is the progress
 // without the consumer's latest state, which includes skipped messages.
-func (m *expiryMonitor) check(ctx context.Context, w *work, g *group.Definition, state *consumer, before positions.Share, here group.Here) (group.Expiry, error) {
+func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Definition, state *consumer, before positions.Share, here group.Here) (group.Expiry, error) {
 	e := before.Expiry
 	if m.life != before.Life || m.turn != before.Turn {
 		*m = expiryMonitor{life: before.Life, turn: before.Turn, matching: geo.Ranges{}.Add(e.Next), delivered: e.Delivered}
@@ -87,7 +87,7 @@ func (m *expiryMonitor) check(ctx context.Context, w *work, g *group.Definition,
 }
 
 // track updates the matching offsets among pending, and returns their first range within ahead.
-func (m *expiryMonitor) track(w *work, topics geo.Topics, ahead geo.Range, inFlight []geo.Offset, pending geo.Ranges) (next geo.Range, err error) {
+func (m *expiryMonitor) track(w *logWorker, topics geo.Topics, ahead geo.Range, inFlight []geo.Offset, pending geo.Ranges) (next geo.Range, err error) {
 	var found geo.Ranges
 	search := geo.Range{First: max(ahead.First, m.scanned+1), Last: ahead.Last}
 	if room := lookahead - int(m.matching.Intersect(ahead).Len()); room > 0 && search.Len() > 0 {
@@ -103,12 +103,12 @@ func (m *expiryMonitor) track(w *work, topics geo.Topics, ahead geo.Range, inFli
 }
 
 // verifySample removes everything from s that could cause a false alarm.
-func verifySample(ctx context.Context, w *work, name string, s *group.Sample, epochs geo.Epochs, active bool) error {
+func verifySample(ctx context.Context, w *logWorker, name string, s *group.Sample, epochs geo.Epochs, active bool) error {
 	explained, err := w.held.Explained(ctx, epochs)
 	if err != nil {
 		return err
 	}
-	s.Pending = geo.Minus(s.Pending, explained.Add(geo.Range{First: 1, Last: w.keeper.purgedThrough(w.ID)}))
+	s.Pending = geo.Minus(s.Pending, explained.Add(geo.Range{First: 1, Last: w.coord.purgedThrough(w.ID)}))
 	if !active || s.Removed <= s.Delivered {
 		return nil
 	}
@@ -121,7 +121,7 @@ func verifySample(ctx context.Context, w *work, name string, s *group.Sample, ep
 }
 
 // report confirms a suspected loss after purgeGrace and records an event about it.
-func (m *expiryMonitor) report(w *work, g *group.Definition, part group.Part, e group.Expiry) group.Expiry {
+func (m *expiryMonitor) report(w *logWorker, g *group.Definition, part group.Part, e group.Expiry) group.Expiry {
 	accepted := g.Start(part).AcceptedLoss
 	e.Lost = max(e.Lost, accepted) // a failover may have dropped the latest count
 	switch {
@@ -129,7 +129,7 @@ func (m *expiryMonitor) report(w *work, g *group.Definition, part group.Part, e 
 	case m.suspectedAt.IsZero():
 		m.suspectedAt = time.Now()
 	case time.Since(m.suspectedAt) > purgeGrace:
-		e, m.suspectedAt = e.Confirm(w.keeper.purgedThrough(w.ID)), time.Time{}
+		e, m.suspectedAt = e.Confirm(w.coord.purgedThrough(w.ID)), time.Time{}
 	}
 	if e.Lost > max(accepted, m.reported) && (m.reported <= accepted || time.Since(m.reportedAt) > lossEventInterval) {
 		m.reported, m.reportedAt = e.Lost, time.Now()
@@ -153,11 +153,11 @@ func unacceptedLoss(g *group.Definition, s positions.Share) uint64 {
 }
 
 // AcceptGroupLoss implements admin.GroupRecoverer.
-func (o Orders) AcceptGroupLoss(ctx context.Context, order admin.AcceptGroupLossOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) AcceptGroupLoss(ctx context.Context, op admin.AcceptGroupLossOrder, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.Elsewhere(); err != nil {
 		return admin.Outcome{}, err
 	}
-	known, err := o.named(order.Name)
+	known, err := o.lookupGroup(op.Name)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
@@ -175,9 +175,9 @@ func (o Orders) AcceptGroupLoss(ctx context.Context, order admin.AcceptGroupLoss
 		return admin.Outcome{Text: fmt.Sprintf("group %s has no loss to accept", g.Name)}, nil
 	}
 	verb := "is"
-	if order.DryRun {
+	if op.DryRun {
 		verb = "would be"
 	}
 	outcome := admin.Outcome{Entries: total, Text: fmt.Sprintf("the loss of at least %s of group %s %s accepted", geo.Entries(total), g.Name, verb)}
-	return outcome, o.record(ctx, steps.New(report, order.DryRun), known, &g, outcome.Text)
+	return outcome, o.record(ctx, steps.New(report, op.DryRun), known, &g, outcome.Text)
 }

@@ -14,25 +14,25 @@ import (
 const (
 	// handOverTimeout limits a departing region's wait for its groups. It exceeds finishTimeout, and keeps a broken
 	// consumer from blocking the departure.
-	handOverPatience = 3 * finishPatience
-	handOverPause    = 50 * time.Millisecond
+	handOverTimeout      = 3 * finishTimeout
+	handOverPollInterval = 50 * time.Millisecond
 )
 
 // HandOver blocks until this region's assignments have moved to other regions, and those have its positions. The error
 // names a group that did not move in time.
-func (k *Keeper) HandOver(ctx context.Context) error {
-	late := time.Now().Add(handOverPatience)
+func (k *Coordinator) HandOver(ctx context.Context) error {
+	deadline := time.Now().Add(handOverTimeout)
 	for {
-		heirs, err := k.heirs()
+		successors, err := k.successors()
 		if err == nil {
-			err = k.tellHeirs(ctx, heirs)
+			err = k.syncSuccessors(ctx, successors)
 		}
 		switch {
 		case err == nil:
 			return nil
-		case time.Now().After(late):
+		case time.Now().After(deadline):
 			return err
-		case !sleep.For(ctx, handOverPause):
+		case !sleep.For(ctx, handOverPollInterval):
 			return context.Cause(ctx)
 		}
 	}
@@ -40,9 +40,9 @@ func (k *Keeper) HandOver(ctx context.Context) error {
 
 // successors returns the reachable regions that are assigned replicated logs. The error names a group that is still
 // assigned to this region.
-func (k *Keeper) heirs() (heirs []geo.Region, err error) {
+func (k *Coordinator) successors() (successors []geo.Region, err error) {
 	definitions, _ := k.Positions.Definitions()
-	for _, name := range TakeTurns(definitions) {
+	for _, name := range ScopeOnce(definitions) {
 		g := k.Positions.Definition(name)
 		for _, log := range k.activeLogs(g) {
 			if !slices.ContainsFunc(log.Workers(), func(r geo.Region) bool { return r != k.Config.Region }) {
@@ -53,19 +53,19 @@ func (k *Keeper) heirs() (heirs []geo.Region, err error) {
 			if worker == k.Config.Region {
 				return nil, fmt.Errorf("group %s is still consuming %s here", name, log.ID)
 			}
-			if !slices.Contains(heirs, worker) && !slices.Contains(k.Regions.Silent(), worker) {
-				heirs = append(heirs, worker)
+			if !slices.Contains(successors, worker) && !slices.Contains(k.Regions.Silent(), worker) {
+				successors = append(successors, worker)
 			}
 		}
 	}
-	return heirs, nil
+	return successors, nil
 }
 
-func (k *Keeper) tellHeirs(ctx context.Context, heirs []geo.Region) error {
-	messages, _ := k.Positions.News(positions.Cursor{}, true)
-	for _, heir := range heirs {
-		if err := k.tellAll(ctx, heir, messages); err != nil {
-			return fmt.Errorf("%s has not received the consumer groups' positions: %w", heir, err)
+func (k *Coordinator) syncSuccessors(ctx context.Context, successors []geo.Region) error {
+	messages, _ := k.Positions.Update(positions.Cursor{}, true)
+	for _, successor := range successors {
+		if err := k.sendAll(ctx, successor, messages); err != nil {
+			return fmt.Errorf("%s has not received the consumer groups' positions: %w", successor, err)
 		}
 	}
 	return nil

@@ -17,7 +17,7 @@ import (
 )
 
 // Lifecycle implements lifecycle.Feature and lifecycle.Definer for consumer groups.
-type Lifecycle struct{ *Keeper }
+type Lifecycle struct{ *Coordinator }
 
 var _ lifecycle.Definer = Lifecycle{}
 

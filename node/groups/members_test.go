@@ -10,7 +10,7 @@ import (
 )
 
 // An active member acknowledges a message, or extends the deadline, within the ack wait.
-func TestAnEntryLeftBehindIsNoMember(t *testing.T) {
+func TestAbandonedMessageDoesNotCountAsMember(t *testing.T) {
 	steps := []time.Duration{5 * time.Minute, time.Hour}
 	for _, c := range []struct {
 		name    string

@@ -19,15 +19,15 @@ const replicaTimeout = 3 * time.Second
 
 // awaitReplica blocks until the local replica of log has what its origin has now, so that a command does not act on an
 // outdated end. If the origin is unreachable or was removed, the replica is all that a command can use.
-func (o Orders) awaitReplica(ctx context.Context, log *logs.Log) error {
+func (o Operations) awaitReplica(ctx context.Context, log *logs.Log) error {
 	origin, deadline := log.ID.Origin, time.Now().Add(replicaTimeout)
-	retry := func() bool { return time.Now().Before(deadline) && sleep.For(ctx, steps.Pause) }
+	retry := func() bool { return time.Now().Before(deadline) && sleep.For(ctx, steps.PollInterval) }
 	var end geo.Offset
 	for {
 		if log.IsOwn() || !slices.Contains(o.Config.Regions, origin) || slices.Contains(o.Regions.Silent(), origin) {
 			return nil
 		}
-		answers, failures := log.AskAll(ctx, []geo.Region{origin})
+		answers, failures := log.QueryAll(ctx, []geo.Region{origin})
 		if failures[origin] == nil {
 			end = answers[origin].Extent.Last
 			break

@@ -45,7 +45,7 @@ func TestAFailedRequestDoesNotProveThatAReplicaIsCurrent(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				orders := Orders{Keeper: New(Deps{
+				orders := Operations{Coordinator: New(Deps{
 					Config:  &configs.Config{Region: "eu-west", Regions: []geo.Region{"us-east", "eu-west"}},
 					Regions: silentFrom{at: time.Now().Add(c.silentAfter)},
 				})}

@@ -17,15 +17,15 @@ import (
 
 // ResetGroup implements admin.GroupKeeper. The selected parts start a new life at another offset, and every region
 // discards their old positions.
-func (o Orders) ResetGroup(ctx context.Context, order admin.ResetGroupOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) ResetGroup(ctx context.Context, op admin.ResetGroupOrder, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.Elsewhere(); err != nil {
 		return admin.Outcome{}, err
 	}
-	known, err := o.named(order.Name)
+	known, err := o.lookupGroup(op.Name)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	if err := o.mayBeLike(known, order.Like); err != nil {
+	if err := o.checkLike(known, op.Like); err != nil {
 		return admin.Outcome{}, err
 	}
 	g := *known
@@ -36,11 +36,11 @@ func (o Orders) ResetGroup(ctx context.Context, order admin.ResetGroupOrder, rep
 	var outcome admin.Outcome
 	var moves []string
 	for _, d := range o.Logs() {
-		named := order.Log == d.ID.Stream() && o.consumes(d, known) != nil // retries are reset only by name
-		if !named && (order.Log != "" || !serves(d, known)) {
+		named := op.Log == d.ID.Stream() && o.consumes(d, known) != nil // retries are reset only by name
+		if !named && (op.Log != "" || !serves(d, known)) {
 			continue
 		}
-		if order.Now || order.Time != nil {
+		if op.Now || op.Time != nil {
 			if err := o.awaitReplica(ctx, d); err != nil {
 				return admin.Outcome{}, err
 			}
@@ -49,11 +49,11 @@ func (o Orders) ResetGroup(ctx context.Context, order admin.ResetGroupOrder, rep
 		if err != nil {
 			return admin.Outcome{}, err
 		}
-		floor, end, err := o.resetTo(ctx, held, known, order)
+		floor, end, err := o.resetTo(ctx, held, known, op)
 		if err != nil {
 			return admin.Outcome{}, err
 		}
-		for _, part := range parts(d, known, order.Region) {
+		for _, part := range parts(d, known, op.Region) {
 			from := o.Positions.Share(positions.Key{Group: g.Name, Part: part}, known.Start(part), d.ID.Origin).Done
 			g.Starts[part] = group.Start{Life: known.Revision + 1, Floor: floor, Again: end}
 			again, skipped, err := moved(ctx, held, from, floor)
@@ -70,7 +70,7 @@ func (o Orders) ResetGroup(ctx context.Context, order admin.ResetGroupOrder, rep
 		return admin.Outcome{}, fmt.Errorf("%w: group %s does not consume that log; see geomq group show %s", admin.ErrBadRequest, g.Name, g.Name)
 	}
 	outcome.Text = fmt.Sprintf("group %s: %s", g.Name, strings.Join(moves, "; "))
-	if err := o.record(ctx, steps.New(report, order.DryRun), known, &g, outcome.Text); err != nil || order.DryRun {
+	if err := o.record(ctx, steps.New(report, op.DryRun), known, &g, outcome.Text); err != nil || op.DryRun {
 		return outcome, err
 	}
 	for _, move := range moves {
@@ -95,7 +95,7 @@ func moved(ctx context.Context, held logs.Stored, from group.Position, floor geo
 
 // checkLike returns an error if the group cannot copy the position of region. A group with scope once has the same
 // position everywhere.
-func (o Orders) mayBeLike(g *group.Definition, region geo.Region) error {
+func (o Operations) checkLike(g *group.Definition, region geo.Region) error {
 	switch {
 	case region == "":
 		return nil
@@ -119,29 +119,29 @@ func parts(d *logs.Log, g *group.Definition, region geo.Region) []group.Part {
 }
 
 // resetTo returns the offset after which the group resumes, and the log's last offset.
-func (o Orders) resetTo(ctx context.Context, held logs.Stored, g *group.Definition, order admin.ResetGroupOrder) (floor, end geo.Offset, err error) {
+func (o Operations) resetTo(ctx context.Context, held logs.Stored, g *group.Definition, op admin.ResetGroupOrder) (floor, end geo.Offset, err error) {
 	extent, err := held.Extent(ctx)
 	if err != nil {
 		return 0, 0, err
 	}
-	floor, err = o.resetIn(ctx, held, extent, g, order)
+	floor, err = o.resetIn(ctx, held, extent, g, op)
 	return floor, extent.Last, err
 }
 
-func (o Orders) resetIn(ctx context.Context, held logs.Stored, extent geo.Extent, g *group.Definition, order admin.ResetGroupOrder) (geo.Offset, error) {
+func (o Operations) resetIn(ctx context.Context, held logs.Stored, extent geo.Extent, g *group.Definition, op admin.ResetGroupOrder) (geo.Offset, error) {
 	id := held.ID()
 	switch {
-	case order.Like != "":
-		part := g.PartOf(id, order.Like)
+	case op.Like != "":
+		part := g.PartOf(id, op.Like)
 		return o.Positions.Share(positions.Key{Group: g.Name, Part: part}, g.Start(part), id.Origin).Done.Floor(), nil
-	case order.Time != nil:
-		return logs.Before(ctx, held, extent, *order.Time)
-	case order.Now:
+	case op.Time != nil:
+		return logs.Before(ctx, held, extent, *op.Time)
+	case op.Now:
 		return extent.Last, nil
-	case order.Offset > extent.Last+1:
+	case op.Offset > extent.Last+1:
 		return 0, fmt.Errorf("%w: %s ends at %d in %s", admin.ErrRefused, id, extent.Last, o.Config.Region)
-	case order.Offset > 0:
-		return order.Offset - 1, nil
+	case op.Offset > 0:
+		return op.Offset - 1, nil
 	}
 	return extent.First - 1, nil
 }

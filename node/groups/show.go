@@ -18,7 +18,7 @@ import (
 
 // Troubles returns the groups that are stuck on this node, have lost messages to retention in this
 // region, or wait here while their members are in a region that has not failed back yet.
-func (k *Keeper) Troubles() (all []admin.Trouble) {
+func (k *Coordinator) Troubles() (all []admin.Trouble) {
 	add := func(log, text string) {
 		all = append(all, admin.Trouble{Kind: admin.TroubleGroup, Grave: true, Region: k.Config.Region, Log: log, Text: text})
 	}
@@ -38,7 +38,7 @@ func (k *Keeper) Troubles() (all []admin.Trouble) {
 				log, _, _ := strings.Cut(string(s.Part), "/")
 				add(log, lossText(g.Name, s.Part, lost))
 			}
-			if text := standsStill(k.Config.Region, s, table); text != "" && g.Scope == group.Once {
+			if text := awaitingFailback(k.Config.Region, s, table); text != "" && g.Scope == group.Once {
 				all = append(all, admin.Trouble{Kind: admin.TroubleRegion, Region: k.Config.Region, Log: string(s.Part), Text: text})
 			}
 		}
@@ -48,7 +48,7 @@ func (k *Keeper) Troubles() (all []admin.Trouble) {
 
 // shares returns the parts of a group's work, except those of removed regions. Their positions are kept in case the
 // region is added again, but no region updates them.
-func (k *Keeper) shares(name string) []positions.Share {
+func (k *Coordinator) shares(name string) []positions.Share {
 	removed := func(r geo.Region) bool { return r != "" && !slices.Contains(k.Config.Regions, r) }
 	return slices.DeleteFunc(k.Positions.Shares(name), func(s positions.Share) bool {
 		stream, region, _ := strings.Cut(string(s.Part), "/")
@@ -58,7 +58,7 @@ func (k *Keeper) shares(name string) []positions.Share {
 }
 
 // awaitingFailback explains why a part assigned to self is stalled until a failback, or returns "".
-func standsStill(self geo.Region, s positions.Share, table states.Table) string {
+func awaitingFailback(self geo.Region, s positions.Share, table states.Table) string {
 	serves := func(r geo.Region) bool { return table.Of(r).StandIn == r }
 	back := slices.IndexFunc(s.Members, func(r geo.Region) bool { return table.Of(r).State == states.Returning })
 	if s.Turn.Region != self || s.Left == 0 || back < 0 || slices.ContainsFunc(s.Members, serves) {
@@ -70,7 +70,7 @@ func standsStill(self geo.Region, s positions.Share, table states.Table) string 
 }
 
 // Groups implements admin.GroupKeeper.
-func (k *Keeper) Groups(context.Context) ([]admin.Group, error) {
+func (k *Coordinator) Groups(context.Context) ([]admin.Group, error) {
 	definitions, _ := k.Positions.Definitions()
 	var all []admin.Group
 	for _, g := range definitions {
@@ -81,7 +81,7 @@ func (k *Keeper) Groups(context.Context) ([]admin.Group, error) {
 	return all, nil
 }
 
-func (k *Keeper) describe(g *group.Definition) admin.Group {
+func (k *Coordinator) describe(g *group.Definition) admin.Group {
 	shown := admin.Group{
 		Name: g.Name, Topic: geo.Topic(g.Filter().String()), Scope: g.Scope, Ordered: g.Ordered, AckWaitSeconds: g.AckWait.Seconds(), MaxDeliver: g.MaxDeliver, MaxAckPending: g.MaxAckPending,
 		Parts: []admin.GroupPart{},
@@ -112,7 +112,7 @@ func (k *Keeper) describe(g *group.Definition) admin.Group {
 			part.LeftUnknown = fmt.Sprintf("%s has not reported it yet", worker)
 		}
 		if d := on[log]; d != nil && (own == "" || own == string(k.Config.Region)) {
-			k.of(d).tell(g.Name, &part)
+			k.of(d).annotate(g.Name, &part)
 		}
 		if d := on[log]; d != nil && k.Dead.Made.Retries(&d.Config, g) != nil && part.Left+part.Expired == 0 && part.Stuck == "" {
 			continue // no retries are waiting
@@ -123,7 +123,7 @@ func (k *Keeper) describe(g *group.Definition) admin.Group {
 }
 
 // setProblem stores a group's reconciliation error for the admin API. An empty text clears it.
-func (d *served) showProblem(group, text string) {
+func (d *groupLog) setProblem(group, text string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.problems[group] = text; text == "" {
@@ -133,53 +133,53 @@ func (d *served) showProblem(group, text string) {
 
 // setStuck stores why a group is blocked and which of its dead letters were refused. It reports whether either was set
 // before.
-func (d *served) showStuck(group, stuck, refused string) (was bool) {
+func (d *groupLog) setStuck(group, stuck, refused string) (was bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	was = d.stuck[group] != "" || d.unburied[group] != ""
+	was = d.stuck[group] != "" || d.refusedLetters[group] != ""
 	if d.stuck[group] = stuck; stuck == "" {
 		delete(d.stuck, group)
 	}
-	if d.unburied[group] = refused; refused == "" {
-		delete(d.unburied, group)
+	if d.refusedLetters[group] = refused; refused == "" {
+		delete(d.refusedLetters, group)
 	}
 	return was
 }
 
-func (d *served) stuckGroups() []string {
+func (d *groupLog) stuckGroups() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.Sorted(maps.Values(d.stuck))
 }
 
 // clearReports drops the reports of a node that no longer leads the log and cannot update them.
-func (d *served) clearReports() {
+func (d *groupLog) clearReports() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	clear(d.problems)
 	clear(d.stuck)
-	clear(d.unburied)
+	clear(d.refusedLetters)
 	clear(d.waits)
 }
 
 // setCreated stores whether a group has a consumer.
-func (d *served) showMade(group string, made bool) {
+func (d *groupLog) setCreated(group string, made bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.made[group] = made; !made {
-		delete(d.made, group)
+	if d.created[group] = made; !made {
+		delete(d.created, group)
 	}
 }
 
 // isCreated reports whether the group is known to have a consumer.
-func (d *served) isMade(group string) bool {
+func (d *groupLog) isCreated(group string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.made[group]
+	return d.created[group]
 }
 
 // setWaitsFor stores the log that a group must finish first. An empty name clears it.
-func (d *served) showWaits(group, first string) {
+func (d *groupLog) setWaitsFor(group, first string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.waits[group] = first; first == "" {
@@ -188,16 +188,16 @@ func (d *served) showWaits(group, first string) {
 }
 
 // annotate adds this node's status of the group to part.
-func (d *served) tell(group string, part *admin.GroupPart) {
+func (d *groupLog) annotate(group string, part *admin.GroupPart) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	part.Problem, part.Again, part.WaitsFor = d.problems[group], d.again[group], d.waits[group]
-	part.Stuck = cmp.Or(part.Stuck, d.stuck[group], d.unburied[group])
+	part.Problem, part.Again, part.WaitsFor = d.problems[group], d.redelivered[group], d.waits[group]
+	part.Stuck = cmp.Or(part.Stuck, d.stuck[group], d.refusedLetters[group])
 }
 
 // addRedelivered counts processed offsets that are delivered again.
-func (d *served) addAgain(group string, offsets uint64) {
+func (d *groupLog) addRedelivered(group string, offsets uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.again[group] += offsets
+	d.redelivered[group] += offsets
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // us-east is back and has members, but eu-west is still assigned its log.
-func TestAGroupWaitsForItsMembersRegion(t *testing.T) {
+func TestGroupAwaitingFailbackIsReported(t *testing.T) {
 	const want = "group BILLING is stalled on ORDERS@us-east: it is assigned to eu-west, but its members are in us-east; " +
 		"it fails back when us-east has caught up and been healthy for a while, or now with: geomq failback us-east"
 	for _, c := range []struct {
@@ -36,7 +36,7 @@ func TestAGroupWaitsForItsMembersRegion(t *testing.T) {
 			s.Members = append(s.Members, geo.Region(m))
 		}
 		table := states.Table{"us-east": {Region: "us-east", State: c.state, StandIn: "eu-west"}}
-		if got := standsStill("eu-west", s, table); got != map[bool]string{true: want}[c.still] {
+		if got := awaitingFailback("eu-west", s, table); got != map[bool]string{true: want}[c.still] {
 			t.Errorf("%s: %q", c.name, got)
 		}
 	}
@@ -61,7 +61,7 @@ func TestPartsOfRemovedRegionsAreNotShown(t *testing.T) {
 			if strings.Contains(string(part), "tokyo") {
 				backlog.Stuck = "blocked"
 			}
-			k.Positions.Note(positions.Key{Group: "BILLING", Part: part}, group.Progress{Turn: group.Turn{Region: "us-east"}}, false, backlog)
+			k.Positions.Report(positions.Key{Group: "BILLING", Part: part}, group.Progress{Turn: group.Turn{Region: "us-east"}}, false, backlog)
 		}
 		if got := k.describe(&group.Definition{Name: "BILLING", Scope: scope}).Parts; len(got) != 1 || got[0].Stuck != "" {
 			t.Errorf("scope %s: got %+v, want only %s", scope, got, parts[0])
@@ -71,7 +71,7 @@ func TestPartsOfRemovedRegionsAreNotShown(t *testing.T) {
 
 func TestMembersOfRemovedRegionsAreNotShown(t *testing.T) {
 	table := positions.New("tokyo") // makes the noted members those of a removed region
-	table.Note(positions.Key{Group: "BILLING", Part: "ORDERS@us-east"}, group.Progress{}, true, positions.Backlog{})
+	table.Report(positions.Key{Group: "BILLING", Part: "ORDERS@us-east"}, group.Progress{}, true, positions.Backlog{})
 	k := New(Deps{
 		Config: &configs.Config{Region: "us-east", Regions: []geo.Region{"us-east"}}, Positions: table,
 		Regions: healthyRegions{}, Logs: func() []*logs.Log { return nil },

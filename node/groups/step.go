@@ -16,20 +16,20 @@ import (
 
 const (
 	// finishTimeout is how long members may finish their messages before the assignment moves to another region.
-	finishPatience = 5 * time.Second
+	finishTimeout = 5 * time.Second
 	// pullLifetime is how long a pull request may remain in a paused consumer. By default, clients renew it within 30
 	// s.
-	stayPatience = 35 * time.Second
+	pullLifetime = 35 * time.Second
 	// settleDelay is how long a consumer must be paused before its stored state is accurate.
-	stillPause = 250 * time.Millisecond
+	settleDelay = 250 * time.Millisecond
 )
 
 // noTurn marks a consumer that has no assignment.
 const noTurn = ^uint64(0)
 
 // view returns the input of group.Next. Its progress includes the local members' acknowledgements.
-func (w *work) view(g *group.Definition, state *consumer, c broker.Consumer, exists bool) (positions.Share, group.View) {
-	k := w.keeper
+func (w *logWorker) view(g *group.Definition, state *consumer, c broker.Consumer, exists bool) (positions.Share, group.View) {
+	k := w.coord
 	share := w.share(g)
 	here := group.Here{
 		Exists: exists, Paused: c.Paused, Life: c.Marks.Life, Turn: c.Marks.Turn,
@@ -37,9 +37,9 @@ func (w *work) view(g *group.Definition, state *consumer, c broker.Consumer, exi
 	}
 	progress := share.Progress
 	if exists && !state.seen { // an elected master may have been a slave in the meantime
-		state.seen, state.passed = true, w.keeper.Config.Broker.Elects() && !here.Done.Covers(progress.Done)
+		state.seen, state.superseded = true, w.coord.Config.Broker.Elects() && !here.Done.Covers(progress.Done)
 	}
-	if state.passed || state.leaves {
+	if state.superseded || state.needsSkip {
 		here.Turn = noTurn
 	}
 	if exists && here.Life == progress.Life {
@@ -47,7 +47,7 @@ func (w *work) view(g *group.Definition, state *consumer, c broker.Consumer, exi
 	}
 	view := group.View{
 		Self: k.Config.Region, Worker: k.Config.Region, Progress: progress, Here: here, End: w.end,
-		Settled: time.Since(state.paused) > finishPatience && (!state.leaves || time.Since(state.rests) > finishPatience),
+		Settled: time.Since(state.paused) > finishTimeout && (!state.needsSkip || time.Since(state.pausedSince) > finishTimeout),
 	}
 	if state.turn != progress.Turn || state.since.IsZero() {
 		state.turn, state.since = progress.Turn, time.Now()
@@ -55,7 +55,7 @@ func (w *work) view(g *group.Definition, state *consumer, c broker.Consumer, exi
 	if g.Scope == group.Once {
 		members := share.Members
 		// Members may be about to connect. Those of an application's group announce themselves, and get the work back at once.
-		if time.Since(state.since) < memberPatience && g.Client == nil {
+		if time.Since(state.since) < memberTimeout && g.Client == nil {
 			members = append(slices.Clone(members), k.Config.Region)
 		}
 		table, _ := k.Regions.Standings()
@@ -69,56 +69,56 @@ func (w *work) view(g *group.Definition, state *consumer, c broker.Consumer, exi
 }
 
 // step executes the next step and returns the resulting progress.
-func (w *work) step(ctx context.Context, g *group.Definition, state *consumer, v group.View) (group.Progress, error) {
+func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consumer, v group.View) (group.Progress, error) {
 	next, p := group.Next(v), v.Progress
 	if next == group.Rest {
 		return p, nil
 	}
 	switch next {
 	case group.Make:
-		return p, w.make(ctx, g, state)
+		return p, w.ensureConsumer(ctx, g, state)
 	case group.Hold:
 		state.paused, state.moved = time.Now(), true
 		err := w.held.PauseConsumer(ctx, g.Name)
 		if err == nil && g.Ordered && v.Worker == w.ID.Origin {
-			state.home, err = w.held.Newest(ctx, g.Filter()...)
+			state.failbackAt, err = w.held.Newest(ctx, g.Filter()...)
 		}
 		return p, err
 	case group.Resume:
 		if !state.informed || !w.hasArrived() {
 			return p, nil
 		}
-		found, ready, err := w.leaveOut(ctx, g, state, &p)
-		if state.leaves = found; found || !ready {
+		found, ready, err := w.skipDuplicates(ctx, g, state, &p)
+		if state.needsSkip = found; found || !ready {
 			return p, err
 		}
 		state.moved = true
 		return p, w.resume(ctx, w.held, g.Name)
 	case group.Serve:
-		if !state.informed || !w.hasArrived() || w.occupied(g, state) || time.Since(state.paused) < stillPause {
+		if !state.informed || !w.hasArrived() || w.occupied(g, state) || time.Since(state.paused) < settleDelay {
 			return p, nil
 		}
 		if p.Owes(v.Self) {
 			return w.compare(g, p, v.Own()), nil // saved before the consumer's state is reset
 		}
-		if _, ready, err := w.leaveOut(ctx, g, state, &p); !ready {
+		if _, ready, err := w.skipDuplicates(ctx, g, state, &p); !ready {
 			return p, err
 		}
 		p, state.moved = p.Give(v.Own()), true
 		err := w.serve(ctx, g, p, &v.Here)
 		state.stamp, state.acked = broker.Stamp{}, broker.Acked{}     // outdated
 		p.Expiry.Deliveries, p.Expiry.Version = 0, p.Expiry.Version+1 // the consumer counts from 0 again
-		state.passed, state.leaves = state.passed && err != nil, state.leaves && err != nil
+		state.superseded, state.needsSkip = state.superseded && err != nil, state.needsSkip && err != nil
 		return p, err
 	case group.HandOver:
-		if time.Since(state.paused) < stillPause {
+		if time.Since(state.paused) < settleDelay {
 			return p, nil
 		}
 		ahead, err := strict{w, g}.ahead(ctx, state, v.Worker)
 		if err != nil {
 			return p, err
 		}
-		p, state.home = p.HandOver(v.Worker, v.Own()), 0
+		p, state.failbackAt = p.HandOver(v.Worker, v.Own()), 0
 		p.Ahead = ahead
 	case group.Take:
 		p = p.Take(v.Self)
@@ -128,13 +128,13 @@ func (w *work) step(ctx context.Context, g *group.Definition, state *consumer, v
 }
 
 // compare counts the messages that both this region and another one have processed since this region was declared down.
-func (w *work) compare(g *group.Definition, p group.Progress, here group.Position) group.Progress {
+func (w *logWorker) compare(g *group.Definition, p group.Progress, here group.Position) group.Progress {
 	next, twice := p.Compare(here)
 	if len(twice) == 0 {
 		return next
 	}
 	text := fmt.Sprintf("group %s processed %s of %s in two regions: %s was declared down, but had also processed them",
-		g.Name, geo.Entries(next.Twice-p.Twice), w.ID, w.keeper.Config.Region)
+		g.Name, geo.Entries(next.Twice-p.Twice), w.ID, w.coord.Config.Region)
 	w.Logger.Warn(text, "first", twice[0].First, "last", twice.Last())
 	w.Record(control.Record{
 		Kind: control.GroupTwice, Key: w.Key(control.GroupTwice) + "/" + g.Name, Log: w.ID.Stream(), Text: text,
@@ -144,21 +144,21 @@ func (w *work) compare(g *group.Definition, p group.Progress, here group.Positio
 
 // occupied reports whether pull requests are still waiting in the paused consumer, which prevents
 // positioning it exactly. group.Next waits for the messages in flight.
-func (w *work) occupied(g *group.Definition, state *consumer) bool {
-	if !state.leaves || w.keeper.Config.Broker.Clustered() {
+func (w *logWorker) occupied(g *group.Definition, state *consumer) bool {
+	if !state.needsSkip || w.coord.Config.Broker.Clustered() {
 		return false
 	}
 	state.moved = true // pull requests change
-	return w.consumers[g.Name].Inside > 0 && time.Since(state.rests) < stayPatience
+	return w.consumers[g.Name].Inside > 0 && time.Since(state.pausedSince) < pullLifetime
 }
 
 // knows reports whether the initial sync of assignments has finished.
-func (w *work) knows(g *group.Definition) bool {
+func (w *logWorker) knows(g *group.Definition) bool {
 	if g.Scope == group.Everywhere {
 		return true
 	}
 	select {
-	case <-w.keeper.known:
+	case <-w.coord.known:
 		return true
 	default:
 		return false
@@ -166,7 +166,7 @@ func (w *work) knows(g *group.Definition) bool {
 }
 
 // serve moves a paused consumer to the group's position and resumes it.
-func (w *work) serve(ctx context.Context, g *group.Definition, p group.Progress, here *group.Here) (err error) {
+func (w *logWorker) serve(ctx context.Context, g *group.Definition, p group.Progress, here *group.Here) (err error) {
 	again := uint64(0)
 	if c := w.consumers[g.Name]; !c.New || len(p.Done)+len(here.Done) > 0 {
 		again, err = w.prime(ctx, g, p, c.New || here.Life == p.Life)
@@ -178,7 +178,7 @@ func (w *work) serve(ctx context.Context, g *group.Definition, p group.Progress,
 		err = w.resume(ctx, w.held, g.Name)
 	}
 	if err == nil {
-		w.addAgain(g.Name, again)
+		w.addRedelivered(g.Name, again)
 		w.Logger.Info("a consumer group is active in this region", "group", g.Name, "behind", p.Done.Floor(), "turn", p.Turn.Number, "again", again)
 	}
 	return err
@@ -186,7 +186,7 @@ func (w *work) serve(ctx context.Context, g *group.Definition, p group.Progress,
 
 // prime moves a paused consumer to the group's position, and returns the number of processed offsets that will be
 // redelivered. same reports that the consumer has no state from an earlier life.
-func (w *work) prime(ctx context.Context, g *group.Definition, p group.Progress, same bool) (again uint64, err error) {
+func (w *logWorker) prime(ctx context.Context, g *group.Definition, p group.Progress, same bool) (again uint64, err error) {
 	extent, err := w.held.Extent(ctx)
 	if err == nil && !same {
 		err = w.forget(ctx, g, p)
@@ -199,8 +199,8 @@ func (w *work) prime(ctx context.Context, g *group.Definition, p group.Progress,
 
 // forget discards the consumer's state from an earlier life. It then waits, because the server may be writing the old
 // state during the reset, which would remain on disk.
-func (w *work) forget(ctx context.Context, g *group.Definition, p group.Progress) error {
+func (w *logWorker) forget(ctx context.Context, g *group.Definition, p group.Progress) error {
 	err := w.held.ResetConsumer(ctx, g.Name, p.Done.Floor())
-	sleep.For(ctx, stillPause)
+	sleep.For(ctx, settleDelay)
 	return err
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // Traces reports the groups' state of individual messages, as known in this region.
-type Traces struct{ *Keeper }
+type Traces struct{ *Coordinator }
 
 // Of returns the state of e in each group that consumes it.
 func (k Traces) Of(e *admin.TracedEntry) (all []admin.TracedGroup) {

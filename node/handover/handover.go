@@ -19,13 +19,13 @@ import (
 
 const (
 	// balanceInterval is the interval between checks for uneven leadership.
-	sharePause = 10 * time.Second
+	balanceInterval = 10 * time.Second
 	// drainInterval is the interval at which a drained broker transfers leadership that it has regained.
-	leavePause = time.Second
+	drainInterval = time.Second
 	// drainTimeout limits a drain operation.
-	drainPatience = 30 * time.Second
+	drainTimeout = 30 * time.Second
 	// leaveTimeout limits the transfer during shutdown. Other brokers take over the rest a second later.
-	leadPatience = 3 * time.Second
+	leaveTimeout = 3 * time.Second
 )
 
 // Deps are the dependencies of a Balancer.
@@ -37,22 +37,22 @@ type Deps struct {
 	// Nodes returns the region's live nodes, including this one.
 	Nodes func() []gossip.Node
 	// Dial returns an admin client for another node.
-	Ask func(gossip.Node) (*admin.Client, error)
+	Dial func(gossip.Node) (*admin.Client, error)
 	// Unready returns an error if any of the node's own logs is not open.
 	Unready func() error
 }
 
 // Balancer transfers the leadership of a node's broker. It implements admin.Drainer.
-type Keeper struct {
+type Balancer struct {
 	Deps
 	drain drain
 }
 
 // New returns a Balancer for a node that is not drained.
-func New(deps Deps) *Keeper { return &Keeper{Deps: deps} }
+func New(deps Deps) *Balancer { return &Balancer{Deps: deps} }
 
 // Drained returns when the drain began, or zero if the broker is not drained.
-func (k *Keeper) Drained() time.Time { return k.drain.since() }
+func (k *Balancer) Drained() time.Time { return k.drain.since() }
 
 // drain is the broker's drain state. The zero value is not drained.
 type drain struct {
@@ -86,18 +86,18 @@ const (
 )
 
 // Drain implements admin.Drainer.
-func (k *Keeper) Drain(ctx context.Context, order admin.DrainOrder, report admin.Report) (admin.Outcome, error) {
-	if order.Node != k.Config.Node {
-		return admin.Outcome{}, fmt.Errorf("%w: this is node %s, not %s; geomq broker ls lists the running nodes", admin.ErrElsewhere, k.Config.Node, order.Node)
+func (k *Balancer) Drain(ctx context.Context, op admin.DrainOrder, report admin.Report) (admin.Outcome, error) {
+	if op.Node != k.Config.Node {
+		return admin.Outcome{}, fmt.Errorf("%w: this is node %s, not %s; geomq broker ls lists the running nodes", admin.ErrElsewhere, k.Config.Node, op.Node)
 	}
-	if order.Undo {
-		return k.undrain(order, report)
+	if op.Undo {
+		return k.undrain(op, report)
 	}
 	fit := k.fitToLead(ctx)
 	if !k.Config.Broker.Clustered() || len(fit) == 0 {
 		return admin.Outcome{}, fmt.Errorf("%w: no other broker of %s is ready to take over from %s; nothing was changed", admin.ErrRefused, k.Config.Region, k.Config.Node)
 	}
-	if order.DryRun {
+	if op.DryRun {
 		report(admin.Step{Name: stepLeave, State: admin.StepPlanned, Note: "gateways move them gracefully"})
 		report(admin.Step{Name: stepLeads, State: admin.StepPlanned})
 		return admin.Outcome{Text: fmt.Sprintf("%s would hand over to %d other brokers", k.Config.Node, len(fit))}, nil
@@ -111,8 +111,8 @@ func (k *Keeper) Drain(ctx context.Context, order admin.DrainOrder, report admin
 	return admin.Outcome{Text: fmt.Sprintf("%s no longer leads anything and may be stopped; it returns to service when it is restarted, or with --undo", k.Config.Node)}, nil
 }
 
-func (k *Keeper) undrain(order admin.DrainOrder, report admin.Report) (admin.Outcome, error) {
-	if order.DryRun {
+func (k *Balancer) undrain(op admin.DrainOrder, report admin.Report) (admin.Outcome, error) {
+	if op.DryRun {
 		report(admin.Step{Name: stepAgain, State: admin.StepPlanned})
 		return admin.Outcome{Text: k.Config.Node + " would return to service"}, nil
 	}
@@ -122,8 +122,8 @@ func (k *Keeper) undrain(order admin.DrainOrder, report admin.Report) (admin.Out
 }
 
 // handOver retries until the broker leads nothing, because others may still be catching up or electing a leader.
-func (k *Keeper) handOver(ctx context.Context, fit fitness, report admin.Report) error {
-	for late := time.Now().Add(drainPatience); ; {
+func (k *Balancer) handOver(ctx context.Context, fit candidates, report admin.Report) error {
+	for deadline := time.Now().Add(drainTimeout); ; {
 		err := k.Broker.HandOver(ctx, fit.has, func(done, total int) {
 			state := admin.StepRunning
 			if done == total {
@@ -134,10 +134,10 @@ func (k *Keeper) handOver(ctx context.Context, fit fitness, report admin.Report)
 		if err == nil {
 			return nil
 		}
-		if time.Now().After(late) {
+		if time.Now().After(deadline) {
 			return fmt.Errorf("%w: %w; gateways still route its clients elsewhere, and it keeps trying", admin.ErrNotReady, err)
 		}
-		if !sleep.For(ctx, leavePause/4) {
+		if !sleep.For(ctx, drainInterval/4) {
 			return errors.Join(ctx.Err(), err)
 		}
 	}
@@ -145,17 +145,17 @@ func (k *Keeper) handOver(ctx context.Context, fit fitness, report admin.Report)
 
 // Run balances leadership across the region's brokers: a broker that leads two streams more than another transfers one.
 // A broker that is drained or has a full disk transfers all.
-func (k *Keeper) Share(ctx context.Context) {
+func (k *Balancer) Run(ctx context.Context) {
 	if !k.Config.Broker.Clustered() {
 		return
 	}
-	for looked := time.Now(); sleep.For(ctx, leavePause); {
+	for looked := time.Now(); sleep.For(ctx, drainInterval); {
 		drained := !k.drain.since().IsZero() || k.Disk.Refusal() != ""
-		if !drained && (time.Since(looked) < sharePause || k.Unready() != nil) {
+		if !drained && (time.Since(looked) < balanceInterval || k.Unready() != nil) {
 			continue
 		}
 		looked = time.Now()
-		fit := sync.OnceValue(func() fitness { return k.fitToLead(ctx) }) // lazily, because it fetches their full status
+		fit := sync.OnceValue(func() candidates { return k.fitToLead(ctx) }) // lazily, because it fetches their full status
 		var err error
 		if !drained {
 			_, err = k.Broker.EvenOut(ctx, func(node string) bool { return fit().has(node) })
@@ -169,11 +169,11 @@ func (k *Keeper) Share(ctx context.Context) {
 }
 
 // Leave transfers leadership before the broker stops, so that others need not wait for a timeout.
-func (k *Keeper) Leave() {
+func (k *Balancer) Leave() {
 	if !k.Config.Broker.Clustered() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), leadPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()
 	fit := k.fitToLead(ctx)
 	if len(fit) == 0 {
@@ -185,22 +185,22 @@ func (k *Keeper) Leave() {
 }
 
 // candidates is the set of brokers that may become leaders.
-type fitness map[string]bool
+type candidates map[string]bool
 
-func (f fitness) has(node string) bool { return f[node] }
+func (f candidates) has(node string) bool { return f[node] }
 
 // fitToLead returns the region's other brokers that are ready and have free disk space.
-func (k *Keeper) fitToLead(ctx context.Context) fitness {
-	ctx, cancel := context.WithTimeout(ctx, leavePause)
+func (k *Balancer) fitToLead(ctx context.Context) candidates {
+	ctx, cancel := context.WithTimeout(ctx, drainInterval)
 	defer cancel()
 	return k.others(ctx, func(node *admin.Client) bool {
-		return node.Ready(ctx) == nil && hasRoom(ctx, node, admin.DiskOK, admin.DiskLow)
+		return node.Ready(ctx) == nil && diskIn(ctx, node, admin.DiskOK, admin.DiskLow)
 	})
 }
 
 // others returns the region's other reachable nodes that satisfy should.
-func (k *Keeper) others(ctx context.Context, should func(*admin.Client) bool) fitness {
-	fit := fitness{}
+func (k *Balancer) others(ctx context.Context, should func(*admin.Client) bool) candidates {
+	fit := candidates{}
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for _, peer := range k.Nodes() {
@@ -208,7 +208,7 @@ func (k *Keeper) others(ctx context.Context, should func(*admin.Client) bool) fi
 			continue
 		}
 		asking.Go(func() {
-			client, err := k.Ask(peer)
+			client, err := k.Dial(peer)
 			if err != nil {
 				return
 			}
@@ -225,17 +225,17 @@ func (k *Keeper) others(ctx context.Context, should func(*admin.Client) bool) fi
 }
 
 // diskIn reports whether a node's disk is in one of the states.
-func hasRoom(ctx context.Context, node *admin.Client, states ...admin.DiskState) bool {
+func diskIn(ctx context.Context, node *admin.Client, states ...admin.DiskState) bool {
 	status, err := node.Status(ctx, admin.ScopeLocal)
 	return err == nil && !slices.ContainsFunc(status.Disks, func(d admin.Disk) bool { return !slices.Contains(states, d.State) })
 }
 
 // Possible reports whether another broker could take over now.
-func (k *Keeper) Possible(ctx context.Context) bool {
+func (k *Balancer) Possible(ctx context.Context) bool {
 	return k.Config.Broker.Clustered() && len(k.fitToLead(ctx)) > 0
 }
 
 // SpaceElsewhere reports whether another reachable node of the region has free disk space.
-func (k *Keeper) RoomElsewhere(ctx context.Context) bool {
-	return len(k.others(ctx, func(node *admin.Client) bool { return hasRoom(ctx, node, admin.DiskOK) })) > 0
+func (k *Balancer) SpaceElsewhere(ctx context.Context) bool {
+	return len(k.others(ctx, func(node *admin.Client) bool { return diskIn(ctx, node, admin.DiskOK) })) > 0
 }

@@ -23,17 +23,17 @@ import (
 )
 
 // Manager holds a node's certificate and tracks its plaintext links.
-type Keeper struct {
+type Manager struct {
 	*certs.Identity // nil without TLS
 	cfg             *configs.Config
 	log             *slog.Logger
-	clear           inClear
+	plaintext       plaintextLinks
 }
 
 // New loads the configured certificate, if any.
-func New(cfg *configs.Config, log *slog.Logger) (*Keeper, error) {
+func New(cfg *configs.Config, log *slog.Logger) (*Manager, error) {
 	id, err := load(cfg)
-	return &Keeper{Identity: id, cfg: cfg, log: log}, err
+	return &Manager{Identity: id, cfg: cfg, log: log}, err
 }
 
 func load(cfg *configs.Config) (*certs.Identity, error) {
@@ -54,7 +54,7 @@ func load(cfg *configs.Config) (*certs.Identity, error) {
 }
 
 // ClientTLS returns the configuration for outgoing connections, or nil without TLS.
-func (k *Keeper) Towards() *tls.Config {
+func (k *Manager) ClientTLS() *tls.Config {
 	if k.Identity == nil {
 		return nil
 	}
@@ -63,7 +63,7 @@ func (k *Keeper) Towards() *tls.Config {
 
 // Gateway returns the gateway's TLS settings: the broker's towards clients, and the node's towards brokers. The caller
 // adds the Secret.
-func (k *Keeper) Gateway() gateway.TLS {
+func (k *Manager) Gateway() gateway.TLS {
 	if k.Identity == nil {
 		return gateway.TLS{}
 	}
@@ -75,14 +75,14 @@ func (k *Keeper) Gateway() gateway.TLS {
 }
 
 // plaintextLinks records the brokers that links reach without TLS, and why. The zero value is ready for use.
-type inClear struct {
+type plaintextLinks struct {
 	mu  sync.Mutex
 	why map[string]string // by address
 }
 
 // OnConnect returns a callback that records whether a link fell back to plaintext. It is nil unless tls.optional is
 // set.
-func (k *Keeper) Spoke() func(address string, why error) {
+func (k *Manager) OnConnect() func(address string, why error) {
 	if !k.cfg.TLS.Optional {
 		return nil
 	}
@@ -94,27 +94,27 @@ func (k *Keeper) Spoke() func(address string, why error) {
 		case why != nil:
 			text = why.Error()
 		}
-		if k.clear.note(address, text) {
+		if k.plaintext.note(address, text) {
 			k.log.Warn("a link fell back to plaintext, as tls.optional allows", "broker", address, "reason", text)
 		}
 	}
 }
 
 // note stores why, and reports whether it is a new, non-empty reason.
-func (c *inClear) note(address, why string) bool {
+func (c *plaintextLinks) note(address, why string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.why == nil {
 		c.why = map[string]string{}
 	}
-	news := why != "" && c.why[address] != why
+	changed := why != "" && c.why[address] != why
 	if c.why[address] = why; why == "" {
 		delete(c.why, address)
 	}
-	return news
+	return changed
 }
 
-func (c *inClear) list() (all []string) {
+func (c *plaintextLinks) list() (all []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, address := range slices.Sorted(maps.Keys(c.why)) {
@@ -124,13 +124,13 @@ func (c *inClear) list() (all []string) {
 }
 
 // Show returns the certificate's status for the admin API.
-func (k *Keeper) Show() []admin.Certificate {
+func (k *Manager) Show() []admin.Certificate {
 	if k.Identity == nil {
 		return nil
 	}
 	state := k.State()
 	shown := admin.Certificate{
-		Region: k.cfg.Region, Node: k.cfg.Node, File: state.File, Until: state.Until, Optional: k.cfg.TLS.Optional, Clear: k.clear.list(),
+		Region: k.cfg.Region, Node: k.cfg.Node, File: state.File, Until: state.Until, Optional: k.cfg.TLS.Optional, Clear: k.plaintext.list(),
 	}
 	if state.Refused != nil {
 		shown.Refused = state.Refused.Error()
@@ -139,16 +139,16 @@ func (k *Keeper) Show() []admin.Certificate {
 }
 
 // Watch reports each certificate problem and its resolution once, and reports rejected clients.
-func (k *Keeper) Watch(ctx context.Context, members func() *gossip.Members, record func(control.Record) (written <-chan struct{})) {
-	told, came := "", strangers{told: map[certs.Stranger]time.Time{}}
+func (k *Manager) Watch(ctx context.Context, members func() *gossip.Members, record func(control.Record) (written <-chan struct{})) {
+	reported, rejected := "", rejections{reported: map[certs.Stranger]time.Time{}}
 	for {
-		k.tellOfStrangers(&came, members(), record)
+		k.reportRejections(&rejected, members(), record)
 		text := ""
 		if k.Identity != nil {
 			text = k.Show()[0].Problem(time.Now())
 		}
-		if text != told {
-			told = text
+		if text != reported {
+			reported = text
 			if text == "" {
 				text = fmt.Sprintf("the certificate of node %s is OK again", k.cfg.Node)
 				k.log.Info("the node's certificate is OK again")
@@ -164,7 +164,7 @@ func (k *Keeper) Watch(ctx context.Context, members func() *gossip.Members, reco
 }
 
 // otherKeyWindow is how long gossip with a wrong key is reported. Nodes retry more often than that.
-const strangeKey = time.Minute
+const otherKeyWindow = time.Minute
 
 // OtherKey reports gossip that was rejected because of its key. Nodes with different keys never discover each other, so
 // nothing else can explain the problem.
@@ -173,7 +173,7 @@ func OtherKey(node string, members *gossip.Members) []string {
 		return nil
 	}
 	from, at := members.OtherKey()
-	if from == "" || time.Since(at) > strangeKey {
+	if from == "" || time.Since(at) > otherKeyWindow {
 		return nil
 	}
 	return []string{fmt.Sprintf("%s rejects gossip from %s, which is not encrypted with its key: if that is a node of this deployment, set the same gossip.key on both; otherwise close the port to outside hosts", node, from)}

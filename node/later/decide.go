@@ -19,12 +19,12 @@ const decideTimeout = 2500 * time.Millisecond
 // submit commits or drops a message, and returns its outcome. Unless subject is empty, it must be the message's. The
 // request goes directly to the region that publishes the message. If that fails, it is recorded here and reaches that
 // region by a link.
-func (w *work) say(ctx context.Context, word later.Word, p later.Place, subject string) later.Answer {
+func (w *logWorker) submit(ctx context.Context, word later.Word, p later.Place, subject string) later.Answer {
 	request := peerRequest{Word: word, Place: p, Subject: subject}
 	if !slices.Contains(w.Config.Regions, p.Origin) {
 		return refusal(later.CodeUnknown, 404, "%s is not a region of log %s", p.Origin, w.name)
 	}
-	table, _ := w.keeper.Regions.Standings()
+	table, _ := w.scheduler.Regions.Standings()
 	if worker := w.worker(table, p.Origin); slices.Contains(w.reachable(), worker) {
 		if reply, err := w.call(ctx, worker, request); err == nil && reply.Answer != nil {
 			return *reply.Answer
@@ -34,7 +34,7 @@ func (w *work) say(ctx context.Context, word later.Word, p later.Place, subject 
 }
 
 // decide records a commit or a drop in this region, and waits for the outcome.
-func (w *work) decide(ctx context.Context, request peerRequest) later.Answer {
+func (w *logWorker) decide(ctx context.Context, request peerRequest) later.Answer {
 	p := request.Place
 	deciding, cancel := context.WithTimeout(ctx, decideTimeout)
 	defer cancel()
@@ -52,7 +52,7 @@ func (w *work) decide(ctx context.Context, request peerRequest) later.Answer {
 	}
 	var outcome later.Word
 	if !w.await(deciding, func(m *later.Machine) bool { outcome = m.Outcome(p); return outcome != "" }) {
-		table, _ := w.keeper.Regions.Standings()
+		table, _ := w.scheduler.Regions.Standings()
 		return refusal(later.CodeUnheard, 504, "the %s is recorded in %s, but %s has not executed it yet, so the outcome is unknown: retry", request.Word, w.Region, w.worker(table, p.Origin))
 	}
 	if outcome != later.Sent {
@@ -64,7 +64,7 @@ func (w *work) decide(ctx context.Context, request peerRequest) later.Answer {
 }
 
 // lookup returns a stored message. It refuses with 404 only if the message is known not to exist.
-func (w *work) lookup(ctx context.Context, p later.Place, subject string) (m entry.Entry, refused later.Answer) {
+func (w *logWorker) lookup(ctx context.Context, p later.Place, subject string) (m entry.Entry, refused later.Answer) {
 	if p.Origin != w.Region && !w.awaitOffset(ctx, p.Origin, p.Offset) {
 		return m, refusal(later.CodeUnheard, 504, "%s has not replicated this message yet: retry, if possible in %s", w.Region, p.Origin)
 	}
@@ -87,7 +87,7 @@ func (w *work) lookup(ctx context.Context, p later.Place, subject string) (m ent
 }
 
 // confirm establishes that no region has published a dropped message, or ever will.
-func (w *work) confirm(ctx context.Context, p later.Place, m *entry.Entry) later.Answer {
+func (w *logWorker) confirm(ctx context.Context, p later.Place, m *entry.Entry) later.Answer {
 	request := peerRequest{Word: later.Cancelled, Place: p, Fingerprint: w.hold(m, string(m.Subject)).Fingerprint, Stored: m.When()}
 	own, err := w.cancel(ctx, request)
 	if err != nil {
@@ -116,7 +116,7 @@ func explainMissing(regions []geo.Region) string {
 }
 
 // ask asks the producers that are connected to this region for the outcome of a transaction.
-func (w *work) ask(ctx context.Context, p later.Place) {
+func (w *logWorker) ask(ctx context.Context, p later.Place) {
 	m, err := w.published(ctx, p)
 	if err != nil {
 		return
@@ -125,12 +125,12 @@ func (w *work) ask(ctx context.Context, p later.Place) {
 	waiting, _ := w.machine.Find(p)
 	w.mu.Unlock()
 	question := encode(later.Question{
-		Message: w.called(p), Subject: string(m.Subject), ID: string(entry.Value(m.Header, entry.MessageID)), Times: max(0, waiting.Asked-1), // this question counts already
+		Message: w.messageName(p), Subject: string(m.Subject), ID: string(entry.Value(m.Header, entry.MessageID)), Times: max(0, waiting.Asked-1), // this question counts already
 	})
 	short, cancel := context.WithTimeout(ctx, later.AskPause/2)
 	defer cancel()
-	answer, err := w.keeper.Broker.AskProducer(short, string(entry.Value(m.Header, later.Producer)), string(m.Subject), question)
+	answer, err := w.scheduler.Broker.AskProducer(short, string(entry.Value(m.Header, later.Producer)), string(m.Subject), question)
 	if word := later.Word(answer); err == nil && (word == later.Commit || word == later.Drop) {
-		w.say(ctx, word, p, "")
+		w.submit(ctx, word, p, "")
 	}
 }

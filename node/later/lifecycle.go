@@ -33,7 +33,7 @@ type AdminDialer interface {
 
 // Lifecycle implements lifecycle.Feature for delayed messages, or for transactions if Transactions is set.
 type Lifecycle struct {
-	Keeper       *Keeper
+	Scheduler    *Scheduler
 	Peers        AdminDialer
 	Transactions bool
 }
@@ -62,10 +62,10 @@ func (l Lifecycle) Assess(ctx context.Context, op lifecycle.Operation) (all []li
 	if name := op.Log + "-LATER"; !l.Transactions && slices.Contains(op.Stored, name) {
 		all = append(all, lifecycle.Noticef("%s stays, and is delivered into any new log %s with the option later; to delete it: geomq log remove %[1]s --region %[3]s", name, op.Log, op.Region))
 	}
-	if op.Kind == lifecycle.RegionAdd && slices.Contains(l.Keeper.Removed(), op.Region) && slices.ContainsFunc(l.Keeper.Logs(), func(log *logs.Log) bool { return log.Config.Later > 0 }) {
+	if op.Kind == lifecycle.RegionAdd && slices.Contains(l.Scheduler.Removed(), op.Region) && slices.ContainsFunc(l.Scheduler.Logs(), func(log *logs.Log) bool { return log.Config.Later > 0 }) {
 		all = append(all, lifecycle.Noticef("any that were pending when %s was removed resume, even if their loss was accepted", op.Region))
 	}
-	for _, log := range l.Keeper.Logs() {
+	for _, log := range l.Scheduler.Logs() {
 		target, is := log.Config.Awaited()
 		if !is || !op.Covers(log.ID) && (log.ID.Origin != op.Region || target != op.Log) {
 			continue
@@ -107,7 +107,7 @@ func (l Lifecycle) assessAbandoned(ctx context.Context, log *logs.Log) (all []li
 	// A busy region always has open transactions. They are only a loss if one outlasts the grace period.
 	severity, through, deadline := lifecycle.Pending, now.Through, time.Now().Add(commitGrace)
 	for err == nil && now.Transactions > 0 && now.OldestTransaction <= through {
-		if time.Now().After(deadline) || !sleep.For(ctx, steps.Pause) {
+		if time.Now().After(deadline) || !sleep.For(ctx, steps.PollInterval) {
 			severity = lifecycle.Loss
 			break
 		}
@@ -170,7 +170,7 @@ func (l Lifecycle) regionBacklog(ctx context.Context, log *logs.Log) (admin.Late
 
 // LaterBacklog implements admin.BacklogCounter.
 func (l Lifecycle) LaterBacklog(ctx context.Context, stream string) (backlog admin.LaterBacklog, err error) {
-	all := l.Keeper.Logs()
+	all := l.Scheduler.Logs()
 	at := slices.IndexFunc(all, func(log *logs.Log) bool {
 		_, is := log.Config.Awaited()
 		return is && log.ID.Stream() == stream
@@ -179,7 +179,7 @@ func (l Lifecycle) LaterBacklog(ctx context.Context, stream string) (backlog adm
 		return backlog, fmt.Errorf("%w: %q is not a log of delayed messages in this region; see geomq log ls", admin.ErrNotFound, stream)
 	}
 	log := all[at]
-	w := l.Keeper.of(log.ID.Log)
+	w := l.Scheduler.of(log.ID.Log)
 	if w == nil {
 		return backlog, fmt.Errorf("%w: this node does not lead %s", admin.ErrElsewhere, log.ID.Log)
 	}
@@ -199,13 +199,13 @@ func (l Lifecycle) LaterBacklog(ctx context.Context, stream string) (backlog adm
 		if present, err := held.Present(ctx, unread); err == nil && len(present) == 0 {
 			return backlog, nil
 		}
-		if !sleep.For(ctx, steps.Pause) {
+		if !sleep.For(ctx, steps.PollInterval) {
 			return admin.LaterBacklog{}, fmt.Errorf("%w: offsets %s have not been read yet; try again", admin.ErrNotReady, unread)
 		}
 	}
 }
 
-func countBacklog(w *work, origin geo.Region, deleted geo.Ranges) admin.LaterBacklog {
+func countBacklog(w *logWorker, origin geo.Region, deleted geo.Ranges) admin.LaterBacklog {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	backlog, now := admin.LaterBacklog{Through: uint64(w.machine.Read(origin))}, time.Now()

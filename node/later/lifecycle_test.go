@@ -30,7 +30,7 @@ func assessTransactions(t *testing.T, leader http.HandlerFunc) ([]lifecycle.Cons
 		ID:     geo.CommitLog{Log: "ORDERS-LATER", Queue: geo.SoleQueue, Origin: "us-east"},
 		Config: configs.Log{Name: "ORDERS-LATER", Topics: []geo.Topic{later.Topic("ORDERS")}},
 	}
-	l := Lifecycle{Keeper: New(Deps{Logs: func() []*logs.Log { return []*logs.Log{log} }}), Peers: adminAt(server.URL), Transactions: true}
+	l := Lifecycle{Scheduler: New(Deps{Logs: func() []*logs.Log { return []*logs.Log{log} }}), Peers: adminAt(server.URL), Transactions: true}
 	return l.Assess(t.Context(), lifecycle.Operation{Kind: lifecycle.RegionRemove, Region: "us-east"})
 }
 

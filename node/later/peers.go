@@ -58,7 +58,7 @@ func encode(v any) []byte {
 }
 
 // Relay passes a request from another region to the node that leads the log, and returns the reply.
-func (k *Keeper) Relay(ctx context.Context, m *nats.Msg) []byte {
+func (k *Scheduler) Relay(ctx context.Context, m *nats.Msg) []byte {
 	var request peerRequest
 	if err := json.Unmarshal(m.Data, &request); err != nil {
 		return encode(peerReply{Failure: err.Error()})
@@ -73,27 +73,27 @@ func (k *Keeper) Relay(ctx context.Context, m *nats.Msg) []byte {
 }
 
 // reachable returns the other regions of the log that currently answer.
-func (w *work) reachable() []geo.Region {
-	silent := w.keeper.Regions.Silent()
+func (w *logWorker) reachable() []geo.Region {
+	silent := w.scheduler.Regions.Silent()
 	return slices.DeleteFunc(w.OtherRegions(), func(r geo.Region) bool { return slices.Contains(silent, r) })
 }
 
-func (w *work) quorum() later.Quorum {
-	table, _ := w.keeper.Regions.Standings()
-	q := later.Quorum{Regions: w.Config.Regions, Manual: w.keeper.ManualFailover}
+func (w *logWorker) quorum() later.Quorum {
+	table, _ := w.scheduler.Regions.Standings()
+	q := later.Quorum{Regions: w.Config.Regions, Manual: w.scheduler.ManualFailover}
 	for _, r := range q.Regions {
 		// A forced region may send heartbeats and answer nothing else, for example because its disk hangs.
-		if s := table.Of(r); s.Forced || s.Stopped && slices.Contains(w.keeper.Regions.Silent(), r) {
+		if s := table.Of(r); s.Forced || s.Stopped && slices.Contains(w.scheduler.Regions.Silent(), r) {
 			q.Abandoned = append(q.Abandoned, r)
 		}
 	}
 	return q
 }
 
-func (w *work) call(ctx context.Context, to geo.Region, request peerRequest) (reply peerReply, err error) {
+func (w *logWorker) call(ctx context.Context, to geo.Region, request peerRequest) (reply peerReply, err error) {
 	ctx, cancel := context.WithTimeout(ctx, request.timeout()+transitTime)
 	defer cancel()
-	data, err := w.keeper.Peers.Put(ctx, to, &nats.Msg{Subject: PeerSubject + string(w.name), Data: encode(request)})
+	data, err := w.scheduler.Peers.Put(ctx, to, &nats.Msg{Subject: PeerSubject + string(w.name), Data: encode(request)})
 	if err == nil {
 		err = json.Unmarshal(data, &reply)
 	}
@@ -107,7 +107,7 @@ func (w *work) call(ctx context.Context, to geo.Region, request peerRequest) (re
 }
 
 // callAll sends a request to all reachable regions, and returns the successful replies.
-func (w *work) callAll(ctx context.Context, request peerRequest) map[geo.Region]peerReply {
+func (w *logWorker) callAll(ctx context.Context, request peerRequest) map[geo.Region]peerReply {
 	replies := map[geo.Region]peerReply{}
 	var calls sync.WaitGroup
 	var mu sync.Mutex
@@ -125,7 +125,7 @@ func (w *work) callAll(ctx context.Context, request peerRequest) map[geo.Region]
 }
 
 // handlePeer executes a request. The local replicas must have been read.
-func (w *work) handlePeer(ctx context.Context, data []byte) (reply peerReply) {
+func (w *logWorker) handlePeer(ctx context.Context, data []byte) (reply peerReply) {
 	var request peerRequest
 	err := json.Unmarshal(data, &request)
 	switch {
@@ -146,7 +146,7 @@ func (w *work) handlePeer(ctx context.Context, data []byte) (reply peerReply) {
 }
 
 // cancel ensures that this region will not publish a message or a copy of it, unless the report says that it may have.
-func (w *work) cancel(ctx context.Context, request peerRequest) (later.Report, error) {
+func (w *logWorker) cancel(ctx context.Context, request peerRequest) (later.Report, error) {
 	p := request.Place
 	w.mu.Lock()
 	w.machine.Identify(p, request.Fingerprint, request.Stored)
@@ -159,7 +159,7 @@ func (w *work) cancel(ctx context.Context, request peerRequest) (later.Report, e
 }
 
 // witness records another region's claim, and returns how far each log has been read here.
-func (w *work) witness(ctx context.Context, claim later.Place) (map[geo.Region]geo.Offset, error) {
+func (w *logWorker) witness(ctx context.Context, claim later.Place) (map[geo.Region]geo.Offset, error) {
 	err := w.persist(ctx, later.About(later.Claim, claim), func(m *later.Machine) bool { return m.Claim(claim.Origin) >= claim.Offset })
 	read := map[geo.Region]geo.Offset{}
 	for _, region := range w.Config.Regions {
@@ -170,7 +170,7 @@ func (w *work) witness(ctx context.Context, claim later.Place) (map[geo.Region]g
 
 // persist appends a record and reads it back. A closed log, as in a drained region, accepts no intents either. It is then
 // enough that the machine has read this log to its end, and the same fact from a replica.
-func (w *work) persist(ctx context.Context, r later.Record, replicated func(*later.Machine) bool) error {
+func (w *logWorker) persist(ctx context.Context, r later.Record, replicated func(*later.Machine) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	_, err := w.apply(ctx, r)

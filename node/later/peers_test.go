@@ -21,7 +21,7 @@ func (r fixedRegions) Standings() (states.Table, <-chan struct{}) { return r.tab
 func (r fixedRegions) Silent() []geo.Region                       { return slices.Clone(r.silent) }
 func (r fixedRegions) Learn(context.Context)                      {}
 
-func TestOnlyRegionsThatAnOperatorGaveUpAreAbandoned(t *testing.T) {
+func TestOnlyRegionsDeclaredDownByAnOperatorAreAbandoned(t *testing.T) {
 	for name, c := range map[string]struct {
 		forced, stopped bool // of us-east
 		silent, want    []geo.Region
@@ -32,9 +32,9 @@ func TestOnlyRegionsThatAnOperatorGaveUpAreAbandoned(t *testing.T) {
 		"stopped, and another unreachable": {stopped: true, silent: []geo.Region{"us-east", "ap-south"}, want: []geo.Region{"us-east"}},
 	} {
 		table := states.Table{"us-east": {Region: "us-east", State: states.Down, StandIn: "eu-west", Forced: c.forced, Stopped: c.stopped}}
-		w := &work{
-			Log:    &logs.Log{Config: configs.Log{Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}},
-			keeper: New(Deps{Regions: fixedRegions{table, c.silent}}),
+		w := &logWorker{
+			Log:       &logs.Log{Config: configs.Log{Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}},
+			scheduler: New(Deps{Regions: fixedRegions{table, c.silent}}),
 		}
 		if got := w.quorum().Abandoned; !slices.Equal(got, c.want) {
 			t.Errorf("%s: abandoned are %v, want %v", name, got, c.want)

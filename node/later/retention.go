@@ -15,11 +15,11 @@ const maxClockSkew = time.Hour
 
 // retention applies the age limit of the region's log. The stream has no age limit of its own, because that would also remove
 // pending messages: after the option later was lowered, after an outage, or after a restore.
-type retention struct{ *work }
+type retention struct{ *logWorker }
 
 // trim removes the expired entries before the first one that is still needed.
 func (r *retention) trim(ctx context.Context) error {
-	config, named := r.keeper.Named(r.ID.Log)
+	config, named := r.scheduler.Named(r.ID.Log)
 	if !named {
 		return nil
 	}

@@ -21,9 +21,9 @@ import (
 
 const (
 	// sendTimeout limits reading a batch of messages, and then waiting for its acknowledgements.
-	sendPatience = 5 * time.Second
+	sendTimeout = 5 * time.Second
 	// resendDelay is the delay before a failed message is retried.
-	againPause = time.Second
+	resendDelay = time.Second
 	// readers is the number of messages that are read concurrently.
 	readers = 8
 	// orderTimeout is how long a message that fails although its log is open holds back the messages after it.
@@ -37,20 +37,20 @@ var errNotPublished = errors.New("not published")
 func (s *sender) execute(ctx context.Context, tasks []later.Task) {
 	done := byWord(tasks)
 	sent, rejected := s.publishInOrder(ctx, done[later.Sent])
-	s.insist(ctx, later.About(later.Sent, sent...))
-	s.insist(ctx, later.About(later.Dropped, done[later.Dropped]...))
-	s.insist(ctx, later.About(later.Ask, done[later.Ask]...))
+	s.mustRecord(ctx, later.About(later.Sent, sent...))
+	s.mustRecord(ctx, later.About(later.Dropped, done[later.Dropped]...))
+	s.mustRecord(ctx, later.About(later.Ask, done[later.Ask]...))
 	lapsed := slices.DeleteFunc(append(rejected, done[later.Lapsed]...), func(p later.Place) bool {
-		err := s.bury(ctx, p)
+		err := s.deadLetter(ctx, p)
 		if err != nil {
-			s.tell(err)
+			s.reportError(err)
 			s.putBack(false, p)
 		}
 		return err != nil
 	})
-	s.insist(ctx, later.About(later.Lapsed, lapsed...))
+	s.mustRecord(ctx, later.About(later.Lapsed, lapsed...))
 	if time.Now().Before(s.retryAt) {
-		sleep.For(ctx, pause) // the blocked messages are still due
+		sleep.For(ctx, retryDelay) // the blocked messages are still due
 	}
 }
 
@@ -74,23 +74,23 @@ func (s *sender) publishInOrder(ctx context.Context, places []later.Place) (sent
 			sent = append(sent, places[i])
 		case !s.waits(places[i]): // dropped meanwhile
 		case final(err):
-			s.Logger.Warn("a delayed message cannot be published", "message", s.called(places[i]), "error", err)
+			s.Logger.Warn("a delayed message cannot be published", "message", s.messageName(places[i]), "error", err)
 			rejected = append(rejected, places[i])
 		default:
 			if !failed {
-				s.tell(fmt.Errorf("deliver %s: %w", s.called(places[i]), err))
+				s.reportError(fmt.Errorf("deliver %s: %w", s.messageName(places[i]), err))
 			}
 			failed = true
 			s.putBack(ordered, places[i])
 		}
 	}
 	switch now := time.Now(); {
-	case !failed && (ordered || now.Sub(s.retryAt) > 3*againPause): // postponed messages had their retry
+	case !failed && (ordered || now.Sub(s.retryAt) > 3*resendDelay): // postponed messages had their retry
 		s.failingSince = time.Time{}
 	case failed && !ordered:
 		s.retryAt = now
 	case failed:
-		if s.retryAt = now.Add(againPause); !failing || s.targetClosed() {
+		if s.retryAt = now.Add(resendDelay); !failing || s.targetClosed() {
 			s.failingSince = now
 		}
 	}
@@ -99,7 +99,7 @@ func (s *sender) publishInOrder(ctx context.Context, places []later.Place) (sent
 
 // targetClosed reports whether all of the region's queues of the target log refuse producers.
 func (s *sender) targetClosed() bool {
-	return !slices.ContainsFunc(s.keeper.Logs(), func(log *logs.Log) bool { return log.IsOwn() && log.ID.Log == s.name && whyClosed(log) == "" })
+	return !slices.ContainsFunc(s.scheduler.Logs(), func(log *logs.Log) bool { return log.IsOwn() && log.ID.Log == s.name && whyClosed(log) == "" })
 }
 
 // putBack returns failed tasks to the machine: in their order, or after the tasks that are due now.
@@ -110,7 +110,7 @@ func (s *sender) putBack(ordered bool, places ...later.Place) {
 		if ordered {
 			s.machine.Retry(p)
 		} else {
-			s.machine.Again(p, time.Now().Add(againPause))
+			s.machine.Again(p, time.Now().Add(resendDelay))
 		}
 	}
 }
@@ -153,7 +153,7 @@ func final(err error) bool {
 // send publishes messages into the log, and returns the error of each. If ordered is set, it stops at the first message that
 // it cannot read.
 func (s *sender) send(ctx context.Context, places []later.Place, ordered bool) []error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sendPatience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sendTimeout)
 	defer cancel()
 	messages, failed := make([]*nats.Msg, len(places)), make([]error, len(places))
 	var reading sync.WaitGroup
@@ -165,12 +165,12 @@ func (s *sender) send(ctx context.Context, places []later.Place, ordered bool) [
 		})
 	}
 	reading.Wait()
-	js, err := jetstream.New(s.keeper.Broker.Conn(), jetstream.WithPublishAsyncTimeout(sendPatience))
+	js, err := jetstream.New(s.scheduler.Broker.Conn(), jetstream.WithPublishAsyncTimeout(sendTimeout))
 	if err != nil {
 		return slices.Repeat([]error{err}, len(places))
 	}
 	defer js.CleanupPublisher()
-	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), sendPatience) // reading may have used it up
+	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), sendTimeout) // reading may have used it up
 	defer cancel()
 	acks := make([]jetstream.PubAckFuture, len(places))
 	stopped := false
@@ -219,7 +219,7 @@ func (s *sender) message(ctx context.Context, p later.Place) (*nats.Msg, error) 
 		}
 	}
 	if m.Header.Get(entry.MessageID) == "" {
-		m.Header.Set(entry.MessageID, s.called(p))
+		m.Header.Set(entry.MessageID, s.messageName(p))
 	}
 	m.Header.Del(later.Retried)
 	m.Header.Set(later.Origin, p.String())
@@ -227,21 +227,21 @@ func (s *sender) message(ctx context.Context, p later.Place) (*nats.Msg, error) 
 }
 
 // mustRecord writes a record, and retries until it succeeds. During shutdown it makes one last attempt.
-func (s *sender) insist(ctx context.Context, r later.Record) {
+func (s *sender) mustRecord(ctx context.Context, r later.Record) {
 	for len(r.Messages) > 0 {
 		_, err := s.write(context.WithoutCancel(ctx), r)
 		if err == nil {
 			return
 		}
-		s.tell(err)
-		if !sleep.For(ctx, pause) {
+		s.reportError(err)
+		if !sleep.For(ctx, retryDelay) {
 			return
 		}
 	}
 }
 
 // deadLetter stores a message as a dead letter.
-func (s *sender) bury(ctx context.Context, p later.Place) error {
+func (s *sender) deadLetter(ctx context.Context, p later.Place) error {
 	e, err := s.published(ctx, p)
 	if errors.Is(err, errGone) {
 		return nil
@@ -249,5 +249,5 @@ func (s *sender) bury(ctx context.Context, p later.Place) error {
 	if err != nil {
 		return err
 	}
-	return s.keeper.Bury(ctx, s.name, string(entry.Value(e.Header, later.Producer)), s.called(p), &e)
+	return s.scheduler.DeadLetter(ctx, s.name, string(entry.Value(e.Header, later.Producer)), s.messageName(p), &e)
 }

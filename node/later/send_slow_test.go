@@ -51,12 +51,12 @@ func TestSlowBatchIsAcknowledgedAfterReadTimeout(t *testing.T) {
 	stalled := false
 	store := &logs.Store{Broker: b, Records: records, Tail: func(geo.CommitLog) *ends.Tail {
 		stalled = true
-		time.Sleep(sendPatience)
+		time.Sleep(sendTimeout)
 		return nil
 	}}
-	w := &work{Log: &logs.Log{ID: delayed.ID(), Store: store}, keeper: New(Deps{Broker: b}), name: "ORDERS"}
+	w := &logWorker{Log: &logs.Log{ID: delayed.ID(), Store: store}, scheduler: New(Deps{Broker: b}), name: "ORDERS"}
 
-	results := (&sender{work: w}).send(t.Context(), batch, true)
+	results := (&sender{logWorker: w}).send(t.Context(), batch, true)
 	if !stalled || results[stored] == nil {
 		t.Fatalf("the read of the missing message: stalled %t, error %v; want a stall and an error", stalled, results[stored])
 	}

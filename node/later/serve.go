@@ -23,32 +23,32 @@ const (
 	// maxRequests is the maximum number of commits, drops and questions in flight.
 	maxRequests = 10_000
 	// headerReserve is the space for the headers that are added on delivery.
-	moreHeader = 512
+	headerReserve = 512
 )
 
 // server answers clients and other regions.
 type server struct {
-	*work
+	*logWorker
 	acks string // prefixed to a client's reply subject to receive the log's acknowledgement
 }
 
 // serve handles client requests until ctx is cancelled.
 func (s *server) serve(ctx context.Context) {
-	log, _ := s.keeper.Named(s.name)
+	log, _ := s.scheduler.Named(s.name)
 	s.acks = nats.NewInbox() + "."
-	listen := func(subject string, hear nats.MsgHandler) (stop func()) {
+	listen := func(subject string, handle nats.MsgHandler) (stop func()) {
 		for {
-			sub, err := s.keeper.Broker.Conn().QueueSubscribe(subject, "geomq", hear)
+			sub, err := s.scheduler.Broker.Conn().QueueSubscribe(subject, "geomq", handle)
 			if err == nil {
 				return func() { _ = sub.Unsubscribe() } // fails only on a closed connection
 			}
 			s.Logger.Warn("could not subscribe to delayed messages, retrying", "error", err)
-			if !sleep.For(ctx, pause) {
+			if !sleep.For(ctx, retryDelay) {
 				return func() {}
 			}
 		}
 	}
-	defer listen(s.acks+">", func(ack *nats.Msg) { s.pass(ctx, ack) })()
+	defer listen(s.acks+">", func(ack *nats.Msg) { s.relayAck(ctx, ack) })()
 	defer listen(PeerSubject+string(s.name), func(m *nats.Msg) {
 		s.spawn(func() {
 			loading, cancel := context.WithTimeout(ctx, peerTimeout)
@@ -60,8 +60,8 @@ func (s *server) serve(ctx context.Context) {
 	})()
 	for _, topic := range log.Topics {
 		topic = later.Before + topic
-		s.keeper.Broker.Keep([]geo.Topic{topic})
-		defer listen(string(topic), func(m *nats.Msg) { s.hear(ctx, m) })()
+		s.scheduler.Broker.Keep([]geo.Topic{topic})
+		defer listen(string(topic), func(m *nats.Msg) { s.handle(ctx, m) })()
 	}
 	<-ctx.Done()
 	s.mu.Lock()
@@ -71,7 +71,7 @@ func (s *server) serve(ctx context.Context) {
 
 // relayAck forwards the log's acknowledgement to the client. The server does not allow using the reply subject of a
 // client in another account, such as a team's, directly.
-func (s *server) pass(ctx context.Context, ack *nats.Msg) {
+func (s *server) relayAck(ctx context.Context, ack *nats.Msg) {
 	m := &nats.Msg{Reply: ack.Subject[len(s.acks):], Sub: ack.Sub}
 	if len(ack.Data) == 0 { // no responders
 		respond(m, refusal(later.CodeClosed, 503, "%s is not accepting messages: try again", s.ID))
@@ -104,14 +104,14 @@ func (s *server) pass(ctx context.Context, ack *nats.Msg) {
 func (s *server) droppedBefore(originals ...later.Place) *later.Refusal {
 	for _, p := range originals {
 		if outcome := s.machine.Outcome(p); outcome == later.Dropped || outcome == later.Lapsed {
-			return refusal(later.CodeDropped, 409, "this %s belongs to %s, which was %s: publish the message with a new id", entry.MessageID, s.called(p), outcome).Error
+			return refusal(later.CodeDropped, 409, "this %s belongs to %s, which was %s: publish the message with a new id", entry.MessageID, s.messageName(p), outcome).Error
 		}
 	}
 	return nil
 }
 
 // handle processes a delayed message, a commit or a drop.
-func (s *server) hear(ctx context.Context, m *nats.Msg) {
+func (s *server) handle(ctx context.Context, m *nats.Msg) {
 	if m.Header.Get(later.SayCommit) != "" && m.Header.Get(later.SayDrop) != "" {
 		respond(m, refusal(later.CodeTerms, 400, "give it one of the headers %s and %s, not both", later.SayCommit, later.SayDrop))
 		return
@@ -121,12 +121,12 @@ func (s *server) hear(ctx context.Context, m *nats.Msg) {
 		if name == "" {
 			continue
 		}
-		if !s.spawn(func() { respond(m, s.said(ctx, word, name, m.Subject[len(later.Before):])) }) {
+		if !s.spawn(func() { respond(m, s.handleDecision(ctx, word, name, m.Subject[len(later.Before):])) }) {
 			respond(m, refusal(later.CodeTooMany, 503, "the node is stopping, or %d commits and drops are in flight: retry", maxRequests))
 		}
 		return
 	}
-	if why := s.refuses(m); why != nil {
+	if why := s.validate(m); why != nil {
 		respond(m, later.Answer{Error: why})
 		return
 	}
@@ -134,7 +134,7 @@ func (s *server) hear(ctx context.Context, m *nats.Msg) {
 	if m.Reply != "" {
 		held.Reply = s.acks + m.Reply
 	}
-	_ = s.keeper.Broker.Conn().PublishMsg(held) // the client retries if it gets no reply
+	_ = s.scheduler.Broker.Conn().PublishMsg(held) // the client retries if it gets no reply
 }
 
 func respond(m *nats.Msg, answer later.Answer) {
@@ -149,19 +149,19 @@ func refusal(code uint16, status int, text string, args ...any) later.Answer {
 }
 
 // validate returns why a message cannot be accepted, or nil.
-func (s *server) refuses(m *nats.Msg) *later.Refusal {
+func (s *server) validate(m *nats.Msg) *later.Refusal {
 	terms, err := later.ParseTerms(m.Header.Get)
 	if err == nil {
-		log, _ := s.keeper.Named(s.name)
+		log, _ := s.scheduler.Named(s.name)
 		err = terms.Check(time.Now(), log.Later)
 	}
 	if err != nil {
 		return refusal(later.CodeTerms, 400, "%v", err).Error
 	}
-	if room := int(s.keeper.Broker.MaxPayload()) - broker.Reserve - moreHeader - len(m.Subject); m.Size()-len(m.Subject)-len(m.Reply) > room {
-		return refusal(refusals.TooLarge, 400, "message size exceeds maximum allowed: a delayed message may have %d bytes, headers included", room).Error
+	if limit := int(s.scheduler.Broker.MaxPayload()) - broker.Reserve - headerReserve - len(m.Subject); m.Size()-len(m.Subject)-len(m.Reply) > limit {
+		return refusal(refusals.TooLarge, 400, "message size exceeds maximum allowed: a delayed message may have %d bytes, headers included", limit).Error
 	}
-	if n := s.count(); n >= Most {
+	if n := s.count(); n >= MaxPending {
 		return refusal(later.CodeTooMany, 503, "the limit of %d pending messages is reached: publish again when some have been delivered", n).Error
 	}
 	if why := whyClosed(s.Log); why != "" {
@@ -175,7 +175,7 @@ func (s *server) refuses(m *nats.Msg) *later.Refusal {
 
 // whyClosed returns the reason for which a log of this region refuses producers, or "".
 func whyClosed(log *logs.Log) string {
-	now := log.Now()
+	now := log.State()
 	why := cmp.Or(log.Gate.Why(), now.Fenced)
 	if why == "" && !now.Open {
 		return "it is recovering"
@@ -194,12 +194,12 @@ func (s *server) count() (n int) {
 }
 
 // handleDecision applies a client's commit or drop to the named message, and returns the outcome.
-func (s *server) said(ctx context.Context, word later.Word, name, subject string) later.Answer {
+func (s *server) handleDecision(ctx context.Context, word later.Word, name, subject string) later.Answer {
 	place, err := later.ParsePlace(name, s.ID.Log)
 	if err != nil {
 		return refusal(later.CodeTerms, 400, "%v", err)
 	}
-	answer := s.say(ctx, word, place, subject)
-	answer.Message = s.called(place)
+	answer := s.submit(ctx, word, place, subject)
+	answer.Message = s.messageName(place)
 	return answer
 }

@@ -16,12 +16,12 @@ import (
 )
 
 // write appends a record to the region's log, and returns its offset.
-func (w *work) write(ctx context.Context, r later.Record) (geo.Offset, error) {
-	js, err := jetstream.New(w.keeper.Broker.Conn())
+func (w *logWorker) write(ctx context.Context, r later.Record) (geo.Offset, error) {
+	js, err := jetstream.New(w.scheduler.Broker.Conn())
 	if err != nil {
 		return 0, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, sendPatience)
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	ack, err := js.Publish(ctx, later.Records(w.name), r.Encode(), jetstream.WithRetryAttempts(0))
 	if err != nil {
@@ -31,8 +31,8 @@ func (w *work) write(ctx context.Context, r later.Record) (geo.Offset, error) {
 }
 
 // apply writes a record, and blocks until the machine has read it and therefore everything before it.
-func (w *work) apply(ctx context.Context, r later.Record) (geo.Offset, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*sendPatience)
+func (w *logWorker) apply(ctx context.Context, r later.Record) (geo.Offset, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*sendTimeout)
 	defer cancel()
 	offset, err := w.write(ctx, r)
 	if err == nil && !w.awaitOffset(ctx, w.Region, offset) {
@@ -42,7 +42,7 @@ func (w *work) apply(ctx context.Context, r later.Record) (geo.Offset, error) {
 }
 
 // await blocks until the machine satisfies a condition. It returns false if ctx ends first.
-func (w *work) await(ctx context.Context, condition func(*later.Machine) bool) bool {
+func (w *logWorker) await(ctx context.Context, condition func(*later.Machine) bool) bool {
 	for {
 		w.mu.Lock()
 		met, progress := condition(&w.machine), w.progress
@@ -59,9 +59,9 @@ func (w *work) await(ctx context.Context, condition func(*later.Machine) bool) b
 }
 
 // awaitOffset blocks until a region's log is read up to an offset, which may have been deleted.
-func (w *work) awaitOffset(ctx context.Context, region geo.Region, end geo.Offset) bool {
+func (w *logWorker) awaitOffset(ctx context.Context, region geo.Region, end geo.Offset) bool {
 	for {
-		attempt, cancel := context.WithTimeout(ctx, pause)
+		attempt, cancel := context.WithTimeout(ctx, retryDelay)
 		read := w.await(attempt, func(m *later.Machine) bool { return m.Read(region) >= end })
 		cancel()
 		if read || ctx.Err() != nil {
@@ -74,7 +74,7 @@ func (w *work) awaitOffset(ctx context.Context, region geo.Region, end geo.Offse
 }
 
 // empty reports whether a region's log extends past r, and has no entries there.
-func (w *work) empty(ctx context.Context, region geo.Region, r geo.Range) bool {
+func (w *logWorker) empty(ctx context.Context, region geo.Region, r geo.Range) bool {
 	held, err := w.Store.Lookup(ctx, w.of(region))
 	if err != nil {
 		return false
@@ -87,7 +87,7 @@ func (w *work) empty(ctx context.Context, region geo.Region, r geo.Range) bool {
 	return err == nil && len(left) == 0
 }
 
-func (w *work) awaitLoaded(ctx context.Context) bool {
+func (w *logWorker) awaitLoaded(ctx context.Context) bool {
 	select {
 	case <-w.loaded:
 		return true
@@ -97,7 +97,7 @@ func (w *work) awaitLoaded(ctx context.Context) bool {
 }
 
 // localEnds returns the last offset of each log in this region.
-func (w *work) localEnds(ctx context.Context) (map[geo.Region]geo.Offset, error) {
+func (w *logWorker) localEnds(ctx context.Context) (map[geo.Region]geo.Offset, error) {
 	ends := map[geo.Region]geo.Offset{}
 	for _, region := range w.sources() {
 		var extent geo.Extent
@@ -114,7 +114,7 @@ func (w *work) localEnds(ctx context.Context) (map[geo.Region]geo.Offset, error)
 }
 
 // readLocal blocks until the machine has read everything that this region stores now.
-func (w *work) readLocal(ctx context.Context) error {
+func (w *logWorker) readLocal(ctx context.Context) error {
 	ends, err := w.localEnds(ctx)
 	for region, end := range ends {
 		if !w.awaitOffset(ctx, region, end) {
@@ -125,51 +125,51 @@ func (w *work) readLocal(ctx context.Context) error {
 }
 
 // known returns the last offset that was read from a region's log.
-func (w *work) known(region geo.Region) geo.Offset {
+func (w *logWorker) known(region geo.Region) geo.Offset {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.machine.Read(region)
 }
 
 // progressed returns a channel that is closed when the machine has read more.
-func (w *work) progressed() <-chan struct{} {
+func (w *logWorker) progressed() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.progress
 }
 
-func (w *work) waits(p later.Place) bool {
+func (w *logWorker) waits(p later.Place) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	_, waits := w.machine.Find(p)
 	return waits
 }
 
-func (w *work) report(p later.Place) later.Report {
+func (w *logWorker) report(p later.Place) later.Report {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.machine.Report(p)
 }
 
-func (w *work) openClaim(region geo.Region) geo.Offset {
+func (w *logWorker) openClaim(region geo.Region) geo.Offset {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.machine.Claim(region)
 }
 
 // worker returns the region that publishes an origin's messages.
-func (w *work) worker(table states.Table, origin geo.Region) geo.Region {
+func (w *logWorker) worker(table states.Table, origin geo.Region) geo.Region {
 	team := group.Team{Origin: origin, Regions: w.Config.Regions, States: table}
 	worker, _ := team.Worker()
 	return worker
 }
 
 // reportError records why due work failed, and logs new errors.
-func (w *work) tell(err error) {
+func (w *logWorker) reportError(err error) {
 	w.mu.Lock()
-	news := w.trouble.meet(err, time.Now())
+	isNew := w.failure.observe(err, time.Now())
 	w.mu.Unlock()
-	if news {
+	if isNew {
 		w.Logger.Warn("delayed messages are late, retrying", "error", err)
 	}
 }

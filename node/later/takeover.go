@@ -34,7 +34,7 @@ func (s *sender) awaitHandover(ctx context.Context, previous states.Table, assig
 // takeOver activates the assigned origins, once this region has read everything that the reachable regions have. The own
 // origin needs no claim, so it is activated even if the claim fails.
 func (s *sender) takeOver(ctx context.Context, assigned []geo.Region) error {
-	s.keeper.Regions.Learn(ctx)
+	s.scheduler.Regions.Learn(ctx)
 	var claimErr error
 	if slices.ContainsFunc(assigned, func(r geo.Region) bool { return !s.mayPublish(r) }) {
 		if claimErr = s.acquireClaim(ctx); claimErr != nil && slices.Contains(s.active, s.Region) {
@@ -103,12 +103,12 @@ func (s *sender) remoteEnds(ctx context.Context) (ends map[geo.Region]geo.Offset
 	}
 	var asking sync.WaitGroup
 	var mu sync.Mutex
-	for _, log := range s.keeper.Logs() {
+	for _, log := range s.scheduler.Logs() {
 		if log.ID.Log != s.ID.Log || log.Denied() {
 			continue
 		}
 		asking.Go(func() {
-			answers, failed := log.AskAll(ctx, s.reachable())
+			answers, failed := log.QueryAll(ctx, s.reachable())
 			mu.Lock()
 			defer mu.Unlock()
 			for _, standing := range answers {
@@ -146,7 +146,7 @@ func (s *sender) catchUp(ctx context.Context, ends map[geo.Region]geo.Offset) er
 // unrecorded returns the messages that are already in their target logs, although no region has recorded their
 // delivery.
 func (s *sender) unrecorded(ctx context.Context) (found []later.Place, err error) {
-	for _, log := range s.keeper.Logs() {
+	for _, log := range s.scheduler.Logs() {
 		s.mu.Lock()
 		since := s.machine.Wrote(log.ID.Origin)
 		s.mu.Unlock()

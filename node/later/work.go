@@ -20,23 +20,23 @@ import (
 )
 
 const (
-	pause = 200 * time.Millisecond
+	retryDelay = 200 * time.Millisecond
 	// upkeepInterval is the time between two runs of retention.
 	upkeepInterval = 10 * time.Second
 )
 
 // logWorker serves one log of pending messages. It runs on the log's leader.
-type work struct {
+type logWorker struct {
 	*logs.Log // this region's log of pending messages
-	keeper    *Keeper
+	scheduler *Scheduler
 	name      geo.LogName // of the target log
-	beside    sync.WaitGroup
+	wg        sync.WaitGroup
 	loaded    chan struct{} // closed once the machine has read what this region stored at the start
 
 	mu          sync.Mutex // guards the fields below
 	machine     later.Machine
 	progress    chan struct{} // closed and replaced whenever the machine has read entries
-	trouble     trouble
+	failure     failureState
 	unconfirmed int          // drops that were answered with 504 for lack of a quorum
 	missing     []geo.Region // the regions that the last of them lacked
 	requests    int          // in flight
@@ -47,42 +47,42 @@ type work struct {
 var errReplaced = errors.New("the stream was replaced")
 
 // run returns when ctx is cancelled, or when the machine must be rebuilt.
-func (w *work) run(ctx context.Context) {
-	defer w.beside.Wait()
+func (w *logWorker) run(ctx context.Context) {
+	defer w.wg.Wait()
 	ctx, rebuild := context.WithCancel(ctx)
 	defer rebuild()
 	for _, region := range w.sources() {
-		w.beside.Go(func() {
+		w.wg.Go(func() {
 			w.follow(ctx, w.of(region))
 			rebuild()
 		})
 	}
-	w.beside.Go(func() { (&server{work: w}).serve(ctx) })
-	w.beside.Go(func() { w.upkeep(ctx) })
+	w.wg.Go(func() { (&server{logWorker: w}).serve(ctx) })
+	w.wg.Go(func() { w.upkeep(ctx) })
 	for {
-		attempt, cancel := context.WithTimeout(ctx, sendPatience)
+		attempt, cancel := context.WithTimeout(ctx, sendTimeout)
 		err := w.readLocal(attempt)
 		cancel()
 		if err == nil {
 			break
 		}
-		if !sleep.For(ctx, pause) {
+		if !sleep.For(ctx, retryDelay) {
 			return
 		}
-		w.tell(err)
+		w.reportError(err)
 	}
 	close(w.loaded)
-	(&sender{work: w}).run(ctx)
+	(&sender{logWorker: w}).run(ctx)
 }
 
 // sources returns the regions whose logs are read. A removed region's log has the outcomes that it recorded as a
 // failover region.
-func (w *work) sources() []geo.Region {
-	return slices.Compact(slices.Sorted(slices.Values(append(w.keeper.Removed(), w.Config.Regions...))))
+func (w *logWorker) sources() []geo.Region {
+	return slices.Compact(slices.Sorted(slices.Values(append(w.scheduler.Removed(), w.Config.Regions...))))
 }
 
 // upkeep applies retention, and records an event whenever a problem begins or ends.
-func (w *work) upkeep(ctx context.Context) {
+func (w *logWorker) upkeep(ctx context.Context) {
 	for reported := false; sleep.For(ctx, upkeepInterval); {
 		if problem := w.problem(); reported != (problem != "") {
 			reported = !reported
@@ -99,12 +99,12 @@ func (w *work) upkeep(ctx context.Context) {
 }
 
 // of returns a region's log of pending messages.
-func (w *work) of(region geo.Region) geo.CommitLog {
+func (w *logWorker) of(region geo.Region) geo.CommitLog {
 	return geo.CommitLog{Log: w.ID.Log, Queue: geo.SoleQueue, Origin: region}
 }
 
 // follow reads one region's log into the machine, until ctx is cancelled or the stream is replaced.
-func (w *work) follow(ctx context.Context, id geo.CommitLog) {
+func (w *logWorker) follow(ctx context.Context, id geo.CommitLog) {
 	var created time.Time
 	for ctx.Err() == nil {
 		switch err := w.read(ctx, id, &created); {
@@ -116,12 +116,12 @@ func (w *work) follow(ctx context.Context, id geo.CommitLog) {
 		case ctx.Err() == nil && !errors.Is(err, mirror.ErrNoLog):
 			w.Logger.Debug("could not read delayed messages, retrying", "in", id.Stream(), "error", err)
 		}
-		sleep.For(ctx, pause)
+		sleep.For(ctx, retryDelay)
 	}
 }
 
 // read follows a stream until it fails. created identifies the stream that was read so far.
-func (w *work) read(ctx context.Context, id geo.CommitLog, created *time.Time) error {
+func (w *logWorker) read(ctx context.Context, id geo.CommitLog, created *time.Time) error {
 	held, err := w.Store.Lookup(ctx, id)
 	if err != nil {
 		return err
@@ -147,20 +147,20 @@ func (w *work) read(ctx context.Context, id geo.CommitLog, created *time.Time) e
 	}
 	defer reader.Close()
 	for {
-		some, err := reader.Next(ctx)
+		batch, err := reader.Next(ctx)
 		if err != nil {
 			return err
 		}
-		w.take(ctx, id.Origin, some, extent.Last)
+		w.ingest(ctx, id.Origin, batch, extent.Last)
 	}
 }
 
 // ingest feeds entries to the machine. Only questions after offset old are sent to producers.
-func (w *work) take(ctx context.Context, region geo.Region, some []entry.Entry, old geo.Offset) {
+func (w *logWorker) ingest(ctx context.Context, region geo.Region, batch []entry.Entry, old geo.Offset) {
 	var asks []later.Place
 	w.mu.Lock()
-	for i := range some {
-		e := &some[i]
+	for i := range batch {
+		e := &batch[i]
 		r, ok := w.record(e)
 		if !ok {
 			w.Logger.Warn("skipping an invalid entry in the log of delayed messages", "region", region, "offset", e.Offset)
@@ -179,7 +179,7 @@ func (w *work) take(ctx context.Context, region geo.Region, some []entry.Entry, 
 }
 
 // hold returns the record of a stored message.
-func (w *work) hold(e *entry.Entry, subject string) later.Record {
+func (w *logWorker) hold(e *entry.Entry, subject string) later.Record {
 	terms, err := later.ParseTerms(func(name string) string { return string(entry.Value(e.Header, name)) })
 	if err != nil { // options of a newer version must not hold the message back
 		terms = later.Terms{At: e.When()}
@@ -192,7 +192,7 @@ func (w *work) hold(e *entry.Entry, subject string) later.Record {
 }
 
 // record decodes an entry.
-func (w *work) record(e *entry.Entry) (later.Record, bool) {
+func (w *logWorker) record(e *entry.Entry) (later.Record, bool) {
 	if subject, is := later.Subject(string(e.Subject)); is {
 		return w.hold(e, subject), true
 	}
@@ -211,7 +211,7 @@ var (
 
 // published returns the message at p as its producer sent it. An entry that is missing during a repair does not yield
 // errGone.
-func (w *work) published(ctx context.Context, p later.Place) (e entry.Entry, err error) {
+func (w *logWorker) published(ctx context.Context, p later.Place) (e entry.Entry, err error) {
 	held, err := w.Store.Lookup(ctx, w.of(p.Origin))
 	if err == nil {
 		e, err = held.Entry(ctx, p.Offset)
@@ -235,17 +235,17 @@ func (w *work) published(ctx context.Context, p later.Place) (e entry.Entry, err
 }
 
 // messageName returns the name by which users and clients refer to a message.
-func (w *work) called(p later.Place) string { return string(w.ID.Log) + "@" + p.String() }
+func (w *logWorker) messageName(p later.Place) string { return string(w.ID.Log) + "@" + p.String() }
 
 // spawn runs a request in a goroutine. It returns false if there are too many, or the worker is stopping.
-func (w *work) spawn(request func()) bool {
+func (w *logWorker) spawn(request func()) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.stopping || w.requests >= maxRequests {
 		return false
 	}
 	w.requests++
-	w.beside.Go(func() {
+	w.wg.Go(func() {
 		request()
 		w.mu.Lock()
 		defer w.mu.Unlock()

@@ -28,7 +28,7 @@ func (c Cluster) Writes(ctx context.Context, log *logs.Log) bool {
 		return log.Leads.Load()
 	}
 	if leader != "" {
-		log.Change(func(s *logs.State) { s.Home = leader })
+		log.Update(func(s *logs.State) { s.Home = leader })
 	}
 	return leader == c.Node
 }

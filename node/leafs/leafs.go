@@ -20,7 +20,7 @@ import (
 	"geomq/geo/sleep"
 )
 
-const pause = 10 * time.Second
+const pollInterval = 10 * time.Second
 
 // Deps are the dependencies of a Monitor.
 type Deps struct {
@@ -31,7 +31,7 @@ type Deps struct {
 }
 
 // Monitor polls the broker for its leaf nodes.
-type Keeper struct {
+type Monitor struct {
 	Deps
 
 	mu  sync.Mutex // guards all
@@ -39,29 +39,29 @@ type Keeper struct {
 }
 
 // New returns a Monitor.
-func New(deps Deps) *Keeper { return &Keeper{Deps: deps} }
+func New(deps Deps) *Monitor { return &Monitor{Deps: deps} }
 
 // Show returns the result of the last poll.
-func (k *Keeper) Show() []admin.Leaf {
+func (k *Monitor) Show() []admin.Leaf {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.all
 }
 
 // Run polls until ctx is cancelled.
-func (k *Keeper) Run(ctx context.Context) {
+func (k *Monitor) Run(ctx context.Context) {
 	for k.Config.Listen.Leaf != "" && ctx.Err() == nil {
 		seen, err := k.Broker.Leafs(ctx, k.Topics())
 		if err == nil {
-			k.note(seen)
+			k.update(seen)
 		} else if ctx.Err() == nil {
 			k.Log.Warn("could not list leaf nodes, retrying", "error", err)
 		}
-		sleep.For(ctx, pause)
+		sleep.For(ctx, pollInterval)
 	}
 }
 
-func (k *Keeper) note(seen []broker.Leaf) {
+func (k *Monitor) update(seen []broker.Leaf) {
 	var all []admin.Leaf
 	for _, l := range seen {
 		all = append(all, admin.Leaf{

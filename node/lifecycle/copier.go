@@ -15,7 +15,7 @@ import (
 // ControlLog is the local region's control log.
 type ControlLog interface {
 	// PutReliable writes r unless permit rejects it, given the current record of its key.
-	Insist(r control.Record, permit func(last control.Record, at geo.Offset) bool) (done <-chan struct{})
+	PutReliable(r control.Record, permit func(last control.Record, at geo.Offset) bool) (done <-chan struct{})
 }
 
 // Membership knows which other regions were removed.
@@ -63,13 +63,13 @@ func (c *DefinitionCopier) Observe(from geo.Region, r control.Record) {
 
 // Run copies definitions until ctx is cancelled. Every node runs it, and the first of a region writes the copy.
 func (c *DefinitionCopier) Run(ctx context.Context) {
-	for sleep.For(ctx, steps.Pause) {
+	for sleep.For(ctx, steps.PollInterval) {
 		for _, region := range c.Members.Gone() {
 			for _, d := range c.take(region) {
 				r := d.record
 				r.Region, r.Node, r.At = c.Region, c.Node, time.Now().UTC()
 				r.Text = fmt.Sprintf("copied from the removed region %s: %s", region, r.Text)
-				c.Log.Insist(r, func(last control.Record, _ geo.Offset) bool { return last.Key == "" || d.owner.Supersedes(r, last) })
+				c.Log.PutReliable(r, func(last control.Record, _ geo.Offset) bool { return last.Key == "" || d.owner.Supersedes(r, last) })
 			}
 		}
 	}

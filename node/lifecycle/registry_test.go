@@ -36,9 +36,9 @@ func (f fakeFeature) Assess(context.Context, Operation) ([]Consequence, error) {
 
 type fakeLog map[string]control.Record
 
-func (l fakeLog) Record(r control.Record) <-chan struct{} { return l.Insist(r, nil) }
+func (l fakeLog) Record(r control.Record) <-chan struct{} { return l.PutReliable(r, nil) }
 
-func (l fakeLog) Insist(r control.Record, permit func(control.Record, geo.Offset) bool) <-chan struct{} {
+func (l fakeLog) PutReliable(r control.Record, permit func(control.Record, geo.Offset) bool) <-chan struct{} {
 	if permit == nil || permit(l[r.Key], 0) {
 		l[r.Key] = r
 	}

@@ -14,15 +14,15 @@ type Configured struct {
 	// Logs returns the logs that are currently configured.
 	Logs func() []configs.Log
 	// Implicit returns the logs that no configuration names: dead-letter logs and bucket logs.
-	Made func() []configs.Log
+	Implicit func() []configs.Log
 }
 
 // All returns the configured and the implicit logs.
-func (c Configured) All() []configs.Log { return slices.Concat(c.Logs(), c.Made()) }
+func (c Configured) All() []configs.Log { return slices.Concat(c.Logs(), c.Implicit()) }
 
 // Named returns the log with the given name.
 func (c Configured) Named(name geo.LogName) (log configs.Log, known bool) {
-	for _, list := range []func() []configs.Log{c.Logs, c.Made} {
+	for _, list := range []func() []configs.Log{c.Logs, c.Implicit} {
 		logs := list()
 		for i := range logs {
 			if logs[i].Name == name {

@@ -36,7 +36,7 @@ func (c *counts) Counted() map[geo.CommitLog]ledger.Sum {
 // Count recounts the ledger, unless it did so recently or nothing has changed. On error the previous counts remain. It
 // must not be called concurrently.
 func (c *counts) Count(ctx context.Context, l *ledger.Ledger) {
-	if time.Since(c.at) < countPause {
+	if time.Since(c.at) < countInterval {
 		return
 	}
 	last, err := c.journal.Last(ctx)

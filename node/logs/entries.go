@@ -13,12 +13,12 @@ import (
 
 const (
 	// readTimeout limits the wait for entries that exist.
-	readPatience = 3 * time.Second
+	readTimeout = 3 * time.Second
 	// maxReadAttempts is how often a stalled read is attempted.
-	readTries = 3
+	maxReadAttempts = 3
 )
 
-var ErrStill = errors.New("the log changed while it was being read, or its broker has stalled: read it again")
+var ErrStalled = errors.New("the log changed while it was being read, or its broker has stalled: read it again")
 
 // Entries yields the entries of log in r. It does not wait for entries that have not been written yet.
 func Entries(ctx context.Context, log Stored, r geo.Range) iter.Seq2[*entry.Entry, error] {
@@ -30,9 +30,9 @@ func Entries(ctx context.Context, log Stored, r geo.Range) iter.Seq2[*entry.Entr
 		}
 		r = r.Intersect(extent.Range())
 		s := entryScan{log: log, next: r.First, last: r.Last, yield: yield}
-		for tries := 1; s.next <= s.last; tries++ {
+		for attempt := 1; s.next <= s.last; attempt++ {
 			err := s.read(ctx)
-			if tries < readTries && errors.Is(err, ErrStill) && ctx.Err() == nil {
+			if attempt < maxReadAttempts && errors.Is(err, ErrStalled) && ctx.Err() == nil {
 				continue // a new Reader sees which entries remain
 			}
 			if err != nil {
@@ -58,15 +58,15 @@ func (s *entryScan) read(ctx context.Context) error {
 	}
 	defer reader.Close()
 	for s.next <= s.last {
-		some, err := someEntries(ctx, reader)
-		if err != nil || len(some) == 0 {
+		batch, err := nextStored(ctx, reader)
+		if err != nil || len(batch) == 0 {
 			return err
 		}
-		for i := range some {
-			if some[i].Offset > s.last || !s.yield(&some[i], nil) {
+		for i := range batch {
+			if batch[i].Offset > s.last || !s.yield(&batch[i], nil) {
 				return nil
 			}
-			s.next = some[i].Offset + 1
+			s.next = batch[i].Offset + 1
 		}
 	}
 	return nil
@@ -74,9 +74,9 @@ func (s *entryScan) read(ctx context.Context) error {
 
 // nextStored returns the next stored entries without waiting for new ones. It returns none if the log ends in holes or
 // is empty.
-func someEntries(ctx context.Context, reader *broker.Reader) ([]entry.Entry, error) {
+func nextStored(ctx context.Context, reader *broker.Reader) ([]entry.Entry, error) {
 	// The entries that the broker announced may have been removed since.
-	ctx, cancel := context.WithTimeoutCause(ctx, readPatience, ErrStill)
+	ctx, cancel := context.WithTimeoutCause(ctx, readTimeout, ErrStalled)
 	defer cancel()
 	return reader.NextStored(ctx)
 }

@@ -45,7 +45,7 @@ func (g Generation) CommitLogs(origin geo.Region) (all []geo.CommitLog) {
 func (g Generation) Key() string { return fmt.Sprintf("%s/%d", g.Log, g.Number) }
 
 // CompleteKey returns the key of the record that all queues have reached the generation.
-func (g Generation) WholeKey() string { return g.Key() + "/whole" }
+func (g Generation) CompleteKey() string { return g.Key() + "/whole" }
 
 // Encode returns the generation's stored and transmitted form.
 func (g Generation) Encode() []byte {

@@ -99,7 +99,7 @@ func (l Stored) SkipTo(ctx context.Context, last, through geo.Offset) error {
 }
 
 // EmptyDeletions returns unnumbered deletions with zero digests, for offsets at which no holder has an entry.
-func Nothing(at geo.Ranges) (planned []geo.Deletion) {
+func EmptyDeletions(at geo.Ranges) (planned []geo.Deletion) {
 	for _, offset := range geo.OffsetsOf(at) {
 		block := geo.BlockOf(offset)
 		if len(planned) == 0 || planned[len(planned)-1].Block != block {

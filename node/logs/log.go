@@ -23,13 +23,13 @@ const ViewRegion = geo.Region("all")
 
 // Log is a node's handle for one CommitLog, shared by the node's features.
 type Log struct {
-	ID     geo.CommitLog
-	Config configs.Log // as configured
-	Region geo.Region  // the local region
-	Store  *Store
-	Logger *slog.Logger
-	Gate   *gate.Gate    // the reasons for which publishing is blocked
-	Folder *marks.Folder // shutdown marker and checkpoints
+	ID      geo.CommitLog
+	Config  configs.Log // as configured
+	Region  geo.Region  // the local region
+	Store   *Store
+	Logger  *slog.Logger
+	Gate    *gate.Gate     // the reasons for which publishing is blocked
+	DataDir *marks.DataDir // shutdown marker and checkpoints
 	// Link replicates the log from elsewhere. It is nil if this node is always the origin.
 	Link *mirror.Link
 	// Asker queries other regions, and individual nodes by name.
@@ -62,14 +62,14 @@ type State struct {
 }
 
 // State returns the current state.
-func (l *Log) Now() State {
+func (l *Log) State() State {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.state
 }
 
 // Update modifies the state atomically.
-func (l *Log) Change(to func(*State)) {
+func (l *Log) Update(to func(*State)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	to(&l.state)
@@ -83,10 +83,10 @@ func (l *Log) IsOrigin() bool { return l.Link == nil || l.Master.Load() }
 func (l *Log) IsOwn() bool { return l.ID.Origin == l.Region }
 
 // Opened reports whether the log may be written and served.
-func (l *Log) Opened() bool { return l.Now().Open }
+func (l *Log) Opened() bool { return l.State().Open }
 
 // SetStream sets the log's stream.
-func (l *Log) Use(stream *broker.CommitLog) {
+func (l *Log) SetStream(stream *broker.CommitLog) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.stream = stream

@@ -26,7 +26,7 @@ type Patches struct {
 func (r *Records) PatchesOf(log geo.CommitLog) Patches { return Patches{r.patches, log} }
 
 // patchRef is the value of a block's key.
-type patchPlace struct {
+type patchRef struct {
 	ID    string `json:"id"`
 	Parts int    `json:"parts"`
 }
@@ -41,46 +41,46 @@ func (p Patches) part(block geo.Block, id string, i int) string {
 
 // Put implements scrub.Patches.
 func (p Patches) Put(ctx context.Context, patch scrub.Patch) error {
-	place := patchPlace{ID: uuid.NewString()}
+	ref := patchRef{ID: uuid.NewString()}
 	for _, part := range patch.Parts(p.journal.MaxData() / 2) {
-		if _, err := p.journal.Put(ctx, p.part(patch.Block, place.ID, place.Parts), part); err != nil {
+		if _, err := p.journal.Put(ctx, p.part(patch.Block, ref.ID, ref.Parts), part); err != nil {
 			return err
 		}
-		place.Parts++
+		ref.Parts++
 	}
 	if err := p.Drop(ctx, patch.Block); err != nil {
 		return err
 	}
-	body, err := json.Marshal(place)
+	body, err := json.Marshal(ref)
 	if err == nil {
 		_, err = p.journal.Put(ctx, p.key(patch.Block), body)
 	}
 	return err
 }
 
-func (p Patches) place(ctx context.Context, block geo.Block) (place patchPlace, seq uint64, err error) {
+func (p Patches) ref(ctx context.Context, block geo.Block) (ref patchRef, seq uint64, err error) {
 	record, ok, err := p.journal.RecordOf(ctx, p.key(block))
 	if err == nil && !ok {
 		err = scrub.ErrNoPatch
 	}
 	if err != nil {
-		return place, 0, err
+		return ref, 0, err
 	}
-	if err := json.Unmarshal(record.Data, &place); err != nil {
-		return place, record.Seq, fmt.Errorf("%w: %w", scrub.ErrPatch, err)
+	if err := json.Unmarshal(record.Data, &ref); err != nil {
+		return ref, record.Seq, fmt.Errorf("%w: %w", scrub.ErrPatch, err)
 	}
-	return place, record.Seq, nil
+	return ref, record.Seq, nil
 }
 
 // Get implements scrub.Patches.
 func (p Patches) Get(ctx context.Context, block geo.Block) (scrub.Patch, error) {
-	place, _, err := p.place(ctx, block)
+	ref, _, err := p.ref(ctx, block)
 	if err != nil {
 		return scrub.Patch{}, err
 	}
 	var parts [][]byte
-	for i := range place.Parts {
-		record, ok, err := p.journal.RecordOf(ctx, p.part(block, place.ID, i))
+	for i := range ref.Parts {
+		record, ok, err := p.journal.RecordOf(ctx, p.part(block, ref.ID, i))
 		if err != nil {
 			return scrub.Patch{}, err
 		}
@@ -107,7 +107,7 @@ func (p Patches) Blocks(ctx context.Context) ([]geo.Block, error) {
 
 // Drop implements scrub.Patches. The block's key is removed first, since unreferenced parts are harmless.
 func (p Patches) Drop(ctx context.Context, block geo.Block) error {
-	place, seq, err := p.place(ctx, block)
+	ref, seq, err := p.ref(ctx, block)
 	if seq == 0 {
 		if err == scrub.ErrNoPatch {
 			return nil
@@ -117,8 +117,8 @@ func (p Patches) Drop(ctx context.Context, block geo.Block) error {
 	if err := p.journal.Delete(ctx, seq); err != nil {
 		return err
 	}
-	for i := range place.Parts {
-		record, ok, err := p.journal.RecordOf(ctx, p.part(block, place.ID, i))
+	for i := range ref.Parts {
+		record, ok, err := p.journal.RecordOf(ctx, p.part(block, ref.ID, i))
 		if err == nil && ok {
 			err = p.journal.Delete(ctx, record.Seq)
 		}

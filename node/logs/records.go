@@ -21,7 +21,7 @@ const (
 	patchesJournal   = "PATCHES"
 	queuesJournal    = "QUEUES"
 	// countInterval is how long ledger counts are cached, since counting reads the whole ledger.
-	countPause = 10 * time.Second
+	countInterval = 10 * time.Second
 )
 
 // Records are the journals that a cluster stores beside its logs.
@@ -70,7 +70,7 @@ func OpenRecords(ctx context.Context, b *broker.Broker, region geo.Region, repli
 type ledgerStore struct{ journal *broker.Journal }
 
 func (s ledgerStore) PutAll(ctx context.Context, all iter.Seq2[string, []byte], taken func(ledger.Stored, []byte) error) error {
-	return s.journal.PutAll(ctx, all, func(there broker.Record, data []byte) error { return taken(stored(there), data) })
+	return s.journal.PutAll(ctx, all, func(present broker.Record, data []byte) error { return taken(stored(present), data) })
 }
 
 func (s ledgerStore) RecordOf(ctx context.Context, key string) (ledger.Stored, bool, error) {
@@ -107,13 +107,13 @@ func (r *Records) Forget(ctx context.Context, id geo.CommitLog) error {
 // changed. Records of a control log are only removed, since they are not user messages and cannot be republished.
 func (r *Records) retire(ctx context.Context, log Stored, taken geo.Range, reason string) error {
 	if log.ID().Control() {
-		there, err := log.Present(ctx, taken)
+		present, err := log.Present(ctx, taken)
 		if err != nil {
 			return err
 		}
-		return log.DeleteEntries(ctx, geo.OffsetsOf(there))
+		return log.DeleteEntries(ctx, geo.OffsetsOf(present))
 	}
-	kept, err := r.keep(ctx, log, taken, reason)
+	kept, err := r.copyToLedger(ctx, log, taken, reason)
 	if err != nil {
 		return err
 	}
@@ -122,10 +122,10 @@ func (r *Records) retire(ctx context.Context, log Stored, taken geo.Range, reaso
 
 // copyToLedger copies entries of a log to the ledger and returns their offsets. If there is no error it has copied all
 // of them, so they can be removed safely.
-func (r *Records) keep(ctx context.Context, log Stored, taken geo.Range, reason string) (kept []geo.Offset, err error) {
-	kept, unread, err := r.KeepReadable(ctx, log, taken, reason)
+func (r *Records) copyToLedger(ctx context.Context, log Stored, taken geo.Range, reason string) (kept []geo.Offset, err error) {
+	kept, unread, err := r.CopyReadable(ctx, log, taken, reason)
 	if err == nil && len(unread) > 0 {
-		err = fmt.Errorf("put offsets %s of %s into the ledger: offset %d was not read: %w", taken, log.ID(), unread[0].First, ErrStill)
+		err = fmt.Errorf("put offsets %s of %s into the ledger: offset %d was not read: %w", taken, log.ID(), unread[0].First, ErrStalled)
 	}
 	if err != nil {
 		return nil, err
@@ -134,7 +134,7 @@ func (r *Records) keep(ctx context.Context, log Stored, taken geo.Range, reason 
 }
 
 // CopyReadable copies the readable entries to the ledger. unread lists the entries that exist but could not be read.
-func (r *Records) KeepReadable(ctx context.Context, log Stored, taken geo.Range, reason string) (kept []geo.Offset, unread geo.Ranges, err error) {
+func (r *Records) CopyReadable(ctx context.Context, log Stored, taken geo.Range, reason string) (kept []geo.Offset, unread geo.Ranges, err error) {
 	extent, err := log.Extent(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -163,7 +163,7 @@ func (r *Records) KeepReadable(ctx context.Context, log Stored, taken geo.Range,
 // few times.
 func EachReadable(ctx context.Context, log Stored, r geo.Range, each func(*entry.Entry) bool) error {
 	next := r.First
-	for range readTries {
+	for range maxReadAttempts {
 		var failed error
 		for e, err := range Entries(ctx, log, geo.Range{First: next, Last: r.Last}) {
 			if failed = err; err != nil {
@@ -176,14 +176,14 @@ func EachReadable(ctx context.Context, log Stored, r geo.Range, each func(*entry
 		if failed == nil {
 			return nil
 		}
-		if !errors.Is(failed, ErrStill) || ctx.Err() != nil {
+		if !errors.Is(failed, ErrStalled) || ctx.Err() != nil {
 			return failed
 		}
-		there, err := log.Present(ctx, geo.Range{First: next, Last: r.Last})
-		if err != nil || len(there) == 0 {
+		present, err := log.Present(ctx, geo.Range{First: next, Last: r.Last})
+		if err != nil || len(present) == 0 {
 			return err
 		}
-		next = there[0].First + 1
+		next = present[0].First + 1
 	}
 	return nil
 }
@@ -191,12 +191,12 @@ func EachReadable(ctx context.Context, log Stored, r geo.Range, each func(*entry
 // NotAmong returns the offsets of taken that have an entry and are not in read. A broker of a cluster may lag behind
 // the leader.
 func NotAmong(ctx context.Context, log Stored, taken geo.Range, read []geo.Offset) (unread geo.Ranges, err error) {
-	there, err := log.Present(ctx, taken)
+	present, err := log.Present(ctx, taken)
 	if err != nil {
 		return nil, err
 	}
 	var left []geo.Offset
-	for _, r := range there {
+	for _, r := range present {
 		at, _ := slices.BinarySearch(read, r.First)
 		for o := r.First; o <= r.Last; o++ {
 			if at < len(read) && read[at] == o {

@@ -25,7 +25,7 @@ type Store struct {
 	// Creatable returns nil if a replica may be created.
 	Creatable func(geo.CommitLog) error
 	Records   *Records
-	Shelves   shelves
+	Overlays  overlays
 	// Tail returns the cached extent of a log of this region, or nil for other regions' logs.
 	Tail func(geo.CommitLog) *ends.Tail
 }
@@ -36,7 +36,7 @@ func (c *Store) Held(ctx context.Context, id geo.CommitLog) (mirror.HeldLog, err
 	if err != nil {
 		return nil, err
 	}
-	return c.Shelves.serve(id, held), nil
+	return c.Overlays.serve(id, held), nil
 }
 
 // Open implements mirror.Replicas. It removes the fillers that a session left if it was interrupted while making holes.

@@ -21,7 +21,7 @@ func (l Stored) Extent(ctx context.Context) (geo.Extent, error) {
 	asked := time.Now()
 	extent, err := l.CommitLog.Extent(ctx)
 	if tail := l.Store.Tail(l.ID()); err == nil && tail != nil {
-		tail.See(extent, asked)
+		tail.Observe(extent, asked)
 	}
 	return extent, err
 }
@@ -70,11 +70,11 @@ func (l Stored) Retire(ctx context.Context, r geo.Range, reason string) error {
 	if err := l.RemoveFillers(ctx); err != nil {
 		return err
 	}
-	there, err := l.Present(ctx, r)
+	present, err := l.Present(ctx, r)
 	if err == nil {
-		err = l.RemoveStrays(ctx, there)
+		err = l.RemoveStrays(ctx, present)
 	}
-	if err != nil || len(there) == 0 {
+	if err != nil || len(present) == 0 {
 		return err
 	}
 	if _, _, bucket := l.ID().Log.Bucket(); bucket && l.ID().Origin != l.Store.Records.region {
@@ -89,7 +89,7 @@ var errRefetch = errors.New("the replica of the bucket's log was truncated, and 
 // discard keeps the entries in r in the ledger, and removes the replica of a bucket's log. Deleting only those
 // entries is not enough: they have displaced older revisions of their keys, which are current again.
 func (l Stored) discard(ctx context.Context, r geo.Range, reason string) error {
-	if _, err := l.Store.Records.keep(ctx, l, r, reason); err != nil {
+	if _, err := l.Store.Records.copyToLedger(ctx, l, r, reason); err != nil {
 		return err
 	}
 	if err := l.Store.Broker.Remove(ctx, l.ID()); err != nil {

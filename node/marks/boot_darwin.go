@@ -2,8 +2,8 @@ package marks
 
 import "syscall"
 
-// bootID identifies the host's current boot, or is "" if that is unknown.
-func boot() string {
+// bootID identifies the host's current bootID, or is "" if that is unknown.
+func bootID() string {
 	text, err := syscall.Sysctl("kern.bootsessionuuid")
 	if err != nil {
 		return ""

@@ -6,7 +6,7 @@ import (
 )
 
 // bootID identifies the host's current boot, or is "" if that is unknown.
-func boot() string {
+func bootID() string {
 	text, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
 		return ""

@@ -3,4 +3,4 @@
 package marks
 
 // bootID returns "", because this system does not identify its boots.
-func boot() string { return "" }
+func bootID() string { return "" }

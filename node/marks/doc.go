@@ -3,7 +3,7 @@
 //
 // # Guarantees
 //
-// After a start, a Marker reports whether a log's tail is complete. It is if the log was opened in this directory
+// After a start, a Mark reports whether a log's tail is complete. It is if the log was opened in this directory
 // before, and nothing since could have lost unsynced writes. A clean shutdown or a process crash loses nothing; a
 // reboot without a clean shutdown, or a copied directory, may. A log stays unclean until Settle, across any number of
 // crashes and clean shutdowns. If the system provides no boot ID, only a clean shutdown counts.

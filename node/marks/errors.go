@@ -4,9 +4,9 @@ import "errors"
 
 // errCorrupt indicates that a file is not what was written. It is never returned to callers: the file is treated as
 // missing.
-var errDamaged = errors.New("damaged")
+var errCorrupt = errors.New("damaged")
 
-func isDamaged(err error) bool { return errors.Is(err, errDamaged) }
+func isCorrupt(err error) bool { return errors.Is(err, errCorrupt) }
 
 // ErrOwner indicates that a node was started in another region's data directory, so either the configuration or the
 // mounted disk is wrong.

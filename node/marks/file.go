@@ -27,11 +27,11 @@ func seal(body []byte) []byte {
 func unseal(data []byte) ([]byte, error) {
 	const prefix = 9
 	if len(data) < prefix {
-		return nil, errDamaged
+		return nil, errCorrupt
 	}
 	body := data[prefix:]
 	if !bytes.Equal(data[:prefix], seal(body)[:prefix]) {
-		return nil, errDamaged
+		return nil, errCorrupt
 	}
 	return body, nil
 }
@@ -52,12 +52,12 @@ func read(path string) ([]byte, error) {
 
 // FsyncTree syncs everything below dir to disk: files first, then their directories. Files that disappear meanwhile are
 // ignored. After an error, the directory must not be marked clean.
-func FsyncTree(folder string) error {
-	root, err := filepath.EvalSymlinks(folder)
+func FsyncTree(dir string) error {
+	root, err := filepath.EvalSymlinks(dir)
 	if err != nil {
-		return fmt.Errorf("sync %s: %w", folder, err)
+		return fmt.Errorf("sync %s: %w", dir, err)
 	}
-	var folders []string
+	var dirs []string
 	err = filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
@@ -65,23 +65,23 @@ func FsyncTree(folder string) error {
 		case err != nil:
 			return err
 		case entry.IsDir():
-			folders = append(folders, path)
+			dirs = append(dirs, path)
 			return nil
 		case !entry.Type().IsRegular():
 			return nil
 		}
-		return passOver(files.Sync(path))
+		return ignoreNotExist(files.Sync(path))
 	})
-	for i := len(folders) - 1; i >= 0 && err == nil; i-- {
-		err = passOver(files.Sync(folders[i]))
+	for i := len(dirs) - 1; i >= 0 && err == nil; i-- {
+		err = ignoreNotExist(files.Sync(dirs[i]))
 	}
 	if err != nil {
-		return fmt.Errorf("sync %s: %w", folder, err)
+		return fmt.Errorf("sync %s: %w", dir, err)
 	}
 	return nil
 }
 
-func passOver(err error) error {
+func ignoreNotExist(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -95,7 +95,7 @@ func Save(path string, body []byte) error { return files.ReplaceSafely(path, sea
 // Load returns what Save wrote, or nil if the file is missing or corrupt.
 func Load(path string) ([]byte, error) {
 	body, err := read(path)
-	if errors.Is(err, fs.ErrNotExist) || isDamaged(err) {
+	if errors.Is(err, fs.ErrNotExist) || isCorrupt(err) {
 		return nil, nil
 	}
 	return body, err

@@ -39,6 +39,6 @@ func identify(path string) (identity, error) {
 		return identity{}, err
 	}
 	i := identity{ID: string(body), Modified: info.ModTime().UnixNano(), Born: birthTime(path)}
-	i.Inode, i.Device = place(info)
+	i.Inode, i.Device = fileID(info)
 	return i, nil
 }

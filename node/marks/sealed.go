@@ -6,7 +6,7 @@ import "fmt"
 // be read.
 func ReadSealed(path string) (body []byte, ok bool, err error) {
 	body, err = read(path)
-	if err != nil && passOver(err) != nil && !isDamaged(err) {
+	if err != nil && ignoreNotExist(err) != nil && !isCorrupt(err) {
 		return nil, false, fmt.Errorf("read %s: %w", path, err)
 	}
 	return body, err == nil, nil

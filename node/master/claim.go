@@ -16,12 +16,12 @@ import (
 const (
 	// lateClaimDelay is the additional delay for a node whose copies are incomplete, because another node or the
 	// returning master would lose less. It also applies to a node with a full disk.
-	lateClaim = 10 * time.Second
+	lateClaimDelay = 10 * time.Second
 	// startupGrace is how long a starting node waits to hear from preferred nodes or a master. Voters that have just
 	// started wait one lease before they vote.
-	introduction = 2 * leaseLength
+	startupGrace = 2 * leaseLength
 	// promoteTimeout limits a promote operation.
-	promotePatience = 30 * time.Second
+	promoteTimeout = 30 * time.Second
 )
 
 // claim is this node's candidacy for master. It starts when the region has had no master for long enough, or on an
@@ -41,7 +41,7 @@ type claim struct {
 }
 
 // maybeClaim starts a claim if the region has had no master for long enough.
-func (c *claim) look() {
+func (c *claim) maybeClaim() {
 	if master, _, _ := c.election.Master(); master != "" || !c.election.Votes() {
 		c.since = time.Time{}
 		return
@@ -56,15 +56,15 @@ func (c *claim) look() {
 	c.mu.Unlock()
 	if due {
 		c.Log.Info("the region has no master: this node is a candidate")
-		c.election.Tell(vote.Claim{Override: override})
+		c.election.Submit(vote.Claim{Override: override})
 	}
 }
 
 // delay returns how long this node defers to the preferred nodes that are reachable.
 func (c *claim) delay() (wait time.Duration) {
-	heard, starts := c.election.Heard(), time.Since(c.started) < introduction
+	heard, starts := c.election.Reachable(), time.Since(c.started) < startupGrace
 	if starts {
-		wait = claimPatience / 2
+		wait = claimDelay / 2
 	}
 	for _, name := range c.Config.Broker.Nodes {
 		if name == c.Config.Node {
@@ -72,13 +72,13 @@ func (c *claim) delay() (wait time.Duration) {
 		}
 		switch {
 		case starts:
-			wait += introduction
+			wait += startupGrace
 		case slices.Contains(heard, vote.Party(name)):
-			wait += claimPatience
+			wait += claimDelay
 		}
 	}
 	if c.Refusal() != "" || !c.own.haveAll() {
-		wait += lateClaim
+		wait += lateClaimDelay
 	}
 	return wait
 }
@@ -97,26 +97,26 @@ func (c *claim) end() {
 }
 
 // Promote implements admin.Promoter.
-func (c *claim) Promote(ctx context.Context, order admin.PromoteOrder, report admin.Report) (admin.Outcome, error) {
-	if order.Node != c.Config.Node {
+func (c *claim) Promote(ctx context.Context, op admin.PromoteOrder, report admin.Report) (admin.Outcome, error) {
+	if op.Node != c.Config.Node {
 		return admin.Outcome{}, fmt.Errorf("%w: this is %s", admin.ErrElsewhere, c.Config.Node)
 	}
-	override := vote.Override{By: "an operator", Reason: order.Reason, Stopped: order.Stopped}
-	for _, name := range order.Without {
+	override := vote.Override{By: "an operator", Reason: op.Reason, Stopped: op.Stopped}
+	for _, name := range op.Without {
 		override.Without = append(override.Without, vote.Party(name))
 	}
-	s := steps.New(report, order.DryRun)
-	outcome := admin.Outcome{Text: fmt.Sprintf("%s is master of %s, by an operator's override for %v", order.Node, order.Region, order.Without)}
+	s := steps.New(report, op.DryRun)
+	outcome := admin.Outcome{Text: fmt.Sprintf("%s is master of %s, by an operator's override for %v", op.Node, op.Region, op.Without)}
 	if s.Dry {
-		outcome.Text = fmt.Sprintf("%s would run for master of %s without asking %v. %s", order.Node, order.Region, order.Without, c.election.Status().Text)
+		outcome.Text = fmt.Sprintf("%s would run for master of %s without asking %v. %s", op.Node, op.Region, op.Without, c.election.Status().Text)
 	}
 	return outcome, s.Do(ctx, "become master", 0, "", func(ctx context.Context, _ func(uint64)) error {
-		return c.insist(ctx, override)
+		return c.force(ctx, override)
 	})
 }
 
 // force claims with an operator's override, and waits for the result.
-func (c *claim) insist(ctx context.Context, override vote.Override) error {
+func (c *claim) force(ctx context.Context, override vote.Override) error {
 	c.mu.Lock()
 	c.claims, c.refused, c.override = true, "", &override
 	c.mu.Unlock()
@@ -125,8 +125,8 @@ func (c *claim) insist(ctx context.Context, override vote.Override) error {
 		defer c.mu.Unlock()
 		c.override = nil
 	}()
-	c.election.Tell(vote.Claim{Override: &override})
-	for end := time.Now().Add(promotePatience); sleep.For(ctx, pulse); {
+	c.election.Submit(vote.Claim{Override: &override})
+	for end := time.Now().Add(promoteTimeout); sleep.For(ctx, tickInterval); {
 		c.mu.Lock()
 		refused := c.refused
 		c.mu.Unlock()

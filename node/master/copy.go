@@ -15,7 +15,7 @@ import (
 )
 
 // maxOffset is above any offset that a log will reach.
-const everything = geo.Offset(1) << 62
+const maxOffset = geo.Offset(1) << 62
 
 // replicas provides links with a slave's copies of the region's own logs. Each copy is a fenced origin stream in
 // restore mode, so nothing has to be rewritten when the slave becomes master.
@@ -51,7 +51,7 @@ func (r replicas) ready(ctx context.Context, held logs.Stored) (mirror.Replica, 
 	if _, err := held.Fence(ctx); err != nil {
 		return nil, err
 	}
-	if err := held.BeginRestore(ctx, everything); err != nil {
+	if err := held.BeginRestore(ctx, maxOffset); err != nil {
 		return nil, err
 	}
 	return replica{held, r.log.election}, held.RemoveFillers(ctx)
@@ -83,14 +83,14 @@ func (o *ownLogs) Link(log *logs.Log, cfg mirror.LinkConfig) *mirror.Link {
 }
 
 // settleInterval is the interval at which a slave checks whether its copy has caught up.
-const wholeLook = 200 * time.Millisecond
+const settleInterval = 200 * time.Millisecond
 
 // Settle records that a slave's copy is complete: it has no unexplained holes, and has reached an offset at which the
 // master's log ended since the copy was started or rebuilt. Under load the lag may never be zero.
 func (o *ownLogs) Settle(ctx context.Context, log *logs.Log) {
 	l := o.of(log)
 	var goal geo.Offset // the master's last offset when this copy began to follow it
-	for sleep.For(ctx, wholeLook) {
+	for sleep.For(ctx, settleInterval) {
 		if l.settled() {
 			goal = 0
 			continue
@@ -110,29 +110,29 @@ func (o *ownLogs) Settle(ctx context.Context, log *logs.Log) {
 		if err != nil {
 			continue
 		}
-		if lacking, err := held.Unexplained(ctx); err != nil || len(lacking) > 0 {
+		if missing, err := held.Unexplained(ctx); err != nil || len(missing) > 0 {
 			continue
 		}
-		if err := l.Folder.SettleReplica(ctx, l.ID); err != nil {
+		if err := l.DataDir.SettleReplica(ctx, l.ID); err != nil {
 			l.Logger.Warn("could not record that the copy is complete, retrying", "error", err)
 		}
 	}
 }
 
 func (l *ownLog) settled() bool {
-	safe, doubt := l.Folder.Mark.TailSafe(l.ID.Stream())
+	safe, doubt := l.DataDir.Mark.TailSafe(l.ID.Stream())
 	return safe || doubt == lead.HandedOver
 }
 
 // maxLag is the lag up to which a copy counts as up to date. Under load it always lags.
-const farBehind = 2_000
+const maxLag = 2_000
 
 // hadAll reports whether this node's copy has caught up with the master at some point, and nothing has invalidated that
 // since. It is true if there has never been a master.
 func (l *ownLog) hadAll() bool {
 	s := l.Link.Status()
 	end := masterEnd(&s)
-	if s.Skipped.Without(geo.Range{First: s.Applied + 1, Last: end}).Len() > farBehind {
+	if s.Skipped.Without(geo.Range{First: s.Applied + 1, Last: end}).Len() > maxLag {
 		return false
 	}
 	if l.settled() || l.election.Status().Voted == (vote.Term{}) {

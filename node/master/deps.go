@@ -19,7 +19,7 @@ type Deps struct {
 	Queues Queues
 	Worker Worker
 	// Restored reports that the data directory was restored from a copy, so the node may have forgotten promises.
-	Forgetful bool
+	Restored bool
 
 	// Logs returns all logs of the node, including control logs.
 	Logs func() []*logs.Log
@@ -31,13 +31,13 @@ type Deps struct {
 	Stream func(*logs.Log) broker.LogConfig
 	// Asker queries the log positions of other nodes by name. Send sends them election messages.
 	Asker mirror.Asker
-	Tell  func(ctx context.Context, node geo.Region, question []byte) (answer []byte, err error)
+	Send  func(ctx context.Context, node geo.Region, request []byte) (answer []byte, err error)
 	// Answer starts serving the links of other regions, which connect to the master.
 	Answer func(context.Context) error
 	// Refusal returns why this node has no disk space for producers, or "". SpaceElsewhere reports whether another node
 	// of the region has.
-	Refusal func() string
-	Roomy   func(context.Context) bool
+	Refusal        func() string
+	SpaceElsewhere func(context.Context) bool
 	// Unopened returns an error if any of the node's logs is not open.
 	Unopened func() error
 }

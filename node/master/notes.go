@@ -21,7 +21,7 @@ import (
 // effect once a majority has it on disk, so the next master knows of it and completes it. No note is needed while all
 // logs have their original single queue.
 
-const decidePause = 50 * time.Millisecond
+const decidePollInterval = 50 * time.Millisecond
 
 // notes manages the current term's note.
 type notes struct {
@@ -29,9 +29,9 @@ type notes struct {
 	term *term // its lock guards applied and unconfigured
 	// proposing serialises proposals.
 	proposing sync.Mutex
-	obeyed    geo.Offset // number of the term's last applied note
+	applied   geo.Offset // number of the term's last applied note
 	// unconfigured holds the decisions about logs that are not in this node's configuration.
-	strange spreads
+	unconfigured spreads
 }
 
 // spreads is the content of a note: the current generations of the region's logs.
@@ -60,8 +60,8 @@ func (n *notes) inherit(note vote.Reach) {
 	}
 	n.term.mu.Lock()
 	defer n.term.mu.Unlock()
-	n.obeyed = 1
-	n.strange = slices.DeleteFunc(decided, func(g logs.Generation) bool {
+	n.applied = 1
+	n.unconfigured = slices.DeleteFunc(decided, func(g logs.Generation) bool {
 		return slices.ContainsFunc(n.Written(), func(l configs.Log) bool { return l.Name == g.Log })
 	})
 	if now := n.noted(); len(now) > 0 || note.Note != "" {
@@ -78,7 +78,7 @@ func (n *notes) written(id geo.CommitLog) bool {
 
 // noted returns the generations that the voters must store. term.mu must be held.
 func (n *notes) noted() spreads {
-	all := slices.Clone(n.strange)
+	all := slices.Clone(n.unconfigured)
 	for _, log := range n.Written() {
 		if g, _ := n.Queues.Known(log.Name, n.Config.Region); g.Number > 0 || g.Spread.Several() {
 			all = append(all, g)
@@ -117,7 +117,7 @@ func (n *notes) Decide(ctx context.Context, g logs.Generation) error {
 		if n.Elsewhere() != nil || n.term.Epoch() != epoch {
 			return fmt.Errorf("%w: %s lost its lease during the change; the next master may or may not complete it: see geomq log ls", admin.ErrRefused, n.Config.Node)
 		}
-		if !sleep.For(ctx, decidePause) {
+		if !sleep.For(ctx, decidePollInterval) {
 			return context.Cause(ctx)
 		}
 	}
@@ -128,8 +128,8 @@ func (n *notes) propose(g logs.Generation) error {
 	n.proposing.Lock()
 	defer n.proposing.Unlock()
 	region := n.Config.Region
-	if forgetful := n.election.Forgetful(); len(forgetful) > 0 {
-		return fmt.Errorf("%w: the voters %v for the master of %s have not responded yet, or run an older version that cannot store the number of queues: upgrade them first", admin.ErrRefused, forgetful, region)
+	if unsupported := n.election.Forgetful(); len(unsupported) > 0 {
+		return fmt.Errorf("%w: the voters %v for the master of %s have not responded yet, or run an older version that cannot store the number of queues: upgrade them first", admin.ErrRefused, unsupported, region)
 	}
 	room := n.election.Status().Room
 	n.term.mu.Lock()
@@ -149,9 +149,9 @@ func (n *notes) propose(g logs.Generation) error {
 	} else {
 		next = append(next, g)
 	}
-	note := n.write(max(last.Offset, n.obeyed)+1, next)
+	note := n.write(max(last.Offset, n.applied)+1, next)
 	known, _ := n.Queues.Known(g.Log, region)
-	serves, pending := n.term.serves, last.Offset > n.obeyed || known.Number >= g.Number
+	serves, pending := n.term.serves, last.Offset > n.applied || known.Number >= g.Number
 	n.term.mu.Unlock()
 	switch {
 	case !serves:
@@ -166,15 +166,15 @@ func (n *notes) propose(g logs.Generation) error {
 }
 
 // applyNote applies a note once a majority of the voters has stored it.
-func (n *notes) obey() {
+func (n *notes) applyNote() {
 	n.term.mu.Lock()
 	note := n.term.granted[vote.NoteLog]
-	news := n.term.serves && note.Offset > n.obeyed
-	if news {
-		n.obeyed = note.Offset
+	changed := n.term.serves && note.Offset > n.applied
+	if changed {
+		n.applied = note.Offset
 	}
 	n.term.mu.Unlock()
-	if !news {
+	if !changed {
 		return
 	}
 	for _, g := range n.read(note) {
@@ -186,7 +186,7 @@ func (n *notes) obey() {
 
 // supersedeNote overwrites an earlier master's note that this master did not inherit. It never took effect, but the
 // next master would apply it.
-func (n *notes) outvote() {
+func (n *notes) supersedeNote() {
 	n.term.mu.Lock()
 	_, noted := n.term.wanted[vote.NoteLog]
 	alone := n.term.serves && !noted

@@ -24,8 +24,8 @@ type ownLogs struct {
 type ownLog struct {
 	*logs.Log
 	*shared
-	carried logs.Carried // throughput of a slave's link
-	pace    pace         // owned by Run
+	carried logs.RateMeter // throughput of a slave's link
+	pace    pace           // owned by Run
 }
 
 // all returns the node's current own logs.
@@ -75,10 +75,10 @@ func reachOf(id geo.CommitLog, epochs geo.Epochs, last geo.Offset) vote.Reach {
 }
 
 // sampleThroughput records the bytes that a slave's links have transferred.
-func (o *ownLogs) weigh(now time.Time) {
+func (o *ownLogs) sampleThroughput(now time.Time) {
 	for _, l := range o.all() {
 		if !l.IsOrigin() {
-			l.carried.Note(l.Link.Status().Wire, now)
+			l.carried.Sample(l.Link.Status().Wire, now)
 		}
 	}
 }

@@ -11,24 +11,24 @@ import (
 // reserves more when half is used. The reserve is small because its unused part becomes a hole, which takes time to
 // skip.
 const (
-	aheadLeast = 8_000
-	aheadFor   = 4 * time.Second
+	minReserve      = 8_000
+	reserveDuration = 4 * time.Second
 )
 
 // pace tracks a log's write rate.
 type pace struct {
 	last geo.Offset
 	at   time.Time
-	most float64 // entries per second
+	peak float64 // entries per second
 }
 
 // see records a log's end and returns the number of offsets to reserve beyond it.
 func (p *pace) see(last geo.Offset, now time.Time) geo.Offset {
 	if passed := now.Sub(p.at).Seconds(); !p.at.IsZero() && passed > 0 && last > p.last {
-		p.most = max(p.most, float64(last-p.last)/max(passed, pulse.Seconds()))
+		p.peak = max(p.peak, float64(last-p.last)/max(passed, tickInterval.Seconds()))
 	}
 	p.last, p.at = last, now
-	return max(aheadLeast, geo.Offset(p.most*aheadFor.Seconds()))
+	return max(minReserve, geo.Offset(p.peak*reserveDuration.Seconds()))
 }
 
 // raise extends the reservations of open logs.
@@ -45,15 +45,15 @@ func (t *term) raise() {
 		if tail == nil { // this node no longer writes the log
 			continue
 		}
-		extent, seen := tail.Lately()
+		extent, seen := tail.Recent()
 		if !seen {
 			continue
 		}
 		ahead := l.pace.see(extent.Last, time.Now())
 		t.mu.Lock()
-		want, there := t.wanted[l.ID.Stream()]
+		want, ok := t.wanted[l.ID.Stream()]
 		t.mu.Unlock()
-		if there && extent.Last+ahead/2 > want.Offset {
+		if ok && extent.Last+ahead/2 > want.Offset {
 			t.want(reachOf(l.ID, extent.Epochs, extent.Last+ahead))
 		}
 	}

@@ -10,18 +10,18 @@ import (
 )
 
 // trimmedByMaster is the reason for an unclean tail after a slave has skipped removed entries.
-const passedOver = "its master's retention removed entries before they were copied"
+const trimmedByMaster = "its master's retention removed entries before they were copied"
 
 // SkipTrimmed moves a slave's copy to the start of the master's log if retention or a purge has removed the entries
 // that it needs next. The copy's existing entries are older still, and are removed too.
-func (o *ownLogs) PassOver(ctx context.Context, log *logs.Log) error {
+func (o *ownLogs) SkipTrimmed(ctx context.Context, log *logs.Log) error {
 	l := o.of(log)
 	s := l.Link.Status()
 	if s.Refused[mirror.CauseTrimmed] == 0 || s.Origin && s.State == mirror.StateStreaming {
 		return nil
 	}
-	told, _ := l.AskAll(ctx, []geo.Region{l.ID.Origin})
-	master := told[l.ID.Origin]
+	replies, _ := l.QueryAll(ctx, []geo.Region{l.ID.Origin})
+	master := replies[l.ID.Origin]
 	if !master.Ready || master.Extent.First <= s.Applied+1 {
 		return nil
 	}
@@ -44,12 +44,12 @@ func (l *ownLog) jumpTo(ctx context.Context, held logs.Stored, master geo.Extent
 	if !l.election.Accepts(master.Epochs.Latest().Number) {
 		return nil
 	}
-	if err := l.Folder.Mark.Doubt(l.ID.Stream(), passedOver); err != nil {
+	if err := l.DataDir.Mark.MarkUnclean(l.ID.Stream(), trimmedByMaster); err != nil {
 		return err
 	}
 	if newer := master.Epochs[len(own.Epochs):]; len(newer) > 0 && own.Last > newer[0].PrevEnd {
-		alone := geo.Range{First: newer[0].PrevEnd + 1, Last: own.Last}
-		if err := held.Retire(ctx, alone, fmt.Sprintf("it is beyond the end of epoch %d", own.Epochs.Latest().Number)); err != nil {
+		orphaned := geo.Range{First: newer[0].PrevEnd + 1, Last: own.Last}
+		if err := held.Retire(ctx, orphaned, fmt.Sprintf("it is beyond the end of epoch %d", own.Epochs.Latest().Number)); err != nil {
 			return err
 		}
 	}

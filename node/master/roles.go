@@ -11,7 +11,7 @@ import (
 )
 
 // answerRetryDelay separates attempts to start serving other regions.
-const answerPause = 500 * time.Millisecond
+const answerRetryDelay = 500 * time.Millisecond
 
 // roles sequences the periods in which the node is master or slave.
 type roles struct {
@@ -63,7 +63,7 @@ func (r *roles) join(ctx context.Context) *role {
 		case <-begun:
 		case <-ctx.Done():
 			return nil
-		case <-time.After(pulse): // the role is ending
+		case <-time.After(tickInterval): // the role is ending
 		}
 	}
 }
@@ -80,7 +80,7 @@ func (r *roles) enter() (now *role, begun <-chan struct{}) {
 }
 
 // isSlave reports whether the node is a slave.
-func (r *roles) slaves() bool {
+func (r *roles) isSlave() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.now != nil && !r.now.master
@@ -95,10 +95,10 @@ func (r *roles) Within(ctx context.Context, work func(context.Context)) {
 }
 
 // follow starts the slave role.
-func (p *Part) follow(ctx context.Context) { p.begin(ctx, false) }
+func (p *Member) follow(ctx context.Context) { p.begin(ctx, false) }
 
 // lead starts the master role, in which the logs are opened like any origin's.
-func (p *Part) lead(ctx context.Context, a vote.Opening) {
+func (p *Member) lead(ctx context.Context, a vote.Opening) {
 	p.Log.Info("this node was elected master and is opening the logs", "term", a.Term.String())
 	p.term.begin(a)
 	for _, l := range p.all() {
@@ -108,7 +108,7 @@ func (p *Part) lead(ctx context.Context, a vote.Opening) {
 	p.begin(ctx, true)
 }
 
-func (p *Part) begin(ctx context.Context, master bool) {
+func (p *Member) begin(ctx context.Context, master bool) {
 	p.Queues.Shut()
 	if err := p.withhold(master); err != nil {
 		p.Log.Error("clients may read at this slave what only the master should give out", "error", err)
@@ -119,21 +119,21 @@ func (p *Part) begin(ctx context.Context, master bool) {
 }
 
 // answer starts serving the links of other regions.
-func (p *Part) answer(ctx context.Context) {
+func (p *Member) answer(ctx context.Context) {
 	for {
 		if err := p.Answer(ctx); err == nil {
 			return
 		} else if ctx.Err() == nil {
 			p.Log.Error("other regions cannot reach this master, retrying", "error", err)
 		}
-		if !sleep.For(ctx, answerPause) {
+		if !sleep.For(ctx, answerRetryDelay) {
 			return
 		}
 	}
 }
 
 // Work runs one of the region's own logs in the node's current role, until ctx is cancelled.
-func (p *Part) Work(ctx context.Context, log *logs.Log) {
+func (p *Member) Work(ctx context.Context, log *logs.Log) {
 	for {
 		now := p.join(ctx)
 		if now == nil {
@@ -152,4 +152,4 @@ func (p *Part) Work(ctx context.Context, log *logs.Log) {
 }
 
 // Writes implements lead.Lead. It is always true, because work on own logs runs within a role.
-func (p *Part) Writes(context.Context, *logs.Log) bool { return true }
+func (p *Member) Writes(context.Context, *logs.Log) bool { return true }

@@ -16,7 +16,7 @@ import (
 )
 
 // Unready returns an error if clients should use another node.
-func (p *Part) Unready() error {
+func (p *Member) Unready() error {
 	self, region := p.Config.Node, p.Config.Region
 	switch master, _, _ := p.election.Master(); string(master) {
 	case self:
@@ -29,7 +29,7 @@ func (p *Part) Unready() error {
 }
 
 // Problems returns the reasons for which other nodes are excluded from the election.
-func (p *Part) Problems() (problems []string) {
+func (p *Member) Problems() (problems []string) {
 	for _, problem := range p.election.Problems() {
 		problems = append(problems, fmt.Sprintf("the master of %s is elected without %s; does it run this version, with the same configuration?", p.Config.Region, problem))
 	}
@@ -41,7 +41,7 @@ const electionGrace = 10 * time.Second
 
 // Annotate marks the master as the region's only usable broker. It also excludes other regions, because a failed master
 // is replaced within seconds, unless the region is drained or electionGrace has passed.
-func (p *Part) Stand(entries []gateway.Entry) []gateway.Entry {
+func (p *Member) Annotate(entries []gateway.Entry) []gateway.Entry {
 	master, until, _ := p.election.Master()
 	ours := func(e gateway.Entry) bool { return e.Region == p.Config.Region }
 	stays := !p.vacancy.lasts(master != "", electionGrace) &&
@@ -84,7 +84,7 @@ func (v *vacancy) lasts(master bool, long time.Duration) bool {
 }
 
 // whyBlocked returns why producers cannot write a log whose local copy is healthy, or "".
-func (p *Part) keepsOut(l *ownLog, master string) string {
+func (p *Member) whyBlocked(l *ownLog, master string) string {
 	switch {
 	case master == "":
 		return cmp.Or(p.election.Status().Text, "there is no master")
@@ -102,7 +102,7 @@ func (p *Part) keepsOut(l *ownLog, master string) string {
 }
 
 // Show implements lead.Lead. It adds the election state and this node's copy.
-func (p *Part) Show(of *logs.Log, log *admin.Log) {
+func (p *Member) Show(of *logs.Log, log *admin.Log) {
 	if !of.IsOwn() {
 		return
 	}
@@ -111,10 +111,10 @@ func (p *Part) Show(of *logs.Log, log *admin.Log) {
 	if master == "" {
 		log.Election.Text = status.Text
 	}
-	if why := p.keepsOut(l, master); why != "" && (log.State == admin.LogOpen || log.State == admin.LogFenced) {
+	if why := p.whyBlocked(l, master); why != "" && (log.State == admin.LogOpen || log.State == admin.LogFenced) {
 		log.State, log.Problem = admin.LogWaiting, why
 	}
-	log.Copies = append([]admin.Copy{l.copy(master, log.Last)}, p.away()...)
+	log.Copies = append([]admin.Copy{l.copy(master, log.Last)}, p.offline()...)
 }
 
 // copy returns the status of this node's copy.
@@ -125,7 +125,7 @@ func (l *ownLog) copy(master string, last geo.Offset) admin.Copy {
 		return c
 	}
 	s := l.Link.Status()
-	c.SlaveAckOffset, c.TransferredByteInSecond = s.Applied, l.carried.Lately()
+	c.SlaveAckOffset, c.TransferredByteInSecond = s.Applied, l.carried.Rate()
 	if last := masterEnd(&s); last > s.Applied {
 		c.Diff = uint64(last - s.Applied)
 	}
@@ -134,7 +134,7 @@ func (l *ownLog) copy(master string, last geo.Offset) admin.Copy {
 }
 
 // Copies reports this slave's copies that are being rebuilt or have halted.
-func (p *Part) Copies() (all []admin.Trouble) {
+func (p *Member) Copies() (all []admin.Trouble) {
 	for _, l := range p.all() {
 		if l.IsOrigin() {
 			continue
@@ -148,7 +148,7 @@ func (p *Part) Copies() (all []admin.Trouble) {
 
 // copyTrouble returns a copy's problem, with an empty text if there is none. A halted copy is critical: it needs an
 // operator, and newer entries are lost if the master fails meanwhile.
-func (p *Part) copyTrouble(id geo.CommitLog, link mirror.LinkStatus, mending string) admin.Trouble {
+func (p *Member) copyTrouble(id geo.CommitLog, link mirror.LinkStatus, mending string) admin.Trouble {
 	t := admin.Trouble{Kind: admin.TroubleLog, Region: p.Config.Region, Log: id.Stream(), Node: p.Config.Node, Text: mending}
 	if link.State != mirror.StateHalted {
 		return t
@@ -176,9 +176,9 @@ func masterEnd(s *mirror.LinkStatus) geo.Offset {
 }
 
 // offline returns the copies of the nodes that have not been seen for a lease.
-func (p *Part) away() (copies []admin.Copy) {
+func (p *Member) offline() (copies []admin.Copy) {
 	for _, name := range p.Config.Broker.Nodes {
-		if silent := p.election.Silent(vote.Party(name)); name != p.Config.Node && silent > leaseLength {
+		if silent := p.election.SinceSeen(vote.Party(name)); name != p.Config.Node && silent > leaseLength {
 			copies = append(copies, admin.Copy{Node: name, Offline: true, SilentSeconds: silent.Seconds()})
 		}
 	}
@@ -186,7 +186,7 @@ func (p *Part) away() (copies []admin.Copy) {
 }
 
 // Full returns why the region cannot hold that many more logs, or "".
-func (p *Part) Full(more int) string {
+func (p *Member) Full(more int) string {
 	if more <= p.election.Status().Room {
 		return ""
 	}

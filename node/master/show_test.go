@@ -11,8 +11,8 @@ import (
 )
 
 // Newer entries are lost if the master fails.
-func TestASlaveWhoseCopyHasStoppedNeedsSomebody(t *testing.T) {
-	p := &Part{shared: &shared{Deps: Deps{Config: &configs.Config{Region: "us-east", Node: "us-east-2"}}}}
+func TestHaltedSlaveCopyIsCritical(t *testing.T) {
+	p := &Member{shared: &shared{Deps: Deps{Config: &configs.Config{Region: "us-east", Node: "us-east-2"}}}}
 	orders, err := geo.ParseCommitLog("ORDERS@us-east")
 	if err != nil {
 		t.Fatal(err)
@@ -29,8 +29,8 @@ func TestASlaveWhoseCopyHasStoppedNeedsSomebody(t *testing.T) {
 		{"has halted, and cannot be repaired", "it lacks offset 7", mirror.StateHalted, "it lacks offset 7", true},
 	} {
 		found := p.copyTrouble(orders, mirror.LinkStatus{State: c.state, Reason: "offset 7 differs"}, c.mending)
-		verdict := admin.Judge(admin.Status{Region: "us-east", Findings: []admin.Trouble{found}})
-		if !strings.HasPrefix(found.Text, c.text) || c.text == "" && found.Text != "" || verdict.Grave() != c.grave {
+		assessment := admin.Judge(admin.Status{Region: "us-east", Findings: []admin.Trouble{found}})
+		if !strings.HasPrefix(found.Text, c.text) || c.text == "" && found.Text != "" || assessment.Grave() != c.grave {
 			t.Errorf("a copy that %s: %+v", c.name, found)
 		}
 	}

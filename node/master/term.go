@@ -20,22 +20,22 @@ type term struct {
 	*shared
 	own *ownLogs
 
-	mu      sync.Mutex // guards the fields below
-	id      vote.Term
-	epoch   uint64 // number of the epochs that the term opens
-	plans   map[string]vote.Plan
-	wanted  map[string]vote.Reach // requested reservations, by log
-	told    bool                  // all logs have requested one
-	granted map[string]vote.Reach // reservations stored by a majority
-	serves  bool                  // the election has reported a valid lease
-	news    chan struct{}         // closed when granted or serves changes
+	mu        sync.Mutex // guards the fields below
+	id        vote.Term
+	epoch     uint64 // number of the epochs that the term opens
+	plans     map[string]vote.Plan
+	wanted    map[string]vote.Reach // requested reservations, by log
+	requested bool                  // all logs have requested one
+	granted   map[string]vote.Reach // reservations stored by a majority
+	serves    bool                  // the election has reported a valid lease
+	changed   chan struct{}         // closed when granted or serves changes
 }
 
 // begin starts a new term, which serves once its lease is granted.
 func (t *term) begin(a vote.Opening) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.id, t.told, t.serves = a.Term, false, false
+	t.id, t.requested, t.serves = a.Term, false, false
 	t.plans, t.wanted, t.granted = map[string]vote.Plan{}, map[string]vote.Reach{}, nil
 	for _, plan := range a.Plans {
 		t.plans[plan.Log], t.epoch = plan, plan.Table.Latest().Number
@@ -53,7 +53,7 @@ func (t *term) extend(a vote.Extend) bool {
 	for _, r := range a.Reaches {
 		t.granted[r.Log] = r
 	}
-	t.tell()
+	t.notify()
 	return true
 }
 
@@ -61,20 +61,20 @@ func (t *term) end() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.serves, t.id = false, vote.Term{}
-	t.tell()
+	t.notify()
 }
 
 // notify requires mu to be held.
-func (t *term) tell() {
-	close(t.news)
-	t.news = make(chan struct{})
+func (t *term) notify() {
+	close(t.changed)
+	t.changed = make(chan struct{})
 }
 
 // now reports whether the node serves, and returns a channel that is closed on a change.
-func (t *term) now() (serves bool, news <-chan struct{}) {
+func (t *term) now() (serves bool, changed <-chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.serves, t.news
+	return t.serves, t.changed
 }
 
 // Permit returns an error if this node must not accept producers. The broker calls it under the lock that shut takes,
@@ -134,17 +134,17 @@ func (t *term) Facts(f *opening.Facts) {
 // Cover implements lead.Lead. It blocks until a majority of the voters has stored the log's epochs and a reservation
 // beyond last. The first call of a term also waits for all other logs and for the lease.
 func (t *term) Cover(ctx context.Context, id geo.CommitLog, epochs geo.Epochs, last geo.Offset) error {
-	want := reachOf(id, epochs, last+aheadLeast)
+	want := reachOf(id, epochs, last+minReserve)
 	t.want(want)
 	for {
 		t.mu.Lock()
-		have, serves, news := t.granted[want.Log], t.serves, t.news
+		have, serves, changed := t.granted[want.Log], t.serves, t.changed
 		t.mu.Unlock()
 		if serves && have.Offset > last && have.Epochs.Latest().Number >= want.Epochs.Latest().Number {
 			return nil
 		}
 		select {
-		case <-news:
+		case <-changed:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -154,21 +154,21 @@ func (t *term) Cover(ctx context.Context, id geo.CommitLog, epochs geo.Epochs, l
 // want requests a larger reservation for a log.
 func (t *term) want(r vote.Reach) {
 	t.mu.Lock()
-	before, there := t.wanted[r.Log]
-	if there && before.Offset >= r.Offset && before.Epochs.Latest().Number >= r.Epochs.Latest().Number {
+	before, ok := t.wanted[r.Log]
+	if ok && before.Offset >= r.Offset && before.Epochs.Latest().Number >= r.Epochs.Latest().Number {
 		t.mu.Unlock()
 		return
 	}
 	t.wanted[r.Log] = r
 	reaches := slices.Collect(maps.Values(t.wanted))
-	complete, told, id := t.complete(), t.told, t.id
-	t.told = told || complete
+	complete, requested, id := t.complete(), t.requested, t.id
+	t.requested = requested || complete
 	t.mu.Unlock()
 	switch {
-	case told:
-		t.election.Tell(vote.Raise{Reaches: reaches})
+	case requested:
+		t.election.Submit(vote.Raise{Reaches: reaches})
 	case complete:
-		t.election.Tell(vote.Ready{Term: id, Reaches: reaches})
+		t.election.Submit(vote.Ready{Term: id, Reaches: reaches})
 	}
 }
 
@@ -176,21 +176,21 @@ func (t *term) want(r vote.Reach) {
 func (t *term) complete() bool {
 	return !slices.ContainsFunc(t.own.all(), func(l *ownLog) bool {
 		_, planned := t.plans[l.ID.Stream()]
-		_, told := t.wanted[l.ID.Stream()]
-		return planned && !told
+		_, requested := t.wanted[l.ID.Stream()]
+		return planned && !requested
 	})
 }
 
 // While implements lead.Lead.
 func (t *term) While(ctx context.Context, work func(context.Context)) {
 	for ctx.Err() == nil {
-		serves, news := t.now()
+		serves, changed := t.now()
 		if serves {
 			t.untilLost(ctx, work)
 			continue
 		}
 		select {
-		case <-news:
+		case <-changed:
 		case <-ctx.Done():
 		}
 	}
@@ -201,9 +201,9 @@ func (t *term) untilLost(ctx context.Context, work func(context.Context)) {
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		defer stop()
-		for serves, news := t.now(); serves && ctx.Err() == nil; serves, news = t.now() {
+		for serves, changed := t.now(); serves && ctx.Err() == nil; serves, changed = t.now() {
 			select {
-			case <-news:
+			case <-changed:
 			case <-ctx.Done():
 			}
 		}

@@ -20,11 +20,11 @@ const (
 	tellSubject = "geomq.tell"
 	putSubject  = "geomq.put."
 	// redialDelay is how long a failed dial is cached, since many links query a region at the same time.
-	askAgain = 300 * time.Millisecond
+	redialDelay = 300 * time.Millisecond
 )
 
 // queryConn is the persistent connection for the requests to one region.
-type asking struct {
+type queryConn struct {
 	mu      sync.Mutex // guards the fields below
 	nc      *nats.Conn
 	address string        // of nc
@@ -35,14 +35,14 @@ type asking struct {
 
 // Ask implements mirror.Asker. It sends a query to any source of region to, or to a specific node. All requests to one
 // destination share a connection, which is closed when a request times out, because a partition has no other symptom.
-func (d *Dialer) Ask(ctx context.Context, to geo.Region, question []byte) ([]byte, error) {
-	return d.request(ctx, to, &nats.Msg{Subject: d.subject(askSubject, to), Data: question})
+func (d *Dialer) Ask(ctx context.Context, to geo.Region, request []byte) ([]byte, error) {
+	return d.request(ctx, to, &nats.Msg{Subject: d.subject(askSubject, to), Data: request})
 }
 
 // Notify sends a notification to all nodes of region to, or to one node, and returns the first reply. It uses the
 // connection of Ask.
-func (d *Dialer) Tell(ctx context.Context, to geo.Region, word []byte) ([]byte, error) {
-	return d.request(ctx, to, &nats.Msg{Subject: d.subject(tellSubject, to), Data: word})
+func (d *Dialer) Notify(ctx context.Context, to geo.Region, data []byte) ([]byte, error) {
+	return d.request(ctx, to, &nats.Msg{Subject: d.subject(tellSubject, to), Data: data})
 }
 
 // Put forwards a client's message to one node of region to and returns the reply. It uses the connection of Ask.
@@ -52,14 +52,14 @@ func (d *Dialer) Put(ctx context.Context, to geo.Region, m *nats.Msg) ([]byte, e
 
 // request tries a region's next broker if one has no responder: among brokers that do not form a cluster, only one
 // serves.
-func (d *Dialer) request(ctx context.Context, to geo.Region, question *nats.Msg) ([]byte, error) {
-	a := d.asking(to)
+func (d *Dialer) request(ctx context.Context, to geo.Region, request *nats.Msg) ([]byte, error) {
+	a := d.queryConn(to)
 	for tries := len(d.Addresses(to)); ; tries-- {
 		nc, waited, err := a.connect(ctx, d, to)
 		if err != nil {
 			return nil, err
 		}
-		answer, err := nc.RequestMsgWithContext(ctx, question)
+		answer, err := nc.RequestMsgWithContext(ctx, request)
 		if err == nil {
 			return answer.Data, nil
 		}
@@ -78,17 +78,17 @@ func (d *Dialer) request(ctx context.Context, to geo.Region, question *nats.Msg)
 }
 
 // avoidPeriod is how long a broker that did not respond for its region is tried after the others.
-const muteFor = 5 * time.Second
+const avoidPeriod = 5 * time.Second
 
 // avoid records that a broker did not answer for its region. Dialling a frozen broker again would use up the timeout of the
 // next request.
 func (d *Dialer) avoid(address string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.mute == nil {
-		d.mute = map[string]time.Time{}
+	if d.avoided == nil {
+		d.avoided = map[string]time.Time{}
 	}
-	d.mute[address] = time.Now()
+	d.avoided[address] = time.Now()
 }
 
 // order shuffles addresses and moves those that recently failed to the end.
@@ -99,13 +99,13 @@ func (d *Dialer) order(addresses []string) []string {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	slices.SortStableFunc(shuffled, func(a, b string) int { return d.muted(a).Compare(d.muted(b)) })
+	slices.SortStableFunc(shuffled, func(a, b string) int { return d.failedAt(a).Compare(d.failedAt(b)) })
 	return shuffled
 }
 
 // failedAt returns when an address last failed, or the zero time if that was longer than avoidPeriod ago.
-func (d *Dialer) muted(address string) time.Time {
-	if at := d.mute[address]; time.Since(at) < muteFor {
+func (d *Dialer) failedAt(address string) time.Time {
+	if at := d.avoided[address]; time.Since(at) < avoidPeriod {
 		return at
 	}
 	return time.Time{}
@@ -114,37 +114,37 @@ func (d *Dialer) muted(address string) time.Time {
 // Close closes the request connections; sessions have their own. No requests may follow.
 func (d *Dialer) Close() {
 	d.mu.Lock()
-	asked := d.asked
-	d.asked, d.closed = nil, true
+	asked := d.conns
+	d.conns, d.closed = nil, true
 	d.mu.Unlock()
 	d.dialling.Wait()
 	for _, a := range asked {
-		a.giveUp(nil)
+		a.discard(nil)
 	}
 }
 
-func (d *Dialer) asking(to geo.Region) *asking {
+func (d *Dialer) queryConn(to geo.Region) *queryConn {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.asked == nil {
-		d.asked = map[geo.Region]*asking{}
+	if d.conns == nil {
+		d.conns = map[geo.Region]*queryConn{}
 	}
-	if d.asked[to] == nil {
-		d.asked[to] = &asking{}
+	if d.conns[to] == nil {
+		d.conns[to] = &queryConn{}
 	}
-	return d.asked[to]
+	return d.conns[to]
 }
 
 // connect returns the connection and whether it had to wait for it. If ctx expires, the dial continues for later
 // requests, because on a slow path it takes longer than a request's timeout.
-func (a *asking) connect(ctx context.Context, d *Dialer, to geo.Region) (nc *nats.Conn, waited bool, err error) {
+func (a *queryConn) connect(ctx context.Context, d *Dialer, to geo.Region) (nc *nats.Conn, waited bool, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.nc != nil && !a.nc.IsClosed() {
 		return a.nc, false, nil
 	}
 	if a.dialing == nil {
-		if a.err != nil && time.Since(a.failed) < askAgain {
+		if a.err != nil && time.Since(a.failed) < redialDelay {
 			return nil, false, a.err
 		}
 		a.dialing = make(chan struct{})
@@ -167,9 +167,9 @@ func (a *asking) connect(ctx context.Context, d *Dialer, to geo.Region) (nc *nat
 }
 
 // dial connects to the first of the region's brokers that responds.
-func (a *asking) dial(d *Dialer, to geo.Region) {
+func (a *queryConn) dial(d *Dialer, to geo.Region) {
 	addresses := d.Addresses(to)
-	err := unheard(to)
+	err := errUnreachable(to)
 	var nc *nats.Conn
 	var address string
 	for _, address = range d.order(addresses) {
@@ -198,18 +198,18 @@ func (d *Dialer) isClosed() bool {
 }
 
 // leave closes nc and returns its address, or "" if another connection has replaced it.
-func (a *asking) leave(nc *nats.Conn) (address string) {
+func (a *queryConn) leave(nc *nats.Conn) (address string) {
 	a.mu.Lock()
 	if a.nc == nc {
 		address = a.address
 	}
 	a.mu.Unlock()
-	a.giveUp(nc)
+	a.discard(nc)
 	return address
 }
 
 // discard closes nc unless another connection has replaced it. If nc is nil, it closes any connection.
-func (a *asking) giveUp(nc *nats.Conn) {
+func (a *queryConn) discard(nc *nats.Conn) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.nc != nil && (nc == nil || a.nc == nc) {

@@ -19,14 +19,14 @@ const (
 	toSource    = ".s"
 	queueGroup  = "source"
 	// writeTimeout limits a write to a peer that accepts nothing. The connection is then closed.
-	writePatience = 3 * time.Second
+	writeTimeout = 3 * time.Second
 	// sinkQueueLen limits the messages that wait for Receive; beyond it the session loses messages and ends. It is
 	// twice the largest burst of seals, or 24 seconds of frames. The NATS client preallocates 8 bytes for each.
-	queued = 8 << 10
+	sinkQueueLen = 8 << 10
 	// sourceQueueLen is the limit for a source, which receives only credit.
-	queuedAtSource = 1 << 10
+	sourceQueueLen = 1 << 10
 	// drainTimeout limits the flush of a session's last message.
-	drainPatience = 500 * time.Millisecond
+	drainTimeout = 500 * time.Millisecond
 )
 
 // conn is one side of a session. It implements mirror.Conn.
@@ -39,7 +39,7 @@ type conn struct {
 	unanswered func() // called if the hello has no responder; nil at the source
 	// trip is the round trip to the server when the connection was opened.
 	trip time.Duration
-	path *counting // nil at the source
+	path *countingDialer // nil at the source
 }
 
 // Peer returns the subject on which only the other side listens.
@@ -49,7 +49,7 @@ func (c *conn) Peer() string { return c.peer }
 func (c *conn) RoundTrip() time.Duration { return c.trip }
 
 // Came implements mirror.Counter.
-func (c *conn) Came() uint64 { return c.path.came.Load() }
+func (c *conn) Came() uint64 { return c.path.received.Load() }
 
 func open(nc *nats.Conn, listen, peer string, owned bool) (*conn, error) {
 	sub, err := nc.SubscribeSync(listen)
@@ -92,7 +92,7 @@ func (c *conn) Close() error {
 	if !c.nats.IsClosed() {
 		_ = c.sub.Unsubscribe() // fails only if the connection is gone
 		if c.owned {
-			_ = c.nats.FlushTimeout(drainPatience) // otherwise the peer times out
+			_ = c.nats.FlushTimeout(drainTimeout) // otherwise the peer times out
 		}
 	}
 	if c.owned {

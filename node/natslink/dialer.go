@@ -28,7 +28,7 @@ type Dialer struct {
 	TLS *tls.Config
 	// Plaintext, if set, lets the dialer fall back to plaintext when TLS fails for a reason other than the network. It
 	// is called for each connection, with nil if TLS worked and the TLS error otherwise.
-	Clear func(address string, why error)
+	Plaintext func(address string, why error)
 	// Refused, if set, is called with the error of a failed connection to a broker.
 	Refused func(address string, err error)
 	// Region maps a region or node name to its region. The peer must not present another region's certificate. If
@@ -41,10 +41,10 @@ type Dialer struct {
 
 	dialling sync.WaitGroup // background dials of request connections
 
-	mu     sync.Mutex // guards the fields below
-	asked  map[geo.Region]*asking
-	mute   map[string]time.Time // when a broker last failed to respond for its region
-	closed bool
+	mu      sync.Mutex // guards the fields below
+	conns   map[geo.Region]*queryConn
+	avoided map[string]time.Time // when a broker last failed to respond for its region
+	closed  bool
 }
 
 // subject returns the subject for base at a region or a specific node.
@@ -59,24 +59,24 @@ func (d *Dialer) subject(base string, to geo.Region) string {
 func (d *Dialer) Dial(ctx context.Context, to geo.Region, hello []byte) (mirror.Conn, error) {
 	addresses := d.Addresses(to)
 	if len(addresses) == 0 {
-		return nil, unheard(to)
+		return nil, errUnreachable(to)
 	}
-	var lost error
+	var lastErr error
 	for _, address := range d.order(addresses) {
 		nc, err := d.connect(ctx, to, address)
 		if err != nil {
 			d.avoid(address)
-			lost = fmt.Errorf("connect to %s in %s: %w", address, to, err)
+			lastErr = fmt.Errorf("connect to %s in %s: %w", address, to, err)
 			continue
 		}
 		return begin(nc, d.subject(openSubject, to), hello, func() { d.avoid(address) })
 	}
-	return nil, lost
+	return nil, lastErr
 }
 
 // errUnreachable returns the error for a region of which gossip knows no node: it is down, partitioned, or has never
 // joined.
-func unheard(to geo.Region) error {
+func errUnreachable(to geo.Region) error {
 	return fmt.Errorf("no node of region %s is reachable: start one, or check the network; if none ever was, check gossip.join in both regions", to)
 }
 
@@ -92,27 +92,27 @@ func (d *Dialer) connect(ctx context.Context, to geo.Region, address string) (*n
 	if d.Region != nil {
 		secure = certs.Towards(d.TLS, d.Region(to))
 	}
-	nc, err := d.speak(address, timeout, secure)
+	nc, err := d.connectNATS(address, timeout, secure)
 	if err != nil && d.Refused != nil {
 		d.Refused(address, err)
 	}
-	if d.Clear == nil || err != nil && !errors.Is(err, nats.ErrSecureConnWanted) && !certs.Refused(err) {
+	if d.Plaintext == nil || err != nil && !errors.Is(err, nats.ErrSecureConnWanted) && !certs.Refused(err) {
 		return nc, err
 	}
 	if err != nil {
-		clear, failed := d.speak(address, timeout, nil)
+		plain, failed := d.connectNATS(address, timeout, nil)
 		if failed != nil {
 			return nil, err
 		}
-		nc = clear
+		nc = plain
 	}
-	d.Clear(address, err)
+	d.Plaintext(address, err)
 	return nc, nil
 }
 
-func (d *Dialer) speak(address string, timeout time.Duration, secure *tls.Config) (*nats.Conn, error) {
-	return nats.Connect(address, nats.SetCustomDialer(&counting{timeout: timeout}), broker.Secure(secure), nats.Name("geomq link "+d.Name), nats.UserInfo(d.User, d.Password()),
-		nats.Timeout(timeout), nats.FlusherTimeout(writePatience), nats.NoReconnect(), nats.SyncQueueLen(queued), nats.DontRandomize(), nats.IgnoreDiscoveredServers(),
+func (d *Dialer) connectNATS(address string, timeout time.Duration, secure *tls.Config) (*nats.Conn, error) {
+	return nats.Connect(address, nats.SetCustomDialer(&countingDialer{timeout: timeout}), broker.Secure(secure), nats.Name("geomq link "+d.Name), nats.UserInfo(d.User, d.Password()),
+		nats.Timeout(timeout), nats.FlusherTimeout(writeTimeout), nats.NoReconnect(), nats.SyncQueueLen(sinkQueueLen), nats.DontRandomize(), nats.IgnoreDiscoveredServers(),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // errors are returned by Receive
 }
 
@@ -125,7 +125,7 @@ func begin(nc *nats.Conn, subject string, hello []byte, unanswered func()) (mirr
 		nc.Close()
 		return nil, err
 	}
-	c.unanswered, c.path = unanswered, nc.Opts.CustomDialer.(*counting)
+	c.unanswered, c.path = unanswered, nc.Opts.CustomDialer.(*countingDialer)
 	if err := nc.PublishRequest(subject, inbox, hello); err != nil {
 		c.Close()
 		return nil, fmt.Errorf("request a session: %w", err)

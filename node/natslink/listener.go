@@ -29,9 +29,9 @@ type Listener struct {
 	// Serve runs one session and closes conn.
 	Serve func(ctx context.Context, conn mirror.Conn, hello []byte)
 	// Answer handles a query from Dialer.Ask.
-	Answer func(ctx context.Context, question []byte) []byte
+	Answer func(ctx context.Context, request []byte) []byte
 	// OnNotify handles a notification from Dialer.Notify. Calls are sequential, so it must not block. It may be nil.
-	Hear func(word []byte) []byte
+	OnNotify func(data []byte) []byte
 	// Put handles a message from Dialer.Put. It may be nil.
 	Put func(ctx context.Context, m *nats.Msg) []byte
 	Log *slog.Logger
@@ -39,7 +39,7 @@ type Listener struct {
 
 func (l *Listener) connect() (*nats.Conn, error) {
 	return nats.Connect(l.URL, broker.Secure(l.TLS), nats.Name("geomq sources "+l.Name), nats.UserInfo(l.User, l.Password),
-		nats.FlusherTimeout(writePatience), nats.SyncQueueLen(queuedAtSource), nats.MaxReconnects(-1), nats.ReconnectWait(200*time.Millisecond), nats.ReconnectBufSize(-1))
+		nats.FlusherTimeout(writeTimeout), nats.SyncQueueLen(sourceQueueLen), nats.MaxReconnects(-1), nats.ReconnectWait(200*time.Millisecond), nats.ReconnectBufSize(-1))
 }
 
 // Run serves sessions until ctx is cancelled, waits for them to end, and returns nil. It returns an error if the local
@@ -88,16 +88,16 @@ func (l *Listener) Run(ctx context.Context) error {
 			return fmt.Errorf("listen for puts at %s: %w", l.URL, err)
 		}
 	}
-	if l.Hear != nil {
+	if l.OnNotify != nil {
 		// No queue group: every node of a region receives all notifications.
-		if _, err := nc.Subscribe(l.subject(tellSubject), func(m *nats.Msg) { _ = m.Respond(l.Hear(m.Data)) }); err != nil {
+		if _, err := nc.Subscribe(l.subject(tellSubject), func(m *nats.Msg) { _ = m.Respond(l.OnNotify(m.Data)) }); err != nil {
 			return fmt.Errorf("listen for notifications at %s: %w", l.URL, err)
 		}
 	}
 	<-ctx.Done()
 	_, _ = asks.Unsubscribe(), sub.Unsubscribe() // fail only if the connection is gone
 	sessions.Wait()
-	_ = nc.FlushTimeout(drainPatience) // for the final Byes; otherwise peers time out
+	_ = nc.FlushTimeout(drainTimeout) // for the final Byes; otherwise peers time out
 	return nil
 }
 

@@ -76,7 +76,7 @@ func deadline(t *testing.T) context.Context {
 	return ctx
 }
 
-func TestARegionWithoutSourcesSaysSo(t *testing.T) {
+func TestDialWithoutSourceReturnsErrNoSource(t *testing.T) {
 	_, d := region(t)
 	c, err := d.Dial(deadline(t), "us-east", []byte("hello"))
 	if err != nil {
@@ -88,7 +88,7 @@ func TestARegionWithoutSourcesSaysSo(t *testing.T) {
 	}
 }
 
-func TestAnUnknownRegionIsNamed(t *testing.T) {
+func TestErrorNamesUnknownRegion(t *testing.T) {
 	_, d := region(t)
 	d.Addresses = func(geo.Region) []string { return nil }
 	if _, err := d.Dial(deadline(t), "mars", nil); err == nil || !bytes.Contains([]byte(err.Error()), []byte("mars")) {
@@ -131,7 +131,7 @@ func TestMessagesCrossInOrderBothWays(t *testing.T) {
 	}
 }
 
-func TestASessionEndsWithItsConnection(t *testing.T) {
+func TestSessionEndsWithConnection(t *testing.T) {
 	b, d := region(t)
 	listen(t, b, d, func(ctx context.Context, c mirror.Conn, hello []byte) {
 		_ = c.Send(ctx, hello) // a failure shows as a missing reply
@@ -145,7 +145,7 @@ func TestASessionEndsWithItsConnection(t *testing.T) {
 	}
 }
 
-func TestForeignReplySubjectsOpenNothing(t *testing.T) {
+func TestInvalidReplySubjectsAreRejected(t *testing.T) {
 	for subject, want := range map[string]bool{
 		"geomq.l.0f3c.k": true, "geomq.l..k": false, "geomq.l.a.b.k": false, "geomq.l.>.k": false,
 		"geomq.l.0f3c.s": false, "_INBOX.abc": false, "": false, "geomq.l.*.k": false,
@@ -156,7 +156,7 @@ func TestForeignReplySubjectsOpenNothing(t *testing.T) {
 	}
 }
 
-func TestAPlainClientCannotOpenASession(t *testing.T) {
+func TestUnauthenticatedClientCannotOpenSession(t *testing.T) {
 	b, d := region(t)
 	served := make(chan struct{}, 1)
 	listen(t, b, d, func(_ context.Context, c mirror.Conn, _ []byte) {
@@ -182,24 +182,24 @@ func TestAPlainClientCannotOpenASession(t *testing.T) {
 }
 
 // echo replies with the request.
-func echo(_ context.Context, question []byte) []byte {
-	return append([]byte("answer to "), question...)
+func echo(_ context.Context, request []byte) []byte {
+	return append([]byte("answer to "), request...)
 }
 
-func TestManyQuestionsShareOneConnection(t *testing.T) {
+func TestQueriesShareOneConnection(t *testing.T) {
 	b, d := region(t)
 	listen(t, b, d, nil)
 	defer d.Close()
-	ask := func(question string) error {
-		answer, err := d.Ask(deadline(t), "us-east", []byte(question))
-		if err == nil && string(answer) != "answer to "+question {
-			t.Errorf("%q was answered by %q", question, answer)
+	ask := func(request string) error {
+		answer, err := d.Ask(deadline(t), "us-east", []byte(request))
+		if err == nil && string(answer) != "answer to "+request {
+			t.Errorf("%q was answered by %q", request, answer)
 		}
 		return err
 	}
 	for errors.Is(ask("anybody there?"), mirror.ErrNoSource) { // until the listener listens
 	}
-	before := d.asking("us-east").nc
+	before := d.queryConn("us-east").nc
 	var all sync.WaitGroup
 	for i := range 50 {
 		all.Go(func() {
@@ -209,13 +209,13 @@ func TestManyQuestionsShareOneConnection(t *testing.T) {
 		})
 	}
 	all.Wait()
-	if d.asking("us-east").nc != before {
+	if d.queryConn("us-east").nc != before {
 		t.Error("the connection was not kept")
 	}
 }
 
 // In a black hole the connection looks alive, so the next request must use a new one.
-func TestASilentRegionIsDialledAnew(t *testing.T) {
+func TestUnresponsiveRegionIsRedialled(t *testing.T) {
 	b, d := region(t)
 	if _, err := d.Ask(deadline(t), "us-east", nil); !errors.Is(err, mirror.ErrNoSource) {
 		t.Fatalf("nobody listens: %v", err)
@@ -248,7 +248,7 @@ func TestASilentRegionIsDialledAnew(t *testing.T) {
 }
 
 // Connecting takes longer than a request's timeout. Requests that time out meanwhile must not close the connection.
-func TestASlowPathIsNoSilence(t *testing.T) {
+func TestDialOnSlowPathSurvivesQueryTimeout(t *testing.T) {
 	t.Parallel()
 	b, d := region(t)
 	listen(t, b, d, func(context.Context, mirror.Conn, []byte) {})
@@ -291,8 +291,8 @@ func TestOneOfSeveralBrokersAnswersForTheRegion(t *testing.T) {
 		c.Close()
 	})
 	l := &Listener{URL: slave.URL(), User: d.User, Password: d.Password(), Node: "us-east-2", Log: slog.New(slog.DiscardHandler),
-		Answer: func(context.Context, []byte) []byte { return []byte("the slave") },
-		Hear:   func([]byte) []byte { return []byte("the slave's vote") }}
+		Answer:   func(context.Context, []byte) []byte { return []byte("the slave") },
+		OnNotify: func([]byte) []byte { return []byte("the slave's vote") }}
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { _ = l.Run(ctx) }) // a failure shows in the requests
@@ -304,7 +304,7 @@ func TestOneOfSeveralBrokersAnswersForTheRegion(t *testing.T) {
 			t.Fatalf("the region answers %q, %v", answer, err)
 		}
 	}
-	for want, ask := range map[string]func(context.Context, geo.Region, []byte) ([]byte, error){"the slave": d.Ask, "the slave's vote": d.Tell} {
+	for want, ask := range map[string]func(context.Context, geo.Region, []byte) ([]byte, error){"the slave": d.Ask, "the slave's vote": d.Notify} {
 		answer, err := ask(deadline(t), "us-east-2", nil)
 		for errors.Is(err, mirror.ErrNoSource) { // until the listener listens
 			answer, err = ask(deadline(t), "us-east-2", nil)
@@ -316,7 +316,7 @@ func TestOneOfSeveralBrokersAnswersForTheRegion(t *testing.T) {
 }
 
 // Otherwise a node that starts on an overloaded machine would exit.
-func TestAListenerWaitsForABusyBroker(t *testing.T) {
+func TestListenerRetriesBusyBroker(t *testing.T) {
 	t.Parallel()
 	b, d := region(t)
 	busy, err := net.Listen("tcp", "127.0.0.1:0")

@@ -46,7 +46,7 @@ func TestRecoveryLinkBypassesAdmission(t *testing.T) {
 		}
 
 		log := &logs.Log{ID: geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}}
-		o := &opener{origin: New(Deps{Link: linkConfig}).Origin(log, nil)}
+		o := &recovery{origin: New(Deps{Link: linkConfig}).Origin(log, nil)}
 		running.Go(func() { o.pull(ctx, opening.PullBack{From: holders, Through: 100}) })
 		synctest.Wait()
 		if dialer.dials.Load() == admitted {

@@ -12,11 +12,11 @@ import (
 )
 
 // admitProducers opens the log to producers, unless there is a reason to keep it fenced, such as a full disk.
-func (l *Origin) letIn(ctx context.Context, held logs.Stored) error {
+func (l *Origin) admitProducers(ctx context.Context, held logs.Stored) error {
 	if err := held.EraseDeleted(ctx); err != nil {
 		return err
 	}
-	if err := l.spreadCopy(ctx, held); err != nil {
+	if err := l.applyLayout(ctx, held); err != nil {
 		return err
 	}
 	if _, err := l.queue.Advance(ctx, held); err != nil {
@@ -32,7 +32,7 @@ func (l *Origin) letIn(ctx context.Context, held logs.Stored) error {
 	if err := held.RecallIDs(ctx); err != nil {
 		return err
 	}
-	l.keeper.AwaitAnswer(ctx)
+	l.manager.AwaitAnswer(ctx)
 	why := l.Gate.Why()
 	if why == "" {
 		var err error
@@ -55,8 +55,8 @@ func (l *Origin) letIn(ctx context.Context, held logs.Stored) error {
 }
 
 // applyLayout sets the queue layout on a copy that becomes the master's. Links replicate epochs, but not the layout.
-func (l *Origin) spreadCopy(ctx context.Context, held logs.Stored) error {
-	if len(l.keeper.Config.Broker.Nodes) == 0 {
+func (l *Origin) applyLayout(ctx context.Context, held logs.Stored) error {
+	if len(l.manager.Config.Broker.Nodes) == 0 {
 		return nil
 	}
 	own, err := held.Extent(ctx)
@@ -83,7 +83,7 @@ func (l *Origin) KeepFenced(ctx context.Context, held logs.Stored) error {
 	if _, err := held.Fence(ctx); err != nil {
 		return err
 	}
-	if err := held.BeginRestore(ctx, everything); err != nil {
+	if err := held.BeginRestore(ctx, maxControlOffset); err != nil {
 		return err
 	}
 	l.settled(held, "")
@@ -92,25 +92,25 @@ func (l *Origin) KeepFenced(ctx context.Context, held logs.Stored) error {
 
 const (
 	// controlFenceInterval is how often the control log's leader checks its fence.
-	controlWatch = 2 * time.Second
+	controlFenceInterval = 2 * time.Second
 	// fenceTimeout limits one attempt to fence the log. If the fence is removed concurrently, the broker would
 	// otherwise keep querying the log's end for a minute.
-	fencePatience = 5 * time.Second
+	fenceTimeout = 5 * time.Second
 )
 
 // WatchFence keeps a clustered control log writable until ctx is cancelled. The leader sets the fence that the log's
 // writers need. A leader change during that, or a late write by a former leader, can leave the log without it.
 func (l *Origin) WatchFence(ctx context.Context) {
 	kept := false
-	for sleep.For(ctx, controlWatch) {
-		if !l.keeper.Lead.Writes(ctx, l.Log) {
+	for sleep.For(ctx, controlFenceInterval) {
+		if !l.manager.Lead.Writes(ctx, l.Log) {
 			kept = false
 			continue
 		}
 		held := l.Stored()
 		fenced, err := held.Fenced(ctx)
 		if err == nil && !(kept && fenced) {
-			short, cancel := context.WithTimeout(ctx, fencePatience)
+			short, cancel := context.WithTimeout(ctx, fenceTimeout)
 			err = l.KeepFenced(short, held)
 			cancel()
 		}
@@ -121,10 +121,10 @@ func (l *Origin) WatchFence(ctx context.Context) {
 }
 
 // maxControlOffset is higher than any offset of a control log.
-const everything = geo.Offset(1) << 62
+const maxControlOffset = geo.Offset(1) << 62
 
 // SyncFence fences the open log if refusal gives a reason, and removes the fence when there is none.
-func (l *Origin) Obey(ctx context.Context, refusal string) error {
+func (l *Origin) SyncFence(ctx context.Context, refusal string) error {
 	is, err := l.isFenced(ctx)
 	if err == nil && is && refusal == "" {
 		refusal, err = l.queue.Waits(ctx)
@@ -132,11 +132,11 @@ func (l *Origin) Obey(ctx context.Context, refusal string) error {
 	if err != nil || !is && refusal == "" {
 		return err
 	}
-	if refusal == "" && l.keeper.Config.Broker.Clustered() {
-		if doubt, err := l.learnDoubt(ctx); err != nil || doubt { // it is about to be recovered again
+	if refusal == "" && l.manager.Config.Broker.Clustered() {
+		if doubt, err := l.checkClusterUnclean(ctx); err != nil || doubt { // it is about to be recovered again
 			return err
 		}
-		if half, err := l.halfOpened(ctx); err != nil || half {
+		if interrupted, err := l.resumeInterrupted(ctx); err != nil || interrupted {
 			return err
 		}
 	}
@@ -164,7 +164,7 @@ func (l *Origin) Obey(ctx context.Context, refusal string) error {
 
 // resumeInterrupted recovers the log again if a broker fenced it for a new epoch and lost leadership before it wrote
 // the epoch's holes. Otherwise producers would write into those offsets.
-func (l *Origin) halfOpened(ctx context.Context) (half bool, err error) {
+func (l *Origin) resumeInterrupted(ctx context.Context) (interrupted bool, err error) {
 	own, err := l.Stored().Extent(ctx)
 	if err != nil || own.Epochs.Latest().First <= own.Last+1 {
 		return false, err
@@ -177,13 +177,13 @@ func (l *Origin) halfOpened(ctx context.Context) (half bool, err error) {
 
 // ShowFenced records in the status why the open log accepts no writes.
 func (l *Origin) ShowFenced(refusal string) {
-	l.Change(func(s *logs.State) { s.Fenced = refusal })
+	l.Update(func(s *logs.State) { s.Fenced = refusal })
 }
 
 // isFenced reports whether the open log rejects producers. In a cluster, the previous leader may have fenced it.
 func (l *Origin) isFenced(ctx context.Context) (bool, error) {
-	if l.keeper.Config.Broker.Clustered() {
+	if l.manager.Config.Broker.Clustered() {
 		return l.Stored().Fenced(ctx)
 	}
-	return l.Now().Fenced != "", nil
+	return l.State().Fenced != "", nil
 }

@@ -22,53 +22,53 @@ import (
 // in the journal with the deletions.
 
 // deletionSyncInterval is how often regions that have not reported are queried.
-const learnPause = 5 * time.Second
+const deletionSyncInterval = 5 * time.Second
 
 // errContradicts indicates that a region's deletions differ from the local ones.
 var errContradicts = errors.New("its deletions contradict those of the origin")
 
 // recoverDeletions fetches the other regions' deletions if this region may have lost some. Regions that replied during
 // recovery must report before the log opens; the others may report later.
-func (o *opener) knowDeletions(ctx context.Context) error {
+func (o *recovery) recoverDeletions(ctx context.Context) error {
 	l, records := o.origin, o.origin.Store.Records.Deletions
 	if l.ID.Control() {
 		return nil
 	}
 	if o.machine.Forgetful() {
-		if err := records.Doubt(ctx, l.ID); err != nil {
+		if err := records.MarkUnverified(ctx, l.ID); err != nil {
 			return err
 		}
 	}
-	doubted, err := records.Doubted(ctx, l.ID)
-	if err != nil || !doubted {
+	unverified, err := records.Unverified(ctx, l.ID)
+	if err != nil || !unverified {
 		return err
 	}
-	for tries := 1; ; tries++ {
-		silent, err := l.learnDeletions(ctx, o.held, o.machine.Told())
-		if err != nil || len(silent) == 0 {
+	for attempt := 1; ; attempt++ {
+		pending, err := l.syncDeletions(ctx, o.held, o.machine.Told())
+		if err != nil || len(pending) == 0 {
 			return err
 		}
-		left := slices.ContainsFunc(o.machine.Told(), func(r geo.Region) bool { return silent[r] != nil })
-		if !left || tries >= retryTries {
+		left := slices.ContainsFunc(o.machine.Told(), func(r geo.Region) bool { return pending[r] != nil })
+		if !left || attempt >= maxAttempts {
 			break
 		}
-		if !sleep.For(ctx, retryPause) {
+		if !sleep.For(ctx, retryDelay) {
 			return ctx.Err()
 		}
 	}
-	l.keeper.Go(func() { l.goOnLearning(ctx, o.held) })
+	l.manager.Go(func() { l.syncDeletionsLoop(ctx, o.held) })
 	return nil
 }
 
 // syncDeletionsLoop queries the unreachable regions until all have reported.
-func (l *Origin) goOnLearning(ctx context.Context, held logs.Stored) {
-	for sleep.For(ctx, learnPause) {
+func (l *Origin) syncDeletionsLoop(ctx context.Context, held logs.Stored) {
+	for sleep.For(ctx, deletionSyncInterval) {
 		if !l.deleting.TryLock() {
 			continue
 		}
-		silent, err := l.learnDeletions(ctx, held, l.Config.Regions)
+		pending, err := l.syncDeletions(ctx, held, l.Config.Regions)
 		l.deleting.Unlock()
-		if err == nil && len(silent) == 0 {
+		if err == nil && len(pending) == 0 {
 			return
 		}
 		if err != nil && ctx.Err() == nil {
@@ -82,7 +82,7 @@ func (l *Origin) BeginDeletion(ctx context.Context) (end func(), err error) {
 	if !l.deleting.TryLock() {
 		return nil, fmt.Errorf("%w: another operation is deleting from %s", admin.ErrRefused, l.ID)
 	}
-	if err := l.allDeletionsKnown(ctx, l.Stored()); err != nil {
+	if err := l.checkDeletionsVerified(ctx, l.Stored()); err != nil {
 		l.deleting.Unlock()
 		return nil, err
 	}
@@ -91,17 +91,17 @@ func (l *Origin) BeginDeletion(ctx context.Context) (end func(), err error) {
 
 // checkDeletionsVerified refuses a delete operation while another region may know deletions that this one has lost,
 // because the operation would reuse their numbers.
-func (l *Origin) allDeletionsKnown(ctx context.Context, held logs.Stored) error {
-	doubted, err := held.Store.Records.Deletions.Doubted(ctx, l.ID)
-	if err != nil || !doubted {
+func (l *Origin) checkDeletionsVerified(ctx context.Context, held logs.Stored) error {
+	unverified, err := held.Store.Records.Deletions.Unverified(ctx, l.ID)
+	if err != nil || !unverified {
 		return err
 	}
-	silent, err := l.learnDeletions(ctx, held, l.Config.Regions)
-	if err != nil || len(silent) == 0 {
+	pending, err := l.syncDeletions(ctx, held, l.Config.Regions)
+	if err != nil || len(pending) == 0 {
 		return err
 	}
 	var why []string
-	for region, err := range silent {
+	for region, err := range pending {
 		why = append(why, fmt.Sprintf("%s (%v)", region, err))
 	}
 	slices.Sort(why)
@@ -112,42 +112,42 @@ func (l *Origin) allDeletionsKnown(ctx context.Context, held logs.Stored) error 
 // syncDeletions queries those of regions that have not reported, and executes the deletions that are missing locally.
 // It returns the regions that still have to report, with the reasons. If there are none, the log's deletions are marked
 // as verified. It must not be called concurrently.
-func (l *Origin) learnDeletions(ctx context.Context, held logs.Stored, regions []geo.Region) (silent map[geo.Region]error, err error) {
+func (l *Origin) syncDeletions(ctx context.Context, held logs.Stored, regions []geo.Region) (pending map[geo.Region]error, err error) {
 	records := held.Store.Records.Deletions
 	own, err := held.Extent(ctx)
 	if err != nil {
 		return nil, err
 	}
-	told, silent := l.AskAll(ctx, records.Silent(l.ID, regions))
-	for _, region := range slices.Sorted(maps.Keys(told)) {
-		if theirs := told[region]; logs.OfOneLog(own.Epochs, theirs.Extent.Epochs) {
-			err = l.learnFrom(ctx, held, region, theirs.Deletions)
+	replies, pending := l.QueryAll(ctx, records.Unreported(l.ID, regions))
+	for _, region := range slices.Sorted(maps.Keys(replies)) {
+		if theirs := replies[region]; logs.EpochsCompatible(own.Epochs, theirs.Extent.Epochs) {
+			err = l.syncFrom(ctx, held, region, theirs.Deletions)
 		}
 		switch {
 		case errors.Is(err, errContradicts):
-			l.tellContradiction(region, err)
-		case errors.Is(err, logs.ErrToldLess):
-			silent[region] = err
+			l.reportContradiction(region, err)
+		case errors.Is(err, logs.ErrIncompleteDeletions):
+			pending[region] = err
 			continue
 		case err != nil:
-			return silent, err
+			return pending, err
 		}
-		records.Hears(l.ID, region)
+		records.MarkReported(l.ID, region)
 	}
-	for _, region := range records.Silent(l.ID, l.Config.Regions) {
-		if silent[region] == nil {
-			silent[region] = logs.ErrToldLess
+	for _, region := range records.Unreported(l.ID, l.Config.Regions) {
+		if pending[region] == nil {
+			pending[region] = logs.ErrIncompleteDeletions
 		}
 	}
-	if len(silent) > 0 {
-		return silent, nil
+	if len(pending) > 0 {
+		return pending, nil
 	}
-	return nil, records.Sure(ctx, l.ID)
+	return nil, records.MarkVerified(ctx, l.ID)
 }
 
 // syncFrom executes a region's deletions up to number theirs that are missing locally. The last deletion that both have
 // must be identical.
-func (l *Origin) learnFrom(ctx context.Context, held logs.Stored, region geo.Region, theirs uint64) error {
+func (l *Origin) syncFrom(ctx context.Context, held logs.Stored, region geo.Region, theirs uint64) error {
 	own, err := held.Store.Records.Deletions.Last(ctx, l.ID)
 	if err != nil || theirs == 0 {
 		return err
@@ -157,16 +157,16 @@ func (l *Origin) learnFrom(ctx context.Context, held logs.Stored, region geo.Reg
 		after--
 	}
 	for after < theirs {
-		some, err := l.DeletionsBehind(ctx, region, after)
+		page, err := l.DeletionsAfter(ctx, region, after)
 		if err != nil {
 			return err
 		}
-		for i := range some {
-			if err := l.learn(ctx, held, &some[i]); err != nil {
+		for i := range page {
+			if err := l.applyDeletion(ctx, held, &page[i]); err != nil {
 				return err
 			}
 		}
-		after = some[len(some)-1].Number
+		after = page[len(page)-1].Number
 	}
 	if after > own {
 		l.Record(control.Record{
@@ -179,7 +179,7 @@ func (l *Origin) learnFrom(ctx context.Context, held logs.Stored, region geo.Reg
 
 // applyDeletion records a deletion under its number and then executes it. It never overwrites a record, and removes no
 // entry whose digest differs from the deletion's.
-func (l *Origin) learn(ctx context.Context, held logs.Stored, deletion *geo.Deletion) error {
+func (l *Origin) applyDeletion(ctx context.Context, held logs.Stored, deletion *geo.Deletion) error {
 	records := held.Store.Records.Deletions
 	known, err := records.UpTo(ctx, l.ID, deletion.Number)
 	if err != nil {
@@ -212,7 +212,7 @@ func sameDeletion(a, b *geo.Deletion) bool {
 	return a.Number == b.Number && a.Block == b.Block && a.At == b.At && slices.Equal(a.Offsets, b.Offsets) && slices.Equal(a.Digests, b.Digests)
 }
 
-func (l *Origin) tellContradiction(region geo.Region, err error) {
+func (l *Origin) reportContradiction(region geo.Region, err error) {
 	l.Logger.Error("another region's deletions differ from the local ones", "from", region, "error", err)
 	l.Record(control.Record{
 		Kind: control.LogDeleted, Key: l.Key(control.LogDeleted) + "/contradicts/" + string(region), Log: l.ID.Stream(),

@@ -7,14 +7,14 @@ import (
 
 // fenceRetryInterval is the delay before fencing or unfencing is retried. In a cluster, all logs are checked at this
 // interval, because another broker may have fenced a log that this one now leads.
-const closePause = time.Second
+const fenceRetryInterval = time.Second
 
 // queuePollInterval is how often queues that wait for others are checked.
-const queuesPause = 50 * time.Millisecond
+const queuePollInterval = 50 * time.Millisecond
 
 // SyncFences keeps the fences of open logs in line with their publish blocks until ctx is cancelled. It also applies
 // changes to the number of queues, because both fence logs and must not do so concurrently.
-func (k *Keeper) Obey(ctx context.Context) {
+func (k *Manager) SyncFences(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -27,13 +27,13 @@ func (k *Keeper) Obey(ctx context.Context) {
 		done := true // if the node is not active, the next recovery consults the gate
 		k.Lead.Within(ctx, func(ctx context.Context) {
 			k.Advance(ctx)
-			done = k.obeyAll(ctx)
+			done = k.syncAll(ctx)
 		})
 		switch {
 		case k.Waiting():
-			timer.Reset(queuesPause)
+			timer.Reset(queuePollInterval)
 		case !done || k.Config.Broker.Clustered():
-			timer.Reset(closePause)
+			timer.Reset(fenceRetryInterval)
 		default:
 			timer.Stop()
 		}
@@ -41,13 +41,13 @@ func (k *Keeper) Obey(ctx context.Context) {
 }
 
 // syncAll reports whether the fences of all open logs match their gates.
-func (k *Keeper) obeyAll(ctx context.Context) (done bool) {
+func (k *Manager) syncAll(ctx context.Context) (done bool) {
 	done = true
 	for _, d := range k.Origins() {
 		if !d.IsOrigin() || d.ID.Control() || d.queue.Former() || !d.Opened() || !d.Leads.Load() {
 			continue
 		}
-		if err := d.Obey(ctx, d.Gate.Why()); err != nil {
+		if err := d.SyncFence(ctx, d.Gate.Why()); err != nil {
 			done = false
 			if ctx.Err() == nil {
 				d.Logger.Error("could not fence or unfence the log, retrying", "error", err)

@@ -20,9 +20,9 @@ const (
 	// rebuildingReason marks a log as unclean while it is rebuilt. It is recorded before the stream is removed, and
 	// tells the next start that the ledger may hold entries that belong back in the log. The text is stored and
 	// compared, so it must not change.
-	remaking = "it is being made anew from other regions, since offsets were lacking in its middle"
+	rebuildingReason = "it is being made anew from other regions, since offsets were lacking in its middle"
 	// setAsideReason is the ledger reason of those entries. It is stored and compared too.
-	setAside = "offsets were lacking in the middle of the log at its origin, which was made anew from other regions; this entry was at the origin alone"
+	setAsideReason = "offsets were lacking in the middle of the log at its origin, which was made anew from other regions; this entry was at the origin alone"
 	// lostReason is the stored reason of deletions for entries that no region has.
 	lostReason = "lost: a power cut took them at the origin, and no region has them"
 	// putBackBatch is how many entries are restored from the ledger at once.
@@ -31,7 +31,7 @@ const (
 
 // firstSurvey skips the search for holes if the log is unclean only because of a master change, which cannot lose
 // entries in its middle.
-func (o *opener) firstSurvey(ctx context.Context) (opening.Event, error) {
+func (o *recovery) firstSurvey(ctx context.Context) (opening.Event, error) {
 	if o.machine.Doubt() != lead.HandedOver {
 		return o.survey(ctx, "")
 	}
@@ -41,7 +41,7 @@ func (o *opener) firstSurvey(ctx context.Context) (opening.Event, error) {
 
 // survey finds the log's missing offsets and the state of earlier repairs. refused is the reason why the last step
 // could not be executed.
-func (o *opener) survey(ctx context.Context, refused string) (opening.Event, error) {
+func (o *recovery) survey(ctx context.Context, refused string) (opening.Event, error) {
 	own, err := o.held.Extent(ctx)
 	if err != nil {
 		return nil, err
@@ -53,14 +53,14 @@ func (o *opener) survey(ctx context.Context, refused string) (opening.Event, err
 	if s.Lost, err = o.writtenOff(ctx); err != nil {
 		return nil, err
 	}
-	if o.remade {
+	if o.rebuilding {
 		s.Kept, err = o.keptAside(ctx, own)
 	}
 	return s, err
 }
 
 // writtenOff returns the offsets that are recorded as lost.
-func (o *opener) writtenOff(ctx context.Context) (lost geo.Ranges, err error) {
+func (o *recovery) writtenOff(ctx context.Context) (lost geo.Ranges, err error) {
 	known, err := o.held.Store.Records.Deletions.All(ctx, o.origin.ID)
 	for i := range known {
 		for at, offset := range known[i].Offsets {
@@ -73,11 +73,11 @@ func (o *opener) writtenOff(ctx context.Context) (lost geo.Ranges, err error) {
 }
 
 // keptAside returns the ledger entries that belong after the log's end.
-func (o *opener) keptAside(ctx context.Context, own geo.Extent) (kept []opening.Kept, err error) {
+func (o *recovery) keptAside(ctx context.Context, own geo.Extent) (kept []opening.Kept, err error) {
 	o.kept = map[geo.Offset]string{}
 	epochs := map[geo.Offset]uint64{}
 	err = o.origin.Store.Records.Ledger.Each(ctx, ledger.Filter{Log: o.origin.ID, Pending: true}, func(r ledger.Record) error {
-		if r.Reason == setAside && r.Entry.Offset > own.Last {
+		if r.Reason == setAsideReason && r.Entry.Offset > own.Last {
 			o.kept[r.Entry.Offset], epochs[r.Entry.Offset] = r.ID, r.Epoch
 		}
 		return nil
@@ -101,8 +101,8 @@ func (o *opener) keptAside(ctx context.Context, own geo.Extent) (kept []opening.
 
 // writeOff records entries that no region has as deletions. It numbers them only once all regions have reported their
 // deletions.
-func (o *opener) writeOff(ctx context.Context, step opening.WriteOff) (opening.Event, error) {
-	if err := o.doubtful(); err != nil {
+func (o *recovery) writeOff(ctx context.Context, step opening.WriteOff) (opening.Event, error) {
+	if err := o.markUnclean(); err != nil {
 		return nil, err
 	}
 	if _, err := o.held.Fence(ctx); err != nil {
@@ -111,21 +111,21 @@ func (o *opener) writeOff(ctx context.Context, step opening.WriteOff) (opening.E
 	l := o.origin
 	l.deleting.Lock()
 	defer l.deleting.Unlock()
-	if err := l.Store.Records.Deletions.Doubt(ctx, l.ID); err != nil {
+	if err := l.Store.Records.Deletions.MarkUnverified(ctx, l.ID); err != nil {
 		return nil, err
 	}
-	silent, err := l.learnDeletions(ctx, o.held, l.Config.Regions)
+	pending, err := l.syncDeletions(ctx, o.held, l.Config.Regions)
 	if err != nil {
 		return nil, err
 	}
-	for region, why := range silent {
+	for region, why := range pending {
 		return o.survey(ctx, fmt.Sprintf("%s did not report its deletions (%v)", region, why))
 	}
-	lacking, err := o.held.Lacking(ctx) // the fetched deletions may explain some
+	missing, err := o.held.Lacking(ctx) // the fetched deletions may explain some
 	if err != nil {
 		return nil, err
 	}
-	if offsets := geo.Common(step.Offsets, lacking); len(offsets) > 0 {
+	if offsets := geo.Common(step.Offsets, missing); len(offsets) > 0 {
 		if err := o.recordLost(ctx, offsets); err != nil {
 			return nil, err
 		}
@@ -135,12 +135,12 @@ func (o *opener) writeOff(ctx context.Context, step opening.WriteOff) (opening.E
 
 // recordLost records lost entries as deletions with zero digests. Seals that include their real digests could never
 // match again, so they are dropped and recomputed.
-func (o *opener) recordLost(ctx context.Context, lost geo.Ranges) error {
+func (o *recovery) recordLost(ctx context.Context, lost geo.Ranges) error {
 	if err := o.held.DropSeals(ctx, lost[0].First-1); err != nil {
 		return err
 	}
 	l := o.origin
-	if err := o.held.RecordDeletions(ctx, logs.Nothing(lost), lostReason, func(uint64) {}); err != nil {
+	if err := o.held.RecordDeletions(ctx, logs.EmptyDeletions(lost), lostReason, func(uint64) {}); err != nil {
 		return err
 	}
 	l.Record(control.Record{
@@ -152,9 +152,9 @@ func (o *opener) recordLost(ctx context.Context, lost geo.Ranges) error {
 
 // rebuild removes the stream, once the regions that have its entries have confirmed that again and the entries that
 // only this region has are in the ledger. If the removal is interrupted, the next start completes it.
-func (o *opener) anew(ctx context.Context, step opening.Anew) (opening.Event, error) {
-	o.remade = true
-	if err := o.doubtful(); err != nil {
+func (o *recovery) rebuild(ctx context.Context, step opening.Anew) (opening.Event, error) {
+	o.rebuilding = true
+	if err := o.markUnclean(); err != nil {
 		return nil, err
 	}
 	if _, err := o.held.Fence(ctx); err != nil {
@@ -162,7 +162,7 @@ func (o *opener) anew(ctx context.Context, step opening.Anew) (opening.Event, er
 	}
 	kept := uint64(0)
 	for _, r := range step.Keep {
-		entries, unread, err := o.origin.Store.Records.KeepReadable(ctx, o.held, r, setAside)
+		entries, unread, err := o.origin.Store.Records.CopyReadable(ctx, o.held, r, setAsideReason)
 		if err != nil {
 			return nil, err
 		}
@@ -178,12 +178,12 @@ func (o *opener) anew(ctx context.Context, step opening.Anew) (opening.Event, er
 	l := o.origin
 	l.Event(control.LogRepaired, fmt.Sprintf("%s is missing offsets %s in its middle at its origin %s, and is being rebuilt from %s; %d entries that no other region has are kept in the ledger until they are restored",
 		l.ID, step.Lacking.List(), l.ID.Origin, geo.Names(slices.Sorted(slices.Values(step.From))), kept))
-	if err := l.keeper.Broker.RemoveOrigin(ctx, l.ID); err != nil {
+	if err := l.manager.Broker.RemoveOrigin(ctx, l.ID); err != nil {
 		return nil, err
 	}
 	home := ""
 	if l.Pinned {
-		home = l.keeper.Config.Node
+		home = l.manager.Config.Node
 	}
 	if !l.create(ctx, home) {
 		return nil, ctx.Err()
@@ -196,24 +196,24 @@ func (o *opener) anew(ctx context.Context, step opening.Anew) (opening.Event, er
 }
 
 // confirmed queries the source regions of a rebuild again, and reports whether the decision still holds.
-func (o *opener) confirmed(ctx context.Context, step opening.Anew) bool {
+func (o *recovery) confirmed(ctx context.Context, step opening.Anew) bool {
 	l := o.origin
 	for _, region := range step.From {
-		ctx, cancel := context.WithTimeout(ctx, logs.AskPatience)
+		ctx, cancel := context.WithTimeout(ctx, logs.SlowQueryTimeout)
 		standing, _, err := mirror.AskWhole(ctx, l.Asker, region, l.ID, l.Region)
 		cancel()
 		if err != nil {
 			standing.Problem = err.Error()
 		}
-		o.machine.Step(told(region, standing))
+		o.machine.Step(replyEvent(region, standing))
 	}
 	again, is := o.machine.Decision().(opening.Anew)
 	return is && slices.Equal(again.Keep, step.Keep) && slices.Equal(again.From, step.From)
 }
 
 // putBack restores entries from the ledger at their original offsets.
-func (o *opener) putBack(ctx context.Context, step opening.PutBack) (opening.Event, error) {
-	if err := o.doubtful(); err != nil {
+func (o *recovery) putBack(ctx context.Context, step opening.PutBack) (opening.Event, error) {
+	if err := o.markUnclean(); err != nil {
 		return nil, err
 	}
 	last, err := o.held.Fence(ctx)
@@ -252,32 +252,32 @@ func (o *opener) putBack(ctx context.Context, step opening.PutBack) (opening.Eve
 }
 
 // appendKept appends ledger entries, waits until the broker has stored them, and returns their record IDs.
-func (o *opener) appendKept(ctx context.Context, last geo.Offset, r geo.Range) (ids []string, err error) {
+func (o *recovery) appendKept(ctx context.Context, last geo.Offset, r geo.Range) (ids []string, err error) {
 	appender, err := o.held.Append(ctx, last, func(geo.Offset) {})
 	if err != nil {
 		return nil, err
 	}
 	defer appender.Close()
-	var some []entry.Entry
+	var batch []entry.Entry
 	for offset := r.First; offset <= r.Last; offset++ {
 		record, err := o.origin.Store.Records.Ledger.Show(ctx, o.kept[offset])
 		if err != nil {
 			return nil, err
 		}
-		ids, some = append(ids, record.ID), append(some, record.Entry)
-		if offset < r.Last && len(some) < putBackBatch {
+		ids, batch = append(ids, record.ID), append(batch, record.Entry)
+		if offset < r.Last && len(batch) < putBackBatch {
 			continue
 		}
-		if err := appender.Append(ctx, some, offset < r.Last); err != nil {
+		if err := appender.Append(ctx, batch, offset < r.Last); err != nil {
 			return nil, err
 		}
-		some = some[:0:0]
+		batch = batch[:0:0]
 	}
 	return ids, appender.Skip(ctx, r.Last) // skips nothing; only waits
 }
 
 // pullPast pulls past offsets that are recorded as lost, which the holders may not know yet.
-func (o *opener) pullPast(ctx context.Context, step opening.PullBack) (*opening.PullFailed, error) {
+func (o *recovery) pullPast(ctx context.Context, step opening.PullBack) (*opening.PullFailed, error) {
 	lost, err := o.writtenOff(ctx)
 	if err != nil {
 		return nil, err
@@ -294,14 +294,14 @@ func (o *opener) pullPast(ctx context.Context, step opening.PullBack) (*opening.
 
 // reportLeftovers reports the holes that recovery could not repair. The log stays unclean, so the next start tries
 // again.
-func (o *opener) leave() error {
-	lacking, why := o.machine.Left()
-	if why == "" || len(lacking) == 0 {
+func (o *recovery) reportLeftovers() error {
+	missing, why := o.machine.Left()
+	if why == "" || len(missing) == 0 {
 		return nil
 	}
 	l := o.origin
-	text := fmt.Sprintf("offsets %s of %s are missing %s", lacking[:min(len(lacking), 5)].List(), l.ID, why)
-	l.Logger.Error("holes remain in the log", "offsets", lacking.List(), "why", why)
-	l.Change(func(s *logs.State) { s.Undone = text })
-	return l.Folder.Mark.Doubt(l.ID.Stream(), "offsets were missing in its middle at its last recovery")
+	text := fmt.Sprintf("offsets %s of %s are missing %s", missing[:min(len(missing), 5)].List(), l.ID, why)
+	l.Logger.Error("holes remain in the log", "offsets", missing.List(), "why", why)
+	l.Update(func(s *logs.State) { s.Undone = text })
+	return l.DataDir.Mark.MarkUnclean(l.ID.Stream(), "offsets were missing in its middle at its last recovery")
 }

@@ -18,25 +18,25 @@ import (
 const (
 	// handoverDelay is how long the new leader of an unclean log waits for the previous leader, which checks its
 	// leadership five times in that period.
-	handover = 2 * time.Second
+	handoverDelay = 2 * time.Second
 	// leaderFenceTimeout is how long a node that lost power waits for a leader that also lost power to fence the log.
-	doubtPatience = 15 * time.Second
+	leaderFenceTimeout = 15 * time.Second
 )
 
 // Origin is a log of this region. Open recovers it, SyncFence blocks and admits producers, and Seal seals it. It does
 // nothing for a log that a link replicates.
 type Origin struct {
 	*logs.Log
-	keeper *Keeper
-	queue  Queue
+	manager *Manager
+	queue   Queue
 
-	Tail     ends.Tail     // cached extent
-	Late     atomic.Bool   // the queue was added while the node was running and is not open yet
-	doubted  atomic.Bool   // the open log must be recovered again
-	shared   atomic.Uint64 // the checkpoint ceiling that was last shared with the cluster
-	deleting sync.Mutex    // held during a delete operation
+	Tail          ends.Tail     // cached extent
+	Late          atomic.Bool   // the queue was added while the node was running and is not open yet
+	needsRecovery atomic.Bool   // the open log must be recovered again
+	shared        atomic.Uint64 // the checkpoint ceiling that was last shared with the cluster
+	deleting      sync.Mutex    // held during a delete operation
 	// seenClosed indicates that the log was seen closed since the start. Only Open uses it.
-	shutBefore bool
+	seenClosed bool
 
 	mu     sync.Mutex     // guards sealer
 	sealer *mirror.Sealer // of an open log
@@ -47,10 +47,10 @@ func (l *Origin) Close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sealer = nil
-	l.Tail.Forget()
+	l.Tail.Reset()
 	l.queue.Close()
 	l.shared.Store(0)
-	l.Change(func(s *logs.State) {
+	l.Update(func(s *logs.State) {
 		began := time.Now()
 		*s = logs.State{Err: s.Err, Home: s.Home, Away: s.Away, Began: began, Opening: &admin.Opening{State: "asking", Since: began}}
 	})
@@ -73,7 +73,7 @@ func (l *Origin) Open(ctx context.Context) bool {
 }
 
 // Reopens reports, once, whether the open log must be recovered again.
-func (l *Origin) Reopens() bool { return l.doubted.Swap(false) }
+func (l *Origin) Reopens() bool { return l.needsRecovery.Swap(false) }
 
 // Seal seals the open log until ctx is cancelled.
 func (l *Origin) Seal(ctx context.Context) {
@@ -102,13 +102,13 @@ func (l *Origin) Problem() string {
 
 // openWait returns how long an unclean log waits for regions that may have more of it.
 func (l *Origin) openWait() time.Duration {
-	return max(l.keeper.Now().Broker.OpenWait, logs.AskWait)
+	return max(l.manager.Now().Broker.OpenWait, logs.StartupWait)
 }
 
 // awaitOpen recovers the log if this node leads its stream, and returns when it is open here or at another broker.
 func (l *Origin) awaitOpen(ctx context.Context, fresh bool) bool {
 	for ctx.Err() == nil {
-		if l.keeper.Lead.Writes(ctx, l.Log) {
+		if l.manager.Lead.Writes(ctx, l.Log) {
 			if l.openLeading(ctx, fresh) == nil {
 				return true
 			}
@@ -117,7 +117,7 @@ func (l *Origin) awaitOpen(ctx context.Context, fresh bool) bool {
 		if l.follow(ctx) {
 			return true
 		}
-		if !sleep.For(ctx, handover/5) {
+		if !sleep.For(ctx, handoverDelay/5) {
 			return false
 		}
 	}
@@ -127,19 +127,19 @@ func (l *Origin) awaitOpen(ctx context.Context, fresh bool) bool {
 // openLeading recovers the log. In a cluster it continues only while this node leads the stream, and first gives the
 // previous leader time to notice and stop, because two concurrent recoveries would start two epochs.
 func (l *Origin) openLeading(ctx context.Context, fresh bool) error {
-	if !l.keeper.Config.Broker.Clustered() {
+	if !l.manager.Config.Broker.Clustered() {
 		return l.openLog(ctx, fresh)
 	}
-	if _, err := l.learnDoubt(ctx); err != nil {
+	if _, err := l.checkClusterUnclean(ctx); err != nil {
 		l.fail(err)
 		return err
 	}
-	if !l.Folder.SharedSafe(l.ID) {
-		if err := l.shut(ctx); err != nil { // immediately: other nodes assume that an unfenced log may be served
+	if !l.DataDir.SharedSafe(l.ID) {
+		if err := l.markClosed(ctx); err != nil { // immediately: other nodes assume that an unfenced log may be served
 			l.fail(err)
 			return err
 		}
-		if !sleep.For(ctx, handover) {
+		if !sleep.For(ctx, handoverDelay) {
 			return ctx.Err()
 		}
 	}
@@ -149,7 +149,7 @@ func (l *Origin) openLeading(ctx context.Context, fresh bool) error {
 	defer stop()
 	watching.Go(func() {
 		defer stop()
-		for l.keeper.Lead.Writes(leading, l.Log) && sleep.For(leading, handover/5) {
+		for l.manager.Lead.Writes(leading, l.Log) && sleep.For(leading, handoverDelay/5) {
 		}
 	})
 	return l.openLog(leading, fresh)
@@ -166,12 +166,12 @@ func (l *Origin) follow(ctx context.Context) bool {
 		l.settled(held, "")
 		return true
 	} else if !l.openedElsewhere(ctx, held) {
-		if l.shutBefore && l.queue.Spread().Several() {
+		if l.seenClosed && l.queue.Spread().Several() {
 			l.fail(l.queue.Admit()) // the fence still blocks producers
 		}
 		return false
 	}
-	if err := l.Folder.Followed(l.ID); err != nil {
+	if err := l.DataDir.Followed(l.ID); err != nil {
 		l.fail(err)
 		return false
 	}
@@ -194,21 +194,21 @@ func (l *Origin) follow(ctx context.Context) bool {
 // before, or if the leader had a majority without this node. If neither is observed within leaderFenceTimeout, the
 // leader is assumed to be clean.
 func (l *Origin) openedElsewhere(ctx context.Context, held logs.Stored) bool {
-	closed, err := l.isShut(ctx, held)
+	closed, err := l.isClosed(ctx, held)
 	if err != nil || closed {
-		l.shutBefore = l.shutBefore || closed
+		l.seenClosed = l.seenClosed || closed
 		return false
 	}
-	if l.shutBefore || l.Folder.SharedSafe(l.ID) || time.Since(l.Now().Began) > doubtPatience {
+	if l.seenClosed || l.DataDir.SharedSafe(l.ID) || time.Since(l.State().Began) > leaderFenceTimeout {
 		return true
 	}
 	led, err := held.LedFor(ctx)
-	return err == nil && led > time.Since(l.keeper.Started)
+	return err == nil && led > time.Since(l.manager.Started)
 }
 
 // markClosed signals to the region's other nodes that the log has not been recovered yet. A control log is always
 // fenced, so its writers' allowance is revoked instead.
-func (l *Origin) shut(ctx context.Context) error {
+func (l *Origin) markClosed(ctx context.Context) error {
 	_, err := l.Stored().Fence(ctx)
 	if err == nil && l.ID.Control() {
 		err = l.Stored().EndRestore(ctx)
@@ -217,13 +217,13 @@ func (l *Origin) shut(ctx context.Context) error {
 }
 
 // isClosed reports whether the stream shows that the log has not been recovered yet.
-func (l *Origin) isShut(ctx context.Context, held logs.Stored) (bool, error) {
+func (l *Origin) isClosed(ctx context.Context, held logs.Stored) (bool, error) {
 	if !l.ID.Control() {
 		return held.Fenced(ctx)
 	}
 	// A write before it is open would occupy offsets that recovery must restore from other regions.
 	announced, err := held.Announced(ctx)
-	if err != nil || announced < everything {
+	if err != nil || announced < maxControlOffset {
 		return err == nil, err
 	}
 	have, err := held.Extent(ctx)
@@ -234,15 +234,15 @@ func (l *Origin) isShut(ctx context.Context, held logs.Stored) (bool, error) {
 // operator may fix it.
 func (l *Origin) create(ctx context.Context, home string) bool {
 	for pause := 200 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
-		cfg := l.keeper.Stream(l.Log) // each time, since the configuration may change
+		cfg := l.manager.Stream(l.Log) // each time, since the configuration may change
 		cfg.Home = home
-		held, err := l.keeper.Broker.OpenOrigin(ctx, cfg)
+		held, err := l.manager.Broker.OpenOrigin(ctx, cfg)
 		if ctx.Err() != nil {
 			return false
 		}
 		l.fail(err)
 		if err == nil {
-			l.Use(held)
+			l.SetStream(held)
 			return true
 		}
 		if l.queue.BrokerAway() {
@@ -258,9 +258,9 @@ func (l *Origin) create(ctx context.Context, home string) bool {
 func (l *Origin) openLog(ctx context.Context, fresh bool) error {
 	for {
 		err := l.queue.Guard(ctx)
-		var o *opener
+		var o *recovery
 		if err == nil {
-			o, err = newOpener(ctx, l, fresh)
+			o, err = newRecovery(ctx, l, fresh)
 		}
 		if err == nil {
 			err = o.run(ctx)
@@ -270,7 +270,7 @@ func (l *Origin) openLog(ctx context.Context, fresh bool) error {
 			return ctx.Err()
 		}
 		l.fail(err)
-		if !sleep.For(ctx, retryPause) {
+		if !sleep.For(ctx, retryDelay) {
 			return ctx.Err()
 		}
 	}
@@ -279,7 +279,7 @@ func (l *Origin) openLog(ctx context.Context, fresh bool) error {
 // missing reports whether the stream does not exist. ok is false if ctx was cancelled before the broker answered.
 func (l *Origin) missing(ctx context.Context) (missing, ok bool) {
 	for {
-		_, err := l.keeper.Broker.Lookup(ctx, l.ID)
+		_, err := l.manager.Broker.Lookup(ctx, l.ID)
 		if err == nil || errors.Is(err, broker.ErrNoLog) || logs.IsConflict(err) {
 			return errors.Is(err, broker.ErrNoLog), true
 		}
@@ -287,7 +287,7 @@ func (l *Origin) missing(ctx context.Context) (missing, ok bool) {
 			err = errors.Join(err, l.queue.Admit())
 		}
 		l.fail(err)
-		if !sleep.For(ctx, retryPause) {
+		if !sleep.For(ctx, retryDelay) {
 			return false, false
 		}
 	}
@@ -295,7 +295,7 @@ func (l *Origin) missing(ctx context.Context) (missing, ok bool) {
 
 // fail records why the log could not be recovered, and logs the error if it is new. nil clears it.
 func (l *Origin) fail(err error) {
-	l.Change(func(s *logs.State) {
+	l.Update(func(s *logs.State) {
 		if err != nil && (s.Err == nil || s.Err.Error() != err.Error()) {
 			l.Logger.Error("could not recover the log, retrying", "error", err)
 		}
@@ -307,12 +307,12 @@ func (l *Origin) fail(err error) {
 func (l *Origin) settled(held logs.Stored, fenced string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.Change(func(s *logs.State) { s.Open, s.Opening, s.Err, s.Fenced = true, nil, nil, fenced })
+	l.Update(func(s *logs.State) { s.Open, s.Opening, s.Err, s.Fenced = true, nil, nil, fenced })
 	l.Late.Store(false)
 	if !l.ID.Control() {
-		l.Gate.Look() // it may have changed since it was consulted
+		l.Gate.Notify() // it may have changed since it was consulted
 	}
 	if !l.ID.Compacted() {
-		l.sealer = &mirror.Sealer{ID: l.ID, Log: logs.AtRest(held, &l.Tail), Logger: l.Logger}
+		l.sealer = &mirror.Sealer{ID: l.ID, Log: logs.CacheWhileIdle(held, &l.Tail), Logger: l.Logger}
 	}
 }

@@ -17,29 +17,29 @@ const (
 	// more from another one.
 	restoreSlack = 1_000_000
 	// pullTimeout is how long a pull may make no progress.
-	pullPatience = 10 * time.Second
+	pullTimeout = 10 * time.Second
 	// pullPollInterval is how often the progress of a pull is checked.
-	pullLook = 100 * time.Millisecond
+	pullPollInterval = 100 * time.Millisecond
 )
 
 // markUnclean marks the log as unclean before any repair, so that it does not look safe after a crash. It also
 // checkpoints the offsets that other regions reported, because they may be unreachable during the next recovery.
-func (o *opener) doubtful() error {
+func (o *recovery) markUnclean() error {
 	doubt, stream := o.machine.Doubt(), o.origin.ID.Stream()
 	if doubt == "" {
 		return nil
 	}
-	if o.remade {
-		doubt = remaking
+	if o.rebuilding {
+		doubt = rebuildingReason
 	}
-	if err := o.origin.Folder.Mark.Doubt(stream, doubt); err != nil {
+	if err := o.origin.DataDir.Mark.MarkUnclean(stream, doubt); err != nil {
 		return err
 	}
-	return o.origin.Folder.Notes.PromiseFloor(stream, o.machine.Floor())
+	return o.origin.DataDir.Notes.RaiseFloor(stream, o.machine.Floor())
 }
 
 // setEpochs returns when the table is on disk, since later steps depend on it.
-func (o *opener) setEpochs(ctx context.Context, table geo.Epochs) error {
+func (o *recovery) setEpochs(ctx context.Context, table geo.Epochs) error {
 	if err := o.held.SetEpochs(ctx, table); err != nil {
 		return err
 	}
@@ -47,8 +47,8 @@ func (o *opener) setEpochs(ctx context.Context, table geo.Epochs) error {
 }
 
 // pullBack fetches the entries that this region lost from a holder.
-func (o *opener) pullBack(ctx context.Context, step opening.PullBack) (opening.Event, error) {
-	if err := o.doubtful(); err != nil {
+func (o *recovery) pullBack(ctx context.Context, step opening.PullBack) (opening.Event, error) {
+	if err := o.markUnclean(); err != nil {
 		return nil, err
 	}
 	last, err := o.held.Fence(ctx)
@@ -81,7 +81,7 @@ func (o *opener) pullBack(ctx context.Context, step opening.PullBack) (opening.E
 	}
 	if failed != nil && own.Last < step.Through {
 		failed.Own = own
-		o.waited += min(time.Since(began), pullPatience)
+		o.waited += min(time.Since(began), pullTimeout)
 		return *failed, nil
 	}
 	return opening.PulledBack{Own: own}, nil
@@ -89,7 +89,7 @@ func (o *opener) pullBack(ctx context.Context, step opening.PullBack) (opening.E
 
 // jump empties the log and continues at the holders' first offset, because the origin's retention had removed
 // everything before it. If it is interrupted, recovery decides again.
-func (o *opener) jump(ctx context.Context, last geo.Offset, step opening.PullBack) error {
+func (o *recovery) jump(ctx context.Context, last geo.Offset, step opening.PullBack) error {
 	if err := o.held.Trim(ctx, last+1); err != nil {
 		return err
 	}
@@ -100,8 +100,8 @@ func (o *opener) jump(ctx context.Context, last geo.Offset, step opening.PullBac
 }
 
 // pull runs a link from the holders into the log until it reaches step.Through, or returns the reason why it did not.
-func (o *opener) pull(ctx context.Context, step opening.PullBack) *opening.PullFailed {
-	cfg := o.origin.keeper.Link(o.origin.ID, step.From)
+func (o *recovery) pull(ctx context.Context, step opening.PullBack) *opening.PullFailed {
+	cfg := o.origin.manager.Link(o.origin.ID, step.From)
 	cfg.NoOrigin, cfg.Until = true, step.Through
 	cfg.Admission = nil // waiting for admission would count against the holder
 	link := mirror.NewLink(cfg)
@@ -114,7 +114,7 @@ func (o *opener) pull(ctx context.Context, step opening.PullBack) *opening.PullF
 	}()
 	defer func() { <-done }()
 	defer cancel()
-	ticker := time.NewTicker(pullLook)
+	ticker := time.NewTicker(pullPollInterval)
 	defer ticker.Stop()
 	for applied, since := geo.Offset(0), time.Now(); ; {
 		select {
@@ -128,7 +128,7 @@ func (o *opener) pull(ctx context.Context, step opening.PullBack) *opening.PullF
 			applied, since = s.Applied, time.Now()
 		}
 		halted := s.State == mirror.StateHalted
-		if halted || time.Since(since) > pullPatience {
+		if halted || time.Since(since) > pullTimeout {
 			return &opening.PullFailed{Region: s.From, Contradicts: halted && s.Cause.Contradicts(), Reason: s.Reason}
 		}
 	}
@@ -136,11 +136,11 @@ func (o *opener) pull(ctx context.Context, step opening.PullBack) *opening.PullF
 
 // newEpoch starts the decided epoch. The table is recorded before the holes are written, so that recovery can complete
 // it after a crash.
-func (o *opener) newEpoch(ctx context.Context, step opening.NewEpoch) (opening.Event, error) {
-	if err := o.doubtful(); err != nil {
+func (o *recovery) newEpoch(ctx context.Context, step opening.NewEpoch) (opening.Event, error) {
+	if err := o.markUnclean(); err != nil {
 		return nil, err
 	}
-	if err := o.origin.keeper.Lead.Cover(ctx, o.origin.ID, step.Table, step.Epoch.First-1); err != nil {
+	if err := o.origin.manager.Lead.Cover(ctx, o.origin.ID, step.Table, step.Epoch.First-1); err != nil {
 		return nil, err
 	}
 	last, err := o.held.Fence(ctx)
@@ -167,7 +167,7 @@ func (o *opener) newEpoch(ctx context.Context, step opening.NewEpoch) (opening.E
 }
 
 // skip turns the offsets from the log's end up to through into holes.
-func (o *opener) skip(ctx context.Context, through geo.Offset) (opening.Event, error) {
+func (o *recovery) skip(ctx context.Context, through geo.Offset) (opening.Event, error) {
 	last, err := o.held.Fence(ctx)
 	if err != nil {
 		return nil, err
@@ -179,43 +179,43 @@ func (o *opener) skip(ctx context.Context, through geo.Offset) (opening.Event, e
 	return opening.Made{Own: own}, err
 }
 
-func (o *opener) skipTo(ctx context.Context, last, through geo.Offset) error {
+func (o *recovery) skipTo(ctx context.Context, last, through geo.Offset) error {
 	return o.held.SkipTo(ctx, last, through)
 }
 
 // admit completes recovery and admits producers.
-func (o *opener) admit(ctx context.Context) error {
+func (o *recovery) admit(ctx context.Context) error {
 	l := o.origin
 	own, err := o.held.Extent(ctx)
 	if err != nil {
 		return err
 	}
-	if err := o.knowDeletions(ctx); err != nil {
+	if err := o.recoverDeletions(ctx); err != nil {
 		return err
 	}
-	if err := o.origin.keeper.Lead.Cover(ctx, o.origin.ID, own.Epochs, own.Last); err != nil {
+	if err := o.origin.manager.Lead.Cover(ctx, o.origin.ID, own.Epochs, own.Last); err != nil {
 		return err
 	}
 	o.settled = true // from here on it may be recorded as open
-	if err := l.Folder.Settle(l.ID, own.Last); err != nil {
+	if err := l.DataDir.Settle(l.ID, own.Last); err != nil {
 		return fmt.Errorf("record that %s is open: %w", l.ID, err)
 	}
-	if l.keeper.Config.Broker.Clustered() {
+	if l.manager.Config.Broker.Clustered() {
 		if err := errors.Join(l.share(ctx, o.held), o.held.Trust(ctx)); err != nil {
 			return err
 		}
 	}
-	if err := o.leave(); err != nil {
+	if err := o.reportLeftovers(); err != nil {
 		return err
 	}
-	l.keeper.Opened(own.Epochs.Latest().Number)
+	l.manager.Opened(own.Epochs.Latest().Number)
 	if l.ID.Control() {
 		return l.KeepFenced(ctx, o.held)
 	}
 	if last := own.Epochs.Generation(); last > 0 {
 		l.queue.Recall(ctx, last)
 	}
-	if err := l.letIn(ctx, o.held); err != nil {
+	if err := l.admitProducers(ctx, o.held); err != nil {
 		return err
 	}
 	l.Record(control.Record{

@@ -14,7 +14,7 @@ import (
 )
 
 // unloadedPollInterval is how often to check whether an operator has removed a stream that JetStream cannot load.
-const unloadedPause = 2 * time.Second
+const unloadedPollInterval = 2 * time.Second
 
 // Unloaded holds the streams on disk that JetStream cannot load, by name. It is not modified after the start; a stream
 // that is removed from the disk is ignored.
@@ -23,7 +23,7 @@ type Unloaded map[string]broker.Unloaded
 // RepairStreams repairs unloadable streams before the broker starts. If doubt is set, the files may differ from what
 // was written, and the broker is made to scan all of them. In a cluster, stream configurations come from the other
 // brokers instead.
-func MendStreams(data, doubt string, clustered bool, log *slog.Logger) (Unloaded, error) {
+func RepairStreams(data, doubt string, clustered bool, log *slog.Logger) (Unloaded, error) {
 	if doubt != "" {
 		dropped, err := broker.DropIndexes(data)
 		if err != nil && !errors.Is(err, broker.ErrDataInUse) {
@@ -36,8 +36,8 @@ func MendStreams(data, doubt string, clustered bool, log *slog.Logger) (Unloaded
 	if clustered {
 		return nil, advise(broker.CheckStore(data), data)
 	}
-	mended, torn, err := broker.MendStreams(data)
-	for _, stream := range mended {
+	repaired, torn, err := broker.MendStreams(data)
+	for _, stream := range repaired {
 		log.Warn("the checksum of a stream's configuration was corrupt, probably after a power cut, and has been rewritten", "stream", stream)
 	}
 	if errors.Is(err, broker.ErrDataInUse) {
@@ -77,12 +77,12 @@ func (u Unloaded) problem(id geo.CommitLog, region geo.Region) error {
 // returns false if ctx is cancelled.
 func (l *Origin) awaitLoadable(ctx context.Context) bool {
 	for {
-		problem := l.keeper.Unloaded.problem(l.ID, l.Region)
+		problem := l.manager.Unloaded.problem(l.ID, l.Region)
 		if problem == nil {
 			return ctx.Err() == nil
 		}
 		l.fail(problem)
-		if !sleep.For(ctx, unloadedPause) {
+		if !sleep.For(ctx, unloadedPollInterval) {
 			return false
 		}
 	}
@@ -90,7 +90,7 @@ func (l *Origin) awaitLoadable(ctx context.Context) bool {
 
 // Creatable refuses to create a replica in place of one that cannot be loaded. A repair operation removes the old one
 // first.
-func (k *Keeper) Creatable(id geo.CommitLog) error {
+func (k *Manager) Creatable(id geo.CommitLog) error {
 	if problem := k.Unloaded.problem(id, k.Config.Region); problem != nil {
 		return fmt.Errorf("%w: %w", mirror.ErrStream, problem)
 	}

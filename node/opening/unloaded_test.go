@@ -9,16 +9,16 @@ import (
 )
 
 // A new directory had no earlier run, so there is nothing to scan or log.
-func TestANewFolderSaysNothingOfAnEarlierRun(t *testing.T) {
-	folder, log := t.TempDir(), new(bytes.Buffer)
-	tails, err := marks.OpenFolder(folder, "us-east", false, nil)
+func TestNewDirLogsNoRecoveryScan(t *testing.T) {
+	dir, log := t.TempDir(), new(bytes.Buffer)
+	dataDir, err := marks.OpenDataDir(dir, "us-east", false, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if tails.Doubt() == "" {
+	if dataDir.UncleanReason() == "" {
 		t.Error("a directory without a shutdown marker is trusted")
 	}
-	if _, err := MendStreams(folder, tails.Doubt(), false, slog.New(slog.NewTextHandler(log, nil))); err != nil || log.Len() > 0 {
+	if _, err := RepairStreams(dir, dataDir.UncleanReason(), false, slog.New(slog.NewTextHandler(log, nil))); err != nil || log.Len() > 0 {
 		t.Errorf("%v, %s", err, log)
 	}
 }

@@ -15,19 +15,19 @@ type leaderReports interface {
 }
 
 // Watch keeps the checkpoints of this region's open logs ahead of their ends until ctx is cancelled.
-func (k *Keeper) Watch(ctx context.Context) { k.watch(ctx, k.Broker.Reports()) }
+func (k *Manager) Watch(ctx context.Context) { k.watch(ctx, k.Broker.Reports()) }
 
-func (k *Keeper) watch(ctx context.Context, reports leaderReports) {
+func (k *Manager) watch(ctx context.Context, reports leaderReports) {
 	open := func() []ends.Log { return k.watched(reports) }
-	cfg := ends.Config{Open: open, TakenIn: k.Broker.TakenIn, Note: k.Folder.Notes.Seen, Log: k.Log}
+	cfg := ends.Config{Open: open, MessageCount: k.Broker.TakenIn, Checkpoint: k.DataDir.Notes.Seen, Log: k.Log}
 	if k.Config.Broker.Clustered() {
-		cfg.TakenIn, cfg.News = nil, reports.News()
+		cfg.MessageCount, cfg.Updates = nil, reports.News()
 	}
 	ends.Run(ctx, cfg)
 }
 
 // watched returns this region's open logs. Others are excluded because a checkpoint implies that the log has been open.
-func (k *Keeper) watched(reports leaderReports) (open []ends.Log) {
+func (k *Manager) watched(reports leaderReports) (open []ends.Log) {
 	for _, l := range k.Origins() {
 		if !l.IsOrigin() || !l.Opened() {
 			continue
@@ -37,7 +37,7 @@ func (k *Keeper) watched(reports leaderReports) (open []ends.Log) {
 			log.Reported, log.ReportedAt = report.End, report.At
 		}
 		if l.Pinned && l.Leads.Load() {
-			log.Share = l.shareNote
+			log.Share = l.shareCheckpoint
 		}
 		open = append(open, log)
 	}

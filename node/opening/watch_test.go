@@ -20,14 +20,14 @@ import (
 // time to wait for its next poll. The fake clock never advances here, so no poll happens.
 func TestFollowerCheckpointsWhenLeaderReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		folder, err := marks.OpenFolder(t.TempDir(), "us-east", true, nil)
+		dataDir, err := marks.OpenDataDir(t.TempDir(), "us-east", true, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		follower := &Origin{Log: &logs.Log{ID: geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}}}
-		follower.Change(func(s *logs.State) { s.Open = true })
+		follower.Update(func(s *logs.State) { s.Open = true })
 		k := New(Deps{
-			Config: &configs.Config{Broker: configs.Broker{Brokers: 3}}, Folder: folder, Log: slog.New(slog.DiscardHandler),
+			Config: &configs.Config{Broker: configs.Broker{Brokers: 3}}, DataDir: dataDir, Log: slog.New(slog.DiscardHandler),
 			Origins: func() []*Origin { return []*Origin{follower} },
 		})
 		reports := &fakeReports{updates: make(chan struct{}, 1)}
@@ -41,7 +41,7 @@ func TestFollowerCheckpointsWhenLeaderReports(t *testing.T) {
 			reports.end.Store(uint64(end))
 			reports.updates <- struct{}{}
 			synctest.Wait()
-			if note, _ := folder.Notes.Note(follower.ID.Stream()); note.Seen != end {
+			if note, _ := dataDir.Notes.Checkpoint(follower.ID.Stream()); note.Seen != end {
 				t.Fatalf("the checkpoint is at offset %d after the leader reported %d", note.Seen, end)
 			}
 		}

@@ -12,7 +12,7 @@ import (
 )
 
 // Lifecycle implements lifecycle.Feature for clients' streams.
-type Lifecycle struct{ *Keeper }
+type Lifecycle struct{ *Monitor }
 
 // Name implements lifecycle.Feature.
 func (Lifecycle) Name() string { return "client-streams" }
@@ -22,7 +22,7 @@ func (Lifecycle) HandOver(context.Context) error { return nil }
 
 // Recovery implements lifecycle.Feature. JetStream reads a source from its beginning when it was recreated.
 func (l Lifecycle) Recovery(log *logs.Log) string {
-	ctx, cancel := context.WithTimeout(context.Background(), logs.AskLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), logs.QueryTimeout)
 	defer cancel()
 	streams, _ := l.Broker.OwnStreams(ctx) // the plan lists what is known
 	var names []string
@@ -62,7 +62,7 @@ func (l Lifecycle) streamsIn(ctx context.Context, region geo.Region) (names []st
 	if region != l.Config.Region {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		last := l.heard[region]
+		last := l.reported[region]
 		return last.Streams, len(last.Streams) + last.More, nil
 	}
 	streams, err := l.Broker.OwnStreams(ctx)

@@ -31,10 +31,10 @@ import (
 
 const (
 	// checkInterval is the interval of disk state checks, and listInterval that of stream listings.
-	pause     = time.Second
-	listPause = 10 * time.Second
+	checkInterval = time.Second
+	listInterval  = 10 * time.Second
 	// maxListed limits the streams named in a record or a status.
-	mostNamed = 100
+	maxListed = 100
 )
 
 // Refusal returns why clients may not create streams on a node, or "".
@@ -55,13 +55,13 @@ type Deps struct {
 	Broker *broker.Broker
 	Gate   *gate.Gate
 	// IsReporter reports whether this node writes the region's records. Record writes one.
-	Speaks func(context.Context) bool
-	Record func(control.Record) (written <-chan struct{})
-	Log    *slog.Logger
+	IsReporter func(context.Context) bool
+	Record     func(control.Record) (written <-chan struct{})
+	Log        *slog.Logger
 }
 
 // Monitor tracks clients' streams and enforces their limits.
-type Keeper struct {
+type Monitor struct {
 	Deps
 
 	// Owned by Run.
@@ -70,34 +70,36 @@ type Keeper struct {
 	shut   string             // why writes are blocked
 	closed []broker.OwnStream // may include deleted streams
 
-	mu      sync.Mutex // guards the fields below
-	streams []broker.OwnStream
-	heard   map[geo.Region]admin.OwnStreams // last record of each region
+	mu       sync.Mutex // guards the fields below
+	streams  []broker.OwnStream
+	reported map[geo.Region]admin.OwnStreams // last record of each region
 }
 
 // New returns a Monitor.
-func New(deps Deps) *Keeper { return &Keeper{Deps: deps, heard: map[geo.Region]admin.OwnStreams{}} }
+func New(deps Deps) *Monitor {
+	return &Monitor{Deps: deps, reported: map[geo.Region]admin.OwnStreams{}}
+}
 
 // Show returns this region's streams, and the last reported streams of other regions.
-func (k *Keeper) Show() (all []admin.OwnStreams) {
+func (k *Monitor) Show() (all []admin.OwnStreams) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if own := k.now(); len(own.Streams) > 0 {
 		all = append(all, own)
 	}
-	for region, heard := range k.heard {
-		if region != k.Config.Region && len(heard.Streams) > 0 {
-			all = append(all, heard)
+	for region, reported := range k.reported {
+		if region != k.Config.Region && len(reported.Streams) > 0 {
+			all = append(all, reported)
 		}
 	}
 	return all
 }
 
 // now requires mu to be held.
-func (k *Keeper) now() admin.OwnStreams {
+func (k *Monitor) now() admin.OwnStreams {
 	shown := admin.OwnStreams{Region: k.Config.Region}
 	for i, s := range k.streams {
-		if shown.Bytes += s.Bytes; i < mostNamed {
+		if shown.Bytes += s.Bytes; i < maxListed {
 			shown.Streams = append(shown.Streams, s.String())
 		}
 	}
@@ -106,24 +108,24 @@ func (k *Keeper) now() admin.OwnStreams {
 }
 
 // Apply processes a record from any region's control log.
-func (k *Keeper) Hear(r control.Record) {
-	var told admin.OwnStreams
-	if err := json.Unmarshal([]byte(r.Payload), &told); err != nil {
+func (k *Monitor) Apply(r control.Record) {
+	var report admin.OwnStreams
+	if err := json.Unmarshal([]byte(r.Payload), &report); err != nil {
 		k.Log.Warn("skipping an invalid record of client streams", "region", r.Region, "error", err)
 		return
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.heard[told.Region] = told
+	k.reported[report.Region] = report
 }
 
 // publish records the list of streams if it has changed.
-func (k *Keeper) tell(ctx context.Context) {
+func (k *Monitor) publish(ctx context.Context) {
 	k.mu.Lock()
 	own := k.now()
-	last := k.heard[own.Region]
+	last := k.reported[own.Region]
 	k.mu.Unlock()
-	if slices.Equal(own.Streams, last.Streams) && own.More == last.More || !k.Speaks(ctx) {
+	if slices.Equal(own.Streams, last.Streams) && own.More == last.More || !k.IsReporter(ctx) {
 		return
 	}
 	text := "no client streams remain in " + string(own.Region)
@@ -135,18 +137,18 @@ func (k *Keeper) tell(ctx context.Context) {
 }
 
 // Run monitors the streams until ctx is cancelled.
-func (k *Keeper) Run(ctx context.Context) {
+func (k *Monitor) Run(ctx context.Context) {
 	for Refusal(k.Config) == "" && ctx.Err() == nil {
-		if err := k.look(ctx); err != nil && ctx.Err() == nil {
+		if err := k.check(ctx); err != nil && ctx.Err() == nil {
 			k.Log.Warn("could not check client streams, retrying", "error", err)
 		}
-		sleep.For(ctx, pause)
+		sleep.For(ctx, checkInterval)
 	}
 }
 
-func (k *Keeper) look(ctx context.Context) error {
+func (k *Monitor) check(ctx context.Context) error {
 	full := k.Gate.For(gate.Disk)
-	if time.Since(k.listed) < listPause && full == k.full {
+	if time.Since(k.listed) < listInterval && full == k.full {
 		return nil
 	}
 	streams, err := k.Broker.OwnStreams(ctx)
@@ -157,7 +159,7 @@ func (k *Keeper) look(ctx context.Context) error {
 	k.streams = streams
 	k.mu.Unlock()
 	if !k.listed.IsZero() { // earlier records have been read by the second check
-		k.tell(ctx)
+		k.publish(ctx)
 	}
 	k.listed, k.full = time.Now(), full
 	why := k.why(full, streams)
@@ -182,16 +184,16 @@ func (k *Keeper) look(ctx context.Context) error {
 }
 
 // why returns why clients cannot write to their streams, or "".
-func (k *Keeper) why(full string, streams []broker.OwnStream) string {
+func (k *Monitor) why(full string, streams []broker.OwnStream) string {
 	sum := uint64(0)
 	for _, s := range streams {
 		sum += s.Bytes
 	}
-	switch most := k.Now().Own.MaxBytes; {
+	switch limit := k.Now().Own.MaxBytes; {
 	case full != "":
 		return fmt.Sprintf("clients' own streams in %s are not accepting messages: %s", k.Config.Region, full)
-	case most > 0 && sum >= uint64(most):
-		return fmt.Sprintf("clients' own streams in %s have reached own.max_bytes (%v) together: purge or delete some", k.Config.Region, most)
+	case limit > 0 && sum >= uint64(limit):
+		return fmt.Sprintf("clients' own streams in %s have reached own.max_bytes (%v) together: purge or delete some", k.Config.Region, limit)
 	}
 	return ""
 }

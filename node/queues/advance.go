@@ -15,11 +15,11 @@ import (
 )
 
 // PollInterval is the interval at which queues that wait for others are checked.
-const Pause = 50 * time.Millisecond
+const PollInterval = 50 * time.Millisecond
 
 // Advance moves a complete queue to its log's generation. It reports whether the generation was new, in which case the
 // queue is now fenced.
-func (q *Queue) Advance(ctx context.Context, held logs.Stored) (news bool, err error) {
+func (q *Queue) Advance(ctx context.Context, held logs.Stored) (changed bool, err error) {
 	now := q.generation()
 	if q.reached.Load() >= now.Number {
 		return false, nil
@@ -28,7 +28,7 @@ func (q *Queue) Advance(ctx context.Context, held logs.Stored) (news bool, err e
 	if err != nil {
 		return false, err
 	}
-	if news = own.Epochs.Generation() < now.Number; news {
+	if changed = own.Epochs.Generation() < now.Number; changed {
 		if own, err = q.begin(ctx, held, now); err != nil {
 			return false, err
 		}
@@ -44,7 +44,7 @@ func (q *Queue) Advance(ctx context.Context, held logs.Stored) (news bool, err e
 		}
 	}
 	q.reached.Store(now.Number)
-	return news, nil
+	return changed, nil
 }
 
 // begin records the epoch that starts a generation in the queue.
@@ -61,11 +61,11 @@ func (q *Queue) begin(ctx context.Context, held logs.Stored, now logs.Generation
 		return own, err
 	}
 	next := geo.Epoch{
-		Number: max(own.Epochs.Latest().Number+1, q.keeper.Decisions.Epoch()), PrevEnd: end, First: end + 2,
+		Number: max(own.Epochs.Latest().Number+1, q.manager.Decisions.Epoch()), PrevEnd: end, First: end + 2,
 		Generation: now.Number, Queues: uint64(slices.Max(now.Former) + 1), Sole: slices.Contains(now.Former, geo.SoleQueue),
 	}
 	own.Epochs = append(slices.Clone(own.Epochs), next)
-	if err := q.keeper.Lead.Cover(ctx, q.ID, own.Epochs, next.First-1); err != nil {
+	if err := q.manager.Lead.Cover(ctx, q.ID, own.Epochs, next.First-1); err != nil {
 		return own, err
 	}
 	if err := held.Respread(ctx, own.Epochs, now.Spread, q.Config.Topics); err != nil {
@@ -88,11 +88,11 @@ func (q *Queue) Waits(ctx context.Context) (why string, err error) {
 	if why, err = q.Stored().Closed(ctx); err != nil || why != "" {
 		return why, err
 	}
-	return q.keeper.incomplete(ctx, q.generation())
+	return q.manager.incomplete(ctx, q.generation())
 }
 
 // incomplete describes a queue of an own log that has not reached the generation, or returns "".
-func (k *Keeper) incomplete(ctx context.Context, now logs.Generation) (why string, err error) {
+func (k *Manager) incomplete(ctx context.Context, now logs.Generation) (why string, err error) {
 	if k.Config.Broker.Clustered() { // another node may have decided a moment ago
 		_, newer, err := k.Journal.RecordOf(ctx, now.Next(now.Spread).Key())
 		if err != nil {
@@ -105,7 +105,7 @@ func (k *Keeper) incomplete(ctx context.Context, now logs.Generation) (why strin
 	if k.known.isWhole(now.Log, now.Number) {
 		return "", nil
 	}
-	if _, whole, err := k.Journal.RecordOf(ctx, now.WholeKey()); err != nil || whole {
+	if _, whole, err := k.Journal.RecordOf(ctx, now.CompleteKey()); err != nil || whole {
 		if whole {
 			k.known.setWhole(now.Log, now.Number)
 		}
@@ -130,7 +130,7 @@ func (k *Keeper) incomplete(ctx context.Context, now logs.Generation) (why strin
 			return fmt.Sprintf("%s is changing its queues, and %s is not closed yet", now.Log, id), nil
 		}
 	}
-	if _, err := k.Journal.Put(ctx, now.WholeKey(), now.Encode()); err != nil {
+	if _, err := k.Journal.Put(ctx, now.CompleteKey(), now.Encode()); err != nil {
 		return "", err
 	}
 	k.known.setWhole(now.Log, now.Number)
@@ -139,7 +139,7 @@ func (k *Keeper) incomplete(ctx context.Context, now logs.Generation) (why strin
 
 // Advance moves the open queues that this node leads to their logs' generations. Active queues keep accepting messages
 // until the new ones are ready.
-func (k *Keeper) Advance(ctx context.Context) {
+func (k *Manager) Advance(ctx context.Context) {
 	for _, log := range k.Logs() {
 		now, _ := k.Known(log.Name, k.Config.Region)
 		if !k.known.isReady(log.Name, now.Number) && k.prepared(ctx, now) {
@@ -165,7 +165,7 @@ func (k *Keeper) Advance(ctx context.Context) {
 }
 
 // prepared reports whether all queues that the generation activates are ready for it.
-func (k *Keeper) prepared(ctx context.Context, now logs.Generation) bool {
+func (k *Manager) prepared(ctx context.Context, now logs.Generation) bool {
 	for _, id := range now.Spread.CommitLogs(now.Log, k.Config.Region) {
 		held, err := k.Broker.Lookup(ctx, id)
 		if err != nil {
@@ -188,31 +188,31 @@ func (q *Queue) worksHere() bool {
 }
 
 func (q *Queue) advanceOpen(ctx context.Context, now logs.Generation) error {
-	if fenced, err := q.Stored().Fenced(ctx); err != nil || !fenced && !q.keeper.known.isReady(now.Log, now.Number) {
+	if fenced, err := q.Stored().Fenced(ctx); err != nil || !fenced && !q.manager.known.isReady(now.Log, now.Number) {
 		return err
 	}
 	// A leader change is noticed up to a second late, and two nodes that closed a queue at once would record two
 	// epochs.
-	if !q.keeper.Lead.Writes(ctx, q.Log) {
+	if !q.manager.Lead.Writes(ctx, q.Log) {
 		return nil
 	}
-	news, err := q.Advance(ctx, q.Stored())
-	if err == nil && !news { // another node has closed it, and may have reopened it
+	changed, err := q.Advance(ctx, q.Stored())
+	if err == nil && !changed { // another node has closed it, and may have reopened it
 		_, err = q.Waits(ctx)
 	}
-	if err != nil || !news {
+	if err != nil || !changed {
 		return err
 	}
 	fenced := ""
 	if !q.Former() {
 		fenced = string(q.ID.Log) + " is changing its queues"
 	}
-	q.Change(func(s *logs.State) { s.Fenced = fenced })
+	q.Update(func(s *logs.State) { s.Fenced = fenced })
 	return nil
 }
 
 // Waiting reports whether a queue led by this node, or the routing, has not reached its log's generation.
-func (k *Keeper) Waiting() bool {
+func (k *Manager) Waiting() bool {
 	return slices.ContainsFunc(k.Node.Queues(), func(q *Queue) bool {
 		now, _ := k.Known(q.ID.Log, k.Config.Region)
 		waits := q.reached.Load() < now.Number || !q.Former() && !k.known.isWhole(q.ID.Log, now.Number)

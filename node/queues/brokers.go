@@ -17,9 +17,9 @@ import (
 
 const (
 	// startTimeout is how long a region's first start waits for all brokers before it places queues.
-	startPatience = 15 * time.Second
+	startTimeout = 15 * time.Second
 	// brokerPollInterval is the interval between checks of the brokers.
-	brokersPause = 500 * time.Millisecond
+	brokerPollInterval = 500 * time.Millisecond
 )
 
 // pick chooses the broker for a CommitLog. A log's queues are spread evenly, and different logs start at different
@@ -31,16 +31,16 @@ func pick(brokers []string, id geo.CommitLog) string {
 }
 
 // BrokerFor returns the broker on which to create a log, or "" if the server may choose.
-func (k *Keeper) BrokerFor(ctx context.Context, id geo.CommitLog) string {
+func (k *Manager) BrokerFor(ctx context.Context, id geo.CommitLog) string {
 	if log, _ := k.LogNamed(id.Log); !k.Config.Broker.Clustered() || log.Mode != configs.ModeMultiMaster {
 		return ""
 	}
 	for {
-		near, err := k.Broker.Neighbours()
-		if err == nil && (len(near) >= k.Config.Broker.Brokers || time.Since(k.Started) > startPatience) {
-			return pick(near, id)
+		reachable, err := k.Broker.Neighbours()
+		if err == nil && (len(reachable) >= k.Config.Broker.Brokers || time.Since(k.Started) > startTimeout) {
+			return pick(reachable, id)
 		}
-		if !sleep.For(ctx, brokersPause/5) {
+		if !sleep.For(ctx, brokerPollInterval/5) {
 			return ""
 		}
 	}
@@ -48,11 +48,11 @@ func (k *Keeper) BrokerFor(ctx context.Context, id geo.CommitLog) string {
 
 // away describes the unreachable brokers that hold the only copy of a queue of g, or returns "". The other queues wait
 // for them.
-func (k *Keeper) away(g logs.Generation) string {
+func (k *Manager) away(g logs.Generation) string {
 	waiting := map[string][]string{} // streams by broker
 	for _, id := range g.CommitLogs(k.Config.Region) {
-		if q := k.Node.QueueOf(id); q != nil && q.Now().Away != "" {
-			waiting[q.Now().Away] = append(waiting[q.Now().Away], id.Stream())
+		if q := k.Node.QueueOf(id); q != nil && q.State().Away != "" {
+			waiting[q.State().Away] = append(waiting[q.State().Away], id.Stream())
 		}
 	}
 	var all []string
@@ -63,24 +63,24 @@ func (k *Keeper) away(g logs.Generation) string {
 }
 
 // WatchBrokers routes messages without a key around queues whose broker is unreachable, until ctx is cancelled.
-func (k *Keeper) WatchBrokers(ctx context.Context) {
+func (k *Manager) WatchBrokers(ctx context.Context) {
 	if !slices.ContainsFunc(k.Node.Queues(), func(q *Queue) bool { return q.Pinned }) {
 		return
 	}
-	for before := []string(nil); sleep.For(ctx, brokersPause); {
-		near, err := k.Broker.Neighbours()
+	for before := []string(nil); sleep.For(ctx, brokerPollInterval); {
+		reachable, err := k.Broker.Neighbours()
 		if err != nil {
 			continue
 		}
 		for _, q := range k.Node.Queues() {
 			if q.Pinned {
-				q.lookFor(near)
+				q.updateReachability(reachable)
 			}
 		}
-		if slices.Equal(near, before) {
+		if slices.Equal(reachable, before) {
 			continue
 		}
-		before = near
+		before = reachable
 		for _, log := range k.Logs() {
 			if err := k.route(log); err != nil {
 				k.Log.Error("could not route messages around the queues of an unreachable broker", "log", log.Name, "error", err)
@@ -91,9 +91,9 @@ func (k *Keeper) WatchBrokers(ctx context.Context) {
 }
 
 // updateReachability records whether the queue's broker is reachable.
-func (q *Queue) lookFor(near []string) {
-	q.Change(func(s *logs.State) {
-		if s.Away = s.Home; slices.Contains(near, s.Home) {
+func (q *Queue) updateReachability(reachable []string) {
+	q.Update(func(s *logs.State) {
+		if s.Away = s.Home; slices.Contains(reachable, s.Home) {
 			s.Away = ""
 		}
 	})
@@ -107,18 +107,18 @@ func (q *Queue) TakeOver(ctx context.Context) error {
 	if err := q.Stored().Show(ctx); err != nil {
 		return err
 	}
-	if safe, _ := q.Folder.Mark.TailSafe(q.ID.Stream()); safe {
+	if safe, _ := q.DataDir.Mark.TailSafe(q.ID.Stream()); safe {
 		return nil
 	}
-	return q.Folder.Mark.Settle(q.ID.Stream())
+	return q.DataDir.Mark.Settle(q.ID.Stream())
 }
 
 // BrokerAway reports whether a queue that cannot be looked up is pinned to an unreachable broker, so that it cannot be
 // written.
 func (q *Queue) BrokerAway() bool {
-	if !q.Pinned || q.keeper.Broker.Keeps(q.ID) {
+	if !q.Pinned || q.manager.Broker.Keeps(q.ID) {
 		return false
 	}
-	near, err := q.keeper.Broker.Neighbours()
-	return err == nil && len(near) < q.keeper.Config.Broker.Brokers
+	reachable, err := q.manager.Broker.Neighbours()
+	return err == nil && len(reachable) < q.manager.Config.Broker.Brokers
 }

@@ -19,33 +19,33 @@ import (
 )
 
 // Operations implements admin.QueueOperator.
-type Orders struct{ *Keeper }
+type Operations struct{ *Manager }
 
 // Queues implements admin.QueueOperator. Once the decision is stored, the queues' leaders complete the change even if
 // the operation is cancelled.
-func (o Orders) Queues(ctx context.Context, order admin.QueuesOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) Queues(ctx context.Context, op admin.QueuesOrder, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.Elsewhere(); err != nil {
 		return admin.Outcome{}, err
 	}
-	s := steps.New(report, order.DryRun)
-	if err := s.Patiently(ctx, "read the current queue layout", o.read); err != nil { // another node may have decided a moment ago
+	s := steps.New(report, op.DryRun)
+	if err := s.Retry(ctx, "read the current queue layout", o.read); err != nil { // another node may have decided a moment ago
 		return admin.Outcome{}, err
 	}
-	log, next, err := o.wanted(order)
+	log, next, err := o.wanted(op)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	now, _ := o.Known(order.Log, order.Region)
+	now, _ := o.Known(op.Log, op.Region)
 	if now.Spread != next {
 		if err := o.changeable(ctx, log, now); err != nil {
 			return admin.Outcome{}, err
 		}
 		now = now.Next(next)
 		const decide = "decide"
-		note := fmt.Sprintf("%s permanently has the layout %q in %s", log.Name, next, order.Region)
-		o.Features.Describe(ctx, s, lifecycle.Operation{Kind: lifecycle.LogQueues, Region: order.Region, Log: log.Name})
+		note := fmt.Sprintf("%s permanently has the layout %q in %s", log.Name, next, op.Region)
+		o.Features.Describe(ctx, s, lifecycle.Operation{Kind: lifecycle.LogQueues, Region: op.Region, Log: log.Name})
 		err = s.Do(ctx, decide, 0, note, func(ctx context.Context, _ func(uint64)) error {
-			return s.Patiently(ctx, decide, func(ctx context.Context) error { return o.Decisions.Decide(ctx, now) })
+			return s.Retry(ctx, decide, func(ctx context.Context) error { return o.Decisions.Decide(ctx, now) })
 		})
 		if errors.Is(err, broker.ErrTaken) {
 			err = fmt.Errorf("%w: the queues of %s were changed concurrently by another operation: see geomq log ls", admin.ErrRefused, log.Name)
@@ -66,7 +66,7 @@ func (o Orders) Queues(ctx context.Context, order admin.QueuesOrder, report admi
 	if s.Dry {
 		text = "%s would have the layout %q in %s"
 	}
-	text = fmt.Sprintf(text, log.Name, next, order.Region)
+	text = fmt.Sprintf(text, log.Name, next, op.Region)
 	if note := o.Outdated(log); note != "" && !s.Dry {
 		text += "; " + note
 	}
@@ -74,26 +74,26 @@ func (o Orders) Queues(ctx context.Context, order admin.QueuesOrder, report admi
 }
 
 // wanted returns the log that op names and its new layout, which is validated like a configuration.
-func (o Orders) wanted(order admin.QueuesOrder) (log configs.Log, next geo.Spread, err error) {
+func (o Operations) wanted(op admin.QueuesOrder) (log configs.Log, next geo.Spread, err error) {
 	cfg := *o.Now()
 	at := slices.IndexFunc(cfg.Logs, func(l configs.Log) bool {
-		return l.Name == order.Log && slices.Contains(l.Regions, o.Config.Region)
+		return l.Name == op.Log && slices.Contains(l.Regions, o.Config.Region)
 	})
 	if at < 0 {
-		return log, next, fmt.Errorf("%w: region %s has no log %s", admin.ErrNotFound, order.Region, order.Log)
+		return log, next, fmt.Errorf("%w: region %s has no log %s", admin.ErrNotFound, op.Region, op.Log)
 	}
 	log = cfg.Logs[at]
 	cfg.Logs = slices.Clone(cfg.Logs)
 	changed := &cfg.Logs[at]
-	changed.Queues = order.Queues
+	changed.Queues = op.Queues
 	if now := o.SpreadOf(*changed, o.Config.Region); now.Several() {
 		changed.Key = configs.Key{Token: now.Key, Header: now.Header}
 	}
 	switch {
-	case order.KeyHeader != "":
-		changed.Key = configs.Key{Header: order.KeyHeader}
-	case order.KeyToken != nil:
-		changed.Key = configs.Key{Token: *order.KeyToken}
+	case op.KeyHeader != "":
+		changed.Key = configs.Key{Header: op.KeyHeader}
+	case op.KeyToken != nil:
+		changed.Key = configs.Key{Token: *op.KeyToken}
 	}
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return log, next, fmt.Errorf("%w: %w", admin.ErrRefused, problems)
@@ -102,7 +102,7 @@ func (o Orders) wanted(order admin.QueuesOrder) (log configs.Log, next geo.Sprea
 }
 
 // changeable rejects a change that would block producers.
-func (o Orders) changeable(ctx context.Context, log configs.Log, now logs.Generation) error {
+func (o Operations) changeable(ctx context.Context, log configs.Log, now logs.Generation) error {
 	if gone := o.away(now); gone != "" { // the other queues would stay blocked
 		return fmt.Errorf("%w: the queues of %s cannot be changed while %s", admin.ErrRefused, log.Name, gone)
 	}
@@ -115,7 +115,7 @@ func (o Orders) changeable(ctx context.Context, log configs.Log, now logs.Genera
 			err = fmt.Errorf("%s is not open: %s", id, cmp.Or(o.Node.Problem(id), "it is recovering"))
 		}
 		if err == nil { // its offsets are those of the stream that is being migrated
-			err = taking(held, id)
+			err = checkMigration(held, id)
 		}
 	}
 	if err != nil {
@@ -125,7 +125,7 @@ func (o Orders) changeable(ctx context.Context, log configs.Log, now logs.Genera
 }
 
 // checkMigration returns an error if a stream is being migrated into the queue.
-func taking(held []broker.Held, id geo.CommitLog) error {
+func checkMigration(held []broker.Held, id geo.CommitLog) error {
 	for _, h := range held {
 		if h.ID == id && h.Taking != "" {
 			return fmt.Errorf("%s: %s", id, h.Taking)
@@ -136,7 +136,7 @@ func taking(held []broker.Held, id geo.CommitLog) error {
 
 // await blocks until all queues have reached the generation and the active ones accept messages. It fails if a newer
 // generation appears.
-func (o Orders) await(ctx context.Context, now logs.Generation, at func(through uint64, note string)) error {
+func (o Operations) await(ctx context.Context, now logs.Generation, at func(through uint64, note string)) error {
 	open := now.Spread.CommitLogs(now.Log, o.Config.Region)
 	for {
 		through := 0
@@ -152,13 +152,13 @@ func (o Orders) await(ctx context.Context, now logs.Generation, at func(through 
 		if newest, _ := o.Known(now.Log, o.Config.Region); newest.Number > now.Number {
 			return fmt.Errorf("%w: another operation has since changed the layout of %s to %q: see geomq log ls", admin.ErrRefused, now.Log, newest.Spread)
 		}
-		if !sleep.For(ctx, Pause) {
+		if !sleep.For(ctx, PollInterval) {
 			return context.Cause(ctx)
 		}
 	}
 }
 
-func (o Orders) arrived(ctx context.Context, id geo.CommitLog, now logs.Generation, open []geo.CommitLog) bool {
+func (o Operations) arrived(ctx context.Context, id geo.CommitLog, now logs.Generation, open []geo.CommitLog) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	held, err := o.Broker.Lookup(ctx, id)

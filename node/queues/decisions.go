@@ -17,17 +17,17 @@ import (
 	"geomq/node/logs"
 )
 
-const retryPause = 500 * time.Millisecond
+const retryDelay = 500 * time.Millisecond
 
 // journal stores decisions in the journal that a region's brokers share.
-type journal struct{ keeper *Keeper }
+type journal struct{ manager *Manager }
 
 // Decide implements Decisions. This node applies the decision first, and the others follow.
 func (j journal) Decide(ctx context.Context, next logs.Generation) error {
-	if _, err := j.keeper.Journal.Put(ctx, next.Key(), next.Encode()); err != nil {
+	if _, err := j.manager.Journal.Put(ctx, next.Key(), next.Encode()); err != nil {
 		return err
 	}
-	j.keeper.Adopt(next)
+	j.manager.Adopt(next)
 	return nil
 }
 
@@ -35,12 +35,12 @@ func (j journal) Decide(ctx context.Context, next logs.Generation) error {
 func (journal) Epoch() uint64 { return uint64(time.Now().Unix()) }
 
 // Known returns the newest known generation of a region's log.
-func (k *Keeper) Known(log geo.LogName, origin geo.Region) (logs.Generation, bool) {
+func (k *Manager) Known(log geo.LogName, origin geo.Region) (logs.Generation, bool) {
 	return k.known.of(log, origin)
 }
 
 // SpreadOf returns the known queue layout of a region's log.
-func (k *Keeper) SpreadOf(log configs.Log, origin geo.Region) geo.Spread {
+func (k *Manager) SpreadOf(log configs.Log, origin geo.Region) geo.Spread {
 	if g, ok := k.Known(log.Name, origin); ok {
 		return g.Spread
 	}
@@ -48,7 +48,7 @@ func (k *Keeper) SpreadOf(log configs.Log, origin geo.Region) geo.Spread {
 }
 
 // Start loads the layouts of the region's own logs, and returns the logs that the broker holds.
-func (k *Keeper) Start(ctx context.Context) (held []broker.Held, err error) {
+func (k *Manager) Start(ctx context.Context) (held []broker.Held, err error) {
 	if !k.Config.Broker.Clustered() { // a cluster may have no leader yet
 		held, err = k.Broker.CommitLogs(ctx)
 	}
@@ -68,7 +68,7 @@ func (k *Keeper) Start(ctx context.Context) (held []broker.Held, err error) {
 }
 
 // decideFirst reads the stored decisions, and stores an initial layout for each log that has none.
-func (k *Keeper) decideFirst(ctx context.Context, held []broker.Held) error {
+func (k *Manager) decideFirst(ctx context.Context, held []broker.Held) error {
 	if err := k.read(ctx); err != nil {
 		return err
 	}
@@ -106,13 +106,13 @@ func first(log *configs.Log, held []broker.Held, region geo.Region) logs.Generat
 }
 
 // read loads the region's decisions from the journal.
-func (k *Keeper) read(ctx context.Context) error {
+func (k *Manager) read(ctx context.Context) error {
 	return k.Journal.Each(ctx, 1, func(r broker.Record) error {
 		var g logs.Generation
 		if err := json.Unmarshal(r.Data, &g); err != nil {
 			return fmt.Errorf("cannot decode the queue layout %s: %w", r.Key, err)
 		}
-		if r.Key == g.WholeKey() {
+		if r.Key == g.CompleteKey() {
 			k.known.setWhole(g.Log, g.Number)
 		}
 		k.adopt(k.Config.Region, g)
@@ -121,43 +121,43 @@ func (k *Keeper) read(ctx context.Context) error {
 }
 
 // Adopt applies a decided generation to an own log, and announces it to other nodes and regions.
-func (k *Keeper) Adopt(g logs.Generation) {
+func (k *Manager) Adopt(g logs.Generation) {
 	k.adopt(k.Config.Region, g)
-	k.tell(g)
+	k.announce(g)
 }
 
 // Inherit is like Adopt for a decision of earlier masters. It overrides local state.
-func (k *Keeper) Inherit(g logs.Generation) {
+func (k *Manager) Inherit(g logs.Generation) {
 	k.replace(g)
-	k.tell(g) // so that slaves with another configuration copy the actual queues
+	k.announce(g) // so that slaves with another configuration copy the actual queues
 }
 
-func (k *Keeper) replace(g logs.Generation) {
+func (k *Manager) replace(g logs.Generation) {
 	k.known.set(k.Config.Region, g)
 	k.Begin(k.Config.Region, g)
 }
 
 // adopt applies a generation unless a newer one is known.
-func (k *Keeper) adopt(origin geo.Region, g logs.Generation) {
+func (k *Manager) adopt(origin geo.Region, g logs.Generation) {
 	if k.known.put(origin, g) {
 		k.Begin(origin, g)
 	}
 }
 
 // Begin starts the new queues of a log. It does nothing before the node has started its logs.
-func (k *Keeper) Begin(origin geo.Region, g logs.Generation) {
+func (k *Manager) Begin(origin geo.Region, g logs.Generation) {
 	log, known := k.LogNamed(g.Log)
 	if !known || len(k.Node.Queues()) == 0 || !slices.Contains(log.Origins(), origin) || !slices.Contains(log.Regions, k.Config.Region) {
 		return
 	}
 	k.Node.Begin(log, g.CommitLogs(origin))
 	if origin == k.Config.Region {
-		k.Gate.Look()
+		k.Gate.Notify()
 	}
 }
 
 // Apply processes a control log record about a region's queues, and reports whether it is a user-visible event.
-func (k *Keeper) Hear(ctx context.Context, origin geo.Region, r control.Record) (news bool) {
+func (k *Manager) Apply(ctx context.Context, origin geo.Region, r control.Record) (changed bool) {
 	var g logs.Generation
 	if err := json.Unmarshal([]byte(r.Payload), &g); err != nil {
 		k.Log.Error("skipping an invalid record of a queue change", "text", r.Text, "error", err)
@@ -180,14 +180,14 @@ func (k *Keeper) Hear(ctx context.Context, origin geo.Region, r control.Record) 
 func (q *Queue) Recall(ctx context.Context, generation uint64) {
 	g := q.generation()
 	g.Number = max(g.Number, generation)
-	q.keeper.recall(ctx, g)
+	q.manager.recall(ctx, g)
 }
 
 // recall restores a log's last layout from the control log after the region has lost its journal with its disks. The
 // region may since have written the configured queues, so the layout is started as a new generation. seen is a
 // generation known to have existed. recall retries until it succeeds, because a node that missed a change would leave
 // its queues closed.
-func (k *Keeper) recall(ctx context.Context, seen logs.Generation) {
+func (k *Manager) recall(ctx context.Context, seen logs.Generation) {
 	if k.knows(seen) {
 		return
 	}
@@ -198,14 +198,14 @@ func (k *Keeper) recall(ctx context.Context, seen logs.Generation) {
 				return
 			}
 			k.Log.Warn("could not apply a change of a log's queues, retrying", "log", seen.Log, "error", err)
-			sleep.For(ctx, retryPause)
+			sleep.For(ctx, retryDelay)
 		}
 	})
 }
 
 var errUnread = errors.New("the region's control log has not been read yet")
 
-func (k *Keeper) recallNow(ctx context.Context, seen logs.Generation) error {
+func (k *Manager) recallNow(ctx context.Context, seen logs.Generation) error {
 	if err := k.read(ctx); err != nil || k.knows(seen) {
 		return err
 	}
@@ -214,10 +214,10 @@ func (k *Keeper) recallNow(ctx context.Context, seen logs.Generation) error {
 	if !read {
 		return errUnread
 	}
-	var told logs.Generation
-	if err := json.Unmarshal([]byte(r.Payload), &told); err == nil {
-		told.Number = max(told.Number, seen.Number)
-		seen = told
+	var recorded logs.Generation
+	if err := json.Unmarshal([]byte(r.Payload), &recorded); err == nil {
+		recorded.Number = max(recorded.Number, seen.Number)
+		seen = recorded
 	}
 	known, _ := k.Known(seen.Log, k.Config.Region)
 	next := seen.Next(seen.Spread)
@@ -230,21 +230,21 @@ func (k *Keeper) recallNow(ctx context.Context, seen logs.Generation) error {
 }
 
 // knows reports whether this region has recorded g or a later generation.
-func (k *Keeper) knows(g logs.Generation) bool {
+func (k *Manager) knows(g logs.Generation) bool {
 	known, _ := k.Known(g.Log, k.Config.Region)
 	return known.Number > g.Number || known.Number == g.Number && known.Spread == g.Spread
 }
 
 // announce writes a generation to the control log.
-func (k *Keeper) tell(g logs.Generation) {
+func (k *Manager) announce(g logs.Generation) {
 	id := geo.CommitLog{Log: g.Log, Queue: geo.SoleQueue, Origin: k.Config.Region}
 	r := control.Record{
 		Kind: control.LogQueues, Key: controlKey(g.Log, k.Config.Region), Region: k.Config.Region, Node: k.Config.Node, At: time.Now().UTC(),
 		Text: fmt.Sprintf("%s now has the queue layout %q", id, g.Spread), Payload: control.Payload(g.Encode()),
 	}
-	k.Control.Insist(r, func(last control.Record, _ geo.Offset) bool {
-		var told logs.Generation
-		return json.Unmarshal([]byte(last.Payload), &told) != nil || told.Number < g.Number
+	k.Control.PutReliable(r, func(last control.Record, _ geo.Offset) bool {
+		var recorded logs.Generation
+		return json.Unmarshal([]byte(last.Payload), &recorded) != nil || recorded.Number < g.Number
 	})
 }
 
@@ -255,20 +255,20 @@ func controlKey(log geo.LogName, region geo.Region) string {
 
 // AnnounceAll announces all layouts again. The deciding node may have crashed before it announced one, and other nodes
 // may be configured differently.
-func (k *Keeper) TellAll() {
+func (k *Manager) AnnounceAll() {
 	if k.elects() { // the master announces them
 		return
 	}
 	for _, log := range k.Logs() {
 		if g, known := k.Known(log.Name, k.Config.Region); known {
-			k.tell(g)
+			k.announce(g)
 		}
 	}
 }
 
 // Outdated returns a hint if a log's configured queues differ from the actual ones. The suggested options can be copied
 // into the configuration.
-func (k *Keeper) Outdated(log configs.Log) string {
+func (k *Manager) Outdated(log configs.Log) string {
 	g, known := k.Known(log.Name, k.Config.Region)
 	if !known || g.Spread == log.Spread() {
 		return ""

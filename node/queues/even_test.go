@@ -9,36 +9,36 @@ import (
 
 // After a broker is added, the load is even, each queue keeps its number of copies on distinct brokers, and no copy
 // moves twice.
-func TestEvening(t *testing.T) {
+func TestBalanceAfterAddingABroker(t *testing.T) {
 	t.Parallel()
 	for _, copies := range []int{1, 3, 5} {
 		for old := copies; old < 9; old++ {
 			for queues := range 20 {
-				kept, brokers := map[geo.CommitLog][]string{}, []string{"new"}
+				placement, brokers := map[geo.CommitLog][]string{}, []string{"new"}
 				for b := range old {
 					brokers = append(brokers, fmt.Sprint("old", b))
 				}
 				for q := range queues {
 					for c := range copies {
 						id := geo.CommitLog{Log: "ORDERS", Queue: geo.Queue(q), Origin: "us-east"}
-						kept[id] = append(kept[id], fmt.Sprint("old", (q+c)%old))
+						placement[id] = append(placement[id], fmt.Sprint("old", (q+c)%old))
 					}
 				}
 				load, before := map[string]int{}, map[string]int{}
-				for _, keepers := range kept {
-					for _, k := range keepers {
+				for _, holders := range placement {
+					for _, k := range holders {
 						before[k]++
 					}
 				}
-				moves := evening(kept, brokers)
-				for id, keepers := range kept {
+				moves := balance(placement, brokers)
+				for id, holders := range placement {
 					on := map[string]bool{}
-					for _, k := range keepers {
+					for _, k := range holders {
 						on[k] = true
 						load[k]++
 					}
 					if len(on) != copies {
-						t.Fatalf("%s is on %v", id, keepers)
+						t.Fatalf("%s is on %v", id, holders)
 					}
 				}
 				got := 0

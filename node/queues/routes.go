@@ -13,7 +13,7 @@ import (
 // Guard fences a queue that is not open yet, so that the gate can open. With an elected master, all queues were fenced
 // when the node promised to follow the next master, and the gate opens with the first open queue.
 func (q *Queue) Guard(ctx context.Context) error {
-	if !q.Spread().Several() || q.keeper.elects() {
+	if !q.Spread().Several() || q.manager.elects() {
 		return nil
 	}
 	if _, err := q.Stored().Fence(ctx); err != nil {
@@ -27,17 +27,17 @@ func (q *Queue) Admit() error {
 	q.mu.Lock()
 	q.guarded = true
 	q.mu.Unlock()
-	return q.keeper.route(q.Config)
+	return q.manager.route(q.Config)
 }
 
 func (q *Queue) isGuarded() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.guarded || q.keeper.elects()
+	return q.guarded || q.manager.elects()
 }
 
 // route directs a log's messages to its current queues, unless one of them is not guarded yet.
-func (k *Keeper) route(log configs.Log) error {
+func (k *Manager) route(log configs.Log) error {
 	var away []geo.Queue
 	spread, own := k.SpreadOf(log, k.Config.Region), false
 	for _, q := range k.Node.Queues() {
@@ -47,7 +47,7 @@ func (k *Keeper) route(log configs.Log) error {
 		if !q.isGuarded() {
 			return nil
 		}
-		if own = true; q.Now().Away != "" {
+		if own = true; q.State().Away != "" {
 			away = append(away, q.ID.Queue)
 		}
 	}
@@ -62,10 +62,10 @@ func (k *Keeper) route(log configs.Log) error {
 }
 
 // Shut records that producers are not routed to any log.
-func (k *Keeper) Shut() { k.known.shut() }
+func (k *Manager) Shut() { k.known.shut() }
 
 // QueueFor returns this region's CommitLog for a subject, or the first queue if any would do.
-func (k *Keeper) QueueFor(log geo.LogName, subject string) geo.CommitLog {
+func (k *Manager) QueueFor(log geo.LogName, subject string) geo.CommitLog {
 	id := geo.CommitLog{Log: log, Queue: geo.SoleQueue, Origin: k.Config.Region}
 	if l, known := k.LogNamed(log); known {
 		id.Queue, _ = k.SpreadOf(l, k.Config.Region).Of(subject)

@@ -21,10 +21,10 @@ import (
 )
 
 // Timeout limits the probe of one port. A request that makes another node probe needs longer.
-const Patience = 2 * time.Second
+const Timeout = 2 * time.Second
 
 // maxInfoBytes limits a NATS server's INFO line.
-const longestInfo = 64 << 10
+const maxInfoBytes = 64 << 10
 
 // Prober probes ports on behalf of a node.
 type Prober struct {
@@ -45,7 +45,7 @@ func (p *Prober) Reach(ctx context.Context, to admin.Ports) admin.Reached {
 
 // Try concurrently probes all non-empty ports of to.
 func (p *Prober) Try(ctx context.Context, to admin.Ports) []admin.Attempt {
-	ctx, cancel := context.WithTimeout(ctx, Patience)
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	var all []admin.Attempt
 	var try []func() error
@@ -87,21 +87,21 @@ func (p *Prober) nats(ctx context.Context, to admin.Ports) error {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })()
-	line, err := bufio.NewReader(io.LimitReader(conn, longestInfo)).ReadString('\n')
+	line, err := bufio.NewReader(io.LimitReader(conn, maxInfoBytes)).ReadString('\n')
 	if err != nil && ctx.Err() != nil {
 		return ctx.Err()
 	}
 	text, isNATS := strings.CutPrefix(line, "INFO ")
-	var there info
-	if !isNATS || json.Unmarshal([]byte(text), &there) != nil {
+	var remote info
+	if !isNATS || json.Unmarshal([]byte(text), &remote) != nil {
 		return errors.New("the response is not from a NATS server")
 	}
 	switch {
-	case to.Node != "" && there.Name != to.Node:
-		return fmt.Errorf("%.64q responds at that address", there.Name)
-	case p.TLS == nil && there.TLS:
+	case to.Node != "" && remote.Name != to.Node:
+		return fmt.Errorf("%.64q responds at that address", remote.Name)
+	case p.TLS == nil && remote.TLS:
 		return errors.New("it requires TLS, but this node uses plaintext: give all nodes certificates")
-	case p.TLS == nil || !there.TLS && !there.Offers:
+	case p.TLS == nil || !remote.TLS && !remote.Offers:
 		return nil
 	}
 	secure := certs.Towards(p.TLS, to.Region)
@@ -118,7 +118,7 @@ type info struct {
 
 // Route connects to a broker's cluster port.
 func (p *Prober) Route(ctx context.Context, address string) error {
-	ctx, cancel := context.WithTimeout(ctx, Patience)
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -139,15 +139,15 @@ func (p *Prober) admin(ctx context.Context, to admin.Ports) error {
 		return err
 	}
 	defer client.Close()
-	there, err := client.Reach(ctx, admin.Ports{})
+	remote, err := client.Reach(ctx, admin.Ports{})
 	switch {
 	case errors.Is(err, admin.ErrNotFound): // a node of an earlier version
 		return nil
 	case err != nil:
 		return err
-	case to.Node != "" && (there.Region != to.Region || there.Node != to.Node):
-		return fmt.Errorf("%.64q of %.64q responds at that address", there.Node, there.Region)
-	case to.Boot != "" && there.Boot != to.Boot:
+	case to.Node != "" && (remote.Region != to.Region || remote.Node != to.Node):
+		return fmt.Errorf("%.64q of %.64q responds at that address", remote.Node, remote.Region)
+	case to.Boot != "" && remote.Boot != to.Boot:
 		return errors.New("another process of this node responds at that address")
 	}
 	return nil

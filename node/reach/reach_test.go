@@ -20,7 +20,7 @@ func site(t *testing.T, name string, key []byte, id *certs.Identity) *Prober {
 	if id != nil {
 		p.TLS = id.Client()
 	}
-	s, err := p.Stand(Place{NATS: "127.0.0.1:0", Gossip: "127.0.0.1:0", Admin: "127.0.0.1:0"}, id)
+	s, err := p.Listen(Addresses{NATS: "127.0.0.1:0", Gossip: "127.0.0.1:0", Admin: "127.0.0.1:0"}, id)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,9 +33,9 @@ func site(t *testing.T, name string, key []byte, id *certs.Identity) *Prober {
 	return p
 }
 
-func identity(t *testing.T, folder, name, host string) *certs.Identity {
+func identity(t *testing.T, dir, name, host string) *certs.Identity {
 	t.Helper()
-	files, err := certs.Create(folder, name, []string{host})
+	files, err := certs.Create(dir, name, []string{host})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,24 +58,24 @@ func problems(tried []admin.Attempt) string {
 }
 
 func TestNodesReachEachOther(t *testing.T) {
-	key, folder := bytes.Repeat([]byte{1}, 32), t.TempDir()
+	key, dir := bytes.Repeat([]byte{1}, 32), t.TempDir()
 	for name, ids := range map[string][2]*certs.Identity{
-		"plaintext": {}, "with certificates": {identity(t, folder, "a", "127.0.0.1"), identity(t, folder, "b", "127.0.0.1")},
+		"plaintext": {}, "with certificates": {identity(t, dir, "a", "127.0.0.1"), identity(t, dir, "b", "127.0.0.1")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a, b := site(t, "a", key, ids[0]), site(t, "b", key, ids[1])
 			if tried := a.Try(t.Context(), b.Own); len(tried) != 4 || problems(tried) != "" {
 				t.Errorf("%+v", tried)
 			}
-			if told := b.Reach(t.Context(), a.Own); len(told.Tried) != 4 || problems(told.Tried) != "" || told.Ports != b.Own {
-				t.Errorf("%+v", told)
+			if reached := b.Reach(t.Context(), a.Own); len(reached.Tried) != 4 || problems(reached.Tried) != "" || reached.Ports != b.Own {
+				t.Errorf("%+v", reached)
 			}
 		})
 	}
 }
 
 // A node that advertises another node's address, such as 127.0.0.1, counts as unreachable.
-func TestAnotherNodeAnswers(t *testing.T) {
+func TestProbeDetectsWrongNode(t *testing.T) {
 	t.Parallel()
 	a, b := site(t, "a", nil, nil), site(t, "b", nil, nil)
 	wrong := a.Own
@@ -86,16 +86,16 @@ func TestAnotherNodeAnswers(t *testing.T) {
 }
 
 // A Responder that cannot listen on one port releases the others.
-func TestAPortIsTaken(t *testing.T) {
+func TestListenFailsIfPortIsInUse(t *testing.T) {
 	taken := site(t, "taken", nil, nil)
-	for _, at := range []Place{{taken.Own.NATS, "127.0.0.1:0", "127.0.0.1:0"}, {"127.0.0.1:0", taken.Own.Gossip, "127.0.0.1:0"}, {"127.0.0.1:0", "127.0.0.1:0", taken.Own.Admin}} {
-		if s, err := taken.Stand(at, nil); !errors.Is(err, syscall.EADDRINUSE) || s != nil {
+	for _, at := range []Addresses{{taken.Own.NATS, "127.0.0.1:0", "127.0.0.1:0"}, {"127.0.0.1:0", taken.Own.Gossip, "127.0.0.1:0"}, {"127.0.0.1:0", "127.0.0.1:0", taken.Own.Admin}} {
+		if s, err := taken.Listen(at, nil); !errors.Is(err, syscall.EADDRINUSE) || s != nil {
 			t.Errorf("%+v: %v", at, err)
 		}
 	}
 }
 
-func TestWhatKeepsNodesApart(t *testing.T) {
+func TestProbeReportsCauses(t *testing.T) {
 	t.Parallel()
 	key := bytes.Repeat([]byte{1}, 32)
 	ours, theirs := t.TempDir(), t.TempDir()

@@ -16,7 +16,7 @@ import (
 )
 
 // Other regions may wait for this node's restart, unless its region made the change and restarts last.
-func TestWhoCompletesAnOrderLetsItsOwnNodeBeginAnew(t *testing.T) {
+func TestPendingRestartBlocksOtherRegions(t *testing.T) {
 	for _, c := range []struct {
 		self, by geo.Region
 		want     bool
@@ -28,26 +28,26 @@ func TestWhoCompletesAnOrderLetsItsOwnNodeBeginAnew(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		o := (&Keeper{Deps: Deps{Config: p.Begin(), Places: p}}).Orders()
-		if o.takesTurn() {
+		o := (&Controller{Deps: Deps{Config: p.Begin(), Places: p}}).Commands()
+		if o.blocksRestarts() {
 			t.Errorf("%s must restart without a change", c.self)
 		}
-		if err := p.Take(states.Place{Region: "tokyo", Number: 1, Gone: true, By: c.by, Since: time.Unix(1, 0)}); err != nil {
+		if err := p.Add(states.Place{Region: "tokyo", Number: 1, Gone: true, By: c.by, Since: time.Unix(1, 0)}); err != nil {
 			t.Fatal(err)
 		}
-		if got := o.takesTurn(); got != c.want {
+		if got := o.blocksRestarts(); got != c.want {
 			t.Errorf("%s, after a change by %s: %v", c.self, c.by, got)
 		}
 		known, _ := p.Now()
-		if o.keeper.Config = p.Config(known); o.takesTurn() {
+		if o.ctrl.Config = p.Config(known); o.blocksRestarts() {
 			t.Errorf("%s must restart although it has applied the change", c.self)
 		}
 	}
 }
 
 // A node that applied a removal in its first second would never read the removed region's votes.
-func TestANodeThatHasYetToVoteDoesNotKnowWhoVotes(t *testing.T) {
-	k := &Keeper{
+func TestVotersAreUnsettledUntilNodeVotes(t *testing.T) {
+	k := &Controller{
 		Deps:     Deps{Config: &configs.Config{Region: "us-east"}, Lead: lead.Alone{}, Logs: func() []*logs.Log { return nil }},
 		deciders: map[geo.Region]*decider{"eu-west": {}},
 	}
@@ -61,8 +61,8 @@ func TestANodeThatHasYetToVoteDoesNotKnowWhoVotes(t *testing.T) {
 }
 
 // The region may be down or excluded, so that no other node has checked its name.
-func TestWhoNamesARegionThatIsNotThereLearnsWhichAre(t *testing.T) {
-	o := (&Keeper{Deps: Deps{Config: &configs.Config{Regions: []geo.Region{"us-east", "eu-west"}}}}).Orders()
+func TestUnknownRegionErrorListsRegions(t *testing.T) {
+	o := (&Controller{Deps: Deps{Config: &configs.Config{Regions: []geo.Region{"us-east", "eu-west"}}}}).Commands()
 	err := o.check("us-east", "us-eest")
 	if !errors.Is(err, admin.ErrBadRequest) || !strings.HasSuffix(err.Error(), "no region us-eest in this deployment; its regions are us-east, eu-west") {
 		t.Errorf("%v", err)

@@ -17,20 +17,20 @@ import (
 
 // decider takes part in the votes that decide which region serves one region's work. It implements votes.Work.
 type decider struct {
-	keeper *Keeper
+	ctrl   *Controller
 	region geo.Region
 	target vote.Target
 
-	mu   sync.Mutex  // guards the fields below
-	poll *votes.Poll // nil while another node of the region votes
-	wish *wish
+	mu     sync.Mutex  // guards the fields below
+	poll   *votes.Poll // nil while another node of the region votes
+	intent *intent
 }
 
 // voteReadyTimeout is how long an operation waits for a starting node to begin voting.
-const votePatience = 10 * time.Second
+const voteReadyTimeout = 10 * time.Second
 
 // intent is a decision that an operator has requested.
-type wish struct {
+type intent struct {
 	// decide computes the new state from the current one, once the claim has won.
 	decide   func(now states.Standing) (states.Standing, error)
 	override *vote.Override
@@ -43,7 +43,7 @@ type outcome struct {
 }
 
 // end reports the outcome. Only the first call has an effect.
-func (w *wish) end(s states.Standing, err error) {
+func (w *intent) end(s states.Standing, err error) {
 	select {
 	case w.outcome <- outcome{s, err}:
 	default:
@@ -53,7 +53,7 @@ func (w *wish) end(s states.Standing, err error) {
 // firstVoters returns the initial voters; later changes are in the control logs. For a region that was added by an
 // operation they come from that operation, because configuration files may differ by then.
 func (d *decider) firstVoters() vote.Voters {
-	places := d.keeper.Places
+	places := d.ctrl.Places
 	if ordered := places.Of(d.region).Voters; len(ordered) > 0 {
 		return votersOf(ordered)
 	}
@@ -61,7 +61,7 @@ func (d *decider) firstVoters() vote.Voters {
 }
 
 // voters returns the desired voters.
-func (d *decider) voters() vote.Voters { return votersOf(d.keeper.Places.Parties()) }
+func (d *decider) voters() vote.Voters { return votersOf(d.ctrl.Places.Parties()) }
 
 func votersOf(parties []geo.Region) vote.Voters {
 	var members []vote.Party
@@ -73,7 +73,7 @@ func votersOf(parties []geo.Region) vote.Voters {
 
 // run votes until ctx is cancelled.
 func (d *decider) run(ctx context.Context) {
-	k := d.keeper
+	k := d.ctrl
 	poll := k.voter.Poll(votes.Target{
 		Name: d.target, Voters: d.firstVoters(), Work: d, Silence: k.Config.Failover.DownAfter, Ended: d.ended,
 	})
@@ -95,17 +95,17 @@ func (d *decider) use(poll *votes.Poll) {
 // ended repeats a claim that is still wanted.
 func (d *decider) ended() {
 	d.mu.Lock()
-	wish, poll := d.wish, d.poll
+	intent, poll := d.intent, d.poll
 	d.mu.Unlock()
-	if wish == nil {
-		d.keeper.judge.step(states.Ended{Region: d.region})
+	if intent == nil {
+		d.ctrl.evaluator.step(states.Ended{Region: d.region})
 		return
 	}
 	if why := poll.Refused(); why != "" {
-		wish.end(states.Standing{}, fmt.Errorf("%w: %s", admin.ErrRefused, why))
+		intent.end(states.Standing{}, fmt.Errorf("%w: %s", admin.ErrRefused, why))
 		return
 	}
-	poll.Claim(wish.override)
+	poll.Claim(intent.override)
 }
 
 // changeVoters moves the voters one step towards the desired set.
@@ -117,7 +117,7 @@ func (d *decider) changeVoters() {
 	}
 	status, ok := d.poll.Status()
 	want, have := d.voters().Members, status.Voters
-	if !ok || slices.Equal(want, have.Members) || !have.Has(vote.Party(d.keeper.Config.Region)) { // a non-voter only follows
+	if !ok || slices.Equal(want, have.Members) || !have.Has(vote.Party(d.ctrl.Config.Region)) { // a non-voter only follows
 		return
 	}
 	next, err := have, error(nil)
@@ -147,14 +147,14 @@ func (d *decider) settled() (settled, votes bool) {
 func (d *decider) claim(alone bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.poll == nil || d.wish != nil {
+	if d.poll == nil || d.intent != nil {
 		return
 	}
 	var override *vote.Override
 	if alone {
 		override = &vote.Override{By: "failover.on_silence", Reason: "the only other voter is unreachable"}
-		for _, p := range d.keeper.Places.Parties() {
-			if p != d.keeper.Config.Region {
+		for _, p := range d.ctrl.Places.Parties() {
+			if p != d.ctrl.Config.Region {
 				override.Without = append(override.Without, vote.Party(p))
 			}
 		}
@@ -166,7 +166,7 @@ func (d *decider) claim(alone bool) {
 func (d *decider) withdraw() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.poll != nil && d.wish == nil {
+	if d.poll != nil && d.intent == nil {
 		d.poll.Withdraw()
 	}
 }
@@ -174,25 +174,25 @@ func (d *decider) withdraw() {
 // Decide implements votes.Work. It records the decision of a claim that has won.
 func (d *decider) Decide(ctx context.Context, term vote.Term) error {
 	d.mu.Lock()
-	wish := d.wish
+	intent := d.intent
 	d.mu.Unlock()
-	standing, err := d.decide(ctx, wish, term.N)
-	if wish != nil {
+	standing, err := d.decide(ctx, intent, term.N)
+	if intent != nil {
 		d.mu.Lock()
-		d.wish = nil
+		d.intent = nil
 		d.mu.Unlock()
-		wish.end(standing, err)
+		intent.end(standing, err)
 	}
 	return err
 }
 
-func (d *decider) decide(ctx context.Context, wish *wish, term uint64) (standing states.Standing, err error) {
-	k := d.keeper
-	if wish != nil {
-		standing, err = wish.decide(k.Decisions.Of(d.region))
+func (d *decider) decide(ctx context.Context, intent *intent, term uint64) (standing states.Standing, err error) {
+	k := d.ctrl
+	if intent != nil {
+		standing, err = intent.decide(k.Decisions.Of(d.region))
 	} else {
-		k.judge.tick() // the process may have been suspended since it claimed
-		k.judge.ask(func(m *states.Machine) { standing, err = m.Win(d.region, term) })
+		k.evaluator.tick() // the process may have been suspended since it claimed
+		k.evaluator.query(func(m *states.Machine) { standing, err = m.Win(d.region, term) })
 	}
 	if err != nil {
 		return standing, err
@@ -201,34 +201,34 @@ func (d *decider) decide(ctx context.Context, wish *wish, term uint64) (standing
 	if standing.Since.IsZero() {
 		standing.Since = time.Now().UTC()
 	}
-	if wish == nil && d.region == k.Config.Region {
-		k.judge.order(false) // it fails back although an operator had drained it
+	if intent == nil && d.region == k.Config.Region {
+		k.evaluator.setOrdered(false) // it fails back although an operator had drained it
 	}
 	select {
-	case <-k.records.insist(stateRecord(standing), d.target):
+	case <-k.records.put(stateRecord(standing), d.target):
 	case <-ctx.Done(): // the decision was already read from the control log, or the node is stopping
 		return standing, nil
 	}
 	k.Log.Info("decided", "term", term, "what", standing.String())
-	k.judge.step(states.Decided{Standing: standing})
+	k.evaluator.step(states.Decided{Standing: standing})
 	return standing, nil
 }
 
 // want runs a vote on an operator's intent and returns the decision. The error wraps admin.ErrRefused if the intent is
 // impossible. If ctx is cancelled, the intent is withdrawn.
-func (d *decider) want(ctx context.Context, w *wish) (states.Standing, error) {
+func (d *decider) want(ctx context.Context, w *intent) (states.Standing, error) {
 	w.outcome = make(chan outcome, 1)
 	d.awaitVote(ctx)
 	d.mu.Lock()
 	switch {
-	case d.wish != nil:
+	case d.intent != nil:
 		d.mu.Unlock()
 		return states.Standing{}, fmt.Errorf("%w: another operation on %s is in progress on this node", admin.ErrRefused, d.region)
 	case d.poll == nil:
 		d.mu.Unlock()
-		return states.Standing{}, fmt.Errorf("%w: node %s is not voting for its region now: try another node, or again in a few seconds", admin.ErrRefused, d.keeper.Config.Node)
+		return states.Standing{}, fmt.Errorf("%w: node %s is not voting for its region now: try another node, or again in a few seconds", admin.ErrRefused, d.ctrl.Config.Node)
 	}
-	d.wish = w
+	d.intent = w
 	d.poll.Claim(w.override)
 	d.mu.Unlock()
 	select {
@@ -243,24 +243,24 @@ func (d *decider) want(ctx context.Context, w *wish) (states.Standing, error) {
 
 // awaitVote waits for a starting node to begin voting, unless another node votes for the region.
 func (d *decider) awaitVote(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, votePatience)
+	ctx, cancel := context.WithTimeout(ctx, voteReadyTimeout)
 	defer cancel()
 	for {
 		d.mu.Lock()
 		votes := d.poll != nil
 		d.mu.Unlock()
-		if votes || d.keeper.Config.Broker.Clustered() && !d.keeper.leads(ctx) || !sleep.For(ctx, 50*time.Millisecond) {
+		if votes || d.ctrl.Config.Broker.Clustered() && !d.ctrl.leads(ctx) || !sleep.For(ctx, 50*time.Millisecond) {
 			return
 		}
 	}
 }
 
 // drop discards an intent, and withdraws its claim if it is still in progress.
-func (d *decider) drop(w *wish) {
+func (d *decider) drop(w *intent) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.wish == w {
-		d.wish = nil
+	if d.intent == w {
+		d.intent = nil
 		if d.poll != nil {
 			d.poll.Withdraw()
 		}

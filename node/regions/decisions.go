@@ -33,7 +33,7 @@ func (d *Decisions) Of(region geo.Region) states.Standing {
 }
 
 // Apply stores a decision unless a later one is known.
-func (d *Decisions) Take(standing states.Standing) {
+func (d *Decisions) Apply(standing states.Standing) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if before, ok := d.table[standing.Region]; ok && (before == standing || before.Term > standing.Term) {

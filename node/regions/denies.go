@@ -11,7 +11,7 @@ import (
 // Denies returns why this node does not replicate a log to a region, or "". This node's configuration decides, not the
 // requester's. A requester is identified by its region, or by its node name if it is a slave. An origin may always read
 // its own log, because it may have lost its disks.
-func (k *Keeper) Denies(id geo.CommitLog, to geo.Region) string {
+func (k *Controller) Denies(id geo.CommitLog, to geo.Region) string {
 	log, named := k.Named(id.Log)
 	own := k.Config.Region
 	switch {
@@ -27,7 +27,7 @@ func (k *Keeper) Denies(id geo.CommitLog, to geo.Region) string {
 }
 
 // isSlaveOf reports whether name is a node of region. Slaves request their own region's logs under their node names.
-func (k *Keeper) isSlaveOf(region, name geo.Region) bool {
+func (k *Controller) isSlaveOf(region, name geo.Region) bool {
 	if region == k.Config.Region && slices.Contains(k.Config.Broker.Nodes, string(name)) {
 		return true
 	}
@@ -36,6 +36,6 @@ func (k *Keeper) isSlaveOf(region, name geo.Region) bool {
 }
 
 // nodesOf returns a region's nodes known to gossip, sorted by name.
-func (k *Keeper) nodesOf(region geo.Region) []gossip.Node {
+func (k *Controller) nodesOf(region geo.Region) []gossip.Node {
 	return slices.DeleteFunc(k.Nodes(), func(n gossip.Node) bool { return n.Region != region })
 }

@@ -6,7 +6,7 @@ import (
 	"geomq/geo"
 )
 
-func TestADrainSaysForWhomItWaits(t *testing.T) {
+func TestDrainNamesLaggingRegions(t *testing.T) {
 	for _, c := range []struct {
 		behind, silent []geo.Region
 		want           string

@@ -15,7 +15,7 @@ import (
 )
 
 // sendTimeout limits a message to another region.
-const tellPatience = 2 * time.Second
+const sendTimeout = 2 * time.Second
 
 // Message is a direct request or reply between nodes of different regions.
 type Message struct {
@@ -34,28 +34,28 @@ type Message struct {
 }
 
 // heartbeat periodically exchanges views with another region.
-func (k *Keeper) talk(ctx context.Context, to geo.Region) {
+func (k *Controller) heartbeat(ctx context.Context, to geo.Region) {
 	for {
-		k.tell(ctx, to, Message{Sight: k.sight()})
-		if !sleep.For(ctx, sightEvery) {
+		k.send(ctx, to, Message{Sight: k.sight()})
+		if !sleep.For(ctx, heartbeatInterval) {
 			return
 		}
 	}
 }
 
-func (k *Keeper) sight() *states.Sight {
+func (k *Controller) sight() *states.Sight {
 	if k.Gate.For(gate.Rival) != "" {
 		return nil // another process represents the region
 	}
 	var sight states.Sight
-	k.judge.ask(func(m *states.Machine) { sight = m.Sight() })
+	k.evaluator.query(func(m *states.Machine) { sight = m.Sight() })
 	return &sight
 }
 
 // send sends a message to another region. It is lost if the region is unreachable.
-func (k *Keeper) tell(ctx context.Context, to geo.Region, m Message) {
+func (k *Controller) send(ctx context.Context, to geo.Region, m Message) {
 	m.Region, m.Node, m.Gone, m.Decisions = k.Config.Region, k.Config.Node, k.gone(to), k.NewMessage().Decisions
-	if !k.Places.GoesBy(to) {
+	if !k.Places.HasApplied(to) {
 		m.Places, _ = k.Places.Now()
 	}
 	text, err := json.Marshal(m)
@@ -63,26 +63,26 @@ func (k *Keeper) tell(ctx context.Context, to geo.Region, m Message) {
 		k.Log.Error("could not encode a message to another region", "error", err)
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, tellPatience)
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	answer, err := k.Network.Tell(ctx, to, text)
+	answer, err := k.Network.Notify(ctx, to, text)
 	if err != nil {
 		return
 	}
-	k.heed(answer)
+	k.receive(answer)
 }
 
 // Handle processes a message from another region and returns the reply, which includes groups.
-func (k *Keeper) Hear(text []byte, groups json.RawMessage) (answer []byte) {
+func (k *Controller) Handle(text []byte, groups json.RawMessage) (answer []byte) {
 	m := k.NewMessage()
 	m.Sight, m.Groups = k.sight(), groups
-	m.Gone = k.gone(k.heed(text))
+	m.Gone = k.gone(k.receive(text))
 	answer, _ = json.Marshal(m) // cannot fail
 	return answer
 }
 
 // gone returns the record of a region's removal, or nil.
-func (k *Keeper) gone(region geo.Region) *states.Place {
+func (k *Controller) gone(region geo.Region) *states.Place {
 	if place := k.Places.Of(region); place.Gone {
 		return &place
 	}
@@ -90,19 +90,19 @@ func (k *Keeper) gone(region geo.Region) *states.Place {
 }
 
 // receive processes a message and returns the sender's region.
-func (k *Keeper) heed(text []byte) (from geo.Region) {
+func (k *Controller) receive(text []byte) (from geo.Region) {
 	var m Message
 	if err := json.Unmarshal(text, &m); err != nil || m.Region == "" || m.Region == k.Config.Region {
 		return ""
 	}
-	k.Places.Hear(m.Gone, m.Places)
+	k.Places.Merge(m.Gone, m.Places)
 	k.Adopt(m)
 	k.voter.Heard(vote.Party(m.Region))
 	if m.Sight != nil {
-		k.judge.step(states.Told{From: m.Region, Sight: *m.Sight})
+		k.evaluator.step(states.Told{From: m.Region, Sight: *m.Sight})
 	}
 	if len(m.Letter) > 0 {
-		if l, err := votes.DecodeLetter(m.Letter); err == nil && l.From == vote.Party(m.Region) {
+		if l, err := votes.DecodeMessage(m.Letter); err == nil && l.From == vote.Party(m.Region) {
 			k.voter.Receive(l)
 		}
 	}
@@ -111,9 +111,9 @@ func (k *Keeper) heed(text []byte) (from geo.Region) {
 
 // NewMessage returns a message from this node with the decisions that it knows. Call it after computing any payload that depends
 // on them, so that the receiver's region states are at least as recent as the payload.
-func (k *Keeper) NewMessage() Message {
+func (k *Controller) NewMessage() Message {
 	m := Message{Region: k.Config.Region, Node: k.Config.Node}
-	k.judge.ask(func(machine *states.Machine) { m.Decisions = machine.Decided() })
+	k.evaluator.query(func(machine *states.Machine) { m.Decisions = machine.Decided() })
 	for region, s := range m.Decisions {
 		if s.Term == 0 { // joining is not voted on: a region that has lost this record must join again
 			delete(m.Decisions, region)
@@ -123,15 +123,15 @@ func (k *Keeper) NewMessage() Message {
 }
 
 // Adopt applies the decisions in a message. Call it before acting on the payload.
-func (k *Keeper) Adopt(m Message) {
+func (k *Controller) Adopt(m Message) {
 	if len(m.Decisions) == 0 || !slices.Contains(k.Config.Parties(), m.Region) || k.gone(m.Region) != nil {
 		return
 	}
 	var known states.Table
-	k.judge.ask(func(machine *states.Machine) { known = machine.Decided() })
+	k.evaluator.query(func(machine *states.Machine) { known = machine.Decided() })
 	for _, s := range m.Decisions {
 		if k.deciders[s.Region] != nil && s.After(known.Of(s.Region)) {
-			k.judge.step(states.Decided{Standing: s})
+			k.evaluator.step(states.Decided{Standing: s})
 		}
 	}
 }

@@ -24,7 +24,7 @@ import (
 // In a region with several brokers, the leader of the control log votes. A former leader may not know that it was
 // replaced, so a record is written only if no other node has written its key since this node began voting.
 type records struct {
-	keeper  *Keeper
+	ctrl    *Controller
 	sending sync.WaitGroup // direct messages in flight
 
 	mu      sync.Mutex                 // guards the fields below
@@ -34,9 +34,9 @@ type records struct {
 
 // Own implements votes.Transport.
 func (r *records) Own(ctx context.Context, target vote.Target) ([]vote.Record, error) {
-	log := r.keeper.Records
+	log := r.ctrl.Records
 	select {
-	case <-log.Insist(control.Record{}, nil):
+	case <-log.PutReliable(control.Record{}, nil):
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
@@ -56,16 +56,16 @@ func (r *records) Own(ctx context.Context, target vote.Target) ([]vote.Record, e
 func (r *records) Write(v vote.Record) (written <-chan struct{}) {
 	payload, err := v.Encode()
 	if err != nil { // a bug in package vote
-		r.keeper.Log.Error("could not encode a vote", "error", err)
+		r.ctrl.Log.Error("could not encode a vote", "error", err)
 		return make(chan struct{})
 	}
-	return r.insist(control.Record{Kind: control.Vote, Key: v.Key(), Text: v.String(), Payload: control.Payload(payload)}, v.Target)
+	return r.put(control.Record{Kind: control.Vote, Key: v.Key(), Text: v.String(), Payload: control.Payload(payload)}, v.Target)
 }
 
 // put writes a record that belongs to a decision about target.
-func (r *records) insist(record control.Record, target vote.Target) (written <-chan struct{}) {
-	record.Region, record.Node, record.At = r.keeper.Config.Region, r.keeper.Config.Node, time.Now().UTC()
-	return r.keeper.Records.Insist(record, func(last control.Record, at geo.Offset) bool { return r.permit(target, last, at) })
+func (r *records) put(record control.Record, target vote.Target) (written <-chan struct{}) {
+	record.Region, record.Node, record.At = r.ctrl.Config.Region, r.ctrl.Config.Node, time.Now().UTC()
+	return r.ctrl.Records.PutReliable(record, func(last control.Record, at geo.Offset) bool { return r.permit(target, last, at) })
 }
 
 // permit reports whether the last record of a key is this node's, or was known to it. Otherwise another node is voting,
@@ -73,10 +73,10 @@ func (r *records) insist(record control.Record, target vote.Target) (written <-c
 func (r *records) permit(target vote.Target, last control.Record, at geo.Offset) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if last.Node == "" || last.Node == r.keeper.Config.Node || at <= r.read[target] {
+	if last.Node == "" || last.Node == r.ctrl.Config.Node || at <= r.read[target] {
 		return true
 	}
-	r.keeper.Log.Info("another node of the region votes now", "peer", last.Node)
+	r.ctrl.Log.Info("another node of the region votes now", "peer", last.Node)
 	if r.overrun != nil {
 		r.overrun()
 	}
@@ -84,16 +84,16 @@ func (r *records) permit(target vote.Target, last control.Record, at geo.Offset)
 }
 
 // onOverrun sets the function that stops voting when another node of the region takes over.
-func (r *records) onOverrun(giveUp func()) {
+func (r *records) onOverrun(stop func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.overrun = giveUp
+	r.overrun = stop
 }
 
 // Send implements votes.Transport. Parties are regions and witnesses.
-func (r *records) Send(to vote.Party, l votes.Letter) {
+func (r *records) Send(to vote.Party, l votes.Message) {
 	// The message may be lost during shutdown, which the protocol allows.
-	r.sending.Go(func() { r.keeper.tell(context.Background(), geo.Region(to), Message{Letter: l.Encode()}) })
+	r.sending.Go(func() { r.ctrl.send(context.Background(), geo.Region(to), Message{Letter: l.Encode()}) })
 }
 
 func decodeVote(r control.Record) (vote.Record, error) { return vote.Decode([]byte(r.Payload)) }
@@ -108,7 +108,7 @@ func stateRecord(s states.Standing) control.Record {
 }
 
 // Read processes a control log record about regions.
-func (k *Keeper) Read(from geo.Region, r control.Record) {
+func (k *Controller) Read(from geo.Region, r control.Record) {
 	switch r.Kind {
 	case control.Vote:
 		k.readVote(from, r)
@@ -119,7 +119,7 @@ func (k *Keeper) Read(from geo.Region, r control.Record) {
 	}
 }
 
-func (k *Keeper) readVote(from geo.Region, r control.Record) {
+func (k *Controller) readVote(from geo.Region, r control.Record) {
 	v, err := decodeVote(r)
 	if err != nil {
 		k.Log.Warn("skipping an invalid vote", "from", from, "error", err)
@@ -128,17 +128,17 @@ func (k *Keeper) readVote(from geo.Region, r control.Record) {
 	k.voter.Read(vote.Party(from), v)
 }
 
-func (k *Keeper) readDecision(r control.Record) {
+func (k *Controller) readDecision(r control.Record) {
 	var s states.Standing
 	err := json.Unmarshal([]byte(r.Payload), &s)
 	if err != nil || k.deciders[s.Region] == nil {
 		k.Log.Warn("skipping an invalid decision about a region", "text", r.Text, "error", err)
 		return
 	}
-	k.judge.step(states.Decided{Standing: s})
+	k.evaluator.step(states.Decided{Standing: s})
 }
 
-func (k *Keeper) readPlace(from geo.Region, r control.Record) {
+func (k *Controller) readPlace(from geo.Region, r control.Record) {
 	var p places.Record
 	if err := json.Unmarshal([]byte(r.Payload), &p); err != nil || p.Region == "" || p.Number == 0 {
 		k.Log.Warn("skipping an invalid membership change", "from", from, "text", r.Text, "error", err)
@@ -150,15 +150,15 @@ func (k *Keeper) readPlace(from geo.Region, r control.Record) {
 }
 
 // HasRead records how far a region's control log has been read.
-func (k *Keeper) HasRead(region geo.Region, at geo.Offset) {
+func (k *Controller) HasRead(region geo.Region, at geo.Offset) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.read[region] = at
 }
 
 // readAll queries the end of a region's control log, and briefly waits until it has been read that far.
-func (k *Keeper) readAll(ctx context.Context, region geo.Region) bool {
-	ctx, cancel := context.WithTimeout(ctx, tellPatience)
+func (k *Controller) readAll(ctx context.Context, region geo.Region) bool {
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	there, _, err := mirror.AskHolder(ctx, k.Network, region, geo.ControlLog(region), k.Config.Region)
 	if err != nil || there.Problem != "" || !there.Exists {
@@ -171,7 +171,7 @@ func (k *Keeper) readAll(ctx context.Context, region geo.Region) bool {
 		if read >= there.Extent.Last {
 			return true
 		}
-		if !sleep.For(ctx, steps.Pause/4) {
+		if !sleep.For(ctx, steps.PollInterval/4) {
 			return false
 		}
 	}
@@ -179,7 +179,7 @@ func (k *Keeper) readAll(ctx context.Context, region geo.Region) bool {
 
 // Learn reads the decisions of the voters that answer. A read that fails proves nothing, so Learn then blocks until this node's
 // region states are current (see states.Machine.Current) or ctx is cancelled.
-func (k *Keeper) Learn(ctx context.Context) {
+func (k *Controller) Learn(ctx context.Context) {
 	silent := k.Silent()
 	var asking sync.WaitGroup
 	var read atomic.Int64
@@ -197,8 +197,8 @@ func (k *Keeper) Learn(ctx context.Context) {
 		return
 	}
 	_ = steps.Until(ctx, func() (current bool) { // the caller checks ctx
-		k.judge.ask(func(m *states.Machine) {
-			m.Advance(k.judge.clock.Now())
+		k.evaluator.query(func(m *states.Machine) {
+			m.Advance(k.evaluator.clock.Now())
 			current = m.Current()
 		})
 		return current
@@ -206,7 +206,7 @@ func (k *Keeper) Learn(ctx context.Context) {
 }
 
 // join records that the local region has joined. That needs no vote, and has a separate key from later decisions.
-func (k *Keeper) join(s states.Standing) {
+func (k *Controller) join(s states.Standing) {
 	if !k.leads(context.Background()) {
 		return
 	}

@@ -16,16 +16,16 @@ import (
 
 // AcceptGap implements admin.ReplicaOperator. It refuses offsets that a reachable region has, or that have not been
 // written yet.
-func (o Orders) AcceptGap(ctx context.Context, order admin.AcceptGapOrder, report admin.Report) (admin.Outcome, error) {
-	c, held, err := o.find(ctx, order.Log)
+func (o Operations) AcceptGap(ctx context.Context, op admin.AcceptGapOrder, report admin.Report) (admin.Outcome, error) {
+	c, held, err := o.find(ctx, op.Log)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	ranges, err := gap{c}.givenUp(ctx, held, order.Ranges)
+	ranges, err := gap{c}.target(ctx, held, op.Ranges)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	lack, silent, err := gap{c}.lacking(ctx, ranges)
+	without, unreachable, err := gap{c}.missing(ctx, ranges)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
@@ -36,18 +36,18 @@ func (o Orders) AcceptGap(ctx context.Context, order admin.AcceptGapOrder, repor
 	for _, r := range ranges {
 		gaps = gaps.Add(r)
 	}
-	s := steps.New(report, order.DryRun)
+	s := steps.New(report, op.DryRun)
 	verb := "continues"
 	if s.Dry {
 		verb = "would continue"
 	}
 	outcome := admin.Outcome{Entries: ranges.Len(), Text: fmt.Sprintf("%s %s in %s without offsets %s, within 5 s: their messages are lost for this replica. %s",
-		order.Log, verb, c.Region, ranges.List(), whoLacks(lack, silent))}
+		op.Log, verb, c.Region, ranges.List(), describeHolders(without, unreachable))}
 	err = s.Do(ctx, "accept the offsets as lost", ranges.Len(), ranges.List(), func(ctx context.Context, _ func(uint64)) error {
 		if err := held.SetGaps(ctx, gaps); err != nil {
 			return err
 		}
-		c.Event(control.GapAccepted, fmt.Sprintf("offsets %s of %s are accepted as lost in %s%s", ranges.List(), order.Log, c.Region, steps.Because(order.Reason)))
+		c.Event(control.GapAccepted, fmt.Sprintf("offsets %s of %s are accepted as lost in %s%s", ranges.List(), op.Log, c.Region, steps.Because(op.Reason)))
 		return nil
 	})
 	return outcome, err
@@ -58,7 +58,7 @@ type gap struct{ *Copy }
 
 // target returns the offsets to accept: those that the operation names, or else those that the link reports as missing.
 // It fails unless the link is halted by missing offsets.
-func (c gap) givenUp(ctx context.Context, held logs.Stored, named geo.Ranges) (geo.Ranges, error) {
+func (c gap) target(ctx context.Context, held logs.Stored, named geo.Ranges) (geo.Ranges, error) {
 	status, region := c.Link.Status(), c.Region
 	lacks := status.Lacks()
 	if len(lacks) == 0 {
@@ -80,7 +80,7 @@ func (c gap) givenUp(ctx context.Context, held logs.Stored, named geo.Ranges) (g
 // missing queries all other regions for ranges, and refuses the operation if any has entries there. It returns the
 // regions that are missing all of them and those that did not reply. An entry that the link found to be corrupt counts
 // as missing.
-func (c gap) lacking(ctx context.Context, ranges geo.Ranges) (lack, silent []geo.Region, err error) {
+func (c gap) missing(ctx context.Context, ranges geo.Ranges) (without, unreachable []geo.Region, err error) {
 	unserved := geo.Ranges(nil)
 	if status := c.Link.Status(); status.Cause == mirror.CauseGap {
 		unserved = status.Lacks()
@@ -95,33 +95,33 @@ func (c gap) lacking(ctx context.Context, ranges geo.Ranges) (lack, silent []geo
 		case ctx.Err() != nil:
 			return nil, nil, ctx.Err()
 		case err != nil:
-			silent = append(silent, region)
+			unreachable = append(unreachable, region)
 		case len(has) > 0:
 			return nil, nil, fmt.Errorf("%w: region %s has entries of %s at offsets %s; let the link fetch them, or accept other offsets",
 				admin.ErrRefused, region, c.ID, has[:min(len(has), 5)].List())
 		default:
-			lack, end = append(lack, region), max(end, extent.Last)
+			without, end = append(without, region), max(end, extent.Last)
 		}
 	}
-	slices.Sort(lack)
-	slices.Sort(silent)
-	if last := ranges[len(ranges)-1].Last; len(lack) == 0 {
+	slices.Sort(without)
+	slices.Sort(unreachable)
+	if last := ranges[len(ranges)-1].Last; len(without) == 0 {
 		return nil, nil, fmt.Errorf("%w: no other region reports whether it has offsets %s of %s: %s",
-			admin.ErrRefused, ranges.List(), c.ID, whoLacks(lack, silent))
+			admin.ErrRefused, ranges.List(), c.ID, describeHolders(without, unreachable))
 	} else if last > end {
 		return nil, nil, fmt.Errorf("%w: %s ends at offset %d in %s; offset %d is not missing, it has not been written yet",
-			admin.ErrRefused, c.ID, end, geo.Names(lack), last)
+			admin.ErrRefused, c.ID, end, geo.Names(without), last)
 	}
-	return lack, silent, nil
+	return without, unreachable, nil
 }
 
-func whoLacks(lack, silent []geo.Region) string {
+func describeHolders(without, unreachable []geo.Region) string {
 	var parts []string
-	if len(lack) > 0 {
-		parts = append(parts, geo.Names(lack)+" cannot serve them")
+	if len(without) > 0 {
+		parts = append(parts, geo.Names(without)+" cannot serve them")
 	}
-	if len(silent) > 0 {
-		parts = append(parts, geo.Names(silent)+" did not answer and may have them")
+	if len(unreachable) > 0 {
+		parts = append(parts, geo.Names(unreachable)+" did not answer and may have them")
 	}
 	return strings.Join(parts, "; ")
 }

@@ -20,16 +20,16 @@ type pause struct {
 // Pause runs work with exclusive access to the copy on this node.
 func (c *Copy) Pause(ctx context.Context, work func(context.Context) error) error {
 	p := &pause{link: make(chan struct{}), scrub: make(chan struct{}), over: make(chan struct{}), since: time.Now()}
-	if !c.rereads() {
+	if !c.scrubs() {
 		close(p.scrub)
 	}
 	if !c.begin(p) {
 		return fmt.Errorf("%w: another operation has paused the link of %s", admin.ErrRefused, c.ID)
 	}
 	defer c.end(p)
-	for _, still := range []chan struct{}{p.link, p.scrub} {
+	for _, stopped := range []chan struct{}{p.link, p.scrub} {
 		select {
-		case <-still:
+		case <-stopped:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -44,7 +44,7 @@ func (c *Copy) begin(p *pause) bool {
 		return false
 	}
 	c.pause = p
-	close(c.asking())
+	close(c.requestChan())
 	return true
 }
 
@@ -56,7 +56,7 @@ func (c *Copy) end(p *pause) {
 }
 
 // requestChan requires c.mu.
-func (c *Copy) asking() chan struct{} {
+func (c *Copy) requestChan() chan struct{} {
 	if c.ask == nil {
 		c.ask = make(chan struct{})
 	}
@@ -64,15 +64,15 @@ func (c *Copy) asking() chan struct{} {
 }
 
 // pauseRequested returns a channel that is closed while a pause is requested.
-func (c *Copy) asked() <-chan struct{} {
+func (c *Copy) pauseRequested() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.asking()
+	return c.requestChan()
 }
 
 // waitOutPause acknowledges a requested pause and waits until it ends. It returns false if there is none. of selects
 // the caller's acknowledgement channel.
-func (c *Copy) standStill(ctx context.Context, of func(*pause) chan struct{}) bool {
+func (c *Copy) waitOutPause(ctx context.Context, of func(*pause) chan struct{}) bool {
 	c.mu.Lock()
 	p := c.pause
 	c.mu.Unlock()
@@ -92,13 +92,13 @@ func (c *Copy) standStill(ctx context.Context, of func(*pause) chan struct{}) bo
 }
 
 // untilPaused runs work until a pause is requested.
-func (c *Copy) untilAsked(ctx context.Context, asked <-chan struct{}, work func(context.Context)) {
+func (c *Copy) untilPaused(ctx context.Context, pauseRequested <-chan struct{}, work func(context.Context)) {
 	working, stop := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		select {
 		case <-working.Done():
-		case <-asked:
+		case <-pauseRequested:
 			stop()
 		}
 	})
@@ -114,10 +114,10 @@ func ofScrub(p *pause) chan struct{} { return p.scrub }
 // link may run.
 func (c *Copy) Waits() (why, cause string, since time.Time) {
 	c.mu.Lock()
-	pause, mending := c.pause, c.mending
+	pause, status := c.pause, c.repairStatus
 	c.mu.Unlock()
-	if mending.text != "" && (mending.holds || pause != nil) {
-		return mending.text, "", mending.since
+	if status.text != "" && (status.holds || pause != nil) {
+		return status.text, "", status.since
 	}
 	if pause != nil {
 		return "paused until a running operation completes", "", pause.since
@@ -126,7 +126,7 @@ func (c *Copy) Waits() (why, cause string, since time.Time) {
 		return why, admin.LinkPaused, since
 	}
 	if !c.ID.Control() {
-		return c.keeper.Disk.Scarcity(), admin.LinkNoRoom, c.keeper.Disk.Now().Since
+		return c.manager.Disk.LowReason(), admin.LinkNoRoom, c.manager.Disk.Now().Since
 	}
 	return "", "", time.Time{}
 }

@@ -20,7 +20,7 @@ import (
 )
 
 // find returns the replica that an operator names, and its stream.
-func (o Orders) find(ctx context.Context, stream string) (*Copy, logs.Stored, error) {
+func (o Operations) find(ctx context.Context, stream string) (*Copy, logs.Stored, error) {
 	c, err := o.Node.Replica(stream)
 	if err != nil {
 		return nil, logs.Stored{}, err
@@ -34,25 +34,25 @@ func (o Orders) find(ctx context.Context, stream string) (*Copy, logs.Stored, er
 
 // Repair implements admin.ReplicaOperator. A replica's stream cannot be modified in the middle or truncated, so it is
 // rebuilt from another holder, after the entries that only this region has were saved in the ledger.
-func (o Orders) Repair(ctx context.Context, order admin.RepairOrder, report admin.Report) (admin.Outcome, error) {
-	c, held, err := o.find(ctx, order.Log)
+func (o Operations) Repair(ctx context.Context, op admin.RepairOrder, report admin.Report) (admin.Outcome, error) {
+	c, held, err := o.find(ctx, op.Log)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
 	r := &repair{copy: c, held: held}
-	if err := r.choose(ctx, order.From); err != nil {
+	if err := r.choose(ctx, op.From); err != nil {
 		return admin.Outcome{}, err
 	}
-	s := steps.New(report, order.DryRun)
+	s := steps.New(report, op.DryRun)
 	if err := s.Do(ctx, "compare with "+string(r.from), 0, r.why, func(context.Context, func(uint64)) error { return nil }); err != nil {
 		return admin.Outcome{}, err
 	}
 	if err := r.compare(ctx); err != nil {
-		return admin.Outcome{}, fmt.Errorf("%w: compare %s with region %s: %w", admin.ErrRefused, order.Log, r.from, err)
+		return admin.Outcome{}, fmt.Errorf("%w: compare %s with region %s: %w", admin.ErrRefused, op.Log, r.from, err)
 	}
 	if s.Dry {
-		s.Plan(keepStep, r.lost.Len(), r.note())
-		s.Plan(anewStep, r.extent.Entries, "")
+		s.Plan(saveStep, r.lost.Len(), r.note())
+		s.Plan(rebuildStep, r.extent.Entries, "")
 	} else if err := c.Pause(ctx, func(ctx context.Context) error { return r.run(ctx, s) }); err != nil {
 		return admin.Outcome{}, err
 	}
@@ -61,8 +61,8 @@ func (o Orders) Repair(ctx context.Context, order admin.RepairOrder, report admi
 
 // The steps of a repair.
 const (
-	keepStep = "save the entries that only this region has"
-	anewStep = "rebuild the replica"
+	saveStep    = "save the entries that only this region has"
+	rebuildStep = "rebuild the replica"
 )
 
 // repair rebuilds one replica.
@@ -77,8 +77,8 @@ type repair struct {
 	unread geo.Ranges // the unreadable part of only
 	same   uint64     // entries that both have
 
-	because string                      // the reason for an automatic repair
-	fits    func(context.Context) error // optional check after the comparison
+	because   string                      // the reason for an automatic repair
+	checkSafe func(context.Context) error // optional check after the comparison
 }
 
 func (r *repair) text(dry bool) string {
@@ -122,21 +122,21 @@ func (r *repair) choose(ctx context.Context, from geo.Region) (err error) {
 	if r.extent, err = r.held.Extent(ctx); err != nil {
 		return err
 	}
-	told, silent := c.AskAll(ctx, slices.DeleteFunc(slices.Clone(c.Config.Regions), func(o geo.Region) bool { return o == self }))
-	if s, ok := told[c.ID.Origin]; ok && s.Exists {
+	replies, unreachable := c.QueryAll(ctx, slices.DeleteFunc(slices.Clone(c.Config.Regions), func(o geo.Region) bool { return o == self }))
+	if s, ok := replies[c.ID.Origin]; ok && s.Exists {
 		r.from = c.ID.Origin
 		return nil // whether it serves the log is checked again before any change
 	}
 	why := "it does not serve the log"
-	if err := silent[c.ID.Origin]; err != nil {
+	if err := unreachable[c.ID.Origin]; err != nil {
 		why = err.Error()
 	}
 	var others []string
-	for _, region := range slices.Sorted(maps.Keys(told)) {
-		switch s := told[region]; {
+	for _, region := range slices.Sorted(maps.Keys(replies)) {
+		switch s := replies[region]; {
 		case !s.Exists || !s.Ready:
 		case s.Extent.Last >= r.extent.Last && s.Extent.Epochs.Extends(r.extent.Epochs):
-			if r.from == "" || s.Extent.Last > told[r.from].Extent.Last {
+			if r.from == "" || s.Extent.Last > replies[r.from].Extent.Last {
 				r.from, r.why = region, fmt.Sprintf("the origin %s cannot be queried (%s)", c.ID.Origin, why)
 			}
 		default:
@@ -163,7 +163,7 @@ func (r *repair) compare(ctx context.Context) error {
 		// Differences are entries that compaction has replaced or that have not arrived yet.
 		return nil
 	}
-	client, err := r.copy.keeper.Node.Holder(ctx, r.from)
+	client, err := r.copy.manager.Node.Holder(ctx, r.from)
 	if err != nil {
 		return err
 	}
@@ -183,11 +183,11 @@ func (r *repair) compare(ctx context.Context) error {
 	}
 	// Entries beyond the other holder's end exist only here. Those that it has trimmed do not count.
 	r.only = r.only.Add(geo.Range{First: max(theirs.Last+1, r.extent.First), Last: r.extent.Last})
-	there, err := r.held.Present(ctx, r.extent.Range())
+	present, err := r.held.Present(ctx, r.extent.Range())
 	if err != nil {
 		return err
 	}
-	r.only = geo.Common(r.only, there)
+	r.only = geo.Common(r.only, present)
 	r.same -= min(r.same, r.only.Len())
 	return r.survey(ctx)
 }
@@ -220,8 +220,8 @@ func (r *repair) compareShared(ctx context.Context, holder verify.Holder, shared
 	if err != nil {
 		return err
 	}
-	for _, stretch := range differing {
-		single, err := r.differing(ctx, holder, stretch, 1)
+	for _, block := range differing {
+		single, err := r.differing(ctx, holder, block, 1)
 		if err != nil {
 			return err
 		}
@@ -243,7 +243,7 @@ func (r *repair) differing(ctx context.Context, holder verify.Holder, within geo
 	}
 	var found geo.Ranges
 	at := 0
-	err = r.copy.keeper.Digests(ctx, admin.DigestQuery{Stream: r.copy.ID.Stream(), Range: within, Step: step}, func(s verify.Stretch) error {
+	err = r.copy.manager.Digests(ctx, admin.DigestQuery{Stream: r.copy.ID.Stream(), Range: within, Step: step}, func(s verify.Stretch) error {
 		if at >= len(theirs) || theirs[at].Range != s.Range || theirs[at].Digest != s.Digest {
 			found = append(found, s.Range)
 		}
@@ -255,8 +255,8 @@ func (r *repair) differing(ctx context.Context, holder verify.Holder, within geo
 
 // checkSource verifies that the other holder serves the log. A replica reports itself as not ready from before this
 // query until its rebuild is complete, so two replicas are never rebuilt from each other.
-func (r *repair) other(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, repairAsk)
+func (r *repair) checkSource(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, sourceCheckTimeout)
 	defer cancel()
 	standing, _, err := mirror.AskHolder(ctx, r.copy.Asker, r.from, r.copy.ID, r.copy.Region)
 	switch {
@@ -269,14 +269,14 @@ func (r *repair) other(ctx context.Context) error {
 }
 
 // sourceCheckTimeout limits the query in checkSource.
-const repairAsk = 5 * time.Second
+const sourceCheckTimeout = 5 * time.Second
 
 // keep copies entries to the ledger. Entries that the broker cannot read are the reason for the repair and cannot be
 // saved.
 func (r *repair) keep(ctx context.Context, reason string) error {
 	r.lost, r.unread = nil, nil
 	for _, only := range r.only {
-		read, unread, err := r.held.Store.Records.KeepReadable(ctx, r.held, only, reason)
+		read, unread, err := r.held.Store.Records.CopyReadable(ctx, r.held, only, reason)
 		if err != nil {
 			return err
 		}
@@ -290,18 +290,18 @@ func (r *repair) keep(ctx context.Context, reason string) error {
 
 // run executes the repair. The link must be paused.
 func (r *repair) run(ctx context.Context, s steps.Steps) error {
-	if err := r.other(ctx); err != nil {
+	if err := r.checkSource(ctx); err != nil {
 		return err
 	}
 	if err := r.compare(ctx); err != nil { // the link may have appended more since
 		return err
 	}
-	if r.fits != nil {
-		if err := r.fits(ctx); err != nil {
+	if r.checkSafe != nil {
+		if err := r.checkSafe(ctx); err != nil {
 			return err
 		}
 	}
-	err := s.Do(ctx, keepStep, r.lost.Len(), r.note(), func(ctx context.Context, done func(uint64)) error {
+	err := s.Do(ctx, saveStep, r.lost.Len(), r.note(), func(ctx context.Context, done func(uint64)) error {
 		reason := fmt.Sprintf("only region %s had it when its replica was repaired from %s", r.copy.owner(), r.from)
 		if err := r.keep(ctx, reason); err != nil {
 			return err
@@ -312,7 +312,7 @@ func (r *repair) run(ctx context.Context, s steps.Steps) error {
 	if err != nil {
 		return err
 	}
-	return s.Do(ctx, anewStep, 0, "its link fetches everything again", func(ctx context.Context, _ func(uint64)) error {
+	return s.Do(ctx, rebuildStep, 0, "its link fetches everything again", func(ctx context.Context, _ func(uint64)) error {
 		// Patches and deletions may belong to a log that no longer exists. They are removed first, because the absence
 		// of the stream implies that they are gone.
 		if err := r.held.Store.Records.Forget(ctx, r.copy.ID); err != nil {

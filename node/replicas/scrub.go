@@ -18,7 +18,7 @@ import (
 )
 
 // scrubPollInterval is how often a scrubber's status is checked.
-const damagePause = 5 * time.Second
+const scrubPollInterval = 5 * time.Second
 
 // storedLog looks up its log on every call, because the log may be created after its scrubber, or rebuilt by a repair.
 // While it does not exist, it appears empty.
@@ -39,7 +39,7 @@ func (l storedLog) Extent(ctx context.Context) (geo.Extent, error) {
 
 func (l storedLog) extent(ctx context.Context) (geo.Extent, error) {
 	if tail := l.store.Tail(l.id); tail != nil {
-		if extent, ok := tail.Lately(); ok {
+		if extent, ok := tail.Recent(); ok {
 			return extent, nil
 		}
 	}
@@ -97,45 +97,45 @@ func (l storedLog) PutSeal(ctx context.Context, seal geo.Seal) error {
 }
 
 // scrubs reports whether the log is scrubbed.
-func (c *Copy) rereads() bool { return c.keeper.Pace != nil && !c.ID.Compacted() }
+func (c *Copy) scrubs() bool { return c.manager.Pace != nil && !c.ID.Compacted() }
 
 // Scrub scrubs the log's sealed blocks until ctx is cancelled. It starts a new Scrubber after each pause, because a
 // rebuild invalidates the earlier results.
 func (c *Copy) Scrub(ctx context.Context) {
-	for c.rereads() && ctx.Err() == nil {
-		asked := c.asked()
-		if !c.standStill(ctx, ofScrub) {
-			c.untilAsked(ctx, asked, c.scrubOne)
+	for c.scrubs() && ctx.Err() == nil {
+		asked := c.pauseRequested()
+		if !c.waitOutPause(ctx, ofScrub) {
+			c.untilPaused(ctx, asked, c.scrubOne)
 		}
 	}
 }
 
 // scrubOne runs one Scrubber.
 func (c *Copy) scrubOne(ctx context.Context) {
-	var shelf *scrub.Shelf
+	var overlay *scrub.Overlay
 	for {
 		var err error
-		if shelf, err = scrub.OpenShelf(ctx, c.Store.Records.PatchesOf(c.ID)); err == nil {
+		if overlay, err = scrub.OpenOverlay(ctx, c.Store.Records.PatchesOf(c.ID)); err == nil {
 			break
 		}
-		if !sleep.For(ctx, damagePause) {
+		if !sleep.For(ctx, scrubPollInterval) {
 			return
 		}
 	}
-	c.Store.Shelves.Put(c.ID, shelf)
-	k, stored := c.keeper, storedLog{c.Store, c.ID, new(atomic.Uint64)}
+	c.Store.Overlays.Put(c.ID, overlay)
+	k, stored := c.manager, storedLog{c.Store, c.ID, new(atomic.Uint64)}
 	codec, _ := mirror.ParseCodec(string(k.Now().Link.Compression)) // validated
 	scrubber := scrub.New(scrub.Config{
-		Log: c.ID, Region: c.Region, Held: stored, Shelf: shelf, Others: c.others, Pace: k.Pace, Logger: c.Logger,
+		Log: c.ID, Region: c.Region, Held: stored, Overlay: overlay, Others: c.others, RateLimiter: k.Pace, Logger: c.Logger,
 		Fetcher: scrub.Links{Log: c.ID, To: c.Region, Held: stored, Dialer: k.Dialer, Codec: codec, Heartbeat: k.Config.Link.Heartbeat},
 	})
 	c.mu.Lock()
 	c.scrubber = scrubber
 	c.mu.Unlock()
-	var telling sync.WaitGroup
-	telling.Go(func() { c.tellDamage(ctx, scrubber) })
+	var reporting sync.WaitGroup
+	reporting.Go(func() { c.reportCorruption(ctx, scrubber) })
 	scrubber.Run(ctx)
-	telling.Wait()
+	reporting.Wait()
 }
 
 // others returns the regions to fetch a block from, the origin first.
@@ -146,13 +146,13 @@ func (c *Copy) others() []geo.Region {
 }
 
 // reportCorruption records an event for each corrupt block.
-func (c *Copy) tellDamage(ctx context.Context, scrubber *scrub.Scrubber) {
-	told := map[geo.Block]string{}
-	for sleep.For(ctx, damagePause) {
+func (c *Copy) reportCorruption(ctx context.Context, scrubber *scrub.Scrubber) {
+	reported := map[geo.Block]string{}
+	for sleep.For(ctx, scrubPollInterval) {
 		status := scrubber.Status()
 		for _, failure := range status.Broken {
-			if text := failure.String(); told[failure.Block] != text {
-				told[failure.Block] = text
+			if text := failure.String(); reported[failure.Block] != text {
+				reported[failure.Block] = text
 				c.Event(control.LogDamaged, text)
 			}
 		}

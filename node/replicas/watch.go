@@ -14,33 +14,33 @@ import (
 
 const (
 	// reportInterval is how often links are checked for events to record.
-	tellPause = time.Second
+	reportInterval = time.Second
 	// lagInterval is the maximum interval between queries for the origins' last offsets.
-	lagPulse = time.Second
+	lagInterval = time.Second
 	// fastLagInterval applies while links wait for an origin to recover its logs, and for startPeriod after the node
 	// starts, when that is still unknown.
-	openPulse = 200 * time.Millisecond
-	startSpan = 5 * time.Second
+	fastLagInterval = 200 * time.Millisecond
+	startPeriod     = 5 * time.Second
 	// lagTimeout limits one such query.
-	lagPatience = 2 * time.Second
+	lagTimeout = 2 * time.Second
 	// maxExtentAge is how old a cached extent of an origin log may be when it is reported in a cluster, where
 	// refreshing it is a request to the log's leader. The leader's reports cannot be used, because their transit time
 	// is unknown and a lag must never be underestimated.
-	lagLook = 200 * time.Millisecond
+	maxExtentAge = 200 * time.Millisecond
 )
 
 // ReportEvents records when links halt or switch holders, until ctx is cancelled.
-func (k *Keeper) Tell(ctx context.Context) {
-	for sleep.For(ctx, tellPause) {
+func (k *Manager) ReportEvents(ctx context.Context) {
+	for sleep.For(ctx, reportInterval) {
 		for _, c := range k.Node.Copies() {
 			if c.IsOrigin() {
 				continue
 			}
 			if !c.Leads.Load() {
-				c.told.well = false // the leader reports meanwhile
+				c.lastReported.healthy = false // the leader reports meanwhile
 				continue
 			}
-			c.told = c.tell(c.told, c.Link.Status())
+			c.lastReported = c.report(c.lastReported, c.Link.Status())
 		}
 	}
 }
@@ -54,26 +54,26 @@ type pulled struct {
 
 // WatchLag keeps the links informed of their origins' last offsets until ctx is cancelled. That includes links that are
 // halted or out of disk space.
-func (k *Keeper) WatchLag(ctx context.Context) {
-	type question struct{ open, unanswered atomic.Bool }
-	questions := map[geo.Region]*question{}
+func (k *Manager) WatchLag(ctx context.Context) {
+	type query struct{ open, unanswered atomic.Bool }
+	queries := map[geo.Region]*query{}
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	began := time.Now()
-	for pause := openPulse; sleep.For(ctx, pause); {
-		pause = min(k.Config.Link.Heartbeat, lagPulse)
-		if time.Since(began) < startSpan {
-			pause = min(pause, openPulse)
+	for pause := fastLagInterval; sleep.For(ctx, pause); {
+		pause = min(k.Config.Link.Heartbeat, lagInterval)
+		if time.Since(began) < startPeriod {
+			pause = min(pause, fastLagInterval)
 		}
-		k.Tuning.Fund()
+		k.Tuning.UpdateLimits()
 		for origin, p := range k.pulls() {
 			if slices.ContainsFunc(p.links, (*mirror.Link).Shut) {
-				pause = min(pause, openPulse)
+				pause = min(pause, fastLagInterval)
 			}
-			if questions[origin] == nil {
-				questions[origin] = new(question)
+			if queries[origin] == nil {
+				queries[origin] = new(query)
 			}
-			q := questions[origin]
+			q := queries[origin]
 			if q.open.Swap(true) {
 				continue
 			}
@@ -89,7 +89,7 @@ func (k *Keeper) WatchLag(ctx context.Context) {
 }
 
 // pulls returns this node's links by origin.
-func (k *Keeper) pulls() map[geo.Region]*pulled {
+func (k *Manager) pulls() map[geo.Region]*pulled {
 	all := map[geo.Region]*pulled{}
 	for _, c := range k.Node.Copies() {
 		if c.IsOrigin() || !c.Leads.Load() {
@@ -111,11 +111,11 @@ func (k *Keeper) pulls() map[geo.Region]*pulled {
 }
 
 // askEnds queries an origin, and its relays in parallel. It fails if the origin does not reply.
-func (k *Keeper) askEnds(ctx context.Context, origin geo.Region, p *pulled) error {
-	ctx, cancel := context.WithTimeout(ctx, lagPatience)
+func (k *Manager) askEnds(ctx context.Context, origin geo.Region, p *pulled) error {
+	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
 	for _, c := range p.copies {
-		c.stand(ctx)
+		c.initPosition(ctx)
 	}
 	var relays sync.WaitGroup
 	defer relays.Wait()
@@ -126,7 +126,7 @@ func (k *Keeper) askEnds(ctx context.Context, origin geo.Region, p *pulled) erro
 }
 
 // Ended returns the latest known sample of the origin's last offset of a log, and its time.
-func (k *Keeper) Ended(ctx context.Context, id geo.CommitLog) (last geo.Offset, at time.Time, ok bool) {
+func (k *Manager) Ended(ctx context.Context, id geo.CommitLog) (last geo.Offset, at time.Time, ok bool) {
 	c := k.Node.CopyOf(id)
 	if c == nil {
 		return 0, time.Time{}, false
@@ -135,7 +135,7 @@ func (k *Keeper) Ended(ctx context.Context, id geo.CommitLog) (last geo.Offset, 
 		return c.Link.Ended()
 	}
 	if tail := c.Store.Tail(id); tail != nil && k.Config.Broker.Clustered() {
-		if extent, seen := tail.Latest(); time.Since(seen) < lagLook {
+		if extent, seen := tail.Latest(); time.Since(seen) < maxExtentAge {
 			return extent.Last, seen, true
 		}
 	}

@@ -15,7 +15,7 @@ const queue = 1024
 // Serve handles requests to subject plus one token until ctx is cancelled, and waits for those in flight. Every node of
 // a region calls it, and each request goes to one node. Requests beyond limit are refused, and those without a reply
 // subject are ignored.
-func Serve(ctx context.Context, conn *nats.Conn, subject string, most int, answer, refuse func(*nats.Msg)) error {
+func Serve(ctx context.Context, conn *nats.Conn, subject string, limit int, answer, refuse func(*nats.Msg)) error {
 	requests := make(chan *nats.Msg, queue)
 	sub, err := conn.ChanQueueSubscribe(subject+"*", "geomq", requests)
 	if err != nil {
@@ -23,7 +23,7 @@ func Serve(ctx context.Context, conn *nats.Conn, subject string, most int, answe
 	}
 	var answering sync.WaitGroup
 	defer answering.Wait()
-	places := make(chan struct{}, most)
+	slots := make(chan struct{}, limit)
 	for {
 		select {
 		case <-ctx.Done():
@@ -34,10 +34,10 @@ func Serve(ctx context.Context, conn *nats.Conn, subject string, most int, answe
 				continue
 			}
 			select {
-			case places <- struct{}{}:
+			case slots <- struct{}{}:
 				answering.Go(func() {
 					answer(m)
-					<-places
+					<-slots
 				})
 			default:
 				refuse(m)

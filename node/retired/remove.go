@@ -16,23 +16,23 @@ import (
 )
 
 // RemoveLog implements admin.Retirer.
-func (o Orders) RemoveLog(ctx context.Context, order admin.RemoveLogOrder, report admin.Report) (admin.Outcome, error) {
-	s := steps.New(report, order.DryRun)
-	if err := o.meant(order.Node); err != nil {
+func (o Operations) RemoveLog(ctx context.Context, req admin.RemoveLogOrder, report admin.Report) (admin.Outcome, error) {
+	s := steps.New(report, req.DryRun)
+	if err := o.checkTarget(req.Node); err != nil {
 		return admin.Outcome{}, err
 	}
-	held, err := o.removable(ctx, order.Log)
+	held, err := o.removable(ctx, req.Log)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
 	alone := uint64(0)
 	for i := range held {
-		alone += o.only(ctx, &held[i])
+		alone += o.soleEntries(ctx, &held[i])
 	}
-	if alone > 0 && !order.LastCopy {
-		return admin.Outcome{}, fmt.Errorf("%w: %d entries of %s are in no other reachable region, and would be lost; read them first (geomq sub), or remove them anyway: --last-copy", admin.ErrRefused, alone, order.Log)
+	if alone > 0 && !req.LastCopy {
+		return admin.Outcome{}, fmt.Errorf("%w: %d entries of %s are in no other reachable region, and would be lost; read them first (geomq sub), or remove them anyway: --last-copy", admin.ErrRefused, alone, req.Log)
 	}
-	if err := o.describeRemoval(ctx, s, order); err != nil {
+	if err := o.describeRemoval(ctx, s, req); err != nil {
 		return admin.Outcome{}, err
 	}
 	var out admin.Outcome
@@ -46,26 +46,26 @@ func (o Orders) RemoveLog(ctx context.Context, order admin.RemoveLogOrder, repor
 			return admin.Outcome{}, err
 		}
 	}
-	if out.Text = fmt.Sprintf("%s no longer stores %s", order.Region, strings.Join(names, ", ")); order.DryRun {
-		out.Text = fmt.Sprintf("%s would no longer store %s", order.Region, strings.Join(names, ", "))
+	if out.Text = fmt.Sprintf("%s no longer stores %s", req.Region, strings.Join(names, ", ")); req.DryRun {
+		out.Text = fmt.Sprintf("%s would no longer store %s", req.Region, strings.Join(names, ", "))
 	} else {
 		o.Record(control.Record{
-			Kind: control.LogDeleted, Key: fmt.Sprintf("%s/%s/%s/removed", control.LogDeleted, order.Log, o.Region),
-			Text: fmt.Sprintf("%s, where %s is not configured, has removed %s of it%s", o.Region, order.Log, geo.Entries(out.Entries), steps.Because(order.Reason)),
+			Kind: control.LogDeleted, Key: fmt.Sprintf("%s/%s/%s/removed", control.LogDeleted, req.Log, o.Region),
+			Text: fmt.Sprintf("%s, where %s is not configured, has removed %s of it%s", o.Region, req.Log, geo.Entries(out.Entries), steps.Because(req.Reason)),
 		})
 	}
-	if order.Node == "" {
-		err = o.passOn(ctx, s, func(node string) admin.Order { order.Node = node; return order })
+	if req.Node == "" {
+		err = o.forward(ctx, s, func(node string) admin.Order { req.Node = node; return req })
 	}
 	return out, err
 }
 
-func (o Orders) describeRemoval(ctx context.Context, s steps.Steps, order admin.RemoveLogOrder) error {
+func (o Operations) describeRemoval(ctx context.Context, s steps.Steps, req admin.RemoveLogOrder) error {
 	held, err := o.Broker.CommitLogs(ctx)
 	if err != nil {
 		return err
 	}
-	op := lifecycle.Operation{Kind: lifecycle.LogRemove, Region: order.Region, Log: geo.LogName(order.Log)}
+	op := lifecycle.Operation{Kind: lifecycle.LogRemove, Region: req.Region, Log: geo.LogName(req.Log)}
 	for _, h := range held {
 		if h.Extent.Entries > 0 {
 			op.Stored = append(op.Stored, h.ID.Log)
@@ -76,7 +76,7 @@ func (o Orders) describeRemoval(ctx context.Context, s steps.Steps, order admin.
 }
 
 // removable returns the streams of a log, or the named stream, that this region is not configured to hold.
-func (o Orders) removable(ctx context.Context, log string) (all []broker.Held, err error) {
+func (o Operations) removable(ctx context.Context, log string) (all []broker.Held, err error) {
 	held, err := o.Broker.CommitLogs(ctx)
 	if err != nil {
 		return nil, err
@@ -94,7 +94,7 @@ func (o Orders) removable(ctx context.Context, log string) (all []broker.Held, e
 			}
 			continue
 		}
-		if named, err := o.namedBeside(ctx, h.ID); err != nil {
+		if named, err := o.configuredOnPeers(ctx, h.ID); err != nil {
 			return nil, err
 		} else if named {
 			return nil, fmt.Errorf("%w: other nodes of %s have %s in their configurations", admin.ErrRefused, o.Region, h.ID)
@@ -111,14 +111,14 @@ func (o Orders) removable(ctx context.Context, log string) (all []broker.Held, e
 }
 
 // soleEntries returns the number of a log's entries that no other reachable region has.
-func (o Orders) only(ctx context.Context, held *broker.Held) uint64 {
+func (o Operations) soleEntries(ctx context.Context, held *broker.Held) uint64 {
 	if held.ID.Origin == logs.ViewRegion {
 		return 0
 	}
 	others := slices.DeleteFunc(slices.Clone(o.Config.Regions), func(r geo.Region) bool { return r == o.Region })
-	told, _ := o.Node.Retired(held.ID).AskAll(ctx, others)
+	replies, _ := o.Node.Retired(held.ID).QueryAll(ctx, others)
 	last := held.Extent.First - 1
-	for _, there := range told {
+	for _, there := range replies {
 		if there.Exists {
 			last = max(last, there.Extent.Last)
 		}

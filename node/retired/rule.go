@@ -40,8 +40,8 @@ func (r Rule) why(id geo.CommitLog) string {
 
 // Topics returns the topics of the retired logs in a data directory, which must be blocked when the broker starts.
 // Topics in taken now belong to other logs, and are omitted.
-func (r Rule) Topics(folder string, taken []geo.Topic) (shut []geo.Topic, err error) {
-	there, err := broker.Topics(folder)
+func (r Rule) Topics(dir string, taken []geo.Topic) (shut []geo.Topic, err error) {
+	there, err := broker.Topics(dir)
 	for id, topics := range there {
 		if !r.Retired(id) {
 			continue

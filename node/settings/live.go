@@ -7,7 +7,7 @@ import (
 )
 
 // reloadable returns running with the fields of file that can change without a restart.
-func taken(running, file *configs.Config) *configs.Config {
+func reloadable(running, file *configs.Config) *configs.Config {
 	next := *running
 	next.Disk, next.Status, next.Alerts, next.Gateway = file.Disk, file.Status, file.Alerts, file.Gateway
 	next.Own.MaxBytes, next.Broker.OpenWait, next.Gossip.Join = file.Own.MaxBytes, file.Broker.OpenWait, file.Gossip.Join
@@ -20,7 +20,7 @@ func taken(running, file *configs.Config) *configs.Config {
 	next.Link = file.Link
 	next.Link.Heartbeat = running.Link.Heartbeat // open sessions depend on it
 	next.Logs = slices.Clone(running.Logs)
-	if usable := next.Validate(); len(usable) > 0 { // e.g. a route via a region that is added only by a restart
+	if problems := next.Validate(); len(problems) > 0 { // e.g. a route via a region that is added only by a restart
 		next.Link.Via, next.Gateway.Prefer = running.Link.Via, running.Gateway.Prefer
 	}
 	next.Logs = withAliasesOf(&next, file)

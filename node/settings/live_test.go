@@ -15,7 +15,7 @@ import (
 )
 
 // Each option is in exactly one row of the reload table, and behaves accordingly.
-func TestTheReferenceTellsWhatAReloadTakes(t *testing.T) {
+func TestReferenceListsReloadableOptions(t *testing.T) {
 	text, err := os.ReadFile("../../docs/reference.md")
 	if err != nil {
 		t.Fatal(err)
@@ -40,12 +40,12 @@ func TestTheReferenceTellsWhatAReloadTakes(t *testing.T) {
 			continue
 		}
 		running, file := example(), example()
-		other(t, reflect.ValueOf(file).Elem(), field.Path)
+		mutate(t, reflect.ValueOf(file).Elem(), field.Path)
 		changed := running.Changes(file)
 		if len(changed) == 0 {
 			t.Fatalf("%s has not changed", field.Path)
 		}
-		if taken := len(taken(running, file).Changes(file)) == 0; taken != atOnce {
+		if taken := len(reloadable(running, file).Changes(file)) == 0; taken != atOnce {
 			t.Errorf("%s takes effect on reload: %v; docs/reference.md says %v", field.Path, taken, atOnce)
 		}
 	}
@@ -61,7 +61,7 @@ func example() *configs.Config {
 }
 
 // mutate changes a field. Values that name regions must be valid.
-func other(t *testing.T, in reflect.Value, path string) {
+func mutate(t *testing.T, in reflect.Value, path string) {
 	t.Helper()
 	name, rest, _ := strings.Cut(path, ".")
 	list := strings.HasSuffix(name, "[]")
@@ -74,7 +74,7 @@ func other(t *testing.T, in reflect.Value, path string) {
 			at = at.Index(0)
 		}
 		if rest != "" {
-			other(t, at, rest)
+			mutate(t, at, rest)
 			return
 		}
 		switch v := at.Interface().(type) {
@@ -118,7 +118,7 @@ func snake(name string) string {
 }
 
 // A new log that depends on other changes waits for a restart, without blocking other new logs.
-func TestANewLogThatNeedsMore(t *testing.T) {
+func TestNewLogWithDependenciesNeedsRestart(t *testing.T) {
 	for name, c := range map[string]struct {
 		log    configs.Log
 		change func(*configs.Config)
@@ -135,7 +135,7 @@ func TestANewLogThatNeedsMore(t *testing.T) {
 		if problems := file.Validate(); len(problems) > 0 {
 			t.Fatal(name, problems)
 		}
-		next := taken(running, file)
+		next := reloadable(running, file)
 		if pending := next.Changes(file); !slices.Contains(pending, "logs[MORE]") || slices.Contains(pending, "logs[LAST]") {
 			t.Errorf("%s: a restart is needed for %v", name, pending)
 		}

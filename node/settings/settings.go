@@ -18,7 +18,7 @@ import (
 // Deps are the dependencies of a File.
 type Deps struct {
 	Disk *space.Space
-	Pace *scrub.Pace // nil if scrubbing is off
+	Pace *scrub.RateLimiter // nil if scrubbing is off
 	Log  *slog.Logger
 	// Regions applies the membership changes to a configuration.
 	Regions func(*configs.Config) *configs.Config
@@ -39,7 +39,7 @@ type File struct {
 	pending  []string        // changed fields that need a restart
 	next     *configs.Config // the newest usable file; nil before the first reload
 	warnings []string        // what a restart with next would abandon
-	undone   string          // why a part of now is not applied yet
+	applyErr string          // why a part of now is not applied yet
 	agreed   []admin.Setting // of now; computed on demand
 }
 
@@ -49,7 +49,7 @@ func New(deps Deps, file *configs.Config) *File {
 }
 
 // Inherit takes over the reload state from before an in-process restart.
-func (f *File) GoOn(before *File) {
+func (f *File) Inherit(before *File) {
 	before.mu.Lock()
 	defer before.mu.Unlock()
 	f.mu.Lock()
@@ -79,10 +79,10 @@ func (f *File) Reload(cfg *configs.Config, err error) {
 	if err != nil {
 		f.refused = err.Error()
 		f.Log.Error("the reloaded configuration is invalid; the node keeps the previous one", "error", err)
-		f.tell("rejected its reloaded configuration, and keeps the previous one: " + oneLine(f.refused))
+		f.event("rejected its reloaded configuration, and keeps the previous one: " + oneLine(f.refused))
 		return
 	}
-	next := taken(f.file, cfg)
+	next := reloadable(f.file, cfg)
 	f.Disk.Limit(next.Disk)
 	if f.Pace != nil {
 		f.Pace.Limit(int64(next.Scrub.Rate))
@@ -103,10 +103,10 @@ func (f *File) Reload(cfg *configs.Config, err error) {
 	} else {
 		f.Log.Info("reloaded the configuration", "taken", changes)
 	}
-	f.tell(text)
+	f.event(text)
 }
 
-func (f *File) tell(text string) {
+func (f *File) event(text string) {
 	node := f.file.Node
 	f.Record(control.Record{Kind: control.NodeConfiguration, Key: string(control.NodeConfiguration) + "/" + node, Text: "node " + node + " " + text})
 }
@@ -132,11 +132,11 @@ func (f *File) SetRestartWarnings(warnings []string) {
 func (f *File) Applied(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	before := f.undone
-	if f.undone = ""; err != nil {
-		f.undone = oneLine(err.Error())
+	before := f.applyErr
+	if f.applyErr = ""; err != nil {
+		f.applyErr = oneLine(err.Error())
 	}
-	if f.undone != "" && f.undone != before {
+	if f.applyErr != "" && f.applyErr != before {
 		f.Log.Error("could not apply all of the configuration, retrying", "error", err)
 	}
 }
@@ -173,8 +173,8 @@ func (f *File) Problems(node string) (all []string) {
 			all = append(all, fmt.Sprintf("restarting %s with its new configuration would abandon %s", node, warning))
 		}
 	}
-	if f.undone != "" {
-		all = append(all, fmt.Sprintf("%s could not apply all of its configuration, and keeps trying: %s", node, f.undone))
+	if f.applyErr != "" {
+		all = append(all, fmt.Sprintf("%s could not apply all of its configuration, and keeps trying: %s", node, f.applyErr))
 	}
 	return all
 }

@@ -15,22 +15,22 @@ import (
 )
 
 // Reloadable fields take effect, the others are reported, and an invalid file changes nothing.
-func TestAFileIsReadAgain(t *testing.T) {
+func TestReload(t *testing.T) {
 	file := configs.Defaults()
 	file.Region, file.Data = "us-east", t.TempDir()
 	file.FillDefaults()
 	var log bytes.Buffer
 	free := space.New(space.Config{Limits: file.Disk, Measure: func(string) (disk.Usage, error) { return disk.Usage{Free: 1, Total: 1}, nil }, Log: slog.New(slog.DiscardHandler)})
-	var told []string
+	var events []string
 	f := New(Deps{
-		Disk: free, Pace: scrub.NewPace(1), Log: slog.New(slog.NewTextHandler(&log, nil)), Regions: func(c *configs.Config) *configs.Config { return c },
-		Record: func(r control.Record) <-chan struct{} { told = append(told, r.Text); return nil },
+		Disk: free, Pace: scrub.NewRateLimiter(1), Log: slog.New(slog.NewTextHandler(&log, nil)), Regions: func(c *configs.Config) *configs.Config { return c },
+		Record: func(r control.Record) <-chan struct{} { events = append(events, r.Text); return nil },
 	}, &file)
 	next := file
 	next.Disk, next.Scrub.Rate = configs.Disk{StopReplicas: 20, FenceOrigins: 2}, 1<<20
 	next.Broker.MaxStore = 1 << 30
 	f.Reload(&next, nil)
-	free.Look()
+	free.Check()
 	if disk := free.Now(); disk.StopReplicas != 20 || disk.FenceOrigins != 2 {
 		t.Errorf("%+v", disk)
 	}
@@ -51,8 +51,8 @@ func TestAFileIsReadAgain(t *testing.T) {
 	if got := f.Problems("us-east-1"); got != nil {
 		t.Errorf("%+v", got)
 	}
-	if len(told) != 3 || !strings.Contains(told[0], "node us-east-1 reloaded its configuration, and applied disk.stop_replicas") || !strings.Contains(told[0], "restarted for broker.max_store") {
-		t.Errorf("%q", told)
+	if len(events) != 3 || !strings.Contains(events[0], "node us-east-1 reloaded its configuration, and applied disk.stop_replicas") || !strings.Contains(events[0], "restarted for broker.max_store") {
+		t.Errorf("%q", events)
 	}
 	for _, text := range []string{`taken="disk.stop_replicas, disk.fence_origins, scrub.rate" restart_for=broker.max_store`, "keeps the previous one"} {
 		if !strings.Contains(log.String(), text) {

@@ -18,7 +18,7 @@ import (
 
 // pollInterval is the interval between checks of the users file. A change is applied once two checks agree, because
 // editors write files in pieces.
-const lookPause = 250 * time.Millisecond
+const pollInterval = 250 * time.Millisecond
 
 // Users holds the users file, which is reloaded whenever it changes.
 type Users struct {
@@ -26,7 +26,7 @@ type Users struct {
 	set  func(*users.Directory) error
 	log  *slog.Logger
 
-	taken, seen os.FileInfo // owned by Watch; nil if stat failed
+	loaded, seen os.FileInfo // owned by Watch; nil if stat failed
 
 	mu        sync.Mutex // guards the fields below
 	directory *users.Directory
@@ -47,7 +47,7 @@ func OpenUsers(path string, log *slog.Logger) (*Users, error) {
 	if err != nil {
 		return nil, fmt.Errorf("users_file: %w", err)
 	}
-	return &Users{path: path, log: log, taken: info, seen: info, directory: directory, since: time.Now()}, nil
+	return &Users{path: path, log: log, loaded: info, seen: info, directory: directory, since: time.Now()}, nil
 }
 
 // Now returns the current users, or nil without a users file.
@@ -66,19 +66,19 @@ func (u *Users) Watch(ctx context.Context, set func(*users.Directory) error) {
 		return
 	}
 	u.set = set
-	for sleep.For(ctx, lookPause) {
-		u.look()
+	for sleep.For(ctx, pollInterval) {
+		u.poll()
 	}
 }
 
-func (u *Users) look() {
+func (u *Users) poll() {
 	now, err := os.Stat(u.path)
 	before := u.seen
 	if u.seen = now; err != nil {
 		u.seen = nil
 	}
-	if same(u.seen, before) && !same(u.seen, u.taken) {
-		u.taken = u.seen
+	if same(u.seen, before) && !same(u.seen, u.loaded) {
+		u.loaded = u.seen
 		u.read()
 	}
 }
@@ -94,7 +94,7 @@ func (u *Users) read() {
 	next, err := configs.LoadUsers(u.path)
 	if err != nil {
 		u.log.Error("the changed users file is invalid; the previous users remain in effect", "error", err)
-		u.note(nil, fmt.Sprintf("keeps the previous users: %v; fix the file, because the node would not start with it", err))
+		u.update(nil, fmt.Sprintf("keeps the previous users: %v; fix the file, because the node would not start with it", err))
 		return
 	}
 	problem := ""
@@ -103,10 +103,10 @@ func (u *Users) read() {
 		problem = fmt.Sprintf("could not apply all team permissions of the users file: %v; restart the node if this persists", err)
 	}
 	u.log.Info("reloaded the users file", "users", len(next.Users()), "teams", len(next.Teams()), "refuses_unlisted", next.RefusesUnlisted())
-	u.note(next, problem)
+	u.update(next, problem)
 }
 
-func (u *Users) note(next *users.Directory, problem string) {
+func (u *Users) update(next *users.Directory, problem string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.problem = problem; next != nil {

@@ -15,7 +15,7 @@ import (
 )
 
 // A change takes effect within a second. An invalid file changes nothing, and is reported until it is fixed.
-func TestTheUsersFileIsReadAgain(t *testing.T) {
+func TestUsersFileIsReloaded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "users.yaml")
 	write := func(text string) {
 		t.Helper()

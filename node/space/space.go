@@ -17,10 +17,10 @@ import (
 type Config struct {
 	Region geo.Region
 	Node   string
-	Folder string // the node's data directory
+	Dir    string // the node's data directory
 	Limits configs.Disk
 	// Measure returns the disk usage of a directory.
-	Measure func(folder string) (disk.Usage, error)
+	Measure func(dir string) (disk.Usage, error)
 	// MaxStore limits the broker's store, or is 0 for no limit. Stored returns its current size.
 	MaxStore configs.Bytes
 	Stored   func() (uint64, error)
@@ -39,7 +39,7 @@ type Space struct {
 	mu      sync.Mutex // guards the fields below
 	limits  configs.Disk
 	disk    admin.Disk
-	what    scarce        // the resource that disk describes
+	what    resource      // the resource that disk describes
 	changed chan struct{} // closed and replaced at every change of state
 }
 
@@ -47,7 +47,7 @@ type Space struct {
 func New(cfg Config) *Space {
 	s := &Space{cfg: cfg, limits: cfg.Limits, changed: make(chan struct{})}
 	s.watcher = disk.New(disk.Config{
-		Folder: cfg.Folder, Log: cfg.Log, Measure: s.measure,
+		Folder: cfg.Dir, Log: cfg.Log, Measure: s.measure,
 		Thresholds: thresholds(cfg.Limits),
 	})
 	return s
@@ -67,7 +67,7 @@ func (s *Space) Limit(to configs.Disk) {
 
 // measure returns the usage of the disk, and of the broker's store if that has a limit.
 func (s *Space) measure() (disk.Usage, error) {
-	usage, err := s.cfg.Measure(s.cfg.Folder)
+	usage, err := s.cfg.Measure(s.cfg.Dir)
 	if err != nil || s.cfg.MaxStore <= 0 {
 		return usage, err
 	}
@@ -83,8 +83,8 @@ var states = map[disk.State]admin.DiskState{
 }
 
 // Check measures once and publishes the result.
-func (s *Space) Look() {
-	state, _ := s.watcher.Look()
+func (s *Space) Check() {
+	state, _ := s.watcher.Check()
 	free, total, what := s.scarcest()
 	now := admin.Disk{
 		Region: s.cfg.Region, Node: s.cfg.Node, State: states[state], Free: free, Total: total,
@@ -95,7 +95,7 @@ func (s *Space) Look() {
 }
 
 // set stores the result and returns the previous state.
-func (s *Space) set(now admin.Disk, what scarce) (before admin.DiskState) {
+func (s *Space) set(now admin.Disk, what resource) (before admin.DiskState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before, now.Since = s.disk.State, s.disk.Since
@@ -117,16 +117,16 @@ func (s *Space) Now() admin.Disk {
 }
 
 // CanReplicate reports whether replicas may be written. The channel is closed when that may have changed.
-func (s *Space) Pulls() (bool, <-chan struct{}) {
+func (s *Space) CanReplicate() (bool, <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.disk.State == "" || s.disk.State == admin.DiskOK, s.changed
 }
 
 // AwaitLow blocks until replication must stop or ctx is cancelled.
-func (s *Space) AwaitScarcity(ctx context.Context) {
+func (s *Space) AwaitLow(ctx context.Context) {
 	for {
-		may, changed := s.Pulls()
+		may, changed := s.CanReplicate()
 		if !may {
 			return
 		}

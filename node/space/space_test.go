@@ -17,7 +17,7 @@ import (
 type test struct {
 	*Space
 	free, stored uint64 // percent of the disk, bytes
-	told         []string
+	reported     []string
 }
 
 func newTest(maxStore configs.Bytes) *test {
@@ -31,20 +31,20 @@ func newTest(maxStore configs.Bytes) *test {
 			}
 			return t.stored, nil
 		},
-		Changed: func(text string) { t.told = append(t.told, text) },
+		Changed: func(text string) { t.reported = append(t.reported, text) },
 	})
 	return t
 }
 
 // check measures, and verifies the state and its messages.
-func (r *test) look(t *testing.T, state admin.DiskState, refusal, scarcity string) {
+func (r *test) check(t *testing.T, state admin.DiskState, refusal, scarcity string) {
 	t.Helper()
-	r.Look()
-	pulls, _ := r.Pulls()
+	r.Check()
+	pulls, _ := r.CanReplicate()
 	if now := r.Now(); now.State != state || pulls != (scarcity == "") {
 		t.Errorf("%+v, can replicate: %v", now, pulls)
 	}
-	for got, want := range map[string]string{r.Refusal(): refusal, r.Scarcity(): scarcity} {
+	for got, want := range map[string]string{r.Refusal(): refusal, r.LowReason(): scarcity} {
 		if (got == "") != (want == "") || !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
@@ -55,29 +55,29 @@ func (r *test) look(t *testing.T, state admin.DiskState, refusal, scarcity strin
 func TestADiskFillsUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTest(0)
-		if pulls, _ := r.Pulls(); !pulls || r.Refusal() != "" {
+		if pulls, _ := r.CanReplicate(); !pulls || r.Refusal() != "" {
 			t.Error("something is blocked before the first check")
 		}
-		r.look(t, admin.DiskOK, "", "")
+		r.check(t, admin.DiskOK, "", "")
 		stopped := make(chan struct{})
-		go func() { r.AwaitScarcity(t.Context()); close(stopped) }()
+		go func() { r.AwaitLow(t.Context()); close(stopped) }()
 		synctest.Wait()
 		r.free = 8
-		r.look(t, admin.DiskLow, "", "the disk of node n1 is below 10 % free")
+		r.check(t, admin.DiskLow, "", "the disk of node n1 is below 10 % free")
 		<-stopped
 		since := r.Now().Since
 		time.Sleep(time.Second)
-		r.look(t, admin.DiskLow, "", "free some space")
+		r.check(t, admin.DiskLow, "", "free some space")
 		if !r.Now().Since.Equal(since) {
 			t.Error("Since changed without a change of state")
 		}
 		r.free = 3
-		r.look(t, admin.DiskFull, "the disk of node n1 is full: producers are refused below 5 % free", "free some space")
+		r.check(t, admin.DiskFull, "the disk of node n1 is full: producers are refused below 5 % free", "free some space")
 		r.free = 50
-		r.look(t, admin.DiskOK, "", "")
+		r.check(t, admin.DiskOK, "", "")
 		want := []string{"the disk of node n1 is low: 8.0 % free", "the disk of node n1 is full: 3.0 % free", "the disk of node n1 is ok: 50.0 % free"}
-		if !slices.Equal(r.told, want) {
-			t.Errorf("reported %q", r.told)
+		if !slices.Equal(r.reported, want) {
+			t.Errorf("reported %q", r.reported)
 		}
 	})
 }
@@ -87,13 +87,13 @@ func TestAStoreFillsUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTest(1000)
 		r.stored = 960
-		r.look(t, admin.DiskFull, "raise broker.max_store", "the store of node n1, broker.max_store (1kB)")
+		r.check(t, admin.DiskFull, "raise broker.max_store", "the store of node n1, broker.max_store (1kB)")
 		if now := r.Now(); now.Free != 40 || now.Total != 1000 {
 			t.Errorf("%+v", now)
 		}
 		r.stored = 0
-		r.look(t, admin.DiskFull, "broker.max_store", "broker.max_store")
+		r.check(t, admin.DiskFull, "broker.max_store", "broker.max_store")
 		r.stored = 1
-		r.look(t, admin.DiskOK, "", "")
+		r.check(t, admin.DiskOK, "", "")
 	})
 }

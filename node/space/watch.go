@@ -9,26 +9,26 @@ import (
 )
 
 // CheckInterval is the interval between measurements. Filling the last few percent of a disk takes longer.
-const Pause = time.Second
+const CheckInterval = time.Second
 
 // Watch monitors free space until ctx is cancelled. It stops links below one threshold and closes the gate below the
 // other, and reverses both when space is available again. While canHandOver reports that other brokers can take over,
 // the gate stays open for up to handoverTimeout.
-func (s *Space) Watch(ctx context.Context, producers *gate.Gate, heirs func(context.Context) bool) {
+func (s *Space) Watch(ctx context.Context, producers *gate.Gate, canHandOver func(context.Context) bool) {
 	for ctx.Err() == nil {
-		s.Look()
-		if s.Refusal() == "" || time.Since(s.Now().Since) >= roomHandover || !heirs(ctx) {
+		s.Check()
+		if s.Refusal() == "" || time.Since(s.Now().Since) >= handoverTimeout || !canHandOver(ctx) {
 			producers.Close(gate.Disk, s.Refusal())
 		}
-		sleep.For(ctx, Pause)
+		sleep.For(ctx, CheckInterval)
 	}
 }
 
 // UpdateGate measures immediately and updates the gate. It is called before logs are opened.
-func (s *Space) Tell(producers *gate.Gate) {
-	s.Look()
+func (s *Space) UpdateGate(producers *gate.Gate) {
+	s.Check()
 	producers.Close(gate.Disk, s.Refusal())
 }
 
 // handoverTimeout is how long a broker with a full disk may transfer leadership before it rejects producers.
-const roomHandover = 10 * time.Second
+const handoverTimeout = 10 * time.Second

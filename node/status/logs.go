@@ -28,7 +28,7 @@ type Log struct {
 	Late func() bool
 
 	mu   sync.Mutex // guards seen
-	seen seen
+	seen details
 }
 
 // Queue provides a log's queue state.
@@ -56,7 +56,7 @@ type Tuner interface {
 }
 
 // logs describes the shown logs, using the broker's listing.
-func (k *Keeper) logs(shown []*Log, listed []broker.Held, unknown bool) (all []admin.Log) {
+func (k *Collector) logs(shown []*Log, listed []broker.Held, unknown bool) (all []admin.Log) {
 	held := make(map[geo.CommitLog]broker.Held, len(listed))
 	for _, h := range listed {
 		held[h.ID] = h
@@ -83,12 +83,12 @@ func (k *Keeper) logs(shown []*Log, listed []broker.Held, unknown bool) (all []a
 }
 
 // describe returns the part of a log's status that needs no broker request.
-func (k *Keeper) describe(l *Log) admin.Log {
+func (k *Collector) describe(l *Log) admin.Log {
 	role, state := admin.RoleReplica, admin.LogWaiting
 	if l.IsOwn() {
 		role = admin.RoleOrigin
 	}
-	if logs.IsConflict(l.Now().Err) {
+	if logs.IsConflict(l.State().Err) {
 		state = admin.LogConflict
 	}
 	log := admin.Log{
@@ -100,21 +100,21 @@ func (k *Keeper) describe(l *Log) admin.Log {
 	if l.IsOwn() && !l.ID.Control() && l.ID == l.Queue.Spread().CommitLogs(l.ID.Log, l.ID.Origin)[0] {
 		log.Note = l.Note()
 	}
-	if left := cmp.Or(l.Now().Undone, l.Undone()); left != "" {
+	if left := cmp.Or(l.State().Undone, l.Undone()); left != "" {
 		log.Problem = left
 	}
-	now := l.Now()
+	now := l.State()
 	log.Opening, log.Fenced, log.Taking, log.Waiting = now.Opening, now.Fenced, now.Taking, l.Waiting()
 	return log
 }
 
 // measure adds the broker's current or last known state.
-func (k *Keeper) measure(l *Log, log admin.Log, held broker.Held) admin.Log {
+func (k *Collector) measure(l *Log, log admin.Log, held broker.Held) admin.Log {
 	extent := held.Extent
 	log.First, log.Last, log.Entries, log.Bytes = extent.First, extent.Last, extent.Entries, extent.Bytes
 	log.LastTime, log.Epoch, log.Epochs = extent.LastTime, extent.Epochs.Latest().Number, extent.Epochs
 	log.Holes = extent.Range().Len() - min(extent.Entries, extent.Range().Len())
-	if log.State == admin.LogWaiting && l.Now().Away == "" {
+	if log.State == admin.LogWaiting && l.State().Away == "" {
 		if why := k.Standstill(held); why != "" {
 			log.Problem = why
 		} else if log.State = l.state(held.Fenced); log.State == admin.LogFenced && held.Retired != "" {
@@ -131,7 +131,7 @@ func (k *Keeper) measure(l *Log, log admin.Log, held broker.Held) admin.Log {
 			log.State, log.Problem = admin.LogHalted, s.Reason
 		}
 	}
-	seen := l.looked()
+	seen := l.cached()
 	log.SealedTo, log.Deletions, log.Gaps = seen.sealed, seen.deletions, seen.gaps
 	l.Copy.ShowScrub(&log)
 	return log

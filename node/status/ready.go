@@ -11,7 +11,7 @@ import (
 )
 
 // closed yields an error for each own log that is not open.
-func (k *Keeper) closed() iter.Seq[error] {
+func (k *Collector) closed() iter.Seq[error] {
 	return func(yield func(error) bool) {
 		if why := k.Gate.For(gate.Rival); why != "" {
 			yield(errors.New(why))
@@ -35,10 +35,10 @@ func (k *Keeper) closed() iter.Seq[error] {
 }
 
 // Unready returns an error if any of the node's own logs is not open.
-func (k *Keeper) Unready() error { return errors.Join(slices.Collect(k.closed())...) }
+func (k *Collector) Unready() error { return errors.Join(slices.Collect(k.closed())...) }
 
 // Open reports whether all own logs are open. It is cheap.
-func (k *Keeper) Open() bool {
+func (k *Collector) Open() bool {
 	for range k.closed() {
 		return false
 	}
@@ -46,7 +46,7 @@ func (k *Keeper) Open() bool {
 }
 
 // Ready implements admin.Backend.
-func (k *Keeper) Ready() error {
+func (k *Collector) Ready() error {
 	if k.Members() == nil {
 		return errors.New("gossip has not been started yet")
 	}
@@ -60,4 +60,4 @@ func (k *Keeper) Ready() error {
 }
 
 // Lease implements admin.Backend.
-func (k *Keeper) Lease() (left time.Duration, elected bool) { return k.Lead.Lease() }
+func (k *Collector) Lease() (left time.Duration, elected bool) { return k.Lead.Lease() }

@@ -7,7 +7,7 @@ import (
 )
 
 // Regions lists the configured regions and those known to gossip.
-func (k *Keeper) Regions() []admin.Region {
+func (k *Collector) Regions() []admin.Region {
 	var regions []admin.Region
 	for _, name := range k.Logs.Regions {
 		regions = append(regions, admin.Region{Name: name, Configured: true, State: admin.RegionUnknown, Nodes: []admin.Node{}})
@@ -32,7 +32,7 @@ func (k *Keeper) Regions() []admin.Region {
 }
 
 // Peers implements admin.Backend.
-func (k *Keeper) Peers() []admin.Node {
+func (k *Collector) Peers() []admin.Node {
 	members := k.Members()
 	if members == nil {
 		return nil
@@ -51,7 +51,7 @@ func (k *Keeper) Peers() []admin.Node {
 }
 
 // withAbsent adds the expected brokers of this region that gossip has declared dead.
-func (k *Keeper) withAbsent(regions []admin.Region) []admin.Region {
+func (k *Collector) withAbsent(regions []admin.Region) []admin.Region {
 	members := k.Members()
 	at := slices.IndexFunc(regions, func(r admin.Region) bool { return r.Name == k.Logs.Region })
 	if at < 0 || members == nil {

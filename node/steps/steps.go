@@ -20,10 +20,10 @@ type Steps struct {
 
 // electionTimeout is how long an operation retries after a region has lost a broker. Electing a new leader takes a
 // second or two, or longer on a busy machine.
-const electionPatience = 30 * time.Second
+const electionTimeout = 30 * time.Second
 
 // PollInterval is the interval at which operations check what they wait for.
-const Pause = 200 * time.Millisecond
+const PollInterval = 200 * time.Millisecond
 
 // Plan announces a step and its total amount of work.
 func (s Steps) Plan(name string, total uint64, note string) {
@@ -31,10 +31,10 @@ func (s Steps) Plan(name string, total uint64, note string) {
 }
 
 // Retry runs idempotent work, and repeats it while the region's records have no leader.
-func (s Steps) Patiently(ctx context.Context, name string, work func(context.Context) error) error {
+func (s Steps) Retry(ctx context.Context, name string, work func(context.Context) error) error {
 	for began := time.Now(); ; {
 		err := work(ctx)
-		if err == nil || !broker.Temporary(err) || time.Since(began) > electionPatience {
+		if err == nil || !broker.Temporary(err) || time.Since(began) > electionTimeout {
 			return err
 		}
 		s.Report(admin.Step{Name: name, State: admin.StepRunning, Note: "the region's brokers are electing a leader: retrying"})
@@ -68,7 +68,7 @@ func New(report admin.Report, dry bool) Steps { return Steps{report, dry} }
 // Until polls until done returns true. It fails only if ctx is cancelled.
 func Until(ctx context.Context, done func() bool) error {
 	for !done() {
-		if !sleep.For(ctx, Pause) {
+		if !sleep.For(ctx, PollInterval) {
 			return context.Cause(ctx)
 		}
 	}

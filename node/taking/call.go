@@ -19,7 +19,7 @@ func call(ctx context.Context, nc *nats.Conn, endpoint string, request, answer a
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, askPatience)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	reply, err := nc.RequestWithContext(ctx, "$JS.API."+endpoint, body)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 )
 
 // maxOffset is above any offset that a log will reach.
-const everything = geo.Offset(1) << 62
+const maxOffset = geo.Offset(1) << 62
 
 // gapReason is recorded with the deletions for offsets that the source lacks.
 const gapReason = "the source stream has no message at this offset"
@@ -29,7 +29,7 @@ type copier struct {
 	known  geo.Ranges
 	epochs geo.Epochs
 	// maxSize limits a message, in bytes.
-	most int64
+	maxSize int64
 	// recording excludes other deletions until end is called.
 	recording func(context.Context) (end func(), err error)
 	// cover blocks until the epochs are reserved for the log.
@@ -42,23 +42,23 @@ func (c *copier) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	lacking, err := c.held.Lacking(ctx)
+	missing, err := c.held.Lacking(ctx)
 	if err != nil {
 		return err
 	}
-	if len(lacking) > 0 {
-		return fmt.Errorf("%w: offsets %s", errHoles, lacking.Brief())
+	if len(missing) > 0 {
+		return fmt.Errorf("%w: offsets %s", errHoles, missing.Brief())
 	}
 	explained, err := c.held.Explained(ctx, own.Epochs)
 	if err != nil {
 		return err
 	}
-	c.last, c.epochs, c.known = own.Last, own.Epochs, explained.Intersect(geo.Range{First: own.Last + 1, Last: everything})
+	c.last, c.epochs, c.known = own.Last, own.Epochs, explained.Intersect(geo.Range{First: own.Last + 1, Last: maxOffset})
 	// Seals beyond the end cover entries that were lost.
 	if err := c.held.DropSeals(ctx, own.Last); err != nil {
 		return err
 	}
-	if err := c.held.BeginRestore(ctx, everything); err != nil {
+	if err := c.held.BeginRestore(ctx, maxOffset); err != nil {
 		return err
 	}
 	c.out, err = c.held.Append(ctx, c.last, func(geo.Offset) {})
@@ -75,8 +75,8 @@ func (c *copier) close() {
 // is never mistaken for a loss.
 func (c *copier) write(ctx context.Context, entries []entry.Entry) error {
 	for i := range entries {
-		if size := len(entries[i].Header) + len(entries[i].Body); int64(size) > c.most {
-			return fmt.Errorf("%w: message %d has %d bytes, and %d are allowed", errLarge, entries[i].Offset, size, c.most)
+		if size := len(entries[i].Header) + len(entries[i].Body); int64(size) > c.maxSize {
+			return fmt.Errorf("%w: message %d has %d bytes, and %d are allowed", errLarge, entries[i].Offset, size, c.maxSize)
 		}
 	}
 	if err := c.record(ctx, gaps(c.last, entries)); err != nil {
@@ -104,7 +104,7 @@ func (c *copier) write(ctx context.Context, entries []entry.Entry) error {
 }
 
 // skipTo advances the log over offsets that the source lacks.
-func (c *copier) leave(ctx context.Context, through geo.Offset) error {
+func (c *copier) skipTo(ctx context.Context, through geo.Offset) error {
 	if through <= c.last {
 		return nil
 	}
@@ -136,17 +136,17 @@ func gaps(last geo.Offset, entries []entry.Entry) (gaps geo.Ranges) {
 
 // record durably marks the gaps as intentional.
 func (c *copier) record(ctx context.Context, gaps geo.Ranges) error {
-	var few geo.Ranges
+	var narrow geo.Ranges
 	for _, gap := range gaps {
 		for _, r := range c.known.Without(gap) {
 			if !c.wide(r) {
-				few = append(few, r)
+				narrow = append(narrow, r)
 			} else if err := c.newEpoch(ctx, r); err != nil {
 				return err
 			}
 		}
 	}
-	if len(few) == 0 {
+	if len(narrow) == 0 {
 		return nil
 	}
 	end, err := c.recording(ctx)
@@ -154,7 +154,7 @@ func (c *copier) record(ctx context.Context, gaps geo.Ranges) error {
 		return err
 	}
 	defer end()
-	return c.held.RecordDeletions(ctx, logs.Nothing(few), gapReason, func(uint64) {})
+	return c.held.RecordDeletions(ctx, logs.EmptyDeletions(narrow), gapReason, func(uint64) {})
 }
 
 // wide reports whether to record a gap as an epoch boundary, whose size is constant, rather than as a deletion, which

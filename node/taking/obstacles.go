@@ -27,11 +27,11 @@ type facts struct {
 	elects bool
 	queues int
 	// last is the log's last offset. begun reports that its entries came from this migration.
-	last   geo.Offset
-	begun  bool
-	most   int64
-	free   uint64 // bytes; 0 if unknown
-	copied uint64 // bytes that the log already has
+	last    geo.Offset
+	begun   bool
+	maxSize int64
+	free    uint64 // bytes; 0 if unknown
+	copied  uint64 // bytes that the log already has
 }
 
 // obstacles returns the reasons that prevent the migration, each with a remedy.

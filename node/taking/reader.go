@@ -27,7 +27,7 @@ type reader struct {
 	reading  sync.WaitGroup
 
 	mu      sync.Mutex // guards the fields below
-	room    *sync.Cond
+	notFull *sync.Cond
 	entries []entry.Entry
 	bytes   int
 	pending uint64 // messages in the source after entries
@@ -66,12 +66,12 @@ func (s *source) read(ctx context.Context, from geo.Offset, consumerName *string
 	if err != nil {
 		return nil, fmt.Errorf("read stream %s: %w", s.stream, err)
 	}
-	messages, err := consumer.Messages(jetstream.PullMaxMessagesWithBytesLimit(5000, window), jetstream.PullHeartbeat(askPatience/2))
+	messages, err := consumer.Messages(jetstream.PullMaxMessagesWithBytesLimit(5000, window), jetstream.PullHeartbeat(requestTimeout/2))
 	if err != nil {
 		return nil, fmt.Errorf("read stream %s: %w", s.stream, err)
 	}
 	r := &reader{messages: messages, arrived: make(chan struct{}, 1), pending: consumer.CachedInfo().NumPending}
-	r.room = sync.NewCond(&r.mu)
+	r.notFull = sync.NewCond(&r.mu)
 	r.reading.Go(r.receive)
 	return r, nil
 }
@@ -90,15 +90,15 @@ func (r *reader) receive() {
 			r.fail(err)
 			return
 		}
-		about, err := m.Metadata()
-		if err == nil && about.Sequence.Consumer != next {
-			err = fmt.Errorf("received consumer sequence %d, expected %d", about.Sequence.Consumer, next)
+		meta, err := m.Metadata()
+		if err == nil && meta.Sequence.Consumer != next {
+			err = fmt.Errorf("received consumer sequence %d, expected %d", meta.Sequence.Consumer, next)
 		}
 		if err != nil {
 			r.fail(err)
 			return
 		}
-		if !r.put(entryOf(m, about), about.NumPending) {
+		if !r.put(entryOf(m, meta), meta.NumPending) {
 			return
 		}
 	}
@@ -108,10 +108,10 @@ func (r *reader) put(e entry.Entry, pending uint64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for r.bytes >= window && r.err == nil {
-		r.room.Wait()
+		r.notFull.Wait()
 	}
 	r.entries, r.bytes, r.pending = append(r.entries, e), r.bytes+e.Size(), pending
-	r.ring()
+	r.notify()
 	return r.err == nil
 }
 
@@ -121,11 +121,11 @@ func (r *reader) fail(err error) {
 	if r.err == nil {
 		r.err = err
 	}
-	r.room.Broadcast()
-	r.ring()
+	r.notFull.Broadcast()
+	r.notify()
 }
 
-func (r *reader) ring() {
+func (r *reader) notify() {
 	select {
 	case r.arrived <- struct{}{}:
 	default:
@@ -133,14 +133,14 @@ func (r *reader) ring() {
 }
 
 // next returns the buffered entries and the source's remaining backlog. It blocks for up to timeout if there are none.
-func (r *reader) take(ctx context.Context, patience time.Duration) (entries []entry.Entry, pending uint64, err error) {
-	timer := time.NewTimer(patience)
+func (r *reader) next(ctx context.Context, timeout time.Duration) (entries []entry.Entry, pending uint64, err error) {
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	for {
 		r.mu.Lock()
 		entries, pending, err = r.entries, r.pending, r.err
 		r.entries, r.bytes = nil, 0
-		r.room.Broadcast()
+		r.notFull.Broadcast()
 		r.mu.Unlock()
 		if len(entries) > 0 {
 			return entries, pending, nil // the next call returns any error
@@ -159,10 +159,10 @@ func (r *reader) take(ctx context.Context, patience time.Duration) (entries []en
 }
 
 // entryOf converts a message deterministically, because other regions may already have the entry.
-func entryOf(m jetstream.Msg, about *jetstream.MsgMetadata) entry.Entry {
-	at := about.Timestamp.UnixNano()
+func entryOf(m jetstream.Msg, meta *jetstream.MsgMetadata) entry.Entry {
+	at := meta.Timestamp.UnixNano()
 	return entry.Entry{
-		Offset: geo.Offset(about.Sequence.Stream), Time: at, Kept: at,
+		Offset: geo.Offset(meta.Sequence.Stream), Time: at, Kept: at,
 		Subject: []byte(m.Subject()), Header: headerBlock(m.Headers()), Body: m.Data(),
 	}
 }

@@ -146,8 +146,8 @@ func limitDifference[T ~int64](option string, stream, log, used T) string {
 func sizeDifference(f facts) string {
 	limit := int64(f.stream.MaxMsgSize)
 	return cmp.Or(
-		when(f.largest > f.most && (limit <= 0 || limit > f.most), "a message of more than %d bytes stops the copy, and the other server accepts %d; see broker.max_payload", f.most, f.largest),
-		when(limit > 0 && limit < f.most, "the stream accepts messages of up to %d bytes and the log of up to %d; see broker.max_payload", limit, f.most),
+		when(f.largest > f.maxSize && (limit <= 0 || limit > f.maxSize), "a message of more than %d bytes stops the copy, and the other server accepts %d; see broker.max_payload", f.maxSize, f.largest),
+		when(limit > 0 && limit < f.maxSize, "the stream accepts messages of up to %d bytes and the log of up to %d; see broker.max_payload", limit, f.maxSize),
 	)
 }
 

@@ -65,7 +65,7 @@ func TestSettingsAreRefusedOrWarnedAbout(t *testing.T) {
 	} {
 		f := facts{
 			log:   configs.Log{Topics: []geo.Topic{"sales.>"}, DedupeWindow: 2 * time.Minute},
-			state: jetstream.StreamState{Consumers: 2}, most: 1 << 20,
+			state: jetstream.StreamState{Consumers: 2}, maxSize: 1 << 20,
 		}
 		for _, into := range []any{&f.stream, &f.settings} {
 			if err := json.Unmarshal([]byte(config), into); err != nil {
@@ -83,7 +83,7 @@ func TestSettingsAreRefusedOrWarnedAbout(t *testing.T) {
 }
 
 func TestMessagesBeyondTheLogsLimitsAreWarnedAbout(t *testing.T) {
-	f := facts{largest: 8 << 20, most: 1 << 20, state: jetstream.StreamState{Msgs: 11, Bytes: 1001, FirstTime: time.Now().Add(-2 * time.Hour)}}
+	f := facts{largest: 8 << 20, maxSize: 1 << 20, state: jetstream.StreamState{Msgs: 11, Bytes: 1001, FirstTime: time.Now().Add(-2 * time.Hour)}}
 	f.log.Retention = configs.Retention{MaxAge: time.Hour, MaxBytes: 1000, MaxEntries: 10}
 	if got := warnedSettings(f); got != "max_age max_bytes max_msg_size max_msgs" {
 		t.Errorf("got warnings for %q", got)

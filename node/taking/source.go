@@ -21,9 +21,9 @@ import (
 
 const (
 	// requestTimeout limits a request to the source server.
-	askPatience = 5 * time.Second
+	requestTimeout = 5 * time.Second
 	// probeInterval separates probes of the stream's end.
-	probePause = 5 * time.Millisecond
+	probeInterval = 5 * time.Millisecond
 	// impossible is an expected sequence that no stream reaches.
 	impossible = 1 << 62
 	// probeSize is the max_msg_size that a stream needs to accept the header of a probe.
@@ -33,7 +33,7 @@ const (
 )
 
 // errRecreated reports that the stream is not the one with which the migration started.
-var errOther = errors.New("the stream was recreated after the migration started, so the log holds messages of the previous one. Migrate the new stream into another log")
+var errRecreated = errors.New("the stream was recreated after the migration started, so the log holds messages of the previous one. Migrate the new stream into another log")
 
 // source is a stream on another server. Its connection does not reconnect.
 type source struct {
@@ -44,7 +44,7 @@ type source struct {
 
 // dial connects to one of the servers in from.
 func dial(from, stream string, access *admin.Access) (*source, error) {
-	options := []nats.Option{nats.Name("geomq log take"), nats.Timeout(askPatience), nats.NoReconnect(), nats.IgnoreDiscoveredServers()}
+	options := []nats.Option{nats.Name("geomq log take"), nats.Timeout(requestTimeout), nats.NoReconnect(), nats.IgnoreDiscoveredServers()}
 	more, err := optionsOf(access)
 	if err != nil {
 		return nil, err
@@ -53,7 +53,7 @@ func dial(from, stream string, access *admin.Access) (*source, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", from, err)
 	}
-	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(askPatience))
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(requestTimeout))
 	if err != nil {
 		nc.Close()
 		return nil, err
@@ -123,7 +123,7 @@ func (s *source) release(ctx context.Context) (end geo.Offset, err error) {
 		if probed && end == before && uint64(end) == info.State.LastSeq {
 			return end, nil
 		}
-		if before = end; !sleep.For(ctx, probePause) {
+		if before = end; !sleep.For(ctx, probeInterval) {
 			return 0, context.Cause(ctx)
 		}
 	}
@@ -146,7 +146,7 @@ func (s *source) probe(ctx context.Context) (geo.Offset, error) {
 }
 
 // verifyTail checks that the log's last entry equals the stream's message at that offset, if both exist.
-func (s *source) agrees(ctx context.Context, held logs.Stored, last geo.Offset) error {
+func (s *source) verifyTail(ctx context.Context, held logs.Stored, last geo.Offset) error {
 	stream, err := s.js.Stream(ctx, s.stream)
 	if err != nil {
 		return err
@@ -167,7 +167,7 @@ func (s *source) agrees(ctx context.Context, held logs.Stored, last geo.Offset) 
 	}
 	var hasher entry.Hasher
 	if hasher.Entry(&ours) != hasher.Entry(&theirs) {
-		return fmt.Errorf("%w: offset %d", errMixed, last)
+		return fmt.Errorf("%w: offset %d", errDiverged, last)
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ const (
 	begun     phase = "begun"     // the log is being closed, and must be empty
 	follows   phase = "follows"   // the log copies the stream
 	cutting   phase = "cutting"   // the stream loses its subjects, and the log opens once it has caught up
-	gaveUp    phase = "gave up"   // the log stays closed with the messages copied so far
+	aborted   phase = "gave up"   // the log stays closed with the messages copied so far
 	returning phase = "returning" // aborted, but the stream's subjects are not restored yet
 	over      phase = "over"      // the log is open
 )
@@ -51,7 +51,7 @@ func (s state) String() string {
 }
 
 // active reports whether the phase has work to do.
-func (s state) works() bool {
+func (s state) active() bool {
 	return s.Phase == begun || s.Phase == follows || s.Phase == cutting || s.Phase == returning
 }
 
@@ -65,7 +65,7 @@ func (s state) why(log geo.LogName) string {
 		return fmt.Sprintf("it is migrating %s, and opens with geomq log take %s --cut-over", s.of(), log)
 	case cutting:
 		return fmt.Sprintf("it is migrating %s, and opens when it has caught up", s.of())
-	case gaveUp, returning:
+	case aborted, returning:
 		return fmt.Sprintf("the migration of %s was aborted: geomq log take %s --from %s --stream %s resumes it", s.of(), log, s.From, s.Stream)
 	}
 	return ""
@@ -73,10 +73,10 @@ func (s state) why(log geo.LogName) string {
 
 // Suspend returns the migration state for a copy of a log, and why that copy is closed. The copy does not contact the
 // source server until an operator resumes the migration.
-func Resting(log geo.LogName, remembered string) (next, why string, err error) {
-	s, err := parse(remembered)
-	if s.works() {
-		s.Phase, s.Subjects = gaveUp, nil
+func Suspend(log geo.LogName, stored string) (next, why string, err error) {
+	s, err := parse(stored)
+	if s.active() {
+		s.Phase, s.Subjects = aborted, nil
 	}
 	return s.String(), s.why(log), err
 }

@@ -13,7 +13,7 @@ import (
 	"geomq/geo/entry"
 )
 
-func TestWhatStandsInTheWay(t *testing.T) {
+func TestObstacles(t *testing.T) {
 	for want, change := range map[string]func(*facts){
 		"":                     func(*facts) {},
 		"master and slaves":    func(f *facts) { f.elects = true },
@@ -27,7 +27,7 @@ func TestWhatStandsInTheWay(t *testing.T) {
 		"no topic for the stream's subjects >":       func(f *facts) { f.stream.Subjects = []string{">"} },
 		"disk has only 1.0":                          func(f *facts) { f.state.Bytes, f.free = 2e6, 1e6 },
 	} {
-		f := facts{stream: jetstream.StreamConfig{Subjects: []string{"sales.*.eu"}}, log: configs.Log{Name: "SALES", Topics: []geo.Topic{"sales.>"}}, region: "us-east", queues: 1, most: 1 << 20}
+		f := facts{stream: jetstream.StreamConfig{Subjects: []string{"sales.*.eu"}}, log: configs.Log{Name: "SALES", Topics: []geo.Topic{"sales.>"}}, region: "us-east", queues: 1, maxSize: 1 << 20}
 		change(&f)
 		if got := strings.Join(obstacles(f), "; "); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("got %q, want %q", got, want)
@@ -40,7 +40,7 @@ func TestWhatStandsInTheWay(t *testing.T) {
 }
 
 // Gaps are found between the entries, and between the log's end and the first entry.
-func TestGapsStayGaps(t *testing.T) {
+func TestGapsArePreserved(t *testing.T) {
 	some := func(offsets ...geo.Offset) (all []entry.Entry) {
 		for _, o := range offsets {
 			all = append(all, entry.Entry{Offset: o})
@@ -67,7 +67,7 @@ func TestGapsStayGaps(t *testing.T) {
 }
 
 // It resumes at its first unacknowledged message, but never beyond the log.
-func TestAConsumerGoesOnWhereItWas(t *testing.T) {
+func TestConsumerResumesAtItsPosition(t *testing.T) {
 	c := &jetstream.ConsumerInfo{AckFloor: jetstream.SequenceInfo{Stream: 10}, Delivered: jetstream.SequenceInfo{Stream: 20}, Config: jetstream.ConsumerConfig{AckPolicy: jetstream.AckExplicitPolicy}}
 	if got := nextOf(c, 100); got != 11 {
 		t.Errorf("it resumes at %d", got)
@@ -78,7 +78,7 @@ func TestAConsumerGoesOnWhereItWas(t *testing.T) {
 }
 
 // Another region may already have the entry.
-func TestTheSameMessageIsTheSameEntry(t *testing.T) {
+func TestHeaderBlockIsDeterministic(t *testing.T) {
 	h := nats.Header{"b": {"2", "1"}, "A": {"x"}, "c": {""}}
 	for range 20 {
 		if got := string(headerBlock(h)); got != "NATS/1.0\r\nA: x\r\nb: 2\r\nb: 1\r\nc: \r\n\r\n" {
@@ -90,16 +90,16 @@ func TestTheSameMessageIsTheSameEntry(t *testing.T) {
 	}
 }
 
-func TestStatesAreReadAsTheyWereWritten(t *testing.T) {
+func TestStateRoundTrip(t *testing.T) {
 	s := state{Phase: cutting, From: "nats://old:4222", Stream: "SALES", Created: time.Unix(1, 2).UTC(), Subjects: []string{"sales.>"}}
 	got, err := parse(s.String())
-	if err != nil || got.String() != s.String() || !got.works() || got.why("SALES") == "" {
+	if err != nil || got.String() != s.String() || !got.active() || got.why("SALES") == "" {
 		t.Errorf("%v, %v", got, err)
 	}
-	if none, err := parse(""); err != nil || none.works() || none.String() != "" || none.why("SALES") != "" {
+	if none, err := parse(""); err != nil || none.active() || none.String() != "" || none.why("SALES") != "" {
 		t.Errorf("%v, %v", none, err)
 	}
-	if s.Phase = over; s.works() || s.why("SALES") != "" {
+	if s.Phase = over; s.active() || s.why("SALES") != "" {
 		t.Error("a log that has taken over its stream stays closed")
 	}
 }

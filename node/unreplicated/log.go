@@ -25,26 +25,26 @@ type Log struct {
 	// admitted is the time until which an operator has suspended the limit.
 	admitted time.Time
 	// delay is how long gateways delay the log's messages.
-	hold time.Duration
+	delay time.Duration
 }
 
 // New returns a Log that is ready to Watch.
 func New(log *logs.Log, queue Queue) *Log { return &Log{Log: log, queue: queue} }
 
-func (l *Log) slow(hold time.Duration) {
+func (l *Log) setDelay(delay time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.hold = hold
+	l.delay = delay
 }
 
 // Delay returns how long gateways delay the log's messages; zero while an operator has suspended the limit.
-func (l *Log) Hold() time.Duration {
+func (l *Log) Delay() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if time.Now().Before(l.admitted) {
 		return 0
 	}
-	return l.hold
+	return l.delay
 }
 
 // refusal returns the Problem unless an operator has suspended the limit.

@@ -19,38 +19,38 @@ import (
 
 const (
 	// PollInterval is how often other regions are queried for their last offsets.
-	Pause = time.Second
+	PollInterval = time.Second
 	// queryTimeout limits those queries.
-	askLimit = 800 * time.Millisecond
+	queryTimeout = 800 * time.Millisecond
 )
 
 // Watch enforces the limit on the messages that would be lost with this region, until ctx is cancelled.
 func (l *Log) Watch(ctx context.Context) {
 	limit := l.Config.MaxUnreplicated
 	ends := map[geo.Region]geo.Offset{}
-	var slower brake
+	var th throttle
 	last := time.Now()
-	for ; sleep.For(ctx, Pause); l.refuse() {
+	for ; sleep.For(ctx, PollInterval); l.refuse() {
 		if !l.Opened() || !l.Leads.Load() {
-			slower = brake{}
-			l.slow(0)
+			th = throttle{}
+			l.setDelay(0)
 			continue
 		}
 		extent, err := l.Stored().Extent(ctx)
 		if err != nil {
 			continue
 		}
-		l.ask(ctx, ends, extent.Last)
+		l.poll(ctx, ends, extent.Last)
 		copied := min(reached(ends, limit.Regions), extent.Last)
-		more := extent.Epochs.Between(copied, extent.Last)
+		backlog := extent.Epochs.Between(copied, extent.Last)
 		if limit.Action == configs.ActionSlow {
-			l.slow(slower.step(extent.Last, extent.Last-geo.Offset(more), limit.Entries, time.Since(last)))
+			l.setDelay(th.step(extent.Last, extent.Last-geo.Offset(backlog), limit.Entries, time.Since(last)))
 			last = time.Now()
 		}
 		text := ""
 		// Hysteresis: the problem ends only when the backlog is down to half of the limit.
-		if most := uint64(limit.Entries); more > most || l.Problem() != "" && more > most/2 {
-			text = fmt.Sprintf("up to %d messages are in fewer than %d other regions, and max_unreplicated allows %d: see which links are lagging: geomq link ls", more, limit.Regions, most)
+		if allowed := uint64(limit.Entries); backlog > allowed || l.Problem() != "" && backlog > allowed/2 {
+			text = fmt.Sprintf("up to %d messages are in fewer than %d other regions, and max_unreplicated allows %d: see which links are lagging: geomq link ls", backlog, limit.Regions, allowed)
 		}
 		if l.set(text) {
 			l.Event(control.LogUnreplicated, cmp.Or(text, "other regions have caught up"))
@@ -60,8 +60,8 @@ func (l *Log) Watch(ctx context.Context) {
 
 // poll records the last offsets of the other regions. An unreachable region keeps its previous value, which initially
 // is the local last offset at the first poll.
-func (l *Log) ask(ctx context.Context, ends map[geo.Region]geo.Offset, own geo.Offset) {
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+func (l *Log) poll(ctx context.Context, ends map[geo.Region]geo.Offset, own geo.Offset) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	var asking sync.WaitGroup
 	var mu sync.Mutex

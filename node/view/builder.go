@@ -18,12 +18,12 @@ import (
 
 const (
 	// retryDelay is the delay after an error.
-	again = 500 * time.Millisecond
+	retryDelay = 500 * time.Millisecond
 	// skipMargin is the number of offsets skipped if the view's tail may be lost. It exceeds what is written between
 	// two JetStream syncs, which are 2 min apart.
-	leftOut = 1_000_000
+	skipMargin = 1_000_000
 	// checkpointInterval is the interval at which a Builder saves a checkpoint and trims the view.
-	noteEvery = 10 * time.Second
+	checkpointInterval = 10 * time.Second
 )
 
 // errBehind reports that a local replica was truncated below its merged position. The next run retries.
@@ -53,9 +53,9 @@ type Config struct {
 	// Ceiling, if set, bounds the offsets that a view ending at last had used before it was restored or copied.
 	Ceiling func(last geo.Offset) (geo.Offset, error)
 	// Report is called with the reason when the view stalls, and with "" when it resumes.
-	Tell func(problem string)
+	Report func(problem string)
 	// CheckpointFile stores the Builder's checkpoints.
-	Notes string
+	CheckpointFile string
 	// MaxAge returns the current age limit. Nil or 0 means no limit.
 	MaxAge func() time.Duration
 	Logger *slog.Logger
@@ -66,44 +66,44 @@ type Builder struct{ Config }
 
 // Run merges until ctx is cancelled, and retries after errors.
 func (b *Builder) Run(ctx context.Context) {
-	var beside sync.WaitGroup
-	defer beside.Wait()
-	beside.Go(func() { b.forget(ctx) })
-	defer b.Tell("")
-	said := ""
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { b.prune(ctx) })
+	defer b.Report("")
+	lastErr := ""
 	for ctx.Err() == nil {
 		err := b.merge(ctx)
 		if ctx.Err() != nil {
 			return
 		}
 		text := fmt.Sprint(err)
-		if text != said {
+		if text != lastErr {
 			b.Logger.Warn("the merged view stopped, resuming from its last entry", "error", err)
-			said = text
+			lastErr = text
 		}
-		b.Tell(text)
-		sleep.For(ctx, again)
+		b.Report(text)
+		sleep.For(ctx, retryDelay)
 	}
 }
 
 // merger is one run of a Builder, which starts at the view's last entry. It is owned by the goroutine that called
 // merge.
-type merging struct {
+type merger struct {
 	*Builder
-	view     mirror.Replica
-	appender mirror.Appender
-	last     geo.Offset // last offset passed to the appender
-	vector   Vector
-	epochs   map[geo.CommitLog]geo.Epochs
-	horizon  *dedupe.Horizon
-	applied  *mark
-	crowded  time.Time // last warning about the key capacity
-	points   []point
-	there    there // after a power failure
-	unsure   bool  // a possible loss has not been repaired yet
-	proof    geo.Offset
-	out      []entry.Entry // scratch
-	headers  []byte        // scratch for the headers of out
+	view        mirror.Replica
+	appender    mirror.Appender
+	last        geo.Offset // last offset passed to the appender
+	vector      Vector
+	epochs      map[geo.CommitLog]geo.Epochs
+	horizon     *dedupe.Horizon
+	applied     *watermark
+	warnedAt    time.Time // last warning about the key capacity
+	checkpoints []checkpoint
+	survivors   survivors // after a power failure
+	recovering  bool      // a possible loss has not been repaired yet
+	proof       geo.Offset
+	out         []entry.Entry // scratch
+	headers     []byte        // scratch for the headers of out
 }
 
 // batch holds entries from a reader, which may reuse them once done is closed.
@@ -115,12 +115,12 @@ type batch struct {
 }
 
 func (b *Builder) merge(ctx context.Context) error {
-	m := &merging{Builder: b, epochs: map[geo.CommitLog]geo.Epochs{}, applied: newMark(), horizon: dedupe.NewHorizon(dedupe.HorizonConfig{})}
+	m := &merger{Builder: b, epochs: map[geo.CommitLog]geo.Epochs{}, applied: newWatermark(), horizon: dedupe.NewHorizon(dedupe.HorizonConfig{})}
 	if err := m.begin(ctx); err != nil {
 		return err
 	}
 	defer m.appender.Close()
-	b.Tell("")
+	b.Report("")
 	ctx, cancel := context.WithCancel(ctx)
 	var readers sync.WaitGroup
 	defer readers.Wait()
@@ -130,20 +130,20 @@ func (b *Builder) merge(ctx context.Context) error {
 		from := m.vector[log].Offset + 1
 		readers.Go(func() { b.read(ctx, log, from, batches) })
 	}
-	notes := time.NewTicker(noteEvery)
+	notes := time.NewTicker(checkpointInterval)
 	defer notes.Stop()
 	for {
 		select {
 		case <-ctx.Done():
-			return m.note(context.WithoutCancel(ctx))
+			return m.saveCheckpoint(context.WithoutCancel(ctx))
 		case <-m.appender.Done():
 			return m.appender.Err()
 		case <-notes.C:
-			if err := errors.Join(m.settle(), m.note(ctx), m.trim(ctx)); err != nil {
+			if err := errors.Join(m.settle(), m.saveCheckpoint(ctx), m.trim(ctx)); err != nil {
 				return err
 			}
 		case next := <-batches:
-			err := m.take(ctx, next)
+			err := m.mergeBatch(ctx, next)
 			close(next.done)
 			if err != nil {
 				return err
@@ -153,7 +153,7 @@ func (b *Builder) merge(ctx context.Context) error {
 }
 
 // begin recovers the view's end and merge position.
-func (m *merging) begin(ctx context.Context) error {
+func (m *merger) begin(ctx context.Context) error {
 	var err error
 	if m.view, err = m.Open(ctx); err != nil {
 		return err
@@ -172,47 +172,47 @@ func (m *merging) begin(ctx context.Context) error {
 			return err
 		}
 	}
-	m.points, m.unsure = m.readNotes(), !m.TailSafe() || m.last < ceiling
-	if m.unsure {
-		if err := m.goBack(ctx, extent); err != nil {
+	m.checkpoints, m.recovering = m.readCheckpoints(), !m.TailSafe() || m.last < ceiling
+	if m.recovering {
+		if err := m.rewind(ctx, extent); err != nil {
 			return err
 		}
 	}
-	if err := m.remember(ctx); err != nil {
+	if err := m.loadHorizon(ctx); err != nil {
 		return err
 	}
 	m.applied.set(m.last)
 	if m.appender, err = m.view.Append(ctx, m.last, m.applied.set); err != nil {
 		return err
 	}
-	if !m.unsure {
+	if !m.recovering {
 		return nil
 	}
 	used := max(m.last, ceiling)
 	if used == 0 {
-		m.unsure = false
+		m.recovering = false
 		return m.Settle()
 	}
 	m.Logger.Warn("the newest entries of the merged view may have been lost; they are merged again at new offsets", "last", m.last)
-	if err := m.appender.Skip(ctx, used+leftOut); err != nil {
+	if err := m.appender.Skip(ctx, used+skipMargin); err != nil {
 		return errors.Join(err, m.appender.Close())
 	}
-	m.last = used + leftOut
+	m.last = used + skipMargin
 	return nil
 }
 
 // settle records that a possible loss is repaired, once the view has stored an entry whose vector is beyond the old
 // position.
-func (m *merging) settle() error {
-	if !m.unsure || m.proof == 0 || !m.applied.reached(m.proof) {
+func (m *merger) settle() error {
+	if !m.recovering || m.proof == 0 || !m.applied.reached(m.proof) {
 		return nil
 	}
-	m.unsure = false
+	m.recovering = false
 	return m.Settle()
 }
 
 // mergeBatch merges a batch.
-func (m *merging) take(ctx context.Context, b batch) error {
+func (m *merger) mergeBatch(ctx context.Context, b batch) error {
 	m.out, m.headers = m.out[:0], m.headers[:0]
 	for i := range b.entries {
 		e := &b.entries[i]
@@ -224,11 +224,11 @@ func (m *merging) take(ctx context.Context, b batch) error {
 			return err
 		}
 		m.vector[b.log] = At{Epoch: b.epochs.At(e.Offset), Offset: e.Offset}
-		if !fresh || m.there.has(b.log, e) {
+		if !fresh || m.survivors.has(b.log, e) {
 			continue
 		}
 		m.last++
-		if m.unsure && m.proof == 0 && m.there.passed(m.vector) {
+		if m.recovering && m.proof == 0 && m.survivors.passed(m.vector) {
 			m.proof = m.last
 		}
 		begin := len(m.headers)
@@ -246,7 +246,7 @@ func (m *merging) take(ctx context.Context, b batch) error {
 }
 
 // fresh reports whether an entry's key is not in the view yet.
-func (m *merging) fresh(ctx context.Context, log geo.CommitLog, e *entry.Entry) (bool, error) {
+func (m *merger) fresh(ctx context.Context, log geo.CommitLog, e *entry.Entry) (bool, error) {
 	c := copyOf(log, e)
 	found := m.horizon.Judge(c)
 	for ; found.Verdict == dedupe.Forgotten; found = m.horizon.Judge(c) {
@@ -258,8 +258,8 @@ func (m *merging) fresh(ctx context.Context, log geo.CommitLog, e *entry.Entry) 
 		}
 		m.horizon.Recalled()
 	}
-	if found.Unsure && time.Since(m.crowded) > time.Minute {
-		m.crowded = time.Now()
+	if found.Unsure && time.Since(m.warnedAt) > time.Minute {
+		m.warnedAt = time.Now()
 		m.Logger.Warn("too many keys within a few minutes; a duplicate may enter the merged view", "from", log.Stream(), "offset", e.Offset)
 	}
 	return found.Verdict == dedupe.Fresh, nil
@@ -276,7 +276,7 @@ func copyOf(log geo.CommitLog, e *entry.Entry) dedupe.Copy {
 }
 
 // keys calls each for the entries of a range. It fails while a truncated replica lacks some of them.
-func (m *merging) keys(ctx context.Context, stretch dedupe.Stretch, each func(dedupe.Copy)) error {
+func (m *merger) keys(ctx context.Context, stretch dedupe.Stretch, each func(dedupe.Copy)) error {
 	held, err := m.Holder.Held(ctx, stretch.Log)
 	if err != nil {
 		return err

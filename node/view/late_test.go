@@ -130,11 +130,11 @@ func (m memories) read(_ context.Context, log geo.CommitLog, r geo.Range) iter.S
 // build merges the logs of two regions until stop is called.
 func (m memories) build(t *testing.T, notes string) (stop func()) {
 	b := &Builder{Config{
-		View: all, Logs: []geo.CommitLog{east, west}, Holder: m, Entries: m.read, Notes: notes, Logger: slog.New(slog.DiscardHandler),
+		View: all, Logs: []geo.CommitLog{east, west}, Holder: m, Entries: m.read, CheckpointFile: notes, Logger: slog.New(slog.DiscardHandler),
 		Open:     func(context.Context) (mirror.Replica, error) { return m[all], nil },
 		TailSafe: func() bool { return true },
 		Position: func(context.Context) (string, error) { return "", nil },
-		Tell: func(problem string) {
+		Report: func(problem string) {
 			if problem != "" {
 				t.Error(problem)
 			}
@@ -151,7 +151,7 @@ var east, west, all = log(geo.SoleQueue, "us-east"), log(geo.SoleQueue, "eu-west
 // us-east accepts a message and goes down before replicating it. The producer resends it in eu-west, which then
 // receives more plain IDs in two hours than fit in memory. Then us-east returns, possibly with a clock that was an hour
 // off.
-func TestTheViewKnowsAFirstCopyThatComesTwoHoursLater(t *testing.T) {
+func TestDuplicateIsDetectedTwoHoursLater(t *testing.T) {
 	for _, c := range []struct {
 		name      string
 		off       time.Duration // of us-east's clock

@@ -10,7 +10,7 @@ import (
 )
 
 // Lifecycle implements lifecycle.Feature for merged views.
-type Lifecycle struct{ *Keeper }
+type Lifecycle struct{ *Manager }
 
 // Name implements lifecycle.Feature.
 func (Lifecycle) Name() string { return "views" }

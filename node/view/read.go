@@ -17,7 +17,7 @@ func (b *Builder) read(ctx context.Context, log geo.CommitLog, from geo.Offset, 
 		if ctx.Err() == nil && !errors.Is(err, mirror.ErrNoLog) {
 			b.Logger.Debug("could not read a log for the merged view, retrying", "log", log.Stream(), "from", from, "error", err)
 		}
-		sleep.For(ctx, again)
+		sleep.For(ctx, retryDelay)
 	}
 }
 
@@ -58,15 +58,15 @@ func (b *Builder) readOn(ctx context.Context, log geo.CommitLog, from *geo.Offse
 }
 
 // watermark is the last offset that the view has stored.
-type mark struct {
+type watermark struct {
 	mu      sync.Mutex // guards the fields below
 	at      geo.Offset
 	changed chan struct{} // closed when at changes
 }
 
-func newMark() *mark { return &mark{changed: make(chan struct{})} }
+func newWatermark() *watermark { return &watermark{changed: make(chan struct{})} }
 
-func (m *mark) set(at geo.Offset) {
+func (m *watermark) set(at geo.Offset) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.at = at
@@ -74,19 +74,19 @@ func (m *mark) set(at geo.Offset) {
 	m.changed = make(chan struct{})
 }
 
-func (m *mark) reached(at geo.Offset) bool {
+func (m *watermark) reached(at geo.Offset) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.at >= at
 }
 
 // await blocks until the view has stored at. It returns false if writing fails or ctx is cancelled.
-func (m *mark) await(ctx context.Context, at geo.Offset, failed <-chan struct{}) bool {
+func (m *watermark) await(ctx context.Context, at geo.Offset, failed <-chan struct{}) bool {
 	for {
 		m.mu.Lock()
-		there, changed := m.at >= at, m.changed
+		done, changed := m.at >= at, m.changed
 		m.mu.Unlock()
-		if there {
+		if done {
 			return true
 		}
 		select {

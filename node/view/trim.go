@@ -9,7 +9,7 @@ import (
 
 // trim removes entries older than MaxAge. prune alone is not enough, because the replicas of a down region are not
 // trimmed.
-func (m *merging) trim(ctx context.Context) error {
+func (m *merger) trim(ctx context.Context) error {
 	extent, err := m.view.Extent(ctx)
 	if err != nil || extent.Entries < 2 || m.MaxAge == nil {
 		return err

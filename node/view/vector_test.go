@@ -13,7 +13,7 @@ func log(queue geo.Queue, region geo.Region) geo.CommitLog {
 	return geo.CommitLog{Log: "ORDERS", Queue: queue, Origin: region}
 }
 
-func TestVectorsComeBack(t *testing.T) {
+func TestVectorRoundTrip(t *testing.T) {
 	v := Vector{log(0, "us-east"): {1, 17}, log(1, "us-east"): {2, 60020}, log(geo.SoleQueue, "ap-south"): {1, 0}}
 	text := v.Text(log(1, "us-east"))
 	if text != "ORDERS-1@us-east=2:60020 ORDERS-0@us-east=1:17 ORDERS@ap-south=1:0" {

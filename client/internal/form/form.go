@@ -28,9 +28,9 @@ const (
 	metaEscaped = "geomq.escaped"
 
 	// timeHeader is present in every escaped entry.
-	timeLine = "Geomq-Time"
+	timeHeader = "Geomq-Time"
 
-	retryWait = 200 * time.Millisecond
+	retryDelay = 200 * time.Millisecond
 )
 
 // ErrMetadata means that a stream's metadata is invalid, so its entries cannot be decoded. It was not written by geomq.
@@ -68,7 +68,7 @@ func IsFiller(subject string) bool { return strings.HasPrefix(subject, "geomq.ho
 // ordered.ErrGone and ctx's error. Entry waits for an unavailable broker until ctx ends.
 func (s *Stream) Entry(ctx context.Context, m ordered.Message) (e entry.Entry, escaped bool, err error) {
 	header := m.Headers()
-	if !s.replica && header[timeLine] == nil {
+	if !s.replica && header[timeHeader] == nil {
 		return e, false, nil
 	}
 	e, err = entry.FromStored(m.Offset, []byte(m.Subject()), entry.Block(header), m.Data())
@@ -84,7 +84,7 @@ func (s *Stream) Entry(ctx context.Context, m ordered.Message) (e entry.Entry, e
 
 func (s *Stream) isEscaped(ctx context.Context, offset geo.Offset) (bool, error) {
 	for offset > s.known {
-		err := s.learn(ctx)
+		err := s.fetchMetadata(ctx)
 		switch {
 		case errors.Is(err, ErrMetadata):
 			return false, err
@@ -96,7 +96,7 @@ func (s *Stream) isEscaped(ctx context.Context, offset geo.Offset) (bool, error)
 		select {
 		case <-ctx.Done():
 			return false, ctx.Err()
-		case <-time.After(retryWait):
+		case <-time.After(retryDelay):
 		}
 	}
 	return s.escaped.Contains(offset), nil
@@ -104,7 +104,7 @@ func (s *Stream) isEscaped(ctx context.Context, offset geo.Offset) (bool, error)
 
 // fetchMetadata fetches the last offset before the metadata, because in a single response the offset may be newer than
 // the metadata.
-func (s *Stream) learn(ctx context.Context) error {
+func (s *Stream) fetchMetadata(ctx context.Context) error {
 	before, err := s.js.Stream(ctx, s.name)
 	if err != nil {
 		return err

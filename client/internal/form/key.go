@@ -14,7 +14,7 @@ import (
 func (s *Stream) Key(ctx context.Context, m ordered.Message) (id string, stored time.Time, err error) {
 	e, escaped, err := s.Entry(ctx, m)
 	if errors.Is(err, entry.ErrStored) && m.Headers().Get("Geomq-Form") != "" {
-		e, escaped, err = s.whole(ctx, m)
+		e, escaped, err = s.entryWithBody(ctx, m)
 	}
 	switch {
 	case err != nil && !errors.Is(err, entry.ErrStored):
@@ -26,7 +26,7 @@ func (s *Stream) Key(ctx context.Context, m ordered.Message) (id string, stored 
 }
 
 // entryWithBody refetches m with its body and decodes it.
-func (s *Stream) whole(ctx context.Context, m ordered.Message) (e entry.Entry, escaped bool, err error) {
+func (s *Stream) entryWithBody(ctx context.Context, m ordered.Message) (e entry.Entry, escaped bool, err error) {
 	one := ordered.Config{Stream: s.name, Start: m.Offset, Until: m.Offset}
 	read := ordered.Read(ctx, s.js, one, func(m ordered.Message) error {
 		e, escaped, err = s.Entry(ctx, m)

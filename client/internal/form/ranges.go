@@ -16,9 +16,9 @@ func parseRanges(text string) (geo.Ranges, error) {
 	}
 	for part := range strings.SplitSeq(text, ",") {
 		first, last, _ := strings.Cut(part, "-")
-		from, bad := strconv.ParseUint(first, 10, 64)
-		to, worse := strconv.ParseUint(last, 10, 64)
-		if bad != nil || worse != nil || from == 0 || to < from || to == 1<<64-1 {
+		from, firstErr := strconv.ParseUint(first, 10, 64)
+		to, lastErr := strconv.ParseUint(last, 10, 64)
+		if firstErr != nil || lastErr != nil || from == 0 || to < from || to == 1<<64-1 {
 			return nil, fmt.Errorf("%w: %q is not first-last", ErrMetadata, part)
 		}
 		set = set.Add(geo.Range{First: geo.Offset(from), Last: geo.Offset(to)})

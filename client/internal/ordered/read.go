@@ -37,18 +37,18 @@ type Config struct {
 	Filter      string
 	HeadersOnly bool
 	// OnStart, if set, is called with the offset after which reading starts or resumes, before any delivery.
-	Began func(geo.Offset)
+	OnStart func(geo.Offset)
 	// Batch is the number of entries per pull request, 500 if 0.
 	Batch int
 }
 
 const (
 	// retryDelay is the time between attempts.
-	retryWait = 200 * time.Millisecond
+	retryDelay = 200 * time.Millisecond
 	// requestTimeout bounds a request to the stream's leader.
 	requestTimeout = 5 * time.Second
 	// inactiveThreshold is when the broker deletes the consumer of a disconnected reader.
-	forgetAfter = 30 * time.Second
+	inactiveThreshold = 30 * time.Second
 )
 
 // errDone signals that reading is complete.
@@ -101,19 +101,19 @@ func Read(ctx context.Context, js jetstream.JetStream, cfg Config, each func(Mes
 			return fmt.Errorf("read %s: %w", cfg.Stream, nats.ErrConnectionClosed)
 		case errors.Is(err, jetstream.ErrStreamNotFound):
 			return fmt.Errorf("%w: %s", ErrGone, cfg.Stream)
-		case refused(err):
+		case isPermanent(err):
 			return fmt.Errorf("read %s: %w", cfg.Stream, err)
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(retryWait):
+		case <-time.After(retryDelay):
 		}
 	}
 }
 
 // isPermanent reports whether retrying cannot fix err.
-func refused(err error) bool {
+func isPermanent(err error) bool {
 	var api *jetstream.APIError
 	return errors.As(err, &api) && (api.Code == http.StatusBadRequest || api.Code == http.StatusForbidden)
 }
@@ -128,8 +128,8 @@ func attempt(ctx context.Context, js jetstream.JetStream, cfg *Config, each func
 		return err
 	}
 	info := consumer.CachedInfo()
-	if cfg.Began != nil {
-		cfg.Began(geo.Offset(info.Delivered.Stream))
+	if cfg.OnStart != nil {
+		cfg.OnStart(geo.Offset(info.Delivered.Stream))
 	}
 	messages, err := consumer.Messages(jetstream.PullMaxMessages(cfg.Batch))
 	if err != nil {
@@ -201,7 +201,7 @@ func consumerConfig(cfg *Config) jetstream.OrderedConsumerConfig {
 		DeliverPolicy:     jetstream.DeliverAllPolicy,
 		HeadersOnly:       cfg.HeadersOnly,
 		MaxResetAttempts:  1,
-		InactiveThreshold: forgetAfter,
+		InactiveThreshold: inactiveThreshold,
 	}
 	if cfg.Filter != "" {
 		c.FilterSubjects = []string{cfg.Filter}

@@ -60,7 +60,7 @@ func remove(t *testing.T, js jetstream.JetStream, offsets ...uint64) {
 	}
 }
 
-func TestReadEndsAtItsEndWhateverIsLeftThere(t *testing.T) {
+func TestBoundedReadEndsDespiteDeletedEntries(t *testing.T) {
 	js := broker(t, 10)
 	remove(t, js, 2, 9, 10)
 	for _, c := range []struct {
@@ -84,7 +84,7 @@ func TestReadEndsAtItsEndWhateverIsLeftThere(t *testing.T) {
 }
 
 // nats.go recovers from most failures itself. If it does not, the next consumer resumes where the last one ended.
-func TestTheNextAttemptBeginsBehindTheLastDelivery(t *testing.T) {
+func TestNextAttemptResumesAfterTheLastDelivery(t *testing.T) {
 	js := broker(t, 6)
 	cfg := Config{Stream: stream, Until: 6, Batch: 10}
 	var got []geo.Offset
@@ -107,7 +107,7 @@ func TestTheNextAttemptBeginsBehindTheLastDelivery(t *testing.T) {
 	}
 }
 
-func TestWhatEndsARead(t *testing.T) {
+func TestReadTerminationErrors(t *testing.T) {
 	js := broker(t, 3)
 	own := errors.New("enough")
 	ended, cancel := context.WithCancel(t.Context())

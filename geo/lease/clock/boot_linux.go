@@ -13,7 +13,7 @@ type boottime struct{}
 
 func boot() Clock {
 	if _, err := read(); err != 0 { // kernels before 2.6.39, some sandboxes
-		return awake{time.Now()}
+		return runtimeClock{time.Now()}
 	}
 	return boottime{}
 }

@@ -4,4 +4,4 @@ package clock
 
 import "time"
 
-func boot() Clock { return awake{time.Now()} }
+func boot() Clock { return runtimeClock{time.Now()} }

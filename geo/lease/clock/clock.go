@@ -30,7 +30,7 @@ func (m *Manual) Advance(by time.Duration) { m.now.Add(int64(by)) }
 
 // runtimeClock is Go's monotonic clock. It advances while the process is stopped, but on most systems not during system
 // suspend.
-type awake struct{ start time.Time }
+type runtimeClock struct{ start time.Time }
 
-func (a awake) Now() time.Duration   { return time.Since(a.start) }
-func (awake) CountsSuspension() bool { return false }
+func (a runtimeClock) Now() time.Duration   { return time.Since(a.start) }
+func (runtimeClock) CountsSuspension() bool { return false }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestTheClockGoesOn(t *testing.T) {
+func TestBootClockAdvances(t *testing.T) {
 	c := Boot()
 	before := c.Now()
 	timer := time.NewTimer(20 * time.Millisecond)
@@ -27,7 +27,7 @@ func TestTheClockGoesOn(t *testing.T) {
 }
 
 func TestOtherClocks(t *testing.T) {
-	a := awake{time.Now()}
+	a := runtimeClock{time.Now()}
 	if a.CountsSuspension() || a.Now() < 0 {
 		t.Error("the runtime's clock")
 	}

@@ -17,13 +17,13 @@ import (
 
 // Timeout and polling interval of Await.
 const (
-	openPatience = 10 * time.Second
-	openPause    = 50 * time.Millisecond
+	openTimeout      = 10 * time.Second
+	openPollInterval = 50 * time.Millisecond
 )
 
 // Await blocks until the group's dead-letter logs in this region are open, or are waiting only for unreachable regions.
 // Such a log opens later by itself, and dead letters are held until then.
-func (k *Keeper) Await(ctx context.Context, s steps.Steps, g *group.Definition, on []*logs.Log) error {
+func (k *Store) Await(ctx context.Context, s steps.Steps, g *group.Definition, on []*logs.Log) error {
 	if g.MaxDeliver == 0 {
 		return nil
 	}
@@ -39,12 +39,12 @@ func (k *Keeper) Await(ctx context.Context, s steps.Steps, g *group.Definition, 
 	if s.Dry {
 		return nil
 	}
-	short, cancel := context.WithTimeout(ctx, openPatience)
+	short, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
 	for {
-		open, note, settled := say(k.Config.Region, k.news(all), k.Silent())
+		open, note, settled := describe(k.Config.Region, k.logStatus(all), k.Unreachable())
 		s.Report(admin.Step{Name: name, State: admin.StepRunning, Done: open, Total: total, Note: note})
-		if settled || !sleep.For(short, openPause) {
+		if settled || !sleep.For(short, openPollInterval) {
 			s.Report(admin.Step{Name: name, State: admin.StepDone, Done: open, Total: total, Note: note})
 			return context.Cause(ctx)
 		}
@@ -52,7 +52,7 @@ func (k *Keeper) Await(ctx context.Context, s steps.Steps, g *group.Definition, 
 }
 
 // logStatus is the local state of one dead-letter log.
-type news struct {
+type logStatus struct {
 	log     geo.LogName
 	open    bool
 	regions []geo.Region // that hold it
@@ -61,11 +61,11 @@ type news struct {
 }
 
 // logStatus returns the state of the dead-letter log of each log in on.
-func (k *Keeper) news(on []*logs.Log) (all []news) {
+func (k *Store) logStatus(on []*logs.Log) (all []logStatus) {
 	for _, d := range on {
-		one := news{log: d.ID.Log + Suffix, regions: d.Config.Regions}
+		one := logStatus{log: d.ID.Log + Suffix, regions: d.Config.Regions}
 		if dead := k.Log(d.ID.Log); dead != nil {
-			now := dead.Now()
+			now := dead.State()
 			one.open = now.Open
 			if o := now.Opening; o != nil {
 				one.awaits, one.until = o.Silent, o.Until
@@ -78,19 +78,19 @@ func (k *Keeper) news(on []*logs.Log) (all []news) {
 
 // describe returns the number of open logs and what the others are waiting for. settled reports that only unreachable
 // regions could change the result.
-func say(here geo.Region, all []news, silent []geo.Region) (open uint64, note string, settled bool) {
+func describe(here geo.Region, all []logStatus, unreachable []geo.Region) (open uint64, note string, settled bool) {
 	settled = true
 	var parts []string
 	var away []geo.Region
 	for _, l := range all {
-		parts = append(parts, l.say(here))
+		parts = append(parts, l.describe(here))
 		if l.open {
 			open++
-		} else if len(l.awaits) == 0 || slices.ContainsFunc(l.awaits, func(r geo.Region) bool { return !slices.Contains(silent, r) }) {
+		} else if len(l.awaits) == 0 || slices.ContainsFunc(l.awaits, func(r geo.Region) bool { return !slices.Contains(unreachable, r) }) {
 			settled = false
 		}
 		for _, r := range l.regions {
-			if r != here && slices.Contains(silent, r) && !slices.Contains(away, r) {
+			if r != here && slices.Contains(unreachable, r) && !slices.Contains(away, r) {
 				away = append(away, r)
 			}
 		}
@@ -101,7 +101,7 @@ func say(here geo.Region, all []news, silent []geo.Region) (open uint64, note st
 	return open, strings.Join(parts, "; "), settled
 }
 
-func (l *news) say(here geo.Region) string {
+func (l *logStatus) describe(here geo.Region) string {
 	switch {
 	case l.open:
 		return fmt.Sprintf("%s is open in %s", l.log, here)

@@ -12,7 +12,7 @@ import (
 )
 
 // Lifecycle implements lifecycle.Feature for dead letters.
-type Lifecycle struct{ *Keeper }
+type Lifecycle struct{ *Store }
 
 // Name implements lifecycle.Feature.
 func (Lifecycle) Name() string { return "dead-letters" }

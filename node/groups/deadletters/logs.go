@@ -113,7 +113,7 @@ func IsLog(l *configs.Log) bool {
 }
 
 // Check returns an error if g needs a dead-letter log that cannot be created.
-func (k *Keeper) Check(g *group.Definition, on []*logs.Log) error {
+func (k *Store) Check(g *group.Definition, on []*logs.Log) error {
 	if g.MaxDeliver == 0 {
 		return nil
 	}
@@ -137,7 +137,7 @@ func (k *Keeper) Check(g *group.Definition, on []*logs.Log) error {
 }
 
 // GaveUp returns the logs from which the known definition dead-letters messages and its replacement g does not.
-func (k *Keeper) GaveUp(known, g *group.Definition) (logs []geo.LogName) {
+func (k *Store) GaveUp(known, g *group.Definition) (logs []geo.LogName) {
 	configured := k.Made.now().Logs
 	for i := range configured {
 		log := &configured[i]

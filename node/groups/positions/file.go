@@ -25,7 +25,7 @@ func (b *Table) Save(file string) error {
 	b.mu.Lock()
 	s := stored{
 		Definitions: slices.Collect(maps.Values(b.definitions)),
-		Shares:      b.sorted(func(*kept) bool { return true }),
+		Shares:      b.sorted(func(*versionedShare) bool { return true }),
 	}
 	b.mu.Unlock()
 	text, err := json.Marshal(s)

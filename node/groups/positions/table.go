@@ -50,7 +50,7 @@ func (s *Share) backlogFor(p group.Progress) Backlog {
 }
 
 // versionedShare is a Share with the sequence numbers of its last changes.
-type kept struct {
+type versionedShare struct {
 	Share
 	own uint64 // by this node
 	any uint64 // by any node
@@ -62,18 +62,18 @@ type Table struct {
 
 	mu          sync.Mutex // guards the fields below
 	definitions map[string]*group.Definition
-	byName      []*group.Definition             // sorted by name; copy on write
-	shares      map[string]map[group.Part]*kept // by group
+	byName      []*group.Definition                       // sorted by name; copy on write
+	shares      map[string]map[group.Part]*versionedShare // by group
 	changes     uint64
 	changed     chan struct{} // closed when a definition or an assignment changes
-	stirred     chan struct{} // signals changes to send
+	dirty       chan struct{} // signals changes to send
 }
 
 // New returns an empty Table for region self.
 func New(self geo.Region) *Table {
 	return &Table{
-		self: self, definitions: map[string]*group.Definition{}, shares: map[string]map[group.Part]*kept{},
-		changed: make(chan struct{}), stirred: make(chan struct{}, 1),
+		self: self, definitions: map[string]*group.Definition{}, shares: map[string]map[group.Part]*versionedShare{},
+		changed: make(chan struct{}), dirty: make(chan struct{}, 1),
 	}
 }
 
@@ -85,9 +85,9 @@ func (b *Table) Define(d *group.Definition) {
 		return
 	}
 	b.definitions[d.Name] = d
-	at, there := slices.BinarySearchFunc(b.byName, d.Name, func(e *group.Definition, name string) int { return strings.Compare(e.Name, name) })
+	at, found := slices.BinarySearchFunc(b.byName, d.Name, func(e *group.Definition, name string) int { return strings.Compare(e.Name, name) })
 	b.byName = slices.Clone(b.byName)
-	if there {
+	if found {
 		b.byName[at] = d
 	} else {
 		b.byName = slices.Insert(b.byName, at, d)
@@ -102,12 +102,12 @@ func (b *Table) Define(d *group.Definition) {
 func (b *Table) announce() {
 	close(b.changed)
 	b.changed = make(chan struct{})
-	b.stir()
+	b.markDirty()
 }
 
-func (b *Table) stir() {
+func (b *Table) markDirty() {
 	select {
-	case b.stirred <- struct{}{}:
+	case b.dirty <- struct{}{}:
 	default:
 	}
 }
@@ -152,7 +152,7 @@ func (b *Table) Shares(name string) []Share {
 
 // Report records this node's progress, whether this region has members, and the backlog if the part is assigned to this
 // region.
-func (b *Table) Note(k Key, p group.Progress, members bool, backlog Backlog) {
+func (b *Table) Report(k Key, p group.Progress, members bool, backlog Backlog) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	backlog.Current = p.Turn.Region == b.self
@@ -185,9 +185,9 @@ func (b *Table) merge(s Share, own bool) {
 	}
 	known := b.shares[s.Group][s.Part]
 	if known == nil {
-		known = &kept{Share: Share{Key: s.Key}}
+		known = &versionedShare{Share: Share{Key: s.Key}}
 		if b.shares[s.Group] == nil {
-			b.shares[s.Group] = map[group.Part]*kept{}
+			b.shares[s.Group] = map[group.Part]*versionedShare{}
 		}
 		b.shares[s.Group][s.Part] = known
 	} else if s.Life < known.Life || known.Merge(s.Progress).Turn != s.Turn {
@@ -207,14 +207,14 @@ func (b *Table) merge(s Share, own bool) {
 	if known.Turn != turn && (turn.Region != "" || known.Turn.Number > 0) { // all regions already assume the first assignment
 		b.announce()
 	}
-	b.stir()
+	b.markDirty()
 }
 
 // with returns regions with region added or removed.
 func with(regions []geo.Region, region geo.Region, is bool) []geo.Region {
-	at, there := slices.BinarySearch(regions, region)
+	at, found := slices.BinarySearch(regions, region)
 	switch {
-	case is == there:
+	case is == found:
 		return regions
 	case is:
 		return slices.Insert(slices.Clone(regions), at, region)

@@ -28,30 +28,30 @@ func upTo(o geo.Offset, turn uint64, of geo.Region) group.Progress {
 }
 
 // syncTo sends all changes from one table to another.
-func tell(t *testing.T, from, to *Table, c *Cursor, all bool) (messages int) {
+func syncTo(t *testing.T, from, to *Table, c *Cursor, all bool) (messages int) {
 	t.Helper()
-	news, next := from.News(*c, all)
-	for _, n := range news {
-		if _, err := to.Take(n); err != nil {
+	updates, next := from.Update(*c, all)
+	for _, n := range updates {
+		if _, err := to.Apply(n); err != nil {
 			t.Fatal(err)
 		}
 	}
 	*c = next
-	return len(news)
+	return len(updates)
 }
 
-func TestNewsAreToldOnce(t *testing.T) {
+func TestChangesAreSentOnce(t *testing.T) {
 	us, eu, ap := New("us-east"), New("eu-west"), New("ap-south")
 	var toEU, toAP, euToAP Cursor
-	us.Note(billing, upTo(5, 0, "us-east"), true, Backlog{Left: 7})
-	if n := tell(t, us, eu, &toEU, false) + tell(t, us, ap, &toAP, false); n != 2 {
+	us.Report(billing, upTo(5, 0, "us-east"), true, Backlog{Left: 7})
+	if n := syncTo(t, us, eu, &toEU, false) + syncTo(t, us, ap, &toAP, false); n != 2 {
 		t.Fatalf("%d messages", n)
 	}
-	us.Note(billing, upTo(5, 0, "us-east"), true, Backlog{Left: 7})
-	if n := tell(t, us, eu, &toEU, false); n != 0 {
+	us.Report(billing, upTo(5, 0, "us-east"), true, Backlog{Left: 7})
+	if n := syncTo(t, us, eu, &toEU, false); n != 0 {
 		t.Errorf("%d messages without a change", n)
 	}
-	if n := tell(t, eu, ap, &euToAP, false); n != 0 {
+	if n := syncTo(t, eu, ap, &euToAP, false); n != 0 {
 		t.Errorf("a received update is relayed in %d messages", n)
 	}
 	for _, b := range []*Table{eu, ap} {
@@ -60,9 +60,9 @@ func TestNewsAreToldOnce(t *testing.T) {
 			t.Errorf("%s knows %+v", b.self, s)
 		}
 	}
-	us.Note(billing, upTo(9, 0, "us-east"), false, Backlog{Left: 3})
-	tell(t, us, eu, &toEU, false)
-	if n := tell(t, eu, ap, &euToAP, true); n != 1 { // as if us-east could not reach ap-south
+	us.Report(billing, upTo(9, 0, "us-east"), false, Backlog{Left: 3})
+	syncTo(t, us, eu, &toEU, false)
+	if n := syncTo(t, eu, ap, &euToAP, true); n != 1 { // as if us-east could not reach ap-south
 		t.Errorf("a relay takes %d messages", n)
 	}
 	if s := ap.Share(billing, group.Start{Life: 1}, "us-east"); s.Done.Floor() != 9 {
@@ -71,7 +71,7 @@ func TestNewsAreToldOnce(t *testing.T) {
 }
 
 // A large table is transferred in pages.
-func TestANodeThatStartsAsksForAll(t *testing.T) {
+func TestFullSyncIsPaged(t *testing.T) {
 	us, eu := New("us-east"), New("eu-west")
 	var open []geo.Offset
 	for o := geo.Offset(2); o < 8000; o += 2 {
@@ -80,11 +80,11 @@ func TestANodeThatStartsAsksForAll(t *testing.T) {
 	for i := range 50 {
 		p := upTo(0, 0, "us-east")
 		p.Done = group.Except(8000, open)
-		us.Note(Key{Group: fmt.Sprint("G", i), Part: "ORDERS@us-east"}, p, true, Backlog{Left: 1})
+		us.Report(Key{Group: fmt.Sprint("G", i), Part: "ORDERS@us-east"}, p, true, Backlog{Left: 1})
 	}
 	pieces := 0
 	for after, more := (*Key)(nil), true; more; pieces++ {
-		n, err := eu.Take(us.Hear(eu.Ask(after)))
+		n, err := eu.Apply(us.Handle(eu.Request(after)))
 		if err != nil || len(n.Shares) == 0 {
 			t.Fatalf("%d shares, %v", len(n.Shares), err)
 		}
@@ -93,19 +93,19 @@ func TestANodeThatStartsAsksForAll(t *testing.T) {
 	if len(eu.shares) != 50 || pieces < 2 {
 		t.Errorf("%d shares in %d pieces", len(eu.shares), pieces)
 	}
-	if messages, _ := us.News(Cursor{}, true); len(messages) != pieces {
+	if messages, _ := us.Update(Cursor{}, true); len(messages) != pieces {
 		t.Errorf("pushing the same table takes %d messages", len(messages))
 	}
 }
 
-func TestATableIsKept(t *testing.T) {
+func TestSaveAndLoad(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "groups.json")
 	b, again := New("us-east"), New("us-east")
 	if err := b.Load(file); err != nil {
 		t.Errorf("no file: %v", err)
 	}
 	b.Define(definition("BILLING", 1))
-	b.Note(billing, upTo(5, 3, "eu-west"), true, Backlog{Left: 7})
+	b.Report(billing, upTo(5, 3, "eu-west"), true, Backlog{Left: 7})
 	if err := b.Save(file); err != nil {
 		t.Fatal(err)
 	}
@@ -119,24 +119,24 @@ func TestATableIsKept(t *testing.T) {
 	}
 }
 
-func TestADeletedGroupIsForgotten(t *testing.T) {
+func TestDeletedGroupLosesItsPositions(t *testing.T) {
 	b := New("us-east")
 	_, changed := b.Definitions()
 	b.Define(definition("BILLING", 2))
 	<-changed
-	b.Note(billing, upTo(5, 0, "us-east"), true, Backlog{Left: 7})
+	b.Report(billing, upTo(5, 0, "us-east"), true, Backlog{Left: 7})
 	gone := definition("BILLING", 3)
 	gone.Deleted = true
 	b.Define(gone)
 	b.Define(definition("BILLING", 1)) // late
-	b.Note(billing, upTo(6, 0, "us-east"), true, Backlog{Left: 6})
+	b.Report(billing, upTo(6, 0, "us-east"), true, Backlog{Left: 6})
 	if left := b.Shares("BILLING"); len(left) > 0 || !b.Definition("BILLING").Deleted {
 		t.Errorf("there is still %+v", left)
 	}
 }
 
 // The order of updates does not matter.
-func TestAllTablesAgreeInTheEnd(t *testing.T) {
+func TestTablesConverge(t *testing.T) {
 	random := rand.New(rand.NewPCG(geotest.Seed(t), 0))
 	regions := []geo.Region{"ap-south", "eu-west", "us-east"}
 	tables, cursors := []*Table{}, make([]Cursor, 9)
@@ -146,7 +146,7 @@ func TestAllTablesAgreeInTheEnd(t *testing.T) {
 	for range 2000 {
 		from, to := random.IntN(3), random.IntN(3)
 		if from != to {
-			tell(t, tables[from], tables[to], &cursors[3*from+to], random.IntN(5) == 0)
+			syncTo(t, tables[from], tables[to], &cursors[3*from+to], random.IntN(5) == 0)
 			continue
 		}
 		known := tables[from].Share(billing, group.Start{Life: 1}, "us-east").Progress
@@ -154,12 +154,12 @@ func TestAllTablesAgreeInTheEnd(t *testing.T) {
 		if random.IntN(10) == 0 {
 			known.Turn = known.Turn.Next(regions[from])
 		}
-		tables[from].Note(billing, known, random.IntN(2) == 0, Backlog{Left: random.Uint64N(3)})
+		tables[from].Report(billing, known, random.IntN(2) == 0, Backlog{Left: random.Uint64N(3)})
 	}
 	for range 2 {
 		for i := range 9 {
 			if i/3 != i%3 {
-				tell(t, tables[i/3], tables[i%3], &cursors[i], false)
+				syncTo(t, tables[i/3], tables[i%3], &cursors[i], false)
 			}
 		}
 	}

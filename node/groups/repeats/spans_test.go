@@ -10,7 +10,7 @@ import (
 )
 
 // At thousands of messages per second there is no time to scan minutes of them, and producers resend within seconds.
-func TestCopiesAreLookedForNearbyFirst(t *testing.T) {
+func TestNarrowestWindowIsScannedFirst(t *testing.T) {
 	random := rand.New(rand.NewPCG(geotest.Seed(t), 0))
 	start := time.Unix(1_700_000_000, 0)
 	at := func() time.Time { return start.Add(time.Duration(random.Int64N(int64(2 * time.Hour)))) }
@@ -30,11 +30,11 @@ func TestCopiesAreLookedForNearbyFirst(t *testing.T) {
 			if (first >= 0) != (apart <= 10*time.Minute) {
 				t.Fatalf("a time %s from the nearest candidate is in span %d of %v", apart, first, order)
 			}
-			if first >= 0 && (order[first].patience == searchPatience) != (apart <= 10*time.Second) {
-				t.Fatalf("a time %s from the nearest candidate has timeout %s", apart, order[first].patience)
+			if first >= 0 && (order[first].timeout == searchTimeout) != (apart <= 10*time.Second) {
+				t.Fatalf("a time %s from the nearest candidate has timeout %s", apart, order[first].timeout)
 			}
 		}
-		if !slices.IsSortedFunc(order, func(a, b span) int { return int(b.patience - a.patience) }) {
+		if !slices.IsSortedFunc(order, func(a, b span) int { return int(b.timeout - a.timeout) }) {
 			t.Fatalf("a wide window is scanned before a narrow one: %v", order)
 		}
 	}

@@ -24,7 +24,7 @@ type Config struct {
 	// then ignored.
 	Forgetful bool
 	// Ask sends a request to another party and returns the result of its Answer.
-	Ask func(ctx context.Context, to vote.Party, question []byte) ([]byte, error)
+	Ask func(ctx context.Context, to vote.Party, request []byte) ([]byte, error)
 	// Do receives the actions that this package does not handle itself: Freeze, Opening, Extend, Fence, Lost and
 	// Refused. It must not block or call the Election.
 	Do func(vote.Action)
@@ -45,12 +45,12 @@ type Election struct {
 	mu      sync.Mutex // guards the fields below
 	machine *vote.Machine
 	claim   *vote.Claim // the owner's current claim, or nil
-	memory  memory
+	memory  storage
 	writes  []vote.Write // not yet on disk, in order
 	failed  bool         // the last write failed
 	peers   map[vote.Party]*peer
 	changed chan struct{} // closed when the result of Master changes
-	lapse   *time.Timer   // fires when this party's lease ends
+	expiry  *time.Timer   // fires when this party's lease ends
 }
 
 // New restores the party's state from its file. The Election answers requests immediately, and sends its own once Run
@@ -62,9 +62,9 @@ func New(cfg Config) (*Election, error) {
 	if cfg.Do == nil {
 		cfg.Do = func(vote.Action) {}
 	}
-	e := &Election{cfg: cfg, started: cfg.Clock.Now(), life: uint64(time.Now().UnixMicro()), peers: map[vote.Party]*peer{}, changed: make(chan struct{}), lapse: time.NewTimer(0)}
+	e := &Election{cfg: cfg, started: cfg.Clock.Now(), life: uint64(time.Now().UnixMicro()), peers: map[vote.Party]*peer{}, changed: make(chan struct{}), expiry: time.NewTimer(0)}
 	var err error
-	if e.memory, err = readMemory(cfg.File, cfg.Forgetful); err != nil {
+	if e.memory, err = readStorage(cfg.File, cfg.Forgetful); err != nil {
 		return nil, err
 	}
 	if err := e.begin(); err != nil {
@@ -113,23 +113,23 @@ func (e *Election) Run(ctx context.Context) {
 	var group sync.WaitGroup
 	defer group.Wait()
 	for _, p := range e.others() {
-		group.Go(func() { e.talk(ctx, p) })
+		group.Go(func() { e.poll(ctx, p) })
 	}
-	ticker := time.NewTicker(e.cfg.Terms.pulse() / 2)
+	ticker := time.NewTicker(e.cfg.Terms.heartbeat() / 2)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
-		case <-e.lapse.C: // a master acknowledges messages until it is fenced
+		case <-e.expiry.C: // a master acknowledges messages until it is fenced
 		}
-		e.Tell(vote.Tick{})
+		e.Submit(vote.Tick{})
 	}
 }
 
 // Broadcast sends this party's current records to all reachable parties.
-func (e *Election) Farewell(ctx context.Context) {
+func (e *Election) Broadcast(ctx context.Context) {
 	var group sync.WaitGroup
 	defer group.Wait()
 	for _, p := range e.others() {
@@ -138,7 +138,7 @@ func (e *Election) Farewell(ctx context.Context) {
 }
 
 // Submit passes an event from the owner to the state machine: Claim, Withdraw, Frozen, Ready or Raise.
-func (e *Election) Tell(event vote.Event) {
+func (e *Election) Submit(event vote.Event) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch event := event.(type) {
@@ -163,10 +163,10 @@ func (e *Election) step(event vote.Event) {
 			e.peer(a.To).grant = &a.Grant
 		case vote.Extend, vote.Fence:
 			if extend, ok := action.(vote.Extend); ok {
-				e.lapse.Reset(extend.Until - e.cfg.Clock.Now() + time.Microsecond)
+				e.expiry.Reset(extend.Until - e.cfg.Clock.Now() + time.Microsecond)
 			}
 			e.cfg.Do(action)
-			e.news()
+			e.notify()
 		default:
 			e.cfg.Do(action)
 		}
@@ -241,11 +241,11 @@ func (e *Election) Shut(master vote.Party) bool {
 }
 
 // Reachable returns the other parties that were seen recently.
-func (e *Election) Heard() (heard []vote.Party) {
+func (e *Election) Reachable() (heard []vote.Party) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, p := range slices.Sorted(maps.Keys(e.peers)) {
-		if at := e.peers[p].heard; !at.IsZero() && time.Since(at) < e.cfg.Terms.Silence {
+		if at := e.peers[p].lastSeen; !at.IsZero() && time.Since(at) < e.cfg.Terms.Silence {
 			heard = append(heard, p)
 		}
 	}
@@ -266,11 +266,11 @@ func (e *Election) Forgetful() (forgetful []vote.Party) {
 }
 
 // SinceSeen returns the time since p was last seen, or since this party started.
-func (e *Election) Silent(p vote.Party) time.Duration {
+func (e *Election) SinceSeen(p vote.Party) time.Duration {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if other := e.peers[p]; other != nil && !other.heard.IsZero() {
-		return time.Since(other.heard)
+	if other := e.peers[p]; other != nil && !other.lastSeen.IsZero() {
+		return time.Since(other.lastSeen)
 	}
 	return e.cfg.Clock.Now() - e.started
 }
@@ -288,7 +288,7 @@ func (e *Election) Problems() (problems []string) {
 }
 
 // notify requires mu to be held.
-func (e *Election) news() {
+func (e *Election) notify() {
 	close(e.changed)
 	e.changed = make(chan struct{})
 }

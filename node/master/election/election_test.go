@@ -25,11 +25,11 @@ const theLog = "ORDERS@us-east"
 
 // parties connects elections over a simulated network whose paths can be cut.
 type parties struct {
-	t      *testing.T
-	start  time.Time
-	folder string
-	terms  Terms
-	delay  atomic.Int64 // added to each reply
+	t     *testing.T
+	start time.Time
+	dir   string
+	terms Terms
+	delay atomic.Int64 // added to each reply
 
 	mu  sync.Mutex // guards the fields below, and the members
 	all map[vote.Party]*member
@@ -55,19 +55,19 @@ func (p *parties) Now() time.Duration { return time.Since(p.start) }
 func (p *parties) CountsSuspension() bool { return true }
 
 func newParties(t *testing.T, voters ...vote.Party) *parties {
-	return &parties{t: t, start: time.Now(), folder: t.TempDir(), all: map[vote.Party]*member{}, cut: map[[2]vote.Party]bool{}, terms: Terms{
+	return &parties{t: t, start: time.Now(), dir: t.TempDir(), all: map[vote.Party]*member{}, cut: map[[2]vote.Party]bool{}, terms: Terms{
 		Voters: voters, Holders: []vote.Party{"us-east-1", "us-east-2"}, Logs: []string{theLog},
 		Lease: lease.Terms{Length: 2 * time.Second, Drift: 0.01}, Silence: time.Second, Patience: time.Second,
 	}}
 }
 
-func (p *parties) file(self vote.Party) string { return filepath.Join(p.folder, string(self)) }
+func (p *parties) file(self vote.Party) string { return filepath.Join(p.dir, string(self)) }
 
 func (p *parties) launch(self vote.Party) *member {
 	m := &member{parties: p, events: make(chan vote.Event, 100)}
 	e, err := New(Config{Self: self, Target: "master/us-east", Terms: p.terms, File: p.file(self), Clock: p, Log: slog.New(slog.DiscardHandler),
-		Ask: func(ctx context.Context, to vote.Party, question []byte) ([]byte, error) {
-			return p.carry(ctx, self, to, question)
+		Ask: func(ctx context.Context, to vote.Party, request []byte) ([]byte, error) {
+			return p.carry(ctx, self, to, request)
 		},
 		Do: m.do, Shut: m.shut.Load,
 	})
@@ -82,7 +82,7 @@ func (p *parties) launch(self vote.Party) *member {
 		for {
 			select {
 			case event := <-m.events:
-				e.Tell(event)
+				e.Submit(event)
 			case <-ctx.Done():
 				return
 			}
@@ -104,7 +104,7 @@ func (p *parties) launch(self vote.Party) *member {
 }
 
 // carry delivers a request with a latency of 10 ms each way. It times out if the path is cut or the receiver is down.
-func (p *parties) carry(ctx context.Context, from, to vote.Party, question []byte) ([]byte, error) {
+func (p *parties) carry(ctx context.Context, from, to vote.Party, request []byte) ([]byte, error) {
 	time.Sleep(10 * time.Millisecond)
 	p.mu.Lock()
 	other := p.all[to]
@@ -114,7 +114,7 @@ func (p *parties) carry(ctx context.Context, from, to vote.Party, question []byt
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	answer := other.Answer(question)
+	answer := other.Answer(request)
 	select {
 	case <-time.After(10*time.Millisecond + time.Duration(p.delay.Load())):
 		return answer, nil
@@ -199,12 +199,12 @@ func (p *parties) end() {
 }
 
 // With a witness, the other node takes over, but only after the partitioned master has stopped.
-func TestABlackHoleBetweenTwoNodes(t *testing.T) {
+func TestPartitionWithWitnessFailsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newParties(t, "us-east-1", "us-east-2", "eu-west-1")
 		defer p.end()
 		one, two := p.launch("us-east-1"), p.launch("us-east-2")
-		one.Tell(vote.Claim{})
+		one.Submit(vote.Claim{})
 		time.Sleep(10 * time.Second)
 		if one.serves() {
 			t.Fatal("a master was elected before all voters were in contact")
@@ -215,7 +215,7 @@ func TestABlackHoleBetweenTwoNodes(t *testing.T) {
 			master, until, _ := two.Master()
 			return master == "us-east-1" && time.Until(until) <= 2*time.Second
 		})
-		two.Tell(vote.Claim{})
+		two.Submit(vote.Claim{})
 		time.Sleep(10 * time.Second)
 		if !one.serves() || two.serves() || len(one.served()) != 1 {
 			t.Fatal("a claim has disturbed a master that serves")
@@ -234,12 +234,12 @@ func TestABlackHoleBetweenTwoNodes(t *testing.T) {
 }
 
 // It stays master while its lease lasts, and the other nodes learn its state.
-func TestAMasterThatTakesNothing(t *testing.T) {
+func TestBlockedMasterIsAnnounced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newParties(t, "us-east-1", "us-east-2")
 		defer p.end()
 		one, two := p.launch("us-east-1"), p.launch("us-east-2")
-		one.Tell(vote.Claim{})
+		one.Submit(vote.Claim{})
 		p.await(5*time.Second, "the first master", one.serves)
 		for _, shut := range []bool{true, false} {
 			one.shut.Store(shut)
@@ -252,15 +252,15 @@ func TestAMasterThatTakesNothing(t *testing.T) {
 }
 
 // Neither node takes over, and the status asks for an operator.
-func TestTwoNodesWithoutAWitness(t *testing.T) {
+func TestPartitionWithoutWitnessNeedsOperator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newParties(t, "us-east-1", "us-east-2")
 		defer p.end()
 		one, two := p.launch("us-east-1"), p.launch("us-east-2")
-		one.Tell(vote.Claim{})
+		one.Submit(vote.Claim{})
 		p.await(5*time.Second, "the first master", one.serves)
 		p.cutOff("us-east-1", "us-east-2")
-		two.Tell(vote.Claim{})
+		two.Submit(vote.Claim{})
 		time.Sleep(time.Minute)
 		if one.serves() || two.serves() {
 			t.Error("one of two nodes serves without the other's vote")
@@ -268,11 +268,11 @@ func TestTwoNodesWithoutAWitness(t *testing.T) {
 		if s := two.Status(); !s.NeedsPerson || !strings.Contains(s.Text, "us-east-1") {
 			t.Errorf("status: %s", s.Text)
 		}
-		two.Tell(vote.Claim{Override: &vote.Override{By: "anna", Reason: "its machine is off", Without: []vote.Party{"us-east-1"}}})
+		two.Submit(vote.Claim{Override: &vote.Override{By: "anna", Reason: "its machine is off", Without: []vote.Party{"us-east-1"}}})
 		p.await(5*time.Second, "the master chosen by the operator", two.serves)
 		two.stop()
 		two = p.launch("us-east-2")
-		two.Tell(vote.Claim{})
+		two.Submit(vote.Claim{})
 		time.Sleep(time.Minute)
 		if two.serves() {
 			t.Error("an override survived a restart")
@@ -281,30 +281,30 @@ func TestTwoNodesWithoutAWitness(t *testing.T) {
 }
 
 // No other node has taken over, but it must still reopen its logs before it serves.
-func TestAMasterIsKilledAndComesBackAlone(t *testing.T) {
+func TestRestartedMasterReopensLogs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newParties(t, "us-east-1", "us-east-2", "eu-west-1")
 		defer p.end()
 		one, two := p.launch("us-east-1"), p.launch("us-east-2")
 		p.launch("eu-west-1")
-		one.Tell(vote.Claim{})
+		one.Submit(vote.Claim{})
 		p.await(5*time.Second, "the first master", one.serves)
 		two.stop()
 		one.stop()
 		one = p.launch("us-east-1")
-		one.Tell(vote.Claim{})
+		one.Submit(vote.Claim{})
 		p.await(10*time.Second, "the same master again", one.serves)
 	})
 }
 
 // The voter has forgotten a vote. It votes again only after all others have sent their records, and never in a term
 // that may have been decided.
-func TestAVoterThatLostItsDisk(t *testing.T) {
+func TestVoterAbstainsAfterDiskLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newParties(t, "us-east-1", "us-east-2", "eu-west-1")
 		defer p.end()
 		one, two, witness := p.launch("us-east-1"), p.launch("us-east-2"), p.launch("eu-west-1")
-		one.Tell(vote.Claim{})
+		one.Submit(vote.Claim{})
 		p.await(5*time.Second, "the first master", one.serves)
 		term := one.served()[0]
 		witness.stop()
@@ -313,7 +313,7 @@ func TestAVoterThatLostItsDisk(t *testing.T) {
 		}
 		one.stop()
 		witness = p.launch("eu-west-1")
-		two.Tell(vote.Claim{})
+		two.Submit(vote.Claim{})
 		time.Sleep(30 * time.Second)
 		if two.serves() {
 			t.Fatal("a voter without records voted before all others had sent theirs")
@@ -339,24 +339,24 @@ func TestAWitnessNeedsNoConfiguration(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &Witness{Self: "eu-west-1", Folder: filepath.Join(p.folder, "votes"), Log: slog.New(slog.DiscardHandler)}
-	answer, _, err := parse(w.Answer(one.say("eu-west-1")))
+	w := &Witness{Self: "eu-west-1", Dir: filepath.Join(p.dir, "votes"), Log: slog.New(slog.DiscardHandler)}
+	answer, _, err := parse(w.Answer(one.outgoing("eu-west-1")))
 	if err != nil || answer.Problem != "" || answer.From != "eu-west-1" {
 		t.Errorf("reply: %+v, %v", answer, err)
 	}
-	stranger := &Witness{Self: "ap-south-1", Folder: t.TempDir(), Log: slog.New(slog.DiscardHandler)}
-	for _, question := range [][]byte{one.say("ap-south-1"), []byte("{"), nil} {
-		if _, _, err := parse(question); err != nil && !errors.Is(err, ErrQuestion) {
-			t.Errorf("%q: %v", question, err)
+	outsider := &Witness{Self: "ap-south-1", Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler)}
+	for _, request := range [][]byte{one.outgoing("ap-south-1"), []byte("{"), nil} {
+		if _, _, err := parse(request); err != nil && !errors.Is(err, ErrMessage) {
+			t.Errorf("%q: %v", request, err)
 		}
-		if answer, _, _ := parse(stranger.Answer(question)); answer.Problem == "" {
-			t.Errorf("%q is answered", question)
+		if answer, _, _ := parse(outsider.Answer(request)); answer.Problem == "" {
+			t.Errorf("%q is answered", request)
 		}
 	}
 }
 
 // Nodes with different configurations must not decide together.
-func TestOtherTermsAreRefused(t *testing.T) {
+func TestMismatchedSettingsAreRejected(t *testing.T) {
 	p := newParties(t, "us-east-1", "us-east-2")
 	make := func(self vote.Party) *Election {
 		e, err := New(Config{Self: self, Target: "master/us-east", Terms: p.terms, File: p.file(self), Clock: p, Log: slog.New(slog.DiscardHandler)})
@@ -368,12 +368,12 @@ func TestOtherTermsAreRefused(t *testing.T) {
 	one := make("us-east-1")
 	p.terms.Voters = append(p.terms.Voters, "eu-west-1")
 	two := make("us-east-2")
-	if w, _, err := parse(two.Answer(one.say("us-east-2"))); err != nil || !strings.Contains(w.Problem, "eu-west-1") {
+	if w, _, err := parse(two.Answer(one.outgoing("us-east-2"))); err != nil || !strings.Contains(w.Problem, "eu-west-1") {
 		t.Errorf("reply: %+v, %v", w, err)
 	}
 }
 
-func TestOlderVersionsAreForgetful(t *testing.T) {
+func TestOlderVersionsDoNotSupportNotes(t *testing.T) {
 	p := newParties(t, "us-east-1", "us-east-2")
 	make := func(self vote.Party) *Election {
 		e, err := New(Config{Self: self, Target: "master/us-east", Terms: p.terms, File: p.file(self), Clock: p, Log: slog.New(slog.DiscardHandler)})
@@ -383,14 +383,14 @@ func TestOlderVersionsAreForgetful(t *testing.T) {
 		return e
 	}
 	one, two := make("us-east-1"), make("us-east-2")
-	question := one.say("us-east-2")
+	request := one.outgoing("us-east-2")
 	for _, c := range []struct {
-		question  string
+		request   string
 		forgetful int
-	}{{"{", 1}, {string(question), 0}, {strings.Replace(string(question), `"notes":true`, `"other":true`, 1), 1}} {
-		two.Answer([]byte(c.question))
+	}{{"{", 1}, {string(request), 0}, {strings.Replace(string(request), `"notes":true`, `"other":true`, 1), 1}} {
+		two.Answer([]byte(c.request))
 		if got := two.Forgetful(); len(got) != c.forgetful {
-			t.Errorf("after %s: %v", c.question, got)
+			t.Errorf("after %s: %v", c.request, got)
 		}
 	}
 }
@@ -403,7 +403,7 @@ func TestLateAnswersRenewTheLease(t *testing.T) {
 		master := p.launch("us-east-1")
 		p.launch("us-east-2")
 		p.launch("eu-west-1")
-		master.Tell(vote.Claim{})
+		master.Submit(vote.Claim{})
 		p.await(10*time.Second, "us-east-1 serves", master.serves)
 		p.delay.Store(int64(700 * time.Millisecond))
 		for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(10 * time.Millisecond) {

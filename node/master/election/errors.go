@@ -3,4 +3,4 @@ package election
 import "errors"
 
 // ErrMessage reports an invalid request or reply, for example from a party with another version or configuration.
-var ErrQuestion = errors.New("invalid election message")
+var ErrMessage = errors.New("invalid election message")

@@ -23,7 +23,7 @@ type Terms struct {
 }
 
 // heartbeat returns the polling interval when nothing changes.
-func (t Terms) pulse() time.Duration { return max(t.Lease.Length/10, 20*time.Millisecond) }
+func (t Terms) heartbeat() time.Duration { return max(t.Lease.Length/10, 20*time.Millisecond) }
 
 // differs describes how other differs from t, or returns "". Logs may differ during a configuration rollout.
 func (t Terms) differs(other Terms) string {

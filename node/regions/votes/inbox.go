@@ -8,13 +8,13 @@ import (
 
 // inbox is an unbounded event queue with one reader.
 type inbox struct {
-	some chan struct{} // signals that there may be events
+	ready chan struct{} // signals that there may be events
 
 	mu     sync.Mutex // guards events
 	events []vote.Event
 }
 
-func newInbox() inbox { return inbox{some: make(chan struct{}, 1)} }
+func newInbox() inbox { return inbox{ready: make(chan struct{}, 1)} }
 
 func (b *inbox) put(e vote.Event) {
 	b.mu.Lock()
@@ -23,7 +23,7 @@ func (b *inbox) put(e vote.Event) {
 	}
 	b.mu.Unlock()
 	select {
-	case b.some <- struct{}{}:
+	case b.ready <- struct{}{}:
 	default:
 	}
 }

@@ -84,7 +84,7 @@ func (p *Poll) Run(ctx context.Context) error {
 	p.mu.Lock()
 	p.machine = machine
 	p.mu.Unlock()
-	ticker := time.NewTicker(ticks)
+	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -92,7 +92,7 @@ func (p *Poll) Run(ctx context.Context) error {
 			return nil
 		case <-ticker.C:
 			p.step(ctx, vote.Tick{})
-		case <-p.inbox.some:
+		case <-p.inbox.ready:
 			for _, e := range p.inbox.take() {
 				p.step(ctx, e)
 			}
@@ -109,7 +109,7 @@ func (p *Poll) step(ctx context.Context, e vote.Event) {
 	actions := p.machine.Step(p.voter.clock.Now(), e)
 	p.mu.Unlock()
 	for _, a := range actions {
-		p.carryOut(ctx, a)
+		p.execute(ctx, a)
 	}
 	if _, over := e.(vote.Withdraw); over {
 		p.ended()
@@ -122,22 +122,22 @@ func (p *Poll) ended() {
 	}
 }
 
-func (p *Poll) carryOut(ctx context.Context, a vote.Action) {
+func (p *Poll) execute(ctx context.Context, a vote.Action) {
 	self := p.voter.self
 	switch a := a.(type) {
 	case vote.Write:
 		p.write(ctx, a)
 	case vote.SendAsk:
-		p.voter.transport.Send(a.To, Letter{From: self, Ask: &a.Ask})
+		p.voter.transport.Send(a.To, Message{From: self, Ask: &a.Ask})
 	case vote.SendGrant:
-		p.voter.transport.Send(a.To, Letter{From: self, Grant: &a.Grant})
+		p.voter.transport.Send(a.To, Message{From: self, Grant: &a.Grant})
 	case vote.Freeze:
-		p.giveUp() // there are no logs to close
+		p.cancelWork() // there are no logs to close
 		p.begin(ctx, func(context.Context) vote.Event { return vote.Frozen{Term: a.Term} })
 	case vote.Opening:
 		p.begin(ctx, func(ctx context.Context) vote.Event { return p.decide(ctx, a) })
 	case vote.Fence:
-		p.giveUp()
+		p.cancelWork()
 	case vote.Lost:
 		p.log.Info("another party's claim has won", "term", a.To.String())
 		p.ended()
@@ -189,7 +189,7 @@ func (p *Poll) begin(ctx context.Context, work func(context.Context) vote.Event)
 }
 
 // cancelWork cancels the background work without waiting. The next work waits for it.
-func (p *Poll) giveUp() {
+func (p *Poll) cancelWork() {
 	if p.stop != nil {
 		p.stop()
 		p.stop = nil
@@ -198,7 +198,7 @@ func (p *Poll) giveUp() {
 
 // finish cancels the background work and waits for it.
 func (p *Poll) finish() {
-	p.giveUp()
+	p.cancelWork()
 	if p.done != nil {
 		<-p.done
 	}

@@ -10,10 +10,10 @@ import (
 
 const (
 	// defaultSilence is the default of Target.Silence.
-	silence = 3 * time.Second
+	defaultSilence = 3 * time.Second
 	// claimTimeout is how long a claim has to win.
-	patience = time.Second
-	ticks    = patience / 10
+	claimTimeout = time.Second
+	tickInterval = claimTimeout / 10
 )
 
 // Target is the subject of a Poll.
@@ -40,6 +40,6 @@ type Work interface {
 func (t Target) config(self vote.Party, now time.Duration, life uint64) vote.Config {
 	return vote.Config{
 		Self: self, Target: t.Name, Voters: t.Voters, Started: now, Life: life,
-		Silence: cmp.Or(t.Silence, silence), Patience: patience,
+		Silence: cmp.Or(t.Silence, defaultSilence), Patience: claimTimeout,
 	}
 }

@@ -18,51 +18,51 @@ type Transport interface {
 	// not block, and never drops a record.
 	Write(r vote.Record) (written <-chan struct{})
 	// Send sends a message directly to another party. It does not block, and may lose the message.
-	Send(to vote.Party, l Letter)
+	Send(to vote.Party, l Message)
 }
 
 // ErrMessage reports an invalid message, which the receiver ignores.
-var ErrLetter = errors.New("invalid vote message")
+var ErrMessage = errors.New("invalid vote message")
 
 // Message is sent directly between parties. Exactly one of Ask and Grant is set.
-type Letter struct {
+type Message struct {
 	From  vote.Party  `json:"from"`
 	Ask   *vote.Ask   `json:"ask,omitempty"`
 	Grant *vote.Grant `json:"grant,omitempty"`
 }
 
 // maxMessageBytes exceeds the size of the largest Ask.
-const maxLetter = 64 << 10
+const maxMessageBytes = 64 << 10
 
 // Encode returns the JSON encoding.
-func (l Letter) Encode() []byte {
+func (l Message) Encode() []byte {
 	b, _ := json.Marshal(l) // cannot fail
 	return b
 }
 
 // DecodeMessage decodes the result of Encode. The error wraps ErrMessage.
-func DecodeLetter(b []byte) (Letter, error) {
-	var l Letter
-	if len(b) > maxLetter {
-		return l, fmt.Errorf("%w: %d bytes", ErrLetter, len(b))
+func DecodeMessage(b []byte) (Message, error) {
+	var l Message
+	if len(b) > maxMessageBytes {
+		return l, fmt.Errorf("%w: %d bytes", ErrMessage, len(b))
 	}
 	if err := json.Unmarshal(b, &l); err != nil {
-		return l, fmt.Errorf("%w: %w", ErrLetter, err)
+		return l, fmt.Errorf("%w: %w", ErrMessage, err)
 	}
 	if l.From == "" || (l.Ask == nil) == (l.Grant == nil) {
-		return l, fmt.Errorf("%w: it needs a sender, and either a request or a grant", ErrLetter)
+		return l, fmt.Errorf("%w: it needs a sender, and either a request or a grant", ErrMessage)
 	}
 	return l, nil
 }
 
-func (l Letter) target() vote.Target {
+func (l Message) target() vote.Target {
 	if l.Ask != nil {
 		return l.Ask.Target
 	}
 	return l.Grant.Target
 }
 
-func (l Letter) event() vote.Event {
+func (l Message) event() vote.Event {
 	if l.Ask != nil {
 		return vote.Asked{From: l.From, Ask: *l.Ask}
 	}

@@ -59,7 +59,7 @@ func (v *Voter) Heard(from vote.Party) {
 }
 
 // Receive processes a direct message.
-func (v *Voter) Receive(l Letter) {
+func (v *Voter) Receive(l Message) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if s := v.polls[l.target()]; s != nil {

@@ -14,7 +14,7 @@ import (
 )
 
 // network connects parties with a latency of 20 ms, unless they are isolated.
-type town struct {
+type network struct {
 	t       *testing.T
 	start   time.Time
 	parties map[vote.Party]*party
@@ -26,9 +26,9 @@ type town struct {
 
 // party has an in-memory control log.
 type party struct {
-	town  *town
-	name  vote.Party
-	voter *Voter
+	network *network
+	name    vote.Party
+	voter   *Voter
 
 	mu   sync.Mutex // guards log
 	log  []vote.Record
@@ -36,13 +36,13 @@ type party struct {
 }
 
 // Now implements clock.Clock.
-func (w *town) Now() time.Duration     { return time.Since(w.start) }
-func (w *town) CountsSuspension() bool { return true }
+func (w *network) Now() time.Duration     { return time.Since(w.start) }
+func (w *network) CountsSuspension() bool { return true }
 
-func newTown(t *testing.T, names ...vote.Party) *town {
-	w := &town{t: t, start: time.Now(), parties: map[vote.Party]*party{}, cut: map[vote.Party]bool{}}
+func newNetwork(t *testing.T, names ...vote.Party) *network {
+	w := &network{t: t, start: time.Now(), parties: map[vote.Party]*party{}, cut: map[vote.Party]bool{}}
 	for _, name := range names {
-		p := &party{town: w, name: name, disk: 5 * time.Millisecond}
+		p := &party{network: w, name: name, disk: 5 * time.Millisecond}
 		p.voter = New(name, p, w, slog.New(slog.DiscardHandler))
 		w.parties[name] = p
 	}
@@ -53,21 +53,21 @@ func newTown(t *testing.T, names ...vote.Party) *town {
 	return w
 }
 
-func (w *town) isolate(name vote.Party, cut bool) {
+func (w *network) isolate(name vote.Party, cut bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.cut[name] = cut
 }
 
 // send calls do on each reachable party after the network's latency.
-func (p *party) tell(to func(vote.Party) bool, do func(*party)) {
-	for name, other := range p.town.parties {
+func (p *party) send(to func(vote.Party) bool, do func(*party)) {
+	for name, other := range p.network.parties {
 		if name != p.name && to(name) {
-			p.town.group.Go(func() {
+			p.network.group.Go(func() {
 				time.Sleep(20 * time.Millisecond)
-				p.town.mu.Lock()
-				cut := p.town.cut[p.name] || p.town.cut[name]
-				p.town.mu.Unlock()
+				p.network.mu.Lock()
+				cut := p.network.cut[p.name] || p.network.cut[name]
+				p.network.mu.Unlock()
 				if !cut {
 					do(other)
 				}
@@ -84,7 +84,7 @@ func (p *party) beat(ctx context.Context) {
 		p.mu.Lock()
 		log := slices.Clone(p.log)
 		p.mu.Unlock()
-		p.tell(everybody, func(other *party) {
+		p.send(everybody, func(other *party) {
 			other.voter.Heard(p.name)
 			for _, r := range log {
 				other.voter.Read(p.name, r)
@@ -101,7 +101,7 @@ func (p *party) Own(context.Context, vote.Target) ([]vote.Record, error) {
 
 func (p *party) Write(r vote.Record) <-chan struct{} {
 	written := make(chan struct{})
-	p.town.group.Go(func() {
+	p.network.group.Go(func() {
 		time.Sleep(p.disk)
 		p.mu.Lock()
 		p.log = append(p.log, r)
@@ -111,31 +111,31 @@ func (p *party) Write(r vote.Record) <-chan struct{} {
 	return written
 }
 
-func (p *party) Send(to vote.Party, l Letter) {
-	sent, err := DecodeLetter(l.Encode())
+func (p *party) Send(to vote.Party, l Message) {
+	sent, err := DecodeMessage(l.Encode())
 	if err != nil {
-		p.town.t.Error(err)
+		p.network.t.Error(err)
 	}
-	p.tell(func(name vote.Party) bool { return name == to }, func(other *party) { other.voter.Receive(sent) })
+	p.send(func(name vote.Party) bool { return name == to }, func(other *party) { other.voter.Receive(sent) })
 }
 
 // work reports its decisions.
 type work struct {
-	name vote.Party
-	told chan string
+	name      vote.Party
+	decisions chan string
 }
 
 func (w *work) Decide(_ context.Context, term vote.Term) error {
-	w.told <- fmt.Sprintf("%s decides %d", w.name, term.N)
+	w.decisions <- fmt.Sprintf("%s decides %d", w.name, term.N)
 	return nil
 }
 
 // polls starts a Poll for each party.
-func (w *town) polls(told chan string, target Target) map[vote.Party]*Poll {
+func (w *network) polls(decisions chan string, target Target) map[vote.Party]*Poll {
 	polls := map[vote.Party]*Poll{}
 	for name, p := range w.parties {
 		mine := target
-		mine.Work = &work{name: name, told: told}
+		mine.Work = &work{name: name, decisions: decisions}
 		s := p.voter.Poll(mine)
 		polls[name] = s
 		w.run(s)
@@ -143,7 +143,7 @@ func (w *town) polls(told chan string, target Target) map[vote.Party]*Poll {
 	return polls
 }
 
-func (w *town) run(s *Poll) {
+func (w *network) run(s *Poll) {
 	w.group.Go(func() {
 		if err := s.Run(w.t.Context()); err != nil {
 			w.t.Error(err)
@@ -151,37 +151,37 @@ func (w *town) run(s *Poll) {
 	})
 }
 
-func expect(t *testing.T, told chan string, want string, patience time.Duration) {
+func expect(t *testing.T, decisions chan string, want string, timeout time.Duration) {
 	t.Helper()
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	var before []string
 	for {
 		select {
-		case got := <-told:
+		case got := <-decisions:
 			if got == want {
 				return
 			}
 			before = append(before, got)
 		case <-timer.C:
-			t.Fatalf("no %q within %v, got %q", want, patience, before)
+			t.Fatalf("no %q within %v, got %q", want, timeout, before)
 		}
 	}
 }
 
 func TestAMajorityDecidesAndAMinorityDoesNot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newTown(t, "a", "b", "c")
-		told := make(chan string, 1)
-		polls := w.polls(told, Target{Name: "region/x", Voters: vote.FirstVoters("a", "b", "c")})
+		w := newNetwork(t, "a", "b", "c")
+		decisions := make(chan string, 1)
+		polls := w.polls(decisions, Target{Name: "region/x", Voters: vote.FirstVoters("a", "b", "c")})
 		polls["a"].Claim(nil)
-		expect(t, told, "a decides 1", 2*time.Second)
+		expect(t, decisions, "a decides 1", 2*time.Second)
 		w.isolate("b", true)
 		time.Sleep(5 * time.Second)
 		polls["b"].Claim(nil)
 		time.Sleep(time.Minute)
-		if s, _ := polls["b"].Status(); !s.NeedsPerson || len(told) > 0 {
-			t.Errorf("b is isolated, but made %d decisions: %+v", len(told), s)
+		if s, _ := polls["b"].Status(); !s.NeedsPerson || len(decisions) > 0 {
+			t.Errorf("b is isolated, but made %d decisions: %+v", len(decisions), s)
 		}
 		polls["b"].Claim(&vote.Override{By: "me", Reason: "a test", Without: []vote.Party{"a", "c"}})
 		synctest.Wait()
@@ -189,22 +189,22 @@ func TestAMajorityDecidesAndAMinorityDoesNot(t *testing.T) {
 			t.Error("one of three may overrule two that are not known to be stopped")
 		}
 		w.isolate("b", false)
-		expect(t, told, "b decides 2", 3*time.Second)
+		expect(t, decisions, "b decides 2", 3*time.Second)
 	})
 }
 
 // The other claim may win afterwards, in a later term.
-func TestOfTwoClaimsAtOnceOneWins(t *testing.T) {
+func TestConcurrentClaimsHaveOneWinnerPerTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newTown(t, "a", "b", "c")
-		told := make(chan string, 10)
-		polls := w.polls(told, Target{Name: "region/x", Voters: vote.FirstVoters("a", "b", "c")})
+		w := newNetwork(t, "a", "b", "c")
+		decisions := make(chan string, 10)
+		polls := w.polls(decisions, Target{Name: "region/x", Voters: vote.FirstVoters("a", "b", "c")})
 		polls["a"].Claim(nil)
 		polls["b"].Claim(nil)
 		time.Sleep(10 * time.Second)
 		terms := map[string]bool{}
-		for n := len(told); n > 0; n-- {
-			won := <-told
+		for n := len(decisions); n > 0; n-- {
+			won := <-decisions
 			if term := won[len(won)-1:]; terms[term] {
 				t.Errorf("%q, but that term was already decided", won)
 			} else {
@@ -218,12 +218,12 @@ func TestOfTwoClaimsAtOnceOneWins(t *testing.T) {
 }
 
 // A vote that reaches the disk after its poll has ended is still binding.
-func TestAPollThatBeginsAgainKnowsWhatWasOnItsWay(t *testing.T) {
+func TestNewPollWaitsForPendingWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newTown(t, "a")
+		w := newNetwork(t, "a")
 		p := w.parties["a"]
 		p.disk = time.Minute
-		target := Target{Name: "region/x", Voters: vote.FirstVoters("a"), Work: &work{name: "a", told: make(chan string, 9)}}
+		target := Target{Name: "region/x", Voters: vote.FirstVoters("a"), Work: &work{name: "a", decisions: make(chan string, 9)}}
 		ctx, leave := context.WithCancel(t.Context())
 		first, left := p.voter.Poll(target), make(chan error)
 		first.Claim(nil)
@@ -246,9 +246,9 @@ func TestAPollThatBeginsAgainKnowsWhatWasOnItsWay(t *testing.T) {
 	})
 }
 
-func TestWhatIsNoLetterIsRefused(t *testing.T) {
+func TestInvalidMessagesAreRejected(t *testing.T) {
 	for _, text := range []string{"", "{}", `{"from":"a"}`, `{"from":"a","ask":{},"grant":{}}`, `{"ask":{}}`} {
-		if _, err := DecodeLetter([]byte(text)); err == nil {
+		if _, err := DecodeMessage([]byte(text)); err == nil {
 			t.Errorf("%q was accepted", text)
 		}
 	}

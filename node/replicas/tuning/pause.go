@@ -12,44 +12,44 @@ import (
 )
 
 // pausedNow returns the active pause that ends last, and a channel that is closed when the overrides change.
-func (c Tuner) pausedNow() (order standingOrder, changed <-chan struct{}) {
-	orders, changed := c.keeper.standing.about(c.Log, control.LinkPaused)
+func (c Tuner) pausedNow() (op override, changed <-chan struct{}) {
+	overrides, changed := c.controller.overrides.about(c.Log, control.LinkPaused)
 	// A takeover needs the most complete copy: of the failed region's logs, and of all records about delayed messages.
-	if _, delays := c.Config.Awaited(); delays || len(orders) > 0 && c.keeper.standsIn(c.ID.Origin) {
-		return order, changed
+	if _, delays := c.Config.Awaited(); delays || len(overrides) > 0 && c.controller.isFailoverFor(c.ID.Origin) {
+		return op, changed
 	}
-	for _, o := range orders {
-		if o.Until.After(time.Now()) && o.Until.After(order.Until) {
-			order = o
+	for _, o := range overrides {
+		if o.Until.After(time.Now()) && o.Until.After(op.Until) {
+			op = o
 		}
 	}
-	return order, changed
+	return op, changed
 }
 
-func (k *Keeper) standsIn(origin geo.Region) bool {
-	table, _ := k.Standings()
+func (k *Controller) isFailoverFor(origin geo.Region) bool {
+	table, _ := k.RegionStates()
 	return table.Of(origin).StandIn == k.Config.Region
 }
 
 // Paused describes the link's active pause and its start. why is empty if there is none.
 func (c Tuner) Paused() (why string, since time.Time) {
-	order, _ := c.pausedNow()
-	if order.Until.IsZero() {
+	op, _ := c.pausedNow()
+	if op.Until.IsZero() {
 		return "", time.Time{}
 	}
-	return "paused by an operator until " + order.Until.Format(time.RFC3339) + steps.Because(order.Reason), order.At
+	return "paused by an operator until " + op.Until.Format(time.RFC3339) + steps.Because(op.Reason), op.At
 }
 
 // Await blocks while the link is paused. It returns false if asked is closed or ctx is cancelled first.
 func (c Tuner) Await(ctx context.Context, asked <-chan struct{}) bool {
 	for {
-		_, decided := c.keeper.Standings()
-		order, changed := c.pausedNow()
-		if order.Until.IsZero() {
+		_, decided := c.controller.RegionStates()
+		op, changed := c.pausedNow()
+		if op.Until.IsZero() {
 			return true
 		}
 		select {
-		case <-time.After(time.Until(order.Until)):
+		case <-time.After(time.Until(op.Until)):
 		case <-changed:
 		case <-decided:
 		case <-asked:
@@ -61,9 +61,9 @@ func (c Tuner) Await(ctx context.Context, asked <-chan struct{}) bool {
 }
 
 // Run keeps the running link's settings up to date. It returns when the link is paused or ctx is cancelled.
-func (c Tuner) Abide(ctx context.Context) {
+func (c Tuner) Run(ctx context.Context) {
 	for {
-		_, decided := c.keeper.Standings()
+		_, decided := c.controller.RegionStates()
 		pause, changed := c.pausedNow()
 		if !pause.Until.IsZero() {
 			return
@@ -83,57 +83,57 @@ func (c Tuner) Abide(ctx context.Context) {
 }
 
 // PauseLinks implements the method of admin.ReplicaOperator.
-func (k *Keeper) PauseLinks(ctx context.Context, order admin.PauseLinksOrder, report admin.Report) (admin.Outcome, error) {
-	named, err := k.concerned(order.From, order.To, order.Log)
+func (k *Controller) PauseLinks(ctx context.Context, op admin.PauseLinksOrder, report admin.Report) (admin.Outcome, error) {
+	named, err := k.affectedLogs(op.From, op.To, op.Log)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	key, s := standingKey(control.LinkPaused, order.From, order.Log), steps.New(report, order.DryRun)
-	if order.Seconds == 0 {
-		return k.resume(ctx, order, joined(named), s)
+	key, s := overrideKey(control.LinkPaused, op.From, op.Log), steps.New(report, op.DryRun)
+	if op.Seconds == 0 {
+		return k.resume(ctx, op, joined(named), s)
 	}
-	if !order.Anyway {
-		if err := k.safeWith(ctx, order.From, order.Log, 0); err != nil {
+	if !op.Anyway {
+		if err := k.checkSafe(ctx, op.From, op.Log, 0); err != nil {
 			return admin.Outcome{}, err
 		}
 	}
 	now := time.Now()
-	pause := standingOrder{At: now.UTC().Truncate(time.Second), Until: now.Add(time.Duration(order.Seconds) * time.Second).UTC().Truncate(time.Second), Reason: order.Reason}
-	what := fmt.Sprintf("%s does not replicate %s from %s until %s", order.To, joined(named), order.From, pause.Until.Format(time.RFC3339))
-	if k.standsIn(order.From) {
-		what = fmt.Sprintf("%s has taken over for %s, so the pause of %s takes effect only after the failback; it ends at %s", order.To, order.From, joined(named), pause.Until.Format(time.RFC3339))
+	pause := override{At: now.UTC().Truncate(time.Second), Until: now.Add(time.Duration(op.Seconds) * time.Second).UTC().Truncate(time.Second), Reason: op.Reason}
+	what := fmt.Sprintf("%s does not replicate %s from %s until %s", op.To, joined(named), op.From, pause.Until.Format(time.RFC3339))
+	if k.isFailoverFor(op.From) {
+		what = fmt.Sprintf("%s has taken over for %s, so the pause of %s takes effect only after the failback; it ends at %s", op.To, op.From, joined(named), pause.Until.Format(time.RFC3339))
 	}
-	undo := again(k.standing.at(key), order.To)
+	undo := redoCommands(k.overrides.at(key), op.To)
 	if len(undo) == 0 {
-		undo = []string{"geomq link resume " + path(order.From, order.To, order.Log)}
+		undo = []string{"geomq link resume " + path(op.From, op.To, op.Log)}
 	}
-	err = k.announce(ctx, control.LinkPaused, map[string][]standingOrder{key: {pause}}, what, order.Reason, s)
+	err = k.announce(ctx, control.LinkPaused, map[string][]override{key: {pause}}, what, op.Reason, s)
 	return admin.Outcome{Text: what, Undo: undo}, err
 }
 
 // resume resumes the links that an operation names. If it names no log, pauses of individual logs end too.
-func (k *Keeper) resume(ctx context.Context, order admin.PauseLinksOrder, named string, s steps.Steps) (admin.Outcome, error) {
-	if all := k.standing.at(standingKey(control.LinkPaused, order.From, "")); order.Log != "" && len(all) > 0 {
+func (k *Controller) resume(ctx context.Context, op admin.PauseLinksOrder, named string, s steps.Steps) (admin.Outcome, error) {
+	if all := k.overrides.at(overrideKey(control.LinkPaused, op.From, "")); op.Log != "" && len(all) > 0 {
 		return admin.Outcome{}, fmt.Errorf("%w: all logs of %s are paused until %s; resume them all: geomq link resume %s",
-			admin.ErrRefused, order.From, all[0].Until.Format(time.RFC3339), path(order.From, order.To, ""))
+			admin.ErrRefused, op.From, all[0].Until.Format(time.RFC3339), path(op.From, op.To, ""))
 	}
-	gone := k.standing.under(control.LinkPaused, order.From, order.Log)
+	gone := k.overrides.under(control.LinkPaused, op.From, op.Log)
 	if len(gone) == 0 {
-		return admin.Outcome{Text: fmt.Sprintf("%s from %s is not paused in %s", named, order.From, order.To)}, nil
+		return admin.Outcome{Text: fmt.Sprintf("%s from %s is not paused in %s", named, op.From, op.To)}, nil
 	}
-	after := map[string][]standingOrder{}
+	after := map[string][]override{}
 	for _, o := range gone {
 		after[o.key] = nil
 	}
-	what := fmt.Sprintf("%s replicates %s from %s again", order.To, named, order.From)
-	return admin.Outcome{Text: what, Undo: again(gone, order.To)}, k.announce(ctx, control.LinkPaused, after, what, order.Reason, s)
+	what := fmt.Sprintf("%s replicates %s from %s again", op.To, named, op.From)
+	return admin.Outcome{Text: what, Undo: redoCommands(gone, op.To)}, k.announce(ctx, control.LinkPaused, after, what, op.Reason, s)
 }
 
 // checkSafe refuses an operation that would leave the newest messages of its logs only at their origin: no other region
 // has them, and this one would receive less than is written. rate is the new limit in bytes per second, or 0 for a
 // pause.
-func (k *Keeper) safeWith(ctx context.Context, from geo.Region, log geo.LogName, rate uint64) error {
-	const instead = "use --anyway to proceed"
+func (k *Controller) checkSafe(ctx context.Context, from geo.Region, log geo.LogName, rate uint64) error {
+	const hint = "use --anyway to proceed"
 	var status admin.Status
 	client, err := k.Holder(ctx, from)
 	if err == nil {
@@ -141,7 +141,7 @@ func (k *Keeper) safeWith(ctx context.Context, from geo.Region, log geo.LogName,
 		status, err = client.Status(ctx, admin.ScopeAll)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: cannot determine which other regions have the newest messages of %s: %w; %s", admin.ErrRefused, from, err, instead)
+		return fmt.Errorf("%w: cannot determine which other regions have the newest messages of %s: %w; %s", admin.ErrRefused, from, err, hint)
 	}
 	needs, to := status.Needs(from, k.Config.Region, log), k.Config.Region
 	if rate > 0 && float64(rate) >= needs {
@@ -158,7 +158,7 @@ func (k *Keeper) safeWith(ctx context.Context, from geo.Region, log geo.LogName,
 		if rate > 0 {
 			why = fmt.Sprintf(", which needs %s", perSecond(needs))
 		}
-		return fmt.Errorf("%w: no region other than %s has the newest messages of %s%s: they would be lost with %s; %s", admin.ErrRefused, to, c.ID.Stream(), why, from, instead)
+		return fmt.Errorf("%w: no region other than %s has the newest messages of %s%s: they would be lost with %s; %s", admin.ErrRefused, to, c.ID.Stream(), why, from, hint)
 	}
 	return nil
 }

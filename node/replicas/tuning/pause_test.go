@@ -10,12 +10,12 @@ import (
 	"geomq/geo/states"
 )
 
-func TestPauseAtAStandInSaysWhenItTakesEffect(t *testing.T) {
+func TestPauseInFailoverRegionReportsDeferral(t *testing.T) {
 	cfg := &configs.Config{Region: "eu-west", Logs: []configs.Log{{Name: "ORDERS", Regions: []geo.Region{"us-east", "eu-west"}}}}
 	for standIn, deferred := range map[geo.Region]bool{"us-east": false, "ap-south": false, "eu-west": true} {
 		k := New(Deps{
 			Config: cfg, Now: func() *configs.Config { return cfg }, Elsewhere: func() error { return nil },
-			Standings: func() (states.Table, <-chan struct{}) {
+			RegionStates: func() (states.Table, <-chan struct{}) {
 				return states.Table{"us-east": {Region: "us-east", StandIn: standIn}}, nil
 			},
 		})

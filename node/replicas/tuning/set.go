@@ -16,63 +16,63 @@ import (
 )
 
 // maxOverrides is how many overrides are kept for undo, per pair of regions or per log.
-const mostSets = 10
+const maxOverrides = 10
 
 // SetLinks implements the method of admin.ReplicaOperator.
-func (k *Keeper) SetLinks(ctx context.Context, order admin.SetLinksOrder, report admin.Report) (admin.Outcome, error) {
-	named, err := k.concerned(order.From, order.To, order.Log)
+func (k *Controller) SetLinks(ctx context.Context, op admin.SetLinksOrder, report admin.Report) (admin.Outcome, error) {
+	named, err := k.affectedLogs(op.From, op.To, op.Log)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	before := k.standing.at(standingKey(control.LinkSet, order.From, order.Log))
-	if err := k.mayGoFirst(order, before); err != nil {
+	before := k.overrides.at(overrideKey(control.LinkSet, op.From, op.Log))
+	if err := k.checkPriority(op, before); err != nil {
 		return admin.Outcome{}, err
 	}
-	what := fmt.Sprintf("%s replicates %s from %s ", order.To, joined(named), order.From)
-	after, how, undo := changed(order, before, k.standing.under(control.LinkSet, order.From, order.Log))
+	what := fmt.Sprintf("%s replicates %s from %s ", op.To, joined(named), op.From)
+	after, how, undo := plan(op, before, k.overrides.under(control.LinkSet, op.From, op.Log))
 	if len(after) == 0 {
 		return admin.Outcome{Text: what + "as before: there is no such override"}, nil
 	}
-	if rate := k.lowered(order, before, after); rate > 0 && !order.Anyway {
-		if err := k.safeWith(ctx, order.From, order.Log, rate); err != nil {
+	if rate := k.lowered(op, before, after); rate > 0 && !op.Anyway {
+		if err := k.checkSafe(ctx, op.From, op.Log, rate); err != nil {
 			return admin.Outcome{}, err
 		}
 	}
-	err = k.announce(ctx, control.LinkSet, after, what+how, order.Reason, steps.New(report, order.DryRun))
-	return admin.Outcome{Text: what + how + "." + k.lately(order), Undo: undo}, err
+	err = k.announce(ctx, control.LinkSet, after, what+how, op.Reason, steps.New(report, op.DryRun))
+	return admin.Outcome{Text: what + how + "." + k.describeThroughput(op), Undo: undo}, err
 }
 
 // plan returns the overrides after an operation by record key, a description of the result, and the commands that undo
 // it. before holds the overrides of the operation's own record, and active also those of individual logs.
-func changed(order admin.SetLinksOrder, before, standing []standingOrder) (after map[string][]standingOrder, how string, undo []string) {
-	key := standingKey(control.LinkSet, order.From, order.Log)
-	after = map[string][]standingOrder{}
-	if !order.Empty() {
-		newest := ordered(order)
-		after[key] = slices.Concat([]standingOrder{newest}, before[:min(len(before), mostSets-1)])
-		return after, "with " + newest.String(), []string{"geomq link unset " + path(order.From, order.To, order.Log) + " --last"}
+func plan(op admin.SetLinksOrder, before, active []override) (after map[string][]override, how string, undo []string) {
+	key := overrideKey(control.LinkSet, op.From, op.Log)
+	after = map[string][]override{}
+	if !op.Empty() {
+		newest := newOverride(op)
+		after[key] = slices.Concat([]override{newest}, before[:min(len(before), maxOverrides-1)])
+		return after, "with " + newest.String(), []string{"geomq link unset " + path(op.From, op.To, op.Log) + " --last"}
 	}
-	gone := standing
-	if order.Last {
+	gone := active
+	if op.Last {
 		gone = before[:min(len(before), 1)]
 	}
 	for _, o := range gone {
-		after[o.key] = []standingOrder{}
+		after[o.key] = []override{}
 	}
-	if order.Last && len(gone) > 0 {
+	if op.Last && len(gone) > 0 {
 		after[key] = before[1:]
 	}
-	return after, "without the overrides: " + listed(values(gone), ""), again(gone, order.To)
+	return after, "without the overrides: " + listed(values(gone), ""), redoCommands(gone, op.To)
 }
 
 // lowered returns the rate limit of an operation's logs if the operation lowers it, and otherwise 0. A log without its
 // own limit shares that of its origin.
-func (k *Keeper) lowered(order admin.SetLinksOrder, before []standingOrder, after map[string][]standingOrder) uint64 {
+func (k *Controller) lowered(op admin.SetLinksOrder, before []override, after map[string][]override) uint64 {
 	var shared uint64
-	if order.Log != "" {
-		shared = rateOf(k.standing.at(standingKey(control.LinkSet, order.From, "")))
+	if op.Log != "" {
+		shared = rateOf(k.overrides.at(overrideKey(control.LinkSet, op.From, "")))
 	}
-	was, is := cmp.Or(rateOf(before), shared), cmp.Or(rateOf(after[standingKey(control.LinkSet, order.From, order.Log)]), shared)
+	was, is := cmp.Or(rateOf(before), shared), cmp.Or(rateOf(after[overrideKey(control.LinkSet, op.From, op.Log)]), shared)
 	if was != 0 && was <= is {
 		return 0
 	}
@@ -80,8 +80,8 @@ func (k *Keeper) lowered(order admin.SetLinksOrder, before []standingOrder, afte
 }
 
 // rateOf returns the newest rate limit among overrides, or 0.
-func rateOf(orders []standingOrder) uint64 {
-	for _, o := range orders {
+func rateOf(overrides []override) uint64 {
+	for _, o := range overrides {
 		if o.MaxRate > 0 {
 			return o.MaxRate
 		}
@@ -90,17 +90,17 @@ func rateOf(orders []standingOrder) uint64 {
 }
 
 // newOverride returns the override that an operation creates.
-func ordered(order admin.SetLinksOrder) standingOrder {
-	s := standingOrder{At: time.Now().UTC().Truncate(time.Second), Reason: order.Reason, LinkSettings: order.LinkSettings}
-	if order.Seconds > 0 {
-		s.Until = s.At.Add(time.Duration(order.Seconds) * time.Second)
+func newOverride(op admin.SetLinksOrder) override {
+	s := override{At: time.Now().UTC().Truncate(time.Second), Reason: op.Reason, LinkSettings: op.LinkSettings}
+	if op.Seconds > 0 {
+		s.Until = s.At.Add(time.Duration(op.Seconds) * time.Second)
 	}
 	return s
 }
 
 // String returns, for example, "credit 32MiB, max-rate 5MB/s until 2026-01-02T06:00:00Z".
-func (o standingOrder) String() string {
-	text := listed(values([]standingOrder{o}), "")
+func (o override) String() string {
+	text := listed(values([]override{o}), "")
 	if !o.Until.IsZero() {
 		text += " until " + o.Until.Format(time.RFC3339)
 	}
@@ -108,9 +108,9 @@ func (o standingOrder) String() string {
 }
 
 // values returns the settings of overrides in flag syntax. Earlier overrides take precedence.
-func values(orders []standingOrder) map[string]string {
+func values(overrides []override) map[string]string {
 	set := map[string]string{}
-	for _, o := range slices.Backward(orders) {
+	for _, o := range slices.Backward(overrides) {
 		maps.Copy(set, o.values())
 	}
 	return set
@@ -129,43 +129,43 @@ func listed(values map[string]string, dashes string) string {
 }
 
 // checkPriority refuses unknown logs, and priorities that would have no effect.
-func (k *Keeper) mayGoFirst(order admin.SetLinksOrder, before []standingOrder) error {
-	for _, log := range order.First {
-		if _, err := k.concerned(order.From, order.To, log); err != nil {
+func (k *Controller) checkPriority(op admin.SetLinksOrder, before []override) error {
+	for _, log := range op.First {
+		if _, err := k.affectedLogs(op.From, op.To, log); err != nil {
 			return err
 		}
 	}
-	capped := order.MaxRate > 0 || slices.ContainsFunc(before, func(b standingOrder) bool { return b.MaxRate > 0 })
-	if len(order.First) == 0 || capped {
+	capped := op.MaxRate > 0 || slices.ContainsFunc(before, func(b override) bool { return b.MaxRate > 0 })
+	if len(op.First) == 0 || capped {
 		return nil
 	}
-	return fmt.Errorf("%w: log priorities need a shared rate limit: add --max-rate, %s", admin.ErrRefused, shared(k.carried(order)))
+	return fmt.Errorf("%w: log priorities need a shared rate limit: add --max-rate, %s", admin.ErrRefused, shared(k.throughput(op)))
 }
 
 // shared proposes a shared rate limit from the recent throughput. Throughput below the lowest allowed limit says
 // nothing about the path.
-func shared(came float64) string {
-	if 0.95*came < admin.LowestRate {
+func shared(throughput float64) string {
+	if 0.95*throughput < admin.LowestRate {
 		return "a little less than the path's bandwidth"
 	}
-	return fmt.Sprintf("such as %s, given the recent throughput of %s", perSecond(0.95*came), perSecond(came))
+	return fmt.Sprintf("such as %s, given the recent throughput of %s", perSecond(0.95*throughput), perSecond(throughput))
 }
 
 // describeThroughput reports the recent throughput for comparison with a new rate limit.
-func (k *Keeper) lately(order admin.SetLinksOrder) string {
-	if order.MaxRate == 0 {
+func (k *Controller) describeThroughput(op admin.SetLinksOrder) string {
+	if op.MaxRate == 0 {
 		return ""
 	}
-	if rate := k.carried(order); rate > 1000 {
+	if rate := k.throughput(op); rate > 1000 {
 		return fmt.Sprintf(" Recent throughput: %s.", perSecond(rate))
 	}
 	return " Recent throughput: almost none."
 }
 
 // throughput returns the recent bytes per second of this node's links that an operation affects.
-func (k *Keeper) carried(order admin.SetLinksOrder) (rate float64) {
+func (k *Controller) throughput(op admin.SetLinksOrder) (rate float64) {
 	for _, c := range k.Logs() {
-		if c.ID.Origin == order.From && !c.ID.Control() && !c.IsOwn() && (order.Log == "" || order.Log == c.ID.Log) {
+		if c.ID.Origin == op.From && !c.ID.Control() && !c.IsOwn() && (op.Log == "" || op.Log == c.ID.Log) {
 			rate += c.Link.Status().Flow.Wire
 		}
 	}

@@ -17,21 +17,21 @@ import (
 // tuned holds the effective overrides of a log's link. For each setting that is the newest unexpired one for the log,
 // else for all logs of its origin; otherwise the configuration applies.
 type tuned struct {
-	rate, first, credit, frame, compression standingOrder // a zero At means no override
+	rate, first, credit, frame, compression override // a zero At means no override
 }
 
 // Tuner tunes a log's link.
 type Tuner struct {
 	*logs.Log
-	keeper *Keeper
+	controller *Controller
 }
 
 // Tuner returns the Tuner of a log's link.
-func (k *Keeper) Tuner(log *logs.Log) Tuner { return Tuner{log, k} }
+func (k *Controller) Tuner(log *logs.Log) Tuner { return Tuner{log, k} }
 
 func (c Tuner) now() (t tuned) {
-	orders, _ := c.keeper.standing.about(c.Log, control.LinkSet)
-	for _, o := range slices.Backward(inForce(orders)) { // the first one is applied last and wins
+	overrides, _ := c.controller.overrides.about(c.Log, control.LinkSet)
+	for _, o := range slices.Backward(inForce(overrides)) { // the first one is applied last and wins
 		if o.MaxRate > 0 {
 			t.rate = o
 		}
@@ -53,7 +53,7 @@ func (c Tuner) now() (t tuned) {
 
 // next returns the earliest expiry of the overrides, or zero if none expires.
 func (t *tuned) next() (next time.Time) {
-	for _, o := range []*standingOrder{&t.rate, &t.first, &t.credit, &t.frame, &t.compression} {
+	for _, o := range []*override{&t.rate, &t.first, &t.credit, &t.frame, &t.compression} {
 		if !o.Until.IsZero() && (next.IsZero() || o.Until.Before(next)) {
 			next = o.Until
 		}
@@ -67,32 +67,32 @@ func (c Tuner) Tune() (next time.Time) {
 		return time.Time{}
 	}
 	t := c.now()
-	link := &c.keeper.Now().Link
+	link := &c.controller.Now().Link
 	codec, _ := mirror.ParseCodec(cmp.Or(t.compression.Compression, string(link.Compression))) // both were validated
-	bank := c.keeper.bank
+	pool := c.controller.pool
 	if t.credit.Credit > 0 || link.Credit != configs.Defaults().Link.Credit { // explicitly set
-		bank = nil
+		pool = nil
 	}
 	c.Link.Tune(mirror.Tuning{
-		Credit: cmp.Or(t.credit.Credit, uint64(link.Credit)), Frame: cmp.Or(int(t.frame.Frame), int(link.Frame)), Codec: codec, Bank: bank,
-		Purse: c.keeper.purses.of(c.purseKey(&t)), First: slices.Contains(t.first.First, c.ID.Log),
+		Credit: cmp.Or(t.credit.Credit, uint64(link.Credit)), Frame: cmp.Or(int(t.frame.Frame), int(link.Frame)), Codec: codec, Bank: pool,
+		Purse: c.controller.limiters.of(c.limiterKey(&t)), First: slices.Contains(t.first.First, c.ID.Log),
 	})
 	return t.next()
 }
 
 // limiterKey identifies the link's rate limiter. A log with its own rate limit has its own limiter.
-func (c Tuner) purseKey(t *tuned) string {
-	return cmp.Or(t.rate.key, standingKey(control.LinkSet, c.ID.Origin, ""))
+func (c Tuner) limiterKey(t *tuned) string {
+	return cmp.Or(t.rate.key, overrideKey(control.LinkSet, c.ID.Origin, ""))
 }
 
 // limiterSet holds the rate limiters by record key.
-type purses struct {
+type limiterSet struct {
 	mu   sync.Mutex // guards all
 	all  map[string]*mirror.Purse
 	busy sync.Mutex // serialises UpdateLimits
 }
 
-func (p *purses) of(key string) *mirror.Purse {
+func (p *limiterSet) of(key string) *mirror.Purse {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.all == nil {
@@ -106,9 +106,9 @@ func (p *purses) of(key string) *mirror.Purse {
 
 // UpdateLimits sets each rate limiter to this node's share of the limit. The node runs only some of the region's links;
 // if the region's nodes have separate brokers, each pulls everything.
-func (k *Keeper) Fund() {
-	k.purses.busy.Lock()
-	defer k.purses.busy.Unlock()
+func (k *Controller) UpdateLimits() {
+	k.limiters.busy.Lock()
+	defer k.limiters.busy.Unlock()
 	type part struct{ rate, links, ours uint64 }
 	parts := map[string]*part{}
 	for _, c := range k.Logs() {
@@ -116,7 +116,7 @@ func (k *Keeper) Fund() {
 			continue
 		}
 		t := k.Tuner(c).now()
-		key := k.Tuner(c).purseKey(&t)
+		key := k.Tuner(c).limiterKey(&t)
 		if parts[key] == nil {
 			parts[key] = &part{rate: t.rate.MaxRate}
 		}
@@ -127,12 +127,12 @@ func (k *Keeper) Fund() {
 	}
 	for key, p := range parts {
 		ours := max(p.ours, 1) // also limits a link that this node is about to take over
-		k.purses.of(key).Set(p.rate*ours/p.links/k.pullers(), int(ours))
+		k.limiters.of(key).Set(p.rate*ours/p.links/k.pullers(), int(ours))
 	}
 }
 
 // pullers returns how many nodes of the region pull the same logs.
-func (k *Keeper) pullers() uint64 {
+func (k *Controller) pullers() uint64 {
 	if len(k.Config.Broker.Nodes) == 0 {
 		return 1
 	}
@@ -151,8 +151,8 @@ func (c Tuner) Settings() []admin.LinkSetting {
 		return nil
 	}
 	t := c.now()
-	link, usual := c.keeper.Now().Link, configs.Defaults().Link
-	setting := func(name, value string, o *standingOrder, file bool) admin.LinkSetting {
+	link, defaults := c.controller.Now().Link, configs.Defaults().Link
+	setting := func(name, value string, o *override, file bool) admin.LinkSetting {
 		s := admin.LinkSetting{Name: name, Value: value, Source: "default", At: o.At, Until: o.Until, Reason: o.Reason}
 		if file {
 			s.Source = "file"
@@ -160,7 +160,7 @@ func (c Tuner) Settings() []admin.LinkSetting {
 		if !o.At.IsZero() {
 			s.Source, s.Value = "order", o.values()[name]
 		}
-		if o.key == standingKey(control.LinkSet, c.ID.Origin, c.ID.Log) {
+		if o.key == overrideKey(control.LinkSet, c.ID.Origin, c.ID.Log) {
 			s.Log = c.ID.Log
 		}
 		return s
@@ -168,13 +168,13 @@ func (c Tuner) Settings() []admin.LinkSetting {
 	all := []admin.LinkSetting{
 		setting("max-rate", "none", &t.rate, false),
 		setting("first", "none", &t.first, false),
-		setting("credit", link.Credit.String(), &t.credit, link.Credit != usual.Credit),
-		setting("frame", link.Frame.String(), &t.frame, link.Frame != usual.Frame),
-		setting("compression", string(link.Compression), &t.compression, link.Compression != usual.Compression),
+		setting("credit", link.Credit.String(), &t.credit, link.Credit != defaults.Credit),
+		setting("frame", link.Frame.String(), &t.frame, link.Frame != defaults.Frame),
+		setting("compression", string(link.Compression), &t.compression, link.Compression != defaults.Compression),
 	}
 	if o, _ := c.pausedNow(); !o.Until.IsZero() {
 		pause := admin.LinkSetting{Name: "pause", Value: "yes", Source: "order", At: o.At, Until: o.Until, Reason: o.Reason}
-		if o.key == standingKey(control.LinkPaused, c.ID.Origin, c.ID.Log) {
+		if o.key == overrideKey(control.LinkPaused, c.ID.Origin, c.ID.Log) {
 			pause.Log = c.ID.Log
 		}
 		all = append(all, pause)
@@ -183,7 +183,7 @@ func (c Tuner) Settings() []admin.LinkSetting {
 }
 
 // values returns the override's settings in flag syntax.
-func (o *standingOrder) values() map[string]string {
+func (o *override) values() map[string]string {
 	values := map[string]string{}
 	if o.MaxRate > 0 {
 		values["max-rate"] = configs.Bytes(o.MaxRate).String() + "/s"

@@ -14,7 +14,7 @@ type Column struct {
 	Title string
 	// Right aligns the cells to the right.
 	Right bool
-	// DropPriority selects the columns to drop if the table is too wide, highest first. A column with 0 is never
+	// Spare selects the columns to drop if the table is too wide, highest first. A column with 0 is never
 	// dropped.
 	Spare int
 }
@@ -92,7 +92,7 @@ func (t *Table) fit(widths []int, limit int) (shown []int, dropped []string) {
 		shown = append(shown, i)
 	}
 	for limit > 0 && total(shown, widths) > limit {
-		at := t.sparest(shown)
+		at := t.nextToDrop(shown)
 		if at < 0 {
 			break
 		}
@@ -111,11 +111,11 @@ func total(shown, widths []int) int {
 }
 
 // nextToDrop returns the position in shown of the next column to drop, or -1 if none may be dropped.
-func (t *Table) sparest(shown []int) int {
-	at, most := -1, 0
-	for place, i := range shown {
-		if s := t.columns[i].Spare; s > 0 && s >= most {
-			at, most = place, s
+func (t *Table) nextToDrop(shown []int) int {
+	at, highest := -1, 0
+	for pos, i := range shown {
+		if s := t.columns[i].Spare; s > 0 && s >= highest {
+			at, highest = pos, s
 		}
 	}
 	return at
@@ -123,8 +123,8 @@ func (t *Table) sparest(shown []int) int {
 
 func (t *Table) line(out term.Output, shown, widths []int, row []Cell) string {
 	var b strings.Builder
-	for place, i := range shown {
-		if place > 0 {
+	for pos, i := range shown {
+		if pos > 0 {
 			b.WriteString(gap)
 		}
 		cell := row[i]
@@ -132,7 +132,7 @@ func (t *Table) line(out term.Output, shown, widths []int, row []Cell) string {
 		switch {
 		case t.columns[i].Right:
 			b.WriteString(space + out.Paint(cell.Style, cell.Text))
-		case place == len(shown)-1:
+		case pos == len(shown)-1:
 			b.WriteString(out.Paint(cell.Style, cell.Text))
 		default:
 			b.WriteString(out.Paint(cell.Style, cell.Text) + space)

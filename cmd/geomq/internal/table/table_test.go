@@ -39,7 +39,7 @@ func TestColourDoesNotShiftColumns(t *testing.T) {
 	}
 }
 
-func TestNarrowTerminalsLoseSpareColumnsFirst(t *testing.T) {
+func TestNarrowTerminalsDropOptionalColumnsFirst(t *testing.T) {
 	for width, missing := range map[int]string{36: "", 35: "MODE", 27: "MODE, NOTE", 10: "MODE, NOTE"} {
 		lines := logs().Lines(term.Fixed(nil, width, 0, false))
 		named := ""
@@ -57,7 +57,7 @@ func TestNarrowTerminalsLoseSpareColumnsFirst(t *testing.T) {
 	}
 }
 
-func TestForeignTextCanNotSteerTheTerminal(t *testing.T) {
+func TestCellsAreSanitized(t *testing.T) {
 	table := New(Column{Title: "NODE"})
 	table.Row(Text("evil\x1b[2J\nnext\u202e"))
 	if got := table.Lines(term.Output{})[1]; got != "evil·[2J next·" {

@@ -37,7 +37,7 @@ func Open(w io.Writer, lookup func(string) (string, bool)) Output {
 }
 
 // IsInteractive reports whether r is a terminal.
-func Asks(r io.Reader) bool {
+func IsInteractive(r io.Reader) bool {
 	f, ok := r.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }

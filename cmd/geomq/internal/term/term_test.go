@@ -10,7 +10,7 @@ import (
 
 func none(string) (string, bool) { return "", false }
 
-func TestWhatIsNoTerminalGetsNoEscapes(t *testing.T) {
+func TestNonTerminalGetsNoEscapes(t *testing.T) {
 	file, err := os.Create(filepath.Join(t.TempDir(), "out"))
 	if err != nil {
 		t.Fatal(err)
@@ -40,7 +40,7 @@ func TestCutCountsWhatIsVisible(t *testing.T) {
 	}
 }
 
-func TestCleanKeepsTextAndLosesControl(t *testing.T) {
+func TestCleanRemovesControlCharacters(t *testing.T) {
 	for text, want := range map[string]string{
 		"eu-west: 延迟 ≤ 3 s": "eu-west: 延迟 ≤ 3 s", "a\x1b[31mb": "a·[31mb", "a\nb\tc": "a b c",
 		"\u0085\x7f\xff": "···", "\u202eabc": "·abc",

@@ -1,0 +1,289 @@
+package admin
+
+import (
+	"cmp"
+	"slices"
+
+	"geomq/geo"
+	"geomq/mirror"
+)
+
+// Values of LogVerdict.Reason.
+const (
+	reasonBehind        = "behind"
+	reasonOnlyHere      = "kept only here"
+	reasonNoReport      = "no replica reports"
+	reasonConflict      = "replicas contradict"
+	reasonNoOrigin      = "origin does not answer"
+	reasonDuplicateNode = "in a closed process"
+)
+
+// copyOf identifies one region's copy of a CommitLog.
+type copyOf struct {
+	stream string
+	region geo.Region
+}
+
+// contradictions returns the replicas that have diverged from their origin. Their offsets do not show what is safe.
+func contradictions(s Status) map[copyOf]bool {
+	found := map[copyOf]bool{}
+	for _, l := range s.Links {
+		if l.contradicts() {
+			found[copyOf{s.StreamOf(l), l.To}] = true
+		}
+	}
+	return found
+}
+
+// contradicts reports whether the link is halted because its replica has diverged.
+func (l *Link) contradicts() bool {
+	return l.State == LinkHalted && mirror.Cause(l.Cause).Contradicts()
+}
+
+// evidence collects the data in a Status about one CommitLog.
+type evidence struct {
+	log    geo.LogName
+	queue  string
+	region geo.Region // the log's origin
+	origin *Log       // the origin's own report, or nil
+	// applied is the highest last offset of any replica. head is the origin's latest known last offset, and fresh means
+	// that it is at most one heartbeat old.
+	applied, head geo.Offset
+	replicas      bool       // at least one other region reports
+	epochs        geo.Epochs // the longest reported table
+	conflict      bool       // a replica is halted because it has diverged
+	fresh         bool
+	seconds       *float64     // the lag of the most advanced replica
+	bounded       bool         // seconds is an upper bound
+	numbered      bool         // it is one of several queues
+	ended         geo.Offset   // the last offset known in the origin's region before the log became unavailable
+	heard         *OriginHeard // the origin's latest heartbeat to any reporting link
+}
+
+// Judge computes the safety assessment from s alone.
+func Judge(s Status) Verdict {
+	all := collect(s)
+	v := Verdict{Regions: []RegionVerdict{}, Troubles: findProblems(s)}
+	for _, region := range regionsOf(s) {
+		rv := RegionVerdict{Region: region.Name, Safe: Safe}
+		for _, e := range all {
+			if e.region == region.Name {
+				rv.add(e.assess(s))
+			}
+		}
+		for _, t := range s.Twins {
+			if t.Region == region.Name {
+				rv.addDuplicate(t)
+			}
+		}
+		reported := region.Name == s.Region || s.Scope == ScopeAll && region.State == RegionUp
+		if !reported && rv.Safe == Safe {
+			rv.Safe = Uncertain
+		}
+		rv.Text = rv.sentence(&s, reported, region.State) + s.ownSentence(region.Name) + s.homeSentence(region.Name)
+		v.Regions = append(v.Regions, rv)
+		v.Code = worse(v.Code, rv.Safe)
+		v.Troubles = append(v.Troubles, s.throttledLinks(&rv)...)
+	}
+	return v
+}
+
+// worse updates the exit code with one region's safety. Unsafe outweighs uncertain.
+func worse(code int, safe Safety) int {
+	switch {
+	case safe == Unsafe || code == 1:
+		return 1
+	case safe == Uncertain:
+		return 2
+	}
+	return code
+}
+
+// isWitness reports whether name is a witness, which holds no data.
+func (s *Status) isWitness(name geo.Region) bool {
+	return slices.ContainsFunc(s.Witnesses, func(w Witness) bool { return w.Name == name })
+}
+
+// regionsOf lists the regions of s, and origins that s has no Region for.
+func regionsOf(s Status) []Region {
+	regions := slices.DeleteFunc(slices.Clone(s.Regions), func(r Region) bool { return s.isWitness(r.Name) })
+	add := func(name geo.Region) {
+		if name != "" && !s.isWitness(name) && !slices.ContainsFunc(regions, func(r Region) bool { return r.Name == name }) {
+			regions = append(regions, Region{Name: name, State: RegionUnknown})
+		}
+	}
+	add(s.Region)
+	for _, l := range s.Logs {
+		add(l.Origin)
+	}
+	for _, l := range s.Links {
+		add(l.Origin)
+	}
+	return regions
+}
+
+// collect groups s by CommitLog, sorted by name. It skips control logs, whose records can be written again.
+func collect(s Status) []*evidence {
+	byStream := map[string]*evidence{}
+	of := func(stream string, log geo.LogName, queue string, origin geo.Region) *evidence {
+		if byStream[stream] == nil {
+			c, err := geo.ParseCommitLog(stream)
+			byStream[stream] = &evidence{log: log, queue: queue, region: origin, numbered: err == nil && c.Queue != geo.SoleQueue}
+		}
+		return byStream[stream]
+	}
+	contradicts := contradictions(s)
+	for i := range s.Logs {
+		l := &s.Logs[i]
+		if !l.Control() && !contradicts[copyOf{l.Stream, l.Region}] {
+			of(l.Stream, l.Log, l.Queue, l.Origin).addLog(l)
+		}
+	}
+	for i := range s.Links {
+		l := &s.Links[i]
+		if !l.Control() {
+			of(s.StreamOf(*l), l.Log, l.Queue, l.Origin).addLink(l)
+		}
+	}
+	for i := range s.Links {
+		l := &s.Links[i]
+		if e := byStream[s.StreamOf(*l)]; e != nil && e.origin == nil && e.applied == 0 && l.From == l.Origin && l.Cause == string(mirror.CauseDenied) {
+			delete(byStream, s.StreamOf(*l)) // the region does not write this log, so there is nothing to lose
+		}
+	}
+	s.addRetired(byStream)
+	var out []*evidence
+	for _, e := range byStream {
+		out = append(out, e)
+	}
+	slices.SortFunc(out, func(a, b *evidence) int {
+		return cmp.Or(cmp.Compare(a.log, b.log), cmp.Compare(a.queue, b.queue), cmp.Compare(a.region, b.region))
+	})
+	return out
+}
+
+func (e *evidence) addLog(l *Log) {
+	if len(l.Epochs) > len(e.epochs) {
+		e.epochs = l.Epochs
+	}
+	if l.State == LogWaiting || l.State == LogConflict {
+		if l.State == LogWaiting && l.Region == l.Origin && !l.Unknown {
+			e.ended = max(e.ended, l.Last)
+		}
+		return // its offsets are unknown or belong to another stream
+	}
+	if l.Region == l.Origin {
+		e.origin, e.head, e.fresh = l, max(e.head, l.Last), true
+		return
+	}
+	e.replicas = true
+	e.applied = max(e.applied, l.Last)
+}
+
+func (e *evidence) addLink(l *Link) {
+	if l.contradicts() {
+		e.conflict = true // a diverged replica does not protect the origin's data
+		return
+	}
+	if l.To == l.Origin || l.State != LinkStreaming && l.Applied == 0 {
+		return
+	}
+	e.replicas = true
+	e.applied = max(e.applied, l.Applied)
+	if h := l.OriginHeard; h != nil && (e.heard == nil || h.At.After(e.heard.At)) {
+		e.heard = h
+	}
+	e.addLag(l)
+	if l.From != l.Origin {
+		return // the origin may be ahead of a relay's head
+	}
+	e.head = max(e.head, l.Head)
+	e.fresh = e.fresh || l.LagEntries != nil
+}
+
+// addLag keeps the lowest lag. A lag based on a response from the origin is an upper bound and is preferred to the
+// unbounded lags of older versions.
+func (e *evidence) addLag(l *Link) {
+	bounded := !l.OriginAsked.IsZero()
+	switch {
+	case l.LagSeconds == nil || e.bounded && !bounded || !bounded && l.From != l.Origin:
+	case e.seconds == nil || bounded && !e.bounded || *l.LagSeconds < *e.seconds:
+		e.seconds, e.bounded = l.LagSeconds, bounded
+	}
+}
+
+// assess determines whether the CommitLog is replicated to another region within the tolerance.
+func (e *evidence) assess(s Status) LogVerdict {
+	v := LogVerdict{Log: e.log, Queue: e.queue, Safe: Safe, numbered: e.numbered}
+	switch {
+	case e.onlyHere(s):
+		v.risk(Unsafe, reasonOnlyHere, e.origin.Entries)
+	case !e.replicas && e.conflict:
+		v.Safe, v.Reason = Unsafe, reasonConflict
+		if e.origin != nil {
+			v.Entries = e.origin.Entries
+		}
+	case !e.replicas:
+		v.Safe, v.Reason = Uncertain, reasonNoReport
+		if e.origin != nil {
+			v.Entries = e.origin.Entries
+		}
+	case !e.fresh:
+		e.estimate(&v)
+	default:
+		v.risk(Unsafe, reasonBehind, e.lag())
+		if v.Safe == Unsafe {
+			v.Seconds = e.seconds
+		}
+		if e.bounded && *e.seconds <= s.ToleranceSeconds {
+			v.Safe = Safe
+		}
+	}
+	return v
+}
+
+// estimate computes the possible loss for an unreachable origin: the lag at its last heartbeat plus the writes until
+// the next one was due. Writes after that are unknown.
+func (e *evidence) estimate(v *LogVerdict) {
+	v.Safe, v.Reason, v.Estimated = Uncertain, reasonNoOrigin, true
+	e.head = max(e.head, e.ended)
+	if e.heard == nil {
+		v.Entries = e.lag()
+		return
+	}
+	e.head = max(e.head, e.heard.Last)
+	v.Entries, v.Heard, v.Seconds = e.lag()+e.heard.UnheardEntries, e.heard.At, e.heard.WindowSeconds
+}
+
+// risk sets v's assessment if at least one entry is at risk.
+func (v *LogVerdict) risk(safe Safety, reason string, entries uint64) {
+	if entries > 0 {
+		v.Safe, v.Reason, v.Entries = safe, reason, entries
+	}
+}
+
+// onlyHere reports whether the log is meant to exist only in its origin's region.
+func (e *evidence) onlyHere(s Status) bool {
+	if e.origin == nil || e.replicas {
+		return false
+	}
+	if e.origin.State == LogRetired {
+		return s.allResponded()
+	}
+	if len(e.origin.Regions) > 0 {
+		return len(e.origin.Regions) == 1
+	}
+	return len(regionsOf(s)) == 1
+}
+
+// lag returns an upper bound on the entries that exist only at the origin.
+func (e *evidence) lag() uint64 {
+	from := e.applied
+	if e.origin != nil && e.origin.First > 0 {
+		from = max(from, e.origin.First-1)
+	}
+	if e.head <= from {
+		return 0
+	}
+	return e.epochs.Between(from, e.head)
+}

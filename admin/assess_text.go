@@ -1,0 +1,176 @@
+package admin
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"geomq/geo"
+)
+
+// maxNamedLogs limits the logs that an assessment names.
+const maxNamedLogs = 3
+
+// someOf lists the first few names and counts the rest, plus more.
+func someOf(names []string, more int) string {
+	more += max(0, len(names)-maxNamedLogs)
+	text := strings.Join(names[:min(maxNamedLogs, len(names))], ", ")
+	if more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
+// add includes the assessment of one of the region's logs.
+func (rv *RegionVerdict) add(v LogVerdict) {
+	rv.Entries, rv.Estimated, rv.Heard = rv.Entries+v.Entries, rv.Estimated || v.Estimated, earlier(rv.Heard, v.Heard)
+	rv.Seconds = longer(rv.Seconds, v.Seconds)
+	if v.Safe == Safe {
+		return
+	}
+	rv.Logs = append(rv.Logs, v)
+	if rv.Safe != Unsafe {
+		rv.Safe = v.Safe
+	}
+}
+
+// sentence formats the assessment.
+func (rv *RegionVerdict) sentence(s *Status, reported bool, state RegionState) string {
+	var reasons []string
+	for _, text := range []string{rv.lagText(reported), rv.unreachableText(s.At, reported)} {
+		if text != "" {
+			reasons = append(reasons, text)
+		}
+	}
+	named := 0
+	for _, v := range rv.Logs {
+		if v.Reason == reasonBehind || v.Reason == reasonNoOrigin || v.Reason == reasonDuplicateNode {
+			continue
+		}
+		if named++; named <= maxNamedLogs {
+			reasons = append(reasons, v.sentence())
+		}
+	}
+	if named > maxNamedLogs {
+		reasons = append(reasons, fmt.Sprintf("and %d more logs", named-maxNamedLogs))
+	}
+	reasons = append(reasons, rv.duplicates...)
+	if !reported {
+		reasons = append(reasons, unreported(state))
+	}
+	switch {
+	case rv.Safe == Safe && rv.Seconds != nil:
+		reasons = []string{fmt.Sprintf("every entry is replicated, except for at most the last %.1f s", *rv.Seconds)}
+	case rv.Safe == Safe:
+		reasons = []string{"every entry is replicated, as of the last heartbeat"}
+	}
+	return fmt.Sprintf("SAFE to lose %s: %s, %s", rv.Region, rv.Safe, strings.Join(reasons, "; "))
+}
+
+// sum totals the logs that are unsafe for the given reason, with the worst Seconds and Heard. known is false if any of
+// them has no recorded heartbeat.
+func (rv *RegionVerdict) sum(reason string) (sum LogVerdict, logs int, known bool) {
+	known = true
+	for _, v := range rv.Logs {
+		if v.Reason != reason {
+			continue
+		}
+		logs++
+		known = known && !v.Heard.IsZero()
+		sum.Entries, sum.Seconds, sum.Heard = sum.Entries+v.Entries, longer(sum.Seconds, v.Seconds), earlier(sum.Heard, v.Heard)
+	}
+	return sum, logs, known
+}
+
+// longer and earlier ignore unknown values.
+func longer(a, b *float64) *float64 {
+	if a == nil || b != nil && *b > *a {
+		return b
+	}
+	return a
+}
+
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}
+
+// lagText summarizes the logs with lagging replicas. If the region did not respond, it uses the last heartbeat.
+func (rv *RegionVerdict) lagText(reported bool) string {
+	sum, logs, _ := rv.sum(reasonBehind)
+	if logs == 0 {
+		return ""
+	}
+	age := ""
+	if sum.Seconds != nil && *sum.Seconds > 0 {
+		age = fmt.Sprintf(" (%.1f s)", *sum.Seconds)
+	}
+	text := fmt.Sprintf("≤ %s%s %s not replicated", geo.Entries(sum.Entries), age, geo.Are(sum.Entries))
+	if !reported {
+		text += ", as of the last heartbeat"
+	}
+	return text
+}
+
+// unreachableText summarizes the logs of an unreachable origin. Writes after its last heartbeat are an estimate, never
+// a bound.
+func (rv *RegionVerdict) unreachableText(now time.Time, reported bool) string {
+	sum, logs, known := rv.sum(reasonNoOrigin)
+	if logs == 0 {
+		return ""
+	}
+	if !known {
+		return "no reachable region knows its last offset, so the number of unreplicated entries is unknown"
+	}
+	who := "it was"
+	if reported { // the region is up, but these logs are waiting for a broker
+		who = plural(logs, "log was", "logs were")
+	}
+	last := fmt.Sprintf("%s last seen %s ago", who, ago(now.Sub(sum.Heard)))
+	if sum.Entries == 0 {
+		return last + ", when every entry was replicated; later writes may not be"
+	}
+	window := ""
+	if sum.Seconds != nil {
+		window = fmt.Sprintf(" of its last %.1f s", *sum.Seconds)
+	}
+	return fmt.Sprintf("%s: about %s%s (estimated from its rate) may not be replicated, nor any later writes",
+		last, geo.Entries(sum.Entries), window)
+}
+
+func (v LogVerdict) sentence() string {
+	name := string(v.Log)
+	if v.numbered {
+		name += " queue " + v.Queue
+	}
+	switch v.Reason {
+	case reasonOnlyHere:
+		return fmt.Sprintf("%s is kept only here (≤ %s)", name, geo.Entries(v.Entries))
+	case reasonConflict:
+		return fmt.Sprintf("the replicas of %s have diverged and are halted (≤ %s): see geomq link ls", name, countedAre(v.Entries)+" not replicated")
+	}
+	return fmt.Sprintf("no replica of %s reports", name)
+}
+
+func unreported(state RegionState) string {
+	switch state {
+	case RegionSlow:
+		return "its nodes responded too slowly"
+	case RegionUnreachable:
+		return "none of its nodes responds"
+	case RegionUp:
+		return "it was not queried"
+	}
+	return "none of its nodes is reachable"
+}
+
+func plural(n int, one, more string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprintf("%d %s", n, more)
+}
+
+func countedAre(n uint64) string { return geo.Entries(n) + " " + geo.Are(n) }

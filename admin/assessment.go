@@ -1,0 +1,112 @@
+package admin
+
+import (
+	"slices"
+	"time"
+
+	"geomq/geo"
+)
+
+// Safety states whether a region can fail without data loss.
+type Safety string
+
+const (
+	// Safe means that all of the region's entries are replicated, except those of the last Status.ToleranceSeconds.
+	Safe Safety = "yes"
+	// Unsafe means that some entries are not replicated.
+	Unsafe Safety = "no"
+	// Uncertain means that there is not enough information.
+	Uncertain Safety = "unknown"
+)
+
+// Verdict is the safety assessment: the data that would be lost with each region.
+type Verdict struct {
+	// Code is the exit code of `geomq status`: 0 if all regions are safe to lose, 1 if any is unsafe, and otherwise 2
+	// if any is uncertain.
+	Code    int             `json:"code"`
+	Regions []RegionVerdict `json:"regions"`
+	// Troubles lists the problems that need an operator, critical ones first.
+	Troubles []Trouble `json:"troubles,omitempty"`
+}
+
+// Grave reports whether any problem is critical.
+func (v *Verdict) Grave() bool {
+	return slices.ContainsFunc(v.Troubles, func(t Trouble) bool { return t.Grave })
+}
+
+// TroubleKind is the category of a problem.
+type TroubleKind string
+
+// Problem categories.
+const (
+	TroubleLog         TroubleKind = "log"    // a log that does not accept entries
+	TroubleLink        TroubleKind = "link"   // a link that waits for an operator
+	TroubleDamage      TroubleKind = "damage" // missing or corrupt entries
+	TroubleGroup       TroubleKind = "group"  // a consumer group that is stuck or has lost messages
+	TroubleDisk        TroubleKind = "disk"
+	TroubleRegion      TroubleKind = "region" // a region that is unreachable or has failed over
+	TroubleCertificate TroubleKind = "certificate"
+	TroubleLedger      TroubleKind = "ledger" // acknowledged entries that are in no log
+	// TroubleConfiguration is a configuration that differs between nodes or has not been applied.
+	TroubleConfiguration TroubleKind = "configuration"
+)
+
+// TroubleRisk is a region with old unreplicated entries. Only Waking returns it, because the region's assessment has
+// the same information.
+const TroubleRisk TroubleKind = "risk"
+
+// troubleKinds lists the other kinds, for the metric.
+var troubleKinds = []TroubleKind{TroubleLog, TroubleLink, TroubleDamage, TroubleDisk, TroubleRegion, TroubleCertificate, TroubleLedger, TroubleGroup, TroubleConfiguration}
+
+// Trouble is a problem that will not resolve itself soon.
+type Trouble struct {
+	Kind TroubleKind `json:"kind"`
+	// Grave marks a critical problem, which affects availability or integrity. Other problems are not urgent.
+	Grave  bool       `json:"grave"`
+	Region geo.Region `json:"region"`
+	// Log (a stream name) and Node identify the subject, if any.
+	Log  string `json:"log,omitempty"`
+	Node string `json:"node,omitempty"`
+	// Gap means that a link needs offsets that no available holder has.
+	Gap bool `json:"gap,omitempty"`
+	// Text says what happened, and what to do now.
+	Text string `json:"text"`
+}
+
+// RegionVerdict is the assessment of one region.
+type RegionVerdict struct {
+	Region geo.Region `json:"region"`
+	Safe   Safety     `json:"safe"`
+	// Entries is an upper bound on the unreplicated entries. If Estimated is set, the region is unreachable and Entries
+	// is an estimate based on its write rate.
+	Entries   uint64 `json:"entries"`
+	Estimated bool   `json:"estimated,omitempty"`
+	// Heard is the last heartbeat from an unreachable region's logs.
+	Heard time.Time `json:"heard,omitzero"`
+	// Seconds is the age of the oldest unreplicated entry, or nil if unknown.
+	Seconds *float64 `json:"seconds,omitempty"`
+	// Text is the assessment as a sentence, such as "SAFE to lose us-east: no, ≤ 412 entries (0.8 s) are not
+	// replicated".
+	Text string `json:"text"`
+	// Logs lists the region's own CommitLogs that are not safe.
+	Logs []LogVerdict `json:"logs,omitempty"`
+
+	duplicates []string // text about duplicate processes of the region's nodes
+}
+
+// LogVerdict is the assessment of one CommitLog.
+type LogVerdict struct {
+	Log   geo.LogName `json:"log"`
+	Queue string      `json:"queue"`
+	Safe  Safety      `json:"safe"`
+	// Entries, Estimated, Heard and Seconds are as for the region.
+	Entries   uint64    `json:"entries"`
+	Estimated bool      `json:"estimated,omitempty"`
+	Heard     time.Time `json:"heard,omitzero"`
+	Seconds   *float64  `json:"seconds,omitempty"`
+	// Reason is "behind", "kept only here", "no replica reports", "origin
+	// does not answer" or "in a closed process", see Twin.
+	Reason string `json:"reason"`
+
+	numbered bool // the log has several queues
+}

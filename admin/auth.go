@@ -1,0 +1,169 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+
+	"geomq/geo/users"
+)
+
+// caller identifies the sender of a request.
+type caller struct {
+	// name is the name in the users file, or else a description such as a certificate's subject.
+	name string
+	role users.Role
+	// known is set for listed users and for nodes of the deployment.
+	known bool
+	// node is set if another node makes the request on its own behalf.
+	node bool
+}
+
+type callerKey struct{}
+
+func callerOf(ctx context.Context) caller {
+	a, _ := ctx.Value(callerKey{}).(caller)
+	return a
+}
+
+// unauthenticatedError means that the caller must log in.
+type unauthenticatedError struct{ text string }
+
+func (e unauthenticatedError) Error() string { return e.text }
+
+// authenticate identifies the sender of r. It returns an unauthenticatedError if the sender is rejected.
+func (s *Server) authenticate(w http.ResponseWriter, r *http.Request) (caller, error) {
+	signed, err := s.signed(w, r)
+	if err != nil {
+		return caller{}, err
+	}
+	listed := s.users()
+	if by := r.Header.Get(userHeader); signed {
+		if by == "" || r.Method != http.MethodPost { // the forwarding node has already authorized reads
+			return caller{name: by, role: users.Admin, known: true, node: by == ""}, nil
+		}
+		if u, ok := listed.User(by); ok {
+			return caller{name: by, role: u.Admin, known: true}, nil
+		}
+		a, err := s.unlistedCaller(listed, by)
+		a.known = true // the forwarding node is authenticated
+		return a, err
+	}
+	if name, password, given := r.BasicAuth(); given && listed != nil {
+		return s.byPassword(listed, r, name, password)
+	}
+	if !hasClientCert(r) {
+		return s.unlistedCaller(listed, "anonymous at "+hostOf(r.RemoteAddr))
+	}
+	shown := r.TLS.VerifiedChains[0][0]
+	if u := listed.ByCertificate(shown); u != nil {
+		return caller{name: u.Name, role: u.Admin, known: true}, nil
+	}
+	return s.unlistedCaller(listed, shown.Subject.String())
+}
+
+func (s *Server) byPassword(listed *users.Directory, r *http.Request, name, password string) (caller, error) {
+	if r.TLS == nil && !isLoopback(r.RemoteAddr) {
+		return caller{}, unauthenticatedError{"passwords are accepted only over TLS or from the node's own machine: use https://, and change this password, because it was sent in plaintext"}
+	}
+	u := listed.ByPassword(name, password)
+	if u == nil {
+		return caller{}, unauthenticatedError{fmt.Sprintf("no user %q with this password is in the users file of %s", name, s.name())}
+	}
+	return caller{name: u.Name, role: u.Admin, known: true}, nil
+}
+
+// unlistedCaller handles a caller who is not in the users file. Such callers have full access unless the file refuses
+// them.
+func (s *Server) unlistedCaller(listed *users.Directory, name string) (caller, error) {
+	if listed.RefusesUnlisted() {
+		return caller{}, unauthenticatedError{fmt.Sprintf("%s is not in the users file of %s, which refuses unlisted users: log in with a user name and password (GEOMQ_USER and GEOMQ_PASSWORD), or with a listed certificate", name, s.name())}
+	}
+	return caller{name: name, role: users.Admin}, nil
+}
+
+// name returns the node's name as region/node.
+func (s *Server) name() string {
+	self := s.identity(Outcome{})
+	return string(self.Region) + "/" + self.Node
+}
+
+// users returns the current users, or nil if there is no users file.
+func (s *Server) users() *users.Directory {
+	if s.cfg.Users == nil {
+		return nil
+	}
+	return s.cfg.Users()
+}
+
+// denyReason explains why a does not have the needed role. It returns "" if a has it.
+func (s *Server) denyReason(a caller, needed users.Role, what string) string {
+	if a.role.Covers(needed) {
+		return ""
+	}
+	var others []string
+	for _, u := range s.users().Users() {
+		if u.Admin.Covers(needed) {
+			others = append(others, u.Name)
+		}
+	}
+	has := "has no admin role"
+	if a.role != "" {
+		has = "has the role " + string(a.role)
+	}
+	given := "no user has it: grant it in the users file"
+	if len(others) > 0 {
+		given = "ask " + strings.Join(others[:min(len(others), 5)], ", ") + ", or have it granted to you in the users file"
+	}
+	return fmt.Sprintf("%s %s, but %s requires the role %s; %s", a.name, has, what, needed, given)
+}
+
+func hostOf(address string) string {
+	host, _, err := net.SplitHostPort(address)
+	if err != nil {
+		return address
+	}
+	return host
+}
+
+// self describes the caller to itself.
+type self struct {
+	User string     `json:"user"`
+	Role users.Role `json:"role"`
+	// Known reports whether User is in the users file. Login reports whether logging in is possible.
+	Known bool `json:"known"`
+	Login bool `json:"login,omitempty"`
+	// Orders lists the operations that the caller may run, as paths relative to do/.
+	Orders []string `json:"orders"`
+}
+
+func (s *Server) serveSelf(w http.ResponseWriter, r *http.Request) {
+	a := callerOf(r.Context())
+	result := self{User: a.name, Role: a.role, Known: a.known, Login: !a.known && s.users() != nil, Orders: []string{}}
+	for path, needed := range s.needs {
+		if a.role.Covers(needed) && s.trusts(r, a) {
+			result.Orders = append(result.Orders, strings.TrimPrefix(path, orderPath))
+		}
+	}
+	slices.Sort(result.Orders)
+	writeJSON(w, http.StatusOK, result)
+}
+
+// serveLogin makes a browser prompt for credentials even if unlisted users are accepted.
+func (s *Server) serveLogin(w http.ResponseWriter, r *http.Request) {
+	if _, _, given := r.BasicAuth(); !given && s.users() != nil {
+		requireLogin(w, "log in with a name and password from the users file")
+		return
+	}
+	w.Header().Set("Location", "./") // relative, because the dashboard may be served under a path prefix (see Forward)
+	w.WriteHeader(http.StatusSeeOther)
+}
+
+// requireLogin responds with 401, which makes a browser prompt for credentials.
+func requireLogin(w http.ResponseWriter, message string) {
+	w.Header().Set("WWW-Authenticate", `Basic realm="geomq", charset="UTF-8"`)
+	writeError(w, http.StatusUnauthorized, codeForbidden, message)
+}

@@ -1,0 +1,35 @@
+package admin
+
+import (
+	"slices"
+
+	"geomq/geo"
+)
+
+// OwnStreams lists the streams, buckets and object stores that clients created in a region. They are not replicated.
+type OwnStreams struct {
+	Region geo.Region `json:"region"`
+	// Streams are JetStream stream names: KV_conf is the bucket conf.
+	Streams []string `json:"streams"`
+	// More is the number of streams omitted from the list.
+	More  int    `json:"more,omitempty"`
+	Bytes uint64 `json:"bytes"`
+}
+
+// mergeOwn replaces the cached list for a region with a report from one of its nodes. All its nodes report the same.
+func (s *Status) mergeOwn(of geo.Region, all []OwnStreams) {
+	there := func(o OwnStreams) bool { return o.Region == of }
+	s.Own = slices.DeleteFunc(s.Own, there)
+	if at := slices.IndexFunc(all, there); at >= 0 {
+		s.Own = append(s.Own, all[at])
+	}
+}
+
+// ownSentence lists the unreplicated client streams of a region, or returns "".
+func (s *Status) ownSentence(region geo.Region) string {
+	at := slices.IndexFunc(s.Own, func(o OwnStreams) bool { return o.Region == region })
+	if at < 0 {
+		return ""
+	}
+	return "; these client-created streams are not replicated: " + someOf(s.Own[at].Streams, s.Own[at].More)
+}

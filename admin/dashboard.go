@@ -1,0 +1,213 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/states"
+)
+
+// Desk is the dashboard's summary of a deployment. It aggregates all logs per pair of regions, so it stays small with
+// thousands of logs.
+type Desk struct {
+	At time.Time `json:"at"`
+	// Region and Node identify the node that responded.
+	Region           geo.Region   `json:"region"`
+	Node             string       `json:"node"`
+	ToleranceSeconds float64      `json:"tolerance_seconds"`
+	Regions          []DeskRegion `json:"regions"`
+	Copies           []DeskCopy   `json:"copies"`
+	Verdict          Verdict      `json:"verdict"`
+	Problems         []string     `json:"problems,omitempty"`
+}
+
+// DeskRegion is one region of a Desk.
+type DeskRegion struct {
+	Name     geo.Region      `json:"name"`
+	State    RegionState     `json:"state"`
+	Standing states.Standing `json:"standing"`
+	// Nodes is the number of known nodes and Answering the number that respond.
+	Nodes     int `json:"nodes"`
+	Answering int `json:"answering"`
+	// Logs is the number of CommitLogs that the region writes. Written is the total number of entries ever written to
+	// them.
+	Logs    int        `json:"logs"`
+	Written geo.Offset `json:"written"`
+	// FreeRatio is the free fraction of the region's fullest disk, or nil if unknown.
+	FreeRatio *float64 `json:"free_ratio,omitempty"`
+}
+
+// DeskCopy summarizes replication from one region to another.
+type DeskCopy struct {
+	From geo.Region `json:"from"` // the logs' origin
+	To   geo.Region `json:"to"`
+	Logs int        `json:"logs"`
+	// State is the worst link state and Reason comes from a link in that state. Halted counts the links that need an
+	// operator.
+	State  LinkState `json:"state"`
+	Halted int       `json:"halted,omitempty"`
+	// Paused counts the links that an operator paused.
+	Paused int    `json:"paused,omitempty"`
+	Reason string `json:"reason,omitempty"`
+	// LagSeconds is the highest lag, or nil if any link's lag is unknown. Furthest is the stream of that link.
+	LagSeconds *float64 `json:"lag_seconds,omitempty"`
+	Furthest   string   `json:"furthest,omitempty"`
+	// LagEntries and LagBytes are the sums of the known lags.
+	LagEntries uint64 `json:"lag_entries"`
+	LagBytes   uint64 `json:"lag_bytes"`
+	// Entries and WireBytes are totals since the nodes that run the links started.
+	Entries   uint64 `json:"entries"`
+	WireBytes uint64 `json:"wire_bytes"`
+	// RTTSeconds is the longest round trip, nil if unknown.
+	RTTSeconds *float64 `json:"rtt_seconds,omitempty"`
+	// MaxRate is the operator's rate limit in bytes per second, or 0.
+	MaxRate uint64 `json:"max_rate,omitempty"`
+	// HeldBack explains the bottleneck.
+	HeldBack *Explanation `json:"held_back,omitempty"`
+}
+
+// Desk returns the dashboard summary of s.
+func (s *Status) Desk() Desk {
+	d := Desk{
+		At: s.At, Region: s.Region, Node: s.Node, ToleranceSeconds: s.ToleranceSeconds,
+		Regions: []DeskRegion{}, Copies: []DeskCopy{}, Verdict: s.Verdict, Problems: s.Problems,
+	}
+	for _, r := range s.Regions {
+		if !s.isWitness(r.Name) {
+			d.Regions = append(d.Regions, s.dashboardRegion(r))
+		}
+	}
+	all := *s
+	all.Links = slices.Concat(s.Links, s.unreachableLinks())
+	for _, l := range all.Links {
+		if l.Control() {
+			continue
+		}
+		at := slices.IndexFunc(d.Copies, func(c DeskCopy) bool { return c.From == l.Origin && c.To == l.To })
+		if at < 0 {
+			at = len(d.Copies)
+			var none float64
+			d.Copies = append(d.Copies, DeskCopy{From: l.Origin, To: l.To, State: l.State, Reason: l.Reason, LagSeconds: &none})
+		}
+		d.Copies[at].add(l, s.StreamOf(l))
+	}
+	for i := range d.Copies {
+		d.Copies[i].HeldBack = all.explain(d.Copies[i].From, d.Copies[i].To)
+	}
+	slices.SortFunc(d.Copies, func(a, b DeskCopy) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
+	return d
+}
+
+func (s *Status) dashboardRegion(r Region) DeskRegion {
+	d := DeskRegion{Name: r.Name, State: r.State, Standing: r.Standing, Nodes: len(r.Nodes)}
+	for _, n := range r.Nodes {
+		if n.Answering {
+			d.Answering++
+		}
+	}
+	for _, l := range s.Logs {
+		if l.Region == r.Name && l.Origin == r.Name && !l.Control() {
+			d.Logs++
+			d.Written += l.Last
+		}
+	}
+	for _, disk := range s.Disks {
+		if free, known := disk.Ratio(); known && disk.Region == r.Name && (d.FreeRatio == nil || free < *d.FreeRatio) {
+			d.FreeRatio = &free
+		}
+	}
+	return d
+}
+
+// countLags fills in the lag of links that do not know it because they are paused or disconnected.
+func (s *Status) countLags() {
+	held := map[copyOf]*Log{}
+	for i := range s.Logs {
+		held[copyOf{s.Logs[i].Stream, s.Logs[i].Region}] = &s.Logs[i]
+	}
+	for i := range s.Links {
+		if l := &s.Links[i]; l.LagEntries == nil && !l.contradicts() {
+			l.count(held[copyOf{s.StreamOf(*l), l.Origin}], held[copyOf{s.StreamOf(*l), l.To}])
+		}
+	}
+}
+
+// count computes the lag from the two regions' copies.
+func (l *Link) count(origin, replica *Log) {
+	if origin == nil || replica == nil || origin.Unknown || replica.Unknown {
+		return
+	}
+	var entries, bytes uint64
+	if from := max(l.Applied, replica.Last, max(origin.First, 1)-1); origin.Last > from {
+		entries = origin.Epochs.Between(from, origin.Last)
+	}
+	if origin.Entries > 0 {
+		bytes = uint64(float64(entries) * float64(origin.Bytes) / float64(origin.Entries))
+	}
+	l.LagEntries, l.LagBytes = &entries, &bytes
+}
+
+// linkStates lists all states, worst first.
+var linkStates = []LinkState{LinkHalted, LinkUnheard, LinkWaiting, LinkClosed, LinkConnecting, LinkHandshake, LinkStreaming}
+
+func (c *DeskCopy) add(l Link, stream string) {
+	c.Logs++
+	c.Entries += l.Entries
+	c.WireBytes += l.WireBytes
+	if l.State == LinkHalted {
+		c.Halted++
+	}
+	if l.Cause == LinkPaused {
+		c.Paused++
+	}
+	if slices.Index(linkStates, l.State) < slices.Index(linkStates, c.State) {
+		c.State, c.Reason = l.State, l.Reason
+	}
+	c.MaxRate = max(c.MaxRate, l.MaxRate)
+	if l.LagEntries != nil {
+		c.LagEntries += *l.LagEntries
+	}
+	if l.LagBytes != nil {
+		c.LagBytes += *l.LagBytes
+	}
+	if l.RTTSeconds != nil && (c.RTTSeconds == nil || *l.RTTSeconds > *c.RTTSeconds) {
+		c.RTTSeconds = l.RTTSeconds
+	}
+	if c.LagSeconds != nil && (l.LagSeconds == nil || *l.LagSeconds >= *c.LagSeconds) {
+		c.LagSeconds, c.Furthest = l.LagSeconds, stream
+	}
+}
+
+// cacheTimePerLog is how long the summary of all nodes is cached, per log. It keeps the cost of open dashboards below 1
+// % of a CPU, regardless of the number of viewers and logs.
+const cacheTimePerLog = 10 * time.Millisecond
+
+// dashboardCache holds the last summary of all nodes.
+type dashboardCache struct {
+	mu     sync.Mutex // guards the fields below; held during a refresh so that callers share it
+	result Desk
+	until  time.Time
+}
+
+func (s *Server) serveDashboard(w http.ResponseWriter, r *http.Request) {
+	if Scope(r.URL.Query().Get("scope")) != ScopeAll {
+		s.serve(func(st Status) any { return st.Desk() })(w, r)
+		return
+	}
+	s.dashboard.mu.Lock()
+	defer s.dashboard.mu.Unlock()
+	if time.Now().After(s.dashboard.until) {
+		all := s.All(r.Context())
+		if r.Context().Err() != nil { // the result is incomplete
+			fail(w, fmt.Errorf("%w: the request was cancelled", ErrNotReady))
+			return
+		}
+		s.dashboard.result, s.dashboard.until = all.Desk(), time.Now().Add(time.Duration(len(all.Logs))*cacheTimePerLog)
+	}
+	writeJSON(w, http.StatusOK, s.dashboard.result)
+}

@@ -1,0 +1,128 @@
+package admin
+
+import (
+	"fmt"
+	"net/http"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"geomq/geo"
+)
+
+// queue sets a link's queue.
+func queue(name string) func(*Link) {
+	return func(l *Link) { l.Queue, l.Stream = name, "ORDERS@us-east."+name }
+}
+
+func TestDashboardAggregatesLogsByRegionPair(t *testing.T) {
+	count := func(entries, wire uint64) func(*Link) {
+		return func(l *Link) { l.Entries, l.WireBytes = entries, wire }
+	}
+	s := threeRegionStatus(held("us-east", 9), pulled("eu-west", 7, 9, ptr(0.5), count(7, 700), queue("0")), pulled("eu-west", 5, 9, ptr(31.0), count(5, 500), queue("1")),
+		pulled("ap-south", 9, 9, ptr(0.2)), pulled("ap-south", 0, 0, nil, queue("1"), func(l *Link) { l.State, l.Reason = LinkHalted, "no room" }))
+	s.Disks = []Disk{{Region: "us-east", Free: 60, Total: 100}, {Region: "us-east", Free: 20, Total: 100}}
+	d := s.Desk()
+	if len(d.Copies) != 2 || len(d.Regions) != 3 {
+		t.Fatalf("%+v", d)
+	}
+	if c := d.Copies[0]; c.To != "ap-south" || c.State != LinkHalted || c.Halted != 1 || c.Reason != "no room" || c.LagSeconds != nil || c.Furthest != "ORDERS@us-east.1" {
+		t.Errorf("one unknown lag must make the total unknown: %+v", c)
+	}
+	if c := d.Copies[1]; c.Logs != 2 || c.State != LinkStreaming || *c.LagSeconds != 31 || c.Furthest != "ORDERS@us-east.1" || c.LagEntries != 6 || c.Entries != 12 || c.WireBytes != 1200 {
+		t.Errorf("want the highest lag: %+v", c)
+	}
+	if r := d.Regions[0]; r.Logs != 1 || r.Written != 9 || *r.FreeRatio != 0.2 {
+		t.Errorf("%+v", r)
+	}
+}
+
+// A paused link does not know its own lag.
+func TestPausedLinkReportsGrowingLag(t *testing.T) {
+	paused := func(l *Link) { l.State, l.Cause = LinkWaiting, LinkPaused }
+	s := threeRegionStatus(held("us-east", 18_155, func(l *Log) { l.Entries, l.Bytes = 18_155, 1_815_500 }), held("ap-south", 9), pulled("ap-south", 9, 9, nil, paused))
+	s.countLags()
+	if c := s.Desk().Copies[0]; c.Paused != 1 || c.LagEntries != 18_146 || c.LagBytes != 1_814_600 {
+		t.Errorf("%+v", c)
+	}
+}
+
+func TestLagHistoryKeepsOneHour(t *testing.T) {
+	var h lags
+	now := time.Now()
+	sample := func(after time.Duration, lag *float64) {
+		now = now.Add(after)
+		h.sample(now, []DeskCopy{{From: "us-east", To: "eu-west", LagSeconds: lag}})
+	}
+	sample(0, ptr(1.0))
+	sample(lagSampleInterval, ptr(9.0))
+	sample(lagSampleInterval, ptr(2.0)) // each step keeps its maximum
+	sample(lagStep, nil)
+	sample(lagStep, ptr(3.0))
+	if got := h.history().Curves[0].Seconds; len(got) != 3 || *got[0] != 9 || got[1] != nil || *got[2] != 3 {
+		t.Errorf("%v", got)
+	}
+	all := h.history()
+	all.merge(LagHistory{Curves: []LagCurve{
+		{From: "us-east", To: "eu-west", Seconds: []*float64{ptr(5.0), ptr(1.0)}}, // its node was started later
+		{From: "us-east", To: "ap-south", Seconds: []*float64{nil}},
+	}})
+	if got := all.Curves[0].Seconds; len(all.Curves) != 2 || *got[0] != 9 || *got[1] != 5 || *got[2] != 3 {
+		t.Errorf("%v", got)
+	}
+	for range 2 * lagSteps {
+		sample(lagStep, ptr(4.0))
+	}
+	if got := h.history().Curves[0].Seconds; len(got) != lagSteps {
+		t.Errorf("%d steps are kept", len(got))
+	}
+}
+
+// The test uses a hundred region pairs.
+func TestLagHistoryMemoryIsBounded(t *testing.T) {
+	const copies, bound = 100, 5 << 20
+	inUse := func() int {
+		runtime.GC()
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		return int(m.HeapAlloc)
+	}
+	var h lags
+	before, began := inUse(), time.Now()
+	for at := time.Duration(0); at <= time.Hour; at += lagSampleInterval {
+		s := Status{}
+		for i := range copies {
+			s.Links = append(s.Links, Link{Log: "ORDERS", Origin: "us-east", To: geo.Region(fmt.Sprint("region-", i)), State: LinkStreaming, LagSeconds: ptr(at.Seconds() + float64(i))})
+		}
+		h.sample(began.Add(at), s.Desk().Copies)
+	}
+	held := inUse() - before
+	if got := h.history().Curves; len(got) != copies || len(got[0].Seconds) != lagSteps || *got[1].Seconds[lagSteps-1] != 3601 {
+		t.Fatalf("%d copies are remembered", len(got))
+	}
+	t.Logf("%d KB", held>>10)
+	if held > bound {
+		t.Errorf("an hour of %d copies takes %d bytes, more than %d", copies, held, bound)
+	}
+}
+
+func TestDashboardIsSelfContained(t *testing.T) {
+	s := serve(t, orders("us-east", 1))
+	answer, err := http.Get(s.URL() + "/")
+	if err != nil {
+		t.Fatal(err)
+	}
+	answer.Body.Close()
+	if policy := answer.Header.Get("Content-Security-Policy"); answer.StatusCode != 200 || !strings.Contains(policy, "default-src 'none'") || !strings.Contains(policy, "frame-ancestors 'none'") {
+		t.Errorf("%d, %q", answer.StatusCode, policy)
+	}
+	for _, link := range []string{"src=", "@import", "url(http", "href=\"http", "innerHTML = "} {
+		if strings.Contains(string(page), link) {
+			t.Errorf("the page has %q in it", link)
+		}
+	}
+	if all, err := dial(t, s.URL()).Lags(t.Context(), ScopeAll); err != nil || all.StepSeconds != 30 {
+		t.Errorf("%+v, %v", all, err)
+	}
+}

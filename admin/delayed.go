@@ -1,0 +1,111 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+
+	"geomq/geo"
+)
+
+// Waiting summarizes a log's pending delayed and transactional messages.
+type Waiting struct {
+	Messages int `json:"messages"`
+	// LateSeconds is how long the first of them is overdue, or 0.
+	LateSeconds float64 `json:"late_seconds"`
+	// Problem is why a due message cannot be delivered.
+	Problem string `json:"problem,omitempty"`
+	// UnconfirmedDrops counts the requests that were answered with 504 because a region did not confirm a drop, since
+	// this node began to lead the log.
+	UnconfirmedDrops int `json:"unconfirmed_drops,omitempty"`
+}
+
+// LaterMessage is a pending delayed or transactional message.
+type LaterMessage struct {
+	// Log is the stream that stores it, such as "SHOP-LATER@us-east".
+	Log     string     `json:"log"`
+	Offset  geo.Offset `json:"offset"`
+	Subject string     `json:"subject"`
+	ID      string     `json:"id,omitempty"`
+	// Due is the delivery time or, for an uncommitted transaction, the time of the next check-back with Producer. Asked
+	// counts the check-backs so far.
+	Due      time.Time `json:"due"`
+	Producer string    `json:"producer,omitempty"`
+	Asked    int       `json:"asked,omitempty"`
+}
+
+// LaterList is the result of Later.
+type LaterList struct {
+	// Waiting is the total count. Messages lists those that are due first.
+	Waiting  int            `json:"waiting"`
+	Messages []LaterMessage `json:"messages"`
+	// Outcome is the fate of a single requested message: sent, dropped or lapsed. It is empty if the message is pending
+	// or no longer remembered.
+	Outcome string `json:"outcome,omitempty"`
+}
+
+// DropLaterOrder cancels a pending message.
+type DropLaterOrder struct {
+	// Log is the stream that stores it.
+	Log    string     `json:"log"`
+	Offset geo.Offset `json:"offset"`
+	DryRun bool       `json:"dry_run,omitempty"`
+}
+
+// Verb implements Order.
+func (DropLaterOrder) Verb() string { return "later drop" }
+
+// Dry implements Order.
+func (o DropLaterOrder) Dry() bool { return o.DryRun }
+
+// In implements Order. Any region can run the operation.
+func (o DropLaterOrder) In() (geo.Region, error) {
+	_, err := originOf(o.Log)
+	if err == nil && o.Offset == 0 {
+		err = fmt.Errorf("%w: specify the offset of the pending message", ErrBadRequest)
+	}
+	return "", err
+}
+
+// LaterKeeper is an optional Backend interface for delayed and transactional messages.
+type LaterKeeper interface {
+	// Later lists pending messages by due time. name is a log (in all regions), a stream, a single message such as
+	// SHOP-LATER@us-east/17, or empty for all logs.
+	Later(ctx context.Context, name string, limit int) (LaterList, error)
+	DropLater(ctx context.Context, order DropLaterOrder, report Report) (Outcome, error)
+}
+
+var errNoLater = fmt.Errorf("%w: this node does not handle delayed messages", ErrNotReady)
+
+func (s *Server) serveLater(w http.ResponseWriter, r *http.Request) {
+	service, ok := s.cfg.Backend.(LaterKeeper)
+	if !ok {
+		fail(w, errNoLater)
+		return
+	}
+	limit := pageSize
+	err := limitParam(r.URL.Query(), &limit)
+	var list LaterList
+	if err == nil {
+		list, err = service.Later(r.Context(), r.URL.Query().Get("log"), limit)
+	}
+	if errors.Is(err, ErrElsewhere) {
+		s.forward(w, r, s.region(), nil, err)
+		return
+	}
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	list.Messages = append([]LaterMessage{}, list.Messages...)
+	writeJSON(w, http.StatusOK, list)
+}
+
+// Later lists up to limit pending messages. See LaterKeeper.
+func (c *Client) Later(ctx context.Context, name string, limit int) (list LaterList, err error) {
+	err = c.read(ctx, fmt.Sprintf("%slater?log=%s&limit=%d", apiPath, url.QueryEscape(name), limit), &list)
+	return list, err
+}

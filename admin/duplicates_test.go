@@ -1,0 +1,105 @@
+package admin
+
+import (
+	"strings"
+	"testing"
+
+	"geomq/geo"
+)
+
+// pair returns the responses of two processes of us-east-1. The old one keeps its logs closed.
+func pair(old, replacement func(*Status)) (closed, open peerStatus) {
+	closed, open = reported("us-east", "us-east-1", old), reported("us-east", "us-east-1", replacement)
+	closed.node.Admin, open.node.Admin = "http://old", "http://new"
+	closed.status.Twins = []Twin{{Region: "us-east", Node: "us-east-1", Admin: "http://new", Prevails: true}}
+	open.status.Twins = []Twin{{Region: "us-east", Node: "us-east-1", Admin: "http://old"}}
+	return closed, open
+}
+
+func since(epochs ...geo.Epoch) func(*Log) {
+	return func(l *Log) { l.Epochs = append(geo.FirstEpochs(), epochs...) }
+}
+
+// From either process, entries that only the closed one has are counted, and its other reports are ignored.
+func TestEntriesOnlyInClosedDuplicateAreUnsafe(t *testing.T) {
+	second := geo.Epoch{Number: 2, PrevEnd: 100, First: 5001}
+	old := func(s *Status) { held("us-east", 150, since())(s) }
+	replacement := func(s *Status) { held("us-east", 5200, since(second))(s) }
+	replica := func(s *Status) {
+		held("eu-west", 5200, since(second))(s)
+		pulled("eu-west", 5200, 5200, ptr(0.0))(s)
+	}
+	closed, open := pair(old, replacement)
+	west := reported("eu-west", "eu-west-1", replica)
+	peers := func(self peerStatus) []Node {
+		n := self.node
+		n.Self = true
+		return []Node{n, west.node}
+	}
+	for who, s := range map[string]Status{
+		"the closed one": merge(threeRegionStatus(func(s *Status) { *s = fromOwn(*s, closed) }), peers(closed), []peerStatus{west, open}),
+		"the open one":   merge(threeRegionStatus(func(s *Status) { *s = fromOwn(*s, open) }), peers(open), []peerStatus{west, closed}),
+	} {
+		v := Judge(s).Regions[0]
+		if v.Safe != Unsafe || v.Entries != 50 || !strings.Contains(v.Text, "≤ 50 entries of ORDERS@us-east are only in the process at http://old") {
+			t.Errorf("%s says %+v", who, v)
+		}
+		result := Judge(s).Troubles
+		if len(result) != 1 || !strings.Contains(result[0].Text, "runs twice") || !strings.Contains(result[0].Text, "≤ 50 entries") {
+			t.Errorf("%s reports %+v", who, result)
+		}
+	}
+	silent := peerStatus{node: closed.node, err: ErrNoAnswer}
+	if v := Judge(merge(threeRegionStatus(func(s *Status) { *s = fromOwn(*s, open) }), peers(open), []peerStatus{west, silent})).Regions[0]; v.Safe != Uncertain {
+		t.Errorf("the closed process did not respond, but the assessment is %+v", v)
+	}
+}
+
+// fromOwn returns s with the queried node's own data.
+func fromOwn(s Status, own peerStatus) Status {
+	s.Node, s.Logs, s.Links, s.Twins = own.status.Node, own.status.Logs, own.status.Links, own.status.Twins
+	return s
+}
+
+func TestEntriesBeyondCommonEpoch(t *testing.T) {
+	at := func(number uint64, end, first geo.Offset) geo.Epoch {
+		return geo.Epoch{Number: number, PrevEnd: end, First: first}
+	}
+	for what, c := range map[string]struct {
+		ours, theirs []geo.Epoch
+		end, other   geo.Offset
+		want         uint64
+	}{
+		"an old image":                 {end: 80, other: 100},
+		"ahead in one epoch":           {end: 120, other: 100, want: 20},
+		"an epoch that began earlier":  {theirs: []geo.Epoch{at(2, 100, 500)}, end: 130, other: 900, want: 30},
+		"both began one":               {ours: []geo.Epoch{at(2, 90, 300)}, theirs: []geo.Epoch{at(2, 100, 500)}, end: 310, other: 900, want: 11},
+		"the closed one began another": {ours: []geo.Epoch{at(2, 100, 300)}, end: 310, other: 100, want: 11},
+	} {
+		var s Status
+		held("eu-west", c.other, since(c.theirs...))(&s)
+		held("us-east", c.end, since(c.ours...))(&s)
+		if got := s.Logs[1].beyond(s.Logs[:1]); got != c.want {
+			t.Errorf("%s: %d entries, want %d", what, got, c.want)
+		}
+	}
+}
+
+// A process with closed logs does not read decisions, so it takes region states from its peers.
+func TestClosedDuplicateUsesPeersRegionStates(t *testing.T) {
+	closed, open := pair(func(*Status) {}, func(s *Status) { s.Regions = threeRegionStatus().Regions })
+	for i := range open.status.Regions {
+		open.status.Regions[i].Standing.State = "up"
+	}
+	own := threeRegionStatus(func(s *Status) {
+		*s = fromOwn(*s, closed)
+		for i := range s.Regions {
+			s.Regions[i].Standing.State = "joining"
+		}
+	})
+	for _, r := range merge(own, nil, []peerStatus{open}).Regions {
+		if r.Standing.State != "up" {
+			t.Errorf("%s is %s", r.Name, r.Standing.State)
+		}
+	}
+}

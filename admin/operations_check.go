@@ -1,0 +1,202 @@
+package admin
+
+import (
+	"fmt"
+
+	"geomq/geo"
+)
+
+// Order is an administrative operation, such as a PurgeOrder or a FailoverOrder.
+type Order interface {
+	// Verb returns the command name, such as "log purge".
+	Verb() string
+	// In validates the operation and returns the region that must run it, or "" for any region. The error wraps
+	// ErrBadRequest.
+	In() (geo.Region, error)
+	// Dry reports whether this is a dry run.
+	Dry() bool
+}
+
+// Verbs of operations.
+const (
+	verbPurge     = "log purge"
+	verbDelete    = "log delete"
+	verbRepair    = "log repair"
+	verbAcceptGap = "link accept-gap"
+	verbAdmit     = "log admit"
+	verbEven      = "log even"
+	verbRepublish = "ledger republish"
+)
+
+// Verb implements Order.
+func (PurgeOrder) Verb() string { return verbPurge }
+
+// Verb implements Order.
+func (DeleteOrder) Verb() string { return verbDelete }
+
+// Verb implements Order.
+func (RepairOrder) Verb() string { return verbRepair }
+
+// Verb implements Order.
+func (AcceptGapOrder) Verb() string { return verbAcceptGap }
+
+// Verb implements Order.
+func (AdmitOrder) Verb() string { return verbAdmit }
+
+// Verb implements Order.
+func (EvenOrder) Verb() string { return verbEven }
+
+// Verb implements Order.
+func (RepublishOrder) Verb() string { return verbRepublish }
+
+// Dry implements Order.
+func (o PurgeOrder) Dry() bool { return o.DryRun }
+
+// Dry implements Order.
+func (o DeleteOrder) Dry() bool { return o.DryRun }
+
+// Dry implements Order.
+func (o RepairOrder) Dry() bool { return o.DryRun }
+
+// Dry implements Order.
+func (o AcceptGapOrder) Dry() bool { return o.DryRun }
+
+// Dry implements Order.
+func (o AdmitOrder) Dry() bool { return o.DryRun }
+
+// Dry implements Order.
+func (o EvenOrder) Dry() bool { return o.DryRun }
+
+// Dry implements Order.
+func (o RepublishOrder) Dry() bool { return o.DryRun }
+
+// In implements Order. It returns the origin's region.
+func (o PurgeOrder) In() (geo.Region, error) {
+	if !exactlyOne(o.Before > 0, o.Keep != nil, o.Subject != "") {
+		return "", fmt.Errorf("%w: specify exactly one of before, keep and subject", ErrBadRequest)
+	}
+	return purgeableOrigin(o.Log)
+}
+
+// In implements Order. It returns the origin's region.
+func (o DeleteOrder) In() (geo.Region, error) {
+	if err := checkRanges(o.Offsets); err != nil || len(o.Offsets) == 0 {
+		return "", fmt.Errorf("%w: specify the offsets to delete in ascending order; offsets start at 1", ErrBadRequest)
+	}
+	return purgeableOrigin(o.Log)
+}
+
+// In implements Order.
+func (o RepairOrder) In() (geo.Region, error) {
+	if o.From != "" && o.From == o.Region {
+		return "", fmt.Errorf("%w: %s can't be repaired from itself; name another holder", ErrBadRequest, o.Region)
+	}
+	_, err := anyLog(o.Log) // a control log's replica can be rebuilt too
+	return o.Region, firstError(err, checkRegion(o.Region))
+}
+
+// In implements Order.
+func (o AcceptGapOrder) In() (geo.Region, error) {
+	origin, err := originOf(o.Log)
+	if err == nil && origin == o.Region {
+		err = fmt.Errorf("%w: %s is the origin of %s; gaps are accepted for replicas only", ErrBadRequest, o.Region, o.Log)
+	}
+	return o.Region, firstError(err, checkRegion(o.Region), checkRanges(o.Ranges))
+}
+
+// In implements Order. It returns the origin's region.
+func (o AdmitOrder) In() (geo.Region, error) {
+	if o.Seconds == 0 || o.Seconds > maxAdmitSeconds {
+		return "", fmt.Errorf("%w: specify a duration from 1 s to 24 h", ErrBadRequest)
+	}
+	return originOf(o.Log)
+}
+
+// maxAdmitSeconds is one day. For longer, change max_unreplicated.
+const maxAdmitSeconds = 24 * 60 * 60
+
+// In implements Order.
+func (o EvenOrder) In() (geo.Region, error) {
+	_, err := geo.ParseLogName(string(o.Log))
+	if err != nil {
+		err = fmt.Errorf("%w: %w; name the log without a region, e.g. ORDERS", ErrBadRequest, err)
+	}
+	return o.Region, firstError(err, checkRegion(o.Region))
+}
+
+// In implements Order.
+func (o RepublishOrder) In() (geo.Region, error) {
+	if !exactlyOne(len(o.IDs) > 0, o.Log != "", len(o.Elsewhere) > 0) {
+		return "", fmt.Errorf("%w: specify either ledger ids or a log", ErrBadRequest)
+	}
+	var err error
+	if o.Log != "" {
+		_, err = originOf(o.Log)
+	}
+	return o.Region, firstError(err, checkRegion(o.Region))
+}
+
+func exactlyOne(given ...bool) bool {
+	n := 0
+	for _, is := range given {
+		if is {
+			n++
+		}
+	}
+	return n == 1
+}
+
+func firstError(errs ...error) error {
+	for _, err := range errs {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// originOf returns the origin of a log that operators may change.
+func originOf(stream string) (geo.Region, error) {
+	log, err := anyLog(stream)
+	if err == nil && log.Control() {
+		err = fmt.Errorf("%w: %s is managed by geomq and cannot be changed", ErrBadRequest, stream)
+	}
+	return log.Origin, err
+}
+
+// purgeableOrigin returns the origin of a log whose entries operators may remove.
+func purgeableOrigin(stream string) (geo.Region, error) {
+	origin, err := originOf(stream)
+	if log, _ := anyLog(stream); err == nil && log.Compacted() {
+		bucket, _, _ := log.Log.Bucket()
+		err = fmt.Errorf("%w: %s is the log of the bucket %s: purge its keys, as with nats kv purge %s KEY", ErrBadRequest, stream, bucket, bucket)
+	}
+	return origin, err
+}
+
+func anyLog(stream string) (geo.CommitLog, error) {
+	log, err := geo.ParseCommitLog(stream)
+	if err != nil {
+		return log, fmt.Errorf("%w: %w; write a log with its origin, e.g. ORDERS@us-east", ErrBadRequest, err)
+	}
+	return log, nil
+}
+
+func checkRegion(region geo.Region) error {
+	if _, err := geo.ParseRegion(string(region)); err != nil {
+		return fmt.Errorf("%w: %w", ErrBadRequest, err)
+	}
+	return nil
+}
+
+// checkRanges rejects ranges that are not in canonical form.
+func checkRanges(ranges geo.Ranges) error {
+	end := geo.Offset(0)
+	for i, r := range ranges {
+		if r.First == 0 || r.Len() == 0 || i > 0 && r.First <= end {
+			return fmt.Errorf("%w: invalid range %v: offsets must start at 1 and ascend", ErrBadRequest, r)
+		}
+		end = r.Last
+	}
+	return nil
+}

@@ -1,0 +1,322 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"geomq/geo"
+	"geomq/mirror"
+)
+
+// findProblems lists the problems in s, critical ones first.
+func findProblems(s Status) []Trouble {
+	var all []Trouble
+	for i := range s.Links {
+		all = append(all, s.linkProblems(&s.Links[i])...)
+	}
+	for i := range s.Logs {
+		all = append(all, s.logProblems(&s.Logs[i])...)
+		all = append(all, corruptionProblems(&s.Logs[i])...)
+	}
+	for i := range s.Regions {
+		all = append(all, s.regionProblems(&s.Regions[i])...)
+	}
+	all = append(all, s.offlineNodes()...)
+	all = append(all, s.Findings...)
+	for _, t := range s.Twins {
+		all = append(all, t.problem())
+	}
+	for i := range s.Certificates {
+		all = append(all, s.Certificates[i].problems(s.At)...)
+	}
+	for i := range s.Unlisted {
+		all = append(all, s.Unlisted[i].problems(s.At)...)
+	}
+	all = append(all, s.differences()...)
+	all = append(all, s.leafProblems()...)
+	for _, d := range s.Disks {
+		all = append(all, d.findProblems(s.writable(d.Region))...)
+	}
+	for i := range s.Logs {
+		all = append(all, ledgerProblems(&s.Logs[i])...)
+	}
+	all = append(all, s.retired()...)
+	all = append(all, s.bucketProblems()...)
+	slices.SortStableFunc(all, func(a, b Trouble) int {
+		switch {
+		case a.Grave == b.Grave:
+			return 0
+		case a.Grave:
+			return -1
+		}
+		return 1
+	})
+	return all
+}
+
+// linkProblems reports a halted link.
+func (s *Status) linkProblems(l *Link) []Trouble {
+	if l.State != LinkHalted {
+		return nil
+	}
+	stream := s.StreamOf(*l)
+	text := fmt.Sprintf("the replica of %s in %s stopped", stream, l.To)
+	if !l.Since.IsZero() && s.At.After(l.Since) {
+		text += fmt.Sprintf(" %s ago", ago(s.At.Sub(l.Since)))
+	}
+	if l.Cause != "" {
+		text += fmt.Sprintf(" (%s)", l.Cause)
+	}
+	if l.Reason != "" {
+		text += ": " + l.Reason
+	}
+	// During a configuration rollout, regions deny logs that they do not know yet.
+	critical := l.Cause != string(mirror.CauseDenied) || s.At.Sub(l.Since) >= rolloutGracePeriod
+	return []Trouble{{Kind: TroubleLink, Grave: critical, Region: l.To, Log: stream, Node: l.Node, Gap: len(l.Missing) > 0, Text: text + "; " + l.advice(stream)}}
+}
+
+// throttledLinks reports the pauses and rate limits that make a region unsafe to lose.
+func (s *Status) throttledLinks(v *RegionVerdict) (all []Trouble) {
+	for i := range s.Links {
+		l := &s.Links[i]
+		behind := slices.ContainsFunc(v.Logs, func(log LogVerdict) bool { return log.Reason == reasonBehind && log.Log == l.Log })
+		if l.Origin != v.Region || !behind || l.HeldBack != HeldByPause && l.HeldBack != HeldByCap {
+			continue
+		}
+		why, help := s.diagnose(l, l.HeldBack, s.StreamOf(*l))
+		t := Trouble{Kind: TroubleLink, Region: v.Region, Text: fmt.Sprintf(
+			"%s is not safe to lose while the replica in %s lags. %s Fix: %s", v.Region, l.To, why, help)}
+		if !slices.Contains(all, t) { // one setting covers many logs
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+// advice returns the next step for a halted link.
+func (l *Link) advice(stream string) string {
+	at := fmt.Sprintf("%s --region %s", stream, l.To)
+	switch cause := mirror.Cause(l.Cause); {
+	case len(l.Missing) > 0:
+		return fmt.Sprintf("no reachable holder has offsets %s: bring back a region that has them, or skip them: geomq link accept-gap %s", formatRanges(l.Missing), at)
+	case cause.Contradicts():
+		return fmt.Sprintf("compare the holders: geomq verify %s; see what a repair would do: geomq log repair %s --dry-run", stream, at)
+	case cause == mirror.CauseVersion:
+		return "upgrade the older node: geomq region ls"
+	case cause == mirror.CauseDenied:
+		text := fmt.Sprintf("then restart the nodes of %s", l.To)
+		if l.Applied > 0 {
+			text += fmt.Sprintf("; to delete what it already received: geomq log remove %s", at)
+		}
+		return text
+	case cause == mirror.CauseRefused:
+		return fmt.Sprintf("fix the cause, or rebuild the replica: geomq log repair %s --dry-run", at)
+	}
+	return fmt.Sprintf("see geomq link show %s", at)
+}
+
+// logProblems reports a log that does not accept entries, unless the cause is a halted link, which is reported
+// separately.
+func (s *Status) logProblems(l *Log) []Trouble {
+	t := Trouble{Kind: TroubleLog, Grave: l.Region == l.Origin, Region: l.Region, Log: l.Stream}
+	switch l.State {
+	case LogOpen:
+		t.Text = l.Problem
+		if t.Text != "" {
+			t.Text = fmt.Sprintf("%s in %s: %s", l.Stream, l.Region, l.Problem)
+		}
+	case LogWaiting:
+		if t.Grave || l.Problem != "" {
+			t.Text = l.closedText("is not ready", l.Problem)
+		}
+	case LogOpening:
+		t.Text = l.recoveryText(s.At)
+	case LogFenced:
+		t.Text = l.closedText("is fenced", firstText(l.Fenced, l.Problem))
+	case LogTaking:
+		if l.Taking != nil && l.Taking.Problem != "" {
+			t.Grave, t.Text = false, fmt.Sprintf("the stream migration into %s is stalled: %s", l.Stream, l.Taking.Problem)
+		}
+	case LogConflict:
+		t.Grave, t.Text = true, l.closedText("can't be used", l.Problem)
+	case LogHalted:
+		if !s.halted(l) {
+			t.Grave, t.Text = true, l.closedText("has stopped", l.Problem)
+		}
+	}
+	if t.Text == "" {
+		return nil
+	}
+	return []Trouble{t}
+}
+
+// closedText formats a message like "ORDERS@us-east is fenced in us-east, producers are refused: …". Control logs
+// have no producers.
+func (l *Log) closedText(what, why string) string {
+	text := fmt.Sprintf("%s %s in %s", l.Stream, what, l.Region)
+	if l.Region == l.Origin && !l.Control() {
+		text += ", producers are refused"
+	}
+	if why != "" {
+		text += ": " + why
+	}
+	return text
+}
+
+// recoveryText describes what a recovery is waiting for, and for how long.
+func (l *Log) recoveryText(now time.Time) string {
+	o := l.Opening
+	if o == nil || o.Text == "" {
+		return l.closedText("is not open yet", l.Problem)
+	}
+	if l.Control() {
+		return o.Text
+	}
+	text := fmt.Sprintf("%s Producers are refused in %s until then", o.Text, l.Region)
+	if o.Until.After(now) {
+		text += fmt.Sprintf(", for at most %s more", ago(o.Until.Sub(now)))
+	}
+	return text
+}
+
+func firstText(texts ...string) string {
+	for _, text := range texts {
+		if text != "" {
+			return text
+		}
+	}
+	return ""
+}
+
+// halted reports whether the link into l is halted.
+func (s *Status) halted(l *Log) bool {
+	return slices.ContainsFunc(s.Links, func(k Link) bool {
+		return k.State == LinkHalted && k.To == l.Region && s.StreamOf(k) == l.Stream
+	})
+}
+
+// corruptionProblems reports entries that are missing without a reason or do not match their seal.
+func corruptionProblems(l *Log) []Trouble {
+	var all []Trouble
+	remedy := fmt.Sprintf("fetch them from another holder: geomq log repair %s --region %s", l.Stream, l.Region)
+	if l.Role == RoleOrigin {
+		remedy = "to restore them from another region's copy, see docs/operating.md, repairing an origin"
+	}
+	add := func(ranges geo.Ranges, what string) {
+		if len(ranges) > 0 {
+			all = append(all, Trouble{Kind: TroubleDamage, Grave: true, Region: l.Region, Log: l.Stream, Text: fmt.Sprintf(
+				"%s in %s %s at offsets %s, which are not replicated; %s", l.Stream, l.Region, what, formatRanges(ranges), remedy)})
+		}
+	}
+	add(l.Damaged, "has corrupt entries")
+	add(l.Lacking, "is missing entries for no recorded reason")
+	return all
+}
+
+// ledgerProblems reports ledger entries that have not been republished.
+func ledgerProblems(l *Log) []Trouble {
+	if l.Ledger == nil || l.Ledger.Open == 0 {
+		return nil
+	}
+	n, offsets := l.Ledger.Open, "their offsets"
+	if n == 1 {
+		offsets = "its offset"
+	}
+	remedy := fmt.Sprintf("republish them: geomq ledger republish --log %s --region %s", l.Stream, l.Region)
+	if bucket, _, is := l.Log.Bucket(); is {
+		remedy = fmt.Sprintf("rewrite the values that are still valid: nats kv put %s KEY VALUE", bucket)
+	}
+	return []Trouble{{Kind: TroubleLedger, Region: l.Region, Log: l.Stream, Text: fmt.Sprintf(
+		"%s of %s %s in the ledger of %s: acknowledged, but no longer at %s (messages that a producer retried are already in the log); list them: geomq ledger ls --region %s; %s",
+		geo.Entries(n), l.Stream, geo.Are(n), l.Region, offsets, l.Region, remedy)}}
+}
+
+// writable reports whether producers can write to any log of the region.
+func (s *Status) writable(region geo.Region) bool {
+	return slices.ContainsFunc(s.Logs, func(l Log) bool {
+		return l.Region == region && l.Origin == region && !l.Control() && l.State == LogOpen
+	})
+}
+
+// findProblems reports a disk that is low, full or failing. regionWritable means that the region still accepts writes.
+func (d Disk) findProblems(regionWritable bool) []Trouble {
+	t := Trouble{Kind: TroubleDisk, Grave: true, Region: d.Region, Node: d.Node}
+	free := "little"
+	if ratio, ok := d.Ratio(); ok {
+		free = fmt.Sprintf("%.1f %%", 100*ratio)
+	}
+	switch d.State {
+	case DiskLow:
+		t.Text = fmt.Sprintf("%s/%s has %s of its disk free, below %d %%: its replicas have stopped; free some space and they resume automatically",
+			d.Region, d.Node, free, d.StopReplicas)
+	case DiskFull:
+		if regionWritable {
+			t.Text = fmt.Sprintf("%s/%s has %s of its disk free, below %d %%; free some space and it resumes automatically",
+				d.Region, d.Node, free, d.FenceOrigins)
+			break
+		}
+		t.Text = fmt.Sprintf("%s/%s has %s of its disk free, below %d %%: producers are refused there; free some space and its logs reopen automatically",
+			d.Region, d.Node, free, d.FenceOrigins)
+	case DiskFailing:
+		t.Text = fmt.Sprintf("the broker of %s/%s refuses writes (%s): geomq restarts it; if that does not help, check the disk and its file system",
+			d.Region, d.Node, firstText(d.Problem, "after a disk error"))
+	default:
+		return nil
+	}
+	return []Trouble{t}
+}
+
+// maxNamedRanges limits the ranges that a message lists.
+const maxNamedRanges = 3
+
+// formatRanges formats ranges like "5…9, 12 and 3 more ranges (48 in total)".
+func formatRanges(ranges geo.Ranges) string {
+	var parts []string
+	for _, r := range ranges[:min(len(ranges), maxNamedRanges)] {
+		parts = append(parts, r.String())
+	}
+	text := strings.Join(parts, ", ")
+	if more := len(ranges) - maxNamedRanges; more > 0 {
+		text += fmt.Sprintf(" and %d more ranges (%d in total)", more, ranges.Len())
+	}
+	return text
+}
+
+// ago formats a duration in seconds, minutes or hours.
+func ago(d time.Duration) string {
+	switch {
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%.0f s", d.Seconds())
+	case d < 2*time.Hour:
+		return fmt.Sprintf("%.0f min", d.Minutes())
+	}
+	return fmt.Sprintf("%.0f h", d.Hours())
+}
+
+// StreamOf returns the stream name of l's CommitLog. Older versions do not report it, and then only s.Logs
+// distinguishes a sole queue from queue 0. If the log is unknown, a sole queue is assumed.
+func (s *Status) StreamOf(l Link) string {
+	if l.Stream != "" {
+		return l.Stream
+	}
+	for _, held := range s.Logs {
+		if held.Log == l.Log && held.Queue == l.Queue && held.Origin == l.Origin {
+			return held.Stream
+		}
+	}
+	if l.Queue == "" || l.Queue == "0" || l.Queue == SoleQueue {
+		return fmt.Sprintf("%s@%s", l.Log, l.Origin)
+	}
+	return fmt.Sprintf("%s-%s@%s", l.Log, l.Queue, l.Origin)
+}
+
+// namedLinks returns the links of s with Stream filled in.
+func (s *Status) namedLinks() []Link {
+	links := slices.Clone(s.Links)
+	for i := range links {
+		links[i].Stream = s.StreamOf(links[i])
+	}
+	return links
+}

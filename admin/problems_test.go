@@ -1,0 +1,198 @@
+package admin
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/states"
+)
+
+// haltedByGap adds a link that is halted because no holder has ranges.
+func haltedByGap(region geo.Region, cause string, ranges ...geo.Range) func(*Status) {
+	return func(s *Status) {
+		halted(region, cause)(s)
+		l := &s.Links[len(s.Links)-1]
+		l.Missing, l.Since, l.Reason = ranges, s.At.Add(-3*time.Minute), "the origin begins at 10"
+	}
+}
+
+func disk(d Disk) func(*Status) { return func(s *Status) { s.Disks = append(s.Disks, d) } }
+
+// pairOf gives a log a master and a slave that has been offline for that many seconds.
+func pairOf(offline float64) func(*Log) {
+	return func(l *Log) {
+		l.Election = &Election{Term: 1}
+		l.Copies = []Copy{{Node: "us-east-1", Master: true, InSync: true}, {Node: "us-east-2", Offline: true, SilentSeconds: offline}}
+	}
+}
+
+// trio gives a log three copies, one of which has been offline for that many seconds.
+func trio(offline float64) func(*Log) {
+	return func(l *Log) {
+		l.Copies = []Copy{{Node: "n1", Master: true, InSync: true}, {Node: "n2", InSync: true}, {Node: "n3", Offline: true, SilentSeconds: offline}}
+	}
+}
+
+func witness(offline float64) func(*Status) {
+	return func(s *Status) { s.Witnesses = []Witness{{Name: "office", SilentSeconds: offline}} }
+}
+
+func TestProblemMessages(t *testing.T) {
+	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	at := func(s *Status) { s.At = now }
+	opening := func(l *Log) {
+		l.State = LogOpening
+		l.Opening = &Opening{State: "asking", Text: "ORDERS@us-east is closed: its tail may be lost. It waits for eu-west and ap-south.", Silent: []geo.Region{"eu-west", "ap-south"}, Until: now.Add(18 * time.Second)}
+	}
+	returning := func(s *Status) {
+		s.Regions[0].Standing = states.Standing{Region: "us-east", State: states.Returning, StandIn: "eu-west"}
+	}
+	capped := func(l *Link) {
+		l.MaxRate, l.HeldBack, l.Settings = 100_000, HeldByCap, []LinkSetting{{Name: "max-rate", Until: now.Add(time.Hour)}}
+	}
+	for name, c := range map[string]struct {
+		status   Status
+		critical bool
+		text     string
+	}{
+		"all well": {threeRegionStatus(at, held("us-east", 9), held("eu-west", 9)), false, ""},
+		"retention overtook a replica": {threeRegionStatus(at, held("us-east", 19), held("ap-south", 19), held("eu-west", 4, in(LogHalted)), haltedByGap("eu-west", "trimmed", geo.Range{First: 5, Last: 9})), true,
+			"the replica of ORDERS@us-east in eu-west stopped 3 min ago (trimmed): the origin begins at 10; no reachable holder has offsets 5…9: bring back a region that has them, or skip them: geomq link accept-gap ORDERS@us-east --region eu-west"},
+		"a replica that contradicts": {threeRegionStatus(at, held("us-east", 9), held("ap-south", 9), halted("eu-west", "conflict")), true,
+			"the replica of ORDERS@us-east in eu-west stopped (conflict); compare the holders: geomq verify ORDERS@us-east; see what a repair would do: geomq log repair ORDERS@us-east --region eu-west --dry-run"},
+		"versions": {threeRegionStatus(at, halted("eu-west", "version")), true, "the replica of ORDERS@us-east in eu-west stopped (version); upgrade the older node: geomq region ls"},
+		"unfit":    {threeRegionStatus(at, halted("eu-west", "refused")), true, "the replica of ORDERS@us-east in eu-west stopped (refused); fix the cause, or rebuild the replica: geomq log repair ORDERS@us-east --region eu-west --dry-run"},
+		"opening": {threeRegionStatus(at, held("us-east", 9, opening), held("eu-west", 9)), true,
+			"ORDERS@us-east is closed: its tail may be lost. It waits for eu-west and ap-south. Producers are refused in us-east until then, for at most 18 s more"},
+		"opening, just begun": {threeRegionStatus(at, held("us-east", 9, in(LogOpening)), held("eu-west", 9)), true, "ORDERS@us-east is not open yet in us-east, producers are refused"},
+		"only the control log is opening": {threeRegionStatus(at, held("us-east", 9), held("us-east", 9, opening, func(l *Log) { l.Log, l.Stream = "GEOMQ", "GEOMQ@us-east" })), true,
+			"ORDERS@us-east is closed: its tail may be lost. It waits for eu-west and ap-south."},
+		"only the control log is not ready": {threeRegionStatus(at, held("us-east", 9), held("us-east", 9, in(LogWaiting), func(l *Log) { l.Log, l.Stream = "GEOMQ", "GEOMQ@us-east" })), true,
+			"GEOMQ@us-east is not ready in us-east"},
+		"fenced": {threeRegionStatus(at, held("us-east", 9, in(LogFenced), func(l *Log) { l.Fenced = "the disk of n1 is full" }), held("eu-west", 9)), true,
+			"ORDERS@us-east is fenced in us-east, producers are refused: the disk of n1 is full"},
+		"an origin without its broker":     {threeRegionStatus(at, held("us-east", 0, in(LogWaiting))), true, "ORDERS@us-east is not ready in us-east, producers are refused"},
+		"a replica that is yet to be made": {threeRegionStatus(at, held("us-east", 0), held("eu-west", 0, in(LogWaiting))), false, ""},
+		"a stream that is none of ours":    {threeRegionStatus(at, held("eu-west", 0, in(LogConflict))), true, "ORDERS@us-east can't be used in eu-west"},
+		"halted, and no link tells why":    {threeRegionStatus(at, held("eu-west", 5, in(LogHalted))), true, "ORDERS@us-east has stopped in eu-west"},
+		"a hole that nobody made": {threeRegionStatus(at, held("us-east", 9, func(l *Log) { l.Problem = "offset 7 is missing" }), held("eu-west", 9)), true,
+			"ORDERS@us-east in us-east: offset 7 is missing"},
+		"a damaged origin": {threeRegionStatus(at, held("us-east", 9, func(l *Log) { l.Role, l.Lacking = RoleOrigin, geo.Ranges{{First: 2, Last: 3}} }), held("eu-west", 9)), true,
+			"ORDERS@us-east in us-east is missing entries for no recorded reason at offsets 2…3, which are not replicated; to restore them from another region's copy, see docs/operating.md, repairing an origin"},
+		"damaged": {threeRegionStatus(at, held("us-east", 9), held("eu-west", 9, func(l *Log) { l.Damaged = geo.Ranges{{First: 1, Last: 1024}} })), true,
+			"ORDERS@us-east in eu-west has corrupt entries at offsets 1…1024, which are not replicated; fetch them from another holder: geomq log repair ORDERS@us-east --region eu-west"},
+		"lacking in many places": {threeRegionStatus(at, held("us-east", 99), held("eu-west", 99, func(l *Log) {
+			l.Lacking = geo.Ranges{{First: 1, Last: 1}, {First: 3, Last: 4}, {First: 6, Last: 6}, {First: 8, Last: 8}, {First: 10, Last: 10}}
+		})), true, "ORDERS@us-east in eu-west is missing entries for no recorded reason at offsets 1, 3…4, 6 and 2 more ranges (6 in total), which are not replicated; fetch them from another holder: geomq log repair ORDERS@us-east --region eu-west"},
+		"gaps that were accepted are none": {threeRegionStatus(at, held("us-east", 9), held("eu-west", 9, func(l *Log) { l.Gaps = geo.Ranges{{First: 1, Last: 2}} })), false, ""},
+		"in the ledger": {threeRegionStatus(at, held("us-east", 9), held("eu-west", 9, func(l *Log) { l.Ledger = &LedgerCount{Entries: 5, Open: 3} })), false,
+			"3 entries of ORDERS@us-east are in the ledger of eu-west: acknowledged, but no longer at their offsets (messages that a producer retried are already in the log); list them: geomq ledger ls --region eu-west; republish them: geomq ledger republish --log ORDERS@us-east --region eu-west"},
+		"published again": {threeRegionStatus(at, held("us-east", 9), held("eu-west", 9, func(l *Log) { l.Ledger = &LedgerCount{Entries: 5} })), false, ""},
+		"a disk with little room": {threeRegionStatus(at, disk(Disk{Region: "us-east", Node: "n1", State: DiskLow, Free: 72, Total: 1000, StopReplicas: 10})), true,
+			"us-east/n1 has 7.2 % of its disk free, below 10 %: its replicas have stopped; free some space and they resume automatically"},
+		"a disk with none": {threeRegionStatus(at, disk(Disk{Region: "us-east", Node: "n1", State: DiskFull, Free: 41, Total: 1000, FenceOrigins: 5})), true,
+			"us-east/n1 has 4.1 % of its disk free, below 5 %: producers are refused there; free some space and its logs reopen automatically"},
+		"one of three brokers has a full disk": {threeRegionStatus(at, held("us-east", 9, trio(15)), held("eu-west", 9), disk(Disk{Region: "us-east", Node: "n3", State: DiskFull, Total: 1000, FenceOrigins: 5})), true,
+			"n3, a node of us-east, has not replicated for 15 s: check its disk; if another one fails, the region's logs stop accepting writes\n" +
+				"us-east/n3 has 0.0 % of its disk free, below 5 %; free some space and it resumes automatically"},
+		"a disk that fails": {threeRegionStatus(at, disk(Disk{Region: "us-east", Node: "n1", State: DiskFailing, Problem: "input/output error"})), true,
+			"the broker of us-east/n1 refuses writes (input/output error): geomq restarts it; if that does not help, check the disk and its file system"},
+		"a slave that is dead": {threeRegionStatus(at, held("us-east", 9, pairOf(15)), held("eu-west", 9)), true,
+			"us-east-2, a node of us-east, has not responded for 15 s: start it; without it the region has no copy to fail over to"},
+		"one of three brokers is dead": {threeRegionStatus(at, held("us-east", 9, trio(15)), held("us-east", 9, trio(15)), held("eu-west", 9)), true,
+			"n3, a node of us-east, has not responded for 15 s: start it; if another one fails, the region's logs stop accepting writes"},
+		"two of three brokers are dead": {threeRegionStatus(at, held("us-east", 9, trio(15), func(l *Log) { l.Copies[0].Offline = true }), held("eu-west", 9)), true,
+			"n3, a node of us-east, has not responded for 15 s: start it; too few nodes are left for the region's logs to accept writes"},
+		"one of three brokers is started again": {threeRegionStatus(at, held("us-east", 9, trio(4)), held("eu-west", 9)), false, ""},
+		"failback waits for a rate-limited link": {threeRegionStatus(at, returning, pulled("eu-west", 99, 99, ptr(0.1)), pulled("ap-south", 9, 99, ptr(90.0), capped)), false,
+			"us-east is returning, failed over to eu-west; it fails back once ap-south has caught up with us-east. An operator has limited the rate to 100 kB per second until 2026-03-01T13:00:00Z. Fix: geomq link unset us-east:ap-south"},
+		"failback does not wait for a paused link": {threeRegionStatus(at, returning, pulled("eu-west", 99, 99, ptr(0.1)), pulled("ap-south", 9, 99, ptr(90.0), func(l *Link) { l.State, l.Cause, l.HeldBack = LinkWaiting, LinkPaused, HeldByPause })), false,
+			"us-east is returning, failed over to eu-west; it fails back once it has caught up and stayed healthy, or now with: geomq failback us-east"},
+		"a witness is dead": {threeRegionStatus(at, held("us-east", 9), held("eu-west", 9), witness(15)), true,
+			"office, a witness, has not responded to us-east for 15 s: start it; until then, a region failure may leave no quorum for failover"},
+		"a witness answers":             {threeRegionStatus(at, held("us-east", 9), held("eu-west", 9), witness(0)), false, ""},
+		"a slave that is started again": {threeRegionStatus(at, held("us-east", 9, pairOf(4)), held("eu-west", 9)), false, ""},
+		"a disk":                        {threeRegionStatus(at, disk(Disk{Region: "us-east", Node: "n1", State: DiskOK, Free: 1, Total: 2})), false, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			v := Judge(c.status)
+			var texts []string
+			for _, trouble := range v.Troubles {
+				texts = append(texts, trouble.Text)
+			}
+			if got := strings.Join(texts, "\n"); got != c.text || v.Grave() != c.critical {
+				t.Errorf("critical %v:\n%s\nwant %v:\n%s", v.Grave(), got, c.critical, c.text)
+			}
+		})
+	}
+}
+
+// Each is reported once, with the command that lifts it.
+func TestPausesAndLimitsThatEndangerARegionAreReported(t *testing.T) {
+	caps := func(l *Link) { l.HeldBack, l.MaxRate = HeldByCap, 10_000 }
+	paused := func(l *Link) {
+		l.HeldBack, l.State, l.Cause, l.Reason = HeldByPause, LinkWaiting, LinkPaused, "until noon"
+	}
+	ordered := func(applied geo.Offset) Status {
+		return threeRegionStatus(held("us-east", 900), held("eu-west", applied), held("ap-south", 100),
+			pulled("eu-west", applied, 900, ptr(60.0), caps), pulled("eu-west", applied, 900, ptr(60.0), caps), pulled("ap-south", 100, 900, nil, paused))
+	}
+	var texts []string
+	for _, trouble := range Judge(ordered(200)).Troubles {
+		texts = append(texts, trouble.Text)
+	}
+	want := "us-east is not safe to lose while the replica in eu-west lags. An operator has limited the rate to 10 kB per second. Fix: geomq link unset us-east:eu-west\n" +
+		"us-east is not safe to lose while the replica in ap-south lags. The link is paused: until noon. Fix: geomq link resume us-east:ap-south"
+	if got := strings.Join(texts, "\n"); got != want {
+		t.Errorf("%s\nwant\n%s", got, want)
+	}
+	s := ordered(200)
+	s.Verdict = Judge(s)
+	wakes := "us-east is not safe to lose: 700 entries are not replicated, the oldest for 60 s. An operator has limited the rate to 10 kB per second. Fix: geomq link unset us-east:eu-west"
+	if all := s.Waking(); len(all) != 1 || all[0].Kind != TroubleRisk || all[0].Text != wakes {
+		t.Errorf("%+v", all)
+	}
+	if s.Scope = ScopeLocal; len(s.Waking()) > 0 {
+		t.Error("a local status must not report a risk")
+	}
+	if all := Judge(ordered(900)).Troubles; len(all) > 0 {
+		t.Errorf("it is safe to lose: %+v", all)
+	}
+}
+
+func TestCriticalProblemsComeFirst(t *testing.T) {
+	s := threeRegionStatus(held("us-east", 9, func(l *Log) { l.Ledger = &LedgerCount{Open: 1} }), held("eu-west", 9), disk(Disk{State: DiskFull}))
+	if all := Judge(s).Troubles; len(all) != 2 || all[0].Kind != TroubleDisk || all[1].Kind != TroubleLedger {
+		t.Errorf("%+v", all)
+	}
+}
+
+// A recovering origin's offsets are known, and a replica that is ahead is not a loss.
+func TestRecoveringOriginIsAssessed(t *testing.T) {
+	for last, code := range map[geo.Offset]int{5: 0, 9: 0, 12: 1} {
+		if v := Judge(threeRegionStatus(held("us-east", last, in(LogOpening)), held("eu-west", 9))); v.Code != code {
+			t.Errorf("the origin ends at %d: %s", last, v.Regions[0].Text)
+		}
+	}
+}
+
+// The leader has the scrub results and another node has the higher offset.
+func TestMergeKeepsFieldsKnownToOneNode(t *testing.T) {
+	leads := func(s *Status) {
+		held("eu-west", 8, func(l *Log) {
+			l.Scrub, l.Damaged, l.Ledger = &Scrub{Blocks: 7}, geo.Ranges{{First: 1, Last: 1024}}, &LedgerCount{Open: 2}
+		})(s)
+		s.Disks = []Disk{{Region: "eu-west", Node: "a", State: DiskLow}, {Region: "us-east", Node: "n1", State: DiskFull}}
+	}
+	out := merge(threeRegionStatus(), []Node{peer("eu-west", "a"), peer("eu-west", "b")},
+		[]peerStatus{reported("eu-west", "a", leads), reported("eu-west", "b", held("eu-west", 9))})
+	l := out.Logs[0]
+	if l.Last != 9 || l.Scrub == nil || l.Scrub.Blocks != 7 || l.Ledger == nil || len(l.Damaged) != 1 {
+		t.Errorf("%+v", l)
+	}
+	if len(out.Disks) != 1 || out.Disks[0].Node != "a" {
+		t.Errorf("a node may report only its own disk: %+v", out.Disks)
+	}
+}

@@ -1,0 +1,137 @@
+package admin
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+
+	"geomq/geo/users"
+)
+
+// maxOrder limits an operation's body. It fits more than 100,000 separate offsets.
+const maxOrder = 4 << 20
+
+// pathOf returns the URL path for a verb.
+func pathOf(verb string) string { return orderPath + strings.ReplaceAll(verb, " ", "/") }
+
+// serveOrder checks the caller's role, then runs the operation with do or forwards it to the region that must run it.
+// It responds with one JSON line per update and a final one with the outcome or error.
+func serveOrder[O Order](s *Server, needed users.Role, do func(Operator, context.Context, O, Report) (Outcome, error)) http.HandlerFunc {
+	var kind O
+	s.needs[pathOf(kind.Verb())] = needed
+	return func(w http.ResponseWriter, r *http.Request) {
+		by := callerOf(r.Context())
+		if reason := s.denyReason(by, needed, kind.Verb()); reason != "" {
+			writeError(w, http.StatusForbidden, codeForbidden, reason)
+			return
+		}
+		order, body, err := readOrder[O](w, r)
+		if err != nil {
+			fail(w, err)
+			return
+		}
+		region, err := order.In()
+		if err != nil {
+			fail(w, err)
+			return
+		}
+		if add, ok := any(order).(AddRegionOrder); ok && add.Region == s.region() {
+			region = s.otherLiveRegion()
+		}
+		if region != "" && region != s.region() {
+			s.forward(w, r, region, body)
+			return
+		}
+		operator, ok := s.cfg.Backend.(Operator)
+		if !ok {
+			fail(w, fmt.Errorf("%w: this node does not accept operations", ErrNotReady))
+			return
+		}
+		out, began := newOrderStream(w, order), time.Now()
+		outcome, err := s.execute(r.Context(), out, func(ctx context.Context, report Report) (Outcome, error) {
+			return do(operator, ctx, order, report)
+		})
+		if errors.Is(err, ErrElsewhere) && !out.begun() && r.Header.Get(forwardHeader) == "" {
+			s.forward(w, r, s.region(), body, err)
+			return
+		}
+		if service, ok := operator.(OrderKeeper); ok && !by.node {
+			if record, ok := recordOf(order, body, out.timed(), outcome.Text, err, began); ok {
+				record.User, record.Region = by.name, cmp.Or(record.Region, s.region())
+				service.KeepOrder(record)
+			}
+		}
+		out.end(s.identity(outcome), err)
+	}
+}
+
+// Errors for optional interfaces that the Backend does not implement.
+var (
+	errNoBuckets = fmt.Errorf("%w: this node does not manage multi-region buckets", ErrNotReady)
+	errNoDrainer = fmt.Errorf("%w: this node's broker can't be drained", ErrNotReady)
+	errNoGroups  = fmt.Errorf("%w: this node does not manage consumer groups", ErrNotReady)
+	errNoRetirer = fmt.Errorf("%w: this node cannot retire logs", ErrNotReady)
+	errNoTaker   = fmt.Errorf("%w: this node cannot migrate streams", ErrNotReady)
+)
+
+// ifImplements adapts a method of the optional interface K for serveOrder. It returns unsupported if the Operator is
+// not a K.
+func ifImplements[K any, O Order](unsupported error, do func(K, context.Context, O, Report) (Outcome, error)) func(Operator, context.Context, O, Report) (Outcome, error) {
+	return func(operator Operator, ctx context.Context, order O, report Report) (Outcome, error) {
+		if impl, ok := operator.(K); ok {
+			return do(impl, ctx, order, report)
+		}
+		return Outcome{}, unsupported
+	}
+}
+
+// readOrder decodes r's body strictly, because a partly understood operation must not run.
+func readOrder[O Order](w http.ResponseWriter, r *http.Request) (order O, body []byte, err error) {
+	body, err = io.ReadAll(http.MaxBytesReader(w, r.Body, maxOrder))
+	if err != nil {
+		return order, nil, fmt.Errorf("%w: cannot read the request body: %w", ErrBadRequest, err)
+	}
+	decoder := json.NewDecoder(bytes.NewReader(body))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&order); err != nil {
+		return order, nil, fmt.Errorf("%w: invalid %s request: %w", ErrBadRequest, order.Verb(), err)
+	}
+	return order, body, nil
+}
+
+// identity fills in the region and node that ran the operation.
+func (s *Server) identity(o Outcome) Outcome {
+	o.Region = s.region()
+	for _, n := range s.cfg.Backend.Peers() {
+		if n.Self {
+			o.Node = n.Name
+		}
+	}
+	return o
+}
+
+// execute runs an operation while writing progress and keepalives. There is no timeout; ctx is the request's context.
+func (s *Server) execute(ctx context.Context, out *orderStream, do func(context.Context, Report) (Outcome, error)) (Outcome, error) {
+	done := make(chan struct{})
+	var outcome Outcome
+	var err error
+	go func() {
+		defer close(done)
+		outcome, err = do(ctx, out.report)
+	}()
+	for {
+		select {
+		case <-done:
+			return outcome, err
+		case <-out.due():
+			out.write()
+		}
+	}
+}

@@ -1,0 +1,503 @@
+package backup_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/admin"
+	"geomq/backup"
+	"geomq/backup/restoring"
+	"geomq/backup/store"
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/group"
+	"geomq/geo/saved"
+	"geomq/geo/users"
+	"geomq/geotest"
+	"geomq/geotest/sidebyside"
+	"geomq/mirror/verify"
+	"geomq/node"
+)
+
+// region is a node that runs in this process.
+type region struct {
+	*node.Node
+	cfg   *configs.Config
+	js    jetstream.JetStream
+	stop  func()
+	nodes chan *node.Node
+	ended chan error
+}
+
+func start(t testing.TB, cfg *configs.Config) *region {
+	t.Helper()
+	r := launch(t, cfg)
+	r.await(t)
+	return r
+}
+
+// startAll starts the nodes of one region.
+func startAll(t *testing.T, cfgs []*configs.Config) (all []*region) {
+	t.Helper()
+	for _, cfg := range cfgs {
+		all = append(all, launch(t, cfg))
+	}
+	for _, r := range all {
+		r.await(t)
+	}
+	return all
+}
+
+// launch returns before the node is ready.
+func launch(t testing.TB, cfg *configs.Config) *region {
+	t.Helper()
+	ctx, cancel := context.WithCancel(context.Background())
+	r := &region{cfg: cfg, nodes: make(chan *node.Node, 9), ended: make(chan error, 1)}
+	log := geotest.Log(t)
+	go func() {
+		r.ended <- node.Run(ctx, cfg, node.Options{Version: "test", Log: log}, func(_ context.Context, n *node.Node) { r.nodes <- n })
+	}()
+	r.stop = sync.OnceFunc(func() {
+		if r.js != nil {
+			r.js.Conn().Close()
+		}
+		cancel()
+		if err := <-r.ended; err != nil {
+			t.Error(err)
+		}
+	})
+	t.Cleanup(r.stop)
+	return r
+}
+
+// await blocks until the node is ready.
+func (r *region) await(t testing.TB) {
+	t.Helper()
+	select {
+	case r.Node = <-r.nodes:
+	case err := <-r.ended:
+		r.ended <- nil
+		t.Fatal(err)
+	}
+	select {
+	case <-r.Ready():
+	case <-time.After(2 * time.Minute):
+		t.Fatal("the node is not ready")
+	}
+	nc := must(nats.Connect(r.NATS()))(t)
+	r.js = must(jetstream.New(nc))(t)
+}
+
+func must[T any](value T, err error) func(testing.TB) T {
+	return func(t testing.TB) T {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return value
+	}
+}
+
+// singleRegion returns the configuration of a one-region deployment.
+func singleRegion(t testing.TB) *configs.Config {
+	cfg := configs.Defaults()
+	cfg.Region, cfg.Regions = "us-east", []geo.Region{"us-east"}
+	cfg.Data = filepath.Join(t.TempDir(), "data")
+	cfg.Listen = configs.Listen{NATS: "127.0.0.1:0", Cluster: "127.0.0.1:0", Gossip: geotest.FreePort(t), Admin: "127.0.0.1:0"}
+	cfg.Gossip.Join, cfg.Gossip.Key = []string{cfg.Listen.Gossip}, "MDEyMzQ1Njc4OWFiY2RlZg=="
+	cfg.Gossip.OtherKeys = []configs.GossipKey{"c2l4dGVlbiBieXRlcyBvaw=="}
+	cfg.Broker.OpenWait = time.Second
+	cfg.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}}
+	cfg.FillDefaults()
+	return &cfg
+}
+
+func (r *region) publish(t *testing.T, first, last int) {
+	t.Helper()
+	for i := first; i <= last; i++ {
+		must(r.js.PublishMsgAsync(&nats.Msg{Subject: fmt.Sprintf("orders.%d", i%7), Data: fmt.Appendf(nil, "order %d", i), Header: nats.Header{"Number": {fmt.Sprint(i)}}}))(t)
+		if i%1000 != 0 && i != last {
+			continue
+		}
+		select {
+		case <-r.js.PublishAsyncComplete():
+		case <-time.After(time.Minute):
+			t.Fatal("no acks")
+		}
+	}
+}
+
+// as connects as the given user.
+func (r *region) as(t *testing.T, user string) jetstream.JetStream {
+	t.Helper()
+	nc := must(nats.Connect(r.NATS(), nats.UserInfo(user, "secret"), nats.Timeout(time.Minute)))(t)
+	t.Cleanup(nc.Close)
+	return must(jetstream.New(nc))(t)
+}
+
+// work consumes n messages as the group BILLING, and returns the last offset.
+func (r *region) work(t *testing.T, n int) (last uint64) {
+	t.Helper()
+	var member jetstream.Consumer
+	await(t, "the group has its consumer", func() (there bool) {
+		c, err := r.js.Consumer(t.Context(), "ORDERS@us-east", "BILLING")
+		member = c
+		return err == nil
+	})
+	for range n {
+		m := must(member.Next(jetstream.FetchMaxWait(time.Minute)))(t)
+		if err := m.DoubleAck(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		last = must(m.Metadata())(t).Sequence.Stream
+	}
+	return last
+}
+
+func (r *region) source(t testing.TB) *backup.Nodes {
+	return &backup.Nodes{Client: must(admin.NewClient(r.Admin()))(t)}
+}
+
+func openStore(t testing.TB, path string) store.Store {
+	return must(store.Open(t.Context(), path))(t)
+}
+
+func (r *region) backUp(t testing.TB, to string, keep int) *backup.Index {
+	t.Helper()
+	in := openStore(t, to)
+	index := must(backup.Make(t.Context(), backup.Config{Source: r.source(t), Store: in, Keep: keep}))(t)
+	if err := in.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return index
+}
+
+// copyOf restores a backup beside the deployment, and requires a result without differences.
+func copyOf(t testing.TB, dir, at string, index *backup.Index) *configs.Config {
+	t.Helper()
+	cfg, differences, err := restoring.Beside(t.Context(), dir, restoring.Config{Store: openStore(t, at), Index: index})
+	if err != nil || len(differences) > 0 {
+		t.Fatalf("restore: %v, differences %v", err, differences)
+	}
+	return cfg
+}
+
+func check(t testing.TB, at string, index *backup.Index) *backup.Report {
+	t.Helper()
+	return must(backup.Check(t.Context(), openStore(t, at), index, nil))(t)
+}
+
+// TestStandaloneCopyIsCompleteAndIsolated backs up a running region twice, and restores a copy beside it.
+func TestStandaloneCopyIsCompleteAndIsolated(t *testing.T) {
+	t.Parallel()
+	sidebyside.SkipInShort(t)
+	sidebyside.Deploy(t, 1)
+	cfg := singleRegion(t)
+	cfg.UsersFile = filepath.Join(t.TempDir(), "users.yaml")
+	listed := fmt.Sprintf("users:\n  - {name: buyer, password: %q, team: shop}\n  - {name: guest, password: %[1]q, admin: operate}\nteams:\n  - {name: shop, read: [ORDERS]}\n", must(users.Hash("secret"))(t))
+	if err := os.WriteFile(cfg.UsersFile, []byte(listed), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	live := start(t, cfg)
+	live.publish(t, 1, 3000)
+	cart := must(live.as(t, "buyer").CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "cart"}))(t)
+	must(cart.PutString(t.Context(), "item", "book"))(t)
+	reader := must(live.js.CreateConsumer(t.Context(), "ORDERS@us-east", jetstream.ConsumerConfig{Durable: "reader", AckPolicy: jetstream.AckExplicitPolicy}))(t)
+	batch := must(reader.Fetch(10))(t)
+	for m := range batch.Messages() {
+		if err := m.DoubleAck(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	bucket := must(live.js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "conf"}))(t)
+	must(bucket.PutString(t.Context(), "color", "red"))(t)
+	client := must(admin.NewClient(live.Admin()))(t)
+	must(client.Do(t.Context(), admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 100}, nil))(t)
+	awaitSeals(t, live, "ORDERS@us-east", 2048)
+	if got := live.work(t, 20); got != 20 {
+		t.Fatalf("the group has worked up to %d", got)
+	}
+	guest := must(admin.Login{User: "guest", Password: "secret"}.Client(live.Admin(), nil))(t)
+	if _, err := (&backup.Nodes{Client: guest}).Region(t.Context()); !errors.Is(err, admin.ErrForbidden) {
+		t.Errorf("a user without the admin role can take a backup: %v", err)
+	}
+
+	at := t.TempDir()
+	first := live.backUp(t, at, 0)
+	if r := check(t, at, first); len(r.Damage) > 0 || r.Sealed != 2 {
+		t.Errorf("%+v", r)
+	}
+	must(client.Do(t.Context(), admin.DeleteOrder{Log: "ORDERS@us-east", Offsets: geo.Ranges{{First: 5, Last: 6}}}, nil))(t)
+	live.publish(t, 3001, 3010)
+	must(bucket.PutString(t.Context(), "color", "blue"))(t)
+	second := live.backUp(t, at, 0)
+	if second.Written > first.Written/10 {
+		t.Errorf("%d bytes were read again of %d", second.Written, first.Written)
+	}
+	if r := check(t, at, second); len(r.Damage) > 0 || r.Sealed != 2 {
+		t.Errorf("%+v", r)
+	}
+
+	to := t.TempDir()
+	cfg = copyOf(t, to, at, second)
+	written := string(second.Region.Files[saved.Configuration])
+	if cfg.Gossip.Key == "" || !strings.Contains(written, "ORDERS") || strings.Contains(written, string(live.cfg.Gossip.Key)) || strings.Contains(written, string(live.cfg.Gossip.OtherKeys[0])) {
+		t.Errorf("the copy has no key of its own, or the backup has one of the deployment:\n%s", written)
+	}
+	again := start(t, cfg)
+	stream := must(again.js.Stream(t.Context(), "ORDERS@us-east"))(t)
+	for _, offset := range []uint64{1, 4, 7, 1024, 3000, 3010} {
+		m := must(stream.GetMsg(t.Context(), offset))(t)
+		was := must(must(live.js.Stream(t.Context(), "ORDERS@us-east"))(t).GetMsg(t.Context(), offset))(t)
+		if string(m.Data) != fmt.Sprintf("order %d", offset) || !m.Time.Equal(was.Time) || m.Header.Get("Number") != fmt.Sprint(offset) {
+			t.Errorf("offset %d has %v", offset, m)
+		}
+	}
+	if _, err := stream.GetMsg(t.Context(), 5); err == nil {
+		t.Error("a deleted entry is back")
+	}
+	if e := must(must(again.js.KeyValue(t.Context(), "conf"))(t).Get(t.Context(), "color"))(t); string(e.Value()) != "blue" || e.Revision() != 2 {
+		t.Errorf("the key has %q at revision %d", e.Value(), e.Revision())
+	}
+	next := must(must(must(again.js.Consumer(t.Context(), "ORDERS@us-east", "reader"))(t).Next())(t).Metadata())(t)
+	if next.Sequence.Stream != 11 {
+		t.Errorf("the consumer resumes at %d", next.Sequence.Stream)
+	}
+	if got := again.work(t, 1); got != 21 {
+		t.Errorf("the group resumes at %d", got)
+	}
+	if e := must(must(again.as(t, "buyer").KeyValue(t.Context(), "cart"))(t).Get(t.Context(), "item"))(t); string(e.Value()) != "book" {
+		t.Errorf("the team's bucket has %q", e.Value())
+	}
+	if ack := must(again.js.Publish(t.Context(), "orders.1", nil))(t); ack.Sequence <= 3010 {
+		t.Errorf("the copy's log continues at %d", ack.Sequence)
+	}
+	if _, _, err := restoring.Beside(t.Context(), to, restoring.Config{Store: openStore(t, at), Index: second}); !errors.Is(err, restoring.ErrNotEmpty) {
+		t.Errorf("a second copy in the same place: %v", err)
+	}
+	if _, err := restoring.Into(t.Context(), restoring.Config{Store: openStore(t, at), Index: second, Rejoin: true}, live.cfg); !errors.Is(err, broker.ErrDataInUse) {
+		t.Errorf("restoring into the directory of a running node: %v", err)
+	}
+	expectIsolated(t, live, again)
+}
+
+// expectIsolated checks that two deployments reject each other, although each is configured to join the other.
+func expectIsolated(t *testing.T, live, again *region) {
+	t.Helper()
+	for _, r := range []*region{live, again} {
+		r.stop()
+	}
+	live.cfg.Gossip.Join, again.cfg.Gossip.Join = []string{again.cfg.Listen.Gossip}, []string{live.cfg.Listen.Gossip}
+	live, again = start(t, live.cfg), start(t, again.cfg)
+	for _, pair := range [][2]*region{{live, again}, {again, live}} {
+		one, other := pair[0], pair[1]
+		secret := must(other.cfg.Gossip.Key.Derived())(t)
+		if nc, err := nats.Connect(one.NATS(), nats.UserInfo(broker.LinkUser, broker.LinkPassword(secret))); err == nil {
+			nc.Close()
+			t.Error("one deployment accepts a link from the other")
+		}
+		client := must(admin.NewClient(one.Admin()))(t)
+		await(t, "the status reports the rejected gossip", func() bool {
+			st := must(client.Status(t.Context(), admin.ScopeAll))(t)
+			if n := len(st.Regions[0].Nodes); n != 1 {
+				t.Fatalf("%d nodes are one region", n)
+			}
+			return slices.ContainsFunc(st.Verdict.Troubles, func(trouble admin.Trouble) bool { return strings.Contains(fmt.Sprint(trouble), "rejects gossip") })
+		})
+	}
+}
+
+// failing is a source that fails in the middle of a stream.
+type failing struct {
+	*backup.Nodes
+	in string
+}
+
+func (f *failing) Messages(ctx context.Context, s saved.Stream, r geo.Range) (io.ReadCloser, error) {
+	body, err := f.Nodes.Messages(ctx, s, r)
+	if err != nil || s.Name != f.in {
+		return body, err
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{io.LimitReader(body, 100), body}, nil
+}
+
+// TestInterruptedAndCorruptBackups checks that an interrupted backup leaves no index and is resumed, and that a corrupt
+// one is detected and not restored.
+func TestInterruptedAndCorruptBackups(t *testing.T) {
+	t.Parallel()
+	sidebyside.SkipInShort(t)
+	sidebyside.Deploy(t, 1)
+	live := start(t, singleRegion(t))
+	live.publish(t, 1, 1500)
+	at := t.TempDir()
+	whole := live.backUp(t, at, 0)
+	live.publish(t, 1501, 9000)
+	must(live.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "STOCK", Subjects: []string{"stock"}}))(t)
+	must(live.js.Publish(t.Context(), "stock", []byte("of a client's own stream, which comes behind ORDERS")))(t)
+
+	cut := &failing{Nodes: live.source(t), in: "STOCK"}
+	if x, err := backup.Make(t.Context(), backup.Config{Source: cut, Store: openStore(t, at)}); err == nil {
+		t.Fatalf("a backup that was cut off is there: %v", x)
+	}
+	if all := must(backup.List(t.Context(), openStore(t, at)))(t); len(all) != 1 || len(check(t, at, whole).Damage) > 0 {
+		t.Fatalf("the backup from before is not what it was: %v", all)
+	}
+	taken := live.backUp(t, at, 1)
+	if _, bytes := taken.Totals(); taken.Written > bytes/2 {
+		t.Errorf("%d of %d bytes were read again", taken.Written, bytes)
+	}
+	if r := check(t, at, taken); len(r.Damage) > 0 || r.Messages < 9000 {
+		t.Errorf("%+v", r)
+	}
+	if all := must(backup.List(t.Context(), openStore(t, at)))(t); len(all) != 1 || all[0].ID != taken.ID {
+		t.Errorf("%v were kept", all)
+	}
+
+	file := filepath.Join(at, largest(taken))
+	bytes := must(os.ReadFile(file))(t)
+	bytes[len(bytes)/2] ^= 1
+	if err := os.WriteFile(file, bytes, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if r := check(t, at, taken); len(r.Damage) == 0 || !strings.Contains(r.Damage[0], "messages") {
+		t.Errorf("the damage isn't found: %+v", r)
+	}
+	to := t.TempDir()
+	if _, _, err := restoring.Beside(t.Context(), to, restoring.Config{Store: openStore(t, at), Index: taken}); !errors.Is(err, backup.ErrDamaged) {
+		t.Errorf("a damaged backup is restored: %v", err)
+	}
+	if left, _ := filepath.Glob(filepath.Join(to, "us-east", "data", "jetstream")); len(left) > 0 {
+		t.Error("a part of it is left")
+	}
+	if r := check(t, at, live.backUp(t, at, 1)); len(r.Damage) > 0 {
+		t.Errorf("the next backup uses what is damaged: %v", r.Damage)
+	}
+	if err := backup.Prune(t.Context(), openStore(t, at), "us-east", taken.Region.Deployment, 1, time.Now().AddDate(0, 1, 0)); err != nil {
+		t.Fatal(err)
+	}
+	if left, _ := filepath.Glob(filepath.Join(at, "damaged", "data", "*", "*")); len(left) > 0 {
+		t.Errorf("damage markers %v remain for objects that no backup references", left)
+	}
+}
+
+func largest(x *backup.Index) string {
+	var found backup.Segment
+	for _, s := range x.Streams {
+		for _, segment := range s.Segments {
+			if segment.Size > found.Size {
+				found = segment
+			}
+		}
+	}
+	return found.Object
+}
+
+// TestLostRegionIsRestoredAndCatchesUp restores an old backup while another region has newer entries. No offset is
+// reused, and data that only the lost region had is restored.
+func TestLostRegionIsRestoredAndCatchesUp(t *testing.T) {
+	t.Parallel()
+	sidebyside.SkipInShort(t)
+	sidebyside.Deploy(t, 2)
+	east := singleRegion(t)
+	east.Regions, east.Logs[0].Regions = []geo.Region{"us-east", "eu-west"}, nil
+	east.FillDefaults()
+	west := *east
+	west.Region, west.Node, west.Data = "eu-west", "", filepath.Join(t.TempDir(), "west")
+	west.Listen.Gossip, west.Advertise = geotest.FreePort(t), configs.Advertise{}
+	west.FillDefaults()
+	lost, other := start(t, east), start(t, &west)
+	lost.publish(t, 1, 100)
+	other.publish(t, 1, 1100)
+	awaitSeals(t, lost, "ORDERS@eu-west", 1024)
+	must(must(lost.js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "conf"}))(t).PutString(t.Context(), "a", "b"))(t)
+	at := t.TempDir()
+	index := lost.backUp(t, at, 0)
+	lost.publish(t, 101, 150)
+	await(t, "the other region has all", func() bool {
+		s, err := other.js.Stream(t.Context(), "ORDERS@us-east")
+		return err == nil && s.CachedInfo().State.LastSeq == 150
+	})
+	lost.stop()
+	if err := os.RemoveAll(east.Data); err != nil {
+		t.Fatal(err)
+	}
+	r := restoring.Config{Store: openStore(t, at), Index: index}
+	if _, err := restoring.Into(t.Context(), r, east); !errors.Is(err, restoring.ErrSame) {
+		t.Fatalf("the restored node would rejoin without Rejoin: %v", err)
+	}
+	r.Rejoin, r.Skip = true, 1<<40 // nothing may iterate over the gap
+	if _, err := restoring.Into(t.Context(), r, east); err != nil {
+		t.Fatal(err)
+	}
+	east.Broker.OpenWait = time.Minute // long enough to discover the other region
+	back := start(t, east)
+	stream := must(back.js.Stream(t.Context(), "ORDERS@us-east"))(t)
+	for _, offset := range []uint64{1, 100, 101, 150} {
+		if m := must(stream.GetMsg(t.Context(), offset))(t); !strings.HasSuffix(string(m.Data), fmt.Sprint(" ", offset)) {
+			t.Errorf("offset %d has %q", offset, m.Data)
+		}
+	}
+	ack := must(back.js.Publish(t.Context(), "orders.1", []byte("new")))(t)
+	if ack.Sequence <= r.Skip {
+		t.Errorf("I2: offset %d may have been used before the loss", ack.Sequence)
+	}
+	if e := must(must(back.js.KeyValue(t.Context(), "conf"))(t).Get(t.Context(), "a"))(t); string(e.Value()) != "b" {
+		t.Errorf("the bucket has %q", e.Value())
+	}
+	await(t, "the other region replicates the new message", func() bool {
+		s, err := other.js.Stream(t.Context(), "ORDERS@us-east")
+		return err == nil && s.CachedInfo().State.LastSeq == ack.Sequence
+	})
+	other.publish(t, 1101, 2100)
+	awaitSeals(t, back, "ORDERS@eu-west", 2048)
+	back.publish(t, 1, 1100)
+	awaitSeals(t, other, "ORDERS@us-east", geo.Offset(ack.Sequence))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	origin, replica := must(admin.NewClient(back.Admin()))(t), must(admin.NewClient(other.Admin()))(t)
+	orders := must(geo.ParseCommitLog("ORDERS@us-east"))(t)
+	if report := must(verify.Verify(ctx, orders, []verify.Holder{origin.Holder("us-east"), replica.Holder("eu-west")}, nil))(t); report.Outcome != verify.Clean {
+		t.Error(report)
+	}
+	must(other.js.CreateStream(ctx, jetstream.StreamConfig{Name: "COPY", Sources: []*jetstream.StreamSource{{Name: "ORDERS@us-east"}}}))(t)
+	repaired := must(replica.Do(ctx, admin.RepairOrder{Log: "ORDERS@us-east", Region: "eu-west"}, nil))(t)
+	if !strings.Contains(fmt.Sprint(repaired), "a second time in COPY") {
+		t.Errorf("the repair does not report its effect on a client's stream: %+v", repaired)
+	}
+	back.backUp(t, at, 0)
+}
+
+func await(t *testing.T, what string, condition func() bool) {
+	t.Helper()
+	for late := time.Now().Add(time.Minute); !condition(); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(late) {
+			t.Fatalf("not within a minute: %s", what)
+		}
+	}
+}
+
+// awaitSeals waits until a region's copy of a log is sealed up to an offset.
+func awaitSeals(t *testing.T, r *region, stream string, to geo.Offset) {
+	t.Helper()
+	client := must(admin.NewClient(r.Admin()))(t)
+	await(t, "the log is sealed", func() bool {
+		logs := must(client.Status(t.Context(), admin.ScopeLocal))(t).Logs
+		return slices.ContainsFunc(logs, func(l admin.Log) bool { return l.Stream == stream && l.SealedTo >= to })
+	})
+}

@@ -1,0 +1,79 @@
+package broker
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"geomq/broker/datafolder"
+	"geomq/geo"
+)
+
+// With SyncAlways, filling a million offsets would take half an hour. The result must be correct for any previous tail,
+// and after restarts with and without the server's index.
+func TestSkipLargeRangeWithSyncAlways(t *testing.T) {
+	t.Parallel()
+	const through = 1_000_000
+	for name, c := range map[string]struct {
+		before func(*CommitLog) error
+		left   geo.Range
+	}{
+		"with entries": {func(*CommitLog) error { return nil }, geo.Range{First: 1, Last: 10}},
+		"trimmed":      {func(l *CommitLog) error { return l.Trim(deadline(t), 11) }, geo.Range{First: 11, Last: 10}},
+		"without tail": {func(l *CommitLog) error { return l.DeleteEntries(deadline(t), []geo.Offset{8, 9, 10}) }, geo.Range{First: 1, Last: 7}},
+		"emptied singly": {func(l *CommitLog) error {
+			return l.DeleteEntries(deadline(t), []geo.Offset{1, 2, 3, 4, 5, 6, 7, 8, 9, 10})
+		}, geo.Range{First: 11, Last: 10}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cfg := testConfig(t, "eu-west")
+			cfg.SyncAlways = true
+			b := openBroker(t, cfg)
+			l := openReplica(t, b, 1)
+			appendAll(t, l, AppendConfig{}, makeEntries(1, 10))
+			if err := c.before(l); err != nil {
+				t.Fatal(err)
+			}
+			skip(t, l, 10, through)
+			appendAll(t, l, AppendConfig{Last: through}, makeEntries(through+1, through+5))
+			skip(t, l, through+5, through+8)
+			want := append(makeEntries(c.left.First, c.left.Last), makeEntries(through+1, through+5)...)
+			for _, without := range []string{"", "index.db"} {
+				if e := extentOf(t, l); e.Last != through+8 || e.Entries != uint64(len(want)) {
+					t.Errorf("without %q it holds %+v", without, e)
+				}
+				sameEntries(t, readTo(t, l, c.left.First, through+5), want)
+				if err := b.Close(); err != nil {
+					t.Fatal(err)
+				}
+				if without != "" {
+					if err := os.Remove(filepath.Join(cfg.Data, "jetstream", datafolder.AppAccount, "streams", orders.Stream(), "msgs", without)); err != nil {
+						t.Fatal(err)
+					}
+				}
+				b = openBroker(t, cfg)
+				l = openReplica(t, b, 1)
+			}
+			if e := extentOf(t, l); e.Last != through+8 || e.Entries != uint64(len(want)) {
+				t.Errorf("in the end it holds %+v", e)
+			}
+			appendAll(t, l, AppendConfig{Last: through + 8}, makeEntries(through+9, through+9))
+			sameEntries(t, readTo(t, l, through+1, through+9), append(makeEntries(through+1, through+5), makeEntries(through+9, through+9)...))
+		})
+	}
+}
+
+func TestSupersededAppenderCannotSkip(t *testing.T) {
+	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
+	first, second := twoAppenders(t, l)
+	if err := second.Skip(deadline(t), 20); err != nil {
+		t.Fatal(err)
+	}
+	if err := first.Skip(deadline(t), 30); !errors.Is(err, ErrFenced) {
+		t.Errorf("the superseded Appender returned %v", err)
+	}
+	if last := extentOf(t, l).Last; last != 20 {
+		t.Errorf("the log ends at %d", last)
+	}
+}

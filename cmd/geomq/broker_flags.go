@@ -1,0 +1,181 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/states"
+)
+
+// brokerFlags select the brokers to connect to, by URL or by region.
+type brokerFlags struct {
+	connectionFlags
+	region string
+	nats   string
+}
+
+func (p *brokerFlags) flags(a *app, cmd *cobra.Command) {
+	p.connectionFlags.flags(cmd)
+	cmd.Flags().StringVar(&p.region, "region", "", "region to connect to (default: the region of the node that is contacted)")
+	cmd.Flags().StringVar(&p.nats, "nats", "", "NATS `URL` of the brokers, instead of looking it up in the deployment")
+	a.completeFlag(cmd, "region", &p.connectionFlags, regionNames)
+}
+
+// brokers holds the addresses of a region's brokers.
+type brokers struct {
+	url string
+	// region is empty where the URL was given.
+	region geo.Region
+	// plaintext is true if none of them uses TLS.
+	plaintext bool
+	credentials
+	// regionStatus is the region's failover state.
+	regionStatus states.Standing
+	admins       []string // admin URLs of all known nodes
+}
+
+func (b brokers) String() string {
+	if b.region == "" {
+		return b.url
+	}
+	return fmt.Sprintf("%s (%s)", b.region, b.url)
+}
+
+// resolve finds the brokers of p.
+func (p *brokerFlags) resolve(ctx context.Context, a *app) (brokers, error) {
+	if p.nats != "" && p.region != "" {
+		return brokers{}, usagef("--nats and --region are mutually exclusive")
+	}
+	if p.nats != "" {
+		as, err := a.credentials()
+		return brokers{url: p.nats, credentials: as}, err
+	}
+	d, err := a.find(ctx, p.connectionFlags)
+	if err != nil {
+		return brokers{}, err
+	}
+	st, err := fetchStatus(ctx, d, admin.ScopeAll, requestTimeout)
+	if err != nil {
+		return brokers{}, err
+	}
+	name := st.Region
+	if p.region != "" {
+		name = geo.Region(p.region)
+	}
+	found, err := brokersOf(&st, name)
+	if found.credentials = d.credentials; found.plaintext && strings.HasPrefix(d.node.URL(), "http:") {
+		found.secure = nil // the TLS variables are for another deployment, and nats.go would require TLS
+	}
+	for _, r := range st.Regions {
+		for _, n := range r.Nodes {
+			if n.Admin != "" {
+				found.admins = append(found.admins, n.Admin)
+			}
+		}
+	}
+	return found, err
+}
+
+// resolveAgain repeats resolve through any known node, because the original one may be down too.
+func (p *brokerFlags) resolveAgain(ctx context.Context, a *app, before brokers) (brokers, error) {
+	if before.region == "" {
+		return before, nil
+	}
+	next := *p
+	next.region = string(before.region)
+	found, err := next.resolve(ctx, a)
+	if err == nil || len(before.admins) == 0 {
+		return found, err
+	}
+	next.connectionFlags = connectionFlags{admin: strings.Join(before.admins, ",")}
+	return next.resolve(ctx, a)
+}
+
+// brokersOf returns the addresses of a region's brokers, preferring reachable ones. With a master and slaves, it
+// returns only the master's.
+func brokersOf(st *admin.Status, name geo.Region) (brokers, error) {
+	region, err := regionOf(st, name)
+	if err != nil {
+		return brokers{}, err
+	}
+	master := masterOf(st, name)
+	var reachable, unreachable []string
+	plaintext := true
+	for _, n := range region.Nodes {
+		plaintext = plaintext && isPlaintext(st, n)
+		switch {
+		case n.NATS == "", master != "" && n.Name != master:
+		case n.Answering:
+			reachable = append(reachable, n.NATS)
+		default:
+			unreachable = append(unreachable, n.NATS)
+		}
+	}
+	if len(reachable) == 0 {
+		reachable = unreachable
+	}
+	if len(reachable) == 0 {
+		return brokers{}, unreachableError(st, &region)
+	}
+	return brokers{url: strings.Join(reachable, ","), region: name, plaintext: plaintext, regionStatus: region.Standing}, nil
+}
+
+// isPlaintext reports whether a node has no certificate. The URL is not enough: a node with optional TLS also
+// advertises http.
+func isPlaintext(st *admin.Status, n admin.Node) bool {
+	return strings.HasPrefix(n.Admin, "http:") && !slices.ContainsFunc(st.Certificates, func(c admin.Certificate) bool { return c.Region == n.Region && c.Node == n.Name })
+}
+
+// drainedError returns an error with advice if the region is draining or drained.
+func (b brokers) drainedError() error {
+	if s := b.regionStatus; s.State == states.Draining || s.State == states.Drained {
+		return fmt.Errorf("%s; publish in another region with --region, or fail back: geomq failback %s", s, b.region)
+	}
+	return nil
+}
+
+// unreachableError suggests alternatives to a region that has no known broker.
+func unreachableError(st *admin.Status, region *admin.Region) error {
+	failover := ""
+	if by := region.Standing.StandIn; by != "" && by != region.Name {
+		failover = fmt.Sprintf(", %s has taken over", by)
+	}
+	var others []string
+	for _, r := range st.Regions {
+		if r.State == admin.RegionUp {
+			others = append(others, string(r.Name))
+		}
+	}
+	return fmt.Errorf("%s %w%s; start its nodes, or pick another one with --region (%s)", region.Name, errRegionUnreachable, failover, strings.Join(others, ", "))
+}
+
+// masterOf returns the master of a region with mode async, or "" if there is no single known master.
+func masterOf(st *admin.Status, region geo.Region) string {
+	for _, l := range st.Logs {
+		if l.Region != region || l.Mode != string(configs.ModeAsync) {
+			continue
+		}
+		for _, c := range l.Copies {
+			if c.Master && !c.Offline {
+				return c.Node
+			}
+		}
+	}
+	return ""
+}
+
+func regionOf(st *admin.Status, name geo.Region) (admin.Region, error) {
+	for _, r := range st.Regions {
+		if r.Name == name {
+			return r, nil
+		}
+	}
+	return admin.Region{}, fmt.Errorf("%w: %q; there are %s", errNoRegion, name, strings.Join(regionNames(st), ", "))
+}

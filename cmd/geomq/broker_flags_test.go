@@ -1,0 +1,42 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"geomq/admin"
+	"geomq/geo/states"
+)
+
+// A slave accepts no messages. In a cluster, any broker may be used.
+func TestCommandsConnectToTheMaster(t *testing.T) {
+	st := &admin.Status{
+		Regions: []admin.Region{{Name: "us-east", Nodes: []admin.Node{
+			{Name: "us-east-1", NATS: "nats://a", Answering: true}, {Name: "us-east-2", NATS: "nats://b", Answering: true},
+		}}},
+		Logs: []admin.Log{{Region: "us-east", Mode: "async", Copies: []admin.Copy{{Node: "us-east-2", Master: true}, {Node: "us-east-1"}}}},
+	}
+	for mode, want := range map[string]string{"async": "nats://b", "sync": "nats://a,nats://b"} {
+		st.Logs[0].Mode = mode
+		if got, err := brokersOf(st, "us-east"); err != nil || got.url != want {
+			t.Errorf("%s: %q, %v, want %q", mode, got.url, err, want)
+		}
+	}
+}
+
+// The brokers themselves cannot tell a publisher that the region is drained.
+func TestDrainedRegionIsExplained(t *testing.T) {
+	for state, want := range map[states.State]string{states.Up: "", states.Returning: "", states.Drained: "geomq failback us-east"} {
+		st := &admin.Status{Regions: []admin.Region{{
+			Name: "us-east", Nodes: []admin.Node{{Name: "us-east-1", NATS: "nats://a", Answering: true}},
+			Standing: states.Standing{Region: "us-east", State: state, StandIn: "eu-west"},
+		}}}
+		to, err := brokersOf(st, "us-east")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := to.drainedError(); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", state, err)
+		}
+	}
+}

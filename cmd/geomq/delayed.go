@@ -1,0 +1,207 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"geomq/admin"
+	"geomq/cmd/geomq/internal/table"
+	"geomq/cmd/geomq/internal/term"
+	"geomq/geo"
+	"geomq/geo/later"
+)
+
+func newDelayed(a *app) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "delayed",
+		Aliases: []string{"later"},
+		Short:   "List and cancel delayed and transactional messages",
+		Long: `delayed manages messages that enter their log at a set time, or when their
+producer commits them. If the log ORDERS has the option "later", they are held
+in the log ORDERS-LATER, which is replicated to the same regions. "geomq pub
+--after 1h" publishes a delayed message.`,
+		Example: "  geomq delayed ls",
+	}
+	asGroup(cmd)
+	cmd.AddCommand(newDelayedList(a), newDelayedShow(a), newDelayedDrop(a))
+	return cmd
+}
+
+func newDelayedList(a *app) *cobra.Command {
+	var f groupFlags
+	limit := 100
+	cmd := &cobra.Command{
+		Use:   "ls [LOG]",
+		Short: "List pending messages in order of their due time",
+		Long: `ls lists the pending messages of all regions. LOG is their destination (ORDERS),
+or the log that holds them (ORDERS-LATER@us-east). It covers only logs that the
+contacted region has; for other logs, use --admin with a node that has them.`,
+		Example: `  geomq delayed ls
+  geomq delayed ls ORDERS --limit 1000 --json | jq -r '.messages[].id'`,
+		Args: arguments("[LOG]"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			d, err := a.find(cmd.Context(), f.connectionFlags)
+			if err != nil {
+				return err
+			}
+			list, err := queryAny(cmd.Context(), d, func(n *admin.Client) (admin.LaterList, error) {
+				return n.Later(cmd.Context(), strings.Join(args, ""), limit)
+			})
+			switch {
+			case err != nil:
+				return err
+			case f.json:
+				return a.printJSON(list)
+			case len(list.Messages) == 0:
+				return a.printLines([]string{"there are no pending messages"})
+			}
+			lines := delayedTable(list.Messages).Lines(a.out)
+			if more := list.Waiting - len(list.Messages); more > 0 {
+				lines = append(lines, fmt.Sprintf("and %s more", table.Count(uint64(more))))
+			}
+			return a.printLines(lines)
+		},
+	}
+	f.flags(cmd)
+	cmd.Flags().IntVar(&limit, "limit", limit, "list at most `N` messages")
+	return cmd
+}
+
+func delayedTable(messages []admin.LaterMessage) *table.Table {
+	t := table.New(table.Column{Title: "MESSAGE"}, table.Column{Title: "SUBJECT", Spare: 1}, table.Column{Title: "DUE"})
+	for _, m := range messages {
+		due := formatTime(m.Due)
+		if m.Producer != "" {
+			due = "when " + m.Producer + " commits"
+		}
+		t.Row(table.Text(fmt.Sprintf("%s/%d", m.Log, m.Offset)), table.Text(m.Subject), table.Text(due))
+	}
+	return t
+}
+
+// parseDelayedID parses a message ID as printed by ls.
+func parseDelayedID(text string) (stream string, offset geo.Offset, err error) {
+	stream, number, _ := strings.Cut(text, "/")
+	_, bad := geo.ParseCommitLog(stream)
+	n, err := strconv.ParseUint(number, 10, 64)
+	if bad != nil || err != nil || n == 0 {
+		return "", 0, usagef("%q is not the ID of a delayed message; use one from geomq delayed ls, such as ORDERS-LATER@us-east/17", text)
+	}
+	return stream, geo.Offset(n), nil
+}
+
+// delayedState is the state of a delayed or transactional message.
+type delayedState struct {
+	// State is "waits", "sent", "dropped" or "lapsed", or "ended" if the outcome is no longer recorded. It is empty if
+	// the node could not be queried.
+	State string `json:"state,omitempty"`
+	// Due is the delivery time of a pending message, unless it awaits a commit from Producer.
+	Due      time.Time `json:"due,omitzero"`
+	Producer string    `json:"producer,omitempty"`
+}
+
+func fetchDelayedState(ctx context.Context, d *deployment, stream string, offset geo.Offset) delayedState {
+	list, err := queryAny(ctx, d, func(n *admin.Client) (admin.LaterList, error) {
+		return n.Later(ctx, fmt.Sprintf("%s/%d", stream, offset), 1)
+	})
+	switch {
+	case err != nil: // show the message without its state
+		return delayedState{}
+	case len(list.Messages) == 0:
+		return delayedState{State: cmp.Or(list.Outcome, "ended")}
+	case list.Messages[0].Producer != "":
+		return delayedState{State: "waits", Producer: list.Messages[0].Producer}
+	}
+	return delayedState{State: "waits", Due: list.Messages[0].Due}
+}
+
+func (s delayedState) text() string {
+	switch {
+	case s.Producer != "":
+		return "pending until " + s.Producer + " commits"
+	case s.Due.Unix() > 0:
+		return "pending until " + formatTime(s.Due)
+	}
+	return map[string]string{
+		"waits":               "is about to be sent or dropped",
+		string(later.Sent):    "was sent",
+		string(later.Dropped): "was dropped",
+		string(later.Lapsed):  "became a dead letter",
+		"ended":               "is no longer pending",
+	}[s.State]
+}
+
+func newDelayedShow(a *app) *cobra.Command {
+	var f groupFlags
+	cmd := &cobra.Command{
+		Use:   "show MESSAGE",
+		Short: "Show a delayed message with its state, header and body",
+		Long: `show prints MESSAGE as its producer sent it, with its due time or its outcome.
+MESSAGE is an ID from "geomq delayed ls".`,
+		Example: "  geomq delayed show ORDERS-LATER@us-east/17",
+		Args:    arguments("MESSAGE"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			stream, offset, err := parseDelayedID(args[0])
+			if err != nil {
+				return err
+			}
+			d, err := a.find(cmd.Context(), f.connectionFlags)
+			if err != nil {
+				return err
+			}
+			e, err := queryAny(cmd.Context(), d, func(n *admin.Client) (admin.EntryView, error) { return n.Entry(cmd.Context(), stream, offset) })
+			if err != nil {
+				return err
+			}
+			subject, ok := later.Subject(e.Subject)
+			if !ok {
+				return fmt.Errorf("%w: %s is not a delayed message", admin.ErrNotFound, args[0])
+			}
+			state := fetchDelayedState(cmd.Context(), d, stream, offset)
+			if e.Subject = subject; f.json {
+				return a.printJSON(struct {
+					admin.EntryView
+					delayedState
+				}{e, state})
+			}
+			s := newSheet(a.out)
+			s.title(term.Strong, "%s", args[0])
+			s.pair("subject", "%s", e.Subject)
+			s.pair("published", "%s", formatTime(e.Time))
+			s.pair("state", "%s", state.text())
+			s.pair("header", "%s", bytesText(e.Header))
+			s.pair("body", "%s", bytesText(e.Body))
+			return a.printLines(s.end())
+		},
+	}
+	f.flags(cmd)
+	return cmd
+}
+
+func newDelayedDrop(a *app) *cobra.Command {
+	var f operationFlags
+	cmd := &cobra.Command{
+		Use:   "drop MESSAGE",
+		Short: "Cancel a pending message",
+		Long: `drop cancels MESSAGE, an ID from "geomq delayed ls". It works in any region that
+has the message's log, and reports if the message has already been sent.` + operationHelp,
+		Example: "  geomq delayed drop ORDERS-LATER@us-east/17 --yes",
+		Args:    arguments("MESSAGE"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			stream, offset, err := parseDelayedID(args[0])
+			if err != nil {
+				return err
+			}
+			order := admin.DropLaterOrder{Log: stream, Offset: offset}
+			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+		},
+	}
+	f.flags(cmd)
+	return cmd
+}

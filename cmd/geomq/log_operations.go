@@ -1,0 +1,296 @@
+package main
+
+import (
+	"context"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"geomq/admin"
+	"geomq/geo"
+)
+
+func newPurge(a *app) *cobra.Command {
+	var f operationFlags
+	var before, keep uint64
+	var subject string
+	cmd := &cobra.Command{
+		Use:   "purge LOG",
+		Short: "Delete the oldest messages of a log, or those of a subject, in every region",
+		Long: `purge permanently deletes messages of LOG in every region: those before an
+offset, all but the newest N, or those whose subject matches a filter. LOG is
+one CommitLog (ORDERS@us-east). With --subject, ORDERS@us-east means all current
+and former queues of the log in us-east, and ORDERS means those of all regions.
+The origin records the deletion first, so that it is not mistaken for data loss.` + operationHelp,
+		Example: `  geomq log purge ORDERS@us-east --before 120000 --dry-run
+  geomq log purge ORDERS@us-east --keep 1000000 --yes
+  geomq log purge ORDERS --subject 'orders.*.4711' --reason "erasure request 12"`,
+		Args: arguments("LOG"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if log, err := geo.ParseLogName(args[0]); err == nil && subject != "" {
+				return a.purgeEverywhere(cmd.Context(), &f, admin.PurgeOrder{Subject: subject, Reason: f.reason, AcceptLoss: f.acceptLoss()}, log)
+			}
+			log, err := parseCommitLogArg(args[0])
+			if err != nil {
+				return err
+			}
+			order := admin.PurgeOrder{Log: log.Stream(), Before: geo.Offset(before), Subject: subject, Reason: f.reason, AcceptLoss: f.acceptLoss()}
+			if cmd.Flags().Changed("keep") {
+				order.Keep = &keep
+			}
+			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+		},
+	}
+	f.flags(cmd)
+	f.reasonFlag(cmd)
+	f.acceptLossFlag(cmd)
+	cmd.Flags().Uint64Var(&before, "before", 0, "delete the messages before `OFFSET`")
+	cmd.Flags().Uint64Var(&keep, "keep", 0, "delete all but the newest `N` messages")
+	cmd.Flags().StringVar(&subject, "subject", "", "delete the messages whose subject matches `FILTER`")
+	a.completeFirst(cmd, &f.connectionFlags, streamNames)
+	return cmd
+}
+
+// purgeEverywhere applies a purge to every origin of log.
+func (a *app) purgeEverywhere(ctx context.Context, f *operationFlags, order admin.PurgeOrder, log geo.LogName) error {
+	d, err := a.find(ctx, f.connectionFlags)
+	if err != nil {
+		return err
+	}
+	st, err := fetchStatus(ctx, d, admin.ScopeAll, requestTimeout)
+	if err != nil {
+		return err
+	}
+	var orders []operationFunc
+	for _, origin := range originsOf(&st, log) {
+		one := order
+		one.Log = geo.CommitLog{Log: log, Queue: geo.SoleQueue, Origin: origin}.Stream()
+		orders = append(orders, func(dry bool) admin.Order { one.DryRun = dry; return one })
+	}
+	if len(orders) == 0 {
+		return noSuchLog(&st, log)
+	}
+	_, err = a.execute(ctx, d, f, orders...)
+	return err
+}
+
+func newDelete(a *app) *cobra.Command {
+	var f operationFlags
+	cmd := &cobra.Command{
+		Use:   "delete LOG OFFSETS",
+		Short: "Delete individual messages of a log in every region",
+		Long: `delete permanently deletes the messages at OFFSETS in every region. OFFSETS is
+an offset (7), a range (5-9), or a comma-separated list of them. LOG is one
+CommitLog (ORDERS@us-east). The origin records the digests of the messages
+first, so that the rest of the log can still be verified.` + operationHelp,
+		Example: `  geomq log delete ORDERS@us-east 4711 --reason "erasure request 12"
+  geomq log delete ORDERS@us-east 17,20-25 --dry-run --json`,
+		Args: arguments("LOG", "OFFSETS"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			log, err := parseCommitLogArg(args[0])
+			if err != nil {
+				return err
+			}
+			ranges, err := parseRanges(args[1:])
+			if err != nil {
+				return &usageError{err}
+			}
+			order := admin.DeleteOrder{Log: log.Stream(), Offsets: ranges, Reason: f.reason, AcceptLoss: f.acceptLoss()}
+			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+		},
+	}
+	f.flags(cmd)
+	f.reasonFlag(cmd)
+	f.acceptLossFlag(cmd)
+	a.completeFirst(cmd, &f.connectionFlags, streamNames)
+	return cmd
+}
+
+func newRepair(a *app) *cobra.Command {
+	var f operationFlags
+	var region, from string
+	cmd := &cobra.Command{
+		Use:   "repair LOG",
+		Short: "Repair a region's copy of a log from another region",
+		Long: `repair repairs one region's copy of LOG. Corrupt blocks and missing messages are
+fetched again, and a replica that has diverged from its origin is rebuilt.
+Messages that only this region has are saved to its ledger first; see "geomq
+ledger ls". LOG is one CommitLog (ORDERS@us-east).` + operationHelp,
+		Example: `  geomq log repair ORDERS@us-east --region eu-west --dry-run
+  geomq log repair ORDERS@us-east --region eu-west --from ap-south --yes`,
+		Args: arguments("LOG"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			log, err := parseCommitLogArg(args[0])
+			if err != nil {
+				return err
+			}
+			if region == "" {
+				return usagef("geomq log repair needs --region REGION: the region whose copy to repair")
+			}
+			order := admin.RepairOrder{Log: log.Stream(), Region: geo.Region(region), From: geo.Region(from)}
+			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+		},
+	}
+	f.flags(cmd)
+	cmd.Flags().StringVar(&region, "region", "", "`REGION` whose copy to repair (required)")
+	cmd.Flags().StringVar(&from, "from", "", "`REGION` to copy from (default: the origin or, if it is down, a complete replica)")
+	a.completeFirst(cmd, &f.connectionFlags, streamNames)
+	a.completeFlag(cmd, "region", &f.connectionFlags, regionNames)
+	a.completeFlag(cmd, "from", &f.connectionFlags, regionNames)
+	return cmd
+}
+
+func newAdmit(a *app) *cobra.Command {
+	var f operationFlags
+	var period time.Duration
+	cmd := &cobra.Command{
+		Use:   "admit LOG",
+		Short: "Temporarily lift backpressure on a log whose replicas are lagging",
+		Long: `admit lets producers write to LOG although it has more unreplicated messages
+than max_unreplicated allows, which normally slows or rejects them. Until the
+links catch up, these messages would be lost with the region. The exemption ends
+after --for, or when the node restarts. LOG is one CommitLog (ORDERS@us-east).` + operationHelp,
+		Example: `  geomq log admit ORDERS@us-east --for 1h --reason "the cable is being repaired"`,
+		Args:    arguments("LOG"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			log, err := parseCommitLogArg(args[0])
+			if err != nil {
+				return err
+			}
+			order := admin.AdmitOrder{Log: log.Stream(), Seconds: uint64(max(period, 0).Seconds()), Reason: f.reason}
+			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+		},
+	}
+	f.flags(cmd)
+	f.reasonFlag(cmd)
+	cmd.Flags().DurationVar(&period, "for", time.Hour, "duration, at most 24h")
+	a.completeFirst(cmd, &f.connectionFlags, streamNames)
+	return cmd
+}
+
+func newEven(a *app) *cobra.Command {
+	var f operationFlags
+	var region string
+	cmd := &cobra.Command{
+		Use:   "even LOG",
+		Short: "Rebalance the queues of a log across the brokers of a region",
+		Long: `even moves queues of LOG between the brokers of a region until all have the same
+number. Use it after adding a broker. With mode: sync, each queue has three or
+five copies, which move one at a time; with multi-master it has one. Queues on
+an unreachable broker cannot be moved. Producers and consumers keep running. LOG
+is a log name (ORDERS).` + operationHelp,
+		Example: `  geomq log even ORDERS --region us-east --dry-run
+  geomq log even ORDERS --region us-east --yes`,
+		Args: arguments("LOG"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if region == "" {
+				return usagef("geomq log even needs --region REGION: the region to rebalance")
+			}
+			order := admin.EvenOrder{Log: geo.LogName(args[0]), Region: geo.Region(region)}
+			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+		},
+	}
+	f.flags(cmd)
+	cmd.Flags().StringVar(&region, "region", "", "`REGION` to rebalance (required)")
+	a.completeFirst(cmd, &f.connectionFlags, logNames)
+	a.completeFlag(cmd, "region", &f.connectionFlags, regionNames)
+	return cmd
+}
+
+func newQueues(a *app) *cobra.Command {
+	var f operationFlags
+	var region, header string
+	var token int
+	cmd := &cobra.Command{
+		Use:   "queues LOG NUMBER",
+		Short: "Change the number of queues of a log without downtime",
+		Long: `queues repartitions a region's writes to LOG over NUMBER queues, or by another
+key. Producers pause briefly, and no acknowledged message is lost. In every
+region, "geomq sub" delivers the messages from before the change first. Surplus
+queues are closed and remain readable. A plain JetStream consumer reads one
+queue, so create consumers for the new ones. Also update the number in the
+configuration of all nodes: a region that has lost its disks starts with the
+configured number.` + operationHelp,
+		Example: `  geomq log queues ORDERS 6 --region us-east --dry-run
+  geomq log queues ORDERS 6 --region us-east --key-token 3 --yes`,
+		Args: arguments("LOG", "NUMBER"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			number, err := strconv.Atoi(args[1])
+			if err != nil {
+				return usagef("%q is not a number of queues", args[1])
+			}
+			if region == "" {
+				return usagef("geomq log queues needs --region REGION: the region whose queues to change")
+			}
+			order := admin.QueuesOrder{Log: geo.LogName(args[0]), Region: geo.Region(region), Queues: number}
+			if cmd.Flags().Changed("key-token") {
+				order.KeyToken = &token
+			}
+			if order.KeyHeader = header; header == "" && cmd.Flags().Changed("key-header") {
+				return usagef("--key-header needs the name of a header; --key-token 0 makes the whole subject the key")
+			}
+			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+		},
+	}
+	f.flags(cmd)
+	cmd.Flags().StringVar(&region, "region", "", "`REGION` whose queues to change (required)")
+	cmd.Flags().IntVar(&token, "key-token", 0, "position of the subject token to use as the key; 0 is the whole subject (default: unchanged)")
+	cmd.Flags().StringVar(&header, "key-header", "", "use the header `NAME` as the key instead")
+	a.completeFirst(cmd, &f.connectionFlags, logNames)
+	a.completeFlag(cmd, "region", &f.connectionFlags, regionNames)
+	return cmd
+}
+
+func newAcceptGap(a *app) *cobra.Command {
+	var f operationFlags
+	var region string
+	var offsets []string
+	cmd := &cobra.Command{
+		Use:   "accept-gap LOG",
+		Short: "Let a halted replica skip messages that no region has",
+		Long: `accept-gap makes one region's replica of LOG skip offsets, so that its link can
+resume after them. They remain missing there: the replica reports the gap and
+does not serve that range to other regions. Without --offsets it skips the
+offsets that "geomq link ls" lists as missing. LOG is one CommitLog
+(ORDERS@us-east).` + operationHelp,
+		Example: `  geomq link accept-gap ORDERS@us-east --region eu-west --dry-run
+  geomq link accept-gap ORDERS@us-east --region eu-west --offsets 5-9 --reason "expired"`,
+		Args: arguments("LOG"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			log, err := parseCommitLogArg(args[0])
+			if err != nil {
+				return err
+			}
+			if region == "" {
+				return usagef("geomq link accept-gap needs --region REGION: the region of the halted replica")
+			}
+			ranges, err := parseRanges(offsets)
+			if err != nil {
+				return usagef("--offsets: %w", err)
+			}
+			order := admin.AcceptGapOrder{Log: log.Stream(), Region: geo.Region(region), Ranges: ranges, Reason: f.reason}
+			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+		},
+	}
+	f.flags(cmd)
+	f.reasonFlag(cmd)
+	cmd.Flags().StringVar(&region, "region", "", "`REGION` of the halted replica (required)")
+	cmd.Flags().StringSliceVar(&offsets, "offsets", nil, "`OFFSETS` to skip, e.g. 5-9 (default: the link's missing offsets)")
+	a.completeFirst(cmd, &f.connectionFlags, streamNames)
+	a.completeFlag(cmd, "region", &f.connectionFlags, regionNames)
+	return cmd
+}
+
+// order validates a single operation and then executes it.
+func (a *app) order(cmd *cobra.Command, f *operationFlags, order admin.Order, make operationFunc) error {
+	if _, err := order.In(); err != nil {
+		return &usageError{err}
+	}
+	d, err := a.find(cmd.Context(), f.connectionFlags)
+	if err != nil {
+		return err
+	}
+	_, err = a.execute(cmd.Context(), d, f, make)
+	return err
+}

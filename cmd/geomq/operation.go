@@ -1,0 +1,239 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"geomq/admin"
+	"geomq/cmd/geomq/internal/table"
+	"geomq/cmd/geomq/internal/term"
+	"geomq/geo"
+)
+
+// operationFlags are the flags of every command that makes changes.
+type operationFlags struct {
+	connectionFlags
+	dryRun bool
+	yes    bool
+	json   bool
+	reason string
+	losses []string
+
+	confirmed bool // the operator has answered yes
+}
+
+func (f *operationFlags) flags(cmd *cobra.Command) {
+	f.connectionFlags.flags(cmd)
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "show the plan without changing anything")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
+	cmd.Flags().BoolVar(&f.json, "json", false, "print the outcome as JSON")
+}
+
+// reasonFlag is for operations that are recorded.
+func (f *operationFlags) reasonFlag(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.reason, "reason", "", "`TEXT` to store with the record of this operation")
+}
+
+// acceptLossFlag is for operations that are refused if a feature would lose something.
+func (f *operationFlags) acceptLossFlag(cmd *cobra.Command) {
+	cmd.Flags().StringSliceVar(&f.losses, "accept-loss", nil, "accept the losses of these `FEATURES`, which a refusal names")
+}
+
+func (f *operationFlags) acceptLoss() string { return strings.Join(f.losses, ",") }
+
+// operationHelp ends the help of every command that makes changes.
+const operationHelp = `
+
+The command shows its plan and asks for confirmation. --yes skips the prompt;
+without a confirmation nothing is changed. Any node accepts the operation and
+forwards it to the responsible region. If it is interrupted, run the same
+command again to finish it.
+
+Exit codes: 0 success, or with --dry-run the operation is possible; 5 refused or
+not confirmed, and nothing was changed; 1 failed partway.`
+
+// operationFunc builds an operation, either as a dry run or for execution.
+type operationFunc func(dryRun bool) admin.Order
+
+// execute plans the operations, asks for confirmation, runs them in order and returns their outcomes.
+func (a *app) execute(ctx context.Context, d *deployment, f *operationFlags, orders ...operationFunc) ([]admin.Outcome, error) {
+	if f.dryRun || !f.yes {
+		plans, err := a.send(ctx, d, true, orders)
+		if err != nil {
+			return nil, err
+		}
+		if f.dryRun {
+			return plans, a.printOutcomes(f, plans)
+		}
+		if err := a.confirm(ctx, plans); err != nil {
+			return nil, err
+		}
+		f.confirmed = true
+	}
+	done, err := a.send(ctx, d, false, orders)
+	if len(done) > 0 {
+		err = errors.Join(a.printOutcomes(f, done), err)
+	}
+	return done, err
+}
+
+// send sends operations until one fails, and returns the outcomes so far.
+func (a *app) send(ctx context.Context, d *deployment, dryRun bool, orders []operationFunc) ([]admin.Outcome, error) {
+	var outcomes []admin.Outcome
+	for _, make := range orders {
+		order := make(dryRun)
+		progress := newOperationProgress(a)
+		outcome, err := d.node.Do(ctx, order, progress.show)
+		progress.clear()
+		switch {
+		case errors.Is(err, admin.ErrBadRequest):
+			return outcomes, &usageError{err}
+		case ctx.Err() != nil:
+			return outcomes, interruptedError(order)
+		case !dryRun && len(outcomes) > 0 && nothingChanged(err): // earlier operations did make changes
+			return outcomes, fmt.Errorf("%s: %v; the earlier operations remain in effect", admin.CommandOf(order), err)
+		case errors.Is(err, admin.ErrNotFound) && len(outcomes) == 0:
+			return outcomes, fmt.Errorf("%s: %w; %w", admin.CommandOf(order), err, errNothingDone)
+		case err != nil:
+			return outcomes, fmt.Errorf("%s: %w", admin.CommandOf(order), err)
+		}
+		outcomes = append(outcomes, outcome)
+	}
+	return outcomes, nil
+}
+
+// interruptedError describes the state of an operation that the user interrupted.
+func interruptedError(order admin.Order) error {
+	if drain, ok := order.(admin.DrainRegionOrder); ok {
+		return fmt.Errorf("%s was interrupted; unless it had just finished, the logs of %s are reopened: see geomq region ls", admin.CommandOf(order), drain.Region)
+	}
+	return fmt.Errorf("%s was interrupted; completed steps remain in effect, and the same command finishes it", admin.CommandOf(order))
+}
+
+// confirm shows the plans and asks for confirmation.
+func (a *app) confirm(ctx context.Context, plans []admin.Outcome) error {
+	for i := range plans {
+		for _, line := range outcomeLines(a.err, &plans[i]) {
+			a.notice("%s", line)
+		}
+	}
+	fmt.Fprint(a.err, "Proceed? [y/N] ")
+	answer, err := a.readLine(ctx)
+	if err != nil {
+		return err
+	}
+	switch strings.ToLower(strings.TrimSpace(answer)) {
+	case "y", "yes":
+		return nil
+	case "":
+		return fmt.Errorf("%w: not confirmed; use --yes in scripts", errDeclined)
+	}
+	return errDeclined
+}
+
+// readLine reads one line from a.in. A blocked read cannot be interrupted, so if ctx ends first its goroutine is
+// leaked; the process is exiting anyway.
+func (a *app) readLine(ctx context.Context) (string, error) {
+	lines := make(chan string, 1)
+	go func() {
+		var line []byte
+		for one := make([]byte, 1); len(line) < 4096; {
+			if n, err := io.ReadFull(a.in, one); n == 0 || err != nil || one[0] == '\n' {
+				break
+			}
+			line = append(line, one[0])
+		}
+		lines <- string(line)
+	}()
+	select {
+	case line := <-lines:
+		return line, nil
+	case <-ctx.Done():
+		a.notice("")
+		return "", fmt.Errorf("%w: interrupted", errDeclined)
+	}
+}
+
+// printOutcomes prints the outcomes. As JSON, a single outcome is an object and several are a list.
+func (a *app) printOutcomes(f *operationFlags, outcomes []admin.Outcome) error {
+	switch {
+	case !f.json:
+		var lines []string
+		for i := range outcomes {
+			lines = append(lines, outcomeLines(a.out, &outcomes[i])...)
+		}
+		return a.printLines(lines)
+	case len(outcomes) == 1:
+		return a.printJSON(outcomes[0])
+	}
+	return a.printJSON(orEmpty(outcomes))
+}
+
+// outcomeLines returns a table of the steps and a summary.
+func outcomeLines(out term.Output, o *admin.Outcome) []string {
+	head := fmt.Sprintf("%s in %s", o.Verb, o.Region)
+	if o.DryRun {
+		head += ", planned; nothing has been changed yet"
+	}
+	lines := []string{out.Paint(term.Strong, term.Clean(head))}
+	t := table.New(table.Column{Title: "  STEP"}, table.Column{Title: "STATE"}, table.Column{Title: "DONE", Right: true}, table.Column{Title: "NOTE"})
+	var consequences []string // printed below the table, which would truncate them
+	for _, s := range o.Steps {
+		if s.Feature != "" {
+			consequences = append(consequences, term.Clean("  "+s.Name+": "+s.Note))
+			continue
+		}
+		state := string(s.State)
+		if s.Seconds > 0 {
+			state += fmt.Sprintf(" in %.1f s", s.Seconds)
+		}
+		t.Row(table.Text("  "+s.Name), table.Cell{Text: state, Style: stepStyle(s.State)}, table.Text(stepCount(s)), table.Text(s.Note))
+	}
+	if t.Len() > 0 {
+		lines = append(lines, t.Lines(out)...)
+	}
+	lines = append(lines, consequences...)
+	if o.Text != "" {
+		lines = append(lines, term.Clean(o.Text))
+	}
+	if len(o.Undo) > 0 {
+		lines = append(lines, "Undo: "+term.Clean(strings.Join(o.Undo, "; ")))
+	}
+	return lines
+}
+
+func stepStyle(s admin.StepState) term.Style {
+	switch s {
+	case admin.StepDone:
+		return term.Good
+	case admin.StepFailed:
+		return term.Bad
+	}
+	return term.Plain
+}
+
+// stepCount is e.g. "1,200 of 40,000".
+func stepCount(s admin.Step) string {
+	switch {
+	case s.Total == 0 && s.Done == 0:
+		return table.None
+	case s.Total == 0:
+		return table.Count(s.Done)
+	case s.State == admin.StepPlanned:
+		return table.Count(s.Total)
+	}
+	return table.Count(s.Done) + " of " + table.Count(s.Total)
+}
+
+func parseCommitLogArg(text string) (geo.CommitLog, error) {
+	log, err := geo.ParseCommitLog(text)
+	if err != nil {
+		return log, usagef("%w; write a log with its origin, e.g. ORDERS@us-east", err)
+	}
+	return log, nil
+}

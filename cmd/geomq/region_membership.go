@@ -1,0 +1,155 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"geomq/admin"
+	"geomq/geo"
+)
+
+func newAdd(a *app) *cobra.Command {
+	var f operationFlags
+	var excluded []string
+	cmd := &cobra.Command{
+		Use:   "add REGION",
+		Short: "Add a region to the running deployment",
+		Long: `add adds REGION to the deployment. It receives a full replica of every log that
+all regions hold, its own logs are replicated to the others, and it becomes a
+voter.
+
+Start its nodes first, with a configuration that lists all regions including
+itself, and the gossip address of any other node. The nodes of the other regions
+then restart in-process, one at a time, which takes a second or two each.
+
+The new membership overrides "regions" in the configuration files, even after a
+restart, so you can update the files later.` + operationHelp,
+		Example: `  geomq region add tokyo --dry-run
+  geomq region add tokyo --spare AUDIT --yes
+  geomq link ls   # shows the progress`,
+		Args: arguments("REGION"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			order := admin.AddRegionOrder{Region: geo.Region(args[0]), Reason: f.reason}
+			for _, log := range excluded {
+				order.Spared = append(order.Spared, geo.LogName(log))
+			}
+			return a.changeMembership(cmd.Context(), &f, func(*admin.Status) (admin.Order, operationFunc) {
+				return order, func(dry bool) admin.Order { order.DryRun = dry; return order }
+			})
+		},
+	}
+	f.flags(cmd)
+	f.reasonFlag(cmd)
+	cmd.Flags().StringSliceVar(&excluded, "spare", nil, "do not replicate `LOG` to the region; may be repeated")
+	a.completeFirst(cmd, &f.connectionFlags, unconfiguredRegionNames)
+	return cmd
+}
+
+// unconfiguredRegionNames lists the regions that gossip has discovered but that are not members of the deployment.
+func unconfiguredRegionNames(st *admin.Status) (names []string) {
+	for _, r := range st.Regions {
+		if !r.Configured && !slices.ContainsFunc(st.Witnesses, func(w admin.Witness) bool { return w.Name == r.Name }) {
+			names = append(names, string(r.Name))
+		}
+	}
+	return names
+}
+
+func newRemove(a *app) *cobra.Command {
+	var f operationFlags
+	var without []string
+	var order admin.RemoveRegionOrder
+	cmd := &cobra.Command{
+		Use:   "remove REGION",
+		Short: "Permanently remove a region from the deployment",
+		Long: `remove drains REGION as "geomq region drain" does, waits until consumer groups
+have finished its logs, and removes it from the deployment and from the voters.
+Stop its nodes afterwards. The other regions keep their replicas of its logs.
+
+It is refused while REGION has delayed messages that are not due within 30 s,
+open transactions, dead letters, buckets or clients' streams, unless
+--accept-loss names them.
+
+A region that is down can be removed once it has been failed over. Data that
+exists only on its disks is then lost, which you confirm with --lost. Removal is
+refused if too few voters would remain for a majority.
+
+The new membership overrides "regions" in the configuration files, even after a
+restart. "geomq region add" adds REGION again.` + operationHelp,
+		Example: `  geomq region remove tokyo --dry-run
+  geomq region remove tokyo --reason "the contract ends" --yes
+  geomq region remove tokyo --lost --accept-loss delayed-messages,dead-letters`,
+		Args: arguments("REGION"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			order.Region, order.Reason, order.AcceptLoss = geo.Region(args[0]), f.reason, f.acceptLoss()
+			for _, r := range without {
+				order.Without = append(order.Without, geo.Region(r))
+			}
+			return a.changeMembership(cmd.Context(), &f, func(st *admin.Status) (admin.Order, operationFunc) {
+				order.By = order.Region
+				if !regionIsKnown(st, order.Region) {
+					order.By = st.Region
+				}
+				return order, func(dry bool) admin.Order { order.DryRun = dry; return order }
+			})
+		},
+	}
+	f.flags(cmd)
+	f.reasonFlag(cmd)
+	f.acceptLossFlag(cmd)
+	cmd.Flags().BoolVar(&order.Lost, "lost", false, "confirm that the region's disks and unreplicated data are permanently lost")
+	cmd.Flags().StringSliceVar(&without, "without", nil, "do not wait for `REGION` to catch up; may be repeated")
+	a.completeFirst(cmd, &f.connectionFlags, regionNames)
+	a.completeFlag(cmd, "without", &f.connectionFlags, regionNames)
+	return cmd
+}
+
+// changeMembership executes an operation that restarts nodes, possibly including the one that it was sent to. If the
+// connection is lost, it sends the operation again to finish it. order builds the operation from that node's status.
+func (a *app) changeMembership(ctx context.Context, f *operationFlags, order func(*admin.Status) (admin.Order, operationFunc)) error {
+	try := func(f *operationFlags, again bool) (sent bool, err error) {
+		d, err := a.find(ctx, f.connectionFlags)
+		if err == nil && again {
+			err = d.node.Ready(ctx)
+		}
+		if err != nil {
+			return false, err
+		}
+		st, err := fetchStatus(ctx, d, admin.ScopeLocal, requestTimeout)
+		if err != nil {
+			return false, err
+		}
+		which, plan := order(&st)
+		if _, err := which.In(); err != nil {
+			return false, &usageError{err}
+		}
+		_, err = a.execute(ctx, d, f, plan)
+		return true, err
+	}
+	disconnected := func(err error) bool {
+		return errors.Is(err, admin.ErrNoAnswer) || errors.Is(err, admin.ErrNotReady) || errors.Is(err, errNoDeployment)
+	}
+	sent, err := try(f, false)
+	if !sent || !disconnected(err) || f.dryRun {
+		return err
+	}
+	a.notice("the contacted node is restarting; waiting for it")
+	again := *f
+	pause := time.NewTicker(restartPollInterval)
+	defer pause.Stop()
+	for started := time.Now(); disconnected(err) && time.Since(started) < restartTimeout && ctx.Err() == nil; {
+		<-pause.C
+		again.yes = again.yes || again.confirmed // if the dry run failed, the user has not confirmed yet
+		_, err = try(&again, true)
+	}
+	return err
+}
+
+// regionIsKnown reports whether gossip knows any node of the region.
+func regionIsKnown(st *admin.Status, region geo.Region) bool {
+	return slices.ContainsFunc(st.Regions, func(r admin.Region) bool { return r.Name == region && r.State != admin.RegionUnknown })
+}

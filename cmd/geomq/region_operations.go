@@ -1,0 +1,154 @@
+package main
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/states"
+)
+
+func newDrain(a *app) *cobra.Command {
+	var f operationFlags
+	var without []string
+	cmd := &cobra.Command{
+		Use:   "drain REGION",
+		Short: "Fail a region over without data loss, so that it can be stopped",
+		Long: `drain closes the logs of REGION to producers, waits until all other regions have
+its messages, and fails over to the next region. REGION can then be stopped. It
+fails back automatically when it restarts; "geomq failback" does so without a
+restart.
+
+If the drain is interrupted, for example by Ctrl-C, the logs are reopened. Use
+--without to skip waiting for a region that is lagging or unreachable.` + operationHelp,
+		Example: `  geomq region drain us-east --dry-run
+  geomq region drain us-east --reason "new kernel" --yes
+  geomq region drain us-east --without ap-south`,
+		Args: arguments("REGION"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			order := admin.DrainRegionOrder{Region: geo.Region(args[0]), Reason: f.reason}
+			for _, r := range without {
+				order.Without = append(order.Without, geo.Region(r))
+			}
+			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+		},
+	}
+	f.flags(cmd)
+	f.reasonFlag(cmd)
+	cmd.Flags().StringSliceVar(&without, "without", nil, "do not wait for `REGION` to catch up; may be repeated")
+	a.completeFirst(cmd, &f.connectionFlags, regionNames)
+	a.completeFlag(cmd, "without", &f.connectionFlags, regionNames)
+	return cmd
+}
+
+func newFailover(a *app) *cobra.Command {
+	var f operationFlags
+	var order admin.FailoverOrder
+	var from, to string
+	cmd := &cobra.Command{
+		Use:   "failover --from REGION",
+		Short: "Fail over a region that is down to another region",
+		Long: `failover moves the work of a failed region to another region. By default this
+happens automatically within seconds, when a majority of regions and witnesses
+cannot reach it, or when it has lost its quorum, its master or its storage. Use
+this command if failover.takeover is manual, if too few voters are left for a
+majority, or to choose a failover region other than the next one.
+
+It is refused for a region that is reachable and healthy; use "geomq region
+drain", which loses no data. --force fails the region over anyway, until "geomq
+failback". Messages in flight may then be processed twice.
+
+If half or more of the voters are unreachable, they could have made a
+conflicting decision. --stopped confirms that you have verified that they are
+stopped.` + operationHelp,
+		Example: `  geomq failover --from us-east --dry-run
+  geomq failover --from us-east --to ap-south --yes
+  geomq failover --from us-east --stopped --reason "data center fire"`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if from == "" {
+				return usagef("geomq failover needs --from REGION: the failed region")
+			}
+			order.From, order.To, order.Reason = geo.Region(from), geo.Region(to), f.reason
+			d, err := a.find(cmd.Context(), f.connectionFlags)
+			if err != nil {
+				return err
+			}
+			if to == "" {
+				st, err := fetchStatus(cmd.Context(), d, admin.ScopeLocal, requestTimeout)
+				if err != nil {
+					return err
+				}
+				if order.To, err = nextRegion(&st, order.From); err != nil {
+					return err
+				}
+			}
+			if _, err := order.In(); err != nil {
+				return &usageError{err}
+			}
+			_, err = a.execute(cmd.Context(), d, &f, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			return err
+		},
+	}
+	f.flags(cmd)
+	f.reasonFlag(cmd)
+	cmd.Flags().StringVar(&from, "from", "", "the failed `REGION` (required)")
+	cmd.Flags().StringVar(&to, "to", "", "the failover `REGION` (default: the next healthy one)")
+	cmd.Flags().BoolVar(&order.Stopped, "stopped", false, "confirm that all unreachable voters are stopped")
+	cmd.Flags().BoolVar(&order.Force, "force", false, "fail over even if the region is reachable; it does not fail back automatically")
+	a.completeFlag(cmd, "from", &f.connectionFlags, regionNames)
+	a.completeFlag(cmd, "to", &f.connectionFlags, regionNames)
+	return cmd
+}
+
+// nextRegion returns the first healthy region after from, in the configured order.
+func nextRegion(st *admin.Status, from geo.Region) (geo.Region, error) {
+	var regions []admin.Region
+	var names []geo.Region
+	for _, r := range st.Regions {
+		if r.Configured {
+			regions, names = append(regions, r), append(names, r.Name)
+		}
+	}
+	at := slices.IndexFunc(regions, func(r admin.Region) bool { return r.Name == from })
+	if at < 0 {
+		return "", &usageError{admin.NoRegion(from, names)}
+	}
+	for i := 1; i < len(regions); i++ {
+		if r := regions[(at+i)%len(regions)]; r.Standing.State == states.Up && r.State == admin.RegionUp {
+			return r.Name, nil
+		}
+	}
+	return "", errors.Join(errNothingDone, usagef("no other region is healthy; see geomq region ls"))
+}
+
+func newFailback(a *app) *cobra.Command {
+	var f operationFlags
+	var stopped bool
+	cmd := &cobra.Command{
+		Use:   "failback REGION",
+		Short: "Fail back to a region now",
+		Long: `failback moves the work of REGION back from its failover region, and reopens its
+logs if they were drained. By default this happens automatically once the region
+has been healthy for failover.home_after; this command does not wait for that.
+It is refused until replication has caught up in both directions.
+
+If half or more of the voters are unreachable, --stopped confirms that you have
+verified that they are stopped.` + operationHelp,
+		Example: `  geomq failback us-east --dry-run
+  geomq failback us-east --yes`,
+		Args: arguments("REGION"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			order := admin.FailbackOrder{Region: geo.Region(args[0]), Stopped: stopped, Reason: f.reason}
+			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+		},
+	}
+	f.flags(cmd)
+	f.reasonFlag(cmd)
+	cmd.Flags().BoolVar(&stopped, "stopped", false, "confirm that all unreachable voters are stopped")
+	a.completeFirst(cmd, &f.connectionFlags, regionNames)
+	return cmd
+}

@@ -1,0 +1,50 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"geomq/admin"
+)
+
+const (
+	// requestTimeout bounds a request to the whole deployment, probeTimeout a reachability check, and completeTimeout a
+	// shell completion.
+	requestTimeout  = 15 * time.Second
+	probeTimeout    = 2 * time.Second
+	completeTimeout = 800 * time.Millisecond
+)
+
+func fetchStatus(ctx context.Context, d *deployment, scope admin.Scope, timeout time.Duration) (admin.Status, error) {
+	return queryAny(ctx, d, func(node *admin.Client) (admin.Status, error) {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		return node.Status(ctx, scope)
+	})
+}
+
+// queryAny runs query against the current node, and fails over to the next address if the node is unreachable. It must
+// not be used for operations, because an interrupted operation may have been applied.
+func queryAny[T any](ctx context.Context, d *deployment, query func(*admin.Client) (T, error)) (T, error) {
+	answer, err := query(d.node)
+	for errors.Is(err, admin.ErrNoAnswer) && ctx.Err() == nil && d.failOver(ctx) {
+		answer, err = query(d.node)
+	}
+	return answer, err
+}
+
+// failOver switches to the next reachable node, and reports whether there is one.
+func (d *deployment) failOver(ctx context.Context) bool {
+	for i, next := range d.next {
+		other, err := open(next.url, d.credentials)
+		if err != nil {
+			continue
+		}
+		if answers, _ := other.probe(ctx, next.region); answers {
+			d.node, d.next = other.node, d.next[i+1:]
+			return true
+		}
+	}
+	return false
+}

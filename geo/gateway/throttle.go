@@ -1,0 +1,124 @@
+package gateway
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/sleep"
+)
+
+const (
+	// BrakeHeader is the header of a readiness response in which a node lists its Brakes, one per line.
+	BrakeHeader = "Geomq-Brake"
+	// throttleTTL is how long a node's report applies unless it is repeated.
+	throttleTTL = 5 * readyInterval
+)
+
+// Brake applies backpressure to the publishers of a topic. Each read from such a client, of up to 64 KiB, is forwarded
+// only after Hold.
+type Brake struct {
+	Topic geo.Topic
+	Hold  time.Duration
+}
+
+// String formats b for BrakeHeader.
+func (b Brake) String() string { return string(b.Topic) + " " + b.Hold.String() }
+
+// parseBrakes parses the BrakeHeader values of a response, skipping invalid ones.
+func parseBrakes(h http.Header) (brakes []Brake) {
+	for _, text := range h.Values(BrakeHeader) {
+		topic, hold, _ := strings.Cut(text, " ")
+		if d, err := time.ParseDuration(hold); err == nil && d > 0 {
+			brakes = append(brakes, Brake{geo.Topic(topic), d})
+		}
+	}
+	return brakes
+}
+
+// brakes holds the Brakes reported by all backends. A report applies to the whole region, because the node that knows a
+// log's lag need not be the one to which a client is connected.
+type brakes struct {
+	active  atomic.Bool // whether there is any report; lets Write skip the lock
+	mu      sync.Mutex
+	reports map[string]throttleReport // by backend
+}
+
+type throttleReport struct {
+	region geo.Region
+	brakes []Brake
+	until  time.Time
+}
+
+func (b *brakes) update(from Backend, reported []Brake, now time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.reports, from.Name)
+	if len(reported) > 0 {
+		if b.reports == nil {
+			b.reports = map[string]throttleReport{}
+		}
+		b.reports[from.Name] = throttleReport{from.Region, reported, now.Add(throttleTTL)}
+	}
+	b.active.Store(len(b.reports) > 0)
+}
+
+// hold returns the delay for a publish to subject in region.
+func (b *brakes) hold(region geo.Region, subject string, now time.Time) (longest time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, report := range b.reports {
+		if report.region != region || now.After(report.until) {
+			continue
+		}
+		for _, brake := range report.brakes {
+			if brake.Topic.Matches(subject) {
+				longest = max(longest, brake.Hold)
+			}
+		}
+	}
+	return longest
+}
+
+// throttledWriter forwards a client's data, and delays publishes to topics that have a Brake. Consumer acknowledgements
+// and requests are delayed only if they are in the same read as a publish.
+type throttledWriter struct {
+	io.Writer
+	ctx    context.Context
+	brakes *brakes
+	region geo.Region
+	// subject is the subject of the client's last publish. The next write may start in the middle of a message.
+	subject string
+}
+
+func (b *throttledWriter) Write(p []byte) (int, error) {
+	if b.brakes.active.Load() {
+		if subject, ok := published(p); ok {
+			b.subject = subject
+		}
+		if hold := b.brakes.hold(b.region, b.subject, time.Now()); hold > 0 && !sleep.For(b.ctx, hold) {
+			return 0, fmt.Errorf("the connection ended while it was throttled: %w", context.Cause(b.ctx))
+		}
+	}
+	return b.Writer.Write(p)
+}
+
+// published returns the subject if the first line of p is a publish, and "" for other operations. It reports false if
+// the line is not a protocol line.
+func published(p []byte) (subject string, ok bool) {
+	line, _, _ := bytes.Cut(p, []byte("\n"))
+	if !speaksNATS(line) {
+		return "", false
+	}
+	if reports := bytes.Fields(line); len(reports) > 1 && bytes.HasSuffix(bytes.ToUpper(reports[0]), []byte("PUB")) {
+		subject = string(reports[1])
+	}
+	return subject, true
+}

@@ -1,0 +1,58 @@
+package states
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"geomq/geo"
+)
+
+// TestMembership checks that operations override the configuration, in any order of arrival.
+func TestMembership(t *testing.T) {
+	ops := []Place{
+		{Region: "tokyo", Number: 1, By: "us-east"},
+		{Region: "ap-south", Number: 1, Gone: true, By: "eu-west"},
+		{Region: "eu-west", Number: 1, Gone: true, By: "eu-west"},
+		{Region: "eu-west", Number: 2, By: "us-east"},
+		{Region: "sa-east", Number: 1, By: "us-east"},             // concurrent with
+		{Region: "sa-east", Number: 1, Gone: true, By: "ap-east"}, // this one
+	}
+	for _, c := range []struct{ file, want []geo.Region }{
+		{[]geo.Region{"us-east", "eu-west", "ap-south"}, []geo.Region{"us-east", "eu-west", "tokyo"}},
+		{[]geo.Region{"tokyo", "us-east"}, []geo.Region{"tokyo", "us-east", "eu-west"}},
+	} {
+		for range ops {
+			var ps Places
+			for _, p := range ops {
+				ps, _ = ps.With(p)
+			}
+			if got := ps.Regions(c.file); !slices.Equal(got, c.want) {
+				t.Errorf("%v: %v", c.file, got)
+			}
+			if _, changed := ps.With(ops[2]); changed && ops[2].Region == "eu-west" && ops[2].Number == 1 {
+				t.Error("an old operation changed the membership")
+			}
+			ops = append(ops[1:], ops[0])
+		}
+	}
+	if got := (Places)(nil).Regions(all[:2]); !slices.Equal(got, all[:2]) {
+		t.Errorf("without operations: %v", got)
+	}
+}
+
+// TestMembershipChangeRollsOutInOrder expects the executing region to go last.
+func TestMembershipChangeRollsOutInOrder(t *testing.T) {
+	ps, _ := Places{}.With(Place{Region: "tokyo", Number: 1, By: "us-east", Since: time.Unix(2, 0)})
+	ps, _ = ps.With(Place{Region: "paris", Number: 7, By: "eu-west", Since: time.Unix(1, 0)})
+	done := map[geo.Region]bool{"tokyo": true}
+	var turns []geo.Region
+	for next := ps.Next([]geo.Region{"us-east", "eu-west", "ap-south", "tokyo"}, func(r geo.Region) bool { return done[r] }); next != ""; {
+		turns = append(turns, next)
+		done[next] = true
+		next = ps.Next([]geo.Region{"us-east", "eu-west", "ap-south", "tokyo"}, func(r geo.Region) bool { return done[r] })
+	}
+	if !slices.Equal(turns, []geo.Region{"eu-west", "ap-south", "us-east"}) {
+		t.Errorf("%v", turns)
+	}
+}

@@ -1,0 +1,230 @@
+package vote
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/lease"
+)
+
+// pair is a set of machines whose records, requests and grants are delivered instantly, unless they are partitioned.
+type pair struct {
+	t        *testing.T
+	now      time.Duration
+	machines map[Party]*Machine
+	disks    map[Party][]Record
+	away     map[Party]bool
+	done     []Action
+}
+
+func newPair(t *testing.T, target Target, voters Voters, parties ...Party) *pair {
+	p := &pair{t: t, now: time.Hour, machines: map[Party]*Machine{}, disks: map[Party][]Record{}, away: map[Party]bool{}}
+	for _, self := range parties {
+		cfg := Config{
+			Self: self, Target: target, Voters: voters, Lease: terms, Started: 0, Life: 1,
+			Silence: time.Second, Patience: time.Second, Holders: parties, Logs: []string{theLog},
+		}
+		if strings.HasPrefix(string(target), "down/") {
+			cfg.Lease, cfg.Holders, cfg.Logs = lease.Terms{}, nil, nil
+		}
+		m, err := New(cfg, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.machines[self] = m
+	}
+	return p
+}
+
+// tell sends an event to one machine, and executes the resulting actions.
+func (p *pair) tell(to Party, e Event) {
+	for _, a := range p.machines[to].Step(p.now, e) {
+		p.done = append(p.done, a)
+		switch a := a.(type) {
+		case Write:
+			p.disks[to] = append(p.disks[to], a.Record)
+			p.tell(to, Written{a.ID})
+			p.others(to, Read{From: to, Record: a.Record})
+		case SendAsk:
+			p.send(to, a.To, Asked{From: to, Ask: a.Ask})
+		case SendGrant:
+			p.send(to, a.To, Granted{From: to, Grant: a.Grant})
+		case Freeze:
+			p.tell(to, Frozen{Term: a.Term, Reaches: []Reach{{Log: theLog, Epochs: geo.FirstEpochs(), Offset: 40}}})
+		case Opening:
+			ready := Ready{Term: a.Term}
+			for _, plan := range a.Plans {
+				ready.Reaches = append(ready.Reaches, Reach{Log: plan.Log, Epochs: plan.Table, Offset: plan.Table.Latest().First + 500})
+			}
+			p.tell(to, ready)
+		}
+	}
+}
+
+func (p *pair) send(from, to Party, e Event) {
+	if !p.away[from] && !p.away[to] && p.machines[to] != nil {
+		p.tell(to, e)
+	}
+}
+
+func (p *pair) others(from Party, e Event) {
+	for _, to := range sortedParties(p.machines) {
+		if to != from {
+			p.send(from, to, e)
+		}
+	}
+}
+
+func sortedParties(machines map[Party]*Machine) (all []Party) {
+	for p := range machines {
+		all = append(all, p)
+	}
+	slices.Sort(all)
+	return all
+}
+
+// back ends a peer's partition, and replicates the compacted control logs.
+func (p *pair) back(party Party) {
+	p.away[party] = false
+	for _, other := range sortedParties(p.machines) {
+		for _, r := range p.compacted(other) {
+			p.send(other, party, Read{From: other, Record: r})
+		}
+		for _, r := range p.compacted(party) {
+			p.send(party, other, Read{From: party, Record: r})
+		}
+	}
+}
+
+func (p *pair) compacted(party Party) (records []Record) {
+	disk := p.disks[party]
+	for i, r := range disk {
+		if !slices.ContainsFunc(disk[i+1:], func(later Record) bool { return later.Kind == r.Kind }) {
+			records = append(records, r)
+		}
+	}
+	return records
+}
+
+// restart replaces a peer's process, keeping its disk.
+func (p *pair) restart(self Party) {
+	cfg := p.machines[self].cfg
+	cfg.Started, cfg.Life = p.now, cfg.Life+1
+	m, err := New(cfg, p.disks[self])
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	p.machines[self] = m
+}
+
+// pass advances the time, with heartbeats.
+func (p *pair) pass(d time.Duration) {
+	for end := p.now + d; p.now < end; {
+		p.now += 100 * time.Millisecond
+		for _, self := range sortedParties(p.machines) {
+			p.others(self, Heard{From: self})
+			p.tell(self, Tick{})
+		}
+	}
+}
+
+func (p *pair) wantServing(self Party, want bool) {
+	p.t.Helper()
+	if s := p.machines[self].Status(); s.Serving != want {
+		p.t.Fatalf("%s serves: %v; %s", self, s.Serving, s.Text)
+	}
+}
+
+func (p *pair) wantText(self Party, words ...string) {
+	p.t.Helper()
+	for _, w := range words {
+		if text := p.machines[self].Status().Text; !strings.Contains(text, w) {
+			p.t.Errorf("%s says %q, not %q", self, text, w)
+		}
+	}
+}
+
+func (p *pair) refusal() (text string) {
+	for _, a := range p.done {
+		if r, ok := a.(Refused); ok {
+			text = r.Why
+		}
+	}
+	return text
+}
+
+// TestTermNumbersSurviveReconfiguration checks that a number is not reused by voters that never saw the winner from two
+// versions ago.
+func TestTermNumbersSurviveReconfiguration(t *testing.T) {
+	first := FirstVoters("a", "b", "c", "d", "e")
+	p := newPair(t, "down/x", first, "a", "b", "c", "d", "e", "f", "g")
+	p.away = map[Party]bool{"d": true, "e": true, "f": true, "g": true}
+	p.pass(time.Second)
+	p.tell("a", Claim{})
+	p.pass(time.Second)
+	before := p.machines["a"].Status().Claim
+	if before == nil || before.Stage != Open {
+		t.Fatalf("a has not won: %v", before)
+	}
+	p.back("d")
+	second, _ := first.With("f")
+	third, _ := second.With("g")
+	for _, next := range []Voters{second, third} {
+		for _, party := range []Party{"a", "b", "c", "d"} {
+			p.tell(party, Reconfigure{next})
+		}
+		p.pass(time.Second)
+	}
+	p.away = map[Party]bool{"a": true, "b": true, "c": true}
+	for _, party := range []Party{"e", "f", "g"} { // they see only d's last vote
+		p.tell(party, Read{From: "d", Record: *p.machines["d"].own().vote})
+	}
+	p.pass(time.Second)
+	p.tell("g", Claim{})
+	p.pass(time.Second)
+	p.tell("g", Read{From: "a", Record: *p.machines["a"].own().vote})
+	p.pass(time.Second)
+	if after := p.machines["g"].Status().Claim; after == nil || after.Stage != Open || after.Term.N <= before.Term.N || after.Epoch <= before.Epoch {
+		t.Errorf("%s, and then %s", before, after)
+	}
+}
+
+func TestNewRejectsInvalidConfig(t *testing.T) {
+	good := Config{Self: "a", Target: "t", Voters: FirstVoters("a"), Silence: 1, Patience: 1}
+	for name, corrupt := range map[string]func(*Config){
+		"no name":           func(c *Config) { c.Self = "" },
+		"nobody votes":      func(c *Config) { c.Voters = Voters{} },
+		"odd voters":        func(c *Config) { c.Voters.Version = 0 },
+		"many logs":         func(c *Config) { c.Logs = make([]string, maxLogs+1) },
+		"a nameless log":    func(c *Config) { c.Logs = []string{""} },
+		"no Patience":       func(c *Config) { c.Patience = 0 },
+		"a broken clock":    func(c *Config) { c.Lease.Drift = 1 },
+		"Life out of range": func(c *Config) { c.Life = maxNumber },
+	} {
+		c := good
+		corrupt(&c)
+		if _, err := New(c, nil); !errors.Is(err, ErrConfig) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if _, err := New(good, nil); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestVotersAreAddedAndRemovedOnce(t *testing.T) {
+	first := FirstVoters("c", "a", "b")
+	if four, err := first.With("d"); err != nil || four.String() != "version 2 of the voters (a, b, c, d)" || four.Needed() != 3 {
+		t.Errorf("%s: %v", four, err)
+	}
+	if _, err := first.Without("x"); !errors.Is(err, ErrVoters) {
+		t.Errorf("nobody was removed: %v", err)
+	}
+	if _, err := first.With("a"); !errors.Is(err, ErrVoters) {
+		t.Errorf("nobody was added: %v", err)
+	}
+}

@@ -1,0 +1,99 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/entry"
+)
+
+const (
+	// maxBuffered is how many bytes of a block are buffered until it is verified. For a larger block only the digests
+	// are kept, and it is read again.
+	maxBuffered = 8 << 20
+	// sealPrefetch is how many blocks' seals are looked up at once.
+	sealPrefetch = 64
+)
+
+// blockBuffer holds copies of the entries of one block.
+type blockBuffer struct {
+	entries []entry.Entry
+	bytes   []byte // backing storage; entries may still point into an earlier allocation
+	size    int
+	dropped bool // the block exceeded maxBuffered
+}
+
+func (h *blockBuffer) reset() {
+	h.entries, h.bytes, h.size, h.dropped = h.entries[:0], h.bytes[:0], 0, false
+	if h.bytes == nil {
+		h.bytes = make([]byte, 0, 64<<10)
+	}
+}
+
+func (h *blockBuffer) add(piece []entry.Entry) {
+	for i := range piece {
+		if h.size += piece[i].Size(); h.size > maxBuffered {
+			h.entries, h.bytes, h.dropped = nil, nil, true
+		}
+		if h.dropped {
+			return
+		}
+		e := piece[i]
+		e.Subject, e.Header, e.Body = h.copied(e.Subject), h.copied(e.Header), h.copied(e.Body)
+		h.entries = append(h.entries, e)
+	}
+}
+
+// copied returns a copy of b in h's storage. nil stays nil.
+func (h *blockBuffer) copied(b []byte) []byte {
+	if b == nil {
+		return nil
+	}
+	start := len(h.bytes)
+	h.bytes = append(h.bytes, b...)
+	return h.bytes[start:len(h.bytes):len(h.bytes)]
+}
+
+// sealCache prefetches the seals of blocks that are requested in ascending order.
+type sealCache struct {
+	held    HeldLog
+	seals   []geo.Seal // ascending
+	loaded  geo.Block  // seals is complete up to this block
+	emptyAt time.Time  // when a lookup last found no seals; zero if it found some
+}
+
+// of returns the seal of block. A missing seal is looked up again only after sealInterval, the interval at which seals
+// are written.
+func (s *sealCache) of(ctx context.Context, block geo.Block) (seal geo.Seal, sealed bool, err error) {
+	if block >= s.loaded {
+		if err := s.load(ctx, block); err != nil {
+			return seal, false, err
+		}
+	}
+	for len(s.seals) > 0 && s.seals[0].Block < block {
+		s.seals = s.seals[1:]
+	}
+	if len(s.seals) == 0 || s.seals[0].Block != block {
+		return seal, false, nil
+	}
+	return s.seals[0], true, nil
+}
+
+func (s *sealCache) load(ctx context.Context, block geo.Block) error {
+	if !s.emptyAt.IsZero() && time.Since(s.emptyAt) < sealInterval {
+		return nil
+	}
+	seals, err := s.held.Seals(ctx, block, block+sealPrefetch-1)
+	if err != nil {
+		return fmt.Errorf("read the seals from block %d: %w", block, err)
+	}
+	s.seals, s.emptyAt = seals, time.Time{}
+	if len(seals) == 0 {
+		s.emptyAt = time.Now()
+		return nil
+	}
+	s.loaded = seals[len(seals)-1].Block + 1
+	return nil
+}

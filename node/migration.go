@@ -1,0 +1,24 @@
+package node
+
+import (
+	"context"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/node/groups"
+	"geomq/node/logs"
+)
+
+// migrationNode adapts a Node for package taking, which migrates streams into logs.
+type migrationNode struct{ node *Node }
+
+func (t migrationNode) Written(log geo.LogName) []*logs.Log { return retiredNode(t).Written(log) }
+
+func (t migrationNode) BeginDeletion(ctx context.Context, log *logs.Log) (end func(), err error) {
+	return t.node.workerOf(log).origin.BeginDeletion(ctx)
+}
+
+func (t migrationNode) ResetGroup(ctx context.Context, group string, log geo.CommitLog, at geo.Offset) error {
+	_, err := groups.Operations{Coordinator: t.node.groups}.ResetGroup(ctx, admin.ResetGroupOrder{Name: group, Log: log.Stream(), Offset: at}, func(admin.Step) {})
+	return err
+}

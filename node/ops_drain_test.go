@@ -1,0 +1,73 @@
+package node_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+
+	"geomq/admin"
+	"geomq/geo"
+	geostates "geomq/geo/states"
+	"geomq/geotest"
+)
+
+// If both drains succeeded, each region would fail over to the other and neither would accept publishes.
+func TestMutualDrainRefusesOneRegion(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, quickFailover, "us-east", "eu-west")
+	for region := range w.nodes {
+		w.awaitState(region, geostates.Up, region)
+	}
+	closed := map[geo.Region]chan error{}
+	for region, n := range w.nodes {
+		done := make(chan error, 1)
+		closed[region] = done
+		go func() {
+			_, err := n.Backend().DrainRegion(t.Context(), admin.DrainRegionOrder{Region: region}, func(admin.Step) {})
+			done <- err
+		}()
+	}
+	drained, yielded := geo.Region("eu-west"), geo.Region("us-east")
+	errs := map[geo.Region]error{drained: <-closed[drained], yielded: <-closed[yielded]}
+	if errs[drained] != nil { // it started later and was refused immediately
+		drained, yielded = yielded, drained
+	}
+	t.Logf("%s: %v", yielded, errs[yielded])
+	if errs[drained] != nil || !errors.Is(errs[yielded], admin.ErrRefused) {
+		t.Fatalf("%v", errs)
+	}
+	w.awaitState(drained, geostates.Drained, yielded)
+	w.awaitState(yielded, geostates.Up, yielded)
+	geotest.Await(t, startTimeout, func(context.Context) error { return w.tryPublish(yielded) }) // its logs open again
+}
+
+// Two regions are drained, and the third, which serves all of them, fails.
+func TestDrainedRegionReopensWhenLastRegionFails(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, quickFailover, "us-east", "eu-west", "ap-south")
+	for region := range w.nodes {
+		w.awaitState(region, geostates.Up, region)
+	}
+	for _, region := range []geo.Region{"us-east", "eu-west"} {
+		if _, err := w.nodes[region].Backend().DrainRegion(t.Context(), admin.DrainRegionOrder{Region: region}, func(admin.Step) {}); err != nil {
+			t.Fatal(err)
+		}
+		geotest.Await(t, startTimeout, func(context.Context) error {
+			for at, n := range w.nodes {
+				if s := n.States().Of(region); s.State != geostates.Drained {
+					return fmt.Errorf("%s says: %s", at, s)
+				}
+			}
+			return nil
+		})
+	}
+	w.stops["ap-south"]()
+	delete(w.nodes, "ap-south")
+	geotest.Await(t, startTimeout, func(context.Context) error {
+		if w.tryPublish("us-east") == nil {
+			return nil
+		}
+		return w.tryPublish("eu-west")
+	})
+}

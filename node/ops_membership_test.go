@@ -1,0 +1,178 @@
+package node_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo"
+	geostates "geomq/geo/states"
+	"geomq/geotest"
+	"geomq/geotest/sidebyside"
+)
+
+// awaitRegions waits until a node lists exactly these regions.
+func (w *deployment) awaitRegions(at geo.Region, want ...geo.Region) {
+	w.t.Helper()
+	geotest.Await(w.t, startTimeout, func(context.Context) error {
+		var got []geo.Region
+		for _, r := range w.nodes[at].Backend().Local().Regions {
+			got = append(got, r.Name)
+		}
+		if slices.Sort(got); !slices.Equal(got, want) {
+			return fmt.Errorf("%s knows of %v", at, got)
+		}
+		return nil
+	})
+}
+
+var originalRegions = []geo.Region{"eu-west", "us-east"}
+
+// withoutTokyo configures two regions that do not know the third, tokyo.
+func withoutTokyo(c *configs.Config) {
+	quickFailover(c)
+	if c.Region != "tokyo" {
+		c.Regions = originalRegions
+	}
+}
+
+// removeSelfInterrupted makes a region remove itself, and cancels the operation once it is recorded. Completing it from
+// another region must not block that region's own restart.
+func (w *deployment) removeSelfInterrupted(region, other geo.Region) {
+	ctx, cancel := context.WithCancel(w.t.Context())
+	defer cancel()
+	_, err := w.nodes[region].Backend().RemoveRegion(ctx, admin.RemoveRegionOrder{Region: region, By: region}, func(s admin.Step) {
+		if s.Name == "remove "+string(region) && s.State == admin.StepDone {
+			cancel()
+		}
+	})
+	if !errors.Is(err, context.Canceled) {
+		w.t.Fatalf("the operation was not cancelled: %v", err)
+	}
+	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+		if len(w.instances[other]) > 0 {
+			return nil
+		}
+		ctx, cancel := context.WithTimeout(ctx, startTimeout/2)
+		defer cancel()
+		_, err := w.nodes[other].Backend().RemoveRegion(ctx, admin.RemoveRegionOrder{Region: region, By: other}, func(admin.Step) {})
+		if errors.Is(err, context.DeadlineExceeded) {
+			w.t.Fatalf("%s and the other regions wait for each other: %v", other, err)
+		}
+		return fmt.Errorf("%s has not restarted: %w", other, err)
+	})
+}
+
+// A region is added and removed while the others keep running. Outdated configuration files do not undo this.
+func TestAddAndRemoveRegion(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, withoutTokyo, "eu-west", "us-east", "tokyo")
+	for _, region := range originalRegions {
+		w.awaitState(region, geostates.Up, region)
+	}
+	if err := errors.Join(w.tryPublish("us-east"), w.tryPublish("tokyo")); err != nil {
+		t.Fatal(err)
+	}
+	logStep := func(s admin.Step) { t.Logf("%+v", s) }
+	orders := w.nodes["us-east"].Backend()
+	if _, err := orders.AddRegion(t.Context(), admin.AddRegionOrder{Region: "paris"}, logStep); !errors.Is(err, admin.ErrRefused) {
+		t.Errorf("adding a region without nodes: %v", err)
+	}
+	geotest.Await(t, startTimeout, func(context.Context) error {
+		_, err := orders.AddRegion(t.Context(), admin.AddRegionOrder{Region: "tokyo"}, logStep)
+		return err
+	})
+	w.awaitRestart("eu-west")
+	w.awaitRestart("us-east")
+	for region := range w.nodes {
+		w.awaitRegions(region, "eu-west", "tokyo", "us-east")
+		w.awaitState(region, geostates.Up, region)
+		w.holds(region, "ORDERS@tokyo", 1)
+		w.holds(region, "ORDERS@us-east", 1)
+	}
+
+	if err := w.tryPublish("tokyo"); err != nil {
+		t.Fatal(err)
+	}
+	w.removeSelfInterrupted("tokyo", "eu-west")
+	if w.tryPublish("tokyo") == nil {
+		t.Error("a removed region accepts publishes")
+	}
+	w.awaitRestart("eu-west")
+	w.awaitRestart("us-east")
+	w.stops["tokyo"]()
+	delete(w.nodes, "tokyo")
+	for region := range w.nodes {
+		w.awaitRegions(region, originalRegions...)
+		w.holds(region, "ORDERS@tokyo", 2)
+	}
+}
+
+// A removed region has no vote, and forwards the request to add it to another region. Its configuration still names a
+// region that was removed meanwhile. That region can rejoin too when only us-east is left, although it last knew
+// us-east as removed.
+func TestRemovedRegionForwardsItsOwnAddition(t *testing.T) {
+	sidebyside.Long(t)
+	w := newDeployment(t, quickFailover, "us-east", "eu-west", "ap-south")
+	for region := range w.nodes {
+		w.awaitState(region, geostates.Up, region)
+	}
+	logStep := func(s admin.Step) { t.Logf("%+v", s) }
+	do := func(op admin.Order, at geo.Region) (admin.Outcome, error) {
+		asked, err := admin.NewClient(w.nodes[at].Admin())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer asked.Close()
+		return asked.Do(t.Context(), op, logStep)
+	}
+	if _, err := do(admin.RemoveRegionOrder{Region: "us-east", By: "us-east"}, "us-east"); err != nil {
+		t.Fatal(err)
+	}
+	w.awaitRestart("eu-west")
+	w.awaitRestart("ap-south")
+	geotest.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("eu-west") }) // which a rebuild would wait for
+	for _, op := range []admin.Order{
+		admin.FailbackOrder{Region: "us-east"}, admin.RemoveRegionOrder{Region: "eu-west", By: "us-east"}, admin.RebuildRegionOrder{Region: "us-east"},
+	} {
+		if _, err := do(op, "us-east"); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "geomq region add us-east") {
+			t.Errorf("%s in a removed region: %v", op.Verb(), err)
+		}
+	}
+	w.awaitState("ap-south", geostates.Up, "ap-south")
+	if _, err := do(admin.RemoveRegionOrder{Region: "ap-south", By: "ap-south"}, "ap-south"); err != nil {
+		t.Fatal(err)
+	}
+	w.awaitRestart("eu-west")
+	if out, err := do(admin.AddRegionOrder{Region: "us-east"}, "us-east"); err != nil || out.Region != "eu-west" {
+		t.Fatalf("not added, by %q: %v", out.Region, err)
+	}
+	if _, err := do(admin.AddRegionOrder{Region: "ap-south"}, "eu-west"); !errors.Is(err, admin.ErrNotReady) {
+		t.Errorf("a second region was added before the first one's votes were read: %v", err)
+	}
+	w.awaitRestart("us-east")
+	w.awaitRestart("eu-west")
+	geotest.Await(t, startTimeout, func(context.Context) error { // until us-east serves
+		_, err := do(admin.RemoveRegionOrder{Region: "eu-west", By: "eu-west"}, "eu-west")
+		return err
+	})
+	w.awaitRestart("us-east")
+	w.stops["eu-west"]()
+	delete(w.nodes, "eu-west")
+	if _, err := do(admin.AddRegionOrder{Region: "ap-south"}, "us-east"); err != nil {
+		t.Fatal(err)
+	}
+	w.awaitRestart("us-east")
+	w.awaitRestart("ap-south") // with us-east
+	w.awaitRestart("ap-south") // and without eu-west
+	for region := range w.nodes {
+		w.awaitRegions(region, "ap-south", "us-east")
+		w.awaitState(region, geostates.Up, region)
+		geotest.Await(t, startTimeout, func(context.Context) error { return w.tryPublish(region) })
+	}
+}
