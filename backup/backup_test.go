@@ -27,7 +27,7 @@ import (
 	"geomq/geo/saved"
 	"geomq/geo/users"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 	"geomq/mirror/verify"
 	"geomq/node"
 )
@@ -203,8 +203,8 @@ func check(t testing.TB, at string, index *backup.Index) *backup.Report {
 // TestStandaloneCopyIsCompleteAndIsolated backs up a running region twice, and restores a copy beside it.
 func TestStandaloneCopyIsCompleteAndIsolated(t *testing.T) {
 	t.Parallel()
-	sidebyside.SkipInShort(t)
-	sidebyside.Deploy(t, 1)
+	parallel.SkipInShort(t)
+	parallel.Deploy(t, 1)
 	cfg := singleRegion(t)
 	cfg.UsersFile = filepath.Join(t.TempDir(), "users.yaml")
 	listed := fmt.Sprintf("users:\n  - {name: buyer, password: %q, team: shop}\n  - {name: guest, password: %[1]q, admin: operate}\nteams:\n  - {name: shop, read: [ORDERS]}\n", must(users.Hash("secret"))(t))
@@ -341,8 +341,8 @@ func (f *failing) Messages(ctx context.Context, s saved.Stream, r geo.Range) (io
 // one is detected and not restored.
 func TestInterruptedAndCorruptBackups(t *testing.T) {
 	t.Parallel()
-	sidebyside.SkipInShort(t)
-	sidebyside.Deploy(t, 1)
+	parallel.SkipInShort(t)
+	parallel.Deploy(t, 1)
 	live := start(t, singleRegion(t))
 	live.publish(t, 1, 1500)
 	at := t.TempDir()
@@ -412,8 +412,8 @@ func largest(x *backup.Index) string {
 // reused, and data that only the lost region had is restored.
 func TestLostRegionIsRestoredAndCatchesUp(t *testing.T) {
 	t.Parallel()
-	sidebyside.SkipInShort(t)
-	sidebyside.Deploy(t, 2)
+	parallel.SkipInShort(t)
+	parallel.Deploy(t, 2)
 	east := singleRegion(t)
 	east.Regions, east.Logs[0].Regions = []geo.Region{"us-east", "eu-west"}, nil
 	east.FillDefaults()

@@ -14,8 +14,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
+	"geomq/internal/logs/deletions"
 	"geomq/mirror"
-	"geomq/node/deletions"
 )
 
 // Report is the result of Check.

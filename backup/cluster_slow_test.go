@@ -17,13 +17,13 @@ import (
 	"geomq/geo"
 	"geomq/geo/users"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // TestSlowClusterIsRestored restores a three-broker region after the loss of all disks: its log, and the streams,
 // buckets, object stores and consumer positions of a client and a team.
 func TestSlowClusterIsRestored(t *testing.T) {
-	sidebyside.Deploy(t, 3)
+	parallel.Deploy(t, 3)
 	listed := filepath.Join(t.TempDir(), "users.yaml")
 	text := fmt.Sprintf("users: [{name: buyer, password: %q, team: shop}]\nteams: [{name: shop, read: [ORDERS]}]\n", must(users.Hash("secret"))(t))
 	if err := os.WriteFile(listed, []byte(text), 0o600); err != nil {

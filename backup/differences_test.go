@@ -15,15 +15,15 @@ import (
 	"geomq/backup/restoring"
 	"geomq/configs"
 	"geomq/geo/users"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // TestRestoreReportsWhatItCannotKeep restores a backup that is older than its log's max_age, and that has a stream
 // of a team that no longer exists.
 func TestRestoreReportsWhatItCannotKeep(t *testing.T) {
 	t.Parallel()
-	sidebyside.SkipInShort(t)
-	sidebyside.Deploy(t, 1)
+	parallel.SkipInShort(t)
+	parallel.Deploy(t, 1)
 	cfg := singleRegion(t)
 	cfg.Logs[0].Retention.MaxAge = time.Hour
 	cfg.UsersFile = filepath.Join(t.TempDir(), "users.yaml")

@@ -5,14 +5,14 @@ import (
 	"path/filepath"
 	"testing"
 
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // TestLostSegmentsAreNotReused covers shared segments that a lifecycle rule deleted or an interrupted copy truncated.
 func TestLostSegmentsAreNotReused(t *testing.T) {
 	t.Parallel()
-	sidebyside.SkipInShort(t)
-	sidebyside.Deploy(t, 1)
+	parallel.SkipInShort(t)
+	parallel.Deploy(t, 1)
 	live := start(t, singleRegion(t))
 	live.publish(t, 1, 1500)
 	for how, lose := range map[string]func(string) error{

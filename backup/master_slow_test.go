@@ -13,13 +13,13 @@ import (
 	"geomq/backup/restoring"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // TestSlowMasterSlaveRegionIsRestored checks that the backup is taken from the master, that any node can be elected
 // after the restore, and that a standalone copy is a single node.
 func TestSlowMasterSlaveRegionIsRestored(t *testing.T) {
-	sidebyside.Deploy(t, 3)
+	parallel.Deploy(t, 3)
 	names := []string{"us-east-1", "us-east-2", "us-east-3"}
 	var cfgs []*configs.Config
 	for _, name := range names {

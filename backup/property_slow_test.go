@@ -6,12 +6,12 @@ import (
 	"testing"
 
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // TestSlowRepeatedRestoresPreserveWhatClientsSee also backs up regions that were restored before.
 func TestSlowRepeatedRestoresPreserveWhatClientsSee(t *testing.T) {
-	sidebyside.Deploy(t, 3)
+	parallel.Deploy(t, 3)
 	seed := geotest.Seed(t)
 	t.Run("one broker", func(t *testing.T) { checkRestores(t, seed, 3, singleRegion(t)) })
 	t.Run("three brokers", func(t *testing.T) { checkRestores(t, seed, 1, cluster(t, "MDEyMzQ1Njc4OWFiY2RlZg==")...) })

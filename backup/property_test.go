@@ -20,7 +20,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // shortAge is a max_age or TTL that has passed by the time of the restore.
@@ -30,8 +30,8 @@ const shortAge = 2 * time.Second
 // settings, messages and consumers through a client.
 func TestRestorePreservesWhatClientsSee(t *testing.T) {
 	t.Parallel()
-	sidebyside.SkipInShort(t)
-	sidebyside.Deploy(t, 1)
+	parallel.SkipInShort(t)
+	parallel.Deploy(t, 1)
 	checkRestores(t, geotest.Seed(t), 1, singleRegion(t))
 }
 

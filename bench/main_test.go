@@ -3,7 +3,7 @@ package bench
 import (
 	"testing"
 
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
-func TestMain(m *testing.M) { sidebyside.Run(m, 4) }
+func TestMain(m *testing.M) { parallel.Run(m, 4) }

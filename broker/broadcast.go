@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/jsapi"
 	"geomq/broker/private"
 	"geomq/geo"
@@ -52,7 +52,7 @@ func NewBroadcaster(b *Broker, id geo.CommitLog, teamsOnly bool) (_ *Broadcaster
 	if c.term, err = c.leaderTerm(); err != nil {
 		return nil, err
 	}
-	app, err := b.server().LookupAccount(datafolder.AppAccount)
+	app, err := b.server().LookupAccount(datadir.AppAccount)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func NewBroadcaster(b *Broker, id geo.CommitLog, teamsOnly bool) (_ *Broadcaster
 func (c *Broadcaster) Term() uint64 { return c.term }
 
 func (c *Broadcaster) leaderTerm() (uint64, error) {
-	stream, err := private.StreamOf(c.broker.server(), datafolder.AppAccount, c.stream)
+	stream, err := private.StreamOf(c.broker.server(), datadir.AppAccount, c.stream)
 	if err != nil {
 		return 0, err
 	}

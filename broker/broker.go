@@ -16,7 +16,7 @@ import (
 	"geomq/broker/appending"
 	"geomq/broker/archives"
 	"geomq/broker/buckets"
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/embedded"
 	"geomq/broker/gate"
 	"geomq/broker/inventory"
@@ -46,8 +46,8 @@ type Broker struct {
 	// configs is held from reading a stream's configuration to updating it. A log's lock also covers its auxiliary
 	// streams.
 	configs jsapi.Locks
-	unsaved sync.Map             // logs whose last update failed: the server may have applied it without persisting it
-	stale   datafolder.StaleDirs // directories to remove before the next server starts
+	unsaved sync.Map          // logs whose last update failed: the server may have applied it without persisting it
+	stale   datadir.StaleDirs // directories to remove before the next server starts
 	owners  appending.Owners
 
 	localSecret []byte           // the secret for connections to this process's own server
@@ -72,7 +72,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	if err := cfg.embedded().Validate(); err != nil {
 		return nil, err
 	}
-	lock, err := datafolder.Lock(cfg.Data)
+	lock, err := datadir.Lock(cfg.Data)
 	if err != nil {
 		return nil, fmt.Errorf("open broker %s: %w", cfg.Name, err)
 	}
@@ -225,7 +225,7 @@ func (b *Broker) MaxPayload() int64 { return b.cfg.MaxPayload }
 // Stored returns the number of bytes that count against Config.MaxStore: this server's copies of all streams,
 // including those of clients and teams.
 func (b *Broker) Stored() (uint64, error) {
-	return private.StoreUsed(b.server(), datafolder.AppAccount)
+	return private.StoreUsed(b.server(), datadir.AppAccount)
 }
 
 // Conn returns the agent's connection in account APP, for services and administration. The Broker owns and closes it.

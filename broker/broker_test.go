@@ -11,7 +11,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 var (
@@ -26,7 +26,7 @@ func testConfig(t testing.TB, region string) Config {
 
 func openBroker(t testing.TB, cfg Config) *Broker {
 	t.Helper()
-	sidebyside.RealNodes(t)
+	parallel.RealNodes(t)
 	b, err := Open(deadline(t), cfg)
 	if err != nil {
 		t.Fatal(err)

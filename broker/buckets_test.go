@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/private"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -253,7 +253,7 @@ func bucketAfterGap(t *testing.T, brokers []*Broker) {
 
 // localLastSeq returns the end of a broker's own replica of a stream, or zero.
 func localLastSeq(b *Broker, name string) uint64 {
-	stream, err := private.StreamOf(b.server(), datafolder.AppAccount, name)
+	stream, err := private.StreamOf(b.server(), datadir.AppAccount, name)
 	if err != nil {
 		return 0
 	}

@@ -12,7 +12,7 @@ import (
 
 	"geomq/broker/access"
 	"geomq/broker/consumers"
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/gate"
 	"geomq/broker/leafs"
 	"geomq/broker/logins"
@@ -134,7 +134,7 @@ func (b *Broker) Clients() (names []string) {
 	if s == nil {
 		return nil
 	}
-	connected, err := s.Connz(&server.ConnzOptions{Account: datafolder.AppAccount, Limit: s.NumClients() + 1})
+	connected, err := s.Connz(&server.ConnzOptions{Account: datadir.AppAccount, Limit: s.NumClients() + 1})
 	if err != nil {
 		return nil
 	}
@@ -220,7 +220,7 @@ func Snippet(log geo.LogName, origin geo.Region, topics []geo.Topic, s geo.Sprea
 // TakenIn returns the number of messages that the logs' account has received since the server started. It sends no
 // request, so it can be polled ten times a second.
 func (b *Broker) TakenIn() (uint64, error) {
-	stats, err := b.server().AccountStatz(&server.AccountStatzOptions{Accounts: []string{datafolder.AppAccount}, IncludeUnused: true})
+	stats, err := b.server().AccountStatz(&server.AccountStatzOptions{Accounts: []string{datadir.AppAccount}, IncludeUnused: true})
 	if err != nil {
 		return 0, err
 	}

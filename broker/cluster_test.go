@@ -16,7 +16,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/isolation"
 	"geomq/broker/placement"
 	"geomq/broker/private"
@@ -24,14 +24,14 @@ import (
 	"geomq/geo/certs"
 	"geomq/geo/users"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // clusterConfigs returns the configurations of a three-broker cluster.
 func clusterConfigs(t *testing.T) []Config {
 	t.Helper()
 	const size = 3
-	sidebyside.Deploy(t, size) // a broker starved of CPU loses elections
+	parallel.Deploy(t, size) // a broker starved of CPU loses elections
 	var routes []string
 	for range size {
 		routes = append(routes, geotest.FreePort(t)) // stays reserved while a broker is closed
@@ -243,7 +243,7 @@ func checkLeaderReports(t *testing.T, brokers []*Broker) {
 		}
 	}
 	await(t, func() bool { _, known := l.broker.KnownLeader(id); return !known })
-	if !l.broker.server().JetStreamIsStreamLeader(datafolder.AppAccount, id.Stream()) {
+	if !l.broker.server().JetStreamIsStreamLeader(datadir.AppAccount, id.Stream()) {
 		t.Error("the loss of quorum was not detected before the leader stepped down, which takes seconds")
 	}
 }
@@ -411,7 +411,7 @@ func readAtLaggingFollower(t *testing.T, brokers []*Broker) {
 	follower := brokers[slices.IndexFunc(brokers, func(b *Broker) bool { return b != l.broker })]
 	var raft server.RaftNode
 	await(t, func() bool {
-		stream, err := private.StreamOf(follower.server(), datafolder.AppAccount, id.Stream())
+		stream, err := private.StreamOf(follower.server(), datadir.AppAccount, id.Stream())
 		if err == nil {
 			raft, err = stream.Raft()
 		}
@@ -470,7 +470,7 @@ func atLeader(t *testing.T, brokers []*Broker, l *CommitLog) *CommitLog {
 
 // writesDirectly reports whether Appenders can call the server directly for the log.
 func writesDirectly(l *CommitLog) bool {
-	_, err := private.WriterOf(l.broker.server(), datafolder.AppAccount, l.id.Stream())
+	_, err := private.WriterOf(l.broker.server(), datadir.AppAccount, l.id.Stream())
 	return err == nil
 }
 

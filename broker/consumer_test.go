@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/jsapi"
 	"geomq/broker/members"
 	"geomq/geo"
@@ -423,11 +423,11 @@ func TestCorruptConsumerStateIsReset(t *testing.T) {
 			}
 		}
 		b.Close()
-		state := filepath.Join(datafolder.Stream(cfg.Data, origin.ID().Stream()), "obs", billing.Name, "o.dat")
+		state := filepath.Join(datadir.Stream(cfg.Data, origin.ID().Stream()), "obs", billing.Name, "o.dat")
 		if err := os.WriteFile(state, []byte(torn), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := datafolder.DropIndexes(cfg.Data); err != nil { // as a node does after a power cut
+		if _, err := datadir.DropIndexes(cfg.Data); err != nil { // as a node does after a power cut
 			t.Fatal(err)
 		}
 		b = openBroker(t, cfg)

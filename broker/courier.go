@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/access"
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/private"
 	"geomq/geo/entry"
 )
@@ -64,7 +64,7 @@ func (cc *courierCache) get(s *server.Server, streams []string) (*Courier, error
 			return c, nil
 		}
 	}
-	streams, err := private.Names(s, datafolder.AppAccount)
+	streams, err := private.Names(s, datadir.AppAccount)
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func (cc *courierCache) get(s *server.Server, streams []string) (*Courier, error
 }
 
 func newCourier(s *server.Server, streams []string) (*Courier, error) {
-	app, err := s.LookupAccount(datafolder.AppAccount)
+	app, err := s.LookupAccount(datadir.AppAccount)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +95,7 @@ func newCourier(s *server.Server, streams []string) (*Courier, error) {
 }
 
 func sendQueue(s *server.Server, name string) (private.Courier, error) {
-	stream, err := private.StreamOf(s, datafolder.AppAccount, name)
+	stream, err := private.StreamOf(s, datadir.AppAccount, name)
 	if err != nil {
 		return private.Courier{}, err
 	}

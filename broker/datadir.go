@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/streams"
 	"geomq/geo"
 )
@@ -20,36 +20,36 @@ import (
 
 type (
 	// Unloaded is a stream with messages that JetStream will not load and that cannot be repaired.
-	Unloaded = datafolder.Unloaded
+	Unloaded = datadir.Unloaded
 	// UnopenableError reports a store file that this process cannot open.
-	UnopenableError = datafolder.UnopenableError
+	UnopenableError = datadir.UnopenableError
 	// DataInUseError is ErrDataInUse with the directory.
-	DataInUseError = datafolder.DataInUseError
+	DataInUseError = datadir.DataInUseError
 )
 
 // ErrDataInUse is returned by Open, as a *DataInUseError, if a running process has locked the data directory.
-var ErrDataInUse = datafolder.ErrDataInUse
+var ErrDataInUse = datadir.ErrDataInUse
 
 // LockFolder locks a data directory until the result is closed.
-func LockFolder(dir string) (io.Closer, error) { return datafolder.Lock(dir) }
+func LockFolder(dir string) (io.Closer, error) { return datadir.Lock(dir) }
 
 // CheckStore verifies that this process can open every store file in a data directory. It returns an *UnopenableError
 // for the first one that it cannot.
-func CheckStore(data string) error { return datafolder.Check(data) }
+func CheckStore(data string) error { return datadir.Check(data) }
 
 // MendStreams repairs the unloadable streams in a standalone broker's data directory. It returns the repaired streams
 // and those beyond repair.
 func MendStreams(data string) (mended []string, unloaded []Unloaded, err error) {
-	return datafolder.Repair(data)
+	return datadir.Repair(data)
 }
 
 // DropIndexes removes the indexes of all streams, so that the server rebuilds them from the blocks at its next start.
 // Call it after a power failure. It reports whether there are any streams.
-func DropIndexes(data string) (found bool, err error) { return datafolder.DropIndexes(data) }
+func DropIndexes(data string) (found bool, err error) { return datadir.DropIndexes(data) }
 
 // Topics returns the topics of each log in a data directory, without starting a broker. It skips unreadable streams.
 func Topics(data string) (map[geo.CommitLog][]geo.Topic, error) {
-	dirs, err := os.ReadDir(datafolder.Streams(data))
+	dirs, err := os.ReadDir(datadir.Streams(data))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -62,7 +62,7 @@ func Topics(data string) (map[geo.CommitLog][]geo.Topic, error) {
 		if err != nil {
 			continue
 		}
-		meta, err := os.ReadFile(filepath.Join(datafolder.Streams(data), entry.Name(), server.JetStreamMetaFile))
+		meta, err := os.ReadFile(filepath.Join(datadir.Streams(data), entry.Name(), server.JetStreamMetaFile))
 		var info server.FileStreamInfo
 		if err != nil || json.Unmarshal(meta, &info) != nil {
 			continue

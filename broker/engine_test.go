@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // fullDisk simulates a full disk by limiting this process's file size, so that a write stores a part and fails. The
@@ -42,7 +42,7 @@ func fullDisk(t *testing.T, size uint64) (free func()) {
 
 // After a failed write, JetStream stops responding to producers even if space is freed.
 func TestFullDiskIsDetectedAndRestartRecovers(t *testing.T) {
-	if sidebyside.Isolate(t) {
+	if parallel.Isolate(t) {
 		return
 	}
 	b := openBroker(t, testConfig(t, "us-east"))
@@ -86,7 +86,7 @@ func TestFullDiskIsDetectedAndRestartRecovers(t *testing.T) {
 }
 
 func TestJournalReportsFullDisk(t *testing.T) {
-	if sidebyside.Isolate(t) {
+	if parallel.Isolate(t) {
 		return
 	}
 	b := openBroker(t, testConfig(t, "us-east"))

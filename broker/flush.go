@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/private"
 )
 
@@ -16,7 +16,7 @@ func (l *CommitLog) Flush(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := datafolder.NewFlusher(l.broker.cfg.Data, info).Created(); err != nil && !errors.Is(err, datafolder.ErrNoCopy) {
+	if err := datadir.NewFlusher(l.broker.cfg.Data, info).Created(); err != nil && !errors.Is(err, datadir.ErrNoCopy) {
 		return fmt.Errorf("sync %s to disk: %w", l.id, err)
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/private"
 	"geomq/broker/streams"
 	"geomq/geo"
@@ -32,7 +32,7 @@ func (l *CommitLog) RecallIDs(ctx context.Context) error {
 	if err != nil || len(escaped) == 0 || s == nil {
 		return err
 	}
-	stream, err := private.StreamOf(s, datafolder.AppAccount, l.id.Stream())
+	stream, err := private.StreamOf(s, datadir.AppAccount, l.id.Stream())
 	if err != nil && !errors.Is(err, private.ErrUnsupported) {
 		return nil // this broker has no copy of the log
 	}

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/geo"
 )
 
@@ -46,8 +46,8 @@ func TestRenewOwnCopyRepairsHole(t *testing.T) {
 
 	cfg := brokers[at].cfg
 	brokers[at].Close()
-	flipMiddle(t, filepath.Join(cfg.Data, "jetstream", datafolder.AppAccount, "streams", orders.Stream(), "msgs", "1.blk"))
-	if _, err := datafolder.DropIndexes(cfg.Data); err != nil { // as a node does after a crash
+	flipMiddle(t, filepath.Join(cfg.Data, "jetstream", datadir.AppAccount, "streams", orders.Stream(), "msgs", "1.blk"))
+	if _, err := datadir.DropIndexes(cfg.Data); err != nil { // as a node does after a crash
 		t.Fatal(err)
 	}
 	if brokers[at], err = Open(deadline(t), cfg); err != nil {

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/geo"
 )
 
@@ -21,11 +21,11 @@ func TestDropIndexesRevealsTruncatedBlock(t *testing.T) {
 		all[i].Body = make([]byte, 100_000)
 	}
 	appendAll(t, l, AppendConfig{}, all)
-	if _, err := datafolder.DropIndexes(cfg.Data); !errors.Is(err, datafolder.ErrDataInUse) {
+	if _, err := datadir.DropIndexes(cfg.Data); !errors.Is(err, datadir.ErrDataInUse) {
 		t.Errorf("in a directory that a broker uses: %v", err)
 	}
 	b.Close()
-	blocks, err := filepath.Glob(filepath.Join(datafolder.Streams(cfg.Data), l.ID().Stream(), "msgs", "*.blk"))
+	blocks, err := filepath.Glob(filepath.Join(datadir.Streams(cfg.Data), l.ID().Stream(), "msgs", "*.blk"))
 	if err != nil || len(blocks) < 3 {
 		t.Fatalf("%d blocks, %v", len(blocks), err)
 	}
@@ -37,10 +37,10 @@ func TestDropIndexesRevealsTruncatedBlock(t *testing.T) {
 	if err := os.Truncate(block, info.Size()/2); err != nil {
 		t.Fatal(err)
 	}
-	if found, err := datafolder.DropIndexes(cfg.Data); !found || err != nil {
+	if found, err := datadir.DropIndexes(cfg.Data); !found || err != nil {
 		t.Fatal(found, err)
 	}
-	if indexes, err := filepath.Glob(filepath.Join(datafolder.Streams(cfg.Data), "*", "msgs", "index.db")); err != nil || len(indexes) > 0 {
+	if indexes, err := filepath.Glob(filepath.Join(datadir.Streams(cfg.Data), "*", "msgs", "index.db")); err != nil || len(indexes) > 0 {
 		t.Fatalf("indexes remain: %v, %v", indexes, err)
 	}
 	l, err = openBroker(t, cfg).Lookup(deadline(t), orders)
@@ -57,7 +57,7 @@ func TestDropIndexesRevealsTruncatedBlock(t *testing.T) {
 }
 
 func TestDropIndexesWithoutStreams(t *testing.T) {
-	if found, err := datafolder.DropIndexes(t.TempDir()); found || err != nil {
+	if found, err := datadir.DropIndexes(t.TempDir()); found || err != nil {
 		t.Error(found, err)
 	}
 }

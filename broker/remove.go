@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/journals"
 	"geomq/broker/jsapi"
 	"geomq/broker/seals"
@@ -46,7 +46,7 @@ func (b *Broker) remove(ctx context.Context, id geo.CommitLog, role Role) error 
 		if b.cfg.clustered() {
 			break // a cluster records removals in its meta group
 		}
-		if err := datafolder.NoteRemoval(b.cfg.Data, stream); err != nil {
+		if err := datadir.NoteRemoval(b.cfg.Data, stream); err != nil {
 			return fmt.Errorf("remove %s: %w", id, err)
 		}
 	}
@@ -61,7 +61,7 @@ func (b *Broker) remove(ctx context.Context, id geo.CommitLog, role Role) error 
 // Discard is Remove for the data directory of a Broker that is not running.
 func Discard(data string, id geo.CommitLog) error {
 	for _, stream := range streamsOf(id) {
-		if err := os.RemoveAll(datafolder.Stream(data, stream)); err != nil {
+		if err := os.RemoveAll(datadir.Stream(data, stream)); err != nil {
 			return fmt.Errorf("discard %s: %w", id, err)
 		}
 	}
@@ -73,7 +73,7 @@ func Discard(data string, id geo.CommitLog) error {
 func (b *Broker) finishRemoval(ctx context.Context, id geo.CommitLog) error {
 	defer b.configs.Lock(id.Stream())()
 	for _, stream := range streamsOf(id) {
-		if !datafolder.Removing(b.cfg.Data, stream) {
+		if !datadir.Removing(b.cfg.Data, stream) {
 			continue
 		}
 		if err := b.removeStream(ctx, stream); err != nil {
@@ -89,7 +89,7 @@ func (b *Broker) removeAuxiliary(ctx context.Context, stream string) error {
 	defer cancel()
 	defer b.configs.Lock(stream)()
 	if !b.cfg.clustered() {
-		if err := datafolder.NoteRemoval(b.cfg.Data, stream); err != nil {
+		if err := datadir.NoteRemoval(b.cfg.Data, stream); err != nil {
 			return fmt.Errorf("remove %s: %w", stream, err)
 		}
 	}
@@ -101,7 +101,7 @@ func (b *Broker) removeAuxiliary(ctx context.Context, stream string) error {
 
 func (b *Broker) removeStream(ctx context.Context, stream string) error {
 	// The server leaves the files in place while an earlier removal is running.
-	if err := datafolder.AwaitGone(ctx, datafolder.Removed(b.cfg.Data, stream)); err != nil {
+	if err := datadir.AwaitGone(ctx, datadir.Removed(b.cfg.Data, stream)); err != nil {
 		return err
 	}
 	err := jsapi.Retry(ctx, func() error { return b.api.Call(ctx, "STREAM.DELETE."+stream, nil, nil) })
@@ -109,17 +109,17 @@ func (b *Broker) removeStream(ctx context.Context, stream string) error {
 		err = nil
 		if !b.cfg.clustered() {
 			// Any remaining files belong to no stream.
-			err = os.RemoveAll(datafolder.Stream(b.cfg.Data, stream))
+			err = os.RemoveAll(datadir.Stream(b.cfg.Data, stream))
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if err := datafolder.AwaitGone(ctx, datafolder.Stream(b.cfg.Data, stream), datafolder.Removed(b.cfg.Data, stream)); err != nil {
+	if err := datadir.AwaitGone(ctx, datadir.Stream(b.cfg.Data, stream), datadir.Removed(b.cfg.Data, stream)); err != nil {
 		return err
 	}
 	if b.cfg.clustered() {
 		return nil
 	}
-	return datafolder.ForgetRemoval(b.cfg.Data, stream)
+	return datadir.ForgetRemoval(b.cfg.Data, stream)
 }

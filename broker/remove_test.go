@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/geo"
 )
 
@@ -42,7 +42,7 @@ func TestRecreatedReplicaIsEmpty(t *testing.T) {
 		if _, err := b.Lookup(deadline(t), orders); !errors.Is(err, ErrNoLog) {
 			t.Fatalf("got %v", err)
 		}
-		if left, err := filepath.Glob(filepath.Join(datafolder.Streams(b.cfg.Data), "*")); err != nil || len(left) > 0 {
+		if left, err := filepath.Glob(filepath.Join(datadir.Streams(b.cfg.Data), "*")); err != nil || len(left) > 0 {
 			t.Fatalf("round %d: files are left: %v, %v", round, left, err)
 		}
 		first += 777
@@ -63,13 +63,13 @@ func TestInterruptedRemovalIsCompleted(t *testing.T) {
 	cfg := testConfig(t, "eu-west")
 	b := openBroker(t, cfg)
 	appendAll(t, openReplica(t, b, 1), AppendConfig{}, makeEntries(1, 100))
-	if err := datafolder.NoteRemoval(b.cfg.Data, orders.Stream()); err != nil {
+	if err := datadir.NoteRemoval(b.cfg.Data, orders.Stream()); err != nil {
 		t.Fatal(err)
 	}
 	b.Close()
 	removeMeta(t, b)
 	b = openBroker(t, cfg)
-	if err := datafolder.AwaitGone(deadline(t), datafolder.Stream(b.cfg.Data, orders.Stream())); err != nil {
+	if err := datadir.AwaitGone(deadline(t), datadir.Stream(b.cfg.Data, orders.Stream())); err != nil {
 		t.Fatal("the start left it:", err)
 	}
 	l := openReplica(t, b, 501)
@@ -79,7 +79,7 @@ func TestInterruptedRemovalIsCompleted(t *testing.T) {
 	b = openBroker(t, cfg)
 	sameExtent(t, openReplica(t, b, 1), 501, 510, 10)
 
-	if err := datafolder.NoteRemoval(b.cfg.Data, orders.Stream()); err != nil {
+	if err := datadir.NoteRemoval(b.cfg.Data, orders.Stream()); err != nil {
 		t.Fatal(err)
 	}
 	l = openReplica(t, b, 901)
@@ -102,7 +102,7 @@ func TestInterruptedRemovalIsCompleted(t *testing.T) {
 // such a stream, but a new one of the same name finds its entries.
 func removeMeta(t *testing.T, b *Broker) {
 	t.Helper()
-	if err := os.Remove(filepath.Join(datafolder.Stream(b.cfg.Data, orders.Stream()), "meta.inf")); err != nil {
+	if err := os.Remove(filepath.Join(datadir.Stream(b.cfg.Data, orders.Stream()), "meta.inf")); err != nil {
 		t.Fatal(err)
 	}
 }

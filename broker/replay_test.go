@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/producers"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // replayed opens a Replay that reads from the store first.
@@ -166,7 +166,7 @@ func TestReplaySkipsCorruptEntry(t *testing.T) {
 	}
 	appendAll(t, l, AppendConfig{}, all)
 	b.Close()
-	block := filepath.Join(datafolder.Streams(cfg.Data), l.ID().Stream(), "msgs", "1.blk")
+	block := filepath.Join(datadir.Streams(cfg.Data), l.ID().Stream(), "msgs", "1.blk")
 	data, err := os.ReadFile(block)
 	if err != nil {
 		t.Fatal(err)
@@ -201,7 +201,7 @@ func TestReplayClose(t *testing.T) {
 // A Replay switches to the store when producers outrun its Reader, and back to a Reader, which has a consumer, when
 // they pause.
 func TestReplayReadsStoreWhileProducersAreBusy(t *testing.T) {
-	if sidebyside.Isolate(t) { // the busy state is process-wide
+	if parallel.Isolate(t) { // the busy state is process-wide
 		return
 	}
 	b := openBroker(t, testConfig(t, "us-east"))

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker/access"
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/disk"
 	"geomq/geo/users"
 )
@@ -38,8 +38,8 @@ func TestDataDirectoryIsLocked(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
 	_, err := Open(deadline(t), cfg)
-	var inUse *datafolder.DataInUseError
-	if !errors.Is(err, datafolder.ErrDataInUse) || !errors.As(err, &inUse) || inUse.Folder != cfg.Data {
+	var inUse *datadir.DataInUseError
+	if !errors.Is(err, datadir.ErrDataInUse) || !errors.As(err, &inUse) || inUse.Folder != cfg.Data {
 		t.Fatalf("got %v", err)
 	}
 	b.Close()

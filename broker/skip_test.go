@@ -14,10 +14,10 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/holes"
 	"geomq/geo"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // skip opens an Appender after last and skips through an offset.
@@ -161,7 +161,7 @@ func TestMain(m *testing.M) {
 	if data := os.Getenv(killedData); data != "" {
 		skipAndHang(data)
 	}
-	sidebyside.Run(m, 24)
+	parallel.Run(m, 24)
 }
 
 // killedSteps describes what is written to each log before the kill.
@@ -249,7 +249,7 @@ func TestHoleSurvivesKill(t *testing.T) {
 			}
 		}
 		b.Close()
-		indexes, err := filepath.Glob(filepath.Join(data, "jetstream", datafolder.AppAccount, "streams", "*", "msgs", "index.db"))
+		indexes, err := filepath.Glob(filepath.Join(data, "jetstream", datadir.AppAccount, "streams", "*", "msgs", "index.db"))
 		if err != nil || len(indexes) == 0 {
 			t.Fatalf("%v, %v", indexes, err)
 		}

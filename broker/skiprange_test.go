@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/geo"
 )
 
@@ -48,7 +48,7 @@ func TestSkipLargeRangeWithSyncAlways(t *testing.T) {
 					t.Fatal(err)
 				}
 				if without != "" {
-					if err := os.Remove(filepath.Join(cfg.Data, "jetstream", datafolder.AppAccount, "streams", orders.Stream(), "msgs", without)); err != nil {
+					if err := os.Remove(filepath.Join(cfg.Data, "jetstream", datadir.AppAccount, "streams", orders.Stream(), "msgs", without)); err != nil {
 						t.Fatal(err)
 					}
 				}

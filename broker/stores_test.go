@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/seals"
 	"geomq/broker/streams"
 	"geomq/geo"
@@ -101,7 +101,7 @@ func TestUnpersistedChangeIsWrittenOnRetry(t *testing.T) {
 
 // unwritable prevents the server from writing the configuration of orders.
 func unwritable(t *testing.T, data string) (repair func()) {
-	file := filepath.Join(datafolder.Stream(data, orders.Stream()), server.JetStreamMetaFile)
+	file := filepath.Join(datadir.Stream(data, orders.Stream()), server.JetStreamMetaFile)
 	if err := errors.Join(os.Remove(file), os.MkdirAll(filepath.Join(file, "in the way"), 0o700)); err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/geo"
 )
 
@@ -22,7 +22,7 @@ func lostPower(t *testing.T, done func(dir string) error) Config {
 		t.Fatal(err)
 	}
 	b.Close()
-	if err := done(filepath.Join(datafolder.Streams(cfg.Data), l.ID().Stream())); err != nil {
+	if err := done(filepath.Join(datadir.Streams(cfg.Data), l.ID().Stream())); err != nil {
 		t.Fatal(err)
 	}
 	return cfg
@@ -55,7 +55,7 @@ func TestCorruptChecksumIsRepaired(t *testing.T) {
 			t.Parallel()
 			cfg := lostPower(t, done)
 			stream := orders.Stream()
-			repaired, unloaded, err := datafolder.Repair(cfg.Data)
+			repaired, unloaded, err := datadir.Repair(cfg.Data)
 			if err != nil || !slices.Equal(repaired, []string{stream}) || len(unloaded) > 0 {
 				t.Fatalf("repaired %v, unloaded %v, %v", repaired, unloaded, err)
 			}
@@ -68,7 +68,7 @@ func TestCorruptChecksumIsRepaired(t *testing.T) {
 				t.Errorf("%+v", e)
 			}
 			sameEntries(t, readTo(t, l, 1, 100), makeEntries(1, 100))
-			if _, _, err := datafolder.Repair(cfg.Data); !errors.Is(err, datafolder.ErrDataInUse) {
+			if _, _, err := datadir.Repair(cfg.Data); !errors.Is(err, datadir.ErrDataInUse) {
 				t.Errorf("in a directory that a broker uses: %v", err)
 			}
 		})
@@ -87,7 +87,7 @@ func TestCorruptConfigurationIsRestoredFromCopy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := lostPower(t, done)
-			repaired, unloaded, err := datafolder.Repair(cfg.Data)
+			repaired, unloaded, err := datadir.Repair(cfg.Data)
 			if err != nil || !slices.Equal(repaired, []string{orders.Stream()}) || len(unloaded) > 0 {
 				t.Fatalf("repaired %v, unloaded %v, %v", repaired, unloaded, err)
 			}
@@ -109,11 +109,11 @@ func TestCorruptConfigurationWithoutCopyIsReported(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(cfg.Data, "stream-configurations")); err != nil {
 		t.Fatal(err)
 	}
-	before, err := os.ReadFile(filepath.Join(datafolder.Streams(cfg.Data), orders.Stream(), "meta.inf"))
+	before, err := os.ReadFile(filepath.Join(datadir.Streams(cfg.Data), orders.Stream(), "meta.inf"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	repaired, unloaded, err := datafolder.Repair(cfg.Data)
+	repaired, unloaded, err := datadir.Repair(cfg.Data)
 	if err != nil || len(repaired) > 0 || len(unloaded) != 1 || unloaded[0].Stream != orders.Stream() || unloaded[0].Reason == "" || !unloaded[0].Present() {
 		t.Fatalf("repaired %v, unloaded %+v, %v", repaired, unloaded, err)
 	}

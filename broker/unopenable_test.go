@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/geo"
 )
 
@@ -21,20 +21,20 @@ func TestUnopenableFileIsReported(t *testing.T) {
 				path = filepath.Join(dir, file)
 				return errors.Join(os.Rename(path, path+".mine"), os.Symlink(path, path)) // root can't open that either
 			})
-			barred := new(datafolder.UnopenableError)
-			if err := datafolder.Check(cfg.Data); !errors.As(err, &barred) || barred.File != path || barred.Reason == "" {
+			barred := new(datadir.UnopenableError)
+			if err := datadir.Check(cfg.Data); !errors.As(err, &barred) || barred.File != path || barred.Reason == "" {
 				t.Errorf("the whole store: %v", err)
 			}
-			repaired, unloaded, err := datafolder.Repair(cfg.Data)
+			repaired, unloaded, err := datadir.Repair(cfg.Data)
 			if err != nil || len(repaired) > 0 || len(unloaded) != 1 || unloaded[0].File != path || unloaded[0].Barred == nil {
 				t.Fatalf("repaired %v, unloaded %+v, %v", repaired, unloaded, err)
 			}
 			openBroker(t, cfg).Close() // the log must survive a start without the file
 
-			if err := errors.Join(os.Remove(path), os.Rename(path+".mine", path), datafolder.Check(cfg.Data)); err != nil {
+			if err := errors.Join(os.Remove(path), os.Rename(path+".mine", path), datadir.Check(cfg.Data)); err != nil {
 				t.Fatal(err)
 			}
-			if _, unloaded, err := datafolder.Repair(cfg.Data); err != nil || len(unloaded) > 0 {
+			if _, unloaded, err := datadir.Repair(cfg.Data); err != nil || len(unloaded) > 0 {
 				t.Fatalf("%+v, %v", unloaded, err)
 			}
 			l, err := openBroker(t, cfg).Lookup(deadline(t), orders)

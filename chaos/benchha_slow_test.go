@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // benchRow is the result of `geomq bench ha --json` for one mode and flush policy.
@@ -38,7 +38,7 @@ func benchHA(t *testing.T, args ...string) []benchRow {
 }
 
 func TestSlowBenchHAMeasuresBothFlushPolicies(t *testing.T) {
-	sidebyside.SkipInShort(t)
+	parallel.SkipInShort(t)
 	rows := benchHA(t, "--mode", "single", "--kills", "1", "--burst", "200ms", "--rate", "200")
 	if len(rows) != 2 || rows[0].Flush != "async" || rows[1].Flush != "sync" {
 		t.Fatalf("%+v", rows)

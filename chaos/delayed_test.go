@@ -14,7 +14,7 @@ import (
 	"geomq/configs"
 	"geomq/geo/later"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // delayedLoad is a deployment with delayed messages in us-east that become due one after another.
@@ -225,7 +225,7 @@ func (p *delayedLoad) arrivals(ctx context.Context, t testing.TB, at, origin str
 // committed afterwards, and us-east does not redeliver them. Like any recent publish, its last deliveries may be
 // missing elsewhere until it returns.
 func TestDelayedMessagesSurviveRegionFailure(t *testing.T) {
-	sidebyside.Long(t)
+	parallel.Long(t)
 	p := startDelayed(t, 500, 14*time.Millisecond, Options{})
 	half := p.publish(t, "half", later.DeliverOn, later.OnCommit, later.Producer, "SHOP")
 	p.awaitReplicated(t, half)

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // Region holds the addresses of one region.
@@ -35,7 +35,7 @@ type Dev struct {
 // StartDev runs `geomq dev` with the given data directory and arguments, and waits until it is ready.
 func StartDev(t testing.TB, data string, args ...string) *Dev {
 	t.Helper()
-	sidebyside.Deploy(t, 3)
+	parallel.Deploy(t, 3)
 	d := &Dev{data: data, args: append([]string{"dev", "--data", data, "--ports", "random"}, args...)}
 	d.Restart(t)
 	return d

@@ -9,12 +9,12 @@ import (
 
 	"geomq/bench/children"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // TestLab runs the mix of all faults for a few seconds. TestSlowLab runs every mix for longer.
 func TestLab(t *testing.T) {
-	sidebyside.Long(t)
+	parallel.Long(t)
 	mixes[len(mixes)-1].run(t, geotest.Seed(t), 6*time.Second)
 }
 

@@ -20,7 +20,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // maxFailoverTime bounds the time from a master's failure to the next acknowledgement. It assumes two idle cores; see
@@ -66,14 +66,14 @@ func startPairWith(t testing.TB, witness bool, configure func(*configs.Config)) 
 // preparePair configures a pair without launching it.
 func preparePair(t testing.TB, witness bool, configure func(*configs.Config)) *pair {
 	t.Helper()
-	sidebyside.SkipInShort(t)
+	parallel.SkipInShort(t)
 	p := &pair{t: t, nodes: map[string]*site{}, gateways: map[string]string{}, History: NewHistory(), order: positionOf}
 	p.paths, p.votePaths = map[string]*proxy.Proxy{}, map[string]*proxy.Proxy{}
 	p.Origin = "us-east"
 	plans := map[string]*configs.Config{}
 	for _, name := range pairNodes {
 		c := baseConfig(t, name[:7], []string{"us-east", "eu-west"})
-		c.Node, c.Data = name, filepath.Join(sidebyside.OnDisk(t), name)
+		c.Node, c.Data = name, filepath.Join(parallel.OnDisk(t), name)
 		c.Logs[0].SlaveReads = true
 		configure(c)
 		c.Link.Via = map[geo.Region]string{}
@@ -315,7 +315,7 @@ func (p *pair) checkOffline(node, dead string) {
 // A master is killed under load. Its slave takes over, and the unreplicated messages are in the old master's ledger
 // after it restarts.
 func TestSlaveTakesOverFromKilledMaster(t *testing.T) {
-	sidebyside.Long(t)
+	parallel.Long(t)
 	p := startPair(t, true)
 	master, slave := p.master()
 	p.connectVia(slave)

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 func TestPowerCutDiscardsUnsyncedWrites(t *testing.T) {
@@ -134,7 +134,7 @@ func TestWrittenSizeAtEarlierTime(t *testing.T) {
 
 // Synced data survives, and so do the directory entries that existed at the time of the fsync.
 func TestPowerCutKeepsSyncedWrites(t *testing.T) {
-	data := filepath.Join(sidebyside.OnDisk(t), "data")
+	data := filepath.Join(parallel.OnDisk(t), "data")
 	msgs := filepath.Join(data, "jetstream", "APP", "streams", "ORDERS@us-east", "msgs")
 	if err := os.MkdirAll(msgs, 0o700); err != nil {
 		t.Fatal(err)

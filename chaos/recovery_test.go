@@ -18,14 +18,14 @@ import (
 	"geomq/admin"
 	"geomq/geo/control"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // After a power cut, an origin's log is shorter than its replica, and fire-and-forget publishers connect as soon as the
 // port opens. The origin must first recover the tail from the replica, or it would reuse offsets that were already
 // read.
 func TestOriginRecoversTailFromReplica(t *testing.T) {
-	sidebyside.Long(t)
+	parallel.Long(t)
 	seed := geotest.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, PowerCuts: true})

@@ -17,7 +17,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // Log is the log that every region of a Regions has, and Topic its topic.
@@ -99,11 +99,11 @@ type site struct {
 // StartRegions starts a deployment in temporary directories and waits until every region is ready.
 func StartRegions(t testing.TB, o Options) *Regions {
 	t.Helper()
-	sidebyside.SkipInShort(t)
+	parallel.SkipInShort(t)
 	if o.Regions == nil {
 		o.Regions = []string{"us-east", "eu-west", "ap-south"}
 	}
-	sidebyside.Deploy(t, len(o.Regions)+len(o.Brokers))
+	parallel.Deploy(t, len(o.Regions)+len(o.Brokers))
 	r := &Regions{paths: map[pull]*proxy.Proxy{}}
 	plans := make(map[string]*configs.Config, len(o.Regions))
 	relays := make(map[string]*relay, len(o.Regions))
@@ -111,7 +111,7 @@ func StartRegions(t testing.TB, o Options) *Regions {
 	for _, name := range o.Regions {
 		plans[name] = baseConfig(t, name, o.Regions)
 		if o.PowerCuts {
-			plans[name].Data = filepath.Join(sidebyside.OnDisk(t), name)
+			plans[name].Data = filepath.Join(parallel.OnDisk(t), name)
 		}
 		if o.assignHost != nil {
 			hosts[name] = o.assignHost(plans[name])

@@ -24,7 +24,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // Each file in testdata/stores is a fixture written by a release: the data directories of two regions after a clean
@@ -127,7 +127,7 @@ func checkStore(t *testing.T, store string) {
 // startFromBackup checks and restores the backup of each region, and starts the copies with the
 // logs, users and gossip key of their restored configurations.
 func startFromBackup(t *testing.T, backups string) *Regions {
-	sidebyside.SkipInShort(t)
+	parallel.SkipInShort(t)
 	dir := t.TempDir()
 	for _, region := range storedRegions {
 		mustRun(t, "backup", "check", filepath.Join(backups, region))

@@ -17,12 +17,12 @@ import (
 	"geomq/geo/certs"
 	"geomq/geo/control"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // Plaintext regions switch to TLS one at a time under load. They first accept both, and then require certificates.
 func TestRollingSwitchToTLS(t *testing.T) {
-	if sidebyside.Isolate(t) {
+	if parallel.Isolate(t) {
 		return
 	}
 	c := startRollout(t, func(*rollout, *configs.Config) {}, "us-east", "eu-west")

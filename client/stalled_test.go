@@ -21,16 +21,16 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo/sleep"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // TestMain starts the server's own clock before any test runs in fake time.
 func TestMain(m *testing.M) {
 	ats.Register()
-	sidebyside.Run(m, 30)
+	parallel.Run(m, 30)
 }
 
-func TestExamples(t *testing.T) { sidebyside.Examples(t) }
+func TestExamples(t *testing.T) { parallel.Examples(t) }
 
 // stallableRegions are regions in fake time, keyed by the port that is dialled. A stalled region keeps and accepts
 // connections but does not respond.

@@ -10,7 +10,7 @@ import (
 // allowed lists the other top-level packages that each package may import. An unlisted package fails the test.
 var allowed = map[string][]string{
 	"geo":        {},
-	"backup":     {"geo", "mirror", "broker", "configs", "admin", "node"},
+	"backup":     {"geo", "mirror", "broker", "configs", "admin", "internal", "node"},
 	"dedupe":     {"geo"},
 	"mirror":     {"geo", "dedupe"},
 	"broker":     {"geo"},
@@ -18,25 +18,24 @@ var allowed = map[string][]string{
 	"client":     {"geo", "dedupe"},
 	"clienttest": {"geo", "admin", "configs", "node"},
 	"admin":      {"geo", "mirror"},
-	"node":       {"geo", "dedupe", "mirror", "broker", "configs", "admin"},
+	"internal":   {"geo", "dedupe", "mirror", "broker", "configs", "admin"},
+	"node":       {"geo", "dedupe", "mirror", "broker", "configs", "admin", "internal"},
 	"bench":      {"geo", "admin", "broker", "configs", "client", "node"},
-	"cmd":        {"geo", "mirror", "configs", "admin", "client", "node", "bench", "backup"},
+	"cmd":        {"geo", "mirror", "configs", "admin", "client", "internal", "node", "bench", "backup"},
 	"geotest":    {"geo", "bench"},
 	"chaos":      {"geo", "admin", "client", "bench", "configs", "geotest"},
 	"deploy":     {},
 }
 
-// shared lists the packages that all features of a node may import. Every other directory under node is one feature,
-// which must not import another feature or package node.
-var shared = []string{
-	"geomq/node/deletions", "geomq/node/ends", "geomq/node/gate", "geomq/node/lead", "geomq/node/lifecycle", "geomq/node/logs", "geomq/node/marks", "geomq/node/reach", "geomq/node/requests", "geomq/node/space", "geomq/node/steps",
-}
+// shared lists the directories under internal that every feature may import.
+var shared = []string{"geomq/internal/checkpoint", "geomq/internal/lifecycle", "geomq/internal/logs", "geomq/internal/reach"}
 
-// feature returns the directory of the feature that a package belongs to, or "".
+// feature returns the directory of the feature that a package belongs to, or "". Every directory under internal
+// that is not shared is one feature, which must not import another.
 func feature(path string) string {
-	name, below := strings.CutPrefix(path, "geomq/node/")
+	name, below := strings.CutPrefix(path, "geomq/internal/")
 	name, _, _ = strings.Cut(name, "/")
-	if dir := "geomq/node/" + name; below && name != "dev" && !slices.Contains(shared, dir) {
+	if dir := "geomq/internal/" + name; below && name != "dev" && !slices.Contains(shared, dir) {
 		return dir
 	}
 	return ""
@@ -48,7 +47,7 @@ const private = "geomq/broker/private"
 // foreign lists the packages that may import each third-party library.
 var foreign = map[string][]string{
 	"github.com/nats-io/nats-server":   {"broker"},
-	"github.com/nats-io/nats.go":       {"broker", "client", "node", "chaos", "bench"},
+	"github.com/nats-io/nats.go":       {"broker", "client", "node", "internal", "chaos", "bench"},
 	"github.com/hashicorp/memberlist":  {"geo"},
 	"github.com/minio/minio-go":        {"backup"},
 	"gopkg.in/ini":                     {"backup"},
@@ -78,7 +77,7 @@ func TestDependenciesPointInward(t *testing.T) {
 			if to == "unsafe" && from == "broker" && fields[0] != private {
 				t.Errorf("%s imports unsafe, which only %s may", fields[0], private)
 			}
-			if own := feature(fields[0]); own != "" && strings.HasPrefix(to, "geomq/node") && feature(to) != own && among(shared, to) == "" {
+			if own := feature(fields[0]); own != "" && feature(to) != "" && feature(to) != own {
 				t.Errorf("%s imports %s, which is outside its feature", fields[0], to)
 			}
 			if among(shared, fields[0]) != "" && feature(to) != "" {
@@ -96,6 +95,9 @@ func TestDependenciesPointInward(t *testing.T) {
 func top(path string) string {
 	if path == "geomq/client/clienttest" { // it links the server, which package client must not
 		return "clienttest"
+	}
+	if path == "geomq/internal/dev" { // it starts nodes, which a feature must not
+		return "node"
 	}
 	first, _, _ := strings.Cut(strings.TrimPrefix(path, "geomq/"), "/")
 	return first

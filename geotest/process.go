@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"geomq/bench/children"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 var (
@@ -28,7 +28,7 @@ func Binary(t testing.TB) string {
 			return
 		}
 		var dir string
-		if dir, buildErr = sidebyside.TempDir(); buildErr != nil {
+		if dir, buildErr = parallel.TempDir(); buildErr != nil {
 			return
 		}
 		binary = filepath.Join(dir, "geomq")
@@ -56,7 +56,7 @@ func Start(t testing.TB, args ...string) *Process {
 // StartCommand runs any program until the test ends.
 func StartCommand(t testing.TB, cmd *exec.Cmd) *Process {
 	t.Helper()
-	sidebyside.RealNodes(t)
+	parallel.RealNodes(t)
 	p, err := children.Run(cmd)
 	if err != nil {
 		t.Fatalf("start %v: %v", cmd.Args, err)

@@ -5,11 +5,11 @@ package mirror
 import (
 	"testing"
 
-	"geomq/geotest/mistakes"
+	"geomq/geotest/mutation"
 )
 
-// mutation is a deliberate bug, and the package whose tests must detect it.
-type mutation struct {
+// mutant is a deliberate bug, and the package whose tests must detect it.
+type mutant struct {
 	name     string
 	file     string // from the module's root
 	old, new string
@@ -22,7 +22,7 @@ const (
 	entries = "./geo/entry"
 )
 
-var mutations = []mutation{
+var mutations = []mutant{
 	{"the frame's number is not checked", "mirror/sinkflow.go", "case f.Number != s.nextFrame:", "case false:", links, "EachFaultIsCountedUnderItsCause"},
 	{"the frame's offset is not checked", "mirror/sinkflow.go", "case f.First > s.handed+1:", "case false:", links, ""},
 	{"overlap is applied again", "mirror/sinkflow.go", "Skip: skip, Without", "Skip: 0 * skip, Without", links, ""},
@@ -84,7 +84,7 @@ var mutations = []mutation{
 // TestSlowMutationsAreDetected applies one mutation at a time and expects the tests to fail.
 func TestSlowMutationsAreDetected(t *testing.T) {
 	for _, pkg := range []string{links, entries, "./dedupe"} {
-		mistakes.Baseline(t, arguments(pkg, ".")...)
+		mutation.Baseline(t, arguments(pkg, ".")...)
 	}
 	for _, m := range mutations {
 		t.Run(m.name, func(t *testing.T) {
@@ -93,7 +93,7 @@ func TestSlowMutationsAreDetected(t *testing.T) {
 			if m.by != "" {
 				tests = "^Test" + m.by + "$"
 			}
-			mistakes.Detect(t, m.file, m.old, m.new, arguments(m.pkg, tests)...)
+			mutation.Detect(t, m.file, m.old, m.new, arguments(m.pkg, tests)...)
 		})
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/stories"
+	"geomq/geo/script"
 )
 
 // TestSinkScripts and TestSourceScripts run testdata/*/*.txt.
@@ -22,9 +22,9 @@ func TestSourceScripts(t *testing.T) {
 type player interface{ play(line words) []Action }
 
 func playAll(t *testing.T, dir string, begin func() player) {
-	stories.Play(t, dir, func() stories.Handler {
+	script.Play(t, dir, func() script.Handler {
 		p := begin()
-		return func(line stories.Line) (done []string) {
+		return func(line script.Line) (done []string) {
 			for _, action := range p.play(words{line}) {
 				done = append(done, describe(action))
 			}
@@ -34,7 +34,7 @@ func playAll(t *testing.T, dir string, begin func() player) {
 }
 
 // words is a line of a script.
-type words struct{ stories.Line }
+type words struct{ script.Line }
 
 // digest returns a Digest that starts with the given letters, or nil if there are none.
 func (w words) digest(name string) *entry.Digest {
@@ -49,7 +49,7 @@ func (w words) digest(name string) *entry.Digest {
 
 // span reads "11..14".
 func span(text string) (first geo.Offset, count uint32) {
-	r := stories.Range(text)
+	r := script.Range(text)
 	return r.First, uint32(r.Len())
 }
 
@@ -70,10 +70,10 @@ func (w words) message() Message {
 		return &Refusal{Session: session, Cause: Cause(w.At(1)), Text: w.From(2), Denied: w.Text("denied", "") != ""}
 	case "frame":
 		f := w.frame(2)
-		f.Session, f.Number = session, stories.Number(w.At(1))
+		f.Session, f.Number = session, script.Number(w.At(1))
 		return f
 	case "seal":
-		block := stories.Number(w.At(1))
+		block := script.Number(w.At(1))
 		return &SealNote{Session: session, From: geo.Block(w.Number("from", block)), Seal: geo.Seal{Block: geo.Block(block)}}
 	case "beat":
 		return &Beat{Session: session, Frames: w.Number("frames", 0), Sealed: geo.Block(w.Number("sealed", 0)), Head: head}
@@ -81,9 +81,9 @@ func (w words) message() Message {
 		return &Credit{Session: session, Granted: w.Number("granted", 0), Applied: w.Offset("applied", 0)}
 	case "hole":
 		first, count := span(w.At(2))
-		return &Hole{Session: session, Number: stories.Number(w.At(1)), First: first, Last: first + geo.Offset(count) - 1, Why: w.why()}
+		return &Hole{Session: session, Number: script.Number(w.At(1)), First: first, Last: first + geo.Offset(count) - 1, Why: w.why()}
 	case "deletion":
-		return &DeletionNote{Session: session, Number: stories.Number(w.At(1)), Deletion: deletions(w.At(2))[0]}
+		return &DeletionNote{Session: session, Number: script.Number(w.At(1)), Deletion: deletions(w.At(2))[0]}
 	case "bye":
 		return &Bye{Session: session, Cause: Cause(w.At(1))}
 	case "hello":
@@ -111,9 +111,9 @@ func deletions(text string) (all []geo.Deletion) {
 		if !ok {
 			panic("no deletion: " + part)
 		}
-		d := geo.Deletion{Number: stories.Number(number)}
+		d := geo.Deletion{Number: script.Number(number)}
 		for o := range strings.SplitSeq(offsets, "+") {
-			d.Offsets = append(d.Offsets, geo.Offset(stories.Number(o)))
+			d.Offsets = append(d.Offsets, geo.Offset(script.Number(o)))
 			d.Digests = append(d.Digests, [16]byte{1})
 		}
 		d.Block = geo.BlockOf(d.Offsets[0])
@@ -147,7 +147,7 @@ func (w words) hello(session Session) *Hello {
 func (w words) common() Event {
 	switch w.At(0) {
 	case "tick":
-		return Tick{stories.Duration(w.At(1))}
+		return Tick{script.Duration(w.At(1))}
 	case "fail":
 		return Failed{Cause(w.At(1)), w.From(2)}
 	}
@@ -184,11 +184,11 @@ func (p *sinkPlayer) play(line words) []Action {
 	case "allowed":
 		return p.machine.Step(Allowed{line.Number("paid", 0), Allowance{First: line.Number("first", 0), PerSec: line.Number("rate", 0)}})
 	case "lent":
-		return p.machine.Step(Lent{stories.Number(line.At(1))})
+		return p.machine.Step(Lent{script.Number(line.At(1))})
 	case "retuned":
 		return p.machine.Step(Retuned{})
 	case "applied":
-		return p.machine.Step(Applied{geo.Offset(stories.Number(line.At(1))), line.Number("deletions", 0)})
+		return p.machine.Step(Applied{geo.Offset(script.Number(line.At(1))), line.Number("deletions", 0)})
 	}
 	return p.machine.Step(line.common())
 }
@@ -226,11 +226,11 @@ func (p *sourcePlayer) play(line words) []Action {
 	case "headed":
 		return p.machine.Step(Headed{line.extent(), deletions(line.Text("deleted", ""))})
 	case "brought":
-		return p.machine.Step(Brought{stories.Number(line.At(1))})
+		return p.machine.Step(Brought{script.Number(line.At(1))})
 	case "sealed":
 		var seals []geo.Seal
 		for _, block := range line.Words[1:] {
-			seals = append(seals, geo.Seal{Block: geo.Block(stories.Number(block))})
+			seals = append(seals, geo.Seal{Block: geo.Block(script.Number(block))})
 		}
 		return p.machine.Step(Sealed{seals})
 	}

@@ -8,12 +8,12 @@ import (
 	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo/control"
-	"geomq/node/entries"
-	"geomq/node/events"
-	"geomq/node/identity"
-	"geomq/node/regions"
-	"geomq/node/status"
-	"geomq/node/unreplicated"
+	"geomq/internal/control/events"
+	"geomq/internal/failover"
+	"geomq/internal/identity"
+	"geomq/internal/logadmin/entries"
+	"geomq/internal/replication/unreplicated"
+	"geomq/internal/status"
 )
 
 // backend implements the admin API's queries and operations for a node.
@@ -28,7 +28,7 @@ type backend struct {
 	admin.Retirer
 	admin.Promoter
 	admin.Drainer
-	regions.Operations
+	failover.Operations
 	admin.BacklogCounter
 	entries.Ledger
 	unreplicated.Limits

@@ -21,7 +21,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
-	"geomq/node/broadcast"
+	"geomq/internal/broadcast"
 )
 
 // logCapture collects the output of a logger.

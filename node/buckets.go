@@ -5,9 +5,9 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/logadmin/retired"
+	"geomq/internal/logs"
 	"geomq/mirror"
-	"geomq/node/logs"
-	"geomq/node/retired"
 )
 
 // bucketNode adapts a Node for package buckets.

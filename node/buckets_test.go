@@ -14,7 +14,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // bucket creates a bucket and opens it as a client in each of the regions.
@@ -50,7 +50,7 @@ func (w *deployment) awaitValue(kv jetstream.KeyValue, key, value string, revisi
 // Plain clients write and watch a bucket in any region, across restarts, and its home region orders the writes.
 // Deletion removes it everywhere.
 func TestBucketIsConsistentAcrossRegions(t *testing.T) {
-	sidebyside.RunInShort(t)
+	parallel.RunInShort(t)
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	kv := w.bucket("conf", "us-east", "us-east", "eu-west")
@@ -190,7 +190,7 @@ func TestBucketMovePreservesRevisions(t *testing.T) {
 // A bucket continues in another region from its replicated state. The old home's unreplicated writes are in its ledger
 // after it returns.
 func TestBucketMovesFromLostHome(t *testing.T) {
-	sidebyside.Long(t)
+	parallel.Long(t)
 	soon := func(c *configs.Config) { c.Failover.DownAfter = 5 * time.Second }
 	w := newDeployment(t, soon, "eu-west", "us-east", "ap-south") // the first region is the gossip seed
 	kv := w.bucket("conf", "us-east", "us-east", "eu-west", "ap-south")

@@ -11,7 +11,7 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/node/groups"
+	"geomq/internal/groups"
 )
 
 // catalog implements broker.Catalog. The broker uses it from its start, before the node's components exist.

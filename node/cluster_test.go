@@ -15,15 +15,15 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // newCluster starts us-east with three brokers and eu-west with one. The deployment's maps use the brokers' names in
 // place of region names.
 func newCluster(t *testing.T, changes ...func(*configs.Config)) (w *deployment, brokers []geo.Region) {
 	t.Helper()
-	sidebyside.SkipInShort(t)
-	sidebyside.Deploy(t, 4)
+	parallel.SkipInShort(t)
+	parallel.Deploy(t, 4)
 	w = emptyDeployment(t)
 	data, seed := t.TempDir(), geotest.FreePort(t)
 	routes := []string{geotest.FreePort(t), geotest.FreePort(t), geotest.FreePort(t)}
@@ -77,7 +77,7 @@ func (w *deployment) leader(at geo.Region) (leader geo.Region) {
 // Every node's events are recorded, whichever node leads the control log. A fence for one node's full disk ends when
 // that node loses leadership.
 func TestClusterWithFullDisksAndLostFence(t *testing.T) {
-	sidebyside.Long(t)
+	parallel.Long(t)
 	w, brokers := newCluster(t)
 	for _, name := range brokers {
 		w.nodes[name].Event(testRecord("trouble of "+string(name), "trouble of "+string(name)))
@@ -165,8 +165,8 @@ func TestClusterWithFullDisksAndLostFence(t *testing.T) {
 
 // TestLogsOfSeveralBrokers runs several scenarios on one cluster, which takes seconds to start.
 func TestLogsOfSeveralBrokers(t *testing.T) {
-	sidebyside.RunInShort(t)
-	sidebyside.Long(t)
+	parallel.RunInShort(t)
+	parallel.Long(t)
 	w, brokers := newCluster(t)
 	checkFollowerCheckpoints(t, w, brokers)
 	checkInterruptedEpoch(t, w, brokers)

@@ -15,34 +15,34 @@ import (
 	"geomq/geo/control"
 	"geomq/geo/gateway"
 	"geomq/geo/gossip"
-	"geomq/node/alerts"
-	"geomq/node/backups"
-	"geomq/node/buckets"
-	"geomq/node/directory"
-	"geomq/node/entries"
-	"geomq/node/events"
-	"geomq/node/groups"
-	"geomq/node/groups/deadletters"
-	"geomq/node/handover"
-	"geomq/node/later"
-	"geomq/node/lead"
-	"geomq/node/leafs"
-	"geomq/node/logs"
-	"geomq/node/master"
-	"geomq/node/opening"
-	"geomq/node/own"
-	"geomq/node/queues"
-	"geomq/node/reach"
-	"geomq/node/regions"
-	"geomq/node/replicas"
-	"geomq/node/replicas/tuning"
-	"geomq/node/retired"
-	"geomq/node/rivals"
-	"geomq/node/space"
-	"geomq/node/status"
-	"geomq/node/taking"
-	"geomq/node/unreplicated"
-	"geomq/node/view"
+	"geomq/internal/control/events"
+	"geomq/internal/delayed"
+	"geomq/internal/directory"
+	"geomq/internal/export"
+	"geomq/internal/failover"
+	"geomq/internal/groups"
+	"geomq/internal/groups/deadletters"
+	"geomq/internal/ha/handover"
+	"geomq/internal/ha/master"
+	"geomq/internal/kv"
+	"geomq/internal/logadmin/entries"
+	"geomq/internal/logadmin/queues"
+	"geomq/internal/logadmin/retired"
+	"geomq/internal/logs"
+	"geomq/internal/logs/lead"
+	"geomq/internal/logs/space"
+	"geomq/internal/migrate"
+	"geomq/internal/reach"
+	"geomq/internal/recovery"
+	"geomq/internal/recovery/duplicates"
+	"geomq/internal/replication"
+	"geomq/internal/replication/tuning"
+	"geomq/internal/replication/unreplicated"
+	"geomq/internal/status"
+	"geomq/internal/status/alerts"
+	"geomq/internal/status/leafs"
+	"geomq/internal/status/own"
+	"geomq/internal/view"
 )
 
 // This file constructs the components. A component that needs more than a few functions has an adapter type in the file
@@ -51,9 +51,9 @@ import (
 func (n *Node) backend() backend {
 	return backend{
 		n.status, events.Archive{Recent: n.recent, Log: n.log, Record: n.events.Record},
-		groupCatalog{n}.adopter(), buckets.Operations{Manager: n.buckets}, later.Operations{Scheduler: n.later}, queues.Operations{Manager: n.queues}, replicaOperations{replicas.Operations{Manager: n.replicas}, n}, retired.Operations{Manager: n.retired}, n.lead,
-		n.handover, regions.Operations{Commands: n.regions.Commands(), Features: &n.features}, later.Lifecycle{Scheduler: n.later}, n.ledger, n.newLimits(), taking.Operations{Migrator: n.migration},
-		backups.Saver{Config: n.now, Version: n.opts.Version, Secret: n.secret, Broker: n.broker, Lead: n.lead}, reacher{n}, tracer{n},
+		groupCatalog{n}.adopter(), kv.Operations{Manager: n.buckets}, delayed.Operations{Scheduler: n.later}, queues.Operations{Manager: n.queues}, replicaOperations{replication.Operations{Manager: n.replicas}, n}, retired.Operations{Manager: n.retired}, n.lead,
+		n.handover, failover.Operations{Commands: n.regions.Commands(), Features: &n.features}, delayed.Lifecycle{Scheduler: n.later}, n.ledger, n.newLimits(), migrate.Operations{Migrator: n.migration},
+		export.Saver{Config: n.now, Version: n.opts.Version, Secret: n.secret, Broker: n.broker, Lead: n.lead}, reacher{n}, tracer{n},
 	}
 }
 
@@ -71,8 +71,8 @@ func (n reacher) Reach(ctx context.Context, to admin.Ports) admin.Reached {
 	return (&reach.Prober{Own: own, TLS: n.identity.ClientTLS(), Key: key, Secret: n.secret(), Via: now.Link.Via}).Reach(ctx, to)
 }
 
-func (n *Node) newMigration() *taking.Migrator {
-	return taking.New(taking.Deps{Config: n.cfg, Broker: n.broker, Lead: n.lead, Disk: n.disk, Node: migrationNode{n}, MaxEntry: n.maxEntry()})
+func (n *Node) newMigration() *migrate.Migrator {
+	return migrate.New(migrate.Deps{Config: n.cfg, Broker: n.broker, Lead: n.lead, Disk: n.disk, Node: migrationNode{n}, MaxEntry: n.maxEntry()})
 }
 
 func (n *Node) newStatus() *status.Collector {
@@ -94,8 +94,8 @@ func (n *Node) newOwn() *own.Monitor {
 	})
 }
 
-func (n *Node) newBuckets() *buckets.Manager {
-	return buckets.New(buckets.Deps{
+func (n *Node) newBuckets() *kv.Manager {
+	return kv.New(kv.Deps{
 		Definitions: n.bucketDefs, Config: n.cfg, Broker: n.broker, Lead: definingLead{n.lead, n}, Node: bucketNode{n}, Log: n.log, Put: n.dialer.Put,
 		Unreachable: func() []geo.Region { return n.regions.Silent() }, Status: n.peers.Status, Own: n.own.Show, Record: n.events.Record, Full: n.lead.Full,
 	})
@@ -112,16 +112,16 @@ func (n *Node) newHandover() *handover.Balancer {
 	})
 }
 
-func (n *Node) newDuplicateDetector() *rivals.Guard {
-	return rivals.New(rivals.Deps{
+func (n *Node) newDuplicateDetector() *duplicates.Guard {
+	return duplicates.New(duplicates.Deps{
 		Config: n.cfg, Gate: n.gate, Log: n.log, Logs: n.workers.logs, Record: n.events.Record,
 		Members: n.gossip, BlockProducers: func() error { return n.broker.Shut(n.logs.Topics()) },
 	})
 }
 
 // newRecovery creates the component that recovers the region's own logs. Gossip is not running yet.
-func (n *Node) newRecovery() *opening.Manager {
-	return opening.New(opening.Deps{
+func (n *Node) newRecovery() *recovery.Manager {
+	return recovery.New(recovery.Deps{
 		Config: n.cfg, Now: n.now, Started: n.started, Broker: n.broker, DataDir: n.dataDir, Lead: n.lead, Gate: n.gate, Unloaded: n.unloaded, Log: n.log,
 		Origins: n.workers.origins, Stream: func(log *logs.Log) broker.LogConfig { return n.workers.of(log.ID).originConfig() }, Link: n.linkConfig,
 		Opened: func(epoch uint64) { n.members.Opened(epoch) }, AwaitAnswer: n.regions.AwaitAnswer, Go: n.group.Go,
@@ -144,8 +144,8 @@ func (n *Node) newQueues() *queues.Manager {
 }
 
 // newRegions creates the component for failover decisions. Gossip is not running yet.
-func (n *Node) newRegions() *regions.Controller {
-	return regions.New(regions.Deps{
+func (n *Node) newRegions() *failover.Controller {
+	return failover.New(failover.Deps{
 		Config: n.cfg, Now: n.now, Started: n.started, Decisions: &n.decisions, Places: n.membership, Gate: n.gate, Disk: n.disk, Mark: n.dataDir.Mark, Lead: n.lead,
 		Records: n.control, Network: n.dialer, Work: &n.features, Health: &healthCheck{node: n}, Log: n.log,
 		Logs: n.workers.logs, Former: func(l *logs.Log) bool { return n.workers.of(l.ID).queue.Former() }, Named: n.logs.Named, Record: n.events.Record,
@@ -165,13 +165,13 @@ func (n *Node) linkPaused(log *logs.Log) bool {
 	return cause == admin.LinkPaused
 }
 
-func (n *Node) newReplicas() *replicas.Manager {
+func (n *Node) newReplicas() *replication.Manager {
 	members := func() []gossip.Node { return n.members.Nodes() }
 	tuned := tuning.New(tuning.Deps{
 		Config: n.cfg, Now: n.now, Log: n.log, Logs: n.workers.logs, Members: members, Record: n.events.Record,
 		Elsewhere: func() error { return n.lead.Elsewhere() }, Holder: replicaNode{n}.Holder, RegionStates: n.decisions.Now,
 	})
-	return replicas.New(replicas.Deps{
+	return replication.New(replication.Deps{
 		Config: n.cfg, Now: n.now, Started: n.started, Broker: n.broker, Disk: n.disk, Pace: n.pace, Dialer: n.dialer, Node: replicaNode{n}, Tuning: tuned, Log: n.log,
 		Members: members, LastRecord: n.control.Last, Record: n.events.Record, Digests: n.ledger.Digests,
 		SkipTrimmed: func(ctx context.Context, log *logs.Log) error { return n.master.SkipTrimmed(ctx, log) },
@@ -247,8 +247,8 @@ func (n *Node) newGroups() *groups.Coordinator {
 	})
 }
 
-func (n *Node) newDelayed() *later.Scheduler {
-	return later.New(later.Deps{
+func (n *Node) newDelayed() *delayed.Scheduler {
+	return delayed.New(delayed.Deps{
 		Region: n.cfg.Region, Broker: n.broker, Regions: groupRegions{n}, Named: n.logs.Named, Logs: n.workers.logs, DeadLetter: n.groups.Dead.StoreExpired,
 		Peers: n.dialer, Removed: n.membership.Gone,
 		ManualFailover: n.cfg.Failover.Takeover == configs.TakeoverManual || len(n.cfg.Parties()) == 2 && n.cfg.Failover.OnSilence == configs.SilenceWait,

@@ -12,7 +12,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/confirm"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // requestConfirm sends a confirmation request as a plain NATS client.
@@ -44,7 +44,7 @@ func states(a confirm.Answer) map[geo.Region]confirm.State {
 
 // Other regions confirm a message and report whether it is flushed. A stopped region is reported as unreachable.
 func TestOtherRegionsConfirmMessage(t *testing.T) {
-	sidebyside.RunInShort(t)
+	parallel.RunInShort(t)
 	t.Parallel()
 	w := newDeployment(t, func(c *configs.Config) {
 		if c.Region == "ap-south" {

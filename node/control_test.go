@@ -16,7 +16,7 @@ import (
 	"geomq/geo/control"
 	"geomq/geo/entry"
 	"geomq/geotest"
-	"geomq/node/marks"
+	"geomq/internal/checkpoint"
 )
 
 // events returns the events of region of after a cursor, as seen in region at.
@@ -263,7 +263,7 @@ func TestNodeRecordsStartAndStop(t *testing.T) {
 	w.awaitEvent("eu-west", "us-east", "node "+name+" started, version test")
 	w.awaitEvent("us-east", "us-east", "node "+name+" stopped")
 	w.stops["us-east"]()
-	running, err := marks.Open(w.cfgs["us-east"].Data) // the state after a crash
+	running, err := checkpoint.Open(w.cfgs["us-east"].Data) // the state after a crash
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,8 +25,8 @@ import (
 	"geomq/geo/later"
 	geostates "geomq/geo/states"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
-	waiting "geomq/node/later"
+	"geomq/geotest/parallel"
+	waiting "geomq/internal/delayed"
 )
 
 func enableDelayed(c *configs.Config) { c.Logs[0].Later = time.Hour }
@@ -141,7 +141,7 @@ func TestDelayedMessagesAndTransactions(t *testing.T) {
 
 // A commit and a drop race from two regions. One wins, and both get the same outcome.
 func TestCommitRacesWithDrop(t *testing.T) {
-	sidebyside.RunInShort(t)
+	parallel.RunInShort(t)
 	t.Parallel()
 	w := newDeployment(t, enableDelayed, "us-east", "eu-west")
 	us := w.client("us-east")
@@ -368,7 +368,7 @@ func TestDelayedMessagesStayInLogRegions(t *testing.T) {
 
 // During a drain and failback, each delayed message is delivered once, into either region's log.
 func TestDelayedMessagesDuringDrain(t *testing.T) {
-	sidebyside.Long(t)
+	parallel.Long(t)
 	w := newDeployment(t, func(c *configs.Config) { enableDelayed(c); quickFailover(c) }, "us-east", "eu-west")
 	for region := range w.nodes {
 		w.awaitState(region, geostates.Up, region)

@@ -13,7 +13,7 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // image stops a region, copies its data directory and restarts it.
@@ -61,7 +61,7 @@ func one(o geo.Offset) geo.Range { return geo.Range{First: o, Last: o} }
 // An origin is restored from an image that predates a deletion but has the same last offset. The deleted entries stay
 // deleted, and the next deletion gets a new number.
 func TestRestoredOriginRecoversDeletions(t *testing.T) {
-	sidebyside.Long(t)
+	parallel.Long(t)
 	w := newDeployment(t, longOpenWait(t), "us-east", "eu-west", "ap-south")
 	w.publish(w.client("us-east"), 100)
 	wantOutcome(t, 1)(w.delete(one(3)))
@@ -112,7 +112,7 @@ func TestRestoredOriginRecoversDeletions(t *testing.T) {
 
 // The origin opens without an unreachable region, and learns of a deletion from it when it returns. No link halts.
 func TestOriginLearnsDeletionFromReturningRegion(t *testing.T) {
-	sidebyside.Long(t)
+	parallel.Long(t)
 	w := newDeployment(t, longOpenWait(t), "us-east", "eu-west")
 	w.publish(w.client("us-east"), 20)
 	w.holds("eu-west", "ORDERS@us-east", 20)
@@ -155,7 +155,7 @@ func TestOriginLearnsDeletionFromReturningRegion(t *testing.T) {
 // A region's deletion record does not match the origin's entry. The conflict is reported and the link halts. Neither
 // side is modified until an operator repairs the replica.
 func TestConflictingDeletionsHaltLink(t *testing.T) {
-	sidebyside.Long(t)
+	parallel.Long(t)
 	w := newDeployment(t, longOpenWait(t), "us-east", "eu-west")
 	w.publish(w.client("us-east"), 20)
 	w.holds("eu-west", "ORDERS@us-east", 20)

@@ -8,7 +8,7 @@ import (
 
 	"geomq/broker"
 	"geomq/geo"
-	"geomq/node/deletions"
+	"geomq/internal/logs/deletions"
 )
 
 // memDeletionStore is an in-memory Store that simulates a crash after left deletions.

@@ -7,8 +7,8 @@ import (
 
 	"geomq/geo/control"
 	"geomq/geo/sleep"
-	"geomq/node/gate"
-	"geomq/node/space"
+	"geomq/internal/logs/gate"
+	"geomq/internal/logs/space"
 )
 
 const (

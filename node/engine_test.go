@@ -11,7 +11,7 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // limitFileSize makes this process's writes fail beyond size bytes per file, like a failing disk. The returned function
@@ -39,7 +39,7 @@ func limitFileSize(t *testing.T, size uint64) (free func()) {
 // A broker whose engine rejects writes is restarted. Its workers restart, publishes resume after the last acknowledged
 // offset, and links resume in both directions.
 func TestBrokerRestartsAfterWriteFailure(t *testing.T) {
-	if sidebyside.Isolate(t) {
+	if parallel.Isolate(t) {
 		return
 	}
 	w := newDeployment(t, nil, "us-east", "eu-west")

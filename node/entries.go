@@ -6,7 +6,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/node/logs"
+	"geomq/internal/logs"
 )
 
 // entryNode adapts a Node for package entries.

@@ -8,7 +8,7 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/node/events"
+	"geomq/internal/control/events"
 )
 
 func event(origin geo.Region, offset geo.Offset) events.Event {

@@ -18,10 +18,10 @@ import (
 	"geomq/geo/group"
 	"geomq/geo/later"
 	"geomq/geo/states"
+	"geomq/internal/checkpoint/ends"
+	"geomq/internal/control/controllog"
+	"geomq/internal/logs"
 	"geomq/mirror"
-	"geomq/node/controllog"
-	"geomq/node/ends"
-	"geomq/node/logs"
 )
 
 // disks holds the simulated disk usage by data directory.

@@ -5,7 +5,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/node/logs"
+	"geomq/internal/logs"
 )
 
 // The flush policy in checkpoints and heartbeats determines what counts as lost after a power cut. It is per log,

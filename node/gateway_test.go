@@ -19,7 +19,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // dialGateway connects a reconnecting client to a gateway, which may still be starting.
@@ -86,7 +86,7 @@ func TestEmbeddedGatewayServesClientsAndMetrics(t *testing.T) {
 // brokerProcesses starts a region of three broker processes, each with a gateway.
 func brokerProcesses(t *testing.T, adjust ...func(*configs.Config)) (processes map[string]*geotest.Process, cfgs map[string]*configs.Config) {
 	t.Helper()
-	sidebyside.Deploy(t, 3)
+	parallel.Deploy(t, 3)
 	processes, cfgs = map[string]*geotest.Process{}, map[string]*configs.Config{}
 	seed, routes := geotest.FreePort(t), []string{geotest.FreePort(t), geotest.FreePort(t), geotest.FreePort(t)}
 	for i, cluster := range routes {
@@ -126,7 +126,7 @@ func brokerProcesses(t *testing.T, adjust ...func(*configs.Config)) (processes m
 // and the kill of its own.
 func TestGatewayClientsSurviveBrokerKills(t *testing.T) {
 	t.Parallel()
-	sidebyside.SkipInShort(t)
+	parallel.SkipInShort(t)
 	processes, cfgs := brokerProcesses(t)
 	alone, args := geotest.FreePort(t), []string{"gateway", "--region", "us-east"}
 	for _, cfg := range cfgs {

@@ -18,14 +18,14 @@ import (
 	"geomq/geo"
 	geostates "geomq/geo/states"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // A log goes from one queue to three, to two keyed by a header, and back to one, under load. In both regions, readers
 // get every message in order per key. An operation that a crash interrupts completes at the next start. A configuration
 // with a different count is reported but not applied.
 func TestQueueCountChangePreservesKeyOrder(t *testing.T) {
-	sidebyside.RunInShort(t)
+	parallel.RunInShort(t)
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	writer := w.write("orders", "us-east")

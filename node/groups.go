@@ -6,9 +6,9 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
-	"geomq/node/groups"
-	"geomq/node/logs"
-	"geomq/node/steps"
+	"geomq/internal/groups"
+	"geomq/internal/logs"
+	"geomq/internal/logs/steps"
 )
 
 // groupOperations is the admin API of consumer groups.

@@ -22,7 +22,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geotest"
-	"geomq/node/groups"
+	"geomq/internal/groups"
 )
 
 // replaced is a consumer that cannot be converted in place.

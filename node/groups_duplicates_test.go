@@ -15,7 +15,7 @@ import (
 	"geomq/geo/group"
 	decided "geomq/geo/states"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // processedBodies records the positions of the processed messages, by body.
@@ -105,7 +105,7 @@ func consumeUntilDone(ctx context.Context, c jetstream.Consumer, work func(jetst
 // gets the rest when us-east returns. In both cases the group skips the duplicates of acknowledged messages. It does
 // not skip those still in flight, or a different message with the same ID.
 func TestGroupSkipsCrossRegionDuplicates(t *testing.T) {
-	sidebyside.Long(t)
+	parallel.Long(t)
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	did := &processedBodies{done: map[string][]string{}}
 	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.created.*", Scope: group.Once, AckWait: 10 * time.Minute}); err != nil {

@@ -11,13 +11,13 @@ import (
 	"geomq/client"
 	"geomq/geo/group"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // A member is shut down while processing a message, more often than MaxDeliver. The message is not dead-lettered, but
 // one that fails still is.
 func TestMemberShutdownDoesNotDeadLetter(t *testing.T) {
-	sidebyside.Long(t)
+	parallel.Long(t)
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 2, AckWait: time.Second}); err != nil {
 		t.Fatal(err)

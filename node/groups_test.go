@@ -19,7 +19,7 @@ import (
 	"geomq/geo/group"
 	decided "geomq/geo/states"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 var threeRegions = []geo.Region{"us-east", "eu-west", "ap-south"}
@@ -259,7 +259,7 @@ func TestGroupScopes(t *testing.T) {
 
 // us-east fails with messages in flight. The failover region resumes at its position, and later hands the log back.
 func TestGroupFailoverAndFailback(t *testing.T) {
-	sidebyside.RunInShort(t)
+	parallel.RunInShort(t)
 	t.Parallel()
 	w := newDeployment(t, nil, threeRegions...)
 	did := &work{done: map[string][]geo.Region{}}
@@ -423,7 +423,7 @@ func TestGroupReset(t *testing.T) {
 
 // A message that members fail on is dead-lettered with its cause, is visible in all regions, and can be republished.
 func TestDeadLetters(t *testing.T) {
-	sidebyside.RunInShort(t)
+	parallel.RunInShort(t)
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 2, AckWait: time.Second}); err != nil {

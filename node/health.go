@@ -6,7 +6,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/node/gate"
+	"geomq/internal/logs/gate"
 )
 
 // storageProbation is how long a restarted broker must run before its storage counts as working. On a failed disk it may start

@@ -12,8 +12,8 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
-	"geomq/node/marks"
+	"geomq/geotest/parallel"
+	"geomq/internal/checkpoint"
 )
 
 // hole removes entries from a region's replica of us-east's log without a deletion record. It then stops the region,
@@ -41,7 +41,7 @@ func (w *deployment) hole(region geo.Region, powerCut bool, offsets ...geo.Range
 // unclean. Its own logs stay clean, because new epochs are slow.
 func (w *deployment) crashed(region geo.Region, powerCut bool) {
 	w.t.Helper()
-	mark, err := marks.Open(w.cfgs[region].Data)
+	mark, err := checkpoint.Open(w.cfgs[region].Data)
 	if err == nil {
 		err = mark.MarkRunning()
 	}
@@ -110,7 +110,7 @@ func (w *deployment) awaitChecked(region geo.Region) {
 
 // A replica with a hole is rebuilt automatically, but only if a power cut can explain the hole.
 func TestReplicaWithHoleIsRebuilt(t *testing.T) {
-	sidebyside.RunInShort(t)
+	parallel.RunInShort(t)
 	t.Parallel()
 	w := newFilled(t)
 	js := w.client("us-east")

@@ -8,16 +8,16 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/node/buckets"
-	"geomq/node/groups"
-	"geomq/node/groups/deadletters"
-	"geomq/node/later"
-	"geomq/node/lead"
-	"geomq/node/lifecycle"
-	"geomq/node/own"
-	"geomq/node/settings"
-	"geomq/node/steps"
-	"geomq/node/view"
+	"geomq/internal/delayed"
+	"geomq/internal/groups"
+	"geomq/internal/groups/deadletters"
+	"geomq/internal/kv"
+	"geomq/internal/lifecycle"
+	"geomq/internal/logs/lead"
+	"geomq/internal/logs/steps"
+	"geomq/internal/settings"
+	"geomq/internal/status/own"
+	"geomq/internal/view"
 )
 
 // registerFeatures lists everything that operations must consult. TestEveryFeatureIsRegistered fails if a component is
@@ -26,9 +26,9 @@ func registerFeatures(n *Node) {
 	n.features = lifecycle.Registry{Events: n.events, Features: []lifecycle.Feature{
 		groups.Lifecycle{Coordinator: n.groups},
 		deadletters.Lifecycle{Store: n.groups.Dead},
-		later.Lifecycle{Scheduler: n.later, Peers: &n.peers},
-		later.Lifecycle{Scheduler: n.later, Peers: &n.peers, Transactions: true},
-		buckets.Lifecycle{Manager: n.buckets},
+		delayed.Lifecycle{Scheduler: n.later, Peers: &n.peers},
+		delayed.Lifecycle{Scheduler: n.later, Peers: &n.peers, Transactions: true},
+		kv.Lifecycle{Manager: n.buckets},
 		view.Lifecycle{Manager: n.views},
 		own.Lifecycle{Monitor: n.own},
 		settings.Lifecycle{Users: n.users},

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -9,16 +10,18 @@ import (
 	"testing"
 
 	"geomq/configs"
-	"geomq/node/groups"
+	"geomq/internal/groups"
 )
 
-// infrastructure lists the packages below node that keep no state for applications on top of logs, or are part
+// infrastructure lists the packages below internal that keep no state for applications on top of logs, or are part
 // of a feature in their parent directory.
 var infrastructure = strings.Fields(`
-	alerts backups broadcast confirms controllog copies deletions dev directory doctor ends entries events fetches gate
-	groups/positions groups/repeats handover identity lead leafs lifecycle logs marks master master/election natslink
-	opening peers queues reach regions regions/places regions/votes replicas replicas/tuning requests retired rivals
-	space status steps taking unreplicated`)
+	broadcast checkpoint checkpoint/ends control/controllog control/events dev directory doctor export
+	failover failover/membership failover/votes groups/fetches groups/positions groups/repeats
+	ha/copies ha/handover ha/master ha/master/election identity lifecycle logadmin/entries logadmin/queues logadmin/retired
+	logs logs/deletions logs/gate logs/lead logs/requests logs/space logs/steps migrate peers reach recovery recovery/duplicates
+	replication replication/confirms replication/natslink replication/tuning replication/unreplicated
+	status status/alerts status/leafs`)
 
 func TestEveryFeatureIsRegistered(t *testing.T) {
 	matrix, err := os.ReadFile("../docs/design/lifecycle.md")
@@ -29,14 +32,14 @@ func TestEveryFeatureIsRegistered(t *testing.T) {
 	registerFeatures(n)
 	known := slices.Clone(infrastructure)
 	for _, f := range n.features.Features {
-		known = append(known, strings.TrimPrefix(reflect.TypeOf(f).PkgPath(), "geomq/node/"))
+		known = append(known, strings.TrimPrefix(reflect.TypeOf(f).PkgPath(), "geomq/internal/"))
 		if !strings.Contains(string(matrix), "`"+f.Name()+"`") {
 			t.Errorf("docs/design/lifecycle.md does not cover %s", f.Name())
 		}
 	}
-	err = filepath.WalkDir(".", func(path string, _ os.DirEntry, err error) error {
+	err = fs.WalkDir(os.DirFS("../internal"), ".", func(path string, _ os.DirEntry, err error) error {
 		if dir := filepath.ToSlash(filepath.Dir(path)); filepath.Ext(path) == ".go" && dir != "." && !slices.Contains(known, dir) {
-			t.Errorf("node/%s: implement lifecycle.Feature and add it to registerFeatures, or list the package as infrastructure", dir)
+			t.Errorf("internal/%s: implement lifecycle.Feature and add it to registerFeatures, or list the package as infrastructure", dir)
 			known = append(known, dir)
 		}
 		return err

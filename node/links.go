@@ -13,13 +13,13 @@ import (
 	"geomq/geo/certs"
 	"geomq/geo/entry"
 	"geomq/geo/states"
+	"geomq/internal/delayed"
+	"geomq/internal/failover"
+	"geomq/internal/groups/fetches"
+	"geomq/internal/logs/requests"
+	"geomq/internal/replication/confirms"
+	"geomq/internal/replication/natslink"
 	"geomq/mirror"
-	"geomq/node/confirms"
-	"geomq/node/fetches"
-	"geomq/node/later"
-	"geomq/node/natslink"
-	"geomq/node/regions"
-	"geomq/node/requests"
 )
 
 // newSlaveLink creates the link over which a slave replicates one of its region's logs, from the master or else from
@@ -45,7 +45,7 @@ func (n *Node) sendGroupUpdate(ctx context.Context, region geo.Region, update []
 		return nil, err
 	}
 	answer, err := n.dialer.Notify(ctx, region, text)
-	var m regions.Message
+	var m failover.Message
 	if err == nil {
 		err = json.Unmarshal(answer, &m)
 	}
@@ -53,7 +53,7 @@ func (n *Node) sendGroupUpdate(ctx context.Context, region geo.Region, update []
 	return m.Groups, err
 }
 
-func (n *Node) groupMessage(update []byte) regions.Message {
+func (n *Node) groupMessage(update []byte) failover.Message {
 	m := n.regions.NewMessage()
 	m.Groups = update
 	return m
@@ -61,7 +61,7 @@ func (n *Node) groupMessage(update []byte) regions.Message {
 
 // handleGroupUpdate applies the group update in a message and returns the reply, or nil if the message has no update.
 func (n *Node) handleGroupUpdate(text []byte) json.RawMessage {
-	var m regions.Message
+	var m failover.Message
 	if json.Unmarshal(text, &m) != nil || len(m.Groups) == 0 {
 		return nil
 	}
@@ -126,7 +126,7 @@ func (n *Node) listenerAs(name geo.Region) *natslink.Listener {
 
 // relay handles a request that another region has sent with Dialer.Put.
 func (n *Node) relay(ctx context.Context, m *nats.Msg) []byte {
-	if strings.HasPrefix(m.Subject, later.PeerSubject) {
+	if strings.HasPrefix(m.Subject, delayed.PeerSubject) {
 		return n.later.Relay(ctx, m)
 	}
 	return n.buckets.Store(ctx, m)

@@ -5,7 +5,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/node/settings"
+	"geomq/internal/settings"
 )
 
 // TestDataLinksShareTheNodesAdmission: admission limits concurrent connection attempts only if all

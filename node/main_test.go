@@ -3,7 +3,7 @@ package node_test
 import (
 	"testing"
 
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
-func TestMain(m *testing.M) { sidebyside.Run(m, sidebyside.All) }
+func TestMain(m *testing.M) { parallel.Run(m, parallel.All) }

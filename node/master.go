@@ -3,7 +3,7 @@ package node
 import (
 	"context"
 
-	"geomq/node/logs"
+	"geomq/internal/logs"
 )
 
 // masterWorker runs the workers of the region's own logs as master or as slave.

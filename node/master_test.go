@@ -17,15 +17,15 @@ import (
 	"geomq/geo/entry"
 	"geomq/geo/group"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // newPairDeployment starts us-east with a master and a slave, and eu-west with one node as their witness. Its maps are
 // keyed by node name.
 func newPairDeployment(t *testing.T, changes ...func(*configs.Config)) *deployment {
 	t.Helper()
-	sidebyside.SkipInShort(t)
-	sidebyside.Deploy(t, 3)
+	parallel.SkipInShort(t)
+	parallel.Deploy(t, 3)
 	w := emptyDeployment(t)
 	data, seed := t.TempDir(), geotest.FreePort(t)
 	for _, name := range []geo.Region{"eu-west-1", "us-east-1", "us-east-2"} {
@@ -75,7 +75,7 @@ func (w *deployment) master() (master, slave geo.Region) {
 // After a clean shutdown of the master, the slave has all its messages and continues the log. The other region's link
 // resumes automatically.
 func TestSlaveTakesOverAfterCleanShutdown(t *testing.T) {
-	sidebyside.RunInShort(t)
+	parallel.RunInShort(t)
 	t.Parallel()
 	w := newPairDeployment(t)
 	master, slave := w.master()

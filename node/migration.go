@@ -5,8 +5,8 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	"geomq/node/groups"
-	"geomq/node/logs"
+	"geomq/internal/groups"
+	"geomq/internal/logs"
 )
 
 // migrationNode adapts a Node for package taking, which migrates streams into logs.

@@ -24,44 +24,44 @@ import (
 	"geomq/geo/states"
 	"geomq/geo/users"
 	"geomq/geo/vote"
+	"geomq/internal/broadcast"
+	"geomq/internal/checkpoint"
+	"geomq/internal/control/controllog"
+	"geomq/internal/control/events"
+	"geomq/internal/delayed"
+	"geomq/internal/failover"
+	"geomq/internal/failover/membership"
+	"geomq/internal/groups"
+	"geomq/internal/groups/deadletters"
+	"geomq/internal/groups/positions"
+	"geomq/internal/ha/copies"
+	"geomq/internal/ha/handover"
+	"geomq/internal/ha/master"
+	"geomq/internal/ha/master/election"
+	"geomq/internal/identity"
+	"geomq/internal/kv"
+	"geomq/internal/lifecycle"
+	"geomq/internal/logadmin/entries"
+	"geomq/internal/logadmin/queues"
+	"geomq/internal/logadmin/retired"
+	"geomq/internal/logs"
+	"geomq/internal/logs/gate"
+	"geomq/internal/logs/lead"
+	"geomq/internal/logs/space"
+	"geomq/internal/migrate"
+	"geomq/internal/peers"
+	"geomq/internal/recovery"
+	"geomq/internal/recovery/duplicates"
+	"geomq/internal/replication"
+	"geomq/internal/replication/natslink"
+	"geomq/internal/settings"
+	"geomq/internal/status"
+	"geomq/internal/status/alerts"
+	"geomq/internal/status/leafs"
+	"geomq/internal/status/own"
+	"geomq/internal/view"
 	"geomq/mirror"
 	"geomq/mirror/scrub"
-	"geomq/node/alerts"
-	"geomq/node/broadcast"
-	"geomq/node/buckets"
-	"geomq/node/controllog"
-	"geomq/node/copies"
-	"geomq/node/entries"
-	"geomq/node/events"
-	"geomq/node/gate"
-	"geomq/node/groups"
-	"geomq/node/groups/deadletters"
-	"geomq/node/groups/positions"
-	"geomq/node/handover"
-	"geomq/node/identity"
-	"geomq/node/later"
-	"geomq/node/lead"
-	"geomq/node/leafs"
-	"geomq/node/lifecycle"
-	"geomq/node/logs"
-	"geomq/node/marks"
-	"geomq/node/master"
-	"geomq/node/master/election"
-	"geomq/node/natslink"
-	"geomq/node/opening"
-	"geomq/node/own"
-	"geomq/node/peers"
-	"geomq/node/queues"
-	"geomq/node/regions"
-	"geomq/node/regions/places"
-	"geomq/node/replicas"
-	"geomq/node/retired"
-	"geomq/node/rivals"
-	"geomq/node/settings"
-	"geomq/node/space"
-	"geomq/node/status"
-	"geomq/node/taking"
-	"geomq/node/view"
 )
 
 // leaveTimeout limits how long a closing node announces its departure over gossip.
@@ -89,14 +89,14 @@ type Node struct {
 	admission      mirror.Admission
 	records        *logs.Records
 	store          *logs.Store
-	dataDir        *marks.DataDir
+	dataDir        *checkpoint.DataDir
 	control        *controllog.Writer
 	recent         *events.Recent
 	events         events.Recorder
 	peers          peers.Peers
 	disk           *space.Space
-	unloaded       opening.Unloaded
-	recovery       *opening.Manager
+	unloaded       recovery.Unloaded
+	recovery       *recovery.Manager
 	retired        *retired.Manager
 	retiredWorkers retiredWorkers
 	pace           *scrub.RateLimiter // nil if scrubbing is disabled
@@ -105,25 +105,25 @@ type Node struct {
 	witness        *election.Witness
 	workers        workerSet
 	queues         *queues.Manager
-	replicas       *replicas.Manager
+	replicas       *replication.Manager
 	views          *view.Manager
 	broadcast      *broadcast.Service
-	migration      *taking.Migrator
+	migration      *migrate.Migrator
 	ledger         entries.Ledger
 	status         *status.Collector
-	decisions      regions.Decisions
-	regions        *regions.Controller
-	membership     *places.Registry
+	decisions      failover.Decisions
+	regions        *failover.Controller
+	membership     *membership.Registry
 	settings       *settings.File
 	users          *settings.Users // nil without a users file
 	handover       *handover.Balancer
 	copies         *copies.Reconciler
 	gate           *gate.Gate
-	duplicates     *rivals.Guard
+	duplicates     *duplicates.Guard
 	alerts         *alerts.Watcher
 	own            *own.Monitor
-	bucketDefs     *buckets.Definitions
-	buckets        *buckets.Manager
+	bucketDefs     *kv.Definitions
+	buckets        *kv.Manager
 	leafs          *leafs.Monitor
 	group          sync.WaitGroup
 
@@ -131,7 +131,7 @@ type Node struct {
 	dead      *deadletters.Logs
 	groups    *groups.Coordinator
 	catalog   catalog
-	later     *later.Scheduler
+	later     *delayed.Scheduler
 
 	features    lifecycle.Registry
 	definitions *lifecycle.DefinitionCopier
@@ -143,7 +143,7 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, problems
 	}
-	bucketDefs, err := places.Open(cfg)
+	bucketDefs, err := membership.Open(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -183,7 +183,7 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 		n.log.Warn("the configured regions differ from the recorded membership, which takes precedence; change it with geomq region add or geomq region remove", "named", file, "are", cfg.Regions)
 	}
 	n.dead, n.alerts = deadletters.NewLogs(n.now, n.log), n.newAlerts()
-	n.bucketDefs = buckets.NewDefinitions(cfg, n.log)
+	n.bucketDefs = kv.NewDefinitions(cfg, n.log)
 	n.logs = logs.Configured{Config: cfg, Logs: func() []configs.Log { return n.now().Logs }, Implicit: func() []configs.Log { return slices.Concat(n.dead.All(), n.now().LaterLogs(), n.bucketDefs.Logs()) }}
 	n.disk = n.newSpace()
 	if n.cfg.Scrub.Rate > 0 {
@@ -311,10 +311,10 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 		id, err := geo.ParseCommitLog(stream)
 		return err == nil && n.logs.Flushes(id) && !n.cfg.Broker.Elects() // with elections, another node may have accepted messages
 	}
-	if n.dataDir, err = marks.OpenDataDir(n.cfg.Data, n.cfg.Region, n.cfg.Broker.Clustered(), flushed); err != nil {
+	if n.dataDir, err = checkpoint.OpenDataDir(n.cfg.Data, n.cfg.Region, n.cfg.Broker.Clustered(), flushed); err != nil {
 		return nil, err
 	}
-	if n.unloaded, err = opening.RepairStreams(n.cfg.Data, n.dataDir.UncleanReason(), n.cfg.Broker.Clustered(), n.log); err != nil {
+	if n.unloaded, err = recovery.RepairStreams(n.cfg.Data, n.dataDir.UncleanReason(), n.cfg.Broker.Clustered(), n.log); err != nil {
 		return nil, err
 	}
 	migration := n.loadGroups()
@@ -334,7 +334,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	n.catalog.node, cfg.Catalog = n, &n.catalog
 	cfg.Plain, cfg.Lazy = func(empty bool) bool { return n.replicas.Plain(empty) }, func(id geo.CommitLog) bool { return !n.logs.Flushes(id) }
 	if n.cfg.Broker.Clustered() && n.dataDir.Mark.NeedsRejoin() {
-		opening.ConfigureUncleanBroker(&cfg, n.cfg.Logs, n.dataDir)
+		recovery.ConfigureUncleanBroker(&cfg, n.cfg.Logs, n.dataDir)
 	}
 	if n.broker, err = broker.Open(ctx, cfg); err != nil {
 		return nil, err

@@ -19,7 +19,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 	"geomq/node"
 )
 
@@ -49,8 +49,8 @@ type deployment struct {
 
 func newDeployment(t testing.TB, adjust func(*configs.Config), regions ...geo.Region) *deployment {
 	t.Helper()
-	sidebyside.SkipInShort(t)
-	sidebyside.Deploy(t, len(regions))
+	parallel.SkipInShort(t)
+	parallel.Deploy(t, len(regions))
 	w := emptyDeployment(t)
 	data := t.TempDir()
 	seed := geotest.FreePort(t)
@@ -184,7 +184,7 @@ func (w *deployment) holds(region geo.Region, stream string, last uint64) {
 }
 
 func TestLogsReplicateAtSameOffsets(t *testing.T) {
-	sidebyside.RunInShort(t)
+	parallel.RunInShort(t)
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
 	const n = 3000

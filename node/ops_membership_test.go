@@ -13,7 +13,7 @@ import (
 	"geomq/geo"
 	geostates "geomq/geo/states"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // awaitRegions waits until a node lists exactly these regions.
@@ -117,7 +117,7 @@ func TestAddAndRemoveRegion(t *testing.T) {
 // region that was removed meanwhile. That region can rejoin too when only us-east is left, although it last knew
 // us-east as removed.
 func TestRemovedRegionForwardsItsOwnAddition(t *testing.T) {
-	sidebyside.Long(t)
+	parallel.Long(t)
 	w := newDeployment(t, quickFailover, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {
 		w.awaitState(region, geostates.Up, region)

@@ -13,7 +13,7 @@ import (
 	"geomq/geo"
 	geostates "geomq/geo/states"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // tryPublish publishes one message in a region, without retries.
@@ -24,7 +24,7 @@ func (w *deployment) tryPublish(region geo.Region) error {
 
 // A region is drained and failed back. Operations that do not fit its state are refused.
 func TestDrainAndFailback(t *testing.T) {
-	sidebyside.RunInShort(t)
+	parallel.RunInShort(t)
 	t.Parallel()
 	w := newDeployment(t, quickFailover, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {

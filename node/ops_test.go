@@ -14,7 +14,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // held returns a region's entries of us-east's log.
@@ -81,7 +81,7 @@ func ignoreSteps(admin.Step) {}
 
 // A purge has the same result in every region. Keep counts entries, not holes.
 func TestPurge(t *testing.T) {
-	sidebyside.RunInShort(t)
+	parallel.RunInShort(t)
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	w.publish(w.client("us-east"), 100) // subjects orders.created.0 to 6

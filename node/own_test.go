@@ -12,13 +12,13 @@ import (
 
 	"geomq/configs"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // A client's own bucket rejects writes while the disk is full or own.max_bytes is exceeded. Surviving regions report
 // the client streams of a stopped region.
 func TestClientStreamsRespectDiskLimits(t *testing.T) {
-	sidebyside.Long(t)
+	parallel.Long(t)
 	w := newDeployment(t, func(c *configs.Config) { c.Own.MaxBytes = 1 << 20 }, "us-east", "eu-west")
 	js := w.client("us-east")
 	kv, err := js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "conf"})

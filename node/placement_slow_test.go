@@ -21,15 +21,15 @@ import (
 	"geomq/geo"
 	"geomq/geo/sleep"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // TestSlowMultiMaster kills one of three brokers that share a log's queues. Its queues are unavailable, while the
 // others continue and take all unkeyed messages. After its restart, every acknowledged message is stored once and in
 // order.
 func TestSlowMultiMaster(t *testing.T) {
-	sidebyside.Long(t)
-	sidebyside.SkipInShort(t)
+	parallel.Long(t)
+	parallel.SkipInShort(t)
 	spread := geo.Spread{Queues: 6, Key: 3}
 	processes, cfgs := brokerProcesses(t, func(c *configs.Config) {
 		c.Logs[0].Mode, c.Logs[0].Queues, c.Logs[0].Key.Token = configs.ModeMultiMaster, spread.Queues, spread.Key
@@ -235,7 +235,7 @@ func dialNode(t *testing.T, cfg *configs.Config) jetstream.JetStream {
 // All queues are moved to one broker and rebalanced under load. Replication continues and no acknowledged message is
 // lost. Then a dead-letter log is added.
 func TestSlowQueueRebalance(t *testing.T) {
-	sidebyside.Long(t)
+	parallel.Long(t)
 	w, brokers := newCluster(t, func(c *configs.Config) {
 		c.Logs[0].Mode, c.Logs[0].Queues, c.Logs[0].Key.Token = configs.ModeMultiMaster, 3, 3
 	})

@@ -9,11 +9,11 @@ import (
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/node/controllog"
-	"geomq/node/ends"
-	"geomq/node/logs"
-	"geomq/node/status"
-	"geomq/node/unreplicated"
+	"geomq/internal/checkpoint/ends"
+	"geomq/internal/control/controllog"
+	"geomq/internal/logs"
+	"geomq/internal/replication/unreplicated"
+	"geomq/internal/status"
 )
 
 // plan creates the node's workers: first for the control logs, then for the configured logs and their stored former

@@ -3,7 +3,7 @@ package node
 import (
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/node/queues"
+	"geomq/internal/logadmin/queues"
 )
 
 // queueNode adapts a Node for package queues.

@@ -16,7 +16,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/gossip"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 	"geomq/node"
 )
 
@@ -69,7 +69,7 @@ func (c *changingName) LookupNetIP(_ context.Context, _, host string) ([]netip.A
 // A node starts before its advertised name resolves, and the name's address then changes.
 func TestSlowNodeFollowsAdvertisedName(t *testing.T) {
 	t.Parallel()
-	sidebyside.Deploy(t, 1)
+	parallel.Deploy(t, 1)
 	cfg := configs.Defaults()
 	cfg.Region, cfg.Data, cfg.Listen = "us-east", t.TempDir(), listen(t)
 	cfg.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}}

@@ -13,14 +13,14 @@ import (
 
 	"geomq/geo"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // An origin's data directory is rolled back by 100 entries. Publishes are blocked until the replica has reported its
 // end. The lost entries are recovered, and the log continues at unused offsets. Retries of recovered messages are
 // deduplicated, also after another restart.
 func TestOriginRecoversFromOldDisk(t *testing.T) {
-	sidebyside.RunInShort(t)
+	parallel.RunInShort(t)
 	t.Parallel()
 	w := newDeployment(t, longOpenWait(t), "us-east", "eu-west")
 	w.publish(w.client("us-east"), 100)

@@ -19,8 +19,8 @@ import (
 	"geomq/geo/control"
 	"geomq/geo/gossip"
 	"geomq/geotest"
+	"geomq/internal/replication/natslink"
 	"geomq/mirror"
-	"geomq/node/natslink"
 )
 
 // issue creates a loopback certificate for a node of region.

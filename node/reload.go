@@ -11,7 +11,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/users"
-	"geomq/node/logs"
+	"geomq/internal/logs"
 )
 
 // restartWarningInterval is how often the consequences of a pending restart are assessed.

@@ -15,7 +15,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // reload changes the configuration of the nodes and reloads it.
@@ -65,7 +65,7 @@ var payments = configs.Log{Name: "PAYMENTS", Topics: []geo.Topic{"payments.>"}}
 // A reload adds logs and changes limits without disturbing other logs. Settings that need a restart are reported, and
 // an invalid file changes nothing.
 func TestReloadAppliesConfiguration(t *testing.T) {
-	sidebyside.RunInShort(t)
+	parallel.RunInShort(t)
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	js := w.client("us-east")

@@ -6,27 +6,27 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	"geomq/node/replicas"
+	"geomq/internal/replication"
 )
 
 // replicaNode adapts a Node for package replicas.
 type replicaNode struct{ node *Node }
 
-func (r replicaNode) Copies() (all []*replicas.Copy) {
+func (r replicaNode) Copies() (all []*replication.Copy) {
 	for _, d := range r.node.workers.all() {
 		all = append(all, d.copy)
 	}
 	return all
 }
 
-func (r replicaNode) CopyOf(id geo.CommitLog) *replicas.Copy {
+func (r replicaNode) CopyOf(id geo.CommitLog) *replication.Copy {
 	if d := r.node.workers.of(id); d != nil {
 		return d.copy
 	}
 	return nil
 }
 
-func (r replicaNode) Replica(stream string) (*replicas.Copy, error) {
+func (r replicaNode) Replica(stream string) (*replication.Copy, error) {
 	log, err := r.node.ledger.Led(stream)
 	if err != nil {
 		return nil, err

@@ -6,7 +6,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/node/logs"
+	"geomq/internal/logs"
 )
 
 // retiredWorkers holds idle workers for operations on retired logs. They are not in the node's workerSet.

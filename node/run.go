@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"geomq/configs"
-	"geomq/node/settings"
+	"geomq/internal/settings"
 )
 
 // errRestart is returned by Node.Run when the node must restart to apply a change that cannot be made while it runs.

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"geomq/configs"
-	"geomq/node/marks"
+	"geomq/internal/checkpoint"
 )
 
 // Node credentials derive from the gossip key and rotate with it at runtime. The secret in the subjects of a broker's
@@ -48,7 +48,7 @@ func brokerSecrets(cfg *configs.Config) (storageSecret []byte, keys [][]byte, er
 
 // loadOrCreateSecret reads the secret at path. If the file does not exist, it creates it with initial.
 func loadOrCreateSecret(path string, initial []byte) ([]byte, error) {
-	text, err := marks.Load(path)
+	text, err := checkpoint.Load(path)
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func loadOrCreateSecret(path string, initial []byte) ([]byte, error) {
 		if _, err := os.Stat(path); err == nil { // a new secret would not match the existing streams
 			return nil, errors.New("the file is corrupt")
 		}
-		return initial, marks.Save(path, []byte(hex.EncodeToString(initial)))
+		return initial, checkpoint.Save(path, []byte(hex.EncodeToString(initial)))
 	}
 	return hex.DecodeString(string(text))
 }

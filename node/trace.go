@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"geomq/admin"
-	"geomq/node/groups"
+	"geomq/internal/groups"
 )
 
 // tracer finds messages and adds their state in each consumer group.

@@ -15,7 +15,7 @@ import (
 	"geomq/configs"
 	"geomq/geo/gateway"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // Publishes are rejected beyond max_unreplicated, unless an operator admits them, and resume when the links have caught
@@ -74,7 +74,7 @@ func TestMaxUnreplicatedRejectsPublishes(t *testing.T) {
 
 // With action slow, a gateway delays publishes increasingly, but accepts them.
 func TestMaxUnreplicatedAppliesBackpressure(t *testing.T) {
-	sidebyside.Long(t)
+	parallel.Long(t)
 	w := newDeployment(t, func(c *configs.Config) {
 		c.Listen.Gateway = "127.0.0.1:0"
 		c.Logs[0].MaxUnreplicated = configs.MaxUnreplicated{Entries: 50, Action: configs.ActionSlow}

@@ -15,7 +15,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // readView reads the first count entries of a region's view as a plain NATS client.
@@ -47,7 +47,7 @@ func (w *deployment) readView(region geo.Region, count int) []jetstream.Msg {
 
 // Every region's view has each key once, even if several logs have it, and clients cannot modify the view.
 func TestViewHasEachKeyOnce(t *testing.T) {
-	sidebyside.RunInShort(t)
+	parallel.RunInShort(t)
 	t.Parallel()
 	regions := []geo.Region{"us-east", "eu-west"}
 	w := newDeployment(t, func(c *configs.Config) { c.Logs[0].View = true }, regions...)

@@ -8,15 +8,15 @@ import (
 
 	"geomq/broker"
 	"geomq/geo/sleep"
-	"geomq/node/controllog"
-	"geomq/node/gate"
-	"geomq/node/groups/deadletters"
-	"geomq/node/logs"
-	"geomq/node/opening"
-	"geomq/node/queues"
-	"geomq/node/replicas"
-	"geomq/node/status"
-	"geomq/node/unreplicated"
+	"geomq/internal/control/controllog"
+	"geomq/internal/groups/deadletters"
+	"geomq/internal/logadmin/queues"
+	"geomq/internal/logs"
+	"geomq/internal/logs/gate"
+	"geomq/internal/recovery"
+	"geomq/internal/replication"
+	"geomq/internal/replication/unreplicated"
+	"geomq/internal/status"
 )
 
 // worker handles one CommitLog. At the origin it recovers and seals the log, and elsewhere it replicates it. In a
@@ -25,8 +25,8 @@ type worker struct {
 	*logs.Log
 	node   *Node
 	queue  *queues.Queue
-	copy   *replicas.Copy
-	origin *opening.Origin
+	copy   *replication.Copy
+	origin *recovery.Origin
 
 	unreplicated *unreplicated.Log
 	statusLog    *status.Log

@@ -5,10 +5,10 @@ import (
 	"sync"
 
 	"geomq/geo"
-	"geomq/node/logs"
-	"geomq/node/opening"
-	"geomq/node/queues"
-	"geomq/node/status"
+	"geomq/internal/logadmin/queues"
+	"geomq/internal/logs"
+	"geomq/internal/recovery"
+	"geomq/internal/status"
 )
 
 // workerSet holds the worker of each CommitLog. New queues are added at runtime. Only the logs of buckets are ever
@@ -47,7 +47,7 @@ func (r *workerSet) queues() (all []*queues.Queue) {
 	return all
 }
 
-func (r *workerSet) origins() (all []*opening.Origin) {
+func (r *workerSet) origins() (all []*recovery.Origin) {
 	for _, d := range r.all() {
 		all = append(all, d.origin)
 	}

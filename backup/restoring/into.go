@@ -21,8 +21,8 @@ import (
 	"geomq/geo/files"
 	"geomq/geo/ports"
 	"geomq/geo/users"
-	"geomq/node/backups"
-	"geomq/node/marks"
+	"geomq/internal/checkpoint"
+	"geomq/internal/export"
 )
 
 var (
@@ -83,7 +83,7 @@ func Into(ctx context.Context, r Config, nodes ...*configs.Config) (found []Diff
 		found = append(found, slices.DeleteFunc(differences, func(d Difference) bool { return slices.Contains(found, d) })...)
 	}
 	for _, cfg := range nodes {
-		if err := marks.RecordBackup(cfg.Data, r.Index.Began, r.ceilings(cfg)); err != nil {
+		if err := checkpoint.RecordBackup(cfg.Data, r.Index.Began, r.ceilings(cfg)); err != nil {
 			return nil, err
 		}
 		if err := r.commit(cfg.Data, stagingPath(cfg)); err != nil {
@@ -136,7 +136,7 @@ func validate(r Config, nodes []*configs.Config) error {
 			return fmt.Errorf("%w: two nodes have the name %s, or share the directory %s", ErrConfig, cfg.Node, cfg.Data)
 		case cfg.Gossip.Key != nodes[0].Gossip.Key:
 			return fmt.Errorf("%w: the nodes have different gossip keys", ErrConfig)
-		case backups.Deployment(secret) == of.Deployment && !r.Rejoin:
+		case export.Deployment(secret) == of.Deployment && !r.Rejoin:
 			return ErrSame
 		}
 		names[cfg.Node], names[cfg.Data] = true, true
@@ -223,10 +223,10 @@ func (r Config) open(ctx context.Context, nodes []*configs.Config) ([]*broker.Br
 
 // commit atomically moves the staged files into the data directory.
 func (r Config) commit(data, stagingPath string) error {
-	if err := marks.FsyncTree(stagingPath); err != nil {
+	if err := checkpoint.FsyncTree(stagingPath); err != nil {
 		return err
 	}
-	for _, name := range backups.StateFiles {
+	for _, name := range export.StateFiles {
 		text, is := r.Index.Region.Files[name]
 		if !is {
 			continue

@@ -18,8 +18,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
-	"geomq/node/groups/deadletters"
-	"geomq/node/taking"
+	"geomq/internal/groups/deadletters"
+	"geomq/internal/migrate"
 )
 
 // ledger is the stream of acknowledged entries that are in no log any more.
@@ -201,7 +201,7 @@ func withMigrationPaused(s saved.Stream) (saved.Stream, error) {
 	if err := json.Unmarshal(cfg["metadata"], &about); err != nil || about[metadata.TakingKey] == "" {
 		return s, err
 	}
-	taken, why, err := taking.Suspend(log.Log, about[metadata.TakenKey])
+	taken, why, err := migrate.Suspend(log.Log, about[metadata.TakenKey])
 	if err != nil {
 		return s, err
 	}

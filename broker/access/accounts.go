@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 )
 
 // Accounts returns the accounts section of the server configuration. It isolates clients from links: clients cannot see
@@ -16,7 +16,7 @@ func Accounts(secret []byte, domain string, teams []string) string {
 		return fmt.Sprintf("{user: %q, password: %q}", name, Password(secret, name))
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "accounts {\n  %s {\n    jetstream: enabled\n    mappings {\n", datafolder.AppAccount)
+	fmt.Fprintf(&b, "accounts {\n  %s {\n    jetstream: enabled\n    mappings {\n", datadir.AppAccount)
 	for _, m := range appMappings() {
 		fmt.Fprintf(&b, "      %q: %q\n", m[0], m[1])
 	}

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"sync"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/ingest"
 	"geomq/broker/jsapi"
 	"geomq/broker/private"
@@ -46,7 +46,7 @@ func (l *Log) writer() *private.Writer {
 	if s == nil {
 		return nil
 	}
-	w, err := private.WriterOf(s, datafolder.AppAccount, l.ID.Stream())
+	w, err := private.WriterOf(s, datadir.AppAccount, l.ID.Stream())
 	if err != nil {
 		l.API.Log.Debug("direct writes are unavailable; writing the log over a connection", "log", l.ID.String(), "err", err)
 		return nil
@@ -94,7 +94,7 @@ func (l *Log) skipRange(ctx context.Context, r geo.Range) (done bool, err error)
 	if w := l.writer(); w != nil && w.Replicated() {
 		return true, l.skipReplicated(ctx, w, r)
 	}
-	stream, err := private.StreamOf(s, datafolder.AppAccount, l.ID.Stream())
+	stream, err := private.StreamOf(s, datadir.AppAccount, l.ID.Stream())
 	if err != nil {
 		return false, nil
 	}

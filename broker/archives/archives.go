@@ -30,7 +30,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/jsapi"
 	"geomq/broker/private"
 	"geomq/broker/teams"
@@ -61,7 +61,7 @@ type Archives struct {
 
 func account(team string) string {
 	if team == "" {
-		return datafolder.AppAccount
+		return datadir.AppAccount
 	}
 	return teams.Account(team)
 }

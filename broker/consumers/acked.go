@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/jsapi"
 	"geomq/broker/private"
 	"geomq/geo"
@@ -12,13 +12,13 @@ import (
 
 // AckedStamp returns a cheap value that changes whenever the result of Acked does.
 func (l *Log) AckedStamp(name string) private.Stamp {
-	return private.AckedStamp(datafolder.Stream(l.api.Data, l.id.Stream()), name)
+	return private.AckedStamp(datadir.Stream(l.api.Data, l.id.Stream()), name)
 }
 
 // Acked reads a consumer's acknowledgement state, which is empty for an unused consumer. In a cluster, this server must
 // have a copy of the log.
 func (l *Log) Acked(name string) (private.Acked, error) {
-	acked, err := private.ReadAcked(datafolder.Stream(l.api.Data, l.id.Stream()), name)
+	acked, err := private.ReadAcked(datadir.Stream(l.api.Data, l.id.Stream()), name)
 	if err != nil {
 		return private.Acked{}, fmt.Errorf("read the state of consumer %s of %s: %w", name, l.id, err)
 	}

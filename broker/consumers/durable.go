@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/jsapi"
 	"geomq/broker/private"
 	"geomq/geo"
@@ -131,7 +131,7 @@ func LocalDurables(s *server.Server) (all []DurableName, err error) {
 	if s == nil {
 		return nil, server.ErrServerNotRunning
 	}
-	info, err := s.Jsz(&server.JSzOptions{Account: datafolder.AppAccount, Streams: true, Consumer: true, Config: true, Limit: 1 << 20})
+	info, err := s.Jsz(&server.JSzOptions{Account: datadir.AppAccount, Streams: true, Consumer: true, Config: true, Limit: 1 << 20})
 	if err != nil {
 		return nil, fmt.Errorf("list durable consumers: %w", err)
 	}

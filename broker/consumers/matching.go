@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/private"
 	"geomq/geo"
 )
@@ -29,7 +29,7 @@ func (l *Log) matching(topic geo.Topic, r geo.Range, limit int) (found geo.Range
 	if s == nil {
 		return nil, 0, server.ErrServerNotRunning
 	}
-	store, err := private.StoreOf(s, datafolder.AppAccount, l.id.Stream())
+	store, err := private.StoreOf(s, datadir.AppAccount, l.id.Stream())
 	if err != nil {
 		return nil, 0, fmt.Errorf("search %s for %s: %w", l.id, topic, err)
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/private"
 )
 
@@ -56,7 +56,7 @@ func (e *Server) SyncDirectories(name string) error {
 		return nil
 	}
 	s := e.Running()
-	stream, err := private.StreamOf(s, datafolder.AppAccount, name)
+	stream, err := private.StreamOf(s, datadir.AppAccount, name)
 	if err != nil {
 		return nil
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/geo/certs"
 )
 
@@ -21,7 +21,7 @@ const recoveredNotice = "Took %s to start JetStream"
 
 // divergedBucket matches a write error that no restart repairs. When the leader of an empty mirror skips to its source's
 // first offset, nats-server 2.15.3 does not tell the followers. If a gap follows, they fail whenever they replay it.
-var divergedBucket = regexp.MustCompile(`stream '` + datafolder.AppAccount + ` > (KV_[^']+)' ` + writeError + `: expected sequence does not match store`)
+var divergedBucket = regexp.MustCompile(`stream '` + datadir.AppAccount + ` > (KV_[^']+)' ` + writeError + `: expected sequence does not match store`)
 
 // serverLog forwards the server's log to slog and records write errors and the last error. With a custom logger the
 // server's Fatalf does not exit, so the last error is the only information about a failed start.

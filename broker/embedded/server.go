@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/access"
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/jsapi"
 	"geomq/broker/private"
 	"geomq/broker/routes"
@@ -274,7 +274,7 @@ func (e *Server) launch(ctx context.Context) error {
 	if err := e.checkPorts(); err != nil {
 		return err
 	}
-	if err := datafolder.CompleteRemovals(e.cfg.Data); err != nil {
+	if err := datadir.CompleteRemovals(e.cfg.Data); err != nil {
 		return fmt.Errorf("%w: complete removals: %w", ErrStart, err)
 	}
 	path, err := writeServerConfig(e.cfg)

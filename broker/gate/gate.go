@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/keyed"
 	"geomq/broker/members"
 	"geomq/broker/wire"
@@ -87,7 +87,7 @@ func (g *Gate) Shut(topics []geo.Topic) error {
 		if err := shut(g.cfg.Server(), topic); err != nil {
 			return err
 		}
-		if app, err := g.cfg.Server().LookupAccount(datafolder.AppAccount); err == nil {
+		if app, err := g.cfg.Server().LookupAccount(datadir.AppAccount); err == nil {
 			g.removeMappings(app, g.spread[topic], []Mapping{{Source: string(topic)}})
 		}
 		delete(g.spread, topic)
@@ -105,7 +105,7 @@ func (g *Gate) Admit(topics []geo.Topic) error {
 	if err := g.permit(); err != nil {
 		return err
 	}
-	app, err := g.cfg.Server().LookupAccount(datafolder.AppAccount)
+	app, err := g.cfg.Server().LookupAccount(datadir.AppAccount)
 	for _, topic := range topics {
 		if err == nil {
 			g.removeMappings(app, append(g.spread[topic], Mapping{Source: string(topic)}), nil)
@@ -155,7 +155,7 @@ func (g *Gate) Install(s *server.Server, use func()) error {
 			return err
 		}
 	}
-	app, err := s.LookupAccount(datafolder.AppAccount)
+	app, err := s.LookupAccount(datadir.AppAccount)
 	if err != nil {
 		return err
 	}
@@ -166,7 +166,7 @@ func (g *Gate) Install(s *server.Server, use func()) error {
 func (g *Gate) Close() { g.closeRouters(func(*keyed.Router) bool { return true }) }
 
 func shut(s *server.Server, topic geo.Topic) error {
-	app, err := s.LookupAccount(datafolder.AppAccount)
+	app, err := s.LookupAccount(datadir.AppAccount)
 	if err != nil {
 		return fmt.Errorf("block publishes to %s: %w", topic, err)
 	}

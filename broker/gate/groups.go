@@ -5,7 +5,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/jsapi"
 )
 
@@ -28,7 +28,7 @@ func (g *Gate) HoldMembers(groups ...string) error {
 
 // redirectPulls maps pull requests to Config.Members.
 func (g *Gate) redirectPulls(s *server.Server) error {
-	app, err := s.LookupAccount(datafolder.AppAccount)
+	app, err := s.LookupAccount(datadir.AppAccount)
 	if err == nil {
 		err = g.cfg.Members.Redirect(app)
 	}
@@ -122,7 +122,7 @@ func (g *Gate) intercept(s *server.Server, name string) (err error) {
 	if g.cfg.Members != nil { // not a cluster
 		return nil
 	}
-	app, err := s.LookupAccount(datafolder.AppAccount)
+	app, err := s.LookupAccount(datadir.AppAccount)
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/keyed"
 	"geomq/geo"
 )
@@ -36,7 +36,7 @@ func (g *Gate) openRouter(log geo.LogName, topics []geo.Topic, s geo.Spread, awa
 		g.routers = append(g.routers, keyed.Open(keyed.Config{
 			Log: log, Topic: topics[0], Spread: s,
 			InPrefix: g.routerPrefix(log, s), OutPrefix: QueuesPrefix(log, s, g.cfg.Token), Entrance: BothEntrances,
-			Server: g.cfg.Server, Account: datafolder.AppAccount, Wire: g.cfg.Wire, Logger: g.cfg.Log,
+			Server: g.cfg.Server, Account: datadir.AppAccount, Wire: g.cfg.Wire, Logger: g.cfg.Log,
 		}))
 	}
 	r := g.routers[at]

@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/keyed"
 	"geomq/geo"
 )
@@ -53,7 +53,7 @@ func (g *Gate) route(log geo.LogName, topics []geo.Topic, s geo.Spread, away []g
 	if err := g.permit(); err != nil {
 		return err
 	}
-	app, err := g.cfg.Server().LookupAccount(datafolder.AppAccount)
+	app, err := g.cfg.Server().LookupAccount(datadir.AppAccount)
 	if err != nil {
 		return fmt.Errorf("route %s to its queues: %w", log, err)
 	}
@@ -91,7 +91,7 @@ func (g *Gate) removeMappings(app *server.Account, old, kept []Mapping) {
 }
 
 func addMappings(s *server.Server, all []Mapping) error {
-	app, err := s.LookupAccount(datafolder.AppAccount)
+	app, err := s.LookupAccount(datadir.AppAccount)
 	if err != nil {
 		return err
 	}

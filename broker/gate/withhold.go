@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/jsapi"
 )
 
@@ -34,7 +34,7 @@ func (g *Gate) Withhold(streams []string, reason string) error {
 	before := g.withheld
 	g.withheld = slices.Clone(streams)
 	g.withheldWhy.Store(&reason)
-	app, err := g.cfg.Server().LookupAccount(datafolder.AppAccount)
+	app, err := g.cfg.Server().LookupAccount(datadir.AppAccount)
 	if err != nil {
 		return fmt.Errorf("withhold streams from clients: %w", err)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/jsapi"
 	"geomq/broker/leads"
 	"geomq/broker/metadata"
@@ -35,7 +35,7 @@ const (
 type Inventory struct {
 	name    string
 	api     *jsapi.Client
-	stale   *datafolder.StaleDirs
+	stale   *datadir.StaleDirs
 	cache   stateCache
 	reports Reports
 }
@@ -46,7 +46,7 @@ type Reports interface {
 }
 
 // Of returns the Inventory of the named broker. Directories to remove before its next start are added to stale.
-func Of(name string, api *jsapi.Client, stale *datafolder.StaleDirs, reports Reports) *Inventory {
+func Of(name string, api *jsapi.Client, stale *datadir.StaleDirs, reports Reports) *Inventory {
 	return &Inventory{name: name, api: api, stale: stale, reports: reports}
 }
 

@@ -5,7 +5,7 @@ import (
 	"os"
 	"slices"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/geo"
 )
 
@@ -25,6 +25,6 @@ func (v *Inventory) Neighbours() ([]string, error) {
 
 // Keeps reports whether this broker has files of a log, even if it cannot serve it yet.
 func (v *Inventory) Keeps(id geo.CommitLog) bool {
-	_, err := os.Stat(datafolder.Stream(v.api.Data, id.Stream()))
+	_, err := os.Stat(datadir.Stream(v.api.Data, id.Stream()))
 	return err == nil
 }

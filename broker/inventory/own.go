@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/embedded"
 	"geomq/broker/streams"
 	"geomq/geo"
@@ -41,7 +41,7 @@ func (v *Inventory) Streams() (streams []server.StreamDetail, err error) {
 	if s == nil {
 		return nil, embedded.ErrEngine
 	}
-	info, err := s.Jsz(&server.JSzOptions{Account: datafolder.AppAccount, Streams: true, Config: true, RaftGroups: true, Limit: 1 << 20})
+	info, err := s.Jsz(&server.JSzOptions{Account: datadir.AppAccount, Streams: true, Config: true, RaftGroups: true, Limit: 1 << 20})
 	if err != nil {
 		return nil, err
 	}
@@ -63,6 +63,6 @@ func (v *Inventory) RenewOwnCopy(id geo.CommitLog) error {
 	if !ok || own.group == "" || v.api.Alone {
 		return fmt.Errorf("rebuild the copy of %s on %s: %w: it is the only copy", id, v.name, streams.ErrRole)
 	}
-	v.stale.Add(datafolder.Stream(v.api.Data, id.Stream()), datafolder.Group(v.api.Data, own.group))
+	v.stale.Add(datadir.Stream(v.api.Data, id.Stream()), datadir.Group(v.api.Data, own.group))
 	return nil
 }

@@ -5,7 +5,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/placement"
 )
 
@@ -18,8 +18,8 @@ func (v *Inventory) raft(group string) (part server.RaftzGroup) {
 	if s == nil || group == "" {
 		return part
 	}
-	if status := s.Raftz(&server.RaftzOptions{AccountFilter: datafolder.AppAccount, GroupFilter: group}); status != nil {
-		part = (*status)[datafolder.AppAccount][group]
+	if status := s.Raftz(&server.RaftzOptions{AccountFilter: datadir.AppAccount, GroupFilter: group}); status != nil {
+		part = (*status)[datadir.AppAccount][group]
 	}
 	return part
 }

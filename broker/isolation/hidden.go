@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/metadata"
 	"geomq/broker/streams"
 )
@@ -44,13 +44,13 @@ func (i *Isolation) hide(opts *server.Options) ([]string, error) {
 		}
 		return i.subjects, nil
 	}
-	dirs, err := os.ReadDir(datafolder.Streams(i.cfg.Data))
+	dirs, err := os.ReadDir(datadir.Streams(i.cfg.Data))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("look for queues that were open: %w", err)
 	}
 	var hidden []string
 	for _, dir := range dirs {
-		meta, err := os.ReadFile(filepath.Join(datafolder.Streams(i.cfg.Data), dir.Name(), server.JetStreamMetaFile))
+		meta, err := os.ReadFile(filepath.Join(datadir.Streams(i.cfg.Data), dir.Name(), server.JetStreamMetaFile))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}

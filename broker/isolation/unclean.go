@@ -13,7 +13,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/jsapi"
 	"geomq/broker/metadata"
 	"geomq/broker/streams"
@@ -38,7 +38,7 @@ const leaderCheckDelay = 2 * time.Second
 
 // GroupSubjects returns the subjects of the stream Raft groups in a data directory.
 func GroupSubjects(data string) ([]string, error) {
-	groups, err := os.ReadDir(filepath.Join(data, "jetstream", datafolder.SystemAccount, "_js_"))
+	groups, err := os.ReadDir(filepath.Join(data, "jetstream", datadir.SystemAccount, "_js_"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("look for copies of logs: %w", err)
 	}

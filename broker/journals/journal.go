@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/jsapi"
 )
 
@@ -48,7 +48,7 @@ type Journal struct {
 	home   Home
 	stream string
 	ingest string
-	Flush  *datafolder.Flusher // nil without Config.Flush
+	Flush  *datadir.Flusher // nil without Config.Flush
 }
 
 // Stream returns the name of a journal's stream.
@@ -82,7 +82,7 @@ func Open(ctx context.Context, home Home, cfg Config) (*Journal, error) {
 		return nil, fmt.Errorf("open journal %s: %w", cfg.Name, err)
 	}
 	if cfg.Flush {
-		j.Flush = datafolder.NewFlusher(home.API.Data, info)
+		j.Flush = datadir.NewFlusher(home.API.Data, info)
 		if err := j.Flush.Created(); err != nil {
 			return nil, j.notFlushed("open", err)
 		}

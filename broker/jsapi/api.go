@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/geo/refusals"
 )
 
@@ -130,7 +130,7 @@ func (a *Client) send(ctx context.Context, endpoint string, body []byte) (*nats.
 func (a *Client) systemRequest(endpoint string, body []byte) *nats.Msg {
 	request := nats.NewMsg(EndpointSubject(endpoint))
 	request.Data = body
-	account := cmp.Or(a.account, datafolder.AppAccount)
+	account := cmp.Or(a.account, datadir.AppAccount)
 	request.Header.Set(server.ClientInfoHdr, `{"acc":"`+account+`","cluster":"`+a.Cluster+`"}`) // the account to act on
 	return request
 }

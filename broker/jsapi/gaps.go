@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/private"
 	"geomq/geo"
 )
@@ -22,7 +22,7 @@ var ErrTooManyGaps = errors.New("too many deleted sequences to list")
 func (a *Client) Gaps(ctx context.Context, info *server.StreamInfo) (geo.Ranges, error) {
 	stream := info.Config.Name
 	if s := a.Server(); s != nil && ctx.Err() == nil && (a.Alone || a.Leading(stream) != nil) {
-		if store, err := private.StoreOf(s, datafolder.AppAccount, stream); err == nil {
+		if store, err := private.StoreOf(s, datadir.AppAccount, stream); err == nil {
 			_, gaps, err := StoredOffsets(store)
 			return gaps, err
 		}

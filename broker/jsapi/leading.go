@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/private"
 )
 
@@ -18,10 +18,10 @@ const followerTimeout = time.Second
 // of the requested ones. The result must not be modified.
 func (a *Client) Leading(stream string) *server.StreamInfo {
 	s := a.Server()
-	if a.Alone || s == nil || !s.JetStreamIsStreamLeader(datafolder.AppAccount, stream) {
+	if a.Alone || s == nil || !s.JetStreamIsStreamLeader(datadir.AppAccount, stream) {
 		return nil
 	}
-	found, err := private.StreamOf(s, datafolder.AppAccount, stream)
+	found, err := private.StreamOf(s, datadir.AppAccount, stream)
 	if err != nil {
 		return nil
 	}
@@ -57,7 +57,7 @@ func (a *Client) AllLeading() iter.Seq[*server.StreamInfo] {
 		if s == nil {
 			return
 		}
-		names, _ := private.Names(s, datafolder.AppAccount) // none before JetStream runs
+		names, _ := private.Names(s, datadir.AppAccount) // none before JetStream runs
 		for _, name := range names {
 			if info := a.Leading(name); info != nil && !yield(info) {
 				return

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/private"
 )
 
@@ -21,7 +21,7 @@ func (a *Client) Store(stream string) server.StreamStore {
 	if !a.Alone || s == nil {
 		return nil
 	}
-	store, err := private.StoreOf(s, datafolder.AppAccount, stream)
+	store, err := private.StoreOf(s, datadir.AppAccount, stream)
 	if err != nil {
 		a.Log.Debug("direct access to a stream's store is unavailable", "stream", stream, "err", err)
 		return nil
@@ -54,7 +54,7 @@ func (a *Client) Current(ctx context.Context, stream string) (*server.StreamInfo
 		return info, nil
 	}
 	if s, info := a.Server(), a.Look(ctx, stream); s != nil && info != nil {
-		found, err := private.StreamOf(s, datafolder.AppAccount, stream)
+		found, err := private.StreamOf(s, datadir.AppAccount, stream)
 		if err == nil {
 			info.Config, err = found.Config()
 		}
@@ -97,14 +97,14 @@ func (a *Client) LastFor(ctx context.Context, stream, subject string) (last *ser
 // SyncConfiguration syncs a stream's configuration to disk. The server leaves it in the page cache, but it determines
 // how entries are decoded. It does nothing on a clustered server without a copy.
 func (a *Client) SyncConfiguration(stream string) error {
-	if a.Alone && datafolder.HasCopy(a.Data, stream) {
+	if a.Alone && datadir.HasCopy(a.Data, stream) {
 		return nil // the copy was made after a sync and can replace the original
 	}
-	if err := datafolder.SyncConfiguration(a.Data, stream); err != nil || !a.Alone {
+	if err := datadir.SyncConfiguration(a.Data, stream); err != nil || !a.Alone {
 		return err // a cluster keeps configurations in its meta group
 	}
 	defer a.copying.Lock(stream)()
-	return datafolder.CopyConfiguration(a.Data, stream)
+	return datadir.CopyConfiguration(a.Data, stream)
 }
 
 // Create creates a stream, and succeeds if it already exists. It returns a *ConflictError if another stream captures

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/jsapi"
 	"geomq/broker/wire"
 )
@@ -184,7 +184,7 @@ func (w *Waiting) remove(v *request) {
 
 // hasInterest reports whether the request's reply subject has a subscriber.
 func (w *Waiting) hasInterest(v *request) bool {
-	app, err := w.cfg.Server().LookupAccount(datafolder.AppAccount)
+	app, err := w.cfg.Server().LookupAccount(datadir.AppAccount)
 	return err != nil || app.SubscriptionInterest(v.msg.Reply)
 }
 

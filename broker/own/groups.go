@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/access"
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/jsapi"
 )
 
@@ -24,7 +24,7 @@ func (s *Streams) ServeGroups(prefix string, isGroup func(stream, name string) b
 		_, names, _ := strings.Cut(endpoint, ".CREATE.")
 		stream, names, _ := strings.Cut(names, ".")
 		name, _, _ := strings.Cut(names, ".")
-		if caller.Account != datafolder.AppAccount || caller.User == access.Agent || !isGroup(stream, name) {
+		if caller.Account != datadir.AppAccount || caller.User == access.Agent || !isGroup(stream, name) {
 			s.forward(m, endpoint)
 			return
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/access"
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/jsapi"
 	"geomq/broker/leads"
 	"geomq/broker/virtual"
@@ -108,7 +108,7 @@ func namesOf(ctx context.Context, api *jsapi.Client, subject string) (names []st
 func (s *Streams) Serve() error {
 	return s.Listen(access.InterceptAPI, []string{">"}, func(m *nats.Msg, endpoint string, caller server.ClientInfo) {
 		switch {
-		case caller.Account != datafolder.AppAccount:
+		case caller.Account != datadir.AppAccount:
 		case IsList(endpoint) && FromClient(caller):
 			s.list(m, endpoint, caller)
 		case !isPlainClient(caller) || !s.AnswerVirtual(m, endpoint, CallerOf(caller)):
@@ -195,7 +195,7 @@ func (s *Streams) Answer(m *nats.Msg, endpoint string, caller server.ClientInfo)
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if bucket, shared := sharedBucket(r.stream, s.taken); shared && caller.Account == datafolder.AppAccount { // a team's buckets are in its own account
+	if bucket, shared := sharedBucket(r.stream, s.taken); shared && caller.Account == datadir.AppAccount { // a team's buckets are in its own account
 		s.serveBucket(m, r, bucket)
 		return
 	}
@@ -203,7 +203,7 @@ func (s *Streams) Answer(m *nats.Msg, endpoint string, caller server.ClientInfo)
 		s.refuse(m, Refuse("%s", s.shut))
 		return
 	}
-	if no := validate(r, m.Data, s.taken, caller.Account != datafolder.AppAccount); no != nil {
+	if no := validate(r, m.Data, s.taken, caller.Account != datadir.AppAccount); no != nil {
 		s.refuse(m, no)
 		return
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/access"
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/virtual"
 )
 
@@ -18,7 +18,7 @@ func CallerOf(caller server.ClientInfo) virtual.Caller {
 
 // isPlainClient reports whether a request comes from a client in the logs' account, and not from geomq or JetStream.
 func isPlainClient(caller server.ClientInfo) bool {
-	return FromClient(caller) && caller.Account == datafolder.AppAccount && caller.User != access.Agent
+	return FromClient(caller) && caller.Account == datadir.AppAccount && caller.User != access.Agent
 }
 
 // AnswerVirtual responds to a request if it concerns a virtual stream, and reports whether it did.

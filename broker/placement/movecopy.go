@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/jsapi"
 	"geomq/broker/seals"
 )
@@ -39,7 +39,7 @@ func (l *Log) moveCopy(ctx context.Context, stream, from, to string) error {
 		case settled:
 			// The tag selects the target broker for this move only.
 			request := server.JSApiMetaServerStreamMoveRequest{Server: from, Tags: At(to).Tags}
-			err = l.cfg.API.Call(ctx, "ACCOUNT.STREAM.MOVE."+datafolder.AppAccount+"."+stream, request, nil)
+			err = l.cfg.API.Call(ctx, "ACCOUNT.STREAM.MOVE."+datadir.AppAccount+"."+stream, request, nil)
 		}
 		if err != nil {
 			return err

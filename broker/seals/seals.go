@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/jsapi"
 	"geomq/geo"
 )
@@ -62,7 +62,7 @@ func Expected(api *jsapi.Client, id geo.CommitLog) bool {
 	if !api.Alone {
 		return true
 	}
-	_, err := os.Stat(datafolder.Stream(api.Data, Stream(id)))
+	_, err := os.Stat(datadir.Stream(api.Data, Stream(id)))
 	return !errors.Is(err, fs.ErrNotExist)
 }
 

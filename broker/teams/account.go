@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/access"
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/gate"
 	"geomq/broker/jsapi"
 	"geomq/broker/private"
@@ -94,7 +94,7 @@ func (t *Teams) make(s *server.Server, team rights) error {
 // open creates an account with its imports and exports. They are fixed while the server runs, because existing
 // subscriptions would not see new ones.
 func open(s *server.Server, team rights) (*account, error) {
-	logs, err := s.LookupAccount(datafolder.AppAccount)
+	logs, err := s.LookupAccount(datadir.AppAccount)
 	if err != nil {
 		return nil, err
 	}

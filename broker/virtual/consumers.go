@@ -18,7 +18,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/consumers"
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -318,7 +318,7 @@ func isNativeDurable(cfg *server.ConsumerConfig, part geo.CommitLog) bool {
 // refreshDurable finds out what a session's name refers to. After an error its requests keep waiting, and tick retries.
 func (s consumerAPI) refreshDurable(ctx context.Context, one *session) {
 	var t target
-	shadowed, err := s.shadowed(ctx, datafolder.AppAccount, one.stream.Name)
+	shadowed, err := s.shadowed(ctx, datadir.AppAccount, one.stream.Name)
 	if err == nil {
 		t, err = s.resolve(ctx, &one.stream, one.name)
 	}

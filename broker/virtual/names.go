@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -20,8 +20,8 @@ type shadowKey struct{ account, name string }
 // a stream is older than the virtual one: while the name is virtual, no stream can be created with it.
 func (s *Server) shadowed(ctx context.Context, account, name string) (bool, error) {
 	api := s.cfg.API
-	if account != datafolder.AppAccount {
-		if shadowed, err := s.shadowed(ctx, datafolder.AppAccount, name); shadowed || err != nil {
+	if account != datadir.AppAccount {
+		if shadowed, err := s.shadowed(ctx, datadir.AppAccount, name); shadowed || err != nil {
 			return shadowed, err
 		}
 		api = api.In(account)
@@ -89,7 +89,7 @@ func (s *Server) watchNames(ctx context.Context) {
 			return !slices.ContainsFunc(current, func(stream Stream) bool { return stream.Name == key.name })
 		})
 		s.mu.Unlock()
-		_, _ = s.streamsOf(ctx, &Caller{Account: datafolder.AppAccount}) // repeated in the next round
+		_, _ = s.streamsOf(ctx, &Caller{Account: datadir.AppAccount}) // repeated in the next round
 		wanted := map[string][]string{}
 		for _, c := range s.cfg.Broker.Teams() {
 			streams, err := s.streamsOf(ctx, &c)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/jsapi"
 	"geomq/broker/private"
 	"geomq/geo"
@@ -53,7 +53,7 @@ func (s *partReader) readableParts(stream *Stream) ([]geo.CommitLog, error) {
 
 // count returns the number of matching messages after an offset. It returns false if this broker has no copy of the part.
 func (s *partReader) count(part geo.CommitLog, topics geo.Topics, after geo.Offset) (total uint64, ok bool) {
-	store, err := private.StoreOf(s.cfg.API.Server(), datafolder.AppAccount, part.Stream())
+	store, err := private.StoreOf(s.cfg.API.Server(), datadir.AppAccount, part.Stream())
 	if err != nil {
 		return 0, false
 	}

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/broker/datafolder"
+	"geomq/broker/datadir"
 	"geomq/broker/jsapi"
 	"geomq/broker/private"
 	"geomq/broker/wire"
@@ -169,7 +169,7 @@ func (s *Server) subscribe(conn *wire.Conn, subject string, handler func(*wire.M
 		sub, err := conn.Subscribe(subject, handler)
 		return func() { _ = sub.Unsubscribe() }, err // fails only with the connection
 	}
-	app, err := s.cfg.API.Server().LookupAccount(datafolder.AppAccount)
+	app, err := s.cfg.API.Server().LookupAccount(datadir.AppAccount)
 	if err != nil {
 		return nil, err
 	}
@@ -206,7 +206,7 @@ func (s *Server) Serves(name string) bool {
 
 func (s *Server) served(name string) (Stream, bool) {
 	stream, ok := s.stream(name)
-	shadowed, _ := s.lastShadowed(datafolder.AppAccount, name)
+	shadowed, _ := s.lastShadowed(datadir.AppAccount, name)
 	return stream, ok && !shadowed
 }
 

@@ -12,12 +12,12 @@ import (
 	"geomq/client/clienttest"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
-func TestMain(m *testing.M) { sidebyside.Run(m, 8) }
+func TestMain(m *testing.M) { parallel.Run(m, 8) }
 
-func TestExamples(t *testing.T) { sidebyside.Examples(t) }
+func TestExamples(t *testing.T) { parallel.Examples(t) }
 
 // A consumer group and a producer fail over when their region goes down.
 func Example() {

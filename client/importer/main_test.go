@@ -3,7 +3,7 @@ package importer
 import (
 	"testing"
 
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
-func TestMain(m *testing.M) { sidebyside.Run(m, 8) }
+func TestMain(m *testing.M) { parallel.Run(m, 8) }

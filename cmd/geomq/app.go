@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"geomq/cmd/geomq/internal/term"
-	"geomq/node/dev"
+	"geomq/internal/dev"
 )
 
 // app holds the process environment that commands use.

@@ -13,7 +13,7 @@ import (
 	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
-	"geomq/node/alerts"
+	"geomq/internal/status/alerts"
 )
 
 func newConfig(a *app) *cobra.Command {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/node/dev"
+	"geomq/internal/dev"
 )
 
 // startDelayedRegion runs a region with delayed messages enabled, and returns a function that runs commands against it.

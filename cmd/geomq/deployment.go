@@ -13,7 +13,7 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/certs"
-	"geomq/node/dev"
+	"geomq/internal/dev"
 )
 
 const (

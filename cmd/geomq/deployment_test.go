@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"geomq/geo"
-	"geomq/node/dev"
+	"geomq/internal/dev"
 )
 
 // writeDevFile writes a dev.json as `geomq dev` does, and returns its directory.

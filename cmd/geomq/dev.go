@@ -14,7 +14,7 @@ import (
 	"geomq/geo"
 )
 
-// devRequest holds the options of `geomq dev`. Empty fields take the defaults of package node/dev.
+// devRequest holds the options of `geomq dev`. Empty fields take the defaults of package internal/dev.
 type devRequest struct {
 	data        string
 	regions     []geo.Region

@@ -13,8 +13,8 @@ import (
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
-	"geomq/node/doctor"
-	"geomq/node/settings"
+	"geomq/internal/doctor"
+	"geomq/internal/settings"
 )
 
 type doctorFlags struct {

@@ -12,14 +12,14 @@ import (
 	"time"
 
 	"geomq/geotest"
-	"geomq/geotest/sidebyside"
-	"geomq/node/doctor"
+	"geomq/geotest/parallel"
+	"geomq/internal/doctor"
 )
 
 // TestDoctor checks a node that is about to join a running region. Its files come from `geomq init`. The test
 // introduces one fault after another, and finally starts the node.
 func TestDoctor(t *testing.T) {
-	sidebyside.SkipInShort(t)
+	parallel.SkipInShort(t)
 	t.Parallel()
 	port, dir, data := freeNodePort(t), filepath.Join(t.TempDir(), "deployment"), filepath.Join(t.TempDir(), "data")
 	c := newCLI(nil)

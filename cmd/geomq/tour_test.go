@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"geomq/geo/certs"
-	"geomq/node/dev"
+	"geomq/internal/dev"
 )
 
 const events = 500

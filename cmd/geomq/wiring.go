@@ -5,8 +5,8 @@ import (
 	"log/slog"
 
 	"geomq/configs"
+	"geomq/internal/dev"
 	"geomq/node"
-	"geomq/node/dev"
 )
 
 // serveNode is the serveFunc that runs a real node.

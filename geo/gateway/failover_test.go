@@ -9,12 +9,12 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo/gateway"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // twoProcesses starts two NATS servers in separate processes, each with a stream.
 func twoProcesses(t *testing.T) (*backendProcess, *backendProcess) {
-	sidebyside.SkipInShort(t)
+	parallel.SkipInShort(t)
 	a, b := startProcess(t, ""), startProcess(t, "")
 	addStream(t, a.address)
 	addStream(t, b.address)

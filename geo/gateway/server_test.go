@@ -22,7 +22,7 @@ import (
 
 	"geomq/geo/gateway"
 	"geomq/geo/ports"
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // serverEnv makes the test binary run as a NATS server with the named configuration, so that tests can kill and pause a
@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 	if address := os.Getenv(gatewayEnv); address != "" {
 		os.Exit(runGateway(address))
 	}
-	sidebyside.Run(m, 16)
+	parallel.Run(m, 16)
 }
 
 func runServer(file string) int {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/stories"
+	"geomq/geo/script"
 )
 
 var orders = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
@@ -16,7 +16,7 @@ var orders = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east
 // TestStories runs the scripts in testdata/stories. The first line describes the stream and checkpoint of
 // ORDERS@us-east, whose other regions are eu-west and ap-south. Only changed output is shown.
 func TestStories(t *testing.T) {
-	stories.Play(t, "stories", func() stories.Handler { return new(origin).handle })
+	script.Play(t, "stories", func() script.Handler { return new(origin).handle })
 }
 
 // origin holds the Machine, its current decision and its last output.
@@ -26,7 +26,7 @@ type origin struct {
 	output  []string
 }
 
-func (o *origin) handle(line stories.Line) []string {
+func (o *origin) handle(line script.Line) []string {
 	before := o.does
 	if line.At(0) == "origin" {
 		o.machine = New(facts(line))
@@ -63,7 +63,7 @@ func fewer(before, now Decision) bool {
 
 // facts parses "origin 1..100 note=90..10090 doubt its machine lost power". Without a doubt, the tail is intact.
 // "origin new" has no stream.
-func facts(line stories.Line) Facts {
+func facts(line script.Line) Facts {
 	f := Facts{
 		Fed: line.Text("fed", "") != "",
 		Log: orders, Others: []geo.Region{"eu-west", "ap-south"}, AskWait: time.Second, OpenWait: 30 * time.Second,
@@ -78,7 +78,7 @@ func facts(line stories.Line) Facts {
 		f.Others = []geo.Region{"us-east"}
 	}
 	if note := line.Text("note", ""); note != "" {
-		r := stories.Range(note)
+		r := script.Range(note)
 		f.Note = Note{Known: true, Seen: r.First, Ceiling: r.Last, Flushed: line.Text("flushed", "") != "", Removed: line.Text("removed", "") != ""}
 	}
 	if line.Text("opened", "") != "" {
@@ -89,15 +89,15 @@ func facts(line stories.Line) Facts {
 	return f
 }
 
-func extent(line stories.Line, word int) geo.Extent {
-	r := stories.Range(line.At(word))
+func extent(line script.Line, word int) geo.Extent {
+	r := script.Range(line.At(word))
 	return geo.Extent{First: r.First, Last: r.Last, Epochs: line.Epochs("epochs")}
 }
 
-func event(line stories.Line) Event {
+func event(line script.Line) Event {
 	switch line.At(0) {
 	case "after":
-		return Tick{stories.Duration(line.At(1))}
+		return Tick{script.Duration(line.At(1))}
 	case "fetched":
 		return PulledBack{extent(line, 1)}
 	case "made":
@@ -125,7 +125,7 @@ func event(line stories.Line) Event {
 
 // told parses "eu-west has 1..100" and "eu-west has nothing". With "keeps" instead of "has", the region has scanned for
 // gaps; with "serves", it also serves the log.
-func told(region geo.Region, line stories.Line) Told {
+func told(region geo.Region, line script.Line) Told {
 	if line.At(2) == "nothing" {
 		return Told{Region: region}
 	}

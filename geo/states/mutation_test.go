@@ -5,7 +5,7 @@ package states
 import (
 	"testing"
 
-	"geomq/geotest/mistakes"
+	"geomq/geotest/mutation"
 )
 
 // TestSlowMistakesAreNoticed applies one mutation at a time, and expects the package's tests to fail.
@@ -23,7 +23,7 @@ func TestSlowMistakesAreNoticed(t *testing.T) {
 		{"an earlier decision replaces a later one", "state.go", "return s.Term > t.Term", "return s.Term < t.Term"},
 	} {
 		t.Run(m.name, func(t *testing.T) {
-			t.Log(mistakes.Detect(t, "geo/states/"+m.file, m.old, m.new, "-timeout", "2m", "./geo/states"))
+			t.Log(mutation.Detect(t, "geo/states/"+m.file, m.old, m.new, "-timeout", "2m", "./geo/states"))
 		})
 	}
 }

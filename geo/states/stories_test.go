@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/stories"
+	"geomq/geo/script"
 )
 
 // TestStories runs the scripts in testdata/stories. The first line names the regions, which start out healthy. The
 // output is each change of a region's state, with the observers if they disagree.
 func TestStories(t *testing.T) {
-	stories.Play(t, "stories", func() stories.Handler { return new(deployment).handle })
+	script.Play(t, "stories", func() script.Handler { return new(deployment).handle })
 }
 
 type deployment struct {
@@ -22,7 +22,7 @@ type deployment struct {
 	output []string
 }
 
-func (d *deployment) handle(line stories.Line) []string {
+func (d *deployment) handle(line script.Line) []string {
 	if line.At(0) == "regions" {
 		d.begin(line)
 	} else {
@@ -34,7 +34,7 @@ func (d *deployment) handle(line stories.Line) []string {
 	return changes
 }
 
-func (d *deployment) begin(line stories.Line) {
+func (d *deployment) begin(line script.Line) {
 	is := func(name string) bool { return line.Text(name, "") != "" }
 	cfg := Config{Regions: regionsOf(line.From(1)), Witnesses: regionsOf(line.Text("witness", "")),
 		Terms: Terms{Manual: is("manual"), Stay: is("stay"), Alone: is("alone")}}
@@ -48,9 +48,9 @@ func (d *deployment) begin(line stories.Line) {
 	d.run(20 * time.Second)
 }
 
-func (d *deployment) apply(line stories.Line) {
+func (d *deployment) apply(line script.Line) {
 	if line.At(0) == "after" {
-		d.run(stories.Duration(line.At(1)))
+		d.run(script.Duration(line.At(1)))
 		return
 	}
 	region, last := geo.Region(line.At(0)), line.At(len(line.Words)-1)

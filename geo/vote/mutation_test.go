@@ -5,17 +5,17 @@ package vote
 import (
 	"testing"
 
-	"geomq/geotest/mistakes"
+	"geomq/geotest/mutation"
 )
 
-// mutation is a deliberate bug that the tests must detect.
-type mutation struct {
+// mutant is a deliberate bug that the tests must detect.
+type mutant struct {
 	name     string
 	file     string // from the module's root
 	old, new string
 }
 
-var mutations = []mutation{
+var mutations = []mutant{
 	{"a vote counts before it is on disk", "geo/vote/voter.go", "m.voting = m.write(Record{Kind: KindVote, Term: term, Epoch: epoch, Voters: m.voters, Passed: m.passed, Reaches: m.knownReaches()})",
 		"m.voting = m.write(Record{Kind: KindVote, Term: term, Epoch: epoch, Voters: m.voters, Passed: m.passed, Reaches: m.knownReaches()})\n\tm.take(m.cfg.Self, m.voting.record)"},
 	{"the own vote counts twice", "geo/vote/voters.go", "return n\n}\n\n// problemOfVoters", "return n + min(n, 1)\n}\n\n// problemOfVoters"},
@@ -37,7 +37,7 @@ var mutations = []mutation{
 }
 
 // rare are mutations that the simulation hardly ever triggers. Dedicated tests cover them.
-var rare = []mutation{
+var rare = []mutant{
 	{"a version of the voters follows while leases from before the last one last", "geo/vote/change.go", " && m.now >= m.settled+m.cfg.Lease.Wait()", ""},
 	{"a version of the voters follows before the last one is committed", "geo/vote/change.go", " && m.of == m.voters.Version", ""},
 	{"votes under a later version speak for any before", "geo/vote/change.go", "at.vote != nil && at.vote.Voters.Same(v)\n\t})", "at.vote != nil && (at.vote.Voters.Same(v) || at.vote.Voters.Version > v.Version)\n\t})"},
@@ -58,10 +58,10 @@ func TestSlowRareMistakesTurnStoriesRed(t *testing.T) {
 }
 
 // expectDetected checks that the given tests fail for each mutation.
-func expectDetected(t *testing.T, all []mutation, tests string) {
+func expectDetected(t *testing.T, all []mutant, tests string) {
 	args := []string{"-timeout", "4m", "-run", tests, "./geo/vote", "./geo/lease", "-rapid.checks"}
-	mistakes.Baseline(t, append(args, "100")...)
+	mutation.Baseline(t, append(args, "100")...)
 	for _, m := range all {
-		t.Run(m.name, func(t *testing.T) { t.Log(mistakes.Detect(t, m.file, m.old, m.new, append(args, "600")...)) })
+		t.Run(m.name, func(t *testing.T) { t.Log(mutation.Detect(t, m.file, m.old, m.new, append(args, "600")...)) })
 	}
 }

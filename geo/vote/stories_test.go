@@ -5,13 +5,13 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/geo/stories"
+	"geomq/geo/script"
 )
 
 // TestStories runs the scripts in testdata/stories. The first line names the target and the peers, which all vote
 // unless voters= is given. The output is each change of a peer's status.
 func TestStories(t *testing.T) {
-	stories.Play(t, "stories", func() stories.Handler { return (&scriptRunner{t: t}).tell })
+	script.Play(t, "stories", func() script.Handler { return (&scriptRunner{t: t}).tell })
 }
 
 type scriptRunner struct {
@@ -20,7 +20,7 @@ type scriptRunner struct {
 	state map[Party]string
 }
 
-func (c *scriptRunner) tell(line stories.Line) (changes []string) {
+func (c *scriptRunner) tell(line script.Line) (changes []string) {
 	if line.At(0) == "about" {
 		c.begin(line)
 		return nil
@@ -44,7 +44,7 @@ func (c *scriptRunner) tell(line stories.Line) (changes []string) {
 	return changes
 }
 
-func (c *scriptRunner) begin(line stories.Line) {
+func (c *scriptRunner) begin(line script.Line) {
 	parties := partiesOf(line.From(2))
 	voters := parties
 	if text := line.Text("voters", ""); text != "" {
@@ -59,9 +59,9 @@ func (c *scriptRunner) begin(line stories.Line) {
 }
 
 // apply executes a line such as "a claims", "a is cut off" or "after 2s".
-func (c *scriptRunner) apply(line stories.Line) {
+func (c *scriptRunner) apply(line script.Line) {
 	if line.At(0) == "after" {
-		c.pass(stories.Duration(line.At(1)))
+		c.pass(script.Duration(line.At(1)))
 		return
 	}
 	self := Party(line.At(0))
@@ -93,7 +93,7 @@ func (c *scriptRunner) apply(line stories.Line) {
 }
 
 // override parses by=anna without=a,b stopped=yes reason=both_burn.
-func override(line stories.Line) *Override {
+func override(line script.Line) *Override {
 	if line.Text("without", "") == "" {
 		return nil
 	}

@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"strings"
 
-	"geomq/geotest/sidebyside"
+	"geomq/geotest/parallel"
 )
 
 // modulePath is the import path of the repository root. Nested modules are named below it.
@@ -61,7 +61,7 @@ func decode(r io.Reader, progress io.Writer) (*transcript, error) {
 		}
 		dir := strings.TrimPrefix(e.Package, modulePath+"/")
 		name, subtest, _ := strings.Cut(e.Test, "/")
-		if name == "TestExamples" && subtest != "" { // see sidebyside.Examples
+		if name == "TestExamples" && subtest != "" { // see parallel.Examples
 			name, subtest = subtest, ""
 		}
 		o := entry(tr.packages, dir)
@@ -70,7 +70,7 @@ func decode(r io.Reader, progress io.Writer) (*transcript, error) {
 		}
 		switch e.Action {
 		case "attr":
-			o.realNodes = o.realNodes || e.Key == sidebyside.RealNodesAttr
+			o.realNodes = o.realNodes || e.Key == parallel.RealNodesAttr
 		case "output":
 			if m := message.FindStringSubmatch(e.Output); m != nil {
 				o.last[e.Test], o.messages = m[1], append(o.messages, strings.TrimSpace(m[0]))

@@ -74,7 +74,7 @@ func suites(all []test) ([]*suite, error) {
 
 	// mostlyFakeTime selects the packages whose concurrent tests run in testing/synctest.
 	mostlyFakeTime := func(t test) bool {
-		return t.in("admin", "geo", "mirror") || t.in("node") && t.Dir != "node" && t.Dir != "node/dev"
+		return t.in("admin", "geo", "mirror", "internal") && t.Dir != "internal/dev"
 	}
 
 	list := []*suite{
@@ -107,7 +107,7 @@ func suites(all []test) ([]*suite, error) {
 	list = append(list,
 		isolated(suite{name: "load", workers: 1, build: []string{"-tags=slow,load"}}, tagged("load,slow")),
 		isolated(suite{name: "race-node", workers: 3, build: []string{"-race"}},
-			where(func(t test) bool { return t.in("node") && t.tags == "" && !t.isBenchmark() })),
+			where(func(t test) bool { return t.in("node", "internal") && t.tags == "" && !t.isBenchmark() })),
 		module(suite{name: "portable", dir: ".", skips: []string{"loopback has only 127.0.0.1"}}),
 		module(suite{name: "natsgo", dir: "geotest/natsgo", timeout: 50 * time.Minute}),
 		isolated(suite{name: "mutations", workers: 2, build: []string{"-tags=slow,mutation"}, timeout: 30 * time.Minute}, tagged("mutation,slow")),

@@ -1,0 +1,70 @@
+package datadir
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"geomq/geo/files"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// The server overwrites a stream's configuration in place, so a power failure can destroy both versions. geomq keeps an
+// atomically replaced copy of the acknowledged configuration. The copy lags by at most one unacknowledged change.
+
+// copies returns the directory of the configuration copies.
+func copies(data string) string { return filepath.Join(data, "stream-configurations") }
+
+// CopyConfiguration saves a copy of a stream's current configuration. Calls for one stream must not overlap.
+func CopyConfiguration(data, stream string) error {
+	meta, err := os.ReadFile(filepath.Join(Stream(data, stream), server.JetStreamMetaFile))
+	if errors.Is(err, fs.ErrNotExist) || unreadable(stream, meta) != "" {
+		return nil // a concurrent update or removal is responsible for the copy
+	}
+	if err != nil {
+		return err
+	}
+	path := filepath.Join(copies(data), stream)
+	if there, err := os.ReadFile(path); err == nil && bytes.Equal(there, meta) {
+		return nil
+	}
+	if err := os.MkdirAll(copies(data), 0o700); err != nil {
+		return err
+	}
+	return files.ReplaceSafely(path, meta)
+}
+
+// HasCopy reports whether the copy of a stream's configuration is current.
+func HasCopy(data, stream string) bool {
+	there, err := os.ReadFile(filepath.Join(copies(data), stream))
+	if err != nil {
+		return false
+	}
+	meta, err := os.ReadFile(filepath.Join(Stream(data, stream), server.JetStreamMetaFile))
+	return err == nil && bytes.Equal(there, meta)
+}
+
+// restoreMeta replaces an unreadable configuration and its checksum from the copy. It returns false if there is no
+// valid copy.
+func restoreMeta(data, stream, dir string) (bool, error) {
+	meta, err := os.ReadFile(filepath.Join(copies(data), stream))
+	if errors.Is(err, fs.ErrNotExist) || err == nil && unreadable(stream, meta) != "" {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	sum, err := metaSum(stream, meta)
+	if err != nil {
+		return false, err
+	}
+	// Write the configuration first. The next start repairs a mismatched checksum, but not one that matches an empty
+	// file.
+	if err := files.ReplaceSafely(filepath.Join(dir, server.JetStreamMetaFile), meta); err != nil {
+		return false, err
+	}
+	return true, files.ReplaceSafely(filepath.Join(dir, server.JetStreamMetaFileSum), []byte(sum))
+}

@@ -1,0 +1,144 @@
+package checkpoint
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/opening"
+	"geomq/geo/sleep"
+	"geomq/internal/checkpoint/ends"
+)
+
+// DataDir is the crash recovery state of a data directory.
+type DataDir struct {
+	Mark  *Marker
+	Notes *Checkpoints
+	// shared indicates that a majority of brokers stores every entry, so a log that was never open here may have been
+	// open elsewhere.
+	shared bool
+	// copyGrowth is the geo.GrowthBound of a directory that this start found to be a copy, and bounded has the views
+	// whose checkpoints allow for it.
+	copyGrowth geo.Offset
+	bounded    sync.Map
+
+	mu      sync.Mutex // guards pending
+	pending []string   // replicas waiting to be settled
+}
+
+const checkpointDir = "notes"
+
+// settleDelay is how long a replica waits to be batched with others.
+const settleDelay = time.Second
+
+// SettleReplica records that a replica has no missing entries in its middle. Calls are batched, because there may be
+// many replicas, and origin logs in recovery write to the same file.
+func (t *DataDir) SettleReplica(ctx context.Context, log geo.CommitLog) error {
+	if safe, _ := t.Mark.TailSafe(log.Stream()); safe {
+		return nil
+	}
+	t.mu.Lock()
+	t.pending = append(t.pending, log.Stream())
+	t.mu.Unlock()
+	if !sleep.For(ctx, settleDelay) {
+		return nil // the next start checks again
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.pending) == 0 {
+		return nil // another call has written the batch
+	}
+	streams := t.pending
+	t.pending = nil
+	return t.Mark.Settle(streams...)
+}
+
+// SharedSafe reports whether a clustered log cannot have lost its tail. Its leader has what a majority had, but if the
+// leader lost power, the others may have too. The log then stays unclean, across restarts, until it has been seen open.
+func (t *DataDir) SharedSafe(log geo.CommitLog) bool {
+	return !t.Mark.MarkedUnclean(log.Stream()) && (t.Mark.Previous().Missing || !t.Mark.Unclean(log.Stream()))
+}
+
+// Followed records that another broker has opened a clustered log.
+func (t *DataDir) Followed(log geo.CommitLog) error {
+	if !t.Mark.Unclean(log.Stream()) {
+		return nil
+	}
+	return t.Mark.Settle(log.Stream())
+}
+
+// UncleanReason returns the reason why JetStream's index files may not match its data files, or "". After a kill, too,
+// they may predate a purge.
+func (t *DataDir) UncleanReason() string {
+	switch p := t.Mark.Previous(); {
+	case p.Missing:
+		return "the directory has no shutdown marker from an earlier run"
+	case p.Restored:
+		return "the directory is a copy, restored or moved here"
+	case !p.Clean:
+		return "the previous run did not shut down cleanly"
+	}
+	return ""
+}
+
+// OpenDataDir reads the state that an earlier run left in the data directory, and marks the directory as in use.
+func OpenDataDir(dir string, region geo.Region, shared bool, flushed func(stream string) bool) (*DataDir, error) {
+	if err := SetAside(dir); err != nil {
+		return nil, err
+	}
+	marker, err := Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	checkpoints, err := OpenCheckpoints(filepath.Join(dir, checkpointDir), flushed)
+	if err == nil {
+		err = recordRestore(marker, checkpoints) // first: once the marker is written, the next start detects nothing
+	}
+	if err == nil {
+		err = marker.Claim(string(region))
+	}
+	if err != nil {
+		return nil, err
+	}
+	t := &DataDir{Mark: marker, Notes: checkpoints, shared: shared}
+	if marker.Previous().Restored {
+		t.copyGrowth = geo.GrowthBound(time.Since(marker.previousAt))
+	}
+	return t, marker.MarkRunning()
+}
+
+// Close records a clean shutdown. The broker must have been closed.
+func (t *DataDir) Close(dir string) error {
+	if err := FsyncTree(dir); err != nil {
+		return fmt.Errorf("sync %s to disk; the next start will treat this shutdown as a crash: %w", dir, err)
+	}
+	return t.Mark.MarkClean()
+}
+
+// Facts fills in what is known about a log's tail. alone indicates that only one broker of a cluster stores it.
+func (t *DataDir) Facts(f *opening.Facts, alone bool) {
+	f.TailSafe, f.Doubt = t.Mark.TailSafe(f.Log.Stream())
+	if t.shared && !alone {
+		f.TailSafe = t.SharedSafe(f.Log)
+	}
+	checkpoint, known := t.Notes.Checkpoint(f.Log.Stream())
+	f.Note = opening.Note{Known: known, Seen: checkpoint.Seen, Ceiling: checkpoint.Ceiling, Stale: checkpoint.Told || !checkpoint.RestoredFrom.IsZero(), Removed: checkpoint.Removed}
+	f.RestoredFrom, f.Now, f.Backup = checkpoint.RestoredFrom, time.Now(), checkpoint.Backup
+	f.Note.Flushed = checkpoint.Flushed && !t.Mark.MarkedUnclean(f.Log.Stream())
+	if !f.Log.Control() { // control logs grow slowly
+		f.Margin = ends.Margin
+	}
+}
+
+// Settle records that a log is open, and its last offset. It is called before producers are admitted.
+func (t *DataDir) Settle(log geo.CommitLog, end geo.Offset) error {
+	// The marker is written first: a crash in between must not leave a checkpoint for a log that appears never to have
+	// been open. Nothing writes to the log until both are stored.
+	if err := t.Mark.Settle(log.Stream()); err != nil {
+		return err
+	}
+	return t.Notes.Seen(log.Stream(), end, 0)
+}

@@ -1,0 +1,30 @@
+// Package checkpoint stores the state that a node needs after a crash to assess its own disk: a shutdown marker that tells
+// whether the tails of its logs can be trusted, and checkpoints that bound the offsets that may have been acknowledged.
+//
+// # Guarantees
+//
+// After a start, a Mark reports whether a log's tail is complete. It is if the log was opened in this directory
+// before, and nothing since could have lost unsynced writes. A clean shutdown or a process crash loses nothing; a
+// reboot without a clean shutdown, or a copied directory, may. A log stays unclean until Settle, across any number of
+// crashes and clean shutdowns. If the system provides no boot ID, only a clean shutdown counts.
+//
+// A directory is considered a copy if its file "identity" has a different inode, creation time or modification time,
+// or, within one boot, a different device. A restored block device looks like the original; that case is detected by
+// querying other regions.
+//
+// A Checkpoint guarantees that nothing beyond its Ceiling has been acknowledged, provided that Seen is called often
+// enough for the log not to outrun it.
+//
+// Every write is atomic: a new file is written, synced and renamed, and its directory is synced. If that fails, for
+// example on a full disk, the old file stays valid and the call returns an error. A corrupt or truncated file is
+// treated as missing, which is safe in both cases: no marker means unclean, and no checkpoint means no bound on which a
+// new epoch could wrongly rely.
+//
+// # Concurrency
+//
+// All methods are safe for concurrent use. The broker's lock on the directory ensures that only one process uses it.
+//
+// # Testing
+//
+// Use a temporary directory. OpenAs takes a boot ID, so a different ID simulates a power cut.
+package checkpoint

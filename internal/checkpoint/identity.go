@@ -1,0 +1,44 @@
+package checkpoint
+
+import (
+	"crypto/rand"
+	"os"
+)
+
+// identity distinguishes a directory from a copy of it.
+type identity struct {
+	// ID is the content of the file.
+	ID     string `json:"id"`
+	Inode  uint64 `json:"inode"`
+	Device uint64 `json:"device"`
+	// Modified is the file's modification time in Unix nanoseconds. The file is never rewritten, so only copying
+	// changes it.
+	Modified int64 `json:"modified"`
+	// Born is when the file was created, or 0 if that is unknown. A copy can get the inode and modification time of a
+	// deleted original, but not this.
+	Born int64 `json:"born,omitempty"`
+}
+
+// copied reports whether now describes a different file than i. Device numbers may change across reboots.
+func (i identity) copied(now identity, sameBoot bool) bool {
+	return i.ID != now.ID || i.Inode != now.Inode || i.Modified != now.Modified || sameBoot && i.Device != now.Device ||
+		i.Born != 0 && now.Born != 0 && i.Born != now.Born
+}
+
+// identify returns the identity of the file at path, creating the file if it is missing or corrupt.
+func identify(path string) (identity, error) {
+	body, err := read(path)
+	if err != nil {
+		body = []byte(rand.Text())
+		if err := Save(path, body); err != nil {
+			return identity{}, err
+		}
+	}
+	info, err := os.Stat(path)
+	if err != nil {
+		return identity{}, err
+	}
+	i := identity{ID: string(body), Modified: info.ModTime().UnixNano(), Born: birthTime(path)}
+	i.Inode, i.Device = fileID(info)
+	return i, nil
+}

@@ -1,0 +1,30 @@
+package checkpoint
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+// TestRecreatedIdentityIsACopy imitates "rm -r; cp -a", which keeps the modification time and often gets the same inode.
+func TestRecreatedIdentityIsACopy(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "identity")
+	was, err := identify(path)
+	must(t, err)
+	body, err := os.ReadFile(path)
+	must(t, err)
+	time.Sleep(20 * time.Millisecond) // file times advance with the kernel's tick
+	must(t, os.Remove(path))
+	must(t, os.WriteFile(path, body, 0o600))
+	must(t, os.Chtimes(path, time.Time{}, time.Unix(0, was.Modified)))
+	now, err := identify(path)
+	must(t, err)
+	now.Inode = was.Inode
+	if hasBirthTime := now.Born != 0; was.copied(now, true) != hasBirthTime {
+		t.Errorf("the original %+v, and its copy %+v", was, now)
+	}
+	if was.Born = 0; was.copied(now, true) {
+		t.Error("a marker without a birth time is mistaken for a copy")
+	}
+}

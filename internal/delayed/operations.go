@@ -1,0 +1,242 @@
+package delayed
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/geo/later"
+	"geomq/internal/logs"
+)
+
+// Operations implements admin.LaterKeeper.
+type Operations struct{ *Scheduler }
+
+// lateAfter is the lateness from which a problem is reported.
+const lateAfter = 30 * time.Second
+
+// Show returns the pending messages of a log, or nil if this node does not lead it. Only the region that publishes them
+// reports lateness.
+func (k *Scheduler) Show(log *logs.Log) *admin.Waiting {
+	w := k.of(log.ID.Log)
+	if w == nil {
+		return nil
+	}
+	return w.status(log.ID.Origin)
+}
+
+func (w *logWorker) status(origin geo.Region) *admin.Waiting {
+	table, _ := w.scheduler.Regions.Standings()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	shown := &admin.Waiting{Messages: w.machine.Count(origin)}
+	if origin == w.Region {
+		shown.UnconfirmedDrops = w.unconfirmed
+	}
+	if w.worker(table, origin) != w.Region {
+		return shown
+	}
+	if at, any := w.machine.Next(origin); any && at.UnixMilli() > 0 { // commits and drops have no due time
+		shown.LateSeconds = max(0, time.Since(at).Seconds())
+	}
+	why, lasts := w.failure.now(time.Now())
+	shown.LateSeconds, shown.Problem = max(shown.LateSeconds, lasts.Seconds()), why
+	return shown
+}
+
+// Problem describes why the messages of a log are late or cannot be dropped, or returns "".
+func (k *Scheduler) Problem(log *logs.Log) string {
+	w := k.of(log.ID.Log)
+	if w == nil || !log.IsOwn() { // in a cluster, status shows each log as its leader sees it
+		return ""
+	}
+	return w.problem()
+}
+
+func (w *logWorker) problem() string {
+	for _, origin := range w.Config.Regions {
+		if now := w.status(origin); now.LateSeconds > lateAfter.Seconds() {
+			return fmt.Sprintf("delayed messages are up to %s late: %s", time.Duration(now.LateSeconds)*time.Second, cmp.Or(now.Problem, "the region is catching up"))
+		}
+	}
+	settled := append(w.reachable(), w.quorum().Abandoned...)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.missing = slices.DeleteFunc(w.missing, func(r geo.Region) bool { return slices.Contains(settled, r) }); len(w.missing) > 0 {
+		return fmt.Sprintf("a drop was answered with 504, because %s: start the region, or declare it down with geomq failover --force --from %s", explainMissing(w.missing), w.missing[0])
+	}
+	return ""
+}
+
+// Later implements admin.LaterKeeper.
+func (o Operations) Later(ctx context.Context, name string, limit int) (list admin.LaterList, err error) {
+	if stream, _, listOne := strings.Cut(name, "/"); listOne {
+		return o.listOne(ctx, stream, name)
+	}
+	found := false
+	for _, w := range o.all() {
+		for _, region := range w.Config.Regions {
+			if !selects(name, w.name, w.of(region)) {
+				continue
+			}
+			found = true
+			some, count := w.soonest(region, limit, w.deleted(ctx, region))
+			list.Waiting += count
+			for _, m := range some {
+				shown, err := w.show(ctx, m)
+				if errors.Is(err, errGone) {
+					continue
+				}
+				if err != nil {
+					return list, err
+				}
+				list.Messages = append(list.Messages, shown)
+			}
+		}
+	}
+	if !found {
+		return list, o.notFound(name)
+	}
+	slices.SortStableFunc(list.Messages, func(a, b admin.LaterMessage) int { return a.Due.Compare(b.Due) })
+	list.Messages = list.Messages[:min(limit, len(list.Messages))]
+	return list, nil
+}
+
+// listOne lists a single message if it is pending, or returns its outcome.
+func (k *Scheduler) listOne(ctx context.Context, stream, name string) (list admin.LaterList, err error) {
+	log, _, _ := strings.Cut(stream, "@")
+	w := k.of(geo.LogName(log))
+	if w == nil {
+		return list, k.notFound(stream)
+	}
+	place, err := later.ParsePlace(name, w.ID.Log)
+	if err != nil {
+		return list, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
+	}
+	if w.known(place.Origin) < place.Offset {
+		return list, fmt.Errorf("%w: %s has not read a message at %s", admin.ErrNotFound, w.Region, name)
+	}
+	w.mu.Lock()
+	m, waits := w.machine.Find(place)
+	list.Outcome = string(w.machine.Outcome(place))
+	w.mu.Unlock()
+	if !waits {
+		return list, nil
+	}
+	shown, err := w.show(ctx, m)
+	if errors.Is(err, errGone) {
+		return list, nil
+	}
+	return admin.LaterList{Waiting: 1, Messages: []admin.LaterMessage{shown}}, err
+}
+
+// selects reports whether name refers to the log of pending messages id, or to its target log. An empty name selects
+// all.
+func selects(name string, target geo.LogName, id geo.CommitLog) bool {
+	log, origin, listOne := strings.Cut(name, "@")
+	return name == "" || (log == string(target) || log == string(id.Log)) && (!listOne || origin == string(id.Origin))
+}
+
+func (k *Scheduler) notFound(name string) error {
+	for _, log := range k.Logs() {
+		if target, is := log.Config.Awaited(); is && selects(name, target, log.ID) {
+			return fmt.Errorf("%w: this node does not lead the log of delayed messages", admin.ErrElsewhere)
+		}
+	}
+	named, _, _ := strings.Cut(name, "@")
+	if log, known := k.Named(geo.LogName(named)); known && len(log.Regions) > 0 && !slices.Contains(log.Regions, k.Region) {
+		return fmt.Errorf("%w: %s does not have %s: ask a node of %s, with --admin", admin.ErrNotFound, k.Region, named, log.Regions[0])
+	}
+	return fmt.Errorf("%w: delayed messages are not enabled for %s in %s: give the log the option later, or see geomq log ls", admin.ErrNotFound, cmp.Or(name, "any log"), k.Region)
+}
+
+// deleted returns the deleted offsets of a region's log, or nil on error. The machine keeps such messages until they
+// are due.
+func (w *logWorker) deleted(ctx context.Context, region geo.Region) geo.Ranges {
+	held, err := w.Store.Lookup(ctx, w.of(region))
+	if err != nil {
+		return nil
+	}
+	extent, err := held.Extent(ctx)
+	if err != nil {
+		return nil
+	}
+	explained, _ := held.Explained(ctx, extent.Epochs) // on error they are skipped when read
+	return explained.Add(geo.Range{First: 1, Last: max(extent.First, 1) - 1})
+}
+
+// soonest returns up to limit messages of a region that are due first, and the total count. Deleted messages are
+// excluded.
+func (w *logWorker) soonest(region geo.Region, limit int, deleted geo.Ranges) (some []later.Waiting, count int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	byDue := func(a, b later.Waiting) int { return a.Due.Compare(b.Due) }
+	for m := range w.machine.All(region) {
+		if deleted.Contains(m.Offset) {
+			continue
+		}
+		count++
+		if some = append(some, m); len(some) >= 2*limit+1000 {
+			slices.SortFunc(some, byDue)
+			some = some[:limit]
+		}
+	}
+	slices.SortFunc(some, byDue)
+	return some[:min(limit, len(some))], count
+}
+
+func (w *logWorker) show(ctx context.Context, m later.Waiting) (admin.LaterMessage, error) {
+	shown := admin.LaterMessage{Log: w.of(m.Origin).Stream(), Offset: m.Offset, Due: m.Due, Asked: m.Asked}
+	e, err := w.published(ctx, m.Place)
+	if err != nil {
+		return shown, fmt.Errorf("show %s: %w", w.messageName(m.Place), err)
+	}
+	shown.Subject, shown.ID = string(e.Subject), string(entry.Value(e.Header, entry.MessageID))
+	if m.Half {
+		shown.Producer = string(entry.Value(e.Header, later.Producer))
+	}
+	return shown, nil
+}
+
+// DropLater implements admin.LaterKeeper.
+func (o Operations) DropLater(ctx context.Context, op admin.DropLaterOrder, report admin.Report) (admin.Outcome, error) {
+	id, err := geo.ParseCommitLog(op.Log)
+	if err != nil {
+		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
+	}
+	if log, _ := o.Named(id.Log); log.Later > 0 {
+		return admin.Outcome{}, fmt.Errorf("%w: delayed messages of %s are in %[2]s-LATER: use the name that geomq later ls prints", admin.ErrBadRequest, id.Log)
+	}
+	w := o.of(id.Log)
+	if w == nil {
+		return admin.Outcome{}, o.notFound(op.Log)
+	}
+	place := later.Place{Origin: id.Origin, Offset: op.Offset}
+	if op.DryRun {
+		if !w.waits(place) {
+			return admin.Outcome{}, fmt.Errorf("%w: no message is pending at %s: see geomq later ls", admin.ErrNotFound, w.messageName(place))
+		}
+		return admin.Outcome{Entries: 1, Text: w.messageName(place) + " would be dropped"}, nil
+	}
+	answer := w.submit(ctx, later.Drop, place, "")
+	switch {
+	case answer.Error != nil && answer.Error.ErrCode == later.CodeUnknown:
+		return admin.Outcome{}, fmt.Errorf("%w: %s: %s", admin.ErrNotFound, w.messageName(place), answer.Error.Description)
+	case answer.Error != nil && answer.Error.Code >= 500: // not a refusal: the drop may take effect
+		return admin.Outcome{}, fmt.Errorf("%s: %s", w.messageName(place), answer.Error.Description)
+	case answer.Error != nil:
+		return admin.Outcome{}, fmt.Errorf("%w: %s", admin.ErrRefused, answer.Error.Description)
+	case answer.Outcome == later.Sent:
+		return admin.Outcome{}, fmt.Errorf("%w: %s was already delivered", admin.ErrRefused, w.messageName(place))
+	case answer.Outcome == later.Lapsed:
+		return admin.Outcome{}, fmt.Errorf("%w: %s was already dead-lettered: see geomq group dead-letters", admin.ErrRefused, w.messageName(place))
+	}
+	return admin.Outcome{Entries: 1, Text: w.messageName(place) + " was dropped, and will not be delivered"}, nil
+}

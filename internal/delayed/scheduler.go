@@ -1,0 +1,98 @@
+package delayed
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/nats-io/nats.go"
+
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/geo/states"
+	"geomq/internal/logs"
+)
+
+// MaxPending limits the pending messages of all regions together. Tests lower it.
+var MaxPending = 4_000_000
+
+// Deps are the dependencies of a Scheduler.
+type Deps struct {
+	Region  geo.Region
+	Broker  *broker.Broker
+	Regions Regions
+	Peers   Peers
+	// ManualFailover is set if no region takes over without an operator.
+	ManualFailover bool
+	// Removed returns the regions that were removed from the deployment.
+	Removed func() []geo.Region
+	// Named returns the configuration of a log.
+	Named func(geo.LogName) (log configs.Log, named bool)
+	// Logs returns all logs of the node.
+	Logs func() []*logs.Log
+	// DeadLetter stores a transactional message that its producer neither committed nor rolled back. from locates the
+	// pending message.
+	DeadLetter func(ctx context.Context, log geo.LogName, producer, from string, e *entry.Entry) error
+}
+
+// Peers sends a request to any node of another region, which passes it to Scheduler.Relay.
+type Peers interface {
+	Put(ctx context.Context, to geo.Region, m *nats.Msg) ([]byte, error)
+}
+
+// Regions provides the state of regions.
+type Regions interface {
+	// Standings returns the decided states, and a channel that is closed when they change.
+	Standings() (states.Table, <-chan struct{})
+	// Silent returns the unreachable regions.
+	Silent() []geo.Region
+	// Learn blocks until the decisions of all reachable regions are known here.
+	Learn(context.Context)
+}
+
+// Scheduler stores delayed and transactional messages, and delivers them when they are due.
+type Scheduler struct {
+	Deps
+
+	mu    sync.Mutex   // guards works
+	works []*logWorker // of logs that this node leads
+}
+
+// New returns an idle Scheduler.
+func New(deps Deps) *Scheduler { return &Scheduler{Deps: deps} }
+
+// Work delivers the pending messages in log until ctx is cancelled. It returns at once for other kinds of log.
+func (k *Scheduler) Work(ctx context.Context, log *logs.Log) {
+	name, is := log.Config.Awaited()
+	for is && ctx.Err() == nil {
+		w := &logWorker{Log: log, scheduler: k, name: name, loaded: make(chan struct{}), progress: make(chan struct{})}
+		k.change(func(works []*logWorker) []*logWorker { return append(works, w) })
+		w.run(ctx)
+		k.change(func(works []*logWorker) []*logWorker {
+			return slices.DeleteFunc(slices.Clone(works), func(o *logWorker) bool { return o == w })
+		})
+	}
+}
+
+func (k *Scheduler) change(to func([]*logWorker) []*logWorker) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.works = to(slices.Clip(k.works))
+}
+
+func (k *Scheduler) all() []*logWorker {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.works
+}
+
+// of returns the worker for a log of pending messages, or nil if this node does not lead it.
+func (k *Scheduler) of(log geo.LogName) *logWorker {
+	works := k.all()
+	if at := slices.IndexFunc(works, func(w *logWorker) bool { return w.ID.Log == log }); at >= 0 {
+		return works[at]
+	}
+	return nil
+}

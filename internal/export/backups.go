@@ -1,0 +1,121 @@
+// Package export serves a region's data to backup clients.
+//
+// # Guarantees
+//
+// It serves everything that is needed to rebuild the region: streams with their consumers, and the files in the data
+// directory that a node reads before any log. The gossip key, private keys and other secrets are excluded. A backup of
+// a running region is consistent if logs are read before geomq's own records, because the record that explains a hole
+// is written before the hole appears.
+//
+// # Concurrency and failure
+//
+// All methods are read-only and safe for concurrent use.
+package export
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"geomq/admin"
+	"geomq/broker"
+	"geomq/broker/archives"
+	"geomq/configs"
+	"geomq/geo/entry"
+	"geomq/geo/saved"
+	"geomq/internal/logs/lead"
+	"geomq/mirror/frames"
+)
+
+// StateFiles are the files in a data directory that a restored node needs in addition to its streams.
+var StateFiles = []string{"regions", "groups.json", "buckets.json"}
+
+// Saver implements admin.Saver.
+type Saver struct {
+	Config  func() *configs.Config // current configuration
+	Version string
+	Secret  func() []byte // current deployment secret
+	Broker  *broker.Broker
+	Lead    lead.Lead
+}
+
+// Deployment returns an ID by which backups distinguish deployments. It is a hash of the secret derived from the gossip
+// key.
+func Deployment(secret []byte) string {
+	sum := sha256.Sum256(append([]byte("backup of "), secret...))
+	return hex.EncodeToString(sum[:8])
+}
+
+// Saved implements admin.Saver.
+func (s Saver) Saved(ctx context.Context) (saved.Region, error) {
+	cfg := s.Config()
+	region := saved.Region{Region: cfg.Region, Node: cfg.Node, Version: s.Version, Deployment: Deployment(s.Secret())}
+	if cfg.Broker.Elects() { // a slave's logs are copies, and its records are not the region's
+		if err := s.Lead.Elsewhere(); err != nil {
+			region.Slave = err.Error()
+			return region, nil
+		}
+	}
+	var err error
+	if region.Files, err = files(*cfg); err == nil {
+		region.Streams, err = s.Broker.Archives().Streams(ctx)
+	}
+	return region, err
+}
+
+func files(cfg configs.Config) (map[string][]byte, error) {
+	cfg.Gossip.Key, cfg.Gossip.KeyFile, cfg.Gossip.OtherKeys = "", "gossip.key", nil
+	cfg.Alerts = configs.Alerts{} // webhook URLs are often secrets
+	text, err := cfg.Marshal()
+	if err != nil {
+		return nil, err
+	}
+	files := map[string][]byte{saved.Configuration: text}
+	paths := map[string]string{saved.Users: cfg.UsersFile}
+	for _, name := range StateFiles {
+		paths[name] = filepath.Join(cfg.Data, name)
+	}
+	for name, path := range paths {
+		if path == "" {
+			continue
+		}
+		text, err := os.ReadFile(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read a file for the backup: %w", err)
+		}
+		files[name] = text
+	}
+	return files, nil
+}
+
+// SavedStream implements admin.Saver.
+func (s Saver) SavedStream(ctx context.Context, team, stream string) (saved.Stream, error) {
+	found, err := s.Broker.Archives().Stream(ctx, team, stream)
+	return found, mapError(err)
+}
+
+// SavedMessages implements admin.Saver.
+func (s Saver) SavedMessages(ctx context.Context, q admin.SavedQuery, to io.Writer) error {
+	out := frames.NewWriter(to)
+	err := s.Broker.Archives().Messages(ctx, q.Team, q.Stream, q.Range, func(e *entry.Entry) error { return out.Add(e) })
+	if err == nil {
+		err = out.Close()
+	}
+	return mapError(err)
+}
+
+func mapError(err error) error {
+	if errors.Is(err, archives.ErrNoStream) {
+		return fmt.Errorf("%w: %w", admin.ErrNotFound, err)
+	}
+	return err
+}

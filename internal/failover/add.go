@@ -1,0 +1,120 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/states"
+	"geomq/internal/logs"
+	"geomq/internal/logs/steps"
+	"geomq/mirror"
+)
+
+// AddRegion implements admin.Operator.
+func (o *Commands) AddRegion(ctx context.Context, req admin.AddRegionOrder, report admin.Report) (admin.Outcome, error) {
+	k := o.ctrl
+	if err := o.may(ctx); err != nil {
+		return admin.Outcome{}, err
+	}
+	defer k.Places.Hold()()
+	now := k.Places.Of(req.Region)
+	c := &change{Commands: o, steps: steps.New(report, req.DryRun), place: states.Place{
+		Region: req.Region, Number: now.Number + 1, Spared: req.Spared, Reason: req.Reason,
+	}}
+	if slices.Contains(k.Places.Parties(), req.Region) {
+		if c.place = now; now.Number == 0 {
+			return admin.Outcome{}, fmt.Errorf("%w: %s is part of the deployment already", admin.ErrRefused, req.Region)
+		}
+	} else if err := c.checkRestarted(); err != nil {
+		return admin.Outcome{}, err
+	} else if err := c.mayAdd(ctx); err != nil {
+		return admin.Outcome{}, err
+	}
+	if err := c.run(ctx); err != nil {
+		return admin.Outcome{}, err
+	}
+	text := fmt.Sprintf("%s is part of the deployment and receives %s; %s applies the change within seconds. Check its progress with: geomq link ls", req.Region, c.logs(), k.Config.Region)
+	if req.DryRun {
+		text = fmt.Sprintf("%s would be part of the deployment, and receive %s", req.Region, c.logs())
+	}
+	return admin.Outcome{Text: text}, nil
+}
+
+// mayAdd returns an error if the region cannot be added.
+func (c *change) mayAdd(ctx context.Context) error {
+	k, region := c.ctrl, c.place.Region
+	known, _ := k.Places.Now()
+	known, _ = known.With(c.place)
+	next := k.Places.Config(known)
+	if problems := next.Validate(); len(problems) > 0 {
+		return fmt.Errorf("%w: the configuration of %s does not allow it: %w", admin.ErrRefused, k.Config.Node, problems)
+	}
+	if len(k.nodesOf(region)) == 0 {
+		return fmt.Errorf("%w: no node of %s is known: start it first, with a configuration that names the regions %s, has the same logs and gossip.key as here, and this node's gossip address (%s) in gossip.join",
+			admin.ErrRefused, region, geo.Names(next.Regions), k.Address())
+	}
+	ctx, cancel := context.WithTimeout(ctx, logs.SlowQueryTimeout)
+	defer cancel()
+	configuredRegions := c.configuredRegions(ctx)
+	if configuredRegions != nil && k.Places.Of(region).Gone { // it knows the later membership changes, and applies them once it is added
+		configuredRegions = slices.Sorted(slices.Values(known.Regions(configuredRegions)))
+	}
+	if configuredRegions != nil && !slices.Equal(configuredRegions, slices.Sorted(slices.Values(next.Regions))) {
+		return fmt.Errorf("%w: the configuration of %s lists the regions %s, but must list %s: change it, and restart its nodes", admin.ErrRefused, region, geo.Names(configuredRegions), geo.Names(next.Regions))
+	}
+	for _, log := range next.Logs {
+		if !slices.Contains(log.Regions, region) {
+			continue
+		}
+		for _, id := range log.CommitLogs(region) {
+			there, _, err := mirror.AskHolder(ctx, k.Network, region, id, k.Config.Region)
+			switch {
+			case err != nil:
+				return fmt.Errorf("%w: the node of %s does not respond: %w", admin.ErrRefused, region, err)
+			case !there.Exists:
+				return fmt.Errorf("%w: %s has no %s yet: wait until its node is ready, add the log to its configuration, or exclude the log: --spare %s", admin.ErrRefused, region, id, log.Name)
+			}
+		}
+	}
+	return c.keepsMajority()
+}
+
+// configuredRegions returns the sorted regions that the new region's node is configured with, or nil if its admin API
+// is unreachable.
+func (c *change) configuredRegions(ctx context.Context) (configuredRegions []geo.Region) {
+	status, err := c.ctrl.Status(ctx, c.place.Region)
+	if err != nil {
+		return nil
+	}
+	for _, r := range status.Regions {
+		if r.Configured {
+			configuredRegions = append(configuredRegions, r.Name)
+		}
+	}
+	slices.Sort(configuredRegions)
+	return configuredRegions
+}
+
+// logs lists the logs that a new region receives.
+func (c *change) logs() string {
+	_, next := c.ctrl.Places.Now()
+	if c.steps.Dry {
+		known, _ := c.ctrl.Places.Now()
+		known, _ = known.With(c.place)
+		next = c.ctrl.Places.Config(known)
+	}
+	var names []string
+	for _, log := range next.Logs {
+		if slices.Contains(log.Regions, c.place.Region) {
+			names = append(names, string(log.Name))
+		}
+	}
+	if len(names) == 0 {
+		return "no log"
+	}
+	return strings.Join(names, ", ")
+}

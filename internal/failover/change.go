@@ -1,0 +1,126 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/geo/states"
+	"geomq/internal/failover/membership"
+	"geomq/internal/logs/steps"
+)
+
+// change is an operation that adds or removes a region.
+type change struct {
+	*Commands
+	steps   steps.Steps
+	place   states.Place
+	without []geo.Region // regions that need not have all entries of the removed one
+}
+
+// others returns the other reachable parties that must apply the change.
+func (c *change) others() []geo.Region {
+	silent := c.ctrl.Silent()
+	return slices.DeleteFunc(c.ctrl.Config.Parties(), func(r geo.Region) bool {
+		return r == c.ctrl.Config.Region || r == c.place.Region || slices.Contains(silent, r)
+	})
+}
+
+// run records the change and waits until the others have applied it.
+func (c *change) run(ctx context.Context) error {
+	k, verb := c.ctrl, "add "+string(c.place.Region)
+	if c.place.Gone {
+		verb = "remove " + string(c.place.Region)
+	}
+	if err := c.awaitLast(ctx); err != nil {
+		return err
+	}
+	err := c.steps.Do(ctx, verb, 0, "recorded in the control log", func(ctx context.Context, _ func(uint64)) error {
+		if c.place.By != "" {
+			return nil // an interrupted operation has already recorded it
+		}
+		c.place.By, c.place.Since, c.place.Voters = k.Config.Region, time.Now().UTC(), k.Places.Parties()
+		return c.write(ctx)
+	})
+	if err == nil && !c.steps.Dry && c.blocksRestarts() {
+		return fmt.Errorf("%w: the change is recorded, and %s must apply it before other regions do: repeat the command once its node has restarted", admin.ErrNotReady, k.Config.Region)
+	}
+	for _, other := range c.others() {
+		if err != nil {
+			return err
+		}
+		err = c.steps.Do(ctx, "apply the change in "+string(other), 0, "its node restarts; its clients are disconnected for a second or two", func(ctx context.Context, _ func(uint64)) error {
+			return steps.Until(ctx, func() bool { return k.Places.HasApplied(other) || slices.Contains(k.Silent(), other) })
+		})
+	}
+	return err
+}
+
+// checkRestarted rejects a new change until this node has restarted with a previously added region. Until then it does
+// not read that region's votes, which the next voter change would need, so it would wait forever.
+func (c *change) checkRestarted() error {
+	_, next := c.ctrl.Places.Now()
+	for _, region := range next.Regions {
+		if !c.steps.Dry && !slices.Contains(c.ctrl.Config.Regions, region) {
+			return fmt.Errorf("%w: %s has not applied the addition of %s yet: repeat the command once its node has restarted", admin.ErrNotReady, c.ctrl.Config.Region, region)
+		}
+	}
+	return nil
+}
+
+// awaitLast waits until earlier changes of the voters are complete. Two concurrent changes can split the voters until
+// all of them are reachable.
+func (c *change) awaitLast(ctx context.Context) error {
+	if c.place.By != "" || c.ctrl.votersSettled(ctx) {
+		return nil
+	}
+	return c.steps.Do(ctx, "complete the previous change of voters", 0, "waiting for a majority", func(ctx context.Context, _ func(uint64)) error {
+		return steps.Until(ctx, func() bool { return c.ctrl.votersSettled(ctx) })
+	})
+}
+
+// write blocks until the change is on disk and known locally.
+func (c *change) write(ctx context.Context) error {
+	k, place := c.ctrl, c.place
+	record := membership.Record{Place: place}.Control()
+	event := control.Record{Kind: control.RegionChanged, Key: string(control.RegionChanged) + "/" + string(place.Region), Text: steps.Reasoned(record.Text, place.Reason)}
+	for _, r := range []*control.Record{&record, &event} {
+		r.Region, r.Node, r.At = k.Config.Region, k.Config.Node, place.Since
+		select {
+		case <-k.Records.PutReliable(*r, nil):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return k.Places.Add(place)
+}
+
+// keepsMajority returns an error unless a majority of the voters is reachable, both before and after the change.
+func (c *change) keepsMajority() error {
+	k := c.ctrl
+	silent, region := k.Silent(), c.place.Region
+	before := k.Places.Parties()
+	after := slices.DeleteFunc(slices.Clone(before), func(r geo.Region) bool { return r == region })
+	if !c.place.Gone {
+		after = append(after, region)
+	}
+	if len(after) == 0 || !slices.ContainsFunc(after, func(r geo.Region) bool { return slices.Contains(k.Config.Regions, r) }) {
+		return fmt.Errorf("%w: %s is the only region", admin.ErrRefused, region)
+	}
+	for _, voters := range [][]geo.Region{before, after} {
+		answer := slices.DeleteFunc(slices.Clone(voters), func(r geo.Region) bool { return slices.Contains(silent, r) })
+		if len(answer) > len(voters)/2 {
+			continue
+		}
+		text := fmt.Sprintf("of the voters %s only %s are reachable, which is no majority: bring others back first", geo.Names(voters), geo.Names(answer))
+		if slices.Contains(silent, region) {
+			text += fmt.Sprintf("; %s itself may come back with an empty data folder, on any machine", region)
+		}
+		return fmt.Errorf("%w: %s", admin.ErrRefused, text)
+	}
+	return nil
+}

@@ -1,0 +1,73 @@
+package failover
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/states"
+	"geomq/internal/failover/membership"
+	"geomq/internal/logs"
+	"geomq/internal/logs/lead"
+)
+
+// Other regions may wait for this node's restart, unless its region made the change and restarts last.
+func TestPendingRestartBlocksOtherRegions(t *testing.T) {
+	for _, c := range []struct {
+		self, by geo.Region
+		want     bool
+	}{{"eu-west", "tokyo", true}, {"eu-west", "eu-west", false}, {"tokyo", "eu-west", false}} {
+		file := configs.Defaults()
+		file.Region, file.Regions, file.Data = c.self, []geo.Region{"us-east", "eu-west", "tokyo"}, t.TempDir()
+		file.FillDefaults()
+		p, err := membership.Open(&file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		o := (&Controller{Deps: Deps{Config: p.Begin(), Places: p}}).Commands()
+		if o.blocksRestarts() {
+			t.Errorf("%s must restart without a change", c.self)
+		}
+		if err := p.Add(states.Place{Region: "tokyo", Number: 1, Gone: true, By: c.by, Since: time.Unix(1, 0)}); err != nil {
+			t.Fatal(err)
+		}
+		if got := o.blocksRestarts(); got != c.want {
+			t.Errorf("%s, after a change by %s: %v", c.self, c.by, got)
+		}
+		known, _ := p.Now()
+		if o.ctrl.Config = p.Config(known); o.blocksRestarts() {
+			t.Errorf("%s must restart although it has applied the change", c.self)
+		}
+	}
+}
+
+// A node that applied a removal in its first second would never read the removed region's votes.
+func TestVotersAreUnsettledUntilNodeVotes(t *testing.T) {
+	k := &Controller{
+		Deps:     Deps{Config: &configs.Config{Region: "us-east"}, Lead: lead.Alone{}, Logs: func() []*logs.Log { return nil }},
+		deciders: map[geo.Region]*decider{"eu-west": {}},
+	}
+	if k.votersSettled(t.Context()) {
+		t.Error("the voters count as settled")
+	}
+	k.Config.Broker.Brokers = 3
+	if !k.votersSettled(t.Context()) {
+		t.Error("it waits although another node votes for its region")
+	}
+}
+
+// The region may be down or excluded, so that no other node has checked its name.
+func TestUnknownRegionErrorListsRegions(t *testing.T) {
+	o := (&Controller{Deps: Deps{Config: &configs.Config{Regions: []geo.Region{"us-east", "eu-west"}}}}).Commands()
+	err := o.check("us-east", "us-eest")
+	if !errors.Is(err, admin.ErrBadRequest) || !strings.HasSuffix(err.Error(), "no region us-eest in this deployment; its regions are us-east, eu-west") {
+		t.Errorf("%v", err)
+	}
+	if err := o.check("us-east", "eu-west"); err != nil {
+		t.Errorf("%v", err)
+	}
+}

@@ -1,0 +1,334 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/dedupe/ledger"
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/geo/gossip"
+	"geomq/geo/lease/clock"
+	"geomq/geo/sleep"
+	"geomq/geo/states"
+	"geomq/geo/vote"
+	"geomq/internal/checkpoint"
+	"geomq/internal/failover/membership"
+	"geomq/internal/failover/votes"
+	"geomq/internal/logs"
+	"geomq/internal/logs/gate"
+	"geomq/internal/logs/lead"
+	"geomq/internal/logs/space"
+	"geomq/mirror"
+)
+
+const (
+	// heartbeatInterval is the interval at which this region sends its view to others.
+	heartbeatInterval = 500 * time.Millisecond
+	// tickInterval is the interval between ticks of the state machine.
+	tickInterval = 250 * time.Millisecond
+	// observeInterval is the interval between checks of the local logs and links.
+	observeInterval = time.Second
+	// upToDate is the lag up to which a replica counts as caught up.
+	upToDate = 2 * time.Second
+)
+
+// Deps are the dependencies of a Controller.
+type Deps struct {
+	Config    *configs.Config
+	Now       func() *configs.Config // current configuration
+	Started   time.Time              // of the node
+	Decisions *Decisions
+	Places    *membership.Registry
+	Gate      *gate.Gate
+	Disk      *space.Space
+	Mark      *checkpoint.Marker
+	Lead      lead.Lead
+	Records   Records
+	Network   Network
+	Work      Work
+	Health    Health
+	Log       *slog.Logger
+
+	// Logs returns all logs of the node, including control logs. Former reports whether a queue was removed from its
+	// log's layout.
+	Logs   func() []*logs.Log
+	Former func(*logs.Log) bool
+	// Named returns the configuration of a log.
+	Named func(geo.LogName) (log configs.Log, named bool)
+	// Record appends to the region's control log.
+	Record func(control.Record) (written <-chan struct{})
+	// Nodes returns the nodes of all regions known to gossip. Address returns this node's gossip address.
+	Nodes   func() []gossip.Node
+	Address func() string
+	// Status returns the status of a node in another region.
+	Status func(context.Context, geo.Region) (admin.Status, error)
+	// Unready returns an error if any of the node's own logs is not open.
+	Unready func() error
+	// Problem returns why a log is not open or is stalled, or "". Counted returns the ledger's totals by log.
+	Problem func(*logs.Log) string
+	Counted func() map[geo.CommitLog]ledger.Sum
+	// Paused reports whether an operator has paused a log's link.
+	Paused func(*logs.Log) bool
+	// Restart restarts the node with the current membership. Ending reports whether it is about to.
+	Restart func()
+	Ending  func() bool
+}
+
+// Health checks whether the region can work.
+type Health interface {
+	// Fault returns why this node cannot confirm that its region is able to work, or "". It is called from one goroutine.
+	Fault() string
+}
+
+// Records is the region's control log, for records that must not be lost.
+type Records interface {
+	// PutReliable appends a record after all earlier ones, unless permit rejects it, given the current record of its
+	// key.
+	PutReliable(r control.Record, permit func(last control.Record, at geo.Offset) bool) (written <-chan struct{})
+	Last(key string) (r control.Record, known bool)
+	All(control.Kind) []control.Record
+	End() geo.Offset
+}
+
+// Network reaches nodes of other regions.
+type Network interface {
+	mirror.Asker
+	// Notify sends a message to a region and returns the reply.
+	Notify(ctx context.Context, to geo.Region, text []byte) (answer []byte, err error)
+}
+
+// Work is what a drained region hands over to other regions.
+type Work interface {
+	HandOver(context.Context) error
+}
+
+// Controller takes part in decisions about regions on behalf of a node.
+type Controller struct {
+	Deps
+	evaluator *evaluator
+	deciders  map[geo.Region]*decider
+	records   *records
+	voter     *votes.Voter
+
+	draining sync.Mutex // held during a drain of the local region
+
+	mu   sync.Mutex                // guards read
+	read map[geo.Region]geo.Offset // how far each region's control log has been read
+}
+
+// New returns a Controller. It is called before the node's logs are opened.
+func New(deps Deps) *Controller {
+	k := &Controller{Deps: deps, deciders: map[geo.Region]*decider{}, read: map[geo.Region]geo.Offset{}}
+	boot := clock.Boot()
+	k.evaluator = newEvaluator(k, boot)
+	k.evaluator.publish() // otherwise all regions count as up until the first tick
+	k.records = &records{ctrl: k, read: map[vote.Target]geo.Offset{}}
+	k.voter = votes.New(vote.Party(k.Config.Region), k.records, boot, k.Log)
+	// The voters for a removed region are kept up to date too, because it may be added again after all its earlier
+	// voters are gone.
+	for _, region := range append(k.Places.Gone(), k.Config.Regions...) {
+		k.deciders[region] = &decider{ctrl: k, region: region, target: vote.Target("region/" + region)}
+	}
+	return k
+}
+
+// Commands returns the admin operations on regions.
+func (k *Controller) Commands() *Commands { return &Commands{k} }
+
+// Run evaluates regions, votes, and applies membership changes until ctx is cancelled.
+func (k *Controller) Run(ctx context.Context) {
+	k.evaluator.setFault(k.Health.Fault())
+	k.evaluator.tick() // the first message must not report a node with a fault as working
+	defer k.records.sending.Wait()
+	var group sync.WaitGroup
+	defer group.Wait()
+	for _, region := range k.Config.Parties() {
+		if region != k.Config.Region {
+			group.Go(func() { k.heartbeat(ctx, region) })
+		}
+	}
+	group.Go(func() { k.vote(ctx) })
+	group.Go(func() { k.followMembership(ctx) })
+	group.Go(func() {
+		for ; ctx.Err() == nil; sleep.For(ctx, observeInterval) {
+			k.observe()
+		}
+	})
+	group.Go(func() { // not part of observe, which waits for brokers that may be down
+		for sleep.For(ctx, tickInterval) {
+			k.evaluator.setFault(k.Health.Fault())
+		}
+	})
+	for sleep.For(ctx, tickInterval) {
+		k.evaluator.tick()
+	}
+}
+
+// vote takes part in all decisions about regions while this node represents its region.
+func (k *Controller) vote(ctx context.Context) {
+	for ctx.Err() == nil {
+		if !k.leads(ctx) {
+			sleep.For(ctx, time.Second)
+			continue
+		}
+		voting, leave := context.WithCancel(ctx)
+		k.records.onOverrun(leave)
+		var group sync.WaitGroup
+		for _, d := range k.deciders {
+			group.Go(func() { d.run(voting) })
+		}
+		for sleep.For(voting, time.Second) && (!k.Config.Broker.Clustered() && !k.Config.Broker.Elects() || k.leads(ctx)) {
+			for _, d := range k.deciders {
+				d.changeVoters()
+			}
+		}
+		leave()
+		group.Wait()
+	}
+}
+
+// observe samples the local region's state, and treats link activity as heartbeats.
+func (k *Controller) observe() {
+	own := states.Own{Serves: k.Unready() == nil}
+	late := map[geo.Region]bool{} // origins whose replicas lag without being paused
+	lastSeen := map[geo.Region]time.Time{}
+	for _, log := range k.Logs() {
+		if log.Link == nil || !log.Leads.Load() {
+			continue
+		}
+		s := log.Link.Status()
+		if s.State == mirror.StateStreaming && s.HeadAt.After(lastSeen[s.From]) {
+			lastSeen[s.From] = s.HeadAt
+		}
+		if caughtUp(s) || log.Denied() {
+			continue
+		}
+		if !slices.Contains(own.Behind, log.ID.Origin) {
+			own.Behind = append(own.Behind, log.ID.Origin)
+		}
+		if !k.Paused(log) {
+			late[log.ID.Origin] = true
+		}
+	}
+	for from, at := range lastSeen {
+		k.evaluator.step(states.Heard{From: from, Ago: time.Since(at)})
+	}
+	own.Paused = slices.DeleteFunc(slices.Clone(own.Behind), func(r geo.Region) bool { return late[r] })
+	if own.Serves && len(own.Behind) == 0 {
+		if err := k.Mark.MarkCaughtUp(); err != nil {
+			k.Log.Warn("could not record that the region has caught up", "error", err)
+		}
+	}
+	k.evaluator.observe(own)
+}
+
+// caughtUp reports whether a replica lags by less than upToDate.
+func caughtUp(s mirror.LinkStatus) bool {
+	return s.State == mirror.StateStreaming && s.Fresh && (s.Behind.IsZero() || time.Since(s.Behind) < upToDate)
+}
+
+// leads reports whether this node represents its region.
+func (k *Controller) leads(ctx context.Context) bool {
+	own := geo.ControlLog(k.Config.Region)
+	for _, log := range k.Logs() {
+		if log.ID == own {
+			return log.Opened() && k.Lead.Writes(ctx, log)
+		}
+	}
+	return false
+}
+
+// checkVoter returns an error unless this node votes for its region.
+func (k *Controller) checkVoter(ctx context.Context) error {
+	switch {
+	case k.leads(ctx):
+		return nil
+	case k.Config.Broker.Clustered():
+		return fmt.Errorf("%w: this node does not lead the control log of its region", admin.ErrElsewhere)
+	}
+	if err := k.Lead.Elsewhere(); err != nil {
+		return err
+	}
+	return fmt.Errorf("%w: the control log of %s is not open yet", admin.ErrRefused, k.Config.Region)
+}
+
+// votersSettled reports whether all deciders on this node have the desired voters. It is false until the node votes, a
+// second or two after startup, unless another node votes for the region.
+func (k *Controller) votersSettled(ctx context.Context) bool {
+	elsewhere := errors.Is(k.checkVoter(ctx), admin.ErrElsewhere)
+	for _, d := range k.deciders {
+		if settled, votes := d.settled(); !settled && (votes || !elsewhere) {
+			return false
+		}
+	}
+	return true
+}
+
+// Witnesses returns this region's view of the witnesses.
+func (k *Controller) Witnesses() (all []admin.Witness) {
+	k.evaluator.query(func(m *states.Machine) {
+		for _, w := range k.Config.Witnesses {
+			all = append(all, admin.Witness{Name: w, SilentSeconds: m.Silence(w).Seconds()})
+		}
+	})
+	return all
+}
+
+// Silent returns the other voters that do not answer or are impaired. Jobs do not wait for them, but they may be running.
+func (k *Controller) Silent() (silent []geo.Region) {
+	k.evaluator.query(func(m *states.Machine) { silent = m.Silent() })
+	return silent
+}
+
+// Drained reports whether the region was drained since this node started. A restart ends a drain.
+func (k *Controller) Drained() bool {
+	s, since := k.evaluator.decided(), k.Started
+	if abandoned := k.evaluator.abandonedAt(); abandoned.After(since) {
+		since = abandoned
+	}
+	return (s.State == states.Draining || s.State == states.Drained) && s.Since.After(since)
+}
+
+// removed returns an explanation if the local region was removed from the deployment, or "".
+func (k *Controller) removed() string {
+	if !k.Places.Of(k.Config.Region).Gone {
+		return ""
+	}
+	return fmt.Sprintf("%s is no longer part of the deployment: stop its node, or add it again: geomq region add %s", k.Config.Region, k.Config.Region)
+}
+
+// updateGate blocks producers while the region is drained or removed.
+func (k *Controller) updateGate() {
+	why := ""
+	if own := k.Config.Region; k.Drained() {
+		why = fmt.Sprintf("%s is %s: publish in another region; `geomq failback %s` opens it again", own, k.evaluator.decided().State, own)
+	}
+	k.Gate.Close(gate.Drained, why)
+	k.Gate.Close(gate.Removed, k.removed())
+}
+
+// Standings is Decisions.Now for jobs that take work from a region without a handover. A region whose absence is unconfirmed (see
+// states.Machine.Unconfirmed) is reported as returning. The channel does not signal a confirmation, so callers also poll.
+func (k *Controller) Standings() (table states.Table, changed <-chan struct{}) {
+	k.evaluator.query(func(m *states.Machine) {
+		m.Advance(k.evaluator.clock.Now()) // after a stall, the caller may run before the next tick
+		table, changed = k.Decisions.Now()
+		for region, s := range table {
+			if m.Unconfirmed(region) {
+				s.State = states.Returning
+				table = maps.Clone(table)
+				table[region] = s
+			}
+		}
+	})
+	return table, changed
+}

@@ -1,0 +1,268 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/sleep"
+	"geomq/geo/states"
+	"geomq/geo/vote"
+	"geomq/internal/failover/votes"
+)
+
+// decider takes part in the votes that decide which region serves one region's work. It implements votes.Work.
+type decider struct {
+	ctrl   *Controller
+	region geo.Region
+	target vote.Target
+
+	mu     sync.Mutex  // guards the fields below
+	poll   *votes.Poll // nil while another node of the region votes
+	intent *intent
+}
+
+// voteReadyTimeout is how long an operation waits for a starting node to begin voting.
+const voteReadyTimeout = 10 * time.Second
+
+// intent is a decision that an operator has requested.
+type intent struct {
+	// decide computes the new state from the current one, once the claim has won.
+	decide   func(now states.Standing) (states.Standing, error)
+	override *vote.Override
+	outcome  chan outcome // capacity 1
+}
+
+type outcome struct {
+	standing states.Standing
+	err      error
+}
+
+// end reports the outcome. Only the first call has an effect.
+func (w *intent) end(s states.Standing, err error) {
+	select {
+	case w.outcome <- outcome{s, err}:
+	default:
+	}
+}
+
+// firstVoters returns the initial voters; later changes are in the control logs. For a region that was added by an
+// operation they come from that operation, because configuration files may differ by then.
+func (d *decider) firstVoters() vote.Voters {
+	places := d.ctrl.Places
+	if ordered := places.Of(d.region).Voters; len(ordered) > 0 {
+		return votersOf(ordered)
+	}
+	return votersOf(places.File().Parties())
+}
+
+// voters returns the desired voters.
+func (d *decider) voters() vote.Voters { return votersOf(d.ctrl.Places.Parties()) }
+
+func votersOf(parties []geo.Region) vote.Voters {
+	var members []vote.Party
+	for _, p := range parties {
+		members = append(members, vote.Party(p))
+	}
+	return vote.FirstVoters(members...)
+}
+
+// run votes until ctx is cancelled.
+func (d *decider) run(ctx context.Context) {
+	k := d.ctrl
+	poll := k.voter.Poll(votes.Target{
+		Name: d.target, Voters: d.firstVoters(), Work: d, Silence: k.Config.Failover.DownAfter, Ended: d.ended,
+	})
+	d.use(poll)
+	defer d.use(nil)
+	d.ended() // repeat any earlier claim
+	if err := poll.Run(ctx); err != nil {
+		k.Log.Error("cannot take part in decisions about a region", "about", d.region, "error", err)
+		<-ctx.Done()
+	}
+}
+
+func (d *decider) use(poll *votes.Poll) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.poll = poll
+}
+
+// ended repeats a claim that is still wanted.
+func (d *decider) ended() {
+	d.mu.Lock()
+	intent, poll := d.intent, d.poll
+	d.mu.Unlock()
+	if intent == nil {
+		d.ctrl.evaluator.step(states.Ended{Region: d.region})
+		return
+	}
+	if why := poll.Refused(); why != "" {
+		intent.end(states.Standing{}, fmt.Errorf("%w: %s", admin.ErrRefused, why))
+		return
+	}
+	poll.Claim(intent.override)
+}
+
+// changeVoters moves the voters one step towards the desired set.
+func (d *decider) changeVoters() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.poll == nil {
+		return
+	}
+	status, ok := d.poll.Status()
+	want, have := d.voters().Members, status.Voters
+	if !ok || slices.Equal(want, have.Members) || !have.Has(vote.Party(d.ctrl.Config.Region)) { // a non-voter only follows
+		return
+	}
+	next, err := have, error(nil)
+	if at := slices.IndexFunc(want, func(p vote.Party) bool { return !have.Has(p) }); at >= 0 {
+		next, err = have.With(want[at])
+	} else if at := slices.IndexFunc(have.Members, func(p vote.Party) bool { return !slices.Contains(want, p) }); at >= 0 {
+		next, err = have.Without(have.Members[at])
+	}
+	if err == nil {
+		d.poll.Reconfigure(next)
+	}
+}
+
+// settled reports whether the voters are the desired ones. votes is false while this node does not vote.
+func (d *decider) settled() (settled, votes bool) {
+	d.mu.Lock()
+	poll := d.poll
+	d.mu.Unlock()
+	if poll == nil {
+		return false, false
+	}
+	status, ok := poll.Status()
+	return ok && status.Settled && slices.Equal(status.Voters.Members, d.voters().Members), true
+}
+
+// claim starts a claim for the evaluator.
+func (d *decider) claim(alone bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.poll == nil || d.intent != nil {
+		return
+	}
+	var override *vote.Override
+	if alone {
+		override = &vote.Override{By: "failover.on_silence", Reason: "the only other voter is unreachable"}
+		for _, p := range d.ctrl.Places.Parties() {
+			if p != d.ctrl.Config.Region {
+				override.Without = append(override.Without, vote.Party(p))
+			}
+		}
+	}
+	d.poll.Claim(override)
+}
+
+// withdraw ends the evaluator's claim, but not an operator's.
+func (d *decider) withdraw() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.poll != nil && d.intent == nil {
+		d.poll.Withdraw()
+	}
+}
+
+// Decide implements votes.Work. It records the decision of a claim that has won.
+func (d *decider) Decide(ctx context.Context, term vote.Term) error {
+	d.mu.Lock()
+	intent := d.intent
+	d.mu.Unlock()
+	standing, err := d.decide(ctx, intent, term.N)
+	if intent != nil {
+		d.mu.Lock()
+		d.intent = nil
+		d.mu.Unlock()
+		intent.end(standing, err)
+	}
+	return err
+}
+
+func (d *decider) decide(ctx context.Context, intent *intent, term uint64) (standing states.Standing, err error) {
+	k := d.ctrl
+	if intent != nil {
+		standing, err = intent.decide(k.Decisions.Of(d.region))
+	} else {
+		k.evaluator.tick() // the process may have been suspended since it claimed
+		k.evaluator.query(func(m *states.Machine) { standing, err = m.Win(d.region, term) })
+	}
+	if err != nil {
+		return standing, err
+	}
+	standing.Term = term
+	if standing.Since.IsZero() {
+		standing.Since = time.Now().UTC()
+	}
+	if intent == nil && d.region == k.Config.Region {
+		k.evaluator.setOrdered(false) // it fails back although an operator had drained it
+	}
+	select {
+	case <-k.records.put(stateRecord(standing), d.target):
+	case <-ctx.Done(): // the decision was already read from the control log, or the node is stopping
+		return standing, nil
+	}
+	k.Log.Info("decided", "term", term, "what", standing.String())
+	k.evaluator.step(states.Decided{Standing: standing})
+	return standing, nil
+}
+
+// want runs a vote on an operator's intent and returns the decision. The error wraps admin.ErrRefused if the intent is
+// impossible. If ctx is cancelled, the intent is withdrawn.
+func (d *decider) want(ctx context.Context, w *intent) (states.Standing, error) {
+	w.outcome = make(chan outcome, 1)
+	d.awaitVote(ctx)
+	d.mu.Lock()
+	switch {
+	case d.intent != nil:
+		d.mu.Unlock()
+		return states.Standing{}, fmt.Errorf("%w: another operation on %s is in progress on this node", admin.ErrRefused, d.region)
+	case d.poll == nil:
+		d.mu.Unlock()
+		return states.Standing{}, fmt.Errorf("%w: node %s is not voting for its region now: try another node, or again in a few seconds", admin.ErrRefused, d.ctrl.Config.Node)
+	}
+	d.intent = w
+	d.poll.Claim(w.override)
+	d.mu.Unlock()
+	select {
+	case o := <-w.outcome:
+		d.drop(w)
+		return o.standing, o.err
+	case <-ctx.Done():
+		d.drop(w)
+		return states.Standing{}, fmt.Errorf("no majority has decided about %s: %w", d.region, context.Cause(ctx))
+	}
+}
+
+// awaitVote waits for a starting node to begin voting, unless another node votes for the region.
+func (d *decider) awaitVote(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, voteReadyTimeout)
+	defer cancel()
+	for {
+		d.mu.Lock()
+		votes := d.poll != nil
+		d.mu.Unlock()
+		if votes || d.ctrl.Config.Broker.Clustered() && !d.ctrl.leads(ctx) || !sleep.For(ctx, 50*time.Millisecond) {
+			return
+		}
+	}
+}
+
+// drop discards an intent, and withdraws its claim if it is still in progress.
+func (d *decider) drop(w *intent) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.intent == w {
+		d.intent = nil
+		if d.poll != nil {
+			d.poll.Withdraw()
+		}
+	}
+}

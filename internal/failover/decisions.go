@@ -1,0 +1,52 @@
+package failover
+
+import (
+	"maps"
+	"sync"
+
+	"geomq/geo"
+	"geomq/geo/states"
+)
+
+// Decisions holds the region states that this node knows. In the zero value nothing is decided, so every region serves
+// its own work.
+type Decisions struct {
+	mu      sync.Mutex // guards the fields below
+	table   states.Table
+	changed chan struct{} // closed on the next change
+}
+
+// Now returns an immutable table, and a channel that is closed when it is replaced.
+func (d *Decisions) Now() (states.Table, <-chan struct{}) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.changed == nil {
+		d.changed = make(chan struct{})
+	}
+	return d.table, d.changed
+}
+
+// Of returns the state of one region.
+func (d *Decisions) Of(region geo.Region) states.Standing {
+	table, _ := d.Now()
+	return table.Of(region)
+}
+
+// Apply stores a decision unless a later one is known.
+func (d *Decisions) Apply(standing states.Standing) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if before, ok := d.table[standing.Region]; ok && (before == standing || before.Term > standing.Term) {
+		return
+	}
+	next := maps.Clone(d.table)
+	if next == nil {
+		next = states.Table{}
+	}
+	next[standing.Region] = standing
+	d.table = next
+	if d.changed != nil {
+		close(d.changed)
+		d.changed = nil
+	}
+}

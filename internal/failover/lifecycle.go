@@ -1,0 +1,43 @@
+package failover
+
+import (
+	"context"
+
+	"geomq/admin"
+	"geomq/internal/lifecycle"
+	"geomq/internal/logs/steps"
+)
+
+// Operations extends Commands with their consequences for features.
+type Operations struct {
+	*Commands
+	Features *lifecycle.Registry
+}
+
+// AddRegion implements admin.Operator.
+func (o Operations) AddRegion(ctx context.Context, req admin.AddRegionOrder, report admin.Report) (admin.Outcome, error) {
+	defer o.ctrl.Places.Hold()()
+	out, err := o.Commands.AddRegion(ctx, req, report)
+	if err == nil {
+		o.Features.Describe(ctx, steps.New(report, req.DryRun), lifecycle.Operation{Kind: lifecycle.RegionAdd, Region: req.Region})
+	}
+	return out, err
+}
+
+// DrainRegion implements admin.Operator.
+func (o Operations) DrainRegion(ctx context.Context, req admin.DrainRegionOrder, report admin.Report) (admin.Outcome, error) {
+	out, err := o.Commands.DrainRegion(ctx, req, report)
+	if err == nil {
+		o.Features.Describe(ctx, steps.New(report, req.DryRun), lifecycle.Operation{Kind: lifecycle.RegionDrain, Region: req.Region})
+	}
+	return out, err
+}
+
+// RebuildRegion implements admin.Operator.
+func (o Operations) RebuildRegion(ctx context.Context, req admin.RebuildRegionOrder, report admin.Report) (admin.Outcome, error) {
+	if !req.SetAside || o.ctrl.Ending() {
+		return o.Commands.RebuildRegion(ctx, req, report)
+	}
+	r := &rebuild{o.Commands, steps.New(report, req.DryRun), req}
+	return r.setAside(ctx, o)
+}

@@ -1,0 +1,219 @@
+package failover
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/geo/sleep"
+	"geomq/geo/states"
+	"geomq/geo/vote"
+	"geomq/internal/failover/membership"
+	"geomq/internal/failover/votes"
+	"geomq/internal/logs/steps"
+	"geomq/mirror"
+)
+
+// records implements votes.Transport with the region's control log and direct messages to other regions.
+//
+// In a region with several brokers, the leader of the control log votes. A former leader may not know that it was
+// replaced, so a record is written only if no other node has written its key since this node began voting.
+type records struct {
+	ctrl    *Controller
+	sending sync.WaitGroup // direct messages in flight
+
+	mu      sync.Mutex                 // guards the fields below
+	read    map[vote.Target]geo.Offset // end of the control log when Own read it
+	overrun func()                     // restarts voting
+}
+
+// Own implements votes.Transport.
+func (r *records) Own(ctx context.Context, target vote.Target) ([]vote.Record, error) {
+	log := r.ctrl.Records
+	select {
+	case <-log.PutReliable(control.Record{}, nil):
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	r.mu.Lock()
+	r.read[target] = log.End()
+	r.mu.Unlock()
+	var own []vote.Record
+	for _, record := range log.All(control.Vote) {
+		if v, err := decodeVote(record); err == nil && v.Target == target {
+			own = append(own, v)
+		}
+	}
+	return own, nil
+}
+
+// Write implements votes.Transport.
+func (r *records) Write(v vote.Record) (written <-chan struct{}) {
+	payload, err := v.Encode()
+	if err != nil { // a bug in package vote
+		r.ctrl.Log.Error("could not encode a vote", "error", err)
+		return make(chan struct{})
+	}
+	return r.put(control.Record{Kind: control.Vote, Key: v.Key(), Text: v.String(), Payload: control.Payload(payload)}, v.Target)
+}
+
+// put writes a record that belongs to a decision about target.
+func (r *records) put(record control.Record, target vote.Target) (written <-chan struct{}) {
+	record.Region, record.Node, record.At = r.ctrl.Config.Region, r.ctrl.Config.Node, time.Now().UTC()
+	return r.ctrl.Records.PutReliable(record, func(last control.Record, at geo.Offset) bool { return r.permit(target, last, at) })
+}
+
+// permit reports whether the last record of a key is this node's, or was known to it. Otherwise another node is voting,
+// and this one stops before the record can count as written.
+func (r *records) permit(target vote.Target, last control.Record, at geo.Offset) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if last.Node == "" || last.Node == r.ctrl.Config.Node || at <= r.read[target] {
+		return true
+	}
+	r.ctrl.Log.Info("another node of the region votes now", "peer", last.Node)
+	if r.overrun != nil {
+		r.overrun()
+	}
+	return false
+}
+
+// onOverrun sets the function that stops voting when another node of the region takes over.
+func (r *records) onOverrun(stop func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.overrun = stop
+}
+
+// Send implements votes.Transport. Parties are regions and witnesses.
+func (r *records) Send(to vote.Party, l votes.Message) {
+	// The message may be lost during shutdown, which the protocol allows.
+	r.sending.Go(func() { r.ctrl.send(context.Background(), geo.Region(to), Message{Letter: l.Encode()}) })
+}
+
+func decodeVote(r control.Record) (vote.Record, error) { return vote.Decode([]byte(r.Payload)) }
+
+// stateRecord returns the control log record of a decision.
+func stateRecord(s states.Standing) control.Record {
+	payload, _ := json.Marshal(s) // cannot fail
+	return control.Record{
+		Kind: control.RegionState, Key: string(control.RegionState) + "/" + string(s.Region),
+		Text: s.String(), Payload: control.Payload(payload),
+	}
+}
+
+// Read processes a control log record about regions.
+func (k *Controller) Read(from geo.Region, r control.Record) {
+	switch r.Kind {
+	case control.Vote:
+		k.readVote(from, r)
+	case control.RegionState, control.RegionJoined:
+		k.readDecision(r)
+	case control.RegionPlace:
+		k.readPlace(from, r)
+	}
+}
+
+func (k *Controller) readVote(from geo.Region, r control.Record) {
+	v, err := decodeVote(r)
+	if err != nil {
+		k.Log.Warn("skipping an invalid vote", "from", from, "error", err)
+		return
+	}
+	k.voter.Read(vote.Party(from), v)
+}
+
+func (k *Controller) readDecision(r control.Record) {
+	var s states.Standing
+	err := json.Unmarshal([]byte(r.Payload), &s)
+	if err != nil || k.deciders[s.Region] == nil {
+		k.Log.Warn("skipping an invalid decision about a region", "text", r.Text, "error", err)
+		return
+	}
+	k.evaluator.step(states.Decided{Standing: s})
+}
+
+func (k *Controller) readPlace(from geo.Region, r control.Record) {
+	var p membership.Record
+	if err := json.Unmarshal([]byte(r.Payload), &p); err != nil || p.Region == "" || p.Number == 0 {
+		k.Log.Warn("skipping an invalid membership change", "from", from, "text", r.Text, "error", err)
+		return
+	}
+	if err := k.Places.Read(from, p); err != nil {
+		k.Log.Error("could not store a membership change", "about", p.Region, "error", err)
+	}
+}
+
+// HasRead records how far a region's control log has been read.
+func (k *Controller) HasRead(region geo.Region, at geo.Offset) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.read[region] = at
+}
+
+// readAll queries the end of a region's control log, and briefly waits until it has been read that far.
+func (k *Controller) readAll(ctx context.Context, region geo.Region) bool {
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	defer cancel()
+	there, _, err := mirror.AskHolder(ctx, k.Network, region, geo.ControlLog(region), k.Config.Region)
+	if err != nil || there.Problem != "" || !there.Exists {
+		return false
+	}
+	for {
+		k.mu.Lock()
+		read := k.read[region]
+		k.mu.Unlock()
+		if read >= there.Extent.Last {
+			return true
+		}
+		if !sleep.For(ctx, steps.PollInterval/4) {
+			return false
+		}
+	}
+}
+
+// Learn reads the decisions of the voters that answer. A read that fails proves nothing, so Learn then blocks until this node's
+// region states are current (see states.Machine.Current) or ctx is cancelled.
+func (k *Controller) Learn(ctx context.Context) {
+	silent := k.Silent()
+	var asking sync.WaitGroup
+	var read atomic.Int64
+	for _, other := range k.Config.Parties() {
+		if other != k.Config.Region && !slices.Contains(silent, other) {
+			asking.Go(func() {
+				if k.readAll(ctx, other) {
+					read.Add(1)
+				}
+			})
+		}
+	}
+	asking.Wait()
+	if int(read.Load()) == len(k.Config.Parties())-1 {
+		return
+	}
+	_ = steps.Until(ctx, func() (current bool) { // the caller checks ctx
+		k.evaluator.query(func(m *states.Machine) {
+			m.Advance(k.evaluator.clock.Now())
+			current = m.Current()
+		})
+		return current
+	})
+}
+
+// join records that the local region has joined. That needs no vote, and has a separate key from later decisions.
+func (k *Controller) join(s states.Standing) {
+	if !k.leads(context.Background()) {
+		return
+	}
+	s.Since = time.Now().UTC()
+	record := stateRecord(s)
+	record.Kind, record.Key = control.RegionJoined, string(control.RegionJoined)
+	if last, known := k.Records.Last(record.Key); !known || last.Key == "" {
+		k.Record(record)
+	}
+}

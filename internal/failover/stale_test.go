@@ -1,0 +1,94 @@
+package failover
+
+import (
+	"context"
+	"encoding/json"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/states"
+	"geomq/internal/logs/gate"
+)
+
+type manualClock struct{ now time.Duration }
+
+func (c *manualClock) Now() time.Duration     { return c.now }
+func (c *manualClock) CountsSuspension() bool { return true }
+
+// newFailoverRegion returns a controller of us-east that has just started and read that it has taken over from eu-west.
+func newFailoverRegion(t *testing.T) (*Controller, *manualClock) {
+	register, c := placesOfTwo(t), &manualClock{}
+	k := New(Deps{Config: register.Begin(), Decisions: &Decisions{}, Places: register, Gate: gate.New()})
+	k.evaluator = newEvaluator(k, c)
+	k.evaluator.step(states.Decided{Standing: states.Standing{Region: "eu-west", State: states.Down, StandIn: "us-east", Term: 1}})
+	return k, c
+}
+
+func TestFailoverIsConfirmedAgainAfterStartOrStall(t *testing.T) {
+	k, c := newFailoverRegion(t)
+	expect := func(when string, after time.Duration, want states.State) {
+		t.Helper()
+		for end := c.now + after; c.now < end; c.now += tickInterval {
+			k.evaluator.tick()
+		}
+		if table, _ := k.Standings(); table.Of("eu-west").State != want {
+			t.Errorf("%s: %s, want %s", when, table.Of("eu-west"), want)
+		}
+	}
+	expect("before eu-west had time to answer", 5*time.Second, states.Returning)
+	expect("once eu-west counts as unreachable", 15*time.Second, states.Down)
+	c.now += time.Minute
+	expect("after a stall", 0, states.Returning)
+	expect("when eu-west is still unreachable", 3*time.Second, states.Down)
+	k.evaluator.step(states.Heard{From: "eu-west"})
+	expect("when a link receives from eu-west", 0, states.Returning)
+	k.evaluator.step(states.Told{From: "eu-west", Sight: states.Sight{Term: 1}})
+	expect("when eu-west confirms the decision", 0, states.Down)
+}
+
+type unreachable struct{ Network }
+
+func (unreachable) Ask(context.Context, geo.Region, []byte) ([]byte, error) {
+	return nil, context.DeadlineExceeded
+}
+
+func TestLearnWaitsAfterAFailedRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, c := newFailoverRegion(t)
+		k.Network = unreachable{}
+		for ; c.now < 5*time.Second; c.now += tickInterval {
+			k.evaluator.tick()
+		}
+		done := make(chan struct{}, 1)
+		go func() {
+			k.Learn(t.Context())
+			done <- struct{}{}
+		}()
+		if synctest.Wait(); len(done) > 0 {
+			t.Error("Learn returned although eu-west has neither answered nor been found unreachable")
+		}
+		k.evaluator.step(states.Told{From: "eu-west"})
+		<-done
+	})
+}
+
+func TestMessagesCarryDecisions(t *testing.T) {
+	k, _ := newFailoverRegion(t)
+	failback := states.Table{"eu-west": {Region: "eu-west", State: states.Up, StandIn: "eu-west", Term: 2}}
+	exchange := func(m Message) (answer Message) {
+		text, _ := json.Marshal(m)
+		if err := json.Unmarshal(k.Handle(text, nil), &answer); err != nil {
+			t.Fatal(err)
+		}
+		return answer
+	}
+	if got := exchange(Message{Region: "unknown", Decisions: failback}).Decisions["eu-west"]; got.Term != 1 {
+		t.Errorf("after a message from outside the deployment: %s", got)
+	}
+	exchange(Message{Region: "eu-west", Decisions: failback})
+	if got := k.Decisions.Of("eu-west"); got.State != states.Up {
+		t.Errorf("after a message with the failback: %s", got)
+	}
+}

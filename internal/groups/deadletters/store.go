@@ -1,0 +1,47 @@
+// Package deadletters stores the messages that consumer groups could not process. Each log has a dead-letter log: that
+// of ORDERS is ORDERS-DLQ, with the topic dead-letters.ORDERS.>. As with any log, each region writes its own, and all
+// regions replicate it.
+package deadletters
+
+import (
+	"context"
+
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/internal/logs"
+	"geomq/internal/logs/steps"
+)
+
+// Store writes, lists and republishes a region's dead letters.
+type Store struct {
+	Config *configs.Config
+	Made   *Logs
+	Writer Writer
+
+	// Logs returns all logs of the node.
+	Logs func() []*logs.Log
+	// Unreachable returns the regions that do not respond.
+	Unreachable func() []geo.Region
+	// Full returns why the region cannot hold that many more logs, or "".
+	Full func(more int) string
+}
+
+// Writer modifies the region's own logs.
+type Writer interface {
+	// Open returns an error if this node cannot modify the log now.
+	Open(log *logs.Log) error
+	// Publish publishes to a log as a client would.
+	Publish(ctx context.Context, log *logs.Log, subject string, header, body []byte) error
+	// Erase deletes entries in all regions.
+	Erase(ctx context.Context, s steps.Steps, log *logs.Log, reason string, gone geo.Ranges) error
+}
+
+// Log returns this region's dead-letter log for log, or nil.
+func (k *Store) Log(log geo.LogName) *logs.Log {
+	for _, d := range k.Logs() {
+		if d.IsOrigin() && d.ID.Log == log+Suffix && takes(&d.Config, log) {
+			return d
+		}
+	}
+	return nil
+}

@@ -1,0 +1,86 @@
+package groups
+
+import (
+	"fmt"
+	"time"
+
+	"geomq/broker"
+	"geomq/geo"
+	"geomq/geo/group"
+	"geomq/internal/groups/positions"
+)
+
+const (
+	// stuckAfter is how long a group must be blocked before it is reported. It exceeds the
+	// duration of an election or a handover.
+	stuckAfter = 30 * time.Second
+	// stuckRounds is how often all messages in flight must be redelivered to count as blocking.
+	stuckRounds = 3
+)
+
+// stallMonitor detects that one group cannot make progress in one log.
+type stallMonitor struct {
+	since time.Time // when the blockage began; zero if there is none
+	// done and deliveries are the consumer's counters when it last made progress.
+	done, deliveries uint64
+}
+
+// cause returns why the group is blocked in the region that works on the log, or "".
+func (m *stallMonitor) cause(g *group.Definition, v group.View, acked broker.Acked) string {
+	if done := geo.Ranges(v.Here.Done).Len(); done != m.done || acked.Deliveries < m.deliveries {
+		m.done, m.deliveries = done, acked.Deliveries
+	}
+	switch open := len(acked.Open); {
+	case v.Progress.Turn.Region != v.Self:
+	case g.MaxDeliver == 0 && open >= g.MaxAckPending && acked.Deliveries-m.deliveries >= uint64(stuckRounds*open):
+		return fmt.Sprintf("members keep failing on all messages in flight, from offset %d on, which blocks later ones; fix the members, or set --max-deliver with geomq group create", acked.Open[0])
+	}
+	return ""
+}
+
+// persistent returns cause once the group has been blocked for stuckAfter without interruption.
+func (m *stallMonitor) persistent(cause string, now time.Time) string {
+	if cause == "" {
+		m.since = time.Time{}
+		return ""
+	}
+	if m.since.IsZero() {
+		m.since = now
+	}
+	if now.Sub(m.since) < stuckAfter {
+		return ""
+	}
+	return cause
+}
+
+// countBacklog returns this region's count of the messages that the group has yet to process, and
+// why the group is blocked, if it is.
+func countBacklog(w *logWorker, g *group.Definition, state *consumer, c broker.Consumer, v group.View) (b positions.Backlog, blocked string) {
+	b.Left = c.Pending + uint64(c.Open+len(state.acked.GivenUp))
+	blocked = state.stall.cause(g, v, state.acked)
+	if v.Progress.Turn.Region != v.Self {
+		return b, blocked
+	}
+	if v.Here.Life != v.Progress.Life || v.Here.Turn != v.Progress.Turn.Number {
+		b.Unknown = fmt.Sprintf("%s has not started on this log yet", v.Self)
+	}
+	if !w.IsOrigin() {
+		link := w.Link.Status()
+		switch lag, _, fresh := link.Lag(); {
+		case !fresh || !link.Origin:
+			b.Unknown = fmt.Sprintf("the replica in %s is not receiving from %s", v.Self, w.ID.Origin)
+		case lag > 0:
+			b.Unknown = fmt.Sprintf("the replica in %s is lagging", v.Self)
+		}
+		// Without newer messages elsewhere, as after the loss of the origin, nothing is held up.
+		if floor := v.Progress.Done.Floor(); floor > v.End && link.Head.Last > floor {
+			blocked = fmt.Sprintf("the replica ends before the group's position %d; see geomq link ls", floor)
+		}
+	} else if floor := v.Progress.Done.Floor(); floor > v.End {
+		blocked = fmt.Sprintf("the log ends before the group's position %d; move the group with geomq group reset", floor)
+	}
+	if g.IsRetry() && b.Left > 0 && len(w.share(g).Members) == 0 {
+		blocked = "retried dead letters are waiting, but no member fetches from this stream"
+	}
+	return b, blocked
+}

@@ -1,0 +1,206 @@
+package groups
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"geomq/broker"
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/geo/group"
+	"geomq/geo/sleep"
+	"geomq/internal/groups/positions"
+)
+
+const (
+	// finishTimeout is how long members may finish their messages before the assignment moves to another region.
+	finishTimeout = 5 * time.Second
+	// pullLifetime is how long a pull request may remain in a paused consumer. By default, clients renew it within 30
+	// s.
+	pullLifetime = 35 * time.Second
+	// settleDelay is how long a consumer must be paused before its stored state is accurate.
+	settleDelay = 250 * time.Millisecond
+)
+
+// noTurn marks a consumer that has no assignment.
+const noTurn = ^uint64(0)
+
+// view returns the input of group.Next. Its progress includes the local members' acknowledgements.
+func (w *logWorker) view(g *group.Definition, state *consumer, c broker.Consumer, exists bool) (positions.Share, group.View) {
+	k := w.coord
+	share := w.share(g)
+	here := group.Here{
+		Exists: exists, Paused: c.Paused, Life: c.Marks.Life, Turn: c.Marks.Turn,
+		Done: group.Except(state.acked.Last, state.acked.Undone()), Open: len(state.acked.Open),
+	}
+	progress := share.Progress
+	if exists && !state.seen { // an elected master may have been a slave in the meantime
+		state.seen, state.superseded = true, w.coord.Config.Broker.Elects() && !here.Done.Covers(progress.Done)
+	}
+	if state.superseded || state.needsSkip {
+		here.Turn = noTurn
+	}
+	if exists && here.Life == progress.Life {
+		progress = progress.Merge(group.Progress{Life: here.Life, Done: here.Done})
+	}
+	view := group.View{
+		Self: k.Config.Region, Worker: k.Config.Region, Progress: progress, Here: here, End: w.end,
+		Settled: time.Since(state.paused) > finishTimeout && (!state.needsSkip || time.Since(state.pausedSince) > finishTimeout),
+	}
+	if state.turn != progress.Turn || state.since.IsZero() {
+		state.turn, state.since = progress.Turn, time.Now()
+	}
+	if g.Scope == group.Once {
+		members := share.Members
+		// Members may be about to connect. Those of an application's group announce themselves, and get the work back at once.
+		if time.Since(state.since) < memberTimeout && g.Client == nil {
+			members = append(slices.Clone(members), k.Config.Region)
+		}
+		table, _ := k.Regions.Standings()
+		team := group.Team{
+			Self: k.Config.Region, Origin: w.ID.Origin, Regions: w.Workers(), Holder: progress.Turn.Region,
+			Members: members, Silent: k.Regions.Silent(), States: table, Sticky: g.Client != nil,
+		}
+		view.Worker, view.Gone = team.Worker()
+	}
+	return share, view
+}
+
+// step executes the next step and returns the resulting progress.
+func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consumer, v group.View) (group.Progress, error) {
+	next, p := group.Next(v), v.Progress
+	if next == group.Rest {
+		return p, nil
+	}
+	switch next {
+	case group.Make:
+		return p, w.ensureConsumer(ctx, g, state)
+	case group.Hold:
+		state.paused, state.moved = time.Now(), true
+		err := w.held.PauseConsumer(ctx, g.Name)
+		if err == nil && g.Ordered && v.Worker == w.ID.Origin {
+			state.failbackAt, err = w.held.Newest(ctx, g.Filter()...)
+		}
+		return p, err
+	case group.Resume:
+		if !state.informed || !w.hasArrived() {
+			return p, nil
+		}
+		found, ready, err := w.skipDuplicates(ctx, g, state, &p)
+		if state.needsSkip = found; found || !ready {
+			return p, err
+		}
+		state.moved = true
+		return p, w.resume(ctx, w.held, g.Name)
+	case group.Serve:
+		if !state.informed || !w.hasArrived() || w.occupied(g, state) || time.Since(state.paused) < settleDelay {
+			return p, nil
+		}
+		if p.Owes(v.Self) {
+			return w.compare(g, p, v.Own()), nil // saved before the consumer's state is reset
+		}
+		if _, ready, err := w.skipDuplicates(ctx, g, state, &p); !ready {
+			return p, err
+		}
+		p, state.moved = p.Give(v.Own()), true
+		err := w.serve(ctx, g, p, &v.Here)
+		state.stamp, state.acked = broker.Stamp{}, broker.Acked{}     // outdated
+		p.Expiry.Deliveries, p.Expiry.Version = 0, p.Expiry.Version+1 // the consumer counts from 0 again
+		state.superseded, state.needsSkip = state.superseded && err != nil, state.needsSkip && err != nil
+		return p, err
+	case group.HandOver:
+		if time.Since(state.paused) < settleDelay {
+			return p, nil
+		}
+		ahead, err := strict{w, g}.ahead(ctx, state, v.Worker)
+		if err != nil {
+			return p, err
+		}
+		p, state.failbackAt = p.HandOver(v.Worker, v.Own()), 0
+		p.Ahead = ahead
+	case group.Take:
+		p = p.Take(v.Self)
+	}
+	w.Logger.Info("a consumer group is reassigned", "group", g.Name, "from", v.Progress.Turn.Region, "to", p.Turn.Region, "turn", p.Turn.Number)
+	return p, nil
+}
+
+// compare counts the messages that both this region and another one have processed since this region was declared down.
+func (w *logWorker) compare(g *group.Definition, p group.Progress, here group.Position) group.Progress {
+	next, twice := p.Compare(here)
+	if len(twice) == 0 {
+		return next
+	}
+	text := fmt.Sprintf("group %s processed %s of %s in two regions: %s was declared down, but had also processed them",
+		g.Name, geo.Entries(next.Twice-p.Twice), w.ID, w.coord.Config.Region)
+	w.Logger.Warn(text, "first", twice[0].First, "last", twice.Last())
+	w.Record(control.Record{
+		Kind: control.GroupTwice, Key: w.Key(control.GroupTwice) + "/" + g.Name, Log: w.ID.Stream(), Text: text,
+	})
+	return next
+}
+
+// occupied reports whether pull requests are still waiting in the paused consumer, which prevents
+// positioning it exactly. group.Next waits for the messages in flight.
+func (w *logWorker) occupied(g *group.Definition, state *consumer) bool {
+	if !state.needsSkip || w.coord.Config.Broker.Clustered() {
+		return false
+	}
+	state.moved = true // pull requests change
+	return w.consumers[g.Name].Inside > 0 && time.Since(state.pausedSince) < pullLifetime
+}
+
+// knows reports whether the initial sync of assignments has finished.
+func (w *logWorker) knows(g *group.Definition) bool {
+	if g.Scope == group.Everywhere {
+		return true
+	}
+	select {
+	case <-w.coord.known:
+		return true
+	default:
+		return false
+	}
+}
+
+// serve moves a paused consumer to the group's position and resumes it.
+func (w *logWorker) serve(ctx context.Context, g *group.Definition, p group.Progress, here *group.Here) (err error) {
+	again := uint64(0)
+	if c := w.consumers[g.Name]; !c.New || len(p.Done)+len(here.Done) > 0 {
+		again, err = w.prime(ctx, g, p, c.New || here.Life == p.Life)
+	}
+	if err == nil {
+		err = w.held.MarkConsumer(ctx, g.Name, broker.Marks{Life: p.Life, Turn: p.Turn.Number})
+	}
+	if err == nil {
+		err = w.resume(ctx, w.held, g.Name)
+	}
+	if err == nil {
+		w.addRedelivered(g.Name, again)
+		w.Logger.Info("a consumer group is active in this region", "group", g.Name, "behind", p.Done.Floor(), "turn", p.Turn.Number, "again", again)
+	}
+	return err
+}
+
+// prime moves a paused consumer to the group's position, and returns the number of processed offsets that will be
+// redelivered. same reports that the consumer has no state from an earlier life.
+func (w *logWorker) prime(ctx context.Context, g *group.Definition, p group.Progress, same bool) (again uint64, err error) {
+	extent, err := w.held.Extent(ctx)
+	if err == nil && !same {
+		err = w.forget(ctx, g, p)
+	}
+	if err != nil {
+		return 0, err
+	}
+	return w.held.PrimeConsumer(ctx, g.Name, geo.Ranges(p.Done.Within(extent.Last)))
+}
+
+// forget discards the consumer's state from an earlier life. It then waits, because the server may be writing the old
+// state during the reset, which would remain on disk.
+func (w *logWorker) forget(ctx context.Context, g *group.Definition, p group.Progress) error {
+	err := w.held.ResetConsumer(ctx, g.Name, p.Done.Floor())
+	sleep.For(ctx, settleDelay)
+	return err
+}

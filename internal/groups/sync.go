@@ -1,0 +1,216 @@
+package groups
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/geo/group"
+	"geomq/geo/sleep"
+	"geomq/internal/groups/positions"
+	"geomq/internal/logs"
+	"geomq/internal/logs/lead"
+)
+
+const (
+	// File stores the group positions in a node's data directory.
+	File = "groups.json"
+	// syncInterval is the minimum interval between position updates to a region.
+	syncInterval = 300 * time.Millisecond
+	// relayInterval is the interval at which other regions' updates are relayed.
+	relayInterval = 10 * time.Second
+	// sendTimeout limits one position update.
+	sendTimeout = 3 * time.Second
+	// initialSyncTimeout is how long a starting node waits for the assignments known to other regions.
+	initialSyncTimeout = 5 * time.Second
+)
+
+// ScopeOnce returns the names of the groups with scope once, which consume each log in one region at a time.
+func ScopeOnce(known []*group.Definition) (names []string) {
+	for _, g := range known {
+		if !g.Deleted && g.Scope == group.Once {
+			names = append(names, g.Name)
+		}
+	}
+	return names
+}
+
+// PauseAll pauses the consumers of all groups with scope once, because their logs may have been assigned to another
+// region.
+func (k *Coordinator) PauseAll(ctx context.Context) {
+	known, _ := k.Positions.Definitions()
+	for _, log := range k.Logs() {
+		Pause(ctx, log, ScopeOnce(slices.DeleteFunc(slices.Clone(known), func(g *group.Definition) bool { return k.consumes(log, g) == nil })))
+	}
+}
+
+// Pause pauses the existing consumers of the named groups on a log.
+func Pause(ctx context.Context, log *logs.Log, groups []string) {
+	if len(groups) == 0 {
+		return
+	}
+	held, err := log.Lookup(ctx)
+	if err != nil {
+		log.Logger.Debug("could not pause consumers", "error", err)
+		return
+	}
+	consumers, _ := held.Consumers(ctx) // unlisted consumers are paused unconditionally
+	for _, group := range groups {
+		c, listed := consumers[group]
+		if c.Paused {
+			continue
+		}
+		if !listed {
+			if _, err := held.Durable(ctx, "", group); err == nil { // a client's consumer, which nothing would resume
+				continue
+			}
+		}
+		if err := held.PauseConsumer(ctx, group); err != nil { // the consumer may not exist
+			log.Logger.Debug("could not pause a consumer", "group", group, "error", err)
+		}
+	}
+}
+
+// serves reports whether g consumes the log.
+func serves(d *logs.Log, g *group.Definition) bool {
+	return !d.ID.Control() && g.Consumes(d.Config.Topics)
+}
+
+// Define applies a definition from a control log.
+func (k *Coordinator) Define(r control.Record) {
+	d, err := group.Decode([]byte(r.Payload))
+	if err != nil {
+		k.Log.Warn("skipping an invalid consumer group definition", "key", r.Key, "error", err)
+		return
+	}
+	k.define(d)
+}
+
+// syncTargets returns the recipients of position updates: the other regions, this region if it is a cluster, and a
+// master's slaves by name.
+func (k *Coordinator) syncTargets() (syncTargets []geo.Region) {
+	for _, region := range k.Config.Regions {
+		if region != k.Config.Region || k.Config.Broker.Clustered() {
+			syncTargets = append(syncTargets, region)
+		}
+	}
+	return append(syncTargets, lead.Siblings(k.Config)...)
+}
+
+// Run exchanges group positions with other nodes until ctx is cancelled. A slave only receives, because its own
+// positions are stale.
+func (k *Coordinator) Run(ctx context.Context) {
+	var senders sync.WaitGroup
+	defer senders.Wait()
+	dirty := map[geo.Region]chan struct{}{}
+	var asking sync.WaitGroup
+	for _, target := range k.syncTargets() {
+		wake := make(chan struct{}, 1)
+		dirty[target] = wake
+		answered := make(chan struct{})
+		senders.Go(func() {
+			defer close(answered)
+			k.fetchPositions(ctx, target)
+		})
+		asking.Go(func() {
+			select {
+			case <-answered:
+			case <-time.After(initialSyncTimeout): // an outdated position repeats messages, but skips none
+			}
+		})
+		senders.Go(func() {
+			k.Lead.While(ctx, func(ctx context.Context) { k.sendUpdates(ctx, target, wake) })
+		})
+	}
+	asking.Wait()
+	k.knownOnce.Do(func() { close(k.known) })
+	k.save()
+	for {
+		select {
+		case <-ctx.Done():
+			k.save()
+			return
+		case <-k.Positions.Dirty():
+		}
+		for _, wake := range dirty {
+			select {
+			case wake <- struct{}{}:
+			default:
+			}
+		}
+		if sleep.For(ctx, syncInterval) {
+			k.save()
+		}
+	}
+}
+
+func (k *Coordinator) save() {
+	if known, _ := k.Positions.Definitions(); len(known) == 0 {
+		return
+	}
+	if err := k.Positions.Save(filepath.Join(k.Config.Data, File)); err != nil {
+		k.Log.Warn("could not save consumer group positions", "error", err)
+	}
+}
+
+// fetchPositions fetches all positions from a region, and retries until it has them or ctx is cancelled. Otherwise a
+// region sends only the positions that change.
+func (k *Coordinator) fetchPositions(ctx context.Context, region geo.Region) {
+	for after := (*positions.Key)(nil); ctx.Err() == nil; {
+		attempt, cancel := context.WithTimeout(ctx, initialSyncTimeout)
+		answer, err := k.Send(attempt, region, k.Positions.Request(after))
+		cancel()
+		var known positions.Update
+		if err == nil {
+			known, err = k.Positions.Apply(answer)
+		}
+		if err != nil {
+			sleep.For(ctx, syncInterval)
+			continue
+		}
+		if !known.More || len(known.Shares) == 0 {
+			return
+		}
+		after = &known.Shares[len(known.Shares)-1].Key
+	}
+}
+
+// sendUpdates sends changes to one region until ctx is cancelled. A slave also receives relayed updates immediately,
+// because it may become master.
+func (k *Coordinator) sendUpdates(ctx context.Context, region geo.Region, dirty <-chan struct{}) {
+	var cursor positions.Cursor
+	relayed, sibling := time.Now(), slices.Contains(lead.Siblings(k.Config), region)
+	for ctx.Err() == nil {
+		all := sibling || time.Since(relayed) > relayInterval
+		messages, next := k.Positions.Update(cursor, all)
+		err := k.sendAll(ctx, region, messages)
+		if err != nil {
+			k.Log.Debug("could not send consumer group positions, retrying", "to", region, "error", err)
+			sleep.For(ctx, syncInterval)
+			continue
+		}
+		if cursor = next; all {
+			relayed = time.Now()
+		}
+		select {
+		case <-dirty:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (k *Coordinator) sendAll(ctx context.Context, region geo.Region, messages [][]byte) error {
+	for _, m := range messages {
+		short, cancel := context.WithTimeout(ctx, sendTimeout)
+		_, err := k.Send(short, region, m)
+		cancel()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

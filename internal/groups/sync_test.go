@@ -1,0 +1,45 @@
+package groups
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"testing"
+	"time"
+
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/internal/groups/positions"
+	"geomq/internal/logs/lead"
+)
+
+// Starting the senders for 40 regions at once lets the race detector find shared state.
+func TestSyncStartsForManyRegions(t *testing.T) {
+	cfg := &configs.Config{Region: "r0", Data: t.TempDir()}
+	for i := range 40 {
+		cfg.Regions = append(cfg.Regions, geo.Region(fmt.Sprintf("r%d", i)))
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	asked := make(chan geo.Region, 1000)
+	k := New(Deps{
+		Config: cfg, Positions: positions.New("r0"), Lead: lead.Alone{}, Log: slog.New(slog.DiscardHandler),
+		Send: func(_ context.Context, to geo.Region, news []byte) ([]byte, error) {
+			asked <- to
+			return news, nil
+		},
+	})
+	ended := make(chan struct{})
+	go func() { k.Run(ctx); close(ended) }()
+	all := map[geo.Region]bool{}
+	for len(all) < len(cfg.Regions)-1 {
+		select {
+		case to := <-asked:
+			all[to] = true
+		case <-ctx.Done():
+			t.Fatalf("only %v were contacted", all)
+		}
+	}
+	cancel()
+	<-ended
+}

@@ -1,0 +1,42 @@
+package groups
+
+import (
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/group"
+	"geomq/internal/groups/positions"
+)
+
+// Traces reports the groups' state of individual messages, as known in this region.
+type Traces struct{ *Coordinator }
+
+// Of returns the state of e in each group that consumes it.
+func (k Traces) Of(e *admin.TracedEntry) (all []admin.TracedGroup) {
+	log, err := geo.ParseCommitLog(e.Log)
+	if err != nil {
+		return nil
+	}
+	definitions, _ := k.Positions.Definitions()
+	for _, g := range definitions {
+		if g.Deleted || !g.Filter().Matches(e.Subject) {
+			continue
+		}
+		regions := []geo.Region{log.Origin}
+		if g.Scope == group.Everywhere {
+			regions = k.Config.Regions
+		}
+		for _, region := range regions {
+			part := g.PartOf(log, region)
+			start := g.Start(part)
+			share := k.Positions.Share(positions.Key{Group: g.Name, Part: part}, start, region)
+			state := admin.TracedOpen
+			if e.Offset <= start.Floor {
+				state = admin.TracedPassed
+			} else if share.Done.Contains(e.Offset) {
+				state = admin.TracedDone
+			}
+			all = append(all, admin.TracedGroup{Name: g.Name, Region: share.Turn.Region, State: state})
+		}
+	}
+	return all
+}

@@ -1,0 +1,399 @@
+package groups
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"geomq/broker"
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/geo/group"
+	"geomq/geo/sleep"
+	"geomq/internal/groups/positions"
+	"geomq/internal/logs"
+)
+
+const (
+	// roundInterval is the interval between reconciliation rounds. batchDelay coalesces changes, because each one wakes
+	// the workers of all logs.
+	roundInterval = 300 * time.Millisecond
+	batchDelay    = 10 * time.Millisecond
+	// listInterval is the interval between consumer listings. In between, the state on disk is sufficient.
+	listInterval = 2 * time.Second
+	// idleInterval replaces listInterval once members have been idle for that long.
+	idleInterval = 5 * time.Second
+	// memberTimeout is how long a region counts as having members after their last activity.
+	memberTimeout = 10 * time.Second
+	// heldGrace is how long a member still counts after the ack wait of its last message has passed.
+	heldGrace = 2 * time.Second
+)
+
+// logWorker reconciles the groups' consumers on one log. It runs on the log's leader.
+type logWorker struct {
+	*groupLog
+	all, on   []*group.Definition // all known groups, and those that consume the log
+	held      logs.Stored
+	end       geo.Offset
+	ended     time.Time     // when end was last refreshed without a listing
+	listed    time.Time     // when consumers was listed; zero forces a refresh
+	activeAt  time.Time     // last member activity
+	searching time.Duration // spent in this round on searching for duplicates
+	consumers map[string]broker.Consumer
+	known     map[string]*consumer
+}
+
+// Work reconciles the groups of a log that this node leads, until ctx is cancelled.
+func (k *Coordinator) Work(ctx context.Context, log *logs.Log) {
+	d := k.of(log)
+	if d.ID.Control() {
+		return
+	}
+	w := &logWorker{groupLog: d, known: map[string]*consumer{}, consumers: map[string]broker.Consumer{}}
+	defer w.pauseOnExit()
+	defer d.clearReports()
+	cancelled, deadLetter, joined := w.subscribe(ctx, group.BrokenOff), w.subscribe(ctx, group.GiveUp), w.subscribe(ctx, group.Joined)
+	ticker := time.NewTicker(roundInterval)
+	defer ticker.Stop()
+	for all := true; ctx.Err() == nil; {
+		definitions, changed := k.Positions.Definitions()
+		_, decided := k.Regions.Standings()
+		tick := ticker.C
+		if !w.round(ctx, definitions, all) {
+			tick = nil
+		}
+		all = false
+		select {
+		case <-changed:
+			sleep.For(ctx, batchDelay)
+		case <-decided:
+			w.listed, all = time.Time{}, true
+		case m := <-cancelled:
+			w.handleCancel(ctx, w.on, m)
+		case m := <-deadLetter:
+			w.handleDeadLetter(ctx, m)
+		case m := <-joined:
+			if state := w.known[groupOf(m)]; state != nil {
+				state.members = time.Now()
+			}
+		case <-tick:
+			all = true
+		case <-ctx.Done():
+		}
+	}
+}
+
+// pauseTimeout limits pauseOnExit.
+const pauseTimeout = time.Second
+
+// pauseOnExit pauses the consumers of a former master. The new master has its own, and members that are still connected
+// here must not process the same messages.
+func (w *logWorker) pauseOnExit() {
+	if !w.coord.Config.Broker.Elects() || w.held.CommitLog == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), pauseTimeout)
+	defer cancel()
+	for name, c := range w.consumers {
+		if c.Paused {
+			continue
+		}
+		if err := w.held.PauseConsumer(ctx, name); err != nil {
+			w.Logger.Debug("could not pause a consumer", "group", name, "error", err)
+		}
+	}
+}
+
+// round reconciles all groups, or only those that have changed, and reports whether any group needs further rounds.
+func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, all bool) (any bool) {
+	if !slices.Equal(definitions, w.all) {
+		w.all, w.on = definitions, nil
+		for _, g := range definitions {
+			if settings := w.coord.consumes(w.Log, g); settings != nil {
+				w.on = append(w.on, settings)
+			}
+		}
+	}
+	w.searching = 0
+	for _, g := range w.on {
+		state := w.known[g.Name]
+		if state == nil {
+			state = &consumer{moved: w.coord.Config.Broker.Clustered()}
+			w.known[g.Name] = state
+		}
+		if g.Deleted && state.revision == g.Revision {
+			continue
+		}
+		any = true
+		changed := state.revision != g.Revision || w.share(g).Turn != state.turn
+		if !all && !changed || time.Now().Before(state.retry) {
+			continue
+		}
+		err := w.list(ctx)
+		if err == nil {
+			err = w.reconcile(ctx, g, state)
+		}
+		w.problem(ctx, g, state, err)
+	}
+	return any
+}
+
+// problem stores a consumer's reconciliation error, and logs it once.
+func (w *logWorker) problem(ctx context.Context, g *group.Definition, state *consumer, err error) {
+	if ctx.Err() != nil {
+		return
+	}
+	if err == nil {
+		w.setProblem(g.Name, "")
+		state.refused = ""
+		return
+	}
+	w.listed, w.held = time.Time{}, logs.Stored{}
+	state.retry = time.Now().Add(time.Second)
+	missing := errors.Is(err, broker.ErrNoLog) // the log's own status explains that
+	if missing && g.IsRetry() {
+		return
+	}
+	if share := w.share(g); !g.Deleted && !missing {
+		backlog := positions.Backlog{Left: share.Left, Unknown: "its consumer is unavailable", Stuck: w.reportStuck(g, state, err.Error())}
+		w.coord.Positions.Report(share.Key, share.Progress, time.Since(state.members) < memberTimeout, backlog)
+	}
+	if text := err.Error(); text != state.refused {
+		state.refused = text
+		w.setProblem(g.Name, text)
+		w.Logger.Warn("could not reconcile a consumer group, retrying", "group", g.Name, "error", err)
+	}
+}
+
+// reportStuck returns why the group is stuck, given the reason for which it is blocked right now.
+// It records an event when the group becomes stuck and when it recovers.
+func (w *logWorker) reportStuck(g *group.Definition, state *consumer, blocked string) string {
+	if w.share(g).Turn.Region == w.Region { // otherwise, as after a drain, another region redelivers these messages
+		blocked = cmp.Or(state.storeFailures.failure(), blocked)
+	}
+	stuck := state.stall.persistent(blocked, time.Now())
+	if stuck != "" {
+		stuck = fmt.Sprintf("group %s is stuck on %s in %s: %s", g.Name, w.ID, w.Region, stuck)
+	}
+	refused := state.storeFailures.text(g.Name, w.ID)
+	was := w.setStuck(g.Name, stuck, refused)
+	stuck = cmp.Or(stuck, refused)
+	switch {
+	case stuck != "" && !was:
+		w.warn(control.GroupStuck, g.Name, stuck)
+	case stuck == "" && was:
+		w.warn(control.GroupStuck, g.Name, fmt.Sprintf("group %s is no longer stuck on %s in %s", g.Name, w.ID, w.Region))
+	}
+	return stuck
+}
+
+// warn logs text and records it as an event about a group.
+func (w *logWorker) warn(kind control.Kind, name, text string) {
+	w.Logger.Warn(text)
+	w.Record(control.Record{Kind: kind, Key: w.Key(kind) + "/" + name, Log: w.ID.Stream(), Text: text})
+}
+
+// list refreshes the log's extent and consumers, unless that was done recently.
+func (w *logWorker) list(ctx context.Context) error {
+	pause := listInterval
+	if time.Since(w.activeAt) > idleInterval {
+		pause = idleInterval
+	}
+	if time.Since(w.listed) < pause && !w.arrivedSince(w.listed) {
+		return nil
+	}
+	held := w.held
+	if held.CommitLog == nil {
+		var err error
+		if held, err = w.Lookup(ctx); err != nil {
+			return err
+		}
+	}
+	extent, err := held.Extent(ctx)
+	if err != nil {
+		return err
+	}
+	consumers := w.consumers
+	if w.coord.Config.Broker.Clustered() {
+		// A cluster's list waits for every consumer, including a reader's that exists only on a failed broker. So
+		// consumerInfo looks up each group's consumer by name.
+		for _, state := range w.known {
+			state.moved = true
+		}
+	} else if consumers, err = held.Consumers(ctx); err != nil {
+		return err
+	}
+	w.held, w.end, w.consumers, w.listed = held, extent.Last, consumers, time.Now()
+	return nil
+}
+
+// consumerInfo returns the broker's state of a group's consumer.
+func (w *logWorker) consumerInfo(ctx context.Context, name string, state *consumer) (c broker.Consumer, exists bool, err error) {
+	if state.moved {
+		c, err = w.held.Consumer(ctx, name)
+		switch {
+		case err == nil:
+			w.consumers[name] = c
+		case errors.Is(err, broker.ErrNoConsumer):
+			delete(w.consumers, name)
+		default:
+			return c, false, err
+		}
+		state.moved = false
+	}
+	c, exists = w.consumers[name]
+	w.setCreated(name, exists)
+	return c, exists, nil
+}
+
+// reconcile examines one group's consumer and executes its next step.
+func (w *logWorker) reconcile(ctx context.Context, g *group.Definition, state *consumer) error {
+	c, exists, err := w.consumerInfo(ctx, g.Name, state)
+	if err != nil {
+		return err
+	}
+	if g.Deleted {
+		w.setStuck(g.Name, "", "")
+		if exists {
+			state.moved = true
+			return w.held.RemoveConsumer(ctx, g.Name)
+		}
+		state.revision = g.Revision
+		return nil
+	}
+	if busy, err := (conversion{w}).adopt(ctx, g, state, exists); busy {
+		return err
+	}
+	if exists && c.Shut && !c.Paused {
+		state.moved = true
+		return w.held.PauseConsumer(ctx, g.Name) // pause it fully, and continue from that state
+	}
+	if exists && state.revision != g.Revision {
+		if err := w.ensureConsumer(ctx, g, state); err != nil {
+			return err
+		}
+	}
+	if err := w.read(state, c, exists); err != nil {
+		return err
+	}
+	state.pruneCancelled()
+	w.storeDeadLetters(ctx, g, state)
+	if g.Scope == group.Once && w.coord.Paused(w.Log) && w.hasMembersElsewhere(g) {
+		state.members = time.Time{} // they receive nothing new, and must not keep the work from members in other regions
+	} else if c.Waiting > 0 {
+		state.members = time.Now()
+	} else if state.held(g, c.Active) && time.Since(state.members) > memberTimeout-heldGrace {
+		state.members = time.Now().Add(heldGrace - memberTimeout) // the ack wait replaces memberTimeout
+	} else if c.Active.After(state.members) {
+		state.members = c.Active
+	}
+	if !c.Paused {
+		state.pausedSince = time.Time{}
+	} else if state.pausedSince.IsZero() {
+		state.pausedSince = time.Now()
+	}
+	if err := w.refreshEnd(ctx, g); err != nil {
+		return err
+	}
+	state.informed = w.knows(g)
+	share, view := w.view(g, state, c, exists)
+	if view.Waits, err = (strict{w, g}).waits(ctx); err != nil {
+		return err
+	}
+	if share.Turn.Region == view.Self {
+		view.Progress.Expiry, err = state.expiry.check(ctx, w, g, state, share, view.Here)
+		if err != nil && view.Worker == view.Self { // a handover must not depend on this check
+			return fmt.Errorf("check for expired messages: %w", err)
+		}
+	}
+	next, err := w.step(ctx, g, state, view)
+	if err != nil {
+		return err
+	}
+	view.Progress = next
+	backlog, blocked := countBacklog(w, g, state, c, view)
+	backlog.Stuck = w.reportStuck(g, state, blocked)
+	w.coord.Positions.Report(share.Key, next, time.Since(state.members) < memberTimeout, backlog)
+	return nil
+}
+
+// hasMembersElsewhere reports whether another region has members of g and could take over the work.
+func (w *logWorker) hasMembersElsewhere(g *group.Definition) bool {
+	table, _ := w.coord.Regions.Standings()
+	return slices.ContainsFunc(w.share(g).Members, func(r geo.Region) bool { return r != w.Region && table.Of(r).StandIn == r })
+}
+
+// refreshEnd rereads the log's end if the log is assigned here and the group's position is beyond it.
+func (w *logWorker) refreshEnd(ctx context.Context, g *group.Definition) error {
+	share := w.share(g)
+	if share.Turn.Region != w.coord.Config.Region || share.Done.Floor() <= w.end || time.Since(w.ended) < roundInterval {
+		return nil
+	}
+	extent, err := w.held.Extent(ctx)
+	w.end, w.ended = max(w.end, extent.Last), time.Now()
+	return err
+}
+
+// ensureConsumer creates the group's consumer, or updates its settings.
+func (w *logWorker) ensureConsumer(ctx context.Context, g *group.Definition, state *consumer) error {
+	if err := w.Store.Broker.ProtectGroup(g.Name); err != nil {
+		return err
+	}
+	if g.Scope == group.Once {
+		if err := w.Store.Broker.TakeTurns(g.Name); err != nil {
+			return err
+		}
+	}
+	cfg := consumerConfig(g)
+	if g.MaxDeliver > 0 {
+		cfg.MaxDeliver += state.extra()
+	}
+	c, err := w.held.MakeConsumer(ctx, cfg)
+	if err == nil {
+		state.revision, w.consumers[g.Name] = g.Revision, c
+		w.setCreated(g.Name, true)
+	}
+	return err
+}
+
+func consumerConfig(g *group.Definition) broker.ConsumerConfig {
+	return broker.ConsumerConfig{
+		Name: g.Name, Topics: g.Filter(), AckWait: g.AckWait, Backoff: g.Backoff, MaxDeliver: g.MaxDeliver, MaxAckPending: g.MaxAckPending,
+	}
+}
+
+// read loads the consumer's acknowledgements if they have changed.
+func (w *logWorker) read(state *consumer, c broker.Consumer, exists bool) error {
+	if !exists {
+		state.stamp, state.acked = broker.Stamp{}, broker.Acked{}
+		return nil
+	}
+	if c.Paused && state.quiescent() {
+		return nil
+	}
+	stamp := w.held.AckedStamp(c.Name)
+	if stamp == state.stamp {
+		return nil
+	}
+	acked, err := w.held.Acked(c.Name)
+	if err == nil {
+		if state.stamp != (broker.Stamp{}) {
+			w.activeAt = time.Now()
+		}
+		state.stamp, state.acked, w.end = stamp, acked, max(w.end, acked.Last)
+	}
+	return err
+}
+
+// share returns the group's state on the log.
+func (w *logWorker) share(g *group.Definition) positions.Share {
+	here := w.coord.Config.Region
+	part, first := g.PartOf(w.ID, here), w.ID.Origin
+	if g.Scope == group.Everywhere {
+		first = here
+	}
+	return w.coord.Positions.Share(positions.Key{Group: g.Name, Part: part}, g.Start(part), first)
+}

@@ -1,0 +1,155 @@
+package master
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"geomq/geo/sleep"
+	"geomq/geo/vote"
+	"geomq/internal/logs"
+)
+
+// answerRetryDelay separates attempts to start serving other regions.
+const answerRetryDelay = 500 * time.Millisecond
+
+// roles sequences the periods in which the node is master or slave.
+type roles struct {
+	mu    sync.Mutex // guards the fields below
+	now   *role      // nil between roles
+	begun chan struct{}
+}
+
+// role is one such period.
+type role struct {
+	ctx    context.Context
+	stop   context.CancelFunc
+	master bool
+	work   sync.WaitGroup // goroutines that work on the own logs
+}
+
+func (r *roles) begin(ctx context.Context, master bool) *role {
+	next := &role{master: master}
+	next.ctx, next.stop = context.WithCancel(ctx)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.now = next
+	close(r.begun)
+	r.begun = make(chan struct{})
+	return next
+}
+
+// end cancels the current role and waits for its work.
+func (r *roles) end() {
+	r.mu.Lock()
+	last := r.now
+	r.now = nil
+	r.mu.Unlock()
+	if last != nil {
+		last.stop()
+		last.work.Wait()
+	}
+}
+
+// join registers the caller with the current or next role. It returns nil if ctx is cancelled. The caller must call
+// work.Done.
+func (r *roles) join(ctx context.Context) *role {
+	for {
+		now, begun := r.enter()
+		if now != nil {
+			return now
+		}
+		select {
+		case <-begun:
+		case <-ctx.Done():
+			return nil
+		case <-time.After(tickInterval): // the role is ending
+		}
+	}
+}
+
+// enter is a non-blocking join. Without a current role, it returns a channel that is closed when the next begins.
+func (r *roles) enter() (now *role, begun <-chan struct{}) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.now == nil || r.now.ctx.Err() != nil {
+		return nil, r.begun
+	}
+	r.now.work.Add(1)
+	return r.now, nil
+}
+
+// isSlave reports whether the node is a slave.
+func (r *roles) isSlave() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.now != nil && !r.now.master
+}
+
+// Within runs work in the current role, which cancels and waits for it when it ends. Between roles it does nothing.
+func (r *roles) Within(ctx context.Context, work func(context.Context)) {
+	if now, _ := r.enter(); now != nil {
+		defer now.work.Done()
+		work(now.ctx)
+	}
+}
+
+// follow starts the slave role.
+func (p *Member) follow(ctx context.Context) { p.begin(ctx, false) }
+
+// lead starts the master role, in which the logs are opened like any origin's.
+func (p *Member) lead(ctx context.Context, a vote.Opening) {
+	p.Log.Info("this node was elected master and is opening the logs", "term", a.Term.String())
+	p.term.begin(a)
+	for _, l := range p.all() {
+		l.pace = pace{}
+	}
+	p.inherit(a.Note)
+	p.begin(ctx, true)
+}
+
+func (p *Member) begin(ctx context.Context, master bool) {
+	p.Queues.Shut()
+	if err := p.withhold(master); err != nil {
+		p.Log.Error("clients may read at this slave what only the master should give out", "error", err)
+	}
+	if r := p.roles.begin(ctx, master); master {
+		r.work.Go(func() { p.answer(r.ctx) })
+	}
+}
+
+// answer starts serving the links of other regions.
+func (p *Member) answer(ctx context.Context) {
+	for {
+		if err := p.Answer(ctx); err == nil {
+			return
+		} else if ctx.Err() == nil {
+			p.Log.Error("other regions cannot reach this master, retrying", "error", err)
+		}
+		if !sleep.For(ctx, answerRetryDelay) {
+			return
+		}
+	}
+}
+
+// Work runs one of the region's own logs in the node's current role, until ctx is cancelled.
+func (p *Member) Work(ctx context.Context, log *logs.Log) {
+	for {
+		now := p.join(ctx)
+		if now == nil {
+			return
+		}
+		if now.master {
+			log.Master.Store(true)
+			p.Worker.Lead(now.ctx, log)
+			log.Master.Store(false)
+		} else {
+			p.Worker.Copy(now.ctx, log)
+		}
+		<-now.ctx.Done() // the worker may return early
+		now.work.Done()
+	}
+}
+
+// Writes implements lead.Lead. It is always true, because work on own logs runs within a role.
+func (p *Member) Writes(context.Context, *logs.Log) bool { return true }

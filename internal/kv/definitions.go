@@ -1,0 +1,117 @@
+package kv
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/files"
+)
+
+// file stores the definitions in the data directory.
+const file = "buckets.json"
+
+// Definitions holds the bucket definitions that a node knows.
+type Definitions struct {
+	cfg *configs.Config
+	log *slog.Logger
+
+	mu    sync.Mutex // guards known
+	known map[geo.Bucket]Definition
+}
+
+// NewDefinitions returns an empty set.
+func NewDefinitions(cfg *configs.Config, log *slog.Logger) *Definitions {
+	return &Definitions{cfg: cfg, log: log, known: map[geo.Bucket]Definition{}}
+}
+
+// Load reads the definitions of the previous run. An unreadable file, as after a power failure, is ignored because the
+// control logs have the same information.
+func (b *Definitions) Load() {
+	text, err := os.ReadFile(filepath.Join(b.cfg.Data, file))
+	var all []Definition
+	if err == nil {
+		err = json.Unmarshal(text, &all)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		b.log.Warn("could not load bucket definitions; using control logs only", "error", err)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, d := range all {
+		b.known[d.Bucket] = d
+	}
+}
+
+// Update stores d unless it is outdated, and reports whether it did.
+func (b *Definitions) Update(d Definition) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if known, ok := b.known[d.Bucket]; ok && !d.replaces(known) {
+		return false
+	}
+	b.known[d.Bucket] = d
+	if err := b.save(); err != nil {
+		b.log.Warn("could not save a bucket definition; after a restart it is read from control logs", "bucket", d.Bucket, "error", err)
+	}
+	return true
+}
+
+// save requires mu to be held.
+func (b *Definitions) save() error {
+	text, err := json.Marshal(slices.Collect(maps.Values(b.known)))
+	if err != nil {
+		return err
+	}
+	if err = files.Replace(filepath.Join(b.cfg.Data, file), text); err != nil {
+		return fmt.Errorf("save bucket definitions: %w", err)
+	}
+	return nil
+}
+
+// Of returns the definition of a bucket, even a deleted one.
+func (b *Definitions) Of(bucket geo.Bucket) (Definition, bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	d, known := b.known[bucket]
+	return d, known
+}
+
+// All returns the definitions sorted by name, including deleted buckets.
+func (b *Definitions) All() []Definition {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.SortedFunc(maps.Values(b.known), func(d, e Definition) int { return cmp.Compare(d.Bucket, e.Bucket) })
+}
+
+// Logs returns the log configuration of each bucket.
+func (b *Definitions) Logs() (all []configs.Log) {
+	for _, d := range b.All() {
+		if !d.Deleted {
+			all = append(all, b.logOf(d))
+		}
+	}
+	return all
+}
+
+// logOf returns a bucket's log configuration. It uses flush: sync if any log of the region does.
+func (b *Definitions) logOf(d Definition) configs.Log {
+	log := configs.Log{Name: d.Log().Log, Topics: []geo.Topic{d.Bucket.Topic()}, Home: d.Home, History: d.History}
+	if slices.ContainsFunc(b.cfg.Logs, func(l configs.Log) bool { return l.Flush == configs.FlushSync }) {
+		log.Flush = configs.FlushSync
+	}
+	next := *b.cfg
+	next.Logs = []configs.Log{log}
+	next.FillDefaults()
+	return next.Logs[0]
+}

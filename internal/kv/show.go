@@ -1,0 +1,45 @@
+package kv
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"geomq/admin"
+	"geomq/geo"
+)
+
+// Show returns the status of the buckets in this region.
+func (k *Manager) Show(ctx context.Context) (all []admin.Bucket) {
+	for _, d := range k.All() {
+		if !d.Deleted {
+			all = append(all, admin.Bucket{Name: d.Bucket, Home: d.Home, History: d.History, Log: d.Log().Stream(), Copies: []admin.BucketCopy{k.copy(ctx, d)}})
+		}
+	}
+	return all
+}
+
+func (k *Manager) copy(ctx context.Context, d Definition) admin.BucketCopy {
+	c := admin.BucketCopy{Region: k.Config.Region, State: admin.BucketWaiting, Problem: k.problem(d.Bucket)}
+	state, err := k.Broker.Bucket(ctx, d.Bucket)
+	if err != nil || state.Log != d.Log().Stream() || !state.Whole {
+		return c
+	}
+	c.State, c.Revision, c.Revisions, c.Bytes = admin.BucketOpen, state.Revision, state.Revisions, state.Bytes
+	log := k.Node.Worked(d.Log())
+	if k.lost(d.Home) || d.Home == k.Config.Region && log != nil && (!log.Opened() || log.State().Fenced != "") {
+		c.State = admin.BucketReadOnly
+	}
+	if log != nil {
+		if next, is := strings.CutPrefix(log.State().Fenced, moving); is {
+			c.Problem = fmt.Sprintf("puts are refused until its move to %s is finished. If the move was interrupted, repeat it (geomq bucket move %s --home %s), or cancel it (geomq bucket move %s --home %s)", next, d.Bucket, next, d.Bucket, d.Home)
+		}
+	}
+	return c
+}
+
+func (k *Manager) problem(b geo.Bucket) string {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.problems[b]
+}

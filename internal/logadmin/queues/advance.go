@@ -1,0 +1,221 @@
+package queues
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"geomq/broker"
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/internal/logs"
+)
+
+// PollInterval is the interval at which queues that wait for others are checked.
+const PollInterval = 50 * time.Millisecond
+
+// Advance moves a complete queue to its log's generation. It reports whether the generation was new, in which case the
+// queue is now fenced.
+func (q *Queue) Advance(ctx context.Context, held logs.Stored) (changed bool, err error) {
+	now := q.generation()
+	if q.reached.Load() >= now.Number {
+		return false, nil
+	}
+	own, err := held.Extent(ctx)
+	if err != nil {
+		return false, err
+	}
+	if changed = own.Epochs.Generation() < now.Number; changed {
+		if own, err = q.begin(ctx, held, now); err != nil {
+			return false, err
+		}
+	}
+	// The hole before the epoch stops link sessions that do not know the epoch.
+	if through := own.Epochs.Latest().First - 1; own.Last < through {
+		end, err := held.Fence(ctx)
+		if err == nil {
+			err = held.SkipTo(ctx, end, through)
+		}
+		if err != nil {
+			return false, err
+		}
+	}
+	q.reached.Store(now.Number)
+	return changed, nil
+}
+
+// begin records the epoch that starts a generation in the queue.
+func (q *Queue) begin(ctx context.Context, held logs.Stored, now logs.Generation) (geo.Extent, error) {
+	end, err := held.Fence(ctx)
+	if err == nil {
+		err = held.Flush(ctx)
+	}
+	if err != nil {
+		return geo.Extent{}, err
+	}
+	own, err := held.Extent(ctx)
+	if err != nil {
+		return own, err
+	}
+	next := geo.Epoch{
+		Number: max(own.Epochs.Latest().Number+1, q.manager.Decisions.Epoch()), PrevEnd: end, First: end + 2,
+		Generation: now.Number, Queues: uint64(slices.Max(now.Former) + 1), Sole: slices.Contains(now.Former, geo.SoleQueue),
+	}
+	own.Epochs = append(slices.Clone(own.Epochs), next)
+	if err := q.manager.Lead.Cover(ctx, q.ID, own.Epochs, next.First-1); err != nil {
+		return own, err
+	}
+	if err := held.Respread(ctx, own.Epochs, now.Spread, q.Config.Topics); err != nil {
+		return own, err
+	}
+	text := fmt.Sprintf("%s continues after offset %d as one of %d queues", q.ID, end, max(now.Spread.Queues, 1))
+	if q.Former() {
+		text = fmt.Sprintf("%s ends at offset %d: its log has %d other queues now", q.ID, end, max(now.Spread.Queues, 1))
+	}
+	q.Record(control.Record{
+		Kind: control.LogEpoch, Key: fmt.Sprintf("%s/%d", q.Key(control.LogEpoch), next.Number),
+		Log: q.ID.Stream(), Epoch: next.Number, Offset: end, Text: text,
+	})
+	return own, nil
+}
+
+// Waits returns why a queue must stay closed, or "": the log is retired, a stream is being migrated into it, or another
+// queue has not reached the generation.
+func (q *Queue) Waits(ctx context.Context) (why string, err error) {
+	if why, err = q.Stored().Closed(ctx); err != nil || why != "" {
+		return why, err
+	}
+	return q.manager.incomplete(ctx, q.generation())
+}
+
+// incomplete describes a queue of an own log that has not reached the generation, or returns "".
+func (k *Manager) incomplete(ctx context.Context, now logs.Generation) (why string, err error) {
+	if k.Config.Broker.Clustered() { // another node may have decided a moment ago
+		_, newer, err := k.Journal.RecordOf(ctx, now.Next(now.Spread).Key())
+		if err != nil {
+			return "", err
+		}
+		if newer {
+			return fmt.Sprintf("%s is about to change its queues", now.Log), k.read(ctx)
+		}
+	}
+	if k.known.isWhole(now.Log, now.Number) {
+		return "", nil
+	}
+	if _, whole, err := k.Journal.RecordOf(ctx, now.CompleteKey()); err != nil || whole {
+		if whole {
+			k.known.setWhole(now.Log, now.Number)
+		}
+		return "", err
+	}
+	if gone := k.away(now); gone != "" {
+		return fmt.Sprintf("%s is changing its queues, and %s", now.Log, gone), nil
+	}
+	for _, id := range now.CommitLogs(k.Config.Region) {
+		held, err := k.Broker.Lookup(ctx, id)
+		if errors.Is(err, broker.ErrNoLog) {
+			continue // it will be created fenced
+		}
+		var own geo.Extent
+		if err == nil {
+			own, err = held.Extent(ctx)
+		}
+		if err != nil {
+			return fmt.Sprintf("%s is changing its queues, and %s, which must be closed first, does not respond (%v)", now.Log, id, err), nil
+		}
+		if own.Epochs.Generation() < now.Number {
+			return fmt.Sprintf("%s is changing its queues, and %s is not closed yet", now.Log, id), nil
+		}
+	}
+	if _, err := k.Journal.Put(ctx, now.CompleteKey(), now.Encode()); err != nil {
+		return "", err
+	}
+	k.known.setWhole(now.Log, now.Number)
+	return "", nil
+}
+
+// Advance moves the open queues that this node leads to their logs' generations. Active queues keep accepting messages
+// until the new ones are ready.
+func (k *Manager) Advance(ctx context.Context) {
+	for _, log := range k.Logs() {
+		now, _ := k.Known(log.Name, k.Config.Region)
+		if !k.known.isReady(log.Name, now.Number) && k.prepared(ctx, now) {
+			k.known.setReady(log.Name, now.Number)
+		}
+		if k.known.routedBefore(log.Name, now.Number) {
+			if err := k.route(log); err != nil {
+				k.Log.Error("could not route messages to the log's current queues, retrying", "log", log.Name, "error", err)
+			}
+		}
+	}
+	var advancing sync.WaitGroup
+	defer advancing.Wait()
+	for _, q := range k.Node.Queues() {
+		if now, _ := k.Known(q.ID.Log, k.Config.Region); q.worksHere() && q.reached.Load() < now.Number {
+			advancing.Go(func() {
+				if err := q.advanceOpen(ctx, now); err != nil && ctx.Err() == nil {
+					q.Logger.Error("could not close the queue for its log's new number of queues, retrying", "error", err)
+				}
+			})
+		}
+	}
+}
+
+// prepared reports whether all queues that the generation activates are ready for it.
+func (k *Manager) prepared(ctx context.Context, now logs.Generation) bool {
+	for _, id := range now.Spread.CommitLogs(now.Log, k.Config.Region) {
+		held, err := k.Broker.Lookup(ctx, id)
+		if err != nil {
+			return false
+		}
+		own, err := held.Extent(ctx)
+		if err != nil {
+			return false
+		}
+		if fenced, err := held.Fenced(ctx); err != nil || fenced && own.Epochs.Generation() < now.Number {
+			return false
+		}
+	}
+	return true
+}
+
+// worksHere reports whether this node leads the queue, and it is an origin that is open or permanently closed.
+func (q *Queue) worksHere() bool {
+	return q.IsOrigin() && !q.ID.Control() && q.Opened() && q.Leads.Load()
+}
+
+func (q *Queue) advanceOpen(ctx context.Context, now logs.Generation) error {
+	if fenced, err := q.Stored().Fenced(ctx); err != nil || !fenced && !q.manager.known.isReady(now.Log, now.Number) {
+		return err
+	}
+	// A leader change is noticed up to a second late, and two nodes that closed a queue at once would record two
+	// epochs.
+	if !q.manager.Lead.Writes(ctx, q.Log) {
+		return nil
+	}
+	changed, err := q.Advance(ctx, q.Stored())
+	if err == nil && !changed { // another node has closed it, and may have reopened it
+		_, err = q.Waits(ctx)
+	}
+	if err != nil || !changed {
+		return err
+	}
+	fenced := ""
+	if !q.Former() {
+		fenced = string(q.ID.Log) + " is changing its queues"
+	}
+	q.Update(func(s *logs.State) { s.Fenced = fenced })
+	return nil
+}
+
+// Waiting reports whether a queue led by this node, or the routing, has not reached its log's generation.
+func (k *Manager) Waiting() bool {
+	return slices.ContainsFunc(k.Node.Queues(), func(q *Queue) bool {
+		now, _ := k.Known(q.ID.Log, k.Config.Region)
+		waits := q.reached.Load() < now.Number || !q.Former() && !k.known.isWhole(q.ID.Log, now.Number)
+		return waits && q.worksHere() || k.known.routedBefore(q.ID.Log, now.Number)
+	})
+}

@@ -1,0 +1,93 @@
+package logs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"geomq/broker"
+	"geomq/geo"
+	"geomq/internal/checkpoint/ends"
+	"geomq/mirror"
+)
+
+// Store adapts the broker to the interfaces of package mirror.
+type Store struct {
+	Broker *broker.Broker
+	// Window is how many bytes a reader may have in flight.
+	Window int
+	// Replicas returns how many brokers store a log.
+	Replicas func(geo.LogName) int
+	// History returns how many entries per subject a log keeps; 0 means all.
+	History func(geo.LogName) int
+	// Home returns the broker that should store a log's only copy.
+	Home func(context.Context, geo.CommitLog) string
+	// Creatable returns nil if a replica may be created.
+	Creatable func(geo.CommitLog) error
+	Records   *Records
+	Overlays  overlays
+	// Tail returns the cached extent of a log of this region, or nil for other regions' logs.
+	Tail func(geo.CommitLog) *ends.Tail
+}
+
+// Held implements mirror.Holder. The returned log has its patches applied.
+func (c *Store) Held(ctx context.Context, id geo.CommitLog) (mirror.HeldLog, error) {
+	held, err := c.Lookup(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return c.Overlays.serve(id, held), nil
+}
+
+// Open implements mirror.Replicas. It removes the fillers that a session left if it was interrupted while making holes.
+func (c *Store) Open(ctx context.Context, id geo.CommitLog) (mirror.Replica, error) {
+	log, err := c.Lookup(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return log, log.RemoveFillers(ctx)
+}
+
+func (c *Store) Lookup(ctx context.Context, id geo.CommitLog) (Stored, error) {
+	log, err := c.Broker.Lookup(ctx, id)
+	return c.Of(log), Translate(err)
+}
+
+// Of combines a stream with its records.
+func (c *Store) Of(log *broker.CommitLog) Stored { return Stored{log, c} }
+
+// Create implements mirror.Replicas.
+func (c *Store) Create(ctx context.Context, id geo.CommitLog, first geo.Offset, epochs geo.Epochs) (mirror.Replica, error) {
+	if err := c.Creatable(id); err != nil {
+		return nil, err
+	}
+	log, err := c.Broker.OpenReplica(ctx, broker.ReplicaConfig{
+		ID: id, First: first, Epochs: epochs, Replicas: c.Replicas(id.Log), History: c.History(id.Log), Home: c.Home(ctx, id),
+	})
+	if err != nil {
+		return nil, Translate(err)
+	}
+	return c.Of(log), nil
+}
+
+// Translate maps the broker's errors to those that links act on.
+func Translate(err error) error {
+	var conflict *broker.ConflictError
+	switch {
+	case errors.Is(err, broker.ErrNoLog):
+		return fmt.Errorf("%w: %w", mirror.ErrNoLog, err)
+	case errors.Is(err, broker.ErrFenced):
+		return fmt.Errorf("%w: %w", mirror.ErrFenced, err)
+	case errors.Is(err, broker.ErrSealed):
+		return fmt.Errorf("%w: %w", mirror.ErrSealed, err)
+	case errors.As(err, &conflict):
+		return fmt.Errorf("%w: %w", mirror.ErrStream, err)
+	}
+	return err
+}
+
+// IsConflict reports whether err means that a stream exists with an incompatible configuration.
+func IsConflict(err error) bool {
+	var conflict *broker.ConflictError
+	return errors.As(err, &conflict)
+}

@@ -1,0 +1,401 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"geomq/admin"
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/internal/logs"
+	"geomq/internal/logs/lead"
+	"geomq/internal/logs/space"
+)
+
+const (
+	// minBackoff and maxBackoff bound the delay after an error.
+	minBackoff = 200 * time.Millisecond
+	maxBackoff = 5 * time.Second
+	// cutOverWait is how long a cut-over waits for messages before it checks whether any remain.
+	cutOverWait = 50 * time.Millisecond
+)
+
+// Deps are the dependencies of a Migrator.
+type Deps struct {
+	Config *configs.Config
+	Broker *broker.Broker
+	Lead   lead.Lead
+	Disk   *space.Space
+	Node   Node
+	// MaxEntry is the maximum size of an entry.
+	MaxEntry int64
+}
+
+// Node is the part of a node that a Migrator uses.
+type Node interface {
+	// Written returns the queues of a log that the region's producers write.
+	Written(geo.LogName) []*logs.Log
+	// BeginDeletion excludes other deletions from a log until end is called.
+	BeginDeletion(context.Context, *logs.Log) (end func(), err error)
+	// ResetGroup moves a consumer group to an offset of a log.
+	ResetGroup(ctx context.Context, group string, log geo.CommitLog, at geo.Offset) error
+}
+
+// Migrator migrates streams of other servers into the logs that its node leads.
+type Migrator struct {
+	Deps
+
+	mu         sync.Mutex // guards migrations
+	migrations map[geo.CommitLog]*migration
+}
+
+// New returns a Migrator.
+func New(deps Deps) *Migrator {
+	return &Migrator{Deps: deps, migrations: map[geo.CommitLog]*migration{}}
+}
+
+// migration is the runtime state for one log.
+type migration struct {
+	migrator *Migrator
+	log      *logs.Log
+	// signal wakes Work after an operation has changed the state.
+	signal chan struct{}
+	// changing serialises state changes.
+	changing sync.Mutex
+	// consumer is the name of the last consumer that read the stream. Only Work uses it.
+	consumer string
+
+	mu       sync.Mutex // guards the fields below
+	access   *admin.Access
+	caughtUp bool            // the log had caught up at the last check
+	moved    []movedConsumer // consumers moved when the log was opened
+	stuck    error           // permanent error since the last operation
+}
+
+func (k *Migrator) of(log *logs.Log) *migration {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.migrations[log.ID] == nil {
+		k.migrations[log.ID] = &migration{migrator: k, log: log, signal: make(chan struct{}, 1)}
+	}
+	return k.migrations[log.ID]
+}
+
+// Work runs the migration of a log that the node leads, until ctx is cancelled.
+func (k *Migrator) Work(ctx context.Context, log *logs.Log) {
+	t := k.of(log)
+	defer t.show(nil)
+	for backoff := minBackoff; ctx.Err() == nil; {
+		s, err := t.state(ctx)
+		if err == nil && !s.active() {
+			t.show(nil)
+			select {
+			case <-t.signal:
+			case <-ctx.Done():
+			}
+			continue
+		}
+		if err == nil {
+			began := time.Now()
+			err = t.runPhase(ctx, s)
+			if time.Since(began) > maxBackoff {
+				backoff = minBackoff
+			}
+		}
+		if err == nil || ctx.Err() != nil {
+			backoff = minBackoff
+			continue
+		}
+		t.fail(s, err)
+		select {
+		case <-t.signal:
+			backoff = minBackoff
+		case <-time.After(backoff):
+			backoff = min(2*backoff, maxBackoff)
+		case <-ctx.Done():
+		}
+	}
+}
+
+// runPhase acts on s until the state changes or an error occurs.
+func (t *migration) runPhase(ctx context.Context, s state) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel()
+	renewed := false
+	watching.Go(func() {
+		select {
+		case <-t.signal:
+			renewed = true
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+	err := t.do(ctx, s)
+	cancel()
+	watching.Wait()
+	if renewed {
+		return nil
+	}
+	return err
+}
+
+func (t *migration) do(ctx context.Context, s state) error {
+	switch {
+	case s.Phase == begun:
+		return t.shut(ctx)
+	case s.Phase == returning:
+		return t.giveBack(ctx, s)
+	case s.Phase == cutting && s.Lost:
+		return t.openLost(ctx)
+	}
+	from, err := dial(s.From, s.Stream, t.accessNow())
+	if err != nil {
+		return err
+	}
+	defer from.close()
+	info, err := from.info(ctx)
+	if err == nil && !info.Created.Equal(s.Created) {
+		err = errRecreated
+	}
+	if err != nil {
+		return err
+	}
+	return t.follow(ctx, s, from)
+}
+
+// giveBack returns the stream's subjects to it. A log that is still empty reopens.
+func (t *migration) giveBack(ctx context.Context, s state) error {
+	if len(s.Subjects) > 0 {
+		from, err := dial(s.From, s.Stream, t.accessNow())
+		if err != nil {
+			return err
+		}
+		defer from.close()
+		if err := from.setSubjects(ctx, s.Subjects); err != nil {
+			return err
+		}
+	}
+	own, err := t.log.Stored().Extent(ctx)
+	if err != nil {
+		return err
+	}
+	return t.change(ctx, func(s *state) error {
+		if s.Phase, s.Subjects = aborted, nil; own.Last == 0 {
+			*s = state{}
+		}
+		return nil
+	})
+}
+
+// follow copies the stream into the log until an error occurs or the log opens.
+func (t *migration) follow(ctx context.Context, s state, from *source) (err error) {
+	wait, through := time.Second, geo.Offset(0)
+	if s.Phase == cutting {
+		if through, err = from.release(ctx); err != nil {
+			return err
+		}
+		wait = cutOverWait
+	}
+	c := t.copier()
+	defer c.close()
+	if err := c.begin(ctx); err != nil {
+		return err
+	}
+	if err := from.verifyTail(ctx, c.held, c.last); err != nil {
+		return err
+	}
+	r, err := from.read(ctx, c.last+1, &t.consumer)
+	if err != nil {
+		return err
+	}
+	defer r.close()
+	for s.Phase != cutting || c.last < through {
+		if hasSpace, _ := t.migrator.Disk.CanReplicate(); !hasSpace {
+			return errFull
+		}
+		entries, pending, err := r.next(ctx, wait)
+		if err == nil {
+			err = c.write(ctx, entries)
+		}
+		if err == nil && len(entries) == 0 && through > 0 {
+			err = t.end(ctx, c, from, through)
+		}
+		if err != nil {
+			return err
+		}
+		t.progress(s, pending)
+	}
+	return t.open(ctx, c, from)
+}
+
+// end advances the log to through if the stream has no more messages.
+func (t *migration) end(ctx context.Context, c *copier, from *source, through geo.Offset) error {
+	more, err := from.holds(ctx, c.last+1)
+	if err != nil || more {
+		return err
+	}
+	return c.skipTo(ctx, through)
+}
+
+func (t *migration) copier() *copier {
+	k, log := t.migrator, t.log
+	return &copier{
+		log: log, held: log.Stored(), maxSize: k.MaxEntry,
+		recording: func(ctx context.Context) (func(), error) { return k.Node.BeginDeletion(ctx, log) },
+		cover: func(ctx context.Context, epochs geo.Epochs, last geo.Offset) error {
+			return k.Lead.Cover(ctx, log.ID, epochs, last)
+		},
+	}
+}
+
+func (t *migration) progress(s state, pending uint64) {
+	t.mu.Lock()
+	t.caughtUp, t.stuck = pending == 0, nil
+	t.mu.Unlock()
+	t.show(&admin.Taking{From: s.of(), Behind: pending})
+}
+
+// openLost opens the log with the messages copied so far.
+func (t *migration) openLost(ctx context.Context) error {
+	c := t.copier()
+	defer c.close()
+	if err := c.begin(ctx); err != nil {
+		return err
+	}
+	return t.open(ctx, c, nil)
+}
+
+// open completes the migration and opens the log to producers.
+func (t *migration) open(ctx context.Context, c *copier, from *source) error {
+	if err := c.settle(ctx); err != nil {
+		return err
+	}
+	c.close()
+	var moved []movedConsumer
+	if from != nil {
+		var err error
+		if moved, err = t.moveConsumers(ctx, from, c.last); err != nil {
+			return err
+		}
+	}
+	t.mu.Lock()
+	t.moved = moved
+	t.mu.Unlock()
+	if err := c.held.RecallIDs(ctx); err != nil { // producers now retry here
+		return err
+	}
+	if err := t.log.DataDir.Settle(t.log.ID, c.last); err != nil {
+		return err
+	}
+	var of string
+	err := t.change(ctx, func(s *state) error {
+		if s.Phase != cutting {
+			return errChanged
+		}
+		s.Phase, s.Last, of = over, c.last, s.of()
+		return nil
+	})
+	if err == nil {
+		t.event(fmt.Sprintf("%s has taken over %s, and continues at offset %d%s", t.log.ID, of, c.last+1, positions(moved)))
+	}
+	return err
+}
+
+// state reads the state stored with the log's stream.
+func (t *migration) state(ctx context.Context) (state, error) {
+	text, _, err := t.log.Stored().Taken(ctx)
+	if err != nil {
+		return state{}, err
+	}
+	return parse(text)
+}
+
+// change updates the stored state, unless to returns an error.
+func (t *migration) change(ctx context.Context, to func(*state) error) error {
+	t.changing.Lock()
+	defer t.changing.Unlock()
+	s, err := t.state(ctx)
+	if err == nil {
+		err = to(&s)
+	}
+	if err != nil {
+		return err
+	}
+	why := s.why(t.log.ID.Log)
+	if err := t.log.Stored().SetTaken(ctx, s.String(), why); err != nil {
+		return err
+	}
+	if why != "" {
+		t.log.Update(func(l *logs.State) { l.Fenced = why })
+	}
+	t.log.Gate.Notify()
+	return nil
+}
+
+// wake makes Work reread the state.
+func (t *migration) wake() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.stuck = nil
+	select {
+	case t.signal <- struct{}{}:
+	default:
+	}
+}
+
+func (t *migration) accessNow() *admin.Access {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.access
+}
+
+// fail publishes the error in the log's status.
+func (t *migration) fail(s state, err error) {
+	t.mu.Lock()
+	if permanent(err) && len(t.signal) == 0 { // a newer operation has not been tried yet
+		t.stuck = err
+	}
+	t.mu.Unlock()
+	text := err.Error()
+	if denied(err) {
+		text += ". Credentials are kept only in memory: repeat the command with the user or the certificate: geomq log take " + string(t.log.ID.Log) + " --from " + s.From + " --stream " + s.Stream + " --help"
+	}
+	if now := t.log.State().Taking; now == nil || now.Problem != text {
+		t.log.Logger.Warn("could not continue the migration of a stream, retrying", "stream", s.Stream, "server", s.From, "error", err)
+	}
+	t.show(&admin.Taking{From: s.of(), Problem: text, Behind: t.behind()})
+}
+
+func (t *migration) behind() uint64 {
+	if now := t.log.State().Taking; now != nil {
+		return now.Behind
+	}
+	return 0
+}
+
+func (t *migration) show(taking *admin.Taking) {
+	t.log.Update(func(s *logs.State) { s.Taking = taking })
+}
+
+// shut closes the log to producers, and starts the migration only if the log is empty.
+func (t *migration) shut(ctx context.Context) error {
+	end, err := t.log.Stored().Fence(ctx)
+	if err != nil {
+		return err
+	}
+	return t.change(ctx, func(s *state) error {
+		if s.Phase = follows; end > 0 {
+			*s = state{} // the log reopens
+		}
+		return nil
+	})
+}
+
+// event records an event about the migration.
+func (t *migration) event(text string) { t.log.Event(control.LogTaken, text) }

@@ -1,0 +1,382 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/sleep"
+	"geomq/internal/logs/steps"
+)
+
+// pollInterval is the interval at which operations check the migration's progress.
+const pollInterval = 50 * time.Millisecond
+
+// Operations implements admin.Taker.
+type Operations struct{ *Migrator }
+
+// TakeLog implements admin.Taker. Once the state is recorded, the migration continues even if the operation is
+// cancelled.
+func (o Operations) TakeLog(ctx context.Context, op admin.TakeOrder, report admin.Report) (admin.Outcome, error) {
+	t, s, err := o.find(ctx, op)
+	if err != nil {
+		return admin.Outcome{}, err
+	}
+	if op.Access != nil && !op.DryRun {
+		t.mu.Lock()
+		t.access = op.Access
+		t.mu.Unlock()
+	}
+	p := steps.New(report, op.DryRun)
+	switch {
+	case op.Abort:
+		return t.abort(ctx, p, s)
+	case op.Lost:
+		return t.abandonSource(ctx, p, s)
+	}
+	if op.From == "" && s.Phase == "" {
+		return admin.Outcome{}, fmt.Errorf("%w: %s is not migrating a stream: specify one with --from and --stream", admin.ErrRefused, t.log.ID)
+	}
+	if s.Phase == over {
+		return t.moveConsumersAgain(ctx, p, s, op)
+	}
+	return t.begin(ctx, p, s, op)
+}
+
+// find returns the migration of op's log and its stored state.
+func (o Operations) find(ctx context.Context, op admin.TakeOrder) (*migration, state, error) {
+	if err := o.Lead.Elsewhere(); err != nil {
+		return nil, state{}, err
+	}
+	written := o.Node.Written(op.Log)
+	if len(written) == 0 {
+		return nil, state{}, o.unconfigured(ctx, op)
+	}
+	log := written[0]
+	switch {
+	case !log.Leads.Load():
+		return nil, state{}, fmt.Errorf("%w: this node does not lead %s", admin.ErrElsewhere, log.ID)
+	case !log.Opened():
+		return nil, state{}, fmt.Errorf("%w: %s is recovering: repeat the command when it is open", admin.ErrRefused, log.ID)
+	}
+	t := o.of(log)
+	s, err := t.state(ctx)
+	return t, s, err
+}
+
+// unconfigured returns an error that explains how to configure the missing log.
+func (o Operations) unconfigured(ctx context.Context, op admin.TakeOrder) error {
+	topics := "the stream's subjects"
+	if from, err := dial(op.From, streamOf(op), op.Access); err == nil {
+		defer from.close()
+		if info, err := from.info(ctx); err == nil {
+			topics = strings.Join(info.Config.Subjects, ", ")
+		}
+	}
+	return fmt.Errorf("%w: the configuration of %s has no log %s. Add it under logs: {name: %s, topics: [%s]} in all regions that should have it, restart their nodes, and repeat the command before anything is published to it",
+		admin.ErrNotFound, op.Region, op.Log, op.Log, topics)
+}
+
+func streamOf(op admin.TakeOrder) string {
+	if op.Stream != "" {
+		return op.Stream
+	}
+	return string(op.Log)
+}
+
+// begin starts or resumes the migration, and cuts over if op requests it.
+func (t *migration) begin(ctx context.Context, p steps.Steps, s state, op admin.TakeOrder) (admin.Outcome, error) {
+	next := s
+	if op.From != "" {
+		next.From, next.Stream = op.From, streamOf(op)
+	}
+	access := op.Access
+	if access == nil {
+		access = t.accessNow()
+	}
+	from, err := dial(next.From, next.Stream, access)
+	if err != nil {
+		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrRefused, err)
+	}
+	defer from.close()
+	info, err := from.info(ctx)
+	if err != nil {
+		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrRefused, err)
+	}
+	f, err := t.facts(ctx, s, info, from.nc.MaxPayload())
+	if err != nil {
+		return admin.Outcome{}, err
+	}
+	if f.settings, err = from.settings(ctx); err != nil {
+		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrRefused, err)
+	}
+	against := obstacles(f)
+	if f.begun && !info.Created.Equal(s.Created) {
+		against = append(against, errRecreated.Error())
+	}
+	if len(against) > 0 {
+		return admin.Outcome{}, fmt.Errorf("%w: %s cannot take over %s: %s", admin.ErrRefused, t.log.ID, next.of(), strings.Join(against, "; "))
+	}
+	next.Created = info.Created
+	for _, w := range warnings(f) {
+		step := admin.Step{Name: "warning about " + w.setting, State: admin.StepDone, Note: w.text, Feature: w.setting}
+		if p.Dry {
+			step.State = admin.StepPlanned
+		}
+		p.Report(step)
+	}
+	return t.execute(ctx, p, next, op, from, info)
+}
+
+func (t *migration) facts(ctx context.Context, s state, info *jetstream.StreamInfo, largest int64) (facts, error) {
+	k, own := t.migrator, t.log
+	held, err := own.Lookup(ctx)
+	if err != nil {
+		return facts{}, err
+	}
+	extent, err := held.Extent(ctx)
+	f := facts{
+		stream: info.Config, state: info.State, largest: largest, log: own.Config, region: own.Region, elects: k.Config.Broker.Elects(),
+		queues: len(k.Node.Written(own.ID.Log)), last: extent.Last, begun: s.Phase != "", maxSize: k.MaxEntry, copied: extent.Bytes,
+	}
+	if s.Phase == cutting { // its subjects have been removed
+		f.stream.Subjects = s.Subjects
+	}
+	if disk := k.Disk.Now(); disk.Total > 0 {
+		kept := disk.Total / 100 * uint64(disk.StopReplicas)
+		f.free = max(disk.Free, kept+1) - kept
+	}
+	return f, err
+}
+
+// execute records next and waits until the log has caught up.
+func (t *migration) execute(ctx context.Context, p steps.Steps, next state, op admin.TakeOrder, from *source, info *jetstream.StreamInfo) (admin.Outcome, error) {
+	total, id := info.State.Msgs, t.log.ID
+	note := fmt.Sprintf("offsets %d to %d, %s", info.State.FirstSeq, info.State.LastSeq, megabytes(info.State.Bytes))
+	err := p.Do(ctx, "close "+id.Stream()+" to producers", 0, "", func(ctx context.Context, _ func(uint64)) error { return t.record(ctx, next) })
+	if err == nil {
+		err = p.Do(ctx, "copy the existing messages", total, note, func(ctx context.Context, done func(uint64)) error {
+			return t.await(ctx, func(s state, now *admin.Taking) bool {
+				if now != nil {
+					done(total - min(now.Behind, total))
+				}
+				return s.Phase == over || s.Phase == cutting || t.isCaughtUp()
+			})
+		})
+	}
+	if err == nil && op.CutOver {
+		return t.cutOver(ctx, p, next, info)
+	}
+	if err == nil && p.Dry {
+		err = t.plan(ctx, p, from, info)
+	}
+	out := admin.Outcome{Entries: total, Text: fmt.Sprintf("%s has caught up with %s, and follows it. Clients keep using the stream until you cut over: geomq log take %s --cut-over", id, next.of(), id.Log)}
+	if p.Dry {
+		out.Text = fmt.Sprintf("%s would follow %s, closed to producers, until you cut over", id, next.of())
+	}
+	return out, err
+}
+
+// plan shows where consumers would resume if the log were opened now.
+func (t *migration) plan(ctx context.Context, p steps.Steps, from *source, info *jetstream.StreamInfo) error {
+	durables, err := from.durables(ctx)
+	for _, d := range durables {
+		p.Plan(fmt.Sprintf("resume %s at offset %d", d.Name, nextOf(d, geo.Offset(info.State.LastSeq))), 0, "at the cut-over, from its position then")
+	}
+	return err
+}
+
+// record stores next, which starts the copy.
+func (t *migration) record(ctx context.Context, next state) error {
+	err := t.change(ctx, func(s *state) error {
+		if s.Phase == over || s.Phase == cutting { // by another operation
+			return nil
+		}
+		next.Phase = follows
+		if s.Phase == "" {
+			next.Phase = begun
+		}
+		*s = next
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	t.mu.Lock()
+	t.caughtUp = false
+	t.mu.Unlock()
+	t.wake()
+	return t.await(ctx, func(s state, _ *admin.Taking) bool { return s.Phase != begun })
+}
+
+// await blocks until far reports true.
+func (t *migration) await(ctx context.Context, far func(state, *admin.Taking) bool) error {
+	for {
+		s, err := t.state(ctx)
+		switch {
+		case err != nil:
+			return err
+		case s.Phase == "":
+			return fmt.Errorf("%w: a client has published to %s in the meantime, so its offsets are in use: migrate the stream into a log of another name", admin.ErrRefused, t.log.ID)
+		case s.Phase == aborted || s.Phase == returning:
+			return errors.New("another operation has aborted the migration")
+		case far(s, t.log.State().Taking):
+			return nil
+		}
+		if err := t.stuckNow(); err != nil {
+			return fmt.Errorf("%w. %s is stalled; geomq log take %s --abort leaves the stream to its clients", err, t.log.ID, t.log.ID.Log)
+		}
+		if !sleep.For(ctx, pollInterval) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+func (t *migration) stuckNow() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.stuck
+}
+
+func (t *migration) isCaughtUp() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.caughtUp
+}
+
+// cutOver removes the stream's subjects, and opens the log once it has caught up.
+func (t *migration) cutOver(ctx context.Context, p steps.Steps, next state, info *jetstream.StreamInfo) (admin.Outcome, error) {
+	id := t.log.ID
+	err := p.Do(ctx, "remove the stream's subjects, and open "+id.Stream(), 0, strings.Join(info.Config.Subjects, ", "), func(ctx context.Context, _ func(uint64)) error {
+		err := t.change(ctx, func(s *state) error {
+			if s.Phase == follows {
+				s.Phase, s.Subjects = cutting, info.Config.Subjects
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		t.wake()
+		return t.awaitOpen(ctx)
+	})
+	if err != nil || p.Dry {
+		return admin.Outcome{Text: fmt.Sprintf("%s would replace %s", id, next.of())}, err
+	}
+	return t.opened(p, next, info.Config.Subjects)
+}
+
+// awaitOpen blocks until producers can write the log.
+func (t *migration) awaitOpen(ctx context.Context) error {
+	err := t.await(ctx, func(s state, _ *admin.Taking) bool { return s.Phase == over })
+	for err == nil && t.log.State().Fenced != "" {
+		if !sleep.For(ctx, pollInterval) {
+			return context.Cause(ctx)
+		}
+	}
+	return err
+}
+
+// opened returns the outcome of a cut-over, including how to undo it.
+func (t *migration) opened(p steps.Steps, s state, subjects []string) (admin.Outcome, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, m := range t.moved {
+		p.Report(admin.Step{Name: m.String(), State: admin.StepDone})
+	}
+	out := admin.Outcome{Text: fmt.Sprintf("%s has replaced %s: point its clients here", t.log.ID, s.of())}
+	if len(subjects) > 0 {
+		out.Undo = []string{fmt.Sprintf("nats --server %s stream edit %s --subjects %q --force, which does not bring back what is published here", s.From, s.Stream, strings.Join(subjects, ","))}
+	}
+	return out, nil
+}
+
+// moveConsumersAgain handles a repeated cut-over. The stream's consumers may have advanced since the first.
+func (t *migration) moveConsumersAgain(ctx context.Context, p steps.Steps, s state, op admin.TakeOrder) (admin.Outcome, error) {
+	if !op.CutOver {
+		return admin.Outcome{}, fmt.Errorf("%w: %s has taken over %s already, up to offset %d", admin.ErrRefused, t.log.ID, s.of(), s.Last)
+	}
+	out := admin.Outcome{Text: fmt.Sprintf("%s has replaced %s; its consumers resume from their current positions there, except for those in use here", t.log.ID, s.of())}
+	err := p.Do(ctx, "move the consumers to their current positions", 0, "", func(ctx context.Context, _ func(uint64)) error {
+		from, err := dial(s.From, s.Stream, t.accessNow())
+		if err != nil {
+			return err
+		}
+		defer from.close()
+		moved, err := t.moveConsumers(ctx, from, s.Last)
+		for _, m := range moved {
+			p.Report(admin.Step{Name: m.String(), State: admin.StepDone})
+		}
+		return err
+	})
+	return out, err
+}
+
+// abandonSource opens the log with the messages copied so far, because the source server is lost.
+func (t *migration) abandonSource(ctx context.Context, p steps.Steps, s state) (admin.Outcome, error) {
+	if !s.active() && s.Phase != aborted {
+		return admin.Outcome{}, fmt.Errorf("%w: %s is not migrating a stream", admin.ErrRefused, t.log.ID)
+	}
+	err := p.Do(ctx, "open "+t.log.ID.Stream()+" with the messages copied so far", 0, "messages that were not copied are lost", func(ctx context.Context, _ func(uint64)) error {
+		err := t.change(ctx, func(s *state) error {
+			if s.Phase != over {
+				s.Phase, s.Lost = cutting, true
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		t.wake()
+		return t.awaitOpen(ctx)
+	})
+	return admin.Outcome{Text: fmt.Sprintf("%s replaces %s with the messages copied so far; create the consumers manually", t.log.ID, s.of())}, err
+}
+
+// abort leaves the stream to its clients. The log stays closed, because it holds the stream's offsets.
+func (t *migration) abort(ctx context.Context, p steps.Steps, s state) (admin.Outcome, error) {
+	switch s.Phase {
+	case "":
+		return admin.Outcome{}, fmt.Errorf("%w: %s is not migrating a stream", admin.ErrRefused, t.log.ID)
+	case over:
+		return admin.Outcome{}, fmt.Errorf("%w: %s has been open since it took over %s, and may have messages that exist nowhere else: see docs/from-nats.md for how to roll back", admin.ErrRefused, t.log.ID, s.of())
+	}
+	err := p.Do(ctx, "leave "+s.of()+" unchanged", 0, "", func(ctx context.Context, _ func(uint64)) error {
+		err := t.change(ctx, func(s *state) error {
+			if s.Phase == over {
+				return fmt.Errorf("%w: it was opened in the meantime", admin.ErrRefused)
+			}
+			s.Phase = returning
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		t.wake()
+		return t.awaitReturn(ctx)
+	})
+	out := admin.Outcome{Text: fmt.Sprintf("%s stays closed with the messages copied so far; repeat the original command to resume", t.log.ID)}
+	if s, failed := t.state(ctx); failed == nil && s.Phase == "" && !p.Dry {
+		out.Text = fmt.Sprintf("%s is empty, and accepts messages from producers again", t.log.ID)
+	}
+	return out, err
+}
+
+// awaitReturn blocks until the stream has its subjects again.
+func (t *migration) awaitReturn(ctx context.Context) error {
+	for {
+		s, err := t.state(ctx)
+		if err != nil || s.Phase != returning {
+			return err
+		}
+		if !sleep.For(ctx, pollInterval) {
+			return context.Cause(ctx)
+		}
+	}
+}

@@ -1,0 +1,221 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/geo/entry"
+	"geomq/geo/sleep"
+	"geomq/internal/logs"
+)
+
+// An origin that may have lost deletion records fetches them from the other regions before it opens its log. Until
+// every region has reported, it numbers no new deletion, because a lost one may have that number. This state is stored
+// in the journal with the deletions.
+
+// deletionSyncInterval is how often regions that have not reported are queried.
+const deletionSyncInterval = 5 * time.Second
+
+// errContradicts indicates that a region's deletions differ from the local ones.
+var errContradicts = errors.New("its deletions contradict those of the origin")
+
+// recoverDeletions fetches the other regions' deletions if this region may have lost some. Regions that replied during
+// recovery must report before the log opens; the others may report later.
+func (o *recovery) recoverDeletions(ctx context.Context) error {
+	l, records := o.origin, o.origin.Store.Records.Deletions
+	if l.ID.Control() {
+		return nil
+	}
+	if o.machine.Forgetful() {
+		if err := records.MarkUnverified(ctx, l.ID); err != nil {
+			return err
+		}
+	}
+	unverified, err := records.Unverified(ctx, l.ID)
+	if err != nil || !unverified {
+		return err
+	}
+	for attempt := 1; ; attempt++ {
+		pending, err := l.syncDeletions(ctx, o.held, o.machine.Told())
+		if err != nil || len(pending) == 0 {
+			return err
+		}
+		left := slices.ContainsFunc(o.machine.Told(), func(r geo.Region) bool { return pending[r] != nil })
+		if !left || attempt >= maxAttempts {
+			break
+		}
+		if !sleep.For(ctx, retryDelay) {
+			return ctx.Err()
+		}
+	}
+	l.manager.Go(func() { l.syncDeletionsLoop(ctx, o.held) })
+	return nil
+}
+
+// syncDeletionsLoop queries the unreachable regions until all have reported.
+func (l *Origin) syncDeletionsLoop(ctx context.Context, held logs.Stored) {
+	for sleep.For(ctx, deletionSyncInterval) {
+		if !l.deleting.TryLock() {
+			continue
+		}
+		pending, err := l.syncDeletions(ctx, held, l.Config.Regions)
+		l.deleting.Unlock()
+		if err == nil && len(pending) == 0 {
+			return
+		}
+		if err != nil && ctx.Err() == nil {
+			l.Logger.Warn("could not fetch the deletions of other regions, retrying", "error", err)
+		}
+	}
+}
+
+// BeginDeletion serialises delete operations on the log. The caller must call end.
+func (l *Origin) BeginDeletion(ctx context.Context) (end func(), err error) {
+	if !l.deleting.TryLock() {
+		return nil, fmt.Errorf("%w: another operation is deleting from %s", admin.ErrRefused, l.ID)
+	}
+	if err := l.checkDeletionsVerified(ctx, l.Stored()); err != nil {
+		l.deleting.Unlock()
+		return nil, err
+	}
+	return l.deleting.Unlock, nil
+}
+
+// checkDeletionsVerified refuses a delete operation while another region may know deletions that this one has lost,
+// because the operation would reuse their numbers.
+func (l *Origin) checkDeletionsVerified(ctx context.Context, held logs.Stored) error {
+	unverified, err := held.Store.Records.Deletions.Unverified(ctx, l.ID)
+	if err != nil || !unverified {
+		return err
+	}
+	pending, err := l.syncDeletions(ctx, held, l.Config.Regions)
+	if err != nil || len(pending) == 0 {
+		return err
+	}
+	var why []string
+	for region, err := range pending {
+		why = append(why, fmt.Sprintf("%s (%v)", region, err))
+	}
+	slices.Sort(why)
+	return fmt.Errorf("%w: region %s lost records of %s, and not every other region has reported its deletions since: %s. Start these regions, or remove those that are gone permanently from the configuration, and repeat the operation",
+		admin.ErrRefused, l.ID.Origin, l.ID, strings.Join(why, "; "))
+}
+
+// syncDeletions queries those of regions that have not reported, and executes the deletions that are missing locally.
+// It returns the regions that still have to report, with the reasons. If there are none, the log's deletions are marked
+// as verified. It must not be called concurrently.
+func (l *Origin) syncDeletions(ctx context.Context, held logs.Stored, regions []geo.Region) (pending map[geo.Region]error, err error) {
+	records := held.Store.Records.Deletions
+	own, err := held.Extent(ctx)
+	if err != nil {
+		return nil, err
+	}
+	replies, pending := l.QueryAll(ctx, records.Unreported(l.ID, regions))
+	for _, region := range slices.Sorted(maps.Keys(replies)) {
+		if theirs := replies[region]; logs.EpochsCompatible(own.Epochs, theirs.Extent.Epochs) {
+			err = l.syncFrom(ctx, held, region, theirs.Deletions)
+		}
+		switch {
+		case errors.Is(err, errContradicts):
+			l.reportContradiction(region, err)
+		case errors.Is(err, logs.ErrIncompleteDeletions):
+			pending[region] = err
+			continue
+		case err != nil:
+			return pending, err
+		}
+		records.MarkReported(l.ID, region)
+	}
+	for _, region := range records.Unreported(l.ID, l.Config.Regions) {
+		if pending[region] == nil {
+			pending[region] = logs.ErrIncompleteDeletions
+		}
+	}
+	if len(pending) > 0 {
+		return pending, nil
+	}
+	return nil, records.MarkVerified(ctx, l.ID)
+}
+
+// syncFrom executes a region's deletions up to number theirs that are missing locally. The last deletion that both have
+// must be identical.
+func (l *Origin) syncFrom(ctx context.Context, held logs.Stored, region geo.Region, theirs uint64) error {
+	own, err := held.Store.Records.Deletions.Last(ctx, l.ID)
+	if err != nil || theirs == 0 {
+		return err
+	}
+	after := min(own, theirs)
+	if after > 0 {
+		after--
+	}
+	for after < theirs {
+		page, err := l.DeletionsAfter(ctx, region, after)
+		if err != nil {
+			return err
+		}
+		for i := range page {
+			if err := l.applyDeletion(ctx, held, &page[i]); err != nil {
+				return err
+			}
+		}
+		after = page[len(page)-1].Number
+	}
+	if after > own {
+		l.Record(control.Record{
+			Kind: control.LogDeleted, Key: l.Key(control.LogDeleted) + "/learnt/" + string(region), Log: l.ID.Stream(),
+			Text: fmt.Sprintf("%d deletions of %s that %s had lost were fetched from %[4]s and executed again", after-own, l.ID, l.ID.Origin, region),
+		})
+	}
+	return nil
+}
+
+// applyDeletion records a deletion under its number and then executes it. It never overwrites a record, and removes no
+// entry whose digest differs from the deletion's.
+func (l *Origin) applyDeletion(ctx context.Context, held logs.Stored, deletion *geo.Deletion) error {
+	records := held.Store.Records.Deletions
+	known, err := records.UpTo(ctx, l.ID, deletion.Number)
+	if err != nil {
+		return err
+	}
+	if at := deletion.Number - 1; at < uint64(len(known)) {
+		if !sameDeletion(&known[at], deletion) {
+			return fmt.Errorf("%w: number %d differs", errContradicts, deletion.Number)
+		}
+		return nil
+	}
+	block := geo.Range{First: deletion.Offsets[0], Last: deletion.Offsets[len(deletion.Offsets)-1]}
+	err = logs.EachDigest(ctx, held, block, func(e *entry.Entry, digest entry.Digest) error {
+		at, named := slices.BinarySearch(deletion.Offsets, e.Offset)
+		if named && digest != entry.Digest(deletion.Digests[at]) {
+			return fmt.Errorf("%w: number %d removed a different entry at offset %d than the one stored here", errContradicts, deletion.Number, e.Offset)
+		}
+		return nil
+	})
+	if err == nil {
+		err = records.Record(ctx, l.ID, *deletion)
+	}
+	if err == nil {
+		err = held.DeleteEntries(ctx, deletion.Offsets)
+	}
+	return err
+}
+
+func sameDeletion(a, b *geo.Deletion) bool {
+	return a.Number == b.Number && a.Block == b.Block && a.At == b.At && slices.Equal(a.Offsets, b.Offsets) && slices.Equal(a.Digests, b.Digests)
+}
+
+func (l *Origin) reportContradiction(region geo.Region, err error) {
+	l.Logger.Error("another region's deletions differ from the local ones", "from", region, "error", err)
+	l.Record(control.Record{
+		Kind: control.LogDeleted, Key: l.Key(control.LogDeleted) + "/contradicts/" + string(region), Log: l.ID.Stream(),
+		Text: fmt.Sprintf("%s and %s do not agree on what was deleted of %s: %v; the link into %s halts until its replica is repaired", l.ID.Origin, region, l.ID, err, region),
+	})
+}

@@ -1,0 +1,58 @@
+package recovery
+
+import (
+	"context"
+	"time"
+)
+
+// fenceRetryInterval is the delay before fencing or unfencing is retried. In a cluster, all logs are checked at this
+// interval, because another broker may have fenced a log that this one now leads.
+const fenceRetryInterval = time.Second
+
+// queuePollInterval is how often queues that wait for others are checked.
+const queuePollInterval = 50 * time.Millisecond
+
+// SyncFences keeps the fences of open logs in line with their publish blocks until ctx is cancelled. It also applies
+// changes to the number of queues, because both fence logs and must not do so concurrently.
+func (k *Manager) SyncFences(ctx context.Context) {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+		case <-k.Gate.Changed():
+		}
+		done := true // if the node is not active, the next recovery consults the gate
+		k.Lead.Within(ctx, func(ctx context.Context) {
+			k.Advance(ctx)
+			done = k.syncAll(ctx)
+		})
+		switch {
+		case k.Waiting():
+			timer.Reset(queuePollInterval)
+		case !done || k.Config.Broker.Clustered():
+			timer.Reset(fenceRetryInterval)
+		default:
+			timer.Stop()
+		}
+	}
+}
+
+// syncAll reports whether the fences of all open logs match their gates.
+func (k *Manager) syncAll(ctx context.Context) (done bool) {
+	done = true
+	for _, d := range k.Origins() {
+		if !d.IsOrigin() || d.ID.Control() || d.queue.Former() || !d.Opened() || !d.Leads.Load() {
+			continue
+		}
+		if err := d.SyncFence(ctx, d.Gate.Why()); err != nil {
+			done = false
+			if ctx.Err() == nil {
+				d.Logger.Error("could not fence or unfence the log, retrying", "error", err)
+			}
+		}
+	}
+	return done
+}

@@ -1,0 +1,307 @@
+package recovery
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"geomq/dedupe/ledger"
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/geo/entry"
+	"geomq/geo/opening"
+	"geomq/internal/logs"
+	"geomq/internal/logs/lead"
+	"geomq/mirror"
+)
+
+const (
+	// rebuildingReason marks a log as unclean while it is rebuilt. It is recorded before the stream is removed, and
+	// tells the next start that the ledger may hold entries that belong back in the log. The text is stored and
+	// compared, so it must not change.
+	rebuildingReason = "it is being made anew from other regions, since offsets were lacking in its middle"
+	// setAsideReason is the ledger reason of those entries. It is stored and compared too.
+	setAsideReason = "offsets were lacking in the middle of the log at its origin, which was made anew from other regions; this entry was at the origin alone"
+	// lostReason is the stored reason of deletions for entries that no region has.
+	lostReason = "lost: a power cut took them at the origin, and no region has them"
+	// putBackBatch is how many entries are restored from the ledger at once.
+	putBackBatch = 64
+)
+
+// firstSurvey skips the search for holes if the log is unclean only because of a master change, which cannot lose
+// entries in its middle.
+func (o *recovery) firstSurvey(ctx context.Context) (opening.Event, error) {
+	if o.machine.Doubt() != lead.HandedOver {
+		return o.survey(ctx, "")
+	}
+	own, err := o.held.Extent(ctx)
+	return opening.Surveyed{Own: own}, err
+}
+
+// survey finds the log's missing offsets and the state of earlier repairs. refused is the reason why the last step
+// could not be executed.
+func (o *recovery) survey(ctx context.Context, refused string) (opening.Event, error) {
+	own, err := o.held.Extent(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s := opening.Surveyed{Own: own, Refused: refused}
+	if s.Lacking, err = o.held.Lacking(ctx); err != nil {
+		return nil, err
+	}
+	if s.Lost, err = o.writtenOff(ctx); err != nil {
+		return nil, err
+	}
+	if o.rebuilding {
+		s.Kept, err = o.keptAside(ctx, own)
+	}
+	return s, err
+}
+
+// writtenOff returns the offsets that are recorded as lost.
+func (o *recovery) writtenOff(ctx context.Context) (lost geo.Ranges, err error) {
+	known, err := o.held.Store.Records.Deletions.All(ctx, o.origin.ID)
+	for i := range known {
+		for at, offset := range known[i].Offsets {
+			if known[i].Digests[at] == (entry.Digest{}) {
+				lost = append(lost, geo.Range{First: offset, Last: offset})
+			}
+		}
+	}
+	return geo.Union(lost), err
+}
+
+// keptAside returns the ledger entries that belong after the log's end.
+func (o *recovery) keptAside(ctx context.Context, own geo.Extent) (kept []opening.Kept, err error) {
+	o.kept = map[geo.Offset]string{}
+	epochs := map[geo.Offset]uint64{}
+	err = o.origin.Store.Records.Ledger.Each(ctx, ledger.Filter{Log: o.origin.ID, Pending: true}, func(r ledger.Record) error {
+		if r.Reason == setAsideReason && r.Entry.Offset > own.Last {
+			o.kept[r.Entry.Offset], epochs[r.Entry.Offset] = r.ID, r.Epoch
+		}
+		return nil
+	})
+	offsets := make([]geo.Offset, 0, len(epochs))
+	for offset := range epochs {
+		offsets = append(offsets, offset)
+	}
+	slices.Sort(offsets)
+	for _, r := range geo.RangesOf(offsets) {
+		for first := r.First; first <= r.Last; {
+			k := opening.Kept{Epoch: epochs[first], Range: geo.Range{First: first, Last: first}}
+			for k.Range.Last < r.Last && epochs[k.Range.Last+1] == k.Epoch {
+				k.Range.Last++
+			}
+			kept, first = append(kept, k), k.Range.Last+1
+		}
+	}
+	return kept, err
+}
+
+// writeOff records entries that no region has as deletions. It numbers them only once all regions have reported their
+// deletions.
+func (o *recovery) writeOff(ctx context.Context, step opening.WriteOff) (opening.Event, error) {
+	if err := o.markUnclean(); err != nil {
+		return nil, err
+	}
+	if _, err := o.held.Fence(ctx); err != nil {
+		return nil, err
+	}
+	l := o.origin
+	l.deleting.Lock()
+	defer l.deleting.Unlock()
+	if err := l.Store.Records.Deletions.MarkUnverified(ctx, l.ID); err != nil {
+		return nil, err
+	}
+	pending, err := l.syncDeletions(ctx, o.held, l.Config.Regions)
+	if err != nil {
+		return nil, err
+	}
+	for region, why := range pending {
+		return o.survey(ctx, fmt.Sprintf("%s did not report its deletions (%v)", region, why))
+	}
+	missing, err := o.held.Lacking(ctx) // the fetched deletions may explain some
+	if err != nil {
+		return nil, err
+	}
+	if offsets := geo.Common(step.Offsets, missing); len(offsets) > 0 {
+		if err := o.recordLost(ctx, offsets); err != nil {
+			return nil, err
+		}
+	}
+	return o.survey(ctx, "")
+}
+
+// recordLost records lost entries as deletions with zero digests. Seals that include their real digests could never
+// match again, so they are dropped and recomputed.
+func (o *recovery) recordLost(ctx context.Context, lost geo.Ranges) error {
+	if err := o.held.DropSeals(ctx, lost[0].First-1); err != nil {
+		return err
+	}
+	l := o.origin
+	if err := o.held.RecordDeletions(ctx, logs.EmptyDeletions(lost), lostReason, func(uint64) {}); err != nil {
+		return err
+	}
+	l.Record(control.Record{
+		Kind: control.LogDeleted, Key: fmt.Sprintf("%s/lost/%d", l.Key(control.LogDeleted), lost[0].First), Log: l.ID.Stream(), Offset: lost[len(lost)-1].Last,
+		Text: fmt.Sprintf("%d acknowledged messages of %s, offsets %s, are lost: a power cut destroyed them at the origin, and no region has them. The loss is recorded, so replication continues", lost.Len(), l.ID, lost.List()),
+	})
+	return nil
+}
+
+// rebuild removes the stream, once the regions that have its entries have confirmed that again and the entries that
+// only this region has are in the ledger. If the removal is interrupted, the next start completes it.
+func (o *recovery) rebuild(ctx context.Context, step opening.Anew) (opening.Event, error) {
+	o.rebuilding = true
+	if err := o.markUnclean(); err != nil {
+		return nil, err
+	}
+	if _, err := o.held.Fence(ctx); err != nil {
+		return nil, err
+	}
+	kept := uint64(0)
+	for _, r := range step.Keep {
+		entries, unread, err := o.origin.Store.Records.CopyReadable(ctx, o.held, r, setAsideReason)
+		if err != nil {
+			return nil, err
+		}
+		if len(unread) > 0 {
+			return o.survey(ctx, fmt.Sprintf("only this region has entries at offsets %s, and they cannot be read", unread.List()))
+		}
+		kept += uint64(len(entries))
+	}
+	if began := time.Now(); !o.confirmed(ctx, step) {
+		o.waited += time.Since(began)
+		return opening.Tick{Elapsed: o.waited}, nil
+	}
+	l := o.origin
+	l.Event(control.LogRepaired, fmt.Sprintf("%s is missing offsets %s in its middle at its origin %s, and is being rebuilt from %s; %d entries that no other region has are kept in the ledger until they are restored",
+		l.ID, step.Lacking.List(), l.ID.Origin, geo.Names(slices.Sorted(slices.Values(step.From))), kept))
+	if err := l.manager.Broker.RemoveOrigin(ctx, l.ID); err != nil {
+		return nil, err
+	}
+	home := ""
+	if l.Pinned {
+		home = l.manager.Config.Node
+	}
+	if !l.create(ctx, home) {
+		return nil, ctx.Err()
+	}
+	o.held = l.Stored()
+	if _, err := o.held.Fence(ctx); err != nil {
+		return nil, err
+	}
+	return o.survey(ctx, "")
+}
+
+// confirmed queries the source regions of a rebuild again, and reports whether the decision still holds.
+func (o *recovery) confirmed(ctx context.Context, step opening.Anew) bool {
+	l := o.origin
+	for _, region := range step.From {
+		ctx, cancel := context.WithTimeout(ctx, logs.SlowQueryTimeout)
+		standing, _, err := mirror.AskWhole(ctx, l.Asker, region, l.ID, l.Region)
+		cancel()
+		if err != nil {
+			standing.Problem = err.Error()
+		}
+		o.machine.Step(replyEvent(region, standing))
+	}
+	again, is := o.machine.Decision().(opening.Anew)
+	return is && slices.Equal(again.Keep, step.Keep) && slices.Equal(again.From, step.From)
+}
+
+// putBack restores entries from the ledger at their original offsets.
+func (o *recovery) putBack(ctx context.Context, step opening.PutBack) (opening.Event, error) {
+	if err := o.markUnclean(); err != nil {
+		return nil, err
+	}
+	last, err := o.held.Fence(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if step.Table != nil {
+		if err := o.setEpochs(ctx, step.Table); err != nil {
+			return nil, err
+		}
+	}
+	if err := o.skipTo(ctx, last, step.Range.First-1); err != nil {
+		return nil, err
+	}
+	if err := o.held.BeginRestore(ctx, step.Range.Last); err != nil {
+		return nil, err
+	}
+	ids, failed := o.appendKept(ctx, step.Range.First-1, step.Range)
+	if err := o.held.EndRestore(ctx); err != nil {
+		return nil, err
+	}
+	if failed != nil {
+		return nil, failed
+	}
+	if err := o.held.Flush(ctx); err != nil {
+		return nil, err
+	}
+	own, err := o.held.Extent(ctx)
+	for i, id := range ids {
+		if offset := step.Range.First + geo.Offset(i); err == nil && offset <= own.Last {
+			as := fmt.Sprintf("%s/%d/%d", o.origin.ID.Stream(), own.Epochs.At(offset), offset)
+			err = o.origin.Store.Records.Ledger.MarkRepublished(ctx, id, as, time.Now())
+		}
+	}
+	return opening.Returned{Own: own}, err
+}
+
+// appendKept appends ledger entries, waits until the broker has stored them, and returns their record IDs.
+func (o *recovery) appendKept(ctx context.Context, last geo.Offset, r geo.Range) (ids []string, err error) {
+	appender, err := o.held.Append(ctx, last, func(geo.Offset) {})
+	if err != nil {
+		return nil, err
+	}
+	defer appender.Close()
+	var batch []entry.Entry
+	for offset := r.First; offset <= r.Last; offset++ {
+		record, err := o.origin.Store.Records.Ledger.Show(ctx, o.kept[offset])
+		if err != nil {
+			return nil, err
+		}
+		ids, batch = append(ids, record.ID), append(batch, record.Entry)
+		if offset < r.Last && len(batch) < putBackBatch {
+			continue
+		}
+		if err := appender.Append(ctx, batch, offset < r.Last); err != nil {
+			return nil, err
+		}
+		batch = batch[:0:0]
+	}
+	return ids, appender.Skip(ctx, r.Last) // skips nothing; only waits
+}
+
+// pullPast pulls past offsets that are recorded as lost, which the holders may not know yet.
+func (o *recovery) pullPast(ctx context.Context, step opening.PullBack) (*opening.PullFailed, error) {
+	lost, err := o.writtenOff(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if len(lost) == 0 {
+		return o.pull(ctx, step), nil
+	}
+	if err := o.held.SetGaps(ctx, lost); err != nil {
+		return nil, err
+	}
+	failed := o.pull(ctx, step)
+	return failed, o.held.SetGaps(ctx, nil)
+}
+
+// reportLeftovers reports the holes that recovery could not repair. The log stays unclean, so the next start tries
+// again.
+func (o *recovery) reportLeftovers() error {
+	missing, why := o.machine.Left()
+	if why == "" || len(missing) == 0 {
+		return nil
+	}
+	l := o.origin
+	text := fmt.Sprintf("offsets %s of %s are missing %s", missing[:min(len(missing), 5)].List(), l.ID, why)
+	l.Logger.Error("holes remain in the log", "offsets", missing.List(), "why", why)
+	l.Update(func(s *logs.State) { s.Undone = text })
+	return l.DataDir.Mark.MarkUnclean(l.ID.Stream(), "offsets were missing in its middle at its last recovery")
+}

@@ -1,0 +1,260 @@
+package recovery
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/geo/opening"
+	"geomq/geo/sleep"
+	"geomq/internal/logs"
+	"geomq/mirror"
+)
+
+const (
+	// queryInterval separates two queries to the same region.
+	queryInterval = 500 * time.Millisecond
+	// reportAfter is how long recovery may wait before that is logged.
+	reportAfter = 2 * time.Second
+	// retryDelay is the delay before a step that the broker rejected is retried, up to maxAttempts times.
+	retryDelay  = 500 * time.Millisecond
+	maxAttempts = 20
+)
+
+// recovery recovers one log of this region: it queries the other regions and executes the decisions of package
+// geo/opening. One goroutine runs it.
+type recovery struct {
+	origin  *Origin
+	held    logs.Stored
+	machine *opening.Machine
+	start   time.Time
+	// waited is how much of open_wait is used up. Only time in which other regions could have answered counts: not the
+	// origin's own work, however slow, and not a pull that makes progress.
+	waited     time.Duration
+	answers    chan answer
+	queries    map[geo.Region]query // the last query to each region
+	lastLogged string
+	// settled indicates that the log may be recorded as open, so later records are no evidence of an earlier run.
+	settled bool
+	// rebuilding indicates that the log is being rebuilt. kept has the ledger records that belong back in it.
+	rebuilding bool
+	kept       map[geo.Offset]string
+}
+
+func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) {
+	held := l.Stored()
+	own, err := held.Extent(ctx)
+	if err != nil {
+		return nil, err
+	}
+	facts := opening.Facts{
+		Log: l.ID, Own: own,
+		Others:  slices.DeleteFunc(slices.Clone(l.Config.Regions), func(r geo.Region) bool { return r == l.ID.Origin }),
+		AskWait: logs.StartupWait, OpenWait: l.openWait(), Hint: uint64(time.Now().Unix()),
+	}
+	if facts.Deletions, err = held.Store.Records.Deletions.Last(ctx, l.ID); err != nil {
+		return nil, err
+	}
+	_, taking, err := held.Taken(ctx)
+	if err != nil {
+		return nil, err
+	}
+	facts.Fed = taking != ""
+	l.DataDir.Facts(&facts, l.Pinned)
+	if err := l.recall(ctx, held, &facts.Note); err != nil {
+		return nil, err
+	}
+	rebuilding := facts.Doubt == rebuildingReason
+	facts.Fresh = fresh || own.Last == 0 && !facts.Note.Known
+	l.manager.Lead.Facts(&facts)
+	return &recovery{
+		origin: l, held: held, machine: opening.New(facts), start: time.Now(),
+		answers: make(chan answer, len(l.Config.Regions)), queries: map[geo.Region]query{}, rebuilding: rebuilding,
+	}, nil
+}
+
+// run executes decisions until the log is open. It returns on a broker error, and the next run starts from the current
+// facts.
+func (o *recovery) run(ctx context.Context) error {
+	if o.machine.Doubt() != "" {
+		// The gate blocks clients; the fence also blocks anything that JetStream itself could be made to deliver.
+		if _, err := o.held.Fence(ctx); err != nil {
+			return err
+		}
+		if err := o.held.RenewCopies(ctx); err != nil {
+			return err
+		}
+		o.reserveQueryTime()
+	}
+	for decision := o.machine.Decision(); ; {
+		var event opening.Event
+		var err error
+		if o.machine.Unsurveyed() {
+			if event, err = o.firstSurvey(ctx); err != nil {
+				return err
+			}
+			decision = o.machine.Step(event)
+			continue
+		}
+		o.report(decision)
+		switch step := decision.(type) {
+		case opening.Wait:
+			event = o.wait(ctx, step)
+		case opening.PullBack:
+			event, err = o.pullBack(ctx, step)
+		case opening.NewEpoch:
+			event, err = o.retry(ctx, func() (opening.Event, error) { return o.newEpoch(ctx, step) })
+		case opening.Finish:
+			event, err = o.retry(ctx, func() (opening.Event, error) { return o.skip(ctx, step.Through) })
+		case opening.WriteOff:
+			event, err = o.writeOff(ctx, step)
+		case opening.Anew:
+			event, err = o.rebuild(ctx, step)
+		case opening.PutBack:
+			event, err = o.putBack(ctx, step)
+		case opening.Open:
+			return o.admit(ctx)
+		}
+		if err == nil {
+			err = ctx.Err()
+		}
+		if err != nil {
+			return err
+		}
+		decision = o.machine.Step(event)
+	}
+}
+
+// reserveQueryTime leaves the other regions, which are queried last, time to answer, however long the brokers took.
+func (o *recovery) reserveQueryTime() {
+	o.waited = min(time.Since(o.start), max(o.origin.openWait()-logs.SlowQueryTimeout, 0))
+}
+
+// retry repeats a step that the broker failed to execute. Deciding again instead would start another epoch after the
+// incomplete one.
+func (o *recovery) retry(ctx context.Context, work func() (opening.Event, error)) (event opening.Event, err error) {
+	for range maxAttempts {
+		if event, err = work(); err == nil || ctx.Err() != nil {
+			break
+		}
+		o.origin.fail(err)
+		sleep.For(ctx, retryDelay)
+	}
+	return event, err
+}
+
+// report updates the status, and logs the decision if it is new.
+func (o *recovery) report(decision opening.Decision) {
+	text := decision.String()
+	o.show(decision)
+	if text == o.lastLogged || isWait(decision) && time.Since(o.start) < reportAfter {
+		return
+	}
+	o.lastLogged = text
+	o.origin.Logger.Info("opening", "what", text)
+	if isWait(decision) {
+		o.origin.Event(control.LogOpening, text)
+	}
+}
+
+func isWait(decision opening.Decision) bool {
+	_, waits := decision.(opening.Wait)
+	return waits
+}
+
+// wait queries the regions that have not replied and returns the first event.
+func (o *recovery) wait(ctx context.Context, step opening.Wait) opening.Event {
+	for _, region := range step.For {
+		if q := o.queries[region]; !q.inFlight && time.Since(q.began) >= q.backoff() {
+			o.ask(ctx, region)
+		}
+	}
+	timer := time.NewTimer(queryInterval / 10)
+	defer timer.Stop()
+	// A timer that fires much too late means that this process was stalled, and its queries with it.
+	defer func(began time.Time) { o.waited += min(time.Since(began), queryInterval) }(time.Now())
+	select {
+	case a := <-o.answers:
+		q := o.queries[a.region]
+		q.inFlight = false
+		if a.failed && time.Since(q.began) >= q.timeout() {
+			q.timeouts++
+		}
+		o.queries[a.region] = q
+		return a.event
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+	return opening.Tick{Elapsed: o.waited}
+}
+
+// ask queries a region in the background. There is at most one query per region in flight, and the channel has capacity
+// for all of them.
+func (o *recovery) ask(ctx context.Context, region geo.Region) {
+	q := o.queries[region]
+	q.began, q.inFlight, q.sent = time.Now(), true, q.sent+1
+	o.queries[region] = q
+	// The search for holes is only worthwhile if the tail may be lost.
+	whole := o.machine.Doubt() != ""
+	answers, l := o.answers, o.origin
+	l.manager.Go(func() {
+		a := askRegion(ctx, l.Log, region, whole, q.timeout())
+		if whole && a.failed {
+			// Searching a large log for holes can take longer than any timeout. The region must still be able to report
+			// its last offset.
+			a.event = askRegion(ctx, l.Log, region, false, q.timeout()).event
+		}
+		answers <- a
+	})
+}
+
+// askRegion queries a region for its last offset and, if whole is set, for its missing offsets.
+func askRegion(ctx context.Context, l *logs.Log, region geo.Region, whole bool, timeout time.Duration) answer {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	ask := mirror.AskHolder
+	if whole {
+		ask = mirror.AskWhole
+	}
+	standing, _, err := ask(ctx, l.Asker, region, l.ID, l.Region)
+	if err != nil {
+		return answer{region: region, event: opening.Silent{Region: region, Reason: err.Error()}, failed: true}
+	}
+	return answer{region: region, event: replyEvent(region, standing), failed: standing.Problem != ""}
+}
+
+func replyEvent(region geo.Region, s mirror.Standing) opening.Told {
+	return opening.Told{
+		Region: region, Exists: s.Exists, Extent: s.Extent, Deletions: s.Deletions, Problem: s.Problem,
+		Ready: s.Ready, Looked: s.Looked, Lacking: s.Lacking, Heard: s.Heard,
+	}
+}
+
+// query is the state of the queries to one region.
+type query struct {
+	began    time.Time
+	inFlight bool // in flight
+	sent     int  // number of queries sent
+	timeouts int  // number of queries that timed out
+}
+
+// backoff returns the delay before the next query. Regions often start together, so the first delays are short.
+func (q query) backoff() time.Duration { return min(queryInterval/8<<min(q.sent, 3), queryInterval) }
+
+// timeout returns the timeout of the query. Every other one is longer, up to logs.SlowQueryTimeout. The short ones in
+// between detect a healed partition quickly.
+func (q query) timeout() time.Duration {
+	if q.timeouts%2 == 0 {
+		return logs.QueryTimeout
+	}
+	return min(logs.QueryTimeout<<min(q.timeouts/2+1, 4), logs.SlowQueryTimeout)
+}
+
+// answer is the result of a query.
+type answer struct {
+	region geo.Region
+	event  opening.Event
+	failed bool // the query was not fully answered
+}

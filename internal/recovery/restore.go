@@ -1,0 +1,226 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/geo/opening"
+	"geomq/mirror"
+)
+
+const (
+	// restoreSlack is how far beyond a holder's reported end a restore is announced, since the holder may have received
+	// more from another one.
+	restoreSlack = 1_000_000
+	// pullTimeout is how long a pull may make no progress.
+	pullTimeout = 10 * time.Second
+	// pullPollInterval is how often the progress of a pull is checked.
+	pullPollInterval = 100 * time.Millisecond
+)
+
+// markUnclean marks the log as unclean before any repair, so that it does not look safe after a crash. It also
+// checkpoints the offsets that other regions reported, because they may be unreachable during the next recovery.
+func (o *recovery) markUnclean() error {
+	doubt, stream := o.machine.Doubt(), o.origin.ID.Stream()
+	if doubt == "" {
+		return nil
+	}
+	if o.rebuilding {
+		doubt = rebuildingReason
+	}
+	if err := o.origin.DataDir.Mark.MarkUnclean(stream, doubt); err != nil {
+		return err
+	}
+	return o.origin.DataDir.Notes.RaiseFloor(stream, o.machine.Floor())
+}
+
+// setEpochs returns when the table is on disk, since later steps depend on it.
+func (o *recovery) setEpochs(ctx context.Context, table geo.Epochs) error {
+	if err := o.held.SetEpochs(ctx, table); err != nil {
+		return err
+	}
+	return o.held.Flush(ctx)
+}
+
+// pullBack fetches the entries that this region lost from a holder.
+func (o *recovery) pullBack(ctx context.Context, step opening.PullBack) (opening.Event, error) {
+	if err := o.markUnclean(); err != nil {
+		return nil, err
+	}
+	last, err := o.held.Fence(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// Seals beyond the end belong to lost entries.
+	if err := o.held.DropSeals(ctx, last); err != nil {
+		return nil, err
+	}
+	if err := o.held.BeginRestore(ctx, step.Through+restoreSlack); err != nil {
+		return nil, err
+	}
+	if step.Table != nil {
+		if err := o.jump(ctx, last, step); err != nil {
+			return nil, err
+		}
+	}
+	began := time.Now()
+	failed, err := o.pullPast(ctx, step)
+	if err != nil {
+		return nil, err
+	}
+	if err := o.held.EndRestore(ctx); err != nil {
+		return nil, err
+	}
+	own, err := o.held.Extent(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if failed != nil && own.Last < step.Through {
+		failed.Own = own
+		o.waited += min(time.Since(began), pullTimeout)
+		return *failed, nil
+	}
+	return opening.PulledBack{Own: own}, nil
+}
+
+// jump empties the log and continues at the holders' first offset, because the origin's retention had removed
+// everything before it. If it is interrupted, recovery decides again.
+func (o *recovery) jump(ctx context.Context, last geo.Offset, step opening.PullBack) error {
+	if err := o.held.Trim(ctx, last+1); err != nil {
+		return err
+	}
+	if err := o.setEpochs(ctx, step.Table); err != nil {
+		return err
+	}
+	return o.skipTo(ctx, last, step.First-1)
+}
+
+// pull runs a link from the holders into the log until it reaches step.Through, or returns the reason why it did not.
+func (o *recovery) pull(ctx context.Context, step opening.PullBack) *opening.PullFailed {
+	cfg := o.origin.manager.Link(o.origin.ID, step.From)
+	cfg.NoOrigin, cfg.Until = true, step.Through
+	cfg.Admission = nil // waiting for admission would count against the holder
+	link := mirror.NewLink(cfg)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		link.Run(ctx)
+	}()
+	defer func() { <-done }()
+	defer cancel()
+	ticker := time.NewTicker(pullPollInterval)
+	defer ticker.Stop()
+	for applied, since := geo.Offset(0), time.Now(); ; {
+		select {
+		case <-done:
+			return nil
+		case <-ticker.C:
+		}
+		s := link.Status()
+		o.showPulled(s.From, s.Applied)
+		if s.Applied > applied {
+			applied, since = s.Applied, time.Now()
+		}
+		halted := s.State == mirror.StateHalted
+		if halted || time.Since(since) > pullTimeout {
+			return &opening.PullFailed{Region: s.From, Contradicts: halted && s.Cause.Contradicts(), Reason: s.Reason}
+		}
+	}
+}
+
+// newEpoch starts the decided epoch. The table is recorded before the holes are written, so that recovery can complete
+// it after a crash.
+func (o *recovery) newEpoch(ctx context.Context, step opening.NewEpoch) (opening.Event, error) {
+	if err := o.markUnclean(); err != nil {
+		return nil, err
+	}
+	if err := o.origin.manager.Lead.Cover(ctx, o.origin.ID, step.Table, step.Epoch.First-1); err != nil {
+		return nil, err
+	}
+	last, err := o.held.Fence(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range step.Retire {
+		if err := o.held.Retire(ctx, r, step.Why); err != nil {
+			return nil, err
+		}
+	}
+	if err := o.held.DropSeals(ctx, last); err != nil {
+		return nil, err
+	}
+	if err := o.setEpochs(ctx, step.Table); err != nil {
+		return nil, err
+	}
+	l := o.origin
+	l.Record(control.Record{
+		Kind: control.LogEpoch, Key: fmt.Sprintf("%s/%d", l.Key(control.LogEpoch), step.Epoch.Number),
+		Log: l.ID.Stream(), Epoch: step.Epoch.Number, Offset: step.Epoch.First - 1, Text: step.String(),
+	})
+	return o.skip(ctx, step.Epoch.First-1)
+}
+
+// skip turns the offsets from the log's end up to through into holes.
+func (o *recovery) skip(ctx context.Context, through geo.Offset) (opening.Event, error) {
+	last, err := o.held.Fence(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := o.skipTo(ctx, last, through); err != nil {
+		return nil, err
+	}
+	own, err := o.held.Extent(ctx)
+	return opening.Made{Own: own}, err
+}
+
+func (o *recovery) skipTo(ctx context.Context, last, through geo.Offset) error {
+	return o.held.SkipTo(ctx, last, through)
+}
+
+// admit completes recovery and admits producers.
+func (o *recovery) admit(ctx context.Context) error {
+	l := o.origin
+	own, err := o.held.Extent(ctx)
+	if err != nil {
+		return err
+	}
+	if err := o.recoverDeletions(ctx); err != nil {
+		return err
+	}
+	if err := o.origin.manager.Lead.Cover(ctx, o.origin.ID, own.Epochs, own.Last); err != nil {
+		return err
+	}
+	o.settled = true // from here on it may be recorded as open
+	if err := l.DataDir.Settle(l.ID, own.Last); err != nil {
+		return fmt.Errorf("record that %s is open: %w", l.ID, err)
+	}
+	if l.manager.Config.Broker.Clustered() {
+		if err := errors.Join(l.share(ctx, o.held), o.held.Trust(ctx)); err != nil {
+			return err
+		}
+	}
+	if err := o.reportLeftovers(); err != nil {
+		return err
+	}
+	l.manager.Opened(own.Epochs.Latest().Number)
+	if l.ID.Control() {
+		return l.KeepFenced(ctx, o.held)
+	}
+	if last := own.Epochs.Generation(); last > 0 {
+		l.queue.Recall(ctx, last)
+	}
+	if err := l.admitProducers(ctx, o.held); err != nil {
+		return err
+	}
+	l.Record(control.Record{
+		Kind: control.LogOpened, Key: l.Key(control.LogOpening), Log: l.ID.Stream(),
+		Epoch: own.Epochs.Latest().Number, Offset: own.Last, Text: fmt.Sprintf("%s is open in %s at offset %d", l.ID, l.Region, own.Last+1),
+	})
+	return nil
+}

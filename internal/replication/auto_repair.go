@@ -1,0 +1,203 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/sleep"
+	"geomq/internal/logs"
+	"geomq/internal/logs/steps"
+	"geomq/mirror"
+)
+
+const (
+	// The backoff between attempts to rebuild a replica that is missing offsets grows from minRepairBackoff to
+	// maxRepairBackoff, or to idleRepairBackoff once the link runs without the repair.
+	minRepairBackoff  = 500 * time.Millisecond
+	maxRepairBackoff  = 5 * time.Second
+	idleRepairBackoff = 30 * time.Second
+	// maxLinkHold is how long the link is prevented from appending to such a replica.
+	maxLinkHold = time.Minute
+)
+
+var (
+	// errComplete indicates that the seemingly missing offsets have a recorded reason.
+	errComplete = errors.New("no offsets are missing without a recorded reason")
+	// errNoRepair indicates that a rebuild would not help, or needs an operator's decision. The link continues as far
+	// as it can.
+	errNoRepair = errors.New("the replica is left as it is")
+	// errOriginUnknown indicates that the origin did not report its first offset.
+	errOriginUnknown = errors.New("the origin does not report where its log begins")
+)
+
+// autoRepair rebuilds a replica in which a power cut has left a hole. It checks once after each start at which the
+// shutdown marker shows the replica as unclean. One goroutine runs it.
+type autoRepair struct {
+	copy       *Copy
+	reason     string        // why there may be a hole
+	released   chan struct{} // closed when the link may run
+	began      time.Time
+	lastLogged string // the state that was last logged
+}
+
+func newAutoRepair(c *Copy) *autoRepair {
+	m := &autoRepair{copy: c, released: make(chan struct{}), began: time.Now()}
+	safe, reason := c.DataDir.Mark.TailSafe(c.ID.Stream())
+	if m.reason = reason; safe || c.ID.Compacted() || c.IsOwn() {
+		m.releaseLink()
+	}
+	return m
+}
+
+// releaseLink allows the log's link to run.
+func (m *autoRepair) releaseLink() {
+	if !m.linkReleased() {
+		close(m.released)
+	}
+}
+
+// linkReleased reports whether the link may run.
+func (m *autoRepair) linkReleased() bool {
+	select {
+	case <-m.released:
+		return true
+	default:
+		return false
+	}
+}
+
+// await blocks until the link may run. It returns false if an operation requests the copy or ctx is cancelled first.
+func (m *autoRepair) await(ctx context.Context, asked <-chan struct{}) bool {
+	select {
+	case <-m.released:
+		return true
+	case <-asked:
+	case <-ctx.Done():
+	}
+	return false
+}
+
+// run returns when no offsets are missing or ctx is cancelled.
+func (m *autoRepair) run(ctx context.Context) {
+	defer m.copy.showRepair("", false)
+	if m.linkReleased() {
+		return
+	}
+	for pause := minRepairBackoff; !m.done(ctx); pause = min(2*pause, m.maxBackoff()) {
+		if time.Since(m.began) > maxLinkHold {
+			m.releaseLink()
+		}
+		// The jitter keeps two regions with incomplete replicas from blocking each other forever by querying at the
+		// same moment.
+		if !sleep.For(ctx, pause/2+rand.N(pause)) {
+			return
+		}
+	}
+	m.releaseLink()
+	if err := m.copy.DataDir.SettleReplica(ctx, m.copy.ID); err != nil {
+		m.copy.Logger.Warn("could not record that the replica is complete; the next start checks again", "error", err)
+	}
+}
+
+func (m *autoRepair) maxBackoff() time.Duration {
+	if m.linkReleased() {
+		return idleRepairBackoff
+	}
+	return maxRepairBackoff
+}
+
+// done makes one attempt and reports whether the repair is finished.
+func (m *autoRepair) done(ctx context.Context) bool {
+	held, missing, err := m.findMissing(ctx)
+	switch {
+	case errors.Is(err, errOriginUnknown):
+		m.releaseLink() // whatever the link appends would be copied again
+		return false
+	case err != nil:
+		m.report("can't be looked at", fmt.Sprintf("cannot determine which offsets are missing: %v", err))
+		return false
+	case len(missing) == 0:
+		return true
+	}
+	switch err = m.fromAnyHolder(ctx, held, missing); {
+	case err == nil, errors.Is(err, errComplete):
+		return true
+	case ctx.Err() != nil:
+	case errors.Is(err, errNoRepair):
+		m.releaseLink()
+		m.reportMissing("left", missing, err)
+	default:
+		m.reportMissing("waits", missing, fmt.Errorf("it will be rebuilt as soon as another region is usable: %w", err))
+	}
+	return false
+}
+
+// findMissing returns the replica's missing offsets. It returns none if there is no replica, or if the stream is not a
+// replica, which the link reports. The error is errOriginUnknown if offsets can only be missing at the front.
+func (m *autoRepair) findMissing(ctx context.Context) (logs.Stored, geo.Ranges, error) {
+	held, err := m.copy.Lookup(ctx)
+	if errors.Is(err, mirror.ErrNoLog) || errors.Is(err, mirror.ErrStream) {
+		return held, nil, nil
+	}
+	if err != nil {
+		return held, nil, err
+	}
+	missing, err := held.Unexplained(ctx)
+	if err == nil && len(missing) == 0 {
+		missing, err = m.front(ctx, held)
+	}
+	return held, missing, err
+}
+
+// front returns the offsets that are missing before the replica's first one. If the oldest block file reached the disk
+// empty, they look trimmed. Only the origin can tell, because it trims first. A slave trims its own copy, and may have
+// been the master, so its first offset implies nothing.
+func (m *autoRepair) front(ctx context.Context, held logs.Stored) (geo.Ranges, error) {
+	own, err := held.Extent(ctx)
+	if err != nil || own.First <= 1 || m.copy.IsOwn() {
+		return nil, err
+	}
+	origin := m.copy.ID.Origin
+	replies, _ := m.copy.QueryAll(ctx, []geo.Region{origin})
+	if !replies[origin].Ready {
+		return nil, errOriginUnknown
+	}
+	first := max(replies[origin].Extent.First, 1)
+	if first >= own.First {
+		return nil, nil
+	}
+	explained, err := held.Explained(ctx, own.Epochs)
+	return explained.Without(geo.Range{First: first, Last: own.First - 1}), err
+}
+
+// reportMissing reports the replica's missing offsets.
+func (m *autoRepair) reportMissing(state string, missing geo.Ranges, err error) {
+	m.report(state, fmt.Sprintf("%s; %v", m.what("is missing", missing), err))
+}
+
+func (m *autoRepair) what(verb string, missing geo.Ranges) string {
+	return fmt.Sprintf("the replica %s offsets %s for no recorded reason (%s)", verb, missing.Brief(), m.reason)
+}
+
+// report shows text in the status, and logs it if state has changed. The text may change with every attempt.
+func (m *autoRepair) report(state, text string) {
+	m.copy.showRepair(text, !m.linkReleased())
+	if state != m.lastLogged {
+		m.lastLogged = state
+		m.copy.Logger.Warn("a replica may have to be rebuilt", "what", text)
+	}
+}
+
+// steps reports the steps of an automatic repair in the status.
+func (m *autoRepair) steps(missing geo.Ranges, from geo.Region) steps.Steps {
+	return steps.Steps{Report: func(s admin.Step) {
+		if s.State == admin.StepPlanned || s.State == admin.StepRunning {
+			m.reportMissing("mending", missing, fmt.Errorf("it is being rebuilt automatically from %s: %s", from, s.Name))
+		}
+	}}
+}

@@ -1,0 +1,119 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/internal/logs/steps"
+	"geomq/mirror"
+)
+
+// pull runs the log's link once repair allows it, and as long as the disk has free space for replicas, the link is not
+// paused, and no operation works on the copy. Control logs replicate even without free space: they are small, and may
+// carry the operation that frees it.
+func (c *Copy) pull(ctx context.Context, repair *autoRepair) {
+	for ctx.Err() == nil {
+		requested := c.pauseRequested() // read before the pause, so that no request is missed
+		if c.waitOutPause(ctx, ofLink) || !repair.await(ctx, requested) || !c.awaitSpace(ctx, requested) || !c.Tuner().Await(ctx, requested) {
+			continue
+		}
+		c.untilPaused(ctx, requested, func(ctx context.Context) {
+			working, stop := context.WithCancel(ctx)
+			var watching sync.WaitGroup
+			if !c.ID.Control() {
+				c.Tuner().Tune() // before the first session begins
+				watching.Go(func() {
+					c.manager.Disk.AwaitLow(working)
+					stop()
+				})
+				watching.Go(func() {
+					c.Tuner().Run(working)
+					stop()
+				})
+			}
+			c.Link.Run(working)
+			stop()
+			watching.Wait()
+		})
+	}
+}
+
+// awaitSpace blocks until the disk has space for the replica. It returns false if an operation requests the copy or ctx
+// is cancelled first.
+func (c *Copy) awaitSpace(ctx context.Context, requested <-chan struct{}) bool {
+	for {
+		may, changed := c.manager.Disk.CanReplicate()
+		if may || c.ID.Control() {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-requested:
+			return false
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// initPosition tells a link that is not running yet, for example because the disk is full, where its replica ends.
+func (c *Copy) initPosition(ctx context.Context) {
+	if c.Link.Stood() {
+		return
+	}
+	held, err := c.Lookup(ctx)
+	if errors.Is(err, mirror.ErrNoLog) {
+		c.Link.Stand(0)
+	}
+	if err != nil {
+		return // retried at the next tick
+	}
+	if extent, err := held.Extent(ctx); err == nil {
+		c.Link.Stand(extent.Last)
+	}
+}
+
+// reportedState is the link state that was last recorded in the control log.
+type reportedState struct {
+	halted  bool
+	healthy bool // no record says that it is halted
+	from    geo.Region
+}
+
+// report records an event if the link has halted or switched holders.
+func (c *Copy) report(reported reportedState, s mirror.LinkStatus) reportedState {
+	at := fmt.Sprintf("the link of %s into %s", c.ID, c.Region)
+	switch halted := s.State == mirror.StateHalted; {
+	case halted && !reported.halted:
+		c.Event(control.LinkHalted, fmt.Sprintf("%s is halted (%s): %s", at, s.Cause, s.Reason))
+		reported.halted, reported.healthy = true, false
+	case s.State == mirror.StateStreaming && !reported.healthy:
+		reported.halted, reported.healthy = false, c.reportResumed(reported.halted)
+	}
+	if s.State != mirror.StateStreaming || s.From == reported.from {
+		return reported
+	}
+	if reported.from != "" || !s.Origin {
+		c.Event(control.LinkHolder, fmt.Sprintf("%s pulls from %s%s", at, s.From, steps.Because(s.Why)))
+	}
+	reported.from = s.From
+	return reported
+}
+
+// reportResumed replaces a record from this or an earlier run that the link is halted. It returns false while it is
+// unknown whether there is one.
+func (c *Copy) reportResumed(halted bool) (reported bool) {
+	key := c.Key(control.LinkHalted)
+	last, known := c.manager.LastRecord(key)
+	if halted || known && last.Kind == control.LinkHalted {
+		c.Record(control.Record{
+			Kind: control.LinkStreaming, Key: key, Log: c.ID.Stream(),
+			Text: fmt.Sprintf("the link of %s into %s has resumed", c.ID, c.Region),
+		})
+	}
+	return halted || known
+}

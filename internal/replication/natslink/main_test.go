@@ -1,0 +1,9 @@
+package natslink
+
+import (
+	"testing"
+
+	"geomq/geotest/parallel"
+)
+
+func TestMain(m *testing.M) { parallel.Run(m, 4) }

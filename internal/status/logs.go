@@ -1,0 +1,153 @@
+package status
+
+import (
+	"cmp"
+	"strings"
+	"sync"
+	"time"
+
+	"geomq/admin"
+	"geomq/broker"
+	"geomq/geo"
+	"geomq/internal/logs"
+	"geomq/mirror"
+)
+
+// Log is a log with the sources of its status.
+type Log struct {
+	*logs.Log
+	Queue Queue
+	Copy  Copy
+	Tuner Tuner
+	// Problem returns why the log is not open or is stalled, Undone any pending work that needs an operator, and Note a
+	// suggested configuration change. Each returns "" if there is none.
+	Problem, Undone, Note func() string
+	// Waiting returns the log's delayed messages, or nil.
+	Waiting func() *admin.Waiting
+	// Late reports whether the log was added at runtime, in which case readiness does not depend on it.
+	Late func() bool
+
+	mu   sync.Mutex // guards seen
+	seen details
+}
+
+// Queue provides a log's queue state.
+type Queue interface {
+	// Label identifies the queue within its log.
+	Label() string
+	// Spread returns the log's current layout. Former reports whether the queue was removed from it.
+	Spread() geo.Spread
+	Former() bool
+	// BrokerAway reports whether the queue's only broker is unreachable.
+	BrokerAway() bool
+}
+
+// Copy provides the state of the local copy of a log.
+type Copy interface {
+	// Waits returns why the link is not running, as text and as a cause, and since when. why is "" if it may run.
+	Waits() (why, cause string, since time.Time)
+	// ShowScrub adds the scrub progress.
+	ShowScrub(*admin.Log)
+}
+
+// Tuner adds a link's settings and bottlenecks.
+type Tuner interface {
+	Show(link *admin.Link, flow mirror.Flow)
+}
+
+// logs describes the shown logs, using the broker's listing.
+func (k *Collector) logs(shown []*Log, listed []broker.Held, unknown bool) (all []admin.Log) {
+	held := make(map[geo.CommitLog]broker.Held, len(listed))
+	for _, h := range listed {
+		held[h.ID] = h
+	}
+	lost := k.Records.Counts.Counted()
+	for _, l := range shown {
+		log := k.describe(l)
+		if sum, ok := lost[l.ID]; ok {
+			log.Ledger = &admin.LedgerCount{Entries: sum.Entries, Open: sum.Entries - sum.Republished}
+			if k.Logs.Broker.Elects() {
+				log.Ledger.Nodes = []string{k.Logs.Node}
+			}
+		}
+		log.Unknown = unknown
+		if now, ok := held[l.ID]; ok {
+			log.Unknown = now.Role == ""
+			log = k.measure(l, log, now)
+			log.Copies, log.Term = k.Copies(now), k.Broker.Term(now)
+		}
+		k.Lead.Show(l.Log, &log)
+		all = append(all, log)
+	}
+	return all
+}
+
+// describe returns the part of a log's status that needs no broker request.
+func (k *Collector) describe(l *Log) admin.Log {
+	role, state := admin.RoleReplica, admin.LogWaiting
+	if l.IsOwn() {
+		role = admin.RoleOrigin
+	}
+	if logs.IsConflict(l.State().Err) {
+		state = admin.LogConflict
+	}
+	log := admin.Log{
+		Log: l.ID.Log, Queue: l.Queue.Label(), Origin: l.ID.Origin, Region: k.Logs.Region, Role: role,
+		Stream: l.ID.Stream(), Topics: l.Config.Topics, Regions: l.Config.Regions, First: 1,
+		Mode: string(l.Config.Mode), Flush: string(l.Config.Flush), Replicas: k.Logs.CopiesOf(l.Config),
+		State: state, Problem: l.Problem(),
+	}
+	if l.IsOwn() && !l.ID.Control() && l.ID == l.Queue.Spread().CommitLogs(l.ID.Log, l.ID.Origin)[0] {
+		log.Note = l.Note()
+	}
+	if left := cmp.Or(l.State().Undone, l.Undone()); left != "" {
+		log.Problem = left
+	}
+	now := l.State()
+	log.Opening, log.Fenced, log.Taking, log.Waiting = now.Opening, now.Fenced, now.Taking, l.Waiting()
+	return log
+}
+
+// measure adds the broker's current or last known state.
+func (k *Collector) measure(l *Log, log admin.Log, held broker.Held) admin.Log {
+	extent := held.Extent
+	log.First, log.Last, log.Entries, log.Bytes = extent.First, extent.Last, extent.Entries, extent.Bytes
+	log.LastTime, log.Epoch, log.Epochs = extent.LastTime, extent.Epochs.Latest().Number, extent.Epochs
+	log.Holes = extent.Range().Len() - min(extent.Entries, extent.Range().Len())
+	if log.State == admin.LogWaiting && l.State().Away == "" {
+		if why := k.Standstill(held); why != "" {
+			log.Problem = why
+		} else if log.State = l.state(held.Fenced); log.State == admin.LogFenced && held.Retired != "" {
+			log.State = admin.LogRetired
+		} else if log.State == admin.LogFenced && held.Taking != "" {
+			log.State, log.Problem = admin.LogTaking, ""
+		}
+	}
+	if log.State == admin.LogOpen && log.Fenced != "" { // the current leader has unfenced it
+		log.Problem, log.Fenced = strings.TrimPrefix(log.Problem, log.Fenced), ""
+	}
+	if !l.IsOwn() && l.Leads.Load() { // a halted slave copy does not affect the master's clients
+		if s := l.Link.Status(); s.State == mirror.StateHalted {
+			log.State, log.Problem = admin.LogHalted, s.Reason
+		}
+	}
+	seen := l.cached()
+	log.SealedTo, log.Deletions, log.Gaps = seen.sealed, seen.deletions, seen.gaps
+	l.Copy.ShowScrub(&log)
+	return log
+}
+
+// state returns the state of a log whose stream exists.
+func (l *Log) state(fenced bool) admin.LogState {
+	switch {
+	case !l.IsOrigin():
+		return admin.LogOpen
+	case !l.Opened():
+		return admin.LogOpening
+	case l.Queue.Former():
+		return admin.LogClosed
+	case fenced && !l.ID.Control():
+		return admin.LogFenced
+	}
+	return admin.LogOpen
+}

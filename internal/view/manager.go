@@ -1,0 +1,223 @@
+package view
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"iter"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/geo/sleep"
+	"geomq/internal/logs"
+	"geomq/internal/logs/lead"
+	"geomq/mirror"
+)
+
+// Deps are the dependencies of a Manager.
+type Deps struct {
+	Logs logs.Configured
+	// Now returns the current configuration, and a channel that is closed when it changes.
+	Now    func() (*configs.Config, <-chan struct{})
+	Broker *broker.Broker
+	Lead   lead.Lead
+	Log    *slog.Logger
+	// Held returns all running logs of the node. Handle returns the handle of a merged view.
+	Held   func() []*logs.Log
+	Handle func(id geo.CommitLog, log configs.Log) *logs.Log
+	// HasSpace reports whether the disk has space for more than the region's own logs.
+	HasSpace func() bool
+}
+
+// Manager maintains the configured views and removes the others.
+type Manager struct {
+	Deps
+	troubles stalls
+}
+
+// New returns a Manager.
+func New(deps Deps) *Manager { return &Manager{Deps: deps} }
+
+// Run builds or removes each log's view until ctx is cancelled.
+func (k *Manager) Run(ctx context.Context) {
+	all := map[geo.LogName]*task{}
+	for ctx.Err() == nil {
+		now, changed := k.Now()
+		for _, log := range now.Logs {
+			before := all[log.Name]
+			if !slices.Contains(log.Regions, k.Logs.Region) || before != nil && before.view == log.View {
+				continue
+			}
+			if before != nil {
+				before.end()
+			}
+			do := func(ctx context.Context) { k.Drop(ctx, log.Name) }
+			if log.View {
+				do = func(ctx context.Context) { k.merge(ctx, log) }
+			}
+			all[log.Name] = begin(ctx, log.View, do)
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+	for _, w := range all {
+		w.end()
+	}
+}
+
+// task builds or removes the view of one log.
+type task struct {
+	view bool
+	end  func() // cancels it and waits
+}
+
+func begin(ctx context.Context, view bool, do func(context.Context)) *task {
+	ctx, stop := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { do(ctx) })
+	return &task{view, func() { stop(); running.Wait() }}
+}
+
+func viewOf(log geo.LogName) geo.CommitLog {
+	return geo.CommitLog{Log: log, Queue: geo.SoleQueue, Origin: logs.ViewRegion}
+}
+
+// Drop removes a log's view, and retries until it succeeds.
+func (k *Manager) Drop(ctx context.Context, log geo.LogName) {
+	id := viewOf(log)
+	for ctx.Err() == nil {
+		_, err := k.Broker.Lookup(ctx, id)
+		if errors.Is(err, broker.ErrNoLog) {
+			return
+		}
+		if err == nil {
+			k.Log.Info("removing the merged view, which is no longer configured", "log", id.Stream())
+			err = k.Remove(ctx, id)
+		}
+		if err != nil && ctx.Err() == nil {
+			k.Log.Warn("could not remove the merged view, retrying", "log", id.Stream(), "error", err)
+			sleep.For(ctx, time.Second/2)
+		}
+	}
+}
+
+// ignoreNotExist returns nil for fs.ErrNotExist.
+func ignoreNotExist(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// Remove deletes a view and its checkpoints.
+func (k *Manager) Remove(ctx context.Context, id geo.CommitLog) error {
+	return errors.Join(k.Broker.Remove(ctx, id), ignoreNotExist(os.Remove(k.checkpointFile(id))))
+}
+
+func (k *Manager) checkpointFile(id geo.CommitLog) string {
+	return filepath.Join(k.Logs.Data, id.Stream()+".notes")
+}
+
+// merge builds a log's view while this node leads its stream and has disk space, until ctx is cancelled.
+func (k *Manager) merge(ctx context.Context, log configs.Log) {
+	id := viewOf(log.Name)
+	view := k.Handle(id, log)
+	may := func() bool {
+		return k.HasSpace() && k.Lead.Writes(ctx, view)
+	}
+	for ctx.Err() == nil {
+		if !may() {
+			sleep.For(ctx, time.Second)
+			continue
+		}
+		working, stop := context.WithCancel(ctx)
+		b, queues := k.builder(view, log), len(k.Held())
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			b.Run(working)
+		}()
+		view.Leads.Store(true)
+		for may() && len(k.Held()) == queues && sleep.For(ctx, time.Second) {
+		}
+		view.Leads.Store(false)
+		stop()
+		<-done
+	}
+}
+
+func (k *Manager) builder(of *logs.Log, log configs.Log) *Builder {
+	var all []geo.CommitLog
+	for _, d := range k.Held() {
+		if d.ID.Log == log.Name {
+			all = append(all, d.ID)
+		}
+	}
+	store, id := of.Store, of.ID
+	return &Builder{Config: Config{
+		View: id, Logs: all, Holder: store, Logger: k.Log.With("log", id.Stream()),
+		Entries: func(ctx context.Context, log geo.CommitLog, r geo.Range) iter.Seq2[*entry.Entry, error] {
+			held, err := store.Lookup(ctx, log)
+			if err != nil {
+				return func(yield func(*entry.Entry, error) bool) { yield(nil, err) }
+			}
+			return logs.Entries(ctx, held, r)
+		},
+		Open: func(ctx context.Context) (mirror.Replica, error) {
+			view, err := store.Open(ctx, id)
+			if errors.Is(err, mirror.ErrNoLog) {
+				return store.Create(ctx, id, 1, nil)
+			}
+			return view, err
+		},
+		Remove: func(ctx context.Context, first geo.Offset, offsets []geo.Offset) error {
+			held, err := store.Lookup(ctx, id)
+			if err == nil {
+				err = held.Trim(ctx, first)
+			}
+			if err != nil {
+				return err
+			}
+			return held.DeleteEntries(ctx, offsets)
+		},
+		Position: func(ctx context.Context) (string, error) {
+			held, err := store.Lookup(ctx, id)
+			if err != nil {
+				return "", err
+			}
+			return held.Merged(ctx)
+		},
+		SetPosition: func(ctx context.Context, text string) error {
+			held, err := store.Lookup(ctx, id)
+			if err != nil {
+				return err
+			}
+			return held.SetMerged(ctx, text)
+		},
+		TailSafe: func() bool {
+			if k.Logs.Broker.Clustered() {
+				return of.DataDir.SharedSafe(id)
+			}
+			safe, _ := of.DataDir.Mark.TailSafe(id.Stream())
+			return safe || k.Logs.Flushes(id)
+		},
+		Ceiling:        func(last geo.Offset) (geo.Offset, error) { return of.DataDir.ViewCeiling(id, last) },
+		Settle:         func() error { return of.DataDir.Mark.Settle(id.Stream()) },
+		CheckpointFile: k.checkpointFile(id),
+		Report:         func(problem string) { k.troubles.set(log.Name, problem) },
+		MaxAge: func() time.Duration {
+			now, _ := k.Logs.Named(log.Name)
+			return now.Retention.MaxAge
+		},
+	}}
+}

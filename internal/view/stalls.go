@@ -1,0 +1,53 @@
+package view
+
+import (
+	"sync"
+	"time"
+
+	"geomq/geo"
+	"geomq/internal/logs"
+)
+
+// stallGrace is how long a view may stall before that is reported. Short stalls, as during a log's recovery, resolve
+// themselves.
+const stallGrace = 10 * time.Second
+
+// stalls records why views are stalled. The zero value is empty.
+type stalls struct {
+	mu sync.Mutex // guards of
+	of map[geo.LogName]stall
+}
+
+type stall struct {
+	text  string
+	since time.Time
+}
+
+// set records why a log's view is stalled. An empty text clears it.
+func (t *stalls) set(log geo.LogName, text string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.of == nil {
+		t.of = map[geo.LogName]stall{}
+	}
+	now, ok := t.of[log]
+	if !ok {
+		now.since = time.Now()
+	}
+	if now.text = text; text == "" {
+		delete(t.of, log)
+		return
+	}
+	t.of[log] = now
+}
+
+// Problem returns why the view of an own log is stalled, or "".
+func (k *Manager) Problem(log *logs.Log) string {
+	k.troubles.mu.Lock()
+	defer k.troubles.mu.Unlock()
+	now, ok := k.troubles.of[log.ID.Log]
+	if !ok || !log.IsOrigin() || time.Since(now.since) < stallGrace {
+		return ""
+	}
+	return "the merged view is stalled, and resumes automatically when this is resolved: " + now.text
+}

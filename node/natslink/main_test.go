@@ -1,9 +1,0 @@
-package natslink
-
-import (
-	"testing"
-
-	"geomq/geotest/sidebyside"
-)
-
-func TestMain(m *testing.M) { sidebyside.Run(m, 4) }
