@@ -45,7 +45,7 @@ type Status struct {
 	// Drains lists the brokers that are being drained.
 	Drains []Drain `json:"drains,omitempty"`
 	// Twins lists duplicate processes of nodes.
-	Twins []Twin `json:"twins,omitempty"`
+	Twins []Duplicate `json:"twins,omitempty"`
 	// Own lists the streams that clients created themselves, by region.
 	Own []OwnStreams `json:"own,omitempty"`
 	// Buckets lists the multi-region KV buckets.
@@ -58,7 +58,7 @@ type Status struct {
 	Leafs        []Leaf        `json:"leafs,omitempty"`
 	Certificates []Certificate `json:"certificates,omitempty"`
 	// Findings are problems that the nodes reported. Verdict.Troubles includes them.
-	Findings []Trouble `json:"findings,omitempty"`
+	Findings []Problem `json:"findings,omitempty"`
 	// LossAccepted is the time of the newest loss.accepted event that the node knows, or zero. It is used only for metrics.
 	LossAccepted time.Time `json:"-"`
 	// Configurations are the nodes' active configurations.
@@ -92,7 +92,7 @@ type Region struct {
 	Nodes      []Node      `json:"nodes"`
 	State      RegionState `json:"state"`
 	// Standing is the region's failover state as known to the responding node.
-	Standing states.Standing `json:"standing"`
+	Standing states.Decision `json:"standing"`
 	// Stopped is when the region's last node shut down cleanly, if no node is running.
 	Stopped time.Time `json:"stopped,omitzero"`
 }
@@ -217,7 +217,7 @@ type Log struct {
 	// unknown.
 	Waiting *Waiting `json:"waiting,omitempty"`
 	// Taking is the progress of a stream migration, or nil if there is none.
-	Taking *Taking `json:"taking,omitempty"`
+	Taking *Migration `json:"taking,omitempty"`
 	// Opening is the progress of the origin's recovery, or nil once it is complete.
 	Opening *Opening `json:"opening,omitempty"`
 
@@ -296,7 +296,7 @@ type Backend interface {
 	// Lease returns the time left on this node's master lease. elected is false if the region has no election.
 	Lease() (left time.Duration, elected bool)
 	// Brakes returns the backpressure that gateways should apply to producers of this region's logs.
-	Brakes() []gateway.Brake
+	Brakes() []gateway.Throttle
 	// Digests calls yield for each range of q, in order, with digests computed from the stored entries. A missing entry
 	// has a zero digest. It stops at the first error from yield, and wraps ErrNotFound if this region has no such
 	// stream.

@@ -19,8 +19,8 @@ const (
 	// LinkHalted waits for an operator; Reason says why.
 	LinkHalted LinkState = "halted"
 	LinkClosed LinkState = "closed"
-	// LinkUnheard is used in a Desk for links whose region does not respond.
-	LinkUnheard LinkState = "unheard"
+	// LinkUnreachable is used in a Dashboard for links whose region does not respond.
+	LinkUnreachable LinkState = "unheard"
 )
 
 // LinkPaused is the Cause of a link that an operator paused.
@@ -93,7 +93,7 @@ type Link struct {
 
 	// OriginHeard is the origin's last heartbeat, regardless of the current source. It is nil if none has arrived since
 	// the node started.
-	OriginHeard *OriginHeard `json:"origin_heard,omitempty"`
+	OriginHeard *OriginHeartbeat `json:"origin_heard,omitempty"`
 
 	// NotOrigin explains why From is not the origin, if it is not.
 	NotOrigin string `json:"not_origin,omitempty"`
@@ -105,8 +105,8 @@ type Link struct {
 	Missing geo.Ranges `json:"missing,omitempty"`
 }
 
-// OriginHeard is the last heartbeat received from a log's origin.
-type OriginHeard struct {
+// OriginHeartbeat is the last heartbeat received from a log's origin.
+type OriginHeartbeat struct {
 	At time.Time `json:"at"`
 	// Last is the log's last offset at that time.
 	Last geo.Offset `json:"last"`

@@ -53,11 +53,11 @@ type evidence struct {
 	epochs        geo.Epochs // the longest reported table
 	conflict      bool       // a replica is halted because it has diverged
 	fresh         bool
-	seconds       *float64     // the lag of the most advanced replica
-	bounded       bool         // seconds is an upper bound
-	numbered      bool         // it is one of several queues
-	ended         geo.Offset   // the last offset known in the origin's region before the log became unavailable
-	heard         *OriginHeard // the origin's latest heartbeat to any reporting link
+	seconds       *float64         // the lag of the most advanced replica
+	bounded       bool             // seconds is an upper bound
+	numbered      bool             // it is one of several queues
+	ended         geo.Offset       // the last offset known in the origin's region before the log became unavailable
+	heard         *OriginHeartbeat // the origin's latest heartbeat to any reporting link
 }
 
 // Judge computes the safety assessment from s alone.

@@ -66,7 +66,7 @@ func tolerance(seconds float64) func(*Status) {
 // lastHeartbeat gives a link an origin heartbeat from 12 s ago.
 func lastHeartbeat(last geo.Offset, unheard uint64, window float64) func(*Link) {
 	return func(l *Link) {
-		l.OriginHeard = &OriginHeard{At: statusTime.Add(-12 * time.Second), Last: last, UnheardEntries: unheard, WindowSeconds: &window}
+		l.OriginHeard = &OriginHeartbeat{At: statusTime.Add(-12 * time.Second), Last: last, UnheardEntries: unheard, WindowSeconds: &window}
 	}
 }
 

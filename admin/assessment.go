@@ -26,41 +26,41 @@ type Verdict struct {
 	Code    int             `json:"code"`
 	Regions []RegionVerdict `json:"regions"`
 	// Troubles lists the problems that need an operator, critical ones first.
-	Troubles []Trouble `json:"troubles,omitempty"`
+	Troubles []Problem `json:"troubles,omitempty"`
 }
 
 // Grave reports whether any problem is critical.
 func (v *Verdict) Grave() bool {
-	return slices.ContainsFunc(v.Troubles, func(t Trouble) bool { return t.Grave })
+	return slices.ContainsFunc(v.Troubles, func(t Problem) bool { return t.Grave })
 }
 
-// TroubleKind is the category of a problem.
-type TroubleKind string
+// ProblemKind is the category of a problem.
+type ProblemKind string
 
 // Problem categories.
 const (
-	TroubleLog         TroubleKind = "log"    // a log that does not accept entries
-	TroubleLink        TroubleKind = "link"   // a link that waits for an operator
-	TroubleDamage      TroubleKind = "damage" // missing or corrupt entries
-	TroubleGroup       TroubleKind = "group"  // a consumer group that is stuck or has lost messages
-	TroubleDisk        TroubleKind = "disk"
-	TroubleRegion      TroubleKind = "region" // a region that is unreachable or has failed over
-	TroubleCertificate TroubleKind = "certificate"
-	TroubleLedger      TroubleKind = "ledger" // acknowledged entries that are in no log
-	// TroubleConfiguration is a configuration that differs between nodes or has not been applied.
-	TroubleConfiguration TroubleKind = "configuration"
+	ProblemLog         ProblemKind = "log"    // a log that does not accept entries
+	ProblemLink        ProblemKind = "link"   // a link that waits for an operator
+	ProblemDamage      ProblemKind = "damage" // missing or corrupt entries
+	TroubleGroup       ProblemKind = "group"  // a consumer group that is stuck or has lost messages
+	ProblemDisk        ProblemKind = "disk"
+	ProblemRegion      ProblemKind = "region" // a region that is unreachable or has failed over
+	ProblemCertificate ProblemKind = "certificate"
+	ProblemLedger      ProblemKind = "ledger" // acknowledged entries that are in no log
+	// ProblemConfiguration is a configuration that differs between nodes or has not been applied.
+	ProblemConfiguration ProblemKind = "configuration"
 )
 
-// TroubleRisk is a region with old unreplicated entries. Only Waking returns it, because the region's assessment has
+// ProblemRisk is a region with old unreplicated entries. Only Waking returns it, because the region's assessment has
 // the same information.
-const TroubleRisk TroubleKind = "risk"
+const ProblemRisk ProblemKind = "risk"
 
 // troubleKinds lists the other kinds, for the metric.
-var troubleKinds = []TroubleKind{TroubleLog, TroubleLink, TroubleDamage, TroubleDisk, TroubleRegion, TroubleCertificate, TroubleLedger, TroubleGroup, TroubleConfiguration}
+var troubleKinds = []ProblemKind{ProblemLog, ProblemLink, ProblemDamage, ProblemDisk, ProblemRegion, ProblemCertificate, ProblemLedger, TroubleGroup, ProblemConfiguration}
 
-// Trouble is a problem that will not resolve itself soon.
-type Trouble struct {
-	Kind TroubleKind `json:"kind"`
+// Problem is a problem that will not resolve itself soon.
+type Problem struct {
+	Kind ProblemKind `json:"kind"`
 	// Grave marks a critical problem, which affects availability or integrity. Other problems are not urgent.
 	Grave  bool       `json:"grave"`
 	Region geo.Region `json:"region"`
@@ -105,7 +105,7 @@ type LogVerdict struct {
 	Heard     time.Time `json:"heard,omitzero"`
 	Seconds   *float64  `json:"seconds,omitempty"`
 	// Reason is "behind", "kept only here", "no replica reports", "origin
-	// does not answer" or "in a closed process", see Twin.
+	// does not answer" or "in a closed process", see Duplicate.
 	Reason string `json:"reason"`
 
 	numbered bool // the log has several queues

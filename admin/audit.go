@@ -33,8 +33,8 @@ type OrderRecord struct {
 	Steps []Step `json:"steps"`
 }
 
-// OrderKeeper is an optional Operator interface that stores audit records. KeepOrder must not block.
-type OrderKeeper interface{ KeepOrder(OrderRecord) }
+// OrderService is an optional Operator interface that stores audit records. KeepOrder must not block.
+type OrderService interface{ KeepOrder(OrderRecord) }
 
 const (
 	// maxRecordText (in characters) and maxRecordSteps limit the size of a record.

@@ -35,12 +35,12 @@ type node struct {
 
 var errDisk = fmt.Errorf("disk: input/output error")
 
-func (n *node) Local() Status           { n.mu.Lock(); defer n.mu.Unlock(); return n.status }
-func (n *node) Regions() []Region       { return n.Local().Regions }
-func (n *node) Links() []Link           { return n.Local().Links }
-func (n *node) Brakes() []gateway.Brake { return nil }
-func (n *node) Peers() []Node           { n.mu.Lock(); defer n.mu.Unlock(); return n.peers }
-func (n *node) Ready() error            { return n.ready }
+func (n *node) Local() Status              { n.mu.Lock(); defer n.mu.Unlock(); return n.status }
+func (n *node) Regions() []Region          { return n.Local().Regions }
+func (n *node) Links() []Link              { return n.Local().Links }
+func (n *node) Brakes() []gateway.Throttle { return nil }
+func (n *node) Peers() []Node              { n.mu.Lock(); defer n.mu.Unlock(); return n.peers }
+func (n *node) Ready() error               { return n.ready }
 
 func (n *node) Lease() (time.Duration, bool) { return 0, false }
 

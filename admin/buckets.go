@@ -117,8 +117,8 @@ func checkBucket(b geo.Bucket) error {
 	return nil
 }
 
-// BucketKeeper is an optional Operator interface for managing multi-region buckets.
-type BucketKeeper interface {
+// BucketService is an optional Operator interface for managing multi-region buckets.
+type BucketService interface {
 	CreateBucket(ctx context.Context, order CreateBucketOrder, report Report) (Outcome, error)
 	MoveBucket(ctx context.Context, order MoveBucketOrder, report Report) (Outcome, error)
 	DeleteBucket(ctx context.Context, order DeleteBucketOrder, report Report) (Outcome, error)
@@ -165,14 +165,14 @@ func (s *Status) homeSentence(region geo.Region) string {
 }
 
 // bucketProblems reports buckets that cannot be written and copies with problems.
-func (s *Status) bucketProblems() (all []Trouble) {
+func (s *Status) bucketProblems() (all []Problem) {
 	var lost []string
 	home := geo.Region("")
 	for i := range s.Buckets {
 		b := &s.Buckets[i]
 		for _, c := range b.Copies {
 			if c.Problem != "" {
-				all = append(all, Trouble{Kind: TroubleLog, Region: c.Region, Log: b.Log, Text: fmt.Sprintf("bucket %s in %s: %s", b.Name, c.Region, c.Problem)})
+				all = append(all, Problem{Kind: ProblemLog, Region: c.Region, Log: b.Log, Text: fmt.Sprintf("bucket %s in %s: %s", b.Name, c.Region, c.Problem)})
 			}
 		}
 		if s.Scope == ScopeAll && !slices.ContainsFunc(s.Regions, func(r Region) bool { return r.Name == b.Home && (r.State == RegionUp || r.State == RegionSlow) }) {
@@ -180,7 +180,7 @@ func (s *Status) bucketProblems() (all []Trouble) {
 		}
 	}
 	if len(lost) > 0 {
-		all = append(all, Trouble{Kind: TroubleLog, Grave: true, Region: home, Text: fmt.Sprintf("buckets are read-only because their home region is down (%s): restart %s, or move them to another region (geomq bucket move --help)", strings.Join(lost, ", "), home)})
+		all = append(all, Problem{Kind: ProblemLog, Grave: true, Region: home, Text: fmt.Sprintf("buckets are read-only because their home region is down (%s): restart %s, or move them to another region (geomq bucket move --help)", strings.Join(lost, ", "), home)})
 	}
 	return all
 }

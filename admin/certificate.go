@@ -46,10 +46,10 @@ func (c *Certificate) Problem(now time.Time) string {
 
 func (c *Certificate) expired(now time.Time) bool { return !c.Until.After(now) }
 
-func (c *Certificate) problems(now time.Time) []Trouble {
-	var all []Trouble
+func (c *Certificate) problems(now time.Time) []Problem {
+	var all []Problem
 	add := func(critical bool, text string) {
-		all = append(all, Trouble{Kind: TroubleCertificate, Grave: critical, Region: c.Region, Node: c.Node, Text: text})
+		all = append(all, Problem{Kind: ProblemCertificate, Grave: critical, Region: c.Region, Node: c.Node, Text: text})
 	}
 	if text := c.Problem(now); text != "" {
 		add(c.expired(now), text)

@@ -106,7 +106,7 @@ func (s *Status) logPresence(log string, regions *settingValues) *settingValues 
 }
 
 // differences reports the settings on which nodes disagree.
-func (s *Status) differences() (all []Trouble) {
+func (s *Status) differences() (all []Problem) {
 	for _, o := range s.settingValues() {
 		if len(o.values) > 1 {
 			all = append(all, o.problem())
@@ -114,7 +114,7 @@ func (s *Status) differences() (all []Trouble) {
 	}
 	if more := len(all) - maxDifferences; more > 1 {
 		last := all[maxDifferences]
-		last.Grave = slices.ContainsFunc(all[maxDifferences:], func(t Trouble) bool { return t.Grave })
+		last.Grave = slices.ContainsFunc(all[maxDifferences:], func(t Problem) bool { return t.Grave })
 		last.Text = fmt.Sprintf("node configurations differ in %d more fields: compare the files", more)
 		all = append(all[:maxDifferences:maxDifferences], last)
 	}
@@ -122,7 +122,7 @@ func (s *Status) differences() (all []Trouble) {
 }
 
 // problem describes which nodes have which value. It is attributed to the region of the minority.
-func (o *settingValues) problem() Trouble {
+func (o *settingValues) problem() Problem {
 	slices.SortStableFunc(o.values, func(a, b settingValue) int { return len(b.by) - len(a.by) })
 	var parts []string
 	youngest := o.values[0].by[0]
@@ -142,8 +142,8 @@ func (o *settingValues) problem() Trouble {
 	case age < rolloutGracePeriod:
 		remedy = fmt.Sprintf("this is normal during a rollout (%s/%s changed %s ago), otherwise %s", youngest.Region, youngest.Node, ago(age), remedy)
 	}
-	return Trouble{
-		Kind: TroubleConfiguration, Region: o.values[len(o.values)-1].by[0].Region, Grave: !o.Free && age >= rolloutGracePeriod,
+	return Problem{
+		Kind: ProblemConfiguration, Region: o.values[len(o.values)-1].by[0].Region, Grave: !o.Free && age >= rolloutGracePeriod,
 		Text: fmt.Sprintf("node configurations differ in %s: %s; %s", o.Field, strings.Join(parts, ", "), remedy),
 	}
 }

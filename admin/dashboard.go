@@ -12,25 +12,25 @@ import (
 	"geomq/geo/states"
 )
 
-// Desk is the dashboard's summary of a deployment. It aggregates all logs per pair of regions, so it stays small with
+// Dashboard is the dashboard's summary of a deployment. It aggregates all logs per pair of regions, so it stays small with
 // thousands of logs.
-type Desk struct {
+type Dashboard struct {
 	At time.Time `json:"at"`
 	// Region and Node identify the node that responded.
-	Region           geo.Region   `json:"region"`
-	Node             string       `json:"node"`
-	ToleranceSeconds float64      `json:"tolerance_seconds"`
-	Regions          []DeskRegion `json:"regions"`
-	Copies           []DeskCopy   `json:"copies"`
-	Verdict          Verdict      `json:"verdict"`
-	Problems         []string     `json:"problems,omitempty"`
+	Region           geo.Region        `json:"region"`
+	Node             string            `json:"node"`
+	ToleranceSeconds float64           `json:"tolerance_seconds"`
+	Regions          []DashboardRegion `json:"regions"`
+	Copies           []DashboardLinks  `json:"copies"`
+	Verdict          Verdict           `json:"verdict"`
+	Problems         []string          `json:"problems,omitempty"`
 }
 
-// DeskRegion is one region of a Desk.
-type DeskRegion struct {
+// DashboardRegion is one region of a Dashboard.
+type DashboardRegion struct {
 	Name     geo.Region      `json:"name"`
 	State    RegionState     `json:"state"`
-	Standing states.Standing `json:"standing"`
+	Standing states.Decision `json:"standing"`
 	// Nodes is the number of known nodes and Answering the number that respond.
 	Nodes     int `json:"nodes"`
 	Answering int `json:"answering"`
@@ -42,8 +42,8 @@ type DeskRegion struct {
 	FreeRatio *float64 `json:"free_ratio,omitempty"`
 }
 
-// DeskCopy summarizes replication from one region to another.
-type DeskCopy struct {
+// DashboardLinks summarizes replication from one region to another.
+type DashboardLinks struct {
 	From geo.Region `json:"from"` // the logs' origin
 	To   geo.Region `json:"to"`
 	Logs int        `json:"logs"`
@@ -72,10 +72,10 @@ type DeskCopy struct {
 }
 
 // Desk returns the dashboard summary of s.
-func (s *Status) Desk() Desk {
-	d := Desk{
+func (s *Status) Desk() Dashboard {
+	d := Dashboard{
 		At: s.At, Region: s.Region, Node: s.Node, ToleranceSeconds: s.ToleranceSeconds,
-		Regions: []DeskRegion{}, Copies: []DeskCopy{}, Verdict: s.Verdict, Problems: s.Problems,
+		Regions: []DashboardRegion{}, Copies: []DashboardLinks{}, Verdict: s.Verdict, Problems: s.Problems,
 	}
 	for _, r := range s.Regions {
 		if !s.isWitness(r.Name) {
@@ -88,23 +88,23 @@ func (s *Status) Desk() Desk {
 		if l.Control() {
 			continue
 		}
-		at := slices.IndexFunc(d.Copies, func(c DeskCopy) bool { return c.From == l.Origin && c.To == l.To })
+		at := slices.IndexFunc(d.Copies, func(c DashboardLinks) bool { return c.From == l.Origin && c.To == l.To })
 		if at < 0 {
 			at = len(d.Copies)
 			var none float64
-			d.Copies = append(d.Copies, DeskCopy{From: l.Origin, To: l.To, State: l.State, Reason: l.Reason, LagSeconds: &none})
+			d.Copies = append(d.Copies, DashboardLinks{From: l.Origin, To: l.To, State: l.State, Reason: l.Reason, LagSeconds: &none})
 		}
 		d.Copies[at].add(l, s.StreamOf(l))
 	}
 	for i := range d.Copies {
 		d.Copies[i].HeldBack = all.explain(d.Copies[i].From, d.Copies[i].To)
 	}
-	slices.SortFunc(d.Copies, func(a, b DeskCopy) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
+	slices.SortFunc(d.Copies, func(a, b DashboardLinks) int { return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To)) })
 	return d
 }
 
-func (s *Status) dashboardRegion(r Region) DeskRegion {
-	d := DeskRegion{Name: r.Name, State: r.State, Standing: r.Standing, Nodes: len(r.Nodes)}
+func (s *Status) dashboardRegion(r Region) DashboardRegion {
+	d := DashboardRegion{Name: r.Name, State: r.State, Standing: r.Standing, Nodes: len(r.Nodes)}
 	for _, n := range r.Nodes {
 		if n.Answering {
 			d.Answering++
@@ -153,9 +153,9 @@ func (l *Link) count(origin, replica *Log) {
 }
 
 // linkStates lists all states, worst first.
-var linkStates = []LinkState{LinkHalted, LinkUnheard, LinkWaiting, LinkClosed, LinkConnecting, LinkHandshake, LinkStreaming}
+var linkStates = []LinkState{LinkHalted, LinkUnreachable, LinkWaiting, LinkClosed, LinkConnecting, LinkHandshake, LinkStreaming}
 
-func (c *DeskCopy) add(l Link, stream string) {
+func (c *DashboardLinks) add(l Link, stream string) {
 	c.Logs++
 	c.Entries += l.Entries
 	c.WireBytes += l.WireBytes
@@ -190,7 +190,7 @@ const cacheTimePerLog = 10 * time.Millisecond
 // dashboardCache holds the last summary of all nodes.
 type dashboardCache struct {
 	mu     sync.Mutex // guards the fields below; held during a refresh so that callers share it
-	result Desk
+	result Dashboard
 	until  time.Time
 }
 

@@ -53,7 +53,7 @@ func TestLagHistoryKeepsOneHour(t *testing.T) {
 	now := time.Now()
 	sample := func(after time.Duration, lag *float64) {
 		now = now.Add(after)
-		h.sample(now, []DeskCopy{{From: "us-east", To: "eu-west", LagSeconds: lag}})
+		h.sample(now, []DashboardLinks{{From: "us-east", To: "eu-west", LagSeconds: lag}})
 	}
 	sample(0, ptr(1.0))
 	sample(lagSampleInterval, ptr(9.0))

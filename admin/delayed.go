@@ -23,8 +23,8 @@ type Waiting struct {
 	UnconfirmedDrops int `json:"unconfirmed_drops,omitempty"`
 }
 
-// LaterMessage is a pending delayed or transactional message.
-type LaterMessage struct {
+// DelayedMessage is a pending delayed or transactional message.
+type DelayedMessage struct {
 	// Log is the stream that stores it, such as "SHOP-LATER@us-east".
 	Log     string     `json:"log"`
 	Offset  geo.Offset `json:"offset"`
@@ -37,11 +37,11 @@ type LaterMessage struct {
 	Asked    int       `json:"asked,omitempty"`
 }
 
-// LaterList is the result of Later.
-type LaterList struct {
+// DelayedList is the result of Later.
+type DelayedList struct {
 	// Waiting is the total count. Messages lists those that are due first.
-	Waiting  int            `json:"waiting"`
-	Messages []LaterMessage `json:"messages"`
+	Waiting  int              `json:"waiting"`
+	Messages []DelayedMessage `json:"messages"`
 	// Outcome is the fate of a single requested message: sent, dropped or lapsed. It is empty if the message is pending
 	// or no longer remembered.
 	Outcome string `json:"outcome,omitempty"`
@@ -70,25 +70,25 @@ func (o DropLaterOrder) In() (geo.Region, error) {
 	return "", err
 }
 
-// LaterKeeper is an optional Backend interface for delayed and transactional messages.
-type LaterKeeper interface {
+// DelayedService is an optional Backend interface for delayed and transactional messages.
+type DelayedService interface {
 	// Later lists pending messages by due time. name is a log (in all regions), a stream, a single message such as
 	// SHOP-LATER@us-east/17, or empty for all logs.
-	Later(ctx context.Context, name string, limit int) (LaterList, error)
+	Later(ctx context.Context, name string, limit int) (DelayedList, error)
 	DropLater(ctx context.Context, order DropLaterOrder, report Report) (Outcome, error)
 }
 
 var errNoLater = fmt.Errorf("%w: this node does not handle delayed messages", ErrNotReady)
 
 func (s *Server) serveLater(w http.ResponseWriter, r *http.Request) {
-	service, ok := s.cfg.Backend.(LaterKeeper)
+	service, ok := s.cfg.Backend.(DelayedService)
 	if !ok {
 		fail(w, errNoLater)
 		return
 	}
 	limit := pageSize
 	err := limitParam(r.URL.Query(), &limit)
-	var list LaterList
+	var list DelayedList
 	if err == nil {
 		list, err = service.Later(r.Context(), r.URL.Query().Get("log"), limit)
 	}
@@ -100,12 +100,12 @@ func (s *Server) serveLater(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
-	list.Messages = append([]LaterMessage{}, list.Messages...)
+	list.Messages = append([]DelayedMessage{}, list.Messages...)
 	writeJSON(w, http.StatusOK, list)
 }
 
-// Later lists up to limit pending messages. See LaterKeeper.
-func (c *Client) Later(ctx context.Context, name string, limit int) (list LaterList, err error) {
+// Later lists up to limit pending messages. See DelayedService.
+func (c *Client) Later(ctx context.Context, name string, limit int) (list DelayedList, err error) {
 	err = c.read(ctx, fmt.Sprintf("%slater?log=%s&limit=%d", apiPath, url.QueryEscape(name), limit), &list)
 	return list, err
 }

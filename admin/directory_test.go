@@ -15,7 +15,7 @@ func TestDirectorySurvivesLossOfSeedNode(t *testing.T) {
 	t.Parallel()
 	east, west := &node{}, &node{}
 	eastServer, westServer := serve(t, east), serve(t, west)
-	nodes := func(decided states.Standing) Status {
+	nodes := func(decided states.Decision) Status {
 		region := func(name, admin string) Region {
 			n := peer(name, name+"-1")
 			n.NATS, n.Admin = "nats://"+name+".example:4222", admin
@@ -27,8 +27,8 @@ func TestDirectorySurvivesLossOfSeedNode(t *testing.T) {
 		}
 		return Status{Regions: []Region{region("us-east", eastServer.URL()), region("eu-west", westServer.URL())}}
 	}
-	east.setStatus(nodes(states.Standing{}))
-	west.setStatus(nodes(states.Standing{}))
+	east.setStatus(nodes(states.Decision{}))
+	west.setStatus(nodes(states.Decision{}))
 
 	result := make(chan []gateway.Entry, 100)
 	d := &Directory{Join: []string{"127.0.0.1:1", eastServer.URL()}, Region: "us-east", Log: slog.New(slog.DiscardHandler)}
@@ -52,6 +52,6 @@ func TestDirectorySurvivesLossOfSeedNode(t *testing.T) {
 		return len(e) == 2 && e[0].Name == "eu-west/eu-west-1" && e[1].NATS == "us-east.example:4222" && e[1].Standing == gateway.Serving
 	})
 	eastServer.Close()
-	west.setStatus(nodes(states.Standing{Region: "us-east", State: states.Down, Term: 1, StandIn: "eu-west"}))
+	west.setStatus(nodes(states.Decision{Region: "us-east", State: states.Down, Term: 1, StandIn: "eu-west"}))
 	await("that us-east is down", func(e []gateway.Entry) bool { return e[1].Standing == gateway.Returning })
 }

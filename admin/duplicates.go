@@ -9,9 +9,9 @@ import (
 	"geomq/geo"
 )
 
-// Twin is a duplicate process with the same name as the reporting node, for example because a replaced machine came
+// Duplicate is a duplicate process with the same name as the reporting node, for example because a replaced machine came
 // back. Only one of the two has the node's logs open.
-type Twin struct {
+type Duplicate struct {
 	Region geo.Region `json:"region"`
 	Node   string     `json:"node"`
 	// NATS, Admin and Started are those of the other process.
@@ -37,7 +37,7 @@ type Alone struct {
 // yields reports whether the node keeps its logs closed because of a duplicate process. Its data about logs and
 // replicas is then stale.
 func (s *Status) yields() bool {
-	return slices.ContainsFunc(s.Twins, func(t Twin) bool { return t.Prevails })
+	return slices.ContainsFunc(s.Twins, func(t Duplicate) bool { return t.Prevails })
 }
 
 // unqueriedDuplicates lists the reported duplicate processes that have not been queried. Gossip shows only one process
@@ -91,14 +91,14 @@ func (s *Status) mergeDuplicates(responses, closed []peerStatus) {
 	for _, a := range closed {
 		s.Twins = append(s.Twins, a.status.Twins...)
 	}
-	var all []Twin
+	var all []Duplicate
 	for _, t := range s.Twins {
 		at := slices.IndexFunc(closed, func(a peerStatus) bool { return a.node.Admin == t.Admin })
 		answered := slices.ContainsFunc(responses, func(a peerStatus) bool { return a.err == nil && a.node.Admin == t.Admin })
 		switch {
-		case slices.ContainsFunc(all, func(o Twin) bool { return o.Admin == t.Admin }):
+		case slices.ContainsFunc(all, func(o Duplicate) bool { return o.Admin == t.Admin }):
 			continue
-		case t.Prevails && slices.ContainsFunc(s.Twins, func(o Twin) bool { return !o.Prevails && o.Region == t.Region && o.Node == t.Node }):
+		case t.Prevails && slices.ContainsFunc(s.Twins, func(o Duplicate) bool { return !o.Prevails && o.Region == t.Region && o.Node == t.Node }):
 			continue // the other process reported the pair
 		case at >= 0:
 			t.Alone = s.alone(closed[at].status.Logs)
@@ -152,7 +152,7 @@ func (l *Log) beyond(holders []Log) uint64 {
 	return l.Epochs.Skipped().Without(geo.Range{First: max(end+1, l.First), Last: l.Last}).Len()
 }
 
-func (t Twin) problem() Trouble {
+func (t Duplicate) problem() Problem {
 	text := fmt.Sprintf("node %s runs twice: the process at %s keeps its logs closed; stop one of the two", t.Node, t.Admin)
 	switch {
 	case t.Prevails:
@@ -160,11 +160,11 @@ func (t Twin) problem() Trouble {
 	case len(t.Alone) > 0:
 		text = fmt.Sprintf("node %s runs twice: the process at %s keeps its logs closed and has the only copy of %s; stop the other process so that this one moves them to its ledger, or keep its disk", t.Node, t.Admin, t.kept())
 	}
-	return Trouble{Kind: TroubleRegion, Grave: true, Region: t.Region, Node: t.Node, Text: text + "; see docs/on-call.md, duplicate node"}
+	return Problem{Kind: ProblemRegion, Grave: true, Region: t.Region, Node: t.Node, Text: text + "; see docs/on-call.md, duplicate node"}
 }
 
 // kept formats Alone like "≤ 50 entries of ORDERS@us-east".
-func (t Twin) kept() string {
+func (t Duplicate) kept() string {
 	var parts []string
 	for _, a := range t.Alone[:min(len(t.Alone), maxNamedLogs)] {
 		parts = append(parts, fmt.Sprintf("≤ %s of %s", geo.Entries(a.Entries), a.Stream))
@@ -176,7 +176,7 @@ func (t Twin) kept() string {
 }
 
 // addDuplicate adds the entries held by a duplicate process to the assessment.
-func (rv *RegionVerdict) addDuplicate(t Twin) {
+func (rv *RegionVerdict) addDuplicate(t Duplicate) {
 	for _, a := range t.Alone {
 		rv.add(LogVerdict{Log: a.Log, Queue: a.Queue, Safe: Unsafe, Entries: a.Entries, Reason: reasonDuplicateNode})
 	}

@@ -11,8 +11,8 @@ import (
 func pair(old, replacement func(*Status)) (closed, open peerStatus) {
 	closed, open = reported("us-east", "us-east-1", old), reported("us-east", "us-east-1", replacement)
 	closed.node.Admin, open.node.Admin = "http://old", "http://new"
-	closed.status.Twins = []Twin{{Region: "us-east", Node: "us-east-1", Admin: "http://new", Prevails: true}}
-	open.status.Twins = []Twin{{Region: "us-east", Node: "us-east-1", Admin: "http://old"}}
+	closed.status.Twins = []Duplicate{{Region: "us-east", Node: "us-east-1", Admin: "http://new", Prevails: true}}
+	open.status.Twins = []Duplicate{{Region: "us-east", Node: "us-east-1", Admin: "http://old"}}
 	return closed, open
 }
 

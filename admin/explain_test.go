@@ -125,9 +125,9 @@ func TestExplainSuggestsOnlyHelpfulCommands(t *testing.T) {
 func TestExplainUnreachableRegion(t *testing.T) {
 	noon := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	for text, r := range map[string]Region{
-		"eu-west has been down since 2026-03-01T12:00:00Z: start its nodes, or check the network.": {State: RegionUnknown, Standing: states.Standing{State: states.Down, Since: noon}},
-		"eu-west was shut down cleanly at 2026-03-01T12:00:00Z: start its nodes to resume.":        {State: RegionUnknown, Stopped: noon, Standing: states.Standing{State: states.Down, Since: noon}},
-		"eu-west does not respond: start its nodes, or check the network.":                         {State: RegionUnreachable, Standing: states.Standing{State: states.Up, Since: noon}},
+		"eu-west has been down since 2026-03-01T12:00:00Z: start its nodes, or check the network.": {State: RegionUnknown, Standing: states.Decision{State: states.Down, Since: noon}},
+		"eu-west was shut down cleanly at 2026-03-01T12:00:00Z: start its nodes to resume.":        {State: RegionUnknown, Stopped: noon, Standing: states.Decision{State: states.Down, Since: noon}},
+		"eu-west does not respond: start its nodes, or check the network.":                         {State: RegionUnreachable, Standing: states.Decision{State: states.Up, Since: noon}},
 		"eu-west responds too slowly: try again.":                                                  {State: RegionSlow},
 	} {
 		s := threeRegionStatus(held("us-east", 9), held("ap-south", 9), pulled("ap-south", 9, 9, ptr(0.1)))
@@ -136,7 +136,7 @@ func TestExplainUnreachableRegion(t *testing.T) {
 		if e := s.Explain("us-east", "eu-west"); e == nil || e.By != HeldByRegion || e.Text != text || e.GoneSeconds != nil {
 			t.Errorf("%+v, want %s", e, text)
 		}
-		if d := s.Desk(); len(d.Copies) != 2 || d.Copies[1].State != LinkUnheard || d.Copies[1].LagSeconds != nil || d.Copies[1].HeldBack == nil {
+		if d := s.Desk(); len(d.Copies) != 2 || d.Copies[1].State != LinkUnreachable || d.Copies[1].LagSeconds != nil || d.Copies[1].HeldBack == nil {
 			t.Errorf("%+v", d.Copies)
 		}
 	}

@@ -205,9 +205,9 @@ func (o CreateGroupOrder) Definition() *group.Definition {
 	}
 }
 
-// GroupKeeper is an optional Backend interface for managing consumer groups. It must be safe for concurrent use. Its
+// GroupService is an optional Backend interface for managing consumer groups. It must be safe for concurrent use. Its
 // operations behave like those of Operator.
-type GroupKeeper interface {
+type GroupService interface {
 	// Groups lists the groups as known in this region. Other regions' progress is up to a second old.
 	Groups(ctx context.Context) ([]Group, error)
 	// DeadLetters lists up to limit of a group's newest dead letters, oldest first.

@@ -50,7 +50,7 @@ type lags struct {
 }
 
 // sample records the current lags.
-func (h *lags) sample(now time.Time, copies []DeskCopy) {
+func (h *lags) sample(now time.Time, copies []DashboardLinks) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	fresh := now.Sub(h.step) >= lagStep

@@ -22,10 +22,10 @@ type Leaf struct {
 }
 
 // leafProblems reports leaf nodes that cause messages to be stored twice.
-func (s *Status) leafProblems() (all []Trouble) {
+func (s *Status) leafProblems() (all []Problem) {
 	for i, l := range s.Leafs {
 		add := func(format string, args ...any) {
-			t := Trouble{Kind: TroubleConfiguration, Region: l.Region, Text: fmt.Sprintf(format, args...)}
+			t := Problem{Kind: ProblemConfiguration, Region: l.Region, Text: fmt.Sprintf(format, args...)}
 			if !slices.Contains(all, t) {
 				all = append(all, t)
 			}

@@ -152,7 +152,7 @@ func (s *Status) mergePeer(a peerStatus) {
 	own := a.node.id()
 	s.Disks = appendOwn(s.Disks, a.status.Disks, own, func(d Disk) nodeID { return nodeID{d.Region, d.Node} })
 	s.Drains = appendOwn(s.Drains, a.status.Drains, own, func(d Drain) nodeID { return nodeID{d.Region, d.Node} })
-	s.Twins = appendOwn(s.Twins, a.status.Twins, own, func(t Twin) nodeID { return nodeID{t.Region, t.Node} })
+	s.Twins = appendOwn(s.Twins, a.status.Twins, own, func(t Duplicate) nodeID { return nodeID{t.Region, t.Node} })
 	s.Unlisted = appendOwn(s.Unlisted, a.status.Unlisted, own, func(u Unlisted) nodeID { return nodeID{u.Region, u.Node} })
 	s.Durables = appendOwn(s.Durables, a.status.Durables, own, func(d DurableName) nodeID { return nodeID{d.Region, d.Node} })
 	s.Leafs = appendOwn(s.Leafs, a.status.Leafs, own, func(l Leaf) nodeID { return nodeID{l.Region, l.Node} })

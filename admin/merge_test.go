@@ -89,7 +89,7 @@ func TestASlowRegionIsNotDead(t *testing.T) {
 
 // The message distinguishes a clean shutdown, a failure and a region that never joined.
 func TestAbsentRegionReportsCause(t *testing.T) {
-	joined := states.Standing{State: states.Up, Since: time.Unix(1, 0)}
+	joined := states.Decision{State: states.Up, Since: time.Unix(1, 0)}
 	for part, r := range map[string]Region{
 		"was shut down cleanly at 2026-07-01T12:00:00Z": {Standing: joined, Stopped: time.Date(2026, 7, 1, 12, 0, 0, 0, time.UTC)},
 		"no node is reachable":                          {Standing: joined},

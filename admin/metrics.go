@@ -202,8 +202,8 @@ func send[T any](out chan<- prometheus.Metric, metrics []metric[T], row *T, valu
 }
 
 // criticalProblems counts the problems that should alert, by kind, including zero counts.
-func criticalProblems(local Status) map[TroubleKind]int {
-	count := map[TroubleKind]int{}
+func criticalProblems(local Status) map[ProblemKind]int {
+	count := map[ProblemKind]int{}
 	for _, kind := range troubleKinds {
 		count[kind] = 0
 	}
@@ -215,8 +215,8 @@ func criticalProblems(local Status) map[TroubleKind]int {
 
 // Waking returns the critical problems, which should page an operator. It excludes logs that are closed because their
 // region is drained.
-func (s *Status) Waking() []Trouble {
-	return append(slices.DeleteFunc(findProblems(*s), func(t Trouble) bool { return !t.Grave || t.Kind == TroubleLog && s.draining(t.Region) }), s.risks()...)
+func (s *Status) Waking() []Problem {
+	return append(slices.DeleteFunc(findProblems(*s), func(t Problem) bool { return !t.Grave || t.Kind == ProblemLog && s.draining(t.Region) }), s.risks()...)
 }
 
 // draining reports whether region is draining or drained.

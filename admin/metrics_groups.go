@@ -52,7 +52,7 @@ var groupMetrics = []groupMetric{
 
 // collectGroups exports the groups' progress in this region only.
 func collectGroups(backend Backend, local *Status, out chan<- prometheus.Metric) {
-	service, ok := backend.(GroupKeeper)
+	service, ok := backend.(GroupService)
 	if !ok {
 		return
 	}

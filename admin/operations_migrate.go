@@ -42,8 +42,8 @@ type Access struct {
 	Key         string `json:"key,omitempty"`
 }
 
-// Taking is the progress of a stream migration.
-type Taking struct {
+// Migration is the progress of a stream migration.
+type Migration struct {
 	// From describes the source, such as "stream SALES of nats://old:4222". Behind is the last known number of messages
 	// left to copy.
 	From   string `json:"from"`
@@ -93,7 +93,7 @@ func checkServers(list string) error {
 	return nil
 }
 
-// Taker is an optional Operator interface for migrating streams from other servers.
-type Taker interface {
+// Migrator is an optional Operator interface for migrating streams from other servers.
+type Migrator interface {
 	TakeLog(ctx context.Context, order TakeOrder, report Report) (Outcome, error)
 }

@@ -42,7 +42,7 @@ func (o *operator) record(ctx context.Context, order Order, report Report) (Outc
 	return do(ctx, order, report)
 }
 
-// KeepOrder implements OrderKeeper.
+// KeepOrder implements OrderService.
 func (o *operator) KeepOrder(r OrderRecord) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

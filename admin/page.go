@@ -7,7 +7,7 @@ import (
 
 // page is the dashboard, a self-contained file that calls only this API.
 //
-//go:embed desk.html
+//go:embed dashboard.html
 var page []byte
 
 // pagePolicy blocks external resources and framing.

@@ -73,7 +73,7 @@ func threeRegions(t *testing.T, others map[geo.Region]Backend, change ...func(*C
 		if others[r.Name] != nil {
 			there.Admin = serve(t, others[r.Name]).URL()
 		} else {
-			r.Standing = states.Standing{Region: r.Name, State: states.Down, StandIn: "eu-west", Since: time.Now()}
+			r.Standing = states.Decision{Region: r.Name, State: states.Down, StandIn: "eu-west", Since: time.Now()}
 		}
 		us.peers = append(us.peers, there)
 	}

@@ -11,8 +11,8 @@ import (
 )
 
 // findProblems lists the problems in s, critical ones first.
-func findProblems(s Status) []Trouble {
-	var all []Trouble
+func findProblems(s Status) []Problem {
+	var all []Problem
 	for i := range s.Links {
 		all = append(all, s.linkProblems(&s.Links[i])...)
 	}
@@ -44,7 +44,7 @@ func findProblems(s Status) []Trouble {
 	}
 	all = append(all, s.retired()...)
 	all = append(all, s.bucketProblems()...)
-	slices.SortStableFunc(all, func(a, b Trouble) int {
+	slices.SortStableFunc(all, func(a, b Problem) int {
 		switch {
 		case a.Grave == b.Grave:
 			return 0
@@ -57,7 +57,7 @@ func findProblems(s Status) []Trouble {
 }
 
 // linkProblems reports a halted link.
-func (s *Status) linkProblems(l *Link) []Trouble {
+func (s *Status) linkProblems(l *Link) []Problem {
 	if l.State != LinkHalted {
 		return nil
 	}
@@ -74,11 +74,11 @@ func (s *Status) linkProblems(l *Link) []Trouble {
 	}
 	// During a configuration rollout, regions deny logs that they do not know yet.
 	critical := l.Cause != string(mirror.CauseDenied) || s.At.Sub(l.Since) >= rolloutGracePeriod
-	return []Trouble{{Kind: TroubleLink, Grave: critical, Region: l.To, Log: stream, Node: l.Node, Gap: len(l.Missing) > 0, Text: text + "; " + l.advice(stream)}}
+	return []Problem{{Kind: ProblemLink, Grave: critical, Region: l.To, Log: stream, Node: l.Node, Gap: len(l.Missing) > 0, Text: text + "; " + l.advice(stream)}}
 }
 
 // throttledLinks reports the pauses and rate limits that make a region unsafe to lose.
-func (s *Status) throttledLinks(v *RegionVerdict) (all []Trouble) {
+func (s *Status) throttledLinks(v *RegionVerdict) (all []Problem) {
 	for i := range s.Links {
 		l := &s.Links[i]
 		behind := slices.ContainsFunc(v.Logs, func(log LogVerdict) bool { return log.Reason == reasonBehind && log.Log == l.Log })
@@ -86,7 +86,7 @@ func (s *Status) throttledLinks(v *RegionVerdict) (all []Trouble) {
 			continue
 		}
 		why, help := s.diagnose(l, l.HeldBack, s.StreamOf(*l))
-		t := Trouble{Kind: TroubleLink, Region: v.Region, Text: fmt.Sprintf(
+		t := Problem{Kind: ProblemLink, Region: v.Region, Text: fmt.Sprintf(
 			"%s is not safe to lose while the replica in %s lags. %s Fix: %s", v.Region, l.To, why, help)}
 		if !slices.Contains(all, t) { // one setting covers many logs
 			all = append(all, t)
@@ -119,8 +119,8 @@ func (l *Link) advice(stream string) string {
 
 // logProblems reports a log that does not accept entries, unless the cause is a halted link, which is reported
 // separately.
-func (s *Status) logProblems(l *Log) []Trouble {
-	t := Trouble{Kind: TroubleLog, Grave: l.Region == l.Origin, Region: l.Region, Log: l.Stream}
+func (s *Status) logProblems(l *Log) []Problem {
+	t := Problem{Kind: ProblemLog, Grave: l.Region == l.Origin, Region: l.Region, Log: l.Stream}
 	switch l.State {
 	case LogOpen:
 		t.Text = l.Problem
@@ -149,7 +149,7 @@ func (s *Status) logProblems(l *Log) []Trouble {
 	if t.Text == "" {
 		return nil
 	}
-	return []Trouble{t}
+	return []Problem{t}
 }
 
 // closedText formats a message like "ORDERS@us-east is fenced in us-east, producers are refused: …". Control logs
@@ -198,15 +198,15 @@ func (s *Status) halted(l *Log) bool {
 }
 
 // corruptionProblems reports entries that are missing without a reason or do not match their seal.
-func corruptionProblems(l *Log) []Trouble {
-	var all []Trouble
+func corruptionProblems(l *Log) []Problem {
+	var all []Problem
 	remedy := fmt.Sprintf("fetch them from another holder: geomq log repair %s --region %s", l.Stream, l.Region)
 	if l.Role == RoleOrigin {
 		remedy = "to restore them from another region's copy, see docs/operating.md, repairing an origin"
 	}
 	add := func(ranges geo.Ranges, what string) {
 		if len(ranges) > 0 {
-			all = append(all, Trouble{Kind: TroubleDamage, Grave: true, Region: l.Region, Log: l.Stream, Text: fmt.Sprintf(
+			all = append(all, Problem{Kind: ProblemDamage, Grave: true, Region: l.Region, Log: l.Stream, Text: fmt.Sprintf(
 				"%s in %s %s at offsets %s, which are not replicated; %s", l.Stream, l.Region, what, formatRanges(ranges), remedy)})
 		}
 	}
@@ -216,7 +216,7 @@ func corruptionProblems(l *Log) []Trouble {
 }
 
 // ledgerProblems reports ledger entries that have not been republished.
-func ledgerProblems(l *Log) []Trouble {
+func ledgerProblems(l *Log) []Problem {
 	if l.Ledger == nil || l.Ledger.Open == 0 {
 		return nil
 	}
@@ -228,7 +228,7 @@ func ledgerProblems(l *Log) []Trouble {
 	if bucket, _, is := l.Log.Bucket(); is {
 		remedy = fmt.Sprintf("rewrite the values that are still valid: nats kv put %s KEY VALUE", bucket)
 	}
-	return []Trouble{{Kind: TroubleLedger, Region: l.Region, Log: l.Stream, Text: fmt.Sprintf(
+	return []Problem{{Kind: ProblemLedger, Region: l.Region, Log: l.Stream, Text: fmt.Sprintf(
 		"%s of %s %s in the ledger of %s: acknowledged, but no longer at %s (messages that a producer retried are already in the log); list them: geomq ledger ls --region %s; %s",
 		geo.Entries(n), l.Stream, geo.Are(n), l.Region, offsets, l.Region, remedy)}}
 }
@@ -241,8 +241,8 @@ func (s *Status) writable(region geo.Region) bool {
 }
 
 // findProblems reports a disk that is low, full or failing. regionWritable means that the region still accepts writes.
-func (d Disk) findProblems(regionWritable bool) []Trouble {
-	t := Trouble{Kind: TroubleDisk, Grave: true, Region: d.Region, Node: d.Node}
+func (d Disk) findProblems(regionWritable bool) []Problem {
+	t := Problem{Kind: ProblemDisk, Grave: true, Region: d.Region, Node: d.Node}
 	free := "little"
 	if ratio, ok := d.Ratio(); ok {
 		free = fmt.Sprintf("%.1f %%", 100*ratio)
@@ -265,7 +265,7 @@ func (d Disk) findProblems(regionWritable bool) []Trouble {
 	default:
 		return nil
 	}
-	return []Trouble{t}
+	return []Problem{t}
 }
 
 // maxNamedRanges limits the ranges that a message lists.

@@ -10,8 +10,8 @@ import (
 )
 
 // regionProblems reports a region that is suspect or has failed over.
-func (s *Status) regionProblems(r *Region) []Trouble {
-	t := Trouble{Kind: TroubleRegion, Region: r.Name}
+func (s *Status) regionProblems(r *Region) []Problem {
+	t := Problem{Kind: ProblemRegion, Region: r.Name}
 	switch r.Standing.State {
 	case states.Suspect:
 		t.Grave = s.At.Sub(r.Standing.Since) >= offlineGracePeriod // a majority would have decided by now
@@ -37,7 +37,7 @@ func (s *Status) regionProblems(r *Region) []Trouble {
 	default:
 		return nil
 	}
-	return []Trouble{t}
+	return []Problem{t}
 }
 
 // failbackBlocker returns the rate limit that delays a region's failback, or nil. Failback does not wait for paused
@@ -57,13 +57,13 @@ func (s *Status) failbackBlocker(region geo.Region) *Explanation {
 const offlineGracePeriod = 10 * time.Second
 
 // offlineNodes reports each unreachable witness, and each unreachable node of a region with several copies.
-func (s *Status) offlineNodes() (all []Trouble) {
+func (s *Status) offlineNodes() (all []Problem) {
 	for i := range s.Logs {
 		l := &s.Logs[i]
 		left := len(slices.DeleteFunc(slices.Clone(l.Copies), func(c Copy) bool { return c.Offline }))
 		for _, c := range l.Copies {
 			offline := time.Duration(c.SilentSeconds * float64(time.Second))
-			result := slices.ContainsFunc(all, func(t Trouble) bool { return t.Region == l.Region && t.Node == c.Node })
+			result := slices.ContainsFunc(all, func(t Problem) bool { return t.Region == l.Region && t.Node == c.Node })
 			if !c.Offline || offline < offlineGracePeriod || result {
 				continue
 			}
@@ -79,12 +79,12 @@ func (s *Status) offlineNodes() (all []Trouble) {
 			case l.Election == nil && len(l.Copies) > 2 && left == len(l.Copies)/2+1:
 				text += "; if another one fails, the region's logs stop accepting writes"
 			}
-			all = append(all, Trouble{Kind: TroubleRegion, Grave: true, Region: l.Region, Node: c.Node, Text: text})
+			all = append(all, Problem{Kind: ProblemRegion, Grave: true, Region: l.Region, Node: c.Node, Text: text})
 		}
 	}
 	for _, w := range s.Witnesses {
 		if offline := time.Duration(w.SilentSeconds * float64(time.Second)); offline >= offlineGracePeriod {
-			all = append(all, Trouble{Kind: TroubleRegion, Grave: true, Region: w.Name, Text: fmt.Sprintf(
+			all = append(all, Problem{Kind: ProblemRegion, Grave: true, Region: w.Name, Text: fmt.Sprintf(
 				"%s, a witness, has not responded to %s for %s: start it; until then, a region failure may leave no quorum for failover", w.Name, s.Region, ago(offline))})
 		}
 	}
@@ -96,7 +96,7 @@ func (s *Status) offlineNodes() (all []Trouble) {
 const riskAge = 30
 
 // risks reports regions with unreplicated entries older than riskAge. It requires ScopeAll.
-func (s *Status) risks() (all []Trouble) {
+func (s *Status) risks() (all []Problem) {
 	if s.Scope != ScopeAll {
 		return nil
 	}
@@ -112,14 +112,14 @@ func (s *Status) risks() (all []Trouble) {
 		if e := s.nearest(v.Region); e != nil {
 			text += fmt.Sprintf(". %s Fix: %s", e.Text, firstText(e.Command, fmt.Sprintf("geomq link explain %s:%s", e.From, e.To)))
 		}
-		all = append(all, Trouble{Kind: TroubleRisk, Grave: true, Region: v.Region, Text: text})
+		all = append(all, Problem{Kind: ProblemRisk, Grave: true, Region: v.Region, Text: text})
 	}
 	return all
 }
 
 // nearest explains the bottleneck of origin's least-lagging replica, or returns nil.
 func (s *Status) nearest(origin geo.Region) *Explanation {
-	var best *DeskCopy
+	var best *DashboardLinks
 	for _, c := range s.Desk().Copies {
 		if c.From == origin && c.LagSeconds != nil && (best == nil || *c.LagSeconds < *best.LagSeconds) {
 			best = &c

@@ -47,7 +47,7 @@ func TestProblemMessages(t *testing.T) {
 		l.Opening = &Opening{State: "asking", Text: "ORDERS@us-east is closed: its tail may be lost. It waits for eu-west and ap-south.", Silent: []geo.Region{"eu-west", "ap-south"}, Until: now.Add(18 * time.Second)}
 	}
 	returning := func(s *Status) {
-		s.Regions[0].Standing = states.Standing{Region: "us-east", State: states.Returning, StandIn: "eu-west"}
+		s.Regions[0].Standing = states.Decision{Region: "us-east", State: states.Returning, StandIn: "eu-west"}
 	}
 	capped := func(l *Link) {
 		l.MaxRate, l.HeldBack, l.Settings = 100_000, HeldByCap, []LinkSetting{{Name: "max-rate", Until: now.Add(time.Hour)}}
@@ -151,7 +151,7 @@ func TestPausesAndLimitsThatEndangerARegionAreReported(t *testing.T) {
 	s := ordered(200)
 	s.Verdict = Judge(s)
 	wakes := "us-east is not safe to lose: 700 entries are not replicated, the oldest for 60 s. An operator has limited the rate to 10 kB per second. Fix: geomq link unset us-east:eu-west"
-	if all := s.Waking(); len(all) != 1 || all[0].Kind != TroubleRisk || all[0].Text != wakes {
+	if all := s.Waking(); len(all) != 1 || all[0].Kind != ProblemRisk || all[0].Text != wakes {
 		t.Errorf("%+v", all)
 	}
 	if s.Scope = ScopeLocal; len(s.Waking()) > 0 {
@@ -164,7 +164,7 @@ func TestPausesAndLimitsThatEndangerARegionAreReported(t *testing.T) {
 
 func TestCriticalProblemsComeFirst(t *testing.T) {
 	s := threeRegionStatus(held("us-east", 9, func(l *Log) { l.Ledger = &LedgerCount{Open: 1} }), held("eu-west", 9), disk(Disk{State: DiskFull}))
-	if all := Judge(s).Troubles; len(all) != 2 || all[0].Kind != TroubleDisk || all[1].Kind != TroubleLedger {
+	if all := Judge(s).Troubles; len(all) != 2 || all[0].Kind != ProblemDisk || all[1].Kind != ProblemLedger {
 		t.Errorf("%+v", all)
 	}
 }

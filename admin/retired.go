@@ -76,7 +76,7 @@ type leftover struct {
 
 // retired reports entries in regions that are not configured to hold their log. If a region holds the log, entries from
 // removed origins are part of it.
-func (s *Status) retired() (all []Trouble) {
+func (s *Status) retired() (all []Problem) {
 	type place struct {
 		log    geo.LogName
 		region geo.Region
@@ -99,7 +99,7 @@ func (s *Status) retired() (all []Trouble) {
 		return cmp.Or(cmp.Compare(a.log, b.log), cmp.Compare(a.region, b.region))
 	}) {
 		if f := found[at]; !f.foreign {
-			all = append(all, Trouble{Kind: TroubleLog, Region: at.region, Log: string(at.log), Text: f.sentence(at.log, at.region)})
+			all = append(all, Problem{Kind: ProblemLog, Region: at.region, Log: string(at.log), Text: f.sentence(at.log, at.region)})
 		}
 	}
 	return all

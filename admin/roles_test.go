@@ -165,7 +165,7 @@ func TestUsersFileRollout(t *testing.T) {
 	}
 	b.setStatus(Status{Region: "us-east", Node: "n1", Unlisted: []Unlisted{{Region: "us-east", Node: "n1", Refuses: true}}})
 	st, err := as(t, s, "viewer").Status(t.Context(), ScopeLocal)
-	if err != nil || len(st.Unlisted[0].Came) != 1 || len(st.Unlisted[0].Refused) != 2 || !slices.ContainsFunc(st.Unlisted[0].Refused, func(v Visitor) bool { return v.User == "root" }) {
+	if err != nil || len(st.Unlisted[0].Came) != 1 || len(st.Unlisted[0].Refused) != 2 || !slices.ContainsFunc(st.Unlisted[0].Refused, func(v UnlistedClient) bool { return v.User == "root" }) {
 		t.Errorf("%v: unlisted callers are not reported: %+v", err, st.Unlisted)
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 func (s *Server) serveGroups(w http.ResponseWriter, r *http.Request) {
-	service, ok := s.cfg.Backend.(GroupKeeper)
+	service, ok := s.cfg.Backend.(GroupService)
 	if !ok {
 		fail(w, errNoGroups)
 		return
@@ -33,7 +33,7 @@ func (c *Client) Groups(ctx context.Context) ([]Group, error) {
 }
 
 func (s *Server) serveDeadLetters(w http.ResponseWriter, r *http.Request) {
-	service, ok := s.cfg.Backend.(GroupKeeper)
+	service, ok := s.cfg.Backend.(GroupService)
 	if !ok {
 		fail(w, errNoGroups)
 		return

@@ -62,7 +62,7 @@ func serveOrder[O Order](s *Server, needed users.Role, do func(Operator, context
 			s.forward(w, r, s.region(), body, err)
 			return
 		}
-		if service, ok := operator.(OrderKeeper); ok && !by.node {
+		if service, ok := operator.(OrderService); ok && !by.node {
 			if record, ok := recordOf(order, body, out.timed(), outcome.Text, err, began); ok {
 				record.User, record.Region = by.name, cmp.Or(record.Region, s.region())
 				service.KeepOrder(record)

@@ -18,12 +18,12 @@ type Unlisted struct {
 	// Unrestricted lists the users with full permissions at brokers.
 	Unrestricted []string `json:"unrestricted,omitempty"`
 	// Came lists accepted clients and Refused lists rejected ones, both newest first.
-	Came    []Visitor `json:"came"`
-	Refused []Visitor `json:"refused"`
+	Came    []UnlistedClient `json:"came"`
+	Refused []UnlistedClient `json:"refused"`
 }
 
-// Visitor describes an unlisted client as it identified itself.
-type Visitor struct {
+// UnlistedClient describes an unlisted client as it identified itself.
+type UnlistedClient struct {
 	// Address is the client's host, or that of its gateway.
 	Address string `json:"address"`
 	// Client is the connection name, User is the attempted user name, and Certificate is the subject of its
@@ -37,7 +37,7 @@ type Visitor struct {
 }
 
 // String describes v, including the reason.
-func (v Visitor) String() string {
+func (v UnlistedClient) String() string {
 	text := v.Address
 	if v.Client != "" {
 		text = fmt.Sprintf("%q from %s", v.Client, v.Address)
@@ -62,9 +62,9 @@ const (
 )
 
 // problems reports the clients that are rejected, or would be with unlisted: refuse.
-func (u *Unlisted) problems(now time.Time) (all []Trouble) {
+func (u *Unlisted) problems(now time.Time) (all []Problem) {
 	add := func(format string, args ...any) {
-		all = append(all, Trouble{Kind: TroubleConfiguration, Region: u.Region, Node: u.Node, Text: fmt.Sprintf("%s/%s ", u.Region, u.Node) + fmt.Sprintf(format, args...)})
+		all = append(all, Problem{Kind: ProblemConfiguration, Region: u.Region, Node: u.Node, Text: fmt.Sprintf("%s/%s ", u.Region, u.Node) + fmt.Sprintf(format, args...)})
 	}
 	switch {
 	case u.Refuses:
@@ -73,14 +73,14 @@ func (u *Unlisted) problems(now time.Time) (all []Trouble) {
 	default:
 		add("accepts unlisted users: %s; create users for them, then set unlisted: refuse", formatClients(u.Came))
 	}
-	recent := slices.DeleteFunc(slices.Clone(u.Refused), func(v Visitor) bool { return now.Sub(v.Last) > refusedWindow })
+	recent := slices.DeleteFunc(slices.Clone(u.Refused), func(v UnlistedClient) bool { return now.Sub(v.Last) > refusedWindow })
 	if len(recent) > 0 {
 		add("recently rejected: %s", formatClients(recent))
 	}
 	return all
 }
 
-func formatClients(all []Visitor) string {
+func formatClients(all []UnlistedClient) string {
 	var names []string
 	for _, v := range all[:min(maxNamedClients, len(all))] {
 		names = append(names, v.String())

@@ -18,12 +18,12 @@ const (
 // zero value is ready to use.
 type unlistedCallers struct {
 	mu   sync.Mutex // guards the fields below
-	last map[Visitor]time.Time
+	last map[UnlistedClient]time.Time
 }
 
 // record remembers the sender of r. refused is why it was rejected, or nil.
 func (s *unlistedCallers) record(r *http.Request, refused error) {
-	v := Visitor{Address: hostOf(r.RemoteAddr), Client: "admin API"}
+	v := UnlistedClient{Address: hostOf(r.RemoteAddr), Client: "admin API"}
 	v.User, _, _ = r.BasicAuth()
 	v.User = v.User[:min(len(v.User), 64)]
 	if hasClientCert(r) {
@@ -36,10 +36,10 @@ func (s *unlistedCallers) record(r *http.Request, refused error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.last == nil {
-		s.last = map[Visitor]time.Time{}
+		s.last = map[UnlistedClient]time.Time{}
 	}
 	if len(s.last) >= maxUnlisted {
-		maps.DeleteFunc(s.last, func(_ Visitor, at time.Time) bool { return now.Sub(at) > time.Hour })
+		maps.DeleteFunc(s.last, func(_ UnlistedClient, at time.Time) bool { return now.Sub(at) > time.Hour })
 	}
 	if _, known := s.last[v]; known || len(s.last) < maxUnlisted {
 		s.last[v] = now
@@ -54,7 +54,7 @@ func (s *unlistedCallers) with(node []Unlisted, now time.Time) []Unlisted {
 	node = slices.Clone(node)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.last, func(_ Visitor, at time.Time) bool { return now.Sub(at) > unlistedRetention })
+	maps.DeleteFunc(s.last, func(_ UnlistedClient, at time.Time) bool { return now.Sub(at) > unlistedRetention })
 	u := &node[0]
 	u.Came, u.Refused = slices.Clone(u.Came), slices.Clone(u.Refused)
 	for v, at := range s.last {
@@ -65,7 +65,7 @@ func (s *unlistedCallers) with(node []Unlisted, now time.Time) []Unlisted {
 		v.Last = at
 		*to = append(*to, v)
 	}
-	newest := func(a, b Visitor) int { return b.Last.Compare(a.Last) }
+	newest := func(a, b UnlistedClient) int { return b.Last.Compare(a.Last) }
 	slices.SortStableFunc(u.Came, newest)
 	slices.SortStableFunc(u.Refused, newest)
 	return node

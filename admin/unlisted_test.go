@@ -9,17 +9,17 @@ import (
 // They are reported both before and after the file starts refusing them.
 func TestUnlistedClientsAreReported(t *testing.T) {
 	now := time.Now()
-	app := Visitor{Address: "10.0.0.7", Client: "old app", Certificate: "CN=shop", Last: now}
-	lost := Visitor{Address: "10.0.0.8", User: "billing", Reason: "no user has this name and password", Last: now}
-	long := Visitor{Address: "10.0.0.9", Reason: "no user has this nkey", Last: now.Add(-time.Hour)}
+	app := UnlistedClient{Address: "10.0.0.7", Client: "old app", Certificate: "CN=shop", Last: now}
+	lost := UnlistedClient{Address: "10.0.0.8", User: "billing", Reason: "no user has this name and password", Last: now}
+	long := UnlistedClient{Address: "10.0.0.9", Reason: "no user has this nkey", Last: now.Add(-time.Hour)}
 	for _, c := range []struct {
 		of   Unlisted
 		want []string
 	}{
 		{Unlisted{}, []string{"none connected in the last 24 h: set unlisted: refuse"}},
-		{Unlisted{Came: []Visitor{app, app, app, app, app, app}}, []string{`"old app" from 10.0.0.7 with certificate "CN=shop", "old app"`, "and 1 more"}},
-		{Unlisted{Refuses: true, Refused: []Visitor{long}}, nil},
-		{Unlisted{Refuses: true, Refused: []Visitor{lost, long}}, []string{`recently rejected: 10.0.0.8 as "billing" (no user has this name and password)`}},
+		{Unlisted{Came: []UnlistedClient{app, app, app, app, app, app}}, []string{`"old app" from 10.0.0.7 with certificate "CN=shop", "old app"`, "and 1 more"}},
+		{Unlisted{Refuses: true, Refused: []UnlistedClient{long}}, nil},
+		{Unlisted{Refuses: true, Refused: []UnlistedClient{lost, long}}, []string{`recently rejected: 10.0.0.8 as "billing" (no user has this name and password)`}},
 	} {
 		st := Status{At: now, Unlisted: []Unlisted{c.of}}
 		found := findProblems(st)

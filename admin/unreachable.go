@@ -31,7 +31,7 @@ func (s *Status) unreachableLinks() (all []Link) {
 			result[into] = true
 			all = append(all, Link{
 				Log: l.Log, Queue: l.Queue, Stream: l.Stream, Origin: l.Origin, From: l.Origin, To: r.Name,
-				State: LinkUnheard, Reason: r.unreachableText(), HeldBack: HeldByRegion,
+				State: LinkUnreachable, Reason: r.unreachableText(), HeldBack: HeldByRegion,
 			})
 		}
 	}

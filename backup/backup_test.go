@@ -315,7 +315,7 @@ func expectIsolated(t *testing.T, live, again *region) {
 			if n := len(st.Regions[0].Nodes); n != 1 {
 				t.Fatalf("%d nodes are one region", n)
 			}
-			return slices.ContainsFunc(st.Verdict.Troubles, func(trouble admin.Trouble) bool { return strings.Contains(fmt.Sprint(trouble), "rejects gossip") })
+			return slices.ContainsFunc(st.Verdict.Troubles, func(trouble admin.Problem) bool { return strings.Contains(fmt.Sprint(trouble), "rejects gossip") })
 		})
 	}
 }

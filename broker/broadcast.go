@@ -33,7 +33,7 @@ type Broadcaster struct {
 	stream      string
 	term        uint64
 	teamsOnly   bool
-	courier     *Courier
+	courier     *Sender
 	subscribers *private.Subscribers
 	guard       []byte // the first two lines of every header block
 

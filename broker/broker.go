@@ -57,7 +57,7 @@ type Broker struct {
 	own         *own.Streams    // clients' streams; set when the first server starts
 	buckets     buckets.Buckets // multi-region buckets; set when the first server starts
 
-	courier     courierCache
+	courier     senderCache
 	stopVirtual func() // nil until the first server runs
 
 	redirects teams.Redirects // for the logs that are broadcast

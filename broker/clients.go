@@ -147,8 +147,8 @@ func (b *Broker) Clients() (names []string) {
 // Reads reports whether the subscriber of inbox may read a log's stream.
 func (b *Broker) Reads(inbox, stream string) bool { return b.teams.Reads(inbox, stream) }
 
-// Courier returns a Courier on the first of the streams that this broker has, or on any stream if there are none.
-func (b *Broker) Courier(streams []string) (*Courier, error) {
+// Courier returns a Sender on the first of the streams that this broker has, or on any stream if there are none.
+func (b *Broker) Courier(streams []string) (*Sender, error) {
 	return b.courier.get(b.server(), streams)
 }
 
@@ -284,11 +284,11 @@ func (b *Broker) Shown(subject string) (address string, cert *x509.Certificate) 
 	return b.engine.PeerCertificate(subject)
 }
 
-// Visitor is a client that connected without being listed as a user.
-type Visitor = logins.Visitor
+// UnlistedClient is a client that connected without being listed as a user.
+type UnlistedClient = logins.UnlistedClient
 
 // Visitors returns the unlisted clients of the last 24 hours, newest first.
-func (b *Broker) Visitors() []Visitor {
+func (b *Broker) Visitors() []UnlistedClient {
 	if b.cfg.Users == nil {
 		return nil
 	}

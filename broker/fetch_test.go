@@ -9,7 +9,7 @@ import (
 	"geomq/geo/group"
 )
 
-// Other teams cannot fetch for the group. A Courier's delivery looks like JetStream's.
+// Other teams cannot fetch for the group. A Sender's delivery looks like JetStream's.
 func TestTeamFetchesOnlyForOwnGroups(t *testing.T) {
 	t.Parallel()
 	b, _, _ := teamRegion(t)

@@ -175,7 +175,7 @@ func TestUserDirectoryChanges(t *testing.T) {
 }
 
 // visitorsWith returns the unlisted clients that were admitted, or rejected for the given reason.
-func visitorsWith(b *Broker, refused string) (all []Visitor) {
+func visitorsWith(b *Broker, refused string) (all []UnlistedClient) {
 	for _, v := range b.Visitors() {
 		if v.Refused == refused || refused != "" && strings.Contains(v.Refused, refused) {
 			all = append(all, v)

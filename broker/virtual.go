@@ -39,7 +39,7 @@ func (v virtualBroker) Dial(ctx context.Context, name string) (*wire.Conn, error
 	return v.b.engine.Dial(ctx, name)
 }
 
-func (v virtualBroker) Courier() (virtual.Courier, error) {
+func (v virtualBroker) Sender() (virtual.Sender, error) {
 	c, err := v.b.Courier(nil)
 	if err != nil {
 		return nil, err

@@ -154,7 +154,7 @@ func (o *statusObserver) poll(ctx context.Context, s *site) {
 		}
 	}
 	regionUp := slices.ContainsFunc(st.Regions, func(r admin.Region) bool { return string(r.Name) == o.region && r.State == admin.RegionUp })
-	refused := slices.IndexFunc(st.Verdict.Troubles, func(t admin.Trouble) bool { return strings.Contains(strings.ToLower(t.Text), "producers are refused") })
+	refused := slices.IndexFunc(st.Verdict.Troubles, func(t admin.Problem) bool { return strings.Contains(strings.ToLower(t.Text), "producers are refused") })
 	if regionUp { // otherwise no node of the region has reported
 		record("troubles", "publish", asked, refused < 0, fmt.Sprint(st.Verdict.Troubles))
 	}

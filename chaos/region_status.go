@@ -15,31 +15,31 @@ import (
 )
 
 // RegionStatus returns the state of region about as seen by region at.
-func (r *Regions) RegionStatus(ctx context.Context, at, about string) (states.Standing, error) {
+func (r *Regions) RegionStatus(ctx context.Context, at, about string) (states.Decision, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, r.admin(at)+"/api/v1/regions", nil)
 	if err != nil {
-		return states.Standing{}, err
+		return states.Decision{}, err
 	}
 	answer, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return states.Standing{}, err
+		return states.Decision{}, err
 	}
 	defer answer.Body.Close()
 	var response struct {
 		Regions []struct {
 			Name         geo.Region      `json:"name"`
-			RegionStatus states.Standing `json:"standing"`
+			RegionStatus states.Decision `json:"standing"`
 		} `json:"regions"`
 	}
 	if err := json.NewDecoder(answer.Body).Decode(&response); err != nil {
-		return states.Standing{}, err
+		return states.Decision{}, err
 	}
 	for _, region := range response.Regions {
 		if region.Name == geo.Region(about) {
 			return region.RegionStatus, nil
 		}
 	}
-	return states.Standing{}, fmt.Errorf("%s knows no region %s", at, about)
+	return states.Decision{}, fmt.Errorf("%s knows no region %s", at, about)
 }
 
 // AwaitFailover waits until all regions in at report failoverRegion as serving region about, and returns the elapsed

@@ -181,7 +181,7 @@ func writeDelayed(t *testing.T, r *Regions) *delayedContents {
 		delay("overdue", nats.Header{"Deliver-After": {"2m"}}) // becomes due after the shutdown
 	}
 	geotest.Await(t, time.Minute, func(context.Context) error {
-		var list admin.LaterList
+		var list admin.DelayedList
 		err := r.view(t, "us-east", &list, "later", "ls")
 		d.Pending = list.Messages
 		if want := 3 * len(storedRegions); err == nil && len(d.Pending) != want {

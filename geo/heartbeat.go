@@ -2,9 +2,9 @@ package geo
 
 import "time"
 
-// LastWord is the last heartbeat received from a CommitLog's origin. The origin may have kept running for an unknown
+// LastHeartbeat is the last heartbeat received from a CommitLog's origin. The origin may have kept running for an unknown
 // time afterwards, so anything derived from it is an estimate and not a bound.
-type LastWord struct {
+type LastHeartbeat struct {
 	// At is when it arrived, by the receiver's clock, or zero if none has.
 	At time.Time `json:"at"`
 	// Last is the log's last offset at that time.
@@ -17,7 +17,7 @@ type LastWord struct {
 }
 
 // Beyond estimates how many entries the origin had after end, if it failed before its next heartbeat.
-func (w LastWord) Beyond(end Offset) uint64 {
+func (w LastHeartbeat) Beyond(end Offset) uint64 {
 	if w.Last <= end {
 		return w.Unheard
 	}

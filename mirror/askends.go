@@ -116,7 +116,7 @@ func askEnds(ctx context.Context, a Asker, to geo.Region, links []*Link) error {
 	if err != nil {
 		return fmt.Errorf("query %s for last offsets: %w", to, err)
 	}
-	var s Standing
+	var s HolderState
 	if err := json.Unmarshal(answer, &s); err != nil || len(answer) > maxStanding || s.Region != to {
 		return fmt.Errorf("query %s for last offsets: %w: %d bytes from region %q", to, ErrMessage, len(answer), s.Region)
 	}

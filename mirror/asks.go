@@ -36,8 +36,8 @@ type Ask struct {
 	Ends []string `json:"ends,omitempty"`
 }
 
-// Standing is a holder's reply to an Ask, sent as JSON.
-type Standing struct {
+// HolderState is a holder's reply to an Ask, sent as JSON.
+type HolderState struct {
 	Region geo.Region `json:"region"`
 	// Exists is false if the holder has no such log, in which case Extent is not set.
 	Exists bool       `json:"exists"`
@@ -58,7 +58,7 @@ type Standing struct {
 	Lacking geo.Ranges `json:"lacking,omitempty"`
 	// Heard is the last heartbeat that the holder received from the log's origin. It is nil if there was none since the
 	// holder started, or if the holder runs an older version.
-	Heard *geo.LastWord `json:"heard,omitempty"`
+	Heard *geo.LastHeartbeat `json:"heard,omitempty"`
 	// Age answers Ask.Behind. It is nil if there is no such entry or its age is unknown.
 	Age *time.Duration `json:"age,omitempty"`
 	// Ends answers Ask.Ends in the same order, with nil for unknown logs. Older holders reply with a Problem instead.
@@ -67,47 +67,47 @@ type Standing struct {
 	Problem string `json:"problem,omitempty"`
 }
 
-// Answer handles one Ask. It returns a Standing as JSON for any input, with Problem set on failure, and takes at most
+// Answer handles one Ask. It returns a HolderState as JSON for any input, with Problem set on failure, and takes at most
 // inspectTimeout.
 func (s *Sources) Answer(ctx context.Context, ask []byte) []byte {
 	standing, err := s.standing(ctx, ask)
 	if err != nil {
-		standing = Standing{Region: s.Region, Problem: err.Error()}
+		standing = HolderState{Region: s.Region, Problem: err.Error()}
 	}
 	text, err := json.Marshal(standing)
 	if err != nil || len(text) > maxStanding {
-		text, _ = json.Marshal(Standing{Region: s.Region, Problem: "the reply is too long"}) // two strings: cannot fail
+		text, _ = json.Marshal(HolderState{Region: s.Region, Problem: "the reply is too long"}) // two strings: cannot fail
 	}
 	return text
 }
 
-func (s *Sources) standing(ctx context.Context, ask []byte) (Standing, error) {
+func (s *Sources) standing(ctx context.Context, ask []byte) (HolderState, error) {
 	var a Ask
 	if len(ask) > maxAsk {
-		return Standing{}, fmt.Errorf("%w: a query of %d bytes", ErrMessage, len(ask))
+		return HolderState{}, fmt.Errorf("%w: a query of %d bytes", ErrMessage, len(ask))
 	}
 	if err := json.Unmarshal(ask, &a); err != nil {
-		return Standing{}, fmt.Errorf("%w: %w", ErrMessage, err)
+		return HolderState{}, fmt.Errorf("%w: %w", ErrMessage, err)
 	}
 	if len(a.Ends) > 0 {
-		return Standing{Region: s.Region, Ends: s.ends(ctx, a.Ends, a.To)}, nil
+		return HolderState{Region: s.Region, Ends: s.ends(ctx, a.Ends, a.To)}, nil
 	}
 	id, err := geo.ParseCommitLog(a.Log)
 	if err != nil {
-		return Standing{}, err
+		return HolderState{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
-	standing := Standing{Region: s.Region, Origin: id.Origin == s.Region}
+	standing := HolderState{Region: s.Region, Origin: id.Origin == s.Region}
 	log, err := s.Holder.Held(ctx, id)
 	if errors.Is(err, ErrNoLog) {
 		return standing, nil
 	}
 	if err != nil {
-		return Standing{}, err
+		return HolderState{}, err
 	}
 	if standing.Extent, err = extentBeyond(ctx, log, a.Beyond); err != nil {
-		return Standing{}, err
+		return HolderState{}, err
 	}
 	standing.Exists, standing.Ready, standing.Flushed = true, s.ready(id), s.Flushed != nil && s.Flushed(id)
 	if s.Heard != nil {
@@ -115,12 +115,12 @@ func (s *Sources) standing(ctx context.Context, ask []byte) (Standing, error) {
 	}
 	if a.Behind != nil && standing.Origin && standing.Extent.Last > *a.Behind {
 		if standing.Age, err = ageAfter(ctx, log, *a.Behind); err != nil {
-			return Standing{}, err
+			return HolderState{}, err
 		}
 	}
 	if a.Lacking {
 		if standing.Lacking, standing.Looked, err = missingOf(ctx, log); err != nil {
-			return Standing{}, err
+			return HolderState{}, err
 		}
 	}
 	remaining := maxDeletedBytes
@@ -194,19 +194,19 @@ func missingOf(ctx context.Context, log HeldLog) (missing geo.Ranges, checked bo
 const maxDeletedBytes = 4 << 10
 
 // AskHolder queries region to for the state of log on behalf of region self, and also returns the latency of the query.
-// A Standing with a Problem is not an error. The error wraps ErrMessage if the reply is inconsistent, ErrNoSource if
+// A HolderState with a Problem is not an error. The error wraps ErrMessage if the reply is inconsistent, ErrNoSource if
 // there is no responder, and otherwise the error of a.
-func AskHolder(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog, self geo.Region) (Standing, time.Duration, error) {
+func AskHolder(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog, self geo.Region) (HolderState, time.Duration, error) {
 	return askHolder(ctx, a, to, log, Ask{Log: log.Stream(), To: self})
 }
 
 // AskWhole is like AskHolder but also requests the offsets that are missing at the holder.
-func AskWhole(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog, self geo.Region) (Standing, time.Duration, error) {
+func AskWhole(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog, self geo.Region) (HolderState, time.Duration, error) {
 	return askHolder(ctx, a, to, log, Ask{Log: log.Stream(), To: self, Lacking: true})
 }
 
 // AskBeyond is like AskHolder but lets the holder wait up to half a second for its log to grow past an offset.
-func AskBeyond(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog, self geo.Region, beyond geo.Offset) (Standing, error) {
+func AskBeyond(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog, self geo.Region, beyond geo.Offset) (HolderState, error) {
 	standing, _, err := askHolder(ctx, a, to, log, Ask{Log: log.Stream(), To: self, Beyond: &beyond})
 	return standing, err
 }
@@ -237,26 +237,26 @@ func AskDeletions(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog
 	return deleted, standing.Deletions, nil
 }
 
-func askHolder(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog, ask Ask) (Standing, time.Duration, error) {
+func askHolder(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog, ask Ask) (HolderState, time.Duration, error) {
 	request, err := json.Marshal(ask)
 	if err != nil {
-		return Standing{}, 0, fmt.Errorf("query %s for %s: %w", to, log, err)
+		return HolderState{}, 0, fmt.Errorf("query %s for %s: %w", to, log, err)
 	}
 	start := time.Now()
 	answer, err := a.Ask(ctx, to, request)
 	elapsed := time.Since(start)
 	if err != nil {
-		return Standing{}, elapsed, fmt.Errorf("query %s for %s: %w", to, log, err)
+		return HolderState{}, elapsed, fmt.Errorf("query %s for %s: %w", to, log, err)
 	}
 	standing, err := parseStanding(answer, to, log)
 	if err != nil {
-		return Standing{}, elapsed, fmt.Errorf("the reply of %s for %s: %w", to, log, err)
+		return HolderState{}, elapsed, fmt.Errorf("the reply of %s for %s: %w", to, log, err)
 	}
 	return standing, elapsed, nil
 }
 
-func parseStanding(answer []byte, to geo.Region, log geo.CommitLog) (Standing, error) {
-	var s Standing
+func parseStanding(answer []byte, to geo.Region, log geo.CommitLog) (HolderState, error) {
+	var s HolderState
 	if len(answer) > maxStanding {
 		return s, fmt.Errorf("%w: %d bytes", ErrMessage, len(answer))
 	}
@@ -267,11 +267,11 @@ func parseStanding(answer []byte, to geo.Region, log geo.CommitLog) (Standing, e
 	case s.Region != to:
 		return s, fmt.Errorf("%w: it comes from region %q", ErrMessage, s.Region)
 	case s.Problem != "":
-		return Standing{Region: s.Region, Problem: s.Problem}, nil
+		return HolderState{Region: s.Region, Problem: s.Problem}, nil
 	case s.Origin != (log.Origin == to):
 		return s, fmt.Errorf("%w: it disagrees on which region is the log's origin", ErrMessage)
 	case !s.Exists:
-		return Standing{Region: s.Region, Origin: s.Origin}, nil
+		return HolderState{Region: s.Region, Origin: s.Origin}, nil
 	case s.Extent.First > s.Extent.Last+1:
 		return s, fmt.Errorf("%w: its first offset %d is after its last offset %d", ErrMessage, s.Extent.First, s.Extent.Last)
 	}

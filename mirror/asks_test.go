@@ -76,7 +76,7 @@ func TestInvalidQueryReturnsProblem(t *testing.T) {
 	for name, ask := range map[string]string{
 		"nothing": "", "no JSON": "hello", "no log": `{"log":""}`, "another kind": `{"log":7}`, "endless": `{"log":"` + strings.Repeat("x", maxAsk) + `"}`,
 	} {
-		var got Standing
+		var got HolderState
 		if err := json.Unmarshal(sourcesOf(newMemLog(1)).Answer(t.Context(), []byte(ask)), &got); err != nil || got.Problem == "" || got.Exists {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
@@ -116,7 +116,7 @@ func FuzzStanding(f *testing.F) {
 		if err == nil && s.Exists && s.Extent.Epochs.Validate() != nil {
 			t.Errorf("%+v was accepted", s)
 		}
-		var back Standing
+		var back HolderState
 		if err := json.Unmarshal(sources.Answer(context.Background(), answer), &back); err != nil || back.Region != "us-east" {
 			t.Errorf("%q was answered by %+v (%v)", answer, back, err)
 		}

@@ -15,18 +15,18 @@ const (
 	maxCreditFactor = 3
 )
 
-// Bank is a pool of credit that the links of a node share in addition to their own. A link borrows from it while it
-// lags and the bandwidth-delay product of its path exceeds its own credit. A zero or nil Bank is empty.
-type Bank struct {
+// CreditPool is a pool of credit that the links of a node share in addition to their own. A link borrows from it while it
+// lags and the bandwidth-delay product of its path exceeds its own credit. A zero or nil CreditPool is empty.
+type CreditPool struct {
 	mu        sync.Mutex
 	available uint64 // uncompressed bytes
 }
 
 // NewBank returns a credit pool of the given number of uncompressed bytes.
-func NewBank(bytes uint64) *Bank { return &Bank{available: bytes} }
+func NewBank(bytes uint64) *CreditPool { return &CreditPool{available: bytes} }
 
 // resize changes a share of the pool to wanted, or to as much as is available, and returns its new size.
-func (r *Bank) resize(share, wanted uint64) uint64 {
+func (r *CreditPool) resize(share, wanted uint64) uint64 {
 	if r == nil || share == wanted {
 		return share
 	}

@@ -16,7 +16,7 @@ func longPath(w *world) {
 // A link borrows credit to transfer 24 MB and returns it afterwards.
 func TestLinkBorrowsCreditOnHighLatencyPath(t *testing.T) {
 	t.Parallel()
-	caughtUp := func(bank *Bank) (elapsed time.Duration) {
+	caughtUp := func(bank *CreditPool) (elapsed time.Duration) {
 		inWorld(t, longPath, func(w *world) {
 			w.link.Tune(Tuning{Credit: w.cfg.Credit, Frame: w.cfg.Frame, Codec: w.cfg.Codec, Bank: bank})
 			start, peak := time.Now(), uint64(0)

@@ -19,7 +19,7 @@
 //     link, the holder lost its tail or is missing an offset, or two entries share an offset. It rechecks every few
 //     seconds and resumes automatically once the cause is gone.
 //   - At most LinkConfig.Credit uncompressed bytes are in flight regardless of lag, except for a single larger entry
-//     and for credit that a link on a high-latency path borrows from its node's Bank.
+//     and for credit that a link on a high-latency path borrows from its node's CreditPool.
 //   - A seal is stored in a replica only after the block was verified against it.
 //
 // Entries that the origin's retention removed before they were replicated are not recovered, and a Head may be up to

@@ -72,11 +72,11 @@ func (h *lastHeartbeat) update(head Head, at, session time.Time, beat time.Durat
 
 // summary returns the origin's last known state for a replica that ends at applied. newest is the origin time of the
 // replica's last entry, or 0 if unknown.
-func (h *lastHeartbeat) summary(applied geo.Offset, newest int64, beat time.Duration) geo.LastWord {
+func (h *lastHeartbeat) summary(applied geo.Offset, newest int64, beat time.Duration) geo.LastHeartbeat {
 	if h.at.IsZero() {
-		return geo.LastWord{}
+		return geo.LastHeartbeat{}
 	}
-	w := geo.LastWord{At: h.at, Last: h.head.Last, Unheard: uint64(math.Ceil(h.pace))}
+	w := geo.LastHeartbeat{At: h.at, Last: h.head.Last, Unheard: uint64(math.Ceil(h.pace))}
 	switch {
 	case h.head.Last <= applied:
 		w.Window = beat

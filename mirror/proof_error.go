@@ -15,8 +15,8 @@ type Damage string
 const (
 	// Damaged means that an entry differs from the one that the origin sealed, or cannot be read.
 	Damaged Damage = "damaged"
-	// Lacking means that an entry is missing, and neither the seal nor a Deletion explains it.
-	Lacking Damage = "lacking"
+	// Missing means that an entry is missing, and neither the seal nor a Deletion explains it.
+	Missing Damage = "lacking"
 )
 
 // BlockError indicates that a holder's copy of a block does not match the block's seal. A source receives it instead of
@@ -27,14 +27,14 @@ type BlockError struct {
 	Block   geo.Block
 	At      geo.Region
 	Kind    Damage
-	Missing geo.Ranges // set for Lacking only
+	Missing geo.Ranges // set for Missing only
 	Err     error      // set if an entry cannot be read
 }
 
 func (e *BlockError) Error() string {
 	what := "is corrupt"
 	switch {
-	case e.Kind == Lacking:
+	case e.Kind == Missing:
 		what = fmt.Sprintf("is missing %s from offset %d", geo.Entries(e.Missing.Len()), e.first())
 	case e.Err != nil:
 		what = fmt.Sprintf("cannot be read (%v)", e.Err)

@@ -214,7 +214,7 @@ func TestProveReportsMissingEntryWithoutDeletion(t *testing.T) {
 			log.remove(at)
 			got, err := proveFrom(t, log, 1)
 			var block *BlockError
-			if !errors.As(err, &block) || block.Block != 1 || block.Kind != Lacking || fmt.Sprint(block.Missing) != fmt.Sprint(geo.Ranges{{First: at, Last: at}}) {
+			if !errors.As(err, &block) || block.Block != 1 || block.Kind != Missing || fmt.Sprint(block.Missing) != fmt.Sprint(geo.Ranges{{First: at, Last: at}}) {
 				t.Fatalf("without %d: %v", at, err)
 			}
 			consecutive(t, got, 1, 1024)

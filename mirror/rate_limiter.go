@@ -14,11 +14,11 @@ const (
 	maxLimiterPoll = 50 * time.Millisecond
 )
 
-// Purse is a rate limiter for the combined bandwidth of the links that share it. Received bytes are recorded as a debt,
+// RateLimiter is a rate limiter for the combined bandwidth of the links that share it. Received bytes are recorded as a debt,
 // which is paid off at the configured rate, and only then is new credit granted. The backpressure therefore stops the
 // source's frames without delaying heartbeats. Links with a debt share the rate equally, except for those with
-// priority. A zero or nil Purse sets no limit.
-type Purse struct {
+// priority. A zero or nil RateLimiter sets no limit.
+type RateLimiter struct {
 	mu      sync.Mutex // guards the fields below
 	rate    float64    // wire bytes per second; 0 means no limit
 	links   float64    // number of links that share the rate, with or without a debt
@@ -28,7 +28,7 @@ type Purse struct {
 }
 
 // Set limits the given number of links to a total of rate wire bytes per second. A rate of 0 removes the limit.
-func (p *Purse) Set(rate uint64, links int) {
+func (p *RateLimiter) Set(rate uint64, links int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.rate == float64(rate) && p.links == float64(links) {
@@ -43,7 +43,7 @@ func (p *Purse) Set(rate uint64, links int) {
 }
 
 // updated returns a channel that the next Set closes.
-func (p *Purse) updated() <-chan struct{} {
+func (p *RateLimiter) updated() <-chan struct{} {
 	if p == nil {
 		return nil
 	}
@@ -56,7 +56,7 @@ func (p *Purse) updated() <-chan struct{} {
 }
 
 // refill reduces the debts by the budget that has accrued since the last call. Unused budget is discarded.
-func (p *Purse) refill() {
+func (p *RateLimiter) refill() {
 	now := time.Now()
 	budget := p.rate * now.Sub(p.at).Seconds()
 	p.at = now
@@ -75,7 +75,7 @@ func (p *Purse) refill() {
 	p.share(true, budget-forRest)
 }
 
-func (p *Purse) owed(priority bool) (sum float64) {
+func (p *RateLimiter) owed(priority bool) (sum float64) {
 	for y := range p.debtors {
 		if y.priority == priority {
 			sum += y.debt
@@ -85,7 +85,7 @@ func (p *Purse) owed(priority bool) (sum float64) {
 }
 
 // share divides budget equally among the debtors of one priority, and redistributes any excess.
-func (p *Purse) share(priority bool, budget float64) {
+func (p *RateLimiter) share(priority bool, budget float64) {
 	for budget > 0.5 {
 		n := p.count(priority)
 		if n == 0 {
@@ -106,7 +106,7 @@ func (p *Purse) share(priority bool, budget float64) {
 	}
 }
 
-func (p *Purse) count(priority bool) (n float64) {
+func (p *RateLimiter) count(priority bool) (n float64) {
 	for y := range p.debtors {
 		if y.priority == priority {
 			n++
@@ -115,7 +115,7 @@ func (p *Purse) count(priority bool) (n float64) {
 	return n
 }
 
-// limiterAccount is one link's state in a Purse. It persists across sessions, and the Purse's lock guards its fields.
+// limiterAccount is one link's state in a RateLimiter. It persists across sessions, and the RateLimiter's lock guards its fields.
 type limiterAccount struct {
 	priority bool
 	debt     float64 // wire bytes received and not yet released
@@ -128,7 +128,7 @@ type Allowance struct {
 }
 
 // charge adds received bytes to a link's debt.
-func (p *Purse) charge(y *limiterAccount, bytes uint64) {
+func (p *RateLimiter) charge(y *limiterAccount, bytes uint64) {
 	if p == nil {
 		return
 	}
@@ -145,7 +145,7 @@ func (p *Purse) charge(y *limiterAccount, bytes uint64) {
 }
 
 // setPriority sets whether a link has priority.
-func (p *Purse) setPriority(y *limiterAccount, priority bool) {
+func (p *RateLimiter) setPriority(y *limiterAccount, priority bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.refill()
@@ -153,7 +153,7 @@ func (p *Purse) setPriority(y *limiterAccount, priority bool) {
 }
 
 // status returns a link's debt and allowance.
-func (p *Purse) status(y *limiterAccount) (debt uint64, allowance Allowance) {
+func (p *RateLimiter) status(y *limiterAccount) (debt uint64, allowance Allowance) {
 	if p == nil {
 		return 0, Allowance{}
 	}

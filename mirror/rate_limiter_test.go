@@ -28,7 +28,7 @@ func (w *world) exact(rate float64, span time.Duration) {
 }
 
 // tune adds a rate limiter to the link's settings.
-func (w *world) tune(limiter *Purse) {
+func (w *world) tune(limiter *RateLimiter) {
 	w.link.Tune(Tuning{Credit: w.cfg.Credit, Frame: w.cfg.Frame, Codec: w.cfg.Codec, Purse: limiter})
 }
 
@@ -40,7 +40,7 @@ func TestRateLimitIsExact(t *testing.T) {
 		w.write(4000, 2000)
 		w.narrow(400_000)
 	}, func(w *world) {
-		limiter := new(Purse)
+		limiter := new(RateLimiter)
 		w.tune(limiter)
 		time.Sleep(3 * time.Second)
 		limiter.Set(100_000, 1)
@@ -68,7 +68,7 @@ func TestRateLimitPreventsBurstAfterIdle(t *testing.T) {
 		w.write(10, 2000)
 	}, func(w *world) {
 		w.caughtUp()
-		limiter := new(Purse)
+		limiter := new(RateLimiter)
 		w.tune(limiter)
 		limiter.Set(100_000, 1)
 		time.Sleep(time.Second)
@@ -94,7 +94,7 @@ func TestLinksShareRateLimit(t *testing.T) {
 	}, func(w *world) {
 		w.stopLink()
 		<-w.linkDone
-		limiter := new(Purse)
+		limiter := new(RateLimiter)
 		limiter.Set(rate, links)
 		ctx, stop := context.WithCancel(context.Background())
 		var all []*Link

@@ -45,8 +45,8 @@ type sinkSession struct {
 	welcome  time.Duration   // latency of the Welcome; 0 until it arrives
 	retuned  <-chan struct{} // closed when the link's settings change
 	throttle throttle
-	bank     *Bank  // nil for a fixed credit
-	borrowed uint64 // credit borrowed from the pool
+	bank     *CreditPool // nil for a fixed credit
+	borrowed uint64      // credit borrowed from the pool
 	end      *End
 	group    sync.WaitGroup
 }

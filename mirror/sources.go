@@ -32,7 +32,7 @@ type Sources struct {
 	// if it may. If Strange is nil, every claim is accepted.
 	Strange func(conn Conn, to geo.Region) string
 	// Heard, if not nil, returns the last heartbeat of a log's origin, or nil if there is none.
-	Heard func(geo.CommitLog) *geo.LastWord
+	Heard func(geo.CommitLog) *geo.LastHeartbeat
 	// Ended, if not nil, returns the latest known sample of the origin's last offset and its time.
 	Ended func(context.Context, geo.CommitLog) (last geo.Offset, at time.Time, ok bool)
 	// Flushed reports whether a local log's entries are synced to disk. If it is nil, they are assumed not to be.

@@ -53,7 +53,7 @@ type LinkStatus struct {
 	// Skipped are the offsets between the log's epochs, which have no entries.
 	Skipped geo.Ranges
 	// Heard is the last heartbeat of the log's origin, regardless of the current holder.
-	Heard geo.LastWord
+	Heard geo.LastHeartbeat
 	// Age is an upper bound on the age of the oldest acknowledged entry that the replica is missing. It is based on the
 	// last query to the origin, at Asked, and overestimates by up to the time since then. It is unknown if Asked is
 	// zero.
@@ -83,7 +83,7 @@ func (s *LinkStatus) Lacks() geo.Ranges {
 }
 
 // LastWord returns the origin's last heartbeat, or nil if the link has received none.
-func (s *LinkStatus) LastWord() *geo.LastWord {
+func (s *LinkStatus) LastWord() *geo.LastHeartbeat {
 	if s.Heard.At.IsZero() {
 		return nil
 	}

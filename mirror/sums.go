@@ -146,7 +146,7 @@ func (c blockCheck) judge(ctx context.Context, d *BlockDigests, seal geo.Seal, d
 	case late != nil:
 		return fmt.Errorf("offset %d of %s in %s: %w", missing[0].First, c.Log, c.At, late)
 	}
-	return &BlockError{Log: c.Log, Block: seal.Block, At: c.At, Kind: Lacking, Missing: missing}
+	return &BlockError{Log: c.Log, Block: seal.Block, At: c.At, Kind: Missing, Missing: missing}
 }
 
 func (c blockCheck) accepted(missing geo.Ranges) bool {

@@ -11,10 +11,10 @@ type Tuning struct {
 	Frame  int    // uncompressed bytes per frame
 	Codec  Codec
 	// Bank is the pool from which the link borrows when Credit limits its throughput. If it is nil, Credit is fixed.
-	Bank *Bank
+	Bank *CreditPool
 	// Purse is the rate limiter that the link shares with others, or nil for no limit. First gives the link priority
 	// over those without it.
-	Purse *Purse
+	Purse *RateLimiter
 	First bool
 }
 
@@ -43,7 +43,7 @@ func (l *Link) tuned() (Tuning, <-chan struct{}) {
 // throttle tracks the bytes that a session has received and the rate limiter has not released. It is empty without a
 // rate limit.
 type throttle struct {
-	limiter   *Purse
+	limiter   *RateLimiter
 	account   *limiterAccount
 	allowance Allowance
 	wire      uint64 // wire bytes received

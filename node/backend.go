@@ -21,8 +21,8 @@ type backend struct {
 	*status.Collector
 	events.Archive
 	groupOperations
-	admin.BucketKeeper
-	admin.LaterKeeper
+	admin.BucketService
+	admin.DelayedService
 	admin.QueueOperator
 	admin.ReplicaOperator
 	admin.Retirer
@@ -32,7 +32,7 @@ type backend struct {
 	admin.BacklogCounter
 	entries.Ledger
 	unreplicated.Limits
-	admin.Taker
+	admin.Migrator
 	admin.Saver
 	admin.Reacher
 	admin.Tracer
@@ -69,21 +69,21 @@ func (s statusNode) show(to *admin.Status, held []broker.Held) {
 
 // findings returns the problems that need an operator: copies being rebuilt, nodes missing from the election,
 // configuration that is not applied, mismatched gossip keys, a failing alert webhook, and stalled groups.
-func (s statusNode) findings() (all []admin.Trouble) {
+func (s statusNode) findings() (all []admin.Problem) {
 	n := s.node
-	add := func(kind admin.TroubleKind, texts []string) {
+	add := func(kind admin.ProblemKind, texts []string) {
 		for _, text := range texts {
-			all = append(all, admin.Trouble{Kind: kind, Region: n.cfg.Region, Node: n.cfg.Node, Text: text})
+			all = append(all, admin.Problem{Kind: kind, Region: n.cfg.Region, Node: n.cfg.Node, Text: text})
 		}
 	}
-	add(admin.TroubleLog, n.copies.Problems())
-	add(admin.TroubleRegion, n.lead.Problems())
-	add(admin.TroubleConfiguration, n.settings.Problems(n.cfg.Node))
-	add(admin.TroubleConfiguration, n.users.Problems(n.cfg.Node))
-	add(admin.TroubleConfiguration, n.users.UnknownGroups(n.cfg.Node, groupCatalog{n}.groupNames()))
-	add(admin.TroubleConfiguration, identity.OtherKey(n.cfg.Node, n.members))
+	add(admin.ProblemLog, n.copies.Problems())
+	add(admin.ProblemRegion, n.lead.Problems())
+	add(admin.ProblemConfiguration, n.settings.Problems(n.cfg.Node))
+	add(admin.ProblemConfiguration, n.users.Problems(n.cfg.Node))
+	add(admin.ProblemConfiguration, n.users.UnknownGroups(n.cfg.Node, groupCatalog{n}.groupNames()))
+	add(admin.ProblemConfiguration, identity.OtherKey(n.cfg.Node, n.members))
 	for _, text := range n.alerts.Problems(n.cfg.Node) { // critical, because no other problem can raise an alert
-		all = append(all, admin.Trouble{Kind: admin.TroubleConfiguration, Grave: true, Region: n.cfg.Region, Node: n.cfg.Node, Text: text})
+		all = append(all, admin.Problem{Kind: admin.ProblemConfiguration, Grave: true, Region: n.cfg.Region, Node: n.cfg.Node, Text: text})
 	}
 	return slices.Concat(all, n.lead.Copies(), n.groups.Troubles())
 }
@@ -94,10 +94,10 @@ func (s statusNode) unlisted() []admin.Unlisted {
 	if n.users == nil {
 		return nil
 	}
-	all := admin.Unlisted{Region: n.cfg.Region, Node: n.cfg.Node, Refuses: n.users.Now().RefusesUnlisted(), Came: []admin.Visitor{}, Refused: []admin.Visitor{}}
+	all := admin.Unlisted{Region: n.cfg.Region, Node: n.cfg.Node, Refuses: n.users.Now().RefusesUnlisted(), Came: []admin.UnlistedClient{}, Refused: []admin.UnlistedClient{}}
 	all.Unrestricted = n.users.Now().Unrestricted()
 	for _, v := range n.broker.Visitors() {
-		client := admin.Visitor{Address: v.Address, Client: v.Client, User: v.User, Certificate: v.Certificate, Reason: v.Refused, Last: v.Last}
+		client := admin.UnlistedClient{Address: v.Address, Client: v.Client, User: v.User, Certificate: v.Certificate, Reason: v.Refused, Last: v.Last}
 		if v.Refused == "" {
 			all.Came = append(all.Came, client)
 		} else {

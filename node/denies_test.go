@@ -45,7 +45,7 @@ func TestExcludedRegionIsDeniedLog(t *testing.T) {
 		t.Error("an excluded region holds a replica")
 	}
 	for _, problem := range admin.Judge(w.nodes["ap-south"].Backend().Local()).Troubles {
-		if problem.Kind == admin.TroubleLink && problem.Log == "ORDERS@us-east" && strings.Contains(problem.Text, "remove ap-south from the log's regions") {
+		if problem.Kind == admin.ProblemLink && problem.Log == "ORDERS@us-east" && strings.Contains(problem.Text, "remove ap-south from the log's regions") {
 			return
 		}
 	}

@@ -52,7 +52,7 @@ func (n *Node) Backend() Backend { return n.backend() }
 type Backend = backend
 
 // Decide injects a decision about a region.
-func (n *Node) Decide(s states.Standing) { n.decisions.Apply(s) }
+func (n *Node) Decide(s states.Decision) { n.decisions.Apply(s) }
 
 // RecordQueues records a new queue layout without applying it, as if the node had crashed.
 func (n *Node) RecordQueues(ctx context.Context, log geo.LogName, s geo.Spread) error {

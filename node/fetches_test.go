@@ -234,7 +234,7 @@ func TestFilteredFetchOnReplica(t *testing.T) {
 	}
 	w.stops["us-east"]()
 	for _, region := range []geo.Region{"eu-west", "ap-south"} {
-		w.nodes[region].Decide(decided.Standing{Region: "us-east", State: decided.Down, Term: 1, StandIn: "eu-west"})
+		w.nodes[region].Decide(decided.Decision{Region: "us-east", State: decided.Down, Term: 1, StandIn: "eu-west"})
 	}
 	var all []string
 	for len(all) < 2 {

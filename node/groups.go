@@ -13,7 +13,7 @@ import (
 
 // groupOperations is the admin API of consumer groups.
 type groupOperations interface {
-	admin.GroupKeeper
+	admin.GroupService
 	admin.GroupRecoverer
 	admin.GroupAdopter
 }

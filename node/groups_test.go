@@ -291,7 +291,7 @@ func TestGroupFailoverAndFailback(t *testing.T) {
 	w.join("eu-west", "BILLING", did)
 	w.join("ap-south", "BILLING", did)
 	for _, region := range []geo.Region{"eu-west", "ap-south"} {
-		w.nodes[region].Decide(decided.Standing{Region: "us-east", State: decided.Down, Term: 1, StandIn: "eu-west"})
+		w.nodes[region].Decide(decided.Decision{Region: "us-east", State: decided.Down, Term: 1, StandIn: "eu-west"})
 	}
 	lost := time.Now()
 	geotest.Await(t, 10*time.Second, func(context.Context) error {
@@ -307,7 +307,7 @@ func TestGroupFailoverAndFailback(t *testing.T) {
 	w.await("us-east")
 	w.join("us-east", "BILLING", did)
 	for _, region := range threeRegions {
-		w.nodes[region].Decide(decided.Standing{Region: "us-east", State: decided.Up, Term: 2, StandIn: "us-east"})
+		w.nodes[region].Decide(decided.Decision{Region: "us-east", State: decided.Up, Term: 2, StandIn: "us-east"})
 	}
 	geotest.Await(t, 30*time.Second, func(ctx context.Context) error {
 		all, _ := w.nodes["ap-south"].Backend().Groups(ctx)
@@ -729,7 +729,7 @@ func TestStalledGroupIsReportedBeforeFailback(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, region := range threeRegions {
-		w.nodes[region].Decide(decided.Standing{Region: "us-east", State: decided.Returning, Term: 1, StandIn: "eu-west"})
+		w.nodes[region].Decide(decided.Decision{Region: "us-east", State: decided.Returning, Term: 1, StandIn: "eu-west"})
 	}
 	w.join("us-east", "BILLING", &work{done: map[string][]geo.Region{}})
 	geotest.Await(t, 20*time.Second, func(ctx context.Context) error {

@@ -173,7 +173,7 @@ func (n *Node) serves(id geo.CommitLog) bool {
 }
 
 // lastHeartbeat returns the last heartbeat received from the origin of another region's log.
-func (n *Node) lastHeartbeat(id geo.CommitLog) *geo.LastWord {
+func (n *Node) lastHeartbeat(id geo.CommitLog) *geo.LastHeartbeat {
 	if d := n.workers.of(id); d != nil && !d.IsOwn() {
 		s := d.Link.Status()
 		return s.LastWord()

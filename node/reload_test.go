@@ -40,7 +40,7 @@ func (w *deployment) awaitConfigProblem(at geo.Region, text string) {
 	geotest.Await(w.t, startTimeout, func(context.Context) error {
 		var all []string
 		for _, f := range w.nodes[at].Backend().Local().Findings {
-			if f.Kind == admin.TroubleConfiguration {
+			if f.Kind == admin.ProblemConfiguration {
 				all = append(all, f.Text)
 			}
 		}

@@ -86,7 +86,7 @@ func TestMaxUnreplicatedAppliesBackpressure(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer answer.Body.Close()
-		return answer.Header.Get(gateway.BrakeHeader)
+		return answer.Header.Get(gateway.ThrottleHeader)
 	}
 	if b := backpressure(); b != "" {
 		t.Errorf("producers are held back from the start: %s", b)

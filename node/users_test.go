@@ -75,7 +75,7 @@ func TestUsersFileReload(t *testing.T) {
 		geotest.Await(t, startTimeout, func(context.Context) error {
 			st := east.Backend().Local()
 			for _, found := range st.Findings {
-				if text != "" && found.Kind == admin.TroubleConfiguration && strings.Contains(found.Text, text) {
+				if text != "" && found.Kind == admin.ProblemConfiguration && strings.Contains(found.Text, text) {
 					return nil
 				}
 			}

@@ -109,7 +109,7 @@ func (w *deployment) command(ctx context.Context, args ...string) error {
 }
 
 // decided returns the first region's state as known to the second.
-func (w *deployment) decided(ctx context.Context) (s states.Standing, err error) {
+func (w *deployment) decided(ctx context.Context) (s states.Decision, err error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, w.nodes[1].Admin+"/api/v1/regions", nil)
 	if err != nil {
 		return s, err
@@ -120,7 +120,7 @@ func (w *deployment) decided(ctx context.Context) (s states.Standing, err error)
 	}
 	defer response.Body.Close()
 	var result struct {
-		Regions []struct{ Standing states.Standing }
+		Regions []struct{ Standing states.Decision }
 	}
 	if err := json.NewDecoder(response.Body).Decode(&result); err != nil {
 		return s, err

@@ -16,8 +16,8 @@ const (
 	maxNameLen = 100
 )
 
-// Visitor is a client that connected, or tried to, without being listed as a user.
-type Visitor struct {
+// UnlistedClient is a client that connected, or tried to, without being listed as a user.
+type UnlistedClient struct {
 	// Address is the client's host, or that of its gateway.
 	Address string
 	// Client is the connection name, User the login name, and Certificate the subject of its certificate. Each may be
@@ -39,11 +39,11 @@ type visit struct {
 }
 
 // visits records when each unlisted client was last seen.
-type visits map[Visitor]time.Time // keys have a zero Last
+type visits map[UnlistedClient]time.Time // keys have a zero Last
 
 // visitor returns v without the details that differ between connections of one client.
-func (v visit) visitor(refused string) Visitor {
-	return Visitor{Address: v.address, Client: clip(v.client), User: clip(v.user), Certificate: clip(v.certificate), Refused: refused}
+func (v visit) visitor(refused string) UnlistedClient {
+	return UnlistedClient{Address: v.address, Client: clip(v.client), User: clip(v.user), Certificate: clip(v.certificate), Refused: refused}
 }
 
 func clip(text string) string { return text[:min(len(text), maxNameLen)] }
@@ -74,7 +74,7 @@ func (vs visits) evict() {
 }
 
 // Seen returns the unlisted clients of the last 24 hours, newest first.
-func (l *Logins) Seen() (all []Visitor) {
+func (l *Logins) Seen() (all []UnlistedClient) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.prune()
@@ -91,7 +91,7 @@ func (l *Logins) Seen() (all []Visitor) {
 		who.Last = at
 		all = append(all, who)
 	}
-	slices.SortFunc(all, func(a, b Visitor) int {
+	slices.SortFunc(all, func(a, b UnlistedClient) int {
 		return cmp.Or(b.Last.Compare(a.Last), cmp.Compare(a.Address+a.Client+a.User+a.Certificate, b.Address+b.Client+b.User+b.Certificate))
 	})
 	return all

@@ -26,7 +26,7 @@
 //	the subscribers of a subject        listeners.go    TestServerSublistLayout
 //	subscriptions of connections        subscribers.go  TestSubscribersExcludeStreams
 //	removing imports                    imports.go      TestServerFunctionSignatures
-//	delivering messages to clients      courier.go      TestServerFunctionSignatures
+//	delivering messages to clients      sender.go       TestServerFunctionSignatures
 //	receiving messages in process       subscribe.go    TestServerFunctionSignatures, TestSubscribeReceivesMessagesInProcess
 //	the reason for rejecting a client   refusal.go      TestServerFunctionSignatures
 //	election timeouts                   election.go     TestServerElectionVariablesExist

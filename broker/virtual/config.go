@@ -74,8 +74,8 @@ type Catalog interface {
 	DeleteGroup(ctx context.Context, name string) error
 }
 
-// Courier delivers messages to clients as JetStream does.
-type Courier interface {
+// Sender delivers messages to clients as JetStream does.
+type Sender interface {
 	// Hears reports whether any subscription matches the subject.
 	Hears(subject string) bool
 	// Bound reports whether there is a subscription to exactly this subject, in this queue group if one is given.
@@ -88,8 +88,8 @@ type Courier interface {
 type Broker interface {
 	// Dial opens a connection as the agent.
 	Dial(ctx context.Context, name string) (*wire.Conn, error)
-	// Courier returns the current Courier, which changes when the stream that it is attached to is removed.
-	Courier() (Courier, error)
+	// Sender returns the current Sender, which changes when the stream that it is attached to is removed.
+	Sender() (Sender, error)
 	// Intercept routes the requests for a stream name to the Server, and returns the prefixes under which its pull requests arrive.
 	Intercept(name string) (pullPrefixes []string, err error)
 	// Holds reports whether pull requests for a consumer are held back because another region works on its stream.

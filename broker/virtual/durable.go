@@ -234,7 +234,7 @@ func (s durables) nameGroup(stream *Stream, consumer string) (string, error) {
 func (s durables) compare(stream *Stream, g *group.Definition, request *server.CreateConsumerRequest, topics geo.Topics) (unchanged bool, err error) {
 	old, cfg := configOf(stream, g), &request.Config
 	moved := old.DeliverSubject != "" && old.DeliverSubject != cfg.DeliverSubject
-	if courier, err := s.cfg.Broker.Courier(); moved && err == nil && courier.Bound(old.DeliverSubject, old.DeliverGroup) {
+	if courier, err := s.cfg.Broker.Sender(); moved && err == nil && courier.Bound(old.DeliverSubject, old.DeliverGroup) {
 		return false, server.NewJSConsumerNameExistError()
 	}
 	if !g.Managed() {
@@ -307,7 +307,7 @@ func (s durables) groupInfo(ctx context.Context, stream *Stream, g *group.Defini
 	if one := s.session(stream, name); one != nil {
 		total.NumWaiting = one.numWaiting()
 	}
-	if courier, err := s.cfg.Broker.Courier(); err == nil && cfg.DeliverSubject != "" {
+	if courier, err := s.cfg.Broker.Sender(); err == nil && cfg.DeliverSubject != "" {
 		total.PushBound = courier.Bound(cfg.DeliverSubject, cfg.DeliverGroup)
 	}
 	return total

@@ -23,7 +23,7 @@ const (
 
 // tick follows changes of clients, groups and parts, and closes a session that is no longer used.
 func (s *session) tick() {
-	courier, err := s.srv.cfg.Broker.Courier()
+	courier, err := s.srv.cfg.Broker.Sender()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {

@@ -48,7 +48,7 @@ func (m *groupMonitor) tick(ctx context.Context) (busy bool) {
 // bind starts delivery if a client is subscribed to the consumer's deliver subject.
 func (m *groupMonitor) bind(client *group.Client, cfg *server.ConsumerConfig) {
 	stream, ok := m.srv.stream(client.Stream)
-	courier, err := m.srv.cfg.Broker.Courier()
+	courier, err := m.srv.cfg.Broker.Sender()
 	if !ok || err != nil || !courier.Bound(cfg.DeliverSubject, cfg.DeliverGroup) {
 		return
 	}

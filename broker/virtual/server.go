@@ -251,7 +251,7 @@ func (s *Server) openSession(stream Stream, name string, e *ephemeral) (*session
 	if existing != nil {
 		existing.close(statusLeadershipChange)
 	}
-	courier, err := s.cfg.Broker.Courier()
+	courier, err := s.cfg.Broker.Sender()
 	if err != nil {
 		return nil, err
 	}

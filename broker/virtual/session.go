@@ -23,7 +23,7 @@ type session struct {
 	ephemeral *ephemeral // nil for other consumers
 
 	mu      sync.Mutex
-	courier Courier
+	courier Sender
 	closed  bool
 	// resolved is set once the consumer is known. Then either forward is set, or cfg and the sources are valid.
 	resolved bool

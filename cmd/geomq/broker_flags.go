@@ -37,7 +37,7 @@ type brokers struct {
 	plaintext bool
 	credentials
 	// regionStatus is the region's failover state.
-	regionStatus states.Standing
+	regionStatus states.Decision
 	admins       []string // admin URLs of all known nodes
 }
 

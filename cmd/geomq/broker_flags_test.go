@@ -29,7 +29,7 @@ func TestDrainedRegionIsExplained(t *testing.T) {
 	for state, want := range map[states.State]string{states.Up: "", states.Returning: "", states.Drained: "geomq failback us-east"} {
 		st := &admin.Status{Regions: []admin.Region{{
 			Name: "us-east", Nodes: []admin.Node{{Name: "us-east-1", NATS: "nats://a", Answering: true}},
-			Standing: states.Standing{Region: "us-east", State: state, StandIn: "eu-west"},
+			Standing: states.Decision{Region: "us-east", State: state, StandIn: "eu-west"},
 		}}}
 		to, err := brokersOf(st, "us-east")
 		if err != nil {

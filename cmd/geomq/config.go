@@ -129,8 +129,8 @@ func sendTestAlert(ctx context.Context, cfg *configs.Config) error {
 	if cfg.Alerts.Webhook == "" {
 		return usagef("--alert: the file has no alerts.webhook")
 	}
-	nothing := admin.Trouble{Region: cfg.Region, Node: cfg.Node, Text: "this is a test alert from geomq; no action is needed"}
-	m := alerts.Message{At: time.Now(), Region: cfg.Region, Node: cfg.Node, Alerts: []alerts.Alert{{ID: alerts.TestID, Over: true, Trouble: nothing}}}
+	nothing := admin.Problem{Region: cfg.Region, Node: cfg.Node, Text: "this is a test alert from geomq; no action is needed"}
+	m := alerts.Message{At: time.Now(), Region: cfg.Region, Node: cfg.Node, Alerts: []alerts.Alert{{ID: alerts.TestID, Over: true, Problem: nothing}}}
 	if err := alerts.Send(ctx, cfg.Alerts, m); err != nil {
 		return fmt.Errorf("alerts.webhook: %w", err)
 	}

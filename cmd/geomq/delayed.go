@@ -50,7 +50,7 @@ contacted region has; for other logs, use --admin with a node that has them.`,
 			if err != nil {
 				return err
 			}
-			list, err := queryAny(cmd.Context(), d, func(n *admin.Client) (admin.LaterList, error) {
+			list, err := queryAny(cmd.Context(), d, func(n *admin.Client) (admin.DelayedList, error) {
 				return n.Later(cmd.Context(), strings.Join(args, ""), limit)
 			})
 			switch {
@@ -73,7 +73,7 @@ contacted region has; for other logs, use --admin with a node that has them.`,
 	return cmd
 }
 
-func delayedTable(messages []admin.LaterMessage) *table.Table {
+func delayedTable(messages []admin.DelayedMessage) *table.Table {
 	t := table.New(table.Column{Title: "MESSAGE"}, table.Column{Title: "SUBJECT", Spare: 1}, table.Column{Title: "DUE"})
 	for _, m := range messages {
 		due := formatTime(m.Due)
@@ -107,7 +107,7 @@ type delayedState struct {
 }
 
 func fetchDelayedState(ctx context.Context, d *deployment, stream string, offset geo.Offset) delayedState {
-	list, err := queryAny(ctx, d, func(n *admin.Client) (admin.LaterList, error) {
+	list, err := queryAny(ctx, d, func(n *admin.Client) (admin.DelayedList, error) {
 		return n.Later(ctx, fmt.Sprintf("%s/%d", stream, offset), 1)
 	})
 	switch {

@@ -149,7 +149,7 @@ func (r *fakeRegion) Local() admin.Status {
 func (r *fakeRegion) Regions() []admin.Region { return r.Local().Regions }
 func (r *fakeRegion) Links() []admin.Link     { return r.Local().Links }
 
-func (r *fakeRegion) Brakes() []gateway.Brake { return nil }
+func (r *fakeRegion) Brakes() []gateway.Throttle { return nil }
 
 func (r *fakeRegion) Lease() (time.Duration, bool) { return 0, false }
 

@@ -14,7 +14,7 @@ import (
 	"geomq/geo/group"
 )
 
-// Groups implements admin.GroupKeeper.
+// Groups implements admin.GroupService.
 func (r *fakeRegion) Groups(context.Context) ([]admin.Group, error) {
 	return []admin.Group{{
 		Name: "BILLING", Topic: "orders.created.*", Scope: group.Once, AckWaitSeconds: 30, BackoffSeconds: []float64{1, 60}, MaxDeliver: 5, MaxAckPending: 1000,
@@ -25,27 +25,27 @@ func (r *fakeRegion) Groups(context.Context) ([]admin.Group, error) {
 	}}, nil
 }
 
-// CreateGroup implements admin.GroupKeeper.
+// CreateGroup implements admin.GroupService.
 func (r *fakeRegion) CreateGroup(_ context.Context, o admin.CreateGroupOrder, report admin.Report) (admin.Outcome, error) {
 	return r.execute(o, report)
 }
 
-// DeleteGroup implements admin.GroupKeeper.
+// DeleteGroup implements admin.GroupService.
 func (r *fakeRegion) DeleteGroup(_ context.Context, o admin.DeleteGroupOrder, report admin.Report) (admin.Outcome, error) {
 	return r.execute(o, report)
 }
 
-// ResetGroup implements admin.GroupKeeper.
+// ResetGroup implements admin.GroupService.
 func (r *fakeRegion) ResetGroup(_ context.Context, o admin.ResetGroupOrder, report admin.Report) (admin.Outcome, error) {
 	return r.execute(o, report)
 }
 
-// RepublishDead implements admin.GroupKeeper.
+// RepublishDead implements admin.GroupService.
 func (r *fakeRegion) RepublishDead(_ context.Context, o admin.RepublishDeadOrder, report admin.Report) (admin.Outcome, error) {
 	return r.execute(o, report)
 }
 
-// DeadLetters implements admin.GroupKeeper.
+// DeadLetters implements admin.GroupService.
 func (r *fakeRegion) DeadLetters(_ context.Context, name string, limit int) ([]admin.DeadLetter, error) {
 	letter := admin.DeadLetter{Log: "ORDERS-DLQ@eu-west", Offset: 4, From: "ORDERS@us-east/17", Subject: "orders.created.1", Region: "eu-west", Time: noon, Deliveries: 5}
 	if name == "FLOODED" {

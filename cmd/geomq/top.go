@@ -52,7 +52,7 @@ func copyTable(st *admin.Status, history admin.LagHistory) *table.Table {
 	)
 	for _, c := range st.Desk().Copies {
 		entries, bytes := table.Count(c.LagEntries), table.Bytes(c.LagBytes)
-		if c.State == admin.LinkUnheard {
+		if c.State == admin.LinkUnreachable {
 			entries, bytes = table.Unknown, table.Unknown
 		}
 		curve := ""
@@ -67,14 +67,14 @@ func copyTable(st *admin.Status, history admin.LagHistory) *table.Table {
 
 // copyState summarizes the state of a replica. If its origin is unreachable, it has everything that other replicas
 // have, but may be missing messages that only the origin has.
-func copyState(st *admin.Status, c admin.DeskCopy) table.Cell {
+func copyState(st *admin.Status, c admin.DashboardLinks) table.Cell {
 	unreachable := slices.ContainsFunc(st.Regions, func(r admin.Region) bool {
 		return r.Name == c.From && (r.State == admin.RegionUnreachable || r.State == admin.RegionUnknown)
 	})
 	switch {
 	case c.Halted > 0:
 		return table.Cell{Text: string(admin.LinkHalted), Style: term.Bad}
-	case c.State == admin.LinkUnheard:
+	case c.State == admin.LinkUnreachable:
 		return table.Cell{Text: "unreachable", Style: term.Bad}
 	case c.Paused > 0:
 		return table.Cell{Text: admin.LinkPaused, Style: term.Warn}

@@ -67,7 +67,7 @@ func TestVerifyIsIncompleteWhileARegionIsUnreachable(t *testing.T) {
 	d.regions["ap-south"].stop()
 	for _, r := range d.regions {
 		r.change = func(st *admin.Status) {
-			st.Regions[2].Standing = states.Standing{Region: "ap-south", State: states.Down, StandIn: "us-east"}
+			st.Regions[2].Standing = states.Decision{Region: "ap-south", State: states.Down, StandIn: "us-east"}
 		}
 	}
 	r := runAgainst(t, d, "verify")

@@ -8,8 +8,8 @@ import (
 	"sync"
 )
 
-// Stranger is a peer that was rejected because of its certificate.
-type Stranger struct {
+// Rejection is a peer that was rejected because of its certificate.
+type Rejection struct {
 	// Host is the peer's address.
 	Host string
 	// Why is the reason, as a clause. It is stable across repeated rejections.
@@ -22,7 +22,7 @@ const maxRejections = 100
 // rejections holds the rejected peers that have not been reported yet. The zero value is ready to use.
 type rejections struct {
 	mu    sync.Mutex // guards peers
-	peers []Stranger
+	peers []Rejection
 }
 
 // Refused records that the peer at address was rejected with err. If err is not a certificate error, it records nothing
@@ -38,14 +38,14 @@ func (id *Identity) Refused(address string, err error) bool {
 	}
 	id.strangers.mu.Lock()
 	defer id.strangers.mu.Unlock()
-	if s := (Stranger{Host: host, Why: why}); len(id.strangers.peers) < maxRejections && !slices.Contains(id.strangers.peers, s) {
+	if s := (Rejection{Host: host, Why: why}); len(id.strangers.peers) < maxRejections && !slices.Contains(id.strangers.peers, s) {
 		id.strangers.peers = append(id.strangers.peers, s)
 	}
 	return true
 }
 
 // Strangers returns the peers rejected since the last call.
-func (id *Identity) Strangers() []Stranger {
+func (id *Identity) Strangers() []Rejection {
 	id.strangers.mu.Lock()
 	defer id.strangers.mu.Unlock()
 	peers := id.strangers.peers

@@ -30,7 +30,7 @@ func TestRejectionsAreParsedFromServerLogs(t *testing.T) {
 		t.Error("a network error is recorded as a rejected certificate")
 	}
 	came := id.Strangers()
-	for _, s := range []Stranger{
+	for _, s := range []Rejection{
 		{"127.0.0.1", "its certificate is not signed by a CA in tls.ca (CN=app)"},
 		{"2001:db8::1", "its certificate is not signed by a CA in tls.ca (CN=app)"},
 		{"10.0.0.7", "its certificate has expired"},

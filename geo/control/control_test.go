@@ -56,8 +56,8 @@ func TestGateHoldsRecordUntilLogCatchesUp(t *testing.T) {
 	g.Add(Placed{Record: record("c", "ORDERS@us-east", 10)}) // after a held record of the same log
 	g.Add(Placed{Record: record("d", "ELSEWHERE@us-east", 99)})
 	at := geo.Offset(49)
-	standing := func(log string) Standing {
-		return Standing{Held: log == "ORDERS@us-east", Last: at, Epochs: geo.FirstEpochs()}
+	standing := func(log string) Position {
+		return Position{Held: log == "ORDERS@us-east", Last: at, Epochs: geo.FirstEpochs()}
 	}
 	if got := texts(records(g.Release(standing))); got != "b d" {
 		t.Errorf("released %q while the log stands at 49", got)
@@ -78,7 +78,7 @@ func TestGateReleasesAllRecordsInLogOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var g Gate
 		ends := map[string]geo.Offset{}
-		standing := func(log string) Standing { return Standing{Held: true, Last: ends[log], Epochs: geo.FirstEpochs()} }
+		standing := func(log string) Position { return Position{Held: true, Last: ends[log], Epochs: geo.FirstEpochs()} }
 		added, released := map[string][]string{}, map[string][]string{}
 		for i := range rapid.IntRange(1, 60).Draw(t, "steps") {
 			log := rapid.SampledFrom([]string{"A@x", "B@x", ""}).Draw(t, "log")

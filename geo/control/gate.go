@@ -2,8 +2,8 @@ package control
 
 import "geomq/geo"
 
-// Standing is this region's position in a log.
-type Standing struct {
+// Position is this region's position in a log.
+type Position struct {
 	// Held is false if this region does not store the log. Records about it are then released at once.
 	Held   bool
 	Last   geo.Offset
@@ -11,7 +11,7 @@ type Standing struct {
 }
 
 // reached reports whether the log has reached both the offset and the epoch of r.
-func (s Standing) reached(r Record) bool {
+func (s Position) reached(r Record) bool {
 	return !s.Held || s.Last >= r.Offset && s.Epochs.Latest().Number >= r.Epoch
 }
 
@@ -35,7 +35,7 @@ func (g *Gate) Held() int { return len(g.held) }
 
 // Release removes and returns the records that are now visible, in order. standing returns this region's position in a
 // log.
-func (g *Gate) Release(standing func(log string) Standing) []Placed {
+func (g *Gate) Release(standing func(log string) Position) []Placed {
 	var released, kept []Placed
 	waits := map[string]bool{}
 	for _, r := range g.held {

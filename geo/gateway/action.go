@@ -48,8 +48,8 @@ const (
 	CauseClient Cause = "client"
 	// CauseBackend means that the backend closed the connection.
 	CauseBackend Cause = "backend"
-	// CauseStranger means that the client did not complete the NATS handshake in time.
-	CauseStranger Cause = "stranger"
+	// CauseHandshake means that the client did not complete the NATS handshake in time.
+	CauseHandshake Cause = "stranger"
 	// CauseNone means that no backend became available in time.
 	CauseNone Cause = "no-backend"
 	// CauseLimit means that Config.MaxConnections was reached.
@@ -63,6 +63,6 @@ func (c Cause) urgent() bool { return c == CauseDead || c == CauseFenced || c ==
 func Causes() []Cause {
 	return []Cause{
 		CauseDead, CauseFenced, CauseLapsed, CauseDrained, CauseUnready, CauseHome, CauseShutdown,
-		CauseClient, CauseBackend, CauseStranger, CauseNone, CauseLimit,
+		CauseClient, CauseBackend, CauseHandshake, CauseNone, CauseLimit,
 	}
 }

@@ -29,12 +29,12 @@ type Backend struct {
 	Preference int
 }
 
-// Standing is a backend's status according to the Directory, independent of probes.
-type Standing int
+// Availability is a backend's status according to the Directory, independent of probes.
+type Availability int
 
 const (
 	// Serving is the normal status.
-	Serving Standing = iota
+	Serving Availability = iota
 	// Draining means that the backend gets no new clients, and existing ones are moved gradually.
 	Draining
 	// Fenced means that the backend must not be used. All connections are closed at once.
@@ -47,8 +47,8 @@ const (
 // Entry is a backend and its status in a Directory.
 type Entry struct {
 	Backend
-	Standing Standing
-	// Why is the human-readable reason for a Standing other than Serving.
+	Standing Availability
+	// Why is the human-readable reason for an Availability other than Serving.
 	Why string
 	// Until is when the backend's write lease expires unless a later Entry renews it. It is zero if the backend needs
 	// no lease.

@@ -34,7 +34,7 @@ func TestCacheExpiresAndLimitsRemoteBackends(t *testing.T) {
 func TestRegionStateAppliesToBackends(t *testing.T) {
 	var b Cache
 	b.Note(time.Unix(1e9, 0), "us-east", []Backend{east(1), west(1)})
-	for state, want := range map[states.State]Standing{
+	for state, want := range map[states.State]Availability{
 		states.Up: Serving, states.Suspect: Serving, states.Down: Returning, states.Joining: Returning,
 		states.Returning: Returning, states.Draining: Draining, states.Drained: Draining,
 	} {

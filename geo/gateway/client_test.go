@@ -155,7 +155,7 @@ func TestNonNATSClientsAreRejected(t *testing.T) {
 	}
 	await(t, 5*time.Second, func() error {
 		row := g.row("a")
-		if row.Closed[gateway.CauseStranger] != 5 || row.Connections != 0 {
+		if row.Closed[gateway.CauseHandshake] != 5 || row.Connections != 0 {
 			return fmt.Errorf("counted are %v, %d are open", row.Closed, row.Connections)
 		}
 		return nil

@@ -19,7 +19,7 @@
 //   - One lost probe moves no clients. A flapping backend must stay healthy for increasing periods before it is used
 //     again. Time during which the gateway itself was paused does not count against backends.
 //   - Clients cannot discover addresses that bypass the gateway; see below.
-//   - Publishers are throttled when a region requests it (see Brake), so that they do not outrun replication. Consumers
+//   - Publishers are throttled when a region requests it (see Throttle), so that they do not outrun replication. Consumers
 //     are not throttled.
 //   - A geomq broker never authenticates a client by the gateway's certificate: a gateway that terminates TLS names the
 //     client's certificate in CONNECT (see users.Forwarded).

@@ -32,8 +32,8 @@ type Missed struct {
 	Why     string
 }
 
-// Told reports a readiness response from a backend's admin API.
-type Told struct {
+// Readiness reports a readiness response from a backend's admin API.
+type Readiness struct {
 	Backend string
 	Ready   bool
 	Why     string // why it is not ready
@@ -51,12 +51,12 @@ type Closed struct{ Backend string }
 // Tick advances the time. It is sent every Terms.Beat.
 type Tick struct{}
 
-func (Listed) event()   {}
-func (Answered) event() {}
-func (Flowed) event()   {}
-func (Refused) event()  {}
-func (Missed) event()   {}
-func (Told) event()     {}
-func (Opened) event()   {}
-func (Closed) event()   {}
-func (Tick) event()     {}
+func (Listed) event()    {}
+func (Answered) event()  {}
+func (Flowed) event()    {}
+func (Refused) event()   {}
+func (Missed) event()    {}
+func (Readiness) event() {}
+func (Opened) event()    {}
+func (Closed) event()    {}
+func (Tick) event()      {}

@@ -77,7 +77,7 @@ func (r *readiness) advance(elapsed, hysteresis time.Duration) {
 func (r *readiness) refuses() bool { return r.known && !r.accepted }
 
 // updateReadiness records a response from the backend's admin API.
-func (h *health) updateReadiness(e Told) {
+func (h *health) updateReadiness(e Readiness) {
 	h.ready.report(e.Ready, e.Why)
 	h.lease, h.awake = e.Until, 0
 }

@@ -34,15 +34,15 @@ func argument(line, op []byte) ([]byte, bool) {
 	return bytes.TrimSpace(line[len(op):]), true
 }
 
-// parseInfo reads an INFO line. The error wraps ErrStranger.
+// parseInfo reads an INFO line. The error wraps ErrProtocol.
 func parseInfo(line []byte) (info, error) {
 	var parsed info
 	text, ok := argument(line, infoOp)
 	if !ok || !bytes.HasPrefix(text, []byte("{")) {
-		return info{}, fmt.Errorf("%w: the backend begins with %s", ErrStranger, excerpt(line))
+		return info{}, fmt.Errorf("%w: the backend begins with %s", ErrProtocol, excerpt(line))
 	}
 	if err := json.Unmarshal(text, &parsed); err != nil {
-		return info{}, fmt.Errorf("%w: the backend's INFO: %w", ErrStranger, err)
+		return info{}, fmt.Errorf("%w: the backend's INFO: %w", ErrProtocol, err)
 	}
 	return parsed, nil
 }
@@ -89,12 +89,12 @@ func quietConnect(line []byte) []byte {
 }
 
 // forwardConnect returns a client's CONNECT line with the gateway's statement about the client in place of any
-// that the client sent. For any other line it returns an error that wraps ErrStranger.
+// that the client sent. For any other line it returns an error that wraps ErrProtocol.
 func forwardConnect(line []byte, statement string) ([]byte, error) {
 	const field = "proxy_sig"
 	text, ok := argument(line, connectOp)
 	if !ok {
-		return nil, fmt.Errorf("%w: it begins with %s instead of CONNECT", ErrStranger, excerpt(line))
+		return nil, fmt.Errorf("%w: it begins with %s instead of CONNECT", ErrProtocol, excerpt(line))
 	}
 	return rewrite("CONNECT", text, func(fields map[string]json.RawMessage) {
 		maps.DeleteFunc(fields, func(name string, _ json.RawMessage) bool { return strings.EqualFold(name, field) })
@@ -106,7 +106,7 @@ func forwardConnect(line []byte, statement string) ([]byte, error) {
 func rewrite(op string, text []byte, change func(map[string]json.RawMessage)) ([]byte, error) {
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(text, &fields); err != nil || fields == nil {
-		return nil, fmt.Errorf("%w: %s is followed by %s", ErrStranger, op, excerpt(text))
+		return nil, fmt.Errorf("%w: %s is followed by %s", ErrProtocol, op, excerpt(text))
 	}
 	change(fields)
 	var b bytes.Buffer
@@ -114,7 +114,7 @@ func rewrite(op string, text []byte, change func(map[string]json.RawMessage)) ([
 	encoder := json.NewEncoder(&b)
 	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(fields); err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", ErrStranger, op, err)
+		return nil, fmt.Errorf("%w: %s: %w", ErrProtocol, op, err)
 	}
 	b.Truncate(b.Len() - 1) // the encoder's line feed
 	b.WriteString("\r\n")

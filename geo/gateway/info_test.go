@@ -51,7 +51,7 @@ func TestLinesHandlesShortReadsAndLongLines(t *testing.T) {
 		t.Errorf("%v, rest %q", err, in.rest())
 	}
 	endless := lines{from: endlessly('x')}
-	if _, err := endless.next(); !errors.Is(err, ErrStranger) || cap(endless.buffer) > maxLineLength {
+	if _, err := endless.next(); !errors.Is(err, ErrProtocol) || cap(endless.buffer) > maxLineLength {
 		t.Errorf("%v with a buffer of %d", err, cap(endless.buffer))
 	}
 }

@@ -18,7 +18,7 @@ type lines struct {
 }
 
 // next returns the next line, its line feed included; it is valid until the next
-// call. A line that is too long gives an error wrapping ErrStranger.
+// call. A line that is too long gives an error wrapping ErrProtocol.
 func (l *lines) next() ([]byte, error) {
 	for {
 		if i := bytes.IndexByte(l.buffer[l.scanned:], '\n'); i >= 0 {
@@ -27,7 +27,7 @@ func (l *lines) next() ([]byte, error) {
 			return line, nil
 		}
 		if l.scanned = len(l.buffer); l.scanned >= maxLineLength {
-			return nil, fmt.Errorf("%w: a line is longer than %d bytes", ErrStranger, l.scanned)
+			return nil, fmt.Errorf("%w: a line is longer than %d bytes", ErrProtocol, l.scanned)
 		}
 		if err := l.fill(); err != nil {
 			return nil, err

@@ -50,7 +50,7 @@ func (m *Machine) apply(event Event) {
 		m.with(e.Backend, func(h *health) { h.refused = orElse(e.Why, "connection refused") })
 	case Missed:
 		m.with(e.Backend, func(h *health) { h.missed = orElse(e.Why, "could not connect") })
-	case Told:
+	case Readiness:
 		m.with(e.Backend, func(h *health) { h.updateReadiness(e) })
 	case Opened:
 		m.with(e.Backend, func(h *health) { h.open++ })

@@ -277,7 +277,7 @@ func TestExpiredLeaseClosesConnections(t *testing.T) {
 func TestPausedMasterLosesClientsWithItsLease(t *testing.T) {
 	p := newDriver(t, Terms{}, east(1))
 	p.connect()
-	renew := func() { p.step(Told{Backend: "east-1", Ready: true, Until: p.now.Add(2 * time.Second)}) }
+	renew := func() { p.step(Readiness{Backend: "east-1", Ready: true, Until: p.now.Add(2 * time.Second)}) }
 	for range 5 {
 		renew()
 		p.run(time.Second)
@@ -309,7 +309,7 @@ func TestPausedMasterLosesClientsWithItsLease(t *testing.T) {
 func TestMasterWithSlowAdminAPIKeepsClients(t *testing.T) {
 	p := newDriver(t, Terms{}, east(1))
 	p.connect()
-	p.step(Told{Backend: "east-1", Ready: true, Until: p.now.Add(2 * time.Second)})
+	p.step(Readiness{Backend: "east-1", Ready: true, Until: p.now.Add(2 * time.Second)})
 	p.run(10 * time.Second)
 	if len(p.closed) != 0 || p.connect() != "east-1" {
 		t.Errorf("closed %v, %s, though it has answered every probe", p.closed, p.state("east-1"))
@@ -365,16 +365,16 @@ func TestUnlistedBackendIsDrainedAndRemoved(t *testing.T) {
 
 func TestReadinessIsDebounced(t *testing.T) {
 	p := newDriver(t, Terms{}, east(1), east(2))
-	p.step(Told{Backend: "east-1", Ready: true})
+	p.step(Readiness{Backend: "east-1", Ready: true})
 	p.connect()
-	p.step(Told{Backend: "east-1", Ready: false, Why: "ORDERS@us-east is not open"})
+	p.step(Readiness{Backend: "east-1", Ready: false, Why: "ORDERS@us-east is not open"})
 	p.run(time.Second)
-	p.step(Told{Backend: "east-1", Ready: true})
+	p.step(Readiness{Backend: "east-1", Ready: true})
 	p.run(5 * time.Second)
 	if len(p.closed) != 0 {
 		t.Fatalf("one moment of not being ready cost %v", p.closed)
 	}
-	p.step(Told{Backend: "east-1", Ready: false, Why: "ORDERS@us-east is not open"})
+	p.step(Readiness{Backend: "east-1", Ready: false, Why: "ORDERS@us-east is not open"})
 	p.run(3 * time.Second)
 	p.want("east-1", StateUnready)
 	if p.closed[CauseUnready] != 1 || p.connect() != "east-2" {
@@ -514,9 +514,9 @@ func injectFault(t *rapid.T, p *driver, name string) {
 	case "lease":
 		p.entry(name).Until = p.now.Add(time.Second)
 	case "unready":
-		p.step(Told{Backend: name})
+		p.step(Readiness{Backend: name})
 	case "ready":
-		p.step(Told{Backend: name, Ready: true})
+		p.step(Readiness{Backend: name, Ready: true})
 	case "missed":
 		p.step(Missed{Backend: name})
 	}

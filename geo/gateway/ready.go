@@ -45,7 +45,7 @@ func watchReady(ctx context.Context, b Backend, secure *tls.Config, report func(
 	}
 }
 
-func checkReady(ctx context.Context, client *http.Client, address string) (event Told, reported []Brake, ok bool) {
+func checkReady(ctx context.Context, client *http.Client, address string) (event Readiness, reported []Throttle, ok bool) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
 		return event, nil, false
@@ -62,9 +62,9 @@ func checkReady(ctx context.Context, client *http.Client, address string) (event
 	}
 	switch response.StatusCode {
 	case http.StatusOK:
-		return Told{Ready: true, Until: leaseExpiry(response.Header, sentAt)}, parseBrakes(response.Header), true
+		return Readiness{Ready: true, Until: leaseExpiry(response.Header, sentAt)}, parseBrakes(response.Header), true
 	case http.StatusServiceUnavailable:
-		return Told{Why: "its node is not ready: " + reason(text)}, nil, true
+		return Readiness{Why: "its node is not ready: " + reason(text)}, nil, true
 	}
 	return event, nil, false
 }

@@ -192,7 +192,7 @@ func (p *session) secure(ctx context.Context) error {
 	}
 	server := tls.Server(conn, p.gateway.cfg.TLS.Server)
 	if err := server.HandshakeContext(ctx); err != nil {
-		return fmt.Errorf("%w: TLS: %w", ErrStranger, err)
+		return fmt.Errorf("%w: TLS: %w", ErrProtocol, err)
 	}
 	p.clientStream = server
 	return nil
@@ -229,7 +229,7 @@ func (p *session) forwardFirst(count *atomic.Int64) error {
 		}
 		if !speaksNATS(line) {
 			_ = p.writeClient([]byte("-ERR 'Unknown Protocol Operation'\r\n")) // as a server would
-			return fmt.Errorf("%w: it begins with %s", ErrStranger, excerpt(line))
+			return fmt.Errorf("%w: it begins with %s", ErrProtocol, excerpt(line))
 		}
 		if line, err = p.identify(quietConnect(line)); err != nil {
 			_ = p.writeClient([]byte("-ERR 'Authorization Violation'\r\n")) // as a server would
@@ -324,12 +324,12 @@ func causeOf(err error) Cause {
 	switch {
 	case errors.Is(err, errNoBackend):
 		return CauseNone
-	case errors.Is(err, ErrStranger):
-		return CauseStranger
+	case errors.Is(err, ErrProtocol):
+		return CauseHandshake
 	case errors.As(err, &broken):
 		return CauseBackend
 	case errors.As(err, &timeout) && timeout.Timeout():
-		return CauseStranger
+		return CauseHandshake
 	}
 	return CauseClient
 }

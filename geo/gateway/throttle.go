@@ -16,28 +16,28 @@ import (
 )
 
 const (
-	// BrakeHeader is the header of a readiness response in which a node lists its Brakes, one per line.
-	BrakeHeader = "Geomq-Brake"
+	// ThrottleHeader is the header of a readiness response in which a node lists its Brakes, one per line.
+	ThrottleHeader = "Geomq-Brake"
 	// throttleTTL is how long a node's report applies unless it is repeated.
 	throttleTTL = 5 * readyInterval
 )
 
-// Brake applies backpressure to the publishers of a topic. Each read from such a client, of up to 64 KiB, is forwarded
+// Throttle applies backpressure to the publishers of a topic. Each read from such a client, of up to 64 KiB, is forwarded
 // only after Hold.
-type Brake struct {
+type Throttle struct {
 	Topic geo.Topic
 	Hold  time.Duration
 }
 
-// String formats b for BrakeHeader.
-func (b Brake) String() string { return string(b.Topic) + " " + b.Hold.String() }
+// String formats b for ThrottleHeader.
+func (b Throttle) String() string { return string(b.Topic) + " " + b.Hold.String() }
 
-// parseBrakes parses the BrakeHeader values of a response, skipping invalid ones.
-func parseBrakes(h http.Header) (brakes []Brake) {
-	for _, text := range h.Values(BrakeHeader) {
+// parseBrakes parses the ThrottleHeader values of a response, skipping invalid ones.
+func parseBrakes(h http.Header) (brakes []Throttle) {
+	for _, text := range h.Values(ThrottleHeader) {
 		topic, hold, _ := strings.Cut(text, " ")
 		if d, err := time.ParseDuration(hold); err == nil && d > 0 {
-			brakes = append(brakes, Brake{geo.Topic(topic), d})
+			brakes = append(brakes, Throttle{geo.Topic(topic), d})
 		}
 	}
 	return brakes
@@ -53,11 +53,11 @@ type brakes struct {
 
 type throttleReport struct {
 	region geo.Region
-	brakes []Brake
+	brakes []Throttle
 	until  time.Time
 }
 
-func (b *brakes) update(from Backend, reported []Brake, now time.Time) {
+func (b *brakes) update(from Backend, reported []Throttle, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.reports, from.Name)
@@ -87,7 +87,7 @@ func (b *brakes) hold(region geo.Region, subject string, now time.Time) (longest
 	return longest
 }
 
-// throttledWriter forwards a client's data, and delays publishes to topics that have a Brake. Consumer acknowledgements
+// throttledWriter forwards a client's data, and delays publishes to topics that have a Throttle. Consumer acknowledgements
 // and requests are delayed only if they are in the same read as a publish.
 type throttledWriter struct {
 	io.Writer

@@ -15,8 +15,8 @@ func TestPublishersAreThrottled(t *testing.T) {
 		var b brakes
 		var passed bytes.Buffer
 		h := http.Header{}
-		h.Add(BrakeHeader, Brake{"orders.>", 100 * time.Millisecond}.String())
-		h.Add(BrakeHeader, "of a later version")
+		h.Add(ThrottleHeader, Throttle{"orders.>", 100 * time.Millisecond}.String())
+		h.Add(ThrottleHeader, "of a later version")
 		b.update(Backend{Name: "us-east/2", Region: "us-east"}, parseBrakes(h), time.Now())
 		ctx, stop := context.WithCancel(t.Context())
 		here := &throttledWriter{Writer: &passed, ctx: ctx, brakes: &b, region: "us-east"}

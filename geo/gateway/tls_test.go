@@ -138,7 +138,7 @@ func TestTLSTermination(t *testing.T) {
 			_, _ = io.WriteString(conn, "CONNECT {}\r\nPING\r\n") // the gateway may close the connection first
 			ended(t, r)
 			await(t, 5*time.Second, func() error {
-				if n := g.row("a").Closed[gateway.CauseStranger] + g.Status().Closed[gateway.CauseStranger]; n != 1 {
+				if n := g.row("a").Closed[gateway.CauseHandshake] + g.Status().Closed[gateway.CauseHandshake]; n != 1 {
 					return fmt.Errorf("a plaintext client: %d rejections", n)
 				}
 				return nil

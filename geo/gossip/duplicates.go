@@ -31,14 +31,14 @@ func (n Node) prevails(other Node) bool {
 // Rivals returns the other processes that run under this node's name. sure is false at startup until the first join
 // attempt has finished and all other incarnations in the view have been probed. changed is closed when the result
 // changes.
-func (m *Members) Rivals() (rivals []Rival, sure bool, changed <-chan struct{}) {
+func (m *Members) Rivals() (rivals []Duplicate, sure bool, changed <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.rivals, m.sure, m.rivalsChanged
 }
 
-// Rival is a duplicate node: another process that runs under this node's name.
-type Rival struct {
+// Duplicate is a duplicate node: another process that runs under this node's name.
+type Duplicate struct {
 	Node
 	// Prevails is set if the duplicate wins, and this process must keep its logs closed.
 	Prevails bool

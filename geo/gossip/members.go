@@ -39,7 +39,7 @@ type Members struct {
 	changed chan struct{}
 	joined  bool            // the first join attempt has finished
 	probing map[string]bool // own incarnations being probed, by member name
-	rivals  []Rival         // as last published, like sure
+	rivals  []Duplicate     // as last published, like sure
 	sure    bool
 	dirty   bool // our metadata has changed and must be announced
 	// rivalsChanged is closed and replaced when rivals or sure changes.

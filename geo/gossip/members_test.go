@@ -199,8 +199,8 @@ func TestDuplicateNodes(t *testing.T) {
 	first := start(t, config("us-east"))
 	second := start(t, seeded("us-east", first.Addr()))
 	observer := start(t, seeded("eu-west", second.Addr()))
-	awaitRivals(t, first, Rival{Node: second.cfg.Self})
-	awaitRivals(t, second, Rival{Node: first.cfg.Self, Prevails: true})
+	awaitRivals(t, first, Duplicate{Node: second.cfg.Self})
+	awaitRivals(t, second, Duplicate{Node: first.cfg.Self, Prevails: true})
 	awaitLives(t, []*Members{observer}, observer, first)
 	if got := second.Region("us-east"); !slices.Equal(got, []Node{second.cfg.Self}) {
 		t.Errorf("a node must see itself as itself, it sees %v", got)
@@ -209,8 +209,8 @@ func TestDuplicateNodes(t *testing.T) {
 	second.Opened(7)
 	open := second.cfg.Self
 	open.Epoch = 7
-	awaitRivals(t, first, Rival{Node: open, Prevails: true})
-	awaitRivals(t, second, Rival{Node: first.cfg.Self})
+	awaitRivals(t, first, Duplicate{Node: open, Prevails: true})
+	awaitRivals(t, second, Duplicate{Node: first.cfg.Self})
 	await(t, observer, "the process that has the logs open", func(nodes []Node) bool { return slices.Contains(nodes, open) })
 
 	if err := second.Leave(testTimeout); err != nil {
@@ -235,7 +235,7 @@ func TestEndedIncarnationIsNotADuplicate(t *testing.T) {
 	awaitLives(t, []*Members{a}, a, elsewhere)
 }
 
-func awaitRivals(t *testing.T, m *Members, want ...Rival) {
+func awaitRivals(t *testing.T, m *Members, want ...Duplicate) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("%s to detect its duplicates", m.cfg.Self.Boot), func() bool {
 		rivals, sure, _ := m.Rivals()

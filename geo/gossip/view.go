@@ -126,17 +126,17 @@ func (v *view) setLiveness(member string, is liveness) bool {
 }
 
 // rivals returns the duplicates of this node. sure is false while any incarnation is unprobed.
-func (v *view) rivals() (rivals []Rival, sure bool) {
+func (v *view) rivals() (rivals []Duplicate, sure bool) {
 	sure = true
 	for _, other := range v.otherSelves() {
 		switch other.liveness {
 		case unprobed:
 			sure = false
 		case duplicate:
-			rivals = append(rivals, Rival{Node: other.node, Prevails: other.node.prevails(v.self)})
+			rivals = append(rivals, Duplicate{Node: other.node, Prevails: other.node.prevails(v.self)})
 		}
 	}
-	slices.SortFunc(rivals, func(a, b Rival) int { return strings.Compare(a.Boot, b.Boot) })
+	slices.SortFunc(rivals, func(a, b Duplicate) int { return strings.Compare(a.Boot, b.Boot) })
 	return rivals, sure
 }
 

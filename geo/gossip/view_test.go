@@ -146,7 +146,7 @@ func TestDuplicatesAgreeOnWinner(t *testing.T) {
 				t.Errorf("%s: %v counts as a duplicate before it was probed", tt.name, rivals)
 			}
 			v.setLiveness(other.member(), duplicate)
-			want, number := []Rival{{Node: other, Prevails: self == tt.goes}}, uint64(1)
+			want, number := []Duplicate{{Node: other, Prevails: self == tt.goes}}, uint64(1)
 			if self == tt.stays {
 				number = 8
 			}

@@ -11,7 +11,7 @@ import (
 func TestRestoredLogSkipsItsUnknownGrowth(t *testing.T) {
 	const hint = 1_800_000_000
 	now, extent := time.Unix(hint, 0), geo.Extent{First: 1, Last: 100, Epochs: geo.FirstEpochs()}
-	holder := func(heard *geo.LastWord) Event {
+	holder := func(heard *geo.LastHeartbeat) Event {
 		return Told{Region: "eu-west", Exists: true, Extent: extent, Heard: heard}
 	}
 	for name, c := range map[string]struct {
@@ -23,7 +23,7 @@ func TestRestoredLogSkipsItsUnknownGrowth(t *testing.T) {
 		"the holder is unreachable":      {time.Hour, Tick{time.Minute}, 46_000_100, hint},
 		"the holder has no copy":         {time.Hour, Told{Region: "eu-west"}, 46_000_100, hint},
 		"the holder was restored too":    {time.Hour, holder(nil), 46_000_100, hint},
-		"the holder followed the origin": {time.Hour, holder(&geo.LastWord{At: now.Add(-time.Minute), Last: 70_000}), 10_670_000, 2},
+		"the holder followed the origin": {time.Hour, holder(&geo.LastHeartbeat{At: now.Add(-time.Minute), Last: 70_000}), 10_670_000, 2},
 		"the backup is very old":         {10_000 * time.Hour, holder(nil), 1_000_000_100, hint},
 		"the clock is behind":            {-time.Hour, holder(nil), 10_000_100, hint},
 	} {

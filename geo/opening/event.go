@@ -24,7 +24,7 @@ type (
 		Looked  bool
 		Lacking geo.Ranges
 		// Heard is the last heartbeat that the region received from the origin, or nil.
-		Heard *geo.LastWord
+		Heard *geo.LastHeartbeat
 		// Problem is set if the region could not answer, e.g. because its broker is starting. The other fields are then
 		// invalid, and the region is queried again.
 		Problem string

@@ -19,7 +19,7 @@ type holder struct {
 	// ready is set if it serves the log, and scanned if it has reported its gaps.
 	ready, scanned bool
 	missing        geo.Ranges
-	heard          *geo.LastWord
+	heard          *geo.LastHeartbeat
 	// unanswered is set after a failed query, and failure is the reason.
 	unanswered bool
 	failure    string

@@ -136,7 +136,7 @@ func told(region geo.Region, line script.Line) Told {
 		if err != nil {
 			panic(err)
 		}
-		told.Heard = &geo.LastWord{At: at, Last: line.Offset("last", 0), Unheard: line.Number("unheard", 0), Window: line.Duration("window", "0s")}
+		told.Heard = &geo.LastHeartbeat{At: at, Last: line.Offset("last", 0), Unheard: line.Number("unheard", 0), Window: line.Duration("window", "0s")}
 	}
 	return told
 }

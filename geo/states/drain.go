@@ -7,11 +7,11 @@ import (
 	"geomq/geo"
 )
 
-// ErrNoHeir means that a region cannot be drained because no other region can take over.
-var ErrNoHeir = errors.New("no other region can take over")
+// ErrNoSuccessor means that a region cannot be drained because no other region can take over.
+var ErrNoSuccessor = errors.New("no other region can take over")
 
 // Heir returns the region to which this draining region should hand over. If all remaining regions are draining
-// at once, the first by name proceeds, and the others get an error that wraps ErrNoHeir. The first must wait until
+// at once, the first by name proceeds, and the others get an error that wraps ErrNoSuccessor. The first must wait until
 // one of them serves again; until then, next is empty.
 //
 // Before handing over, the caller must read all decisions that next has made since this drain was recorded. The last
@@ -26,14 +26,14 @@ func (m *Machine) Heir() (next geo.Region, err error) {
 			continue
 		}
 		if other < m.cfg.Self {
-			return "", fmt.Errorf("%w: %s is being drained at the same time, and no other region is serving", ErrNoHeir, other)
+			return "", fmt.Errorf("%w: %s is being drained at the same time, and no other region is serving", ErrNoSuccessor, other)
 		}
 		wait = true
 	}
 	if wait {
 		return "", nil
 	}
-	return "", fmt.Errorf("%w: no other region is serving", ErrNoHeir)
+	return "", fmt.Errorf("%w: no other region is serving", ErrNoSuccessor)
 }
 
 // stranded reports whether this region has handed over, and no other region has been serving for a while. It then fails

@@ -30,14 +30,14 @@ func TestDrainTarget(t *testing.T) {
 		m := New(Config{Self: c.self, Regions: all[:3]}, 0)
 		for now := time.Duration(0); now < 20*time.Second; now += time.Second {
 			for region, state := range map[geo.Region]State{"us-east": c.us, "eu-west": c.eu, "ap-south": c.ap} {
-				m.Step(now, Decided{Standing{Region: region, State: state, Term: 1, StandIn: region}})
+				m.Step(now, Decided{Decision{Region: region, State: state, Term: 1, StandIn: region}})
 				if region != c.silent && region != c.self {
-					m.Step(now, Told{From: region})
+					m.Step(now, Reported{From: region})
 				}
 			}
 		}
 		target, err := m.Heir()
-		if target != c.target || errors.Is(err, ErrNoHeir) != c.yields {
+		if target != c.target || errors.Is(err, ErrNoSuccessor) != c.yields {
 			t.Errorf("%s: %q, %v", c.name, target, err)
 		}
 	}

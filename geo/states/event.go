@@ -10,18 +10,18 @@ import (
 type Event interface{ event() }
 
 type (
-	// Heard reports that a region or witness was last seen directly, Ago before now.
-	Heard struct {
+	// Seen reports that a region or witness was last seen directly, Ago before now.
+	Seen struct {
 		From geo.Region
 		Ago  time.Duration
 	}
-	// Told is another voter's report. It also shows that the voter is alive.
-	Told struct {
+	// Reported is another voter's report. It also shows that the voter is alive.
+	Reported struct {
 		From  geo.Region
 		Sight Sight
 	}
 	// Decided is a decision read from any control log, including the local one.
-	Decided struct{ Standing Standing }
+	Decided struct{ Standing Decision }
 	// Ended reports that a Claim has ended: it won, lost, or was no longer needed.
 	Ended struct{ Region geo.Region }
 	// Tick reports the local region's health. It must be sent at least twice a second; a longer gap is treated as a
@@ -29,11 +29,11 @@ type (
 	Tick struct{ Own Own }
 )
 
-func (Heard) event()   {}
-func (Told) event()    {}
-func (Decided) event() {}
-func (Ended) event()   {}
-func (Tick) event()    {}
+func (Seen) event()     {}
+func (Reported) event() {}
+func (Decided) event()  {}
+func (Ended) event()    {}
+func (Tick) event()     {}
 
 // Own is the health of the local region.
 type Own struct {
@@ -81,7 +81,7 @@ type (
 	// Withdraw cancels a claim that is no longer needed.
 	Withdraw struct{ Region geo.Region }
 	// Join records that the local region participates from now on. It needs no vote.
-	Join struct{ Standing Standing }
+	Join struct{ Standing Decision }
 )
 
 func (Claim) action()    {}

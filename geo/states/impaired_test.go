@@ -108,7 +108,7 @@ func TestImpairedRegionOfTwoFollowsOnSilence(t *testing.T) {
 func TestForcedFailoverOutlastsFailoverRegion(t *testing.T) {
 	w := three(Terms{})
 	w.term++
-	w.party("eu-west").decide(Standing{Region: "us-east", State: Down, StandIn: "eu-west", Term: w.term, Forced: true})
+	w.party("eu-west").decide(Decision{Region: "us-east", State: Down, StandIn: "eu-west", Term: w.term, Forced: true})
 	w.run(2 * time.Minute)
 	w.expectFailover("us-east")
 	w.party("eu-west").crash()

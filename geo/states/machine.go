@@ -11,8 +11,8 @@ import (
 	"geomq/geo"
 )
 
-// ErrPointless is returned by Win if the decision is no longer needed. The claim is then withdrawn.
-var ErrPointless = errors.New("there is nothing to decide any more")
+// ErrObsolete is returned by Win if the decision is no longer needed. The claim is then withdrawn.
+var ErrObsolete = errors.New("there is nothing to decide any more")
 
 const (
 	// relapseFactor times the failback delay is how long a region must stay up for a failure not to count as a relapse.
@@ -67,9 +67,9 @@ func (m *Machine) Step(now time.Duration, event Event) []Action {
 	m.actions = nil
 	m.Advance(now)
 	switch e := event.(type) {
-	case Heard:
+	case Seen:
 		m.heard[e.From] = max(m.heard[e.From], m.now-max(e.Ago, 0))
-	case Told:
+	case Reported:
 		m.onReport(e.From, e.Sight)
 	case Decided:
 		m.apply(e.Standing)
@@ -113,7 +113,7 @@ func (m *Machine) Advance(now time.Duration) {
 }
 
 // apply records a decision unless a later one is known.
-func (m *Machine) apply(s Standing) {
+func (m *Machine) apply(s Decision) {
 	if old, ok := m.decided[s.Region]; ok && !s.After(old) {
 		return
 	}
@@ -123,7 +123,7 @@ func (m *Machine) apply(s Standing) {
 }
 
 // trackRelapses counts relapses. Decisions read within Grace of the start are history, and are ignored.
-func (m *Machine) trackRelapses(s Standing) {
+func (m *Machine) trackRelapses(s Decision) {
 	at, came := m.failedBack[s.Region]
 	switch {
 	case m.now-m.start < m.cfg.Terms.Grace:
@@ -222,12 +222,12 @@ func (m *Machine) wants(region geo.Region) (alone, wanted bool) {
 	return m.wantsTakeover(region)
 }
 
-// Win returns the decision to record for a region after a claim was won in the given term. The error wraps ErrPointless.
-func (m *Machine) Win(region geo.Region, term uint64) (Standing, error) {
+// Win returns the decision to record for a region after a claim was won in the given term. The error wraps ErrObsolete.
+func (m *Machine) Win(region geo.Region, term uint64) (Decision, error) {
 	if _, wanted := m.wants(region); !wanted {
-		return Standing{}, fmt.Errorf("%w: %s", ErrPointless, m.Table().Of(region))
+		return Decision{}, fmt.Errorf("%w: %s", ErrObsolete, m.Table().Of(region))
 	}
-	s := Standing{Region: region, State: Up, Term: term, StandIn: m.cfg.Self, Reason: "it is healthy again"}
+	s := Decision{Region: region, State: Up, Term: term, StandIn: m.cfg.Self, Reason: "it is healthy again"}
 	switch before := m.decided.Of(region); {
 	case region != m.cfg.Self && before.State == Drained:
 		// The region stays drained rather than down. It uses Since to tell whether it was drained after its process
@@ -270,7 +270,7 @@ func (m *Machine) join() {
 		return
 	}
 	m.joining = max(m.now, 1)
-	m.actions = append(m.actions, Join{Standing{Region: m.cfg.Self, State: Up, StandIn: m.cfg.Self, Reason: "it has joined"}})
+	m.actions = append(m.actions, Join{Decision{Region: m.cfg.Self, State: Up, StandIn: m.cfg.Self, Reason: "it has joined"}})
 }
 
 // Sight returns the report to send to the other voters.
@@ -300,14 +300,14 @@ func (m *Machine) Table() Table {
 	for _, region := range m.cfg.Regions {
 		s, known := table[region]
 		if !known {
-			s = Standing{Region: region, State: Joining, StandIn: region}
+			s = Decision{Region: region, State: Joining, StandIn: region}
 		}
 		table[region] = m.observe(s)
 	}
 	return table
 }
 
-func (m *Machine) observe(s Standing) Standing {
+func (m *Machine) observe(s Decision) Decision {
 	sight, heard := m.sight(s.Region)
 	back := heard && sight.Returning || s.Region == m.cfg.Self && m.returning()
 	s.Impairment = m.Impairment(s.Region)

@@ -27,8 +27,8 @@ func States() []State { return []State{Joining, Up, Suspect, Down, Returning, Dr
 // Away reports whether a region in this state is failed over.
 func (s State) Away() bool { return s == Down || s == Drained || s == Returning }
 
-// Standing is the decided state of one region.
-type Standing struct {
+// Decision is the decided state of one region.
+type Decision struct {
 	Region geo.Region `json:"region"`
 	State  State      `json:"state"`
 	// Term is the number of the decision, or zero before the first.
@@ -50,7 +50,7 @@ type Standing struct {
 
 // After reports whether s replaces t. The higher term wins. Equal terms occur only if operators decided without a
 // majority; the tie is broken deterministically.
-func (s Standing) After(t Standing) bool {
+func (s Decision) After(t Decision) bool {
 	if s.Term != t.Term {
 		return s.Term > t.Term
 	}
@@ -58,7 +58,7 @@ func (s Standing) After(t Standing) bool {
 }
 
 // String describes the decision.
-func (s Standing) String() string {
+func (s Decision) String() string {
 	text := fmt.Sprintf("%s is %s", s.Region, s.State)
 	if s.StandIn != s.Region {
 		text += fmt.Sprintf(", failed over to %s", s.StandIn)
@@ -69,13 +69,13 @@ func (s Standing) String() string {
 	return text
 }
 
-// Table holds the Standing of each region that has a decision.
-type Table map[geo.Region]Standing
+// Table holds the Decision of each region that has a decision.
+type Table map[geo.Region]Decision
 
-// Of returns a region's Standing. A region without a decision is up.
-func (t Table) Of(region geo.Region) Standing {
+// Of returns a region's Decision. A region without a decision is up.
+func (t Table) Of(region geo.Region) Decision {
 	if s, ok := t[region]; ok {
 		return s
 	}
-	return Standing{Region: region, State: Up, StandIn: region}
+	return Decision{Region: region, State: Up, StandIn: region}
 }

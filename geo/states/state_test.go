@@ -26,7 +26,7 @@ func TestRegionWithoutDecisionIsUp(t *testing.T) {
 // TestReturningRegionReportsProgress expects the progress to replace the reason for the failover.
 func TestReturningRegionReportsProgress(t *testing.T) {
 	m := New(Config{Self: "eu-west", Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}, 0)
-	m.Step(time.Second, Decided{Standing{Region: "us-east", State: Down, Term: 1, StandIn: "eu-west", Reason: "a majority cannot reach it"}})
+	m.Step(time.Second, Decided{Decision{Region: "us-east", State: Down, Term: 1, StandIn: "eu-west", Reason: "a majority cannot reach it"}})
 	for _, c := range []struct {
 		behind []geo.Region
 		want   string
@@ -34,7 +34,7 @@ func TestReturningRegionReportsProgress(t *testing.T) {
 		{[]geo.Region{"eu-west", "ap-south"}, "it is back, and is still catching up with eu-west, ap-south"},
 		{nil, "it is back, and has caught up"},
 	} {
-		m.Step(time.Second, Told{From: "us-east", Sight: Sight{Returning: true, Behind: c.behind}})
+		m.Step(time.Second, Reported{From: "us-east", Sight: Sight{Returning: true, Behind: c.behind}})
 		if s := m.Table().Of("us-east"); s.State != Returning || s.Reason != c.want {
 			t.Errorf("%s", s)
 		}
@@ -44,18 +44,18 @@ func TestReturningRegionReportsProgress(t *testing.T) {
 func TestStallDiscardsFailoverReason(t *testing.T) {
 	m := New(Config{Self: "eu-west", Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}, 0)
 	for _, region := range []geo.Region{"us-east", "eu-west", "ap-south"} {
-		m.Step(time.Second, Decided{Standing{Region: region, State: Up, Term: 1, StandIn: region}})
+		m.Step(time.Second, Decided{Decision{Region: region, State: Up, Term: 1, StandIn: region}})
 	}
 	now := time.Second
 	for ; now < 30*time.Second; now += 500 * time.Millisecond {
-		m.Step(now, Told{From: "ap-south", Sight: Sight{Silent: []geo.Region{"us-east"}}})
+		m.Step(now, Reported{From: "ap-south", Sight: Sight{Silent: []geo.Region{"us-east"}}})
 		m.Step(now, Tick{Own: Own{Serves: true}})
 	}
 	if _, err := m.Win("us-east", 2); err != nil {
 		t.Fatalf("us-east is lost: %v", err)
 	}
 	m.Step(now+30*time.Second, Tick{Own: Own{Serves: true}})
-	if s, err := m.Win("us-east", 2); !errors.Is(err, ErrPointless) {
+	if s, err := m.Win("us-east", 2); !errors.Is(err, ErrObsolete) {
 		t.Errorf("it decided from stale observations: %s", s)
 	}
 }
@@ -63,12 +63,12 @@ func TestStallDiscardsFailoverReason(t *testing.T) {
 // TestUnseenVotersAreUnsureDuringGrace expects them to count as unreachable only afterwards.
 func TestUnseenVotersAreUnsureDuringGrace(t *testing.T) {
 	m := New(Config{Self: "eu-west", Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}, 0)
-	m.Step(time.Second, Told{From: "us-east"})
+	m.Step(time.Second, Reported{From: "us-east"})
 	if unsure, silent := m.Unsure(), m.Silent(); !slices.Equal(unsure, []geo.Region{"ap-south"}) || len(silent) > 0 {
 		t.Errorf("after a second it is unsure about %v, and finds %v silent", unsure, silent)
 	}
 	for at := time.Second; at <= 20*time.Second; at += time.Second {
-		m.Step(at, Told{From: "us-east"})
+		m.Step(at, Reported{From: "us-east"})
 	}
 	if unsure, silent := m.Unsure(), m.Silent(); len(unsure) > 0 || !slices.Equal(silent, []geo.Region{"ap-south"}) {
 		t.Errorf("later it is unsure about %v, and finds %v silent", unsure, silent)
@@ -91,14 +91,14 @@ func TestFailbackWaitsForReplication(t *testing.T) {
 		"it lags behind an unreachable region": {own: []geo.Region{"eu-west"}},
 	} {
 		m := New(Config{Self: "us-east", Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}, 0)
-		m.Step(time.Second, Decided{Standing{Region: "us-east", State: Down, Term: 1, StandIn: "eu-west"}})
+		m.Step(time.Second, Decided{Decision{Region: "us-east", State: Down, Term: 1, StandIn: "eu-west"}})
 		own, south := Own{Serves: true, Behind: c.own}, Sight{Behind: c.south}
 		if c.paused {
 			own.Paused, south.Paused = c.own, c.south
 		}
 		var failsBack bool
 		for now := time.Second; now < time.Minute; now += 500 * time.Millisecond {
-			for _, a := range append(m.Step(now, Told{From: "ap-south", Sight: south}), m.Step(now, Tick{Own: own})...) {
+			for _, a := range append(m.Step(now, Reported{From: "ap-south", Sight: south}), m.Step(now, Tick{Own: own})...) {
 				claim, ok := a.(Claim)
 				failsBack = failsBack || ok && claim.Region == "us-east"
 			}
@@ -119,7 +119,7 @@ func TestStepIsLinearInRegions(t *testing.T) {
 	}
 	m := New(cfg, 0)
 	for _, region := range cfg.Regions {
-		m.Step(0, Decided{Standing{Region: region, State: Up, StandIn: region}})
+		m.Step(0, Decided{Decision{Region: region, State: Up, StandIn: region}})
 	}
 	if lists := testing.AllocsPerRun(10, func() { m.Step(0, Tick{Own{Serves: true}}) }); lists > 2*regions {
 		t.Errorf("a step with %d regions makes %.0f lists", regions, lists)

@@ -69,7 +69,7 @@ func (d *deployment) apply(line script.Line) {
 	case "hands its work to":
 		d.term++
 		d.ordered[region] = true
-		d.party(region).decide(Standing{Region: region, State: Drained, Term: d.term, StandIn: other, Since: time.Unix(5, 0)})
+		d.party(region).decide(Decision{Region: region, State: Drained, Term: d.term, StandIn: other, Since: time.Unix(5, 0)})
 	default:
 		panic("unknown event: " + what)
 	}

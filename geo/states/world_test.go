@@ -45,14 +45,14 @@ type party struct {
 	fault    string // reported by the party
 	minority string // reported by a second node of its region
 	life     int
-	log      map[string]Standing // its control log, compacted by key
+	log      map[string]Decision // its control log, compacted by key
 	claims   map[geo.Region]bool
 }
 
 func newWorld(seed uint64, cfg Config) *world {
 	w := &world{rand: rand.New(rand.NewPCG(seed, 1)), cfg: cfg, cut: map[[2]geo.Region]bool{}, flaps: map[geo.Region]time.Duration{}, decisions: map[geo.Region]int{}}
 	for i, name := range cfg.voters() {
-		w.parties = append(w.parties, &party{w: w, name: name, skew: time.Duration(i) * time.Hour, log: map[string]Standing{}})
+		w.parties = append(w.parties, &party{w: w, name: name, skew: time.Duration(i) * time.Hour, log: map[string]Decision{}})
 	}
 	return w
 }
@@ -132,9 +132,9 @@ func (p *party) broadcast(i int) {
 		}
 		p.w.after(p.w.span(0, 150*time.Millisecond), func() {
 			if to.machine != nil && !to.asleep {
-				to.step(Told{From: p.name, Sight: sight})
+				to.step(Reported{From: p.name, Sight: sight})
 				if p.minority != "" {
-					to.step(Told{From: p.name, Sight: Sight{Fault: p.minority, Silent: p.w.cfg.voters()}})
+					to.step(Reported{From: p.name, Sight: Sight{Fault: p.minority, Silent: p.w.cfg.voters()}})
 				}
 				to.read(p)
 			}
@@ -165,7 +165,7 @@ func (p *party) start() {
 }
 
 // says returns the voter's view of a region.
-func (p *party) says(region geo.Region) Standing { return p.machine.Table().Of(region) }
+func (p *party) says(region geo.Region) Decision { return p.machine.Table().Of(region) }
 
 func (c Config) of(self geo.Region) Config {
 	c.Self = self
@@ -217,7 +217,7 @@ func (p *party) elect(c Claim) {
 	})
 }
 
-func (p *party) decide(s Standing) {
+func (p *party) decide(s Decision) {
 	key := fmt.Sprint(p.name, s.Region, s.Term > 0)
 	p.log[key] = s
 	p.w.decisions[s.Region]++

@@ -6,7 +6,7 @@ import (
 	"geomq/admin"
 )
 
-// The following methods implement admin.GroupKeeper.
+// The following methods implement admin.GroupService.
 func (fullBackend) Groups(context.Context) ([]admin.Group, error) {
 	return []admin.Group{{Name: "BILLING", Parts: []admin.GroupPart{{Log: "ORDERS@us-east", Region: "eu-west"}}}}, nil
 }

@@ -154,7 +154,7 @@ func (fullBackend) Local() admin.Status {
 
 func (e fullBackend) Regions() []admin.Region    { return e.Local().Regions }
 func (e fullBackend) Links() []admin.Link        { return e.Local().Links }
-func (fullBackend) Brakes() []gateway.Brake      { return nil }
+func (fullBackend) Brakes() []gateway.Throttle   { return nil }
 func (fullBackend) Peers() []admin.Node          { return nil }
 func (fullBackend) Ready() error                 { return nil }
 func (fullBackend) Lease() (time.Duration, bool) { return 0, false }

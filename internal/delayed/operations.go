@@ -16,7 +16,7 @@ import (
 	"geomq/internal/logs"
 )
 
-// Operations implements admin.LaterKeeper.
+// Operations implements admin.DelayedService.
 type Operations struct{ *Scheduler }
 
 // lateAfter is the lateness from which a problem is reported.
@@ -75,8 +75,8 @@ func (w *logWorker) problem() string {
 	return ""
 }
 
-// Later implements admin.LaterKeeper.
-func (o Operations) Later(ctx context.Context, name string, limit int) (list admin.LaterList, err error) {
+// Later implements admin.DelayedService.
+func (o Operations) Later(ctx context.Context, name string, limit int) (list admin.DelayedList, err error) {
 	if stream, _, listOne := strings.Cut(name, "/"); listOne {
 		return o.listOne(ctx, stream, name)
 	}
@@ -104,13 +104,13 @@ func (o Operations) Later(ctx context.Context, name string, limit int) (list adm
 	if !found {
 		return list, o.notFound(name)
 	}
-	slices.SortStableFunc(list.Messages, func(a, b admin.LaterMessage) int { return a.Due.Compare(b.Due) })
+	slices.SortStableFunc(list.Messages, func(a, b admin.DelayedMessage) int { return a.Due.Compare(b.Due) })
 	list.Messages = list.Messages[:min(limit, len(list.Messages))]
 	return list, nil
 }
 
 // listOne lists a single message if it is pending, or returns its outcome.
-func (k *Scheduler) listOne(ctx context.Context, stream, name string) (list admin.LaterList, err error) {
+func (k *Scheduler) listOne(ctx context.Context, stream, name string) (list admin.DelayedList, err error) {
 	log, _, _ := strings.Cut(stream, "@")
 	w := k.of(geo.LogName(log))
 	if w == nil {
@@ -134,7 +134,7 @@ func (k *Scheduler) listOne(ctx context.Context, stream, name string) (list admi
 	if errors.Is(err, errGone) {
 		return list, nil
 	}
-	return admin.LaterList{Waiting: 1, Messages: []admin.LaterMessage{shown}}, err
+	return admin.DelayedList{Waiting: 1, Messages: []admin.DelayedMessage{shown}}, err
 }
 
 // selects reports whether name refers to the log of pending messages id, or to its target log. An empty name selects
@@ -192,8 +192,8 @@ func (w *logWorker) soonest(region geo.Region, limit int, deleted geo.Ranges) (s
 	return some[:min(limit, len(some))], count
 }
 
-func (w *logWorker) show(ctx context.Context, m later.Waiting) (admin.LaterMessage, error) {
-	shown := admin.LaterMessage{Log: w.of(m.Origin).Stream(), Offset: m.Offset, Due: m.Due, Asked: m.Asked}
+func (w *logWorker) show(ctx context.Context, m later.Waiting) (admin.DelayedMessage, error) {
+	shown := admin.DelayedMessage{Log: w.of(m.Origin).Stream(), Offset: m.Offset, Due: m.Due, Asked: m.Asked}
 	e, err := w.published(ctx, m.Place)
 	if err != nil {
 		return shown, fmt.Errorf("show %s: %w", w.messageName(m.Place), err)
@@ -205,7 +205,7 @@ func (w *logWorker) show(ctx context.Context, m later.Waiting) (admin.LaterMessa
 	return shown, nil
 }
 
-// DropLater implements admin.LaterKeeper.
+// DropLater implements admin.DelayedService.
 func (o Operations) DropLater(ctx context.Context, op admin.DropLaterOrder, report admin.Report) (admin.Outcome, error) {
 	id, err := geo.ParseCommitLog(op.Log)
 	if err != nil {

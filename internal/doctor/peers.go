@@ -333,7 +333,7 @@ func (e *exam) deployment(st admin.Status) {
 	before := len(e.found)
 	for _, t := range admin.Judge(st).Troubles {
 		ours := e.runs && t.Region == e.Node.Region && (t.Node == "" || t.Node == e.Node.Node)
-		if t.Kind != admin.TroubleConfiguration && !ours {
+		if t.Kind != admin.ProblemConfiguration && !ours {
 			continue
 		}
 		state := Notice

@@ -33,7 +33,7 @@ func (o *Commands) RebuildRegion(ctx context.Context, req admin.RebuildRegionOrd
 }
 
 // propose runs a vote on an operator's decision about a region. It is withdrawn after voteTimeout.
-func (o *Commands) propose(ctx context.Context, region geo.Region, by *vote.Override, decide func(now states.Standing) (states.Standing, error)) (states.Standing, error) {
+func (o *Commands) propose(ctx context.Context, region geo.Region, by *vote.Override, decide func(now states.Decision) (states.Decision, error)) (states.Decision, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, voteTimeout, fmt.Errorf("%w: too few voters responded within %v", admin.ErrNotReady, voteTimeout))
 	defer cancel()
 	return o.ctrl.deciders[region].want(ctx, &intent{decide: decide, override: by})

@@ -220,7 +220,7 @@ func (k *Controller) observe() {
 		}
 	}
 	for from, at := range lastSeen {
-		k.evaluator.step(states.Heard{From: from, Ago: time.Since(at)})
+		k.evaluator.step(states.Seen{From: from, Ago: time.Since(at)})
 	}
 	own.Paused = slices.DeleteFunc(slices.Clone(own.Behind), func(r geo.Region) bool { return late[r] })
 	if own.Serves && len(own.Behind) == 0 {

@@ -32,18 +32,18 @@ const voteReadyTimeout = 10 * time.Second
 // intent is a decision that an operator has requested.
 type intent struct {
 	// decide computes the new state from the current one, once the claim has won.
-	decide   func(now states.Standing) (states.Standing, error)
+	decide   func(now states.Decision) (states.Decision, error)
 	override *vote.Override
 	outcome  chan outcome // capacity 1
 }
 
 type outcome struct {
-	standing states.Standing
+	standing states.Decision
 	err      error
 }
 
 // end reports the outcome. Only the first call has an effect.
-func (w *intent) end(s states.Standing, err error) {
+func (w *intent) end(s states.Decision, err error) {
 	select {
 	case w.outcome <- outcome{s, err}:
 	default:
@@ -102,7 +102,7 @@ func (d *decider) ended() {
 		return
 	}
 	if why := poll.Refused(); why != "" {
-		intent.end(states.Standing{}, fmt.Errorf("%w: %s", admin.ErrRefused, why))
+		intent.end(states.Decision{}, fmt.Errorf("%w: %s", admin.ErrRefused, why))
 		return
 	}
 	poll.Claim(intent.override)
@@ -186,7 +186,7 @@ func (d *decider) Decide(ctx context.Context, term vote.Term) error {
 	return err
 }
 
-func (d *decider) decide(ctx context.Context, intent *intent, term uint64) (standing states.Standing, err error) {
+func (d *decider) decide(ctx context.Context, intent *intent, term uint64) (standing states.Decision, err error) {
 	k := d.ctrl
 	if intent != nil {
 		standing, err = intent.decide(k.Decisions.Of(d.region))
@@ -216,17 +216,17 @@ func (d *decider) decide(ctx context.Context, intent *intent, term uint64) (stan
 
 // want runs a vote on an operator's intent and returns the decision. The error wraps admin.ErrRefused if the intent is
 // impossible. If ctx is cancelled, the intent is withdrawn.
-func (d *decider) want(ctx context.Context, w *intent) (states.Standing, error) {
+func (d *decider) want(ctx context.Context, w *intent) (states.Decision, error) {
 	w.outcome = make(chan outcome, 1)
 	d.awaitVote(ctx)
 	d.mu.Lock()
 	switch {
 	case d.intent != nil:
 		d.mu.Unlock()
-		return states.Standing{}, fmt.Errorf("%w: another operation on %s is in progress on this node", admin.ErrRefused, d.region)
+		return states.Decision{}, fmt.Errorf("%w: another operation on %s is in progress on this node", admin.ErrRefused, d.region)
 	case d.poll == nil:
 		d.mu.Unlock()
-		return states.Standing{}, fmt.Errorf("%w: node %s is not voting for its region now: try another node, or again in a few seconds", admin.ErrRefused, d.ctrl.Config.Node)
+		return states.Decision{}, fmt.Errorf("%w: node %s is not voting for its region now: try another node, or again in a few seconds", admin.ErrRefused, d.ctrl.Config.Node)
 	}
 	d.intent = w
 	d.poll.Claim(w.override)
@@ -237,7 +237,7 @@ func (d *decider) want(ctx context.Context, w *intent) (states.Standing, error) 
 		return o.standing, o.err
 	case <-ctx.Done():
 		d.drop(w)
-		return states.Standing{}, fmt.Errorf("no majority has decided about %s: %w", d.region, context.Cause(ctx))
+		return states.Decision{}, fmt.Errorf("no majority has decided about %s: %w", d.region, context.Cause(ctx))
 	}
 }
 

@@ -27,13 +27,13 @@ func (d *Decisions) Now() (states.Table, <-chan struct{}) {
 }
 
 // Of returns the state of one region.
-func (d *Decisions) Of(region geo.Region) states.Standing {
+func (d *Decisions) Of(region geo.Region) states.Decision {
 	table, _ := d.Now()
 	return table.Of(region)
 }
 
 // Apply stores a decision unless a later one is known.
-func (d *Decisions) Apply(standing states.Standing) {
+func (d *Decisions) Apply(standing states.Decision) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if before, ok := d.table[standing.Region]; ok && (before == standing || before.Term > standing.Term) {

@@ -92,7 +92,7 @@ func (d *drain) check() error {
 }
 
 // drainHint returns advice for a region that cannot be drained now.
-func drainHint(now states.Standing) string {
+func drainHint(now states.Decision) string {
 	switch now.State {
 	case states.Drained:
 		return "; it may be stopped"
@@ -107,7 +107,7 @@ func drainHint(now states.Standing) string {
 // run closes the logs, waits for the replicas and hands over. On failure the logs are reopened.
 func (d *drain) run(ctx context.Context) (err error) {
 	k, region := d.ctrl, d.req.Region
-	var closing states.Standing // zero if nothing was closed, as in a dry run
+	var closing states.Decision // zero if nothing was closed, as in a dry run
 	defer func() {
 		if err != nil {
 			k.evaluator.abandon()
@@ -117,11 +117,11 @@ func (d *drain) run(ctx context.Context) (err error) {
 		k.evaluator.setOrdered(true)
 	}
 	err = d.steps.Do(ctx, "close the logs to producers", 0, "clients go to other regions", func(ctx context.Context, _ func(uint64)) error {
-		closing, err = d.propose(ctx, region, nil, func(now states.Standing) (states.Standing, error) {
+		closing, err = d.propose(ctx, region, nil, func(now states.Decision) (states.Decision, error) {
 			if now.State != states.Up {
 				return now, fmt.Errorf("%w: %s", errSuperseded, now)
 			}
-			return states.Standing{Region: region, State: states.Draining, StandIn: region, Reason: steps.Reasoned("an operator requested it", d.req.Reason)}, nil
+			return states.Decision{Region: region, State: states.Draining, StandIn: region, Reason: steps.Reasoned("an operator requested it", d.req.Reason)}, nil
 		})
 		if err != nil {
 			return err
@@ -143,11 +143,11 @@ func (d *drain) run(ctx context.Context) (err error) {
 		return err
 	}
 	return d.steps.Do(ctx, "hand over to "+string(d.to), 0, "", func(ctx context.Context, _ func(uint64)) error {
-		_, err := d.propose(ctx, region, nil, func(now states.Standing) (states.Standing, error) {
+		_, err := d.propose(ctx, region, nil, func(now states.Decision) (states.Decision, error) {
 			if now.Term != closing.Term {
 				return now, fmt.Errorf("%w: %s", errSuperseded, now)
 			}
-			return states.Standing{Region: region, State: states.Drained, StandIn: d.to, Reason: steps.Reasoned("it was drained", d.req.Reason)}, nil
+			return states.Decision{Region: region, State: states.Drained, StandIn: d.to, Reason: steps.Reasoned("it was drained", d.req.Reason)}, nil
 		})
 		if err == nil {
 			d.late = k.Work.HandOver(ctx)
@@ -169,7 +169,7 @@ func (d *drain) closed(ctx context.Context) bool {
 }
 
 // until waits for done. It fails if the drain is superseded or no failover region remains.
-func (d *drain) until(ctx context.Context, closing states.Standing, done func() (bool, error)) error {
+func (d *drain) until(ctx context.Context, closing states.Decision, done func() (bool, error)) error {
 	for {
 		if now := d.ctrl.Decisions.Of(d.req.Region); now.Term != closing.Term {
 			return fmt.Errorf("%w: %s", errSuperseded, now)
@@ -188,7 +188,7 @@ func (d *drain) until(ctx context.Context, closing states.Standing, done func() 
 
 // successor returns a region whose own control log shows that it was serving after the local logs were closed. Cached
 // state may be stale, and two regions that are drained at once would then hand over to each other.
-func (d *drain) successor(ctx context.Context, closing states.Standing) (next geo.Region, err error) {
+func (d *drain) successor(ctx context.Context, closing states.Decision) (next geo.Region, err error) {
 	k := d.ctrl
 	err = d.until(ctx, closing, func() (bool, error) {
 		asked, err := k.evaluator.successor()
@@ -202,7 +202,7 @@ func (d *drain) successor(ctx context.Context, closing states.Standing) (next ge
 }
 
 // awaitReplicas waits until every required region has all entries of a log.
-func (d *drain) awaitReplicas(ctx context.Context, closing states.Standing, own *logs.Log) error {
+func (d *drain) awaitReplicas(ctx context.Context, closing states.Decision, own *logs.Log) error {
 	lag, behind := d.lag(ctx, own)
 	d.entries += lag
 	name := "replicate " + own.ID.Stream() + " to all regions"

@@ -118,7 +118,7 @@ func (j *evaluator) abandon() {
 
 // decided returns the voted state of the local region. Decisions also reflects this node's interpretation: until the
 // next tick, a node that did not run the drain treats the region as returning.
-func (j *evaluator) decided() (own states.Standing) {
+func (j *evaluator) decided() (own states.Decision) {
 	j.query(func(m *states.Machine) { own = m.Decided().Of(j.ctrl.Config.Region) })
 	return own
 }

@@ -37,7 +37,7 @@ func TestDrainedRegionIsClosedOnAllNodes(t *testing.T) {
 		deciders: map[geo.Region]*decider{"us-east": {}, "eu-west": {}},
 	}
 	k.evaluator = newEvaluator(k, clock.Boot())
-	k.evaluator.step(states.Decided{Standing: states.Standing{Region: "us-east", State: states.Drained, StandIn: "eu-west", Term: 2, Since: time.Now()}})
+	k.evaluator.step(states.Decided{Standing: states.Decision{Region: "us-east", State: states.Drained, StandIn: "eu-west", Term: 2, Since: time.Now()}})
 	if !k.Drained() || k.Gate.Why() == "" {
 		t.Errorf("producers are admitted: %s", k.Decisions.Of("us-east"))
 	}

@@ -34,13 +34,13 @@ func (o *Commands) Failover(ctx context.Context, req admin.FailoverOrder, report
 		return admin.Outcome{}, err
 	}
 	s := steps.New(report, req.DryRun)
-	var decided states.Standing
+	var decided states.Decision
 	err = s.Do(ctx, "fail over from "+string(req.From)+" to "+string(req.To), 0, "", func(ctx context.Context, _ func(uint64)) error {
-		decided, err = o.propose(ctx, req.From, override, func(now states.Standing) (states.Standing, error) {
+		decided, err = o.propose(ctx, req.From, override, func(now states.Decision) (states.Decision, error) {
 			if now.Term != before.Term {
 				return now, fmt.Errorf("%w: %s", errSuperseded, now)
 			}
-			return states.Standing{Region: req.From, State: states.Down, StandIn: req.To, Forced: req.Force || now.Forced, Stopped: req.Stopped && override != nil, Reason: steps.Reasoned("an operator declared it down", req.Reason)}, nil
+			return states.Decision{Region: req.From, State: states.Down, StandIn: req.To, Forced: req.Force || now.Forced, Stopped: req.Stopped && override != nil, Reason: steps.Reasoned("an operator declared it down", req.Reason)}, nil
 		})
 		return err
 	})
@@ -56,7 +56,7 @@ func (o *Commands) Failover(ctx context.Context, req admin.FailoverOrder, report
 
 // mayTakeOver returns an error if the failover is not allowed, and the override for voters that the operator has
 // declared stopped.
-func (o *Commands) mayTakeOver(now states.Standing, req admin.FailoverOrder) (*vote.Override, error) {
+func (o *Commands) mayTakeOver(now states.Decision, req admin.FailoverOrder) (*vote.Override, error) {
 	k := o.ctrl
 	var silent []geo.Region
 	var serves bool
@@ -116,11 +116,11 @@ func (o *Commands) Failback(ctx context.Context, req admin.FailbackOrder, report
 	}
 	s := steps.New(report, req.DryRun)
 	err = s.Do(ctx, "fail back from "+string(before.StandIn), 0, "", func(ctx context.Context, _ func(uint64)) error {
-		_, err := o.propose(ctx, req.Region, override, func(now states.Standing) (states.Standing, error) {
+		_, err := o.propose(ctx, req.Region, override, func(now states.Decision) (states.Decision, error) {
 			if now.Term != before.Term {
 				return now, fmt.Errorf("%w: %s", errSuperseded, now)
 			}
-			return states.Standing{Region: req.Region, State: states.Up, StandIn: req.Region, Reason: steps.Reasoned("an operator requested the failback", req.Reason)}, nil
+			return states.Decision{Region: req.Region, State: states.Up, StandIn: req.Region, Reason: steps.Reasoned("an operator requested the failback", req.Reason)}, nil
 		})
 		return err
 	})

@@ -110,7 +110,7 @@ func (k *Controller) keepDecisions() {
 	for _, s := range decided {
 		record := stateRecord(s)
 		last, _ := k.Records.Last(record.Key)
-		var recorded states.Standing
+		var recorded states.Decision
 		if last.Payload != "" && json.Unmarshal([]byte(last.Payload), &recorded) != nil || recorded.Term >= s.Term {
 			continue
 		}

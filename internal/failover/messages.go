@@ -99,7 +99,7 @@ func (k *Controller) receive(text []byte) (from geo.Region) {
 	k.Adopt(m)
 	k.voter.Heard(vote.Party(m.Region))
 	if m.Sight != nil {
-		k.evaluator.step(states.Told{From: m.Region, Sight: *m.Sight})
+		k.evaluator.step(states.Reported{From: m.Region, Sight: *m.Sight})
 	}
 	if len(m.Letter) > 0 {
 		if l, err := votes.DecodeMessage(m.Letter); err == nil && l.From == vote.Party(m.Region) {

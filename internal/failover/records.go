@@ -99,7 +99,7 @@ func (r *records) Send(to vote.Party, l votes.Message) {
 func decodeVote(r control.Record) (vote.Record, error) { return vote.Decode([]byte(r.Payload)) }
 
 // stateRecord returns the control log record of a decision.
-func stateRecord(s states.Standing) control.Record {
+func stateRecord(s states.Decision) control.Record {
 	payload, _ := json.Marshal(s) // cannot fail
 	return control.Record{
 		Kind: control.RegionState, Key: string(control.RegionState) + "/" + string(s.Region),
@@ -129,7 +129,7 @@ func (k *Controller) readVote(from geo.Region, r control.Record) {
 }
 
 func (k *Controller) readDecision(r control.Record) {
-	var s states.Standing
+	var s states.Decision
 	err := json.Unmarshal([]byte(r.Payload), &s)
 	if err != nil || k.deciders[s.Region] == nil {
 		k.Log.Warn("skipping an invalid decision about a region", "text", r.Text, "error", err)
@@ -206,7 +206,7 @@ func (k *Controller) Learn(ctx context.Context) {
 }
 
 // join records that the local region has joined. That needs no vote, and has a separate key from later decisions.
-func (k *Controller) join(s states.Standing) {
+func (k *Controller) join(s states.Decision) {
 	if !k.leads(context.Background()) {
 		return
 	}

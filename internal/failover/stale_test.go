@@ -22,7 +22,7 @@ func newFailoverRegion(t *testing.T) (*Controller, *manualClock) {
 	register, c := placesOfTwo(t), &manualClock{}
 	k := New(Deps{Config: register.Begin(), Decisions: &Decisions{}, Places: register, Gate: gate.New()})
 	k.evaluator = newEvaluator(k, c)
-	k.evaluator.step(states.Decided{Standing: states.Standing{Region: "eu-west", State: states.Down, StandIn: "us-east", Term: 1}})
+	k.evaluator.step(states.Decided{Standing: states.Decision{Region: "eu-west", State: states.Down, StandIn: "us-east", Term: 1}})
 	return k, c
 }
 
@@ -42,9 +42,9 @@ func TestFailoverIsConfirmedAgainAfterStartOrStall(t *testing.T) {
 	c.now += time.Minute
 	expect("after a stall", 0, states.Returning)
 	expect("when eu-west is still unreachable", 3*time.Second, states.Down)
-	k.evaluator.step(states.Heard{From: "eu-west"})
+	k.evaluator.step(states.Seen{From: "eu-west"})
 	expect("when a link receives from eu-west", 0, states.Returning)
-	k.evaluator.step(states.Told{From: "eu-west", Sight: states.Sight{Term: 1}})
+	k.evaluator.step(states.Reported{From: "eu-west", Sight: states.Sight{Term: 1}})
 	expect("when eu-west confirms the decision", 0, states.Down)
 }
 
@@ -69,7 +69,7 @@ func TestLearnWaitsAfterAFailedRead(t *testing.T) {
 		if synctest.Wait(); len(done) > 0 {
 			t.Error("Learn returned although eu-west has neither answered nor been found unreachable")
 		}
-		k.evaluator.step(states.Told{From: "eu-west"})
+		k.evaluator.step(states.Reported{From: "eu-west"})
 		<-done
 	})
 }

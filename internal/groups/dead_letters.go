@@ -117,7 +117,7 @@ func (w *logWorker) storeDeadLetter(ctx context.Context, g *group.Definition, o 
 	return w.held.AckGivenUp(ctx, g.Name, o)
 }
 
-// DeadLetters implements admin.GroupKeeper.
+// DeadLetters implements admin.GroupService.
 func (o Operations) DeadLetters(ctx context.Context, name string, limit int) ([]admin.DeadLetter, error) {
 	all, err := o.Dead.List(ctx, name, limit)
 	if err != nil || len(all) > 0 { // name may also be a producer's: see deadletters.Store.StoreExpired
@@ -137,7 +137,7 @@ func (o Operations) DeadLetters(ctx context.Context, name string, limit int) ([]
 	return all, err
 }
 
-// RepublishDead implements admin.GroupKeeper.
+// RepublishDead implements admin.GroupService.
 func (o Operations) RepublishDead(ctx context.Context, op admin.RepublishDeadOrder, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.Elsewhere(); err != nil {
 		return admin.Outcome{}, err

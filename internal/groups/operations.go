@@ -30,16 +30,16 @@ const operatorRevisions = 1000
 
 const createPollInterval = 50 * time.Millisecond
 
-// Operations implements admin.GroupKeeper.
+// Operations implements admin.GroupService.
 type Operations struct {
 	*Coordinator
 	// ForClient is set if an application, not an operator, makes the changes.
 	ForClient bool
 }
 
-var _ admin.GroupKeeper = Operations{}
+var _ admin.GroupService = Operations{}
 
-// CreateGroup implements admin.GroupKeeper.
+// CreateGroup implements admin.GroupService.
 func (o Operations) CreateGroup(ctx context.Context, op admin.CreateGroupOrder, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.Elsewhere(); err != nil {
 		return admin.Outcome{}, err
@@ -92,7 +92,7 @@ func (o Operations) CreateGroup(ctx context.Context, op admin.CreateGroupOrder, 
 	return outcome, o.awaitConsumers(ctx, s, g, on)
 }
 
-// DeleteGroup implements admin.GroupKeeper.
+// DeleteGroup implements admin.GroupService.
 func (o Operations) DeleteGroup(ctx context.Context, op admin.DeleteGroupOrder, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.Elsewhere(); err != nil {
 		return admin.Outcome{}, err

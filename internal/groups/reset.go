@@ -15,7 +15,7 @@ import (
 	"geomq/internal/logs/steps"
 )
 
-// ResetGroup implements admin.GroupKeeper. The selected parts start a new life at another offset, and every region
+// ResetGroup implements admin.GroupService. The selected parts start a new life at another offset, and every region
 // discards their old positions.
 func (o Operations) ResetGroup(ctx context.Context, op admin.ResetGroupOrder, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.Elsewhere(); err != nil {

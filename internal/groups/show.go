@@ -18,9 +18,9 @@ import (
 
 // Troubles returns the groups that are stuck on this node, have lost messages to retention in this
 // region, or wait here while their members are in a region that has not failed back yet.
-func (k *Coordinator) Troubles() (all []admin.Trouble) {
+func (k *Coordinator) Troubles() (all []admin.Problem) {
 	add := func(log, text string) {
-		all = append(all, admin.Trouble{Kind: admin.TroubleGroup, Grave: true, Region: k.Config.Region, Log: log, Text: text})
+		all = append(all, admin.Problem{Kind: admin.TroubleGroup, Grave: true, Region: k.Config.Region, Log: log, Text: text})
 	}
 	for _, d := range k.Logs() {
 		for _, text := range k.of(d).stuckGroups() {
@@ -39,7 +39,7 @@ func (k *Coordinator) Troubles() (all []admin.Trouble) {
 				add(log, lossText(g.Name, s.Part, lost))
 			}
 			if text := awaitingFailback(k.Config.Region, s, table); text != "" && g.Scope == group.Once {
-				all = append(all, admin.Trouble{Kind: admin.TroubleRegion, Region: k.Config.Region, Log: string(s.Part), Text: text})
+				all = append(all, admin.Problem{Kind: admin.ProblemRegion, Region: k.Config.Region, Log: string(s.Part), Text: text})
 			}
 		}
 	}
@@ -69,7 +69,7 @@ func awaitingFailback(self geo.Region, s positions.Share, table states.Table) st
 		s.Group, s.Part, self, home, home, home)
 }
 
-// Groups implements admin.GroupKeeper.
+// Groups implements admin.GroupService.
 func (k *Coordinator) Groups(context.Context) ([]admin.Group, error) {
 	definitions, _ := k.Positions.Definitions()
 	var all []admin.Group

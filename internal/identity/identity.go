@@ -140,7 +140,7 @@ func (k *Manager) Show() []admin.Certificate {
 
 // Watch reports each certificate problem and its resolution once, and reports rejected clients.
 func (k *Manager) Watch(ctx context.Context, members func() *gossip.Members, record func(control.Record) (written <-chan struct{})) {
-	reported, rejected := "", rejections{reported: map[certs.Stranger]time.Time{}}
+	reported, rejected := "", rejections{reported: map[certs.Rejection]time.Time{}}
 	for {
 		k.reportRejections(&rejected, members(), record)
 		text := ""

@@ -21,7 +21,7 @@ const otherKey = "its gossip is not encrypted with this deployment's key"
 
 // rejections tracks the reported clients. It is owned by Watch.
 type rejections struct {
-	reported map[certs.Stranger]time.Time
+	reported map[certs.Rejection]time.Time
 	// key is when gossip with another key was last seen.
 	key time.Time
 }
@@ -35,18 +35,18 @@ func (k *Manager) Refused(address string, err error) {
 
 // reportRejections records newly rejected clients.
 func (k *Manager) reportRejections(s *rejections, members *gossip.Members, record func(control.Record) <-chan struct{}) {
-	var rejected []certs.Stranger
+	var rejected []certs.Rejection
 	if k.Identity != nil {
 		rejected = k.Strangers()
 	}
 	if members != nil {
 		if from, at := members.OtherKey(); from != "" && at.After(s.key) {
 			s.key = at
-			rejected = append(rejected, certs.Stranger{Host: from, Why: otherKey})
+			rejected = append(rejected, certs.Rejection{Host: from, Why: otherKey})
 		}
 	}
 	now := time.Now()
-	maps.DeleteFunc(s.reported, func(_ certs.Stranger, at time.Time) bool { return now.Sub(at) > reportWindow })
+	maps.DeleteFunc(s.reported, func(_ certs.Rejection, at time.Time) bool { return now.Sub(at) > reportWindow })
 	for _, one := range rejected {
 		if _, known := s.reported[one]; known || len(s.reported) >= maxReported {
 			continue

@@ -36,7 +36,7 @@ type closed struct {
 	Error string     `json:"error,omitempty"`
 }
 
-// MoveBucket implements admin.BucketKeeper.
+// MoveBucket implements admin.BucketService.
 func (o Operations) MoveBucket(ctx context.Context, op admin.MoveBucketOrder, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.Elsewhere(); err != nil {
 		return admin.Outcome{}, err

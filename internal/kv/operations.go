@@ -15,12 +15,12 @@ import (
 	"geomq/internal/logs/steps"
 )
 
-// Operations implements admin.BucketKeeper.
+// Operations implements admin.BucketService.
 type Operations struct{ *Manager }
 
-var _ admin.BucketKeeper = Operations{}
+var _ admin.BucketService = Operations{}
 
-// CreateBucket implements admin.BucketKeeper.
+// CreateBucket implements admin.BucketService.
 func (o Operations) CreateBucket(ctx context.Context, op admin.CreateBucketOrder, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.Elsewhere(); err != nil {
 		return admin.Outcome{}, err
@@ -207,7 +207,7 @@ func (o Operations) availableIn(ctx context.Context, region geo.Region, d Defini
 	return false, ""
 }
 
-// DeleteBucket implements admin.BucketKeeper.
+// DeleteBucket implements admin.BucketService.
 func (o Operations) DeleteBucket(ctx context.Context, op admin.DeleteBucketOrder, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.Elsewhere(); err != nil {
 		return admin.Outcome{}, err

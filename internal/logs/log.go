@@ -50,15 +50,15 @@ type Log struct {
 
 // State is a node's view of a log, as shown in its status.
 type State struct {
-	Open    bool           // at the origin: producers may write, unless fenced
-	Fenced  string         // why an open log accepts no writes
-	Err     error          // why recovery failed
-	Opening *admin.Opening // at the origin, until recovery is complete
-	Began   time.Time      // when recovery started
-	Taking  *admin.Taking  // progress of the migration of an existing stream
-	Undone  string         // human-readable: what recovery could not complete
-	Home    string         // the stream's last known leader
-	Away    string         // the broker with the only copy, while it is unreachable
+	Open    bool             // at the origin: producers may write, unless fenced
+	Fenced  string           // why an open log accepts no writes
+	Err     error            // why recovery failed
+	Opening *admin.Opening   // at the origin, until recovery is complete
+	Began   time.Time        // when recovery started
+	Taking  *admin.Migration // progress of the migration of an existing stream
+	Undone  string           // human-readable: what recovery could not complete
+	Home    string           // the stream's last known leader
+	Away    string           // the broker with the only copy, while it is unreachable
 }
 
 // State returns the current state.

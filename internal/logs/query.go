@@ -25,10 +25,10 @@ const (
 var ErrIncompleteDeletions = errors.New("it did not return its deletions")
 
 // QueryAll queries regions concurrently for their state of the log.
-func (l *Log) QueryAll(ctx context.Context, regions []geo.Region) (replies map[geo.Region]mirror.Standing, failed map[geo.Region]error) {
+func (l *Log) QueryAll(ctx context.Context, regions []geo.Region) (replies map[geo.Region]mirror.HolderState, failed map[geo.Region]error) {
 	ctx, cancel := context.WithTimeout(ctx, SlowQueryTimeout)
 	defer cancel()
-	replies, failed = map[geo.Region]mirror.Standing{}, map[geo.Region]error{}
+	replies, failed = map[geo.Region]mirror.HolderState{}, map[geo.Region]error{}
 	var group sync.WaitGroup
 	var mu sync.Mutex
 	for _, region := range regions {

@@ -258,7 +258,7 @@ func (t *migration) progress(s state, pending uint64) {
 	t.mu.Lock()
 	t.caughtUp, t.stuck = pending == 0, nil
 	t.mu.Unlock()
-	t.show(&admin.Taking{From: s.of(), Behind: pending})
+	t.show(&admin.Migration{From: s.of(), Behind: pending})
 }
 
 // openLost opens the log with the messages copied so far.
@@ -369,7 +369,7 @@ func (t *migration) fail(s state, err error) {
 	if now := t.log.State().Taking; now == nil || now.Problem != text {
 		t.log.Logger.Warn("could not continue the migration of a stream, retrying", "stream", s.Stream, "server", s.From, "error", err)
 	}
-	t.show(&admin.Taking{From: s.of(), Problem: text, Behind: t.behind()})
+	t.show(&admin.Migration{From: s.of(), Problem: text, Behind: t.behind()})
 }
 
 func (t *migration) behind() uint64 {
@@ -379,7 +379,7 @@ func (t *migration) behind() uint64 {
 	return 0
 }
 
-func (t *migration) show(taking *admin.Taking) {
+func (t *migration) show(taking *admin.Migration) {
 	t.log.Update(func(s *logs.State) { s.Taking = taking })
 }
 

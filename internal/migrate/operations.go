@@ -18,10 +18,10 @@ import (
 // pollInterval is the interval at which operations check the migration's progress.
 const pollInterval = 50 * time.Millisecond
 
-// Operations implements admin.Taker.
+// Operations implements admin.Migrator.
 type Operations struct{ *Migrator }
 
-// TakeLog implements admin.Taker. Once the state is recorded, the migration continues even if the operation is
+// TakeLog implements admin.Migrator. Once the state is recorded, the migration continues even if the operation is
 // cancelled.
 func (o Operations) TakeLog(ctx context.Context, op admin.TakeOrder, report admin.Report) (admin.Outcome, error) {
 	t, s, err := o.find(ctx, op)
@@ -162,7 +162,7 @@ func (t *migration) execute(ctx context.Context, p steps.Steps, next state, op a
 	err := p.Do(ctx, "close "+id.Stream()+" to producers", 0, "", func(ctx context.Context, _ func(uint64)) error { return t.record(ctx, next) })
 	if err == nil {
 		err = p.Do(ctx, "copy the existing messages", total, note, func(ctx context.Context, done func(uint64)) error {
-			return t.await(ctx, func(s state, now *admin.Taking) bool {
+			return t.await(ctx, func(s state, now *admin.Migration) bool {
 				if now != nil {
 					done(total - min(now.Behind, total))
 				}
@@ -212,11 +212,11 @@ func (t *migration) record(ctx context.Context, next state) error {
 	t.caughtUp = false
 	t.mu.Unlock()
 	t.wake()
-	return t.await(ctx, func(s state, _ *admin.Taking) bool { return s.Phase != begun })
+	return t.await(ctx, func(s state, _ *admin.Migration) bool { return s.Phase != begun })
 }
 
 // await blocks until far reports true.
-func (t *migration) await(ctx context.Context, far func(state, *admin.Taking) bool) error {
+func (t *migration) await(ctx context.Context, far func(state, *admin.Migration) bool) error {
 	for {
 		s, err := t.state(ctx)
 		switch {
@@ -274,7 +274,7 @@ func (t *migration) cutOver(ctx context.Context, p steps.Steps, next state, info
 
 // awaitOpen blocks until producers can write the log.
 func (t *migration) awaitOpen(ctx context.Context) error {
-	err := t.await(ctx, func(s state, _ *admin.Taking) bool { return s.Phase == over })
+	err := t.await(ctx, func(s state, _ *admin.Migration) bool { return s.Phase == over })
 	for err == nil && t.log.State().Fenced != "" {
 		if !sleep.For(ctx, pollInterval) {
 			return context.Cause(ctx)

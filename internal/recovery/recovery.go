@@ -225,7 +225,7 @@ func askRegion(ctx context.Context, l *logs.Log, region geo.Region, whole bool, 
 	return answer{region: region, event: replyEvent(region, standing), failed: standing.Problem != ""}
 }
 
-func replyEvent(region geo.Region, s mirror.Standing) opening.Told {
+func replyEvent(region geo.Region, s mirror.HolderState) opening.Told {
 	return opening.Told{
 		Region: region, Exists: s.Exists, Extent: s.Extent, Deletions: s.Deletions, Problem: s.Problem,
 		Ready: s.Ready, Looked: s.Looked, Lacking: s.Lacking, Heard: s.Heard,

@@ -113,7 +113,7 @@ func (slowSurveyor) Ask(ctx context.Context, to geo.Region, request []byte) ([]b
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	return json.Marshal(mirror.Standing{Region: to, Exists: true, Ready: true, Extent: geo.Extent{First: 1, Last: 110, Entries: 110, Epochs: geo.FirstEpochs()}})
+	return json.Marshal(mirror.HolderState{Region: to, Exists: true, Ready: true, Extent: geo.Extent{First: 1, Last: 110, Entries: 110, Epochs: geo.FirstEpochs()}})
 }
 
 // uncleanRecovery returns the recovery of a log that ends at 100 and may have lost its tail.

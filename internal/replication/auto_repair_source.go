@@ -49,7 +49,7 @@ func (m *autoRepair) fromAnyHolder(ctx context.Context, held logs.Stored, missin
 
 // candidates returns the regions from which the replica could be rebuilt, and the reasons against the others. It
 // returns none while the origin is recovering the log, because the origin may need the local entries.
-func (m *autoRepair) candidates(own geo.Extent, replies map[geo.Region]mirror.Standing) (usable []geo.Region, reasons []string) {
+func (m *autoRepair) candidates(own geo.Extent, replies map[geo.Region]mirror.HolderState) (usable []geo.Region, reasons []string) {
 	origin, answers := replies[m.copy.ID.Origin]
 	if answers && !origin.Ready {
 		return nil, []string{fmt.Sprintf("%s is recovering the log", m.copy.ID.Origin)}
@@ -71,7 +71,7 @@ func (m *autoRepair) candidates(own geo.Extent, replies map[geo.Region]mirror.St
 
 // from rebuilds the replica from one region, unless that region is missing the same offsets or local entries would be
 // lost.
-func (m *autoRepair) from(ctx context.Context, held logs.Stored, missing geo.Ranges, region geo.Region, standing mirror.Standing) error {
+func (m *autoRepair) from(ctx context.Context, held logs.Stored, missing geo.Ranges, region geo.Region, standing mirror.HolderState) error {
 	c := m.copy
 	known, err := m.explainedBy(ctx, held, region, standing)
 	if err != nil {
@@ -102,7 +102,7 @@ func (m *autoRepair) from(ctx context.Context, held logs.Stored, missing geo.Ran
 
 // explainedBy returns the offsets for which another holder has a recorded reason. A crash may have prevented recording
 // it locally.
-func (m *autoRepair) explainedBy(ctx context.Context, held logs.Stored, region geo.Region, standing mirror.Standing) (geo.Ranges, error) {
+func (m *autoRepair) explainedBy(ctx context.Context, held logs.Stored, region geo.Region, standing mirror.HolderState) (geo.Ranges, error) {
 	known := standing.Extent.Epochs.Skipped()
 	if first := standing.Extent.First; first > 1 {
 		known = known.Add(geo.Range{First: 1, Last: first - 1}) // trimmed there
@@ -123,7 +123,7 @@ func (m *autoRepair) explainedBy(ctx context.Context, held logs.Stored, region g
 // checkSafe is called after the link was paused and both copies were compared. Entries that only this region has may
 // move to the ledger if the log's epochs exclude them, as a link would do. Any other such entry means either divergence
 // or data loss at the other holder, and only an operator can tell which.
-func (m *autoRepair) checkSafe(ctx context.Context, r *repair, missing geo.Ranges, standing mirror.Standing) error {
+func (m *autoRepair) checkSafe(ctx context.Context, r *repair, missing geo.Ranges, standing mirror.HolderState) error {
 	explained, err := r.held.Explained(ctx, r.extent.Epochs)
 	if err != nil {
 		return err

@@ -175,7 +175,7 @@ func (c *Copy) ShowScrub(log *admin.Log) {
 	status := scrubber.Status()
 	log.Scrub = &admin.Scrub{Blocks: status.Blocks, Failures: status.Failures, Repaired: status.Repaired, Round: status.Round}
 	for _, failure := range status.Broken {
-		if failure.Kind == mirror.Lacking {
+		if failure.Kind == mirror.Missing {
 			for _, r := range failure.Missing {
 				log.Lacking = log.Lacking.Add(r)
 			}

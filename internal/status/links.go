@@ -42,7 +42,7 @@ func describeLink(s mirror.LinkStatus, node string) admin.Link {
 		NotOrigin: s.Why, Switches: s.Switches, Missing: s.Lacks(),
 	}
 	if heard := s.LastWord(); heard != nil {
-		link.OriginHeard = &admin.OriginHeard{At: heard.At, Last: heard.Last, UnheardEntries: heard.Unheard}
+		link.OriginHeard = &admin.OriginHeartbeat{At: heard.At, Last: heard.Last, UnheardEntries: heard.Unheard}
 		if heard.Window > 0 {
 			seconds := heard.Window.Seconds()
 			link.OriginHeard.WindowSeconds = &seconds

@@ -69,7 +69,7 @@ func (s *Scrubber) fetchFrom(ctx context.Context, holder geo.Region, seal geo.Se
 	err := s.reader.Judge(ctx, seal, &c.remote)
 	var broken *mirror.BlockError
 	switch {
-	case errors.As(err, &broken) && broken.Kind == mirror.Lacking:
+	case errors.As(err, &broken) && broken.Kind == mirror.Missing:
 		return nil, fmt.Errorf("it is also missing %d entries of the block", broken.Missing.Len())
 	case errors.As(err, &broken) && len(c.patch.Entries) == 0:
 		return nil, errors.New("it has the same entries as the local copy: the seal itself may be corrupt")

@@ -14,7 +14,7 @@ import (
 
 func samplePatch(n, size int) Patch {
 	r, random := rand.New(rand.NewPCG(1, uint64(n))), rand.NewChaCha8([32]byte{1})
-	p := Patch{Block: 1, Kind: mirror.Lacking, From: "us-east", Found: time.Unix(1e9, 0).UTC(), Drop: []geo.Offset{2047, 2048}}
+	p := Patch{Block: 1, Kind: mirror.Missing, From: "us-east", Found: time.Unix(1e9, 0).UTC(), Drop: []geo.Offset{2047, 2048}}
 	for _, e := range list(2046, 0)[1024:] {
 		if len(p.Entries) < n && r.IntN(3) > 0 {
 			e.Body = make([]byte, size)

@@ -39,7 +39,7 @@ type Failure struct {
 	Region geo.Region
 	Block  geo.Block
 	Kind   mirror.Damage
-	// Missing lists the missing offsets if Kind is mirror.Lacking.
+	// Missing lists the missing offsets if Kind is mirror.Missing.
 	Missing geo.Ranges
 	Since   time.Time
 	// From is the holder whose entries are served in place of the corrupt ones. If it is empty, Problem gives the

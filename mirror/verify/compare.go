@@ -58,7 +58,7 @@ func (v *verification) recordTrimming(region geo.Region, r geo.Range) {
 			return
 		}
 	}
-	v.report.NotComparable = append(v.report.NotComparable, Lacking{Region: region, Range: r, Reason: ReasonTrimming})
+	v.report.NotComparable = append(v.report.NotComparable, MissingRange{Region: region, Range: r, Reason: ReasonTrimming})
 }
 
 // sealMismatches returns the holders whose entries do not match their seal.

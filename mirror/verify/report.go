@@ -34,7 +34,7 @@ type Report struct {
 	Seals   uint64         `json:"seals"`
 	Holders []HolderReport `json:"holders"`
 	// NotComparable lists the ranges that some holder no longer has, or does not have yet.
-	NotComparable []Lacking `json:"not_comparable,omitempty"`
+	NotComparable []MissingRange `json:"not_comparable,omitempty"`
 	// DifferingBlocks counts the blocks that differ. Differences describes the first Drill of them.
 	DifferingBlocks uint64       `json:"differing_blocks"`
 	Differences     []Difference `json:"differences,omitempty"`
@@ -51,8 +51,8 @@ type HolderReport struct {
 	Problem string `json:"problem,omitempty"`
 }
 
-// Lacking is a range that one holder is missing and another has.
-type Lacking struct {
+// MissingRange is a range that one holder is missing and another has.
+type MissingRange struct {
 	Region geo.Region `json:"region"`
 	Range  geo.Range  `json:"range"`
 	// Reason is ReasonTrimmed, ReasonBehind, ReasonLost or ReasonTrimming.
@@ -141,7 +141,7 @@ func (s Side) String() string {
 }
 
 // lost returns the tail that the origin has lost, or nil.
-func (r Report) lost() *Lacking {
+func (r Report) lost() *MissingRange {
 	for i := range r.NotComparable {
 		if r.NotComparable[i].Reason == ReasonLost {
 			return &r.NotComparable[i]

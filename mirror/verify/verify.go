@@ -136,8 +136,8 @@ func (v *verification) union() geo.Range {
 }
 
 // lacking returns the parts of the union that each holder is missing.
-func (v *verification) lacking() []Lacking {
-	var out []Lacking
+func (v *verification) lacking() []MissingRange {
+	var out []MissingRange
 	all := v.union()
 	for i, e := range v.extents {
 		if v.failed[i] != nil {
@@ -145,14 +145,14 @@ func (v *verification) lacking() []Lacking {
 		}
 		region := v.holders[i].Region()
 		if before := all.Intersect(geo.Range{First: all.First, Last: e.First - 1}); before.Len() > 0 {
-			out = append(out, Lacking{Region: region, Range: before, Reason: ReasonTrimmed})
+			out = append(out, MissingRange{Region: region, Range: before, Reason: ReasonTrimmed})
 		}
 		if after := all.Intersect(geo.Range{First: e.Last + 1, Last: all.Last}); after.Len() > 0 {
 			reason := ReasonBehind
 			if region == v.log.Origin {
 				reason = ReasonLost
 			}
-			out = append(out, Lacking{Region: region, Range: after, Reason: reason})
+			out = append(out, MissingRange{Region: region, Range: after, Reason: reason})
 		}
 	}
 	return out

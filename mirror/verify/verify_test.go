@@ -96,7 +96,7 @@ func TestMissingRangesAreListedAsNotComparable(t *testing.T) {
 	if report.Outcome != Clean || report.Compared != (geo.Range{First: 1101, Last: 2000}) || report.Holders[2].BehindBy != 1000 {
 		t.Fatalf("%s: %+v", report, report)
 	}
-	want := []Lacking{
+	want := []MissingRange{
 		{"eu-west", geo.Range{First: 1, Last: 1100}, ReasonTrimmed},
 		{"ap-south", geo.Range{First: 2001, Last: 3000}, ReasonBehind},
 	}
@@ -142,7 +142,7 @@ func TestConcurrentTrimIsNotADifference(t *testing.T) {
 		}
 		report := verified(t, holder("us-east", list), replica)
 		last := report.NotComparable[len(report.NotComparable)-1]
-		if report.Outcome != Clean || last != (Lacking{"eu-west", geo.Range{First: 1, Last: to - 1}, ReasonTrimming}) {
+		if report.Outcome != Clean || last != (MissingRange{"eu-west", geo.Range{First: 1, Last: to - 1}, ReasonTrimming}) {
 			t.Errorf("trimmed to %d: %s, %v", to, report, report.NotComparable)
 		}
 	}

@@ -21,9 +21,9 @@ type Archive struct {
 	Record func(control.Record) (written <-chan struct{})
 }
 
-var _ admin.OrderKeeper = Archive{}
+var _ admin.OrderService = Archive{}
 
-// KeepOrder implements admin.OrderKeeper. Each operation has its own key, so that interrupted ones remain visible.
+// KeepOrder implements admin.OrderService. Each operation has its own key, so that interrupted ones remain visible.
 // Region operations are rare and never expire.
 func (a Archive) KeepOrder(r admin.OrderRecord) {
 	payload, err := json.Marshal(r)

@@ -123,8 +123,8 @@ func (f *Follower) take(ctx context.Context, e *entry.Entry) {
 }
 
 func (f *Follower) release(ctx context.Context) {
-	known := map[string]control.Standing{} // many records name the same log
-	released := f.gate.Release(func(log string) control.Standing {
+	known := map[string]control.Position{} // many records name the same log
+	released := f.gate.Release(func(log string) control.Position {
 		position, ok := known[log]
 		if !ok {
 			position = f.position(ctx, log)
@@ -145,22 +145,22 @@ func (f *Follower) release(ctx context.Context) {
 
 // position returns how far this region has replicated a log. If the broker does not respond, the log counts as lagging.
 // A log that this region does not hold, or whose link is halted, is not waited for.
-func (f *Follower) position(ctx context.Context, stream string) control.Standing {
+func (f *Follower) position(ctx context.Context, stream string) control.Position {
 	id, err := geo.ParseCommitLog(stream)
 	d := f.Find(id)
 	if err != nil || d == nil {
-		return control.Standing{}
+		return control.Position{}
 	}
 	if !d.IsOrigin() && d.Link.Status().State == mirror.StateHalted {
-		return control.Standing{}
+		return control.Position{}
 	}
 	held, err := f.Store.Lookup(ctx, id)
 	if err != nil {
-		return control.Standing{Held: true}
+		return control.Position{Held: true}
 	}
 	extent, err := held.Extent(ctx)
 	if err != nil {
-		return control.Standing{Held: true}
+		return control.Position{Held: true}
 	}
-	return control.Standing{Held: true, Last: extent.Last, Epochs: extent.Epochs}
+	return control.Position{Held: true, Last: extent.Last, Epochs: extent.Epochs}
 }

@@ -134,7 +134,7 @@ func (l *ownLog) copy(master string, last geo.Offset) admin.Copy {
 }
 
 // Copies reports this slave's copies that are being rebuilt or have halted.
-func (p *Member) Copies() (all []admin.Trouble) {
+func (p *Member) Copies() (all []admin.Problem) {
 	for _, l := range p.all() {
 		if l.IsOrigin() {
 			continue
@@ -148,12 +148,12 @@ func (p *Member) Copies() (all []admin.Trouble) {
 
 // copyTrouble returns a copy's problem, with an empty text if there is none. A halted copy is critical: it needs an
 // operator, and newer entries are lost if the master fails meanwhile.
-func (p *Member) copyTrouble(id geo.CommitLog, link mirror.LinkStatus, mending string) admin.Trouble {
-	t := admin.Trouble{Kind: admin.TroubleLog, Region: p.Config.Region, Log: id.Stream(), Node: p.Config.Node, Text: mending}
+func (p *Member) copyTrouble(id geo.CommitLog, link mirror.LinkStatus, mending string) admin.Problem {
+	t := admin.Problem{Kind: admin.ProblemLog, Region: p.Config.Region, Log: id.Stream(), Node: p.Config.Node, Text: mending}
 	if link.State != mirror.StateHalted {
 		return t
 	}
-	t.Kind, t.Grave = admin.TroubleLink, true
+	t.Kind, t.Grave = admin.ProblemLink, true
 	if t.Text == "" {
 		t.Text = fmt.Sprintf("the copy of %s on its slave %s has halted: %s; fix the cause, or start %s with an empty data directory to copy everything again (keep the old one)",
 			id, t.Node, link.Reason, t.Node)

@@ -26,7 +26,7 @@ type Role interface {
 	// Problems returns conflicts with the region's other nodes. Copies returns the problems of this node's copies of
 	// the region's own logs.
 	Problems() []string
-	Copies() []admin.Trouble
+	Copies() []admin.Problem
 }
 
 // Clients decides which node serves clients.
@@ -64,7 +64,7 @@ func (Alone) Full(int) string { return "" }
 func (Alone) Problems() []string { return nil }
 
 // Copies implements Role.
-func (Alone) Copies() []admin.Trouble { return nil }
+func (Alone) Copies() []admin.Problem { return nil }
 
 // Permit implements Clients.
 func (Alone) Permit() error { return nil }

@@ -1,5 +1,5 @@
 // Package duplicates prevents two processes of one node, such as a replacement and the old machine that has come back, from
-// accepting writes for the same logs. One of them keeps its logs closed until the other has exited; gossip.Rival
+// accepting writes for the same logs. One of them keeps its logs closed until the other has exited; gossip.Duplicate
 // decides which.
 //
 //	guard := duplicates.New(duplicates.Deps{…})

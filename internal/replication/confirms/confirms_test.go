@@ -33,7 +33,7 @@ func (e *ends) Ask(ctx context.Context, to geo.Region, request []byte) ([]byte, 
 		return nil, errors.New("nobody answers")
 	}
 	epochs := geo.Epochs{{Number: 1, First: 1}}
-	return json.Marshal(mirror.Standing{Region: to, Exists: true, Ready: true, Extent: geo.Extent{First: 1, Last: last, Epochs: epochs}})
+	return json.Marshal(mirror.HolderState{Region: to, Exists: true, Ready: true, Extent: geo.Extent{First: 1, Last: last, Epochs: epochs}})
 }
 
 func (e *ends) set(region geo.Region, last geo.Offset) {

@@ -27,7 +27,7 @@ type endWatch struct {
 	confirmer *confirmer
 
 	mu      sync.Mutex // guards the fields below
-	known   mirror.Standing
+	known   mirror.HolderState
 	at      time.Time          // of known
 	changed chan struct{}      // closed by the next reply
 	wanted  map[geo.Offset]int // number of waiters per offset
@@ -102,7 +102,7 @@ func (w *endWatch) has(offset geo.Offset) bool {
 	return time.Since(w.at) < replyTTL && offset <= w.known.Extent.Last && w.known.Extent.Epochs.At(offset) > 0
 }
 
-func (w *endWatch) update(standing mirror.Standing) {
+func (w *endWatch) update(standing mirror.HolderState) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.known, w.at = standing, time.Now()

@@ -44,7 +44,7 @@ type Controller struct {
 	Deps
 	overrides overrideSet
 	limiters  limiterSet
-	pool      *mirror.Bank // credit pool of all links
+	pool      *mirror.CreditPool // credit pool of all links
 }
 
 // New returns a Controller without overrides.

@@ -88,18 +88,18 @@ func (c Tuner) limiterKey(t *tuned) string {
 // limiterSet holds the rate limiters by record key.
 type limiterSet struct {
 	mu   sync.Mutex // guards all
-	all  map[string]*mirror.Purse
+	all  map[string]*mirror.RateLimiter
 	busy sync.Mutex // serialises UpdateLimits
 }
 
-func (p *limiterSet) of(key string) *mirror.Purse {
+func (p *limiterSet) of(key string) *mirror.RateLimiter {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.all == nil {
-		p.all = map[string]*mirror.Purse{}
+		p.all = map[string]*mirror.RateLimiter{}
 	}
 	if p.all[key] == nil {
-		p.all[key] = new(mirror.Purse)
+		p.all[key] = new(mirror.RateLimiter)
 	}
 	return p.all[key]
 }

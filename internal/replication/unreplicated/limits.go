@@ -48,11 +48,11 @@ func (l Limits) Admit(ctx context.Context, op admin.AdmitOrder, report admin.Rep
 }
 
 // Brakes returns the delays that gateways must apply to the topics of logs with too large a backlog.
-func (l Limits) Brakes() (brakes []gateway.Brake) {
+func (l Limits) Brakes() (brakes []gateway.Throttle) {
 	for _, log := range l.all() {
 		if hold := log.Delay(); hold > 0 {
 			for _, topic := range log.Config.Topics {
-				brakes = append(brakes, gateway.Brake{Topic: topic, Hold: hold})
+				brakes = append(brakes, gateway.Throttle{Topic: topic, Hold: hold})
 			}
 		}
 	}

@@ -45,7 +45,7 @@ const (
 
 // fireScores overrides fireScore for problems that usually resolve themselves. The delays match those of the Prometheus
 // alert rules.
-var fireScores = map[admin.TroubleKind]int{admin.TroubleLog: 24, admin.TroubleRisk: 12}
+var fireScores = map[admin.ProblemKind]int{admin.ProblemLog: 24, admin.ProblemRisk: 12}
 
 // Watcher monitors a deployment and sends alerts. All fields must be set before Run.
 type Watcher struct {
@@ -78,7 +78,7 @@ type failure struct {
 // orders the records of different regions without clocks.
 type alertRecord struct {
 	Turn    int           `json:"turn"`
-	Trouble admin.Trouble `json:"trouble"`
+	Trouble admin.Problem `json:"trouble"`
 }
 
 // firing reports whether the last notification announced a problem.
@@ -180,7 +180,7 @@ func (w *Watcher) evaluate(s *admin.Status) (due []Alert) {
 		}
 		w.scores[id] += presentScore
 		if w.scores[id] >= cmp.Or(fireScores[t.Kind], fireScore) {
-			due = append(due, Alert{ID: id, Trouble: t})
+			due = append(due, Alert{ID: id, Problem: t})
 		}
 	}
 	for id := range w.scores {
@@ -193,7 +193,7 @@ func (w *Watcher) evaluate(s *admin.Status) (due []Alert) {
 	for id, t := range w.alertRecord {
 		if t.firing() && !present[id] && observable(s, t.Trouble) {
 			if w.scores[id]++; w.scores[id] >= resolveChecks {
-				due = append(due, Alert{ID: id, Over: true, Trouble: t.Trouble})
+				due = append(due, Alert{ID: id, Over: true, Problem: t.Trouble})
 			}
 		}
 	}
@@ -203,7 +203,7 @@ func (w *Watcher) evaluate(s *admin.Status) (due []Alert) {
 // recordSent records that a was sent.
 func (w *Watcher) recordSent(a Alert) {
 	w.mu.Lock()
-	next := alertRecord{Turn: w.alertRecord[a.ID].Turn + 1, Trouble: a.Trouble}
+	next := alertRecord{Turn: w.alertRecord[a.ID].Turn + 1, Trouble: a.Problem}
 	w.mu.Unlock()
 	payload, err := json.Marshal(next)
 	if err != nil {
@@ -222,14 +222,14 @@ func (w *Watcher) recordSent(a Alert) {
 const keyPrefix = "alert/"
 
 // alertID identifies a problem independently of the times and numbers in its text.
-func alertID(t admin.Trouble) string {
+func alertID(t admin.Problem) string {
 	return fmt.Sprintf("%s/%s/%s", t.Kind, t.Region, cmp.Or(t.Log, t.Node))
 }
 
 // observable reports whether the status can show that t is resolved. It cannot while t's region, its node or its
 // replicas are unreachable.
-func observable(s *admin.Status, t admin.Trouble) bool {
-	if t.Kind == admin.TroubleRisk && slices.ContainsFunc(s.Verdict.Regions, func(v admin.RegionVerdict) bool { return v.Region == t.Region && v.Safe == admin.Uncertain }) {
+func observable(s *admin.Status, t admin.Problem) bool {
+	if t.Kind == admin.ProblemRisk && slices.ContainsFunc(s.Verdict.Regions, func(v admin.RegionVerdict) bool { return v.Region == t.Region && v.Safe == admin.Uncertain }) {
 		return false
 	}
 	for _, r := range s.Regions {

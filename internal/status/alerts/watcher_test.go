@@ -111,12 +111,12 @@ func (d *deployment) status(self geo.Region) admin.Status {
 	for _, r := range regions {
 		region := admin.Region{Name: r, State: admin.RegionUp, Configured: true}
 		if d.lost[r] && self != r {
-			region.Standing = states.Standing{State: states.Down, Since: d.began}
+			region.Standing = states.Decision{State: states.Down, Since: d.began}
 		}
 		if !d.reaches(self, r) {
 			region.State = admin.RegionUnreachable
 			if !d.lost[r] || self == r {
-				region.Standing = states.Standing{State: states.Suspect, Since: d.began}
+				region.Standing = states.Decision{State: states.Suspect, Since: d.began}
 			}
 		} else if d.full[r] {
 			s.Disks = append(s.Disks, admin.Disk{Region: r, Node: "n", State: admin.DiskFull})

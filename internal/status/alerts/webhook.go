@@ -35,7 +35,7 @@ type Alert struct {
 	// ID is the same when the alert fires and when it is resolved.
 	ID   string `json:"id"`
 	Over bool   `json:"over"`
-	admin.Trouble
+	admin.Problem
 }
 
 // Message is the body for JSON webhooks. Chat services receive its Text.

@@ -45,8 +45,8 @@ func New(deps Deps) *Guard { return &Guard{Deps: deps} }
 const uncleanReason = "another process of this node had it open meanwhile"
 
 // prevailing returns the first process to which this one must yield, or nil.
-func prevailing(rivals []gossip.Rival) *gossip.Rival {
-	if at := slices.IndexFunc(rivals, func(r gossip.Rival) bool { return r.Prevails }); at >= 0 {
+func prevailing(rivals []gossip.Duplicate) *gossip.Duplicate {
+	if at := slices.IndexFunc(rivals, func(r gossip.Duplicate) bool { return r.Prevails }); at >= 0 {
 		return &rivals[at]
 	}
 	return nil
@@ -103,7 +103,7 @@ func (k *Guard) AwaitSuperseded(ctx context.Context, pause time.Duration) error 
 
 // yield blocks producers and marks the logs as unclean, so that they reopen in a new epoch and entries that only this
 // process has move to the ledger.
-func (k *Guard) yield(other *gossip.Rival) {
+func (k *Guard) yield(other *gossip.Duplicate) {
 	if k.yieldedTo == other.Boot {
 		return
 	}
@@ -157,10 +157,10 @@ func (k *Guard) Watch(ctx context.Context) {
 }
 
 // Show lists the other processes of this node, for the admin API.
-func (k *Guard) Show() (all []admin.Twin) {
+func (k *Guard) Show() (all []admin.Duplicate) {
 	rivals, _, _ := k.Members().Rivals()
 	for _, r := range rivals {
-		all = append(all, admin.Twin{Region: k.Config.Region, Node: k.Config.Node, NATS: r.NATS, Admin: r.Admin, Started: r.Started, Prevails: r.Prevails})
+		all = append(all, admin.Duplicate{Region: k.Config.Region, Node: k.Config.Node, NATS: r.NATS, Admin: r.Admin, Started: r.Started, Prevails: r.Prevails})
 	}
 	return all
 }

@@ -8,7 +8,7 @@ import (
 
 // standingOf maps a region's state to the status of its backends. A region that was declared down keeps the clients
 // that can still reach it: it writes its own logs, which replicate when the partition heals.
-func standingOf(s states.Standing) (standing Standing, why string) {
+func standingOf(s states.Decision) (standing Availability, why string) {
 	switch s.State {
 	case states.Draining, states.Drained:
 		standing = Draining

@@ -18,32 +18,32 @@ import (
 )
 
 // FetchSubject, followed by a group name, receives the filtered fetch requests of group members. Responders must reply
-// with a Courier.
+// with a Sender.
 const FetchSubject = access.FetchSubject
 
-// Courier delivers messages to clients as JetStream does: under their original subject, with a reply subject that
-// only the server may use. Messages arrive in the order of the calls. A Courier uses the send queue of a stream, and
+// Sender delivers messages to clients as JetStream does: under their original subject, with a reply subject that
+// only the server may use. Messages arrive in the order of the calls. A Sender uses the send queue of a stream, and
 // loses messages once that stream is removed.
-type Courier struct {
+type Sender struct {
 	app       *server.Account
 	listeners private.Listeners
 	stream    string
-	post      private.Courier
+	post      private.Sender
 }
 
 // Hears reports whether any subscription matches inbox.
-func (c *Courier) Hears(inbox string) bool { return c.app.SubscriptionInterest(inbox) }
+func (c *Sender) Hears(inbox string) bool { return c.app.SubscriptionInterest(inbox) }
 
 // Bound reports whether there is a subscription to exactly this subject, in this queue group if one is given.
-func (c *Courier) Bound(subject, queue string) bool { return c.listeners.Exactly(subject, queue) }
+func (c *Sender) Bound(subject, queue string) bool { return c.listeners.Exactly(subject, queue) }
 
 // Send delivers a message to the subscribers of inbox.
-func (c *Courier) Send(inbox, subject, reply string, header, body []byte) {
+func (c *Sender) Send(inbox, subject, reply string, header, body []byte) {
 	c.post.Send(inbox, subject, reply, header, body)
 }
 
 // Bring is Send for a message of nats.go.
-func (c *Courier) Bring(inbox string, m *nats.Msg) {
+func (c *Sender) Bring(inbox string, m *nats.Msg) {
 	var header []byte
 	if len(m.Header) > 0 {
 		header = entry.Block(m.Header)
@@ -51,13 +51,13 @@ func (c *Courier) Bring(inbox string, m *nats.Msg) {
 	c.Send(inbox, m.Subject, m.Reply, header, m.Data)
 }
 
-// courierCache finds a Courier, and returns the same one for as long as it works.
-type courierCache struct{ current atomic.Pointer[Courier] }
+// senderCache finds a Sender, and returns the same one for as long as it works.
+type senderCache struct{ current atomic.Pointer[Sender] }
 
-// get returns a Courier on the first of the streams that the server has, or on any stream if there are none.
-func (cc *courierCache) get(s *server.Server, streams []string) (*Courier, error) {
+// get returns a Sender on the first of the streams that the server has, or on any stream if there are none.
+func (cc *senderCache) get(s *server.Server, streams []string) (*Sender, error) {
 	if len(streams) > 0 {
-		return newCourier(s, streams)
+		return newSender(s, streams)
 	}
 	if c := cc.current.Load(); c != nil {
 		if post, err := sendQueue(s, c.stream); err == nil && post == c.post {
@@ -73,12 +73,12 @@ func (cc *courierCache) get(s *server.Server, streams []string) (*Courier, error
 		return slices.IndexFunc([]string{"GEOMQ@", "GEOMQ", "@", ""}, func(part string) bool { return strings.Contains(name, part) })
 	}
 	slices.SortFunc(streams, func(a, b string) int { return cmp.Compare(rank(a), rank(b)) })
-	c, err := newCourier(s, streams)
+	c, err := newSender(s, streams)
 	cc.current.Store(c)
 	return c, err
 }
 
-func newCourier(s *server.Server, streams []string) (*Courier, error) {
+func newSender(s *server.Server, streams []string) (*Sender, error) {
 	app, err := s.LookupAccount(datadir.AppAccount)
 	if err != nil {
 		return nil, err
@@ -86,18 +86,18 @@ func newCourier(s *server.Server, streams []string) (*Courier, error) {
 	listeners, _ := private.ListenersOf(app) // it falls back to the server's own check
 	err = errors.New("it has no stream")
 	for _, name := range streams {
-		var post private.Courier
+		var post private.Sender
 		if post, err = sendQueue(s, name); err == nil {
-			return &Courier{app, listeners, name, post}, nil
+			return &Sender{app, listeners, name, post}, nil
 		}
 	}
 	return nil, fmt.Errorf("this broker cannot deliver messages to clients: %w", err)
 }
 
-func sendQueue(s *server.Server, name string) (private.Courier, error) {
+func sendQueue(s *server.Server, name string) (private.Sender, error) {
 	stream, err := private.StreamOf(s, datadir.AppAccount, name)
 	if err != nil {
-		return private.Courier{}, err
+		return private.Sender{}, err
 	}
-	return stream.Courier()
+	return stream.Sender()
 }

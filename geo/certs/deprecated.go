@@ -1,0 +1,4 @@
+package certs
+
+// Deprecated: Use [Rejection].
+type Stranger = Rejection

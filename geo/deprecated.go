@@ -1,0 +1,4 @@
+package geo
+
+// Deprecated: Use [LastHeartbeat].
+type LastWord = LastHeartbeat

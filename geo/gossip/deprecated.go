@@ -1,0 +1,4 @@
+package gossip
+
+// Deprecated: Use [Duplicate].
+type Rival = Duplicate

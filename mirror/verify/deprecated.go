@@ -1,0 +1,4 @@
+package verify
+
+// Deprecated: Use [MissingRange].
+type Lacking = MissingRange
