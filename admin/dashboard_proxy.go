@@ -42,7 +42,7 @@ func (l Login) Forward(key string, secure *tls.Config, node func() string, gone 
 		case !allowedHost(r.Host, nil) || !sameSite(r):
 			writeError(w, http.StatusForbidden, codeForbidden, "the request has a foreign Origin or Host")
 		case !whole || subtle.ConstantTimeCompare([]byte(given), []byte(key)) != 1:
-			writeError(w, http.StatusForbidden, codeForbidden, "open the address that geomq desk printed")
+			writeError(w, http.StatusForbidden, codeForbidden, "open the address that geomq dashboard printed")
 		default:
 			http.StripPrefix("/"+key, proxy).ServeHTTP(w, r)
 		}

@@ -33,7 +33,7 @@ func TestDashboardProxyRequiresKey(t *testing.T) {
 	}
 	plain := func(*http.Request) {}
 	for _, path := range []string{"/", "/guess/", "/api/v1/status", "/secret"} {
-		if code, body := get(path, plain); code != http.StatusForbidden || !strings.Contains(body, "geomq desk printed") {
+		if code, body := get(path, plain); code != http.StatusForbidden || !strings.Contains(body, "geomq dashboard printed") {
 			t.Errorf("%s without the key: %d %s", path, code, body)
 		}
 	}

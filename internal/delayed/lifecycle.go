@@ -95,7 +95,7 @@ func (l Lifecycle) Assess(ctx context.Context, op lifecycle.Operation) (all []li
 func (l Lifecycle) assessAbandoned(ctx context.Context, log *logs.Log) (all []lifecycle.Consequence, err error) {
 	add := func(severity lifecycle.Severity, count int, format string) {
 		if count > 0 {
-			all = append(all, lifecycle.Consequence{Severity: severity, Text: fmt.Sprintf(format, count, log.ID), Remedy: "see geomq later ls " + log.ID.Stream()})
+			all = append(all, lifecycle.Consequence{Severity: severity, Text: fmt.Sprintf(format, count, log.ID), Remedy: "see geomq delayed ls " + log.ID.Stream()})
 		}
 	}
 	now, err := l.regionBacklog(ctx, log)
@@ -126,13 +126,13 @@ func (l Lifecycle) assessRetired(ctx context.Context, log *logs.Log) ([]lifecycl
 	if count == 0 {
 		return nil, err
 	}
-	return []lifecycle.Consequence{lifecycle.Noticef("warning: %d in %s will only be delivered after --undo; see geomq later ls %[2]s", count, log.ID)}, nil
+	return []lifecycle.Consequence{lifecycle.Noticef("warning: %d in %s will only be delivered after --undo; see geomq delayed ls %[2]s", count, log.ID)}, nil
 }
 
 // assessDeleted protects entries of a log of delayed messages. Deleting selected messages is how they are erased, but
 // a purge by position also removes messages that nobody selected, and without its outcome record a message is sent again.
 func (l Lifecycle) assessDeleted(ctx context.Context, op lifecycle.Operation) ([]lifecycle.Consequence, error) {
-	loss := lifecycle.Consequence{Severity: lifecycle.Loss, Remedy: "remove messages with geomq later drop, or log purge --subject"}
+	loss := lifecycle.Consequence{Severity: lifecycle.Loss, Remedy: "remove messages with geomq delayed drop, or log purge --subject"}
 	for _, r := range op.Offsets {
 		for e, err := range logs.Entries(ctx, op.Stream.Stored(), r) {
 			if err != nil {

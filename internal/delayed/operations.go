@@ -212,7 +212,7 @@ func (o Operations) DropLater(ctx context.Context, op admin.DropLaterOrder, repo
 		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
 	}
 	if log, _ := o.Named(id.Log); log.Later > 0 {
-		return admin.Outcome{}, fmt.Errorf("%w: delayed messages of %s are in %[2]s-LATER: use the name that geomq later ls prints", admin.ErrBadRequest, id.Log)
+		return admin.Outcome{}, fmt.Errorf("%w: delayed messages of %s are in %[2]s-LATER: use the name that geomq delayed ls prints", admin.ErrBadRequest, id.Log)
 	}
 	w := o.of(id.Log)
 	if w == nil {
@@ -221,7 +221,7 @@ func (o Operations) DropLater(ctx context.Context, op admin.DropLaterOrder, repo
 	place := later.Place{Origin: id.Origin, Offset: op.Offset}
 	if op.DryRun {
 		if !w.waits(place) {
-			return admin.Outcome{}, fmt.Errorf("%w: no message is pending at %s: see geomq later ls", admin.ErrNotFound, w.messageName(place))
+			return admin.Outcome{}, fmt.Errorf("%w: no message is pending at %s: see geomq delayed ls", admin.ErrNotFound, w.messageName(place))
 		}
 		return admin.Outcome{Entries: 1, Text: w.messageName(place) + " would be dropped"}, nil
 	}

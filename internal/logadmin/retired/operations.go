@@ -67,7 +67,7 @@ func (o Operations) RetireLog(ctx context.Context, op admin.RetireOrder, report 
 		text += ", and the same with " + geo.Streams(queues[1:])
 	}
 	if own[0].Config.Later > 0 {
-		text += fmt.Sprintf(". Delayed messages for it are still accepted, and are delivered only after --undo: see geomq later ls %s first", op.Log)
+		text += fmt.Sprintf(". Delayed messages for it are still accepted, and are delivered only after --undo: see geomq delayed ls %s first", op.Log)
 	}
 	return admin.Outcome{Text: text}, nil
 }
