@@ -193,6 +193,9 @@ func (r *Regions) streams(t *testing.T, at string) (all []*jetstream.StreamInfo)
 		all = nil
 		streams := js.ListStreams(ctx)
 		for info := range streams.Info() {
+			if info.Config.Name == Log {
+				continue // the virtual stream has no Raft group
+			}
 			if info.Cluster == nil || info.Cluster.Leader == "" {
 				return fmt.Errorf("nobody leads %s", info.Config.Name)
 			}
