@@ -30,7 +30,7 @@ finish() {
 trap finish EXIT
 trap 'exit 130' INT TERM
 
-go build -o "$scratch/ci" ./geotest/ci
+go build -o "$scratch/ci" ./test/ci
 ci() { "$scratch/ci" -results "$scratch/results" "$@" </dev/null; }
 
 # need COMMAND:PACKAGE... installs the Debian package of each command that is missing.
@@ -48,8 +48,8 @@ need() {
 # prepare_slow provides what the upgrade tests and the slow-N suites need.
 prepare_slow() {
   need node:nodejs npm:npm ip:iproute2 mkfs.ext4:e2fsprogs strace:strace script:bsdutils
-  [ -d chaos/natsjs/node_modules ] || timeout 300 npm ci --prefix chaos/natsjs --prefer-offline --ignore-scripts --no-audit --no-fund
-  timeout 600 go tool -modfile=chaos/natscli/natscli.mod -n nats >/dev/null # builds it into the cache
+  [ -d test/chaos/natsjs/node_modules ] || timeout 300 npm ci --prefix test/chaos/natsjs --prefer-offline --ignore-scripts --no-audit --no-fund
+  timeout 600 go tool -modfile=test/chaos/natscli/natscli.mod -n nats >/dev/null # builds it into the cache
   if [ "$(git rev-parse --is-shallow-repository)" = true ]; then git fetch --quiet --unshallow; fi
 }
 

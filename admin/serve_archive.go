@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 )
 
 const (
@@ -134,7 +134,7 @@ func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request) {
 			writeJSON(w, http.StatusOK, page)
 			return
 		}
-		if !page.More && !sleep.For(r.Context(), pollInterval) {
+		if !page.More && !sys.Sleep(r.Context(), pollInterval) {
 			fail(w, fmt.Errorf("%w: the node is stopping", ErrNotReady)) // or the client has disconnected
 			return
 		}

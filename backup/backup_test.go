@@ -26,8 +26,8 @@ import (
 	"geomq/geo/group"
 	"geomq/geo/saved"
 	"geomq/geo/users"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 	"geomq/mirror/verify"
 	"geomq/node"
 )
@@ -66,7 +66,7 @@ func launch(t testing.TB, cfg *configs.Config) *region {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &region{cfg: cfg, nodes: make(chan *node.Node, 9), ended: make(chan error, 1)}
-	log := geotest.Log(t)
+	log := testkit.Log(t)
 	go func() {
 		r.ended <- node.Run(ctx, cfg, node.Options{Version: "test", Log: log}, func(_ context.Context, n *node.Node) { r.nodes <- n })
 	}()
@@ -116,7 +116,7 @@ func singleRegion(t testing.TB) *configs.Config {
 	cfg := configs.Defaults()
 	cfg.Region, cfg.Regions = "us-east", []geo.Region{"us-east"}
 	cfg.Data = filepath.Join(t.TempDir(), "data")
-	cfg.Listen = configs.Listen{NATS: "127.0.0.1:0", Cluster: "127.0.0.1:0", Gossip: geotest.FreePort(t), Admin: "127.0.0.1:0"}
+	cfg.Listen = configs.Listen{NATS: "127.0.0.1:0", Cluster: "127.0.0.1:0", Gossip: testkit.FreePort(t), Admin: "127.0.0.1:0"}
 	cfg.Gossip.Join, cfg.Gossip.Key = []string{cfg.Listen.Gossip}, "MDEyMzQ1Njc4OWFiY2RlZg=="
 	cfg.Gossip.OtherKeys = []configs.GossipKey{"c2l4dGVlbiBieXRlcyBvaw=="}
 	cfg.Broker.OpenWait = time.Second
@@ -419,7 +419,7 @@ func TestLostRegionIsRestoredAndCatchesUp(t *testing.T) {
 	east.FillDefaults()
 	west := *east
 	west.Region, west.Node, west.Data = "eu-west", "", filepath.Join(t.TempDir(), "west")
-	west.Listen.Gossip, west.Advertise = geotest.FreePort(t), configs.Advertise{}
+	west.Listen.Gossip, west.Advertise = testkit.FreePort(t), configs.Advertise{}
 	west.FillDefaults()
 	lost, other := start(t, east), start(t, &west)
 	lost.publish(t, 1, 100)

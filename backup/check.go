@@ -10,11 +10,11 @@ import (
 
 	"geomq/backup/store"
 	"geomq/broker"
-	"geomq/broker/archives"
+	"geomq/broker/snapshot"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
-	"geomq/internal/logs/deletions"
+	"geomq/internal/logs"
 	"geomq/mirror"
 )
 
@@ -84,7 +84,7 @@ type checker struct {
 	report     *Report
 	onProgress func(Progress)
 	progress   Progress
-	deletions  *deletions.Journal
+	deletions  *logs.DeletionJournal
 }
 
 func (c *checker) count(e *entry.Entry) {
@@ -112,7 +112,7 @@ func (c *checker) stream(ctx context.Context, s *Stream) error {
 // log reads a log and verifies it against its seals.
 func (c *checker) log(ctx context.Context, s *Stream) error {
 	id, _ := s.Log()
-	form, err := archives.FormOf(s.Stream)
+	form, err := snapshot.FormOf(s.Stream)
 	if err != nil {
 		return err
 	}
@@ -188,7 +188,7 @@ func (c *checker) find(role saved.Role, name string) *Stream {
 
 // seals returns the seals of the blocks that lie entirely within r.
 func (c *checker) seals(ctx context.Context, log geo.CommitLog, r geo.Range) (all []geo.Seal, err error) {
-	s := c.find(saved.Seals, archives.SealsOf(log))
+	s := c.find(saved.Seals, snapshot.SealsOf(log))
 	if s == nil {
 		return nil, nil
 	}
@@ -196,7 +196,7 @@ func (c *checker) seals(ctx context.Context, log geo.CommitLog, r geo.Range) (al
 		if err != nil {
 			return nil, err
 		}
-		seal, err := archives.Seal(m)
+		seal, err := snapshot.Seal(m)
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
 		}
@@ -211,7 +211,7 @@ func (c *checker) seals(ctx context.Context, log geo.CommitLog, r geo.Range) (al
 // loadDeletions reads the journal of intentional deletions.
 func (c *checker) loadDeletions(ctx context.Context) error {
 	records := journal{}
-	c.deletions = deletions.New(records, false)
+	c.deletions = logs.NewDeletionJournal(records, false)
 	s := c.find(saved.Journal, deletionsStream)
 	if s == nil {
 		return nil
@@ -220,7 +220,7 @@ func (c *checker) loadDeletions(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		record, err := archives.Record(m)
+		record, err := snapshot.Record(m)
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrDamaged, err)
 		}
@@ -233,7 +233,7 @@ func (c *checker) loadDeletions(ctx context.Context) error {
 
 const deletionsStream = "GEOMQ-DELETIONS"
 
-// journal is a read-only deletions.Store.
+// journal is a read-only logs.DeletionStore.
 type journal map[string]broker.Record
 
 func (j journal) RecordOf(_ context.Context, key string) (broker.Record, bool, error) {
@@ -246,7 +246,7 @@ func (journal) Delete(context.Context, uint64) error                { return err
 
 // savedLog presents a backed-up log to mirror.BlockReader.
 type savedLog struct {
-	deletions *deletions.Journal
+	deletions *logs.DeletionJournal
 	log       geo.CommitLog
 	extent    geo.Extent
 }

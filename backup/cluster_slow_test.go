@@ -16,8 +16,8 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/users"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // TestSlowClusterIsRestored restores a three-broker region after the loss of all disks: its log, and the streams,
@@ -74,7 +74,7 @@ func TestSlowClusterIsRestored(t *testing.T) {
 
 // cluster configures a region of three brokers.
 func cluster(t *testing.T, key string) (all []*configs.Config) {
-	routes := []string{geotest.FreePort(t), geotest.FreePort(t), geotest.FreePort(t)}
+	routes := []string{testkit.FreePort(t), testkit.FreePort(t), testkit.FreePort(t)}
 	for i := range routes {
 		cfg := singleRegion(t)
 		cfg.Node, cfg.Gossip.Key = fmt.Sprintf("us-east-%d", i+1), configs.GossipKey(key)

@@ -15,7 +15,7 @@ import (
 	"geomq/backup/restoring"
 	"geomq/configs"
 	"geomq/geo/users"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit/parallel"
 )
 
 // TestRestoreReportsWhatItCannotKeep restores a backup that is older than its log's max_age, and that has a stream

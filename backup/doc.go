@@ -9,7 +9,7 @@
 // # Store layout
 //
 //	backups/ID         the Index of one backup, written last
-//	data/ID/NUMBER     a segment: messages of one stream, in mirror/frames format
+//	data/ID/NUMBER     a segment: messages of one stream, in internal/export format
 //	running/ID/NUMBER  segment metadata of a running or interrupted backup
 //
 // # Guarantees

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit/parallel"
 )
 
 // TestLostSegmentsAreNotReused covers shared segments that a lifecycle rule deleted or an interrupted copy truncated.

@@ -3,7 +3,7 @@ package backup_test
 import (
 	"testing"
 
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit/parallel"
 )
 
 func TestMain(m *testing.M) { parallel.Run(m, parallel.All) }

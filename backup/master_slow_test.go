@@ -13,7 +13,7 @@ import (
 	"geomq/backup/restoring"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit/parallel"
 )
 
 // TestSlowMasterSlaveRegionIsRestored checks that the backup is taken from the master, that any node can be elected

@@ -19,8 +19,8 @@ import (
 	"geomq/backup/restoring"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // shortAge is a max_age or TTL that has passed by the time of the restore.
@@ -32,7 +32,7 @@ func TestRestorePreservesWhatClientsSee(t *testing.T) {
 	t.Parallel()
 	parallel.SkipInShort(t)
 	parallel.Deploy(t, 1)
-	checkRestores(t, geotest.Seed(t), 1, singleRegion(t))
+	checkRestores(t, testkit.Seed(t), 1, singleRegion(t))
 }
 
 // checkRestores fills a region, and then backs up, erases and restores it the given number of times.

@@ -12,7 +12,7 @@ import (
 
 	"geomq/backup/store"
 	"geomq/geo/entry"
-	"geomq/mirror/frames"
+	"geomq/internal/export"
 )
 
 // SegmentError reports a segment that cannot be read.
@@ -68,8 +68,8 @@ func readSegment(ctx context.Context, from store.Store, segment Segment, each fu
 	}
 	defer object.Close()
 	sum, count := sha256.New(), uint64(0)
-	for messages, err := range frames.Read(io.TeeReader(object, sum)) {
-		if errors.Is(err, frames.ErrDamaged) {
+	for messages, err := range export.ReadFrames(io.TeeReader(object, sum)) {
+		if errors.Is(err, export.ErrDamaged) {
 			return fmt.Errorf("%w: %w", ErrDamaged, err)
 		}
 		if err != nil {

@@ -14,7 +14,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
-	"geomq/mirror/frames"
+	"geomq/internal/export"
 )
 
 // segmentBytes is the target size of a segment, in message bytes.
@@ -66,7 +66,7 @@ func (m *builder) tailMatches(ctx context.Context, s saved.Stream, last Segment)
 	}
 	defer body.Close()
 	same := false
-	for messages, err := range frames.Read(body) {
+	for messages, err := range export.ReadFrames(body) {
 		if err != nil {
 			return false, err
 		}
@@ -126,7 +126,7 @@ func (m *builder) write(ctx context.Context, s saved.Stream, r geo.Range) (Segme
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		in.CloseWithError(m.download(reading, s, &segment, frames.NewWriter(io.MultiWriter(in, sum, &size))))
+		in.CloseWithError(m.download(reading, s, &segment, export.NewFrameWriter(io.MultiWriter(in, sum, &size))))
 	}()
 	err := m.Store.Put(ctx, segment.Object, out, -1)
 	cancel()
@@ -145,7 +145,7 @@ func (m *builder) write(ctx context.Context, s saved.Stream, r geo.Range) (Segme
 // download writes the messages in a segment's range to w, and records them in the segment. A node closes a response
 // that is not read for a minute, which happens while a store is slow or unavailable. download therefore resumes
 // after the last message for as long as each response delivers some.
-func (m *builder) download(ctx context.Context, s saved.Stream, segment *Segment, w *frames.Writer) error {
+func (m *builder) download(ctx context.Context, s saved.Stream, segment *Segment, w *export.FrameWriter) error {
 	for rest := segment.covers(); rest.Len() > 0; rest.First = segment.Tail + 1 {
 		body, err := m.Source.Messages(ctx, s, rest)
 		if err != nil {
@@ -156,8 +156,8 @@ func (m *builder) download(ctx context.Context, s saved.Stream, segment *Segment
 		if err == nil {
 			break
 		}
-		// A connection that ends within a frame is reported as frames.ErrDamaged.
-		interrupted := errors.Is(err, admin.ErrNoAnswer) || errors.Is(err, frames.ErrDamaged)
+		// A connection that ends within a frame is reported as export.ErrDamaged.
+		interrupted := errors.Is(err, admin.ErrNoAnswer) || errors.Is(err, export.ErrDamaged)
 		if !interrupted || segment.Tail < rest.First {
 			return err
 		}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"geomq/backup"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // BenchmarkBackupOfAMillion times a full backup of a million events, an incremental backup of
@@ -18,7 +18,7 @@ func BenchmarkBackupOfAMillion(b *testing.B) {
 	const n, later = 1_000_000, 10_000
 	live := start(b, singleRegion(b))
 	publish := func(n int) {
-		for i, e := range geotest.Events(b, n) {
+		for i, e := range testkit.Events(b, n) {
 			must(live.js.PublishAsync(fmt.Sprint("orders.created.", i%500), e.Body))(b)
 			if i%2000 == 0 {
 				<-live.js.PublishAsyncComplete()

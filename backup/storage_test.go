@@ -19,7 +19,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
-	"geomq/mirror/frames"
+	"geomq/internal/export"
 )
 
 // generated is a source with one stream of ten messages, each of which fills a frame. If cutAfter is set, a
@@ -46,7 +46,7 @@ func (generated) Stream(context.Context, saved.Stream) (saved.Stream, error) {
 
 func (g generated) Messages(_ context.Context, _ saved.Stream, r geo.Range) (io.ReadCloser, error) {
 	var response bytes.Buffer
-	w := frames.NewWriter(&response)
+	w := export.NewFrameWriter(&response)
 	for offset := r.First; offset <= r.Last; offset++ {
 		if err := w.Add(&entry.Entry{Offset: offset, Subject: []byte("stock"), Body: generatedBody(offset)}); err != nil {
 			return nil, err

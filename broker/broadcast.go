@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/datadir"
-	"geomq/broker/jsapi"
+	"geomq/broker/internal/jsapi"
 	"geomq/broker/private"
 	"geomq/geo"
 	"geomq/geo/entry"

@@ -12,22 +12,16 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/access"
-	"geomq/broker/appending"
-	"geomq/broker/archives"
-	"geomq/broker/buckets"
 	"geomq/broker/datadir"
-	"geomq/broker/embedded"
-	"geomq/broker/gate"
-	"geomq/broker/inventory"
-	"geomq/broker/isolation"
-	"geomq/broker/jsapi"
-	"geomq/broker/leads"
-	"geomq/broker/logins"
-	"geomq/broker/members"
-	"geomq/broker/own"
+	"geomq/broker/internal/access"
+	"geomq/broker/internal/cluster"
+	"geomq/broker/internal/embedded"
+	"geomq/broker/internal/gate"
+	"geomq/broker/internal/jsapi"
+	"geomq/broker/internal/storage"
+	"geomq/broker/internal/tenants"
 	"geomq/broker/private"
-	"geomq/broker/teams"
+	"geomq/broker/snapshot"
 	"geomq/geo"
 )
 
@@ -39,28 +33,28 @@ type Broker struct {
 	api    *jsapi.Client
 
 	*holdings // set when the first server starts
-	reports   *leads.Reports
+	reports   *cluster.Reports
 	gate      *gate.Gate
-	isolation *isolation.Isolation
+	isolation *cluster.Isolation
 	infos     access.Infos
 	// configs is held from reading a stream's configuration to updating it. A log's lock also covers its auxiliary
 	// streams.
 	configs jsapi.Locks
 	unsaved sync.Map          // logs whose last update failed: the server may have applied it without persisting it
 	stale   datadir.StaleDirs // directories to remove before the next server starts
-	owners  appending.Owners
+	owners  storage.Owners
 
-	localSecret []byte           // the secret for connections to this process's own server
-	logins      *logins.Logins   // nil if anyone may connect
-	members     *members.Waiting // holds back the requests of group members
-	teams       *teams.Teams
-	own         *own.Streams    // clients' streams; set when the first server starts
-	buckets     buckets.Buckets // multi-region buckets; set when the first server starts
+	localSecret []byte                // the secret for connections to this process's own server
+	logins      *access.Authenticator // nil if anyone may connect
+	members     *gate.HeldPulls       // holds back the requests of group members
+	teams       *tenants.Teams
+	own         *tenants.ClientStreams // clients' streams; set when the first server starts
+	buckets     tenants.Buckets        // multi-region buckets; set when the first server starts
 
 	courier     senderCache
 	stopVirtual func() // nil until the first server runs
 
-	redirects teams.Redirects // for the logs that are broadcast
+	redirects tenants.Redirects // for the logs that are broadcast
 
 	closing sync.Once
 }
@@ -76,15 +70,15 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open broker %s: %w", cfg.Name, err)
 	}
-	b := &Broker{cfg: cfg, lock: lock, localSecret: cfg.Secret, reports: leads.NewReports(cfg.Name)}
+	b := &Broker{cfg: cfg, lock: lock, localSecret: cfg.Secret, reports: cluster.NewReports(cfg.Name)}
 	if len(cfg.Keys) > 0 { // otherwise the holder of a revoked key could derive it
 		b.localSecret = []byte(rand.Text())
 	}
-	b.teams = teams.New(b.server, cfg.clustered(), cfg.Users.BrokerTeams())
+	b.teams = tenants.NewTeams(b.server, cfg.clustered(), cfg.Users.BrokerTeams())
 	b.openLogins()
 	b.engine = embedded.New(b.embedded())
 	b.openGate()
-	b.isolation, err = isolation.New(isolation.Config{
+	b.isolation, err = cluster.NewIsolation(cluster.IsolationConfig{
 		Name: cfg.Name, Data: cfg.Data, Alone: !cfg.clustered(), Strange: cfg.Strange, Shut: cfg.Shut, Noted: cfg.Noted, Secret: cfg.Secret,
 	})
 	if err == nil {
@@ -128,11 +122,11 @@ func (b *Broker) start(ctx context.Context) error {
 		return err
 	}
 	b.api = b.engine.API()
-	b.holdings = inventory.Of(b.cfg.Name, b.api, &b.stale, b.reports)
+	b.holdings = cluster.NewInventory(b.cfg.Name, b.api, &b.stale, b.reports)
 	virtual := serveVirtual(b)
-	b.own = own.New(b.api, b.infos.For, b.cfg.NoOwn, virtual)
+	b.own = tenants.NewClientStreams(b.api, b.infos.For, b.cfg.NoOwn, virtual)
 	b.own.Reserve(b.cfg.Shut)
-	b.buckets = buckets.Buckets{API: b.api, Remove: b.removeAuxiliary}
+	b.buckets = tenants.Buckets{API: b.api, Remove: b.removeAuxiliary}
 	if err := errors.Join(b.gate.Serve(b.api.Conn), b.own.Serve(), b.own.ServeGroups(b.gate.ProtectedAPI(), b.isGroup), b.teams.Serve(b.api.Conn, b.own)); err != nil {
 		return fmt.Errorf("%w: serve clients: %w", ErrStart, err)
 	}
@@ -249,7 +243,7 @@ func (b *Broker) TakeLead(ctx context.Context, id geo.CommitLog) error {
 }
 
 // Reports returns the other brokers' reports about the logs that they lead.
-func (b *Broker) Reports() *leads.Reports { return b.reports }
+func (b *Broker) Reports() *cluster.Reports { return b.reports }
 
 // KnownLeader returns the broker that leads a log with a quorum, from local knowledge only.
 func (b *Broker) KnownLeader(id geo.CommitLog) (name string, known bool) {
@@ -261,11 +255,11 @@ func (b *Broker) KnownLeader(id geo.CommitLog) (name string, known bool) {
 }
 
 // Archives returns the backup and restore interface for this broker's streams.
-func (b *Broker) Archives() *archives.Archives {
-	return &archives.Archives{API: b.api, Server: b.server, Teams: b.teams.Names, Connect: b.engine.Connect, Secret: b.cfg.Secret}
+func (b *Broker) Archives() *snapshot.Archives {
+	return &snapshot.Archives{API: b.api, Server: b.server, Teams: b.teams.Names, Connect: b.engine.Connect, Secret: b.cfg.Secret}
 }
 
-func (b *Broker) leads() *leads.Leads { return leads.Of(b.cfg.Name, b.api) }
+func (b *Broker) leads() *cluster.Leaderships { return cluster.NewLeaderships(b.cfg.Name, b.api) }
 
 // Close closes the agent's connection, stops the server, waits until its files are closed and unlocks the data
 // directory. Readers and Appenders fail. Close is idempotent.

@@ -10,8 +10,8 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 var (
@@ -21,7 +21,7 @@ var (
 
 func testConfig(t testing.TB, region string) Config {
 	t.Helper()
-	return Config{Name: region + "-1", Cluster: region, Data: t.TempDir(), Listen: geotest.FreePort(t), Secret: secret}
+	return Config{Name: region + "-1", Cluster: region, Data: t.TempDir(), Listen: testkit.FreePort(t), Secret: secret}
 }
 
 func openBroker(t testing.TB, cfg Config) *Broker {

@@ -3,12 +3,12 @@ package broker
 import (
 	"context"
 
-	"geomq/broker/buckets"
+	"geomq/broker/internal/tenants"
 	"geomq/geo"
 )
 
 // BucketState is the local state of a multi-region bucket.
-type BucketState = buckets.State
+type BucketState = tenants.BucketState
 
 // Reserve prevents clients' own streams from using a bucket's name and topic.
 func (b *Broker) Reserve(bucket geo.Bucket) { b.own.Reserve([]geo.Topic{bucket.Topic()}) }
@@ -46,4 +46,4 @@ func (b *Broker) BucketStale(ctx context.Context, log geo.CommitLog, truncated g
 }
 
 // PutRefusal returns the error response for a put that was not stored.
-func PutRefusal(why string) []byte { return buckets.Refusal(why) }
+func PutRefusal(why string) []byte { return tenants.BucketRefusal(why) }

@@ -11,9 +11,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/access"
-	"geomq/broker/seals"
-	"geomq/broker/streams"
+	"geomq/broker/internal/access"
+	"geomq/broker/internal/storage"
+	"geomq/broker/internal/streams"
 	"geomq/broker/wire"
 	"geomq/geo"
 )
@@ -74,7 +74,7 @@ func TestClientsMayNotChangeLogs(t *testing.T) {
 		checkAdminRequestsRefused(t, c, prefix)
 	}
 	for _, subject := range []string{
-		streams.IngestPrefix(replica.id, secret) + "x", seals.Subject(access.Token(secret, seals.Stream(replica.id)), 1), "geomq.inbox.x",
+		streams.IngestPrefix(replica.id, secret) + "x", storage.SealSubject(access.Token(secret, storage.SealStream(replica.id)), 1), "geomq.inbox.x",
 		"$SYS.REQ.ACCOUNT.PING.SUBSZ", "$SYS.REQ.SERVER.PING.JSZ", "$JS.SNAPSHOT.ACK.S.x",
 	} {
 		if err := c.Publish(subject, nil); err != nil {
@@ -169,7 +169,7 @@ func TestOrdinaryClientsReadEverything(t *testing.T) {
 func TestClientsNeverLearnTokens(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	c, _ := plainClient(t, b)
-	secrets := []string{access.Token(secret, foreign.Stream()), access.Token(secret, seals.Stream(foreign)), access.Token(secret, seals.Stream(orders))}
+	secrets := []string{access.Token(secret, foreign.Stream()), access.Token(secret, storage.SealStream(foreign)), access.Token(secret, storage.SealStream(orders))}
 	var mu sync.Mutex
 	seen := 0
 	inspect := func(m *nats.Msg) {
@@ -198,7 +198,7 @@ func TestClientsNeverLearnTokens(t *testing.T) {
 	if err := errors.Join(replica.PutSeal(deadline(t), sealOf(0)), replica.Trim(deadline(t), 3)); err != nil {
 		t.Fatal(err)
 	}
-	for _, stream := range []string{foreign.Stream(), seals.Stream(foreign)} {
+	for _, stream := range []string{foreign.Stream(), storage.SealStream(foreign)} {
 		for subject, body := range map[string]string{
 			"$JS.API.STREAM.INFO." + stream: `{"subjects_filter":">","deleted_details":true}`, "$JS.us-east.API.STREAM.INFO." + stream: "",
 			"$JS.API.STREAM.LIST": "", "$JS.API.STREAM.NAMES": `{"subject":"geomq.>"}`, "$JS.API.INFO": "",

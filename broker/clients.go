@@ -10,19 +10,15 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/access"
-	"geomq/broker/consumers"
 	"geomq/broker/datadir"
-	"geomq/broker/gate"
-	"geomq/broker/leafs"
-	"geomq/broker/logins"
-	"geomq/broker/members"
-	"geomq/broker/own"
-	"geomq/broker/streams"
-	"geomq/broker/teams"
+	"geomq/broker/internal/access"
+	"geomq/broker/internal/consumers"
+	"geomq/broker/internal/gate"
+	"geomq/broker/internal/streams"
+	"geomq/broker/internal/tenants"
 	"geomq/broker/wire"
 	"geomq/geo"
-	"geomq/geo/later"
+	"geomq/geo/schedule"
 	"geomq/geo/users"
 )
 
@@ -33,11 +29,11 @@ func (b *Broker) openGate() {
 		Token: func(purpose string) string { return access.Token(b.cfg.Secret, purpose) },
 		Wire:  b.engine.Wire, Closed: b.engine.Closed, Log: b.cfg.Log,
 	}
-	waiting := members.Config{Cluster: b.cfg.Cluster, Server: b.server, Dial: b.engine.Dial, IsGroup: b.cfg.IsGroup}
+	waiting := gate.HeldPullsConfig{Cluster: b.cfg.Cluster, Server: b.server, Dial: b.engine.Dial, IsGroup: b.cfg.IsGroup}
 	if !b.cfg.clustered() {
 		waiting.Groups = b.cfg.Groups
 	}
-	b.members = members.New(waiting)
+	b.members = gate.NewHeldPulls(waiting)
 	if !b.cfg.clustered() {
 		cfg.Members = b.members
 	}
@@ -56,13 +52,13 @@ func (b *Broker) Shut(topics []geo.Topic) error {
 func (b *Broker) Keep(topics []geo.Topic) { b.own.Reserve(topics) }
 
 // OwnStream is a stream that a client has created.
-type OwnStream = own.Stream
+type OwnStream = tenants.ClientStream
 
 // OwnStreams lists the streams that clients, including teams, have created in this region.
 func (b *Broker) OwnStreams(ctx context.Context) ([]OwnStream, error) {
 	all, err := b.own.List(ctx)
 	for _, team := range b.teams.Names() {
-		teamStreams, failed := b.own.ListOf(ctx, team, teams.Account(team))
+		teamStreams, failed := b.own.ListOf(ctx, team, tenants.Account(team))
 		all, err = append(all, teamStreams...), errors.Join(err, failed)
 	}
 	return all, err
@@ -160,7 +156,7 @@ func (b *Broker) About(of func(stream string) map[string]string) { b.infos.SetMe
 func (b *Broker) Monitoring() http.Handler { return access.Monitoring(b.server) }
 
 // Leaf is a NATS server that is attached as a leaf node.
-type Leaf = leafs.Leaf
+type Leaf = tenants.Leaf
 
 // Leafs lists the leaf nodes attached to this broker, and their streams that also capture any of the logs' topics.
 func (b *Broker) Leafs(ctx context.Context, topics []geo.Topic) ([]Leaf, error) {
@@ -168,7 +164,7 @@ func (b *Broker) Leafs(ctx context.Context, topics []geo.Topic) ([]Leaf, error) 
 	for i, topic := range topics {
 		texts[i] = string(topic)
 	}
-	return leafs.List(ctx, b.api.Conn, b.server(), texts)
+	return tenants.Leafs(ctx, b.api.Conn, b.server(), texts)
 }
 
 // ConfirmSubject, followed by a stream name, receives clients' confirmation requests. Responders must reply on Conn.
@@ -184,7 +180,7 @@ func (b *Broker) AskProducer(ctx context.Context, name, subject string, request 
 		return nil, err
 	}
 	defer func() { _ = replies.Unsubscribe() }() // fails only if the connection is closed
-	accounts := append(b.teams.CheckSubjects(name, subject), later.AskSubject(name))
+	accounts := append(b.teams.CheckSubjects(name, subject), schedule.AskSubject(name))
 	for _, at := range accounts {
 		if err := b.api.Conn.PublishRequest(at, inbox, request); err != nil {
 			return nil, err
@@ -235,8 +231,8 @@ func (b *Broker) openLogins() {
 	if b.cfg.Users == nil && len(b.cfg.Keys) == 0 && b.cfg.LeafListen == "" { // leaf nodes need access.ForLeaf
 		return
 	}
-	b.logins = logins.New(logins.Config{
-		Server: b.server, Account: teams.Account, Plain: access.Password(b.localSecret, access.Client), Keys: b.keys(), Log: b.cfg.Log,
+	b.logins = access.NewAuthenticator(access.AuthConfig{
+		Server: b.server, Account: tenants.Account, Plain: access.Password(b.localSecret, access.Client), Keys: b.keys(), Log: b.cfg.Log,
 		RequireCertificate: b.cfg.Identity != nil && b.cfg.Verify && !b.cfg.Optional,
 	}, b.cfg.Users)
 }
@@ -285,7 +281,7 @@ func (b *Broker) Shown(subject string) (address string, cert *x509.Certificate) 
 }
 
 // UnlistedClient is a client that connected without being listed as a user.
-type UnlistedClient = logins.UnlistedClient
+type UnlistedClient = access.UnlistedClient
 
 // Visitors returns the unlisted clients of the last 24 hours, newest first.
 func (b *Broker) Visitors() []UnlistedClient {

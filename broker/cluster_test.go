@@ -17,14 +17,13 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/datadir"
-	"geomq/broker/isolation"
-	"geomq/broker/placement"
+	"geomq/broker/internal/cluster"
 	"geomq/broker/private"
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/users"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // clusterConfigs returns the configurations of a three-broker cluster.
@@ -34,7 +33,7 @@ func clusterConfigs(t *testing.T) []Config {
 	parallel.Deploy(t, size) // a broker starved of CPU loses elections
 	var routes []string
 	for range size {
-		routes = append(routes, geotest.FreePort(t)) // stays reserved while a broker is closed
+		routes = append(routes, testkit.FreePort(t)) // stays reserved while a broker is closed
 	}
 	all, log := make([]Config, size), logOnFailure(t)
 	for i := range all {
@@ -132,7 +131,7 @@ func openCluster(t *testing.T) []*Broker {
 	t.Helper()
 	identity, cfgs := brokersIdentity(t), clusterConfigs(t)
 	for i := range cfgs {
-		cfgs[i].Identity, cfgs[i].Verify, cfgs[i].LeafListen = identity, true, geotest.FreePort(t)
+		cfgs[i].Identity, cfgs[i].Verify, cfgs[i].LeafListen = identity, true, testkit.FreePort(t)
 		cfgs[i].Users = listed(t, false, users.User{Name: "billing", Password: hashed(t, "pay me")})
 	}
 	return openBrokers(t, cfgs)
@@ -276,7 +275,7 @@ func checkFetchLimit(t *testing.T, brokers []*Broker) {
 // logs whose tail it has lost, so package isolation must be updated.
 func checkRaftSubjects(t *testing.T, brokers []*Broker) {
 	for _, b := range brokers {
-		subjects, err := isolation.GroupSubjects(b.cfg.Data)
+		subjects, err := cluster.GroupSubjects(b.cfg.Data)
 		if err != nil || len(subjects) == 0 {
 			t.Errorf("%s has a copy of a log, and finds the subjects %q, %v", b.Name(), subjects, err)
 		}
@@ -373,7 +372,7 @@ func renewWhileOpening(t *testing.T, brokers []*Broker) {
 	}
 	await(t, func() bool {
 		info, err := brokers[1].api.StreamInfo(deadline(t), cfg.ID.Stream())
-		return err == nil && placement.Settled(info, len(brokers)) == len(brokers)
+		return err == nil && cluster.Settled(info, len(brokers)) == len(brokers)
 	})
 }
 

@@ -8,11 +8,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/appending"
-	"geomq/broker/metadata"
-	"geomq/broker/placement"
-	"geomq/broker/reading"
-	"geomq/broker/streams"
+	"geomq/broker/internal/cluster"
+	"geomq/broker/internal/storage"
+	"geomq/broker/internal/streams"
 	"geomq/geo"
 )
 
@@ -30,8 +28,8 @@ type CommitLog struct {
 	role     Role
 	replicas int // desired number of copies
 
-	reading   reading.Log
-	appending appending.Log
+	reading   storage.ReadSource
+	appending storage.AppendTarget
 }
 
 // ID identifies the log.
@@ -64,7 +62,7 @@ func (l *CommitLog) Leader(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return placement.Leader(info, l.broker.cfg.Name), nil
+	return cluster.Leader(info, l.broker.cfg.Name), nil
 }
 
 // Created returns the creation time of the stream, which distinguishes it from an earlier stream of the same name.
@@ -83,7 +81,7 @@ func (l *CommitLog) LedFor(ctx context.Context) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	return placement.LedFor(info), nil
+	return cluster.LedFor(info), nil
 }
 
 // SetEpochs durably records a newer epoch table. A table that drops or changes a known epoch is rejected with
@@ -97,7 +95,7 @@ func (l *CommitLog) SetEpochs(ctx context.Context, epochs geo.Epochs) error {
 		if !epochs.Extends(known) {
 			return info.Config, fmt.Errorf("%w: %v does not extend %v", geo.ErrEpochs, epochs, known)
 		}
-		return metadata.With(info.Config, metadata.EpochsKey, epochs.String()), nil
+		return streams.WithMetadata(info.Config, streams.EpochsKey, epochs.String()), nil
 	})
 	if err != nil {
 		return fmt.Errorf("set the epochs of %s: %w", l.id, err)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/jsapi"
+	"geomq/broker/internal/jsapi"
 	"geomq/geo"
 )
 

@@ -3,8 +3,8 @@ package broker
 import (
 	"log/slog"
 
-	"geomq/broker/embedded"
-	"geomq/broker/streams"
+	"geomq/broker/internal/embedded"
+	"geomq/broker/internal/streams"
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/users"

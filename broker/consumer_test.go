@@ -15,10 +15,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker/datadir"
-	"geomq/broker/jsapi"
-	"geomq/broker/members"
+	"geomq/broker/internal/gate"
+	"geomq/broker/internal/jsapi"
 	"geomq/geo"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 var billing = ConsumerConfig{Name: "BILLING", Topic: "orders.>", AckWait: time.Minute, MaxAckPending: 1000}
@@ -162,7 +162,7 @@ func TestAckedMatchesClientAcks(t *testing.T) {
 	if err := errors.Join(steps...); err != nil {
 		t.Fatal(err)
 	}
-	random := rand.New(rand.NewPCG(geotest.Seed(t), 0))
+	random := rand.New(rand.NewPCG(testkit.Seed(t), 0))
 	open, last := map[geo.Offset]bool{}, geo.Offset(5)
 	for _, m := range member(t, b, origin.ID(), 400) {
 		o := offsetsOf(t, []jetstream.Msg{m})[0]
@@ -279,7 +279,7 @@ func TestPrimeConsumerSetsExactPosition(t *testing.T) {
 		all, err := log.Consumers(deadline(t))
 		return err == nil && all[billing.Name].Waiting == 1
 	})
-	asked, err := b.api.Conn.SubscribeSync(members.Subject + ">")
+	asked, err := b.api.Conn.SubscribeSync(gate.HeldPullSubject + ">")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -386,7 +386,7 @@ func TestMembersAreHeldForAllRequestSubjects(t *testing.T) {
 				if err := c.PublishRequest(request, inbox, []byte(`{"batch":1,"expires":60000000000}`)); err != nil {
 					t.Fatal(err)
 				}
-				waiting := func() int { return b.members.Present(members.Consumer{Stream: log.id.Stream(), Name: billing.Name}) }
+				waiting := func() int { return b.members.Present(gate.Consumer{Stream: log.id.Stream(), Name: billing.Name}) }
 				await(t, func() bool { return waiting() == 1 })
 				if err := answers.Unsubscribe(); err != nil {
 					t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/datadir"
-	"geomq/broker/streams"
+	"geomq/broker/internal/streams"
 	"geomq/geo"
 )
 

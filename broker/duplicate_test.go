@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker/embedded"
+	"geomq/broker/internal/embedded"
 )
 
 // A route that accepts connections but sends nothing must not delay startup.

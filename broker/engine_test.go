@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit/parallel"
 )
 
 // fullDisk simulates a full disk by limiting this process's file size, so that a write stores a part and fails. The

@@ -4,36 +4,35 @@ import (
 	"context"
 	"fmt"
 
-	"geomq/broker/appending"
-	"geomq/broker/jsapi"
-	"geomq/broker/reading"
+	"geomq/broker/internal/jsapi"
+	"geomq/broker/internal/storage"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
 
 type (
 	// Reader delivers a CommitLog's entries in order, in canonical form for both origins and replicas.
-	Reader = reading.Reader
+	Reader = storage.Reader
 	// Replay is like Reader, but much cheaper for a large backlog.
-	Replay = reading.Replay
+	Replay = storage.Replay
 )
 
 type (
 	// AppendConfig describes an Appender.
-	AppendConfig = appending.Config
+	AppendConfig = storage.AppenderConfig
 	// Appender writes a replica or a fenced origin.
-	Appender = appending.Appender
+	Appender = storage.Appender
 )
 
 // Read opens a Reader at from, or at the first retained offset after it. It returns ErrBeyondEnd if from is after the
 // next offset to be written. window is in bytes.
 func (l *CommitLog) Read(ctx context.Context, from geo.Offset, window int) (*Reader, error) {
-	return reading.Open(ctx, l.reading, from, window)
+	return storage.OpenReader(ctx, l.reading, from, window)
 }
 
 // Replay is like Read, but opens a Replay. window limits its memory use in bytes.
 func (l *CommitLog) Replay(ctx context.Context, from geo.Offset, window int) (*Replay, error) {
-	return reading.OpenReplay(ctx, l.reading, from, window)
+	return storage.OpenReplay(ctx, l.reading, from, window)
 }
 
 // Entry returns the entry at offset with a single request, whereas opening a Reader takes several. The error wraps
@@ -60,5 +59,5 @@ func (l *CommitLog) Newest(ctx context.Context, topics ...geo.Topic) (newest geo
 // also fail with that error. Fillers left by a crash are removed. The Appender connects only when it has an entry to
 // write.
 func (l *CommitLog) Appender(ctx context.Context, cfg AppendConfig) (*Appender, error) {
-	return appending.Open(ctx, &l.appending, cfg)
+	return storage.OpenAppender(ctx, &l.appending, cfg)
 }

@@ -3,14 +3,11 @@ package broker
 import (
 	"errors"
 
-	"geomq/broker/appending"
-	"geomq/broker/embedded"
-	"geomq/broker/fence"
-	"geomq/broker/jsapi"
-	"geomq/broker/leads"
-	"geomq/broker/metadata"
-	"geomq/broker/reading"
-	"geomq/broker/streams"
+	"geomq/broker/internal/cluster"
+	"geomq/broker/internal/embedded"
+	"geomq/broker/internal/jsapi"
+	"geomq/broker/internal/storage"
+	"geomq/broker/internal/streams"
 )
 
 var (
@@ -29,13 +26,13 @@ var (
 	// ErrNoLog is returned for a CommitLog that this cluster does not hold.
 	ErrNoLog = errors.New("no such log in this cluster")
 	// ErrNoEntry is returned if there is no entry at the requested offset.
-	ErrNoEntry = reading.ErrNoEntry
+	ErrNoEntry = storage.ErrNoEntry
 	// ErrSequence is returned by Append, as a *SequenceError, if the offsets are not consecutive. Nothing was sent, and
 	// the Appender remains usable.
-	ErrSequence = appending.ErrSequence
+	ErrSequence = storage.ErrSequence
 	// ErrDoubt is returned by Unfence if the log may have lost its newest entries. Recover it as after a power failure,
 	// then call Trust.
-	ErrDoubt = fence.ErrDoubt
+	ErrDoubt = storage.ErrDoubt
 	// ErrRole is returned if an origin's method is called on a replica, or vice versa. It indicates a bug in the
 	// caller.
 	ErrRole = streams.ErrRole
@@ -43,7 +40,7 @@ var (
 
 // ErrStillLeads is returned by HandOver if no other broker can take over the remaining streams. Retry when the others
 // have caught up.
-var ErrStillLeads = leads.ErrStillLeads
+var ErrStillLeads = cluster.ErrStillLeads
 
 // Error types with details.
 type (
@@ -54,7 +51,7 @@ type (
 	// NameInUseError is ErrNameInUse with the name and the cluster.
 	NameInUseError = embedded.NameInUseError
 	// SequenceError is ErrSequence with the offsets.
-	SequenceError = appending.SequenceError
+	SequenceError = storage.SequenceError
 	// FencedError is ErrFenced with the stream's actual last offset.
 	FencedError = jsapi.FencedError
 )
@@ -80,16 +77,16 @@ var (
 var (
 	// ErrBeyondEnd is returned by reads and by Trim for an offset after the next one to be written. Retry within the
 	// log's Extent.
-	ErrBeyondEnd = reading.ErrBeyondEnd
+	ErrBeyondEnd = storage.ErrBeyondEnd
 	// ErrReadGap stops a Reader that missed a delivery. Open a new one after the last offset returned.
-	ErrReadGap = reading.ErrReadGap
+	ErrReadGap = storage.ErrReadGap
 	// ErrReader stops a Reader on a server error, such as a deleted consumer. Open a new one.
-	ErrReader = reading.ErrReader
+	ErrReader = storage.ErrReader
 )
 
 // ErrMetadata means that a log's stream metadata cannot be parsed, because something other than geomq modified it. The
 // metadata must be restored.
-var ErrMetadata = metadata.ErrMetadata
+var ErrMetadata = streams.ErrMetadata
 
 // Temporary reports whether a retry may succeed shortly, for example after a leader election.
 func Temporary(err error) bool { return jsapi.Temporary(err) }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/metadata"
+	"geomq/broker/internal/streams"
 	"geomq/geo"
 )
 
@@ -151,7 +151,7 @@ func TestFenceSurvivesRestartAndOpen(t *testing.T) {
 	if info, err = b.api.StreamInfo(deadline(t), orders.Stream()); err != nil {
 		t.Fatal(err)
 	}
-	if c := info.Config; c.MaxMsgs != 200 || c.MaxBytes != 1<<20 || c.MaxMsgSize != 5000 || c.SubjectTransform != nil || len(c.Metadata[metadata.FencedKey]) > 0 {
+	if c := info.Config; c.MaxMsgs != 200 || c.MaxBytes != 1<<20 || c.MaxMsgSize != 5000 || c.SubjectTransform != nil || len(c.Metadata[streams.FencedKey]) > 0 {
 		t.Fatalf("unfenced, the stream is %+v", c)
 	}
 	if err := publishes(c, "orders.1"); err != nil {

@@ -13,12 +13,12 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/jsapi"
-	"geomq/broker/streams"
+	"geomq/broker/internal/jsapi"
+	"geomq/broker/internal/streams"
 	"geomq/broker/wire"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 func TestAppendRejectsNonConsecutiveOffsets(t *testing.T) {
@@ -146,7 +146,7 @@ func TestLostConnectionsCauseNoGapsOrDuplicates(t *testing.T) {
 	t.Parallel()
 	for name, w := range writers {
 		t.Run(name, func(t *testing.T) {
-			random := rand.New(rand.NewPCG(geotest.Seed(t), 1))
+			random := rand.New(rand.NewPCG(testkit.Seed(t), 1))
 			l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1).as(w)
 			last := geo.Offset(10_000)
 			all := makeEntries(1, last)

@@ -8,10 +8,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/access"
-	"geomq/broker/fence"
-	"geomq/broker/holes"
-	"geomq/broker/streams"
+	"geomq/broker/internal/access"
+	"geomq/broker/internal/storage"
+	"geomq/broker/internal/streams"
 	"geomq/geo"
 )
 
@@ -46,14 +45,14 @@ func TestClientsCannotWriteFencedLog(t *testing.T) {
 		t.Fatalf("the token is in %s, %v", shown, err)
 	}
 	hidden := strings.TrimSuffix(info.Config.Subjects[0], ">")
-	for _, target := range []string{streams.FencePrefix(orders, b.cfg.Secret) + "x", streams.FencePrefix(orders, b.cfg.Secret) + holes.Filler(orders), holes.Filler(orders), streams.FencePrefix(orders, b.cfg.Secret) + "probe"} {
+	for _, target := range []string{streams.FencePrefix(orders, b.cfg.Secret) + "x", streams.FencePrefix(orders, b.cfg.Secret) + storage.Filler(orders), storage.Filler(orders), streams.FencePrefix(orders, b.cfg.Secret) + "probe"} {
 		if err := c.Publish(target, nil); err != nil {
 			t.Fatal(err)
 		}
 		refused(t, "publishing to "+target, errs)
 	}
 	// Without the token, making JetStream publish has no effect.
-	for _, target := range []string{hidden + "x", hidden + holes.Filler(orders), holes.Filler(orders), "orders.x"} {
+	for _, target := range []string{hidden + "x", hidden + storage.Filler(orders), storage.Filler(orders), "orders.x"} {
 		for _, question := range []string{"$JS.API.DIRECT.GET.ORDERS@us-east.orders.a", "$JS.API.STREAM.INFO.ORDERS@us-east"} {
 			if err := c.PublishRequest(question, target, nil); err != nil {
 				t.Fatal(err)
@@ -140,7 +139,7 @@ func TestOriginEpochsPersist(t *testing.T) {
 	b = openBroker(t, cfg)
 	l = openOrigin(t, b)
 	check("after a restart")
-	if err := l.Unfence(deadline(t), []geo.Topic{"orders.>"}); !errors.Is(err, fence.ErrHoles) {
+	if err := l.Unfence(deadline(t), []geo.Topic{"orders.>"}); !errors.Is(err, storage.ErrHoles) {
 		t.Errorf("producers are admitted before the new epoch's first offset: %v", err)
 	}
 	skip(t, l, 5, 1000)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/jsapi"
+	"geomq/broker/internal/jsapi"
 	"geomq/geo"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/datadir"
+	"geomq/broker/internal/streams"
 	"geomq/broker/private"
-	"geomq/broker/streams"
 	"geomq/geo"
 	"geomq/geo/entry"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/broker/streams"
+	"geomq/broker/internal/streams"
 	"geomq/broker/wire"
 	"geomq/geo"
 	"geomq/geo/entry"

@@ -13,8 +13,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/access"
-	"geomq/broker/journals"
+	"geomq/broker/internal/access"
+	"geomq/broker/internal/storage"
 )
 
 func openJournal(t testing.TB, b *Broker, cfg JournalConfig) *Journal {
@@ -214,8 +214,8 @@ func TestJournalPutAll(t *testing.T) {
 		want      error
 	}{
 		"another tail":  {"ORDERS@us-east/1/5", "other", ErrTaken},
-		"a long key":    {strings.Repeat("k", 257), "", journals.ErrKey},
-		"a large entry": {"large", strings.Repeat("x", DefaultMaxPayload), journals.ErrTooLarge},
+		"a long key":    {strings.Repeat("k", 257), "", storage.ErrKey},
+		"a large entry": {"large", strings.Repeat("x", DefaultMaxPayload), storage.ErrTooLarge},
 	} {
 		err := j.PutAll(deadline(t), func(yield func(string, []byte) bool) { yield(bad.key, []byte(bad.data)) }, nil)
 		if !errors.Is(err, bad.want) {
@@ -250,14 +250,14 @@ func TestJournalPutAllReportsConflicts(t *testing.T) {
 func TestJournalMaxRecordSize(t *testing.T) {
 	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{})
 	data := bytes.Repeat([]byte("x"), j.MaxData())
-	key := strings.Repeat("\xff", journals.MaxKey)
+	key := strings.Repeat("\xff", storage.MaxKey)
 	if _, err := j.Append(deadline(t), 0, key, data); err != nil {
 		t.Fatal(err)
 	}
 	if r, ok, err := j.RecordOf(deadline(t), key); err != nil || !ok || !bytes.Equal(r.Data, data) || r.Key != key {
 		t.Fatalf("%d bytes, %t, %v", len(r.Data), ok, err)
 	}
-	if _, err := j.Put(deadline(t), "larger", append(data, 'x')); !errors.Is(err, journals.ErrTooLarge) {
+	if _, err := j.Put(deadline(t), "larger", append(data, 'x')); !errors.Is(err, storage.ErrTooLarge) {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -271,7 +271,7 @@ func TestOpenJournalRejectsOtherStreams(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	for _, name := range []string{"", "a.b", "a b", "a*", strings.Repeat("x", 201)} {
-		if _, err := b.OpenJournal(deadline(t), JournalConfig{Name: name}); !errors.Is(err, journals.ErrName) {
+		if _, err := b.OpenJournal(deadline(t), JournalConfig{Name: name}); !errors.Is(err, storage.ErrJournalName) {
 			t.Errorf("%q: %v", name, err)
 		}
 	}

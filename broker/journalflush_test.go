@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"geomq/broker/journals"
-	"geomq/geo/files"
+	"geomq/broker/internal/storage"
+	"geomq/internal/sys"
 )
 
 // syncs counts a journal's fsyncs, by the last part of the path.
@@ -26,7 +26,7 @@ func countSyncs(j *Journal) *syncs {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.count[filepath.Base(path)]++
-		return errors.Join(s.fail, files.Sync(path))
+		return errors.Join(s.fail, sys.Fsync(path))
 	}
 	return s
 }
@@ -95,7 +95,7 @@ func TestPutReportsSyncFailure(t *testing.T) {
 	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{Flush: true})
 	s := countSyncs(j)
 	s.fail = errors.New("input/output error")
-	if _, err := j.Put(deadline(t), "a", nil); !errors.Is(err, journals.ErrNotFlushed) {
+	if _, err := j.Put(deadline(t), "a", nil); !errors.Is(err, storage.ErrNotFlushed) {
 		t.Fatalf("got %v", err)
 	}
 	s.fail = nil

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/access"
+	"geomq/broker/internal/access"
 )
 
 // Links authenticate with the current keys, and ordinary clients are unaffected.

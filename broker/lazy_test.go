@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"geomq/broker/internal/storage"
 	"geomq/broker/private"
-	"geomq/broker/seals"
 	"geomq/geo"
 )
 
@@ -30,7 +30,7 @@ func TestLazyLogIsNotSynced(t *testing.T) {
 	check := func(when string) {
 		t.Helper()
 		for stream, always := range map[string]bool{
-			clicks.Stream(): true, seals.Stream(clicks): true, orders.Stream(): false, seals.Stream(orders): false,
+			clicks.Stream(): true, storage.SealStream(clicks): true, orders.Stream(): false, storage.SealStream(orders): false,
 		} {
 			p, err := private.PolicyOf(b.api.Store(stream))
 			if err != nil {

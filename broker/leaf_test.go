@@ -19,18 +19,18 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/access"
-	"geomq/broker/seals"
-	"geomq/broker/streams"
+	"geomq/broker/internal/access"
+	"geomq/broker/internal/storage"
+	"geomq/broker/internal/streams"
 	"geomq/geo"
 	"geomq/geo/certs"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // leafConfig is testConfig with a leaf node listener.
 func leafConfig(t testing.TB, region string) Config {
 	cfg := testConfig(t, region)
-	cfg.LeafListen = geotest.FreePort(t)
+	cfg.LeafListen = testkit.FreePort(t)
 	return cfg
 }
 
@@ -298,7 +298,7 @@ func mirrorsAtALeaf(t *testing.T, b *Broker, leaf *server.Server) {
 func sendRawRequests(t *testing.T, b *Broker, replica *CommitLog, group, more string) {
 	reset := "CONSUMER.RESET." + orders.Stream() + "." + group
 	for _, subject := range []string{
-		streams.IngestPrefix(replica.id, secret) + "x", seals.Subject(access.Token(secret, seals.Stream(replica.id)), 1), "geomq.raw.STREAM.PURGE." + orders.Stream(),
+		streams.IngestPrefix(replica.id, secret) + "x", storage.SealSubject(access.Token(secret, storage.SealStream(replica.id)), 1), "geomq.raw.STREAM.PURGE." + orders.Stream(),
 		"$JS.API." + reset, "$JS.us-east.API." + reset, "geomq.raw." + reset, "$JS.SNAPSHOT.ACK.S.x", "$SYS.REQ.SERVER.PING.JSZ", "$SYS.REQ.ACCOUNT.PING.SUBSZ",
 	} {
 		conn, send, lines := rawLeaf(t, b, b.cfg.Identity, more)

@@ -9,9 +9,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/gate"
+	"geomq/broker/internal/gate"
 	"geomq/geo"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // The test compares the server's result with geo.Spread, for subjects inside and outside each topic.
@@ -20,7 +20,7 @@ func TestEverySubjectHasOneMappingIntoItsQueue(t *testing.T) {
 	if testing.Short() {
 		t.Skip("-short: a single goroutine has no races")
 	}
-	random := rand.New(rand.NewPCG(geotest.Seed(t), 1))
+	random := rand.New(rand.NewPCG(testkit.Seed(t), 1))
 	topics := []geo.Topic{"orders.>", "orders.*.>", "orders", "orders.created", "a.*.b", "a.*.*", "x.*.y.>", "odd.{name}.a*b.*", "a.b.c.d.>"}
 	for _, topic := range topics {
 		for _, s := range []geo.Spread{{Queues: 1}, {Queues: 3}, {Queues: 4, Key: 1}, {Queues: 4, Key: 2}, {Queues: 7, Key: 3}, {Queues: 64, Key: 6}} {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/holes"
-	"geomq/broker/metadata"
+	"geomq/broker/internal/storage"
+	"geomq/broker/internal/streams"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
@@ -45,7 +45,7 @@ func TestDeletedEntriesStayDeleted(t *testing.T) {
 	}
 	check := func() {
 		t.Helper()
-		byReading := holes.Of(holes.Config{
+		byReading := storage.NewHoles(storage.HolesConfig{
 			ID: l.id, API: b.api, Reading: l.reading, Scan: true,
 			Info: func(ctx context.Context) (*server.StreamInfo, error) { return b.info(ctx, l.id) },
 		})
@@ -143,7 +143,7 @@ func TestAcceptedGapsPersist(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := b.api.UpdateStream(deadline(t), metadata.With(info.Config, metadata.GapsKey, "x")); err != nil {
+	if err := b.api.UpdateStream(deadline(t), streams.WithMetadata(info.Config, streams.GapsKey, "x")); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := l.Gaps(deadline(t)); !errors.Is(err, ErrMetadata) {

@@ -9,14 +9,11 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/access"
-	"geomq/broker/journals"
-	"geomq/broker/jsapi"
-	"geomq/broker/metadata"
-	"geomq/broker/placement"
+	"geomq/broker/internal/access"
+	"geomq/broker/internal/jsapi"
+	"geomq/broker/internal/storage"
+	"geomq/broker/internal/streams"
 	"geomq/broker/private"
-	"geomq/broker/seals"
-	"geomq/broker/streams"
 	"geomq/geo"
 )
 
@@ -97,7 +94,7 @@ func (b *Broker) open(ctx context.Context, id geo.CommitLog, want server.StreamC
 	if err := jsapi.Retry(ctx, func() error { return b.createOrAdopt(ctx, want, compare) }); err != nil {
 		return nil, err
 	}
-	if seals.Expected(b.api, id) {
+	if storage.SealsExpected(b.api, id) {
 		if err := b.openSeals(ctx, id, want.Replicas, want.Placement); err != nil {
 			return nil, err
 		}
@@ -130,7 +127,7 @@ func (b *Broker) createOrAdopt(ctx context.Context, want server.StreamConfig, co
 // create creates the stream unless it exists. A single-copy queue starts fenced, because the cluster can route to it
 // immediately. The caller must sync the configuration.
 func (b *Broker) create(ctx context.Context, want server.StreamConfig) error {
-	if id, err := geo.ParseCommitLog(want.Name); err == nil && want.Metadata[metadata.SpreadKey] != "" && placement.HomeOf(want.Placement) != "" {
+	if id, err := geo.ParseCommitLog(want.Name); err == nil && want.Metadata[streams.SpreadKey] != "" && streams.HomeOf(want.Placement) != "" {
 		want = streams.Fence(want, id, b.cfg.Secret)
 	}
 	return b.api.Create(ctx, want)
@@ -226,7 +223,7 @@ func lookupError(id geo.CommitLog, err error) error {
 
 // openSeals creates the stream for a log's seals unless it exists.
 func (b *Broker) openSeals(ctx context.Context, id geo.CommitLog, replicas int, at *server.Placement) error {
-	if err := seals.Open(ctx, b.api, b.sealToken(id), id, replicas, at); err != nil {
+	if err := storage.OpenSeals(ctx, b.api, b.sealToken(id), id, replicas, at); err != nil {
 		return err
 	}
 	b.relax(id)
@@ -234,7 +231,7 @@ func (b *Broker) openSeals(ctx context.Context, id geo.CommitLog, replicas int, 
 }
 
 func (b *Broker) sealToken(id geo.CommitLog) string {
-	return access.Token(b.cfg.Secret, seals.Stream(id))
+	return access.Token(b.cfg.Secret, storage.SealStream(id))
 }
 
 // relax disables per-message syncing for a log that Config.Lazy exempts.
@@ -242,7 +239,7 @@ func (b *Broker) relax(id geo.CommitLog) {
 	if !b.cfg.SyncAlways || b.cfg.Lazy == nil || !b.cfg.Lazy(id) {
 		return
 	}
-	for _, stream := range []string{id.Stream(), seals.Stream(id)} {
+	for _, stream := range []string{id.Stream(), storage.SealStream(id)} {
 		store := b.api.Store(stream)
 		if store == nil {
 			continue
@@ -258,7 +255,7 @@ func (b *Broker) relax(id geo.CommitLog) {
 // OpenJournal opens a journal, creating it if necessary. It returns a *ConflictError if a stream of that name is not a
 // journal. During an election it waits until ctx is cancelled.
 func (b *Broker) OpenJournal(ctx context.Context, cfg JournalConfig) (*Journal, error) {
-	return journals.Open(ctx, journals.Home{
+	return storage.OpenJournal(ctx, storage.JournalHome{
 		API: b.api, MaxPayload: b.cfg.MaxPayload, Failing: b.Failing,
 		Token: func(stream string) string { return access.Token(b.cfg.Secret, stream) },
 	}, cfg)

@@ -7,18 +7,19 @@ import (
 	"os"
 
 	"geomq/broker/datadir"
-	"geomq/broker/journals"
-	"geomq/broker/jsapi"
-	"geomq/broker/seals"
+	"geomq/broker/internal/jsapi"
+	"geomq/broker/internal/storage"
 	"geomq/geo"
 )
 
 // deletionsStream returns the stream of a log's deletion journal.
-func deletionsStream(id geo.CommitLog) string { return journals.Stream("DELETIONS-" + id.Stream()) }
+func deletionsStream(id geo.CommitLog) string {
+	return storage.JournalStream("DELETIONS-" + id.Stream())
+}
 
 // streamsOf returns all streams that belong to a log.
 func streamsOf(id geo.CommitLog) []string {
-	return []string{id.Stream(), seals.Stream(id), deletionsStream(id)}
+	return []string{id.Stream(), storage.SealStream(id), deletionsStream(id)}
 }
 
 // Remove deletes a replica with its seals and deletion journal. It waits until their files are gone from this server,

@@ -13,8 +13,8 @@ import (
 	"geomq/broker/datadir"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/producers"
-	"geomq/geotest/parallel"
+	"geomq/internal/sys"
+	"geomq/internal/testkit/parallel"
 )
 
 // replayed opens a Replay that reads from the store first.
@@ -226,7 +226,7 @@ func TestReplayReadsStoreWhileProducersAreBusy(t *testing.T) {
 	await(t, func() bool {
 		produce(t, l, unkeyed(last+1, last+500))
 		last += 500
-		producers.Wrote(time.Second)
+		sys.NoteProducerWrite(time.Second)
 		got = append(got, upTo(t, r, last)...)
 		return consumers() == 0
 	})

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"geomq/broker/metadata"
+	"geomq/broker/internal/streams"
 	"geomq/broker/wire"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -173,7 +173,7 @@ func TestEscapedRangesBeyondEndAreDropped(t *testing.T) {
 		t.Fatal(err)
 	}
 	produce(t, l, makeEntries(1, 1))
-	if err := b.api.UpdateStream(deadline(t), metadata.With(info.Config, metadata.EscapedKey, "1-50,90-99")); err != nil {
+	if err := b.api.UpdateStream(deadline(t), streams.WithMetadata(info.Config, streams.EscapedKey, "1-50,90-99")); err != nil {
 		t.Fatal(err)
 	}
 	l = openOrigin(t, b)
@@ -189,7 +189,7 @@ func TestEscapedRangesBeyondEndAreDropped(t *testing.T) {
 	if _, err := r.Next(deadline(t)); !errors.Is(err, entry.ErrStored) {
 		t.Fatalf("got %v", err)
 	}
-	if err := b.api.UpdateStream(deadline(t), metadata.With(info.Config, metadata.EscapedKey, "rubbish")); err != nil {
+	if err := b.api.UpdateStream(deadline(t), streams.WithMetadata(info.Config, streams.EscapedKey, "rubbish")); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := l.Read(deadline(t), 1, 1<<20); !errors.Is(err, ErrMetadata) {

@@ -15,9 +15,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/access"
-	"geomq/broker/gate"
-	"geomq/broker/streams"
+	"geomq/broker/internal/access"
+	"geomq/broker/internal/gate"
+	"geomq/broker/internal/streams"
 	"geomq/broker/wire"
 	"geomq/geo"
 	"geomq/geo/entry"

@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/access"
 	"geomq/broker/datadir"
+	"geomq/broker/internal/access"
 	"geomq/broker/private"
 	"geomq/geo/entry"
 )

@@ -6,13 +6,13 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/access"
 	"geomq/broker/datadir"
-	"geomq/broker/disk"
+	"geomq/broker/internal/access"
 	"geomq/geo/users"
 )
 
@@ -103,13 +103,14 @@ func TestPasswordsDiffer(t *testing.T) {
 func TestDefaultStoreLimitExceedsTheDisk(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
-	usage, err := disk.Statfs(cfg.Data)
+	var fs syscall.Statfs_t
+	err := syscall.Statfs(cfg.Data, &fs)
 	if err != nil {
 		t.Fatal(err)
 	}
 	// The disk may be enlarged while the broker runs, or may compress its files.
-	if limit := uint64(b.server().JetStreamConfig().MaxStore); limit < 100*usage.Total {
-		t.Errorf("the server stores at most %d bytes on a disk of %d", limit, usage.Total)
+	if limit, total := uint64(b.server().JetStreamConfig().MaxStore), fs.Blocks*uint64(fs.Bsize); limit < 100*total {
+		t.Errorf("the server stores at most %d bytes on a disk of %d", limit, total)
 	}
 }
 

@@ -15,9 +15,9 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/datadir"
-	"geomq/broker/holes"
+	"geomq/broker/internal/storage"
 	"geomq/geo"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit/parallel"
 )
 
 // skip opens an Appender after last and skips through an offset.
@@ -102,7 +102,7 @@ func TestReaderSkipsFillers(t *testing.T) {
 // leaveFillers writes fillers as a Skip that crashes before its purge would.
 func leaveFillers(t *testing.T, l *CommitLog, last, through geo.Offset) {
 	t.Helper()
-	subject := strings.TrimSuffix(capturedBy(t, l), ">") + holes.Filler(l.id)
+	subject := strings.TrimSuffix(capturedBy(t, l), ">") + storage.Filler(l.id)
 	for ; last < through; last++ {
 		filler := nats.NewMsg(subject)
 		filler.Header.Set(server.JSExpectedLastSeq, fmt.Sprint(last))

@@ -10,8 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/gate"
-	"geomq/broker/streams"
+	"geomq/broker/internal/gate"
+	"geomq/broker/internal/streams"
 	"geomq/geo"
 )
 

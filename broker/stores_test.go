@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/datadir"
-	"geomq/broker/seals"
-	"geomq/broker/streams"
+	"geomq/broker/internal/storage"
+	"geomq/broker/internal/streams"
 	"geomq/geo"
 )
 
@@ -115,21 +115,21 @@ func unwritable(t *testing.T, data string) (repair func()) {
 func TestSealsAreFoundInTheStore(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
-	stream := seals.Stream(orders)
+	stream := storage.SealStream(orders)
 	if b.api.Store(stream) != nil {
 		t.Error("there is a stream for seals before there is one")
 	}
 	if err := l.PutSeal(deadline(t), sealOf(0)); err != nil {
 		t.Fatal(err)
 	}
-	if found, sure := b.api.LastFor(deadline(t), stream, seals.Subject("", 1)); found != nil || !sure {
+	if found, sure := b.api.LastFor(deadline(t), stream, storage.SealSubject("", 1)); found != nil || !sure {
 		t.Errorf("without that seal: %v, %t", found, sure)
 	}
 	found, sure := b.api.LastFor(deadline(t), stream, "geomq.seal.*")
-	if !sure || found == nil || found.Subject != seals.Subject("", 0) || found.Sequence != 1 {
+	if !sure || found == nil || found.Subject != storage.SealSubject("", 0) || found.Sequence != 1 {
 		t.Errorf("with one: %+v, %t", found, sure)
 	}
-	if _, sure := b.api.LastFor(deadline(t), "MISSING", seals.Subject("", 0)); sure {
+	if _, sure := b.api.LastFor(deadline(t), "MISSING", storage.SealSubject("", 0)); sure {
 		t.Error("LastFor is sure about a stream that does not exist")
 	}
 }

@@ -1,13 +1,11 @@
 package broker
 
 import (
-	"geomq/broker/consumers"
-	"geomq/broker/inventory"
-	"geomq/broker/journals"
-	"geomq/broker/placement"
+	"geomq/broker/internal/cluster"
+	"geomq/broker/internal/consumers"
+	"geomq/broker/internal/storage"
+	"geomq/broker/internal/streams"
 	"geomq/broker/private"
-	"geomq/broker/seals"
-	"geomq/broker/streams"
 )
 
 type (
@@ -28,13 +26,15 @@ const (
 
 type (
 	// Held is a snapshot of one CommitLog in a cluster.
-	Held = inventory.Held
+	Held = cluster.Held
 	// Copy is one broker's copy of a stream.
-	Copy = placement.Copy
+	Copy = cluster.Copy
 	// OwnCopy is this broker's local copy of a log, regardless of the leader.
-	OwnCopy = inventory.OwnCopy
+	OwnCopy = cluster.OwnCopy
+	// LeaderReport is the last offset of a log as reported by its leader.
+	LeaderReport = cluster.Report
 	// holdings provides the Broker's methods for listing its cluster's logs.
-	holdings = inventory.Inventory
+	holdings = cluster.Inventory
 )
 
 type (
@@ -62,20 +62,23 @@ var ErrAcked = private.ErrAcked
 
 type (
 	// Journal is an open journal.
-	Journal = journals.Journal
+	Journal = storage.Journal
 	// JournalConfig describes a Journal.
-	JournalConfig = journals.Config
+	JournalConfig = storage.JournalConfig
 	// Record is one record of a journal.
-	Record = journals.Record
+	Record = storage.Record
 )
 
 // ErrTaken is returned if a key already has a different record, which RecordOf returns.
-var ErrTaken = journals.ErrTaken
+var ErrTaken = storage.ErrKeyExists
 
 var (
 	// ErrSealed is returned by PutSeal if the block has a different seal. Two writers have then seen different entries,
 	// which must raise an alarm.
-	ErrSealed = seals.ErrSealed
+	ErrSealed = storage.ErrSealed
 	// ErrSeal means that a stored seal cannot be decoded.
-	ErrSeal = seals.ErrSeal
+	ErrSeal = storage.ErrSeal
 )
+
+// LeaderReportInterval is the minimum time between two LeaderReports of a log.
+const LeaderReportInterval = cluster.ReportInterval

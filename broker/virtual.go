@@ -4,9 +4,9 @@ import (
 	"context"
 	"sync"
 
-	"geomq/broker/jsapi"
-	"geomq/broker/members"
-	"geomq/broker/virtual"
+	"geomq/broker/internal/gate"
+	"geomq/broker/internal/jsapi"
+	"geomq/broker/internal/virtual"
 	"geomq/broker/wire"
 )
 
@@ -48,14 +48,14 @@ func (v virtualBroker) Sender() (virtual.Sender, error) {
 }
 
 func (v virtualBroker) Intercept(name string) (pullPrefixes []string, err error) {
-	if pullPrefixes = []string{jsapi.Prefix + jsapi.NextEndpoint, members.Subject}; v.b.cfg.clustered() {
+	if pullPrefixes = []string{jsapi.Prefix + jsapi.NextEndpoint, gate.HeldPullSubject}; v.b.cfg.clustered() {
 		pullPrefixes = []string{v.b.gate.PullPrefix()}
 	}
 	return pullPrefixes, v.b.gate.Intercept(name)
 }
 
 func (v virtualBroker) Holds(stream, consumer string) bool {
-	return v.b.members.Holds(members.Consumer{Stream: stream, Name: consumer})
+	return v.b.members.Holds(gate.Consumer{Stream: stream, Name: consumer})
 }
 
 func (v virtualBroker) Withheld(stream string) string          { return v.b.gate.Withheld(stream) }

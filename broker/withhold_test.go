@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/gate"
+	"geomq/broker/internal/gate"
 	"geomq/geo"
 )
 

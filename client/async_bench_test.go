@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/bench/events"
 	"geomq/geo/entry"
+	"geomq/internal/lab"
 )
 
 // BenchmarkProducerVersusNatsGo publishes the same events alternately with a Producer and with nats.go, and reports the
@@ -24,7 +24,7 @@ import (
 // A Producer gives each message an idempotency key, so nats.go is measured with and without one.
 func BenchmarkProducerVersusNatsGo(b *testing.B) {
 	var bodies [][]byte
-	for e, err := range events.From(os.Getenv("GEOMQ_EVENTS"), 50_000) {
+	for e, err := range lab.LoadEvents(os.Getenv("GEOMQ_EVENTS"), 50_000) {
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -11,7 +11,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/ports"
+	"geomq/internal/sys"
 )
 
 const deadline = 30 * time.Second
@@ -31,7 +31,7 @@ func newBroker(t testing.TB) *testBroker {
 	t.Helper()
 	b := &testBroker{t: t, dir: filepath.Join(t.TempDir(), "store")}
 	var err error
-	if b.port, err = ports.Any(); err != nil { // an ephemeral port could be taken while the broker is down
+	if b.port, err = sys.ReserveAnyPort(); err != nil { // an ephemeral port could be taken while the broker is down
 		t.Fatal(err)
 	}
 	b.start()

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo/confirm"
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 )
 
 // Confirm blocks until a message is replicated to at least k regions besides its origin, so that it survives the loss
@@ -33,7 +33,7 @@ func (p *Producer) Confirm(ctx context.Context, ack Ack, k int) (confirm.Answer,
 			err = fmt.Errorf("%d of %d regions have it", answer.Count(), k)
 			at-- // stay with the address that responds
 		}
-		if errors.Is(err, ErrClosed) || answer.Mistaken || !sleep.For(ctx, confirmRetryDelay) {
+		if errors.Is(err, ErrClosed) || answer.Mistaken || !sys.Sleep(ctx, confirmRetryDelay) {
 			return last, fmt.Errorf("%w: offset %d of %s: %w", ErrUnconfirmed, ack.Offset, ack.Stream, err)
 		}
 	}
@@ -73,7 +73,7 @@ func confirmOne(ctx context.Context, nc *nats.Conn, ack *Ack, cfg *PublishConfig
 		if err == nil {
 			err = fmt.Errorf("%d of %d regions have it", answer.Count(), cfg.Confirm)
 		}
-		if answer.Mistaken || !sleep.For(ctx, confirmRetryDelay) {
+		if answer.Mistaken || !sys.Sleep(ctx, confirmRetryDelay) {
 			return fmt.Errorf("%w: the message is stored at offset %d of %s: %w", ErrUnconfirmed, ack.Offset, ack.Stream, err)
 		}
 	}

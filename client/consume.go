@@ -8,8 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/client/internal/form"
-	"geomq/client/internal/ordered"
+	"geomq/client/internal/logstream"
 	"geomq/dedupe"
 	"geomq/geo"
 )
@@ -63,7 +62,7 @@ type source struct {
 	keys    *keyRules
 	origin  geo.Region
 	replica bool
-	form    *form.Stream
+	form    *logstream.Form
 	last    geo.Offset
 	epochs  geo.Epochs
 }
@@ -191,8 +190,8 @@ func (f *follower) start(s source) readPosition {
 }
 
 // readConfig returns the configuration that resumes reading s.
-func readConfig(s source, at readPosition, filter string) ordered.Config {
-	cfg := ordered.Config{Stream: s.stream, Filter: filter, Batch: followBatch}
+func readConfig(s source, at readPosition, filter string) logstream.ReadConfig {
+	cfg := logstream.ReadConfig{Stream: s.stream, Filter: filter, Batch: followBatch}
 	switch {
 	case at.read > 0 || at.since.IsZero():
 		cfg.Start = at.read + 1

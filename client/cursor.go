@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/client/internal/form"
+	"geomq/client/internal/logstream"
 	"geomq/dedupe"
 	"geomq/geo"
 )
@@ -120,7 +120,7 @@ func (s *session) refreshEpochs(ctx context.Context, stream string, offset geo.O
 	if err != nil {
 		return fmt.Errorf("look up the epochs of %s: %w", stream, err)
 	}
-	err = s.adopt(stream, &at, form.Epochs(&info.CachedInfo().Config))
+	err = s.adopt(stream, &at, logstream.Epochs(&info.CachedInfo().Config))
 	s.positions[stream] = at
 	return err
 }

@@ -7,8 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/client/internal/form"
-	"geomq/client/internal/ordered"
+	"geomq/client/internal/logstream"
 	"geomq/dedupe"
 	"geomq/geo"
 )
@@ -86,9 +85,9 @@ func (s *session) sample(ctx context.Context, stretch dedupe.Stretch, each func(
 }
 
 func (s *session) scan(ctx context.Context, info *jetstream.StreamInfo, stretch dedupe.Stretch, each func(dedupe.Copy)) error {
-	forms := form.Of(s.js, info)
-	cfg := ordered.Config{Stream: stretch.Log.Stream(), Start: stretch.First, Until: stretch.Last, HeadersOnly: true, Batch: recallBatch}
-	return ordered.Read(ctx, s.js, cfg, func(m ordered.Message) error {
+	forms := logstream.FormOf(s.js, info)
+	cfg := logstream.ReadConfig{Stream: stretch.Log.Stream(), Start: stretch.First, Until: stretch.Last, HeadersOnly: true, Batch: recallBatch}
+	return logstream.Read(ctx, s.js, cfg, func(m logstream.Message) error {
 		key, stored, err := forms.Key(ctx, m)
 		if err == nil {
 			each(dedupe.Copy{Place: dedupe.Place{Log: stretch.Log, Offset: m.Offset}, Key: key, Stored: stored, Here: m.Stored})

@@ -13,7 +13,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // uuidAt is a UUIDv7 that was made at t.
@@ -61,7 +61,7 @@ func twoReplicas(t *testing.T) (*testBroker, *region, map[string]bool) {
 // The consumer crashes at random, and the next one resumes from the cursor that was stored with the results.
 func TestConsumeThroughCrashes(t *testing.T) {
 	b, _, keys := twoReplicas(t)
-	random := rand.New(rand.NewPCG(geotest.Seed(t), 0))
+	random := rand.New(rand.NewPCG(testkit.Seed(t), 0))
 	worked, last := map[string]bool{}, map[string]geo.Offset{}
 	var saved []byte
 	crash := errors.New("crash")

@@ -11,8 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/geo/later"
-	"geomq/geo/sleep"
+	"geomq/geo/schedule"
+	"geomq/internal/sys"
 )
 
 // Terms make a message delayed or transactional. With the zero value it is delivered immediately. Other values require
@@ -36,28 +36,28 @@ func (t Terms) of(subject string, header map[string][]string) (string, map[strin
 		header = map[string][]string{}
 	}
 	if !t.At.IsZero() {
-		header[later.DeliverAt] = []string{t.At.UTC().Format(time.RFC3339Nano)}
+		header[schedule.DeliverAt] = []string{t.At.UTC().Format(time.RFC3339Nano)}
 	}
 	if t.After != 0 {
-		header[later.DeliverAfter] = []string{t.After.String()}
+		header[schedule.DeliverAfter] = []string{t.After.String()}
 	}
 	if t.Producer != "" {
-		header[later.DeliverOn], header[later.Producer] = []string{later.OnCommit}, []string{t.Producer}
+		header[schedule.DeliverOn], header[schedule.Producer] = []string{schedule.OnCommit}, []string{t.Producer}
 	}
-	return later.Before + subject, header
+	return schedule.Before + subject, header
 }
 
 // markRetry flags a delayed message that another region may have stored too, so that a drop waits for all regions.
 func (c *PublishConfig) markRetry(maybeStored bool) {
-	if maybeStored && strings.HasPrefix(c.Subject, later.Before) {
-		c.Header[later.Retried] = []string{"true"}
+	if maybeStored && strings.HasPrefix(c.Subject, schedule.Before) {
+		c.Header[schedule.Retried] = []string{"true"}
 	}
 }
 
 // Commit releases the transactional message that ack identifies. The error wraps ErrTooLate if the message already has
 // another outcome, or no longer exists. It wraps ErrNoAck if ctx ended before the outcome was known; any Producer may retry.
 func (p *Producer) Commit(ctx context.Context, ack Ack) error {
-	return p.sendOutcome(ctx, ack, later.SayCommit, later.Sent)
+	return p.sendOutcome(ctx, ack, schedule.SayCommit, schedule.Sent)
 }
 
 // Drop cancels a delayed message or rolls back a transaction. If it returns nil, the message is never delivered. It retries
@@ -66,13 +66,13 @@ func (p *Producer) Commit(ctx context.Context, ack Ack) error {
 // A caller that produces a message again after ErrNoAck must add the header "Later-Retry: true". Otherwise Drop does not
 // wait for an unreachable region that may have stored the first attempt.
 func (p *Producer) Drop(ctx context.Context, ack Ack) error {
-	return p.sendOutcome(ctx, ack, later.SayDrop, later.Dropped)
+	return p.sendOutcome(ctx, ack, schedule.SayDrop, schedule.Dropped)
 }
 
-func (p *Producer) sendOutcome(ctx context.Context, ack Ack, outcome string, want later.Word) error {
+func (p *Producer) sendOutcome(ctx context.Context, ack Ack, outcome string, want schedule.Word) error {
 	position := fmt.Sprintf("%s/%d", ack.Stream, ack.Offset)
 	switch {
-	case !strings.HasPrefix(ack.Subject, later.Before):
+	case !strings.HasPrefix(ack.Subject, schedule.Before):
 		return fmt.Errorf("%w: the Ack does not belong to a delayed or transactional message", ErrTooLate)
 	case ack.Stream == "":
 		return fmt.Errorf("message %s was not acknowledged and may be pending: produce it again with the same id, and use that Ack", ack.MsgID)
@@ -84,7 +84,7 @@ func (p *Producer) sendOutcome(ctx context.Context, ack Ack, outcome string, wan
 			return nil
 		case err == nil && answer.Outcome != "":
 			return fmt.Errorf("%w: %s was %s", ErrTooLate, position, answer.Outcome)
-		case err == nil && answer.Error != nil && answer.Error.ErrCode == later.CodeUnknown:
+		case err == nil && answer.Error != nil && answer.Error.ErrCode == schedule.CodeUnknown:
 			err = fmt.Errorf("%w: %s: %s", ErrTooLate, position, answer.Error.Description)
 			if len(p.endpoints) == 1 {
 				return err // there is no other address to ask
@@ -97,7 +97,7 @@ func (p *Producer) sendOutcome(ctx context.Context, ack Ack, outcome string, wan
 		if errors.Is(err, ErrClosed) || errors.Is(err, ErrDenied) {
 			return err
 		}
-		if !sleep.For(ctx, reconnectDelay) {
+		if !sys.Sleep(ctx, reconnectDelay) {
 			if errors.Is(err, ErrTooLate) {
 				return err
 			}
@@ -107,7 +107,7 @@ func (p *Producer) sendOutcome(ctx context.Context, ack Ack, outcome string, wan
 }
 
 // sendOutcome makes one attempt.
-func (d *endpoint) sendOutcome(ctx context.Context, subject, outcome, position string) (answer later.Answer, err error) {
+func (d *endpoint) sendOutcome(ctx context.Context, subject, outcome, position string) (answer schedule.Answer, err error) {
 	l, err := d.open(ctx, fallbackDelay)
 	if err != nil {
 		return answer, err
@@ -124,15 +124,15 @@ func (d *endpoint) sendOutcome(ctx context.Context, subject, outcome, position s
 }
 
 // Question is a transaction check: a region's request for the outcome of a pending message.
-type Question = later.Question
+type Question = schedule.Question
 
 // Word is the reply to a Question.
-type Word = later.Word
+type Word = schedule.Word
 
 // The outcomes of a transaction.
 const (
-	Commit = later.Commit
-	Drop   = later.Drop
+	Commit = schedule.Commit
+	Drop   = schedule.Drop
 )
 
 // Answer replies to transaction checks for the producer with the given name, until ctx ends. decide looks up the
@@ -140,7 +140,7 @@ const (
 // known yet, in which case the check is repeated. It is called from one goroutine. Any number of programs may answer
 // for one name, in any region. cfg is as for NewProducer.
 func Answer(ctx context.Context, cfg ProducerConfig, name string, decide func(context.Context, Question) Word) error {
-	if err := later.CheckProducer(name); err != nil {
+	if err := schedule.CheckProducer(name); err != nil {
 		return fmt.Errorf("%w: %w", ErrHeader, err)
 	}
 	logger, options := withLogger(cfg.Logger, cfg.Options)
@@ -150,7 +150,7 @@ func Answer(ctx context.Context, cfg ProducerConfig, name string, decide func(co
 	}
 	defer nc.Close()
 	checks := make(chan *nats.Msg, 64)
-	if _, err := nc.ChanQueueSubscribe(later.AskSubject(name), "geomq", checks); err != nil {
+	if _, err := nc.ChanQueueSubscribe(schedule.AskSubject(name), "geomq", checks); err != nil {
 		return fmt.Errorf("subscribe to transaction checks for %s: %w", name, err)
 	}
 	for {

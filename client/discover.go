@@ -10,10 +10,10 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/client/internal/form"
+	"geomq/client/internal/logstream"
 	"geomq/geo"
-	"geomq/geo/refusals"
-	"geomq/geo/sleep"
+	"geomq/internal/jserr"
+	"geomq/internal/sys"
 )
 
 // Listing streams is retried: after another broker of the region fails, a broker waits 4 s for it, or does not reply
@@ -38,8 +38,8 @@ func listStreams(ctx context.Context, js jetstream.JetStream) ([]*jetstream.Stre
 		if err == nil {
 			return all, nil
 		}
-		transient := errors.Is(err, context.DeadlineExceeded) || refusalOf(err) == refusals.Passing
-		if !transient || try == listAttempts || !js.Conn().IsConnected() || !sleep.For(ctx, listRetryDelay) {
+		transient := errors.Is(err, context.DeadlineExceeded) || refusalOf(err) == jserr.Transient
+		if !transient || try == listAttempts || !js.Conn().IsConnected() || !sys.Sleep(ctx, listRetryDelay) {
 			return nil, fmt.Errorf("list the logs of the region: %w", err)
 		}
 	}
@@ -61,11 +61,11 @@ func (s *session) match(info *jetstream.StreamInfo) (source, bool) {
 	one := source{
 		stream:  info.Config.Name,
 		keys:    &s.keyRules,
-		replica: form.IsReplica(&info.Config),
-		form:    form.Of(s.js, info),
+		replica: logstream.IsReplica(&info.Config),
+		form:    logstream.FormOf(s.js, info),
 		last:    geo.Offset(info.State.LastSeq),
 	}
-	one.epochs = form.Epochs(&info.Config)
+	one.epochs = logstream.Epochs(&info.Config)
 	c, err := geo.ParseCommitLog(one.stream)
 	if err == nil {
 		one.log, one.origin = c.Log, c.Origin

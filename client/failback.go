@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
-	"geomq/geo/sleep"
 	"geomq/geo/states"
+	"geomq/internal/sys"
 )
 
 const (
@@ -41,7 +41,7 @@ func (s *workSession) watchPreferred(ctx context.Context, current string) (targe
 	if all := addresses(s.cfg.URL); !s.cfg.Stay {
 		for _, address := range all[:slices.Index(all, current)] {
 			watchers.Go(func() {
-				for sleep.For(ctx, failbackInterval) {
+				for sys.Sleep(ctx, failbackInterval) {
 					s.watchAddress(ctx, address, ready)
 				}
 			})
@@ -84,7 +84,7 @@ func (s *workSession) awaitRecovery(ctx context.Context, nc *nats.Conn) bool {
 			}
 			passed = 0
 		}
-		if !sleep.For(ctx, failbackInterval) {
+		if !sys.Sleep(ctx, failbackInterval) {
 			break
 		}
 	}

@@ -8,9 +8,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/client/internal/form"
+	"geomq/client/internal/logstream"
 	"geomq/geo"
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 )
 
 // When the number of a log's queues changes, a key may move to another queue. Each such change starts a generation. A
@@ -76,14 +76,14 @@ func (s *session) awaitGeneration(ctx context.Context, r *streamReader, offset g
 	}
 	for _, former := range r.table.Former(r.log, offset) {
 		for s.wantsAll(former) && !s.hasReader(former.Stream()) && !s.isGone(former.Stream()) {
-			if !sleep.For(ctx, generationPollInterval) {
+			if !sys.Sleep(ctx, generationPollInterval) {
 				return ctx.Err()
 			}
 		}
 	}
 	for _, other := range s.siblings(r) {
 		for !s.passed(ctx, other, generation) {
-			if !sleep.For(ctx, generationPollInterval) {
+			if !sys.Sleep(ctx, generationPollInterval) {
 				return ctx.Err()
 			}
 		}
@@ -121,11 +121,11 @@ func (s *session) fetchEpochs(ctx context.Context, r *streamReader) error {
 		var after jetstream.Stream
 		if after, err = s.leaderStream(ctx, r.stream); err == nil {
 			r.known = geo.Offset(before.CachedInfo().State.LastSeq)
-			r.table = form.Epochs(&after.CachedInfo().Config)
+			r.table = logstream.Epochs(&after.CachedInfo().Config)
 			return nil
 		}
 	}
-	if !sleep.For(ctx, generationPollInterval) { // the broker is temporarily unavailable
+	if !sys.Sleep(ctx, generationPollInterval) { // the broker is temporarily unavailable
 		return ctx.Err()
 	}
 	return nil
@@ -141,7 +141,7 @@ func (s *session) passed(ctx context.Context, r *streamReader, generation uint64
 		return errors.Is(err, jetstream.ErrStreamNotFound)
 	}
 	// A replica learns of a generation before it has all the preceding entries.
-	begin, ok := form.Epochs(&stream.CachedInfo().Config).Begin(generation)
+	begin, ok := logstream.Epochs(&stream.CachedInfo().Config).Begin(generation)
 	if !ok || geo.Offset(stream.CachedInfo().State.LastSeq)+1 < begin {
 		return false
 	}

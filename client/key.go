@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/client/internal/form"
+	"geomq/client/internal/logstream"
 	"geomq/geo"
 )
 
@@ -23,8 +23,8 @@ func (k *keyRules) update(streams []*jetstream.StreamInfo) {
 	byLog := map[geo.LogName]geo.Spread{}
 	for _, info := range streams {
 		id, err := geo.ParseCommitLog(info.Config.Name)
-		if err == nil && !form.IsReplica(&info.Config) && !byLog[id.Log].Several() {
-			byLog[id.Log] = form.Spread(&info.Config)
+		if err == nil && !logstream.IsReplica(&info.Config) && !byLog[id.Log].Several() {
+			byLog[id.Log] = logstream.Spread(&info.Config)
 		}
 	}
 	if previous := k.byLog.Load(); previous != nil {

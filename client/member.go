@@ -13,10 +13,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/client/internal/ordered"
+	"geomq/client/internal/logstream"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 )
 
 // member processes the batches of one CommitLog sequentially.
@@ -42,7 +42,7 @@ func (m *member) run(ctx context.Context) {
 		}
 		if err != nil && ctx.Err() == nil {
 			m.cfg.Logger.Debug("could not process a message", "group", m.cfg.Group, "log", m.from.stream, "error", err)
-			sleep.For(ctx, reconnectDelay)
+			sys.Sleep(ctx, reconnectDelay)
 		}
 	}
 }
@@ -83,7 +83,7 @@ func (m *member) runHandler(all []*delivery) {
 	var batch []Received
 	var deeds []*task
 	for _, d := range all {
-		r, err := receive(m.handlerCtx, m.from, ordered.Message{Content: d, Offset: d.at.offset, Stored: d.meta.Timestamp}, time.Now())
+		r, err := receive(m.handlerCtx, m.from, logstream.Message{Content: d, Offset: d.at.offset, Stored: d.meta.Timestamp}, time.Now())
 		if d.deed.err = err; err != nil {
 			continue
 		}

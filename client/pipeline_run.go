@@ -15,8 +15,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
-	"geomq/geo/refusals"
-	"geomq/geo/sleep"
+	"geomq/internal/jserr"
+	"geomq/internal/sys"
 )
 
 const (
@@ -128,7 +128,7 @@ func (f *pipeline) open(at int) {
 				return
 			}
 		}
-		if errors.Is(err, ErrClosed) || tries%len(endpoints) == 0 && !sleep.For(endpoints[at].closing, reconnectDelay) {
+		if errors.Is(err, ErrClosed) || tries%len(endpoints) == 0 && !sys.Sleep(endpoints[at].closing, reconnectDelay) {
 			return
 		}
 	}
@@ -183,7 +183,7 @@ func (f *pipeline) publish(x *asyncMessage, w *route) {
 	err := w.nc.PublishMsg(&nats.Msg{
 		Subject: x.ack.Subject, Reply: w.inbox + strconv.FormatUint(x.number, 36), Header: x.cfg.Header, Data: x.cfg.Body,
 	})
-	if err != nil && refusalOf(err) == refusals.Final { // other errors mean a lost connection, which resend handles
+	if err != nil && refusalOf(err) == jserr.Final { // other errors mean a lost connection, which resend handles
 		f.removeSent(x)
 		f.finish(x, withNoAck(explainPublish(x.ctx, w.nc, err, x.ack), x.ack, x.indeterminate))
 	}
@@ -233,7 +233,7 @@ func (f *pipeline) handleReply(m *nats.Msg) {
 func (f *pipeline) handleFailure(x *asyncMessage, err error) {
 	err = explainPublish(x.ctx, x.route.nc, err, x.ack)
 	x.indeterminate = x.indeterminate || errors.Is(err, ErrNoAck)
-	if refusalOf(err) == refusals.Final || x.ctx.Err() != nil {
+	if refusalOf(err) == jserr.Final || x.ctx.Err() != nil {
 		f.finish(x, withNoAck(err, x.ack, x.indeterminate))
 		return
 	}

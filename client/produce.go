@@ -15,8 +15,8 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/refusals"
-	"geomq/geo/sleep"
+	"geomq/internal/jserr"
+	"geomq/internal/sys"
 )
 
 const (
@@ -147,7 +147,7 @@ func publishOne(ctx context.Context, js jetstream.JetStream, subject string, cfg
 	begin := time.Now()
 	got, err := js.PublishMsg(ctx, msg, options...)
 	indeterminate := false
-	for refusalOf(err) == refusals.Passing && sleep.For(ctx, transientRetryDelay) {
+	for refusalOf(err) == jserr.Transient && sys.Sleep(ctx, transientRetryDelay) {
 		indeterminate = indeterminate || errors.Is(explainPublish(ctx, js.Conn(), err, ack), ErrNoAck)
 		got, err = js.PublishMsg(ctx, msg, options...)
 	}

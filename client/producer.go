@@ -13,8 +13,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo/entry"
-	"geomq/geo/refusals"
-	"geomq/geo/sleep"
+	"geomq/internal/jserr"
+	"geomq/internal/sys"
 )
 
 // ProducerConfig configures a Producer.
@@ -159,8 +159,8 @@ func (p *Producer) deliver(ctx context.Context, cfg *PublishConfig, ack Ack, ind
 			return got, nil
 		}
 		indeterminate = indeterminate || errors.Is(err, ErrNoAck)
-		final := refusalOf(err) == refusals.Final || errors.Is(err, ErrClosed) || ctx.Err() != nil
-		if final || tries%len(p.endpoints) == 0 && !sleep.For(ctx, reconnectDelay) {
+		final := refusalOf(err) == jserr.Final || errors.Is(err, ErrClosed) || ctx.Err() != nil
+		if final || tries%len(p.endpoints) == 0 && !sys.Sleep(ctx, reconnectDelay) {
 			return ack, withNoAck(err, ack, indeterminate)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 )
 
 const (
@@ -26,7 +26,7 @@ const (
 func (p *Producer) runFailback() {
 	minimum := minHealthChecks + rand.IntN(minHealthChecks+1)
 	want, passed := minimum, make([]int, len(p.endpoints))
-	for sleep.For(p.endpoints[0].closing, failbackInterval) {
+	for sys.Sleep(p.endpoints[0].closing, failbackInterval) {
 		active := int(p.active.Load())
 		if active == 0 {
 			want = max(want-1, minimum)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/client/internal/ordered"
+	"geomq/client/internal/logstream"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
@@ -65,7 +65,7 @@ func (r Received) Cursor() Cursor {
 }
 
 // receive converts a stream's message to a Received.
-func receive(ctx context.Context, s source, m ordered.Message, now time.Time) (Received, error) {
+func receive(ctx context.Context, s source, m logstream.Message, now time.Time) (Received, error) {
 	r := Received{
 		Origin: s.origin, Stream: s.stream, Replica: s.replica,
 		Offset: m.Offset, Subject: m.Subject(), Header: m.Headers(), Body: m.Data(),

@@ -10,29 +10,29 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/geo/later"
-	"geomq/geo/refusals"
+	"geomq/geo/schedule"
+	"geomq/internal/jserr"
 )
 
-// refusalOf classifies a publish error. Errors other than rejections are refusals.Trouble.
-func refusalOf(err error) refusals.Kind {
+// refusalOf classifies a publish error. Errors other than rejections are jserr.Unavailable.
+func refusalOf(err error) jserr.Kind {
 	var answer *jetstream.APIError
 	switch {
 	case errors.As(err, &answer):
-		return refusals.Of(answer.Code, uint16(answer.ErrorCode), answer.Description)
+		return jserr.Classify(answer.Code, uint16(answer.ErrorCode), answer.Description)
 	case errors.Is(err, nats.ErrMaxPayload), errors.Is(err, nats.ErrBadSubject), errors.Is(err, ErrDenied):
-		return refusals.Final
+		return jserr.Final
 	}
-	return refusals.Trouble
+	return jserr.Unavailable
 }
 
 // rejectionHint returns advice for a permanently rejected message.
 func rejectionHint(err error) string {
 	var answer *jetstream.APIError
 	switch {
-	case errors.Is(err, nats.ErrMaxPayload), errors.As(err, &answer) && answer.ErrorCode == refusals.TooLarge:
+	case errors.Is(err, nats.ErrMaxPayload), errors.As(err, &answer) && answer.ErrorCode == jserr.TooLarge:
 		return "; publish smaller messages, or raise broker.max_payload"
-	case answer != nil && answer.ErrorCode == refusals.LargeHeader:
+	case answer != nil && answer.ErrorCode == jserr.LargeHeader:
 		return "; move large values into the body"
 	}
 	return ""
@@ -58,7 +58,7 @@ func CheckRight(ctx context.Context, nc *nats.Conn, subject string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, rightsTimeout)
 	defer cancel()
-	reply, err := nc.RequestWithContext(ctx, refusals.RightsSubject, []byte(subject))
+	reply, err := nc.RequestWithContext(ctx, jserr.RightsSubject, []byte(subject))
 	if err != nil || len(reply.Data) == 0 {
 		return nil
 	}
@@ -73,7 +73,7 @@ func explainPublish(ctx context.Context, nc *nats.Conn, err error, ack Ack) erro
 	switch {
 	case errors.Is(err, jetstream.ErrNoStreamResponse), errors.Is(err, nats.ErrNoResponders):
 		return NoLogFor(ack.Subject)
-	case errors.As(err, &answer) && answer.ErrorCode != refusals.InProcess, refusalOf(err) == refusals.Final:
+	case errors.As(err, &answer) && answer.ErrorCode != jserr.InProcess, refusalOf(err) == jserr.Final:
 		return fmt.Errorf("publish to %s: the message was rejected: %w%s", ack.Subject, err, rejectionHint(err))
 	case ctx.Err() != nil && answer == nil:
 		err = context.Cause(ctx)
@@ -83,7 +83,7 @@ func explainPublish(ctx context.Context, nc *nats.Conn, err error, ack Ack) erro
 
 // NoLogFor returns the error for a subject that no log stores. It wraps ErrNoLog.
 func NoLogFor(subject string) error {
-	if topic, delayed := strings.CutPrefix(subject, later.Before); delayed {
+	if topic, delayed := strings.CutPrefix(subject, schedule.Before); delayed {
 		return fmt.Errorf("%w accepts delayed messages to %q, or the one that does is temporarily closed to producers; delayed messages need the log option \"later\"; see topics and states with: geomq log ls", ErrNoLog, topic)
 	}
 	return fmt.Errorf("%w captures subject %q, or the log that does is temporarily closed to producers; see topics and states with: geomq log ls", ErrNoLog, subject)

@@ -10,8 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/client/internal/form"
-	"geomq/client/internal/ordered"
+	"geomq/client/internal/logstream"
 	"geomq/dedupe"
 	"geomq/geo"
 )
@@ -117,7 +116,7 @@ func (s *session) deliver(ctx context.Context, nc *nats.Conn, each func(Received
 		case r := <-s.received:
 			wanted, err := s.take(ctx, r)
 			if err != nil {
-				return errors.Is(err, form.ErrMetadata) || errors.Is(err, ErrCursor), err
+				return errors.Is(err, logstream.ErrMetadata) || errors.Is(err, ErrCursor), err
 			}
 			if !wanted {
 				continue
@@ -240,8 +239,8 @@ func (s *session) readOne(ctx context.Context, r *streamReader) {
 		r.lastDelivered = 0
 		r.position.Store(uint64(behind))
 	}
-	err := ordered.Read(ctx, s.js, cfg, func(m ordered.Message) error {
-		if form.IsFiller(m.Subject()) { // a placeholder for a hole that is being created
+	err := logstream.Read(ctx, s.js, cfg, func(m logstream.Message) error {
+		if logstream.IsFiller(m.Subject()) { // a placeholder for a hole that is being created
 			return nil
 		}
 		if err := s.awaitGeneration(ctx, r, m.Offset); err != nil {
@@ -261,7 +260,7 @@ func (s *session) readOne(ctx context.Context, r *streamReader) {
 func (s *session) readerStopped(ctx context.Context, one source, err error) {
 	switch {
 	case ctx.Err() != nil:
-	case errors.Is(err, ordered.ErrGone):
+	case errors.Is(err, logstream.ErrGone):
 		s.cfg.Logger.Warn("log was deleted", "log", one.stream)
 		s.mu.Lock()
 		s.gone[one.stream] = true
@@ -274,7 +273,7 @@ func (s *session) readerStopped(ctx context.Context, one source, err error) {
 	}
 }
 
-func (s *session) enqueue(ctx context.Context, one source, since time.Time, m ordered.Message) error {
+func (s *session) enqueue(ctx context.Context, one source, since time.Time, m logstream.Message) error {
 	r, err := receive(ctx, one, m, time.Now())
 	if err != nil {
 		return err

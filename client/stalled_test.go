@@ -20,8 +20,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/geo/sleep"
-	"geomq/geotest/parallel"
+	"geomq/internal/sys"
+	"geomq/internal/testkit/parallel"
 )
 
 // TestMain starts the server's own clock before any test runs in fake time.
@@ -340,7 +340,7 @@ func TestShutdownLetsRunningHandlersFinish(t *testing.T) {
 			_ = Work(ctx, cfg, func(ctx context.Context, _ Received) error {
 				started = time.Now()
 				deploy()
-				sleep.For(ctx, takes)
+				sys.Sleep(ctx, takes)
 				worked, err = time.Since(started), ctx.Err()
 				return err
 			})
@@ -389,7 +389,7 @@ func TestLongHandlerSurvivesAReconnect(t *testing.T) {
 			cfg := WorkConfig{URL: "nats://127.0.0.1:1", Group: "BILLING", AtOnce: 2, Options: []nats.Option{nats.SetCustomDialer(f)}}
 			_ = Work(ctx, cfg, func(ctx context.Context, r Received) error {
 				if begun <- string(r.Body); string(r.Body) == "long" {
-					sleep.For(ctx, time.Minute)
+					sys.Sleep(ctx, time.Minute)
 				}
 				return nil
 			})

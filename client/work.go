@@ -15,11 +15,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/client/internal/form"
+	"geomq/client/internal/logstream"
 	"geomq/geo"
 	"geomq/geo/filter"
 	"geomq/geo/group"
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 )
 
 const (
@@ -117,7 +117,7 @@ func WorkBatches(ctx context.Context, cfg WorkConfig, limit int, do func(context
 	handlerCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	defer context.AfterFunc(ctx, func() {
-		if sleep.For(handlerCtx, cfg.Finish) {
+		if sys.Sleep(handlerCtx, cfg.Finish) {
 			stop()
 		}
 	})()
@@ -135,7 +135,7 @@ func WorkBatches(ctx context.Context, cfg WorkConfig, limit int, do func(context
 			return err
 		}
 		logReconnect(cfg.Logger, err, "group", cfg.Group)
-		sleep.For(ctx, reconnectDelay)
+		sys.Sleep(ctx, reconnectDelay)
 	}
 }
 
@@ -244,7 +244,7 @@ func (s *workSession) serve(ctx context.Context) (*failbackTarget, error) {
 		if err := s.join(ctx); err != nil && (len(s.joined) == 0 || nc.IsClosed()) {
 			return nil, err
 		}
-		if !s.started && time.Since(s.start) < groupDiscoveryTimeout && sleep.For(ctx, reconnectDelay) {
+		if !s.started && time.Since(s.start) < groupDiscoveryTimeout && sys.Sleep(ctx, reconnectDelay) {
 			continue
 		}
 		if !s.started {
@@ -307,7 +307,7 @@ func (s *workSession) join(ctx context.Context) error {
 		s.joined[name], s.started = true, true
 		for range s.cfg.AtOnce {
 			m := &member{workSession: s, consumer: consumer.CachedInfo().Config}
-			m.from = source{stream: name, log: id.Log, keys: &s.keyRules, origin: id.Origin, replica: form.IsReplica(&info.Config), form: form.Of(s.js, info)}
+			m.from = source{stream: name, log: id.Log, keys: &s.keyRules, origin: id.Origin, replica: logstream.IsReplica(&info.Config), form: logstream.FormOf(s.js, info)}
 			s.active.Go(func() { m.run(ctx) })
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/later"
+	"geomq/geo/schedule"
 )
 
 const (
@@ -22,7 +22,7 @@ const (
 // Awaited returns the log whose delayed messages l stores. It returns false if l is not a delayed-message log.
 func (l *Log) Awaited() (geo.LogName, bool) {
 	name, is := strings.CutSuffix(string(l.Name), laterSuffix)
-	return geo.LogName(name), is && slices.Contains(l.Topics, later.Topic(geo.LogName(name)))
+	return geo.LogName(name), is && slices.Contains(l.Topics, schedule.Topic(geo.LogName(name)))
 }
 
 // LaterLogs returns the implicit delayed-message log of each log that enables delays.
@@ -37,7 +37,7 @@ func (c *Config) LaterLogs() (all []Log) {
 
 func (c *Config) laterLog(log *Log) Log {
 	delayed := Log{
-		Name: log.Name + laterSuffix, Topics: []geo.Topic{later.Topic(log.Name)}, Regions: log.Regions, Mode: log.Mode, Copies: log.Copies,
+		Name: log.Name + laterSuffix, Topics: []geo.Topic{schedule.Topic(log.Name)}, Regions: log.Regions, Mode: log.Mode, Copies: log.Copies,
 		Flush: log.Flush, DedupeWindow: log.DedupeWindow, Queues: 1, Retention: Retention{MaxAge: log.Later + laterRetention},
 	}
 	if log.Retention.MaxAge > 0 {
@@ -81,7 +81,7 @@ func (c *Config) validateLater(ps *Problems) {
 			}
 		}
 		for _, topic := range log.Topics {
-			before := geo.Topic(later.Before) + topic
+			before := geo.Topic(schedule.Before) + topic
 			if first := tree.find(strings.Split(string(before), ".")); first != none {
 				ps.add(taken[first].path, "%s overlaps %s, which is reserved for delayed messages of log %s; choose another", quote(string(taken[first].topic)), quote(string(before)), quote(string(log.Name)))
 			}

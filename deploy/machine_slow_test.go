@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // machine is a minimal Debian container with its own systemd and loopback.
@@ -62,7 +62,7 @@ func boot(t *testing.T) *machine {
 			t.Logf("the machine's console:\n%s", text)
 		}
 	})
-	geotest.Await(t, time.Minute, func(context.Context) error {
+	testkit.Await(t, time.Minute, func(context.Context) error {
 		children, err := exec.Command("pgrep", "-P", fmt.Sprint(nspawn.Process.Pid)).Output()
 		if m.leader, _, _ = strings.Cut(string(children), "\n"); err != nil {
 			return errors.New("systemd-nspawn has started nothing")
@@ -94,7 +94,7 @@ func (m *machine) mustRun(t *testing.T, line string) string {
 // await retries a command until it succeeds and prints text.
 func (m *machine) await(t *testing.T, line, text string) {
 	t.Helper()
-	geotest.Await(t, time.Minute, func(context.Context) error {
+	testkit.Await(t, time.Minute, func(context.Context) error {
 		if out, err := m.run(line); err != nil || !strings.Contains(out, text) {
 			return fmt.Errorf("%s: %v\n%s\n%s", line, err, out, m.journal())
 		}

@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // releaseEnv names the directory that deploy/release wrote.
@@ -93,7 +93,7 @@ func TestSlowTheArchives(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	geotest.Await(t, time.Minute, func(context.Context) error { _, err := os.Stat(data + "/dev.json"); return err })
+	testkit.Await(t, time.Minute, func(context.Context) error { _, err := os.Stat(data + "/dev.json"); return err })
 	if out := command(t, own, "pub", "orders.created.42", "paid", "--dev", data); !strings.Contains(out, "ORDERS@berlin  offset 1 ") {
 		t.Errorf("publishing says %s", out)
 	}
@@ -259,8 +259,8 @@ func TestSlowTheImage(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	admin, file := geotest.FreePort(t), dir+"/geomq.yaml"
-	text := fmt.Sprintf("region: berlin\ndata: /data\nlisten: {nats: %q, gossip: %q, admin: %q}\nlogs: [{name: ORDERS, topics: [orders.>]}]\n", geotest.FreePort(t), geotest.FreePort(t), admin)
+	admin, file := testkit.FreePort(t), dir+"/geomq.yaml"
+	text := fmt.Sprintf("region: berlin\ndata: /data\nlisten: {nats: %q, gossip: %q, admin: %q}\nlogs: [{name: ORDERS, topics: [orders.>]}]\n", testkit.FreePort(t), testkit.FreePort(t), admin)
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -278,7 +278,7 @@ func TestSlowTheImage(t *testing.T) {
 		node.Wait()
 	}
 	defer stop()
-	geotest.Await(t, time.Minute, func(context.Context) error {
+	testkit.Await(t, time.Minute, func(context.Context) error {
 		out, err := run("pub", "orders.created.42", "paid", "--admin", "http://"+admin).CombinedOutput()
 		if err != nil || !strings.Contains(string(out), "ORDERS@berlin") {
 			return fmt.Errorf("%w: %s", err, out)

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // address is a git address for geomq. Git maps it to a local directory, so no request is sent.
@@ -95,8 +95,8 @@ func TestSlowFromAGitAddress(t *testing.T) {
 		t.Errorf("a program with the client gets these modules: %q", modules)
 	}
 
-	nats := geotest.FreePort(t)
-	file := fmt.Sprintf("region: berlin\ndata: %s/data\nlisten: {nats: %q, gossip: %q, admin: %q}\nlogs: [{name: ORDERS, topics: [orders.>]}]\n", dir, nats, geotest.FreePort(t), geotest.FreePort(t))
+	nats := testkit.FreePort(t)
+	file := fmt.Sprintf("region: berlin\ndata: %s/data\nlisten: {nats: %q, gossip: %q, admin: %q}\nlogs: [{name: ORDERS, topics: [orders.>]}]\n", dir, nats, testkit.FreePort(t), testkit.FreePort(t))
 	if err := os.WriteFile(dir+"/geomq.yaml", []byte(file), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +105,7 @@ func TestSlowFromAGitAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { node.Process.Signal(os.Interrupt); node.Wait() }()
-	geotest.Await(t, time.Minute, func(context.Context) error {
+	testkit.Await(t, time.Minute, func(context.Context) error {
 		out, err := exec.Command(dir+"/app/app", "nats://"+nats).CombinedOutput()
 		if err != nil || !strings.Contains(string(out), "ORDERS@berlin 1") {
 			return fmt.Errorf("%v: %s", err, out)

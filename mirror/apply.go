@@ -9,7 +9,7 @@ import (
 	"geomq/dedupe"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/producers"
+	"geomq/internal/sys"
 )
 
 // recentEntries is how many resent entries a session recognises from memory; older ones are compared with the replica.
@@ -171,7 +171,7 @@ func (s *sinkSession) unpackAll(ctx context.Context, free, full chan *batch, rec
 // unpack fills b with the entries of a frame and checks each for duplicates and conflicts.
 func (s *sinkSession) unpack(ctx context.Context, b *batch, a Apply, recent *dedupe.Recent, hasher *entry.Hasher) *Failed {
 	var err error
-	producers.First(func() {
+	sys.YieldToProducers(func() {
 		b.entries, err = b.unpacker.Unpack(b.entries[:0], a.Frame)
 		b.digests = b.digests[:0]
 		for i := range b.entries {

@@ -7,7 +7,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/producers"
+	"geomq/internal/sys"
 )
 
 // The test simulates frames that take 2 ms with fast and 4 ms with strong compression, on a path whose bandwidth
@@ -34,7 +34,7 @@ func TestStrongCompressionWhileNetworkBound(t *testing.T) {
 		} {
 			for start := time.Now(); time.Since(start) < 3*tuningWindow; {
 				if c.producers {
-					producers.Wrote(0)
+					sys.NoteProducerWrite(0)
 				}
 				time.AfterFunc(c.path, func() { <-out })
 				p.packer.Add(&entry.Entry{Offset: geo.Offset(1), Subject: []byte("s")})

@@ -5,7 +5,7 @@ package mirror
 import (
 	"testing"
 
-	"geomq/geotest/mutation"
+	"geomq/internal/testkit"
 )
 
 // mutant is a deliberate bug, and the package whose tests must detect it.
@@ -84,7 +84,7 @@ var mutations = []mutant{
 // TestSlowMutationsAreDetected applies one mutation at a time and expects the tests to fail.
 func TestSlowMutationsAreDetected(t *testing.T) {
 	for _, pkg := range []string{links, entries, "./dedupe"} {
-		mutation.Baseline(t, arguments(pkg, ".")...)
+		testkit.MutationBaseline(t, arguments(pkg, ".")...)
 	}
 	for _, m := range mutations {
 		t.Run(m.name, func(t *testing.T) {
@@ -93,7 +93,7 @@ func TestSlowMutationsAreDetected(t *testing.T) {
 			if m.by != "" {
 				tests = "^Test" + m.by + "$"
 			}
-			mutation.Detect(t, m.file, m.old, m.new, arguments(m.pkg, tests)...)
+			testkit.DetectMutation(t, m.file, m.old, m.new, arguments(m.pkg, tests)...)
 		})
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/producers"
+	"geomq/internal/sys"
 )
 
 // linger is how long after the previous frame a busy log's entries wait to be batched. A frame costs as much for one
@@ -95,7 +95,7 @@ func (p *packing) add(ctx context.Context, e *entry.Entry) error {
 
 func (p *packing) emit(ctx context.Context, pack func(Codec) *Frame) error {
 	var frame *Frame
-	producers.First(func() { frame = pack(p.choose()) })
+	sys.YieldToProducers(func() { frame = pack(p.choose()) })
 	packed := time.Now()
 	select {
 	case p.out <- frame:
@@ -114,7 +114,7 @@ func (p *packing) choose() Codec {
 	switch {
 	case p.codec != zstdStrong && p.codec != zstdShapes:
 		return p.codec
-	case p.tuner.strong && !producers.Busy():
+	case p.tuner.strong && !sys.ProducersBusy():
 		return zstdStrong
 	}
 	return zstdStream

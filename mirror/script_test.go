@@ -7,7 +7,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/script"
+	"geomq/internal/testkit/script"
 )
 
 // TestSinkScripts and TestSourceScripts run testdata/*/*.txt.

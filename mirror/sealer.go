@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/producers"
+	"geomq/internal/sys"
 )
 
 // sealInterval is how often a Sealer checks its log. While producers are busy it waits for up to maxSealIntervals
@@ -50,7 +50,7 @@ func (s *Sealer) Run(ctx context.Context) error {
 			case <-ctx.Done():
 				return nil
 			}
-			if err != nil || !producers.Busy() {
+			if err != nil || !sys.ProducersBusy() {
 				break
 			}
 		}

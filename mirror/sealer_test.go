@@ -14,7 +14,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/producers"
+	"geomq/internal/sys"
 )
 
 // sealing runs test in fake time with a log of n entries and its Sealer.
@@ -207,14 +207,14 @@ func TestSealerYieldsToProducersForBoundedTime(t *testing.T) {
 	sealing(t, 0, func(t *testing.T, log *memLog, s *Sealer) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		defer producers.Wrote(-time.Hour) // reset for other tests
+		defer sys.NoteProducerWrite(-time.Hour) // reset for other tests
 		go s.Run(ctx)
 		time.Sleep(sealInterval / 2)
 		var sealed []int
 		for _, busy := range []bool{true, true, false, true, true, true, true, true, true, false, false} {
 			log.publish(rand.New(rand.NewPCG(3, 4)), geo.BlockSize)
 			if busy {
-				producers.Wrote(sealInterval)
+				sys.NoteProducerWrite(sealInterval)
 			}
 			time.Sleep(sealInterval)
 			sealed = append(sealed, len(sealedBlocks(t, log)))

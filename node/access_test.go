@@ -32,7 +32,7 @@ import (
 	"geomq/geo/gateway"
 	"geomq/geo/group"
 	"geomq/geo/users"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // The rights that TestAccessMatrix probes at a broker.
@@ -242,7 +242,7 @@ func newAccessFixture(t *testing.T) *accessFixture {
 	f.owner = dial(t, f.cfg.Listen.NATS, nats.Secure(anonymous), nats.UserInfo("full", "secret"), nats.Timeout(startTimeout))
 	f.bucket("conf", "us-east")
 	for _, subject := range []string{"orders.first", "hr.first", "$KV.conf.first"} {
-		geotest.Await(t, startTimeout, func(ctx context.Context) error { _, err := f.owner.Publish(ctx, subject, nil); return err })
+		testkit.Await(t, startTimeout, func(ctx context.Context) error { _, err := f.owner.Publish(ctx, subject, nil); return err })
 	}
 	edge := f.certificate(t, "edge")
 	f.passthrough = f.startGateway(t, gateway.TLS{Backend: edge.Client()})
@@ -256,7 +256,7 @@ func (f *accessFixture) configure(t *testing.T, c *configs.Config) {
 	files := certs.In(f.dir, "node")
 	c.TLS = configs.TLS{Cert: files.Cert, Key: files.Key, CA: files.CA, Verify: true}
 	c.UsersFile, c.Gossip.Key = filepath.Join(f.dir, "users.yaml"), "MDEyMzQ1Njc4OWFiY2RlZg=="
-	c.Listen.Gateway, c.Listen.Leaf = geotest.FreePort(t), geotest.FreePort(t)
+	c.Listen.Gateway, c.Listen.Leaf = testkit.FreePort(t), testkit.FreePort(t)
 	c.Logs = append(c.Logs, configs.Log{Name: "HR", Topics: []geo.Topic{"hr.>"}})
 }
 
@@ -284,7 +284,7 @@ func (f *accessFixture) writeUsers(t *testing.T, unlisted string) {
 func (f *accessFixture) setUnlisted(t *testing.T, unlisted string) {
 	t.Helper()
 	f.writeUsers(t, unlisted)
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		if st := f.nodes["us-east"].Backend().Local(); st.Unlisted[0].Refuses != (unlisted == "refuse") {
 			return errors.New("the node has not read the users file")
 		}
@@ -315,7 +315,7 @@ func (id accessIdentity) at(address string) func(*testing.T) (*nats.Conn, error)
 			public, _ := id.key.PublicKey()
 			options = append(options, nats.Nkey(public, id.key.Sign))
 		}
-		geotest.Await(t, startTimeout, func(context.Context) error { // a gateway drops the connection if its broker is slow
+		testkit.Await(t, startTimeout, func(context.Context) error { // a gateway drops the connection if its broker is slow
 			if nc, err = nats.Connect(address, options...); err != nil && !strings.Contains(err.Error(), "Authorization Violation") {
 				return err
 			}
@@ -434,7 +434,7 @@ func (f *accessFixture) checkRights(t *testing.T, nc *nats.Conn, want []string) 
 		},
 	}
 	for _, right := range want { // retried, because a leaf node learns the broker's subjects gradually
-		geotest.Await(t, startTimeout, func(context.Context) error {
+		testkit.Await(t, startTimeout, func(context.Context) error {
 			if err := probes[right](); err != nil {
 				return fmt.Errorf("%s: %w", right, err)
 			}
@@ -552,7 +552,7 @@ users: [{name: member, team: audit, certificate: CN=member}, {name: reader, righ
 		}
 	}
 	// An earlier import left the second line in the log, so a run with Dedupe has an acknowledged line from the start.
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		_, err := importer.Run(ctx, config("unlisted", true, 2))
 		return err
 	})
@@ -588,7 +588,7 @@ func TestStatusReportsProblemsOfUsersFiles(t *testing.T) {
 	defer api.Close()
 	awaitProblems := func(want ...string) (st admin.Status) {
 		t.Helper()
-		geotest.Await(t, startTimeout, func(ctx context.Context) (err error) {
+		testkit.Await(t, startTimeout, func(ctx context.Context) (err error) {
 			st, err = api.Status(ctx, admin.ScopeAll)
 			for _, text := range want {
 				if got := fmt.Sprint(st.Verdict.Troubles); err == nil && !strings.Contains(got, text) {

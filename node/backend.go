@@ -8,18 +8,18 @@ import (
 	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo/control"
-	"geomq/internal/control/events"
+	"geomq/internal/controllog"
 	"geomq/internal/failover"
-	"geomq/internal/identity"
-	"geomq/internal/logadmin/entries"
-	"geomq/internal/replication/unreplicated"
+	"geomq/internal/logadmin"
+	"geomq/internal/peers"
+	"geomq/internal/replication"
 	"geomq/internal/status"
 )
 
 // backend implements the admin API's queries and operations for a node.
 type backend struct {
 	*status.Collector
-	events.Archive
+	controllog.Archive
 	groupOperations
 	admin.BucketService
 	admin.DelayedService
@@ -30,8 +30,8 @@ type backend struct {
 	admin.Drainer
 	failover.Operations
 	admin.BacklogCounter
-	entries.Ledger
-	unreplicated.Limits
+	logadmin.Ledger
+	replication.LagLimits
 	admin.Migrator
 	admin.Saver
 	admin.Reacher
@@ -81,7 +81,7 @@ func (s statusNode) findings() (all []admin.Problem) {
 	add(admin.ProblemConfiguration, n.settings.Problems(n.cfg.Node))
 	add(admin.ProblemConfiguration, n.users.Problems(n.cfg.Node))
 	add(admin.ProblemConfiguration, n.users.UnknownGroups(n.cfg.Node, groupCatalog{n}.groupNames()))
-	add(admin.ProblemConfiguration, identity.OtherKey(n.cfg.Node, n.members))
+	add(admin.ProblemConfiguration, peers.OtherKey(n.cfg.Node, n.members))
 	for _, text := range n.alerts.Problems(n.cfg.Node) { // critical, because no other problem can raise an alert
 		all = append(all, admin.Problem{Kind: admin.ProblemConfiguration, Grave: true, Region: n.cfg.Region, Node: n.cfg.Node, Text: text})
 	}

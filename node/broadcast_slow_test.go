@@ -20,8 +20,8 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
 	"geomq/internal/broadcast"
+	"geomq/internal/testkit"
 )
 
 // logCapture collects the output of a logger.
@@ -39,7 +39,7 @@ func (c *logCapture) Write(p []byte) (int, error) {
 
 func (c *logCapture) await(t *testing.T, pattern string) {
 	t.Helper()
-	geotest.Await(t, 30*time.Second, func(context.Context) error {
+	testkit.Await(t, 30*time.Second, func(context.Context) error {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if !regexp.MustCompile(pattern).Match(c.text) {
@@ -174,7 +174,7 @@ func BenchmarkBroadcast(b *testing.B) {
 	}{{"off", false, 0}, {"no-subscriber", true, 0}, {"one-subscriber", true, 1}} {
 		b.Run(c.name, func(b *testing.B) {
 			const n = 200_000
-			events := geotest.Events(b, n)
+			events := testkit.Events(b, n)
 			w := newDeployment(b, func(cfg *configs.Config) { cfg.Logs[0].Broadcast = c.on }, "us-east", "eu-west")
 			w.holds("eu-west", orders.Stream(), 0)
 			var received atomic.Int64

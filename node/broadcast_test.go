@@ -15,7 +15,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 func withBroadcast(c *configs.Config) { c.Logs[0].Broadcast = true }
@@ -76,7 +76,7 @@ func (s *subscriber) expect(want ...string) []*nats.Msg {
 func (s *subscriber) awaitBroadcast(producer jetstream.JetStream) {
 	s.t.Helper()
 	id := nats.NewInbox()
-	geotest.Await(s.t, 30*time.Second, func(ctx context.Context) error {
+	testkit.Await(s.t, 30*time.Second, func(ctx context.Context) error {
 		if _, err := producer.Publish(ctx, "orders.probe", []byte(id)); err != nil {
 			return err
 		}
@@ -200,7 +200,7 @@ func TestBroadcastReachesEachSubscriberOnce(t *testing.T) {
 
 	// The redirect of a team's messages does not outlive its right to publish.
 	writeBroadcastUsers(t, file, "read: [ORDERS]")
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		js := as("shop", "us-east")
 		defer js.Conn().Close()
 		for _, subject := range []string{"orders.late.1", "GEOMQ.IN.orders.late.1"} {

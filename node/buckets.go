@@ -5,7 +5,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/logadmin/retired"
+	"geomq/internal/logadmin"
 	"geomq/internal/logs"
 	"geomq/mirror"
 )
@@ -53,7 +53,7 @@ func (b bucketNode) Close(ctx context.Context, id geo.CommitLog, why string) err
 	if log == nil {
 		return nil
 	}
-	return retired.Retire(ctx, log, why)
+	return logadmin.Retire(ctx, log, why)
 }
 
 func (b bucketNode) Make(ctx context.Context, log configs.Log, id geo.CommitLog, like geo.Extent) (logs.Stored, error) {

@@ -13,12 +13,12 @@ import (
 
 	"geomq/admin"
 	"geomq/configs"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 func putEventually(t *testing.T, kv jetstream.KeyValue, key, value string) (revision uint64) {
 	t.Helper()
-	geotest.Await(t, startTimeout, func(ctx context.Context) (err error) {
+	testkit.Await(t, startTimeout, func(ctx context.Context) (err error) {
 		revision, err = kv.PutString(ctx, key, value)
 		return err
 	})

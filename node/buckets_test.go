@@ -13,8 +13,8 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // bucket creates a bucket and opens it as a client in each of the regions.
@@ -38,7 +38,7 @@ func (w *deployment) bucket(name geo.Bucket, home geo.Region, regions ...geo.Reg
 // awaitValue waits until a client reads the value at the given revision.
 func (w *deployment) awaitValue(kv jetstream.KeyValue, key, value string, revision uint64) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		e, err := kv.Get(ctx, key)
 		if err == nil && (string(e.Value()) != value || e.Revision() != revision) {
 			err = fmt.Errorf("%s is %q with revision %d, not %q with %d", key, e.Value(), e.Revision(), value, revision)
@@ -107,7 +107,7 @@ func TestBucketIsConsistentAcrossRegions(t *testing.T) {
 	w.stops["us-east"]()
 	w.start("us-east")
 	w.await("us-east")
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		_, err := far.Update(ctx, "count", []byte("5"), 8)
 		return err
 	})
@@ -117,7 +117,7 @@ func TestBucketIsConsistentAcrossRegions(t *testing.T) {
 		t.Fatal(err)
 	}
 	for region := range kv { // the name is now free for a plain bucket
-		geotest.Await(t, startTimeout, func(ctx context.Context) error {
+		testkit.Await(t, startTimeout, func(ctx context.Context) error {
 			own, err := w.client(region).CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "conf", TTL: time.Hour})
 			if err == nil {
 				_, err = own.Put(ctx, "mine", nil)
@@ -143,7 +143,7 @@ func TestBucketIsReadOnlyWhileHomeIsDown(t *testing.T) {
 	}
 	w.awaitValue(kv, "color", "red", 1)
 	w.start("us-east")
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		_, err := kv.Put(ctx, "color", []byte("green"))
 		return err
 	})
@@ -209,17 +209,17 @@ func TestBucketMovesFromLostHome(t *testing.T) {
 	w.stops["us-east"]()
 	w.start("eu-west", "ap-south")
 	w.await("eu-west")
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		_, err := w.move("conf", "eu-west", true)
 		return err // fails until the home region is seen as unreachable
 	})
 	w.awaitValue(kv["ap-south"], "color", "red", 1)
-	geotest.Await(t, startTimeout, func(ctx context.Context) error { // new clients find it too
+	testkit.Await(t, startTimeout, func(ctx context.Context) error { // new clients find it too
 		_, err := w.client("eu-west").KeyValue(ctx, "conf")
 		return err
 	})
 	revision := uint64(0)
-	geotest.Await(t, startTimeout, func(ctx context.Context) (err error) { // the third region may have just started
+	testkit.Await(t, startTimeout, func(ctx context.Context) (err error) { // the third region may have just started
 		revision, err = kv["ap-south"].Update(ctx, "color", []byte("green"), 1)
 		return err
 	})
@@ -228,7 +228,7 @@ func TestBucketMovesFromLostHome(t *testing.T) {
 	}
 	w.start("us-east")
 	w.awaitValue(kv["us-east"], "color", "green", revision)
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		page, err := w.nodes["us-east"].Backend().LedgerEntries(ctx, admin.LedgerQuery{Limit: 10})
 		if err == nil && (len(page.Records) != 1 || page.Records[0].Subject != "$KV.conf.color" || page.Records[0].Offset != 2) {
 			err = fmt.Errorf("the ledger has %+v", page.Records)

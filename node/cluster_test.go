@@ -14,8 +14,8 @@ import (
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // newCluster starts us-east with three brokers and eu-west with one. The deployment's maps use the brokers' names in
@@ -25,8 +25,8 @@ func newCluster(t *testing.T, changes ...func(*configs.Config)) (w *deployment, 
 	parallel.SkipInShort(t)
 	parallel.Deploy(t, 4)
 	w = emptyDeployment(t)
-	data, seed := t.TempDir(), geotest.FreePort(t)
-	routes := []string{geotest.FreePort(t), geotest.FreePort(t), geotest.FreePort(t)}
+	data, seed := t.TempDir(), testkit.FreePort(t)
+	routes := []string{testkit.FreePort(t), testkit.FreePort(t), testkit.FreePort(t)}
 	add := func(name geo.Region, region geo.Region, adjust func(*configs.Config)) {
 		cfg := configs.Defaults()
 		cfg.Region, cfg.Regions, cfg.Node = region, []geo.Region{"us-east", "eu-west"}, string(name)
@@ -60,7 +60,7 @@ func newCluster(t *testing.T, changes ...func(*configs.Config)) (w *deployment, 
 // leader returns the node that leads us-east's log.
 func (w *deployment) leader(at geo.Region) (leader geo.Region) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		log, err := w.nodes[at].Broker().Lookup(ctx, orders)
 		if err != nil {
 			return err
@@ -122,7 +122,7 @@ func TestClusterWithFullDisksAndLostFence(t *testing.T) {
 	}
 	js := w.client(other)
 	w.setFree(full, 3)
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		if w.leader(other) == full {
 			return fmt.Errorf("%s still leads, with a full disk", full)
 		}
@@ -148,7 +148,7 @@ func TestClusterWithFullDisksAndLostFence(t *testing.T) {
 	}
 	w.stops[full]()
 	next := uint64(0)
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		ack, err := js.Publish(ctx, "orders.x", []byte("again"), jetstream.WithRetryAttempts(0))
@@ -182,7 +182,7 @@ func checkFollowerCheckpoints(t *testing.T, w *deployment, brokers []geo.Region)
 	w.publish(js, 1)
 	promised := map[geo.Region]geo.Offset{}
 	for _, name := range brokers {
-		geotest.Await(t, startTimeout, func(context.Context) error {
+		testkit.Await(t, startTimeout, func(context.Context) error {
 			if promised[name] = w.nodes[name].NextEpochStart(orders); promised[name] == 0 {
 				return fmt.Errorf("%s has no checkpoint", name)
 			}
@@ -198,7 +198,7 @@ func checkFollowerCheckpoints(t *testing.T, w *deployment, brokers []geo.Region)
 		w.publish(js, 1)
 	}
 	for name, before := range promised {
-		geotest.Await(t, startTimeout, func(context.Context) error {
+		testkit.Await(t, startTimeout, func(context.Context) error {
 			if w.nodes[name].NextEpochStart(orders) <= before {
 				return fmt.Errorf("the checkpoint of %s stays at %d", name, before)
 			}
@@ -207,7 +207,7 @@ func checkFollowerCheckpoints(t *testing.T, w *deployment, brokers []geo.Region)
 	}
 	// Two brokers polling the ends of this log and the control log would send 27 requests per second.
 	const span, maxRate = 3 * time.Second, 20
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		before, err := js.AccountInfo(ctx)
 		if err != nil {
 			return err
@@ -270,7 +270,7 @@ func checkOpenLogRestoresCopies(t *testing.T, w *deployment, brokers []geo.Regio
 // awaitCopies waits until a log has want copies, and every other log at least three.
 func (w *deployment) awaitCopies(at geo.Region, id geo.CommitLog, want int) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		held, err := w.nodes[at].Broker().CommitLogs(ctx)
 		if err == nil && !slices.ContainsFunc(held, func(h broker.Held) bool { return h.ID == id }) {
 			err = fmt.Errorf("%s is not there", id)

@@ -8,40 +8,31 @@ import (
 
 	"geomq/admin"
 	"geomq/broker"
-	"geomq/broker/disk"
 	"geomq/configs"
 	"geomq/dedupe/ledger"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/gateway"
 	"geomq/geo/gossip"
-	"geomq/internal/control/events"
+	"geomq/internal/alerts"
+	"geomq/internal/controllog"
 	"geomq/internal/delayed"
-	"geomq/internal/directory"
+	"geomq/internal/diskspace"
 	"geomq/internal/export"
 	"geomq/internal/failover"
 	"geomq/internal/groups"
 	"geomq/internal/groups/deadletters"
-	"geomq/internal/ha/handover"
 	"geomq/internal/ha/master"
+	"geomq/internal/ha/placement"
 	"geomq/internal/kv"
-	"geomq/internal/logadmin/entries"
-	"geomq/internal/logadmin/queues"
-	"geomq/internal/logadmin/retired"
+	"geomq/internal/logadmin"
 	"geomq/internal/logs"
-	"geomq/internal/logs/lead"
-	"geomq/internal/logs/space"
 	"geomq/internal/migrate"
-	"geomq/internal/reach"
+	"geomq/internal/peers"
+	"geomq/internal/queues"
 	"geomq/internal/recovery"
-	"geomq/internal/recovery/duplicates"
 	"geomq/internal/replication"
-	"geomq/internal/replication/tuning"
-	"geomq/internal/replication/unreplicated"
 	"geomq/internal/status"
-	"geomq/internal/status/alerts"
-	"geomq/internal/status/leafs"
-	"geomq/internal/status/own"
 	"geomq/internal/view"
 )
 
@@ -50,8 +41,8 @@ import (
 
 func (n *Node) backend() backend {
 	return backend{
-		n.status, events.Archive{Recent: n.recent, Log: n.log, Record: n.events.Record},
-		groupCatalog{n}.adopter(), kv.Operations{Manager: n.buckets}, delayed.Operations{Scheduler: n.later}, queues.Operations{Manager: n.queues}, replicaOperations{replication.Operations{Manager: n.replicas}, n}, retired.Operations{Manager: n.retired}, n.lead,
+		n.status, controllog.Archive{Recent: n.recent, Log: n.log, Record: n.events.Record},
+		groupCatalog{n}.adopter(), kv.Operations{Manager: n.buckets}, delayed.Operations{Scheduler: n.later}, queues.Operations{Manager: n.queues}, replicaOperations{replication.Operations{Manager: n.replicas}, n}, logadmin.RetiredOperations{RetiredLogs: n.retired}, n.lead,
 		n.handover, failover.Operations{Commands: n.regions.Commands(), Features: &n.features}, delayed.Lifecycle{Scheduler: n.later}, n.ledger, n.newLimits(), migrate.Operations{Migrator: n.migration},
 		export.Saver{Config: n.now, Version: n.opts.Version, Secret: n.secret, Broker: n.broker, Lead: n.lead}, reacher{n}, tracer{n},
 	}
@@ -68,7 +59,7 @@ func (n reacher) Reach(ctx context.Context, to admin.Ports) admin.Reached {
 	if members := n.gossip(); own.Gossip == "" && members != nil {
 		own.Gossip = members.Addr()
 	}
-	return (&reach.Prober{Own: own, TLS: n.identity.ClientTLS(), Key: key, Secret: n.secret(), Via: now.Link.Via}).Reach(ctx, to)
+	return (&peers.Prober{Own: own, TLS: n.identity.ClientTLS(), Key: key, Secret: n.secret(), Via: now.Link.Via}).Reach(ctx, to)
 }
 
 func (n *Node) newMigration() *migrate.Migrator {
@@ -84,8 +75,8 @@ func (n *Node) newStatus() *status.Collector {
 	})
 }
 
-func (n *Node) newOwn() *own.Monitor {
-	return own.New(own.Deps{
+func (n *Node) newOwn() *status.ClientStreams {
+	return status.NewClientStreams(status.ClientStreamDeps{
 		Config: n.cfg, Now: n.now, Broker: n.broker, Gate: n.gate, Log: n.log, Record: n.events.Record,
 		IsReporter: func(ctx context.Context) bool {
 			log := n.workers.logOf(geo.ControlLog(n.cfg.Region))
@@ -101,19 +92,19 @@ func (n *Node) newBuckets() *kv.Manager {
 	})
 }
 
-func (n *Node) newLeafs() *leafs.Monitor {
-	return leafs.New(leafs.Deps{Config: n.cfg, Broker: n.broker, Topics: n.logs.Topics, Log: n.log})
+func (n *Node) newLeafs() *status.LeafMonitor {
+	return status.NewLeafMonitor(status.LeafDeps{Config: n.cfg, Broker: n.broker, Topics: n.logs.Topics, Log: n.log})
 }
 
-func (n *Node) newHandover() *handover.Balancer {
-	return handover.New(handover.Deps{
+func (n *Node) newHandover() *placement.Balancer {
+	return placement.NewBalancer(placement.BalancerDeps{
 		Config: n.cfg, Broker: n.broker, Disk: n.disk, Log: n.log, Dial: n.peers.Client, Unready: n.unready,
 		Nodes: func() []gossip.Node { return n.peers.Of(n.cfg.Region) },
 	})
 }
 
-func (n *Node) newDuplicateDetector() *duplicates.Guard {
-	return duplicates.New(duplicates.Deps{
+func (n *Node) newDuplicateDetector() *recovery.DuplicateGuard {
+	return recovery.NewDuplicateGuard(recovery.DuplicateDeps{
 		Config: n.cfg, Gate: n.gate, Log: n.log, Logs: n.workers.logs, Record: n.events.Record,
 		Members: n.gossip, BlockProducers: func() error { return n.broker.Shut(n.logs.Topics()) },
 	})
@@ -167,7 +158,7 @@ func (n *Node) linkPaused(log *logs.Log) bool {
 
 func (n *Node) newReplicas() *replication.Manager {
 	members := func() []gossip.Node { return n.members.Nodes() }
-	tuned := tuning.New(tuning.Deps{
+	tuned := replication.NewTuning(replication.TuningDeps{
 		Config: n.cfg, Now: n.now, Log: n.log, Logs: n.workers.logs, Members: members, Record: n.events.Record,
 		Elsewhere: func() error { return n.lead.Elsewhere() }, Holder: replicaNode{n}.Holder, RegionStates: n.decisions.Now,
 	})
@@ -178,20 +169,20 @@ func (n *Node) newReplicas() *replication.Manager {
 	})
 }
 
-func (n *Node) newLedger() entries.Ledger {
-	return entries.Ledger{Service: entries.New(entries.Deps{
+func (n *Node) newLedger() logadmin.Ledger {
+	return logadmin.Ledger{Service: logadmin.New(logadmin.Deps{
 		Config: n.cfg, Broker: n.broker, Store: n.store, Lead: n.lead, Node: entryNode{n}, Features: &n.features, Log: n.log, MaxEntry: n.maxEntry(),
 	})}
 }
 
 // retiredRule returns the rule that identifies the region's retired logs.
-func (n *Node) retiredRule() retired.Rule {
-	return retired.Rule{Region: n.cfg.Region, Named: n.logs.Named}
+func (n *Node) retiredRule() logadmin.RetirementRule {
+	return logadmin.RetirementRule{Region: n.cfg.Region, Named: n.logs.Named}
 }
 
-func (n *Node) newRetired(shut []geo.Topic) *retired.Manager {
-	return retired.New(retired.Deps{
-		Rule: n.retiredRule(), Config: n.cfg, Started: n.started, Broker: n.broker, Lead: n.lead, Node: retiredNode{n}, Features: &n.features, Log: n.log, Shut: shut,
+func (n *Node) newRetired(shut []geo.Topic) *logadmin.RetiredLogs {
+	return logadmin.NewRetiredLogs(logadmin.RetiredDeps{
+		RetirementRule: n.retiredRule(), Config: n.cfg, Started: n.started, Broker: n.broker, Lead: n.lead, Node: retiredNode{n}, Features: &n.features, Log: n.log, Shut: shut,
 		Members: n.peers.Of,
 		Client:  n.peers.Client,
 		Record:  n.events.Record, Copies: n.copies.Describe, Queues: n.ledger.WrittenQueues, Peer: n.peers.Named,
@@ -209,13 +200,13 @@ func (n *Node) newViews() *view.Manager {
 	})
 }
 
-func (n *Node) newLimits() unreplicated.Limits {
-	return unreplicated.NewLimits(func() (all []*unreplicated.Log) {
+func (n *Node) newLimits() replication.LagLimits {
+	return replication.NewLagLimits(func() (all []*replication.LagLimiter) {
 		for _, d := range n.workers.all() {
 			all = append(all, d.unreplicated)
 		}
 		return all
-	}, func(stream string) (*unreplicated.Log, error) {
+	}, func(stream string) (*replication.LagLimiter, error) {
 		log, err := n.ledger.Own(stream)
 		if err != nil {
 			return nil, err
@@ -256,19 +247,19 @@ func (n *Node) newDelayed() *delayed.Scheduler {
 }
 
 // newLead returns the node's role within its region.
-func (n *Node) newLead() lead.Role {
+func (n *Node) newLead() logs.Role {
 	switch {
 	case n.master != nil:
 		return n.master
 	case n.cfg.Broker.Clustered():
-		return lead.Cluster{Node: n.cfg.Node, First: func() string {
+		return logs.ClusterRole{Node: n.cfg.Node, First: func() string {
 			if nodes := n.members.Region(n.cfg.Region); len(nodes) > 0 {
 				return nodes[0].Name
 			}
 			return ""
 		}}
 	}
-	return lead.Alone{}
+	return logs.StandaloneRole{}
 }
 
 func (n *Node) newAlerts() *alerts.Watcher {
@@ -308,12 +299,12 @@ func (n *Node) newGateway() (*gateway.Gateway, error) {
 }
 
 // newDirectory creates the gateway's source of broker addresses.
-func (n *Node) newDirectory() *directory.Directory {
+func (n *Node) newDirectory() *peers.Directory {
 	host := ""
 	if n.identity.Identity != nil {
 		host = n.identity.Host()
 	}
-	return &directory.Directory{
+	return &peers.Directory{
 		Config: n.now(), Lead: n.lead, Log: n.log, Members: n.gossip, Standings: n.decisions.Now, URL: n.broker.LocalURL, Host: host,
 	}
 }
@@ -324,11 +315,11 @@ func gatewayOptions(cfg *configs.Config) gateway.Terms {
 }
 
 // measureDisk measures the free space of the data directory. Tests replace it.
-var measureDisk = disk.Statfs
+var measureDisk = diskspace.Statfs
 
 // newSpace creates the monitor of disk and broker store usage.
-func (n *Node) newSpace() *space.Space {
-	return space.New(space.Config{
+func (n *Node) newSpace() *diskspace.Monitor {
+	return diskspace.New(diskspace.Config{
 		Region: n.cfg.Region, Node: n.cfg.Node, Dir: n.cfg.Data, Limits: n.cfg.Disk, Measure: measureDisk,
 		MaxStore: n.cfg.Broker.MaxStore, Stored: func() (uint64, error) { return n.broker.Stored() }, Log: n.log,
 		Changed: func(text string) {
@@ -343,8 +334,8 @@ func (n *Node) hasSuccessor(ctx context.Context) bool {
 }
 
 // newFollower creates a reader that dispatches a region's control log to the components.
-func (n *Node) newFollower(region geo.Region) *events.Follower {
-	return &events.Follower{
+func (n *Node) newFollower(region geo.Region) *controllog.Follower {
+	return &controllog.Follower{
 		Region: region, Store: n.store, Recent: n.recent, Log: n.log.With("log", geo.ControlLog(region).Stream()), Find: n.workers.logOf,
 		HasRead: func(at geo.Offset) { n.regions.HasRead(region, at) },
 		OnRead: func(ctx context.Context, r control.Record) (isEvent bool) {

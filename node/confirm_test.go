@@ -12,7 +12,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/confirm"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit/parallel"
 )
 
 // requestConfirm sends a confirmation request as a plain NATS client.

@@ -15,8 +15,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
-	"geomq/geotest"
 	"geomq/internal/checkpoint"
+	"geomq/internal/testkit"
 )
 
 // events returns the events of region of after a cursor, as seen in region at.
@@ -36,7 +36,7 @@ func (w *deployment) events(at, of geo.Region, after admin.EventCursor) (found [
 // awaitEvent waits until region at shows an event of region of that contains text.
 func (w *deployment) awaitEvent(at, of geo.Region, text string) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		found, _ := w.events(at, of, nil)
 		if !slices.ContainsFunc(found, func(e admin.Event) bool { return strings.Contains(e.Text, text) }) {
 			return fmt.Errorf("%s does not show %q, but %v", at, text, found)
@@ -129,7 +129,7 @@ func TestControlLogKeepsLastRecordPerKey(t *testing.T) {
 	w.await("us-east")
 	w.nodes["us-east"].Event(testRecord("key 0", "the last of all"))
 	w.awaitEvent("us-east", "us-east", "the last of all")
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		end := w.lastOffset("us-east", "GEOMQ@us-east")
 		keys, err := w.nodes["us-east"].CountControlKeys(ctx, "us-east")
 		if err != nil || keys < 3 {
@@ -296,7 +296,7 @@ func TestHaltedLinkRecordIsClearedAfterRestart(t *testing.T) {
 	w.start("eu-west")
 	w.await("eu-west")
 	w.awaitLink("eu-west", streaming)
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		if last := w.lastEvent("eu-west", key); last != string(control.LinkStreaming) {
 			return fmt.Errorf("the last record of the link is %q", last)
 		}

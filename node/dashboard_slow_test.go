@@ -20,7 +20,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // serving matches the functions that serve the dashboard and metrics, or collect data for them.
@@ -73,7 +73,7 @@ func BenchmarkDashboardCost(b *testing.B) {
 	} {
 		pollers.Go(func() { pollURL(polling, w.nodes["eu-west"].Admin()+path, pause) })
 	}
-	geotest.Await(b, 3*time.Minute, func(context.Context) error {
+	testkit.Await(b, 3*time.Minute, func(context.Context) error {
 		if l := w.linkOf("eu-west", orders); l.Applied < n {
 			return fmt.Errorf("at %d", l.Applied)
 		}

@@ -16,9 +16,9 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/later"
+	"geomq/geo/schedule"
 	geostates "geomq/geo/states"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // newDelayingDeployment starts three regions that delay messages and fail over quickly.
@@ -31,9 +31,9 @@ func newDelayingDeployment(t *testing.T) *deployment {
 }
 
 // awaitOutcome repeats a commit or a drop until its outcome is known.
-func (w *deployment) awaitOutcome(region geo.Region, decision, place string, want later.Word) {
+func (w *deployment) awaitOutcome(region geo.Region, decision, place string, want schedule.Word) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		answer := w.decide(region, decision, place)
 		if answer.Error != nil && answer.Error.Code >= 500 {
 			return errors.New(answer.Error.Description)
@@ -47,7 +47,7 @@ func (w *deployment) awaitOutcome(region geo.Region, decision, place string, wan
 
 func (w *deployment) awaitUnconfirmedDrop(region geo.Region, place string, missing geo.Region) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		answer := w.decide(region, "Drop", place)
 		if answer.Error == nil || answer.Error.Code < 500 {
 			w.t.Fatalf("I11: the drop of %s has outcome %q, error %+v, although %s may deliver it", place, answer.Outcome, answer.Error, missing)
@@ -67,7 +67,7 @@ func TestSlowDropNeedsEveryRegionThatCouldDeliver(t *testing.T) {
 	retried := w.schedule(w.client("eu-west"), "retried", "Deliver-After", "1h", "Nats-Msg-Id", "a", "Later-Retry", "true")
 	w.holds("eu-west", "ORDERS-LATER@us-east", 1)
 	w.stops["us-east"]()
-	w.awaitOutcome("ap-south", "Drop", local, later.Dropped)
+	w.awaitOutcome("ap-south", "Drop", local, schedule.Dropped)
 	w.awaitUnconfirmedDrop("ap-south", lost, "us-east")
 	w.awaitUnconfirmedDrop("eu-west", retried, "us-east")
 
@@ -76,7 +76,7 @@ func TestSlowDropNeedsEveryRegionThatCouldDeliver(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer api.Close()
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		page, err := api.Events(ctx, admin.EventQuery{Kinds: []string{"later.stalled"}, Limit: 10})
 		if err != nil || len(page.Events) == 0 {
 			return fmt.Errorf("no event: %v", err)
@@ -89,8 +89,8 @@ func TestSlowDropNeedsEveryRegionThatCouldDeliver(t *testing.T) {
 	})
 
 	w.start("us-east")
-	w.awaitOutcome("ap-south", "Drop", lost, later.Dropped)
-	w.awaitOutcome("eu-west", "Drop", retried, later.Dropped)
+	w.awaitOutcome("ap-south", "Drop", lost, schedule.Dropped)
+	w.awaitOutcome("eu-west", "Drop", retried, schedule.Dropped)
 }
 
 func TestSlowDropAppliesToCopiesAndRefusesTheID(t *testing.T) {
@@ -101,7 +101,7 @@ func TestSlowDropAppliesToCopiesAndRefusesTheID(t *testing.T) {
 	}
 	open("us-east", "a")
 	open("us-east", "b")
-	w.awaitOutcome("eu-west", "Drop", open("eu-west", "a"), later.Dropped)
+	w.awaitOutcome("eu-west", "Drop", open("eu-west", "a"), schedule.Dropped)
 	if list, err := w.nodes["us-east"].Backend().Later(t.Context(), "ORDERS@us-east", 9); err != nil || len(list.Messages) != 1 || list.Messages[0].ID != "b" {
 		t.Errorf("I11: pending in us-east: %+v, %v; want only b", list, err)
 	}
@@ -120,12 +120,12 @@ func TestSlowTakeoverBehindPausedLinks(t *testing.T) {
 	for from, to := range map[geo.Region]geo.Region{"us-east": "eu-west", "eu-west": "us-east"} {
 		wantOutcome(t, 0)(w.nodes[to].Backend().PauseLinks(t.Context(), admin.PauseLinksOrder{From: from, To: to, Seconds: 3600, Anyway: true}, ignoreSteps))
 	}
-	w.awaitOutcome("eu-west", "Drop", w.schedule(us, "recalled", "Deliver-After", "1h"), later.Dropped)
+	w.awaitOutcome("eu-west", "Drop", w.schedule(us, "recalled", "Deliver-After", "1h"), schedule.Dropped)
 	if _, err := us.Publish(t.Context(), "orders.paid.42", nil); err != nil {
 		t.Fatal(err)
 	}
 	w.holds("ap-south", "ORDERS@us-east", 1)
-	pending, _ := later.ParsePlace(w.schedule(us, "pending", "Deliver-After", "10s"), "ORDERS-LATER")
+	pending, _ := schedule.ParsePlace(w.schedule(us, "pending", "Deliver-After", "10s"), "ORDERS-LATER")
 	w.holds("ap-south", "ORDERS-LATER@us-east", uint64(pending.Offset))
 	w.stops["us-east"]()
 	w.awaitDelivered("eu-west", pending.String(), "pending")
@@ -148,14 +148,14 @@ func TestSlowDelayedMessagesKeepTheirOrderWhileTheLogIsClosed(t *testing.T) {
 	for i := range n {
 		last = w.schedule(js, fmt.Sprint(i), "Deliver-After", fmt.Sprintf("%dms", 20*i))
 	}
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		list, err := orders.Later(ctx, last, 1)
 		if err == nil && time.Until(list.Messages[0].Due) > 4*time.Second {
 			err = errors.New("too few messages are due")
 		}
 		return err
 	})
-	w.awaitOutcome("us-east", "Drop", blocked, later.Dropped)
+	w.awaitOutcome("us-east", "Drop", blocked, schedule.Dropped)
 	retire(true)
 	w.holds("us-east", "ORDERS@us-east", n)
 	entries, err := w.nodes["us-east"].Held(t.Context(), geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"})
@@ -177,14 +177,14 @@ func TestSlowRetentionKeepsPendingMessages(t *testing.T) {
 	}, "us-east")
 	w.schedule(w.client("us-east"), "finished", "Deliver-After", "0s")
 	w.awaitDelivered("us-east", "us-east/1", "finished")
-	pending, _ := later.ParsePlace(w.schedule(w.client("us-east"), "pending", "Deliver-After", "20s"), "ORDERS-LATER")
+	pending, _ := schedule.ParsePlace(w.schedule(w.client("us-east"), "pending", "Deliver-After", "20s"), "ORDERS-LATER")
 	w.stops["us-east"]()
 	w.cfgs["us-east"].Logs[0].Later = time.Second
 	w.start("us-east")
 	w.await("us-east")
 	w.awaitDelivered("us-east", pending.String(), "pending")
 	js := w.client("us-east")
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		s, err := js.Stream(ctx, "ORDERS-LATER@us-east")
 		if err == nil && s.CachedInfo().State.FirstSeq <= uint64(pending.Offset) {
 			err = errors.New("the delivered message has not expired")

@@ -22,11 +22,11 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/later"
+	"geomq/geo/schedule"
 	geostates "geomq/geo/states"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
 	waiting "geomq/internal/delayed"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 func enableDelayed(c *configs.Config) { c.Logs[0].Later = time.Hour }
@@ -40,7 +40,7 @@ func (w *deployment) schedule(js jetstream.JetStream, body string, headers ...st
 		m.Header.Set(headers[i], headers[i+1])
 	}
 	var ack *jetstream.PubAck
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) (err error) {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) (err error) {
 		ack, err = js.PublishMsg(ctx, m)
 		return err
 	})
@@ -48,17 +48,17 @@ func (w *deployment) schedule(js jetstream.JetStream, body string, headers ...st
 }
 
 // decide commits or drops a message, and returns the reply.
-func (w *deployment) decide(region geo.Region, decision, position string) (answer later.Answer) {
+func (w *deployment) decide(region geo.Region, decision, position string) (answer schedule.Answer) {
 	w.t.Helper()
 	nc := w.client(region).Conn()
 	m := nats.NewMsg("later.orders.paid.42")
 	m.Header.Set(decision, position)
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		reply, err := nc.RequestMsgWithContext(ctx, m)
 		if err != nil {
 			return err
 		}
-		answer = later.Answer{}
+		answer = schedule.Answer{}
 		return json.Unmarshal(reply.Data, &answer)
 	})
 	return answer
@@ -73,7 +73,7 @@ func (w *deployment) deliveries(region geo.Region) map[string][]string {
 	}
 	deliveries := map[string][]string{}
 	for _, e := range entries {
-		from := string(entry.Value(e.Header, later.Origin))
+		from := string(entry.Value(e.Header, schedule.Origin))
 		deliveries[from] = append(deliveries[from], string(e.Body))
 		if string(e.Subject) != "orders.paid.42" {
 			w.t.Errorf("%q came under %s", e.Body, e.Subject)
@@ -84,7 +84,7 @@ func (w *deployment) deliveries(region geo.Region) map[string][]string {
 
 func (w *deployment) awaitDelivered(region geo.Region, from string, body string) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		if deliveries := w.deliveries(region)[from]; !slices.Equal(deliveries, []string{body}) {
 			return fmt.Errorf("%q came from %s into the log of %s", deliveries, from, region)
 		}
@@ -104,7 +104,7 @@ func TestDelayedMessagesAndTransactions(t *testing.T) {
 	recalled := w.schedule(us, "recalled", "Deliver-At", time.Now().Add(time.Hour).Format(time.RFC3339))
 	half := w.schedule(us, "committed", "Deliver-On", "commit", "Producer", "SHOP")
 	for decision, position := range map[string]string{"Drop": recalled, "Commit": half} {
-		want := map[string]later.Word{"Drop": later.Dropped, "Commit": later.Sent}[decision]
+		want := map[string]schedule.Word{"Drop": schedule.Dropped, "Commit": schedule.Sent}[decision]
 		for _, region := range []geo.Region{"eu-west", "us-east"} { // a repeated request gets the same reply
 			if got := w.decide(region, decision, position); got.Outcome != want || got.Message != position {
 				t.Errorf("%s of %s in %s: %+v", decision, position, region, got)
@@ -145,14 +145,14 @@ func TestCommitRacesWithDrop(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, enableDelayed, "us-east", "eu-west")
 	us := w.client("us-east")
-	outcomes := map[later.Word]int{}
+	outcomes := map[schedule.Word]int{}
 	for i := range 20 {
 		position := w.schedule(us, fmt.Sprint(i), "Deliver-On", "commit", "Producer", "SHOP")
 		decisions := map[geo.Region]string{"us-east": "Commit", "eu-west": "Drop"}
 		if i%2 == 0 {
 			decisions = map[geo.Region]string{"us-east": "Drop", "eu-west": "Commit"}
 		}
-		var answers [2]later.Answer
+		var answers [2]schedule.Answer
 		var wg sync.WaitGroup
 		for j, region := range []geo.Region{"us-east", "eu-west"} {
 			wg.Go(func() { answers[j] = w.decide(region, decisions[region], position) })
@@ -163,7 +163,7 @@ func TestCommitRacesWithDrop(t *testing.T) {
 		}
 		outcomes[answers[0].Outcome]++
 		deliveries := len(w.deliveries("us-east")[strings.TrimPrefix(position, "ORDERS-LATER@")])
-		if sent := answers[0].Outcome == later.Sent; sent != (deliveries == 1) || deliveries > 1 {
+		if sent := answers[0].Outcome == schedule.Sent; sent != (deliveries == 1) || deliveries > 1 {
 			t.Errorf("%s was %s, but is in the log %d times", position, answers[0].Outcome, deliveries)
 		}
 	}
@@ -192,11 +192,11 @@ func TestCommitOfUnreplicatedMessage(t *testing.T) {
 	w := newDeployment(t, enableDelayed, "us-east", "eu-west")
 	w.schedule(w.client("eu-west"), "first", "Deliver-After", "1h")
 	w.schedule(w.client("us-east"), "first", "Deliver-After", "1h")
-	if answer := w.decide("us-east", "Commit", "ORDERS-LATER@us-east/7"); answer.Error == nil || answer.Error.ErrCode != later.CodeUnknown {
+	if answer := w.decide("us-east", "Commit", "ORDERS-LATER@us-east/7"); answer.Error == nil || answer.Error.ErrCode != schedule.CodeUnknown {
 		t.Errorf("the origin's answer is %+v", answer.Error)
 	}
 	w.stops["us-east"]()
-	if answer := w.decide("eu-west", "Commit", "ORDERS-LATER@us-east/7"); answer.Error == nil || answer.Error.ErrCode != later.CodeUnheard {
+	if answer := w.decide("eu-west", "Commit", "ORDERS-LATER@us-east/7"); answer.Error == nil || answer.Error.ErrCode != schedule.CodeUnheard {
 		t.Errorf("the answer is %+v", answer.Error)
 	}
 }
@@ -220,7 +220,7 @@ func TestOpenTransactionQueriesProducer(t *testing.T) {
 		t.Errorf("it was asked for %+v", q)
 	}
 	orphan := w.schedule(us, "orphan", "Deliver-On", "commit", "Producer", "GONE")
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		dead, err := us.Stream(ctx, "ORDERS-DLQ@us-east")
 		if err != nil {
 			return err
@@ -234,7 +234,7 @@ func TestOpenTransactionQueriesProducer(t *testing.T) {
 	if letters, err := w.nodes["us-east"].Backend().DeadLetters(t.Context(), "GONE", 10); err != nil || len(letters) != 1 || letters[0].Subject != "orders.paid.42" {
 		t.Errorf("the dead letters of GONE are %+v, %v", letters, err)
 	}
-	lapsed, _ := later.ParsePlace(orphan, "ORDERS-LATER")
+	lapsed, _ := schedule.ParsePlace(orphan, "ORDERS-LATER")
 	drop := admin.DropLaterOrder{Log: "ORDERS-LATER@us-east", Offset: lapsed.Offset}
 	if out, err := w.nodes["us-east"].Backend().DropLater(t.Context(), drop, ignoreSteps); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "dead-lettered") {
 		t.Errorf("a dead letter is dropped: %q, %v", out.Text, err)
@@ -270,7 +270,7 @@ func TestDelayedMessagesHonourTeamPermissions(t *testing.T) {
 	}
 	ann, bob := open("ann"), open("bob")
 	var ack client.Ack
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		ack, err = ann.Produce(ctx, client.Message{Subject: "orders.paid.42", Body: []byte("ann's"), Terms: client.Terms{After: time.Hour}})
 		return err
 	})
@@ -306,7 +306,7 @@ func TestPurgeRemovesDelayedMessages(t *testing.T) {
 	wantOutcome(t, 0)(w.nodes["us-east"].Backend().Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Subject: "orders.*.43"}, ignoreSteps))
 	wantOutcome(t, 3)(w.nodes["us-east"].Backend().Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Subject: "orders.*.42"}, ignoreSteps))
 	for _, region := range []geo.Region{"us-east", "eu-west"} {
-		geotest.Await(t, startTimeout, func(ctx context.Context) error {
+		testkit.Await(t, startTimeout, func(ctx context.Context) error {
 			log, err := w.client(region).Stream(ctx, "ORDERS-LATER@us-east")
 			if err != nil {
 				return err
@@ -328,7 +328,7 @@ func TestPurgedDelayedMessagesAreNotListed(t *testing.T) {
 	w.schedule(us, "purged", "Deliver-After", "30m")
 	wantOutcome(t, 1)(orders.Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Subject: "orders.*.42"}, ignoreSteps))
 	w.schedule(us, "stays", "Deliver-After", "1h", "Nats-Msg-Id", "stays")
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		list, err := orders.Later(ctx, "", 1)
 		if err == nil && (list.Waiting != 1 || len(list.Messages) != 1 || list.Messages[0].ID != "stays") {
 			err = fmt.Errorf("the list is %+v", list)
@@ -346,7 +346,7 @@ func TestDelayedMessagesStayInLogRegions(t *testing.T) {
 	m := nats.NewMsg("later.shop.paid")
 	m.Header.Set("Deliver-After", "1h")
 	us, eu := w.client("us-east"), w.client("eu-west")
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		_, err := us.PublishMsg(ctx, m)
 		return err
 	})
@@ -380,7 +380,7 @@ func TestDelayedMessagesDuringDrain(t *testing.T) {
 		w.schedule(js, fmt.Sprint(i), "Deliver-At", begin.Add(2*time.Second+time.Duration(i)*20*time.Millisecond).Format(time.RFC3339Nano))
 	}
 	awaitDelivered := func(want int) (count int) {
-		geotest.Await(t, startTimeout, func(context.Context) error {
+		testkit.Await(t, startTimeout, func(context.Context) error {
 			deliveries := map[string]bool{}
 			count = 0
 			for region := range w.nodes {
@@ -401,7 +401,7 @@ func TestDelayedMessagesDuringDrain(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitDelivered(min(len(w.deliveries("us-east"))+n/10, n)) // a slow drain leaves none pending
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		_, err := orders.Failback(t.Context(), admin.FailbackOrder{Region: "us-east"}, ignoreSteps)
 		return err
 	})
@@ -428,7 +428,7 @@ func (w *deployment) checkDeliveryAfterStop(leader geo.Region, nodes ...geo.Regi
 	if at == leader {
 		at = nodes[1]
 	}
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		held, err := w.client(at).Stream(ctx, "ORDERS@us-east")
 		if err == nil && held.CachedInfo().State.Msgs != n {
 			err = fmt.Errorf("%d of %d messages have come", held.CachedInfo().State.Msgs, n)
@@ -441,7 +441,7 @@ func TestDelayedMessagesSurviveLeaderChange(t *testing.T) {
 	t.Parallel()
 	w, brokers := newCluster(t, enableDelayed)
 	var leader geo.Region
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		log, err := w.nodes[brokers[0]].Broker().Lookup(ctx, geo.CommitLog{Log: "ORDERS-LATER", Queue: geo.SoleQueue, Origin: "us-east"})
 		if err != nil {
 			return err
@@ -475,7 +475,7 @@ func TestPendingMessageLimit(t *testing.T) {
 	w.schedule(js, "b", "Deliver-After", "1h")
 	m := nats.NewMsg("later.orders.paid.42")
 	m.Header.Set("Deliver-After", "1h")
-	geotest.Await(t, startTimeout, func(ctx context.Context) error { // messages count once they are read from the delay log
+	testkit.Await(t, startTimeout, func(ctx context.Context) error { // messages count once they are read from the delay log
 		list, err := w.nodes["us-east"].Backend().Later(ctx, "", 1)
 		if err == nil && list.Waiting != 2 {
 			err = fmt.Errorf("the list is %+v", list)

@@ -12,8 +12,8 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // image stops a region, copies its data directory and restarts it.
@@ -35,7 +35,7 @@ func (w *deployment) delete(offsets ...geo.Range) (admin.Outcome, error) {
 
 func (w *deployment) awaitDeletions(region geo.Region, deletions uint64) {
 	w.t.Helper()
-	geotest.Await(w.t, time.Minute, func(context.Context) error {
+	testkit.Await(w.t, time.Minute, func(context.Context) error {
 		if l := w.log(region); l.Deletions != deletions {
 			return fmt.Errorf("%s knows of %d deletions, not %d; links: %+v", region, l.Deletions, deletions, w.nodes[region].Links())
 		}
@@ -46,7 +46,7 @@ func (w *deployment) awaitDeletions(region geo.Region, deletions uint64) {
 // awaitStreaming waits until a region's link is streaming. Creating the holes of a new epoch takes a while.
 func (w *deployment) awaitStreaming(region geo.Region) {
 	w.t.Helper()
-	geotest.Await(w.t, time.Minute, func(context.Context) error {
+	testkit.Await(w.t, time.Minute, func(context.Context) error {
 		for _, l := range w.nodes[region].Links() {
 			if l.Log == "ORDERS" && l.Origin == "us-east" && streaming(l) {
 				return nil
@@ -98,7 +98,7 @@ func TestRestoredOriginRecoversDeletions(t *testing.T) {
 	}
 	w.start("ap-south")
 	w.await("ap-south")
-	geotest.Await(t, time.Minute, func(context.Context) error {
+	testkit.Await(t, time.Minute, func(context.Context) error {
 		_, err := w.delete(one(60))
 		return err
 	})
@@ -138,7 +138,7 @@ func TestOriginLearnsDeletionFromReturningRegion(t *testing.T) {
 	w.start("eu-west")
 	w.await("eu-west")
 	w.wantOffsets(w.awaitEqual("us-east", "eu-west"), upTo(20, 7))
-	geotest.Await(t, time.Minute, func(context.Context) error {
+	testkit.Await(t, time.Minute, func(context.Context) error {
 		_, err := w.delete(one(9))
 		return err
 	})

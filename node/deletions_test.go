@@ -8,7 +8,7 @@ import (
 
 	"geomq/broker"
 	"geomq/geo"
-	"geomq/internal/logs/deletions"
+	"geomq/internal/logs"
 )
 
 // memDeletionStore is an in-memory Store that simulates a crash after left deletions.
@@ -52,7 +52,7 @@ func deletion(number uint64, offset geo.Offset) geo.Deletion {
 	return geo.Deletion{Number: number, At: int64(offset), Block: geo.BlockOf(offset), Offsets: []geo.Offset{offset}, Digests: [][16]byte{{1}}}
 }
 
-func recordAll(t *testing.T, j *deletions.Journal, numbers ...uint64) {
+func recordAll(t *testing.T, j *logs.DeletionJournal, numbers ...uint64) {
 	t.Helper()
 	for _, n := range numbers {
 		if err := j.Record(t.Context(), orders, deletion(n, geo.Offset(n))); err != nil {
@@ -61,7 +61,7 @@ func recordAll(t *testing.T, j *deletions.Journal, numbers ...uint64) {
 	}
 }
 
-func wantLast(t *testing.T, j *deletions.Journal, want uint64) {
+func wantLast(t *testing.T, j *logs.DeletionJournal, want uint64) {
 	t.Helper()
 	if last, err := j.Last(t.Context(), orders); err != nil || last != want {
 		t.Errorf("the last deletion is %d, want %d: %v", last, want, err)
@@ -71,7 +71,7 @@ func wantLast(t *testing.T, j *deletions.Journal, want uint64) {
 // Deletion numbers stay contiguous, also if a crash interrupts their removal.
 func TestDeletionNumbersAreContiguous(t *testing.T) {
 	m := newMemDeletionStore()
-	j := deletions.New(m, false)
+	j := logs.NewDeletionJournal(m, false)
 	recordAll(t, j, 1, 2, 3, 3)
 	if err := j.Record(t.Context(), orders, deletion(5, 5)); !errors.Is(err, geo.ErrDeletion) {
 		t.Errorf("number 5 follows 3: %v", err)
@@ -83,14 +83,14 @@ func TestDeletionNumbersAreContiguous(t *testing.T) {
 	if err := j.Drop(t.Context(), orders); !errors.Is(err, errCrash) {
 		t.Fatal(err)
 	}
-	wantLast(t, deletions.New(m, false), 2)
+	wantLast(t, logs.NewDeletionJournal(m, false), 2)
 	wantLast(t, j, 2)
 }
 
 // Cached deletions are discarded after another node has rebuilt the log.
 func TestDeletionCacheAfterRebuildByOtherNode(t *testing.T) {
 	m := newMemDeletionStore()
-	one, other := deletions.New(m, true), deletions.New(m, true)
+	one, other := logs.NewDeletionJournal(m, true), logs.NewDeletionJournal(m, true)
 	recordAll(t, one, 1, 2)
 	wantLast(t, one, 2)
 	if err := other.Drop(t.Context(), orders); err != nil {
@@ -108,7 +108,7 @@ func TestDeletionCacheAfterRebuildByOtherNode(t *testing.T) {
 // The unconfirmed state survives a crash, but the replies do not: all regions are queried again.
 func TestUnconfirmedDeletionsSurviveCrash(t *testing.T) {
 	m, regions := newMemDeletionStore(), []geo.Region{"us-east", "eu-west", "ap-south"}
-	j := deletions.New(m, false)
+	j := logs.NewDeletionJournal(m, false)
 	if err := j.MarkUnverified(t.Context(), orders); err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +116,7 @@ func TestUnconfirmedDeletionsSurviveCrash(t *testing.T) {
 	if silent := j.Unreported(orders, regions); !slices.Equal(silent, []geo.Region{"ap-south"}) {
 		t.Errorf("%v have not replied", silent)
 	}
-	j = deletions.New(m, false)
+	j = logs.NewDeletionJournal(m, false)
 	if doubted, err := j.Unverified(t.Context(), orders); !doubted || err != nil || len(j.Unreported(orders, regions)) != 2 {
 		t.Errorf("after a crash: %v, %v, %v", doubted, err, j.Unreported(orders, regions))
 	}

@@ -11,7 +11,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	geostates "geomq/geo/states"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // A region that is excluded from a log, but misconfigured to hold it, is denied by the origin and by other holders, and
@@ -55,7 +55,7 @@ func TestExcludedRegionIsDeniedLog(t *testing.T) {
 // denied waits until a region denies ap-south the log of us-east.
 func (w *deployment) denied(by geo.Region) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		for _, l := range w.nodes["ap-south"].Links() {
 			if l.Origin == "us-east" && l.Log == "ORDERS" {
 				if l.State == admin.LinkHalted && l.Cause == "denied" && strings.HasPrefix(l.Reason, string(by)+" does not replicate") {

@@ -15,7 +15,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 	"geomq/node"
 )
 
@@ -43,7 +43,7 @@ func (w *deployment) publish(js jetstream.JetStream, n int) (last uint64) {
 // publishID retries a message with the given ID until it is acknowledged, and returns its offset.
 func (w *deployment) publishID(js jetstream.JetStream, id string) (offset uint64) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		ack, err := js.Publish(ctx, "orders.created.0", nil, jetstream.WithMsgID(id))
 		if err == nil {
 			offset = ack.Sequence
@@ -56,7 +56,7 @@ func (w *deployment) publishID(js jetstream.JetStream, id string) (offset uint64
 // awaitRejected waits until publishes fail with no responders, and returns the last offset acknowledged before.
 func (w *deployment) awaitRejected(js jetstream.JetStream) (last uint64) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 		defer cancel()
 		ack, err := js.Publish(ctx, "orders.x", nil, jetstream.WithRetryAttempts(0))
@@ -74,7 +74,7 @@ func (w *deployment) awaitRejected(js jetstream.JetStream) (last uint64) {
 // awaitAccepted waits until a publish succeeds, and returns its offset.
 func (w *deployment) awaitAccepted(js jetstream.JetStream) (offset uint64) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond) // a failing engine does not reply
 		defer cancel()
 		ack, err := js.Publish(ctx, "orders.x", []byte("again"), jetstream.WithRetryAttempts(0))
@@ -89,7 +89,7 @@ func (w *deployment) awaitAccepted(js jetstream.JetStream) (offset uint64) {
 // awaitLink waits until the link for us-east's log in a region satisfies wanted.
 func (w *deployment) awaitLink(region geo.Region, wanted func(admin.Link) bool) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		for _, l := range w.nodes[region].Links() {
 			if l.Log == "ORDERS" && l.Origin == "us-east" {
 				if wanted(l) {
@@ -152,7 +152,7 @@ func TestOriginRejectsPublishesOnFullDisk(t *testing.T) {
 	last := w.publish(js, 200)
 	w.setFree("us-east", 3)
 	last = max(last, w.awaitRejected(js))
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		if l := w.log("us-east"); l.State != admin.LogFenced || !strings.Contains(l.Fenced, "free some space") || l.Last != geo.Offset(last) {
 			return fmt.Errorf("the log is %s (%s) and ends at %d, not %d", l.State, l.Fenced, l.Last, last)
 		}
@@ -208,14 +208,14 @@ func TestOperationPausesLinkWaitingForSpace(t *testing.T) {
 func longOpenWait(t *testing.T) func(*configs.Config) {
 	return func(c *configs.Config) {
 		c.Broker.OpenWait = time.Minute
-		c.Listen.Admin = geotest.FreePort(t)
+		c.Listen.Admin = testkit.FreePort(t)
 	}
 }
 
 // awaitRecovering waits until the recovery of us-east's log is waiting for another region, on one of the brokers.
 func (w *deployment) awaitRecovering(brokers ...geo.Region) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		var logs []admin.Log
 		for _, name := range brokers {
 			client, err := admin.NewClient("http://" + w.cfgs[name].Listen.Admin)

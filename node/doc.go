@@ -2,7 +2,7 @@
 // process.
 //
 // The features are components in subdirectories, which docs/ARCHITECTURE.md lists. A component receives a logs.Log, a
-// lead.Lead, a gate.Gate and a few functions, but never the Node. This package contains only the wiring:
+// logs.Leadership, a logs.Gate and a few functions, but never the Node. This package contains only the wiring:
 //
 //   - node.go: startup and shutdown order
 //   - engine.go: tasks that restart with the broker's storage engine

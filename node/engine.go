@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"geomq/geo/control"
-	"geomq/geo/sleep"
-	"geomq/internal/logs/gate"
-	"geomq/internal/logs/space"
+	"geomq/internal/diskspace"
+	"geomq/internal/logs"
+	"geomq/internal/sys"
 )
 
 const (
@@ -80,7 +80,7 @@ func (n *Node) awaitFailure(ctx context.Context) error {
 // reopened.
 func (n *Node) restartBroker(ctx context.Context, why error) {
 	n.log.Error("restarting the broker", "error", why)
-	if n.gate.For(gate.Rival) == "" {
+	if n.gate.For(logs.GateDuplicate) == "" {
 		n.events.Record(control.Record{Kind: control.EngineFailing, Key: string(control.EngineFailing) + "/" + n.cfg.Node, Text: why.Error()})
 	}
 	for _, d := range n.workers.all() {
@@ -98,7 +98,7 @@ func (n *Node) restartBroker(ctx context.Context, why error) {
 			return
 		}
 		n.log.Error("could not start the broker, retrying", "error", err)
-		if !sleep.For(ctx, restartDelay) {
+		if !sys.Sleep(ctx, restartDelay) {
 			return
 		}
 	}
@@ -111,7 +111,7 @@ func (n *Node) awaitFreeSpace(ctx context.Context) bool {
 		if n.disk.UpdateGate(n.gate); n.disk.Refusal() == "" || time.Since(began) > freeSpaceTimeout {
 			return ctx.Err() == nil
 		}
-		if !sleep.For(ctx, space.CheckInterval) {
+		if !sys.Sleep(ctx, diskspace.CheckInterval) {
 			return false
 		}
 	}

@@ -11,7 +11,7 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit/parallel"
 )
 
 // limitFileSize makes this process's writes fail beyond size bytes per file, like a failing disk. The returned function

@@ -8,14 +8,14 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/internal/control/events"
+	"geomq/internal/controllog"
 )
 
-func event(origin geo.Region, offset geo.Offset) events.Event {
-	return events.Event{Record: control.Record{Kind: control.LogOpened, Text: fmt.Sprintf("%s %d", origin, offset)}, Origin: origin, Offset: offset}
+func event(origin geo.Region, offset geo.Offset) controllog.Event {
+	return controllog.Event{Record: control.Record{Kind: control.LogOpened, Text: fmt.Sprintf("%s %d", origin, offset)}, Origin: origin, Offset: offset}
 }
 
-func texts(found []events.Event) (all []string) {
+func texts(found []controllog.Event) (all []string) {
 	for _, e := range found {
 		all = append(all, e.Text)
 	}
@@ -24,7 +24,7 @@ func texts(found []events.Event) (all []string) {
 
 // Two nodes receive the same events in different orders. A client that switches between them sees every event once.
 func TestEventCursorResumesOnOtherNode(t *testing.T) {
-	one, two := events.NewRecent(100), events.NewRecent(100)
+	one, two := controllog.NewRecent(100), controllog.NewRecent(100)
 	for o := geo.Offset(1); o <= 3; o++ {
 		one.Add(event("us-east", o))
 		one.Add(event("eu-west", o))
@@ -51,7 +51,7 @@ func TestEventCursorResumesOnOtherNode(t *testing.T) {
 // Events are sorted by time, although a starting node reads the control logs one after another. Within a region, log
 // order overrides a clock that moved back.
 func TestEventsAreOrderedByTime(t *testing.T) {
-	b := events.NewRecent(100)
+	b := controllog.NewRecent(100)
 	for region, at := range map[geo.Region][]int64{"us-east": {1, 4, 2, 6}, "eu-west": {3, 5}} {
 		for i, seconds := range at {
 			e := event(region, geo.Offset(i+1))
@@ -67,7 +67,7 @@ func TestEventsAreOrderedByTime(t *testing.T) {
 }
 
 func TestOldestEventsAreEvicted(t *testing.T) {
-	b := events.NewRecent(10)
+	b := controllog.NewRecent(10)
 	for o := geo.Offset(1); o <= 50; o++ {
 		b.Add(event("us-east", o))
 	}
@@ -78,9 +78,9 @@ func TestOldestEventsAreEvicted(t *testing.T) {
 }
 
 func TestRegionIsStoppedWhenAllNodesAre(t *testing.T) {
-	b := events.NewRecent(100)
+	b := controllog.NewRecent(100)
 	add := func(node string, kind control.Kind, at int64) {
-		b.Add(events.Event{Record: control.Record{Kind: kind, Node: node, At: time.Unix(at, 0)}, Origin: "us-east"})
+		b.Add(controllog.Event{Record: control.Record{Kind: kind, Node: node, At: time.Unix(at, 0)}, Origin: "us-east"})
 	}
 	add("a", control.NodeStarted, 1)
 	add("b", control.NodeStarted, 2)

@@ -9,17 +9,17 @@ import (
 
 	"geomq/admin"
 	"geomq/broker"
-	"geomq/broker/disk"
 	"geomq/configs"
 	"geomq/dedupe/ledger"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
 	"geomq/geo/group"
-	"geomq/geo/later"
+	"geomq/geo/schedule"
 	"geomq/geo/states"
-	"geomq/internal/checkpoint/ends"
-	"geomq/internal/control/controllog"
+	"geomq/internal/checkpoint"
+	"geomq/internal/controllog"
+	"geomq/internal/diskspace"
 	"geomq/internal/logs"
 	"geomq/mirror"
 )
@@ -28,18 +28,18 @@ import (
 var disks sync.Map
 
 func init() {
-	later.AskAfter, later.AskPause = 300*time.Millisecond, 500*time.Millisecond
-	measureDisk = func(dataDir string) (disk.Usage, error) {
+	schedule.AskAfter, schedule.AskPause = 300*time.Millisecond, 500*time.Millisecond
+	measureDisk = func(dataDir string) (diskspace.Usage, error) {
 		if usage, ok := disks.Load(dataDir); ok {
-			return usage.(disk.Usage), nil
+			return usage.(diskspace.Usage), nil
 		}
-		return disk.Usage{Free: 1 << 40, Total: 1 << 40}, nil
+		return diskspace.Usage{Free: 1 << 40, Total: 1 << 40}, nil
 	}
 }
 
 // SetFree sets the free percentage that the next disk check reports.
 func SetFree(dataDir string, percent uint64) {
-	disks.Store(dataDir, disk.Usage{Free: percent << 30, Total: 100 << 30})
+	disks.Store(dataDir, diskspace.Usage{Free: percent << 30, Total: 100 << 30})
 }
 
 // Broker returns the node's broker, so that tests can simulate damage.
@@ -150,7 +150,7 @@ func (n *Node) NextEpochStart(id geo.CommitLog) geo.Offset {
 	if !ok {
 		return 0
 	}
-	return note.Ceiling + ends.Margin + 1
+	return note.Ceiling + checkpoint.Margin + 1
 }
 
 // Replica returns the replica that a link writes to.

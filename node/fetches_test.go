@@ -19,7 +19,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	decided "geomq/geo/states"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // fetcher is a plain client that fetches for a group.
@@ -32,7 +32,7 @@ type fetcher struct {
 func (w *deployment) newFetcher(region geo.Region) fetcher {
 	w.t.Helper()
 	b := fetcher{w.t, w.client(region).Conn()}
-	geotest.Await(w.t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		_, err := b.conn.Request(group.FetchSubject("NOBODY"), nil, time.Second)
 		return err
 	})
@@ -195,7 +195,7 @@ func TestFilteredFetchRedeliversAfterMemberCrash(t *testing.T) {
 		if n := len(died) + len(more); n > c.limit && time.Since(began) < ackWait {
 			t.Errorf("%s: %d are in flight, %+v", c.group, n, reply)
 		}
-		geotest.Await(t, startTimeout, func(context.Context) error {
+		testkit.Await(t, startTimeout, func(context.Context) error {
 			got, reply := b.receiveAndAck(b.fetchRequest(c.group, fetchRequest))
 			if !slices.Contains(got, "orders.created.10 x") {
 				return fmt.Errorf("%s: after a member's death came %q, %+v", c.group, got, reply)
@@ -258,12 +258,12 @@ func TestFetchFromCluster(t *testing.T) {
 	fetch := func(broker geo.Region, total int) {
 		t.Helper()
 		b := w.newFetcher(broker)
-		geotest.Await(t, time.Minute, func(context.Context) error {
+		testkit.Await(t, time.Minute, func(context.Context) error {
 			m := &nats.Msg{Subject: "orders.created.1", Header: nats.Header{"total": {fmt.Sprint(total)}, "Nats-Msg-Id": {fmt.Sprint(total)}}}
 			_, err := b.conn.RequestMsg(m, 2*time.Second)
 			return err
 		})
-		geotest.Await(t, time.Minute, func(context.Context) error {
+		testkit.Await(t, time.Minute, func(context.Context) error {
 			entries, reply := b.receive(b.fetchRequest("BILLING", fmt.Sprintf(`{"batch":10,"filter":"total = %d"}`, total)))
 			if len(entries) != 1 || entries[0].Header.Get("total") != fmt.Sprint(total) {
 				return fmt.Errorf("%s gets %d entries, %+v", broker, len(entries), reply)

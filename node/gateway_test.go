@@ -18,8 +18,8 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // dialGateway connects a reconnecting client to a gateway, which may still be starting.
@@ -41,7 +41,7 @@ func dialGateway(t *testing.T, gateway string) (*nats.Conn, jetstream.JetStream)
 func awaitAck(t *testing.T, js jetstream.JetStream, timeout time.Duration) (took time.Duration) {
 	t.Helper()
 	began := time.Now()
-	geotest.Await(t, timeout, func(ctx context.Context) error {
+	testkit.Await(t, timeout, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 		defer cancel()
 		_, err := js.Publish(ctx, "orders.x", []byte("through a gateway"), jetstream.WithRetryAttempts(0))
@@ -56,7 +56,7 @@ func TestEmbeddedGatewayServesClientsAndMetrics(t *testing.T) {
 	n := w.nodes["us-east"]
 	nc, js := dialGateway(t, n.Gateway())
 	awaitAck(t, js, 20*time.Second)
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.Admin()+"/metrics", nil)
 		if err != nil {
 			return err
@@ -75,7 +75,7 @@ func TestEmbeddedGatewayServesClientsAndMetrics(t *testing.T) {
 		return err
 	})
 	w.stops["us-east"]()
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		if nc.IsConnected() {
 			return fmt.Errorf("the client is still connected to a node that has stopped")
 		}
@@ -84,15 +84,15 @@ func TestEmbeddedGatewayServesClientsAndMetrics(t *testing.T) {
 }
 
 // brokerProcesses starts a region of three broker processes, each with a gateway.
-func brokerProcesses(t *testing.T, adjust ...func(*configs.Config)) (processes map[string]*geotest.Process, cfgs map[string]*configs.Config) {
+func brokerProcesses(t *testing.T, adjust ...func(*configs.Config)) (processes map[string]*testkit.Process, cfgs map[string]*configs.Config) {
 	t.Helper()
 	parallel.Deploy(t, 3)
-	processes, cfgs = map[string]*geotest.Process{}, map[string]*configs.Config{}
-	seed, routes := geotest.FreePort(t), []string{geotest.FreePort(t), geotest.FreePort(t), geotest.FreePort(t)}
+	processes, cfgs = map[string]*testkit.Process{}, map[string]*configs.Config{}
+	seed, routes := testkit.FreePort(t), []string{testkit.FreePort(t), testkit.FreePort(t), testkit.FreePort(t)}
 	for i, cluster := range routes {
 		cfg := configs.Defaults()
 		cfg.Region, cfg.Node, cfg.Data = "us-east", fmt.Sprintf("us-east-%d", i+1), t.TempDir()
-		cfg.Listen = configs.Listen{NATS: geotest.FreePort(t), Cluster: cluster, Gossip: geotest.FreePort(t), Admin: geotest.FreePort(t), Gateway: geotest.FreePort(t)}
+		cfg.Listen = configs.Listen{NATS: testkit.FreePort(t), Cluster: cluster, Gossip: testkit.FreePort(t), Admin: testkit.FreePort(t), Gateway: testkit.FreePort(t)}
 		if i == 0 {
 			cfg.Listen.Gossip = seed
 		}
@@ -110,7 +110,7 @@ func brokerProcesses(t *testing.T, adjust ...func(*configs.Config)) (processes m
 		if err := os.WriteFile(file, text, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		processes[cfg.Node], cfgs[cfg.Node] = geotest.Start(t, "server", "-c", file), &cfg
+		processes[cfg.Node], cfgs[cfg.Node] = testkit.Start(t, "server", "-c", file), &cfg
 	}
 	t.Cleanup(func() {
 		for name, process := range processes {
@@ -128,11 +128,11 @@ func TestGatewayClientsSurviveBrokerKills(t *testing.T) {
 	t.Parallel()
 	parallel.SkipInShort(t)
 	processes, cfgs := brokerProcesses(t)
-	alone, args := geotest.FreePort(t), []string{"gateway", "--region", "us-east"}
+	alone, args := testkit.FreePort(t), []string{"gateway", "--region", "us-east"}
 	for _, cfg := range cfgs {
 		args = append(args, "--backend", fmt.Sprintf("us-east=nats://%s,admin=http://%s,name=%s", cfg.Listen.NATS, cfg.Listen.Admin, cfg.Node))
 	}
-	geotest.Start(t, append(args, "--listen", alone, "--admin", geotest.FreePort(t))...)
+	testkit.Start(t, append(args, "--listen", alone, "--admin", testkit.FreePort(t))...)
 	nc, js := dialGateway(t, alone)
 	awaitAck(t, js, startTimeout)
 	killAndRestartAll(t, processes, cfgs, js)
@@ -142,7 +142,7 @@ func TestGatewayClientsSurviveBrokerKills(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(client.Close)
-		geotest.Await(t, startTimeout, client.Ready)
+		testkit.Await(t, startTimeout, client.Ready)
 	}
 
 	killed := nc.ConnectedServerName()
@@ -161,7 +161,7 @@ func TestGatewayClientsSurviveBrokerKills(t *testing.T) {
 
 // killAndRestartAll kills all brokers under load and restarts them. Every acknowledged message must be at its offset
 // afterwards.
-func killAndRestartAll(t *testing.T, processes map[string]*geotest.Process, cfgs map[string]*configs.Config, js jetstream.JetStream) {
+func killAndRestartAll(t *testing.T, processes map[string]*testkit.Process, cfgs map[string]*configs.Config, js jetstream.JetStream) {
 	t.Helper()
 	var sent []jetstream.PubAckFuture
 	for range 2000 {
@@ -186,18 +186,18 @@ func killAndRestartAll(t *testing.T, processes map[string]*geotest.Process, cfgs
 		}
 	}
 	for name, cfg := range cfgs {
-		processes[name] = geotest.Start(t, "server", "-c", cfg.Data+"/geomq.yaml")
+		processes[name] = testkit.Start(t, "server", "-c", cfg.Data+"/geomq.yaml")
 	}
 	t.Logf("all brokers were killed after %d acks; the next one came after %s", len(ids), awaitAck(t, js, startTimeout))
 	var s jetstream.Stream
-	geotest.Await(t, startTimeout, func(ctx context.Context) (err error) { // requests during an election get no reply
+	testkit.Await(t, startTimeout, func(ctx context.Context) (err error) { // requests during an election get no reply
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 		defer cancel()
 		s, err = js.Stream(ctx, "ORDERS@us-east")
 		return err
 	})
 	for offset, id := range ids {
-		geotest.Await(t, startTimeout, func(ctx context.Context) error { // the responding broker may still be catching up
+		testkit.Await(t, startTimeout, func(ctx context.Context) error { // the responding broker may still be catching up
 			ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 			defer cancel()
 			m, err := s.GetMsg(ctx, offset)

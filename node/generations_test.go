@@ -17,8 +17,8 @@ import (
 	"geomq/client"
 	"geomq/geo"
 	geostates "geomq/geo/states"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // A log goes from one queue to three, to two keyed by a header, and back to one, under load. In both regions, readers
@@ -154,7 +154,7 @@ func (w *writer) count() int {
 func (w *writer) more(n int) {
 	w.t.Helper()
 	enough := w.count() + n
-	geotest.Await(w.t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		if got := w.count(); got < enough {
 			return fmt.Errorf("%d of %d are acknowledged", got, enough)
 		}
@@ -220,7 +220,7 @@ func (r *reader) began(context.Context) error {
 // await waits until the reader has all the numbers, and checks their order per key.
 func (r *reader) await(numbers []int) {
 	r.t.Helper()
-	geotest.Await(r.t, startTimeout, func(context.Context) error {
+	testkit.Await(r.t, startTimeout, func(context.Context) error {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		for i, number := range numbers {

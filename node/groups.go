@@ -7,8 +7,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/states"
 	"geomq/internal/groups"
+	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
 )
 
 // groupOperations is the admin API of consumer groups.
@@ -73,6 +73,6 @@ func (o groupWriter) Publish(ctx context.Context, log *logs.Log, subject string,
 	return err
 }
 
-func (o groupWriter) Erase(ctx context.Context, s steps.Steps, log *logs.Log, reason string, gone geo.Ranges) error {
+func (o groupWriter) Erase(ctx context.Context, s lifecycle.Steps, log *logs.Log, reason string, gone geo.Ranges) error {
 	return o.node.ledger.Erase(ctx, s, log, reason, gone)
 }

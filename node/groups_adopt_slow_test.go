@@ -21,8 +21,8 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/geotest"
 	"geomq/internal/groups"
+	"geomq/internal/testkit"
 )
 
 // replaced is a consumer that cannot be converted in place.
@@ -183,7 +183,7 @@ func TestSlowAdoptWhileApplicationsRun(t *testing.T) {
 	n := <-published
 	for name, did := range done {
 		t.Run(name, func(t *testing.T) {
-			geotest.Await(t, 20*time.Second, func(context.Context) error {
+			testkit.Await(t, 20*time.Second, func(context.Context) error {
 				if did.count() < 2*n {
 					return fmt.Errorf("received %d of %d", did.count(), 2*n)
 				}
@@ -257,7 +257,7 @@ func TestSlowAdoptWithARegionDown(t *testing.T) {
 	}
 	w.start("eu-west")
 	w.await("eu-west")
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		if left, err := w.nodes["eu-west"].Backend().Durables(ctx, admin.DurableQuery{Name: "billing"}); err != nil || len(left) > 0 {
 			return fmt.Errorf("not converted: %+v, %v", left, err)
 		}
@@ -280,7 +280,7 @@ func TestSlowAdoptKeepsTheProgressOfAnExistingGroup(t *testing.T) {
 	}
 	w.publishOrders("us-east", 2)
 	w.receives("us-east", east, "billing", 5, 6)
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		all, err := w.nodes["us-east"].Backend().Groups(ctx)
 		if err != nil || !slices.ContainsFunc(all[0].Parts, func(p admin.GroupPart) bool { return p.Floor == 6 }) {
 			return fmt.Errorf("the position is not synced: %+v, %v", all, err)
@@ -300,7 +300,7 @@ func TestSlowRestartDoesNotPauseAnUnadoptedConsumer(t *testing.T) {
 	if err := w.createGroup("eu-west", admin.CreateGroupOrder{Name: "billing", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		if w.nodes["us-east"].Definition("billing") == nil {
 			return errors.New("us-east does not know the group")
 		}
@@ -383,7 +383,7 @@ func TestSlowAdoptATeamsConsumer(t *testing.T) {
 		t.Errorf("without the right to the group: %v", err)
 	}
 	write("billing")
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		_, err := w.adopt("us-east", op)
 		return err
 	})

@@ -15,14 +15,14 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // durable creates a client's pull consumer with explicit acknowledgements, unless cfg has another policy.
 func (w *deployment) durable(at geo.Region, stream string, cfg jetstream.ConsumerConfig) (c jetstream.Consumer) {
 	w.t.Helper()
 	js := w.client(at)
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		return withShortTimeout(ctx, func(ctx context.Context) (err error) {
 			c, err = js.CreateConsumer(ctx, stream, cfg)
 			return err
@@ -57,7 +57,7 @@ func ackExcept(t testing.TB, c jetstream.Consumer, n int, rejected ...uint64) {
 // adopt runs the operation, retrying until the regions have discovered each other.
 func (w *deployment) adopt(at geo.Region, op admin.AdoptGroupOrder) (outcome admin.Outcome, err error) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		if outcome, err = w.nodes[at].Backend().AdoptGroup(ctx, op, func(admin.Step) {}); errors.Is(err, admin.ErrNotReady) {
 			return err
 		}
@@ -71,7 +71,7 @@ func (w *deployment) receives(at geo.Region, stream, name string, want ...uint64
 	w.t.Helper()
 	js := w.client(at)
 	var got []uint64
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		return withShortTimeout(ctx, func(ctx context.Context) error {
 			c, err := js.Consumer(ctx, stream, name)
 			if err != nil {
@@ -125,7 +125,7 @@ func TestAdoptGroup(t *testing.T) {
 	w.durable("eu-west", west, jetstream.ConsumerConfig{Durable: "all", AckPolicy: jetstream.AckAllPolicy})
 	w.durable("eu-west", west, jetstream.ConsumerConfig{Durable: "slow", ReplayPolicy: jetstream.ReplayOriginalPolicy})
 
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		want := []string{"geomq group adopt audit --log ORDERS", "geomq group adopt billing --log ORDERS", "geomq group adopt late --log ORDERS"}
 		if got := w.adoptHints("us-east"); !slices.Equal(got, want) {
 			return fmt.Errorf("status suggests %q, want %q", got, want)
@@ -180,7 +180,7 @@ func TestAdoptGroup(t *testing.T) {
 		if err := w.createGroup("eu-west", admin.CreateGroupOrder{Name: "late", Topic: "orders.>", Scope: group.Once, New: true}); err != nil {
 			t.Fatal(err)
 		}
-		geotest.Await(t, startTimeout, func(ctx context.Context) error {
+		testkit.Await(t, startTimeout, func(ctx context.Context) error {
 			groups, err := w.nodes["us-east"].Backend().Groups(ctx)
 			if text := fmt.Sprint(groups); !strings.Contains(text, "geomq group adopt late --log ORDERS") {
 				return fmt.Errorf("no problem names the command: %s, %v", text, err)

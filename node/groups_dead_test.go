@@ -15,7 +15,7 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // A group dead-letters a message of the maximum size, one that leaves no space for the dead-letter headers, and a small
@@ -58,7 +58,7 @@ func TestLargeDeadLetters(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer consuming.Stop()
-	geotest.Await(t, 20*time.Second, func(ctx context.Context) error {
+	testkit.Await(t, 20*time.Second, func(ctx context.Context) error {
 		letters, err := w.nodes["eu-west"].Backend().DeadLetters(ctx, "BILLING", 10)
 		if err != nil || len(letters) != 2 || letters[0].Subject != "orders.large" || letters[1].Subject != "orders.small" {
 			groups, _ := w.nodes["us-east"].Backend().Groups(ctx)
@@ -99,7 +99,7 @@ func TestNewestDeadLettersAreListed(t *testing.T) {
 	for i, region := range []geo.Region{"eu-west", "us-east", "eu-west"} {
 		w.publishOrders(region, 1)
 		js := w.client(region)
-		geotest.Await(t, startTimeout, func(ctx context.Context) error {
+		testkit.Await(t, startTimeout, func(ctx context.Context) error {
 			if from := newest(ctx, 10); len(from) > i {
 				return nil
 			}

@@ -16,13 +16,13 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // nextMessage waits for the next message of a group's consumer in us-east.
 func (w *deployment) nextMessage(js jetstream.JetStream, stream, name string) (m jetstream.Msg) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		c, err := js.Consumer(ctx, stream, name)
 		if err == nil {
 			m, err = c.Next(jetstream.FetchMaxWait(2 * time.Second))
@@ -53,7 +53,7 @@ func (w *deployment) rejectAll(js jetstream.JetStream, name string, n int) {
 // awaitDeadLetters waits until us-east lists exactly n dead letters of a group.
 func (w *deployment) awaitDeadLetters(name string, n int) (letters []admin.DeadLetter) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) (err error) {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) (err error) {
 		if letters, err = w.nodes["us-east"].Backend().DeadLetters(ctx, name, 100); err == nil && len(letters) != n {
 			err = fmt.Errorf("%d dead letters, want %d", len(letters), n)
 		}
@@ -109,7 +109,7 @@ func TestDeadLetterLogFollowsReloadedRetention(t *testing.T) {
 	js := w.client("us-east")
 	await := func(maxAge, window time.Duration) {
 		t.Helper()
-		geotest.Await(t, startTimeout, func(ctx context.Context) error {
+		testkit.Await(t, startTimeout, func(ctx context.Context) error {
 			s, err := js.Stream(ctx, "ORDERS-DLQ@us-east")
 			if err != nil {
 				return err

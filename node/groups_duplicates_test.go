@@ -14,8 +14,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	decided "geomq/geo/states"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // processedBodies records the positions of the processed messages, by body.
@@ -33,7 +33,7 @@ func (m *processedBodies) record(body, place string) {
 // await waits until n messages are processed.
 func (m *processedBodies) await(t *testing.T, n int) {
 	t.Helper()
-	geotest.Await(t, time.Minute, func(context.Context) error {
+	testkit.Await(t, time.Minute, func(context.Context) error {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		if len(m.done) < n {
@@ -55,7 +55,7 @@ func (w *deployment) send(region geo.Region, ids []string) {
 	w.t.Helper()
 	js := w.client(region)
 	for _, id := range ids {
-		geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+		testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 			_, err := js.Publish(ctx, "orders.created.1", []byte(id), jetstream.WithMsgID(id))
 			return err
 		})
@@ -67,7 +67,7 @@ func (w *deployment) startMember(region geo.Region, stream string, did *processe
 	w.t.Helper()
 	js := w.client(region)
 	var c jetstream.Consumer
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) (err error) {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) (err error) {
 		c, err = js.Consumer(ctx, stream, "BILLING")
 		return err
 	})
@@ -164,7 +164,7 @@ func TestGroupSkipsCrossRegionDuplicates(t *testing.T) {
 // awaitPart waits until a region's view of the group on a log satisfies wanted.
 func (w *deployment) awaitPart(region geo.Region, log string, wanted func(admin.GroupPart) bool) {
 	w.t.Helper()
-	geotest.Await(w.t, time.Minute, func(ctx context.Context) error {
+	testkit.Await(w.t, time.Minute, func(ctx context.Context) error {
 		all, err := w.nodes[region].Backend().Groups(ctx)
 		for _, g := range all {
 			for _, p := range g.Parts {

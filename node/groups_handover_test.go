@@ -10,7 +10,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	geostates "geomq/geo/states"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // After a drain, the failover region already has the group assignments and the latest acknowledgements.
@@ -46,7 +46,7 @@ func TestDrainedRegionCanStopImmediately(t *testing.T) {
 	}
 	w.stops["us-east"]()
 	w.join("eu-west", "BILLING", did)
-	geotest.Await(t, 20*time.Second, func(context.Context) error {
+	testkit.Await(t, 20*time.Second, func(context.Context) error {
 		if got := did.count(); got < n {
 			return fmt.Errorf("%d of %d are done", got, n)
 		}

@@ -12,7 +12,7 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // In a group of scope everywhere, one region takes over the position of another. The third keeps its own.
@@ -25,7 +25,7 @@ func TestGroupResetToOtherRegionsPosition(t *testing.T) {
 	}
 	w.publishOrders("us-east", 60)
 	leave := w.join("eu-west", "CACHES", did)
-	geotest.Await(t, 20*time.Second, func(context.Context) error {
+	testkit.Await(t, 20*time.Second, func(context.Context) error {
 		if n := did.count(); n != 60 {
 			return fmt.Errorf("eu-west has processed %d", n)
 		}
@@ -36,7 +36,7 @@ func TestGroupResetToOtherRegionsPosition(t *testing.T) {
 		op := admin.ResetGroupOrder{Name: "CACHES", Log: "ORDERS@us-east", Region: "us-east", Like: "eu-west", DryRun: dry}
 		return w.nodes["ap-south"].Backend().ResetGroup(t.Context(), op, func(admin.Step) {})
 	}
-	geotest.Await(t, 20*time.Second, func(context.Context) error { // until ap-south knows the position of eu-west
+	testkit.Await(t, 20*time.Second, func(context.Context) error { // until ap-south knows the position of eu-west
 		plan, err := reset(true)
 		if want := "group CACHES: ORDERS@us-east/us-east moves from offset 1 to 61"; err != nil || plan.Text != want {
 			return fmt.Errorf("a dry run says %q, %v", plan.Text, err)
@@ -50,7 +50,7 @@ func TestGroupResetToOtherRegionsPosition(t *testing.T) {
 	w.join("us-east", "CACHES", did)
 	w.join("ap-south", "CACHES", did)
 	w.publishOrders("us-east", 20)
-	geotest.Await(t, 30*time.Second, func(context.Context) error {
+	testkit.Await(t, 30*time.Second, func(context.Context) error {
 		did.mu.Lock()
 		defer did.mu.Unlock()
 		for o := 1; o <= 80; o++ {
@@ -70,7 +70,7 @@ func TestGroupResetToOtherRegionsPosition(t *testing.T) {
 // awaitCommitted waits until region at sees the given committed offset for a region and log.
 func (w *deployment) awaitCommitted(at geo.Region, log string, region geo.Region, floor geo.Offset) {
 	w.t.Helper()
-	geotest.Await(w.t, 20*time.Second, func(ctx context.Context) error {
+	testkit.Await(w.t, 20*time.Second, func(ctx context.Context) error {
 		all, err := w.nodes[at].Backend().Groups(ctx)
 		if err != nil || len(all) != 1 {
 			return fmt.Errorf("%d groups, %v", len(all), err)

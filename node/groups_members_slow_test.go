@@ -11,7 +11,7 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // The only member in us-east crashes with a message in flight. The members in eu-west get that message and all later
@@ -26,7 +26,7 @@ func TestSlowAbandonedMessageDoesNotBlockReassignment(t *testing.T) {
 	w.publishOrders("us-east", 10)
 	w.ackHalf("us-east", "BILLING", did, 2)
 	w.join("eu-west", "BILLING", did)
-	geotest.Await(t, time.Minute, func(ctx context.Context) error {
+	testkit.Await(t, time.Minute, func(ctx context.Context) error {
 		if did.count() < 10 {
 			all, err := w.nodes["us-east"].Backend().Groups(ctx)
 			return fmt.Errorf("%d of 10 are done; us-east knows %+v, %v", did.count(), all, err)

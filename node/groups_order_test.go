@@ -18,7 +18,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	decided "geomq/geo/states"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // orderRecorder processes numbered messages and records their order.
@@ -33,7 +33,7 @@ type orderRecorder struct {
 func (c *orderRecorder) startMember(w *deployment, region geo.Region, stream string) {
 	w.t.Helper()
 	var consumer jetstream.Consumer
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) (err error) {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) (err error) {
 		consumer, err = w.client(region).Consumer(ctx, stream, "LEDGER")
 		return err
 	})
@@ -61,7 +61,7 @@ func (c *orderRecorder) startMember(w *deployment, region geo.Region, stream str
 // awaitInOrder waits until last messages are processed, and checks their order.
 func (c *orderRecorder) awaitInOrder(t *testing.T, last int) {
 	t.Helper()
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if len(c.worked) < last {

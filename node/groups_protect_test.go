@@ -12,7 +12,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo/group"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 func TestClientsCannotReconfigureAGroupConsumer(t *testing.T) {
@@ -75,7 +75,7 @@ func TestClientsCannotReconfigureAGroupConsumer(t *testing.T) {
 		t.Fatal(err)
 	}
 	js := w.client("us-east")
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		_, err := js.CreateConsumer(ctx, stream, jetstream.ConsumerConfig{Durable: "CACHES", FilterSubject: "orders.paid"})
 		return err
 	})

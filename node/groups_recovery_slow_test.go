@@ -17,13 +17,13 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // awaitGroupPart waits until a node's view of a group's work on ORDERS@us-east satisfies ok.
 func (w *deployment) awaitGroupPart(at geo.Region, name string, ok func(admin.GroupPart) bool) {
 	w.t.Helper()
-	geotest.Await(w.t, time.Minute, func(ctx context.Context) error {
+	testkit.Await(w.t, time.Minute, func(ctx context.Context) error {
 		all, err := w.nodes[at].Backend().Groups(ctx)
 		for _, g := range all {
 			if g.Name == name && slices.ContainsFunc(g.Parts, func(p admin.GroupPart) bool { return p.Log == "ORDERS@us-east" && ok(p) }) {
@@ -134,7 +134,7 @@ func TestSlowDeadLetterRetryReachesOneGroup(t *testing.T) {
 		}
 		awaitLetters := func(n int) {
 			t.Helper()
-			geotest.Await(t, startTimeout, func(ctx context.Context) error {
+			testkit.Await(t, startTimeout, func(ctx context.Context) error {
 				letters, err := w.nodes[remote].Backend().DeadLetters(ctx, "BILLING", 10)
 				if err == nil && (len(letters) != n || n > 0 && (letters[0].Subject != "orders.created.1" || letters[0].From != "ORDERS@us-east/1")) {
 					err = fmt.Errorf("dead letters %+v, want %d", letters, n)
@@ -149,7 +149,7 @@ func TestSlowDeadLetterRetryReachesOneGroup(t *testing.T) {
 			w.nextMessage(js, stream, "BILLING")
 			awaitLetters(1)
 			for _, dry := range []bool{true, false} {
-				geotest.Await(t, startTimeout, func(ctx context.Context) error {
+				testkit.Await(t, startTimeout, func(ctx context.Context) error {
 					for _, n := range w.nodes { // only the leader of the dead-letter log can do it
 						if out, err := n.Backend().RetryDead(ctx, admin.RetryDeadOrder{Name: "BILLING", Region: "us-east", DryRun: dry}, func(admin.Step) {}); err == nil && out.Entries == 1 {
 							return nil
@@ -238,7 +238,7 @@ func TestSlowStuckGroupIsReported(t *testing.T) {
 	w.publishOrders("us-east", 1)
 	js := w.client("us-east")
 	w.setFree("us-east", 0) // closes the dead-letter log
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		if _, err := js.Publish(ctx, "dead-letters.ORDERS.probe.x", nil); err == nil {
 			return fmt.Errorf("the dead-letter log is still open")
 		}

@@ -10,8 +10,8 @@ import (
 	"geomq/admin"
 	"geomq/client"
 	"geomq/geo/group"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // A member is shut down while processing a message, more often than MaxDeliver. The message is not dead-lettered, but
@@ -50,7 +50,7 @@ func TestMemberShutdownDoesNotDeadLetter(t *testing.T) {
 	go func() {
 		_ = client.Work(ctx, cfg, func(context.Context, client.Received) error { return errors.New("it can't be billed") })
 	}()
-	geotest.Await(t, 20*time.Second, func(ctx context.Context) error {
+	testkit.Await(t, 20*time.Second, func(ctx context.Context) error {
 		letters, err := w.nodes["us-east"].Backend().DeadLetters(ctx, "BILLING", 10)
 		if err != nil || len(letters) != 1 || letters[0].From != "ORDERS@us-east/2" {
 			return fmt.Errorf("the dead letters are %+v, %v", letters, err)

@@ -18,8 +18,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	decided "geomq/geo/states"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 var threeRegions = []geo.Region{"us-east", "eu-west", "ap-south"}
@@ -66,7 +66,7 @@ func (w *deployment) join(region geo.Region, name string, did *work) (leave func
 	for _, origin := range w.cfgs[region].Regions {
 		stream := "ORDERS@" + string(origin)
 		var c jetstream.Consumer
-		geotest.Await(w.t, startTimeout, func(ctx context.Context) (err error) {
+		testkit.Await(w.t, startTimeout, func(ctx context.Context) (err error) {
 			return withShortTimeout(ctx, func(ctx context.Context) error {
 				c, err = js.Consumer(ctx, stream, name)
 				return err
@@ -163,7 +163,7 @@ func (w *deployment) publishOrders(region geo.Region, n int) {
 		case <-future.Err():
 		case <-time.After(5 * time.Second):
 		}
-		geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+		testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 			return withShortTimeout(ctx, func(ctx context.Context) error {
 				_, err := js.Publish(ctx, "orders.created.1", []byte("x"), jetstream.WithMsgID(id))
 				return err
@@ -179,7 +179,7 @@ func (w *deployment) createGroup(region geo.Region, op admin.CreateGroupOrder) (
 	if op.MaxAckPending = 100; op.Ordered {
 		op.MaxAckPending = 1
 	}
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		if _, err = w.nodes[region].Backend().CreateGroup(ctx, op, func(admin.Step) {}); errors.Is(err, admin.ErrNotReady) {
 			return err // the group is recorded, but its consumers do not exist yet
 		}
@@ -206,7 +206,7 @@ func TestGroupScopes(t *testing.T) {
 	for _, region := range threeRegions {
 		w.publishOrders(region, n)
 	}
-	geotest.Await(t, time.Minute, func(context.Context) error {
+	testkit.Await(t, time.Minute, func(context.Context) error {
 		var each int
 		everywhere.mu.Lock()
 		for _, regions := range everywhere.done {
@@ -226,7 +226,7 @@ func TestGroupScopes(t *testing.T) {
 		}
 	}
 	// Every region knows all positions.
-	geotest.Await(t, 10*time.Second, func(ctx context.Context) error {
+	testkit.Await(t, 10*time.Second, func(ctx context.Context) error {
 		for _, region := range threeRegions {
 			all, err := w.nodes[region].Backend().Groups(ctx)
 			if err != nil || len(all) != 2 || len(all[0].Parts) != 3 || len(all[1].Parts) != 9 {
@@ -248,7 +248,7 @@ func TestGroupScopes(t *testing.T) {
 	}
 	for _, region := range threeRegions {
 		js := w.client(region)
-		geotest.Await(t, 20*time.Second, func(ctx context.Context) error {
+		testkit.Await(t, 20*time.Second, func(ctx context.Context) error {
 			if _, err := js.Consumer(ctx, "ORDERS@us-east", "BILLING"); !errors.Is(err, jetstream.ErrConsumerNotFound) {
 				return fmt.Errorf("%s still has the consumer: %v", region, err)
 			}
@@ -268,7 +268,7 @@ func TestGroupFailoverAndFailback(t *testing.T) {
 	}
 	w.publishOrders("us-east", 500)
 	leave := w.join("us-east", "BILLING", did)
-	geotest.Await(t, time.Minute, func(context.Context) error {
+	testkit.Await(t, time.Minute, func(context.Context) error {
 		if did.count() < 500 {
 			return fmt.Errorf("%d are done", did.count())
 		}
@@ -278,7 +278,7 @@ func TestGroupFailoverAndFailback(t *testing.T) {
 	w.publishOrders("us-east", 500)
 	w.ackHalf("us-east", "BILLING", did, 100)
 	w.holds("eu-west", "ORDERS@us-east", 1000)
-	geotest.Await(t, 10*time.Second, func(ctx context.Context) error {
+	testkit.Await(t, 10*time.Second, func(ctx context.Context) error {
 		all, _ := w.nodes["eu-west"].Backend().Groups(ctx)
 		for _, part := range all[0].Parts {
 			if part.Log == "ORDERS@us-east" && part.Floor == 500 && part.Above == 50 {
@@ -294,7 +294,7 @@ func TestGroupFailoverAndFailback(t *testing.T) {
 		w.nodes[region].Decide(decided.Decision{Region: "us-east", State: decided.Down, Term: 1, StandIn: "eu-west"})
 	}
 	lost := time.Now()
-	geotest.Await(t, 10*time.Second, func(context.Context) error {
+	testkit.Await(t, 10*time.Second, func(context.Context) error {
 		if did.count() < 1000 {
 			return fmt.Errorf("%d are done", did.count())
 		}
@@ -309,7 +309,7 @@ func TestGroupFailoverAndFailback(t *testing.T) {
 	for _, region := range threeRegions {
 		w.nodes[region].Decide(decided.Decision{Region: "us-east", State: decided.Up, Term: 2, StandIn: "us-east"})
 	}
-	geotest.Await(t, 30*time.Second, func(ctx context.Context) error {
+	testkit.Await(t, 30*time.Second, func(ctx context.Context) error {
 		all, _ := w.nodes["ap-south"].Backend().Groups(ctx)
 		for _, part := range all[0].Parts {
 			if part.Log == "ORDERS@us-east" && part.Region == "us-east" {
@@ -319,7 +319,7 @@ func TestGroupFailoverAndFailback(t *testing.T) {
 		return fmt.Errorf("ap-south knows %+v", all)
 	})
 	w.publishOrders("us-east", 300)
-	geotest.Await(t, 10*time.Second, func(context.Context) error {
+	testkit.Await(t, 10*time.Second, func(context.Context) error {
 		if did.count() < 1300 {
 			return fmt.Errorf("%d are done", did.count())
 		}
@@ -353,7 +353,7 @@ func TestGroupReset(t *testing.T) {
 	}
 	await := func(o, n int) {
 		t.Helper()
-		geotest.Await(t, 15*time.Second, func(context.Context) error {
+		testkit.Await(t, 15*time.Second, func(context.Context) error {
 			if got := times(o); got != n {
 				return fmt.Errorf("%d was processed %d times, not %d", o, got, n)
 			}
@@ -371,7 +371,7 @@ func TestGroupReset(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	geotest.Await(t, 10*time.Second, func(context.Context) error { // until eu-west knows the group and the position of us-east
+	testkit.Await(t, 10*time.Second, func(context.Context) error { // until eu-west knows the group and the position of us-east
 		if plan, err := try(admin.ResetGroupOrder{Time: &between, DryRun: true}); err != nil || plan.Entries != 100 {
 			return fmt.Errorf("a dry run reports %d messages, %v", plan.Entries, err)
 		}
@@ -389,7 +389,7 @@ func TestGroupReset(t *testing.T) {
 	await(291, 3)
 	await(300, 3)
 	// A deleted consumer is recreated at its last known position.
-	geotest.Await(t, 10*time.Second, func(ctx context.Context) error {
+	testkit.Await(t, 10*time.Second, func(ctx context.Context) error {
 		all, err := w.nodes["eu-west"].Backend().Groups(ctx)
 		for _, part := range all[0].Parts {
 			if part.Log == "ORDERS@us-east" && part.Floor == 300 {
@@ -412,7 +412,7 @@ func TestGroupReset(t *testing.T) {
 	if _, err := w.delete(geo.Range{First: 303, Last: 306}); err != nil {
 		t.Fatal(err)
 	}
-	geotest.Await(t, time.Minute, func(context.Context) error {
+	testkit.Await(t, time.Minute, func(context.Context) error {
 		plan, err := try(admin.ResetGroupOrder{Log: "ORDERS@us-east", Offset: 301, DryRun: true})
 		if err != nil || plan.Entries != 6 {
 			return fmt.Errorf("a dry run reports %d messages, want 6, %v", plan.Entries, err)
@@ -458,7 +458,7 @@ func TestDeadLetters(t *testing.T) {
 	}
 	defer consuming.Stop()
 	var letters []admin.DeadLetter
-	geotest.Await(t, 20*time.Second, func(ctx context.Context) error {
+	testkit.Await(t, 20*time.Second, func(ctx context.Context) error {
 		if letters, err = w.nodes["eu-west"].Backend().DeadLetters(ctx, "BILLING", 10); err != nil || len(letters) != 2 {
 			return fmt.Errorf("eu-west knows of %+v, %v", letters, err)
 		}
@@ -482,7 +482,7 @@ func TestDeadLetters(t *testing.T) {
 	if got := header(letters[0].Log, uint64(letters[0].Offset), "Dead-Letter-Message-Id"); got != id || id == "" {
 		t.Errorf("the producer's id %q became %q", id, got)
 	}
-	geotest.Await(t, 10*time.Second, func(ctx context.Context) error {
+	testkit.Await(t, 10*time.Second, func(ctx context.Context) error {
 		all, err := w.nodes["eu-west"].Backend().Groups(ctx)
 		for _, p := range all[0].Parts {
 			if p.Log == "ORDERS@us-east" && p.Floor == 10 {
@@ -509,7 +509,7 @@ func TestDeadLetters(t *testing.T) {
 	if got := header("ORDERS@us-east", 11, "Dead-Letter-Message-Id"); got != id {
 		t.Errorf("published again, %q has the producer's id %q", id, got)
 	}
-	geotest.Await(t, 10*time.Second, func(ctx context.Context) error {
+	testkit.Await(t, 10*time.Second, func(ctx context.Context) error {
 		mu.Lock()
 		defer mu.Unlock()
 		left, err := w.nodes["us-east"].Backend().DeadLetters(ctx, "BILLING", 10)
@@ -533,7 +533,7 @@ func (w *deployment) createDeadLetterLog(brokers []geo.Region, queue string) {
 	w.holds("eu-west", queue, 0)
 	for _, broker := range brokers {
 		js := w.client(broker)
-		geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+		testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 			_, err := js.Publish(ctx, "dead-letters.ORDERS.BILLING.orders.x", nil)
 			return err
 		})
@@ -555,7 +555,7 @@ func TestGroupSurvivesLeaderChange(t *testing.T) {
 	w.publishOrders(other, 300)
 	awaitWork := func(n int) {
 		t.Helper()
-		geotest.Await(t, time.Minute, func(context.Context) error {
+		testkit.Await(t, time.Minute, func(context.Context) error {
 			if did.count() < n {
 				return fmt.Errorf("%d of %d are done", did.count(), n)
 			}
@@ -564,7 +564,7 @@ func TestGroupSurvivesLeaderChange(t *testing.T) {
 	}
 	awaitWork(300)
 	w.stops[leader]()
-	geotest.Await(t, time.Minute, func(ctx context.Context) error { // until a new leader is elected
+	testkit.Await(t, time.Minute, func(ctx context.Context) error { // until a new leader is elected
 		return withShortTimeout(ctx, func(ctx context.Context) error {
 			_, err := w.client(other).Publish(ctx, "orders.created.1", nil)
 			return err
@@ -572,7 +572,7 @@ func TestGroupSurvivesLeaderChange(t *testing.T) {
 	})
 	w.publishOrders(other, 299)
 	awaitWork(600)
-	geotest.Await(t, 20*time.Second, func(ctx context.Context) error {
+	testkit.Await(t, 20*time.Second, func(ctx context.Context) error {
 		all, err := w.nodes["eu-west"].Backend().Groups(ctx)
 		for _, part := range all[0].Parts {
 			if part.Log == "ORDERS@us-east" && part.Floor >= 600 {
@@ -603,7 +603,7 @@ func TestManyGroupsStartConcurrently(t *testing.T) {
 		}
 		making.Wait()
 		made := time.Now()
-		geotest.Await(t, timeout, func(ctx context.Context) error {
+		testkit.Await(t, timeout, func(ctx context.Context) error {
 			working, all := 0, orders.ListConsumers(ctx)
 			for c := range all.Info() {
 				if !c.Paused {
@@ -652,7 +652,7 @@ func TestGroupOnSeveralQueues(t *testing.T) {
 	if done != 100 {
 		t.Errorf("%d of 100 are done", done)
 	}
-	geotest.Await(t, 10*time.Second, func(ctx context.Context) error {
+	testkit.Await(t, 10*time.Second, func(ctx context.Context) error {
 		all, err := w.nodes["eu-west"].Backend().Groups(ctx)
 		known := uint64(0)
 		if len(all) != 1 || len(all[0].Parts) != 4 {
@@ -699,7 +699,7 @@ func TestInterruptedPauseDoesNotBlockMembers(t *testing.T) {
 	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		c, err := w.client("us-east").Consumer(ctx, "ORDERS@us-east", "BILLING")
 		if err == nil && c.CachedInfo().Paused {
 			err = errors.New("the group does not work yet")
@@ -712,7 +712,7 @@ func TestInterruptedPauseDoesNotBlockMembers(t *testing.T) {
 	w.publish(w.client("us-east"), 10)
 	did := &work{done: map[string][]geo.Region{}}
 	w.join("us-east", "BILLING", did)
-	geotest.Await(t, 20*time.Second, func(context.Context) error {
+	testkit.Await(t, 20*time.Second, func(context.Context) error {
 		if n := did.count(); n < 10 {
 			return fmt.Errorf("%d of 10 entries are done", n)
 		}
@@ -732,7 +732,7 @@ func TestStalledGroupIsReportedBeforeFailback(t *testing.T) {
 		w.nodes[region].Decide(decided.Decision{Region: "us-east", State: decided.Returning, Term: 1, StandIn: "eu-west"})
 	}
 	w.join("us-east", "BILLING", &work{done: map[string][]geo.Region{}})
-	geotest.Await(t, 20*time.Second, func(ctx context.Context) error {
+	testkit.Await(t, 20*time.Second, func(ctx context.Context) error {
 		if _, err := w.client("us-east").Publish(ctx, "orders.created.1", nil); err != nil {
 			return err
 		}

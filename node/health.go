@@ -6,7 +6,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/logs/gate"
+	"geomq/internal/logs"
 )
 
 // storageProbation is how long a restarted broker must run before its storage counts as working. On a failed disk it may start
@@ -23,7 +23,7 @@ type healthCheck struct {
 func (h *healthCheck) Fault() string {
 	n := h.node
 	switch {
-	case n.gate.For(gate.Disk) != "" && n.cfg.Role != configs.RoleWitness: // the reserve is enough for a witness's votes
+	case n.gate.For(logs.GateDisk) != "" && n.cfg.Role != configs.RoleWitness: // the reserve is enough for a witness's votes
 		return fmt.Sprintf("the storage of %s is full", n.cfg.Node)
 	case h.storageFailed():
 		return fmt.Sprintf("the storage of %s has failed", n.cfg.Node)

@@ -12,13 +12,13 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	geostates "geomq/geo/states"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // awaitReason waits until a node reports the state of us-east with a reason that contains the text.
 func (w *deployment) awaitReason(node geo.Region, state geostates.State, text string) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		if s := w.nodes[node].States().Of("us-east"); s.State != state || !strings.Contains(s.Reason, text) {
 			return fmt.Errorf("%s reports: %s", node, s)
 		}
@@ -46,7 +46,7 @@ func TestSlowOperatorFailsOverRegionWithoutMaster(t *testing.T) {
 	w.awaitState("us-east", geostates.Up, "us-east")
 	master, slave := w.master()
 	w.stops[slave]()
-	w.cfgs[slave].Link.Via = map[geo.Region]string{"eu-west-1": geotest.FreePort(t)} // cuts it off from the election's witness
+	w.cfgs[slave].Link.Via = map[geo.Region]string{"eu-west-1": testkit.FreePort(t)} // cuts it off from the election's witness
 	w.start(slave)
 	w.await(slave)
 	w.stops[master]()
@@ -79,7 +79,7 @@ func TestSlowForcedFailoverOfHealthyRegion(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.awaitState("us-east", geostates.Down, "eu-west")
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		_, err := w.nodes["us-east"].Backend().Failback(ctx, admin.FailbackOrder{Region: "us-east"}, func(admin.Step) {})
 		return err
 	})

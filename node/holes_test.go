@@ -11,9 +11,9 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
 	"geomq/internal/checkpoint"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // hole removes entries from a region's replica of us-east's log without a deletion record. It then stops the region,
@@ -56,7 +56,7 @@ func (w *deployment) crashed(region geo.Region, powerCut bool) {
 // awaitProblem waits until the problem of a region's replica contains text, or is empty if text is.
 func (w *deployment) awaitProblem(region geo.Region, text string) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		if got := w.log(region).Problem; text == "" && got != "" || !strings.Contains(got, text) {
 			return fmt.Errorf("%s says %q, not %q; links: %+v", region, got, text, w.nodes[region].Links())
 		}
@@ -100,7 +100,7 @@ func newFilled(t *testing.T) *deployment {
 // awaitChecked waits until a region's replica is recorded as checked.
 func (w *deployment) awaitChecked(region geo.Region) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		if safe, why := w.nodes[region].TailSafe(orders); !safe {
 			return fmt.Errorf("the replica in %s is in doubt: %s", region, why)
 		}
@@ -172,7 +172,7 @@ func TestHoleRepairWhileOriginIsDown(t *testing.T) {
 func TestHoleRepairWaitsForAnotherRegion(t *testing.T) {
 	t.Parallel()
 	w := newFilled(t)
-	geotest.Await(t, startTimeout, func(context.Context) error { // a new log queries all regions first
+	testkit.Await(t, startTimeout, func(context.Context) error { // a new log queries all regions first
 		_, err := w.delete(one(7), one(100))
 		return err
 	})
@@ -212,7 +212,7 @@ func TestHoleRepairWaitsForAnotherRegion(t *testing.T) {
 func TestDeletionExplainsHole(t *testing.T) {
 	t.Parallel()
 	w := newFilled(t)
-	geotest.Await(t, startTimeout, func(context.Context) error { // a new log queries all regions first
+	testkit.Await(t, startTimeout, func(context.Context) error { // a new log queries all regions first
 		_, err := w.delete(one(7))
 		return err
 	})
@@ -271,7 +271,7 @@ func TestLostPrefixIsRepaired(t *testing.T) {
 	ctx := t.Context()
 	wantOutcome(t, 50)(w.nodes["us-east"].Backend().Purge(ctx, admin.PurgeOrder{Log: orders.Stream(), Before: 51}, ignoreSteps))
 	for _, region := range []geo.Region{"eu-west", "ap-south"} {
-		geotest.Await(t, startTimeout, func(context.Context) error {
+		testkit.Await(t, startTimeout, func(context.Context) error {
 			if first := w.log(region).First; first != 51 {
 				return fmt.Errorf("%s begins at %d", region, first)
 			}

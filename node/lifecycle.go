@@ -13,10 +13,9 @@ import (
 	"geomq/internal/groups/deadletters"
 	"geomq/internal/kv"
 	"geomq/internal/lifecycle"
-	"geomq/internal/logs/lead"
-	"geomq/internal/logs/steps"
+	"geomq/internal/logs"
 	"geomq/internal/settings"
-	"geomq/internal/status/own"
+	"geomq/internal/status"
 	"geomq/internal/view"
 )
 
@@ -30,16 +29,16 @@ func registerFeatures(n *Node) {
 		delayed.Lifecycle{Scheduler: n.later, Peers: &n.peers, Transactions: true},
 		kv.Lifecycle{Manager: n.buckets},
 		view.Lifecycle{Manager: n.views},
-		own.Lifecycle{Monitor: n.own},
+		status.ClientStreamLifecycle{ClientStreams: n.own},
 		settings.Lifecycle{Users: n.users},
 	}}
 	n.definitions = &lifecycle.DefinitionCopier{Region: n.cfg.Region, Node: n.cfg.Node, Log: n.control, Members: n.membership, Features: n.features.Features}
 }
 
-// definingLead is the lead.Lead of features that write definitions. It refuses their operations in a removed region,
+// definingLead is the logs.Leadership of features that write definitions. It refuses their operations in a removed region,
 // whose control log no other region reads.
 type definingLead struct {
-	lead.Lead
+	logs.Leadership
 	node *Node
 }
 
@@ -47,7 +46,7 @@ func (l definingLead) Elsewhere() error {
 	if region := l.node.cfg.Region; l.node.membership.Of(region).Gone {
 		return fmt.Errorf("%w: %s was removed from the deployment: send the command to another region, with --admin", admin.ErrRefused, region)
 	}
-	return l.Lead.Elsewhere()
+	return l.Leadership.Elsewhere()
 }
 
 // replicaOperations adds the consequences for features to the operations on replicas.
@@ -60,7 +59,7 @@ func (o replicaOperations) Repair(ctx context.Context, op admin.RepairOrder, rep
 	out, err := o.ReplicaOperator.Repair(ctx, op, report)
 	id, _ := geo.ParseCommitLog(op.Log) // Repair has rejected an invalid name
 	if log := o.node.workers.logOf(id); err == nil && log != nil {
-		o.node.features.DescribeRecovery(steps.New(report, op.DryRun), log)
+		o.node.features.DescribeRecovery(lifecycle.NewSteps(report, op.DryRun), log)
 	}
 	return out, err
 }
@@ -68,7 +67,7 @@ func (o replicaOperations) Repair(ctx context.Context, op admin.RepairOrder, rep
 func (o replicaOperations) PauseLinks(ctx context.Context, op admin.PauseLinksOrder, report admin.Report) (admin.Outcome, error) {
 	out, err := o.ReplicaOperator.PauseLinks(ctx, op, report)
 	if err == nil && op.Seconds > 0 {
-		o.node.features.Describe(ctx, steps.New(report, op.DryRun), lifecycle.Operation{Kind: lifecycle.LinkPause, Region: op.From, Log: op.Log})
+		o.node.features.Describe(ctx, lifecycle.NewSteps(report, op.DryRun), lifecycle.Operation{Kind: lifecycle.LinkPause, Region: op.From, Log: op.Log})
 	}
 	return out, err
 }

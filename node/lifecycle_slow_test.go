@@ -17,7 +17,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	geostates "geomq/geo/states"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 func newRemovalDeployment(t *testing.T, regions ...geo.Region) *deployment {
@@ -128,7 +128,7 @@ func TestSlowDefinitionsSurviveTheRegionThatIssuedThem(t *testing.T) {
 			if lost {
 				w.awaitEvent("ap-south", "us-east", "group SHIPPING consumes")
 				w.stops["us-east"]()
-				geotest.Await(t, startTimeout, func(context.Context) error {
+				testkit.Await(t, startTimeout, func(context.Context) error {
 					_, err := w.execute("eu-west", admin.RemoveRegionOrder{Region: "us-east", By: "eu-west", Lost: true})
 					return err
 				})
@@ -150,7 +150,7 @@ func TestSlowDefinitionsSurviveTheRegionThatIssuedThem(t *testing.T) {
 			w.start("eu-west")
 			w.await("eu-west")
 			w.awaitEvent("eu-west", "ap-south", "bucket conf is deleted")
-			geotest.Await(t, startTimeout, func(ctx context.Context) error {
+			testkit.Await(t, startTimeout, func(ctx context.Context) error {
 				groups, err := w.nodes["eu-west"].Backend().Groups(ctx)
 				if buckets := w.nodes["eu-west"].Backend().Local().Buckets; len(groups) != 1 || groups[0].Name != "SHIPPING" || len(buckets) > 0 {
 					return fmt.Errorf("I14: the new disk has the groups %+v and the buckets %+v", groups, buckets)

@@ -15,10 +15,10 @@ import (
 	"geomq/geo/states"
 	"geomq/internal/delayed"
 	"geomq/internal/failover"
-	"geomq/internal/groups/fetches"
-	"geomq/internal/logs/requests"
-	"geomq/internal/replication/confirms"
-	"geomq/internal/replication/natslink"
+	"geomq/internal/groups"
+	"geomq/internal/logs"
+	"geomq/internal/natslink"
+	"geomq/internal/replication"
 	"geomq/mirror"
 )
 
@@ -193,7 +193,7 @@ func (n *Node) newDialer() *natslink.Dialer {
 
 // confirm serves client requests for the regions that hold a message, until ctx is cancelled.
 func (n *Node) confirm(ctx context.Context) error {
-	return confirms.Run(ctx, confirms.Config{
+	return replication.ServeConfirms(ctx, replication.ConfirmConfig{
 		Region: n.cfg.Region, Conn: n.broker.Conn(), Subject: broker.ConfirmSubject, Asker: n,
 		Regions: func(id geo.CommitLog) ([]geo.Region, bool) {
 			if d := n.workers.of(id); d != nil {
@@ -214,7 +214,7 @@ func (n *Node) confirm(ctx context.Context) error {
 // serveFailbackChecks tells producers whether they may fail back, until ctx is cancelled.
 func (n *Node) serveFailbackChecks(ctx context.Context) error {
 	const maxConcurrent = 1000
-	return requests.Serve(ctx, n.broker.Conn(), states.WellSubject, maxConcurrent, func(m *nats.Msg) {
+	return logs.ServeRequests(ctx, n.broker.Conn(), states.WellSubject, maxConcurrent, func(m *nats.Msg) {
 		region, answer := geo.Region(strings.TrimPrefix(m.Subject, states.WellSubject)), states.Well
 		if s := n.States().Of(region); s.State != states.Up {
 			answer = "the region is " + string(s.State)
@@ -227,14 +227,14 @@ func (n *Node) serveFailbackChecks(ctx context.Context) error {
 
 // fetch serves the filtered fetches of group members until ctx is cancelled.
 func (n *Node) fetch(ctx context.Context) error {
-	return fetches.Run(ctx, fetches.Config{
+	return groups.ServeFetches(ctx, groups.FetchConfig{
 		Conn: n.broker.Conn(), Subject: broker.FetchSubject,
-		Work: func(group, inbox string) fetches.Work {
+		Work: func(group, inbox string) groups.FetchTarget {
 			g, here, elsewhere := n.groups.Streams(group)
 			hidden := func(stream string) bool { return !n.broker.Reads(inbox, stream) }
-			return fetches.Work{Here: slices.DeleteFunc(here, hidden), Elsewhere: slices.DeleteFunc(elsewhere, hidden), Group: g}
+			return groups.FetchTarget{Here: slices.DeleteFunc(here, hidden), Elsewhere: slices.DeleteFunc(elsewhere, hidden), Group: g}
 		},
-		Sender: func() (fetches.Sender, error) {
+		Sender: func() (groups.Sender, error) {
 			return n.broker.Courier(nil)
 		},
 	})

@@ -3,7 +3,7 @@ package node_test
 import (
 	"testing"
 
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit/parallel"
 )
 
 func TestMain(m *testing.M) { parallel.Run(m, parallel.All) }

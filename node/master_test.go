@@ -16,8 +16,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/group"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // newPairDeployment starts us-east with a master and a slave, and eu-west with one node as their witness. Its maps are
@@ -27,13 +27,13 @@ func newPairDeployment(t *testing.T, changes ...func(*configs.Config)) *deployme
 	parallel.SkipInShort(t)
 	parallel.Deploy(t, 3)
 	w := emptyDeployment(t)
-	data, seed := t.TempDir(), geotest.FreePort(t)
+	data, seed := t.TempDir(), testkit.FreePort(t)
 	for _, name := range []geo.Region{"eu-west-1", "us-east-1", "us-east-2"} {
 		cfg := configs.Defaults()
 		cfg.Region, cfg.Node, cfg.Regions = name[:7], string(name), []geo.Region{"us-east", "eu-west"}
 		cfg.Data = filepath.Join(data, string(name))
 		cfg.Listen = listen(t)
-		cfg.Listen.Gateway = geotest.FreePort(t)
+		cfg.Listen.Gateway = testkit.FreePort(t)
 		cfg.Gossip.Join = []string{seed}
 		cfg.Link.Heartbeat = heartbeat
 		cfg.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}, SlaveReads: true}, {Name: "BILLS", Topics: []geo.Topic{"bills.>"}}}
@@ -58,7 +58,7 @@ func newPairDeployment(t *testing.T, changes ...func(*configs.Config)) *deployme
 // master waits for us-east to have a master, and returns it and the slave.
 func (w *deployment) master() (master, slave geo.Region) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		for _, name := range []geo.Region{"us-east-1", "us-east-2"} {
 			if master = w.nodes[name].Master(); master != "" {
 				return nil
@@ -128,7 +128,7 @@ func TestStoppingMasterReportsNotReady(t *testing.T) {
 	w.publish(js, 10) // not replicated to the slave
 	at, stopped := w.nodes[master].Backend(), make(chan struct{})
 	go func() { defer close(stopped); w.stops[master]() }()
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		if _, err := js.Publish(ctx, "orders.late", nil); err == nil {
 			return errors.New("producers are still let in")
 		}
@@ -173,7 +173,7 @@ func TestSlaveSkipsPurgedEntries(t *testing.T) {
 // inSync waits until the slave reports being in sync, and verifies that.
 func (w *deployment) inSync(master, slave geo.Region) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		for _, c := range w.log(slave).Copies {
 			if c.Node != string(slave) || !c.InSync {
 				continue
@@ -216,7 +216,7 @@ func TestMasterRepublishesSlaveLedger(t *testing.T) {
 		}
 		defer c.Close()
 		op := admin.RepublishOrder{Region: "us-east", Node: string(slave), Log: orders.Stream()}
-		geotest.Await(t, startTimeout, func(ctx context.Context) error {
+		testkit.Await(t, startTimeout, func(ctx context.Context) error {
 			_, err := c.Do(ctx, op, nil)
 			return err
 		})
@@ -253,7 +253,7 @@ func TestMasterRepublishesSlaveLedger(t *testing.T) {
 func (w *deployment) awaitEntries(node geo.Region, want uint64) {
 	w.t.Helper()
 	js := w.client(node)
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		s, err := js.Stream(ctx, "ORDERS@us-east")
 		if err != nil {
 			return err
@@ -280,7 +280,7 @@ func TestGroupResumesOnNextMaster(t *testing.T) {
 		leave := w.join(master, "BILLING", did)
 		w.publishOrders(master, n)
 		want := round*n + (round-1)*open
-		geotest.Await(t, startTimeout, func(context.Context) error {
+		testkit.Await(t, startTimeout, func(context.Context) error {
 			if did.count() < want {
 				return fmt.Errorf("%d of %d are done in round %d", did.count(), want, round)
 			}
@@ -297,7 +297,7 @@ func TestGroupResumesOnNextMaster(t *testing.T) {
 			break
 		}
 		committed := w.committed(master)
-		geotest.Await(t, startTimeout, func(context.Context) error {
+		testkit.Await(t, startTimeout, func(context.Context) error {
 			if knows := w.committed(slave); knows < committed || committed == 0 {
 				return fmt.Errorf("%s knows of work up to %d, %s up to %d", slave, knows, master, committed)
 			}
@@ -305,7 +305,7 @@ func TestGroupResumesOnNextMaster(t *testing.T) {
 		})
 		w.stops[master]()
 		master, slave = slave, master
-		geotest.Await(t, startTimeout, func(context.Context) error {
+		testkit.Await(t, startTimeout, func(context.Context) error {
 			if now := w.nodes[master].Master(); now != master {
 				return fmt.Errorf("%s is master", now)
 			}
@@ -334,7 +334,7 @@ func TestDeadLettersSurviveMasterChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.abandonMessage(master, 1, master, slave, "eu-west-1")
-	geotest.Await(t, startTimeout, func(ctx context.Context) error { // otherwise the next master may redeliver the message
+	testkit.Await(t, startTimeout, func(ctx context.Context) error { // otherwise the next master may redeliver the message
 		log, err := w.client(master).Stream(ctx, "ORDERS@us-east")
 		if err == nil && uint64(w.committed(slave)) < log.CachedInfo().State.LastSeq {
 			err = errors.New("the slave lacks the group's position")
@@ -349,7 +349,7 @@ func TestDeadLettersSurviveMasterChange(t *testing.T) {
 func (w *deployment) failOverTo(slave, master geo.Region) {
 	w.t.Helper()
 	w.stops[master]()
-	geotest.Await(w.t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		if now := w.nodes[slave].Master(); now != slave {
 			return fmt.Errorf("%s is master", now)
 		}
@@ -363,7 +363,7 @@ func (w *deployment) abandonMessage(master geo.Region, letters int, nodes ...geo
 	w.t.Helper()
 	w.publishOrders(master, 1)
 	js := w.client(master)
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		c, err := js.Consumer(ctx, "ORDERS@us-east", "BILLING")
 		if err != nil {
 			return err
@@ -375,7 +375,7 @@ func (w *deployment) abandonMessage(master geo.Region, letters int, nodes ...geo
 		return err
 	})
 	for _, node := range nodes {
-		geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+		testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 			found, err := w.nodes[node].Backend().DeadLetters(ctx, "BILLING", 10)
 			if err != nil || len(found) != letters {
 				return fmt.Errorf("%s, with %s as master, knows of %+v, %v; its links: %+v", node, master, found, err, w.nodes[node].Links())
@@ -405,7 +405,7 @@ func TestSlaveReads(t *testing.T) {
 	master, slave := w.master()
 	js := w.client(master)
 	for _, subject := range []string{"orders.created", "bills.sent"} {
-		geotest.Await(t, startTimeout, func(ctx context.Context) error {
+		testkit.Await(t, startTimeout, func(ctx context.Context) error {
 			_, err := js.Publish(ctx, subject, []byte(subject))
 			return err
 		})
@@ -427,7 +427,7 @@ func TestSlaveReads(t *testing.T) {
 	if by, err := read("ORDERS@us-east"); err != nil || by != "slave "+string(slave) {
 		t.Errorf("the slave's copy is served by %q: %v", by, err)
 	}
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		if _, err := read("BILLS@us-east"); err == nil || !strings.Contains(err.Error(), "slave_reads") {
 			return fmt.Errorf("a log that is read at its master only: %v", err) // the copy may not be there yet
 		}
@@ -435,7 +435,7 @@ func TestSlaveReads(t *testing.T) {
 	})
 	w.stops[master]()
 	for _, stream := range []string{"ORDERS@us-east", "BILLS@us-east"} {
-		geotest.Await(t, startTimeout, func(context.Context) error {
+		testkit.Await(t, startTimeout, func(context.Context) error {
 			by, err := read(stream)
 			if err == nil && by != "" {
 				err = fmt.Errorf("%s is served by %q", stream, by)

@@ -11,7 +11,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // fill publishes until the region stores about the given number of bytes.
@@ -46,7 +46,7 @@ func TestMaxStoreLimit(t *testing.T) {
 	}, "us-east", "eu-west")
 	js := w.client("us-east")
 	w.fill(js, limit*91/100)
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		for _, l := range w.nodes["us-east"].Links() {
 			if l.Origin == "eu-west" && !l.Control() && l.State == admin.LinkWaiting && strings.Contains(l.Reason, "broker.max_store (16MiB)") {
 				return nil
@@ -56,7 +56,7 @@ func TestMaxStoreLimit(t *testing.T) {
 	})
 	last := w.fill(js, limit*96/100)
 	last = max(last, w.awaitRejected(js))
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		l := w.log("us-east")
 		if l.State != admin.LogFenced || !strings.Contains(l.Fenced, "raise broker.max_store") || l.Last != geo.Offset(last) {
 			return fmt.Errorf("the log is %s (%s) and ends at %d, not %d", l.State, l.Fenced, l.Last, last)
@@ -74,7 +74,7 @@ func TestMaxStoreLimit(t *testing.T) {
 	if next := w.awaitAccepted(js); next != last+1 {
 		t.Errorf("the log continues at %d after %d", next, last)
 	}
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		for _, l := range w.nodes["us-east"].Links() {
 			if !streaming(l) {
 				return fmt.Errorf("%+v", l)

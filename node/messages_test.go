@@ -16,7 +16,7 @@ import (
 	"geomq/broker/wire"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // message is a raw message as a producer sends it.
@@ -136,7 +136,7 @@ func compare(t *testing.T, w *deployment, stream string, last uint64) {
 			t.Errorf("offset %d (%s): the origin has\n%.300q\n%.300q, the replica\n%.300q\n%.300q", offset, a.Subject, a.Header, a.Body, b.Header, b.Body)
 		}
 	}
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		for _, l := range w.nodes["eu-west"].Links() {
 			if l.State != admin.LinkStreaming || l.LagEntries == nil || *l.LagEntries != 0 {
 				return fmt.Errorf("link %+v", l)
@@ -169,7 +169,7 @@ func TestUnusualRawSubjects(t *testing.T) {
 	}
 	js := w.client("us-east")
 	var last uint64
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		s, err := js.Stream(ctx, "ORDERS@us-east")
 		if err != nil {
 			return err

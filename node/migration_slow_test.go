@@ -11,7 +11,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // The log's current leader runs the migration.
@@ -26,7 +26,7 @@ func TestSlowStreamMigrationInCluster(t *testing.T) {
 	there := dial(t, old.ClientURL())
 	stream := sales(t, there, 2000, 1, 700, 701)
 	var leader geo.Region
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		for _, leader = range brokers {
 			if _, err := w.nodes[leader].Backend().TakeLog(t.Context(), admin.TakeOrder{Log: "SALES", Region: "us-east", From: old.ClientURL()}, ignoreSteps); err == nil {
 				return nil
@@ -43,7 +43,7 @@ func TestSlowStreamMigrationInCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.holds("eu-west", "SALES@us-east", 2001) // the new leader continues
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		var all []error
 		for _, b := range brokers {
 			if b == leader {
@@ -75,7 +75,7 @@ func BenchmarkStreamMigration(b *testing.B) {
 	old := oldServer(b)
 	there := dial(b, old.ClientURL())
 	sales(b, there, 0)
-	for _, e := range geotest.Events(b, n) {
+	for _, e := range testkit.Events(b, n) {
 		if _, err := there.PublishAsync("sales.new", e.Body); err != nil {
 			b.Fatal(err)
 		}

@@ -16,7 +16,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // oldServer starts a plain NATS server.
@@ -256,7 +256,7 @@ func TestStreamMigrationAbortAndResume(t *testing.T) {
 	w.start("us-east")
 	w.await("us-east")
 	w.awaitSalesOpen("us-east", false)
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		if l := w.salesLog("us-east"); l.State != admin.LogTaking || l.Taking == nil || l.Taking.Problem == "" {
 			return fmt.Errorf("the status does not report that the old server is down: %+v", l)
 		}
@@ -306,7 +306,7 @@ func (w *deployment) salesLog(region geo.Region) admin.Log {
 func (w *deployment) awaitSalesOpen(region geo.Region, open bool) {
 	w.t.Helper()
 	js := w.client(region)
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		_, err := js.Publish(ctx, "sales.x", nil, jetstream.WithExpectLastSequence(1<<62), jetstream.WithRetryAttempts(0))
 		if closed := errors.Is(err, jetstream.ErrNoStreamResponse); closed == open {
 			return fmt.Errorf("the log is closed: %v (%w)", closed, err)

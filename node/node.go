@@ -24,41 +24,29 @@ import (
 	"geomq/geo/states"
 	"geomq/geo/users"
 	"geomq/geo/vote"
+	"geomq/internal/alerts"
 	"geomq/internal/broadcast"
 	"geomq/internal/checkpoint"
-	"geomq/internal/control/controllog"
-	"geomq/internal/control/events"
+	"geomq/internal/controllog"
 	"geomq/internal/delayed"
+	"geomq/internal/diskspace"
 	"geomq/internal/failover"
-	"geomq/internal/failover/membership"
 	"geomq/internal/groups"
 	"geomq/internal/groups/deadletters"
-	"geomq/internal/groups/positions"
-	"geomq/internal/ha/copies"
-	"geomq/internal/ha/handover"
 	"geomq/internal/ha/master"
-	"geomq/internal/ha/master/election"
-	"geomq/internal/identity"
+	"geomq/internal/ha/placement"
 	"geomq/internal/kv"
 	"geomq/internal/lifecycle"
-	"geomq/internal/logadmin/entries"
-	"geomq/internal/logadmin/queues"
-	"geomq/internal/logadmin/retired"
+	"geomq/internal/logadmin"
 	"geomq/internal/logs"
-	"geomq/internal/logs/gate"
-	"geomq/internal/logs/lead"
-	"geomq/internal/logs/space"
 	"geomq/internal/migrate"
+	"geomq/internal/natslink"
 	"geomq/internal/peers"
+	"geomq/internal/queues"
 	"geomq/internal/recovery"
-	"geomq/internal/recovery/duplicates"
 	"geomq/internal/replication"
-	"geomq/internal/replication/natslink"
 	"geomq/internal/settings"
 	"geomq/internal/status"
-	"geomq/internal/status/alerts"
-	"geomq/internal/status/leafs"
-	"geomq/internal/status/own"
 	"geomq/internal/view"
 	"geomq/mirror"
 	"geomq/mirror/scrub"
@@ -73,7 +61,7 @@ type Node struct {
 	logs     logs.Configured
 	opts     Options
 	log      *slog.Logger
-	identity *identity.Manager
+	identity *peers.Credentials
 	boot     string
 	started  time.Time
 
@@ -91,43 +79,43 @@ type Node struct {
 	store          *logs.Store
 	dataDir        *checkpoint.DataDir
 	control        *controllog.Writer
-	recent         *events.Recent
-	events         events.Recorder
+	recent         *controllog.Recent
+	events         controllog.Recorder
 	peers          peers.Peers
-	disk           *space.Space
+	disk           *diskspace.Monitor
 	unloaded       recovery.Unloaded
 	recovery       *recovery.Manager
-	retired        *retired.Manager
+	retired        *logadmin.RetiredLogs
 	retiredWorkers retiredWorkers
 	pace           *scrub.RateLimiter // nil if scrubbing is disabled
-	lead           lead.Role
+	lead           logs.Role
 	master         *master.Member // nil unless the region uses master/slave replication
-	witness        *election.Witness
+	witness        *master.Witness
 	workers        workerSet
 	queues         *queues.Manager
 	replicas       *replication.Manager
 	views          *view.Manager
 	broadcast      *broadcast.Service
 	migration      *migrate.Migrator
-	ledger         entries.Ledger
+	ledger         logadmin.Ledger
 	status         *status.Collector
 	decisions      failover.Decisions
 	regions        *failover.Controller
-	membership     *membership.Registry
+	membership     *failover.Registry
 	settings       *settings.File
 	users          *settings.Users // nil without a users file
-	handover       *handover.Balancer
-	copies         *copies.Reconciler
-	gate           *gate.Gate
-	duplicates     *duplicates.Guard
+	handover       *placement.Balancer
+	copies         *placement.Reconciler
+	gate           *logs.Gate
+	duplicates     *recovery.DuplicateGuard
 	alerts         *alerts.Watcher
-	own            *own.Monitor
+	own            *status.ClientStreams
 	bucketDefs     *kv.Definitions
 	buckets        *kv.Manager
-	leafs          *leafs.Monitor
+	leafs          *status.LeafMonitor
 	group          sync.WaitGroup
 
-	positions *positions.Table // of consumer groups
+	positions *groups.Positions // of consumer groups
 	dead      *deadletters.Logs
 	groups    *groups.Coordinator
 	catalog   catalog
@@ -143,7 +131,7 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, problems
 	}
-	bucketDefs, err := membership.Open(cfg)
+	bucketDefs, err := failover.OpenRegistry(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -166,18 +154,18 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	n := &Node{
 		cfg: cfg, opts: opts, boot: uuid.NewString(), started: time.Now(),
 		log:   opts.Log.With("region", cfg.Region, "node", cfg.Node),
-		ready: make(chan struct{}), restart: make(chan struct{}), recent: events.NewRecent(events.MaxRecent),
-		positions: positions.New(cfg.Region), gate: gate.New(), lead: lead.Alone{},
+		ready: make(chan struct{}), restart: make(chan struct{}), recent: controllog.NewRecent(controllog.MaxRecent),
+		positions: groups.NewPositions(cfg.Region), gate: logs.NewGate(), lead: logs.StandaloneRole{},
 		control:    controllog.NewWriter(opts.Log.With("region", cfg.Region, "node", cfg.Node)),
 		membership: bucketDefs,
 	}
-	if n.identity, err = identity.New(cfg, n.log); err != nil {
+	if n.identity, err = peers.NewCredentials(cfg, n.log); err != nil {
 		return nil, err
 	}
 	if n.users, err = settings.OpenUsers(cfg.UsersFile, n.log); err != nil {
 		return nil, err
 	}
-	n.events = events.Recorder{Region: cfg.Region, Node: cfg.Node, Put: n.control.Put}
+	n.events = controllog.Recorder{Region: cfg.Region, Node: cfg.Node, Put: n.control.Put}
 	n.peers = peers.Peers{Region: cfg.Region, Boot: n.boot, Members: n.gossip, TLS: n.identity.ClientTLS, Secret: n.secret}
 	if file := bucketDefs.File().Regions; !slices.Equal(file, cfg.Regions) {
 		n.log.Warn("the configured regions differ from the recorded membership, which takes precedence; change it with geomq region add or geomq region remove", "named", file, "are", cfg.Regions)
@@ -328,7 +316,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 		return nil, err
 	}
 	cfg := brokerConfig(n.cfg, storageSecret, keys, n.identity.Identity, slices.Concat(n.logs.Topics(), blocked), n.opts.BrokerLog)
-	cfg.NoOwn, cfg.Users = own.Refusal(n.cfg), n.users.Now()
+	cfg.NoOwn, cfg.Users = status.ClientStreamRefusal(n.cfg), n.users.Now()
 	cfg.SyncAlways, cfg.Groups, cfg.Permit = n.logs.SomeFlushed(), migration, func() error { return n.lead.Permit() }
 	cfg.Protected, cfg.IsGroup = groupCatalog{n}.groupNames(), groupCatalog{n}.isGroup
 	n.catalog.node, cfg.Catalog = n, &n.catalog
@@ -354,7 +342,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err error) {
 	n.store = n.newStore()
 	n.dialer = n.newDialer()
-	n.copies = copies.New(copies.Deps{Logs: n.logs, Broker: n.broker, Log: n.log, Record: n.events.Record, Drained: func() time.Time { return n.handover.Drained() }})
+	n.copies = placement.NewReconciler(placement.ReconcilerDeps{Logs: n.logs, Broker: n.broker, Log: n.log, Record: n.events.Record, Drained: func() time.Time { return n.handover.Drained() }})
 	n.handover, n.duplicates = n.newHandover(), n.newDuplicateDetector()
 	if n.master, err = n.newMaster(); err != nil {
 		return err
@@ -367,7 +355,7 @@ func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err err
 	n.buckets = n.newBuckets()
 	n.regions = n.newRegions()
 	n.recovery = n.newRecovery()
-	n.witness = &election.Witness{
+	n.witness = &master.Witness{
 		Self: vote.Party(n.cfg.Node), Dir: filepath.Join(n.cfg.Data, "votes"), Restored: n.dataDir.Mark.Previous().Restored, Log: n.log,
 	}
 	n.queues, n.ledger = n.newQueues(), n.newLedger()

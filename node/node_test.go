@@ -18,8 +18,8 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 	"geomq/node"
 )
 
@@ -32,7 +32,7 @@ const heartbeat = time.Second
 
 func emptyDeployment(t testing.TB) *deployment {
 	return &deployment{
-		t: t, logger: geotest.Log(t), cfgs: map[geo.Region]*configs.Config{}, nodes: map[geo.Region]*node.Node{},
+		t: t, logger: testkit.Log(t), cfgs: map[geo.Region]*configs.Config{}, nodes: map[geo.Region]*node.Node{},
 		stops: map[geo.Region]func(){}, instances: map[geo.Region]chan *node.Node{},
 	}
 }
@@ -53,7 +53,7 @@ func newDeployment(t testing.TB, adjust func(*configs.Config), regions ...geo.Re
 	parallel.Deploy(t, len(regions))
 	w := emptyDeployment(t)
 	data := t.TempDir()
-	seed := geotest.FreePort(t)
+	seed := testkit.FreePort(t)
 	for i, region := range regions {
 		cfg := configs.Defaults()
 		cfg.Region, cfg.Regions = region, regions
@@ -81,7 +81,7 @@ func newDeployment(t testing.TB, adjust func(*configs.Config), regions ...geo.Re
 // listen returns a node's listen addresses. The gossip port stays reserved: peers keep contacting a stopped node, and
 // would otherwise pull another test's node into their deployment.
 func listen(t testing.TB) configs.Listen {
-	return configs.Listen{NATS: geotest.FreePort(t), Cluster: "127.0.0.1:0", Gossip: geotest.FreePort(t), Admin: "127.0.0.1:0"}
+	return configs.Listen{NATS: testkit.FreePort(t), Cluster: "127.0.0.1:0", Gossip: testkit.FreePort(t), Admin: "127.0.0.1:0"}
 }
 
 // start starts the regions' nodes without waiting for readiness.
@@ -171,7 +171,7 @@ func dial(t testing.TB, url string, options ...nats.Option) jetstream.JetStream 
 func (w *deployment) holds(region geo.Region, stream string, last uint64) {
 	w.t.Helper()
 	js := w.client(region)
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		s, err := js.Stream(ctx, stream)
 		if err != nil {
 			return err

@@ -9,7 +9,7 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	geostates "geomq/geo/states"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // If both drains succeeded, each region would fail over to the other and neither would accept publishes.
@@ -39,7 +39,7 @@ func TestMutualDrainRefusesOneRegion(t *testing.T) {
 	}
 	w.awaitState(drained, geostates.Drained, yielded)
 	w.awaitState(yielded, geostates.Up, yielded)
-	geotest.Await(t, startTimeout, func(context.Context) error { return w.tryPublish(yielded) }) // its logs open again
+	testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish(yielded) }) // its logs open again
 }
 
 // Two regions are drained, and the third, which serves all of them, fails.
@@ -53,7 +53,7 @@ func TestDrainedRegionReopensWhenLastRegionFails(t *testing.T) {
 		if _, err := w.nodes[region].Backend().DrainRegion(t.Context(), admin.DrainRegionOrder{Region: region}, func(admin.Step) {}); err != nil {
 			t.Fatal(err)
 		}
-		geotest.Await(t, startTimeout, func(context.Context) error {
+		testkit.Await(t, startTimeout, func(context.Context) error {
 			for at, n := range w.nodes {
 				if s := n.States().Of(region); s.State != geostates.Drained {
 					return fmt.Errorf("%s says: %s", at, s)
@@ -64,7 +64,7 @@ func TestDrainedRegionReopensWhenLastRegionFails(t *testing.T) {
 	}
 	w.stops["ap-south"]()
 	delete(w.nodes, "ap-south")
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		if w.tryPublish("us-east") == nil {
 			return nil
 		}

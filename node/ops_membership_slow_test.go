@@ -17,12 +17,12 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	geostates "geomq/geo/states"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // checkStaysBlocked checks that a region accepts no publish for 5 s after its start.
 func (w *deployment) checkStaysBlocked(region geo.Region) {
-	geotest.Await(w.t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		c, err := net.Dial("tcp", w.cfgs[region].Listen.NATS)
 		if err == nil {
 			err = c.Close()
@@ -75,8 +75,8 @@ func TestSlowRemoveAndAddOneOfTwoRegions(t *testing.T) {
 		w.awaitRegions(region, "eu-west", "us-east")
 		w.awaitState(region, geostates.Up, region)
 	}
-	geotest.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("us-east") })
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("us-east") })
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		_, err := w.nodes["us-east"].Backend().DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east"}, logStep)
 		return err
 	})
@@ -96,7 +96,7 @@ func TestSlowAddedRegionVotes(t *testing.T) {
 	}, "eu-west", "us-east", "tokyo", "office")
 	logStep := func(s admin.Step) { t.Logf("%+v", s) }
 	orders := w.nodes["eu-west"].Backend()
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		_, err := orders.AddRegion(t.Context(), admin.AddRegionOrder{Region: "tokyo"}, logStep)
 		return err
 	})

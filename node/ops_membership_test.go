@@ -12,14 +12,14 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	geostates "geomq/geo/states"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // awaitRegions waits until a node lists exactly these regions.
 func (w *deployment) awaitRegions(at geo.Region, want ...geo.Region) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		var got []geo.Region
 		for _, r := range w.nodes[at].Backend().Local().Regions {
 			got = append(got, r.Name)
@@ -54,7 +54,7 @@ func (w *deployment) removeSelfInterrupted(region, other geo.Region) {
 	if !errors.Is(err, context.Canceled) {
 		w.t.Fatalf("the operation was not cancelled: %v", err)
 	}
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		if len(w.instances[other]) > 0 {
 			return nil
 		}
@@ -83,7 +83,7 @@ func TestAddAndRemoveRegion(t *testing.T) {
 	if _, err := orders.AddRegion(t.Context(), admin.AddRegionOrder{Region: "paris"}, logStep); !errors.Is(err, admin.ErrRefused) {
 		t.Errorf("adding a region without nodes: %v", err)
 	}
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		_, err := orders.AddRegion(t.Context(), admin.AddRegionOrder{Region: "tokyo"}, logStep)
 		return err
 	})
@@ -136,7 +136,7 @@ func TestRemovedRegionForwardsItsOwnAddition(t *testing.T) {
 	}
 	w.awaitRestart("eu-west")
 	w.awaitRestart("ap-south")
-	geotest.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("eu-west") }) // which a rebuild would wait for
+	testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("eu-west") }) // which a rebuild would wait for
 	for _, op := range []admin.Order{
 		admin.FailbackOrder{Region: "us-east"}, admin.RemoveRegionOrder{Region: "eu-west", By: "us-east"}, admin.RebuildRegionOrder{Region: "us-east"},
 	} {
@@ -157,7 +157,7 @@ func TestRemovedRegionForwardsItsOwnAddition(t *testing.T) {
 	}
 	w.awaitRestart("us-east")
 	w.awaitRestart("eu-west")
-	geotest.Await(t, startTimeout, func(context.Context) error { // until us-east serves
+	testkit.Await(t, startTimeout, func(context.Context) error { // until us-east serves
 		_, err := do(admin.RemoveRegionOrder{Region: "eu-west", By: "eu-west"}, "eu-west")
 		return err
 	})
@@ -173,6 +173,6 @@ func TestRemovedRegionForwardsItsOwnAddition(t *testing.T) {
 	for region := range w.nodes {
 		w.awaitRegions(region, "ap-south", "us-east")
 		w.awaitState(region, geostates.Up, region)
-		geotest.Await(t, startTimeout, func(context.Context) error { return w.tryPublish(region) })
+		testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish(region) })
 	}
 }

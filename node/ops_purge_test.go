@@ -10,7 +10,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // A purge by subject on the log's original name covers all current and former queues, in every region and view. A purge
@@ -23,7 +23,7 @@ func TestPurgeBySubjectCoversAllQueues(t *testing.T) {
 	publish := func() {
 		t.Helper()
 		for _, subject := range subjects {
-			geotest.Await(t, startTimeout, func(ctx context.Context) error { _, err := js.Publish(ctx, subject, nil); return err })
+			testkit.Await(t, startTimeout, func(ctx context.Context) error { _, err := js.Publish(ctx, subject, nil); return err })
 		}
 	}
 	at, key := w.nodes["us-east"].Backend(), 0
@@ -50,7 +50,7 @@ func TestPurgeBySubjectCoversAllQueues(t *testing.T) {
 	w.awaitViewCount(regions, "orders.bob", 3)
 	for _, region := range regions {
 		for _, stream := range []string{"ORDERS@us-east", "ORDERS-0@us-east", "ORDERS-1@us-east", "ORDERS-2@us-east"} {
-			geotest.Await(t, startTimeout, func(ctx context.Context) error {
+			testkit.Await(t, startTimeout, func(ctx context.Context) error {
 				if got := w.count(ctx, region, stream, "orders.ann"); got != 0 {
 					return fmt.Errorf("%s in %s has %d of her entries", stream, region, got)
 				}

@@ -11,7 +11,7 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	geostates "geomq/geo/states"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 	"geomq/node"
 )
 
@@ -53,7 +53,7 @@ func TestRegionRebuild(t *testing.T) {
 	if err != nil || len(before) != 2 {
 		t.Fatal(before, err)
 	}
-	geotest.Await(t, startTimeout, func(context.Context) error { // until all others answer
+	testkit.Await(t, startTimeout, func(context.Context) error { // until all others answer
 		out, err := rebuild(first, admin.RebuildRegionOrder{SetAside: true})
 		t.Log(out.Text)
 		return err
@@ -74,5 +74,5 @@ func TestRegionRebuild(t *testing.T) {
 		t.Errorf("the next start would set everything aside again: %v", err)
 	}
 	w.awaitState("us-east", geostates.Up, "us-east")
-	geotest.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("us-east") })
+	testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("us-east") })
 }

@@ -16,7 +16,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	geostates "geomq/geo/states"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // One of two regions is drained, and the other fails. The drained region fails back when an operator confirms that the
@@ -35,13 +35,13 @@ func TestSlowDrainedRegionFailsBackWhenPeerFails(t *testing.T) {
 			w.stops["eu-west"]()
 			delete(w.nodes, "eu-west")
 			if onSilence == configs.SilenceWait {
-				geotest.Await(t, startTimeout, func(context.Context) error { // until eu-west is seen as unreachable
+				testkit.Await(t, startTimeout, func(context.Context) error { // until eu-west is seen as unreachable
 					_, err := orders.Failback(t.Context(), admin.FailbackOrder{Region: "us-east", Stopped: true}, logStep)
 					return err
 				})
 			}
 			w.awaitState("us-east", geostates.Up, "us-east")
-			geotest.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("us-east") })
+			testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("us-east") })
 			op := admin.FailoverOrder{From: "eu-west", To: "us-east"}
 			if onSilence == configs.SilenceTakeover {
 				w.awaitState("eu-west", geostates.Down, "us-east")
@@ -67,7 +67,7 @@ func TestSlowClusterDrainAndFailback(t *testing.T) {
 		w.awaitState(region, geostates.Up, region)
 	}
 	voter := geo.Region("")
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		control, err := w.nodes[brokers[0]].Broker().Lookup(ctx, geo.ControlLog("us-east"))
 		if err != nil {
 			return err
@@ -104,7 +104,7 @@ func TestSlowClusterDrainAndFailback(t *testing.T) {
 	if acked == 0 || there < acked {
 		t.Errorf("eu-west has %d of %d entries when the region may be stopped", there, acked)
 	}
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		_, err := backend.Failback(ctx, admin.FailbackOrder{Region: "us-east"}, logStep)
 		return err
 	})

@@ -12,8 +12,8 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	geostates "geomq/geo/states"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // tryPublish publishes one message in a region, without retries.
@@ -57,7 +57,7 @@ func TestDrainAndFailback(t *testing.T) {
 	if !errors.Is(err, context.Canceled) {
 		t.Errorf("the cancelled drain: %v", err)
 	}
-	geotest.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("us-east") })
+	testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("us-east") })
 	w.awaitState("us-east", geostates.Up, "us-east")
 
 	var steps []admin.Step
@@ -77,12 +77,12 @@ func TestDrainAndFailback(t *testing.T) {
 	w.awaitState("us-east", geostates.Drained, "eu-west")
 	_, err = orders.DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east"}, func(admin.Step) {})
 	refused("drain of a drained region", err)
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		_, err := orders.Failback(t.Context(), admin.FailbackOrder{Region: "us-east"}, func(admin.Step) {})
 		return err
 	})
 	w.awaitState("us-east", geostates.Up, "us-east")
-	geotest.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("us-east") })
+	testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("us-east") })
 }
 
 func TestConcurrentFailoversAgree(t *testing.T) {
@@ -108,7 +108,7 @@ func TestConcurrentFailoversAgree(t *testing.T) {
 		}()
 	}
 	t.Logf("%v; %v", <-done, <-done)
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		one, other := w.nodes["eu-west"].States().Of("us-east"), w.nodes["ap-south"].States().Of("us-east")
 		if one != other || one.State != geostates.Down {
 			return fmt.Errorf("%s; %s", one, other)

@@ -13,8 +13,8 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // held returns a region's entries of us-east's log.
@@ -30,7 +30,7 @@ func (w *deployment) held(region geo.Region) []entry.Entry {
 // awaitEqual waits until two regions hold the same entries, and returns their offsets.
 func (w *deployment) awaitEqual(a, b geo.Region) (offsets []geo.Offset) {
 	w.t.Helper()
-	geotest.Await(w.t, time.Minute, func(ctx context.Context) error {
+	testkit.Await(w.t, time.Minute, func(ctx context.Context) error {
 		there, err := w.nodes[a].Held(ctx, orders)
 		if err != nil {
 			return err
@@ -104,7 +104,7 @@ func TestPurge(t *testing.T) {
 			left = append(left, o)
 		}
 	}
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		if l := w.log("eu-west"); l.First != 11 {
 			return fmt.Errorf("the replica begins at %d", l.First)
 		}
@@ -194,7 +194,7 @@ func TestConcurrentDeletions(t *testing.T) {
 	for i := range geo.Offset(4) {
 		group.Go(func() {
 			op := admin.DeleteOrder{Log: orders.Stream(), Offsets: geo.Ranges{{First: 1 + 100*i, Last: 99 + 100*i}}}
-			geotest.Await(t, startTimeout, func(ctx context.Context) error {
+			testkit.Await(t, startTimeout, func(ctx context.Context) error {
 				_, err := w.nodes["us-east"].Backend().Delete(ctx, op, ignoreSteps)
 				if err != nil && !errors.Is(err, admin.ErrRefused) {
 					t.Errorf("the operation failed: %v", err)

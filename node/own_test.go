@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/configs"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // A client's own bucket rejects writes while the disk is full or own.max_bytes is exceeded. Surviving regions report
@@ -37,7 +37,7 @@ func TestClientStreamsRespectDiskLimits(t *testing.T) {
 	// closed waits until writes fail, and checks that creating a bucket fails with the reason.
 	closed := func(reason string) {
 		t.Helper()
-		geotest.Await(t, startTimeout, func(ctx context.Context) error {
+		testkit.Await(t, startTimeout, func(ctx context.Context) error {
 			if put("c", 1) == nil {
 				return fmt.Errorf("the bucket takes keys")
 			}
@@ -48,13 +48,13 @@ func TestClientStreamsRespectDiskLimits(t *testing.T) {
 			return nil
 		})
 	}
-	open := func() { geotest.Await(t, startTimeout, func(context.Context) error { return put("c", 1) }) }
+	open := func() { testkit.Await(t, startTimeout, func(context.Context) error { return put("c", 1) }) }
 	w.setFree("us-east", 2)
 	closed("free")
 	w.setFree("us-east", 50)
 	open()
 	w.stops["us-east"]()
-	geotest.Await(t, startTimeout, func(context.Context) error { // the surviving region knows of the stream
+	testkit.Await(t, startTimeout, func(context.Context) error { // the surviving region knows of the stream
 		if own := w.nodes["eu-west"].Backend().Local().Own; len(own) != 1 || !slices.Equal(own[0].Streams, []string{"KV_conf"}) {
 			return fmt.Errorf("status says %+v", own)
 		}
@@ -71,7 +71,7 @@ func TestClientStreamsRespectDiskLimits(t *testing.T) {
 	if err := js.DeleteKeyValue(t.Context(), "conf"); err != nil {
 		t.Fatal(err)
 	}
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		_, err := js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "more"})
 		if err == nil || !strings.Contains(err.Error(), "free") {
 			return fmt.Errorf("another bucket: %w", err)
@@ -79,7 +79,7 @@ func TestClientStreamsRespectDiskLimits(t *testing.T) {
 		return nil
 	})
 	w.setFree("us-east", 50)
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		_, err := js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "conf"})
 		return err
 	})

@@ -19,9 +19,9 @@ import (
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/sleep"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/sys"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // TestSlowMultiMaster kills one of three brokers that share a log's queues. Its queues are unavailable, while the
@@ -61,7 +61,7 @@ func TestSlowMultiMaster(t *testing.T) {
 	}
 	taken := func(from string, subject string) {
 		t.Helper()
-		geotest.Await(t, startTimeout, func(context.Context) error { _, err := publish(from, subject); return err })
+		testkit.Await(t, startTimeout, func(context.Context) error { _, err := publish(from, subject); return err })
 	}
 	for _, from := range names {
 		for _, subject := range subjects {
@@ -92,7 +92,7 @@ func TestSlowMultiMaster(t *testing.T) {
 				taken(from, subject)
 				continue
 			}
-			geotest.Await(t, startTimeout, func(context.Context) error {
+			testkit.Await(t, startTimeout, func(context.Context) error {
 				if _, err := publish(from, subject); !errors.Is(err, jetstream.ErrNoStreamResponse) {
 					return fmt.Errorf("%s, whose broker is dead: %w", subject, err)
 				}
@@ -100,7 +100,7 @@ func TestSlowMultiMaster(t *testing.T) {
 			})
 		}
 		streak := 0
-		geotest.Await(t, startTimeout, func(context.Context) error {
+		testkit.Await(t, startTimeout, func(context.Context) error {
 			for ; streak < 50; streak++ {
 				if _, err := publish(from, "orders.created"); err != nil {
 					streak = 0
@@ -111,8 +111,8 @@ func TestSlowMultiMaster(t *testing.T) {
 		})
 	}
 
-	geotest.Await(t, startTimeout, func(context.Context) error { // the metadata streams may need an election first
-		out, code := geotest.Run(t, queuesCommand(cfgs[alive[0]], 5)...)
+	testkit.Await(t, startTimeout, func(context.Context) error { // the metadata streams may need an election first
+		out, code := testkit.Run(t, queuesCommand(cfgs[alive[0]], 5)...)
 		if code == 0 {
 			t.Fatalf("the queue count changed while %s is down: %s", dead, out)
 		}
@@ -122,7 +122,7 @@ func TestSlowMultiMaster(t *testing.T) {
 		return nil
 	})
 
-	processes[dead] = geotest.Start(t, "server", "-c", cfgs[dead].Data+"/geomq.yaml")
+	processes[dead] = testkit.Start(t, "server", "-c", cfgs[dead].Data+"/geomq.yaml")
 	clients[dead] = dialNode(t, cfgs[dead])
 	for _, from := range names {
 		for _, subject := range subjects {
@@ -157,14 +157,14 @@ func checkListCompletes(t *testing.T, js jetstream.JetStream) {
 		if listed > 0 || try == 10 {
 			t.Fatalf("after %d streams: %v", listed, list.Err())
 		}
-		sleep.For(t.Context(), time.Second)
+		sys.Sleep(t.Context(), time.Second)
 	}
 }
 
 // changeQueuesThroughKill goes from six queues to two, and pauses a broker that has neither of the two before it closes
 // its queues. The others wait for it and report that, also once it is killed. No acknowledged message is lost or
 // reordered.
-func changeQueuesThroughKill(t *testing.T, processes map[string]*geotest.Process, cfgs map[string]*configs.Config, dead string) {
+func changeQueuesThroughKill(t *testing.T, processes map[string]*testkit.Process, cfgs map[string]*configs.Config, dead string) {
 	t.Helper()
 	w, names := emptyDeployment(t), []geo.Region{}
 	for name, cfg := range cfgs {
@@ -174,16 +174,16 @@ func changeQueuesThroughKill(t *testing.T, processes map[string]*geotest.Process
 	}
 	writer, reader := w.write("orders", names...), w.follow(names[0], "ORDERS")
 	writer.more(50)
-	geotest.Await(t, startTimeout, reader.began)
+	testkit.Await(t, startTimeout, reader.began)
 	processes[dead].Pause() // keeps it from closing its queues before the kill
-	command := geotest.Start(t, queuesCommand(w.cfgs[names[0]], 2)...)
+	command := testkit.Start(t, queuesCommand(w.cfgs[names[0]], 2)...)
 	checkListCompletes(t, dialNode(t, w.cfgs[names[1]]))
 	awaitOutput := func(text string) {
 		t.Helper()
-		geotest.Await(t, startTimeout, func(context.Context) error {
+		testkit.Await(t, startTimeout, func(context.Context) error {
 			if out := command.Output(); !strings.Contains(out, text) {
 				if command.Ended() { // refused, because the paused broker was queried before it was seen as unreachable
-					command = geotest.Start(t, queuesCommand(w.cfgs[names[0]], 2)...)
+					command = testkit.Start(t, queuesCommand(w.cfgs[names[0]], 2)...)
 				}
 				return fmt.Errorf("the output does not contain %q: %s", text, out)
 			}
@@ -193,7 +193,7 @@ func changeQueuesThroughKill(t *testing.T, processes map[string]*geotest.Process
 	awaitOutput("2 of 6") // the other brokers' removed queues are closed; the paused broker's two are not
 	processes[dead].Kill()
 	awaitOutput("broker " + dead + ", which has the only copy of")
-	processes[dead] = geotest.Start(t, "server", "-c", cfgs[dead].Data+"/geomq.yaml")
+	processes[dead] = testkit.Start(t, "server", "-c", cfgs[dead].Data+"/geomq.yaml")
 	command.Wait(t, startTimeout)
 	if code := command.ExitCode(); code != 0 {
 		t.Errorf("the operation exits with %d: %s", code, command.Output())
@@ -207,8 +207,8 @@ func changeQueuesThroughKill(t *testing.T, processes map[string]*geotest.Process
 func checkPurgeAllQueues(t *testing.T, at *configs.Config) {
 	t.Helper()
 	js := dialNode(t, at)
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
-		if out, code := geotest.Run(t, "log", "purge", "ORDERS", "--subject", "orders.>", "--yes", "--admin", "http://"+at.Listen.Admin); code != 0 {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
+		if out, code := testkit.Run(t, "log", "purge", "ORDERS", "--subject", "orders.>", "--yes", "--admin", "http://"+at.Listen.Admin); code != 0 {
 			return fmt.Errorf("it ends with %d: %s", code, out)
 		}
 		for queue := range geo.Queue(6) {
@@ -243,7 +243,7 @@ func TestSlowQueueRebalance(t *testing.T) {
 	homes := func() map[string]int {
 		at := map[string]int{}
 		for _, id := range queues {
-			geotest.Await(t, startTimeout, func(ctx context.Context) error {
+			testkit.Await(t, startTimeout, func(ctx context.Context) error {
 				held, err := w.nodes[brokers[0]].Broker().Lookup(ctx, id)
 				if err != nil {
 					return err
@@ -266,7 +266,7 @@ func TestSlowQueueRebalance(t *testing.T) {
 	writer, reader := w.write("orders", brokers[1]), w.follow("eu-west", "ORDERS")
 	for _, id := range queues {
 		var held *broker.CommitLog
-		geotest.Await(t, startTimeout, func(ctx context.Context) (err error) { // the brokers may be electing
+		testkit.Await(t, startTimeout, func(ctx context.Context) (err error) { // the brokers may be electing
 			held, err = w.nodes[brokers[0]].Broker().Lookup(ctx, id)
 			return err
 		})

@@ -7,7 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // While a client that predates the plain replica format is connected to eu-west, entries there keep the headers that it
@@ -23,7 +23,7 @@ func TestOldClientKeepsLegacyReplicaFormat(t *testing.T) {
 	w.publishOrders("us-east", 10)
 	for region, plain := range map[geo.Region]bool{"eu-west": false, "ap-south": true} {
 		js := w.client(region)
-		geotest.Await(t, startTimeout, func(ctx context.Context) error {
+		testkit.Await(t, startTimeout, func(ctx context.Context) error {
 			stream, err := js.Stream(ctx, orders.Stream())
 			if err != nil {
 				return err

@@ -9,10 +9,10 @@ import (
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/checkpoint/ends"
-	"geomq/internal/control/controllog"
+	"geomq/internal/checkpoint"
+	"geomq/internal/controllog"
 	"geomq/internal/logs"
-	"geomq/internal/replication/unreplicated"
+	"geomq/internal/replication"
 	"geomq/internal/status"
 )
 
@@ -70,7 +70,7 @@ func (n *Node) newWorker(id geo.CommitLog, log configs.Log) *worker {
 func (n *Node) workerWithoutLink(id geo.CommitLog, config configs.Log) *worker {
 	log := n.newLog(id, config)
 	queue := n.queues.Queue(log)
-	d := &worker{node: n, Log: log, queue: queue, origin: n.recovery.Origin(log, queue), copy: n.replicas.Copy(log), unreplicated: unreplicated.New(log, queue)}
+	d := &worker{node: n, Log: log, queue: queue, origin: n.recovery.Origin(log, queue), copy: n.replicas.Copy(log), unreplicated: replication.NewLagLimiter(log, queue)}
 	d.lifetime, d.end = context.WithCancel(context.Background())
 	d.statusLog = &status.Log{
 		Log: log, Queue: queue, Copy: d.copy, Tuner: d.copy.Tuner(), Problem: d.problem, Undone: func() string { return cmp.Or(n.groups.RefusedDeadLetters(log), n.later.Problem(log)) },
@@ -89,7 +89,7 @@ func (n *Node) newLog(id geo.CommitLog, log configs.Log) *logs.Log {
 }
 
 // tailOf returns the tail state of a log that this region writes, or nil.
-func (n *Node) tailOf(id geo.CommitLog) *ends.Tail {
+func (n *Node) tailOf(id geo.CommitLog) *checkpoint.Tail {
 	if d := n.workers.of(id); d != nil && d.IsOrigin() {
 		return &d.origin.Tail
 	}

@@ -3,7 +3,7 @@ package node
 import (
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/logadmin/queues"
+	"geomq/internal/queues"
 )
 
 // queueNode adapts a Node for package queues.

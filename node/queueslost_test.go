@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/admin"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // us-east goes from one queue to two and back, loses its disk, and restarts configured with three. It recovers the
@@ -40,7 +40,7 @@ func TestQueueLayoutSurvivesDiskLoss(t *testing.T) {
 	w.await("us-east")
 	w.holds("us-east", "ORDERS@eu-west", last)
 	js := w.client("us-east")
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		if ack, err := js.Publish(ctx, "orders.x", nil, jetstream.WithRetryAttempts(0)); err != nil || ack.Stream != "ORDERS@us-east" {
 			return fmt.Errorf("%+v, %w", ack, err)
 		}
@@ -56,7 +56,7 @@ func TestQueueLayoutSurvivesDiskLoss(t *testing.T) {
 // awaitQueueLabels waits until eu-west shows the queues with these labels, and links for those of us-east.
 func (w *deployment) awaitQueueLabels(want map[string]string) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		got, links := map[string]string{}, map[string]string{}
 		s := w.nodes["eu-west"].Backend().Local()
 		for _, l := range s.Logs {

@@ -15,19 +15,19 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gossip"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 	"geomq/node"
 )
 
 // TestSlowGatewayStaysReadyWithoutQuorum checks the readiness probe of the Helm chart.
 func TestSlowGatewayStaysReadyWithoutQuorum(t *testing.T) {
 	t.Parallel()
-	w, brokers := newCluster(t, func(c *configs.Config) { c.Listen.Gateway = geotest.FreePort(t) })
+	w, brokers := newCluster(t, func(c *configs.Config) { c.Listen.Gateway = testkit.FreePort(t) })
 	survivor := w.nodes[brokers[0]]
 	answers := func(path string, want int) {
 		t.Helper()
-		geotest.Await(t, startTimeout, func(context.Context) error {
+		testkit.Await(t, startTimeout, func(context.Context) error {
 			response, err := http.Get(survivor.Admin() + path)
 			if err != nil {
 				return err
@@ -73,7 +73,7 @@ func TestSlowNodeFollowsAdvertisedName(t *testing.T) {
 	cfg := configs.Defaults()
 	cfg.Region, cfg.Data, cfg.Listen = "us-east", t.TempDir(), listen(t)
 	cfg.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}}
-	_, closedPort, _ := net.SplitHostPort(geotest.FreePort(t)) // so the first address does not reach the node
+	_, closedPort, _ := net.SplitHostPort(testkit.FreePort(t)) // so the first address does not reach the node
 	cfg.Advertise.Gossip = net.JoinHostPort("broker.test", closedPort)
 	cfg.FillDefaults()
 
@@ -82,7 +82,7 @@ func TestSlowNodeFollowsAdvertisedName(t *testing.T) {
 	ready, ended := make(chan struct{}, 2), make(chan struct{})
 	go func() {
 		defer close(ended)
-		options := node.Options{Log: geotest.Log(t), Timing: gossip.Loopback(), Resolver: &name}
+		options := node.Options{Log: testkit.Log(t), Timing: gossip.Loopback(), Resolver: &name}
 		err := node.Run(ctx, &cfg, options, func(ctx context.Context, n *node.Node) {
 			select {
 			case <-n.Ready():
@@ -95,7 +95,7 @@ func TestSlowNodeFollowsAdvertisedName(t *testing.T) {
 		}
 	}()
 	defer func() { stop(); <-ended }()
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		if n := name.lookups.Load(); n < 2 {
 			return fmt.Errorf("the name was looked up %d times", n)
 		}

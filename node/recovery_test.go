@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // An origin's data directory is rolled back by 100 entries. Publishes are blocked until the replica has reported its
@@ -78,7 +78,7 @@ func TestLogIsNotServedDuringRecovery(t *testing.T) {
 	w.stops["ap-south"]()
 	w.start("us-east") // learns of the log from eu-west, and waits for ap-south
 	w.awaitRecovering("us-east")
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		for _, l := range w.nodes["eu-west"].Links() {
 			if l.Log == "ORDERS" && l.Origin == "us-east" {
 				if l.Applied < 10 {
@@ -125,7 +125,7 @@ func TestRetriedFirstRecoveryStartsNoEpoch(t *testing.T) {
 				t.Fatal(err)
 			}
 			w.start("eu-west")
-			geotest.Await(t, startTimeout, func(context.Context) error {
+			testkit.Await(t, startTimeout, func(context.Context) error {
 				if l := w.log("us-east"); !strings.Contains(l.Problem, "record that") {
 					return fmt.Errorf("it says %q", l.Problem)
 				}

@@ -9,7 +9,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	geostates "geomq/geo/states"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // awaitState waits until all running nodes report the given state of a region. It requires an explicit entry, because a
@@ -17,7 +17,7 @@ import (
 func (w *deployment) awaitState(region geo.Region, state geostates.State, failoverRegion geo.Region) (took time.Duration) {
 	w.t.Helper()
 	began := time.Now()
-	geotest.Await(w.t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		for at, n := range w.nodes {
 			s, known := n.States()[region]
 			if !known {

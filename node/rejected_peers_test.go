@@ -18,8 +18,8 @@ import (
 	"geomq/geo/certs"
 	"geomq/geo/control"
 	"geomq/geo/gossip"
-	"geomq/geotest"
-	"geomq/internal/replication/natslink"
+	"geomq/internal/natslink"
+	"geomq/internal/testkit"
 	"geomq/mirror"
 )
 
@@ -66,7 +66,7 @@ func TestRejectedPeersAreReportedWithReason(t *testing.T) {
 		defer client.Close()
 		// Retry, because the client may see the closed connection before the TLS alert.
 		wantRejected := func(who string, attempt func(context.Context) error) {
-			geotest.Await(t, startTimeout, func(ctx context.Context) error {
+			testkit.Await(t, startTimeout, func(ctx context.Context) error {
 				err := attempt(ctx)
 				if err == nil {
 					t.Errorf("%s: %s was accepted", name, who)
@@ -128,7 +128,7 @@ func TestRejectedPeersAreReportedWithReason(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer api.Close()
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		page, err := api.Events(ctx, admin.EventQuery{Kinds: []string{string(control.StrangerRefused)}, Limit: 100})
 		if err != nil {
 			return err

@@ -8,10 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker/metadata"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // A reload adds a log, both in a cluster whose brokers reload one at a time, and on a master and slave that then fail
@@ -60,7 +59,7 @@ func TestSlowReloadedRetentionKeepsTheMasterOpenAndTheSlaveFenced(t *testing.T) 
 	w.holds(slave, "ORDERS@us-east", 1)
 	w.reload(func(c *configs.Config) { c.Logs[0].Retention.MaxAge = 2 * time.Hour }, master, slave)
 	for node, wantFenced := range map[geo.Region]bool{master: false, slave: true} {
-		geotest.Await(t, startTimeout, func(ctx context.Context) error {
+		testkit.Await(t, startTimeout, func(ctx context.Context) error {
 			stream, err := w.client(node).Stream(ctx, "ORDERS@us-east")
 			if err != nil {
 				return err
@@ -69,7 +68,7 @@ func TestSlowReloadedRetentionKeepsTheMasterOpenAndTheSlaveFenced(t *testing.T) 
 			if cfg.MaxAge != 2*time.Hour {
 				return fmt.Errorf("%s has max_age %s", node, cfg.MaxAge)
 			}
-			if fenced := cfg.Metadata[metadata.FencedKey] != ""; fenced != wantFenced {
+			if fenced := cfg.Metadata["geomq.fenced"] != ""; fenced != wantFenced {
 				t.Fatalf("the log on %s is fenced: %t, want %t", node, fenced, wantFenced)
 			}
 			return nil

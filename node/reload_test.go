@@ -14,8 +14,8 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // reload changes the configuration of the nodes and reloads it.
@@ -37,7 +37,7 @@ func (w *deployment) reload(change func(*configs.Config), nodes ...geo.Region) {
 // awaitConfigProblem waits until a node's configuration problems contain text, or are empty if text is.
 func (w *deployment) awaitConfigProblem(at geo.Region, text string) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		var all []string
 		for _, f := range w.nodes[at].Backend().Local().Findings {
 			if f.Kind == admin.ProblemConfiguration {
@@ -54,7 +54,7 @@ func (w *deployment) awaitConfigProblem(at geo.Region, text string) {
 // publishEventually retries a publish while the log is opening.
 func publishEventually(t *testing.T, js jetstream.JetStream, subject string) {
 	t.Helper()
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		_, err := js.Publish(ctx, subject, []byte("x"))
 		return err
 	})
@@ -86,7 +86,7 @@ func TestReloadAppliesConfiguration(t *testing.T) {
 	for i := range 8 {
 		publishEventually(t, js, fmt.Sprintf("payments.made.%d", i))
 	}
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		s, err := js.Stream(ctx, "ORDERS@us-east")
 		if err == nil && s.CachedInfo().State.Msgs != 3 {
 			err = fmt.Errorf("%+v", s.CachedInfo().State)

@@ -14,7 +14,7 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // forgeConflict makes a region's replica of us-east's log conflict with the origin: a different entry at 700, and an
@@ -78,7 +78,7 @@ func TestRepair(t *testing.T) {
 	w.awaitEqual("us-east", "eu-west")
 	w.awaitLink("eu-west", streaming)
 	w.holds("eu-west", "ORDERS@us-east", w.publish(js, 10))
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		if l := w.log("eu-west"); l.Deletions != 0 || l.Ledger == nil || l.Ledger.Open != 4 {
 			return fmt.Errorf("the rebuilt replica is %+v, its ledger %+v", l, l.Ledger)
 		}

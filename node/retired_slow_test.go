@@ -10,7 +10,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // A log stays open while any broker's configuration names it, because the others may be wrong. When it is configured
@@ -26,7 +26,7 @@ func TestSlowUnconfigureLogInCluster(t *testing.T) {
 		t.Errorf("the log continues at %d, want %d", offset, last+1)
 	}
 	w.restart(withLogs(), brokers[2])
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		log, err := w.nodes[brokers[0]].Broker().Lookup(ctx, orders)
 		if err != nil {
 			return err
@@ -71,7 +71,7 @@ func TestSlowUnconfigureLogOnMasterAndSlave(t *testing.T) {
 		_, err := w.nodes[master].Backend().Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Before: 11}, func(admin.Step) {})
 		return err
 	}
-	geotest.Await(t, startTimeout, func(context.Context) error { return purge() })
+	testkit.Await(t, startTimeout, func(context.Context) error { return purge() })
 	for _, name := range []geo.Region{master, slave, "eu-west-1"} {
 		w.awaitRetired(name, "ORDERS@us-east", last-10)
 	}
@@ -88,7 +88,7 @@ func TestSlowUnconfigureLogOnMasterAndSlave(t *testing.T) {
 	}
 	w.stops[master]()
 	_, next := w.master()
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		if next = w.nodes[slave].Master(); next == master || next == "" {
 			return errors.New("there is no other master yet")
 		}

@@ -11,7 +11,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // restart stops all the nodes, and then starts them with a changed configuration.
@@ -38,7 +38,7 @@ func withLogs(logs ...configs.Log) func(*configs.Config) {
 // awaitRetired waits until a node shows a log as retired with the given number of entries.
 func (w *deployment) awaitRetired(at geo.Region, stream string, entries uint64) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		all := w.nodes[at].Backend().Local().Retired
 		i := slices.IndexFunc(all, func(l admin.Log) bool { return l.Stream == stream })
 		if i < 0 || all[i].Entries != entries {

@@ -10,7 +10,7 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // flip flips a bit in one entry of a region's replica of us-east's log, and keeps the original seals.
@@ -49,7 +49,7 @@ func TestScrubDetectsCorruptBlock(t *testing.T) {
 	w.setFree("ap-south", 8) // pauses its links
 	w.publish(w.client("us-east"), 2100)
 	w.holds("eu-west", "ORDERS@us-east", 2100)
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		if l := w.log("eu-west"); l.SealedTo != 2048 {
 			return fmt.Errorf("it is sealed to %d", l.SealedTo)
 		}
@@ -66,7 +66,7 @@ func TestScrubDetectsCorruptBlock(t *testing.T) {
 			return nil
 		}
 	}
-	geotest.Await(t, startTimeout, damaged(1024))
+	testkit.Await(t, startTimeout, damaged(1024))
 	w.awaitEvent("eu-west", "eu-west", "the entries of us-east are served in its place")
 	if stored := w.held("eu-west"); reflect.DeepEqual(stored, right) {
 		t.Fatal("the stream itself is not damaged")
@@ -81,7 +81,7 @@ func TestScrubDetectsCorruptBlock(t *testing.T) {
 	op := admin.RepairOrder{Log: orders.Stream(), Region: "eu-west", From: "ap-south"}
 	wantOutcome(t, 1)(w.nodes["eu-west"].Backend().Repair(t.Context(), op, ignoreSteps))
 	w.holds("eu-west", "ORDERS@us-east", 2100)
-	geotest.Await(t, startTimeout, damaged(0))
+	testkit.Await(t, startTimeout, damaged(0))
 	if got := w.held("eu-west"); !reflect.DeepEqual(got, right) {
 		t.Error("the rebuilt replica differs from the origin")
 	}

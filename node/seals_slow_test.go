@@ -12,19 +12,19 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
-	"geomq/geo/producers"
-	"geomq/geotest"
+	"geomq/internal/sys"
+	"geomq/internal/testkit"
 )
 
 // TestSlowSealsAreWrittenUnderSustainedLoad: sealing yields to busy producers, but only for a
-// bounded time. The test is not parallel, because producers.Busy applies to the whole process.
+// bounded time. The test is not parallel, because sys.ProducersBusy applies to the whole process.
 func TestSlowSealsAreWrittenUnderSustainedLoad(t *testing.T) {
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	id := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 	js := w.client("us-east")
 	w.holds("eu-west", id.Stream(), 0)
 
-	defer producers.Wrote(-time.Hour) // later tests start with idle producers
+	defer sys.NoteProducerWrite(-time.Hour) // later tests start with idle producers
 	var load sync.WaitGroup
 	defer load.Wait()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -36,7 +36,7 @@ func TestSlowSealsAreWrittenUnderSustainedLoad(t *testing.T) {
 	target := geo.Block(0)
 	for range 3 {
 		for _, region := range []geo.Region{"us-east", "eu-west"} {
-			geotest.Await(t, time.Minute, func(ctx context.Context) error {
+			testkit.Await(t, time.Minute, func(ctx context.Context) error {
 				log, err := w.nodes[region].Broker().Lookup(ctx, id)
 				if err != nil {
 					return err
@@ -61,7 +61,7 @@ func sustainLoad(ctx context.Context, t *testing.T, js jetstream.JetStream) {
 	ticker := time.NewTicker(10 * time.Millisecond)
 	defer ticker.Stop()
 	for {
-		producers.Wrote(time.Minute)
+		sys.NoteProducerWrite(time.Minute)
 		for range 100 {
 			if err := js.Conn().Publish("orders.created", []byte("x")); err != nil {
 				t.Error(err)

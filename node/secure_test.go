@@ -12,7 +12,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo/certs"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // With mTLS in two regions, a client with a certificate publishes through a gateway and reads in the other region. A
@@ -26,7 +26,7 @@ func TestMutualTLSRejectsClientsWithoutCertificate(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.TLS = configs.TLS{Cert: files.Cert, Key: files.Key, CA: files.CA, Verify: true}
-		c.Listen.Gateway = geotest.FreePort(t)
+		c.Listen.Gateway = testkit.FreePort(t)
 	}, "us-east", "eu-west")
 	files, err := certs.Create(dataDir, "app", nil)
 	if err != nil {
@@ -46,7 +46,7 @@ func TestMutualTLSRejectsClientsWithoutCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	reader := dial(t, west.NATS(), secure)
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		replica, err := reader.Stream(ctx, "ORDERS@us-east")
 		if err == nil && replica.CachedInfo().State.LastSeq != 1 {
 			err = fmt.Errorf("the replica ends at %d", replica.CachedInfo().State.LastSeq)

@@ -18,7 +18,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // BenchmarkReplicationLatency measures the time from an event's ack at the origin until a
@@ -26,7 +26,7 @@ import (
 func BenchmarkReplicationLatency(b *testing.B) {
 	const n, bound = 5000, 20 * time.Millisecond
 	w := newDeployment(b, nil, "us-east", "eu-west", "ap-south")
-	events := geotest.Events(b, n)
+	events := testkit.Events(b, n)
 	js := w.client("us-east")
 	if _, err := js.Publish(b.Context(), "orders.created.0", []byte("first")); err != nil {
 		b.Fatal(err)
@@ -102,7 +102,7 @@ func catchUp(t testing.TB) (bytesPerEvent, eventsPerSecond float64) {
 	w.stops["eu-west"]()
 	js := w.client("us-east")
 	var size int
-	for i, e := range geotest.Events(t, n) {
+	for i, e := range testkit.Events(t, n) {
 		size += len(e.Body)
 		if _, err := js.PublishAsync("orders.created."+fmt.Sprint(i%500), e.Body); err != nil {
 			t.Fatal(err)
@@ -116,7 +116,7 @@ func catchUp(t testing.TB) (bytesPerEvent, eventsPerSecond float64) {
 	w.start("eu-west")
 	w.await("eu-west")
 	orders := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
-	geotest.Await(t, time.Minute, func(context.Context) error {
+	testkit.Await(t, time.Minute, func(context.Context) error {
 		if l := w.linkOf("eu-west", orders); l.Applied < n {
 			if l.CreditUsed > l.Credit {
 				t.Errorf("%d bytes in flight, more than the credit of %d", l.CreditUsed, l.Credit)
@@ -146,7 +146,7 @@ func (w *deployment) linkOf(region geo.Region, log geo.CommitLog) admin.Link {
 
 // awaitAllStreaming waits until all links are streaming.
 func (w *deployment) awaitAllStreaming() {
-	geotest.Await(w.t, 2*time.Minute, func(context.Context) error {
+	testkit.Await(w.t, 2*time.Minute, func(context.Context) error {
 		for region, n := range w.nodes {
 			for _, l := range n.Links() {
 				if !streaming(l) {
@@ -210,7 +210,7 @@ func BenchmarkIdleMemory(b *testing.B) {
 			c.Logs = append(c.Logs, configs.Log{Name: geo.LogName(fmt.Sprintf("LOG%dX", i)), Topics: []geo.Topic{geo.Topic(fmt.Sprintf("log%d.>", i))}})
 		}
 	}, "us-east", "eu-west")
-	geotest.Await(b, 5*time.Minute, func(context.Context) error {
+	testkit.Await(b, 5*time.Minute, func(context.Context) error {
 		for region, n := range w.nodes {
 			for _, l := range n.Links() {
 				if l.State != admin.LinkStreaming {

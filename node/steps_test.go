@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"geomq/admin"
-	"geomq/internal/logs/steps"
+	"geomq/internal/lifecycle"
 )
 
 // An operation waits for the control log's leader and reports that. The wait is bounded, and permanent errors are not
@@ -26,7 +26,7 @@ func TestOperationWaitsForElection(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				began, reports := time.Now(), 0
-				s := steps.Steps{Report: func(admin.Step) { reports++ }}
+				s := lifecycle.Steps{Report: func(admin.Step) { reports++ }}
 				err := s.Retry(t.Context(), "decide", func(context.Context) error {
 					if time.Since(began) < c.lasts {
 						return c.err

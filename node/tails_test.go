@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"geomq/geo"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // An idle log receives a burst at full speed. At every acknowledgement, the checkpoint must reserve offsets beyond it,
@@ -33,7 +33,7 @@ func TestCheckpointStaysAheadOfBurst(t *testing.T) {
 			t.Fatalf("I2: offset %d is acknowledged, but offsets from %d would be reused", ack.Sequence, next)
 		}
 	}
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		if next := w.nodes["us-east"].NextEpochStart(orders); next < n+75_000 {
 			return fmt.Errorf("the log ends at %d, but the next epoch would start at %d", n, next)
 		}

@@ -13,7 +13,7 @@ import (
 	"geomq/client"
 	"geomq/geo/group"
 	regionstates "geomq/geo/states"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 	"geomq/node"
 )
 
@@ -31,14 +31,14 @@ func teamUserDeadLetters(t *testing.T, n *node.Node, login []nats.Option) {
 	defer member.Wait()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	cfg := client.WorkConfig{URL: n.NATS(), Group: refunds.Name, Options: login, Logger: geotest.Log(t)}
+	cfg := client.WorkConfig{URL: n.NATS(), Group: refunds.Name, Options: login, Logger: testkit.Log(t)}
 	member.Go(func() {
 		err := client.Work(ctx, cfg, func(context.Context, client.Received) error { return client.DeadLetter(errors.New(reason)) })
 		if ctx.Err() == nil {
 			t.Errorf("the member stopped: %v", err)
 		}
 	})
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		letters, err := n.Backend().DeadLetters(ctx, refunds.Name, 10)
 		if err != nil || len(letters) != 1 || letters[0].Subject != "orders.refunded.1" || letters[0].Reason != reason {
 			return fmt.Errorf("dead letters %+v, %v; want one with the reason %q", letters, err, reason)
@@ -50,7 +50,7 @@ func teamUserDeadLetters(t *testing.T, n *node.Node, login []nats.Option) {
 // teamUserChecksRegionHealth sends the request by which a client.Producer decides to fail back.
 func teamUserChecksRegionHealth(t *testing.T, n *node.Node, login []nats.Option) {
 	conn := dial(t, n.NATS(), login...).Conn()
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		reply, err := conn.RequestWithContext(ctx, regionstates.WellSubject+"us-east", nil)
 		if err == nil && string(reply.Data) != regionstates.Well {
 			err = fmt.Errorf("the health check returned %q, want %q", reply.Data, regionstates.Well)

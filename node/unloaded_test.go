@@ -15,7 +15,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // tear stops a region, truncates a file of us-east's log, removes the backup stream configurations and restarts the
@@ -46,7 +46,7 @@ func (w *deployment) restartWithout(region geo.Region, dataDir string) {
 // awaitUnloadable waits until text reports that the log cannot be loaded.
 func (w *deployment) awaitUnloadable(text func() string) {
 	w.t.Helper()
-	geotest.Await(w.t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		if got := text(); !strings.Contains(got, "JetStream can't load it") || !strings.Contains(got, "meta.inf") || !strings.Contains(got, "move") {
 			return fmt.Errorf("it says %q", got)
 		}
@@ -97,7 +97,7 @@ func TestTornReplicaConfiguration(t *testing.T) {
 // moved away.
 func TestTornOriginConfiguration(t *testing.T) {
 	t.Parallel()
-	address := geotest.FreePort(t)
+	address := testkit.FreePort(t)
 	w := newDeployment(t, func(cfg *configs.Config) {
 		if cfg.Region == "us-east" {
 			cfg.Listen.Admin = address

@@ -14,8 +14,8 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo/gateway"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // Publishes are rejected beyond max_unreplicated, unless an operator admits them, and resume when the links have caught
@@ -37,7 +37,7 @@ func TestMaxUnreplicatedRejectsPublishes(t *testing.T) {
 		return err
 	}
 	sent := 0
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		err := publish()
 		if errors.Is(err, jetstream.ErrNoStreamResponse) {
 			return nil
@@ -48,7 +48,7 @@ func TestMaxUnreplicatedRejectsPublishes(t *testing.T) {
 	if sent <= 50 {
 		t.Errorf("refused after %d entries, 50 are allowed", sent)
 	}
-	geotest.Await(t, startTimeout, func(context.Context) error { // the fence takes effect before the status shows it
+	testkit.Await(t, startTimeout, func(context.Context) error { // the fence takes effect before the status shows it
 		if l := w.log("us-east"); l.State != admin.LogFenced || !strings.Contains(l.Fenced, "max_unreplicated allows 50") {
 			return fmt.Errorf("the log is shown as %+v", l)
 		}
@@ -58,18 +58,18 @@ func TestMaxUnreplicatedRejectsPublishes(t *testing.T) {
 	if _, err := us.Admit(t.Context(), admin.AdmitOrder{Log: orders.Stream(), Seconds: 3600}, ignoreSteps); err != nil {
 		t.Fatal(err)
 	}
-	geotest.Await(t, startTimeout, func(context.Context) error { return publish() })
+	testkit.Await(t, startTimeout, func(context.Context) error { return publish() })
 	if _, err := us.Admit(t.Context(), admin.AdmitOrder{Log: orders.Stream(), Seconds: 1}, ignoreSteps); err != nil {
 		t.Fatal(err)
 	}
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		if publish() == nil {
 			return errors.New("producers are still let in")
 		}
 		return nil
 	})
 	w.start("eu-west")
-	geotest.Await(t, startTimeout, func(context.Context) error { return publish() })
+	testkit.Await(t, startTimeout, func(context.Context) error { return publish() })
 }
 
 // With action slow, a gateway delays publishes increasingly, but accepts them.
@@ -93,7 +93,7 @@ func TestMaxUnreplicatedAppliesBackpressure(t *testing.T) {
 	}
 	w.stops["eu-west"]()
 	direct := w.client("us-east")
-	geotest.Await(t, startTimeout, func(context.Context) error { // entries present at the first check count as replicated
+	testkit.Await(t, startTimeout, func(context.Context) error { // entries present at the first check count as replicated
 		if backpressure() == "" {
 			w.publish(direct, 10)
 			return errors.New("producers are not held back")
@@ -101,14 +101,14 @@ func TestMaxUnreplicatedAppliesBackpressure(t *testing.T) {
 		return nil
 	})
 	w.publish(direct, 50) // beyond the limit
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		if b := backpressure(); b != "orders.> 1s" {
 			return fmt.Errorf("the backpressure header is %q", b)
 		}
 		return nil
 	})
 	_, js := dialGateway(t, w.nodes["us-east"].Gateway())
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		began := time.Now()
 		_, err := js.Publish(ctx, "orders.x", nil)
 		if took := time.Since(began); err == nil && took < time.Second/2 {
@@ -117,7 +117,7 @@ func TestMaxUnreplicatedAppliesBackpressure(t *testing.T) {
 		return err
 	})
 	w.start("eu-west")
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		if b := backpressure(); b != "" {
 			return fmt.Errorf("other regions have caught up, but the backpressure header is still %q", b)
 		}

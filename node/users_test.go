@@ -16,7 +16,7 @@ import (
 	"geomq/admin"
 	"geomq/client"
 	"geomq/configs"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // In two regions that refuse unlisted clients, a user publishes through a gateway and with package client, and
@@ -40,7 +40,7 @@ func TestUsersFileReload(t *testing.T) {
 	w := newDeployment(t, func(c *configs.Config) {
 		c.UsersFile, c.Gossip.Key = file, "MDEyMzQ1Njc4OWFiY2RlZg=="
 		if c.Region == "us-east" {
-			c.Listen.Gateway = geotest.FreePort(t)
+			c.Listen.Gateway = testkit.FreePort(t)
 		}
 	}, "us-east", "eu-west")
 	east, gateway := w.nodes["us-east"], "nats://"+w.cfgs["us-east"].Listen.Gateway
@@ -56,7 +56,7 @@ func TestUsersFileReload(t *testing.T) {
 		t.Fatal(err)
 	}
 	replica := dial(t, w.nodes["eu-west"].NATS(), login...)
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		got, err := replica.Stream(ctx, "ORDERS@us-east")
 		if err == nil && got.CachedInfo().State.LastSeq != 2 {
 			err = fmt.Errorf("the replica ends at %d", got.CachedInfo().State.LastSeq)
@@ -72,7 +72,7 @@ func TestUsersFileReload(t *testing.T) {
 	write(ann + "  - {name: billing, password: pay me}\n")
 	awaitFinding := func(text string) {
 		t.Helper()
-		geotest.Await(t, startTimeout, func(context.Context) error {
+		testkit.Await(t, startTimeout, func(context.Context) error {
 			st := east.Backend().Local()
 			for _, found := range st.Findings {
 				if text != "" && found.Kind == admin.ProblemConfiguration && strings.Contains(found.Text, text) {

@@ -14,8 +14,8 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // readView reads the first count entries of a region's view as a plain NATS client.
@@ -25,7 +25,7 @@ func (w *deployment) readView(region geo.Region, count int) []jetstream.Msg {
 	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
 	defer cancel()
 	var consumer jetstream.Consumer
-	geotest.Await(w.t, startTimeout, func(ctx context.Context) (err error) {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) (err error) {
 		consumer, err = js.OrderedConsumer(ctx, "ORDERS@all", jetstream.OrderedConsumerConfig{FilterSubjects: []string{"orders.>"}})
 		return err
 	})
@@ -90,7 +90,7 @@ func TestViewHasEachKeyOnce(t *testing.T) {
 	w.cfgs["eu-west"].Logs[0].View = false
 	w.start("eu-west")
 	w.await("eu-west")
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		if _, err := w.client("eu-west").Stream(ctx, "ORDERS@all"); !errors.Is(err, jetstream.ErrStreamNotFound) {
 			return fmt.Errorf("the disabled view still exists: %v", err)
 		}
@@ -104,7 +104,7 @@ func (w *deployment) checkViewDeletion(t *testing.T, regions []geo.Region) {
 	wantOutcome(t, 1)(w.nodes["us-east"].Backend().Delete(t.Context(), op, ignoreSteps))
 	for _, region := range regions {
 		js := w.client(region)
-		geotest.Await(t, startTimeout, func(ctx context.Context) error {
+		testkit.Await(t, startTimeout, func(ctx context.Context) error {
 			stream, err := js.Stream(ctx, "ORDERS@all")
 			if err == nil && stream.CachedInfo().State.Msgs != 499 {
 				err = fmt.Errorf("the view of %s has %d entries", region, stream.CachedInfo().State.Msgs)
@@ -153,7 +153,7 @@ func (w *deployment) checkViewPurge(t *testing.T, regions []geo.Region) {
 func (w *deployment) awaitViewCount(regions []geo.Region, subject string, want uint64) {
 	w.t.Helper()
 	for _, region := range regions {
-		geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+		testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 			if got := w.inView(ctx, region, subject); got != want {
 				return fmt.Errorf("the view of %s has %d entries at %s, not %d", region, got, subject, want)
 			}

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/configs"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // BenchmarkViewBuild measures how fast a view is built from an existing log.
@@ -33,7 +33,7 @@ func BenchmarkViewBuild(b *testing.B) {
 	w.await("us-east")
 	began := time.Now()
 	js = w.client("us-east")
-	geotest.Await(b, 5*time.Minute, func(ctx context.Context) error {
+	testkit.Await(b, 5*time.Minute, func(ctx context.Context) error {
 		stream, err := js.Stream(ctx, "ORDERS@all")
 		if err == nil && stream.CachedInfo().State.Msgs < entries {
 			err = fmt.Errorf("%d merged", stream.CachedInfo().State.Msgs)

@@ -20,7 +20,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // withTeams returns a change that gives a node a users file. Each team has one user of the same name.
@@ -117,7 +117,7 @@ func TestApplicationsConsumeAtAMaster(t *testing.T) {
 
 func TestApplicationsConsumeAtALeafNode(t *testing.T) {
 	t.Parallel()
-	w := newDeployment(t, func(c *configs.Config) { c.Listen.Leaf = geotest.FreePort(t) }, "us-east", "eu-west")
+	w := newDeployment(t, func(c *configs.Config) { c.Listen.Leaf = testkit.FreePort(t) }, "us-east", "eu-west")
 	remote := &server.RemoteLeafOpts{URLs: []*url.URL{{Scheme: "nats-leaf", Host: w.cfgs["eu-west"].Listen.Leaf}}}
 	leaf := need(server.NewServer(&server.Options{
 		DontListen: true, NoSigs: true, NoSystemAccount: true, LeafNode: server.LeafNodeOpts{Remotes: []*server.RemoteLeafOpts{remote}},

@@ -19,7 +19,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // inbox collects the messages that an application receives. Their bodies are "REGION N".
@@ -48,7 +48,7 @@ func (in *inbox) all() []string {
 // expect waits for n messages, and checks that there is no duplicate and that each region's are in order.
 func (in *inbox) expect(t *testing.T, n int) {
 	t.Helper()
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		if got := len(in.all()); got < n {
 			return fmt.Errorf("received %d of %d messages", got, n)
 		}
@@ -74,7 +74,7 @@ func (w *deployment) publishRange(node geo.Region, subject string, first, last i
 	js := w.client(node)
 	for i := first; i <= last; i++ {
 		body := fmt.Sprint(w.cfgs[node].Region, " ", i)
-		geotest.Await(w.t, startTimeout, func(ctx context.Context) error {
+		testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 			return withShortTimeout(ctx, func(ctx context.Context) error {
 				_, err := js.Publish(ctx, subject, []byte(body), jetstream.WithMsgID(subject+body))
 				return err
@@ -85,7 +85,7 @@ func (w *deployment) publishRange(node geo.Region, subject string, first, last i
 
 func awaitMessages(t *testing.T, js jetstream.JetStream, stream string, n uint64) {
 	t.Helper()
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		s, err := js.Stream(ctx, stream)
 		if err == nil && s.CachedInfo().State.Msgs != n {
 			err = fmt.Errorf("%s has %d messages, want %d", stream, s.CachedInfo().State.Msgs, n)
@@ -327,7 +327,7 @@ func bodiesOf(msgs []jetstream.Msg) (bodies []string) {
 
 func awaitCounts(t *testing.T, c jetstream.Consumer, pending uint64, ackPending int) {
 	t.Helper()
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		info, err := c.Info(ctx)
 		if err == nil && (info.NumPending != pending || info.NumAckPending != ackPending) {
 			err = fmt.Errorf("%d pending and %d unacknowledged, want %d and %d", info.NumPending, info.NumAckPending, pending, ackPending)
@@ -350,7 +350,7 @@ func virtualCounts(t *testing.T, w *deployment, js jetstream.JetStream) {
 		need(0, m.DoubleAck(t.Context()))(t)
 	}
 	var remote jetstream.Consumer
-	geotest.Await(t, startTimeout, func(ctx context.Context) (err error) {
+	testkit.Await(t, startTimeout, func(ctx context.Context) (err error) {
 		remote, err = w.client("us-east").Consumer(ctx, "orders", "counted")
 		return err
 	})
@@ -366,7 +366,7 @@ func virtualCounts(t *testing.T, w *deployment, js jetstream.JetStream) {
 	}
 	fetchN(t, c, 2)
 	waiting := need(c.Fetch(1, jetstream.FetchMaxWait(startTimeout)))(t)
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		if info, err := c.Info(ctx); err != nil || info.NumWaiting != 1 {
 			return fmt.Errorf("the request is not waiting: %v", err)
 		}
@@ -376,7 +376,7 @@ func virtualCounts(t *testing.T, w *deployment, js jetstream.JetStream) {
 	if <-waiting.Messages(); !errors.Is(waiting.Error(), jetstream.ErrConsumerDeleted) {
 		t.Errorf("a waiting request ended with %v", waiting.Error())
 	}
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		if _, err := remote.Info(ctx); !errors.Is(err, jetstream.ErrConsumerNotFound) {
 			return fmt.Errorf("the consumer still exists in us-east: %v", err)
 		}
@@ -461,7 +461,7 @@ func virtualPushCreatedInTwoRegions(t *testing.T, w *deployment, js jetstream.Je
 	}
 	wg.Wait()
 	in.expect(t, 8)
-	geotest.Await(t, startTimeout, func(ctx context.Context) error {
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		groups, _ := w.nodes["eu-west"].Backend().Groups(ctx)
 		for _, part := range groups[slices.IndexFunc(groups, func(g admin.Group) bool { return g.Name == "raced" })].Parts {
 			if len(part.Members) != 2 {
@@ -621,14 +621,14 @@ func virtualPeriodicJob(t *testing.T, _ *deployment, js jetstream.JetStream) {
 	if run(); len(in.all()) < 4 {
 		t.Errorf("the first run received %v, want at least this region's messages", in.all())
 	}
-	geotest.Await(t, startTimeout, func(ctx context.Context) error { // no request is waiting meanwhile
+	testkit.Await(t, startTimeout, func(ctx context.Context) error { // no request is waiting meanwhile
 		remote := need(js.Consumer(ctx, "ORDERS@us-east", "periodic"))(t).CachedInfo()
 		if remote.Paused {
 			return errors.New("the work on the log of us-east has not moved to the job's region")
 		}
 		return nil
 	})
-	geotest.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(t, startTimeout, func(context.Context) error {
 		if run(); len(in.all()) < 8 {
 			return fmt.Errorf("received %v", in.all())
 		}

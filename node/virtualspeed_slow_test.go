@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // BenchmarkVirtualStream compares a durable pull consumer on ORDERS in a deployment of three regions with one on a plain
@@ -27,7 +27,7 @@ func BenchmarkVirtualStream(b *testing.B) {
 		b.Fatal("the plain server did not start")
 	}
 	sides := [2]jetstream.JetStream{dial(b, plain.ClientURL()), w.client("us-east")}
-	events := geotest.Events(b, backlog)
+	events := testkit.Events(b, backlog)
 	for _, js := range sides {
 		need(js.CreateStream(b.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}}))(b)
 		for i, e := range events {
@@ -110,7 +110,7 @@ func medianLatency(b *testing.B, js jetstream.JetStream, c jetstream.Consumer, n
 		_ = m.Ack() // a redelivery would come after the benchmark
 	}))(b).Stop()
 	var took []time.Duration
-	for _, e := range geotest.Events(b, n) {
+	for _, e := range testkit.Events(b, n) {
 		time.Sleep(time.Millisecond)
 		began := time.Now()
 		need(js.Publish(b.Context(), "orders.paced", e.Body))(b)

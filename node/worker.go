@@ -7,16 +7,14 @@ import (
 	"time"
 
 	"geomq/broker"
-	"geomq/geo/sleep"
-	"geomq/internal/control/controllog"
+	"geomq/internal/controllog"
 	"geomq/internal/groups/deadletters"
-	"geomq/internal/logadmin/queues"
 	"geomq/internal/logs"
-	"geomq/internal/logs/gate"
+	"geomq/internal/queues"
 	"geomq/internal/recovery"
 	"geomq/internal/replication"
-	"geomq/internal/replication/unreplicated"
 	"geomq/internal/status"
+	"geomq/internal/sys"
 )
 
 // worker handles one CommitLog. At the origin it recovers and seals the log, and elsewhere it replicates it. In a
@@ -28,7 +26,7 @@ type worker struct {
 	copy   *replication.Copy
 	origin *recovery.Origin
 
-	unreplicated *unreplicated.Log
+	unreplicated *replication.LagLimiter
 	statusLog    *status.Log
 
 	lifetime context.Context // cancelled when the worker is dropped
@@ -38,7 +36,7 @@ type worker struct {
 
 // problem returns why the log is not open or is stalled, or "".
 func (d *worker) problem() string {
-	if why := d.node.gate.For(gate.Rival); why != "" && d.IsOwn() {
+	if why := d.node.gate.For(logs.GateDuplicate); why != "" && d.IsOwn() {
 		return why
 	}
 	now := d.State()
@@ -120,7 +118,7 @@ func (d *worker) originConfig() broker.LogConfig {
 // whileLeading waits until this node leads the log, and then works until it loses leadership or ctx is cancelled.
 func (d *worker) whileLeading(ctx context.Context) {
 	for !d.writes(ctx) {
-		if !sleep.For(ctx, time.Second) {
+		if !sys.Sleep(ctx, time.Second) {
 			return
 		}
 	}
@@ -135,7 +133,7 @@ func (d *worker) whileLeading(ctx context.Context) {
 		defer close(done)
 		d.work(working)
 	}()
-	for d.node.cfg.Broker.Clustered() && d.writes(ctx) && !d.origin.MustReopen(ctx) && sleep.For(ctx, time.Second) {
+	for d.node.cfg.Broker.Clustered() && d.writes(ctx) && !d.origin.MustReopen(ctx) && sys.Sleep(ctx, time.Second) {
 	}
 	if d.node.cfg.Broker.Clustered() {
 		stop()

@@ -5,8 +5,8 @@ import (
 	"sync"
 
 	"geomq/geo"
-	"geomq/internal/logadmin/queues"
 	"geomq/internal/logs"
+	"geomq/internal/queues"
 	"geomq/internal/recovery"
 	"geomq/internal/status"
 )

@@ -15,9 +15,8 @@ import (
 	"time"
 
 	"geomq/configs"
-	"geomq/geo/files"
-	"geomq/geo/ports"
 	"geomq/geo/saved"
+	"geomq/internal/sys"
 )
 
 // ConfigFile returns the path at which Beside writes a region's configuration.
@@ -53,7 +52,7 @@ func Beside(ctx context.Context, dir string, r Config) (*configs.Config, []Diffe
 	cfg.Data = filepath.Join(filepath.Dir(path), "data")
 	if users, is := r.Index.Region.Files[saved.Users]; is {
 		cfg.UsersFile = filepath.Join(filepath.Dir(path), saved.Users)
-		if err := files.ReplaceSafely(cfg.UsersFile, users); err != nil {
+		if err := sys.ReplaceFileDurably(cfg.UsersFile, users); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -66,7 +65,7 @@ func Beside(ctx context.Context, dir string, r Config) (*configs.Config, []Diffe
 	if err != nil {
 		return nil, nil, err
 	}
-	return cfg, found, files.ReplaceSafely(path, text) // written last: it marks the copy as complete
+	return cfg, found, sys.ReplaceFileDurably(path, text) // written last: it marks the copy as complete
 }
 
 // key reads the gossip key at path, creating it if necessary.
@@ -81,18 +80,18 @@ func key(path string) (configs.GossipKey, error) {
 	raw := make([]byte, 32)
 	rand.Read(raw) // never fails
 	made := base64.StdEncoding.EncodeToString(raw)
-	return configs.GossipKey(made), files.ReplaceSafely(path, []byte(made))
+	return configs.GossipKey(made), sys.ReplaceFileDurably(path, []byte(made))
 }
 
 // makeStandalone removes the settings that refer to or depend on other machines.
 func makeStandalone(cfg *configs.Config, dir string) error {
 	var listen configs.Listen
 	for _, to := range []*string{&listen.NATS, &listen.Cluster, &listen.Gossip, &listen.Admin} {
-		port, err := ports.Any()
+		port, err := sys.ReserveAnyPort()
 		if err != nil {
 			return err
 		}
-		defer ports.Release(port)
+		defer sys.ReleasePort(port)
 		*to = net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
 	}
 	cfg.Listen, cfg.Advertise, cfg.TLS, cfg.Insecure = listen, configs.Advertise{}, configs.TLS{}, false

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"geomq/broker"
-	"geomq/broker/archives"
+	"geomq/broker/snapshot"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
@@ -47,14 +47,14 @@ func (r Config) compare(ctx context.Context, brokers []*broker.Broker, s *stream
 	copies := 0
 	for _, b := range brokers {
 		got, err := b.Archives().Stream(ctx, s.Team, s.Name)
-		if errors.Is(err, archives.ErrNoStream) {
+		if errors.Is(err, snapshot.ErrNoStream) {
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
 		copies++
-		expected, unexpected, err := archives.CompareSettings(s.Stream.Stream, got)
+		expected, unexpected, err := snapshot.CompareSettings(s.Stream.Stream, got)
 		if err != nil {
 			return nil, err
 		}
@@ -77,7 +77,7 @@ func (r Config) compare(ctx context.Context, brokers []*broker.Broker, s *stream
 }
 
 // compareMessages reads the backup again only if the checksums differ.
-func (r Config) compareMessages(ctx context.Context, restored *archives.Archives, s *stream) (expected, unexpected []string, err error) {
+func (r Config) compareMessages(ctx context.Context, restored *snapshot.Archives, s *stream) (expected, unexpected []string, err error) {
 	var got checksum
 	err = restored.Messages(ctx, s.Team, s.Name, s.Range(), func(m *entry.Entry) error {
 		got.add(m)

@@ -19,7 +19,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
-	"geomq/mirror/frames"
+	"geomq/internal/export"
 )
 
 func must[T any](value T, err error) T {
@@ -51,7 +51,7 @@ func (b brokerSource) Stream(ctx context.Context, s saved.Stream) (saved.Stream,
 
 func (b brokerSource) Messages(ctx context.Context, s saved.Stream, r geo.Range) (io.ReadCloser, error) {
 	var buf bytes.Buffer
-	out := frames.NewWriter(&buf)
+	out := export.NewFrameWriter(&buf)
 	if err := b.Archives().Messages(ctx, s.Team, s.Name, r, func(e *entry.Entry) error { return out.Add(e) }); err != nil {
 		return nil, err
 	}

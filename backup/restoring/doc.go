@@ -10,7 +10,7 @@
 // refused. The result becomes visible atomically, after it was compared with the backup, so an interrupted restore
 // looks empty to a node.
 //
-// A restored directory has no shutdown marker, so the node treats its logs as stale (see package geo/opening): it
+// A restored directory has no shutdown marker, so the node treats its logs as stale (see package geo/logrecovery): it
 // queries the other regions, fetches newer entries from them, and starts a new epoch that skips geo.GrowthBound
 // offsets.
 //

@@ -18,11 +18,10 @@ import (
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/files"
-	"geomq/geo/ports"
 	"geomq/geo/users"
 	"geomq/internal/checkpoint"
 	"geomq/internal/export"
+	"geomq/internal/sys"
 )
 
 var (
@@ -198,11 +197,11 @@ func (r Config) open(ctx context.Context, nodes []*configs.Config) ([]*broker.Br
 	}
 	routes := make([]string, len(nodes))
 	for i := range routes {
-		port, err := ports.Any()
+		port, err := sys.ReserveAnyPort()
 		if err != nil {
 			return nil, err
 		}
-		defer ports.Release(port)
+		defer sys.ReleasePort(port)
 		routes[i] = fmt.Sprintf("127.0.0.1:%d", port)
 	}
 	brokers, failed := make([]*broker.Broker, len(nodes)), make([]error, len(nodes))
@@ -231,12 +230,12 @@ func (r Config) commit(data, stagingPath string) error {
 		if !is {
 			continue
 		}
-		if err := files.ReplaceSafely(filepath.Join(data, name), text); err != nil {
+		if err := sys.ReplaceFileDurably(filepath.Join(data, name), text); err != nil {
 			return err
 		}
 	}
 	if err := os.Rename(filepath.Join(stagingPath, "jetstream"), filepath.Join(data, "jetstream")); err != nil {
 		return err
 	}
-	return files.Sync(data)
+	return sys.Fsync(data)
 }

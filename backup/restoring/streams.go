@@ -12,8 +12,7 @@ import (
 
 	"geomq/backup"
 	"geomq/broker"
-	"geomq/broker/archives"
-	"geomq/broker/metadata"
+	"geomq/broker/snapshot"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -28,7 +27,7 @@ const ledger = "GEOMQ-LEDGER"
 // stream is a stream of the backup while it is restored.
 type stream struct {
 	backup.Stream
-	settings *archives.Settings
+	settings *snapshot.Settings
 	// maxAge is the age limit that will apply, and expired counts the messages beyond it.
 	maxAge  time.Duration
 	expired uint64
@@ -47,7 +46,7 @@ func (r Config) streams(cfg *configs.Config, withLedger bool) (ordered []*stream
 		if s.Stream.Stream, err = withMigrationPaused(from.Stream); err != nil {
 			return nil, err
 		}
-		if s.settings, err = archives.SettingsOf(s.Stream.Stream); err != nil {
+		if s.settings, err = snapshot.SettingsOf(s.Stream.Stream); err != nil {
 			return nil, err
 		}
 		if s.maxAge = s.settings.MaxAge(); s.Role != "" {
@@ -155,7 +154,7 @@ func (r Config) messages(ctx context.Context, s *stream) iter.Seq2[*entry.Entry,
 	return func(yield func(*entry.Entry, error) bool) {
 		for m, err := range all {
 			if err == nil {
-				archives.DropSourceIdentity(m, created)
+				snapshot.DropSourceIdentity(m, created)
 			}
 			if !yield(m, err) {
 				return
@@ -198,14 +197,14 @@ func withMigrationPaused(s saved.Stream) (saved.Stream, error) {
 	if err := json.Unmarshal(s.Config, &cfg); err != nil {
 		return s, fmt.Errorf("the configuration of %s: %w", s.Name, err)
 	}
-	if err := json.Unmarshal(cfg["metadata"], &about); err != nil || about[metadata.TakingKey] == "" {
+	if err := json.Unmarshal(cfg["metadata"], &about); err != nil || about[snapshot.MigrationFenceKey] == "" {
 		return s, err
 	}
-	taken, why, err := migrate.Suspend(log.Log, about[metadata.TakenKey])
+	taken, why, err := migrate.Suspend(log.Log, about[snapshot.MigrationKey])
 	if err != nil {
 		return s, err
 	}
-	about[metadata.TakenKey], about[metadata.TakingKey] = taken, why
+	about[snapshot.MigrationKey], about[snapshot.MigrationFenceKey] = taken, why
 	cfg["metadata"], _ = json.Marshal(about) // a map of strings always marshals
 	s.Config, err = json.Marshal(cfg)
 	return s, err

@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"geomq/geo/files"
+	"geomq/internal/sys"
 )
 
 // dirStore stores each object as a file. It uses os.Root, so symbolic links cannot escape the directory.
@@ -89,7 +89,7 @@ func (f dirStore) make() error {
 	case err != nil:
 		return err
 	}
-	return files.Sync(filepath.Dir(string(f)))
+	return sys.Fsync(filepath.Dir(string(f)))
 }
 
 // rename moves a file into place, creating parent directories. It retries because a concurrent Delete may remove an

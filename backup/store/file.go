@@ -18,7 +18,7 @@ import (
 	"sync"
 	"time"
 
-	"geomq/geo/files"
+	"geomq/internal/sys"
 )
 
 // ErrFinished is returned on an attempt to write to a tar file that already holds a backup.
@@ -213,7 +213,7 @@ func (f *file) Close() error {
 	if err = errors.Join(err, f.release()); err != nil {
 		return fmt.Errorf("finish %s: %w", f.path, err)
 	}
-	return files.Sync(filepath.Dir(f.path))
+	return sys.Fsync(filepath.Dir(f.path))
 }
 
 func (f *file) checkComplete() error {

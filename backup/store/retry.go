@@ -16,7 +16,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 )
 
 // retryState tracks the requests of one call. minio-go retries those that fail; retryState spaces the retries, and ends
@@ -58,7 +58,7 @@ func (w retryTransport) RoundTrip(request *http.Request) (*http.Response, error)
 		return w.RoundTripper.RoundTrip(request)
 	}
 	if delay := t.delay(); delay > 0 {
-		sleep.For(request.Context(), delay) // if the context ends, the request fails at once
+		sys.Sleep(request.Context(), delay) // if the context ends, the request fails at once
 	}
 	began := time.Now()
 	response, err := w.RoundTripper.RoundTrip(request)

@@ -20,7 +20,7 @@ import (
 	"testing/iotest"
 	"time"
 
-	"geomq/geo/ports"
+	"geomq/internal/sys"
 )
 
 // gateway is a real S3 server that stores objects as files.
@@ -50,7 +50,7 @@ func newServer(t *testing.T) *server {
 		t.Fatalf("%v: %s", err, out)
 	}
 	s := &server{t: t, program: filepath.Join(programs, "versitygw"), files: t.TempDir()}
-	if err := ports.Addresses(&s.address); err != nil {
+	if err := sys.ReserveAddresses(&s.address); err != nil {
 		t.Fatal(err)
 	}
 	for _, dir := range []string{"buckets/backups", "about"} {

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
@@ -78,7 +78,7 @@ func (w *webIdentity) RetrieveWithCredContext(cc *credentials.CredContext) (cred
 			w.SetExpiration(value.Expiration, credentials.DefaultExpiryWindow)
 			return value, nil
 		}
-		if !transient || time.Since(began) > limit || !sleep.For(ctx, backoff(failures)) {
+		if !transient || time.Since(began) > limit || !sys.Sleep(ctx, backoff(failures)) {
 			// The cause is not wrapped, so that callers do not retry it as a failure of S3.
 			return value, fmt.Errorf("assume role %s at %s: %v", w.role, w.endpoint, err)
 		}

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"geomq/geo/files"
+	"geomq/internal/sys"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -34,7 +34,7 @@ func CopyConfiguration(data, stream string) error {
 	if err := os.MkdirAll(copies(data), 0o700); err != nil {
 		return err
 	}
-	return files.ReplaceSafely(path, meta)
+	return sys.ReplaceFileDurably(path, meta)
 }
 
 // HasCopy reports whether the copy of a stream's configuration is current.
@@ -63,8 +63,8 @@ func restoreMeta(data, stream, dir string) (bool, error) {
 	}
 	// Write the configuration first. The next start repairs a mismatched checksum, but not one that matches an empty
 	// file.
-	if err := files.ReplaceSafely(filepath.Join(dir, server.JetStreamMetaFile), meta); err != nil {
+	if err := sys.ReplaceFileDurably(filepath.Join(dir, server.JetStreamMetaFile), meta); err != nil {
 		return false, err
 	}
-	return true, files.ReplaceSafely(filepath.Join(dir, server.JetStreamMetaFileSum), []byte(sum))
+	return true, sys.ReplaceFileDurably(filepath.Join(dir, server.JetStreamMetaFileSum), []byte(sum))
 }

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/geo/files"
+	"geomq/internal/sys"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -49,7 +49,7 @@ type Flusher struct {
 func NewFlusher(data string, info *server.StreamInfo) *Flusher {
 	f := &Flusher{
 		dirs: []string{filepath.Join(Stream(data, info.Config.Name), "msgs")},
-		top:  data, Sync: files.Sync, closed: map[string]int{},
+		top:  data, Sync: sys.Fsync, closed: map[string]int{},
 	}
 	if info.Cluster != nil && info.Cluster.RaftGroup != "" {
 		f.replicated = info.Config.Replicas > 1

@@ -10,12 +10,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"geomq/geo/files"
+	"geomq/internal/sys"
 )
 
 // Another server of the cluster has the stream.
 func TestFlushWithoutLocalCopy(t *testing.T) {
-	f := &Flusher{dirs: []string{filepath.Join(t.TempDir(), "msgs")}, Sync: files.Sync, closed: map[string]int{}}
+	f := &Flusher{dirs: []string{filepath.Join(t.TempDir(), "msgs")}, Sync: sys.Fsync, closed: map[string]int{}}
 	if err := f.To(1); !errors.Is(err, ErrNoCopy) {
 		t.Errorf("got %v", err)
 	}
@@ -50,7 +50,7 @@ func TestFlushWaitsForDirectorySwap(t *testing.T) {
 				var synced []string
 				f := &Flusher{dirs: []string{msgs}, top: store, closed: map[string]int{}, Sync: func(path string) error {
 					swap()
-					err := files.Sync(path)
+					err := sys.Fsync(path)
 					if err == nil {
 						synced = append(synced, path)
 					}

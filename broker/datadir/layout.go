@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"geomq/geo/files"
+	"geomq/internal/sys"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -34,7 +34,7 @@ func Group(data, group string) string {
 func SyncConfiguration(data, stream string) error {
 	dir := Stream(data, stream)
 	for _, path := range []string{filepath.Join(dir, server.JetStreamMetaFile), filepath.Join(dir, server.JetStreamMetaFileSum), dir} {
-		if err := files.Sync(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := sys.Fsync(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

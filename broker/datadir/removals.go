@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"geomq/geo/files"
+	"geomq/internal/sys"
 )
 
 // A stream that is deleted and recreated may show its old messages. The server removes files after it has responded,
@@ -34,13 +34,13 @@ func NoteRemoval(data, stream string) error {
 		return err
 	}
 	marker := filepath.Join(removals(data), stream)
-	return errors.Join(os.WriteFile(marker, nil, 0o600), files.Sync(marker), files.Sync(removals(data)))
+	return errors.Join(os.WriteFile(marker, nil, 0o600), sys.Fsync(marker), sys.Fsync(removals(data)))
 }
 
 // ForgetRemoval deletes the marker once the stream's files are gone.
 func ForgetRemoval(data, stream string) error {
 	// The removal of the files must be durable before that of the marker.
-	if err := files.Sync(Streams(data)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := sys.Fsync(Streams(data)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	err := os.Remove(filepath.Join(removals(data), stream))

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"geomq/geo/files"
+	"geomq/internal/sys"
 
 	"github.com/minio/highwayhash"
 	"github.com/nats-io/nats-server/v2/server"
@@ -109,7 +109,7 @@ func repairStream(data, stream string) (torn *Unloaded, repaired bool, err error
 	case string(there) == sum && len(meta) > 0:
 		return nil, false, nil // the checksum matches; the server validates the content
 	case reason == "":
-		return nil, true, files.ReplaceSafely(sumFile, []byte(sum))
+		return nil, true, sys.ReplaceFileDurably(sumFile, []byte(sum))
 	case !holdsMessages(dir):
 		return nil, false, nil
 	}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/geo/files"
+	"geomq/internal/sys"
 )
 
 // With sync_interval: always, nats-server before 2.15.4 syncs a new block file but not its directory, so a power cut
@@ -189,7 +189,7 @@ func (h *dirHook) syncNewBlock() {
 // sync syncs the block directory and its ancestors up to top. The caller holds mu.
 func (h *dirHook) sync(top string) error {
 	for dir := filepath.Join(h.cfg.StoreDir, "msgs"); len(dir) >= len(top); dir = filepath.Dir(dir) {
-		if err := files.Sync(dir); err != nil && !errors.Is(err, fs.ErrNotExist) { // the stream may have been deleted
+		if err := sys.Fsync(dir); err != nil && !errors.Is(err, fs.ErrNotExist) { // the stream may have been deleted
 			return fmt.Errorf("cannot sync a directory of the message store: %w", err)
 		}
 		if dir == filepath.Dir(dir) {

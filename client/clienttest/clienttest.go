@@ -17,8 +17,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/geo/ports"
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 )
 
 // waitTimeout bounds every wait. It is generous to allow for overloaded machines.
@@ -140,7 +139,7 @@ func (d *Deployment) awaitAll(condition func(*region, context.Context) error) er
 		if unmet == nil {
 			return nil
 		}
-		if !sleep.For(ctx, 20*time.Millisecond) {
+		if !sys.Sleep(ctx, 20*time.Millisecond) {
 			return fmt.Errorf("after %s: %w", waitTimeout, unmet)
 		}
 	}
@@ -190,7 +189,7 @@ func (d *Deployment) Close() {
 		})
 	}
 	all.Wait()
-	ports.Release(d.ports...)
+	sys.ReleasePort(d.ports...)
 	d.ports = nil
 	if err := errors.Join(append(errs, os.RemoveAll(d.dir))...); err != nil {
 		d.fail(err)

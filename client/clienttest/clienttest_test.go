@@ -12,7 +12,7 @@ import (
 	"geomq/client/clienttest"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit/parallel"
 )
 
 func TestMain(m *testing.M) { parallel.Run(m, 8) }

@@ -14,13 +14,13 @@ import (
 	"geomq/client/clienttest"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // awaitGroup waits until region knows the named group, and it satisfies the condition.
 func awaitGroup(t *testing.T, d *clienttest.Deployment, region geo.Region, name string, condition func(admin.Group) bool) {
 	t.Helper()
-	geotest.Await(t, waitTimeout/2, func(ctx context.Context) error {
+	testkit.Await(t, waitTimeout/2, func(ctx context.Context) error {
 		groups, err := d.Admin(region).Groups(ctx)
 		if slices.ContainsFunc(groups, func(g admin.Group) bool { return g.Name == name && condition(g) }) {
 			return nil

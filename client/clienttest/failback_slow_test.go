@@ -14,8 +14,8 @@ import (
 	"geomq/client/clienttest"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/sleep"
-	"geomq/geotest"
+	"geomq/internal/sys"
+	"geomq/internal/testkit"
 )
 
 // groupPart returns eu-west's view of the only group's work on stream.
@@ -33,7 +33,7 @@ func groupPart(ctx context.Context, d *clienttest.Deployment, stream string) adm
 
 func awaitActiveRegion(t *testing.T, d *clienttest.Deployment, stream string, want geo.Region) {
 	t.Helper()
-	geotest.Await(t, waitTimeout, func(ctx context.Context) error {
+	testkit.Await(t, waitTimeout, func(ctx context.Context) error {
 		if got := groupPart(ctx, d, stream).Region; got != want {
 			return fmt.Errorf("%s is consumed in %q, want %s", stream, got, want)
 		}
@@ -93,7 +93,7 @@ func testFailbackUnderLoad(t *testing.T, outage time.Duration) {
 	produced := make(chan int, 1)
 	running.Go(func() {
 		n := 0
-		for sleep.For(producing, 100*time.Millisecond) {
+		for sys.Sleep(producing, 100*time.Millisecond) {
 			for _, p := range []*client.Producer{failingBack, remote} {
 				if _, err := p.Produce(ctx, client.Message{Subject: "orders.created"}); err == nil {
 					n++
@@ -105,14 +105,14 @@ func testFailbackUnderLoad(t *testing.T, outage time.Duration) {
 	awaitActiveRegion(t, d, "ORDERS@ap-south", "us-east")
 	d.Lose("us-east")
 	awaitActiveRegion(t, d, home, "eu-west")
-	sleep.For(ctx, outage)
+	sys.Sleep(ctx, outage)
 	mu.Lock()
 	restarted = time.Now()
 	mu.Unlock()
 	d.Return("us-east")
 	awaitActiveRegion(t, d, home, "us-east")
 	returned := time.Now()
-	for time.Since(returned) < observation && sleep.For(ctx, 200*time.Millisecond) {
+	for time.Since(returned) < observation && sys.Sleep(ctx, 200*time.Millisecond) {
 		if region := groupPart(ctx, d, home).Region; region != "us-east" && region != "" {
 			t.Errorf("the work moved to %s %s after it had returned", region, time.Since(returned).Round(100*time.Millisecond))
 			break
@@ -120,7 +120,7 @@ func testFailbackUnderLoad(t *testing.T, outage time.Duration) {
 	}
 	stop()
 	want := <-produced
-	geotest.Await(t, waitTimeout, func(context.Context) error {
+	testkit.Await(t, waitTimeout, func(context.Context) error {
 		mu.Lock()
 		defer mu.Unlock()
 		if len(processed) < want {

@@ -15,7 +15,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/filter"
 	"geomq/geo/group"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // startMember runs client.Work until the returned function is called or the test ends.
@@ -58,7 +58,7 @@ func produceAll(t *testing.T, url string, messages ...client.Message) {
 // awaitCommitted waits until region reports that the named group has acknowledged all of stream up to offset.
 func awaitCommitted(t *testing.T, d *clienttest.Deployment, region geo.Region, name, stream string, offset geo.Offset) {
 	t.Helper()
-	geotest.Await(t, waitTimeout/2, func(ctx context.Context) error {
+	testkit.Await(t, waitTimeout/2, func(ctx context.Context) error {
 		groups, err := d.Admin(region).Groups(ctx)
 		for _, g := range groups {
 			for _, p := range g.Parts {
@@ -165,7 +165,7 @@ func TestRetriedDeadLetterKeepsItsKeyAndPassesTheFilter(t *testing.T) {
 		retried <- r
 		return nil
 	})
-	geotest.Await(t, waitTimeout, func(ctx context.Context) error {
+	testkit.Await(t, waitTimeout, func(ctx context.Context) error {
 		if letters, err := d.Admin("us-east").DeadLetters(ctx, "BILLING", 1); len(letters) == 0 {
 			return errors.Join(errors.New("there is no dead letter"), err)
 		}

@@ -20,7 +20,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/states"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // These tests cover package client against real nodes.
@@ -76,7 +76,7 @@ func TestProducerFailsBack(t *testing.T) {
 	d.Lose("us-east")
 	produce(t, p, "orders.away")
 	produce(t, stays, "orders.away")
-	geotest.Await(t, waitTimeout, func(context.Context) error {
+	testkit.Await(t, waitTimeout, func(context.Context) error {
 		if answer := ask(t, d.URL("eu-west"), states.WellSubject+"us-east", ""); answer != "the region is down" {
 			return fmt.Errorf("eu-west says %q", answer)
 		}
@@ -158,14 +158,14 @@ func TestDeadLetterFromAMember(t *testing.T) {
 			t.Errorf("%+v, %v", letter, err)
 		}
 	}
-	geotest.Await(t, waitTimeout, func(ctx context.Context) error {
+	testkit.Await(t, waitTimeout, func(ctx context.Context) error {
 		groups, err := d.Admin("us-east").Groups(ctx)
 		if err == nil && slices.ContainsFunc(groups, func(g admin.Group) bool { return g.Name == "BILLING" && g.Parts[0].Floor < 1 }) {
 			err = fmt.Errorf("the message was not acknowledged: %+v", groups)
 		}
 		return err
 	})
-	geotest.Await(t, waitTimeout, func(context.Context) error {
+	testkit.Await(t, waitTimeout, func(context.Context) error {
 		if len(plain) < 2 {
 			return errors.New("the message was not redelivered to the group without a dead-letter log")
 		}

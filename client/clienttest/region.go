@@ -11,8 +11,8 @@ import (
 
 	"geomq/admin"
 	"geomq/configs"
-	"geomq/geo/ports"
 	"geomq/geo/states"
+	"geomq/internal/sys"
 	"geomq/node"
 )
 
@@ -40,7 +40,7 @@ func (d *Deployment) configure(cfg Config) error {
 		c := configs.Defaults()
 		c.Region, c.Regions, c.Data, c.Logs = name, cfg.Regions, filepath.Join(d.dir, string(name)), slices.Clone(cfg.Logs)
 		for _, address := range []*string{&c.Listen.NATS, &c.Listen.Cluster, &c.Listen.Gossip, &c.Listen.Admin} {
-			port, err := ports.Any()
+			port, err := sys.ReserveAnyPort()
 			if err != nil {
 				return err
 			}

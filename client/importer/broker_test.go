@@ -11,10 +11,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/client/internal/ordered"
+	"geomq/client/internal/logstream"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/ports"
+	"geomq/internal/sys"
 )
 
 const (
@@ -40,7 +40,7 @@ func newBroker(t *testing.T, users ...*server.User) *testBroker {
 	t.Helper()
 	b := &testBroker{t: t, dir: filepath.Join(t.TempDir(), "store"), users: users}
 	var err error
-	if b.port, err = ports.Any(); err != nil { // an ephemeral port could be taken while the broker is down
+	if b.port, err = sys.ReserveAnyPort(); err != nil { // an ephemeral port could be taken while the broker is down
 		t.Fatal(err)
 	}
 	b.start()
@@ -135,7 +135,7 @@ func contentsOf(t *testing.T, js jetstream.JetStream, name string) []storedMessa
 		return nil
 	}
 	var all []storedMessage
-	err = ordered.Read(ctx, js, ordered.Config{Stream: name, Until: last}, func(m ordered.Message) error {
+	err = logstream.Read(ctx, js, logstream.ReadConfig{Stream: name, Until: last}, func(m logstream.Message) error {
 		all = append(all, storedMessage{m.Offset, m.Subject(), m.Headers().Get(entry.MessageID), string(m.Data())})
 		return nil
 	})

@@ -16,7 +16,7 @@ import (
 	"geomq/client"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/refusals"
+	"geomq/internal/jserr"
 )
 
 const (
@@ -201,7 +201,7 @@ func (a *reply) read(data []byte) {
 func isPermanentRejection(err error) bool {
 	var api *jetstream.APIError
 	if errors.As(err, &api) {
-		return refusals.Of(api.Code, uint16(api.ErrorCode), api.Description) == refusals.Final
+		return jserr.Classify(api.Code, uint16(api.ErrorCode), api.Description) == jserr.Final
 	}
 	return errors.Is(err, nats.ErrMaxPayload)
 }

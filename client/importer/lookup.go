@@ -8,8 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/client/internal/form"
-	"geomq/client/internal/ordered"
+	"geomq/client/internal/logstream"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
@@ -51,9 +50,9 @@ func (l *lookup) run(ctx context.Context) error {
 	if end == 0 {
 		return nil
 	}
-	forms := form.Of(l.js, stream.CachedInfo())
-	cfg := ordered.Config{Stream: l.stream, Start: max(l.from, 1), Until: end, HeadersOnly: true, Batch: lookupBatch}
-	err = ordered.Read(ctx, l.js, cfg, func(m ordered.Message) error {
+	forms := logstream.FormOf(l.js, stream.CachedInfo())
+	cfg := logstream.ReadConfig{Stream: l.stream, Start: max(l.from, 1), Until: end, HeadersOnly: true, Batch: lookupBatch}
+	err = logstream.Read(ctx, l.js, cfg, func(m logstream.Message) error {
 		key, subject, err := idAndSubject(ctx, forms, m)
 		if err != nil {
 			return err
@@ -75,7 +74,7 @@ func (l *lookup) run(ctx context.Context) error {
 }
 
 // idAndSubject returns the message ID and subject of an entry, including one that was restored from another region.
-func idAndSubject(ctx context.Context, forms *form.Stream, m ordered.Message) (key, subject string, err error) {
+func idAndSubject(ctx context.Context, forms *logstream.Form, m logstream.Message) (key, subject string, err error) {
 	e, escaped, err := forms.Entry(ctx, m)
 	if err != nil && !errors.Is(err, entry.ErrStored) {
 		return "", "", err

@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/client"
-	"geomq/client/internal/form"
+	"geomq/client/internal/logstream"
 	"geomq/geo"
 )
 
@@ -56,14 +56,14 @@ func findTarget(ctx context.Context, nc *nats.Conn, js jetstream.JetStream, cfg 
 	t := target{name: streams[0].Config.Name, queues: map[string]geo.Offset{}}
 	for _, info := range streams {
 		c := &info.Config
-		if !captures(form.Topics(c), subject) {
+		if !captures(logstream.Topics(c), subject) {
 			return target{}, fmt.Errorf("%w: %s does not capture %s here; a log is written in its own region", ErrLog, c.Name, subject)
 		}
 		t.queues[c.Name] = geo.Offset(info.State.LastSeq)
 		t.window = c.Duplicates
 		t.limit = lineLimit(int(nc.MaxPayload()), int(c.MaxMsgSize), cfg.MaxLine)
-		if spread := form.Spread(c); spread.Several() {
-			t.name = form.LogOf(c.Name)
+		if spread := logstream.Spread(c); spread.Several() {
+			t.name = logstream.LogOf(c.Name)
 			t.keyHeader = spread.Header
 			if _, keyed := spread.Of(subject); !keyed && (cfg.Key == "" || spread.Header == "") {
 				t.window = min(t.window, keylessDedupeWindow)
@@ -97,7 +97,7 @@ func queuesFor(ctx context.Context, js jetstream.JetStream, subject string) ([]*
 	var queues []*jetstream.StreamInfo
 	all := js.ListStreams(ctx)
 	for info := range all.Info() {
-		if c := &info.Config; form.Spread(c).Several() && captures(form.Topics(c), subject) {
+		if c := &info.Config; logstream.Spread(c).Several() && captures(logstream.Topics(c), subject) {
 			queues = append(queues, info)
 		}
 	}
@@ -125,8 +125,8 @@ func (t *target) sole() bool { return len(t.queues) == 1 && len(t.previous) == 0
 
 // sameLog reports whether two streams belong to the same log, of any origin.
 func sameLog(one, other string) bool {
-	one, _, _ = strings.Cut(form.LogOf(one), "@")
-	other, _, _ = strings.Cut(form.LogOf(other), "@")
+	one, _, _ = strings.Cut(logstream.LogOf(one), "@")
+	other, _, _ = strings.Cut(logstream.LogOf(other), "@")
 	return one == other
 }
 

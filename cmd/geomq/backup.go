@@ -10,7 +10,6 @@ import (
 
 	"geomq/backup"
 	"geomq/backup/store"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 )
@@ -134,8 +133,8 @@ func (a *app) backUp(ctx context.Context, f *backupFlags, address string) error 
 		err = a.printJSON(m)
 	} else {
 		err = a.printLines(append([]string{fmt.Sprintf("%s of %s: %s in %s, %s; %s new, %s stored; %s",
-			m.ID, m.Region, plural(int(m.Messages), "message"), plural(int(m.Streams), "stream"), table.Bytes(m.Bytes), table.Bytes(m.New), table.Bytes(m.Stored),
-			table.Duration(time.Duration(m.Seconds*float64(time.Second))))}, reportLines(m.Checked)...))
+			m.ID, m.Region, plural(int(m.Messages), "message"), plural(int(m.Streams), "stream"), term.Bytes(m.Bytes), term.Bytes(m.New), term.Bytes(m.Stored),
+			term.Duration(time.Duration(m.Seconds*float64(time.Second))))}, reportLines(m.Checked)...))
 	}
 	return errors.Join(err, corruptionError(report))
 }
@@ -178,13 +177,13 @@ func newBackupList(a *app) *cobra.Command {
 				return err
 			}
 			shown := []backupSummary{}
-			t := table.New(table.Column{Title: "BACKUP"}, table.Column{Title: "REGION"}, table.Column{Title: "MESSAGES", Right: true}, table.Column{Title: "SIZE", Right: true},
-				table.Column{Title: "NEW", Right: true}, table.Column{Title: "STORED", Right: true}, table.Column{Title: "DURATION", Right: true})
+			t := term.NewTable(term.Column{Title: "BACKUP"}, term.Column{Title: "REGION"}, term.Column{Title: "MESSAGES", Right: true}, term.Column{Title: "SIZE", Right: true},
+				term.Column{Title: "NEW", Right: true}, term.Column{Title: "STORED", Right: true}, term.Column{Title: "DURATION", Right: true})
 			for _, x := range all {
 				m := summarizeBackup(x)
 				shown = append(shown, m)
-				t.Row(table.Text(m.ID), table.Text(string(m.Region)), table.Text(table.Count(m.Messages)), table.Text(table.Bytes(m.Bytes)),
-					table.Text(table.Bytes(m.New)), table.Text(table.Bytes(m.Stored)), table.Text(table.Duration(x.Ended.Sub(x.Began))))
+				t.Row(term.Text(m.ID), term.Text(string(m.Region)), term.Text(term.Count(m.Messages)), term.Text(term.Bytes(m.Bytes)),
+					term.Text(term.Bytes(m.New)), term.Text(term.Bytes(m.Stored)), term.Text(term.Duration(x.Ended.Sub(x.Began))))
 			}
 			switch {
 			case asJSON:

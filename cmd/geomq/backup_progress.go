@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"geomq/backup"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 )
 
@@ -39,9 +38,9 @@ func (b *backupBar) show(p backup.Progress) {
 	}
 	b.lastShown = now
 	total := max(p.Total, p.Messages)
-	text := fmt.Sprintf("%s %s: %s of %s messages, %s", b.action, term.Clean(p.Stream), table.Count(p.Messages), table.Count(total), table.Bytes(p.Bytes))
+	text := fmt.Sprintf("%s %s: %s of %s messages, %s", b.action, term.Clean(p.Stream), term.Count(p.Messages), term.Count(total), term.Bytes(p.Bytes))
 	if elapsed := now.Sub(b.started); elapsed > etaDelay && p.Messages > 0 {
-		text += "  ETA " + table.Duration(time.Duration(float64(elapsed)*float64(total-p.Messages)/float64(p.Messages)))
+		text += "  ETA " + term.Duration(time.Duration(float64(elapsed)*float64(total-p.Messages)/float64(p.Messages)))
 	}
 	if b.live != nil {
 		b.live.Show(text)

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/bench"
-	"geomq/cmd/geomq/internal/table"
+	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/bench"
 )
 
 type benchFlags struct {
@@ -122,10 +122,10 @@ func benchError(err error) error {
 
 // benchLines returns a table of all rounds and a summary.
 func (a *app) benchLines(r *bench.Report) []string {
-	t := table.New(
-		table.Column{Title: "ROUND TRIP"}, table.Column{Title: "ROUND", Right: true}, table.Column{Title: "SIDE"},
-		table.Column{Title: "DURATION", Right: true}, table.Column{Title: "ENTRIES/S", Right: true},
-		table.Column{Title: "CPU", Right: true}, table.Column{Title: "WIRE B/ENTRY", Right: true},
+	t := term.NewTable(
+		term.Column{Title: "ROUND TRIP"}, term.Column{Title: "ROUND", Right: true}, term.Column{Title: "SIDE"},
+		term.Column{Title: "DURATION", Right: true}, term.Column{Title: "ENTRIES/S", Right: true},
+		term.Column{Title: "CPU", Right: true}, term.Column{Title: "WIRE B/ENTRY", Right: true},
 	)
 	var results []string
 	for i := range r.Series {
@@ -135,9 +135,9 @@ func (a *app) benchLines(r *bench.Report) []string {
 			if round.WarmUp() {
 				number = "warm-up"
 			}
-			t.Row(table.Text(s.Delay.String()), table.Text(number), table.Text(round.Side), table.Text(table.Duration(round.Took)),
-				table.Text(table.Count(uint64(round.PerSecond))),
-				table.Text(table.Duration(round.Processor)), table.Text(fmt.Sprintf("%.1f", round.WirePerEntry)))
+			t.Row(term.Text(s.Delay.String()), term.Text(number), term.Text(round.Side), term.Text(term.Duration(round.Took)),
+				term.Text(term.Count(uint64(round.PerSecond))),
+				term.Text(term.Duration(round.Processor)), term.Text(fmt.Sprintf("%.1f", round.WirePerEntry)))
 		}
 		results = append(results, fmt.Sprintf("round trip %s: ratio %.2f; geomq %s; mirror %s",
 			s.Delay, s.Ratio(), benchSide(s, bench.Geomq), benchSide(s, bench.Native)))
@@ -149,7 +149,7 @@ func (a *app) benchLines(r *bench.Report) []string {
 
 func benchSide(s *bench.Series, side string) string {
 	return fmt.Sprintf("%s entries/s, %s of CPU, %.1f B on the wire each",
-		table.Count(uint64(s.PerSecond(side))), table.Duration(s.Processor(side)), s.WirePerEntry(side))
+		term.Count(uint64(s.PerSecond(side))), term.Duration(s.Processor(side)), s.WirePerEntry(side))
 }
 
 // machine describes the machine that ran the benchmark.

@@ -12,12 +12,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/bench/grow"
-	"geomq/cmd/geomq/internal/table"
+	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/bench"
 )
 
 type benchGrowFlags struct {
-	grow.Config
+	bench.GrowConfig
 	logs, regions, groups []int
 	json                  bool
 }
@@ -68,13 +68,13 @@ after Ctrl-C.`,
 type growCurve struct {
 	of     string
 	counts []int
-	points []grow.Point
+	points []bench.GrowPoint
 }
 
 func (f *benchGrowFlags) curves() (curves []growCurve) {
 	for _, c := range []growCurve{{of: "logs", counts: f.logs}, {of: "regions", counts: f.regions}, {of: "groups", counts: f.groups}} {
 		for _, n := range c.counts {
-			size := grow.Size{Regions: 2, Logs: 1}
+			size := bench.GrowSize{Regions: 2, Logs: 1}
 			switch c.of {
 			case "logs":
 				size.Logs = n
@@ -102,8 +102,8 @@ func (a *app) runBenchGrow(ctx context.Context, f *benchGrowFlags) error {
 		return err
 	}
 	f.Progress = func(line string) { a.notice("%s", line) }
-	points, err := grow.Measure(ctx, f.Config)
-	if errors.Is(err, grow.ErrConfig) {
+	points, err := bench.Grow(ctx, f.GrowConfig)
+	if errors.Is(err, bench.ErrConfig) {
 		return &usageError{err}
 	}
 	if len(points) == 0 {
@@ -122,43 +122,43 @@ func (a *app) runBenchGrow(ctx context.Context, f *benchGrowFlags) error {
 // growMeasure is one metric of a point.
 type growMeasure struct {
 	title string
-	value func(*grow.Point) float64
-	text  func(*grow.Point) string
+	value func(*bench.GrowPoint) float64
+	text  func(*bench.GrowPoint) string
 }
 
-func growTime(title string, of func(*grow.Point) time.Duration) growMeasure {
-	return growMeasure{title, func(p *grow.Point) float64 { return of(p).Seconds() }, func(p *grow.Point) string { return table.Duration(of(p)) }}
+func growTime(title string, of func(*bench.GrowPoint) time.Duration) growMeasure {
+	return growMeasure{title, func(p *bench.GrowPoint) float64 { return of(p).Seconds() }, func(p *bench.GrowPoint) string { return term.Duration(of(p)) }}
 }
 
 var growMeasures = []growMeasure{
-	growTime("START", func(p *grow.Point) time.Duration { return p.Start }),
-	growTime("CREATE", func(p *grow.Point) time.Duration { return p.Create }),
-	growTime("RESTART", func(p *grow.Point) time.Duration { return p.Restart }),
-	growTime("STATUS", func(p *grow.Point) time.Duration { return p.Status }),
-	growTime("METRICS", func(p *grow.Point) time.Duration { return p.Metrics }),
-	{"MEMORY", func(p *grow.Point) float64 { return float64(p.Memory) }, func(p *grow.Point) string { return table.Bytes(p.Memory) }},
-	{"IDLE", func(p *grow.Point) float64 { return p.Idle }, func(p *grow.Point) string { return fmt.Sprintf("%.1f %%", 100*p.Idle) }},
+	growTime("START", func(p *bench.GrowPoint) time.Duration { return p.Start }),
+	growTime("CREATE", func(p *bench.GrowPoint) time.Duration { return p.Create }),
+	growTime("RESTART", func(p *bench.GrowPoint) time.Duration { return p.Restart }),
+	growTime("STATUS", func(p *bench.GrowPoint) time.Duration { return p.Status }),
+	growTime("METRICS", func(p *bench.GrowPoint) time.Duration { return p.Metrics }),
+	{"MEMORY", func(p *bench.GrowPoint) float64 { return float64(p.Memory) }, func(p *bench.GrowPoint) string { return term.Bytes(p.Memory) }},
+	{"IDLE", func(p *bench.GrowPoint) float64 { return p.Idle }, func(p *bench.GrowPoint) string { return fmt.Sprintf("%.1f %%", 100*p.Idle) }},
 }
 
 // measures returns the metrics for which the curve has data.
 func (c *growCurve) measures() []growMeasure {
 	return slices.DeleteFunc(slices.Clone(growMeasures), func(m growMeasure) bool {
-		return !slices.ContainsFunc(c.points, func(p grow.Point) bool { return m.value(&p) > 0 })
+		return !slices.ContainsFunc(c.points, func(p bench.GrowPoint) bool { return m.value(&p) > 0 })
 	})
 }
 
 // benchGrowLines returns a table of all results and a chart for each metric.
 func (a *app) benchGrowLines(curves []growCurve) (lines []string) {
 	for _, c := range curves {
-		columns := []table.Column{{Title: strings.ToUpper(c.of), Right: true}}
+		columns := []term.Column{{Title: strings.ToUpper(c.of), Right: true}}
 		for _, m := range c.measures() {
-			columns = append(columns, table.Column{Title: m.title, Right: true})
+			columns = append(columns, term.Column{Title: m.title, Right: true})
 		}
-		t := table.New(columns...)
+		t := term.NewTable(columns...)
 		for i := range c.points {
-			row := []table.Cell{table.Text(fmt.Sprint(c.counts[i]))}
+			row := []term.Cell{term.Text(fmt.Sprint(c.counts[i]))}
 			for _, m := range c.measures() {
-				row = append(row, table.Text(m.text(&c.points[i])))
+				row = append(row, term.Text(m.text(&c.points[i])))
 			}
 			t.Row(row...)
 		}
@@ -208,7 +208,7 @@ type benchGrowPoint struct {
 	Idle    float64 `json:"idle_cores"`
 }
 
-func benchGrowDocument(points []grow.Point) map[string]any {
+func benchGrowDocument(points []bench.GrowPoint) map[string]any {
 	documents := []benchGrowPoint{}
 	for _, p := range points {
 		documents = append(documents, benchGrowPoint{

@@ -5,14 +5,14 @@ import (
 	"testing"
 	"time"
 
-	"geomq/bench/grow"
+	"geomq/internal/bench"
 )
 
 func TestBenchGrowShowsGrowthExponents(t *testing.T) {
-	point := func(logs int, start time.Duration) grow.Point {
-		return grow.Point{Size: grow.Size{Regions: 2, Logs: logs}, Start: start, Memory: 64 << 20}
+	point := func(logs int, start time.Duration) bench.GrowPoint {
+		return bench.GrowPoint{GrowSize: bench.GrowSize{Regions: 2, Logs: logs}, Start: start, Memory: 64 << 20}
 	}
-	c := growCurve{of: "logs", counts: []int{10, 100, 1000}, points: []grow.Point{point(10, time.Second), point(100, 10*time.Second), point(1000, 1000*time.Second)}}
+	c := growCurve{of: "logs", counts: []int{10, 100, 1000}, points: []bench.GrowPoint{point(10, time.Second), point(100, 10*time.Second), point(1000, 1000*time.Second)}}
 	cli := newCLI(nil)
 	if err := cli.printLines(cli.benchGrowLines([]growCurve{c, {of: "groups", counts: []int{1}}})); err != nil {
 		t.Fatal(err)

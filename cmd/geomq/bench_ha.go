@@ -11,13 +11,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/bench/ha"
-	"geomq/cmd/geomq/internal/table"
+	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
+	"geomq/internal/bench"
 )
 
 type benchHAFlags struct {
-	ha.Config
+	bench.HAConfig
 	modes []string
 	json  bool
 }
@@ -68,7 +68,7 @@ if an acknowledged message is neither in the log nor in a ledger.`,
 
 func modeNames() []string {
 	var names []string
-	for _, mode := range ha.Modes() {
+	for _, mode := range bench.HAModes() {
 		names = append(names, string(mode))
 	}
 	return names
@@ -83,8 +83,8 @@ func (a *app) runBenchHA(ctx context.Context, f *benchHAFlags) error {
 		return err
 	}
 	f.Progress = func(line string) { a.notice("%s", line) }
-	rows, err := ha.Measure(ctx, f.Config)
-	if errors.Is(err, ha.ErrConfig) {
+	rows, err := bench.HA(ctx, f.HAConfig)
+	if errors.Is(err, bench.ErrConfig) {
 		return &usageError{err}
 	}
 	if err != nil && len(rows) == 0 {
@@ -95,26 +95,26 @@ func (a *app) runBenchHA(ctx context.Context, f *benchHAFlags) error {
 	} else {
 		err = errors.Join(err, a.printLines(a.benchHALines(rows)))
 	}
-	if lost := slices.IndexFunc(rows, func(r ha.Row) bool { return r.Lost > r.Ledger }); err == nil && lost >= 0 {
+	if lost := slices.IndexFunc(rows, func(r bench.HARow) bool { return r.Lost > r.Ledger }); err == nil && lost >= 0 {
 		r := rows[lost]
 		err = fmt.Errorf("mode %s with flush %s has %d acknowledged messages that are neither in the log nor in a ledger", r.Mode, r.Flush, r.Lost-r.Ledger)
 	}
 	return err
 }
 
-func (a *app) benchHALines(rows []ha.Row) []string {
-	t := table.New(
-		table.Column{Title: "MODE"}, table.Column{Title: "FLUSH"}, table.Column{Title: "PUBLISHES/S", Right: true},
-		table.Column{Title: "AT RATE", Right: true}, table.Column{Title: "ACK P50", Right: true}, table.Column{Title: "ACK P99", Right: true},
-		table.Column{Title: "FIRST ACK", Right: true}, table.Column{Title: "MIN-MAX"}, table.Column{Title: "ALL QUEUES", Right: true},
-		table.Column{Title: "KILLS", Right: true}, table.Column{Title: "ACKED", Right: true}, table.Column{Title: "LOST", Right: true},
-		table.Column{Title: "LEDGER", Right: true},
+func (a *app) benchHALines(rows []bench.HARow) []string {
+	t := term.NewTable(
+		term.Column{Title: "MODE"}, term.Column{Title: "FLUSH"}, term.Column{Title: "PUBLISHES/S", Right: true},
+		term.Column{Title: "AT RATE", Right: true}, term.Column{Title: "ACK P50", Right: true}, term.Column{Title: "ACK P99", Right: true},
+		term.Column{Title: "FIRST ACK", Right: true}, term.Column{Title: "MIN-MAX"}, term.Column{Title: "ALL QUEUES", Right: true},
+		term.Column{Title: "KILLS", Right: true}, term.Column{Title: "ACKED", Right: true}, term.Column{Title: "LOST", Right: true},
+		term.Column{Title: "LEDGER", Right: true},
 	)
 	for _, r := range rows {
-		t.Row(table.Text(string(r.Mode)), table.Text(string(r.Flush)), table.Text(table.Count(uint64(r.PerSecond))),
-			table.Text(table.Count(uint64(r.Rate))), table.Text(table.Duration(r.P50)), table.Text(table.Duration(r.P99)), table.Text(table.Duration(ha.Median(r.FirstAcks))),
-			table.Text(table.Duration(slices.Min(r.FirstAcks))+" - "+table.Duration(slices.Max(r.FirstAcks))), table.Text(table.Duration(ha.Median(r.AllQueues))),
-			table.Text(fmt.Sprint(len(r.FirstAcks))), table.Text(table.Count(uint64(r.Acked))), table.Text(table.Count(uint64(r.Lost))), table.Text(table.Count(uint64(r.Ledger))))
+		t.Row(term.Text(string(r.Mode)), term.Text(string(r.Flush)), term.Text(term.Count(uint64(r.PerSecond))),
+			term.Text(term.Count(uint64(r.Rate))), term.Text(term.Duration(r.P50)), term.Text(term.Duration(r.P99)), term.Text(term.Duration(bench.Median(r.FirstAcks))),
+			term.Text(term.Duration(slices.Min(r.FirstAcks))+" - "+term.Duration(slices.Max(r.FirstAcks))), term.Text(term.Duration(bench.Median(r.AllQueues))),
+			term.Text(fmt.Sprint(len(r.FirstAcks))), term.Text(term.Count(uint64(r.Acked))), term.Text(term.Count(uint64(r.Lost))), term.Text(term.Count(uint64(r.Ledger))))
 	}
 	return append(t.Lines(a.out), "", machine(), "$ "+commandLine())
 }
@@ -137,13 +137,13 @@ type benchHARow struct {
 	Kills     int           `json:"kills"`
 }
 
-func benchHADocument(rows []ha.Row) map[string]any {
+func benchHADocument(rows []bench.HARow) map[string]any {
 	documents := []benchHARow{}
 	for _, r := range rows {
 		d := benchHARow{
 			Mode: r.Mode, Flush: r.Flush, PerSecond: rounded(r.PerSecond, 0), Rate: r.Rate,
-			P50: rounded(1000*r.P50.Seconds(), 3), P99: rounded(1000*r.P99.Seconds(), 3), FirstAck: rounded(ha.Median(r.FirstAcks).Seconds(), 3),
-			AllQueues: rounded(ha.Median(r.AllQueues).Seconds(), 3),
+			P50: rounded(1000*r.P50.Seconds(), 3), P99: rounded(1000*r.P99.Seconds(), 3), FirstAck: rounded(bench.Median(r.FirstAcks).Seconds(), 3),
+			AllQueues: rounded(bench.Median(r.AllQueues).Seconds(), 3),
 			Failed:    r.Failed, Acked: r.Acked, Lost: r.Lost, Ledger: r.Ledger, Kills: len(r.FirstAcks),
 		}
 		for _, took := range r.FirstAcks {

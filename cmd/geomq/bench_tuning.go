@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/bench"
-	"geomq/cmd/geomq/internal/table"
+	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/bench"
 )
 
 func newBenchTuning(a *app) *cobra.Command {
@@ -49,14 +49,14 @@ load.`,
 	return cmd
 }
 
-func tuningTable(r *bench.Report) *table.Table {
-	t := table.New(table.Column{Title: "ROUND TRIP"}, table.Column{Title: "BANDWIDTH"}, table.Column{Title: "DEFAULTS", Right: true},
-		table.Column{Title: "BEST", Right: true}, table.Column{Title: "SETTING"}, table.Column{Title: "DEFAULTS/BEST", Right: true})
+func tuningTable(r *bench.Report) *term.Table {
+	t := term.NewTable(term.Column{Title: "ROUND TRIP"}, term.Column{Title: "BANDWIDTH"}, term.Column{Title: "DEFAULTS", Right: true},
+		term.Column{Title: "BEST", Right: true}, term.Column{Title: "SETTING"}, term.Column{Title: "DEFAULTS/BEST", Right: true})
 	for i := range r.Series {
 		s := &r.Series[i]
 		best, ratio := s.Best()
-		t.Row(table.Text(s.Delay.String()), table.Text(bench.FormatBandwidth(s.Rate)), table.Text(table.Count(uint64(s.PerSecond(bench.DefaultVariant)))),
-			table.Text(table.Count(uint64(s.PerSecond(best)))), table.Text(best), table.Text(fmt.Sprintf("%.0f %%", 100*ratio)))
+		t.Row(term.Text(s.Delay.String()), term.Text(bench.FormatBandwidth(s.Rate)), term.Text(term.Count(uint64(s.PerSecond(bench.DefaultVariant)))),
+			term.Text(term.Count(uint64(s.PerSecond(best)))), term.Text(best), term.Text(fmt.Sprintf("%.0f %%", 100*ratio)))
 	}
 	return t
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 )
@@ -119,20 +118,20 @@ func (r *brokerRow) count(l *admin.Log) {
 	}
 }
 
-func brokerTable(rows []brokerRow) *table.Table {
-	t := table.New(
-		table.Column{Title: "REGION"}, table.Column{Title: "BROKER"}, table.Column{Title: "STATE"},
-		table.Column{Title: "SLAVE OF", Right: true, Spare: 2}, table.Column{Title: "NOT IN SYNC", Right: true, Spare: 1},
-		table.Column{Title: "MASTER OF"},
+func brokerTable(rows []brokerRow) *term.Table {
+	t := term.NewTable(
+		term.Column{Title: "REGION"}, term.Column{Title: "BROKER"}, term.Column{Title: "STATE"},
+		term.Column{Title: "SLAVE OF", Right: true, Spare: 2}, term.Column{Title: "NOT IN SYNC", Right: true, Spare: 1},
+		term.Column{Title: "MASTER OF"},
 	)
 	styles := map[string]term.Style{"up": term.Good, "drained": term.Warn, "silent": term.Bad}
 	for _, r := range rows {
-		master := table.None
+		master := term.None
 		if len(r.Master) > 0 {
 			master = strings.Join(r.Master, ", ")
 		}
-		t.Row(table.Text(string(r.Region)), table.Text(r.Node), table.Cell{Text: r.State, Style: styles[r.State]},
-			table.Text(fmt.Sprint(r.Slave)), table.Text(fmt.Sprint(r.Behind)), table.Text(master))
+		t.Row(term.Text(string(r.Region)), term.Text(r.Node), term.Cell{Text: r.State, Style: styles[r.State]},
+			term.Text(fmt.Sprint(r.Slave)), term.Text(fmt.Sprint(r.Behind)), term.Text(master))
 	}
 	return t
 }

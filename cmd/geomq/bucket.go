@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 )
@@ -138,9 +137,9 @@ create themselves exist in one region only; use "nats kv ls" there.`,
 	})
 }
 
-func bucketTable(st *admin.Status) *table.Table {
-	t := table.New(table.Column{Title: "BUCKET"}, table.Column{Title: "HOME"}, table.Column{Title: "HISTORY", Right: true, Spare: 1},
-		table.Column{Title: "REVISION", Right: true}, table.Column{Title: "SIZE", Right: true}, table.Column{Title: "STATE"})
+func bucketTable(st *admin.Status) *term.Table {
+	t := term.NewTable(term.Column{Title: "BUCKET"}, term.Column{Title: "HOME"}, term.Column{Title: "HISTORY", Right: true, Spare: 1},
+		term.Column{Title: "REVISION", Right: true}, term.Column{Title: "SIZE", Right: true}, term.Column{Title: "STATE"})
 	for i := range st.Buckets {
 		b := &st.Buckets[i]
 		newest := admin.BucketCopy{State: admin.BucketWaiting}
@@ -149,18 +148,18 @@ func bucketTable(st *admin.Status) *table.Table {
 				newest = c
 			}
 		}
-		t.Row(table.Text(string(b.Name)), table.Text(string(b.Home)), table.Text(fmt.Sprint(b.History)),
-			table.Text(table.Count(newest.Revision)), table.Text(table.Bytes(newest.Bytes)), bucketState(newest.State))
+		t.Row(term.Text(string(b.Name)), term.Text(string(b.Home)), term.Text(fmt.Sprint(b.History)),
+			term.Text(term.Count(newest.Revision)), term.Text(term.Bytes(newest.Bytes)), bucketState(newest.State))
 	}
 	return t
 }
 
-func bucketState(s admin.BucketState) table.Cell {
+func bucketState(s admin.BucketState) term.Cell {
 	style := term.Good
 	if s != admin.BucketOpen {
 		style = term.Warn
 	}
-	return table.Cell{Text: string(s), Style: style}
+	return term.Cell{Text: string(s), Style: style}
 }
 
 func newBucketShow(a *app) *cobra.Command {
@@ -200,12 +199,12 @@ its latest revision there.`,
 
 func bucketLines(out term.Output, b *admin.Bucket) []string {
 	lines := []string{out.Paint(term.Strong, term.Clean(fmt.Sprintf("%s, home %s, history %d, log %s", b.Name, b.Home, b.History, b.Log)))}
-	t := table.New(table.Column{Title: "  REGION"}, table.Column{Title: "STATE"}, table.Column{Title: "REVISION", Right: true},
-		table.Column{Title: "REVISIONS", Right: true, Spare: 1}, table.Column{Title: "SIZE", Right: true}, table.Column{Title: "PROBLEM"})
+	t := term.NewTable(term.Column{Title: "  REGION"}, term.Column{Title: "STATE"}, term.Column{Title: "REVISION", Right: true},
+		term.Column{Title: "REVISIONS", Right: true, Spare: 1}, term.Column{Title: "SIZE", Right: true}, term.Column{Title: "PROBLEM"})
 	copies := slices.SortedFunc(slices.Values(b.Copies), func(x, y admin.BucketCopy) int { return cmp.Compare(x.Region, y.Region) })
 	for _, c := range copies {
-		t.Row(table.Text("  "+string(c.Region)), bucketState(c.State), table.Text(table.Count(c.Revision)), table.Text(table.Count(c.Revisions)),
-			table.Text(table.Bytes(c.Bytes)), table.Text(cmp.Or(c.Problem, table.None)))
+		t.Row(term.Text("  "+string(c.Region)), bucketState(c.State), term.Text(term.Count(c.Revision)), term.Text(term.Count(c.Revisions)),
+			term.Text(term.Bytes(c.Bytes)), term.Text(cmp.Or(c.Problem, term.None)))
 	}
 	return append(lines, t.Lines(out)...)
 }

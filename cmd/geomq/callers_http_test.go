@@ -22,7 +22,7 @@ func routeLines(t *testing.T, m *goModule) (lines []string) {
 	for server, path := range map[string]string{
 		"admin":             "geomq/admin",
 		"admin/gatewayhttp": "geomq/admin/gatewayhttp",
-		"monitoring":        "geomq/broker/access",
+		"monitoring":        "geomq/broker/internal/access",
 	} {
 		m.inspect(t, path, func(node ast.Node, info *types.Info) {
 			if pattern, ok := routePattern(node, info); ok {

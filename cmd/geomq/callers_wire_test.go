@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/geo/later"
+	"geomq/geo/schedule"
 )
 
 var (
@@ -21,7 +21,7 @@ var (
 // wireLines describes the subjects and headers that clients use. Most are unexported constants, so
 // it searches the constant declarations of all packages.
 func wireLines(t *testing.T, m *goModule) (lines []string) {
-	for _, name := range []string{later.DeliverAt, later.DeliverAfter, later.DeliverOn, later.Producer, later.SayCommit, later.SayDrop, later.Origin} {
+	for _, name := range []string{schedule.DeliverAt, schedule.DeliverAfter, schedule.DeliverOn, schedule.Producer, schedule.SayCommit, schedule.SayDrop, schedule.Origin} {
 		lines = append(lines, "header "+name)
 	}
 	for path := range m.packages {

@@ -10,10 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
-	"geomq/internal/status/alerts"
+	"geomq/internal/alerts"
 )
 
 func newConfig(a *app) *cobra.Command {
@@ -167,7 +166,7 @@ func indent(text string) string { return "  " + strings.ReplaceAll(text, "\n", "
 
 // plural is e.g. "1 problem" or "3 problems".
 func plural(n int, word string) string {
-	count := table.Count(uint64(n)) + " " + word
+	count := term.Count(uint64(n)) + " " + word
 	if n == 1 {
 		return count
 	}
@@ -210,9 +209,9 @@ func newConfigReference(a *app) *cobra.Command {
 			if asJSON {
 				return a.printJSON(configs.Reference())
 			}
-			t := table.New(table.Column{Title: "FIELD"}, table.Column{Title: "DEFAULT"}, table.Column{Title: "MEANING"})
+			t := term.NewTable(term.Column{Title: "FIELD"}, term.Column{Title: "DEFAULT"}, term.Column{Title: "MEANING"})
 			for _, f := range configs.Reference() {
-				t.Row(table.Text(f.Path), table.Text(f.Default), table.Text(f.Text))
+				t.Row(term.Text(f.Path), term.Text(f.Default), term.Text(f.Text))
 			}
 			// Let long lines wrap instead of truncating them.
 			return a.printLines(t.Lines(term.Output{Writer: a.out.Writer, Colour: a.out.Colour}))

@@ -16,7 +16,7 @@ import (
 	"geomq/admin"
 	"geomq/geo/certs"
 	"geomq/geo/users"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // This must work without the CA's key.
@@ -110,7 +110,7 @@ func TestRejectedCertificateIsReportedAsSuch(t *testing.T) {
 func TestGatewayUsesTheCertificateFromTheEnvironment(t *testing.T) {
 	dir := t.TempDir()
 	node := startTLSAdmin(t, dir)
-	own := geotest.FreePort(t)
+	own := testkit.FreePort(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan result, 1)
 	go func() {

@@ -8,7 +8,7 @@ import (
 	"os"
 
 	"geomq/client"
-	"geomq/geo/files"
+	"geomq/internal/sys"
 )
 
 // loadCursor reads a file written by saveCursor. A missing file is an empty cursor.
@@ -36,7 +36,7 @@ func saveCursor(path string, cursor client.Cursor) error {
 	if err != nil {
 		return fmt.Errorf("write the cursor: %w", err)
 	}
-	if err := files.Replace(path, text); err != nil {
+	if err := sys.ReplaceFile(path, text); err != nil {
 		return fmt.Errorf("save the cursor: %w", err)
 	}
 	return nil

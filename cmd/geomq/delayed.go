@@ -11,10 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
-	"geomq/geo/later"
+	"geomq/geo/schedule"
 )
 
 func newDelayed(a *app) *cobra.Command {
@@ -63,7 +62,7 @@ contacted region has; for other logs, use --admin with a node that has them.`,
 			}
 			lines := delayedTable(list.Messages).Lines(a.out)
 			if more := list.Waiting - len(list.Messages); more > 0 {
-				lines = append(lines, fmt.Sprintf("and %s more", table.Count(uint64(more))))
+				lines = append(lines, fmt.Sprintf("and %s more", term.Count(uint64(more))))
 			}
 			return a.printLines(lines)
 		},
@@ -73,14 +72,14 @@ contacted region has; for other logs, use --admin with a node that has them.`,
 	return cmd
 }
 
-func delayedTable(messages []admin.DelayedMessage) *table.Table {
-	t := table.New(table.Column{Title: "MESSAGE"}, table.Column{Title: "SUBJECT", Spare: 1}, table.Column{Title: "DUE"})
+func delayedTable(messages []admin.DelayedMessage) *term.Table {
+	t := term.NewTable(term.Column{Title: "MESSAGE"}, term.Column{Title: "SUBJECT", Spare: 1}, term.Column{Title: "DUE"})
 	for _, m := range messages {
 		due := formatTime(m.Due)
 		if m.Producer != "" {
 			due = "when " + m.Producer + " commits"
 		}
-		t.Row(table.Text(fmt.Sprintf("%s/%d", m.Log, m.Offset)), table.Text(m.Subject), table.Text(due))
+		t.Row(term.Text(fmt.Sprintf("%s/%d", m.Log, m.Offset)), term.Text(m.Subject), term.Text(due))
 	}
 	return t
 }
@@ -129,11 +128,11 @@ func (s delayedState) text() string {
 		return "pending until " + formatTime(s.Due)
 	}
 	return map[string]string{
-		"waits":               "is about to be sent or dropped",
-		string(later.Sent):    "was sent",
-		string(later.Dropped): "was dropped",
-		string(later.Lapsed):  "became a dead letter",
-		"ended":               "is no longer pending",
+		"waits":                  "is about to be sent or dropped",
+		string(schedule.Sent):    "was sent",
+		string(schedule.Dropped): "was dropped",
+		string(schedule.Lapsed):  "became a dead letter",
+		"ended":                  "is no longer pending",
 	}[s.State]
 }
 
@@ -159,7 +158,7 @@ MESSAGE is an ID from "geomq delayed ls".`,
 			if err != nil {
 				return err
 			}
-			subject, ok := later.Subject(e.Subject)
+			subject, ok := schedule.Subject(e.Subject)
 			if !ok {
 				return fmt.Errorf("%w: %s is not a delayed message", admin.ErrNotFound, args[0])
 			}

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"geomq/geotest"
-	"geomq/geotest/parallel"
 	"geomq/internal/doctor"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
 )
 
 // TestDoctor checks a node that is about to join a running region. Its files come from `geomq init`. The test
@@ -49,9 +49,9 @@ func TestDoctor(t *testing.T) {
 	}
 	expect(exitOK, "no gossip response from 127.0.0.22", "run this again when one has started")
 
-	geotest.Start(t, "server", "-c", filepath.Join(dir, "eu-west-1", "geomq.yaml"), "--data", filepath.Join(t.TempDir(), "eu-west-1"))
+	testkit.Start(t, "server", "-c", filepath.Join(dir, "eu-west-1", "geomq.yaml"), "--data", filepath.Join(t.TempDir(), "eu-west-1"))
 	both := "eu-west/eu-west-1 and this node reach each other on all ports"
-	geotest.Await(t, time.Minute, func(ctx context.Context) error {
+	testkit.Await(t, time.Minute, func(ctx context.Context) error {
 		if r := c.run(ctx, "doctor", file, "--data", data); !strings.Contains(r.out, both) {
 			return fmt.Errorf("%+v", r)
 		}
@@ -68,15 +68,15 @@ func TestDoctor(t *testing.T) {
 	expect(exitFailed, "(listen.nats) is in use by another process: find it with ss", "untried  others         could not check whether eu-west/eu-west-1 reaches this node: listen for NATS")
 	taken.Close()
 
-	geotest.Start(t, "server", "-c", file, "--data", data)
-	geotest.Await(t, time.Minute, func(ctx context.Context) error { // wait first, or doctor would bind the node's ports
+	testkit.Start(t, "server", "-c", file, "--data", data)
+	testkit.Await(t, time.Minute, func(ctx context.Context) error { // wait first, or doctor would bind the node's ports
 		conn, err := net.Dial("tcp", fmt.Sprintf("127.0.0.21:%d", port+4078))
 		if err == nil {
 			conn.Close()
 		}
 		return err
 	})
-	geotest.Await(t, time.Minute, func(ctx context.Context) error {
+	testkit.Await(t, time.Minute, func(ctx context.Context) error {
 		r := c.run(ctx, "doctor", "-c", file, "--data", data, "--json")
 		var reported struct {
 			OK     bool

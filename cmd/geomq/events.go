@@ -14,7 +14,7 @@ import (
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 )
 
 const (
@@ -170,7 +170,7 @@ func (a *app) followEvents(ctx context.Context, d *deployment, f *eventFlags, q 
 			}
 			unreachable = true
 			d = a.findAnother(ctx, f.connectionFlags, d)
-			sleep.For(ctx, a.tick)
+			sys.Sleep(ctx, a.tick)
 			continue
 		case err != nil:
 			return err

@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/admin/gatewayhttp"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
 	"geomq/geo/gateway"
@@ -56,15 +55,15 @@ func (a *app) gatewayLines(st *gateway.Status) []string {
 	if st.Remark != "" {
 		lines = append(lines, a.out.Paint(term.Warn, "! "+term.Clean(st.Remark)))
 	}
-	t := table.New(
-		table.Column{Title: "BACKEND"}, table.Column{Title: "REGION"}, table.Column{Title: "STATE"},
-		table.Column{Title: "CLIENTS", Right: true}, table.Column{Title: "RTT", Right: true, Spare: 1},
-		table.Column{Title: "SINCE", Right: true, Spare: 2}, table.Column{Title: "REASON", Spare: 3},
+	t := term.NewTable(
+		term.Column{Title: "BACKEND"}, term.Column{Title: "REGION"}, term.Column{Title: "STATE"},
+		term.Column{Title: "CLIENTS", Right: true}, term.Column{Title: "RTT", Right: true, Spare: 1},
+		term.Column{Title: "SINCE", Right: true, Spare: 2}, term.Column{Title: "REASON", Spare: 3},
 	)
 	for _, b := range st.Backends {
-		t.Row(table.Text(b.Name), table.Text(string(b.Region)), table.Text(string(b.State)), table.Text(fmt.Sprint(b.Connections)),
-			table.Text(table.Duration(time.Duration(b.RoundTrip*float64(time.Millisecond)))),
-			table.Text(table.Since(b.Since, a.now())), table.Text(b.Why))
+		t.Row(term.Text(b.Name), term.Text(string(b.Region)), term.Text(string(b.State)), term.Text(fmt.Sprint(b.Connections)),
+			term.Text(term.Duration(time.Duration(b.RoundTrip*float64(time.Millisecond)))),
+			term.Text(term.Since(b.Since, a.now())), term.Text(b.Why))
 	}
 	return append(lines, t.Lines(a.out)...)
 }

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"geomq/geo/gateway"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // fakeNATSServer sends INFO and replies to PING, which is enough for a gateway's health check.
@@ -98,7 +98,7 @@ func until(t *testing.T, condition func() error) {
 }
 
 func TestAGatewayRunsShowsItsStatusAndStops(t *testing.T) {
-	server, listen, admin := fakeNATSServer(t), geotest.FreePort(t), geotest.FreePort(t)
+	server, listen, admin := fakeNATSServer(t), testkit.FreePort(t), testkit.FreePort(t)
 	stop := startGateway(t, "--backend", "us-east=nats://"+server+",name=one", "--backend", "eu-west=nats://127.0.0.1:1,name=two",
 		"--region", "us-east", "--listen", listen, "--admin", admin)
 	var st gateway.Status

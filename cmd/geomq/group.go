@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -190,9 +189,9 @@ func (a *app) groups(ctx context.Context, f *groupFlags) ([]admin.Group, error) 
 	return queryAny(ctx, d, func(n *admin.Client) ([]admin.Group, error) { return n.Groups(ctx) })
 }
 
-func groupTable(groups []admin.Group) *table.Table {
-	t := table.New(table.Column{Title: "GROUP"}, table.Column{Title: "TOPIC"}, table.Column{Title: "SCOPE"},
-		table.Column{Title: "LOGS", Right: true, Spare: 2}, table.Column{Title: "LAG", Right: true}, table.Column{Title: "MEMBERS"})
+func groupTable(groups []admin.Group) *term.Table {
+	t := term.NewTable(term.Column{Title: "GROUP"}, term.Column{Title: "TOPIC"}, term.Column{Title: "SCOPE"},
+		term.Column{Title: "LOGS", Right: true, Spare: 2}, term.Column{Title: "LAG", Right: true}, term.Column{Title: "MEMBERS"})
 	for i := range groups {
 		g := &groups[i]
 		var logs []string
@@ -200,36 +199,36 @@ func groupTable(groups []admin.Group) *table.Table {
 		for _, p := range g.Parts {
 			logs, members = append(logs, p.Log), append(members, p.Members...)
 		}
-		t.Row(table.Text(g.Name), table.Text(string(g.Topic)), table.Text(string(g.Scope)),
-			table.Text(fmt.Sprint(len(sortedUnique(logs)))), lagCell(g.Parts...), membersCell(members))
+		t.Row(term.Text(g.Name), term.Text(string(g.Topic)), term.Text(string(g.Scope)),
+			term.Text(fmt.Sprint(len(sortedUnique(logs)))), lagCell(g.Parts...), membersCell(members))
 	}
 	return t
 }
 
 // lagCell shows the backlog of parts, with a question mark if it may be larger.
-func lagCell(parts ...admin.GroupPart) table.Cell {
+func lagCell(parts ...admin.GroupPart) term.Cell {
 	left, known := uint64(0), len(parts) > 0
 	for _, p := range parts {
 		left, known = left+p.Left, known && p.LeftUnknown == ""
 	}
 	switch {
 	case known:
-		return table.Text(table.Count(left))
+		return term.Text(term.Count(left))
 	case left == 0:
-		return table.Cell{Text: "?", Style: term.Warn}
+		return term.Cell{Text: "?", Style: term.Warn}
 	}
-	return table.Cell{Text: table.Count(left) + "+?", Style: term.Warn}
+	return term.Cell{Text: term.Count(left) + "+?", Style: term.Warn}
 }
 
-func membersCell(members []geo.Region) table.Cell {
+func membersCell(members []geo.Region) term.Cell {
 	var names []string
 	for _, m := range members {
 		names = append(names, string(m))
 	}
 	if len(names) == 0 {
-		return table.Cell{Text: "none", Style: term.Warn}
+		return term.Cell{Text: "none", Style: term.Warn}
 	}
-	return table.Text(strings.Join(sortedUnique(names), " "))
+	return term.Text(strings.Join(sortedUnique(names), " "))
 }
 
 func newGroupShow(a *app) *cobra.Command {
@@ -278,20 +277,20 @@ func groupLines(out term.Output, g *admin.Group) []string {
 		out.Paint(term.Strong, term.Clean(fmt.Sprintf("%s consumes %s, scope %s", g.Name, g.Topic, g.Scope))),
 		term.Clean("  " + groupSettings(g)),
 	}
-	t := table.New(table.Column{Title: "  LOG"}, table.Column{Title: "REGION"}, table.Column{Title: "COMMITTED", Right: true},
-		table.Column{Title: "AHEAD", Right: true, Spare: 2}, table.Column{Title: "LAG", Right: true},
-		table.Column{Title: "FAILOVERS", Right: true, Spare: 3}, table.Column{Title: "MEMBERS", Spare: 1})
+	t := term.NewTable(term.Column{Title: "  LOG"}, term.Column{Title: "REGION"}, term.Column{Title: "COMMITTED", Right: true},
+		term.Column{Title: "AHEAD", Right: true, Spare: 2}, term.Column{Title: "LAG", Right: true},
+		term.Column{Title: "FAILOVERS", Right: true, Spare: 3}, term.Column{Title: "MEMBERS", Spare: 1})
 	for _, p := range g.Parts {
-		t.Row(table.Text("  "+p.Log), table.Text(string(p.Region)), table.Text(table.Count(p.Floor)), table.Text(table.Count(p.Above)),
-			lagCell(p), table.Text(table.Count(p.Turn)), membersCell(p.Members))
+		t.Row(term.Text("  "+p.Log), term.Text(string(p.Region)), term.Text(term.Count(p.Floor)), term.Text(term.Count(p.Above)),
+			lagCell(p), term.Text(term.Count(p.Turn)), membersCell(p.Members))
 	}
 	lines = append(lines, t.Lines(out)...)
 	for _, p := range g.Parts {
 		if p.Repeats > 0 {
-			lines = append(lines, term.Clean(fmt.Sprintf("  %s messages of %s were skipped as duplicates of messages in another region's log", table.Count(p.Repeats), p.Log)))
+			lines = append(lines, term.Clean(fmt.Sprintf("  %s messages of %s were skipped as duplicates of messages in another region's log", term.Count(p.Repeats), p.Log)))
 		}
 		if p.Twice > 0 {
-			lines = append(lines, term.Clean(fmt.Sprintf("  %s messages of %s were processed twice: a region that was declared down had also processed them", table.Count(p.Twice), p.Log)))
+			lines = append(lines, term.Clean(fmt.Sprintf("  %s messages of %s were processed twice: a region that was declared down had also processed them", term.Count(p.Twice), p.Log)))
 		}
 		if p.WaitsFor != "" {
 			lines = append(lines, term.Clean(fmt.Sprintf("  %s waits until %s is finished, to preserve order", p.Log, p.WaitsFor)))

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
-	"geomq/cmd/geomq/internal/table"
+	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 )
 
@@ -62,13 +62,13 @@ position of each, its source, and the region in which it failed.`, deadPage),
 	return cmd
 }
 
-func deadTable(letters []admin.DeadLetter) *table.Table {
-	t := table.New(table.Column{Title: "DEAD LETTER"}, table.Column{Title: "FROM"}, table.Column{Title: "SUBJECT", Spare: 1},
-		table.Column{Title: "FAILED IN"}, table.Column{Title: "TIME", Spare: 3}, table.Column{Title: "DELIVERIES", Right: true, Spare: 2},
-		table.Column{Title: "REASON", Spare: 1})
+func deadTable(letters []admin.DeadLetter) *term.Table {
+	t := term.NewTable(term.Column{Title: "DEAD LETTER"}, term.Column{Title: "FROM"}, term.Column{Title: "SUBJECT", Spare: 1},
+		term.Column{Title: "FAILED IN"}, term.Column{Title: "TIME", Spare: 3}, term.Column{Title: "DELIVERIES", Right: true, Spare: 2},
+		term.Column{Title: "REASON", Spare: 1})
 	for _, l := range letters {
-		t.Row(table.Text(fmt.Sprintf("%s/%d", l.Log, l.Offset)), table.Text(l.From), table.Text(l.Subject), table.Text(string(l.Region)),
-			table.Text(formatTime(l.Time)), table.Text(fmt.Sprint(l.Deliveries)), table.Text(fmt.Sprintf("%.40s", cmp.Or(l.Reason, "no deliveries left"))))
+		t.Row(term.Text(fmt.Sprintf("%s/%d", l.Log, l.Offset)), term.Text(l.From), term.Text(l.Subject), term.Text(string(l.Region)),
+			term.Text(formatTime(l.Time)), term.Text(fmt.Sprint(l.Deliveries)), term.Text(fmt.Sprintf("%.40s", cmp.Or(l.Reason, "no deliveries left"))))
 	}
 	return t
 }

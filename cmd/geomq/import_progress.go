@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"geomq/client/importer"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 )
 
@@ -76,13 +75,13 @@ func progressText(p importer.Progress, elapsed time.Duration, withBar bool) stri
 	case p.Waiting > 0:
 		parts = append(parts, waitingText(p))
 	case ok:
-		parts = append(parts, "ETA "+table.Duration(left))
+		parts = append(parts, "ETA "+term.Duration(left))
 	}
 	return strings.Join(parts, "  ")
 }
 
 func waitingText(p importer.Progress) string {
-	text := "no progress for " + table.Duration(p.Waiting)
+	text := "no progress for " + term.Duration(p.Waiting)
 	if p.Trouble != nil {
 		text += ": " + term.Clean(p.Trouble.Error())
 	}
@@ -96,7 +95,7 @@ func bar(done, total int64) string {
 
 // amount formats the progress in the unit of the phase.
 func amount(p importer.Progress) string {
-	unit := func(n int64) string { return table.Bytes(uint64(max(n, 0))) }
+	unit := func(n int64) string { return term.Bytes(uint64(max(n, 0))) }
 	if p.Phase == importer.Searching {
 		unit = func(n int64) string { return thousands(int(n)) }
 	}

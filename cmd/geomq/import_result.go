@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"geomq/client/importer"
-	"geomq/cmd/geomq/internal/table"
+	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 )
 
@@ -58,6 +58,6 @@ func causes(r *importer.Result) []string {
 	return texts
 }
 
-func thousands(n int) string { return table.Count(uint64(max(n, 0))) }
+func thousands(n int) string { return term.Count(uint64(max(n, 0))) }
 
-func seconds(d time.Duration) string { return table.Duration(d) }
+func seconds(d time.Duration) string { return term.Duration(d) }

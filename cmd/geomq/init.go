@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
 	"geomq/configs/layout"
@@ -133,13 +132,13 @@ func (a *app) writeLayout(w *initFlags, existing []*configs.Config) error {
 
 // layoutLines returns the nodes, the ports and the next steps.
 func (a *app) layoutLines(w *initFlags, plan *layout.Plan) []string {
-	t := table.New(table.Column{Title: "NODE"}, table.Column{Title: "HOST"}, table.Column{Title: "COPY TO ITS /etc/geomq"})
+	t := term.NewTable(term.Column{Title: "NODE"}, term.Column{Title: "HOST"}, term.Column{Title: "COPY TO ITS /etc/geomq"})
 	for _, n := range plan.Nodes() {
 		dir := "unchanged"
 		if n.New {
 			dir = filepath.Join(w.dir, n.Name)
 		}
-		t.Row(table.Text(n.Name), table.Text(n.Host), table.Text(dir))
+		t.Row(term.Text(n.Name), term.Text(n.Host), term.Text(dir))
 	}
 	untruncated := term.Output{Writer: a.out.Writer, Colour: a.out.Colour} // users copy these paths
 	lines := append(t.Lines(untruncated), "")

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 func TestSetupGuideErrorsMatchTheOutput(t *testing.T) {
@@ -108,7 +108,7 @@ func checkAsOtherUser(t *testing.T, node, file string) result {
 		}
 	}
 	program := filepath.Join(dir, "geomq")
-	text, err := os.ReadFile(geotest.Binary(t))
+	text, err := os.ReadFile(testkit.Binary(t))
 	if err = errors.Join(err, os.CopyFS(dir, os.DirFS(node)), os.Chmod(dir, 0o755)); err != nil {
 		t.Fatal(err)
 	}

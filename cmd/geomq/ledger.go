@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 )
@@ -161,25 +160,25 @@ func readLedger(ctx context.Context, d *deployment, region geo.Region, q admin.L
 	}
 }
 
-func ledgerTable(records []admin.LedgerRecord) *table.Table {
-	t := table.New(
-		table.Column{Title: "ID"}, table.Column{Title: "LEDGER OF"}, table.Column{Title: "WRITTEN", Spare: 2}, table.Column{Title: "FOUND", Spare: 5},
-		table.Column{Title: "SUBJECT"}, table.Column{Title: "SIZE", Right: true, Spare: 4}, table.Column{Title: "KEY", Spare: 6},
-		table.Column{Title: "REPUBLISHED"}, table.Column{Title: "REASON", Spare: 1},
+func ledgerTable(records []admin.LedgerRecord) *term.Table {
+	t := term.NewTable(
+		term.Column{Title: "ID"}, term.Column{Title: "LEDGER OF"}, term.Column{Title: "WRITTEN", Spare: 2}, term.Column{Title: "FOUND", Spare: 5},
+		term.Column{Title: "SUBJECT"}, term.Column{Title: "SIZE", Right: true, Spare: 4}, term.Column{Title: "KEY", Spare: 6},
+		term.Column{Title: "REPUBLISHED"}, term.Column{Title: "REASON", Spare: 1},
 	)
 	for _, r := range records {
-		t.Row(table.Text(r.ID), table.Text(ledgerRefOf(r).String()), table.Text(formatTime(r.Time)), table.Text(formatTime(r.Found)),
-			table.Text(r.Subject), table.Text(table.Bytes(r.Size)), table.Text(r.Key), republishedCell(r.Again), table.Text(r.Reason))
+		t.Row(term.Text(r.ID), term.Text(ledgerRefOf(r).String()), term.Text(formatTime(r.Time)), term.Text(formatTime(r.Found)),
+			term.Text(r.Subject), term.Text(term.Bytes(r.Size)), term.Text(r.Key), republishedCell(r.Again), term.Text(r.Reason))
 	}
 	return t
 }
 
 // republishedCell shows where a record was republished, e.g. "ORDERS@eu-west/1/1204".
-func republishedCell(again *admin.Republished) table.Cell {
+func republishedCell(again *admin.Republished) term.Cell {
 	if again == nil {
-		return table.Cell{Text: "no", Style: term.Warn}
+		return term.Cell{Text: "no", Style: term.Warn}
 	}
-	return table.Cell{Text: again.As, Style: term.Good}
+	return term.Cell{Text: again.As, Style: term.Good}
 }
 
 // ledgerIDs validates IDs of the form "<stream>/<epoch>/<offset>", optionally followed by a digest prefix.

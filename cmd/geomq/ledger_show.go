@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 )
 
@@ -101,7 +100,7 @@ func findLedgerEntry(ctx context.Context, d *deployment, region, id string) (adm
 func ledgerSheet(out term.Output, e *admin.LedgerEntry) []string {
 	s := newSheet(out)
 	s.title(term.Strong, "%s in the ledger of %s", e.ID, ledgerRefOf(e.LedgerRecord))
-	s.pair("position", "offset %s of %s, epoch %d", table.Count(e.Offset), e.Log, e.Epoch)
+	s.pair("position", "offset %s of %s, epoch %d", term.Count(e.Offset), e.Log, e.Epoch)
 	s.pair("found", "%s", formatTime(e.Found))
 	s.pair("reason", "%s", e.Reason)
 	s.pair("written", "%s", formatTime(e.Time))
@@ -114,7 +113,7 @@ func ledgerSheet(out term.Output, e *admin.LedgerEntry) []string {
 	}
 	s.pair("header", "%s", bytesText(e.Entry.Header))
 	s.pair("body", "%s", bytesText(e.Entry.Body))
-	s.pair("body size", "%s", table.Bytes(uint64(len(e.Entry.Body))))
+	s.pair("body size", "%s", term.Bytes(uint64(len(e.Entry.Body))))
 	s.pair("digest", "%s", e.Entry.Digest)
 	return s.end()
 }
@@ -134,7 +133,7 @@ func bytesText(data []byte) string {
 // formatTime formats t to the second, or returns None if it is zero.
 func formatTime(t time.Time) string {
 	if t.IsZero() {
-		return table.None
+		return term.None
 	}
 	return t.UTC().Format(time.RFC3339)
 }

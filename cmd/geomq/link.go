@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 )
 
@@ -49,8 +48,8 @@ except with --json.`,
 	return link
 }
 
-func linkTable(st *admin.Status) *table.Table {
-	columns := []table.Column{
+func linkTable(st *admin.Status) *term.Table {
+	columns := []term.Column{
 		{Title: "LOG"}, {Title: "FROM"}, {Title: "TO"}, {Title: "STATE"},
 		{Title: "LAG", Right: true}, {Title: "AGE", Right: true, Spare: 1}, {Title: "BYTES", Right: true, Spare: 5},
 		{Title: "APPLIED", Right: true, Spare: 2}, {Title: "HEAD", Right: true, Spare: 6},
@@ -61,16 +60,16 @@ func linkTable(st *admin.Status) *table.Table {
 	const missingAt = 4
 	anyMissing := slices.ContainsFunc(st.Links, func(l admin.Link) bool { return len(l.Missing) > 0 })
 	if anyMissing {
-		columns = slices.Insert(columns, missingAt, table.Column{Title: "MISSING"})
+		columns = slices.Insert(columns, missingAt, term.Column{Title: "MISSING"})
 	}
-	t := table.New(columns...)
+	t := term.NewTable(columns...)
 	for _, l := range sortedLinks(st.Links) {
-		cells := []table.Cell{table.Text(st.StreamOf(l)), table.Text(string(l.From)), table.Text(string(l.To)), linkState(l),
-			lag(table.CountOr(l.LagEntries)), lag(lagAge(&l)), lag(table.BytesOr(l.LagBytes)),
-			table.Text(table.Count(l.Applied)), table.Text(table.Count(l.Head)),
-			table.Text(rtt(l)), table.Text(table.Count(l.Entries)),
-			table.Text(table.Bytes(l.WireBytes)), table.Text(ratio(l)),
-			table.Text(table.Count(l.Resent)), table.Text(table.Count(l.Reconnects))}
+		cells := []term.Cell{term.Text(st.StreamOf(l)), term.Text(string(l.From)), term.Text(string(l.To)), linkState(l),
+			lag(term.CountOr(l.LagEntries)), lag(lagAge(&l)), lag(term.BytesOr(l.LagBytes)),
+			term.Text(term.Count(l.Applied)), term.Text(term.Count(l.Head)),
+			term.Text(rtt(l)), term.Text(term.Count(l.Entries)),
+			term.Text(term.Bytes(l.WireBytes)), term.Text(ratio(l)),
+			term.Text(term.Count(l.Resent)), term.Text(term.Count(l.Reconnects))}
 		if anyMissing {
 			cells = slices.Insert(cells, missingAt, missing(l))
 		}
@@ -80,15 +79,15 @@ func linkTable(st *admin.Status) *table.Table {
 }
 
 // linkSummary is the table of links within `geomq status`.
-func linkSummary(st *admin.Status) *table.Table {
-	t := table.New(
-		table.Column{Title: "LINK"}, table.Column{Title: "FROM"}, table.Column{Title: "TO"}, table.Column{Title: "STATE"},
-		table.Column{Title: "LAG", Right: true}, table.Column{Title: "AGE", Right: true, Spare: 2},
-		table.Column{Title: "APPLIED", Right: true, Spare: 3},
+func linkSummary(st *admin.Status) *term.Table {
+	t := term.NewTable(
+		term.Column{Title: "LINK"}, term.Column{Title: "FROM"}, term.Column{Title: "TO"}, term.Column{Title: "STATE"},
+		term.Column{Title: "LAG", Right: true}, term.Column{Title: "AGE", Right: true, Spare: 2},
+		term.Column{Title: "APPLIED", Right: true, Spare: 3},
 	)
 	for _, l := range sortedLinks(st.Links) {
-		t.Row(table.Text(st.StreamOf(l)), table.Text(string(l.From)), table.Text(string(l.To)), linkState(l),
-			lag(table.CountOr(l.LagEntries)), lag(lagAge(&l)), table.Text(table.Count(l.Applied)))
+		t.Row(term.Text(st.StreamOf(l)), term.Text(string(l.From)), term.Text(string(l.To)), linkState(l),
+			lag(term.CountOr(l.LagEntries)), lag(lagAge(&l)), term.Text(term.Count(l.Applied)))
 	}
 	return t
 }
@@ -103,7 +102,7 @@ func sortedLinks(links []admin.Link) []admin.Link {
 	return sorted
 }
 
-func linkState(l admin.Link) table.Cell {
+func linkState(l admin.Link) term.Cell {
 	style := term.Warn
 	switch l.State {
 	case admin.LinkStreaming:
@@ -111,36 +110,36 @@ func linkState(l admin.Link) table.Cell {
 	case admin.LinkHalted:
 		style = term.Bad
 	}
-	return table.Cell{Text: string(l.State), Style: style}
+	return term.Cell{Text: string(l.State), Style: style}
 }
 
 // lag highlights an unknown value.
-func lag(text string) table.Cell {
-	if text == table.Unknown {
-		return table.Cell{Text: text, Style: term.Warn}
+func lag(text string) term.Cell {
+	if text == term.Unknown {
+		return term.Cell{Text: text, Style: term.Warn}
 	}
-	return table.Text(text)
+	return term.Text(text)
 }
 
 // missing shows the offsets that a halted link cannot get from any region.
-func missing(l admin.Link) table.Cell {
+func missing(l admin.Link) term.Cell {
 	if len(l.Missing) == 0 {
-		return table.Text(table.None)
+		return term.Text(term.None)
 	}
-	return table.Cell{Text: rangesText(l.Missing), Style: term.Bad}
+	return term.Cell{Text: rangesText(l.Missing), Style: term.Bad}
 }
 
 func rtt(l admin.Link) string {
 	if l.RTTSeconds == nil {
-		return table.None
+		return term.None
 	}
-	return table.SecondsOr(l.RTTSeconds)
+	return term.SecondsOr(l.RTTSeconds)
 }
 
 // ratio is e.g. "7.4×".
 func ratio(l admin.Link) string {
 	if l.WireBytes == 0 || l.RawBytes == 0 {
-		return table.None
+		return term.None
 	}
 	return fmt.Sprintf("%.1f×", float64(l.RawBytes)/float64(l.WireBytes))
 }
@@ -161,7 +160,7 @@ func linkNotes(out term.Output, st *admin.Status) []string {
 	for _, l := range sortedLinks(st.Links) {
 		text, n := linkNote(st, l), sharing[reason(&l)]
 		if n > maxNotesPerReason && text != "" {
-			text = fmt.Sprintf("%s; the same applies to %s more logs of %s", text, table.Count(uint64(n-1)), l.Origin)
+			text = fmt.Sprintf("%s; the same applies to %s more logs of %s", text, term.Count(uint64(n-1)), l.Origin)
 			delete(sharing, reason(&l))
 		}
 		if text != "" && n > 0 {

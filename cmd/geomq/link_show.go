@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
 	"geomq/geo"
@@ -67,7 +66,7 @@ func stateFor(st *admin.Status, l *admin.Link) string {
 	if l.Since.IsZero() {
 		return string(l.State)
 	}
-	return fmt.Sprintf("%s for %s", l.State, table.Since(l.Since, st.At))
+	return fmt.Sprintf("%s for %s", l.State, term.Since(l.Since, st.At))
 }
 
 func firstOf(text, otherwise string) string {
@@ -90,15 +89,15 @@ func linkSheet(out term.Output, st *admin.Status, links []admin.Link) []string {
 		s.title(linkState(*l).Style, "%s into %s: %s", st.StreamOf(*l), l.To, stateFor(st, l))
 		linkSource(s, l)
 		s.pair("lag", "%s", lagText(l))
-		s.pair("applied", "up to %s; the latest known offset is %s", table.Count(l.Applied), table.Count(max(l.Head, l.Applied)))
-		s.pair("transferred", "%s entries in %s frames, %s on the wire (%s)", table.Count(l.Entries), table.Count(l.Frames), table.Bytes(l.WireBytes), ratio(*l))
-		s.pair("retransmitted", "%s resent, %s duplicates", table.Count(l.Resent), table.Count(l.Repeated))
+		s.pair("applied", "up to %s; the latest known offset is %s", term.Count(l.Applied), term.Count(max(l.Head, l.Applied)))
+		s.pair("transferred", "%s entries in %s frames, %s on the wire (%s)", term.Count(l.Entries), term.Count(l.Frames), term.Bytes(l.WireBytes), ratio(*l))
+		s.pair("retransmitted", "%s resent, %s duplicates", term.Count(l.Resent), term.Count(l.Repeated))
 		s.pair("reconnected", "%s; switched source %s", times(l.Reconnects), times(l.Switches))
 		s.pair("refused", "%s", refusals(l))
 		for _, set := range l.Settings {
 			text := settingText(set)
 			if set.Name == "credit" && set.Source == "default" && l.Credit > uint64(configs.Defaults().Link.Credit) {
-				text += ", " + table.Bytes(l.Credit) + " currently"
+				text += ", " + term.Bytes(l.Credit) + " currently"
 			}
 			s.pair(set.Name, "%s", text)
 		}
@@ -130,9 +129,9 @@ func settingText(s admin.LinkSetting) string {
 // lagText formats the lag of l, or returns Unknown.
 func lagText(l *admin.Link) string {
 	if l.LagEntries == nil && l.LagSeconds == nil {
-		return table.Unknown
+		return term.Unknown
 	}
-	return fmt.Sprintf("%s entries, %s, %s", table.CountOr(l.LagEntries), table.BytesOr(l.LagBytes), lagAge(l))
+	return fmt.Sprintf("%s entries, %s, %s", term.CountOr(l.LagEntries), term.BytesOr(l.LagBytes), lagAge(l))
 }
 
 // caughtUpSeconds exceeds the lag that a caught-up replica reports, which is the time since it last polled its origin.
@@ -141,9 +140,9 @@ const caughtUpSeconds = 2
 // lagAge formats an upper bound on the age of the oldest unreplicated entry.
 func lagAge(l *admin.Link) string {
 	if l.LagEntries != nil && *l.LagEntries == 0 && l.LagSeconds != nil && *l.LagSeconds < caughtUpSeconds {
-		return table.Duration(0)
+		return term.Duration(0)
 	}
-	return table.SecondsOr(l.LagSeconds)
+	return term.SecondsOr(l.LagSeconds)
 }
 
 func times(n uint64) string { return plural(int(n), "time") }
@@ -161,7 +160,7 @@ func linkSource(s *sheet, l *admin.Link) {
 		s.pair("cause", "%s", l.Cause)
 	}
 	if len(l.Missing) > 0 {
-		s.pair("missing", "%s (%s offsets), which no reachable region has", rangesText(l.Missing), table.Count(l.Missing.Len()))
+		s.pair("missing", "%s (%s offsets), which no reachable region has", rangesText(l.Missing), term.Count(l.Missing.Len()))
 	}
 }
 
@@ -169,31 +168,31 @@ func linkSource(s *sheet, l *admin.Link) {
 func refusals(l *admin.Link) string {
 	var parts []string
 	for cause, n := range l.Refused {
-		parts = append(parts, fmt.Sprintf("%s %s", cause, table.Count(n)))
+		parts = append(parts, fmt.Sprintf("%s %s", cause, term.Count(n)))
 	}
 	slices.Sort(parts)
 	return strings.Join(parts, ", ")
 }
 
-func holderTable(st *admin.Status, l *admin.Link) *table.Table {
-	t := table.New(table.Column{Title: "HOLDER"}, table.Column{Title: "END", Right: true}, table.Column{Title: "RTT", Right: true},
-		table.Column{Title: "POLLED", Right: true, Spare: 1}, table.Column{Title: "NOTE"})
+func holderTable(st *admin.Status, l *admin.Link) *term.Table {
+	t := term.NewTable(term.Column{Title: "HOLDER"}, term.Column{Title: "END", Right: true}, term.Column{Title: "RTT", Right: true},
+		term.Column{Title: "POLLED", Right: true, Spare: 1}, term.Column{Title: "NOTE"})
 	for _, h := range l.Holders {
-		end, style, note := table.None, term.Plain, h.Problem
+		end, style, note := term.None, term.Plain, h.Problem
 		if h.Last > 0 {
-			end = table.Count(h.Last)
+			end = term.Count(h.Last)
 		}
 		if h.Region == l.From {
 			style, note = term.Good, firstOf(note, "in use")
 		}
 		if h.Avoided.After(st.At) {
-			style, note = term.Warn, fmt.Sprintf("%s; avoided for another %s", firstOf(note, "it failed"), table.Duration(h.Avoided.Sub(st.At)))
+			style, note = term.Warn, fmt.Sprintf("%s; avoided for another %s", firstOf(note, "it failed"), term.Duration(h.Avoided.Sub(st.At)))
 		}
-		rtt := table.None
+		rtt := term.None
 		if h.RTTSeconds != nil {
-			rtt = table.SecondsOr(h.RTTSeconds)
+			rtt = term.SecondsOr(h.RTTSeconds)
 		}
-		t.Row(table.Cell{Text: string(h.Region), Style: style}, table.Text(end), table.Text(rtt), table.Text(table.Since(h.Asked, st.At)), table.Text(note))
+		t.Row(term.Cell{Text: string(h.Region), Style: style}, term.Text(end), term.Text(rtt), term.Text(term.Since(h.Asked, st.At)), term.Text(note))
 	}
 	return t
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 )
 
@@ -48,29 +47,29 @@ are hidden while they are healthy, except with --json.`,
 	return log
 }
 
-func logTable(st *admin.Status) *table.Table {
-	t := table.New(
-		table.Column{Title: "LOG"}, table.Column{Title: "REGION"}, table.Column{Title: "ROLE"},
-		table.Column{Title: "STATE"},
-		table.Column{Title: "FIRST", Right: true, Spare: 5}, table.Column{Title: "LAST", Right: true},
-		table.Column{Title: "ENTRIES", Right: true, Spare: 1}, table.Column{Title: "SIZE", Right: true, Spare: 2},
-		table.Column{Title: "SEALED", Right: true, Spare: 3}, table.Column{Title: "NEWEST", Right: true, Spare: 4},
-		table.Column{Title: "EPOCH", Right: true, Spare: 8}, table.Column{Title: "MODE", Spare: 7},
-		table.Column{Title: "FLUSH", Spare: 6},
+func logTable(st *admin.Status) *term.Table {
+	t := term.NewTable(
+		term.Column{Title: "LOG"}, term.Column{Title: "REGION"}, term.Column{Title: "ROLE"},
+		term.Column{Title: "STATE"},
+		term.Column{Title: "FIRST", Right: true, Spare: 5}, term.Column{Title: "LAST", Right: true},
+		term.Column{Title: "ENTRIES", Right: true, Spare: 1}, term.Column{Title: "SIZE", Right: true, Spare: 2},
+		term.Column{Title: "SEALED", Right: true, Spare: 3}, term.Column{Title: "NEWEST", Right: true, Spare: 4},
+		term.Column{Title: "EPOCH", Right: true, Spare: 8}, term.Column{Title: "MODE", Spare: 7},
+		term.Column{Title: "FLUSH", Spare: 6},
 	)
 	for _, l := range sortedLogs(slices.Concat(st.Logs, st.Retired)) {
-		known := func(text string) table.Cell {
+		known := func(text string) term.Cell {
 			if l.Unknown {
-				text = table.None
+				text = term.None
 			}
-			return table.Text(text)
+			return term.Text(text)
 		}
-		t.Row(table.Text(l.Stream), table.Text(string(l.Region)), table.Text(string(l.Role)),
-			table.Cell{Text: string(l.State), Style: logStyle(l.State)},
-			known(table.Count(l.First)), known(table.Count(l.Last)),
-			known(table.Count(l.Entries)), known(table.Bytes(l.Bytes)),
-			known(table.Count(l.SealedTo)), known(table.Since(l.LastTime, st.At)),
-			known(strconv.FormatUint(l.Epoch, 10)), table.Text(l.Mode), table.Text(l.Flush))
+		t.Row(term.Text(l.Stream), term.Text(string(l.Region)), term.Text(string(l.Role)),
+			term.Cell{Text: string(l.State), Style: logStyle(l.State)},
+			known(term.Count(l.First)), known(term.Count(l.Last)),
+			known(term.Count(l.Entries)), known(term.Bytes(l.Bytes)),
+			known(term.Count(l.SealedTo)), known(term.Since(l.LastTime, st.At)),
+			known(strconv.FormatUint(l.Epoch, 10)), term.Text(l.Mode), term.Text(l.Flush))
 	}
 	return t
 }

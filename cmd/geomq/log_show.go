@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 )
@@ -93,17 +92,17 @@ func logState(s *sheet, st *admin.Status, l *admin.Log) {
 	s.pair("note", "%s", l.Note)
 	s.pair("fenced", "%s", l.Fenced)
 	if migration := l.Taking; migration != nil {
-		s.pair("migrating from", "%s; lag %s", migration.From, table.Count(migration.Behind))
+		s.pair("migrating from", "%s; lag %s", migration.From, term.Count(migration.Behind))
 		s.pair("stalled", "%s", migration.Problem)
 	}
 	if o := l.Opening; o != nil {
-		s.pair("recovery", "%s, for %s: %s", o.State, table.Since(o.Since, st.At), o.Text)
+		s.pair("recovery", "%s, for %s: %s", o.State, term.Since(o.Since, st.At), o.Text)
 		s.pair("unreachable", "%s", joined(o.Silent))
 		if o.Through > 0 {
-			s.pair("recovered", "%s of %s from %s", table.Count(o.Pulled), table.Count(o.Through), o.From)
+			s.pair("recovered", "%s of %s from %s", term.Count(o.Pulled), term.Count(o.Through), o.From)
 		}
 		if !o.Until.IsZero() {
-			s.pair("opens", "in %s at the latest", table.Duration(max(o.Until.Sub(st.At), 0)))
+			s.pair("opens", "in %s at the latest", term.Duration(max(o.Until.Sub(st.At), 0)))
 		}
 	}
 }
@@ -113,7 +112,7 @@ func logContents(s *sheet, st *admin.Status, l *admin.Log) {
 	if w := l.Waiting; w != nil {
 		s.pair("pending", "%s, see: geomq delayed ls %s", plural(w.Messages, "message"), l.Stream)
 		if w.LateSeconds >= 1 {
-			s.pair("overdue", "%s %s", table.Duration(time.Duration(w.LateSeconds*float64(time.Second))), w.Problem)
+			s.pair("overdue", "%s %s", term.Duration(time.Duration(w.LateSeconds*float64(time.Second))), w.Problem)
 		}
 	}
 	s.pair("topics", "%s", joined(l.Topics))
@@ -127,17 +126,17 @@ func logContents(s *sheet, st *admin.Status, l *admin.Log) {
 	if e := l.Election; e != nil {
 		s.pair("no master", "%s", e.Text)
 	}
-	s.pair("offsets", "%s to %s: %s entries, %s, the newest %s ago", table.Count(l.First), table.Count(l.Last),
-		table.Count(l.Entries), table.Bytes(l.Bytes), table.Since(l.LastTime, st.At))
+	s.pair("offsets", "%s to %s: %s entries, %s, the newest %s ago", term.Count(l.First), term.Count(l.Last),
+		term.Count(l.Entries), term.Bytes(l.Bytes), term.Since(l.LastTime, st.At))
 	if len(l.Copies) > 1 {
 		for _, c := range l.Copies {
 			s.pair("copy", "%s", copyText(&c))
 		}
 	}
-	s.pair("sealed to", "%s", table.Count(l.SealedTo))
+	s.pair("sealed to", "%s", term.Count(l.SealedTo))
 	s.pair("epoch", "%s", epochsText(l))
 	if l.Holes > 0 || l.Deletions > 0 {
-		s.pair("holes", "%s, with %s recorded", table.Count(l.Holes), plural(int(l.Deletions), "deletion"))
+		s.pair("holes", "%s, with %s recorded", term.Count(l.Holes), plural(int(l.Deletions), "deletion"))
 	}
 }
 
@@ -154,16 +153,16 @@ func copyText(c *admin.Copy) string {
 		state = "not inSync"
 	}
 	return fmt.Sprintf("%s: %s, diff %s, slaveAckOffset %s, transferredByteInSecond %s", c.Node, state,
-		table.Count(c.Diff), table.Count(c.SlaveAckOffset), table.Count(c.TransferredByteInSecond))
+		term.Count(c.Diff), term.Count(c.SlaveAckOffset), term.Count(c.TransferredByteInSecond))
 }
 
 // epochsText lists the epochs and their first offsets.
 func epochsText(l *admin.Log) string {
 	var parts []string
 	for _, e := range l.Epochs {
-		part := fmt.Sprintf("%d from %s", e.Number, table.Count(e.First))
+		part := fmt.Sprintf("%d from %s", e.Number, term.Count(e.First))
 		if e.First > e.PrevEnd+1 {
-			part += fmt.Sprintf(" (%s skipped)", table.Count(uint64(e.First-e.PrevEnd)-1))
+			part += fmt.Sprintf(" (%s skipped)", term.Count(uint64(e.First-e.PrevEnd)-1))
 		}
 		parts = append(parts, part)
 	}
@@ -180,18 +179,18 @@ func logIntegrity(s *sheet, st *admin.Status, l *admin.Log) {
 		ranges geo.Ranges
 	}{{"corrupt", l.Damaged}, {"missing", l.Lacking}, {"accepted gaps", l.Gaps}} {
 		if len(c.ranges) > 0 {
-			s.pair(c.name, "%s (%s offsets)", rangesText(c.ranges), table.Count(c.ranges.Len()))
+			s.pair(c.name, "%s (%s offsets)", rangesText(c.ranges), term.Count(c.ranges.Len()))
 		}
 	}
 	if c := l.Scrub; c != nil {
 		round := "no complete pass yet"
 		if !c.Round.IsZero() {
-			round = "last complete pass " + table.Since(c.Round, st.At) + " ago"
+			round = "last complete pass " + term.Since(c.Round, st.At) + " ago"
 		}
 		s.pair("scrubbed", "%s blocks, %s corrupt, %s of them repaired; %s",
-			table.Count(c.Blocks), table.Count(c.Failures), table.Count(c.Repaired), round)
+			term.Count(c.Blocks), term.Count(c.Failures), term.Count(c.Repaired), round)
 	}
 	if c := l.Ledger; c != nil && c.Entries > 0 {
-		s.pair("ledger", "%s entries, %s not republished", table.Count(c.Entries), table.Count(c.Open))
+		s.pair("ledger", "%s entries, %s not republished", term.Count(c.Entries), term.Count(c.Open))
 	}
 }

@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit/parallel"
 )
 
 func TestMain(m *testing.M) { parallel.Run(m, 8) }

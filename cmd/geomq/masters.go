@@ -6,28 +6,27 @@ import (
 	"strings"
 
 	"geomq/admin"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 )
 
 // masterTable shows the master and slaves of each queue in regions with several brokers. It covers only origin logs;
 // geomq log show also covers replicas.
-func masterTable(st *admin.Status) *table.Table {
-	t := table.New(
-		table.Column{Title: "QUEUE"}, table.Column{Title: "MASTER"}, table.Column{Title: "SLAVES"},
-		table.Column{Title: "EPOCH", Right: true, Spare: 2}, table.Column{Title: "TERM", Right: true, Spare: 3},
-		table.Column{Title: "MODE", Spare: 1}, table.Column{Title: "FLUSH", Spare: 1},
+func masterTable(st *admin.Status) *term.Table {
+	t := term.NewTable(
+		term.Column{Title: "QUEUE"}, term.Column{Title: "MASTER"}, term.Column{Title: "SLAVES"},
+		term.Column{Title: "EPOCH", Right: true, Spare: 2}, term.Column{Title: "TERM", Right: true, Spare: 3},
+		term.Column{Title: "MODE", Spare: 1}, term.Column{Title: "FLUSH", Spare: 1},
 	)
 	for _, l := range sortedLogs(st.Logs) {
 		if l.Role != admin.RoleOrigin || !severalBrokers(st, &l) {
 			continue
 		}
-		number := table.None
+		number := term.None
 		if l.Term > 0 {
 			number = fmt.Sprint(l.Term)
 		}
-		t.Row(table.Text(l.Stream), masterCell(&l), slavesCell(&l), table.Text(fmt.Sprint(l.Epoch)),
-			table.Text(number), table.Text(l.Mode), table.Text(l.Flush))
+		t.Row(term.Text(l.Stream), masterCell(&l), slavesCell(&l), term.Text(fmt.Sprint(l.Epoch)),
+			term.Text(number), term.Text(l.Mode), term.Text(l.Flush))
 	}
 	return t
 }
@@ -37,18 +36,18 @@ func severalBrokers(st *admin.Status, l *admin.Log) bool {
 		slices.ContainsFunc(st.Regions, func(r admin.Region) bool { return r.Name == l.Region && len(r.Nodes) > 1 })
 }
 
-func masterCell(l *admin.Log) table.Cell {
+func masterCell(l *admin.Log) term.Cell {
 	for _, c := range l.Copies {
 		if c.Master {
-			return table.Text(c.Node)
+			return term.Text(c.Node)
 		}
 	}
-	return table.Cell{Text: "none", Style: term.Bad}
+	return term.Cell{Text: "none", Style: term.Bad}
 }
 
 // slavesCell lists the slaves, with the lag of those that are out of sync.
-func slavesCell(l *admin.Log) table.Cell {
-	cell := table.Text(table.None)
+func slavesCell(l *admin.Log) term.Cell {
+	cell := term.Text(term.None)
 	var names []string
 	for _, c := range l.Copies {
 		name := c.Node
@@ -58,7 +57,7 @@ func slavesCell(l *admin.Log) table.Cell {
 		case c.Offline:
 			name += " (unreachable)"
 		case !c.InSync:
-			name += fmt.Sprintf(" (diff %s)", table.Count(c.Diff))
+			name += fmt.Sprintf(" (diff %s)", term.Count(c.Diff))
 		}
 		if name != c.Node {
 			cell.Style = term.Warn

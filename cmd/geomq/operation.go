@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 )
@@ -181,7 +180,7 @@ func outcomeLines(out term.Output, o *admin.Outcome) []string {
 		head += ", planned; nothing has been changed yet"
 	}
 	lines := []string{out.Paint(term.Strong, term.Clean(head))}
-	t := table.New(table.Column{Title: "  STEP"}, table.Column{Title: "STATE"}, table.Column{Title: "DONE", Right: true}, table.Column{Title: "NOTE"})
+	t := term.NewTable(term.Column{Title: "  STEP"}, term.Column{Title: "STATE"}, term.Column{Title: "DONE", Right: true}, term.Column{Title: "NOTE"})
 	var consequences []string // printed below the table, which would truncate them
 	for _, s := range o.Steps {
 		if s.Feature != "" {
@@ -192,7 +191,7 @@ func outcomeLines(out term.Output, o *admin.Outcome) []string {
 		if s.Seconds > 0 {
 			state += fmt.Sprintf(" in %.1f s", s.Seconds)
 		}
-		t.Row(table.Text("  "+s.Name), table.Cell{Text: state, Style: stepStyle(s.State)}, table.Text(stepCount(s)), table.Text(s.Note))
+		t.Row(term.Text("  "+s.Name), term.Cell{Text: state, Style: stepStyle(s.State)}, term.Text(stepCount(s)), term.Text(s.Note))
 	}
 	if t.Len() > 0 {
 		lines = append(lines, t.Lines(out)...)
@@ -221,13 +220,13 @@ func stepStyle(s admin.StepState) term.Style {
 func stepCount(s admin.Step) string {
 	switch {
 	case s.Total == 0 && s.Done == 0:
-		return table.None
+		return term.None
 	case s.Total == 0:
-		return table.Count(s.Done)
+		return term.Count(s.Done)
 	case s.State == admin.StepPlanned:
-		return table.Count(s.Total)
+		return term.Count(s.Total)
 	}
-	return table.Count(s.Done) + " of " + table.Count(s.Total)
+	return term.Count(s.Done) + " of " + term.Count(s.Total)
 }
 
 func parseCommitLogArg(text string) (geo.CommitLog, error) {

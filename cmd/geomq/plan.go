@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
 	"geomq/configs/plan"
@@ -123,9 +122,9 @@ func planLines(out term.Output, p *plan.Plan, l *planFlags) []string {
 	s.pair("ingress of a region", "%s; %s while it catches up", bits(p.In.Steady), bits(p.In.CatchUp))
 	s.pair("compression", "%.1f times smaller in steady state, %.1f times during catch-up%s", p.Steady, p.Behind, measured(l))
 	s.title(term.Strong, "Disk")
-	s.pair("each broker", "%s for %s, including 10 %% free space", table.Bytes(uint64(p.Disk)), configs.Duration(p.Retention))
+	s.pair("each broker", "%s for %s, including 10 %% free space", term.Bytes(uint64(p.Disk)), configs.Duration(p.Retention))
 	if l.Copies > 1 {
-		s.pair("each region", "%s on %d brokers", table.Bytes(uint64(p.Region)), l.Copies)
+		s.pair("each region", "%s on %d brokers", term.Bytes(uint64(p.Region)), l.Copies)
 	}
 	s.title(term.Strong, "Data loss if a region's disks are destroyed")
 	s.pair("normally", "the last %s", messages(p.Lost))
@@ -168,7 +167,7 @@ func formatNumber(value float64) string {
 	if value < 100 {
 		return fmt.Sprintf("%.3g", value)
 	}
-	return table.Count(uint64(value + 0.5))
+	return term.Count(uint64(value + 0.5))
 }
 
 func messages(n float64) string {

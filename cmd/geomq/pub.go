@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/client"
-	"geomq/cmd/geomq/internal/table"
+	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
 	"geomq/geo"
 )
@@ -132,7 +132,7 @@ func (a *app) body(args []string) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("read the message from stdin: %w", err)
 	case len(body) > maxStdin:
-		return nil, fmt.Errorf("stdin is larger than %s, which is too large for one message; to publish line by line use: geomq import -", table.Bytes(maxStdin))
+		return nil, fmt.Errorf("stdin is larger than %s, which is too large for one message; to publish line by line use: geomq import -", term.Bytes(maxStdin))
 	}
 	return body, nil
 }
@@ -185,9 +185,9 @@ func (a *app) showAck(asJSON bool, ack client.Ack) error {
 		for _, region := range ack.Held {
 			held = append(held, string(region))
 		}
-		note += fmt.Sprintf("  also in %s after %s", strings.Join(held, ", "), table.Duration(ack.Confirming))
+		note += fmt.Sprintf("  also in %s after %s", strings.Join(held, ", "), term.Duration(ack.Confirming))
 	}
 	_, err := fmt.Fprintf(a.out, "%s  offset %s  %s  acked in %s%s\n",
-		ack.Stream, table.Count(ack.Offset), ack.Subject, table.Duration(ack.RTT), note)
+		ack.Stream, term.Count(ack.Offset), ack.Subject, term.Duration(ack.RTT), note)
 	return err
 }

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"geomq/cmd/geomq/internal/table"
+	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 )
 
@@ -14,7 +14,7 @@ const maxShownRanges = 3
 // rangesText is e.g. "5…9, 12 and 2 more".
 func rangesText(ranges geo.Ranges) string {
 	if len(ranges) == 0 {
-		return table.None
+		return term.None
 	}
 	var parts []string
 	for _, r := range ranges[:min(len(ranges), maxShownRanges)] {

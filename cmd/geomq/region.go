@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo/states"
 )
@@ -43,12 +42,12 @@ names the failover region: "down, see eu-west".`,
 	return region
 }
 
-func regionTable(st *admin.Status) *table.Table {
-	t := table.New(
-		table.Column{Title: "REGION"}, table.Column{Title: "STATE"},
-		table.Column{Title: "NODE", Spare: 1}, table.Column{Title: "REACHABLE", Spare: 3},
-		table.Column{Title: "NATS"}, table.Column{Title: "ADMIN", Spare: 2},
-		table.Column{Title: "UPTIME", Right: true, Spare: 4}, table.Column{Title: "VERSION", Spare: 5},
+func regionTable(st *admin.Status) *term.Table {
+	t := term.NewTable(
+		term.Column{Title: "REGION"}, term.Column{Title: "STATE"},
+		term.Column{Title: "NODE", Spare: 1}, term.Column{Title: "REACHABLE", Spare: 3},
+		term.Column{Title: "NATS"}, term.Column{Title: "ADMIN", Spare: 2},
+		term.Column{Title: "UPTIME", Right: true, Spare: 4}, term.Column{Title: "VERSION", Spare: 5},
 	)
 	regions := slices.Clone(st.Regions)
 	slices.SortStableFunc(regions, func(x, y admin.Region) int { return cmp.Compare(x.Name, y.Name) })
@@ -58,7 +57,7 @@ func regionTable(st *admin.Status) *table.Table {
 	return t
 }
 
-func regionRows(t *table.Table, st *admin.Status, r admin.Region) {
+func regionRows(t *term.Table, st *admin.Status, r admin.Region) {
 	name := string(r.Name)
 	switch {
 	case slices.ContainsFunc(st.Witnesses, func(w admin.Witness) bool { return w.Name == r.Name }):
@@ -68,34 +67,34 @@ func regionRows(t *table.Table, st *admin.Status, r admin.Region) {
 	}
 	state := regionState(&r)
 	if len(r.Nodes) == 0 {
-		none := table.Text(table.None)
-		t.Row(table.Text(name), state, none, none, none, none, none, none)
+		none := term.Text(term.None)
+		t.Row(term.Text(name), state, none, none, none, none, none, none)
 	}
 	for _, n := range r.Nodes {
-		answers := table.Cell{Text: "yes", Style: term.Good}
+		answers := term.Cell{Text: "yes", Style: term.Good}
 		if !n.Answering {
-			answers = table.Cell{Text: "no", Style: term.Bad}
+			answers = term.Cell{Text: "no", Style: term.Bad}
 		}
-		t.Row(table.Text(name), state, table.Text(n.Name), answers, table.Text(n.NATS), table.Text(n.Admin),
-			table.Text(table.Since(n.Started, st.At)), table.Text(n.Version))
+		t.Row(term.Text(name), state, term.Text(n.Name), answers, term.Text(n.NATS), term.Text(n.Admin),
+			term.Text(term.Since(n.Started, st.At)), term.Text(n.Version))
 	}
 	for _, away := range missingNodes(st, &r) {
-		none := table.Text(table.None)
-		t.Row(table.Text(name), state, table.Text(away), table.Cell{Text: "no", Style: term.Bad}, none, none, none, none)
+		none := term.Text(term.None)
+		t.Row(term.Text(name), state, term.Text(away), term.Cell{Text: "no", Style: term.Bad}, none, none, none, none)
 	}
 }
 
 // regionState shows a region's failover state and failover region or, in normal operation, whether it is reachable.
-func regionState(r *admin.Region) table.Cell {
+func regionState(r *admin.Region) term.Cell {
 	switch s := r.Standing; {
 	case s.State == states.Joining && r.State == admin.RegionUp:
-		return table.Cell{Text: string(s.State), Style: term.Good}
+		return term.Cell{Text: string(s.State), Style: term.Good}
 	case s.State == "" || s.State == states.Up || s.State == states.Joining:
-		return table.Cell{Text: string(r.State), Style: regionStyle(r.State)}
+		return term.Cell{Text: string(r.State), Style: regionStyle(r.State)}
 	case s.StandIn != r.Name:
-		return table.Cell{Text: fmt.Sprintf("%s, see %s", s.State, s.StandIn), Style: term.Warn}
+		return term.Cell{Text: fmt.Sprintf("%s, see %s", s.State, s.StandIn), Style: term.Warn}
 	default:
-		return table.Cell{Text: string(s.State), Style: term.Warn}
+		return term.Cell{Text: string(s.State), Style: term.Warn}
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"geomq/backup"
 	"geomq/backup/restoring"
 	"geomq/backup/store"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
 	"geomq/geo"
@@ -66,7 +65,7 @@ afterwards.` + addressHelp,
 			}
 			var nodes []*configs.Config
 			if skip > maxSkip || skip > 0 && len(files) == 0 {
-				return usagef("--skip needs -c, and is at most %s", table.Count(maxSkip))
+				return usagef("--skip needs -c, and is at most %s", term.Count(maxSkip))
 			}
 			if len(data) > 0 && len(data) != len(files) {
 				return usagef("give --data once for each -c, in the same order")
@@ -112,7 +111,7 @@ afterwards.` + addressHelp,
 			if len(args) < 2 {
 				age := time.Since(index.Began)
 				a.notice("the backup is %s old, so each log skips %s offsets, unless another region knows a later end. If a log may have received more messages than that, restore again with --skip",
-					table.Duration(age), table.Count(max(skip, uint64(geo.GrowthBound(age)))))
+					term.Duration(age), term.Count(max(skip, uint64(geo.GrowthBound(age)))))
 			}
 			return errors.Join(a.printLines(restoredLines(index, differences, nodes, files, data, time.Since(started))), incomplete(differences))
 		},
@@ -150,7 +149,7 @@ func incomplete(differences []restoring.Difference) error {
 
 func restoredLines(x *backup.Index, differences []restoring.Difference, nodes []*configs.Config, files, data []string, took time.Duration) []string {
 	messages, bytes := x.Totals()
-	lines := []string{fmt.Sprintf("restored %s, as it was at %s: %s, %s in %s", nodes[0].Region, formatTime(x.Began), plural(int(messages), "message"), table.Bytes(bytes), table.Duration(took))}
+	lines := []string{fmt.Sprintf("restored %s, as it was at %s: %s, %s in %s", nodes[0].Region, formatTime(x.Began), plural(int(messages), "message"), term.Bytes(bytes), term.Duration(took))}
 	lines = append(lines, "compared with the backup: "+plural(len(differences), "difference"))
 	for _, d := range differences {
 		lines = append(lines, "  "+term.Clean(d.String()))

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"geomq/bench/loss"
-	"geomq/cmd/geomq/internal/table"
+	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/bench"
 )
 
 // regionLoss is the only scene of `geomq dev --scene`.
@@ -21,10 +21,10 @@ func (a *app) playScene(ctx context.Context, r devRequest, asJSON bool) error {
 	if err != nil {
 		return err
 	}
-	report, err := loss.Run(ctx, loss.Config{
+	report, err := bench.Loss(ctx, bench.LossConfig{
 		Program: program, Regions: r.regions, Dir: r.data, Progress: func(line string) { a.notice("%s", line) },
 	})
-	if errors.Is(err, loss.ErrConfig) {
+	if errors.Is(err, bench.ErrScenario) {
 		return &usageError{err}
 	}
 	if err != nil {
@@ -34,7 +34,7 @@ func (a *app) playScene(ctx context.Context, r devRequest, asJSON bool) error {
 }
 
 // showLoss prints the report, and returns an error if an expectation was not met.
-func (a *app) showLoss(report *loss.Report, asJSON bool) (err error) {
+func (a *app) showLoss(report *bench.LossReport, asJSON bool) (err error) {
 	if asJSON {
 		err = a.printJSON(lossDocument(report))
 	} else {
@@ -46,22 +46,22 @@ func (a *app) showLoss(report *loss.Report, asJSON bool) (err error) {
 	return err
 }
 
-func (a *app) lossLines(r *loss.Report) []string {
-	t := table.New(table.Column{Title: "STEP"}, table.Column{Title: "AFTER", Right: true}, table.Column{Title: "LIMIT", Right: true})
+func (a *app) lossLines(r *bench.LossReport) []string {
+	t := term.NewTable(term.Column{Title: "STEP"}, term.Column{Title: "AFTER", Right: true}, term.Column{Title: "LIMIT", Right: true})
 	for _, s := range r.Steps {
-		bound := table.None
+		bound := term.None
 		if s.Bound > 0 {
-			bound = table.Duration(s.Bound)
+			bound = term.Duration(s.Bound)
 		}
-		t.Row(table.Text(s.Name), table.Text(table.Duration(s.Took)), table.Text(bound))
+		t.Row(term.Text(s.Name), term.Text(term.Duration(s.Took)), term.Text(bound))
 	}
 	return append(t.Lines(a.out), "",
-		fmt.Sprintf("%s messages were acknowledged; %s of them were lost.", table.Count(uint64(r.Published)), table.Count(uint64(r.Gone))),
+		fmt.Sprintf("%s messages were acknowledged; %s of them were lost.", term.Count(uint64(r.Published)), term.Count(uint64(r.Gone))),
 		fmt.Sprintf("%s were processed twice (%s allowed); %s are stored in two regions' logs because their acknowledgement was lost.",
-			table.Count(uint64(r.Twice)), table.Count(uint64(r.AllowedTwice)), table.Count(uint64(r.Stored))))
+			term.Count(uint64(r.Twice)), term.Count(uint64(r.AllowedTwice)), term.Count(uint64(r.Stored))))
 }
 
-func lossDocument(r *loss.Report) map[string]any {
+func lossDocument(r *bench.LossReport) map[string]any {
 	type step struct {
 		What  string  `json:"what"`
 		Took  float64 `json:"after_s"`

@@ -5,19 +5,19 @@ import (
 	"testing"
 	"time"
 
-	"geomq/bench/loss"
+	"geomq/internal/bench"
 )
 
 func TestASceneThatMissesABoundFails(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		report loss.Report
+		report bench.LossReport
 		missed string
 	}{
-		{"all as it should be", loss.Report{Steps: []loss.Step{{Name: "home", Took: time.Hour, Bound: 0}, {Name: "taken over", Took: time.Second, Bound: time.Second}}, Twice: 7, AllowedTwice: 7}, ""},
-		{"late", loss.Report{Steps: []loss.Step{{Name: "taken over", Took: 1200 * time.Millisecond, Bound: time.Second}}}, "taken over took 1.2s, more than 1s"},
-		{"lost", loss.Report{Gone: 1}, "1 acknowledged messages were lost"},
-		{"repeated", loss.Report{Twice: 8, AllowedTwice: 7}, "8 messages were processed twice, more than 7"},
+		{"all as it should be", bench.LossReport{Steps: []bench.LossStep{{Name: "home", Took: time.Hour, Bound: 0}, {Name: "taken over", Took: time.Second, Bound: time.Second}}, Twice: 7, AllowedTwice: 7}, ""},
+		{"late", bench.LossReport{Steps: []bench.LossStep{{Name: "taken over", Took: 1200 * time.Millisecond, Bound: time.Second}}}, "taken over took 1.2s, more than 1s"},
+		{"lost", bench.LossReport{Gone: 1}, "1 acknowledged messages were lost"},
+		{"repeated", bench.LossReport{Twice: 8, AllowedTwice: 7}, "8 messages were processed twice, more than 7"},
 	} {
 		cli, want := newCLI(nil), exitOK
 		err := cli.showLoss(&c.report, true)

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"geomq/configs"
-	"geomq/geotest"
+	"geomq/internal/testkit"
 )
 
 // hangup sends SIGHUP and waits for its delivery. If it arrived later, with no handler installed, it would kill the
@@ -75,7 +75,7 @@ func TestSIGHUPStopsDevCleanly(t *testing.T) {
 
 // An invalid file is reported in the gateway's status.
 func TestSIGHUPReloadsAGatewaysBackends(t *testing.T) {
-	one, two, listen, admin := fakeNATSServer(t), fakeNATSServer(t), geotest.FreePort(t), geotest.FreePort(t)
+	one, two, listen, admin := fakeNATSServer(t), fakeNATSServer(t), testkit.FreePort(t), testkit.FreePort(t)
 	file := filepath.Join(t.TempDir(), "gateway.yaml")
 	write := func(server, more string) {
 		rewrite(t, file, fmt.Sprintf("listen: %s\nadmin: %s\n%sbackends:\n- {server: 'nats://%s', region: us-east, name: b}\n", listen, admin, more, server))

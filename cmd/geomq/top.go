@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 )
 
@@ -45,43 +44,43 @@ Without a terminal, or with --watch=false, it prints once and exits.`,
 	})
 }
 
-func copyTable(st *admin.Status, history admin.LagHistory) *table.Table {
-	t := table.New(
-		table.Column{Title: "FROM"}, table.Column{Title: "TO"}, table.Column{Title: "LAG", Right: true}, table.Column{Title: "LAST HOUR", Spare: 2},
-		table.Column{Title: "MISSING", Right: true, Spare: 3}, table.Column{Title: "BYTES", Right: true, Spare: 4}, table.Column{Title: "STATE"}, table.Column{Title: "WORST LOG", Spare: 1},
+func copyTable(st *admin.Status, history admin.LagHistory) *term.Table {
+	t := term.NewTable(
+		term.Column{Title: "FROM"}, term.Column{Title: "TO"}, term.Column{Title: "LAG", Right: true}, term.Column{Title: "LAST HOUR", Spare: 2},
+		term.Column{Title: "MISSING", Right: true, Spare: 3}, term.Column{Title: "BYTES", Right: true, Spare: 4}, term.Column{Title: "STATE"}, term.Column{Title: "WORST LOG", Spare: 1},
 	)
 	for _, c := range st.Desk().Copies {
-		entries, bytes := table.Count(c.LagEntries), table.Bytes(c.LagBytes)
+		entries, bytes := term.Count(c.LagEntries), term.Bytes(c.LagBytes)
 		if c.State == admin.LinkUnreachable {
-			entries, bytes = table.Unknown, table.Unknown
+			entries, bytes = term.Unknown, term.Unknown
 		}
 		curve := ""
 		if known := history.Of(c.From, c.To); known != nil {
 			curve = sparkline(known.Seconds, st.ToleranceSeconds)
 		}
-		t.Row(table.Text(string(c.From)), table.Text(string(c.To)), lag(table.SecondsOr(c.LagSeconds)), table.Text(curve),
-			lag(entries), lag(bytes), copyState(st, c), table.Text(c.Furthest))
+		t.Row(term.Text(string(c.From)), term.Text(string(c.To)), lag(term.SecondsOr(c.LagSeconds)), term.Text(curve),
+			lag(entries), lag(bytes), copyState(st, c), term.Text(c.Furthest))
 	}
 	return t
 }
 
 // copyState summarizes the state of a replica. If its origin is unreachable, it has everything that other replicas
 // have, but may be missing messages that only the origin has.
-func copyState(st *admin.Status, c admin.DashboardLinks) table.Cell {
+func copyState(st *admin.Status, c admin.DashboardLinks) term.Cell {
 	unreachable := slices.ContainsFunc(st.Regions, func(r admin.Region) bool {
 		return r.Name == c.From && (r.State == admin.RegionUnreachable || r.State == admin.RegionUnknown)
 	})
 	switch {
 	case c.Halted > 0:
-		return table.Cell{Text: string(admin.LinkHalted), Style: term.Bad}
+		return term.Cell{Text: string(admin.LinkHalted), Style: term.Bad}
 	case c.State == admin.LinkUnreachable:
-		return table.Cell{Text: "unreachable", Style: term.Bad}
+		return term.Cell{Text: "unreachable", Style: term.Bad}
 	case c.Paused > 0:
-		return table.Cell{Text: admin.LinkPaused, Style: term.Warn}
+		return term.Cell{Text: admin.LinkPaused, Style: term.Warn}
 	case unreachable:
-		return table.Cell{Text: "origin unreachable", Style: term.Bad}
+		return term.Cell{Text: "origin unreachable", Style: term.Bad}
 	case c.State == admin.LinkStreaming && c.LagSeconds != nil && *c.LagSeconds > st.ToleranceSeconds:
-		return table.Cell{Text: "lagging", Style: term.Warn}
+		return term.Cell{Text: "lagging", Style: term.Warn}
 	}
 	return linkState(admin.Link{State: c.State})
 }

@@ -12,10 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
-	"geomq/geo/later"
+	"geomq/geo/schedule"
 )
 
 type traceFlags struct {
@@ -192,7 +191,7 @@ func (a *app) traceIn(ctx context.Context, d *deployment, copies []admin.Log, q 
 			found.Read += scanned
 			for _, e := range entries {
 				t := held(e, copies)
-				if _, ok := later.Subject(e.Subject); ok {
+				if _, ok := schedule.Subject(e.Subject); ok {
 					t.Later = fetchDelayedState(ctx, d, e.Log, e.Offset)
 				}
 				found.Entries = append(found.Entries, t)
@@ -241,14 +240,14 @@ func held(e admin.TracedEntry, copies []admin.Log) tracedEntry {
 func tracedLines(out term.Output, found *traceResult, f *traceFlags) []string {
 	s := newSheet(out)
 	for _, e := range found.Entries {
-		s.title(term.Strong, "offset %s of %s", table.Count(e.Offset), e.Log)
-		if subject, ok := later.Subject(e.Subject); ok {
+		s.title(term.Strong, "offset %s of %s", term.Count(e.Offset), e.Log)
+		if subject, ok := schedule.Subject(e.Subject); ok {
 			e.Subject = subject
 		}
 		s.pair("subject", "%s", e.Subject)
 		s.pair("state", "%s", e.Later.text())
 		s.pair("written", "%s", e.Time.Format(time.RFC3339Nano))
-		s.pair("size", "%s", table.Bytes(e.Size))
+		s.pair("size", "%s", term.Bytes(e.Size))
 		s.pair("stored in", "%s", joined(e.Regions))
 		s.pair("missing in", "%s", joined(e.Without))
 		for _, g := range e.Groups {
@@ -256,7 +255,7 @@ func tracedLines(out term.Output, found *traceResult, f *traceFlags) []string {
 		}
 	}
 	lines := s.end()
-	scanned := fmt.Sprintf("scanned %s messages in %s, from %s", table.Count(found.Read), plural(found.Logs, "log"), f.from)
+	scanned := fmt.Sprintf("scanned %s messages in %s, from %s", term.Count(found.Read), plural(found.Logs, "log"), f.from)
 	if f.to != "" {
 		scanned += " to " + f.to
 	}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
 	"geomq/geo/users"
@@ -315,9 +314,9 @@ func newUserLs(a *app) *cobra.Command {
 					Unlisted string    `json:"unlisted"`
 				}{orEmpty(rows), unlistedPolicy(directory)})
 			}
-			t := table.New(table.Column{Title: "USER"}, table.Column{Title: "TEAM"}, table.Column{Title: "RIGHTS"}, table.Column{Title: "ADMIN"}, table.Column{Title: "LOGIN"})
+			t := term.NewTable(term.Column{Title: "USER"}, term.Column{Title: "TEAM"}, term.Column{Title: "RIGHTS"}, term.Column{Title: "ADMIN"}, term.Column{Title: "LOGIN"})
 			for _, r := range rows {
-				t.Row(table.Text(r.Name), table.Text(cmp.Or(r.Team, table.None)), table.Text(cmp.Or(string(r.Rights), table.None)), table.Text(cmp.Or(string(r.Admin), table.None)), table.Text(strings.Join(r.Login, ", ")))
+				t.Row(term.Text(r.Name), term.Text(cmp.Or(r.Team, term.None)), term.Text(cmp.Or(string(r.Rights), term.None)), term.Text(cmp.Or(string(r.Admin), term.None)), term.Text(strings.Join(r.Login, ", ")))
 			}
 			text := "Clients that are not listed have all rights (unlisted: allow)."
 			if directory.RefusesUnlisted() {

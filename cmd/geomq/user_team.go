@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/cmd/geomq/internal/table"
+	"geomq/cmd/geomq/internal/term"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/users"
@@ -145,17 +145,17 @@ func newTeamLs(a *app) *cobra.Command {
 					Teams []teamRow `json:"teams"`
 				}{orEmpty(rows)})
 			}
-			t := table.New(table.Column{Title: "TEAM"}, table.Column{Title: "PUBLISHES"}, table.Column{Title: "READS"}, table.Column{Title: "GROUPS"}, table.Column{Title: "OWN STREAMS", Right: true}, table.Column{Title: "USERS"})
+			t := term.NewTable(term.Column{Title: "TEAM"}, term.Column{Title: "PUBLISHES"}, term.Column{Title: "READS"}, term.Column{Title: "GROUPS"}, term.Column{Title: "OWN STREAMS", Right: true}, term.Column{Title: "USERS"})
 			for _, r := range rows {
 				maxBytes := "no limit"
 				if r.MaxBytes > 0 {
-					maxBytes = table.Bytes(r.MaxBytes)
+					maxBytes = term.Bytes(r.MaxBytes)
 				}
 				groups := orNone(r.Groups)
 				if r.CreateGroups && len(r.Groups) > 0 {
 					groups += " (may create)"
 				}
-				t.Row(table.Text(r.Name), table.Text(orNone(r.Publish)), table.Text(orNone(r.Read)), table.Text(groups), table.Text(maxBytes), table.Text(orNone(r.Users)))
+				t.Row(term.Text(r.Name), term.Text(orNone(r.Publish)), term.Text(orNone(r.Read)), term.Text(groups), term.Text(maxBytes), term.Text(orNone(r.Users)))
 			}
 			return a.printLines(t.Lines(a.out))
 		},
@@ -164,4 +164,4 @@ func newTeamLs(a *app) *cobra.Command {
 	return cmd
 }
 
-func orNone[T ~string](list []T) string { return cmp.Or(joined(list), table.None) }
+func orNone[T ~string](list []T) string { return cmp.Or(joined(list), term.None) }

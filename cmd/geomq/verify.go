@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"geomq/admin"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 	"geomq/mirror/verify"
@@ -167,7 +166,7 @@ func (p *verifyProgress) show(done, total uint64) {
 		return
 	}
 	p.lastShown = now
-	text := fmt.Sprintf("%s: %s of %s offsets compared", p.log, table.Count(done), table.Count(total))
+	text := fmt.Sprintf("%s: %s of %s offsets compared", p.log, term.Count(done), term.Count(total))
 	if p.live != nil {
 		p.live.Show(text)
 		return

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 	"geomq/mirror/verify"
@@ -47,7 +46,7 @@ func outcomeLine(out term.Output, log geo.CommitLog, r *verify.Report) string {
 		}
 		where := "in " + plural(int(r.DifferingBlocks), "block") + " of 1,024 offsets"
 		if first := firstDifference(r); first > 0 {
-			where = "from offset " + table.Count(first) + " on, " + where
+			where = "from offset " + term.Count(first) + " on, " + where
 		}
 		return name + "  " + out.Paint(term.Bad, "DIFFERENT") + " " + where
 	case r.Outcome == verify.Incomplete:
@@ -62,9 +61,9 @@ func outcomeLine(out term.Output, log geo.CommitLog, r *verify.Report) string {
 // upTo formats the compared range, e.g. " up to offset 39,244". It includes the start if the log was trimmed.
 func upTo(r *verify.Report) string {
 	if r.Compared.First > 1 {
-		return fmt.Sprintf(" from offset %s to %s", table.Count(r.Compared.First), table.Count(r.Compared.Last))
+		return fmt.Sprintf(" from offset %s to %s", term.Count(r.Compared.First), term.Count(r.Compared.Last))
 	}
-	return " up to offset " + table.Count(r.Compared.Last)
+	return " up to offset " + term.Count(r.Compared.Last)
 }
 
 func comparedText(r *verify.Report) string {
@@ -78,7 +77,7 @@ func entries(n uint64) string {
 	if n == 1 {
 		return "1 entry"
 	}
-	return table.Count(n) + " entries"
+	return term.Count(n) + " entries"
 }
 
 // firstDifference returns the first offset at which copies differ, or 0 if only seals mismatch.

@@ -9,7 +9,6 @@ import (
 	"unicode/utf8"
 
 	"geomq/admin"
-	"geomq/cmd/geomq/internal/table"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
 	"geomq/mirror/verify"
@@ -66,21 +65,21 @@ func (h *heldLog) sideEntry(ctx context.Context, s verify.Side, offset geo.Offse
 }
 
 // sideBySide has a row for each part of an entry and a column for each side.
-func sideBySide(sides []sideEntry) *table.Table {
-	columns := []table.Column{{Title: ""}}
+func sideBySide(sides []sideEntry) *term.Table {
+	columns := []term.Column{{Title: ""}}
 	for _, s := range sides {
 		title := joined(s.Regions)
 		if s.Origin {
 			title += " (origin)"
 		}
-		columns = append(columns, table.Column{Title: title})
+		columns = append(columns, term.Column{Title: title})
 	}
-	t := table.New(columns...)
+	t := term.NewTable(columns...)
 	for _, part := range entryParts {
-		row := []table.Cell{{Text: part.name, Style: term.Faint}}
+		row := []term.Cell{{Text: part.name, Style: term.Faint}}
 		values := part.values(sides)
 		for _, value := range values {
-			row = append(row, table.Cell{Text: value, Style: differs(values)})
+			row = append(row, term.Cell{Text: value, Style: differs(values)})
 		}
 		t.Row(row...)
 	}
@@ -109,7 +108,7 @@ var entryParts = []entryPart{
 	{name: "time", text: func(e *admin.EntryView) string { return e.Time.UTC().Format(time.RFC3339Nano) }},
 	{name: "header", bytes: func(e *admin.EntryView) []byte { return e.Header }},
 	{name: "body", bytes: func(e *admin.EntryView) []byte { return e.Body }},
-	{name: "body size", text: func(e *admin.EntryView) string { return table.Count(uint64(len(e.Body))) }},
+	{name: "body size", text: func(e *admin.EntryView) string { return term.Count(uint64(len(e.Body))) }},
 	{name: "digest", text: func(e *admin.EntryView) string { return e.Digest }},
 }
 
@@ -122,7 +121,7 @@ func (p entryPart) values(sides []sideEntry) []string {
 		case s.Entry == nil && p.name == entryParts[0].name:
 			values[i] = s.Problem
 		case s.Entry == nil:
-			values[i] = table.None
+			values[i] = term.None
 		case p.bytes != nil:
 			values[i] = excerpt(p.bytes(s.Entry), from)
 		default:
@@ -159,7 +158,7 @@ func (p entryPart) shared(sides []sideEntry) int {
 // excerpt returns the part of data around index at, or its beginning if that includes at.
 func excerpt(data []byte, at int) string {
 	if data == nil {
-		return table.None
+		return term.None
 	}
 	before := ""
 	if len(data) > maxExcerpt && at > excerptLead && at < len(data) {

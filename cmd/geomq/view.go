@@ -9,7 +9,7 @@ import (
 
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 )
 
 // view is one presentation of a status. `geomq status` and the `ls` commands are views.
@@ -110,7 +110,7 @@ func (a *app) watch(ctx context.Context, d *deployment, f viewFlags, v view) err
 		if err := frame(&st, err); err != nil {
 			return err
 		}
-		if !sleep.For(ctx, a.tick) {
+		if !sys.Sleep(ctx, a.tick) {
 			return nil
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/bench/proxy"
 	"geomq/geo/gateway"
+	"geomq/internal/lab"
 )
 
 // TestGracefulCloseCausesNoDuplicates moves a client that always has messages in flight to a region 80 ms away, and
@@ -20,7 +20,7 @@ import (
 func TestGracefulCloseCausesNoDuplicates(t *testing.T) {
 	t.Parallel()
 	away, home := twoProcesses(t)
-	path, err := proxy.Listen(away.address)
+	path, err := lab.NewProxy(away.address)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo/gateway"
-	"geomq/geotest/parallel"
+	"geomq/internal/testkit/parallel"
 )
 
 // twoProcesses starts two NATS servers in separate processes, each with a stream.

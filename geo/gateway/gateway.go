@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 )
 
 // Gateway routes client connections to backends.
@@ -79,7 +79,7 @@ func (g *Gateway) Close() { g.closing.Do(func() { g.listener.Close() }) }
 
 // tickLoop sends Flowed and Tick events to the machine.
 func (g *Gateway) tickLoop(ctx context.Context) {
-	for sleep.For(ctx, g.cfg.Terms.Beat) {
+	for sys.Sleep(ctx, g.cfg.Terms.Beat) {
 		for _, backend := range g.flowing() {
 			g.step(Flowed{Backend: backend})
 		}
@@ -112,7 +112,7 @@ func (g *Gateway) accept(ctx context.Context) error {
 				g.cfg.Log.Error("cannot accept clients; check the open file limit", "listen", g.Addr(), "error", err)
 			}
 			failing = true
-			sleep.For(ctx, 50*time.Millisecond)
+			sys.Sleep(ctx, 50*time.Millisecond)
 		default:
 			failing = false
 			g.admit(ctx, client)
@@ -163,7 +163,7 @@ func (g *Gateway) drain() {
 		for _, p := range leaving {
 			p.end(CauseShutdown)
 		}
-		sleep.For(context.Background(), g.cfg.DrainTime/rounds)
+		sys.Sleep(context.Background(), g.cfg.DrainTime/rounds)
 	}
 }
 

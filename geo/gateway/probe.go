@@ -10,7 +10,7 @@ import (
 	"os"
 	"time"
 
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 )
 
 // prober checks the liveness of one backend over a persistent connection.
@@ -39,7 +39,7 @@ func (p *prober) run(ctx context.Context) {
 		if f != nil {
 			f.tcp.Close()
 		}
-		sleep.For(ctx, p.interval-time.Since(began))
+		sys.Sleep(ctx, p.interval-time.Since(began))
 	}
 }
 

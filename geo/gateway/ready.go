@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 )
 
 const (
@@ -41,7 +41,7 @@ func watchReady(ctx context.Context, b Backend, secure *tls.Config, report func(
 			report(event)
 			brakes.update(b, reported, time.Now())
 		}
-		sleep.For(ctx, every)
+		sys.Sleep(ctx, every)
 	}
 }
 

@@ -21,8 +21,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo/gateway"
-	"geomq/geo/ports"
-	"geomq/geotest/parallel"
+	"geomq/internal/sys"
+	"geomq/internal/testkit/parallel"
 )
 
 // serverEnv makes the test binary run as a NATS server with the named configuration, so that tests can kill and pause a
@@ -95,7 +95,7 @@ type backendProcess struct {
 func startProcess(t testing.TB, conf string) *backendProcess {
 	t.Helper()
 	dir := t.TempDir()
-	port, err := ports.Any()
+	port, err := sys.ReserveAnyPort()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 )
 
 const (
@@ -103,7 +103,7 @@ func (b *throttledWriter) Write(p []byte) (int, error) {
 		if subject, ok := published(p); ok {
 			b.subject = subject
 		}
-		if hold := b.brakes.hold(b.region, b.subject, time.Now()); hold > 0 && !sleep.For(b.ctx, hold) {
+		if hold := b.brakes.hold(b.region, b.subject, time.Now()); hold > 0 && !sys.Sleep(b.ctx, hold) {
 			return 0, fmt.Errorf("the connection ended while it was throttled: %w", context.Cause(b.ctx))
 		}
 	}

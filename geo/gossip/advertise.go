@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 )
 
 const (
@@ -47,7 +47,7 @@ func AwaitAddress(ctx context.Context, resolver Resolver, advertise string, log 
 			warned = time.Now()
 			log.Warn("this node's advertised name does not resolve; retrying", "advertise", advertise, "error", err)
 		}
-		if !sleep.For(ctx, nameRetry) {
+		if !sys.Sleep(ctx, nameRetry) {
 			return netip.Addr{}, ctx.Err()
 		}
 	}
@@ -65,7 +65,7 @@ func (m *Members) watchName(ctx context.Context, announced netip.AddrPort) {
 	if _, err := netip.ParseAddr(host); host == "" || err == nil {
 		return
 	}
-	for failures := 0; sleep.For(ctx, m.cfg.Timing.Probe); {
+	for failures := 0; sys.Sleep(ctx, m.cfg.Timing.Probe); {
 		addrs, err := lookUp(ctx, m.cfg.Resolver, m.cfg.Advertise)
 		listed := slices.ContainsFunc(addrs, func(a netip.AddrPort) bool { return a.Addr() == announced.Addr() })
 		if err != nil || listed || m.answers(ctx, incarnation{node: m.cfg.Self, addr: announced}) {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/ports"
+	"geomq/internal/sys"
 )
 
 // testTimeout bounds every wait in the tests.
@@ -75,7 +75,7 @@ func config(region string) Config {
 func start(t *testing.T, cfg Config) *Members {
 	t.Helper()
 	if cfg.Listen == "127.0.0.1:0" {
-		if err := ports.Addresses(&cfg.Listen); err != nil {
+		if err := sys.ReserveAddresses(&cfg.Listen); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/geo/ports"
+	"geomq/internal/sys"
 )
 
 // Each node has one seed, and all discover each other.
@@ -246,7 +246,7 @@ func awaitRivals(t *testing.T, m *Members, want ...Duplicate) {
 // freeAddr returns an unused address.
 func freeAddr(t *testing.T) (address string) {
 	t.Helper()
-	if err := ports.Addresses(&address); err != nil {
+	if err := sys.ReserveAddresses(&address); err != nil {
 		t.Fatal(err)
 	}
 	return address

@@ -11,7 +11,7 @@ import (
 	"slices"
 
 	"geomq/geo"
-	"geomq/geo/files"
+	"geomq/internal/sys"
 )
 
 const (
@@ -96,5 +96,5 @@ func (b peers) write(path string) error {
 	if err != nil {
 		return err
 	}
-	return files.ReplaceSafely(path, append(text, '\n'))
+	return sys.ReplaceFileDurably(path, append(text, '\n'))
 }

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 )
 
 // syncLoop periodically exchanges state with a random node. memberlist's own exchange skips suspected nodes. A machine
@@ -13,7 +13,7 @@ import (
 // other until it had declared them dead.
 func (m *Members) syncLoop(ctx context.Context) {
 	defer m.running.Done()
-	for sleep.For(ctx, jitter(m.cfg.Timing.Sync, rand.Float64())) {
+	for sys.Sleep(ctx, jitter(m.cfg.Timing.Sync, rand.Float64())) {
 		for _, addr := range m.randomPeers(1) {
 			_, _ = m.list.Join([]string{addr.String()}) // probes detect unreachable nodes
 		}

@@ -3,18 +3,16 @@ package lease
 import (
 	"sync/atomic"
 	"time"
-
-	"geomq/geo/lease/clock"
 )
 
 // Guard reports whether a lease is currently held.
 type Guard struct {
-	clock clock.Clock
+	clock Clock
 	until atomic.Int64
 }
 
 // NewGuard returns a Guard that uses c and does not hold a lease yet.
-func NewGuard(c clock.Clock) *Guard { return &Guard{clock: c} }
+func NewGuard(c Clock) *Guard { return &Guard{clock: c} }
 
 // Valid reports whether the lease is held. See the package comment for the limits of this check.
 func (g *Guard) Valid() bool { return g.clock.Now() < time.Duration(g.until.Load()) }

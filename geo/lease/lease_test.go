@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
-
-	"geomq/geo/lease/clock"
 )
 
 var terms = Terms{Length: 2 * time.Second, Drift: 0.05}
@@ -123,7 +121,7 @@ func TestRestartedVoterWaits(t *testing.T) {
 
 // TestGuardExpiresDuringPause checks that expiry needs no goroutine to run.
 func TestGuardExpiresDuringPause(t *testing.T) {
-	var c clock.Manual
+	var c ManualClock
 	g := NewGuard(&c)
 	if g.Valid() {
 		t.Error("valid before anything was granted")
@@ -156,7 +154,7 @@ func TestInvalidTerms(t *testing.T) {
 }
 
 func TestValidDoesNotAllocate(t *testing.T) {
-	g := NewGuard(clock.Boot())
+	g := NewGuard(BootClock())
 	g.Extend(1 << 62)
 	if n := testing.AllocsPerRun(100, func() { g.Valid() }); n != 0 {
 		t.Errorf("%v allocations", n)
@@ -164,7 +162,7 @@ func TestValidDoesNotAllocate(t *testing.T) {
 }
 
 func BenchmarkValid(b *testing.B) {
-	g := NewGuard(clock.Boot())
+	g := NewGuard(BootClock())
 	g.Extend(1 << 62)
 	for b.Loop() {
 		g.Valid()

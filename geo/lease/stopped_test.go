@@ -11,8 +11,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"geomq/geo/lease/clock"
 )
 
 // stoppedChild makes the test binary run as the child of TestLeaseExpiresWhileProcessIsStopped.
@@ -29,7 +27,7 @@ func TestMain(m *testing.M) {
 // serveUntilLapsed polls its guard without renewing, and prints whether a long time passed between the last valid check
 // and the first invalid one.
 func serveUntilLapsed() {
-	c := clock.Boot()
+	c := BootClock()
 	g := NewGuard(c)
 	g.Extend(c.Now() + 200*time.Millisecond)
 	last, now := c.Now(), c.Now()

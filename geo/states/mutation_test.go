@@ -1,11 +1,11 @@
 //go:build slow && mutation
 
-package states
+package states_test
 
 import (
 	"testing"
 
-	"geomq/geotest/mutation"
+	"geomq/internal/testkit"
 )
 
 // TestSlowMistakesAreNoticed applies one mutation at a time, and expects the package's tests to fail.
@@ -23,7 +23,7 @@ func TestSlowMistakesAreNoticed(t *testing.T) {
 		{"an earlier decision replaces a later one", "state.go", "return s.Term > t.Term", "return s.Term < t.Term"},
 	} {
 		t.Run(m.name, func(t *testing.T) {
-			t.Log(mutation.Detect(t, "geo/states/"+m.file, m.old, m.new, "-timeout", "2m", "./geo/states"))
+			t.Log(testkit.DetectMutation(t, "geo/states/"+m.file, m.old, m.new, "-timeout", "2m", "./geo/states"))
 		})
 	}
 }

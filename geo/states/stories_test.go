@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/script"
+	"geomq/internal/testkit/script"
 )
 
 // TestStories runs the scripts in testdata/stories. The first line names the regions, which start out healthy. The

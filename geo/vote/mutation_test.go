@@ -5,7 +5,7 @@ package vote
 import (
 	"testing"
 
-	"geomq/geotest/mutation"
+	"geomq/internal/testkit"
 )
 
 // mutant is a deliberate bug that the tests must detect.
@@ -60,8 +60,8 @@ func TestSlowRareMistakesTurnStoriesRed(t *testing.T) {
 // expectDetected checks that the given tests fail for each mutation.
 func expectDetected(t *testing.T, all []mutant, tests string) {
 	args := []string{"-timeout", "4m", "-run", tests, "./geo/vote", "./geo/lease", "-rapid.checks"}
-	mutation.Baseline(t, append(args, "100")...)
+	testkit.MutationBaseline(t, append(args, "100")...)
 	for _, m := range all {
-		t.Run(m.name, func(t *testing.T) { t.Log(mutation.Detect(t, m.file, m.old, m.new, append(args, "600")...)) })
+		t.Run(m.name, func(t *testing.T) { t.Log(testkit.DetectMutation(t, m.file, m.old, m.new, append(args, "600")...)) })
 	}
 }

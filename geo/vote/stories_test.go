@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/geo/script"
+	"geomq/internal/testkit/script"
 )
 
 // TestStories runs the scripts in testdata/stories. The first line names the target and the peers, which all vote

@@ -8,8 +8,8 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/sleep"
 	"geomq/internal/logs"
+	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
@@ -77,7 +77,7 @@ func (r *relay) run(ctx context.Context) {
 			r.log.Logger.Warn("cannot broadcast to core subscribers, retrying", "error", err)
 			warned = true
 		}
-		sleep.For(ctx, backoff)
+		sys.Sleep(ctx, backoff)
 		backoff = min(2*backoff, maxBackoff)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"geomq/geo/files"
+	"geomq/internal/sys"
 )
 
 // asideFile holds the name of the directory into which the next start moves the node's state.
@@ -47,7 +47,7 @@ func SetAside(dir string) error {
 		err = os.Remove(filepath.Join(dir, asideFile))
 	}
 	if err == nil {
-		err = files.Sync(dir)
+		err = sys.Fsync(dir)
 	}
 	if err != nil {
 		return fmt.Errorf("set aside the contents of the data directory %s: %w", dir, err)
@@ -66,7 +66,7 @@ func moveInto(dir, aside string) error {
 		}
 	}
 	if err == nil {
-		err = files.Sync(aside)
+		err = sys.Fsync(aside)
 	}
 	return err
 }

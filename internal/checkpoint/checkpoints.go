@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/files"
+	"geomq/internal/sys"
 )
 
 const (
@@ -243,7 +243,7 @@ func (n *Checkpoints) Forget(stream string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	err := os.Remove(filepath.Join(n.dir, fileName(stream)))
-	if err = errors.Join(ignoreNotExist(err), files.Sync(n.dir)); err != nil {
+	if err = errors.Join(ignoreNotExist(err), sys.Fsync(n.dir)); err != nil {
 		return fmt.Errorf("checkpoint of %s: %w", stream, err)
 	}
 	s.checkpoint, s.ok = Checkpoint{}, false

@@ -8,9 +8,8 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/opening"
-	"geomq/geo/sleep"
-	"geomq/internal/checkpoint/ends"
+	"geomq/geo/logrecovery"
+	"geomq/internal/sys"
 )
 
 // DataDir is the crash recovery state of a data directory.
@@ -43,7 +42,7 @@ func (t *DataDir) SettleReplica(ctx context.Context, log geo.CommitLog) error {
 	t.mu.Lock()
 	t.pending = append(t.pending, log.Stream())
 	t.mu.Unlock()
-	if !sleep.For(ctx, settleDelay) {
+	if !sys.Sleep(ctx, settleDelay) {
 		return nil // the next start checks again
 	}
 	t.mu.Lock()
@@ -119,17 +118,17 @@ func (t *DataDir) Close(dir string) error {
 }
 
 // Facts fills in what is known about a log's tail. alone indicates that only one broker of a cluster stores it.
-func (t *DataDir) Facts(f *opening.Facts, alone bool) {
+func (t *DataDir) Facts(f *logrecovery.Facts, alone bool) {
 	f.TailSafe, f.Doubt = t.Mark.TailSafe(f.Log.Stream())
 	if t.shared && !alone {
 		f.TailSafe = t.SharedSafe(f.Log)
 	}
 	checkpoint, known := t.Notes.Checkpoint(f.Log.Stream())
-	f.Note = opening.Note{Known: known, Seen: checkpoint.Seen, Ceiling: checkpoint.Ceiling, Stale: checkpoint.Told || !checkpoint.RestoredFrom.IsZero(), Removed: checkpoint.Removed}
+	f.Note = logrecovery.Note{Known: known, Seen: checkpoint.Seen, Ceiling: checkpoint.Ceiling, Stale: checkpoint.Told || !checkpoint.RestoredFrom.IsZero(), Removed: checkpoint.Removed}
 	f.RestoredFrom, f.Now, f.Backup = checkpoint.RestoredFrom, time.Now(), checkpoint.Backup
 	f.Note.Flushed = checkpoint.Flushed && !t.Mark.MarkedUnclean(f.Log.Stream())
 	if !f.Log.Control() { // control logs grow slowly
-		f.Margin = ends.Margin
+		f.Margin = Margin
 	}
 }
 

@@ -7,16 +7,16 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/opening"
+	"geomq/geo/logrecovery"
 )
 
 var ordersLog = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 
-func factsAfterStart(t *testing.T, dir string, cluster bool) (*DataDir, opening.Facts) {
+func factsAfterStart(t *testing.T, dir string, cluster bool) (*DataDir, logrecovery.Facts) {
 	t.Helper()
 	f, err := OpenDataDir(dir, "us-east", cluster, nil)
 	must(t, err)
-	facts := opening.Facts{Log: ordersLog}
+	facts := logrecovery.Facts{Log: ordersLog}
 	f.Facts(&facts, false)
 	return f, facts
 }
@@ -29,7 +29,7 @@ func TestCopyIsRememberedUntilFloorIsRaised(t *testing.T) {
 	copied := time.Now()
 	must(t, os.CopyFS(image, os.DirFS(original)))
 	for start := range 2 { // the first start crashes before the log opens
-		var facts opening.Facts
+		var facts logrecovery.Facts
 		if f, facts = factsAfterStart(t, image, false); facts.RestoredFrom.Before(began) || facts.RestoredFrom.After(copied) {
 			t.Errorf("start %d: %+v", start, facts)
 		}

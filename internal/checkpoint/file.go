@@ -10,7 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"geomq/geo/files"
+	"geomq/internal/sys"
 )
 
 // maxFile limits the size of a file. It fits a marker for 10,000 logs.
@@ -70,10 +70,10 @@ func FsyncTree(dir string) error {
 		case !entry.Type().IsRegular():
 			return nil
 		}
-		return ignoreNotExist(files.Sync(path))
+		return ignoreNotExist(sys.Fsync(path))
 	})
 	for i := len(dirs) - 1; i >= 0 && err == nil; i-- {
-		err = ignoreNotExist(files.Sync(dirs[i]))
+		err = ignoreNotExist(sys.Fsync(dirs[i]))
 	}
 	if err != nil {
 		return fmt.Errorf("sync %s: %w", dir, err)
@@ -90,7 +90,7 @@ func ignoreNotExist(err error) error {
 
 // Save atomically replaces path with a checksummed file. It is for other state that a node needs before it reads any
 // log.
-func Save(path string, body []byte) error { return files.ReplaceSafely(path, seal(body)) }
+func Save(path string, body []byte) error { return sys.ReplaceFileDurably(path, seal(body)) }
 
 // Load returns what Save wrote, or nil if the file is missing or corrupt.
 func Load(path string) ([]byte, error) {

@@ -10,7 +10,7 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/later"
+	"geomq/geo/schedule"
 )
 
 // decideTimeout bounds the wait for a message's outcome. Forwarding and confirming take additional time.
@@ -19,10 +19,10 @@ const decideTimeout = 2500 * time.Millisecond
 // submit commits or drops a message, and returns its outcome. Unless subject is empty, it must be the message's. The
 // request goes directly to the region that publishes the message. If that fails, it is recorded here and reaches that
 // region by a link.
-func (w *logWorker) submit(ctx context.Context, word later.Word, p later.Place, subject string) later.Answer {
+func (w *logWorker) submit(ctx context.Context, word schedule.Word, p schedule.Place, subject string) schedule.Answer {
 	request := peerRequest{Word: word, Place: p, Subject: subject}
 	if !slices.Contains(w.Config.Regions, p.Origin) {
-		return refusal(later.CodeUnknown, 404, "%s is not a region of log %s", p.Origin, w.name)
+		return refusal(schedule.CodeUnknown, 404, "%s is not a region of log %s", p.Origin, w.name)
 	}
 	table, _ := w.scheduler.Regions.Standings()
 	if worker := w.worker(table, p.Origin); slices.Contains(w.reachable(), worker) {
@@ -34,7 +34,7 @@ func (w *logWorker) submit(ctx context.Context, word later.Word, p later.Place, 
 }
 
 // decide records a commit or a drop in this region, and waits for the outcome.
-func (w *logWorker) decide(ctx context.Context, request peerRequest) later.Answer {
+func (w *logWorker) decide(ctx context.Context, request peerRequest) schedule.Answer {
 	p := request.Place
 	deciding, cancel := context.WithTimeout(ctx, decideTimeout)
 	defer cancel()
@@ -42,73 +42,73 @@ func (w *logWorker) decide(ctx context.Context, request peerRequest) later.Answe
 	if refused.Error != nil {
 		return refused
 	}
-	if request.Word == later.Commit && len(entry.Value(m.Header, later.DeliverOn)) == 0 {
-		return refusal(later.CodeTerms, 400, "the message is delayed, and needs no commit")
+	if request.Word == schedule.Commit && len(entry.Value(m.Header, schedule.DeliverOn)) == 0 {
+		return refusal(schedule.CodeTerms, 400, "the message is delayed, and needs no commit")
 	}
 	if w.waits(p) {
-		if _, err := w.write(deciding, later.About(request.Word, p)); err != nil {
-			return refusal(later.CodeClosed, 503, "%s did not acknowledge the %s (%v): retry", w.ID, request.Word, err)
+		if _, err := w.write(deciding, schedule.About(request.Word, p)); err != nil {
+			return refusal(schedule.CodeClosed, 503, "%s did not acknowledge the %s (%v): retry", w.ID, request.Word, err)
 		}
 	}
-	var outcome later.Word
-	if !w.await(deciding, func(m *later.Machine) bool { outcome = m.Outcome(p); return outcome != "" }) {
+	var outcome schedule.Word
+	if !w.await(deciding, func(m *schedule.Machine) bool { outcome = m.Outcome(p); return outcome != "" }) {
 		table, _ := w.scheduler.Regions.Standings()
-		return refusal(later.CodeUnheard, 504, "the %s is recorded in %s, but %s has not executed it yet, so the outcome is unknown: retry", request.Word, w.Region, w.worker(table, p.Origin))
+		return refusal(schedule.CodeUnheard, 504, "the %s is recorded in %s, but %s has not executed it yet, so the outcome is unknown: retry", request.Word, w.Region, w.worker(table, p.Origin))
 	}
-	if outcome != later.Sent {
-		if confirmed := w.confirm(ctx, p, &m); confirmed.Outcome != later.Dropped {
+	if outcome != schedule.Sent {
+		if confirmed := w.confirm(ctx, p, &m); confirmed.Outcome != schedule.Dropped {
 			return confirmed
 		}
 	}
-	return later.Answer{Outcome: outcome}
+	return schedule.Answer{Outcome: outcome}
 }
 
 // lookup returns a stored message. It refuses with 404 only if the message is known not to exist.
-func (w *logWorker) lookup(ctx context.Context, p later.Place, subject string) (m entry.Entry, refused later.Answer) {
+func (w *logWorker) lookup(ctx context.Context, p schedule.Place, subject string) (m entry.Entry, refused schedule.Answer) {
 	if p.Origin != w.Region && !w.awaitOffset(ctx, p.Origin, p.Offset) {
-		return m, refusal(later.CodeUnheard, 504, "%s has not replicated this message yet: retry, if possible in %s", w.Region, p.Origin)
+		return m, refusal(schedule.CodeUnheard, 504, "%s has not replicated this message yet: retry, if possible in %s", w.Region, p.Origin)
 	}
 	m, err := w.published(ctx, p)
 	missing := errors.Is(err, errGone) || errors.Is(err, errNoMessage)
 	if errors.Is(err, broker.ErrNoEntry) && p.Origin == w.Region {
 		// Only a write proves where the log ends: a former leader reads a stale copy.
-		end, err := w.write(ctx, later.About(later.Ask))
+		end, err := w.write(ctx, schedule.About(schedule.Ask))
 		missing = err == nil && end <= p.Offset
 	}
 	switch {
 	case missing || err == nil && subject != "" && string(m.Subject) != subject:
-		return m, refusal(later.CodeUnknown, 404, "%s has no such message: the offset or subject is wrong, or it was purged, or finished and has expired", w.of(p.Origin))
+		return m, refusal(schedule.CodeUnknown, 404, "%s has no such message: the offset or subject is wrong, or it was purged, or finished and has expired", w.of(p.Origin))
 	case err != nil:
-		return m, refusal(later.CodeUnheard, 504, "%s could not read the message (%v): retry", w.Region, err)
+		return m, refusal(schedule.CodeUnheard, 504, "%s could not read the message (%v): retry", w.Region, err)
 	case !w.awaitOffset(ctx, p.Origin, p.Offset) || !w.awaitLoaded(ctx):
-		return m, refusal(later.CodeUnheard, 504, "%s is still reading %s: retry", w.Region, w.ID.Log)
+		return m, refusal(schedule.CodeUnheard, 504, "%s is still reading %s: retry", w.Region, w.ID.Log)
 	}
-	return m, later.Answer{}
+	return m, schedule.Answer{}
 }
 
 // confirm establishes that no region has published a dropped message, or ever will.
-func (w *logWorker) confirm(ctx context.Context, p later.Place, m *entry.Entry) later.Answer {
-	request := peerRequest{Word: later.Cancelled, Place: p, Fingerprint: w.hold(m, string(m.Subject)).Fingerprint, Stored: m.When()}
+func (w *logWorker) confirm(ctx context.Context, p schedule.Place, m *entry.Entry) schedule.Answer {
+	request := peerRequest{Word: schedule.Cancelled, Place: p, Fingerprint: w.hold(m, string(m.Subject)).Fingerprint, Stored: m.When()}
 	own, err := w.cancel(ctx, request)
 	if err != nil {
-		return refusal(later.CodeClosed, 503, "%s did not acknowledge the drop (%v): retry", w.ID, err)
+		return refusal(schedule.CodeClosed, 503, "%s did not acknowledge the drop (%v): retry", w.ID, err)
 	}
-	reports := map[geo.Region]later.Report{w.Region: own}
+	reports := map[geo.Region]schedule.Report{w.Region: own}
 	for region, reply := range w.callAll(ctx, request) {
 		reports[region] = reply.Report
 	}
-	outcome, missing := w.quorum().Confirm(reports, len(entry.Value(m.Header, later.Retried)) > 0)
+	outcome, missing := w.quorum().Confirm(reports, len(entry.Value(m.Header, schedule.Retried)) > 0)
 	switch {
 	case outcome != "":
-		return later.Answer{Outcome: outcome}
+		return schedule.Answer{Outcome: outcome}
 	case len(missing) == 0:
-		return refusal(later.CodeUnheard, 504, "the message was being published when it was dropped, and may have been delivered: retry, or look it up with geomq trace")
+		return refusal(schedule.CodeUnheard, 504, "the message was being published when it was dropped, and may have been delivered: retry, or look it up with geomq trace")
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.unconfirmed++
 	w.missing = missing
-	return refusal(later.CodeUnheard, 504, "the drop is recorded, but %s: retry", explainMissing(missing))
+	return refusal(schedule.CodeUnheard, 504, "the drop is recorded, but %s: retry", explainMissing(missing))
 }
 
 func explainMissing(regions []geo.Region) string {
@@ -116,7 +116,7 @@ func explainMissing(regions []geo.Region) string {
 }
 
 // ask asks the producers that are connected to this region for the outcome of a transaction.
-func (w *logWorker) ask(ctx context.Context, p later.Place) {
+func (w *logWorker) ask(ctx context.Context, p schedule.Place) {
 	m, err := w.published(ctx, p)
 	if err != nil {
 		return
@@ -124,13 +124,13 @@ func (w *logWorker) ask(ctx context.Context, p later.Place) {
 	w.mu.Lock()
 	waiting, _ := w.machine.Find(p)
 	w.mu.Unlock()
-	question := encode(later.Question{
+	question := encode(schedule.Question{
 		Message: w.messageName(p), Subject: string(m.Subject), ID: string(entry.Value(m.Header, entry.MessageID)), Times: max(0, waiting.Asked-1), // this question counts already
 	})
-	short, cancel := context.WithTimeout(ctx, later.AskPause/2)
+	short, cancel := context.WithTimeout(ctx, schedule.AskPause/2)
 	defer cancel()
-	answer, err := w.scheduler.Broker.AskProducer(short, string(entry.Value(m.Header, later.Producer)), string(m.Subject), question)
-	if word := later.Word(answer); err == nil && (word == later.Commit || word == later.Drop) {
+	answer, err := w.scheduler.Broker.AskProducer(short, string(entry.Value(m.Header, schedule.Producer)), string(m.Subject), question)
+	if word := schedule.Word(answer); err == nil && (word == schedule.Commit || word == schedule.Drop) {
 		w.submit(ctx, word, p, "")
 	}
 }

@@ -3,7 +3,7 @@
 //	s := delayed.New(delayed.Deps{…})
 //	go s.Work(ctx, log) // for this region's log of pending messages, while this node leads it
 //
-// It drives the state machine of package geo/later, whose documentation states the protocol:
+// It drives the state machine of package geo/schedule, whose documentation states the protocol:
 //
 //   - work.go reads the logs of all regions into the machine.
 //   - serve.go validates and stores clients' messages, and decide.go handles their commits and drops.

@@ -9,11 +9,10 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	"geomq/geo/later"
-	"geomq/geo/sleep"
+	"geomq/geo/schedule"
 	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
+	"geomq/internal/sys"
 )
 
 const (
@@ -107,7 +106,7 @@ func (l Lifecycle) assessAbandoned(ctx context.Context, log *logs.Log) (all []li
 	// A busy region always has open transactions. They are only a loss if one outlasts the grace period.
 	severity, through, deadline := lifecycle.Pending, now.Through, time.Now().Add(commitGrace)
 	for err == nil && now.Transactions > 0 && now.OldestTransaction <= through {
-		if time.Now().After(deadline) || !sleep.For(ctx, steps.PollInterval) {
+		if time.Now().After(deadline) || !sys.Sleep(ctx, lifecycle.PollInterval) {
 			severity = lifecycle.Loss
 			break
 		}
@@ -138,7 +137,7 @@ func (l Lifecycle) assessDeleted(ctx context.Context, op lifecycle.Operation) ([
 			if err != nil {
 				return nil, err
 			}
-			switch _, isMessage := later.Subject(string(e.Subject)); {
+			switch _, isMessage := schedule.Subject(string(e.Subject)); {
 			case op.Kind == lifecycle.LogPurge:
 				loss.Text = "purged messages are never delivered, and those whose outcome is purged may be delivered again"
 			case !isMessage:
@@ -199,7 +198,7 @@ func (l Lifecycle) LaterBacklog(ctx context.Context, stream string) (backlog adm
 		if present, err := held.Present(ctx, unread); err == nil && len(present) == 0 {
 			return backlog, nil
 		}
-		if !sleep.For(ctx, steps.PollInterval) {
+		if !sys.Sleep(ctx, lifecycle.PollInterval) {
 			return admin.LaterBacklog{}, fmt.Errorf("%w: offsets %s have not been read yet; try again", admin.ErrNotReady, unread)
 		}
 	}

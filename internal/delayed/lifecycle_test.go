@@ -11,7 +11,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/later"
+	"geomq/geo/schedule"
 	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
 )
@@ -28,7 +28,7 @@ func assessTransactions(t *testing.T, leader http.HandlerFunc) ([]lifecycle.Cons
 	defer server.Close()
 	log := &logs.Log{
 		ID:     geo.CommitLog{Log: "ORDERS-LATER", Queue: geo.SoleQueue, Origin: "us-east"},
-		Config: configs.Log{Name: "ORDERS-LATER", Topics: []geo.Topic{later.Topic("ORDERS")}},
+		Config: configs.Log{Name: "ORDERS-LATER", Topics: []geo.Topic{schedule.Topic("ORDERS")}},
 	}
 	l := Lifecycle{Scheduler: New(Deps{Logs: func() []*logs.Log { return []*logs.Log{log} }}), Peers: adminAt(server.URL), Transactions: true}
 	return l.Assess(t.Context(), lifecycle.Operation{Kind: lifecycle.RegionRemove, Region: "us-east"})

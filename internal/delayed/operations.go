@@ -12,7 +12,7 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/later"
+	"geomq/geo/schedule"
 	"geomq/internal/logs"
 )
 
@@ -116,7 +116,7 @@ func (k *Scheduler) listOne(ctx context.Context, stream, name string) (list admi
 	if w == nil {
 		return list, k.notFound(stream)
 	}
-	place, err := later.ParsePlace(name, w.ID.Log)
+	place, err := schedule.ParsePlace(name, w.ID.Log)
 	if err != nil {
 		return list, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
 	}
@@ -174,10 +174,10 @@ func (w *logWorker) deleted(ctx context.Context, region geo.Region) geo.Ranges {
 
 // soonest returns up to limit messages of a region that are due first, and the total count. Deleted messages are
 // excluded.
-func (w *logWorker) soonest(region geo.Region, limit int, deleted geo.Ranges) (some []later.Waiting, count int) {
+func (w *logWorker) soonest(region geo.Region, limit int, deleted geo.Ranges) (some []schedule.Waiting, count int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	byDue := func(a, b later.Waiting) int { return a.Due.Compare(b.Due) }
+	byDue := func(a, b schedule.Waiting) int { return a.Due.Compare(b.Due) }
 	for m := range w.machine.All(region) {
 		if deleted.Contains(m.Offset) {
 			continue
@@ -192,7 +192,7 @@ func (w *logWorker) soonest(region geo.Region, limit int, deleted geo.Ranges) (s
 	return some[:min(limit, len(some))], count
 }
 
-func (w *logWorker) show(ctx context.Context, m later.Waiting) (admin.DelayedMessage, error) {
+func (w *logWorker) show(ctx context.Context, m schedule.Waiting) (admin.DelayedMessage, error) {
 	shown := admin.DelayedMessage{Log: w.of(m.Origin).Stream(), Offset: m.Offset, Due: m.Due, Asked: m.Asked}
 	e, err := w.published(ctx, m.Place)
 	if err != nil {
@@ -200,7 +200,7 @@ func (w *logWorker) show(ctx context.Context, m later.Waiting) (admin.DelayedMes
 	}
 	shown.Subject, shown.ID = string(e.Subject), string(entry.Value(e.Header, entry.MessageID))
 	if m.Half {
-		shown.Producer = string(entry.Value(e.Header, later.Producer))
+		shown.Producer = string(entry.Value(e.Header, schedule.Producer))
 	}
 	return shown, nil
 }
@@ -218,24 +218,24 @@ func (o Operations) DropLater(ctx context.Context, op admin.DropLaterOrder, repo
 	if w == nil {
 		return admin.Outcome{}, o.notFound(op.Log)
 	}
-	place := later.Place{Origin: id.Origin, Offset: op.Offset}
+	place := schedule.Place{Origin: id.Origin, Offset: op.Offset}
 	if op.DryRun {
 		if !w.waits(place) {
 			return admin.Outcome{}, fmt.Errorf("%w: no message is pending at %s: see geomq delayed ls", admin.ErrNotFound, w.messageName(place))
 		}
 		return admin.Outcome{Entries: 1, Text: w.messageName(place) + " would be dropped"}, nil
 	}
-	answer := w.submit(ctx, later.Drop, place, "")
+	answer := w.submit(ctx, schedule.Drop, place, "")
 	switch {
-	case answer.Error != nil && answer.Error.ErrCode == later.CodeUnknown:
+	case answer.Error != nil && answer.Error.ErrCode == schedule.CodeUnknown:
 		return admin.Outcome{}, fmt.Errorf("%w: %s: %s", admin.ErrNotFound, w.messageName(place), answer.Error.Description)
 	case answer.Error != nil && answer.Error.Code >= 500: // not a refusal: the drop may take effect
 		return admin.Outcome{}, fmt.Errorf("%s: %s", w.messageName(place), answer.Error.Description)
 	case answer.Error != nil:
 		return admin.Outcome{}, fmt.Errorf("%w: %s", admin.ErrRefused, answer.Error.Description)
-	case answer.Outcome == later.Sent:
+	case answer.Outcome == schedule.Sent:
 		return admin.Outcome{}, fmt.Errorf("%w: %s was already delivered", admin.ErrRefused, w.messageName(place))
-	case answer.Outcome == later.Lapsed:
+	case answer.Outcome == schedule.Lapsed:
 		return admin.Outcome{}, fmt.Errorf("%w: %s was already dead-lettered: see geomq group dead-letters", admin.ErrRefused, w.messageName(place))
 	}
 	return admin.Outcome{Entries: 1, Text: w.messageName(place) + " was dropped, and will not be delivered"}, nil

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
-	"geomq/geo/later"
+	"geomq/geo/schedule"
 )
 
 // PeerSubject, followed by the name of a log, is the subject of requests from other regions.
@@ -28,16 +28,16 @@ const (
 // peerRequest is a request to the leader of the log in another region. All requests are idempotent.
 type peerRequest struct {
 	// Word is Commit or Drop for a forwarded client request, Cancelled to confirm a drop, or Claim to witness a claim.
-	Word  later.Word  `json:"word"`
-	Place later.Place `json:"place"`
+	Word  schedule.Word  `json:"word"`
+	Place schedule.Place `json:"place"`
 
-	Subject     string            `json:"subject,omitempty"`     // Commit and Drop
-	Fingerprint later.Fingerprint `json:"fingerprint,omitempty"` // Cancelled
-	Stored      time.Time         `json:"stored,omitzero"`       // Cancelled
+	Subject     string               `json:"subject,omitempty"`     // Commit and Drop
+	Fingerprint schedule.Fingerprint `json:"fingerprint,omitempty"` // Cancelled
+	Stored      time.Time            `json:"stored,omitzero"`       // Cancelled
 }
 
 func (r peerRequest) timeout() time.Duration {
-	if r.Word == later.Commit || r.Word == later.Drop {
+	if r.Word == schedule.Commit || r.Word == schedule.Drop {
 		return decideTimeout + peerTimeout + transitTime
 	}
 	return peerTimeout
@@ -47,8 +47,8 @@ func (r peerRequest) timeout() time.Duration {
 // so that a rolling upgrade blocks neither drops nor takeovers.
 type peerReply struct {
 	Failure string                    `json:"failure,omitempty"`
-	Answer  *later.Answer             `json:"answer,omitempty"` // Commit and Drop
-	Report  later.Report              `json:"report,omitzero"`  // Cancelled
+	Answer  *schedule.Answer          `json:"answer,omitempty"` // Commit and Drop
+	Report  schedule.Report           `json:"report,omitzero"`  // Cancelled
 	Read    map[geo.Region]geo.Offset `json:"read,omitempty"`   // Claim: how far the witness has read each log
 }
 
@@ -78,9 +78,9 @@ func (w *logWorker) reachable() []geo.Region {
 	return slices.DeleteFunc(w.OtherRegions(), func(r geo.Region) bool { return slices.Contains(silent, r) })
 }
 
-func (w *logWorker) quorum() later.Quorum {
+func (w *logWorker) quorum() schedule.Quorum {
 	table, _ := w.scheduler.Regions.Standings()
-	q := later.Quorum{Regions: w.Config.Regions, Manual: w.scheduler.ManualFailover}
+	q := schedule.Quorum{Regions: w.Config.Regions, Manual: w.scheduler.ManualFailover}
 	for _, r := range q.Regions {
 		// A forced region may send heartbeats and answer nothing else, for example because its disk hangs.
 		if s := table.Of(r); s.Forced || s.Stopped && slices.Contains(w.scheduler.Regions.Silent(), r) {
@@ -130,11 +130,11 @@ func (w *logWorker) handlePeer(ctx context.Context, data []byte) (reply peerRepl
 	err := json.Unmarshal(data, &request)
 	switch {
 	case err != nil:
-	case request.Word == later.Commit, request.Word == later.Drop:
+	case request.Word == schedule.Commit, request.Word == schedule.Drop:
 		reply.Answer = new(w.decide(ctx, request))
-	case request.Word == later.Cancelled:
+	case request.Word == schedule.Cancelled:
 		reply.Report, err = w.cancel(ctx, request)
-	case request.Word == later.Claim:
+	case request.Word == schedule.Claim:
 		reply.Read, err = w.witness(ctx, request.Place)
 	default:
 		err = fmt.Errorf("unknown request %.40q", request.Word)
@@ -146,7 +146,7 @@ func (w *logWorker) handlePeer(ctx context.Context, data []byte) (reply peerRepl
 }
 
 // cancel ensures that this region will not publish a message or a copy of it, unless the report says that it may have.
-func (w *logWorker) cancel(ctx context.Context, request peerRequest) (later.Report, error) {
+func (w *logWorker) cancel(ctx context.Context, request peerRequest) (schedule.Report, error) {
 	p := request.Place
 	w.mu.Lock()
 	w.machine.Identify(p, request.Fingerprint, request.Stored)
@@ -154,13 +154,13 @@ func (w *logWorker) cancel(ctx context.Context, request peerRequest) (later.Repo
 	if report := w.report(p); report.Sent || report.InFlight {
 		return report, nil
 	}
-	err := w.persist(ctx, later.About(later.Cancelled, p), func(m *later.Machine) bool { return m.Outcome(p) != "" })
+	err := w.persist(ctx, schedule.About(schedule.Cancelled, p), func(m *schedule.Machine) bool { return m.Outcome(p) != "" })
 	return w.report(p), err
 }
 
 // witness records another region's claim, and returns how far each log has been read here.
-func (w *logWorker) witness(ctx context.Context, claim later.Place) (map[geo.Region]geo.Offset, error) {
-	err := w.persist(ctx, later.About(later.Claim, claim), func(m *later.Machine) bool { return m.Claim(claim.Origin) >= claim.Offset })
+func (w *logWorker) witness(ctx context.Context, claim schedule.Place) (map[geo.Region]geo.Offset, error) {
+	err := w.persist(ctx, schedule.About(schedule.Claim, claim), func(m *schedule.Machine) bool { return m.Claim(claim.Origin) >= claim.Offset })
 	read := map[geo.Region]geo.Offset{}
 	for _, region := range w.Config.Regions {
 		read[region] = w.known(region)
@@ -170,7 +170,7 @@ func (w *logWorker) witness(ctx context.Context, claim later.Place) (map[geo.Reg
 
 // persist appends a record and reads it back. A closed log, as in a drained region, accepts no intents either. It is then
 // enough that the machine has read this log to its end, and the same fact from a replica.
-func (w *logWorker) persist(ctx context.Context, r later.Record, replicated func(*later.Machine) bool) error {
+func (w *logWorker) persist(ctx context.Context, r schedule.Record, replicated func(*schedule.Machine) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	_, err := w.apply(ctx, r)

@@ -13,10 +13,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo/entry"
-	"geomq/geo/later"
-	"geomq/geo/refusals"
-	"geomq/geo/sleep"
+	"geomq/geo/schedule"
+	"geomq/internal/jserr"
 	"geomq/internal/logs"
+	"geomq/internal/sys"
 )
 
 const (
@@ -34,13 +34,13 @@ const (
 var errNotPublished = errors.New("not published")
 
 // execute runs tasks and records their outcomes.
-func (s *sender) execute(ctx context.Context, tasks []later.Task) {
+func (s *sender) execute(ctx context.Context, tasks []schedule.Task) {
 	done := byWord(tasks)
-	sent, rejected := s.publishInOrder(ctx, done[later.Sent])
-	s.mustRecord(ctx, later.About(later.Sent, sent...))
-	s.mustRecord(ctx, later.About(later.Dropped, done[later.Dropped]...))
-	s.mustRecord(ctx, later.About(later.Ask, done[later.Ask]...))
-	lapsed := slices.DeleteFunc(append(rejected, done[later.Lapsed]...), func(p later.Place) bool {
+	sent, rejected := s.publishInOrder(ctx, done[schedule.Sent])
+	s.mustRecord(ctx, schedule.About(schedule.Sent, sent...))
+	s.mustRecord(ctx, schedule.About(schedule.Dropped, done[schedule.Dropped]...))
+	s.mustRecord(ctx, schedule.About(schedule.Ask, done[schedule.Ask]...))
+	lapsed := slices.DeleteFunc(append(rejected, done[schedule.Lapsed]...), func(p schedule.Place) bool {
 		err := s.deadLetter(ctx, p)
 		if err != nil {
 			s.reportError(err)
@@ -48,15 +48,15 @@ func (s *sender) execute(ctx context.Context, tasks []later.Task) {
 		}
 		return err != nil
 	})
-	s.mustRecord(ctx, later.About(later.Lapsed, lapsed...))
+	s.mustRecord(ctx, schedule.About(schedule.Lapsed, lapsed...))
 	if time.Now().Before(s.retryAt) {
-		sleep.For(ctx, retryDelay) // the blocked messages are still due
+		sys.Sleep(ctx, retryDelay) // the blocked messages are still due
 	}
 }
 
 // publishInOrder returns the messages that were published and those that the log will never accept. It puts the others back.
 // After a failure it tries only the oldest message, because a log that reopens during a batch accepts only the newer ones.
-func (s *sender) publishInOrder(ctx context.Context, places []later.Place) (sent, rejected []later.Place) {
+func (s *sender) publishInOrder(ctx context.Context, places []schedule.Place) (sent, rejected []schedule.Place) {
 	failing := !s.failingSince.IsZero()
 	ordered := !failing || time.Since(s.failingSince) < orderTimeout || s.targetClosed()
 	if len(places) == 0 || time.Now().Before(s.retryAt) {
@@ -103,7 +103,7 @@ func (s *sender) targetClosed() bool {
 }
 
 // putBack returns failed tasks to the machine: in their order, or after the tasks that are due now.
-func (s *sender) putBack(ordered bool, places ...later.Place) {
+func (s *sender) putBack(ordered bool, places ...schedule.Place) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range places {
@@ -116,14 +116,14 @@ func (s *sender) putBack(ordered bool, places ...later.Place) {
 }
 
 // publish sends messages under an intent, and returns the error of each.
-func (s *sender) publish(ctx context.Context, places []later.Place, ordered bool) []error {
-	intent, err := s.apply(ctx, later.Intent(places...))
+func (s *sender) publish(ctx context.Context, places []schedule.Place, ordered bool) []error {
+	intent, err := s.apply(ctx, schedule.Intent(places...))
 	results := slices.Repeat([]error{errNotPublished}, len(places))
 	if err != nil {
 		results = slices.Repeat([]error{fmt.Errorf("%w: %v", errNotPublished, err)}, len(places))
 	} else {
 		// A drop that was confirmed before the intent has been read now. A later one finds the intent.
-		allowed := slices.DeleteFunc(slices.Clone(places), func(p later.Place) bool { return !s.waits(p) || !s.mayPublish(p.Origin) })
+		allowed := slices.DeleteFunc(slices.Clone(places), func(p schedule.Place) bool { return !s.waits(p) || !s.mayPublish(p.Origin) })
 		errs := s.send(ctx, allowed, ordered)
 		for i, p := range places {
 			if len(allowed) > 0 && allowed[0] == p {
@@ -131,14 +131,14 @@ func (s *sender) publish(ctx context.Context, places []later.Place, ordered bool
 			}
 		}
 	}
-	var unsent []later.Place
+	var unsent []schedule.Place
 	for i, err := range results {
 		if final(err) || errors.Is(err, errNotPublished) || errors.Is(err, jetstream.ErrNoStreamResponse) {
 			unsent = append(unsent, places[i])
 		}
 	}
 	if intent > 0 && len(unsent) > 0 {
-		_, _ = s.apply(ctx, later.Withdrawal(intent, unsent...)) // otherwise they stay in flight, and can no longer be dropped
+		_, _ = s.apply(ctx, schedule.Withdrawal(intent, unsent...)) // otherwise they stay in flight, and can no longer be dropped
 	}
 	return results
 }
@@ -146,13 +146,13 @@ func (s *sender) publish(ctx context.Context, places []later.Place, ordered bool
 // final reports whether err is permanent.
 func final(err error) bool {
 	var answer *jetstream.APIError
-	return errors.As(err, &answer) && refusals.Of(answer.Code, uint16(answer.ErrorCode), answer.Description) == refusals.Final ||
+	return errors.As(err, &answer) && jserr.Classify(answer.Code, uint16(answer.ErrorCode), answer.Description) == jserr.Final ||
 		errors.Is(err, nats.ErrMaxPayload) || errors.Is(err, errGone)
 }
 
 // send publishes messages into the log, and returns the error of each. If ordered is set, it stops at the first message that
 // it cannot read.
-func (s *sender) send(ctx context.Context, places []later.Place, ordered bool) []error {
+func (s *sender) send(ctx context.Context, places []schedule.Place, ordered bool) []error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sendTimeout)
 	defer cancel()
 	messages, failed := make([]*nats.Msg, len(places)), make([]error, len(places))
@@ -201,7 +201,7 @@ func (s *sender) send(ctx context.Context, places []later.Place, ordered bool) [
 
 // message returns a pending message in the form in which it is published. Without a producer's ID it gets one that is
 // the same in every region.
-func (s *sender) message(ctx context.Context, p later.Place) (*nats.Msg, error) {
+func (s *sender) message(ctx context.Context, p schedule.Place) (*nats.Msg, error) {
 	e, err := s.published(ctx, p)
 	if err != nil {
 		return nil, err
@@ -221,27 +221,27 @@ func (s *sender) message(ctx context.Context, p later.Place) (*nats.Msg, error) 
 	if m.Header.Get(entry.MessageID) == "" {
 		m.Header.Set(entry.MessageID, s.messageName(p))
 	}
-	m.Header.Del(later.Retried)
-	m.Header.Set(later.Origin, p.String())
+	m.Header.Del(schedule.Retried)
+	m.Header.Set(schedule.Origin, p.String())
 	return m, nil
 }
 
 // mustRecord writes a record, and retries until it succeeds. During shutdown it makes one last attempt.
-func (s *sender) mustRecord(ctx context.Context, r later.Record) {
+func (s *sender) mustRecord(ctx context.Context, r schedule.Record) {
 	for len(r.Messages) > 0 {
 		_, err := s.write(context.WithoutCancel(ctx), r)
 		if err == nil {
 			return
 		}
 		s.reportError(err)
-		if !sleep.For(ctx, retryDelay) {
+		if !sys.Sleep(ctx, retryDelay) {
 			return
 		}
 	}
 }
 
 // deadLetter stores a message as a dead letter.
-func (s *sender) deadLetter(ctx context.Context, p later.Place) error {
+func (s *sender) deadLetter(ctx context.Context, p schedule.Place) error {
 	e, err := s.published(ctx, p)
 	if errors.Is(err, errGone) {
 		return nil
@@ -249,5 +249,5 @@ func (s *sender) deadLetter(ctx context.Context, p later.Place) error {
 	if err != nil {
 		return err
 	}
-	return s.scheduler.DeadLetter(ctx, s.name, string(entry.Value(e.Header, later.Producer)), s.messageName(p), &e)
+	return s.scheduler.DeadLetter(ctx, s.name, string(entry.Value(e.Header, schedule.Producer)), s.messageName(p), &e)
 }

@@ -8,8 +8,8 @@ import (
 
 	"geomq/broker"
 	"geomq/geo"
-	"geomq/geo/later"
-	"geomq/internal/checkpoint/ends"
+	"geomq/geo/schedule"
+	"geomq/internal/checkpoint"
 	"geomq/internal/logs"
 )
 
@@ -31,25 +31,25 @@ func TestSlowBatchIsAcknowledgedAfterReadTimeout(t *testing.T) {
 		}
 		return log
 	}
-	orders, delayed := open("ORDERS", "orders.>"), open("ORDERS-LATER", later.Topic("ORDERS"))
+	orders, delayed := open("ORDERS", "orders.>"), open("ORDERS-LATER", schedule.Topic("ORDERS"))
 	const stored = 50
-	var batch []later.Place
+	var batch []schedule.Place
 	for offset := geo.Offset(1); offset <= stored; offset++ {
-		if _, err := b.Conn().Request(later.Waits("ORDERS", "orders.created"), nil, time.Minute); err != nil {
+		if _, err := b.Conn().Request(schedule.Waits("ORDERS", "orders.created"), nil, time.Minute); err != nil {
 			t.Fatal(err)
 		}
-		batch = append(batch, later.Place{Origin: "us-east", Offset: offset})
+		batch = append(batch, schedule.Place{Origin: "us-east", Offset: offset})
 	}
 
 	// The last message of the batch is missing. Only its read asks for the log's extent,
 	// which calls Store.Tail: that is where the test stalls the read.
-	batch = append(batch, later.Place{Origin: "us-east", Offset: stored + 1})
+	batch = append(batch, schedule.Place{Origin: "us-east", Offset: stored + 1})
 	records, err := logs.OpenRecords(t.Context(), b, "us-east", 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	stalled := false
-	store := &logs.Store{Broker: b, Records: records, Tail: func(geo.CommitLog) *ends.Tail {
+	store := &logs.Store{Broker: b, Records: records, Tail: func(geo.CommitLog) *checkpoint.Tail {
 		stalled = true
 		time.Sleep(sendTimeout)
 		return nil

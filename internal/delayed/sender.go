@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/later"
-	"geomq/geo/sleep"
+	"geomq/geo/schedule"
 	"geomq/geo/states"
+	"geomq/internal/sys"
 )
 
 const (
@@ -43,7 +43,7 @@ func (s *sender) run(ctx context.Context) {
 			s.awaitHandover(ctx, previous, assigned)
 			if err := s.takeOver(ctx, assigned); err != nil && ctx.Err() == nil {
 				s.reportError(err)
-				sleep.For(ctx, retryDelay)
+				sys.Sleep(ctx, retryDelay)
 			}
 		}
 		previous, awake = table, time.Now()
@@ -79,7 +79,7 @@ func (s *sender) assigned(table states.Table) []geo.Region {
 }
 
 // due returns the due tasks, the oldest of each origin first.
-func (s *sender) due() (tasks []later.Task) {
+func (s *sender) due() (tasks []schedule.Task) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range s.active {
@@ -112,17 +112,17 @@ func (s *sender) adoptOutcomes(ctx context.Context) {
 	}
 }
 
-func (s *sender) recordAll(ctx context.Context, word later.Word, places []later.Place) error {
+func (s *sender) recordAll(ctx context.Context, word schedule.Word, places []schedule.Place) error {
 	for batch := range slices.Chunk(places, batchSize) {
-		if _, err := s.apply(ctx, later.About(word, batch...)); err != nil {
+		if _, err := s.apply(ctx, schedule.About(word, batch...)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func byWord(tasks []later.Task) map[later.Word][]later.Place {
-	places := map[later.Word][]later.Place{}
+func byWord(tasks []schedule.Task) map[schedule.Word][]schedule.Place {
+	places := map[schedule.Word][]schedule.Place{}
 	for _, t := range tasks {
 		places[t.Word] = append(places[t.Word], t.Place)
 	}

@@ -13,10 +13,10 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/later"
-	"geomq/geo/refusals"
-	"geomq/geo/sleep"
+	"geomq/geo/schedule"
+	"geomq/internal/jserr"
 	"geomq/internal/logs"
+	"geomq/internal/sys"
 )
 
 const (
@@ -43,7 +43,7 @@ func (s *server) serve(ctx context.Context) {
 				return func() { _ = sub.Unsubscribe() } // fails only on a closed connection
 			}
 			s.Logger.Warn("could not subscribe to delayed messages, retrying", "error", err)
-			if !sleep.For(ctx, retryDelay) {
+			if !sys.Sleep(ctx, retryDelay) {
 				return func() {}
 			}
 		}
@@ -59,7 +59,7 @@ func (s *server) serve(ctx context.Context) {
 		})
 	})()
 	for _, topic := range log.Topics {
-		topic = later.Before + topic
+		topic = schedule.Before + topic
 		s.scheduler.Broker.Keep([]geo.Topic{topic})
 		defer listen(string(topic), func(m *nats.Msg) { s.handle(ctx, m) })()
 	}
@@ -74,7 +74,7 @@ func (s *server) serve(ctx context.Context) {
 func (s *server) relayAck(ctx context.Context, ack *nats.Msg) {
 	m := &nats.Msg{Reply: ack.Subject[len(s.acks):], Sub: ack.Sub}
 	if len(ack.Data) == 0 { // no responders
-		respond(m, refusal(later.CodeClosed, 503, "%s is not accepting messages: try again", s.ID))
+		respond(m, refusal(schedule.CodeClosed, 503, "%s is not accepting messages: try again", s.ID))
 		return
 	}
 	var stored jetstream.PubAck
@@ -90,10 +90,10 @@ func (s *server) relayAck(ctx context.Context, ack *nats.Msg) {
 			return
 		}
 		s.mu.Lock()
-		why := s.droppedBefore(later.Place{Origin: s.Region, Offset: geo.Offset(stored.Sequence)})
+		why := s.droppedBefore(schedule.Place{Origin: s.Region, Offset: geo.Offset(stored.Sequence)})
 		s.mu.Unlock()
 		if why != nil {
-			respond(m, later.Answer{Error: why})
+			respond(m, schedule.Answer{Error: why})
 		} else {
 			_ = m.Respond(ack.Data)
 		}
@@ -101,10 +101,10 @@ func (s *server) relayAck(ctx context.Context, ack *nats.Msg) {
 }
 
 // droppedBefore refuses a duplicate of messages that will never be delivered. The caller holds s.mu.
-func (s *server) droppedBefore(originals ...later.Place) *later.Refusal {
+func (s *server) droppedBefore(originals ...schedule.Place) *schedule.Refusal {
 	for _, p := range originals {
-		if outcome := s.machine.Outcome(p); outcome == later.Dropped || outcome == later.Lapsed {
-			return refusal(later.CodeDropped, 409, "this %s belongs to %s, which was %s: publish the message with a new id", entry.MessageID, s.messageName(p), outcome).Error
+		if outcome := s.machine.Outcome(p); outcome == schedule.Dropped || outcome == schedule.Lapsed {
+			return refusal(schedule.CodeDropped, 409, "this %s belongs to %s, which was %s: publish the message with a new id", entry.MessageID, s.messageName(p), outcome).Error
 		}
 	}
 	return nil
@@ -112,62 +112,62 @@ func (s *server) droppedBefore(originals ...later.Place) *later.Refusal {
 
 // handle processes a delayed message, a commit or a drop.
 func (s *server) handle(ctx context.Context, m *nats.Msg) {
-	if m.Header.Get(later.SayCommit) != "" && m.Header.Get(later.SayDrop) != "" {
-		respond(m, refusal(later.CodeTerms, 400, "give it one of the headers %s and %s, not both", later.SayCommit, later.SayDrop))
+	if m.Header.Get(schedule.SayCommit) != "" && m.Header.Get(schedule.SayDrop) != "" {
+		respond(m, refusal(schedule.CodeTerms, 400, "give it one of the headers %s and %s, not both", schedule.SayCommit, schedule.SayDrop))
 		return
 	}
-	for header, word := range map[string]later.Word{later.SayCommit: later.Commit, later.SayDrop: later.Drop} {
+	for header, word := range map[string]schedule.Word{schedule.SayCommit: schedule.Commit, schedule.SayDrop: schedule.Drop} {
 		name := m.Header.Get(header)
 		if name == "" {
 			continue
 		}
-		if !s.spawn(func() { respond(m, s.handleDecision(ctx, word, name, m.Subject[len(later.Before):])) }) {
-			respond(m, refusal(later.CodeTooMany, 503, "the node is stopping, or %d commits and drops are in flight: retry", maxRequests))
+		if !s.spawn(func() { respond(m, s.handleDecision(ctx, word, name, m.Subject[len(schedule.Before):])) }) {
+			respond(m, refusal(schedule.CodeTooMany, 503, "the node is stopping, or %d commits and drops are in flight: retry", maxRequests))
 		}
 		return
 	}
 	if why := s.validate(m); why != nil {
-		respond(m, later.Answer{Error: why})
+		respond(m, schedule.Answer{Error: why})
 		return
 	}
-	held := &nats.Msg{Subject: later.Waits(s.name, m.Subject[len(later.Before):]), Header: m.Header, Data: m.Data}
+	held := &nats.Msg{Subject: schedule.Waits(s.name, m.Subject[len(schedule.Before):]), Header: m.Header, Data: m.Data}
 	if m.Reply != "" {
 		held.Reply = s.acks + m.Reply
 	}
 	_ = s.scheduler.Broker.Conn().PublishMsg(held) // the client retries if it gets no reply
 }
 
-func respond(m *nats.Msg, answer later.Answer) {
+func respond(m *nats.Msg, answer schedule.Answer) {
 	if m.Reply == "" {
 		return
 	}
 	_ = m.Respond(encode(answer)) // the client may have disconnected
 }
 
-func refusal(code uint16, status int, text string, args ...any) later.Answer {
-	return later.Answer{Error: &later.Refusal{Code: status, ErrCode: code, Description: fmt.Sprintf(text, args...)}}
+func refusal(code uint16, status int, text string, args ...any) schedule.Answer {
+	return schedule.Answer{Error: &schedule.Refusal{Code: status, ErrCode: code, Description: fmt.Sprintf(text, args...)}}
 }
 
 // validate returns why a message cannot be accepted, or nil.
-func (s *server) validate(m *nats.Msg) *later.Refusal {
-	terms, err := later.ParseTerms(m.Header.Get)
+func (s *server) validate(m *nats.Msg) *schedule.Refusal {
+	terms, err := schedule.ParseTerms(m.Header.Get)
 	if err == nil {
 		log, _ := s.scheduler.Named(s.name)
 		err = terms.Check(time.Now(), log.Later)
 	}
 	if err != nil {
-		return refusal(later.CodeTerms, 400, "%v", err).Error
+		return refusal(schedule.CodeTerms, 400, "%v", err).Error
 	}
 	if limit := int(s.scheduler.Broker.MaxPayload()) - broker.Reserve - headerReserve - len(m.Subject); m.Size()-len(m.Subject)-len(m.Reply) > limit {
-		return refusal(refusals.TooLarge, 400, "message size exceeds maximum allowed: a delayed message may have %d bytes, headers included", limit).Error
+		return refusal(jserr.TooLarge, 400, "message size exceeds maximum allowed: a delayed message may have %d bytes, headers included", limit).Error
 	}
 	if n := s.count(); n >= MaxPending {
-		return refusal(later.CodeTooMany, 503, "the limit of %d pending messages is reached: publish again when some have been delivered", n).Error
+		return refusal(schedule.CodeTooMany, 503, "the limit of %d pending messages is reached: publish again when some have been delivered", n).Error
 	}
 	if why := whyClosed(s.Log); why != "" {
-		return refusal(later.CodeClosed, 503, "%s is not accepting messages: %s", s.ID, why).Error
+		return refusal(schedule.CodeClosed, 503, "%s is not accepting messages: %s", s.ID, why).Error
 	}
-	fingerprint := terms.Fingerprint(m.Header.Get(entry.MessageID), m.Subject[len(later.Before):], m.Data)
+	fingerprint := terms.Fingerprint(m.Header.Get(entry.MessageID), m.Subject[len(schedule.Before):], m.Data)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.droppedBefore(s.machine.Matches(s.Region, fingerprint, time.Now())...)
@@ -194,10 +194,10 @@ func (s *server) count() (n int) {
 }
 
 // handleDecision applies a client's commit or drop to the named message, and returns the outcome.
-func (s *server) handleDecision(ctx context.Context, word later.Word, name, subject string) later.Answer {
-	place, err := later.ParsePlace(name, s.ID.Log)
+func (s *server) handleDecision(ctx context.Context, word schedule.Word, name, subject string) schedule.Answer {
+	place, err := schedule.ParsePlace(name, s.ID.Log)
 	if err != nil {
-		return refusal(later.CodeTerms, 400, "%v", err)
+		return refusal(schedule.CodeTerms, 400, "%v", err)
 	}
 	answer := s.submit(ctx, word, place, subject)
 	answer.Message = s.messageName(place)

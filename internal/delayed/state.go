@@ -10,20 +10,20 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/geo/later"
+	"geomq/geo/schedule"
 	"geomq/geo/states"
 	"geomq/mirror"
 )
 
 // write appends a record to the region's log, and returns its offset.
-func (w *logWorker) write(ctx context.Context, r later.Record) (geo.Offset, error) {
+func (w *logWorker) write(ctx context.Context, r schedule.Record) (geo.Offset, error) {
 	js, err := jetstream.New(w.scheduler.Broker.Conn())
 	if err != nil {
 		return 0, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	ack, err := js.Publish(ctx, later.Records(w.name), r.Encode(), jetstream.WithRetryAttempts(0))
+	ack, err := js.Publish(ctx, schedule.Records(w.name), r.Encode(), jetstream.WithRetryAttempts(0))
 	if err != nil {
 		return 0, fmt.Errorf("write to %s: %w", w.ID, err)
 	}
@@ -31,7 +31,7 @@ func (w *logWorker) write(ctx context.Context, r later.Record) (geo.Offset, erro
 }
 
 // apply writes a record, and blocks until the machine has read it and therefore everything before it.
-func (w *logWorker) apply(ctx context.Context, r later.Record) (geo.Offset, error) {
+func (w *logWorker) apply(ctx context.Context, r schedule.Record) (geo.Offset, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*sendTimeout)
 	defer cancel()
 	offset, err := w.write(ctx, r)
@@ -42,7 +42,7 @@ func (w *logWorker) apply(ctx context.Context, r later.Record) (geo.Offset, erro
 }
 
 // await blocks until the machine satisfies a condition. It returns false if ctx ends first.
-func (w *logWorker) await(ctx context.Context, condition func(*later.Machine) bool) bool {
+func (w *logWorker) await(ctx context.Context, condition func(*schedule.Machine) bool) bool {
 	for {
 		w.mu.Lock()
 		met, progress := condition(&w.machine), w.progress
@@ -62,7 +62,7 @@ func (w *logWorker) await(ctx context.Context, condition func(*later.Machine) bo
 func (w *logWorker) awaitOffset(ctx context.Context, region geo.Region, end geo.Offset) bool {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, retryDelay)
-		read := w.await(attempt, func(m *later.Machine) bool { return m.Read(region) >= end })
+		read := w.await(attempt, func(m *schedule.Machine) bool { return m.Read(region) >= end })
 		cancel()
 		if read || ctx.Err() != nil {
 			return read
@@ -138,14 +138,14 @@ func (w *logWorker) progressed() <-chan struct{} {
 	return w.progress
 }
 
-func (w *logWorker) waits(p later.Place) bool {
+func (w *logWorker) waits(p schedule.Place) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	_, waits := w.machine.Find(p)
 	return waits
 }
 
-func (w *logWorker) report(p later.Place) later.Report {
+func (w *logWorker) report(p schedule.Place) schedule.Report {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.machine.Report(p)

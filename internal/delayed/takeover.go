@@ -10,10 +10,10 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/later"
-	"geomq/geo/sleep"
+	"geomq/geo/schedule"
 	"geomq/geo/states"
 	"geomq/internal/logs"
+	"geomq/internal/sys"
 )
 
 const (
@@ -27,7 +27,7 @@ const (
 
 func (s *sender) awaitHandover(ctx context.Context, previous states.Table, assigned []geo.Region) {
 	if slices.ContainsFunc(assigned, func(origin geo.Region) bool { return slices.Contains(s.reachable(), s.worker(previous, origin)) }) {
-		sleep.For(ctx, handoverDelay)
+		sys.Sleep(ctx, handoverDelay)
 	}
 }
 
@@ -52,7 +52,7 @@ func (s *sender) takeOver(ctx context.Context, assigned []geo.Region) error {
 	if err != nil {
 		return err
 	}
-	if err := s.recordAll(ctx, later.Sent, found); err != nil {
+	if err := s.recordAll(ctx, schedule.Sent, found); err != nil {
 		return err
 	}
 	s.active = slices.DeleteFunc(slices.Clone(assigned), func(r geo.Region) bool { return !s.mayPublish(r) })
@@ -69,11 +69,11 @@ func (s *sender) mayPublish(origin geo.Region) bool {
 func (s *sender) acquireClaim(ctx context.Context) (err error) {
 	claim := s.openClaim(s.Region)
 	if claim == 0 {
-		if claim, err = s.apply(ctx, later.About(later.Claim)); err != nil {
+		if claim, err = s.apply(ctx, schedule.About(schedule.Claim)); err != nil {
 			return err
 		}
 	}
-	replies := s.callAll(ctx, peerRequest{Word: later.Claim, Place: later.Place{Origin: s.Region, Offset: claim}})
+	replies := s.callAll(ctx, peerRequest{Word: schedule.Claim, Place: schedule.Place{Origin: s.Region, Offset: claim}})
 	witnesses := append(slices.Sorted(maps.Keys(replies)), s.Region)
 	if !s.quorum().Claimed(witnesses) {
 		return fmt.Errorf("%s cannot take over, because of the regions %s only %s answered, and the others may have dropped messages: start them, or declare them down with geomq failover --force",
@@ -91,7 +91,7 @@ func (s *sender) acquireClaim(ctx context.Context) (err error) {
 // release closes this region's claim, so that drops no longer need its confirmation.
 func (s *sender) release(ctx context.Context) {
 	if s.claim = 0; s.openClaim(s.Region) > 0 {
-		_, _ = s.apply(ctx, later.About(later.Release)) // the next call retries
+		_, _ = s.apply(ctx, schedule.About(schedule.Release)) // the next call retries
 	}
 }
 
@@ -145,7 +145,7 @@ func (s *sender) catchUp(ctx context.Context, ends map[geo.Region]geo.Offset) er
 
 // unrecorded returns the messages that are already in their target logs, although no region has recorded their
 // delivery.
-func (s *sender) unrecorded(ctx context.Context) (found []later.Place, err error) {
+func (s *sender) unrecorded(ctx context.Context) (found []schedule.Place, err error) {
 	for _, log := range s.scheduler.Logs() {
 		s.mu.Lock()
 		since := s.machine.Wrote(log.ID.Origin)
@@ -170,7 +170,7 @@ func (s *sender) unrecorded(ctx context.Context) (found []later.Place, err error
 }
 
 // arrived returns the messages that entered a log shortly after since, but are still considered pending.
-func (s *sender) arrived(ctx context.Context, held logs.Stored, since time.Time) (found []later.Place, err error) {
+func (s *sender) arrived(ctx context.Context, held logs.Stored, since time.Time) (found []schedule.Place, err error) {
 	extent, err := held.Extent(ctx)
 	if err != nil {
 		return nil, err
@@ -183,7 +183,7 @@ func (s *sender) arrived(ctx context.Context, held logs.Stored, since time.Time)
 		if err != nil || e.When().After(since.Add(searchWindow)) {
 			return found, err
 		}
-		place, err := later.ParsePlace(string(entry.Value(e.Header, later.Origin)), s.ID.Log)
+		place, err := schedule.ParsePlace(string(entry.Value(e.Header, schedule.Origin)), s.ID.Log)
 		if err != nil || !s.waits(place) && !s.report(place).InFlight {
 			continue
 		}

@@ -13,9 +13,9 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
-	"geomq/geo/later"
-	"geomq/geo/sleep"
+	"geomq/geo/schedule"
 	"geomq/internal/logs"
+	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
@@ -34,7 +34,7 @@ type logWorker struct {
 	loaded    chan struct{} // closed once the machine has read what this region stored at the start
 
 	mu          sync.Mutex // guards the fields below
-	machine     later.Machine
+	machine     schedule.Machine
 	progress    chan struct{} // closed and replaced whenever the machine has read entries
 	failure     failureState
 	unconfirmed int          // drops that were answered with 504 for lack of a quorum
@@ -66,7 +66,7 @@ func (w *logWorker) run(ctx context.Context) {
 		if err == nil {
 			break
 		}
-		if !sleep.For(ctx, retryDelay) {
+		if !sys.Sleep(ctx, retryDelay) {
 			return
 		}
 		w.reportError(err)
@@ -83,7 +83,7 @@ func (w *logWorker) sources() []geo.Region {
 
 // upkeep applies retention, and records an event whenever a problem begins or ends.
 func (w *logWorker) upkeep(ctx context.Context) {
-	for reported := false; sleep.For(ctx, upkeepInterval); {
+	for reported := false; sys.Sleep(ctx, upkeepInterval); {
 		if problem := w.problem(); reported != (problem != "") {
 			reported = !reported
 			w.Event(control.LaterStalled, fmt.Sprintf("%s: %s", w.ID, cmp.Or(problem, "delayed messages and drops are processed again")))
@@ -116,7 +116,7 @@ func (w *logWorker) follow(ctx context.Context, id geo.CommitLog) {
 		case ctx.Err() == nil && !errors.Is(err, mirror.ErrNoLog):
 			w.Logger.Debug("could not read delayed messages, retrying", "in", id.Stream(), "error", err)
 		}
-		sleep.For(ctx, retryDelay)
+		sys.Sleep(ctx, retryDelay)
 	}
 }
 
@@ -157,7 +157,7 @@ func (w *logWorker) read(ctx context.Context, id geo.CommitLog, created *time.Ti
 
 // ingest feeds entries to the machine. Only questions after offset old are sent to producers.
 func (w *logWorker) ingest(ctx context.Context, region geo.Region, batch []entry.Entry, old geo.Offset) {
-	var asks []later.Place
+	var asks []schedule.Place
 	w.mu.Lock()
 	for i := range batch {
 		e := &batch[i]
@@ -166,7 +166,7 @@ func (w *logWorker) ingest(ctx context.Context, region geo.Region, batch []entry
 			w.Logger.Warn("skipping an invalid entry in the log of delayed messages", "region", region, "offset", e.Offset)
 		}
 		w.machine.Take(region, e.Offset, r)
-		if r.Word == later.Ask && e.Offset > old {
+		if r.Word == schedule.Ask && e.Offset > old {
 			asks = slices.AppendSeq(asks, r.Places())
 		}
 	}
@@ -179,10 +179,10 @@ func (w *logWorker) ingest(ctx context.Context, region geo.Region, batch []entry
 }
 
 // hold returns the record of a stored message.
-func (w *logWorker) hold(e *entry.Entry, subject string) later.Record {
-	terms, err := later.ParseTerms(func(name string) string { return string(entry.Value(e.Header, name)) })
+func (w *logWorker) hold(e *entry.Entry, subject string) schedule.Record {
+	terms, err := schedule.ParseTerms(func(name string) string { return string(entry.Value(e.Header, name)) })
 	if err != nil { // options of a newer version must not hold the message back
-		terms = later.Terms{At: e.When()}
+		terms = schedule.Terms{At: e.When()}
 	}
 	r := terms.Hold(e.When())
 	if len(w.Config.Regions) > 1 {
@@ -192,13 +192,13 @@ func (w *logWorker) hold(e *entry.Entry, subject string) later.Record {
 }
 
 // record decodes an entry.
-func (w *logWorker) record(e *entry.Entry) (later.Record, bool) {
-	if subject, is := later.Subject(string(e.Subject)); is {
+func (w *logWorker) record(e *entry.Entry) (schedule.Record, bool) {
+	if subject, is := schedule.Subject(string(e.Subject)); is {
 		return w.hold(e, subject), true
 	}
-	r, err := later.Decode(e.Body)
-	if err != nil || string(e.Subject) != later.Records(w.name) {
-		return later.Record{}, false
+	r, err := schedule.Decode(e.Body)
+	if err != nil || string(e.Subject) != schedule.Records(w.name) {
+		return schedule.Record{}, false
 	}
 	r.At = e.When()
 	return r, true
@@ -211,7 +211,7 @@ var (
 
 // published returns the message at p as its producer sent it. An entry that is missing during a repair does not yield
 // errGone.
-func (w *logWorker) published(ctx context.Context, p later.Place) (e entry.Entry, err error) {
+func (w *logWorker) published(ctx context.Context, p schedule.Place) (e entry.Entry, err error) {
 	held, err := w.Store.Lookup(ctx, w.of(p.Origin))
 	if err == nil {
 		e, err = held.Entry(ctx, p.Offset)
@@ -226,7 +226,7 @@ func (w *logWorker) published(ctx context.Context, p later.Place) (e entry.Entry
 	if err != nil {
 		return e, err
 	}
-	subject, is := later.Subject(string(e.Subject))
+	subject, is := schedule.Subject(string(e.Subject))
 	if !is {
 		return e, errNoMessage
 	}
@@ -235,7 +235,7 @@ func (w *logWorker) published(ctx context.Context, p later.Place) (e entry.Entry
 }
 
 // messageName returns the name by which users and clients refer to a message.
-func (w *logWorker) messageName(p later.Place) string { return string(w.ID.Log) + "@" + p.String() }
+func (w *logWorker) messageName(p schedule.Place) string { return string(w.ID.Log) + "@" + p.String() }
 
 // spawn runs a request in a goroutine. It returns false if there are too many, or the worker is stopping.
 func (w *logWorker) spawn(request func()) bool {

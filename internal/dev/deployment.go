@@ -13,7 +13,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/files"
+	"geomq/internal/sys"
 )
 
 // The log that a dev deployment has.
@@ -93,7 +93,7 @@ func (o *Options) pickPorts(p *picker) (map[string]listeners, error) {
 	if err != nil {
 		return nil, err
 	}
-	return picked, files.Replace(portsFile(o.Data), text)
+	return picked, sys.ReplaceFile(portsFile(o.Data), text)
 }
 
 // config returns the configuration of one node. It joins the first node of the first region, and the first of its own.
@@ -133,7 +133,7 @@ func (o *Options) write(cfg *configs.Config) error {
 	if err := os.MkdirAll(cfg.Data, 0o700); err != nil {
 		return fmt.Errorf("create the data directory of %s: %w", cfg.Node, err)
 	}
-	return files.Replace(filepath.Join(cfg.Data, "geomq.yaml"), text)
+	return sys.ReplaceFile(filepath.Join(cfg.Data, "geomq.yaml"), text)
 }
 
 // key reads the deployment's gossip key, or creates it.
@@ -149,5 +149,5 @@ func (o *Options) key() (configs.GossipKey, error) {
 	raw := make([]byte, 32)
 	rand.Read(raw) // never fails
 	key := base64.StdEncoding.EncodeToString(raw)
-	return configs.GossipKey(key), files.Replace(path, []byte(key))
+	return configs.GossipKey(key), sys.ReplaceFile(path, []byte(key))
 }

@@ -15,8 +15,7 @@ import (
 	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
-	"geomq/geo/files"
-	"geomq/geo/ports"
+	"geomq/internal/sys"
 	"geomq/node"
 )
 
@@ -77,7 +76,7 @@ func Run(ctx context.Context, o Options) error {
 	picker := &picker{random: o.RandomPorts, leafs: o.Leafs, last: lastPorts(o.Data), shifted: func(what string, wanted, got int) {
 		fmt.Fprintf(o.Out, "port %d is in use: the %s is %d\n", wanted, what, got)
 	}}
-	defer func() { ports.Release(picker.kept...) }()
+	defer func() { sys.ReleasePort(picker.kept...) }()
 	cfgs, err := o.configure(picker)
 	if err != nil {
 		return err
@@ -159,7 +158,7 @@ func (o *Options) serve(ctx context.Context, nodes *nodes, began time.Time) erro
 		return err
 	}
 	o.greet(addresses, time.Since(began)) // first, so that the output is complete when the file appears
-	if err := files.Replace(AddressesFile(o.Data), text); err != nil {
+	if err := sys.ReplaceFile(AddressesFile(o.Data), text); err != nil {
 		return err
 	}
 	o.watch(ctx, nodes)

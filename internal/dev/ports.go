@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"geomq/geo/ports"
+	"geomq/internal/sys"
 )
 
 const loopback = "127.0.0.1"
@@ -71,7 +71,7 @@ func (p *picker) pick(what string, wanted, last int) (port int, err error) {
 		return last, nil
 	}
 	if p.random {
-		port, err = ports.Any()
+		port, err = sys.ReserveAnyPort()
 		p.kept = append(p.kept, port)
 		return port, err
 	}
@@ -88,7 +88,7 @@ func (p *picker) pick(what string, wanted, last int) (port int, err error) {
 }
 
 func (p *picker) keep(port int) bool {
-	if ports.Keep(port) != nil {
+	if sys.ReservePort(port) != nil {
 		return false
 	}
 	p.kept = append(p.kept, port)

@@ -3,7 +3,7 @@ package dev
 import (
 	"testing"
 
-	"geomq/geo/ports"
+	"geomq/internal/sys"
 )
 
 // Ports are reserved before any node listens.
@@ -17,7 +17,7 @@ func TestConcurrentDeploymentsGetDistinctPorts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer func() { ports.Release(p.kept...) }()
+			defer func() { sys.ReleasePort(p.kept...) }()
 			for _, port := range []int{own.NATS, own.Cluster, own.Gossip, own.Admin} {
 				if taken[port] {
 					t.Errorf("random %t: port %d is taken twice", random, port)

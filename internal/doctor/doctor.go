@@ -9,7 +9,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo/certs"
-	"geomq/internal/reach"
+	"geomq/internal/peers"
 )
 
 // State is the result of a check.
@@ -58,7 +58,7 @@ type exam struct {
 	found   []Finding
 	account Account
 	id      *certs.Identity // nil without TLS, or if the certificate is unusable
-	prober  reach.Prober
+	prober  peers.Prober
 	runs    bool // the node responds
 	held    bool // a process has locked the data directory
 	pid     int  // of that process; 0 if unknown

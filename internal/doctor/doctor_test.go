@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"geomq/admin"
-	"geomq/broker/disk"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/diskspace"
 )
 
 // Permissions are evaluated for another user, and the topmost inaccessible directory is reported.
@@ -81,10 +81,10 @@ func TestFindings(t *testing.T) {
 		got  string
 		want string
 	}{
-		{summary(assessFreeSpace(node(), disk.Usage{Free: 50 * gib, Total: 100 * gib})...), "ok 50.0 GiB of 100.0 GiB are free"},
-		{summary(assessFreeSpace(node(), disk.Usage{Free: 3 * gib, Total: 100 * gib})...), "problem us-east/us-east-1 has 3.0 % of its disk free, below 5 %"},
-		{summary(assessFreeSpace(node(), disk.Usage{Free: 50 * gib, Total: 80 * gib})...), "notice retention.max_bytes allows logs to hold 80.0 GiB, but replication stops at 72.0 GiB"},
-		{summary(assessFreeSpace(small, disk.Usage{Free: 50 * gib, Total: 100 * gib})...), "notice broker.max_store is 95.0 GiB, but replication stops at 90.0 GiB"},
+		{summary(assessFreeSpace(node(), diskspace.Usage{Free: 50 * gib, Total: 100 * gib})...), "ok 50.0 GiB of 100.0 GiB are free"},
+		{summary(assessFreeSpace(node(), diskspace.Usage{Free: 3 * gib, Total: 100 * gib})...), "problem us-east/us-east-1 has 3.0 % of its disk free, below 5 %"},
+		{summary(assessFreeSpace(node(), diskspace.Usage{Free: 50 * gib, Total: 80 * gib})...), "notice retention.max_bytes allows logs to hold 80.0 GiB, but replication stops at 72.0 GiB"},
+		{summary(assessFreeSpace(small, diskspace.Usage{Free: 50 * gib, Total: 100 * gib})...), "notice broker.max_store is 95.0 GiB, but replication stops at 90.0 GiB"},
 		{summary(assessFlush(node(), time.Millisecond)), "ok a flush takes 1ms"},
 		{summary(assessFlush(flushing, 30*time.Millisecond)), "notice a flush takes 30ms, and every publish to a log with flush: sync waits"},
 		{summary(assessFiles(node(), 1024, "the node")), "notice the node may open 1024 files, but the node needs 4112"},

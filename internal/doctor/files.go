@@ -11,8 +11,8 @@ import (
 
 	"geomq/admin"
 	"geomq/broker/datadir"
-	"geomq/broker/disk"
 	"geomq/configs"
+	"geomq/internal/diskspace"
 )
 
 // files checks that the node's user can read the configured files, and that secrets are not world-readable.
@@ -165,7 +165,7 @@ func assessFileSystem(kind string) string {
 
 // freeSpace compares the disk's capacity with the configured storage limits.
 func (e *exam) freeSpace(at string) {
-	usage, err := disk.Statfs(at)
+	usage, err := diskspace.Statfs(at)
 	if err != nil {
 		e.add("disk", Untried, "%v", err)
 		return
@@ -174,9 +174,9 @@ func (e *exam) freeSpace(at string) {
 }
 
 // assessFreeSpace uses the same thresholds and messages as the node.
-func assessFreeSpace(c *configs.Config, u disk.Usage) (found []Finding) {
-	limits := disk.Thresholds{Replicas: float64(c.Disk.StopReplicas) / 100, Origins: float64(c.Disk.FenceOrigins) / 100}
-	state := map[disk.State]admin.DiskState{disk.OK: admin.DiskOK, disk.ReplicasStop: admin.DiskLow, disk.OriginsFence: admin.DiskFull}[limits.Next(disk.OK, u)]
+func assessFreeSpace(c *configs.Config, u diskspace.Usage) (found []Finding) {
+	limits := diskspace.Thresholds{Replicas: float64(c.Disk.StopReplicas) / 100, Origins: float64(c.Disk.FenceOrigins) / 100}
+	state := map[diskspace.State]admin.DiskState{diskspace.OK: admin.DiskOK, diskspace.ReplicasStop: admin.DiskLow, diskspace.OriginsFence: admin.DiskFull}[limits.Next(diskspace.OK, u)]
 	seen := admin.Disk{Region: c.Region, Node: c.Node, State: state, Free: u.Free, Total: u.Total, StopReplicas: c.Disk.StopReplicas, FenceOrigins: c.Disk.FenceOrigins}
 	for _, t := range admin.Judge(admin.Status{Disks: []admin.Disk{seen}}).Troubles {
 		found = append(found, Finding{"disk", Problem, t.Text})

@@ -19,14 +19,14 @@ import (
 	"geomq/broker/datadir"
 	"geomq/geo/certs"
 	"geomq/geo/gossip"
-	"geomq/internal/reach"
+	"geomq/internal/peers"
 )
 
 const (
 	// statusTimeout limits a status request, and probeTimeout another node's probe of our ports. The latter is shorter
 	// than a starting node's wait for its data directory.
 	statusTimeout = 5 * time.Second
-	probeTimeout  = reach.Timeout + 800*time.Millisecond
+	probeTimeout  = peers.ProbeTimeout + 800*time.Millisecond
 
 	// Skew above skewNotice distorts reported ages. Above skewProblem, duplicates may go undetected; see
 	// docs/guarantees.md.
@@ -75,7 +75,7 @@ func (e *exam) others(ctx context.Context) {
 	}
 	for _, route := range e.Node.Broker.Routes {
 		if err := e.prober.Route(ctx, route); err != nil {
-			e.add("others", Problem, "cannot reach the broker at %s (%s): open its listen.cluster port, or correct broker.routes", route, reach.Problem(err))
+			e.add("others", Problem, "cannot reach the broker at %s (%s): open its listen.cluster port, or correct broker.routes", route, peers.ProbeProblem(err))
 		}
 	}
 	e.versions(all)
@@ -123,7 +123,7 @@ func (e *exam) fetchStatus(ctx context.Context) (admin.Status, error) {
 		if err == nil {
 			return st, nil
 		}
-		last = errors.Join(last, fmt.Errorf("%s: %s", url, reach.Problem(err)))
+		last = errors.Join(last, fmt.Errorf("%s: %s", url, peers.ProbeProblem(err)))
 	}
 	e.pingMembers(ctx, members)
 	return admin.Status{}, fmt.Errorf("no other node returned a status (%s): run this again when one has started, or pass the admin address of a running node with --admin", strings.ReplaceAll(last.Error(), "\n", "; "))
@@ -189,7 +189,7 @@ func (e *exam) probe(ctx context.Context, o *peer) {
 	}
 	defer client.Close()
 	for range 2 { // the second request reuses the connection
-		asking, cancel := context.WithTimeout(ctx, reach.Timeout)
+		asking, cancel := context.WithTimeout(ctx, peers.ProbeTimeout)
 		began := time.Now()
 		there, err := client.Reach(asking, admin.Ports{})
 		took := time.Since(began)
@@ -262,7 +262,7 @@ func (o *peer) assess(whyNot string) (found []Finding) {
 	case whyNot != "":
 		add("others", Untried, "could not check whether %s reaches this node: %s", o.name(), whyNot)
 	case o.backErr != nil:
-		add("others", Untried, "could not check whether %s reaches this node: %s", o.name(), reach.Problem(o.backErr))
+		add("others", Untried, "could not check whether %s reaches this node: %s", o.name(), peers.ProbeProblem(o.backErr))
 	default:
 		found = append(found, assessAttempts("from "+o.name()+" to this node", o.back)...)
 	}

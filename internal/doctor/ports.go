@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"geomq/admin"
-	"geomq/internal/reach"
+	"geomq/internal/peers"
 )
 
 // selfTimeout limits a request to the local node.
@@ -142,6 +142,6 @@ func (e *exam) holder() string {
 }
 
 // place returns the addresses at which the temporary listener replaces the node.
-func (e *exam) place() reach.Addresses {
-	return reach.Addresses{NATS: e.Node.Listen.NATS, Gossip: e.Node.Listen.Gossip, Admin: e.Node.Listen.Admin}
+func (e *exam) place() peers.Addresses {
+	return peers.Addresses{NATS: e.Node.Listen.NATS, Gossip: e.Node.Listen.Gossip, Admin: e.Node.Listen.Admin}
 }

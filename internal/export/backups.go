@@ -1,15 +1,3 @@
-// Package export serves a region's data to backup clients.
-//
-// # Guarantees
-//
-// It serves everything that is needed to rebuild the region: streams with their consumers, and the files in the data
-// directory that a node reads before any log. The gossip key, private keys and other secrets are excluded. A backup of
-// a running region is consistent if logs are read before geomq's own records, because the record that explains a hole
-// is written before the hole appears.
-//
-// # Concurrency and failure
-//
-// All methods are read-only and safe for concurrent use.
 package export
 
 import (
@@ -25,12 +13,11 @@ import (
 
 	"geomq/admin"
 	"geomq/broker"
-	"geomq/broker/archives"
+	"geomq/broker/snapshot"
 	"geomq/configs"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
-	"geomq/internal/logs/lead"
-	"geomq/mirror/frames"
+	"geomq/internal/logs"
 )
 
 // StateFiles are the files in a data directory that a restored node needs in addition to its streams.
@@ -42,7 +29,7 @@ type Saver struct {
 	Version string
 	Secret  func() []byte // current deployment secret
 	Broker  *broker.Broker
-	Lead    lead.Lead
+	Lead    logs.Leadership
 }
 
 // Deployment returns an ID by which backups distinguish deployments. It is a hash of the secret derived from the gossip
@@ -105,7 +92,7 @@ func (s Saver) SavedStream(ctx context.Context, team, stream string) (saved.Stre
 
 // SavedMessages implements admin.Saver.
 func (s Saver) SavedMessages(ctx context.Context, q admin.SavedQuery, to io.Writer) error {
-	out := frames.NewWriter(to)
+	out := NewFrameWriter(to)
 	err := s.Broker.Archives().Messages(ctx, q.Team, q.Stream, q.Range, func(e *entry.Entry) error { return out.Add(e) })
 	if err == nil {
 		err = out.Close()
@@ -114,7 +101,7 @@ func (s Saver) SavedMessages(ctx context.Context, q admin.SavedQuery, to io.Writ
 }
 
 func mapError(err error) error {
-	if errors.Is(err, archives.ErrNoStream) {
+	if errors.Is(err, snapshot.ErrNoStream) {
 		return fmt.Errorf("%w: %w", admin.ErrNotFound, err)
 	}
 	return err

@@ -9,8 +9,8 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
 	"geomq/mirror"
 )
 
@@ -22,7 +22,7 @@ func (o *Commands) AddRegion(ctx context.Context, req admin.AddRegionOrder, repo
 	}
 	defer k.Places.Hold()()
 	now := k.Places.Of(req.Region)
-	c := &change{Commands: o, steps: steps.New(report, req.DryRun), place: states.Place{
+	c := &change{Commands: o, steps: lifecycle.NewSteps(report, req.DryRun), place: states.Place{
 		Region: req.Region, Number: now.Number + 1, Spared: req.Spared, Reason: req.Reason,
 	}}
 	if slices.Contains(k.Places.Parties(), req.Region) {

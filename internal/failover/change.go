@@ -10,14 +10,13 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/states"
-	"geomq/internal/failover/membership"
-	"geomq/internal/logs/steps"
+	"geomq/internal/lifecycle"
 )
 
 // change is an operation that adds or removes a region.
 type change struct {
 	*Commands
-	steps   steps.Steps
+	steps   lifecycle.Steps
 	place   states.Place
 	without []geo.Region // regions that need not have all entries of the removed one
 }
@@ -54,7 +53,7 @@ func (c *change) run(ctx context.Context) error {
 			return err
 		}
 		err = c.steps.Do(ctx, "apply the change in "+string(other), 0, "its node restarts; its clients are disconnected for a second or two", func(ctx context.Context, _ func(uint64)) error {
-			return steps.Until(ctx, func() bool { return k.Places.HasApplied(other) || slices.Contains(k.Silent(), other) })
+			return lifecycle.Until(ctx, func() bool { return k.Places.HasApplied(other) || slices.Contains(k.Silent(), other) })
 		})
 	}
 	return err
@@ -79,15 +78,15 @@ func (c *change) awaitLast(ctx context.Context) error {
 		return nil
 	}
 	return c.steps.Do(ctx, "complete the previous change of voters", 0, "waiting for a majority", func(ctx context.Context, _ func(uint64)) error {
-		return steps.Until(ctx, func() bool { return c.ctrl.votersSettled(ctx) })
+		return lifecycle.Until(ctx, func() bool { return c.ctrl.votersSettled(ctx) })
 	})
 }
 
 // write blocks until the change is on disk and known locally.
 func (c *change) write(ctx context.Context) error {
 	k, place := c.ctrl, c.place
-	record := membership.Record{Place: place}.Control()
-	event := control.Record{Kind: control.RegionChanged, Key: string(control.RegionChanged) + "/" + string(place.Region), Text: steps.Reasoned(record.Text, place.Reason)}
+	record := MembershipRecord{Place: place}.Control()
+	event := control.Record{Kind: control.RegionChanged, Key: string(control.RegionChanged) + "/" + string(place.Region), Text: lifecycle.Reasoned(record.Text, place.Reason)}
 	for _, r := range []*control.Record{&record, &event} {
 		r.Region, r.Node, r.At = k.Config.Region, k.Config.Node, place.Since
 		select {

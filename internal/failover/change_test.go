@@ -10,9 +10,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
-	"geomq/internal/failover/membership"
 	"geomq/internal/logs"
-	"geomq/internal/logs/lead"
 )
 
 // Other regions may wait for this node's restart, unless its region made the change and restarts last.
@@ -24,7 +22,7 @@ func TestPendingRestartBlocksOtherRegions(t *testing.T) {
 		file := configs.Defaults()
 		file.Region, file.Regions, file.Data = c.self, []geo.Region{"us-east", "eu-west", "tokyo"}, t.TempDir()
 		file.FillDefaults()
-		p, err := membership.Open(&file)
+		p, err := OpenRegistry(&file)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -48,7 +46,7 @@ func TestPendingRestartBlocksOtherRegions(t *testing.T) {
 // A node that applied a removal in its first second would never read the removed region's votes.
 func TestVotersAreUnsettledUntilNodeVotes(t *testing.T) {
 	k := &Controller{
-		Deps:     Deps{Config: &configs.Config{Region: "us-east"}, Lead: lead.Alone{}, Logs: func() []*logs.Log { return nil }},
+		Deps:     Deps{Config: &configs.Config{Region: "us-east"}, Lead: logs.StandaloneRole{}, Logs: func() []*logs.Log { return nil }},
 		deciders: map[geo.Region]*decider{"eu-west": {}},
 	}
 	if k.votersSettled(t.Context()) {

@@ -13,8 +13,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/states"
 	"geomq/geo/vote"
+	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
 )
 
 // voteTimeout is how long an operation waits for a majority.
@@ -28,7 +28,7 @@ type Commands struct{ ctrl *Controller }
 
 // RebuildRegion implements admin.Operator.
 func (o *Commands) RebuildRegion(ctx context.Context, req admin.RebuildRegionOrder, report admin.Report) (admin.Outcome, error) {
-	r := &rebuild{o, steps.New(report, req.DryRun), req}
+	r := &rebuild{o, lifecycle.NewSteps(report, req.DryRun), req}
 	return r.run(ctx)
 }
 
@@ -75,8 +75,8 @@ func (o *Commands) awaitReachability(ctx context.Context, report admin.Report, o
 		return nil
 	}
 	note := "no heartbeat yet since node " + o.ctrl.Config.Node + " started"
-	return steps.New(report, false).Do(ctx, "check whether "+geo.Names(first)+" is reachable", 0, note, func(ctx context.Context, _ func(uint64)) error {
-		return steps.Until(ctx, func() bool { return len(unsure()) == 0 })
+	return lifecycle.NewSteps(report, false).Do(ctx, "check whether "+geo.Names(first)+" is reachable", 0, note, func(ctx context.Context, _ func(uint64)) error {
+		return lifecycle.Until(ctx, func() bool { return len(unsure()) == 0 })
 	})
 }
 

@@ -16,17 +16,13 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/gossip"
-	"geomq/geo/lease/clock"
-	"geomq/geo/sleep"
+	"geomq/geo/lease"
 	"geomq/geo/states"
 	"geomq/geo/vote"
 	"geomq/internal/checkpoint"
-	"geomq/internal/failover/membership"
-	"geomq/internal/failover/votes"
+	"geomq/internal/diskspace"
 	"geomq/internal/logs"
-	"geomq/internal/logs/gate"
-	"geomq/internal/logs/lead"
-	"geomq/internal/logs/space"
+	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
@@ -47,11 +43,11 @@ type Deps struct {
 	Now       func() *configs.Config // current configuration
 	Started   time.Time              // of the node
 	Decisions *Decisions
-	Places    *membership.Registry
-	Gate      *gate.Gate
-	Disk      *space.Space
+	Places    *Registry
+	Gate      *logs.Gate
+	Disk      *diskspace.Monitor
 	Mark      *checkpoint.Marker
-	Lead      lead.Lead
+	Lead      logs.Leadership
 	Records   Records
 	Network   Network
 	Work      Work
@@ -117,7 +113,7 @@ type Controller struct {
 	evaluator *evaluator
 	deciders  map[geo.Region]*decider
 	records   *records
-	voter     *votes.Voter
+	voter     *voter
 
 	draining sync.Mutex // held during a drain of the local region
 
@@ -128,11 +124,11 @@ type Controller struct {
 // New returns a Controller. It is called before the node's logs are opened.
 func New(deps Deps) *Controller {
 	k := &Controller{Deps: deps, deciders: map[geo.Region]*decider{}, read: map[geo.Region]geo.Offset{}}
-	boot := clock.Boot()
+	boot := lease.BootClock()
 	k.evaluator = newEvaluator(k, boot)
 	k.evaluator.publish() // otherwise all regions count as up until the first tick
 	k.records = &records{ctrl: k, read: map[vote.Target]geo.Offset{}}
-	k.voter = votes.New(vote.Party(k.Config.Region), k.records, boot, k.Log)
+	k.voter = newVoter(vote.Party(k.Config.Region), k.records, boot, k.Log)
 	// The voters for a removed region are kept up to date too, because it may be added again after all its earlier
 	// voters are gone.
 	for _, region := range append(k.Places.Gone(), k.Config.Regions...) {
@@ -159,16 +155,16 @@ func (k *Controller) Run(ctx context.Context) {
 	group.Go(func() { k.vote(ctx) })
 	group.Go(func() { k.followMembership(ctx) })
 	group.Go(func() {
-		for ; ctx.Err() == nil; sleep.For(ctx, observeInterval) {
+		for ; ctx.Err() == nil; sys.Sleep(ctx, observeInterval) {
 			k.observe()
 		}
 	})
 	group.Go(func() { // not part of observe, which waits for brokers that may be down
-		for sleep.For(ctx, tickInterval) {
+		for sys.Sleep(ctx, tickInterval) {
 			k.evaluator.setFault(k.Health.Fault())
 		}
 	})
-	for sleep.For(ctx, tickInterval) {
+	for sys.Sleep(ctx, tickInterval) {
 		k.evaluator.tick()
 	}
 }
@@ -177,7 +173,7 @@ func (k *Controller) Run(ctx context.Context) {
 func (k *Controller) vote(ctx context.Context) {
 	for ctx.Err() == nil {
 		if !k.leads(ctx) {
-			sleep.For(ctx, time.Second)
+			sys.Sleep(ctx, time.Second)
 			continue
 		}
 		voting, leave := context.WithCancel(ctx)
@@ -186,7 +182,7 @@ func (k *Controller) vote(ctx context.Context) {
 		for _, d := range k.deciders {
 			group.Go(func() { d.run(voting) })
 		}
-		for sleep.For(voting, time.Second) && (!k.Config.Broker.Clustered() && !k.Config.Broker.Elects() || k.leads(ctx)) {
+		for sys.Sleep(voting, time.Second) && (!k.Config.Broker.Clustered() && !k.Config.Broker.Elects() || k.leads(ctx)) {
 			for _, d := range k.deciders {
 				d.changeVoters()
 			}
@@ -312,8 +308,8 @@ func (k *Controller) updateGate() {
 	if own := k.Config.Region; k.Drained() {
 		why = fmt.Sprintf("%s is %s: publish in another region; `geomq failback %s` opens it again", own, k.evaluator.decided().State, own)
 	}
-	k.Gate.Close(gate.Drained, why)
-	k.Gate.Close(gate.Removed, k.removed())
+	k.Gate.Close(logs.GateDrained, why)
+	k.Gate.Close(logs.GateRemoved, k.removed())
 }
 
 // Standings is Decisions.Now for jobs that take work from a region without a handover. A region whose absence is unconfirmed (see

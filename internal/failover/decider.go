@@ -9,20 +9,19 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	"geomq/geo/sleep"
 	"geomq/geo/states"
 	"geomq/geo/vote"
-	"geomq/internal/failover/votes"
+	"geomq/internal/sys"
 )
 
-// decider takes part in the votes that decide which region serves one region's work. It implements votes.Work.
+// decider takes part in the votes that decide which region serves one region's work. It implements voteWork.
 type decider struct {
 	ctrl   *Controller
 	region geo.Region
 	target vote.Target
 
-	mu     sync.Mutex  // guards the fields below
-	poll   *votes.Poll // nil while another node of the region votes
+	mu     sync.Mutex // guards the fields below
+	poll   *votePoll  // nil while another node of the region votes
 	intent *intent
 }
 
@@ -74,7 +73,7 @@ func votersOf(parties []geo.Region) vote.Voters {
 // run votes until ctx is cancelled.
 func (d *decider) run(ctx context.Context) {
 	k := d.ctrl
-	poll := k.voter.Poll(votes.Target{
+	poll := k.voter.Poll(voteTarget{
 		Name: d.target, Voters: d.firstVoters(), Work: d, Silence: k.Config.Failover.DownAfter, Ended: d.ended,
 	})
 	d.use(poll)
@@ -86,7 +85,7 @@ func (d *decider) run(ctx context.Context) {
 	}
 }
 
-func (d *decider) use(poll *votes.Poll) {
+func (d *decider) use(poll *votePoll) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.poll = poll
@@ -171,7 +170,7 @@ func (d *decider) withdraw() {
 	}
 }
 
-// Decide implements votes.Work. It records the decision of a claim that has won.
+// Decide implements voteWork. It records the decision of a claim that has won.
 func (d *decider) Decide(ctx context.Context, term vote.Term) error {
 	d.mu.Lock()
 	intent := d.intent
@@ -249,7 +248,7 @@ func (d *decider) awaitVote(ctx context.Context) {
 		d.mu.Lock()
 		votes := d.poll != nil
 		d.mu.Unlock()
-		if votes || d.ctrl.Config.Broker.Clustered() && !d.ctrl.leads(ctx) || !sleep.For(ctx, 50*time.Millisecond) {
+		if votes || d.ctrl.Config.Broker.Clustered() && !d.ctrl.leads(ctx) || !sys.Sleep(ctx, 50*time.Millisecond) {
 			return
 		}
 	}

@@ -9,16 +9,16 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	"geomq/geo/sleep"
 	"geomq/geo/states"
+	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
+	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
 // DrainRegion implements admin.Operator.
 func (o *Commands) DrainRegion(ctx context.Context, req admin.DrainRegionOrder, report admin.Report) (admin.Outcome, error) {
-	d := &drain{Commands: o, req: req, steps: steps.New(report, req.DryRun)}
+	d := &drain{Commands: o, req: req, steps: lifecycle.NewSteps(report, req.DryRun)}
 	if err := o.may(ctx); err != nil {
 		return admin.Outcome{}, err
 	}
@@ -58,7 +58,7 @@ func (o *Commands) beginDrain() (end func(), err error) {
 type drain struct {
 	*Commands
 	req     admin.DrainRegionOrder
-	steps   steps.Steps
+	steps   lifecycle.Steps
 	to      geo.Region // the failover region
 	entries uint64     // entries that other regions lacked
 	late    error      // why consumer groups have not moved, or nil
@@ -121,7 +121,7 @@ func (d *drain) run(ctx context.Context) (err error) {
 			if now.State != states.Up {
 				return now, fmt.Errorf("%w: %s", errSuperseded, now)
 			}
-			return states.Decision{Region: region, State: states.Draining, StandIn: region, Reason: steps.Reasoned("an operator requested it", d.req.Reason)}, nil
+			return states.Decision{Region: region, State: states.Draining, StandIn: region, Reason: lifecycle.Reasoned("an operator requested it", d.req.Reason)}, nil
 		})
 		if err != nil {
 			return err
@@ -147,7 +147,7 @@ func (d *drain) run(ctx context.Context) (err error) {
 			if now.Term != closing.Term {
 				return now, fmt.Errorf("%w: %s", errSuperseded, now)
 			}
-			return states.Decision{Region: region, State: states.Drained, StandIn: d.to, Reason: steps.Reasoned("it was drained", d.req.Reason)}, nil
+			return states.Decision{Region: region, State: states.Drained, StandIn: d.to, Reason: lifecycle.Reasoned("it was drained", d.req.Reason)}, nil
 		})
 		if err == nil {
 			d.late = k.Work.HandOver(ctx)
@@ -180,7 +180,7 @@ func (d *drain) until(ctx context.Context, closing states.Decision, done func() 
 		if ok, err := done(); ok || err != nil {
 			return err
 		}
-		if !sleep.For(ctx, steps.PollInterval) {
+		if !sys.Sleep(ctx, lifecycle.PollInterval) {
 			return context.Cause(ctx)
 		}
 	}

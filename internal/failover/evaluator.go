@@ -8,14 +8,14 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/lease/clock"
+	"geomq/geo/lease"
 	"geomq/geo/states"
 )
 
 // evaluator feeds events to the state machine of package states, and executes its actions.
 type evaluator struct {
 	ctrl  *Controller
-	clock clock.Clock
+	clock lease.Clock
 
 	mu      sync.Mutex // guards the fields below
 	machine *states.Machine
@@ -27,7 +27,7 @@ type evaluator struct {
 	abandoned time.Time
 }
 
-func newEvaluator(k *Controller, c clock.Clock) *evaluator {
+func newEvaluator(k *Controller, c lease.Clock) *evaluator {
 	f := k.Config.Failover
 	return &evaluator{ctrl: k, clock: c, machine: states.New(states.Config{
 		Self: k.Config.Region, Regions: k.Config.Regions, Witnesses: k.Config.Witnesses,

@@ -7,21 +7,19 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/lease/clock"
+	"geomq/geo/lease"
 	"geomq/geo/states"
-	"geomq/internal/failover/membership"
 	"geomq/internal/logs"
-	"geomq/internal/logs/gate"
 	"geomq/mirror"
 )
 
 // placesOfTwo returns the registry of us-east in a deployment with eu-west.
-func placesOfTwo(t *testing.T) *membership.Registry {
+func placesOfTwo(t *testing.T) *Registry {
 	t.Helper()
 	file := configs.Defaults()
 	file.Region, file.Regions, file.Data = "us-east", []geo.Region{"us-east", "eu-west"}, t.TempDir()
 	file.FillDefaults()
-	register, err := membership.Open(&file)
+	register, err := OpenRegistry(&file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,10 +31,10 @@ func placesOfTwo(t *testing.T) *membership.Registry {
 func TestDrainedRegionIsClosedOnAllNodes(t *testing.T) {
 	register := placesOfTwo(t)
 	k := &Controller{
-		Deps:     Deps{Config: register.Begin(), Decisions: &Decisions{}, Places: register, Gate: gate.New(), Started: time.Now()},
+		Deps:     Deps{Config: register.Begin(), Decisions: &Decisions{}, Places: register, Gate: logs.NewGate(), Started: time.Now()},
 		deciders: map[geo.Region]*decider{"us-east": {}, "eu-west": {}},
 	}
-	k.evaluator = newEvaluator(k, clock.Boot())
+	k.evaluator = newEvaluator(k, lease.BootClock())
 	k.evaluator.step(states.Decided{Standing: states.Decision{Region: "us-east", State: states.Drained, StandIn: "eu-west", Term: 2, Since: time.Now()}})
 	if !k.Drained() || k.Gate.Why() == "" {
 		t.Errorf("producers are admitted: %s", k.Decisions.Of("us-east"))

@@ -11,9 +11,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/states"
 	"geomq/geo/vote"
+	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/gate"
-	"geomq/internal/logs/steps"
 )
 
 // Failover implements admin.Operator.
@@ -33,14 +32,14 @@ func (o *Commands) Failover(ctx context.Context, req admin.FailoverOrder, report
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	s := steps.New(report, req.DryRun)
+	s := lifecycle.NewSteps(report, req.DryRun)
 	var decided states.Decision
 	err = s.Do(ctx, "fail over from "+string(req.From)+" to "+string(req.To), 0, "", func(ctx context.Context, _ func(uint64)) error {
 		decided, err = o.propose(ctx, req.From, override, func(now states.Decision) (states.Decision, error) {
 			if now.Term != before.Term {
 				return now, fmt.Errorf("%w: %s", errSuperseded, now)
 			}
-			return states.Decision{Region: req.From, State: states.Down, StandIn: req.To, Forced: req.Force || now.Forced, Stopped: req.Stopped && override != nil, Reason: steps.Reasoned("an operator declared it down", req.Reason)}, nil
+			return states.Decision{Region: req.From, State: states.Down, StandIn: req.To, Forced: req.Force || now.Forced, Stopped: req.Stopped && override != nil, Reason: lifecycle.Reasoned("an operator declared it down", req.Reason)}, nil
 		})
 		return err
 	})
@@ -114,13 +113,13 @@ func (o *Commands) Failback(ctx context.Context, req admin.FailbackOrder, report
 	if unfit != "" {
 		return admin.Outcome{}, fmt.Errorf("%w: %s cannot fail back yet: %s", admin.ErrRefused, req.Region, unfit)
 	}
-	s := steps.New(report, req.DryRun)
+	s := lifecycle.NewSteps(report, req.DryRun)
 	err = s.Do(ctx, "fail back from "+string(before.StandIn), 0, "", func(ctx context.Context, _ func(uint64)) error {
 		_, err := o.propose(ctx, req.Region, override, func(now states.Decision) (states.Decision, error) {
 			if now.Term != before.Term {
 				return now, fmt.Errorf("%w: %s", errSuperseded, now)
 			}
-			return states.Decision{Region: req.Region, State: states.Up, StandIn: req.Region, Reason: steps.Reasoned("an operator requested the failback", req.Reason)}, nil
+			return states.Decision{Region: req.Region, State: states.Up, StandIn: req.Region, Reason: lifecycle.Reasoned("an operator requested the failback", req.Reason)}, nil
 		})
 		return err
 	})
@@ -130,8 +129,8 @@ func (o *Commands) Failback(ctx context.Context, req admin.FailbackOrder, report
 	if err == nil {
 		err = s.Do(ctx, "open the logs to producers", 0, "", func(ctx context.Context, _ func(uint64)) error {
 			all := o.written()
-			return steps.Until(ctx, func() bool {
-				if k.Gate.For(gate.Drained) != "" {
+			return lifecycle.Until(ctx, func() bool {
+				if k.Gate.For(logs.GateDrained) != "" {
 					return false // the gate has not seen the decision yet
 				}
 				return len(all) == 0 || k.Gate.Why() != "" || slices.ContainsFunc(all, func(log *logs.Log) bool {

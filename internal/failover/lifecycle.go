@@ -5,7 +5,6 @@ import (
 
 	"geomq/admin"
 	"geomq/internal/lifecycle"
-	"geomq/internal/logs/steps"
 )
 
 // Operations extends Commands with their consequences for features.
@@ -19,7 +18,7 @@ func (o Operations) AddRegion(ctx context.Context, req admin.AddRegionOrder, rep
 	defer o.ctrl.Places.Hold()()
 	out, err := o.Commands.AddRegion(ctx, req, report)
 	if err == nil {
-		o.Features.Describe(ctx, steps.New(report, req.DryRun), lifecycle.Operation{Kind: lifecycle.RegionAdd, Region: req.Region})
+		o.Features.Describe(ctx, lifecycle.NewSteps(report, req.DryRun), lifecycle.Operation{Kind: lifecycle.RegionAdd, Region: req.Region})
 	}
 	return out, err
 }
@@ -28,7 +27,7 @@ func (o Operations) AddRegion(ctx context.Context, req admin.AddRegionOrder, rep
 func (o Operations) DrainRegion(ctx context.Context, req admin.DrainRegionOrder, report admin.Report) (admin.Outcome, error) {
 	out, err := o.Commands.DrainRegion(ctx, req, report)
 	if err == nil {
-		o.Features.Describe(ctx, steps.New(report, req.DryRun), lifecycle.Operation{Kind: lifecycle.RegionDrain, Region: req.Region})
+		o.Features.Describe(ctx, lifecycle.NewSteps(report, req.DryRun), lifecycle.Operation{Kind: lifecycle.RegionDrain, Region: req.Region})
 	}
 	return out, err
 }
@@ -38,6 +37,6 @@ func (o Operations) RebuildRegion(ctx context.Context, req admin.RebuildRegionOr
 	if !req.SetAside || o.ctrl.Ending() {
 		return o.Commands.RebuildRegion(ctx, req, report)
 	}
-	r := &rebuild{o.Commands, steps.New(report, req.DryRun), req}
+	r := &rebuild{o.Commands, lifecycle.NewSteps(report, req.DryRun), req}
 	return r.setAside(ctx, o)
 }

@@ -9,10 +9,9 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/gossip"
-	"geomq/geo/sleep"
 	"geomq/geo/states"
-	"geomq/internal/failover/membership"
 	"geomq/internal/logs"
+	"geomq/internal/sys"
 )
 
 const (
@@ -53,7 +52,7 @@ func (k *Controller) AwaitAnswer(ctx context.Context) {
 // followMembership applies membership changes until ctx is cancelled, by restarting the node when it is its turn.
 func (k *Controller) followMembership(ctx context.Context) {
 	wasGone := false
-	for sleep.For(ctx, membershipInterval) {
+	for sys.Sleep(ctx, membershipInterval) {
 		known, next := k.Places.Now()
 		if known[k.Config.Region].Gone {
 			wasGone = true
@@ -89,9 +88,9 @@ func (k *Controller) reportApplied(ctx context.Context, known states.Places) {
 		}
 	}
 	for _, place := range known {
-		record := membership.Record{Place: place, Applied: true}.Control()
+		record := MembershipRecord{Place: place, Applied: true}.Control()
 		last, read := k.Records.Last(record.Key)
-		var recorded membership.Record
+		var recorded MembershipRecord
 		if last.Payload != "" && json.Unmarshal([]byte(last.Payload), &recorded) == nil && recorded.Applied && recorded.Number >= place.Number || !read || !k.leads(ctx) {
 			continue
 		}

@@ -7,11 +7,10 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/sleep"
 	"geomq/geo/states"
 	"geomq/geo/vote"
-	"geomq/internal/failover/votes"
-	"geomq/internal/logs/gate"
+	"geomq/internal/logs"
+	"geomq/internal/sys"
 )
 
 // sendTimeout limits a message to another region.
@@ -37,14 +36,14 @@ type Message struct {
 func (k *Controller) heartbeat(ctx context.Context, to geo.Region) {
 	for {
 		k.send(ctx, to, Message{Sight: k.sight()})
-		if !sleep.For(ctx, heartbeatInterval) {
+		if !sys.Sleep(ctx, heartbeatInterval) {
 			return
 		}
 	}
 }
 
 func (k *Controller) sight() *states.Sight {
-	if k.Gate.For(gate.Rival) != "" {
+	if k.Gate.For(logs.GateDuplicate) != "" {
 		return nil // another process represents the region
 	}
 	var sight states.Sight
@@ -102,7 +101,7 @@ func (k *Controller) receive(text []byte) (from geo.Region) {
 		k.evaluator.step(states.Reported{From: m.Region, Sight: *m.Sight})
 	}
 	if len(m.Letter) > 0 {
-		if l, err := votes.DecodeMessage(m.Letter); err == nil && l.From == vote.Party(m.Region) {
+		if l, err := decodeVoteMessage(m.Letter); err == nil && l.From == vote.Party(m.Region) {
 			k.voter.Receive(l)
 		}
 	}

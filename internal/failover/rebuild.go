@@ -9,17 +9,16 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	"geomq/geo/sleep"
 	"geomq/internal/checkpoint"
 	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
+	"geomq/internal/sys"
 )
 
 // rebuild restores a region's logs from other regions.
 type rebuild struct {
 	*Commands
-	steps steps.Steps
+	steps lifecycle.Steps
 	admin.RebuildRegionOrder
 }
 
@@ -56,7 +55,7 @@ func (r *rebuild) refill(ctx context.Context) (entries uint64, err error) {
 				if why := r.ctrl.removed(); why != "" { // no region replicates to it
 					return fmt.Errorf("%w: %s", admin.ErrRefused, why)
 				}
-				if !sleep.For(ctx, steps.PollInterval) {
+				if !sys.Sleep(ctx, lifecycle.PollInterval) {
 					return context.Cause(ctx)
 				}
 				now = r.refillProgress(ctx, log)
@@ -111,7 +110,7 @@ func (r *rebuild) setAside(ctx context.Context, o Operations) (admin.Outcome, er
 		return admin.Outcome{}, err
 	}
 	op := lifecycle.Operation{Kind: lifecycle.RegionRebuild, Region: region, AcceptLoss: r.AcceptLoss, Without: r.Without}
-	entries, err := o.vacate(ctx, r.steps, op, steps.Reasoned("its disks are set aside", r.Reason))
+	entries, err := o.vacate(ctx, r.steps, op, lifecycle.Reasoned("its disks are set aside", r.Reason))
 	if err != nil {
 		return admin.Outcome{}, err
 	}

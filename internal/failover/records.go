@@ -10,16 +10,14 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/geo/sleep"
 	"geomq/geo/states"
 	"geomq/geo/vote"
-	"geomq/internal/failover/membership"
-	"geomq/internal/failover/votes"
-	"geomq/internal/logs/steps"
+	"geomq/internal/lifecycle"
+	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
-// records implements votes.Transport with the region's control log and direct messages to other regions.
+// records implements voteTransport with the region's control log and direct messages to other regions.
 //
 // In a region with several brokers, the leader of the control log votes. A former leader may not know that it was
 // replaced, so a record is written only if no other node has written its key since this node began voting.
@@ -32,7 +30,7 @@ type records struct {
 	overrun func()                     // restarts voting
 }
 
-// Own implements votes.Transport.
+// Own implements voteTransport.
 func (r *records) Own(ctx context.Context, target vote.Target) ([]vote.Record, error) {
 	log := r.ctrl.Records
 	select {
@@ -52,7 +50,7 @@ func (r *records) Own(ctx context.Context, target vote.Target) ([]vote.Record, e
 	return own, nil
 }
 
-// Write implements votes.Transport.
+// Write implements voteTransport.
 func (r *records) Write(v vote.Record) (written <-chan struct{}) {
 	payload, err := v.Encode()
 	if err != nil { // a bug in package vote
@@ -90,8 +88,8 @@ func (r *records) onOverrun(stop func()) {
 	r.overrun = stop
 }
 
-// Send implements votes.Transport. Parties are regions and witnesses.
-func (r *records) Send(to vote.Party, l votes.Message) {
+// Send implements voteTransport. Parties are regions and witnesses.
+func (r *records) Send(to vote.Party, l voteMessage) {
 	// The message may be lost during shutdown, which the protocol allows.
 	r.sending.Go(func() { r.ctrl.send(context.Background(), geo.Region(to), Message{Letter: l.Encode()}) })
 }
@@ -139,7 +137,7 @@ func (k *Controller) readDecision(r control.Record) {
 }
 
 func (k *Controller) readPlace(from geo.Region, r control.Record) {
-	var p membership.Record
+	var p MembershipRecord
 	if err := json.Unmarshal([]byte(r.Payload), &p); err != nil || p.Region == "" || p.Number == 0 {
 		k.Log.Warn("skipping an invalid membership change", "from", from, "text", r.Text, "error", err)
 		return
@@ -171,7 +169,7 @@ func (k *Controller) readAll(ctx context.Context, region geo.Region) bool {
 		if read >= there.Extent.Last {
 			return true
 		}
-		if !sleep.For(ctx, steps.PollInterval/4) {
+		if !sys.Sleep(ctx, lifecycle.PollInterval/4) {
 			return false
 		}
 	}
@@ -196,7 +194,7 @@ func (k *Controller) Learn(ctx context.Context) {
 	if int(read.Load()) == len(k.Config.Parties())-1 {
 		return
 	}
-	_ = steps.Until(ctx, func() (current bool) { // the caller checks ctx
+	_ = lifecycle.Until(ctx, func() (current bool) { // the caller checks ctx
 		k.evaluator.query(func(m *states.Machine) {
 			m.Advance(k.evaluator.clock.Now())
 			current = m.Current()

@@ -9,11 +9,10 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	"geomq/geo/sleep"
 	"geomq/geo/states"
 	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
+	"geomq/internal/sys"
 )
 
 // RemoveRegion implements admin.Operator.
@@ -28,7 +27,7 @@ func (o Operations) RemoveRegion(ctx context.Context, req admin.RemoveRegionOrde
 	}
 	defer k.Places.Hold()()
 	now := k.Places.Of(req.Region)
-	c := &change{Commands: o.Commands, steps: steps.New(report, req.DryRun), without: req.Without, place: states.Place{
+	c := &change{Commands: o.Commands, steps: lifecycle.NewSteps(report, req.DryRun), without: req.Without, place: states.Place{
 		Region: req.Region, Number: now.Number + 1, Gone: true, Reason: req.Reason,
 	}}
 	var entries uint64
@@ -73,7 +72,7 @@ func (o Operations) prepareRemoval(ctx context.Context, c *change, req admin.Rem
 		if err := o.checkReplicated(ctx, req.Without); err != nil {
 			return 0, err
 		}
-		return o.vacate(ctx, c.steps, op, steps.Reasoned("it is being removed", req.Reason))
+		return o.vacate(ctx, c.steps, op, lifecycle.Reasoned("it is being removed", req.Reason))
 	}
 	op.DisksLost = req.Lost
 	for _, log := range o.ctrl.Now().Logs {
@@ -96,7 +95,7 @@ func (o Operations) prepareRemoval(ctx context.Context, c *change, req admin.Rem
 
 // vacate drains the local region before op discards its disks. Features are consulted before the drain, so that a
 // refusal changes nothing, and again after it, when producers can no longer add anything.
-func (o Operations) vacate(ctx context.Context, s steps.Steps, op lifecycle.Operation, reason string) (entries uint64, err error) {
+func (o Operations) vacate(ctx context.Context, s lifecycle.Steps, op lifecycle.Operation, reason string) (entries uint64, err error) {
 	k := o.ctrl
 	if err := o.Features.Check(ctx, op); err != nil {
 		return 0, err
@@ -149,7 +148,7 @@ func (c *change) prepareUnreachable(ctx context.Context, req admin.RemoveRegionO
 }
 
 // equalize waits until all regions, except those in without, have the longest copy of a log.
-func equalize(ctx context.Context, s steps.Steps, d *logs.Log, without []geo.Region) error {
+func equalize(ctx context.Context, s lifecycle.Steps, d *logs.Log, without []geo.Region) error {
 	look := func() (shortest, longest geo.Offset, note string) {
 		others := slices.DeleteFunc(d.OtherRegions(), func(r geo.Region) bool { return r == d.ID.Origin || slices.Contains(without, r) })
 		replies, silent := d.QueryAll(ctx, others)
@@ -177,7 +176,7 @@ func equalize(ctx context.Context, s steps.Steps, d *logs.Log, without []geo.Reg
 	return s.Do(ctx, name, uint64(longest-shortest), note, func(ctx context.Context, _ func(uint64)) error {
 		for total := longest - shortest; shortest < longest; shortest, longest, note = look() {
 			s.Report(admin.Step{Name: name, State: admin.StepRunning, Done: uint64(total - min(total, longest-shortest)), Total: uint64(total), Note: note})
-			if !sleep.For(ctx, steps.PollInterval) {
+			if !sys.Sleep(ctx, lifecycle.PollInterval) {
 				return context.Cause(ctx)
 			}
 		}

@@ -9,7 +9,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/states"
-	"geomq/internal/logs/gate"
+	"geomq/internal/logs"
 )
 
 type manualClock struct{ now time.Duration }
@@ -20,7 +20,7 @@ func (c *manualClock) CountsSuspension() bool { return true }
 // newFailoverRegion returns a controller of us-east that has just started and read that it has taken over from eu-west.
 func newFailoverRegion(t *testing.T) (*Controller, *manualClock) {
 	register, c := placesOfTwo(t), &manualClock{}
-	k := New(Deps{Config: register.Begin(), Decisions: &Decisions{}, Places: register, Gate: gate.New()})
+	k := New(Deps{Config: register.Begin(), Decisions: &Decisions{}, Places: register, Gate: logs.NewGate()})
 	k.evaluator = newEvaluator(k, c)
 	k.evaluator.step(states.Decided{Standing: states.Decision{Region: "eu-west", State: states.Down, StandIn: "us-east", Term: 1}})
 	return k, c

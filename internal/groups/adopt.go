@@ -12,7 +12,6 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
-	"geomq/internal/groups/positions"
 	"geomq/internal/logs"
 )
 
@@ -104,7 +103,7 @@ func incompatible(g *group.Definition, log *logs.Log, unsupported string, topics
 
 // adoptedPosition is the payload of a control.GroupAdopted record.
 type adoptedPosition struct {
-	positions.Key
+	PositionKey
 	group.Progress
 }
 
@@ -112,7 +111,7 @@ type adoptedPosition struct {
 // it is neither flushed nor replicated, and the client's consumer is about to be deleted.
 func (w conversion) recordAdopted(ctx context.Context, g *group.Definition, done group.Position) error {
 	share := w.share(g)
-	adopted := adoptedPosition{share.Key, group.Progress{Life: share.Life, Turn: share.Turn, Done: share.Done.Union(done)}}
+	adopted := adoptedPosition{share.PositionKey, group.Progress{Life: share.Life, Turn: share.Turn, Done: share.Done.Union(done)}}
 	payload, err := json.Marshal(adopted)
 	if err != nil {
 		return err
@@ -132,7 +131,7 @@ func (w conversion) recordAdopted(ctx context.Context, g *group.Definition, done
 		return fmt.Errorf("record the position of the adopted consumer: %w", context.Cause(ctx))
 	}
 	// The consumer's clients count as members at once, or the work would move to a region that converted earlier.
-	w.coord.Positions.Report(adopted.Key, share.Merge(adopted.Progress), true, share.Backlog)
+	w.coord.Positions.Report(adopted.PositionKey, share.Merge(adopted.Progress), true, share.Backlog)
 	w.coord.save()
 	w.Logger.Info(r.Text)
 	return nil
@@ -145,5 +144,5 @@ func (k Adopter) NoteAdopted(r control.Record) {
 		k.Log.Warn("ignored the position of an adopted consumer", "key", r.Key, "error", err)
 		return
 	}
-	k.Positions.AddProgress(adopted.Key, adopted.Progress)
+	k.Positions.AddProgress(adopted.PositionKey, adopted.Progress)
 }

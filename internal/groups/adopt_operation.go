@@ -14,9 +14,9 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/geo/sleep"
+	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
+	"geomq/internal/sys"
 )
 
 const (
@@ -156,7 +156,7 @@ func (o Adopter) AdoptGroup(ctx context.Context, op admin.AdoptGroupOrder, repor
 	g.GaveUp = o.Dead.GaveUp(known, g)
 
 	outcome := admin.Outcome{Text: adoptionText(op, g, exists, on, found)}
-	s := steps.New(report, op.DryRun)
+	s := lifecycle.NewSteps(report, op.DryRun)
 	err = o.record(ctx, s, known, g, fmt.Sprintf("group %s adopts the durable consumers of that name on %s", g.Name, log.ID.Log))
 	if err == nil && exists && !op.DryRun {
 		o.carryProgress(known, g)
@@ -245,7 +245,7 @@ func (o Adopter) carryProgress(known, g *group.Definition) {
 	for _, share := range o.Positions.Shares(g.Name) {
 		if before, now := known.Start(share.Part), g.Start(share.Part); share.Life == before.Life && now.Life > before.Life {
 			done := share.Done.Without(group.UpTo(before.Floor)).Union(group.UpTo(now.Floor))
-			o.Positions.AddProgress(share.Key, group.Progress{Life: now.Life, Turn: share.Turn, Done: done})
+			o.Positions.AddProgress(share.PositionKey, group.Progress{Life: now.Life, Turn: share.Turn, Done: done})
 		}
 	}
 }
@@ -282,7 +282,7 @@ func adoptionText(op admin.AdoptGroupOrder, g *group.Definition, exists bool, on
 }
 
 // awaitAdoption returns when none of found is left in its region.
-func (o Adopter) awaitAdoption(ctx context.Context, s steps.Steps, g *group.Definition, found []admin.Durable) error {
+func (o Adopter) awaitAdoption(ctx context.Context, s lifecycle.Steps, g *group.Definition, found []admin.Durable) error {
 	ctx, cancel := context.WithTimeout(ctx, adoptTimeout)
 	defer cancel()
 	q := admin.DurableQuery{Name: g.Name, Team: g.Adopt.Team, Log: g.Adopt.Log}
@@ -305,7 +305,7 @@ func (o Adopter) awaitAdoption(ctx context.Context, s steps.Steps, g *group.Defi
 		}
 		err := s.Do(ctx, fmt.Sprintf("convert the consumer of %s in %s", d.Stream, d.Region), 1, note, func(ctx context.Context, _ func(uint64)) error {
 			for !converted(d) {
-				if !sleep.For(ctx, steps.PollInterval) {
+				if !sys.Sleep(ctx, lifecycle.PollInterval) {
 					return fmt.Errorf("%w: the group is recorded, and %s converts the consumer as soon as it can (geomq group show %s)", admin.ErrNotReady, d.Region, g.Name)
 				}
 			}

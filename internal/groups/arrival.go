@@ -9,7 +9,6 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/group"
-	"geomq/internal/groups/positions"
 	"geomq/internal/logs"
 	"geomq/mirror"
 )
@@ -50,7 +49,7 @@ func (d *groupLog) arriving(ctx context.Context) {
 			continue
 		}
 		part := g.PartOf(d.ID, k.Config.Region)
-		if k.Positions.Share(positions.Key{Group: g.Name, Part: part}, g.Start(part), d.ID.Origin).Turn.Region == k.Config.Region {
+		if k.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), d.ID.Origin).Turn.Region == k.Config.Region {
 			d.awaitArrival(ctx, g.Name)
 		}
 	}

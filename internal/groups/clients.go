@@ -12,9 +12,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/groups/deadletters"
-	"geomq/internal/groups/positions"
+	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
 )
 
 // Applications manages the groups that applications use as durable consumers of virtual streams.
@@ -63,7 +62,7 @@ func (k Applications) Put(ctx context.Context, old, g *group.Definition, floors 
 		return err
 	}
 	g.GaveUp = o.Dead.GaveUp(known, g)
-	s := steps.New(func(admin.Step) {}, false)
+	s := lifecycle.NewSteps(func(admin.Step) {}, false)
 	if err := o.record(ctx, s, known, g, fmt.Sprintf("an application configured group %s for %s", g.Name, g.Filter())); err != nil {
 		return err
 	}
@@ -113,7 +112,7 @@ func (k Applications) Progress(g *group.Definition, log geo.LogName) (all []brok
 	for _, d := range k.activeLogs(g) {
 		if d.ID.Log == log || !serves(d, g) && deadletters.Source(d.ID.Log) == log {
 			part := g.PartOf(d.ID, k.Config.Region)
-			share := k.Positions.Share(positions.Key{Group: g.Name, Part: part}, g.Start(part), d.ID.Origin)
+			share := k.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), d.ID.Origin)
 			all = append(all, broker.GroupProgress{Log: d.ID, Done: share.Done, Left: share.Left})
 		}
 	}
@@ -122,5 +121,5 @@ func (k Applications) Progress(g *group.Definition, log geo.LogName) (all []brok
 
 // Idle reports whether all regions are reachable and none has members of g.
 func (k Applications) Idle(g *group.Definition) bool {
-	return len(k.Regions.Silent()) == 0 && !slices.ContainsFunc(k.shares(g.Name), func(s positions.Share) bool { return len(s.Members) > 0 })
+	return len(k.Regions.Silent()) == 0 && !slices.ContainsFunc(k.shares(g.Name), func(s Share) bool { return len(s.Members) > 0 })
 }

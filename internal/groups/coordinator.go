@@ -16,18 +16,16 @@ import (
 	"geomq/geo/group"
 	"geomq/geo/states"
 	"geomq/internal/groups/deadletters"
-	"geomq/internal/groups/positions"
 	"geomq/internal/logs"
-	"geomq/internal/logs/lead"
 	"geomq/mirror"
 )
 
 // Deps are the dependencies of a Coordinator.
 type Deps struct {
 	Config    *configs.Config
-	Positions *positions.Table
+	Positions *Positions
 	Dead      *deadletters.Store
-	Lead      lead.Lead
+	Lead      logs.Leadership
 	Regions   Regions
 	Peers     Peers
 	Teams     Teams
@@ -167,7 +165,7 @@ func (k *Coordinator) activeLogs(g *group.Definition) []*logs.Log {
 			continue
 		}
 		part := g.PartOf(d.ID, k.Config.Region)
-		if k.Positions.Share(positions.Key{Group: g.Name, Part: part}, g.Start(part), d.ID.Origin).Left > 0 {
+		if k.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), d.ID.Origin).Left > 0 {
 			on = append(on, d)
 		}
 	}
@@ -200,7 +198,7 @@ func (k *Coordinator) Streams(name string) (g *group.Definition, here, elsewhere
 	self := k.Config.Region
 	for _, d := range k.activeLogs(g) {
 		part := g.PartOf(d.ID, self)
-		turn := k.Positions.Share(positions.Key{Group: name, Part: part}, g.Start(part), d.ID.Origin).Turn
+		turn := k.Positions.Share(PositionKey{Group: name, Part: part}, g.Start(part), d.ID.Origin).Turn
 		if g.Scope == group.Everywhere || turn.Region == self {
 			here = append(here, d.ID.Stream())
 		} else {

@@ -13,8 +13,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/groups/deadletters"
+	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
 )
 
 // storeDeadLetters publishes the messages that have reached MaxDeliver as dead letters. Until the dead letter is
@@ -155,7 +155,7 @@ func (o Operations) RetryDead(ctx context.Context, op admin.RetryDeadOrder, repo
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	n, err := deadletters.Retry(ctx, o.Dead, steps.New(report, op.DryRun), g)
+	n, err := deadletters.Retry(ctx, o.Dead, lifecycle.NewSteps(report, op.DryRun), g)
 	verb := "are"
 	if op.DryRun {
 		verb = "would be"

@@ -10,8 +10,6 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
-	"geomq/internal/groups/positions"
-	"geomq/internal/groups/repeats"
 )
 
 // After a failover or failback, or when the log of a down origin grows again, a group skips the messages that it has
@@ -38,7 +36,7 @@ func (w *logWorker) skipDuplicates(ctx context.Context, g *group.Definition, sta
 	}
 	state.searched = time.Time{}
 	began := time.Now()
-	twice, complete, err := repeats.Find(ctx, w.held, g.Filter(), peers, geo.Ranges(p.Done), g.Start(g.PartOf(w.ID, w.coord.Config.Region)).Again)
+	twice, complete, err := findDuplicates(ctx, w.held, g.Filter(), peers, geo.Ranges(p.Done), g.Start(g.PartOf(w.ID, w.coord.Config.Region)).Again)
 	w.searching += time.Since(began)
 	if err != nil {
 		return false, false, fmt.Errorf("search other regions' logs for duplicates: %w", err)
@@ -61,7 +59,7 @@ func (w *logWorker) skipDuplicates(ctx context.Context, g *group.Definition, sta
 
 // peers returns the other origins' logs and the offsets processed there. caughtUp is false while a local replica lacks
 // some of them.
-func (w *logWorker) peers(ctx context.Context, g *group.Definition) (peers []repeats.Peer, caughtUp bool, err error) {
+func (w *logWorker) peers(ctx context.Context, g *group.Definition) (peers []duplicateSource, caughtUp bool, err error) {
 	k := w.coord
 	caughtUp = true
 	for _, d := range k.logsOf(g) {
@@ -70,7 +68,7 @@ func (w *logWorker) peers(ctx context.Context, g *group.Definition) (peers []rep
 		}
 		part := g.PartOf(d.ID, k.Config.Region)
 		start := g.Start(part)
-		known := k.Positions.Share(positions.Key{Group: g.Name, Part: part}, start, d.ID.Origin).Done
+		known := k.Positions.Share(PositionKey{Group: g.Name, Part: part}, start, d.ID.Origin).Done
 		worked := geo.Ranges(known).Intersect(geo.Range{First: start.Floor + 1, Last: known.Last()})
 		if len(worked) == 0 {
 			continue
@@ -88,7 +86,7 @@ func (w *logWorker) peers(ctx context.Context, g *group.Definition) (peers []rep
 			return nil, false, err
 		}
 		caughtUp = caughtUp && extent.Last >= known.Last()
-		peers = append(peers, repeats.Peer{Held: held, Done: worked, Extent: extent})
+		peers = append(peers, duplicateSource{Held: held, Done: worked, Extent: extent})
 	}
 	return peers, caughtUp, nil
 }

@@ -11,8 +11,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
-	"geomq/internal/groups/positions"
-	"geomq/internal/logs/steps"
+	"geomq/internal/lifecycle"
 )
 
 const (
@@ -46,7 +45,7 @@ type expiryMonitor struct {
 
 // check returns the updated Expiry of a part that this region works on. before is the progress
 // without the consumer's latest state, which includes skipped messages.
-func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Definition, state *consumer, before positions.Share, here group.Here) (group.Expiry, error) {
+func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Definition, state *consumer, before Share, here group.Here) (group.Expiry, error) {
 	e := before.Expiry
 	if m.life != before.Life || m.turn != before.Turn {
 		*m = expiryMonitor{life: before.Life, turn: before.Turn, matching: geo.Ranges{}.Add(e.Next), delivered: e.Delivered}
@@ -144,7 +143,7 @@ func lossText(name string, part group.Part, lost uint64) string {
 }
 
 // unacceptedLoss returns the number of expired messages that no operator has accepted yet.
-func unacceptedLoss(g *group.Definition, s positions.Share) uint64 {
+func unacceptedLoss(g *group.Definition, s Share) uint64 {
 	start := g.Start(s.Part)
 	if s.Life != start.Life {
 		return 0
@@ -179,5 +178,5 @@ func (o Operations) AcceptGroupLoss(ctx context.Context, op admin.AcceptGroupLos
 		verb = "would be"
 	}
 	outcome := admin.Outcome{Entries: total, Text: fmt.Sprintf("the loss of at least %s of group %s %s accepted", geo.Entries(total), g.Name, verb)}
-	return outcome, o.record(ctx, steps.New(report, op.DryRun), known, &g, outcome.Text)
+	return outcome, o.record(ctx, lifecycle.NewSteps(report, op.DryRun), known, &g, outcome.Text)
 }

@@ -7,8 +7,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/sleep"
-	"geomq/internal/groups/positions"
+	"geomq/internal/sys"
 )
 
 const (
@@ -32,7 +31,7 @@ func (k *Coordinator) HandOver(ctx context.Context) error {
 			return nil
 		case time.Now().After(deadline):
 			return err
-		case !sleep.For(ctx, handOverPollInterval):
+		case !sys.Sleep(ctx, handOverPollInterval):
 			return context.Cause(ctx)
 		}
 	}
@@ -49,7 +48,7 @@ func (k *Coordinator) successors() (successors []geo.Region, err error) {
 				continue
 			}
 			part := g.PartOf(log.ID, k.Config.Region)
-			worker := k.Positions.Share(positions.Key{Group: name, Part: part}, g.Start(part), log.ID.Origin).Turn.Region
+			worker := k.Positions.Share(PositionKey{Group: name, Part: part}, g.Start(part), log.ID.Origin).Turn.Region
 			if worker == k.Config.Region {
 				return nil, fmt.Errorf("group %s is still consuming %s here", name, log.ID)
 			}
@@ -62,7 +61,7 @@ func (k *Coordinator) successors() (successors []geo.Region, err error) {
 }
 
 func (k *Coordinator) syncSuccessors(ctx context.Context, successors []geo.Region) error {
-	messages, _ := k.Positions.Update(positions.Cursor{}, true)
+	messages, _ := k.Positions.Update(Cursor{}, true)
 	for _, successor := range successors {
 		if err := k.sendAll(ctx, successor, messages); err != nil {
 			return fmt.Errorf("%s has not received the consumer groups' positions: %w", successor, err)

@@ -11,7 +11,6 @@ import (
 	"geomq/geo/control"
 	"geomq/geo/group"
 	"geomq/internal/groups/deadletters"
-	"geomq/internal/groups/positions"
 	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
 )
@@ -99,7 +98,7 @@ func (l Lifecycle) backlog(ctx context.Context, op lifecycle.Operation, g *group
 	}
 	for _, region := range regions {
 		part := g.PartOf(log.ID, region)
-		share := l.Positions.Share(positions.Key{Group: g.Name, Part: part}, g.Start(part), region)
+		share := l.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), region)
 		// Share.Left may be several seconds old, so zero does not prove that the group has finished.
 		first, err := firstUnprocessed(ctx, op, g, log, share)
 		switch {
@@ -115,7 +114,7 @@ func (l Lifecycle) backlog(ctx context.Context, op lifecycle.Operation, g *group
 }
 
 // firstUnprocessed returns the lowest offset affected by op that g has yet to process, or 0.
-func firstUnprocessed(ctx context.Context, op lifecycle.Operation, g *group.Definition, log *logs.Log, share positions.Share) (geo.Offset, error) {
+func firstUnprocessed(ctx context.Context, op lifecycle.Operation, g *group.Definition, log *logs.Log, share Share) (geo.Offset, error) {
 	held, extent, err := lifecycle.Lookup(ctx, log)
 	if err != nil || extent.Entries == 0 {
 		return 0, err

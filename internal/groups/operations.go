@@ -13,11 +13,9 @@ import (
 	"geomq/admin"
 	"geomq/geo/control"
 	"geomq/geo/group"
-	"geomq/geo/sleep"
-	"geomq/internal/groups/positions"
 	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
+	"geomq/internal/sys"
 )
 
 // createTimeout is how long an operation waits for the consumers in its own region. Other regions create theirs when
@@ -81,7 +79,7 @@ func (o Operations) CreateGroup(ctx context.Context, op admin.CreateGroupOrder, 
 		ends = "; it is no longer ordered, unless --ordered is repeated"
 	}
 	outcome := admin.Outcome{Text: fmt.Sprintf("group %s consumes %s (%s), and begins %s%s", g.Name, g.Filter(), names(on), begins, ends)}
-	s := steps.New(report, op.DryRun)
+	s := lifecycle.NewSteps(report, op.DryRun)
 	err := o.record(ctx, s, known, g, fmt.Sprintf("group %s consumes %s, scope %s%s", g.Name, g.Filter(), g.Scope, ends))
 	if err == nil {
 		err = o.Dead.Await(ctx, s, g, on)
@@ -110,7 +108,7 @@ func (o Operations) DeleteGroup(ctx context.Context, op admin.DeleteGroupOrder, 
 	if op.DryRun {
 		outcome.Text = fmt.Sprintf("group %s and its positions would be deleted in every region", g.Name)
 	}
-	return outcome, o.record(ctx, steps.New(report, op.DryRun), known, &g, fmt.Sprintf("group %s is deleted", g.Name))
+	return outcome, o.record(ctx, lifecycle.NewSteps(report, op.DryRun), known, &g, fmt.Sprintf("group %s is deleted", g.Name))
 }
 
 // checkRetriesFinished returns an error if g has yet to process retried dead letters. They are no longer listed as
@@ -126,7 +124,7 @@ func (o Operations) checkRetriesFinished(ctx context.Context, g *group.Definitio
 		}
 		origin := log.ID.Origin // a region retries only the dead letters in its own log
 		part := g.PartOf(log.ID, origin)
-		share := o.Positions.Share(positions.Key{Group: g.Name, Part: part}, g.Start(part), origin)
+		share := o.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), origin)
 		first, err := firstUnprocessed(ctx, lifecycle.Operation{}, g.Retry(sourceOf(log.ID).Log, origin), log, share)
 		if err != nil {
 			return fmt.Errorf("%w: read the retries of group %s in %s: %w; try again", admin.ErrNotReady, g.Name, log.ID, err)
@@ -177,7 +175,7 @@ func (o Operations) startAtEnd(ctx context.Context, g *group.Definition, on []*l
 }
 
 // record appends a definition that replaces known to the control log.
-func (o Operations) record(ctx context.Context, s steps.Steps, known, g *group.Definition, text string) error {
+func (o Operations) record(ctx context.Context, s lifecycle.Steps, known, g *group.Definition, text string) error {
 	g.Revision, g.Region = nextRevision(known), o.Config.Region
 	if known != nil && known.Life == g.Life && g.Adopt == nil {
 		g.Adopt = known.Adopt // a region may not have acted on it yet
@@ -219,14 +217,14 @@ func sameSettings(known, g *group.Definition) bool {
 }
 
 // awaitConsumers blocks until the group's consumers exist in this region.
-func (o Operations) awaitConsumers(ctx context.Context, s steps.Steps, g *group.Definition, on []*logs.Log) error {
+func (o Operations) awaitConsumers(ctx context.Context, s lifecycle.Steps, g *group.Definition, on []*logs.Log) error {
 	ctx, cancel := context.WithTimeout(ctx, createTimeout)
 	defer cancel()
 	name := "create its consumers in " + string(o.Config.Region)
 	return s.Do(ctx, name, uint64(len(on)), "other regions create theirs when they receive the definition", func(ctx context.Context, done func(uint64)) error {
 		for i, d := range on {
 			for !o.hasConsumer(ctx, d, g.Name) {
-				if !sleep.For(ctx, o.consumerPollInterval()) {
+				if !sys.Sleep(ctx, o.consumerPollInterval()) {
 					return fmt.Errorf("%w: %s has no consumer yet; the group is recorded, and the consumer is created as soon as possible (geomq group show %s)", admin.ErrNotReady, d.ID, g.Name)
 				}
 			}

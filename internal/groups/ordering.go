@@ -9,7 +9,6 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/internal/groups/positions"
 	"geomq/internal/logs"
 )
 
@@ -54,7 +53,7 @@ func (w strict) lines(ctx context.Context) (lines group.Lines, err error) {
 			continue
 		}
 		part := g.PartOf(d.ID, w.coord.Config.Region)
-		share := w.coord.Positions.Share(positions.Key{Group: g.Name, Part: part}, g.Start(part), d.ID.Origin)
+		share := w.coord.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), d.ID.Origin)
 		on = append(on, d)
 		lines = append(lines, group.Line{Origin: d.ID.Origin, StandIn: table.Of(d.ID.Origin).StandIn, Progress: share.Progress})
 	}

@@ -8,10 +8,9 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	"geomq/geo/sleep"
 	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
+	"geomq/internal/sys"
 )
 
 // replicaTimeout bounds a command's wait for a lagging replica.
@@ -21,7 +20,7 @@ const replicaTimeout = 3 * time.Second
 // outdated end. If the origin is unreachable or was removed, the replica is all that a command can use.
 func (o Operations) awaitReplica(ctx context.Context, log *logs.Log) error {
 	origin, deadline := log.ID.Origin, time.Now().Add(replicaTimeout)
-	retry := func() bool { return time.Now().Before(deadline) && sleep.For(ctx, steps.PollInterval) }
+	retry := func() bool { return time.Now().Before(deadline) && sys.Sleep(ctx, lifecycle.PollInterval) }
 	var end geo.Offset
 	for {
 		if log.IsOwn() || !slices.Contains(o.Config.Regions, origin) || slices.Contains(o.Regions.Silent(), origin) {

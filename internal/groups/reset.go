@@ -10,9 +10,8 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/internal/groups/positions"
+	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
 )
 
 // ResetGroup implements admin.GroupService. The selected parts start a new life at another offset, and every region
@@ -54,7 +53,7 @@ func (o Operations) ResetGroup(ctx context.Context, op admin.ResetGroupOrder, re
 			return admin.Outcome{}, err
 		}
 		for _, part := range parts(d, known, op.Region) {
-			from := o.Positions.Share(positions.Key{Group: g.Name, Part: part}, known.Start(part), d.ID.Origin).Done
+			from := o.Positions.Share(PositionKey{Group: g.Name, Part: part}, known.Start(part), d.ID.Origin).Done
 			g.Starts[part] = group.Start{Life: known.Revision + 1, Floor: floor, Again: end}
 			again, skipped, err := moved(ctx, held, from, floor)
 			if err != nil {
@@ -70,7 +69,7 @@ func (o Operations) ResetGroup(ctx context.Context, op admin.ResetGroupOrder, re
 		return admin.Outcome{}, fmt.Errorf("%w: group %s does not consume that log; see geomq group show %s", admin.ErrBadRequest, g.Name, g.Name)
 	}
 	outcome.Text = fmt.Sprintf("group %s: %s", g.Name, strings.Join(moves, "; "))
-	if err := o.record(ctx, steps.New(report, op.DryRun), known, &g, outcome.Text); err != nil || op.DryRun {
+	if err := o.record(ctx, lifecycle.NewSteps(report, op.DryRun), known, &g, outcome.Text); err != nil || op.DryRun {
 		return outcome, err
 	}
 	for _, move := range moves {
@@ -133,7 +132,7 @@ func (o Operations) resetIn(ctx context.Context, held logs.Stored, extent geo.Ex
 	switch {
 	case op.Like != "":
 		part := g.PartOf(id, op.Like)
-		return o.Positions.Share(positions.Key{Group: g.Name, Part: part}, g.Start(part), id.Origin).Done.Floor(), nil
+		return o.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), id.Origin).Done.Floor(), nil
 	case op.Time != nil:
 		return logs.Before(ctx, held, extent, *op.Time)
 	case op.Now:

@@ -12,7 +12,6 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/states"
-	"geomq/internal/groups/positions"
 	"geomq/internal/logs"
 )
 
@@ -48,9 +47,9 @@ func (k *Coordinator) Troubles() (all []admin.Problem) {
 
 // shares returns the parts of a group's work, except those of removed regions. Their positions are kept in case the
 // region is added again, but no region updates them.
-func (k *Coordinator) shares(name string) []positions.Share {
+func (k *Coordinator) shares(name string) []Share {
 	removed := func(r geo.Region) bool { return r != "" && !slices.Contains(k.Config.Regions, r) }
-	return slices.DeleteFunc(k.Positions.Shares(name), func(s positions.Share) bool {
+	return slices.DeleteFunc(k.Positions.Shares(name), func(s Share) bool {
 		stream, region, _ := strings.Cut(string(s.Part), "/")
 		id, err := geo.ParseCommitLog(stream)
 		return err == nil && removed(id.Origin) || removed(geo.Region(region))
@@ -58,7 +57,7 @@ func (k *Coordinator) shares(name string) []positions.Share {
 }
 
 // awaitingFailback explains why a part assigned to self is stalled until a failback, or returns "".
-func awaitingFailback(self geo.Region, s positions.Share, table states.Table) string {
+func awaitingFailback(self geo.Region, s Share, table states.Table) string {
 	serves := func(r geo.Region) bool { return table.Of(r).StandIn == r }
 	back := slices.IndexFunc(s.Members, func(r geo.Region) bool { return table.Of(r).State == states.Returning })
 	if s.Turn.Region != self || s.Left == 0 || back < 0 || slices.ContainsFunc(s.Members, serves) {

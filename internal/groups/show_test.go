@@ -8,7 +8,6 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/states"
-	"geomq/internal/groups/positions"
 	"geomq/internal/logs"
 )
 
@@ -30,7 +29,7 @@ func TestGroupAwaitingFailbackIsReported(t *testing.T) {
 		{"assigned to a third region", "us-east", "ap-south", 5, states.Returning, false},
 		{"us-east is down", "us-east", "eu-west", 5, states.Down, false},
 	} {
-		s := positions.Share{Key: positions.Key{Group: "BILLING", Part: "ORDERS@us-east"}, Backlog: positions.Backlog{Left: c.left}}
+		s := Share{PositionKey: PositionKey{Group: "BILLING", Part: "ORDERS@us-east"}, Backlog: Backlog{Left: c.left}}
 		s.Progress = group.Progress{Turn: group.Turn{Region: c.turn}}
 		for _, m := range strings.Fields(c.members) {
 			s.Members = append(s.Members, geo.Region(m))
@@ -53,15 +52,15 @@ func TestPartsOfRemovedRegionsAreNotShown(t *testing.T) {
 		group.Everywhere: {"ORDERS@us-east/us-east", "ORDERS@tokyo/us-east", "ORDERS@us-east/tokyo"},
 	} {
 		k := New(Deps{
-			Config: &configs.Config{Region: "us-east", Regions: []geo.Region{"us-east"}}, Positions: positions.New("us-east"),
+			Config: &configs.Config{Region: "us-east", Regions: []geo.Region{"us-east"}}, Positions: NewPositions("us-east"),
 			Regions: healthyRegions{}, Logs: func() []*logs.Log { return nil },
 		})
 		for _, part := range parts {
-			backlog := positions.Backlog{}
+			backlog := Backlog{}
 			if strings.Contains(string(part), "tokyo") {
 				backlog.Stuck = "blocked"
 			}
-			k.Positions.Report(positions.Key{Group: "BILLING", Part: part}, group.Progress{Turn: group.Turn{Region: "us-east"}}, false, backlog)
+			k.Positions.Report(PositionKey{Group: "BILLING", Part: part}, group.Progress{Turn: group.Turn{Region: "us-east"}}, false, backlog)
 		}
 		if got := k.describe(&group.Definition{Name: "BILLING", Scope: scope}).Parts; len(got) != 1 || got[0].Stuck != "" {
 			t.Errorf("scope %s: got %+v, want only %s", scope, got, parts[0])
@@ -70,8 +69,8 @@ func TestPartsOfRemovedRegionsAreNotShown(t *testing.T) {
 }
 
 func TestMembersOfRemovedRegionsAreNotShown(t *testing.T) {
-	table := positions.New("tokyo") // makes the noted members those of a removed region
-	table.Report(positions.Key{Group: "BILLING", Part: "ORDERS@us-east"}, group.Progress{}, true, positions.Backlog{})
+	table := NewPositions("tokyo") // makes the noted members those of a removed region
+	table.Report(PositionKey{Group: "BILLING", Part: "ORDERS@us-east"}, group.Progress{}, true, Backlog{})
 	k := New(Deps{
 		Config: &configs.Config{Region: "us-east", Regions: []geo.Region{"us-east"}}, Positions: table,
 		Regions: healthyRegions{}, Logs: func() []*logs.Log { return nil },

@@ -7,7 +7,6 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/internal/groups/positions"
 )
 
 const (
@@ -55,7 +54,7 @@ func (m *stallMonitor) persistent(cause string, now time.Time) string {
 
 // countBacklog returns this region's count of the messages that the group has yet to process, and
 // why the group is blocked, if it is.
-func countBacklog(w *logWorker, g *group.Definition, state *consumer, c broker.Consumer, v group.View) (b positions.Backlog, blocked string) {
+func countBacklog(w *logWorker, g *group.Definition, state *consumer, c broker.Consumer, v group.View) (b Backlog, blocked string) {
 	b.Left = c.Pending + uint64(c.Open+len(state.acked.GivenUp))
 	blocked = state.stall.cause(g, v, state.acked)
 	if v.Progress.Turn.Region != v.Self {

@@ -10,8 +10,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
-	"geomq/geo/sleep"
-	"geomq/internal/groups/positions"
+	"geomq/internal/sys"
 )
 
 const (
@@ -28,7 +27,7 @@ const (
 const noTurn = ^uint64(0)
 
 // view returns the input of group.Next. Its progress includes the local members' acknowledgements.
-func (w *logWorker) view(g *group.Definition, state *consumer, c broker.Consumer, exists bool) (positions.Share, group.View) {
+func (w *logWorker) view(g *group.Definition, state *consumer, c broker.Consumer, exists bool) (Share, group.View) {
 	k := w.coord
 	share := w.share(g)
 	here := group.Here{
@@ -201,6 +200,6 @@ func (w *logWorker) prime(ctx context.Context, g *group.Definition, p group.Prog
 // state during the reset, which would remain on disk.
 func (w *logWorker) forget(ctx context.Context, g *group.Definition, p group.Progress) error {
 	err := w.held.ResetConsumer(ctx, g.Name, p.Done.Floor())
-	sleep.For(ctx, settleDelay)
+	sys.Sleep(ctx, settleDelay)
 	return err
 }

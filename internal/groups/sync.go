@@ -10,10 +10,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
-	"geomq/geo/sleep"
-	"geomq/internal/groups/positions"
 	"geomq/internal/logs"
-	"geomq/internal/logs/lead"
+	"geomq/internal/sys"
 )
 
 const (
@@ -98,7 +96,7 @@ func (k *Coordinator) syncTargets() (syncTargets []geo.Region) {
 			syncTargets = append(syncTargets, region)
 		}
 	}
-	return append(syncTargets, lead.Siblings(k.Config)...)
+	return append(syncTargets, logs.Siblings(k.Config)...)
 }
 
 // Run exchanges group positions with other nodes until ctx is cancelled. A slave only receives, because its own
@@ -142,7 +140,7 @@ func (k *Coordinator) Run(ctx context.Context) {
 			default:
 			}
 		}
-		if sleep.For(ctx, syncInterval) {
+		if sys.Sleep(ctx, syncInterval) {
 			k.save()
 		}
 	}
@@ -160,37 +158,37 @@ func (k *Coordinator) save() {
 // fetchPositions fetches all positions from a region, and retries until it has them or ctx is cancelled. Otherwise a
 // region sends only the positions that change.
 func (k *Coordinator) fetchPositions(ctx context.Context, region geo.Region) {
-	for after := (*positions.Key)(nil); ctx.Err() == nil; {
+	for after := (*PositionKey)(nil); ctx.Err() == nil; {
 		attempt, cancel := context.WithTimeout(ctx, initialSyncTimeout)
 		answer, err := k.Send(attempt, region, k.Positions.Request(after))
 		cancel()
-		var known positions.Update
+		var known Update
 		if err == nil {
 			known, err = k.Positions.Apply(answer)
 		}
 		if err != nil {
-			sleep.For(ctx, syncInterval)
+			sys.Sleep(ctx, syncInterval)
 			continue
 		}
 		if !known.More || len(known.Shares) == 0 {
 			return
 		}
-		after = &known.Shares[len(known.Shares)-1].Key
+		after = &known.Shares[len(known.Shares)-1].PositionKey
 	}
 }
 
 // sendUpdates sends changes to one region until ctx is cancelled. A slave also receives relayed updates immediately,
 // because it may become master.
 func (k *Coordinator) sendUpdates(ctx context.Context, region geo.Region, dirty <-chan struct{}) {
-	var cursor positions.Cursor
-	relayed, sibling := time.Now(), slices.Contains(lead.Siblings(k.Config), region)
+	var cursor Cursor
+	relayed, sibling := time.Now(), slices.Contains(logs.Siblings(k.Config), region)
 	for ctx.Err() == nil {
 		all := sibling || time.Since(relayed) > relayInterval
 		messages, next := k.Positions.Update(cursor, all)
 		err := k.sendAll(ctx, region, messages)
 		if err != nil {
 			k.Log.Debug("could not send consumer group positions, retrying", "to", region, "error", err)
-			sleep.For(ctx, syncInterval)
+			sys.Sleep(ctx, syncInterval)
 			continue
 		}
 		if cursor = next; all {

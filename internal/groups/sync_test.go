@@ -9,8 +9,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/groups/positions"
-	"geomq/internal/logs/lead"
+	"geomq/internal/logs"
 )
 
 // Starting the senders for 40 regions at once lets the race detector find shared state.
@@ -23,7 +22,7 @@ func TestSyncStartsForManyRegions(t *testing.T) {
 	defer cancel()
 	asked := make(chan geo.Region, 1000)
 	k := New(Deps{
-		Config: cfg, Positions: positions.New("r0"), Lead: lead.Alone{}, Log: slog.New(slog.DiscardHandler),
+		Config: cfg, Positions: NewPositions("r0"), Lead: logs.StandaloneRole{}, Log: slog.New(slog.DiscardHandler),
 		Send: func(_ context.Context, to geo.Region, news []byte) ([]byte, error) {
 			asked <- to
 			return news, nil

@@ -4,7 +4,6 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/internal/groups/positions"
 )
 
 // Traces reports the groups' state of individual messages, as known in this region.
@@ -28,7 +27,7 @@ func (k Traces) Of(e *admin.TracedEntry) (all []admin.TracedGroup) {
 		for _, region := range regions {
 			part := g.PartOf(log, region)
 			start := g.Start(part)
-			share := k.Positions.Share(positions.Key{Group: g.Name, Part: part}, start, region)
+			share := k.Positions.Share(PositionKey{Group: g.Name, Part: part}, start, region)
 			state := admin.TracedOpen
 			if e.Offset <= start.Floor {
 				state = admin.TracedPassed

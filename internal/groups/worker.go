@@ -12,9 +12,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
-	"geomq/geo/sleep"
-	"geomq/internal/groups/positions"
 	"geomq/internal/logs"
+	"geomq/internal/sys"
 )
 
 const (
@@ -68,7 +67,7 @@ func (k *Coordinator) Work(ctx context.Context, log *logs.Log) {
 		all = false
 		select {
 		case <-changed:
-			sleep.For(ctx, batchDelay)
+			sys.Sleep(ctx, batchDelay)
 		case <-decided:
 			w.listed, all = time.Time{}, true
 		case m := <-cancelled:
@@ -158,8 +157,8 @@ func (w *logWorker) problem(ctx context.Context, g *group.Definition, state *con
 		return
 	}
 	if share := w.share(g); !g.Deleted && !missing {
-		backlog := positions.Backlog{Left: share.Left, Unknown: "its consumer is unavailable", Stuck: w.reportStuck(g, state, err.Error())}
-		w.coord.Positions.Report(share.Key, share.Progress, time.Since(state.members) < memberTimeout, backlog)
+		backlog := Backlog{Left: share.Left, Unknown: "its consumer is unavailable", Stuck: w.reportStuck(g, state, err.Error())}
+		w.coord.Positions.Report(share.PositionKey, share.Progress, time.Since(state.members) < memberTimeout, backlog)
 	}
 	if text := err.Error(); text != state.refused {
 		state.refused = text
@@ -316,7 +315,7 @@ func (w *logWorker) reconcile(ctx context.Context, g *group.Definition, state *c
 	view.Progress = next
 	backlog, blocked := countBacklog(w, g, state, c, view)
 	backlog.Stuck = w.reportStuck(g, state, blocked)
-	w.coord.Positions.Report(share.Key, next, time.Since(state.members) < memberTimeout, backlog)
+	w.coord.Positions.Report(share.PositionKey, next, time.Since(state.members) < memberTimeout, backlog)
 	return nil
 }
 
@@ -389,11 +388,11 @@ func (w *logWorker) read(state *consumer, c broker.Consumer, exists bool) error 
 }
 
 // share returns the group's state on the log.
-func (w *logWorker) share(g *group.Definition) positions.Share {
+func (w *logWorker) share(g *group.Definition) Share {
 	here := w.coord.Config.Region
 	part, first := g.PartOf(w.ID, here), w.ID.Origin
 	if g.Scope == group.Everywhere {
 		first = here
 	}
-	return w.coord.Positions.Share(positions.Key{Group: g.Name, Part: part}, g.Start(part), first)
+	return w.coord.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), first)
 }

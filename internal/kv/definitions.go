@@ -15,7 +15,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/files"
+	"geomq/internal/sys"
 )
 
 // file stores the definitions in the data directory.
@@ -73,7 +73,7 @@ func (b *Definitions) save() error {
 	if err != nil {
 		return err
 	}
-	if err = files.Replace(filepath.Join(b.cfg.Data, file), text); err != nil {
+	if err = sys.ReplaceFile(filepath.Join(b.cfg.Data, file), text); err != nil {
 		return fmt.Errorf("save bucket definitions: %w", err)
 	}
 	return nil

@@ -17,7 +17,6 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/logs"
-	"geomq/internal/logs/lead"
 	"geomq/mirror"
 )
 
@@ -28,7 +27,7 @@ type Deps struct {
 	*Definitions
 	Config *configs.Config
 	Broker *broker.Broker
-	Lead   lead.Lead
+	Lead   logs.Leadership
 	Node   Node
 	Log    *slog.Logger
 	// Put forwards a put to a region, where Manager.Store handles it.

@@ -14,9 +14,9 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/checkpoint/ends"
+	"geomq/internal/checkpoint"
+	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
 )
 
 // A moved bucket continues in a new log, because a region writes only its own logs. The new log starts with a copy of
@@ -41,7 +41,7 @@ func (o Operations) MoveBucket(ctx context.Context, op admin.MoveBucketOrder, re
 	if err := o.Lead.Elsewhere(); err != nil {
 		return admin.Outcome{}, err
 	}
-	s := steps.New(report, op.DryRun)
+	s := lifecycle.NewSteps(report, op.DryRun)
 	d, err := o.lookup(op.Bucket)
 	if err != nil {
 		return admin.Outcome{}, err
@@ -61,7 +61,7 @@ func (o Operations) MoveBucket(ctx context.Context, op admin.MoveBucketOrder, re
 	}
 	next, err := o.move(ctx, s, d, op)
 	if err == nil {
-		err = o.record(ctx, s, next, text+" now"+steps.Because(op.Reason))
+		err = o.record(ctx, s, next, text+" now"+lifecycle.Because(op.Reason))
 	}
 	if err == nil {
 		err = o.awaitAvailable(ctx, s, next)
@@ -101,7 +101,7 @@ func (o Operations) movable(ctx context.Context, d Definition, op admin.MoveBuck
 }
 
 // move creates the bucket's next log, which is not yet writable.
-func (o Operations) move(ctx context.Context, s steps.Steps, d Definition, op admin.MoveBucketOrder) (next Definition, err error) {
+func (o Operations) move(ctx context.Context, s lifecycle.Steps, d Definition, op admin.MoveBucketOrder) (next Definition, err error) {
 	log, through := o.Node.Worked(d.Log()), geo.Offset(0)
 	if op.Lost {
 		through, err = o.longestCopy(ctx, d, log)
@@ -116,7 +116,7 @@ func (o Operations) move(ctx context.Context, s steps.Steps, d Definition, op ad
 	}
 	err = s.Do(ctx, "replicate the remaining puts", uint64(through), "", func(ctx context.Context, done func(uint64)) error {
 		var blocked error
-		err := steps.Until(ctx, func() bool {
+		err := lifecycle.Until(ctx, func() bool {
 			last := localEnd(ctx, log)
 			if done(uint64(last)); last < through {
 				blocked = o.blocked(d)
@@ -287,7 +287,7 @@ func skipAhead(ctx context.Context, log logs.Stored, extent geo.Extent, of *logs
 			last = max(last, head.Last)
 		}
 	}
-	end := last + ends.Margin
+	end := last + checkpoint.Margin
 	epoch := geo.Epoch{Number: extent.Epochs.Latest().Number + 1, PrevEnd: extent.Last, First: end + 1}
 	if err := log.SetEpochs(ctx, append(slices.Clone(extent.Epochs), epoch)); err != nil {
 		return 0, err

@@ -11,8 +11,8 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/internal/checkpoint/ends"
-	"geomq/internal/logs/steps"
+	"geomq/internal/checkpoint"
+	"geomq/internal/lifecycle"
 )
 
 // Operations implements admin.BucketService.
@@ -25,7 +25,7 @@ func (o Operations) CreateBucket(ctx context.Context, op admin.CreateBucketOrder
 	if err := o.Lead.Elsewhere(); err != nil {
 		return admin.Outcome{}, err
 	}
-	s := steps.New(report, op.DryRun)
+	s := lifecycle.NewSteps(report, op.DryRun)
 	known, is := o.Of(op.Bucket)
 	d := Definition{Bucket: op.Bucket, Number: known.Number + 1, Home: op.Home, History: op.History, Floor: known.Floor}
 	switch {
@@ -80,7 +80,7 @@ func (o Operations) floor(ctx context.Context, d Definition) geo.Offset {
 		}
 		last = max(last, localEnd(ctx, log))
 	}
-	return last + ends.Margin
+	return last + checkpoint.Margin
 }
 
 // checkCreate returns an error if the bucket cannot be created.
@@ -137,7 +137,7 @@ func (o Operations) clientStreams(ctx context.Context) ([]admin.OwnStreams, erro
 }
 
 // record appends a definition to the control log, which all regions read.
-func (o Operations) record(ctx context.Context, s steps.Steps, d Definition, text string) error {
+func (o Operations) record(ctx context.Context, s lifecycle.Steps, d Definition, text string) error {
 	return s.Do(ctx, "record the bucket", 1, "replicated to every region", func(ctx context.Context, _ func(uint64)) error {
 		payload, _ := json.Marshal(d) // cannot fail
 		r := control.Record{Kind: control.BucketDefined, Key: string(control.BucketDefined) + "/" + string(d.Bucket), Text: text, Payload: control.Payload(payload)}
@@ -152,9 +152,9 @@ func (o Operations) record(ctx context.Context, s steps.Steps, d Definition, tex
 }
 
 // awaitAvailable blocks until the bucket is available in its home and then in every reachable region.
-func (o Operations) awaitAvailable(ctx context.Context, s steps.Steps, d Definition) error {
+func (o Operations) awaitAvailable(ctx context.Context, s lifecycle.Steps, d Definition) error {
 	err := s.Do(ctx, "open it in "+string(d.Home), 0, "", func(ctx context.Context, _ func(uint64)) error {
-		return steps.Until(ctx, func() bool {
+		return lifecycle.Until(ctx, func() bool {
 			log := o.Node.Worked(d.Log())
 			return log != nil && log.Opened() && o.copy(ctx, d).State == admin.BucketOpen
 		})
@@ -169,7 +169,7 @@ func (o Operations) awaitAvailable(ctx context.Context, s steps.Steps, d Definit
 		}
 		err = s.Do(ctx, "replicate the bucket to "+string(region), 0, note, func(ctx context.Context, _ func(uint64)) error {
 			problem, began := "", time.Now()
-			err := steps.Until(ctx, func() bool {
+			err := lifecycle.Until(ctx, func() bool {
 				there, why := o.availableIn(ctx, region, d)
 				if problem = why; why == "" {
 					began = time.Now()
@@ -222,5 +222,5 @@ func (o Operations) DeleteBucket(ctx context.Context, op admin.DeleteBucketOrder
 	if op.DryRun {
 		text = fmt.Sprintf("bucket %s and its contents would be deleted in every region", d.Bucket)
 	}
-	return admin.Outcome{Text: text}, o.record(ctx, steps.New(report, op.DryRun), d, fmt.Sprintf("bucket %s is deleted%s", d.Bucket, steps.Because(op.Reason)))
+	return admin.Outcome{Text: text}, o.record(ctx, lifecycle.NewSteps(report, op.DryRun), d, fmt.Sprintf("bucket %s is deleted%s", d.Bucket, lifecycle.Because(op.Reason)))
 }

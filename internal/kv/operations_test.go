@@ -10,7 +10,6 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/logs"
-	"geomq/internal/logs/lead"
 )
 
 func TestMasterAndSlaveRegionCannotBeAHome(t *testing.T) {
@@ -21,7 +20,7 @@ func TestMasterAndSlaveRegionCannotBeAHome(t *testing.T) {
 	}
 }
 
-type soleLead struct{ lead.Lead }
+type soleLead struct{ logs.Leadership }
 
 func (soleLead) Elsewhere() error { return nil }
 

@@ -8,8 +8,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/geo/sleep"
-	"geomq/internal/logs/steps"
+	"geomq/internal/sys"
 )
 
 // ControlLog is the local region's control log.
@@ -63,7 +62,7 @@ func (c *DefinitionCopier) Observe(from geo.Region, r control.Record) {
 
 // Run copies definitions until ctx is cancelled. Every node runs it, and the first of a region writes the copy.
 func (c *DefinitionCopier) Run(ctx context.Context) {
-	for sleep.For(ctx, steps.PollInterval) {
+	for sys.Sleep(ctx, PollInterval) {
 		for _, region := range c.Members.Gone() {
 			for _, d := range c.take(region) {
 				r := d.record

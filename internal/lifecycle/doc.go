@@ -16,4 +16,6 @@
 // # Concurrency
 //
 // All methods are safe for concurrent use once the features are registered.
+//
+// Package steps reports the progress of an admin operation as a sequence of steps.
 package lifecycle

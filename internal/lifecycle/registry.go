@@ -10,9 +10,8 @@ import (
 
 	"geomq/admin"
 	"geomq/geo/control"
-	"geomq/geo/sleep"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
+	"geomq/internal/sys"
 )
 
 const (
@@ -105,7 +104,7 @@ func (r *Registry) Check(ctx context.Context, op Operation) error {
 
 // Confirm follows Check. It waits for pending work, refuses losses that have appeared since, lists the consequences
 // as steps and records the accepted losses as events. In a dry run it only lists.
-func (r *Registry) Confirm(ctx context.Context, s steps.Steps, op Operation) error {
+func (r *Registry) Confirm(ctx context.Context, s Steps, op Operation) error {
 	all := r.assess(ctx, op)
 	if !s.Dry && (len(only(all, Pending)) > 0 || refusal(op, all) != nil) {
 		err := s.Do(ctx, waitStep, 0, "", func(ctx context.Context, _ func(uint64)) (err error) {
@@ -134,7 +133,7 @@ func (r *Registry) Confirm(ctx context.Context, s steps.Steps, op Operation) err
 }
 
 // Approve is Check and Confirm for an operation that changes nothing between them.
-func (r *Registry) Approve(ctx context.Context, s steps.Steps, op Operation) error {
+func (r *Registry) Approve(ctx context.Context, s Steps, op Operation) error {
 	if err := r.Check(ctx, op); err != nil {
 		return err
 	}
@@ -144,9 +143,9 @@ func (r *Registry) Approve(ctx context.Context, s steps.Steps, op Operation) err
 const waitStep = "wait for work in progress"
 
 // wait returns the first assessment without pending work and without losses that op does not accept.
-func (r *Registry) wait(ctx context.Context, s steps.Steps, op Operation) ([]finding, error) {
+func (r *Registry) wait(ctx context.Context, s Steps, op Operation) ([]finding, error) {
 	deadline := time.Now().Add(lossGrace)
-	for sleep.For(ctx, pollInterval) {
+	for sys.Sleep(ctx, pollInterval) {
 		all := r.assess(ctx, op)
 		waiting := only(all, Pending)
 		switch err := refusal(op, all); {
@@ -165,12 +164,12 @@ func (r *Registry) wait(ctx context.Context, s steps.Steps, op Operation) ([]fin
 }
 
 // Describe lists the consequences of op as steps.
-func (r *Registry) Describe(ctx context.Context, s steps.Steps, op Operation) {
+func (r *Registry) Describe(ctx context.Context, s Steps, op Operation) {
 	list(s, r.assess(ctx, op))
 }
 
 // DescribeRecovery lists as steps how features rebuild the state that they derive from log.
-func (r *Registry) DescribeRecovery(s steps.Steps, log *logs.Log) {
+func (r *Registry) DescribeRecovery(s Steps, log *logs.Log) {
 	var all []finding
 	for _, f := range r.Features {
 		if text := f.Recovery(log); text != "" {
@@ -186,7 +185,7 @@ func (r *Registry) Warning(ctx context.Context, op Operation) string {
 	return join(append(only(all, Loss), only(all, Pending)...))
 }
 
-func list(s steps.Steps, all []finding) {
+func list(s Steps, all []finding) {
 	seen := map[string]int{}
 	for _, f := range all {
 		step := admin.Step{Name: "effect on " + f.feature, State: admin.StepDone, Note: f.Text, Feature: f.feature}

@@ -11,7 +11,6 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/internal/logs/steps"
 )
 
 // fakeFeature has one consequence, or an error, until a point in time.
@@ -65,7 +64,7 @@ func TestEveryLossMustBeAcceptedByName(t *testing.T) {
 		r := Registry{Events: events, Features: []Feature{
 			fakeFeature{name: "harmless"}, fakeFeature{name: "lossy", severity: Loss}, fakeFeature{name: "unknown", err: errors.New("timeout")},
 		}}
-		err := r.Approve(t.Context(), steps.New(func(admin.Step) { listed++ }, c.dry), Operation{AcceptLoss: c.accept})
+		err := r.Approve(t.Context(), NewSteps(func(admin.Step) { listed++ }, c.dry), Operation{AcceptLoss: c.accept})
 		if !errors.Is(err, c.want) || listed != c.steps || len(events) != c.events {
 			t.Errorf("%+v: got %v, %d steps, %d events", c, err, listed, len(events))
 		}
@@ -84,7 +83,7 @@ func TestConfirmWaitsForPendingWorkButNotForLosses(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := fakeFeature{severity: c.severity, until: time.Now().Add(c.lasts)}
 			r := Registry{Features: []Feature{f}}
-			err := r.Confirm(t.Context(), steps.New(func(admin.Step) {}, false), Operation{})
+			err := r.Confirm(t.Context(), NewSteps(func(admin.Step) {}, false), Operation{})
 			if !errors.Is(err, c.want) || time.Now().After(f.until) != (err == nil) {
 				t.Errorf("%+v: got %v with %v left", c, err, time.Until(f.until))
 			}

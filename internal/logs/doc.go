@@ -7,4 +7,50 @@
 // The package is safe for concurrent use. No stream state is cached: each call queries the broker, so a Stored remains
 // valid when its log's leader changes. Broker errors are translated to those that links act on, such as
 // mirror.ErrNoLog.
+//
+// Package gate tracks the reasons for which publishing to a region's logs is blocked.
+//
+//	region := logs.NewGate()
+//	log := region.Log()
+//	region.Close(logs.GateDisk, "the disk is full")
+//	log.Why() // the disk is full
+//	region.Open(logs.GateDisk)
+//
+// Each component closes and opens the gate for its own reason, independently of the others. Publishing resumes when no
+// reason remains. The goroutine that fences logs waits on Changed.
+//
+// A Gate is safe for concurrent use. It is not persisted: after a restart, components close it again before logs are
+// opened.
+//
+// Package lead tells a node's jobs whether this node is the one in its region that should run them.
+//
+// A log has one writer at a time, which depends on the region's topology. A single broker writes all logs (Alone). In a
+// cluster, the leader of a log's stream writes it (Cluster). Among standalone brokers, the elected master writes all
+// logs. Jobs use a Lead and are independent of the topology.
+//
+// A Lead is safe for concurrent use. Its answers may be briefly stale: two nodes can both act as the writer for a
+// second, and the log's fence and expected offset then let only one succeed.
+//
+// Package requests serves the NATS requests that clients address to geomq itself.
+//
+// Package deletions records which entries of a log were deleted on purpose, so that no holder mistakes the holes for
+// data loss.
+//
+// # Guarantees
+//
+// The deletions of a log are numbered from 1 without gaps, even across crashes: Record accepts only the next number,
+// and Drop removes the last one first. A recorded deletion may not have been executed yet. The caller executes it
+// afterwards, or during the next recovery.
+//
+// An origin that may have lost deletion records is marked as unverified until every other region has reported its
+// deletions. The marker is stored with the deletions. The set of regions that have reported is not, so all are queried
+// again after a crash.
+//
+// # Concurrency
+//
+// A Journal is safe for concurrent use. Several nodes may share a store.
+//
+// # Testing
+//
+// Store has three methods, which the tests implement in memory.
 package logs

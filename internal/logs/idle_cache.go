@@ -5,14 +5,14 @@ import (
 	"slices"
 
 	"geomq/geo"
-	"geomq/internal/checkpoint/ends"
+	"geomq/internal/checkpoint"
 	"geomq/mirror"
 )
 
 // idleCache is the log that CacheWhileIdle returns.
 type idleCache struct {
 	Stored
-	tail *ends.Tail
+	tail *checkpoint.Tail
 
 	cached   bool
 	extent   geo.Extent
@@ -22,7 +22,7 @@ type idleCache struct {
 
 // CacheWhileIdle wraps an origin log for its sealer. Most logs are idle most of the time, so the broker is not queried
 // again while tail shows the extent that the sealer saw last. The result is not safe for concurrent use.
-func CacheWhileIdle(held Stored, tail *ends.Tail) mirror.OriginLog {
+func CacheWhileIdle(held Stored, tail *checkpoint.Tail) mirror.OriginLog {
 	return &idleCache{Stored: held, tail: tail}
 }
 

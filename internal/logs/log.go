@@ -14,7 +14,6 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/checkpoint"
-	"geomq/internal/logs/gate"
 	"geomq/mirror"
 )
 
@@ -28,7 +27,7 @@ type Log struct {
 	Region  geo.Region  // the local region
 	Store   *Store
 	Logger  *slog.Logger
-	Gate    *gate.Gate          // the reasons for which publishing is blocked
+	Gate    *Gate               // the reasons for which publishing is blocked
 	DataDir *checkpoint.DataDir // shutdown marker and checkpoints
 	// Link replicates the log from elsewhere. It is nil if this node is always the origin.
 	Link *mirror.Link

@@ -12,7 +12,6 @@ import (
 	"geomq/dedupe/ledger"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/logs/deletions"
 )
 
 const (
@@ -27,7 +26,7 @@ const (
 // Records are the journals that a cluster stores beside its logs.
 type Records struct {
 	region    geo.Region
-	Deletions *deletions.Journal
+	Deletions *DeletionJournal
 	Ledger    *ledger.Ledger
 	Counts    counts
 	patches   *broker.Journal
@@ -59,7 +58,7 @@ func OpenRecords(ctx context.Context, b *broker.Broker, region geo.Region, repli
 		return nil, err
 	}
 	r := &Records{
-		region: region, Deletions: deletions.New(deleted, replicas > 1), patches: patched, Generations: spread,
+		region: region, Deletions: NewDeletionJournal(deleted, replicas > 1), patches: patched, Generations: spread,
 		Ledger: ledger.New(ledgerStore{lost}),
 	}
 	r.Counts.journal = lost

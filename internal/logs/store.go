@@ -7,7 +7,7 @@ import (
 
 	"geomq/broker"
 	"geomq/geo"
-	"geomq/internal/checkpoint/ends"
+	"geomq/internal/checkpoint"
 	"geomq/mirror"
 )
 
@@ -27,7 +27,7 @@ type Store struct {
 	Records   *Records
 	Overlays  overlays
 	// Tail returns the cached extent of a log of this region, or nil for other regions' logs.
-	Tail func(geo.CommitLog) *ends.Tail
+	Tail func(geo.CommitLog) *checkpoint.Tail
 }
 
 // Held implements mirror.Holder. The returned log has its patches applied.

@@ -11,9 +11,8 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/diskspace"
 	"geomq/internal/logs"
-	"geomq/internal/logs/lead"
-	"geomq/internal/logs/space"
 )
 
 const (
@@ -28,8 +27,8 @@ const (
 type Deps struct {
 	Config *configs.Config
 	Broker *broker.Broker
-	Lead   lead.Lead
-	Disk   *space.Space
+	Lead   logs.Leadership
+	Disk   *diskspace.Monitor
 	Node   Node
 	// MaxEntry is the maximum size of an entry.
 	MaxEntry int64

@@ -11,8 +11,8 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	"geomq/geo/sleep"
-	"geomq/internal/logs/steps"
+	"geomq/internal/lifecycle"
+	"geomq/internal/sys"
 )
 
 // pollInterval is the interval at which operations check the migration's progress.
@@ -33,7 +33,7 @@ func (o Operations) TakeLog(ctx context.Context, op admin.TakeOrder, report admi
 		t.access = op.Access
 		t.mu.Unlock()
 	}
-	p := steps.New(report, op.DryRun)
+	p := lifecycle.NewSteps(report, op.DryRun)
 	switch {
 	case op.Abort:
 		return t.abort(ctx, p, s)
@@ -91,7 +91,7 @@ func streamOf(op admin.TakeOrder) string {
 }
 
 // begin starts or resumes the migration, and cuts over if op requests it.
-func (t *migration) begin(ctx context.Context, p steps.Steps, s state, op admin.TakeOrder) (admin.Outcome, error) {
+func (t *migration) begin(ctx context.Context, p lifecycle.Steps, s state, op admin.TakeOrder) (admin.Outcome, error) {
 	next := s
 	if op.From != "" {
 		next.From, next.Stream = op.From, streamOf(op)
@@ -156,7 +156,7 @@ func (t *migration) facts(ctx context.Context, s state, info *jetstream.StreamIn
 }
 
 // execute records next and waits until the log has caught up.
-func (t *migration) execute(ctx context.Context, p steps.Steps, next state, op admin.TakeOrder, from *source, info *jetstream.StreamInfo) (admin.Outcome, error) {
+func (t *migration) execute(ctx context.Context, p lifecycle.Steps, next state, op admin.TakeOrder, from *source, info *jetstream.StreamInfo) (admin.Outcome, error) {
 	total, id := info.State.Msgs, t.log.ID
 	note := fmt.Sprintf("offsets %d to %d, %s", info.State.FirstSeq, info.State.LastSeq, megabytes(info.State.Bytes))
 	err := p.Do(ctx, "close "+id.Stream()+" to producers", 0, "", func(ctx context.Context, _ func(uint64)) error { return t.record(ctx, next) })
@@ -184,7 +184,7 @@ func (t *migration) execute(ctx context.Context, p steps.Steps, next state, op a
 }
 
 // plan shows where consumers would resume if the log were opened now.
-func (t *migration) plan(ctx context.Context, p steps.Steps, from *source, info *jetstream.StreamInfo) error {
+func (t *migration) plan(ctx context.Context, p lifecycle.Steps, from *source, info *jetstream.StreamInfo) error {
 	durables, err := from.durables(ctx)
 	for _, d := range durables {
 		p.Plan(fmt.Sprintf("resume %s at offset %d", d.Name, nextOf(d, geo.Offset(info.State.LastSeq))), 0, "at the cut-over, from its position then")
@@ -232,7 +232,7 @@ func (t *migration) await(ctx context.Context, far func(state, *admin.Migration)
 		if err := t.stuckNow(); err != nil {
 			return fmt.Errorf("%w. %s is stalled; geomq log take %s --abort leaves the stream to its clients", err, t.log.ID, t.log.ID.Log)
 		}
-		if !sleep.For(ctx, pollInterval) {
+		if !sys.Sleep(ctx, pollInterval) {
 			return context.Cause(ctx)
 		}
 	}
@@ -251,7 +251,7 @@ func (t *migration) isCaughtUp() bool {
 }
 
 // cutOver removes the stream's subjects, and opens the log once it has caught up.
-func (t *migration) cutOver(ctx context.Context, p steps.Steps, next state, info *jetstream.StreamInfo) (admin.Outcome, error) {
+func (t *migration) cutOver(ctx context.Context, p lifecycle.Steps, next state, info *jetstream.StreamInfo) (admin.Outcome, error) {
 	id := t.log.ID
 	err := p.Do(ctx, "remove the stream's subjects, and open "+id.Stream(), 0, strings.Join(info.Config.Subjects, ", "), func(ctx context.Context, _ func(uint64)) error {
 		err := t.change(ctx, func(s *state) error {
@@ -276,7 +276,7 @@ func (t *migration) cutOver(ctx context.Context, p steps.Steps, next state, info
 func (t *migration) awaitOpen(ctx context.Context) error {
 	err := t.await(ctx, func(s state, _ *admin.Migration) bool { return s.Phase == over })
 	for err == nil && t.log.State().Fenced != "" {
-		if !sleep.For(ctx, pollInterval) {
+		if !sys.Sleep(ctx, pollInterval) {
 			return context.Cause(ctx)
 		}
 	}
@@ -284,7 +284,7 @@ func (t *migration) awaitOpen(ctx context.Context) error {
 }
 
 // opened returns the outcome of a cut-over, including how to undo it.
-func (t *migration) opened(p steps.Steps, s state, subjects []string) (admin.Outcome, error) {
+func (t *migration) opened(p lifecycle.Steps, s state, subjects []string) (admin.Outcome, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, m := range t.moved {
@@ -298,7 +298,7 @@ func (t *migration) opened(p steps.Steps, s state, subjects []string) (admin.Out
 }
 
 // moveConsumersAgain handles a repeated cut-over. The stream's consumers may have advanced since the first.
-func (t *migration) moveConsumersAgain(ctx context.Context, p steps.Steps, s state, op admin.TakeOrder) (admin.Outcome, error) {
+func (t *migration) moveConsumersAgain(ctx context.Context, p lifecycle.Steps, s state, op admin.TakeOrder) (admin.Outcome, error) {
 	if !op.CutOver {
 		return admin.Outcome{}, fmt.Errorf("%w: %s has taken over %s already, up to offset %d", admin.ErrRefused, t.log.ID, s.of(), s.Last)
 	}
@@ -319,7 +319,7 @@ func (t *migration) moveConsumersAgain(ctx context.Context, p steps.Steps, s sta
 }
 
 // abandonSource opens the log with the messages copied so far, because the source server is lost.
-func (t *migration) abandonSource(ctx context.Context, p steps.Steps, s state) (admin.Outcome, error) {
+func (t *migration) abandonSource(ctx context.Context, p lifecycle.Steps, s state) (admin.Outcome, error) {
 	if !s.active() && s.Phase != aborted {
 		return admin.Outcome{}, fmt.Errorf("%w: %s is not migrating a stream", admin.ErrRefused, t.log.ID)
 	}
@@ -340,7 +340,7 @@ func (t *migration) abandonSource(ctx context.Context, p steps.Steps, s state) (
 }
 
 // abort leaves the stream to its clients. The log stays closed, because it holds the stream's offsets.
-func (t *migration) abort(ctx context.Context, p steps.Steps, s state) (admin.Outcome, error) {
+func (t *migration) abort(ctx context.Context, p lifecycle.Steps, s state) (admin.Outcome, error) {
 	switch s.Phase {
 	case "":
 		return admin.Outcome{}, fmt.Errorf("%w: %s is not migrating a stream", admin.ErrRefused, t.log.ID)
@@ -375,7 +375,7 @@ func (t *migration) awaitReturn(ctx context.Context) error {
 		if err != nil || s.Phase != returning {
 			return err
 		}
-		if !sleep.For(ctx, pollInterval) {
+		if !sys.Sleep(ctx, pollInterval) {
 			return context.Cause(ctx)
 		}
 	}

@@ -15,8 +15,8 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/sleep"
 	"geomq/internal/logs"
+	"geomq/internal/sys"
 )
 
 const (
@@ -123,7 +123,7 @@ func (s *source) release(ctx context.Context) (end geo.Offset, err error) {
 		if probed && end == before && uint64(end) == info.State.LastSeq {
 			return end, nil
 		}
-		if before = end; !sleep.For(ctx, probeInterval) {
+		if before = end; !sys.Sleep(ctx, probeInterval) {
 			return 0, context.Cause(ctx)
 		}
 	}

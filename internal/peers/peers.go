@@ -1,4 +1,3 @@
-// Package peers connects to the admin APIs of other nodes.
 package peers
 
 import (

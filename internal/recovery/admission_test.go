@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 
 	"geomq/geo"
-	"geomq/geo/opening"
+	"geomq/geo/logrecovery"
 	"geomq/internal/logs"
 	"geomq/mirror"
 )
@@ -47,7 +47,7 @@ func TestRecoveryLinkBypassesAdmission(t *testing.T) {
 
 		log := &logs.Log{ID: geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}}
 		o := &recovery{origin: New(Deps{Link: linkConfig}).Origin(log, nil)}
-		running.Go(func() { o.pull(ctx, opening.PullBack{From: holders, Through: 100}) })
+		running.Go(func() { o.pull(ctx, logrecovery.PullBack{From: holders, Through: 100}) })
 		synctest.Wait()
 		if dialer.dials.Load() == admitted {
 			t.Error("the recovery link has not dialed while other links wait for admission")

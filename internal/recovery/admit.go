@@ -7,8 +7,8 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/geo/sleep"
 	"geomq/internal/logs"
+	"geomq/internal/sys"
 )
 
 // admitProducers opens the log to producers, unless there is a reason to keep it fenced, such as a full disk.
@@ -102,7 +102,7 @@ const (
 // writers need. A leader change during that, or a late write by a former leader, can leave the log without it.
 func (l *Origin) WatchFence(ctx context.Context) {
 	kept := false
-	for sleep.For(ctx, controlFenceInterval) {
+	for sys.Sleep(ctx, controlFenceInterval) {
 		if !l.manager.Lead.Writes(ctx, l.Log) {
 			kept = false
 			continue

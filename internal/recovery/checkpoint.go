@@ -7,7 +7,7 @@ import (
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/opening"
+	"geomq/geo/logrecovery"
 	"geomq/internal/checkpoint"
 	"geomq/internal/logs"
 )
@@ -74,7 +74,7 @@ func (l *Origin) share(ctx context.Context, held logs.Stored) error {
 // recall merges the cluster's knowledge of the log's end into a checkpoint. That replaces a checkpoint that was lost
 // with the disk or comes from an older one. For a replicated log, it adds the checkpoints of the brokers that lost
 // power.
-func (l *Origin) recall(ctx context.Context, held logs.Stored, checkpoint *opening.Note) error {
+func (l *Origin) recall(ctx context.Context, held logs.Stored, checkpoint *logrecovery.Note) error {
 	if !l.manager.Config.Broker.Clustered() || l.Pinned && checkpoint.Known && !checkpoint.Stale {
 		return nil
 	}
@@ -83,6 +83,6 @@ func (l *Origin) recall(ctx context.Context, held logs.Stored, checkpoint *openi
 		return err
 	}
 	stale := !l.Pinned && (checkpoint.Stale || !checkpoint.Known)
-	*checkpoint = opening.Note{Known: true, Stale: stale, Seen: max(seen, checkpoint.Seen), Ceiling: max(ceiling, checkpoint.Ceiling), Flushed: checkpoint.Flushed && !checkpoint.Stale}
+	*checkpoint = logrecovery.Note{Known: true, Stale: stale, Seen: max(seen, checkpoint.Seen), Ceiling: max(ceiling, checkpoint.Ceiling), Flushed: checkpoint.Flushed && !checkpoint.Stale}
 	return nil
 }

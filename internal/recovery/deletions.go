@@ -13,8 +13,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
-	"geomq/geo/sleep"
 	"geomq/internal/logs"
+	"geomq/internal/sys"
 )
 
 // An origin that may have lost deletion records fetches them from the other regions before it opens its log. Until
@@ -52,7 +52,7 @@ func (o *recovery) recoverDeletions(ctx context.Context) error {
 		if !left || attempt >= maxAttempts {
 			break
 		}
-		if !sleep.For(ctx, retryDelay) {
+		if !sys.Sleep(ctx, retryDelay) {
 			return ctx.Err()
 		}
 	}
@@ -62,7 +62,7 @@ func (o *recovery) recoverDeletions(ctx context.Context) error {
 
 // syncDeletionsLoop queries the unreachable regions until all have reported.
 func (l *Origin) syncDeletionsLoop(ctx context.Context, held logs.Stored) {
-	for sleep.For(ctx, deletionSyncInterval) {
+	for sys.Sleep(ctx, deletionSyncInterval) {
 		if !l.deleting.TryLock() {
 			continue
 		}

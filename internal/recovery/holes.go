@@ -10,9 +10,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
-	"geomq/geo/opening"
+	"geomq/geo/logrecovery"
 	"geomq/internal/logs"
-	"geomq/internal/logs/lead"
 	"geomq/mirror"
 )
 
@@ -31,22 +30,22 @@ const (
 
 // firstSurvey skips the search for holes if the log is unclean only because of a master change, which cannot lose
 // entries in its middle.
-func (o *recovery) firstSurvey(ctx context.Context) (opening.Event, error) {
-	if o.machine.Doubt() != lead.HandedOver {
+func (o *recovery) firstSurvey(ctx context.Context) (logrecovery.Event, error) {
+	if o.machine.Doubt() != logs.HandedOver {
 		return o.survey(ctx, "")
 	}
 	own, err := o.held.Extent(ctx)
-	return opening.Surveyed{Own: own}, err
+	return logrecovery.Surveyed{Own: own}, err
 }
 
 // survey finds the log's missing offsets and the state of earlier repairs. refused is the reason why the last step
 // could not be executed.
-func (o *recovery) survey(ctx context.Context, refused string) (opening.Event, error) {
+func (o *recovery) survey(ctx context.Context, refused string) (logrecovery.Event, error) {
 	own, err := o.held.Extent(ctx)
 	if err != nil {
 		return nil, err
 	}
-	s := opening.Surveyed{Own: own, Refused: refused}
+	s := logrecovery.Surveyed{Own: own, Refused: refused}
 	if s.Lacking, err = o.held.Lacking(ctx); err != nil {
 		return nil, err
 	}
@@ -73,7 +72,7 @@ func (o *recovery) writtenOff(ctx context.Context) (lost geo.Ranges, err error) 
 }
 
 // keptAside returns the ledger entries that belong after the log's end.
-func (o *recovery) keptAside(ctx context.Context, own geo.Extent) (kept []opening.Kept, err error) {
+func (o *recovery) keptAside(ctx context.Context, own geo.Extent) (kept []logrecovery.Kept, err error) {
 	o.kept = map[geo.Offset]string{}
 	epochs := map[geo.Offset]uint64{}
 	err = o.origin.Store.Records.Ledger.Each(ctx, ledger.Filter{Log: o.origin.ID, Pending: true}, func(r ledger.Record) error {
@@ -89,7 +88,7 @@ func (o *recovery) keptAside(ctx context.Context, own geo.Extent) (kept []openin
 	slices.Sort(offsets)
 	for _, r := range geo.RangesOf(offsets) {
 		for first := r.First; first <= r.Last; {
-			k := opening.Kept{Epoch: epochs[first], Range: geo.Range{First: first, Last: first}}
+			k := logrecovery.Kept{Epoch: epochs[first], Range: geo.Range{First: first, Last: first}}
 			for k.Range.Last < r.Last && epochs[k.Range.Last+1] == k.Epoch {
 				k.Range.Last++
 			}
@@ -101,7 +100,7 @@ func (o *recovery) keptAside(ctx context.Context, own geo.Extent) (kept []openin
 
 // writeOff records entries that no region has as deletions. It numbers them only once all regions have reported their
 // deletions.
-func (o *recovery) writeOff(ctx context.Context, step opening.WriteOff) (opening.Event, error) {
+func (o *recovery) writeOff(ctx context.Context, step logrecovery.WriteOff) (logrecovery.Event, error) {
 	if err := o.markUnclean(); err != nil {
 		return nil, err
 	}
@@ -152,7 +151,7 @@ func (o *recovery) recordLost(ctx context.Context, lost geo.Ranges) error {
 
 // rebuild removes the stream, once the regions that have its entries have confirmed that again and the entries that
 // only this region has are in the ledger. If the removal is interrupted, the next start completes it.
-func (o *recovery) rebuild(ctx context.Context, step opening.Anew) (opening.Event, error) {
+func (o *recovery) rebuild(ctx context.Context, step logrecovery.Anew) (logrecovery.Event, error) {
 	o.rebuilding = true
 	if err := o.markUnclean(); err != nil {
 		return nil, err
@@ -173,7 +172,7 @@ func (o *recovery) rebuild(ctx context.Context, step opening.Anew) (opening.Even
 	}
 	if began := time.Now(); !o.confirmed(ctx, step) {
 		o.waited += time.Since(began)
-		return opening.Tick{Elapsed: o.waited}, nil
+		return logrecovery.Tick{Elapsed: o.waited}, nil
 	}
 	l := o.origin
 	l.Event(control.LogRepaired, fmt.Sprintf("%s is missing offsets %s in its middle at its origin %s, and is being rebuilt from %s; %d entries that no other region has are kept in the ledger until they are restored",
@@ -196,7 +195,7 @@ func (o *recovery) rebuild(ctx context.Context, step opening.Anew) (opening.Even
 }
 
 // confirmed queries the source regions of a rebuild again, and reports whether the decision still holds.
-func (o *recovery) confirmed(ctx context.Context, step opening.Anew) bool {
+func (o *recovery) confirmed(ctx context.Context, step logrecovery.Anew) bool {
 	l := o.origin
 	for _, region := range step.From {
 		ctx, cancel := context.WithTimeout(ctx, logs.SlowQueryTimeout)
@@ -207,12 +206,12 @@ func (o *recovery) confirmed(ctx context.Context, step opening.Anew) bool {
 		}
 		o.machine.Step(replyEvent(region, standing))
 	}
-	again, is := o.machine.Decision().(opening.Anew)
+	again, is := o.machine.Decision().(logrecovery.Anew)
 	return is && slices.Equal(again.Keep, step.Keep) && slices.Equal(again.From, step.From)
 }
 
 // putBack restores entries from the ledger at their original offsets.
-func (o *recovery) putBack(ctx context.Context, step opening.PutBack) (opening.Event, error) {
+func (o *recovery) putBack(ctx context.Context, step logrecovery.PutBack) (logrecovery.Event, error) {
 	if err := o.markUnclean(); err != nil {
 		return nil, err
 	}
@@ -248,7 +247,7 @@ func (o *recovery) putBack(ctx context.Context, step opening.PutBack) (opening.E
 			err = o.origin.Store.Records.Ledger.MarkRepublished(ctx, id, as, time.Now())
 		}
 	}
-	return opening.Returned{Own: own}, err
+	return logrecovery.Returned{Own: own}, err
 }
 
 // appendKept appends ledger entries, waits until the broker has stored them, and returns their record IDs.
@@ -277,7 +276,7 @@ func (o *recovery) appendKept(ctx context.Context, last geo.Offset, r geo.Range)
 }
 
 // pullPast pulls past offsets that are recorded as lost, which the holders may not know yet.
-func (o *recovery) pullPast(ctx context.Context, step opening.PullBack) (*opening.PullFailed, error) {
+func (o *recovery) pullPast(ctx context.Context, step logrecovery.PullBack) (*logrecovery.PullFailed, error) {
 	lost, err := o.writtenOff(ctx)
 	if err != nil {
 		return nil, err

@@ -10,8 +10,6 @@ import (
 	"geomq/geo"
 	"geomq/internal/checkpoint"
 	"geomq/internal/logs"
-	"geomq/internal/logs/gate"
-	"geomq/internal/logs/lead"
 	"geomq/mirror"
 )
 
@@ -22,8 +20,8 @@ type Deps struct {
 	Started  time.Time
 	Broker   *broker.Broker
 	DataDir  *checkpoint.DataDir
-	Lead     lead.Role
-	Gate     *gate.Gate
+	Lead     logs.Role
+	Gate     *logs.Gate
 	Unloaded Unloaded
 	Log      *slog.Logger
 

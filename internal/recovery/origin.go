@@ -9,9 +9,9 @@ import (
 
 	"geomq/admin"
 	"geomq/broker"
-	"geomq/geo/sleep"
-	"geomq/internal/checkpoint/ends"
+	"geomq/internal/checkpoint"
 	"geomq/internal/logs"
+	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
@@ -30,11 +30,11 @@ type Origin struct {
 	manager *Manager
 	queue   Queue
 
-	Tail          ends.Tail     // cached extent
-	Late          atomic.Bool   // the queue was added while the node was running and is not open yet
-	needsRecovery atomic.Bool   // the open log must be recovered again
-	shared        atomic.Uint64 // the checkpoint ceiling that was last shared with the cluster
-	deleting      sync.Mutex    // held during a delete operation
+	Tail          checkpoint.Tail // cached extent
+	Late          atomic.Bool     // the queue was added while the node was running and is not open yet
+	needsRecovery atomic.Bool     // the open log must be recovered again
+	shared        atomic.Uint64   // the checkpoint ceiling that was last shared with the cluster
+	deleting      sync.Mutex      // held during a delete operation
 	// seenClosed indicates that the log was seen closed since the start. Only Open uses it.
 	seenClosed bool
 
@@ -117,7 +117,7 @@ func (l *Origin) awaitOpen(ctx context.Context, fresh bool) bool {
 		if l.follow(ctx) {
 			return true
 		}
-		if !sleep.For(ctx, handoverDelay/5) {
+		if !sys.Sleep(ctx, handoverDelay/5) {
 			return false
 		}
 	}
@@ -139,7 +139,7 @@ func (l *Origin) openLeading(ctx context.Context, fresh bool) error {
 			l.fail(err)
 			return err
 		}
-		if !sleep.For(ctx, handoverDelay) {
+		if !sys.Sleep(ctx, handoverDelay) {
 			return ctx.Err()
 		}
 	}
@@ -149,7 +149,7 @@ func (l *Origin) openLeading(ctx context.Context, fresh bool) error {
 	defer stop()
 	watching.Go(func() {
 		defer stop()
-		for l.manager.Lead.Writes(leading, l.Log) && sleep.For(leading, handoverDelay/5) {
+		for l.manager.Lead.Writes(leading, l.Log) && sys.Sleep(leading, handoverDelay/5) {
 		}
 	})
 	return l.openLog(leading, fresh)
@@ -248,7 +248,7 @@ func (l *Origin) create(ctx context.Context, home string) bool {
 		if l.queue.BrokerAway() {
 			l.fail(l.queue.Admit())
 		}
-		if !sleep.For(ctx, pause) {
+		if !sys.Sleep(ctx, pause) {
 			return false
 		}
 	}
@@ -270,7 +270,7 @@ func (l *Origin) openLog(ctx context.Context, fresh bool) error {
 			return ctx.Err()
 		}
 		l.fail(err)
-		if !sleep.For(ctx, retryDelay) {
+		if !sys.Sleep(ctx, retryDelay) {
 			return ctx.Err()
 		}
 	}
@@ -287,7 +287,7 @@ func (l *Origin) missing(ctx context.Context) (missing, ok bool) {
 			err = errors.Join(err, l.queue.Admit())
 		}
 		l.fail(err)
-		if !sleep.For(ctx, retryDelay) {
+		if !sys.Sleep(ctx, retryDelay) {
 			return false, false
 		}
 	}

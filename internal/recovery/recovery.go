@@ -7,9 +7,9 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/geo/opening"
-	"geomq/geo/sleep"
+	"geomq/geo/logrecovery"
 	"geomq/internal/logs"
+	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
@@ -24,11 +24,11 @@ const (
 )
 
 // recovery recovers one log of this region: it queries the other regions and executes the decisions of package
-// geo/opening. One goroutine runs it.
+// geo/logrecovery. One goroutine runs it.
 type recovery struct {
 	origin  *Origin
 	held    logs.Stored
-	machine *opening.Machine
+	machine *logrecovery.Machine
 	start   time.Time
 	// waited is how much of open_wait is used up. Only time in which other regions could have answered counts: not the
 	// origin's own work, however slow, and not a pull that makes progress.
@@ -49,7 +49,7 @@ func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) 
 	if err != nil {
 		return nil, err
 	}
-	facts := opening.Facts{
+	facts := logrecovery.Facts{
 		Log: l.ID, Own: own,
 		Others:  slices.DeleteFunc(slices.Clone(l.Config.Regions), func(r geo.Region) bool { return r == l.ID.Origin }),
 		AskWait: logs.StartupWait, OpenWait: l.openWait(), Hint: uint64(time.Now().Unix()),
@@ -70,7 +70,7 @@ func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) 
 	facts.Fresh = fresh || own.Last == 0 && !facts.Note.Known
 	l.manager.Lead.Facts(&facts)
 	return &recovery{
-		origin: l, held: held, machine: opening.New(facts), start: time.Now(),
+		origin: l, held: held, machine: logrecovery.New(facts), start: time.Now(),
 		answers: make(chan answer, len(l.Config.Regions)), queries: map[geo.Region]query{}, rebuilding: rebuilding,
 	}, nil
 }
@@ -89,7 +89,7 @@ func (o *recovery) run(ctx context.Context) error {
 		o.reserveQueryTime()
 	}
 	for decision := o.machine.Decision(); ; {
-		var event opening.Event
+		var event logrecovery.Event
 		var err error
 		if o.machine.Unsurveyed() {
 			if event, err = o.firstSurvey(ctx); err != nil {
@@ -100,21 +100,21 @@ func (o *recovery) run(ctx context.Context) error {
 		}
 		o.report(decision)
 		switch step := decision.(type) {
-		case opening.Wait:
+		case logrecovery.Wait:
 			event = o.wait(ctx, step)
-		case opening.PullBack:
+		case logrecovery.PullBack:
 			event, err = o.pullBack(ctx, step)
-		case opening.NewEpoch:
-			event, err = o.retry(ctx, func() (opening.Event, error) { return o.newEpoch(ctx, step) })
-		case opening.Finish:
-			event, err = o.retry(ctx, func() (opening.Event, error) { return o.skip(ctx, step.Through) })
-		case opening.WriteOff:
+		case logrecovery.NewEpoch:
+			event, err = o.retry(ctx, func() (logrecovery.Event, error) { return o.newEpoch(ctx, step) })
+		case logrecovery.Finish:
+			event, err = o.retry(ctx, func() (logrecovery.Event, error) { return o.skip(ctx, step.Through) })
+		case logrecovery.WriteOff:
 			event, err = o.writeOff(ctx, step)
-		case opening.Anew:
+		case logrecovery.Anew:
 			event, err = o.rebuild(ctx, step)
-		case opening.PutBack:
+		case logrecovery.PutBack:
 			event, err = o.putBack(ctx, step)
-		case opening.Open:
+		case logrecovery.Open:
 			return o.admit(ctx)
 		}
 		if err == nil {
@@ -134,19 +134,19 @@ func (o *recovery) reserveQueryTime() {
 
 // retry repeats a step that the broker failed to execute. Deciding again instead would start another epoch after the
 // incomplete one.
-func (o *recovery) retry(ctx context.Context, work func() (opening.Event, error)) (event opening.Event, err error) {
+func (o *recovery) retry(ctx context.Context, work func() (logrecovery.Event, error)) (event logrecovery.Event, err error) {
 	for range maxAttempts {
 		if event, err = work(); err == nil || ctx.Err() != nil {
 			break
 		}
 		o.origin.fail(err)
-		sleep.For(ctx, retryDelay)
+		sys.Sleep(ctx, retryDelay)
 	}
 	return event, err
 }
 
 // report updates the status, and logs the decision if it is new.
-func (o *recovery) report(decision opening.Decision) {
+func (o *recovery) report(decision logrecovery.Decision) {
 	text := decision.String()
 	o.show(decision)
 	if text == o.lastLogged || isWait(decision) && time.Since(o.start) < reportAfter {
@@ -159,13 +159,13 @@ func (o *recovery) report(decision opening.Decision) {
 	}
 }
 
-func isWait(decision opening.Decision) bool {
-	_, waits := decision.(opening.Wait)
+func isWait(decision logrecovery.Decision) bool {
+	_, waits := decision.(logrecovery.Wait)
 	return waits
 }
 
 // wait queries the regions that have not replied and returns the first event.
-func (o *recovery) wait(ctx context.Context, step opening.Wait) opening.Event {
+func (o *recovery) wait(ctx context.Context, step logrecovery.Wait) logrecovery.Event {
 	for _, region := range step.For {
 		if q := o.queries[region]; !q.inFlight && time.Since(q.began) >= q.backoff() {
 			o.ask(ctx, region)
@@ -187,7 +187,7 @@ func (o *recovery) wait(ctx context.Context, step opening.Wait) opening.Event {
 	case <-timer.C:
 	case <-ctx.Done():
 	}
-	return opening.Tick{Elapsed: o.waited}
+	return logrecovery.Tick{Elapsed: o.waited}
 }
 
 // ask queries a region in the background. There is at most one query per region in flight, and the channel has capacity
@@ -220,13 +220,13 @@ func askRegion(ctx context.Context, l *logs.Log, region geo.Region, whole bool, 
 	}
 	standing, _, err := ask(ctx, l.Asker, region, l.ID, l.Region)
 	if err != nil {
-		return answer{region: region, event: opening.Silent{Region: region, Reason: err.Error()}, failed: true}
+		return answer{region: region, event: logrecovery.Silent{Region: region, Reason: err.Error()}, failed: true}
 	}
 	return answer{region: region, event: replyEvent(region, standing), failed: standing.Problem != ""}
 }
 
-func replyEvent(region geo.Region, s mirror.HolderState) opening.Told {
-	return opening.Told{
+func replyEvent(region geo.Region, s mirror.HolderState) logrecovery.Told {
+	return logrecovery.Told{
 		Region: region, Exists: s.Exists, Extent: s.Extent, Deletions: s.Deletions, Problem: s.Problem,
 		Ready: s.Ready, Looked: s.Looked, Lacking: s.Lacking, Heard: s.Heard,
 	}
@@ -255,6 +255,6 @@ func (q query) timeout() time.Duration {
 // answer is the result of a query.
 type answer struct {
 	region geo.Region
-	event  opening.Event
+	event  logrecovery.Event
 	failed bool // the query was not fully answered
 }

@@ -12,7 +12,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/opening"
+	"geomq/geo/logrecovery"
 	"geomq/internal/checkpoint"
 	"geomq/internal/logs"
 	"geomq/mirror"
@@ -23,22 +23,22 @@ func TestFailedStepIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := &recovery{origin: &Origin{Log: &logs.Log{Logger: slog.New(slog.DiscardHandler)}}}
 		tries, slow := 0, errors.New("no ack for 5s")
-		event, err := o.retry(t.Context(), func() (opening.Event, error) {
+		event, err := o.retry(t.Context(), func() (logrecovery.Event, error) {
 			if tries++; tries < 5 {
 				return nil, slow
 			}
-			return opening.Made{}, nil
+			return logrecovery.Made{}, nil
 		})
-		if _, made := event.(opening.Made); !made || err != nil || tries != 5 {
+		if _, made := event.(logrecovery.Made); !made || err != nil || tries != 5 {
 			t.Errorf("after %d tries: %v, %v", tries, event, err)
 		}
-		if _, err := o.retry(t.Context(), func() (opening.Event, error) { return nil, slow }); !errors.Is(err, slow) {
+		if _, err := o.retry(t.Context(), func() (logrecovery.Event, error) { return nil, slow }); !errors.Is(err, slow) {
 			t.Errorf("a step that always fails returns %v", err)
 		}
 		gone, cancel := context.WithCancel(t.Context())
 		cancel()
 		tries = 0
-		_, _ = o.retry(gone, func() (opening.Event, error) { tries++; return nil, slow })
+		_, _ = o.retry(gone, func() (logrecovery.Event, error) { tries++; return nil, slow })
 		if tries != 1 {
 			t.Errorf("%d attempts after cancellation", tries)
 		}
@@ -49,16 +49,16 @@ func TestFailedStepIsRetried(t *testing.T) {
 func TestOtherRegionsGetTimeAfterSlowBrokers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := &configs.Config{Broker: configs.Broker{OpenWait: 30 * time.Second}}
-		facts := opening.Facts{Others: []geo.Region{"eu-west"}, Doubt: "its machine lost power", OpenWait: cfg.Broker.OpenWait, AskWait: logs.StartupWait}
+		facts := logrecovery.Facts{Others: []geo.Region{"eu-west"}, Doubt: "its machine lost power", OpenWait: cfg.Broker.OpenWait, AskWait: logs.StartupWait}
 		o := &recovery{
-			origin: &Origin{manager: New(Deps{Now: func() *configs.Config { return cfg }})}, machine: opening.New(facts), start: time.Now(),
+			origin: &Origin{manager: New(Deps{Now: func() *configs.Config { return cfg }})}, machine: logrecovery.New(facts), start: time.Now(),
 		}
 		time.Sleep(cfg.Broker.OpenWait)
 		o.reserveQueryTime()
-		if next := o.machine.Step(opening.Tick{Elapsed: o.waited + time.Second}); !isWait(next) {
+		if next := o.machine.Step(logrecovery.Tick{Elapsed: o.waited + time.Second}); !isWait(next) {
 			t.Errorf("eu-west got no time to reply: %s", next)
 		}
-		if next := o.machine.Step(opening.Tick{Elapsed: o.waited + logs.SlowQueryTimeout}); isWait(next) {
+		if next := o.machine.Step(logrecovery.Tick{Elapsed: o.waited + logs.SlowQueryTimeout}); isWait(next) {
 			t.Errorf("the wait exceeds its limit: %s", next)
 		}
 	})
@@ -76,13 +76,13 @@ func TestReportedOffsetsAreCheckpointedFirst(t *testing.T) {
 		return dataDir
 	}
 	id := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
-	facts := opening.Facts{Log: id, Own: geo.Extent{First: 1, Last: 100, Epochs: geo.FirstEpochs()}, Others: []geo.Region{"eu-west"}, OpenWait: 1}
+	facts := logrecovery.Facts{Log: id, Own: geo.Extent{First: 1, Last: 100, Epochs: geo.FirstEpochs()}, Others: []geo.Region{"eu-west"}, OpenWait: 1}
 	o := &recovery{origin: &Origin{Log: &logs.Log{ID: id, DataDir: open()}}}
 	o.origin.DataDir.Facts(&facts, false)
-	o.machine = opening.New(facts)
-	first, ok := o.machine.Step(opening.Told{Region: "eu-west", Exists: true, Extent: geo.Extent{
+	o.machine = logrecovery.New(facts)
+	first, ok := o.machine.Step(logrecovery.Told{Region: "eu-west", Exists: true, Extent: geo.Extent{
 		First: 1, Last: 700_000, Epochs: append(geo.FirstEpochs(), geo.Epoch{Number: 5, PrevEnd: 1, First: 2}),
-	}}).(opening.NewEpoch)
+	}}).(logrecovery.NewEpoch)
 	if !ok || first.Epoch.First < 700_000 {
 		t.Fatalf("it decides %s", o.machine.Decision())
 	}
@@ -90,9 +90,9 @@ func TestReportedOffsetsAreCheckpointedFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	open().Facts(&facts, false) // the process has died
-	again := opening.New(facts)
-	again.Step(opening.Silent{Region: "eu-west"})
-	second, ok := again.Step(opening.Tick{Elapsed: 2}).(opening.NewEpoch)
+	again := logrecovery.New(facts)
+	again.Step(logrecovery.Silent{Region: "eu-west"})
+	second, ok := again.Step(logrecovery.Tick{Elapsed: 2}).(logrecovery.NewEpoch)
 	if !ok || second.Epoch.First < first.Epoch.First {
 		t.Errorf("after the restart it decides: %s", again.Decision())
 	}
@@ -125,7 +125,7 @@ func uncleanRecovery(group *sync.WaitGroup) *recovery {
 			Log:     &logs.Log{ID: id, Region: id.Origin, Asker: slowSurveyor{}},
 			manager: New(Deps{Now: func() *configs.Config { return cfg }, Go: group.Go}),
 		},
-		machine: opening.New(opening.Facts{
+		machine: logrecovery.New(logrecovery.Facts{
 			Log: id, Own: geo.Extent{First: 1, Last: 100, Entries: 100, Epochs: geo.FirstEpochs()}, Others: []geo.Region{"eu-west"},
 			Doubt: "its machine lost power", OpenWait: cfg.Broker.OpenWait, AskWait: logs.StartupWait,
 		}),
@@ -138,7 +138,7 @@ func TestLocalWorkDoesNotUseUpOpenWait(t *testing.T) {
 		o := uncleanRecovery(new(sync.WaitGroup))
 		time.Sleep(time.Minute) // the origin scans its own log
 		for range 2 {
-			if next := o.machine.Step(o.wait(t.Context(), opening.Wait{})); !isWait(next) {
+			if next := o.machine.Step(o.wait(t.Context(), logrecovery.Wait{})); !isWait(next) {
 				t.Fatalf("eu-west was never asked, and the decision is: %s", next)
 			}
 		}
@@ -152,9 +152,9 @@ func TestRegionWithSlowHoleScanIsNotUnreachable(t *testing.T) {
 		o := uncleanRecovery(&group)
 		decision := o.machine.Decision()
 		for isWait(decision) {
-			decision = o.machine.Step(o.wait(t.Context(), decision.(opening.Wait)))
+			decision = o.machine.Step(o.wait(t.Context(), decision.(logrecovery.Wait)))
 		}
-		if pull, ok := decision.(opening.PullBack); !ok || pull.Through != 110 {
+		if pull, ok := decision.(logrecovery.PullBack); !ok || pull.Through != 110 {
 			t.Errorf("eu-west has the log up to 110, and the decision is: %s", decision)
 		}
 	})

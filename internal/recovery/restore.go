@@ -8,7 +8,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/geo/opening"
+	"geomq/geo/logrecovery"
 	"geomq/mirror"
 )
 
@@ -47,7 +47,7 @@ func (o *recovery) setEpochs(ctx context.Context, table geo.Epochs) error {
 }
 
 // pullBack fetches the entries that this region lost from a holder.
-func (o *recovery) pullBack(ctx context.Context, step opening.PullBack) (opening.Event, error) {
+func (o *recovery) pullBack(ctx context.Context, step logrecovery.PullBack) (logrecovery.Event, error) {
 	if err := o.markUnclean(); err != nil {
 		return nil, err
 	}
@@ -84,12 +84,12 @@ func (o *recovery) pullBack(ctx context.Context, step opening.PullBack) (opening
 		o.waited += min(time.Since(began), pullTimeout)
 		return *failed, nil
 	}
-	return opening.PulledBack{Own: own}, nil
+	return logrecovery.PulledBack{Own: own}, nil
 }
 
 // jump empties the log and continues at the holders' first offset, because the origin's retention had removed
 // everything before it. If it is interrupted, recovery decides again.
-func (o *recovery) jump(ctx context.Context, last geo.Offset, step opening.PullBack) error {
+func (o *recovery) jump(ctx context.Context, last geo.Offset, step logrecovery.PullBack) error {
 	if err := o.held.Trim(ctx, last+1); err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (o *recovery) jump(ctx context.Context, last geo.Offset, step opening.PullB
 }
 
 // pull runs a link from the holders into the log until it reaches step.Through, or returns the reason why it did not.
-func (o *recovery) pull(ctx context.Context, step opening.PullBack) *opening.PullFailed {
+func (o *recovery) pull(ctx context.Context, step logrecovery.PullBack) *logrecovery.PullFailed {
 	cfg := o.origin.manager.Link(o.origin.ID, step.From)
 	cfg.NoOrigin, cfg.Until = true, step.Through
 	cfg.Admission = nil // waiting for admission would count against the holder
@@ -129,14 +129,14 @@ func (o *recovery) pull(ctx context.Context, step opening.PullBack) *opening.Pul
 		}
 		halted := s.State == mirror.StateHalted
 		if halted || time.Since(since) > pullTimeout {
-			return &opening.PullFailed{Region: s.From, Contradicts: halted && s.Cause.Contradicts(), Reason: s.Reason}
+			return &logrecovery.PullFailed{Region: s.From, Contradicts: halted && s.Cause.Contradicts(), Reason: s.Reason}
 		}
 	}
 }
 
 // newEpoch starts the decided epoch. The table is recorded before the holes are written, so that recovery can complete
 // it after a crash.
-func (o *recovery) newEpoch(ctx context.Context, step opening.NewEpoch) (opening.Event, error) {
+func (o *recovery) newEpoch(ctx context.Context, step logrecovery.NewEpoch) (logrecovery.Event, error) {
 	if err := o.markUnclean(); err != nil {
 		return nil, err
 	}
@@ -167,7 +167,7 @@ func (o *recovery) newEpoch(ctx context.Context, step opening.NewEpoch) (opening
 }
 
 // skip turns the offsets from the log's end up to through into holes.
-func (o *recovery) skip(ctx context.Context, through geo.Offset) (opening.Event, error) {
+func (o *recovery) skip(ctx context.Context, through geo.Offset) (logrecovery.Event, error) {
 	last, err := o.held.Fence(ctx)
 	if err != nil {
 		return nil, err
@@ -176,7 +176,7 @@ func (o *recovery) skip(ctx context.Context, through geo.Offset) (opening.Event,
 		return nil, err
 	}
 	own, err := o.held.Extent(ctx)
-	return opening.Made{Own: own}, err
+	return logrecovery.Made{Own: own}, err
 }
 
 func (o *recovery) skipTo(ctx context.Context, last, through geo.Offset) error {

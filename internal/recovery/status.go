@@ -5,32 +5,32 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	"geomq/geo/opening"
+	"geomq/geo/logrecovery"
 	"geomq/internal/logs"
 )
 
 // show publishes the state of recovery for the admin API.
-func (o *recovery) show(decision opening.Decision) {
+func (o *recovery) show(decision logrecovery.Decision) {
 	o.origin.Update(func(s *logs.State) {
 		shown := admin.Opening{Text: decision.String(), Since: time.Now()}
 		if s.Opening != nil && s.Opening.Text == shown.Text {
 			shown.Since = s.Opening.Since
 		}
 		switch step := decision.(type) {
-		case opening.Wait:
+		case logrecovery.Wait:
 			shown.State, shown.Silent = "asking", step.For
 			if step.Until > logs.StartupWait {
 				shown.State, shown.Until = "waiting", time.Now().Add(step.Until-o.waited)
 			}
-		case opening.PullBack:
+		case logrecovery.PullBack:
 			shown.State, shown.From, shown.Through = "pulling", step.From[0], step.Through
-		case opening.Anew:
+		case logrecovery.Anew:
 			shown.State, shown.From = "pulling", step.From[0]
-		case opening.PutBack:
+		case logrecovery.PutBack:
 			shown.State, shown.Through = "pulling", step.Range.Last
-		case opening.NewEpoch, opening.Finish, opening.WriteOff:
+		case logrecovery.NewEpoch, logrecovery.Finish, logrecovery.WriteOff:
 			shown.State = "skipping"
-		case opening.Open:
+		case logrecovery.Open:
 			return
 		}
 		s.Opening = &shown

@@ -9,7 +9,7 @@ import (
 
 	"geomq/broker"
 	"geomq/geo"
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
@@ -82,7 +82,7 @@ func (l *Origin) awaitLoadable(ctx context.Context) bool {
 			return ctx.Err() == nil
 		}
 		l.fail(problem)
-		if !sleep.For(ctx, unloadedPollInterval) {
+		if !sys.Sleep(ctx, unloadedPollInterval) {
 			return false
 		}
 	}

@@ -3,14 +3,14 @@ package recovery
 import (
 	"context"
 
-	"geomq/broker/leads"
+	"geomq/broker"
 	"geomq/geo"
-	"geomq/internal/checkpoint/ends"
+	"geomq/internal/checkpoint"
 )
 
-// leaderReports is the part of *leads.Reports that Watch uses.
+// leaderReports is the part of *broker.LeaderReports that Watch uses.
 type leaderReports interface {
-	Of(geo.CommitLog) leads.Report
+	Of(geo.CommitLog) broker.LeaderReport
 	News() <-chan struct{}
 }
 
@@ -18,21 +18,21 @@ type leaderReports interface {
 func (k *Manager) Watch(ctx context.Context) { k.watch(ctx, k.Broker.Reports()) }
 
 func (k *Manager) watch(ctx context.Context, reports leaderReports) {
-	open := func() []ends.Log { return k.watched(reports) }
-	cfg := ends.Config{Open: open, MessageCount: k.Broker.TakenIn, Checkpoint: k.DataDir.Notes.Seen, Log: k.Log}
+	open := func() []checkpoint.WatchedLog { return k.watched(reports) }
+	cfg := checkpoint.WatchConfig{Open: open, MessageCount: k.Broker.TakenIn, Checkpoint: k.DataDir.Notes.Seen, Log: k.Log}
 	if k.Config.Broker.Clustered() {
 		cfg.MessageCount, cfg.Updates = nil, reports.News()
 	}
-	ends.Run(ctx, cfg)
+	checkpoint.WatchTails(ctx, cfg)
 }
 
 // watched returns this region's open logs. Others are excluded because a checkpoint implies that the log has been open.
-func (k *Manager) watched(reports leaderReports) (open []ends.Log) {
+func (k *Manager) watched(reports leaderReports) (open []checkpoint.WatchedLog) {
 	for _, l := range k.Origins() {
 		if !l.IsOrigin() || !l.Opened() {
 			continue
 		}
-		log := ends.Log{ID: l.ID, Tail: &l.Tail, Extent: func(ctx context.Context) (geo.Extent, error) { return l.Stored().Extent(ctx) }}
+		log := checkpoint.WatchedLog{ID: l.ID, Tail: &l.Tail, Extent: func(ctx context.Context) (geo.Extent, error) { return l.Stored().Extent(ctx) }}
 		if report := reports.Of(l.ID); report.Recent() && !l.Leads.Load() {
 			log.Reported, log.ReportedAt = report.End, report.At
 		}

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"geomq/broker/leads"
+	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/checkpoint"
@@ -54,8 +54,8 @@ type fakeReports struct {
 	updates chan struct{}
 }
 
-func (r *fakeReports) Of(geo.CommitLog) leads.Report {
-	return leads.Report{Broker: "us-east-2", End: geo.Offset(r.end.Load()), At: time.Now()}
+func (r *fakeReports) Of(geo.CommitLog) broker.LeaderReport {
+	return broker.LeaderReport{Broker: "us-east-2", End: geo.Offset(r.end.Load()), At: time.Now()}
 }
 
 func (r *fakeReports) News() <-chan struct{} { return r.updates }

@@ -9,9 +9,9 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	"geomq/geo/sleep"
+	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
+	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
@@ -94,7 +94,7 @@ func (m *autoRepair) run(ctx context.Context) {
 		}
 		// The jitter keeps two regions with incomplete replicas from blocking each other forever by querying at the
 		// same moment.
-		if !sleep.For(ctx, pause/2+rand.N(pause)) {
+		if !sys.Sleep(ctx, pause/2+rand.N(pause)) {
 			return
 		}
 	}
@@ -194,8 +194,8 @@ func (m *autoRepair) report(state, text string) {
 }
 
 // steps reports the steps of an automatic repair in the status.
-func (m *autoRepair) steps(missing geo.Ranges, from geo.Region) steps.Steps {
-	return steps.Steps{Report: func(s admin.Step) {
+func (m *autoRepair) steps(missing geo.Ranges, from geo.Region) lifecycle.Steps {
+	return lifecycle.Steps{Report: func(s admin.Step) {
 		if s.State == admin.StepPlanned || s.State == admin.StepRunning {
 			m.reportMissing("mending", missing, fmt.Errorf("it is being rebuilt automatically from %s: %s", from, s.Name))
 		}

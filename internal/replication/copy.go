@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/sleep"
 	"geomq/internal/logs"
+	"geomq/internal/sys"
 	"geomq/mirror"
 	"geomq/mirror/scrub"
 	"geomq/mirror/verify"
@@ -56,7 +56,7 @@ func (c *Copy) checkIntegrity(ctx context.Context) {
 	m := newAutoRepair(c)
 	m.reason = corruptReason
 	defer c.showRepair("", false)
-	for whole := false; sleep.For(ctx, integrityInterval); {
+	for whole := false; sys.Sleep(ctx, integrityInterval); {
 		if err := c.manager.SkipTrimmed(ctx, c.Log); err != nil && ctx.Err() == nil {
 			c.Logger.Warn("could not advance the copy to the first offset of its master's log, retrying", "error", err)
 		}

@@ -20,4 +20,37 @@
 //
 // The package is safe for concurrent use. A repair that a crash interrupts starts again, because the shutdown marker
 // keeps a copy unclean until it was found to be complete.
+//
+// Package tuning applies operators' overrides to the links into this region: pauses, rate limits, priorities, credit,
+// frame size and compression.
+//
+// Package confirms tells clients which other regions have replicated their message.
+//
+// # Guarantees
+//
+// A region counts as holding a message only if it confirmed so within the last second, because it may lose its disk.
+// The reply is sent when enough regions have the message or the client's timeout expires, and includes the state of
+// every region. Regardless of the number of waiting clients, at most one query per region and log is in flight.
+//
+// # Concurrency
+//
+// Run waits for all its goroutines before it returns.
+//
+// # Testing
+//
+// Package geo/confirm defines the request and reply. The tests simulate the other regions in memory, in fake time.
+//
+// Package unreplicated enforces max_unreplicated. It tracks how many messages of a region's own log have been
+// replicated to too few other regions. While there are too many, producers are refused, or gateways delay their
+// messages.
+//
+// # Concurrency and failure
+//
+// One goroutine calls Watch; everything else is safe for concurrent use. An unreachable region is assumed to be at its
+// last known offset. A log may exceed its limit by what it accepts in one LagPollInterval plus one second, until it is
+// fenced.
+//
+// # Testing
+//
+// The throttle is pure.
 package replication

@@ -9,8 +9,8 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
 	"geomq/mirror"
 )
 
@@ -36,7 +36,7 @@ func (o Operations) AcceptGap(ctx context.Context, op admin.AcceptGapOrder, repo
 	for _, r := range ranges {
 		gaps = gaps.Add(r)
 	}
-	s := steps.New(report, op.DryRun)
+	s := lifecycle.NewSteps(report, op.DryRun)
 	verb := "continues"
 	if s.Dry {
 		verb = "would continue"
@@ -47,7 +47,7 @@ func (o Operations) AcceptGap(ctx context.Context, op admin.AcceptGapOrder, repo
 		if err := held.SetGaps(ctx, gaps); err != nil {
 			return err
 		}
-		c.Event(control.GapAccepted, fmt.Sprintf("offsets %s of %s are accepted as lost in %s%s", ranges.List(), op.Log, c.Region, steps.Because(op.Reason)))
+		c.Event(control.GapAccepted, fmt.Sprintf("offsets %s of %s are accepted as lost in %s%s", ranges.List(), op.Log, c.Region, lifecycle.Because(op.Reason)))
 		return nil
 	})
 	return outcome, err

@@ -8,7 +8,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/internal/logs/steps"
+	"geomq/internal/lifecycle"
 	"geomq/mirror"
 )
 
@@ -98,7 +98,7 @@ func (c *Copy) report(reported reportedState, s mirror.LinkStatus) reportedState
 		return reported
 	}
 	if reported.from != "" || !s.Origin {
-		c.Event(control.LinkHolder, fmt.Sprintf("%s pulls from %s%s", at, s.From, steps.Because(s.Why)))
+		c.Event(control.LinkHolder, fmt.Sprintf("%s pulls from %s%s", at, s.From, lifecycle.Because(s.Why)))
 	}
 	reported.from = s.From
 	return reported

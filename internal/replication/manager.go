@@ -11,9 +11,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/gossip"
+	"geomq/internal/diskspace"
 	"geomq/internal/logs"
-	"geomq/internal/logs/space"
-	"geomq/internal/replication/tuning"
 	"geomq/mirror"
 	"geomq/mirror/scrub"
 	"geomq/mirror/verify"
@@ -25,11 +24,11 @@ type Deps struct {
 	Now     func() *configs.Config // the current configuration, with changes since the start
 	Started time.Time
 	Broker  *broker.Broker
-	Disk    *space.Space
+	Disk    *diskspace.Monitor
 	Pace    *scrub.RateLimiter // nil disables scrubbing
 	Dialer  Dialer
 	Node    Node
-	Tuning  *tuning.Controller
+	Tuning  *Tuning
 	Log     *slog.Logger
 
 	// Members returns the known nodes of all regions.
@@ -76,7 +75,7 @@ func New(deps Deps) *Manager { return &Manager{Deps: deps} }
 func (k *Manager) Copy(log *logs.Log) *Copy { return &Copy{Log: log, manager: k} }
 
 // Tuner returns the operator's settings for the copy's link.
-func (c *Copy) Tuner() tuning.Tuner { return c.manager.Tuning.Tuner(c.Log) }
+func (c *Copy) Tuner() Tuner { return c.manager.Tuning.Tuner(c.Log) }
 
 // Operations implements admin.ReplicaOperator.
 type Operations struct{ *Manager }

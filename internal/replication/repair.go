@@ -13,8 +13,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
+	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
 	"geomq/mirror"
 	"geomq/mirror/verify"
 )
@@ -43,7 +43,7 @@ func (o Operations) Repair(ctx context.Context, op admin.RepairOrder, report adm
 	if err := r.choose(ctx, op.From); err != nil {
 		return admin.Outcome{}, err
 	}
-	s := steps.New(report, op.DryRun)
+	s := lifecycle.NewSteps(report, op.DryRun)
 	if err := s.Do(ctx, "compare with "+string(r.from), 0, r.why, func(context.Context, func(uint64)) error { return nil }); err != nil {
 		return admin.Outcome{}, err
 	}
@@ -289,7 +289,7 @@ func (r *repair) keep(ctx context.Context, reason string) error {
 }
 
 // run executes the repair. The link must be paused.
-func (r *repair) run(ctx context.Context, s steps.Steps) error {
+func (r *repair) run(ctx context.Context, s lifecycle.Steps) error {
 	if err := r.checkSource(ctx); err != nil {
 		return err
 	}

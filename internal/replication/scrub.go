@@ -11,8 +11,8 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/geo/sleep"
 	"geomq/internal/logs"
+	"geomq/internal/sys"
 	"geomq/mirror"
 	"geomq/mirror/scrub"
 )
@@ -118,7 +118,7 @@ func (c *Copy) scrubOne(ctx context.Context) {
 		if overlay, err = scrub.OpenOverlay(ctx, c.Store.Records.PatchesOf(c.ID)); err == nil {
 			break
 		}
-		if !sleep.For(ctx, scrubPollInterval) {
+		if !sys.Sleep(ctx, scrubPollInterval) {
 			return
 		}
 	}
@@ -148,7 +148,7 @@ func (c *Copy) others() []geo.Region {
 // reportCorruption records an event for each corrupt block.
 func (c *Copy) reportCorruption(ctx context.Context, scrubber *scrub.Scrubber) {
 	reported := map[geo.Block]string{}
-	for sleep.For(ctx, scrubPollInterval) {
+	for sys.Sleep(ctx, scrubPollInterval) {
 		status := scrubber.Status()
 		for _, failure := range status.Broken {
 			if text := failure.String(); reported[failure.Block] != text {

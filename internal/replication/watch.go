@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
@@ -31,7 +31,7 @@ const (
 
 // ReportEvents records when links halt or switch holders, until ctx is cancelled.
 func (k *Manager) ReportEvents(ctx context.Context) {
-	for sleep.For(ctx, reportInterval) {
+	for sys.Sleep(ctx, reportInterval) {
 		for _, c := range k.Node.Copies() {
 			if c.IsOrigin() {
 				continue
@@ -60,7 +60,7 @@ func (k *Manager) WatchLag(ctx context.Context) {
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	began := time.Now()
-	for pause := fastLagInterval; sleep.For(ctx, pause); {
+	for pause := fastLagInterval; sys.Sleep(ctx, pause); {
 		pause = min(k.Config.Link.Heartbeat, lagInterval)
 		if time.Since(began) < startPeriod {
 			pause = min(pause, fastLagInterval)

@@ -11,13 +11,13 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo/control"
-	"geomq/internal/logs/space"
+	"geomq/internal/diskspace"
 	"geomq/mirror/scrub"
 )
 
 // Deps are the dependencies of a File.
 type Deps struct {
-	Disk *space.Space
+	Disk *diskspace.Monitor
 	Pace *scrub.RateLimiter // nil if scrubbing is off
 	Log  *slog.Logger
 	// Regions applies the membership changes to a configuration.

@@ -7,10 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/broker/disk"
 	"geomq/configs"
 	"geomq/geo/control"
-	"geomq/internal/logs/space"
+	"geomq/internal/diskspace"
 	"geomq/mirror/scrub"
 )
 
@@ -20,7 +19,7 @@ func TestReload(t *testing.T) {
 	file.Region, file.Data = "us-east", t.TempDir()
 	file.FillDefaults()
 	var log bytes.Buffer
-	free := space.New(space.Config{Limits: file.Disk, Measure: func(string) (disk.Usage, error) { return disk.Usage{Free: 1, Total: 1}, nil }, Log: slog.New(slog.DiscardHandler)})
+	free := diskspace.New(diskspace.Config{Limits: file.Disk, Measure: func(string) (diskspace.Usage, error) { return diskspace.Usage{Free: 1, Total: 1}, nil }, Log: slog.New(slog.DiscardHandler)})
 	var events []string
 	f := New(Deps{
 		Disk: free, Pace: scrub.NewRateLimiter(1), Log: slog.New(slog.NewTextHandler(&log, nil)), Regions: func(c *configs.Config) *configs.Config { return c },

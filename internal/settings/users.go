@@ -12,8 +12,8 @@ import (
 
 	"geomq/admin"
 	"geomq/configs"
-	"geomq/geo/sleep"
 	"geomq/geo/users"
+	"geomq/internal/sys"
 )
 
 // pollInterval is the interval between checks of the users file. A change is applied once two checks agree, because
@@ -66,7 +66,7 @@ func (u *Users) Watch(ctx context.Context, set func(*users.Directory) error) {
 		return
 	}
 	u.set = set
-	for sleep.For(ctx, pollInterval) {
+	for sys.Sleep(ctx, pollInterval) {
 		u.poll()
 	}
 }

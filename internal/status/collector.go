@@ -12,8 +12,6 @@ import (
 	"geomq/geo/gossip"
 	"geomq/geo/states"
 	"geomq/internal/logs"
-	"geomq/internal/logs/gate"
-	"geomq/internal/logs/lead"
 )
 
 // listTimeout limits listing the local broker's logs. failingListTimeout applies to a broker that rejects writes: it
@@ -29,8 +27,8 @@ type Deps struct {
 	Boot    string
 	Broker  *broker.Broker
 	Records *logs.Records
-	Lead    lead.Role
-	Gate    *gate.Gate
+	Lead    logs.Role
+	Gate    *logs.Gate
 
 	// Held returns all running logs of the node.
 	Held func() []*Log

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"geomq/internal/logs/gate"
+	"geomq/internal/logs"
 )
 
 // closed yields an error for each own log that is not open.
 func (k *Collector) closed() iter.Seq[error] {
 	return func(yield func(error) bool) {
-		if why := k.Gate.For(gate.Rival); why != "" {
+		if why := k.Gate.For(logs.GateDuplicate); why != "" {
 			yield(errors.New(why))
 			return
 		}

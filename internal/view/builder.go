@@ -12,7 +12,7 @@ import (
 	"geomq/dedupe"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
@@ -82,7 +82,7 @@ func (b *Builder) Run(ctx context.Context) {
 			lastErr = text
 		}
 		b.Report(text)
-		sleep.For(ctx, retryDelay)
+		sys.Sleep(ctx, retryDelay)
 	}
 }
 

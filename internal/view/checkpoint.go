@@ -10,7 +10,7 @@ import (
 
 	"geomq/dedupe"
 	"geomq/geo"
-	"geomq/geo/files"
+	"geomq/internal/sys"
 )
 
 const (
@@ -107,7 +107,7 @@ func (m *merger) saveCheckpoint(ctx context.Context) error {
 	if !m.applied.await(ctx, m.last, m.appender.Done()) {
 		return nil // retried at the next interval
 	}
-	if err = files.Replace(m.CheckpointFile, text); err != nil {
+	if err = sys.ReplaceFile(m.CheckpointFile, text); err != nil {
 		return fmt.Errorf("write the checkpoints of the merged view: %w", err)
 	}
 	m.checkpoints = points

@@ -16,9 +16,8 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/sleep"
 	"geomq/internal/logs"
-	"geomq/internal/logs/lead"
+	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
@@ -28,7 +27,7 @@ type Deps struct {
 	// Now returns the current configuration, and a channel that is closed when it changes.
 	Now    func() (*configs.Config, <-chan struct{})
 	Broker *broker.Broker
-	Lead   lead.Lead
+	Lead   logs.Leadership
 	Log    *slog.Logger
 	// Held returns all running logs of the node. Handle returns the handle of a merged view.
 	Held   func() []*logs.Log
@@ -106,7 +105,7 @@ func (k *Manager) Drop(ctx context.Context, log geo.LogName) {
 		}
 		if err != nil && ctx.Err() == nil {
 			k.Log.Warn("could not remove the merged view, retrying", "log", id.Stream(), "error", err)
-			sleep.For(ctx, time.Second/2)
+			sys.Sleep(ctx, time.Second/2)
 		}
 	}
 }
@@ -137,7 +136,7 @@ func (k *Manager) merge(ctx context.Context, log configs.Log) {
 	}
 	for ctx.Err() == nil {
 		if !may() {
-			sleep.For(ctx, time.Second)
+			sys.Sleep(ctx, time.Second)
 			continue
 		}
 		working, stop := context.WithCancel(ctx)
@@ -148,7 +147,7 @@ func (k *Manager) merge(ctx context.Context, log configs.Log) {
 			b.Run(working)
 		}()
 		view.Leads.Store(true)
-		for may() && len(k.Held()) == queues && sleep.For(ctx, time.Second) {
+		for may() && len(k.Held()) == queues && sys.Sleep(ctx, time.Second) {
 		}
 		view.Leads.Store(false)
 		stop()

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
@@ -22,7 +22,7 @@ func (b *Builder) prune(ctx context.Context) {
 		if err := f.runOnce(ctx); err != nil && ctx.Err() == nil {
 			b.Logger.Debug("could not remove deleted entries from the merged view, retrying", "error", err)
 		}
-		sleep.For(ctx, pruneInterval)
+		sys.Sleep(ctx, pruneInterval)
 	}
 }
 

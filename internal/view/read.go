@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"geomq/geo"
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
@@ -17,7 +17,7 @@ func (b *Builder) read(ctx context.Context, log geo.CommitLog, from geo.Offset, 
 		if ctx.Err() == nil && !errors.Is(err, mirror.ErrNoLog) {
 			b.Logger.Debug("could not read a log for the merged view, retrying", "log", log.Stream(), "from", from, "error", err)
 		}
-		sleep.For(ctx, retryDelay)
+		sys.Sleep(ctx, retryDelay)
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/sleep"
+	"geomq/internal/sys"
 )
 
 // examine compares a differing piece offset by offset, as far as all holders still have it. It returns false if the
@@ -32,7 +32,7 @@ func (v *verification) drillDown(ctx context.Context, piece geo.Range) Differenc
 		}
 		// A holder may have started trimming before its extent shows it, so entries that are missing at the front are
 		// checked again.
-		if !c.frontMissing || !mayRetry || !sleep.For(ctx, trimDelay) {
+		if !c.frontMissing || !mayRetry || !sys.Sleep(ctx, trimDelay) {
 			c.difference.Unread = v.alive() < alive
 			return c.difference
 		}

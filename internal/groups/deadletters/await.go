@@ -10,9 +10,9 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/geo/sleep"
+	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
+	"geomq/internal/sys"
 )
 
 // Timeout and polling interval of Await.
@@ -23,7 +23,7 @@ const (
 
 // Await blocks until the group's dead-letter logs in this region are open, or are waiting only for unreachable regions.
 // Such a log opens later by itself, and dead letters are held until then.
-func (k *Store) Await(ctx context.Context, s steps.Steps, g *group.Definition, on []*logs.Log) error {
+func (k *Store) Await(ctx context.Context, s lifecycle.Steps, g *group.Definition, on []*logs.Log) error {
 	if g.MaxDeliver == 0 {
 		return nil
 	}
@@ -44,7 +44,7 @@ func (k *Store) Await(ctx context.Context, s steps.Steps, g *group.Definition, o
 	for {
 		open, note, settled := describe(k.Config.Region, k.logStatus(all), k.Unreachable())
 		s.Report(admin.Step{Name: name, State: admin.StepRunning, Done: open, Total: total, Note: note})
-		if settled || !sleep.For(short, openPollInterval) {
+		if settled || !sys.Sleep(short, openPollInterval) {
 			s.Report(admin.Step{Name: name, State: admin.StepDone, Done: open, Total: total, Note: note})
 			return context.Cause(ctx)
 		}

@@ -14,8 +14,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/group"
+	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
 )
 
 // List returns up to limit of a group's newest dead letters from all regions, oldest first.
@@ -68,7 +68,7 @@ func read(ctx context.Context, held logs.Stored, r geo.Range, name string) (foun
 // Republish publishes this region's dead letters under their original subjects, and deletes them. The plan names the
 // groups that will receive them.
 func (k *Store) Republish(ctx context.Context, op admin.RepublishDeadOrder, groups []*group.Definition, report admin.Report) (admin.Outcome, error) {
-	n, err := k.resendAll(ctx, steps.New(report, op.DryRun), op.Name, resender{
+	n, err := k.resendAll(ctx, lifecycle.NewSteps(report, op.DryRun), op.Name, resender{
 		step: "republish the dead letters in %s", reason: "republished",
 		plan: func(_ *logs.Log, letters []admin.DeadLetter) (string, error) {
 			return receivers(op.Name, letters, groups), nil
@@ -99,7 +99,7 @@ type resender struct {
 
 // resendAll sends and deletes a group's dead letters in this region's own logs, and returns their
 // number. A failure in one log does not stop the others.
-func (k *Store) resendAll(ctx context.Context, s steps.Steps, name string, r resender) (total uint64, failed error) {
+func (k *Store) resendAll(ctx context.Context, s lifecycle.Steps, name string, r resender) (total uint64, failed error) {
 	for _, d := range k.Logs() {
 		if d.IsOwn() && strings.HasSuffix(string(d.ID.Log), Suffix) {
 			n, err := k.resend(ctx, s, d, name, r)
@@ -109,7 +109,7 @@ func (k *Store) resendAll(ctx context.Context, s steps.Steps, name string, r res
 	return total, failed
 }
 
-func (k *Store) resend(ctx context.Context, s steps.Steps, d *logs.Log, name string, r resender) (uint64, error) {
+func (k *Store) resend(ctx context.Context, s lifecycle.Steps, d *logs.Log, name string, r resender) (uint64, error) {
 	held, err := d.Lookup(ctx)
 	if err != nil {
 		return 0, cmp.Or(k.Writer.Open(d), err)
@@ -155,7 +155,7 @@ func (k *Store) resend(ctx context.Context, s steps.Steps, d *logs.Log, name str
 			gone = gone.Add(geo.Range{First: l.Offset, Last: l.Offset})
 			done(uint64(i) + 1)
 		}
-		return steps.NotAll(refused, len(letters))
+		return lifecycle.NotAll(refused, len(letters))
 	})
 	// Delete the letters that were sent even if others failed, so that they are not sent twice.
 	if len(gone) > 0 {

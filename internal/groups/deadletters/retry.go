@@ -11,8 +11,8 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/group"
+	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
 )
 
 // Source returns the log whose dead letters are stored in dead.
@@ -35,7 +35,7 @@ func (l *Logs) Retries(dead *configs.Log, g *group.Definition) *group.Definition
 
 // Retry queues this region's dead letters of g for g alone, and deletes them. After a crash in
 // between they are still listed, and a second call within the dedupe window queues no duplicates.
-func Retry(ctx context.Context, k *Store, s steps.Steps, g *group.Definition) (uint64, error) {
+func Retry(ctx context.Context, k *Store, s lifecycle.Steps, g *group.Definition) (uint64, error) {
 	return k.resendAll(ctx, s, g.Name, resender{
 		step: "retry the dead letters in %s", reason: "retried",
 		plan: func(d *logs.Log, _ []admin.DeadLetter) (string, error) {

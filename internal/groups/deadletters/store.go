@@ -8,8 +8,8 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
-	"geomq/internal/logs/steps"
 )
 
 // Store writes, lists and republishes a region's dead letters.
@@ -33,7 +33,7 @@ type Writer interface {
 	// Publish publishes to a log as a client would.
 	Publish(ctx context.Context, log *logs.Log, subject string, header, body []byte) error
 	// Erase deletes entries in all regions.
-	Erase(ctx context.Context, s steps.Steps, log *logs.Log, reason string, gone geo.Ranges) error
+	Erase(ctx context.Context, s lifecycle.Steps, log *logs.Log, reason string, gone geo.Ranges) error
 }
 
 // Log returns this region's dead-letter log for log, or nil.

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"geomq/admin"
-	"geomq/geo/sleep"
 	"geomq/geo/vote"
-	"geomq/internal/logs/steps"
+	"geomq/internal/lifecycle"
+	"geomq/internal/sys"
 )
 
 const (
@@ -105,7 +105,7 @@ func (c *claim) Promote(ctx context.Context, op admin.PromoteOrder, report admin
 	for _, name := range op.Without {
 		override.Without = append(override.Without, vote.Party(name))
 	}
-	s := steps.New(report, op.DryRun)
+	s := lifecycle.NewSteps(report, op.DryRun)
 	outcome := admin.Outcome{Text: fmt.Sprintf("%s is master of %s, by an operator's override for %v", op.Node, op.Region, op.Without)}
 	if s.Dry {
 		outcome.Text = fmt.Sprintf("%s would run for master of %s without asking %v. %s", op.Node, op.Region, op.Without, c.election.Status().Text)
@@ -126,7 +126,7 @@ func (c *claim) force(ctx context.Context, override vote.Override) error {
 		c.override = nil
 	}()
 	c.election.Submit(vote.Claim{Override: &override})
-	for end := time.Now().Add(promoteTimeout); sleep.For(ctx, tickInterval); {
+	for end := time.Now().Add(promoteTimeout); sys.Sleep(ctx, tickInterval); {
 		c.mu.Lock()
 		refused := c.refused
 		c.mu.Unlock()

@@ -6,11 +6,9 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/sleep"
 	"geomq/geo/vote"
-	"geomq/internal/ha/master/election"
 	"geomq/internal/logs"
-	"geomq/internal/logs/lead"
+	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
@@ -60,7 +58,7 @@ func (r replicas) ready(ctx context.Context, held logs.Stored) (mirror.Replica, 
 // replica rejects entries from masters that this node has promised not to follow.
 type replica struct {
 	logs.Stored
-	election *election.Election
+	election *Election
 }
 
 // Append implements mirror.Replica. At this point the copy has its source's epochs.
@@ -90,7 +88,7 @@ const settleInterval = 200 * time.Millisecond
 func (o *ownLogs) Settle(ctx context.Context, log *logs.Log) {
 	l := o.of(log)
 	var goal geo.Offset // the master's last offset when this copy began to follow it
-	for sleep.For(ctx, settleInterval) {
+	for sys.Sleep(ctx, settleInterval) {
 		if l.settled() {
 			goal = 0
 			continue
@@ -121,7 +119,7 @@ func (o *ownLogs) Settle(ctx context.Context, log *logs.Log) {
 
 func (l *ownLog) settled() bool {
 	safe, doubt := l.DataDir.Mark.TailSafe(l.ID.Stream())
-	return safe || doubt == lead.HandedOver
+	return safe || doubt == logs.HandedOver
 }
 
 // maxLag is the lag up to which a copy counts as up to date. Under load it always lags.

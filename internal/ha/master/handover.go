@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/sleep"
 	"geomq/geo/vote"
+	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
@@ -53,7 +53,7 @@ func (p *Member) awaitSlave(ctx context.Context, ends []vote.Reach) bool {
 				return true
 			}
 		}
-		if len(p.election.Reachable()) == 0 || !sleep.For(ctx, handOverPollInterval) {
+		if len(p.election.Reachable()) == 0 || !sys.Sleep(ctx, handOverPollInterval) {
 			return false
 		}
 	}

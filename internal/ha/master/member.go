@@ -11,8 +11,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/lease"
 	"geomq/geo/vote"
-	"geomq/internal/ha/master/election"
-	"geomq/internal/logs/lead"
+	"geomq/internal/logs"
 )
 
 // Election timing. A master needs a majority within each lease, and other nodes claim soon after it expires. A failover
@@ -43,7 +42,7 @@ type Member struct {
 	yielded time.Time // last attempt to step down; owned by Run
 }
 
-var _ lead.Role = (*Member)(nil)
+var _ logs.Role = (*Member)(nil)
 
 // New returns a Member. It is called before the node's logs are opened.
 func New(deps Deps) (*Member, error) {
@@ -55,7 +54,7 @@ func New(deps Deps) (*Member, error) {
 		claim: &claim{shared: s, own: own, term: t}, ownLogs: own, actions: make(chan vote.Action, 1024),
 	}
 	var err error
-	s.election, err = election.New(election.Config{
+	s.election, err = newElection(electionConfig{
 		Self: vote.Party(deps.Config.Node), Target: vote.Target("master/" + deps.Config.Region), Terms: terms(deps.Config),
 		File: filepath.Join(deps.Config.Data, "master"), Forgetful: deps.Restored,
 		Ask: func(ctx context.Context, to vote.Party, request []byte) ([]byte, error) {
@@ -70,8 +69,8 @@ func New(deps Deps) (*Member, error) {
 }
 
 // terms returns the region's election settings.
-func terms(cfg *configs.Config) election.Terms {
-	terms := election.Terms{
+func terms(cfg *configs.Config) electionOptions {
+	terms := electionOptions{
 		Lease: lease.Terms{Length: leaseLength, Drift: leaseDrift}, Silence: peerTimeout, Patience: claimDelay, Margin: vote.MinMargin,
 		Logs: []string{geo.ControlLog(cfg.Region).Stream()},
 	}

@@ -12,9 +12,9 @@ import (
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/sleep"
 	"geomq/geo/vote"
 	"geomq/internal/logs"
+	"geomq/internal/sys"
 )
 
 // In a region with an elected master, the queue layouts of logs are stored in a note at the voters. A change takes
@@ -117,7 +117,7 @@ func (n *notes) Decide(ctx context.Context, g logs.Generation) error {
 		if n.Elsewhere() != nil || n.term.Epoch() != epoch {
 			return fmt.Errorf("%w: %s lost its lease during the change; the next master may or may not complete it: see geomq log ls", admin.ErrRefused, n.Config.Node)
 		}
-		if !sleep.For(ctx, decidePollInterval) {
+		if !sys.Sleep(ctx, decidePollInterval) {
 			return context.Cause(ctx)
 		}
 	}

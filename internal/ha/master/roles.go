@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"geomq/geo/sleep"
 	"geomq/geo/vote"
 	"geomq/internal/logs"
+	"geomq/internal/sys"
 )
 
 // answerRetryDelay separates attempts to start serving other regions.
@@ -126,7 +126,7 @@ func (p *Member) answer(ctx context.Context) {
 		} else if ctx.Err() == nil {
 			p.Log.Error("other regions cannot reach this master, retrying", "error", err)
 		}
-		if !sleep.For(ctx, answerRetryDelay) {
+		if !sys.Sleep(ctx, answerRetryDelay) {
 			return
 		}
 	}
@@ -151,5 +151,5 @@ func (p *Member) Work(ctx context.Context, log *logs.Log) {
 	}
 }
 
-// Writes implements lead.Lead. It is always true, because work on own logs runs within a role.
+// Writes implements logs.Leadership. It is always true, because work on own logs runs within a role.
 func (p *Member) Writes(context.Context, *logs.Log) bool { return true }

@@ -5,13 +5,12 @@ import (
 	"time"
 
 	"geomq/admin"
-	"geomq/internal/ha/master/election"
 )
 
 // shared is the state common to all components of a Member.
 type shared struct {
 	Deps
-	election *election.Election
+	election *Election
 }
 
 // Master returns the region's master as known to this node, or "".
@@ -26,7 +25,7 @@ func (s *shared) Settled() bool { return s.Master() != "" }
 // Elected reports whether this node holds the lease. Its logs may not be open yet.
 func (s *shared) Elected() bool { return s.Master() == s.Config.Node }
 
-// Elsewhere implements lead.Lead. Only the master executes operations.
+// Elsewhere implements logs.Leadership. Only the master executes operations.
 func (s *shared) Elsewhere() error {
 	if s.Elected() {
 		return nil

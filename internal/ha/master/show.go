@@ -101,7 +101,7 @@ func (p *Member) whyBlocked(l *ownLog, master string) string {
 	return ""
 }
 
-// Show implements lead.Lead. It adds the election state and this node's copy.
+// Show implements logs.Leadership. It adds the election state and this node's copy.
 func (p *Member) Show(of *logs.Log, log *admin.Log) {
 	if !of.IsOwn() {
 		return

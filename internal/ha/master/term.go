@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/geo/opening"
+	"geomq/geo/logrecovery"
 	"geomq/geo/vote"
-	"geomq/internal/logs/lead"
+	"geomq/internal/logs"
 )
 
 // term is the state of a term in which this node is, or is becoming, master: the reservations requested for each log,
@@ -93,9 +93,9 @@ func (t *term) Epoch() uint64 {
 	return t.epoch
 }
 
-// Facts implements lead.Lead. It supplies the log's next epoch, the epochs that earlier masters could have opened, and
+// Facts implements logs.Leadership. It supplies the log's next epoch, the epochs that earlier masters could have opened, and
 // the offsets that they could have used.
-func (t *term) Facts(f *opening.Facts) {
+func (t *term) Facts(f *logrecovery.Facts) {
 	t.mu.Lock()
 	plan, planned := t.plans[f.Log.Stream()]
 	t.mu.Unlock()
@@ -115,23 +115,23 @@ func (t *term) Facts(f *opening.Facts) {
 	// The voters' state is newer than this node's checkpoint, which dates from its own last term. After a restore they
 	// have none, and the checkpoint has the higher ceiling.
 	own := f.Note
-	f.Margin, f.Note = vote.MinMargin, opening.Note{}
+	f.Margin, f.Note = vote.MinMargin, logrecovery.Note{}
 	if used := next.First - 1; own.Stale && own.Ceiling > used {
 		f.Note = own
 	} else if used > vote.MinMargin {
-		f.Note = opening.Note{Known: true, Ceiling: used - vote.MinMargin}
+		f.Note = logrecovery.Note{Known: true, Ceiling: used - vote.MinMargin}
 	}
 	if f.Fresh {
 		return
 	}
 	// Do not wait for slow nodes unless this node's own disk may have lost data.
-	if f.TailSafe || f.Doubt == lead.HandedOver {
-		f.TailSafe, f.Doubt, f.OpenWait = false, lead.HandedOver, f.AskWait
+	if f.TailSafe || f.Doubt == logs.HandedOver {
+		f.TailSafe, f.Doubt, f.OpenWait = false, logs.HandedOver, f.AskWait
 		f.RestoredFrom, f.Backup = time.Time{}, false // this copy has followed a master since
 	}
 }
 
-// Cover implements lead.Lead. It blocks until a majority of the voters has stored the log's epochs and a reservation
+// Cover implements logs.Leadership. It blocks until a majority of the voters has stored the log's epochs and a reservation
 // beyond last. The first call of a term also waits for all other logs and for the lease.
 func (t *term) Cover(ctx context.Context, id geo.CommitLog, epochs geo.Epochs, last geo.Offset) error {
 	want := reachOf(id, epochs, last+minReserve)
@@ -181,7 +181,7 @@ func (t *term) complete() bool {
 	})
 }
 
-// While implements lead.Lead.
+// While implements logs.Leadership.
 func (t *term) While(ctx context.Context, work func(context.Context)) {
 	for ctx.Err() == nil {
 		serves, changed := t.now()

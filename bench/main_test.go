@@ -1,9 +1,0 @@
-package bench
-
-import (
-	"testing"
-
-	"geomq/geotest/parallel"
-)
-
-func TestMain(m *testing.M) { parallel.Run(m, 4) }

@@ -1,2 +1,0 @@
-// Package embedded configures, starts, restarts and connects to a broker's in-process NATS server.
-package embedded

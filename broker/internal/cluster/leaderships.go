@@ -1,0 +1,241 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/internal/jsapi"
+	"geomq/geo"
+)
+
+// ErrStillLeads is returned by HandOver if no other broker can take over the remaining streams. Retry when the others
+// have caught up.
+var ErrStillLeads = errors.New("no other broker can take over this broker's leaderships")
+
+// Leaderships manages the leaderships of one broker in a cluster.
+type Leaderships struct {
+	api  *jsapi.Client
+	name string
+}
+
+// NewLeaderships returns the Leads of the named broker, whose client is api.
+func NewLeaderships(name string, api *jsapi.Client) *Leaderships { return &Leaderships{api, name} }
+
+// lead is the leadership of a replicated stream or consumer.
+type lead struct {
+	group  string // the step-down endpoint
+	leader string
+	fit    []string // brokers that could take over
+}
+
+// move transfers a leadership to another broker.
+type move struct {
+	lead
+	to string
+}
+
+// handOvers plans the transfer of all of a broker's leaderships, each to the candidate that then has the fewest. It
+// skips those without a candidate.
+func handOvers(leads []lead, from string) []move {
+	held := map[string]int{}
+	for _, one := range leads {
+		held[one.leader]++
+	}
+	var moves []move
+	for _, one := range leads {
+		if one.leader != from || len(one.fit) == 0 {
+			continue
+		}
+		to := slices.MinFunc(one.fit, func(a, b string) int { return cmp.Or(cmp.Compare(held[a], held[b]), cmp.Compare(a, b)) })
+		held[to]++
+		moves = append(moves, move{one, to})
+	}
+	return moves
+}
+
+// balancingMove returns a transfer to a broker with at least two fewer leaderships, if there is one. fit is called only
+// for such brokers.
+func balancingMove(leads []lead, from string, fit func(string) bool) (move, bool) {
+	held := map[string]int{}
+	for _, one := range leads {
+		held[one.leader]++
+	}
+	for _, one := range leads {
+		for _, to := range one.fit {
+			if one.leader == from && held[to]+2 <= held[from] && fit(to) {
+				return move{one, to}, true
+			}
+		}
+	}
+	return move{}, false
+}
+
+// streamLeads returns the leaderships of the cluster's streams. Candidates must be caught up and accepted by fit.
+func (l *Leaderships) streamLeads(ctx context.Context, fit func(broker string) bool) ([]lead, error) {
+	streams, err := l.sharedStreams(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list the stream leaders in %s: %w", l.api.Cluster, err)
+	}
+	var leads []lead
+	for _, info := range streams {
+		leads = append(leads, newLead("STREAM.LEADER.STEPDOWN."+info.Config.Name, info.Cluster, fit))
+	}
+	return leads, nil
+}
+
+// sharedStreams returns the replicated streams that respond, sorted by name.
+func (l *Leaderships) sharedStreams(ctx context.Context) (shared []*server.StreamInfo, err error) {
+	var names []string
+	err = jsapi.Retry(ctx, func() error {
+		names, err = l.api.Names(ctx)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	infos, err := l.api.Infos(ctx, names, LeaderTimeout)
+	for _, name := range names {
+		if info := infos[name]; info != nil && info.Config.Replicas > 1 {
+			shared = append(shared, info)
+		}
+	}
+	return shared, err
+}
+
+// LeaderTimeout is how long a stream's leader may be unresponsive before it counts as dead.
+const LeaderTimeout = time.Second
+
+func newLead(group string, cluster *server.ClusterInfo, fit func(string) bool) lead {
+	l := lead{group: group}
+	if cluster == nil {
+		return l
+	}
+	l.leader = cluster.Leader
+	for _, peer := range cluster.Replicas {
+		if peer.Current && !peer.Offline && peer.Name != l.leader && fit(peer.Name) {
+			l.fit = append(l.fit, peer.Name)
+		}
+	}
+	return l
+}
+
+// consumerLeads returns the leaderships of the consumers of replicated streams.
+func (l *Leaderships) consumerLeads(ctx context.Context, fit func(string) bool) ([]lead, error) {
+	streams, err := l.sharedStreams(ctx)
+	var leads []lead
+	for _, info := range streams {
+		stream := info.Config.Name
+		for offset := 0; err == nil && info.State.Consumers > 0; {
+			var page server.JSApiConsumerListResponse
+			if err = l.api.Call(ctx, "CONSUMER.LIST."+stream, map[string]int{"offset": offset}, &page); err != nil {
+				break
+			}
+			for _, info := range page.Consumers {
+				leads = append(leads, newLead("CONSUMER.LEADER.STEPDOWN."+stream+"."+info.Name, info.Cluster, fit))
+			}
+			if offset += len(page.Consumers); len(page.Consumers) == 0 || jsapi.IsLast(page.ApiPaged) {
+				break
+			}
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("list the consumer leaders in %s: %w", l.api.Cluster, err)
+	}
+	return leads, nil
+}
+
+// HandOver transfers all of this broker's leaderships to brokers that fit accepts, and reports the number of streams
+// done to progress. Producers may see one or two rejections while a log has no leader, for about 100 ms. If some
+// streams could not be transferred, the error wraps ErrStillLeads and the next call retries them.
+func (l *Leaderships) HandOver(ctx context.Context, fit func(broker string) bool, progress func(done, total int)) error {
+	if l.api.Alone {
+		return nil
+	}
+	leads, err := l.streamLeads(ctx, fit)
+	if err != nil {
+		return err
+	}
+	moves := handOvers(leads, l.name)
+	for i, m := range moves {
+		progress(i, len(moves))
+		if err := l.transfer(ctx, m); err != nil {
+			return err
+		}
+	}
+	progress(len(moves), len(moves))
+	if leads, err = l.consumerLeads(ctx, fit); err != nil {
+		return err
+	}
+	for _, m := range handOvers(leads, l.name) {
+		if err := l.transfer(ctx, m); err != nil && !jsapi.HasCode(err, jsapi.CodeConsumerNotFound) {
+			return err
+		}
+	}
+	if s := l.api.Server(); s != nil && s.JetStreamIsLeader() {
+		if _, err := l.api.System.RequestWithContext(ctx, jsapi.RawPrefix+"META.LEADER.STEPDOWN", nil); err != nil {
+			return fmt.Errorf("transfer the meta leadership of %s: %w", l.api.Cluster, err)
+		}
+	}
+	return l.stillLeads(ctx)
+}
+
+func anyBroker(string) bool { return true }
+
+// stillLeads returns ErrStillLeads if this broker leads any stream.
+func (l *Leaderships) stillLeads(ctx context.Context) error {
+	leads, err := l.streamLeads(ctx, anyBroker)
+	if err != nil {
+		return err
+	}
+	left := 0
+	for _, one := range leads {
+		if one.leader == l.name {
+			left++
+		}
+	}
+	if left > 0 {
+		return fmt.Errorf("%w: %d streams", ErrStillLeads, left)
+	}
+	return nil
+}
+
+// EvenOut transfers the leadership of one stream to a broker that leads at least two fewer, and reports whether it did.
+func (l *Leaderships) EvenOut(ctx context.Context, fit func(broker string) bool) (moved bool, err error) {
+	leads, err := l.streamLeads(ctx, anyBroker)
+	if err != nil {
+		return false, err
+	}
+	m, uneven := balancingMove(leads, l.name, fit)
+	if !uneven {
+		return false, nil
+	}
+	return true, l.transfer(ctx, m)
+}
+
+// TakeLead makes this broker the leader of a replicated log.
+func (l *Leaderships) TakeLead(ctx context.Context, id geo.CommitLog) error {
+	return l.transfer(ctx, move{lead{group: "STREAM.LEADER.STEPDOWN." + id.Stream()}, l.name})
+}
+
+func (l *Leaderships) transfer(ctx context.Context, m move) error {
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	request := server.JSApiLeaderStepdownRequest{Placement: &server.Placement{Preferred: m.to}}
+	err := l.api.Call(ctx, m.group, request, nil)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return nil // the group has lost its leader, or has a new one that missed the request
+	}
+	if err != nil {
+		return fmt.Errorf("hand over %s to %s: %w", m.group, m.to, err)
+	}
+	return nil
+}
+
+// transferTimeout limits one leadership transfer.
+const transferTimeout = 2 * time.Second

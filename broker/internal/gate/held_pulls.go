@@ -1,0 +1,280 @@
+package gate
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"geomq/broker/datadir"
+	"geomq/broker/internal/jsapi"
+	"geomq/broker/wire"
+)
+
+// HeldPullSubject is the prefix to which pull requests are mapped. It is outside "geomq." because permissions are checked after
+// mapping.
+const HeldPullSubject = "GEOMQ.NEXT."
+
+// maxWaiting limits the held requests. Further ones wait in their paused consumers.
+const maxWaiting = 10_000
+
+// HeldPullsConfig configures a Waiting.
+type HeldPullsConfig struct {
+	// Cluster is the JetStream domain that requests may use.
+	Cluster string
+	// Groups are the consumer names whose members are held back from the start.
+	Groups []string
+	// IsGroup reports whether the consumer of such a name on a stream belongs to the group; nil: always.
+	IsGroup func(stream, name string) bool
+	Server  func() *server.Server // returns the running server
+	// Dial opens a connection as the agent.
+	Dial func(ctx context.Context, name string) (*wire.Conn, error)
+}
+
+// HeldPulls holds back the pull requests of group members.
+type HeldPulls struct {
+	cfg       HeldPullsConfig
+	conn      *nats.Conn // the agent's connection, for forwarding; set by Serve
+	isVirtual func(stream string) bool
+
+	mu       sync.Mutex      // guards the fields below
+	groups   map[string]bool // consumer names that need admission
+	admitted map[Consumer]bool
+	waiting  map[Consumer]map[*request]bool
+	count    int
+	status   *wire.Conn
+}
+
+// NewHeldPulls returns a Waiting. Call Redirect and Serve to receive requests.
+func NewHeldPulls(cfg HeldPullsConfig) *HeldPulls {
+	w := &HeldPulls{cfg: cfg, groups: map[string]bool{}, admitted: map[Consumer]bool{}, waiting: map[Consumer]map[*request]bool{}}
+	w.Add(cfg.Groups)
+	return w
+}
+
+// Add adds groups whose members must wait for admission. It reports whether they are the first, in which case the
+// caller must call Redirect.
+func (w *HeldPulls) Add(groups []string) (first bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	first = len(w.groups) == 0
+	for _, name := range groups {
+		w.groups[name] = true
+	}
+	return first
+}
+
+// Consumer identifies a consumer of a stream.
+type Consumer struct{ Stream, Name string }
+
+// request is a held pull request.
+type request struct {
+	Consumer
+	msg   *nats.Msg
+	pull  server.JSApiConsumerGetNextRequest
+	until time.Time // zero if it never expires
+	timer *time.Timer
+}
+
+// Redirect maps an account's pull requests to Subject. The server's own mappings for those requests must come after
+// these.
+func (w *HeldPulls) Redirect(app *server.Account) error {
+	for _, prefix := range []string{jsapi.Prefix, "$JS." + w.cfg.Cluster + ".API."} {
+		if err := app.AddMapping(prefix+jsapi.NextEndpoint+"*.*", HeldPullSubject+"{{wildcard(1)}}.{{wildcard(2)}}"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Used reports whether any group needs admission.
+func (w *HeldPulls) Used() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.groups) > 0
+}
+
+// Serve takes requests until the agent's connection is closed. It ignores those for virtual streams, which have their own subscriber.
+func (w *HeldPulls) Serve(conn *nats.Conn, isVirtual func(stream string) bool) error {
+	w.conn, w.isVirtual = conn, isVirtual
+	_, err := conn.Subscribe(HeldPullSubject+"*.*", w.handle)
+	return err
+}
+
+// handle holds or forwards a request.
+func (w *HeldPulls) handle(m *nats.Msg) {
+	stream, consumer, _ := strings.Cut(strings.TrimPrefix(m.Subject, HeldPullSubject), ".")
+	if w.isVirtual(stream) {
+		return
+	}
+	v := &request{Consumer: Consumer{stream, consumer}, msg: m}
+	if w.cfg.IsGroup != nil && !w.cfg.IsGroup(stream, consumer) || !w.hold(v) {
+		w.forward(v)
+	}
+}
+
+// hold holds a request, or returns false if it should be forwarded.
+func (w *HeldPulls) hold(v *request) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if m := v.msg; !w.groups[v.Name] || w.admitted[v.Consumer] || w.count >= maxWaiting || m.Reply == "" {
+		return false
+	}
+	if json.Unmarshal(v.msg.Data, &v.pull) != nil { // empty or a plain batch size; never expires
+		v.pull = server.JSApiConsumerGetNextRequest{}
+	}
+	if v.pull.NoWait && v.pull.Expires == 0 {
+		w.sendStatus(v, "404 No Messages")
+		return true
+	}
+	if v.pull.Expires > 0 {
+		v.until = time.Now().Add(v.pull.Expires)
+	}
+	if w.waiting[v.Consumer] == nil {
+		w.waiting[v.Consumer] = map[*request]bool{}
+	}
+	w.waiting[v.Consumer][v] = true
+	w.count++
+	v.timer = time.AfterFunc(v.next(), func() { w.onTimer(v) })
+	return true
+}
+
+// next returns the delay until the next heartbeat, expiry or interest check.
+func (v *request) next() time.Duration {
+	wait := time.Minute
+	if v.pull.Heartbeat > 0 {
+		wait = min(wait, v.pull.Heartbeat)
+	}
+	if !v.until.IsZero() {
+		wait = min(wait, time.Until(v.until))
+	}
+	return max(wait, time.Millisecond)
+}
+
+// onTimer expires a request or sends its heartbeat.
+func (w *HeldPulls) onTimer(v *request) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch {
+	case !w.waiting[v.Consumer][v]:
+	case !v.until.IsZero() && !time.Now().Before(v.until):
+		w.sendStatus(v, fmt.Sprintf("408 Request Timeout\r\nNats-Pending-Messages: %d\r\nNats-Pending-Bytes: %d", max(v.pull.Batch, 1), v.pull.MaxBytes))
+		w.remove(v)
+	case !w.hasInterest(v):
+		w.remove(v)
+	default:
+		if v.pull.Heartbeat > 0 {
+			w.sendStatus(v, "100 Idle Heartbeat\r\nNats-Last-Consumer: 0\r\nNats-Last-Stream: 0")
+		}
+		v.timer.Reset(v.next())
+	}
+}
+
+// remove drops a held request. The caller must hold w.mu.
+func (w *HeldPulls) remove(v *request) {
+	v.timer.Stop()
+	delete(w.waiting[v.Consumer], v)
+	w.count--
+}
+
+// hasInterest reports whether the request's reply subject has a subscriber.
+func (w *HeldPulls) hasInterest(v *request) bool {
+	app, err := w.cfg.Server().LookupAccount(datadir.AppAccount)
+	return err != nil || app.SubscriptionInterest(v.msg.Reply)
+}
+
+// sendStatus sends a status message as the server would, which requires a wire connection. Errors are ignored, because
+// members repeat lost requests.
+func (w *HeldPulls) sendStatus(v *request, status string) {
+	if statusConn := w.statusConn(); statusConn != nil {
+		_ = statusConn.Publish(v.msg.Reply, "", []byte("NATS/1.0 "+status+"\r\n\r\n"), nil)
+	}
+}
+
+// statusConn returns the connection for status messages, or nil if dialling fails. The caller must hold w.mu.
+func (w *HeldPulls) statusConn() *wire.Conn {
+	if w.status != nil && w.status.Err() == nil {
+		return w.status
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	conn, err := w.cfg.Dial(ctx, "geomq members")
+	if err != nil {
+		return nil
+	}
+	w.status = conn
+	return conn
+}
+
+// Close drops the held requests and closes the status connection.
+func (w *HeldPulls) Close() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, waiting := range w.waiting {
+		for v := range waiting {
+			w.remove(v)
+		}
+	}
+	if w.status != nil {
+		_ = w.status.Close()
+	}
+}
+
+// forward sends a request to its consumer.
+func (w *HeldPulls) forward(v *request) {
+	m := &nats.Msg{Subject: jsapi.RawPrefix + jsapi.NextEndpoint + v.Stream + "." + v.Name, Reply: v.msg.Reply, Header: v.msg.Header, Data: v.msg.Data}
+	if !v.until.IsZero() {
+		v.pull.Expires = max(time.Until(v.until), time.Millisecond)
+		if v.pull.Heartbeat*2 > v.pull.Expires {
+			v.pull.Heartbeat = 0 // the server rejects a longer heartbeat
+		}
+		m.Data, _ = json.Marshal(v.pull) // cannot fail: only numbers
+	}
+	_ = w.conn.PublishMsg(m) // on failure the client repeats the request
+}
+
+// Admit admits a consumer's members and forwards their held requests.
+func (w *HeldPulls) Admit(p Consumer) {
+	w.mu.Lock()
+	w.admitted[p] = true
+	var all []*request
+	for v := range w.waiting[p] {
+		w.remove(v)
+		all = append(all, v)
+	}
+	w.mu.Unlock()
+	for _, v := range all {
+		w.forward(v)
+	}
+}
+
+// Shut holds back a consumer's members from now on.
+func (w *HeldPulls) Shut(p Consumer) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.admitted, p)
+}
+
+// Holds reports whether a consumer's members are being held back.
+func (w *HeldPulls) Holds(p Consumer) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.groups[p.Name] && !w.admitted[p]
+}
+
+// Present counts the held requests that still have a subscriber.
+func (w *HeldPulls) Present(p Consumer) (n int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for v := range w.waiting[p] {
+		if w.hasInterest(v) {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,99 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/private"
+	"geomq/geo"
+	"geomq/geo/entry"
+)
+
+// backlog reads stored entries directly from the server's store. It is not safe for concurrent use.
+type backlog struct {
+	store      server.StreamStore
+	loader     *private.Loader // loads recent entries; may be nil
+	next       geo.Offset
+	form       form
+	batchBytes int // bytes per read
+	msg        server.StoreMsg
+	lent       segment
+	err        error // returned after the entries that were read before it
+}
+
+// read returns the next entries, or none at the log's end. They are valid until the next call.
+func (b *backlog) read() ([]entry.Entry, error) {
+	if b.err != nil {
+		return nil, b.err
+	}
+	b.lent.reset()
+	if cap(b.lent.bytes) > 2*b.batchBytes { // grown by a large entry
+		b.lent.bytes = nil
+	}
+	for b.lent.size < b.batchBytes {
+		err := b.load()
+		if errors.Is(err, server.ErrStoreEOF) {
+			break
+		}
+		if err != nil {
+			b.err = err
+			break
+		}
+		if m := private.AsMessage(&b.msg); !bytes.HasPrefix(m.SubjectBytes(), fillerSubject) {
+			b.lent.addLoaded(m)
+		}
+	}
+	b.loader.Release() // decoding may query the server
+	entries, err := b.lent.canonical(&b.form)
+	if err != nil {
+		b.err = err
+	}
+	if len(entries) > 0 {
+		return entries, nil
+	}
+	return nil, b.err
+}
+
+// useLoader switches to the loader for recently stored entries.
+func (b *backlog) useLoader() {
+	if b.loader == nil {
+		b.loader, _ = private.LoaderOf(b.store) // without it, messages are loaded individually
+	}
+}
+
+// load reads the next message, skipping holes as a consumer would.
+func (b *backlog) load() error {
+	m := private.AsMessage(&b.msg)
+	m.Buffer = b.lent.bytes[len(b.lent.bytes):]
+	if err := b.loader.Load(uint64(b.next), &b.msg); err != nil {
+		if errors.Is(err, server.ErrStoreEOF) {
+			return err
+		}
+		b.loader.Release()
+		if _, err := b.store.LoadMsg(uint64(b.next), &b.msg); err != nil {
+			if _, _, err = b.store.LoadNextMsg(">", true, uint64(b.next), &b.msg); err != nil {
+				return err
+			}
+		}
+	}
+	b.next = geo.Offset(m.Sequence) + 1
+	return nil
+}
+
+// addLoaded adds a message that the store has loaded into the segment's spare capacity, or into a new buffer if that
+// was too small.
+func (s *segment) addLoaded(m *private.Message) {
+	if free := s.bytes[len(s.bytes):cap(s.bytes)]; len(m.Buffer) <= len(free) {
+		s.bytes = s.bytes[:len(s.bytes)+len(m.Buffer)]
+	} else {
+		s.bytes = make([]byte, 0, 2*cap(s.bytes)+len(m.Buffer)) // for later messages
+	}
+	e := entry.Entry{Offset: geo.Offset(m.Sequence), Time: m.Time, Kept: m.Time, Subject: m.SubjectBytes(), Body: m.Body}
+	if len(m.Header) > 0 {
+		e.Header = m.Header
+	}
+	s.entries = append(s.entries, e)
+	s.size += len(m.Subject) + len(m.Buffer)
+}

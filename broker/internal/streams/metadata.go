@@ -1,0 +1,83 @@
+package streams
+
+import (
+	"context"
+	"errors"
+	"maps"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/geo"
+)
+
+// Keys in a stream's metadata.
+const (
+	// FormKey is the storage format of entries.
+	FormKey = "geomq.form"
+	// EpochsKey is the log's epoch table.
+	EpochsKey = "geomq.epochs"
+	// FencedKey marks a fenced origin and saves its retention limits.
+	FencedKey = "geomq.fenced"
+	// EscapedKey lists the ranges of an origin that were restored from other holders and are stored as in a replica.
+	EscapedKey = "geomq.escaped"
+	// SpreadKey is the queue assignment of a log with several queues.
+	SpreadKey = "geomq.spread"
+	// TopicsKey lists the topics of such a log, which are not the stream's subjects.
+	TopicsKey = "geomq.topics"
+	// promise bounds the log's end. See Promise.
+	promise = "geomq.promise"
+	// DoubtKey names the broker whose power failure may have lost acknowledged entries. See Doubt.
+	DoubtKey = "geomq.doubt"
+	// merged is the position of a merged view whose last entry was removed.
+	merged = "geomq.merged"
+	// GapsKey lists the ranges that an operator has accepted as missing here.
+	GapsKey = "geomq.gaps"
+	// RetiredKey is the reason why an origin is permanently closed to producers.
+	RetiredKey = "geomq.retired"
+	// MigrationKey is the state of a migration from another server's stream, and MigrationFenceKey the reason why the origin is
+	// closed until it completes.
+	MigrationKey      = "geomq.taken"
+	MigrationFenceKey = "geomq.taking"
+)
+
+// ErrMetadata means that a log's stream metadata cannot be parsed, because something other than geomq modified it. The
+// metadata must be restored.
+var ErrMetadata = errors.New("invalid stream metadata")
+
+// Metadata reads and writes a CommitLog's metadata.
+type Metadata struct {
+	id     geo.CommitLog
+	stream MetadataStream
+}
+
+// MetadataStream gives access to a log's stream. Change must be durable when it returns.
+type MetadataStream struct {
+	// Info queries the leader. Seen uses local state where possible.
+	Info, Seen func(context.Context) (*server.StreamInfo, error)
+	Change     func(context.Context, func(*server.StreamInfo) (server.StreamConfig, error)) error
+}
+
+// MetadataOf returns the Log for id.
+func MetadataOf(id geo.CommitLog, stream MetadataStream) Metadata { return Metadata{id, stream} }
+
+// WithMetadata returns a copy of cfg with one metadata value set, or removed if value is empty.
+func WithMetadata(cfg server.StreamConfig, key, value string) server.StreamConfig {
+	cfg.Metadata = maps.Clone(cfg.Metadata)
+	if cfg.Metadata == nil {
+		cfg.Metadata = map[string]string{}
+	}
+	cfg.Metadata[key] = value
+	if value == "" {
+		delete(cfg.Metadata, key)
+	}
+	return cfg
+}
+
+// WithRangesCut returns a copy of cfg in which the ranges under key are limited to r.
+func WithRangesCut(cfg server.StreamConfig, key string, r geo.Range) (server.StreamConfig, error) {
+	set, err := ParseRanges(cfg.Metadata[key])
+	if err != nil {
+		return cfg, err
+	}
+	return WithMetadata(cfg, key, FormatRanges(set.Intersect(r))), nil
+}

@@ -1,0 +1,104 @@
+package tenants
+
+import (
+	"strings"
+
+	"github.com/nats-io/nats.go"
+
+	"geomq/broker/internal/jsapi"
+	"geomq/geo/group"
+	"geomq/geo/schedule"
+	"geomq/internal/jserr"
+)
+
+// A team's pull requests and acks for logs arrive through imports of the logs' account, where the agent relays them.
+// Deliveries go directly to the team, below its inbox prefix. Whatever reply subject a team names, messages are
+// therefore published only into its own account.
+
+// fetches is the subject of filtered fetch requests.
+var fetches = group.FetchSubject("*")
+
+// Reads reports whether the subscriber of inbox may read a log's stream. The inbox prefix identifies the team.
+func (t *Teams) Reads(inbox, stream string) bool {
+	of, is := strings.CutPrefix(inbox, inboxes)
+	name, _, _ := strings.Cut(of, ".")
+	team, _ := t.of(name)
+	return !is || team.reads(stream)
+}
+
+// localSubjects returns the subjects of a log's pull requests and acks. If any broker's agent relayed them, a request
+// could reach the consumer before the interest in its inbox and be dropped. They are therefore mapped below Teams.here,
+// to which only the client's own broker subscribes, which preserves their order.
+func localSubjects(stream string) []string {
+	return []string{nexts + stream + ".*", acks + stream + ".>"}
+}
+
+// relayed returns a team's subjects for a log, both as published and as mapped.
+func (t *Teams) relayed(stream string) []string {
+	all := []string{flowControl + stream + ".>"}
+	if strings.Contains(stream, "@") { // a virtual stream has no direct gets
+		all = append(all, directGets+stream, directGets+stream+".>")
+	}
+	for _, subject := range localSubjects(stream) {
+		all = append(all, subject, t.here+subject)
+	}
+	return all
+}
+
+const (
+	nexts       = jsapi.Prefix + jsapi.NextEndpoint
+	directGets  = jsapi.Prefix + "DIRECT.GET."
+	acks        = "$JS.ACK."
+	flowControl = "$JS.FC."
+)
+
+// relay forwards a team's message to a log if the team has the right.
+func (t *Teams) relay(m *nats.Msg) {
+	name, subject, _ := strings.Cut(strings.TrimPrefix(m.Subject, outboxes), ".")
+	team, known := t.of(name)
+	if !known {
+		return
+	}
+	subject = strings.TrimPrefix(subject, t.here)
+	out := &nats.Msg{Subject: subject, Data: m.Data, Header: m.Header}
+	if m.Reply != "" {
+		out.Reply = team.inbox() + m.Reply
+	}
+	if subject == jserr.RightsSubject {
+		_ = t.conn.Publish(out.Reply, []byte(t.whyDenied(team, string(m.Data)))) // the client may be gone
+		return
+	}
+	if consumer, found := strings.CutPrefix(subject, nexts); found {
+		stream, consumer, _ := strings.Cut(consumer, ".")
+		out.Subject = nexts + stream + "." + team.StoredConsumer(consumer)
+	} else if !strings.HasPrefix(subject, directGets) && !strings.HasPrefix(subject, group.FetchSubject("")) {
+		tokens := strings.SplitN(subject, ".", 5) // $JS, ACK or FC, the stream, the consumer
+		if _, visible := team.VisibleConsumer(tokens[3]); !visible {
+			return // not this team's consumer
+		}
+	}
+	_ = t.conn.PublishMsg(out) // on failure the client repeats the request
+}
+
+// whyDenied returns why the team may not publish to a log's subject. It returns "" if the team may, or if no log has the subject.
+func (t *Teams) whyDenied(team rights, subject string) string {
+	subject = strings.TrimPrefix(subject, schedule.Before)
+	switch {
+	case team.writes(subject) || !t.own.InLog(subject):
+		return ""
+	case team.readOnly():
+		return "this user may only read logs (rights: read in the users file)"
+	}
+	return "team " + team.Name + " may not publish to " + subject + "; add the topic to the team's publish list in the users file"
+}
+
+// ReaderPrefixes returns a subject prefix for each team that may read a stream. A message that is published below such a
+// prefix in the logs' account is delivered to the team's subscribers without the prefix.
+func (t *Teams) ReaderPrefixes(stream string) (prefixes []string) {
+	for _, team := range *t.known.Load() {
+		if team.reads(stream) {
+			prefixes = append(prefixes, team.inbox())
+		}
+	}
+	return prefixes
+}

@@ -1,0 +1,114 @@
+package virtual
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"geomq/broker/internal/jsapi"
+	"geomq/broker/wire"
+	"geomq/geo"
+	"geomq/geo/group"
+)
+
+// Limits beyond which clients are refused.
+const (
+	maxGroups     = 1000   // in a deployment; operators can create more
+	maxEphemerals = 1000   // per broker
+	maxWaiting    = 10_000 // pull requests per broker
+)
+
+// Stream describes a virtual stream.
+type Stream struct {
+	Name   string
+	Log    geo.LogName
+	Topics geo.Topics
+	// Partial is set for an alias that has only some of the log's topics.
+	Partial bool
+	// The log's retention limits and deduplication window. Zero means no limit.
+	MaxAge, Duplicates time.Duration
+	MaxBytes, MaxMsgs  int64
+}
+
+// namespace returns the name under which the stream's consumers are registered. An alias for a whole log shares the log's consumers.
+func (s *Stream) namespace() string {
+	if s.Partial {
+		return s.Name
+	}
+	return string(s.Log)
+}
+
+// Progress is a group's position on one part.
+type Progress struct {
+	Log  geo.CommitLog
+	Done group.Position
+	// Left is the backlog that the region working on the part reported last.
+	Left uint64
+}
+
+// Catalog provides the logs and consumer groups of a node. Its methods must be safe for concurrent use.
+type Catalog interface {
+	// Streams returns all virtual streams.
+	Streams() []Stream
+	// Parts returns the CommitLogs of a log, this region's first. It returns none while the node is starting.
+	Parts(geo.LogName) []geo.CommitLog
+	// Silent returns the regions that are unreachable.
+	Silent() []geo.Region
+	// Leader returns the name of the broker that changes groups and serves their push subscribers in this region, or "".
+	Leader() string
+
+	// Groups returns all groups, including deleted ones.
+	Groups() []*group.Definition
+	// Group returns a group, or nil if it does not exist.
+	Group(name string) *group.Definition
+	// Clients returns the consumer configurations under which applications may be subscribed to a group.
+	Clients(*group.Definition) []*group.Client
+	// Progress returns a group's position on the parts of a log, and on those dead-letter logs that hold retries for it.
+	Progress(*group.Definition, geo.LogName) []Progress
+	// Idle reports whether all regions are reachable and none has members of the group.
+	Idle(*group.Definition) bool
+	// PutGroup creates or updates a group. A new group starts after the offsets in floors. It returns
+	// group.ErrChanged if the group's definition is no longer old, which is nil for a new group.
+	PutGroup(ctx context.Context, old, g *group.Definition, floors map[geo.CommitLog]geo.Offset) error
+	// DeleteGroup deletes a group in all regions.
+	DeleteGroup(ctx context.Context, name string) error
+}
+
+// Sender delivers messages to clients as JetStream does.
+type Sender interface {
+	// Hears reports whether any subscription matches the subject.
+	Hears(subject string) bool
+	// Bound reports whether there is a subscription to exactly this subject, in this queue group if one is given.
+	Bound(subject, queue string) bool
+	// Send delivers a message to the subscribers of inbox. Messages arrive in the order of the calls.
+	Send(inbox, subject, reply string, header, body []byte)
+}
+
+// Broker is the embedded server as this package uses it.
+type Broker interface {
+	// Dial opens a connection as the agent.
+	Dial(ctx context.Context, name string) (*wire.Conn, error)
+	// Sender returns the current Sender, which changes when the stream that it is attached to is removed.
+	Sender() (Sender, error)
+	// Intercept routes the requests for a stream name to the Server, and returns the prefixes under which its pull requests arrive.
+	Intercept(name string) (pullPrefixes []string, err error)
+	// Holds reports whether pull requests for a consumer are held back because another region works on its stream.
+	Holds(stream, consumer string) bool
+	// Withheld returns the reason why clients may not read a stream at this broker, or "".
+	Withheld(stream string) string
+	// Teams returns a Caller for each team.
+	Teams() []Caller
+	// Expose sets the virtual streams that each team can consume, by team name.
+	Expose(map[string][]string) error
+}
+
+// Config configures a Server. All fields are required.
+type Config struct {
+	// Name is the broker's name in its cluster.
+	Name       string
+	MaxPayload int64
+	API        *jsapi.Client
+	Broker     Broker
+	Catalog    Catalog
+	Log        *slog.Logger
+}

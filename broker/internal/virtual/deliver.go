@@ -1,0 +1,200 @@
+package virtual
+
+import (
+	"bytes"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/internal/jsapi"
+	"geomq/broker/wire"
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/geo/group"
+)
+
+// message is a message from a source, in the form in which it was published.
+type message struct {
+	jsapi.Delivery
+	subject, reply, header, body []byte
+	received                     time.Time // set by clone
+}
+
+func (m *message) clone() *message {
+	return &message{m.Delivery, bytes.Clone(m.subject), bytes.Clone(m.reply), bytes.Clone(m.header), bytes.Clone(m.body), time.Now()}
+}
+
+// convert undoes what replication and retries have changed in a message. The result points into m.
+func (s *session) convert(src *source, m *wire.Msg, d jsapi.Delivery) message {
+	msg := message{Delivery: d, subject: m.Subject, reply: m.Reply}
+	msg.header, msg.body = published(geo.Offset(d.Stream), m.Header, m.Body)
+	if src.part.Log != s.stream.Log { // a retried dead letter
+		if subject := entry.Value(msg.header, group.SubjectHeader); server.IsValidPublishSubject(string(subject)) {
+			msg.subject = subject
+		}
+	}
+	if s.cfg.HeadersOnly {
+		lines := []byte(entry.HeaderStart)
+		if len(msg.header) > 0 {
+			lines = bytes.Clone(bytes.TrimSuffix(msg.header, []byte("\r\n")))
+		}
+		msg.header, msg.body = fmt.Appendf(lines, "%s: %d\r\n\r\n", server.JSMsgSize, len(msg.body)), nil
+	}
+	return msg
+}
+
+// flush delivers buffered messages while clients are waiting.
+func (s *session) flush() {
+	for s.buffered > 0 && len(s.waiting) > 0 {
+		src := s.oldest()
+		if src == nil {
+			return
+		}
+		s.buffered--
+		if !s.deliver(src, src.queue[0]) {
+			s.buffered++
+			return
+		}
+		src.queue[0], src.queue = nil, src.queue[1:]
+	}
+}
+
+// oldest returns the source with the oldest buffered message. When merging, it returns nil while another source may
+// be about to provide an older one.
+func (s *session) oldest() (oldest *source) {
+	for _, src := range s.sources {
+		switch {
+		case len(src.queue) == 0 && s.merges() && (src.ready || src.pull.active()):
+			return nil
+		case len(src.queue) > 0 && (oldest == nil || src.queue[0].Time < oldest.queue[0].Time):
+			oldest = src
+		}
+	}
+	return oldest
+}
+
+// deliver sends a message to the next waiting client, and reports whether one has taken it.
+func (s *session) deliver(src *source, m *message) bool {
+	for len(s.waiting) > 0 {
+		r := s.waiting[0]
+		if !s.courier.Hears(r.inbox) {
+			s.finish(r, "")
+			continue
+		}
+		reply, stream, consumer := s.replySubject(src, m)
+		size := len(m.subject) + len(reply) + len(m.header) + len(m.body)
+		if r.limitsBytes() && size > r.bytes {
+			s.finish(r, statusTooLarge)
+			continue
+		}
+		s.courier.Send(r.inbox, string(m.subject), reply, m.header, m.body)
+		s.delivered++
+		if s.merges() {
+			s.ephemeral.cursor.advance(src.part, geo.Offset(m.Stream))
+		} else if s.group != nil && s.cfg.AckPolicy == server.AckNone {
+			_ = s.conn.Publish(string(m.reply), "", nil, nil) // a group always needs acknowledgements; without this one it redelivers
+		}
+		s.last = sequences{consumer, stream}
+		s.charge(r, size)
+		return true
+	}
+	return false
+}
+
+// replySubject returns the reply subject of a delivery, and the stream and consumer sequences in it.
+//
+// If the consumer acknowledges messages, it is the backing consumer's with the backlog of all parts. Otherwise it names
+// the virtual stream, and has sequences by which clients can detect a gap and resume.
+func (s *session) replySubject(src *source, m *message) (reply string, stream, consumer uint64) {
+	pending := uint64(s.buffered)
+	for _, other := range s.sources {
+		if pending += other.pending; other.ready && other.pending == 0 && other != src {
+			pending++
+		}
+	}
+	b := s.scratch[:0]
+	if s.merges() {
+		stream, consumer = s.ephemeral.cursor.sequenceOf(src.part, geo.Offset(m.Stream)), s.delivered+1
+		b = append(append(append(append(b, "$JS.ACK."...), s.stream.Name...), '.'), s.name...)
+		for _, n := range [...]uint64{1, stream, consumer, uint64(m.Time)} {
+			b = strconv.AppendUint(append(b, '.'), n, 10)
+		}
+	} else {
+		stream, consumer = m.Stream, m.Consumer
+		b = append(b, m.reply[:bytes.LastIndexByte(m.reply, '.')]...)
+	}
+	s.scratch = strconv.AppendUint(append(b, '.'), pending, 10)
+	return string(s.scratch), stream, consumer
+}
+
+// charge accounts for a delivery to r, the first waiting request, and moves on to the next request.
+func (s *session) charge(r *request, size int) {
+	switch {
+	case r.push != nil && r.push.FlowControl:
+		r.unconfirmed += max(size, flowMinSize)
+		s.requestConfirmation(r)
+	case r.push == nil:
+		r.messages--
+		r.bytes = max(r.bytes-size, 0)
+	}
+	switch {
+	case r.messages == 0 && r.bytes > 0:
+		s.finish(r, statusBatchCompleted)
+	case r.messages == 0 || r.limitsBytes() && r.bytes == 0:
+		s.finish(r, "")
+	case len(s.waiting) > 1:
+		s.waiting = append(s.waiting[1:], r)
+	}
+}
+
+// requestConfirmation sends a flow control request if one is due.
+func (s *session) requestConfirmation(r *request) {
+	if r.unconfirmed < flowWindow || r.flowSubject != "" {
+		return
+	}
+	prefix := "$JS.FC." + s.stream.Name + "." + s.name + "."
+	if s.flow == nil {
+		s.flow, _ = s.conn.Subscribe(prefix+"*", s.confirm) // fails only if the session is about to be closed
+	}
+	r.flowSubject, r.flowBytes = prefix+rand.Text()[:8], r.unconfirmed
+	s.courier.Send(r.inbox, "", r.flowSubject, statusHeader("100 FlowControl Request"), nil)
+}
+
+// confirm handles a client's reply to a flow control request.
+func (s *session) confirm(m *wire.Msg) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if i := slices.IndexFunc(s.waiting, func(r *request) bool { return r.flowSubject == string(m.Subject) }); i >= 0 {
+		r := s.waiting[i]
+		r.unconfirmed, r.flowSubject = r.unconfirmed-r.flowBytes, ""
+		s.requestConfirmation(r)
+		s.advance()
+	}
+}
+
+// surplusTimeout is how long a message that needs an acknowledgement is kept after its client has left.
+const surplusTimeout = 500 * time.Millisecond
+
+// returnSurplus gives the messages buffered before a deadline back to their consumers. An ephemeral consumer
+// has no other session that could deliver them, so it keeps them.
+func (s *session) returnSurplus(src *source, deadline time.Time) {
+	if s.ephemeral != nil || len(src.queue) == 0 || src.queue[0].received.After(deadline) {
+		return
+	}
+	surplus, g, conn := src.queue, s.group, s.srv.cfg.API.Conn
+	src.queue, s.buffered = nil, s.buffered-len(surplus)
+	go func() {
+		counted := g != nil && g.MaxDeliver > 0
+		for _, m := range surplus {
+			if counted { // the delivery must not count against MaxDeliver
+				_, err := conn.Request(group.BrokenOff(src.part.Stream(), g.Name), fmt.Append(nil, m.Stream), replyTimeout)
+				counted = err == nil
+			}
+			_ = conn.Publish(string(m.reply), server.AckNak) // otherwise the ack wait ends
+		}
+	}()
+}

@@ -1,0 +1,275 @@
+package virtual
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/internal/jsapi"
+	"geomq/geo"
+)
+
+// Metadata of the consumers that back an ephemeral consumer: the id of its broker, and the namespace of its stream.
+const metaOwner, metaStream = "geomq.owner", "geomq.stream"
+
+// backingThreshold is the inactive threshold of those consumers. It removes them if their broker fails.
+const backingThreshold = time.Minute
+
+// ephemerals creates and deletes ephemeral consumers.
+type ephemerals struct{ *Server }
+
+// ephemeral describes an ephemeral consumer. Its fields do not change after creation.
+type ephemeral struct {
+	cfg     server.ConsumerConfig
+	topics  geo.Topics
+	created time.Time
+	// cursor is nil if the consumer acknowledges messages.
+	cursor *cursor
+}
+
+// putEphemeral creates an ephemeral consumer, or returns the existing one if it has the requested configuration.
+func (s ephemerals) putEphemeral(ctx context.Context, r *apiRequest, existing *session, request *server.CreateConsumerRequest) (*session, error) {
+	e := &ephemeral{cfg: request.Config, created: time.Now().UTC()}
+	var err error
+	if e.topics, err = normalize(&r.Stream, &e.cfg); err != nil {
+		return nil, err
+	}
+	switch {
+	case existing != nil && sameConfig(&existing.ephemeral.cfg, &e.cfg):
+		return existing, nil
+	case existing != nil && request.Action == server.ActionCreate:
+		return nil, server.NewJSConsumerAlreadyExistsError()
+	case existing != nil:
+		return nil, refused("the ephemeral consumer %s of %s cannot be updated; delete it first, or use a durable consumer", r.Consumer, r.Stream.Name)
+	case s.cfg.Catalog.Group(e.cfg.Name) != nil:
+		return nil, refused("%s is the name of a consumer group; use another name", r.Consumer)
+	}
+	parts, err := s.readableParts(&r.Stream)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.reserveEphemeral(); err != nil {
+		return nil, err
+	}
+	defer s.releaseEphemeral()
+	if e.cfg.AckPolicy == server.AckNone {
+		e.cursor = &cursor{
+			name: e.cfg.Name, connection: fmt.Sprint(r.Caller.Broker, r.Caller.Connection, s.cfg.API.Server().ID()), scope: fmt.Sprint(r.Stream.Log, e.topics),
+		}
+	}
+	start, err := s.startOfEphemeral(ctx, &r.Stream, parts, e)
+	if err != nil {
+		return nil, err
+	}
+	return s.openEphemeral(ctx, &r.Stream, parts, e, start)
+}
+
+// reserveEphemeral counts a consumer against the limit while it is being created.
+func (s ephemerals) reserveEphemeral() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.numEphemerals >= maxEphemerals {
+		limit := refused("broker %s has %d ephemeral consumers on logs, its limit; delete some, or use durable consumers", s.cfg.Name, maxEphemerals)
+		limit.ErrCode = uint16(server.JSMaximumConsumersLimitErr)
+		return limit
+	}
+	s.numEphemerals++
+	return nil
+}
+
+func (s ephemerals) releaseEphemeral() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.numEphemerals--
+}
+
+func (s ephemerals) countEphemerals(stream *Stream) (n int) {
+	for _, one := range s.allSessions() {
+		if one.ephemeral != nil && one.stream.namespace() == stream.namespace() {
+			n++
+		}
+	}
+	return n
+}
+
+func (s ephemerals) startOfEphemeral(ctx context.Context, stream *Stream, parts []geo.CommitLog, e *ephemeral) (position, error) {
+	if e.cursor == nil || e.cfg.OptStartSeq <= 1 || len(parts) == 1 {
+		return s.start(ctx, stream, parts, &e.cfg, e.topics)
+	}
+	if p := s.cursors.resume(e.cursor, e.cfg.OptStartSeq-1); p != nil {
+		return p, nil
+	}
+	return s.conservativeStart(ctx, parts, e.cfg.OptStartSeq-1)
+}
+
+// openEphemeral creates the backing consumers and the session.
+func (s ephemerals) openEphemeral(ctx context.Context, stream *Stream, parts []geo.CommitLog, e *ephemeral, start position) (*session, error) {
+	infos := make([]*server.ConsumerInfo, len(parts))
+	err := errors.Join(parallel(len(parts), func(i int) (err error) {
+		infos[i], err = s.createBacking(ctx, stream, parts[i], e, start[parts[i]])
+		return err
+	})...)
+	var sources []*source
+	for i, info := range infos {
+		if info != nil {
+			sources = append(sources, newSource(parts[i], info))
+		}
+	}
+	if e.cursor != nil {
+		e.cursor.position, e.cursor.sequence = start, start.sequence()
+		for i, info := range infos {
+			if info != nil && geo.Offset(info.Delivered.Stream) > start[parts[i]] { // older messages have expired
+				e.cursor.advance(parts[i], geo.Offset(info.Delivered.Stream))
+			}
+		}
+	}
+	var one *session
+	if err == nil {
+		one, err = s.openSession(*stream, e.cfg.Name, e)
+	}
+	if err != nil {
+		s.deleteBacking(context.WithoutCancel(ctx), e.cfg.Name, sources)
+		return nil, err
+	}
+	if e.cursor != nil {
+		s.cursors.add(e.cursor)
+	}
+	one.addSources(sources)
+	return one, nil
+}
+
+func newSource(part geo.CommitLog, info *server.ConsumerInfo) *source {
+	src := &source{part: part, pending: info.NumPending, ready: info.NumPending > 0}
+	if info.Config.DeliverPolicy == server.DeliverLastPerSubject {
+		src.snapshot = info.NumPending
+	}
+	return src
+}
+
+// createBacking creates the consumer on one part. It returns nil if this region has no replica of the part yet.
+func (s ephemerals) createBacking(ctx context.Context, stream *Stream, part geo.CommitLog, e *ephemeral, floor geo.Offset) (*server.ConsumerInfo, error) {
+	cfg := server.ConsumerConfig{
+		Name: e.cfg.Name, FilterSubjects: e.topics.Strings(), AckPolicy: e.cfg.AckPolicy,
+		InactiveThreshold: backingThreshold, MemoryStorage: true, Replicas: 1,
+		Metadata: map[string]string{metaOwner: s.id, metaStream: stream.namespace()},
+	}
+	if e.cfg.AckPolicy != server.AckNone {
+		cfg.AckWait, cfg.BackOff, cfg.MaxDeliver, cfg.MaxAckPending = e.cfg.AckWait, e.cfg.BackOff, e.cfg.MaxDeliver, e.cfg.MaxAckPending
+	}
+	if floor > 0 {
+		cfg.DeliverPolicy, cfg.OptStartSeq = server.DeliverByStartSequence, uint64(floor)+1
+	} else if e.cfg.DeliverPolicy == server.DeliverLastPerSubject {
+		cfg.DeliverPolicy = server.DeliverLastPerSubject
+	}
+	// The time makes the configuration unique, so that JetStream does not return an orphan, which has another position.
+	cfg.Description = fmt.Sprintf("part of a consumer of %s, created %s", stream.Name, e.created.Format(time.RFC3339Nano))
+	request := server.CreateConsumerRequest{Stream: part.Stream(), Config: cfg, Action: server.ActionCreate}
+	var response server.JSApiConsumerCreateResponse
+	err := s.cfg.API.Call(ctx, "CONSUMER.CREATE."+part.Stream()+"."+cfg.Name, request, &response)
+	if jsapi.HasCode(err, uint16(server.JSConsumerAlreadyExists)) && s.deleteOrphan(ctx, part, cfg.Name, stream) {
+		response = server.JSApiConsumerCreateResponse{}
+		err = s.cfg.API.Call(ctx, "CONSUMER.CREATE."+part.Stream()+"."+cfg.Name, request, &response)
+	}
+	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
+		return nil, nil
+	}
+	return response.ConsumerInfo, err
+}
+
+// deleteOrphan deletes a backing consumer that an earlier consumer of the same name has left behind.
+func (s ephemerals) deleteOrphan(ctx context.Context, part geo.CommitLog, name string, stream *Stream) bool {
+	info, err := s.backingInfo(ctx, part.Stream(), name)
+	return err == nil && info.Config.Metadata[metaStream] == stream.namespace() && s.cfg.API.Call(ctx, "CONSUMER.DELETE."+part.Stream()+"."+name, nil, nil) == nil
+}
+
+func (s ephemerals) deleteBacking(ctx context.Context, name string, sources []*source) {
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	parallel(len(sources), func(i int) error { // on failure, backingThreshold removes the consumer
+		return s.cfg.API.Call(ctx, "CONSUMER.DELETE."+sources[i].part.Stream()+"."+name, nil, nil)
+	})
+}
+
+// ephemeralInfo returns the info of an ephemeral consumer. If a backing consumer is gone, so is the consumer.
+func (s ephemerals) ephemeralInfo(ctx context.Context, one *session) (*server.ConsumerInfo, error) {
+	e, parts := one.ephemeral, one.parts()
+	infos := make([]*server.ConsumerInfo, len(parts))
+	err := errors.Join(parallel(len(parts), func(i int) (err error) {
+		infos[i], err = s.backingInfo(ctx, parts[i].Stream(), one.name)
+		return err
+	})...)
+	if isAbsent(err) {
+		one.mu.Lock()
+		defer one.mu.Unlock()
+		one.abort()
+		return nil, server.NewJSConsumerNotFoundError()
+	}
+	if err != nil {
+		return nil, err
+	}
+	total := &server.ConsumerInfo{Config: &e.cfg, Created: e.created, NumWaiting: one.numWaiting()}
+	for _, info := range infos {
+		addCounts(total, info)
+	}
+	one.mu.Lock()
+	defer one.mu.Unlock()
+	total.PushBound = e.cfg.DeliverSubject != "" && one.courier.Bound(e.cfg.DeliverSubject, e.cfg.DeliverGroup)
+	if e.cursor != nil { // the backing consumers count messages that the session has read ahead
+		total.NumPending += total.Delivered.Consumer - min(one.delivered, total.Delivered.Consumer)
+		total.Delivered.Consumer, total.Delivered.Stream = one.delivered, e.cursor.current()
+		total.AckFloor = total.Delivered
+	}
+	return total, nil
+}
+
+// refreshEphemeral checks that the backing consumers still exist, and creates them on parts that are new.
+func (s ephemerals) refreshEphemeral(ctx context.Context, one *session, suspect bool) {
+	if suspect {
+		short, cancel := context.WithTimeout(ctx, partTimeout)
+		_, err := s.ephemeralInfo(short, one)
+		cancel()
+		one.noteHealth(err)
+	}
+	for _, part := range one.missingParts() {
+		if info, _ := s.createBacking(ctx, &one.stream, part, one.ephemeral, one.ephemeral.floor(part)); info != nil {
+			one.addSources([]*source{newSource(part, info)})
+		}
+	}
+}
+
+// floor returns the offset after which the consumer reads a part that has appeared since it was created.
+func (e *ephemeral) floor(part geo.CommitLog) geo.Offset {
+	if e.cursor == nil {
+		return 0
+	}
+	e.cursor.mu.Lock()
+	defer e.cursor.mu.Unlock()
+	return e.cursor.position[part]
+}
+
+// unavailableTimeout is how long a backing consumer may be unavailable. It has one copy, so its broker may be gone for good.
+const unavailableTimeout = 5 * time.Second
+
+// noteHealth takes the result of a check of an ephemeral consumer, and deletes it if it has been failing for too long.
+func (s *session) noteHealth(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.suspect = s.suspect || err != nil; err == nil {
+		s.failingSince = time.Time{}
+	} else if s.failingSince.IsZero() {
+		s.failingSince = s.refreshAt
+	} else if time.Since(s.failingSince) > unavailableTimeout {
+		s.abort()
+	}
+}
+
+// cleanUp deletes the backing consumers of a closed session, unless the name is in use again.
+func (s ephemerals) cleanUp(one *session) {
+	defer s.locks.Lock(one.name)()
+	if next := s.session(&one.stream, one.name); (next == nil || next.ephemeral == nil) && s.cfg.Catalog.Group(one.name) == nil {
+		s.deleteBacking(context.Background(), one.name, one.close(""))
+	}
+}

@@ -1,0 +1,237 @@
+package virtual
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/internal/jsapi"
+	"geomq/broker/wire"
+	"geomq/geo"
+	"geomq/geo/group"
+)
+
+const (
+	// lingerTimeout is how long the session of a durable consumer stays without clients.
+	// announceInterval is how often it reports that it has clients which do not wait.
+	lingerTimeout, announceInterval = time.Second, 4 * time.Second
+	// newPartInterval is how often an ephemeral consumer looks for a replica that did not exist yet.
+	newPartInterval = 2 * time.Second
+)
+
+// tick follows changes of clients, groups and parts, and closes a session that is no longer used.
+func (s *session) tick() {
+	courier, err := s.srv.cfg.Broker.Sender()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return
+	}
+	if err == nil {
+		s.courier = courier
+	}
+	now := time.Now()
+	s.dropAbandoned()
+	for _, src := range s.sources {
+		s.returnSurplus(src, now.Add(-surplusTimeout))
+	}
+	if s.ephemeral != nil {
+		s.tickEphemeral(now)
+	} else {
+		s.tickDurable(now)
+	}
+	s.advance()
+}
+
+func (s *session) tickDurable(now time.Time) {
+	if len(s.waiting) == 0 && now.Sub(s.lastActive) > lingerTimeout+pullExpiry+replyTimeout {
+		s.closeLocked("")
+		return
+	}
+	if s.group != nil {
+		g := s.srv.groups.groupOf(&s.stream, s.name)
+		if g == nil {
+			s.closeLocked(statusConsumerDeleted)
+			return
+		}
+		s.setGroup(g)
+	}
+	if !s.resolved || s.suspect && s.group == nil || s.mayHaveChanged() && now.Sub(s.refreshAt) > lingerTimeout {
+		s.refresh(now)
+	}
+}
+
+// mayHaveChanged reports whether the consumer could have been replaced without any failure of a source.
+func (s *session) mayHaveChanged() bool {
+	return s.forward != nil || s.group == nil && s.srv.cfg.Catalog.Group(s.name) != nil
+}
+
+func (s *session) tickEphemeral(now time.Time) {
+	cfg := &s.ephemeral.cfg
+	if !s.resolved {
+		return
+	}
+	if cfg.DeliverSubject != "" && s.courier.Bound(cfg.DeliverSubject, cfg.DeliverGroup) {
+		s.pushLocked(cfg, nil)
+	} else if cfg.DeliverSubject != "" && now.Sub(s.ephemeral.created) < tickInterval {
+		time.AfterFunc(10*time.Millisecond, s.tick) // many clients subscribe right after they have created the consumer
+	}
+	threshold := cfg.InactiveThreshold
+	if !s.merges() && s.delivered > 0 && cfg.DeliverSubject == "" {
+		threshold = max(threshold, cfg.AckWait) // the client may be processing messages
+	}
+	if len(s.waiting) == 0 && now.Sub(s.lastActive) > threshold {
+		s.abort()
+		return
+	}
+	for _, src := range s.sources {
+		switch { // keep the backing consumer active
+		case now.Sub(src.usedAt) <= maxWatch+replyTimeout:
+		case src.inSnapshot():
+			s.sendPull(src, 1, 0, now)
+		default:
+			s.sendCheck(src, now)
+		}
+	}
+	if s.suspect || now.Sub(s.refreshAt) > newPartInterval && len(s.missingPartsLocked()) > 0 {
+		s.refresh(now)
+	}
+}
+
+// abort deletes an ephemeral consumer. An ordered consumer is then recreated by its client.
+func (s *session) abort() {
+	if !s.closed {
+		s.closeLocked(statusConsumerDeleted)
+		go s.srv.ephemerals.cleanUp(s)
+	}
+}
+
+// refresh starts a lookup of the consumer in the background, unless one is running.
+func (s *session) refresh(now time.Time) {
+	if s.refreshing || s.ephemeral != nil && !s.resolved {
+		return
+	}
+	suspect := s.suspect
+	s.refreshing, s.suspect, s.refreshAt = true, false, now
+	go func() {
+		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+		defer cancel()
+		if s.ephemeral != nil {
+			s.srv.ephemerals.refreshEphemeral(ctx, s, suspect)
+		} else {
+			s.srv.consumers.refreshDurable(ctx, s)
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.refreshing = false
+	}()
+}
+
+// canRelay reports whether a session can serve a native consumer. Its clients then keep receiving when it becomes a group.
+func canRelay(cfg *server.ConsumerConfig) bool {
+	return cfg.DeliverSubject == "" && cfg.AckPolicy == server.AckExplicit && cfg.PriorityPolicy == server.PriorityNone && cfg.MaxDeliver <= 0 &&
+		cfg.MaxRequestBatch == 0 && cfg.MaxRequestExpires == 0 && cfg.MaxRequestMaxBytes == 0
+}
+
+func (s *session) forwardTo(subject string) func(*request) {
+	return func(r *request) { _ = s.conn.Publish(subject, r.inbox, nil, r.body) } // the client retries
+}
+
+// setGroup updates the session to a group's definition and parts.
+func (s *session) setGroup(g *group.Definition) {
+	if g != s.group {
+		s.group, s.cfg = g, configOf(&s.stream, g)
+	}
+	for _, r := range slices.Clone(s.waiting) {
+		if r.push != nil && (!s.srv.groups.isLeader() || !slices.Contains(s.srv.cfg.Catalog.Clients(g), r.client) || !s.srv.mayPull(r.inbox, g, s.stream.Log)) {
+			s.finish(r, "") // groupMonitor adds it again if it is still valid
+		}
+	}
+	var parts []geo.CommitLog
+	for _, p := range s.srv.cfg.Catalog.Progress(g, s.stream.Log) {
+		parts = append(parts, p.Log)
+	}
+	s.setParts(parts, g.Name)
+	if len(s.waiting) == 0 && s.lastActive.After(s.announced) || s.announced.IsZero() {
+		s.announce(time.Now())
+	}
+}
+
+// announce reports a client to the group. One that waits is also noticed by its probes.
+func (s *session) announce(now time.Time) {
+	if now.Sub(s.announced) < announceInterval {
+		return
+	}
+	s.announced = now
+	for _, src := range s.sources {
+		_ = s.conn.Publish(group.Joined(src.stream, src.consumer), "", nil, nil) // the next request repeats it
+	}
+}
+
+// setParts opens and closes sources so that the session reads these parts.
+func (s *session) setParts(parts []geo.CommitLog, consumer string) {
+	s.sources = slices.DeleteFunc(s.sources, func(src *source) bool {
+		obsolete := !slices.Contains(parts, src.part) && !src.pull.active() && len(src.queue) == 0
+		if obsolete {
+			s.closeSource(src)
+		}
+		return obsolete
+	})
+	for _, part := range parts {
+		if !s.reads(part) {
+			s.openSource(&source{part: part}, consumer)
+		}
+	}
+}
+
+func (s *session) reads(part geo.CommitLog) bool {
+	return slices.ContainsFunc(s.sources, func(src *source) bool { return src.part == part })
+}
+
+// addSources adds the backing consumers of an ephemeral consumer.
+func (s *session) addSources(sources []*source) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return
+	}
+	for _, src := range sources {
+		s.openSource(src, s.name)
+	}
+	s.cfg, s.resolved, s.refreshAt = s.ephemeral.cfg, true, time.Now()
+	s.advance()
+}
+
+func (s *session) openSource(src *source, consumer string) {
+	src.stream, src.consumer, src.inbox, src.usedAt = src.part.Stream(), consumer, jsapi.NewInbox()+".", time.Now()
+	var err error
+	if src.unsubscribe, err = s.srv.subscribe(s.conn, src.inbox+"*", func(m *wire.Msg) { s.receive(src, m) }); err == nil {
+		s.sources = append(s.sources, src)
+	}
+}
+
+func (s *session) closeSource(src *source) {
+	src.unsubscribe()
+	s.returnSurplus(src, time.Now())
+}
+
+func (s *session) parts() (parts []geo.CommitLog) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, src := range s.sources {
+		parts = append(parts, src.part)
+	}
+	return parts
+}
+
+func (s *session) missingParts() []geo.CommitLog {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.missingPartsLocked()
+}
+
+func (s *session) missingPartsLocked() []geo.CommitLog {
+	return slices.DeleteFunc(s.srv.cfg.Catalog.Parts(s.stream.Log), s.reads)
+}

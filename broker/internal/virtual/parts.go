@@ -1,0 +1,113 @@
+package virtual
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/datadir"
+	"geomq/broker/internal/jsapi"
+	"geomq/broker/private"
+	"geomq/geo"
+	"geomq/geo/entry"
+)
+
+// partReader queries the parts of virtual streams.
+type partReader struct{ cfg Config }
+
+// partTimeout bounds a query to one part, so that a part on a failed broker does not fail the whole request.
+const partTimeout = 2 * time.Second
+
+// parallel calls f for each index below n concurrently, and returns the errors by index.
+func parallel(n int, f func(i int) error) []error {
+	errs := make([]error, n)
+	var wg sync.WaitGroup
+	for i := range n {
+		wg.Go(func() { errs[i] = f(i) })
+	}
+	wg.Wait()
+	return errs
+}
+
+func (s *partReader) parts(stream *Stream) ([]geo.CommitLog, error) {
+	parts := s.cfg.Catalog.Parts(stream.Log)
+	if len(parts) == 0 {
+		return nil, errStarting
+	}
+	return parts, nil
+}
+
+// readableParts is like parts, but fails at a broker where clients may not read the log.
+func (s *partReader) readableParts(stream *Stream) ([]geo.CommitLog, error) {
+	parts, err := s.parts(stream)
+	for _, part := range parts {
+		if reason := s.cfg.Broker.Withheld(part.Stream()); reason != "" {
+			return nil, forbidden("%s", reason)
+		}
+	}
+	return parts, err
+}
+
+// count returns the number of matching messages after an offset. It returns false if this broker has no copy of the part.
+func (s *partReader) count(part geo.CommitLog, topics geo.Topics, after geo.Offset) (total uint64, ok bool) {
+	store, err := private.StoreOf(s.cfg.API.Server(), datadir.AppAccount, part.Stream())
+	if err != nil {
+		return 0, false
+	}
+	for _, topic := range topics {
+		n, _, err := store.NumPending(uint64(after)+1, string(topic), false)
+		if err != nil {
+			return 0, false
+		}
+		total += n
+	}
+	return total, true
+}
+
+// newest sends the requests to all parts, and returns the newest of the messages found and the index of its part.
+func (s *partReader) newest(ctx context.Context, parts []geo.CommitLog, requests ...server.JSApiMsgGetRequest) (newest *server.StoredMsg, index int, err error) {
+	for i, part := range parts {
+		for _, request := range requests {
+			m, err := s.message(ctx, part, request)
+			if err != nil {
+				return nil, 0, err
+			}
+			if m != nil && (newest == nil || m.Time.After(newest.Time)) {
+				newest, index = m, i
+			}
+		}
+	}
+	return newest, index, nil
+}
+
+// message returns a message of a part, or nil if there is none.
+func (s *partReader) message(ctx context.Context, part geo.CommitLog, request server.JSApiMsgGetRequest) (*server.StoredMsg, error) {
+	var response server.JSApiMsgGetResponse
+	err := s.cfg.API.Read(ctx, "STREAM.MSG.GET."+part.Stream(), request, &response)
+	if jsapi.HasCode(err, jsapi.CodeNoMessage) || jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
+		return nil, nil
+	}
+	return response.Message, err
+}
+
+// published returns the header and body of a stored message as its producer sent them.
+func published(offset geo.Offset, header, body []byte) ([]byte, []byte) {
+	if entry.MayBeStored(header, offset) {
+		if e, err := entry.FromStored(offset, nil, header, body); err == nil {
+			return e.Header, e.Body
+		}
+	}
+	return header, body
+}
+
+func (s *partReader) backingInfo(ctx context.Context, part, name string) (*server.ConsumerInfo, error) {
+	var response server.JSApiConsumerInfoResponse
+	err := s.cfg.API.Read(ctx, "CONSUMER.INFO."+part+"."+name, nil, &response)
+	if err == nil && (response.ConsumerInfo == nil || response.Config == nil) {
+		err = fmt.Errorf("%s returned no consumer info", part)
+	}
+	return response.ConsumerInfo, err
+}

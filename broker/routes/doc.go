@@ -1,9 +1,0 @@
-// Package routes accepts both TLS and plaintext routes on one port, which the server cannot do. A Port proxies both, in
-// plaintext, to the server on loopback.
-//
-//	port := routes.Open(certs.Both(listener, identity), s.ClusterAddr, log)
-//	defer port.Close()
-//
-// The server dials its peers in plaintext. A peer that requires TLS rejects that and dials this broker instead, since
-// one connection serves both directions. The servers detect lost connections and reconnect.
-package routes

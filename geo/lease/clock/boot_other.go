@@ -1,7 +1,0 @@
-//go:build !linux
-
-package clock
-
-import "time"
-
-func boot() Clock { return runtimeClock{time.Now()} }

@@ -1,0 +1,73 @@
+package logrecovery
+
+import (
+	"time"
+
+	"geomq/geo"
+)
+
+// MinMargin is the minimum gap between all known offsets and a new epoch.
+const MinMargin = 10_000
+
+// maxOffset and maxNumber exceed any real offset and epoch number. Reports that reach them are rejected.
+const (
+	maxOffset = geo.Offset(1) << 60
+	maxNumber = uint64(1) << 60
+)
+
+// Facts are the origin's local knowledge at the start of recovery.
+type Facts struct {
+	Log geo.CommitLog
+	// Own is the extent of the origin's stream. An empty table is treated as that of a new log.
+	Own geo.Extent
+	// Fresh is set if the stream did not exist when the broker started, or is empty and was never open. Own is then
+	// empty or zero.
+	Fresh bool
+	// TailSafe is set if no acknowledged entry can be missing at the end of Own. Otherwise Doubt gives the reason as a
+	// clause ("its machine lost power"). The tail of a fresh log is never safe.
+	TailSafe bool
+	Doubt    string
+	// Deletions is the number of the last deletion that the origin has recorded.
+	Deletions uint64
+	// Note is the origin's fsynced checkpoint. It is written before producers are admitted, so every log that was ever
+	// open here has one.
+	Note Note
+	// Others are the other regions that should hold the log.
+	Others []geo.Region
+	// AskWait bounds the wait for other regions if the tail is intact, and OpenWait if it may be lost.
+	AskWait, OpenWait time.Duration
+	// Margin is the minimum gap before a new epoch: the entries that can be acknowledged in 10 s at peak rate. It is
+	// raised to MinMargin.
+	Margin uint64
+	// RestoredFrom is the time of the backup or disk image that the log comes from, or zero. A new epoch then skips
+	// geo.GrowthBound for the time between the log's last known state and Now.
+	RestoredFrom, Now time.Time
+	// Backup means that the log comes from a backup and has not been open since.
+	Backup bool
+	// Hint is a number that no earlier recovery has used, e.g. the Unix time. It becomes the epoch number if some
+	// regions are unreachable.
+	Hint uint64
+	// Least is the minimum epoch number, which a newly elected master was given. If it is 0, the log stays in its epoch
+	// where possible.
+	Least uint64
+	// Opened are the epochs that earlier masters were allowed to start. They are added to the table even if no region
+	// reports them, so that a holder of their entries can find out where they ended.
+	Opened geo.Epochs
+	// Fed is set while the log is being migrated from another server's stream and accepts no producers. A lost tail is
+	// copied again, with the same entries at the same offsets, so the log stays in its epoch.
+	Fed bool
+}
+
+// Note is the checkpoint that an origin writes while its log is open.
+type Note struct {
+	Known bool
+	// Seen is the log's end at the checkpoint; all entries through it were acknowledged. None after Ceiling was.
+	Seen, Ceiling geo.Offset
+	// Flushed is set if entries were fsynced before they were acknowledged.
+	Flushed bool
+	// Stale is set if the checkpoint comes from a restored directory, so the log continued after it for an unknown
+	// time.
+	Stale bool
+	// Removed is set if an operator has since removed the log here, so its entries do not count as lost.
+	Removed bool
+}

@@ -1,0 +1,207 @@
+package logrecovery
+
+import (
+	"slices"
+	"time"
+
+	"geomq/geo"
+)
+
+// Machine decides how one log is recovered. It is not safe for concurrent use.
+type Machine struct {
+	facts   Facts
+	own     geo.Extent
+	holders []*holder // in the order of Facts.Others
+	elapsed time.Duration
+	// doubt is why the tail may be lost, or "" if it is intact. Once set, it is never cleared.
+	doubt string
+	// table is the longest epoch table that is consistent with the origin's.
+	table geo.Epochs
+	// decided is the table of the last NewEpoch.
+	decided geo.Epochs
+	// made is set once that decision has been executed.
+	made   bool
+	pulled bool
+	holes  survey
+}
+
+// New returns a Machine for the facts at broker startup.
+func New(facts Facts) *Machine {
+	facts.Margin = max(facts.Margin, MinMargin)
+	m := &Machine{facts: facts}
+	m.setOwn(facts.Own)
+	for _, region := range facts.Others {
+		if region != facts.Log.Origin && m.holder(region) == nil {
+			m.holders = append(m.holders, &holder{region: region})
+		}
+	}
+	m.doubt = firstDoubt(facts)
+	m.evaluate()
+	return m
+}
+
+func firstDoubt(f Facts) string {
+	switch {
+	case f.Fresh && f.Note.Known:
+		return "its stream is gone"
+	case f.Fresh || f.TailSafe:
+		return ""
+	case f.Doubt == "":
+		return "its tail may be lost"
+	}
+	return f.Doubt
+}
+
+// Step applies an event and returns the current decision. Regions that are not in Facts.Others are ignored.
+func (m *Machine) Step(event Event) Decision {
+	switch e := event.(type) {
+	case Told:
+		m.onResponse(e)
+	case Silent:
+		if h := m.holder(e.Region); h != nil && !h.current {
+			h.unanswered, h.failure = true, e.Reason
+		}
+	case PulledBack:
+		m.pulledBack(e)
+	case PullFailed:
+		m.pullFailed(e)
+	case Made:
+		m.executed(e)
+	case Surveyed:
+		m.surveyed(e)
+	case Returned:
+		m.putBackDone(e)
+	case Tick:
+		m.elapsed = max(m.elapsed, e.Elapsed)
+	}
+	m.evaluate()
+	return m.Decision()
+}
+
+// Decision returns the current decision.
+func (m *Machine) Decision() Decision {
+	if !m.made {
+		if repair, ok := m.repair(); ok {
+			return repair
+		}
+		if back, ok := m.putBack(); ok {
+			return back
+		}
+		if pull, ok := m.pullBack(); ok {
+			if wait, ok := m.wait(m.facts.AskWait); ok {
+				return wait
+			}
+			return pull
+		}
+		if wait, ok := m.wait(m.timeout()); ok {
+			return wait
+		}
+		if m.needsNewEpoch() && !m.facts.Fed {
+			if m.dropIncomplete() {
+				return m.Decision()
+			}
+			return m.newEpoch()
+		}
+	}
+	if last := m.own.Epochs.Latest().First - 1; m.own.Last < last {
+		return m.finish(last)
+	}
+	return m.open()
+}
+
+// Doubt returns why the log's tail may be lost, or "" if it is intact. The caller must persist a non-empty result
+// across crashes.
+func (m *Machine) Doubt() string { return m.doubt }
+
+// Forgetful reports whether the origin may have lost its other records about the log, such as deletions. They must then
+// be fetched from other regions.
+func (m *Machine) Forgetful() bool { return m.needsNewEpoch() }
+
+// Floor returns the highest offset known to be used or reserved. The caller must fsync it before executing a decision,
+// because the region that reported it may be unreachable when an interrupted recovery restarts.
+func (m *Machine) Floor() geo.Offset { return m.floor() }
+
+// Told returns the regions that have responded.
+func (m *Machine) Told() (told []geo.Region) {
+	for _, h := range m.holders {
+		if h.current {
+			told = append(told, h.region)
+		}
+	}
+	return told
+}
+
+// needsNewEpoch reports whether the log cannot continue in its epoch: its tail may be lost, it is new here and some
+// regions have not responded, or it has a new master.
+func (m *Machine) needsNewEpoch() bool {
+	return m.doubt != "" || m.facts.Fresh && len(m.awaited()) > 0 || m.table.Latest().Number < m.facts.Least
+}
+
+// timeout returns how long to wait for other regions.
+func (m *Machine) timeout() time.Duration {
+	if !m.facts.Fed && (m.doubt != "" || m.facts.Fresh) {
+		return m.facts.OpenWait
+	}
+	return m.facts.AskWait
+}
+
+// wait returns a Wait if any region is still worth waiting for. If the tail is intact, one failed query is enough to
+// stop waiting for a region.
+func (m *Machine) wait(timeout time.Duration) (Wait, bool) {
+	awaited := m.awaited()
+	if timeout <= m.facts.AskWait {
+		awaited = slices.DeleteFunc(awaited, func(h *holder) bool { return h.unanswered })
+	}
+	if len(awaited) == 0 || m.elapsed >= timeout {
+		return Wait{}, false
+	}
+	return Wait{Until: timeout, For: regions(awaited), description: m.describeWait(awaited, timeout)}, true
+}
+
+func (m *Machine) finish(through geo.Offset) Finish {
+	return Finish{Through: through, description: m.describeFinish(through)}
+}
+
+func (m *Machine) open() Open { return Open{m.describeOpen()} }
+
+// setOwn records the extent of the origin's stream.
+func (m *Machine) setOwn(own geo.Extent) {
+	if len(own.Epochs) == 0 {
+		own.Epochs = geo.FirstEpochs()
+	}
+	m.own = own
+}
+
+// pulledBack records a completed pull. One that made no progress counts as failed.
+func (m *Machine) pulledBack(e PulledBack) {
+	if e.Own.Last <= m.own.Last {
+		m.pullFailed(PullFailed{Reason: "it closed the link early", Own: e.Own})
+		return
+	}
+	m.pulled = true
+	m.setOwn(e.Own)
+}
+
+// pullFailed excludes a holder, permanently or until it responds again. A holder that made progress is retried.
+func (m *Machine) pullFailed(e PullFailed) {
+	h := m.holder(e.Region)
+	if pull, ok := m.pullBack(); ok && h == nil {
+		h = m.holder(pull.From[0])
+	}
+	progress := e.Own.Last > m.own.Last
+	m.pulled = m.pulled || progress
+	m.setOwn(e.Own)
+	switch {
+	case h == nil:
+	case e.Contradicts:
+		h.contradicts = e.Reason
+	case !progress:
+		h.current, h.unanswered, h.failure = false, false, e.Reason
+		h.exhausted = m.elapsed >= m.facts.OpenWait
+	}
+}
+
+func (m *Machine) executed(e Made) {
+	m.setOwn(e.Own)
+	m.made = m.own.Epochs.Extends(m.decided)
+}

@@ -1,0 +1,182 @@
+package logrecovery
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"geomq/geo"
+	"geomq/internal/testkit/script"
+)
+
+var orders = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
+
+// TestStories runs the scripts in testdata/stories. The first line describes the stream and checkpoint of
+// ORDERS@us-east, whose other regions are eu-west and ap-south. Only changed output is shown.
+func TestStories(t *testing.T) {
+	script.Play(t, "stories", func() script.Handler { return new(origin).handle })
+}
+
+// origin holds the Machine, its current decision and its last output.
+type origin struct {
+	machine *Machine
+	does    Decision
+	output  []string
+}
+
+func (o *origin) handle(line script.Line) []string {
+	before := o.does
+	if line.At(0) == "origin" {
+		o.machine = New(facts(line))
+	} else {
+		o.machine.Step(event(line))
+	}
+	m := o.machine
+	o.does = m.Decision()
+	output := []string{describe(o.does)}
+	if !fewer(before, o.does) {
+		output = append(output, "“"+o.does.String()+"”")
+	}
+	output = append(output, m.Warnings()...)
+	if m.Doubt() != "" {
+		output = append(output, "doubt: "+m.Doubt(), fmt.Sprintf("reserves offsets up to %d", m.Floor()))
+	}
+	if m.Forgetful() {
+		output = append(output, "fetches deletions from other regions")
+	}
+	if m.Unsurveyed() {
+		output = append(output, "scans its stream for gaps")
+	}
+	fresh := slices.DeleteFunc(slices.Clone(output), func(s string) bool { return slices.Contains(o.output, s) })
+	o.output = output
+	return fresh
+}
+
+// fewer reports whether now is the same Wait for fewer regions, whose description is not repeated.
+func fewer(before, now Decision) bool {
+	a, _ := before.(Wait)
+	b, _ := now.(Wait)
+	return a.Until == b.Until && len(b.For) < len(a.For)
+}
+
+// facts parses "origin 1..100 note=90..10090 doubt its machine lost power". Without a doubt, the tail is intact.
+// "origin new" has no stream.
+func facts(line script.Line) Facts {
+	f := Facts{
+		Fed: line.Text("fed", "") != "",
+		Log: orders, Others: []geo.Region{"eu-west", "ap-south"}, AskWait: time.Second, OpenWait: 30 * time.Second,
+		Deletions: line.Number("deletions", 0), Hint: line.Number("hint", 1_700_000_000), Least: line.Number("least", 0),
+	}
+	if line.At(1) == "new" {
+		f.Fresh = true
+	} else {
+		f.Own = extent(line, 1)
+	}
+	if line.Text("others", "") == "none" {
+		f.Others = []geo.Region{"us-east"}
+	}
+	if note := line.Text("note", ""); note != "" {
+		r := script.Range(note)
+		f.Note = Note{Known: true, Seen: r.First, Ceiling: r.Last, Flushed: line.Text("flushed", "") != "", Removed: line.Text("removed", "") != ""}
+	}
+	if line.Text("opened", "") != "" {
+		f.Opened = line.Epochs("opened")
+	}
+	f.Doubt = strings.TrimPrefix(line.From(2), "doubt ")
+	f.TailSafe = f.Doubt == "" && !f.Fresh
+	return f
+}
+
+func extent(line script.Line, word int) geo.Extent {
+	r := script.Range(line.At(word))
+	return geo.Extent{First: r.First, Last: r.Last, Epochs: line.Epochs("epochs")}
+}
+
+func event(line script.Line) Event {
+	switch line.At(0) {
+	case "after":
+		return Tick{script.Duration(line.At(1))}
+	case "fetched":
+		return PulledBack{extent(line, 1)}
+	case "made":
+		return Made{extent(line, 1)}
+	case "appended":
+		return Returned{extent(line, 1)}
+	case "looked":
+		s := Surveyed{Own: extent(line, 1), Lacking: line.Ranges("lacking"), Lost: line.Ranges("lost"), Refused: line.From(2)}
+		for _, r := range line.Ranges("kept") {
+			s.Kept = append(s.Kept, Kept{Epoch: line.Number("of", 1), Range: r})
+		}
+		return s
+	}
+	region := geo.Region(line.At(0))
+	switch line.At(1) {
+	case "silent":
+		return Silent{region, line.From(2)}
+	case "breaks":
+		return PullFailed{Region: region, Own: extent(line, 2), Contradicts: line.Text("for", "") == "good", Reason: line.From(3)}
+	case "starts":
+		return Told{Region: region, Problem: line.From(2)}
+	}
+	return told(region, line)
+}
+
+// told parses "eu-west has 1..100" and "eu-west has nothing". With "keeps" instead of "has", the region has scanned for
+// gaps; with "serves", it also serves the log.
+func told(region geo.Region, line script.Line) Told {
+	if line.At(2) == "nothing" {
+		return Told{Region: region}
+	}
+	told := Told{Region: region, Exists: true, Extent: extent(line, 2), Deletions: line.Number("deletions", 0), Lacking: line.Ranges("lacking")}
+	told.Ready, told.Looked = line.At(1) == "serves", line.At(1) != "has"
+	if heard := line.Text("heard", ""); heard != "" {
+		at, err := time.Parse(time.RFC3339, heard)
+		if err != nil {
+			panic(err)
+		}
+		told.Heard = &geo.LastHeartbeat{At: at, Last: line.Offset("last", 0), Unheard: line.Number("unheard", 0), Window: line.Duration("window", "0s")}
+	}
+	return told
+}
+
+// describe summarizes a decision.
+func describe(decision Decision) (do string) {
+	switch d := decision.(type) {
+	case Wait:
+		do = fmt.Sprintf("wait until %v for %v", d.Until, d.For)
+	case PullBack:
+		do = fmt.Sprintf("fetch %d…%d from %v", d.First, d.Through, d.From)
+		if d.Table != nil {
+			do += fmt.Sprintf(" into an emptied stream of epochs %s", d.Table)
+		}
+	case NewEpoch:
+		do = fmt.Sprintf("begin an epoch: %s", d.Table)
+		do += some("skip", geo.Ranges(nil).Add(d.Skip)) + some("lacking", d.Lacking) + some("nowhere", d.Nowhere) + some("retire", d.Retire)
+		if d.Lost.Known {
+			do += fmt.Sprintf(" lost=%d…%d", d.Lost.AtLeast, d.Lost.AtMost)
+		}
+	case Finish:
+		do = fmt.Sprintf("skip up to %d", d.Through)
+	case WriteOff:
+		do = fmt.Sprintf("write off %v", d.Offsets)
+	case Anew:
+		do = fmt.Sprintf("rebuild for %v, keeping %v, from %v", d.Lacking, d.Keep, d.From)
+	case PutBack:
+		do = fmt.Sprintf("append %v", d.Range)
+		if d.Table != nil {
+			do += fmt.Sprintf(" in epochs %s", d.Table)
+		}
+	case Open:
+		do = "open"
+	}
+	return do
+}
+
+func some(what string, offsets geo.Ranges) string {
+	if offsets.Len() == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" %s=%v", what, offsets)
+}

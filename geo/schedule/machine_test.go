@@ -1,0 +1,194 @@
+package schedule
+
+import (
+	"errors"
+	"runtime"
+	"slices"
+	"testing"
+	"time"
+
+	"geomq/geo"
+)
+
+var noon = time.Date(2026, 12, 24, 12, 0, 0, 0, time.UTC)
+
+// reader is a Machine that reads a single log, that of us-east.
+type reader struct {
+	Machine
+	t  *testing.T
+	at geo.Offset
+}
+
+func (r *reader) hold(due time.Duration, half bool) Place {
+	r.at++
+	r.Take("us-east", r.at, Record{Word: Hold, Due: noon.Add(due), Half: half})
+	return Place{"us-east", r.at}
+}
+
+func (r *reader) write(after time.Duration, w Word, places ...Place) {
+	r.at++
+	said := About(w, places...)
+	said.At = noon.Add(after)
+	r.Take("us-east", r.at, said)
+}
+
+func (r *reader) due(after time.Duration, want ...Task) {
+	r.t.Helper()
+	if got := r.Due(noon.Add(after), "us-east", 10); !slices.Equal(got, want) {
+		r.t.Errorf("after %s %v is due, not %v", after, got, want)
+	}
+}
+
+func TestMessagesAreDueInTheOrderOfTheirTimes(t *testing.T) {
+	r := &reader{t: t}
+	late, soon, same := r.hold(time.Hour, false), r.hold(time.Minute, false), r.hold(time.Minute, false)
+	r.due(time.Second)
+	if at, ok := r.Next("us-east"); !ok || !at.Equal(noon.Add(time.Minute)) {
+		t.Errorf("the next one is due at %s, %v", at, ok)
+	}
+	r.due(time.Minute, Task{soon, Sent}, Task{same, Sent})
+	r.due(time.Minute)
+	r.Again(same, noon.Add(2*time.Minute)) // it could not be published
+	r.write(time.Minute, Sent, soon)
+	r.due(time.Minute)
+	r.due(time.Hour, Task{same, Sent}, Task{late, Sent})
+	r.write(time.Hour, Sent, same, late)
+	if n := r.Count("us-east"); n != 0 {
+		t.Errorf("%d messages wait", n)
+	}
+}
+
+func TestFirstDecisionWins(t *testing.T) {
+	r := &reader{t: t}
+	commits, drops, recalled := r.hold(AskAfter, true), r.hold(AskAfter, true), r.hold(time.Hour, false)
+	r.write(0, Commit, commits)
+	r.write(0, Drop, commits, drops, recalled)
+	r.write(0, Commit, drops)
+	r.due(0, Task{commits, Sent}, Task{drops, Dropped}, Task{recalled, Dropped})
+	sent := r.hold(0, false)
+	r.due(0, Task{sent, Sent})
+	r.write(0, Drop, sent) // already dispatched
+	r.due(time.Hour)
+	r.Again(sent, noon) // the publish failed
+	r.due(0, Task{sent, Dropped})
+}
+
+func TestProducersAreAskedUntilTheyAnswer(t *testing.T) {
+	r := &reader{t: t}
+	silent, answers := r.hold(AskAfter, true), r.hold(AskAfter, true)
+	r.due(AskAfter - time.Millisecond)
+	r.due(AskAfter, Task{silent, Ask}, Task{answers, Ask})
+	r.write(AskAfter, Commit, answers) // concurrent with the query
+	r.write(AskAfter, Ask, silent, answers)
+	r.due(AskAfter, Task{answers, Sent})
+	at := AskAfter
+	for range AskTimes - 1 {
+		at += AskPause
+		r.due(at - time.Millisecond)
+		r.due(at, Task{silent, Ask})
+		r.write(at, Ask, silent)
+	}
+	r.due(at+AskPause, Task{silent, Lapsed})
+}
+
+// TestLogsAreReadInAnyOrder checks that a decision may be read before its message.
+func TestLogsAreReadInAnyOrder(t *testing.T) {
+	var m Machine
+	places := []Place{{"us-east", 1}, {"us-east", 2}, {"us-east", 3}}
+	m.Take("eu-west", 1, About(Drop, places[0], places[1]))
+	m.Take("eu-west", 2, About(Commit, places[0], places[1], places[2]))
+	m.Take("eu-west", 3, About(Sent, places[1]))
+	for _, p := range places {
+		m.Take(p.Origin, p.Offset, Record{Word: Hold, Due: noon, Half: true})
+		m.Take(p.Origin, p.Offset, Record{Word: Hold, Due: noon, Half: true}) // read again
+	}
+	if got, want := m.Due(noon, "us-east", 9), []Task{{places[0], Dropped}, {places[2], Sent}}; !slices.Equal(got, want) {
+		t.Errorf("%v is due, not %v", got, want)
+	}
+	if len(m.early) > 0 {
+		t.Errorf("%v is remembered", m.early)
+	}
+}
+
+// TestLookupsCreateNoState matters because clients may name any region.
+func TestLookupsCreateNoState(t *testing.T) {
+	var m Machine
+	if _, waits := m.Find(Place{"nowhere", 1}); waits || m.Read("nowhere") != 0 || len(m.origins) > 0 {
+		t.Errorf("state was created for unknown regions: %v", m.origins)
+	}
+}
+
+func TestMaxDelayIsEnforced(t *testing.T) {
+	for _, c := range []struct {
+		terms Terms
+		fits  bool
+	}{
+		{Terms{After: time.Hour}, true}, {Terms{After: time.Hour + 1}, false},
+		{Terms{At: noon.Add(time.Hour)}, true}, {Terms{At: noon.Add(time.Hour + 1)}, false}, {Terms{At: noon.Add(-time.Hour)}, true},
+		{Terms{Producer: "SHOP"}, true},
+	} {
+		if err := c.terms.Check(noon, time.Hour); (err == nil) != c.fits || err != nil && !errors.Is(err, ErrTerms) {
+			t.Errorf("%+v: %v", c.terms, err)
+		}
+	}
+}
+
+func TestParsePlace(t *testing.T) {
+	for _, text := range []string{"us-east/17", "SHOP-LATER@us-east/17"} {
+		if p, err := ParsePlace(text, "SHOP-LATER"); err != nil || p != (Place{"us-east", 17}) {
+			t.Errorf("%s: %v, %v", text, p, err)
+		}
+	}
+	for _, text := range []string{"", "17", "us-east", "us-east/0", "us-east/x", "SHOP@us-east/17", "us east/17", "@/1"} {
+		if p, err := ParsePlace(text, "SHOP-LATER"); !errors.Is(err, ErrPlace) {
+			t.Errorf("%q: %v, %v", text, p, err)
+		}
+	}
+}
+
+func TestPendingMessagesUseLittleMemory(t *testing.T) {
+	const n = 100_000
+	var m Machine
+	var before, after runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&before)
+	for i := range n {
+		m.Take("us-east", geo.Offset(i+1), Record{Word: Hold, Due: noon.Add(time.Duration(i*7919%n) * time.Millisecond)})
+	}
+	runtime.GC()
+	runtime.ReadMemStats(&after)
+	if each := (after.HeapAlloc - before.HeapAlloc) / n; each > 50 {
+		t.Errorf("each takes %d bytes", each)
+	}
+	last := Task{}
+	for i := range n {
+		due := m.Due(noon.Add(time.Duration(i)*time.Millisecond), "us-east", 2)
+		if len(due) != 1 {
+			t.Fatalf("after %d ms %v is due", i, due)
+		}
+		last = due[0]
+		m.Take("eu-west", geo.Offset(i+1), Record{Word: Sent, Messages: map[geo.Region][]geo.Offset{"us-east": {last.Offset}}})
+	}
+	if m.Count("us-east") != 0 || cap(m.origin("us-east").slots)+cap(m.origin("us-east").timers) > 10_000 {
+		t.Errorf("%d messages wait, behind %v", m.Count("us-east"), last)
+	}
+}
+
+// BenchmarkFourMillionWait reports the memory used by four million pending messages.
+//
+//	go test -run - -bench FourMillion -benchtime 1x ./geo/schedule
+func BenchmarkFourMillionWait(b *testing.B) {
+	var before, after runtime.MemStats
+	for b.Loop() {
+		var m Machine
+		runtime.GC()
+		runtime.ReadMemStats(&before)
+		for i := range 4_000_000 {
+			m.Take("us-east", geo.Offset(i+1), Record{Word: Hold, Fingerprint: Fingerprint(i + 1), Due: noon.Add(time.Duration(i*7919%4_000_000) * time.Millisecond)})
+		}
+		runtime.GC()
+		runtime.ReadMemStats(&after)
+		b.ReportMetric(float64(after.HeapAlloc-before.HeapAlloc)/1e6, "MB")
+		runtime.KeepAlive(&m)
+	}
+}

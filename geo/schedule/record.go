@@ -1,0 +1,147 @@
+package schedule
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"geomq/geo"
+)
+
+// Word is the type of a Record.
+type Word string
+
+// The record types. They are part of the stored format: they are never renamed, and readers skip unknown ones.
+const (
+	// Hold is a pending message, stored as its producer sent it.
+	Hold Word = "hold"
+
+	// Commit and Drop are a client's decisions about messages.
+	Commit Word = "commit"
+	Drop   Word = "drop"
+
+	// Ask records that the producers were queried for their decision.
+	Ask Word = "ask"
+
+	// Sent, Dropped and Lapsed are outcomes. A message lapses if its producer never responds.
+	Sent    Word = "sent"
+	Dropped Word = "dropped"
+	Lapsed  Word = "lapsed"
+
+	// Withdrawn states that the messages of an Intent were not published.
+	Withdrawn Word = "withdrawn"
+	// Cancelled is a region's promise not to publish the messages, unless an Intent precedes it.
+	Cancelled Word = "cancelled"
+	// Claim announces that the region may publish other regions' messages, until its next Release. A witness repeats
+	// the claim in its own log, with the position of the original.
+	Claim   Word = "claim"
+	Release Word = "release"
+)
+
+// Ends reports whether w is an outcome.
+func (w Word) Ends() bool { return w == Sent || w == Dropped || w == Lapsed }
+
+// Record is an entry in a region's log of pending messages.
+type Record struct {
+	Word Word `json:"word"`
+	// Messages are the offsets to which the record applies, by origin. It is empty for Hold.
+	Messages map[geo.Region][]geo.Offset `json:"messages,omitempty"`
+	// Sending are the messages of an Intent or of its withdrawal. A withdrawal also has the offset of the intent.
+	Sending map[geo.Region][]geo.Offset `json:"sending,omitempty"`
+	Intent  geo.Offset                  `json:"intent,omitempty"`
+
+	// At is when the entry was stored.
+	At time.Time `json:"-"`
+	// Due is the delivery time, or the time of the first query if Half is set. Half means that the message awaits a
+	// commit. Both apply only to Hold.
+	Due  time.Time `json:"-"`
+	Half bool      `json:"-"`
+	// Fingerprint identifies the message of a Hold.
+	Fingerprint Fingerprint `json:"-"`
+}
+
+// Encode returns the stored form of r.
+func (r Record) Encode() []byte {
+	b, _ := json.Marshal(r) // strings and numbers always marshal
+	return b
+}
+
+// Decode parses the output of Encode.
+func Decode(body []byte) (r Record, err error) {
+	if err = json.Unmarshal(body, &r); err == nil && (r.Word == "" || r.Word == Hold) {
+		err = errors.New("the record has no valid type")
+	}
+	return r, err
+}
+
+// About returns a record of type w about the given messages.
+func About(w Word, places ...Place) Record {
+	r := Record{Word: w, Messages: map[geo.Region][]geo.Offset{}}
+	for _, p := range places {
+		r.Messages[p.Origin] = append(r.Messages[p.Origin], p.Offset)
+	}
+	for _, offsets := range r.Messages {
+		slices.Sort(offsets)
+	}
+	return r
+}
+
+// Intent returns the record that precedes the publishing of messages. Older versions read it as an empty Sent record,
+// which also marks where to search for unrecorded messages.
+func Intent(places ...Place) Record {
+	return Record{Word: Sent, Sending: About(Sent, places...).Messages}
+}
+
+// Withdrawal returns the record that takes messages out of the intent at an offset of the same log.
+func Withdrawal(intent geo.Offset, places ...Place) Record {
+	return Record{Word: Withdrawn, Sending: About(Withdrawn, places...).Messages, Intent: intent}
+}
+
+// Places iterates over the record's Messages.
+func (r Record) Places() iter.Seq[Place] { return places(r.Messages) }
+
+func places(messages map[geo.Region][]geo.Offset) iter.Seq[Place] {
+	return func(yield func(Place) bool) {
+		for origin, offsets := range messages {
+			for _, offset := range offsets {
+				if !yield(Place{origin, offset}) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Place identifies a pending message by its origin and offset.
+type Place struct {
+	Origin geo.Region
+	Offset geo.Offset
+}
+
+// String formats p as in "us-east/17".
+func (p Place) String() string { return fmt.Sprintf("%s/%d", p.Origin, p.Offset) }
+
+// ErrPlace indicates an invalid reference to a pending message.
+var ErrPlace = errors.New("invalid message reference: use the stream and sequence from its acknowledgement, such as SHOP-LATER@us-east/17")
+
+// ParsePlace parses the output of String, optionally prefixed with log and "@".
+func ParsePlace(text string, log geo.LogName) (Place, error) {
+	stream, number, _ := strings.Cut(text, "/")
+	if name, region, named := strings.Cut(stream, "@"); named {
+		if geo.LogName(name) != log {
+			return Place{}, fmt.Errorf("%w: %.100q is not in %s", ErrPlace, text, log)
+		}
+		stream = region
+	}
+	origin, err := geo.ParseRegion(stream)
+	offset, bad := strconv.ParseUint(number, 10, 64)
+	if err != nil || bad != nil || offset == 0 {
+		return Place{}, fmt.Errorf("%w: %.100q", ErrPlace, text)
+	}
+	return Place{origin, geo.Offset(offset)}, nil
+}

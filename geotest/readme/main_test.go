@@ -1,9 +1,0 @@
-package readme
-
-import (
-	"testing"
-
-	"geomq/geotest/parallel"
-)
-
-func TestMain(m *testing.M) { parallel.Run(m, 10) }

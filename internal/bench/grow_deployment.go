@@ -1,0 +1,192 @@
+package bench
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/group"
+	"geomq/internal/lab"
+	"geomq/internal/sys"
+)
+
+// growDeployment is the nodes of all regions.
+type growDeployment struct {
+	cfg   *GrowConfig
+	size  GrowSize
+	dir   string
+	nodes []*lab.Node
+}
+
+// writeConfigs writes default configurations, apart from names, addresses, brokers and the heartbeat.
+func writeConfigs(cfg *GrowConfig, size GrowSize) (d *growDeployment, err error) {
+	d = &growDeployment{cfg: cfg, size: size}
+	if d.dir, err = os.MkdirTemp(cfg.Dir, "geomq-bench-grow-"); err != nil {
+		return d, err
+	}
+	brokers := cfg.Brokers
+	regions, addresses := make([]geo.Region, size.Regions), make([]configs.Listen, size.Regions*brokers)
+	for i := range regions {
+		regions[i] = geo.Region(fmt.Sprintf("region-%d", i+1))
+	}
+	var gossip, routes []string
+	for i := range addresses {
+		l := &addresses[i]
+		if err := sys.ReserveAddresses(&l.NATS, &l.Cluster, &l.Gossip, &l.Admin); err != nil {
+			return d, err
+		}
+		gossip, routes = append(gossip, l.Gossip), append(routes, l.Cluster)
+	}
+	var logs []configs.Log
+	for i := range size.Logs {
+		logs = append(logs, configs.Log{Name: geo.LogName(fmt.Sprintf("LOG%d", i+1)), Topics: []geo.Topic{geo.Topic(growTopic(i) + ">")}})
+	}
+	for i, listen := range addresses {
+		c := configs.Defaults()
+		c.Region, c.Regions, c.Logs = regions[i/brokers], regions, logs
+		c.Node = fmt.Sprintf("%s-%d", c.Region, i%brokers+1)
+		c.Data, c.Listen, c.Gossip.Join = filepath.Join(d.dir, c.Node), listen, gossip
+		if brokers > 1 {
+			c.Broker.Brokers, c.Broker.Routes = brokers, routes[i-i%brokers:][:brokers]
+		}
+		c.Link.Heartbeat = cmp.Or(cfg.Heartbeat, c.Link.Heartbeat)
+		c.FillDefaults()
+		if err := c.Validate(); err != nil {
+			return d, fmt.Errorf("%w: %w", ErrConfig, err)
+		}
+		n, err := lab.NewNode(d.dir, &c)
+		if err != nil {
+			return d, err
+		}
+		d.nodes = append(d.nodes, n)
+	}
+	return d, nil
+}
+
+// growTopic returns a log's subject prefix.
+func growTopic(log int) string { return fmt.Sprintf("topic-%d.", log+1) }
+
+// maxPollDelay is the longest pause between health checks.
+const maxPollDelay = 100 * time.Millisecond
+
+// start launches nodes and returns the time until the deployment is healthy.
+func (d *growDeployment) start(ctx context.Context, nodes ...*lab.Node) (time.Duration, error) {
+	began := time.Now()
+	for _, n := range nodes {
+		if err := n.Launch(d.cfg.Program); err != nil {
+			return 0, err
+		}
+	}
+	for _, n := range nodes {
+		if err := n.AwaitReady(ctx); err != nil {
+			return 0, err
+		}
+	}
+	deadline, cancel := context.WithTimeout(ctx, lab.Timeout)
+	defer cancel()
+	for {
+		polled := time.Now()
+		err := d.healthy(deadline)
+		if err == nil {
+			return time.Since(began), nil
+		}
+		if !sys.Sleep(deadline, min(time.Since(polled), maxPollDelay)) { // constant polling would slow down the start
+			if ctx.Err() != nil {
+				return 0, ctx.Err()
+			}
+			return 0, fmt.Errorf("%w: status of %d regions: %w", lab.ErrStuck, d.size.Regions, err)
+		}
+	}
+}
+
+// healthy returns nil if every link is streaming and there are no critical problems.
+func (d *growDeployment) healthy(ctx context.Context) error {
+	client, err := admin.NewClient(d.nodes[0].Admin)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	st, err := client.Status(ctx, admin.ScopeAll)
+	if err != nil {
+		return err
+	}
+	links := 0
+	for _, l := range st.Links {
+		if l.State == admin.LinkStreaming && !l.Control() {
+			links++
+		}
+	}
+	v := &st.Verdict
+	switch all := d.size.Logs * d.size.Regions * (d.size.Regions - 1); {
+	case links < all:
+		return fmt.Errorf("%d of %d links are streaming", links, all)
+	case len(v.Regions) < d.size.Regions || v.Code != 0 || v.Grave():
+		return fmt.Errorf("the assessment is %+v", *v)
+	}
+	return nil
+}
+
+// createConcurrency is the number of groups created in parallel.
+const createConcurrency = 16
+
+// create makes the groups, spread over the logs.
+func (d *growDeployment) create(ctx context.Context) (time.Duration, error) {
+	if d.size.Groups == 0 {
+		return 0, nil
+	}
+	client, err := admin.NewClient(d.nodes[0].Admin)
+	if err != nil {
+		return 0, err
+	}
+	defer client.Close()
+	began := time.Now()
+	var wg sync.WaitGroup
+	slots, failed := make(chan struct{}, createConcurrency), make(chan error, 1)
+	for i := range d.size.Groups {
+		order := admin.CreateGroupOrder{
+			Name: fmt.Sprintf("group-%d", i+1), Topic: geo.Topic(growTopic(i%d.size.Logs) + ">"), Scope: group.Once,
+			AckWait: 30 * time.Second, MaxAckPending: 1000,
+		}
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			err := lab.Within(ctx, "group "+order.Name, func(context.Context) error {
+				_, err := client.Do(ctx, order, nil) // a retry waits for the consumers again
+				return err
+			})
+			if err != nil {
+				select {
+				case failed <- err:
+				default: // one is enough
+				}
+			}
+		})
+	}
+	wg.Wait()
+	select {
+	case err := <-failed:
+		return 0, err
+	default:
+		return time.Since(began), nil
+	}
+}
+
+// close kills all processes and removes their data.
+func (d *growDeployment) close() error {
+	for _, n := range d.nodes {
+		if n.Process != nil {
+			n.Kill()
+		}
+	}
+	if d.dir == "" {
+		return nil
+	}
+	return os.RemoveAll(d.dir)
+}

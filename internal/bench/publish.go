@@ -1,0 +1,113 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"time"
+
+	"geomq/client"
+	"geomq/internal/lab"
+)
+
+type event struct {
+	subject string
+	body    []byte
+}
+
+// Publish measures one client's publish rate while one replica copies the log, alternating between geomq and a plain
+// NATS server with a mirror. A round's time ends at the last acknowledgement. Its CPU time and bytes end when the
+// replica has everything, including seals. The round-trip time is cfg.Delays[0]. Each round needs four times the
+// events' size on disk. Errors are as for Mirror.
+func Publish(ctx context.Context, cfg Config) (*Report, error) {
+	return measure(ctx, cfg, openSides, func(r *run) (err error) {
+		all, err := r.events()
+		if err != nil {
+			return err
+		}
+		p := publishing{run: r, events: all, replicas: map[side]replica{}}
+		defer func() {
+			for _, rep := range p.replicas {
+				err = errors.Join(err, rep.close())
+			}
+		}()
+		delay := r.cfg.Delays[0]
+		for _, s := range r.sides {
+			dir := filepath.Join(r.dir, s.name()+"-replica")
+			if err := os.Mkdir(dir, 0o700); err != nil {
+				return err
+			}
+			if p.replicas[s], err = s.attach(ctx, dir, delay); err != nil {
+				return fmt.Errorf("%s: %w", s.name(), err)
+			}
+		}
+		return r.series(delay, func(s side, number int) (Round, error) { return p.round(ctx, s, number) })
+	})
+}
+
+// events loads the events in advance, so that reading them is not measured.
+func (r *run) events() (all []event, err error) {
+	var size int
+	for e, err := range lab.LoadEvents(r.cfg.Input, r.cfg.Events) {
+		if err != nil {
+			return nil, err
+		}
+		size += len(e.Body)
+		all = append(all, event{topic + client.Token(e.Key), e.Body})
+	}
+	r.report.MeanBytes = float64(size) / float64(len(all))
+	return all, nil
+}
+
+// publishing is one call of Publish.
+type publishing struct {
+	*run
+	events   []event
+	replicas map[side]replica
+}
+
+// round publishes all events once.
+func (p *publishing) round(ctx context.Context, side side, number int) (round Round, err error) {
+	producer, err := newProducer(side.producers())
+	if err != nil {
+		return round, err
+	}
+	defer producer.conn.Close()
+	runtime.GC()
+	stop, err := p.profile(fmt.Sprintf("publish-%s-%d.pprof", side.name(), number))
+	if err != nil {
+		return round, err
+	}
+	defer stop()
+	before, err := processorTime()
+	if err != nil {
+		return round, err
+	}
+	rep := p.replicas[side]
+	wire, began := rep.wire(), time.Now()
+	for _, e := range p.events {
+		if err := producer.publish(e.subject, e.body); err != nil {
+			return round, err
+		}
+	}
+	if err := producer.settle(ctx); err != nil {
+		return round, err
+	}
+	took := time.Since(began)
+	last := uint64((number + 1) * len(p.events))
+	if _, err := await(ctx, rep.clients(), producer.stream, last); err != nil {
+		return round, err
+	}
+	if err := rep.settle(ctx, last); err != nil {
+		return round, err
+	}
+	stop()
+	after, err := processorTime()
+	if err != nil {
+		return round, err
+	}
+	return p.figures(side, number, took, after-before, rep.wire()-wire), nil
+}

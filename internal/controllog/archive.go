@@ -1,0 +1,58 @@
+package controllog
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"geomq/admin"
+	"geomq/geo/control"
+)
+
+// Archive serves recent events and records operations.
+type Archive struct {
+	Recent *Recent
+	Log    *slog.Logger
+	// Record appends to the region's control log.
+	Record func(control.Record) (written <-chan struct{})
+}
+
+var _ admin.OrderService = Archive{}
+
+// KeepOrder implements admin.OrderService. Each operation has its own key, so that interrupted ones remain visible.
+// Region operations are rare and never expire.
+func (a Archive) KeepOrder(r admin.OrderRecord) {
+	payload, err := json.Marshal(r)
+	if err != nil {
+		a.Log.Error("could not record an operation", "order", r.String(), "error", err)
+		return
+	}
+	kind := control.OrderGiven
+	if first, _, _ := strings.Cut(r.Verb, " "); slices.Contains([]string{"region", "failover", "failback"}, first) {
+		kind = control.RegionOrder
+	}
+	a.Record(control.Record{
+		Kind: kind, Key: fmt.Sprintf("%s/%s/%s/%s", kind, r.Region, r.Verb, r.Began.Format(time.RFC3339Nano)), Log: r.Log,
+		Text: r.String(), Payload: control.Payload(payload),
+	})
+}
+
+// Events implements admin.Archive.
+func (a Archive) Events(_ context.Context, after admin.EventCursor, limit int) (admin.EventPage, error) {
+	found, next, more := a.Recent.After(after, limit)
+	page := admin.EventPage{Events: []admin.Event{}, Next: next, More: more}
+	for _, e := range found {
+		shown := admin.Event{
+			Region: e.Origin, Offset: e.Offset, Time: e.At, Node: e.Node, Kind: string(e.Kind), Key: e.Key, Log: e.Log, Text: e.Text,
+		}
+		if e.Kind == control.RegionOrder || e.Kind == control.OrderGiven { // other payloads are internal
+			shown.Data = json.RawMessage(e.Payload)
+		}
+		page.Events = append(page.Events, shown)
+	}
+	return page, nil
+}

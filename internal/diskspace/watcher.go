@@ -1,0 +1,132 @@
+package diskspace
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// WatcherConfig describes a Watcher.
+type WatcherConfig struct {
+	// Folder is the data directory. Measure returns its usage, by default with Statfs.
+	Folder  string
+	Measure func() (Usage, error)
+	// Thresholds overrides the defaults.
+	Thresholds Thresholds
+	// Log receives a line for each state change. By default they are discarded.
+	Log *slog.Logger
+}
+
+// Statfs returns the usage of the file system that contains a directory.
+func Statfs(dir string) (Usage, error) {
+	var s syscall.Statfs_t
+	if err := syscall.Statfs(dir, &s); err != nil {
+		return Usage{}, fmt.Errorf("get the free space of %s: %w", dir, err)
+	}
+	block, available := uint64(s.Bsize), uint64(max(s.Bavail, 0)) // signed, and possibly negative, on some systems
+	// Space reserved for root counts as neither free nor usable.
+	reserved := s.Bfree - min(available, s.Bfree)
+	return Usage{Free: available * block, Total: (s.Blocks - min(reserved, s.Blocks)) * block}, nil
+}
+
+// Watcher monitors the free space of a data directory.
+type Watcher struct {
+	cfg WatcherConfig
+
+	mu     sync.Mutex // guards the fields below
+	state  State
+	usage  Usage
+	failed bool // the last measurement failed
+}
+
+// NewWatcher returns a Watcher whose state is OK until the first check.
+func NewWatcher(cfg WatcherConfig) *Watcher {
+	if cfg.Measure == nil {
+		cfg.Measure = func() (Usage, error) { return Statfs(cfg.Folder) }
+	}
+	if cfg.Log == nil {
+		cfg.Log = slog.New(slog.DiscardHandler)
+	}
+	cfg.Thresholds = cfg.Thresholds.WithDefaults()
+	return &Watcher{cfg: cfg}
+}
+
+// Limit sets the thresholds for subsequent checks.
+func (w *Watcher) Limit(to Thresholds) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.cfg.Thresholds = to.WithDefaults()
+}
+
+// State returns the result of the last check.
+func (w *Watcher) State() State {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.state
+}
+
+// Usage returns the last measurement, or zero before the first.
+func (w *Watcher) Usage() Usage {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.usage
+}
+
+// Check measures once, and returns the state and whether it changed.
+func (w *Watcher) Check() (state State, changed bool) {
+	usage, err := w.cfg.Measure()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err != nil {
+		if !w.failed {
+			w.cfg.Log.Warn("cannot measure the free space of the data directory; write restrictions are unchanged", "folder", w.cfg.Folder, "state", w.state.String(), "err", err)
+		}
+		w.failed = true
+		return w.state, false
+	}
+	before := w.state
+	w.failed, w.usage, w.state = false, usage, w.cfg.Thresholds.Next(before, usage)
+	if w.state != before {
+		w.logChange(before)
+	}
+	return w.state, w.state != before
+}
+
+// logChange logs a state change. The caller must hold w.mu.
+func (w *Watcher) logChange(before State) {
+	level, text := slog.LevelWarn, "the data directory's disk is filling up: "
+	switch {
+	case w.state == OriginsFence:
+		level, text = slog.LevelError, text+"this region rejects new messages; it resumes automatically when you free up space"
+	case w.state == ReplicasStop && before < w.state:
+		text += "replicas are paused; they resume automatically when you free up space"
+	case w.state == ReplicasStop:
+		text = "the data directory's disk has space for this region's own messages again; replicas are still paused"
+	default:
+		level, text = slog.LevelInfo, "the data directory's disk has free space again: replicas resume"
+	}
+	w.cfg.Log.Log(context.Background(), level, text, "folder", w.cfg.Folder,
+		"free", w.usage.Free, "total", w.usage.Total, "used", w.usage.Used, "limit", w.usage.Limit, "state", w.state.String())
+}
+
+// Run checks immediately and then at every interval until ctx is cancelled, and returns the error of ctx. It calls
+// changed with the initial state and with each change. The next check waits until changed returns.
+func (w *Watcher) Run(ctx context.Context, every time.Duration, changed func(State)) error {
+	state, _ := w.Check()
+	changed(state)
+	ticker := time.NewTicker(every)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-ticker.C:
+			if state, differs := w.Check(); differs {
+				changed(state)
+			}
+		}
+	}
+}

@@ -1,0 +1,115 @@
+package failover
+
+import (
+	"slices"
+	"testing"
+
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/states"
+)
+
+// The voters may not have changed yet. The node still remembers the change.
+func TestCrashBeforeEnforceKeepsOldMembership(t *testing.T) {
+	file := configs.Defaults()
+	file.Region, file.Regions, file.Data = "us-east", []geo.Region{"us-east", "eu-west"}, t.TempDir()
+	file.FillDefaults()
+	open := func(running, known []geo.Region) *Registry {
+		t.Helper()
+		p, err := OpenRegistry(&file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := p.Begin().Regions; !slices.Equal(got, running) {
+			t.Errorf("running regions are %v, want %v", got, running)
+		}
+		if got := p.Parties(); !slices.Equal(got, known) {
+			t.Errorf("known regions are %v, want %v", got, known)
+		}
+		return p
+	}
+	both, alone := file.Regions, []geo.Region{"us-east"}
+	p := open(both, both)
+	if err := p.Add(states.Place{Region: "eu-west", Number: 1, Gone: true, By: "eu-west"}); err != nil {
+		t.Fatal(err)
+	}
+	p = open(both, alone)
+	known, _ := p.Now()
+	if err := p.Enforce(known); err != nil {
+		t.Fatal(err)
+	}
+	open(alone, alone)
+}
+
+// A region must report every change that concerns another region.
+func TestHasApplied(t *testing.T) {
+	file := configs.Defaults()
+	file.Region, file.Regions, file.Data = "us-east", []geo.Region{"us-east", "eu-west", "tokyo"}, t.TempDir()
+	file.FillDefaults()
+	p, err := OpenRegistry(&file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	gone := states.Place{Region: "tokyo", Number: 2, Gone: true, By: "us-east"}
+	for _, c := range []struct {
+		from    geo.Region
+		applied uint64
+		want    bool
+	}{{"eu-west", 0, false}, {"eu-west", 1, false}, {"eu-west", 2, true}, {"tokyo", 0, true}} {
+		record := MembershipRecord{Place: gone, Applied: c.applied > 0}
+		if c.applied > 0 {
+			record.Number = c.applied
+		}
+		if err := p.Add(gone); err != nil {
+			t.Fatal(err)
+		}
+		if err := p.Read(c.from, record); err != nil {
+			t.Fatal(err)
+		}
+		if got := p.HasApplied(c.from); got != c.want {
+			t.Errorf("%s has applied number %d: got %v", c.from, c.applied, got)
+		}
+	}
+	if err := p.Add(states.Place{Region: "eu-west", Number: 1, Gone: true, By: "eu-west"}); err != nil {
+		t.Fatal(err)
+	}
+	if !p.HasApplied("tokyo") {
+		t.Error("tokyo, which was removed at the same time as eu-west, is waited for")
+	}
+	if all := p.Gone(); !slices.Equal(all, []geo.Region{"eu-west", "tokyo"}) || !p.Of("tokyo").Gone || !p.Settled() {
+		t.Errorf("%v are gone", all)
+	}
+}
+
+// us-east runs without tokyo, whose votes it needs before it can remove eu-west.
+func TestAdditionsAreEnforcedBeforeRemovals(t *testing.T) {
+	file := configs.Defaults()
+	file.Region, file.Regions, file.Data = "us-east", []geo.Region{"us-east", "eu-west", "tokyo"}, t.TempDir()
+	file.FillDefaults()
+	p, err := OpenRegistry(&file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	step := func(grows bool, want ...geo.Region) {
+		t.Helper()
+		first, got := p.First(p.Begin().Regions)
+		if err := p.Enforce(first); err != nil {
+			t.Fatal(err)
+		}
+		if regions := p.Begin().Regions; got != grows || !slices.Equal(regions, want) {
+			t.Errorf("running regions are %v, grows: %v", regions, got)
+		}
+	}
+	take := func(place states.Place) {
+		t.Helper()
+		if err := p.Add(place); err != nil {
+			t.Fatal(err)
+		}
+	}
+	take(states.Place{Region: "tokyo", Number: 1, Gone: true, By: "tokyo"})
+	step(false, "us-east", "eu-west")
+	take(states.Place{Region: "tokyo", Number: 2, By: "eu-west"})
+	take(states.Place{Region: "eu-west", Number: 1, Gone: true, By: "eu-west"})
+	step(true, "us-east", "eu-west", "tokyo")
+	step(false, "us-east", "tokyo")
+}

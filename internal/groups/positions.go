@@ -1,0 +1,223 @@
+package groups
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"sync"
+
+	"geomq/geo"
+	"geomq/geo/group"
+)
+
+// PositionKey identifies one part of a group.
+type PositionKey struct {
+	Group string     `json:"group"`
+	Part  group.Part `json:"part"`
+}
+
+func (k PositionKey) compare(l PositionKey) int {
+	return cmp.Or(strings.Compare(k.Group, l.Group), strings.Compare(string(k.Part), string(l.Part)))
+}
+
+// Share is the known state of one part. It is never modified in place.
+type Share struct {
+	PositionKey
+	group.Progress
+	// Members lists the regions that recently had active or waiting members.
+	Members []geo.Region `json:"members,omitempty"`
+	Backlog
+}
+
+// Backlog is the assigned region's report on a part.
+type Backlog struct {
+	// Left is the number of unprocessed messages.
+	Left uint64 `json:"left"`
+	// Unknown is why Left may be too low, or empty.
+	Unknown string `json:"unknown,omitempty"`
+	// Stuck is why the group is blocked, or empty.
+	Stuck string `json:"stuck,omitempty"`
+	// Current is false for a report from an earlier assignment or life, or from before this node started.
+	Current bool `json:"-"`
+}
+
+// backlogFor returns the part of s's report that still holds at p.
+func (s *Share) backlogFor(p group.Progress) Backlog {
+	if p.Life != s.Life || p.Turn != s.Turn {
+		return Backlog{Left: s.Left}
+	}
+	return s.Backlog
+}
+
+// versionedShare is a Share with the sequence numbers of its last changes.
+type versionedShare struct {
+	Share
+	own uint64 // by this node
+	any uint64 // by any node
+}
+
+// Positions holds a node's view of all groups.
+type Positions struct {
+	self geo.Region
+
+	mu          sync.Mutex // guards the fields below
+	definitions map[string]*group.Definition
+	byName      []*group.Definition                       // sorted by name; copy on write
+	shares      map[string]map[group.Part]*versionedShare // by group
+	changes     uint64
+	changed     chan struct{} // closed when a definition or an assignment changes
+	dirty       chan struct{} // signals changes to send
+}
+
+// NewPositions returns an empty Table for region self.
+func NewPositions(self geo.Region) *Positions {
+	return &Positions{
+		self: self, definitions: map[string]*group.Definition{}, shares: map[string]map[group.Part]*versionedShare{},
+		changed: make(chan struct{}), dirty: make(chan struct{}, 1),
+	}
+}
+
+// Define stores a definition if it is newer than the known one.
+func (b *Positions) Define(d *group.Definition) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if known := b.definitions[d.Name]; known != nil && !d.Newer(known) {
+		return
+	}
+	b.definitions[d.Name] = d
+	at, found := slices.BinarySearchFunc(b.byName, d.Name, func(e *group.Definition, name string) int { return strings.Compare(e.Name, name) })
+	b.byName = slices.Clone(b.byName)
+	if found {
+		b.byName[at] = d
+	} else {
+		b.byName = slices.Insert(b.byName, at, d)
+	}
+	if d.Deleted {
+		delete(b.shares, d.Name)
+	}
+	b.announce()
+}
+
+// announce requires mu to be held.
+func (b *Positions) announce() {
+	close(b.changed)
+	b.changed = make(chan struct{})
+	b.markDirty()
+}
+
+func (b *Positions) markDirty() {
+	select {
+	case b.dirty <- struct{}{}:
+	default:
+	}
+}
+
+// Definitions returns all definitions sorted by name, including deleted ones. The caller must not modify them. The
+// channel is closed when a definition or an assignment changes.
+func (b *Positions) Definitions() ([]*group.Definition, <-chan struct{}) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.byName, b.changed
+}
+
+// Definition returns the named definition, or nil.
+func (b *Positions) Definition(name string) *group.Definition {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.definitions[name]
+}
+
+// Share returns the state of a part. If none is known for start's life, the part begins at start and is assigned to
+// region first.
+func (b *Positions) Share(k PositionKey, start group.Start, first geo.Region) Share {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if s := b.shares[k.Group][k.Part]; s != nil && s.Life >= start.Life {
+		return s.Share
+	}
+	return Share{PositionKey: k, Progress: group.Begin(start, first)}
+}
+
+// Shares returns the known parts of a group.
+func (b *Positions) Shares(name string) []Share {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var found []Share
+	for _, s := range b.shares[name] {
+		found = append(found, s.Share)
+	}
+	slices.SortFunc(found, func(s, t Share) int { return s.compare(t.PositionKey) })
+	return found
+}
+
+// Report records this node's progress, whether this region has members, and the backlog if the part is assigned to this
+// region.
+func (b *Positions) Report(k PositionKey, p group.Progress, members bool, backlog Backlog) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	backlog.Current = p.Turn.Region == b.self
+	s := Share{PositionKey: k, Progress: p, Backlog: backlog}
+	if known := b.shares[k.Group][k.Part]; known != nil {
+		s.Members = known.Members
+		if p.Turn.Region != b.self {
+			s.Backlog = known.backlogFor(p)
+		}
+	}
+	s.Members = with(s.Members, b.self, members)
+	b.merge(s, true)
+}
+
+// AddProgress merges p into a part, and leaves its members and backlog unchanged.
+func (b *Positions) AddProgress(k PositionKey, p group.Progress) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s := Share{PositionKey: k, Progress: p}
+	if known := b.shares[k.Group][k.Part]; known != nil {
+		s.Members, s.Backlog = known.Members, known.backlogFor(p)
+	}
+	b.merge(s, true)
+}
+
+// merge requires mu to be held.
+func (b *Positions) merge(s Share, own bool) {
+	if d := b.definitions[s.Group]; d != nil && d.Deleted {
+		return
+	}
+	known := b.shares[s.Group][s.Part]
+	if known == nil {
+		known = &versionedShare{Share: Share{PositionKey: s.PositionKey}}
+		if b.shares[s.Group] == nil {
+			b.shares[s.Group] = map[group.Part]*versionedShare{}
+		}
+		b.shares[s.Group][s.Part] = known
+	} else if s.Life < known.Life || known.Merge(s.Progress).Turn != s.Turn {
+		s.Backlog = known.Backlog // counted under an earlier assignment
+	}
+	if known.Knows(s.Progress) && known.Backlog == s.Backlog && slices.Equal(known.Members, s.Members) {
+		return
+	}
+	b.changes++
+	known.any = b.changes
+	if own {
+		known.own = b.changes
+	}
+	turn := known.Turn
+	known.Progress = known.Merge(s.Progress)
+	known.Members, known.Backlog = s.Members, s.Backlog
+	if known.Turn != turn && (turn.Region != "" || known.Turn.Number > 0) { // all regions already assume the first assignment
+		b.announce()
+	}
+	b.markDirty()
+}
+
+// with returns regions with region added or removed.
+func with(regions []geo.Region, region geo.Region, is bool) []geo.Region {
+	at, found := slices.BinarySearch(regions, region)
+	switch {
+	case is == found:
+		return regions
+	case is:
+		return slices.Insert(slices.Clone(regions), at, region)
+	}
+	return slices.Delete(slices.Clone(regions), at, at+1)
+}

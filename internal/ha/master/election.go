@@ -1,0 +1,294 @@
+package master
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"geomq/geo/lease"
+	"geomq/geo/vote"
+)
+
+// electionConfig configures one party in one election.
+type electionConfig struct {
+	Self   vote.Party
+	Target vote.Target
+	Terms  electionOptions
+	// File stores the party's records.
+	File string
+	// Forgetful reports that File may be older than the party's promises, as in a restored data directory. The file is
+	// then ignored.
+	Forgetful bool
+	// Ask sends a request to another party and returns the result of its Answer.
+	Ask func(ctx context.Context, to vote.Party, request []byte) ([]byte, error)
+	// Do receives the actions that this package does not handle itself: Freeze, Opening, Extend, Fence, Lost and
+	// Refused. It must not block or call the Election.
+	Do func(vote.Action)
+	// Shut reports whether this party rejects producers although it is master, which is passed on to the others. It may
+	// be nil, and must not call the Election.
+	Shut func() bool
+	// Clock measures leases. The default is lease.BootClock().
+	Clock lease.Clock
+	Log   *slog.Logger
+}
+
+// Election is one party's state in the election for a target.
+type Election struct {
+	cfg     electionConfig
+	started time.Duration
+	life    uint64
+
+	mu      sync.Mutex // guards the fields below
+	machine *vote.Machine
+	claim   *vote.Claim // the owner's current claim, or nil
+	memory  storage
+	writes  []vote.Write // not yet on disk, in order
+	failed  bool         // the last write failed
+	peers   map[vote.Party]*peer
+	changed chan struct{} // closed when the result of Master changes
+	expiry  *time.Timer   // fires when this party's lease ends
+}
+
+// newElection restores the party's state from its file. The Election answers requests immediately, and sends its own once Run
+// is called.
+func newElection(cfg electionConfig) (*Election, error) {
+	if cfg.Clock == nil {
+		cfg.Clock = lease.BootClock()
+	}
+	if cfg.Do == nil {
+		cfg.Do = func(vote.Action) {}
+	}
+	e := &Election{cfg: cfg, started: cfg.Clock.Now(), life: uint64(time.Now().UnixMicro()), peers: map[vote.Party]*peer{}, changed: make(chan struct{}), expiry: time.NewTimer(0)}
+	var err error
+	if e.memory, err = readStorage(cfg.File, cfg.Forgetful); err != nil {
+		return nil, err
+	}
+	if err := e.begin(); err != nil {
+		return nil, err
+	}
+	for _, p := range e.others() {
+		e.peers[p] = newPeer()
+	}
+	return e, nil
+}
+
+// begin builds the state machine from the stored records. The caller must have exclusive access.
+func (e *Election) begin() error {
+	t := e.cfg.Terms
+	cfg := vote.Config{
+		Self: e.cfg.Self, Target: e.cfg.Target, Voters: vote.FirstVoters(t.Voters...), Logs: t.Logs, Holders: t.Holders,
+		Lease: t.Lease, Started: e.started, Life: e.life, Silence: t.Silence, Patience: t.Patience, Margin: t.Margin,
+	}
+	if !e.memory.Whole {
+		cfg.Abstain = "it is new or has lost its records, and has not yet heard from all other voters"
+	}
+	machine, err := vote.New(cfg, e.memory.records())
+	if err != nil {
+		return fmt.Errorf("take part in the election of %s: %w", e.cfg.Target, err)
+	}
+	e.machine, e.writes = machine, nil
+	if e.claim != nil {
+		e.step(*e.claim)
+		return nil
+	}
+	// The previous process may have been killed while it was master. Its claim is withdrawn, because the logs are
+	// closed and an operator's override may no longer apply.
+	e.step(vote.Withdraw{})
+	return nil
+}
+
+// others returns all parties except this one.
+func (e *Election) others() []vote.Party {
+	all := slices.Concat(e.cfg.Terms.Voters, e.cfg.Terms.Holders)
+	slices.Sort(all)
+	return slices.DeleteFunc(slices.Compact(all), func(p vote.Party) bool { return p == e.cfg.Self })
+}
+
+// Run exchanges messages with the other parties until ctx is cancelled.
+func (e *Election) Run(ctx context.Context) {
+	var group sync.WaitGroup
+	defer group.Wait()
+	for _, p := range e.others() {
+		group.Go(func() { e.poll(ctx, p) })
+	}
+	ticker := time.NewTicker(e.cfg.Terms.heartbeat() / 2)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		case <-e.expiry.C: // a master acknowledges messages until it is fenced
+		}
+		e.Submit(vote.Tick{})
+	}
+}
+
+// Broadcast sends this party's current records to all reachable parties.
+func (e *Election) Broadcast(ctx context.Context) {
+	var group sync.WaitGroup
+	defer group.Wait()
+	for _, p := range e.others() {
+		group.Go(func() { e.ask(ctx, p, time.Now()) })
+	}
+}
+
+// Submit passes an event from the owner to the state machine: Claim, Withdraw, Frozen, Ready or Raise.
+func (e *Election) Submit(event vote.Event) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	switch event := event.(type) {
+	case vote.Claim:
+		e.claim = &event
+	case vote.Withdraw:
+		e.claim = nil
+	}
+	e.step(event)
+}
+
+// step requires mu to be held.
+func (e *Election) step(event vote.Event) {
+	for _, action := range e.machine.Step(e.cfg.Clock.Now(), event) {
+		switch a := action.(type) {
+		case vote.Write:
+			e.writes = append(e.writes, a)
+		case vote.SendAsk:
+			e.peer(a.To).ask = &a.Ask
+			e.peer(a.To).poke()
+		case vote.SendGrant:
+			e.peer(a.To).grant = &a.Grant
+		case vote.Extend, vote.Fence:
+			if extend, ok := action.(vote.Extend); ok {
+				e.expiry.Reset(extend.Until - e.cfg.Clock.Now() + time.Microsecond)
+			}
+			e.cfg.Do(action)
+			e.notify()
+		default:
+			e.cfg.Do(action)
+		}
+	}
+	e.write()
+}
+
+// write persists the pending records in order. A failed write is retried with the next event or tick.
+func (e *Election) write() {
+	for len(e.writes) > 0 {
+		next := e.writes[0]
+		if err := e.memory.put(e.cfg.File, next.Record); err != nil {
+			if !e.failed {
+				e.cfg.Log.Error("could not persist a vote: this node cannot take part in decisions until that succeeds", "target", e.cfg.Target, "error", err)
+			}
+			e.failed = true
+			return
+		}
+		e.writes, e.failed = e.writes[1:], false
+		e.cfg.Log.Debug("persisted an election record", "target", e.cfg.Target, "what", next.Record.String())
+		for _, p := range e.peers {
+			p.poke()
+		}
+		e.step(vote.Written{ID: next.ID})
+	}
+}
+
+// Status returns the state of the election.
+func (e *Election) Status() vote.Status {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.machine.Status()
+}
+
+// Votes reports whether this party's records are complete. Until then it does not vote, and should not claim.
+func (e *Election) Votes() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.memory.Whole
+}
+
+// Accepts reports whether the local logs may accept entries from a source whose latest epoch is epoch. See
+// vote.Machine.Accepts.
+func (e *Election) Accepts(epoch uint64) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.machine.Accepts(epoch)
+}
+
+// Master returns the known master and a lower bound for the end of its lease, or "" if no valid lease is known. The
+// channel is closed when the master changes or its lease is extended.
+func (e *Election) Master() (master vote.Party, until time.Time, changed <-chan struct{}) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	now := time.Now()
+	if left := e.machine.LeaseLeft(e.cfg.Clock.Now()); left > 0 {
+		return e.cfg.Self, now.Add(left), e.changed
+	}
+	for _, p := range slices.Sorted(maps.Keys(e.peers)) {
+		if u := e.peers[p].serves; u.After(now) && u.After(until) {
+			master, until = p, u
+		}
+	}
+	return master, until, e.changed
+}
+
+// Shut reports whether the master has announced that it rejects producers.
+func (e *Election) Shut(master vote.Party) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.peer(master).shut
+}
+
+// Reachable returns the other parties that were seen recently.
+func (e *Election) Reachable() (heard []vote.Party) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, p := range slices.Sorted(maps.Keys(e.peers)) {
+		if at := e.peers[p].lastSeen; !at.IsZero() && time.Since(at) < e.cfg.Terms.Silence {
+			heard = append(heard, p)
+		}
+	}
+	return heard
+}
+
+// Forgetful returns the voters that have not announced support for notes since this party started, for example
+// because they run an older version.
+func (e *Election) Forgetful() (forgetful []vote.Party) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, p := range e.cfg.Terms.Voters {
+		if p != e.cfg.Self && !e.peer(p).notes {
+			forgetful = append(forgetful, p)
+		}
+	}
+	return forgetful
+}
+
+// SinceSeen returns the time since p was last seen, or since this party started.
+func (e *Election) SinceSeen(p vote.Party) time.Duration {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if other := e.peers[p]; other != nil && !other.lastSeen.IsZero() {
+		return time.Since(other.lastSeen)
+	}
+	return e.cfg.Clock.Now() - e.started
+}
+
+// Problems returns the other parties' objections to this party's configuration.
+func (e *Election) Problems() (problems []string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, p := range slices.Sorted(maps.Keys(e.peers)) {
+		if text := e.peers[p].problem; text != "" {
+			problems = append(problems, fmt.Sprintf("%s: %s", p, text))
+		}
+	}
+	return problems
+}
+
+// notify requires mu to be held.
+func (e *Election) notify() {
+	close(e.changed)
+	e.changed = make(chan struct{})
+}

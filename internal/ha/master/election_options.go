@@ -1,0 +1,48 @@
+package master
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"geomq/geo/lease"
+	"geomq/geo/vote"
+)
+
+// electionOptions are the settings on which all parties of an election must agree.
+type electionOptions struct {
+	// Voters are the initial voters. Holders store the logs.
+	Voters  []vote.Party `json:"voters"`
+	Holders []vote.Party `json:"holders"`
+	Logs    []string     `json:"logs"`
+	Lease   lease.Terms  `json:"lease"`
+	// Silence, Patience and Margin are those of vote.Config.
+	Silence  time.Duration `json:"silence"`
+	Patience time.Duration `json:"patience"`
+	Margin   uint64        `json:"margin"`
+}
+
+// heartbeat returns the polling interval when nothing changes.
+func (t electionOptions) heartbeat() time.Duration {
+	return max(t.Lease.Length/10, 20*time.Millisecond)
+}
+
+// differs describes how other differs from t, or returns "". Logs may differ during a configuration rollout.
+func (t electionOptions) differs(other electionOptions) string {
+	switch {
+	case !sameParties(t.Voters, other.Voters):
+		return fmt.Sprintf("the voters are %v here and %v there", t.Voters, other.Voters)
+	case !sameParties(t.Holders, other.Holders):
+		return fmt.Sprintf("the nodes of the group are %v here and %v there", t.Holders, other.Holders)
+	case t.Lease != other.Lease:
+		return fmt.Sprintf("leases last %v here and %v there", t.Lease.Length, other.Lease.Length)
+	}
+	return ""
+}
+
+func sameParties(a, b []vote.Party) bool {
+	a, b = slices.Clone(a), slices.Clone(b)
+	slices.Sort(a)
+	slices.Sort(b)
+	return slices.Equal(a, b)
+}

@@ -1,0 +1,56 @@
+package lab
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// Path has the statistics of the connections accepted between two calls to Open.
+type Path struct {
+	bytes atomic.Uint64
+	at    time.Time     // written before used is closed
+	used  chan struct{} // closed under the proxy's lock
+}
+
+// Open starts a new Path with the given round-trip time. Existing connections still count toward their old Path.
+// Connecting is not delayed.
+func (p *Proxy) Open(roundTrip time.Duration) *Path {
+	p.change(func(w *conditions) { w.delay, w.ready = roundTrip/2, true })
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.path = &Path{used: make(chan struct{})}
+	return p.path
+}
+
+// accepted returns the Path for a newly accepted connection.
+func (p *Proxy) accepted() *Path {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.path != nil && p.path.Began().IsZero() {
+		p.path.at = time.Now()
+		close(p.path.used)
+	}
+	return p.path
+}
+
+func (p *Path) count(n int) {
+	if p != nil {
+		p.bytes.Add(uint64(n))
+	}
+}
+
+// Used returns a channel that is closed when the first connection is accepted.
+func (p *Path) Used() <-chan struct{} { return p.used }
+
+// Began returns when the first connection was accepted, or zero.
+func (p *Path) Began() time.Time {
+	select {
+	case <-p.used:
+		return p.at
+	default:
+		return time.Time{}
+	}
+}
+
+// Bytes returns the bytes received in both directions.
+func (p *Path) Bytes() uint64 { return p.bytes.Load() }

@@ -1,0 +1,177 @@
+package logadmin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"geomq/admin"
+	"geomq/broker"
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/geo/entry"
+	"geomq/internal/lifecycle"
+	"geomq/internal/logs"
+)
+
+// erasable returns an origin log whose entries can be deleted, which is either open or retired.
+func (k *Service) erasable(ctx context.Context, stream string) (*logs.Log, error) {
+	id, err := geo.ParseCommitLog(stream)
+	if err != nil || id.Origin != k.Config.Region {
+		return k.Own(stream)
+	}
+	log := k.Node.Retired(id)
+	if log == nil {
+		return k.Own(stream)
+	}
+	if err := k.Lead.Elsewhere(); err != nil {
+		return nil, err
+	}
+	held, err := k.Broker.Lookup(ctx, id)
+	if errors.Is(err, broker.ErrNoLog) {
+		return nil, fmt.Errorf("%w: region %s holds no %s", admin.ErrNotFound, k.Config.Region, stream)
+	}
+	if err != nil {
+		return nil, err
+	}
+	log.SetStream(held)
+	return log, nil
+}
+
+// Delete implements admin.Operator.
+func (k *Service) Delete(ctx context.Context, op admin.DeleteOrder, report admin.Report) (admin.Outcome, error) {
+	log, err := k.erasable(ctx, op.Log)
+	if err != nil {
+		return admin.Outcome{}, err
+	}
+	return k.erase(ctx, lifecycle.NewSteps(report, op.DryRun), log, deletion{reason: op.Reason, ranges: op.Offsets, acceptLoss: op.AcceptLoss})
+}
+
+// checkReadable returns an error if an offset in ranges cannot be read. Deletions are recorded with digests, so an
+// unreadable entry would remain in other regions.
+func checkReadable(ctx context.Context, log *logs.Log, held logs.Stored, ranges geo.Ranges, planned []geo.Deletion) error {
+	extent, err := held.Extent(ctx)
+	if err != nil {
+		return err
+	}
+	known, err := held.Explained(ctx, extent.Epochs)
+	if err != nil {
+		return err
+	}
+	if extent.First > 1 {
+		known = known.Add(geo.Range{First: 1, Last: extent.First - 1})
+	}
+	known = geo.Union(known, geo.Deleted(planned))
+	if ranges[0].First > extent.Last {
+		return fmt.Errorf("%w: %s ends at %d in %s; offset %d does not exist yet", admin.ErrRefused, log.ID, extent.Last, log.ID.Origin, ranges[0].First)
+	}
+	left := geo.Minus(ranges.Intersect(geo.Range{First: 1, Last: extent.Last}), known)
+	if len(left) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: offsets %s of %s cannot be read in %s, so other regions would keep their copies: repair the log first (see docs/on-call.md), then delete",
+		admin.ErrRefused, left.Brief(), log.ID, log.ID.Origin)
+}
+
+// Erase deletes the entries at these offsets in all regions.
+func (k *Service) Erase(ctx context.Context, s lifecycle.Steps, log *logs.Log, reason string, gone geo.Ranges) error {
+	_, err := k.erase(ctx, s, log, deletion{reason: reason, ranges: gone, internal: true})
+	return err
+}
+
+// deletion selects entries to erase.
+type deletion struct {
+	ranges     geo.Ranges
+	match      func(*entry.Entry) bool // nil matches all
+	reason     string
+	acceptLoss string
+	internal   bool // a feature deletes its own entries, so features are not consulted
+}
+
+// erase deletes the selected entries. The deletion is recorded first, block by block, so that every holder learns why
+// they are missing.
+func (k *Service) erase(ctx context.Context, s lifecycle.Steps, log *logs.Log, d deletion) (admin.Outcome, error) {
+	end, err := k.Node.BeginDeletion(ctx, log)
+	if err != nil {
+		return admin.Outcome{}, err
+	}
+	defer end()
+	held := log.Stored()
+	if !s.Dry {
+		// Finish deletions that an interrupted operation recorded.
+		if err := held.EraseDeleted(ctx); err != nil {
+			return admin.Outcome{}, err
+		}
+	}
+	planned, count, err := plannedDeletions(ctx, held, d.ranges, d.match)
+	if err == nil && d.match == nil {
+		err = checkReadable(ctx, log, held, d.ranges, planned)
+	}
+	if err == nil && !d.internal {
+		err = k.Features.Approve(ctx, s, lifecycle.Operation{Kind: lifecycle.LogDelete, Stream: log, Offsets: geo.Deleted(planned), AcceptLoss: d.acceptLoss})
+	}
+	if err != nil {
+		return admin.Outcome{}, err
+	}
+	outcome := admin.Outcome{Entries: count, Text: fmt.Sprintf("%s of %s %s deleted; its replicas follow within a heartbeat", geo.Entries(count), log.ID, geo.Are(count))}
+	if s.Dry {
+		outcome.Text = fmt.Sprintf("%s of %s would be deleted", geo.Entries(count), log.ID)
+	}
+	err = s.Do(ctx, "record the deletions", uint64(len(planned)), "", func(ctx context.Context, done func(uint64)) error {
+		return held.RecordDeletions(ctx, planned, d.reason, done)
+	})
+	if err != nil || count == 0 {
+		return outcome, err
+	}
+	return outcome, s.Do(ctx, "remove the entries", count, "", func(ctx context.Context, done func(uint64)) error {
+		// Replicas delete the entries even if the caller disconnects.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), eraseTimeout)
+		defer cancel()
+		return k.removeDeleted(ctx, log, held, planned, d.reason, done)
+	})
+}
+
+// eraseTimeout limits the removal of entries whose deletion is recorded. The next operation, or the log's recovery,
+// removes the rest.
+const eraseTimeout = 10 * time.Minute
+
+func (k *Service) removeDeleted(ctx context.Context, log *logs.Log, held logs.Stored, planned []geo.Deletion, reason string, done func(uint64)) error {
+	removed := uint64(0)
+	for _, p := range planned {
+		if err := held.DeleteEntries(ctx, p.Offsets); err != nil {
+			return err
+		}
+		removed += uint64(len(p.Offsets))
+		done(removed)
+	}
+	k.Node.Removed(ctx, log)
+	log.Record(control.Record{
+		Kind: control.LogDeleted, Key: fmt.Sprintf("%s/%d", log.Key(control.LogDeleted), planned[0].Number), Log: log.ID.Stream(),
+		Text: fmt.Sprintf("%s of %s %s deleted%s", geo.Entries(removed), log.ID, geo.Are(removed), lifecycle.Because(reason)),
+	})
+	return nil
+}
+
+// plannedDeletions returns the deletions for the matching entries. Their numbers are not set.
+func plannedDeletions(ctx context.Context, held logs.Stored, ranges geo.Ranges, match func(*entry.Entry) bool) (planned []geo.Deletion, count uint64, err error) {
+	for _, r := range ranges {
+		err := logs.EachDigest(ctx, held, r, func(e *entry.Entry, digest entry.Digest) error {
+			if match != nil && !match(e) {
+				return nil
+			}
+			block := geo.BlockOf(e.Offset)
+			if len(planned) == 0 || planned[len(planned)-1].Block != block {
+				planned = append(planned, geo.Deletion{Block: block})
+			}
+			p := &planned[len(planned)-1]
+			p.Offsets, p.Digests = append(p.Offsets, e.Offset), append(p.Digests, digest)
+			count++
+			return nil
+		})
+		if err != nil {
+			return nil, 0, err
+		}
+	}
+	return planned, count, nil
+}

@@ -1,0 +1,285 @@
+package logadmin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"geomq/admin"
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/geo/gossip"
+	"geomq/internal/lifecycle"
+	"geomq/internal/logs"
+	"geomq/internal/sys"
+	"geomq/mirror"
+)
+
+const (
+	// checkInterval applies while there are retired logs, and idleInterval otherwise.
+	checkInterval = time.Second
+	idleInterval  = 10 * time.Second
+	// startTimeout is how long a starting node waits for the region's other nodes, to query their configurations.
+	startTimeout = 15 * time.Second
+)
+
+// RetiredDeps are the dependencies of a Manager.
+type RetiredDeps struct {
+	RetirementRule
+	Config  *configs.Config
+	Started time.Time
+	Broker  *broker.Broker
+	Lead    logs.Leadership
+	Node    RetiredNode
+	Log     *slog.Logger
+	// Features are consulted by operations.
+	Features *lifecycle.Registry
+	// Shut lists topics that are blocked until their streams are fenced.
+	Shut []geo.Topic
+
+	// Members returns the known nodes of a region. Client connects to one, and Peer to a node of this region by name.
+	Members func(geo.Region) []gossip.Node
+	Client  func(gossip.Node) (*admin.Client, error)
+	Peer    func(name string) (*admin.Client, error)
+	// Record appends to the region's control log.
+	Record func(control.Record) (written <-chan struct{})
+	// Queues returns all current and former queues that the region has written for a log.
+	Queues func(context.Context, geo.LogName) ([]geo.CommitLog, error)
+	// Copies describes the brokers' copies of a log.
+	Copies func(broker.Held) []admin.Copy
+	// PauseGroups pauses the groups with scope once on a log, so that other regions take over.
+	PauseGroups func(context.Context, *logs.Log)
+}
+
+// RetiredNode provides the log operations that a Manager needs.
+type RetiredNode interface {
+	// Retired returns the handle of a retired log, which is the same on every call.
+	Retired(geo.CommitLog) *logs.Log
+	// Worked returns a log that is running on this node, or nil.
+	Worked(geo.CommitLog) *logs.Log
+	// Written returns the queues that the region's producers write.
+	Written(geo.LogName) []*logs.Log
+	// Remove deletes a stream and its associated records.
+	Remove(context.Context, geo.CommitLog) error
+	// DropView deletes a log's merged view, which is rebuilt if the log is configured again.
+	DropView(context.Context, geo.LogName)
+}
+
+// RetiredLogs maintains the retired logs of a node.
+type RetiredLogs struct {
+	RetiredDeps
+
+	// Owned by Run.
+	paused  map[geo.CommitLog]bool   // its consumers are paused
+	lastErr map[geo.CommitLog]string // last error
+}
+
+// NewRetiredLogs returns a Manager. The broker must be running.
+func NewRetiredLogs(deps RetiredDeps) *RetiredLogs {
+	return &RetiredLogs{RetiredDeps: deps, paused: map[geo.CommitLog]bool{}, lastErr: map[geo.CommitLog]string{}}
+}
+
+// Run maintains retired logs until ctx is cancelled.
+func (k *RetiredLogs) Run(ctx context.Context) {
+	for ctx.Err() == nil {
+		next := idleInterval
+		held, err := k.Broker.CommitLogs(ctx)
+		if err != nil {
+			next = checkInterval
+		}
+		open := false
+		for i := range held {
+			if !k.Retired(held[i].ID) {
+				continue
+			}
+			next = checkInterval
+			open = open || len(held[i].Topics) > 0
+			log := k.Node.Retired(held[i].ID)
+			k.pauseOnce(ctx, log)
+			if err := k.reconcile(ctx, log, &held[i]); k.isNewError(log.ID, err) && ctx.Err() == nil {
+				log.Logger.Warn("could not maintain an unconfigured log, retrying", "error", err)
+			}
+		}
+		if err == nil && !open {
+			k.admit()
+		}
+		sys.Sleep(ctx, next)
+	}
+}
+
+// isNewError records err and reports whether it differs from the previous one.
+func (k *RetiredLogs) isNewError(id geo.CommitLog, err error) bool {
+	text := ""
+	if err != nil {
+		text = err.Error()
+	}
+	before := k.lastErr[id]
+	k.lastErr[id] = text
+	return text != "" && text != before
+}
+
+// admit unblocks topics that no stream accepts any more, because they would block other logs with overlapping topics. A
+// slave blocks producers anyway.
+func (k *RetiredLogs) admit() {
+	if len(k.Shut) > 0 && k.Broker.Admit(k.Shut) == nil {
+		k.Shut = nil
+	}
+}
+
+// pauseOnce pauses the log's consumers once.
+func (k *RetiredLogs) pauseOnce(ctx context.Context, log *logs.Log) {
+	if k.paused[log.ID] {
+		return
+	}
+	if _, err := log.Lookup(ctx); err != nil {
+		return
+	}
+	k.paused[log.ID] = true
+	k.PauseGroups(ctx, log)
+}
+
+// reconcile closes an own log to producers, and applies the origin's deletions to a replica.
+func (k *RetiredLogs) reconcile(ctx context.Context, log *logs.Log, held *broker.Held) error {
+	switch {
+	case log.ID.Origin == logs.ViewRegion:
+		return nil
+	case !log.IsOwn() || k.Lead.Elsewhere() != nil:
+		if held.Leader != k.Config.Node {
+			return nil
+		}
+		return k.prune(ctx, log)
+	}
+	// The checkpoint prevents offset reuse if the log is configured again, even if its stream is lost.
+	if err := log.DataDir.Notes.RaiseCeiling(log.ID.Stream(), held.Extent.Last); err != nil || len(held.Topics) == 0 && held.Retired == "" {
+		return err
+	}
+	if named, err := k.configuredOnPeers(ctx, log.ID); err != nil || named {
+		return err
+	}
+	stream, err := k.Broker.Lookup(ctx, log.ID)
+	if err == nil {
+		_, err = stream.Fence(ctx)
+	}
+	if err == nil { // an operator's retirement applies only while the log is configured
+		err = stream.SetRetired(ctx, "")
+	}
+	if err == nil {
+		log.Logger.Warn("closed an unconfigured log to producers: it remains readable", "entries", held.Extent.Entries)
+	}
+	return err
+}
+
+// configuredOnPeers reports whether another node of the cluster has the log configured. It then stays open, because
+// this node's configuration may be the wrong one. An unreachable node can reopen it later.
+func (k *RetiredLogs) configuredOnPeers(ctx context.Context, id geo.CommitLog) (bool, error) {
+	if k.Config.Broker.Brokers <= 1 {
+		return false, nil
+	}
+	peers := k.Members(k.Region)
+	if len(peers) < k.Config.Broker.Brokers && time.Since(k.Started) < startTimeout {
+		return false, errors.New("waiting for the region's other brokers, which may have it in their configurations")
+	}
+	return k.namedAt(ctx, peers, id)
+}
+
+// namedAt reports whether any of these nodes, except this one, has the log configured.
+func (k *RetiredLogs) namedAt(ctx context.Context, peers []gossip.Node, id geo.CommitLog) (bool, error) {
+	for _, peer := range peers {
+		if peer.Name == k.Config.Node {
+			continue
+		}
+		client, err := k.Client(peer)
+		if err != nil {
+			return false, err
+		}
+		status, err := client.Status(ctx, admin.ScopeLocal)
+		client.Close()
+		if err != nil {
+			return false, fmt.Errorf("ask node %s whether it has the log in its configuration: %w", peer.Name, err)
+		}
+		if slices.ContainsFunc(status.Logs, func(l admin.Log) bool { return l.Log == id.Log && l.Origin == id.Origin }) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// prune applies the origin's deletions to a retired replica. It does nothing if the origin is unreachable or no longer
+// has the log.
+func (k *RetiredLogs) prune(ctx context.Context, log *logs.Log) error {
+	if !slices.Contains(k.Config.Regions, log.ID.Origin) {
+		return nil
+	}
+	asking, cancel := context.WithTimeout(ctx, logs.SlowQueryTimeout)
+	defer cancel()
+	there, _, err := mirror.AskHolder(asking, log.Asker, log.ID.Origin, log.ID, k.Region)
+	if err != nil || !there.Exists {
+		return nil
+	}
+	held, err := log.Lookup(ctx)
+	if err != nil {
+		return err
+	}
+	own, err := held.Extent(ctx)
+	if err != nil || !logs.EpochsCompatible(own.Epochs, there.Extent.Epochs) {
+		return err
+	}
+	known, err := held.Store.Records.Deletions.Last(ctx, log.ID)
+	if err != nil {
+		return err
+	}
+	for after := known; after < there.Deletions; {
+		some, err := log.DeletionsAfter(ctx, log.ID.Origin, after)
+		if err != nil {
+			return err
+		}
+		for _, deletion := range some {
+			if err := held.Delete(ctx, deletion); err != nil {
+				return err
+			}
+		}
+		after = some[len(some)-1].Number
+	}
+	first := min(there.Extent.First, own.Last+1)
+	if first > own.First {
+		err = held.Trim(ctx, first)
+	}
+	if err == nil && (known < there.Deletions || own.Entries > 0 && first > own.Last) {
+		k.DropView(ctx, log.ID)
+	}
+	return err
+}
+
+// DropView deletes the merged view of a retired log that has lost entries, because the view is no longer maintained.
+func (k *RetiredLogs) DropView(ctx context.Context, id geo.CommitLog) {
+	if view := (geo.CommitLog{Log: id.Log, Queue: geo.SoleQueue, Origin: logs.ViewRegion}); k.Retired(view) && k.Retired(id) {
+		k.Node.DropView(ctx, id.Log)
+	}
+}
+
+// Show returns the status of the retired logs in held.
+func (k *RetiredLogs) Show(held []broker.Held) (shown []admin.Log) {
+	for i := range held {
+		h := &held[i]
+		if !k.Retired(h.ID) {
+			continue
+		}
+		role := admin.RoleReplica
+		if h.ID.Origin == k.Region {
+			role = admin.RoleOrigin
+		}
+		extent := h.Extent
+		shown = append(shown, admin.Log{
+			Log: h.ID.Log, Queue: h.ID.Queue.Label(), Origin: h.ID.Origin, Region: k.Region, Role: role, Stream: h.ID.Stream(),
+			First: extent.First, Last: extent.Last, Entries: extent.Entries, Bytes: extent.Bytes, LastTime: extent.LastTime,
+			Epoch: extent.Epochs.Latest().Number, Epochs: extent.Epochs, Replicas: len(h.Copies), Copies: k.Copies(*h),
+			State: admin.LogRetired, Problem: k.why(h.ID),
+		})
+	}
+	return shown
+}

@@ -1,0 +1,78 @@
+package logadmin
+
+import (
+	"context"
+	"time"
+
+	"geomq/admin"
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/internal/logs"
+)
+
+// tracePageTimeout limits the scan for one page. The caller then requests the rest.
+const tracePageTimeout = 3 * time.Second
+
+// Trace searches this region's copy of a log for a message. It scans, because IDs are not indexed. The result has no
+// information about groups.
+func (k *Service) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage, error) {
+	log, err := k.Find(ctx, q.Stream)
+	if err != nil {
+		return admin.TracePage{}, err
+	}
+	r, err := traceRange(ctx, log, q)
+	if err != nil {
+		return admin.TracePage{}, err
+	}
+	page, deadline := admin.TracePage{}, time.Now().Add(tracePageTimeout)
+	for e, err := range logs.Entries(ctx, log, r) {
+		if err != nil {
+			return page, err
+		}
+		page.Read++
+		if hasID(e, q.ID) {
+			page.Entries = append(page.Entries, admin.TracedEntry{
+				Log: log.ID().Stream(), Offset: e.Offset, Time: e.When().UTC(), Subject: string(e.Subject),
+				Size: uint64(len(e.Subject) + len(e.Header) + len(e.Body)),
+			})
+		}
+		if page.Read%1024 == 0 && e.Offset < r.Last && time.Now().After(deadline) {
+			page.Rest = &geo.Range{First: e.Offset + 1, Last: r.Last}
+			break
+		}
+	}
+	return page, nil
+}
+
+// traceRange returns the existing offsets that q selects.
+func traceRange(ctx context.Context, log logs.Stored, q admin.TraceQuery) (geo.Range, error) {
+	extent, err := log.Extent(ctx)
+	if err != nil {
+		return geo.Range{}, err
+	}
+	r := extent.Range()
+	r.First = max(r.First, q.Range.First)
+	if q.Range.Last > 0 {
+		r.Last = min(r.Last, q.Range.Last)
+	}
+	if !q.Since.IsZero() {
+		older, err := logs.Before(ctx, log, extent, q.Since)
+		if err != nil {
+			return r, err
+		}
+		r.First = max(r.First, older+1)
+	}
+	if !q.Until.IsZero() {
+		older, err := logs.Before(ctx, log, extent, q.Until)
+		if err != nil {
+			return r, err
+		}
+		r.Last = min(r.Last, older)
+	}
+	return r, nil
+}
+
+// hasID reports whether the producer gave e that ID, even if e is now a dead letter.
+func hasID(e *entry.Entry, id string) bool {
+	return string(entry.Value(e.Header, entry.MessageID)) == id || string(entry.Value(e.Header, entry.ProducersID)) == id
+}

@@ -1,0 +1,82 @@
+package logs
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"geomq/admin"
+	"geomq/geo/gateway"
+)
+
+// Role is the full leadership interface that the node drives. Jobs use only Lead.
+type Role interface {
+	Leadership
+	ClientPolicy
+	admin.Promoter
+	// Run performs the role until ctx is cancelled.
+	Run(ctx context.Context)
+	// Settled reports whether the region's leader is known.
+	Settled() bool
+	// Within runs work with a context that is cancelled when the node's role changes. Between two roles it does
+	// nothing.
+	Within(ctx context.Context, work func(context.Context))
+	// Full returns why the region cannot hold that many more logs, or "".
+	Full(more int) string
+	// Problems returns conflicts with the region's other nodes. Copies returns the problems of this node's copies of
+	// the region's own logs.
+	Problems() []string
+	Copies() []admin.Problem
+}
+
+// ClientPolicy decides which node serves clients.
+type ClientPolicy interface {
+	// Permit returns an error if this node must not accept producers.
+	Permit() error
+	// Unready returns an error if clients should use another node.
+	Unready() error
+	// Changed returns a channel that is closed when those answers may have changed, or nil if they never do.
+	Changed() <-chan struct{}
+	// Lease returns the remaining time of this node's master lease. elected is false in a region without elections.
+	Lease() (left time.Duration, elected bool)
+	// Annotate marks the brokers to which a gateway may route clients.
+	Annotate(entries []gateway.Entry) []gateway.Entry
+}
+
+// Run implements Role.
+func (StandaloneRole) Run(context.Context) {}
+
+// Promote implements admin.Promoter.
+func (StandaloneRole) Promote(_ context.Context, op admin.PromoteOrder, _ admin.Report) (admin.Outcome, error) {
+	return admin.Outcome{}, fmt.Errorf("%w: the nodes of %s form a cluster, and do not elect a master", admin.ErrRefused, op.Region)
+}
+
+// Settled implements Role.
+func (StandaloneRole) Settled() bool { return true }
+
+// Within implements Role.
+func (StandaloneRole) Within(ctx context.Context, work func(context.Context)) { work(ctx) }
+
+// Full implements Role.
+func (StandaloneRole) Full(int) string { return "" }
+
+// Problems implements Role.
+func (StandaloneRole) Problems() []string { return nil }
+
+// Copies implements Role.
+func (StandaloneRole) Copies() []admin.Problem { return nil }
+
+// Permit implements Clients.
+func (StandaloneRole) Permit() error { return nil }
+
+// Unready implements Clients.
+func (StandaloneRole) Unready() error { return nil }
+
+// Changed implements Clients.
+func (StandaloneRole) Changed() <-chan struct{} { return nil }
+
+// Lease implements Clients.
+func (StandaloneRole) Lease() (time.Duration, bool) { return 0, false }
+
+// Annotate implements Clients.
+func (StandaloneRole) Annotate(entries []gateway.Entry) []gateway.Entry { return entries }

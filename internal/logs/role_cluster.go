@@ -1,0 +1,33 @@
+package logs
+
+import (
+	"context"
+	"errors"
+
+	"geomq/broker"
+)
+
+// ClusterRole is the Lead for a region whose brokers form a cluster. Each log has a leader, which also runs the
+// once-per-region tasks for that log.
+type ClusterRole struct {
+	StandaloneRole
+	Node string
+	// First returns the region's first reachable node.
+	First func() string
+}
+
+// Writes implements Lead. The region's first reachable node is responsible for a replica that does not exist yet. If
+// the leader cannot be determined, the previous answer stands.
+func (c ClusterRole) Writes(ctx context.Context, log *Log) bool {
+	leader, err := log.Store.Broker.Leader(ctx, log.ID)
+	if errors.Is(err, broker.ErrNoLog) {
+		return c.First() == c.Node
+	}
+	if err != nil {
+		return log.Leads.Load()
+	}
+	if leader != "" {
+		log.Update(func(s *State) { s.Home = leader })
+	}
+	return leader == c.Node
+}

@@ -1,0 +1,180 @@
+package peers
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo/certs"
+	"geomq/geo/control"
+	"geomq/geo/gateway"
+	"geomq/geo/gossip"
+	"geomq/internal/sys"
+)
+
+// Credentials holds a node's certificate and tracks its plaintext links.
+type Credentials struct {
+	*certs.Identity // nil without TLS
+	cfg             *configs.Config
+	log             *slog.Logger
+	plaintext       plaintextLinks
+}
+
+// NewCredentials loads the configured certificate, if any.
+func NewCredentials(cfg *configs.Config, log *slog.Logger) (*Credentials, error) {
+	id, err := load(cfg)
+	return &Credentials{Identity: id, cfg: cfg, log: log}, err
+}
+
+func load(cfg *configs.Config) (*certs.Identity, error) {
+	if !cfg.TLS.On() {
+		return nil, nil
+	}
+	id, err := certs.Load(certs.Files{Cert: cfg.TLS.Cert, Key: cfg.TLS.Key, CA: cfg.TLS.CA})
+	if err == nil && id.Host() == "" {
+		err = fmt.Errorf("%w: %s has no host name (subject alternative name); create a certificate with all names by which others reach this node", certs.ErrFiles, cfg.TLS.Cert)
+	}
+	if err == nil {
+		err = errors.Join(append(id.Faults(), id.Speaks(cfg.Region))...)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("tls: %w", err)
+	}
+	return id, nil
+}
+
+// ClientTLS returns the configuration for outgoing connections, or nil without TLS.
+func (k *Credentials) ClientTLS() *tls.Config {
+	if k.Identity == nil {
+		return nil
+	}
+	return k.Client()
+}
+
+// Gateway returns the gateway's TLS settings: the broker's towards clients, and the node's towards brokers. The caller
+// adds the Secret.
+func (k *Credentials) Gateway() gateway.TLS {
+	if k.Identity == nil {
+		return gateway.TLS{}
+	}
+	clients := certs.Clientele(k.cfg.TLS.Verify)
+	if clients == certs.Anybody && k.cfg.UsersFile != "" {
+		clients = certs.Known // users may still log in by certificate
+	}
+	return gateway.TLS{Server: k.Server(clients), Backend: k.Client(), Optional: k.cfg.TLS.Optional}
+}
+
+// plaintextLinks records the brokers that links reach without TLS, and why. The zero value is ready for use.
+type plaintextLinks struct {
+	mu  sync.Mutex
+	why map[string]string // by address
+}
+
+// OnConnect returns a callback that records whether a link fell back to plaintext. It is nil unless tls.optional is
+// set.
+func (k *Credentials) OnConnect() func(address string, why error) {
+	if !k.cfg.TLS.Optional {
+		return nil
+	}
+	return func(address string, why error) {
+		text := ""
+		switch {
+		case errors.Is(why, nats.ErrSecureConnWanted):
+			text = "it does not support TLS yet"
+		case why != nil:
+			text = why.Error()
+		}
+		if k.plaintext.note(address, text) {
+			k.log.Warn("a link fell back to plaintext, as tls.optional allows", "broker", address, "reason", text)
+		}
+	}
+}
+
+// note stores why, and reports whether it is a new, non-empty reason.
+func (c *plaintextLinks) note(address, why string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.why == nil {
+		c.why = map[string]string{}
+	}
+	changed := why != "" && c.why[address] != why
+	if c.why[address] = why; why == "" {
+		delete(c.why, address)
+	}
+	return changed
+}
+
+func (c *plaintextLinks) list() (all []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, address := range slices.Sorted(maps.Keys(c.why)) {
+		all = append(all, address+": "+c.why[address])
+	}
+	return all
+}
+
+// Show returns the certificate's status for the admin API.
+func (k *Credentials) Show() []admin.Certificate {
+	if k.Identity == nil {
+		return nil
+	}
+	state := k.State()
+	shown := admin.Certificate{
+		Region: k.cfg.Region, Node: k.cfg.Node, File: state.File, Until: state.Until, Optional: k.cfg.TLS.Optional, Clear: k.plaintext.list(),
+	}
+	if state.Refused != nil {
+		shown.Refused = state.Refused.Error()
+	}
+	return []admin.Certificate{shown}
+}
+
+// Watch reports each certificate problem and its resolution once, and reports rejected clients.
+func (k *Credentials) Watch(ctx context.Context, members func() *gossip.Members, record func(control.Record) (written <-chan struct{})) {
+	reported, rejected := "", rejections{reported: map[certs.Rejection]time.Time{}}
+	for {
+		k.reportRejections(&rejected, members(), record)
+		text := ""
+		if k.Identity != nil {
+			text = k.Show()[0].Problem(time.Now())
+		}
+		if text != reported {
+			reported = text
+			if text == "" {
+				text = fmt.Sprintf("the certificate of node %s is OK again", k.cfg.Node)
+				k.log.Info("the node's certificate is OK again")
+			} else {
+				k.log.Warn("the node's certificate needs attention", "problem", text)
+			}
+			record(control.Record{Kind: control.NodeCertificate, Key: string(control.NodeCertificate) + "/" + k.cfg.Node, Text: text})
+		}
+		if !sys.Sleep(ctx, time.Second) {
+			return
+		}
+	}
+}
+
+// otherKeyWindow is how long gossip with a wrong key is reported. Nodes retry more often than that.
+const otherKeyWindow = time.Minute
+
+// OtherKey reports gossip that was rejected because of its key. Nodes with different keys never discover each other, so
+// nothing else can explain the problem.
+func OtherKey(node string, members *gossip.Members) []string {
+	if members == nil {
+		return nil
+	}
+	from, at := members.OtherKey()
+	if from == "" || time.Since(at) > otherKeyWindow {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s rejects gossip from %s, which is not encrypted with its key: if that is a node of this deployment, set the same gossip.key on both; otherwise close the port to outside hosts", node, from)}
+}

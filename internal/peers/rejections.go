@@ -1,0 +1,61 @@
+package peers
+
+import (
+	"fmt"
+	"maps"
+	"time"
+
+	"geomq/geo/certs"
+	"geomq/geo/control"
+	"geomq/geo/gossip"
+)
+
+const (
+	// reportWindow is how long repeated rejections of a client are not reported.
+	reportWindow = time.Hour
+	// maxReported limits the reports per window, so that a flood cannot fill the log.
+	maxReported = 50
+)
+
+const otherKey = "its gossip is not encrypted with this deployment's key"
+
+// rejections tracks the reported clients. It is owned by Watch.
+type rejections struct {
+	reported map[certs.Rejection]time.Time
+	// key is when gossip with another key was last seen.
+	key time.Time
+}
+
+// Refused records that address was rejected, if err is a certificate error.
+func (k *Credentials) Refused(address string, err error) {
+	if k.Identity != nil {
+		k.Identity.Refused(address, err)
+	}
+}
+
+// reportRejections records newly rejected clients.
+func (k *Credentials) reportRejections(s *rejections, members *gossip.Members, record func(control.Record) <-chan struct{}) {
+	var rejected []certs.Rejection
+	if k.Identity != nil {
+		rejected = k.Strangers()
+	}
+	if members != nil {
+		if from, at := members.OtherKey(); from != "" && at.After(s.key) {
+			s.key = at
+			rejected = append(rejected, certs.Rejection{Host: from, Why: otherKey})
+		}
+	}
+	now := time.Now()
+	maps.DeleteFunc(s.reported, func(_ certs.Rejection, at time.Time) bool { return now.Sub(at) > reportWindow })
+	for _, one := range rejected {
+		if _, known := s.reported[one]; known || len(s.reported) >= maxReported {
+			continue
+		}
+		s.reported[one] = now
+		k.log.Warn("rejected an unauthenticated client", "host", one.Host, "reason", one.Why)
+		record(control.Record{
+			Kind: control.StrangerRefused, Key: string(control.StrangerRefused) + "/" + k.cfg.Node + "/" + one.Host,
+			Text: fmt.Sprintf("node %s refused %s: %s", k.cfg.Node, one.Host, one.Why),
+		})
+	}
+}

@@ -1,0 +1,167 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo/control"
+	"geomq/geo/gossip"
+	"geomq/internal/logs"
+)
+
+// DuplicateDeps are the dependencies of a Guard.
+type DuplicateDeps struct {
+	Config *configs.Config
+	Gate   *logs.Gate // of the region
+	Log    *slog.Logger
+	// Members returns the gossip membership.
+	Members func() *gossip.Members
+	// Logs returns all logs of the node.
+	Logs func() []*logs.Log
+	// BlockProducers immediately blocks producers at the broker.
+	BlockProducers func() error
+	// Record writes to the region's control log.
+	Record func(control.Record) (written <-chan struct{})
+}
+
+// DuplicateGuard keeps a node's logs closed while a duplicate process of the node has precedence.
+type DuplicateGuard struct {
+	DuplicateDeps
+	yieldedTo string // boot ID of the process that this one yields to; used only by the Await methods
+}
+
+// NewDuplicateGuard returns a Guard for a node whose logs are still closed.
+func NewDuplicateGuard(deps DuplicateDeps) *DuplicateGuard {
+	return &DuplicateGuard{DuplicateDeps: deps}
+}
+
+// uncleanReason is why the logs of a node that yielded need recovery: the other process has written them since, and the
+// other regions follow that one.
+const uncleanReason = "another process of this node had it open meanwhile"
+
+// prevailing returns the first process to which this one must yield, or nil.
+func prevailing(rivals []gossip.Duplicate) *gossip.Duplicate {
+	if at := slices.IndexFunc(rivals, func(r gossip.Duplicate) bool { return r.Prevails }); at >= 0 {
+		return &rivals[at]
+	}
+	return nil
+}
+
+// AwaitAlone blocks until no other process of this node has precedence. It returns false if ctx is cancelled first.
+// After a start, it briefly waits for gossip to reach a node that would know of a duplicate.
+func (k *DuplicateGuard) AwaitAlone(ctx context.Context) bool {
+	timer := time.NewTimer(logs.StartupWait)
+	defer timer.Stop()
+	for late := false; ; {
+		rivals, sure, changed := k.Members().Rivals()
+		other := prevailing(rivals)
+		if other == nil && (sure || late) {
+			k.yieldedTo = ""
+			k.Gate.Open(logs.GateDuplicate)
+			return ctx.Err() == nil
+		}
+		if other != nil {
+			k.yield(other)
+			k.markUnclean() // a log may have been in recovery
+			k.Members().Closed()
+		}
+		select {
+		case <-changed:
+		case <-timer.C:
+			late = true
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
+// AwaitSuperseded blocks producers and returns the reason as soon as another process has precedence. It returns nil
+// after pause.
+func (k *DuplicateGuard) AwaitSuperseded(ctx context.Context, pause time.Duration) error {
+	timer := time.NewTimer(pause)
+	defer timer.Stop()
+	for {
+		rivals, _, changed := k.Members().Rivals()
+		if other := prevailing(rivals); other != nil {
+			k.yield(other)
+			return errors.New(k.Gate.For(logs.GateDuplicate))
+		}
+		select {
+		case <-changed:
+		case <-timer.C:
+			return nil
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// yield blocks producers and marks the logs as unclean, so that they reopen in a new epoch and entries that only this
+// process has move to the ledger.
+func (k *DuplicateGuard) yield(other *gossip.Duplicate) {
+	if k.yieldedTo == other.Boot {
+		return
+	}
+	k.yieldedTo = other.Boot
+	k.Gate.Close(logs.GateDuplicate, fmt.Sprintf("another process of node %s is running at %s, and this one keeps its logs closed until that one exits: stop one of the two", other.Name, other.Admin))
+	if err := k.BlockProducers(); err != nil {
+		k.Log.Error("could not block the topics of a duplicate node; closing its logs", "error", err)
+	}
+	k.markUnclean()
+	k.Members().Closed()
+	k.Log.Error("another process of this node is running: this one keeps its logs closed until that one exits; stop one of the two",
+		"admin", other.Admin, "nats", other.NATS, "boot", other.Boot)
+}
+
+// markUnclean records that another process may have written the region's logs.
+func (k *DuplicateGuard) markUnclean() {
+	for _, log := range k.Logs() {
+		if safe, _ := log.DataDir.Mark.TailSafe(log.ID.Stream()); !safe || !log.IsOwn() {
+			continue
+		}
+		if err := log.DataDir.Mark.MarkUnclean(log.ID.Stream(), uncleanReason); err != nil {
+			log.Logger.Error("could not record that another process has the log open", "error", err)
+		}
+	}
+}
+
+// Watch reports duplicate processes that have yielded to this one.
+func (k *DuplicateGuard) Watch(ctx context.Context) {
+	reported := ""
+	for {
+		rivals, _, changed := k.Members().Rivals()
+		text := ""
+		if len(rivals) > 0 && prevailing(rivals) == nil {
+			text = fmt.Sprintf("another process of node %s is running at %s; it keeps its logs closed: stop one of the two", k.Config.Node, rivals[0].Admin)
+			if text != reported {
+				k.Log.Warn("another process of this node is running: it must keep its logs closed; stop one of the two", "admin", rivals[0].Admin, "nats", rivals[0].NATS, "boot", rivals[0].Boot)
+			}
+		} else if reported != "" && len(rivals) == 0 {
+			text = fmt.Sprintf("node %s no longer has a duplicate process", k.Config.Node)
+		}
+		if text != "" && text != reported {
+			k.Record(control.Record{Kind: control.NodeTwin, Key: string(control.NodeTwin) + "/" + k.Config.Node, Text: text})
+			reported = text
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// Show lists the other processes of this node, for the admin API.
+func (k *DuplicateGuard) Show() (all []admin.Duplicate) {
+	rivals, _, _ := k.Members().Rivals()
+	for _, r := range rivals {
+		all = append(all, admin.Duplicate{Region: k.Config.Region, Node: k.Config.Node, NATS: r.NATS, Admin: r.Admin, Started: r.Started, Prevails: r.Prevails})
+	}
+	return all
+}

@@ -1,0 +1,60 @@
+package replication
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/geo/gateway"
+	"geomq/internal/lifecycle"
+)
+
+// LagLimits gives operators and gateways access to the limits of a node's logs.
+type LagLimits struct {
+	all func() []*LagLimiter
+	own func(stream string) (*LagLimiter, error)
+}
+
+// NewLagLimits returns the Limits of a node's logs. own looks up a log that producers write here by its stream name.
+func NewLagLimits(all func() []*LagLimiter, own func(stream string) (*LagLimiter, error)) LagLimits {
+	return LagLimits{all, own}
+}
+
+// Admit implements admin.Operator.
+func (l LagLimits) Admit(ctx context.Context, op admin.AdmitOrder, report admin.Report) (admin.Outcome, error) {
+	log, err := l.own(op.Log)
+	if err != nil {
+		return admin.Outcome{}, err
+	}
+	if log.queue.Former() {
+		return admin.Outcome{}, fmt.Errorf("%w: producers no longer write to %s: name one of %s", admin.ErrRefused, op.Log, geo.Streams(log.queue.Spread().CommitLogs(log.ID.Log, log.ID.Origin)))
+	}
+	if log.Config.MaxUnreplicated.Entries == 0 || log.Config.MaxUnreplicated.Action == configs.ActionWarn {
+		return admin.Outcome{}, fmt.Errorf("%w: %s neither refuses nor slows producers because of replication lag: it has no max_unreplicated with action refuse or slow", admin.ErrRefused, op.Log)
+	}
+	until := time.Now().Add(time.Duration(op.Seconds) * time.Second).Truncate(time.Second)
+	text := fmt.Sprintf("producers may write to %s until %s, regardless of replication lag", op.Log, until.UTC().Format(time.RFC3339))
+	err = lifecycle.NewSteps(report, op.DryRun).Do(ctx, "admit producers", 0, "", func(context.Context, func(uint64)) error {
+		log.admit(until)
+		log.refuse()
+		log.Event(control.LogUnreplicated, text+lifecycle.Because(op.Reason))
+		return nil
+	})
+	return admin.Outcome{Text: text}, err
+}
+
+// Brakes returns the delays that gateways must apply to the topics of logs with too large a backlog.
+func (l LagLimits) Brakes() (brakes []gateway.Throttle) {
+	for _, log := range l.all() {
+		if hold := log.Delay(); hold > 0 {
+			for _, topic := range log.Config.Topics {
+				brakes = append(brakes, gateway.Throttle{Topic: topic, Hold: hold})
+			}
+		}
+	}
+	return brakes
+}

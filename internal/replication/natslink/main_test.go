@@ -1,9 +1,0 @@
-package natslink
-
-import (
-	"testing"
-
-	"geomq/geotest/parallel"
-)
-
-func TestMain(m *testing.M) { parallel.Run(m, 4) }

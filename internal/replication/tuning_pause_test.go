@@ -1,0 +1,27 @@
+package replication
+
+import (
+	"strings"
+	"testing"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/states"
+)
+
+func TestPauseInFailoverRegionReportsDeferral(t *testing.T) {
+	cfg := &configs.Config{Region: "eu-west", Logs: []configs.Log{{Name: "ORDERS", Regions: []geo.Region{"us-east", "eu-west"}}}}
+	for standIn, deferred := range map[geo.Region]bool{"us-east": false, "ap-south": false, "eu-west": true} {
+		k := NewTuning(TuningDeps{
+			Config: cfg, Now: func() *configs.Config { return cfg }, Elsewhere: func() error { return nil },
+			RegionStates: func() (states.Table, <-chan struct{}) {
+				return states.Table{"us-east": {Region: "us-east", StandIn: standIn}}, nil
+			},
+		})
+		out, err := k.PauseLinks(t.Context(), admin.PauseLinksOrder{From: "us-east", To: "eu-west", Seconds: 60, Anyway: true, DryRun: true}, func(admin.Step) {})
+		if err != nil || strings.Contains(out.Text, "after the failback") != deferred {
+			t.Errorf("the failover region of us-east is %s: %q, %v", standIn, out.Text, err)
+		}
+	}
+}

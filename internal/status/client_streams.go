@@ -1,0 +1,189 @@
+package status
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"geomq/admin"
+	"geomq/broker"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/internal/logs"
+	"geomq/internal/sys"
+)
+
+const (
+	// checkInterval is the interval of disk state checks, and listInterval that of stream listings.
+	checkInterval = time.Second
+	listInterval  = 10 * time.Second
+	// maxListed limits the streams named in a record or a status.
+	maxListed = 100
+)
+
+// ClientStreamRefusal returns why clients may not create streams on a node, or "".
+func ClientStreamRefusal(cfg *configs.Config) string {
+	switch {
+	case !cfg.Own.Allow:
+		return "clients cannot create streams, buckets or object stores here: the node's configuration has own.allow: false"
+	case cfg.Broker.Elects():
+		return fmt.Sprintf("clients cannot create streams, buckets or object stores in %s: its master and slaves replicate only logs, so a new master would not have them", cfg.Region)
+	}
+	return ""
+}
+
+// ClientStreamDeps are the dependencies of a Monitor.
+type ClientStreamDeps struct {
+	Config *configs.Config
+	Now    func() *configs.Config // current configuration
+	Broker *broker.Broker
+	Gate   *logs.Gate
+	// IsReporter reports whether this node writes the region's records. Record writes one.
+	IsReporter func(context.Context) bool
+	Record     func(control.Record) (written <-chan struct{})
+	Log        *slog.Logger
+}
+
+// ClientStreams tracks clients' streams and enforces their limits.
+type ClientStreams struct {
+	ClientStreamDeps
+
+	// Owned by Run.
+	listed time.Time
+	full   string             // the disk's state at that time
+	shut   string             // why writes are blocked
+	closed []broker.OwnStream // may include deleted streams
+
+	mu       sync.Mutex // guards the fields below
+	streams  []broker.OwnStream
+	reported map[geo.Region]admin.OwnStreams // last record of each region
+}
+
+// NewClientStreams returns a Monitor.
+func NewClientStreams(deps ClientStreamDeps) *ClientStreams {
+	return &ClientStreams{ClientStreamDeps: deps, reported: map[geo.Region]admin.OwnStreams{}}
+}
+
+// Show returns this region's streams, and the last reported streams of other regions.
+func (k *ClientStreams) Show() (all []admin.OwnStreams) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if own := k.now(); len(own.Streams) > 0 {
+		all = append(all, own)
+	}
+	for region, reported := range k.reported {
+		if region != k.Config.Region && len(reported.Streams) > 0 {
+			all = append(all, reported)
+		}
+	}
+	return all
+}
+
+// now requires mu to be held.
+func (k *ClientStreams) now() admin.OwnStreams {
+	shown := admin.OwnStreams{Region: k.Config.Region}
+	for i, s := range k.streams {
+		if shown.Bytes += s.Bytes; i < maxListed {
+			shown.Streams = append(shown.Streams, s.String())
+		}
+	}
+	shown.More = len(k.streams) - len(shown.Streams)
+	return shown
+}
+
+// Apply processes a record from any region's control log.
+func (k *ClientStreams) Apply(r control.Record) {
+	var report admin.OwnStreams
+	if err := json.Unmarshal([]byte(r.Payload), &report); err != nil {
+		k.Log.Warn("skipping an invalid record of client streams", "region", r.Region, "error", err)
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.reported[report.Region] = report
+}
+
+// publish records the list of streams if it has changed.
+func (k *ClientStreams) publish(ctx context.Context) {
+	k.mu.Lock()
+	own := k.now()
+	last := k.reported[own.Region]
+	k.mu.Unlock()
+	if slices.Equal(own.Streams, last.Streams) && own.More == last.More || !k.IsReporter(ctx) {
+		return
+	}
+	text := "no client streams remain in " + string(own.Region)
+	if len(own.Streams) > 0 {
+		text = fmt.Sprintf("clients have %d streams of their own in %s: %s", len(own.Streams)+own.More, own.Region, strings.Join(own.Streams, ", "))
+	}
+	payload, _ := json.Marshal(own) // cannot fail
+	k.Record(control.Record{Kind: control.OwnStreams, Key: string(control.OwnStreams), Text: text, Payload: control.Payload(payload)})
+}
+
+// Run monitors the streams until ctx is cancelled.
+func (k *ClientStreams) Run(ctx context.Context) {
+	for ClientStreamRefusal(k.Config) == "" && ctx.Err() == nil {
+		if err := k.check(ctx); err != nil && ctx.Err() == nil {
+			k.Log.Warn("could not check client streams, retrying", "error", err)
+		}
+		sys.Sleep(ctx, checkInterval)
+	}
+}
+
+func (k *ClientStreams) check(ctx context.Context) error {
+	full := k.Gate.For(logs.GateDisk)
+	if time.Since(k.listed) < listInterval && full == k.full {
+		return nil
+	}
+	streams, err := k.Broker.OwnStreams(ctx)
+	if err != nil {
+		return err
+	}
+	k.mu.Lock()
+	k.streams = streams
+	k.mu.Unlock()
+	if !k.listed.IsZero() { // earlier records have been read by the second check
+		k.publish(ctx)
+	}
+	k.listed, k.full = time.Now(), full
+	why := k.why(full, streams)
+	if why == k.shut {
+		return nil
+	}
+	k.Log.Warn("the write block on client streams has changed", "streams", len(streams), "closed", why)
+	if why == "" {
+		err = k.Broker.AdmitOwn(k.closed)
+	} else {
+		k.closed = append(k.closed, streams...)
+		err = k.Broker.ShutOwn(why, k.closed)
+	}
+	if err != nil {
+		k.listed = time.Time{} // retry immediately
+		return err
+	}
+	if k.shut = why; why == "" {
+		k.closed = nil
+	}
+	return nil
+}
+
+// why returns why clients cannot write to their streams, or "".
+func (k *ClientStreams) why(full string, streams []broker.OwnStream) string {
+	sum := uint64(0)
+	for _, s := range streams {
+		sum += s.Bytes
+	}
+	switch limit := k.Now().Own.MaxBytes; {
+	case full != "":
+		return fmt.Sprintf("clients' own streams in %s are not accepting messages: %s", k.Config.Region, full)
+	case limit > 0 && sum >= uint64(limit):
+		return fmt.Sprintf("clients' own streams in %s have reached own.max_bytes (%v) together: purge or delete some", k.Config.Region, limit)
+	}
+	return ""
+}

@@ -1,0 +1,92 @@
+package testkit
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"geomq/internal/lab"
+	"geomq/internal/testkit/parallel"
+)
+
+var (
+	buildOnce sync.Once
+	binary    string
+	buildErr  error
+)
+
+// Binary builds geomq once per test binary and returns its path. GEOMQ_BINARY overrides it with an existing binary.
+func Binary(t testing.TB) string {
+	t.Helper()
+	buildOnce.Do(func() {
+		if binary = os.Getenv("GEOMQ_BINARY"); binary != "" {
+			return
+		}
+		var dir string
+		if dir, buildErr = parallel.TempDir(); buildErr != nil {
+			return
+		}
+		binary = filepath.Join(dir, "geomq")
+		// Unlike go build, go run caches the linked binary, so all packages share one link step.
+		out, err := exec.Command("go", "run", "-exec", "cp", "geomq/cmd/geomq", binary).CombinedOutput()
+		if err != nil {
+			buildErr = fmt.Errorf("build geomq: %w\n%s", err, out)
+		}
+	})
+	if buildErr != nil {
+		t.Fatal(buildErr)
+	}
+	return binary
+}
+
+// Process is a geomq child process.
+type Process struct{ *lab.Process }
+
+// Start runs geomq with args. The process is killed when the test ends.
+func Start(t testing.TB, args ...string) *Process {
+	t.Helper()
+	return StartCommand(t, exec.Command(Binary(t), args...))
+}
+
+// StartCommand runs any program until the test ends.
+func StartCommand(t testing.TB, cmd *exec.Cmd) *Process {
+	t.Helper()
+	parallel.RealNodes(t)
+	p, err := lab.Run(cmd)
+	if err != nil {
+		t.Fatalf("start %v: %v", cmd.Args, err)
+	}
+	t.Cleanup(p.Kill)
+	return &Process{p}
+}
+
+// Run runs geomq to completion and returns its output and exit code.
+func Run(t testing.TB, args ...string) (output string, code int) {
+	t.Helper()
+	p := Start(t, args...)
+	p.Wait(t, 2*time.Minute)
+	return p.Output(), p.ExitCode()
+}
+
+// Wait waits for the process to exit, and fails the test after timeout.
+func (p *Process) Wait(t testing.TB, timeout time.Duration) {
+	t.Helper()
+	select {
+	case <-p.Done():
+	case <-time.After(timeout):
+		t.Fatalf("geomq %v still runs after %s; its output ends:\n%s", p.Cmd.Args[1:], timeout, p.Output())
+	}
+}
+
+// Await waits until condition returns nil. After timeout it fails the test with the last error.
+func Await(t testing.TB, timeout time.Duration, condition func(ctx context.Context) error) {
+	t.Helper()
+	if err := lab.Until(t.Context(), timeout, condition); err != nil {
+		t.Fatal(err)
+	}
+}

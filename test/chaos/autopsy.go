@@ -1,0 +1,62 @@
+package chaos
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"geomq/configs"
+	"geomq/internal/testkit"
+)
+
+// Autopsy returns each origin's log as it survives in the data directory of a killed region. It reads an isolated node
+// that runs on a copy of the directory, so the region is not modified.
+func (r *Regions) Autopsy(t testing.TB, region string, histories map[string]*History) map[string]Holding {
+	t.Helper()
+	isolated := r.startFromCopy(t, region)
+	t.Cleanup(isolated.process.Kill)
+	defer isolated.process.Kill()
+	found := map[string]Holding{}
+	for origin, h := range histories {
+		holding, err := h.holdWithRetry(t.Context(), isolated.Region, stream(origin))
+		if err != nil {
+			t.Fatalf("read the surviving data in %s of %s: %v\n%s", region, stream(origin), err, isolated.process.Output())
+		}
+		found[origin] = holding
+	}
+	return found
+}
+
+// startFromCopy starts an isolated node on a copy of the region's data directory.
+func (r *Regions) startFromCopy(t testing.TB, region string) *site {
+	t.Helper()
+	s := r.site(t, region)
+	c, err := configs.Load(s.config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	c.Data = filepath.Join(dir, "data")
+	if err := os.CopyFS(c.Data, os.DirFS(s.data)); err != nil {
+		t.Fatal(err)
+	}
+	c.Listen = configs.Listen{NATS: testkit.FreePort(t), Cluster: testkit.FreePort(t), Gossip: testkit.FreePort(t), Admin: testkit.FreePort(t)}
+	c.Advertise = configs.Advertise{NATS: c.Listen.NATS, Gossip: c.Listen.Gossip, Admin: c.Listen.Admin}
+	c.Gossip.Join = nil
+	for _, other := range c.Regions {
+		if string(other) != region {
+			c.Link.Via[other] = testkit.FreePort(t) // an unused port
+		}
+	}
+	isolated := &site{config: filepath.Join(dir, "config.yaml"), data: c.Data}
+	isolated.Region = Region{Name: region, NATS: "nats://" + c.Listen.NATS, Admin: "http://" + c.Listen.Admin}
+	text, err := c.Marshal()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(isolated.config, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	isolated.process = testkit.Start(t, "server", "-c", isolated.config)
+	return isolated
+}

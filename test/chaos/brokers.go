@@ -1,0 +1,131 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/internal/testkit"
+)
+
+// brokerConfigs derives the configuration of each broker from the region's configuration.
+func brokerConfigs(t testing.TB, c *configs.Config) []*configs.Config {
+	t.Helper()
+	brokers := make([]*configs.Config, c.Broker.Brokers)
+	var routes []string
+	for i := range brokers {
+		b := *c
+		b.Node, b.Data = fmt.Sprintf("%s-%d", c.Region, i+1), filepath.Join(c.Data, fmt.Sprint(i+1))
+		if i > 0 { // other regions join the first broker
+			b.Listen = configs.Listen{NATS: testkit.FreePort(t), Cluster: testkit.FreePort(t), Gossip: testkit.FreePort(t), Admin: testkit.FreePort(t)}
+			b.Advertise = configs.Advertise{}
+			b.Gossip.Join = append([]string{c.Advertise.Gossip}, c.Gossip.Join...)
+		}
+		brokers[i], routes = &b, append(routes, b.Listen.Cluster)
+	}
+	for _, b := range brokers {
+		if len(brokers) == 2 {
+			b.Broker.Brokers, b.Broker.Nodes, b.Broker.Witness = 1, []string{brokers[0].Node, brokers[1].Node}, witnessNode(c)
+			b.Listen.Gateway, b.Gateway.Elsewhere = testkit.FreePort(t), false
+			b.Logs = slices.Clone(b.Logs)
+			for i := range b.Logs {
+				b.Logs[i].Mode = configs.ModeAsync
+			}
+		} else {
+			b.Broker.Routes = routes
+		}
+		b.FillDefaults()
+	}
+	return brokers
+}
+
+// witnessNode returns the name of a node in another region.
+func witnessNode(c *configs.Config) string {
+	others := slices.DeleteFunc(slices.Clone(c.Regions), func(r geo.Region) bool { return r == c.Region })
+	return string(others[0]) + "-1"
+}
+
+// routeViaGateway makes the clients of a master or slave connect through its gateway.
+func routeViaGateway(s *site, c *configs.Config) *site {
+	if len(c.Broker.Nodes) > 0 {
+		own := s.Region
+		s.own, s.NATS = &own, "nats://"+c.Listen.Gateway
+	}
+	return s
+}
+
+// Slaves returns the direct addresses of all masters and slaves.
+func (r *Regions) Slaves() []Region {
+	var all []Region
+	for _, s := range r.sites {
+		if s.own != nil {
+			all = append(all, *s.own)
+		}
+	}
+	return all
+}
+
+// Nodes returns the names of a region's brokers, as accepted by Kill and the other fault methods.
+func (r *Regions) Nodes(region string) []string {
+	var names []string
+	for _, s := range r.sites {
+		if s.region == region {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}
+
+// Master returns the node that leads the log of a multi-broker region.
+func (r *Regions) Master(t testing.TB, region string) string {
+	t.Helper()
+	var leader string
+	testkit.Await(t, time.Minute, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		defer cancel()
+		var err error
+		leader, err = r.leader(ctx, region)
+		return err
+	})
+	return leader
+}
+
+func (r *Regions) leader(ctx context.Context, region string) (string, error) {
+	for _, s := range r.sites {
+		if s.region != region || !s.up {
+			continue
+		}
+		return leaderAt(ctx, s.Region, region)
+	}
+	return "", errors.New("no broker of " + region + " runs")
+}
+
+// leaderAt asks a broker which node leads the log of a multi-broker region.
+func leaderAt(ctx context.Context, broker Region, region string) (string, error) {
+	nc, err := nats.Connect(broker.NATS)
+	if err != nil {
+		return "", err
+	}
+	defer nc.Close()
+	js, err := jetstream.New(nc)
+	if err != nil {
+		return "", err
+	}
+	log, err := js.Stream(ctx, stream(region))
+	if err != nil {
+		return "", err
+	}
+	if cluster := log.CachedInfo().Cluster; cluster != nil && cluster.Leader != "" {
+		return cluster.Leader, nil
+	}
+	return "", errors.New("no leader for the log of " + region)
+}

@@ -1,0 +1,66 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"geomq/configs"
+	"geomq/internal/testkit"
+)
+
+// cluster is us-east with three brokers, and eu-west with one.
+func cluster(t *testing.T, flush configs.Flush, powerCuts bool) *Regions {
+	t.Helper()
+	return StartRegions(t, Options{
+		Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": 3}, PowerCuts: powerCuts,
+		Configure: func(c *configs.Config) {
+			if c.Region == "us-east" {
+				c.Logs[0].Flush = flush
+			}
+		},
+	})
+}
+
+// The leader of three brokers is killed repeatedly while messages are published and replicated.
+func TestMastersAreKilled(t *testing.T) {
+	t.Parallel()
+	mastersAreKilled(t, configs.FlushAsync, 2)
+}
+
+func mastersAreKilled(t *testing.T, flush configs.Flush, kills int) {
+	seed := testkit.Seed(t)
+	rng := rand.New(rand.NewPCG(seed, 0))
+	r := cluster(t, flush, false)
+	load := StartWorkload(t, r, 400, seed, "us-east")
+	fastest := time.Hour
+	for range kills {
+		after(t, time.Duration(rng.Int64N(int64(time.Second))))
+		master := r.Master(t, "us-east")
+		r.Kill(t, master)
+		killed := time.Now()
+		progress(t, load)
+		fastest = min(fastest, time.Since(killed))
+		r.Restart(t, master)
+	}
+	if fastest > 3*time.Second { // 2 to 9 s with the server's default timeouts
+		t.Errorf("the fastest failover took %s", fastest)
+	}
+	if account := checkConverged(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
+		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Nowhere.Len(), account.Ledger)
+	}
+}
+
+// progress waits until another message is acknowledged.
+func progress(t *testing.T, load *Workload) {
+	t.Helper()
+	before := load.AckCount()
+	testkit.Await(t, time.Minute, func(context.Context) error {
+		if n := load.AckCount(); n == before {
+			return fmt.Errorf("still %d acknowledged", n)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,64 @@
+package chaos
+
+import "time"
+
+// powerCut cuts the power of one region.
+func powerCut(l *faultLab) fault {
+	region := l.anyRegion()
+	var since time.Time
+	return fault{name: "power cut", target: region,
+		begin: func() { since = l.regions.PowerCut(l.t, l.rng, region) },
+		end: func() {
+			l.load.RecordDiskLoss(region, since)
+			l.regions.Restart(l.t, region)
+		}}
+}
+
+// powerCutEverywhere cuts the power of all regions at once.
+func powerCutEverywhere(l *faultLab) fault {
+	var names []string
+	for _, r := range l.regions.All() {
+		names = append(names, r.Name)
+	}
+	var since time.Time
+	return fault{name: "power cut everywhere", alone: true,
+		begin: func() { since = l.regions.PowerCut(l.t, l.rng, names...) },
+		end: func() {
+			for _, name := range names {
+				l.load.RecordDiskLoss(name, since)
+				l.regions.Launch(l.t, name)
+			}
+			for _, name := range names {
+				l.regions.site(l.t, name).awaitReady(l.t)
+			}
+		}}
+}
+
+// oldImage snapshots a region's disk and restores the snapshot when the fault ends.
+func oldImage(l *faultLab) fault {
+	region := l.anyRegion()
+	var image *Image
+	return fault{name: "old image", target: region, alone: true,
+		begin: func() { image = l.regions.Image(l.t, region) },
+		end: func() {
+			l.regions.Kill(l.t, region)
+			l.regions.PutBack(l.t, region, image)
+			l.sleep(l.between(50*time.Millisecond, time.Second))
+			l.load.RecordDiskLoss(region, image.Taken)
+			l.regions.Restart(l.t, region)
+		}}
+}
+
+// wipe erases a region's disk.
+func wipe(l *faultLab) fault {
+	region := l.anyRegion()
+	return fault{name: "wipe", target: region, alone: true,
+		begin: func() {
+			l.regions.Kill(l.t, region)
+			l.regions.Wipe(l.t, region)
+		},
+		end: func() {
+			l.load.RecordDiskLoss(region, time.Time{})
+			l.regions.Restart(l.t, region)
+		}}
+}

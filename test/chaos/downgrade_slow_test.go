@@ -1,0 +1,36 @@
+//go:build slow
+
+package chaos
+
+import (
+	"testing"
+
+	"geomq/internal/testkit"
+)
+
+// Nodes are downgraded one at a time to the previous release and upgraded again, while producers and a group run.
+// Nothing is lost as long as no new feature is enabled.
+func TestSlowRollingDowngrade(t *testing.T) { rollingDowngrade(t, 1) }
+
+func TestSlowRollingDowngradeOfCluster(t *testing.T) { rollingDowngrade(t, 3) }
+
+func rollingDowngrade(t *testing.T, brokers int) {
+	before := releases[len(releases)-1]
+	old := released(t, before.commit)
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}})
+	load := StartWorkload(t, r, 300, testkit.Seed(t))
+	work := runningGroup(t, r)
+	var away []outage
+	for _, run := range []program{oldProgram(old, before.newerOptions), testkit.Start} {
+		for _, s := range r.sites {
+			away = append(away, r.switchBinary(t, load, s, run))
+			for _, program := range []string{old, testkit.Binary(t)} {
+				checkCommands(t, program, s.Admin)
+			}
+		}
+	}
+	if account := checkConverged(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
+		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Nowhere.Len(), account.Ledger)
+	}
+	work.check(t, away...)
+}

@@ -1,0 +1,205 @@
+package chaos
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/geo"
+	"geomq/internal/lab"
+)
+
+// Holding is one region's final copy of a CommitLog.
+type Holding struct {
+	Region  string
+	Entries []Held
+	// Epochs is the region's epoch table for the log. Offsets that it skips are holes.
+	Epochs geo.Epochs
+}
+
+// Held is one entry of a Holding.
+type Held struct {
+	Offset uint64
+	Key    string
+	What   Seen
+}
+
+// keyHeaders are the headers that hold an entry's key at the origin and in a replica.
+var keyHeaders = []string{"Nats-Msg-Id", "Gq-Nats-Msg-Id"}
+
+// See returns the digest of a message's subject, Nats-Msg-Id and body.
+func See(subject, id string, body []byte) Seen {
+	sum := sha256.New()
+	fmt.Fprintf(sum, "%d %d %s%s", len(subject), len(id), subject, id)
+	sum.Write(body)
+	return Seen(sum.Sum(nil)[:16])
+}
+
+func (h *History) held(m jetstream.Msg) (Held, error) {
+	meta, err := m.Metadata()
+	if err != nil {
+		return Held{}, err
+	}
+	e := Held{Offset: meta.Sequence.Stream}
+	for _, name := range keyHeaders {
+		if id := m.Headers().Get(name); id != "" {
+			e.Key = id
+		}
+	}
+	e.What = See(m.Subject(), e.Key, m.Data())
+	e.Key = h.name(e.Key)
+	return e, nil
+}
+
+// name returns the key for a Nats-Msg-Id.
+func (h *History) name(id string) string {
+	if h.Key != nil {
+		return h.Key(id)
+	}
+	return id
+}
+
+// Hold reads a region's whole copy of stream as a plain NATS client.
+func (h *History) Hold(ctx context.Context, region Region, stream string) (Holding, error) {
+	return h.holdAtLeast(ctx, region, stream, 0)
+}
+
+// holdAtLeast is like Hold, but fails without reading if the stream has fewer than n entries. This makes polling cheap.
+func (h *History) holdAtLeast(ctx context.Context, region Region, stream string, n int) (Holding, error) {
+	holding := Holding{Region: region.Name}
+	nc, err := nats.Connect(region.NATS, region.trust)
+	if err != nil {
+		return holding, err
+	}
+	defer nc.Close()
+	js, err := jetstream.New(nc)
+	if err != nil {
+		return holding, err
+	}
+	s, err := js.Stream(ctx, stream)
+	if err != nil {
+		return holding, fmt.Errorf("%s in %s: %w", stream, region.Name, err)
+	}
+	if holding.Epochs, err = epochsOf(s.CachedInfo().Config); err != nil {
+		return holding, fmt.Errorf("%s in %s: %w", stream, region.Name, err)
+	}
+	last := s.CachedInfo().State.LastSeq
+	if have := s.CachedInfo().State.Msgs; have < uint64(n) {
+		return holding, fmt.Errorf("%s holds %d entries of %s, not %d", region.Name, have, stream, n)
+	} else if have == 0 {
+		return holding, nil
+	}
+	last = holding.lastEntry(last, s.CachedInfo().State.FirstSeq)
+	err = h.follow(ctx, s, nil, func(e Held) bool {
+		holding.Entries = append(holding.Entries, e)
+		return e.Offset < last
+	})
+	return holding, err
+}
+
+// holdWithRetry retries Hold until the region responds. A missing stream counts as empty.
+func (h *History) holdWithRetry(ctx context.Context, region Region, stream string) (Holding, error) {
+	holding := Holding{Region: region.Name}
+	err := lab.Until(ctx, time.Minute, func(ctx context.Context) (err error) {
+		trying, cancel := context.WithTimeout(ctx, 10*time.Second)
+		defer cancel()
+		holding, err = h.Hold(trying, region, stream)
+		if errors.Is(err, jetstream.ErrStreamNotFound) {
+			return nil
+		}
+		return err
+	})
+	return holding, err
+}
+
+// lastEntry returns the offset of the last entry in a log that ends at last, ignoring trailing holes from the latest
+// epochs.
+func (h *Holding) lastEntry(last, first uint64) uint64 {
+	for _, e := range slices.Backward(h.Epochs) {
+		if last >= uint64(e.First) || uint64(e.PrevEnd) < first {
+			break
+		}
+		last = min(last, uint64(e.PrevEnd))
+	}
+	return last
+}
+
+// metaEpochs is the stream metadata key of the epoch table.
+const metaEpochs = "geomq.epochs"
+
+func epochsOf(c jetstream.StreamConfig) (geo.Epochs, error) {
+	text, ok := c.Metadata[metaEpochs]
+	if !ok {
+		return nil, nil
+	}
+	return geo.ParseEpochs(text)
+}
+
+// follow reads a stream from the start, optionally filtered by subjects, until each returns false.
+func (h *History) follow(ctx context.Context, s jetstream.Stream, subjects []string, each func(Held) bool) error {
+	consumer, err := s.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{DeliverPolicy: jetstream.DeliverAllPolicy, FilterSubjects: subjects})
+	if err != nil {
+		return err
+	}
+	messages, err := consumer.Messages()
+	if err != nil {
+		return err
+	}
+	defer messages.Stop()
+	for {
+		m, err := messages.Next(jetstream.NextContext(ctx))
+		if err != nil {
+			return err
+		}
+		e, err := h.held(m)
+		if err != nil {
+			return err
+		}
+		if !each(e) {
+			return nil
+		}
+	}
+}
+
+// Observe records all messages on Topic in a region's stream, across restarts, until ctx is cancelled. The filter hides
+// the placeholder entries that geomq uses to create holes.
+func (h *History) Observe(ctx context.Context, region Region, stream string) {
+	for ctx.Err() == nil {
+		h.observe(ctx, region, stream)
+		select {
+		case <-ctx.Done():
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+}
+
+// observe returns on the first error, since the region is killed repeatedly.
+func (h *History) observe(ctx context.Context, region Region, stream string) {
+	nc, err := nats.Connect(region.NATS, region.trust, nats.NoReconnect())
+	if err != nil {
+		return
+	}
+	defer nc.Close()
+	defer h.reads(region.Name)()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	nc.SetClosedHandler(func(*nats.Conn) { cancel() })
+	js, err := jetstream.New(nc)
+	if err != nil {
+		return
+	}
+	s, err := js.Stream(ctx, stream)
+	if err != nil {
+		return
+	}
+	_ = h.follow(ctx, s, []string{Topic}, func(seen Held) bool {
+		h.Saw(region.Name, seen.Offset, seen.What)
+		return ctx.Err() == nil
+	}) // fails only when the region dies or the test ends
+}

@@ -1,0 +1,9 @@
+package chaos
+
+import (
+	"testing"
+
+	"geomq/internal/testkit/parallel"
+)
+
+func TestMain(m *testing.M) { parallel.Run(m, parallel.All) }

@@ -1,0 +1,192 @@
+//go:build slow
+
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"geomq/admin"
+	"geomq/internal/testkit"
+)
+
+// largeBody fills a replica's block file, which is larger than those of smallBlocks, with about eighty entries.
+const largeBody = 100 << 10
+
+// tearBlock simulates a power cut in a killed region: the host has rebooted, and the second half of one block of
+// us-east's log is lost although the next block survived.
+func tearBlock(t *testing.T, r *Regions, region string, block int) {
+	t.Helper()
+	cutBlock(t, r, region, block)
+	if err := reboot(r.site(t, region).data); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func cutBlock(t *testing.T, r *Regions, region string, block int) {
+	t.Helper()
+	msgs := filepath.Join(r.site(t, region).data, "jetstream", "APP", "streams", stream("us-east"), "msgs")
+	if _, err := os.Stat(filepath.Join(msgs, fmt.Sprintf("%d.blk", block+1))); err != nil {
+		t.Fatalf("there is no block after block %d: %v", block, err)
+	}
+	path := filepath.Join(msgs, fmt.Sprintf("%d.blk", block))
+	info, err := os.Stat(path)
+	if err == nil {
+		err = os.Truncate(path, info.Size()/2)
+	}
+	if err == nil {
+		err = ignoreNotExist(os.Remove(filepath.Join(msgs, "index.db")))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// countEntries returns the number of entries in a region's copy of us-east's log.
+func countEntries(t *testing.T, r *Regions, region string) int {
+	t.Helper()
+	holding, err := NewHistory().Hold(t.Context(), r.site(t, region).Region, stream("us-east"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return len(holding.Entries)
+}
+
+// awaitRepaired waits until the regions hold all n entries, and checks them.
+func awaitRepaired(t *testing.T, r *Regions, h *History, n int, regions ...string) {
+	t.Helper()
+	testkit.Await(t, convergeTimeout, func(ctx context.Context) error {
+		var holdings []Holding
+		for _, region := range regions {
+			holding, err := h.holdAtLeast(ctx, r.site(t, region).Region, stream("us-east"), n)
+			if err == nil && len(holding.Entries) != n {
+				err = fmt.Errorf("%s holds %d entries, not %d", region, len(holding.Entries), n)
+			}
+			if err != nil {
+				return fmt.Errorf("%w; links: %s", err, r.linksOf(t, region))
+			}
+			holdings = append(holdings, holding)
+		}
+		_, err := h.Evaluate(holdings, CheckOptions{})
+		return err
+	})
+}
+
+// awaitCommandText waits until a command's output in a region contains text, or does not if has is false.
+func awaitCommandText(t *testing.T, r *Regions, region, text string, has bool, command ...string) {
+	t.Helper()
+	testkit.Await(t, convergeTimeout, func(context.Context) error {
+		out, _ := testkit.Run(t, append(command, "--admin", r.site(t, region).Admin)...)
+		if strings.Contains(out, text) != has {
+			return fmt.Errorf("geomq %s in %s has %q: %t\n%s", strings.Join(command, " "), region, text, !has, out)
+		}
+		return nil
+	})
+}
+
+const (
+	missingText = "is missing offsets"
+	rebuiltText = "rebuilt from "
+)
+
+// threeFilled starts three regions that each hold 250 large entries of us-east.
+func threeFilled(t *testing.T) (*Regions, *History) {
+	t.Helper()
+	r := StartRegions(t, Options{})
+	h := holeHistory()
+	fillWith(t, r, h, 1, 250, largeBody)
+	for _, region := range r.All() {
+		holds(t, r, h, region.Name, 250)
+	}
+	return r, h
+}
+
+// A stream's files reach the disk independently, so a power cut can truncate an older block of a replica while a newer
+// one survives. The replica is rebuilt automatically from any complete holder, without loss. It is not rebuilt after a
+// mere process crash.
+func TestSlowReplicaWithHoleIsRebuilt(t *testing.T) {
+	t.Parallel()
+	r, h := threeFilled(t)
+
+	r.Kill(t, "eu-west")
+	fillWith(t, r, h, 251, 260, largeBody)
+	tearBlock(t, r, "eu-west", 1)
+	r.Restart(t, "eu-west")
+	awaitRepaired(t, r, h, 260, "us-east", "eu-west", "ap-south")
+	awaitCommandText(t, r, "eu-west", rebuiltText+"us-east", true, "events")
+	verified(t, r)
+
+	// The origin is down.
+	r.Kill(t, "us-east")
+	r.Kill(t, "ap-south")
+	tearBlock(t, r, "ap-south", 2)
+	r.Restart(t, "ap-south")
+	awaitRepaired(t, r, h, 260, "eu-west", "ap-south")
+	awaitCommandText(t, r, "ap-south", rebuiltText+"eu-west", true, "events")
+	r.Restart(t, "us-east")
+	verified(t, r)
+	for _, region := range r.All() {
+		awaitCommandText(t, r, region.Name, missingText, false, "status")
+	}
+
+	// Without a power cut the cause is unknown, so there is no automatic repair.
+	r.Kill(t, "ap-south")
+	cutBlock(t, r, "ap-south", 2)
+	r.Restart(t, "ap-south")
+	fillWith(t, r, h, 261, 270, largeBody)
+	reaches(t, r, "ap-south", 270)
+	if n := countEntries(t, r, "ap-south"); n >= 270 {
+		t.Errorf("ap-south holds %d entries", n)
+	}
+}
+
+// reaches waits until a region's replica has reached offset.
+func reaches(t *testing.T, r *Regions, region string, offset uint64) {
+	t.Helper()
+	r.AwaitLink(t, convergeTimeout, region, "us-east", fmt.Sprintf("at %d", offset), func(l admin.Link) bool { return uint64(l.Applied) >= offset })
+}
+
+// All regions lose power, and the origin and one replica have different holes. While no other region is up, nothing is
+// removed and the status explains the wait.
+func TestSlowHolesEverywhereAfterAPowerCut(t *testing.T) {
+	t.Parallel()
+	r, h := threeFilled(t)
+	for _, region := range r.All() {
+		r.Kill(t, region.Name)
+	}
+	h.RecordDiskLoss("us-east", time.Time{})
+	tearBlock(t, r, "us-east", 1)
+	tearBlock(t, r, "eu-west", 2)
+	if err := reboot(r.site(t, "ap-south").data); err != nil {
+		t.Fatal(err)
+	}
+	r.Restart(t, "eu-west")
+	awaitCommandText(t, r, "eu-west", missingText, true, "status")
+	awaitCommandText(t, r, "eu-west", "as soon as another region is usable", true, "log", "show", stream("us-east"))
+	left := countEntries(t, r, "eu-west")
+	if left >= 250 {
+		t.Fatal("eu-west has no hole")
+	}
+	r.Kill(t, "eu-west") // a process crash keeps the unclean state
+	r.Restart(t, "eu-west")
+	awaitCommandText(t, r, "eu-west", missingText, true, "status")
+	if n := countEntries(t, r, "eu-west"); n != left {
+		t.Errorf("of %d entries %d are left, although no other region is up", left, n)
+	}
+	r.Launch(t, "us-east")
+	r.Restart(t, "ap-south")
+	r.site(t, "us-east").awaitReady(t)
+	awaitRepaired(t, r, h, 250, "us-east", "eu-west", "ap-south")
+	fillWith(t, r, h, 251, 260, largeBody)
+	awaitRepaired(t, r, h, 260, "us-east", "eu-west", "ap-south")
+	verified(t, r)
+	awaitCommandText(t, r, "eu-west", rebuiltText, true, "events")
+	for _, region := range r.All() {
+		awaitCommandText(t, r, region.Name, missingText, false, "status")
+	}
+}

@@ -1,0 +1,365 @@
+package chaos
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/internal/lab"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/parallel"
+)
+
+// Log is the log that every region of a Regions has, and Topic its topic.
+const (
+	Log   = "ORDERS"
+	Topic = "orders.>"
+)
+
+// openWait is how long the recovery of a log whose tail may be lost waits for unreachable regions.
+const openWait = 5 * time.Second
+
+// Options configures StartRegions.
+type Options struct {
+	// Regions lists the region names. The default is us-east, eu-west and ap-south.
+	Regions []string
+	// Brokers is the number of brokers per region, 1 by default. Each broker is a process, which fault methods address
+	// by node name, such as us-east-2. Links into a multi-broker region have no proxy. Two brokers form a master and a
+	// slave (mode async), with a node of another region as witness.
+	Brokers map[string]int
+	// CutGossip makes Cut affect gossip too. Otherwise gossip is direct.
+	CutGossip bool
+	// PowerCuts enables the recording of data directories, which PowerCut requires.
+	PowerCuts bool
+	// StrictDirectories makes PowerCut also remove the block files whose directories were not synced. It needs strace.
+	StrictDirectories bool
+	// Configure changes a region's configuration before it is written.
+	Configure func(*configs.Config)
+	// assignHost, if set, puts a region on its own host and returns the function that runs geomq there. Such regions
+	// have no proxies between them; their hosts can be disconnected instead.
+	assignHost func(*configs.Config) (run program)
+	// run, if set, starts geomq in place of the program under test.
+	run program
+	// Secure is the client TLS configuration for regions that require TLS.
+	Secure *tls.Config
+}
+
+// Regions is a deployment with one `geomq server` process per broker. Each pair of regions has two proxies, one per
+// replication direction, on which Cut, Heal, Delay, Slice and Rate act. Admin requests and clients bypass the proxies,
+// and so does gossip unless Options.CutGossip is set.
+//
+// All methods must be called from the test's goroutine.
+type Regions struct {
+	sites []*site
+	paths map[pull]*lab.Proxy
+}
+
+// pull names the direction of a link: sink pulls from source.
+type pull struct{ sink, source string }
+
+// program starts geomq with args on some host, like testkit.Start.
+type program func(t testing.TB, args ...string) *testkit.Process
+
+// site is one broker and its process. It is named after the region if it is the only broker, and after the node
+// otherwise.
+type site struct {
+	Region
+	region  string
+	config  string // file
+	data    string // directory
+	gossip  string // host:port on which it listens
+	relay   *relay // gossip relay, or nil
+	process *testkit.Process
+	// own holds the direct addresses of a master or slave. Clients use its gateway.
+	own *Region
+	// run starts geomq on the region's host.
+	run program
+	// recorded enables recorder for the data directory. flushed means that writes are synced before they are
+	// acknowledged, except for the logs in lazy.
+	recorded bool
+	recorder *recorder
+	trace    *directoryTrace // of the current process; nil without Options.StrictDirectories
+	flushed  bool
+	lazy     []string
+	launches int
+	earlier  []*testkit.Process // the processes before the current one, for their output
+	up       bool               // desired state; Failed detects unexpected exits
+}
+
+// StartRegions starts a deployment in temporary directories and waits until every region is ready.
+func StartRegions(t testing.TB, o Options) *Regions {
+	t.Helper()
+	parallel.SkipInShort(t)
+	if o.Regions == nil {
+		o.Regions = []string{"us-east", "eu-west", "ap-south"}
+	}
+	parallel.Deploy(t, len(o.Regions)+len(o.Brokers))
+	r := &Regions{paths: map[pull]*lab.Proxy{}}
+	plans := make(map[string]*configs.Config, len(o.Regions))
+	relays := make(map[string]*relay, len(o.Regions))
+	hosts := map[string]program{}
+	for _, name := range o.Regions {
+		plans[name] = baseConfig(t, name, o.Regions)
+		if o.PowerCuts {
+			plans[name].Data = filepath.Join(parallel.OnDisk(t), name)
+		}
+		if o.assignHost != nil {
+			hosts[name] = o.assignHost(plans[name])
+		}
+		plans[name].Broker.Brokers = max(1, o.Brokers[name])
+		if o.CutGossip {
+			relays[name] = startRelay(t, plans[name].Listen.Gossip)
+			plans[name].Advertise.Gossip = relays[name].Addr()
+		}
+		plans[name].FillDefaults()
+	}
+	for _, name := range o.Regions {
+		for _, s := range r.writeConfigs(t, plans, name, o) {
+			s.relay, s.recorded, s.Secure = relays[name], o.PowerCuts, o.Secure
+			if o.run != nil {
+				s.run = o.run
+			}
+			if o.StrictDirectories {
+				s.run = s.startTraced
+			}
+			if o.assignHost != nil {
+				s.run = hosts[name]
+			}
+			t.Cleanup(func() { s.endRecorder(t) })
+			r.sites = append(r.sites, s)
+		}
+	}
+	t.Cleanup(func() { r.dumpLogs(t) })
+	for _, s := range r.sites {
+		r.launch(t, s)
+	}
+	for _, s := range r.sites {
+		s.awaitReady(t)
+	}
+	return r
+}
+
+// baseConfig returns a region's configuration without its peers.
+func baseConfig(t testing.TB, name string, regions []string) *configs.Config {
+	c := configs.Defaults()
+	c.Region, c.Data = geo.Region(name), filepath.Join(t.TempDir(), name)
+	for _, other := range regions {
+		c.Regions = append(c.Regions, geo.Region(other))
+	}
+	c.Listen = configs.Listen{NATS: testkit.FreePort(t), Cluster: testkit.FreePort(t), Gossip: testkit.FreePort(t), Admin: testkit.FreePort(t)}
+	c.Broker.OpenWait = openWait
+	c.Logs = []configs.Log{{Name: Log, Topics: []geo.Topic{Topic}}}
+	return &c
+}
+
+// writeConfigs writes the configurations of a region's brokers, with a proxy on the path to each other region.
+func (r *Regions) writeConfigs(t testing.TB, plans map[string]*configs.Config, name string, o Options) []*site {
+	t.Helper()
+	c := plans[name]
+	c.Link.Via = map[geo.Region]string{}
+	for other, plan := range plans {
+		if other == name {
+			continue
+		}
+		c.Gossip.Join = append(c.Gossip.Join, plan.Advertise.Gossip)
+		if plan.Broker.Brokers > 1 || o.assignHost != nil {
+			continue
+		}
+		path := testkit.StartProxy(t, plan.Listen.NATS)
+		r.paths[pull{sink: name, source: other}] = path
+		c.Link.Via[geo.Region(other)] = path.Addr()
+	}
+	if o.Configure != nil {
+		o.Configure(c)
+	}
+	if c.Broker.Brokers == 1 {
+		return []*site{writeConfig(t, c, name)}
+	}
+	var sites []*site
+	for _, broker := range brokerConfigs(t, c) {
+		sites = append(sites, routeViaGateway(writeConfig(t, broker, broker.Node), broker))
+	}
+	return sites
+}
+
+// writeConfig writes a broker's configuration file.
+func writeConfig(t testing.TB, c *configs.Config, name string) *site {
+	t.Helper()
+	text, err := c.Marshal()
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &site{region: string(c.Region), config: filepath.Join(t.TempDir(), name+".yaml"), data: c.Data, gossip: c.Listen.Gossip, run: testkit.Start}
+	s.flushed = slices.ContainsFunc(c.Logs, func(l configs.Log) bool { return l.Flush == configs.FlushSync })
+	for _, l := range c.Logs {
+		if c.Broker.Brokers == 1 && l.Flush != configs.FlushSync {
+			s.lazy = append(s.lazy, string(l.Name)+"@")
+		}
+	}
+	s.Region = Region{Name: name, NATS: "nats://" + c.Listen.NATS, Admin: adminURL(c)}
+	if err := os.WriteFile(s.config, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func adminURL(c *configs.Config) string {
+	if c.TLS.Proves() {
+		return "https://" + c.Listen.Admin
+	}
+	return "http://" + c.Listen.Admin
+}
+
+func (r *Regions) launch(t testing.TB, s *site) {
+	t.Helper()
+	if s.recorded && s.recorder == nil {
+		s.recorder = startRecorder(s.data)
+	}
+	if s.process != nil {
+		s.earlier = append(s.earlier, s.process)
+	}
+	s.process = s.run(t, "server", "-c", s.config)
+	s.launches, s.up = s.launches+1, true
+}
+
+// insecureClient probes readiness without verifying certificates.
+var insecureClient = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+
+// awaitReady waits until the region's own logs are open. A master or slave only has to be live.
+func (s *site) awaitReady(t testing.TB) {
+	t.Helper()
+	ready := s.Admin + "/readyz"
+	if s.own != nil {
+		ready = s.Admin + "/healthz"
+	}
+	testkit.Await(t, 60*time.Second, func(ctx context.Context) error {
+		if s.ended() {
+			t.Fatalf("region %s exited with %d:\n%s", s.Name, s.process.ExitCode(), s.process.Output())
+		}
+		request, err := http.NewRequestWithContext(ctx, http.MethodGet, ready, nil)
+		if err != nil {
+			return err
+		}
+		answer, err := insecureClient.Do(request)
+		if err != nil {
+			return err
+		}
+		defer answer.Body.Close()
+		if answer.StatusCode != http.StatusOK {
+			why, _ := io.ReadAll(answer.Body) // best effort
+			return fmt.Errorf("%s answers %s: %s; output of %s:\n%s", ready, answer.Status, why, s.Name, s.process.Output())
+		}
+		return nil
+	})
+}
+
+func (s *site) ended() bool {
+	select {
+	case <-s.process.Done():
+		return true
+	default:
+		return false
+	}
+}
+
+// All returns the regions in the order of Options. A multi-broker region has the NATS URLs of all brokers and the admin
+// URL of the first running one.
+func (r *Regions) All() []Region {
+	var all []Region
+	for _, s := range r.sites {
+		if n := len(all); n > 0 && all[n-1].Name == s.region {
+			all[n-1].NATS += "," + s.NATS
+			continue
+		}
+		all = append(all, Region{Name: s.region, NATS: s.NATS, Admin: r.admin(s.region), Secure: s.Secure})
+	}
+	return all
+}
+
+// admin returns the admin URL of a region or node.
+func (r *Regions) admin(name string) string {
+	at := ""
+	for _, s := range r.sites {
+		if (s.region == name || s.Name == name) && (at == "" || s.up) {
+			at = s.Admin
+			if s.up {
+				break
+			}
+		}
+	}
+	return at
+}
+
+// Output returns the recent output of a region's current process.
+func (r *Regions) Output(t testing.TB, region string) string {
+	return r.site(t, region).process.Output()
+}
+
+// Failed returns an error if a region has exited unexpectedly.
+func (r *Regions) Failed() error {
+	for _, s := range r.sites {
+		if s.up && s.ended() {
+			return fmt.Errorf("region %s exited unexpectedly with %d:\n%s", s.Name, s.process.ExitCode(), s.process.Output())
+		}
+	}
+	return nil
+}
+
+func (r *Regions) site(t testing.TB, name string) *site {
+	t.Helper()
+	for _, s := range r.sites {
+		if s.Name == name {
+			return s
+		}
+	}
+	t.Fatalf("no region %s", name)
+	return nil
+}
+
+func (r *Regions) path(t testing.TB, sink, source string) *lab.Proxy {
+	t.Helper()
+	p := r.paths[pull{sink, source}]
+	if p == nil {
+		t.Fatalf("no path by which %s pulls from %s", sink, source)
+	}
+	return p
+}
+
+// logsVariable names a directory for the full node logs of a failed test. If it is unset, only their tails are printed.
+const logsVariable = "GEOMQ_LAB_LOGS"
+
+// dumpLogs prints the node logs of a failed test.
+func (r *Regions) dumpLogs(t testing.TB) {
+	if !t.Failed() {
+		return
+	}
+	dir := os.Getenv(logsVariable)
+	for _, s := range r.sites {
+		if s.process == nil {
+			continue // it was never started
+		}
+		out := s.process.Output()
+		if dir != "" {
+			path := filepath.Join(dir, fmt.Sprintf("%s-%d-%s.log", strings.ReplaceAll(t.Name(), "/", "-"), os.Getpid(), s.Name))
+			var all []byte
+			for _, p := range s.earlier {
+				all = append(all, p.Output()...)
+			}
+			if err := os.WriteFile(path, append(all, out...), 0o600); err != nil {
+				t.Error(err)
+			}
+			out = out[max(0, len(out)-400):]
+		}
+		t.Logf("last output of %s:\n%s", s.Name, out[max(0, len(out)-4000):])
+	}
+}

@@ -1,0 +1,46 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/internal/testkit"
+)
+
+// Retention at the origin removes entries that a stopped replica still needs. The link halts and names the gap. The
+// replica serves nothing beyond it until an operator accepts the gap.
+func TestRetentionOvertakesStoppedReplica(t *testing.T) {
+	t.Parallel()
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) {
+		c.Logs[0].Retention.MaxEntries = 200
+	}})
+	publish(t, r, "us-east", 100)
+	h := NewHistory()
+	ends := func(n uint64) {
+		t.Helper()
+		testkit.Await(t, 20*time.Second, func(ctx context.Context) error {
+			holding, err := h.Hold(ctx, r.All()[1], stream("us-east"))
+			if err == nil && lastOf(holding) != n {
+				err = fmt.Errorf("eu-west ends at %d, not at %d", lastOf(holding), n)
+			}
+			return err
+		})
+	}
+	ends(100)
+	r.Kill(t, "eu-west")
+	publish(t, r, "us-east", 600)
+	r.Restart(t, "eu-west")
+	l := r.AwaitLink(t, 20*time.Second, "eu-west", "us-east", "halted", func(l admin.Link) bool { return l.State == admin.LinkHalted })
+	if l.Cause != "trimmed" || !strings.Contains(l.Reason, "101") || !strings.Contains(l.Reason, "500") {
+		t.Errorf("the link halted with %s: %s; want offsets 101 to 500", l.Cause, l.Reason)
+	}
+	ends(100)
+	runOperation(t, r, "link", "accept-gap", stream("us-east"), "--region", "eu-west")
+	ends(700)
+	r.AwaitLink(t, 20*time.Second, "eu-west", "us-east", "streaming", func(l admin.Link) bool { return l.State == admin.LinkStreaming })
+}

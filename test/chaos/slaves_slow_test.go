@@ -1,0 +1,85 @@
+//go:build slow
+
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/internal/lab"
+	"geomq/internal/testkit"
+)
+
+// startTrio starts a single region with a master and two slaves. us-east-2 reaches us-east-1 through a proxy. The
+// opposite direction and votes are direct.
+func startTrio(t *testing.T) (p *pair, region []string, path *lab.Proxy) {
+	t.Helper()
+	p = &pair{t: t, nodes: map[string]*site{}, gateways: map[string]string{}, History: NewHistory(), order: positionOf}
+	p.Origin = "us-east"
+	region = []string{"us-east-1", "us-east-2", "us-east-3"}
+	plans := make([]*configs.Config, len(region))
+	var joins []string
+	for i, name := range region {
+		c := baseConfig(t, "us-east", []string{"us-east"})
+		c.Node, c.Broker.Nodes, c.Logs[0].SlaveReads = name, region, true
+		c.Listen.Gateway, c.Gateway.Elsewhere = testkit.FreePort(t), false
+		p.gateways[name] = "nats://" + c.Listen.Gateway
+		plans[i], joins = c, append(joins, c.Listen.Gossip)
+	}
+	path = testkit.StartProxy(t, plans[0].Listen.NATS)
+	plans[1].Link.Via = map[geo.Region]string{"us-east-1": path.Addr()}
+	for i, name := range region {
+		plans[i].Gossip.Join = joins
+		plans[i].FillDefaults()
+		p.nodes[name] = writeConfig(t, plans[i], name)
+	}
+	for _, name := range region {
+		p.launch(name)
+	}
+	return p, region, path
+}
+
+// end returns the last offset of a node's copy.
+func (p *pair) end(ctx context.Context, node string) (uint64, error) {
+	s, err := connect(p.t, p.nodes[node].Region).Stream(ctx, stream(p.Origin))
+	if err != nil {
+		return 0, fmt.Errorf("%s: %w", node, err)
+	}
+	return s.CachedInfo().State.LastSeq, nil
+}
+
+// The master dies while one slave is complete and the preferred one lags. The new master has every acknowledged
+// message, and no ledger is needed.
+func TestSlowFailoverUsesMostCompleteSlave(t *testing.T) {
+	p, region, path := startTrio(t)
+	if master := p.masterOf(region); master != region[0] {
+		t.Fatalf("%s is master, and not the first", master)
+	}
+	p.connectVia(region[2])
+	p.publishFor(2 * time.Second)
+	path.Lose(lab.Upward, lab.Downward)
+	p.publishFor(3 * time.Second)
+	testkit.Await(t, time.Minute, func(ctx context.Context) error { return p.caughtUp(ctx, region[0], region[2]) })
+	last, err := p.end(t.Context(), region[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	behind, err := p.end(t.Context(), region[1])
+	if err != nil || behind+100 > last {
+		t.Fatalf("%s ends at %d, but should lag far behind %d: %v", region[1], behind, last, err)
+	}
+	timers := watchTimers()
+	p.nodes[region[0]].process.Kill()
+	timers.checkWithin(t, maxFailoverTime, p.resumes())
+	t.Logf("%s lagged by %d entries; now %s is master", region[1], last-behind, p.masterOf(region[1:]))
+	path.Heal()
+	p.launch(region[0])
+	p.publishFor(time.Second)
+	if lost := p.checkConvergedAt(region, region); lost > 0 {
+		t.Errorf("I1: %d entries that a slave had are in a ledger", lost)
+	}
+}

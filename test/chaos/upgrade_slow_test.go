@@ -1,0 +1,173 @@
+//go:build slow
+
+package chaos
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"geomq/internal/testkit"
+)
+
+// A release is a commit of main that counts as released.
+type release struct {
+	commit       string
+	newerOptions []string // options that were added after it, and that its binary rejects
+}
+
+// releases are ordered from oldest to newest. CI upgrades from the first and the last.
+var releases = []release{
+	{"3ae2784", []string{"status", "own"}},
+	{"c7b992d", []string{"own"}},
+	{"e5fa6fb", nil},
+	{"673c428", nil},
+}
+
+func TestSlowUpgradeFromInterimReleases(t *testing.T) {
+	for _, brokers := range []int{1, 3} {
+		t.Run(fmt.Sprint(brokers, " brokers"), func(t *testing.T) { upgrades(t, brokers, releases[1:len(releases)-1]...) })
+	}
+}
+
+func upgrades(t *testing.T, brokers int, from ...release) {
+	for _, release := range from {
+		t.Run(release.commit, func(t *testing.T) { upgrade(t, released(t, release.commit), release.newerOptions, brokers) })
+	}
+}
+
+// upgrade replaces the binary of one node at a time under load. Meanwhile old and new nodes replicate
+// each other's logs, and old and new commands query both.
+func upgrade(t *testing.T, old string, newerOptions []string, brokers int) {
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}, run: oldProgram(old, newerOptions)})
+	load := StartWorkload(t, r, 300, testkit.Seed(t))
+	work := runningGroup(t, r)
+	var away []outage
+	for _, s := range r.sites {
+		away = append(away, r.switchBinary(t, load, s, testkit.Start))
+		for _, program := range []string{old, testkit.Binary(t)} {
+			for _, asked := range r.sites {
+				checkCommands(t, program, asked.Admin)
+			}
+		}
+	}
+	if account := checkConverged(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
+		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Nowhere.Len(), account.Ledger)
+	}
+	work.check(t, away...)
+	if out, code := testkit.Run(t, "events", "--kind", "link.halted", "--admin", r.admin("us-east")); code != 0 || strings.Contains(out, "halted") {
+		t.Errorf("a link has halted (exit code %d):\n%s", code, out)
+	}
+}
+
+// switchBinary restarts a node with another binary, and returns the outage.
+func (r *Regions) switchBinary(t *testing.T, load *Workload, s *site, run program) outage {
+	t.Helper()
+	progress(t, load)
+	stopped := time.Now().Add(-ackLossWindow)
+	s.up = false
+	s.process.Interrupt()
+	s.run = run
+	r.Restart(t, s.Name)
+	progress(t, load)
+	return outage{from: stopped, to: time.Now().Add(ackSyncDelay)}
+}
+
+// oldProgram starts nodes with an older binary, without the options that it does not know.
+func oldProgram(old string, newerOptions []string) program {
+	return func(t testing.TB, args ...string) *testkit.Process {
+		t.Helper()
+		args[len(args)-1] = without(t, newerOptions, args[len(args)-1])
+		return testkit.StartCommand(t, exec.Command(old, args...))
+	}
+}
+
+// notSafe is the exit code of status while a region has unreplicated messages, as it does under load.
+const notSafe = 3
+
+// checkCommands runs the usual diagnostic commands of a binary against a node.
+func checkCommands(t *testing.T, program, node string) {
+	t.Helper()
+	for _, command := range []string{"status", "log ls", "group ls", "events --tail 5", "verify"} {
+		testkit.Await(t, convergeTimeout, func(ctx context.Context) error {
+			asking := exec.CommandContext(ctx, program, append(strings.Fields(command), "--admin", node)...)
+			out, err := asking.CombinedOutput()
+			if err != nil && (command != "status" || asking.ProcessState.ExitCode() != notSafe) {
+				return fmt.Errorf("%s %s at %s: %w\n%s", program, command, node, err, out)
+			}
+			return nil
+		})
+	}
+}
+
+// released returns the binary of a release. It is built once and kept in the user's cache directory.
+func released(t testing.TB, commit string) string {
+	t.Helper()
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	program := filepath.Join(cache, "geomq", "geomq-"+commit)
+	if err := os.MkdirAll(filepath.Dir(program), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	// Tests in other processes need the same binary at the same time.
+	lock, err := os.Create(program + ".lock")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lock.Close()
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(program); err == nil {
+		return program
+	}
+	source, err := exec.Command("git", "-C", "../..", "archive", commit).Output()
+	if err != nil {
+		t.Skipf("needs commit %s in the git history: %v", commit, err)
+	}
+	build := exec.Command("sh", "-c", `tar -x && go build -o "$0.tmp" ./cmd/geomq && mv "$0.tmp" "$0"`, program)
+	build.Dir, build.Stdin = t.TempDir(), bytes.NewReader(source)
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("build %s: %v\n%s", commit, err, out)
+	}
+	return program
+}
+
+// without writes a copy of a configuration without the given options, and returns its path.
+func without(t testing.TB, options []string, config string) string {
+	t.Helper()
+	text, err := os.ReadFile(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var all map[string]any
+	if err := yaml.Unmarshal(text, &all); err != nil {
+		t.Fatal(err)
+	}
+	for _, option := range options {
+		section, name, nested := strings.Cut(option, ".")
+		if within, ok := all[section].(map[string]any); nested && ok {
+			delete(within, name)
+		} else {
+			delete(all, section)
+		}
+	}
+	if text, err = yaml.Marshal(all); err == nil {
+		err = os.WriteFile(config+".released", text, 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return config + ".released"
+}

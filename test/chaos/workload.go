@@ -1,0 +1,238 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/geo"
+	"geomq/internal/lab"
+)
+
+// Workload runs producers in some regions and readers in all, as plain NATS clients. It keeps one History per origin.
+type Workload struct {
+	Histories map[string]*History // by origin
+
+	regions  []Region
+	clients  map[string]jetstream.JetStream
+	producer map[string]*producer
+	quit     context.CancelFunc    // ends the readers
+	lost     map[string]geo.Ranges // written-off offsets by origin; see AllowWrittenOff
+	// throttled reduces the publish rate to a sixteenth while the test is not waiting for messages.
+	throttled atomic.Bool
+}
+
+// StartWorkload starts a producer in each of the origins, or in all regions if none is given. Each publishes rate
+// messages per second sequentially, and retries every message until it is acknowledged.
+func StartWorkload(t testing.TB, r *Regions, rate int, seed uint64, origins ...string) *Workload {
+	t.Helper()
+	w := idleWorkload(t, r, origins...)
+	reading, quit := context.WithCancel(t.Context())
+	w.quit = quit
+	for i, origin := range w.regions {
+		h := w.Histories[origin.Name]
+		if h == nil {
+			continue
+		}
+		h.Key = lineOf
+		for _, region := range w.regions {
+			go h.Observe(reading, region, stream(origin.Name))
+		}
+		p := &producer{js: w.clients[origin.Name], history: h, region: origin.Name, throttled: &w.throttled, interval: time.Second / time.Duration(rate), stop: make(chan struct{}), done: make(chan struct{})}
+		p.rng = rand.New(rand.NewPCG(seed, uint64(i)))
+		w.producer[origin.Name] = p
+		go p.run(t.Context())
+	}
+	return w
+}
+
+// Include adds the copies on more brokers to those that are checked.
+func (w *Workload) Include(t testing.TB, brokers ...Region) {
+	t.Helper()
+	for _, broker := range brokers {
+		w.clients[broker.Name] = connect(t, broker)
+		w.regions = append(w.regions, broker)
+	}
+}
+
+// idleWorkload returns a Workload without producers or readers, for tests that run their own.
+func idleWorkload(t testing.TB, r *Regions, origins ...string) *Workload {
+	t.Helper()
+	w := &Workload{
+		Histories: map[string]*History{}, regions: r.All(), clients: map[string]jetstream.JetStream{},
+		producer: map[string]*producer{}, quit: func() {}, lost: map[string]geo.Ranges{},
+	}
+	for _, region := range w.regions {
+		w.clients[region.Name] = connect(t, region)
+		if len(origins) == 0 || slices.Contains(origins, region.Name) {
+			w.Histories[region.Name] = NewHistory()
+			w.Histories[region.Name].Origin = region.Name
+		}
+	}
+	return w
+}
+
+func connect(t testing.TB, region Region) jetstream.JetStream {
+	t.Helper()
+	nc, err := nats.Connect(region.NATS, region.trust, nats.MaxReconnects(-1), nats.ReconnectWait(10*time.Millisecond), nats.ReconnectJitter(0, 0),
+		nats.RetryOnFailedConnect(true), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(nc.Close)
+	js, err := jetstream.New(nc)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return js
+}
+
+func stream(origin string) string { return Log + "@" + origin }
+
+// Finish stops the producers and waits until their last messages are acknowledged. The test fails after timeout.
+func (w *Workload) Finish(t testing.TB, timeout time.Duration) {
+	t.Helper()
+	for _, p := range w.producer {
+		close(p.stop)
+	}
+	late := time.After(timeout)
+	for region, p := range w.producer {
+		select {
+		case <-p.done:
+		case <-late:
+			t.Fatalf("the producer of %s has not finished within %s", region, timeout)
+		}
+	}
+}
+
+// AckCount is the number of messages acknowledged in all regions.
+func (w *Workload) AckCount() int {
+	n := 0
+	for _, h := range w.Histories {
+		n += h.AckCount()
+	}
+	return n
+}
+
+// Ends returns the last offset of each log at its origin.
+func (w *Workload) Ends(ctx context.Context) (map[string]uint64, error) {
+	ends := map[string]uint64{}
+	for origin := range w.Histories {
+		end, err := w.end(ctx, origin, origin)
+		if err != nil {
+			return nil, err
+		}
+		ends[origin] = end
+	}
+	return ends, nil
+}
+
+func (w *Workload) end(ctx context.Context, region, origin string) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	s, err := w.clients[region].Stream(ctx, stream(origin))
+	if err != nil {
+		return 0, fmt.Errorf("%s in %s: %w", stream(origin), region, err)
+	}
+	return s.CachedInfo().State.LastSeq, nil
+}
+
+// Reached returns an error if a replica has not reached the given offsets.
+func (w *Workload) Reached(ctx context.Context, ends map[string]uint64) error {
+	for _, region := range w.regions {
+		for origin, want := range ends {
+			got, err := w.end(ctx, region.Name, origin)
+			if err != nil {
+				return err
+			}
+			if got < want {
+				return fmt.Errorf("%s in %s ends at %d, at its origin at %d", stream(origin), region.Name, got, want)
+			}
+		}
+	}
+	return nil
+}
+
+// RecordDiskLoss records that a region's disk may have lost all writes after since. Call it after the region's readers
+// have disconnected and before the region restarts.
+func (w *Workload) RecordDiskLoss(region string, since time.Time) {
+	for _, h := range w.Histories {
+		h.RecordDiskLoss(region, since)
+	}
+}
+
+// RecordSurvivors records the result of Autopsy. Everything else on the region's disk counts as lost.
+func (w *Workload) RecordSurvivors(region string, holdings map[string]Holding) {
+	w.RecordDiskLoss(region, time.Time{})
+	for origin, holding := range holdings {
+		for _, e := range holding.Entries {
+			w.Histories[origin].Saw(region, e.Offset, e.What)
+		}
+	}
+}
+
+// Check compares the final state of the regions with all reads and acknowledgements.
+func (w *Workload) Check(ctx context.Context) error {
+	account, err := w.Evaluate(ctx, nil)
+	if err == nil && account.Nowhere.Len() > 0 {
+		err = fmt.Errorf("I1: %d acknowledged messages were lost", account.Nowhere.Len())
+	}
+	return err
+}
+
+// Evaluate is like Check, but tolerates disk faults and returns the fate of the acknowledged messages. ledger holds the
+// message IDs in any ledger, by origin and offset.
+func (w *Workload) Evaluate(ctx context.Context, ledger map[string]map[uint64]string) (Account, error) {
+	w.quit()
+	var sum Account
+	var errs []error
+	for origin, h := range w.Histories {
+		holdings, err := w.hold(ctx, origin)
+		if err != nil {
+			return sum, err
+		}
+		account, err := h.Evaluate(holdings, CheckOptions{Order: positionOf, Ledger: ledger[origin], Holes: w.lost[origin]})
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", stream(origin), err))
+		}
+		sum.Add(account)
+	}
+	return sum, errors.Join(errs...)
+}
+
+func (w *Workload) hold(ctx context.Context, origin string) ([]Holding, error) {
+	var holdings []Holding
+	for _, region := range w.regions {
+		var holding Holding
+		err := lab.Until(ctx, time.Minute, func(ctx context.Context) (err error) {
+			trying, cancel := context.WithTimeout(ctx, 20*time.Second) // a busy broker may drop the consumer, which would block forever
+			defer cancel()
+			if holding, err = w.Histories[origin].Hold(trying, region, stream(origin)); err != nil {
+				err = fmt.Errorf("read %s in %s (got %d entries): %w", stream(origin), region.Name, len(holding.Entries), err)
+			}
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		holdings = append(holdings, holding)
+	}
+	return holdings, nil
+}
+
+// SeenCount is the number of offsets at which readers or producers saw something.
+func (w *Workload) SeenCount() int {
+	n := 0
+	for _, h := range w.Histories {
+		n += h.SeenCount()
+	}
+	return n
+}

@@ -1,0 +1,43 @@
+package chaos
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"geomq/geo"
+	"geomq/internal/testkit"
+)
+
+// writtenOff matches the event in which an origin reports that messages in the middle of its log are lost in all
+// regions. It also accepts the wording of older releases, which upgrade tests run.
+var writtenOff = regexp.MustCompile(`acknowledged (?:messages|entries) of ` + Log + `@(\S+), offsets ([0-9…, ]+), are (?:lost|nowhere)`)
+
+// AllowWrittenOff reads the written-off offsets from `geomq events`. Evaluate treats them as holes and counts their
+// acknowledged messages as lost.
+func (w *Workload) AllowWrittenOff(t testing.TB, r *Regions) {
+	t.Helper()
+	for _, s := range r.sites {
+		out, _ := testkit.Run(t, "events", "--kind", "log.deleted", "--admin", s.Admin)
+		for origin, ranges := range offsetsWrittenOff(out) {
+			for _, lost := range ranges {
+				w.lost[origin] = w.lost[origin].Add(lost)
+			}
+		}
+	}
+}
+
+func offsetsWrittenOff(events string) map[string]geo.Ranges {
+	found := map[string]geo.Ranges{}
+	for _, match := range writtenOff.FindAllStringSubmatch(events, -1) {
+		for span := range strings.SplitSeq(match[2], ", ") {
+			var r geo.Range
+			if n, _ := fmt.Sscanf(span, "%d…%d", &r.First, &r.Last); n == 1 {
+				r.Last = r.First
+			}
+			found[match[1]] = found[match[1]].Add(r)
+		}
+	}
+	return found
+}

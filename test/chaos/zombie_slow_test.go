@@ -1,0 +1,29 @@
+//go:build slow
+
+package chaos
+
+import (
+	"testing"
+	"time"
+
+	"geomq/internal/testkit"
+)
+
+// A region is paused for 20 seconds and resumes unaware: first as a source with open sessions, then as a sink.
+func TestSlowZombie(t *testing.T) {
+	t.Parallel()
+	r := StartRegions(t, Options{CutGossip: true})
+	load := StartWorkload(t, r, 400, testkit.Seed(t))
+	for _, zombie := range []string{"us-east", "eu-west"} {
+		reached(t, load, "ap-south", zombie, 500)
+		r.Stop(t, zombie)
+		after(t, 20*time.Second)
+		r.Continue(t, zombie)
+		end, err := load.end(t.Context(), "ap-south", "us-east")
+		if err != nil {
+			t.Fatal(err)
+		}
+		reached(t, load, "eu-west", "us-east", end+200)
+	}
+	checkConverged(t, r, load)
+}

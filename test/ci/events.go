@@ -1,0 +1,114 @@
+package main
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+
+	"geomq/internal/testkit/parallel"
+)
+
+// modulePath is the import path of the repository root. Nested modules are named below it.
+const modulePath = "geomq"
+
+// An outcome is what go test reported about one top-level test, including its subtests.
+type outcome struct {
+	action    string // "pass", "fail" or "skip"; empty if the test did not finish
+	seconds   float64
+	output    strings.Builder
+	skips     []skip
+	realNodes bool              // the test started real nodes or processes
+	timedOut  bool              // one of its messages reports a timeout
+	last      map[string]string // the last message of the test and of each subtest
+	messages  []string          // the first line of each message
+}
+
+// A skip is a test or subtest that was skipped.
+type skip struct{ Name, Reason string }
+
+// A transcript is the decoded output of one go test command.
+type transcript struct {
+	tests map[[2]string]*outcome // by package directory and test name
+	// packages has the output that belongs to no test, by package directory.
+	packages map[string]*outcome
+	// other has build errors and any lines that are not events.
+	other strings.Builder
+}
+
+// message matches the first line of a message from t.Log, t.Error or t.Skip.
+var message = regexp.MustCompile(`^\s+\w+\.go:\d+: (.*)`)
+
+// decode reads the events of go test -json. It prints a line to progress for each finished package.
+func decode(r io.Reader, progress io.Writer) (*transcript, error) {
+	tr := &transcript{tests: map[[2]string]*outcome{}, packages: map[string]*outcome{}}
+	lines := bufio.NewScanner(r)
+	lines.Buffer(nil, 16<<20)
+	for lines.Scan() {
+		var e struct {
+			Action, Package, Test, Output, Key string
+			Elapsed                            float64
+		}
+		if json.Unmarshal(lines.Bytes(), &e) != nil {
+			fmt.Fprintln(&tr.other, lines.Text())
+			continue
+		}
+		if e.Package == "" {
+			tr.other.WriteString(e.Output)
+			continue
+		}
+		dir := strings.TrimPrefix(e.Package, modulePath+"/")
+		name, subtest, _ := strings.Cut(e.Test, "/")
+		if name == "TestExamples" && subtest != "" { // see parallel.Examples
+			name, subtest = subtest, ""
+		}
+		o := entry(tr.packages, dir)
+		if name != "" {
+			o = entry(tr.tests, [2]string{dir, name})
+		}
+		switch e.Action {
+		case "attr":
+			o.realNodes = o.realNodes || e.Key == parallel.RealNodesAttr
+		case "output":
+			if m := message.FindStringSubmatch(e.Output); m != nil {
+				o.last[e.Test], o.messages = m[1], append(o.messages, strings.TrimSpace(m[0]))
+				o.timedOut = o.timedOut || timeout.MatchString(m[1])
+			}
+			if !strings.HasPrefix(e.Output, "=== ") {
+				o.output.WriteString(e.Output)
+			}
+			if name == "" && (strings.HasPrefix(e.Output, "ok  \t") || strings.HasPrefix(e.Output, "FAIL\t")) {
+				fmt.Fprint(progress, e.Output)
+			}
+		case "pass", "fail", "skip":
+			if e.Action == "skip" {
+				o.skips = append(o.skips, skip{e.Test, o.last[e.Test]})
+			}
+			if subtest == "" {
+				o.action, o.seconds = e.Action, e.Elapsed
+			}
+		}
+	}
+	return tr, lines.Err()
+}
+
+func entry[K comparable](m map[K]*outcome, key K) *outcome {
+	if m[key] == nil {
+		m[key] = &outcome{last: map[string]string{}}
+	}
+	return m[key]
+}
+
+// timeout matches the messages of testkit.Await, of contexts, of nats.go and of the network.
+var timeout = regexp.MustCompile(`not within |deadline exceeded|timeout|timed out|no responders|still runs after|has not ended after`)
+
+// counterexample matches output that proves a bug, however busy the machine was: a data race, a
+// crash, a failed property, or a violation of an invariant of docs/ARCHITECTURE.md ("I4: ...").
+var counterexample = regexp.MustCompile(`(?m)DATA RACE|race detected during execution|^\s*(panic|fatal error): |\[rapid\] (failed|flaky|panic)|\bI\d+(/I\d+)?: `)
+
+// retryable reports whether the failure may be a missed deadline on a busy machine.
+func (o *outcome) retryable() bool {
+	return o.action == "fail" && o.realNodes && o.timedOut && !counterexample.MatchString(o.output.String())
+}

@@ -1,0 +1,139 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// slowShards is the number of suites that the tests with the build tag "slow" are divided into.
+const slowShards = 8
+
+// A suite is a set of tests and the way to run them.
+type suite struct {
+	name string
+	// gate reports whether .ci/run runs the suite for every commit. .ci/full runs the others.
+	gate  bool
+	tests []test
+
+	// dir is the module's directory, and packages are the arguments of go test in it.
+	dir      string
+	packages []string
+	// workers, if not zero, runs each test in its own process instead, this many at a time.
+	workers int
+
+	build   []string // flags for the go command
+	args    []string // flags for the test binary
+	fuzz    bool     // run fuzz targets on generated inputs, not only on their corpus
+	timeout time.Duration
+
+	// skips are the beginnings of the reasons for which a test may be skipped. Any other skip,
+	// such as for a missing tool or for lack of root, is a failure.
+	skips []string
+}
+
+// commonSkips are skip reasons that every suite allows: CI cannot control their causes.
+var commonSkips = []string{
+	"GEOMQ_EVENTS is not set",   // real events are not part of the repository
+	"GEOMQ_CAMPAIGN is not set", // a campaign takes hours, and repeats TestSlowLab with more seeds
+	"the kernel has no cachestat",
+	"another process released port 4222",
+}
+
+// suites divides the inventory into suites. It fails if a test belongs to none.
+func suites(all []test) ([]*suite, error) {
+	where := func(match func(test) bool) []test {
+		return slices.DeleteFunc(slices.Clone(all), func(t test) bool { return !match(t) })
+	}
+	// tagged selects the tests whose files have exactly these tags, given in alphabetical order.
+	tagged := func(tags string) []test {
+		return where(func(t test) bool { return t.module == "." && t.tags == tags && !t.isBenchmark() })
+	}
+	// packages runs go test on each package of the suite's module that has a matching test.
+	packages := func(s suite, match func(test) bool) *suite {
+		s.tests = where(func(t test) bool { return t.module == s.dir && t.tags == "" && !t.isBenchmark() && match(t) })
+		for _, t := range s.tests {
+			if pkg := modulePath + "/" + t.Dir; !slices.Contains(s.packages, pkg) {
+				s.packages = append(s.packages, pkg)
+			}
+		}
+		return &s
+	}
+	// module runs go test ./... in the suite's module.
+	module := func(s suite) *suite {
+		whole := packages(s, func(test) bool { return true })
+		whole.packages = []string{"./..."}
+		return whole
+	}
+	// isolated runs each test in its own process.
+	isolated := func(s suite, tests []test) *suite {
+		s.dir, s.tests = ".", tests
+		return &s
+	}
+
+	// mostlyFakeTime selects the packages whose concurrent tests run in testing/synctest.
+	mostlyFakeTime := func(t test) bool {
+		return t.in("admin", "geo", "mirror", "internal") && !t.in("internal/dev", "internal/bench", "internal/lab", "internal/testkit")
+	}
+
+	list := []*suite{
+		module(suite{name: "unit", gate: true, dir: "."}),
+		isolated(suite{name: "upgrade", gate: true, workers: 2, build: []string{"-tags=slow,upgrade"}}, tagged("slow,upgrade")),
+		// The tests under test exercise child processes, which have no race detector.
+		// Instrumented brokers are so slow that they miss deadlines at the usual parallelism.
+		packages(suite{name: "race", gate: true, dir: ".", build: []string{"-race"}, args: []string{"-test.short", "-test.parallel=5"}, skips: []string{"-short: "}},
+			func(t test) bool { return !t.in("test", "internal/testkit") && !mostlyFakeTime(t) }),
+		// Go 1.26 shares one race context among the timers of a synctest bubble, and crashes if two threads run expired
+		// timers at once (go.dev/issue/78156). The detector tracks synchronization, so it also works with one thread.
+		packages(suite{name: "race-serial", gate: true, dir: ".", build: []string{"-race"}, args: []string{"-test.short", "-test.parallel=5", "-test.cpu=1"}, skips: []string{"-short: "}},
+			mostlyFakeTime),
+		packages(suite{name: "simulate-links", gate: true, dir: ".", args: []string{"-chaos.runs=200"}},
+			func(t test) bool { return t.Dir == "mirror" }),
+		packages(suite{name: "simulate-votes", gate: true, dir: ".", args: []string{"-rapid.checks=200"}},
+			func(t test) bool { return t.Dir == "geo/states" || t.Dir == "geo/vote" }),
+		isolated(suite{name: "lab", gate: true, workers: 1, build: []string{"-tags=slow,lab"}}, tagged("lab,slow")),
+		module(suite{name: "examples", gate: true, dir: "examples/tracing"}),
+	}
+	slow := tagged("slow")
+	for shard := range slowShards {
+		// Neighbours in the source tend to take similar times, so dealing them out balances the shards.
+		var tests []test
+		for i := shard; i < len(slow); i += slowShards {
+			tests = append(tests, slow[i])
+		}
+		list = append(list, isolated(suite{name: fmt.Sprint("slow-", shard+1), workers: 3, build: []string{"-tags=slow"}, args: []string{"-test.parallel=2"}}, tests))
+	}
+	list = append(list,
+		isolated(suite{name: "load", workers: 1, build: []string{"-tags=slow,load"}}, tagged("load,slow")),
+		isolated(suite{name: "race-node", workers: 3, build: []string{"-race"}},
+			where(func(t test) bool { return t.in("node", "internal") && t.tags == "" && !t.isBenchmark() })),
+		module(suite{name: "portable", dir: ".", skips: []string{"loopback has only 127.0.0.1"}}),
+		module(suite{name: "natsgo", dir: "test/natsgo", timeout: 50 * time.Minute}),
+		isolated(suite{name: "mutations", workers: 2, build: []string{"-tags=slow,mutation"}, timeout: 30 * time.Minute}, tagged("mutation,slow")),
+		// Instrumenting only geomq and its YAML decoder avoids rebuilding nats-server and the standard library.
+		isolated(suite{name: "fuzz", workers: 2, fuzz: true, build: []string{"-tags=slow", "-gcflags=geomq/...=-d=libfuzzer", "-gcflags=go.yaml.in/...=-d=libfuzzer"}},
+			where(func(t test) bool { return t.module == "." && (t.tags == "" || t.tags == "slow") && t.isFuzz() })),
+		isolated(suite{name: "integration", workers: 2, build: []string{"-tags=slow,integration"}}, tagged("integration,slow")),
+		isolated(suite{name: "packaging", workers: 2, build: []string{"-tags=slow,packaging"}}, tagged("packaging,slow")),
+		isolated(suite{name: "helm", workers: 2, build: []string{"-modfile=deploy/lint/lint.mod", "-tags=slow,lint"}}, tagged("lint,slow")),
+		isolated(suite{name: "benchmarks", workers: 1, build: []string{"-tags=slow"}},
+			where(func(t test) bool { return t.module == "." && (t.tags == "" || t.tags == "slow") && t.isBenchmark() })),
+	)
+
+	var orphans []string
+	for _, t := range all {
+		if !slices.ContainsFunc(list, func(s *suite) bool { return slices.Contains(s.tests, t) }) {
+			orphans = append(orphans, fmt.Sprintf("%s (module %q, build tags %q)", t, t.module, t.tags))
+		}
+	}
+	if len(orphans) > 0 {
+		return nil, fmt.Errorf("no suite runs these tests; change their build tags, or add a suite to test/ci/suites.go:\n%s", strings.Join(orphans, "\n"))
+	}
+	return list, nil
+}
+
+// allowsSkip reports whether a test of the suite may be skipped for this reason.
+func (s *suite) allowsSkip(reason string) bool {
+	return slices.ContainsFunc(slices.Concat(s.skips, commonSkips), func(allowed string) bool { return strings.HasPrefix(reason, allowed) })
+}

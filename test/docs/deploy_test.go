@@ -1,0 +1,36 @@
+package docs
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// Alerts and dashboards must use metrics that exist and link to runbook sections that exist.
+func TestAlertsAndDashboardsUseServedMetrics(t *testing.T) {
+	var served []string
+	for _, line := range servedMetrics(t) {
+		name, _, _ := strings.Cut(line, " ")
+		served = append(served, name)
+	}
+	rules := read(t, "deploy/prometheus/geomq.yml")
+	names := regexp.MustCompile(`\bgeomq_[a-z_]+`).FindAllString(rules+read(t, "deploy/grafana/geomq.json"), -1)
+	if len(names) < 10 {
+		t.Fatalf("found only %q", names)
+	}
+	for _, name := range names {
+		if !slices.Contains(served, name) {
+			t.Errorf("no node serves %s", name)
+		}
+	}
+	alerts, books := strings.Count(rules, "- alert:"), regexp.MustCompile(`runbook: (\S+)#(\S+)`).FindAllStringSubmatch(rules, -1)
+	if len(books) != alerts {
+		t.Errorf("%d alerts have %d runbook links", alerts, len(books))
+	}
+	for _, book := range books {
+		if !slices.Contains(anchors(read(t, book[1])), book[2]) {
+			t.Errorf("%s has no heading #%s", book[1], book[2])
+		}
+	}
+}

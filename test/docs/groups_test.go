@@ -1,0 +1,32 @@
+package docs
+
+import (
+	"context"
+
+	"geomq/admin"
+)
+
+// The following methods implement admin.GroupService.
+func (fullBackend) Groups(context.Context) ([]admin.Group, error) {
+	return []admin.Group{{Name: "BILLING", Parts: []admin.GroupPart{{Log: "ORDERS@us-east", Region: "eu-west"}}}}, nil
+}
+
+func (fullBackend) CreateGroup(context.Context, admin.CreateGroupOrder, admin.Report) (admin.Outcome, error) {
+	return admin.Outcome{}, admin.ErrRefused
+}
+
+func (fullBackend) DeleteGroup(context.Context, admin.DeleteGroupOrder, admin.Report) (admin.Outcome, error) {
+	return admin.Outcome{}, admin.ErrRefused
+}
+
+func (fullBackend) ResetGroup(context.Context, admin.ResetGroupOrder, admin.Report) (admin.Outcome, error) {
+	return admin.Outcome{}, admin.ErrRefused
+}
+
+func (fullBackend) RepublishDead(context.Context, admin.RepublishDeadOrder, admin.Report) (admin.Outcome, error) {
+	return admin.Outcome{}, admin.ErrRefused
+}
+
+func (fullBackend) DeadLetters(context.Context, string, int) ([]admin.DeadLetter, error) {
+	return nil, nil
+}
