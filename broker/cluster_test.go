@@ -272,7 +272,7 @@ func checkFetchLimit(t *testing.T, brokers []*Broker) {
 }
 
 // checkRaftSubjects fails if a new nats-server version changes the subjects of Raft groups. A broker could then vote on
-// logs whose tail it has lost, so package isolation must be updated.
+// logs whose tail it has lost, so cluster.Isolation must be updated.
 func checkRaftSubjects(t *testing.T, brokers []*Broker) {
 	for _, b := range brokers {
 		subjects, err := cluster.GroupSubjects(b.cfg.Data)

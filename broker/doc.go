@@ -3,18 +3,8 @@
 //
 // # Structure
 //
-// A Broker starts the server and opens logs. Subpackages do the work. Each receives only its own dependencies and
-// documents its own guarantees:
-//
-//	server            embedded, datafolder, routes, private
-//	clients           access, gate, keyed, logins, members
-//	cluster           inventory, isolation, leads, placement
-//	a log's stream    streams, metadata, fence, ingest
-//	a log's entries   appending, reading, holes, seals
-//	other             consumers, journals, disk
-//
-// Package jsapi is the JetStream API client, and package wire carries entries to the server. A CommitLog embeds the
-// per-log components, which compose.go wires up.
+// A Broker starts the server and opens logs. The packages under internal do the work, and document their own guarantees.
+// A CommitLog embeds the per-log components, which compose.go wires up.
 //
 // # Guarantees
 //
@@ -34,8 +24,8 @@
 //
 // Account APP holds the streams. Its users are "client", for connections without credentials, and "geomq", the agent.
 // Account LINK carries inter-region traffic as core NATS messages, so remote agents never access a stream and clients
-// never see links. SYS is the system account. Passwords are derived from Config.Secret. If Config.Users is set, package
-// logins authenticates other users.
+// never see links. SYS is the system account. Passwords are derived from Config.Secret. Config.Users lists other
+// users.
 //
 // # Flow control and memory
 //

@@ -14,7 +14,7 @@ import (
 // writeForeign publishes well-formed entries to an ingest prefix without an Appender.
 func writeForeign(t *testing.T, l *CommitLog, ingest string, entries []entry.Entry) {
 	t.Helper()
-	conn, err := l.broker.engine.Dial(deadline(t), "stranger")
+	conn, err := l.broker.engine.Dial(deadline(t), "intruder")
 	if err != nil {
 		t.Fatal(err)
 	}

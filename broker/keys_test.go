@@ -36,7 +36,7 @@ func TestKeyRotation(t *testing.T) {
 	}
 	defer raw.Close()
 	if greeting, err := bufio.NewReader(raw).ReadString('\n'); err != nil || strings.Contains(greeting, "auth_required") {
-		t.Errorf("clients are told that they have to log in: %s, %v", greeting, err)
+		t.Errorf("the greeting requires a login: %s, %v", greeting, err)
 	}
 	link, err := connect(LinkUser, LinkPassword(old))
 	if err != nil {
@@ -46,7 +46,7 @@ func TestKeyRotation(t *testing.T) {
 		{LinkUser, LinkPassword(next)}, {"somebody", ""}, {"", "x"}, {access.Agent, access.Password(old, access.Agent)}, {access.Agent, access.Password(cfg.Secret, access.Agent)},
 	} {
 		if _, err := connect(who[0], who[1]); err == nil {
-			t.Errorf("%q is let in with the password %q", who[0], who[1])
+			t.Errorf("%q was admitted with the password %q", who[0], who[1])
 		}
 	}
 	b.SetKeys([][]byte{next, old})

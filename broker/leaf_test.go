@@ -136,7 +136,7 @@ func TestLeafNodesNeedCertificate(t *testing.T) {
 	worksFromALeaf(t, attached(t, "old", cfg.Identity, b), 1)
 	_, _, clear := rawLeaf(t, b, nil, "")
 	if _, err := clear.ReadString('\n'); err == nil {
-		t.Error("a leaf node without TLS is let in")
+		t.Error("a leaf node without TLS was admitted")
 	}
 }
 

@@ -201,7 +201,7 @@ func TestRouterRejectsClosedQueueImmediately(t *testing.T) {
 		t.Fatal(err)
 	}
 	if info, err := js.StreamInfo(queues[0].ID().Stream()); err != nil || !strings.HasPrefix(info.Config.Subjects[0], gate.RoutedSubject+"hidden.") {
-		t.Errorf("clients are told of %v, %v", info, err)
+		t.Errorf("clients see %v, %v", info, err)
 	}
 	if err := b.Shut([]geo.Topic{"orders.>", "paid.*"}); err != nil {
 		t.Fatal(err)

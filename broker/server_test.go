@@ -82,7 +82,7 @@ func TestServerSettingsAreApplied(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	cfg.SyncAlways, cfg.MaxStore, cfg.MaxPayload = true, 123<<20, 2<<20
 	cfg.ClientAdvertise = "geomq.example:4222"
-	cfg.Data = filepath.Join(cfg.Data, `a "quoted" \ folder`)
+	cfg.Data = filepath.Join(cfg.Data, `a "quoted" \ directory`)
 	b := openBroker(t, cfg)
 	js := b.server().JetStreamConfig()
 	if !js.SyncAlways || js.MaxStore != 123<<20 || js.Domain != "us-east" || js.StoreDir != filepath.Join(cfg.Data, "jetstream") {

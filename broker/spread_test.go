@@ -157,7 +157,7 @@ func TestClientsCannotBypassKeyRouting(t *testing.T) {
 	}
 	hidden := strings.Replace(strings.TrimSuffix(info.Config.Subjects[0], "orders.>"), string(streams.Entrances[0]), gate.BothEntrances, 1)
 	if !strings.HasPrefix(hidden, "GEOMQ.Q.hidden.") {
-		t.Fatalf("the info tells of %v", info.Config.Subjects)
+		t.Fatalf("the info reveals %v", info.Config.Subjects)
 	}
 	for _, target := range []string{"orders.created.8", "orders.created", hidden + "orders.created.7", "GEOMQ.Q." + strings.Repeat("0", 32) + ".0." + gate.BothEntrances + "orders.x"} {
 		for _, question := range []string{"$JS.API.DIRECT.GET." + stream + "." + subject, "$JS.API.STREAM.INFO." + stream} {

@@ -76,10 +76,10 @@ func writerOf(t *testing.T, s *server.Server) *Writer {
 	t.Helper()
 	w, err := WriterOf(s, server.DEFAULT_GLOBAL_ACCOUNT, stream)
 	if err != nil {
-		t.Fatalf("%v: bring writer.go up to date", err)
+		t.Fatalf("%v: update writer.go", err)
 	}
 	if err := w.EnableBatching(100); err != nil {
-		t.Fatalf("%v: bring blockwriter.go up to date", err)
+		t.Fatalf("%v: update blockwriter.go", err)
 	}
 	return w
 }
@@ -100,23 +100,23 @@ func TestServerStoreLayout(t *testing.T) {
 		t.Fatal(err)
 	}
 	if done, err := found.Skip(geo.Range{First: 11, Last: 1000}); !done || err != nil {
-		t.Errorf("%t, %v: bring skip.go up to date", done, err)
+		t.Errorf("%t, %v: update skip.go", done, err)
 	}
 	ack, err := js.PublishMsg(t.Context(), &nats.Msg{Subject: "events.b", Header: nats.Header{"A": {"b"}}, Data: []byte("body")})
 	if err != nil || ack.Sequence != 1001 {
 		t.Fatalf("the message after the write and the skip got %+v, %v", ack, err)
 	}
 	if info := StoreInfo(store); info == nil || info.Config.Name != stream || info.State.LastSeq != 1001 || info.State.Msgs != 11 {
-		t.Errorf("the stream looks like %+v: bring stream.go up to date", info)
+		t.Errorf("the stream looks like %+v: update stream.go", info)
 	}
 	if cfg, err := found.Config(); err != nil || cfg.Name != stream {
-		t.Errorf("the stream's configuration is %+v, %v: bring stream.go up to date", cfg, err)
+		t.Errorf("the stream's configuration is %+v, %v: update stream.go", cfg, err)
 	}
 	if names, err := Names(s, server.DEFAULT_GLOBAL_ACCOUNT); err != nil || len(names) != 1 || names[0] != stream {
-		t.Errorf("the streams are %q, %v: bring stream.go up to date", names, err)
+		t.Errorf("the streams are %q, %v: update stream.go", names, err)
 	}
 	if raft, err := found.Raft(); err != nil || raft != nil {
-		t.Errorf("a single copy has the Raft group %v, %v: bring stream.go up to date", raft, err)
+		t.Errorf("a single copy has the Raft group %v, %v: update stream.go", raft, err)
 	}
 	var loaded server.StoreMsg
 	if _, err := store.LoadMsg(1001, &loaded); err != nil {
@@ -124,14 +124,14 @@ func TestServerStoreLayout(t *testing.T) {
 	}
 	m := AsMessage(&loaded)
 	if m.Subject != "events.b" || string(m.Header) != "NATS/1.0\r\nA: b\r\n\r\n" || string(m.Body) != "body" || m.Sequence != 1001 || time.Since(time.Unix(0, m.Time)) > time.Minute {
-		t.Errorf("its last message looks like %+v: bring message.go up to date", m)
+		t.Errorf("its last message looks like %+v: update message.go", m)
 	}
 	p, err := PolicyOf(store)
 	if err != nil || !p.Always() || !p.Each.Load() {
-		t.Fatalf("%+v, %v: bring policy.go up to date", p, err)
+		t.Fatalf("%+v, %v: update policy.go", p, err)
 	}
 	if f := FlusherOf(store); f == nil || f.Each.Load() || f.Flush(1001) != nil {
-		t.Error("it flushes every message: bring flusher.go up to date")
+		t.Error("it flushes every message: update flusher.go")
 	}
 	if p.Relax(); p.Always() {
 		t.Error("it waits for the disk")
@@ -147,7 +147,7 @@ func TestLoaderYieldsToWriters(t *testing.T) {
 	}
 	l, err := LoaderOf(store)
 	if err != nil {
-		t.Fatalf("%v: bring loader.go up to date", err)
+		t.Fatalf("%v: update loader.go", err)
 	}
 	var loaded server.StoreMsg
 	stored := make(chan error, 1)
@@ -185,12 +185,12 @@ func TestServerSublistLayout(t *testing.T) {
 	s, js := startServer(t, t.TempDir())
 	l, err := ListenersOf(s.GlobalAccount())
 	if err != nil || l.all == nil {
-		t.Fatalf("%+v, %v: bring listeners.go up to date", l, err)
+		t.Fatalf("%+v, %v: update listeners.go", l, err)
 	}
-	if _, err := js.Conn().SubscribeSync("geomq.heard.*"); err != nil || js.Conn().Flush() != nil {
+	if _, err := js.Conn().SubscribeSync("geomq.subscribed.*"); err != nil || js.Conn().Flush() != nil {
 		t.Fatal(err)
 	}
-	if !l.At([]byte("geomq.heard.a"), "geomq.heard.") || l.At([]byte("geomq.heard.a"), "geomq.other.") || l.At([]byte("geomq.unheard"), "geomq.") {
+	if !l.At([]byte("geomq.subscribed.a"), "geomq.subscribed.") || l.At([]byte("geomq.subscribed.a"), "geomq.other.") || l.At([]byte("geomq.unheard"), "geomq.") {
 		t.Error("At reports the wrong subscribers")
 	}
 }
@@ -213,10 +213,10 @@ func TestServerMessageIDLayout(t *testing.T) {
 		t.Fatal(err)
 	}
 	now := time.Now().UnixNano()
-	if err := found.Remember([]ID{{"told", 7, now}, {"own", 8, now}}); err != nil {
+	if err := found.Remember([]ID{{"recalled", 7, now}, {"own", 8, now}}); err != nil {
 		t.Fatal(err)
 	}
-	for id, offset := range map[string]uint64{"told": 7, "own": 1} {
+	for id, offset := range map[string]uint64{"recalled": 7, "own": 1} {
 		if ack, err := js.Publish(t.Context(), "events.b", nil, jetstream.WithMsgID(id)); err != nil || !ack.Duplicate || ack.Sequence != offset {
 			t.Errorf("%s is acknowledged as %+v, %v", id, ack, err)
 		}

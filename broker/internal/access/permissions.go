@@ -19,11 +19,11 @@ const resetsConsumers = "CONSUMER.RESET.>"
 // system account, whose mappings redirect some of them to InterceptAPI. geomq sends its own requests under a different
 // subject, as the system user on behalf of APP.
 
-// InterceptAPI is the prefix to which requests for jsapi.Intercepted are redirected. Package own serves them.
+// InterceptAPI is the prefix to which requests for jsapi.Intercepted are redirected. Package tenants serves them.
 const InterceptAPI = "geomq.judged."
 
 // TeamsAPI is the prefix to which all requests of team accounts are redirected, except those that fetch messages.
-// Package teams serves them.
+// Package tenants serves them.
 const TeamsAPI = "geomq.teams."
 
 // systemMappings returns the subject mappings of the system account as (source, destination) pairs.

@@ -46,7 +46,7 @@ func TestReportsTrackLeader(t *testing.T) {
 				t.Errorf("%s: %q leads at %d, not %q at %d", c.name, got.Broker, got.End, c.leader, c.end)
 			}
 			if news := len(r.News()) > 0; news != c.news {
-				t.Errorf("%s: news is %v", c.name, news)
+				t.Errorf("%s: updated is %v", c.name, news)
 			}
 			if len(r.News()) > 0 {
 				<-r.News()

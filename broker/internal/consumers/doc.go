@@ -7,7 +7,7 @@
 //
 // # Rules
 //
-// A consumer is paused, and its members wait (package members), while its group is assigned to another region. Only a
+// A consumer is paused, and its members wait (gate.HeldPulls), while its group is assigned to another region. Only a
 // paused consumer may be repositioned (ResetConsumer, PrimeConsumer), because its first entries would otherwise go to a
 // member. Metadata identifies group consumers. Others are left unchanged until ConvertDurable.
 //

@@ -16,7 +16,7 @@ import (
 	"geomq/geo"
 )
 
-// teamSeparator stands between a team and its consumer's name in the stored name; see package teams.
+// teamSeparator stands between a team and its consumer's name in the stored name; see package tenants.
 const teamSeparator = "@"
 
 // Durable is a durable consumer that a client has created on a log.

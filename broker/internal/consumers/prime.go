@@ -39,7 +39,7 @@ func (l *Log) PrimeConsumer(ctx context.Context, name string, done geo.Ranges) (
 	if alone, err := l.canPrime(ctx, name); err != nil || !alone {
 		return done.Len(), err
 	}
-	// Members are still held back (package members).
+	// Members are still held back (gate.HeldPulls).
 	if err := l.pauseConsumer(ctx, name, time.Time{}); err != nil {
 		return 0, err
 	}
