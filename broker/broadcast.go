@@ -33,7 +33,7 @@ type Broadcaster struct {
 	stream      string
 	term        uint64
 	teamsOnly   bool
-	courier     *Sender
+	sender      *Sender
 	subscribers *private.Subscribers
 	guard       []byte // the first two lines of every header block
 
@@ -59,7 +59,7 @@ func NewBroadcaster(b *Broker, id geo.CommitLog, teamsOnly bool) (_ *Broadcaster
 	if c.subscribers, err = private.SubscribersOf(app); err != nil {
 		return nil, err
 	}
-	if c.courier, err = b.Courier([]string{c.stream}); err != nil {
+	if c.sender, err = b.Courier([]string{c.stream}); err != nil {
 		return nil, err
 	}
 	if c.markers, err = b.api.Conn.SubscribeSync(jsapi.NewInbox()); err != nil {
@@ -125,7 +125,7 @@ func (c *Broadcaster) Publish(ctx context.Context, entries []entry.Entry) error 
 }
 
 func (c *Broadcaster) send(subject string, header, body []byte) {
-	c.courier.Send(subject, "", "", header, body)
+	c.sender.Send(subject, "", "", header, body)
 }
 
 // throttle bounds the server's send queue, which has no limit of its own and grows when fan-out is slower than reading.

@@ -32,11 +32,11 @@ type Broker struct {
 	lock   io.Closer
 	api    *jsapi.Client
 
-	*holdings // set when the first server starts
-	reports   *cluster.Reports
-	gate      *gate.Gate
-	isolation *cluster.Isolation
-	infos     access.Infos
+	*inventory // set when the first server starts
+	reports    *cluster.Reports
+	gate       *gate.Gate
+	isolation  *cluster.Isolation
+	infos      access.Infos
 	// configs is held from reading a stream's configuration to updating it. A log's lock also covers its auxiliary
 	// streams.
 	configs jsapi.Locks
@@ -51,7 +51,7 @@ type Broker struct {
 	own         *tenants.ClientStreams // clients' streams; set when the first server starts
 	buckets     tenants.Buckets        // multi-region buckets; set when the first server starts
 
-	courier     senderCache
+	sender      senderCache
 	stopVirtual func() // nil until the first server runs
 
 	redirects tenants.Redirects // for the logs that are broadcast
@@ -79,7 +79,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	b.engine = embedded.New(b.embedded())
 	b.openGate()
 	b.isolation, err = cluster.NewIsolation(cluster.IsolationConfig{
-		Name: cfg.Name, Data: cfg.Data, Alone: !cfg.clustered(), Strange: cfg.Strange, Shut: cfg.Shut, Noted: cfg.Noted, Secret: cfg.Secret,
+		Name: cfg.Name, Data: cfg.Data, Standalone: !cfg.clustered(), Incomplete: cfg.Strange, Blocked: cfg.Shut, Checkpoint: cfg.Noted, Secret: cfg.Secret,
 	})
 	if err == nil {
 		err = b.start(ctx)
@@ -95,7 +95,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 func (b *Broker) embedded() embedded.Config {
 	c := b.cfg.embedded()
 	if len(b.cfg.Keys) > 0 {
-		c.Secret, c.Shown = b.localSecret, b.cfg.Keys[0]
+		c.Secret, c.PresentedKey = b.localSecret, b.cfg.Keys[0]
 	}
 	c.Teams = b.teams.Accounts
 	c.Before = func(opts *server.Options) error {
@@ -122,7 +122,7 @@ func (b *Broker) start(ctx context.Context) error {
 		return err
 	}
 	b.api = b.engine.API()
-	b.holdings = cluster.NewInventory(b.cfg.Name, b.api, &b.stale, b.reports)
+	b.inventory = cluster.NewInventory(b.cfg.Name, b.api, &b.stale, b.reports)
 	virtual := serveVirtual(b)
 	b.own = tenants.NewClientStreams(b.api, b.infos.For, b.cfg.NoOwn, virtual)
 	b.own.Reserve(b.cfg.Shut)
@@ -140,7 +140,7 @@ func (b *Broker) start(ctx context.Context) error {
 	if err := b.engine.Ready(ctx); err != nil {
 		return err
 	}
-	again, err := b.isolation.Join(ctx, b.api, b.holdings)
+	again, err := b.isolation.Join(ctx, b.api, b.inventory)
 	if again {
 		err = b.engine.Restart(ctx)
 	}
@@ -234,7 +234,7 @@ func (b *Broker) HandOver(ctx context.Context, fit func(broker string) bool, pro
 
 // EvenOut transfers the leadership of one stream to a broker that leads at least two fewer, and reports whether it did.
 func (b *Broker) EvenOut(ctx context.Context, fit func(broker string) bool) (moved bool, err error) {
-	return b.leads().EvenOut(ctx, fit)
+	return b.leads().Rebalance(ctx, fit)
 }
 
 // TakeLead makes this broker the leader of a replicated log.

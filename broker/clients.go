@@ -45,7 +45,7 @@ func (b *Broker) openGate() {
 // blocks only its own clients.
 func (b *Broker) Shut(topics []geo.Topic) error {
 	b.own.Reserve(topics)
-	return b.gate.Shut(topics)
+	return b.gate.Block(topics)
 }
 
 // Keep prevents clients' own streams from capturing topics that geomq subscribes to without a log.
@@ -69,7 +69,7 @@ func (b *Broker) OwnStreams(ctx context.Context) ([]OwnStream, error) {
 func (b *Broker) ShutOwn(why string, streams []OwnStream) error {
 	b.own.Shut(why)
 	topics := topicsOf(streams)
-	return errors.Join(b.gate.Shut(topics[""]), b.teams.Shut(topics))
+	return errors.Join(b.gate.Block(topics[""]), b.teams.Shut(topics))
 }
 
 // AdmitOwn undoes ShutOwn.
@@ -145,7 +145,7 @@ func (b *Broker) Reads(inbox, stream string) bool { return b.teams.Reads(inbox, 
 
 // Courier returns a Sender on the first of the streams that this broker has, or on any stream if there are none.
 func (b *Broker) Courier(streams []string) (*Sender, error) {
-	return b.courier.get(b.server(), streams)
+	return b.sender.get(b.server(), streams)
 }
 
 // About sets a function whose result is added to the metadata in each stream info response to clients.

@@ -26,17 +26,17 @@ type (
 // compose wires up the log's components for the stream described by info.
 func (l *CommitLog) compose(info *server.StreamInfo) {
 	b, id, home := l.broker, l.id, info.Config.Placement
-	ask := func(ctx context.Context) (*server.StreamInfo, error) { return b.info(ctx, id) }
+	query := func(ctx context.Context) (*server.StreamInfo, error) { return b.info(ctx, id) }
 	openSeals := func(ctx context.Context, copies int) error { return b.openSeals(ctx, id, copies, home) }
 	written := &storage.Ingest{
-		ID: id, Replica: l.role == Replica, API: b.api, Secret: b.cfg.Secret, Info: ask, End: l.end, Change: l.change,
+		ID: id, Replica: l.role == Replica, API: b.api, Secret: b.cfg.Secret, Info: query, End: l.end, Change: l.change,
 	}
 	l.placementLog = cluster.NewPlacement(cluster.PlacementConfig{
 		ID: id, Broker: b.cfg.Name, API: b.api, Neighbours: b.Neighbours, Placement: home, Change: l.change,
 		Replicas: func() int { return l.replicas }, OpenSeals: openSeals,
 	})
 	l.metadataLog = streams.MetadataOf(id, streams.MetadataStream{
-		Info:   ask,
+		Info:   query,
 		Seen:   func(ctx context.Context) (*server.StreamInfo, error) { return b.seenLog(ctx, id) },
 		Change: l.change,
 	})
@@ -53,10 +53,10 @@ func (l *CommitLog) compose(info *server.StreamInfo) {
 			return streams.Escaped(&info.Config)
 		},
 	}
-	l.holeLog = storage.NewHoles(storage.HolesConfig{ID: id, API: b.api, Info: ask, Extent: l.Extent, Flush: l.Flush, Reading: l.reading})
+	l.holeLog = storage.NewHoles(storage.HolesConfig{ID: id, API: b.api, Info: query, Extent: l.Extent, Flush: l.Flush, Reading: l.reading})
 	l.appending = storage.AppendTarget{
 		Ingest: written, Dial: b.engine.Dial, Server: b.server, Owner: b.owners.Of(id.Stream()),
-		Alone: l.role == Replica && info.Config.Replicas <= 1 && !b.cfg.clustered(), FastIngest: info.Config.AllowBatchPublish,
+		Standalone: l.role == Replica && info.Config.Replicas <= 1 && !b.cfg.clustered(), FastIngest: info.Config.AllowBatchPublish,
 		MaxMessage: l.reading.MaxMessage, Flusher: l.flusher, RemoveFillers: l.RemoveFillers, Plain: b.cfg.Plain,
 	}
 }

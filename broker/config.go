@@ -122,7 +122,7 @@ func (c Config) embedded() embedded.Config {
 		Brokers: c.Brokers, ClusterListen: c.ClusterListen, ClusterAdvertise: c.ClusterAdvertise, Routes: c.Routes,
 		LeafListen: c.LeafListen, LeafAdvertise: c.LeafAdvertise,
 		MaxPayload: c.MaxPayload, MaxStore: c.MaxStore, SyncAlways: c.SyncAlways,
-		Secret: c.Secret, Shared: c.Secret, Shown: c.Secret, Identity: c.Identity, Verify: c.Verify, Optional: c.Optional, Log: c.Log,
+		Secret: c.Secret, Shared: c.Secret, PresentedKey: c.Secret, Identity: c.Identity, Verify: c.Verify, Optional: c.Optional, Log: c.Log,
 		Users: c.Users != nil,
 	}
 }

@@ -39,7 +39,7 @@ func CheckStore(data string) error { return datadir.Check(data) }
 
 // MendStreams repairs the unloadable streams in a standalone broker's data directory. It returns the repaired streams
 // and those beyond repair.
-func MendStreams(data string) (mended []string, unloaded []Unloaded, err error) {
+func MendStreams(data string) (repaired []string, unloaded []Unloaded, err error) {
 	return datadir.Repair(data)
 }
 

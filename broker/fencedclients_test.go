@@ -92,7 +92,7 @@ func TestFenceBlocksJetStreamReplies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ask := func() {
+	query := func() {
 		t.Helper()
 		if err := c.PublishRequest("$JS.API.DIRECT.GET.OTHER@us-east.other.a", "orders.courier", nil); err != nil {
 			t.Fatal(err)
@@ -105,12 +105,12 @@ func TestFenceBlocksJetStreamReplies(t *testing.T) {
 	if err := b.Shut([]geo.Topic{"orders.>"}); err != nil {
 		t.Fatal(err)
 	}
-	ask()
+	query()
 	await(t, func() bool { return extentOf(t, origin).Last == 1 }) // otherwise nothing is tested
 	if end, err := origin.Fence(deadline(t)); err != nil || end != 1 {
 		t.Fatalf("got %d, %v", end, err)
 	}
-	ask()
+	query()
 	if end, err := origin.Fence(deadline(t)); err != nil || end != 1 {
 		t.Fatalf("the fenced log ends at %d, %v", end, err)
 	}

@@ -33,7 +33,7 @@ func TestAppenderUsesGroupCommit(t *testing.T) {
 			cfg := testConfig(t, "eu-west")
 			cfg.SyncAlways = true
 			l := openReplica(t, openBroker(t, cfg), 1).as(w)
-			store, each := l.broker.api.Store(l.id.Stream()), l.flusher().Each
+			store, each := l.broker.api.Store(l.id.Stream()), l.flusher().OnWrite
 			var flushed, reported atomic.Uint64
 			l.appending.Flusher = func() *private.Flusher {
 				f := l.flusher()

@@ -36,7 +36,7 @@ func TestLazyLogIsNotSynced(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%v: unexpected store layout", err)
 			}
-			if p.Always() != always || p.Each.Load() != always || p.Asked.Load() {
+			if p.Always() != always || p.OnWrite.Load() != always || p.OnFlush.Load() {
 				t.Errorf("%s %s flushes every message: %t", when, stream, p.Always())
 			}
 		}

@@ -36,13 +36,13 @@ func TestAPIReplySubjectsHaveNoEffect(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ask := func(subject, reply, body string) {
+	query := func(subject, reply, body string) {
 		t.Helper()
 		if err := nc.PublishRequest(subject, reply, []byte(body)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	sendWithAPIReplies(ask)
+	sendWithAPIReplies(query)
 	// Requests are answered in order, so these final ones wait for the client's connection and the API queue to drain.
 	if _, err := js.GetMsg("ORDERS@us-east", 1); err != nil {
 		t.Fatal(err)
@@ -72,20 +72,20 @@ func TestAPIReplySubjectsHaveNoEffect(t *testing.T) {
 }
 
 // sendWithAPIReplies sends every kind of read request with each administrative endpoint as the reply subject.
-func sendWithAPIReplies(ask func(subject, reply, body string)) {
+func sendWithAPIReplies(query func(subject, reply, body string)) {
 	for _, victim := range []string{"ORDERS@us-east", "ORDERS@eu-west", "GEOMQ-SEALS-ORDERS@us-east"} {
 		for _, endpoint := range []string{"STREAM.PURGE." + victim, "STREAM.DELETE." + victim, "STREAM.MSG.DELETE." + victim, "STREAM.UPDATE." + victim,
 			"STREAM.CREATE.EVIL", "STREAM.RESTORE.EVIL", "CONSUMER.PAUSE." + victim + ".mine", "STREAM.LEADER.STEPDOWN." + victim} {
 			for _, prefix := range []string{"$JS.API.", "$JS.us-east.API.", "geomq.raw.", "geomq.judged."} {
 				reply := prefix + endpoint
 				for _, stored := range []string{"orders.nothing", "orders.empty", "orders.config", "orders.pause"} {
-					ask("$JS.API.DIRECT.GET.ORDERS@us-east."+stored, reply, "")
+					query("$JS.API.DIRECT.GET.ORDERS@us-east."+stored, reply, "")
 				}
-				ask("$JS.API.DIRECT.GET.ORDERS@us-east", reply, `{"multi_last":["orders.>"]}`)
-				ask("$JS.API.DIRECT.GET.ORDERS@us-east", reply, `{"seq":999999}`)
-				ask("$JS.API.CONSUMER.MSG.NEXT.ORDERS@us-east.mine", reply, `{"batch":20,"no_wait":true}`)
-				ask("$JS.API.STREAM.MSG.GET.ORDERS@us-east", reply, `{"seq":11}`)
-				ask("$JS.API.STREAM.INFO.ORDERS@us-east", reply, "")
+				query("$JS.API.DIRECT.GET.ORDERS@us-east", reply, `{"multi_last":["orders.>"]}`)
+				query("$JS.API.DIRECT.GET.ORDERS@us-east", reply, `{"seq":999999}`)
+				query("$JS.API.CONSUMER.MSG.NEXT.ORDERS@us-east.mine", reply, `{"batch":20,"no_wait":true}`)
+				query("$JS.API.STREAM.MSG.GET.ORDERS@us-east", reply, `{"seq":11}`)
+				query("$JS.API.STREAM.INFO.ORDERS@us-east", reply, "")
 			}
 		}
 	}

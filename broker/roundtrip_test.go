@@ -30,7 +30,7 @@ var writers = map[string]writer{"the server's own functions": direct, "chains": 
 
 // as makes the log use the method w.
 func (l *CommitLog) as(w writer) *CommitLog {
-	l.appending.Alone = l.appending.Alone && (w == direct || w == chained)
+	l.appending.Standalone = l.appending.Standalone && (w == direct || w == chained)
 	if w != direct {
 		l.appending.Server = func() *server.Server { return nil }
 	}

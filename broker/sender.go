@@ -28,7 +28,7 @@ type Sender struct {
 	app       *server.Account
 	listeners private.Listeners
 	stream    string
-	post      private.Sender
+	queue     private.Sender
 }
 
 // Hears reports whether any subscription matches inbox.
@@ -39,7 +39,7 @@ func (c *Sender) Bound(subject, queue string) bool { return c.listeners.Exactly(
 
 // Send delivers a message to the subscribers of inbox.
 func (c *Sender) Send(inbox, subject, reply string, header, body []byte) {
-	c.post.Send(inbox, subject, reply, header, body)
+	c.queue.Send(inbox, subject, reply, header, body)
 }
 
 // Bring is Send for a message of nats.go.
@@ -60,7 +60,7 @@ func (cc *senderCache) get(s *server.Server, streams []string) (*Sender, error) 
 		return newSender(s, streams)
 	}
 	if c := cc.current.Load(); c != nil {
-		if post, err := sendQueue(s, c.stream); err == nil && post == c.post {
+		if queue, err := sendQueue(s, c.stream); err == nil && queue == c.queue {
 			return c, nil
 		}
 	}
@@ -86,9 +86,9 @@ func newSender(s *server.Server, streams []string) (*Sender, error) {
 	listeners, _ := private.ListenersOf(app) // it falls back to the server's own check
 	err = errors.New("it has no stream")
 	for _, name := range streams {
-		var post private.Sender
-		if post, err = sendQueue(s, name); err == nil {
-			return &Sender{app, listeners, name, post}, nil
+		var queue private.Sender
+		if queue, err = sendQueue(s, name); err == nil {
+			return &Sender{app, listeners, name, queue}, nil
 		}
 	}
 	return nil, fmt.Errorf("this broker cannot deliver messages to clients: %w", err)

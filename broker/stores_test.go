@@ -24,7 +24,7 @@ func TestStoreLookupMatchesAPI(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		seen := b.api.Look(deadline(t), orders.Stream())
+		seen := b.api.LocalInfo(deadline(t), orders.Stream())
 		if !reflect.DeepEqual(streams.Extent(seen), streams.Extent(asked)) || !reflect.DeepEqual(seen.Config.Subjects, asked.Config.Subjects) {
 			t.Errorf("%s it looks like %+v, and is %+v", when, streams.Extent(seen), streams.Extent(asked))
 		}

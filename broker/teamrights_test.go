@@ -110,16 +110,16 @@ func checkTeamIsolation(t *testing.T, b, elsewhere *Broker, readable, other *Com
 		"geomq.teams.STREAM.PURGE." + orders.Stream(), "$JS.API.CONSUMER.DELETE." + orders.Stream() + ".theirs",
 		"$JS.ACK." + orders.Stream() + ".theirs.1.5.5.1.0", "geomq.to.stock.news", "geomq.of.stock.$JS.API.DIRECT.GET." + payments.Stream(),
 	}
-	news, err := first(inTeam(t, b, stock.Name)).SubscribeSync(">")
+	sub, err := first(inTeam(t, b, stock.Name)).SubscribeSync(">")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i, target := range targets {
-		for _, ask := range []struct{ subject, body string }{
+		for _, query := range []struct{ subject, body string }{
 			{"DIRECT.GET." + orders.Stream() + ".orders.a", ""}, {"DIRECT.GET." + orders.Stream(), `{"seq":1}`}, {"DIRECT.GET." + orders.Stream(), `{"multi_last":["orders.>"]}`},
 			{"CONSUMER.MSG.NEXT." + orders.Stream() + ".mine", `{"batch":1,"no_wait":true}`}, {"STREAM.INFO." + orders.Stream(), ""}, {"STREAM.MSG.GET." + orders.Stream(), `{"seq":1}`},
 		} {
-			if err := c.PublishRequest("$JS.API."+ask.subject, target, []byte(ask.body)); err != nil {
+			if err := c.PublishRequest("$JS.API."+query.subject, target, []byte(query.body)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -155,7 +155,7 @@ func checkTeamIsolation(t *testing.T, b, elsewhere *Broker, readable, other *Com
 	if info, err := theirs.Info(ctx); err != nil || info.AckFloor.Stream != 0 || info.NumAckPending != 5 || info.Paused {
 		t.Errorf("somebody else's consumer: %+v, %v", info, err)
 	}
-	if m, err := news.NextMsg(50 * time.Millisecond); err == nil {
+	if m, err := sub.NextMsg(50 * time.Millisecond); err == nil {
 		t.Errorf("another team received %s: %s", m.Subject, m.Data)
 	}
 }

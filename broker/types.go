@@ -33,8 +33,8 @@ type (
 	OwnCopy = cluster.OwnCopy
 	// LeaderReport is the last offset of a log as reported by its leader.
 	LeaderReport = cluster.Report
-	// holdings provides the Broker's methods for listing its cluster's logs.
-	holdings = cluster.Inventory
+	// inventory provides the Broker's methods for listing its cluster's logs.
+	inventory = cluster.Inventory
 )
 
 type (

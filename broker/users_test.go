@@ -137,7 +137,7 @@ func TestUserDirectoryChanges(t *testing.T) {
 	expectRejected(t, b, "no user has this name and password", nats.Token("pay me"))
 	expectRejected(t, b, "no user has this name and password", nats.UserInfo("geomq", "pay me"))
 	expectRejected(t, b, "no user has this nkey", byOtherKey)
-	if seen := visitorsWith(b, ""); len(seen) != 1 || seen[0].Client != "old app" || seen[0].Address != "127.0.0.1" {
+	if seen := unlistedWith(b, ""); len(seen) != 1 || seen[0].Client != "old app" || seen[0].Address != "127.0.0.1" {
 		t.Errorf("came in unlisted: %+v", seen)
 	}
 
@@ -146,7 +146,7 @@ func TestUserDirectoryChanges(t *testing.T) {
 	setUsers(t, b, listed(t, true, operator, robot))
 	plain.expectDisconnected(t, "an unlisted client")
 	expectRejected(t, b, "only listed users may connect", nats.Name("old app"))
-	if seen := visitorsWith(b, "only listed users may connect"); len(seen) != 1 || seen[0].Client != "old app" {
+	if seen := unlistedWith(b, "only listed users may connect"); len(seen) != 1 || seen[0].Client != "old app" {
 		t.Errorf("rejected: %+v", seen)
 	}
 	bill.expectConnected(t, "billing, which is now an operator")
@@ -174,8 +174,8 @@ func TestUserDirectoryChanges(t *testing.T) {
 	bill.expectDisconnected(t, "billing, who came after the restart")
 }
 
-// visitorsWith returns the unlisted clients that were admitted, or rejected for the given reason.
-func visitorsWith(b *Broker, refused string) (all []UnlistedClient) {
+// unlistedWith returns the unlisted clients that were admitted, or rejected for the given reason.
+func unlistedWith(b *Broker, refused string) (all []UnlistedClient) {
 	for _, v := range b.Visitors() {
 		if v.Refused == refused || refused != "" && strings.Contains(v.Refused, refused) {
 			all = append(all, v)
@@ -206,7 +206,7 @@ func TestCertificateLogin(t *testing.T) {
 	bill, shop := nats.Secure(known("billing").Client()), nats.Secure(known("shop").Client())
 	mustLogin(t, b, bill)
 	shopper := mustLogin(t, b, shop)
-	if seen := visitorsWith(b, ""); len(seen) != 1 || seen[0].Certificate != "CN=shop" {
+	if seen := unlistedWith(b, ""); len(seen) != 1 || seen[0].Certificate != "CN=shop" {
 		t.Errorf("came in unlisted: %+v", seen)
 	}
 	setUsers(t, b, listed(t, true, users.User{Name: "shop", Certificate: "CN=shop"}))

@@ -27,7 +27,7 @@ type blockWriter struct {
 	state    *server.StreamState
 	unsaved  *int // changes since the store's index was written
 	cfg      *server.FileStoreConfig
-	told     *server.StorageUpdateHandler
+	onUpdate *server.StorageUpdateHandler
 	newest   *unsafe.Pointer // the active block
 	size     uintptr         // offset of the size field in a block
 	subjects []string        // reused buffer: subjects of the stored entries
@@ -40,7 +40,7 @@ func blockWriterOf(store server.StreamStore, added int) (*blockWriter, error) {
 	}
 	b, parts := &blockWriter{store: v.UnsafePointer(), added: added}, v.Elem()
 	err := errors.Join(fieldPtr(parts, "mu", &b.mu), fieldPtr(parts, "fip", &b.each), fieldPtr(parts, "state", &b.state),
-		fieldPtr(parts, "dirty", &b.unsaved), fieldPtr(parts, "fcfg", &b.cfg), fieldPtr(parts, "scb", &b.told))
+		fieldPtr(parts, "dirty", &b.unsaved), fieldPtr(parts, "fcfg", &b.cfg), fieldPtr(parts, "scb", &b.onUpdate))
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func (b *blockWriter) extend(w *Writer, form Form, entries []entry.Entry, now in
 	}
 	*w.last += uint64(len(b.subjects))
 	b.mu.RLock()
-	handler := *b.told // a DirSyncer may replace it
+	handler := *b.onUpdate // a DirSyncer may replace it
 	b.mu.RUnlock()
 	if handler != nil {
 		handler(int64(len(b.subjects)), int64(bytes), *w.last, "")

@@ -25,8 +25,8 @@ func FlusherOf(store server.StreamStore) *Flusher {
 		return nil
 	}
 	f := &Flusher{Store: store, Policy: p}
-	f.Asked.Store(true) // first, so that one of the two modes is always on
-	f.Each.Store(false)
+	f.OnFlush.Store(true) // first, so that one of the two modes is always on
+	f.OnWrite.Store(false)
 	return f
 }
 
@@ -37,12 +37,12 @@ func (f *Flusher) Flush(through geo.Offset) error {
 	}
 	var state server.StreamState
 	f.Store.FastState(&state)
-	f.Asked.Store(true) // the stream's configuration may have changed meanwhile
-	f.Each.Store(true)  // otherwise the index, which can be rebuilt, is synced too
+	f.OnFlush.Store(true) // the stream's configuration may have changed meanwhile
+	f.OnWrite.Store(true) // otherwise the index, which can be rebuilt, is synced too
 	if err := f.Store.FlushAllPending(); err != nil {
 		return err
 	}
-	f.Each.Store(false)
+	f.OnWrite.Store(false)
 	f.through.Store(state.LastSeq)
 	return nil
 }
@@ -53,6 +53,6 @@ func (f *Flusher) End() {
 		return
 	}
 	_ = f.Flush(^geo.Offset(0)) // the store keeps the error and returns it to the next writer
-	f.Each.Store(true)
-	f.Asked.Store(false)
+	f.OnWrite.Store(true)
+	f.OnFlush.Store(false)
 }

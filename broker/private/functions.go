@@ -51,15 +51,15 @@ func addID(stream unsafe.Pointer, id *ID)
 //go:linkname removeServiceImport github.com/nats-io/nats-server/v2/server.(*Account).removeServiceImport
 func removeServiceImport(account *server.Account, other, subject string)
 
-// newPost creates an outbound message. Without a consumer, a failed delivery is not reported.
+// newOutbound creates an outbound message. Without a consumer, a failed delivery is not reported.
 //
-//go:linkname newPost github.com/nats-io/nats-server/v2/server.newJSPubMsg
-func newPost(inbox, subject, reply string, header, body []byte, consumer unsafe.Pointer, seq uint64) unsafe.Pointer
+//go:linkname newOutbound github.com/nats-io/nats-server/v2/server.newJSPubMsg
+func newOutbound(inbox, subject, reply string, header, body []byte, consumer unsafe.Pointer, seq uint64) unsafe.Pointer
 
-// sendPost enqueues an outbound message.
+// sendOutbound enqueues an outbound message.
 //
-//go:linkname sendPost github.com/nats-io/nats-server/v2/server.(*jsOutQ).send
-func sendPost(queue, message unsafe.Pointer)
+//go:linkname sendOutbound github.com/nats-io/nats-server/v2/server.(*jsOutQ).send
+func sendOutbound(queue, message unsafe.Pointer)
 
 // sendErr writes an error to a client. It takes the client's lock.
 //

@@ -15,10 +15,10 @@ import (
 
 // Policy is a store's sync policy.
 type Policy struct {
-	mu    *sync.RWMutex // the store's, guards cfg
-	cfg   *server.FileStoreConfig
-	Each  *atomic.Bool // the store syncs after every message
-	Asked *atomic.Bool // the store syncs on FlushAllPending
+	mu      *sync.RWMutex // the store's, guards cfg
+	cfg     *server.FileStoreConfig
+	OnWrite *atomic.Bool // the store syncs after every message
+	OnFlush *atomic.Bool // the store syncs on FlushAllPending
 }
 
 // PolicyOf returns a store's Policy.
@@ -29,7 +29,7 @@ func PolicyOf(store server.StreamStore) (*Policy, error) {
 	}
 	p, parts := &Policy{}, v.Elem()
 	return p, errors.Join(fieldPtr(parts, "mu", &p.mu), fieldPtr(parts, "fcfg", &p.cfg),
-		fieldPtr(parts, "syncAlways", &p.Each), fieldPtr(parts, "syncOnFlush", &p.Asked))
+		fieldPtr(parts, "syncAlways", &p.OnWrite), fieldPtr(parts, "syncOnFlush", &p.OnFlush))
 }
 
 // Always reports whether messages are synced before they are acknowledged. Configuration updates do not affect it.
@@ -44,6 +44,6 @@ func (p *Policy) Relax() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.cfg.SyncAlways = false
-	p.Each.Store(false)
-	p.Asked.Store(false)
+	p.OnWrite.Store(false)
+	p.OnFlush.Store(false)
 }

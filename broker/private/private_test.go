@@ -127,10 +127,10 @@ func TestServerStoreLayout(t *testing.T) {
 		t.Errorf("its last message looks like %+v: update message.go", m)
 	}
 	p, err := PolicyOf(store)
-	if err != nil || !p.Always() || !p.Each.Load() {
+	if err != nil || !p.Always() || !p.OnWrite.Load() {
 		t.Fatalf("%+v, %v: update policy.go", p, err)
 	}
-	if f := FlusherOf(store); f == nil || f.Each.Load() || f.Flush(1001) != nil {
+	if f := FlusherOf(store); f == nil || f.OnWrite.Load() || f.Flush(1001) != nil {
 		t.Error("it flushes every message: update flusher.go")
 	}
 	if p.Relax(); p.Always() {

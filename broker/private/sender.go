@@ -24,5 +24,5 @@ func (s Stream) Sender() (Sender, error) {
 
 // Send copies a message and delivers it to the subscribers of inbox under subject.
 func (c Sender) Send(inbox, subject, reply string, header, body []byte) {
-	sendPost(c.queue, newPost(inbox, subject, reply, header, body, nil, 0))
+	sendOutbound(c.queue, newOutbound(inbox, subject, reply, header, body, nil, 0))
 }

@@ -95,7 +95,7 @@ func (a *Archives) load(ctx context.Context, s saved.Stream, cfg server.StreamCo
 	}()
 	stop := context.AfterFunc(ctx, func() { out.CloseWithError(context.Cause(ctx)) })
 	defer stop()
-	if a.API.Alone {
+	if a.API.Standalone {
 		err = a.restoreLocal(s, cfg, out)
 	} else {
 		err = a.send(ctx, s, cfg, out)
@@ -123,7 +123,7 @@ func (a *Archives) config(s saved.Stream) (cfg server.StreamConfig, err error) {
 	if err := json.Unmarshal(s.Config, &cfg); err != nil {
 		return cfg, fmt.Errorf("its configuration: %w", err)
 	}
-	if cfg.Placement = nil; a.API.Alone {
+	if cfg.Placement = nil; a.API.Standalone {
 		cfg.Replicas = 1
 	}
 	cfg.Storage = server.FileStorage

@@ -221,7 +221,7 @@ func (a *Archives) Messages(ctx context.Context, team, name string, r geo.Range,
 // consumers returns the consumers that outlive their clients.
 func (a *Archives) consumers(ctx context.Context, store server.StreamStore, team, name string) (all []json.RawMessage, err error) {
 	localStates := a.localStates
-	if !a.API.Alone {
+	if !a.API.Standalone {
 		localStates = a.reportedStates
 	}
 	found, err := localStates(ctx, store, team, name)

@@ -10,7 +10,7 @@ import (
 
 // authenticate returns the connecting user, or nil for an unlisted client. A non-empty reason rejects the client. It is
 // the same for a wrong name and a wrong password.
-func (l *Authenticator) authenticate(d *users.Directory, c server.ClientAuthentication, v visit) (user *users.User, reason string) {
+func (l *Authenticator) authenticate(d *users.Directory, c server.ClientAuthentication, v attempt) (user *users.User, reason string) {
 	creds := c.GetOpts()
 	nameless := creds.Username == "" || creds.Username == Client
 	switch {
@@ -32,7 +32,7 @@ func (l *Authenticator) authenticate(d *users.Directory, c server.ClientAuthenti
 }
 
 // byCertificate authenticates a client without a password or an nkey.
-func (l *Authenticator) byCertificate(d *users.Directory, v visit) (user *users.User, reason string) {
+func (l *Authenticator) byCertificate(d *users.Directory, v attempt) (user *users.User, reason string) {
 	user = d.BySubject(v.certificate)
 	if v.forwarded != nil && !v.forwarded.Trusted {
 		// Either certificate may be the client's: the statement is from a standalone gateway, or from the client itself.
@@ -58,10 +58,10 @@ func (l *Authenticator) byCertificate(d *users.Directory, v visit) (user *users.
 
 func restricted(u *users.User) bool { return u != nil && !u.Unrestricted() }
 
-// visitOf describes the client of a connection.
-func (l *Authenticator) visitOf(c server.ClientAuthentication) visit {
+// attemptOf describes the client of a connection.
+func (l *Authenticator) attemptOf(c server.ClientAuthentication) attempt {
 	creds := c.GetOpts()
-	v := visit{client: creds.Name, user: creds.Username}
+	v := attempt{client: creds.Name, user: creds.Username}
 	if creds.Nkey != "" {
 		v.user = creds.Nkey
 	}

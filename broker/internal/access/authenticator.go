@@ -40,19 +40,19 @@ type Authenticator struct {
 	unlisted  *server.User            // permissions of unlisted clients
 	open      map[uint64]login        // by connection ID; may include closed connections
 	pruneAt   int                     // size of open at which closed connections are pruned
-	seen      visits
+	seen      unlistedClients
 }
 
 // login records how a connection authenticated.
 type login struct {
 	user  *users.User // nil for an unlisted client
-	visit visit
+	visit attempt
 	key   []byte // the key that another node used, or nil
 }
 
 // NewAuthenticator returns Logins for the users in directory. If it is nil, anyone may connect.
 func NewAuthenticator(cfg AuthConfig, directory *users.Directory) *Authenticator {
-	return &Authenticator{cfg: cfg, directory: directory, keys: cfg.Keys, seen: visits{}}
+	return &Authenticator{cfg: cfg, directory: directory, keys: cfg.Keys, seen: unlistedClients{}}
 }
 
 // Before installs l as the authenticator in opts.
@@ -89,7 +89,7 @@ func (l *Authenticator) Check(c server.ClientAuthentication) bool {
 			return (creds.Username == "" || creds.Username == Client) && creds.Password == "" && creds.Token == "" &&
 				l.admit(c, l.unlisted.Username, l.unlisted.Account.Name, l.unlisted.Permissions)
 		}
-		v := l.visitOf(c)
+		v := l.attemptOf(c)
 		user, reason := l.authenticate(directory, c, v)
 		if reason != "" {
 			l.refuse(c, v, reason)
@@ -191,7 +191,7 @@ func (l *Authenticator) admit(c server.ClientAuthentication, name, account strin
 // refusal starts each error sent to a rejected client. Client libraries match this text.
 const refusal = "Authorization Violation: "
 
-func (l *Authenticator) refuse(c server.ClientAuthentication, v visit, why string) {
+func (l *Authenticator) refuse(c server.ClientAuthentication, v attempt, why string) {
 	private.SendError(c, refusal+why)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -243,7 +243,7 @@ func (l *Authenticator) Set(directory *users.Directory) {
 	l.directory = directory
 	var out []uint64
 	for id, login := range l.open {
-		if !l.stays(login, directory) {
+		if !l.remainsValid(login, directory) {
 			out = append(out, id) // kept in open: visitOf needs it until the connection is gone
 		}
 	}
@@ -251,8 +251,8 @@ func (l *Authenticator) Set(directory *users.Directory) {
 	l.disconnect(out)
 }
 
-// stays reports whether a connection would get the same permissions again.
-func (l *Authenticator) stays(in login, directory *users.Directory) bool {
+// remainsValid reports whether a connection would get the same permissions again.
+func (l *Authenticator) remainsValid(in login, directory *users.Directory) bool {
 	if in.key != nil {
 		return true
 	}

@@ -39,7 +39,7 @@ func appMappings() [][2]string {
 		{jsapi.RawPrefix + ">", jsapi.Prefix + ">"},
 		{confirm.Subject("*"), ConfirmSubject + "{{wildcard(1)}}"},
 		{group.FetchSubject("*"), FetchSubject + "{{wildcard(1)}}"},
-		{gate.QueueSubject + ">", gate.ShutSubject + ">"},
+		{gate.QueueSubject + ">", gate.BlockedSubject + ">"},
 	}
 }
 

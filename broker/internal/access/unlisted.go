@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	// visitRetention is how long unlisted clients are remembered, and maxVisits how many.
-	visitRetention = 24 * time.Hour
-	maxVisits      = 1000
+	// unlistedRetention is how long unlisted clients are remembered, and maxUnlisted how many.
+	unlistedRetention = 24 * time.Hour
+	maxUnlisted       = 1000
 	// maxNameLen is the length to which client-supplied names are truncated.
 	maxNameLen = 100
 )
@@ -29,8 +29,8 @@ type UnlistedClient struct {
 	Last time.Time
 }
 
-// visit is the identity that a connection presents.
-type visit struct {
+// attempt is the identity that a connection presents.
+type attempt struct {
 	address, client, user string
 	// certificate is the subject of the client's certificate, and peer that of the TLS connection's. They differ
 	// only if forwarded is set.
@@ -38,37 +38,37 @@ type visit struct {
 	forwarded         *users.Forwarded
 }
 
-// visits records when each unlisted client was last seen.
-type visits map[UnlistedClient]time.Time // keys have a zero Last
+// unlistedClients records when each unlisted client was last seen.
+type unlistedClients map[UnlistedClient]time.Time // keys have a zero Last
 
-// visitor returns v without the details that differ between connections of one client.
-func (v visit) visitor(refused string) UnlistedClient {
+// unlistedClient returns v without the details that differ between connections of one client.
+func (v attempt) unlistedClient(refused string) UnlistedClient {
 	return UnlistedClient{Address: v.address, Client: clip(v.client), User: clip(v.user), Certificate: clip(v.certificate), Refused: refused}
 }
 
 func clip(text string) string { return text[:min(len(text), maxNameLen)] }
 
 // record records a visit and reports whether the client is new.
-func (vs visits) record(v visit, refused string) bool {
-	who := v.visitor(refused)
-	_, known := vs[who]
-	if !known && len(vs) >= maxVisits {
+func (vs unlistedClients) record(v attempt, refused string) bool {
+	unlisted := v.unlistedClient(refused)
+	_, known := vs[unlisted]
+	if !known && len(vs) >= maxUnlisted {
 		vs.evict()
 	}
-	vs[who] = time.Now()
+	vs[unlisted] = time.Now()
 	return !known
 }
 
 // evict drops the older half.
-func (vs visits) evict() {
+func (vs unlistedClients) evict() {
 	var times []time.Time
 	for _, at := range vs {
 		times = append(times, at)
 	}
 	slices.SortFunc(times, time.Time.Compare)
-	for who, at := range vs {
+	for unlisted, at := range vs {
 		if !at.After(times[len(times)/2]) {
-			delete(vs, who)
+			delete(vs, unlisted)
 		}
 	}
 }
@@ -83,13 +83,13 @@ func (l *Authenticator) Seen() (all []UnlistedClient) {
 			l.seen.record(login.visit, "") // still connected
 		}
 	}
-	for who, at := range l.seen {
-		if time.Since(at) > visitRetention {
-			delete(l.seen, who)
+	for unlisted, at := range l.seen {
+		if time.Since(at) > unlistedRetention {
+			delete(l.seen, unlisted)
 			continue
 		}
-		who.Last = at
-		all = append(all, who)
+		unlisted.Last = at
+		all = append(all, unlisted)
 	}
 	slices.SortFunc(all, func(a, b UnlistedClient) int {
 		return cmp.Or(b.Last.Compare(a.Last), cmp.Compare(a.Address+a.Client+a.User+a.Certificate, b.Address+b.Client+b.User+b.Certificate))

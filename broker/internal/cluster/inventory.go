@@ -68,9 +68,9 @@ type Held struct {
 	Taking string
 	// Silent is zero while the log's leader responds, and otherwise the time of its last response. The other fields
 	// date from that time, or are empty if it has never responded.
-	Silent time.Time
-	heard  time.Time
-	group  string // the stream's Raft group, see Term
+	Silent   time.Time
+	lastSeen time.Time
+	group    string // the stream's Raft group, see Term
 }
 
 // Agrees reports whether a quorum of the log's copies is online.
@@ -87,7 +87,7 @@ func (h *Held) Agrees() bool {
 // CommitLogs lists the cluster's logs, sorted by stream name. It takes about 300 ms longer if a log's leader does not
 // respond.
 func (v *Inventory) CommitLogs(ctx context.Context) ([]Held, error) {
-	if !v.api.Alone {
+	if !v.api.Standalone {
 		return v.queryLeaders(ctx)
 	}
 	logs, err := v.logNames(ctx)
@@ -120,7 +120,7 @@ func (v *Inventory) heldBy(info *server.StreamInfo) (Held, bool) {
 	spread, _ := streams.SpreadOf(&info.Config) // an invalid value is rejected when the log is opened
 	return Held{ID: id, Role: role, Extent: streams.Extent(info), Leader: Leader(info, v.name), Copies: Copies(info, v.name), Spread: spread,
 		Topics: streams.TopicsOf(&info.Config), Retired: info.Config.Metadata[streams.RetiredKey], Taking: info.Config.Metadata[streams.MigrationFenceKey],
-		Fenced: role == streams.Origin && streams.IsFenced(&info.Config), heard: time.Now(), group: groupOf(info)}, true
+		Fenced: role == streams.Origin && streams.IsFenced(&info.Config), lastSeen: time.Now(), group: groupOf(info)}, true
 }
 
 // stateCache holds the last reported state of each log. The zero value is empty.
@@ -176,10 +176,10 @@ func (v *Inventory) merge(existing []geo.CommitLog, infos map[string]*server.Str
 		case now.Role != "" && hasQuorum(v.raft(now.group)):
 			now.Silent = time.Time{}
 		case now.Silent.IsZero():
-			if report := v.reports.Of(id); report.At.After(now.heard) {
-				now.heard, now.Extent.Last = report.At, report.End
+			if report := v.reports.Of(id); report.At.After(now.lastSeen) {
+				now.lastSeen, now.Extent.Last = report.At, report.End
 			}
-			now.Silent = cmp.Or(now.heard, time.Now())
+			now.Silent = cmp.Or(now.lastSeen, time.Now())
 		}
 		if isLog {
 			all[id] = now

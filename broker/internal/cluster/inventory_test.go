@@ -31,7 +31,7 @@ func TestLogOfDeadLeaderIsListedWithNewestKnownEnd(t *testing.T) {
 			api := jsapi.New(jsapi.Config{Server: func() *server.Server { return nil }})
 			v := NewInventory("a", api, nil, fixedReports{id: c.report})
 			v.cache.logs = map[geo.CommitLog]Held{
-				id: {ID: id, Role: streams.Origin, Leader: "b", Extent: geo.Extent{First: 1, Last: 10}, heard: responded},
+				id: {ID: id, Role: streams.Origin, Leader: "b", Extent: geo.Extent{First: 1, Last: 10}, lastSeen: responded},
 			}
 			for query := 1; query <= 2; query++ {
 				listed := v.merge([]geo.CommitLog{id}, nil) // no broker responds

@@ -16,10 +16,10 @@ import (
 // IsolationConfig describes the broker to isolate. See broker.Config for the undocumented fields.
 type IsolationConfig struct {
 	Name, Data string
-	Alone      bool // a standalone broker needs no isolation
-	Strange    bool
-	Shut       []geo.Topic
-	Noted      func(geo.CommitLog) (seen, ceiling geo.Offset)
+	Standalone bool // a standalone broker needs no isolation
+	Incomplete bool
+	Blocked    []geo.Topic
+	Checkpoint func(geo.CommitLog) (seen, ceiling geo.Offset)
 	Secret     []byte
 }
 
@@ -36,17 +36,17 @@ type Isolation struct {
 // NewIsolation determines the subjects that the first server must not exchange with the cluster.
 func NewIsolation(cfg IsolationConfig) (i *Isolation, err error) {
 	i = &Isolation{cfg: cfg}
-	if cfg.Alone {
+	if cfg.Standalone {
 		return i, nil
 	}
-	if i.cfg.Noted != nil {
+	if i.cfg.Checkpoint != nil {
 		if i.subjects, err = GroupSubjects(cfg.Data); len(i.subjects) == 0 {
-			i.cfg.Noted = nil // it was not a member of any Raft group
+			i.cfg.Checkpoint = nil // it was not a member of any Raft group
 		}
 	}
-	if i.cfg.Strange {
+	if i.cfg.Incomplete {
 		i.subjects = append(i.subjects, gate.QueueSubject+">", gate.RoutedSubject+">")
-		for _, topic := range i.cfg.Shut {
+		for _, topic := range i.cfg.Blocked {
 			i.subjects = append(i.subjects, string(topic))
 		}
 	}
@@ -83,7 +83,7 @@ func (i *Isolation) hasItsStreams(ctx context.Context, late bool) error {
 	if !i.api.Server().JetStreamIsCurrent() {
 		return jsapi.ErrNotYet
 	}
-	if !i.cfg.Strange {
+	if !i.cfg.Incomplete {
 		return nil
 	}
 	missing, err := i.api.Missing(ctx)

@@ -29,7 +29,7 @@ import (
 // Hide modifies opts so that the next server does not advertise the entrances that were open. After Started, Hides
 // reports them.
 func (i *Isolation) Hide(opts *server.Options) (err error) {
-	if i.cfg.Alone {
+	if i.cfg.Standalone {
 		return nil
 	}
 	i.next, err = i.hide(opts)

@@ -60,7 +60,7 @@ func (i *Isolation) markUnclean(ctx context.Context) error {
 	}
 	own, err := i.ownLogs()
 	for _, c := range own {
-		if i.cfg.Strange && c.Replicas <= 1 && c.Metadata[streams.SpreadKey] == "" {
+		if i.cfg.Incomplete && c.Replicas <= 1 && c.Metadata[streams.SpreadKey] == "" {
 			names = append(names, c.Name)
 		}
 	}
@@ -74,7 +74,7 @@ func (i *Isolation) markUnclean(ctx context.Context) error {
 
 // leaderlessTwice returns the replicated logs that have no leader in two consecutive checks.
 func (i *Isolation) leaderlessTwice(ctx context.Context) ([]string, error) {
-	if i.cfg.Noted == nil {
+	if i.cfg.Checkpoint == nil {
 		return nil, nil
 	}
 	began := time.Now()
@@ -157,9 +157,9 @@ func (i *Isolation) markLog(ctx context.Context, stream string) error {
 
 func (i *Isolation) withUncleanMark(c server.StreamConfig, id geo.CommitLog) (server.StreamConfig, error) {
 	c = streams.WithMetadata(c, streams.DoubtKey, i.cfg.Name)
-	if i.cfg.Noted == nil {
+	if i.cfg.Checkpoint == nil {
 		return c, nil
 	}
-	seen, ceiling := i.cfg.Noted(id)
+	seen, ceiling := i.cfg.Checkpoint(id)
 	return streams.WithPromise(c, seen, ceiling)
 }

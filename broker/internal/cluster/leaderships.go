@@ -27,32 +27,32 @@ type Leaderships struct {
 // NewLeaderships returns the Leads of the named broker, whose client is api.
 func NewLeaderships(name string, api *jsapi.Client) *Leaderships { return &Leaderships{api, name} }
 
-// lead is the leadership of a replicated stream or consumer.
-type lead struct {
-	group  string // the step-down endpoint
-	leader string
-	fit    []string // brokers that could take over
+// leadership is the leadership of a replicated stream or consumer.
+type leadership struct {
+	group    string // the step-down endpoint
+	leader   string
+	eligible []string // brokers that could take over
 }
 
 // move transfers a leadership to another broker.
 type move struct {
-	lead
+	leadership
 	to string
 }
 
 // handOvers plans the transfer of all of a broker's leaderships, each to the candidate that then has the fewest. It
 // skips those without a candidate.
-func handOvers(leads []lead, from string) []move {
+func handOvers(leads []leadership, from string) []move {
 	held := map[string]int{}
 	for _, one := range leads {
 		held[one.leader]++
 	}
 	var moves []move
 	for _, one := range leads {
-		if one.leader != from || len(one.fit) == 0 {
+		if one.leader != from || len(one.eligible) == 0 {
 			continue
 		}
-		to := slices.MinFunc(one.fit, func(a, b string) int { return cmp.Or(cmp.Compare(held[a], held[b]), cmp.Compare(a, b)) })
+		to := slices.MinFunc(one.eligible, func(a, b string) int { return cmp.Or(cmp.Compare(held[a], held[b]), cmp.Compare(a, b)) })
 		held[to]++
 		moves = append(moves, move{one, to})
 	}
@@ -61,14 +61,14 @@ func handOvers(leads []lead, from string) []move {
 
 // balancingMove returns a transfer to a broker with at least two fewer leaderships, if there is one. fit is called only
 // for such brokers.
-func balancingMove(leads []lead, from string, fit func(string) bool) (move, bool) {
+func balancingMove(leads []leadership, from string, eligible func(string) bool) (move, bool) {
 	held := map[string]int{}
 	for _, one := range leads {
 		held[one.leader]++
 	}
 	for _, one := range leads {
-		for _, to := range one.fit {
-			if one.leader == from && held[to]+2 <= held[from] && fit(to) {
+		for _, to := range one.eligible {
+			if one.leader == from && held[to]+2 <= held[from] && eligible(to) {
 				return move{one, to}, true
 			}
 		}
@@ -77,14 +77,14 @@ func balancingMove(leads []lead, from string, fit func(string) bool) (move, bool
 }
 
 // streamLeads returns the leaderships of the cluster's streams. Candidates must be caught up and accepted by fit.
-func (l *Leaderships) streamLeads(ctx context.Context, fit func(broker string) bool) ([]lead, error) {
+func (l *Leaderships) streamLeads(ctx context.Context, eligible func(broker string) bool) ([]leadership, error) {
 	streams, err := l.sharedStreams(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list the stream leaders in %s: %w", l.api.Cluster, err)
 	}
-	var leads []lead
+	var leads []leadership
 	for _, info := range streams {
-		leads = append(leads, newLead("STREAM.LEADER.STEPDOWN."+info.Config.Name, info.Cluster, fit))
+		leads = append(leads, newLeadership("STREAM.LEADER.STEPDOWN."+info.Config.Name, info.Cluster, eligible))
 	}
 	return leads, nil
 }
@@ -111,24 +111,24 @@ func (l *Leaderships) sharedStreams(ctx context.Context) (shared []*server.Strea
 // LeaderTimeout is how long a stream's leader may be unresponsive before it counts as dead.
 const LeaderTimeout = time.Second
 
-func newLead(group string, cluster *server.ClusterInfo, fit func(string) bool) lead {
-	l := lead{group: group}
+func newLeadership(group string, cluster *server.ClusterInfo, eligible func(string) bool) leadership {
+	l := leadership{group: group}
 	if cluster == nil {
 		return l
 	}
 	l.leader = cluster.Leader
 	for _, peer := range cluster.Replicas {
-		if peer.Current && !peer.Offline && peer.Name != l.leader && fit(peer.Name) {
-			l.fit = append(l.fit, peer.Name)
+		if peer.Current && !peer.Offline && peer.Name != l.leader && eligible(peer.Name) {
+			l.eligible = append(l.eligible, peer.Name)
 		}
 	}
 	return l
 }
 
 // consumerLeads returns the leaderships of the consumers of replicated streams.
-func (l *Leaderships) consumerLeads(ctx context.Context, fit func(string) bool) ([]lead, error) {
+func (l *Leaderships) consumerLeads(ctx context.Context, eligible func(string) bool) ([]leadership, error) {
 	streams, err := l.sharedStreams(ctx)
-	var leads []lead
+	var leads []leadership
 	for _, info := range streams {
 		stream := info.Config.Name
 		for offset := 0; err == nil && info.State.Consumers > 0; {
@@ -137,7 +137,7 @@ func (l *Leaderships) consumerLeads(ctx context.Context, fit func(string) bool) 
 				break
 			}
 			for _, info := range page.Consumers {
-				leads = append(leads, newLead("CONSUMER.LEADER.STEPDOWN."+stream+"."+info.Name, info.Cluster, fit))
+				leads = append(leads, newLeadership("CONSUMER.LEADER.STEPDOWN."+stream+"."+info.Name, info.Cluster, eligible))
 			}
 			if offset += len(page.Consumers); len(page.Consumers) == 0 || jsapi.IsLast(page.ApiPaged) {
 				break
@@ -153,11 +153,11 @@ func (l *Leaderships) consumerLeads(ctx context.Context, fit func(string) bool) 
 // HandOver transfers all of this broker's leaderships to brokers that fit accepts, and reports the number of streams
 // done to progress. Producers may see one or two rejections while a log has no leader, for about 100 ms. If some
 // streams could not be transferred, the error wraps ErrStillLeads and the next call retries them.
-func (l *Leaderships) HandOver(ctx context.Context, fit func(broker string) bool, progress func(done, total int)) error {
-	if l.api.Alone {
+func (l *Leaderships) HandOver(ctx context.Context, eligible func(broker string) bool, progress func(done, total int)) error {
+	if l.api.Standalone {
 		return nil
 	}
-	leads, err := l.streamLeads(ctx, fit)
+	leads, err := l.streamLeads(ctx, eligible)
 	if err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func (l *Leaderships) HandOver(ctx context.Context, fit func(broker string) bool
 		}
 	}
 	progress(len(moves), len(moves))
-	if leads, err = l.consumerLeads(ctx, fit); err != nil {
+	if leads, err = l.consumerLeads(ctx, eligible); err != nil {
 		return err
 	}
 	for _, m := range handOvers(leads, l.name) {
@@ -205,13 +205,13 @@ func (l *Leaderships) stillLeads(ctx context.Context) error {
 	return nil
 }
 
-// EvenOut transfers the leadership of one stream to a broker that leads at least two fewer, and reports whether it did.
-func (l *Leaderships) EvenOut(ctx context.Context, fit func(broker string) bool) (moved bool, err error) {
+// Rebalance transfers the leadership of one stream to a broker that leads at least two fewer, and reports whether it did.
+func (l *Leaderships) Rebalance(ctx context.Context, eligible func(broker string) bool) (moved bool, err error) {
 	leads, err := l.streamLeads(ctx, anyBroker)
 	if err != nil {
 		return false, err
 	}
-	m, uneven := balancingMove(leads, l.name, fit)
+	m, uneven := balancingMove(leads, l.name, eligible)
 	if !uneven {
 		return false, nil
 	}
@@ -220,7 +220,7 @@ func (l *Leaderships) EvenOut(ctx context.Context, fit func(broker string) bool)
 
 // TakeLead makes this broker the leader of a replicated log.
 func (l *Leaderships) TakeLead(ctx context.Context, id geo.CommitLog) error {
-	return l.transfer(ctx, move{lead{group: "STREAM.LEADER.STEPDOWN." + id.Stream()}, l.name})
+	return l.transfer(ctx, move{leadership{group: "STREAM.LEADER.STEPDOWN." + id.Stream()}, l.name})
 }
 
 func (l *Leaderships) transfer(ctx context.Context, m move) error {

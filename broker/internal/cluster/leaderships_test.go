@@ -6,7 +6,7 @@ import (
 )
 
 func TestLeadsAreSpreadEvenly(t *testing.T) {
-	leads := []lead{
+	leads := []leadership{
 		{"s1", "a", []string{"b", "c"}}, {"s2", "a", []string{"b", "c"}}, {"s3", "a", []string{"b", "c"}},
 		{"s4", "b", []string{"a", "c"}}, {"s5", "a", nil},
 	}
@@ -27,7 +27,7 @@ func TestLeadsAreSpreadEvenly(t *testing.T) {
 	if m, uneven := balancingMove(leads, "b", func(string) bool { t.Error("fit was called unnecessarily"); return true }); uneven {
 		t.Errorf("b, which leads one, gives %+v", m)
 	}
-	if m, uneven := balancingMove([]lead{{"s1", "a", []string{"b"}}, {"s2", "a", []string{"b"}}, {"s3", "b", []string{"a"}}}, "a", anyBroker); uneven {
+	if m, uneven := balancingMove([]leadership{{"s1", "a", []string{"b"}}, {"s2", "a", []string{"b"}}, {"s3", "b", []string{"a"}}}, "a", anyBroker); uneven {
 		t.Errorf("with two and one, %+v would go back and forth", m)
 	}
 }

@@ -60,7 +60,7 @@ func (v *Inventory) RenewOwnCopy(id geo.CommitLog) error {
 		return err
 	}
 	own, ok := copies[id]
-	if !ok || own.group == "" || v.api.Alone {
+	if !ok || own.group == "" || v.api.Standalone {
 		return fmt.Errorf("rebuild the copy of %s on %s: %w: it is the only copy", id, v.name, streams.ErrRole)
 	}
 	v.stale.Add(datadir.Stream(v.api.Data, id.Stream()), datadir.Group(v.api.Data, own.group))

@@ -93,7 +93,7 @@ func unsupported(cfg *server.ConsumerConfig) string {
 // convertible reports whether the settings that JetStream cannot update are those of a group's consumer.
 func (l *Log) convertible(cfg *server.ConsumerConfig) bool {
 	return cfg.DeliverSubject == "" && cfg.DeliverPolicy == server.DeliverAll && cfg.AckPolicy == server.AckExplicit &&
-		!cfg.MemoryStorage && (cfg.Replicas == 0 || l.api.Alone) && cfg.MaxWaiting >= server.JSWaitQueueDefaultMax
+		!cfg.MemoryStorage && (cfg.Replicas == 0 || l.api.Standalone) && cfg.MaxWaiting >= server.JSWaitQueueDefaultMax
 }
 
 // DurableAcked reads the state of d. current is false if the file lags behind d, or is not on this server:

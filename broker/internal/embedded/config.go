@@ -27,11 +27,11 @@ type Config struct {
 	SyncAlways           bool
 	// Passwords are derived from Secret for this process's connections, from Shared for routes, and from Shown for
 	// connections to other servers.
-	Secret, Shared, Shown []byte
-	Identity              *certs.Identity
-	Verify, Optional      bool
-	Users                 bool // clients may be listed users, who can always present certificates
-	Log                   *slog.Logger
+	Secret, Shared, PresentedKey []byte
+	Identity                     *certs.Identity
+	Verify, Optional             bool
+	Users                        bool // clients may be listed users, who can always present certificates
+	Log                          *slog.Logger
 
 	// Teams returns the team accounts, which have JetStream enabled.
 	Teams func() []string

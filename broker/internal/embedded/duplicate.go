@@ -106,7 +106,7 @@ func (c Config) connectPeer(ctx context.Context, address string) (*nats.Conn, er
 	if c.Identity != nil {
 		secure = c.Identity.Client()
 	}
-	return nats.Connect(address, Secure(secure), nats.UserInfo(access.System, access.Password(c.Shown, access.System)),
+	return nats.Connect(address, Secure(secure), nats.UserInfo(access.System, access.Password(c.PresentedKey, access.System)),
 		nats.Name("geomq "+c.Name+" looks for others of its name"), nats.Timeout(timeout), nats.NoReconnect())
 }
 

@@ -79,7 +79,7 @@ func (e *Server) Start(ctx context.Context) error {
 		return err
 	}
 	e.api = jsapi.New(jsapi.Config{
-		Conn: conn, System: system, Cluster: e.cfg.Cluster, Alone: !e.cfg.Clustered(),
+		Conn: conn, System: system, Cluster: e.cfg.Cluster, Standalone: !e.cfg.Clustered(),
 		Server: e.Running, Data: e.cfg.Data, Log: e.cfg.Log,
 	})
 	return nil

@@ -15,10 +15,10 @@ import (
 	"geomq/geo"
 )
 
-// ShutSubject is the prefix to which blocked topics are mapped. It has no subscribers, so clients get "no responders"
+// BlockedSubject is the prefix to which blocked topics are mapped. It has no subscribers, so clients get "no responders"
 // immediately. It is outside "geomq." because permissions are checked after mapping, and clients should not get a
 // permission error.
-const ShutSubject = "GEOMQ.SHUT."
+const BlockedSubject = "GEOMQ.SHUT."
 
 // Config configures a Gate.
 type Config struct {
@@ -48,7 +48,7 @@ type Gate struct {
 	cfg Config
 
 	mu      sync.Mutex              // guards the fields below and serializes changes
-	shut    map[geo.Topic]bool      // blocked topics
+	blocked map[geo.Topic]bool      // blocked topics
 	spread  map[geo.Topic][]Mapping // mappings for the topics of logs with several queues
 	routers []*keyRouter            // route messages to queues by a header
 	// protected are the names of group consumers.
@@ -62,23 +62,23 @@ type Gate struct {
 
 // New returns a Gate. Use Install to apply it to a server.
 func New(cfg Config) *Gate {
-	g := &Gate{cfg: cfg, shut: map[geo.Topic]bool{}, spread: map[geo.Topic][]Mapping{}, protected: map[string]bool{}, virtual: map[string]bool{}}
+	g := &Gate{cfg: cfg, blocked: map[geo.Topic]bool{}, spread: map[geo.Topic][]Mapping{}, protected: map[string]bool{}, virtual: map[string]bool{}}
 	for _, name := range cfg.Protected {
 		g.protected[name] = true
 	}
 	for _, topic := range cfg.Shut {
-		g.shut[topic] = true
+		g.blocked[topic] = true
 	}
 	return g
 }
 
-// Shut blocks client publishes to topics. They get a "no responders" error and are not stored, while reads continue. It
+// Block blocks client publishes to topics. They get a "no responders" error and are not stored, while reads continue. It
 // applies to existing connections and to messages that the server has not processed yet. Messages that were already
 // accepted may still be stored; CommitLog.Fence waits for those. In a cluster, each broker blocks only its own clients.
 //
 // If a client uses a topic as the reply subject of a JetStream request, the response bypasses the gate. A fence blocks
 // that too.
-func (g *Gate) Shut(topics []geo.Topic) error {
+func (g *Gate) Block(topics []geo.Topic) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, topic := range topics {
@@ -89,7 +89,7 @@ func (g *Gate) Shut(topics []geo.Topic) error {
 			g.removeMappings(app, g.spread[topic], []Mapping{{Source: string(topic)}})
 		}
 		delete(g.spread, topic)
-		g.shut[topic] = true
+		g.blocked[topic] = true
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func (g *Gate) Admit(topics []geo.Topic) error {
 		if err == nil {
 			g.removeMappings(app, append(g.spread[topic], Mapping{Source: string(topic)}), nil)
 		}
-		delete(g.shut, topic)
+		delete(g.blocked, topic)
 		delete(g.spread, topic)
 	}
 	return nil
@@ -128,7 +128,7 @@ func (g *Gate) Install(s *server.Server, use func()) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	use()
-	for topic := range g.shut {
+	for topic := range g.blocked {
 		if err := shut(s, topic); err != nil {
 			return err
 		}
@@ -168,17 +168,17 @@ func shut(s *server.Server, topic geo.Topic) error {
 	if err != nil {
 		return fmt.Errorf("block publishes to %s: %w", topic, err)
 	}
-	if err := app.AddMapping(string(topic), ShutDestination(topic)); err != nil {
+	if err := app.AddMapping(string(topic), BlockedDestination(topic)); err != nil {
 		return fmt.Errorf("block publishes to %s: %w", topic, err)
 	}
 	return nil
 }
 
-// ShutDestination returns the mapping destination for a blocked topic. It drops the topic's tokens as far as the server
+// BlockedDestination returns the mapping destination for a blocked topic. It drops the topic's tokens as far as the server
 // allows: if a source ends in ">", its destination must too.
-func ShutDestination(topic geo.Topic) string {
+func BlockedDestination(topic geo.Topic) string {
 	if strings.HasSuffix(string(topic), ".>") {
-		return ShutSubject + ">"
+		return BlockedSubject + ">"
 	}
-	return ShutSubject + "x"
+	return BlockedSubject + "x"
 }

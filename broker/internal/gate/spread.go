@@ -21,7 +21,7 @@ const BothEntrances = "x.y."
 // JetStream publish there, they would need the token in the subject. The token depends on the queue assignment as well
 // as the secret, so a broker with an outdated assignment gets "no responders" and never writes to the wrong queue.
 //
-// Like ShutSubject, it is outside "geomq." because permissions are checked after mapping.
+// Like BlockedSubject, it is outside "geomq." because permissions are checked after mapping.
 const QueueSubject = "GEOMQ.Q."
 
 // QueuesPrefix returns the prefix that precedes the queue number in a log's queue subjects.
@@ -64,7 +64,7 @@ func (g *Gate) route(log geo.LogName, topics []geo.Topic, s geo.Spread, away []g
 		// A blocked topic stays blocked up to here, because the older mapping wins.
 		g.removeMappings(app, append(g.spread[topic], Mapping{Source: string(topic)}), route)
 		g.spread[topic] = route
-		delete(g.shut, topic)
+		delete(g.blocked, topic)
 	}
 	return nil
 }

@@ -48,11 +48,11 @@ type Config struct {
 	System *nats.Conn
 	// Cluster is the cluster in which new streams are placed.
 	Cluster string
-	// Alone is set for a standalone server.
-	Alone  bool
-	Server func() *server.Server // returns the running server
-	Data   string                // its data directory
-	Log    *slog.Logger
+	// Standalone is set for a standalone server.
+	Standalone bool
+	Server     func() *server.Server // returns the running server
+	Data       string                // its data directory
+	Log        *slog.Logger
 }
 
 // Client calls the JetStream API with nats-server's own types, so that no stream setting is lost.
@@ -73,7 +73,7 @@ func (a *Client) In(account string) *Client {
 // New returns a Client.
 func New(cfg Config) *Client {
 	a := &Client{Config: cfg}
-	if cfg.Alone {
+	if cfg.Standalone {
 		a.slots = make(chan struct{}, maxConcurrent)
 	}
 	return a
@@ -302,7 +302,7 @@ func (a *Client) Await(ctx context.Context, what string, attempt func() error) e
 		err := Retry(short, attempt)
 		cancel()
 		waited := time.Since(began)
-		if err == nil || !Temporary(err) || ctx.Err() != nil || waited >= StartTimeout && (a.Alone || !a.Server().JetStreamEnabled()) {
+		if err == nil || !Temporary(err) || ctx.Err() != nil || waited >= StartTimeout && (a.Standalone || !a.Server().JetStreamEnabled()) {
 			return err
 		}
 		a.Log.Warn("this broker is waiting for "+what+"; check that the region's other brokers are running and can reach each other", "for", waited.Round(time.Second), "error", err)

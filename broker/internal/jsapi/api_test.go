@@ -124,11 +124,11 @@ func TestAwaitWaitsForCluster(t *testing.T) {
 		if took, err := await(); err != nil || !strings.Contains(logged.String(), "waiting for journal QUEUES") {
 			t.Errorf("after %s: %v; logged %q", took, err, logged.String())
 		}
-		a.Alone = true
+		a.Standalone = true
 		if took, err := await(); !errors.Is(err, ErrNotYet) || took > 2*StartTimeout {
 			t.Errorf("alone, after %s: %v", took, err)
 		}
-		a.Alone = false
+		a.Standalone = false
 		s.DisableJetStream()
 		if took, err := await(); !errors.Is(err, ErrNotYet) || took > 2*StartTimeout {
 			t.Errorf("without storage, after %s: %v", took, err)

@@ -16,8 +16,8 @@ const (
 
 	// Unlimited is JetStream's value for "no limit".
 	Unlimited = -1
-	// LeastDuplicateWindow is the minimum that JetStream accepts.
-	LeastDuplicateWindow = 100 * time.Millisecond
+	// MinDuplicateWindow is the minimum that JetStream accepts.
+	MinDuplicateWindow = 100 * time.Millisecond
 
 	// StartTimeout limits operations that may wait for a cluster to start.
 	StartTimeout = 60 * time.Second

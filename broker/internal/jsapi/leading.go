@@ -18,7 +18,7 @@ const followerTimeout = time.Second
 // of the requested ones. The result must not be modified.
 func (a *Client) Leading(stream string) *server.StreamInfo {
 	s := a.Server()
-	if a.Alone || s == nil || !s.JetStreamIsStreamLeader(datadir.AppAccount, stream) {
+	if a.Standalone || s == nil || !s.JetStreamIsStreamLeader(datadir.AppAccount, stream) {
 		return nil
 	}
 	found, err := private.StreamOf(s, datadir.AppAccount, stream)

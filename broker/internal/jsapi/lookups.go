@@ -18,7 +18,7 @@ import (
 // may lag behind the leader's.
 func (a *Client) Store(stream string) server.StreamStore {
 	s := a.Server()
-	if !a.Alone || s == nil {
+	if !a.Standalone || s == nil {
 		return nil
 	}
 	store, err := private.StoreOf(s, datadir.AppAccount, stream)
@@ -29,8 +29,8 @@ func (a *Client) Store(stream string) server.StreamStore {
 	return store
 }
 
-// Look returns a stream's state and persisted configuration from its local store, or nil if an API request is needed.
-func (a *Client) Look(ctx context.Context, stream string) *server.StreamInfo {
+// LocalInfo returns a stream's state and persisted configuration from its local store, or nil if an API request is needed.
+func (a *Client) LocalInfo(ctx context.Context, stream string) *server.StreamInfo {
 	store := a.Store(stream)
 	if store == nil || ctx.Err() != nil {
 		return nil
@@ -38,10 +38,10 @@ func (a *Client) Look(ctx context.Context, stream string) *server.StreamInfo {
 	return private.StoreInfo(store)
 }
 
-// Seen returns a stream's configuration and state. It uses the JetStream API, which handles requests serially, only if
+// StoredInfo returns a stream's configuration and state. It uses the JetStream API, which handles requests serially, only if
 // there is no direct access.
-func (a *Client) Seen(ctx context.Context, stream string) (*server.StreamInfo, error) {
-	if info := a.Look(ctx, stream); info != nil {
+func (a *Client) StoredInfo(ctx context.Context, stream string) (*server.StreamInfo, error) {
+	if info := a.LocalInfo(ctx, stream); info != nil {
 		return info, nil
 	}
 	return a.StreamInfo(ctx, stream)
@@ -53,7 +53,7 @@ func (a *Client) Current(ctx context.Context, stream string) (*server.StreamInfo
 	if info := a.Leading(stream); info != nil && ctx.Err() == nil {
 		return info, nil
 	}
-	if s, info := a.Server(), a.Look(ctx, stream); s != nil && info != nil {
+	if s, info := a.Server(), a.LocalInfo(ctx, stream); s != nil && info != nil {
 		found, err := private.StreamOf(s, datadir.AppAccount, stream)
 		if err == nil {
 			info.Config, err = found.Config()
@@ -97,10 +97,10 @@ func (a *Client) LastFor(ctx context.Context, stream, subject string) (last *ser
 // SyncConfiguration syncs a stream's configuration to disk. The server leaves it in the page cache, but it determines
 // how entries are decoded. It does nothing on a clustered server without a copy.
 func (a *Client) SyncConfiguration(stream string) error {
-	if a.Alone && datadir.HasCopy(a.Data, stream) {
+	if a.Standalone && datadir.HasCopy(a.Data, stream) {
 		return nil // the copy was made after a sync and can replace the original
 	}
-	if err := datadir.SyncConfiguration(a.Data, stream); err != nil || !a.Alone {
+	if err := datadir.SyncConfiguration(a.Data, stream); err != nil || !a.Standalone {
 		return err // a cluster keeps configurations in its meta group
 	}
 	defer a.copying.Lock(stream)()

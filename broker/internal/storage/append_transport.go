@@ -30,7 +30,7 @@ func (l *AppendTarget) transport(plain bool) transport {
 	switch {
 	case plain:
 		return single
-	case l.Alone:
+	case l.Standalone:
 		return chained
 	case l.FastIngest:
 		return batched

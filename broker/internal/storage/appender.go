@@ -36,9 +36,9 @@ type AppendTarget struct {
 	Server func() *server.Server
 	// Owner is shared by all Appenders of the log.
 	Owner *Owner
-	// Alone is set for a single-copy replica on a standalone server. FastIngest is set if the stream accepts
+	// Standalone is set for a single-copy replica on a standalone server. FastIngest is set if the stream accepts
 	// fast-ingest batches.
-	Alone, FastIngest bool
+	Standalone, FastIngest bool
 	// MaxMessage is the maximum message size in bytes.
 	MaxMessage int
 	// Flusher returns the group-commit flusher, or nil if the Appender need not flush.

@@ -56,7 +56,7 @@ func targetOf(t *testing.T, maxPayload int32) *AppendTarget {
 	}
 	return &AppendTarget{
 		Ingest: &Ingest{
-			ID: orders, Replica: true, API: jsapi.New(jsapi.Config{Conn: conn, Alone: true}), Secret: []byte("secret"), Info: info,
+			ID: orders, Replica: true, API: jsapi.New(jsapi.Config{Conn: conn, Standalone: true}), Secret: []byte("secret"), Info: info,
 			End: func(ctx context.Context) (geo.Offset, error) {
 				now, err := info(ctx)
 				if err != nil {
@@ -79,7 +79,7 @@ func targetOf(t *testing.T, maxPayload int32) *AppendTarget {
 		Dial: func(ctx context.Context, name string) (*wire.Conn, error) {
 			return wire.Dial(ctx, wire.Config{Name: name, Dial: func(context.Context) (net.Conn, error) { return s.InProcessConn() }})
 		},
-		Server: func() *server.Server { return nil }, Owner: new(Owner), Alone: true, FastIngest: true, MaxMessage: int(maxPayload) + 1<<10,
+		Server: func() *server.Server { return nil }, Owner: new(Owner), Standalone: true, FastIngest: true, MaxMessage: int(maxPayload) + 1<<10,
 		Flusher: func() *private.Flusher { return nil }, RemoveFillers: func(context.Context) error { return nil },
 	}
 }
@@ -118,7 +118,7 @@ func awaitEnd(t *testing.T, l *AppendTarget, want geo.Offset) {
 
 func TestSecondWriterWithinBatchIsDetected(t *testing.T) {
 	l := targetOf(t, 1<<20)
-	l.Alone = false
+	l.Standalone = false
 	first := openAppender(t, l, AppenderConfig{})
 	first.linger = time.AfterFunc(time.Hour, func() {}) // the batch stays open
 	if err := first.Append(t.Context(), entriesToAppend(1, 10), true); err != nil {

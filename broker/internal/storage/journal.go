@@ -143,7 +143,7 @@ func (j *Journal) config(replicas int) server.StreamConfig {
 		Storage:          server.FileStorage, Replicas: max(replicas, 1), Retention: server.LimitsPolicy,
 		Discard: server.DiscardNew, DiscardNewPer: true, MaxMsgsPer: 1,
 		MaxMsgs: jsapi.Unlimited, MaxBytes: jsapi.Unlimited, MaxConsumers: jsapi.Unlimited, MaxMsgSize: jsapi.Unlimited,
-		Duplicates: jsapi.LeastDuplicateWindow, AllowDirect: true,
+		Duplicates: jsapi.MinDuplicateWindow, AllowDirect: true,
 		Metadata: map[string]string{jsapi.MetaRole: role, jsapi.MetaVersion: jsapi.FormVersion},
 	}
 }

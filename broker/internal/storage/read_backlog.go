@@ -19,7 +19,7 @@ type backlog struct {
 	form       form
 	batchBytes int // bytes per read
 	msg        server.StoreMsg
-	lent       segment
+	borrowed   segment
 	err        error // returned after the entries that were read before it
 }
 
@@ -28,11 +28,11 @@ func (b *backlog) read() ([]entry.Entry, error) {
 	if b.err != nil {
 		return nil, b.err
 	}
-	b.lent.reset()
-	if cap(b.lent.bytes) > 2*b.batchBytes { // grown by a large entry
-		b.lent.bytes = nil
+	b.borrowed.reset()
+	if cap(b.borrowed.bytes) > 2*b.batchBytes { // grown by a large entry
+		b.borrowed.bytes = nil
 	}
-	for b.lent.size < b.batchBytes {
+	for b.borrowed.size < b.batchBytes {
 		err := b.load()
 		if errors.Is(err, server.ErrStoreEOF) {
 			break
@@ -42,11 +42,11 @@ func (b *backlog) read() ([]entry.Entry, error) {
 			break
 		}
 		if m := private.AsMessage(&b.msg); !bytes.HasPrefix(m.SubjectBytes(), fillerSubject) {
-			b.lent.addLoaded(m)
+			b.borrowed.addLoaded(m)
 		}
 	}
 	b.loader.Release() // decoding may query the server
-	entries, err := b.lent.canonical(&b.form)
+	entries, err := b.borrowed.canonical(&b.form)
 	if err != nil {
 		b.err = err
 	}
@@ -66,7 +66,7 @@ func (b *backlog) useLoader() {
 // load reads the next message, skipping holes as a consumer would.
 func (b *backlog) load() error {
 	m := private.AsMessage(&b.msg)
-	m.Buffer = b.lent.bytes[len(b.lent.bytes):]
+	m.Buffer = b.borrowed.bytes[len(b.borrowed.bytes):]
 	if err := b.loader.Load(uint64(b.next), &b.msg); err != nil {
 		if errors.Is(err, server.ErrStoreEOF) {
 			return err

@@ -14,25 +14,25 @@ func (r *Reader) swap() (*segment, error) {
 	r.release()
 	switch {
 	case len(r.full) > 0:
-		r.lent = r.full[0]
+		r.borrowed = r.full[0]
 		r.full = append(r.full[:0], r.full[1:]...)
 	case len(r.filling.entries) > 0:
-		r.lent, r.filling = r.filling, r.empty()
+		r.borrowed, r.filling = r.filling, r.empty()
 	default:
 		r.waiting = true
 		return nil, r.err
 	}
-	return r.lent, nil
+	return r.borrowed, nil
 }
 
 // release frees the borrowed segment and requests more entries. The caller must hold r.mu.
 func (r *Reader) release() {
-	if r.lent == nil {
+	if r.borrowed == nil {
 		return
 	}
-	r.buffered -= r.lent.size
-	r.lent.reset()
-	r.free, r.lent = append(r.free, r.lent), nil
+	r.buffered -= r.borrowed.size
+	r.borrowed.reset()
+	r.free, r.borrowed = append(r.free, r.borrowed), nil
 	r.renew()
 }
 

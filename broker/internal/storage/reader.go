@@ -45,8 +45,8 @@ type Reader struct {
 	wake     chan struct{} // capacity 1
 	closing  sync.Once
 
-	lent *segment // last result of Next; owned by the caller's goroutine
-	form form     // owned by the caller's goroutine
+	borrowed *segment // last result of Next; owned by the caller's goroutine
+	form     form     // owned by the caller's goroutine
 
 	mu           sync.Mutex // guards the fields below
 	pulls        [pulls]pull
@@ -147,7 +147,7 @@ func (r *Reader) begin() error {
 			return err
 		}
 	}
-	if !r.log.API.Alone {
+	if !r.log.API.Standalone {
 		if _, err := r.conn.Subscribe(server.JSAdvisoryConsumerLeaderElectedPre+"."+r.log.ID.Stream()+"."+r.consumer, r.onLeaderElected); err != nil {
 			return err
 		}
@@ -206,7 +206,7 @@ func (r *Reader) NextStored(ctx context.Context) ([]entry.Entry, error) {
 	if entries, err := r.TryNext(); len(entries) > 0 || err != nil {
 		return entries, err
 	}
-	if pending == 0 && r.log.API.Alone {
+	if pending == 0 && r.log.API.Standalone {
 		return nil, nil
 	}
 	if pending == 0 {

@@ -59,7 +59,7 @@ func SealSubject(token string, block geo.Block) string {
 // SealsExpected reports whether the seal stream should exist. A standalone broker creates it with the first seal, because
 // most logs are small, and checks the disk for it.
 func SealsExpected(api *jsapi.Client, id geo.CommitLog) bool {
-	if !api.Alone {
+	if !api.Standalone {
 		return true
 	}
 	_, err := os.Stat(datadir.Stream(api.Data, SealStream(id)))
@@ -75,11 +75,11 @@ func OpenSeals(ctx context.Context, api *jsapi.Client, token string, id geo.Comm
 		Storage:          server.FileStorage, Replicas: max(replicas, 1), Placement: at, Retention: server.LimitsPolicy,
 		Discard: server.DiscardNew, DiscardNewPer: true, MaxMsgsPer: 1,
 		MaxMsgs: jsapi.Unlimited, MaxBytes: jsapi.Unlimited, MaxConsumers: jsapi.Unlimited, MaxMsgSize: jsapi.Unlimited,
-		Duplicates: jsapi.LeastDuplicateWindow, AllowDirect: true,
+		Duplicates: jsapi.MinDuplicateWindow, AllowDirect: true,
 		Metadata: map[string]string{jsapi.MetaRole: "seals", jsapi.MetaVersion: jsapi.FormVersion},
 	}
 	return jsapi.Retry(ctx, func() error {
-		info, err := api.Seen(ctx, want.Name)
+		info, err := api.StoredInfo(ctx, want.Name)
 		if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
 			if err = api.Create(ctx, want); err == nil {
 				err = api.SyncConfiguration(want.Name)

@@ -73,7 +73,7 @@ func OfReplica(c ReplicaConfig, secret []byte) server.StreamConfig {
 	ingest := IngestPrefix(c.ID, secret)
 	s.Subjects = []string{ingest + ">"}
 	s.SubjectTransform = ReplicaTransform(c.ID)
-	s.Duplicates = jsapi.LeastDuplicateWindow
+	s.Duplicates = jsapi.MinDuplicateWindow
 	if c.First > 1 {
 		s.FirstSeq = uint64(c.First)
 	}
@@ -100,7 +100,7 @@ func dedupeWindow(window, maxAge time.Duration) time.Duration {
 	if window <= 0 {
 		window = defaultDedupeWindow
 	}
-	window = max(window, jsapi.LeastDuplicateWindow)
+	window = max(window, jsapi.MinDuplicateWindow)
 	if maxAge > 0 {
 		window = min(window, maxAge)
 	}

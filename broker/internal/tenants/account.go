@@ -29,7 +29,7 @@ type account struct {
 func (t *Teams) mappings(name string) map[string]string {
 	all := t.localMappings(name, t.logs)
 	for _, topic := range t.shut[name] {
-		all[string(topic)] = gate.ShutDestination(topic)
+		all[string(topic)] = gate.BlockedDestination(topic)
 	}
 	return all
 }

@@ -25,7 +25,7 @@ func sharedBucket(stream string, taken []string) (geo.Bucket, bool) {
 func (s *ClientStreams) serveBucket(m *nats.Msg, r request, b geo.Bucket) {
 	ctx, cancel := context.WithTimeout(context.Background(), jsapi.Timeout)
 	defer cancel()
-	have, err := s.api.Seen(ctx, r.stream)
+	have, err := s.api.StoredInfo(ctx, r.stream)
 	switch {
 	case !r.configures() && err == nil && have.Config.Metadata[jsapi.MetaBucket] == "":
 		s.forward(m, r.endpoint) // a client's own bucket, which conflicts with the multi-region one

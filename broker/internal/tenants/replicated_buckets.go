@@ -58,7 +58,7 @@ func (b Buckets) Open(ctx context.Context, log geo.CommitLog) error {
 	if !is {
 		return fmt.Errorf("%w: %s is not the log of a bucket", geo.ErrBucket, log)
 	}
-	source, err := b.API.Seen(ctx, log.Stream())
+	source, err := b.API.StoredInfo(ctx, log.Stream())
 	if err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ func (b Buckets) enableReads(ctx context.Context, bucket geo.Bucket, log geo.Com
 		return err
 	}
 	for {
-		info, err := b.API.Seen(ctx, bucket.Stream())
+		info, err := b.API.StoredInfo(ctx, bucket.Stream())
 		if err != nil {
 			return err
 		}
@@ -111,7 +111,7 @@ func (b Buckets) enableReads(ctx context.Context, bucket geo.Bucket, log geo.Com
 
 // State returns a bucket's local state. The errors are those of Open.
 func (b Buckets) State(ctx context.Context, bucket geo.Bucket) (BucketState, error) {
-	info, err := b.API.Seen(ctx, bucket.Stream())
+	info, err := b.API.StoredInfo(ctx, bucket.Stream())
 	switch {
 	case jsapi.HasCode(err, jsapi.CodeStreamNotFound):
 		return BucketState{}, nil
@@ -128,11 +128,11 @@ func (b Buckets) State(ctx context.Context, bucket geo.Bucket) (BucketState, err
 // revision at one of the truncated offsets.
 func (b Buckets) Stale(ctx context.Context, log geo.CommitLog, truncated geo.Ranges) (bool, error) {
 	bucket, _, _ := log.Log.Bucket()
-	source, err := b.API.Seen(ctx, log.Stream())
+	source, err := b.API.StoredInfo(ctx, log.Stream())
 	if err != nil {
 		return false, err
 	}
-	derived, err := b.API.Seen(ctx, bucket.Stream())
+	derived, err := b.API.StoredInfo(ctx, bucket.Stream())
 	if err != nil {
 		return false, err
 	}

@@ -86,7 +86,7 @@ func (s *Server) Answer(c Caller, endpoint string, body []byte) (response []byte
 	if shadowed, err := s.shadowed(ctx, c.Account, r.Stream.Name); shadowed || err != nil {
 		return encode(r, nil, err), !shadowed
 	}
-	if c.Team != nil && c.Broker != s.cfg.Name && !s.cfg.API.Alone {
+	if c.Team != nil && c.Broker != s.cfg.Name && !s.cfg.API.Standalone {
 		// Any broker may receive a team's request, but only the client's broker knows where its last consumer stopped.
 		if response, err := s.forward(ctx, brokerID(c.Broker), r); !errors.Is(err, nats.ErrNoResponders) {
 			return encode(r, response, err), true
@@ -143,7 +143,7 @@ func (s *Server) forward(ctx context.Context, broker string, r *apiRequest) (jso
 
 // servePeers serves the requests that other brokers forward.
 func (s *Server) servePeers(conn *wire.Conn) error {
-	if s.cfg.API.Alone {
+	if s.cfg.API.Standalone {
 		return nil
 	}
 	serve := func(m *wire.Msg) {

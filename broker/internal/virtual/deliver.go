@@ -81,7 +81,7 @@ func (s *session) oldest() (oldest *source) {
 func (s *session) deliver(src *source, m *message) bool {
 	for len(s.waiting) > 0 {
 		r := s.waiting[0]
-		if !s.courier.Hears(r.inbox) {
+		if !s.sender.Hears(r.inbox) {
 			s.finish(r, "")
 			continue
 		}
@@ -91,7 +91,7 @@ func (s *session) deliver(src *source, m *message) bool {
 			s.finish(r, statusTooLarge)
 			continue
 		}
-		s.courier.Send(r.inbox, string(m.subject), reply, m.header, m.body)
+		s.sender.Send(r.inbox, string(m.subject), reply, m.header, m.body)
 		s.delivered++
 		if s.merges() {
 			s.ephemeral.cursor.advance(src.part, geo.Offset(m.Stream))
@@ -161,7 +161,7 @@ func (s *session) requestConfirmation(r *request) {
 		s.flow, _ = s.conn.Subscribe(prefix+"*", s.confirm) // fails only if the session is about to be closed
 	}
 	r.flowSubject, r.flowBytes = prefix+rand.Text()[:8], r.unconfirmed
-	s.courier.Send(r.inbox, "", r.flowSubject, statusHeader("100 FlowControl Request"), nil)
+	s.sender.Send(r.inbox, "", r.flowSubject, statusHeader("100 FlowControl Request"), nil)
 }
 
 // confirm handles a client's reply to a flow control request.

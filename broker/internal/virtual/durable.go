@@ -29,7 +29,7 @@ var errNotLeader = errors.New("not the leader")
 func (s durables) isLeader() bool { return s.cfg.Catalog.Leader() == s.cfg.Name }
 
 func (s durables) mayChangeGroups(r *apiRequest) bool {
-	return s.cfg.API.Alone || r.ToLeader || s.isLeader()
+	return s.cfg.API.Standalone || r.ToLeader || s.isLeader()
 }
 
 // toLeader forwards a request to the leader, and waits for an election if necessary.
@@ -234,7 +234,7 @@ func (s durables) nameGroup(stream *Stream, consumer string) (string, error) {
 func (s durables) compare(stream *Stream, g *group.Definition, request *server.CreateConsumerRequest, topics geo.Topics) (unchanged bool, err error) {
 	old, cfg := configOf(stream, g), &request.Config
 	moved := old.DeliverSubject != "" && old.DeliverSubject != cfg.DeliverSubject
-	if courier, err := s.cfg.Broker.Sender(); moved && err == nil && courier.Bound(old.DeliverSubject, old.DeliverGroup) {
+	if sender, err := s.cfg.Broker.Sender(); moved && err == nil && sender.Bound(old.DeliverSubject, old.DeliverGroup) {
 		return false, server.NewJSConsumerNameExistError()
 	}
 	if !g.Managed() {
@@ -307,8 +307,8 @@ func (s durables) groupInfo(ctx context.Context, stream *Stream, g *group.Defini
 	if one := s.session(stream, name); one != nil {
 		total.NumWaiting = one.numWaiting()
 	}
-	if courier, err := s.cfg.Broker.Sender(); err == nil && cfg.DeliverSubject != "" {
-		total.PushBound = courier.Bound(cfg.DeliverSubject, cfg.DeliverGroup)
+	if sender, err := s.cfg.Broker.Sender(); err == nil && cfg.DeliverSubject != "" {
+		total.PushBound = sender.Bound(cfg.DeliverSubject, cfg.DeliverGroup)
 	}
 	return total
 }

@@ -216,7 +216,7 @@ func (s ephemerals) ephemeralInfo(ctx context.Context, one *session) (*server.Co
 	}
 	one.mu.Lock()
 	defer one.mu.Unlock()
-	total.PushBound = e.cfg.DeliverSubject != "" && one.courier.Bound(e.cfg.DeliverSubject, e.cfg.DeliverGroup)
+	total.PushBound = e.cfg.DeliverSubject != "" && one.sender.Bound(e.cfg.DeliverSubject, e.cfg.DeliverGroup)
 	if e.cursor != nil { // the backing consumers count messages that the session has read ahead
 		total.NumPending += total.Delivered.Consumer - min(one.delivered, total.Delivered.Consumer)
 		total.Delivered.Consumer, total.Delivered.Stream = one.delivered, e.cursor.current()

@@ -23,14 +23,14 @@ const (
 
 // tick follows changes of clients, groups and parts, and closes a session that is no longer used.
 func (s *session) tick() {
-	courier, err := s.srv.cfg.Broker.Sender()
+	sender, err := s.srv.cfg.Broker.Sender()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return
 	}
 	if err == nil {
-		s.courier = courier
+		s.sender = sender
 	}
 	now := time.Now()
 	s.dropAbandoned()
@@ -73,7 +73,7 @@ func (s *session) tickEphemeral(now time.Time) {
 	if !s.resolved {
 		return
 	}
-	if cfg.DeliverSubject != "" && s.courier.Bound(cfg.DeliverSubject, cfg.DeliverGroup) {
+	if cfg.DeliverSubject != "" && s.sender.Bound(cfg.DeliverSubject, cfg.DeliverGroup) {
 		s.pushLocked(cfg, nil)
 	} else if cfg.DeliverSubject != "" && now.Sub(s.ephemeral.created) < tickInterval {
 		time.AfterFunc(10*time.Millisecond, s.tick) // many clients subscribe right after they have created the consumer

@@ -48,8 +48,8 @@ func (m *groupMonitor) tick(ctx context.Context) (busy bool) {
 // bind starts delivery if a client is subscribed to the consumer's deliver subject.
 func (m *groupMonitor) bind(client *group.Client, cfg *server.ConsumerConfig) {
 	stream, ok := m.srv.stream(client.Stream)
-	courier, err := m.srv.cfg.Broker.Sender()
-	if !ok || err != nil || !courier.Bound(cfg.DeliverSubject, cfg.DeliverGroup) {
+	sender, err := m.srv.cfg.Broker.Sender()
+	if !ok || err != nil || !sender.Bound(cfg.DeliverSubject, cfg.DeliverGroup) {
 		return
 	}
 	if one, err := m.srv.openSession(stream, client.Consumer, nil); err == nil {

@@ -165,7 +165,7 @@ func (s *Server) intercept(conn *wire.Conn, name string, cleanup *[]func()) erro
 // subscribe calls handler, which must not block, for the messages on a subject. A single broker does so in process, which
 // is faster. A cluster needs the connection, because only there does the server report that a consumer has no leader.
 func (s *Server) subscribe(conn *wire.Conn, subject string, handler func(*wire.Msg)) (unsubscribe func(), err error) {
-	if !s.cfg.API.Alone {
+	if !s.cfg.API.Standalone {
 		sub, err := conn.Subscribe(subject, handler)
 		return func() { _ = sub.Unsubscribe() }, err // fails only with the connection
 	}
@@ -214,7 +214,7 @@ func (s *Server) served(name string) (Stream, bool) {
 func (s *Server) pull(streamName, consumer, reply string, body []byte) {
 	stream, ok := s.served(streamName)
 	if !ok {
-		s.passOn(streamName, consumer, reply, body)
+		s.forwardRequest(streamName, consumer, reply, body)
 		return
 	}
 	if s.checkInbox(reply) != nil {
@@ -231,9 +231,9 @@ func (s *Server) pull(streamName, consumer, reply string, body []byte) {
 	}
 }
 
-// passOn delivers a pull request to a real stream. Outside a cluster it has not been diverted from there.
-func (s *Server) passOn(stream, consumer, reply string, body []byte) {
-	if !s.cfg.API.Alone {
+// forwardRequest delivers a pull request to a real stream. Outside a cluster it has not been diverted from there.
+func (s *Server) forwardRequest(stream, consumer, reply string, body []byte) {
+	if !s.cfg.API.Standalone {
 		_ = s.cfg.API.Conn.PublishRequest(jsapi.RawPrefix+jsapi.NextEndpoint+stream+"."+consumer, reply, body) // the client retries
 	}
 }
@@ -251,7 +251,7 @@ func (s *Server) openSession(stream Stream, name string, e *ephemeral) (*session
 	if existing != nil {
 		existing.close(statusLeadershipChange)
 	}
-	courier, err := s.cfg.Broker.Sender()
+	sender, err := s.cfg.Broker.Sender()
 	if err != nil {
 		return nil, err
 	}
@@ -267,7 +267,7 @@ func (s *Server) openSession(stream Stream, name string, e *ephemeral) (*session
 	case e != nil:
 		s.numEphemerals++
 	}
-	one := &session{srv: s, conn: s.conn, courier: courier, stream: stream, name: name, ephemeral: e, lastActive: time.Now()}
+	one := &session{srv: s, conn: s.conn, sender: sender, stream: stream, name: name, ephemeral: e, lastActive: time.Now()}
 	if s.sessions[key] = one; len(s.sessions) == 1 {
 		s.wakeUp()
 	}

@@ -22,9 +22,9 @@ type session struct {
 	name      string
 	ephemeral *ephemeral // nil for other consumers
 
-	mu      sync.Mutex
-	courier Sender
-	closed  bool
+	mu     sync.Mutex
+	sender Sender
+	closed bool
 	// resolved is set once the consumer is known. Then either forward is set, or cfg and the sources are valid.
 	resolved bool
 	forward  func(*request)
@@ -123,7 +123,7 @@ func (s *session) finish(r *request, status string) {
 		s.srv.waiting.Add(-1)
 	}
 	if status != "" && (r.push == nil || status == statusConsumerDeleted && s.group != nil) {
-		s.courier.Send(r.inbox, "", "", r.finalStatus(status), nil)
+		s.sender.Send(r.inbox, "", "", r.finalStatus(status), nil)
 	}
 }
 
@@ -166,7 +166,7 @@ func (s *session) serveDeadlines(now time.Time) {
 		case !r.expires.IsZero() && !now.Before(r.expires):
 			s.finish(r, statusTimeout)
 		case !r.heartbeatAt.IsZero() && !now.Before(r.heartbeatAt):
-			s.courier.Send(r.inbox, "", "", r.heartbeat(s.last), nil)
+			s.sender.Send(r.inbox, "", "", r.heartbeat(s.last), nil)
 			r.heartbeatAt = now.Add(r.options.Heartbeat)
 		}
 	}
@@ -264,7 +264,7 @@ func (s *session) nextDeadline(now time.Time) (next time.Time) {
 // dropAbandoned removes the requests whose clients have unsubscribed.
 func (s *session) dropAbandoned() {
 	for i := len(s.waiting) - 1; i >= 0; i-- {
-		if r := s.waiting[i]; !s.courier.Hears(r.inbox) || r.push != nil && !s.courier.Bound(r.inbox, r.push.DeliverGroup) {
+		if r := s.waiting[i]; !s.sender.Hears(r.inbox) || r.push != nil && !s.sender.Bound(r.inbox, r.push.DeliverGroup) {
 			s.finish(r, "")
 		}
 	}

@@ -78,8 +78,8 @@ func (s *session) send(src *source, c *call, request server.JSApiConsumerGetNext
 	src.usedAt = now
 	body, _ := json.Marshal(request) // numbers only
 	subject, reply := jsapi.Prefix+jsapi.NextEndpoint+src.stream+"."+src.consumer, src.inbox+strconv.FormatUint(c.id, 10)
-	if s.srv.cfg.API.Alone && !s.srv.cfg.Broker.Holds(src.stream, src.consumer) {
-		s.courier.Send(subject, "", reply, nil, body) // in process, and past the mapping to gate.HeldPulls
+	if s.srv.cfg.API.Standalone && !s.srv.cfg.Broker.Holds(src.stream, src.consumer) {
+		s.sender.Send(subject, "", reply, nil, body) // in process, and past the mapping to gate.HeldPulls
 	} else {
 		_ = s.conn.Publish(subject, reply, nil, body)
 	}
