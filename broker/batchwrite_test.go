@@ -61,7 +61,7 @@ func TestVisibleEntriesSurviveKill(t *testing.T) {
 		}
 		e := extentOf(t, again)
 		if missing, err := again.Missing(deadline(t), e.Range()); err != nil || len(missing) > 0 || e.Last < seen {
-			t.Fatalf("%d was seen; killed, it holds %d to %d without %v, %v", seen, e.First, e.Last, missing, err)
+			t.Fatalf("offset %d was visible; after the kill the log holds %d to %d without %v, %v", seen, e.First, e.Last, missing, err)
 		}
 		if from := max(e.First, e.Last-200); from <= e.Last { // else all was trimmed
 			sameEntries(t, readTo(t, again, from, e.Last), makeEntries(from, e.Last))

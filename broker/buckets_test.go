@@ -158,7 +158,7 @@ func TestClientsCannotChangeMultiRegionBucket(t *testing.T) {
 		t.Errorf("delete: %v", err)
 	}
 	if own, err := b.OwnStreams(deadline(t)); err != nil || len(own) > 0 {
-		t.Errorf("it counts as a client's own: %v, %v", own, err)
+		t.Errorf("the stream is listed as a client's stream: %v, %v", own, err)
 	}
 	if err := b.CloseBucket(deadline(t), "conf"); err != nil {
 		t.Fatal(err)

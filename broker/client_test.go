@@ -216,7 +216,7 @@ func TestClientsNeverLearnTokens(t *testing.T) {
 	mu.Lock()
 	defer mu.Unlock()
 	if seen < 20 {
-		t.Fatalf("only %d messages were looked at", seen)
+		t.Fatalf("only %d messages were checked", seen)
 	}
 }
 
@@ -249,7 +249,7 @@ func TestConsumerCannotDeliverToAPISubjects(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := c.LastError(); err == nil || !strings.Contains(err.Error(), "Permissions Violation for Publish with Reply") {
-		t.Errorf("a client may have answers sent to JetStream's API: %v", err)
+		t.Errorf("a client can use the JetStream API as a reply subject: %v", err)
 	}
 	if e := extentOf(t, origin); e.First != 1 || e.Entries != 10 {
 		t.Fatalf("the log was purged, or written: %+v", e)

@@ -46,7 +46,7 @@ func TestTrimRemovesFromTheFront(t *testing.T) {
 			t.Fatal(err)
 		}
 		if e := extentOf(t, l); e.First != step.first || e.Last != 100 {
-			t.Fatalf("trimmed to %d it holds %+v", step.trim, e)
+			t.Fatalf("after trimming to %d the extent is %+v", step.trim, e)
 		}
 	}
 	if err := l.Trim(deadline(t), 102); !errors.Is(err, ErrBeyondEnd) {
@@ -74,7 +74,7 @@ func TestTrimLiveOrigin(t *testing.T) {
 	}
 	publish()
 	if e := extentOf(t, origin); e.First != 11 || e.Last != 11 {
-		t.Fatalf("trimmed to 11 and written once more it holds %+v", e)
+		t.Fatalf("after trimming to 11 and one write the extent is %+v", e)
 	}
 	if err := origin.Trim(deadline(t), 13); !errors.Is(err, ErrBeyondEnd) {
 		t.Fatalf("got %v", err)

@@ -313,7 +313,7 @@ func TestPrimeConsumerSetsExactPosition(t *testing.T) {
 	defer mu.Unlock()
 	for o, times := range got {
 		if done.Contains(o) || times != 1 || o%2 != 1 {
-			t.Errorf("%d came %d times, done before: %t", o, times, done.Contains(o))
+			t.Errorf("offset %d was delivered %d times, already acknowledged: %t", o, times, done.Contains(o))
 		}
 	}
 	if len(got) != want {

@@ -88,7 +88,7 @@ func TestFenceReturnsExactEnd(t *testing.T) {
 			t.Fatalf("round %d: the fence says %d, the log ends at %d, acknowledged up to %d", round, end, e.Last, highest)
 		}
 		if err := publishes(connect(t, b), "orders.1"); !errors.Is(err, nats.ErrNoResponders) {
-			t.Fatalf("a fenced log took a message: %v", err)
+			t.Fatalf("a fenced log accepted a message: %v", err)
 		}
 		again, err := l.Fence(deadline(t))
 		if err != nil || again != end {
@@ -102,7 +102,7 @@ func TestFenceReturnsExactEnd(t *testing.T) {
 		}
 	}
 	if late == 0 {
-		t.Fatal("the log's end never moved between looking and fencing: nothing was tested")
+		t.Fatal("the log's end never moved between the lookup and the fence: nothing was tested")
 	}
 }
 

@@ -50,12 +50,12 @@ func TestBlockedTopicRejectsPublishes(t *testing.T) {
 		}
 		for _, subject := range append(subjectsOf, "orders.created.2") {
 			if err := publishes(c, subject); !errors.Is(err, nats.ErrNoResponders) {
-				t.Fatalf("round %d, %s while shut: %v", round, subject, err)
+				t.Fatalf("round %d, %s while blocked: %v", round, subject, err)
 			}
 		}
 		checkReadsWork(t, c)
 		if e := extentOf(t, l); e.Last != stored {
-			t.Fatalf("round %d: %d are stored, %d were let in", round, e.Last, stored)
+			t.Fatalf("round %d: %d are stored, %d were admitted", round, e.Last, stored)
 		}
 		b.Admit(wildTopics)
 		b.Admit(wildTopics)
@@ -75,7 +75,7 @@ func checkReadsWork(t *testing.T, c *nats.Conn) {
 	_, get := js.GetMsg(orders.Stream(), 1)
 	_, info := js.StreamInfo(orders.Stream())
 	if err := errors.Join(direct, get, info); err != nil {
-		t.Fatal("while shut nothing can be read:", err)
+		t.Fatal("reading fails while blocked:", err)
 	}
 }
 
@@ -139,7 +139,7 @@ func TestTopicsAreBlockedFromStartup(t *testing.T) {
 			t.Fatal(err)
 		}
 		if e := extentOf(t, l); e.Last != before || producerPool.acked.Load() > 0 {
-			t.Fatalf("round %d: shut, the log went from %d to %d, %d acks", round, before, e.Last, producerPool.acked.Load())
+			t.Fatalf("round %d: while blocked, the log grew from %d to %d, %d acks", round, before, e.Last, producerPool.acked.Load())
 		}
 		b.Admit(cfg.Shut)
 		await(t, func() bool { return producerPool.acked.Load() > 200 })

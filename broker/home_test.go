@@ -55,7 +55,7 @@ func checkPinnedQueues(t *testing.T, brokers []*Broker, s geo.Spread) {
 	publish := func(from, to int) error {
 		stream, err := publishKey(clients[from], keys[geo.Queue(to)])
 		if err == nil && stream != queues[to].ID().Stream() {
-			t.Fatalf("%s went into %s", keys[geo.Queue(to)], stream)
+			t.Fatalf("%s was stored in %s", keys[geo.Queue(to)], stream)
 		}
 		return err
 	}
@@ -129,7 +129,7 @@ func checkPinnedQueues(t *testing.T, brokers []*Broker, s geo.Spread) {
 	count := <-acked
 	leader, err := queues[0].Leader(deadline(t))
 	if err != nil || leader != brokers[1].Name() {
-		t.Fatalf("moved, it is at %s, %v", leader, err)
+		t.Fatalf("after the move the log is at %s, %v", leader, err)
 	}
 	end := extentOf(t, queues[0])
 	if end.Last < before+count || uint64(end.Last) != end.Entries {

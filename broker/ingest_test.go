@@ -166,13 +166,13 @@ func TestIdleAppenderHoldsNoResources(t *testing.T) {
 		t.Fatal(err)
 	}
 	if now := capturedBy(t, l); now != before || b.server().NumClients() != clients {
-		t.Errorf("it is written at %s, was at %s, by %d clients, %d before", now, before, b.server().NumClients(), clients)
+		t.Errorf("ingest subject %s, previously %s; %d clients, previously %d", now, before, b.server().NumClients(), clients)
 	}
 	if err := errors.Join(a.Append(deadline(t), makeEntries(1, 1), false), a.Settle(deadline(t)), a.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if capturedBy(t, l) == before {
-		t.Error("it was written without a subject of its own")
+		t.Error("the Appender did not take over a unique subject")
 	}
 	if err := a.Append(deadline(t), makeEntries(2, 2), false); !errors.Is(err, ErrClosed) {
 		t.Errorf("a closed Appender returned %v", err)

@@ -72,7 +72,7 @@ func TestJournalFirstWriteWins(t *testing.T) {
 		t.Errorf("record %d", seq)
 	}
 	if seq := put(t, j, "a", "1"); seq != 1 {
-		t.Errorf("the same again is record %d", seq)
+		t.Errorf("a retry returned record %d", seq)
 	}
 	other := openJournal(t, b, JournalConfig{})
 	if _, err := other.Put(deadline(t), "a", []byte("3")); !errors.Is(err, ErrTaken) {
@@ -346,6 +346,6 @@ func TestJournalsAreReadOnlyForClients(t *testing.T) {
 	mu.Lock()
 	defer mu.Unlock()
 	if received < 6 {
-		t.Errorf("only %d messages were looked at", received)
+		t.Errorf("only %d messages were checked", received)
 	}
 }

@@ -51,7 +51,7 @@ func TestPutSyncsBeforeReturning(t *testing.T) {
 			t.Fatalf("after %d records: %v", i+1, s.count)
 		}
 		if block, err := os.ReadFile(filepath.Join(msgs, "1.blk")); err != nil || !strings.Contains(string(block), data) {
-			t.Fatalf("what was synced doesn't hold record %d: %v", i, err)
+			t.Fatalf("the synced data is missing record %d: %v", i, err)
 		}
 	}
 	if put(t, j, "0", "record number 0"); s.of("1.blk") != 5 {

@@ -238,10 +238,10 @@ func checkLeafRestrictions(t *testing.T, brokers []*Broker, origin, replica *Com
 	}
 	theirs, err := far.Consumer(deadline(t), origin.ID().Stream(), group)
 	if err != nil {
-		t.Fatalf("somebody else's consumer: %v", err)
+		t.Fatalf("a foreign consumer: %v", err)
 	}
 	if info := theirs.CachedInfo(); info.AckFloor.Stream != 2 || info.Paused {
-		t.Errorf("somebody else's consumer was moved: %+v", info)
+		t.Errorf("a foreign consumer was moved: %+v", info)
 	}
 }
 
@@ -327,7 +327,7 @@ func sendRawRequests(t *testing.T, b *Broker, replica *CommitLog, group, more st
 			t.Fatal(err)
 		}
 		if strings.Contains(line, access.Token(secret, replica.id.Stream())) {
-			t.Errorf("a leaf node learns a token: %s", line)
+			t.Errorf("a token leaked to a leaf node: %s", line)
 		}
 		reported = strings.Contains(line, `"name":"`+replica.id.Stream())
 	}

@@ -48,7 +48,7 @@ func TestRecreatedReplicaIsEmpty(t *testing.T) {
 		first += 777
 	}
 	if err := b.Remove(deadline(t), orders); err != nil {
-		t.Fatal("what is gone can't be removed again:", err)
+		t.Fatal("a second removal failed:", err)
 	}
 	l := openReplica(t, b, first)
 	appendAll(t, l, AppendConfig{Last: first - 1}, makeEntries(first, first+4))

@@ -131,7 +131,7 @@ func TestOriginAndReplicaHaveSameCanonicalEntries(t *testing.T) {
 	// Messages that the origin rejects never become entries.
 	last := stable(t, origin)
 	if last < 50 {
-		t.Fatalf("the origin took %d entries only", last)
+		t.Fatalf("the origin accepted only %d entries", last)
 	}
 	want := readTo(t, origin, 1, last)
 	for i, e := range want {
@@ -199,7 +199,7 @@ func TestReaderDeliversNewEntriesImmediately(t *testing.T) {
 	}
 	t.Logf("the quickest of 50 took %v from publishing to reading", least)
 	if least > 50*time.Millisecond {
-		t.Fatalf("even the quickest of 50 took %v", least)
+		t.Fatalf("the fastest of 50 took %v", least)
 	}
 }
 

@@ -136,28 +136,28 @@ func TestMessagesWithoutKeyHeaderUseRoundRobin(t *testing.T) {
 		return streams
 	}
 	if streams := destinations(); len(streams) != 4 {
-		t.Errorf("they came to %v", streams)
+		t.Errorf("messages were routed to %v", streams)
 	}
 	if streams := destinations("Customer", ""); len(streams) != 4 {
-		t.Errorf("with an empty header they came to %v", streams)
+		t.Errorf("with an empty header messages were routed to %v", streams)
 	}
 	if _, err := queues[2].Fence(deadline(t)); err != nil {
 		t.Fatal(err)
 	}
 	if streams := destinations(); len(streams) != 3 {
-		t.Errorf("while a queue is fenced they came to %v", streams)
+		t.Errorf("while a queue is fenced messages were routed to %v", streams)
 	}
 	if err := b.Spread("ORDERS", []geo.Topic{"orders.>", "paid.*"}, byCustomer, 0, 1); err != nil {
 		t.Fatal(err)
 	}
 	if streams := destinations(); len(streams) != 1 {
-		t.Errorf("while two others are away, too, they came to %v", streams)
+		t.Errorf("with two more queues unavailable, messages were routed to %v", streams)
 	}
 	for n := range 20 {
 		id := fmt.Sprintf("id-%d", n)
 		_, first := publishWith(c, "orders.x", entry.MessageID, id)
 		if again, err := publishWith(c, "orders.x", entry.MessageID, id); errors.Join(first, err) != nil || !again.Duplicate {
-			t.Errorf("sent again, %s is stored again: %+v, %v, %v", id, again, first, err)
+			t.Errorf("a retry of %s was stored twice: %+v, %v, %v", id, again, first, err)
 		}
 	}
 }

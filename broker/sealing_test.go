@@ -87,7 +87,7 @@ func TestSealsAreTrimmedWithTheirBlocks(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := l.Seals(deadline(t), 0, 100); err != nil || len(got) != step.left {
-			t.Fatalf("trimmed to %d there are %d seals, %v", step.first, len(got), err)
+			t.Fatalf("after trimming to %d there are %d seals, %v", step.first, len(got), err)
 		}
 	}
 }
@@ -108,7 +108,7 @@ func TestSealsOfLostTailAreDropped(t *testing.T) {
 	other := sealOf(3)
 	other.Digest[0] ^= 1
 	if err := l.PutSeal(deadline(t), other); err != nil {
-		t.Fatalf("the dropped seal is still in the way: %v", err)
+		t.Fatalf("the dropped seal still conflicts: %v", err)
 	}
 	if err := l.DropSeals(deadline(t), 0); err != nil {
 		t.Fatal(err)

@@ -20,7 +20,7 @@ func TestSealCodec(t *testing.T) {
 		for i := range b {
 			for _, damaged := range [][]byte{b[:i], flipped(b, i)} {
 				if _, err := storage.DecodeSeal(damaged); !errors.Is(err, storage.ErrSeal) {
-					t.Fatalf("damaged at %d it was read: %v", i, err)
+					t.Fatalf("corruption at byte %d was not detected: %v", i, err)
 				}
 			}
 		}

@@ -56,7 +56,7 @@ func TestSkipLargeRangeWithSyncAlways(t *testing.T) {
 				l = openReplica(t, b, 1)
 			}
 			if e := extentOf(t, l); e.Last != through+8 || e.Entries != uint64(len(want)) {
-				t.Errorf("in the end it holds %+v", e)
+				t.Errorf("final extent is %+v", e)
 			}
 			appendAll(t, l, AppendConfig{Last: through + 8}, makeEntries(through+9, through+9))
 			sameEntries(t, readTo(t, l, through+1, through+9), append(makeEntries(through+1, through+5), makeEntries(through+9, through+9)...))

@@ -17,7 +17,7 @@ import (
 // The snippet is applied to a server without geomq.
 func TestSnippetRoutesToQueuesOnPlainServer(t *testing.T) {
 	if text, err := Snippet("ORDERS", "us-east", []geo.Topic{"orders.>"}, byCustomer, secret); err == nil || !strings.Contains(err.Error(), "use geomq's brokers") {
-		t.Errorf("for a header there is %q, %v", text, err)
+		t.Errorf("snippet for a header key: %q, %v", text, err)
 	}
 	s := geo.Spread{Queues: 4, Key: 3}
 	snippet, err := Snippet("ORDERS", "us-east", []geo.Topic{"orders.>", "paid.*"}, s, secret)
@@ -64,7 +64,7 @@ func TestSnippetRoutesToQueuesOnPlainServer(t *testing.T) {
 		queue, _ := s.Of(subject)
 		want := geo.CommitLog{Log: "ORDERS", Queue: queue, Origin: "us-east"}.Stream()
 		if stream, err := publishKey(c, subject); err != nil || stream != want {
-			t.Fatalf("%s went into %q, not into %s: %v", subject, stream, want, err)
+			t.Fatalf("%s was stored in %q, want %s: %v", subject, stream, want, err)
 		}
 	}
 }

@@ -64,12 +64,12 @@ func TestPublishIsRoutedByKey(t *testing.T) {
 			stream, err := publishKey(c, subject)
 			if closed && queue == fenced.ID().Queue {
 				if !errors.Is(err, nats.ErrNoResponders) {
-					t.Fatalf("%s went into %s although its queue is fenced: %v", subject, stream, err)
+					t.Fatalf("%s was stored in %s although its queue is fenced: %v", subject, stream, err)
 				}
 				continue
 			}
 			if err != nil || stream != queues[queue].ID().Stream() {
-				t.Fatalf("%s went into %s, not into queue %d: %v", subject, stream, queue, err)
+				t.Fatalf("%s was stored in %s, want queue %d: %v", subject, stream, queue, err)
 			}
 			l := queues[queue]
 			got := readTo(t, l, extentOf(t, l).Last, extentOf(t, l).Last)[0]
@@ -93,7 +93,7 @@ func TestPublishIsRoutedByKey(t *testing.T) {
 		}
 		for _, subject := range []string{"orders.x", "orders.x.1", "orders.x.1.2"} {
 			if err := publishes(c, subject); !errors.Is(err, nats.ErrNoResponders) {
-				t.Fatalf("%s while shut: %v", subject, err)
+				t.Fatalf("%s while blocked: %v", subject, err)
 			}
 		}
 		for range 2 {
@@ -216,7 +216,7 @@ func TestQueueStateSurvivesRestart(t *testing.T) {
 	b = openBroker(t, cfg)
 	c := connect(t, b)
 	if err := publishes(c, "orders.created.1"); !errors.Is(err, nats.ErrNoResponders) {
-		t.Fatalf("while shut: %v", err)
+		t.Fatalf("while blocked: %v", err)
 	}
 	s, queues := spreadOrders(t, b)
 	for k, l := range queues {
@@ -233,6 +233,6 @@ func TestQueueStateSurvivesRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := publishes(c, "orders.created.1"); err != nil {
-		t.Errorf("the queue is written in another way than before: %v", err)
+		t.Errorf("the queue's ingest subjects changed: %v", err)
 	}
 }

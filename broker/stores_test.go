@@ -26,7 +26,7 @@ func TestStoreLookupMatchesAPI(t *testing.T) {
 		}
 		seen := b.api.LocalInfo(deadline(t), orders.Stream())
 		if !reflect.DeepEqual(streams.Extent(seen), streams.Extent(asked)) || !reflect.DeepEqual(seen.Config.Subjects, asked.Config.Subjects) {
-			t.Errorf("%s it looks like %+v, and is %+v", when, streams.Extent(seen), streams.Extent(asked))
+			t.Errorf("%s: local info is %+v, want %+v", when, streams.Extent(seen), streams.Extent(asked))
 		}
 	}
 	same("empty,")
@@ -53,7 +53,7 @@ func TestStoreLookupMatchesAPI(t *testing.T) {
 	l = openReplica(t, b, 1)
 	b.Close()
 	if e, err := l.Extent(t.Context()); err == nil {
-		t.Errorf("of a broker that is closed, it is %+v", e)
+		t.Errorf("a closed broker returned %+v", e)
 	}
 }
 
@@ -74,7 +74,7 @@ func TestUnpersistedChangeIsVisible(t *testing.T) {
 		t.Errorf("the log is fenced: %t, %v", fenced, err)
 	}
 	if held, err := b.CommitLogs(deadline(t)); err != nil || len(held) != 1 || !held[0].Fenced {
-		t.Errorf("it is listed as %+v, %v", held, err)
+		t.Errorf("listed as %+v, %v", held, err)
 	}
 }
 
@@ -87,7 +87,7 @@ func TestUnpersistedChangeIsWrittenOnRetry(t *testing.T) {
 	epochs := geo.Epochs{{Number: 1, First: 1}, {Number: 2, PrevEnd: 0, First: 1301}}
 	for try := range 2 {
 		if err := l.SetEpochs(deadline(t), epochs); err == nil {
-			t.Fatalf("try %d has written the epochs", try+1)
+			t.Fatalf("attempt %d stored the epochs", try+1)
 		}
 	}
 	repair()
@@ -117,7 +117,7 @@ func TestSealsAreFoundInTheStore(t *testing.T) {
 	l := openReplica(t, b, 1)
 	stream := storage.SealStream(orders)
 	if b.api.Store(stream) != nil {
-		t.Error("there is a stream for seals before there is one")
+		t.Error("the seal stream exists before the first seal")
 	}
 	if err := l.PutSeal(deadline(t), sealOf(0)); err != nil {
 		t.Fatal(err)

@@ -153,7 +153,7 @@ func checkTeamIsolation(t *testing.T, b, elsewhere *Broker, readable, other *Com
 		t.Errorf("PAYMENTS was %+v, and is %+v", untouched, now)
 	}
 	if info, err := theirs.Info(ctx); err != nil || info.AckFloor.Stream != 0 || info.NumAckPending != 5 || info.Paused {
-		t.Errorf("somebody else's consumer: %+v, %v", info, err)
+		t.Errorf("a foreign consumer: %+v, %v", info, err)
 	}
 	if m, err := sub.NextMsg(50 * time.Millisecond); err == nil {
 		t.Errorf("another team received %s: %s", m.Subject, m.Data)
@@ -297,7 +297,7 @@ func TestTeamRightsCanChange(t *testing.T) {
 		for topic, log := range map[string]string{"orders.x": orders.Stream(), "payments.x": payments.Stream()} {
 			_, err := js.Publish(deadline(t), topic, nil, jetstream.WithRetryAttempts(0))
 			if want := strings.Contains(topics, topic); (err == nil) != want {
-				t.Errorf("%s it publishes to %s: %v", when, topic, err)
+				t.Errorf("%s: publish to %s: %v", when, topic, err)
 			}
 			_, err = js.CreateConsumer(deadline(t), log, jetstream.ConsumerConfig{})
 			if want := strings.Contains(logs, log); (err == nil) != want {
@@ -333,7 +333,7 @@ func TestTeamRightsCanChange(t *testing.T) {
 	_, js = inTeam(t, b, "stock")
 	may("after a restart", "payments.x", "")
 	if _, err := js.KeyValue(deadline(t), "conf"); err != nil {
-		t.Errorf("its bucket after a restart: %v", err)
+		t.Errorf("the bucket after a restart: %v", err)
 	}
 	c, js := inTeam(t, b, "shop")
 	useLog(t, c, js)

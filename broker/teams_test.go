@@ -138,7 +138,7 @@ func useLog(t *testing.T, c *nats.Conn, js jetstream.JetStream) {
 	})
 	must("get a message", err)
 	if first.Subject != "orders.first" || first.Header.Get(server.ClientInfoHdr) != "" {
-		t.Errorf("the message is %+v, and should not say who sent it", first)
+		t.Errorf("the message is %+v, want no sender information", first)
 	}
 	from := jetstream.ConsumerConfig{DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: ack.Sequence, FilterSubject: "orders.>"}
 	durable := from
@@ -240,7 +240,7 @@ func TestTeamStorageLimit(t *testing.T) {
 		_, js := inTeam(t, b, team)
 		_, err := js.CreateStream(deadline(t), jetstream.StreamConfig{Name: "FILES", Subjects: []string{"files"}, MaxBytes: 2 << 20})
 		if (err != nil) != refused {
-			t.Errorf("team %s makes a stream of 2 MiB: %v", team, err)
+			t.Errorf("team %s creates a stream of 2 MiB: %v", team, err)
 		}
 	}
 }

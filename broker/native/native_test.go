@@ -90,6 +90,6 @@ func TestAwaitHubFailsWithoutHub(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if err := leaf.AwaitHub(ctx); err == nil {
-		t.Error("it reaches a hub that is gone")
+		t.Error("connected to a stopped hub")
 	}
 }

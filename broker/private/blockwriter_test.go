@@ -27,6 +27,6 @@ func TestFailedBatchWriteIsRolledBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := w.store.SubjectsTotals(">")["events.a"]; n != 400 || w.End() != 400 {
-		t.Errorf("it counts %d of 400, and ends at %d", n, w.End())
+		t.Errorf("the stream has %d of 400 messages and ends at %d", n, w.End())
 	}
 }

@@ -67,7 +67,7 @@ func storeOf(t *testing.T, s *server.Server) server.StreamStore {
 	t.Helper()
 	store, err := StoreOf(s, server.DEFAULT_GLOBAL_ACCOUNT, stream)
 	if err != nil {
-		t.Fatalf("%v: bring stream.go and message.go up to date", err)
+		t.Fatalf("%v: update stream.go and message.go", err)
 	}
 	return store
 }
@@ -93,7 +93,7 @@ func TestServerStoreLayout(t *testing.T) {
 		t.Error("there is a store of a stream that doesn't exist")
 	}
 	if err := w.Write(plain{}, makeEntries(1, 10)); err != nil {
-		t.Errorf("%v: bring writer.go and blockwriter.go up to date", err)
+		t.Errorf("%v: update writer.go and blockwriter.go", err)
 	}
 	found, err := StreamOf(s, server.DEFAULT_GLOBAL_ACCOUNT, stream)
 	if err != nil {
@@ -124,14 +124,14 @@ func TestServerStoreLayout(t *testing.T) {
 	}
 	m := AsMessage(&loaded)
 	if m.Subject != "events.b" || string(m.Header) != "NATS/1.0\r\nA: b\r\n\r\n" || string(m.Body) != "body" || m.Sequence != 1001 || time.Since(time.Unix(0, m.Time)) > time.Minute {
-		t.Errorf("its last message looks like %+v: update message.go", m)
+		t.Errorf("the last message is %+v: update message.go", m)
 	}
 	p, err := PolicyOf(store)
 	if err != nil || !p.Always() || !p.OnWrite.Load() {
 		t.Fatalf("%+v, %v: update policy.go", p, err)
 	}
 	if f := FlusherOf(store); f == nil || f.OnWrite.Load() || f.Flush(1001) != nil {
-		t.Error("it flushes every message: update flusher.go")
+		t.Error("the store syncs every message: update flusher.go")
 	}
 	if p.Relax(); p.Always() {
 		t.Error("it waits for the disk")

@@ -17,7 +17,7 @@ func TestPollRLockDoesNotDelayWriters(t *testing.T) {
 			synctest.Wait()
 			mu.Unlock()
 			if !mu.TryLock() {
-				t.Fatal("a writer has to wait for a reader that came meanwhile")
+				t.Fatal("a later reader blocked a writer")
 			}
 			time.Sleep(pollInterval)
 		}

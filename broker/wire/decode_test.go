@@ -123,24 +123,24 @@ func TestDecodeRejectsInvalidInput(t *testing.T) {
 		stream string
 		want   error
 	}{
-		"another protocol":            {"HTTP/1.1 400 Bad Request\r\n", ErrProtocol},
-		"garbage without a line end":  {"\x16\x03\x01", ErrProtocol},
-		"bare line feed":              {"PING\n", ErrProtocol},
-		"lower case":                  {"ping\r\n", ErrProtocol},
-		"verb run into its argument":  {"MSGa 1 0\r\n\r\n", ErrProtocol},
-		"too few words":               {"MSG a 1\r\n", ErrProtocol},
-		"too many words":              {"MSG a 1 r x 0\r\n\r\n", ErrProtocol},
-		"far too many words":          {"HMSG a 1 r 0 0 0 0 0\r\n\r\n", ErrProtocol},
-		"sid is no number":            {"MSG a b 0\r\n\r\n", ErrProtocol},
-		"negative size":               {"MSG a 1 -1\r\n\r\n", ErrProtocol},
-		"size overflows":              {"MSG a 1 99999999999999999999\r\n", ErrProtocol},
-		"header longer than all":      {"HMSG a 1 13 12\r\nNATS/1.0\r\n\r\n\r\n", ErrProtocol},
-		"payload longer than declared":    {"MSG a 1 4\r\nhello\r\n", ErrProtocol},
-		"payload shorter than declared":   {"MSG a 1 6\r\nhello\r\nPING\r\n", ErrProtocol},
-		"message above the limit":     {"MSG a 1 1001\r\n", ErrTooLarge},
-		"header message above it too": {"HMSG a 1 0 999999999999999999\r\n", ErrTooLarge},
-		"endless line":                {"INFO " + strings.Repeat("x", maxLine), ErrProtocol},
-		"long line with its end":      {"INFO " + strings.Repeat("x", maxLine) + "\r\n", ErrProtocol},
+		"another protocol":              {"HTTP/1.1 400 Bad Request\r\n", ErrProtocol},
+		"garbage without a line end":    {"\x16\x03\x01", ErrProtocol},
+		"bare line feed":                {"PING\n", ErrProtocol},
+		"lower case":                    {"ping\r\n", ErrProtocol},
+		"verb run into its argument":    {"MSGa 1 0\r\n\r\n", ErrProtocol},
+		"too few words":                 {"MSG a 1\r\n", ErrProtocol},
+		"too many words":                {"MSG a 1 r x 0\r\n\r\n", ErrProtocol},
+		"far too many words":            {"HMSG a 1 r 0 0 0 0 0\r\n\r\n", ErrProtocol},
+		"sid is no number":              {"MSG a b 0\r\n\r\n", ErrProtocol},
+		"negative size":                 {"MSG a 1 -1\r\n\r\n", ErrProtocol},
+		"size overflows":                {"MSG a 1 99999999999999999999\r\n", ErrProtocol},
+		"header longer than all":        {"HMSG a 1 13 12\r\nNATS/1.0\r\n\r\n\r\n", ErrProtocol},
+		"payload longer than declared":  {"MSG a 1 4\r\nhello\r\n", ErrProtocol},
+		"payload shorter than declared": {"MSG a 1 6\r\nhello\r\nPING\r\n", ErrProtocol},
+		"message above the limit":       {"MSG a 1 1001\r\n", ErrTooLarge},
+		"header message above it too":   {"HMSG a 1 0 999999999999999999\r\n", ErrTooLarge},
+		"endless line":                  {"INFO " + strings.Repeat("x", maxLine), ErrProtocol},
+		"long line with its end":        {"INFO " + strings.Repeat("x", maxLine) + "\r\n", ErrProtocol},
 	} {
 		t.Run(name, func(t *testing.T) {
 			ops, err := decodeSlices(t, 64, 1000, []byte(c.stream))
@@ -187,7 +187,7 @@ func TestBufferShrinksAfterLargeMessage(t *testing.T) {
 	}
 	in.add(copy(in.free(), "G\r\n"))
 	if err := in.next(&o); err != nil || o.kind != kindPing {
-		t.Errorf("what followed the large message was lost: kind %d, %v", o.kind, err)
+		t.Errorf("the message after the large one was lost: kind %d, %v", o.kind, err)
 	}
 }
 
@@ -270,7 +270,7 @@ func FuzzPublish(f *testing.F) {
 func TestIdleConnectionUsesSmallBuffer(t *testing.T) {
 	in := newInbound(128<<10, 1<<20)
 	if len(in.free()) > idleBuffer {
-		t.Fatalf("%d bytes before anything has come", len(in.buf))
+		t.Fatalf("%d bytes before the first read", len(in.buf))
 	}
 	in.add(copy(in.free(), strings.Repeat("+OK\r\n", 1000)))
 	for o := (op{kind: kindOK}); o.kind == kindOK; {

@@ -21,7 +21,7 @@ func TestCopyOfDetectsOfflineFollowers(t *testing.T) {
 		"was killed, nothing is written": {server.PeerInfo{Current: true, Active: 2 * time.Second}, time.Hour, true},
 		"is back":                        {server.PeerInfo{Offline: true, Active: time.Second}, time.Hour, false},
 		"dead before the leader began":   {server.PeerInfo{Offline: true}, time.Hour, true},
-		"has not seen a leader yet":  {server.PeerInfo{}, time.Second, false},
+		"has not seen a leader yet":      {server.PeerInfo{}, time.Second, false},
 	} {
 		if got := copyOf(&c.peer, c.ledFor); got.Offline != c.offline || got.Offline != (got.Silent > 0) || got.Offline && got.InSync {
 			t.Errorf("%s: %+v", name, got)

@@ -19,15 +19,15 @@ func TestLeadsAreSpreadEvenly(t *testing.T) {
 		t.Errorf("a hands over %q, want %q", to, want)
 	}
 	if m, uneven := balancingMove(leads, "a", anyBroker); !uneven || m.group != "s1" || m.to != "b" {
-		t.Errorf("a, which leads four, gives %+v", m)
+		t.Errorf("a, which leads four, transfers %+v", m)
 	}
 	if m, uneven := balancingMove(leads, "a", func(to string) bool { return to != "b" }); !uneven || m.to != "c" {
-		t.Errorf("a gives %+v, though b is not fit", m)
+		t.Errorf("a transfers %+v although b is not eligible", m)
 	}
 	if m, uneven := balancingMove(leads, "b", func(string) bool { t.Error("fit was called unnecessarily"); return true }); uneven {
-		t.Errorf("b, which leads one, gives %+v", m)
+		t.Errorf("b, which leads one, transfers %+v", m)
 	}
 	if m, uneven := balancingMove([]leadership{{"s1", "a", []string{"b"}}, {"s2", "a", []string{"b"}}, {"s3", "b", []string{"a"}}}, "a", anyBroker); uneven {
-		t.Errorf("with two and one, %+v would go back and forth", m)
+		t.Errorf("with two and one, %+v would oscillate", m)
 	}
 }

@@ -47,7 +47,7 @@ func (a *Client) StoredInfo(ctx context.Context, stream string) (*server.StreamI
 	return a.StreamInfo(ctx, stream)
 }
 
-// Current is like Seen, but returns the configuration in effect, even if a full disk kept it from being persisted. In a
+// Current is like StoredInfo, but returns the configuration in effect, even if a full disk kept it from being persisted. In a
 // cluster it may return the result of Leading. The result must not be modified.
 func (a *Client) Current(ctx context.Context, stream string) (*server.StreamInfo, error) {
 	if info := a.Leading(stream); info != nil && ctx.Err() == nil {

@@ -17,7 +17,7 @@ const (
 	// This has two preconditions. The server must check the expectation when it stores the entry, which only
 	// single-copy streams do. And there must be no other writer: a foreign entry would take the offset of one of ours,
 	// whose rejection is not reported, and our next entry would be accepted after it. A chained Appender therefore has
-	// its own subject (Ingest.TakeOver). Where possible, it calls the server directly (direct.go).
+	// its own subject (Ingest.TakeOver). Where possible, it calls the server directly (append_direct.go).
 	chained
 	// proposed submits Raft proposals on the leader of a replicated stream. One ack covers all earlier entries.
 	proposed

@@ -97,7 +97,7 @@ type Appender struct {
 
 // OpenAppender opens an Appender for a replica, or for a fenced origin whose offsets BeginRestore has announced. The log must
 // end at cfg.Last. If it does not, the first entry fails with jsapi.ErrFenced. Another open Appender of the same
-// replica may also fail with that error. Open removes fillers left by a crash. The Appender connects only when it has
+// replica may also fail with that error. It removes fillers left by a crash. The Appender connects only when it has
 // an entry to write.
 func OpenAppender(ctx context.Context, l *AppendTarget, cfg AppenderConfig) (*Appender, error) {
 	through, err := l.writable(ctx, cfg.Last)

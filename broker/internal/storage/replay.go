@@ -46,7 +46,7 @@ type Replay struct {
 	cancel context.CancelFunc
 }
 
-// OpenReplay is like Open, but returns a Replay. window limits its memory use in bytes.
+// OpenReplay is like OpenReader, but returns a Replay. window limits its memory use in bytes.
 func OpenReplay(ctx context.Context, log ReadSource, from geo.Offset, window int) (*Replay, error) {
 	end, err := log.End(ctx)
 	if err != nil {

@@ -35,7 +35,7 @@ type Seals struct {
 	open  func(context.Context) error
 }
 
-// SealsOf returns the Log for id. token is the secret part of the ingest subject, and open creates the stream (see Open).
+// SealsOf returns the Seals of id. token is the secret part of the ingest subject, and open creates the stream (see OpenSeals).
 func SealsOf(id geo.CommitLog, api *jsapi.Client, token string, open func(context.Context) error) Seals {
 	return Seals{id, api, token, open}
 }
