@@ -47,7 +47,7 @@ type Status struct {
 	// Twins lists duplicate processes of nodes.
 	Twins []Duplicate `json:"twins,omitempty"`
 	// Own lists the streams that clients created themselves, by region.
-	Own []OwnStreams `json:"own,omitempty"`
+	Own []ClientStreams `json:"own,omitempty"`
 	// Buckets lists the multi-region KV buckets.
 	Buckets []Bucket `json:"buckets,omitempty"`
 	// Unlisted lists clients that connected without being in the users file.
@@ -64,8 +64,8 @@ type Status struct {
 	// Configurations are the nodes' active configurations.
 	Configurations []Configuration `json:"configurations,omitempty"`
 	// ToleranceSeconds is the maximum lag of a log's best replica at which its region is considered safe to lose.
-	ToleranceSeconds float64 `json:"tolerance_seconds,omitempty"`
-	Verdict          Verdict `json:"verdict"`
+	ToleranceSeconds float64    `json:"tolerance_seconds,omitempty"`
+	Verdict          Assessment `json:"verdict"`
 	// Problems describes what is missing from this response, such as regions that did not respond.
 	Problems []string `json:"problems,omitempty"`
 }
@@ -153,9 +153,9 @@ const (
 	// LogRetired is a log that its region's configuration does not include. It is read-only until an operator removes
 	// it.
 	LogRetired LogState = "retired"
-	// LogTaking is an origin that is migrating a stream from another server and rejects producers until it is done.
+	// LogMigrating is an origin that is migrating a stream from another server and rejects producers until it is done.
 	// Log.Taking has the progress.
-	LogTaking LogState = "taking"
+	LogMigrating LogState = "taking"
 	// LogHalted accepts no entries until an operator resolves Log.Problem.
 	LogHalted LogState = "halted"
 	// LogConflict is a stream with the log's name that geomq did not create, or that is configured differently. Its

@@ -26,8 +26,8 @@ const (
 // LinkPaused is the Cause of a link that an operator paused.
 const LinkPaused = "paused"
 
-// LinkNoRoom is the Cause of a link that is waiting for free disk space.
-const LinkNoRoom = "disk"
+// LinkDiskFull is the Cause of a link that is waiting for free disk space.
+const LinkDiskFull = "disk"
 
 // Link replicates one CommitLog into one region. Counters are totals since the node that runs the link started.
 type Link struct {
@@ -72,8 +72,8 @@ type Link struct {
 	// Settings are the link's effective settings and their sources.
 	Settings []LinkSetting `json:"settings,omitempty"`
 	// Flow has recent throughput statistics. HeldBack is the bottleneck.
-	Flow     *LinkFlow `json:"flow,omitempty"`
-	HeldBack Holding   `json:"held_back,omitempty"`
+	Flow     *LinkFlow  `json:"flow,omitempty"`
+	HeldBack Bottleneck `json:"held_back,omitempty"`
 
 	Entries   uint64 `json:"entries"`
 	Frames    uint64 `json:"frames"`

@@ -8,7 +8,7 @@ import (
 	"geomq/mirror"
 )
 
-// Values of LogVerdict.Reason.
+// Values of LogAssessment.Reason.
 const (
 	reasonBehind        = "behind"
 	reasonOnlyHere      = "kept only here"
@@ -60,12 +60,12 @@ type evidence struct {
 	heard         *OriginHeartbeat // the origin's latest heartbeat to any reporting link
 }
 
-// Judge computes the safety assessment from s alone.
-func Judge(s Status) Verdict {
+// Assess computes the safety assessment from s alone.
+func Assess(s Status) Assessment {
 	all := collect(s)
-	v := Verdict{Regions: []RegionVerdict{}, Troubles: findProblems(s)}
+	v := Assessment{Regions: []RegionAssessment{}, Troubles: findProblems(s)}
 	for _, region := range regionsOf(s) {
-		rv := RegionVerdict{Region: region.Name, Safe: Safe}
+		rv := RegionAssessment{Region: region.Name, Safe: Safe}
 		for _, e := range all {
 			if e.region == region.Name {
 				rv.add(e.assess(s))
@@ -213,8 +213,8 @@ func (e *evidence) addLag(l *Link) {
 }
 
 // assess determines whether the CommitLog is replicated to another region within the tolerance.
-func (e *evidence) assess(s Status) LogVerdict {
-	v := LogVerdict{Log: e.log, Queue: e.queue, Safe: Safe, numbered: e.numbered}
+func (e *evidence) assess(s Status) LogAssessment {
+	v := LogAssessment{Log: e.log, Queue: e.queue, Safe: Safe, numbered: e.numbered}
 	switch {
 	case e.onlyHere(s):
 		v.risk(Unsafe, reasonOnlyHere, e.origin.Entries)
@@ -244,7 +244,7 @@ func (e *evidence) assess(s Status) LogVerdict {
 
 // estimate computes the possible loss for an unreachable origin: the lag at its last heartbeat plus the writes until
 // the next one was due. Writes after that are unknown.
-func (e *evidence) estimate(v *LogVerdict) {
+func (e *evidence) estimate(v *LogAssessment) {
 	v.Safe, v.Reason, v.Estimated = Uncertain, reasonNoOrigin, true
 	e.head = max(e.head, e.ended)
 	if e.heard == nil {
@@ -256,7 +256,7 @@ func (e *evidence) estimate(v *LogVerdict) {
 }
 
 // risk sets v's assessment if at least one entry is at risk.
-func (v *LogVerdict) risk(safe Safety, reason string, entries uint64) {
+func (v *LogAssessment) risk(safe Safety, reason string, entries uint64) {
 	if entries > 0 {
 		v.Safe, v.Reason, v.Entries = safe, reason, entries
 	}

@@ -165,7 +165,7 @@ func TestRegionSafetyAssessment(t *testing.T) {
 			"unknown, it was not queried", 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			v := Judge(c.status)
+			v := Assess(c.status)
 			if want := "SAFE to lose us-east: " + c.text; v.Regions[0].Text != want {
 				t.Errorf("%q, want %q", v.Regions[0].Text, want)
 			}
@@ -179,14 +179,14 @@ func TestRegionSafetyAssessment(t *testing.T) {
 func TestSingleRegionIsUnsafe(t *testing.T) {
 	s := threeRegionStatus(held("us-east", 9, func(l *Log) { l.Regions = nil }))
 	s.Regions = s.Regions[:1]
-	if v := Judge(s); v.Code != 1 || v.Regions[0].Logs[0].Reason != reasonOnlyHere {
+	if v := Assess(s); v.Code != 1 || v.Regions[0].Logs[0].Reason != reasonOnlyHere {
 		t.Errorf("%+v", v)
 	}
 }
 
 func TestAssessmentSumsLogs(t *testing.T) {
 	second := func(l *Log) { l.Log, l.Stream = "PAYMENTS", "PAYMENTS@us-east" }
-	v := Judge(threeRegionStatus(held("us-east", 9), held("eu-west", 4), held("us-east", 20, second), held("eu-west", 13, second))).Regions[0]
+	v := Assess(threeRegionStatus(held("us-east", 9), held("eu-west", 4), held("us-east", 20, second), held("eu-west", 13, second))).Regions[0]
 	if v.Entries != 12 || len(v.Logs) != 2 || v.Text != "SAFE to lose us-east: no, ≤ 12 entries are not replicated" {
 		t.Errorf("%+v", v)
 	}
@@ -202,7 +202,7 @@ func TestUnsafeOutweighsUnknownInTheCode(t *testing.T) {
 
 // A witness has a replicated control log but no data to lose.
 func TestWitnessIsNotAssessed(t *testing.T) {
-	v := Judge(threeRegionStatus(held("us-east", 9), held("eu-west", 9), witness(0), func(s *Status) {
+	v := Assess(threeRegionStatus(held("us-east", 9), held("eu-west", 9), witness(0), func(s *Status) {
 		s.Regions = append(s.Regions, Region{Name: "office"})
 		s.Links = append(s.Links, Link{Log: "GEOMQ", Queue: "0", Origin: "office", To: "us-east", State: LinkWaiting})
 	}))

@@ -22,7 +22,7 @@ func someOf(names []string, more int) string {
 }
 
 // add includes the assessment of one of the region's logs.
-func (rv *RegionVerdict) add(v LogVerdict) {
+func (rv *RegionAssessment) add(v LogAssessment) {
 	rv.Entries, rv.Estimated, rv.Heard = rv.Entries+v.Entries, rv.Estimated || v.Estimated, earlier(rv.Heard, v.Heard)
 	rv.Seconds = longer(rv.Seconds, v.Seconds)
 	if v.Safe == Safe {
@@ -35,7 +35,7 @@ func (rv *RegionVerdict) add(v LogVerdict) {
 }
 
 // sentence formats the assessment.
-func (rv *RegionVerdict) sentence(s *Status, reported bool, state RegionState) string {
+func (rv *RegionAssessment) sentence(s *Status, reported bool, state RegionState) string {
 	var reasons []string
 	for _, text := range []string{rv.lagText(reported), rv.unreachableText(s.At, reported)} {
 		if text != "" {
@@ -69,7 +69,7 @@ func (rv *RegionVerdict) sentence(s *Status, reported bool, state RegionState) s
 
 // sum totals the logs that are unsafe for the given reason, with the worst Seconds and Heard. known is false if any of
 // them has no recorded heartbeat.
-func (rv *RegionVerdict) sum(reason string) (sum LogVerdict, logs int, known bool) {
+func (rv *RegionAssessment) sum(reason string) (sum LogAssessment, logs int, known bool) {
 	known = true
 	for _, v := range rv.Logs {
 		if v.Reason != reason {
@@ -98,7 +98,7 @@ func earlier(a, b time.Time) time.Time {
 }
 
 // lagText summarizes the logs with lagging replicas. If the region did not respond, it uses the last heartbeat.
-func (rv *RegionVerdict) lagText(reported bool) string {
+func (rv *RegionAssessment) lagText(reported bool) string {
 	sum, logs, _ := rv.sum(reasonBehind)
 	if logs == 0 {
 		return ""
@@ -116,7 +116,7 @@ func (rv *RegionVerdict) lagText(reported bool) string {
 
 // unreachableText summarizes the logs of an unreachable origin. Writes after its last heartbeat are an estimate, never
 // a bound.
-func (rv *RegionVerdict) unreachableText(now time.Time, reported bool) string {
+func (rv *RegionAssessment) unreachableText(now time.Time, reported bool) string {
 	sum, logs, known := rv.sum(reasonNoOrigin)
 	if logs == 0 {
 		return ""
@@ -140,7 +140,7 @@ func (rv *RegionVerdict) unreachableText(now time.Time, reported bool) string {
 		last, geo.Entries(sum.Entries), window)
 }
 
-func (v LogVerdict) sentence() string {
+func (v LogAssessment) sentence() string {
 	name := string(v.Log)
 	if v.numbered {
 		name += " queue " + v.Queue

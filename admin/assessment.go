@@ -19,18 +19,18 @@ const (
 	Uncertain Safety = "unknown"
 )
 
-// Verdict is the safety assessment: the data that would be lost with each region.
-type Verdict struct {
+// Assessment is the safety assessment: the data that would be lost with each region.
+type Assessment struct {
 	// Code is the exit code of `geomq status`: 0 if all regions are safe to lose, 1 if any is unsafe, and otherwise 2
 	// if any is uncertain.
-	Code    int             `json:"code"`
-	Regions []RegionVerdict `json:"regions"`
+	Code    int                `json:"code"`
+	Regions []RegionAssessment `json:"regions"`
 	// Troubles lists the problems that need an operator, critical ones first.
 	Troubles []Problem `json:"troubles,omitempty"`
 }
 
-// Grave reports whether any problem is critical.
-func (v *Verdict) Grave() bool {
+// Critical reports whether any problem is critical.
+func (v *Assessment) Critical() bool {
 	return slices.ContainsFunc(v.Troubles, func(t Problem) bool { return t.Grave })
 }
 
@@ -51,7 +51,7 @@ const (
 	ProblemConfiguration ProblemKind = "configuration"
 )
 
-// ProblemRisk is a region with old unreplicated entries. Only Waking returns it, because the region's assessment has
+// ProblemRisk is a region with old unreplicated entries. Only CriticalProblems returns it, because the region's assessment has
 // the same information.
 const ProblemRisk ProblemKind = "risk"
 
@@ -73,8 +73,8 @@ type Problem struct {
 	Text string `json:"text"`
 }
 
-// RegionVerdict is the assessment of one region.
-type RegionVerdict struct {
+// RegionAssessment is the assessment of one region.
+type RegionAssessment struct {
 	Region geo.Region `json:"region"`
 	Safe   Safety     `json:"safe"`
 	// Entries is an upper bound on the unreplicated entries. If Estimated is set, the region is unreachable and Entries
@@ -89,13 +89,13 @@ type RegionVerdict struct {
 	// replicated".
 	Text string `json:"text"`
 	// Logs lists the region's own CommitLogs that are not safe.
-	Logs []LogVerdict `json:"logs,omitempty"`
+	Logs []LogAssessment `json:"logs,omitempty"`
 
 	duplicates []string // text about duplicate processes of the region's nodes
 }
 
-// LogVerdict is the assessment of one CommitLog.
-type LogVerdict struct {
+// LogAssessment is the assessment of one CommitLog.
+type LogAssessment struct {
 	Log   geo.LogName `json:"log"`
 	Queue string      `json:"queue"`
 	Safe  Safety      `json:"safe"`

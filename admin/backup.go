@@ -24,8 +24,8 @@ type SavedQuery struct {
 	Range        geo.Range
 }
 
-// Saver is an optional Backend interface for backups.
-type Saver interface {
+// BackupSource is an optional Backend interface for backups.
+type BackupSource interface {
 	// Saved describes the data that the node can back up.
 	Saved(context.Context) (saved.Region, error)
 	// SavedStream returns a stream's current metadata. It wraps ErrNotFound if the stream is not on this node.
@@ -35,7 +35,7 @@ type Saver interface {
 }
 
 // serveSaved wraps a backup handler and requires the admin role.
-func (s *Server) serveSaved(answer func(Saver, http.ResponseWriter, *http.Request) error) http.HandlerFunc {
+func (s *Server) serveSaved(answer func(BackupSource, http.ResponseWriter, *http.Request) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		caller := callerOf(r.Context())
 		if reason := s.denyReason(caller, users.Admin, "making a backup"); reason != "" {
@@ -50,7 +50,7 @@ func (s *Server) serveSaved(answer func(Saver, http.ResponseWriter, *http.Reques
 		if s.elsewhere(w, r) {
 			return
 		}
-		saver, ok := s.cfg.Backend.(Saver)
+		saver, ok := s.cfg.Backend.(BackupSource)
 		if !ok {
 			fail(w, fmt.Errorf("%w: this node has nothing to back up", ErrNotReady))
 			return
@@ -61,7 +61,7 @@ func (s *Server) serveSaved(answer func(Saver, http.ResponseWriter, *http.Reques
 	}
 }
 
-func serveSavedRegion(saver Saver, w http.ResponseWriter, r *http.Request) error {
+func serveSavedRegion(saver BackupSource, w http.ResponseWriter, r *http.Request) error {
 	region, err := saver.Saved(r.Context())
 	if err == nil {
 		writeJSON(w, http.StatusOK, region)
@@ -69,7 +69,7 @@ func serveSavedRegion(saver Saver, w http.ResponseWriter, r *http.Request) error
 	return err
 }
 
-func serveSavedStream(saver Saver, w http.ResponseWriter, r *http.Request) error {
+func serveSavedStream(saver BackupSource, w http.ResponseWriter, r *http.Request) error {
 	http.NewResponseController(w).SetWriteDeadline(time.Now().Add(2 * backupTimeout))
 	stream, err := saver.SavedStream(r.Context(), r.URL.Query().Get("team"), r.URL.Query().Get("stream"))
 	if err == nil {
@@ -78,7 +78,7 @@ func serveSavedStream(saver Saver, w http.ResponseWriter, r *http.Request) error
 	return err
 }
 
-func serveSavedMessages(saver Saver, w http.ResponseWriter, r *http.Request) error {
+func serveSavedMessages(saver BackupSource, w http.ResponseWriter, r *http.Request) error {
 	values := r.URL.Query()
 	q := SavedQuery{Team: values.Get("team"), Stream: values.Get("stream")}
 	if err := errors.Join(offsetParam(values, "first", &q.Range.First), offsetParam(values, "last", &q.Range.Last)); err != nil {

@@ -6,8 +6,8 @@ import (
 	"geomq/geo"
 )
 
-// OwnStreams lists the streams, buckets and object stores that clients created in a region. They are not replicated.
-type OwnStreams struct {
+// ClientStreams lists the streams, buckets and object stores that clients created in a region. They are not replicated.
+type ClientStreams struct {
 	Region geo.Region `json:"region"`
 	// Streams are JetStream stream names: KV_conf is the bucket conf.
 	Streams []string `json:"streams"`
@@ -17,8 +17,8 @@ type OwnStreams struct {
 }
 
 // mergeOwn replaces the cached list for a region with a report from one of its nodes. All its nodes report the same.
-func (s *Status) mergeOwn(of geo.Region, all []OwnStreams) {
-	there := func(o OwnStreams) bool { return o.Region == of }
+func (s *Status) mergeOwn(of geo.Region, all []ClientStreams) {
+	there := func(o ClientStreams) bool { return o.Region == of }
 	s.Own = slices.DeleteFunc(s.Own, there)
 	if at := slices.IndexFunc(all, there); at >= 0 {
 		s.Own = append(s.Own, all[at])
@@ -27,7 +27,7 @@ func (s *Status) mergeOwn(of geo.Region, all []OwnStreams) {
 
 // ownSentence lists the unreplicated client streams of a region, or returns "".
 func (s *Status) ownSentence(region geo.Region) string {
-	at := slices.IndexFunc(s.Own, func(o OwnStreams) bool { return o.Region == region })
+	at := slices.IndexFunc(s.Own, func(o ClientStreams) bool { return o.Region == region })
 	if at < 0 {
 		return ""
 	}

@@ -47,8 +47,8 @@ func TestConfigurationDifferencesAreReported(t *testing.T) {
 		"a field that is new":          {[]Configuration{nodeConfig("us-east", "a", hour, topics, "colour=red"), nodeConfig("eu-west", "b", hour, topics)}, false, nil},
 	} {
 		got := findProblems(Status{Configurations: c.all})
-		v := Verdict{Troubles: got}
-		if len(got) != len(c.texts) || v.Grave() != c.critical {
+		v := Assessment{Troubles: got}
+		if len(got) != len(c.texts) || v.Critical() != c.critical {
 			t.Errorf("%s: %+v", name, got)
 			continue
 		}

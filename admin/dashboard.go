@@ -22,7 +22,7 @@ type Dashboard struct {
 	ToleranceSeconds float64           `json:"tolerance_seconds"`
 	Regions          []DashboardRegion `json:"regions"`
 	Copies           []DashboardLinks  `json:"copies"`
-	Verdict          Verdict           `json:"verdict"`
+	Verdict          Assessment        `json:"verdict"`
 	Problems         []string          `json:"problems,omitempty"`
 }
 
@@ -71,8 +71,8 @@ type DashboardLinks struct {
 	HeldBack *Explanation `json:"held_back,omitempty"`
 }
 
-// Desk returns the dashboard summary of s.
-func (s *Status) Desk() Dashboard {
+// Dashboard returns the dashboard summary of s.
+func (s *Status) Dashboard() Dashboard {
 	d := Dashboard{
 		At: s.At, Region: s.Region, Node: s.Node, ToleranceSeconds: s.ToleranceSeconds,
 		Regions: []DashboardRegion{}, Copies: []DashboardLinks{}, Verdict: s.Verdict, Problems: s.Problems,
@@ -196,7 +196,7 @@ type dashboardCache struct {
 
 func (s *Server) serveDashboard(w http.ResponseWriter, r *http.Request) {
 	if Scope(r.URL.Query().Get("scope")) != ScopeAll {
-		s.serve(func(st Status) any { return st.Desk() })(w, r)
+		s.serve(func(st Status) any { return st.Dashboard() })(w, r)
 		return
 	}
 	s.dashboard.mu.Lock()
@@ -207,7 +207,7 @@ func (s *Server) serveDashboard(w http.ResponseWriter, r *http.Request) {
 			fail(w, fmt.Errorf("%w: the request was cancelled", ErrNotReady))
 			return
 		}
-		s.dashboard.result, s.dashboard.until = all.Desk(), time.Now().Add(time.Duration(len(all.Logs))*cacheTimePerLog)
+		s.dashboard.result, s.dashboard.until = all.Dashboard(), time.Now().Add(time.Duration(len(all.Logs))*cacheTimePerLog)
 	}
 	writeJSON(w, http.StatusOK, s.dashboard.result)
 }

@@ -23,7 +23,7 @@ func TestDashboardAggregatesLogsByRegionPair(t *testing.T) {
 	s := threeRegionStatus(held("us-east", 9), pulled("eu-west", 7, 9, ptr(0.5), count(7, 700), queue("0")), pulled("eu-west", 5, 9, ptr(31.0), count(5, 500), queue("1")),
 		pulled("ap-south", 9, 9, ptr(0.2)), pulled("ap-south", 0, 0, nil, queue("1"), func(l *Link) { l.State, l.Reason = LinkHalted, "no room" }))
 	s.Disks = []Disk{{Region: "us-east", Free: 60, Total: 100}, {Region: "us-east", Free: 20, Total: 100}}
-	d := s.Desk()
+	d := s.Dashboard()
 	if len(d.Copies) != 2 || len(d.Regions) != 3 {
 		t.Fatalf("%+v", d)
 	}
@@ -43,7 +43,7 @@ func TestPausedLinkReportsGrowingLag(t *testing.T) {
 	paused := func(l *Link) { l.State, l.Cause = LinkWaiting, LinkPaused }
 	s := threeRegionStatus(held("us-east", 18_155, func(l *Log) { l.Entries, l.Bytes = 18_155, 1_815_500 }), held("ap-south", 9), pulled("ap-south", 9, 9, nil, paused))
 	s.countLags()
-	if c := s.Desk().Copies[0]; c.Paused != 1 || c.LagEntries != 18_146 || c.LagBytes != 1_814_600 {
+	if c := s.Dashboard().Copies[0]; c.Paused != 1 || c.LagEntries != 18_146 || c.LagBytes != 1_814_600 {
 		t.Errorf("%+v", c)
 	}
 }
@@ -95,7 +95,7 @@ func TestLagHistoryMemoryIsBounded(t *testing.T) {
 		for i := range copies {
 			s.Links = append(s.Links, Link{Log: "ORDERS", Origin: "us-east", To: geo.Region(fmt.Sprint("region-", i)), State: LinkStreaming, LagSeconds: ptr(at.Seconds() + float64(i))})
 		}
-		h.sample(began.Add(at), s.Desk().Copies)
+		h.sample(began.Add(at), s.Dashboard().Copies)
 	}
 	held := inUse() - before
 	if got := h.history().Curves; len(got) != copies || len(got[0].Seconds) != lagSteps || *got[1].Seconds[lagSteps-1] != 3601 {

@@ -104,8 +104,8 @@ func (s *Server) serveLater(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, list)
 }
 
-// Later lists up to limit pending messages. See DelayedService.
-func (c *Client) Later(ctx context.Context, name string, limit int) (list DelayedList, err error) {
+// Delayed lists up to limit pending messages. See DelayedService.
+func (c *Client) Delayed(ctx context.Context, name string, limit int) (list DelayedList, err error) {
 	err = c.read(ctx, fmt.Sprintf("%slater?log=%s&limit=%d", apiPath, url.QueryEscape(name), limit), &list)
 	return list, err
 }

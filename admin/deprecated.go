@@ -1,5 +1,10 @@
 package admin
 
+import (
+	"context"
+	"time"
+)
+
 // Deprecated: Use [Problem].
 type Trouble = Problem
 
@@ -77,3 +82,56 @@ type Taker = Migrator
 
 // Deprecated: Use [Migration].
 type Taking = Migration
+
+// Deprecated: Use [Assess].
+func Judge(s Status) Assessment { return Assess(s) }
+
+// Deprecated: Use [Assessment].
+type Verdict = Assessment
+
+// Deprecated: Use [RegionAssessment].
+type RegionVerdict = RegionAssessment
+
+// Deprecated: Use [LogAssessment].
+type LogVerdict = LogAssessment
+
+// Deprecated: Use [Assessment.Critical].
+func (v *Assessment) Grave() bool { return v.Critical() }
+
+// Deprecated: Use [Status.Dashboard].
+func (s *Status) Desk() Dashboard { return s.Dashboard() }
+
+// Deprecated: Use [Status.CriticalProblems].
+func (s *Status) Waking() []Problem { return s.CriticalProblems() }
+
+// Deprecated: Use [Bottleneck].
+type Holding = Bottleneck
+
+// Deprecated: Use [Link.Bottleneck].
+func (l *Link) Holding(at time.Time) Bottleneck { return l.Bottleneck(at) }
+
+// Deprecated: Use [UniqueEntries].
+type Alone = UniqueEntries
+
+// Deprecated: Use [Connectivity].
+type Reached = Connectivity
+
+// Deprecated: Use [ConnectivityChecker].
+type Reacher = ConnectivityChecker
+
+// Deprecated: Use [BackupSource].
+type Saver = BackupSource
+
+// Deprecated: Use [ClientStreams].
+type OwnStreams = ClientStreams
+
+// Deprecated: Use [LinkDiskFull].
+const LinkNoRoom = LinkDiskFull
+
+// Deprecated: Use [LogMigrating].
+const LogTaking = LogMigrating
+
+// Deprecated: Use [Client.Delayed].
+func (c *Client) Later(ctx context.Context, name string, limit int) (list DelayedList, err error) {
+	return c.Delayed(ctx, name, limit)
+}

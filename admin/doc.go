@@ -44,7 +44,7 @@
 // with {"done":true}, so truncation is detectable. Requests for unknown host names are rejected, to prevent DNS
 // rebinding.
 //
-// Judge computes the safety assessment and the list of problems from a Status alone. Head offsets can be one heartbeat
+// Assess computes the safety assessment and the list of problems from a Status alone. Head offsets can be one heartbeat
 // old, so its text uses "≤".
 //
 // Errors have the form {"error":{"code":"…","message":"…"}} and a matching status code. Client converts them to

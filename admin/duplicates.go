@@ -21,13 +21,13 @@ type Duplicate struct {
 	// Prevails means that the other process has the logs open.
 	Prevails bool `json:"prevails,omitempty"`
 	// Alone lists the entries that only the other process has.
-	Alone []Alone `json:"alone,omitempty"`
+	Alone []UniqueEntries `json:"alone,omitempty"`
 	// Silent means that the other process did not respond.
 	Silent bool `json:"silent,omitempty"`
 }
 
-// Alone is an upper bound on a CommitLog's entries that exist in only one place.
-type Alone struct {
+// UniqueEntries is an upper bound on a CommitLog's entries that exist in only one place.
+type UniqueEntries struct {
 	Log     geo.LogName `json:"log"`
 	Queue   string      `json:"queue"`
 	Stream  string      `json:"stream"`
@@ -111,14 +111,14 @@ func (s *Status) mergeDuplicates(responses, closed []peerStatus) {
 }
 
 // alone compares a closed process's own logs with all other copies.
-func (s *Status) alone(logs []Log) (all []Alone) {
+func (s *Status) alone(logs []Log) (all []UniqueEntries) {
 	for i := range logs {
 		l := &logs[i]
 		if l.Region != l.Origin || l.Control() || l.Last == 0 {
 			continue
 		}
 		if n := l.beyond(s.Logs); n > 0 {
-			all = append(all, Alone{Log: l.Log, Queue: l.Queue, Stream: l.Stream, Entries: n})
+			all = append(all, UniqueEntries{Log: l.Log, Queue: l.Queue, Stream: l.Stream, Entries: n})
 		}
 	}
 	return all
@@ -176,9 +176,9 @@ func (t Duplicate) kept() string {
 }
 
 // addDuplicate adds the entries held by a duplicate process to the assessment.
-func (rv *RegionVerdict) addDuplicate(t Duplicate) {
+func (rv *RegionAssessment) addDuplicate(t Duplicate) {
 	for _, a := range t.Alone {
-		rv.add(LogVerdict{Log: a.Log, Queue: a.Queue, Safe: Unsafe, Entries: a.Entries, Reason: reasonDuplicateNode})
+		rv.add(LogAssessment{Log: a.Log, Queue: a.Queue, Safe: Unsafe, Entries: a.Entries, Reason: reasonDuplicateNode})
 	}
 	switch {
 	case len(t.Alone) > 0:

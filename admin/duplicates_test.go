@@ -40,17 +40,17 @@ func TestEntriesOnlyInClosedDuplicateAreUnsafe(t *testing.T) {
 		"the closed one": merge(threeRegionStatus(func(s *Status) { *s = fromOwn(*s, closed) }), peers(closed), []peerStatus{west, open}),
 		"the open one":   merge(threeRegionStatus(func(s *Status) { *s = fromOwn(*s, open) }), peers(open), []peerStatus{west, closed}),
 	} {
-		v := Judge(s).Regions[0]
+		v := Assess(s).Regions[0]
 		if v.Safe != Unsafe || v.Entries != 50 || !strings.Contains(v.Text, "≤ 50 entries of ORDERS@us-east are only in the process at http://old") {
 			t.Errorf("%s says %+v", who, v)
 		}
-		result := Judge(s).Troubles
+		result := Assess(s).Troubles
 		if len(result) != 1 || !strings.Contains(result[0].Text, "runs twice") || !strings.Contains(result[0].Text, "≤ 50 entries") {
 			t.Errorf("%s reports %+v", who, result)
 		}
 	}
 	silent := peerStatus{node: closed.node, err: ErrNoAnswer}
-	if v := Judge(merge(threeRegionStatus(func(s *Status) { *s = fromOwn(*s, open) }), peers(open), []peerStatus{west, silent})).Regions[0]; v.Safe != Uncertain {
+	if v := Assess(merge(threeRegionStatus(func(s *Status) { *s = fromOwn(*s, open) }), peers(open), []peerStatus{west, silent})).Regions[0]; v.Safe != Uncertain {
 		t.Errorf("the closed process did not respond, but the assessment is %+v", v)
 	}
 }

@@ -8,23 +8,23 @@ import (
 	"geomq/geo"
 )
 
-// Holding identifies a link's bottleneck.
-type Holding string
+// Bottleneck identifies a link's bottleneck.
+type Bottleneck string
 
 // Bottlenecks, as named in metrics.
 const (
-	HeldByNothing Holding = "nothing" // the replica is keeping up
-	HeldByHalt    Holding = "halt"    // the link needs an operator
-	HeldByPause   Holding = "pause"   // an operator paused the link
-	HeldByDisk    Holding = "disk"    // the replica's disk is low on space
-	HeldBySilence Holding = "silence" // the origin is unreachable
-	HeldByCap     Holding = "cap"     // an operator's rate limit
-	HeldBySession Holding = "session" // no session with a holder
-	HeldBySink    Holding = "sink"    // the replica writes too slowly
-	HeldByCredit  Holding = "credit"  // credit is below the bandwidth-delay product
-	HeldByPath    Holding = "path"    // the network is saturated
-	HeldBySource  Holding = "source"  // the source reads too slowly
-	HeldByRegion  Holding = "region"  // the replica's region is unreachable
+	HeldByNothing Bottleneck = "nothing" // the replica is keeping up
+	HeldByHalt    Bottleneck = "halt"    // the link needs an operator
+	HeldByPause   Bottleneck = "pause"   // an operator paused the link
+	HeldByDisk    Bottleneck = "disk"    // the replica's disk is low on space
+	HeldBySilence Bottleneck = "silence" // the origin is unreachable
+	HeldByCap     Bottleneck = "cap"     // an operator's rate limit
+	HeldBySession Bottleneck = "session" // no session with a holder
+	HeldBySink    Bottleneck = "sink"    // the replica writes too slowly
+	HeldByCredit  Bottleneck = "credit"  // credit is below the bandwidth-delay product
+	HeldByPath    Bottleneck = "path"    // the network is saturated
+	HeldBySource  Bottleneck = "source"  // the source reads too slowly
+	HeldByRegion  Bottleneck = "region"  // the replica's region is unreachable
 )
 
 const (
@@ -55,14 +55,14 @@ type LinkFlow struct {
 	Starved *float64 `json:"starved,omitempty"`
 }
 
-// Holding returns the link's bottleneck. at must come from the clock of the link's node.
-func (l *Link) Holding(at time.Time) Holding {
+// Bottleneck returns the link's bottleneck. at must come from the clock of the link's node.
+func (l *Link) Bottleneck(at time.Time) Bottleneck {
 	switch {
 	case l.State == LinkHalted:
 		return HeldByHalt
 	case l.Cause == LinkPaused:
 		return HeldByPause
-	case l.Cause == LinkNoRoom:
+	case l.Cause == LinkDiskFull:
 		return HeldByDisk
 	case l.Silent(at) && l.backfilling():
 		return l.bottleneck()
@@ -88,7 +88,7 @@ func (l *Link) backfilling() bool {
 }
 
 // bottleneck returns why a streaming link is lagging.
-func (l *Link) bottleneck() Holding {
+func (l *Link) bottleneck() Bottleneck {
 	f := l.Flow
 	switch {
 	case f == nil:
@@ -124,7 +124,7 @@ type Explanation struct {
 	From geo.Region `json:"from"`
 	To   geo.Region `json:"to"`
 	Log  string     `json:"log"` // that log's stream
-	By   Holding    `json:"by"`
+	By   Bottleneck `json:"by"`
 	// Text is a one-sentence diagnosis. Evidence lists the supporting measurements.
 	Text     string   `json:"text"`
 	Evidence []string `json:"evidence"`
@@ -166,7 +166,7 @@ func (s *Status) explain(from, to geo.Region) *Explanation {
 	}
 	e := &Explanation{From: from, To: to, Log: s.StreamOf(now), By: now.HeldBack, GoneSeconds: now.catchUpSeconds()}
 	if e.By == "" { // reported by an older version
-		e.By = worst.Holding(worst.OriginAsked)
+		e.By = worst.Bottleneck(worst.OriginAsked)
 	}
 	e.Text, e.Command = s.diagnose(worst, e.By, e.Log)
 	together, _ := s.sharedThroughput(worst)
@@ -237,7 +237,7 @@ func (l *Link) catchUpSeconds() *float64 {
 }
 
 // diagnose returns a diagnosis and a suggested command.
-func (s *Status) diagnose(l *Link, by Holding, stream string) (text, command string) {
+func (s *Status) diagnose(l *Link, by Bottleneck, stream string) (text, command string) {
 	path := fmt.Sprintf("%s:%s", l.Origin, l.To)
 	switch by {
 	case HeldByNothing:

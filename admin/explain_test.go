@@ -11,7 +11,7 @@ import (
 // Each case has a link that lags by 90 s for one reason.
 func TestExplainIdentifiesBottleneck(t *testing.T) {
 	now := time.Now()
-	for by, c := range map[Holding]struct {
+	for by, c := range map[Bottleneck]struct {
 		change  func(*Link)
 		command string
 	}{
@@ -20,7 +20,7 @@ func TestExplainIdentifiesBottleneck(t *testing.T) {
 		HeldByPause: {func(l *Link) {
 			l.State, l.Cause, l.Settings = LinkWaiting, LinkPaused, []LinkSetting{{Name: "pause", Log: "ORDERS"}}
 		}, "geomq link resume us-east:eu-west --log ORDERS"},
-		HeldByDisk:    {func(l *Link) { l.State, l.Cause = LinkWaiting, LinkNoRoom }, "geomq log purge ORDERS@us-east --keep 1000000 --dry-run"},
+		HeldByDisk:    {func(l *Link) { l.State, l.Cause = LinkWaiting, LinkDiskFull }, "geomq log purge ORDERS@us-east --keep 1000000 --dry-run"},
 		HeldBySilence: {func(l *Link) { l.OriginAsked = now.Add(-time.Minute) }, "geomq region ls"},
 		HeldBySession: {func(l *Link) { l.State = LinkConnecting }, "geomq link show ORDERS@us-east --region eu-west"},
 		HeldByCap:     {func(l *Link) { l.Flow.Capped, l.MaxRate = 0.9, 1e6 }, "geomq link unset us-east:eu-west"},
@@ -31,7 +31,7 @@ func TestExplainIdentifiesBottleneck(t *testing.T) {
 	} {
 		l := laggingLink(now)
 		c.change(&l)
-		l.HeldBack = l.Holding(now)
+		l.HeldBack = l.Bottleneck(now)
 		e := (&Status{At: now.Add(-time.Hour), Links: []Link{l}}).Explain("us-east", "eu-west") // with a skewed clock
 		if e.By != by || e.Command != c.command || !strings.HasSuffix(e.Text, ".") || len(e.Evidence) == 0 {
 			t.Errorf("%s: %+v", by, e)
@@ -79,7 +79,7 @@ func TestExplainSuggestsOnlyHelpfulCommands(t *testing.T) {
 	capped := func(l *Link) { l.Flow.Capped, l.MaxRate, l.Settings = 0.9, 100_000, []LinkSetting{own} }
 	for name, c := range map[string]struct {
 		change  func(orders, audit *Link)
-		by      Holding
+		by      Bottleneck
 		command string
 	}{
 		"both share a full path": {func(_, _ *Link) {}, HeldByPath, "geomq link set us-east:eu-west --max-rate 9500kB/s --first ORDERS --for 1h"},
@@ -114,7 +114,7 @@ func TestExplainSuggestsOnlyHelpfulCommands(t *testing.T) {
 		orders, audit := laggingLink(now), laggingLink(now)
 		audit.Log, audit.LagSeconds = "AUDIT", ptr(80.0)
 		c.change(&orders, &audit)
-		orders.HeldBack, audit.HeldBack = orders.Holding(now), audit.Holding(now)
+		orders.HeldBack, audit.HeldBack = orders.Bottleneck(now), audit.Bottleneck(now)
 		e := (&Status{At: now, Links: []Link{audit, orders}}).Explain("us-east", "eu-west")
 		if e.Log != "ORDERS@us-east" || e.By != c.by || e.Command != c.command {
 			t.Errorf("%s: %+v", name, e)
@@ -136,7 +136,7 @@ func TestExplainUnreachableRegion(t *testing.T) {
 		if e := s.Explain("us-east", "eu-west"); e == nil || e.By != HeldByRegion || e.Text != text || e.GoneSeconds != nil {
 			t.Errorf("%+v, want %s", e, text)
 		}
-		if d := s.Desk(); len(d.Copies) != 2 || d.Copies[1].State != LinkUnreachable || d.Copies[1].LagSeconds != nil || d.Copies[1].HeldBack == nil {
+		if d := s.Dashboard(); len(d.Copies) != 2 || d.Copies[1].State != LinkUnreachable || d.Copies[1].LagSeconds != nil || d.Copies[1].HeldBack == nil {
 			t.Errorf("%+v", d.Copies)
 		}
 	}

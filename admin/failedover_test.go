@@ -13,7 +13,7 @@ func TestGatewayReadinessDoesNotHideARestartingBroker(t *testing.T) {
 	}{
 		{gateway.StateUp, gateway.StateUp, false},
 		{gateway.StateUnknown, gateway.StateUp, false},
-		{gateway.StateDoubtful, gateway.StateUp, false},
+		{gateway.StateSuspect, gateway.StateUp, false},
 		{gateway.StateRecovering, gateway.StateUp, false},
 		{gateway.StateDead, gateway.StateDead, false},
 		{gateway.StateDead, gateway.StateUp, true},

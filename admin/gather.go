@@ -22,8 +22,8 @@ func (s *Server) All(ctx context.Context) Status {
 	responses := queryAll(ctx, timeout, others, s.query)
 	responses = append(responses, queryAll(ctx, timeout, unqueriedDuplicates(own, peers, responses), s.query)...)
 	out := merge(own, peers, responses)
-	out.Verdict = Judge(out)
-	out.countLags() // after Judge, which uses only the lags that links report
+	out.Verdict = Assess(out)
+	out.countLags() // after Assess, which uses only the lags that links report
 	return out
 }
 

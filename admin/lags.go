@@ -123,7 +123,7 @@ func (s *Server) watchLags(ctx context.Context) {
 			return
 		case now := <-tick.C:
 			st := Status{Links: s.cfg.Backend.Links()}
-			s.lags.sample(now, st.Desk().Copies)
+			s.lags.sample(now, st.Dashboard().Copies)
 		}
 	}
 }

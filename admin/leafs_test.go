@@ -29,7 +29,7 @@ func TestOverlappingLeafStreamsAreReported(t *testing.T) {
 // During a migration the log is closed, and the stream keeps its subjects until the cut-over.
 func TestMigratingStreamIsNotReportedAsOverlap(t *testing.T) {
 	s := Status{
-		Logs: []Log{{Region: "us-east", State: LogTaking, Taking: &Migration{From: "stream SALES of nats://old:4222"}}},
+		Logs: []Log{{Region: "us-east", State: LogMigrating, Taking: &Migration{From: "stream SALES of nats://old:4222"}}},
 		Leafs: []Leaf{
 			{Region: "us-east", Name: "old", ID: "A", Domain: "old", Streams: []string{"SALE", "SALES"}},
 			{Region: "eu-west", Name: "other", ID: "B", Domain: "other", Streams: []string{"SALES"}},

@@ -247,7 +247,7 @@ func failureReason(n Node, responses []peerStatus) string {
 
 // logRank ranks the states that a region's nodes report for a log. Being open outranks being unavailable at one broker,
 // and a fault of the log itself outranks both.
-var logRank = map[LogState]int{LogWaiting: 1, LogOpening: 2, LogOpen: 3, LogClosed: 3, LogRetired: 4, LogTaking: 4, LogFenced: 4, LogHalted: 5, LogConflict: 6}
+var logRank = map[LogState]int{LogWaiting: 1, LogOpening: 2, LogOpen: 3, LogClosed: 3, LogRetired: 4, LogMigrating: 4, LogFenced: 4, LogHalted: 5, LogConflict: 6}
 
 // better returns the row with the authoritative State. If the log has a single master, that is the master's row.
 func better(a, b Log) Log {

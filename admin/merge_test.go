@@ -80,7 +80,7 @@ func TestASlowRegionIsNotDead(t *testing.T) {
 		beat := func(l *Link) { l.From, l.To, l.LastHeartbeat = "eu-west", "us-east", last }
 		own := threeRegionStatus(pulled("us-east", 9, 9, ptr(0.0), beat))
 		out := merge(own, []Node{peer("eu-west", "a")}, []peerStatus{{node: peer("eu-west", "a"), err: ErrNoAnswer}})
-		out.Verdict = Judge(out)
+		out.Verdict = Assess(out)
 		if got := out.Regions[1]; got.Name != "eu-west" || got.State != want || out.Verdict.Regions[1].Safe == Safe {
 			t.Errorf("%+v, want it %s: %s", got, want, out.Verdict.Regions[1].Text)
 		}
@@ -116,7 +116,7 @@ func TestQueuesAreDistinguishedByStream(t *testing.T) {
 	if len(out.Logs) != 4 || len(out.Links) != 1 || out.Links[0].Stream != "ORDERS@us-east" {
 		t.Fatalf("%+v", out)
 	}
-	if v := Judge(out).Regions[0]; v.Entries != 3 || len(v.Logs) != 1 {
+	if v := Assess(out).Regions[0]; v.Entries != 3 || len(v.Logs) != 1 {
 		t.Errorf("%+v", v)
 	}
 	rows := testutil.CollectAndCount(collector{&node{status: own}, ""}, "geomq_log_entries")

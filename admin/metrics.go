@@ -142,7 +142,7 @@ func (collector) Describe(out chan<- *prometheus.Desc) {
 func (c collector) Collect(out chan<- prometheus.Metric) {
 	local := c.backend.Local()
 	for _, l := range dedupeLogs(local.Logs) {
-		if l.State == LogRetired || l.State == LogTaking {
+		if l.State == LogRetired || l.State == LogMigrating {
 			continue // it is closed on purpose and must not trigger alerts
 		}
 		send(out, logMetrics, &l, string(l.Log), l.Queue, string(l.Origin), string(l.Region))
@@ -207,15 +207,15 @@ func criticalProblems(local Status) map[ProblemKind]int {
 	for _, kind := range troubleKinds {
 		count[kind] = 0
 	}
-	for _, t := range local.Waking() {
+	for _, t := range local.CriticalProblems() {
 		count[t.Kind]++
 	}
 	return count
 }
 
-// Waking returns the critical problems, which should page an operator. It excludes logs that are closed because their
+// CriticalProblems returns the critical problems, which should page an operator. It excludes logs that are closed because their
 // region is drained.
-func (s *Status) Waking() []Problem {
+func (s *Status) CriticalProblems() []Problem {
 	return append(slices.DeleteFunc(findProblems(*s), func(t Problem) bool { return !t.Grave || t.Kind == ProblemLog && s.draining(t.Region) }), s.risks()...)
 }
 

@@ -21,7 +21,7 @@ func (p *peers) of(region geo.Region) *http.Client {
 	if known, ok := p.known.Load(region); ok {
 		return known.(*http.Client)
 	}
-	known, _ := p.known.LoadOrStore(region, newHTTPClient(certs.Towards(p.secure, region), p.login))
+	known, _ := p.known.LoadOrStore(region, newHTTPClient(certs.ForRegion(p.secure, region), p.login))
 	return known.(*http.Client)
 }
 

@@ -78,10 +78,10 @@ func (s *Status) linkProblems(l *Link) []Problem {
 }
 
 // throttledLinks reports the pauses and rate limits that make a region unsafe to lose.
-func (s *Status) throttledLinks(v *RegionVerdict) (all []Problem) {
+func (s *Status) throttledLinks(v *RegionAssessment) (all []Problem) {
 	for i := range s.Links {
 		l := &s.Links[i]
-		behind := slices.ContainsFunc(v.Logs, func(log LogVerdict) bool { return log.Reason == reasonBehind && log.Log == l.Log })
+		behind := slices.ContainsFunc(v.Logs, func(log LogAssessment) bool { return log.Reason == reasonBehind && log.Log == l.Log })
 		if l.Origin != v.Region || !behind || l.HeldBack != HeldByPause && l.HeldBack != HeldByCap {
 			continue
 		}
@@ -135,7 +135,7 @@ func (s *Status) logProblems(l *Log) []Problem {
 		t.Text = l.recoveryText(s.At)
 	case LogFenced:
 		t.Text = l.closedText("is fenced", firstText(l.Fenced, l.Problem))
-	case LogTaking:
+	case LogMigrating:
 		if l.Taking != nil && l.Taking.Problem != "" {
 			t.Grave, t.Text = false, fmt.Sprintf("the stream migration into %s is stalled: %s", l.Stream, l.Taking.Problem)
 		}

@@ -101,7 +101,9 @@ func (s *Status) risks() (all []Problem) {
 		return nil
 	}
 	for _, v := range s.Verdict.Regions {
-		old := func(l LogVerdict) bool { return l.Reason == reasonBehind && (l.Seconds == nil || *l.Seconds > riskAge) }
+		old := func(l LogAssessment) bool {
+			return l.Reason == reasonBehind && (l.Seconds == nil || *l.Seconds > riskAge)
+		}
 		if !slices.ContainsFunc(v.Logs, old) {
 			continue
 		}
@@ -120,7 +122,7 @@ func (s *Status) risks() (all []Problem) {
 // nearest explains the bottleneck of origin's least-lagging replica, or returns nil.
 func (s *Status) nearest(origin geo.Region) *Explanation {
 	var best *DashboardLinks
-	for _, c := range s.Desk().Copies {
+	for _, c := range s.Dashboard().Copies {
 		if c.From == origin && c.LagSeconds != nil && (best == nil || *c.LagSeconds < *best.LagSeconds) {
 			best = &c
 		}

@@ -117,13 +117,13 @@ func TestProblemMessages(t *testing.T) {
 		"a disk":                        {threeRegionStatus(at, disk(Disk{Region: "us-east", Node: "n1", State: DiskOK, Free: 1, Total: 2})), false, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			v := Judge(c.status)
+			v := Assess(c.status)
 			var texts []string
 			for _, trouble := range v.Troubles {
 				texts = append(texts, trouble.Text)
 			}
-			if got := strings.Join(texts, "\n"); got != c.text || v.Grave() != c.critical {
-				t.Errorf("critical %v:\n%s\nwant %v:\n%s", v.Grave(), got, c.critical, c.text)
+			if got := strings.Join(texts, "\n"); got != c.text || v.Critical() != c.critical {
+				t.Errorf("critical %v:\n%s\nwant %v:\n%s", v.Critical(), got, c.critical, c.text)
 			}
 		})
 	}
@@ -140,7 +140,7 @@ func TestPausesAndLimitsThatEndangerARegionAreReported(t *testing.T) {
 			pulled("eu-west", applied, 900, ptr(60.0), caps), pulled("eu-west", applied, 900, ptr(60.0), caps), pulled("ap-south", 100, 900, nil, paused))
 	}
 	var texts []string
-	for _, trouble := range Judge(ordered(200)).Troubles {
+	for _, trouble := range Assess(ordered(200)).Troubles {
 		texts = append(texts, trouble.Text)
 	}
 	want := "us-east is not safe to lose while the replica in eu-west lags. An operator has limited the rate to 10 kB per second. Fix: geomq link unset us-east:eu-west\n" +
@@ -149,22 +149,22 @@ func TestPausesAndLimitsThatEndangerARegionAreReported(t *testing.T) {
 		t.Errorf("%s\nwant\n%s", got, want)
 	}
 	s := ordered(200)
-	s.Verdict = Judge(s)
+	s.Verdict = Assess(s)
 	wakes := "us-east is not safe to lose: 700 entries are not replicated, the oldest for 60 s. An operator has limited the rate to 10 kB per second. Fix: geomq link unset us-east:eu-west"
-	if all := s.Waking(); len(all) != 1 || all[0].Kind != ProblemRisk || all[0].Text != wakes {
+	if all := s.CriticalProblems(); len(all) != 1 || all[0].Kind != ProblemRisk || all[0].Text != wakes {
 		t.Errorf("%+v", all)
 	}
-	if s.Scope = ScopeLocal; len(s.Waking()) > 0 {
+	if s.Scope = ScopeLocal; len(s.CriticalProblems()) > 0 {
 		t.Error("a local status must not report a risk")
 	}
-	if all := Judge(ordered(900)).Troubles; len(all) > 0 {
+	if all := Assess(ordered(900)).Troubles; len(all) > 0 {
 		t.Errorf("it is safe to lose: %+v", all)
 	}
 }
 
 func TestCriticalProblemsComeFirst(t *testing.T) {
 	s := threeRegionStatus(held("us-east", 9, func(l *Log) { l.Ledger = &LedgerCount{Open: 1} }), held("eu-west", 9), disk(Disk{State: DiskFull}))
-	if all := Judge(s).Troubles; len(all) != 2 || all[0].Kind != ProblemDisk || all[1].Kind != ProblemLedger {
+	if all := Assess(s).Troubles; len(all) != 2 || all[0].Kind != ProblemDisk || all[1].Kind != ProblemLedger {
 		t.Errorf("%+v", all)
 	}
 }
@@ -172,7 +172,7 @@ func TestCriticalProblemsComeFirst(t *testing.T) {
 // A recovering origin's offsets are known, and a replica that is ahead is not a loss.
 func TestRecoveringOriginIsAssessed(t *testing.T) {
 	for last, code := range map[geo.Offset]int{5: 0, 9: 0, 12: 1} {
-		if v := Judge(threeRegionStatus(held("us-east", last, in(LogOpening)), held("eu-west", 9))); v.Code != code {
+		if v := Assess(threeRegionStatus(held("us-east", last, in(LogOpening)), held("eu-west", 9))); v.Code != code {
 			t.Errorf("the origin ends at %d: %s", last, v.Regions[0].Text)
 		}
 	}

@@ -21,8 +21,8 @@ type Ports struct {
 	Admin  string `json:"admin"`
 }
 
-// Reached has a node's own addresses and the results of its connectivity checks.
-type Reached struct {
+// Connectivity has a node's own addresses and the results of its connectivity checks.
+type Connectivity struct {
 	Ports
 
 	// At is the time by the node's clock.
@@ -40,15 +40,15 @@ type Attempt struct {
 	Problem string `json:"problem,omitempty"`
 }
 
-// Reacher is an optional Backend interface for connectivity checks.
-type Reacher interface {
+// ConnectivityChecker is an optional Backend interface for connectivity checks.
+type ConnectivityChecker interface {
 	// Reach checks the non-empty addresses of to, and returns the node's own.
-	Reach(ctx context.Context, to Ports) Reached
+	Reach(ctx context.Context, to Ports) Connectivity
 }
 
 // serveReach is restricted to nodes, because others could use it to scan the node's network.
 func (s *Server) serveReach(w http.ResponseWriter, r *http.Request) {
-	reacher, able := s.cfg.Backend.(Reacher)
+	reacher, able := s.cfg.Backend.(ConnectivityChecker)
 	q := r.URL.Query()
 	switch {
 	case !callerOf(r.Context()).node:
@@ -65,7 +65,7 @@ func (s *Server) serveReach(w http.ResponseWriter, r *http.Request) {
 
 // Reach makes the node check the non-empty addresses of to, and return its own. It requires Login.Secret. Errors wrap
 // ErrNoAnswer, ErrForeign, ErrForbidden, or ErrNotFound for an older node.
-func (c *Client) Reach(ctx context.Context, to Ports) (Reached, error) {
+func (c *Client) Reach(ctx context.Context, to Ports) (Connectivity, error) {
 	q := url.Values{}
 	for name, value := range map[string]string{
 		"region": string(to.Region), "node": to.Node, "boot": to.Boot, "nats": to.NATS, "gossip": to.Gossip, "admin": to.Admin,
@@ -74,7 +74,7 @@ func (c *Client) Reach(ctx context.Context, to Ports) (Reached, error) {
 			q.Set(name, value)
 		}
 	}
-	var answer Reached
+	var answer Connectivity
 	err := c.read(ctx, apiPath+"reach?"+q.Encode(), &answer)
 	return answer, err
 }

@@ -10,8 +10,8 @@ import (
 // reaching is a node that echoes the ports it was asked to check.
 type reaching struct{ *node }
 
-func (reaching) Reach(_ context.Context, to Ports) Reached {
-	return Reached{Ports: Ports{Node: "here"}, At: time.Unix(1, 0), Tried: []Attempt{{Port: "NATS", Address: to.NATS, Problem: to.Node}}}
+func (reaching) Reach(_ context.Context, to Ports) Connectivity {
+	return Connectivity{Ports: Ports{Node: "here"}, At: time.Unix(1, 0), Tried: []Attempt{{Port: "NATS", Address: to.NATS, Problem: to.Node}}}
 }
 
 // Other callers could use it to scan the node's network.

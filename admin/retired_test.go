@@ -36,7 +36,7 @@ func TestAssessmentIncludesRetiredLogs(t *testing.T) {
 		"an old copy of a log that is written":      {threeRegionStatus(held("us-east", 9), left("us-east", "ap-south", 9)), "us-east", Uncertain, 9},
 		"a view, which can be made again, is alone": {threeRegionStatus(left("all", "us-east", 9)), "us-east", Safe, 0},
 	} {
-		for _, v := range Judge(c.status).Regions {
+		for _, v := range Assess(c.status).Regions {
 			if v.Region == c.region && (v.Safe != c.safe || v.Entries != c.lost) {
 				t.Errorf("%s: %s", name, v.Text)
 			}
@@ -45,7 +45,7 @@ func TestAssessmentIncludesRetiredLogs(t *testing.T) {
 }
 
 func TestUnconfiguredLogsAreReported(t *testing.T) {
-	all := Judge(threeRegionStatus(held("us-east", 7), left("us-east", "ap-south", 7), left("ap-south", "ap-south", 2), left("ap-south", "us-east", 2), left("us-east", "eu-west", 0), left("gone", "eu-west", 5))).Troubles
+	all := Assess(threeRegionStatus(held("us-east", 7), left("us-east", "ap-south", 7), left("ap-south", "ap-south", 2), left("ap-south", "us-east", 2), left("us-east", "eu-west", 0), left("gone", "eu-west", 5))).Troubles
 	if len(all) != 1 || all[0].Grave || !strings.Contains(all[0].Text, "9 entries") || !strings.HasSuffix(all[0].Text, "geomq log remove ORDERS --region ap-south") {
 		t.Errorf("%+v", all)
 	}
@@ -53,7 +53,7 @@ func TestUnconfiguredLogsAreReported(t *testing.T) {
 
 // Entries from a removed origin are part of a log that the region holds, so no removal is suggested.
 func TestEntriesOfRemovedOriginAreKept(t *testing.T) {
-	all := Judge(threeRegionStatus(held("us-east", 3), held("eu-west", 3), left("ap-south", "us-east", 7), left("ap-south", "eu-west", 7), left("ap-south", "ap-south", 7))).Troubles
+	all := Assess(threeRegionStatus(held("us-east", 3), held("eu-west", 3), left("ap-south", "us-east", 7), left("ap-south", "eu-west", 7), left("ap-south", "ap-south", 7))).Troubles
 	if len(all) != 1 || !strings.HasPrefix(all[0].Text, "ap-south still stores 7 entries of ORDERS@ap-south, ") {
 		t.Errorf("%+v", all)
 	}
@@ -61,7 +61,7 @@ func TestEntriesOfRemovedOriginAreKept(t *testing.T) {
 
 // Replication is suggested before removal.
 func TestUnreplicatedEntriesOfRemovedOriginAreReported(t *testing.T) {
-	all := Judge(threeRegionStatus(held("us-east", 3), left("ap-south", "us-east", 5), left("ap-south", "ap-south", 7))).Troubles
+	all := Assess(threeRegionStatus(held("us-east", 3), left("ap-south", "us-east", 5), left("ap-south", "ap-south", 7))).Troubles
 	if len(all) != 1 || !strings.Contains(all[0].Text, "2 entries are in no other region") || !strings.HasSuffix(all[0].Text, "geomq log retire ORDERS --region ap-south") {
 		t.Errorf("%+v", all)
 	}

@@ -119,7 +119,7 @@ func failedOver(st gateway.Status) bool {
 		switch {
 		case b.Region != st.Region:
 			elsewhere = elsewhere || b.State == gateway.StateUp
-		case b.State == gateway.StateUp, b.State == gateway.StateDoubtful, b.State == gateway.StateUnknown, b.State == gateway.StateRecovering:
+		case b.State == gateway.StateUp, b.State == gateway.StateSuspect, b.State == gateway.StateUnknown, b.State == gateway.StateRecovering:
 			return false
 		}
 	}
@@ -192,9 +192,9 @@ func (s *Server) localOf(stream string) Status {
 	}
 	st.Unlisted = s.unlisted.with(st.Unlisted, st.At)
 	if stream == "" {
-		st.Verdict = Judge(st)
+		st.Verdict = Assess(st)
 	} else { // one log is not enough to assess a region
-		st.Verdict = Verdict{Code: worse(0, Uncertain)}
+		st.Verdict = Assessment{Code: worse(0, Uncertain)}
 	}
 	return st
 }

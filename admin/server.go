@@ -82,7 +82,7 @@ func open(cfg Config, responses func(*Server) http.Handler) (*Server, error) {
 type httpLog struct{ cfg Config }
 
 func (l httpLog) Write(line []byte) (int, error) {
-	if text := strings.TrimSpace(string(line)); !l.cfg.Identity.Hears(text) {
+	if text := strings.TrimSpace(string(line)); !l.cfg.Identity.ObserveLogLine(text) {
 		l.cfg.Log.Debug(text)
 	}
 	return len(line), nil
@@ -104,12 +104,12 @@ func (s *Server) secure() *tls.Config {
 	if s.cfg.Identity == nil {
 		return nil
 	}
-	clients := certs.Anybody
+	clients := certs.NoClientCert
 	if s.cfg.Verify || s.cfg.Users != nil { // certificates identify users
 		clients = certs.Known
 	}
 	if secure := s.cfg.Identity.Server(clients); s.cfg.Optional {
-		s.listener = certs.Both(s.listener, secure)
+		s.listener = certs.NewDualListener(s.listener, secure)
 	} else {
 		s.listener = tls.NewListener(s.listener, secure)
 	}

@@ -161,7 +161,7 @@ func (p *sealVerifier) advance(ctx context.Context, next geo.Block) error {
 		if p.pending[0].Block != p.at { // no entries: all were deleted or are missing
 			p.digests.Begin(p.pending[0].Block)
 		}
-		err := p.reader.Judge(ctx, p.pending[0], &p.digests)
+		err := p.reader.Compare(ctx, p.pending[0], &p.digests)
 		var differs *mirror.BlockError
 		switch {
 		case err == nil:

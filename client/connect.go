@@ -82,13 +82,13 @@ func Refused(err error) bool { return errors.Is(err, nats.ErrAuthorization) }
 // Is matches nats.ErrAuthorization.
 func (refusedLogin) Is(target error) bool { return target == nats.ErrAuthorization }
 
-// SpeaksNoTLS reports whether err means that the client requires TLS and the broker does not offer it.
-func SpeaksNoTLS(err error) bool { return errors.Is(err, nats.ErrSecureConnWanted) }
+// IsPlaintextBroker reports whether err means that the client requires TLS and the broker does not offer it.
+func IsPlaintextBroker(err error) bool { return errors.Is(err, nats.ErrSecureConnWanted) }
 
 // connectHint returns troubleshooting advice for a connection error.
 func connectHint(err error) string {
 	switch {
-	case SpeaksNoTLS(err):
+	case IsPlaintextBroker(err):
 		return "the broker does not use TLS: connect without a certificate and a CA"
 	case certs.Refused(err), errors.Is(err, nats.ErrSecureConnRequired):
 		return "TLS verification failed: check the client's certificate and CA"

@@ -23,7 +23,7 @@ func (s *session) isFirstCopy(ctx context.Context, r *Received) (bool, error) {
 	}
 	c := dedupe.Copy{Place: dedupe.Place{Log: id, Offset: r.Offset}, Key: r.MsgID, Stored: r.Time, Here: r.storedLocally}
 	for {
-		found := s.horizon.Judge(c)
+		found := s.horizon.Classify(c)
 		switch found.Verdict {
 		case dedupe.Fresh:
 			if found.Unsure && time.Since(s.lastCapacityWarning) > time.Minute {
@@ -52,7 +52,7 @@ func (s *session) isFirstCopy(ctx context.Context, r *Received) (bool, error) {
 func (s *session) fill(ctx context.Context) error {
 	for id, trail := range s.unread {
 		end := s.positions[id.Stream()].read
-		stretch := dedupe.Stretch{Log: id, Range: geo.Range{First: trail.End() + 1, Last: end}}
+		stretch := dedupe.Span{Log: id, Range: geo.Range{First: trail.End() + 1, Last: end}}
 		if err := s.keys(ctx, stretch, func(c dedupe.Copy) { trail.Extend(c) }); err != nil {
 			return err
 		}
@@ -64,7 +64,7 @@ func (s *session) fill(ctx context.Context) error {
 }
 
 // keys calls each for every remaining entry of a range. It waits until the region has replicated the range.
-func (s *session) keys(ctx context.Context, stretch dedupe.Stretch, each func(dedupe.Copy)) error {
+func (s *session) keys(ctx context.Context, stretch dedupe.Span, each func(dedupe.Copy)) error {
 	info, err := s.awaitEnd(ctx, stretch)
 	if err != nil {
 		return err
@@ -73,7 +73,7 @@ func (s *session) keys(ctx context.Context, stretch dedupe.Stretch, each func(de
 }
 
 // sample is like keys but does not wait, because the region may never receive entries that were read elsewhere.
-func (s *session) sample(ctx context.Context, stretch dedupe.Stretch, each func(dedupe.Copy)) error {
+func (s *session) sample(ctx context.Context, stretch dedupe.Span, each func(dedupe.Copy)) error {
 	stream, err := s.js.Stream(ctx, stretch.Log.Stream())
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		return nil
@@ -84,7 +84,7 @@ func (s *session) sample(ctx context.Context, stretch dedupe.Stretch, each func(
 	return s.scan(ctx, stream.CachedInfo(), stretch, each)
 }
 
-func (s *session) scan(ctx context.Context, info *jetstream.StreamInfo, stretch dedupe.Stretch, each func(dedupe.Copy)) error {
+func (s *session) scan(ctx context.Context, info *jetstream.StreamInfo, stretch dedupe.Span, each func(dedupe.Copy)) error {
 	forms := logstream.FormOf(s.js, info)
 	cfg := logstream.ReadConfig{Stream: stretch.Log.Stream(), Start: stretch.First, Until: stretch.Last, HeadersOnly: true, Batch: recallBatch}
 	return logstream.Read(ctx, s.js, cfg, func(m logstream.Message) error {
@@ -97,7 +97,7 @@ func (s *session) scan(ctx context.Context, info *jetstream.StreamInfo, stretch 
 }
 
 // awaitEnd blocks until the region has the whole range.
-func (s *session) awaitEnd(ctx context.Context, stretch dedupe.Stretch) (*jetstream.StreamInfo, error) {
+func (s *session) awaitEnd(ctx context.Context, stretch dedupe.Span) (*jetstream.StreamInfo, error) {
 	for logged := false; ; logged = true {
 		stream, err := s.js.Stream(ctx, stretch.Log.Stream())
 		if err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {

@@ -15,9 +15,9 @@ import (
 	"geomq/internal/sys"
 )
 
-// Terms make a message delayed or transactional. With the zero value it is delivered immediately. Other values require
+// DeliveryOptions make a message delayed or transactional. With the zero value it is delivered immediately. Other values require
 // the log option "later".
-type Terms struct {
+type DeliveryOptions struct {
 	// At is the delivery time, and After the delay. At most one of At, After and Producer may be set.
 	At    time.Time
 	After time.Duration
@@ -27,8 +27,8 @@ type Terms struct {
 }
 
 // of returns the subject and headers of a message with these terms.
-func (t Terms) of(subject string, header map[string][]string) (string, map[string][]string) {
-	if t == (Terms{}) {
+func (t DeliveryOptions) of(subject string, header map[string][]string) (string, map[string][]string) {
+	if t == (DeliveryOptions{}) {
 		return subject, header
 	}
 	header = maps.Clone(header)
@@ -123,11 +123,11 @@ func (d *endpoint) sendOutcome(ctx context.Context, subject, outcome, position s
 	return answer, denied(l.nc, `"`+subject+`"`, err)
 }
 
-// Question is a transaction check: a region's request for the outcome of a pending message.
-type Question = schedule.Question
+// TransactionCheck is a transaction check: a region's request for the outcome of a pending message.
+type TransactionCheck = schedule.Question
 
-// Word is the reply to a Question.
-type Word = schedule.Word
+// Outcome is the reply to a Question.
+type Outcome = schedule.Word
 
 // The outcomes of a transaction.
 const (
@@ -139,7 +139,7 @@ const (
 // outcome of the local transaction, for example in a database. It returns Commit, Drop, or "" if the outcome is not
 // known yet, in which case the check is repeated. It is called from one goroutine. Any number of programs may answer
 // for one name, in any region. cfg is as for NewProducer.
-func Answer(ctx context.Context, cfg ProducerConfig, name string, decide func(context.Context, Question) Word) error {
+func Answer(ctx context.Context, cfg ProducerConfig, name string, decide func(context.Context, TransactionCheck) Outcome) error {
 	if err := schedule.CheckProducer(name); err != nil {
 		return fmt.Errorf("%w: %w", ErrHeader, err)
 	}
@@ -158,7 +158,7 @@ func Answer(ctx context.Context, cfg ProducerConfig, name string, decide func(co
 		case <-ctx.Done():
 			return nil
 		case m := <-checks:
-			var q Question
+			var q TransactionCheck
 			if json.Unmarshal(m.Data, &q) != nil {
 				continue // not a transaction check
 			}

@@ -168,17 +168,17 @@ func (m *member) nak(d *delivery) error {
 // would.
 func (m *member) release(d *delivery) error {
 	if m.consumer.MaxDeliver > 0 {
-		_, _ = m.js.Conn().Request(group.BrokenOff(d.at.stream, m.cfg.Group), fmt.Append(nil, d.at.offset), ackRetryTimeout)
+		_, _ = m.js.Conn().Request(group.CancelSubject(d.at.stream, m.cfg.Group), fmt.Append(nil, d.at.offset), ackRetryTimeout)
 	}
 	return d.msg.Nak()
 }
 
 // deadLetter asks the region to dead-letter a message, and reports whether it was stored.
 func (m *member) deadLetter(d *delivery) bool {
-	letter := group.GivenUp{Offset: d.at.offset, Deliveries: int(d.meta.NumDelivered), Reason: d.deed.err.Error()}
+	letter := group.DeadLetterRequest{Offset: d.at.offset, Deliveries: int(d.meta.NumDelivered), Reason: d.deed.err.Error()}
 	letter.Reason = letter.Why()
 	request, _ := json.Marshal(letter) // strings and numbers cannot fail
-	answer, err := m.js.Conn().Request(group.GiveUp(d.at.stream, m.cfg.Group), request, ackRetryTimeout)
+	answer, err := m.js.Conn().Request(group.DeadLetterSubject(d.at.stream, m.cfg.Group), request, ackRetryTimeout)
 	if err == nil && len(answer.Data) > 0 {
 		err = errors.New(string(answer.Data))
 	}

@@ -36,7 +36,7 @@ type PublishConfig struct {
 	// Header holds additional headers. A Nats-Msg-Id is used as given, so set one only for a single message.
 	Header map[string][]string
 	// Terms make the messages delayed or transactional.
-	Terms Terms
+	Terms DeliveryOptions
 	// Count is the number of messages, 1 if 0. Interval is the time between the starts of consecutive messages.
 	Count    int
 	Interval time.Duration

@@ -45,7 +45,7 @@ type Message struct {
 	// Header holds additional headers. Nats-Msg-Id is the idempotency key; if it is missing, a UUIDv7 is generated.
 	Header map[string][]string
 	// Terms make the message delayed or transactional.
-	Terms Terms
+	Terms DeliveryOptions
 }
 
 // Producer publishes messages, and fails over when a broker or a region goes down. It is safe for concurrent use.

@@ -210,7 +210,7 @@ func (s *session) read(ctx context.Context, sources ...source) error {
 		if !known {
 			at = s.start(one)
 			if id, err := geo.ParseCommitLog(one.stream); err == nil && s.horizon != nil && at.read > 0 {
-				s.horizon.Resume(id, dedupe.TrailBehind(at.read))
+				s.horizon.Resume(id, dedupe.TrailAfter(at.read))
 			}
 		}
 		if err := at.checkEpoch(one); err != nil {

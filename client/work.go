@@ -111,7 +111,7 @@ func WorkBatches(ctx context.Context, cfg WorkConfig, limit int, do func(context
 	}
 	cfg.Rediscover = cmp.Or(cfg.Rediscover, 10*time.Second)
 	cfg.Finish = cmp.Or(cfg.Finish, defaultFinishTimeout)
-	limit = min(max(limit, 1), group.MostAckPending)
+	limit = min(max(limit, 1), group.MaxAckPending)
 	cfg.Logger, cfg.Options = withLogger(cfg.Logger, cfg.Options)
 	cfg.Options = append(cfg.Options, nats.SyncQueueLen(limit+64)) // one batch plus late replies; the default costs half a megabyte per member
 	handlerCtx, stop := context.WithCancel(context.WithoutCancel(ctx))

@@ -19,7 +19,7 @@ func TestAliasIsANameOrAMapping(t *testing.T) {
 	if got := c.Logs[1].Aliases; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
-	if got := c.LaterLogs()[0].Aliases; got != nil {
+	if got := c.DelayedLogs()[0].Aliases; got != nil {
 		t.Errorf("the delayed-message log inherited %v", got)
 	}
 }

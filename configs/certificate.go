@@ -25,7 +25,7 @@ func (c *Config) CheckCertificate() (read bool, ps Problems) {
 	for _, fault := range id.Faults(c.hosts()...) {
 		ps.add("tls", "%v", fault)
 	}
-	if err := id.Speaks(c.Region); err != nil {
+	if err := id.CheckRegion(c.Region); err != nil {
 		ps.add("tls", "%v", err)
 	}
 	return true, ps

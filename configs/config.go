@@ -33,7 +33,7 @@ type Config struct {
 	Advertise Advertise
 	Gossip    Gossip
 	Broker    Broker
-	Gateway   Way
+	Gateway   NodeGateway
 	Link      Link
 	Disk      Disk
 	Scrub     Scrub
@@ -60,8 +60,8 @@ type TLS struct {
 // On reports whether TLS is enabled.
 func (t TLS) On() bool { return t.Cert != "" }
 
-// Proves reports whether every connection requires a client certificate.
-func (t TLS) Proves() bool { return t.On() && t.Verify && !t.Optional }
+// RequiresClientCert reports whether every connection requires a client certificate.
+func (t TLS) RequiresClientCert() bool { return t.On() && t.Verify && !t.Optional }
 
 // Status configures the assessment of geomq status.
 type Status struct {
@@ -87,8 +87,8 @@ const (
 	RoleWitness Role = "witness"
 )
 
-// Parties returns all sites that have a control log: regions, then witnesses.
-func (c *Config) Parties() []geo.Region { return append(slices.Clone(c.Regions), c.Witnesses...) }
+// Sites returns all sites that have a control log: regions, then witnesses.
+func (c *Config) Sites() []geo.Region { return append(slices.Clone(c.Regions), c.Witnesses...) }
 
 // Listen has the node's listen addresses. Port 0 picks a free port.
 type Listen struct {
@@ -108,8 +108,8 @@ type Listen struct {
 	Monitor string
 }
 
-// Way configures client failover for the node's gateway.
-type Way struct {
+// NodeGateway configures client failover for the node's gateway.
+type NodeGateway struct {
 	// Elsewhere lets clients fail over to other regions, where they write to those regions' logs.
 	Elsewhere bool
 	// Prefer ranks the other regions. Unlisted regions follow by round-trip time.

@@ -29,7 +29,7 @@ func Defaults() Config {
 		},
 		TLS:     TLS{Verify: true},
 		Broker:  Broker{Brokers: 1, MaxPayload: mib, OpenWait: 30 * time.Second},
-		Gateway: Way{Elsewhere: true, Failback: FailbackAuto, HomeAfter: 30 * time.Second},
+		Gateway: NodeGateway{Elsewhere: true, Failback: FailbackAuto, HomeAfter: 30 * time.Second},
 		Link: Link{
 			Credit:      16 * mib,
 			Frame:       256 * kib,

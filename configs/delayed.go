@@ -25,8 +25,8 @@ func (l *Log) Awaited() (geo.LogName, bool) {
 	return geo.LogName(name), is && slices.Contains(l.Topics, schedule.Topic(geo.LogName(name)))
 }
 
-// LaterLogs returns the implicit delayed-message log of each log that enables delays.
-func (c *Config) LaterLogs() (all []Log) {
+// DelayedLogs returns the implicit delayed-message log of each log that enables delays.
+func (c *Config) DelayedLogs() (all []Log) {
 	for i := range c.Logs {
 		if log := &c.Logs[i]; log.Later > 0 {
 			all = append(all, c.laterLog(log))

@@ -70,7 +70,7 @@ func checkConsistent(t *testing.T, pattern string) {
 		t.Fatalf("want three places, got %v", gossips)
 	}
 	for _, c := range nodes {
-		if !slices.Equal(c.Parties(), nodes[0].Parties()) || c.Failover != nodes[0].Failover || c.Gossip.Key != nodes[0].Gossip.Key {
+		if !slices.Equal(c.Sites(), nodes[0].Sites()) || c.Failover != nodes[0].Failover || c.Gossip.Key != nodes[0].Gossip.Key {
 			t.Errorf("%s does not have the regions and key of %s", c.Region, nodes[0].Region)
 		}
 		for _, member := range c.Gossip.Join {

@@ -71,7 +71,7 @@ func (l *Listen) fields() section {
 	}
 }
 
-func (w *Way) fields() section {
+func (w *NodeGateway) fields() section {
 	return section{
 		{"elsewhere", flagOf(&w.Elsewhere), "", "Whether listen.gateway fails clients over to other regions while this one is unavailable."},
 		{"prefer", textsOf(&w.Prefer), "by round trip", "The order in which other regions are tried."},

@@ -58,9 +58,9 @@ var agreed = map[string]agreement{
 // inOrder lists the fields whose order matters: failover order, master preference and gateway preference.
 var inOrder = []string{"regions", "broker.nodes", "gateway.prefer", "prefer"}
 
-// Agreed lists the settings on which nodes must agree. A log in all regions has the value "all", so that adding a
+// SharedSettings lists the settings on which nodes must agree. A log in all regions has the value "all", so that adding a
 // region causes only one difference.
-func (c *Config) Agreed() []Setting {
+func (c *Config) SharedSettings() []Setting {
 	var all []Setting
 	everywhere := written(textsOf(&c.Regions).encode(), true)
 	for _, s := range c.fields().settings("") {

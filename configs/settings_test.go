@@ -21,12 +21,12 @@ func TestAgreedFieldsExist(t *testing.T) {
 	}
 }
 
-// Agreed omits per-node settings and secrets, and normalizes equivalent values.
+// SharedSettings omits per-node settings and secrets, and normalizes equivalent values.
 func TestAgreedSettings(t *testing.T) {
 	logs := "logs:\n- {name: ORDERS, topics: [b.>, a.>], retention: {max_age: 24h}}\n- {name: B, topics: [c], regions: [us-east]}\n"
 	c := parsed(t, "region: us-east\ndata: d\nregions: [us-east, eu-west]\ngossip: {key: MDEyMzQ1Njc4OWFiY2RlZg==}\n"+logs)
 	got := map[string]Setting{}
-	for _, s := range c.Agreed() {
+	for _, s := range c.SharedSettings() {
 		got[s.Path] = s
 	}
 	for _, want := range []Setting{
@@ -45,8 +45,8 @@ func TestAgreedSettings(t *testing.T) {
 	}
 	other := parsed(t, "region: eu-west\ndata: e\nlisten: {nats: '127.0.0.1:1'}\nregions: [us-east, eu-west]\n"+
 		"logs:\n- {name: ORDERS, topics: [a.>, b.>], regions: [eu-west, us-east], retention: {max_age: 1d}}\n- {name: B, topics: [c], regions: [us-east]}\n")
-	if !reflect.DeepEqual(other.Agreed(), c.Agreed()) {
-		t.Errorf("%+v\nand %+v differ", other.Agreed(), c.Agreed())
+	if !reflect.DeepEqual(other.SharedSettings(), c.SharedSettings()) {
+		t.Errorf("%+v\nand %+v differ", other.SharedSettings(), c.SharedSettings())
 	}
 }
 

@@ -43,7 +43,7 @@ func (c *Config) Validate() Problems {
 	var ps Problems
 	c.validateNames(&ps)
 	c.validateData(&ps)
-	c.Listen.validate(&ps, c.Insecure || c.TLS.Proves())
+	c.Listen.validate(&ps, c.Insecure || c.TLS.RequiresClientCert())
 	c.TLS.validate(&ps)
 	c.Advertise.validate(&ps, c.Listen)
 	c.Gossip.validate(&ps, c.Listen)

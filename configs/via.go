@@ -72,8 +72,8 @@ func (c *Config) validateVia(ps *Problems) {
 			ps.add(at, "is this node itself; remove it")
 		case string(r) == c.Broker.Witness, slices.Contains(c.Broker.Nodes, string(r)):
 			checkDialled(ps, at, c.Link.Via[r])
-		case !slices.Contains(c.Parties(), r):
-			ps.add(at, "%s is not one of the deployment's regions (%s)", quote(string(r)), list(c.Parties()))
+		case !slices.Contains(c.Sites(), r):
+			ps.add(at, "%s is not one of the deployment's regions (%s)", quote(string(r)), list(c.Sites()))
 		default:
 			checkDialled(ps, at, c.Link.Via[r])
 		}

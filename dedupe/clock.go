@@ -79,7 +79,7 @@ func (h *Horizon) where(n int, s slice) []geo.Range {
 var samples = []geo.Offset{16 << 20, 2 << 20, 256 << 10, 32 << 10, 4 << 10, 0}
 
 // compare returns the entries to read in order to estimate all logs' clock skew.
-func (h *Horizon) compare() (read []Stretch) {
+func (h *Horizon) compare() (read []Span) {
 	for n, t := range h.trails {
 		last, end := geo.Offset(0), t.End()
 		if end == 0 {
@@ -88,7 +88,7 @@ func (h *Horizon) compare() (read []Stretch) {
 		h.clocks[n] = Clock{}
 		for _, back := range samples {
 			if at := max(end-min(back, end), 1); at > last {
-				read, last = append(read, Stretch{Log: h.logs[n], Range: geo.Range{First: at, Last: at}}), at
+				read, last = append(read, Span{Log: h.logs[n], Range: geo.Range{First: at, Last: at}}), at
 			}
 		}
 	}

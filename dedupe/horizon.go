@@ -39,8 +39,8 @@ type Place struct {
 	Offset geo.Offset
 }
 
-// Stretch is a range of a CommitLog.
-type Stretch struct {
+// Span is a range of a CommitLog.
+type Span struct {
 	Log geo.CommitLog
 	geo.Range
 }
@@ -48,9 +48,9 @@ type Stretch struct {
 // Finding is a Horizon's result for a Copy.
 type Finding struct {
 	// Verdict is Fresh, Repeat, Resend (the offset was already processed) or Forgotten.
-	Verdict Verdict
+	Verdict Class
 	// Read lists the ranges to read again before a Forgotten Copy can be classified.
-	Read []Stretch
+	Read []Span
 	// Sample means that Read is only for estimating clock skew, so unavailable entries may be skipped. Otherwise the
 	// caller must wait for them.
 	Sample bool
@@ -119,9 +119,9 @@ func (h *Horizon) numberOf(log geo.CommitLog) int {
 	return n
 }
 
-// Judge classifies c, the next entry of its CommitLog, and marks it as processed unless the result is Forgotten. In
+// Classify classifies c, the next entry of its CommitLog, and marks it as processed unless the result is Forgotten. In
 // that case the caller passes every existing entry in Finding.Read to Recall, calls Recalled, and tries again.
-func (h *Horizon) Judge(c Copy) Finding {
+func (h *Horizon) Classify(c Copy) Finding {
 	n := h.numberOf(c.Log)
 	if c.Offset <= h.trails[n].End() {
 		return Finding{Verdict: Resend}
@@ -160,7 +160,7 @@ func (h *Horizon) Judge(c Copy) Finding {
 }
 
 // missing creates the empty slices from first to last and returns the ranges to read for those that are not cached.
-func (h *Horizon) missing(first, last slice) []Stretch {
+func (h *Horizon) missing(first, last slice) []Span {
 	var wanted []slice
 	for s := first; s <= last; s++ {
 		have := h.memory[s]

@@ -50,8 +50,8 @@ func (s *testReader) store(log geo.CommitLog, key string, stored time.Time) Copy
 }
 
 func (s *testReader) judge(c Copy) Finding {
-	f := s.horizon.Judge(c)
-	for ; f.Verdict == Forgotten; f = s.horizon.Judge(c) {
+	f := s.horizon.Classify(c)
+	for ; f.Verdict == Forgotten; f = s.horizon.Classify(c) {
 		for _, stretch := range f.Read {
 			for o := stretch.First; o <= stretch.Last; o++ {
 				s.horizon.Recall(s.logs[stretch.Log][o-1])
@@ -170,7 +170,7 @@ func TestKeysWithoutATime(t *testing.T) {
 		log  geo.CommitLog
 		key  string
 		at   time.Duration
-		want Verdict
+		want Class
 	}{
 		{atWest, "order-1", 0, Fresh},
 		{atEast, "order-1", -10 * time.Minute, Repeat},
@@ -264,7 +264,7 @@ func TestKeysBeforeStartAreUnknown(t *testing.T) {
 	}
 	s.judge(s.logs[atWest][1])
 	s.restart(t)
-	for n, want := range []Verdict{Fresh, Repeat, Fresh} {
+	for n, want := range []Class{Fresh, Repeat, Fresh} {
 		if f := s.judge(s.store(atEast, keyOf(noon, n), noon)); f.Verdict != want {
 			t.Errorf("key %d: %s, want %s", n, f.Verdict, want)
 		}

@@ -21,7 +21,7 @@ func newKeys() *keys { return &keys{ids: map[keyID]struct{}{}} }
 const readAhead = 30
 
 // recall starts reloading the wanted slices and returns the ranges to read.
-func (h *Horizon) recall(wanted []slice) []Stretch {
+func (h *Horizon) recall(wanted []slice) []Span {
 	h.abandon()
 	h.recalling = map[slice]*keys{}
 	ranges := make([]geo.Ranges, len(h.trails))
@@ -39,10 +39,10 @@ func (h *Horizon) recall(wanted []slice) []Stretch {
 			h.recalling[s] = newKeys()
 		}
 	}
-	var read []Stretch
+	var read []Span
 	for n := range ranges {
 		for _, r := range ranges[n] {
-			read = append(read, Stretch{Log: h.logs[n], Range: r})
+			read = append(read, Span{Log: h.logs[n], Range: r})
 		}
 	}
 	return read

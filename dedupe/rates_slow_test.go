@@ -52,8 +52,8 @@ func TestSlowPlainKeysOfTwoHours(t *testing.T) {
 	judge := func(log geo.CommitLog) Finding {
 		next[log]++
 		c := busy(log, next[log])
-		f := h.Judge(c)
-		for ; f.Verdict == Forgotten; f = h.Judge(c) {
+		f := h.Classify(c)
+		for ; f.Verdict == Forgotten; f = h.Classify(c) {
 			for _, stretch := range f.Read {
 				for o := stretch.First; o <= stretch.Last; o++ {
 					h.Recall(busy(stretch.Log, o))

@@ -7,13 +7,13 @@ import (
 	"geomq/geo/entry"
 )
 
-// Verdict classifies an arriving entry.
-type Verdict int
+// Class classifies an arriving entry.
+type Class int
 
 // Classifications.
 const (
 	// Fresh is an entry at the next offset whose key was not seen recently.
-	Fresh Verdict = iota
+	Fresh Class = iota
 	// Repeat is an entry at the next offset whose key also appears at an earlier offset. It is stored and counted.
 	Repeat
 	// Resend is an entry that is already stored at the same offset.
@@ -28,7 +28,7 @@ const (
 
 var verdicts = [...]string{"fresh", "repeat", "resend", "conflict", "forgotten", "ahead"}
 
-func (v Verdict) String() string { return verdicts[v] }
+func (v Class) String() string { return verdicts[v] }
 
 // Recent remembers the newest entries of one CommitLog.
 type Recent struct {
@@ -54,8 +54,8 @@ func NewRecent(last geo.Offset, size int) *Recent {
 // Last returns the newest known offset.
 func (r *Recent) Last() geo.Offset { return r.last }
 
-// Judge classifies e, which has the given digest, and remembers it if it is Fresh or a Repeat.
-func (r *Recent) Judge(e *entry.Entry, digest entry.Digest) Verdict {
+// Classify classifies e, which has the given digest, and remembers it if it is Fresh or a Repeat.
+func (r *Recent) Classify(e *entry.Entry, digest entry.Digest) Class {
 	switch {
 	case e.Offset > r.last+1:
 		return Ahead
@@ -73,7 +73,7 @@ func (r *Recent) Judge(e *entry.Entry, digest entry.Digest) Verdict {
 
 // classifyExisting classifies an entry at an existing offset. A digest covers offset, time, header and body, so equal
 // digests mean the same entry.
-func (r *Recent) classifyExisting(offset geo.Offset, digest entry.Digest) Verdict {
+func (r *Recent) classifyExisting(offset geo.Offset, digest entry.Digest) Class {
 	if len(r.ring) == 0 || offset == 0 {
 		return Forgotten
 	}

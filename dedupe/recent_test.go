@@ -18,9 +18,9 @@ func item(offset geo.Offset, key, body string) *entry.Entry {
 	return e
 }
 
-func judge(r *Recent, e *entry.Entry) Verdict {
+func judge(r *Recent, e *entry.Entry) Class {
 	var h entry.Hasher
-	return r.Judge(e, h.Entry(e))
+	return r.Classify(e, h.Entry(e))
 }
 
 func TestKeys(t *testing.T) {
@@ -37,7 +37,7 @@ func TestRecentClassifiesEntries(t *testing.T) {
 	r := NewRecent(10, 4)
 	for i, step := range []struct {
 		e    *entry.Entry
-		want Verdict
+		want Class
 	}{
 		{item(11, "a", "1"), Fresh},
 		{item(11, "a", "1"), Resend},
@@ -80,7 +80,7 @@ func TestAgainstAnOracle(t *testing.T) {
 	})
 }
 
-func oracle(history []*entry.Entry, e *entry.Entry, size int) Verdict {
+func oracle(history []*entry.Entry, e *entry.Entry, size int) Class {
 	last := len(history) - 1
 	oldest := max(last-size+1, 1)
 	switch at := int(e.Offset); {

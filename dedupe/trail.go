@@ -35,8 +35,8 @@ type step struct {
 	times geo.Ranges
 }
 
-// TrailBehind returns a Trail that starts after offset and ignores everything up to it.
-func TrailBehind(offset geo.Offset) Trail { return Trail{{last: offset}} }
+// TrailAfter returns a Trail that starts after offset and ignores everything up to it.
+func TrailAfter(offset geo.Offset) Trail { return Trail{{last: offset}} }
 
 // End returns the last processed offset.
 func (t Trail) End() geo.Offset {

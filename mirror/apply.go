@@ -184,14 +184,14 @@ func (s *sinkSession) unpack(ctx context.Context, b *batch, a Apply, recent *ded
 	b.fresh = b.entries[a.Skip:]
 	for i := range b.entries {
 		e := &b.entries[i]
-		if failed := s.checkEntry(ctx, e, b.digests[i], recent.Judge(e, b.digests[i])); failed != nil {
+		if failed := s.checkEntry(ctx, e, b.digests[i], recent.Classify(e, b.digests[i])); failed != nil {
 			return failed
 		}
 	}
 	return nil
 }
 
-func (s *sinkSession) checkEntry(ctx context.Context, e *entry.Entry, digest entry.Digest, verdict dedupe.Verdict) *Failed {
+func (s *sinkSession) checkEntry(ctx context.Context, e *entry.Entry, digest entry.Digest, verdict dedupe.Class) *Failed {
 	switch verdict {
 	case dedupe.Repeat:
 		s.link.stats.repeated.Add(1)

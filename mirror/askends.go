@@ -90,10 +90,10 @@ func ageOf(e *entry.Entry) *time.Duration {
 	return &age
 }
 
-// AskEnds queries region to for the origin's last offset of all the links' logs in batches, and updates the links:
+// QueryEnds queries region to for the origin's last offset of all the links' logs in batches, and updates the links:
 // LinkStatus.Lag is relative to that offset. A relay returns the latest value it knows. An origin that does not support
-// the batched query is queried log by log. AskEnds returns the error of the first query that fails.
-func AskEnds(ctx context.Context, a Asker, to geo.Region, links []*Link) error {
+// the batched query is queried log by log. QueryEnds returns the error of the first query that fails.
+func QueryEnds(ctx context.Context, a Querier, to geo.Region, links []*Link) error {
 	for chunk := range slices.Chunk(links, maxEndsPerAsk) {
 		if err := askEnds(ctx, a, to, chunk); err != nil {
 			return err
@@ -102,8 +102,8 @@ func AskEnds(ctx context.Context, a Asker, to geo.Region, links []*Link) error {
 	return nil
 }
 
-func askEnds(ctx context.Context, a Asker, to geo.Region, links []*Link) error {
-	ask := Ask{To: links[0].cfg.To}
+func askEnds(ctx context.Context, a Querier, to geo.Region, links []*Link) error {
+	ask := Query{To: links[0].cfg.To}
 	for _, l := range links {
 		ask.Ends = append(ask.Ends, l.cfg.Log.Stream())
 	}
@@ -135,12 +135,12 @@ func askEnds(ctx context.Context, a Asker, to geo.Region, links []*Link) error {
 }
 
 // askAge queries the origin for this log's last offset and for the age of the first entry that the replica is missing.
-func (l *Link) askAge(ctx context.Context, a Asker, to geo.Region) {
+func (l *Link) askAge(ctx context.Context, a Querier, to geo.Region) {
 	l.mu.Lock()
 	applied := l.status.Applied
 	l.mu.Unlock()
 	asked := time.Now()
-	s, _, err := askHolder(ctx, a, to, l.cfg.Log, Ask{Log: l.cfg.Log.Stream(), To: l.cfg.To, Behind: &applied})
+	s, _, err := askHolder(ctx, a, to, l.cfg.Log, Query{Log: l.cfg.Log.Stream(), To: l.cfg.To, Behind: &applied})
 	if err != nil || !s.Exists || !s.Origin {
 		return // the lag stays unknown until the next query
 	}
@@ -150,15 +150,15 @@ func (l *Link) askAge(ctx context.Context, a Asker, to geo.Region) {
 	}
 }
 
-// Stood reports whether the replica's last offset is known.
-func (l *Link) Stood() bool {
+// HasPosition reports whether the replica's last offset is known.
+func (l *Link) HasPosition() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.stood
 }
 
-// Stand sets the replica's last offset before the link runs; 0 if there is no replica.
-func (l *Link) Stand(last geo.Offset) {
+// SetPosition sets the replica's last offset before the link runs; 0 if there is no replica.
+func (l *Link) SetPosition(last geo.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.stood {
@@ -186,8 +186,8 @@ func (l *Link) setOriginReady(open bool) {
 	}
 }
 
-// Shut reports whether the origin recently said that it is still recovering the log.
-func (l *Link) Shut() bool {
+// OriginRecovering reports whether the origin recently said that it is still recovering the log.
+func (l *Link) OriginRecovering() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return time.Since(l.recoveringAt) < recoveringTTL

@@ -17,8 +17,8 @@ const (
 	maxStanding = maxHandshake
 )
 
-// Ask is a query for the state of a log at a holder. It is sent as JSON; fields may be added but never renamed.
-type Ask struct {
+// Query is a query for the state of a log at a holder. It is sent as JSON; fields may be added but never renamed.
+type Query struct {
 	// Log is the stream name of the CommitLog.
 	Log string `json:"log"`
 	// To is the requesting region.
@@ -82,7 +82,7 @@ func (s *Sources) Answer(ctx context.Context, ask []byte) []byte {
 }
 
 func (s *Sources) standing(ctx context.Context, ask []byte) (HolderState, error) {
-	var a Ask
+	var a Query
 	if len(ask) > maxAsk {
 		return HolderState{}, fmt.Errorf("%w: a query of %d bytes", ErrMessage, len(ask))
 	}
@@ -193,29 +193,29 @@ func missingOf(ctx context.Context, log HeldLog) (missing geo.Ranges, checked bo
 // table even if the last one has the maximum size, after base64 encoding.
 const maxDeletedBytes = 4 << 10
 
-// AskHolder queries region to for the state of log on behalf of region self, and also returns the latency of the query.
+// QueryHolder queries region to for the state of log on behalf of region self, and also returns the latency of the query.
 // A HolderState with a Problem is not an error. The error wraps ErrMessage if the reply is inconsistent, ErrNoSource if
 // there is no responder, and otherwise the error of a.
-func AskHolder(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog, self geo.Region) (HolderState, time.Duration, error) {
-	return askHolder(ctx, a, to, log, Ask{Log: log.Stream(), To: self})
+func QueryHolder(ctx context.Context, a Querier, to geo.Region, log geo.CommitLog, self geo.Region) (HolderState, time.Duration, error) {
+	return askHolder(ctx, a, to, log, Query{Log: log.Stream(), To: self})
 }
 
-// AskWhole is like AskHolder but also requests the offsets that are missing at the holder.
-func AskWhole(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog, self geo.Region) (HolderState, time.Duration, error) {
-	return askHolder(ctx, a, to, log, Ask{Log: log.Stream(), To: self, Lacking: true})
+// QueryMissing is like QueryHolder but also requests the offsets that are missing at the holder.
+func QueryMissing(ctx context.Context, a Querier, to geo.Region, log geo.CommitLog, self geo.Region) (HolderState, time.Duration, error) {
+	return askHolder(ctx, a, to, log, Query{Log: log.Stream(), To: self, Lacking: true})
 }
 
-// AskBeyond is like AskHolder but lets the holder wait up to half a second for its log to grow past an offset.
-func AskBeyond(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog, self geo.Region, beyond geo.Offset) (HolderState, error) {
-	standing, _, err := askHolder(ctx, a, to, log, Ask{Log: log.Stream(), To: self, Beyond: &beyond})
+// QueryBeyond is like QueryHolder but lets the holder wait up to half a second for its log to grow past an offset.
+func QueryBeyond(ctx context.Context, a Querier, to geo.Region, log geo.CommitLog, self geo.Region, beyond geo.Offset) (HolderState, error) {
+	standing, _, err := askHolder(ctx, a, to, log, Query{Log: log.Stream(), To: self, Beyond: &beyond})
 	return standing, err
 }
 
-// AskDeletions queries region to, on behalf of region self, for the deletions of log that are numbered higher than
+// QueryDeletions queries region to, on behalf of region self, for the deletions of log that are numbered higher than
 // after. It returns the first batch and the number of the last deletion that the holder knows; if that is higher, the
-// caller queries again. Errors are as for AskHolder, except that a Problem is an error too.
-func AskDeletions(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog, self geo.Region, after uint64) ([]geo.Deletion, uint64, error) {
-	standing, _, err := askHolder(ctx, a, to, log, Ask{Log: log.Stream(), To: self, After: &after})
+// caller queries again. Errors are as for QueryHolder, except that a Problem is an error too.
+func QueryDeletions(ctx context.Context, a Querier, to geo.Region, log geo.CommitLog, self geo.Region, after uint64) ([]geo.Deletion, uint64, error) {
+	standing, _, err := askHolder(ctx, a, to, log, Query{Log: log.Stream(), To: self, After: &after})
 	if err == nil && standing.Problem != "" {
 		err = fmt.Errorf("%s cannot list the deletions of %s: %s", to, log, standing.Problem)
 	}
@@ -237,7 +237,7 @@ func AskDeletions(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog
 	return deleted, standing.Deletions, nil
 }
 
-func askHolder(ctx context.Context, a Asker, to geo.Region, log geo.CommitLog, ask Ask) (HolderState, time.Duration, error) {
+func askHolder(ctx context.Context, a Querier, to geo.Region, log geo.CommitLog, ask Query) (HolderState, time.Duration, error) {
 	request, err := json.Marshal(ask)
 	if err != nil {
 		return HolderState{}, 0, fmt.Errorf("query %s for %s: %w", to, log, err)

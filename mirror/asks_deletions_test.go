@@ -24,14 +24,14 @@ func TestAskDeletionsReturnsAllPages(t *testing.T) {
 		log.withdraw(true, o)
 	}
 	asker := direct{sources: sourcesOf(log)}
-	standing, _, err := AskHolder(t.Context(), asker, "us-east", ordersLog, "eu-west")
+	standing, _, err := QueryHolder(t.Context(), asker, "us-east", ordersLog, "eu-west")
 	if err != nil || standing.Deletions != uint64(len(log.deletions)) || len(standing.Deleted) != 0 {
 		t.Fatalf("it reports %d deletions and sends %d unrequested: %v", standing.Deletions, len(standing.Deleted), err)
 	}
 	var got []geo.Deletion
 	for last := uint64(1); uint64(len(got)) < last; {
 		var some []geo.Deletion
-		if some, last, err = AskDeletions(t.Context(), asker, "us-east", ordersLog, "eu-west", uint64(len(got))); err != nil || len(some) == 0 {
+		if some, last, err = QueryDeletions(t.Context(), asker, "us-east", ordersLog, "eu-west", uint64(len(got))); err != nil || len(some) == 0 {
 			t.Fatalf("after %d of %d: %v", len(got), last, err)
 		}
 		got = append(got, some...)
@@ -41,19 +41,19 @@ func TestAskDeletionsReturnsAllPages(t *testing.T) {
 			t.Fatalf("deletion %d came as %+v", i+1, got[i])
 		}
 	}
-	if some, last, err := AskDeletions(t.Context(), asker, "us-east", ordersLog, "eu-west", 1000); err != nil || len(some) != 0 || last != uint64(len(got)) {
+	if some, last, err := QueryDeletions(t.Context(), asker, "us-east", ordersLog, "eu-west", 1000); err != nil || len(some) != 0 || last != uint64(len(got)) {
 		t.Errorf("after the last: %v, %d, %v", some, last, err)
 	}
 	old := direct{answer: func([]byte) ([]byte, error) {
 		return []byte(`{"region":"us-east","exists":true,"origin":true,"extent":{"first":1,"last":5,"epochs":[{"number":1,"first":1}]}}`), nil
 	}}
-	if some, last, err := AskDeletions(t.Context(), old, "us-east", ordersLog, "eu-west", 0); err != nil || len(some) != 0 || last != 0 {
+	if some, last, err := QueryDeletions(t.Context(), old, "us-east", ordersLog, "eu-west", 0); err != nil || len(some) != 0 || last != 0 {
 		t.Errorf("an older version reports %v, %d: %v", some, last, err)
 	}
 	garbled := direct{answer: func([]byte) ([]byte, error) {
 		return []byte(`{"region":"us-east","exists":true,"origin":true,"deletions":1,"deleted":["AAAA"],"extent":{"first":1,"last":5,"epochs":[{"number":1,"first":1}]}}`), nil
 	}}
-	if _, _, err := AskDeletions(t.Context(), garbled, "us-east", ordersLog, "eu-west", 0); err == nil {
+	if _, _, err := QueryDeletions(t.Context(), garbled, "us-east", ordersLog, "eu-west", 0); err == nil {
 		t.Error("an invalid deletion was accepted")
 	}
 }

@@ -37,7 +37,7 @@ func TestAskHolderReportsExtent(t *testing.T) {
 	log.cut(5)
 	sources := sourcesOf(log)
 	sources.Ready = func(id geo.CommitLog) bool { return id != ordersLog }
-	got, _, err := AskHolder(t.Context(), direct{sources: sources}, "us-east", ordersLog, "eu-west")
+	got, _, err := QueryHolder(t.Context(), direct{sources: sources}, "us-east", ordersLog, "eu-west")
 	if err != nil || !got.Exists || !got.Origin || got.Ready || got.Problem != "" {
 		t.Fatalf("%+v, %v", got, err)
 	}
@@ -45,13 +45,13 @@ func TestAskHolderReportsExtent(t *testing.T) {
 		t.Errorf("%+v", e)
 	}
 	sources.Ready = nil
-	if got, _, err = AskHolder(t.Context(), direct{sources: sources}, "us-east", ordersLog, "eu-west"); err != nil || !got.Ready {
+	if got, _, err = QueryHolder(t.Context(), direct{sources: sources}, "us-east", ordersLog, "eu-west"); err != nil || !got.Ready {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
 
 func TestAskHolderReportsMissingLog(t *testing.T) {
-	got, _, err := AskHolder(t.Context(), direct{sources: sourcesOf(nil)}, "us-east", ordersLog, "eu-west")
+	got, _, err := QueryHolder(t.Context(), direct{sources: sourcesOf(nil)}, "us-east", ordersLog, "eu-west")
 	if err != nil || got.Exists || got.Problem != "" || !got.Origin {
 		t.Errorf("%+v, %v", got, err)
 	}
@@ -66,7 +66,7 @@ func (brokenHolder) Held(context.Context, geo.CommitLog) (HeldLog, error) {
 func TestAskHolderReportsBrokerError(t *testing.T) {
 	sources := sourcesOf(nil)
 	sources.Holder = brokenHolder{}
-	got, _, err := AskHolder(t.Context(), direct{sources: sources}, "us-east", ordersLog, "eu-west")
+	got, _, err := QueryHolder(t.Context(), direct{sources: sources}, "us-east", ordersLog, "eu-west")
 	if err != nil || got.Exists || !strings.Contains(got.Problem, "broker is down") {
 		t.Errorf("%+v, %v", got, err)
 	}
@@ -94,7 +94,7 @@ func TestInconsistentRepliesAreRejected(t *testing.T) {
 		"endless":          strings.Repeat(" ", maxStanding+1),
 	} {
 		a := direct{answer: func([]byte) ([]byte, error) { return []byte(answer), nil }}
-		if got, _, err := AskHolder(t.Context(), a, "us-east", ordersLog, "eu-west"); !errors.Is(err, ErrMessage) {
+		if got, _, err := QueryHolder(t.Context(), a, "us-east", ordersLog, "eu-west"); !errors.Is(err, ErrMessage) {
 			t.Errorf("%s: accepted as %+v (%v)", name, got, err)
 		}
 	}
@@ -102,7 +102,7 @@ func TestInconsistentRepliesAreRejected(t *testing.T) {
 
 func TestQueryWithoutResponder(t *testing.T) {
 	a := direct{answer: func([]byte) ([]byte, error) { return nil, ErrNoSource }}
-	if _, _, err := AskHolder(t.Context(), a, "us-east", ordersLog, "eu-west"); !errors.Is(err, ErrNoSource) {
+	if _, _, err := QueryHolder(t.Context(), a, "us-east", ordersLog, "eu-west"); !errors.Is(err, ErrNoSource) {
 		t.Error(err)
 	}
 }

@@ -22,8 +22,8 @@ type CreditPool struct {
 	available uint64 // uncompressed bytes
 }
 
-// NewBank returns a credit pool of the given number of uncompressed bytes.
-func NewBank(bytes uint64) *CreditPool { return &CreditPool{available: bytes} }
+// NewCreditPool returns a credit pool of the given number of uncompressed bytes.
+func NewCreditPool(bytes uint64) *CreditPool { return &CreditPool{available: bytes} }
 
 // resize changes a share of the pool to wanted, or to as much as is available, and returns its new size.
 func (r *CreditPool) resize(share, wanted uint64) uint64 {
@@ -42,7 +42,7 @@ func (r *CreditPool) resize(share, wanted uint64) uint64 {
 func (s *sinkSession) updateCredit(ctx context.Context) {
 	prev := s.borrowed
 	if s.borrowed = s.bank.resize(prev, s.machine.wants(s.rate())); s.borrowed != prev {
-		s.step(ctx, Lent{s.borrowed})
+		s.step(ctx, CreditBorrowed{s.borrowed})
 	}
 }
 

@@ -42,7 +42,7 @@ func TestLinkBorrowsCreditOnHighLatencyPath(t *testing.T) {
 		})
 		return elapsed
 	}
-	bank := NewBank(8 << 20)
+	bank := NewCreditPool(8 << 20)
 	alone, lent := caughtUp(nil), caughtUp(bank)
 	if 2*lent > alone {
 		t.Errorf("it took %s with a credit pool, %s without", lent, alone)
@@ -54,7 +54,7 @@ func TestLinkBorrowsCreditOnHighLatencyPath(t *testing.T) {
 
 // The link is stopped while it is catching up.
 func TestStoppedLinkReturnsBorrowedCredit(t *testing.T) {
-	bank := NewBank(1 << 20)
+	bank := NewCreditPool(1 << 20)
 	inWorld(t, longPath, func(w *world) {
 		w.link.Tune(Tuning{Credit: w.cfg.Credit, Frame: w.cfg.Frame, Codec: w.cfg.Codec, Bank: bank})
 		w.within(10*time.Second, func() string {
@@ -73,7 +73,7 @@ func TestStoppedLinkReturnsBorrowedCredit(t *testing.T) {
 }
 
 func TestCreditPoolIsNotOverdrawn(t *testing.T) {
-	r := NewBank(100)
+	r := NewCreditPool(100)
 	a, b := r.resize(0, 60), r.resize(0, 60)
 	if a != 60 || b != 40 {
 		t.Errorf("100 bytes were lent as %d and %d", a, b)

@@ -62,7 +62,7 @@ func (o *observer) watch(length time.Duration, rate int, bounded bool) {
 	asking.Go(func() {
 		for ctx.Err() == nil {
 			asking, cancel := context.WithTimeout(ctx, 2*time.Second)
-			_ = AskEnds(asking, o, "us-east", []*Link{o.link}) // a failure shows in the lag
+			_ = QueryEnds(asking, o, "us-east", []*Link{o.link}) // a failure shows in the lag
 			cancel()
 			time.Sleep(time.Second)
 		}
@@ -110,7 +110,7 @@ func TestLinkWaitsForOriginRecovery(t *testing.T) {
 	}, func(w *world) {
 		w.origin.publish(w.rand, 10)
 		ask := func() string {
-			if err := AskEnds(context.Background(), o, "us-east", []*Link{o.link}); err != nil {
+			if err := QueryEnds(context.Background(), o, "us-east", []*Link{o.link}); err != nil {
 				return err.Error()
 			}
 			return w.behind()

@@ -124,8 +124,8 @@ type Conn interface {
 	Close() error
 }
 
-// Asker sends an Ask to any source of a region and returns the reply. It returns ErrNoSource if there is no responder.
-type Asker interface {
+// Querier sends an Ask to any source of a region and returns the reply. It returns ErrNoSource if there is no responder.
+type Querier interface {
 	Ask(ctx context.Context, to geo.Region, request []byte) ([]byte, error)
 }
 

@@ -33,7 +33,7 @@ type LinkConfig struct {
 	// NoOrigin indicates that Holders does not include the origin, so none is preferred.
 	NoOrigin bool
 	// Asker sends the queries for holder selection. If it is nil, only the first holder is used.
-	Asker Asker
+	Asker Querier
 	// Admission is shared by the links of a node. If it is nil, connection attempts are not limited.
 	Admission *Admission
 	// Until, if not 0, makes Run return once the replica has reached this offset.
@@ -93,7 +93,7 @@ func (l *Link) Run(ctx context.Context) error {
 }
 
 // session runs one session. It calls stood with the replica's state, and admitted before it dials.
-func (l *Link) session(ctx context.Context, path *path, stood func(Stand), admitted func()) End {
+func (l *Link) session(ctx context.Context, path *path, stood func(ReplicaState), admitted func()) End {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	replica, stand, err := l.stand(ctx)
@@ -101,7 +101,7 @@ func (l *Link) session(ctx context.Context, path *path, stood func(Stand), admit
 		return End{Cause: localCause(err), Text: err.Error()}
 	}
 	stood(stand)
-	if path.holder == l.cfg.Holders[0] && l.Shut() { // hundreds of links may be waiting, and each attempt costs both sides a connection
+	if path.holder == l.cfg.Holders[0] && l.OriginRecovering() { // hundreds of links may be waiting, and each attempt costs both sides a connection
 		return End{Cause: CauseLocal, Text: fmt.Sprintf("%s is still recovering the log", path.holder)}
 	}
 	if end := l.checkCorrupt(ctx, replica); end != nil {
@@ -175,7 +175,7 @@ const (
 )
 
 // stand opens the replica, if there is one, and returns its state.
-func (l *Link) stand(ctx context.Context) (replica Replica, stand Stand, err error) {
+func (l *Link) stand(ctx context.Context) (replica Replica, stand ReplicaState, err error) {
 	for i := 0; ; i++ {
 		last := stand.Last
 		replica, stand, err = l.inspect(ctx)
@@ -185,19 +185,19 @@ func (l *Link) stand(ctx context.Context) (replica Replica, stand Stand, err err
 		select {
 		case <-time.After(recheckDelay):
 		case <-ctx.Done():
-			return nil, Stand{}, ctx.Err()
+			return nil, ReplicaState{}, ctx.Err()
 		}
 	}
 }
 
 // inspect opens the replica, which cleans up after an interrupted session.
-func (l *Link) inspect(ctx context.Context) (Replica, Stand, error) {
+func (l *Link) inspect(ctx context.Context) (Replica, ReplicaState, error) {
 	replica, err := l.cfg.Replicas.Open(ctx, l.cfg.Log)
 	if errors.Is(err, ErrNoLog) {
-		return nil, Stand{}, nil
+		return nil, ReplicaState{}, nil
 	}
 	if err != nil {
-		return nil, Stand{}, err
+		return nil, ReplicaState{}, err
 	}
 	stand, err := replicaState(ctx, l.cfg.Log, replica)
 	return replica, stand, err

@@ -184,12 +184,12 @@ func (r *linkRun) open(ctx context.Context, holder geo.Region) {
 	r.path, r.stop, r.opened, r.leaving = path, stop, time.Now(), ""
 	r.group.Go(func() {
 		defer stop()
-		r.ended <- l.session(session, path, func(stand Stand) { r.reportState(session, stand) }, admitted)
+		r.ended <- l.session(session, path, func(stand ReplicaState) { r.reportState(session, stand) }, admitted)
 	})
 }
 
 // reportState passes the replica's state to the Chooser.
-func (r *linkRun) reportState(ctx context.Context, stand Stand) {
+func (r *linkRun) reportState(ctx context.Context, stand ReplicaState) {
 	r.link.mu.Lock()
 	r.link.status.Applied, r.link.stood = stand.Last, true
 	r.link.mu.Unlock()
@@ -270,7 +270,7 @@ func (r *linkRun) failed(end End, elapsed time.Duration) time.Duration {
 	// Time spent waiting for a reply counts towards the backoff.
 	wait := max(r.backoff/2+rand.N(r.backoff/2+1)-elapsed, rand.N(minBackoff))
 	r.backoff = min(2*r.backoff, maxBackoff)
-	if r.path.holder == r.link.cfg.Holders[0] && r.link.Shut() {
+	if r.path.holder == r.link.cfg.Holders[0] && r.link.OriginRecovering() {
 		return recoveryBackoff
 	}
 	return wait
@@ -284,7 +284,7 @@ func (r *linkRun) ask(ctx context.Context, to geo.Region, limit time.Duration) {
 	}
 	asking, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	standing, trip, err := AskHolder(asking, r.link.cfg.Asker, to, r.link.cfg.Log, r.link.cfg.To)
+	standing, trip, err := QueryHolder(asking, r.link.cfg.Asker, to, r.link.cfg.Log, r.link.cfg.To)
 	attempt.end(err == nil)
 	if err != nil {
 		r.report(ctx, holders.Unreachable{Holder: to})

@@ -15,7 +15,7 @@ func TestSinkInvariantsUnderRandomEvents(t *testing.T) {
 		last := geo.Offset(rapid.IntRange(0, 3000).Draw(t, "last"))
 		credit := uint64(rapid.IntRange(1, 2000).Draw(t, "credit"))
 		s := NewSink(SinkConfig{Session: 7, Log: ordersLog, Credit: credit, Heartbeat: time.Second, Answer: time.Hour})
-		s.Step(Start{Stand{Exists: true, Last: last, Epochs: geo.FirstEpochs()}})
+		s.Step(Start{ReplicaState{Exists: true, Last: last, Epochs: geo.FirstEpochs()}})
 		s.Step(Received{&Welcome{Session: 7, Version: 1, From: last + 1, Head: Head{First: 1, Last: last + 1<<20}, Codec: "none", Epochs: geo.FirstEpochs()}})
 		if !s.Streaming() {
 			t.Fatal("not streaming")
@@ -60,8 +60,8 @@ func TestSinkInvariantsUnderRandomEvents(t *testing.T) {
 					ended = true
 				}
 			}
-			if s.UnderWay() > max(credit, largest) {
-				t.Fatalf("%d bytes in flight of %d granted", s.UnderWay(), credit)
+			if s.InFlight() > max(credit, largest) {
+				t.Fatalf("%d bytes in flight of %d granted", s.InFlight(), credit)
 			}
 		}
 	})

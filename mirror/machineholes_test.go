@@ -161,7 +161,7 @@ func checkSinkHoles(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := drawLog(t, false)
 		s := NewSink(SinkConfig{Session: 7, Log: ordersLog, Credit: 1 << 20, Heartbeat: time.Second, Answer: time.Hour})
-		s.Step(Start{Stand{Exists: true, Last: 10, Epochs: l.epochs, Gaps: l.gaps}})
+		s.Step(Start{ReplicaState{Exists: true, Last: 10, Epochs: l.epochs, Gaps: l.gaps}})
 		s.Step(Received{&Welcome{Session: 7, Version: 2, Holder: "us-east", From: 11, Head: Head{First: 1, Last: l.last}, Codec: "none", Epochs: l.epochs}})
 		for _, d := range l.deletions {
 			s.Step(Received{&DeletionNote{Session: 7, Number: s.nextFrame, Deletion: d}})

@@ -133,9 +133,9 @@ func (s *Sink) credit() uint64 {
 // far.
 func (s *Sink) backlog() uint64 {
 	if s.handed < s.from || s.handed >= s.head.Last {
-		return s.UnderWay()
+		return s.InFlight()
 	}
-	return s.UnderWay() + uint64(float64(s.received)*float64(s.head.Last-s.handed)/float64(s.handed+1-s.from))
+	return s.InFlight() + uint64(float64(s.received)*float64(s.head.Last-s.handed)/float64(s.handed+1-s.from))
 }
 
 // wants returns how much credit to borrow at the given throughput, and at least what has already been granted.

@@ -45,7 +45,7 @@ func (r *BlockReader) Check(ctx context.Context, seal geo.Seal, d *BlockDigests)
 		r.Close()
 		return bytes, false, err
 	}
-	err = r.Judge(ctx, seal, d)
+	err = r.Compare(ctx, seal, d)
 	if errors.Is(err, errUnverifiable) {
 		return bytes, false, nil
 	}
@@ -56,9 +56,9 @@ func (r *BlockReader) Check(ctx context.Context, seal geo.Seal, d *BlockDigests)
 	return bytes, err == nil || block != nil, err
 }
 
-// Judge compares d, the digests of a block from any source, with the block's seal, after filling in those of recorded
+// Compare compares d, the digests of a block from any source, with the block's seal, after filling in those of recorded
 // deletions. It returns a *BlockError if they differ.
-func (r *BlockReader) Judge(ctx context.Context, seal geo.Seal, d *BlockDigests) error {
+func (r *BlockReader) Compare(ctx context.Context, seal geo.Seal, d *BlockDigests) error {
 	return r.check.judge(ctx, d, seal, &r.deleted, nil)
 }
 

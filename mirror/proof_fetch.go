@@ -58,12 +58,12 @@ func Fetch(ctx context.Context, cfg FetchConfig, each func([]entry.Entry) error)
 }
 
 // fetchStand returns the state of a hypothetical replica that ends just before the range.
-func fetchStand(ctx context.Context, cfg FetchConfig) (Stand, error) {
+func fetchStand(ctx context.Context, cfg FetchConfig) (ReplicaState, error) {
 	extent, err := cfg.Held.Extent(ctx)
 	if err != nil {
-		return Stand{}, err
+		return ReplicaState{}, err
 	}
-	stand := Stand{Exists: true, Last: cfg.Range.First - 1, Epochs: extent.Epochs, Unsealed: maxBlock}
+	stand := ReplicaState{Exists: true, Last: cfg.Range.First - 1, Epochs: extent.Epochs, Unsealed: maxBlock}
 	var known holes
 	err = eachDeletion(ctx, cfg.Held, 0, func(d *geo.Deletion) { known.add(d); stand.Deletions = d.Number })
 	stand.Deleted = known.deleted
@@ -85,7 +85,7 @@ type fetch struct {
 	err      error // why the session ended early
 }
 
-func (f *fetch) run(ctx context.Context, stand Stand) error {
+func (f *fetch) run(ctx context.Context, stand ReplicaState) error {
 	in := make(chan received, 4)
 	f.position = Applied{Last: stand.Last, Deletions: stand.Deletions}
 	f.step(ctx, Start{stand})
@@ -106,7 +106,7 @@ func (f *fetch) run(ctx context.Context, stand Stand) error {
 			f.step(ctx, r.event())
 		case <-ticker.C:
 			if path, ok := f.conn.(Counter); ok {
-				f.step(ctx, Came{path.Came()})
+				f.step(ctx, BytesReceived{path.Came()})
 			}
 			f.step(ctx, Tick{time.Since(f.start)})
 		}

@@ -14,12 +14,12 @@ import (
 const deletionPageSize = 256
 
 // replicaState returns the state of the replica of id.
-func replicaState(ctx context.Context, id geo.CommitLog, replica Replica) (Stand, error) {
+func replicaState(ctx context.Context, id geo.CommitLog, replica Replica) (ReplicaState, error) {
 	extent, err := replica.Extent(ctx)
 	if err != nil {
-		return Stand{}, err
+		return ReplicaState{}, err
 	}
-	stand := Stand{Exists: true, Last: extent.Last, Epochs: extent.Epochs}
+	stand := ReplicaState{Exists: true, Last: extent.Last, Epochs: extent.Epochs}
 	unsealed, err := replica.Unsealed(ctx)
 	if err != nil {
 		return stand, err

@@ -172,9 +172,9 @@ func (p *sinkPlayer) play(line words) []Action {
 			Codecs: []string{"zstd"}, Heartbeat: line.Duration("heartbeat", "1s"), Answer: line.Duration("answer", "800ms")})
 		return nil
 	case "start":
-		stand := Stand{}
+		stand := ReplicaState{}
 		if len(line.Words) == 1 { // not "start new"
-			stand = Stand{Exists: true, Last: line.Offset("last", 0), Digest: line.digest("digest"), Epochs: line.Epochs("epochs"), Unsealed: geo.Block(line.Number("unsealed", 0)),
+			stand = ReplicaState{Exists: true, Last: line.Offset("last", 0), Digest: line.digest("digest"), Epochs: line.Epochs("epochs"), Unsealed: geo.Block(line.Number("unsealed", 0)),
 				Gaps: line.Ranges("gaps"), Surplus: line.Text("surplus", "") != ""}
 			stand.Deleted, stand.Deletions = line.deleted()
 		}
@@ -184,7 +184,7 @@ func (p *sinkPlayer) play(line words) []Action {
 	case "allowed":
 		return p.machine.Step(Allowed{line.Number("paid", 0), Allowance{First: line.Number("first", 0), PerSec: line.Number("rate", 0)}})
 	case "lent":
-		return p.machine.Step(Lent{script.Number(line.At(1))})
+		return p.machine.Step(CreditBorrowed{script.Number(line.At(1))})
 	case "retuned":
 		return p.machine.Step(Retuned{})
 	case "applied":
@@ -226,7 +226,7 @@ func (p *sourcePlayer) play(line words) []Action {
 	case "headed":
 		return p.machine.Step(Headed{line.extent(), deletions(line.Text("deleted", ""))})
 	case "brought":
-		return p.machine.Step(Brought{script.Number(line.At(1))})
+		return p.machine.Step(BatchesRead{script.Number(line.At(1))})
 	case "sealed":
 		var seals []geo.Seal
 		for _, block := range line.Words[1:] {

@@ -34,7 +34,7 @@ type SinkConfig struct {
 type Sink struct {
 	cfg     SinkConfig
 	state   sinkState
-	stand   Stand
+	stand   ReplicaState
 	version int
 	holder  geo.Region
 
@@ -106,7 +106,7 @@ func (s *Sink) Step(ev Event) []Action {
 		return s.receive(ev.Message)
 	case Applied:
 		return s.advance(ev.Last, ev.Deletions)
-	case Came:
+	case BytesReceived:
 		if ev.Bytes > s.wireBytes { // any received byte shows that the peer is alive
 			s.wireBytes, s.lastSeen = ev.Bytes, s.now
 		}
@@ -116,7 +116,7 @@ func (s *Sink) Step(ev Event) []Action {
 		return s.restart(fmt.Sprintf("the replica has adopted the epochs %s from %s", s.stand.Epochs, s.holder))
 	case Allowed:
 		return s.allow(ev)
-	case Lent:
+	case CreditBorrowed:
 		s.lent = ev.Bytes
 		return s.maybeSendCredit(nil)
 	case Retuned:
@@ -139,8 +139,8 @@ func (s *Sink) Head() (head Head, fresh bool) {
 // Skipped returns the offsets between the log's epochs, which have no entries.
 func (s *Sink) Skipped() geo.Ranges { return s.known.skipped }
 
-// UnderWay returns the uncompressed bytes that were received but not yet applied.
-func (s *Sink) UnderWay() uint64 { return s.received - s.freed }
+// InFlight returns the uncompressed bytes that were received but not yet applied.
+func (s *Sink) InFlight() uint64 { return s.received - s.freed }
 
 // peerTimeout returns how long to wait for a peer with the given heartbeat interval.
 func peerTimeout(heartbeat time.Duration) time.Duration {

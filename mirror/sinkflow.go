@@ -108,7 +108,7 @@ func (s *Sink) advance(last geo.Offset, deletions uint64) []Action {
 // waiting for the full window because its next frame is too large for the remainder.
 func (s *Sink) maybeSendCredit(actions []Action) []Action {
 	newCredit := s.grant() - s.granted
-	if newCredit > 0 && (newCredit >= s.window()/4 || s.UnderWay() == 0 && s.granted-min(s.received, s.granted) < MaxRaw) {
+	if newCredit > 0 && (newCredit >= s.window()/4 || s.InFlight() == 0 && s.granted-min(s.received, s.granted) < MaxRaw) {
 		actions = append(actions, s.sendCredit())
 	}
 	return actions

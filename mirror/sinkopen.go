@@ -7,7 +7,7 @@ import (
 	"geomq/geo"
 )
 
-func (s *Sink) start(stand Stand) []Action {
+func (s *Sink) start(stand ReplicaState) []Action {
 	s.state, s.stand = sinkConnecting, stand
 	hello := &Hello{
 		Session: s.cfg.Session, MinVersion: MinVersion, MaxVersion: MaxVersion,

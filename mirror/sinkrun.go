@@ -52,7 +52,7 @@ type sinkSession struct {
 }
 
 // run is the only goroutine that touches the machine.
-func (s *sinkSession) run(ctx context.Context, stand Stand) End {
+func (s *sinkSession) run(ctx context.Context, stand ReplicaState) End {
 	ctx, cancel := context.WithCancel(ctx)
 	defer s.group.Wait()
 	defer cancel()
@@ -109,7 +109,7 @@ func (s *sinkSession) next(ctx context.Context, ticks, answer <-chan time.Time) 
 		return f
 	case <-ticks:
 		if path, ok := s.conn.(Counter); ok {
-			s.step(ctx, Came{path.Came()})
+			s.step(ctx, BytesReceived{path.Came()})
 		}
 		return Tick{time.Since(s.start)}
 	case <-answer:
@@ -258,7 +258,7 @@ func (s *sinkSession) publish() {
 		l.lastHeartbeat.update(head, s.headAt, s.start, l.cfg.Heartbeat)
 	}
 	l.status.HeadAt = s.headAt
-	l.status.Head, l.status.Fresh, l.status.Used, l.status.Unpaid = head, fresh, s.machine.UnderWay(), s.machine.Unpaid()
+	l.status.Head, l.status.Fresh, l.status.Used, l.status.Unpaid = head, fresh, s.machine.InFlight(), s.machine.Unpaid()
 	l.status.Skipped, l.status.Applied = s.machine.Skipped(), s.applied.end()
 	s.lag.update(head.Last, l.status.Applied, time.Now())
 	l.status.Credit, l.status.Window = s.machine.cfg.Credit+s.borrowed, s.machine.window()

@@ -85,7 +85,7 @@ func (s *Source) Step(ev Event) []Action {
 		return s.headed(ev.Extent, ev.Deletions)
 	case Sealed:
 		return s.sealed(ev.Seals)
-	case Brought:
+	case BatchesRead:
 		s.stall.batches = ev.Batches
 	case Tick:
 		return s.tick(ev.Now)

@@ -169,7 +169,7 @@ func (s *sourceSession) watch(ctx context.Context) {
 			}
 			ev = Sealed{seals}
 		case look := <-s.looks:
-			s.report(ctx, Brought{s.batches.Load()})
+			s.report(ctx, BatchesRead{s.batches.Load()})
 			ev = s.look(ctx, look)
 		}
 		s.report(ctx, ev)

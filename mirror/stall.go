@@ -14,10 +14,10 @@ import (
 // that a broker's reader needs to detect an unresponsive server, and any query made during verification.
 const stallTimeout = 20 * time.Second
 
-// Brought tells a source how many batches its reader has returned in this session. It precedes the result of each Look.
-type Brought struct{ Batches uint64 }
+// BatchesRead tells a source how many batches its reader has returned in this session. It precedes the result of each Look.
+type BatchesRead struct{ Batches uint64 }
 
-func (Brought) event() {}
+func (BatchesRead) event() {}
 
 // stallDetector measures how long a session has had nothing to send although its log has more entries. Heartbeats
 // continue meanwhile, so the sink would not notice.

@@ -74,16 +74,16 @@ type LinkStatus struct {
 	Refused map[Cause]uint64 // sessions ended, by cause
 }
 
-// Lacks returns the offsets that a halted link cannot get from any holder.
-func (s *LinkStatus) Lacks() geo.Ranges {
+// MissingOffsets returns the offsets that a halted link cannot get from any holder.
+func (s *LinkStatus) MissingOffsets() geo.Ranges {
 	if s.State != StateHalted || s.Missing.Len() == 0 {
 		return nil
 	}
 	return geo.Ranges{s.Missing}
 }
 
-// LastWord returns the origin's last heartbeat, or nil if the link has received none.
-func (s *LinkStatus) LastWord() *geo.LastHeartbeat {
+// LastHeartbeat returns the origin's last heartbeat, or nil if the link has received none.
+func (s *LinkStatus) LastHeartbeat() *geo.LastHeartbeat {
 	if s.Heard.At.IsZero() {
 		return nil
 	}

@@ -18,9 +18,9 @@ type Action interface{ action() }
 type (
 	// Received is a message from the peer.
 	Received struct{ Message Message }
-	// Came tells a sink how many bytes the connection has received, including incomplete messages. If the connection
+	// BytesReceived tells a sink how many bytes the connection has received, including incomplete messages. If the connection
 	// counts them, it precedes each Tick.
-	Came struct{ Bytes uint64 }
+	BytesReceived struct{ Bytes uint64 }
 	// Tick carries the time since the session started. It occurs at least once per heartbeat.
 	Tick struct{ Now time.Duration }
 	// Failed ends the session because of an error outside the state machine.
@@ -33,7 +33,7 @@ type (
 // Events of a sink.
 type (
 	// Start begins the session.
-	Start struct{ Stand Stand }
+	Start struct{ Stand ReplicaState }
 	// Renewed reports that a Renew has completed.
 	Renewed struct{}
 	// Applied reports that the replica now ends at Last and has the deletions up to number Deletions.
@@ -51,8 +51,8 @@ type (
 		Paid uint64
 		Allowance
 	}
-	// Lent reports the credit borrowed from the pool, in bytes.
-	Lent struct{ Bytes uint64 }
+	// CreditBorrowed reports the credit borrowed from the pool, in bytes.
+	CreditBorrowed struct{ Bytes uint64 }
 	// Retuned reports that the link's settings have changed, which requires a new session.
 	Retuned struct{}
 )
@@ -146,8 +146,8 @@ type (
 	Seek struct{ First, Last geo.Block }
 )
 
-// Stand is the state of a replica at the start of a session.
-type Stand struct {
+// ReplicaState is the state of a replica at the start of a session.
+type ReplicaState struct {
 	// Exists is false if the replica has not been created yet, in which case no other field is set.
 	Exists bool
 	Last   geo.Offset
@@ -195,20 +195,20 @@ type Held struct {
 	Deletions []geo.Deletion
 }
 
-func (Received) event() {}
-func (Came) event()     {}
-func (Tick) event()     {}
-func (Failed) event()   {}
-func (Start) event()    {}
-func (Applied) event()  {}
-func (Renewed) event()  {}
-func (Allowed) event()  {}
-func (Lent) event()     {}
-func (Retuned) event()  {}
-func (Opened) event()   {}
-func (Packed) event()   {}
-func (Headed) event()   {}
-func (Sealed) event()   {}
+func (Received) event()       {}
+func (BytesReceived) event()  {}
+func (Tick) event()           {}
+func (Failed) event()         {}
+func (Start) event()          {}
+func (Applied) event()        {}
+func (Renewed) event()        {}
+func (Allowed) event()        {}
+func (CreditBorrowed) event() {}
+func (Retuned) event()        {}
+func (Opened) event()         {}
+func (Packed) event()         {}
+func (Headed) event()         {}
+func (Sealed) event()         {}
 
 func (Send) action()   {}
 func (End) action()    {}

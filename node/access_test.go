@@ -246,8 +246,8 @@ func newAccessFixture(t *testing.T) *accessFixture {
 	}
 	edge := f.certificate(t, "edge")
 	f.passthrough = f.startGateway(t, gateway.TLS{Backend: edge.Client()})
-	f.terminating = f.startGateway(t, gateway.TLS{Backend: edge.Client(), Server: edge.Server(certs.Proven)})
-	f.unverifying = f.startGateway(t, gateway.TLS{Backend: edge.Client(), Server: edge.Server(certs.Anybody)})
+	f.terminating = f.startGateway(t, gateway.TLS{Backend: edge.Client(), Server: edge.Server(certs.RequireClientCert)})
+	f.unverifying = f.startGateway(t, gateway.TLS{Backend: edge.Client(), Server: edge.Server(certs.NoClientCert)})
 	return f
 }
 
@@ -512,7 +512,7 @@ func TestRefusalNamesTheGatewaysRestrictedUser(t *testing.T) {
 	f := newGatewayFixture(t, "users: [{name: edge-none, rights: none, certificate: CN=edge-none}, {name: edge-read, rights: read, certificate: CN=edge-read}]\n")
 	for _, user := range []string{"edge-none", "edge-read"} {
 		edge := f.certificate(t, user)
-		address := f.startGateway(t, gateway.TLS{Backend: edge.Client(), Server: edge.Server(certs.Anybody)})
+		address := f.startGateway(t, gateway.TLS{Backend: edge.Client(), Server: edge.Server(certs.NoClientCert)})
 		_, err := accessIdentity{tls: &tls.Config{RootCAs: edge.Client().RootCAs}}.at(address)(t)
 		if err == nil || !strings.Contains(err.Error(), "restricted user "+user) {
 			t.Errorf("got %v, want a refusal that names %s", err, user)
@@ -524,11 +524,11 @@ func TestTerminatingGatewaySeesCertificatesOnlyWithClientCA(t *testing.T) {
 	t.Parallel()
 	f := newGatewayFixture(t, "users: [{name: reader, rights: read, certificate: CN=reader}]\n")
 	edge, reader := f.certificate(t, "edge"), accessIdentity{tls: f.certificate(t, "reader").Client()}
-	verifying := f.startGateway(t, gateway.TLS{Backend: edge.Client(), Server: edge.Server(certs.Proven)})
+	verifying := f.startGateway(t, gateway.TLS{Backend: edge.Client(), Server: edge.Server(certs.RequireClientCert)})
 	if _, err := reader.at(verifying)(t); err == nil {
 		t.Error("with client_ca, a restricted user's certificate was accepted")
 	}
-	unverifying := f.startGateway(t, gateway.TLS{Backend: edge.Client(), Server: edge.Server(certs.Anybody)})
+	unverifying := f.startGateway(t, gateway.TLS{Backend: edge.Client(), Server: edge.Server(certs.NoClientCert)})
 	if _, err := reader.at(unverifying)(t); err != nil {
 		t.Errorf("without client_ca, the client should count as unlisted: %v", err)
 	}

@@ -33,8 +33,8 @@ type backend struct {
 	logadmin.Ledger
 	replication.LagLimits
 	admin.Migrator
-	admin.Saver
-	admin.Reacher
+	admin.BackupSource
+	admin.ConnectivityChecker
 	admin.Tracer
 }
 

@@ -51,8 +51,8 @@ func (n *Node) backend() backend {
 // reacher probes the ports of other nodes for the admin API. It requires the node's own ports to be bound.
 type reacher struct{ *Node }
 
-// Reach implements admin.Reacher.
-func (n reacher) Reach(ctx context.Context, to admin.Ports) admin.Reached {
+// Reach implements admin.ConnectivityChecker.
+func (n reacher) Reach(ctx context.Context, to admin.Ports) admin.Connectivity {
 	now := n.now()
 	key, _ := now.Gossip.Key.Bytes() // validated
 	own := admin.Ports{Region: n.cfg.Region, Node: n.cfg.Node, Boot: n.boot, NATS: n.NATS(), Admin: n.Admin(), Gossip: n.cfg.Advertise.Gossip}
@@ -242,7 +242,7 @@ func (n *Node) newDelayed() *delayed.Scheduler {
 	return delayed.New(delayed.Deps{
 		Region: n.cfg.Region, Broker: n.broker, Regions: groupRegions{n}, Named: n.logs.Named, Logs: n.workers.logs, DeadLetter: n.groups.Dead.StoreExpired,
 		Peers: n.dialer, Removed: n.membership.Gone,
-		ManualFailover: n.cfg.Failover.Takeover == configs.TakeoverManual || len(n.cfg.Parties()) == 2 && n.cfg.Failover.OnSilence == configs.SilenceWait,
+		ManualFailover: n.cfg.Failover.Takeover == configs.TakeoverManual || len(n.cfg.Sites()) == 2 && n.cfg.Failover.OnSilence == configs.SilenceWait,
 	})
 }
 
@@ -309,9 +309,9 @@ func (n *Node) newDirectory() *peers.Directory {
 	}
 }
 
-func gatewayOptions(cfg *configs.Config) gateway.Terms {
+func gatewayOptions(cfg *configs.Config) gateway.Options {
 	gw := cfg.Gateway
-	return gateway.Terms{Region: cfg.Region, Prefer: gw.Prefer, Stay: gw.Failback == configs.FailbackManual, HomeAfter: gw.HomeAfter}
+	return gateway.Options{Region: cfg.Region, Prefer: gw.Prefer, Stay: gw.Failback == configs.FailbackManual, HomeAfter: gw.HomeAfter}
 }
 
 // measureDisk measures the free space of the data directory. Tests replace it.

@@ -208,8 +208,8 @@ func TestOpenTransactionQueriesProducer(t *testing.T) {
 	w := newDeployment(t, enableDelayed, "us-east", "eu-west")
 	answering, stop := context.WithCancel(t.Context())
 	defer stop()
-	asked := make(chan client.Question, 100)
-	go client.Answer(answering, client.ProducerConfig{URL: w.nodes["eu-west"].NATS()}, "SHOP", func(_ context.Context, q client.Question) client.Word {
+	asked := make(chan client.TransactionCheck, 100)
+	go client.Answer(answering, client.ProducerConfig{URL: w.nodes["eu-west"].NATS()}, "SHOP", func(_ context.Context, q client.TransactionCheck) client.Outcome {
 		asked <- q
 		return client.Commit
 	})
@@ -271,12 +271,12 @@ func TestDelayedMessagesHonourTeamPermissions(t *testing.T) {
 	ann, bob := open("ann"), open("bob")
 	var ack client.Ack
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
-		ack, err = ann.Produce(ctx, client.Message{Subject: "orders.paid.42", Body: []byte("ann's"), Terms: client.Terms{After: time.Hour}})
+		ack, err = ann.Produce(ctx, client.Message{Subject: "orders.paid.42", Body: []byte("ann's"), Terms: client.DeliveryOptions{After: time.Hour}})
 		return err
 	})
 	short, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
-	if _, err := bob.Produce(short, client.Message{Subject: "orders.paid.42", Terms: client.Terms{After: time.Hour}}); err == nil {
+	if _, err := bob.Produce(short, client.Message{Subject: "orders.paid.42", Terms: client.DeliveryOptions{After: time.Hour}}); err == nil {
 		t.Error("a team scheduled a message without the right to publish")
 	}
 	foreign := ack
@@ -288,8 +288,8 @@ func TestDelayedMessagesHonourTeamPermissions(t *testing.T) {
 		t.Error(err)
 	}
 	go client.Answer(t.Context(), client.ProducerConfig{URL: w.nodes["us-east"].NATS(), Options: client.Login("ann", "x")}, "SHOP",
-		func(context.Context, client.Question) client.Word { return client.Commit })
-	if ack, err = ann.Produce(t.Context(), client.Message{Subject: "orders.paid.42", Body: []byte("asked"), Terms: client.Terms{Producer: "SHOP"}}); err != nil {
+		func(context.Context, client.TransactionCheck) client.Outcome { return client.Commit })
+	if ack, err = ann.Produce(t.Context(), client.Message{Subject: "orders.paid.42", Body: []byte("asked"), Terms: client.DeliveryOptions{Producer: "SHOP"}}); err != nil {
 		t.Fatal(err)
 	}
 	w.awaitDelivered("us-east", fmt.Sprintf("us-east/%d", ack.Offset), "asked")

@@ -44,7 +44,7 @@ func TestExcludedRegionIsDeniedLog(t *testing.T) {
 	if _, err := w.client("ap-south").Stream(t.Context(), "ORDERS@us-east"); err == nil {
 		t.Error("an excluded region holds a replica")
 	}
-	for _, problem := range admin.Judge(w.nodes["ap-south"].Backend().Local()).Troubles {
+	for _, problem := range admin.Assess(w.nodes["ap-south"].Backend().Local()).Troubles {
 		if problem.Kind == admin.ProblemLink && problem.Log == "ORDERS@us-east" && strings.Contains(problem.Text, "remove ap-south from the log's regions") {
 			return
 		}

@@ -35,7 +35,7 @@ func (n *Node) runWorkers(ctx context.Context) {
 			})
 		})
 		group.Go(func() { n.lead.Run(working) })
-		for _, region := range append(n.cfg.Parties(), n.membership.Gone()...) { // decisions of removed regions still apply
+		for _, region := range append(n.cfg.Sites(), n.membership.Gone()...) { // decisions of removed regions still apply
 			group.Go(func() { n.newFollower(region).Run(working) })
 		}
 		group.Go(func() { n.views.Run(working) })

@@ -76,11 +76,11 @@ func (o replicaOperations) PauseLinks(ctx context.Context, op admin.PauseLinksOr
 func (n reloader) restartWarnings(ctx context.Context, next *configs.Config) (all []string) {
 	now, region := n.now(), n.cfg.Region
 	kept := func(name geo.LogName) bool {
-		return slices.ContainsFunc(append(next.LaterLogs(), next.Logs...), func(l configs.Log) bool {
+		return slices.ContainsFunc(append(next.DelayedLogs(), next.Logs...), func(l configs.Log) bool {
 			return l.Name == name && slices.Contains(l.Regions, region)
 		})
 	}
-	for _, log := range append(now.LaterLogs(), now.Logs...) {
+	for _, log := range append(now.DelayedLogs(), now.Logs...) {
 		if target, is := log.Awaited(); kept(log.Name) || is && !kept(target) { // the target's warning covers it
 			continue
 		}

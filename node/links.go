@@ -152,7 +152,7 @@ func (n *Node) checkPeerRegion(conn mirror.Conn, to geo.Region) string {
 	if region == "" {
 		return ""
 	}
-	err := certs.Speaks(cert, region)
+	err := certs.CheckRegion(cert, region)
 	if err == nil {
 		return ""
 	}
@@ -176,7 +176,7 @@ func (n *Node) serves(id geo.CommitLog) bool {
 func (n *Node) lastHeartbeat(id geo.CommitLog) *geo.LastHeartbeat {
 	if d := n.workers.of(id); d != nil && !d.IsOwn() {
 		s := d.Link.Status()
-		return s.LastWord()
+		return s.LastHeartbeat()
 	}
 	return nil
 }
@@ -240,7 +240,7 @@ func (n *Node) fetch(ctx context.Context) error {
 	})
 }
 
-// Ask implements mirror.Asker. Requests for the local region are handled in process.
+// Ask implements mirror.Querier. Requests for the local region are handled in process.
 func (n *Node) Ask(ctx context.Context, to geo.Region, request []byte) ([]byte, error) {
 	if to == n.cfg.Region {
 		return n.sources().Answer(ctx, request), nil

@@ -257,7 +257,7 @@ func TestStreamMigrationAbortAndResume(t *testing.T) {
 	w.await("us-east")
 	w.awaitSalesOpen("us-east", false)
 	testkit.Await(t, startTimeout, func(context.Context) error {
-		if l := w.salesLog("us-east"); l.State != admin.LogTaking || l.Taking == nil || l.Taking.Problem == "" {
+		if l := w.salesLog("us-east"); l.State != admin.LogMigrating || l.Taking == nil || l.Taking.Problem == "" {
 			return fmt.Errorf("the status does not report that the old server is down: %+v", l)
 		}
 		return nil

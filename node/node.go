@@ -172,7 +172,7 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	}
 	n.dead, n.alerts = deadletters.NewLogs(n.now, n.log), n.newAlerts()
 	n.bucketDefs = kv.NewDefinitions(cfg, n.log)
-	n.logs = logs.Configured{Config: cfg, Logs: func() []configs.Log { return n.now().Logs }, Implicit: func() []configs.Log { return slices.Concat(n.dead.All(), n.now().LaterLogs(), n.bucketDefs.Logs()) }}
+	n.logs = logs.Configured{Config: cfg, Logs: func() []configs.Log { return n.now().Logs }, Implicit: func() []configs.Log { return slices.Concat(n.dead.All(), n.now().DelayedLogs(), n.bucketDefs.Logs()) }}
 	n.disk = n.newSpace()
 	if n.cfg.Scrub.Rate > 0 {
 		n.pace = scrub.NewRateLimiter(int64(n.cfg.Scrub.Rate))
@@ -385,7 +385,7 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 	}
 	adminConfig := admin.Config{
 		Listen: n.cfg.Listen.Admin, Names: hostNames(n.cfg.Advertise.Admin), Backend: n.backend(), Version: n.opts.Version, Log: n.log, Users: listed, Secrets: n.secrets,
-		Insecure: n.cfg.Insecure, Identity: n.identity.Identity, Verify: n.cfg.TLS.Proves(), Optional: n.cfg.TLS.Optional, Collectors: gatewayhttp.Collectors(n.gateway),
+		Insecure: n.cfg.Insecure, Identity: n.identity.Identity, Verify: n.cfg.TLS.RequiresClientCert(), Optional: n.cfg.TLS.Optional, Collectors: gatewayhttp.Collectors(n.gateway),
 	}
 	if n.gateway != nil {
 		adminConfig.Gateway = n.gateway.Status

@@ -20,7 +20,7 @@ import (
 // queues.
 func (n *Node) plan(held []broker.Held) []*worker {
 	workers := []*worker{}
-	for _, region := range n.cfg.Parties() {
+	for _, region := range n.cfg.Sites() {
 		workers = append(workers, n.newWorker(geo.ControlLog(region), controllog.Settings(n.cfg, region)))
 	}
 	for _, log := range n.logs.All() {

@@ -48,15 +48,15 @@ func TestRejectedPeersAreReportedWithReason(t *testing.T) {
 	t.Parallel()
 	caDir := filepath.Join(t.TempDir(), "authority")
 	w := newDeployment(t, func(c *configs.Config) {
-		files := issue(t, caDir, "us-east-1", c.Region, certs.Life)
+		files := issue(t, caDir, "us-east-1", c.Region, certs.MaxLifetime)
 		c.TLS = configs.TLS{Cert: files.Cert, Key: files.Key, CA: files.CA, Verify: true}
 		c.Gossip.Key = configs.GossipKey(base64.StdEncoding.EncodeToString(make([]byte, 32)))
 	}, "us-east")
 	east := w.nodes["us-east"]
-	own := identityOf(t, issue(t, caDir, "us-east-2", "us-east", certs.Life))
+	own := identityOf(t, issue(t, caDir, "us-east-2", "us-east", certs.MaxLifetime))
 
 	expired := issue(t, caDir, "old", "us-east", -time.Minute)
-	other := issue(t, t.TempDir(), "other", "us-east", certs.Life)
+	other := issue(t, t.TempDir(), "other", "us-east", certs.MaxLifetime)
 	other.CA = expired.CA // so that it trusts the server
 	for name, files := range map[string]certs.Files{"expired certificate": expired, "unknown certificate authority": other} {
 		client, err := admin.NewSecureClient(east.Admin(), identityOf(t, files).Client())

@@ -65,8 +65,8 @@ func (n reloader) apply(ctx context.Context, was, now *configs.Config) error {
 		n.gateway.Follow(n.newDirectory(), gatewayOptions(now))
 	}
 	var errs []error
-	before := append(was.LaterLogs(), was.Logs...)
-	for _, log := range append(now.LaterLogs(), now.Logs...) {
+	before := append(was.DelayedLogs(), was.Logs...)
+	for _, log := range append(now.DelayedLogs(), now.Logs...) {
 		at := slices.IndexFunc(before, func(l configs.Log) bool { return l.Name == log.Name })
 		switch {
 		case at < 0:

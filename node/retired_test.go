@@ -170,7 +170,7 @@ func TestRetireLog(t *testing.T) {
 	if state := w.log("us-east").State; state != admin.LogRetired {
 		t.Errorf("it is %s", state)
 	}
-	if assessment := admin.Judge(w.nodes["us-east"].Backend().Local()); assessment.Grave() {
+	if assessment := admin.Assess(w.nodes["us-east"].Backend().Local()); assessment.Critical() {
 		t.Errorf("a retired log is a critical problem: %+v", assessment.Troubles)
 	}
 	retire(true)

@@ -99,7 +99,7 @@ func (r Config) ceilings(cfg *configs.Config) map[geo.CommitLog]geo.Offset {
 		return nil
 	}
 	all, skip := map[geo.CommitLog]geo.Offset{}, geo.Offset(r.Skip)
-	for _, l := range slices.Concat(cfg.Logs, cfg.LaterLogs()) { // they may be newer than the backup
+	for _, l := range slices.Concat(cfg.Logs, cfg.DelayedLogs()) { // they may be newer than the backup
 		for _, id := range l.CommitLogs(cfg.Region) {
 			if slices.Contains(l.Regions, cfg.Region) {
 				all[id] = skip

@@ -84,7 +84,7 @@ func (s *stream) extendTo(last geo.Offset) {
 // maxAge returns the configured retention.max_age of a log, or 0.
 func maxAge(cfg *configs.Config, s *saved.Stream) time.Duration {
 	id, isLog := s.Log()
-	for _, l := range slices.Concat(cfg.Logs, cfg.LaterLogs()) {
+	for _, l := range slices.Concat(cfg.Logs, cfg.DelayedLogs()) {
 		if isLog && (l.Name == id.Log || string(l.Name) == strings.TrimSuffix(string(id.Log), deadletters.Suffix)) {
 			return l.Retention.MaxAge
 		}

@@ -177,7 +177,7 @@ func TestDeadLetterFromAMember(t *testing.T) {
 	for request, want := range map[string]string{
 		`{"offset": 1}`: "", `{"offset": 2}`: "does not match group BILLING", `{"offset": 3}`: "read offset 3", `17 apples`: "names no message",
 	} {
-		if got := ask(t, d.URL(), group.GiveUp("ORDERS@us-east", "BILLING"), request); !strings.Contains(got, want) || want == "" && got != "" {
+		if got := ask(t, d.URL(), group.DeadLetterSubject("ORDERS@us-east", "BILLING"), request); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: %q", request, got)
 		}
 	}

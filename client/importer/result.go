@@ -87,8 +87,8 @@ func (r *Result) SkippedLines() int {
 	return sum
 }
 
-// BrokeOff reports whether the input is truncated or corrupt, so that NextLine and later lines could not be read.
-func (r *Result) BrokeOff() bool { return r.Skipped[Damaged]+r.Skipped[Broken] > 0 }
+// Truncated reports whether the input is truncated or corrupt, so that NextLine and later lines could not be read.
+func (r *Result) Truncated() bool { return r.Skipped[Damaged]+r.Skipped[Broken] > 0 }
 
 // Acknowledged returns the number of lines known to be in the log.
 func (r *Result) Acknowledged() int { return r.Published + r.AlreadyThere }

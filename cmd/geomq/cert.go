@@ -74,7 +74,7 @@ and add ca.crt to the browser's trusted CAs; geomq dashboard needs neither. With
 	}
 	cmd.Flags().StringSliceVar(&hosts, "host", nil, "comma-separated `HOSTS`: names and IP addresses")
 	cmd.Flags().StringVar(&region, "region", "", "restrict the certificate to nodes of `REGION` (default: any node or client)")
-	cmd.Flags().IntVar(&days, "days", int(certs.Life/(24*time.Hour)), "validity in days; Apple systems accept at most 825")
+	cmd.Flags().IntVar(&days, "days", int(certs.MaxLifetime/(24*time.Hour)), "validity in days; Apple systems accept at most 825")
 	cmd.Flags().BoolVar(&browser, "p12", false, "also write a PKCS #12 file for browsers")
 	cmd.Flags().StringVar(&dir, "dir", ".", "output directory")
 	return cmd

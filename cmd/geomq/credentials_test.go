@@ -22,7 +22,7 @@ import (
 // This must work without the CA's key.
 func TestP12ForAnExistingCertificate(t *testing.T) {
 	dir := t.TempDir()
-	newCertificate(t, dir, "alice", certs.Life)
+	newCertificate(t, dir, "alice", certs.MaxLifetime)
 	if err := os.Remove(filepath.Join(dir, "ca.key")); err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func (r withNodes) Regions() []admin.Region {
 // startTLSAdmin starts an admin API that requires a client certificate from the CA in dir.
 func startTLSAdmin(t *testing.T, dir string) (url string) {
 	t.Helper()
-	id, err := certs.Load(newCertificate(t, dir, "node", certs.Life, "127.0.0.1"))
+	id, err := certs.Load(newCertificate(t, dir, "node", certs.MaxLifetime, "127.0.0.1"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +83,7 @@ func startAdmin(t *testing.T, cfg admin.Config) (url string) {
 func TestRejectedCertificateIsReportedAsSuch(t *testing.T) {
 	dir := t.TempDir()
 	node := startTLSAdmin(t, dir)
-	wrong := newCertificate(t, t.TempDir(), "client", certs.Life)
+	wrong := newCertificate(t, t.TempDir(), "client", certs.MaxLifetime)
 	wrong.CA = filepath.Join(dir, "ca.crt")
 	for name, one := range map[string]struct {
 		env  map[string]string
@@ -101,7 +101,7 @@ func TestRejectedCertificateIsReportedAsSuch(t *testing.T) {
 			contains(t, r.err, one.want, certEnv)
 		}
 	}
-	right := newCertificate(t, dir, "client", certs.Life)
+	right := newCertificate(t, dir, "client", certs.MaxLifetime)
 	if r := newCLI(variables(right)).run(t.Context(), "region", "ls", "--admin", "http://127.0.0.1:1,"+node); r.code != exitOK {
 		t.Errorf("exit code %d: %s", r.code, r.err)
 	}
@@ -114,7 +114,7 @@ func TestGatewayUsesTheCertificateFromTheEnvironment(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan result, 1)
 	go func() {
-		done <- newCLI(variables(newCertificate(t, dir, "gateway", certs.Life))).run(ctx, "gateway", "--join", node, "--listen", "127.0.0.1:0", "--admin", own)
+		done <- newCLI(variables(newCertificate(t, dir, "gateway", certs.MaxLifetime))).run(ctx, "gateway", "--join", node, "--listen", "127.0.0.1:0", "--admin", own)
 	}()
 	defer func() { cancel(); <-done }()
 	until(t, func() error {
@@ -133,7 +133,7 @@ func TestGatewayUsesTheCertificateFromTheEnvironment(t *testing.T) {
 
 func TestConfigCheckValidatesTheCertificate(t *testing.T) {
 	dir := t.TempDir()
-	good := newCertificate(t, dir, "good", certs.Life, "node.example.com", "127.0.0.1")
+	good := newCertificate(t, dir, "good", certs.MaxLifetime, "node.example.com", "127.0.0.1")
 	expired := newCertificate(t, dir, "expired", -time.Minute, "elsewhere.example.com")
 	for name, one := range map[string]struct {
 		cert, key string

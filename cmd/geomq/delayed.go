@@ -50,7 +50,7 @@ contacted region has; for other logs, use --admin with a node that has them.`,
 				return err
 			}
 			list, err := queryAny(cmd.Context(), d, func(n *admin.Client) (admin.DelayedList, error) {
-				return n.Later(cmd.Context(), strings.Join(args, ""), limit)
+				return n.Delayed(cmd.Context(), strings.Join(args, ""), limit)
 			})
 			switch {
 			case err != nil:
@@ -107,7 +107,7 @@ type delayedState struct {
 
 func fetchDelayedState(ctx context.Context, d *deployment, stream string, offset geo.Offset) delayedState {
 	list, err := queryAny(ctx, d, func(n *admin.Client) (admin.DelayedList, error) {
-		return n.Later(ctx, fmt.Sprintf("%s/%d", stream, offset), 1)
+		return n.Delayed(ctx, fmt.Sprintf("%s/%d", stream, offset), 1)
 	})
 	switch {
 	case err != nil: // show the message without its state

@@ -77,7 +77,7 @@ func hintFor(err error) string {
 		return "" // the error has its own hint
 	case client.Refused(err):
 		return hintLogin
-	case client.SpeaksNoTLS(err):
+	case client.IsPlaintextBroker(err):
 		return hintPlaintext
 	case errors.Is(err, client.ErrUnreachable):
 		return hintBroker

@@ -205,7 +205,7 @@ func gatewayConfig(cfg *configs.Gateway, env gatewayEnv, log *slog.Logger) (gate
 	return gateway.Config{
 		Listen: cfg.Listen, Directory: directory, TLS: tls, Advertise: cfg.Advertise, Log: log,
 		ProbeEvery: cfg.Probe, DialTimeout: cfg.DialTimeout, MaxConnections: cfg.MaxConnections,
-		Terms: gateway.Terms{
+		Terms: gateway.Options{
 			Region: cfg.Region, Prefer: cfg.Prefer, Stay: cfg.Failback == configs.FailbackManual,
 			HomeAfter: cfg.HomeAfter, DeadAfter: cfg.DeadAfter, Rate: float64(cfg.DrainRate),
 		},
@@ -235,7 +235,7 @@ func gatewayTLS(t configs.GatewayTLS, dir string) (gateway.TLS, error) {
 		if err != nil {
 			return result, fmt.Errorf("tls.cert, tls.key and tls.client_ca: %w", err)
 		}
-		result.Server = own.Server(certs.Clientele(t.ClientCA != ""))
+		result.Server = own.Server(certs.ClientPolicy(t.ClientCA != ""))
 	}
 	if t.BackendCA != "" || t.BackendCert != "" {
 		own, err := certs.Load(certs.Files{Cert: resolvePath(dir, t.BackendCert), Key: resolvePath(dir, t.BackendKey), CA: resolvePath(dir, t.BackendCA)})

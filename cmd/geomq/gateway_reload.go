@@ -21,7 +21,7 @@ func reloadGateway(g *gateway.Gateway, cfg, next *configs.Gateway, err error, si
 	}
 	if err != nil {
 		log.Error("could not reload the configuration; keeping the previous one", "error", err)
-		g.Remark("the configuration could not be reloaded, and the previous one is still in use: " + strings.NewReplacer(":\n", ": ", "\n", "; ").Replace(err.Error()))
+		g.SetWarning("the configuration could not be reloaded, and the previous one is still in use: " + strings.NewReplacer(":\n", ": ", "\n", "; ").Replace(err.Error()))
 		return cfg
 	}
 	changed := strings.Join(cfg.Changes(&applied), ", ")
@@ -30,10 +30,10 @@ func reloadGateway(g *gateway.Gateway, cfg, next *configs.Gateway, err error, si
 	}
 	if pending := strings.Join(applied.Changes(next), ", "); pending != "" {
 		log.Warn("configuration reloaded; some changes need a restart", "taken", changed, "restart_for", pending)
-		g.Remark("a restart is needed to apply the changes to " + pending)
+		g.SetWarning("a restart is needed to apply the changes to " + pending)
 	} else {
 		log.Info("configuration reloaded", "taken", changed)
-		g.Remark("")
+		g.SetWarning("")
 	}
 	return &applied
 }

@@ -179,7 +179,7 @@ func (a *app) transfer(ctx context.Context, f *importFlags, cfg importer.Config)
 // incompleteError returns an error if an import that ran to its end did not import what the user wanted.
 func incompleteError(r *importer.Result) error {
 	switch skipped := r.SkippedLines(); {
-	case r.BrokeOff():
+	case r.Truncated():
 		return fmt.Errorf("the file is truncated at line %d: nothing after it was imported", r.NextLine-1)
 	case r.Moved != nil:
 		return fmt.Errorf(`%s has lines of this file under another topic or key, from an earlier import: line %d as %s, not %s.

@@ -94,7 +94,7 @@ func roleOrder(r admin.Role) int {
 
 func logStyle(s admin.LogState) term.Style {
 	switch s {
-	case admin.LogOpen, admin.LogClosed, admin.LogRetired, admin.LogTaking:
+	case admin.LogOpen, admin.LogClosed, admin.LogRetired, admin.LogMigrating:
 		return term.Good
 	case admin.LogWaiting, admin.LogOpening:
 		return term.Warn

@@ -89,7 +89,7 @@ func (a *app) take(cmd *cobra.Command, f *operationFlags, order admin.TakeOrder,
 // origin, or else the region that reported st.
 func migrationRegion(st *admin.Status, log geo.LogName) geo.Region {
 	for _, l := range st.Logs {
-		if l.Log == log && l.State == admin.LogTaking {
+		if l.Log == log && l.State == admin.LogMigrating {
 			return l.Region
 		}
 	}

@@ -100,7 +100,7 @@ func (f *pubFlags) config(a *app, cmd *cobra.Command, args []string) (client.Pub
 }
 
 // terms parses --at and --after.
-func (f *pubFlags) terms() (t client.Terms, err error) {
+func (f *pubFlags) terms() (t client.DeliveryOptions, err error) {
 	if f.at != "" && f.after != "" {
 		return t, usagef("--at and --after are mutually exclusive")
 	}

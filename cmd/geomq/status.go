@@ -43,7 +43,7 @@ func statusCode(st *admin.Status) int {
 	switch {
 	case st.Verdict.Code != 0:
 		return exitNotSafe
-	case st.Verdict.Grave():
+	case st.Verdict.Critical():
 		return exitProblem
 	}
 	return exitOK

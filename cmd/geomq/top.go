@@ -39,7 +39,7 @@ Without a terminal, or with --watch=false, it prints once and exits.`,
 				lines = append(append(lines, problemLines(out, st)...), "")
 				return append(lines, copyTable(st, history).Lines(out)...)
 			},
-			document: func(st *admin.Status) any { return st.Desk() },
+			document: func(st *admin.Status) any { return st.Dashboard() },
 		}, nil
 	})
 }
@@ -49,7 +49,7 @@ func copyTable(st *admin.Status, history admin.LagHistory) *term.Table {
 		term.Column{Title: "FROM"}, term.Column{Title: "TO"}, term.Column{Title: "LAG", Right: true}, term.Column{Title: "LAST HOUR", Spare: 2},
 		term.Column{Title: "MISSING", Right: true, Spare: 3}, term.Column{Title: "BYTES", Right: true, Spare: 4}, term.Column{Title: "STATE"}, term.Column{Title: "WORST LOG", Spare: 1},
 	)
-	for _, c := range st.Desk().Copies {
+	for _, c := range st.Dashboard().Copies {
 		entries, bytes := term.Count(c.LagEntries), term.Bytes(c.LagBytes)
 		if c.State == admin.LinkUnreachable {
 			entries, bytes = term.Unknown, term.Unknown

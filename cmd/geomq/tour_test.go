@@ -77,7 +77,7 @@ func TestTour(t *testing.T) {
 	contains(t, do(exitOK, "region", "ls").out, "tokyo", "paris", "nats://127.0.0.1:")
 	contains(t, do(exitOK, "pub", "orders.created", "hello", "--header", "Source:test").out, "ORDERS@tokyo  offset 1  orders.created")
 	contains(t, do(exitOK, "pub", "orders.created", "-", "--key", "a.b", "--region", "paris").out, "ORDERS@paris  offset 1  orders.created.a%2Eb")
-	elsewhere := newCLI(variables(newCertificate(t, t.TempDir(), "client", certs.Life))) // TLS variables meant for another deployment
+	elsewhere := newCLI(variables(newCertificate(t, t.TempDir(), "client", certs.MaxLifetime))) // TLS variables meant for another deployment
 	contains(t, elsewhere.run(t.Context(), "sub", "ORDERS@tokyo", "--from", "beginning", "--count", "1", "--dev", data).out, "hello")
 
 	r := do(exitOK, "import", file, "--topic", "orders.created", "--key", "page", "--dedupe")

@@ -152,7 +152,7 @@ users:
 
 func TestStatusNamesUnrestrictedUsers(t *testing.T) {
 	st := admin.Status{Unlisted: []admin.Unlisted{{Refuses: true, Unrestricted: []string{"bob", "ann"}}, {Refuses: true, Unrestricted: []string{"ann", "cy"}}}}
-	st.Verdict = admin.Judge(st)
+	st.Verdict = admin.Assess(st)
 	contains(t, strings.Join(statusLines(term.Output{}, &st), "\n"), "delete consumers: ann, bob, cy;")
 	if len(st.Verdict.Troubles) > 0 {
 		t.Errorf("unrestricted users count as troubles: %+v", st.Verdict.Troubles)

@@ -88,7 +88,7 @@ func unhealthyStatus() *admin.Status {
 		Disks:    []admin.Disk{{Region: "guest", Node: "guest-1", State: admin.DiskLow, Free: 8, Total: 100, StopReplicas: 10, FenceOrigins: 5}},
 		Problems: []string{"eu-west: no answer from http://eu-west.example:8300"},
 	}
-	st.Verdict = admin.Judge(*st)
+	st.Verdict = admin.Assess(*st)
 	return st
 }
 

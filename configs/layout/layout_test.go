@@ -322,10 +322,10 @@ func TestACertificateNamesItsRegion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := id.Speaks("us-east"); err != nil {
+	if err := id.CheckRegion("us-east"); err != nil {
 		t.Error(err)
 	}
-	if err := id.Speaks("eu-west"); !errors.Is(err, certs.ErrRegion) {
+	if err := id.CheckRegion("eu-west"); !errors.Is(err, certs.ErrRegion) {
 		t.Errorf("it speaks for eu-west: %v", err)
 	}
 }

@@ -105,7 +105,7 @@ func (p *Plan) generate(d *staging) error {
 			continue
 		}
 		name := n.config.Node
-		err := d.issueCertificate(name, keyFile, certFile, certs.Bearer{Name: name, Hosts: n.hosts(), Region: n.config.Region, Life: certs.Life})
+		err := d.issueCertificate(name, keyFile, certFile, certs.Bearer{Name: name, Hosts: n.hosts(), Region: n.config.Region, Life: certs.MaxLifetime})
 		if err != nil {
 			return err
 		}
@@ -121,7 +121,7 @@ func (p *Plan) generate(d *staging) error {
 	if _, err := os.Stat(filepath.Join(d.dir, client)); err == nil {
 		return nil
 	}
-	return d.issueCertificate(client, client+".key", client+".crt", certs.Bearer{Name: "operator", Life: certs.Life})
+	return d.issueCertificate(client, client+".key", client+".crt", certs.Bearer{Name: "operator", Life: certs.MaxLifetime})
 }
 
 // copyUsers copies the users file from the directories of existing nodes into a new node's directory. If they have no

@@ -139,20 +139,20 @@ func (id *Identity) Host() string {
 type Clients int
 
 const (
-	// Anybody requests no client certificate.
-	Anybody Clients = iota
+	// NoClientCert requests no client certificate.
+	NoClientCert Clients = iota
 	// Known verifies a client certificate if one is presented.
 	Known
-	// Proven requires a valid client certificate.
-	Proven
+	// RequireClientCert requires a valid client certificate.
+	RequireClientCert
 )
 
-// Clientele returns Proven if verify is set, and Anybody otherwise.
-func Clientele(verify bool) Clients {
+// ClientPolicy returns RequireClientCert if verify is set, and NoClientCert otherwise.
+func ClientPolicy(verify bool) Clients {
 	if verify {
-		return Proven
+		return RequireClientCert
 	}
-	return Anybody
+	return NoClientCert
 }
 
 // Server returns a TLS configuration for accepting connections. The Identity needs a certificate, and CAs if clients
@@ -184,7 +184,7 @@ func (id *Identity) Self() *tls.Config {
 
 // Peers returns a mutual TLS configuration that serves for both accepting and dialing.
 func (id *Identity) Peers() *tls.Config {
-	cfg := id.Server(Proven)
+	cfg := id.Server(RequireClientCert)
 	cfg.RootCAs, cfg.GetClientCertificate = id.roots, id.Client().GetClientCertificate
 	return cfg
 }

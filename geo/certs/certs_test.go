@@ -88,13 +88,13 @@ func TestClientAuthPolicies(t *testing.T) {
 		client        *tls.Config
 		fails, denied bool
 	}{
-		{"a known client", node.Server(Proven), app.Client(), false, false},
-		{"a client without a certificate", node.Server(Proven), nobody.Client(), false, true},
-		{"no certificate, none requested", node.Server(Anybody), nobody.Client(), false, false},
+		{"a known client", node.Server(RequireClientCert), app.Client(), false, false},
+		{"a client without a certificate", node.Server(RequireClientCert), nobody.Client(), false, true},
+		{"no certificate, none requested", node.Server(NoClientCert), nobody.Client(), false, false},
 		{"no certificate, optional", node.Server(Known), nobody.Client(), false, false},
-		{"a server with another CA", stranger.Server(Anybody), app.Client(), true, true},
-		{"a server at another host", elsewhere.Server(Proven), app.Client(), true, true},
-		{"itself, at any address", elsewhere.Server(Proven), elsewhere.Self(), false, false},
+		{"a server with another CA", stranger.Server(NoClientCert), app.Client(), true, true},
+		{"a server at another host", elsewhere.Server(RequireClientCert), app.Client(), true, true},
+		{"itself, at any address", elsewhere.Server(RequireClientCert), elsewhere.Self(), false, false},
 		{"another node", node.Peers(), node.Peers(), false, false},
 	} {
 		_, err, denied := connect(t, one.server, one.client)
@@ -110,7 +110,7 @@ func TestCertificateIsReloaded(t *testing.T) {
 	node, files := create(t, dir, "node", "127.0.0.1")
 	_, next := create(t, dir, "next", "127.0.0.1")
 	serial := func() string {
-		state, err, denied := connect(t, node.Server(Proven), node.Client())
+		state, err, denied := connect(t, node.Server(RequireClientCert), node.Client())
 		if err != nil || denied != nil {
 			t.Fatal(err, denied)
 		}

@@ -28,8 +28,8 @@ const (
 	caName     = "ca"
 )
 
-// Life is the longest validity period that all systems accept. Apple counts both the first and the last second.
-const Life = 825 * 24 * time.Hour
+// MaxLifetime is the longest validity period that all systems accept. Apple counts both the first and the last second.
+const MaxLifetime = 825 * 24 * time.Hour
 
 // backdate is subtracted from NotBefore to tolerate slow clocks.
 const backdate = time.Hour
@@ -55,7 +55,7 @@ type Bearer struct {
 // It is signed by the CA in ca.crt and ca.key, which is created if necessary. If a file already exists, the error
 // matches fs.ErrExist.
 func Create(dir, name string, hosts []string) (Files, error) {
-	return CreateFor(dir, name, hosts, Life)
+	return CreateFor(dir, name, hosts, MaxLifetime)
 }
 
 // CreateFor is like Create, but the certificate expires after life, or with its CA if that is earlier.
@@ -151,7 +151,7 @@ func write(files Files, cert *x509.Certificate, life time.Duration, signer *tls.
 	}
 	now := time.Now().Truncate(time.Second)
 	cert.NotBefore, cert.NotAfter = now.Add(-backdate), now.Add(life)
-	if longest := cert.NotBefore.Add(Life - time.Second); life <= Life && cert.NotAfter.After(longest) {
+	if longest := cert.NotBefore.Add(MaxLifetime - time.Second); life <= MaxLifetime && cert.NotAfter.After(longest) {
 		cert.NotAfter = longest
 	}
 	parent, by := cert, crypto.PrivateKey(key)

@@ -24,7 +24,7 @@ func leaf(t *testing.T, dir, name string, life time.Duration, hosts ...string) *
 	if err != nil {
 		t.Fatal(err)
 	}
-	pair, err := id.Server(Anybody).GetCertificate(nil)
+	pair, err := id.Server(NoClientCert).GetCertificate(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func leaf(t *testing.T, dir, name string, life time.Duration, hosts ...string) *
 // Apple systems count both the first and the last second, and reject longer periods.
 func TestCertificateMeetsPlatformLimits(t *testing.T) {
 	dir := t.TempDir()
-	for name, life := range map[string]time.Duration{"longest": Life, "a-day-less": Life - 24*time.Hour, strings.Repeat("n", 100): time.Hour} {
+	for name, life := range map[string]time.Duration{"longest": MaxLifetime, "a-day-less": MaxLifetime - 24*time.Hour, strings.Repeat("n", 100): time.Hour} {
 		c := leaf(t, dir, name, life, "127.0.0.1", "node_1.example.com", "*.example.com")
 		good := c.NotAfter.Sub(c.NotBefore) + time.Second
 		if good > 825*24*time.Hour || time.Until(c.NotAfter) < life-backdate-time.Minute {

@@ -52,9 +52,9 @@ func (p *Peeked) CloseWrite() error {
 	return errors.ErrUnsupported
 }
 
-// Both returns a listener that accepts both TLS and plaintext clients; for the former, Accept returns a *tls.Conn. It
+// NewDualListener returns a listener that accepts both TLS and plaintext clients; for the former, Accept returns a *tls.Conn. It
 // takes ownership of listener. Close also closes connections that have not sent anything yet.
-func Both(listener net.Listener, secure *tls.Config) net.Listener {
+func NewDualListener(listener net.Listener, secure *tls.Config) net.Listener {
 	b := &dualListener{Listener: listener, secure: secure, accepted: make(chan accepted)}
 	b.ctx, b.cancel = context.WithCancel(context.Background())
 	b.group.Go(b.run)

@@ -28,30 +28,30 @@ func RegionOf(cert *x509.Certificate) geo.Region {
 	return ""
 }
 
-// Speaks returns an error if cert is not valid for a node of region.
-func Speaks(cert *x509.Certificate, region geo.Region) error {
+// CheckRegion returns an error if cert is not valid for a node of region.
+func CheckRegion(cert *x509.Certificate, region geo.Region) error {
 	if named := RegionOf(cert); named != "" && named != region {
 		return fmt.Errorf("%w: %s is issued for a node of %s, not of %s", ErrRegion, cert.Subject, named, region)
 	}
 	return nil
 }
 
-// Speaks returns an error if the Identity has a certificate that is not valid for a node of region.
-func (id *Identity) Speaks(region geo.Region) error {
+// CheckRegion returns an error if the Identity has a certificate that is not valid for a node of region.
+func (id *Identity) CheckRegion(region geo.Region) error {
 	pair := id.certificate()
 	if pair == nil {
 		return nil
 	}
-	return Speaks(pair.Leaf, region)
+	return CheckRegion(pair.Leaf, region)
 }
 
-// Towards returns a copy of cfg that verifies that the server belongs to region. It returns cfg itself if cfg is nil or
+// ForRegion returns a copy of cfg that verifies that the server belongs to region. It returns cfg itself if cfg is nil or
 // region is empty.
-func Towards(cfg *tls.Config, region geo.Region) *tls.Config {
+func ForRegion(cfg *tls.Config, region geo.Region) *tls.Config {
 	if cfg == nil || region == "" {
 		return cfg
 	}
 	cfg = cfg.Clone()
-	cfg.VerifyConnection = func(state tls.ConnectionState) error { return Speaks(state.PeerCertificates[0], region) }
+	cfg.VerifyConnection = func(state tls.ConnectionState) error { return CheckRegion(state.PeerCertificates[0], region) }
 	return cfg
 }

@@ -16,7 +16,7 @@ type Rejection struct {
 	Why string
 }
 
-// maxRejections limits the rejections recorded between two calls of Strangers.
+// maxRejections limits the rejections recorded between two calls of Rejections.
 const maxRejections = 100
 
 // rejections holds the rejected peers that have not been reported yet. The zero value is ready to use.
@@ -44,8 +44,8 @@ func (id *Identity) Refused(address string, err error) bool {
 	return true
 }
 
-// Strangers returns the peers rejected since the last call.
-func (id *Identity) Strangers() []Rejection {
+// Rejections returns the peers rejected since the last call.
+func (id *Identity) Rejections() []Rejection {
 	id.strangers.mu.Lock()
 	defer id.strangers.mu.Unlock()
 	peers := id.strangers.peers
@@ -56,9 +56,9 @@ func (id *Identity) Strangers() []Rejection {
 // peerAddress matches the peer's address in a server log line.
 var peerAddress = regexp.MustCompile(`(\[[0-9a-fA-F:.%\w]+\]|\d+\.\d+\.\d+\.\d+):\d+`)
 
-// Hears records a rejected peer from a server log line, and reports whether the line was about one. Servers expose
+// ObserveLogLine records a rejected peer from a server log line, and reports whether the line was about one. Servers expose
 // handshake failures only in their logs.
-func (id *Identity) Hears(line string) bool {
+func (id *Identity) ObserveLogLine(line string) bool {
 	_, text, found := strings.Cut(line, "handshake error")
 	return found && id != nil && id.Refused(peerAddress.FindString(line), refusal(text))
 }

@@ -21,7 +21,7 @@ func TestRejectionsAreParsedFromServerLogs(t *testing.T) {
 		"http: panic serving 10.0.0.7:51234: x509: certificate signed by unknown authority": false,
 	} {
 		for range 2 {
-			if id.Hears(line) != heard {
+			if id.ObserveLogLine(line) != heard {
 				t.Errorf("Hears returned %v: %s", !heard, line)
 			}
 		}
@@ -29,7 +29,7 @@ func TestRejectionsAreParsedFromServerLogs(t *testing.T) {
 	if id.Refused("10.0.0.7:4222", errors.New("dial tcp: connection refused")) {
 		t.Error("a network error is recorded as a rejected certificate")
 	}
-	came := id.Strangers()
+	came := id.Rejections()
 	for _, s := range []Rejection{
 		{"127.0.0.1", "its certificate is not signed by a CA in tls.ca (CN=app)"},
 		{"2001:db8::1", "its certificate is not signed by a CA in tls.ca (CN=app)"},
@@ -41,10 +41,10 @@ func TestRejectionsAreParsedFromServerLogs(t *testing.T) {
 			t.Errorf("%+v is missing in %+v", s, came)
 		}
 	}
-	if len(came) != 5 || len(id.Strangers()) != 0 {
+	if len(came) != 5 || len(id.Rejections()) != 0 {
 		t.Errorf("%+v, and more", came)
 	}
-	if (*Identity)(nil).Hears("127.0.0.1:1 - " + unknown) {
+	if (*Identity)(nil).ObserveLogLine("127.0.0.1:1 - " + unknown) {
 		t.Error("a server without TLS refuses certificates")
 	}
 }

@@ -102,7 +102,7 @@ func TestListenerAcceptsTLSAndPlaintext(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	both := Both(plain, node.Server(Proven))
+	both := NewDualListener(plain, node.Server(RequireClientCert))
 	served := make(chan struct{})
 	go func() {
 		defer close(served)

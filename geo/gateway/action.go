@@ -39,8 +39,8 @@ const (
 	CauseDrained Cause = "drained"
 	// CauseUnready means that the backend is not serving its logs.
 	CauseUnready Cause = "unready"
-	// CauseHome means failback: a preferred region has been healthy for long enough.
-	CauseHome Cause = "home"
+	// CauseFailback means failback: a preferred region has been healthy for long enough.
+	CauseFailback Cause = "home"
 	// CauseShutdown means that the gateway is shutting down.
 	CauseShutdown Cause = "shutdown"
 
@@ -62,7 +62,7 @@ func (c Cause) urgent() bool { return c == CauseDead || c == CauseFenced || c ==
 // Causes returns all causes.
 func Causes() []Cause {
 	return []Cause{
-		CauseDead, CauseFenced, CauseLapsed, CauseDrained, CauseUnready, CauseHome, CauseShutdown,
+		CauseDead, CauseFenced, CauseLapsed, CauseDrained, CauseUnready, CauseFailback, CauseShutdown,
 		CauseClient, CauseBackend, CauseHandshake, CauseNone, CauseLimit,
 	}
 }

@@ -13,8 +13,8 @@ const (
 	// cacheTTL is how long a backend stays listed after gossip has lost it. Meanwhile the gateway's probes, which are
 	// faster, decide whether its clients must move.
 	cacheTTL = time.Minute
-	// NewsEvery is how often a Directory should refresh its Cache.
-	NewsEvery = cacheTTL / 4
+	// RefreshInterval is how often a Directory should refresh its Cache.
+	RefreshInterval = cacheTTL / 4
 	// maxRemoteBackends is the number of backends used per remote region. With two, one remains while the other
 	// restarts.
 	maxRemoteBackends = 2

@@ -14,7 +14,7 @@ type Config struct {
 	// Listen is the host:port for clients. Port 0 selects a free port.
 	Listen    string
 	Directory Directory
-	Terms     Terms
+	Terms     Options
 	TLS       TLS
 	// Advertise lists the host:port of this and other gateways, sent to clients as connect_urls. A client that knows
 	// two addresses reconnects at once; with one, it first waits 2 s by default. If Advertise is empty, local clients

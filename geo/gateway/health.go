@@ -84,7 +84,7 @@ func (h *health) updateReadiness(e Readiness) {
 
 // lapsed reports whether the backend's write lease has expired. A self-reported lease expires only if the backend also
 // misses probes: a backend that answers them is running and enforces its own lease, however slow its admin API is.
-func (h *health) lapsed(now time.Time, terms Terms) bool {
+func (h *health) lapsed(now time.Time, terms Options) bool {
 	if !h.Until.IsZero() {
 		return !now.Before(h.Until)
 	}
@@ -94,7 +94,7 @@ func (h *health) lapsed(now time.Time, terms Terms) bool {
 // advance accounts for elapsed time. Lease expiry protects against a master that resumes after a pause. A backend that
 // has answered probes for DeadAfter since the expiry is running, and only its admin API is unreachable, so the lease is
 // cleared.
-func (h *health) advance(elapsed time.Duration, terms Terms) {
+func (h *health) advance(elapsed time.Duration, terms Options) {
 	if h.state == StateLapsed && h.silent < terms.DeadAfter/2 {
 		h.awake += elapsed
 	}
@@ -128,7 +128,7 @@ func (h *health) answered(e Answered) {
 }
 
 // evaluate returns the backend's current state and a human-readable reason.
-func (h *health) evaluate(now time.Time, terms Terms) (State, string) {
+func (h *health) evaluate(now time.Time, terms Options) (State, string) {
 	switch {
 	case h.Standing == Fenced:
 		return StateFenced, orElse(h.Why, "it is fenced")
@@ -153,21 +153,21 @@ func (h *health) evaluate(now time.Time, terms Terms) (State, string) {
 	case h.healthy < h.probation():
 		return StateRecovering, "it must stay healthy for " + h.probation().String()
 	case h.missed != "":
-		return StateDoubtful, h.missed
+		return StateSuspect, h.missed
 	case h.silent >= terms.DeadAfter/2:
-		return StateDoubtful, "a probe is unanswered"
+		return StateSuspect, "a probe is unanswered"
 	}
 	return StateUp, ""
 }
 
 // dead reports whether the backend has been unresponsive for too long. An overloaded backend answers probes late but
 // keeps serving; moving its clients would make them resend messages that it has already stored.
-func (h *health) dead(terms Terms) bool {
+func (h *health) dead(terms Options) bool {
 	return h.silent >= terms.DeadAfter && (h.idle >= terms.DeadAfter || h.silent >= busyFactor*terms.DeadAfter)
 }
 
 // deadReason explains why the backend is considered dead.
-func (h *health) deadReason(terms Terms) string {
+func (h *health) deadReason(terms Options) string {
 	text := "no probe has been answered for " + terms.DeadAfter.String()
 	if why := orElse(h.refused, h.missed); why != "" {
 		text += ": " + why
@@ -184,7 +184,7 @@ func (h *health) probation() time.Duration {
 }
 
 // updateState re-evaluates the state and counts failures. It returns the previous state.
-func (h *health) updateState(now time.Time, terms Terms) (from State, changed bool) {
+func (h *health) updateState(now time.Time, terms Options) (from State, changed bool) {
 	to, why := h.evaluate(now, terms)
 	from = h.state
 	if isFailed(to) && !isFailed(from) && h.answeredOnce {

@@ -7,14 +7,14 @@ import (
 
 // Machine decides where new connections go and which connections must close. It is not safe for concurrent use.
 type Machine struct {
-	terms    Terms
+	terms    Options
 	backends []*health // by name
 	order    []rank    // regions by round-trip time
 	last     time.Time // time of the last event
 }
 
 // NewMachine returns a Machine with no backends.
-func NewMachine(terms Terms) *Machine { return &Machine{terms: terms.withDefaults()} }
+func NewMachine(terms Options) *Machine { return &Machine{terms: terms.withDefaults()} }
 
 // Step applies an event and returns the resulting actions. now must not decrease between calls. Events about unknown
 // backends are ignored.
@@ -151,7 +151,7 @@ func (m *Machine) closeCause(h *health) (cause Cause, immediate bool) {
 		return CauseUnready, false
 	}
 	if m.shouldFailBack(h) {
-		return CauseHome, false
+		return CauseFailback, false
 	}
 	return "", false
 }

@@ -27,7 +27,7 @@ type driver struct {
 	answered time.Time
 }
 
-func newDriver(t interface{ Fatalf(string, ...any) }, terms Terms, backends ...Backend) *driver {
+func newDriver(t interface{ Fatalf(string, ...any) }, terms Options, backends ...Backend) *driver {
 	p := &driver{t: t, m: NewMachine(terms), now: time.Unix(1e9, 0), open: map[string]int{}, closed: map[Cause]int{}, answers: map[string]bool{}}
 	p.beat = terms.withDefaults().Beat
 	for _, b := range backends {
@@ -108,7 +108,7 @@ func west(n int) Backend {
 }
 
 func TestClientsAreSpreadOverTheBackendsOfTheirRegion(t *testing.T) {
-	p := newDriver(t, Terms{Region: "us-east"}, west(1), east(1), east(2))
+	p := newDriver(t, Options{Region: "us-east"}, west(1), east(1), east(2))
 	for range 10 {
 		p.connect()
 	}
@@ -118,7 +118,7 @@ func TestClientsAreSpreadOverTheBackendsOfTheirRegion(t *testing.T) {
 }
 
 func TestUnresponsiveBackendLosesClientsAfterDeadAfter(t *testing.T) {
-	p := newDriver(t, Terms{}, east(1), east(2))
+	p := newDriver(t, Options{}, east(1), east(2))
 	p.connect()
 	p.connect()
 	p.answers["east-1"] = false
@@ -137,7 +137,7 @@ func TestUnresponsiveBackendLosesClientsAfterDeadAfter(t *testing.T) {
 }
 
 func TestClientsStayUntilAnotherBackendIsAvailable(t *testing.T) {
-	p := newDriver(t, Terms{}, east(1), east(2))
+	p := newDriver(t, Options{}, east(1), east(2))
 	p.answers["east-2"] = false
 	p.run(5 * time.Second)
 	p.connect()
@@ -154,7 +154,7 @@ func TestClientsStayUntilAnotherBackendIsAvailable(t *testing.T) {
 }
 
 func TestOneLostProbeMovesNoClients(t *testing.T) {
-	p := newDriver(t, Terms{}, east(1), east(2))
+	p := newDriver(t, Options{}, east(1), east(2))
 	p.connect()
 	for range 50 {
 		p.answers["east-1"] = !p.answers["east-1"] // it flaps at the period of the probes
@@ -167,7 +167,7 @@ func TestOneLostProbeMovesNoClients(t *testing.T) {
 
 // An overloaded backend answers probes late but keeps serving. Moved clients would resend messages that it has stored.
 func TestBusyBackendKeepsClientsLonger(t *testing.T) {
-	p := newDriver(t, Terms{Region: "us-east"}, east(1), west(1))
+	p := newDriver(t, Options{Region: "us-east"}, east(1), west(1))
 	p.connect()
 	p.answers["east-1"] = false
 	began := p.now
@@ -178,7 +178,7 @@ func TestBusyBackendKeepsClientsLonger(t *testing.T) {
 	if took := p.now.Sub(began); took < 7*time.Second || took > 9*time.Second {
 		t.Errorf("its client was taken away after %s", took)
 	}
-	p = newDriver(t, Terms{Region: "us-east"}, east(1), west(1))
+	p = newDriver(t, Options{Region: "us-east"}, east(1), west(1))
 	p.connect()
 	p.answers["east-1"] = false
 	p.step(Flowed{Backend: "east-1"}) // the last bytes, then nothing
@@ -189,7 +189,7 @@ func TestBusyBackendKeepsClientsLonger(t *testing.T) {
 
 // TestSimultaneousStallMovesNoClients stalls both regions, as on an overloaded machine. One recovers slightly earlier.
 func TestSimultaneousStallMovesNoClients(t *testing.T) {
-	p := newDriver(t, Terms{Region: "us-east"}, east(1), west(1))
+	p := newDriver(t, Options{Region: "us-east"}, east(1), west(1))
 	p.connect()
 	p.answers["east-1"], p.answers["west-1"] = false, false
 	p.run(8 * time.Second)
@@ -204,7 +204,7 @@ func TestSimultaneousStallMovesNoClients(t *testing.T) {
 }
 
 func TestProbationGrowsForFlappingBackend(t *testing.T) {
-	p := newDriver(t, Terms{}, east(1), east(2))
+	p := newDriver(t, Options{}, east(1), east(2))
 	var waits []time.Duration
 	for range 5 {
 		p.answers["east-1"] = false
@@ -227,7 +227,7 @@ func TestProbationGrowsForFlappingBackend(t *testing.T) {
 }
 
 func TestGatewayPauseDoesNotFailBackends(t *testing.T) {
-	p := newDriver(t, Terms{}, east(1), east(2))
+	p := newDriver(t, Options{}, east(1), east(2))
 	p.connect()
 	p.connect()
 	p.now = p.now.Add(time.Hour)
@@ -239,7 +239,7 @@ func TestGatewayPauseDoesNotFailBackends(t *testing.T) {
 }
 
 func TestFencedBackendLosesAllClientsImmediately(t *testing.T) {
-	p := newDriver(t, Terms{}, east(1))
+	p := newDriver(t, Options{}, east(1))
 	for range 1000 {
 		p.connect()
 	}
@@ -251,7 +251,7 @@ func TestFencedBackendLosesAllClientsImmediately(t *testing.T) {
 }
 
 func TestExpiredLeaseClosesConnections(t *testing.T) {
-	p := newDriver(t, Terms{}, east(1))
+	p := newDriver(t, Options{}, east(1))
 	p.connect()
 	for range 5 {
 		p.entry("east-1").Until = p.now.Add(2 * time.Second)
@@ -275,7 +275,7 @@ func TestExpiredLeaseClosesConnections(t *testing.T) {
 // A standalone gateway learns of a lease from the master itself. If the master is paused, its clients must be
 // disconnected before it resumes, even if no other backend is available.
 func TestPausedMasterLosesClientsWithItsLease(t *testing.T) {
-	p := newDriver(t, Terms{}, east(1))
+	p := newDriver(t, Options{}, east(1))
 	p.connect()
 	renew := func() { p.step(Readiness{Backend: "east-1", Ready: true, Until: p.now.Add(2 * time.Second)}) }
 	for range 5 {
@@ -307,7 +307,7 @@ func TestPausedMasterLosesClientsWithItsLease(t *testing.T) {
 }
 
 func TestMasterWithSlowAdminAPIKeepsClients(t *testing.T) {
-	p := newDriver(t, Terms{}, east(1))
+	p := newDriver(t, Options{}, east(1))
 	p.connect()
 	p.step(Readiness{Backend: "east-1", Ready: true, Until: p.now.Add(2 * time.Second)})
 	p.run(10 * time.Second)
@@ -317,7 +317,7 @@ func TestMasterWithSlowAdminAPIKeepsClients(t *testing.T) {
 }
 
 func TestDrainIsRateLimitedAndNeedsAlternative(t *testing.T) {
-	p := newDriver(t, Terms{Rate: 10}, east(1))
+	p := newDriver(t, Options{Rate: 10}, east(1))
 	for range 50 {
 		p.connect()
 	}
@@ -341,7 +341,7 @@ func TestDrainIsRateLimitedAndNeedsAlternative(t *testing.T) {
 }
 
 func TestLameDuckBackendIsDrained(t *testing.T) {
-	p := newDriver(t, Terms{}, east(1), east(2))
+	p := newDriver(t, Options{}, east(1), east(2))
 	p.connect()
 	p.answers["east-1"] = false // only the explicit event below
 	p.step(Answered{Backend: "east-1", Leaving: true})
@@ -353,7 +353,7 @@ func TestLameDuckBackendIsDrained(t *testing.T) {
 }
 
 func TestUnlistedBackendIsDrainedAndRemoved(t *testing.T) {
-	p := newDriver(t, Terms{}, east(1), east(2))
+	p := newDriver(t, Options{}, east(1), east(2))
 	p.connect()
 	p.entries = p.entries[1:]
 	p.list()
@@ -364,7 +364,7 @@ func TestUnlistedBackendIsDrainedAndRemoved(t *testing.T) {
 }
 
 func TestReadinessIsDebounced(t *testing.T) {
-	p := newDriver(t, Terms{}, east(1), east(2))
+	p := newDriver(t, Options{}, east(1), east(2))
 	p.step(Readiness{Backend: "east-1", Ready: true})
 	p.connect()
 	p.step(Readiness{Backend: "east-1", Ready: false, Why: "ORDERS@us-east is not open"})
@@ -383,7 +383,7 @@ func TestReadinessIsDebounced(t *testing.T) {
 }
 
 func TestClientsFailOverAndFailBackGradually(t *testing.T) {
-	p := newDriver(t, Terms{Region: "us-east", Prefer: []geo.Region{"eu", "us-west"}, HomeAfter: 10 * time.Second, Rate: 10}, east(1), west(1))
+	p := newDriver(t, Options{Region: "us-east", Prefer: []geo.Region{"eu", "us-west"}, HomeAfter: 10 * time.Second, Rate: 10}, east(1), west(1))
 	for range 20 {
 		p.connect()
 	}
@@ -397,11 +397,11 @@ func TestClientsFailOverAndFailBackGradually(t *testing.T) {
 	p.run(5 * time.Second)
 	p.answers["east-1"] = true
 	p.run(10 * time.Second)
-	if p.closed[CauseHome] != 0 {
+	if p.closed[CauseFailback] != 0 {
 		t.Fatal("clients failed back before HomeAfter")
 	}
 	p.run(time.Second)
-	if home := p.closed[CauseHome]; home == 0 || home > 15 {
+	if home := p.closed[CauseFailback]; home == 0 || home > 15 {
 		t.Errorf("%d of 20 failed back in about a second, at 10 per second", home)
 	}
 	p.run(5 * time.Second)
@@ -414,7 +414,7 @@ func TestClientsFailOverAndFailBackGradually(t *testing.T) {
 // ones stay.
 func TestClientsStayWhereTheyAreWhileRoundTripsVary(t *testing.T) {
 	eu := Backend{Name: "eu-1", Region: "eu", NATS: "10.2.0.1:4222"}
-	p := newDriver(t, Terms{Region: "us-east", HomeAfter: 10 * time.Second}, east(1), west(1), eu)
+	p := newDriver(t, Options{Region: "us-east", HomeAfter: 10 * time.Second}, east(1), west(1), eu)
 	p.answers["east-1"] = false
 	p.run(5 * time.Second)
 	chosen := map[string]bool{}
@@ -429,7 +429,7 @@ func TestClientsStayWhereTheyAreWhileRoundTripsVary(t *testing.T) {
 }
 
 func TestStayDisablesFailback(t *testing.T) {
-	p := newDriver(t, Terms{Region: "us-east", HomeAfter: time.Second, Stay: true}, east(1), west(1))
+	p := newDriver(t, Options{Region: "us-east", HomeAfter: time.Second, Stay: true}, east(1), west(1))
 	p.step(Refused{Backend: "east-1"})
 	if got := p.connect(); got != "west-1" {
 		t.Fatalf("a client went to %s", got)
@@ -441,7 +441,7 @@ func TestStayDisablesFailback(t *testing.T) {
 }
 
 func TestRegionsAreOrderedByRTTWithHysteresis(t *testing.T) {
-	p := newDriver(t, Terms{Stay: true}, east(1), west(1))
+	p := newDriver(t, Options{Stay: true}, east(1), west(1))
 	rtt := func(e, w time.Duration) {
 		for range 40 {
 			p.step(Answered{Backend: "east-1", RoundTrip: e})
@@ -463,7 +463,7 @@ func TestRegionsAreOrderedByRTTWithHysteresis(t *testing.T) {
 }
 
 func TestDeadBackendsAreTheLastResort(t *testing.T) {
-	p := newDriver(t, Terms{}, east(1), east(2))
+	p := newDriver(t, Options{}, east(1), east(2))
 	p.answers["east-1"], p.answers["east-2"] = false, false
 	p.run(5 * time.Second)
 	if len(p.m.Choose()) != 2 || p.m.Serves() {
@@ -475,7 +475,7 @@ func TestDeadBackendsAreTheLastResort(t *testing.T) {
 // clients; dead, fenced and lapsed backends keep none; and each change is reported once.
 func TestMachineInvariantsUnderRandomFaults(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		p := newDriver(t, Terms{Region: "us-east", HomeAfter: 5 * time.Second}, east(1), east(2), west(1))
+		p := newDriver(t, Options{Region: "us-east", HomeAfter: 5 * time.Second}, east(1), east(2), west(1))
 		names := []string{"east-1", "east-2", "west-1"}
 		steady := rapid.SampledFrom(names[:2]).Draw(t, "steady")
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
@@ -549,7 +549,7 @@ func (p *driver) check(t *rapid.T, names []string) {
 // While a returning region catches up, it keeps its clients. The others fail back once it is up and has been healthy
 // for long enough.
 func TestClientsFailBackAfterRegionCatchesUp(t *testing.T) {
-	p := newDriver(t, Terms{Region: "us-east", HomeAfter: 10 * time.Second}, east(1), west(1))
+	p := newDriver(t, Options{Region: "us-east", HomeAfter: 10 * time.Second}, east(1), west(1))
 	if at := p.connect(); at != "east-1" {
 		t.Fatalf("began at %s", at)
 	}

@@ -7,8 +7,8 @@ import (
 	"geomq/geo"
 )
 
-// Terms are the options of a Machine. Zero fields select the defaults.
-type Terms struct {
+// Options are the options of a Machine. Zero fields select the defaults.
+type Options struct {
 	// Region is the gateway's local region, whose backends are preferred. It is optional.
 	Region geo.Region
 	// Prefer orders the other regions. Unlisted regions follow, by round-trip time.
@@ -26,7 +26,7 @@ type Terms struct {
 	Beat time.Duration
 }
 
-func (t Terms) withDefaults() Terms {
+func (t Options) withDefaults() Options {
 	t.HomeAfter = cmp.Or(t.HomeAfter, 30*time.Second)
 	t.DeadAfter = cmp.Or(t.DeadAfter, 2*time.Second)
 	t.Rate = cmp.Or(t.Rate, 100)

@@ -8,8 +8,8 @@ const (
 	StateUnknown State = "unknown"
 	// StateUp means that it is healthy.
 	StateUp State = "up"
-	// StateDoubtful means that the last probe or connection attempt failed.
-	StateDoubtful State = "doubtful"
+	// StateSuspect means that the last probe or connection attempt failed.
+	StateSuspect State = "doubtful"
 	// StateUnready means that its server responds, but its node reports that it is not ready.
 	StateUnready State = "unready"
 	// StateReturning means that it is healthy, but its region is still catching up.
@@ -31,7 +31,7 @@ const (
 // States returns all states.
 func States() []State {
 	return []State{
-		StateUnknown, StateUp, StateDoubtful, StateUnready, StateReturning, StateRecovering,
+		StateUnknown, StateUp, StateSuspect, StateUnready, StateReturning, StateRecovering,
 		StateRefusing, StateDead, StateDraining, StateLapsed, StateFenced,
 	}
 }
@@ -43,7 +43,7 @@ const never = 3
 // assessment is wrong.
 func (s State) tier() int {
 	switch s {
-	case StateUp, StateDoubtful, StateUnknown:
+	case StateUp, StateSuspect, StateUnknown:
 		return 0
 	case StateRecovering, StateReturning, StateUnready:
 		return 1

@@ -34,7 +34,7 @@ func (g *Gateway) directory(ctx context.Context) (context.Context, Directory) {
 
 // Follow replaces the Directory and the options, except Region and Beat. Connections to backends that remain listed are
 // not affected.
-func (g *Gateway) Follow(directory Directory, terms Terms) {
+func (g *Gateway) Follow(directory Directory, terms Options) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	terms.Region, terms.Beat = g.cfg.Terms.Region, g.cfg.Terms.Beat
@@ -44,8 +44,8 @@ func (g *Gateway) Follow(directory Directory, terms Terms) {
 	}
 }
 
-// Remark sets the operator warning in Status. An empty text clears it.
-func (g *Gateway) Remark(text string) {
+// SetWarning sets the operator warning in Status. An empty text clears it.
+func (g *Gateway) SetWarning(text string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.remark = text
@@ -178,10 +178,10 @@ func (g *Gateway) logChange(c Changed) {
 	level, text := slog.LevelInfo, ""
 	switch c.To {
 	case StateUp:
-		if text = "backend is up"; c.From == StateDoubtful {
+		if text = "backend is up"; c.From == StateSuspect {
 			level = slog.LevelDebug
 		}
-	case StateDoubtful, StateUnknown:
+	case StateSuspect, StateUnknown:
 		level, text = slog.LevelDebug, "backend is suspect; new clients prefer other backends"
 	case StateRecovering:
 		text = "backend is responding again; it gets clients once it has been stable for a while"

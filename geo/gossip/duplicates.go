@@ -28,10 +28,10 @@ func (n Node) prevails(other Node) bool {
 	return n.olderThan(other)
 }
 
-// Rivals returns the other processes that run under this node's name. sure is false at startup until the first join
+// Duplicates returns the other processes that run under this node's name. sure is false at startup until the first join
 // attempt has finished and all other incarnations in the view have been probed. changed is closed when the result
 // changes.
-func (m *Members) Rivals() (rivals []Duplicate, sure bool, changed <-chan struct{}) {
+func (m *Members) Duplicates() (rivals []Duplicate, sure bool, changed <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.rivals, m.sure, m.rivalsChanged

@@ -61,7 +61,7 @@ func awaitRival(t *testing.T, m *Members) {
 	t.Helper()
 	late := time.After(detectTimeout)
 	for {
-		rivals, _, changed := m.Rivals()
+		rivals, _, changed := m.Duplicates()
 		if len(rivals) == 1 {
 			return
 		}

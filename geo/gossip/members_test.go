@@ -238,7 +238,7 @@ func TestEndedIncarnationIsNotADuplicate(t *testing.T) {
 func awaitRivals(t *testing.T, m *Members, want ...Duplicate) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("%s to detect its duplicates", m.cfg.Self.Boot), func() bool {
-		rivals, sure, _ := m.Rivals()
+		rivals, sure, _ := m.Duplicates()
 		return sure && slices.Equal(rivals, want)
 	})
 }

@@ -11,14 +11,14 @@ import (
 
 var pingKeys = map[string][]byte{"plaintext": nil, "with a key": bytes.Repeat([]byte{7}, 32)}
 
-// TestPing checks that a member and a StandIn answer over TCP and UDP, but only to the right name and key.
+// TestPing checks that a member and a Responder answer over TCP and UDP, but only to the right name and key.
 func TestPing(t *testing.T) {
 	t.Parallel()
 	for name, key := range pingKeys {
 		t.Run(name, func(t *testing.T) {
 			member := start(t, keyed(config("us-east"), key))
 			name := member.cfg.Self.member()
-			instead, err := Stand("127.0.0.1:0", name, key)
+			instead, err := NewResponder("127.0.0.1:0", name, key)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -13,11 +13,11 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// responderTimeout bounds each TCP connection to a StandIn.
+// responderTimeout bounds each TCP connection to a Responder.
 const responderTimeout = time.Second
 
-// StandIn answers pings on behalf of a member that is not running. It does not take part in gossip.
-type StandIn struct {
+// Responder answers pings on behalf of a member that is not running. It does not take part in gossip.
+type Responder struct {
 	message []byte // the only message that it answers
 	key     []byte
 	stream  net.Listener
@@ -25,9 +25,9 @@ type StandIn struct {
 	running sync.WaitGroup
 }
 
-// Stand starts a StandIn at host:port, on TCP and UDP. The error wraps ErrListen.
-func Stand(address, member string, key []byte) (*StandIn, error) {
-	s := &StandIn{message: pingMessage(member), key: key}
+// NewResponder starts a Responder at host:port, on TCP and UDP. The error wraps ErrListen.
+func NewResponder(address, member string, key []byte) (*Responder, error) {
+	s := &Responder{message: pingMessage(member), key: key}
 	var err error
 	if s.stream, err = net.Listen("tcp", address); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrListen, err)
@@ -42,16 +42,16 @@ func Stand(address, member string, key []byte) (*StandIn, error) {
 }
 
 // Addr returns the host:port on which s listens.
-func (s *StandIn) Addr() string { return s.stream.Addr().String() }
+func (s *Responder) Addr() string { return s.stream.Addr().String() }
 
 // Close stops s and waits for its goroutines.
-func (s *StandIn) Close() {
+func (s *Responder) Close() {
 	s.stream.Close()
 	s.packets.Close()
 	s.running.Wait()
 }
 
-func (s *StandIn) answerStreams() {
+func (s *Responder) answerStreams() {
 	for {
 		conn, err := s.stream.Accept()
 		if err != nil {
@@ -72,7 +72,7 @@ func (s *StandIn) answerStreams() {
 	}
 }
 
-func (s *StandIn) answerPackets() {
+func (s *Responder) answerPackets() {
 	buffer := make([]byte, maxReplySize)
 	for {
 		n, from, err := s.packets.ReadFrom(buffer)

@@ -42,7 +42,7 @@ func (d *Definition) SetDelivery(ackWait time.Duration, backoff []time.Duration,
 		d.Backoff[i] = min(max(wait, 100*time.Millisecond), 24*time.Hour)
 	}
 	d.MaxDeliver = max(maxDeliver, 0)
-	if d.MaxAckPending = cmp.Or(maxAckPending, DefaultAckPending); maxAckPending < 0 || maxAckPending > MostAckPending {
-		d.MaxAckPending = MostAckPending
+	if d.MaxAckPending = cmp.Or(maxAckPending, DefaultAckPending); maxAckPending < 0 || maxAckPending > MaxAckPending {
+		d.MaxAckPending = MaxAckPending
 	}
 }

@@ -23,8 +23,8 @@ const (
 const (
 	maxName    = 64
 	maxBackoff = 16
-	// MostAckPending is the upper limit for messages in flight. It also bounds the size of a Position.
-	MostAckPending = 10_000
+	// MaxAckPending is the upper limit for messages in flight. It also bounds the size of a Position.
+	MaxAckPending = 10_000
 	// Defaults for a new group.
 	DefaultAckWait    = 30 * time.Second
 	DefaultAckPending = 1000
@@ -100,9 +100,9 @@ func (d *Definition) Start(p Part) Start {
 	return s
 }
 
-// GivesUp reports whether the group may dead-letter messages of a log with these topics, or may have done so before it
+// MayDeadLetter reports whether the group may dead-letter messages of a log with these topics, or may have done so before it
 // was changed or deleted.
-func (d *Definition) GivesUp(log geo.LogName, topics []geo.Topic) bool {
+func (d *Definition) MayDeadLetter(log geo.LogName, topics []geo.Topic) bool {
 	return slices.Contains(d.GaveUp, log) || d.MaxDeliver > 0 && d.Consumes(topics)
 }
 
@@ -136,8 +136,8 @@ func (d *Definition) Validate() error {
 		return fmt.Errorf("%w: its scope is %q, not once or everywhere", ErrDefinition, d.Scope)
 	case d.AckWait < time.Second || d.AckWait > 24*time.Hour:
 		return fmt.Errorf("%w: the ack wait must be 1s to 24h, not %s", ErrDefinition, d.AckWait)
-	case d.MaxAckPending < 1 || d.MaxAckPending > MostAckPending:
-		return fmt.Errorf("%w: 1 to %d messages may be in flight, not %d", ErrDefinition, MostAckPending, d.MaxAckPending)
+	case d.MaxAckPending < 1 || d.MaxAckPending > MaxAckPending:
+		return fmt.Errorf("%w: 1 to %d messages may be in flight, not %d", ErrDefinition, MaxAckPending, d.MaxAckPending)
 	case d.Ordered && d.MaxAckPending != 1:
 		return fmt.Errorf("%w: an ordered group has one message per queue in flight, not %d", ErrDefinition, d.MaxAckPending)
 	case d.MaxDeliver < 0:

@@ -10,11 +10,11 @@ import (
 
 const (
 	fetchSubject = "geomq.fetch."
-	// DefaultFetch and MaxFetch are the default and maximum wait for the first message. MostFetched is the maximum
+	// DefaultFetch and MaxFetch are the default and maximum wait for the first message. MaxFetched is the maximum
 	// batch size.
 	DefaultFetch = 5 * time.Second
 	MaxFetch     = time.Minute
-	MostFetched  = 1000
+	MaxFetched   = 1000
 )
 
 // ErrFetch means that a Fetch is malformed.
@@ -57,8 +57,8 @@ func ParseFetch(data []byte) (f Fetch, expires time.Duration, err error) {
 			return f, 0, fmt.Errorf("%w: expires %q is not a duration", ErrFetch, f.Expires)
 		}
 	}
-	if f.Batch < 0 || f.Batch > MostFetched {
-		return f, 0, fmt.Errorf("%w: a batch has 1 to %d messages, not %d", ErrFetch, MostFetched, f.Batch)
+	if f.Batch < 0 || f.Batch > MaxFetched {
+		return f, 0, fmt.Errorf("%w: a batch has 1 to %d messages, not %d", ErrFetch, MaxFetched, f.Batch)
 	}
 	f.Batch = max(f.Batch, 1)
 	return f, min(expires, MaxFetch), nil

@@ -16,11 +16,11 @@ type Config struct {
 	Regions []geo.Region
 	// Witnesses vote, but never take over a region.
 	Witnesses []geo.Region
-	Terms     Terms
+	Terms     Options
 }
 
-// Terms are the failover options. Zero durations select the defaults.
-type Terms struct {
+// Options are the failover options. Zero durations select the defaults.
+type Options struct {
 	// SuspectAfter is how long a region may be unreachable before it is shown as suspect, and DownAfter before a voter
 	// considers it failed. The defaults are 2 s and 3 s.
 	SuspectAfter, DownAfter time.Duration
@@ -39,7 +39,7 @@ type Terms struct {
 	Alone bool
 }
 
-func (t Terms) withDefaults() Terms {
+func (t Options) withDefaults() Options {
 	t.SuspectAfter = cmp.Or(t.SuspectAfter, 2*time.Second)
 	t.DownAfter = cmp.Or(t.DownAfter, 3*time.Second)
 	t.HomeAfter = cmp.Or(t.HomeAfter, 30*time.Second)

@@ -10,13 +10,13 @@ import (
 // ErrNoSuccessor means that a region cannot be drained because no other region can take over.
 var ErrNoSuccessor = errors.New("no other region can take over")
 
-// Heir returns the region to which this draining region should hand over. If all remaining regions are draining
+// DrainTarget returns the region to which this draining region should hand over. If all remaining regions are draining
 // at once, the first by name proceeds, and the others get an error that wraps ErrNoSuccessor. The first must wait until
 // one of them serves again; until then, next is empty.
 //
 // Before handing over, the caller must read all decisions that next has made since this drain was recorded. The last
 // region to start draining then always finds no successor, whatever the others saw.
-func (m *Machine) Heir() (next geo.Region, err error) {
+func (m *Machine) DrainTarget() (next geo.Region, err error) {
 	if next, ok := m.Successor(m.cfg.Self); ok {
 		return next, nil
 	}

@@ -36,7 +36,7 @@ func TestDrainTarget(t *testing.T) {
 				}
 			}
 		}
-		target, err := m.Heir()
+		target, err := m.DrainTarget()
 		if target != c.target || errors.Is(err, ErrNoSuccessor) != c.yields {
 			t.Errorf("%s: %q, %v", c.name, target, err)
 		}

@@ -18,7 +18,7 @@ type (
 	// Reported is another voter's report. It also shows that the voter is alive.
 	Reported struct {
 		From  geo.Region
-		Sight Sight
+		Sight HealthReport
 	}
 	// Decided is a decision read from any control log, including the local one.
 	Decided struct{ Standing Decision }
@@ -49,8 +49,8 @@ type Own struct {
 	Ordered bool
 }
 
-// Sight is a voter's view of the other voters. It is broadcast periodically.
-type Sight struct {
+// HealthReport is a voter's view of the other voters. It is broadcast periodically.
+type HealthReport struct {
 	// Silent are the voters that are impaired or have been unreachable for Terms.DownAfter.
 	Silent []geo.Region `json:"silent,omitempty"`
 	// Impaired holds the reason for each voter that answers but cannot do its work.

@@ -117,7 +117,7 @@ func (m *Machine) laggingTo(region geo.Region) (late []geo.Region) {
 	for _, other := range m.cfg.Regions {
 		s, heard := m.sight(other)
 		if other == m.cfg.Self {
-			s, heard = Sight{Behind: m.own.Behind, Paused: m.own.Paused}, true
+			s, heard = HealthReport{Behind: m.own.Behind, Paused: m.own.Paused}, true
 		}
 		if other != region && heard && !m.impaired(other) && slices.Contains(s.Behind, region) && !slices.Contains(s.Paused, region) {
 			late = append(late, other)
@@ -156,8 +156,8 @@ func (m *Machine) Silent() (silent []geo.Region) {
 	return silent
 }
 
-// Unsure returns the voters that have not been seen yet, but are still within the startup grace period.
-func (m *Machine) Unsure() (unsure []geo.Region) {
+// Unseen returns the voters that have not been seen yet, but are still within the startup grace period.
+func (m *Machine) Unseen() (unsure []geo.Region) {
 	for _, v := range m.cfg.voters() {
 		if _, ok := m.heard[v]; !ok && v != m.cfg.Self && !m.silent(v, m.cfg.Terms.SuspectAfter) {
 			unsure = append(unsure, v)
@@ -177,9 +177,9 @@ func (m *Machine) Silence(voter geo.Region) time.Duration {
 	return m.now - m.start
 }
 
-// Unfit returns why this region cannot fail back now, or "". If answered is set, an operator has vouched for the
+// FailbackBlocker returns why this region cannot fail back now, or "". If answered is set, an operator has vouched for the
 // unreachable voters, and no majority is needed.
-func (m *Machine) Unfit(answered bool) string {
+func (m *Machine) FailbackBlocker(answered bool) string {
 	switch {
 	case m.own.Fault != "":
 		return m.own.Fault

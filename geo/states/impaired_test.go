@@ -10,7 +10,7 @@ import (
 const noQuorum = "no quorum"
 
 func TestImpairedRegionFailsOverAndBack(t *testing.T) {
-	w := three(Terms{})
+	w := three(Options{})
 	w.party("us-east").fault = noQuorum
 	for _, d := range []time.Duration{11 * time.Second, 5 * time.Minute} {
 		w.run(d)
@@ -68,7 +68,7 @@ func TestFaultsThatCauseNoFailover(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := three(Terms{})
+			w := three(Options{})
 			fault(w)
 			w.run(time.Minute)
 			if w.term != 0 {
@@ -94,7 +94,7 @@ func TestImpairedRegionIsNoFailoverTarget(t *testing.T) {
 
 func TestImpairedRegionOfTwoFollowsOnSilence(t *testing.T) {
 	for alone, want := range map[bool]State{false: Suspect, true: Down} {
-		w := newWorld(7, Config{Regions: all[:2], Terms: Terms{Alone: alone}})
+		w := newWorld(7, Config{Regions: all[:2], Terms: Options{Alone: alone}})
 		w.heal()
 		w.run(20 * time.Second)
 		w.party("us-east").fault = noQuorum
@@ -106,7 +106,7 @@ func TestImpairedRegionOfTwoFollowsOnSilence(t *testing.T) {
 }
 
 func TestForcedFailoverOutlastsFailoverRegion(t *testing.T) {
-	w := three(Terms{})
+	w := three(Options{})
 	w.term++
 	w.party("eu-west").decide(Decision{Region: "us-east", State: Down, StandIn: "eu-west", Term: w.term, Forced: true})
 	w.run(2 * time.Minute)

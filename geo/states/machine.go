@@ -48,7 +48,7 @@ type Machine struct {
 }
 
 type seen struct {
-	Sight
+	HealthReport
 	at time.Duration
 }
 
@@ -88,7 +88,7 @@ func (m *Machine) Step(now time.Duration, event Event) []Action {
 }
 
 // onReport records a node's report. A node with a fault does not replace the report of a working node of its region.
-func (m *Machine) onReport(from geo.Region, s Sight) {
+func (m *Machine) onReport(from geo.Region, s HealthReport) {
 	m.heard[from] = m.now
 	m.report(from, s.Fault)
 	if last, recent := m.sight(from); s.Fault == "" || !recent || last.Fault != "" {
@@ -172,9 +172,9 @@ func (m *Machine) misses(voter, region geo.Region) bool {
 }
 
 // sight returns a voter's last report, and whether it is recent.
-func (m *Machine) sight(voter geo.Region) (Sight, bool) {
+func (m *Machine) sight(voter geo.Region) (HealthReport, bool) {
 	s, ok := m.sights[voter]
-	return s.Sight, ok && m.now-s.at < m.cfg.Terms.SuspectAfter
+	return s.HealthReport, ok && m.now-s.at < m.cfg.Terms.SuspectAfter
 }
 
 func (m *Machine) majority(says func(geo.Region) bool) bool {
@@ -273,9 +273,9 @@ func (m *Machine) join() {
 	m.actions = append(m.actions, Join{Decision{Region: m.cfg.Self, State: Up, StandIn: m.cfg.Self, Reason: "it has joined"}})
 }
 
-// Sight returns the report to send to the other voters.
-func (m *Machine) Sight() Sight {
-	s := Sight{Term: m.decided.Of(m.cfg.Self).Term, Fault: m.own.Fault, Behind: m.own.Behind, Paused: m.own.Paused, Returning: m.returning(), Relapses: maps.Clone(m.relapses)}
+// HealthReport returns the report to send to the other voters.
+func (m *Machine) HealthReport() HealthReport {
+	s := HealthReport{Term: m.decided.Of(m.cfg.Self).Term, Fault: m.own.Fault, Behind: m.own.Behind, Paused: m.own.Paused, Returning: m.returning(), Relapses: maps.Clone(m.relapses)}
 	for _, v := range m.cfg.voters() {
 		if m.failed(v, m.cfg.Terms.DownAfter) {
 			s.Silent = append(s.Silent, v)

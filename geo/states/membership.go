@@ -9,9 +9,9 @@ import (
 	"geomq/geo"
 )
 
-// Place is an operator's decision on whether a region belongs to the deployment. Without one, the configuration
+// Membership is an operator's decision on whether a region belongs to the deployment. Without one, the configuration
 // applies.
-type Place struct {
+type Membership struct {
 	Region geo.Region `json:"region"`
 	// Number counts the operations on the region. The highest wins.
 	Number uint64 `json:"number"`
@@ -27,7 +27,7 @@ type Place struct {
 }
 
 // After reports whether p replaces q. Of two concurrent operations in partitioned regions, a removal wins.
-func (p Place) After(q Place) bool {
+func (p Membership) After(q Membership) bool {
 	switch {
 	case p.Number != q.Number:
 		return p.Number > q.Number
@@ -37,24 +37,24 @@ func (p Place) After(q Place) bool {
 	return p.By > q.By
 }
 
-// Places holds the latest membership operation for each region. It is immutable.
-type Places map[geo.Region]Place
+// Memberships holds the latest membership operation for each region. It is immutable.
+type Memberships map[geo.Region]Membership
 
 // With returns ps updated with p. changed is false if a later operation is known.
-func (ps Places) With(p Place) (next Places, changed bool) {
+func (ps Memberships) With(p Membership) (next Memberships, changed bool) {
 	if old, ok := ps[p.Region]; ok && !p.After(old) {
 		return ps, false
 	}
 	next = maps.Clone(ps)
 	if next == nil {
-		next = Places{}
+		next = Memberships{}
 	}
 	next[p.Region] = p
 	return next, true
 }
 
 // Regions returns the regions of the deployment, given those in the configuration.
-func (ps Places) Regions(configured []geo.Region) []geo.Region {
+func (ps Memberships) Regions(configured []geo.Region) []geo.Region {
 	regions := slices.DeleteFunc(slices.Clone(configured), func(r geo.Region) bool { return ps[r].Gone })
 	for _, r := range slices.Sorted(maps.Keys(ps)) {
 		if !ps[r].Gone && !slices.Contains(regions, r) {
@@ -65,14 +65,14 @@ func (ps Places) Regions(configured []geo.Region) []geo.Region {
 }
 
 // Spares reports whether a region is exempt from replicating a log.
-func (ps Places) Spares(log geo.LogName, r geo.Region) bool {
+func (ps Memberships) Spares(log geo.LogName, r geo.Region) bool {
 	return slices.Contains(ps[r].Spared, log)
 }
 
 // Next returns the region that should apply a membership change next, or "" if all are done. Regions apply it one at a
 // time, so that clients always have one available, and the region that executed the operation goes last. Regions for
 // which done returns true are skipped.
-func (ps Places) Next(all []geo.Region, done func(geo.Region) bool) geo.Region {
+func (ps Memberships) Next(all []geo.Region, done func(geo.Region) bool) geo.Region {
 	latest := ps.Latest()
 	for _, r := range append(slices.DeleteFunc(slices.Clone(all), func(r geo.Region) bool { return r == latest.By }), latest.By) {
 		if r != "" && slices.Contains(all, r) && !done(r) {
@@ -83,7 +83,7 @@ func (ps Places) Next(all []geo.Region, done func(geo.Region) bool) geo.Region {
 }
 
 // Latest returns the most recent operation.
-func (ps Places) Latest() (latest Place) {
+func (ps Memberships) Latest() (latest Membership) {
 	for _, p := range ps {
 		if c := cmp.Or(p.Since.Compare(latest.Since), cmp.Compare(p.Region, latest.Region)); c > 0 {
 			latest = p

@@ -10,7 +10,7 @@ import (
 
 // TestMembership checks that operations override the configuration, in any order of arrival.
 func TestMembership(t *testing.T) {
-	ops := []Place{
+	ops := []Membership{
 		{Region: "tokyo", Number: 1, By: "us-east"},
 		{Region: "ap-south", Number: 1, Gone: true, By: "eu-west"},
 		{Region: "eu-west", Number: 1, Gone: true, By: "eu-west"},
@@ -23,7 +23,7 @@ func TestMembership(t *testing.T) {
 		{[]geo.Region{"tokyo", "us-east"}, []geo.Region{"tokyo", "us-east", "eu-west"}},
 	} {
 		for range ops {
-			var ps Places
+			var ps Memberships
 			for _, p := range ops {
 				ps, _ = ps.With(p)
 			}
@@ -36,15 +36,15 @@ func TestMembership(t *testing.T) {
 			ops = append(ops[1:], ops[0])
 		}
 	}
-	if got := (Places)(nil).Regions(all[:2]); !slices.Equal(got, all[:2]) {
+	if got := (Memberships)(nil).Regions(all[:2]); !slices.Equal(got, all[:2]) {
 		t.Errorf("without operations: %v", got)
 	}
 }
 
 // TestMembershipChangeRollsOutInOrder expects the executing region to go last.
 func TestMembershipChangeRollsOutInOrder(t *testing.T) {
-	ps, _ := Places{}.With(Place{Region: "tokyo", Number: 1, By: "us-east", Since: time.Unix(2, 0)})
-	ps, _ = ps.With(Place{Region: "paris", Number: 7, By: "eu-west", Since: time.Unix(1, 0)})
+	ps, _ := Memberships{}.With(Membership{Region: "tokyo", Number: 1, By: "us-east", Since: time.Unix(2, 0)})
+	ps, _ = ps.With(Membership{Region: "paris", Number: 7, By: "eu-west", Since: time.Unix(1, 0)})
 	done := map[geo.Region]bool{"tokyo": true}
 	var turns []geo.Region
 	for next := ps.Next([]geo.Region{"us-east", "eu-west", "ap-south", "tokyo"}, func(r geo.Region) bool { return done[r] }); next != ""; {

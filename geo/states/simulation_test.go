@@ -146,7 +146,7 @@ func (w *world) expectFailover(lost geo.Region) {
 }
 
 // three returns three voters that have been healthy for a while.
-func three(terms Terms, witnesses ...geo.Region) *world {
+func three(terms Options, witnesses ...geo.Region) *world {
 	w := newWorld(7, Config{Regions: all[:3-len(witnesses)], Witnesses: witnesses, Terms: terms})
 	for _, p := range w.parties {
 		p.start()
@@ -164,7 +164,7 @@ func (w *world) check(t *testing.T) {
 
 func TestFlappingRegionFailsOverOnce(t *testing.T) {
 	for period := time.Second; period < 8*time.Second; period += 200 * time.Millisecond {
-		w := three(Terms{})
+		w := three(Options{})
 		w.flaps["us-east"] = period
 		w.run(5 * time.Minute)
 		if w.decisions["us-east"] > 2 { // joining counts as one
@@ -192,7 +192,7 @@ func (w *world) cutOff(region geo.Region, times int, lost, well time.Duration) {
 }
 
 func TestFailbackDelayGrowsWithRelapses(t *testing.T) {
-	w := three(Terms{})
+	w := three(Options{})
 	w.cutOff("us-east", 60, 20*time.Second, 40*time.Second) // an hour
 	if n := w.decisions["us-east"]; n > 10 {
 		w.fail("it failed over or back %d times in an hour", n-1)
@@ -204,7 +204,7 @@ func TestFailbackDelayGrowsWithRelapses(t *testing.T) {
 
 // TestLateDetectionCountsAsRelapse uses a failback delay that is shorter than the failure detection time.
 func TestLateDetectionCountsAsRelapse(t *testing.T) {
-	w := three(Terms{HomeAfter: time.Second})
+	w := three(Options{HomeAfter: time.Second})
 	w.cutOff("us-east", 40, 5*time.Second, 7*time.Second) // eight minutes
 	if n := w.decisions["us-east"]; n > 10 {
 		w.fail("it failed over or back %d times in eight minutes", n-1)

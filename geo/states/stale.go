@@ -12,7 +12,7 @@ func (m *Machine) Current() bool {
 		_, recent := m.sight(voter)
 		return recent || voter == m.cfg.Self
 	}
-	return !m.waking() && (m.majority(reported) || len(m.Unsure()) == 0)
+	return !m.waking() && (m.majority(reported) || len(m.Unseen()) == 0)
 }
 
 // Unconfirmed reports whether the decision that another region is down or drained may be outdated. After a start the control logs

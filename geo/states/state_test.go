@@ -34,7 +34,7 @@ func TestReturningRegionReportsProgress(t *testing.T) {
 		{[]geo.Region{"eu-west", "ap-south"}, "it is back, and is still catching up with eu-west, ap-south"},
 		{nil, "it is back, and has caught up"},
 	} {
-		m.Step(time.Second, Reported{From: "us-east", Sight: Sight{Returning: true, Behind: c.behind}})
+		m.Step(time.Second, Reported{From: "us-east", Sight: HealthReport{Returning: true, Behind: c.behind}})
 		if s := m.Table().Of("us-east"); s.State != Returning || s.Reason != c.want {
 			t.Errorf("%s", s)
 		}
@@ -48,7 +48,7 @@ func TestStallDiscardsFailoverReason(t *testing.T) {
 	}
 	now := time.Second
 	for ; now < 30*time.Second; now += 500 * time.Millisecond {
-		m.Step(now, Reported{From: "ap-south", Sight: Sight{Silent: []geo.Region{"us-east"}}})
+		m.Step(now, Reported{From: "ap-south", Sight: HealthReport{Silent: []geo.Region{"us-east"}}})
 		m.Step(now, Tick{Own: Own{Serves: true}})
 	}
 	if _, err := m.Win("us-east", 2); err != nil {
@@ -64,13 +64,13 @@ func TestStallDiscardsFailoverReason(t *testing.T) {
 func TestUnseenVotersAreUnsureDuringGrace(t *testing.T) {
 	m := New(Config{Self: "eu-west", Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}, 0)
 	m.Step(time.Second, Reported{From: "us-east"})
-	if unsure, silent := m.Unsure(), m.Silent(); !slices.Equal(unsure, []geo.Region{"ap-south"}) || len(silent) > 0 {
+	if unsure, silent := m.Unseen(), m.Silent(); !slices.Equal(unsure, []geo.Region{"ap-south"}) || len(silent) > 0 {
 		t.Errorf("after a second it is unsure about %v, and finds %v silent", unsure, silent)
 	}
 	for at := time.Second; at <= 20*time.Second; at += time.Second {
 		m.Step(at, Reported{From: "us-east"})
 	}
-	if unsure, silent := m.Unsure(), m.Silent(); len(unsure) > 0 || !slices.Equal(silent, []geo.Region{"ap-south"}) {
+	if unsure, silent := m.Unseen(), m.Silent(); len(unsure) > 0 || !slices.Equal(silent, []geo.Region{"ap-south"}) {
 		t.Errorf("later it is unsure about %v, and finds %v silent", unsure, silent)
 	}
 }
@@ -92,7 +92,7 @@ func TestFailbackWaitsForReplication(t *testing.T) {
 	} {
 		m := New(Config{Self: "us-east", Regions: []geo.Region{"us-east", "eu-west", "ap-south"}}, 0)
 		m.Step(time.Second, Decided{Decision{Region: "us-east", State: Down, Term: 1, StandIn: "eu-west"}})
-		own, south := Own{Serves: true, Behind: c.own}, Sight{Behind: c.south}
+		own, south := Own{Serves: true, Behind: c.own}, HealthReport{Behind: c.south}
 		if c.paused {
 			own.Paused, south.Paused = c.own, c.south
 		}
@@ -103,7 +103,7 @@ func TestFailbackWaitsForReplication(t *testing.T) {
 				failsBack = failsBack || ok && claim.Region == "us-east"
 			}
 		}
-		if unfit := m.Unfit(false); failsBack != (c.path == "") || (unfit == "") != failsBack || !strings.HasSuffix(unfit, c.path) {
+		if unfit := m.FailbackBlocker(false); failsBack != (c.path == "") || (unfit == "") != failsBack || !strings.HasSuffix(unfit, c.path) {
 			t.Errorf("%s: home %v, unfit %q", name, failsBack, unfit)
 		}
 	}

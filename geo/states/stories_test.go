@@ -37,7 +37,7 @@ func (d *deployment) handle(line script.Line) []string {
 func (d *deployment) begin(line script.Line) {
 	is := func(name string) bool { return line.Text(name, "") != "" }
 	cfg := Config{Regions: regionsOf(line.From(1)), Witnesses: regionsOf(line.Text("witness", "")),
-		Terms: Terms{Manual: is("manual"), Stay: is("stay"), Alone: is("alone")}}
+		Terms: Options{Manual: is("manual"), Stay: is("stay"), Alone: is("alone")}}
 	d.world = newWorld(7, cfg)
 	d.ordered = map[geo.Region]bool{}
 	for _, p := range d.parties {

@@ -125,7 +125,7 @@ func (p *party) broadcast(i int) {
 	if (int(p.w.now/beat)+2*i)%10 != 0 && (period == 0 || p.w.now%period >= 2*beat) {
 		return
 	}
-	sight := p.machine.Sight()
+	sight := p.machine.HealthReport()
 	for _, to := range p.w.parties {
 		if to == p || !p.w.reaches(p.name, to.name) {
 			continue
@@ -134,7 +134,7 @@ func (p *party) broadcast(i int) {
 			if to.machine != nil && !to.asleep {
 				to.step(Reported{From: p.name, Sight: sight})
 				if p.minority != "" {
-					to.step(Reported{From: p.name, Sight: Sight{Fault: p.minority, Silent: p.w.cfg.voters()}})
+					to.step(Reported{From: p.name, Sight: HealthReport{Fault: p.minority, Silent: p.w.cfg.voters()}})
 				}
 				to.read(p)
 			}

@@ -168,7 +168,7 @@ func (w *Watcher) evaluate(s *admin.Status) (due []Alert) {
 		w.scores = map[string]int{}
 	}
 	present := map[string]bool{}
-	for _, t := range s.Waking() {
+	for _, t := range s.CriticalProblems() {
 		id := alertID(t)
 		if present[id] {
 			continue
@@ -229,7 +229,7 @@ func alertID(t admin.Problem) string {
 // observable reports whether the status can show that t is resolved. It cannot while t's region, its node or its
 // replicas are unreachable.
 func observable(s *admin.Status, t admin.Problem) bool {
-	if t.Kind == admin.ProblemRisk && slices.ContainsFunc(s.Verdict.Regions, func(v admin.RegionVerdict) bool { return v.Region == t.Region && v.Safe == admin.Uncertain }) {
+	if t.Kind == admin.ProblemRisk && slices.ContainsFunc(s.Verdict.Regions, func(v admin.RegionAssessment) bool { return v.Region == t.Region && v.Safe == admin.Uncertain }) {
 		return false
 	}
 	for _, r := range s.Regions {

@@ -27,10 +27,10 @@ type deployment struct {
 	nodes  map[geo.Region]*Watcher
 	stop   map[geo.Region]func()
 	cut    map[geo.Region]bool
-	lost   map[geo.Region]bool // declared down by a majority
-	full   map[geo.Region]bool // disks
-	risk   admin.RegionVerdict // of us-east
-	broken map[geo.Region]bool // the region cannot reach the webhook
+	lost   map[geo.Region]bool    // declared down by a majority
+	full   map[geo.Region]bool    // disks
+	risk   admin.RegionAssessment // of us-east
+	broken map[geo.Region]bool    // the region cannot reach the webhook
 	sent   []string
 	log    []control.Record
 }
@@ -123,7 +123,7 @@ func (d *deployment) status(self geo.Region) admin.Status {
 		}
 		s.Regions = append(s.Regions, region)
 	}
-	s.Scope, s.Verdict.Regions = admin.ScopeAll, []admin.RegionVerdict{d.risk}
+	s.Scope, s.Verdict.Regions = admin.ScopeAll, []admin.RegionAssessment{d.risk}
 	return s
 }
 
@@ -169,8 +169,8 @@ func TestAlertFiresOnceAndResolves(t *testing.T) {
 func TestAlertForRegionAtRisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := deploy(t)
-		behind := func(seconds float64) admin.RegionVerdict {
-			return admin.RegionVerdict{Region: "us-east", Safe: admin.Unsafe, Logs: []admin.LogVerdict{{Reason: "behind", Seconds: &seconds}}}
+		behind := func(seconds float64) admin.RegionAssessment {
+			return admin.RegionAssessment{Region: "us-east", Safe: admin.Unsafe, Logs: []admin.LogAssessment{{Reason: "behind", Seconds: &seconds}}}
 		}
 		d.risk = behind(29)
 		d.after(t, time.Hour)
@@ -178,9 +178,9 @@ func TestAlertForRegionAtRisk(t *testing.T) {
 		d.after(t, 45*time.Second)
 		d.after(t, 20*time.Second, "ap-south: risk/us-east/ over=false")
 		d.after(t, time.Hour)
-		d.risk = admin.RegionVerdict{Region: "us-east", Safe: admin.Uncertain} // the other regions are unreachable
+		d.risk = admin.RegionAssessment{Region: "us-east", Safe: admin.Uncertain} // the other regions are unreachable
 		d.after(t, time.Hour)
-		d.risk = admin.RegionVerdict{Region: "us-east", Safe: admin.Safe}
+		d.risk = admin.RegionAssessment{Region: "us-east", Safe: admin.Safe}
 		d.after(t, 3*time.Minute, "ap-south: risk/us-east/ over=true")
 	})
 }

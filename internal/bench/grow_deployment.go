@@ -127,7 +127,7 @@ func (d *growDeployment) healthy(ctx context.Context) error {
 	switch all := d.size.Logs * d.size.Regions * (d.size.Regions - 1); {
 	case links < all:
 		return fmt.Errorf("%d of %d links are streaming", links, all)
-	case len(v.Regions) < d.size.Regions || v.Code != 0 || v.Grave():
+	case len(v.Regions) < d.size.Regions || v.Code != 0 || v.Critical():
 		return fmt.Errorf("the assessment is %+v", *v)
 	}
 	return nil

@@ -19,7 +19,7 @@ func Settings(cfg *configs.Config, region geo.Region) configs.Log {
 	}
 	return configs.Log{
 		Name: geo.ControlLog(region).Log, Topics: []geo.Topic{geo.Topic("geomq.control." + string(region) + ".none")},
-		Regions: cfg.Parties(), Mode: mode, Flush: configs.FlushSync,
+		Regions: cfg.Sites(), Mode: mode, Flush: configs.FlushSync,
 		Retention:    configs.Retention{MaxAge: Retention, MaxEntries: maxEntries},
 		DedupeWindow: time.Second,
 	}

@@ -178,7 +178,7 @@ func assessFreeSpace(c *configs.Config, u diskspace.Usage) (found []Finding) {
 	limits := diskspace.Thresholds{Replicas: float64(c.Disk.StopReplicas) / 100, Origins: float64(c.Disk.FenceOrigins) / 100}
 	state := map[diskspace.State]admin.DiskState{diskspace.OK: admin.DiskOK, diskspace.ReplicasStop: admin.DiskLow, diskspace.OriginsFence: admin.DiskFull}[limits.Next(diskspace.OK, u)]
 	seen := admin.Disk{Region: c.Region, Node: c.Node, State: state, Free: u.Free, Total: u.Total, StopReplicas: c.Disk.StopReplicas, FenceOrigins: c.Disk.FenceOrigins}
-	for _, t := range admin.Judge(admin.Status{Disks: []admin.Disk{seen}}).Troubles {
+	for _, t := range admin.Assess(admin.Status{Disks: []admin.Disk{seen}}).Troubles {
 		found = append(found, Finding{"disk", Problem, t.Text})
 	}
 	usable := int64(float64(u.Total) * (1 - float64(c.Disk.StopReplicas)/100))

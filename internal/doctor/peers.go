@@ -37,8 +37,8 @@ const (
 type peer struct {
 	admin.Node
 
-	there   admin.Reached // its own report
-	err     error         // why that request failed
+	there   admin.Connectivity // its own report
+	err     error              // why that request failed
 	tried   []admin.Attempt
 	back    []admin.Attempt // its probes of our ports
 	backErr error           // why that request failed
@@ -182,7 +182,7 @@ func (e *exam) pingMembers(ctx context.Context, members []string) {
 
 // probe requests a node's identity and time, and probes its ports.
 func (e *exam) probe(ctx context.Context, o *peer) {
-	client, err := e.adminClient(o.Admin, certs.Towards(e.prober.TLS, o.Region))
+	client, err := e.adminClient(o.Admin, certs.ForRegion(e.prober.TLS, o.Region))
 	if err != nil {
 		o.err = err
 		return
@@ -233,7 +233,7 @@ func (e *exam) probeBack(ctx context.Context, all []*peer) (whyNot string) {
 		if o.err != nil {
 			return
 		}
-		client, err := e.adminClient(o.Admin, certs.Towards(e.prober.TLS, o.Region))
+		client, err := e.adminClient(o.Admin, certs.ForRegion(e.prober.TLS, o.Region))
 		if err != nil {
 			o.backErr = err
 			return
@@ -331,7 +331,7 @@ func (e *exam) deployment(st admin.Status) {
 	st.Configurations = slices.DeleteFunc(st.Configurations, func(c admin.Configuration) bool { return c.Region == own.Region && c.Node == own.Node })
 	st.Configurations = append(st.Configurations, own)
 	before := len(e.found)
-	for _, t := range admin.Judge(st).Troubles {
+	for _, t := range admin.Assess(st).Troubles {
 		ours := e.runs && t.Region == e.Node.Region && (t.Node == "" || t.Node == e.Node.Node)
 		if t.Kind != admin.ProblemConfiguration && !ours {
 			continue

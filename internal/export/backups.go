@@ -23,7 +23,7 @@ import (
 // StateFiles are the files in a data directory that a restored node needs in addition to its streams.
 var StateFiles = []string{"regions", "groups.json", "buckets.json"}
 
-// Saver implements admin.Saver.
+// Saver implements admin.BackupSource.
 type Saver struct {
 	Config  func() *configs.Config // current configuration
 	Version string
@@ -39,7 +39,7 @@ func Deployment(secret []byte) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// Saved implements admin.Saver.
+// Saved implements admin.BackupSource.
 func (s Saver) Saved(ctx context.Context) (saved.Region, error) {
 	cfg := s.Config()
 	region := saved.Region{Region: cfg.Region, Node: cfg.Node, Version: s.Version, Deployment: Deployment(s.Secret())}
@@ -84,13 +84,13 @@ func files(cfg configs.Config) (map[string][]byte, error) {
 	return files, nil
 }
 
-// SavedStream implements admin.Saver.
+// SavedStream implements admin.BackupSource.
 func (s Saver) SavedStream(ctx context.Context, team, stream string) (saved.Stream, error) {
 	found, err := s.Broker.Archives().Stream(ctx, team, stream)
 	return found, mapError(err)
 }
 
-// SavedMessages implements admin.Saver.
+// SavedMessages implements admin.BackupSource.
 func (s Saver) SavedMessages(ctx context.Context, q admin.SavedQuery, to io.Writer) error {
 	out := NewFrameWriter(to)
 	err := s.Broker.Archives().Messages(ctx, q.Team, q.Stream, q.Range, func(e *entry.Entry) error { return out.Add(e) })

@@ -22,7 +22,7 @@ func (o *Commands) AddRegion(ctx context.Context, req admin.AddRegionOrder, repo
 	}
 	defer k.Places.Hold()()
 	now := k.Places.Of(req.Region)
-	c := &change{Commands: o, steps: lifecycle.NewSteps(report, req.DryRun), place: states.Place{
+	c := &change{Commands: o, steps: lifecycle.NewSteps(report, req.DryRun), place: states.Membership{
 		Region: req.Region, Number: now.Number + 1, Spared: req.Spared, Reason: req.Reason,
 	}}
 	if slices.Contains(k.Places.Parties(), req.Region) {
@@ -71,7 +71,7 @@ func (c *change) mayAdd(ctx context.Context) error {
 			continue
 		}
 		for _, id := range log.CommitLogs(region) {
-			there, _, err := mirror.AskHolder(ctx, k.Network, region, id, k.Config.Region)
+			there, _, err := mirror.QueryHolder(ctx, k.Network, region, id, k.Config.Region)
 			switch {
 			case err != nil:
 				return fmt.Errorf("%w: the node of %s does not respond: %w", admin.ErrRefused, region, err)

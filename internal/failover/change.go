@@ -17,14 +17,14 @@ import (
 type change struct {
 	*Commands
 	steps   lifecycle.Steps
-	place   states.Place
+	place   states.Membership
 	without []geo.Region // regions that need not have all entries of the removed one
 }
 
 // others returns the other reachable parties that must apply the change.
 func (c *change) others() []geo.Region {
 	silent := c.ctrl.Silent()
-	return slices.DeleteFunc(c.ctrl.Config.Parties(), func(r geo.Region) bool {
+	return slices.DeleteFunc(c.ctrl.Config.Sites(), func(r geo.Region) bool {
 		return r == c.ctrl.Config.Region || r == c.place.Region || slices.Contains(silent, r)
 	})
 }
@@ -85,7 +85,7 @@ func (c *change) awaitLast(ctx context.Context) error {
 // write blocks until the change is on disk and known locally.
 func (c *change) write(ctx context.Context) error {
 	k, place := c.ctrl, c.place
-	record := MembershipRecord{Place: place}.Control()
+	record := MembershipRecord{Membership: place}.Control()
 	event := control.Record{Kind: control.RegionChanged, Key: string(control.RegionChanged) + "/" + string(place.Region), Text: lifecycle.Reasoned(record.Text, place.Reason)}
 	for _, r := range []*control.Record{&record, &event} {
 		r.Region, r.Node, r.At = k.Config.Region, k.Config.Node, place.Since

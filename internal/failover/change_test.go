@@ -30,7 +30,7 @@ func TestPendingRestartBlocksOtherRegions(t *testing.T) {
 		if o.blocksRestarts() {
 			t.Errorf("%s must restart without a change", c.self)
 		}
-		if err := p.Add(states.Place{Region: "tokyo", Number: 1, Gone: true, By: c.by, Since: time.Unix(1, 0)}); err != nil {
+		if err := p.Add(states.Membership{Region: "tokyo", Number: 1, Gone: true, By: c.by, Since: time.Unix(1, 0)}); err != nil {
 			t.Fatal(err)
 		}
 		if got := o.blocksRestarts(); got != c.want {

@@ -67,7 +67,7 @@ func (o *Commands) check(named ...geo.Region) error {
 // awaitReachability waits until it is known whether these regions are reachable, which a starting node cannot tell yet.
 func (o *Commands) awaitReachability(ctx context.Context, report admin.Report, of ...geo.Region) error {
 	unsure := func() (some []geo.Region) {
-		o.ctrl.evaluator.query(func(m *states.Machine) { some = m.Unsure() })
+		o.ctrl.evaluator.query(func(m *states.Machine) { some = m.Unseen() })
 		return slices.DeleteFunc(some, func(v geo.Region) bool { return !slices.Contains(of, v) })
 	}
 	first := unsure()

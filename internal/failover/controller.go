@@ -97,7 +97,7 @@ type Records interface {
 
 // Network reaches nodes of other regions.
 type Network interface {
-	mirror.Asker
+	mirror.Querier
 	// Notify sends a message to a region and returns the reply.
 	Notify(ctx context.Context, to geo.Region, text []byte) (answer []byte, err error)
 }
@@ -147,7 +147,7 @@ func (k *Controller) Run(ctx context.Context) {
 	defer k.records.sending.Wait()
 	var group sync.WaitGroup
 	defer group.Wait()
-	for _, region := range k.Config.Parties() {
+	for _, region := range k.Config.Sites() {
 		if region != k.Config.Region {
 			group.Go(func() { k.heartbeat(ctx, region) })
 		}

@@ -56,7 +56,7 @@ func (d *decider) firstVoters() vote.Voters {
 	if ordered := places.Of(d.region).Voters; len(ordered) > 0 {
 		return votersOf(ordered)
 	}
-	return votersOf(places.File().Parties())
+	return votersOf(places.File().Sites())
 }
 
 // voters returns the desired voters.

@@ -228,7 +228,7 @@ func (d *drain) lag(ctx context.Context, own *logs.Log) (longest uint64, who str
 			continue
 		}
 		asking, cancel := context.WithTimeout(ctx, logs.QueryTimeout)
-		there, _, err := mirror.AskHolder(asking, d.ctrl.Network, region, own.ID, d.req.Region)
+		there, _, err := mirror.QueryHolder(asking, d.ctrl.Network, region, own.ID, d.req.Region)
 		cancel()
 		left := uint64(extent.Last - min(there.Extent.Last, extent.Last))
 		if err != nil || there.Problem != "" || !there.Exists && extent.Last > 0 {

@@ -31,7 +31,7 @@ func newEvaluator(k *Controller, c lease.Clock) *evaluator {
 	f := k.Config.Failover
 	return &evaluator{ctrl: k, clock: c, machine: states.New(states.Config{
 		Self: k.Config.Region, Regions: k.Config.Regions, Witnesses: k.Config.Witnesses,
-		Terms: states.Terms{
+		Terms: states.Options{
 			SuspectAfter: f.DownAfter * 2 / 3, DownAfter: f.DownAfter, HomeAfter: f.HomeAfter,
 			Manual: f.Takeover == configs.TakeoverManual, Stay: f.Failback == configs.FailbackManual,
 			Alone: f.OnSilence == configs.SilenceTakeover,
@@ -101,7 +101,7 @@ func (j *evaluator) query(fn func(*states.Machine)) {
 // successor returns the failover region according to local state, or "" while another draining region is about to
 // yield. The error wraps admin.ErrRefused.
 func (j *evaluator) successor() (next geo.Region, err error) {
-	j.query(func(m *states.Machine) { next, err = m.Heir() })
+	j.query(func(m *states.Machine) { next, err = m.DrainTarget() })
 	if err != nil {
 		return "", fmt.Errorf("%w: %w; the logs of %s are reopened", admin.ErrRefused, err, j.ctrl.Config.Region)
 	}

@@ -74,7 +74,7 @@ func (o *Commands) mayTakeOver(now states.Decision, req admin.FailoverOrder) (*v
 	}
 	// The operator need not declare a region stopped that is known to be running: it learns of the decision.
 	running := len(silent) == 1 && silent[0] == req.From && (answers || now.Impairment != "")
-	return overrule(len(k.Config.Parties()), silent, req.Stopped || running, cmp.Or(req.Reason, "failover"))
+	return overrule(len(k.Config.Sites()), silent, req.Stopped || running, cmp.Or(req.Reason, "failover"))
 }
 
 // overrule returns an operator's override for the unreachable voters if the others are no majority, or nil. Even with
@@ -105,8 +105,8 @@ func (o *Commands) Failback(ctx context.Context, req admin.FailbackOrder, report
 	}
 	var unfit string
 	var silent []geo.Region
-	k.evaluator.query(func(m *states.Machine) { unfit, silent = m.Unfit(req.Stopped), m.Silent() })
-	override, err := overrule(len(k.Config.Parties()), silent, req.Stopped, cmp.Or(req.Reason, "failback"))
+	k.evaluator.query(func(m *states.Machine) { unfit, silent = m.FailbackBlocker(req.Stopped), m.Silent() })
+	override, err := overrule(len(k.Config.Sites()), silent, req.Stopped, cmp.Or(req.Reason, "failback"))
 	if err != nil {
 		return admin.Outcome{}, err
 	}

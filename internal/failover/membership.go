@@ -31,7 +31,7 @@ const (
 // waits longer if gossip sees other regions.
 func (k *Controller) AwaitAnswer(ctx context.Context) {
 	defer k.updateGate()
-	for len(k.Config.Parties()) > 1 {
+	for len(k.Config.Sites()) > 1 {
 		limit := logs.StartupWait
 		if slices.ContainsFunc(k.Nodes(), func(m gossip.Node) bool { return m.Region != k.Config.Region }) {
 			limit = startupCheckTimeout
@@ -78,7 +78,7 @@ func (k *Controller) followMembership(ctx context.Context) {
 
 // reportApplied records the membership changes that the region has applied, once its logs are open. The next region
 // then restarts.
-func (k *Controller) reportApplied(ctx context.Context, known states.Places) {
+func (k *Controller) reportApplied(ctx context.Context, known states.Memberships) {
 	if k.Unready() != nil {
 		return
 	}
@@ -88,7 +88,7 @@ func (k *Controller) reportApplied(ctx context.Context, known states.Places) {
 		}
 	}
 	for _, place := range known {
-		record := MembershipRecord{Place: place, Applied: true}.Control()
+		record := MembershipRecord{Membership: place, Applied: true}.Control()
 		last, read := k.Records.Last(record.Key)
 		var recorded MembershipRecord
 		if last.Payload != "" && json.Unmarshal([]byte(last.Payload), &recorded) == nil && recorded.Applied && recorded.Number >= place.Number || !read || !k.leads(ctx) {
@@ -120,13 +120,13 @@ func (k *Controller) keepDecisions() {
 // mayRestart reports whether it is this node's turn to restart. The voters must be settled first, because votes are
 // read from control logs, and a removed region's log is not read afterwards. A node that adds regions still reads all
 // logs, and may need the new ones to settle the voters.
-func (k *Controller) mayRestart(ctx context.Context, known states.Places, grows bool) bool {
+func (k *Controller) mayRestart(ctx context.Context, known states.Memberships, grows bool) bool {
 	waited, held := k.Places.Waits()
 	if held || !grows && !k.votersSettled(ctx) {
 		return false
 	}
 	silent := k.Silent()
-	turn := known.Next(k.Config.Parties(), func(r geo.Region) bool {
+	turn := known.Next(k.Config.Sites(), func(r geo.Region) bool {
 		return r != k.Config.Region && (k.Places.HasApplied(r) || slices.Contains(silent, r))
 	})
 	return waited > restartTimeout || turn == k.Config.Region && k.firstOfRegion(waited)

@@ -18,18 +18,18 @@ const sendTimeout = 2 * time.Second
 
 // Message is a direct request or reply between nodes of different regions.
 type Message struct {
-	Region geo.Region      `json:"region"`
-	Node   string          `json:"node"`
-	Letter json.RawMessage `json:"letter,omitempty"`
-	Groups json.RawMessage `json:"groups,omitempty"` // consumer group positions
-	Sight  *states.Sight   `json:"sight,omitempty"`
+	Region geo.Region           `json:"region"`
+	Node   string               `json:"node"`
+	Letter json.RawMessage      `json:"letter,omitempty"`
+	Groups json.RawMessage      `json:"groups,omitempty"` // consumer group positions
+	Sight  *states.HealthReport `json:"sight,omitempty"`
 	// Decisions are those that the sender knows. The control logs carry them too, but their replicas may lag.
 	Decisions states.Table `json:"decisions,omitempty"`
 	// Gone informs a region that it was removed from the deployment.
-	Gone *states.Place `json:"gone,omitempty"`
+	Gone *states.Membership `json:"gone,omitempty"`
 	// Places holds all membership changes, for a region that has not applied them and may not read any control log that
 	// has them.
-	Places states.Places `json:"places,omitempty"`
+	Places states.Memberships `json:"places,omitempty"`
 }
 
 // heartbeat periodically exchanges views with another region.
@@ -42,12 +42,12 @@ func (k *Controller) heartbeat(ctx context.Context, to geo.Region) {
 	}
 }
 
-func (k *Controller) sight() *states.Sight {
+func (k *Controller) sight() *states.HealthReport {
 	if k.Gate.For(logs.GateDuplicate) != "" {
 		return nil // another process represents the region
 	}
-	var sight states.Sight
-	k.evaluator.query(func(m *states.Machine) { sight = m.Sight() })
+	var sight states.HealthReport
+	k.evaluator.query(func(m *states.Machine) { sight = m.HealthReport() })
 	return &sight
 }
 
@@ -81,7 +81,7 @@ func (k *Controller) Handle(text []byte, groups json.RawMessage) (answer []byte)
 }
 
 // gone returns the record of a region's removal, or nil.
-func (k *Controller) gone(region geo.Region) *states.Place {
+func (k *Controller) gone(region geo.Region) *states.Membership {
 	if place := k.Places.Of(region); place.Gone {
 		return &place
 	}
@@ -123,7 +123,7 @@ func (k *Controller) NewMessage() Message {
 
 // Adopt applies the decisions in a message. Call it before acting on the payload.
 func (k *Controller) Adopt(m Message) {
-	if len(m.Decisions) == 0 || !slices.Contains(k.Config.Parties(), m.Region) || k.gone(m.Region) != nil {
+	if len(m.Decisions) == 0 || !slices.Contains(k.Config.Sites(), m.Region) || k.gone(m.Region) != nil {
 		return
 	}
 	var known states.Table

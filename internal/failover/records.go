@@ -158,7 +158,7 @@ func (k *Controller) HasRead(region geo.Region, at geo.Offset) {
 func (k *Controller) readAll(ctx context.Context, region geo.Region) bool {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	there, _, err := mirror.AskHolder(ctx, k.Network, region, geo.ControlLog(region), k.Config.Region)
+	there, _, err := mirror.QueryHolder(ctx, k.Network, region, geo.ControlLog(region), k.Config.Region)
 	if err != nil || there.Problem != "" || !there.Exists {
 		return false
 	}
@@ -181,7 +181,7 @@ func (k *Controller) Learn(ctx context.Context) {
 	silent := k.Silent()
 	var asking sync.WaitGroup
 	var read atomic.Int64
-	for _, other := range k.Config.Parties() {
+	for _, other := range k.Config.Sites() {
 		if other != k.Config.Region && !slices.Contains(silent, other) {
 			asking.Go(func() {
 				if k.readAll(ctx, other) {
@@ -191,7 +191,7 @@ func (k *Controller) Learn(ctx context.Context) {
 		}
 	}
 	asking.Wait()
-	if int(read.Load()) == len(k.Config.Parties())-1 {
+	if int(read.Load()) == len(k.Config.Sites())-1 {
 		return
 	}
 	_ = lifecycle.Until(ctx, func() (current bool) { // the caller checks ctx

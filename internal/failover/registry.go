@@ -40,9 +40,9 @@ type Registry struct {
 
 // stored is the content of the file.
 type stored struct {
-	Known states.Places `json:"known"`
+	Known states.Memberships `json:"known"`
 	// InForce holds the changes that the node runs with, also after a crash before its turn to restart.
-	InForce states.Places `json:"in_force"`
+	InForce states.Memberships `json:"in_force"`
 }
 
 // OpenRegistry loads the saved membership changes.
@@ -61,9 +61,9 @@ func OpenRegistry(file *configs.Config) (*Registry, error) {
 
 // Config returns the configuration with the changes applied. A removed region keeps running, closed to producers, until
 // it is stopped.
-func (p *Registry) Config(known states.Places) *configs.Config { return with(p.file, known) }
+func (p *Registry) Config(known states.Memberships) *configs.Config { return with(p.file, known) }
 
-func with(file *configs.Config, known states.Places) *configs.Config {
+func with(file *configs.Config, known states.Memberships) *configs.Config {
 	if len(known) == 0 {
 		return file
 	}
@@ -82,7 +82,7 @@ func (p *Registry) With(file *configs.Config) *configs.Config {
 }
 
 // Add durably stores a change.
-func (p *Registry) Add(place states.Place) error {
+func (p *Registry) Add(place states.Membership) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	known, changed := p.Known.With(place)
@@ -106,7 +106,7 @@ func (p *Registry) save(next stored) error {
 }
 
 // Enforce makes these changes take effect at the next start. Newer ones need another restart.
-func (p *Registry) Enforce(known states.Places) error {
+func (p *Registry) Enforce(known states.Memberships) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.save(stored{p.Known, known})
@@ -114,7 +114,7 @@ func (p *Registry) Enforce(known states.Places) error {
 
 // First returns the changes that a node with the running regions must enforce next. Additions come first (grows), so
 // that it can read all votes before it removes regions.
-func (p *Registry) First(running []geo.Region) (first states.Places, grows bool) {
+func (p *Registry) First(running []geo.Region) (first states.Memberships, grows bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !slices.ContainsFunc(p.next.Regions, func(r geo.Region) bool { return !slices.Contains(running, r) }) {
@@ -141,7 +141,7 @@ func (p *Registry) Begin() *configs.Config {
 
 // Merge stores the changes that another party reports, about the local region and about all. A change that cannot be
 // saved is received again later.
-func (p *Registry) Merge(own *states.Place, all states.Places) {
+func (p *Registry) Merge(own *states.Membership, all states.Memberships) {
 	if own != nil && own.Region == p.file.Region {
 		_ = p.Add(*own)
 	}
@@ -160,7 +160,7 @@ func (p *Registry) Merge(own *states.Place, all states.Places) {
 }
 
 // Now returns all known changes and the resulting configuration.
-func (p *Registry) Now() (states.Places, *configs.Config) {
+func (p *Registry) Now() (states.Memberships, *configs.Config) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.Known, p.next
@@ -173,7 +173,7 @@ func (p *Registry) File() *configs.Config { return p.file }
 func (p *Registry) Contacted() <-chan struct{} { return p.contacted }
 
 // Of returns the last change of a region.
-func (p *Registry) Of(region geo.Region) states.Place {
+func (p *Registry) Of(region geo.Region) states.Membership {
 	known, _ := p.Now()
 	return known[region]
 }
@@ -209,7 +209,7 @@ func (p *Registry) Hold() (release func()) {
 
 // MembershipRecord is a membership change in a control log. Applied reports that the log's region has applied it.
 type MembershipRecord struct {
-	states.Place
+	states.Membership
 	Applied bool `json:"applied,omitempty"`
 }
 
@@ -225,7 +225,7 @@ func (r MembershipRecord) Control() control.Record {
 
 // Read processes a record from a region's control log.
 func (p *Registry) Read(from geo.Region, r MembershipRecord) error {
-	if err := p.Add(r.Place); err != nil || !r.Applied {
+	if err := p.Add(r.Membership); err != nil || !r.Applied {
 		return err
 	}
 	p.mu.Lock()

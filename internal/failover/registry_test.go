@@ -30,7 +30,7 @@ func TestCrashBeforeEnforceKeepsOldMembership(t *testing.T) {
 	}
 	both, alone := file.Regions, []geo.Region{"us-east"}
 	p := open(both, both)
-	if err := p.Add(states.Place{Region: "eu-west", Number: 1, Gone: true, By: "eu-west"}); err != nil {
+	if err := p.Add(states.Membership{Region: "eu-west", Number: 1, Gone: true, By: "eu-west"}); err != nil {
 		t.Fatal(err)
 	}
 	p = open(both, alone)
@@ -50,13 +50,13 @@ func TestHasApplied(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	gone := states.Place{Region: "tokyo", Number: 2, Gone: true, By: "us-east"}
+	gone := states.Membership{Region: "tokyo", Number: 2, Gone: true, By: "us-east"}
 	for _, c := range []struct {
 		from    geo.Region
 		applied uint64
 		want    bool
 	}{{"eu-west", 0, false}, {"eu-west", 1, false}, {"eu-west", 2, true}, {"tokyo", 0, true}} {
-		record := MembershipRecord{Place: gone, Applied: c.applied > 0}
+		record := MembershipRecord{Membership: gone, Applied: c.applied > 0}
 		if c.applied > 0 {
 			record.Number = c.applied
 		}
@@ -70,7 +70,7 @@ func TestHasApplied(t *testing.T) {
 			t.Errorf("%s has applied number %d: got %v", c.from, c.applied, got)
 		}
 	}
-	if err := p.Add(states.Place{Region: "eu-west", Number: 1, Gone: true, By: "eu-west"}); err != nil {
+	if err := p.Add(states.Membership{Region: "eu-west", Number: 1, Gone: true, By: "eu-west"}); err != nil {
 		t.Fatal(err)
 	}
 	if !p.HasApplied("tokyo") {
@@ -100,16 +100,16 @@ func TestAdditionsAreEnforcedBeforeRemovals(t *testing.T) {
 			t.Errorf("running regions are %v, grows: %v", regions, got)
 		}
 	}
-	take := func(place states.Place) {
+	take := func(place states.Membership) {
 		t.Helper()
 		if err := p.Add(place); err != nil {
 			t.Fatal(err)
 		}
 	}
-	take(states.Place{Region: "tokyo", Number: 1, Gone: true, By: "tokyo"})
+	take(states.Membership{Region: "tokyo", Number: 1, Gone: true, By: "tokyo"})
 	step(false, "us-east", "eu-west")
-	take(states.Place{Region: "tokyo", Number: 2, By: "eu-west"})
-	take(states.Place{Region: "eu-west", Number: 1, Gone: true, By: "eu-west"})
+	take(states.Membership{Region: "tokyo", Number: 2, By: "eu-west"})
+	take(states.Membership{Region: "eu-west", Number: 1, Gone: true, By: "eu-west"})
 	step(true, "us-east", "eu-west", "tokyo")
 	step(false, "us-east", "tokyo")
 }

@@ -27,7 +27,7 @@ func (o Operations) RemoveRegion(ctx context.Context, req admin.RemoveRegionOrde
 	}
 	defer k.Places.Hold()()
 	now := k.Places.Of(req.Region)
-	c := &change{Commands: o.Commands, steps: lifecycle.NewSteps(report, req.DryRun), without: req.Without, place: states.Place{
+	c := &change{Commands: o.Commands, steps: lifecycle.NewSteps(report, req.DryRun), without: req.Without, place: states.Membership{
 		Region: req.Region, Number: now.Number + 1, Gone: true, Reason: req.Reason,
 	}}
 	var entries uint64
@@ -39,7 +39,7 @@ func (o Operations) RemoveRegion(ctx context.Context, req admin.RemoveRegionOrde
 		return admin.Outcome{}, admin.NoRegion(req.Region, k.Config.Regions)
 	default:
 		if err = c.checkRestarted(); err == nil {
-			err = o.awaitReachability(ctx, report, k.Config.Parties()...)
+			err = o.awaitReachability(ctx, report, k.Config.Sites()...)
 		}
 		if err == nil {
 			err = c.keepsMajority()

@@ -44,7 +44,7 @@ func TestFailoverIsConfirmedAgainAfterStartOrStall(t *testing.T) {
 	expect("when eu-west is still unreachable", 3*time.Second, states.Down)
 	k.evaluator.step(states.Seen{From: "eu-west"})
 	expect("when a link receives from eu-west", 0, states.Returning)
-	k.evaluator.step(states.Reported{From: "eu-west", Sight: states.Sight{Term: 1}})
+	k.evaluator.step(states.Reported{From: "eu-west", Sight: states.HealthReport{Term: 1}})
 	expect("when eu-west confirms the decision", 0, states.Down)
 }
 

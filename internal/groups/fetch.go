@@ -240,7 +240,7 @@ func (f *fetch) dispatch(m *nats.Msg) {
 		f.sender.Bring(f.inbox, m)
 	default:
 		if f.work.Group.MaxDeliver > 0 {
-			_, _ = f.Conn.Request(group.BrokenOff(meta.Stream, f.group), fmt.Append(nil, meta.Sequence.Stream), replyTimeout) // on failure the delivery counts towards MaxDeliver
+			_, _ = f.Conn.Request(group.CancelSubject(meta.Stream, f.group), fmt.Append(nil, meta.Sequence.Stream), replyTimeout) // on failure the delivery counts towards MaxDeliver
 		}
 		_ = f.Conn.Publish(m.Reply, []byte("-NAK")) // on failure it is redelivered after the ack wait
 	}

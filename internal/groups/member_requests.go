@@ -55,7 +55,7 @@ func (w *logWorker) handleDeadLetter(ctx context.Context, m *nats.Msg) {
 }
 
 func (w *logWorker) deadLetterRequested(ctx context.Context, name string, request []byte) error {
-	var req group.GivenUp
+	var req group.DeadLetterRequest
 	if err := json.Unmarshal(request, &req); err != nil || req.Offset == 0 {
 		return fmt.Errorf(`the request names no message of %s: send {"offset": 17, "reason": "…"}`, w.ID)
 	}

@@ -54,7 +54,7 @@ func (k *Coordinator) Work(ctx context.Context, log *logs.Log) {
 	w := &logWorker{groupLog: d, known: map[string]*consumer{}, consumers: map[string]broker.Consumer{}}
 	defer w.pauseOnExit()
 	defer d.clearReports()
-	cancelled, deadLetter, joined := w.subscribe(ctx, group.BrokenOff), w.subscribe(ctx, group.GiveUp), w.subscribe(ctx, group.Joined)
+	cancelled, deadLetter, joined := w.subscribe(ctx, group.CancelSubject), w.subscribe(ctx, group.DeadLetterSubject), w.subscribe(ctx, group.Joined)
 	ticker := time.NewTicker(roundInterval)
 	defer ticker.Stop()
 	for all := true; ctx.Err() == nil; {

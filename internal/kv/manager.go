@@ -36,7 +36,7 @@ type Deps struct {
 	Unreachable func() []geo.Region
 	// Status returns another region's status. Own returns the streams that clients have created.
 	Status func(context.Context, geo.Region) (admin.Status, error)
-	Own    func() []admin.OwnStreams
+	Own    func() []admin.ClientStreams
 	// Record appends to the region's control log.
 	Record func(control.Record) (written <-chan struct{})
 	// Full returns why the region cannot hold that many more logs, or "".

@@ -283,7 +283,7 @@ func skipAhead(ctx context.Context, log logs.Stored, extent geo.Extent, of *logs
 	last := extent.Last
 	if of.Link != nil {
 		status := of.Link.Status()
-		if head := status.LastWord(); head != nil {
+		if head := status.LastHeartbeat(); head != nil {
 			last = max(last, head.Last)
 		}
 	}

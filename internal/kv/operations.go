@@ -124,8 +124,8 @@ func (o Operations) checkTeamBuckets(ctx context.Context, bucket geo.Bucket) err
 }
 
 // clientStreams returns the streams that clients have created, by region.
-func (o Operations) clientStreams(ctx context.Context) ([]admin.OwnStreams, error) {
-	here := admin.OwnStreams{Region: o.Config.Region}
+func (o Operations) clientStreams(ctx context.Context) ([]admin.ClientStreams, error) {
+	here := admin.ClientStreams{Region: o.Config.Region}
 	local, err := o.Broker.OwnStreams(ctx) // o.Own may be several seconds old
 	if err != nil {
 		return nil, fmt.Errorf("%w: list the streams of clients in %s: %w; try again", admin.ErrNotReady, here.Region, err)
@@ -133,7 +133,7 @@ func (o Operations) clientStreams(ctx context.Context) ([]admin.OwnStreams, erro
 	for _, stream := range local {
 		here.Streams = append(here.Streams, stream.String())
 	}
-	return append(slices.DeleteFunc(o.Own(), func(own admin.OwnStreams) bool { return own.Region == here.Region }), here), nil
+	return append(slices.DeleteFunc(o.Own(), func(own admin.ClientStreams) bool { return own.Region == here.Region }), here), nil
 }
 
 // record appends a definition to the control log, which all regions read.

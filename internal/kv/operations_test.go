@@ -37,8 +37,8 @@ func TestTeamBucketOfTheSameNameBlocksCreationButNotAMove(t *testing.T) {
 	o := Operations{New(Deps{
 		Definitions: &Definitions{}, Config: &configs.Config{Region: "us-east"}, Broker: b, Lead: soleLead{}, Node: nodeWithLog{},
 		Full: func(int) string { return "" },
-		Own: func() []admin.OwnStreams {
-			return []admin.OwnStreams{{Region: "ap-south", Streams: []string{"shop/KV_conf"}}}
+		Own: func() []admin.ClientStreams {
+			return []admin.ClientStreams{{Region: "ap-south", Streams: []string{"shop/KV_conf"}}}
 		},
 	})}
 	_, err = o.CreateBucket(t.Context(), admin.CreateBucketOrder{Bucket: "conf", Home: "us-east", DryRun: true}, func(admin.Step) {})

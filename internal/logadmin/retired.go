@@ -217,7 +217,7 @@ func (k *RetiredLogs) prune(ctx context.Context, log *logs.Log) error {
 	}
 	asking, cancel := context.WithTimeout(ctx, logs.SlowQueryTimeout)
 	defer cancel()
-	there, _, err := mirror.AskHolder(asking, log.Asker, log.ID.Origin, log.ID, k.Region)
+	there, _, err := mirror.QueryHolder(asking, log.Asker, log.ID.Origin, log.ID, k.Region)
 	if err != nil || !there.Exists {
 		return nil
 	}

@@ -32,7 +32,7 @@ type Log struct {
 	// Link replicates the log from elsewhere. It is nil if this node is always the origin.
 	Link *mirror.Link
 	// Asker queries other regions, and individual nodes by name.
-	Asker mirror.Asker
+	Asker mirror.Querier
 	// Record writes to the region's control log.
 	Record func(control.Record) (written <-chan struct{})
 

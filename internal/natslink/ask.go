@@ -33,7 +33,7 @@ type queryConn struct {
 	err     error
 }
 
-// Ask implements mirror.Asker. It sends a query to any source of region to, or to a specific node. All requests to one
+// Ask implements mirror.Querier. It sends a query to any source of region to, or to a specific node. All requests to one
 // destination share a connection, which is closed when a request times out, because a partition has no other symptom.
 func (d *Dialer) Ask(ctx context.Context, to geo.Region, request []byte) ([]byte, error) {
 	return d.request(ctx, to, &nats.Msg{Subject: d.subject(askSubject, to), Data: request})

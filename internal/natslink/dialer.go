@@ -90,7 +90,7 @@ func (d *Dialer) connect(ctx context.Context, to geo.Region, address string) (*n
 	}
 	secure := d.TLS
 	if d.Region != nil {
-		secure = certs.Towards(d.TLS, d.Region(to))
+		secure = certs.ForRegion(d.TLS, d.Region(to))
 	}
 	nc, err := d.connectNATS(address, timeout, secure)
 	if err != nil && d.Refused != nil {

@@ -45,7 +45,7 @@ func load(cfg *configs.Config) (*certs.Identity, error) {
 		err = fmt.Errorf("%w: %s has no host name (subject alternative name); create a certificate with all names by which others reach this node", certs.ErrFiles, cfg.TLS.Cert)
 	}
 	if err == nil {
-		err = errors.Join(append(id.Faults(), id.Speaks(cfg.Region))...)
+		err = errors.Join(append(id.Faults(), id.CheckRegion(cfg.Region))...)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("tls: %w", err)
@@ -67,8 +67,8 @@ func (k *Credentials) Gateway() gateway.TLS {
 	if k.Identity == nil {
 		return gateway.TLS{}
 	}
-	clients := certs.Clientele(k.cfg.TLS.Verify)
-	if clients == certs.Anybody && k.cfg.UsersFile != "" {
+	clients := certs.ClientPolicy(k.cfg.TLS.Verify)
+	if clients == certs.NoClientCert && k.cfg.UsersFile != "" {
 		clients = certs.Known // users may still log in by certificate
 	}
 	return gateway.TLS{Server: k.Server(clients), Backend: k.Client(), Optional: k.cfg.TLS.Optional}

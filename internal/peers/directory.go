@@ -32,7 +32,7 @@ type Directory struct {
 
 // Watch reports the brokers known to gossip, with their regions' states, until ctx is cancelled.
 func (d *Directory) Watch(ctx context.Context, notify func([]gateway.Entry)) error {
-	ticker := time.NewTicker(gateway.NewsEvery)
+	ticker := time.NewTicker(gateway.RefreshInterval)
 	defer ticker.Stop()
 	for {
 		changed, elected := d.Members().Changed(), d.Lead.Changed()

@@ -26,7 +26,7 @@ type Peers struct {
 
 // Client returns an admin client for a node.
 func (p *Peers) Client(node gossip.Node) (*admin.Client, error) {
-	return admin.Login{Now: p.Secret}.Client(node.Admin, certs.Towards(p.TLS(), node.Region))
+	return admin.Login{Now: p.Secret}.Client(node.Admin, certs.ForRegion(p.TLS(), node.Region))
 }
 
 // Of returns the nodes of a region.

@@ -38,9 +38,9 @@ type Prober struct {
 	Via map[geo.Region]string
 }
 
-// Reach implements admin.Reacher.
-func (p *Prober) Reach(ctx context.Context, to admin.Ports) admin.Reached {
-	return admin.Reached{Tried: p.Try(ctx, to), Ports: p.Own, At: time.Now()}
+// Reach implements admin.ConnectivityChecker.
+func (p *Prober) Reach(ctx context.Context, to admin.Ports) admin.Connectivity {
+	return admin.Connectivity{Tried: p.Try(ctx, to), Ports: p.Own, At: time.Now()}
 }
 
 // Try concurrently probes all non-empty ports of to.
@@ -104,7 +104,7 @@ func (p *Prober) nats(ctx context.Context, to admin.Ports) error {
 	case p.TLS == nil || !remote.TLS && !remote.Offers:
 		return nil
 	}
-	secure := certs.Towards(p.TLS, to.Region)
+	secure := certs.ForRegion(p.TLS, to.Region)
 	secure.ServerName, _, _ = net.SplitHostPort(address)
 	return tls.Client(conn, secure).HandshakeContext(ctx)
 }
@@ -134,7 +134,7 @@ func (p *Prober) Route(ctx context.Context, address string) error {
 }
 
 func (p *Prober) admin(ctx context.Context, to admin.Ports) error {
-	client, err := admin.Login{Secret: p.Secret}.Client(to.Admin, certs.Towards(p.TLS, to.Region))
+	client, err := admin.Login{Secret: p.Secret}.Client(to.Admin, certs.ForRegion(p.TLS, to.Region))
 	if err != nil {
 		return err
 	}

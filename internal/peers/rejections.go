@@ -37,7 +37,7 @@ func (k *Credentials) Refused(address string, err error) {
 func (k *Credentials) reportRejections(s *rejections, members *gossip.Members, record func(control.Record) <-chan struct{}) {
 	var rejected []certs.Rejection
 	if k.Identity != nil {
-		rejected = k.Strangers()
+		rejected = k.Rejections()
 	}
 	if members != nil {
 		if from, at := members.OtherKey(); from != "" && at.After(s.key) {

@@ -26,7 +26,7 @@ type Addresses struct{ NATS, Gossip, Admin string }
 // node.
 type Responder struct {
 	nats    net.Listener
-	gossip  *gossip.StandIn
+	gossip  *gossip.Responder
 	admin   *http.Server
 	api     net.Addr // of admin
 	serving sync.WaitGroup
@@ -46,7 +46,7 @@ func (p *Prober) open(s *Responder, at Addresses, id *certs.Identity) (err error
 		return fmt.Errorf("listen for NATS: %w", err)
 	}
 	s.serving.Go(func() { s.serveInfo(p.Own.Node, id) })
-	if s.gossip, err = gossip.Stand(at.Gossip, member(p.Own), p.Key); err != nil {
+	if s.gossip, err = gossip.NewResponder(at.Gossip, member(p.Own), p.Key); err != nil {
 		return err
 	}
 	api, err := net.Listen("tcp", at.Admin)
@@ -55,7 +55,7 @@ func (p *Prober) open(s *Responder, at Addresses, id *certs.Identity) (err error
 	}
 	s.api = api.Addr()
 	if id != nil {
-		api = certs.Both(api, id.Server(certs.Anybody))
+		api = certs.NewDualListener(api, id.Server(certs.NoClientCert))
 	}
 	s.admin = &http.Server{Handler: http.HandlerFunc(p.answer), ReadTimeout: ProbeTimeout, WriteTimeout: ProbeTimeout, ErrorLog: log.New(io.Discard, "", 0)}
 	s.serving.Go(func() { s.admin.Serve(api) })
@@ -75,7 +75,7 @@ func (s *Responder) serveInfo(name string, id *certs.Identity) {
 			conn.SetDeadline(time.Now().Add(ProbeTimeout / 4))
 			fmt.Fprintf(conn, "INFO %s\r\n", line)
 			if id != nil {
-				conn = tls.Server(conn, id.Server(certs.Anybody))
+				conn = tls.Server(conn, id.Server(certs.NoClientCert))
 			}
 			io.Copy(io.Discard, io.LimitReader(conn, maxInfoBytes)) // until the prober disconnects
 		})
@@ -88,7 +88,7 @@ func (p *Prober) answer(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "this node is not running yet", http.StatusServiceUnavailable)
 		return
 	}
-	json.NewEncoder(w).Encode(admin.Reached{Ports: p.Own, At: time.Now()})
+	json.NewEncoder(w).Encode(admin.Connectivity{Ports: p.Own, At: time.Now()})
 }
 
 // Close frees the ports.

@@ -59,7 +59,7 @@ func (k *DuplicateGuard) AwaitAlone(ctx context.Context) bool {
 	timer := time.NewTimer(logs.StartupWait)
 	defer timer.Stop()
 	for late := false; ; {
-		rivals, sure, changed := k.Members().Rivals()
+		rivals, sure, changed := k.Members().Duplicates()
 		other := prevailing(rivals)
 		if other == nil && (sure || late) {
 			k.yieldedTo = ""
@@ -87,7 +87,7 @@ func (k *DuplicateGuard) AwaitSuperseded(ctx context.Context, pause time.Duratio
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
 	for {
-		rivals, _, changed := k.Members().Rivals()
+		rivals, _, changed := k.Members().Duplicates()
 		if other := prevailing(rivals); other != nil {
 			k.yield(other)
 			return errors.New(k.Gate.For(logs.GateDuplicate))
@@ -135,7 +135,7 @@ func (k *DuplicateGuard) markUnclean() {
 func (k *DuplicateGuard) Watch(ctx context.Context) {
 	reported := ""
 	for {
-		rivals, _, changed := k.Members().Rivals()
+		rivals, _, changed := k.Members().Duplicates()
 		text := ""
 		if len(rivals) > 0 && prevailing(rivals) == nil {
 			text = fmt.Sprintf("another process of node %s is running at %s; it keeps its logs closed: stop one of the two", k.Config.Node, rivals[0].Admin)
@@ -159,7 +159,7 @@ func (k *DuplicateGuard) Watch(ctx context.Context) {
 
 // Show lists the other processes of this node, for the admin API.
 func (k *DuplicateGuard) Show() (all []admin.Duplicate) {
-	rivals, _, _ := k.Members().Rivals()
+	rivals, _, _ := k.Members().Duplicates()
 	for _, r := range rivals {
 		all = append(all, admin.Duplicate{Region: k.Config.Region, Node: k.Config.Node, NATS: r.NATS, Admin: r.Admin, Started: r.Started, Prevails: r.Prevails})
 	}

@@ -199,7 +199,7 @@ func (o *recovery) confirmed(ctx context.Context, step logrecovery.Anew) bool {
 	l := o.origin
 	for _, region := range step.From {
 		ctx, cancel := context.WithTimeout(ctx, logs.SlowQueryTimeout)
-		standing, _, err := mirror.AskWhole(ctx, l.Asker, region, l.ID, l.Region)
+		standing, _, err := mirror.QueryMissing(ctx, l.Asker, region, l.ID, l.Region)
 		cancel()
 		if err != nil {
 			standing.Problem = err.Error()

@@ -214,9 +214,9 @@ func (o *recovery) ask(ctx context.Context, region geo.Region) {
 func askRegion(ctx context.Context, l *logs.Log, region geo.Region, whole bool, timeout time.Duration) answer {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	ask := mirror.AskHolder
+	ask := mirror.QueryHolder
 	if whole {
-		ask = mirror.AskWhole
+		ask = mirror.QueryMissing
 	}
 	standing, _, err := ask(ctx, l.Asker, region, l.ID, l.Region)
 	if err != nil {

@@ -105,7 +105,7 @@ func TestReportedOffsetsAreCheckpointedFirst(t *testing.T) {
 type slowSurveyor struct{}
 
 func (slowSurveyor) Ask(ctx context.Context, to geo.Region, request []byte) ([]byte, error) {
-	var ask mirror.Ask
+	var ask mirror.Query
 	if err := json.Unmarshal(request, &ask); err != nil {
 		return nil, err
 	}

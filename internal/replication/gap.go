@@ -60,7 +60,7 @@ type gap struct{ *Copy }
 // It fails unless the link is halted by missing offsets.
 func (c gap) target(ctx context.Context, held logs.Stored, named geo.Ranges) (geo.Ranges, error) {
 	status, region := c.Link.Status(), c.Region
-	lacks := status.Lacks()
+	lacks := status.MissingOffsets()
 	if len(lacks) == 0 {
 		return nil, fmt.Errorf("%w: the link of %s into %s is %s, and not halted by missing offsets: there is no gap to accept", admin.ErrRefused, c.ID, region, status.State)
 	}
@@ -83,7 +83,7 @@ func (c gap) target(ctx context.Context, held logs.Stored, named geo.Ranges) (ge
 func (c gap) missing(ctx context.Context, ranges geo.Ranges) (without, unreachable []geo.Region, err error) {
 	unserved := geo.Ranges(nil)
 	if status := c.Link.Status(); status.Cause == mirror.CauseGap {
-		unserved = status.Lacks()
+		unserved = status.MissingOffsets()
 	}
 	end := geo.Offset(0)
 	for _, region := range c.Config.Regions {

@@ -83,7 +83,7 @@ func (l *LagLimiter) poll(ctx context.Context, ends map[geo.Region]geo.Offset, o
 
 // end queries a region for its last offset.
 func (l *LagLimiter) end(ctx context.Context, region geo.Region) (geo.Offset, error) {
-	standing, _, err := mirror.AskHolder(ctx, l.Asker, region, l.ID, l.ID.Origin)
+	standing, _, err := mirror.QueryHolder(ctx, l.Asker, region, l.ID, l.ID.Origin)
 	if err == nil && standing.Problem != "" {
 		err = errors.New(standing.Problem)
 	}

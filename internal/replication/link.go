@@ -62,18 +62,18 @@ func (c *Copy) awaitSpace(ctx context.Context, requested <-chan struct{}) bool {
 
 // initPosition tells a link that is not running yet, for example because the disk is full, where its replica ends.
 func (c *Copy) initPosition(ctx context.Context) {
-	if c.Link.Stood() {
+	if c.Link.HasPosition() {
 		return
 	}
 	held, err := c.Lookup(ctx)
 	if errors.Is(err, mirror.ErrNoLog) {
-		c.Link.Stand(0)
+		c.Link.SetPosition(0)
 	}
 	if err != nil {
 		return // retried at the next tick
 	}
 	if extent, err := held.Extent(ctx); err == nil {
-		c.Link.Stand(extent.Last)
+		c.Link.SetPosition(extent.Last)
 	}
 }
 

@@ -47,7 +47,7 @@ type Deps struct {
 // Dialer opens links to other regions and queries them.
 type Dialer interface {
 	mirror.Dialer
-	mirror.Asker
+	mirror.Querier
 }
 
 // Node is the part of a node that a Manager uses.

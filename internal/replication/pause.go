@@ -126,7 +126,7 @@ func (c *Copy) Waits() (why, cause string, since time.Time) {
 		return why, admin.LinkPaused, since
 	}
 	if !c.ID.Control() {
-		return c.manager.Disk.LowReason(), admin.LinkNoRoom, c.manager.Disk.Now().Since
+		return c.manager.Disk.LowReason(), admin.LinkDiskFull, c.manager.Disk.Now().Since
 	}
 	return "", "", time.Time{}
 }

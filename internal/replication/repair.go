@@ -258,7 +258,7 @@ func (r *repair) differing(ctx context.Context, holder verify.Holder, within geo
 func (r *repair) checkSource(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, sourceCheckTimeout)
 	defer cancel()
-	standing, _, err := mirror.AskHolder(ctx, r.copy.Asker, r.from, r.copy.ID, r.copy.Region)
+	standing, _, err := mirror.QueryHolder(ctx, r.copy.Asker, r.from, r.copy.ID, r.copy.Region)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: ask %s whether it serves %s: %w", admin.ErrRefused, r.from, r.copy.ID, err)

@@ -214,7 +214,7 @@ func (c Tuner) Show(link *admin.Link, f mirror.Flow) {
 	if link.Silent(now) {
 		link.Flow.WrittenRate = 0 // unknown while the origin is unreachable
 	}
-	link.HeldBack = link.Holding(now)
+	link.HeldBack = link.Bottleneck(now)
 }
 
 // MaxRate returns the rate limit in bytes per second that the link shares with others, or 0 if there is none.

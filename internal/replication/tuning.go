@@ -47,5 +47,5 @@ type Tuning struct {
 
 // NewTuning returns a Controller without overrides.
 func NewTuning(deps TuningDeps) *Tuning {
-	return &Tuning{TuningDeps: deps, pool: mirror.NewBank(creditPoolSize)}
+	return &Tuning{TuningDeps: deps, pool: mirror.NewCreditPool(creditPoolSize)}
 }

@@ -67,7 +67,7 @@ func (k *Manager) WatchLag(ctx context.Context) {
 		}
 		k.Tuning.UpdateLimits()
 		for origin, p := range k.pulls() {
-			if slices.ContainsFunc(p.links, (*mirror.Link).Shut) {
+			if slices.ContainsFunc(p.links, (*mirror.Link).OriginRecovering) {
 				pause = min(pause, fastLagInterval)
 			}
 			if queries[origin] == nil {
@@ -120,9 +120,9 @@ func (k *Manager) askEnds(ctx context.Context, origin geo.Region, p *pulled) err
 	var relays sync.WaitGroup
 	defer relays.Wait()
 	for _, region := range p.relays {
-		relays.Go(func() { _ = mirror.AskEnds(ctx, k.Dialer, region, p.links) }) // retried at the next tick
+		relays.Go(func() { _ = mirror.QueryEnds(ctx, k.Dialer, region, p.links) }) // retried at the next tick
 	}
-	return mirror.AskEnds(ctx, k.Dialer, origin, p.links)
+	return mirror.QueryEnds(ctx, k.Dialer, origin, p.links)
 }
 
 // Ended returns the latest known sample of the origin's last offset of a log, and its time.

@@ -153,7 +153,7 @@ func (f *File) Show() admin.Configuration {
 
 // Agreed returns the settings on which nodes must agree.
 func Agreed(cfg *configs.Config) (all []admin.Setting) {
-	for _, s := range cfg.Agreed() {
+	for _, s := range cfg.SharedSettings() {
 		all = append(all, admin.Setting{Field: s.Path, Value: s.Value, Regional: s.Regional, Free: s.Free})
 	}
 	return all

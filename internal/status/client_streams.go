@@ -62,16 +62,16 @@ type ClientStreams struct {
 
 	mu       sync.Mutex // guards the fields below
 	streams  []broker.OwnStream
-	reported map[geo.Region]admin.OwnStreams // last record of each region
+	reported map[geo.Region]admin.ClientStreams // last record of each region
 }
 
 // NewClientStreams returns a Monitor.
 func NewClientStreams(deps ClientStreamDeps) *ClientStreams {
-	return &ClientStreams{ClientStreamDeps: deps, reported: map[geo.Region]admin.OwnStreams{}}
+	return &ClientStreams{ClientStreamDeps: deps, reported: map[geo.Region]admin.ClientStreams{}}
 }
 
 // Show returns this region's streams, and the last reported streams of other regions.
-func (k *ClientStreams) Show() (all []admin.OwnStreams) {
+func (k *ClientStreams) Show() (all []admin.ClientStreams) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if own := k.now(); len(own.Streams) > 0 {
@@ -86,8 +86,8 @@ func (k *ClientStreams) Show() (all []admin.OwnStreams) {
 }
 
 // now requires mu to be held.
-func (k *ClientStreams) now() admin.OwnStreams {
-	shown := admin.OwnStreams{Region: k.Config.Region}
+func (k *ClientStreams) now() admin.ClientStreams {
+	shown := admin.ClientStreams{Region: k.Config.Region}
 	for i, s := range k.streams {
 		if shown.Bytes += s.Bytes; i < maxListed {
 			shown.Streams = append(shown.Streams, s.String())
@@ -99,7 +99,7 @@ func (k *ClientStreams) now() admin.OwnStreams {
 
 // Apply processes a record from any region's control log.
 func (k *ClientStreams) Apply(r control.Record) {
-	var report admin.OwnStreams
+	var report admin.ClientStreams
 	if err := json.Unmarshal([]byte(r.Payload), &report); err != nil {
 		k.Log.Warn("skipping an invalid record of client streams", "region", r.Region, "error", err)
 		return

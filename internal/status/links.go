@@ -39,9 +39,9 @@ func describeLink(s mirror.LinkStatus, node string) admin.Link {
 		Compression: s.Codec.String(), Credit: s.Credit, CreditUsed: s.Used, Window: s.Window,
 		Entries: s.Entries, Frames: s.Frames, WireBytes: s.Wire, RawBytes: s.Raw,
 		Resent: s.Resent, Repeated: s.Repeated, Seals: s.Seals, LastHeartbeat: s.HeadAt,
-		NotOrigin: s.Why, Switches: s.Switches, Missing: s.Lacks(),
+		NotOrigin: s.Why, Switches: s.Switches, Missing: s.MissingOffsets(),
 	}
-	if heard := s.LastWord(); heard != nil {
+	if heard := s.LastHeartbeat(); heard != nil {
 		link.OriginHeard = &admin.OriginHeartbeat{At: heard.At, Last: heard.Last, UnheardEntries: heard.Unheard}
 		if heard.Window > 0 {
 			seconds := heard.Window.Seconds()

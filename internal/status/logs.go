@@ -120,7 +120,7 @@ func (k *Collector) measure(l *Log, log admin.Log, held broker.Held) admin.Log {
 		} else if log.State = l.state(held.Fenced); log.State == admin.LogFenced && held.Retired != "" {
 			log.State = admin.LogRetired
 		} else if log.State == admin.LogFenced && held.Taking != "" {
-			log.State, log.Problem = admin.LogTaking, ""
+			log.State, log.Problem = admin.LogMigrating, ""
 		}
 	}
 	if log.State == admin.LogOpen && log.Fenced != "" { // the current leader has unfenced it

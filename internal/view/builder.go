@@ -248,8 +248,8 @@ func (m *merger) mergeBatch(ctx context.Context, b batch) error {
 // fresh reports whether an entry's key is not in the view yet.
 func (m *merger) fresh(ctx context.Context, log geo.CommitLog, e *entry.Entry) (bool, error) {
 	c := copyOf(log, e)
-	found := m.horizon.Judge(c)
-	for ; found.Verdict == dedupe.Forgotten; found = m.horizon.Judge(c) {
+	found := m.horizon.Classify(c)
+	for ; found.Verdict == dedupe.Forgotten; found = m.horizon.Classify(c) {
 		for _, stretch := range found.Read {
 			err := m.keys(ctx, stretch, m.horizon.Recall)
 			if missing := errors.Is(err, mirror.ErrNoLog) || errors.Is(err, errBehind); err != nil && !(found.Sample && missing) {
@@ -276,7 +276,7 @@ func copyOf(log geo.CommitLog, e *entry.Entry) dedupe.Copy {
 }
 
 // keys calls each for the entries of a range. It fails while a truncated replica lacks some of them.
-func (m *merger) keys(ctx context.Context, stretch dedupe.Stretch, each func(dedupe.Copy)) error {
+func (m *merger) keys(ctx context.Context, stretch dedupe.Span, each func(dedupe.Copy)) error {
 	held, err := m.Holder.Held(ctx, stretch.Log)
 	if err != nil {
 		return err

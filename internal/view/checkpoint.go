@@ -46,7 +46,7 @@ func (m *merger) loadHorizon(ctx context.Context) error {
 	trails := m.trails()
 	for log, at := range m.vector {
 		trail := trails[log]
-		stretch := dedupe.Stretch{Log: log, Range: geo.Range{First: trail.End() + 1, Last: at.Offset}}
+		stretch := dedupe.Span{Log: log, Range: geo.Range{First: trail.End() + 1, Last: at.Offset}}
 		if stretch.Len() > 0 {
 			if err := m.keys(ctx, stretch, func(c dedupe.Copy) { trail.Extend(c) }); err != nil {
 				return err

@@ -66,7 +66,7 @@ func (s *Scrubber) fetchFrom(ctx context.Context, holder geo.Region, seal geo.Se
 	if err := s.cfg.Fetcher.Fetch(ctx, holder, mirror.Due(seal), c.take); err != nil {
 		return nil, err
 	}
-	err := s.reader.Judge(ctx, seal, &c.remote)
+	err := s.reader.Compare(ctx, seal, &c.remote)
 	var broken *mirror.BlockError
 	switch {
 	case errors.As(err, &broken) && broken.Kind == mirror.Missing:

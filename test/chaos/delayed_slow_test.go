@@ -53,7 +53,7 @@ func TestSlowFrozenRegionHonoursDrops(t *testing.T) {
 	producer := openProducer(t, p.site(t, "us-east").NATS+","+p.site(t, "eu-west").NATS)
 	due := time.Now().Add(20 * time.Second)
 	produce := func(id string) client.Ack {
-		ack, err := producer.Produce(t.Context(), messageWithID("orders.paid", id, client.Terms{At: due}))
+		ack, err := producer.Produce(t.Context(), messageWithID("orders.paid", id, client.DeliveryOptions{At: due}))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -100,7 +100,7 @@ func TestSlowCommitSurvivesAStall(t *testing.T) {
 	for range 200 {
 		clients.Go(func() {
 			for loading.Err() == nil {
-				ack, err := producer.Produce(ctx, client.Message{Subject: "orders.paid", Terms: client.Terms{Producer: "SHOP"}})
+				ack, err := producer.Produce(ctx, client.Message{Subject: "orders.paid", Terms: client.DeliveryOptions{Producer: "SHOP"}})
 				if err == nil {
 					err = producer.Commit(ctx, ack)
 				}

@@ -173,7 +173,7 @@ func TestSlowTransactionalMessagesMatchDatabase(t *testing.T) {
 		t.Fatal(err)
 	}
 	testkit.Await(t, 3*time.Minute, func(ctx context.Context) error {
-		list, err := eu.Later(ctx, "", 1)
+		list, err := eu.Delayed(ctx, "", 1)
 		if err == nil && list.Waiting > 0 {
 			err = fmt.Errorf("%d messages wait", list.Waiting)
 		}

@@ -105,7 +105,7 @@ func (w *featureWorkload) probeBucket(c *featureClient, faults string) {
 
 // probeRegionAccepts checks that a healthy region stores messages itself. Clients that fail over would hide a closed log.
 func (w *featureWorkload) probeRegionAccepts(c *featureClient) {
-	for _, terms := range []client.Terms{{}, {After: maxDelay}} {
+	for _, terms := range []client.DeliveryOptions{{}, {After: maxDelay}} {
 		id := w.newID("scrap")
 		w.probe("a publish in "+c.Name, "no fault", time.Now(), func(ctx context.Context) error {
 			_, err := c.pinned.Produce(ctx, messageWithID("shop.scrap."+id, id, terms))

@@ -191,7 +191,7 @@ func publishRefused(err error) bool {
 
 func tooLate(err error) bool { return errors.Is(err, client.ErrTooLate) }
 
-func messageWithID(subject, id string, terms client.Terms) client.Message {
+func messageWithID(subject, id string, terms client.DeliveryOptions) client.Message {
 	return client.Message{Subject: subject, Header: map[string][]string{jetstream.MsgIDHeader: {id}}, Terms: terms}
 }
 
@@ -199,7 +199,7 @@ func placeName(stream string, offset geo.Offset) string { return fmt.Sprintf("%s
 
 // schedule publishes a delayed message or a transaction.
 func (w *featureWorkload) schedule(ctx context.Context, c *featureClient, m *scheduledMessage) (ack client.Ack, err error) {
-	terms := client.Terms{At: m.due}
+	terms := client.DeliveryOptions{At: m.due}
 	if m.due.IsZero() {
 		terms.Producer = transactionProducer
 	}
@@ -261,7 +261,7 @@ func (w *featureWorkload) sendTransaction(c *featureClient) {
 }
 
 func (w *featureWorkload) answer(c *featureClient) {
-	_ = client.Answer(w.ctx, client.ProducerConfig{URL: c.NATS}, transactionProducer, func(_ context.Context, q client.Question) (word client.Word) {
+	_ = client.Answer(w.ctx, client.ProducerConfig{URL: c.NATS}, transactionProducer, func(_ context.Context, q client.TransactionCheck) (word client.Outcome) {
 		w.locked(func() {
 			switch m := w.messages[q.ID]; {
 			case m == nil || w.held[q.ID]:
@@ -328,11 +328,11 @@ func (w *featureWorkload) publishJob(ctx context.Context, c *featureClient, j *g
 			if strings.HasPrefix(j.id, taskJob) {
 				prefix = "shop.task."
 			}
-			ack, err = c.roaming.Produce(ctx, messageWithID(prefix+j.id, j.id, client.Terms{}))
+			ack, err = c.roaming.Produce(ctx, messageWithID(prefix+j.id, j.id, client.DeliveryOptions{}))
 			return err
 		}
 		for {
-			ack, err = c.pinned.Produce(ctx, messageWithID("shop.step."+j.key, j.id, client.Terms{}))
+			ack, err = c.pinned.Produce(ctx, messageWithID("shop.step."+j.key, j.id, client.DeliveryOptions{}))
 			if err == nil || !sys.Sleep(ctx, retryInterval) {
 				return err
 			}
@@ -404,7 +404,7 @@ func (w *featureWorkload) handleTask(m jetstream.Msg) {
 
 func (w *featureWorkload) sendScrap(c *featureClient) {
 	id := w.newID("scrap")
-	terms := client.Terms{After: time.Duration(w.random(2)) * maxDelay}
+	terms := client.DeliveryOptions{After: time.Duration(w.random(2)) * maxDelay}
 	w.withTimeout(func(ctx context.Context) { _, _ = c.roaming.Produce(ctx, messageWithID("shop.scrap."+id, id, terms)) })
 }
 

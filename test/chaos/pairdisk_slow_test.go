@@ -142,7 +142,7 @@ func (p *pair) awaitHealthy(at string) {
 		if err != nil {
 			return err
 		}
-		if assessment := admin.Judge(status); assessment.Grave() {
+		if assessment := admin.Assess(status); assessment.Critical() {
 			return fmt.Errorf("%+v", assessment.Troubles)
 		}
 		return nil

@@ -60,7 +60,7 @@ func publishBulk(t *testing.T, r *Regions, n int) {
 }
 
 // awaitBottleneck waits until `link explain` names the given cause for the lag of eu-west.
-func (r *Regions) awaitBottleneck(t *testing.T, by admin.Holding) {
+func (r *Regions) awaitBottleneck(t *testing.T, by admin.Bottleneck) {
 	t.Helper()
 	testkit.Await(t, 40*time.Second, func(context.Context) error {
 		var e admin.Explanation

@@ -214,7 +214,7 @@ func writeConfig(t testing.TB, c *configs.Config, name string) *site {
 }
 
 func adminURL(c *configs.Config) string {
-	if c.TLS.Proves() {
+	if c.TLS.RequiresClientCert() {
 		return "https://" + c.Listen.Admin
 	}
 	return "http://" + c.Listen.Admin

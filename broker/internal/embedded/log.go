@@ -60,7 +60,7 @@ func (l *serverLog) Warnf(format string, args ...any) {
 
 func (l *serverLog) Errorf(format string, args ...any) {
 	text := l.recordError(fmt.Sprintf(format, args...))
-	if l.identity.Hears(text) {
+	if l.identity.ObserveLogLine(text) {
 		return // identity reports it once instead of at each attempt
 	}
 	l.log.Error(text)

@@ -39,7 +39,7 @@ func (c Config) clientAuth() certs.Clients {
 	if c.Users && !c.Verify {
 		return certs.Known
 	}
-	return certs.Clientele(c.Verify)
+	return certs.ClientPolicy(c.Verify)
 }
 
 // Secure returns cfg as a NATS connection option, or nil if cfg is nil.
@@ -66,7 +66,7 @@ func (e *Server) openRoutes() error {
 		e.cfg.ClusterAdvertise = listener.Addr().String()
 	}
 	e.cfg.ClusterListen = "127.0.0.1:0"
-	e.routes = openRoutePort(certs.Both(listener, e.cfg.Identity.Server(certs.Proven)), func() *net.TCPAddr {
+	e.routes = openRoutePort(certs.NewDualListener(listener, e.cfg.Identity.Server(certs.RequireClientCert)), func() *net.TCPAddr {
 		if s := e.Running(); s != nil {
 			return s.ClusterAddr()
 		}

@@ -97,7 +97,7 @@ func within(topic, other geo.Topic) bool {
 func (r rights) imports() []string {
 	all := append(r.publishes(), confirm.Subject("*"), states.WellSubject+"*")
 	for _, name := range r.Groups {
-		all = append(all, group.BrokenOff("*", name), group.GiveUp("*", name))
+		all = append(all, group.CancelSubject("*", name), group.DeadLetterSubject("*", name))
 	}
 	return all
 }

@@ -191,7 +191,7 @@ func (s *session) returnSurplus(src *source, deadline time.Time) {
 		counted := g != nil && g.MaxDeliver > 0
 		for _, m := range surplus {
 			if counted { // the delivery must not count against MaxDeliver
-				_, err := conn.Request(group.BrokenOff(src.part.Stream(), g.Name), fmt.Append(nil, m.Stream), replyTimeout)
+				_, err := conn.Request(group.CancelSubject(src.part.Stream(), g.Name), fmt.Append(nil, m.Stream), replyTimeout)
 				counted = err == nil
 			}
 			_ = conn.Publish(string(m.reply), server.AckNak) // otherwise the ack wait ends

@@ -192,8 +192,8 @@ func newGroup(name string, stream *Stream, cfg *server.ConsumerConfig, topics ge
 		Client: &group.Client{Stream: stream.namespace(), Consumer: cfg.Name, Config: marshal(cfg), Created: time.Now().UnixNano()},
 	}
 	g.SetFilter(topics)
-	if g.MaxAckPending <= 0 || g.MaxAckPending > group.MostAckPending {
-		g.MaxAckPending = group.MostAckPending
+	if g.MaxAckPending <= 0 || g.MaxAckPending > group.MaxAckPending {
+		g.MaxAckPending = group.MaxAckPending
 	}
 	backoff := cfg.BackOff
 	if len(backoff) == 0 && g.AckWait < time.Second {

@@ -63,7 +63,7 @@ func (l *Logs) Provide(definitions []*group.Definition) (more []configs.Log) {
 	cfg := l.now()
 	for i := range cfg.Logs {
 		log := &cfg.Logs[i]
-		if IsLog(log) || log.Later == 0 && !slices.ContainsFunc(definitions, func(g *group.Definition) bool { return g.GivesUp(log.Name, log.Topics) }) {
+		if IsLog(log) || log.Later == 0 && !slices.ContainsFunc(definitions, func(g *group.Definition) bool { return g.MayDeadLetter(log.Name, log.Topics) }) {
 			continue
 		}
 		dead, configured, err := logOf(cfg, log)
@@ -141,7 +141,7 @@ func (k *Store) GaveUp(known, g *group.Definition) (logs []geo.LogName) {
 	configured := k.Made.now().Logs
 	for i := range configured {
 		log := &configured[i]
-		if known != nil && known.GivesUp(log.Name, log.Topics) && !g.GivesUp(log.Name, log.Topics) {
+		if known != nil && known.MayDeadLetter(log.Name, log.Topics) && !g.MayDeadLetter(log.Name, log.Topics) {
 			logs = append(logs, log.Name)
 		}
 	}

@@ -27,7 +27,7 @@ func (l *Logs) Retries(dead *configs.Log, g *group.Definition) *group.Definition
 		return nil
 	}
 	cfg, source := l.now(), Source(dead.Name)
-	if !slices.ContainsFunc(cfg.Logs, func(log configs.Log) bool { return log.Name == source && g.GivesUp(source, log.Topics) }) {
+	if !slices.ContainsFunc(cfg.Logs, func(log configs.Log) bool { return log.Name == source && g.MayDeadLetter(source, log.Topics) }) {
 		return nil
 	}
 	return g.Retry(source, cfg.Region)

@@ -30,7 +30,7 @@ type Deps struct {
 	// Stream returns the configuration of a log's origin stream.
 	Stream func(*logs.Log) broker.LogConfig
 	// Asker queries the log positions of other nodes by name. Send sends them election messages.
-	Asker mirror.Asker
+	Asker mirror.Querier
 	Send  func(ctx context.Context, node geo.Region, request []byte) (answer []byte, err error)
 	// Answer starts serving the links of other regions, which connect to the master.
 	Answer func(context.Context) error

@@ -29,8 +29,8 @@ func TestHaltedSlaveCopyIsCritical(t *testing.T) {
 		{"has halted, and cannot be repaired", "it lacks offset 7", mirror.StateHalted, "it lacks offset 7", true},
 	} {
 		found := p.copyTrouble(orders, mirror.LinkStatus{State: c.state, Reason: "offset 7 differs"}, c.mending)
-		assessment := admin.Judge(admin.Status{Region: "us-east", Findings: []admin.Problem{found}})
-		if !strings.HasPrefix(found.Text, c.text) || c.text == "" && found.Text != "" || assessment.Grave() != c.grave {
+		assessment := admin.Assess(admin.Status{Region: "us-east", Findings: []admin.Problem{found}})
+		if !strings.HasPrefix(found.Text, c.text) || c.text == "" && found.Text != "" || assessment.Critical() != c.grave {
 			t.Errorf("a copy that %s: %+v", c.name, found)
 		}
 	}

@@ -1,0 +1,4 @@
+package importer
+
+// Deprecated: Use [Result.Truncated].
+func (r *Result) BrokeOff() bool { return r.Truncated() }
