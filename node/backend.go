@@ -81,7 +81,7 @@ func (s statusNode) findings() (all []admin.Problem) {
 	add(admin.ProblemConfiguration, n.settings.Problems(n.cfg.Node))
 	add(admin.ProblemConfiguration, n.users.Problems(n.cfg.Node))
 	add(admin.ProblemConfiguration, n.users.UnknownGroups(n.cfg.Node, groupCatalog{n}.groupNames()))
-	add(admin.ProblemConfiguration, peers.OtherKey(n.cfg.Node, n.members))
+	add(admin.ProblemConfiguration, peers.OtherKey(n.cfg.Node, n.members.Members))
 	for _, text := range n.alerts.Problems(n.cfg.Node) { // critical, because no other problem can raise an alert
 		all = append(all, admin.Problem{Kind: admin.ProblemConfiguration, Grave: true, Region: n.cfg.Region, Node: n.cfg.Node, Text: text})
 	}

@@ -49,7 +49,7 @@ func (b bucketNode) End(ctx context.Context, id geo.CommitLog, through geo.Offse
 }
 
 func (b bucketNode) Close(ctx context.Context, id geo.CommitLog, why string) error {
-	log := b.Worked(id)
+	log := b.node.workers.Find(id)
 	if log == nil {
 		return nil
 	}
@@ -78,5 +78,3 @@ func (b bucketNode) Blocked(id geo.CommitLog) string {
 	why, _, _ := d.copy.Waits()
 	return why
 }
-
-func (b bucketNode) Worked(id geo.CommitLog) *logs.Log { return b.node.workers.logOf(id) }

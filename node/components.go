@@ -4,16 +4,12 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"slices"
 
 	"geomq/admin"
-	"geomq/broker"
 	"geomq/configs"
-	"geomq/dedupe/ledger"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/gateway"
-	"geomq/geo/gossip"
 	"geomq/internal/alerts"
 	"geomq/internal/controllog"
 	"geomq/internal/delayed"
@@ -41,10 +37,24 @@ import (
 
 func (n *Node) backend() backend {
 	return backend{
-		n.status, controllog.Archive{Recent: n.recent, Log: n.log, Record: n.events.Record},
-		groupCatalog{n}.adopter(), kv.Operations{Manager: n.buckets}, delayed.Operations{Scheduler: n.later}, queues.Operations{Manager: n.queues}, replicaOperations{replication.Operations{Manager: n.replicas}, n}, logadmin.RetiredOperations{RetiredLogs: n.retired}, n.lead,
-		n.handover, failover.Operations{Commands: n.regions.Commands(), Features: &n.features}, delayed.Lifecycle{Scheduler: n.later}, n.ledger, n.newLimits(), migrate.Operations{Migrator: n.migration},
-		export.Saver{Config: n.now, Version: n.opts.Version, Secret: n.secret, Broker: n.broker, Lead: n.lead}, reacher{n}, tracer{n},
+		Collector:       n.status,
+		Archive:         controllog.Archive{Recent: n.recent, Log: n.log, Recorder: n.events},
+		groupOperations: groupCatalog{n}.adopter(),
+		BucketService:   kv.Operations{Manager: n.buckets},
+		DelayedService:  delayed.Operations{Scheduler: n.later},
+		QueueOperator:   queues.Operations{Manager: n.queues},
+		ReplicaOperator: replicaOperations{replication.Operations{Manager: n.replicas}, n},
+		Retirer:         logadmin.RetiredOperations{RetiredLogs: n.retired},
+		Promoter:        n.lead,
+		Drainer:         n.handover,
+		Operations:      failover.Operations{Commands: n.regions.Commands(), Features: &n.features},
+		BacklogCounter:  delayed.Lifecycle{Scheduler: n.later},
+		Ledger:          n.ledger,
+		LagLimits:       replication.LagLimits{Manager: n.replicas},
+		Migrator:        migrate.Operations{Migrator: n.migration},
+		Saver:           export.Saver{Settings: n.settings, Version: n.opts.Version, Secret: n.secret, Broker: n.broker, Lead: n.lead},
+		Reacher:         reacher{n},
+		Tracer:          tracer{n},
 	}
 }
 
@@ -56,162 +66,121 @@ func (n reacher) Reach(ctx context.Context, to admin.Ports) admin.Connectivity {
 	now := n.now()
 	key, _ := now.Gossip.Key.Bytes() // validated
 	own := admin.Ports{Region: n.cfg.Region, Node: n.cfg.Node, Boot: n.boot, NATS: n.NATS(), Admin: n.Admin(), Gossip: n.cfg.Advertise.Gossip}
-	if members := n.gossip(); own.Gossip == "" && members != nil {
+	if members := n.members.Members; own.Gossip == "" && members != nil {
 		own.Gossip = members.Addr()
 	}
 	return (&peers.Prober{Own: own, TLS: n.identity.ClientTLS(), Key: key, Secret: n.secret(), Via: now.Link.Via}).Reach(ctx, to)
 }
 
 func (n *Node) newMigration() *migrate.Migrator {
-	return migrate.New(migrate.Deps{Config: n.cfg, Broker: n.broker, Lead: n.lead, Disk: n.disk, Node: migrationNode{n}, MaxEntry: n.maxEntry()})
+	return migrate.New(migrate.Deps{Config: n.cfg, Broker: n.broker, Lead: n.lead, Disk: n.disk, Node: migrationNode{&n.workers, n}, MaxEntry: n.maxEntry()})
 }
 
 func (n *Node) newStatus() *status.Collector {
 	return status.New(status.Deps{
-		Logs: n.logs, Boot: n.boot, Broker: n.broker, Records: n.records, Lead: n.lead, Gate: n.gate, Held: n.workers.statusLogs,
-		Members: n.gossip, Gone: func(r geo.Region) bool { return n.membership.Of(r).Gone }, Standings: n.States, Stopped: n.recent.Stopped,
-		Standstill: n.copies.StallReason, Standstills: func() []error { return n.copies.Stalls(n.workers.logs()) }, Copies: n.copies.Describe,
-		Drained: n.handover.Drained, Others: statusNode{n}.show,
+		Logs: n.logs, Boot: n.boot, Broker: n.broker, Records: n.records, Lead: n.lead, Gate: n.gate,
+		Workers: &n.workers, Gossip: &n.members, Membership: n.membership, Decisions: &n.decisions,
+		History: n.recent, Placement: n.copies, Balancer: n.handover, Extend: statusNode{n}.show,
 	})
 }
 
 func (n *Node) newOwn() *status.ClientStreams {
 	return status.NewClientStreams(status.ClientStreamDeps{
-		Config: n.cfg, Now: n.now, Broker: n.broker, Gate: n.gate, Log: n.log, Record: n.events.Record,
-		IsReporter: func(ctx context.Context) bool {
-			log := n.workers.logOf(geo.ControlLog(n.cfg.Region))
-			return log != nil && log.IsOrigin() && n.lead.Writes(ctx, log)
-		},
+		Config: n.cfg, Broker: n.broker, Log: n.log, Settings: n.settings, Events: n.events,
+		Workers: &n.workers, Gate: n.gate, Lead: n.lead,
 	})
 }
 
 func (n *Node) newBuckets() *kv.Manager {
 	return kv.New(kv.Deps{
-		Definitions: n.bucketDefs, Config: n.cfg, Broker: n.broker, Lead: definingLead{n.lead, n}, Node: bucketNode{n}, Log: n.log, Put: n.dialer.Put,
-		Unreachable: func() []geo.Region { return n.regions.Silent() }, Status: n.peers.Status, Own: n.own.Show, Record: n.events.Record, Full: n.lead.Full,
+		Config: n.cfg, Broker: n.broker, Log: n.log, Events: n.events, Workers: &n.workers, Peers: &n.peers,
+		Definitions: n.bucketDefs, Lead: definingLead{n.lead, n}, Capacity: n.lead, Node: bucketNode{n},
+		Network: n.dialer, Regions: n.regions, ClientStreams: n.own,
 	})
 }
 
 func (n *Node) newLeafs() *status.LeafMonitor {
-	return status.NewLeafMonitor(status.LeafDeps{Config: n.cfg, Broker: n.broker, Topics: n.logs.Topics, Log: n.log})
+	return status.NewLeafMonitor(status.LeafDeps{Config: n.cfg, Broker: n.broker, Configured: n.logs, Log: n.log})
 }
 
 func (n *Node) newHandover() *placement.Balancer {
-	return placement.NewBalancer(placement.BalancerDeps{
-		Config: n.cfg, Broker: n.broker, Disk: n.disk, Log: n.log, Dial: n.peers.Client, Unready: n.unready,
-		Nodes: func() []gossip.Node { return n.peers.Of(n.cfg.Region) },
-	})
+	return placement.NewBalancer(placement.BalancerDeps{Config: n.cfg, Broker: n.broker, Log: n.log, Disk: n.disk, Peers: &n.peers})
 }
 
 func (n *Node) newDuplicateDetector() *recovery.DuplicateGuard {
 	return recovery.NewDuplicateGuard(recovery.DuplicateDeps{
-		Config: n.cfg, Gate: n.gate, Log: n.log, Logs: n.workers.logs, Record: n.events.Record,
-		Members: n.gossip, BlockProducers: func() error { return n.broker.Shut(n.logs.Topics()) },
+		Config: n.cfg, Broker: n.broker, Log: n.log, Configured: n.logs, Events: n.events,
+		Workers: &n.workers, Gossip: &n.members, Gate: n.gate,
 	})
 }
 
 // newRecovery creates the component that recovers the region's own logs. Gossip is not running yet.
 func (n *Node) newRecovery() *recovery.Manager {
 	return recovery.New(recovery.Deps{
-		Config: n.cfg, Now: n.now, Started: n.started, Broker: n.broker, DataDir: n.dataDir, Lead: n.lead, Gate: n.gate, Unloaded: n.unloaded, Log: n.log,
-		Origins: n.workers.origins, Stream: func(log *logs.Log) broker.LogConfig { return n.workers.of(log.ID).originConfig() }, Link: n.linkConfig,
-		Opened: func(epoch uint64) { n.members.Opened(epoch) }, AwaitAnswer: n.regions.AwaitAnswer, Go: n.group.Go,
-		Advance: func(ctx context.Context) { n.queues.Advance(ctx) }, Waiting: func() bool { return n.queues.Waiting() },
+		Config: n.cfg, Broker: n.broker, Log: n.log, Settings: n.settings, Workers: &n.workers, Gossip: &n.members,
+		Started: n.started, DataDir: n.dataDir, Lead: n.lead, Gate: n.gate, Unloaded: n.unloaded,
+		Regions: n.regions, Queues: n.queues, Tasks: &n.group, Link: n.linkConfig,
 	})
 }
 
 func (n *Node) newQueues() *queues.Manager {
 	deps := queues.Deps{
-		Config: n.cfg, Now: n.now, Started: n.started, Broker: n.broker, Journal: n.records.Generations, Lead: n.lead, Gate: n.gate, Control: n.control,
-		Node: queueNode{n}, Features: &n.features, Log: n.log, Logs: n.logs.All, LogNamed: n.logs.Named, Go: n.group.Go,
+		Config: n.cfg, Broker: n.broker, Log: n.log, Settings: n.settings, Configured: n.logs, Started: n.started,
+		Journal: n.records.Generations, Lead: n.lead, Gate: n.gate, Control: n.control,
+		Node: queueNode{&n.workers, n}, Features: &n.features, Tasks: &n.group,
 	}
-	if n.master == nil {
-		return queues.New(deps)
+	if n.master != nil {
+		deps.Decisions = n.master
 	}
-	deps.Decisions = n.master
-	manager := queues.New(deps)
-	n.master.Queues = manager // they depend on each other
-	return manager
+	return queues.New(deps)
 }
 
 // newRegions creates the component for failover decisions. Gossip is not running yet.
 func (n *Node) newRegions() *failover.Controller {
 	return failover.New(failover.Deps{
-		Config: n.cfg, Now: n.now, Started: n.started, Decisions: &n.decisions, Places: n.membership, Gate: n.gate, Disk: n.disk, Mark: n.dataDir.Mark, Lead: n.lead,
-		Records: n.control, Network: n.dialer, Work: &n.features, Health: &healthCheck{node: n}, Log: n.log,
-		Logs: n.workers.logs, Former: func(l *logs.Log) bool { return n.workers.of(l.ID).queue.Former() }, Named: n.logs.Named, Record: n.events.Record,
-		Nodes: func() []gossip.Node { return n.members.Nodes() }, Address: func() string { return n.members.Addr() },
-		Status: n.peers.Status, Unready: n.unready, Restart: n.requestRestart, Ending: n.restarting.Load,
-		Problem: func(l *logs.Log) string { return n.workers.of(l.ID).problem() }, Counted: func() map[geo.CommitLog]ledger.Sum { return n.records.Counts.Counted() },
-		Paused: n.linkPaused,
+		Config: n.cfg, Log: n.log, Settings: n.settings, Configured: n.logs, Events: n.events, Workers: &n.workers,
+		Gossip: &n.members, Peers: &n.peers, Network: n.dialer, Records: n.control, Decisions: &n.decisions,
+		Places: n.membership, Started: n.started, Gate: n.gate, Disk: n.disk, Mark: n.dataDir.Mark, Lead: n.lead,
+		Work: &n.features, Health: &healthCheck{node: n}, Readiness: n.status, Ledger: &n.records.Counts, Restart: &n.restart,
 	})
-}
-
-func (n *Node) linkPaused(log *logs.Log) bool {
-	d := n.workers.of(log.ID)
-	if d == nil {
-		return false
-	}
-	_, cause, _ := d.copy.Waits()
-	return cause == admin.LinkPaused
 }
 
 func (n *Node) newReplicas() *replication.Manager {
-	members := func() []gossip.Node { return n.members.Nodes() }
-	tuned := replication.NewTuning(replication.TuningDeps{
-		Config: n.cfg, Now: n.now, Log: n.log, Logs: n.workers.logs, Members: members, Record: n.events.Record,
-		Elsewhere: func() error { return n.lead.Elsewhere() }, Holder: replicaNode{n}.Holder, RegionStates: n.decisions.Now,
+	tuning := replication.NewTuning(replication.TuningDeps{
+		Config: n.cfg, Log: n.log, Settings: n.settings, Events: n.events, Workers: &n.workers,
+		Gossip: &n.members, Peers: &n.peers, Lead: n.lead, Decisions: &n.decisions,
 	})
 	return replication.New(replication.Deps{
-		Config: n.cfg, Now: n.now, Started: n.started, Broker: n.broker, Disk: n.disk, Pace: n.pace, Dialer: n.dialer, Node: replicaNode{n}, Tuning: tuned, Log: n.log,
-		Members: members, LastRecord: n.control.Last, Record: n.events.Record, Digests: n.ledger.Digests,
-		SkipTrimmed: func(ctx context.Context, log *logs.Log) error { return n.master.SkipTrimmed(ctx, log) },
+		Config: n.cfg, Broker: n.broker, Log: n.log, Settings: n.settings, Events: n.events, Workers: &n.workers,
+		Gossip: &n.members, Peers: &n.peers, Dialer: n.dialer, Control: n.control, Started: n.started,
+		Disk: n.disk, Pace: n.pace, Tuning: tuning, Local: n.ledger, Master: n.master,
 	})
 }
 
 func (n *Node) newLedger() logadmin.Ledger {
 	return logadmin.Ledger{Service: logadmin.New(logadmin.Deps{
-		Config: n.cfg, Broker: n.broker, Store: n.store, Lead: n.lead, Node: entryNode{n}, Features: &n.features, Log: n.log, MaxEntry: n.maxEntry(),
+		Config: n.cfg, Broker: n.broker, Log: n.log, Configured: n.logs, Workers: &n.workers, Peers: &n.peers,
+		Store: n.store, Lead: n.lead, Queues: n.queues, Node: entryNode{n}, Features: &n.features, MaxEntry: n.maxEntry(),
 	})}
 }
 
 // retiredRule returns the rule that identifies the region's retired logs.
 func (n *Node) retiredRule() logadmin.RetirementRule {
-	return logadmin.RetirementRule{Region: n.cfg.Region, Named: n.logs.Named}
+	return logadmin.RetirementRule{Region: n.cfg.Region, Configured: n.logs}
 }
 
 func (n *Node) newRetired(shut []geo.Topic) *logadmin.RetiredLogs {
 	return logadmin.NewRetiredLogs(logadmin.RetiredDeps{
-		RetirementRule: n.retiredRule(), Config: n.cfg, Started: n.started, Broker: n.broker, Lead: n.lead, Node: retiredNode{n}, Features: &n.features, Log: n.log, Shut: shut,
-		Members: n.peers.Of,
-		Client:  n.peers.Client,
-		Record:  n.events.Record, Copies: n.copies.Describe, Queues: n.ledger.WrittenQueues, Peer: n.peers.Named,
-		PauseGroups: func(ctx context.Context, log *logs.Log) {
-			known, _ := n.positions.Definitions()
-			groups.Pause(ctx, log, groups.ScopeOnce(known))
-		},
+		Config: n.cfg, Broker: n.broker, Log: n.log, Events: n.events, Workers: &n.workers, Peers: &n.peers,
+		RetirementRule: n.retiredRule(), Started: n.started, Lead: n.lead, Node: retiredNode{n},
+		Features: &n.features, Shut: shut, Placement: n.copies, Service: n.ledger.Service,
 	})
 }
 
 func (n *Node) newViews() *view.Manager {
 	return view.New(view.Deps{
-		Logs: n.logs, Now: n.settings.Now, Broker: n.broker, Lead: n.lead, Log: n.log, Held: n.workers.logs, Handle: n.newLog,
-		HasSpace: func() bool { hasSpace, _ := n.disk.CanReplicate(); return hasSpace },
-	})
-}
-
-func (n *Node) newLimits() replication.LagLimits {
-	return replication.NewLagLimits(func() (all []*replication.LagLimiter) {
-		for _, d := range n.workers.all() {
-			all = append(all, d.unreplicated)
-		}
-		return all
-	}, func(stream string) (*replication.LagLimiter, error) {
-		log, err := n.ledger.Own(stream)
-		if err != nil {
-			return nil, err
-		}
-		return n.workers.of(log.ID).unreplicated, nil
+		Logs: n.logs, Broker: n.broker, Log: n.log, Settings: n.settings, Workers: &n.workers,
+		Lead: n.lead, Disk: n.disk, NewLog: n.newLog,
 	})
 }
 
@@ -221,28 +190,25 @@ func (n *Node) newMaster() (*master.Member, error) {
 		return nil, nil
 	}
 	return master.New(master.Deps{
-		Config: n.cfg, Broker: n.broker, Log: n.log, Worker: masterWorker{n}, Restored: n.dataDir.Mark.Previous().Restored,
-		Logs: n.workers.logs, Written: n.logs.Own, Topics: n.logs.Topics, Stream: func(log *logs.Log) broker.LogConfig { return n.workers.of(log.ID).originConfig() },
-		Asker: n.dialer, Send: n.dialer.Notify, Answer: func(ctx context.Context) error { return n.listener().Run(ctx) },
-		Refusal: n.disk.Refusal, SpaceElsewhere: n.handover.SpaceElsewhere, Unopened: n.unready,
+		Config: n.cfg, Broker: n.broker, Log: n.log, Configured: n.logs, Workers: &n.workers, Network: n.dialer,
+		Disk: n.disk, Balancer: n.handover, Restored: n.dataDir.Mark.Previous().Restored,
+		ServeLinks: func(ctx context.Context) error { return n.listener().Run(ctx) },
 	})
 }
 
 func (n *Node) newGroups() *groups.Coordinator {
-	dead := &deadletters.Store{Config: n.cfg, Made: n.dead, Writer: groupWriter{n}, Logs: n.workers.logs, Unreachable: groupRegions{n}.Silent, Full: n.lead.Full}
+	dead := &deadletters.Store{Config: n.cfg, Made: n.dead, Writer: groupWriter{n}, Workers: &n.workers, Regions: n.regions, Capacity: n.lead}
 	return groups.New(groups.Deps{
-		Config: n.cfg, Positions: n.positions, Dead: dead, Lead: definingLead{n.lead, n}, Regions: groupRegions{n}, Log: n.log,
-		Peers: &n.peers, Teams: groupCatalog{n},
-		Logs: n.workers.logs, Record: n.events.Record, Send: n.sendGroupUpdate, Begin: n.startDeadLetterLog, Paused: n.linkPaused,
-		Spread: func(log *logs.Log) geo.Spread { return n.queues.SpreadOf(log.Config, log.ID.Origin) },
+		Config: n.cfg, Log: n.log, Events: n.events, Workers: &n.workers, Peers: &n.peers, Regions: n.regions,
+		Positions: n.positions, Dead: dead, Lead: definingLead{n.lead, n}, Queues: n.queues, Node: groupCatalog{n},
 	})
 }
 
 func (n *Node) newDelayed() *delayed.Scheduler {
 	return delayed.New(delayed.Deps{
-		Region: n.cfg.Region, Broker: n.broker, Regions: groupRegions{n}, Named: n.logs.Named, Logs: n.workers.logs, DeadLetter: n.groups.Dead.StoreExpired,
-		Peers: n.dialer, Removed: n.membership.Gone,
-		ManualFailover: n.cfg.Failover.Takeover == configs.TakeoverManual || len(n.cfg.Sites()) == 2 && n.cfg.Failover.OnSilence == configs.SilenceWait,
+		Region: n.cfg.Region, Broker: n.broker, Regions: n.regions, Configured: n.logs, Workers: &n.workers,
+		Peers: n.dialer, Membership: n.membership, DeadLetters: n.groups.Dead,
+		ManualFailover: n.cfg.Failover.Takeover == configs.TakeoverManual || len(n.cfg.Parties()) == 2 && n.cfg.Failover.OnSilence == configs.SilenceWait,
 	})
 }
 
@@ -252,33 +218,17 @@ func (n *Node) newLead() logs.Role {
 	case n.master != nil:
 		return n.master
 	case n.cfg.Broker.Clustered():
-		return logs.ClusterRole{Node: n.cfg.Node, First: func() string {
-			if nodes := n.members.Region(n.cfg.Region); len(nodes) > 0 {
-				return nodes[0].Name
-			}
-			return ""
-		}}
+		return logs.ClusterRole{Node: n.cfg.Node, Gossip: &n.members}
 	}
 	return logs.StandaloneRole{}
 }
 
 func (n *Node) newAlerts() *alerts.Watcher {
-	return &alerts.Watcher{
-		Config: func() configs.Alerts { return n.settings.Running().Alerts },
-		Nodes:  func() []admin.Node { return n.status.Peers() },
-		Status: func(ctx context.Context) admin.Status { return n.admin.All(ctx) },
-		Record: func(r control.Record) { n.events.Record(r) },
-		Send:   alerts.Send,
-		Log:    n.log,
-	}
+	return &alerts.Watcher{Settings: n.settings, Nodes: n.status, Events: n.events, Send: alerts.Send, Log: n.log}
 }
 
 func (n *Node) newStore() *logs.Store {
-	return &logs.Store{
-		Broker: n.broker, Records: n.records, Tail: n.tailOf,
-		Window: int(min(n.cfg.Link.Credit/4, 4<<20)), Replicas: n.logs.Copies, History: n.logs.History, Creatable: func(id geo.CommitLog) error { return n.recovery.Creatable(id) },
-		Home: func(ctx context.Context, id geo.CommitLog) string { return n.queues.BrokerFor(ctx, id) },
-	}
+	return &logs.Store{Broker: n.broker, Records: n.records, Configured: n.logs, Tails: &n.workers, Window: int(min(n.cfg.Link.Credit/4, 4<<20))}
 }
 
 // newGateway creates the embedded gateway, or returns nil if none is configured. It serves no clients until it runs.
@@ -305,7 +255,7 @@ func (n *Node) newDirectory() *peers.Directory {
 		host = n.identity.Host()
 	}
 	return &peers.Directory{
-		Config: n.now(), Lead: n.lead, Log: n.log, Members: n.gossip, Standings: n.decisions.Now, URL: n.broker.LocalURL, Host: host,
+		Config: n.now(), Lead: n.lead, Log: n.log, Gossip: &n.members, Decisions: &n.decisions, Broker: n.broker, Host: host,
 	}
 }
 
@@ -336,7 +286,7 @@ func (n *Node) hasSuccessor(ctx context.Context) bool {
 // newFollower creates a reader that dispatches a region's control log to the components.
 func (n *Node) newFollower(region geo.Region) *controllog.Follower {
 	return &controllog.Follower{
-		Region: region, Store: n.store, Recent: n.recent, Log: n.log.With("log", geo.ControlLog(region).Stream()), Find: n.workers.logOf,
+		Region: region, Store: n.store, Recent: n.recent, Log: n.log.With("log", geo.ControlLog(region).Stream()), Workers: &n.workers,
 		HasRead: func(at geo.Offset) { n.regions.HasRead(region, at) },
 		OnRead: func(ctx context.Context, r control.Record) (isEvent bool) {
 			n.definitions.Observe(region, r)
@@ -381,17 +331,4 @@ func (n *Node) loadGroups() (assigned []string) {
 	known, _ := n.positions.Definitions()
 	n.dead.Provide(known)
 	return groups.ScopeOnce(known)
-}
-
-// startDeadLetterLog starts the workers of a dead-letter log. It does nothing before plan has run.
-func (n *Node) startDeadLetterLog(dead configs.Log) {
-	if len(n.workers.all()) == 0 || !slices.Contains(dead.Regions, n.cfg.Region) {
-		return
-	}
-	if err := n.broker.Shut(dead.Topics); err != nil { // its stream may exist and need recovery
-		n.log.Error("could not block publishes to a log until it is open", "log", dead.Name, "error", err)
-	}
-	for _, origin := range dead.Regions {
-		n.queues.Begin(origin, logs.Generation{Log: dead.Name, Spread: dead.Spread()})
-	}
 }

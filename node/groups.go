@@ -2,10 +2,13 @@ package node
 
 import (
 	"context"
+	"encoding/json"
+	"slices"
 
 	"geomq/admin"
+	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/states"
+	"geomq/internal/failover"
 	"geomq/internal/groups"
 	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
@@ -18,14 +21,7 @@ type groupOperations interface {
 	admin.GroupAdopter
 }
 
-// groupRegions provides the state of regions to consumer groups.
-type groupRegions struct{ node *Node }
-
-func (r groupRegions) Standings() (states.Table, <-chan struct{}) { return r.node.regions.Standings() }
-func (r groupRegions) Silent() []geo.Region                       { return r.node.regions.Silent() }
-func (r groupRegions) Learn(ctx context.Context)                  { r.node.regions.Learn(ctx) }
-
-// groupCatalog tells the broker which consumers belong to groups.
+// groupCatalog implements groups.Node, and tells the broker which consumers belong to groups.
 type groupCatalog struct{ *Node }
 
 // groupNames returns the names of the known consumer groups.
@@ -43,7 +39,7 @@ func (n groupCatalog) adopter() groups.Adopter {
 	return groups.Adopter{Operations: groups.Operations{Coordinator: n.groups}}
 }
 
-// GroupsOf implements groups.Teams.
+// GroupsOf implements groups.Node.
 func (n groupCatalog) GroupsOf(team string) []string {
 	t, _ := n.users.Now().Team(team)
 	return t.Groups
@@ -75,4 +71,32 @@ func (o groupWriter) Publish(ctx context.Context, log *logs.Log, subject string,
 
 func (o groupWriter) Erase(ctx context.Context, s lifecycle.Steps, log *logs.Log, reason string, gone geo.Ranges) error {
 	return o.node.ledger.Erase(ctx, s, log, reason, gone)
+}
+
+// StartLog starts the workers of a dead-letter log. It does nothing before plan has run.
+func (n groupCatalog) StartLog(dead configs.Log) {
+	if len(n.workers.all()) == 0 || !slices.Contains(dead.Regions, n.cfg.Region) {
+		return
+	}
+	if err := n.broker.Shut(dead.Topics); err != nil { // its stream may exist and need recovery
+		n.log.Error("could not block publishes to a log until it is open", "log", dead.Name, "error", err)
+	}
+	for _, origin := range dead.Regions {
+		n.queues.Begin(origin, logs.Generation{Log: dead.Name, Spread: dead.Spread()})
+	}
+}
+
+// SendUpdate sends an update to all nodes of a region and returns one reply.
+func (n groupCatalog) SendUpdate(ctx context.Context, region geo.Region, update []byte) ([]byte, error) {
+	text, err := json.Marshal(n.groupMessage(update))
+	if err != nil {
+		return nil, err
+	}
+	answer, err := n.dialer.Notify(ctx, region, text)
+	var m failover.Message
+	if err == nil {
+		err = json.Unmarshal(answer, &m)
+	}
+	n.regions.Adopt(m)
+	return m.Groups, err
 }

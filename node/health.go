@@ -45,7 +45,7 @@ func (h *healthCheck) storageFailed() bool {
 	if n.broker.Failing() != nil {
 		h.failedAt = time.Now()
 	}
-	control := n.workers.logOf(geo.ControlLog(n.cfg.Region))
+	control := n.workers.Find(geo.ControlLog(n.cfg.Region))
 	if time.Since(h.failedAt) > storageProbation && (!control.IsOrigin() || control.Opened()) {
 		h.failedAt = time.Time{}
 	}

@@ -58,7 +58,7 @@ type replicaOperations struct {
 func (o replicaOperations) Repair(ctx context.Context, op admin.RepairOrder, report admin.Report) (admin.Outcome, error) {
 	out, err := o.ReplicaOperator.Repair(ctx, op, report)
 	id, _ := geo.ParseCommitLog(op.Log) // Repair has rejected an invalid name
-	if log := o.node.workers.logOf(id); err == nil && log != nil {
+	if log := o.node.workers.Find(id); err == nil && log != nil {
 		o.node.features.DescribeRecovery(lifecycle.NewSteps(report, op.DryRun), log)
 	}
 	return out, err

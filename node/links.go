@@ -38,21 +38,6 @@ func (n *Node) handleNodeMessage(text []byte) []byte {
 	return n.master.Vote(text)
 }
 
-// sendGroupUpdate sends an update to all nodes of a region and returns one reply.
-func (n *Node) sendGroupUpdate(ctx context.Context, region geo.Region, update []byte) ([]byte, error) {
-	text, err := json.Marshal(n.groupMessage(update))
-	if err != nil {
-		return nil, err
-	}
-	answer, err := n.dialer.Notify(ctx, region, text)
-	var m failover.Message
-	if err == nil {
-		err = json.Unmarshal(answer, &m)
-	}
-	n.regions.Adopt(m)
-	return m.Groups, err
-}
-
 func (n *Node) groupMessage(update []byte) failover.Message {
 	m := n.regions.NewMessage()
 	m.Groups = update
@@ -148,7 +133,7 @@ func (n *Node) checkPeerRegion(conn mirror.Conn, to geo.Region) string {
 	if cert == nil {
 		return ""
 	}
-	region := (&natslink.Addresses{Config: n.cfg, Members: n.gossip}).RegionOf(to) // slaves use their node names
+	region := (&natslink.Addresses{Config: n.cfg, Gossip: &n.members}).RegionOf(to) // slaves use their node names
 	if region == "" {
 		return ""
 	}
@@ -183,7 +168,7 @@ func (n *Node) lastHeartbeat(id geo.CommitLog) *geo.LastHeartbeat {
 
 // newDialer creates the dialer for other regions and for individual nodes.
 func (n *Node) newDialer() *natslink.Dialer {
-	addresses := &natslink.Addresses{Config: n.cfg, Via: func() map[geo.Region]string { return n.now().Link.Via }, Members: n.gossip}
+	addresses := &natslink.Addresses{Config: n.cfg, Settings: n.settings, Gossip: &n.members}
 	return &natslink.Dialer{
 		Name: n.cfg.Node, User: broker.LinkUser, Password: func() string { return broker.LinkPassword(n.secret()) },
 		TLS: n.identity.ClientTLS(), Plaintext: n.identity.OnConnect(), Addresses: addresses.Of, Nodes: addresses.IsNode,

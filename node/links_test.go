@@ -13,7 +13,7 @@ import (
 func TestDataLinksShareTheNodesAdmission(t *testing.T) {
 	cfg := configs.Defaults()
 	cfg.Region = "us-east"
-	n := &Node{cfg: &cfg, settings: settings.New(settings.Deps{Regions: func(c *configs.Config) *configs.Config { return c }}, &cfg)}
+	n := &Node{cfg: &cfg, settings: settings.New(settings.Deps{Membership: fixedMembership{}}, &cfg)}
 	for _, id := range []geo.CommitLog{
 		{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "eu-west"},
 		{Log: "PAYMENTS", Queue: geo.SoleQueue, Origin: "ap-south"},
@@ -27,3 +27,7 @@ func TestDataLinksShareTheNodesAdmission(t *testing.T) {
 		t.Errorf("the link of the control log %s has to wait for admission", id)
 	}
 }
+
+type fixedMembership struct{}
+
+func (fixedMembership) With(c *configs.Config) *configs.Config { return c }

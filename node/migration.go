@@ -10,9 +10,10 @@ import (
 )
 
 // migrationNode adapts a Node for package taking, which migrates streams into logs.
-type migrationNode struct{ node *Node }
-
-func (t migrationNode) Written(log geo.LogName) []*logs.Log { return retiredNode(t).Written(log) }
+type migrationNode struct {
+	*workerSet
+	node *Node
+}
 
 func (t migrationNode) BeginDeletion(ctx context.Context, log *logs.Log) (end func(), err error) {
 	return t.node.workerOf(log).origin.BeginDeletion(ctx)

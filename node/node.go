@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -66,13 +65,12 @@ type Node struct {
 	started  time.Time
 
 	broker         *broker.Broker
-	members        *gossip.Members
+	members        peers.Gossip
 	admin          *admin.Server
 	monitor        *admin.Server    // serves NATS monitoring; may be nil
 	gateway        *gateway.Gateway // may be nil
 	ready          chan struct{}
-	restart        chan struct{} // closed to request a restart
-	restarting     atomic.Bool   // set once restart is closed
+	restart        restartSignal
 	dialer         *natslink.Dialer
 	admission      mirror.Admission
 	records        *logs.Records
@@ -131,11 +129,11 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, problems
 	}
-	bucketDefs, err := failover.OpenRegistry(cfg)
+	membership, err := failover.OpenRegistry(cfg)
 	if err != nil {
 		return nil, err
 	}
-	cfg = bucketDefs.Begin()
+	cfg = membership.Begin()
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, fmt.Errorf("after applying the recorded region additions and removals: %w", problems)
 	}
@@ -154,10 +152,10 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	n := &Node{
 		cfg: cfg, opts: opts, boot: uuid.NewString(), started: time.Now(),
 		log:   opts.Log.With("region", cfg.Region, "node", cfg.Node),
-		ready: make(chan struct{}), restart: make(chan struct{}), recent: controllog.NewRecent(controllog.MaxRecent),
+		ready: make(chan struct{}), restart: restartSignal{done: make(chan struct{})}, recent: controllog.NewRecent(controllog.MaxRecent),
 		positions: groups.NewPositions(cfg.Region), gate: logs.NewGate(), lead: logs.StandaloneRole{},
 		control:    controllog.NewWriter(opts.Log.With("region", cfg.Region, "node", cfg.Node)),
-		membership: bucketDefs,
+		membership: membership,
 	}
 	if n.identity, err = peers.NewCredentials(cfg, n.log); err != nil {
 		return nil, err
@@ -165,19 +163,19 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	if n.users, err = settings.OpenUsers(cfg.UsersFile, n.log); err != nil {
 		return nil, err
 	}
-	n.events = controllog.Recorder{Region: cfg.Region, Node: cfg.Node, Put: n.control.Put}
-	n.peers = peers.Peers{Region: cfg.Region, Boot: n.boot, Members: n.gossip, TLS: n.identity.ClientTLS, Secret: n.secret}
-	if file := bucketDefs.File().Regions; !slices.Equal(file, cfg.Regions) {
+	n.events = controllog.Recorder{Region: cfg.Region, Node: cfg.Node, Writer: n.control}
+	n.peers = peers.Peers{Region: cfg.Region, Boot: n.boot, Gossip: &n.members, Credentials: n.identity, Secret: n.secret}
+	if file := membership.File().Regions; !slices.Equal(file, cfg.Regions) {
 		n.log.Warn("the configured regions differ from the recorded membership, which takes precedence; change it with geomq region add or geomq region remove", "named", file, "are", cfg.Regions)
 	}
-	n.dead, n.alerts = deadletters.NewLogs(n.now, n.log), n.newAlerts()
+	n.dead = deadletters.NewLogs(n.now, n.log)
 	n.bucketDefs = kv.NewDefinitions(cfg, n.log)
 	n.logs = logs.Configured{Config: cfg, Logs: func() []configs.Log { return n.now().Logs }, Implicit: func() []configs.Log { return slices.Concat(n.dead.All(), n.now().DelayedLogs(), n.bucketDefs.Logs()) }}
 	n.disk = n.newSpace()
 	if n.cfg.Scrub.Rate > 0 {
 		n.pace = scrub.NewRateLimiter(int64(n.cfg.Scrub.Rate))
 	}
-	n.settings = settings.New(settings.Deps{Disk: n.disk, Pace: n.pace, Log: n.log, Regions: bucketDefs.With, Record: n.events.Record}, bucketDefs.File())
+	n.settings = settings.New(settings.Deps{Disk: n.disk, Pace: n.pace, Log: n.log, Membership: membership, Events: n.events}, membership.File())
 	return n, nil
 }
 
@@ -194,7 +192,7 @@ func (n *Node) NATS() string { return natsURL(n.cfg, n.broker) }
 func (n *Node) Admin() string { return adminURL(n.cfg, n.admin.Addr()) }
 
 // Links describes the links that this node runs.
-func (n *Node) Links() []admin.Link { return status.Links(n.workers.statusLogs(), n.cfg.Node) }
+func (n *Node) Links() []admin.Link { return status.Links(n.workers.StatusLogs(), n.cfg.Node) }
 
 // Run serves until ctx is cancelled, shuts down and returns nil. It must be called only once. It returns an error if a
 // component fails, or if an operation requires a restart, which the package-level Run handles.
@@ -237,7 +235,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.group.Go(func() { n.ledger.RunRetention(links) })
 	n.group.Go(func() { n.replicas.WatchLag(links) })
 	n.group.Go(func() { n.duplicates.Watch(links) })
-	n.group.Go(func() { n.identity.Watch(links, n.gossip, n.events.Record) })
+	n.group.Go(func() { n.identity.Watch(links, n.members.Members, n.events) })
 	n.group.Go(func() { n.alerts.Run(links) })
 	n.group.Go(func() { n.definitions.Run(links) })
 	n.group.Go(func() { n.own.Run(links) })
@@ -249,12 +247,12 @@ func (n *Node) Run(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 	case err = <-failed:
-	case <-n.restart:
+	case <-n.restart.done:
 		err = errRestart
 	case <-n.members.Moved():
 		err = errRestart
 	}
-	if own := n.workers.logOf(geo.ControlLog(n.cfg.Region)); own != nil && own.IsOrigin() && own.Opened() { // otherwise the event cannot be written
+	if own := n.workers.Find(geo.ControlLog(n.cfg.Region)); own != nil && own.IsOrigin() && own.Opened() { // otherwise the event cannot be written
 		n.events.Stopped()
 	}
 	n.handover.Leave()
@@ -305,7 +303,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	if n.unloaded, err = recovery.RepairStreams(n.cfg.Data, n.dataDir.UncleanReason(), n.cfg.Broker.Clustered(), n.log); err != nil {
 		return nil, err
 	}
-	migration := n.loadGroups()
+	assigned := n.loadGroups()
 	n.bucketDefs.Load()
 	blocked, err = n.retiredRule().Topics(n.cfg.Data, n.logs.Topics())
 	if err != nil {
@@ -317,7 +315,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	}
 	cfg := brokerConfig(n.cfg, storageSecret, keys, n.identity.Identity, slices.Concat(n.logs.Topics(), blocked), n.opts.BrokerLog)
 	cfg.NoOwn, cfg.Users = status.ClientStreamRefusal(n.cfg), n.users.Now()
-	cfg.SyncAlways, cfg.Groups, cfg.Permit = n.logs.SomeFlushed(), migration, func() error { return n.lead.Permit() }
+	cfg.SyncAlways, cfg.Groups, cfg.Permit = n.logs.SomeFlushed(), assigned, func() error { return n.lead.Permit() }
 	cfg.Protected, cfg.IsGroup = groupCatalog{n}.groupNames(), groupCatalog{n}.isGroup
 	n.catalog.node, cfg.Catalog = n, &n.catalog
 	cfg.Plain, cfg.Lazy = func(empty bool) bool { return n.replicas.Plain(empty) }, func(id geo.CommitLog) bool { return !n.logs.Flushes(id) }
@@ -338,29 +336,33 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	return blocked, nil
 }
 
-// openComponents creates the components and the worker of each log.
+// openComponents creates the components and the worker of each log. The order matters: a component must be created
+// after its dependencies, except for those that closeCycles sets.
 func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err error) {
 	n.store = n.newStore()
 	n.dialer = n.newDialer()
-	n.copies = placement.NewReconciler(placement.ReconcilerDeps{Logs: n.logs, Broker: n.broker, Log: n.log, Record: n.events.Record, Drained: func() time.Time { return n.handover.Drained() }})
 	n.handover, n.duplicates = n.newHandover(), n.newDuplicateDetector()
+	n.copies = placement.NewReconciler(placement.ReconcilerDeps{Logs: n.logs, Broker: n.broker, Log: n.log, Events: n.events, Balancer: n.handover})
 	if n.master, err = n.newMaster(); err != nil {
 		return err
 	}
 	n.lead = n.newLead()
 	n.status = n.newStatus()
 	n.own, n.leafs = n.newOwn(), n.newLeafs()
+	n.alerts = n.newAlerts()
+	n.regions = n.newRegions()
+	n.queues = n.newQueues()
+	n.ledger = n.newLedger()
 	n.groups = n.newGroups()
 	n.later = n.newDelayed()
 	n.buckets = n.newBuckets()
-	n.regions = n.newRegions()
 	n.recovery = n.newRecovery()
 	n.witness = &master.Witness{
 		Self: vote.Party(n.cfg.Node), Dir: filepath.Join(n.cfg.Data, "votes"), Restored: n.dataDir.Mark.Previous().Restored, Log: n.log,
 	}
-	n.queues, n.ledger = n.newQueues(), n.newLedger()
 	n.replicas, n.retired, n.views, n.migration = n.newReplicas(), n.newRetired(blocked), n.newViews(), n.newMigration()
 	n.broadcast = broadcast.New(n.broker, n.settings, n.log)
+	n.closeCycles()
 	registerFeatures(n)
 	held, err := n.queues.Start(ctx)
 	if err != nil {
@@ -372,6 +374,15 @@ func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err err
 		return n.master.Open()
 	}
 	return nil
+}
+
+// closeCycles sets the dependencies on components that are created after their users.
+func (n *Node) closeCycles() {
+	n.store.Placement, n.store.Recovery = n.queues, n.recovery
+	n.handover.Readiness = n.status
+	if n.master != nil {
+		n.master.Queues, n.master.Readiness = n.queues, n.status
+	}
 }
 
 // openEndpoints opens the gateway, the admin API and gossip.
@@ -393,6 +404,7 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 	if n.admin, err = admin.New(adminConfig); err != nil {
 		return err
 	}
+	n.alerts.Deployment = n.admin
 	if adminConfig.Listen = n.cfg.Listen.Monitor; adminConfig.Listen != "" {
 		if n.monitor, err = admin.NewMonitor(adminConfig, n.broker.Monitoring()); err != nil {
 			return fmt.Errorf("listen.monitor: %w", err)
@@ -402,7 +414,7 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 	if err != nil {
 		return err
 	}
-	n.members, err = gossip.Open(gossip.Config{
+	n.members.Members, err = gossip.Open(gossip.Config{
 		Self: gossip.Node{
 			Region: n.cfg.Region, Name: n.cfg.Node, Boot: n.boot, Started: n.started,
 			NATS: n.NATS(), Admin: n.Admin(), Protocol: mirror.MaxVersion, Version: n.opts.Version,
@@ -417,7 +429,7 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 // close stops what open started, in reverse order.
 func (n *Node) close() error {
 	var errs []error
-	if n.members != nil {
+	if n.members.Members != nil {
 		if err := n.members.Leave(leaveTimeout); err != nil {
 			n.log.Debug("could not announce the shutdown to all nodes", "error", err)
 		}
@@ -464,15 +476,6 @@ func (n *Node) announce(ctx context.Context) {
 	}
 }
 
-func (n *Node) unready() error { return n.status.Unready() }
-
-// requestRestart shuts the node down gracefully so that the package-level Run restarts it.
-func (n *Node) requestRestart() {
-	if !n.restarting.Swap(true) {
-		close(n.restart)
-	}
-}
-
 // States returns the region states known to this node. The table is immutable.
 func (n *Node) States() states.Table {
 	table, _ := n.decisions.Now()
@@ -487,19 +490,13 @@ func (n *Node) Gateway() string {
 	return n.gateway.Addr()
 }
 
-// gossip returns the gossip membership, or nil before gossip has started.
-func (n *Node) gossip() *gossip.Members { return n.members }
-
 // Reload applies cfg, the current contents of the configuration file. If loading it failed, the caller passes err and
 // the configuration stays unchanged. Settings that cannot change at runtime take effect at the next start, and are
 // reported in the log, an event and the status.
 func (n *Node) Reload(cfg *configs.Config, err error) { n.settings.Reload(cfg, err) }
 
 // now returns the running configuration, including reloaded changes.
-func (n *Node) now() *configs.Config {
-	now, _ := n.settings.Now()
-	return now
-}
+func (n *Node) now() *configs.Config { return n.settings.Current() }
 
 // secrets returns all currently accepted secrets.
 func (n *Node) secrets() [][]byte {

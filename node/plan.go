@@ -1,15 +1,12 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/checkpoint"
 	"geomq/internal/controllog"
 	"geomq/internal/logs"
 	"geomq/internal/replication"
@@ -72,28 +69,16 @@ func (n *Node) workerWithoutLink(id geo.CommitLog, config configs.Log) *worker {
 	queue := n.queues.Queue(log)
 	d := &worker{node: n, Log: log, queue: queue, origin: n.recovery.Origin(log, queue), copy: n.replicas.Copy(log), unreplicated: replication.NewLagLimiter(log, queue)}
 	d.lifetime, d.end = context.WithCancel(context.Background())
-	d.statusLog = &status.Log{
-		Log: log, Queue: queue, Copy: d.copy, Tuner: d.copy.Tuner(), Problem: d.problem, Undone: func() string { return cmp.Or(n.groups.RefusedDeadLetters(log), n.later.Problem(log)) },
-		Waiting: func() *admin.Waiting { return n.later.Show(log) }, Note: func() string { return n.queues.Outdated(config) },
-		Late: d.origin.Late.Load,
-	}
+	d.statusLog = &status.Log{Log: log, Queue: queue, Copy: d.copy, Tuner: d.copy.Tuner(), Worker: d}
 	return d
 }
 
 // newLog creates the handle of a log. In a cluster, the node starts as a non-leader.
 func (n *Node) newLog(id geo.CommitLog, log configs.Log) *logs.Log {
-	l := &logs.Log{ID: id, Config: log, Region: n.cfg.Region, Store: n.store, Logger: n.log.With("log", id.Stream()), Record: n.events.Record, Gate: n.gate.Log(), DataDir: n.dataDir, Asker: n.dialer}
+	l := &logs.Log{ID: id, Config: log, Region: n.cfg.Region, Store: n.store, Logger: n.log.With("log", id.Stream()), Events: n.events, Gate: n.gate.Log(), DataDir: n.dataDir, Asker: n.dialer}
 	l.Leads.Store(!n.cfg.Broker.Clustered())
 	l.Pinned = n.cfg.Broker.Clustered() && log.Mode != configs.ModeSync
 	return l
-}
-
-// tailOf returns the tail state of a log that this region writes, or nil.
-func (n *Node) tailOf(id geo.CommitLog) *checkpoint.Tail {
-	if d := n.workers.of(id); d != nil && d.IsOrigin() {
-		return &d.origin.Tail
-	}
-	return nil
 }
 
 // workerOf returns the worker of an active or retired log.

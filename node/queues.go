@@ -3,22 +3,13 @@ package node
 import (
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/internal/queues"
 )
 
 // queueNode adapts a Node for package queues.
-type queueNode struct{ node *Node }
-
-func (q queueNode) Queues() []*queues.Queue { return q.node.workers.queues() }
-
-func (q queueNode) QueueOf(id geo.CommitLog) *queues.Queue {
-	if d := q.node.workers.of(id); d != nil {
-		return d.queue
-	}
-	return nil
+type queueNode struct {
+	*workerSet
+	node *Node
 }
-
-func (q queueNode) Problem(id geo.CommitLog) string { return q.node.workers.of(id).problem() }
 
 func (q queueNode) Begin(log configs.Log, all []geo.CommitLog) {
 	n := q.node

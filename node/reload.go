@@ -77,7 +77,7 @@ func (n reloader) apply(ctx context.Context, was, now *configs.Config) error {
 	}
 	known, _ := n.positions.Definitions()
 	for _, dead := range n.dead.Provide(known) {
-		n.startDeadLetterLog(dead)
+		groupCatalog(n).StartLog(dead)
 	}
 	for _, dead := range n.dead.All() { // these follow their source log, or a configuration that names them now
 		errs = append(errs, n.changeLog(ctx, dead.Name))

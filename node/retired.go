@@ -6,6 +6,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/groups"
 	"geomq/internal/logs"
 )
 
@@ -35,22 +36,6 @@ func (r retiredNode) Retired(id geo.CommitLog) *logs.Log {
 	return r.node.retiredWorkers.of(r.node, id).Log
 }
 
-func (r retiredNode) Worked(id geo.CommitLog) *logs.Log {
-	if d := r.node.workers.of(id); d != nil {
-		return d.Log
-	}
-	return nil
-}
-
-func (r retiredNode) Written(log geo.LogName) (queues []*logs.Log) {
-	for _, d := range r.node.workers.all() {
-		if d.IsOwn() && d.ID.Log == log && !d.queue.Former() {
-			queues = append(queues, d.Log)
-		}
-	}
-	return queues
-}
-
 func (r retiredNode) DropView(ctx context.Context, log geo.LogName) { r.node.views.Drop(ctx, log) }
 
 func (r retiredNode) Remove(ctx context.Context, id geo.CommitLog) error {
@@ -72,4 +57,9 @@ func (r retiredNode) Remove(ctx context.Context, id geo.CommitLog) error {
 		return err
 	}
 	return n.dataDir.Notes.Removed(id.Stream())
+}
+
+func (r retiredNode) PauseGroups(ctx context.Context, log *logs.Log) {
+	known, _ := r.node.positions.Definitions()
+	groups.Pause(ctx, log, groups.ScopeOnce(known))
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 
 	"geomq/configs"
 	"geomq/internal/settings"
@@ -51,3 +52,17 @@ func runWith(ctx context.Context, n *Node, onStart func(context.Context, *Node))
 	wg.Go(func() { onStart(nodeCtx, n) })
 	return n.Run(ctx)
 }
+
+// restartSignal asks a node to shut down gracefully, so that the package-level Run restarts it.
+type restartSignal struct {
+	requested atomic.Bool
+	done      chan struct{} // closed by the first Request
+}
+
+func (s *restartSignal) Request() {
+	if !s.requested.Swap(true) {
+		close(s.done)
+	}
+}
+
+func (s *restartSignal) Requested() bool { return s.requested.Load() }

@@ -1,11 +1,13 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
 	"time"
 
+	"geomq/admin"
 	"geomq/broker"
 	"geomq/internal/controllog"
 	"geomq/internal/groups/deadletters"
@@ -34,8 +36,8 @@ type worker struct {
 	running  sync.WaitGroup
 }
 
-// problem returns why the log is not open or is stalled, or "".
-func (d *worker) problem() string {
+// Problem returns why the log is not open or is stalled, or "".
+func (d *worker) Problem() string {
 	if why := d.node.gate.For(logs.GateDuplicate); why != "" && d.IsOwn() {
 		return why
 	}
@@ -59,6 +61,14 @@ func (d *worker) problem() string {
 	}
 	return d.origin.Problem()
 }
+
+func (d *worker) StuckWork() string {
+	return cmp.Or(d.node.groups.RefusedDeadLetters(d.Log), d.node.later.Problem(d.Log))
+}
+
+func (d *worker) Advice() string          { return d.node.queues.Outdated(d.Config) }
+func (d *worker) Delayed() *admin.Waiting { return d.node.later.Show(d.Log) }
+func (d *worker) AddedAtRuntime() bool    { return d.origin.Late.Load() }
 
 // run runs the worker until ctx is cancelled or the worker is dropped.
 func (d *worker) run(ctx context.Context) {

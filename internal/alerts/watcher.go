@@ -29,6 +29,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo/control"
+	"geomq/internal/logs"
 )
 
 const (
@@ -49,22 +50,33 @@ var fireScores = map[admin.ProblemKind]int{admin.ProblemLog: 24, admin.ProblemRi
 
 // Watcher monitors a deployment and sends alerts. All fields must be set before Run.
 type Watcher struct {
-	// Config returns the current webhook configuration.
-	Config func() configs.Alerts
-	// Nodes returns all nodes known to gossip, including this one.
-	Nodes func() []admin.Node
-	// Status returns the combined status of all reachable nodes.
-	Status func(context.Context) admin.Status
-	// Record appends to this region's control log.
-	Record func(control.Record)
-	Send   func(context.Context, configs.Alerts, Message) error
-	Log    *slog.Logger
+	Settings   Settings
+	Nodes      Nodes
+	Deployment Deployment
+	Events     logs.Recorder
+	Send       func(context.Context, configs.Alerts, Message) error
+	Log        *slog.Logger
 
 	mu          sync.Mutex // guards the fields below
 	alertRecord map[string]alertRecord
 	scores      map[string]int // by alert: progress towards firing or resolving
 	// failed is this node's last failed delivery. It is reset when any node delivers an alert.
 	failed *failure
+}
+
+// Settings provides the current webhook configuration.
+type Settings interface {
+	Running() *configs.Config
+}
+
+// Nodes lists the nodes known to gossip, including this one.
+type Nodes interface {
+	Peers() []admin.Node
+}
+
+// Deployment provides the combined status of all reachable nodes.
+type Deployment interface {
+	All(context.Context) admin.Status
 }
 
 // failure is a notification that the webhook did not accept.
@@ -108,7 +120,7 @@ func (w *Watcher) Apply(r control.Record) {
 func (w *Watcher) Problems(node string) []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.failed == nil || w.failed.to != w.Config() {
+	if w.failed == nil || w.failed.to != w.Settings.Running().Alerts {
 		return nil
 	}
 	return []string{fmt.Sprintf("%s could not deliver an alert to alerts.webhook, last at %s UTC: %s; nobody is notified until delivery works: fix the webhook, and test it with geomq config check FILE --alert",
@@ -125,7 +137,7 @@ func (w *Watcher) Run(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
-		if to := w.Config(); to.Webhook != "" && n%(1<<min(w.rank(), maxRank)) == 0 {
+		if to := w.Settings.Running().Alerts; to.Webhook != "" && n%(1<<min(w.rank(), maxRank)) == 0 {
 			w.check(ctx, to)
 		}
 	}
@@ -133,7 +145,7 @@ func (w *Watcher) Run(ctx context.Context) {
 
 // rank returns the number of reachable nodes that sort before this one.
 func (w *Watcher) rank() int {
-	nodes := slices.DeleteFunc(slices.Clone(w.Nodes()), func(n admin.Node) bool { return !n.Answering && !n.Self })
+	nodes := slices.DeleteFunc(slices.Clone(w.Nodes.Peers()), func(n admin.Node) bool { return !n.Answering && !n.Self })
 	slices.SortFunc(nodes, func(a, b admin.Node) int {
 		return cmp.Or(cmp.Compare(a.Region, b.Region), cmp.Compare(a.Name, b.Name))
 	})
@@ -141,7 +153,7 @@ func (w *Watcher) rank() int {
 }
 
 func (w *Watcher) check(ctx context.Context, to configs.Alerts) {
-	status := w.Status(ctx)
+	status := w.Deployment.All(ctx)
 	due := w.evaluate(&status)
 	if len(due) == 0 || ctx.Err() != nil {
 		return
@@ -216,7 +228,7 @@ func (w *Watcher) recordSent(a Alert) {
 	}
 	r := control.Record{Kind: control.AlertTold, Key: keyPrefix + a.ID, Text: text, Payload: control.Payload(payload)}
 	w.Apply(r) // takes effect immediately, even if the control log is unwritable
-	w.Record(r)
+	w.Events.Record(r)
 }
 
 const keyPrefix = "alert/"

@@ -50,29 +50,44 @@ var regions = []geo.Region{"ap-south", "eu-west", "us-east"}
 
 func (d *deployment) reaches(a, b geo.Region) bool { return a == b || !d.cut[a] && !d.cut[b] }
 
+// fakeNode is the deployment as one region sees it.
+type fakeNode struct {
+	*deployment
+	self geo.Region
+}
+
+func (fakeNode) Running() *configs.Config {
+	return &configs.Config{Alerts: configs.Alerts{Webhook: "http://localhost"}}
+}
+
+func (n fakeNode) All(context.Context) admin.Status { return n.status(n.self) }
+
+func (n fakeNode) Peers() (all []admin.Node) {
+	n.Lock()
+	defer n.Unlock()
+	for _, r := range regions {
+		all = append(all, admin.Node{Region: r, Name: "n", Self: r == n.self, Answering: n.reaches(n.self, r)})
+	}
+	return all
+}
+
+func (n fakeNode) Record(r control.Record) <-chan struct{} {
+	n.Lock()
+	defer n.Unlock()
+	n.log = append(n.log, r)
+	for other, w := range n.nodes {
+		if n.reaches(n.self, other) {
+			w.Apply(r)
+		}
+	}
+	return nil
+}
+
 // start restarts a node, which replays the control logs.
 func (d *deployment) start(t *testing.T, self geo.Region) {
+	node := fakeNode{d, self}
 	w := &Watcher{
-		Config: func() configs.Alerts { return configs.Alerts{Webhook: "http://localhost"} },
-		Nodes: func() (all []admin.Node) {
-			d.Lock()
-			defer d.Unlock()
-			for _, r := range regions {
-				all = append(all, admin.Node{Region: r, Name: "n", Self: r == self, Answering: d.reaches(self, r)})
-			}
-			return all
-		},
-		Status: func(context.Context) admin.Status { return d.status(self) },
-		Record: func(r control.Record) {
-			d.Lock()
-			defer d.Unlock()
-			d.log = append(d.log, r)
-			for other, w := range d.nodes {
-				if d.reaches(self, other) {
-					w.Apply(r)
-				}
-			}
-		},
+		Settings: node, Nodes: node, Deployment: node, Events: node,
 		Send: func(_ context.Context, _ configs.Alerts, m Message) error {
 			d.Lock()
 			defer d.Unlock()

@@ -12,23 +12,17 @@ import (
 	"geomq/internal/logs"
 )
 
-// Settings provides the node's configuration.
-type Settings interface {
-	// Now returns the current configuration, and a channel that is closed when it changes.
-	Now() (*configs.Config, <-chan struct{})
-}
-
 // Service broadcasts the logs of one node. Its methods are safe for concurrent use.
 type Service struct {
 	broker   *broker.Broker
-	settings Settings
+	settings logs.SettingsWatcher
 	log      *slog.Logger
 
 	syncMu sync.Mutex // keeps an older configuration from overwriting a newer one in SyncTeams
 }
 
 // New returns a Service.
-func New(b *broker.Broker, settings Settings, log *slog.Logger) *Service {
+func New(b *broker.Broker, settings logs.SettingsWatcher, log *slog.Logger) *Service {
 	return &Service{broker: b, settings: settings, log: log}
 }
 

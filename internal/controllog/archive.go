@@ -15,10 +15,9 @@ import (
 
 // Archive serves recent events and records operations.
 type Archive struct {
-	Recent *Recent
-	Log    *slog.Logger
-	// Record appends to the region's control log.
-	Record func(control.Record) (written <-chan struct{})
+	Recent   *Recent
+	Log      *slog.Logger
+	Recorder Recorder
 }
 
 var _ admin.OrderService = Archive{}
@@ -35,7 +34,7 @@ func (a Archive) KeepOrder(r admin.OrderRecord) {
 	if first, _, _ := strings.Cut(r.Verb, " "); slices.Contains([]string{"region", "failover", "failback"}, first) {
 		kind = control.RegionOrder
 	}
-	a.Record(control.Record{
+	a.Recorder.Record(control.Record{
 		Kind: kind, Key: fmt.Sprintf("%s/%s/%s/%s", kind, r.Region, r.Verb, r.Began.Format(time.RFC3339Nano)), Log: r.Log,
 		Text: r.String(), Payload: control.Payload(payload),
 	})

@@ -27,12 +27,11 @@ const (
 // Follower reads the local copy of one region's control log. It adds the records to Recent in order, each once the log
 // that it refers to has been replicated that far.
 type Follower struct {
-	Region geo.Region
-	Store  *logs.Store
-	Recent *Recent
-	Log    *slog.Logger
-	// Find returns a running log, or nil.
-	Find func(geo.CommitLog) *logs.Log
+	Region  geo.Region
+	Store   *logs.Store
+	Recent  *Recent
+	Log     *slog.Logger
+	Workers logs.Set
 	// OnRead is called with each record as it is read, and reports whether it is a user-visible event. OnRelease is
 	// called with each such event once its log has caught up.
 	OnRead    func(ctx context.Context, r control.Record) (visible bool)
@@ -147,7 +146,7 @@ func (f *Follower) release(ctx context.Context) {
 // A log that this region does not hold, or whose link is halted, is not waited for.
 func (f *Follower) position(ctx context.Context, stream string) control.Position {
 	id, err := geo.ParseCommitLog(stream)
-	d := f.Find(id)
+	d := f.Workers.Find(id)
 	if err != nil || d == nil {
 		return control.Position{}
 	}

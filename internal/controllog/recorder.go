@@ -16,14 +16,13 @@ const stopRecordTimeout = 2 * time.Second
 type Recorder struct {
 	Region geo.Region
 	Node   string
-	// Put queues a record after all earlier ones.
-	Put func(control.Record) (written <-chan struct{})
+	Writer *Writer
 }
 
 // Record writes r with the node's name and the current time.
 func (n Recorder) Record(r control.Record) (written <-chan struct{}) {
 	r.Region, r.Node, r.At = n.Region, n.Node, time.Now().UTC()
-	return n.Put(r)
+	return n.Writer.Put(r)
 }
 
 // Started records that the node has started, and how its previous run ended.

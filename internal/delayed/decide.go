@@ -24,7 +24,7 @@ func (w *logWorker) submit(ctx context.Context, word schedule.Word, p schedule.P
 	if !slices.Contains(w.Config.Regions, p.Origin) {
 		return refusal(schedule.CodeUnknown, 404, "%s is not a region of log %s", p.Origin, w.name)
 	}
-	table, _ := w.scheduler.Regions.Standings()
+	table, _ := w.scheduler.Regions.States()
 	if worker := w.worker(table, p.Origin); slices.Contains(w.reachable(), worker) {
 		if reply, err := w.call(ctx, worker, request); err == nil && reply.Answer != nil {
 			return *reply.Answer
@@ -52,7 +52,7 @@ func (w *logWorker) decide(ctx context.Context, request peerRequest) schedule.An
 	}
 	var outcome schedule.Word
 	if !w.await(deciding, func(m *schedule.Machine) bool { outcome = m.Outcome(p); return outcome != "" }) {
-		table, _ := w.scheduler.Regions.Standings()
+		table, _ := w.scheduler.Regions.States()
 		return refusal(schedule.CodeUnheard, 504, "the %s is recorded in %s, but %s has not executed it yet, so the outcome is unknown: retry", request.Word, w.Region, w.worker(table, p.Origin))
 	}
 	if outcome != schedule.Sent {

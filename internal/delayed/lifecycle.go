@@ -61,10 +61,10 @@ func (l Lifecycle) Assess(ctx context.Context, op lifecycle.Operation) (all []li
 	if name := op.Log + "-LATER"; !l.Transactions && slices.Contains(op.Stored, name) {
 		all = append(all, lifecycle.Noticef("%s stays, and is delivered into any new log %s with the option later; to delete it: geomq log remove %[1]s --region %[3]s", name, op.Log, op.Region))
 	}
-	if op.Kind == lifecycle.RegionAdd && slices.Contains(l.Scheduler.Removed(), op.Region) && slices.ContainsFunc(l.Scheduler.Logs(), func(log *logs.Log) bool { return log.Config.Later > 0 }) {
+	if op.Kind == lifecycle.RegionAdd && slices.Contains(l.Scheduler.Membership.Gone(), op.Region) && slices.ContainsFunc(l.Scheduler.Workers.Logs(), func(log *logs.Log) bool { return log.Config.Later > 0 }) {
 		all = append(all, lifecycle.Noticef("any that were pending when %s was removed resume, even if their loss was accepted", op.Region))
 	}
-	for _, log := range l.Scheduler.Logs() {
+	for _, log := range l.Scheduler.Workers.Logs() {
 		target, is := log.Config.Awaited()
 		if !is || !op.Covers(log.ID) && (log.ID.Origin != op.Region || target != op.Log) {
 			continue
@@ -169,7 +169,7 @@ func (l Lifecycle) regionBacklog(ctx context.Context, log *logs.Log) (admin.Late
 
 // LaterBacklog implements admin.BacklogCounter.
 func (l Lifecycle) LaterBacklog(ctx context.Context, stream string) (backlog admin.LaterBacklog, err error) {
-	all := l.Scheduler.Logs()
+	all := l.Scheduler.Workers.Logs()
 	at := slices.IndexFunc(all, func(log *logs.Log) bool {
 		_, is := log.Config.Awaited()
 		return is && log.ID.Stream() == stream

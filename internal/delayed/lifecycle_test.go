@@ -30,7 +30,7 @@ func assessTransactions(t *testing.T, leader http.HandlerFunc) ([]lifecycle.Cons
 		ID:     geo.CommitLog{Log: "ORDERS-LATER", Queue: geo.SoleQueue, Origin: "us-east"},
 		Config: configs.Log{Name: "ORDERS-LATER", Topics: []geo.Topic{schedule.Topic("ORDERS")}},
 	}
-	l := Lifecycle{Scheduler: New(Deps{Logs: func() []*logs.Log { return []*logs.Log{log} }}), Peers: adminAt(server.URL), Transactions: true}
+	l := Lifecycle{Scheduler: New(Deps{Workers: oneLog{log: log}}), Peers: adminAt(server.URL), Transactions: true}
 	return l.Assess(t.Context(), lifecycle.Operation{Kind: lifecycle.RegionRemove, Region: "us-east"})
 }
 
@@ -54,3 +54,10 @@ func TestBacklogIsUnknownIfTheLeaderCannotCountIt(t *testing.T) {
 		t.Errorf("got %+v, want an error", got)
 	}
 }
+
+type oneLog struct {
+	logs.Set
+	log *logs.Log
+}
+
+func (s oneLog) Logs() []*logs.Log { return []*logs.Log{s.log} }

@@ -33,7 +33,7 @@ func (k *Scheduler) Show(log *logs.Log) *admin.Waiting {
 }
 
 func (w *logWorker) status(origin geo.Region) *admin.Waiting {
-	table, _ := w.scheduler.Regions.Standings()
+	table, _ := w.scheduler.Regions.States()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	shown := &admin.Waiting{Messages: w.machine.Count(origin)}
@@ -145,13 +145,13 @@ func selects(name string, target geo.LogName, id geo.CommitLog) bool {
 }
 
 func (k *Scheduler) notFound(name string) error {
-	for _, log := range k.Logs() {
+	for _, log := range k.Workers.Logs() {
 		if target, is := log.Config.Awaited(); is && selects(name, target, log.ID) {
 			return fmt.Errorf("%w: this node does not lead the log of delayed messages", admin.ErrElsewhere)
 		}
 	}
 	named, _, _ := strings.Cut(name, "@")
-	if log, known := k.Named(geo.LogName(named)); known && len(log.Regions) > 0 && !slices.Contains(log.Regions, k.Region) {
+	if log, known := k.Configured.Named(geo.LogName(named)); known && len(log.Regions) > 0 && !slices.Contains(log.Regions, k.Region) {
 		return fmt.Errorf("%w: %s does not have %s: ask a node of %s, with --admin", admin.ErrNotFound, k.Region, named, log.Regions[0])
 	}
 	return fmt.Errorf("%w: delayed messages are not enabled for %s in %s: give the log the option later, or see geomq log ls", admin.ErrNotFound, cmp.Or(name, "any log"), k.Region)
@@ -211,7 +211,7 @@ func (o Operations) DropLater(ctx context.Context, op admin.DropLaterOrder, repo
 	if err != nil {
 		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
 	}
-	if log, _ := o.Named(id.Log); log.Later > 0 {
+	if log, _ := o.Configured.Named(id.Log); log.Later > 0 {
 		return admin.Outcome{}, fmt.Errorf("%w: delayed messages of %s are in %[2]s-LATER: use the name that geomq delayed ls prints", admin.ErrBadRequest, id.Log)
 	}
 	w := o.of(id.Log)

@@ -79,7 +79,7 @@ func (w *logWorker) reachable() []geo.Region {
 }
 
 func (w *logWorker) quorum() schedule.Quorum {
-	table, _ := w.scheduler.Regions.Standings()
+	table, _ := w.scheduler.Regions.States()
 	q := schedule.Quorum{Regions: w.Config.Regions, Manual: w.scheduler.ManualFailover}
 	for _, r := range q.Regions {
 		// A forced region may send heartbeats and answer nothing else, for example because its disk hangs.

@@ -17,9 +17,9 @@ type fixedRegions struct {
 	silent []geo.Region
 }
 
-func (r fixedRegions) Standings() (states.Table, <-chan struct{}) { return r.table, nil }
-func (r fixedRegions) Silent() []geo.Region                       { return slices.Clone(r.silent) }
-func (r fixedRegions) Learn(context.Context)                      {}
+func (r fixedRegions) States() (states.Table, <-chan struct{}) { return r.table, nil }
+func (r fixedRegions) Silent() []geo.Region                    { return slices.Clone(r.silent) }
+func (r fixedRegions) Learn(context.Context)                   {}
 
 func TestOnlyRegionsDeclaredDownByAnOperatorAreAbandoned(t *testing.T) {
 	for name, c := range map[string]struct {

@@ -19,7 +19,7 @@ type retention struct{ *logWorker }
 
 // trim removes the expired entries before the first one that is still needed.
 func (r *retention) trim(ctx context.Context) error {
-	config, named := r.scheduler.Named(r.ID.Log)
+	config, named := r.scheduler.Configured.Named(r.ID.Log)
 	if !named {
 		return nil
 	}

@@ -8,11 +8,11 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker"
-	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/geo/states"
+	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
+	"geomq/internal/peers"
 )
 
 // MaxPending limits the pending messages of all regions together. Tests lower it.
@@ -26,15 +26,16 @@ type Deps struct {
 	Peers   Peers
 	// ManualFailover is set if no region takes over without an operator.
 	ManualFailover bool
-	// Removed returns the regions that were removed from the deployment.
-	Removed func() []geo.Region
-	// Named returns the configuration of a log.
-	Named func(geo.LogName) (log configs.Log, named bool)
-	// Logs returns all logs of the node.
-	Logs func() []*logs.Log
-	// DeadLetter stores a transactional message that its producer neither committed nor rolled back. from locates the
-	// pending message.
-	DeadLetter func(ctx context.Context, log geo.LogName, producer, from string, e *entry.Entry) error
+	Membership     lifecycle.Membership
+	Configured     logs.Configured
+	Workers        logs.Set
+	DeadLetters    DeadLetters
+}
+
+// DeadLetters stores transactional messages that their producers neither committed nor rolled back.
+type DeadLetters interface {
+	// StoreExpired stores e. from locates the pending message.
+	StoreExpired(ctx context.Context, log geo.LogName, producer, from string, e *entry.Entry) error
 }
 
 // Peers sends a request to any node of another region, which passes it to Scheduler.Relay.
@@ -44,10 +45,7 @@ type Peers interface {
 
 // Regions provides the state of regions.
 type Regions interface {
-	// Standings returns the decided states, and a channel that is closed when they change.
-	Standings() (states.Table, <-chan struct{})
-	// Silent returns the unreachable regions.
-	Silent() []geo.Region
+	peers.Regions
 	// Learn blocks until the decisions of all reachable regions are known here.
 	Learn(context.Context)
 }

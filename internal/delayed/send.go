@@ -99,7 +99,7 @@ func (s *sender) publishInOrder(ctx context.Context, places []schedule.Place) (s
 
 // targetClosed reports whether all of the region's queues of the target log refuse producers.
 func (s *sender) targetClosed() bool {
-	return !slices.ContainsFunc(s.scheduler.Logs(), func(log *logs.Log) bool { return log.IsOwn() && log.ID.Log == s.name && whyClosed(log) == "" })
+	return !slices.ContainsFunc(s.scheduler.Workers.Logs(), func(log *logs.Log) bool { return log.IsOwn() && log.ID.Log == s.name && whyClosed(log) == "" })
 }
 
 // putBack returns failed tasks to the machine: in their order, or after the tasks that are due now.
@@ -249,5 +249,5 @@ func (s *sender) deadLetter(ctx context.Context, p schedule.Place) error {
 	if err != nil {
 		return err
 	}
-	return s.scheduler.DeadLetter(ctx, s.name, string(entry.Value(e.Header, schedule.Producer)), s.messageName(p), &e)
+	return s.scheduler.DeadLetters.StoreExpired(ctx, s.name, string(entry.Value(e.Header, schedule.Producer)), s.messageName(p), &e)
 }

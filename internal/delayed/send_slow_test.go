@@ -49,11 +49,11 @@ func TestSlowBatchIsAcknowledgedAfterReadTimeout(t *testing.T) {
 		t.Fatal(err)
 	}
 	stalled := false
-	store := &logs.Store{Broker: b, Records: records, Tail: func(geo.CommitLog) *checkpoint.Tail {
+	store := &logs.Store{Broker: b, Records: records, Tails: tailsFunc(func(geo.CommitLog) *checkpoint.Tail {
 		stalled = true
 		time.Sleep(sendTimeout)
 		return nil
-	}}
+	})}
 	w := &logWorker{Log: &logs.Log{ID: delayed.ID(), Store: store}, scheduler: New(Deps{Broker: b}), name: "ORDERS"}
 
 	results := (&sender{logWorker: w}).send(t.Context(), batch, true)
@@ -69,3 +69,7 @@ func TestSlowBatchIsAcknowledgedAfterReadTimeout(t *testing.T) {
 		t.Errorf("the log ends at offset %d, want %d: %v", extent.Last, stored, err)
 	}
 }
+
+type tailsFunc func(geo.CommitLog) *checkpoint.Tail
+
+func (f tailsFunc) TailOf(id geo.CommitLog) *checkpoint.Tail { return f(id) }

@@ -32,10 +32,10 @@ type sender struct {
 
 // run executes the tasks of this region, and of the regions that it has taken over, until ctx is cancelled.
 func (s *sender) run(ctx context.Context) {
-	previous, _ := s.scheduler.Regions.Standings()
+	previous, _ := s.scheduler.Regions.States()
 	var awake, adopted time.Time
 	for ctx.Err() == nil {
-		table, decided := s.scheduler.Regions.Standings()
+		table, decided := s.scheduler.Regions.States()
 		assigned := s.assigned(table)
 		stalled := time.Now().Round(0).Sub(awake) > stallAfter // the monotonic clock may stop while a machine is suspended
 		s.active = slices.DeleteFunc(s.active, func(r geo.Region) bool { return stalled || !slices.Contains(assigned, r) || !s.mayPublish(r) })

@@ -34,7 +34,7 @@ type server struct {
 
 // serve handles client requests until ctx is cancelled.
 func (s *server) serve(ctx context.Context) {
-	log, _ := s.scheduler.Named(s.name)
+	log, _ := s.scheduler.Configured.Named(s.name)
 	s.acks = nats.NewInbox() + "."
 	listen := func(subject string, handle nats.MsgHandler) (stop func()) {
 		for {
@@ -152,7 +152,7 @@ func refusal(code uint16, status int, text string, args ...any) schedule.Answer 
 func (s *server) validate(m *nats.Msg) *schedule.Refusal {
 	terms, err := schedule.ParseTerms(m.Header.Get)
 	if err == nil {
-		log, _ := s.scheduler.Named(s.name)
+		log, _ := s.scheduler.Configured.Named(s.name)
 		err = terms.Check(time.Now(), log.Later)
 	}
 	if err != nil {

@@ -103,7 +103,7 @@ func (s *sender) remoteEnds(ctx context.Context) (ends map[geo.Region]geo.Offset
 	}
 	var asking sync.WaitGroup
 	var mu sync.Mutex
-	for _, log := range s.scheduler.Logs() {
+	for _, log := range s.scheduler.Workers.Logs() {
 		if log.ID.Log != s.ID.Log || log.Denied() {
 			continue
 		}
@@ -146,7 +146,7 @@ func (s *sender) catchUp(ctx context.Context, ends map[geo.Region]geo.Offset) er
 // unrecorded returns the messages that are already in their target logs, although no region has recorded their
 // delivery.
 func (s *sender) unrecorded(ctx context.Context) (found []schedule.Place, err error) {
-	for _, log := range s.scheduler.Logs() {
+	for _, log := range s.scheduler.Workers.Logs() {
 		s.mu.Lock()
 		since := s.machine.Wrote(log.ID.Origin)
 		s.mu.Unlock()

@@ -78,7 +78,7 @@ func (w *logWorker) run(ctx context.Context) {
 // sources returns the regions whose logs are read. A removed region's log has the outcomes that it recorded as a
 // failover region.
 func (w *logWorker) sources() []geo.Region {
-	return slices.Compact(slices.Sorted(slices.Values(append(w.scheduler.Removed(), w.Config.Regions...))))
+	return slices.Compact(slices.Sorted(slices.Values(append(w.scheduler.Membership.Gone(), w.Config.Regions...))))
 }
 
 // upkeep applies retention, and records an event whenever a problem begins or ends.

@@ -25,11 +25,11 @@ var StateFiles = []string{"regions", "groups.json", "buckets.json"}
 
 // Saver implements admin.BackupSource.
 type Saver struct {
-	Config  func() *configs.Config // current configuration
-	Version string
-	Secret  func() []byte // current deployment secret
-	Broker  *broker.Broker
-	Lead    logs.Leadership
+	Settings logs.Settings
+	Version  string
+	Secret   func() []byte // current deployment secret
+	Broker   *broker.Broker
+	Lead     logs.Leadership
 }
 
 // Deployment returns an ID by which backups distinguish deployments. It is a hash of the secret derived from the gossip
@@ -41,7 +41,7 @@ func Deployment(secret []byte) string {
 
 // Saved implements admin.BackupSource.
 func (s Saver) Saved(ctx context.Context) (saved.Region, error) {
-	cfg := s.Config()
+	cfg := s.Settings.Current()
 	region := saved.Region{Region: cfg.Region, Node: cfg.Node, Version: s.Version, Deployment: Deployment(s.Secret())}
 	if cfg.Broker.Elects() { // a slave's logs are copies, and its records are not the region's
 		if err := s.Lead.Elsewhere(); err != nil {

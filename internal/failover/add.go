@@ -55,7 +55,7 @@ func (c *change) mayAdd(ctx context.Context) error {
 	}
 	if len(k.nodesOf(region)) == 0 {
 		return fmt.Errorf("%w: no node of %s is known: start it first, with a configuration that names the regions %s, has the same logs and gossip.key as here, and this node's gossip address (%s) in gossip.join",
-			admin.ErrRefused, region, geo.Names(next.Regions), k.Address())
+			admin.ErrRefused, region, geo.Names(next.Regions), k.Gossip.Addr())
 	}
 	ctx, cancel := context.WithTimeout(ctx, logs.SlowQueryTimeout)
 	defer cancel()
@@ -86,7 +86,7 @@ func (c *change) mayAdd(ctx context.Context) error {
 // configuredRegions returns the sorted regions that the new region's node is configured with, or nil if its admin API
 // is unreachable.
 func (c *change) configuredRegions(ctx context.Context) (configuredRegions []geo.Region) {
-	status, err := c.ctrl.Status(ctx, c.place.Region)
+	status, err := c.ctrl.Peers.Status(ctx, c.place.Region)
 	if err != nil {
 		return nil
 	}

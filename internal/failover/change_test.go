@@ -46,7 +46,7 @@ func TestPendingRestartBlocksOtherRegions(t *testing.T) {
 // A node that applied a removal in its first second would never read the removed region's votes.
 func TestVotersAreUnsettledUntilNodeVotes(t *testing.T) {
 	k := &Controller{
-		Deps:     Deps{Config: &configs.Config{Region: "us-east"}, Lead: logs.StandaloneRole{}, Logs: func() []*logs.Log { return nil }},
+		Deps:     Deps{Config: &configs.Config{Region: "us-east"}, Lead: logs.StandaloneRole{}, Workers: fakeWorkers{}},
 		deciders: map[geo.Region]*decider{"eu-west": {}},
 	}
 	if k.votersSettled(t.Context()) {

@@ -82,8 +82,8 @@ func (o *Commands) awaitReachability(ctx context.Context, report admin.Report, o
 
 // written returns the region's logs that producers write, on any of its brokers.
 func (o *Commands) written() (all []*logs.Log) {
-	for _, log := range o.ctrl.Logs() {
-		if log.IsOrigin() && !log.ID.Control() && !o.ctrl.Former(log) {
+	for _, log := range o.ctrl.Workers.Logs() {
+		if log.IsOrigin() && !log.ID.Control() && !o.ctrl.Workers.Former(log) {
 			all = append(all, log)
 		}
 	}
@@ -116,12 +116,12 @@ func (o *Commands) blocksRestarts() bool {
 // for the tails of its own logs.
 func (o *Commands) checkReplicated(ctx context.Context, without []geo.Region) error {
 	k, region := o.ctrl, o.ctrl.Config.Region
-	for id, sum := range k.Counted() {
+	for id, sum := range k.Ledger.Counted() {
 		if open := sum.Entries - sum.Republished; open > 0 {
 			return fmt.Errorf("%w: the ledger of %s has %d entries of %s that are in no log: republish them first (geomq ledger republish --log %s --region %s)", admin.ErrRefused, region, open, id, id, region)
 		}
 	}
-	for _, d := range k.Logs() {
+	for _, d := range k.Workers.Logs() {
 		held, err := d.Lookup(ctx)
 		if err != nil {
 			continue // unreadable here anyway

@@ -23,7 +23,7 @@ func TestAcceptsWrites(t *testing.T) {
 		log("OPENING", true, logs.State{}),
 		log("AWAY", false, logs.State{Open: true, Away: "us-east-2"}),
 	}
-	o := (&Controller{Deps: Deps{Logs: func() []*logs.Log { return all }, Former: func(l *logs.Log) bool { return l.ID.Log == "FORMER" }}}).Commands()
+	o := (&Controller{Deps: Deps{Workers: fakeWorkers{logs: all, former: func(l *logs.Log) bool { return l.ID.Log == "FORMER" }}}}).Commands()
 	written := o.written()
 	if len(written) != 4 {
 		t.Errorf("producers write %d logs", len(written))
@@ -34,3 +34,13 @@ func TestAcceptsWrites(t *testing.T) {
 		}
 	}
 }
+
+type fakeWorkers struct {
+	Workers
+	logs           []*logs.Log
+	former, paused func(*logs.Log) bool
+}
+
+func (w fakeWorkers) Logs() []*logs.Log           { return w.logs }
+func (w fakeWorkers) Former(l *logs.Log) bool     { return w.former(l) }
+func (w fakeWorkers) LinkPaused(l *logs.Log) bool { return w.paused(l) }

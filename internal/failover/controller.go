@@ -15,13 +15,13 @@ import (
 	"geomq/dedupe/ledger"
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/geo/gossip"
 	"geomq/geo/lease"
 	"geomq/geo/states"
 	"geomq/geo/vote"
 	"geomq/internal/checkpoint"
 	"geomq/internal/diskspace"
 	"geomq/internal/logs"
+	"geomq/internal/peers"
 	"geomq/internal/sys"
 	"geomq/mirror"
 )
@@ -39,44 +39,50 @@ const (
 
 // Deps are the dependencies of a Controller.
 type Deps struct {
-	Config    *configs.Config
-	Now       func() *configs.Config // current configuration
-	Started   time.Time              // of the node
-	Decisions *Decisions
-	Places    *Registry
-	Gate      *logs.Gate
-	Disk      *diskspace.Monitor
-	Mark      *checkpoint.Marker
-	Lead      logs.Leadership
-	Records   Records
-	Network   Network
-	Work      Work
-	Health    Health
-	Log       *slog.Logger
+	Config     *configs.Config
+	Settings   logs.Settings
+	Configured logs.Configured
+	Workers    Workers
+	Events     logs.Recorder
+	Gossip     peers.Membership
+	Peers      *peers.Peers
+	Readiness  logs.Readiness
+	Ledger     Ledger
+	Restart    Restarter
+	Started    time.Time // of the node
+	Decisions  *Decisions
+	Places     *Registry
+	Gate       *logs.Gate
+	Disk       *diskspace.Monitor
+	Mark       *checkpoint.Marker
+	Lead       logs.Leadership
+	Records    Records
+	Network    Network
+	Work       Work
+	Health     Health
+	Log        *slog.Logger
+}
 
-	// Logs returns all logs of the node, including control logs. Former reports whether a queue was removed from its
-	// log's layout.
-	Logs   func() []*logs.Log
-	Former func(*logs.Log) bool
-	// Named returns the configuration of a log.
-	Named func(geo.LogName) (log configs.Log, named bool)
-	// Record appends to the region's control log.
-	Record func(control.Record) (written <-chan struct{})
-	// Nodes returns the nodes of all regions known to gossip. Address returns this node's gossip address.
-	Nodes   func() []gossip.Node
-	Address func() string
-	// Status returns the status of a node in another region.
-	Status func(context.Context, geo.Region) (admin.Status, error)
-	// Unready returns an error if any of the node's own logs is not open.
-	Unready func() error
-	// Problem returns why a log is not open or is stalled, or "". Counted returns the ledger's totals by log.
-	Problem func(*logs.Log) string
-	Counted func() map[geo.CommitLog]ledger.Sum
-	// Paused reports whether an operator has paused a log's link.
-	Paused func(*logs.Log) bool
-	// Restart restarts the node with the current membership. Ending reports whether it is about to.
-	Restart func()
-	Ending  func() bool
+// Workers provides the node's running logs.
+type Workers interface {
+	logs.Set
+	// Former reports whether a queue was removed from its log's layout.
+	Former(*logs.Log) bool
+	// Problem returns why a log is not open or is stalled, or "".
+	Problem(geo.CommitLog) string
+	// LinkPaused reports whether an operator has paused a log's link.
+	LinkPaused(*logs.Log) bool
+}
+
+// Ledger provides the totals of orphaned entries by log.
+type Ledger interface {
+	Counted() map[geo.CommitLog]ledger.Sum
+}
+
+// Restarter restarts the node with the current membership.
+type Restarter interface {
+	Request()
+	Requested() bool
 }
 
 // Health checks whether the region can work.
@@ -194,10 +200,10 @@ func (k *Controller) vote(ctx context.Context) {
 
 // observe samples the local region's state, and treats link activity as heartbeats.
 func (k *Controller) observe() {
-	own := states.Own{Serves: k.Unready() == nil}
+	own := states.Own{Serves: k.Readiness.Unready() == nil}
 	late := map[geo.Region]bool{} // origins whose replicas lag without being paused
 	lastSeen := map[geo.Region]time.Time{}
-	for _, log := range k.Logs() {
+	for _, log := range k.Workers.Logs() {
 		if log.Link == nil || !log.Leads.Load() {
 			continue
 		}
@@ -211,7 +217,7 @@ func (k *Controller) observe() {
 		if !slices.Contains(own.Behind, log.ID.Origin) {
 			own.Behind = append(own.Behind, log.ID.Origin)
 		}
-		if !k.Paused(log) {
+		if !k.Workers.LinkPaused(log) {
 			late[log.ID.Origin] = true
 		}
 	}
@@ -235,7 +241,7 @@ func caughtUp(s mirror.LinkStatus) bool {
 // leads reports whether this node represents its region.
 func (k *Controller) leads(ctx context.Context) bool {
 	own := geo.ControlLog(k.Config.Region)
-	for _, log := range k.Logs() {
+	for _, log := range k.Workers.Logs() {
 		if log.ID == own {
 			return log.Opened() && k.Lead.Writes(ctx, log)
 		}
@@ -312,9 +318,9 @@ func (k *Controller) updateGate() {
 	k.Gate.Close(logs.GateRemoved, k.removed())
 }
 
-// Standings is Decisions.Now for jobs that take work from a region without a handover. A region whose absence is unconfirmed (see
+// States is Decisions.Now for jobs that take work from a region without a handover. A region whose absence is unconfirmed (see
 // states.Machine.Unconfirmed) is reported as returning. The channel does not signal a confirmation, so callers also poll.
-func (k *Controller) Standings() (table states.Table, changed <-chan struct{}) {
+func (k *Controller) States() (table states.Table, changed <-chan struct{}) {
 	k.evaluator.query(func(m *states.Machine) {
 		m.Advance(k.evaluator.clock.Now()) // after a stall, the caller may run before the next tick
 		table, changed = k.Decisions.Now()

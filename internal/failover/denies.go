@@ -12,7 +12,7 @@ import (
 // requester's. A requester is identified by its region, or by its node name if it is a slave. An origin may always read
 // its own log, because it may have lost its disks.
 func (k *Controller) Denies(id geo.CommitLog, to geo.Region) string {
-	log, named := k.Named(id.Log)
+	log, named := k.Configured.Named(id.Log)
 	own := k.Config.Region
 	switch {
 	case id.Control() || to == id.Origin || k.isSlaveOf(id.Origin, to) || named && slices.Contains(log.Regions, to):
@@ -37,5 +37,5 @@ func (k *Controller) isSlaveOf(region, name geo.Region) bool {
 
 // nodesOf returns a region's nodes known to gossip, sorted by name.
 func (k *Controller) nodesOf(region geo.Region) []gossip.Node {
-	return slices.DeleteFunc(k.Nodes(), func(n gossip.Node) bool { return n.Region != region })
+	return slices.DeleteFunc(k.Gossip.Nodes(), func(n gossip.Node) bool { return n.Region != region })
 }

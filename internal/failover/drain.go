@@ -128,7 +128,7 @@ func (d *drain) run(ctx context.Context) (err error) {
 		}
 		return d.until(ctx, closing, func() (bool, error) { return d.closed(ctx), nil })
 	})
-	for _, own := range k.Logs() {
+	for _, own := range k.Workers.Logs() {
 		if err != nil {
 			return err
 		}

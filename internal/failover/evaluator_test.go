@@ -59,8 +59,8 @@ func TestPausedReplicaIsDistinguishedFromLagging(t *testing.T) {
 	}
 	all := []*logs.Log{copyOf("ORDERS", "us-east"), copyOf("AUDIT", "us-east"), copyOf("ORDERS", "eu-west"), copyOf("AUDIT", "eu-west")}
 	k := &Controller{evaluator: new(evaluator), Deps: Deps{
-		Logs: func() []*logs.Log { return all }, Unready: func() error { return nil },
-		Paused: func(l *logs.Log) bool { return l.ID.Origin == "us-east" || l.ID.Log == "AUDIT" },
+		Readiness: alwaysReady{},
+		Workers:   fakeWorkers{logs: all, paused: func(l *logs.Log) bool { return l.ID.Origin == "us-east" || l.ID.Log == "AUDIT" }},
 	}}
 	k.observe()
 	if own := k.evaluator.own; !slices.Equal(own.Behind, []geo.Region{"us-east", "eu-west"}) || !slices.Equal(own.Paused, []geo.Region{"us-east"}) {
@@ -78,3 +78,7 @@ func TestNoRegionIsUpBeforeItHasJoined(t *testing.T) {
 		}
 	}
 }
+
+type alwaysReady struct{}
+
+func (alwaysReady) Unready() error { return nil }

@@ -140,7 +140,7 @@ func (o *Commands) Failback(ctx context.Context, req admin.FailbackOrder, report
 			})
 		})
 	}
-	text := fmt.Sprintf("%s has failed back; gateways move its clients back once it has been healthy for %s (gateway.home_after)", req.Region, k.Now().Gateway.HomeAfter)
+	text := fmt.Sprintf("%s has failed back; gateways move its clients back once it has been healthy for %s (gateway.home_after)", req.Region, k.Settings.Current().Gateway.HomeAfter)
 	if req.DryRun {
 		text = fmt.Sprintf("%s would fail back from %s", req.Region, before.StandIn)
 	}

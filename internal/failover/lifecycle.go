@@ -34,7 +34,7 @@ func (o Operations) DrainRegion(ctx context.Context, req admin.DrainRegionOrder,
 
 // RebuildRegion implements admin.Operator.
 func (o Operations) RebuildRegion(ctx context.Context, req admin.RebuildRegionOrder, report admin.Report) (admin.Outcome, error) {
-	if !req.SetAside || o.ctrl.Ending() {
+	if !req.SetAside || o.ctrl.Restart.Requested() {
 		return o.Commands.RebuildRegion(ctx, req, report)
 	}
 	r := &rebuild{o.Commands, lifecycle.NewSteps(report, req.DryRun), req}

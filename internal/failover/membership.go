@@ -33,7 +33,7 @@ func (k *Controller) AwaitAnswer(ctx context.Context) {
 	defer k.updateGate()
 	for len(k.Config.Sites()) > 1 {
 		limit := logs.StartupWait
-		if slices.ContainsFunc(k.Nodes(), func(m gossip.Node) bool { return m.Region != k.Config.Region }) {
+		if slices.ContainsFunc(k.Gossip.Nodes(), func(m gossip.Node) bool { return m.Region != k.Config.Region }) {
 			limit = startupCheckTimeout
 		}
 		select {
@@ -70,7 +70,7 @@ func (k *Controller) followMembership(ctx context.Context) {
 			k.Log.Error("could not apply a membership change yet", "error", err)
 		} else {
 			k.Log.Info("an operator added or removed regions", "regions", next.Regions)
-			k.Restart()
+			k.Restart.Request()
 			return
 		}
 	}
@@ -78,8 +78,8 @@ func (k *Controller) followMembership(ctx context.Context) {
 
 // reportApplied records the membership changes that the region has applied, once its logs are open. The next region
 // then restarts.
-func (k *Controller) reportApplied(ctx context.Context, known states.Memberships) {
-	if k.Unready() != nil {
+func (k *Controller) reportApplied(ctx context.Context, known states.Places) {
+	if k.Readiness.Unready() != nil {
 		return
 	}
 	if k.Places.Settled() {
@@ -97,7 +97,7 @@ func (k *Controller) reportApplied(ctx context.Context, known states.Memberships
 		if place.Gone {
 			k.keepDecisions()
 		}
-		k.Record(record)
+		k.Events.Record(record)
 	}
 }
 
@@ -113,7 +113,7 @@ func (k *Controller) keepDecisions() {
 		if last.Payload != "" && json.Unmarshal([]byte(last.Payload), &recorded) != nil || recorded.Term >= s.Term {
 			continue
 		}
-		k.Record(record)
+		k.Events.Record(record)
 	}
 }
 

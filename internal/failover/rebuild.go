@@ -23,7 +23,7 @@ type rebuild struct {
 }
 
 func (r *rebuild) run(ctx context.Context) (admin.Outcome, error) {
-	if k := r.ctrl; k.Ending() {
+	if k := r.ctrl; k.Restart.Requested() {
 		return admin.Outcome{}, fmt.Errorf("%w: node %s is about to restart", admin.ErrNotReady, k.Config.Node)
 	}
 	isNew, _ := r.ctrl.Mark.New()
@@ -43,7 +43,7 @@ func (r *rebuild) run(ctx context.Context) (admin.Outcome, error) {
 
 // refill waits until this region has caught up on each log. The count is an upper bound, because it includes holes.
 func (r *rebuild) refill(ctx context.Context) (entries uint64, err error) {
-	for _, log := range r.ctrl.Logs() {
+	for _, log := range r.ctrl.Workers.Logs() {
 		if log.ID.Control() {
 			continue
 		}
@@ -95,7 +95,7 @@ func (r *rebuild) refillProgress(ctx context.Context, log *logs.Log) (now refill
 	case log.IsOrigin():
 		// No region may have it, or it opens without the unreachable ones after open_wait.
 		if now.done = log.Opened(); !now.done && now.there == 0 {
-			now.note = r.ctrl.Problem(log)
+			now.note = r.ctrl.Workers.Problem(log.ID)
 		}
 	case len(replies) == 0:
 		now.done, now.note = false, "waiting for a region that has it: no response from "+geo.Names(slices.Sorted(maps.Keys(silent)))
@@ -126,7 +126,7 @@ func (r *rebuild) setAside(ctx context.Context, o Operations) (admin.Outcome, er
 		out.Text = fmt.Sprintf("%s would restart empty, and fetch its logs from other regions", region)
 		return out, nil
 	}
-	k.Restart()
+	k.Restart.Request()
 	out.Text = fmt.Sprintf("%s restarts empty; its data is kept in the directory %s/%s on node %s until you remove it", region, k.Config.Data, name, k.Config.Node)
 	return out, nil
 }

@@ -212,6 +212,6 @@ func (k *Controller) join(s states.Decision) {
 	record := stateRecord(s)
 	record.Kind, record.Key = control.RegionJoined, string(control.RegionJoined)
 	if last, known := k.Records.Last(record.Key); !known || last.Key == "" {
-		k.Record(record)
+		k.Events.Record(record)
 	}
 }

@@ -75,7 +75,7 @@ func (o Operations) prepareRemoval(ctx context.Context, c *change, req admin.Rem
 		return o.vacate(ctx, c.steps, op, lifecycle.Reasoned("it is being removed", req.Reason))
 	}
 	op.DisksLost = req.Lost
-	for _, log := range o.ctrl.Now().Logs {
+	for _, log := range o.ctrl.Settings.Current().Logs {
 		if len(log.Regions) > 1 && slices.Contains(log.Regions, req.Region) && !slices.Contains(log.Regions, local) {
 			log.Regions = slices.DeleteFunc(slices.Clone(log.Regions), func(r geo.Region) bool { return r == req.Region })
 			op.Remote = append(op.Remote, log)
@@ -112,7 +112,7 @@ func (o Operations) vacate(ctx context.Context, s lifecycle.Steps, op lifecycle.
 	if errors.Is(err, admin.ErrRefused) { // not wrapped: a refusal promises that nothing has changed
 		return 0, fmt.Errorf("%v. %s stays drained: repeat the command, or run geomq failback %[2]s", err, op.Region)
 	}
-	for _, log := range k.Logs() {
+	for _, log := range k.Workers.Logs() {
 		if err == nil && log.ID == geo.ControlLog(op.Region) { // it has definitions, and a drain does not wait for it
 			err = equalize(ctx, s, log, slices.Concat(op.Without, k.Config.Witnesses))
 		}
@@ -136,7 +136,7 @@ func (c *change) prepareUnreachable(ctx context.Context, req admin.RemoveRegionO
 	case now.State != states.Drained && !req.Lost:
 		return fmt.Errorf("%w: %s is down, and its disks may have entries that no other region has: start it, and then remove it. If its disks are permanently lost, add --lost", admin.ErrRefused, region)
 	}
-	for _, d := range k.Logs() {
+	for _, d := range k.Workers.Logs() {
 		if d.ID.Origin != region {
 			continue
 		}

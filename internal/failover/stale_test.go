@@ -33,7 +33,7 @@ func TestFailoverIsConfirmedAgainAfterStartOrStall(t *testing.T) {
 		for end := c.now + after; c.now < end; c.now += tickInterval {
 			k.evaluator.tick()
 		}
-		if table, _ := k.Standings(); table.Of("eu-west").State != want {
+		if table, _ := k.States(); table.Of("eu-west").State != want {
 			t.Errorf("%s: %s, want %s", when, table.Of("eu-west"), want)
 		}
 	}

@@ -126,7 +126,7 @@ func (w conversion) recordAdopted(ctx context.Context, g *group.Definition, done
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	select {
-	case <-w.coord.Record(r):
+	case <-w.coord.Events.Record(r):
 	case <-ctx.Done():
 		return fmt.Errorf("record the position of the adopted consumer: %w", context.Cause(ctx))
 	}

@@ -36,7 +36,7 @@ func (o Adopter) Durables(ctx context.Context, q admin.DurableQuery) (found []ad
 	if err := o.Lead.Elsewhere(); err != nil {
 		return nil, err
 	}
-	for _, log := range o.Logs() {
+	for _, log := range o.Workers.Logs() {
 		if log.ID.Control() || log.ID.Compacted() || q.Log != "" && log.ID.Log != q.Log {
 			continue
 		}
@@ -110,7 +110,7 @@ func (o Adopter) findDurables(ctx context.Context, op admin.AdoptGroupOrder) (fo
 	}
 	holders := o.Config.Regions
 	if len(found) > 0 {
-		all := o.Logs()
+		all := o.Workers.Logs()
 		at := slices.IndexFunc(all, func(d *logs.Log) bool { return d.ID.Log == logOf(found[0]).Log })
 		if at < 0 {
 			return nil, nil, fmt.Errorf("%w: %s does not have the log %s; send the command to %s, with --admin", admin.ErrRefused, o.Config.Region, names[0], found[0].Region)
@@ -142,7 +142,7 @@ func (o Adopter) AdoptGroup(ctx context.Context, op admin.AdoptGroupOrder, repor
 		return admin.Outcome{Text: fmt.Sprintf("group %s has adopted its consumers already", op.Name)}, nil
 	case len(found) == 0:
 		return admin.Outcome{}, fmt.Errorf("%w: no region has a client's durable consumer %s; check --log, and name a team's consumer with --team", admin.ErrNotFound, op.Name)
-	case op.Team != "" && !slices.Contains(o.Teams.GroupsOf(op.Team), op.Name):
+	case op.Team != "" && !slices.Contains(o.Node.GroupsOf(op.Team), op.Name):
 		return admin.Outcome{}, fmt.Errorf("%w: team %s could not use the group; first add %s to the team's groups in the users file of every node", admin.ErrRefused, op.Team, op.Name)
 	}
 	g, err := o.adoptingDefinition(ctx, op, known, log, found)

@@ -40,7 +40,7 @@ func (d *groupLog) arriving(ctx context.Context) {
 		return
 	}
 	k := d.coord
-	if table, _ := k.Regions.Standings(); table.Of(d.ID.Origin).StandIn == d.ID.Origin {
+	if table, _ := k.Regions.States(); table.Of(d.ID.Origin).StandIn == d.ID.Origin {
 		return
 	}
 	definitions, _ := k.Positions.Definitions()

@@ -14,9 +14,9 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
-	"geomq/geo/states"
 	"geomq/internal/groups/deadletters"
 	"geomq/internal/logs"
+	"geomq/internal/peers"
 	"geomq/mirror"
 )
 
@@ -26,42 +26,40 @@ type Deps struct {
 	Positions *Positions
 	Dead      *deadletters.Store
 	Lead      logs.Leadership
-	Regions   Regions
+	Regions   peers.Regions
 	Peers     Peers
-	Teams     Teams
+	Node      Node
 	Log       *slog.Logger
-
-	// Logs returns all logs of the node, including control logs.
-	Logs func() []*logs.Log
-	// Spread returns the current queues and key of a log at its origin, which an operator may have changed.
-	Spread func(*logs.Log) geo.Spread
-	// Paused reports whether an operator has paused the link of a log.
-	Paused func(*logs.Log) bool
-	// Record appends to the region's control log.
-	Record func(control.Record) (written <-chan struct{})
-	// Send sends a position update to a region, or to a node by name, and returns the reply.
-	Send func(ctx context.Context, to geo.Region, update []byte) (answer []byte, err error)
-	// Begin starts an implicit log on the node.
-	Begin func(configs.Log)
+	Workers   Workers
+	Queues    Queues
+	Events    logs.Recorder
 }
 
-// Regions provides the state of regions.
-type Regions interface {
-	// Standings returns the decided states, and a channel that is closed when they change.
-	Standings() (states.Table, <-chan struct{})
-	// Silent returns the unreachable regions.
-	Silent() []geo.Region
+// Workers provides the node's running logs.
+type Workers interface {
+	logs.Set
+	// LinkPaused reports whether an operator has paused a log's link.
+	LinkPaused(*logs.Log) bool
+}
+
+// Queues provides the current layout of a log at an origin, which an operator may have changed.
+type Queues interface {
+	SpreadOf(log configs.Log, origin geo.Region) geo.Spread
+}
+
+// Node is the node that runs the Coordinator.
+type Node interface {
+	// GroupsOf returns the groups that a team may use.
+	GroupsOf(team string) []string
+	// SendUpdate sends a position update to a region, or to a node by name, and returns the reply.
+	SendUpdate(ctx context.Context, to geo.Region, update []byte) (reply []byte, err error)
+	// StartLog starts a dead-letter log.
+	StartLog(configs.Log)
 }
 
 // Peers reaches the admin APIs of other regions.
 type Peers interface {
 	Holder(ctx context.Context, region geo.Region) (*admin.Client, error)
-}
-
-// Teams provides the permissions of teams.
-type Teams interface {
-	// GroupsOf returns the groups that a team may use.
-	GroupsOf(team string) []string
 }
 
 // Coordinator runs the consumer groups of a node.
@@ -135,13 +133,13 @@ func (k *Coordinator) define(g *group.Definition) {
 		on[0].Store.Broker.UnprotectGroup(g.Name)
 	}
 	for _, dead := range k.Dead.Made.Provide([]*group.Definition{g}) {
-		k.Begin(dead)
+		k.Node.StartLog(dead)
 	}
 }
 
 // logsOf returns the CommitLogs that a group consumes in this region.
 func (k *Coordinator) logsOf(g *group.Definition) (on []*logs.Log) {
-	for _, d := range k.Logs() {
+	for _, d := range k.Workers.Logs() {
 		if serves(d, g) {
 			on = append(on, d)
 		}
@@ -160,7 +158,7 @@ func (k *Coordinator) consumes(d *logs.Log, g *group.Definition) *group.Definiti
 // activeLogs returns logsOf(g) and the dead-letter logs in which retries are waiting for g.
 func (k *Coordinator) activeLogs(g *group.Definition) []*logs.Log {
 	on := k.logsOf(g)
-	for _, d := range k.Logs() {
+	for _, d := range k.Workers.Logs() {
 		if k.Dead.Made.Retries(&d.Config, g) == nil {
 			continue
 		}

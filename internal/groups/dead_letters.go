@@ -124,7 +124,7 @@ func (o Operations) DeadLetters(ctx context.Context, name string, limit int) ([]
 		return all, err
 	}
 	// An empty list is only true if no replica lags.
-	for _, log := range o.Logs() {
+	for _, log := range o.Workers.Logs() {
 		if deadletters.IsLog(&log.Config) {
 			if err := o.awaitReplica(ctx, log); err != nil {
 				return nil, err

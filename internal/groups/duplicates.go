@@ -51,7 +51,7 @@ func (w *logWorker) skipDuplicates(ctx context.Context, g *group.Definition, sta
 	p.Repeats += twice.Len()
 	text := fmt.Sprintf("group %s skips %s of %s: it has processed the same messages in the logs of other regions", g.Name, geo.Entries(twice.Len()), w.ID)
 	w.Logger.Info(text, "first", twice[0].First, "last", twice[len(twice)-1].Last)
-	w.Record(control.Record{
+	w.Events.Record(control.Record{
 		Kind: control.GroupRepeats, Key: w.Key(control.GroupRepeats) + "/" + g.Name, Log: w.ID.Stream(), Text: text,
 	})
 	return true, true, nil

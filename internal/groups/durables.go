@@ -60,7 +60,7 @@ func (k Adopter) DurableNames() []admin.DurableName {
 }
 
 func (k Adopter) listDurables() (names []admin.DurableName) {
-	replicas := slices.DeleteFunc(slices.Clone(k.Logs()), func(d *logs.Log) bool { return d.IsOwn() || d.ID.Control() || d.ID.Compacted() })
+	replicas := slices.DeleteFunc(slices.Clone(k.Workers.Logs()), func(d *logs.Log) bool { return d.IsOwn() || d.ID.Control() || d.ID.Compacted() })
 	if len(replicas) == 0 || k.Lead.Elsewhere() != nil {
 		return nil
 	}

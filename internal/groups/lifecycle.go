@@ -56,7 +56,7 @@ func (l Lifecycle) Assess(ctx context.Context, op lifecycle.Operation) (all []li
 		switch {
 		case op.Abandons() || op.Stream != nil:
 			all = append(all, l.remoteBacklog(op, g)...)
-			for _, log := range l.Logs() {
+			for _, log := range l.Workers.Logs() {
 				consumer := g
 				if retry := l.Dead.Made.Retries(&log.Config, g); retry != nil && (op.Covers(log.ID) || op.Abandons() && op.Covers(sourceOf(log.ID))) {
 					consumer = retry

@@ -50,7 +50,7 @@ func (o Operations) CreateGroup(ctx context.Context, op admin.CreateGroupOrder, 
 	if len(on) == 0 {
 		return admin.Outcome{}, fmt.Errorf("%w: no log in %s has a topic that overlaps %s; see geomq log ls", admin.ErrBadRequest, o.Config.Region, g.Topic)
 	}
-	if err := errors.Join(checkOrder(g, on, o.Spread), o.Dead.Check(g, on)); err != nil {
+	if err := errors.Join(checkOrder(g, on, o.Queues), o.Dead.Check(g, on)); err != nil {
 		return admin.Outcome{}, err
 	}
 	g.GaveUp = o.Dead.GaveUp(known, g)
@@ -115,7 +115,7 @@ func (o Operations) DeleteGroup(ctx context.Context, op admin.DeleteGroupOrder, 
 // dead letters, and a recreated group would not receive them.
 func (o Operations) checkRetriesFinished(ctx context.Context, g *group.Definition) error {
 	var resets []string
-	for _, log := range o.Logs() {
+	for _, log := range o.Workers.Logs() {
 		if o.Dead.Made.Retries(&log.Config, g) == nil {
 			continue
 		}
@@ -201,7 +201,7 @@ func (o Operations) record(ctx context.Context, s lifecycle.Steps, known, g *gro
 			return fmt.Errorf("%w: %w", admin.ErrRefused, err)
 		}
 		select {
-		case <-o.Record(r):
+		case <-o.Events.Record(r):
 			o.define(g)
 			return nil
 		case <-ctx.Done():

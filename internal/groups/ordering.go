@@ -13,9 +13,9 @@ import (
 )
 
 // checkOrder rejects an ordered group on a log that spreads messages over queues without a key.
-func checkOrder(g *group.Definition, on []*logs.Log, spreadOf func(*logs.Log) geo.Spread) error {
+func checkOrder(g *group.Definition, on []*logs.Log, queues Queues) error {
 	for _, d := range on {
-		if spread := spreadOf(d); g.Ordered && spread.Several() && spread.Key == 0 && spread.Header == "" {
+		if spread := queues.SpreadOf(d.Config, d.ID.Origin); g.Ordered && spread.Several() && spread.Key == 0 && spread.Header == "" {
 			return fmt.Errorf("%w: log %s has several queues and no key, so its messages have no order; give it a key, such as key: {token: 3}, or one queue",
 				admin.ErrRefused, d.ID.Log)
 		}
@@ -46,7 +46,7 @@ func (w strict) lines(ctx context.Context) (lines group.Lines, err error) {
 	if !g.Ordered || g.Scope != group.Once {
 		return nil, nil
 	}
-	table, _ := w.coord.Regions.Standings()
+	table, _ := w.coord.Regions.States()
 	var on []*logs.Log
 	for _, d := range w.coord.logsOf(g) {
 		if d.ID.Log != w.ID.Log || d.ID.Queue != w.ID.Queue {

@@ -34,7 +34,7 @@ func (o Operations) ResetGroup(ctx context.Context, op admin.ResetGroupOrder, re
 	}
 	var outcome admin.Outcome
 	var moves []string
-	for _, d := range o.Logs() {
+	for _, d := range o.Workers.Logs() {
 		named := op.Log == d.ID.Stream() && o.consumes(d, known) != nil // retries are reset only by name
 		if !named && (op.Log != "" || !serves(d, known)) {
 			continue

@@ -21,12 +21,12 @@ func (k *Coordinator) Troubles() (all []admin.Problem) {
 	add := func(log, text string) {
 		all = append(all, admin.Problem{Kind: admin.TroubleGroup, Grave: true, Region: k.Config.Region, Log: log, Text: text})
 	}
-	for _, d := range k.Logs() {
+	for _, d := range k.Workers.Logs() {
 		for _, text := range k.of(d).stuckGroups() {
 			add(d.ID.Stream(), text)
 		}
 	}
-	table, _ := k.Regions.Standings()
+	table, _ := k.Regions.States()
 	definitions, _ := k.Positions.Definitions()
 	for _, g := range definitions {
 		if g.Deleted {
@@ -92,10 +92,10 @@ func (k *Coordinator) describe(g *group.Definition) admin.Group {
 		shown.BackoffSeconds = append(shown.BackoffSeconds, wait.Seconds())
 	}
 	on := map[string]*logs.Log{}
-	for _, d := range k.Logs() {
+	for _, d := range k.Workers.Logs() {
 		on[d.ID.Stream()] = d
 	}
-	table, _ := k.Regions.Standings()
+	table, _ := k.Regions.States()
 	silent := k.Regions.Silent()
 	absent := func(r geo.Region) bool { return slices.Contains(silent, r) || !slices.Contains(k.Config.Regions, r) }
 	for _, s := range k.shares(g.Name) {

@@ -43,8 +43,8 @@ func TestGroupAwaitingFailbackIsReported(t *testing.T) {
 
 type healthyRegions struct{}
 
-func (healthyRegions) Standings() (states.Table, <-chan struct{}) { return nil, nil }
-func (healthyRegions) Silent() []geo.Region                       { return nil }
+func (healthyRegions) States() (states.Table, <-chan struct{}) { return nil, nil }
+func (healthyRegions) Silent() []geo.Region                    { return nil }
 
 func TestPartsOfRemovedRegionsAreNotShown(t *testing.T) {
 	for scope, parts := range map[group.Scope][]group.Part{
@@ -53,7 +53,7 @@ func TestPartsOfRemovedRegionsAreNotShown(t *testing.T) {
 	} {
 		k := New(Deps{
 			Config: &configs.Config{Region: "us-east", Regions: []geo.Region{"us-east"}}, Positions: NewPositions("us-east"),
-			Regions: healthyRegions{}, Logs: func() []*logs.Log { return nil },
+			Regions: healthyRegions{}, Workers: noLogs{},
 		})
 		for _, part := range parts {
 			backlog := Backlog{}
@@ -73,9 +73,13 @@ func TestMembersOfRemovedRegionsAreNotShown(t *testing.T) {
 	table.Report(PositionKey{Group: "BILLING", Part: "ORDERS@us-east"}, group.Progress{}, true, Backlog{})
 	k := New(Deps{
 		Config: &configs.Config{Region: "us-east", Regions: []geo.Region{"us-east"}}, Positions: table,
-		Regions: healthyRegions{}, Logs: func() []*logs.Log { return nil },
+		Regions: healthyRegions{}, Workers: noLogs{},
 	})
 	if got := k.describe(&group.Definition{Name: "BILLING"}).Parts; len(got) != 1 || len(got[0].Members) > 0 {
 		t.Errorf("got %+v, want one part without members", got)
 	}
 }
+
+type noLogs struct{ Workers }
+
+func (noLogs) Logs() []*logs.Log { return nil }

@@ -57,7 +57,7 @@ func (w *logWorker) view(g *group.Definition, state *consumer, c broker.Consumer
 		if time.Since(state.since) < memberTimeout && g.Client == nil {
 			members = append(slices.Clone(members), k.Config.Region)
 		}
-		table, _ := k.Regions.Standings()
+		table, _ := k.Regions.States()
 		team := group.Team{
 			Self: k.Config.Region, Origin: w.ID.Origin, Regions: w.Workers(), Holder: progress.Turn.Region,
 			Members: members, Silent: k.Regions.Silent(), States: table, Sticky: g.Client != nil,
@@ -135,7 +135,7 @@ func (w *logWorker) compare(g *group.Definition, p group.Progress, here group.Po
 	text := fmt.Sprintf("group %s processed %s of %s in two regions: %s was declared down, but had also processed them",
 		g.Name, geo.Entries(next.Twice-p.Twice), w.ID, w.coord.Config.Region)
 	w.Logger.Warn(text, "first", twice[0].First, "last", twice.Last())
-	w.Record(control.Record{
+	w.Events.Record(control.Record{
 		Kind: control.GroupTwice, Key: w.Key(control.GroupTwice) + "/" + g.Name, Log: w.ID.Stream(), Text: text,
 	})
 	return next

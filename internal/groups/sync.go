@@ -41,7 +41,7 @@ func ScopeOnce(known []*group.Definition) (names []string) {
 // region.
 func (k *Coordinator) PauseAll(ctx context.Context) {
 	known, _ := k.Positions.Definitions()
-	for _, log := range k.Logs() {
+	for _, log := range k.Workers.Logs() {
 		Pause(ctx, log, ScopeOnce(slices.DeleteFunc(slices.Clone(known), func(g *group.Definition) bool { return k.consumes(log, g) == nil })))
 	}
 }
@@ -160,7 +160,7 @@ func (k *Coordinator) save() {
 func (k *Coordinator) fetchPositions(ctx context.Context, region geo.Region) {
 	for after := (*PositionKey)(nil); ctx.Err() == nil; {
 		attempt, cancel := context.WithTimeout(ctx, initialSyncTimeout)
-		answer, err := k.Send(attempt, region, k.Positions.Request(after))
+		answer, err := k.Node.SendUpdate(attempt, region, k.Positions.Request(after))
 		cancel()
 		var known Update
 		if err == nil {
@@ -204,7 +204,7 @@ func (k *Coordinator) sendUpdates(ctx context.Context, region geo.Region, dirty 
 func (k *Coordinator) sendAll(ctx context.Context, region geo.Region, messages [][]byte) error {
 	for _, m := range messages {
 		short, cancel := context.WithTimeout(ctx, sendTimeout)
-		_, err := k.Send(short, region, m)
+		_, err := k.Node.SendUpdate(short, region, m)
 		cancel()
 		if err != nil {
 			return err

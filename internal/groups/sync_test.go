@@ -23,10 +23,7 @@ func TestSyncStartsForManyRegions(t *testing.T) {
 	asked := make(chan geo.Region, 1000)
 	k := New(Deps{
 		Config: cfg, Positions: NewPositions("r0"), Lead: logs.StandaloneRole{}, Log: slog.New(slog.DiscardHandler),
-		Send: func(_ context.Context, to geo.Region, news []byte) ([]byte, error) {
-			asked <- to
-			return news, nil
-		},
+		Node: echoNode{recipients: asked},
 	})
 	ended := make(chan struct{})
 	go func() { k.Run(ctx); close(ended) }()
@@ -41,4 +38,15 @@ func TestSyncStartsForManyRegions(t *testing.T) {
 	}
 	cancel()
 	<-ended
+}
+
+// echoNode reports the recipient of each update, and replies with the update.
+type echoNode struct {
+	Node
+	recipients chan<- geo.Region
+}
+
+func (n echoNode) SendUpdate(_ context.Context, to geo.Region, update []byte) ([]byte, error) {
+	n.recipients <- to
+	return update, nil
 }

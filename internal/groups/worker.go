@@ -59,7 +59,7 @@ func (k *Coordinator) Work(ctx context.Context, log *logs.Log) {
 	defer ticker.Stop()
 	for all := true; ctx.Err() == nil; {
 		definitions, changed := k.Positions.Definitions()
-		_, decided := k.Regions.Standings()
+		_, decided := k.Regions.States()
 		tick := ticker.C
 		if !w.round(ctx, definitions, all) {
 			tick = nil
@@ -192,7 +192,7 @@ func (w *logWorker) reportStuck(g *group.Definition, state *consumer, blocked st
 // warn logs text and records it as an event about a group.
 func (w *logWorker) warn(kind control.Kind, name, text string) {
 	w.Logger.Warn(text)
-	w.Record(control.Record{Kind: kind, Key: w.Key(kind) + "/" + name, Log: w.ID.Stream(), Text: text})
+	w.Events.Record(control.Record{Kind: kind, Key: w.Key(kind) + "/" + name, Log: w.ID.Stream(), Text: text})
 }
 
 // list refreshes the log's extent and consumers, unless that was done recently.
@@ -280,7 +280,7 @@ func (w *logWorker) reconcile(ctx context.Context, g *group.Definition, state *c
 	}
 	state.pruneCancelled()
 	w.storeDeadLetters(ctx, g, state)
-	if g.Scope == group.Once && w.coord.Paused(w.Log) && w.hasMembersElsewhere(g) {
+	if g.Scope == group.Once && w.coord.Workers.LinkPaused(w.Log) && w.hasMembersElsewhere(g) {
 		state.members = time.Time{} // they receive nothing new, and must not keep the work from members in other regions
 	} else if c.Waiting > 0 {
 		state.members = time.Now()
@@ -321,7 +321,7 @@ func (w *logWorker) reconcile(ctx context.Context, g *group.Definition, state *c
 
 // hasMembersElsewhere reports whether another region has members of g and could take over the work.
 func (w *logWorker) hasMembersElsewhere(g *group.Definition) bool {
-	table, _ := w.coord.Regions.Standings()
+	table, _ := w.coord.Regions.States()
 	return slices.ContainsFunc(w.share(g).Members, func(r geo.Region) bool { return r != w.Region && table.Of(r).StandIn == r })
 }
 

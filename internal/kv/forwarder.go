@@ -108,7 +108,7 @@ func (k *Manager) forward(m *nats.Msg) []byte {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), forwardTimeout)
 	defer cancel()
-	answer, err := k.Put(ctx, d.Home, &nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data})
+	answer, err := k.Network.Put(ctx, d.Home, &nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data})
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return broker.PutRefusal(fmt.Sprintf("%s, the home of bucket %s, timed out: the put may or may not have been stored; read the key before you retry", d.Home, d.Bucket))
@@ -120,7 +120,7 @@ func (k *Manager) forward(m *nats.Msg) []byte {
 
 // lost reports whether a region is unreachable or has left the deployment.
 func (k *Manager) lost(home geo.Region) bool {
-	return !slices.Contains(k.Config.Regions, home) || slices.Contains(k.Unreachable(), home)
+	return !slices.Contains(k.Config.Regions, home) || slices.Contains(k.Regions.Silent(), home)
 }
 
 // readOnly returns the reply for a put that was not stored.
@@ -148,7 +148,7 @@ func (k *Manager) Store(ctx context.Context, m *nats.Msg) []byte {
 	answer, err := k.Broker.Conn().RequestMsgWithContext(ctx, m)
 	if errors.Is(err, nats.ErrNoResponders) {
 		why := "its log is recovering"
-		if log := k.Node.Worked(d.Log()); log != nil {
+		if log := k.Workers.Find(d.Log()); log != nil {
 			why = cmp.Or(log.Gate.Why(), log.State().Fenced, why)
 		}
 		return broker.PutRefusal(fmt.Sprintf("bucket %s is not accepting writes in its home %s: %s", d.Bucket, d.Home, why))

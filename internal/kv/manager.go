@@ -17,6 +17,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/logs"
+	"geomq/internal/peers"
 	"geomq/mirror"
 )
 
@@ -25,22 +26,28 @@ const reconcileInterval = time.Second
 // Deps are the dependencies of a Manager.
 type Deps struct {
 	*Definitions
-	Config *configs.Config
-	Broker *broker.Broker
-	Lead   logs.Leadership
-	Node   Node
-	Log    *slog.Logger
-	// Put forwards a put to a region, where Manager.Store handles it.
-	Put func(ctx context.Context, to geo.Region, m *nats.Msg) (answer []byte, err error)
-	// Unreachable returns the regions that do not respond.
-	Unreachable func() []geo.Region
-	// Status returns another region's status. Own returns the streams that clients have created.
-	Status func(context.Context, geo.Region) (admin.Status, error)
-	Own    func() []admin.ClientStreams
-	// Record appends to the region's control log.
-	Record func(control.Record) (written <-chan struct{})
-	// Full returns why the region cannot hold that many more logs, or "".
-	Full func(more int) string
+	Config        *configs.Config
+	Broker        *broker.Broker
+	Lead          logs.Leadership
+	Node          Node
+	Log           *slog.Logger
+	Workers       logs.Set
+	Network       Network
+	Regions       peers.Reachability
+	Peers         *peers.Peers
+	ClientStreams ClientStreams
+	Events        logs.Recorder
+	Capacity      logs.Capacity
+}
+
+// Network forwards a put to a region, where Manager.Store handles it.
+type Network interface {
+	Put(ctx context.Context, to geo.Region, m *nats.Msg) (reply []byte, err error)
+}
+
+// ClientStreams lists the streams that clients have created.
+type ClientStreams interface {
+	Show() []admin.OwnStreams
 }
 
 // Node provides the log operations that a Manager needs.
@@ -56,8 +63,6 @@ type Node interface {
 	Settle(id geo.CommitLog, end geo.Offset) error
 	// Blocked returns why the link of a log is paused or halted, or "".
 	Blocked(geo.CommitLog) string
-	// Worked returns a log that is running on this node, or nil.
-	Worked(geo.CommitLog) *logs.Log
 }
 
 // Manager reconciles the buckets in a node's region with their definitions.
@@ -151,7 +156,7 @@ func (k *Manager) reconcile(ctx context.Context, d Definition) error {
 	if err := k.Broker.CloseDivergedBucket(ctx, d.Bucket); err != nil { // on every node: only followers notice it
 		return err
 	}
-	log := k.Node.Worked(d.Log())
+	log := k.Workers.Find(d.Log())
 	if log == nil || !k.acts(ctx, log) {
 		return nil
 	}

@@ -89,7 +89,7 @@ func (o Operations) movable(ctx context.Context, d Definition, op admin.MoveBuck
 		return err
 	}
 	unreachable := o.lost(d.Home)
-	switch log := o.Node.Worked(d.Log()); {
+	switch log := o.Workers.Find(d.Log()); {
 	case log == nil:
 		return fmt.Errorf("%w: %s has no replica of the bucket yet", admin.ErrNotReady, op.Home)
 	case unreachable && !op.Lost:
@@ -102,7 +102,7 @@ func (o Operations) movable(ctx context.Context, d Definition, op admin.MoveBuck
 
 // move creates the bucket's next log, which is not yet writable.
 func (o Operations) move(ctx context.Context, s lifecycle.Steps, d Definition, op admin.MoveBucketOrder) (next Definition, err error) {
-	log, through := o.Node.Worked(d.Log()), geo.Offset(0)
+	log, through := o.Workers.Find(d.Log()), geo.Offset(0)
 	if op.Lost {
 		through, err = o.longestCopy(ctx, d, log)
 	} else if err = o.blocked(d); err == nil {
@@ -180,7 +180,7 @@ func localEnd(ctx context.Context, log *logs.Log) geo.Offset {
 func (k *Manager) closeAt(ctx context.Context, d Definition, next geo.Region) (geo.Offset, error) {
 	ctx, cancel := context.WithTimeout(ctx, logs.SlowQueryTimeout)
 	defer cancel()
-	answer, err := k.Put(ctx, d.Home, &nats.Msg{Subject: closing + string(d.Bucket), Data: []byte(next)})
+	answer, err := k.Network.Put(ctx, d.Home, &nats.Msg{Subject: closing + string(d.Bucket), Data: []byte(next)})
 	var reply closed
 	if err == nil {
 		err = json.Unmarshal(answer, &reply)
@@ -201,7 +201,7 @@ func (k *Manager) close(ctx context.Context, m *nats.Msg) []byte {
 	err := errors.New("this region is not its home")
 	if known && !d.Deleted && d.Home == k.Config.Region {
 		err = errors.New("its log is recovering, so its last offset is not known yet")
-		if log := k.Node.Worked(d.Log()); log != nil && log.Opened() {
+		if log := k.Workers.Find(d.Log()); log != nil && log.Opened() {
 			err = k.Node.Close(ctx, d.Log(), moving+string(m.Data))
 		}
 	}
@@ -242,7 +242,7 @@ func (o Operations) copyInto(ctx context.Context, from logs.Stored, d Definition
 	}
 	end := extent.Last
 	if op.Lost {
-		if end, err = skipAhead(ctx, log, extent, o.Node.Worked(d.Log())); err != nil {
+		if end, err = skipAhead(ctx, log, extent, o.Workers.Find(d.Log())); err != nil {
 			return d, err
 		}
 	}

@@ -73,7 +73,7 @@ func (o Operations) createAfterFloor(ctx context.Context, d Definition) error {
 // learns of the deletion.
 func (o Operations) floor(ctx context.Context, d Definition) geo.Offset {
 	last := max(d.Floor, d.minOffset())
-	if log := o.Node.Worked(d.Log()); log != nil {
+	if log := o.Workers.Find(d.Log()); log != nil {
 		reply, _ := log.QueryAll(ctx, log.OtherRegions())
 		for _, there := range reply {
 			last = max(last, there.Extent.Last)
@@ -88,7 +88,7 @@ func (o Operations) checkCreate(ctx context.Context, d Definition) error {
 	if o.Config.Broker.Elects() {
 		return fmt.Errorf("%w: %s cannot be the home of a bucket, because its brokers elect a master: choose a region with one broker, or with a cluster", admin.ErrRefused, d.Home)
 	}
-	if why := o.Full(1); why != "" {
+	if why := o.Capacity.Full(1); why != "" {
 		return fmt.Errorf("%w: %s", admin.ErrRefused, why)
 	}
 	all, err := o.clientStreams(ctx)
@@ -133,7 +133,7 @@ func (o Operations) clientStreams(ctx context.Context) ([]admin.ClientStreams, e
 	for _, stream := range local {
 		here.Streams = append(here.Streams, stream.String())
 	}
-	return append(slices.DeleteFunc(o.Own(), func(own admin.ClientStreams) bool { return own.Region == here.Region }), here), nil
+	return append(slices.DeleteFunc(o.ClientStreams.Show(), func(own admin.OwnStreams) bool { return own.Region == here.Region }), here), nil
 }
 
 // record appends a definition to the control log, which all regions read.
@@ -142,7 +142,7 @@ func (o Operations) record(ctx context.Context, s lifecycle.Steps, d Definition,
 		payload, _ := json.Marshal(d) // cannot fail
 		r := control.Record{Kind: control.BucketDefined, Key: string(control.BucketDefined) + "/" + string(d.Bucket), Text: text, Payload: control.Payload(payload)}
 		select {
-		case <-o.Record(r):
+		case <-o.Events.Record(r):
 			o.define(d)
 			return nil
 		case <-ctx.Done():
@@ -155,7 +155,7 @@ func (o Operations) record(ctx context.Context, s lifecycle.Steps, d Definition,
 func (o Operations) awaitAvailable(ctx context.Context, s lifecycle.Steps, d Definition) error {
 	err := s.Do(ctx, "open it in "+string(d.Home), 0, "", func(ctx context.Context, _ func(uint64)) error {
 		return lifecycle.Until(ctx, func() bool {
-			log := o.Node.Worked(d.Log())
+			log := o.Workers.Find(d.Log())
 			return log != nil && log.Opened() && o.copy(ctx, d).State == admin.BucketOpen
 		})
 	})
@@ -164,7 +164,7 @@ func (o Operations) awaitAvailable(ctx context.Context, s lifecycle.Steps, d Def
 			continue
 		}
 		note := ""
-		if slices.Contains(o.Unreachable(), region) {
+		if slices.Contains(o.Regions.Silent(), region) {
 			note = "unreachable; it receives the bucket when it is back"
 		}
 		err = s.Do(ctx, "replicate the bucket to "+string(region), 0, note, func(ctx context.Context, _ func(uint64)) error {
@@ -174,7 +174,7 @@ func (o Operations) awaitAvailable(ctx context.Context, s lifecycle.Steps, d Def
 				if problem = why; why == "" {
 					began = time.Now()
 				}
-				return there || slices.Contains(o.Unreachable(), region) || time.Since(began) > problemTimeout
+				return there || slices.Contains(o.Regions.Silent(), region) || time.Since(began) > problemTimeout
 			})
 			if err == nil && problem != "" {
 				err = fmt.Errorf("%w: %s does not have the bucket yet, and will receive it when this is fixed: %s", admin.ErrNotReady, region, problem)
@@ -190,7 +190,7 @@ const problemTimeout = 10 * time.Second
 
 // availableIn reports whether the bucket is available in another region, or that region's problem.
 func (o Operations) availableIn(ctx context.Context, region geo.Region, d Definition) (there bool, problem string) {
-	status, err := o.Status(ctx, region)
+	status, err := o.Peers.Status(ctx, region)
 	if err != nil {
 		return false, ""
 	}

@@ -24,9 +24,9 @@ type soleLead struct{ logs.Leadership }
 
 func (soleLead) Elsewhere() error { return nil }
 
-type nodeWithLog struct{ Node }
+type everyLog struct{ logs.Set }
 
-func (nodeWithLog) Worked(geo.CommitLog) *logs.Log { return &logs.Log{} }
+func (everyLog) Find(geo.CommitLog) *logs.Log { return &logs.Log{} }
 
 func TestTeamBucketOfTheSameNameBlocksCreationButNotAMove(t *testing.T) {
 	b, err := broker.Open(t.Context(), broker.Config{Name: "us-east-1", Cluster: "us-east", Data: t.TempDir(), Listen: "127.0.0.1:0", Secret: []byte("a secret that only this test uses")})
@@ -35,11 +35,8 @@ func TestTeamBucketOfTheSameNameBlocksCreationButNotAMove(t *testing.T) {
 	}
 	defer b.Close()
 	o := Operations{New(Deps{
-		Definitions: &Definitions{}, Config: &configs.Config{Region: "us-east"}, Broker: b, Lead: soleLead{}, Node: nodeWithLog{},
-		Full: func(int) string { return "" },
-		Own: func() []admin.ClientStreams {
-			return []admin.ClientStreams{{Region: "ap-south", Streams: []string{"shop/KV_conf"}}}
-		},
+		Definitions: &Definitions{}, Config: &configs.Config{Region: "us-east"}, Broker: b, Lead: soleLead{}, Workers: everyLog{},
+		Capacity: logs.StandaloneRole{}, ClientStreams: clientStreams{{Region: "ap-south", Streams: []string{"shop/KV_conf"}}},
 	})}
 	_, err = o.CreateBucket(t.Context(), admin.CreateBucketOrder{Bucket: "conf", Home: "us-east", DryRun: true}, func(admin.Step) {})
 	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "team shop") {
@@ -49,3 +46,7 @@ func TestTeamBucketOfTheSameNameBlocksCreationButNotAMove(t *testing.T) {
 		t.Errorf("move: %v", err)
 	}
 }
+
+type clientStreams []admin.OwnStreams
+
+func (s clientStreams) Show() []admin.OwnStreams { return s }

@@ -51,7 +51,7 @@ func (k *Manager) dropStale(ctx context.Context, d Definition, log *logs.Log, st
 		return err
 	}
 	k.Log.Warn("rebuilding a bucket, because its log was truncated, repaired or restored", "bucket", d.Bucket)
-	k.Record(control.Record{
+	k.Events.Record(control.Record{
 		Kind: control.LogRepaired, Key: log.Key(control.LogRepaired) + "/bucket", Log: log.ID.Stream(),
 		Text: fmt.Sprintf("bucket %s is being rebuilt in %s, because its log was truncated, repaired or restored", d.Bucket, k.Config.Region),
 	})

@@ -26,7 +26,7 @@ func (k *Manager) copy(ctx context.Context, d Definition) admin.BucketCopy {
 		return c
 	}
 	c.State, c.Revision, c.Revisions, c.Bytes = admin.BucketOpen, state.Revision, state.Revisions, state.Bytes
-	log := k.Node.Worked(d.Log())
+	log := k.Workers.Find(d.Log())
 	if k.lost(d.Home) || d.Home == k.Config.Region && log != nil && (!log.Opened() || log.State().Fenced != "") {
 		c.State = admin.BucketReadOnly
 	}

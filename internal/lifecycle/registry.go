@@ -21,15 +21,10 @@ const (
 	lossGrace = 15 * time.Second
 )
 
-// Recorder writes to the region's control log.
-type Recorder interface {
-	Record(control.Record) (written <-chan struct{})
-}
-
 // Registry consults all features of a node on behalf of operations.
 type Registry struct {
 	Features []Feature
-	Events   Recorder
+	Events   logs.Recorder
 }
 
 // finding is a consequence for a named feature.

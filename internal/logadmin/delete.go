@@ -146,7 +146,7 @@ func (k *Service) removeDeleted(ctx context.Context, log *logs.Log, held logs.St
 		done(removed)
 	}
 	k.Node.Removed(ctx, log)
-	log.Record(control.Record{
+	log.Events.Record(control.Record{
 		Kind: control.LogDeleted, Key: fmt.Sprintf("%s/%d", log.Key(control.LogDeleted), planned[0].Number), Log: log.ID.Stream(),
 		Text: fmt.Sprintf("%s of %s %s deleted%s", geo.Entries(removed), log.ID, geo.Are(removed), lifecycle.Because(reason)),
 	})

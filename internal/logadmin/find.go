@@ -28,7 +28,7 @@ func (k *Service) Own(stream string) (*logs.Log, error) {
 
 // unopened explains why an origin log is not open, and whether waiting helps.
 func (k *Service) unopened(log *logs.Log) (text string) {
-	if why := strings.TrimSuffix(k.Node.Problem(log), "."); why != "" {
+	if why := strings.TrimSuffix(k.Workers.Problem(log.ID), "."); why != "" {
 		text = ": " + why
 	}
 	if now := log.State(); now.Away == "" && now.Err == nil { // it may have opened just now
@@ -43,7 +43,7 @@ func (k *Service) Led(stream string) (*logs.Log, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
 	}
-	for _, log := range k.Node.Logs() {
+	for _, log := range k.Workers.Logs() {
 		if log.ID != id {
 			continue
 		}

@@ -64,7 +64,7 @@ func (k *Service) WrittenQueues(ctx context.Context, log geo.LogName) (queues []
 
 // queuesFrom returns an origin's current and former queues of a log that this region holds.
 func (k *Service) queuesFrom(log geo.LogName, origin geo.Region) (queues []geo.CommitLog) {
-	for _, l := range k.Node.Logs() {
+	for _, l := range k.Workers.Logs() {
 		if l.ID.Log == log && l.ID.Origin == origin {
 			queues = append(queues, l.ID)
 		}
@@ -75,7 +75,7 @@ func (k *Service) queuesFrom(log geo.LogName, origin geo.Region) (queues []geo.C
 
 // delayLogs returns the logs that store delayed messages for id.
 func (k *Service) delayLogs(id geo.CommitLog) (found []geo.CommitLog) {
-	for _, l := range k.Node.Logs() {
+	for _, l := range k.Workers.Logs() {
 		if into, is := l.Config.Awaited(); is && into == id.Log && l.ID.Origin == id.Origin {
 			found = append(found, l.ID)
 		}
@@ -121,7 +121,7 @@ func (k *Service) purgeAll(ctx context.Context, queues []geo.CommitLog, op admin
 
 // purgeElsewhere forwards the purge of a queue to the node that leads it.
 func (k *Service) purgeElsewhere(ctx context.Context, op admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
-	peer, err := k.Node.Holder(ctx, k.Config.Region)
+	peer, err := k.Peers.Holder(ctx, k.Config.Region)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
@@ -200,7 +200,7 @@ func (k *Service) trim(ctx context.Context, s lifecycle.Steps, log *logs.Log, re
 		if gone.Len() == 0 {
 			return nil
 		}
-		log.Record(control.Record{
+		log.Events.Record(control.Record{
 			Kind: control.LogDeleted, Key: fmt.Sprintf("%s/before/%d", log.Key(control.LogDeleted), first), Log: log.ID.Stream(), Offset: gone.Last,
 			Text: fmt.Sprintf("entries before offset %d of %s are purged%s", first, log.ID, lifecycle.Because(reason)),
 		})

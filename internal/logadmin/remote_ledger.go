@@ -22,7 +22,7 @@ type remoteLedger struct {
 
 // ledgerOf returns the ledger of another node. The caller must close its client.
 func (l Ledger) ledgerOf(node string) (remoteLedger, error) {
-	client, err := l.Node.Peer(node)
+	client, err := l.Peers.Named(node)
 	return remoteLedger{client, l.Config.Region, node}, err
 }
 

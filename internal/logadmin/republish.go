@@ -124,7 +124,7 @@ func (l Ledger) republish(ctx context.Context, from ledgerStore, id string) (adm
 	if err != nil {
 		return admin.Republished{}, err
 	}
-	log, err := l.writable(l.Node.QueueFor(record.Log.Log, string(record.Entry.Subject)).Stream())
+	log, err := l.writable(l.Queues.QueueFor(record.Log.Log, string(record.Entry.Subject)).Stream())
 	if err != nil {
 		return admin.Republished{}, err
 	}
@@ -141,7 +141,7 @@ func (l Ledger) writable(stream string) (*logs.Log, error) {
 	if l.Config.Broker.Brokers <= 1 || !errors.Is(err, admin.ErrElsewhere) {
 		return log, err
 	}
-	for _, log := range l.Node.Logs() {
+	for _, log := range l.Workers.Logs() {
 		if log.ID.Stream() == stream {
 			return log, nil
 		}
@@ -201,7 +201,7 @@ func (l Ledger) Publish(ctx context.Context, log *logs.Log, subject string, head
 	defer conn.Close()
 	reply, err := conn.Request(ctx, subject, header, body)
 	if errors.Is(err, wire.ErrNoResponders) {
-		return ack, fmt.Errorf("%w: %s is not accepting messages: %s", admin.ErrNotReady, log.ID, l.Node.Problem(log))
+		return ack, fmt.Errorf("%w: %s is not accepting messages: %s", admin.ErrNotReady, log.ID, l.Workers.Problem(log.ID))
 	}
 	if errors.Is(err, wire.ErrSubject) || errors.Is(err, wire.ErrMaxPayload) {
 		return ack, fmt.Errorf("%w: %w", admin.ErrRefused, err)

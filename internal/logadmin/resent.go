@@ -39,7 +39,7 @@ func (l Ledger) findResent(ctx context.Context, from ledgerStore, ids []string) 
 	}
 	found := map[string]admin.Republished{}
 	for of, keys := range lost {
-		for _, log := range l.Node.Logs() {
+		for _, log := range l.Workers.Logs() {
 			if !log.IsOwn() || log.ID.Log != of.log {
 				continue
 			}

@@ -21,7 +21,7 @@ const (
 func (l Ledger) RunRetention(ctx context.Context) {
 	for interval := minRetentionInterval; sys.Sleep(ctx, interval); {
 		interval = maxRetentionInterval
-		for _, log := range l.Node.Configured() {
+		for _, log := range l.Configured.All() {
 			if age := log.Retention.MaxAge; age > 0 {
 				interval = min(interval, max(age/10, minRetentionInterval))
 			}
@@ -38,7 +38,7 @@ func (l Ledger) RunRetention(ctx context.Context) {
 }
 
 func (l Ledger) expired(r *ledger.Record) bool {
-	return slices.ContainsFunc(l.Node.Configured(), func(log configs.Log) bool {
+	return slices.ContainsFunc(l.Configured.All(), func(log configs.Log) bool {
 		return log.Name == r.Log.Log && log.Retention.MaxAge > 0 && time.Since(r.Entry.When()) > log.Retention.MaxAge
 	})
 }

@@ -12,10 +12,10 @@ import (
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/control"
 	"geomq/geo/gossip"
 	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
+	"geomq/internal/peers"
 	"geomq/internal/sys"
 	"geomq/mirror"
 )
@@ -42,28 +42,24 @@ type RetiredDeps struct {
 	// Shut lists topics that are blocked until their streams are fenced.
 	Shut []geo.Topic
 
-	// Members returns the known nodes of a region. Client connects to one, and Peer to a node of this region by name.
-	Members func(geo.Region) []gossip.Node
-	Client  func(gossip.Node) (*admin.Client, error)
-	Peer    func(name string) (*admin.Client, error)
-	// Record appends to the region's control log.
-	Record func(control.Record) (written <-chan struct{})
-	// Queues returns all current and former queues that the region has written for a log.
-	Queues func(context.Context, geo.LogName) ([]geo.CommitLog, error)
-	// Copies describes the brokers' copies of a log.
-	Copies func(broker.Held) []admin.Copy
-	// PauseGroups pauses the groups with scope once on a log, so that other regions take over.
-	PauseGroups func(context.Context, *logs.Log)
+	Workers   Workers
+	Peers     *peers.Peers
+	Events    logs.Recorder
+	Service   *Service
+	Placement Placement
+}
+
+// Placement describes the brokers' copies of a log.
+type Placement interface {
+	Describe(broker.Held) []admin.Copy
 }
 
 // RetiredNode provides the log operations that a Manager needs.
 type RetiredNode interface {
 	// Retired returns the handle of a retired log, which is the same on every call.
 	Retired(geo.CommitLog) *logs.Log
-	// Worked returns a log that is running on this node, or nil.
-	Worked(geo.CommitLog) *logs.Log
-	// Written returns the queues that the region's producers write.
-	Written(geo.LogName) []*logs.Log
+	// PauseGroups pauses the groups with scope once on a log, so that other regions take over.
+	PauseGroups(context.Context, *logs.Log)
 	// Remove deletes a stream and its associated records.
 	Remove(context.Context, geo.CommitLog) error
 	// DropView deletes a log's merged view, which is rebuilt if the log is configured again.
@@ -140,7 +136,7 @@ func (k *RetiredLogs) pauseOnce(ctx context.Context, log *logs.Log) {
 		return
 	}
 	k.paused[log.ID] = true
-	k.PauseGroups(ctx, log)
+	k.Node.PauseGroups(ctx, log)
 }
 
 // reconcile closes an own log to producers, and applies the origin's deletions to a replica.
@@ -180,7 +176,7 @@ func (k *RetiredLogs) configuredOnPeers(ctx context.Context, id geo.CommitLog) (
 	if k.Config.Broker.Brokers <= 1 {
 		return false, nil
 	}
-	peers := k.Members(k.Region)
+	peers := k.Peers.Of(k.Region)
 	if len(peers) < k.Config.Broker.Brokers && time.Since(k.Started) < startTimeout {
 		return false, errors.New("waiting for the region's other brokers, which may have it in their configurations")
 	}
@@ -193,7 +189,7 @@ func (k *RetiredLogs) namedAt(ctx context.Context, peers []gossip.Node, id geo.C
 		if peer.Name == k.Config.Node {
 			continue
 		}
-		client, err := k.Client(peer)
+		client, err := k.Peers.Client(peer)
 		if err != nil {
 			return false, err
 		}
@@ -277,7 +273,7 @@ func (k *RetiredLogs) Show(held []broker.Held) (shown []admin.Log) {
 		shown = append(shown, admin.Log{
 			Log: h.ID.Log, Queue: h.ID.Queue.Label(), Origin: h.ID.Origin, Region: k.Region, Role: role, Stream: h.ID.Stream(),
 			First: extent.First, Last: extent.Last, Entries: extent.Entries, Bytes: extent.Bytes, LastTime: extent.LastTime,
-			Epoch: extent.Epochs.Latest().Number, Epochs: extent.Epochs, Replicas: len(h.Copies), Copies: k.Copies(*h),
+			Epoch: extent.Epochs.Latest().Number, Epochs: extent.Epochs, Replicas: len(h.Copies), Copies: k.Placement.Describe(*h),
 			State: admin.LogRetired, Problem: k.why(h.ID),
 		})
 	}

@@ -24,7 +24,7 @@ func (o RetiredOperations) RetireLog(ctx context.Context, op admin.RetireOrder, 
 	if err := o.checkTarget(op.Node); err != nil {
 		return admin.Outcome{}, err
 	}
-	own := o.Node.Written(op.Log)
+	own := o.Workers.Writable(op.Log)
 	if len(own) == 0 {
 		return o.retireUnconfigured(ctx, op, s)
 	}
@@ -56,7 +56,7 @@ func (o RetiredOperations) RetireLog(ctx context.Context, op admin.RetireOrder, 
 	if op.DryRun {
 		return admin.Outcome{Text: fmt.Sprintf("%s would be retired in %s, and remain readable", op.Log, op.Region)}, nil
 	}
-	queues, err := o.Queues(ctx, op.Log)
+	queues, err := o.Service.WrittenQueues(ctx, op.Log)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
@@ -180,7 +180,7 @@ func (o RetiredOperations) replicaRegions(ctx context.Context, log *logs.Log) (o
 	ctx, cancel := context.WithTimeout(ctx, logs.SlowQueryTimeout)
 	defer cancel()
 	for _, region := range log.OtherRegions() {
-		peers := o.Members(region)
+		peers := o.Peers.Of(region)
 		if named, err := o.namedAt(ctx, peers, log.ID); err == nil && !named && len(peers) > 0 {
 			without = append(without, region)
 		} else {
@@ -206,7 +206,7 @@ func (o RetiredOperations) forward(ctx context.Context, s lifecycle.Steps, op fu
 	for _, name := range logs.Siblings(o.Config) {
 		node := string(name)
 		err := s.Do(ctx, "repeat on "+node, 0, "", func(ctx context.Context, _ func(uint64)) error {
-			client, err := o.Peer(node)
+			client, err := o.Peers.Named(node)
 			if err != nil {
 				return fmt.Errorf("%w: node %s is unreachable: start it, and repeat the command", admin.ErrNotReady, node)
 			}

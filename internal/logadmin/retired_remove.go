@@ -48,7 +48,7 @@ func (o RetiredOperations) RemoveLog(ctx context.Context, req admin.RemoveLogOrd
 	if out.Text = fmt.Sprintf("%s no longer stores %s", req.Region, strings.Join(names, ", ")); req.DryRun {
 		out.Text = fmt.Sprintf("%s would no longer store %s", req.Region, strings.Join(names, ", "))
 	} else {
-		o.Record(control.Record{
+		o.Events.Record(control.Record{
 			Kind: control.LogDeleted, Key: fmt.Sprintf("%s/%s/%s/removed", control.LogDeleted, req.Log, o.Region),
 			Text: fmt.Sprintf("%s, where %s is not configured, has removed %s of it%s", o.Region, req.Log, geo.Entries(out.Entries), lifecycle.Because(req.Reason)),
 		})
@@ -86,7 +86,7 @@ func (o RetiredOperations) removable(ctx context.Context, log string) (all []bro
 			continue
 		}
 		if !o.Retired(h.ID) {
-			if l := o.Node.Worked(h.ID); l != nil && l.Denied() {
+			if l := o.Workers.Find(h.ID); l != nil && l.Denied() {
 				all = append(all, h)
 			} else {
 				kept = h.ID.Stream()

@@ -5,16 +5,14 @@ import (
 	"slices"
 
 	"geomq/broker"
-	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/logs"
 )
 
 // RetirementRule decides which logs are retired in a region.
 type RetirementRule struct {
-	Region geo.Region
-	// Named returns the configuration of a log.
-	Named func(geo.LogName) (log configs.Log, known bool)
+	Region     geo.Region
+	Configured logs.Configured
 }
 
 // Retired reports whether the region's configuration excludes the log or view.
@@ -22,7 +20,7 @@ func (r RetirementRule) Retired(id geo.CommitLog) bool {
 	if id.Compacted() { // package buckets manages those
 		return false
 	}
-	log, named := r.Named(id.Log)
+	log, named := r.Configured.Named(id.Log)
 	if !named || !slices.Contains(log.Regions, r.Region) {
 		return true
 	}
@@ -31,7 +29,7 @@ func (r RetirementRule) Retired(id geo.CommitLog) bool {
 
 // why explains how the configuration excludes the log.
 func (r RetirementRule) why(id geo.CommitLog) string {
-	log, named := r.Named(id.Log)
+	log, named := r.Configured.Named(id.Log)
 	if !named {
 		return fmt.Sprintf("its configuration has no log %s", id.Log)
 	}

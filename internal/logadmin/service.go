@@ -4,22 +4,26 @@ import (
 	"context"
 	"log/slog"
 
-	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
+	"geomq/internal/peers"
 )
 
 // Deps are the dependencies of a Service.
 type Deps struct {
-	Config *configs.Config
-	Broker *broker.Broker
-	Store  *logs.Store
-	Lead   logs.Leadership
-	Node   Node
-	Log    *slog.Logger
+	Config     *configs.Config
+	Broker     *broker.Broker
+	Store      *logs.Store
+	Lead       logs.Leadership
+	Node       Node
+	Workers    Workers
+	Queues     Queues
+	Configured logs.Configured
+	Peers      *peers.Peers
+	Log        *slog.Logger
 	// Features are consulted by operations.
 	Features *lifecycle.Registry
 	// MaxEntry is the largest entry that producers may write.
@@ -28,27 +32,26 @@ type Deps struct {
 
 // Node is the part of a node that a Service uses.
 type Node interface {
-	Logs
+	// Retired returns a log that was removed from the region's configuration, or nil.
+	Retired(geo.CommitLog) *logs.Log
 	// BeginDeletion excludes other deletions from a log until end is called. It fails while another region may know of
 	// deletions that this one has lost.
 	BeginDeletion(context.Context, *logs.Log) (end func(), err error)
 	// Removed notifies the node that entries were removed from a log.
 	Removed(context.Context, *logs.Log)
-	// Holder returns an admin client for a region, and Peer for another node of this region.
-	Holder(context.Context, geo.Region) (*admin.Client, error)
-	Peer(node string) (*admin.Client, error)
 }
 
-// Logs provides the logs of a node.
-type Logs interface {
-	// Logs returns the running logs, and Configured the configured ones.
-	Logs() []*logs.Log
-	Configured() []configs.Log
-	// Retired returns a log that was removed from the region's configuration, or nil.
-	Retired(geo.CommitLog) *logs.Log
-	// Problem returns why a log is not open, or "".
-	Problem(*logs.Log) string
-	// QueueFor returns the region's origin queue for a subject.
+// Workers provides the node's running logs.
+type Workers interface {
+	logs.Set
+	// Writable returns the queues of a log that the region's producers write.
+	Writable(geo.LogName) []*logs.Log
+	// Problem returns why a log is not open or is stalled, or "".
+	Problem(geo.CommitLog) string
+}
+
+// Queues finds the region's origin queue for a subject.
+type Queues interface {
 	QueueFor(log geo.LogName, subject string) geo.CommitLog
 }
 

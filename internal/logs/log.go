@@ -32,9 +32,8 @@ type Log struct {
 	// Link replicates the log from elsewhere. It is nil if this node is always the origin.
 	Link *mirror.Link
 	// Asker queries other regions, and individual nodes by name.
-	Asker mirror.Querier
-	// Record writes to the region's control log.
-	Record func(control.Record) (written <-chan struct{})
+	Asker  mirror.Asker
+	Events Recorder
 
 	// Pinned indicates that only one of the region's brokers stores the log.
 	Pinned bool
@@ -108,7 +107,7 @@ func (l *Log) OtherRegions() []geo.Region {
 
 // Event records the log's current state in the control log, replacing the previous record of that kind.
 func (l *Log) Event(kind control.Kind, text string) {
-	l.Record(control.Record{Kind: kind, Key: l.Key(kind), Log: l.ID.Stream(), Text: text})
+	l.Events.Record(control.Record{Kind: kind, Key: l.Key(kind), Log: l.ID.Stream(), Text: text})
 }
 
 // Key returns the control log key for the log's state in this region.

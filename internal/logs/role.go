@@ -13,6 +13,7 @@ import (
 type Role interface {
 	Leadership
 	ClientPolicy
+	Capacity
 	admin.Promoter
 	// Run performs the role until ctx is cancelled.
 	Run(ctx context.Context)
@@ -21,8 +22,6 @@ type Role interface {
 	// Within runs work with a context that is cancelled when the node's role changes. Between two roles it does
 	// nothing.
 	Within(ctx context.Context, work func(context.Context))
-	// Full returns why the region cannot hold that many more logs, or "".
-	Full(more int) string
 	// Problems returns conflicts with the region's other nodes. Copies returns the problems of this node's copies of
 	// the region's own logs.
 	Problems() []string

@@ -5,15 +5,21 @@ import (
 	"errors"
 
 	"geomq/broker"
+	"geomq/geo"
+	"geomq/geo/gossip"
 )
 
 // ClusterRole is the Lead for a region whose brokers form a cluster. Each log has a leader, which also runs the
 // once-per-region tasks for that log.
 type ClusterRole struct {
 	StandaloneRole
-	Node string
-	// First returns the region's first reachable node.
-	First func() string
+	Node   string
+	Gossip Gossip
+}
+
+// Gossip lists the reachable nodes of a region.
+type Gossip interface {
+	Region(geo.Region) []gossip.Node
 }
 
 // Writes implements Lead. The region's first reachable node is responsible for a replica that does not exist yet. If
@@ -21,7 +27,8 @@ type ClusterRole struct {
 func (c ClusterRole) Writes(ctx context.Context, log *Log) bool {
 	leader, err := log.Store.Broker.Leader(ctx, log.ID)
 	if errors.Is(err, broker.ErrNoLog) {
-		return c.First() == c.Node
+		nodes := c.Gossip.Region(log.Region)
+		return len(nodes) > 0 && nodes[0].Name == c.Node
 	}
 	if err != nil {
 		return log.Leads.Load()

@@ -15,19 +15,28 @@ import (
 type Store struct {
 	Broker *broker.Broker
 	// Window is how many bytes a reader may have in flight.
-	Window int
-	// Replicas returns how many brokers store a log.
-	Replicas func(geo.LogName) int
-	// History returns how many entries per subject a log keeps; 0 means all.
-	History func(geo.LogName) int
-	// Home returns the broker that should store a log's only copy.
-	Home func(context.Context, geo.CommitLog) string
-	// Creatable returns nil if a replica may be created.
-	Creatable func(geo.CommitLog) error
-	Records   *Records
-	Overlays  overlays
-	// Tail returns the cached extent of a log of this region, or nil for other regions' logs.
-	Tail func(geo.CommitLog) *checkpoint.Tail
+	Window     int
+	Configured Configured
+	Placement  Placement
+	Recovery   Recovery
+	Tails      Tails
+	Records    *Records
+	Overlays   overlays
+}
+
+// Placement chooses the broker that stores a log's only copy.
+type Placement interface {
+	BrokerFor(context.Context, geo.CommitLog) string
+}
+
+// Recovery returns an error if a replica must not be created.
+type Recovery interface {
+	Creatable(geo.CommitLog) error
+}
+
+// Tails provides the cached extent of a log of this region, or nil for other regions' logs.
+type Tails interface {
+	TailOf(geo.CommitLog) *checkpoint.Tail
 }
 
 // Held implements mirror.Holder. The returned log has its patches applied.
@@ -58,11 +67,11 @@ func (c *Store) Of(log *broker.CommitLog) Stored { return Stored{log, c} }
 
 // Create implements mirror.Replicas.
 func (c *Store) Create(ctx context.Context, id geo.CommitLog, first geo.Offset, epochs geo.Epochs) (mirror.Replica, error) {
-	if err := c.Creatable(id); err != nil {
+	if err := c.Recovery.Creatable(id); err != nil {
 		return nil, err
 	}
 	log, err := c.Broker.OpenReplica(ctx, broker.ReplicaConfig{
-		ID: id, First: first, Epochs: epochs, Replicas: c.Replicas(id.Log), History: c.History(id.Log), Home: c.Home(ctx, id),
+		ID: id, First: first, Epochs: epochs, Replicas: c.Configured.Copies(id.Log), History: c.Configured.History(id.Log), Home: c.Placement.BrokerFor(ctx, id),
 	})
 	if err != nil {
 		return nil, Translate(err)

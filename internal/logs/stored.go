@@ -20,7 +20,7 @@ type Stored struct {
 func (l Stored) Extent(ctx context.Context) (geo.Extent, error) {
 	asked := time.Now()
 	extent, err := l.CommitLog.Extent(ctx)
-	if tail := l.Store.Tail(l.ID()); err == nil && tail != nil {
+	if tail := l.Store.Tails.TailOf(l.ID()); err == nil && tail != nil {
 		tail.Observe(extent, asked)
 	}
 	return extent, err

@@ -172,7 +172,7 @@ func (c *copier) newEpoch(ctx context.Context, gap geo.Range) error {
 		return err
 	}
 	c.epochs = epochs
-	c.log.Record(control.Record{
+	c.log.Events.Record(control.Record{
 		Kind: control.LogEpoch, Key: fmt.Sprintf("%s/%d", c.log.Key(control.LogEpoch), next.Number), Log: c.log.ID.Stream(), Epoch: next.Number, Offset: gap.First - 1,
 		Text: fmt.Sprintf("the source stream of %s has no messages at offsets %s", c.log.ID, gap),
 	})

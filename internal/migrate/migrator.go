@@ -36,8 +36,8 @@ type Deps struct {
 
 // Node is the part of a node that a Migrator uses.
 type Node interface {
-	// Written returns the queues of a log that the region's producers write.
-	Written(geo.LogName) []*logs.Log
+	// Writable returns the queues of a log that the region's producers write.
+	Writable(geo.LogName) []*logs.Log
 	// BeginDeletion excludes other deletions from a log until end is called.
 	BeginDeletion(context.Context, *logs.Log) (end func(), err error)
 	// ResetGroup moves a consumer group to an offset of a log.

@@ -54,7 +54,7 @@ func (o Operations) find(ctx context.Context, op admin.TakeOrder) (*migration, s
 	if err := o.Lead.Elsewhere(); err != nil {
 		return nil, state{}, err
 	}
-	written := o.Node.Written(op.Log)
+	written := o.Node.Writable(op.Log)
 	if len(written) == 0 {
 		return nil, state{}, o.unconfigured(ctx, op)
 	}
@@ -143,7 +143,7 @@ func (t *migration) facts(ctx context.Context, s state, info *jetstream.StreamIn
 	extent, err := held.Extent(ctx)
 	f := facts{
 		stream: info.Config, state: info.State, largest: largest, log: own.Config, region: own.Region, elects: k.Config.Broker.Elects(),
-		queues: len(k.Node.Written(own.ID.Log)), last: extent.Last, begun: s.Phase != "", maxSize: k.MaxEntry, copied: extent.Bytes,
+		queues: len(k.Node.Writable(own.ID.Log)), last: extent.Last, begun: s.Phase != "", maxSize: k.MaxEntry, copied: extent.Bytes,
 	}
 	if s.Phase == cutting { // its subjects have been removed
 		f.stream.Subjects = s.Subjects

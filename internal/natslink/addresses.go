@@ -7,16 +7,16 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gossip"
+	"geomq/internal/logs"
+	"geomq/internal/peers"
 )
 
 // Addresses resolves regions, and the nodes that elect a master together with this one, to broker addresses. It is safe
 // for concurrent use.
 type Addresses struct {
-	Config *configs.Config
-	// Via returns the current value of link.via.
-	Via func() map[geo.Region]string
-	// Members returns the nodes that gossip sees.
-	Members func() *gossip.Members
+	Config   *configs.Config
+	Settings logs.Settings
+	Gossip   peers.Membership
 
 	mu   sync.Mutex            // guards last
 	last map[geo.Region]string // last known addresses, for nodes that gossip has lost
@@ -36,7 +36,7 @@ func (b *Addresses) RegionOf(name geo.Region) geo.Region {
 	case string(name) != b.Config.Broker.Witness:
 		return b.Config.Region
 	}
-	nodes := b.Members().Nodes()
+	nodes := b.Gossip.Nodes()
 	if at := slices.IndexFunc(nodes, func(n gossip.Node) bool { return n.Name == string(name) }); at >= 0 {
 		return nodes[at].Region
 	}
@@ -48,12 +48,12 @@ func (b *Addresses) Of(name geo.Region) []string {
 	if b.IsNode(name) {
 		return b.ofNode(name)
 	}
-	cfg, detours := b.Config, b.Via()
+	cfg, detours := b.Config, b.Settings.Current().Link.Via
 	if address, ok := detours[name]; ok {
 		return []string{address}
 	}
 	var all []string
-	for _, peer := range b.Members().Region(name) {
+	for _, peer := range b.Gossip.Region(name) {
 		switch via, ok := detours[geo.Region(peer.Name)]; {
 		case name == cfg.Region && peer.Name == cfg.Node: // a node that looks for the master is not the master
 		case name == cfg.Region && ok:
@@ -68,12 +68,12 @@ func (b *Addresses) Of(name geo.Region) []string {
 // ofNode caches a node's address, because gossip forgets unreachable nodes and an election must find them when a
 // partition heals.
 func (b *Addresses) ofNode(name geo.Region) []string {
-	if via, ok := b.Via()[name]; ok {
+	if via, ok := b.Settings.Current().Link.Via[name]; ok {
 		return []string{via}
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	nodes := b.Members().Nodes()
+	nodes := b.Gossip.Nodes()
 	if at := slices.IndexFunc(nodes, func(n gossip.Node) bool { return n.Name == string(name) }); at >= 0 {
 		if b.last == nil {
 			b.last = map[geo.Region]string{}

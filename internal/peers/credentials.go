@@ -19,6 +19,7 @@ import (
 	"geomq/geo/control"
 	"geomq/geo/gateway"
 	"geomq/geo/gossip"
+	"geomq/internal/logs"
 	"geomq/internal/sys"
 )
 
@@ -139,10 +140,10 @@ func (k *Credentials) Show() []admin.Certificate {
 }
 
 // Watch reports each certificate problem and its resolution once, and reports rejected clients.
-func (k *Credentials) Watch(ctx context.Context, members func() *gossip.Members, record func(control.Record) (written <-chan struct{})) {
+func (k *Credentials) Watch(ctx context.Context, members *gossip.Members, events logs.Recorder) {
 	reported, rejected := "", rejections{reported: map[certs.Rejection]time.Time{}}
 	for {
-		k.reportRejections(&rejected, members(), record)
+		k.reportRejections(&rejected, members, events)
 		text := ""
 		if k.Identity != nil {
 			text = k.Show()[0].Problem(time.Now())
@@ -155,7 +156,7 @@ func (k *Credentials) Watch(ctx context.Context, members func() *gossip.Members,
 			} else {
 				k.log.Warn("the node's certificate needs attention", "problem", text)
 			}
-			record(control.Record{Kind: control.NodeCertificate, Key: string(control.NodeCertificate) + "/" + k.cfg.Node, Text: text})
+			events.Record(control.Record{Kind: control.NodeCertificate, Key: string(control.NodeCertificate) + "/" + k.cfg.Node, Text: text})
 		}
 		if !sys.Sleep(ctx, time.Second) {
 			return

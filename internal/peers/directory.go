@@ -6,26 +6,24 @@ import (
 	"log/slog"
 	"time"
 
+	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gateway"
 	"geomq/geo/gossip"
-	"geomq/geo/states"
 	"geomq/internal/logs"
 )
 
 // Directory lists brokers for a gateway: those of the local region, with the node's own first, and some of each other
 // region.
 type Directory struct {
-	Config *configs.Config
-	Lead   logs.ClientPolicy
-	Log    *slog.Logger
-	// Members returns the gossip members, and Standings the decided region states.
-	Members   func() *gossip.Members
-	Standings func() (states.Table, <-chan struct{})
-	// URL returns the local address of the node's broker. Host is the name in its certificate, if any.
-	URL  func() string
-	Host string
+	Config    *configs.Config
+	Lead      logs.ClientPolicy
+	Log       *slog.Logger
+	Gossip    Membership
+	Decisions Decisions
+	Broker    *broker.Broker
+	Host      string // the name in the broker's certificate, if any
 
 	cache gateway.Cache
 }
@@ -35,8 +33,8 @@ func (d *Directory) Watch(ctx context.Context, notify func([]gateway.Entry)) err
 	ticker := time.NewTicker(gateway.RefreshInterval)
 	defer ticker.Stop()
 	for {
-		changed, elected := d.Members().Changed(), d.Lead.Changed()
-		table, decided := d.Standings()
+		changed, elected := d.Gossip.Changed(), d.Lead.Changed()
+		table, decided := d.Decisions.Now()
 		d.cache.Note(time.Now(), d.Config.Region, d.backends())
 		notify(d.Lead.Annotate(d.cache.Entries(table)))
 		select {
@@ -58,7 +56,7 @@ func (d *Directory) backends() []gateway.Backend {
 	}
 	var all []gateway.Backend
 	for _, region := range regions {
-		for _, node := range d.Members().Region(region) {
+		for _, node := range d.Gossip.Region(region) {
 			backend, err := d.backend(node)
 			if err != nil {
 				d.Log.Warn("the gateway is skipping a node with an invalid address", "peer", node.Name, "error", err)
@@ -76,7 +74,7 @@ func (d *Directory) backend(node gossip.Node) (gateway.Backend, error) {
 		backend.Preference = 1
 		return backend, err
 	}
-	backend, err := gateway.BackendOf(node.Region, node.Name, d.URL(), node.Admin)
+	backend, err := gateway.BackendOf(node.Region, node.Name, d.Broker.LocalURL(), node.Admin)
 	backend.Host = cmp.Or(d.Host, backend.Host)
 	return backend, err
 }

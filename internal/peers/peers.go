@@ -2,7 +2,6 @@ package peers
 
 import (
 	"context"
-	"crypto/tls"
 	"fmt"
 	"slices"
 
@@ -14,23 +13,21 @@ import (
 
 // Peers provides admin clients for the nodes known to gossip.
 type Peers struct {
-	Region geo.Region // this node's region
-	Boot   string     // this node's boot ID
-	// Members returns the gossip members.
-	Members func() *gossip.Members
-	// TLS returns the client configuration, or nil for plaintext.
-	TLS func() *tls.Config
+	Region      geo.Region // this node's region
+	Boot        string     // this node's boot ID
+	Gossip      Membership
+	Credentials *Credentials
 	// Secret returns the current secret by which nodes authenticate each other.
 	Secret func() []byte
 }
 
 // Client returns an admin client for a node.
 func (p *Peers) Client(node gossip.Node) (*admin.Client, error) {
-	return admin.Login{Now: p.Secret}.Client(node.Admin, certs.ForRegion(p.TLS(), node.Region))
+	return admin.Login{Now: p.Secret}.Client(node.Admin, certs.Towards(p.Credentials.ClientTLS(), node.Region))
 }
 
 // Of returns the nodes of a region.
-func (p *Peers) Of(region geo.Region) []gossip.Node { return p.Members().Region(region) }
+func (p *Peers) Of(region geo.Region) []gossip.Node { return p.Gossip.Region(region) }
 
 // Named returns an admin client for another node of this region.
 func (p *Peers) Named(name string) (*admin.Client, error) {

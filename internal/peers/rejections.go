@@ -8,6 +8,7 @@ import (
 	"geomq/geo/certs"
 	"geomq/geo/control"
 	"geomq/geo/gossip"
+	"geomq/internal/logs"
 )
 
 const (
@@ -34,7 +35,7 @@ func (k *Credentials) Refused(address string, err error) {
 }
 
 // reportRejections records newly rejected clients.
-func (k *Credentials) reportRejections(s *rejections, members *gossip.Members, record func(control.Record) <-chan struct{}) {
+func (k *Credentials) reportRejections(s *rejections, members *gossip.Members, events logs.Recorder) {
 	var rejected []certs.Rejection
 	if k.Identity != nil {
 		rejected = k.Rejections()
@@ -53,7 +54,7 @@ func (k *Credentials) reportRejections(s *rejections, members *gossip.Members, r
 		}
 		s.reported[one] = now
 		k.log.Warn("rejected an unauthenticated client", "host", one.Host, "reason", one.Why)
-		record(control.Record{
+		events.Record(control.Record{
 			Kind: control.StrangerRefused, Key: string(control.StrangerRefused) + "/" + k.cfg.Node + "/" + one.Host,
 			Text: fmt.Sprintf("node %s refused %s: %s", k.cfg.Node, one.Host, one.Why),
 		})

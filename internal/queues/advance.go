@@ -75,7 +75,7 @@ func (q *Queue) begin(ctx context.Context, held logs.Stored, now logs.Generation
 	if q.Former() {
 		text = fmt.Sprintf("%s ends at offset %d: its log has %d other queues now", q.ID, end, max(now.Spread.Queues, 1))
 	}
-	q.Record(control.Record{
+	q.Events.Record(control.Record{
 		Kind: control.LogEpoch, Key: fmt.Sprintf("%s/%d", q.Key(control.LogEpoch), next.Number),
 		Log: q.ID.Stream(), Epoch: next.Number, Offset: end, Text: text,
 	})
@@ -140,7 +140,7 @@ func (k *Manager) incomplete(ctx context.Context, now logs.Generation) (why stri
 // Advance moves the open queues that this node leads to their logs' generations. Active queues keep accepting messages
 // until the new ones are ready.
 func (k *Manager) Advance(ctx context.Context) {
-	for _, log := range k.Logs() {
+	for _, log := range k.Configured.All() {
 		now, _ := k.Known(log.Name, k.Config.Region)
 		if !k.known.isReady(log.Name, now.Number) && k.prepared(ctx, now) {
 			k.known.setReady(log.Name, now.Number)

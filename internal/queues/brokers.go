@@ -32,7 +32,7 @@ func pick(brokers []string, id geo.CommitLog) string {
 
 // BrokerFor returns the broker on which to create a log, or "" if the server may choose.
 func (k *Manager) BrokerFor(ctx context.Context, id geo.CommitLog) string {
-	if log, _ := k.LogNamed(id.Log); !k.Config.Broker.Clustered() || log.Mode != configs.ModeMultiMaster {
+	if log, _ := k.Configured.Named(id.Log); !k.Config.Broker.Clustered() || log.Mode != configs.ModeMultiMaster {
 		return ""
 	}
 	for {
@@ -81,7 +81,7 @@ func (k *Manager) WatchBrokers(ctx context.Context) {
 			continue
 		}
 		before = reachable
-		for _, log := range k.Logs() {
+		for _, log := range k.Configured.All() {
 			if err := k.route(log); err != nil {
 				k.Log.Error("could not route messages around the queues of an unreachable broker", "log", log.Name, "error", err)
 				before = nil

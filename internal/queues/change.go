@@ -74,7 +74,7 @@ func (o Operations) Queues(ctx context.Context, op admin.QueuesOrder, report adm
 
 // wanted returns the log that op names and its new layout, which is validated like a configuration.
 func (o Operations) wanted(op admin.QueuesOrder) (log configs.Log, next geo.Spread, err error) {
-	cfg := *o.Now()
+	cfg := *o.Settings.Current()
 	at := slices.IndexFunc(cfg.Logs, func(l configs.Log) bool {
 		return l.Name == op.Log && slices.Contains(l.Regions, o.Config.Region)
 	})

@@ -56,7 +56,7 @@ func (k *Manager) Start(ctx context.Context) (held []broker.Held, err error) {
 		return held, err
 	}
 	if k.elects() { // use the local streams until a master or the voters say otherwise
-		for _, log := range k.Logs() {
+		for _, log := range k.Configured.All() {
 			if g := first(&log, held, k.Config.Region); g.Former != nil {
 				k.known.put(k.Config.Region, g)
 			}
@@ -73,7 +73,7 @@ func (k *Manager) decideFirst(ctx context.Context, held []broker.Held) error {
 		return err
 	}
 	firsts := map[string][]byte{}
-	for _, log := range k.Logs() {
+	for _, log := range k.Configured.All() {
 		if _, known := k.Known(log.Name, k.Config.Region); !known && log.Home == "" && slices.Contains(log.Regions, k.Config.Region) { // a bucket's log has one queue
 			g := first(&log, held, k.Config.Region)
 			firsts[g.Key()] = g.Encode()
@@ -146,7 +146,7 @@ func (k *Manager) adopt(origin geo.Region, g logs.Generation) {
 
 // Begin starts the new queues of a log. It does nothing before the node has started its logs.
 func (k *Manager) Begin(origin geo.Region, g logs.Generation) {
-	log, known := k.LogNamed(g.Log)
+	log, known := k.Configured.Named(g.Log)
 	if !known || len(k.Node.Queues()) == 0 || !slices.Contains(log.Origins(), origin) || !slices.Contains(log.Regions, k.Config.Region) {
 		return
 	}
@@ -191,7 +191,7 @@ func (k *Manager) recall(ctx context.Context, seen logs.Generation) {
 	if k.knows(seen) {
 		return
 	}
-	k.Go(func() {
+	k.Tasks.Go(func() {
 		for ctx.Err() == nil {
 			err := k.recallNow(ctx, seen)
 			if err == nil {
@@ -259,7 +259,7 @@ func (k *Manager) AnnounceAll() {
 	if k.elects() { // the master announces them
 		return
 	}
-	for _, log := range k.Logs() {
+	for _, log := range k.Configured.All() {
 		if g, known := k.Known(log.Name, k.Config.Region); known {
 			k.announce(g)
 		}

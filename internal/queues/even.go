@@ -20,7 +20,7 @@ func (o Operations) Even(ctx context.Context, op admin.EvenOrder, report admin.R
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	log, known := o.LogNamed(op.Log)
+	log, known := o.Configured.Named(op.Log)
 	if !known {
 		return admin.Outcome{}, fmt.Errorf("%w: region %s holds no %s", admin.ErrNotFound, op.Region, op.Log)
 	}

@@ -19,25 +19,22 @@ import (
 
 // Deps are the dependencies of a Manager.
 type Deps struct {
-	Config  *configs.Config
-	Now     func() *configs.Config // current configuration
-	Started time.Time
-	Broker  *broker.Broker
-	Journal *broker.Journal // stores queue layouts
-	Lead    logs.Leadership
-	Gate    *logs.Gate // of the region
-	Control ControlLog
-	Node    Node
-	Log     *slog.Logger
+	Config     *configs.Config
+	Settings   logs.Settings
+	Configured logs.Configured
+	Tasks      *sync.WaitGroup // the node waits for it at shutdown
+	Started    time.Time
+	Broker     *broker.Broker
+	Journal    *broker.Journal // stores queue layouts
+	Lead       logs.Leadership
+	Gate       *logs.Gate // of the region
+	Control    ControlLog
+	Node       Node
+	Log        *slog.Logger
 	// Features are consulted by operations.
 	Features *lifecycle.Registry
 	// Decisions stores layouts at the voters if the region elects a master. If nil, the journal is used.
 	Decisions Decisions
-	// Logs returns the region's logs, except control logs. LogNamed finds one by name.
-	Logs     func() []configs.Log
-	LogNamed func(geo.LogName) (log configs.Log, known bool)
-	// Go starts a goroutine that the node waits for on shutdown.
-	Go func(work func())
 }
 
 // Node is the part of a node that a Manager uses.

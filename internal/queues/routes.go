@@ -67,7 +67,7 @@ func (k *Manager) Shut() { k.known.shut() }
 // QueueFor returns this region's CommitLog for a subject, or the first queue if any would do.
 func (k *Manager) QueueFor(log geo.LogName, subject string) geo.CommitLog {
 	id := geo.CommitLog{Log: log, Queue: geo.SoleQueue, Origin: k.Config.Region}
-	if l, known := k.LogNamed(log); known {
+	if l, known := k.Configured.Named(log); known {
 		id.Queue, _ = k.SpreadOf(l, k.Config.Region).Of(subject)
 	}
 	return id

@@ -32,7 +32,7 @@ func (l *Origin) admitProducers(ctx context.Context, held logs.Stored) error {
 	if err := held.RecallIDs(ctx); err != nil {
 		return err
 	}
-	l.manager.AwaitAnswer(ctx)
+	l.manager.Regions.AwaitAnswer(ctx)
 	why := l.Gate.Why()
 	if why == "" {
 		var err error

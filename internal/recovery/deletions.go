@@ -56,7 +56,7 @@ func (o *recovery) recoverDeletions(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
-	l.manager.Go(func() { l.syncDeletionsLoop(ctx, o.held) })
+	l.manager.Tasks.Go(func() { l.syncDeletionsLoop(ctx, o.held) })
 	return nil
 }
 
@@ -169,7 +169,7 @@ func (l *Origin) syncFrom(ctx context.Context, held logs.Stored, region geo.Regi
 		after = page[len(page)-1].Number
 	}
 	if after > own {
-		l.Record(control.Record{
+		l.Events.Record(control.Record{
 			Kind: control.LogDeleted, Key: l.Key(control.LogDeleted) + "/learnt/" + string(region), Log: l.ID.Stream(),
 			Text: fmt.Sprintf("%d deletions of %s that %s had lost were fetched from %[4]s and executed again", after-own, l.ID, l.ID.Origin, region),
 		})
@@ -214,7 +214,7 @@ func sameDeletion(a, b *geo.Deletion) bool {
 
 func (l *Origin) reportContradiction(region geo.Region, err error) {
 	l.Logger.Error("another region's deletions differ from the local ones", "from", region, "error", err)
-	l.Record(control.Record{
+	l.Events.Record(control.Record{
 		Kind: control.LogDeleted, Key: l.Key(control.LogDeleted) + "/contradicts/" + string(region), Log: l.ID.Stream(),
 		Text: fmt.Sprintf("%s and %s do not agree on what was deleted of %s: %v; the link into %s halts until its replica is repaired", l.ID.Origin, region, l.ID, err, region),
 	})

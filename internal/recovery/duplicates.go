@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"geomq/admin"
+	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo/control"
 	"geomq/geo/gossip"
@@ -17,17 +18,21 @@ import (
 
 // DuplicateDeps are the dependencies of a Guard.
 type DuplicateDeps struct {
-	Config *configs.Config
-	Gate   *logs.Gate // of the region
-	Log    *slog.Logger
-	// Members returns the gossip membership.
-	Members func() *gossip.Members
-	// Logs returns all logs of the node.
-	Logs func() []*logs.Log
-	// BlockProducers immediately blocks producers at the broker.
-	BlockProducers func() error
-	// Record writes to the region's control log.
-	Record func(control.Record) (written <-chan struct{})
+	Config     *configs.Config
+	Gate       *logs.Gate // of the region
+	Log        *slog.Logger
+	Broker     *broker.Broker
+	Configured logs.Configured
+	Gossip     Gossip
+	Workers    logs.Set
+	Events     logs.Recorder
+}
+
+// Gossip finds duplicate processes of this node, and announces to them whether its logs are open.
+type Gossip interface {
+	Rivals() (duplicates []gossip.Duplicate, certain bool, changed <-chan struct{})
+	Opened(epoch uint64)
+	Closed()
 }
 
 // DuplicateGuard keeps a node's logs closed while a duplicate process of the node has precedence.
@@ -59,7 +64,7 @@ func (k *DuplicateGuard) AwaitAlone(ctx context.Context) bool {
 	timer := time.NewTimer(logs.StartupWait)
 	defer timer.Stop()
 	for late := false; ; {
-		rivals, sure, changed := k.Members().Duplicates()
+		rivals, sure, changed := k.Gossip.Rivals()
 		other := prevailing(rivals)
 		if other == nil && (sure || late) {
 			k.yieldedTo = ""
@@ -69,7 +74,7 @@ func (k *DuplicateGuard) AwaitAlone(ctx context.Context) bool {
 		if other != nil {
 			k.yield(other)
 			k.markUnclean() // a log may have been in recovery
-			k.Members().Closed()
+			k.Gossip.Closed()
 		}
 		select {
 		case <-changed:
@@ -87,7 +92,7 @@ func (k *DuplicateGuard) AwaitSuperseded(ctx context.Context, pause time.Duratio
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
 	for {
-		rivals, _, changed := k.Members().Duplicates()
+		rivals, _, changed := k.Gossip.Rivals()
 		if other := prevailing(rivals); other != nil {
 			k.yield(other)
 			return errors.New(k.Gate.For(logs.GateDuplicate))
@@ -110,18 +115,18 @@ func (k *DuplicateGuard) yield(other *gossip.Duplicate) {
 	}
 	k.yieldedTo = other.Boot
 	k.Gate.Close(logs.GateDuplicate, fmt.Sprintf("another process of node %s is running at %s, and this one keeps its logs closed until that one exits: stop one of the two", other.Name, other.Admin))
-	if err := k.BlockProducers(); err != nil {
+	if err := k.Broker.Shut(k.Configured.Topics()); err != nil {
 		k.Log.Error("could not block the topics of a duplicate node; closing its logs", "error", err)
 	}
 	k.markUnclean()
-	k.Members().Closed()
+	k.Gossip.Closed()
 	k.Log.Error("another process of this node is running: this one keeps its logs closed until that one exits; stop one of the two",
 		"admin", other.Admin, "nats", other.NATS, "boot", other.Boot)
 }
 
 // markUnclean records that another process may have written the region's logs.
 func (k *DuplicateGuard) markUnclean() {
-	for _, log := range k.Logs() {
+	for _, log := range k.Workers.Logs() {
 		if safe, _ := log.DataDir.Mark.TailSafe(log.ID.Stream()); !safe || !log.IsOwn() {
 			continue
 		}
@@ -135,7 +140,7 @@ func (k *DuplicateGuard) markUnclean() {
 func (k *DuplicateGuard) Watch(ctx context.Context) {
 	reported := ""
 	for {
-		rivals, _, changed := k.Members().Duplicates()
+		rivals, _, changed := k.Gossip.Rivals()
 		text := ""
 		if len(rivals) > 0 && prevailing(rivals) == nil {
 			text = fmt.Sprintf("another process of node %s is running at %s; it keeps its logs closed: stop one of the two", k.Config.Node, rivals[0].Admin)
@@ -146,7 +151,7 @@ func (k *DuplicateGuard) Watch(ctx context.Context) {
 			text = fmt.Sprintf("node %s no longer has a duplicate process", k.Config.Node)
 		}
 		if text != "" && text != reported {
-			k.Record(control.Record{Kind: control.NodeTwin, Key: string(control.NodeTwin) + "/" + k.Config.Node, Text: text})
+			k.Events.Record(control.Record{Kind: control.NodeTwin, Key: string(control.NodeTwin) + "/" + k.Config.Node, Text: text})
 			reported = text
 		}
 		select {
@@ -159,7 +164,7 @@ func (k *DuplicateGuard) Watch(ctx context.Context) {
 
 // Show lists the other processes of this node, for the admin API.
 func (k *DuplicateGuard) Show() (all []admin.Duplicate) {
-	rivals, _, _ := k.Members().Duplicates()
+	rivals, _, _ := k.Gossip.Rivals()
 	for _, r := range rivals {
 		all = append(all, admin.Duplicate{Region: k.Config.Region, Node: k.Config.Node, NATS: r.NATS, Admin: r.Admin, Started: r.Started, Prevails: r.Prevails})
 	}

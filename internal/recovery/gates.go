@@ -26,11 +26,11 @@ func (k *Manager) SyncFences(ctx context.Context) {
 		}
 		done := true // if the node is not active, the next recovery consults the gate
 		k.Lead.Within(ctx, func(ctx context.Context) {
-			k.Advance(ctx)
+			k.Queues.Advance(ctx)
 			done = k.syncAll(ctx)
 		})
 		switch {
-		case k.Waiting():
+		case k.Queues.Waiting():
 			timer.Reset(queuePollInterval)
 		case !done || k.Config.Broker.Clustered():
 			timer.Reset(fenceRetryInterval)
@@ -43,7 +43,7 @@ func (k *Manager) SyncFences(ctx context.Context) {
 // syncAll reports whether the fences of all open logs match their gates.
 func (k *Manager) syncAll(ctx context.Context) (done bool) {
 	done = true
-	for _, d := range k.Origins() {
+	for _, d := range k.Workers.Origins() {
 		if !d.IsOrigin() || d.ID.Control() || d.queue.Former() || !d.Opened() || !d.Leads.Load() {
 			continue
 		}

@@ -3,6 +3,7 @@ package recovery
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"geomq/broker"
@@ -16,7 +17,12 @@ import (
 // Deps are the dependencies of a Manager.
 type Deps struct {
 	Config   *configs.Config
-	Now      func() *configs.Config // the current configuration, with changes since the start
+	Settings logs.Settings
+	Workers  Workers
+	Gossip   Gossip
+	Regions  Regions
+	Queues   Queues
+	Tasks    *sync.WaitGroup // the node waits for it at shutdown
 	Started  time.Time
 	Broker   *broker.Broker
 	DataDir  *checkpoint.DataDir
@@ -25,21 +31,27 @@ type Deps struct {
 	Unloaded Unloaded
 	Log      *slog.Logger
 
-	// Origins returns all logs that the node handles.
-	Origins func() []*Origin
-	// Stream returns the configuration of a log's stream, and Link that of a link that pulls the log from holders.
-	Stream func(*logs.Log) broker.LogConfig
-	Link   func(log geo.CommitLog, holders []geo.Region) mirror.LinkConfig
-	// Opened announces the epoch of a recovered log to duplicate processes of this node.
-	Opened func(epoch uint64)
-	// AwaitAnswer gives other regions time to report that this region was declared down.
-	AwaitAnswer func(context.Context)
-	// Advance moves the open queues that this node leads to their logs' current generations. Waiting reports whether
-	// any has not reached it yet.
-	Advance func(context.Context)
-	Waiting func() bool
-	// Go runs work in a goroutine that the node waits for at shutdown.
-	Go func(work func())
+	// Link builds the configuration of a link that pulls a log from holders.
+	Link func(log geo.CommitLog, holders []geo.Region) mirror.LinkConfig
+}
+
+// Workers provides the node's running logs.
+type Workers interface {
+	Origins() []*Origin
+	// OriginConfig returns the configuration of a log's origin stream.
+	OriginConfig(*logs.Log) broker.LogConfig
+}
+
+// Regions gives other regions time to report that this region was declared down.
+type Regions interface {
+	AwaitAnswer(context.Context)
+}
+
+// Queues moves the open queues that this node leads to their logs' current generations.
+type Queues interface {
+	Advance(context.Context)
+	// Waiting reports whether any queue has not reached its generation yet.
+	Waiting() bool
 }
 
 // Queue is a log in its role as one of its region's queues.

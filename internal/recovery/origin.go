@@ -67,7 +67,7 @@ func (l *Origin) Open(ctx context.Context) bool {
 	fresh, ok := l.missing(ctx)
 	home := ""
 	if ok && fresh {
-		home = l.Store.Home(ctx, l.ID)
+		home = l.Store.Placement.BrokerFor(ctx, l.ID)
 	}
 	return ok && l.create(ctx, home) && l.awaitOpen(ctx, fresh)
 }
@@ -102,7 +102,7 @@ func (l *Origin) Problem() string {
 
 // openWait returns how long an unclean log waits for regions that may have more of it.
 func (l *Origin) openWait() time.Duration {
-	return max(l.manager.Now().Broker.OpenWait, logs.StartupWait)
+	return max(l.manager.Settings.Current().Broker.OpenWait, logs.StartupWait)
 }
 
 // awaitOpen recovers the log if this node leads its stream, and returns when it is open here or at another broker.
@@ -234,7 +234,7 @@ func (l *Origin) isClosed(ctx context.Context, held logs.Stored) (bool, error) {
 // operator may fix it.
 func (l *Origin) create(ctx context.Context, home string) bool {
 	for pause := 200 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
-		cfg := l.manager.Stream(l.Log) // each time, since the configuration may change
+		cfg := l.manager.Workers.OriginConfig(l.Log) // each time, since the configuration may change
 		cfg.Home = home
 		held, err := l.manager.Broker.OpenOrigin(ctx, cfg)
 		if ctx.Err() != nil {

@@ -199,7 +199,7 @@ func (o *recovery) ask(ctx context.Context, region geo.Region) {
 	// The search for holes is only worthwhile if the tail may be lost.
 	whole := o.machine.Doubt() != ""
 	answers, l := o.answers, o.origin
-	l.manager.Go(func() {
+	l.manager.Tasks.Go(func() {
 		a := askRegion(ctx, l.Log, region, whole, q.timeout())
 		if whole && a.failed {
 			// Searching a large log for holes can take longer than any timeout. The region must still be able to report

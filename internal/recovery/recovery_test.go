@@ -51,7 +51,7 @@ func TestOtherRegionsGetTimeAfterSlowBrokers(t *testing.T) {
 		cfg := &configs.Config{Broker: configs.Broker{OpenWait: 30 * time.Second}}
 		facts := logrecovery.Facts{Others: []geo.Region{"eu-west"}, Doubt: "its machine lost power", OpenWait: cfg.Broker.OpenWait, AskWait: logs.StartupWait}
 		o := &recovery{
-			origin: &Origin{manager: New(Deps{Now: func() *configs.Config { return cfg }})}, machine: logrecovery.New(facts), start: time.Now(),
+			origin: &Origin{manager: New(Deps{Settings: fixedSettings{cfg}})}, machine: logrecovery.New(facts), start: time.Now(),
 		}
 		time.Sleep(cfg.Broker.OpenWait)
 		o.reserveQueryTime()
@@ -123,7 +123,7 @@ func uncleanRecovery(group *sync.WaitGroup) *recovery {
 	return &recovery{
 		origin: &Origin{
 			Log:     &logs.Log{ID: id, Region: id.Origin, Asker: slowSurveyor{}},
-			manager: New(Deps{Now: func() *configs.Config { return cfg }, Go: group.Go}),
+			manager: New(Deps{Settings: fixedSettings{cfg}, Tasks: group}),
 		},
 		machine: logrecovery.New(logrecovery.Facts{
 			Log: id, Own: geo.Extent{First: 1, Last: 100, Entries: 100, Epochs: geo.FirstEpochs()}, Others: []geo.Region{"eu-west"},
@@ -159,3 +159,7 @@ func TestRegionWithSlowHoleScanIsNotUnreachable(t *testing.T) {
 		}
 	})
 }
+
+type fixedSettings struct{ cfg *configs.Config }
+
+func (s fixedSettings) Current() *configs.Config { return s.cfg }

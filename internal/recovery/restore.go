@@ -159,7 +159,7 @@ func (o *recovery) newEpoch(ctx context.Context, step logrecovery.NewEpoch) (log
 		return nil, err
 	}
 	l := o.origin
-	l.Record(control.Record{
+	l.Events.Record(control.Record{
 		Kind: control.LogEpoch, Key: fmt.Sprintf("%s/%d", l.Key(control.LogEpoch), step.Epoch.Number),
 		Log: l.ID.Stream(), Epoch: step.Epoch.Number, Offset: step.Epoch.First - 1, Text: step.String(),
 	})
@@ -208,7 +208,7 @@ func (o *recovery) admit(ctx context.Context) error {
 	if err := o.reportLeftovers(); err != nil {
 		return err
 	}
-	l.manager.Opened(own.Epochs.Latest().Number)
+	l.manager.Gossip.Opened(own.Epochs.Latest().Number)
 	if l.ID.Control() {
 		return l.KeepFenced(ctx, o.held)
 	}
@@ -218,7 +218,7 @@ func (o *recovery) admit(ctx context.Context) error {
 	if err := l.admitProducers(ctx, o.held); err != nil {
 		return err
 	}
-	l.Record(control.Record{
+	l.Events.Record(control.Record{
 		Kind: control.LogOpened, Key: l.Key(control.LogOpening), Log: l.ID.Stream(),
 		Epoch: own.Epochs.Latest().Number, Offset: own.Last, Text: fmt.Sprintf("%s is open in %s at offset %d", l.ID, l.Region, own.Last+1),
 	})

@@ -28,7 +28,7 @@ func (k *Manager) watch(ctx context.Context, reports leaderReports) {
 
 // watched returns this region's open logs. Others are excluded because a checkpoint implies that the log has been open.
 func (k *Manager) watched(reports leaderReports) (open []checkpoint.WatchedLog) {
-	for _, l := range k.Origins() {
+	for _, l := range k.Workers.Origins() {
 		if !l.IsOrigin() || !l.Opened() {
 			continue
 		}

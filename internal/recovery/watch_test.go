@@ -28,7 +28,7 @@ func TestFollowerCheckpointsWhenLeaderReports(t *testing.T) {
 		follower.Update(func(s *logs.State) { s.Open = true })
 		k := New(Deps{
 			Config: &configs.Config{Broker: configs.Broker{Brokers: 3}}, DataDir: dataDir, Log: slog.New(slog.DiscardHandler),
-			Origins: func() []*Origin { return []*Origin{follower} },
+			Workers: oneOrigin{origin: follower},
 		})
 		reports := &fakeReports{updates: make(chan struct{}, 1)}
 		var running sync.WaitGroup
@@ -59,3 +59,10 @@ func (r *fakeReports) Of(geo.CommitLog) broker.LeaderReport {
 }
 
 func (r *fakeReports) News() <-chan struct{} { return r.updates }
+
+type oneOrigin struct {
+	Workers
+	origin *Origin
+}
+
+func (w oneOrigin) Origins() []*Origin { return []*Origin{w.origin} }

@@ -57,7 +57,7 @@ func (c *Copy) checkIntegrity(ctx context.Context) {
 	m.reason = corruptReason
 	defer c.showRepair("", false)
 	for whole := false; sys.Sleep(ctx, integrityInterval); {
-		if err := c.manager.SkipTrimmed(ctx, c.Log); err != nil && ctx.Err() == nil {
+		if err := c.manager.Master.SkipTrimmed(ctx, c.Log); err != nil && ctx.Err() == nil {
 			c.Logger.Warn("could not advance the copy to the first offset of its master's log, retrying", "error", err)
 		}
 		if whole && !c.looksCorrupt() {
@@ -134,7 +134,7 @@ const queryTimeout = 20 * time.Second
 func (c *Copy) has(ctx context.Context, region geo.Region, ranges geo.Ranges) (has geo.Ranges, extent geo.Extent, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	client, err := c.manager.Node.Holder(ctx, region)
+	client, err := c.manager.Peers.Holder(ctx, region)
 	if err != nil {
 		return nil, extent, err
 	}

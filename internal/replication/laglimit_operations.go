@@ -14,22 +14,15 @@ import (
 )
 
 // LagLimits gives operators and gateways access to the limits of a node's logs.
-type LagLimits struct {
-	all func() []*LagLimiter
-	own func(stream string) (*LagLimiter, error)
-}
-
-// NewLagLimits returns the Limits of a node's logs. own looks up a log that producers write here by its stream name.
-func NewLagLimits(all func() []*LagLimiter, own func(stream string) (*LagLimiter, error)) LagLimits {
-	return LagLimits{all, own}
-}
+type LagLimits struct{ Manager *Manager }
 
 // Admit implements admin.Operator.
 func (l LagLimits) Admit(ctx context.Context, op admin.AdmitOrder, report admin.Report) (admin.Outcome, error) {
-	log, err := l.own(op.Log)
+	own, err := l.Manager.Local.Own(op.Log)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
+	log := l.Manager.Workers.LagLimiterOf(own.ID)
 	if log.queue.Former() {
 		return admin.Outcome{}, fmt.Errorf("%w: producers no longer write to %s: name one of %s", admin.ErrRefused, op.Log, geo.Streams(log.queue.Spread().CommitLogs(log.ID.Log, log.ID.Origin)))
 	}
@@ -49,7 +42,7 @@ func (l LagLimits) Admit(ctx context.Context, op admin.AdmitOrder, report admin.
 
 // Brakes returns the delays that gateways must apply to the topics of logs with too large a backlog.
 func (l LagLimits) Brakes() (brakes []gateway.Throttle) {
-	for _, log := range l.all() {
+	for _, log := range l.Manager.Workers.LagLimiters() {
 		if hold := log.Delay(); hold > 0 {
 			for _, topic := range log.Config.Topics {
 				brakes = append(brakes, gateway.Throttle{Topic: topic, Hold: hold})

@@ -108,9 +108,9 @@ func (c *Copy) report(reported reportedState, s mirror.LinkStatus) reportedState
 // unknown whether there is one.
 func (c *Copy) reportResumed(halted bool) (reported bool) {
 	key := c.Key(control.LinkHalted)
-	last, known := c.manager.LastRecord(key)
+	last, known := c.manager.Control.Last(key)
 	if halted || known && last.Kind == control.LinkHalted {
-		c.Record(control.Record{
+		c.Events.Record(control.Record{
 			Kind: control.LinkStreaming, Key: key, Log: c.ID.Stream(),
 			Text: fmt.Sprintf("the link of %s into %s has resumed", c.ID, c.Region),
 		})

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"time"
 
@@ -10,9 +11,9 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/geo/gossip"
 	"geomq/internal/diskspace"
 	"geomq/internal/logs"
+	"geomq/internal/peers"
 	"geomq/mirror"
 	"geomq/mirror/scrub"
 	"geomq/mirror/verify"
@@ -20,46 +21,56 @@ import (
 
 // Deps are the dependencies of a Manager.
 type Deps struct {
-	Config  *configs.Config
-	Now     func() *configs.Config // the current configuration, with changes since the start
-	Started time.Time
-	Broker  *broker.Broker
-	Disk    *diskspace.Monitor
-	Pace    *scrub.RateLimiter // nil disables scrubbing
-	Dialer  Dialer
-	Node    Node
-	Tuning  *Tuning
-	Log     *slog.Logger
+	Config   *configs.Config
+	Settings logs.Settings
+	Gossip   peers.Membership
+	Peers    *peers.Peers
+	Events   logs.Recorder
+	Control  ControlLog
+	Local    LocalLogs
+	Master   Master // used only on a slave
+	Started  time.Time
+	Broker   *broker.Broker
+	Disk     *diskspace.Monitor
+	Pace     *scrub.RateLimiter // nil disables scrubbing
+	Dialer   Dialer
+	Workers  Workers
+	Tuning   *Tuning
+	Log      *slog.Logger
+}
 
-	// Members returns the known nodes of all regions.
-	Members func() []gossip.Node
-	// LastRecord returns the record with a key in the region's control log. known is false until the log has been read.
-	LastRecord func(key string) (r control.Record, known bool)
-	// Record writes to the region's control log.
-	Record func(control.Record) (written <-chan struct{})
-	// Digests computes the digests of a local log.
-	Digests func(ctx context.Context, q admin.DigestQuery, yield func(verify.Stretch) error) error
-	// SkipTrimmed advances a slave's copy to the first offset of its master's log, if retention has removed the entries
-	// that it needs next.
-	SkipTrimmed func(context.Context, *logs.Log) error
+// Workers provides the node's running logs.
+type Workers interface {
+	Copies() []*Copy
+	// CopyOf returns nil if the log is not running.
+	CopyOf(geo.CommitLog) *Copy
+	LagLimiters() []*LagLimiter
+	LagLimiterOf(geo.CommitLog) *LagLimiter
+}
+
+// ControlLog reads the region's control log.
+type ControlLog interface {
+	// Last returns the current record of a key. known is false until the log has been read.
+	Last(key string) (r control.Record, known bool)
+}
+
+// LocalLogs looks up and reads the logs that an operator names.
+type LocalLogs interface {
+	// Led fails unless this node leads the log, and Own unless producers write it here.
+	Led(stream string) (*logs.Log, error)
+	Own(stream string) (*logs.Log, error)
+	Digests(ctx context.Context, q admin.DigestQuery, yield func(verify.Stretch) error) error
+}
+
+// Master advances a slave's copy past the entries that retention has removed from its master's log.
+type Master interface {
+	SkipTrimmed(context.Context, *logs.Log) error
 }
 
 // Dialer opens links to other regions and queries them.
 type Dialer interface {
 	mirror.Dialer
 	mirror.Querier
-}
-
-// Node is the part of a node that a Manager uses.
-type Node interface {
-	// Copies returns the copies of all logs that the node handles.
-	Copies() []*Copy
-	// CopyOf returns the copy of a log, or nil.
-	CopyOf(geo.CommitLog) *Copy
-	// Replica returns the copy that an operator names. It fails if that is not a replica, or another node handles it.
-	Replica(stream string) (*Copy, error)
-	// Holder returns an admin client for a node in another region, or for this node's master.
-	Holder(ctx context.Context, region geo.Region) (*admin.Client, error)
 }
 
 // Manager replicates, scrubs and repairs a node's copies of logs.
@@ -88,4 +99,16 @@ func (o Operations) PauseLinks(ctx context.Context, op admin.PauseLinksOrder, re
 // SetLinks implements admin.ReplicaOperator.
 func (o Operations) SetLinks(ctx context.Context, op admin.SetLinksOrder, report admin.Report) (admin.Outcome, error) {
 	return o.Tuning.SetLinks(ctx, op, report)
+}
+
+// replica returns the copy that an operator names. It fails if that is not a replica, or another node leads it.
+func (k *Manager) replica(stream string) (*Copy, error) {
+	log, err := k.Local.Led(stream)
+	if err != nil {
+		return nil, err
+	}
+	if log.IsOrigin() {
+		return nil, fmt.Errorf("%w: region %s is the origin of %s and holds no replica of it", admin.ErrBadRequest, k.Config.Region, stream)
+	}
+	return k.Workers.CopyOf(log.ID), nil
 }

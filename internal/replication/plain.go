@@ -28,7 +28,7 @@ type plain struct {
 // streams, the versions to which an upgrade may be rolled back, and the connected clients. A non-empty log also waits
 // until all regions are reachable.
 func (k *Manager) Plain(empty bool) bool {
-	nodes := k.Members()
+	nodes := k.Gossip.Nodes()
 	if slices.ContainsFunc(nodes, func(m gossip.Node) bool { return m.Protocol < mirror.PlainVersion }) {
 		return false
 	}

@@ -21,7 +21,7 @@ import (
 
 // find returns the replica that an operator names, and its stream.
 func (o Operations) find(ctx context.Context, stream string) (*Copy, logs.Stored, error) {
-	c, err := o.Node.Replica(stream)
+	c, err := o.replica(stream)
 	if err != nil {
 		return nil, logs.Stored{}, err
 	}
@@ -163,7 +163,7 @@ func (r *repair) compare(ctx context.Context) error {
 		// Differences are entries that compaction has replaced or that have not arrived yet.
 		return nil
 	}
-	client, err := r.copy.manager.Node.Holder(ctx, r.from)
+	client, err := r.copy.manager.Peers.Holder(ctx, r.from)
 	if err != nil {
 		return err
 	}
@@ -243,7 +243,7 @@ func (r *repair) differing(ctx context.Context, holder verify.Holder, within geo
 	}
 	var found geo.Ranges
 	at := 0
-	err = r.copy.manager.Digests(ctx, admin.DigestQuery{Stream: r.copy.ID.Stream(), Range: within, Step: step}, func(s verify.Stretch) error {
+	err = r.copy.manager.Local.Digests(ctx, admin.DigestQuery{Stream: r.copy.ID.Stream(), Range: within, Step: step}, func(s verify.Stretch) error {
 		if at >= len(theirs) || theirs[at].Range != s.Range || theirs[at].Digest != s.Digest {
 			found = append(found, s.Range)
 		}

@@ -38,7 +38,7 @@ func (l storedLog) Extent(ctx context.Context) (geo.Extent, error) {
 }
 
 func (l storedLog) extent(ctx context.Context) (geo.Extent, error) {
-	if tail := l.store.Tail(l.id); tail != nil {
+	if tail := l.store.Tails.TailOf(l.id); tail != nil {
 		if extent, ok := tail.Recent(); ok {
 			return extent, nil
 		}
@@ -124,7 +124,7 @@ func (c *Copy) scrubOne(ctx context.Context) {
 	}
 	c.Store.Overlays.Put(c.ID, overlay)
 	k, stored := c.manager, storedLog{c.Store, c.ID, new(atomic.Uint64)}
-	codec, _ := mirror.ParseCodec(string(k.Now().Link.Compression)) // validated
+	codec, _ := mirror.ParseCodec(string(k.Settings.Current().Link.Compression)) // validated
 	scrubber := scrub.New(scrub.Config{
 		Log: c.ID, Region: c.Region, Held: stored, Overlay: overlay, Others: c.others, RateLimiter: k.Pace, Logger: c.Logger,
 		Fetcher: scrub.Links{Log: c.ID, To: c.Region, Held: stored, Dialer: k.Dialer, Codec: codec, Heartbeat: k.Config.Link.Heartbeat},

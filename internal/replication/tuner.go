@@ -67,7 +67,7 @@ func (c Tuner) Tune() (next time.Time) {
 		return time.Time{}
 	}
 	t := c.now()
-	link := &c.controller.Now().Link
+	link := &c.controller.Settings.Current().Link
 	codec, _ := mirror.ParseCodec(cmp.Or(t.compression.Compression, string(link.Compression))) // both were validated
 	pool := c.controller.pool
 	if t.credit.Credit > 0 || link.Credit != configs.Defaults().Link.Credit { // explicitly set
@@ -111,7 +111,7 @@ func (k *Tuning) UpdateLimits() {
 	defer k.limiters.busy.Unlock()
 	type part struct{ rate, links, ours uint64 }
 	parts := map[string]*part{}
-	for _, c := range k.Logs() {
+	for _, c := range k.Workers.Logs() {
 		if c.ID.Control() || c.IsOwn() {
 			continue
 		}
@@ -137,7 +137,7 @@ func (k *Tuning) pullers() uint64 {
 		return 1
 	}
 	n := 0
-	for _, node := range k.Members() {
+	for _, node := range k.Gossip.Nodes() {
 		if node.Region == k.Config.Region {
 			n++
 		}
@@ -151,7 +151,7 @@ func (c Tuner) Settings() []admin.LinkSetting {
 		return nil
 	}
 	t := c.now()
-	link, defaults := c.controller.Now().Link, configs.Defaults().Link
+	link, defaults := c.controller.Settings.Current().Link, configs.Defaults().Link
 	setting := func(name, value string, o *override, file bool) admin.LinkSetting {
 		s := admin.LinkSetting{Name: name, Value: value, Source: "default", At: o.At, Until: o.Until, Reason: o.Reason}
 		if file {

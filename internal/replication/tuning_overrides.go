@@ -127,10 +127,10 @@ func (s *overrideSet) about(log *logs.Log, kind control.Kind) (overrides []overr
 
 // affectedLogs returns the logs that an operation applies to.
 func (k *Tuning) affectedLogs(from, to geo.Region, log geo.LogName) (named []geo.LogName, err error) {
-	if err := k.Elsewhere(); err != nil {
+	if err := k.Lead.Elsewhere(); err != nil {
 		return nil, err
 	}
-	for _, l := range k.Now().Logs {
+	for _, l := range k.Settings.Current().Logs {
 		if (log == "" || log == l.Name) && slices.Contains(l.Regions, from) && slices.Contains(l.Regions, to) {
 			named = append(named, l.Name)
 		}
@@ -156,7 +156,7 @@ func (k *Tuning) announce(ctx context.Context, kind control.Kind, after map[stri
 			}
 			r := control.Record{Kind: kind, Key: key, Text: lifecycle.Reasoned(what, reason), Payload: control.Payload(text)}
 			select {
-			case <-k.Record(r):
+			case <-k.Events.Record(r):
 				k.Apply(r)
 			case <-ctx.Done():
 				return context.Cause(ctx)

@@ -27,7 +27,7 @@ func (c Tuner) pausedNow() (op override, changed <-chan struct{}) {
 }
 
 func (k *Tuning) isFailoverFor(origin geo.Region) bool {
-	table, _ := k.RegionStates()
+	table, _ := k.Decisions.Now()
 	return table.Of(origin).StandIn == k.Config.Region
 }
 
@@ -43,7 +43,7 @@ func (c Tuner) Paused() (why string, since time.Time) {
 // Await blocks while the link is paused. It returns false if asked is closed or ctx is cancelled first.
 func (c Tuner) Await(ctx context.Context, asked <-chan struct{}) bool {
 	for {
-		_, decided := c.controller.RegionStates()
+		_, decided := c.controller.Decisions.Now()
 		op, changed := c.pausedNow()
 		if op.Until.IsZero() {
 			return true
@@ -63,7 +63,7 @@ func (c Tuner) Await(ctx context.Context, asked <-chan struct{}) bool {
 // Run keeps the running link's settings up to date. It returns when the link is paused or ctx is cancelled.
 func (c Tuner) Run(ctx context.Context) {
 	for {
-		_, decided := c.controller.RegionStates()
+		_, decided := c.controller.Decisions.Now()
 		pause, changed := c.pausedNow()
 		if !pause.Until.IsZero() {
 			return
@@ -135,7 +135,7 @@ func (k *Tuning) resume(ctx context.Context, op admin.PauseLinksOrder, named str
 func (k *Tuning) checkSafe(ctx context.Context, from geo.Region, log geo.LogName, rate uint64) error {
 	const hint = "use --anyway to proceed"
 	var status admin.Status
-	client, err := k.Holder(ctx, from)
+	client, err := k.Peers.Holder(ctx, from)
 	if err == nil {
 		defer client.Close()
 		status, err = client.Status(ctx, admin.ScopeAll)
@@ -147,7 +147,7 @@ func (k *Tuning) checkSafe(ctx context.Context, from geo.Region, log geo.LogName
 	if rate > 0 && float64(rate) >= needs {
 		return nil
 	}
-	for _, c := range k.Logs() {
+	for _, c := range k.Workers.Logs() {
 		if _, delays := c.Config.Awaited(); delays && rate == 0 {
 			continue // never paused
 		}

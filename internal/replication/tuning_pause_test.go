@@ -8,16 +8,15 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/logs"
 )
 
 func TestPauseInFailoverRegionReportsDeferral(t *testing.T) {
 	cfg := &configs.Config{Region: "eu-west", Logs: []configs.Log{{Name: "ORDERS", Regions: []geo.Region{"us-east", "eu-west"}}}}
 	for standIn, deferred := range map[geo.Region]bool{"us-east": false, "ap-south": false, "eu-west": true} {
 		k := NewTuning(TuningDeps{
-			Config: cfg, Now: func() *configs.Config { return cfg }, Elsewhere: func() error { return nil },
-			RegionStates: func() (states.Table, <-chan struct{}) {
-				return states.Table{"us-east": {Region: "us-east", StandIn: standIn}}, nil
-			},
+			Config: cfg, Settings: fixedSettings{cfg}, Lead: logs.StandaloneRole{},
+			Decisions: fixedDecisions{"us-east": {Region: "us-east", StandIn: standIn}},
 		})
 		out, err := k.PauseLinks(t.Context(), admin.PauseLinksOrder{From: "us-east", To: "eu-west", Seconds: 60, Anyway: true, DryRun: true}, func(admin.Step) {})
 		if err != nil || strings.Contains(out.Text, "after the failback") != deferred {
@@ -25,3 +24,11 @@ func TestPauseInFailoverRegionReportsDeferral(t *testing.T) {
 		}
 	}
 }
+
+type fixedSettings struct{ cfg *configs.Config }
+
+func (s fixedSettings) Current() *configs.Config { return s.cfg }
+
+type fixedDecisions states.Table
+
+func (d fixedDecisions) Now() (states.Table, <-chan struct{}) { return states.Table(d), nil }

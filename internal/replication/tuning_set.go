@@ -164,7 +164,7 @@ func (k *Tuning) describeThroughput(op admin.SetLinksOrder) string {
 
 // throughput returns the recent bytes per second of this node's links that an operation affects.
 func (k *Tuning) throughput(op admin.SetLinksOrder) (rate float64) {
-	for _, c := range k.Logs() {
+	for _, c := range k.Workers.Logs() {
 		if c.ID.Origin == op.From && !c.ID.Control() && !c.IsOwn() && (op.Log == "" || op.Log == c.ID.Log) {
 			rate += c.Link.Status().Flow.Wire
 		}

@@ -32,7 +32,7 @@ const (
 // ReportEvents records when links halt or switch holders, until ctx is cancelled.
 func (k *Manager) ReportEvents(ctx context.Context) {
 	for sys.Sleep(ctx, reportInterval) {
-		for _, c := range k.Node.Copies() {
+		for _, c := range k.Workers.Copies() {
 			if c.IsOrigin() {
 				continue
 			}
@@ -91,7 +91,7 @@ func (k *Manager) WatchLag(ctx context.Context) {
 // pulls returns this node's links by origin.
 func (k *Manager) pulls() map[geo.Region]*pulled {
 	all := map[geo.Region]*pulled{}
-	for _, c := range k.Node.Copies() {
+	for _, c := range k.Workers.Copies() {
 		if c.IsOrigin() || !c.Leads.Load() {
 			continue
 		}
@@ -127,14 +127,14 @@ func (k *Manager) askEnds(ctx context.Context, origin geo.Region, p *pulled) err
 
 // Ended returns the latest known sample of the origin's last offset of a log, and its time.
 func (k *Manager) Ended(ctx context.Context, id geo.CommitLog) (last geo.Offset, at time.Time, ok bool) {
-	c := k.Node.CopyOf(id)
+	c := k.Workers.CopyOf(id)
 	if c == nil {
 		return 0, time.Time{}, false
 	}
 	if !c.IsOrigin() {
 		return c.Link.Ended()
 	}
-	if tail := c.Store.Tail(id); tail != nil && k.Config.Broker.Clustered() {
+	if tail := c.Store.Tails.TailOf(id); tail != nil && k.Config.Broker.Clustered() {
 		if extent, seen := tail.Latest(); time.Since(seen) < maxExtentAge {
 			return extent.Last, seen, true
 		}

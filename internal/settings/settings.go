@@ -12,18 +12,22 @@ import (
 	"geomq/configs"
 	"geomq/geo/control"
 	"geomq/internal/diskspace"
+	"geomq/internal/logs"
 	"geomq/mirror/scrub"
 )
 
 // Deps are the dependencies of a File.
 type Deps struct {
-	Disk *diskspace.Monitor
-	Pace *scrub.RateLimiter // nil if scrubbing is off
-	Log  *slog.Logger
-	// Regions applies the membership changes to a configuration.
-	Regions func(*configs.Config) *configs.Config
-	// Record appends to the region's control log.
-	Record func(control.Record) (written <-chan struct{})
+	Disk       *diskspace.Monitor
+	Pace       *scrub.RateLimiter // nil if scrubbing is off
+	Log        *slog.Logger
+	Membership Membership
+	Events     logs.Recorder
+}
+
+// Membership applies the recorded region additions and removals to a configuration.
+type Membership interface {
+	With(*configs.Config) *configs.Config
 }
 
 // File tracks a node's configuration file across reloads.
@@ -45,7 +49,7 @@ type File struct {
 
 // New returns a File with the node's initial configuration.
 func New(deps Deps, file *configs.Config) *File {
-	return &File{Deps: deps, file: file, now: deps.Regions(file), since: time.Now(), changed: make(chan struct{})}
+	return &File{Deps: deps, file: file, now: deps.Membership.With(file), since: time.Now(), changed: make(chan struct{})}
 }
 
 // Inherit takes over the reload state from before an in-process restart.
@@ -71,6 +75,12 @@ func (f *File) Now() (now *configs.Config, changed <-chan struct{}) {
 	return f.now, f.changed
 }
 
+// Current returns the same configuration as Now.
+func (f *File) Current() *configs.Config {
+	now, _ := f.Now()
+	return now
+}
+
 // Reload applies cfg, or reports err and changes nothing. Fields that need a restart are named in the log, an event and
 // the status.
 func (f *File) Reload(cfg *configs.Config, err error) {
@@ -90,7 +100,7 @@ func (f *File) Reload(cfg *configs.Config, err error) {
 	changes := strings.Join(f.file.Changes(next), ", ")
 	f.file, f.refused, f.pending = next, "", next.Changes(cfg)
 	f.next, f.warnings = cfg, nil
-	f.now, f.since, f.agreed = f.Regions(next), time.Now(), nil
+	f.now, f.since, f.agreed = f.Membership.With(next), time.Now(), nil
 	close(f.changed)
 	f.changed = make(chan struct{})
 	text := "reloaded its configuration"
@@ -108,7 +118,7 @@ func (f *File) Reload(cfg *configs.Config, err error) {
 
 func (f *File) event(text string) {
 	node := f.file.Node
-	f.Record(control.Record{Kind: control.NodeConfiguration, Key: string(control.NodeConfiguration) + "/" + node, Text: "node " + node + " " + text})
+	f.Events.Record(control.Record{Kind: control.NodeConfiguration, Key: string(control.NodeConfiguration) + "/" + node, Text: "node " + node + " " + text})
 }
 
 // Next returns the configuration that a restart would use, or nil if a restart would change nothing.
@@ -118,7 +128,7 @@ func (f *File) Next() *configs.Config {
 	if len(f.pending) == 0 {
 		return nil
 	}
-	return f.Regions(f.next)
+	return f.Membership.With(f.next)
 }
 
 // SetRestartWarnings sets what a restart would abandon. Problems reports it.

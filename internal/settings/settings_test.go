@@ -20,10 +20,10 @@ func TestReload(t *testing.T) {
 	file.FillDefaults()
 	var log bytes.Buffer
 	free := diskspace.New(diskspace.Config{Limits: file.Disk, Measure: func(string) (diskspace.Usage, error) { return diskspace.Usage{Free: 1, Total: 1}, nil }, Log: slog.New(slog.DiscardHandler)})
-	var events []string
+	var events eventTexts
 	f := New(Deps{
-		Disk: free, Pace: scrub.NewRateLimiter(1), Log: slog.New(slog.NewTextHandler(&log, nil)), Regions: func(c *configs.Config) *configs.Config { return c },
-		Record: func(r control.Record) <-chan struct{} { events = append(events, r.Text); return nil },
+		Disk: free, Pace: scrub.NewRateLimiter(1), Log: slog.New(slog.NewTextHandler(&log, nil)), Membership: fixedMembership{},
+		Events: &events,
 	}, &file)
 	next := file
 	next.Disk, next.Scrub.Rate = configs.Disk{StopReplicas: 20, FenceOrigins: 2}, 1<<20
@@ -58,4 +58,15 @@ func TestReload(t *testing.T) {
 			t.Errorf("%q isn't in\n%s", text, &log)
 		}
 	}
+}
+
+type fixedMembership struct{}
+
+func (fixedMembership) With(c *configs.Config) *configs.Config { return c }
+
+type eventTexts []string
+
+func (e *eventTexts) Record(r control.Record) <-chan struct{} {
+	*e = append(*e, r.Text)
+	return nil
 }

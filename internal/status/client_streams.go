@@ -40,14 +40,14 @@ func ClientStreamRefusal(cfg *configs.Config) string {
 
 // ClientStreamDeps are the dependencies of a Monitor.
 type ClientStreamDeps struct {
-	Config *configs.Config
-	Now    func() *configs.Config // current configuration
-	Broker *broker.Broker
-	Gate   *logs.Gate
-	// IsReporter reports whether this node writes the region's records. Record writes one.
-	IsReporter func(context.Context) bool
-	Record     func(control.Record) (written <-chan struct{})
-	Log        *slog.Logger
+	Config   *configs.Config
+	Settings logs.Settings
+	Workers  logs.Set
+	Lead     logs.Leadership
+	Events   logs.Recorder
+	Broker   *broker.Broker
+	Gate     *logs.Gate
+	Log      *slog.Logger
 }
 
 // ClientStreams tracks clients' streams and enforces their limits.
@@ -115,7 +115,7 @@ func (k *ClientStreams) publish(ctx context.Context) {
 	own := k.now()
 	last := k.reported[own.Region]
 	k.mu.Unlock()
-	if slices.Equal(own.Streams, last.Streams) && own.More == last.More || !k.IsReporter(ctx) {
+	if slices.Equal(own.Streams, last.Streams) && own.More == last.More || !k.isReporter(ctx) {
 		return
 	}
 	text := "no client streams remain in " + string(own.Region)
@@ -123,7 +123,7 @@ func (k *ClientStreams) publish(ctx context.Context) {
 		text = fmt.Sprintf("clients have %d streams of their own in %s: %s", len(own.Streams)+own.More, own.Region, strings.Join(own.Streams, ", "))
 	}
 	payload, _ := json.Marshal(own) // cannot fail
-	k.Record(control.Record{Kind: control.OwnStreams, Key: string(control.OwnStreams), Text: text, Payload: control.Payload(payload)})
+	k.Events.Record(control.Record{Kind: control.OwnStreams, Key: string(control.OwnStreams), Text: text, Payload: control.Payload(payload)})
 }
 
 // Run monitors the streams until ctx is cancelled.
@@ -179,11 +179,17 @@ func (k *ClientStreams) why(full string, streams []broker.OwnStream) string {
 	for _, s := range streams {
 		sum += s.Bytes
 	}
-	switch limit := k.Now().Own.MaxBytes; {
+	switch limit := k.Settings.Current().Own.MaxBytes; {
 	case full != "":
 		return fmt.Sprintf("clients' own streams in %s are not accepting messages: %s", k.Config.Region, full)
 	case limit > 0 && sum >= uint64(limit):
 		return fmt.Sprintf("clients' own streams in %s have reached own.max_bytes (%v) together: purge or delete some", k.Config.Region, limit)
 	}
 	return ""
+}
+
+// isReporter reports whether this node writes the region's control log.
+func (k *ClientStreams) isReporter(ctx context.Context) bool {
+	log := k.Workers.Find(geo.ControlLog(k.Config.Region))
+	return log != nil && log.IsOrigin() && k.Lead.Writes(ctx, log)
 }

@@ -9,9 +9,9 @@ import (
 	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
-	"geomq/geo/gossip"
 	"geomq/geo/states"
 	"geomq/internal/logs"
+	"geomq/internal/peers"
 )
 
 // listTimeout limits listing the local broker's logs. failingListTimeout applies to a broker that rejects writes: it
@@ -30,24 +30,44 @@ type Deps struct {
 	Lead    logs.Role
 	Gate    *logs.Gate
 
-	// Held returns all running logs of the node.
-	Held func() []*Log
-	// Members returns the gossip members, or nil before gossip has started.
-	Members func() *gossip.Members
-	// Gone reports whether a region was removed. Standings returns the decided region states. Stopped returns when a
-	// region's last node shut down cleanly.
-	Gone      func(geo.Region) bool
-	Standings func() states.Table
-	Stopped   func(geo.Region) time.Time
-	// Standstill returns why a log's brokers accept no writes, or "". Standstills returns that for all open logs.
-	// Copies describes the brokers' copies of a log.
-	Standstill  func(broker.Held) string
-	Standstills func() []error
-	Copies      func(broker.Held) []admin.Copy
-	// Drained returns when the broker's drain began, or zero.
-	Drained func() time.Time
-	// Others lets other jobs add to the status.
-	Others func(status *admin.Status, held []broker.Held)
+	Workers    Workers
+	Gossip     *peers.Gossip
+	Membership Membership
+	Decisions  peers.Decisions
+	History    History
+	Placement  Placement
+	Balancer   Balancer
+	// Extend lets other features add to the status.
+	Extend func(status *admin.Status, held []broker.Held)
+}
+
+// Workers provides the node's running logs.
+type Workers interface {
+	logs.Set
+	StatusLogs() []*Log
+}
+
+// Membership reports whether a region was added or removed.
+type Membership interface {
+	Of(geo.Region) states.Place
+}
+
+// History reports when a region's last node shut down cleanly.
+type History interface {
+	Stopped(geo.Region) time.Time
+}
+
+// Placement describes the brokers' copies of logs.
+type Placement interface {
+	Describe(broker.Held) []admin.Copy
+	// StallReason returns why a log's brokers accept no writes, or "". Stalls returns that for each open log.
+	StallReason(broker.Held) string
+	Stalls([]*logs.Log) []error
+}
+
+// Balancer reports when the broker's drain began, or zero.
+type Balancer interface {
+	Drained() time.Time
 }
 
 // Collector builds the status of its node.
@@ -64,23 +84,23 @@ func (k *Collector) Close() { k.refresher.close() }
 
 // Local implements admin.Backend.
 func (k *Collector) Local() admin.Status {
-	all := k.Held()
+	all := k.Workers.StatusLogs()
 	status, held := k.local(all, k.refresher.start(all, k.Records))
 	status.Links = k.Links()
-	k.Others(&status, held)
+	k.Extend(&status, held)
 	return status
 }
 
 // LocalOf implements admin.LogShower.
 func (k *Collector) LocalOf(stream string) admin.Status {
 	id, _ := geo.ParseCommitLog(stream) // an invalid name matches no log
-	one := slices.DeleteFunc(slices.Clone(k.Held()), func(l *Log) bool { return l.ID != id })
+	one := slices.DeleteFunc(slices.Clone(k.Workers.StatusLogs()), func(l *Log) bool { return l.ID != id })
 	ctx, cancel := context.WithTimeout(k.refresher.context(), refreshWait)
 	defer cancel()
 	status, held := k.local(one, func() { refreshAll(ctx, one) })
 	var others admin.Status
 	if len(status.Logs) == 0 {
-		k.Others(&others, slices.DeleteFunc(held, func(h broker.Held) bool { return h.ID != id }))
+		k.Extend(&others, slices.DeleteFunc(held, func(h broker.Held) bool { return h.ID != id }))
 	}
 	status.Retired = others.Retired
 	return status

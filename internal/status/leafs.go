@@ -9,7 +9,7 @@ import (
 	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
-	"geomq/geo"
+	"geomq/internal/logs"
 	"geomq/internal/sys"
 )
 
@@ -17,10 +17,10 @@ const pollInterval = 10 * time.Second
 
 // LeafDeps are the dependencies of a Monitor.
 type LeafDeps struct {
-	Config *configs.Config
-	Broker *broker.Broker
-	Topics func() []geo.Topic // of all logs
-	Log    *slog.Logger
+	Config     *configs.Config
+	Broker     *broker.Broker
+	Configured logs.Configured
+	Log        *slog.Logger
 }
 
 // LeafMonitor polls the broker for its leaf nodes.
@@ -44,7 +44,7 @@ func (k *LeafMonitor) Show() []admin.Leaf {
 // Run polls until ctx is cancelled.
 func (k *LeafMonitor) Run(ctx context.Context) {
 	for k.Config.Listen.Leaf != "" && ctx.Err() == nil {
-		seen, err := k.Broker.Leafs(ctx, k.Topics())
+		seen, err := k.Broker.Leafs(ctx, k.Configured.Topics())
 		if err == nil {
 			k.update(seen)
 		} else if ctx.Err() == nil {

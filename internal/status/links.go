@@ -7,7 +7,7 @@ import (
 
 // Links describes this node's links. A slave's replication from its master is shown with the log instead, because it
 // does not protect against the loss of the region.
-func (k *Collector) Links() []admin.Link { return Links(k.Held(), k.Logs.Node) }
+func (k *Collector) Links() []admin.Link { return Links(k.Workers.StatusLogs(), k.Logs.Node) }
 
 // Links describes the links of the given logs, even while the node is starting.
 func Links(all []*Log, node string) []admin.Link {

@@ -16,19 +16,26 @@ import (
 // Log is a log with the sources of its status.
 type Log struct {
 	*logs.Log
-	Queue Queue
-	Copy  Copy
-	Tuner Tuner
-	// Problem returns why the log is not open or is stalled, Undone any pending work that needs an operator, and Note a
-	// suggested configuration change. Each returns "" if there is none.
-	Problem, Undone, Note func() string
-	// Waiting returns the log's delayed messages, or nil.
-	Waiting func() *admin.Waiting
-	// Late reports whether the log was added at runtime, in which case readiness does not depend on it.
-	Late func() bool
+	Queue  Queue
+	Copy   Copy
+	Tuner  Tuner
+	Worker Worker
 
 	mu   sync.Mutex // guards seen
 	seen details
+}
+
+// Worker reports the state of the tasks that run for a log.
+type Worker interface {
+	// Problem returns why the log is not open or is stalled, StuckWork any pending work that needs an operator, and
+	// Advice a suggested configuration change. Each returns "" if there is none.
+	Problem() string
+	StuckWork() string
+	Advice() string
+	// Delayed returns the log's delayed messages, or nil.
+	Delayed() *admin.Waiting
+	// AddedAtRuntime reports whether the log was added after startup, in which case readiness does not depend on it.
+	AddedAtRuntime() bool
 }
 
 // Queue provides a log's queue state.
@@ -74,7 +81,7 @@ func (k *Collector) logs(shown []*Log, listed []broker.Held, unknown bool) (all 
 		if now, ok := held[l.ID]; ok {
 			log.Unknown = now.Role == ""
 			log = k.measure(l, log, now)
-			log.Copies, log.Term = k.Copies(now), k.Broker.Term(now)
+			log.Copies, log.Term = k.Placement.Describe(now), k.Broker.Term(now)
 		}
 		k.Lead.Show(l.Log, &log)
 		all = append(all, log)
@@ -95,16 +102,16 @@ func (k *Collector) describe(l *Log) admin.Log {
 		Log: l.ID.Log, Queue: l.Queue.Label(), Origin: l.ID.Origin, Region: k.Logs.Region, Role: role,
 		Stream: l.ID.Stream(), Topics: l.Config.Topics, Regions: l.Config.Regions, First: 1,
 		Mode: string(l.Config.Mode), Flush: string(l.Config.Flush), Replicas: k.Logs.CopiesOf(l.Config),
-		State: state, Problem: l.Problem(),
+		State: state, Problem: l.Worker.Problem(),
 	}
 	if l.IsOwn() && !l.ID.Control() && l.ID == l.Queue.Spread().CommitLogs(l.ID.Log, l.ID.Origin)[0] {
-		log.Note = l.Note()
+		log.Note = l.Worker.Advice()
 	}
-	if left := cmp.Or(l.State().Undone, l.Undone()); left != "" {
+	if left := cmp.Or(l.State().Undone, l.Worker.StuckWork()); left != "" {
 		log.Problem = left
 	}
 	now := l.State()
-	log.Opening, log.Fenced, log.Taking, log.Waiting = now.Opening, now.Fenced, now.Taking, l.Waiting()
+	log.Opening, log.Fenced, log.Taking, log.Waiting = now.Opening, now.Fenced, now.Taking, l.Worker.Delayed()
 	return log
 }
 
@@ -115,7 +122,7 @@ func (k *Collector) measure(l *Log, log admin.Log, held broker.Held) admin.Log {
 	log.LastTime, log.Epoch, log.Epochs = extent.LastTime, extent.Epochs.Latest().Number, extent.Epochs
 	log.Holes = extent.Range().Len() - min(extent.Entries, extent.Range().Len())
 	if log.State == admin.LogWaiting && l.State().Away == "" {
-		if why := k.Standstill(held); why != "" {
+		if why := k.Placement.StallReason(held); why != "" {
 			log.Problem = why
 		} else if log.State = l.state(held.Fenced); log.State == admin.LogFenced && held.Retired != "" {
 			log.State = admin.LogRetired

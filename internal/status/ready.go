@@ -18,15 +18,15 @@ func (k *Collector) closed() iter.Seq[error] {
 			return
 		}
 		elected := k.Logs.Broker.Elects() && k.Lead.Elsewhere() == nil
-		for _, l := range k.Held() {
+		for _, l := range k.Workers.StatusLogs() {
 			if elected && l.IsOwn() && !l.IsOrigin() && !yield(fmt.Errorf("%s is not open: %s is master, but still holds it as a slave's copy", l.ID, k.Logs.Node)) {
 				return
 			}
-			if l.IsOrigin() && !l.Opened() && !l.Queue.BrokerAway() && !l.Late() && !yield(fmt.Errorf("%s is not open: %s", l.ID, l.Problem())) {
+			if l.IsOrigin() && !l.Opened() && !l.Queue.BrokerAway() && !l.Worker.AddedAtRuntime() && !yield(fmt.Errorf("%s is not open: %s", l.ID, l.Worker.Problem())) {
 				return
 			}
 		}
-		for _, err := range k.Standstills() {
+		for _, err := range k.Placement.Stalls(k.Workers.Logs()) {
 			if !yield(err) {
 				return
 			}
@@ -47,10 +47,10 @@ func (k *Collector) Open() bool {
 
 // Ready implements admin.Backend.
 func (k *Collector) Ready() error {
-	if k.Members() == nil {
+	if k.Gossip.Members == nil {
 		return errors.New("gossip has not been started yet")
 	}
-	if !k.Drained().IsZero() {
+	if !k.Balancer.Drained().IsZero() {
 		return errors.New("it is drained: stop its node, or return it to service with geomq broker drain --undo")
 	}
 	if err := k.Unready(); err != nil {

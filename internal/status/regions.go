@@ -21,11 +21,11 @@ func (k *Collector) Regions() []admin.Region {
 		regions[at].Nodes = append(regions[at].Nodes, peer)
 		regions[at].State = admin.RegionUp
 	}
-	table := k.Standings()
+	table, _ := k.Decisions.Now()
 	for i := range regions {
 		regions[i].Standing = table.Of(regions[i].Name)
 		if len(regions[i].Nodes) == 0 {
-			regions[i].Stopped = k.Stopped(regions[i].Name)
+			regions[i].Stopped = k.History.Stopped(regions[i].Name)
 		}
 	}
 	return regions
@@ -33,13 +33,13 @@ func (k *Collector) Regions() []admin.Region {
 
 // Peers implements admin.Backend.
 func (k *Collector) Peers() []admin.Node {
-	members := k.Members()
+	members := k.Gossip.Members
 	if members == nil {
 		return nil
 	}
 	var peers []admin.Node
 	for _, m := range members.Nodes() {
-		if m.Region != k.Logs.Region && k.Gone(m.Region) {
+		if m.Region != k.Logs.Region && k.Membership.Of(m.Region).Gone {
 			continue // removed regions are not queried
 		}
 		peers = append(peers, admin.Node{
@@ -52,7 +52,7 @@ func (k *Collector) Peers() []admin.Node {
 
 // withAbsent adds the expected brokers of this region that gossip has declared dead.
 func (k *Collector) withAbsent(regions []admin.Region) []admin.Region {
-	members := k.Members()
+	members := k.Gossip.Members
 	at := slices.IndexFunc(regions, func(r admin.Region) bool { return r.Name == k.Logs.Region })
 	if at < 0 || members == nil {
 		return regions

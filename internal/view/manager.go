@@ -16,6 +16,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/diskspace"
 	"geomq/internal/logs"
 	"geomq/internal/sys"
 	"geomq/mirror"
@@ -23,17 +24,15 @@ import (
 
 // Deps are the dependencies of a Manager.
 type Deps struct {
-	Logs logs.Configured
-	// Now returns the current configuration, and a channel that is closed when it changes.
-	Now    func() (*configs.Config, <-chan struct{})
-	Broker *broker.Broker
-	Lead   logs.Leadership
-	Log    *slog.Logger
-	// Held returns all running logs of the node. Handle returns the handle of a merged view.
-	Held   func() []*logs.Log
-	Handle func(id geo.CommitLog, log configs.Log) *logs.Log
-	// HasSpace reports whether the disk has space for more than the region's own logs.
-	HasSpace func() bool
+	Logs     logs.Configured
+	Settings logs.SettingsWatcher
+	Workers  logs.Set
+	Disk     *diskspace.Monitor
+	Broker   *broker.Broker
+	Lead     logs.Leadership
+	Log      *slog.Logger
+	// NewLog creates the handle of a merged view.
+	NewLog func(id geo.CommitLog, log configs.Log) *logs.Log
 }
 
 // Manager maintains the configured views and removes the others.
@@ -49,7 +48,7 @@ func New(deps Deps) *Manager { return &Manager{Deps: deps} }
 func (k *Manager) Run(ctx context.Context) {
 	all := map[geo.LogName]*task{}
 	for ctx.Err() == nil {
-		now, changed := k.Now()
+		now, changed := k.Settings.Now()
 		for _, log := range now.Logs {
 			before := all[log.Name]
 			if !slices.Contains(log.Regions, k.Logs.Region) || before != nil && before.view == log.View {
@@ -130,9 +129,10 @@ func (k *Manager) checkpointFile(id geo.CommitLog) string {
 // merge builds a log's view while this node leads its stream and has disk space, until ctx is cancelled.
 func (k *Manager) merge(ctx context.Context, log configs.Log) {
 	id := viewOf(log.Name)
-	view := k.Handle(id, log)
+	view := k.NewLog(id, log)
 	may := func() bool {
-		return k.HasSpace() && k.Lead.Writes(ctx, view)
+		hasSpace, _ := k.Disk.CanReplicate()
+		return hasSpace && k.Lead.Writes(ctx, view)
 	}
 	for ctx.Err() == nil {
 		if !may() {
@@ -140,14 +140,14 @@ func (k *Manager) merge(ctx context.Context, log configs.Log) {
 			continue
 		}
 		working, stop := context.WithCancel(ctx)
-		b, queues := k.builder(view, log), len(k.Held())
+		b, queues := k.builder(view, log), len(k.Workers.Logs())
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
 			b.Run(working)
 		}()
 		view.Leads.Store(true)
-		for may() && len(k.Held()) == queues && sys.Sleep(ctx, time.Second) {
+		for may() && len(k.Workers.Logs()) == queues && sys.Sleep(ctx, time.Second) {
 		}
 		view.Leads.Store(false)
 		stop()
@@ -157,7 +157,7 @@ func (k *Manager) merge(ctx context.Context, log configs.Log) {
 
 func (k *Manager) builder(of *logs.Log, log configs.Log) *Builder {
 	var all []geo.CommitLog
-	for _, d := range k.Held() {
+	for _, d := range k.Workers.Logs() {
 		if d.ID.Log == log.Name {
 			all = append(all, d.ID)
 		}

@@ -42,7 +42,7 @@ func (k *Store) Await(ctx context.Context, s lifecycle.Steps, g *group.Definitio
 	short, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
 	for {
-		open, note, settled := describe(k.Config.Region, k.logStatus(all), k.Unreachable())
+		open, note, settled := describe(k.Config.Region, k.logStatus(all), k.Regions.Silent())
 		s.Report(admin.Step{Name: name, State: admin.StepRunning, Done: open, Total: total, Note: note})
 		if settled || !sys.Sleep(short, openPollInterval) {
 			s.Report(admin.Step{Name: name, State: admin.StepDone, Done: open, Total: total, Note: note})

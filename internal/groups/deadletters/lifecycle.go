@@ -31,7 +31,7 @@ func (l Lifecycle) Assess(ctx context.Context, op lifecycle.Operation) (all []li
 	if !op.Abandons() && op.Kind != lifecycle.LogRetire && op.Kind != lifecycle.RegionDrain {
 		return nil, nil
 	}
-	for _, log := range l.Logs() {
+	for _, log := range l.Workers.Logs() {
 		if !IsLog(&log.Config) || !op.Covers(log.ID) && (log.ID.Origin != op.Region || log.ID.Log != op.Log+Suffix) {
 			continue
 		}

@@ -130,7 +130,7 @@ func (k *Store) Check(g *group.Definition, on []*logs.Log) error {
 			more++
 		}
 	}
-	if why := k.Full(more); why != "" {
+	if why := k.Capacity.Full(more); why != "" {
 		return fmt.Errorf("%w: the group's dead letters need %d more logs, and %s: omit the delivery limit", admin.ErrRefused, more, why)
 	}
 	return nil

@@ -21,7 +21,7 @@ import (
 // List returns up to limit of a group's newest dead letters from all regions, oldest first.
 func (k *Store) List(ctx context.Context, name string, limit int) ([]admin.DeadLetter, error) {
 	var all []admin.DeadLetter
-	for _, d := range k.Logs() {
+	for _, d := range k.Workers.Logs() {
 		if !strings.HasSuffix(string(d.ID.Log), Suffix) {
 			continue
 		}
@@ -100,7 +100,7 @@ type resender struct {
 // resendAll sends and deletes a group's dead letters in this region's own logs, and returns their
 // number. A failure in one log does not stop the others.
 func (k *Store) resendAll(ctx context.Context, s lifecycle.Steps, name string, r resender) (total uint64, failed error) {
-	for _, d := range k.Logs() {
+	for _, d := range k.Workers.Logs() {
 		if d.IsOwn() && strings.HasSuffix(string(d.ID.Log), Suffix) {
 			n, err := k.resend(ctx, s, d, name, r)
 			total, failed = total+n, errors.Join(failed, err)
@@ -210,7 +210,7 @@ func (k *Store) republishOne(ctx context.Context, held logs.Stored, l admin.Dead
 
 // logFor returns this region's origin log for a subject, or nil.
 func (k *Store) logFor(subject string) *logs.Log {
-	for _, d := range k.Logs() {
+	for _, d := range k.Workers.Logs() {
 		if d.IsOrigin() && !d.ID.Control() && slices.ContainsFunc(d.Config.Topics, func(t geo.Topic) bool { return t.Matches(subject) }) {
 			return d
 		}

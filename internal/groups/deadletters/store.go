@@ -10,6 +10,7 @@ import (
 	"geomq/geo"
 	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
+	"geomq/internal/peers"
 )
 
 // Store writes, lists and republishes a region's dead letters.
@@ -18,12 +19,9 @@ type Store struct {
 	Made   *Logs
 	Writer Writer
 
-	// Logs returns all logs of the node.
-	Logs func() []*logs.Log
-	// Unreachable returns the regions that do not respond.
-	Unreachable func() []geo.Region
-	// Full returns why the region cannot hold that many more logs, or "".
-	Full func(more int) string
+	Workers  logs.Set
+	Regions  peers.Reachability
+	Capacity logs.Capacity
 }
 
 // Writer modifies the region's own logs.
@@ -38,7 +36,7 @@ type Writer interface {
 
 // Log returns this region's dead-letter log for log, or nil.
 func (k *Store) Log(log geo.LogName) *logs.Log {
-	for _, d := range k.Logs() {
+	for _, d := range k.Workers.Logs() {
 		if d.IsOrigin() && d.ID.Log == log+Suffix && takes(&d.Config, log) {
 			return d
 		}

@@ -77,7 +77,7 @@ func (c *claim) delay() (wait time.Duration) {
 			wait += claimDelay
 		}
 	}
-	if c.Refusal() != "" || !c.own.haveAll() {
+	if c.Disk.Refusal() != "" || !c.own.haveAll() {
 		wait += lateClaimDelay
 	}
 	return wait
@@ -133,7 +133,7 @@ func (c *claim) force(ctx context.Context, override vote.Override) error {
 		switch {
 		case refused != "":
 			return fmt.Errorf("%w: %s", admin.ErrRefused, refused)
-		case c.term.Permit() == nil && c.Unopened() == nil:
+		case c.term.Permit() == nil && c.Readiness.Unready() == nil:
 			return nil
 		case time.Now().After(end):
 			return fmt.Errorf("%w: it is not master yet: %s", admin.ErrRefused, c.election.Status().Text)

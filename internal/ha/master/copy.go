@@ -33,10 +33,10 @@ func (r replicas) Open(ctx context.Context, id geo.CommitLog) (mirror.Replica, e
 
 // Create implements mirror.Replicas.
 func (r replicas) Create(ctx context.Context, id geo.CommitLog, first geo.Offset, epochs geo.Epochs) (mirror.Replica, error) {
-	if err := r.Creatable(id); err != nil {
+	if err := r.Recovery.Creatable(id); err != nil {
 		return nil, err
 	}
-	cfg := r.log.Stream(r.log.Log)
+	cfg := r.log.Deps.Workers.OriginConfig(r.log.Log)
 	cfg.First, cfg.Epochs = first, epochs
 	log, err := r.Store.Broker.OpenOrigin(ctx, cfg)
 	if err != nil {

@@ -67,14 +67,14 @@ func (p *Member) has(ctx context.Context, slave vote.Party, end vote.Reach) bool
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	standing, _, err := mirror.QueryHolder(ctx, p.Asker, geo.Region(slave), id, geo.Region(p.Config.Node))
+	standing, _, err := mirror.AskHolder(ctx, p.Network, geo.Region(slave), id, geo.Region(p.Config.Node))
 	return err == nil && standing.Exists && standing.Extent.Last >= end.Offset && standing.Extent.Epochs.Latest() == end.Epochs.Latest()
 }
 
 // yield steps down if this master's disk is full and another node can take over, so that producers are not rejected.
 // This node becomes a slave, and resumes replicating once it has space.
 func (p *Member) yield(ctx context.Context, now time.Time) {
-	why := p.Refusal()
+	why := p.Disk.Refusal()
 	if why == "" || now.Sub(p.yielded) < yieldInterval || !p.HasSuccessor(ctx) {
 		return
 	}
@@ -91,5 +91,5 @@ func (p *Member) HasSuccessor(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, yieldTimeout)
 	defer cancel()
-	return p.SpaceElsewhere(ctx)
+	return p.Balancer.SpaceElsewhere(ctx)
 }

@@ -58,7 +58,7 @@ func New(deps Deps) (*Member, error) {
 		Self: vote.Party(deps.Config.Node), Target: vote.Target("master/" + deps.Config.Region), Terms: terms(deps.Config),
 		File: filepath.Join(deps.Config.Data, "master"), Forgetful: deps.Restored,
 		Ask: func(ctx context.Context, to vote.Party, request []byte) ([]byte, error) {
-			return deps.Send(ctx, geo.Region(to), request)
+			return deps.Network.Notify(ctx, geo.Region(to), request)
 		},
 		Do: p.onAction, Shut: func() bool { return p.Permit() != nil }, Log: deps.Log,
 	})
@@ -134,7 +134,7 @@ func (p *Member) onAction(a vote.Action) {
 // shut blocks producers, even if this term's lease is still valid.
 func (p *Member) shut() {
 	p.term.end()
-	if err := p.Broker.Shut(p.Topics()); err != nil {
+	if err := p.Broker.Shut(p.Configured.Topics()); err != nil {
 		p.Log.Error("could not block the topics of a master that has lost its lease; its logs are being fenced", "error", err)
 	}
 }

@@ -46,7 +46,7 @@ func (s spreads) of(log geo.LogName) int {
 // known generation. If there is none, it has one queue if it has been written, and otherwise the configured layout.
 func (n *notes) inherit(note vote.Reach) {
 	decided := n.read(note)
-	for _, log := range n.Written() {
+	for _, log := range n.Configured.Own() {
 		g, known := n.Queues.Known(log.Name, n.Config.Region)
 		if at := decided.of(log.Name); at >= 0 {
 			g = decided[at]
@@ -62,7 +62,7 @@ func (n *notes) inherit(note vote.Reach) {
 	defer n.term.mu.Unlock()
 	n.applied = 1
 	n.unconfigured = slices.DeleteFunc(decided, func(g logs.Generation) bool {
-		return slices.ContainsFunc(n.Written(), func(l configs.Log) bool { return l.Name == g.Log })
+		return slices.ContainsFunc(n.Configured.Own(), func(l configs.Log) bool { return l.Name == g.Log })
 	})
 	if now := n.noted(); len(now) > 0 || note.Note != "" {
 		n.term.wanted[vote.NoteLog] = n.write(1, now)
@@ -79,7 +79,7 @@ func (n *notes) written(id geo.CommitLog) bool {
 // noted returns the generations that the voters must store. term.mu must be held.
 func (n *notes) noted() spreads {
 	all := slices.Clone(n.unconfigured)
-	for _, log := range n.Written() {
+	for _, log := range n.Configured.Own() {
 		if g, _ := n.Queues.Known(log.Name, n.Config.Region); g.Number > 0 || g.Spread.Several() {
 			all = append(all, g)
 		}

@@ -30,7 +30,7 @@ type ownLog struct {
 
 // all returns the node's current own logs.
 func (o *ownLogs) all() (all []*ownLog) {
-	for _, log := range o.Logs() {
+	for _, log := range o.Workers.Logs() {
 		if log.IsOwn() {
 			all = append(all, o.of(log))
 		}

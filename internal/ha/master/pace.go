@@ -41,7 +41,7 @@ func (t *term) raise() {
 			continue
 		}
 		// The tail monitor lags by less than half of minReserve.
-		tail := l.Store.Tail(l.ID)
+		tail := l.Store.Tails.TailOf(l.ID)
 		if tail == nil { // this node no longer writes the log
 			continue
 		}

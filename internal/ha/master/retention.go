@@ -25,7 +25,7 @@ func (o *ownLogs) SkipTrimmed(ctx context.Context, log *logs.Log) error {
 	if !master.Ready || master.Extent.First <= s.Applied+1 {
 		return nil
 	}
-	return o.Worker.Rest(ctx, log, func(ctx context.Context) error {
+	return o.Workers.Pause(ctx, log, func(ctx context.Context) error {
 		held, err := l.Lookup(ctx)
 		if err != nil {
 			return err

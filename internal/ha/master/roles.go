@@ -121,7 +121,7 @@ func (p *Member) begin(ctx context.Context, master bool) {
 // answer starts serving the links of other regions.
 func (p *Member) answer(ctx context.Context) {
 	for {
-		if err := p.Answer(ctx); err == nil {
+		if err := p.ServeLinks(ctx); err == nil {
 			return
 		} else if ctx.Err() == nil {
 			p.Log.Error("other regions cannot reach this master, retrying", "error", err)
@@ -141,10 +141,10 @@ func (p *Member) Work(ctx context.Context, log *logs.Log) {
 		}
 		if now.master {
 			log.Master.Store(true)
-			p.Worker.Lead(now.ctx, log)
+			p.Workers.Lead(now.ctx, log)
 			log.Master.Store(false)
 		} else {
-			p.Worker.Copy(now.ctx, log)
+			p.Workers.Copy(now.ctx, log)
 		}
 		<-now.ctx.Done() // the worker may return early
 		now.work.Done()

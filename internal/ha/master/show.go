@@ -129,7 +129,7 @@ func (l *ownLog) copy(master string, last geo.Offset) admin.Copy {
 	if last := masterEnd(&s); last > s.Applied {
 		c.Diff = uint64(last - s.Applied)
 	}
-	c.InSync = l.Worker.Mending(l.Log) == "" && s.State == mirror.StateStreaming && s.Origin && s.Fresh && c.Diff == 0
+	c.InSync = l.Deps.Workers.RepairStatus(l.Log) == "" && s.State == mirror.StateStreaming && s.Origin && s.Fresh && c.Diff == 0
 	return c
 }
 
@@ -139,7 +139,7 @@ func (p *Member) Copies() (all []admin.Problem) {
 		if l.IsOrigin() {
 			continue
 		}
-		if t := p.copyTrouble(l.ID, l.Link.Status(), p.Worker.Mending(l.Log)); t.Text != "" {
+		if t := p.copyTrouble(l.ID, l.Link.Status(), p.Workers.RepairStatus(l.Log)); t.Text != "" {
 			all = append(all, t)
 		}
 	}

@@ -12,8 +12,9 @@ import (
 	"geomq/admin"
 	"geomq/broker"
 	"geomq/configs"
-	"geomq/geo/gossip"
 	"geomq/internal/diskspace"
+	"geomq/internal/logs"
+	"geomq/internal/peers"
 	"geomq/internal/sys"
 )
 
@@ -30,16 +31,12 @@ const (
 
 // BalancerDeps are the dependencies of a Balancer.
 type BalancerDeps struct {
-	Config *configs.Config
-	Broker *broker.Broker
-	Disk   *diskspace.Monitor
-	Log    *slog.Logger
-	// Nodes returns the region's live nodes, including this one.
-	Nodes func() []gossip.Node
-	// Dial returns an admin client for another node.
-	Dial func(gossip.Node) (*admin.Client, error)
-	// Unready returns an error if any of the node's own logs is not open.
-	Unready func() error
+	Config    *configs.Config
+	Broker    *broker.Broker
+	Disk      *diskspace.Monitor
+	Log       *slog.Logger
+	Peers     *peers.Peers
+	Readiness logs.Readiness
 }
 
 // Balancer transfers the leadership of a node's broker. It implements admin.Drainer.
@@ -151,7 +148,7 @@ func (k *Balancer) Run(ctx context.Context) {
 	}
 	for looked := time.Now(); sys.Sleep(ctx, drainInterval); {
 		drained := !k.drain.since().IsZero() || k.Disk.Refusal() != ""
-		if !drained && (time.Since(looked) < balanceInterval || k.Unready() != nil) {
+		if !drained && (time.Since(looked) < balanceInterval || k.Readiness.Unready() != nil) {
 			continue
 		}
 		looked = time.Now()
@@ -203,12 +200,12 @@ func (k *Balancer) others(ctx context.Context, should func(*admin.Client) bool) 
 	fit := candidates{}
 	var mu sync.Mutex
 	var asking sync.WaitGroup
-	for _, peer := range k.Nodes() {
+	for _, peer := range k.Peers.Of(k.Config.Region) {
 		if peer.Name == k.Config.Node || peer.Admin == "" {
 			continue
 		}
 		asking.Go(func() {
-			client, err := k.Dial(peer)
+			client, err := k.Peers.Client(peer)
 			if err != nil {
 				return
 			}

@@ -19,13 +19,11 @@ const compareInterval = 3 * time.Second
 
 // ReconcilerDeps are the dependencies of a Reconciler.
 type ReconcilerDeps struct {
-	Logs   logs.Configured
-	Broker *broker.Broker
-	Log    *slog.Logger
-	// Record writes to the region's control log.
-	Record func(control.Record) (written <-chan struct{})
-	// Drained returns when the broker was drained, or zero if it is not.
-	Drained func() time.Time
+	Logs     logs.Configured
+	Broker   *broker.Broker
+	Log      *slog.Logger
+	Events   logs.Recorder
+	Balancer *Balancer
 }
 
 // Reconciler maintains the copies of logs in a region with several brokers.
@@ -93,9 +91,9 @@ func (k *Reconciler) repair(ctx context.Context, held broker.Held, missing int64
 		if err = k.Broker.RenewOwnCopy(held.ID); err == nil {
 			k.corruption.renew(held.ID, why)
 			k.Log.Warn("a copy is corrupt and is being fetched again", "log", held.ID, "lacking", missing, "leader", held.Leader)
-			k.Record(control.Record{Kind: control.EngineFailing, Key: string(control.EngineFailing) + "/" + k.Logs.Node + "/" + held.ID.Stream(), Log: held.ID.Stream(), Text: why})
+			k.Events.Record(control.Record{Kind: control.EngineFailing, Key: string(control.EngineFailing) + "/" + k.Logs.Node + "/" + held.ID.Stream(), Log: held.ID.Stream(), Text: why})
 		}
-	case missing < 0 && k.Drained().IsZero():
+	case missing < 0 && k.Balancer.Drained().IsZero():
 		k.Log.Warn("the master's copy is corrupt: this broker takes over", "log", held.ID, "lacking", -missing, "master", held.Leader)
 		err = k.Broker.TakeLead(ctx, held.ID)
 	}

@@ -1,0 +1,43 @@
+package logs
+
+import (
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/control"
+)
+
+// This file declares the dependencies that many features have in common.
+
+// Recorder appends events to the region's control log.
+type Recorder interface {
+	Record(control.Record) (written <-chan struct{})
+}
+
+// Settings provides the running configuration, including reloaded changes.
+type Settings interface {
+	Current() *configs.Config
+}
+
+// SettingsWatcher provides the running configuration, and a channel that is closed when it changes.
+type SettingsWatcher interface {
+	Now() (*configs.Config, <-chan struct{})
+}
+
+// Set holds the logs that are running on a node, including control logs.
+type Set interface {
+	Logs() []*Log
+	// Find returns nil if the log is not running.
+	Find(geo.CommitLog) *Log
+}
+
+// Readiness reports whether a node's own logs are open.
+type Readiness interface {
+	// Unready returns an error if any of them is not.
+	Unready() error
+}
+
+// Capacity limits the number of logs in a region.
+type Capacity interface {
+	// Full returns why the region cannot hold that many more logs, or "".
+	Full(more int) string
+}
