@@ -2,16 +2,18 @@ package node
 
 import (
 	"context"
-	"slices"
-	"time"
 
 	"geomq/admin"
-	"geomq/broker"
-	"geomq/geo/control"
 	"geomq/internal/controllog"
+	"geomq/internal/delayed"
+	"geomq/internal/export"
 	"geomq/internal/failover"
+	"geomq/internal/groups"
+	"geomq/internal/kv"
 	"geomq/internal/logadmin"
+	"geomq/internal/migrate"
 	"geomq/internal/peers"
+	"geomq/internal/queues"
 	"geomq/internal/replication"
 	"geomq/internal/status"
 )
@@ -38,71 +40,51 @@ type backend struct {
 	admin.Tracer
 }
 
-// statusNode adapts a Node for package status.
-type statusNode struct{ node *Node }
-
-// show adds the state of the other components to a status.
-func (s statusNode) show(to *admin.Status, held []broker.Held) {
-	n := s.node
-	to.ToleranceSeconds = n.settings.Running().Status.Tolerance.Seconds()
-	to.Retired = n.retired.Show(held)
-	to.Witnesses = n.regions.Witnesses()
-	to.Findings = s.findings()
-	to.LossAccepted = n.recent.Latest(control.LossAccepted)
-	to.Twins, to.Certificates = n.duplicates.Show(), n.identity.Show()
-	to.Configurations = []admin.Configuration{n.users.AddTo(n.settings.Show())}
-	if since := n.handover.Drained(); !since.IsZero() {
-		to.Drains = []admin.Drain{{Region: n.cfg.Region, Node: n.cfg.Node, Since: since}}
-	}
-	to.Own, to.Unlisted = n.own.Show(), s.unlisted()
-	to.Leafs, to.Durables = n.leafs.Show(), groupCatalog{n}.adopter().DurableNames()
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	to.Buckets = n.buckets.Show(ctx)
-	if disk := n.disk.Now(); disk.State != "" {
-		if failing := n.broker.Failing(); failing != nil && disk.State != admin.DiskFull { // a full disk is reported as the cause instead
-			disk.State, disk.Problem = admin.DiskFailing, failing.Error()
-		}
-		to.Disks = []admin.Disk{disk}
+func (n *Node) backend() backend {
+	return backend{
+		Collector:       n.status,
+		Archive:         controllog.Archive{Recent: n.recent, Log: n.log, Recorder: n.events},
+		groupOperations: groupCatalog{n}.adopter(),
+		BucketService:   kv.Operations{Manager: n.buckets},
+		DelayedService:  delayed.Operations{Scheduler: n.later},
+		QueueOperator:   queues.Operations{Manager: n.queues},
+		ReplicaOperator: replicaOperations{replication.Operations{Manager: n.replicas}, n},
+		Retirer:         logadmin.RetiredOperations{RetiredLogs: n.retired},
+		Promoter:        n.lead,
+		Drainer:         n.handover,
+		Operations:      failover.Operations{Commands: n.regions.Commands(), Features: &n.features},
+		BacklogCounter:  delayed.Lifecycle{Scheduler: n.later},
+		Ledger:          n.ledger,
+		LagLimits:       replication.LagLimits{Manager: n.replicas},
+		Migrator:        migrate.Operations{Migrator: n.migration},
+		Saver:           export.Saver{Settings: n.settings, Version: n.opts.Version, Secret: n.secret, Broker: n.broker, Lead: n.lead},
+		Reacher:         reacher{n},
+		Tracer:          tracer{n},
 	}
 }
 
-// findings returns the problems that need an operator: copies being rebuilt, nodes missing from the election,
-// configuration that is not applied, mismatched gossip keys, a failing alert webhook, and stalled groups.
-func (s statusNode) findings() (all []admin.Problem) {
-	n := s.node
-	add := func(kind admin.ProblemKind, texts []string) {
-		for _, text := range texts {
-			all = append(all, admin.Problem{Kind: kind, Region: n.cfg.Region, Node: n.cfg.Node, Text: text})
-		}
+// reacher probes the ports of other nodes for the admin API. It requires the node's own ports to be bound.
+type reacher struct{ *Node }
+
+// Reach implements admin.Reacher.
+func (n reacher) Reach(ctx context.Context, to admin.Ports) admin.Reached {
+	now := n.now()
+	key, _ := now.Gossip.Key.Bytes() // validated
+	own := admin.Ports{Region: n.cfg.Region, Node: n.cfg.Node, Boot: n.boot, NATS: n.NATS(), Admin: n.Admin(), Gossip: n.cfg.Advertise.Gossip}
+	if members := n.members.Members; own.Gossip == "" && members != nil {
+		own.Gossip = members.Addr()
 	}
-	add(admin.ProblemLog, n.copies.Problems())
-	add(admin.ProblemRegion, n.lead.Problems())
-	add(admin.ProblemConfiguration, n.settings.Problems(n.cfg.Node))
-	add(admin.ProblemConfiguration, n.users.Problems(n.cfg.Node))
-	add(admin.ProblemConfiguration, n.users.UnknownGroups(n.cfg.Node, groupCatalog{n}.groupNames()))
-	add(admin.ProblemConfiguration, peers.OtherKey(n.cfg.Node, n.members.Members))
-	for _, text := range n.alerts.Problems(n.cfg.Node) { // critical, because no other problem can raise an alert
-		all = append(all, admin.Problem{Kind: admin.ProblemConfiguration, Grave: true, Region: n.cfg.Region, Node: n.cfg.Node, Text: text})
-	}
-	return slices.Concat(all, n.lead.Copies(), n.groups.Troubles())
+	return (&peers.Prober{Own: own, TLS: n.identity.ClientTLS(), Key: key, Secret: n.secret(), Via: now.Link.Via}).Reach(ctx, to)
 }
 
-// unlisted returns the clients that connected without being in the users file, or nil if there is no such file.
-func (s statusNode) unlisted() []admin.Unlisted {
-	n := s.node
-	if n.users == nil {
-		return nil
+// tracer finds messages and adds their state in each consumer group.
+type tracer struct{ node *Node }
+
+// Trace implements admin.Tracer.
+func (t tracer) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage, error) {
+	page, err := t.node.ledger.Service.Trace(ctx, q)
+	for i := range page.Entries {
+		page.Entries[i].Groups = groups.Traces{Coordinator: t.node.groups}.Of(&page.Entries[i])
 	}
-	all := admin.Unlisted{Region: n.cfg.Region, Node: n.cfg.Node, Refuses: n.users.Now().RefusesUnlisted(), Came: []admin.UnlistedClient{}, Refused: []admin.UnlistedClient{}}
-	all.Unrestricted = n.users.Now().Unrestricted()
-	for _, v := range n.broker.Visitors() {
-		client := admin.UnlistedClient{Address: v.Address, Client: v.Client, User: v.User, Certificate: v.Certificate, Reason: v.Refused, Last: v.Last}
-		if v.Refused == "" {
-			all.Came = append(all.Came, client)
-		} else {
-			all.Refused = append(all.Refused, client)
-		}
-	}
-	return []admin.Unlisted{all}
+	return page, err
 }

@@ -2,19 +2,13 @@ package node
 
 import (
 	"context"
-	"fmt"
-	"path/filepath"
 
-	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/geo/gateway"
 	"geomq/internal/alerts"
-	"geomq/internal/controllog"
 	"geomq/internal/delayed"
 	"geomq/internal/diskspace"
-	"geomq/internal/export"
 	"geomq/internal/failover"
 	"geomq/internal/groups"
 	"geomq/internal/groups/deadletters"
@@ -24,7 +18,6 @@ import (
 	"geomq/internal/logadmin"
 	"geomq/internal/logs"
 	"geomq/internal/migrate"
-	"geomq/internal/peers"
 	"geomq/internal/queues"
 	"geomq/internal/recovery"
 	"geomq/internal/replication"
@@ -32,45 +25,8 @@ import (
 	"geomq/internal/view"
 )
 
-// This file constructs the components. A component that needs more than a few functions has an adapter type in the file
-// with its name.
-
-func (n *Node) backend() backend {
-	return backend{
-		Collector:       n.status,
-		Archive:         controllog.Archive{Recent: n.recent, Log: n.log, Recorder: n.events},
-		groupOperations: groupCatalog{n}.adopter(),
-		BucketService:   kv.Operations{Manager: n.buckets},
-		DelayedService:  delayed.Operations{Scheduler: n.later},
-		QueueOperator:   queues.Operations{Manager: n.queues},
-		ReplicaOperator: replicaOperations{replication.Operations{Manager: n.replicas}, n},
-		Retirer:         logadmin.RetiredOperations{RetiredLogs: n.retired},
-		Promoter:        n.lead,
-		Drainer:         n.handover,
-		Operations:      failover.Operations{Commands: n.regions.Commands(), Features: &n.features},
-		BacklogCounter:  delayed.Lifecycle{Scheduler: n.later},
-		Ledger:          n.ledger,
-		LagLimits:       replication.LagLimits{Manager: n.replicas},
-		Migrator:        migrate.Operations{Migrator: n.migration},
-		Saver:           export.Saver{Settings: n.settings, Version: n.opts.Version, Secret: n.secret, Broker: n.broker, Lead: n.lead},
-		Reacher:         reacher{n},
-		Tracer:          tracer{n},
-	}
-}
-
-// reacher probes the ports of other nodes for the admin API. It requires the node's own ports to be bound.
-type reacher struct{ *Node }
-
-// Reach implements admin.ConnectivityChecker.
-func (n reacher) Reach(ctx context.Context, to admin.Ports) admin.Connectivity {
-	now := n.now()
-	key, _ := now.Gossip.Key.Bytes() // validated
-	own := admin.Ports{Region: n.cfg.Region, Node: n.cfg.Node, Boot: n.boot, NATS: n.NATS(), Admin: n.Admin(), Gossip: n.cfg.Advertise.Gossip}
-	if members := n.members.Members; own.Gossip == "" && members != nil {
-		own.Gossip = members.Addr()
-	}
-	return (&peers.Prober{Own: own, TLS: n.identity.ClientTLS(), Key: key, Secret: n.secret(), Via: now.Link.Via}).Reach(ctx, to)
-}
+// This file constructs the components. Most dependencies are other components. Where a feature needs several of them
+// to act together, an adapter such as bucketNode combines them.
 
 func (n *Node) newMigration() *migrate.Migrator {
 	return migrate.New(migrate.Deps{Config: n.cfg, Broker: n.broker, Lead: n.lead, Disk: n.disk, Node: migrationNode{&n.workers, n}, MaxEntry: n.maxEntry()})
@@ -231,39 +187,6 @@ func (n *Node) newStore() *logs.Store {
 	return &logs.Store{Broker: n.broker, Records: n.records, Configured: n.logs, Tails: &n.workers, Window: int(min(n.cfg.Link.Credit/4, 4<<20))}
 }
 
-// newGateway creates the embedded gateway, or returns nil if none is configured. It serves no clients until it runs.
-func (n *Node) newGateway() (*gateway.Gateway, error) {
-	if n.cfg.Listen.Gateway == "" {
-		return nil, nil
-	}
-	secure := n.identity.Gateway()
-	secure.Secret = n.secret
-	g, err := gateway.New(gateway.Config{
-		Listen: n.cfg.Listen.Gateway, Directory: n.newDirectory(), Terms: gatewayOptions(n.now()),
-		TLS: secure, Log: n.log,
-	})
-	if err != nil {
-		return nil, fmt.Errorf("listen.gateway: %w", err)
-	}
-	return g, nil
-}
-
-// newDirectory creates the gateway's source of broker addresses.
-func (n *Node) newDirectory() *peers.Directory {
-	host := ""
-	if n.identity.Identity != nil {
-		host = n.identity.Host()
-	}
-	return &peers.Directory{
-		Config: n.now(), Lead: n.lead, Log: n.log, Gossip: &n.members, Decisions: &n.decisions, Broker: n.broker, Host: host,
-	}
-}
-
-func gatewayOptions(cfg *configs.Config) gateway.Options {
-	gw := cfg.Gateway
-	return gateway.Options{Region: cfg.Region, Prefer: gw.Prefer, Stay: gw.Failback == configs.FailbackManual, HomeAfter: gw.HomeAfter}
-}
-
 // measureDisk measures the free space of the data directory. Tests replace it.
 var measureDisk = diskspace.Statfs
 
@@ -276,59 +199,4 @@ func (n *Node) newSpace() *diskspace.Monitor {
 			n.events.Record(control.Record{Kind: control.DiskState, Key: string(control.DiskState) + "/" + n.cfg.Node, Text: text})
 		},
 	})
-}
-
-// hasSuccessor reports whether other brokers can take over this node's logs.
-func (n *Node) hasSuccessor(ctx context.Context) bool {
-	return n.handover.Possible(ctx) || n.master != nil && n.master.HasSuccessor(ctx)
-}
-
-// newFollower creates a reader that dispatches a region's control log to the components.
-func (n *Node) newFollower(region geo.Region) *controllog.Follower {
-	return &controllog.Follower{
-		Region: region, Store: n.store, Recent: n.recent, Log: n.log.With("log", geo.ControlLog(region).Stream()), Workers: &n.workers,
-		HasRead: func(at geo.Offset) { n.regions.HasRead(region, at) },
-		OnRead: func(ctx context.Context, r control.Record) (isEvent bool) {
-			n.definitions.Observe(region, r)
-			switch r.Kind {
-			case control.Vote, control.RegionJoined, control.RegionPlace:
-				n.regions.Read(region, r)
-				return false
-			case control.RegionState:
-				n.regions.Read(region, r)
-			case control.LogQueues:
-				return n.queues.Apply(ctx, region, r)
-			}
-			return true
-		},
-		OnRelease: func(r control.Record) {
-			switch {
-			case r.Kind == control.GroupDefined:
-				n.groups.Define(r)
-			case r.Kind == control.GroupAdopted:
-				groupCatalog{n}.adopter().NoteAdopted(r)
-			case r.Kind == control.LogDeleted:
-				n.groups.NotePurge(r)
-			case r.Kind == control.AlertTold:
-				n.alerts.Apply(r)
-			case r.Kind == control.BucketDefined:
-				n.buckets.Apply(r)
-			case r.Kind == control.OwnStreams:
-				n.own.Apply(r)
-			case (r.Kind == control.LinkPaused || r.Kind == control.LinkSet) && region == n.cfg.Region:
-				n.replicas.Tuning.Apply(r)
-			}
-		},
-	}
-}
-
-// loadGroups loads the saved group state. It returns the groups that are assigned to one region at a time, whose
-// members must wait from the moment the broker starts.
-func (n *Node) loadGroups() (assigned []string) {
-	if err := n.positions.Load(filepath.Join(n.cfg.Data, groups.File)); err != nil {
-		n.log.Warn("could not load consumer group positions; using those of other regions", "error", err)
-	}
-	known, _ := n.positions.Definitions()
-	n.dead.Provide(known)
-	return groups.ScopeOnce(known)
 }

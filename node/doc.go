@@ -1,19 +1,23 @@
 // Package node runs one geomq node. It wires an embedded broker, gossip, replication links and the admin API into one
 // process.
 //
-// The features are components in subdirectories, which docs/ARCHITECTURE.md lists. A component receives a logs.Log, a
-// logs.Leadership, a logs.Gate and a few functions, but never the Node. This package contains only the wiring:
+// The features are packages under internal, which docs/ARCHITECTURE.md lists. Each declares the interfaces that it needs,
+// and imports neither this package nor another feature. This package connects them:
 //
-//   - node.go: startup and shutdown order
-//   - engine.go: tasks that restart with the broker's storage engine
-//   - worker.go: the work for one CommitLog, on the node that leads its stream
-//   - plan.go: the set of logs to work on
+//   - node.go: the Node and its accessors
+//   - open.go, serve.go: startup and shutdown order
 //   - components.go: the dependencies of each component
+//   - engine.go: tasks that restart with the broker's storage engine
+//   - plan.go, workers.go: the set of running logs
+//   - worker.go: the tasks for one CommitLog, on the node that leads its stream
+//   - control.go, reload.go: dispatching control records and configuration changes
 //   - links.go: requests to and from other regions
+//   - backend.go, status.go: the components behind the admin API
 //
 // In a multi-broker region, a log's worker follows the leader of its stream. Two workers may overlap safely, because
 // every append has an expected sequence and seals are write-once.
 //
 // New validates the configuration. Node.Run starts all components, serves until its context is cancelled, and then
-// stops them in this order: links and sealers, listeners for other regions, admin API, gossip, broker.
+// hands over its stream leaderships. It stops the workers, features and gateway first, then the listeners for other
+// regions and the admin API, then gossip, and the broker last.
 package node

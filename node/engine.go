@@ -116,3 +116,8 @@ func (n *Node) awaitFreeSpace(ctx context.Context) bool {
 		}
 	}
 }
+
+// hasSuccessor reports whether other brokers can take over this node's logs.
+func (n *Node) hasSuccessor(ctx context.Context) bool {
+	return n.handover.Possible(ctx) || n.master != nil && n.master.HasSuccessor(ctx)
+}

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"path/filepath"
 	"slices"
 
 	"geomq/admin"
@@ -99,4 +100,15 @@ func (n groupCatalog) SendUpdate(ctx context.Context, region geo.Region, update 
 	}
 	n.regions.Adopt(m)
 	return m.Groups, err
+}
+
+// loadGroups loads the saved group state. It returns the groups that are assigned to one region at a time, whose
+// members must wait from the moment the broker starts.
+func (n *Node) loadGroups() (assigned []string) {
+	if err := n.positions.Load(filepath.Join(n.cfg.Data, groups.File)); err != nil {
+		n.log.Warn("could not load consumer group positions; using those of other regions", "error", err)
+	}
+	known, _ := n.positions.Definitions()
+	n.dead.Provide(known)
+	return groups.ScopeOnce(known)
 }

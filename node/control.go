@@ -1,0 +1,48 @@
+package node
+
+import (
+	"context"
+
+	"geomq/geo"
+	"geomq/geo/control"
+	"geomq/internal/controllog"
+)
+
+// newFollower creates a reader that dispatches a region's control log to the components.
+func (n *Node) newFollower(region geo.Region) *controllog.Follower {
+	return &controllog.Follower{
+		Region: region, Store: n.store, Recent: n.recent, Log: n.log.With("log", geo.ControlLog(region).Stream()), Workers: &n.workers,
+		HasRead: func(at geo.Offset) { n.regions.HasRead(region, at) },
+		OnRead: func(ctx context.Context, r control.Record) (isEvent bool) {
+			n.definitions.Observe(region, r)
+			switch r.Kind {
+			case control.Vote, control.RegionJoined, control.RegionPlace:
+				n.regions.Read(region, r)
+				return false
+			case control.RegionState:
+				n.regions.Read(region, r)
+			case control.LogQueues:
+				return n.queues.Apply(ctx, region, r)
+			}
+			return true
+		},
+		OnRelease: func(r control.Record) {
+			switch {
+			case r.Kind == control.GroupDefined:
+				n.groups.Define(r)
+			case r.Kind == control.GroupAdopted:
+				groupCatalog{n}.adopter().NoteAdopted(r)
+			case r.Kind == control.LogDeleted:
+				n.groups.NotePurge(r)
+			case r.Kind == control.AlertTold:
+				n.alerts.Apply(r)
+			case r.Kind == control.BucketDefined:
+				n.buckets.Apply(r)
+			case r.Kind == control.OwnStreams:
+				n.own.Apply(r)
+			case (r.Kind == control.LinkPaused || r.Kind == control.LinkSet) && region == n.cfg.Region:
+				n.replicas.Tuning.Apply(r)
+			}
+		},
+	}
+}

@@ -1,0 +1,42 @@
+package node
+
+import (
+	"fmt"
+
+	"geomq/configs"
+	"geomq/geo/gateway"
+	"geomq/internal/peers"
+)
+
+// newGateway creates the embedded gateway, or returns nil if none is configured. It serves no clients until it runs.
+func (n *Node) newGateway() (*gateway.Gateway, error) {
+	if n.cfg.Listen.Gateway == "" {
+		return nil, nil
+	}
+	secure := n.identity.Gateway()
+	secure.Secret = n.secret
+	g, err := gateway.New(gateway.Config{
+		Listen: n.cfg.Listen.Gateway, Directory: n.newDirectory(), Terms: gatewayOptions(n.now()),
+		TLS: secure, Log: n.log,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("listen.gateway: %w", err)
+	}
+	return g, nil
+}
+
+// newDirectory creates the gateway's source of broker addresses.
+func (n *Node) newDirectory() *peers.Directory {
+	host := ""
+	if n.identity.Identity != nil {
+		host = n.identity.Host()
+	}
+	return &peers.Directory{
+		Config: n.now(), Lead: n.lead, Log: n.log, Gossip: &n.members, Decisions: &n.decisions, Broker: n.broker, Host: host,
+	}
+}
+
+func gatewayOptions(cfg *configs.Config) gateway.Terms {
+	gw := cfg.Gateway
+	return gateway.Terms{Region: cfg.Region, Prefer: gw.Prefer, Stay: gw.Failback == configs.FailbackManual, HomeAfter: gw.HomeAfter}
+}

@@ -1,0 +1,220 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"geomq/admin"
+	"geomq/admin/gatewayhttp"
+	"geomq/broker"
+	"geomq/geo"
+	"geomq/geo/gossip"
+	"geomq/geo/users"
+	"geomq/geo/vote"
+	"geomq/internal/broadcast"
+	"geomq/internal/checkpoint"
+	"geomq/internal/ha/master"
+	"geomq/internal/ha/placement"
+	"geomq/internal/logs"
+	"geomq/internal/recovery"
+	"geomq/internal/status"
+	"geomq/mirror"
+)
+
+// leaveTimeout limits how long a closing node announces its departure over gossip.
+const leaveTimeout = time.Second
+
+// open starts the broker and the listeners, and creates the components.
+func (n *Node) open(ctx context.Context) error {
+	// First, so that the broker does not lead streams while the node waits for DNS.
+	advertised, err := gossip.AwaitAddress(ctx, n.opts.Resolver, n.cfg.Advertise.Gossip, n.log)
+	var blocked []geo.Topic
+	if err == nil {
+		blocked, err = n.openStore(ctx)
+	}
+	if err == nil {
+		err = n.openComponents(ctx, blocked)
+	}
+	if err == nil {
+		err = n.openEndpoints(advertised)
+	}
+	if err != nil {
+		return fmt.Errorf("region %s: %w", n.cfg.Region, err)
+	}
+	n.log.Info("node is up", "nats", n.NATS(), "admin", n.Admin(), "gossip", n.members.Addr(), "version", n.opts.Version)
+	return nil
+}
+
+// openStore repairs the data directory and starts the broker. It returns the topics of retired logs, on which publishes
+// are blocked.
+func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
+	flushed := func(stream string) bool {
+		id, err := geo.ParseCommitLog(stream)
+		return err == nil && n.logs.Flushes(id) && !n.cfg.Broker.Elects() // with elections, another node may have accepted messages
+	}
+	if n.dataDir, err = checkpoint.OpenDataDir(n.cfg.Data, n.cfg.Region, n.cfg.Broker.Clustered(), flushed); err != nil {
+		return nil, err
+	}
+	if n.unloaded, err = recovery.RepairStreams(n.cfg.Data, n.dataDir.UncleanReason(), n.cfg.Broker.Clustered(), n.log); err != nil {
+		return nil, err
+	}
+	assigned := n.loadGroups()
+	n.bucketDefs.Load()
+	blocked, err = n.retiredRule().Topics(n.cfg.Data, n.logs.Topics())
+	if err != nil {
+		return nil, err
+	}
+	storageSecret, keys, err := brokerSecrets(n.now())
+	if err != nil {
+		return nil, err
+	}
+	cfg := brokerConfig(n.cfg, storageSecret, keys, n.identity.Identity, slices.Concat(n.logs.Topics(), blocked), n.opts.BrokerLog)
+	cfg.NoOwn, cfg.Users = status.ClientStreamRefusal(n.cfg), n.users.Now()
+	cfg.SyncAlways, cfg.Groups, cfg.Permit = n.logs.SomeFlushed(), assigned, func() error { return n.lead.Permit() }
+	cfg.Protected, cfg.IsGroup = groupCatalog{n}.groupNames(), groupCatalog{n}.isGroup
+	n.catalog.node, cfg.Catalog = n, &n.catalog
+	cfg.Plain, cfg.Lazy = func(empty bool) bool { return n.replicas.Plain(empty) }, func(id geo.CommitLog) bool { return !n.logs.Flushes(id) }
+	if n.cfg.Broker.Clustered() && n.dataDir.Mark.NeedsRejoin() {
+		recovery.ConfigureUncleanBroker(&cfg, n.cfg.Logs, n.dataDir)
+	}
+	if n.broker, err = broker.Open(ctx, cfg); err != nil {
+		return nil, err
+	}
+	if n.cfg.Broker.Clustered() {
+		if err = n.dataDir.Mark.MarkRejoined(); err != nil {
+			return nil, err
+		}
+	}
+	if n.records, err = logs.OpenRecords(ctx, n.broker, n.cfg.Region, n.logs.RecordCopies()); err != nil {
+		return nil, err
+	}
+	return blocked, nil
+}
+
+// openComponents creates the components and the worker of each log. The order matters: a component must be created
+// after its dependencies, except for those that closeCycles sets.
+func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err error) {
+	n.store = n.newStore()
+	n.dialer = n.newDialer()
+	n.handover, n.duplicates = n.newHandover(), n.newDuplicateDetector()
+	n.copies = placement.NewReconciler(placement.ReconcilerDeps{Logs: n.logs, Broker: n.broker, Log: n.log, Events: n.events, Balancer: n.handover})
+	if n.master, err = n.newMaster(); err != nil {
+		return err
+	}
+	n.lead = n.newLead()
+	n.status = n.newStatus()
+	n.own, n.leafs = n.newOwn(), n.newLeafs()
+	n.alerts = n.newAlerts()
+	n.regions = n.newRegions()
+	n.queues = n.newQueues()
+	n.ledger = n.newLedger()
+	n.groups = n.newGroups()
+	n.later = n.newDelayed()
+	n.buckets = n.newBuckets()
+	n.recovery = n.newRecovery()
+	n.witness = &master.Witness{
+		Self: vote.Party(n.cfg.Node), Dir: filepath.Join(n.cfg.Data, "votes"), Restored: n.dataDir.Mark.Previous().Restored, Log: n.log,
+	}
+	n.replicas, n.retired, n.views, n.migration = n.newReplicas(), n.newRetired(blocked), n.newViews(), n.newMigration()
+	n.broadcast = broadcast.New(n.broker, n.settings, n.log)
+	n.closeCycles()
+	registerFeatures(n)
+	held, err := n.queues.Start(ctx)
+	if err != nil {
+		return err
+	}
+	n.workers.add(n.plan(held)...)
+	n.groups.PauseAll(ctx)
+	if n.master != nil {
+		return n.master.Open()
+	}
+	return nil
+}
+
+// closeCycles sets the dependencies on components that are created after their users.
+func (n *Node) closeCycles() {
+	n.store.Placement, n.store.Recovery = n.queues, n.recovery
+	n.handover.Readiness = n.status
+	if n.master != nil {
+		n.master.Queues, n.master.Readiness = n.queues, n.status
+	}
+}
+
+// openEndpoints opens the gateway, the admin API and gossip.
+func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
+	if n.gateway, err = n.newGateway(); err != nil {
+		return err
+	}
+	var listed func() *users.Directory
+	if n.users != nil {
+		listed = n.users.Now
+	}
+	adminConfig := admin.Config{
+		Listen: n.cfg.Listen.Admin, Names: hostNames(n.cfg.Advertise.Admin), Backend: n.backend(), Version: n.opts.Version, Log: n.log, Users: listed, Secrets: n.secrets,
+		Insecure: n.cfg.Insecure, Identity: n.identity.Identity, Verify: n.cfg.TLS.Proves(), Optional: n.cfg.TLS.Optional, Collectors: gatewayhttp.Collectors(n.gateway),
+	}
+	if n.gateway != nil {
+		adminConfig.Gateway = n.gateway.Status
+	}
+	if n.admin, err = admin.New(adminConfig); err != nil {
+		return err
+	}
+	n.alerts.Deployment = n.admin
+	if adminConfig.Listen = n.cfg.Listen.Monitor; adminConfig.Listen != "" {
+		if n.monitor, err = admin.NewMonitor(adminConfig, n.broker.Monitoring()); err != nil {
+			return fmt.Errorf("listen.monitor: %w", err)
+		}
+	}
+	keys, err := n.now().Gossip.Keys()
+	if err != nil {
+		return err
+	}
+	n.members.Members, err = gossip.Open(gossip.Config{
+		Self: gossip.Node{
+			Region: n.cfg.Region, Name: n.cfg.Node, Boot: n.boot, Started: n.started,
+			NATS: n.NATS(), Admin: n.Admin(), Protocol: mirror.MaxVersion, Version: n.opts.Version,
+		},
+		Listen: n.cfg.Listen.Gossip, Advertise: n.cfg.Advertise.Gossip, Join: n.cfg.Gossip.Join, Keys: keys,
+		PeersFile: filepath.Join(n.cfg.Data, "peers.json"), Log: n.log, Timing: n.opts.Timing,
+		AdvertiseIP: advertised, Resolver: n.opts.Resolver,
+	})
+	return err
+}
+
+// close stops what open started, in reverse order.
+func (n *Node) close() error {
+	var errs []error
+	if n.members.Members != nil {
+		if err := n.members.Leave(leaveTimeout); err != nil {
+			n.log.Debug("could not announce the shutdown to all nodes", "error", err)
+		}
+		errs = append(errs, n.members.Close())
+	}
+	if n.admin != nil {
+		errs = append(errs, n.admin.Close())
+	}
+	if n.monitor != nil {
+		errs = append(errs, n.monitor.Close())
+	}
+	if n.gateway != nil {
+		n.gateway.Close()
+	}
+	if n.status != nil {
+		n.status.Close()
+	}
+	if n.dialer != nil {
+		n.dialer.Close()
+	}
+	if n.broker != nil {
+		errs = append(errs, n.broker.Close())
+		if len(n.workers.all()) > 0 {
+			errs = append(errs, n.dataDir.Close(n.cfg.Data))
+		}
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,81 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"geomq/admin"
+	"geomq/broker"
+	"geomq/geo/control"
+	"geomq/internal/peers"
+)
+
+// statusNode adapts a Node for package status.
+type statusNode struct{ node *Node }
+
+// show adds the state of the other components to a status.
+func (s statusNode) show(to *admin.Status, held []broker.Held) {
+	n := s.node
+	to.ToleranceSeconds = n.settings.Running().Status.Tolerance.Seconds()
+	to.Retired = n.retired.Show(held)
+	to.Witnesses = n.regions.Witnesses()
+	to.Findings = s.findings()
+	to.LossAccepted = n.recent.Latest(control.LossAccepted)
+	to.Twins, to.Certificates = n.duplicates.Show(), n.identity.Show()
+	to.Configurations = []admin.Configuration{n.users.AddTo(n.settings.Show())}
+	if since := n.handover.Drained(); !since.IsZero() {
+		to.Drains = []admin.Drain{{Region: n.cfg.Region, Node: n.cfg.Node, Since: since}}
+	}
+	to.Own, to.Unlisted = n.own.Show(), s.unlisted()
+	to.Leafs, to.Durables = n.leafs.Show(), groupCatalog{n}.adopter().DurableNames()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	to.Buckets = n.buckets.Show(ctx)
+	if disk := n.disk.Now(); disk.State != "" {
+		if failing := n.broker.Failing(); failing != nil && disk.State != admin.DiskFull { // a full disk is reported as the cause instead
+			disk.State, disk.Problem = admin.DiskFailing, failing.Error()
+		}
+		to.Disks = []admin.Disk{disk}
+	}
+}
+
+// findings returns the problems that need an operator: copies being rebuilt, nodes missing from the election,
+// configuration that is not applied, mismatched gossip keys, a failing alert webhook, and stalled groups.
+func (s statusNode) findings() (all []admin.Problem) {
+	n := s.node
+	add := func(kind admin.ProblemKind, texts []string) {
+		for _, text := range texts {
+			all = append(all, admin.Problem{Kind: kind, Region: n.cfg.Region, Node: n.cfg.Node, Text: text})
+		}
+	}
+	add(admin.ProblemLog, n.copies.Problems())
+	add(admin.ProblemRegion, n.lead.Problems())
+	add(admin.ProblemConfiguration, n.settings.Problems(n.cfg.Node))
+	add(admin.ProblemConfiguration, n.users.Problems(n.cfg.Node))
+	add(admin.ProblemConfiguration, n.users.UnknownGroups(n.cfg.Node, groupCatalog{n}.groupNames()))
+	add(admin.ProblemConfiguration, peers.OtherKey(n.cfg.Node, n.members.Members))
+	for _, text := range n.alerts.Problems(n.cfg.Node) { // critical, because no other problem can raise an alert
+		all = append(all, admin.Problem{Kind: admin.ProblemConfiguration, Grave: true, Region: n.cfg.Region, Node: n.cfg.Node, Text: text})
+	}
+	return slices.Concat(all, n.lead.Copies(), n.groups.Troubles())
+}
+
+// unlisted returns the clients that connected without being in the users file, or nil if there is no such file.
+func (s statusNode) unlisted() []admin.Unlisted {
+	n := s.node
+	if n.users == nil {
+		return nil
+	}
+	all := admin.Unlisted{Region: n.cfg.Region, Node: n.cfg.Node, Refuses: n.users.Now().RefusesUnlisted(), Came: []admin.UnlistedClient{}, Refused: []admin.UnlistedClient{}}
+	all.Unrestricted = n.users.Now().Unrestricted()
+	for _, v := range n.broker.Visitors() {
+		client := admin.UnlistedClient{Address: v.Address, Client: v.Client, User: v.User, Certificate: v.Certificate, Reason: v.Refused, Last: v.Last}
+		if v.Refused == "" {
+			all.Came = append(all.Came, client)
+		} else {
+			all.Refused = append(all.Refused, client)
+		}
+	}
+	return []admin.Unlisted{all}
+}
