@@ -42,32 +42,32 @@ type backend struct {
 
 func (n *Node) backend() backend {
 	return backend{
-		Collector:       n.status,
-		Archive:         controllog.Archive{Recent: n.recent, Log: n.log, Recorder: n.events},
-		groupOperations: groupCatalog{n}.adopter(),
-		BucketService:   kv.Operations{Manager: n.buckets},
-		DelayedService:  delayed.Operations{Scheduler: n.later},
-		QueueOperator:   queues.Operations{Manager: n.queues},
-		ReplicaOperator: replicaOperations{replication.Operations{Manager: n.replicas}, n},
-		Retirer:         logadmin.RetiredOperations{RetiredLogs: n.retired},
-		Promoter:        n.lead,
-		Drainer:         n.handover,
-		Operations:      failover.Operations{Commands: n.regions.Commands(), Features: &n.features},
-		BacklogCounter:  delayed.Lifecycle{Scheduler: n.later},
-		Ledger:          n.ledger,
-		LagLimits:       replication.LagLimits{Manager: n.replicas},
-		Migrator:        migrate.Operations{Migrator: n.migration},
-		Saver:           export.Saver{Settings: n.settings, Version: n.opts.Version, Secret: n.secret, Broker: n.broker, Lead: n.lead},
-		Reacher:         reacher{n},
-		Tracer:          tracer{n},
+		Collector:           n.status,
+		Archive:             controllog.Archive{Recent: n.recent, Log: n.log, Recorder: n.events},
+		groupOperations:     groupCatalog{n}.adopter(),
+		BucketService:       kv.Operations{Manager: n.buckets},
+		DelayedService:      delayed.Operations{Scheduler: n.later},
+		QueueOperator:       queues.Operations{Manager: n.queues},
+		ReplicaOperator:     replicaOperations{replication.Operations{Manager: n.replicas}, n},
+		Retirer:             logadmin.RetiredOperations{RetiredLogs: n.retired},
+		Promoter:            n.lead,
+		Drainer:             n.handover,
+		Operations:          failover.Operations{Commands: n.regions.Commands(), Features: &n.features},
+		BacklogCounter:      delayed.Lifecycle{Scheduler: n.later},
+		Ledger:              n.ledger,
+		LagLimits:           replication.LagLimits{Manager: n.replicas},
+		Migrator:            migrate.Operations{Migrator: n.migration},
+		BackupSource:        export.Saver{Settings: n.settings, Version: n.opts.Version, Secret: n.secret, Broker: n.broker, Lead: n.lead},
+		ConnectivityChecker: reacher{n},
+		Tracer:              tracer{n},
 	}
 }
 
 // reacher probes the ports of other nodes for the admin API. It requires the node's own ports to be bound.
 type reacher struct{ *Node }
 
-// Reach implements admin.Reacher.
-func (n reacher) Reach(ctx context.Context, to admin.Ports) admin.Reached {
+// Reach implements admin.ConnectivityChecker.
+func (n reacher) Reach(ctx context.Context, to admin.Ports) admin.Connectivity {
 	now := n.now()
 	key, _ := now.Gossip.Key.Bytes() // validated
 	own := admin.Ports{Region: n.cfg.Region, Node: n.cfg.Node, Boot: n.boot, NATS: n.NATS(), Admin: n.Admin(), Gossip: n.cfg.Advertise.Gossip}

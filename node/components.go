@@ -164,7 +164,7 @@ func (n *Node) newDelayed() *delayed.Scheduler {
 	return delayed.New(delayed.Deps{
 		Region: n.cfg.Region, Broker: n.broker, Regions: n.regions, Configured: n.logs, Workers: &n.workers,
 		Peers: n.dialer, Membership: n.membership, DeadLetters: n.groups.Dead,
-		ManualFailover: n.cfg.Failover.Takeover == configs.TakeoverManual || len(n.cfg.Parties()) == 2 && n.cfg.Failover.OnSilence == configs.SilenceWait,
+		ManualFailover: n.cfg.Failover.Takeover == configs.TakeoverManual || len(n.cfg.Sites()) == 2 && n.cfg.Failover.OnSilence == configs.SilenceWait,
 	})
 }
 

@@ -36,7 +36,7 @@ func (n *Node) newDirectory() *peers.Directory {
 	}
 }
 
-func gatewayOptions(cfg *configs.Config) gateway.Terms {
+func gatewayOptions(cfg *configs.Config) gateway.Options {
 	gw := cfg.Gateway
-	return gateway.Terms{Region: cfg.Region, Prefer: gw.Prefer, Stay: gw.Failback == configs.FailbackManual, HomeAfter: gw.HomeAfter}
+	return gateway.Options{Region: cfg.Region, Prefer: gw.Prefer, Stay: gw.Failback == configs.FailbackManual, HomeAfter: gw.HomeAfter}
 }

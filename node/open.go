@@ -156,7 +156,7 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 	}
 	adminConfig := admin.Config{
 		Listen: n.cfg.Listen.Admin, Names: hostNames(n.cfg.Advertise.Admin), Backend: n.backend(), Version: n.opts.Version, Log: n.log, Users: listed, Secrets: n.secrets,
-		Insecure: n.cfg.Insecure, Identity: n.identity.Identity, Verify: n.cfg.TLS.Proves(), Optional: n.cfg.TLS.Optional, Collectors: gatewayhttp.Collectors(n.gateway),
+		Insecure: n.cfg.Insecure, Identity: n.identity.Identity, Verify: n.cfg.TLS.RequiresClientCert(), Optional: n.cfg.TLS.Optional, Collectors: gatewayhttp.Collectors(n.gateway),
 	}
 	if n.gateway != nil {
 		adminConfig.Gateway = n.gateway.Status

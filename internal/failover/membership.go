@@ -78,7 +78,7 @@ func (k *Controller) followMembership(ctx context.Context) {
 
 // reportApplied records the membership changes that the region has applied, once its logs are open. The next region
 // then restarts.
-func (k *Controller) reportApplied(ctx context.Context, known states.Places) {
+func (k *Controller) reportApplied(ctx context.Context, known states.Memberships) {
 	if k.Readiness.Unready() != nil {
 		return
 	}

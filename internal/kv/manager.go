@@ -47,7 +47,7 @@ type Network interface {
 
 // ClientStreams lists the streams that clients have created.
 type ClientStreams interface {
-	Show() []admin.OwnStreams
+	Show() []admin.ClientStreams
 }
 
 // Node provides the log operations that a Manager needs.

@@ -133,7 +133,7 @@ func (o Operations) clientStreams(ctx context.Context) ([]admin.ClientStreams, e
 	for _, stream := range local {
 		here.Streams = append(here.Streams, stream.String())
 	}
-	return append(slices.DeleteFunc(o.ClientStreams.Show(), func(own admin.OwnStreams) bool { return own.Region == here.Region }), here), nil
+	return append(slices.DeleteFunc(o.ClientStreams.Show(), func(own admin.ClientStreams) bool { return own.Region == here.Region }), here), nil
 }
 
 // record appends a definition to the control log, which all regions read.

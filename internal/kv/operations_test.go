@@ -47,6 +47,6 @@ func TestTeamBucketOfTheSameNameBlocksCreationButNotAMove(t *testing.T) {
 	}
 }
 
-type clientStreams []admin.OwnStreams
+type clientStreams []admin.ClientStreams
 
-func (s clientStreams) Show() []admin.OwnStreams { return s }
+func (s clientStreams) Show() []admin.ClientStreams { return s }

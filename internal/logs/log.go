@@ -32,7 +32,7 @@ type Log struct {
 	// Link replicates the log from elsewhere. It is nil if this node is always the origin.
 	Link *mirror.Link
 	// Asker queries other regions, and individual nodes by name.
-	Asker  mirror.Asker
+	Asker  mirror.Querier
 	Events Recorder
 
 	// Pinned indicates that only one of the region's brokers stores the log.

@@ -23,7 +23,7 @@ type Peers struct {
 
 // Client returns an admin client for a node.
 func (p *Peers) Client(node gossip.Node) (*admin.Client, error) {
-	return admin.Login{Now: p.Secret}.Client(node.Admin, certs.Towards(p.Credentials.ClientTLS(), node.Region))
+	return admin.Login{Now: p.Secret}.Client(node.Admin, certs.ForRegion(p.Credentials.ClientTLS(), node.Region))
 }
 
 // Of returns the nodes of a region.

@@ -30,7 +30,7 @@ type DuplicateDeps struct {
 
 // Gossip finds duplicate processes of this node, and announces to them whether its logs are open.
 type Gossip interface {
-	Rivals() (duplicates []gossip.Duplicate, certain bool, changed <-chan struct{})
+	Duplicates() (duplicates []gossip.Duplicate, certain bool, changed <-chan struct{})
 	Opened(epoch uint64)
 	Closed()
 }
@@ -64,7 +64,7 @@ func (k *DuplicateGuard) AwaitAlone(ctx context.Context) bool {
 	timer := time.NewTimer(logs.StartupWait)
 	defer timer.Stop()
 	for late := false; ; {
-		rivals, sure, changed := k.Gossip.Rivals()
+		rivals, sure, changed := k.Gossip.Duplicates()
 		other := prevailing(rivals)
 		if other == nil && (sure || late) {
 			k.yieldedTo = ""
@@ -92,7 +92,7 @@ func (k *DuplicateGuard) AwaitSuperseded(ctx context.Context, pause time.Duratio
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
 	for {
-		rivals, _, changed := k.Gossip.Rivals()
+		rivals, _, changed := k.Gossip.Duplicates()
 		if other := prevailing(rivals); other != nil {
 			k.yield(other)
 			return errors.New(k.Gate.For(logs.GateDuplicate))
@@ -140,7 +140,7 @@ func (k *DuplicateGuard) markUnclean() {
 func (k *DuplicateGuard) Watch(ctx context.Context) {
 	reported := ""
 	for {
-		rivals, _, changed := k.Gossip.Rivals()
+		rivals, _, changed := k.Gossip.Duplicates()
 		text := ""
 		if len(rivals) > 0 && prevailing(rivals) == nil {
 			text = fmt.Sprintf("another process of node %s is running at %s; it keeps its logs closed: stop one of the two", k.Config.Node, rivals[0].Admin)
@@ -164,7 +164,7 @@ func (k *DuplicateGuard) Watch(ctx context.Context) {
 
 // Show lists the other processes of this node, for the admin API.
 func (k *DuplicateGuard) Show() (all []admin.Duplicate) {
-	rivals, _, _ := k.Gossip.Rivals()
+	rivals, _, _ := k.Gossip.Duplicates()
 	for _, r := range rivals {
 		all = append(all, admin.Duplicate{Region: k.Config.Region, Node: k.Config.Node, NATS: r.NATS, Admin: r.Admin, Started: r.Started, Prevails: r.Prevails})
 	}

@@ -49,7 +49,7 @@ type Workers interface {
 
 // Membership reports whether a region was added or removed.
 type Membership interface {
-	Of(geo.Region) states.Place
+	Of(geo.Region) states.Membership
 }
 
 // History reports when a region's last node shut down cleanly.

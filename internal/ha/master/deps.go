@@ -33,7 +33,7 @@ type Deps struct {
 
 // Network queries the log positions of other nodes by name, and sends them election messages.
 type Network interface {
-	mirror.Asker
+	mirror.Querier
 	Notify(ctx context.Context, node geo.Region, request []byte) (reply []byte, err error)
 }
 

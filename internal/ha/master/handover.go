@@ -67,7 +67,7 @@ func (p *Member) has(ctx context.Context, slave vote.Party, end vote.Reach) bool
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	standing, _, err := mirror.AskHolder(ctx, p.Network, geo.Region(slave), id, geo.Region(p.Config.Node))
+	standing, _, err := mirror.QueryHolder(ctx, p.Network, geo.Region(slave), id, geo.Region(p.Config.Node))
 	return err == nil && standing.Exists && standing.Extent.Last >= end.Offset && standing.Extent.Epochs.Latest() == end.Epochs.Latest()
 }
 
