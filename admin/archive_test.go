@@ -190,7 +190,7 @@ func FuzzEventCursor(f *testing.F) {
 func TestIdleOperationSendsKeepalives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &lines{}
-		out := newOrderStream(w, purge)
+		out := newOperationStream(w, purge)
 		s := &Server{}
 		s.execute(t.Context(), out, func(context.Context, Report) (Outcome, error) {
 			time.Sleep(9 * time.Second)

@@ -57,7 +57,7 @@ type evidence struct {
 	bounded       bool             // seconds is an upper bound
 	numbered      bool             // it is one of several queues
 	ended         geo.Offset       // the last offset known in the origin's region before the log became unavailable
-	heard         *OriginHeartbeat // the origin's latest heartbeat to any reporting link
+	heartbeat     *OriginHeartbeat // the origin's latest heartbeat to any reporting link
 }
 
 // Assess computes the safety assessment from s alone.
@@ -80,7 +80,7 @@ func Assess(s Status) Assessment {
 		if !reported && rv.Safe == Safe {
 			rv.Safe = Uncertain
 		}
-		rv.Text = rv.sentence(&s, reported, region.State) + s.ownSentence(region.Name) + s.homeSentence(region.Name)
+		rv.Text = rv.describe(&s, reported, region.State) + s.clientStreamsText(region.Name) + s.bucketHomeText(region.Name)
 		v.Regions = append(v.Regions, rv)
 		v.Code = worse(v.Code, rv.Safe)
 		v.Troubles = append(v.Troubles, s.throttledLinks(&rv)...)
@@ -190,8 +190,8 @@ func (e *evidence) addLink(l *Link) {
 	}
 	e.replicas = true
 	e.applied = max(e.applied, l.Applied)
-	if h := l.OriginHeard; h != nil && (e.heard == nil || h.At.After(e.heard.At)) {
-		e.heard = h
+	if h := l.OriginHeard; h != nil && (e.heartbeat == nil || h.At.After(e.heartbeat.At)) {
+		e.heartbeat = h
 	}
 	e.addLag(l)
 	if l.From != l.Origin {
@@ -247,12 +247,12 @@ func (e *evidence) assess(s Status) LogAssessment {
 func (e *evidence) estimate(v *LogAssessment) {
 	v.Safe, v.Reason, v.Estimated = Uncertain, reasonNoOrigin, true
 	e.head = max(e.head, e.ended)
-	if e.heard == nil {
+	if e.heartbeat == nil {
 		v.Entries = e.lag()
 		return
 	}
-	e.head = max(e.head, e.heard.Last)
-	v.Entries, v.Heard, v.Seconds = e.lag()+e.heard.UnheardEntries, e.heard.At, e.heard.WindowSeconds
+	e.head = max(e.head, e.heartbeat.Last)
+	v.Entries, v.Heard, v.Seconds = e.lag()+e.heartbeat.UnheardEntries, e.heartbeat.At, e.heartbeat.WindowSeconds
 }
 
 // risk sets v's assessment if at least one entry is at risk.

@@ -64,9 +64,9 @@ func tolerance(seconds float64) func(*Status) {
 }
 
 // lastHeartbeat gives a link an origin heartbeat from 12 s ago.
-func lastHeartbeat(last geo.Offset, unheard uint64, window float64) func(*Link) {
+func lastHeartbeat(last geo.Offset, unreported uint64, window float64) func(*Link) {
 	return func(l *Link) {
-		l.OriginHeard = &OriginHeartbeat{At: statusTime.Add(-12 * time.Second), Last: last, UnheardEntries: unheard, WindowSeconds: &window}
+		l.OriginHeard = &OriginHeartbeat{At: statusTime.Add(-12 * time.Second), Last: last, UnheardEntries: unreported, WindowSeconds: &window}
 	}
 }
 
@@ -193,9 +193,9 @@ func TestAssessmentSumsLogs(t *testing.T) {
 }
 
 func TestUnsafeOutweighsUnknownInTheCode(t *testing.T) {
-	for _, order := range [][2]Safety{{Unsafe, Uncertain}, {Uncertain, Unsafe}} {
-		if code := worse(worse(0, order[0]), order[1]); code != 1 {
-			t.Errorf("%v: %d", order, code)
+	for _, op := range [][2]Safety{{Unsafe, Uncertain}, {Uncertain, Unsafe}} {
+		if code := worse(worse(0, op[0]), op[1]); code != 1 {
+			t.Errorf("%v: %d", op, code)
 		}
 	}
 }

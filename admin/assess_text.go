@@ -11,8 +11,8 @@ import (
 // maxNamedLogs limits the logs that an assessment names.
 const maxNamedLogs = 3
 
-// someOf lists the first few names and counts the rest, plus more.
-func someOf(names []string, more int) string {
+// abbreviateNames lists the first few names and counts the rest, plus more.
+func abbreviateNames(names []string, more int) string {
 	more += max(0, len(names)-maxNamedLogs)
 	text := strings.Join(names[:min(maxNamedLogs, len(names))], ", ")
 	if more > 0 {
@@ -34,8 +34,8 @@ func (rv *RegionAssessment) add(v LogAssessment) {
 	}
 }
 
-// sentence formats the assessment.
-func (rv *RegionAssessment) sentence(s *Status, reported bool, state RegionState) string {
+// describe formats the assessment.
+func (rv *RegionAssessment) describe(s *Status, reported bool, state RegionState) string {
 	var reasons []string
 	for _, text := range []string{rv.lagText(reported), rv.unreachableText(s.At, reported)} {
 		if text != "" {
@@ -48,7 +48,7 @@ func (rv *RegionAssessment) sentence(s *Status, reported bool, state RegionState
 			continue
 		}
 		if named++; named <= maxNamedLogs {
-			reasons = append(reasons, v.sentence())
+			reasons = append(reasons, v.describe())
 		}
 	}
 	if named > maxNamedLogs {
@@ -140,7 +140,7 @@ func (rv *RegionAssessment) unreachableText(now time.Time, reported bool) string
 		last, geo.Entries(sum.Entries), window)
 }
 
-func (v LogAssessment) sentence() string {
+func (v LogAssessment) describe() string {
 	name := string(v.Log)
 	if v.numbered {
 		name += " queue " + v.Queue

@@ -55,8 +55,8 @@ const (
 // the same information.
 const ProblemRisk ProblemKind = "risk"
 
-// troubleKinds lists the other kinds, for the metric.
-var troubleKinds = []ProblemKind{ProblemLog, ProblemLink, ProblemDamage, ProblemDisk, ProblemRegion, ProblemCertificate, ProblemLedger, TroubleGroup, ProblemConfiguration}
+// problemKinds lists the other kinds, for the metric.
+var problemKinds = []ProblemKind{ProblemLog, ProblemLink, ProblemDamage, ProblemDisk, ProblemRegion, ProblemCertificate, ProblemLedger, TroubleGroup, ProblemConfiguration}
 
 // Problem is a problem that will not resolve itself soon.
 type Problem struct {

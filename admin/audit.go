@@ -44,9 +44,9 @@ const (
 
 // recordOf returns the audit record of a finished operation whose request body is body. There is none for a dry run or
 // an operation that was refused before it started.
-func recordOf(order Order, body []byte, steps []Step, text string, err error, began time.Time) (OrderRecord, bool) {
+func recordOf(op Order, body []byte, steps []Step, text string, err error, began time.Time) (OrderRecord, bool) {
 	changed := slices.ContainsFunc(steps, func(s Step) bool { return s.State != StepPlanned })
-	if order.Dry() || err != nil && !changed {
+	if op.Dry() || err != nil && !changed {
 		return OrderRecord{}, false
 	}
 	var target struct { // all operations use the same field names for their targets
@@ -62,7 +62,7 @@ func recordOf(order Order, body []byte, steps []Step, text string, err error, be
 		steps[i].Note = shortened(steps[i].Note)
 	}
 	return OrderRecord{
-		Verb: CommandOf(order), Region: cmp.Or(target.Region, target.From), To: target.To, Log: target.Log, Name: cmp.Or(target.Name, target.Bucket), Node: target.Node,
+		Verb: CommandOf(op), Region: cmp.Or(target.Region, target.From), To: target.To, Log: target.Log, Name: cmp.Or(target.Name, target.Bucket), Node: target.Node,
 		Reason: shortened(target.Reason), Began: began.UTC(), Seconds: seconds(began), Done: err == nil, Text: shortened(text), Steps: steps,
 	}, true
 }

@@ -16,7 +16,7 @@ func TestOperationsAreAudited(t *testing.T) {
 	dry := drain
 	dry.DryRun = true
 	run := func(last StepState, err error) func(context.Context, Order, Report) (Outcome, error) {
-		return func(_ context.Context, order Order, report Report) (Outcome, error) {
+		return func(_ context.Context, op Order, report Report) (Outcome, error) {
 			report(Step{Name: "close the logs", State: StepPlanned})
 			report(Step{Name: "wait for others", State: StepPlanned})
 			if last != StepPlanned {
@@ -30,9 +30,9 @@ func TestOperationsAreAudited(t *testing.T) {
 	}
 	gone := errors.New("whoever asked has gone")
 	for name, c := range map[string]struct {
-		order Order
-		do    func(context.Context, Order, Report) (Outcome, error)
-		text  string
+		op   Order
+		do   func(context.Context, Order, Report) (Outcome, error)
+		text string
 	}{
 		"done":           {drain, run(StepDone, nil), "region drain us-east (a new kernel) completed in T s by anonymous at 127.0.0.1: it may be stopped. Steps: close the logs T s, wait for others T s"},
 		"interrupted":    {drain, run(StepRunning, gone), "region drain us-east (a new kernel) was interrupted after T s by anonymous at 127.0.0.1: whoever asked has gone. Steps: close the logs T s, wait for others not done after T s"},
@@ -48,7 +48,7 @@ func TestOperationsAreAudited(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			client.Do(t.Context(), c.order, func(Step) {})
+			client.Do(t.Context(), c.op, func(Step) {})
 			switch {
 			case c.text == "" && len(b.kept) > 0:
 				t.Errorf("kept %+v", b.kept)

@@ -145,7 +145,7 @@ func (s *Server) serveSelf(w http.ResponseWriter, r *http.Request) {
 	result := self{User: a.name, Role: a.role, Known: a.known, Login: !a.known && s.users() != nil, Orders: []string{}}
 	for path, needed := range s.needs {
 		if a.role.Covers(needed) && s.trusts(r, a) {
-			result.Orders = append(result.Orders, strings.TrimPrefix(path, orderPath))
+			result.Orders = append(result.Orders, strings.TrimPrefix(path, operationPath))
 		}
 	}
 	slices.Sort(result.Orders)

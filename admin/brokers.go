@@ -61,5 +61,5 @@ func (o DrainOrder) In() (geo.Region, error) {
 // Drainer is an optional Operator interface for draining a broker. Drain returns ErrElsewhere if the operation names
 // another node.
 type Drainer interface {
-	Drain(ctx context.Context, order DrainOrder, report Report) (Outcome, error)
+	Drain(ctx context.Context, op DrainOrder, report Report) (Outcome, error)
 }

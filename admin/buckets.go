@@ -119,9 +119,9 @@ func checkBucket(b geo.Bucket) error {
 
 // BucketService is an optional Operator interface for managing multi-region buckets.
 type BucketService interface {
-	CreateBucket(ctx context.Context, order CreateBucketOrder, report Report) (Outcome, error)
-	MoveBucket(ctx context.Context, order MoveBucketOrder, report Report) (Outcome, error)
-	DeleteBucket(ctx context.Context, order DeleteBucketOrder, report Report) (Outcome, error)
+	CreateBucket(ctx context.Context, op CreateBucketOrder, report Report) (Outcome, error)
+	MoveBucket(ctx context.Context, op MoveBucketOrder, report Report) (Outcome, error)
+	DeleteBucket(ctx context.Context, op DeleteBucketOrder, report Report) (Outcome, error)
 }
 
 // mergeBuckets merges another node's bucket status into s. For each region, the first node that has the bucket wins. A
@@ -150,8 +150,8 @@ func (s *Status) mergeBuckets(all []Bucket) {
 	}
 }
 
-// homeSentence lists the buckets that become read-only without region, or returns "".
-func (s *Status) homeSentence(region geo.Region) string {
+// bucketHomeText lists the buckets that become read-only without region, or returns "".
+func (s *Status) bucketHomeText(region geo.Region) string {
 	var names []string
 	for i := range s.Buckets {
 		if s.Buckets[i].Home == region {
@@ -161,7 +161,7 @@ func (s *Status) homeSentence(region geo.Region) string {
 	if len(names) == 0 {
 		return ""
 	}
-	return "; without it these buckets are read-only: " + someOf(names, 0)
+	return "; without it these buckets are read-only: " + abbreviateNames(names, 0)
 }
 
 // bucketProblems reports buckets that cannot be written and copies with problems.

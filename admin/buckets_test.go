@@ -14,7 +14,7 @@ func TestStatusReportsBucketsWhoseHomeIsDown(t *testing.T) {
 	if len(s.Buckets) != 1 || len(s.Buckets[0].Copies) != 2 || s.Buckets[0].Copies[0].State != BucketOpen {
 		t.Errorf("merged buckets: %+v", s.Buckets)
 	}
-	if got := s.homeSentence("us-east"); !strings.Contains(got, "conf") || s.homeSentence("eu-west") != "" {
+	if got := s.bucketHomeText("us-east"); !strings.Contains(got, "conf") || s.bucketHomeText("eu-west") != "" {
 		t.Errorf("the assessment of us-east adds %q", got)
 	}
 	if got := s.bucketProblems(); len(got) > 0 {
@@ -29,9 +29,9 @@ func TestStatusReportsBucketsWhoseHomeIsDown(t *testing.T) {
 // The bucket would keep showing entries that were removed by offset.
 func TestBucketLogCannotBePurged(t *testing.T) {
 	stream := geo.CommitLog{Log: geo.Bucket("conf").Log(1), Queue: geo.SoleQueue, Origin: "us-east"}.Stream()
-	for _, order := range []Order{PurgeOrder{Log: stream, Before: 3}, DeleteOrder{Log: stream, Offsets: geo.Ranges{{First: 1, Last: 1}}}} {
-		if _, err := order.In(); err == nil || !strings.Contains(err.Error(), "nats kv purge conf") {
-			t.Errorf("%s: %v", order.Verb(), err)
+	for _, op := range []Order{PurgeOrder{Log: stream, Before: 3}, DeleteOrder{Log: stream, Offsets: geo.Ranges{{First: 1, Last: 1}}}} {
+		if _, err := op.In(); err == nil || !strings.Contains(err.Error(), "nats kv purge conf") {
+			t.Errorf("%s: %v", op.Verb(), err)
 		}
 	}
 }

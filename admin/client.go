@@ -20,8 +20,8 @@ const (
 	// requestTimeout limits every request except digests and operations.
 	requestTimeout = 15 * time.Second
 	// maxBody is the largest response that is read. It fits the largest NATS message (64 MiB) in base64.
-	maxBody = 96 << 20
-	silence = 30 * time.Second
+	maxBody           = 96 << 20
+	streamIdleTimeout = 30 * time.Second
 	// maxError limits how much of an error response is read.
 	maxError = 64 << 10
 )
@@ -52,7 +52,7 @@ func newClient(base string, with *http.Client) (*Client, error) {
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return nil, fmt.Errorf("%w: invalid admin API address %q; expected a value like http://127.0.0.1:8300", ErrBadRequest, base)
 	}
-	return &Client{base: u.Scheme + "://" + u.Host, http: with, readTimeout: silence}, nil
+	return &Client{base: u.Scheme + "://" + u.Host, http: with, readTimeout: streamIdleTimeout}, nil
 }
 
 // newHTTPClient returns a client that uses no proxy and follows no redirects.

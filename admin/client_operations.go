@@ -12,19 +12,19 @@ import (
 	"time"
 )
 
-// maxOrderLine limits the length of a line in an operation's response.
-const maxOrderLine = 16 << 20
+// maxOperationLine limits the length of a line in an operation's response.
+const maxOperationLine = 16 << 20
 
 // Do runs an operation and reports its steps to progress, which may be nil. Cancelling ctx cancels the operation.
 //
 // The error is nil only if the node reported an outcome. If the response is truncated, the error wraps ErrNoAnswer and
 // the operation may be partly applied; sending it again completes it. Other errors wrap ErrBadRequest, ErrRefused,
 // ErrForbidden, ErrNotFound or ErrNotReady.
-func (c *Client) Do(ctx context.Context, order Order, progress Report) (Outcome, error) {
-	if _, err := order.In(); err != nil {
+func (c *Client) Do(ctx context.Context, op Order, progress Report) (Outcome, error) {
+	if _, err := op.In(); err != nil {
 		return Outcome{}, err
 	}
-	body, err := json.Marshal(order)
+	body, err := json.Marshal(op)
 	if err != nil {
 		return Outcome{}, fmt.Errorf("%w: %w", ErrBadRequest, err)
 	}
@@ -32,16 +32,16 @@ func (c *Client) Do(ctx context.Context, order Order, progress Report) (Outcome,
 	defer cancel(nil)
 	idleTimer := time.AfterFunc(c.readTimeout, func() { cancel(errReadTimeout) })
 	defer idleTimer.Stop()
-	response, err := c.post(ctx, pathOf(order.Verb()), body)
+	response, err := c.post(ctx, pathOf(op.Verb()), body)
 	if err != nil {
 		return Outcome{}, err
 	}
 	defer response.Body.Close()
 	lines := bufio.NewScanner(response.Body)
-	lines.Buffer(make([]byte, 0, 4<<10), maxOrderLine)
+	lines.Buffer(make([]byte, 0, 4<<10), maxOperationLine)
 	for lines.Scan() {
 		idleTimer.Reset(c.readTimeout)
-		outcome, err := c.orderLine(lines.Bytes(), progress)
+		outcome, err := c.operationLine(lines.Bytes(), progress)
 		if err != nil {
 			return Outcome{}, err
 		}
@@ -59,13 +59,13 @@ func (c *Client) post(ctx context.Context, path string, body []byte) (*http.Resp
 		return nil, fmt.Errorf("%w: %w", ErrBadRequest, err)
 	}
 	request.Header.Set("Content-Type", "application/json")
-	request.Header.Set(orderHeader, "1")
+	request.Header.Set(operationHeader, "1")
 	return c.send(request)
 }
 
-// orderLine handles one line: a progress step, the outcome, an error or a keepalive.
-func (c *Client) orderLine(text []byte, progress Report) (*Outcome, error) {
-	var line orderLine
+// operationLine handles one line: a progress step, the outcome, an error or a keepalive.
+func (c *Client) operationLine(text []byte, progress Report) (*Outcome, error) {
+	var line operationLine
 	if err := json.Unmarshal(text, &line); err != nil {
 		return nil, &ForeignError{URL: c.base, Reason: fmt.Sprintf("invalid progress line %.80q: %v", text, err)}
 	}
@@ -84,7 +84,7 @@ func (c *Client) interruptedError(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		err = context.Cause(ctx)
 	case errors.Is(err, bufio.ErrTooLong):
-		return &ForeignError{URL: c.base, Reason: fmt.Sprintf("a line of its response is longer than %d bytes", maxOrderLine)}
+		return &ForeignError{URL: c.base, Reason: fmt.Sprintf("a line of its response is longer than %d bytes", maxOperationLine)}
 	case err == nil:
 		err = io.ErrUnexpectedEOF
 	}

@@ -16,8 +16,8 @@ type ClientStreams struct {
 	Bytes uint64 `json:"bytes"`
 }
 
-// mergeOwn replaces the cached list for a region with a report from one of its nodes. All its nodes report the same.
-func (s *Status) mergeOwn(of geo.Region, all []ClientStreams) {
+// mergeClientStreams replaces the cached list for a region with a report from one of its nodes. All its nodes report the same.
+func (s *Status) mergeClientStreams(of geo.Region, all []ClientStreams) {
 	there := func(o ClientStreams) bool { return o.Region == of }
 	s.Own = slices.DeleteFunc(s.Own, there)
 	if at := slices.IndexFunc(all, there); at >= 0 {
@@ -25,11 +25,11 @@ func (s *Status) mergeOwn(of geo.Region, all []ClientStreams) {
 	}
 }
 
-// ownSentence lists the unreplicated client streams of a region, or returns "".
-func (s *Status) ownSentence(region geo.Region) string {
+// clientStreamsText lists the unreplicated client streams of a region, or returns "".
+func (s *Status) clientStreamsText(region geo.Region) string {
 	at := slices.IndexFunc(s.Own, func(o ClientStreams) bool { return o.Region == region })
 	if at < 0 {
 		return ""
 	}
-	return "; these client-created streams are not replicated: " + someOf(s.Own[at].Streams, s.Own[at].More)
+	return "; these client-created streams are not replicated: " + abbreviateNames(s.Own[at].Streams, s.Own[at].More)
 }

@@ -17,7 +17,7 @@ func TestAssessmentListsClientStreams(t *testing.T) {
 		t.Fatalf("two nodes of a region reported %+v", s.Own)
 	}
 	for _, r := range Assess(s).Regions {
-		if tells := strings.HasSuffix(r.Text, "; these client-created streams are not replicated: KV_conf, MINE, OBJ_files and 1 more"); tells != (r.Region == "eu-west") {
+		if reported := strings.HasSuffix(r.Text, "; these client-created streams are not replicated: KV_conf, MINE, OBJ_files and 1 more"); reported != (r.Region == "eu-west") {
 			t.Errorf("%s", r.Text)
 		}
 	}

@@ -75,15 +75,15 @@ type DelayedService interface {
 	// Later lists pending messages by due time. name is a log (in all regions), a stream, a single message such as
 	// SHOP-LATER@us-east/17, or empty for all logs.
 	Later(ctx context.Context, name string, limit int) (DelayedList, error)
-	DropLater(ctx context.Context, order DropLaterOrder, report Report) (Outcome, error)
+	DropLater(ctx context.Context, op DropLaterOrder, report Report) (Outcome, error)
 }
 
-var errNoLater = fmt.Errorf("%w: this node does not handle delayed messages", ErrNotReady)
+var errNoDelayed = fmt.Errorf("%w: this node does not handle delayed messages", ErrNotReady)
 
-func (s *Server) serveLater(w http.ResponseWriter, r *http.Request) {
+func (s *Server) serveDelayed(w http.ResponseWriter, r *http.Request) {
 	service, ok := s.cfg.Backend.(DelayedService)
 	if !ok {
-		fail(w, errNoLater)
+		fail(w, errNoDelayed)
 		return
 	}
 	limit := pageSize

@@ -101,7 +101,7 @@ func (s *Status) mergeDuplicates(responses, closed []peerStatus) {
 		case t.Prevails && slices.ContainsFunc(s.Twins, func(o Duplicate) bool { return !o.Prevails && o.Region == t.Region && o.Node == t.Node }):
 			continue // the other process reported the pair
 		case at >= 0:
-			t.Alone = s.alone(closed[at].status.Logs)
+			t.Alone = s.uniqueEntries(closed[at].status.Logs)
 		default:
 			t.Silent = !answered
 		}
@@ -110,8 +110,8 @@ func (s *Status) mergeDuplicates(responses, closed []peerStatus) {
 	s.Twins = all
 }
 
-// alone compares a closed process's own logs with all other copies.
-func (s *Status) alone(logs []Log) (all []UniqueEntries) {
+// uniqueEntries compares a closed process's own logs with all other copies.
+func (s *Status) uniqueEntries(logs []Log) (all []UniqueEntries) {
 	for i := range logs {
 		l := &logs[i]
 		if l.Region != l.Origin || l.Control() || l.Last == 0 {

@@ -261,7 +261,7 @@ func (s *Status) diagnose(l *Link, by Bottleneck, stream string) (text, command 
 	case HeldBySession:
 		return fmt.Sprintf("The link is %s: %s.", l.State, firstText(l.Reason, "it is looking for a source")), fmt.Sprintf("geomq link show %s --region %s", stream, l.To)
 	case HeldBySink:
-		return fmt.Sprintf("%s cannot write messages as fast as they arrive: its disk or CPUs are busy.", l.To), l.lighter()
+		return fmt.Sprintf("%s cannot write messages as fast as they arrive: its disk or CPUs are busy.", l.To), l.cheaperCompression()
 	case HeldByCredit:
 		return fmt.Sprintf("The network has spare capacity, but the credit allows only %s in flight.", size(float64(l.Credit))), l.set("credit", fmt.Sprintf("%dMiB", min(4*l.Credit>>20, 1024)))
 	case HeldBySource:
@@ -305,8 +305,8 @@ func (l *Link) raise(now time.Time) string {
 	return command
 }
 
-// lighter returns the command that selects a cheaper compression, if there is one.
-func (l *Link) lighter() string {
+// cheaperCompression returns the command that selects a cheaper compression, if there is one.
+func (l *Link) cheaperCompression() string {
 	switch l.Compression {
 	case "zstd":
 		return l.set("compression", "s2")

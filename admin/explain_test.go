@@ -78,44 +78,44 @@ func TestExplainSuggestsOnlyHelpfulCommands(t *testing.T) {
 	own := LinkSetting{Name: "max-rate", Log: "ORDERS"}
 	capped := func(l *Link) { l.Flow.Capped, l.MaxRate, l.Settings = 0.9, 100_000, []LinkSetting{own} }
 	for name, c := range map[string]struct {
-		change  func(orders, audit *Link)
+		change  func(ops, audit *Link)
 		by      Bottleneck
 		command string
 	}{
 		"both share a full path": {func(_, _ *Link) {}, HeldByPath, "geomq link set us-east:eu-west --max-rate 9500kB/s --first ORDERS --for 1h"},
-		"the whole backlog is in flight": {func(orders, _ *Link) {
-			orders.LagBytes, orders.Flow.Starved, orders.RTTSeconds = ptr(uint64(8<<20)), ptr(0.0), ptr(0.5)
+		"the whole backlog is in flight": {func(ops, _ *Link) {
+			ops.LagBytes, ops.Flow.Starved, ops.RTTSeconds = ptr(uint64(8<<20)), ptr(0.0), ptr(0.5)
 		}, HeldByPath, ""},
-		"heartbeats are queued behind frames": {func(orders, _ *Link) {
-			orders.LagEntries, orders.LagBytes, orders.Flow.Starved = nil, nil, ptr(0.0)
+		"heartbeats are queued behind frames": {func(ops, _ *Link) {
+			ops.LagEntries, ops.LagBytes, ops.Flow.Starved = nil, nil, ptr(0.0)
 		}, HeldByPath, ""},
 		"the other keeps up": {func(_, audit *Link) { audit.LagSeconds = ptr(1.0) }, HeldByPath, ""},
-		"too little is missing for a credit to matter": {func(orders, _ *Link) {
-			orders.LagBytes, orders.RTTSeconds = ptr(uint64(8<<20)), ptr(0.5)
+		"too little is missing for a credit to matter": {func(ops, _ *Link) {
+			ops.LagBytes, ops.RTTSeconds = ptr(uint64(8<<20)), ptr(0.5)
 		}, HeldByPath, "geomq link set us-east:eu-west --max-rate 9500kB/s --first ORDERS --for 1h"},
-		"the path was not full":           {func(orders, _ *Link) { orders.Flow.Starved = ptr(0.6) }, HeldByPath, ""},
+		"the path was not full":           {func(ops, _ *Link) { ops.Flow.Starved = ptr(0.6) }, HeldByPath, ""},
 		"the other comes by another path": {func(_, audit *Link) { audit.From = "ap-south" }, HeldByPath, ""},
-		"a cap of its own":                {func(orders, _ *Link) { capped(orders) }, HeldByCap, "geomq link set us-east:eu-west --max-rate 200kB/s --log ORDERS"},
-		"a cap of its own for a while": {func(orders, _ *Link) {
-			capped(orders)
-			orders.Settings[0].Until = now.Add(2 * time.Hour)
+		"a cap of its own":                {func(ops, _ *Link) { capped(ops) }, HeldByCap, "geomq link set us-east:eu-west --max-rate 200kB/s --log ORDERS"},
+		"a cap of its own for a while": {func(ops, _ *Link) {
+			capped(ops)
+			ops.Settings[0].Until = now.Add(2 * time.Hour)
 		}, HeldByCap, "geomq link set us-east:eu-west --max-rate 200kB/s --log ORDERS --for 120m"},
-		"its own compression": {func(orders, _ *Link) {
-			orders.Compression, orders.Settings = "none", []LinkSetting{{Name: "compression", Log: "ORDERS"}}
+		"its own compression": {func(ops, _ *Link) {
+			ops.Compression, ops.Settings = "none", []LinkSetting{{Name: "compression", Log: "ORDERS"}}
 		}, HeldByPath, "geomq link set us-east:eu-west --compression zstd --log ORDERS"},
-		"its origin is down, and it comes from another region": {func(orders, _ *Link) {
-			capped(orders)
-			orders.From, orders.OriginAsked = "ap-south", now.Add(-time.Minute)
+		"its origin is down, and it comes from another region": {func(ops, _ *Link) {
+			capped(ops)
+			ops.From, ops.OriginAsked = "ap-south", now.Add(-time.Minute)
 		}, HeldByCap, "geomq link set us-east:eu-west --max-rate 200kB/s --log ORDERS"},
-		"its origin is down, and no other region has more": {func(orders, _ *Link) {
-			orders.From, orders.OriginAsked, orders.LagEntries = "ap-south", now.Add(-time.Minute), ptr(uint64(0))
+		"its origin is down, and no other region has more": {func(ops, _ *Link) {
+			ops.From, ops.OriginAsked, ops.LagEntries = "ap-south", now.Add(-time.Minute), ptr(uint64(0))
 		}, HeldBySilence, "geomq region ls"},
 	} {
-		orders, audit := laggingLink(now), laggingLink(now)
+		ops, audit := laggingLink(now), laggingLink(now)
 		audit.Log, audit.LagSeconds = "AUDIT", ptr(80.0)
-		c.change(&orders, &audit)
-		orders.HeldBack, audit.HeldBack = orders.Bottleneck(now), audit.Bottleneck(now)
-		e := (&Status{At: now, Links: []Link{audit, orders}}).Explain("us-east", "eu-west")
+		c.change(&ops, &audit)
+		ops.HeldBack, audit.HeldBack = ops.Bottleneck(now), audit.Bottleneck(now)
+		e := (&Status{At: now, Links: []Link{audit, ops}}).Explain("us-east", "eu-west")
 		if e.Log != "ORDERS@us-east" || e.By != c.by || e.Command != c.command {
 			t.Errorf("%s: %+v", name, e)
 		}

@@ -134,7 +134,7 @@ func (s *Server) relay(r *http.Request, n Node, body []byte) (*http.Response, er
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrBadRequest, err)
 	}
-	for _, name := range []string{"Content-Type", orderHeader} {
+	for _, name := range []string{"Content-Type", operationHeader} {
 		if value := r.Header.Get(name); value != "" {
 			request.Header.Set(name, value)
 		}

@@ -212,8 +212,8 @@ type GroupService interface {
 	Groups(ctx context.Context) ([]Group, error)
 	// DeadLetters lists up to limit of a group's newest dead letters, oldest first.
 	DeadLetters(ctx context.Context, name string, limit int) ([]DeadLetter, error)
-	CreateGroup(ctx context.Context, order CreateGroupOrder, report Report) (Outcome, error)
-	DeleteGroup(ctx context.Context, order DeleteGroupOrder, report Report) (Outcome, error)
-	ResetGroup(ctx context.Context, order ResetGroupOrder, report Report) (Outcome, error)
-	RepublishDead(ctx context.Context, order RepublishDeadOrder, report Report) (Outcome, error)
+	CreateGroup(ctx context.Context, op CreateGroupOrder, report Report) (Outcome, error)
+	DeleteGroup(ctx context.Context, op DeleteGroupOrder, report Report) (Outcome, error)
+	ResetGroup(ctx context.Context, op ResetGroupOrder, report Report) (Outcome, error)
+	RepublishDead(ctx context.Context, op RepublishDeadOrder, report Report) (Outcome, error)
 }

@@ -14,7 +14,7 @@ import (
 
 // GroupAdopter is implemented by a Backend that converts clients' durable consumers to groups.
 type GroupAdopter interface {
-	AdoptGroup(ctx context.Context, order AdoptGroupOrder, report Report) (Outcome, error)
+	AdoptGroup(ctx context.Context, op AdoptGroupOrder, report Report) (Outcome, error)
 	// Durables returns the consumers in this region that match q. The error wraps ErrElsewhere at a slave.
 	Durables(ctx context.Context, q DurableQuery) ([]Durable, error)
 }

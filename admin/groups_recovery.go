@@ -9,8 +9,8 @@ import (
 
 // GroupRecoverer is implemented by a Backend that handles the messages a group failed to process.
 type GroupRecoverer interface {
-	AcceptGroupLoss(ctx context.Context, order AcceptGroupLossOrder, report Report) (Outcome, error)
-	RetryDead(ctx context.Context, order RetryDeadOrder, report Report) (Outcome, error)
+	AcceptGroupLoss(ctx context.Context, op AcceptGroupLossOrder, report Report) (Outcome, error)
+	RetryDead(ctx context.Context, op RetryDeadOrder, report Report) (Outcome, error)
 }
 
 // AcceptGroupLossOrder clears the report of the messages that retention has removed so far before

@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// orderPath is the prefix of all routes that change state, and of no others.
-	orderPath = apiPath + "do/"
-	// orderHeader is required on every operation. A browser sends it cross-site only after a preflight request, which
+	// operationPath is the prefix of all routes that change state, and of no others.
+	operationPath = apiPath + "do/"
+	// operationHeader is required on every operation. A browser sends it cross-site only after a preflight request, which
 	// is rejected.
-	orderHeader = "Geomq-Verb"
+	operationHeader = "Geomq-Verb"
 )
 
 // guard rejects requests for other hosts, which prevents DNS rebinding, and operations that a foreign web page could
@@ -28,7 +28,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		w.Header().Set("Cache-Control", "no-store")
-		isOperation := strings.HasPrefix(r.URL.Path, orderPath)
+		isOperation := strings.HasPrefix(r.URL.Path, operationPath)
 		switch {
 		case !allowedHost(r.Host, s.cfg.Names):
 			writeError(w, http.StatusMisdirectedRequest, codeHost, fmt.Sprintf(
@@ -73,7 +73,7 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request) (caller, bool) {
 		writeError(w, http.StatusForbidden, codeForbidden, s.denyReason(a, users.View, "looking"))
 	default:
 		reason := s.forbids(r, a)
-		if !strings.HasPrefix(r.URL.Path, orderPath) || reason == "" {
+		if !strings.HasPrefix(r.URL.Path, operationPath) || reason == "" {
 			return a, true
 		}
 		writeError(w, http.StatusForbidden, codeForbidden, reason)
@@ -91,7 +91,7 @@ func hasClientCert(r *http.Request) bool { return r.TLS != nil && len(r.TLS.Veri
 func (s *Server) forbids(r *http.Request, a caller) string {
 	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	switch {
-	case r.Header.Get(orderHeader) == "" || kind != "application/json":
+	case r.Header.Get(operationHeader) == "" || kind != "application/json":
 		return "operations require the headers Geomq-Verb: 1 and Content-Type: application/json, to prevent cross-site requests"
 	case !sameSite(r):
 		return "cross-site operations are not allowed"

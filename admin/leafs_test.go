@@ -19,9 +19,9 @@ func TestOverlappingLeafStreamsAreReported(t *testing.T) {
 	if len(all) != len(want) {
 		t.Fatalf("got %+v", all)
 	}
-	for i, trouble := range all {
-		if !strings.Contains(trouble.Text, want[i]) || trouble.Grave {
-			t.Errorf("%+v, want %s", trouble, want[i])
+	for i, problem := range all {
+		if !strings.Contains(problem.Text, want[i]) || problem.Grave {
+			t.Errorf("%+v, want %s", problem, want[i])
 		}
 	}
 }

@@ -26,10 +26,10 @@ type BacklogCounter interface {
 	LaterBacklog(ctx context.Context, stream string) (LaterBacklog, error)
 }
 
-func (s *Server) serveLaterBacklog(w http.ResponseWriter, r *http.Request) {
+func (s *Server) serveDelayedBacklog(w http.ResponseWriter, r *http.Request) {
 	counter, ok := s.cfg.Backend.(BacklogCounter)
 	if !ok {
-		fail(w, errNoLater)
+		fail(w, errNoDelayed)
 		return
 	}
 	switch backlog, err := counter.LaterBacklog(r.Context(), r.URL.Query().Get("log")); {

@@ -93,7 +93,7 @@ func (s *Server) signed(w http.ResponseWriter, r *http.Request) (bool, error) {
 	if given == "" || len(secrets) == 0 {
 		return false, nil
 	}
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxOrder))
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxOperationBytes))
 	if err != nil {
 		return false, fmt.Errorf("%w: cannot read the request body: %w", ErrBadRequest, err)
 	}

@@ -147,7 +147,7 @@ func (s *Status) mergePeer(a peerStatus) {
 			s.Findings = append(s.Findings, t)
 		}
 	}
-	s.mergeOwn(a.node.Region, a.status.Own)
+	s.mergeClientStreams(a.node.Region, a.status.Own)
 	s.mergeBuckets(a.status.Buckets)
 	own := a.node.id()
 	s.Disks = appendOwn(s.Disks, a.status.Disks, own, func(d Disk) nodeID { return nodeID{d.Region, d.Node} })
@@ -339,7 +339,7 @@ func dedupeLinks(links []Link) []Link {
 }
 
 // dedupe joins rows with equal keys and returns a sorted, non-nil slice.
-func dedupe[T any, K comparable](rows []T, key func(T) K, join func(a, b T) T, order func(a, b T) int) []T {
+func dedupe[T any, K comparable](rows []T, key func(T) K, join func(a, b T) T, op func(a, b T) int) []T {
 	byKey := map[K]T{}
 	for _, row := range rows {
 		if old, ok := byKey[key(row)]; ok {
@@ -351,6 +351,6 @@ func dedupe[T any, K comparable](rows []T, key func(T) K, join func(a, b T) T, o
 	for _, row := range byKey {
 		out = append(out, row)
 	}
-	slices.SortFunc(out, order)
+	slices.SortFunc(out, op)
 	return out
 }

@@ -23,8 +23,8 @@ func TestStatusCountsEveryLedgerOfARegion(t *testing.T) {
 }
 
 func TestLedgerProblemOfBucketDoesNotSuggestRepublish(t *testing.T) {
-	troubles := ledgerProblems(&Log{Log: "KV1=conf", Stream: "KV1=conf@us-east", Region: "eu-west", Ledger: &LedgerCount{Entries: 1, Open: 1}})
-	if text := troubles[0].Text; strings.Contains(text, "ledger republish") || !strings.Contains(text, "nats kv put conf") {
+	problems := ledgerProblems(&Log{Log: "KV1=conf", Stream: "KV1=conf@us-east", Region: "eu-west", Ledger: &LedgerCount{Entries: 1, Open: 1}})
+	if text := problems[0].Text; strings.Contains(text, "ledger republish") || !strings.Contains(text, "nats kv put conf") {
 		t.Errorf("got %q", text)
 	}
 }

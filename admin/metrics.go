@@ -133,7 +133,7 @@ func (collector) Describe(out chan<- *prometheus.Desc) {
 	out <- diskStateDesc
 	out <- certificateDesc
 	out <- unlistedDesc
-	out <- troublesDesc
+	out <- problemsDesc
 	out <- lossDesc
 	out <- buildDesc
 }
@@ -167,7 +167,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(unlistedDesc, prometheus.GaugeValue, float64(len(u.Came)), string(u.Region), u.Node)
 	}
 	for kind, n := range criticalProblems(local) {
-		out <- prometheus.MustNewConstMetric(troublesDesc, prometheus.GaugeValue, float64(n), string(kind))
+		out <- prometheus.MustNewConstMetric(problemsDesc, prometheus.GaugeValue, float64(n), string(kind))
 	}
 	out <- prometheus.MustNewConstMetric(lossDesc, prometheus.GaugeValue, float64(max(local.LossAccepted.Unix(), 0)))
 	collectGroups(c.backend, &local, out)
@@ -204,7 +204,7 @@ func send[T any](out chan<- prometheus.Metric, metrics []metric[T], row *T, valu
 // criticalProblems counts the problems that should alert, by kind, including zero counts.
 func criticalProblems(local Status) map[ProblemKind]int {
 	count := map[ProblemKind]int{}
-	for _, kind := range troubleKinds {
+	for _, kind := range problemKinds {
 		count[kind] = 0
 	}
 	for _, t := range local.CriticalProblems() {

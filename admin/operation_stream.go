@@ -16,18 +16,18 @@ const (
 	keepaliveInterval = 2 * time.Second
 )
 
-// orderLine is one line of an operation's response: a step, the outcome, an error, or an empty keepalive.
-type orderLine struct {
+// operationLine is one line of an operation's response: a step, the outcome, an error, or an empty keepalive.
+type operationLine struct {
 	Step    *Step      `json:"step,omitempty"`
 	Outcome *Outcome   `json:"outcome,omitempty"`
 	Error   *errorText `json:"error,omitempty"`
 }
 
-// orderStream writes an operation's response. Only report may be called concurrently with the other methods.
-type orderStream struct {
+// operationStream writes an operation's response. Only report may be called concurrently with the other methods.
+type operationStream struct {
 	w     http.ResponseWriter
 	lines *json.Encoder
-	order Order
+	op    Order
 	wrote bool
 	last  time.Time
 
@@ -37,12 +37,12 @@ type orderStream struct {
 	began  map[string]time.Time
 }
 
-func newOrderStream(w http.ResponseWriter, order Order) *orderStream {
-	return &orderStream{w: w, lines: json.NewEncoder(w), order: order, last: time.Now()}
+func newOperationStream(w http.ResponseWriter, op Order) *operationStream {
+	return &operationStream{w: w, lines: json.NewEncoder(w), op: op, last: time.Now()}
 }
 
 // report is the operation's Report function.
-func (o *orderStream) report(s Step) {
+func (o *operationStream) report(s Step) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	at := slices.IndexFunc(o.steps, func(have Step) bool { return have.Name == s.Name })
@@ -66,7 +66,7 @@ func (o *orderStream) report(s Step) {
 }
 
 // takeUpdates returns the steps with unsent updates.
-func (o *orderStream) takeUpdates() []Step {
+func (o *operationStream) takeUpdates() []Step {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	var takeUpdates []Step
@@ -78,7 +78,7 @@ func (o *orderStream) takeUpdates() []Step {
 }
 
 // timed returns the steps with their durations, including that of an interrupted step.
-func (o *orderStream) timed() []Step {
+func (o *operationStream) timed() []Step {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	steps := slices.Clone(o.steps)
@@ -94,27 +94,27 @@ func (o *orderStream) timed() []Step {
 func seconds(then time.Time) float64 { return math.Ceil(time.Since(then).Seconds()*1000) / 1000 }
 
 // due fires when write should be called.
-func (o *orderStream) due() <-chan time.Time { return time.After(progressInterval) }
+func (o *operationStream) due() <-chan time.Time { return time.After(progressInterval) }
 
 // begun reports whether anything has been written or reported.
-func (o *orderStream) begun() bool {
+func (o *operationStream) begun() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.wrote || len(o.steps) > 0
 }
 
 // write sends pending updates, or a keepalive if one is due.
-func (o *orderStream) write() {
+func (o *operationStream) write() {
 	takeUpdates := o.takeUpdates()
 	for i := range takeUpdates {
-		o.line(orderLine{Step: &takeUpdates[i]})
+		o.line(operationLine{Step: &takeUpdates[i]})
 	}
 	if len(takeUpdates) == 0 && time.Since(o.last) >= keepaliveInterval {
-		o.line(orderLine{})
+		o.line(operationLine{})
 	}
 }
 
-func (o *orderStream) line(l orderLine) {
+func (o *operationStream) line(l operationLine) {
 	if !o.wrote {
 		o.w.Header().Set("Content-Type", "application/x-ndjson")
 	}
@@ -127,7 +127,7 @@ func (o *orderStream) line(l orderLine) {
 }
 
 // end writes the last line. An operation that failed before its first step gets a plain error response.
-func (o *orderStream) end(outcome Outcome, err error) {
+func (o *operationStream) end(outcome Outcome, err error) {
 	if err != nil && !o.begun() {
 		fail(o.w, err)
 		return
@@ -135,9 +135,9 @@ func (o *orderStream) end(outcome Outcome, err error) {
 	o.write()
 	if err != nil {
 		_, code := classify(err)
-		o.line(orderLine{Error: &errorText{Code: code, Message: err.Error()}})
+		o.line(operationLine{Error: &errorText{Code: code, Message: err.Error()}})
 		return
 	}
-	outcome.Verb, outcome.DryRun, outcome.Steps = CommandOf(o.order), o.order.Dry(), append([]Step{}, o.steps...)
-	o.line(orderLine{Outcome: &outcome})
+	outcome.Verb, outcome.DryRun, outcome.Steps = CommandOf(o.op), o.op.Dry(), append([]Step{}, o.steps...)
+	o.line(operationLine{Outcome: &outcome})
 }

@@ -216,28 +216,28 @@ type Outcome struct {
 type Operator interface {
 	QueueOperator
 	ReplicaOperator
-	Purge(ctx context.Context, order PurgeOrder, report Report) (Outcome, error)
-	Delete(ctx context.Context, order DeleteOrder, report Report) (Outcome, error)
-	Admit(ctx context.Context, order AdmitOrder, report Report) (Outcome, error)
-	Republish(ctx context.Context, order RepublishOrder, report Report) (Outcome, error)
-	DrainRegion(ctx context.Context, order DrainRegionOrder, report Report) (Outcome, error)
-	AddRegion(ctx context.Context, order AddRegionOrder, report Report) (Outcome, error)
-	RemoveRegion(ctx context.Context, order RemoveRegionOrder, report Report) (Outcome, error)
-	RebuildRegion(ctx context.Context, order RebuildRegionOrder, report Report) (Outcome, error)
-	Failover(ctx context.Context, order FailoverOrder, report Report) (Outcome, error)
-	Failback(ctx context.Context, order FailbackOrder, report Report) (Outcome, error)
+	Purge(ctx context.Context, op PurgeOrder, report Report) (Outcome, error)
+	Delete(ctx context.Context, op DeleteOrder, report Report) (Outcome, error)
+	Admit(ctx context.Context, op AdmitOrder, report Report) (Outcome, error)
+	Republish(ctx context.Context, op RepublishOrder, report Report) (Outcome, error)
+	DrainRegion(ctx context.Context, op DrainRegionOrder, report Report) (Outcome, error)
+	AddRegion(ctx context.Context, op AddRegionOrder, report Report) (Outcome, error)
+	RemoveRegion(ctx context.Context, op RemoveRegionOrder, report Report) (Outcome, error)
+	RebuildRegion(ctx context.Context, op RebuildRegionOrder, report Report) (Outcome, error)
+	Failover(ctx context.Context, op FailoverOrder, report Report) (Outcome, error)
+	Failback(ctx context.Context, op FailbackOrder, report Report) (Outcome, error)
 }
 
 // ReplicaOperator runs operations on replicas and links.
 type ReplicaOperator interface {
-	Repair(ctx context.Context, order RepairOrder, report Report) (Outcome, error)
-	AcceptGap(ctx context.Context, order AcceptGapOrder, report Report) (Outcome, error)
-	PauseLinks(ctx context.Context, order PauseLinksOrder, report Report) (Outcome, error)
-	SetLinks(ctx context.Context, order SetLinksOrder, report Report) (Outcome, error)
+	Repair(ctx context.Context, op RepairOrder, report Report) (Outcome, error)
+	AcceptGap(ctx context.Context, op AcceptGapOrder, report Report) (Outcome, error)
+	PauseLinks(ctx context.Context, op PauseLinksOrder, report Report) (Outcome, error)
+	SetLinks(ctx context.Context, op SetLinksOrder, report Report) (Outcome, error)
 }
 
 // QueueOperator runs operations on a log's queues.
 type QueueOperator interface {
-	Even(ctx context.Context, order EvenOrder, report Report) (Outcome, error)
-	Queues(ctx context.Context, order QueuesOrder, report Report) (Outcome, error)
+	Even(ctx context.Context, op EvenOrder, report Report) (Outcome, error)
+	Queues(ctx context.Context, op QueuesOrder, report Report) (Outcome, error)
 }

@@ -95,5 +95,5 @@ func checkServers(list string) error {
 
 // Migrator is an optional Operator interface for migrating streams from other servers.
 type Migrator interface {
-	TakeLog(ctx context.Context, order TakeOrder, report Report) (Outcome, error)
+	TakeLog(ctx context.Context, op TakeOrder, report Report) (Outcome, error)
 }

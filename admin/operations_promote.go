@@ -39,15 +39,15 @@ func (o PromoteOrder) In() (geo.Region, error) {
 
 // Promoter is an optional Operator interface for regions that elect a master. Errors are as for Operator.
 type Promoter interface {
-	Promote(ctx context.Context, order PromoteOrder, report Report) (Outcome, error)
+	Promote(ctx context.Context, op PromoteOrder, report Report) (Outcome, error)
 }
 
 func servePromote(s *Server, needed users.Role) http.HandlerFunc {
-	return serveOrder(s, needed, func(o Operator, ctx context.Context, order PromoteOrder, report Report) (Outcome, error) {
+	return serveOperation(s, needed, func(o Operator, ctx context.Context, op PromoteOrder, report Report) (Outcome, error) {
 		p, ok := o.(Promoter)
 		if !ok {
-			return Outcome{}, fmt.Errorf("%w: the nodes of %s do not elect a master", ErrRefused, order.Region)
+			return Outcome{}, fmt.Errorf("%w: the nodes of %s do not elect a master", ErrRefused, op.Region)
 		}
-		return p.Promote(ctx, order, report)
+		return p.Promote(ctx, op, report)
 	})
 }

@@ -69,6 +69,6 @@ func (o RemoveLogOrder) In() (geo.Region, error) {
 
 // Retirer is an optional Operator interface for retiring and removing logs.
 type Retirer interface {
-	RetireLog(ctx context.Context, order RetireOrder, report Report) (Outcome, error)
-	RemoveLog(ctx context.Context, order RemoveLogOrder, report Report) (Outcome, error)
+	RetireLog(ctx context.Context, op RetireOrder, report Report) (Outcome, error)
+	RemoveLog(ctx context.Context, op RemoveLogOrder, report Report) (Outcome, error)
 }

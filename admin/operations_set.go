@@ -115,8 +115,8 @@ type LinkSetting struct {
 }
 
 // CommandOf returns the command name of an operation. It differs from Verb for "link unset" and "link resume".
-func CommandOf(order Order) string {
-	switch o := order.(type) {
+func CommandOf(op Order) string {
+	switch o := op.(type) {
 	case SetLinksOrder:
 		if o.Empty() {
 			return "link unset"
@@ -126,5 +126,5 @@ func CommandOf(order Order) string {
 			return "link resume"
 		}
 	}
-	return order.Verb()
+	return op.Verb()
 }

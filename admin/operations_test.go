@@ -87,21 +87,21 @@ type exposed struct{ net.Listener }
 func (exposed) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(10, 0, 0, 5), Port: 8300} }
 
 func TestNonLoopbackOperationsRequireAuthOrInsecure(t *testing.T) {
-	order, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://10.0.0.5:8300"+pathOf(purge.Verb()), nil)
+	op, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://10.0.0.5:8300"+pathOf(purge.Verb()), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	order.Header.Set("Content-Type", "application/json")
-	order.Header.Set(orderHeader, "1")
+	op.Header.Set("Content-Type", "application/json")
+	op.Header.Set(operationHeader, "1")
 	s := &Server{listener: exposed{}}
-	if reason := s.forbids(order, caller{}); !strings.Contains(reason, "10.0.0.5:8300") || !strings.Contains(reason, "insecure: true") {
+	if reason := s.forbids(op, caller{}); !strings.Contains(reason, "10.0.0.5:8300") || !strings.Contains(reason, "insecure: true") {
 		t.Errorf("%q", reason)
 	}
-	if reason := s.forbids(order, caller{known: true}); reason != "" {
+	if reason := s.forbids(op, caller{known: true}); reason != "" {
 		t.Errorf("from somebody who has logged in: %q", reason)
 	}
 	s.cfg.Insecure = true
-	if reason := s.forbids(order, caller{}); reason != "" {
+	if reason := s.forbids(op, caller{}); reason != "" {
 		t.Errorf("with insecure: true: %q", reason)
 	}
 }
@@ -138,7 +138,7 @@ func TestInvalidOperationsAreRejected(t *testing.T) {
 	if code, _ := post(t, s.URL()+"/api/v1/do/log/burn", `{}`); code != 404 {
 		t.Errorf("an unknown verb: %d", code)
 	}
-	if code, _ := post(t, s.URL()+"/api/v1/do/log/purge", strings.Repeat(" ", maxOrder+1)); code != 400 {
+	if code, _ := post(t, s.URL()+"/api/v1/do/log/purge", strings.Repeat(" ", maxOperationBytes+1)); code != 400 {
 		t.Errorf("a huge order: %d", code)
 	}
 }
@@ -172,8 +172,8 @@ func TestAnyNodeForwardsOperations(t *testing.T) {
 	all := operators("us-east", "eu-west", "ap-south")
 	servers := join(t, all)
 	for _, c := range []struct {
-		order Order
-		in    geo.Region
+		op Order
+		in geo.Region
 	}{
 		{purge, "us-east"},
 		{PurgeOrder{Log: "ORDERS@eu-west", Keep: ptr(uint64(0)), DryRun: true}, "eu-west"},
@@ -185,14 +185,14 @@ func TestAnyNodeForwardsOperations(t *testing.T) {
 	} {
 		for asked, s := range servers {
 			before := len(all[c.in].received())
-			got, err := dial(t, s.URL()).Do(t.Context(), c.order, nil)
-			if err != nil || got.Region != c.in || got.Node != "n1" || got.Verb != c.order.Verb() || got.DryRun != c.order.Dry() || got.Text != "done" {
-				t.Fatalf("%s by %s: %v %+v", c.order.Verb(), asked, err, got)
+			got, err := dial(t, s.URL()).Do(t.Context(), c.op, nil)
+			if err != nil || got.Region != c.in || got.Node != "n1" || got.Verb != c.op.Verb() || got.DryRun != c.op.Dry() || got.Text != "done" {
+				t.Fatalf("%s by %s: %v %+v", c.op.Verb(), asked, err, got)
 			}
 			took := all[c.in].received()
-			want, _ := json.Marshal(c.order)
+			want, _ := json.Marshal(c.op)
 			if have, _ := json.Marshal(took[len(took)-1]); len(took) != before+1 || string(have) != string(want) {
-				t.Errorf("%s by %s: %d times, as %s", c.order.Verb(), asked, len(took)-before, have)
+				t.Errorf("%s by %s: %d times, as %s", c.op.Verb(), asked, len(took)-before, have)
 			}
 		}
 	}

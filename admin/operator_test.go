@@ -15,7 +15,7 @@ type operator struct {
 	do func(context.Context, Order, Report) (Outcome, error)
 
 	mu     sync.Mutex
-	orders []Order
+	ops    []Order
 	ledger []LedgerRecord
 	events []Event
 	kept   []OrderRecord
@@ -31,15 +31,15 @@ func (o *operator) nextPoll() <-chan struct{} {
 	return o.polled
 }
 
-func (o *operator) record(ctx context.Context, order Order, report Report) (Outcome, error) {
+func (o *operator) record(ctx context.Context, op Order, report Report) (Outcome, error) {
 	o.mu.Lock()
-	o.orders = append(o.orders, order)
+	o.ops = append(o.ops, op)
 	do := o.do
 	o.mu.Unlock()
 	if do == nil {
 		return Outcome{Text: "done"}, nil
 	}
-	return do(ctx, order, report)
+	return do(ctx, op, report)
 }
 
 // KeepOrder implements OrderService.
@@ -49,62 +49,62 @@ func (o *operator) KeepOrder(r OrderRecord) {
 	o.kept = append(o.kept, r)
 }
 
-func (o *operator) received() []Order { o.mu.Lock(); defer o.mu.Unlock(); return o.orders }
+func (o *operator) received() []Order { o.mu.Lock(); defer o.mu.Unlock(); return o.ops }
 
-func (o *operator) DrainRegion(ctx context.Context, order DrainRegionOrder, report Report) (Outcome, error) {
-	return o.record(ctx, order, report)
+func (o *operator) DrainRegion(ctx context.Context, op DrainRegionOrder, report Report) (Outcome, error) {
+	return o.record(ctx, op, report)
 }
 
-func (o *operator) AddRegion(ctx context.Context, order AddRegionOrder, report Report) (Outcome, error) {
-	return o.record(ctx, order, report)
+func (o *operator) AddRegion(ctx context.Context, op AddRegionOrder, report Report) (Outcome, error) {
+	return o.record(ctx, op, report)
 }
 
-func (o *operator) RemoveRegion(ctx context.Context, order RemoveRegionOrder, report Report) (Outcome, error) {
-	return o.record(ctx, order, report)
+func (o *operator) RemoveRegion(ctx context.Context, op RemoveRegionOrder, report Report) (Outcome, error) {
+	return o.record(ctx, op, report)
 }
 
-func (o *operator) RebuildRegion(ctx context.Context, order RebuildRegionOrder, report Report) (Outcome, error) {
-	return o.record(ctx, order, report)
+func (o *operator) RebuildRegion(ctx context.Context, op RebuildRegionOrder, report Report) (Outcome, error) {
+	return o.record(ctx, op, report)
 }
 
-func (o *operator) Failover(ctx context.Context, order FailoverOrder, report Report) (Outcome, error) {
-	return o.record(ctx, order, report)
+func (o *operator) Failover(ctx context.Context, op FailoverOrder, report Report) (Outcome, error) {
+	return o.record(ctx, op, report)
 }
 
-func (o *operator) Failback(ctx context.Context, order FailbackOrder, report Report) (Outcome, error) {
-	return o.record(ctx, order, report)
+func (o *operator) Failback(ctx context.Context, op FailbackOrder, report Report) (Outcome, error) {
+	return o.record(ctx, op, report)
 }
 
-func (o *operator) Purge(ctx context.Context, order PurgeOrder, report Report) (Outcome, error) {
-	return o.record(ctx, order, report)
+func (o *operator) Purge(ctx context.Context, op PurgeOrder, report Report) (Outcome, error) {
+	return o.record(ctx, op, report)
 }
 
-func (o *operator) Delete(ctx context.Context, order DeleteOrder, report Report) (Outcome, error) {
-	return o.record(ctx, order, report)
+func (o *operator) Delete(ctx context.Context, op DeleteOrder, report Report) (Outcome, error) {
+	return o.record(ctx, op, report)
 }
 
-func (o *operator) Repair(ctx context.Context, order RepairOrder, report Report) (Outcome, error) {
-	return o.record(ctx, order, report)
+func (o *operator) Repair(ctx context.Context, op RepairOrder, report Report) (Outcome, error) {
+	return o.record(ctx, op, report)
 }
 
-func (o *operator) AcceptGap(ctx context.Context, order AcceptGapOrder, report Report) (Outcome, error) {
-	return o.record(ctx, order, report)
+func (o *operator) AcceptGap(ctx context.Context, op AcceptGapOrder, report Report) (Outcome, error) {
+	return o.record(ctx, op, report)
 }
 
-func (o *operator) Admit(ctx context.Context, order AdmitOrder, report Report) (Outcome, error) {
-	return o.record(ctx, order, report)
+func (o *operator) Admit(ctx context.Context, op AdmitOrder, report Report) (Outcome, error) {
+	return o.record(ctx, op, report)
 }
 
-func (o *operator) Even(ctx context.Context, order EvenOrder, report Report) (Outcome, error) {
-	return o.record(ctx, order, report)
+func (o *operator) Even(ctx context.Context, op EvenOrder, report Report) (Outcome, error) {
+	return o.record(ctx, op, report)
 }
 
-func (o *operator) Queues(ctx context.Context, order QueuesOrder, report Report) (Outcome, error) {
-	return o.record(ctx, order, report)
+func (o *operator) Queues(ctx context.Context, op QueuesOrder, report Report) (Outcome, error) {
+	return o.record(ctx, op, report)
 }
 
-func (o *operator) Republish(ctx context.Context, order RepublishOrder, report Report) (Outcome, error) {
-	return o.record(ctx, order, report)
+func (o *operator) Republish(ctx context.Context, op RepublishOrder, report Report) (Outcome, error) {
+	return o.record(ctx, op, report)
 }
 
 // LedgerEntries uses the number of preceding records as its cursor.
@@ -197,22 +197,22 @@ func (l *lines) Header() http.Header {
 func (l *lines) Write(p []byte) (int, error) { l.written += string(p); return len(p), nil }
 func (l *lines) WriteHeader(int)             {}
 
-func (o *operator) SetLinks(ctx context.Context, order SetLinksOrder, report Report) (Outcome, error) {
-	return o.record(ctx, order, report)
+func (o *operator) SetLinks(ctx context.Context, op SetLinksOrder, report Report) (Outcome, error) {
+	return o.record(ctx, op, report)
 }
 
-func (o *operator) PauseLinks(ctx context.Context, order PauseLinksOrder, report Report) (Outcome, error) {
-	return o.record(ctx, order, report)
+func (o *operator) PauseLinks(ctx context.Context, op PauseLinksOrder, report Report) (Outcome, error) {
+	return o.record(ctx, op, report)
 }
 
-func (o *operator) CreateBucket(ctx context.Context, order CreateBucketOrder, report Report) (Outcome, error) {
-	return o.record(ctx, order, report)
+func (o *operator) CreateBucket(ctx context.Context, op CreateBucketOrder, report Report) (Outcome, error) {
+	return o.record(ctx, op, report)
 }
 
-func (o *operator) MoveBucket(ctx context.Context, order MoveBucketOrder, report Report) (Outcome, error) {
-	return o.record(ctx, order, report)
+func (o *operator) MoveBucket(ctx context.Context, op MoveBucketOrder, report Report) (Outcome, error) {
+	return o.record(ctx, op, report)
 }
 
-func (o *operator) DeleteBucket(ctx context.Context, order DeleteBucketOrder, report Report) (Outcome, error) {
-	return o.record(ctx, order, report)
+func (o *operator) DeleteBucket(ctx context.Context, op DeleteBucketOrder, report Report) (Outcome, error) {
+	return o.record(ctx, op, report)
 }

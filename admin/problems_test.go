@@ -119,8 +119,8 @@ func TestProblemMessages(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			v := Assess(c.status)
 			var texts []string
-			for _, trouble := range v.Troubles {
-				texts = append(texts, trouble.Text)
+			for _, problem := range v.Troubles {
+				texts = append(texts, problem.Text)
 			}
 			if got := strings.Join(texts, "\n"); got != c.text || v.Critical() != c.critical {
 				t.Errorf("critical %v:\n%s\nwant %v:\n%s", v.Critical(), got, c.critical, c.text)
@@ -140,8 +140,8 @@ func TestPausesAndLimitsThatEndangerARegionAreReported(t *testing.T) {
 			pulled("eu-west", applied, 900, ptr(60.0), caps), pulled("eu-west", applied, 900, ptr(60.0), caps), pulled("ap-south", 100, 900, nil, paused))
 	}
 	var texts []string
-	for _, trouble := range Assess(ordered(200)).Troubles {
-		texts = append(texts, trouble.Text)
+	for _, problem := range Assess(ordered(200)).Troubles {
+		texts = append(texts, problem.Text)
 	}
 	want := "us-east is not safe to lose while the replica in eu-west lags. An operator has limited the rate to 10 kB per second. Fix: geomq link unset us-east:eu-west\n" +
 		"us-east is not safe to lose while the replica in ap-south lags. The link is paused: until noon. Fix: geomq link resume us-east:ap-south"

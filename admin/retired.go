@@ -63,8 +63,8 @@ func (s *Status) allResponded() bool {
 	return s.Scope == ScopeAll && !slices.ContainsFunc(s.Regions, func(r Region) bool { return r.Configured && r.State != RegionUp })
 }
 
-// leftover is a region's data for a log that it is not configured to hold.
-type leftover struct {
+// retiredData is a region's data for a log that it is not configured to hold.
+type retiredData struct {
 	entries uint64
 	streams []string
 	why     string
@@ -81,7 +81,7 @@ func (s *Status) retired() (all []Problem) {
 		log    geo.LogName
 		region geo.Region
 	}
-	found := map[place]*leftover{}
+	found := map[place]*retiredData{}
 	for i := range s.Retired {
 		l := &s.Retired[i]
 		if l.View() || l.Entries == 0 || slices.ContainsFunc(s.Logs, func(o Log) bool { return o.Log == l.Log && o.Region == l.Region }) {
@@ -89,7 +89,7 @@ func (s *Status) retired() (all []Problem) {
 		}
 		at := place{l.Log, l.Region}
 		if found[at] == nil {
-			found[at] = &leftover{foreign: true}
+			found[at] = &retiredData{foreign: true}
 		}
 		f := found[at]
 		f.entries, f.streams, f.why, f.alone = f.entries+l.Entries, append(f.streams, l.Stream), l.Problem, f.alone+s.onlyThere(l)
@@ -99,7 +99,7 @@ func (s *Status) retired() (all []Problem) {
 		return cmp.Or(cmp.Compare(a.log, b.log), cmp.Compare(a.region, b.region))
 	}) {
 		if f := found[at]; !f.foreign {
-			all = append(all, Problem{Kind: ProblemLog, Region: at.region, Log: string(at.log), Text: f.sentence(at.log, at.region)})
+			all = append(all, Problem{Kind: ProblemLog, Region: at.region, Log: string(at.log), Text: f.describe(at.log, at.region)})
 		}
 	}
 	return all
@@ -122,7 +122,7 @@ func (s *Status) onlyThere(l *Log) uint64 {
 	return min(l.Entries, l.Epochs.Between(last, l.Last))
 }
 
-func (f *leftover) sentence(log geo.LogName, region geo.Region) string {
+func (f *retiredData) describe(log geo.LogName, region geo.Region) string {
 	text := fmt.Sprintf("%s still stores %s of %s, which it is not configured to hold: %s; ", region, geo.Entries(f.entries), joinNames(f.streams), f.why)
 	if f.alone > 0 {
 		return text + fmt.Sprintf("%s in no other region: to replicate them, assign %s to %s in all configurations again, start the nodes, and before removing it run: geomq log retire %s --region %s",

@@ -74,9 +74,9 @@ func TestEachRouteRequiresARole(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := serve(t, &operator{node: orders("us-east", 5)}, newTestUsers(t, true, allRoles).configure)
-	ask := func(path, user string) int {
-		method, order := http.MethodGet, strings.HasPrefix(path, orderPath)
-		if order {
+	request := func(path, user string) int {
+		method, op := http.MethodGet, strings.HasPrefix(path, operationPath)
+		if op {
 			method = http.MethodPost
 		}
 		request, err := http.NewRequestWithContext(t.Context(), method, s.URL()+path, strings.NewReader("{}"))
@@ -84,7 +84,7 @@ func TestEachRouteRequiresARole(t *testing.T) {
 			t.Fatal(err)
 		}
 		request.Header.Set("Content-Type", "application/json")
-		request.Header.Set(orderHeader, "1")
+		request.Header.Set(operationHeader, "1")
 		if user != "" {
 			request.SetBasicAuth(user, user)
 		}
@@ -102,7 +102,7 @@ func TestEachRouteRequiresARole(t *testing.T) {
 	found := 0
 	for _, route := range regexp.MustCompile(`mux\.Handle(?:Func)?\((apiPath|orderPath|)\+?"([^"]+)"`).FindAllStringSubmatch(string(source), -1) {
 		found++
-		path := map[string]string{"apiPath": apiPath, "orderPath": orderPath}[route[1]] + route[2]
+		path := map[string]string{"apiPath": apiPath, "orderPath": operationPath}[route[1]] + route[2]
 		path = strings.NewReplacer("{stream}", "ORDERS@us-east", "{offset}", "1", "{name}", "BILLING", "{$}", "").Replace(path)
 		may := []string{"viewer", "operator", "root"}
 		switch {
@@ -116,7 +116,7 @@ func TestEachRouteRequiresARole(t *testing.T) {
 			may = []string{"operator", "root"}
 		}
 		for _, user := range []string{"", "app", "viewer", "operator", "root"} {
-			code := ask(path, user)
+			code := request(path, user)
 			if refused := code == http.StatusUnauthorized || code == http.StatusForbidden; refused == slices.Contains(may, user) || user == "" && refused && code != http.StatusUnauthorized {
 				t.Errorf("%s answers %q with %d", path, user, code)
 			}
@@ -125,7 +125,7 @@ func TestEachRouteRequiresARole(t *testing.T) {
 	if found < 40 {
 		t.Errorf("found only %d routes in routes.go", found)
 	}
-	if code := ask(apiPath+"status", "stranger"); code != http.StatusUnauthorized {
+	if code := request(apiPath+"status", "stranger"); code != http.StatusUnauthorized {
 		t.Errorf("a wrong password: %d", code)
 	}
 }
@@ -196,13 +196,13 @@ func TestForwardedOperationKeepsItsUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	path := pathOf(purge.Verb())
-	overheard := signature([]byte("of the deployment"), http.MethodPost, path, "root", []byte(`{"log":"ORDERS@us-east","keep":5}`))
-	for _, signed := range []string{"", "1", signature([]byte("guessed"), http.MethodPost, path, "root", body), overheard} {
+	captured := signature([]byte("of the deployment"), http.MethodPost, path, "root", []byte(`{"log":"ORDERS@us-east","keep":5}`))
+	for _, signed := range []string{"", "1", signature([]byte("guessed"), http.MethodPost, path, "root", body), captured} {
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, servers["us-east"].URL()+path, strings.NewReader(string(body)))
 		if err != nil {
 			t.Fatal(err)
 		}
-		for name, value := range map[string]string{"Content-Type": "application/json", orderHeader: "1", forwardHeader: "1", userHeader: "root", nodeHeader: signed} {
+		for name, value := range map[string]string{"Content-Type": "application/json", operationHeader: "1", forwardHeader: "1", userHeader: "root", nodeHeader: signed} {
 			request.Header.Set(name, value)
 		}
 		answer, err := http.DefaultClient.Do(request)

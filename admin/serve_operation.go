@@ -15,15 +15,15 @@ import (
 	"geomq/geo/users"
 )
 
-// maxOrder limits an operation's body. It fits more than 100,000 separate offsets.
-const maxOrder = 4 << 20
+// maxOperationBytes limits an operation's body. It fits more than 100,000 separate offsets.
+const maxOperationBytes = 4 << 20
 
 // pathOf returns the URL path for a verb.
-func pathOf(verb string) string { return orderPath + strings.ReplaceAll(verb, " ", "/") }
+func pathOf(verb string) string { return operationPath + strings.ReplaceAll(verb, " ", "/") }
 
-// serveOrder checks the caller's role, then runs the operation with do or forwards it to the region that must run it.
+// serveOperation checks the caller's role, then runs the operation with do or forwards it to the region that must run it.
 // It responds with one JSON line per update and a final one with the outcome or error.
-func serveOrder[O Order](s *Server, needed users.Role, do func(Operator, context.Context, O, Report) (Outcome, error)) http.HandlerFunc {
+func serveOperation[O Order](s *Server, needed users.Role, do func(Operator, context.Context, O, Report) (Outcome, error)) http.HandlerFunc {
 	var kind O
 	s.needs[pathOf(kind.Verb())] = needed
 	return func(w http.ResponseWriter, r *http.Request) {
@@ -32,17 +32,17 @@ func serveOrder[O Order](s *Server, needed users.Role, do func(Operator, context
 			writeError(w, http.StatusForbidden, codeForbidden, reason)
 			return
 		}
-		order, body, err := readOrder[O](w, r)
+		op, body, err := readOperation[O](w, r)
 		if err != nil {
 			fail(w, err)
 			return
 		}
-		region, err := order.In()
+		region, err := op.In()
 		if err != nil {
 			fail(w, err)
 			return
 		}
-		if add, ok := any(order).(AddRegionOrder); ok && add.Region == s.region() {
+		if add, ok := any(op).(AddRegionOrder); ok && add.Region == s.region() {
 			region = s.otherLiveRegion()
 		}
 		if region != "" && region != s.region() {
@@ -54,16 +54,16 @@ func serveOrder[O Order](s *Server, needed users.Role, do func(Operator, context
 			fail(w, fmt.Errorf("%w: this node does not accept operations", ErrNotReady))
 			return
 		}
-		out, began := newOrderStream(w, order), time.Now()
+		out, began := newOperationStream(w, op), time.Now()
 		outcome, err := s.execute(r.Context(), out, func(ctx context.Context, report Report) (Outcome, error) {
-			return do(operator, ctx, order, report)
+			return do(operator, ctx, op, report)
 		})
 		if errors.Is(err, ErrElsewhere) && !out.begun() && r.Header.Get(forwardHeader) == "" {
 			s.forward(w, r, s.region(), body, err)
 			return
 		}
 		if service, ok := operator.(OrderService); ok && !by.node {
-			if record, ok := recordOf(order, body, out.timed(), outcome.Text, err, began); ok {
+			if record, ok := recordOf(op, body, out.timed(), outcome.Text, err, began); ok {
 				record.User, record.Region = by.name, cmp.Or(record.Region, s.region())
 				service.KeepOrder(record)
 			}
@@ -74,36 +74,36 @@ func serveOrder[O Order](s *Server, needed users.Role, do func(Operator, context
 
 // Errors for optional interfaces that the Backend does not implement.
 var (
-	errNoBuckets = fmt.Errorf("%w: this node does not manage multi-region buckets", ErrNotReady)
-	errNoDrainer = fmt.Errorf("%w: this node's broker can't be drained", ErrNotReady)
-	errNoGroups  = fmt.Errorf("%w: this node does not manage consumer groups", ErrNotReady)
-	errNoRetirer = fmt.Errorf("%w: this node cannot retire logs", ErrNotReady)
-	errNoTaker   = fmt.Errorf("%w: this node cannot migrate streams", ErrNotReady)
+	errNoBuckets  = fmt.Errorf("%w: this node does not manage multi-region buckets", ErrNotReady)
+	errNoDrainer  = fmt.Errorf("%w: this node's broker can't be drained", ErrNotReady)
+	errNoGroups   = fmt.Errorf("%w: this node does not manage consumer groups", ErrNotReady)
+	errNoRetirer  = fmt.Errorf("%w: this node cannot retire logs", ErrNotReady)
+	errNoMigrator = fmt.Errorf("%w: this node cannot migrate streams", ErrNotReady)
 )
 
-// ifImplements adapts a method of the optional interface K for serveOrder. It returns unsupported if the Operator is
+// ifImplements adapts a method of the optional interface K for serveOperation. It returns unsupported if the Operator is
 // not a K.
 func ifImplements[K any, O Order](unsupported error, do func(K, context.Context, O, Report) (Outcome, error)) func(Operator, context.Context, O, Report) (Outcome, error) {
-	return func(operator Operator, ctx context.Context, order O, report Report) (Outcome, error) {
+	return func(operator Operator, ctx context.Context, op O, report Report) (Outcome, error) {
 		if impl, ok := operator.(K); ok {
-			return do(impl, ctx, order, report)
+			return do(impl, ctx, op, report)
 		}
 		return Outcome{}, unsupported
 	}
 }
 
-// readOrder decodes r's body strictly, because a partly understood operation must not run.
-func readOrder[O Order](w http.ResponseWriter, r *http.Request) (order O, body []byte, err error) {
-	body, err = io.ReadAll(http.MaxBytesReader(w, r.Body, maxOrder))
+// readOperation decodes r's body strictly, because a partly understood operation must not run.
+func readOperation[O Order](w http.ResponseWriter, r *http.Request) (op O, body []byte, err error) {
+	body, err = io.ReadAll(http.MaxBytesReader(w, r.Body, maxOperationBytes))
 	if err != nil {
-		return order, nil, fmt.Errorf("%w: cannot read the request body: %w", ErrBadRequest, err)
+		return op, nil, fmt.Errorf("%w: cannot read the request body: %w", ErrBadRequest, err)
 	}
 	decoder := json.NewDecoder(bytes.NewReader(body))
 	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&order); err != nil {
-		return order, nil, fmt.Errorf("%w: invalid %s request: %w", ErrBadRequest, order.Verb(), err)
+	if err := decoder.Decode(&op); err != nil {
+		return op, nil, fmt.Errorf("%w: invalid %s request: %w", ErrBadRequest, op.Verb(), err)
 	}
-	return order, body, nil
+	return op, body, nil
 }
 
 // identity fills in the region and node that ran the operation.
@@ -118,7 +118,7 @@ func (s *Server) identity(o Outcome) Outcome {
 }
 
 // execute runs an operation while writing progress and keepalives. There is no timeout; ctx is the request's context.
-func (s *Server) execute(ctx context.Context, out *orderStream, do func(context.Context, Report) (Outcome, error)) (Outcome, error) {
+func (s *Server) execute(ctx context.Context, out *operationStream, do func(context.Context, Report) (Outcome, error)) (Outcome, error) {
 	done := make(chan struct{})
 	var outcome Outcome
 	var err error

@@ -153,11 +153,11 @@ func testRejectedMessages(t *testing.T, r *region, p *Producer) {
 			t.Fatal(err)
 		}
 	}
-	deaf, err := r.nc.SubscribeSync("deaf.x") // receives messages and never replies
+	unresponsive, err := r.nc.SubscribeSync("deaf.x") // receives messages and never replies
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer deaf.Unsubscribe()
+	defer unresponsive.Unsubscribe()
 	if err := r.nc.Flush(); err != nil {
 		t.Fatal(err)
 	}

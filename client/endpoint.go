@@ -32,12 +32,12 @@ type endpoint struct {
 // connection is a connection, or a connection attempt, shared by all publishers. It never reconnects, so that callers
 // waiting for a reply learn immediately that none will come.
 type connection struct {
-	tried  chan struct{} // closed once err, or nc and js, are set
-	err    error
-	nc     *nats.Conn
-	js     jetstream.JetStream
-	broker Broker
-	pulse  liveness
+	tried    chan struct{} // closed once err, or nc and js, are set
+	err      error
+	nc       *nats.Conn
+	js       jetstream.JetStream
+	broker   Broker
+	liveness liveness
 	// gone is cancelled when the connection must be replaced.
 	gone context.Context
 	lost context.CancelFunc
@@ -82,7 +82,7 @@ func (d *endpoint) connection() *connection {
 func (d *endpoint) dial(l *connection) {
 	defer close(l.tried)
 	options := append([]nats.Option{nats.NoReconnect()}, d.options...)
-	options = append(l.pulse.options(options), nats.ClosedHandler(func(nc *nats.Conn) {
+	options = append(l.liveness.options(options), nats.ClosedHandler(func(nc *nats.Conn) {
 		if d.closing.Err() == nil {
 			d.logger.Warn("connection to the region lost", "error", connectionLostError(nc))
 		}
@@ -112,7 +112,7 @@ func (d *endpoint) publish(ctx context.Context, subject string, cfg *PublishConf
 		return Ack{}, nil, err
 	}
 	if len(cfg.Body) > largeMessageSize {
-		l.pulse.extend(cfg.AckTimeout)
+		l.liveness.extend(cfg.AckTimeout)
 	}
 	inner, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

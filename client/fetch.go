@@ -34,7 +34,7 @@ type delivery struct {
 	msg  *nats.Msg
 	meta *nats.MsgMetadata
 	at   messagePosition
-	deed *task
+	task *task
 }
 
 func (d *delivery) Subject() string      { return d.msg.Subject }

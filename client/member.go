@@ -59,11 +59,11 @@ func (m *member) work(batch []*delivery) error {
 	}
 	m.runHandler(owned)
 	for _, d := range owned {
-		close(d.deed.done)
+		close(d.task.done)
 	}
 	var done, failed []*delivery
 	for _, d := range batch {
-		if <-d.deed.done; d.deed.err == nil || isDeadLetter(d.deed.err) && m.deadLetter(d) {
+		if <-d.task.done; d.task.err == nil || isDeadLetter(d.task.err) && m.deadLetter(d) {
 			done = append(done, d)
 		} else {
 			failed = append(failed, d)
@@ -81,10 +81,10 @@ func (m *member) work(batch []*delivery) error {
 // runHandler passes messages to the handler and records the results in their tasks.
 func (m *member) runHandler(all []*delivery) {
 	var batch []Received
-	var deeds []*task
+	var actions []*task
 	for _, d := range all {
 		r, err := receive(m.handlerCtx, m.from, logstream.Message{Content: d, Offset: d.at.offset, Stored: d.meta.Timestamp}, time.Now())
-		if d.deed.err = err; err != nil {
+		if d.task.err = err; err != nil {
 			continue
 		}
 		r.Deliveries = int(d.meta.NumDelivered)
@@ -98,15 +98,15 @@ func (m *member) runHandler(all []*delivery) {
 			continue // acknowledged with the rest of the batch
 		}
 		done := m.cfg.Hooks.receive(m.handlerCtx, &r)
-		defer func() { done(d.deed.err) }()
-		batch, deeds = append(batch, r), append(deeds, d.deed)
+		defer func() { done(d.task.err) }()
+		batch, actions = append(batch, r), append(actions, d.task)
 	}
 	if len(batch) == 0 {
 		return
 	}
 	err := m.do(m.handlerCtx, slices.Clone(batch)) // the handler may sort or retain it
 	_, delayed := delayOf(err)
-	for i, d := range deeds {
+	for i, d := range actions {
 		switch {
 		case err == nil || delayed || len(batch) == 1:
 			d.err = err
@@ -151,7 +151,7 @@ func (m *member) acknowledge(done []*delivery) error {
 
 // nak schedules the redelivery of a failed message, unless that is left to the group's backoff.
 func (m *member) nak(d *delivery) error {
-	if delay, ok := delayOf(d.deed.err); ok {
+	if delay, ok := delayOf(d.task.err); ok {
 		// JetStream counts a delay from the end of the ack wait, and then waits for the step of the back-off instead.
 		if cfg := m.consumer; len(cfg.BackOff) > 0 {
 			delay += cfg.AckWait - cfg.BackOff[min(int(d.meta.NumDelivered), len(cfg.BackOff))-1]
@@ -159,9 +159,9 @@ func (m *member) nak(d *delivery) error {
 		return d.msg.Respond(fmt.Appendf(nil, `-NAK {"delay": %d}`, delay))
 	}
 	if m.handlerCtx.Err() == nil {
-		return d.deed.err
+		return d.task.err
 	}
-	return errors.Join(d.deed.err, m.release(d))
+	return errors.Join(d.task.err, m.release(d))
 }
 
 // release returns a message for immediate redelivery, and asks the region not to count this delivery, which plain NATS
@@ -175,7 +175,7 @@ func (m *member) release(d *delivery) error {
 
 // deadLetter asks the region to dead-letter a message, and reports whether it was stored.
 func (m *member) deadLetter(d *delivery) bool {
-	letter := group.DeadLetterRequest{Offset: d.at.offset, Deliveries: int(d.meta.NumDelivered), Reason: d.deed.err.Error()}
+	letter := group.DeadLetterRequest{Offset: d.at.offset, Deliveries: int(d.meta.NumDelivered), Reason: d.task.err.Error()}
 	letter.Reason = letter.Why()
 	request, _ := json.Marshal(letter) // strings and numbers cannot fail
 	answer, err := m.js.Conn().Request(group.DeadLetterSubject(d.at.stream, m.cfg.Group), request, ackRetryTimeout)
@@ -222,11 +222,11 @@ func (m *member) minAckWait() time.Duration {
 func (w *worker) begin(d *delivery) (owned bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if d.deed = w.tasks[d.at]; d.deed != nil {
+	if d.task = w.tasks[d.at]; d.task != nil {
 		return false
 	}
-	d.deed = &task{done: make(chan struct{})}
-	w.tasks[d.at] = d.deed
+	d.task = &task{done: make(chan struct{})}
+	w.tasks[d.at] = d.task
 	return true
 }
 
@@ -234,7 +234,7 @@ func (w *worker) begin(d *delivery) (owned bool) {
 func (w *worker) forget(d *delivery) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.tasks[d.at] == d.deed {
+	if w.tasks[d.at] == d.task {
 		delete(w.tasks, d.at)
 	}
 }

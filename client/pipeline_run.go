@@ -177,7 +177,7 @@ func (f *pipeline) publish(x *asyncMessage, w *route) {
 	f.sent[x.number] = x
 	f.bytes += len(x.cfg.Body)
 	if len(x.cfg.Body) > largeMessageSize {
-		w.pulse.extend(x.cfg.AckTimeout)
+		w.liveness.extend(x.cfg.AckTimeout)
 	}
 	x.cfg.markRetry(x.indeterminate)
 	err := w.nc.PublishMsg(&nats.Msg{

@@ -129,11 +129,11 @@ func TestPublishErrors(t *testing.T) {
 	if _, err := r.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "SMALL@us-east", Subjects: []string{"small.>"}, MaxMsgSize: 10}); err != nil {
 		t.Fatal(err)
 	}
-	deaf, err := r.nc.SubscribeSync("deaf.>") // receives messages and never replies
+	unresponsive, err := r.nc.SubscribeSync("deaf.>") // receives messages and never replies
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer deaf.Unsubscribe()
+	defer unresponsive.Unsubscribe()
 	if err := r.nc.Flush(); err != nil {
 		t.Fatal(err)
 	}

@@ -93,7 +93,7 @@ func (c *Config) validateAliases(ps *Problems) {
 		name := string(l.Name)
 		owners[name+DeadLetterSuffix] = "the name of the dead-letter log of " + clip(name)
 		if l.Later != 0 {
-			owners[name+laterSuffix] = "the name of the delayed-message log of " + clip(name)
+			owners[name+delayedSuffix] = "the name of the delayed-message log of " + clip(name)
 		}
 	}
 	for i, l := range c.Logs {

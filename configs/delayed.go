@@ -10,18 +10,18 @@ import (
 )
 
 const (
-	// laterSuffix forms the name of a delayed-message log, such as SHOP-LATER for SHOP.
-	laterSuffix = "-LATER"
-	// laterRetention is how long a delayed message is kept past the maximum delay, so that a region can recover, if its
+	// delayedSuffix forms the name of a delayed-message log, such as SHOP-LATER for SHOP.
+	delayedSuffix = "-LATER"
+	// delayedRetention is how long a delayed message is kept past the maximum delay, so that a region can recover, if its
 	// log has no age limit.
-	laterRetention = week
+	delayedRetention = week
 
-	minLater, maxLater = time.Second, 366 * day
+	minDelayed, maxDelayed = time.Second, 366 * day
 )
 
 // Awaited returns the log whose delayed messages l stores. It returns false if l is not a delayed-message log.
 func (l *Log) Awaited() (geo.LogName, bool) {
-	name, is := strings.CutSuffix(string(l.Name), laterSuffix)
+	name, is := strings.CutSuffix(string(l.Name), delayedSuffix)
 	return geo.LogName(name), is && slices.Contains(l.Topics, schedule.Topic(geo.LogName(name)))
 }
 
@@ -29,16 +29,16 @@ func (l *Log) Awaited() (geo.LogName, bool) {
 func (c *Config) DelayedLogs() (all []Log) {
 	for i := range c.Logs {
 		if log := &c.Logs[i]; log.Later > 0 {
-			all = append(all, c.laterLog(log))
+			all = append(all, c.delayedLog(log))
 		}
 	}
 	return all
 }
 
-func (c *Config) laterLog(log *Log) Log {
+func (c *Config) delayedLog(log *Log) Log {
 	delayed := Log{
-		Name: log.Name + laterSuffix, Topics: []geo.Topic{schedule.Topic(log.Name)}, Regions: log.Regions, Mode: log.Mode, Copies: log.Copies,
-		Flush: log.Flush, DedupeWindow: log.DedupeWindow, Queues: 1, Retention: Retention{MaxAge: log.Later + laterRetention},
+		Name: log.Name + delayedSuffix, Topics: []geo.Topic{schedule.Topic(log.Name)}, Regions: log.Regions, Mode: log.Mode, Copies: log.Copies,
+		Flush: log.Flush, DedupeWindow: log.DedupeWindow, Queues: 1, Retention: Retention{MaxAge: log.Later + delayedRetention},
 	}
 	if log.Retention.MaxAge > 0 {
 		delayed.Retention.MaxAge = log.Later + log.Retention.MaxAge
@@ -53,8 +53,8 @@ func (c *Config) laterLog(log *Log) Log {
 	return delayed
 }
 
-// validateLater checks the names and subjects that delayed messages reserve.
-func (c *Config) validateLater(ps *Problems) {
+// validateDelayed checks the names and subjects that delayed messages reserve.
+func (c *Config) validateDelayed(ps *Problems) {
 	if !slices.ContainsFunc(c.Logs, func(l Log) bool { return l.Later != 0 }) {
 		return
 	}
@@ -70,8 +70,8 @@ func (c *Config) validateLater(ps *Problems) {
 		if log.Later == 0 {
 			continue
 		}
-		checkRange(ps, at, Duration(log.Later), Duration(minLater), Duration(maxLater))
-		name := log.Name + laterSuffix
+		checkRange(ps, at, Duration(log.Later), Duration(minDelayed), Duration(maxDelayed))
+		name := log.Name + delayedSuffix
 		if _, err := geo.ParseLogName(string(name)); err != nil {
 			ps.add(at, "needs a delayed-message log %s, which is not a valid name; give this log a shorter name", quote(string(name)))
 		}

@@ -102,7 +102,7 @@ func (g *Gossip) fields() section {
 func (b *Broker) fields() section {
 	return section{
 		{"routes", textsOf(&b.Routes), "none", "Cluster addresses of other brokers in this region."},
-		{"brokers", wholeOf(&b.Brokers), "", "How many brokers the region has: one, or 3 to 64."},
+		{"brokers", integerOf(&b.Brokers), "", "How many brokers the region has: one, or 3 to 64."},
 		{"nodes", textsOf(&b.Nodes), "none", "For mode async: the region's nodes, the preferred master first; the same list on each."},
 		{"witness", textOf(&b.Witness), "none", "For mode async: a node of another region that votes when the nodes elect their master."},
 		{"max_payload", sizeOf(&b.MaxPayload), "", "The largest message, 64KiB to 8MiB."},
@@ -113,8 +113,8 @@ func (b *Broker) fields() section {
 
 func (d *Disk) fields() section {
 	return section{
-		{"stop_replicas", wholeOf(&d.StopReplicas), "", "Percent of free disk space at which replication to the node stops, 1 to 50."},
-		{"fence_origins", wholeOf(&d.FenceOrigins), "", "Percent of free disk space at which producers are refused, below stop_replicas."},
+		{"stop_replicas", integerOf(&d.StopReplicas), "", "Percent of free disk space at which replication to the node stops, 1 to 50."},
+		{"fence_origins", integerOf(&d.FenceOrigins), "", "Percent of free disk space at which producers are refused, below stop_replicas."},
 	}
 }
 
@@ -158,7 +158,7 @@ func (l *Log) fields() section {
 		{"aliases", aliasesOf(&l.Aliases), "none", "Additional stream names of the log, for applications that choose their own. Each is a name, or {name: NAME, topics: [...]} for some of the log's topics."},
 		{"regions", textsOf(&l.Regions), "all regions", "The regions that hold the log. Others receive none of it, regardless of their configuration."},
 		{"mode", textOf(&l.Mode), "async with broker.nodes, sync with 3 brokers or more, else single", "single: one broker stores a message; multi-master: the same, with queues spread across brokers; async: a master with asynchronous slaves; sync: a quorum of 3 or 5 brokers."},
-		{"copies", wholeOf(&l.Copies), "5 with 5 brokers or more, else 3", "For mode sync: the replication factor, 3 or 5. With more brokers than that, each holds some of the queues."},
+		{"copies", integerOf(&l.Copies), "5 with 5 brokers or more, else 3", "For mode sync: the replication factor, 3 or 5. With more brokers than that, each holds some of the queues."},
 		{"flush", textOf(&l.Flush), string(FlushAsync), "async: acknowledge from the page cache; sync: after fsync."},
 		{"retention", l.Retention.fields(), "", ""},
 		{"dedupe_window", positiveSpanOf(&l.DedupeWindow), "2m, or retention.max_age if less", "How long message ids are remembered, 100ms to 24h."},
@@ -167,22 +167,22 @@ func (l *Log) fields() section {
 		{"broadcast", optionalFlagOf(&l.Broadcast), "false", "Whether core NATS subscribers receive the new messages of all regions, at most once. Messages older than 5s are skipped."},
 		{"slave_reads", flagOf(&l.SlaveReads), "", "For mode async: whether clients may also read the log from slaves, which lag slightly."},
 		{"max_unreplicated", l.MaxUnreplicated.fields(), "", ""},
-		{"queues", wholeOf(&l.Queues), "1", "Queues (partitions) per region, 64 at most; messages with the same key stay in order."},
+		{"queues", integerOf(&l.Queues), "1", "Queues (partitions) per region, 64 at most; messages with the same key stay in order."},
 		{"key", l.Key.fields(), "", ""},
 	}
 }
 
 func (m *MaxUnreplicated) fields() section {
 	return section{
-		{"entries", wholeOf(&m.Entries), unlimited, "How many messages may be replicated to fewer regions than the next field requires."},
-		{"regions", wholeOf(&m.Regions), "1", "How many other regions should have each message."},
+		{"entries", integerOf(&m.Entries), unlimited, "How many messages may be replicated to fewer regions than the next field requires."},
+		{"regions", integerOf(&m.Regions), "1", "How many other regions should have each message."},
 		{"action", textOf(&m.Action), string(ActionWarn), "warn: report it in the status; slow: also apply backpressure at gateways, starting at half the limit; refuse: also refuse producers until links have caught up."},
 	}
 }
 
 func (k *Key) fields() section {
 	return section{
-		{"token", wholeOf(&k.Token), "the whole subject", "The subject token to use as the key, counted from 1; messages without it go to any queue."},
+		{"token", integerOf(&k.Token), "the whole subject", "The subject token to use as the key, counted from 1; messages without it go to any queue."},
 		{"header", textOf(&k.Header), "none", "Header to use as the key instead of the subject; adds a hop in the broker. Messages without it go to any queue."},
 	}
 }
@@ -191,6 +191,6 @@ func (r *Retention) fields() section {
 	return section{
 		{"max_age", spanOf(&r.MaxAge), unlimited, "Age at which messages are removed, such as 7d; 1s at least."},
 		{"max_bytes", sizeOf(&r.MaxBytes), unlimited, "Maximum size of each CommitLog of the log."},
-		{"max_entries", wholeOf(&r.MaxEntries), unlimited, "Maximum number of messages in each CommitLog of the log."},
+		{"max_entries", integerOf(&r.MaxEntries), unlimited, "Maximum number of messages in each CommitLog of the log."},
 	}
 }

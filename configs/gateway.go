@@ -101,8 +101,8 @@ func (g *Gateway) fields() section {
 		{"dead_after", spanOf(&g.DeadAfter), "", "How long a backend must be unresponsive to be declared dead, 200ms to 1m."},
 		{"probe", spanOf(&g.Probe), "", "Time between two probes, 50ms to half of dead_after."},
 		{"dial_timeout", spanOf(&g.DialTimeout), "", "How long connecting to a backend may take, 100ms to 10s."},
-		{"drain_rate", wholeOf(&g.DrainRate), "", "Connections closed per second and backend in a graceful drain."},
-		{"max_connections", wholeOf(&g.MaxConnections), "", "Maximum number of open connections."},
+		{"drain_rate", integerOf(&g.DrainRate), "", "Connections closed per second and backend in a graceful drain."},
+		{"max_connections", integerOf(&g.MaxConnections), "", "Maximum number of open connections."},
 		{"tls", g.TLS.fields(), "", ""},
 		{"join", textsOf(&g.Join), "none", "http://HOST:PORT, or https, of nodes' admin APIs, from which brokers and region states are discovered."},
 		{"backends", backendsOf(&g.Backends), "required without join", "The NATS servers that clients are proxied to."},
@@ -127,7 +127,7 @@ func (b *Backend) fields() section {
 		{"region", textOf(&b.Region), "required", "The backend's region."},
 		{"name", textOf(&b.Name), "the server's address", "Its name in logs and metrics."},
 		{"admin", textOf(&b.Admin), "none", "http://HOST:PORT of its node's admin API, for readiness checks."},
-		{"preference", wholeOf(&b.Preference), "", "Rank within the region, lowest first; equal ranks share clients."},
+		{"preference", integerOf(&b.Preference), "", "Rank within the region, lowest first; equal ranks share clients."},
 	}
 }
 

@@ -15,8 +15,8 @@ import (
 func TestBytesRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		unit := rapid.SampledFrom(byteUnits).Draw(t, "unit").bytes
-		most := int64(math.MaxInt64 / unit)
-		b := Bytes(rapid.Int64Range(-most, most).Draw(t, "n")) * unit
+		limit := int64(math.MaxInt64 / unit)
+		b := Bytes(rapid.Int64Range(-limit, limit).Draw(t, "n")) * unit
 		checkBytes(t, b)
 	})
 	for _, b := range []Bytes{0, math.MaxInt64, math.MinInt64, 1023, 1024, 10e9} {
@@ -33,8 +33,8 @@ func checkBytes(t interface{ Errorf(string, ...any) }, b Bytes) {
 func TestDurationRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		unit := rapid.SampledFrom([]time.Duration{1, time.Microsecond, time.Millisecond, time.Second, time.Minute, time.Hour, day, week}).Draw(t, "unit")
-		most := int64(math.MaxInt64 / unit)
-		checkDuration(t, Duration(rapid.Int64Range(-most, most).Draw(t, "n"))*Duration(unit))
+		limit := int64(math.MaxInt64 / unit)
+		checkDuration(t, Duration(rapid.Int64Range(-limit, limit).Draw(t, "n"))*Duration(unit))
 	})
 	for _, d := range []Duration{0, math.MaxInt64, math.MinInt64} {
 		checkDuration(t, d)
@@ -200,8 +200,8 @@ func drawLog(t *rapid.T, c *Config, letter string) Log {
 	return l
 }
 
-func drawSpan(t *rapid.T, least, most time.Duration) time.Duration {
-	return time.Duration(rapid.Int64Range(int64(least), int64(most)).Draw(t, "span"))
+func drawSpan(t *rapid.T, least, limit time.Duration) time.Duration {
+	return time.Duration(rapid.Int64Range(int64(least), int64(limit)).Draw(t, "span"))
 }
 
 func region(s string) geo.Region { return geo.Region(s) }

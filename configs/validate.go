@@ -167,9 +167,9 @@ func badName[T any](text string, parse func(string) (T, error)) string {
 	return ""
 }
 
-func checkRange[T int | Bytes | Duration](ps *Problems, path string, v, least, most T) {
-	if v < least || v > most {
-		ps.add(path, "%v is out of range; allowed values are %v to %v", v, least, most)
+func checkRange[T int | Bytes | Duration](ps *Problems, path string, v, least, limit T) {
+	if v < least || v > limit {
+		ps.add(path, "%v is out of range; allowed values are %v to %v", v, least, limit)
 	}
 }
 

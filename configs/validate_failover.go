@@ -10,8 +10,8 @@ import (
 const (
 	maxWitnesses = 5
 	// A brief pause of a region or its network must not trigger a failover.
-	minDownAfter, maxDownAfter = 2 * time.Second, time.Hour
-	minHomeAfter, maxHomeAfter = time.Second, day
+	minDownAfter, maxDownAfter         = 2 * time.Second, time.Hour
+	minFailbackAfter, maxFailbackAfter = time.Second, day
 )
 
 func (f *Failover) validate(ps *Problems) {
@@ -19,7 +19,7 @@ func (f *Failover) validate(ps *Problems) {
 	checkEnum(ps, "failover.on_silence", f.OnSilence, SilenceWait, SilenceTakeover)
 	checkEnum(ps, "failover.failback", f.Failback, FailbackAuto, FailbackManual)
 	checkRange(ps, "failover.down_after", Duration(f.DownAfter), Duration(minDownAfter), Duration(maxDownAfter))
-	checkRange(ps, "failover.home_after", Duration(f.HomeAfter), Duration(minHomeAfter), Duration(maxHomeAfter))
+	checkRange(ps, "failover.home_after", Duration(f.HomeAfter), Duration(minFailbackAfter), Duration(maxFailbackAfter))
 }
 
 // validateWitnesses checks the witnesses, and that the node is one of them if and only if it has that role.

@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	maxBackends                = 256
-	maxDrainRate               = 100_000
-	maxConnections             = 1_000_000
-	minDeadAfter, maxDeadAfter = 200 * time.Millisecond, time.Minute
-	minProbe                   = 50 * time.Millisecond
-	minDial, maxDial           = 100 * time.Millisecond, 10 * time.Second
-	minHome, maxHome           = time.Second, time.Hour
+	maxBackends                            = 256
+	maxDrainRate                           = 100_000
+	maxConnections                         = 1_000_000
+	minDeadAfter, maxDeadAfter             = 200 * time.Millisecond, time.Minute
+	minProbe                               = 50 * time.Millisecond
+	minDial, maxDial                       = 100 * time.Millisecond, 10 * time.Second
+	minGatewayFailback, maxGatewayFailback = time.Second, time.Hour
 )
 
 // Validate returns all errors in g. It does not read files.
@@ -24,7 +24,7 @@ func (g *Gateway) Validate() Problems {
 	g.validateListeners(&ps)
 	g.validateRegions(&ps)
 	checkEnum(&ps, "failback", g.Failback, FailbackAuto, FailbackManual)
-	checkRange(&ps, "home_after", Duration(g.HomeAfter), Duration(minHome), Duration(maxHome))
+	checkRange(&ps, "home_after", Duration(g.HomeAfter), Duration(minGatewayFailback), Duration(maxGatewayFailback))
 	checkRange(&ps, "dead_after", Duration(g.DeadAfter), Duration(minDeadAfter), Duration(maxDeadAfter))
 	checkRange(&ps, "probe", Duration(g.Probe), Duration(minProbe), max(Duration(g.DeadAfter/2), Duration(minProbe)))
 	checkRange(&ps, "dial_timeout", Duration(g.DialTimeout), Duration(minDial), Duration(maxDial))
@@ -96,7 +96,7 @@ func (c *Config) validateGateway(ps *Problems) {
 		}
 	}
 	checkEnum(ps, "gateway.failback", c.Gateway.Failback, FailbackAuto, FailbackManual)
-	checkRange(ps, "gateway.home_after", Duration(c.Gateway.HomeAfter), Duration(minHome), Duration(maxHome))
+	checkRange(ps, "gateway.home_after", Duration(c.Gateway.HomeAfter), Duration(minGatewayFailback), Duration(maxGatewayFailback))
 }
 
 func (t *GatewayTLS) validate(ps *Problems) {

@@ -26,7 +26,7 @@ func (c *Config) validateLogs(ps *Problems) {
 		l.validateQueues(ps, at)
 	}
 	validateTopics(ps, c.Logs)
-	c.validateLater(ps)
+	c.validateDelayed(ps)
 	c.validateAliases(ps)
 }
 

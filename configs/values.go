@@ -65,12 +65,12 @@ func (v optionalFlag) encode() *yaml.Node {
 	return v.flag.encode()
 }
 
-// whole is a decimal integer. It rejects the forms that YAML parsers disagree on (010, 0x10, 1_000).
-type whole[T int | int64] struct{ at *T }
+// integer is a decimal integer. It rejects the forms that YAML parsers disagree on (010, 0x10, 1_000).
+type integer[T int | int64] struct{ at *T }
 
-func wholeOf[T int | int64](at *T) value { return whole[T]{at} }
+func integerOf[T int | int64](at *T) value { return integer[T]{at} }
 
-func (v whole[T]) decode(d *decoder, path string, n *yaml.Node) {
+func (v integer[T]) decode(d *decoder, path string, n *yaml.Node) {
 	number, err := strconv.ParseInt(n.Value, 10, 64)
 	switch {
 	case n.Kind != yaml.ScalarNode || n.ShortTag() != "!!int" && n.ShortTag() != "!!float":
@@ -82,7 +82,7 @@ func (v whole[T]) decode(d *decoder, path string, n *yaml.Node) {
 	}
 }
 
-func (v whole[T]) encode() *yaml.Node { return scalar("!!int", strconv.FormatInt(int64(*v.at), 10)) }
+func (v integer[T]) encode() *yaml.Node { return scalar("!!int", strconv.FormatInt(int64(*v.at), 10)) }
 
 // size is a number of bytes, with a unit or without.
 type size struct{ at *Bytes }

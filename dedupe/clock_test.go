@@ -10,33 +10,33 @@ import (
 
 func TestClockSkewIgnoresBacklogs(t *testing.T) {
 	const fast, late = -time.Hour, 2 * time.Hour
-	type stretch struct {
+	type span struct {
 		off   time.Duration // of the origin's clock, as seen locally
 		late  time.Duration // how long ago its first entry was stored
 		lasts time.Duration // in the origin's time
 		pace  int           // origin time delivered per unit of local time
 	}
-	live := func(off time.Duration) stretch { return stretch{off: off, lasts: 3 * time.Minute, pace: 1} }
+	live := func(off time.Duration) span { return span{off: off, lasts: 3 * time.Minute, pace: 1} }
 	for name, c := range map[string]struct {
-		stretches []stretch
-		want      time.Duration
+		spans []span
+		want  time.Duration
 	}{
-		"right":                           {[]stretch{live(0)}, 0},
-		"fast":                            {[]stretch{live(fast)}, fast},
-		"slow":                            {[]stretch{live(time.Hour)}, time.Hour},
-		"set an hour back":                {[]stretch{live(fast), live(0)}, 0},
-		"set an hour on":                  {[]stretch{live(0), live(fast)}, fast},
-		"away, and its last seconds come": {[]stretch{live(fast), {fast, late, 3 * time.Second, 100}}, fast},
-		"away, and two hours come":        {[]stretch{live(fast), {fast, late, late - time.Minute, 100}}, fast},
-		"away, and well again":            {[]stretch{live(fast), {fast, late, late, 100}, live(0)}, 0},
-		"two hours come with a pause": {[]stretch{
+		"right":                           {[]span{live(0)}, 0},
+		"fast":                            {[]span{live(fast)}, fast},
+		"slow":                            {[]span{live(time.Hour)}, time.Hour},
+		"set an hour back":                {[]span{live(fast), live(0)}, 0},
+		"set an hour on":                  {[]span{live(0), live(fast)}, fast},
+		"away, and its last seconds come": {[]span{live(fast), {fast, late, 3 * time.Second, 100}}, fast},
+		"away, and two hours come":        {[]span{live(fast), {fast, late, late - time.Minute, 100}}, fast},
+		"away, and well again":            {[]span{live(fast), {fast, late, late, 100}, live(0)}, 0},
+		"two hours come with a pause": {[]span{
 			live(fast), {fast, late, time.Minute, 100}, {fast, late + time.Hour, time.Minute, 100},
 		}, fast},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var k Clock
 			now := noon
-			for _, s := range c.stretches {
+			for _, s := range c.spans {
 				now = now.Add(s.late)
 				from := now.Add(-s.late - s.off)
 				for at := time.Duration(0); at < s.lasts; at += 100 * time.Millisecond {
@@ -68,7 +68,7 @@ func TestPlainKeyDuplicateAfterTwoHours(t *testing.T) {
 	}{{atEast, 0, true}, {atEast, time.Hour, true}, {atEast, -time.Hour, false}, {atWest, time.Hour, false}, {atWest, -time.Hour, true}} {
 		t.Run(fmt.Sprintf("%s off by %s, restarts %v", c.wrong.Origin, c.off, c.restarts), func(t *testing.T) {
 			s := newTestReader(HorizonConfig{Room: 5_000})
-			s.horizon.stretch /= 10 // the test is scaled down by ten
+			s.horizon.span /= 10 // the test is scaled down by ten
 			publish := func(log geo.CommitLog, n int, at, here time.Time) Finding {
 				if log == c.wrong {
 					at = at.Add(c.off)
@@ -76,7 +76,7 @@ func TestPlainKeyDuplicateAfterTwoHours(t *testing.T) {
 				s.store(log, fmt.Sprint("order-", n), at)
 				stored := &s.logs[log][len(s.logs[log])-1]
 				stored.Here = here
-				return s.judge(*stored)
+				return s.evaluate(*stored)
 			}
 			when := func(n int) time.Time { return noon.Add(time.Duration(n) * 2 * time.Hour / many) }
 			for n := range many {

@@ -81,7 +81,7 @@ type Horizon struct {
 	count     int // keys in memory and recalling
 	lookups   uint64
 	center    slice  // the slice of the current key
-	stretch   uint64 // offsets per trail step
+	span      uint64 // offsets per trail step
 }
 
 // NewHorizon returns a Horizon that has processed nothing.
@@ -92,7 +92,7 @@ func NewHorizon(cfg HorizonConfig) *Horizon {
 	if cfg.Spread <= 0 {
 		cfg.Spread = defaultSpread
 	}
-	return &Horizon{cfg: cfg, number: map[geo.CommitLog]int{}, memory: map[slice]*keys{}, stretch: stretchSize}
+	return &Horizon{cfg: cfg, number: map[geo.CommitLog]int{}, memory: map[slice]*keys{}, span: spanSize}
 }
 
 // Resume restores a CommitLog's position from t.
@@ -128,7 +128,7 @@ func (h *Horizon) Classify(c Copy) Finding {
 	}
 	h.clocks[n].See(c.Stored, c.Here)
 	if c.Key == "" {
-		h.trails[n].pass(c.Offset, h.stretch)
+		h.trails[n].pass(c.Offset, h.span)
 		return Finding{Verdict: Fresh}
 	}
 	h.lookups++
@@ -147,7 +147,7 @@ func (h *Horizon) Classify(c Copy) Finding {
 	if read := h.missing(first, last); len(read) > 0 {
 		return Finding{Verdict: Forgotten, Read: read}
 	}
-	h.trails[n].add(c.Offset, k.slice, h.stretch)
+	h.trails[n].add(c.Offset, k.slice, h.span)
 	found := Finding{Verdict: Fresh}
 	for s := first; s <= last; s++ {
 		if _, known := h.memory[s].ids[k.id]; known {

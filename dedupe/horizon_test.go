@@ -49,12 +49,12 @@ func (s *testReader) store(log geo.CommitLog, key string, stored time.Time) Copy
 	return c
 }
 
-func (s *testReader) judge(c Copy) Finding {
+func (s *testReader) evaluate(c Copy) Finding {
 	f := s.horizon.Classify(c)
 	for ; f.Verdict == Forgotten; f = s.horizon.Classify(c) {
-		for _, stretch := range f.Read {
-			for o := stretch.First; o <= stretch.Last; o++ {
-				s.horizon.Recall(s.logs[stretch.Log][o-1])
+		for _, span := range f.Read {
+			for o := span.First; o <= span.Last; o++ {
+				s.horizon.Recall(s.logs[span.Log][o-1])
 				s.read++
 			}
 		}
@@ -66,7 +66,7 @@ func (s *testReader) judge(c Copy) Finding {
 // restart keeps only the saved Trails.
 func (s *testReader) restart(t interface{ Fatal(...any) }) {
 	next := NewHorizon(s.horizon.cfg)
-	next.stretch = s.horizon.stretch
+	next.span = s.horizon.span
 	for log := range s.logs {
 		saved, err := ParseTrail(s.horizon.Trail(log).String())
 		if err != nil {
@@ -82,7 +82,7 @@ func (s *testReader) restart(t interface{ Fatal(...any) }) {
 func TestEachKeyIsFreshOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := newTestReader(HorizonConfig{Room: rapid.IntRange(1, 60).Draw(t, "room")})
-		s.horizon.stretch = uint64(rapid.IntRange(1, 5).Draw(t, "stretch"))
+		s.horizon.span = uint64(rapid.IntRange(1, 5).Draw(t, "stretch"))
 		wrong := map[geo.CommitLog]time.Duration{}
 		for _, log := range allOrigins {
 			wrong[log] = time.Duration(rapid.IntRange(-90, 90).Draw(t, "clock")) * time.Minute
@@ -115,12 +115,12 @@ func TestEachKeyIsFreshOnce(t *testing.T) {
 			}
 			c := s.logs[log][next[log]]
 			next[log]++
-			f := s.judge(c)
+			f := s.evaluate(c)
 			if known := c.Key != "" && seen[c.Key]; (f.Verdict == Repeat) != known && !f.Unsure {
 				t.Fatalf("%s %d, key %q: %s, known before: %v", c.Log, c.Offset, c.Key, f.Verdict, known)
 			}
 			seen[c.Key] = true
-			if again := s.judge(c); again.Verdict != Resend {
+			if again := s.evaluate(c); again.Verdict != Resend {
 				t.Fatalf("judged again: %s", again.Verdict)
 			}
 		}
@@ -137,14 +137,14 @@ func TestUUIDDuplicateAfterTwoHours(t *testing.T) {
 	for _, off := range []time.Duration{0, time.Hour, -time.Hour} {
 		for _, restarts := range []bool{false, true} {
 			s := newTestReader(HorizonConfig{Room: 500})
-			s.horizon.stretch /= 10 // the test is scaled down by ten
+			s.horizon.span /= 10 // the test is scaled down by ten
 			lost := keyOf(noon.Add(off), 1)
-			if f := s.judge(s.store(atWest, lost, noon.Add(3*time.Second))); f.Verdict != Fresh {
+			if f := s.evaluate(s.store(atWest, lost, noon.Add(3*time.Second))); f.Verdict != Fresh {
 				t.Fatalf("the retry: %s", f.Verdict)
 			}
 			for n := range 20_000 {
 				at := noon.Add(time.Duration(n) * 360 * time.Millisecond)
-				if f := s.judge(s.store(atWest, keyOf(at, 2+n), at)); f.Verdict != Fresh || f.Unsure {
+				if f := s.evaluate(s.store(atWest, keyOf(at, 2+n), at)); f.Verdict != Fresh || f.Unsure {
 					t.Fatalf("entry %d of eu-west: %+v", n, f)
 				}
 			}
@@ -152,7 +152,7 @@ func TestUUIDDuplicateAfterTwoHours(t *testing.T) {
 				s.restart(t)
 			}
 			before := s.read
-			f := s.judge(s.store(atEast, lost, noon.Add(off)))
+			f := s.evaluate(s.store(atEast, lost, noon.Add(off)))
 			if f.Verdict != Repeat {
 				t.Errorf("clock off by %s: the first copy is %s", off, f.Verdict)
 			}
@@ -185,7 +185,7 @@ func TestKeysWithoutATime(t *testing.T) {
 			s.restart(t)
 			continue
 		}
-		if f := s.judge(s.store(step.log, step.key, noon.Add(step.at))); f.Verdict != step.want {
+		if f := s.evaluate(s.store(step.log, step.key, noon.Add(step.at))); f.Verdict != step.want {
 			t.Errorf("step %d: %s, want %s", i, f.Verdict, step.want)
 		}
 	}
@@ -196,13 +196,13 @@ func TestSpreadShrinksWhenMemoryIsFull(t *testing.T) {
 	s := newTestReader(HorizonConfig{Room: 100})
 	for n := range 3000 { // 60 in a minute, of which five are needed at a time
 		at := noon.Add(time.Duration(n) * time.Second)
-		if f := s.judge(s.store(atWest, fmt.Sprint("order-", n), at)); f.Verdict != Fresh {
+		if f := s.evaluate(s.store(atWest, fmt.Sprint("order-", n), at)); f.Verdict != Fresh {
 			t.Fatalf("order %d: %+v", n, f)
 		}
 		if n < 30 {
 			continue
 		}
-		if f := s.judge(s.store(atEast, fmt.Sprint("order-", n-30), at)); f.Verdict != Repeat {
+		if f := s.evaluate(s.store(atEast, fmt.Sprint("order-", n-30), at)); f.Verdict != Repeat {
 			t.Fatalf("order %d again after 30 s: %+v", n-30, f)
 		}
 	}
@@ -214,15 +214,15 @@ func TestSpreadShrinksWhenMemoryIsFull(t *testing.T) {
 func TestOverfullSliceIsReportedAsUnsure(t *testing.T) {
 	s := newTestReader(HorizonConfig{Room: 10})
 	for n := range 20 {
-		f := s.judge(s.store(atWest, keyOf(noon, n), noon))
+		f := s.evaluate(s.store(atWest, keyOf(noon, n), noon))
 		if f.Verdict != Fresh || f.Unsure != (n > 10) {
 			t.Errorf("key %d: %+v", n, f)
 		}
 	}
-	if f := s.judge(s.store(atEast, keyOf(noon, 3), noon)); f.Verdict != Repeat {
+	if f := s.evaluate(s.store(atEast, keyOf(noon, 3), noon)); f.Verdict != Repeat {
 		t.Errorf("one that did fit: %s", f.Verdict)
 	}
-	if f := s.judge(s.store(atEast, keyOf(noon, 15), noon)); f.Verdict != Fresh || !f.Unsure {
+	if f := s.evaluate(s.store(atEast, keyOf(noon, 15), noon)); f.Verdict != Fresh || !f.Unsure {
 		t.Errorf("one that did not: %+v", f)
 	}
 }
@@ -262,10 +262,10 @@ func TestKeysBeforeStartAreUnknown(t *testing.T) {
 	for n := range 3 {
 		s.store(atWest, keyOf(noon, n), noon)
 	}
-	s.judge(s.logs[atWest][1])
+	s.evaluate(s.logs[atWest][1])
 	s.restart(t)
 	for n, want := range []Class{Fresh, Repeat, Fresh} {
-		if f := s.judge(s.store(atEast, keyOf(noon, n), noon)); f.Verdict != want {
+		if f := s.evaluate(s.store(atEast, keyOf(noon, n), noon)); f.Verdict != want {
 			t.Errorf("key %d: %s, want %s", n, f.Verdict, want)
 		}
 	}

@@ -47,16 +47,16 @@ func TestSlowPlainKeysOfTwoHours(t *testing.T) {
 		runtime.ReadMemStats(&m)
 		return m.HeapAlloc
 	}
-	before, began, read, most := heap(), time.Now(), 0, uint64(0)
+	before, began, read, limit := heap(), time.Now(), 0, uint64(0)
 	h, next := NewHorizon(HorizonConfig{}), map[geo.CommitLog]geo.Offset{}
-	judge := func(log geo.CommitLog) Finding {
+	evaluate := func(log geo.CommitLog) Finding {
 		next[log]++
 		c := busy(log, next[log])
 		f := h.Classify(c)
 		for ; f.Verdict == Forgotten; f = h.Classify(c) {
-			for _, stretch := range f.Read {
-				for o := stretch.First; o <= stretch.Last; o++ {
-					h.Recall(busy(stretch.Log, o))
+			for _, span := range f.Read {
+				for o := span.First; o <= span.Last; o++ {
+					h.Recall(busy(span.Log, o))
 					read++
 				}
 			}
@@ -73,27 +73,27 @@ func TestSlowPlainKeysOfTwoHours(t *testing.T) {
 		for _, log := range logs {
 			// The first messages of us-east's clients after failover are retries.
 			again := log == atWest && tick > lostAfter && tick <= lostAfter+retried && (int(next[log])-lostAfter)%2 == 1
-			if f := judge(log); (f.Verdict == Repeat) != again || f.Unsure {
+			if f := evaluate(log); (f.Verdict == Repeat) != again || f.Unsure {
 				wrong++
 			}
 		}
 		if tick%(600*perSecond) == 0 {
-			most = max(most, heap()-before)
+			limit = max(limit, heap()-before)
 		}
 	}
 	took := time.Since(began)
 	read, began = 0, time.Now()
 	for range retried / 2 {
-		if f := judge(atEast); f.Verdict != Repeat {
+		if f := evaluate(atEast); f.Verdict != Repeat {
 			wrong++
 		}
 	}
 	t.Logf("%.0f million keys, %.0f/s, at most %d MB; the last %d of us-east took %s, for which %d entries were read again",
-		float64(h.lookups)/1e6, float64(h.lookups)/took.Seconds(), most>>20, retried/2, time.Since(began), read)
+		float64(h.lookups)/1e6, float64(h.lookups)/took.Seconds(), limit>>20, retried/2, time.Since(began), read)
 	if wrong > 0 {
 		t.Errorf("%d keys were misclassified", wrong)
 	}
-	if most > 120<<20 {
-		t.Errorf("they took %d MB", most>>20)
+	if limit > 120<<20 {
+		t.Errorf("they took %d MB", limit>>20)
 	}
 }

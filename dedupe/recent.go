@@ -26,9 +26,9 @@ const (
 	Ahead
 )
 
-var verdicts = [...]string{"fresh", "repeat", "resend", "conflict", "forgotten", "ahead"}
+var classNames = [...]string{"fresh", "repeat", "resend", "conflict", "forgotten", "ahead"}
 
-func (v Class) String() string { return verdicts[v] }
+func (v Class) String() string { return classNames[v] }
 
 // Recent remembers the newest entries of one CommitLog.
 type Recent struct {

@@ -14,10 +14,10 @@ import (
 var ErrTrail = errors.New("not a trail")
 
 const (
-	// stretchSize is the number of offsets in each of a Trail's newest steps.
-	stretchSize = 8 * geo.BlockSize
-	maxSteps    = 64
-	maxTimes    = 8
+	// spanSize is the number of offsets in each of a Trail's newest steps.
+	spanSize = 8 * geo.BlockSize
+	maxSteps = 64
+	maxTimes = 8
 )
 
 // Trail is a CommitLog's processed position, with an approximate index from key times to offset ranges. The index is
@@ -52,16 +52,16 @@ func (t *Trail) Extend(c Copy) {
 		return
 	}
 	if c.Key == "" {
-		t.pass(c.Offset, stretchSize)
+		t.pass(c.Offset, spanSize)
 		return
 	}
-	t.add(c.Offset, identify(c.Key, c.Stored).slice, stretchSize)
+	t.add(c.Offset, identify(c.Key, c.Stored).slice, spanSize)
 }
 
 // Pass advances the Trail over a hole, up to offset.
 func (t *Trail) Pass(offset geo.Offset) {
 	if offset > t.End() {
-		t.pass(offset, stretchSize)
+		t.pass(offset, spanSize)
 	}
 }
 

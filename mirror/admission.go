@@ -32,7 +32,7 @@ type Admission struct {
 // destination identifies a wait queue. Queries have their own queues because they are faster than opening a session.
 type destination struct {
 	holder geo.Region
-	ask    bool
+	query  bool
 }
 
 // waitQueue exists while any link is attempting to reach a destination or waiting to.

@@ -80,7 +80,7 @@ func (c *manyLinks) Dial(ctx context.Context, to geo.Region, hello []byte) (Conn
 func (c *manyLinks) asked(holder geo.Region) int {
 	c.regions.mu.Lock()
 	defer c.regions.mu.Unlock()
-	return c.asks[holder]
+	return c.queries[holder]
 }
 
 // stream waits until all links stream from a holder.
@@ -165,8 +165,8 @@ func TestManyLinksFailOverToRelayAndBack(t *testing.T) {
 		c.stream(5*time.Second, "ap-south")
 		before := c.asked("us-east")
 		time.Sleep(10 * time.Second)
-		if asks := c.asked("us-east") - before; asks > linkCount {
-			t.Errorf("%d queries in 10 s to an unresponsive origin", asks)
+		if queries := c.asked("us-east") - before; queries > linkCount {
+			t.Errorf("%d queries in 10 s to an unresponsive origin", queries)
 		}
 		c.hole(false)
 		c.stream(5*time.Second, "us-east")

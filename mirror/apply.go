@@ -191,8 +191,8 @@ func (s *sinkSession) unpack(ctx context.Context, b *batch, a Apply, recent *ded
 	return nil
 }
 
-func (s *sinkSession) checkEntry(ctx context.Context, e *entry.Entry, digest entry.Digest, verdict dedupe.Class) *Failed {
-	switch verdict {
+func (s *sinkSession) checkEntry(ctx context.Context, e *entry.Entry, digest entry.Digest, assessment dedupe.Class) *Failed {
+	switch assessment {
 	case dedupe.Repeat:
 		s.link.stats.repeated.Add(1)
 		fallthrough

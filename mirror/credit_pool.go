@@ -41,7 +41,7 @@ func (r *CreditPool) resize(share, wanted uint64) uint64 {
 // updateCredit refreshes the sink's share of the credit pool.
 func (s *sinkSession) updateCredit(ctx context.Context) {
 	prev := s.borrowed
-	if s.borrowed = s.bank.resize(prev, s.machine.wants(s.rate())); s.borrowed != prev {
+	if s.borrowed = s.pool.resize(prev, s.machine.wants(s.rate())); s.borrowed != prev {
 		s.step(ctx, CreditBorrowed{s.borrowed})
 	}
 }

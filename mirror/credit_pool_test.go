@@ -16,9 +16,9 @@ func longPath(w *world) {
 // A link borrows credit to transfer 24 MB and returns it afterwards.
 func TestLinkBorrowsCreditOnHighLatencyPath(t *testing.T) {
 	t.Parallel()
-	caughtUp := func(bank *CreditPool) (elapsed time.Duration) {
+	caughtUp := func(pool *CreditPool) (elapsed time.Duration) {
 		inWorld(t, longPath, func(w *world) {
-			w.link.Tune(Tuning{Credit: w.cfg.Credit, Frame: w.cfg.Frame, Codec: w.cfg.Codec, Bank: bank})
+			w.link.Tune(Tuning{Credit: w.cfg.Credit, Frame: w.cfg.Frame, Codec: w.cfg.Codec, Bank: pool})
 			start, peak := time.Now(), uint64(0)
 			w.within(30*time.Second, func() string {
 				s := w.link.Status()
@@ -29,7 +29,7 @@ func TestLinkBorrowsCreditOnHighLatencyPath(t *testing.T) {
 				return w.behind()
 			})
 			elapsed = time.Since(start)
-			if lent := peak > w.cfg.Credit; lent != (bank != nil) {
+			if borrowed := peak > w.cfg.Credit; borrowed != (pool != nil) {
 				t.Errorf("up to %d bytes were allowed in flight with a credit of %d", peak, w.cfg.Credit)
 			}
 			w.within(time.Second, func() string {
@@ -42,21 +42,21 @@ func TestLinkBorrowsCreditOnHighLatencyPath(t *testing.T) {
 		})
 		return elapsed
 	}
-	bank := NewCreditPool(8 << 20)
-	alone, lent := caughtUp(nil), caughtUp(bank)
-	if 2*lent > alone {
-		t.Errorf("it took %s with a credit pool, %s without", lent, alone)
+	pool := NewCreditPool(8 << 20)
+	alone, borrowed := caughtUp(nil), caughtUp(pool)
+	if 2*borrowed > alone {
+		t.Errorf("it took %s with a credit pool, %s without", borrowed, alone)
 	}
-	if bank.available != 8<<20 {
-		t.Errorf("%d bytes are left of %d", bank.available, 8<<20)
+	if pool.available != 8<<20 {
+		t.Errorf("%d bytes are left of %d", pool.available, 8<<20)
 	}
 }
 
 // The link is stopped while it is catching up.
 func TestStoppedLinkReturnsBorrowedCredit(t *testing.T) {
-	bank := NewCreditPool(1 << 20)
+	pool := NewCreditPool(1 << 20)
 	inWorld(t, longPath, func(w *world) {
-		w.link.Tune(Tuning{Credit: w.cfg.Credit, Frame: w.cfg.Frame, Codec: w.cfg.Codec, Bank: bank})
+		w.link.Tune(Tuning{Credit: w.cfg.Credit, Frame: w.cfg.Frame, Codec: w.cfg.Codec, Bank: pool})
 		w.within(10*time.Second, func() string {
 			if s := w.link.Status(); s.Credit != 2<<20 {
 				return fmt.Sprintf("the credit is %d bytes", s.Credit)
@@ -67,8 +67,8 @@ func TestStoppedLinkReturnsBorrowedCredit(t *testing.T) {
 			t.Error("it has caught up already")
 		}
 	})
-	if bank.available != 1<<20 {
-		t.Errorf("%d bytes are left of %d", bank.available, 1<<20)
+	if pool.available != 1<<20 {
+		t.Errorf("%d bytes are left of %d", pool.available, 1<<20)
 	}
 }
 

@@ -56,13 +56,13 @@ func (o *observer) truth() time.Duration {
 func (o *observer) watch(length time.Duration, rate int, bounded bool) {
 	o.t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
-	var asking sync.WaitGroup
-	defer asking.Wait()
+	var queryCtx sync.WaitGroup
+	defer queryCtx.Wait()
 	defer stop()
-	asking.Go(func() {
+	queryCtx.Go(func() {
 		for ctx.Err() == nil {
-			asking, cancel := context.WithTimeout(ctx, 2*time.Second)
-			_ = QueryEnds(asking, o, "us-east", []*Link{o.link}) // a failure shows in the lag
+			queryCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
+			_ = QueryEnds(queryCtx, o, "us-east", []*Link{o.link}) // a failure shows in the lag
 			cancel()
 			time.Sleep(time.Second)
 		}
@@ -109,14 +109,14 @@ func TestLinkWaitsForOriginRecovery(t *testing.T) {
 		w.net.sources.Ready = func(geo.CommitLog) bool { return open.Load() }
 	}, func(w *world) {
 		w.origin.publish(w.rand, 10)
-		ask := func() string {
+		query := func() string {
 			if err := QueryEnds(context.Background(), o, "us-east", []*Link{o.link}); err != nil {
 				return err.Error()
 			}
 			return w.behind()
 		}
 		for start := time.Now(); time.Since(start) < time.Minute; time.Sleep(time.Second) {
-			ask()
+			query()
 		}
 		w.net.set(func() {
 			if w.net.dials > 2 { // it may have tried before the first reply
@@ -124,7 +124,7 @@ func TestLinkWaitsForOriginRecovery(t *testing.T) {
 			}
 		})
 		open.Store(true)
-		w.within(200*time.Millisecond, ask)
+		w.within(200*time.Millisecond, query)
 	})
 }
 

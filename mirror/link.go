@@ -65,7 +65,7 @@ type Link struct {
 	meter         meter
 	lastHeartbeat lastHeartbeat
 	choice        choice
-	stood         bool       // Applied is known
+	hasPosition   bool       // Applied is known
 	ends          endHistory // of the log's origin
 	recoveringAt  time.Time  // when the origin reported that it is recovering the log; zero if it is ready or unknown
 
@@ -96,11 +96,11 @@ func (l *Link) Run(ctx context.Context) error {
 func (l *Link) session(ctx context.Context, path *path, stood func(ReplicaState), admitted func()) End {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	replica, stand, err := l.stand(ctx)
+	replica, initial, err := l.loadReplica(ctx)
 	if err != nil {
 		return End{Cause: localCause(err), Text: err.Error()}
 	}
-	stood(stand)
+	stood(initial)
 	if path.holder == l.cfg.Holders[0] && l.OriginRecovering() { // hundreds of links may be waiting, and each attempt costs both sides a connection
 		return End{Cause: CauseLocal, Text: fmt.Sprintf("%s is still recovering the log", path.holder)}
 	}
@@ -121,9 +121,9 @@ func (l *Link) session(ctx context.Context, path *path, stood func(ReplicaState)
 		Frame: tuning.Frame, Codecs: []string{tuning.Codec.String()}, Heartbeat: l.cfg.Heartbeat,
 		Answer: attempts.timeout(peerTimeout(l.cfg.Heartbeat)), Pace: &attempts.pace, RoundTrip: l.Status().RoundTrip, Allowance: allowance,
 	})}
-	s.bank = tuning.Bank
+	s.pool = tuning.Bank
 	s.throttle = throttle{limiter: tuning.Purse, account: &l.account, allowance: allowance}
-	end := s.run(ctx, stand)
+	end := s.run(ctx, initial)
 	attempts.answered(s.welcome)
 	return end
 }
@@ -174,13 +174,13 @@ const (
 	recheckDelay = 200 * time.Millisecond
 )
 
-// stand opens the replica, if there is one, and returns its state.
-func (l *Link) stand(ctx context.Context) (replica Replica, stand ReplicaState, err error) {
+// loadReplica opens the replica, if there is one, and returns its state.
+func (l *Link) loadReplica(ctx context.Context) (replica Replica, initial ReplicaState, err error) {
 	for i := 0; ; i++ {
-		last := stand.Last
-		replica, stand, err = l.inspect(ctx)
-		if err != nil || !stand.Surplus || i > 0 && stand.Last == last || i == maxRechecks {
-			return replica, stand, err
+		last := initial.Last
+		replica, initial, err = l.inspect(ctx)
+		if err != nil || !initial.Surplus || i > 0 && initial.Last == last || i == maxRechecks {
+			return replica, initial, err
 		}
 		select {
 		case <-time.After(recheckDelay):
@@ -199,8 +199,8 @@ func (l *Link) inspect(ctx context.Context) (Replica, ReplicaState, error) {
 	if err != nil {
 		return nil, ReplicaState{}, err
 	}
-	stand, err := replicaState(ctx, l.cfg.Log, replica)
-	return replica, stand, err
+	initial, err := replicaState(ctx, l.cfg.Log, replica)
+	return replica, initial, err
 }
 
 // attempts records how a holder responded to earlier sessions.

@@ -22,9 +22,9 @@ type regions struct {
 	ctx    context.Context
 	group  sync.WaitGroup
 
-	mu   sync.Mutex
-	dead map[geo.Region]bool // regions that refuse all connections
-	asks map[geo.Region]int
+	mu      sync.Mutex
+	dead    map[geo.Region]bool // regions that refuse all connections
+	queries map[geo.Region]int
 }
 
 // relay is a region with a replica.
@@ -44,7 +44,7 @@ func withRelays(t *testing.T, names []geo.Region, setup func(*regions), test fun
 	var r *regions
 	inWorld(t, func(w *world) {
 		ctx, cancel := context.WithCancel(context.Background())
-		r = &regions{world: w, ctx: ctx, relays: map[geo.Region]*relay{}, dead: map[geo.Region]bool{}, asks: map[geo.Region]int{}}
+		r = &regions{world: w, ctx: ctx, relays: map[geo.Region]*relay{}, dead: map[geo.Region]bool{}, queries: map[geo.Region]int{}}
 		stop := w.stopAll
 		w.stopAll = func() { cancel(); stop(); r.group.Wait() }
 		w.origin.publish(w.rand, 2000)
@@ -135,7 +135,7 @@ func (r *regions) Dial(ctx context.Context, to geo.Region, hello []byte) (Conn, 
 
 func (r *regions) Ask(ctx context.Context, to geo.Region, request []byte) ([]byte, error) {
 	r.mu.Lock()
-	r.asks[to]++
+	r.queries[to]++
 	r.mu.Unlock()
 	return r.askOver(ctx, to, r.way(to), request)
 }
@@ -264,15 +264,15 @@ func TestLastHeartbeatOfFailedOrigin(t *testing.T) {
 		r.kill("us-east")
 		r.from(6*time.Second, "ap-south")
 		time.Sleep(time.Minute)
-		heard := r.link.Status().Heard
-		if age := died.Sub(heard.At); age < 0 || age > r.cfg.Heartbeat {
+		heartbeat := r.link.Status().Heard
+		if age := died.Sub(heartbeat.At); age < 0 || age > r.cfg.Heartbeat {
 			t.Errorf("its last heartbeat was %s before it died", age)
 		}
-		if end := r.replica().end(); heard.Last+600 < end || heard.Last > end {
-			t.Errorf("its last heartbeat reported %d, and it reached %d", heard.Last, end)
+		if end := r.replica().end(); heartbeat.Last+600 < end || heartbeat.Last > end {
+			t.Errorf("its last heartbeat reported %d, and it reached %d", heartbeat.Last, end)
 		}
-		if heard.Unheard < 400 || heard.Unheard > 700 || heard.Window != r.cfg.Heartbeat {
-			t.Errorf("it accepted 500 per heartbeat, but the estimate is %d in %s", heard.Unheard, heard.Window)
+		if heartbeat.Unheard < 400 || heartbeat.Unheard > 700 || heartbeat.Window != r.cfg.Heartbeat {
+			t.Errorf("it accepted 500 per heartbeat, but the estimate is %d in %s", heartbeat.Unheard, heartbeat.Window)
 		}
 	})
 }
@@ -299,8 +299,8 @@ func TestNoQueriesWhileOriginServes(t *testing.T) {
 		time.Sleep(time.Hour)
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if len(r.asks) > 0 {
-			t.Errorf("asked: %v", r.asks)
+		if len(r.queries) > 0 {
+			t.Errorf("asked: %v", r.queries)
 		}
 	})
 }

@@ -53,7 +53,7 @@ func newLinkRun(l *Link) *linkRun {
 		link: l, start: time.Now(), events: make(chan holders.Event, len(l.cfg.Holders)), ended: make(chan End, 1),
 		unanswered: make(map[geo.Region]int), backoff: minBackoff, before: l.stats.switches.Load(),
 		chooser: holders.New(holders.Config{
-			Holders: l.cfg.Holders, NoOrigin: l.cfg.NoOrigin, Mute: l.cfg.Asker == nil, Patience: peerTimeout(l.cfg.Heartbeat),
+			Holders: l.cfg.Holders, NoOrigin: l.cfg.NoOrigin, NoQueries: l.cfg.Asker == nil, IdleTimeout: peerTimeout(l.cfg.Heartbeat),
 		}),
 	}
 }
@@ -130,10 +130,10 @@ func (r *linkRun) publishView() {
 }
 
 func (r *linkRun) act(ctx context.Context, d holders.Decision) {
-	for _, to := range d.Ask {
-		limit := r.link.askTimeout(r.unanswered[to])
+	for _, to := range d.Query {
+		limit := r.link.queryTimeout(r.unanswered[to])
 		r.unanswered[to]++
-		r.group.Go(func() { r.ask(ctx, to, limit) })
+		r.group.Go(func() { r.query(ctx, to, limit) })
 	}
 	if d.Leave != "" {
 		r.leaving = d.Leave
@@ -155,7 +155,7 @@ func (r *linkRun) progress() holders.Progress {
 	defer l.mu.Unlock()
 	return holders.Progress{
 		Streaming: l.status.State == StateStreaming, Applied: l.status.Applied, Head: l.status.Head.Last,
-		Arrived: l.stats.frames.Load() + r.path.parts.Load(), Busy: l.status.Used+l.status.Unpaid > 0, Heard: time.Duration(r.path.lastSeen.Load()),
+		Arrived: l.stats.frames.Load() + r.path.parts.Load(), Busy: l.status.Used+l.status.Unpaid > 0, LastSeen: time.Duration(r.path.lastSeen.Load()),
 	}
 }
 
@@ -184,16 +184,16 @@ func (r *linkRun) open(ctx context.Context, holder geo.Region) {
 	r.path, r.stop, r.opened, r.leaving = path, stop, time.Now(), ""
 	r.group.Go(func() {
 		defer stop()
-		r.ended <- l.session(session, path, func(stand ReplicaState) { r.reportState(session, stand) }, admitted)
+		r.ended <- l.session(session, path, func(initial ReplicaState) { r.reportState(session, initial) }, admitted)
 	})
 }
 
 // reportState passes the replica's state to the Chooser.
-func (r *linkRun) reportState(ctx context.Context, stand ReplicaState) {
+func (r *linkRun) reportState(ctx context.Context, initial ReplicaState) {
 	r.link.mu.Lock()
-	r.link.status.Applied, r.link.stood = stand.Last, true
+	r.link.status.Applied, r.link.hasPosition = initial.Last, true
 	r.link.mu.Unlock()
-	r.report(ctx, holders.ReplicaState{Exists: stand.Exists, Last: stand.Last, Epochs: stand.Epochs})
+	r.report(ctx, holders.ReplicaState{Exists: initial.Exists, Last: initial.Last, Epochs: initial.Epochs})
 }
 
 func (r *linkRun) report(ctx context.Context, ev holders.Event) {
@@ -276,28 +276,28 @@ func (r *linkRun) failed(end End, elapsed time.Duration) time.Duration {
 	return wait
 }
 
-// ask queries a holder's state.
-func (r *linkRun) ask(ctx context.Context, to geo.Region, limit time.Duration) {
-	attempt, err := r.link.cfg.Admission.admit(ctx, destination{holder: to, ask: true})
+// query queries a holder's state.
+func (r *linkRun) query(ctx context.Context, to geo.Region, limit time.Duration) {
+	attempt, err := r.link.cfg.Admission.admit(ctx, destination{holder: to, query: true})
 	if err != nil {
 		return // the run is over
 	}
-	asking, cancel := context.WithTimeout(ctx, limit)
+	queryCtx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	standing, trip, err := QueryHolder(asking, r.link.cfg.Asker, to, r.link.cfg.Log, r.link.cfg.To)
+	state, trip, err := QueryHolder(queryCtx, r.link.cfg.Asker, to, r.link.cfg.Log, r.link.cfg.To)
 	attempt.end(err == nil)
 	if err != nil {
 		r.report(ctx, holders.Unreachable{Holder: to})
 		return
 	}
 	r.report(ctx, holders.Reply{
-		Holder: to, Ready: standing.Exists && standing.Ready, First: standing.Extent.First, Last: standing.Extent.Last,
-		Time: standing.Extent.LastTime, Epochs: standing.Extent.Epochs, RoundTrip: trip,
+		Holder: to, Ready: state.Exists && state.Ready, First: state.Extent.First, Last: state.Extent.Last,
+		Time: state.Extent.LastTime, Epochs: state.Extent.Epochs, RoundTrip: trip,
 	})
 }
 
-// askTimeout returns the timeout of a query, given the number of consecutive unanswered ones.
-func (l *Link) askTimeout(unanswered int) time.Duration {
+// queryTimeout returns the timeout of a query, given the number of consecutive unanswered ones.
+func (l *Link) queryTimeout(unanswered int) time.Duration {
 	full := peerTimeout(l.cfg.Heartbeat)
 	if unanswered%rareLongAttemptEvery == rareLongAttemptEvery-1 {
 		return full

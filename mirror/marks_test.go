@@ -34,9 +34,9 @@ func TestEstimateOfWritesSinceLastHeartbeat(t *testing.T) {
 	const beat = time.Second
 	start := time.Unix(1e9, 0)
 	for name, c := range map[string]struct {
-		after   []time.Duration // delay since the previous heartbeat
-		grown   []geo.Offset
-		unheard uint64
+		after      []time.Duration // delay since the previous heartbeat
+		grown      []geo.Offset
+		unreported uint64
 	}{
 		"steady":                {[]time.Duration{beat, beat, beat}, []geo.Offset{500, 500, 500}, 500},
 		"idle for a while":      {[]time.Duration{beat, beat, beat}, []geo.Offset{5000, 0, 0}, 0},
@@ -49,8 +49,8 @@ func TestEstimateOfWritesSinceLastHeartbeat(t *testing.T) {
 			at, last = at.Add(c.after[i]), last+grown
 			h.update(Head{Last: last}, at, start, beat)
 		}
-		if w := h.summary(last, 0, beat); w.Unheard != c.unheard || w.Beyond(last) != c.unheard {
-			t.Errorf("%s: %d, want %d", name, w.Unheard, c.unheard)
+		if w := h.summary(last, 0, beat); w.Unheard != c.unreported || w.Beyond(last) != c.unreported {
+			t.Errorf("%s: %d, want %d", name, w.Unheard, c.unreported)
 		}
 	}
 }

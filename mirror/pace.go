@@ -126,7 +126,7 @@ func (s *Sink) window() uint64 {
 // credit returns how many bytes may be in flight. It exceeds the configured credit by no more than the borrowed credit,
 // and only up to the backlog, so that no borrowed credit stays granted after the replica has caught up.
 func (s *Sink) credit() uint64 {
-	return max(s.cfg.Credit, min(s.cfg.Credit+s.lent, s.backlog()))
+	return max(s.cfg.Credit, min(s.cfg.Credit+s.borrowed, s.backlog()))
 }
 
 // backlog estimates the uncompressed bytes that the holder has and the replica does not, from the entries received so

@@ -186,7 +186,7 @@ func (p *provingReader) enter(ctx context.Context, block geo.Block) error {
 func (p *provingReader) work(ctx context.Context, piece []entry.Entry) error {
 	switch p.blockMode {
 	case passing:
-		p.give(nil, piece)
+		p.emit(nil, piece)
 	case proved:
 		return p.damaged()
 	case replaying:
@@ -195,7 +195,7 @@ func (p *provingReader) work(ctx context.Context, piece []entry.Entry) error {
 				return p.damaged()
 			}
 		}
-		p.give(nil, piece)
+		p.emit(nil, piece)
 	case proving:
 		for i := range piece {
 			p.digests.Set(piece[i].Offset, p.hasher.Entry(&piece[i]))
@@ -212,7 +212,7 @@ func (p *provingReader) work(ctx context.Context, piece []entry.Entry) error {
 
 // settle verifies the current block, whose last entries are piece.
 func (p *provingReader) settle(ctx context.Context, piece []entry.Entry, late error) error {
-	err := p.judge(ctx, &p.digests, p.seal, &p.deleted, late)
+	err := p.evaluate(ctx, &p.digests, p.seal, &p.deleted, late)
 	if err != nil && !errors.Is(err, errUnverifiable) {
 		return err
 	}
@@ -222,7 +222,7 @@ func (p *provingReader) settle(ctx context.Context, piece []entry.Entry, late er
 		}
 		p.blockMode = replaying
 	} else {
-		p.give(p.held.entries, piece)
+		p.emit(p.held.entries, piece)
 		p.blockMode = proved
 	}
 	if err != nil {
@@ -231,8 +231,8 @@ func (p *provingReader) settle(ctx context.Context, piece []entry.Entry, late er
 	return nil
 }
 
-// give marks first and then second as ready.
-func (p *provingReader) give(first, second []entry.Entry) {
+// emit marks first and then second as ready.
+func (p *provingReader) emit(first, second []entry.Entry) {
 	p.ready = [2][]entry.Entry{first, second}
 	for _, piece := range p.ready {
 		if len(piece) > 0 {

@@ -59,7 +59,7 @@ func (r *BlockReader) Check(ctx context.Context, seal geo.Seal, d *BlockDigests)
 // Compare compares d, the digests of a block from any source, with the block's seal, after filling in those of recorded
 // deletions. It returns a *BlockError if they differ.
 func (r *BlockReader) Compare(ctx context.Context, seal geo.Seal, d *BlockDigests) error {
-	return r.check.judge(ctx, d, seal, &r.deleted, nil)
+	return r.check.evaluate(ctx, d, seal, &r.deleted, nil)
 }
 
 // read computes the digests of the seal's block. unreadable is the error for an entry that could not be decoded.

@@ -46,7 +46,7 @@ func (e *FetchError) Error() string {
 // fetch and is returned unchanged.
 func Fetch(ctx context.Context, cfg FetchConfig, each func([]entry.Entry) error) error {
 	cfg.Heartbeat = min(max(cfg.Heartbeat, minHeartbeat), maxHeartbeat)
-	stand, err := fetchStand(ctx, cfg)
+	initial, err := fetchState(ctx, cfg)
 	if err != nil {
 		return fmt.Errorf("fetch entries of %s: %w", cfg.Log, err)
 	}
@@ -54,20 +54,20 @@ func Fetch(ctx context.Context, cfg FetchConfig, each func([]entry.Entry) error)
 		Session: Session(rand.Uint64()), Log: cfg.Log, To: cfg.To, Credit: fetchCredit, Frame: maxFrame / 4,
 		Codecs: []string{cfg.Codec.String()}, Heartbeat: cfg.Heartbeat, Answer: peerTimeout(cfg.Heartbeat),
 	})}
-	return f.run(ctx, stand)
+	return f.run(ctx, initial)
 }
 
-// fetchStand returns the state of a hypothetical replica that ends just before the range.
-func fetchStand(ctx context.Context, cfg FetchConfig) (ReplicaState, error) {
+// fetchState returns the state of a hypothetical replica that ends just before the range.
+func fetchState(ctx context.Context, cfg FetchConfig) (ReplicaState, error) {
 	extent, err := cfg.Held.Extent(ctx)
 	if err != nil {
 		return ReplicaState{}, err
 	}
-	stand := ReplicaState{Exists: true, Last: cfg.Range.First - 1, Epochs: extent.Epochs, Unsealed: maxBlock}
+	initial := ReplicaState{Exists: true, Last: cfg.Range.First - 1, Epochs: extent.Epochs, Unsealed: maxBlock}
 	var known holes
-	err = eachDeletion(ctx, cfg.Held, 0, func(d *geo.Deletion) { known.add(d); stand.Deletions = d.Number })
-	stand.Deleted = known.deleted
-	return stand, err
+	err = eachDeletion(ctx, cfg.Held, 0, func(d *geo.Deletion) { known.add(d); initial.Deletions = d.Number })
+	initial.Deleted = known.deleted
+	return initial, err
 }
 
 // fetch drives the Sink of one session. Only run's goroutine uses it.
@@ -85,10 +85,10 @@ type fetch struct {
 	err      error // why the session ended early
 }
 
-func (f *fetch) run(ctx context.Context, stand ReplicaState) error {
+func (f *fetch) run(ctx context.Context, initial ReplicaState) error {
 	in := make(chan received, 4)
-	f.position = Applied{Last: stand.Last, Deletions: stand.Deletions}
-	f.step(ctx, Start{stand})
+	f.position = Applied{Last: initial.Last, Deletions: initial.Deletions}
+	f.step(ctx, Start{initial})
 	if f.conn == nil {
 		return f.err
 	}

@@ -88,14 +88,14 @@ func TestFetchSkipsHoles(t *testing.T) {
 }
 
 func TestFetchFailsOnCorruptBlock(t *testing.T) {
-	for _, spoil := range []func(*memLog){func(l *memLog) { l.flip(1100) }, func(l *memLog) { l.remove(1100) }} {
-		checkCorruptFetch(t, spoil)
+	for _, corrupt := range []func(*memLog){func(l *memLog) { l.flip(1100) }, func(l *memLog) { l.remove(1100) }} {
+		checkCorruptFetch(t, corrupt)
 	}
 }
 
-func checkCorruptFetch(t *testing.T, spoil func(*memLog)) {
+func checkCorruptFetch(t *testing.T, corrupt func(*memLog)) {
 	fetching(t, 5000, func(t *testing.T, _ *memNet, origin *memLog, cfg FetchConfig) {
-		spoil(origin)
+		corrupt(origin)
 		got, err := fetched(t, origin, cfg)
 		var failed *FetchError
 		if !errors.As(err, &failed) || failed.Cause != CauseGap || len(got) > 0 || !strings.Contains(failed.Text, "block 1") {
@@ -106,8 +106,8 @@ func checkCorruptFetch(t *testing.T, spoil func(*memLog)) {
 
 func TestFetchErrorCauses(t *testing.T) {
 	for name, c := range map[string]struct {
-		spoil func(*memNet, *memLog, *FetchConfig)
-		cause Cause
+		corrupt func(*memNet, *memLog, *FetchConfig)
+		cause   Cause
 	}{
 		"the holder is behind":  {func(_ *memNet, _ *memLog, cfg *FetchConfig) { cfg.Range.Last = 6000 }, CauseAhead},
 		"the holder trimmed it": {func(_ *memNet, l *memLog, _ *FetchConfig) { l.cut(1500) }, CauseTrimmed},
@@ -142,7 +142,7 @@ func TestFetchErrorCauses(t *testing.T) {
 		}, CauseSilent},
 	} {
 		fetching(t, 5000, func(t *testing.T, net *memNet, origin *memLog, cfg FetchConfig) {
-			c.spoil(net, origin, &cfg)
+			c.corrupt(net, origin, &cfg)
 			got, err := fetched(t, origin, cfg)
 			var failed *FetchError
 			if !errors.As(err, &failed) || failed.Cause != c.cause || failed.Holder != "us-east" || failed.Log != ordersLog {

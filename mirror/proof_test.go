@@ -39,15 +39,15 @@ func (l *proofLog) Seals(ctx context.Context, first, last geo.Block) ([]geo.Seal
 }
 
 type proofReader struct {
-	log    *proofLog
-	reader Reader
-	rest   []entry.Entry
-	lent   []entry.Entry
+	log      *proofLog
+	reader   Reader
+	rest     []entry.Entry
+	borrowed []entry.Entry
 }
 
 func (r *proofReader) Next(ctx context.Context) ([]entry.Entry, error) {
-	for i := range r.lent { // invalidate the previous batch
-		r.lent[i].Body, r.lent[i].Subject = nil, []byte("invalid")
+	for i := range r.borrowed { // invalidate the previous batch
+		r.borrowed[i].Body, r.borrowed[i].Subject = nil, []byte("invalid")
 	}
 	if r.log.pause > 0 {
 		select {
@@ -75,8 +75,8 @@ func (r *proofReader) Next(ctx context.Context) ([]entry.Entry, error) {
 			break
 		}
 	}
-	r.lent, r.rest = r.rest[:n], r.rest[n:]
-	return r.lent, nil
+	r.borrowed, r.rest = r.rest[:n], r.rest[n:]
+	return r.borrowed, nil
 }
 
 func (r *proofReader) Close() error { return r.reader.Close() }
@@ -261,8 +261,8 @@ func TestProvePassesUnsealedTailImmediately(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		asks := 0
-		log.asked = func(geo.Block, geo.Block) { asks++ }
+		queries := 0
+		log.asked = func(geo.Block, geo.Block) { queries++ }
 		start, count := time.Now(), 0
 		r := rand.New(rand.NewPCG(1, 1))
 		for count < 20_000 {
@@ -274,8 +274,8 @@ func TestProvePassesUnsealedTailImmediately(t *testing.T) {
 				log.publish(r, 500)
 			}
 		}
-		if time.Since(start) > 0 || asks > 1 {
-			t.Errorf("it waited %s and looked for seals %d times", time.Since(start), asks)
+		if time.Since(start) > 0 || queries > 1 {
+			t.Errorf("it waited %s and looked for seals %d times", time.Since(start), queries)
 		}
 	})
 }

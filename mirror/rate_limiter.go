@@ -23,7 +23,7 @@ type RateLimiter struct {
 	rate    float64    // wire bytes per second; 0 means no limit
 	links   float64    // number of links that share the rate, with or without a debt
 	at      time.Time  // time of the last refill
-	debtors map[*limiterAccount]bool
+	waiting map[*limiterAccount]bool
 	changed chan struct{} // closed by the next Set
 }
 
@@ -61,12 +61,12 @@ func (p *RateLimiter) refill() {
 	budget := p.rate * now.Sub(p.at).Seconds()
 	p.at = now
 	if p.rate == 0 {
-		for y := range p.debtors {
+		for y := range p.waiting {
 			y.debt = 0
 		}
-		clear(p.debtors)
+		clear(p.waiting)
 	}
-	if len(p.debtors) == 0 {
+	if len(p.waiting) == 0 {
 		return
 	}
 	priority, rest := p.owed(true), p.owed(false)
@@ -76,7 +76,7 @@ func (p *RateLimiter) refill() {
 }
 
 func (p *RateLimiter) owed(priority bool) (sum float64) {
-	for y := range p.debtors {
+	for y := range p.waiting {
 		if y.priority == priority {
 			sum += y.debt
 		}
@@ -92,7 +92,7 @@ func (p *RateLimiter) share(priority bool, budget float64) {
 			return
 		}
 		each := budget / n
-		for y := range p.debtors {
+		for y := range p.waiting {
 			if y.priority != priority {
 				continue
 			}
@@ -100,14 +100,14 @@ func (p *RateLimiter) share(priority bool, budget float64) {
 			y.debt -= part
 			budget -= part
 			if y.debt < 0.5 {
-				delete(p.debtors, y)
+				delete(p.waiting, y)
 			}
 		}
 	}
 }
 
 func (p *RateLimiter) count(priority bool) (n float64) {
-	for y := range p.debtors {
+	for y := range p.waiting {
 		if y.priority == priority {
 			n++
 		}
@@ -137,11 +137,11 @@ func (p *RateLimiter) charge(y *limiterAccount, bytes uint64) {
 	if p.refill(); p.rate == 0 || bytes == 0 {
 		return
 	}
-	if p.debtors == nil {
-		p.debtors = map[*limiterAccount]bool{}
+	if p.waiting == nil {
+		p.waiting = map[*limiterAccount]bool{}
 	}
 	y.debt += float64(bytes)
-	p.debtors[y] = true
+	p.waiting[y] = true
 }
 
 // setPriority sets whether a link has priority.
@@ -163,7 +163,7 @@ func (p *RateLimiter) status(y *limiterAccount) (debt uint64, allowance Allowanc
 		return 0, Allowance{}
 	}
 	peers, rate := max(p.links, 1), p.rate // all may have something at once
-	if p.debtors[y] {
+	if p.waiting[y] {
 		peers = p.count(y.priority)
 	}
 	if !y.priority && p.count(true) > 0 {

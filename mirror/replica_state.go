@@ -19,35 +19,35 @@ func replicaState(ctx context.Context, id geo.CommitLog, replica Replica) (Repli
 	if err != nil {
 		return ReplicaState{}, err
 	}
-	stand := ReplicaState{Exists: true, Last: extent.Last, Epochs: extent.Epochs}
+	initial := ReplicaState{Exists: true, Last: extent.Last, Epochs: extent.Epochs}
 	unsealed, err := replica.Unsealed(ctx)
 	if err != nil {
-		return stand, err
+		return initial, err
 	}
 	whole := geo.Block(extent.Last / geo.BlockSize)
-	stand.Unsealed = max(min(unsealed, whole), geo.BlockOf(max(extent.First, 1)))
-	if stand.Gaps, err = replica.Gaps(ctx); err != nil {
-		return stand, err
+	initial.Unsealed = max(min(unsealed, whole), geo.BlockOf(max(extent.First, 1)))
+	if initial.Gaps, err = replica.Gaps(ctx); err != nil {
+		return initial, err
 	}
-	known := holes{compacted: id.Compacted(), skipped: extent.Epochs.Skipped(), gaps: stand.Gaps}
+	known := holes{compacted: id.Compacted(), skipped: extent.Epochs.Skipped(), gaps: initial.Gaps}
 	var last *geo.Deletion
 	err = eachDeletion(ctx, replica, 0, func(d *geo.Deletion) {
 		known.add(d)
 		last = d
-		stand.Deletions = d.Number
+		initial.Deletions = d.Number
 	})
 	if err != nil {
-		return stand, err
+		return initial, err
 	}
 	if last != nil {
-		stand.DeletionSum = deletionSum(last)
+		initial.DeletionSum = deletionSum(last)
 	}
-	stand.Deleted = known.deleted
-	stand.Surplus = unsealed > whole || !known.compacted && extent.Entries+known.count(extent.Range()) > extent.Range().Len()
+	initial.Deleted = known.deleted
+	initial.Surplus = unsealed > whole || !known.compacted && extent.Entries+known.count(extent.Range()) > extent.Range().Len()
 	if extent.Entries > 0 {
-		stand.Digest, err = known.digestAt(ctx, replica, extent.Last)
+		initial.Digest, err = known.digestAt(ctx, replica, extent.Last)
 	}
-	return stand, err
+	return initial, err
 }
 
 // eachDeletion calls each with the deletions of log whose numbers are above after.

@@ -172,13 +172,13 @@ func (p *sinkPlayer) play(line words) []Action {
 			Codecs: []string{"zstd"}, Heartbeat: line.Duration("heartbeat", "1s"), Answer: line.Duration("answer", "800ms")})
 		return nil
 	case "start":
-		stand := ReplicaState{}
+		initial := ReplicaState{}
 		if len(line.Words) == 1 { // not "start new"
-			stand = ReplicaState{Exists: true, Last: line.Offset("last", 0), Digest: line.digest("digest"), Epochs: line.Epochs("epochs"), Unsealed: geo.Block(line.Number("unsealed", 0)),
+			initial = ReplicaState{Exists: true, Last: line.Offset("last", 0), Digest: line.digest("digest"), Epochs: line.Epochs("epochs"), Unsealed: geo.Block(line.Number("unsealed", 0)),
 				Gaps: line.Ranges("gaps"), Surplus: line.Text("surplus", "") != ""}
-			stand.Deleted, stand.Deletions = line.deleted()
+			initial.Deleted, initial.Deletions = line.deleted()
 		}
-		return p.machine.Step(Start{stand})
+		return p.machine.Step(Start{initial})
 	case "renewed":
 		return p.machine.Step(Renewed{})
 	case "allowed":

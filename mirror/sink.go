@@ -34,7 +34,7 @@ type SinkConfig struct {
 type Sink struct {
 	cfg     SinkConfig
 	state   sinkState
-	stand   ReplicaState
+	initial ReplicaState
 	version int
 	holder  geo.Region
 
@@ -46,7 +46,7 @@ type Sink struct {
 	narrow                  bool   // the path is slow, and the credit is reduced to suit it
 	allowed                 Allowance
 	paid                    uint64 // uncompressed bytes released by the rate limiter, if any
-	lent                    uint64 // credit borrowed from the pool
+	borrowed                uint64 // credit borrowed from the pool
 
 	nextFrame uint64     // expected number of the next frame, hole or deletion
 	from      geo.Offset // first offset of the session
@@ -113,11 +113,11 @@ func (s *Sink) Step(ev Event) []Action {
 	case Tick:
 		return s.tick(ev.Now)
 	case Renewed:
-		return s.restart(fmt.Sprintf("the replica has adopted the epochs %s from %s", s.stand.Epochs, s.holder))
+		return s.restart(fmt.Sprintf("the replica has adopted the epochs %s from %s", s.initial.Epochs, s.holder))
 	case Allowed:
 		return s.allow(ev)
 	case CreditBorrowed:
-		s.lent = ev.Bytes
+		s.borrowed = ev.Bytes
 		return s.maybeSendCredit(nil)
 	case Retuned:
 		return s.restart("credit, frame size or compression was changed")

@@ -7,17 +7,17 @@ import (
 	"geomq/geo"
 )
 
-func (s *Sink) start(stand ReplicaState) []Action {
-	s.state, s.stand = sinkConnecting, stand
+func (s *Sink) start(initial ReplicaState) []Action {
+	s.state, s.initial = sinkConnecting, initial
 	hello := &Hello{
 		Session: s.cfg.Session, MinVersion: MinVersion, MaxVersion: MaxVersion,
 		Log: s.cfg.Log.Stream(), To: s.cfg.To, Credit: s.first, Frame: s.size,
-		Codecs: offered(s.cfg.Codecs), Heartbeat: s.cfg.Heartbeat, Unsealed: stand.Unsealed, MaxEntry: s.cfg.MaxEntry,
-		Deletions: stand.Deletions, DeletionSum: stand.DeletionSum,
+		Codecs: offered(s.cfg.Codecs), Heartbeat: s.cfg.Heartbeat, Unsealed: initial.Unsealed, MaxEntry: s.cfg.MaxEntry,
+		Deletions: initial.Deletions, DeletionSum: initial.DeletionSum,
 	}
-	if stand.Exists {
-		hello.From, hello.Last, hello.Epochs = stand.Last+1, stand.Digest, stand.Epochs
-		hello.Gaps = stand.Gaps.Intersect(geo.Range{First: hello.From, Last: ^geo.Offset(0)})
+	if initial.Exists {
+		hello.From, hello.Last, hello.Epochs = initial.Last+1, initial.Digest, initial.Epochs
+		hello.Gaps = initial.Gaps.Intersect(geo.Range{First: hello.From, Last: ^geo.Offset(0)})
 		hello.Gaps = hello.Gaps[:min(len(hello.Gaps), maxGaps)]
 	}
 	return []Action{Send{hello}}
@@ -28,21 +28,21 @@ func (s *Sink) welcome(m *Welcome) []Action {
 	if cause, text := s.validate(m); cause != "" {
 		return s.end(cause, text)
 	}
-	if s.stand.Exists && len(m.Epochs) > len(s.stand.Epochs) {
+	if s.initial.Exists && len(m.Epochs) > len(s.initial.Epochs) {
 		return s.renew(m)
 	}
 	s.state = sinkStreaming
 	s.from, s.handed, s.applied = m.From, m.From-1, m.From-1
-	s.deletions, s.recorded = s.stand.Deletions, s.stand.Deletions
-	s.granted, s.noted = s.first, s.stand.Unsealed
-	if !s.stand.Exists {
+	s.deletions, s.recorded = s.initial.Deletions, s.initial.Deletions
+	s.granted, s.noted = s.first, s.initial.Unsealed
+	if !s.initial.Exists {
 		s.noted, s.trimmed = geo.BlockOf(m.From), m.From
 	}
-	s.known = holes{compacted: s.cfg.Log.Compacted(), skipped: m.Epochs.Skipped(), deleted: s.stand.Deleted, gaps: s.stand.Gaps}
+	s.known = holes{compacted: s.cfg.Log.Compacted(), skipped: m.Epochs.Skipped(), deleted: s.initial.Deleted, gaps: s.initial.Gaps}
 	s.head, s.headAt = m.Head, s.now
 	s.sample = tickSample{at: s.now, full: s.handed < s.head.Last, wireBytes: s.wireBytes}
 	// The source measures the round trip by the sink's first message, so the Credit goes first.
-	actions := []Action{s.sendCredit(), Adopt{From: m.From, Epochs: m.Epochs, Exists: s.stand.Exists, Mend: s.stand.Surplus}}
+	actions := []Action{s.sendCredit(), Adopt{From: m.From, Epochs: m.Epochs, Exists: s.initial.Exists, Mend: s.initial.Surplus}}
 	return append(actions, s.trim()...)
 }
 
@@ -57,13 +57,13 @@ func (s *Sink) validate(m *Welcome) (Cause, string) {
 	if err := m.Epochs.Validate(); err != nil {
 		return CauseEpochs, fmt.Sprintf("%s: %v", m.Holder, err)
 	}
-	if s.stand.Exists {
+	if s.initial.Exists {
 		if cause, text := s.validateEpochs(m); cause != "" {
 			return cause, text
 		}
 	}
 	// The offsets before the holder's first may be holes, which are verified as they arrive.
-	if m.From == 0 || m.From < m.Head.First && (m.Version < 2 || !s.stand.Exists) {
+	if m.From == 0 || m.From < m.Head.First && (m.Version < 2 || !s.initial.Exists) {
 		return CauseProtocol, fmt.Sprintf("%s would start at offset %d, but its log starts at %d", m.Holder, m.From, m.Head.First)
 	}
 	if m.From-1 > m.Head.Last {
@@ -74,17 +74,17 @@ func (s *Sink) validate(m *Welcome) (Cause, string) {
 
 // validateEpochs compares the holder's epochs with the replica's.
 func (s *Sink) validateEpochs(m *Welcome) (Cause, string) {
-	ours := s.stand.Epochs
-	if m.From != s.stand.Last+1 || !m.Epochs.Extends(ours) {
+	ours := s.initial.Epochs
+	if m.From != s.initial.Last+1 || !m.Epochs.Extends(ours) {
 		cause := CauseEpochs
-		if m.From == s.stand.Last+1 && ours.Extends(m.Epochs) && m.Holder != s.cfg.Log.Origin {
+		if m.From == s.initial.Last+1 && ours.Extends(m.Epochs) && m.Holder != s.cfg.Log.Origin {
 			cause = CauseStale
 		}
 		return cause, fmt.Sprintf("%s has epochs %s and would resume at %d; the replica has epochs %s and ends at %d",
-			m.Holder, m.Epochs, m.From, ours, s.stand.Last)
+			m.Holder, m.Epochs, m.From, ours, s.initial.Last)
 	}
-	if len(m.Epochs) > len(ours) && s.stand.Last >= m.Epochs[len(ours)].First {
-		return CauseEpochs, beyondEpoch(s.cfg.Log, s.cfg.To, s.stand.Last, m.Epochs[len(ours)])
+	if len(m.Epochs) > len(ours) && s.initial.Last >= m.Epochs[len(ours)].First {
+		return CauseEpochs, beyondEpoch(s.cfg.Log, s.cfg.To, s.initial.Last, m.Epochs[len(ours)])
 	}
 	return "", ""
 }
@@ -93,9 +93,9 @@ func (s *Sink) validateEpochs(m *Welcome) (Cause, string) {
 // log, because no reachable holder had them when the new epoch started. The next session starts with the updated
 // replica and streams the rest.
 func (s *Sink) renew(m *Welcome) []Action {
-	first := m.Epochs[len(s.stand.Epochs)]
-	last := min(s.stand.Last, first.PrevEnd)
-	renew := Renew{Epochs: m.Epochs, Retire: geo.Range{First: last + 1, Last: s.stand.Last}, Last: last}
-	s.state, s.stand.Epochs = sinkRenewing, m.Epochs
+	first := m.Epochs[len(s.initial.Epochs)]
+	last := min(s.initial.Last, first.PrevEnd)
+	renew := Renew{Epochs: m.Epochs, Retire: geo.Range{First: last + 1, Last: s.initial.Last}, Last: last}
+	s.state, s.initial.Epochs = sinkRenewing, m.Epochs
 	return []Action{renew}
 }

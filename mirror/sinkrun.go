@@ -45,14 +45,14 @@ type sinkSession struct {
 	welcome  time.Duration   // latency of the Welcome; 0 until it arrives
 	retuned  <-chan struct{} // closed when the link's settings change
 	throttle throttle
-	bank     *CreditPool // nil for a fixed credit
+	pool     *CreditPool // nil for a fixed credit
 	borrowed uint64      // credit borrowed from the pool
 	end      *End
 	group    sync.WaitGroup
 }
 
 // run is the only goroutine that touches the machine.
-func (s *sinkSession) run(ctx context.Context, stand ReplicaState) End {
+func (s *sinkSession) run(ctx context.Context, initial ReplicaState) End {
 	ctx, cancel := context.WithCancel(ctx)
 	defer s.group.Wait()
 	defer cancel()
@@ -63,14 +63,14 @@ func (s *sinkSession) run(ctx context.Context, stand ReplicaState) End {
 	s.trims = make(chan geo.Offset, 1)
 	defer s.work.close()
 	defer s.checks.close()
-	s.applied.begin(stand.Last)
-	s.recorded.Store(stand.Deletions)
-	s.step(ctx, Start{stand})
+	s.applied.begin(initial.Last)
+	s.recorded.Store(initial.Deletions)
+	s.step(ctx, Start{initial})
 	if s.end != nil {
 		return *s.end
 	}
 	defer s.conn.Close()
-	defer func() { s.bank.resize(s.borrowed, 0) }()
+	defer func() { s.pool.resize(s.borrowed, 0) }()
 	s.group.Go(func() { receiveAll(ctx, s.conn, s.in) })
 	ticker := time.NewTicker(s.link.cfg.Heartbeat)
 	defer ticker.Stop()

@@ -165,7 +165,7 @@ func (l *Link) Status() LinkStatus {
 	status, choice := l.status, l.choice
 	status.Flow = l.meter.now()
 	status.Heard = l.lastHeartbeat.summary(status.Applied, status.AppliedTime, l.cfg.Heartbeat)
-	if age, known := l.ends.lag(status.Applied, time.Now()); known && l.stood {
+	if age, known := l.ends.lag(status.Applied, time.Now()); known && l.hasPosition {
 		status.Age, status.Asked = age, l.ends[len(l.ends)-1].at
 	}
 	l.mu.Unlock()
@@ -222,11 +222,11 @@ func (l *Link) view(v holders.View, start time.Time) {
 func (k choice) holders() []HolderStatus {
 	described := make([]HolderStatus, 0, len(k.Holders))
 	for _, h := range k.Holders {
-		s := HolderStatus{Region: h.Holder, Origin: h.Origin, Told: h.Told}
+		s := HolderStatus{Region: h.Holder, Origin: h.Origin, Told: h.Replied}
 		if h.At >= 0 {
 			s.At = k.start.Add(h.At)
 		}
-		if h.Told {
+		if h.Replied {
 			s.Ready, s.Last, s.LastTime, s.RoundTrip = h.Ready, h.Last, h.Time, h.RoundTrip
 		}
 		if until := k.start.Add(h.AvoidedUntil); h.AvoidedUntil > 0 && time.Now().Before(until) {

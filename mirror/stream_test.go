@@ -77,12 +77,12 @@ func checkCorruptStream(t *testing.T, shapes bool) {
 	far := *frames[0]
 	far.Payload = bytes.Clone(far.Payload)
 	far.Payload[bytes.Index(far.Payload, []byte{0x28, 0xb5})+5] += 1 << 3 // twice the window (RFC 8878, 3.1.1.1.2)
-	vast := *frames[1]
-	vast.Payload = append([]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, vast.Payload...)
+	huge := *frames[1]
+	huge.Payload = append([]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}, huge.Payload...)
 	for name, sequence := range map[string][]*Frame{
 		"no beginning": {frames[1]}, "cut off": {frames[0], &cut}, "two at once": {frames[0], &longer},
 		"longer than it claims": {frames[0], &less}, "a bomb": {frames[0], &bomb},
-		"a window that is too large": {&far}, "a vast length in front": {frames[0], &vast},
+		"a window that is too large": {&far}, "a vast length in front": {frames[0], &huge},
 	} {
 		var u Unpacker
 		var err error

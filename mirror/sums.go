@@ -110,7 +110,7 @@ func (c blockCheck) check(ctx context.Context, seal geo.Seal) error {
 	if late != nil && !errors.Is(late, errReadTimeout) {
 		return c.unreadable(seal.Block, late)
 	}
-	return c.judge(ctx, &d, seal, &deletionIndex{held: c.Held}, late)
+	return c.evaluate(ctx, &d, seal, &deletionIndex{held: c.Held}, late)
 }
 
 // unreadable classifies an error that occurred while reading block.
@@ -121,9 +121,9 @@ func (c blockCheck) unreadable(block geo.Block, err error) error {
 	return fmt.Errorf("read block %d of %s: %w", block, c.Log, err)
 }
 
-// judge compares the digests of a block with its seal, after filling in those of deleted entries. late is the error
+// evaluate compares the digests of a block with its seal, after filling in those of deleted entries. late is the error
 // that ended reading early, if any.
-func (c blockCheck) judge(ctx context.Context, d *BlockDigests, seal geo.Seal, deleted *deletionIndex, late error) error {
+func (c blockCheck) evaluate(ctx context.Context, d *BlockDigests, seal geo.Seal, deleted *deletionIndex, late error) error {
 	missing, err := deleted.fill(ctx, d, d.unseen(seal.Absent))
 	if err != nil {
 		return err

@@ -44,9 +44,9 @@ type Config struct {
 	Index *backup.Index
 	// Rejoin allows the node to join the deployment that was backed up.
 	Rejoin bool
-	// Tell, if set, receives progress reports.
-	Tell func(backup.Progress)
-	Log  *slog.Logger
+	// OnProgress, if set, receives progress reports.
+	OnProgress func(backup.Progress)
+	Log        *slog.Logger
 	// Skip is the minimum number of offsets that each log skips after its end in the backup.
 	Skip uint64
 

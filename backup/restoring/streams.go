@@ -175,8 +175,8 @@ func (r Config) counted(messages iter.Seq2[*entry.Entry, error], s *stream, p *b
 				}
 				p.Messages++
 				p.Bytes += uint64(m.Size())
-				if r.Tell != nil && p.Messages%1024 == 0 {
-					r.Tell(*p)
+				if r.OnProgress != nil && p.Messages%1024 == 0 {
+					r.OnProgress(*p)
 				}
 			}
 			if !yield(m, err) {

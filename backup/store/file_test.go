@@ -74,9 +74,9 @@ func TestTarFileAppearsOnlyWhenComplete(t *testing.T) {
 	expectEmpty(t, filepath.Dir(path))
 }
 
-func expectEmpty(t *testing.T, folder string) {
+func expectEmpty(t *testing.T, dir string) {
 	t.Helper()
-	if left, err := os.ReadDir(folder); err != nil || len(left) > 0 {
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("%v is left, %v", left, err)
 	}
 }
@@ -107,14 +107,14 @@ func TestFinishedTarFileIsReadOnly(t *testing.T) {
 }
 
 func TestOpenRejectsInvalidFiles(t *testing.T) {
-	folder := t.TempDir()
-	s := opened(t, filepath.Join(folder, "whole.tar"))
+	dir := t.TempDir()
+	s := opened(t, filepath.Join(dir, "whole.tar"))
 	put(t, s, "1", noise(10_000))
 	put(t, s, "2", noise(10_000))
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	whole, err := os.ReadFile(filepath.Join(folder, "whole.tar"))
+	whole, err := os.ReadFile(filepath.Join(dir, "whole.tar"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,7 +125,7 @@ func TestOpenRejectsInvalidFiles(t *testing.T) {
 		"cut":     {string(whole[:15_000]), "truncated"},
 		"damaged": {string(whole[:10_752]) + strings.Repeat("x", 10_000), "corrupt or truncated"},
 	} {
-		path := filepath.Join(folder, name)
+		path := filepath.Join(dir, name)
 		if err := os.WriteFile(path, []byte(c.body), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -121,7 +121,7 @@ func (r *brokerRow) count(l *admin.Log) {
 func brokerTable(rows []brokerRow) *term.Table {
 	t := term.NewTable(
 		term.Column{Title: "REGION"}, term.Column{Title: "BROKER"}, term.Column{Title: "STATE"},
-		term.Column{Title: "SLAVE OF", Right: true, Spare: 2}, term.Column{Title: "NOT IN SYNC", Right: true, Spare: 1},
+		term.Column{Title: "SLAVE OF", Right: true, DropPriority: 2}, term.Column{Title: "NOT IN SYNC", Right: true, DropPriority: 1},
 		term.Column{Title: "MASTER OF"},
 	)
 	styles := map[string]term.Style{"up": term.Good, "drained": term.Warn, "silent": term.Bad}
@@ -159,11 +159,11 @@ node can be stopped. The drain ends when the node restarts, or with --undo.` + o
 			if err != nil {
 				return err
 			}
-			order := admin.DrainOrder{Node: args[0], Undo: undo}
-			if order.Region, err = regionOfBroker(&st, args[0], geo.Region(region)); err != nil {
+			op := admin.DrainOrder{Node: args[0], Undo: undo}
+			if op.Region, err = regionOfBroker(&st, args[0], geo.Region(region)); err != nil {
 				return err
 			}
-			_, err = a.execute(cmd.Context(), d, &f, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			_, err = a.execute(cmd.Context(), d, &f, func(dry bool) admin.Order { op.DryRun = dry; return op })
 			return err
 		},
 	}

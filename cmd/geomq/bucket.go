@@ -28,7 +28,7 @@ forwarded to the bucket's home region. A key has the same revisions everywhere.`
 
 func newBucketCreate(a *app) *cobra.Command {
 	var f operationFlags
-	order := admin.CreateBucketOrder{}
+	op := admin.CreateBucketOrder{}
 	cmd := &cobra.Command{
 		Use:   "create NAME --home REGION",
 		Short: "Create a KV bucket in all regions",
@@ -40,23 +40,23 @@ down, the bucket is read-only.` + operationHelp,
   nats kv put conf color red   # in any region`,
 		Args: arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if order.Home == "" {
+			if op.Home == "" {
 				return usagef("geomq bucket create needs --home REGION: the region that handles the bucket's writes")
 			}
-			order.Bucket = geo.Bucket(args[0])
-			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			op.Bucket = geo.Bucket(args[0])
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
-	cmd.Flags().StringVar((*string)(&order.Home), "home", "", "`REGION` that handles the bucket's writes (required)")
-	cmd.Flags().IntVar(&order.History, "history", 1, "keep the newest `N` revisions of each key")
+	cmd.Flags().StringVar((*string)(&op.Home), "home", "", "`REGION` that handles the bucket's writes (required)")
+	cmd.Flags().IntVar(&op.History, "history", 1, "keep the newest `N` revisions of each key")
 	a.completeFlag(cmd, "home", &f.connectionFlags, regionNames)
 	return cmd
 }
 
 func newBucketMove(a *app) *cobra.Command {
 	var f operationFlags
-	order := admin.MoveBucketOrder{}
+	op := admin.MoveBucketOrder{}
 	cmd := &cobra.Command{
 		Use:   "move NAME --home REGION",
 		Short: "Change a bucket's home region",
@@ -71,17 +71,17 @@ ledger ls). New revisions then start 50,000 higher.` + operationHelp,
   geomq bucket move conf --home eu-west --lost --reason "us-east burnt down" --yes`,
 		Args: arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if order.Home == "" {
+			if op.Home == "" {
 				return usagef("geomq bucket move needs --home REGION: the new home region")
 			}
-			order.Bucket, order.Reason = geo.Bucket(args[0]), f.reason
-			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			op.Bucket, op.Reason = geo.Bucket(args[0]), f.reason
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
-	cmd.Flags().StringVar((*string)(&order.Home), "home", "", "the new home `REGION` (required)")
-	cmd.Flags().BoolVar(&order.Lost, "lost", false, "the current home is down: move the bucket without it")
+	cmd.Flags().StringVar((*string)(&op.Home), "home", "", "the new home `REGION` (required)")
+	cmd.Flags().BoolVar(&op.Lost, "lost", false, "the current home is down: move the bucket without it")
 	a.completeFirst(cmd, &f.connectionFlags, bucketNames)
 	a.completeFlag(cmd, "home", &f.connectionFlags, regionNames)
 	return cmd
@@ -97,8 +97,8 @@ is down deletes it when it returns.` + operationHelp,
 		Example: "  geomq bucket delete conf --yes",
 		Args:    arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			order := admin.DeleteBucketOrder{Bucket: geo.Bucket(args[0]), Reason: f.reason}
-			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			op := admin.DeleteBucketOrder{Bucket: geo.Bucket(args[0]), Reason: f.reason}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -138,7 +138,7 @@ create themselves exist in one region only; use "nats kv ls" there.`,
 }
 
 func bucketTable(st *admin.Status) *term.Table {
-	t := term.NewTable(term.Column{Title: "BUCKET"}, term.Column{Title: "HOME"}, term.Column{Title: "HISTORY", Right: true, Spare: 1},
+	t := term.NewTable(term.Column{Title: "BUCKET"}, term.Column{Title: "HOME"}, term.Column{Title: "HISTORY", Right: true, DropPriority: 1},
 		term.Column{Title: "REVISION", Right: true}, term.Column{Title: "SIZE", Right: true}, term.Column{Title: "STATE"})
 	for i := range st.Buckets {
 		b := &st.Buckets[i]
@@ -200,7 +200,7 @@ its latest revision there.`,
 func bucketLines(out term.Output, b *admin.Bucket) []string {
 	lines := []string{out.Paint(term.Strong, term.Clean(fmt.Sprintf("%s, home %s, history %d, log %s", b.Name, b.Home, b.History, b.Log)))}
 	t := term.NewTable(term.Column{Title: "  REGION"}, term.Column{Title: "STATE"}, term.Column{Title: "REVISION", Right: true},
-		term.Column{Title: "REVISIONS", Right: true, Spare: 1}, term.Column{Title: "SIZE", Right: true}, term.Column{Title: "PROBLEM"})
+		term.Column{Title: "REVISIONS", Right: true, DropPriority: 1}, term.Column{Title: "SIZE", Right: true}, term.Column{Title: "PROBLEM"})
 	copies := slices.SortedFunc(slices.Values(b.Copies), func(x, y admin.BucketCopy) int { return cmp.Compare(x.Region, y.Region) })
 	for _, c := range copies {
 		t.Row(term.Text("  "+string(c.Region)), bucketState(c.State), term.Text(term.Count(c.Revision)), term.Text(term.Count(c.Revisions)),

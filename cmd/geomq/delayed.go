@@ -73,7 +73,7 @@ contacted region has; for other logs, use --admin with a node that has them.`,
 }
 
 func delayedTable(messages []admin.DelayedMessage) *term.Table {
-	t := term.NewTable(term.Column{Title: "MESSAGE"}, term.Column{Title: "SUBJECT", Spare: 1}, term.Column{Title: "DUE"})
+	t := term.NewTable(term.Column{Title: "MESSAGE"}, term.Column{Title: "SUBJECT", DropPriority: 1}, term.Column{Title: "DUE"})
 	for _, m := range messages {
 		due := formatTime(m.Due)
 		if m.Producer != "" {
@@ -169,7 +169,7 @@ MESSAGE is an ID from "geomq delayed ls".`,
 					delayedState
 				}{e, state})
 			}
-			s := newSheet(a.out)
+			s := newDetailView(a.out)
 			s.title(term.Strong, "%s", args[0])
 			s.pair("subject", "%s", e.Subject)
 			s.pair("published", "%s", formatTime(e.Time))
@@ -197,8 +197,8 @@ has the message's log, and reports if the message has already been sent.` + oper
 			if err != nil {
 				return err
 			}
-			order := admin.DropLaterOrder{Log: stream, Offset: offset}
-			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			op := admin.DropLaterOrder{Log: stream, Offset: offset}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)

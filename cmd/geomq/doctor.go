@@ -139,8 +139,8 @@ func (a *app) printFindings(found []doctor.Finding, asJSON bool) error {
 		}{!bad, found})
 		return exitIf(err, bad)
 	}
-	order := []doctor.State{doctor.OK, doctor.Untried, doctor.Notice, doctor.Problem}
-	slices.SortStableFunc(found, func(x, y doctor.Finding) int { return slices.Index(order, x.State) - slices.Index(order, y.State) })
+	op := []doctor.State{doctor.OK, doctor.Untried, doctor.Notice, doctor.Problem}
+	slices.SortStableFunc(found, func(x, y doctor.Finding) int { return slices.Index(op, x.State) - slices.Index(op, y.State) })
 	styles := map[doctor.State]term.Style{doctor.OK: term.Good, doctor.Untried: term.Faint, doctor.Notice: term.Warn, doctor.Problem: term.Bad}
 	var lines []string
 	for _, f := range found {

@@ -57,8 +57,8 @@ func (a *app) gatewayLines(st *gateway.Status) []string {
 	}
 	t := term.NewTable(
 		term.Column{Title: "BACKEND"}, term.Column{Title: "REGION"}, term.Column{Title: "STATE"},
-		term.Column{Title: "CLIENTS", Right: true}, term.Column{Title: "RTT", Right: true, Spare: 1},
-		term.Column{Title: "SINCE", Right: true, Spare: 2}, term.Column{Title: "REASON", Spare: 3},
+		term.Column{Title: "CLIENTS", Right: true}, term.Column{Title: "RTT", Right: true, DropPriority: 1},
+		term.Column{Title: "SINCE", Right: true, DropPriority: 2}, term.Column{Title: "REASON", DropPriority: 3},
 	)
 	for _, b := range st.Backends {
 		t.Row(term.Text(b.Name), term.Text(string(b.Region)), term.Text(string(b.State)), term.Text(fmt.Sprint(b.Connections)),

@@ -33,7 +33,7 @@ processed.`,
 func newGroupCreate(a *app) *cobra.Command {
 	var f operationFlags
 	var topic, scope, from string
-	order := admin.CreateGroupOrder{}
+	op := admin.CreateGroupOrder{}
 	cmd := &cobra.Command{
 		Use:   "create NAME --topic TOPIC",
 		Short: "Create a group, or change its settings",
@@ -65,11 +65,11 @@ Run create again to change a group's settings. Topic and scope cannot change.` +
 			if from != "beginning" && from != "now" {
 				return usagef("--from must be beginning or now, not %q", from)
 			}
-			if order.Ordered && !cmd.Flags().Changed("max-ack-pending") {
-				order.MaxAckPending = 1
+			if op.Ordered && !cmd.Flags().Changed("max-ack-pending") {
+				op.MaxAckPending = 1
 			}
-			order.Name, order.Topic, order.Scope, order.New = args[0], geo.Topic(topic), group.Scope(scope), from == "now"
-			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			op.Name, op.Topic, op.Scope, op.New = args[0], geo.Topic(topic), group.Scope(scope), from == "now"
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -77,11 +77,11 @@ Run create again to change a group's settings. Topic and scope cannot change.` +
 	flags.StringVar(&topic, "topic", "", "consume the messages published to `TOPIC` (required)")
 	flags.StringVar(&scope, "scope", string(group.Once), "`once`: one region processes each message; everywhere: every region does")
 	flags.StringVar(&from, "from", "beginning", "`beginning`: start at the oldest message; now: only new messages")
-	flags.DurationVar(&order.AckWait, "ack-wait", group.DefaultAckWait, "redeliver a message that is unacknowledged after `TIME`")
-	flags.DurationSliceVar(&order.Backoff, "backoff", nil, "wait these `TIMES` before successive redeliveries, instead of --ack-wait")
-	flags.IntVar(&order.MaxDeliver, "max-deliver", 0, "dead-letter a message after `N` deliveries; 0 means never")
-	flags.BoolVar(&order.Ordered, "ordered", false, "process messages with the same key in order")
-	flags.IntVar(&order.MaxAckPending, "max-ack-pending", group.DefaultAckPending, "allow at most `N` messages in flight per region")
+	flags.DurationVar(&op.AckWait, "ack-wait", group.DefaultAckWait, "redeliver a message that is unacknowledged after `TIME`")
+	flags.DurationSliceVar(&op.Backoff, "backoff", nil, "wait these `TIMES` before successive redeliveries, instead of --ack-wait")
+	flags.IntVar(&op.MaxDeliver, "max-deliver", 0, "dead-letter a message after `N` deliveries; 0 means never")
+	flags.BoolVar(&op.Ordered, "ordered", false, "process messages with the same key in order")
+	flags.IntVar(&op.MaxAckPending, "max-ack-pending", group.DefaultAckPending, "allow at most `N` messages in flight per region")
 	return cmd
 }
 
@@ -96,8 +96,8 @@ them when it returns.` + operationHelp,
 		Example: "  geomq group delete BILLING --yes",
 		Args:    arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			order := admin.DeleteGroupOrder{Name: args[0]}
-			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			op := admin.DeleteGroupOrder{Name: args[0]}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -116,8 +116,8 @@ reported again.` + operationHelp,
 		Example: "  geomq group accept-loss BILLING --yes",
 		Args:    arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			order := admin.AcceptGroupLossOrder{Name: args[0]}
-			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			op := admin.AcceptGroupLossOrder{Name: args[0]}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -191,7 +191,7 @@ func (a *app) groups(ctx context.Context, f *groupFlags) ([]admin.Group, error) 
 
 func groupTable(groups []admin.Group) *term.Table {
 	t := term.NewTable(term.Column{Title: "GROUP"}, term.Column{Title: "TOPIC"}, term.Column{Title: "SCOPE"},
-		term.Column{Title: "LOGS", Right: true, Spare: 2}, term.Column{Title: "LAG", Right: true}, term.Column{Title: "MEMBERS"})
+		term.Column{Title: "LOGS", Right: true, DropPriority: 2}, term.Column{Title: "LAG", Right: true}, term.Column{Title: "MEMBERS"})
 	for i := range groups {
 		g := &groups[i]
 		var logs []string
@@ -278,8 +278,8 @@ func groupLines(out term.Output, g *admin.Group) []string {
 		term.Clean("  " + groupSettings(g)),
 	}
 	t := term.NewTable(term.Column{Title: "  LOG"}, term.Column{Title: "REGION"}, term.Column{Title: "COMMITTED", Right: true},
-		term.Column{Title: "AHEAD", Right: true, Spare: 2}, term.Column{Title: "LAG", Right: true},
-		term.Column{Title: "FAILOVERS", Right: true, Spare: 3}, term.Column{Title: "MEMBERS", Spare: 1})
+		term.Column{Title: "AHEAD", Right: true, DropPriority: 2}, term.Column{Title: "LAG", Right: true},
+		term.Column{Title: "FAILOVERS", Right: true, DropPriority: 3}, term.Column{Title: "MEMBERS", DropPriority: 1})
 	for _, p := range g.Parts {
 		t.Row(term.Text("  "+p.Log), term.Text(string(p.Region)), term.Text(term.Count(p.Floor)), term.Text(term.Count(p.Above)),
 			lagCell(p), term.Text(term.Count(p.Turn)), membersCell(p.Members))

@@ -63,9 +63,9 @@ position of each, its source, and the region in which it failed.`, deadPage),
 }
 
 func deadTable(letters []admin.DeadLetter) *term.Table {
-	t := term.NewTable(term.Column{Title: "DEAD LETTER"}, term.Column{Title: "FROM"}, term.Column{Title: "SUBJECT", Spare: 1},
-		term.Column{Title: "FAILED IN"}, term.Column{Title: "TIME", Spare: 3}, term.Column{Title: "DELIVERIES", Right: true, Spare: 2},
-		term.Column{Title: "REASON", Spare: 1})
+	t := term.NewTable(term.Column{Title: "DEAD LETTER"}, term.Column{Title: "FROM"}, term.Column{Title: "SUBJECT", DropPriority: 1},
+		term.Column{Title: "FAILED IN"}, term.Column{Title: "TIME", DropPriority: 3}, term.Column{Title: "DELIVERIES", Right: true, DropPriority: 2},
+		term.Column{Title: "REASON", DropPriority: 1})
 	for _, l := range letters {
 		t.Row(term.Text(fmt.Sprintf("%s/%d", l.Log, l.Offset)), term.Text(l.From), term.Text(l.Subject), term.Text(string(l.Region)),
 			term.Text(formatTime(l.Time)), term.Text(fmt.Sprint(l.Deliveries)), term.Text(fmt.Sprintf("%.40s", cmp.Or(l.Reason, "no deliveries left"))))
@@ -107,7 +107,7 @@ them. To reach one group only, use geomq group dead-letters retry.` + operationH
 }
 
 // resendCommand makes cmd run an operation in each region that has dead letters of the group.
-func resendCommand(a *app, cmd *cobra.Command, order func(name string, region geo.Region, dry bool) admin.Order) *cobra.Command {
+func resendCommand(a *app, cmd *cobra.Command, op func(name string, region geo.Region, dry bool) admin.Order) *cobra.Command {
 	var f operationFlags
 	cmd.Args = arguments("NAME")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -127,7 +127,7 @@ func resendCommand(a *app, cmd *cobra.Command, order func(name string, region ge
 				continue
 			}
 			known[log.Origin] = true
-			orders = append(orders, func(dry bool) admin.Order { return order(args[0], log.Origin, dry) })
+			orders = append(orders, func(dry bool) admin.Order { return op(args[0], log.Origin, dry) })
 		}
 		if len(orders) == 0 {
 			return a.printLines([]string{"the group has no dead letters"})

@@ -14,7 +14,7 @@ import (
 func newGroupReset(a *app) *cobra.Command {
 	var f operationFlags
 	var to, region string
-	order := admin.ResetGroupOrder{}
+	op := admin.ResetGroupOrder{}
 	cmd := &cobra.Command{
 		Use:   "reset NAME --to POSITION",
 		Short: "Move a group to another position",
@@ -34,16 +34,16 @@ Messages that are being processed are redelivered if they come after POSITION.` 
   geomq group reset CACHES --to eu-west --region ap-south`,
 		Args: arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := parseResetTarget(&order, to, a.now()); err != nil {
+			if err := parseResetTarget(&op, to, a.now()); err != nil {
 				return err
 			}
-			order.Name, order.Region = args[0], geo.Region(region)
-			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			op.Name, op.Region = args[0], geo.Region(region)
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
 	cmd.Flags().StringVar(&to, "to", "", "continue at `POSITION` (required)")
-	cmd.Flags().StringVar(&order.Log, "log", "", "only on `LOG`, one CommitLog (ORDERS@us-east)")
+	cmd.Flags().StringVar(&op.Log, "log", "", "only on `LOG`, one CommitLog (ORDERS@us-east)")
 	cmd.Flags().StringVar(&region, "region", "", "only in `REGION` (--scope everywhere)")
 	a.completeGroup(cmd, &f.connectionFlags)
 	a.completeFlag(cmd, "log", &f.connectionFlags, streamNames)
@@ -52,18 +52,18 @@ Messages that are being processed are redelivered if they come after POSITION.` 
 }
 
 // parseResetTarget parses the value of --to into order.
-func parseResetTarget(order *admin.ResetGroupOrder, position string, now time.Time) error {
+func parseResetTarget(op *admin.ResetGroupOrder, position string, now time.Time) error {
 	switch position {
 	case "beginning":
-		order.Beginning = true
+		op.Beginning = true
 		return nil
 	case "now":
-		order.Now = true
+		op.Now = true
 		return nil
 	}
 	if offset, at, ok := parsePosition(position, now); ok {
-		if order.Offset = offset; offset == 0 {
-			order.Time = &at
+		if op.Offset = offset; offset == 0 {
+			op.Time = &at
 		}
 		return nil
 	}
@@ -71,7 +71,7 @@ func parseResetTarget(order *admin.ResetGroupOrder, position string, now time.Ti
 	if err != nil || region == "0" {
 		return usagef("--to must be beginning, now, an offset, a time such as 2026-03-01T09:30:00Z or 90m, or a region; not %q", position)
 	}
-	order.Like = region
+	op.Like = region
 	return nil
 }
 

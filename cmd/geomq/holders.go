@@ -21,7 +21,7 @@ type heldLog struct {
 // heldLogs groups the regions' logs by CommitLog. Control logs are excluded, because each region compacts them
 // independently.
 func heldLogs(st *admin.Status, as credentials) ([]heldLog, error) {
-	var order []geo.CommitLog
+	var op []geo.CommitLog
 	regions := map[geo.CommitLog][]geo.Region{}
 	retired := slices.DeleteFunc(slices.Clone(st.Retired), func(l admin.Log) bool { return l.View() || l.Entries == 0 })
 	for _, l := range sortedLogs(append(retired, st.Logs...)) {
@@ -29,8 +29,8 @@ func heldLogs(st *admin.Status, as credentials) ([]heldLog, error) {
 		if c.Control() {
 			continue
 		}
-		if !slices.Contains(order, c) {
-			order = append(order, c)
+		if !slices.Contains(op, c) {
+			op = append(op, c)
 		}
 		regions[c] = append(append(regions[c], l.Region), l.Regions...)
 	}
@@ -39,7 +39,7 @@ func heldLogs(st *admin.Status, as credentials) ([]heldLog, error) {
 		return nil, err
 	}
 	var held []heldLog
-	for _, c := range order {
+	for _, c := range op {
 		h := heldLog{log: c, nodes: nodes}
 		for _, region := range sortedRegions(regions[c], c.Origin) {
 			h.holders = append(h.holders, h.holder(st, region))

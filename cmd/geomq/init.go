@@ -74,8 +74,8 @@ commands use it.`,
 	return cmd
 }
 
-// sheet parses the flags and reports all errors.
-func (w *initFlags) sheet() (s layout.Sheet, err error) {
+// spec parses the flags and reports all errors.
+func (w *initFlags) spec() (s layout.Spec, err error) {
 	var problems [3]error
 	s.Regions, problems[0] = parseAll(w.regions, layout.ParseRegion)
 	s.Witnesses, problems[1] = parseAll(w.witnesses, layout.ParseWitness)
@@ -94,12 +94,12 @@ func parseAll[T any](texts []string, parse func(string) (T, error)) (all []T, er
 
 // writeLayout writes the files of the requested nodes that do not exist yet.
 func (a *app) writeLayout(w *initFlags, existing []*configs.Config) error {
-	sheet, err := w.sheet()
+	sheet, err := w.spec()
 	var plan *layout.Plan
 	if err == nil {
 		plan, err = layout.New(sheet, existing)
 	}
-	if errors.Is(err, layout.ErrSheet) {
+	if errors.Is(err, layout.ErrSpec) {
 		return &usageError{err}
 	}
 	if err != nil {
@@ -121,7 +121,7 @@ func (a *app) writeLayout(w *initFlags, existing []*configs.Config) error {
 	}
 	if w.json {
 		return a.printJSON(struct {
-			Folder string        `json:"folder"`
+			Dir    string        `json:"folder"`
 			Nodes  []layout.Node `json:"nodes"`
 			Ports  []layout.Rule `json:"ports"`
 			Advice []string      `json:"advice"`

@@ -14,7 +14,7 @@ func (a *app) promptInit(ctx context.Context, w *initFlags, existing []*configs.
 	names := ""
 	err := a.prompt(ctx, "Regions, such as us-east eu-west", "", func(text string) error {
 		names = text
-		_, err := parseAll(splitList(text), func(name string) (layout.Place, error) { return layout.ParseRegion(name + "=host") })
+		_, err := parseAll(splitList(text), func(name string) (layout.Site, error) { return layout.ParseRegion(name + "=host") })
 		return err
 	})
 	if err != nil {

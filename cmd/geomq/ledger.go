@@ -162,9 +162,9 @@ func readLedger(ctx context.Context, d *deployment, region geo.Region, q admin.L
 
 func ledgerTable(records []admin.LedgerRecord) *term.Table {
 	t := term.NewTable(
-		term.Column{Title: "ID"}, term.Column{Title: "LEDGER OF"}, term.Column{Title: "WRITTEN", Spare: 2}, term.Column{Title: "FOUND", Spare: 5},
-		term.Column{Title: "SUBJECT"}, term.Column{Title: "SIZE", Right: true, Spare: 4}, term.Column{Title: "KEY", Spare: 6},
-		term.Column{Title: "REPUBLISHED"}, term.Column{Title: "REASON", Spare: 1},
+		term.Column{Title: "ID"}, term.Column{Title: "LEDGER OF"}, term.Column{Title: "WRITTEN", DropPriority: 2}, term.Column{Title: "FOUND", DropPriority: 5},
+		term.Column{Title: "SUBJECT"}, term.Column{Title: "SIZE", Right: true, DropPriority: 4}, term.Column{Title: "KEY", DropPriority: 6},
+		term.Column{Title: "REPUBLISHED"}, term.Column{Title: "REASON", DropPriority: 1},
 	)
 	for _, r := range records {
 		t.Row(term.Text(r.ID), term.Text(ledgerRefOf(r).String()), term.Text(formatTime(r.Time)), term.Text(formatTime(r.Found)),

@@ -46,7 +46,7 @@ base64-encoded.`,
 			if asJSON {
 				return a.printJSON(entry)
 			}
-			return a.printLines(ledgerSheet(a.out, &entry))
+			return a.printLines(ledgerDetails(a.out, &entry))
 		},
 	}
 	w.flags(cmd)
@@ -97,8 +97,8 @@ func findLedgerEntry(ctx context.Context, d *deployment, region, id string) (adm
 	return admin.LedgerEntry{}, fmt.Errorf("%w: %s is in no ledger; see geomq ledger ls", admin.ErrNotFound, id)
 }
 
-func ledgerSheet(out term.Output, e *admin.LedgerEntry) []string {
-	s := newSheet(out)
+func ledgerDetails(out term.Output, e *admin.LedgerEntry) []string {
+	s := newDetailView(out)
 	s.title(term.Strong, "%s in the ledger of %s", e.ID, ledgerRefOf(e.LedgerRecord))
 	s.pair("position", "offset %s of %s, epoch %d", term.Count(e.Offset), e.Log, e.Epoch)
 	s.pair("found", "%s", formatTime(e.Found))

@@ -51,11 +51,11 @@ except with --json.`,
 func linkTable(st *admin.Status) *term.Table {
 	columns := []term.Column{
 		{Title: "LOG"}, {Title: "FROM"}, {Title: "TO"}, {Title: "STATE"},
-		{Title: "LAG", Right: true}, {Title: "AGE", Right: true, Spare: 1}, {Title: "BYTES", Right: true, Spare: 5},
-		{Title: "APPLIED", Right: true, Spare: 2}, {Title: "HEAD", Right: true, Spare: 6},
-		{Title: "RTT", Right: true, Spare: 4}, {Title: "ENTRIES", Right: true, Spare: 9},
-		{Title: "WIRE", Right: true, Spare: 3}, {Title: "RATIO", Right: true, Spare: 8},
-		{Title: "RESENT", Right: true, Spare: 10}, {Title: "RECONNECTS", Right: true, Spare: 7},
+		{Title: "LAG", Right: true}, {Title: "AGE", Right: true, DropPriority: 1}, {Title: "BYTES", Right: true, DropPriority: 5},
+		{Title: "APPLIED", Right: true, DropPriority: 2}, {Title: "HEAD", Right: true, DropPriority: 6},
+		{Title: "RTT", Right: true, DropPriority: 4}, {Title: "ENTRIES", Right: true, DropPriority: 9},
+		{Title: "WIRE", Right: true, DropPriority: 3}, {Title: "RATIO", Right: true, DropPriority: 8},
+		{Title: "RESENT", Right: true, DropPriority: 10}, {Title: "RECONNECTS", Right: true, DropPriority: 7},
 	}
 	const missingAt = 4
 	anyMissing := slices.ContainsFunc(st.Links, func(l admin.Link) bool { return len(l.Missing) > 0 })
@@ -82,8 +82,8 @@ func linkTable(st *admin.Status) *term.Table {
 func linkSummary(st *admin.Status) *term.Table {
 	t := term.NewTable(
 		term.Column{Title: "LINK"}, term.Column{Title: "FROM"}, term.Column{Title: "TO"}, term.Column{Title: "STATE"},
-		term.Column{Title: "LAG", Right: true}, term.Column{Title: "AGE", Right: true, Spare: 2},
-		term.Column{Title: "APPLIED", Right: true, Spare: 3},
+		term.Column{Title: "LAG", Right: true}, term.Column{Title: "AGE", Right: true, DropPriority: 2},
+		term.Column{Title: "APPLIED", Right: true, DropPriority: 3},
 	)
 	for _, l := range sortedLinks(st.Links) {
 		t.Row(term.Text(st.StreamOf(l)), term.Text(string(l.From)), term.Text(string(l.To)), linkState(l),

@@ -10,7 +10,7 @@ import (
 
 func newPause(a *app) *cobra.Command {
 	var f operationFlags
-	var order admin.PauseLinksOrder
+	var op admin.PauseLinksOrder
 	period := time.Hour
 	cmd := &cobra.Command{
 		Use:   "pause FROM:TO",
@@ -30,19 +30,19 @@ be lost with FROM. --anyway overrides this.` + operationHelp,
 			if err := checkPeriod(cmd, period); err != nil {
 				return err
 			}
-			order.Seconds = uint64(period / time.Second)
-			return a.pauseLinks(cmd, &f, order, args[0])
+			op.Seconds = uint64(period / time.Second)
+			return a.pauseLinks(cmd, &f, op, args[0])
 		},
 	}
 	periodFlags(cmd, &period, "duration of the pause, at most 30d")
-	cmd.Flags().BoolVar(&order.Anyway, "anyway", false, "pause even if no other region has the newest messages")
-	a.pauseFlags(cmd, &f, &order)
+	cmd.Flags().BoolVar(&op.Anyway, "anyway", false, "pause even if no other region has the newest messages")
+	a.pauseFlags(cmd, &f, &op)
 	return cmd
 }
 
 func newResume(a *app) *cobra.Command {
 	var f operationFlags
-	var order admin.PauseLinksOrder
+	var op admin.PauseLinksOrder
 	cmd := &cobra.Command{
 		Use:   "resume FROM:TO",
 		Short: "Resume paused links",
@@ -50,26 +50,26 @@ func newResume(a *app) *cobra.Command {
 With --log it ends only the pause of that log.` + operationHelp,
 		Example: "  geomq link resume us-east:ap-south --yes",
 		Args:    arguments("FROM:TO"),
-		RunE:    func(cmd *cobra.Command, args []string) error { return a.pauseLinks(cmd, &f, order, args[0]) },
+		RunE:    func(cmd *cobra.Command, args []string) error { return a.pauseLinks(cmd, &f, op, args[0]) },
 	}
-	a.pauseFlags(cmd, &f, &order)
+	a.pauseFlags(cmd, &f, &op)
 	return cmd
 }
 
-func (a *app) pauseFlags(cmd *cobra.Command, f *operationFlags, order *admin.PauseLinksOrder) {
+func (a *app) pauseFlags(cmd *cobra.Command, f *operationFlags, op *admin.PauseLinksOrder) {
 	f.flags(cmd)
 	f.reasonFlag(cmd)
-	cmd.Flags().StringVar((*string)(&order.Log), "log", "", "only `LOG` (default: all logs of FROM)")
+	cmd.Flags().StringVar((*string)(&op.Log), "log", "", "only `LOG` (default: all logs of FROM)")
 	a.completeFlag(cmd, "log", &f.connectionFlags, logNames)
 }
 
-func (a *app) pauseLinks(cmd *cobra.Command, f *operationFlags, order admin.PauseLinksOrder, path string) (err error) {
-	if order.From, order.To, err = fromTo(path); err != nil {
+func (a *app) pauseLinks(cmd *cobra.Command, f *operationFlags, op admin.PauseLinksOrder, path string) (err error) {
+	if op.From, op.To, err = fromTo(path); err != nil {
 		return err
 	}
-	if order.Log, err = logOf(order.Log, order.From); err != nil {
+	if op.Log, err = logOf(op.Log, op.From); err != nil {
 		return err
 	}
-	order.Reason = f.reason
-	return a.order(cmd, f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+	op.Reason = f.reason
+	return a.runOperation(cmd, f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
 }

@@ -15,7 +15,7 @@ import (
 
 func newLinkSet(a *app) *cobra.Command {
 	var f operationFlags
-	var order admin.SetLinksOrder
+	var op admin.SetLinksOrder
 	var period time.Duration
 	cmd := &cobra.Command{
 		Use:   "set FROM:TO",
@@ -41,29 +41,29 @@ trip. Control messages are never rate-limited.` + operationHelp,
   geomq link unset us-east:ap-south`,
 		Args: arguments("FROM:TO"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if order.Empty() {
+			if op.Empty() {
 				return usagef("specify a setting, such as --max-rate 5MB/s; geomq link unset removes settings")
 			}
 			if err := checkPeriod(cmd, period); err != nil {
 				return err
 			}
-			order.Seconds = uint64(period / time.Second)
-			return a.setLinks(cmd, &f, order, args[0])
+			op.Seconds = uint64(period / time.Second)
+			return a.setLinks(cmd, &f, op, args[0])
 		},
 	}
-	cmd.Flags().Var((*rateFlag)(&order.MaxRate), "max-rate", "maximum bytes per second, such as 5MB/s")
-	cmd.Flags().Var((*logsFlag)(&order.First), "first", "`LOG,…` to prioritize")
-	cmd.Flags().Var((*bytesFlag)(&order.Credit), "credit", "maximum bytes in flight per link, 1MiB to 1GiB")
-	cmd.Flags().Var((*bytesFlag)(&order.Frame), "frame", "frame size before compression, 64KiB to 256KiB")
-	cmd.Flags().StringVar(&order.Compression, "compression", "", "`CODEC`: zstd, s2 or none")
+	cmd.Flags().Var((*rateFlag)(&op.MaxRate), "max-rate", "maximum bytes per second, such as 5MB/s")
+	cmd.Flags().Var((*logsFlag)(&op.First), "first", "`LOG,…` to prioritize")
+	cmd.Flags().Var((*bytesFlag)(&op.Credit), "credit", "maximum bytes in flight per link, 1MiB to 1GiB")
+	cmd.Flags().Var((*bytesFlag)(&op.Frame), "frame", "frame size before compression, 64KiB to 256KiB")
+	cmd.Flags().StringVar(&op.Compression, "compression", "", "`CODEC`: zstd, s2 or none")
 	periodFlags(cmd, &period, "duration of the override, such as 4h or 2d (default: until unset)")
-	a.setFlags(cmd, &f, &order)
+	a.setFlags(cmd, &f, &op)
 	return cmd
 }
 
 func newLinkUnset(a *app) *cobra.Command {
 	var f operationFlags
-	var order admin.SetLinksOrder
+	var op admin.SetLinksOrder
 	cmd := &cobra.Command{
 		Use:   "unset FROM:TO",
 		Short: "Remove the overrides made with link set",
@@ -73,35 +73,35 @@ only the overrides of that log.` + operationHelp,
 		Example: `  geomq link unset us-east:ap-south
   geomq link unset us-east:ap-south --last --yes`,
 		Args: arguments("FROM:TO"),
-		RunE: func(cmd *cobra.Command, args []string) error { return a.setLinks(cmd, &f, order, args[0]) },
+		RunE: func(cmd *cobra.Command, args []string) error { return a.setLinks(cmd, &f, op, args[0]) },
 	}
-	cmd.Flags().BoolVar(&order.Last, "last", false, "remove only the newest override, which restores the previous one")
-	a.setFlags(cmd, &f, &order)
+	cmd.Flags().BoolVar(&op.Last, "last", false, "remove only the newest override, which restores the previous one")
+	a.setFlags(cmd, &f, &op)
 	return cmd
 }
 
-func (a *app) setFlags(cmd *cobra.Command, f *operationFlags, order *admin.SetLinksOrder) {
+func (a *app) setFlags(cmd *cobra.Command, f *operationFlags, op *admin.SetLinksOrder) {
 	f.flags(cmd)
 	f.reasonFlag(cmd)
-	cmd.Flags().StringVar((*string)(&order.Log), "log", "", "only `LOG` (default: all logs of FROM)")
+	cmd.Flags().StringVar((*string)(&op.Log), "log", "", "only `LOG` (default: all logs of FROM)")
 	a.completeFlag(cmd, "log", &f.connectionFlags, logNames)
-	cmd.Flags().BoolVar(&order.Anyway, "anyway", false, "apply the limit even if no other region has the newest messages")
+	cmd.Flags().BoolVar(&op.Anyway, "anyway", false, "apply the limit even if no other region has the newest messages")
 }
 
-func (a *app) setLinks(cmd *cobra.Command, f *operationFlags, order admin.SetLinksOrder, path string) (err error) {
-	if order.From, order.To, err = fromTo(path); err != nil {
+func (a *app) setLinks(cmd *cobra.Command, f *operationFlags, op admin.SetLinksOrder, path string) (err error) {
+	if op.From, op.To, err = fromTo(path); err != nil {
 		return err
 	}
-	if order.Log, err = logOf(order.Log, order.From); err != nil {
+	if op.Log, err = logOf(op.Log, op.From); err != nil {
 		return err
 	}
-	for i, log := range order.First {
-		if order.First[i], err = logOf(log, order.From); err != nil {
+	for i, log := range op.First {
+		if op.First[i], err = logOf(log, op.From); err != nil {
 			return err
 		}
 	}
-	order.Reason = f.reason
-	return a.order(cmd, f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+	op.Reason = f.reason
+	return a.runOperation(cmd, f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
 }
 
 // fromTo parses FROM:TO.

@@ -50,7 +50,7 @@ func linkView(name, region string) (view, error) {
 			return nil
 		},
 		lines: func(out term.Output, st *admin.Status) []string {
-			return append(linkSheet(out, st, linksNamed(st, name, region)), problemLines(out, st)...)
+			return append(linkDetails(out, st, linksNamed(st, name, region)), problemLines(out, st)...)
 		},
 		document: func(st *admin.Status) any {
 			return struct {
@@ -82,8 +82,8 @@ func linksNamed(st *admin.Status, name, region string) []admin.Link {
 	})
 }
 
-func linkSheet(out term.Output, st *admin.Status, links []admin.Link) []string {
-	s := newSheet(out)
+func linkDetails(out term.Output, st *admin.Status, links []admin.Link) []string {
+	s := newDetailView(out)
 	for i := range links {
 		l := &links[i]
 		s.title(linkState(*l).Style, "%s into %s: %s", st.StreamOf(*l), l.To, stateFor(st, l))
@@ -148,7 +148,7 @@ func lagAge(l *admin.Link) string {
 func times(n uint64) string { return plural(int(n), "time") }
 
 // linkSource shows the link's source, and why it is not streaming.
-func linkSource(s *sheet, l *admin.Link) {
+func linkSource(s *detailView, l *admin.Link) {
 	from := string(l.From)
 	if l.From != l.Origin && l.NotOrigin != "" {
 		from += ", not the origin: " + l.NotOrigin
@@ -176,7 +176,7 @@ func refusals(l *admin.Link) string {
 
 func holderTable(st *admin.Status, l *admin.Link) *term.Table {
 	t := term.NewTable(term.Column{Title: "HOLDER"}, term.Column{Title: "END", Right: true}, term.Column{Title: "RTT", Right: true},
-		term.Column{Title: "POLLED", Right: true, Spare: 1}, term.Column{Title: "NOTE"})
+		term.Column{Title: "POLLED", Right: true, DropPriority: 1}, term.Column{Title: "NOTE"})
 	for _, h := range l.Holders {
 		end, style, note := term.None, term.Plain, h.Problem
 		if h.Last > 0 {

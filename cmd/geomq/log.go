@@ -43,7 +43,7 @@ are hidden while they are healthy, except with --json.`,
 				Problems []string    `json:"problems,omitempty"`
 			}{orEmpty(st.Logs), st.Retired, st.Problems}
 		},
-	}), newLogShow(a), newPurge(a), newDelete(a), newRepair(a), newAdmit(a), newEven(a), newQueues(a), newRetire(a), newRemoveLog(a), newTake(a), newMapping(a))
+	}), newLogShow(a), newPurge(a), newDelete(a), newRepair(a), newAdmit(a), newRebalance(a), newQueues(a), newRetire(a), newRemoveLog(a), newMigrate(a), newMapping(a))
 	return log
 }
 
@@ -51,11 +51,11 @@ func logTable(st *admin.Status) *term.Table {
 	t := term.NewTable(
 		term.Column{Title: "LOG"}, term.Column{Title: "REGION"}, term.Column{Title: "ROLE"},
 		term.Column{Title: "STATE"},
-		term.Column{Title: "FIRST", Right: true, Spare: 5}, term.Column{Title: "LAST", Right: true},
-		term.Column{Title: "ENTRIES", Right: true, Spare: 1}, term.Column{Title: "SIZE", Right: true, Spare: 2},
-		term.Column{Title: "SEALED", Right: true, Spare: 3}, term.Column{Title: "NEWEST", Right: true, Spare: 4},
-		term.Column{Title: "EPOCH", Right: true, Spare: 8}, term.Column{Title: "MODE", Spare: 7},
-		term.Column{Title: "FLUSH", Spare: 6},
+		term.Column{Title: "FIRST", Right: true, DropPriority: 5}, term.Column{Title: "LAST", Right: true},
+		term.Column{Title: "ENTRIES", Right: true, DropPriority: 1}, term.Column{Title: "SIZE", Right: true, DropPriority: 2},
+		term.Column{Title: "SEALED", Right: true, DropPriority: 3}, term.Column{Title: "NEWEST", Right: true, DropPriority: 4},
+		term.Column{Title: "EPOCH", Right: true, DropPriority: 8}, term.Column{Title: "MODE", DropPriority: 7},
+		term.Column{Title: "FLUSH", DropPriority: 6},
 	)
 	for _, l := range sortedLogs(slices.Concat(st.Logs, st.Retired)) {
 		known := func(text string) term.Cell {

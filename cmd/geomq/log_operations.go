@@ -35,11 +35,11 @@ The origin records the deletion first, so that it is not mistaken for data loss.
 			if err != nil {
 				return err
 			}
-			order := admin.PurgeOrder{Log: log.Stream(), Before: geo.Offset(before), Subject: subject, Reason: f.reason, AcceptLoss: f.acceptLoss()}
+			op := admin.PurgeOrder{Log: log.Stream(), Before: geo.Offset(before), Subject: subject, Reason: f.reason, AcceptLoss: f.acceptLoss()}
 			if cmd.Flags().Changed("keep") {
-				order.Keep = &keep
+				op.Keep = &keep
 			}
-			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -53,7 +53,7 @@ The origin records the deletion first, so that it is not mistaken for data loss.
 }
 
 // purgeEverywhere applies a purge to every origin of log.
-func (a *app) purgeEverywhere(ctx context.Context, f *operationFlags, order admin.PurgeOrder, log geo.LogName) error {
+func (a *app) purgeEverywhere(ctx context.Context, f *operationFlags, op admin.PurgeOrder, log geo.LogName) error {
 	d, err := a.find(ctx, f.connectionFlags)
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func (a *app) purgeEverywhere(ctx context.Context, f *operationFlags, order admi
 	}
 	var orders []operationFunc
 	for _, origin := range originsOf(&st, log) {
-		one := order
+		one := op
 		one.Log = geo.CommitLog{Log: log, Queue: geo.SoleQueue, Origin: origin}.Stream()
 		orders = append(orders, func(dry bool) admin.Order { one.DryRun = dry; return one })
 	}
@@ -96,8 +96,8 @@ first, so that the rest of the log can still be verified.` + operationHelp,
 			if err != nil {
 				return &usageError{err}
 			}
-			order := admin.DeleteOrder{Log: log.Stream(), Offsets: ranges, Reason: f.reason, AcceptLoss: f.acceptLoss()}
-			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			op := admin.DeleteOrder{Log: log.Stream(), Offsets: ranges, Reason: f.reason, AcceptLoss: f.acceptLoss()}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -128,8 +128,8 @@ ledger ls". LOG is one CommitLog (ORDERS@us-east).` + operationHelp,
 			if region == "" {
 				return usagef("geomq log repair needs --region REGION: the region whose copy to repair")
 			}
-			order := admin.RepairOrder{Log: log.Stream(), Region: geo.Region(region), From: geo.Region(from)}
-			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			op := admin.RepairOrder{Log: log.Stream(), Region: geo.Region(region), From: geo.Region(from)}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -158,8 +158,8 @@ after --for, or when the node restarts. LOG is one CommitLog (ORDERS@us-east).` 
 			if err != nil {
 				return err
 			}
-			order := admin.AdmitOrder{Log: log.Stream(), Seconds: uint64(max(period, 0).Seconds()), Reason: f.reason}
-			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			op := admin.AdmitOrder{Log: log.Stream(), Seconds: uint64(max(period, 0).Seconds()), Reason: f.reason}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -169,7 +169,7 @@ after --for, or when the node restarts. LOG is one CommitLog (ORDERS@us-east).` 
 	return cmd
 }
 
-func newEven(a *app) *cobra.Command {
+func newRebalance(a *app) *cobra.Command {
 	var f operationFlags
 	var region string
 	cmd := &cobra.Command{
@@ -187,8 +187,8 @@ is a log name (ORDERS).` + operationHelp,
 			if region == "" {
 				return usagef("geomq log even needs --region REGION: the region to rebalance")
 			}
-			order := admin.EvenOrder{Log: geo.LogName(args[0]), Region: geo.Region(region)}
-			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			op := admin.EvenOrder{Log: geo.LogName(args[0]), Region: geo.Region(region)}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -223,14 +223,14 @@ configured number.` + operationHelp,
 			if region == "" {
 				return usagef("geomq log queues needs --region REGION: the region whose queues to change")
 			}
-			order := admin.QueuesOrder{Log: geo.LogName(args[0]), Region: geo.Region(region), Queues: number}
+			op := admin.QueuesOrder{Log: geo.LogName(args[0]), Region: geo.Region(region), Queues: number}
 			if cmd.Flags().Changed("key-token") {
-				order.KeyToken = &token
+				op.KeyToken = &token
 			}
-			if order.KeyHeader = header; header == "" && cmd.Flags().Changed("key-header") {
+			if op.KeyHeader = header; header == "" && cmd.Flags().Changed("key-header") {
 				return usagef("--key-header needs the name of a header; --key-token 0 makes the whole subject the key")
 			}
-			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -269,8 +269,8 @@ offsets that "geomq link ls" lists as missing. LOG is one CommitLog
 			if err != nil {
 				return usagef("--offsets: %w", err)
 			}
-			order := admin.AcceptGapOrder{Log: log.Stream(), Region: geo.Region(region), Ranges: ranges, Reason: f.reason}
-			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			op := admin.AcceptGapOrder{Log: log.Stream(), Region: geo.Region(region), Ranges: ranges, Reason: f.reason}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -282,9 +282,9 @@ offsets that "geomq link ls" lists as missing. LOG is one CommitLog
 	return cmd
 }
 
-// order validates a single operation and then executes it.
-func (a *app) order(cmd *cobra.Command, f *operationFlags, order admin.Order, make operationFunc) error {
-	if _, err := order.In(); err != nil {
+// runOperation validates a single operation and then executes it.
+func (a *app) runOperation(cmd *cobra.Command, f *operationFlags, op admin.Order, make operationFunc) error {
+	if _, err := op.In(); err != nil {
 		return &usageError{err}
 	}
 	d, err := a.find(cmd.Context(), f.connectionFlags)

@@ -111,8 +111,8 @@ or one CommitLog (ORDERS@us-east).` + operationHelp,
 			if region == "" {
 				return usagef("geomq log remove needs --region REGION: the region to remove the log from")
 			}
-			order := admin.RemoveLogOrder{Log: args[0], Region: geo.Region(region), LastCopy: lastCopy, Reason: f.reason}
-			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			op := admin.RemoveLogOrder{Log: args[0], Region: geo.Region(region), LastCopy: lastCopy, Reason: f.reason}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)

@@ -42,7 +42,7 @@ func logView(name string) (view, error) {
 			return nil
 		},
 		lines: func(out term.Output, st *admin.Status) []string {
-			return append(logSheet(out, st, logsNamed(st, name)), problemLines(out, st)...)
+			return append(logDetails(out, st, logsNamed(st, name)), problemLines(out, st)...)
 		},
 		document: func(st *admin.Status) any {
 			return struct {
@@ -74,8 +74,8 @@ func logsNamed(st *admin.Status, name string) []admin.Log {
 	return named
 }
 
-func logSheet(out term.Output, st *admin.Status, logs []admin.Log) []string {
-	s := newSheet(out)
+func logDetails(out term.Output, st *admin.Status, logs []admin.Log) []string {
+	s := newDetailView(out)
 	for i := range logs {
 		l := &logs[i]
 		s.title(logStyle(l.State), "%s in %s: %s, %s", l.Stream, l.Region, l.Role, l.State)
@@ -87,7 +87,7 @@ func logSheet(out term.Output, st *admin.Status, logs []admin.Log) []string {
 }
 
 // logState shows why a log is not open.
-func logState(s *sheet, st *admin.Status, l *admin.Log) {
+func logState(s *detailView, st *admin.Status, l *admin.Log) {
 	s.pair("problem", "%s", l.Problem)
 	s.pair("note", "%s", l.Note)
 	s.pair("fenced", "%s", l.Fenced)
@@ -108,7 +108,7 @@ func logState(s *sheet, st *admin.Status, l *admin.Log) {
 }
 
 // logContents shows the contents of one copy.
-func logContents(s *sheet, st *admin.Status, l *admin.Log) {
+func logContents(s *detailView, st *admin.Status, l *admin.Log) {
 	if w := l.Waiting; w != nil {
 		s.pair("pending", "%s, see: geomq delayed ls %s", plural(w.Messages, "message"), l.Stream)
 		if w.LateSeconds >= 1 {
@@ -173,7 +173,7 @@ func epochsText(l *admin.Log) string {
 }
 
 // logIntegrity shows corrupt, missing and skipped offsets, scrubbing and the ledger.
-func logIntegrity(s *sheet, st *admin.Status, l *admin.Log) {
+func logIntegrity(s *detailView, st *admin.Status, l *admin.Log) {
 	for _, c := range []struct {
 		name   string
 		ranges geo.Ranges

@@ -14,8 +14,8 @@ import (
 func masterTable(st *admin.Status) *term.Table {
 	t := term.NewTable(
 		term.Column{Title: "QUEUE"}, term.Column{Title: "MASTER"}, term.Column{Title: "SLAVES"},
-		term.Column{Title: "EPOCH", Right: true, Spare: 2}, term.Column{Title: "TERM", Right: true, Spare: 3},
-		term.Column{Title: "MODE", Spare: 1}, term.Column{Title: "FLUSH", Spare: 1},
+		term.Column{Title: "EPOCH", Right: true, DropPriority: 2}, term.Column{Title: "TERM", Right: true, DropPriority: 3},
+		term.Column{Title: "MODE", DropPriority: 1}, term.Column{Title: "FLUSH", DropPriority: 1},
 	)
 	for _, l := range sortedLogs(st.Logs) {
 		if l.Role != admin.RoleOrigin || !severalBrokers(st, &l) {

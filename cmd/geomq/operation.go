@@ -85,21 +85,21 @@ func (a *app) execute(ctx context.Context, d *deployment, f *operationFlags, ord
 func (a *app) send(ctx context.Context, d *deployment, dryRun bool, orders []operationFunc) ([]admin.Outcome, error) {
 	var outcomes []admin.Outcome
 	for _, make := range orders {
-		order := make(dryRun)
+		op := make(dryRun)
 		progress := newOperationProgress(a)
-		outcome, err := d.node.Do(ctx, order, progress.show)
+		outcome, err := d.node.Do(ctx, op, progress.show)
 		progress.clear()
 		switch {
 		case errors.Is(err, admin.ErrBadRequest):
 			return outcomes, &usageError{err}
 		case ctx.Err() != nil:
-			return outcomes, interruptedError(order)
+			return outcomes, interruptedError(op)
 		case !dryRun && len(outcomes) > 0 && nothingChanged(err): // earlier operations did make changes
-			return outcomes, fmt.Errorf("%s: %v; the earlier operations remain in effect", admin.CommandOf(order), err)
+			return outcomes, fmt.Errorf("%s: %v; the earlier operations remain in effect", admin.CommandOf(op), err)
 		case errors.Is(err, admin.ErrNotFound) && len(outcomes) == 0:
-			return outcomes, fmt.Errorf("%s: %w; %w", admin.CommandOf(order), err, errNothingDone)
+			return outcomes, fmt.Errorf("%s: %w; %w", admin.CommandOf(op), err, errNothingDone)
 		case err != nil:
-			return outcomes, fmt.Errorf("%s: %w", admin.CommandOf(order), err)
+			return outcomes, fmt.Errorf("%s: %w", admin.CommandOf(op), err)
 		}
 		outcomes = append(outcomes, outcome)
 	}
@@ -107,11 +107,11 @@ func (a *app) send(ctx context.Context, d *deployment, dryRun bool, orders []ope
 }
 
 // interruptedError describes the state of an operation that the user interrupted.
-func interruptedError(order admin.Order) error {
-	if drain, ok := order.(admin.DrainRegionOrder); ok {
-		return fmt.Errorf("%s was interrupted; unless it had just finished, the logs of %s are reopened: see geomq region ls", admin.CommandOf(order), drain.Region)
+func interruptedError(op admin.Order) error {
+	if drain, ok := op.(admin.DrainRegionOrder); ok {
+		return fmt.Errorf("%s was interrupted; unless it had just finished, the logs of %s are reopened: see geomq region ls", admin.CommandOf(op), drain.Region)
 	}
-	return fmt.Errorf("%s was interrupted; completed steps remain in effect, and the same command finishes it", admin.CommandOf(order))
+	return fmt.Errorf("%s was interrupted; completed steps remain in effect, and the same command finishes it", admin.CommandOf(op))
 }
 
 // confirm shows the plans and asks for confirmation.

@@ -27,7 +27,7 @@ type fakeOperator struct {
 }
 
 // execute implements every operation as two steps, the second with a count.
-func (o *fakeOperator) execute(order admin.Order, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) execute(op admin.Order, report admin.Report) (admin.Outcome, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if err := o.failOnce; err != nil {
@@ -41,9 +41,9 @@ func (o *fakeOperator) execute(order admin.Order, report admin.Report) (admin.Ou
 		report(admin.Step{Name: "compare", State: admin.StepPlanned})
 		return admin.Outcome{}, o.refuseLate
 	}
-	o.received = append(o.received, order)
+	o.received = append(o.received, op)
 	state, text := admin.StepDone, "3 entries are gone"
-	if order.Dry() {
+	if op.Dry() {
 		state, text = admin.StepPlanned, "3 entries would go"
 	}
 	report(admin.Step{Name: "record the intent", State: state, Note: "in the journal"})
@@ -58,85 +58,85 @@ func (o *fakeOperator) changed() []admin.Order {
 	return slices.DeleteFunc(slices.Clone(o.received), admin.Order.Dry)
 }
 
-func (o *fakeOperator) DrainRegion(_ context.Context, order admin.DrainRegionOrder, report admin.Report) (admin.Outcome, error) {
-	return o.execute(order, report)
+func (o *fakeOperator) DrainRegion(_ context.Context, op admin.DrainRegionOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(op, report)
 }
 
-func (o *fakeOperator) AddRegion(_ context.Context, order admin.AddRegionOrder, report admin.Report) (admin.Outcome, error) {
-	return o.execute(order, report)
+func (o *fakeOperator) AddRegion(_ context.Context, op admin.AddRegionOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(op, report)
 }
 
-func (o *fakeOperator) RemoveRegion(_ context.Context, order admin.RemoveRegionOrder, report admin.Report) (admin.Outcome, error) {
-	return o.execute(order, report)
+func (o *fakeOperator) RemoveRegion(_ context.Context, op admin.RemoveRegionOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(op, report)
 }
 
-func (o *fakeOperator) RebuildRegion(_ context.Context, order admin.RebuildRegionOrder, report admin.Report) (admin.Outcome, error) {
-	return o.execute(order, report)
+func (o *fakeOperator) RebuildRegion(_ context.Context, op admin.RebuildRegionOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(op, report)
 }
 
-func (o *fakeOperator) Failover(_ context.Context, order admin.FailoverOrder, report admin.Report) (admin.Outcome, error) {
-	return o.execute(order, report)
+func (o *fakeOperator) Failover(_ context.Context, op admin.FailoverOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(op, report)
 }
 
-func (o *fakeOperator) Failback(_ context.Context, order admin.FailbackOrder, report admin.Report) (admin.Outcome, error) {
-	return o.execute(order, report)
+func (o *fakeOperator) Failback(_ context.Context, op admin.FailbackOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(op, report)
 }
 
-func (o *fakeOperator) Purge(_ context.Context, order admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
-	return o.execute(order, report)
+func (o *fakeOperator) Purge(_ context.Context, op admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(op, report)
 }
 
-func (o *fakeOperator) RetireLog(_ context.Context, order admin.RetireOrder, report admin.Report) (admin.Outcome, error) {
-	return o.execute(order, report)
+func (o *fakeOperator) RetireLog(_ context.Context, op admin.RetireOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(op, report)
 }
 
-func (o *fakeOperator) RemoveLog(_ context.Context, order admin.RemoveLogOrder, report admin.Report) (admin.Outcome, error) {
-	return o.execute(order, report)
+func (o *fakeOperator) RemoveLog(_ context.Context, op admin.RemoveLogOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(op, report)
 }
 
-func (o *fakeOperator) TakeLog(_ context.Context, order admin.TakeOrder, report admin.Report) (admin.Outcome, error) {
-	return o.execute(order, report)
+func (o *fakeOperator) TakeLog(_ context.Context, op admin.TakeOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(op, report)
 }
 
-func (o *fakeOperator) Delete(_ context.Context, order admin.DeleteOrder, report admin.Report) (admin.Outcome, error) {
-	return o.execute(order, report)
+func (o *fakeOperator) Delete(_ context.Context, op admin.DeleteOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(op, report)
 }
 
-func (o *fakeOperator) Repair(_ context.Context, order admin.RepairOrder, report admin.Report) (admin.Outcome, error) {
-	return o.execute(order, report)
+func (o *fakeOperator) Repair(_ context.Context, op admin.RepairOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(op, report)
 }
 
-func (o *fakeOperator) Admit(_ context.Context, order admin.AdmitOrder, report admin.Report) (admin.Outcome, error) {
-	return o.execute(order, report)
+func (o *fakeOperator) Admit(_ context.Context, op admin.AdmitOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(op, report)
 }
 
-func (o *fakeOperator) AcceptGap(_ context.Context, order admin.AcceptGapOrder, report admin.Report) (admin.Outcome, error) {
-	return o.execute(order, report)
+func (o *fakeOperator) AcceptGap(_ context.Context, op admin.AcceptGapOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(op, report)
 }
 
-func (o *fakeOperator) Even(_ context.Context, order admin.EvenOrder, report admin.Report) (admin.Outcome, error) {
-	return o.execute(order, report)
+func (o *fakeOperator) Even(_ context.Context, op admin.EvenOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(op, report)
 }
 
-func (o *fakeOperator) Queues(_ context.Context, order admin.QueuesOrder, report admin.Report) (admin.Outcome, error) {
-	return o.execute(order, report)
+func (o *fakeOperator) Queues(_ context.Context, op admin.QueuesOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(op, report)
 }
 
 // Republish assigns offsets from 100 on and marks the records.
-func (o *fakeOperator) Republish(_ context.Context, order admin.RepublishOrder, report admin.Report) (admin.Outcome, error) {
-	out, err := o.execute(order, report)
-	if err == nil && order.Node != o.ledgerOwner {
+func (o *fakeOperator) Republish(_ context.Context, op admin.RepublishOrder, report admin.Report) (admin.Outcome, error) {
+	out, err := o.execute(op, report)
+	if err == nil && op.Node != o.ledgerOwner {
 		o = o.peer
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, again := range order.Elsewhere {
+	for _, again := range op.Elsewhere {
 		o.mark(again)
 	}
-	for i, id := range order.IDs {
-		again := admin.Republished{ID: id, As: fmt.Sprintf("ORDERS@%s/1/%d", order.Region, 100+i), At: noon}
+	for i, id := range op.IDs {
+		again := admin.Republished{ID: id, As: fmt.Sprintf("ORDERS@%s/1/%d", op.Region, 100+i), At: noon}
 		out.Again = append(out.Again, again)
-		if !order.DryRun {
+		if !op.DryRun {
 			o.mark(again)
 		}
 	}
@@ -213,10 +213,10 @@ func lost(region geo.Region, offset geo.Offset, digest string) admin.LedgerRecor
 	}
 }
 
-func (o *fakeOperator) SetLinks(_ context.Context, order admin.SetLinksOrder, report admin.Report) (admin.Outcome, error) {
-	return o.execute(order, report)
+func (o *fakeOperator) SetLinks(_ context.Context, op admin.SetLinksOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(op, report)
 }
 
-func (o *fakeOperator) PauseLinks(_ context.Context, order admin.PauseLinksOrder, report admin.Report) (admin.Outcome, error) {
-	return o.execute(order, report)
+func (o *fakeOperator) PauseLinks(_ context.Context, op admin.PauseLinksOrder, report admin.Report) (admin.Outcome, error) {
+	return o.execute(op, report)
 }

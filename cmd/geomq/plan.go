@@ -114,7 +114,7 @@ func (l *planFlags) read() error {
 
 // planLines returns the estimates and the resulting configuration.
 func planLines(out term.Output, p *plan.Plan, l *planFlags) []string {
-	s := newSheet(out)
+	s := newDetailView(out)
 	s.title(term.Strong, "%s messages/s of %s in %d of %d regions, %s apart", formatNumber(l.Rate), l.Size, l.Writers, l.Regions, l.rtt)
 	s.title(term.Strong, "Bandwidth")
 	s.pair("each link", "%s; %s to catch up within %s after %s", bits(p.Link.Steady), bits(p.Link.CatchUp), l.catchUp, l.outage)
@@ -139,7 +139,7 @@ func planLines(out term.Output, p *plan.Plan, l *planFlags) []string {
 	for line := range strings.Lines(p.YAML(l.Load, l.log)) {
 		lines = append(lines, "  "+strings.TrimSuffix(line, "\n"))
 	}
-	for _, warning := range p.Doubts {
+	for _, warning := range p.Warnings {
 		lines = append(lines, out.Paint(term.Warn, "! "+warning))
 	}
 	return lines
@@ -187,6 +187,6 @@ func planDocument(p *plan.Plan, l *planFlags) map[string]any {
 		"disk_bytes":  p.Disk, "region_disk_bytes": p.Region, "retention_seconds": p.Retention.Seconds(), "credit_bytes": p.Credit,
 		"lost_messages": rounded(p.Lost, 1), "lost_messages_after_outage": rounded(p.LostCutOff, 0),
 		"bytes_per_month": rounded(p.Month, 0), "cost_per_month": rounded(p.Cost, 2),
-		"configuration": p.YAML(l.Load, l.log), "doubts": orEmpty(p.Doubts),
+		"configuration": p.YAML(l.Load, l.log), "doubts": orEmpty(p.Warnings),
 	}
 }

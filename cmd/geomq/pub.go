@@ -89,7 +89,7 @@ func (f *pubFlags) config(a *app, cmd *cobra.Command, args []string) (client.Pub
 		cfg.Key = &f.key
 	}
 	var err error
-	if cfg.Terms, err = f.terms(); err != nil {
+	if cfg.Terms, err = f.deliveryOptions(); err != nil {
 		return cfg, err
 	}
 	if cfg.Header, err = parseHeaders(f.headers); err != nil {
@@ -99,8 +99,8 @@ func (f *pubFlags) config(a *app, cmd *cobra.Command, args []string) (client.Pub
 	return cfg, err
 }
 
-// terms parses --at and --after.
-func (f *pubFlags) terms() (t client.DeliveryOptions, err error) {
+// deliveryOptions parses --at and --after.
+func (f *pubFlags) deliveryOptions() (t client.DeliveryOptions, err error) {
 	if f.at != "" && f.after != "" {
 		return t, usagef("--at and --after are mutually exclusive")
 	}

@@ -45,9 +45,9 @@ names the failover region: "down, see eu-west".`,
 func regionTable(st *admin.Status) *term.Table {
 	t := term.NewTable(
 		term.Column{Title: "REGION"}, term.Column{Title: "STATE"},
-		term.Column{Title: "NODE", Spare: 1}, term.Column{Title: "REACHABLE", Spare: 3},
-		term.Column{Title: "NATS"}, term.Column{Title: "ADMIN", Spare: 2},
-		term.Column{Title: "UPTIME", Right: true, Spare: 4}, term.Column{Title: "VERSION", Spare: 5},
+		term.Column{Title: "NODE", DropPriority: 1}, term.Column{Title: "REACHABLE", DropPriority: 3},
+		term.Column{Title: "NATS"}, term.Column{Title: "ADMIN", DropPriority: 2},
+		term.Column{Title: "UPTIME", Right: true, DropPriority: 4}, term.Column{Title: "VERSION", DropPriority: 5},
 	)
 	regions := slices.Clone(st.Regions)
 	slices.SortStableFunc(regions, func(x, y admin.Region) int { return cmp.Compare(x.Name, y.Name) })

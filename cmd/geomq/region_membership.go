@@ -33,12 +33,12 @@ restart, so you can update the files later.` + operationHelp,
   geomq link ls   # shows the progress`,
 		Args: arguments("REGION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			order := admin.AddRegionOrder{Region: geo.Region(args[0]), Reason: f.reason}
+			op := admin.AddRegionOrder{Region: geo.Region(args[0]), Reason: f.reason}
 			for _, log := range excluded {
-				order.Spared = append(order.Spared, geo.LogName(log))
+				op.Spared = append(op.Spared, geo.LogName(log))
 			}
 			return a.changeMembership(cmd.Context(), &f, func(*admin.Status) (admin.Order, operationFunc) {
-				return order, func(dry bool) admin.Order { order.DryRun = dry; return order }
+				return op, func(dry bool) admin.Order { op.DryRun = dry; return op }
 			})
 		},
 	}
@@ -62,7 +62,7 @@ func unconfiguredRegionNames(st *admin.Status) (names []string) {
 func newRemove(a *app) *cobra.Command {
 	var f operationFlags
 	var without []string
-	var order admin.RemoveRegionOrder
+	var op admin.RemoveRegionOrder
 	cmd := &cobra.Command{
 		Use:   "remove REGION",
 		Short: "Permanently remove a region from the deployment",
@@ -85,23 +85,23 @@ restart. "geomq region add" adds REGION again.` + operationHelp,
   geomq region remove tokyo --lost --accept-loss delayed-messages,dead-letters`,
 		Args: arguments("REGION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			order.Region, order.Reason, order.AcceptLoss = geo.Region(args[0]), f.reason, f.acceptLoss()
+			op.Region, op.Reason, op.AcceptLoss = geo.Region(args[0]), f.reason, f.acceptLoss()
 			for _, r := range without {
-				order.Without = append(order.Without, geo.Region(r))
+				op.Without = append(op.Without, geo.Region(r))
 			}
 			return a.changeMembership(cmd.Context(), &f, func(st *admin.Status) (admin.Order, operationFunc) {
-				order.By = order.Region
-				if !regionIsKnown(st, order.Region) {
-					order.By = st.Region
+				op.By = op.Region
+				if !regionIsKnown(st, op.Region) {
+					op.By = st.Region
 				}
-				return order, func(dry bool) admin.Order { order.DryRun = dry; return order }
+				return op, func(dry bool) admin.Order { op.DryRun = dry; return op }
 			})
 		},
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
 	f.acceptLossFlag(cmd)
-	cmd.Flags().BoolVar(&order.Lost, "lost", false, "confirm that the region's disks and unreplicated data are permanently lost")
+	cmd.Flags().BoolVar(&op.Lost, "lost", false, "confirm that the region's disks and unreplicated data are permanently lost")
 	cmd.Flags().StringSliceVar(&without, "without", nil, "do not wait for `REGION` to catch up; may be repeated")
 	a.completeFirst(cmd, &f.connectionFlags, regionNames)
 	a.completeFlag(cmd, "without", &f.connectionFlags, regionNames)
@@ -110,7 +110,7 @@ restart. "geomq region add" adds REGION again.` + operationHelp,
 
 // changeMembership executes an operation that restarts nodes, possibly including the one that it was sent to. If the
 // connection is lost, it sends the operation again to finish it. order builds the operation from that node's status.
-func (a *app) changeMembership(ctx context.Context, f *operationFlags, order func(*admin.Status) (admin.Order, operationFunc)) error {
+func (a *app) changeMembership(ctx context.Context, f *operationFlags, op func(*admin.Status) (admin.Order, operationFunc)) error {
 	try := func(f *operationFlags, again bool) (sent bool, err error) {
 		d, err := a.find(ctx, f.connectionFlags)
 		if err == nil && again {
@@ -123,7 +123,7 @@ func (a *app) changeMembership(ctx context.Context, f *operationFlags, order fun
 		if err != nil {
 			return false, err
 		}
-		which, plan := order(&st)
+		which, plan := op(&st)
 		if _, err := which.In(); err != nil {
 			return false, &usageError{err}
 		}

@@ -29,11 +29,11 @@ If the drain is interrupted, for example by Ctrl-C, the logs are reopened. Use
   geomq region drain us-east --without ap-south`,
 		Args: arguments("REGION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			order := admin.DrainRegionOrder{Region: geo.Region(args[0]), Reason: f.reason}
+			op := admin.DrainRegionOrder{Region: geo.Region(args[0]), Reason: f.reason}
 			for _, r := range without {
-				order.Without = append(order.Without, geo.Region(r))
+				op.Without = append(op.Without, geo.Region(r))
 			}
-			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -46,7 +46,7 @@ If the drain is interrupted, for example by Ctrl-C, the logs are reopened. Use
 
 func newFailover(a *app) *cobra.Command {
 	var f operationFlags
-	var order admin.FailoverOrder
+	var op admin.FailoverOrder
 	var from, to string
 	cmd := &cobra.Command{
 		Use:   "failover --from REGION",
@@ -72,7 +72,7 @@ stopped.` + operationHelp,
 			if from == "" {
 				return usagef("geomq failover needs --from REGION: the failed region")
 			}
-			order.From, order.To, order.Reason = geo.Region(from), geo.Region(to), f.reason
+			op.From, op.To, op.Reason = geo.Region(from), geo.Region(to), f.reason
 			d, err := a.find(cmd.Context(), f.connectionFlags)
 			if err != nil {
 				return err
@@ -82,14 +82,14 @@ stopped.` + operationHelp,
 				if err != nil {
 					return err
 				}
-				if order.To, err = nextRegion(&st, order.From); err != nil {
+				if op.To, err = nextRegion(&st, op.From); err != nil {
 					return err
 				}
 			}
-			if _, err := order.In(); err != nil {
+			if _, err := op.In(); err != nil {
 				return &usageError{err}
 			}
-			_, err = a.execute(cmd.Context(), d, &f, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			_, err = a.execute(cmd.Context(), d, &f, func(dry bool) admin.Order { op.DryRun = dry; return op })
 			return err
 		},
 	}
@@ -97,8 +97,8 @@ stopped.` + operationHelp,
 	f.reasonFlag(cmd)
 	cmd.Flags().StringVar(&from, "from", "", "the failed `REGION` (required)")
 	cmd.Flags().StringVar(&to, "to", "", "the failover `REGION` (default: the next healthy one)")
-	cmd.Flags().BoolVar(&order.Stopped, "stopped", false, "confirm that all unreachable voters are stopped")
-	cmd.Flags().BoolVar(&order.Force, "force", false, "fail over even if the region is reachable; it does not fail back automatically")
+	cmd.Flags().BoolVar(&op.Stopped, "stopped", false, "confirm that all unreachable voters are stopped")
+	cmd.Flags().BoolVar(&op.Force, "force", false, "fail over even if the region is reachable; it does not fail back automatically")
 	a.completeFlag(cmd, "from", &f.connectionFlags, regionNames)
 	a.completeFlag(cmd, "to", &f.connectionFlags, regionNames)
 	return cmd
@@ -142,8 +142,8 @@ verified that they are stopped.` + operationHelp,
   geomq failback us-east --yes`,
 		Args: arguments("REGION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			order := admin.FailbackOrder{Region: geo.Region(args[0]), Stopped: stopped, Reason: f.reason}
-			return a.order(cmd, &f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+			op := admin.FailbackOrder{Region: geo.Region(args[0]), Stopped: stopped, Reason: f.reason}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)

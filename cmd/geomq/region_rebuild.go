@@ -20,7 +20,7 @@ const (
 func newRebuild(a *app) *cobra.Command {
 	var f operationFlags
 	var without []string
-	var order admin.RebuildRegionOrder
+	var op admin.RebuildRegionOrder
 	cmd := &cobra.Command{
 		Use:   "rebuild REGION",
 		Short: "Rebuild a region's data from the other regions",
@@ -45,17 +45,17 @@ more. The messages then go to the ledger.` + operationHelp,
   geomq region rebuild us-east --set-aside --reason "bit flips" --yes`,
 		Args: arguments("REGION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			order.Region, order.Reason, order.AcceptLoss = geo.Region(args[0]), f.reason, f.acceptLoss()
+			op.Region, op.Reason, op.AcceptLoss = geo.Region(args[0]), f.reason, f.acceptLoss()
 			for _, r := range without {
-				order.Without = append(order.Without, geo.Region(r))
+				op.Without = append(op.Without, geo.Region(r))
 			}
-			return a.rebuild(cmd.Context(), &f, order)
+			return a.rebuild(cmd.Context(), &f, op)
 		},
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
 	f.acceptLossFlag(cmd)
-	cmd.Flags().BoolVar(&order.SetAside, "set-aside", false, "move the existing data aside and start empty")
+	cmd.Flags().BoolVar(&op.SetAside, "set-aside", false, "move the existing data aside and start empty")
 	cmd.Flags().StringSliceVar(&without, "without", nil, "do not wait for `REGION` to catch up first; may be repeated")
 	a.completeFirst(cmd, &f.connectionFlags, regionNames)
 	a.completeFlag(cmd, "without", &f.connectionFlags, regionNames)
@@ -64,22 +64,22 @@ more. The messages then go to the ledger.` + operationHelp,
 
 // rebuild sets the region's data aside if requested, and waits until it has caught up. Waiting changes nothing, so it
 // needs no confirmation.
-func (a *app) rebuild(ctx context.Context, f *operationFlags, order admin.RebuildRegionOrder) error {
+func (a *app) rebuild(ctx context.Context, f *operationFlags, op admin.RebuildRegionOrder) error {
 	d, err := a.find(ctx, f.connectionFlags)
 	if err != nil {
 		return err
 	}
-	in := func(order admin.RebuildRegionOrder) operationFunc {
-		return func(dry bool) admin.Order { order.DryRun = dry; return order }
+	in := func(op admin.RebuildRegionOrder) operationFunc {
+		return func(dry bool) admin.Order { op.DryRun = dry; return op }
 	}
-	wait := in(admin.RebuildRegionOrder{Region: order.Region})
-	if !order.SetAside {
+	wait := in(admin.RebuildRegionOrder{Region: op.Region})
+	if !op.SetAside {
 		yes := *f
 		yes.yes = true
 		_, err := a.execute(ctx, d, &yes, wait)
 		return err
 	}
-	done, err := a.execute(ctx, d, f, in(order))
+	done, err := a.execute(ctx, d, f, in(op))
 	if err != nil || f.dryRun || len(done) == 0 {
 		return err
 	}

@@ -96,7 +96,7 @@ afterwards.` + addressHelp,
 			defer store.Discard(from)
 			started := time.Now()
 			bar := newBackupBar(a, "restoring")
-			r := restoring.Config{Store: from, Index: index, Rejoin: rejoin, Skip: skip, Tell: bar.show}
+			r := restoring.Config{Store: from, Index: index, Rejoin: rejoin, Skip: skip, OnProgress: bar.show}
 			var differences []restoring.Difference
 			if len(nodes) > 0 {
 				differences, err = restoring.Into(cmd.Context(), r, nodes...)

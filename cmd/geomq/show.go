@@ -7,17 +7,17 @@ import (
 	"geomq/cmd/geomq/internal/term"
 )
 
-// sheet formats a detail view: titled sections of name-value pairs.
-type sheet struct {
+// detailView formats a detail view: titled sections of name-value pairs.
+type detailView struct {
 	out   term.Output
 	lines []string
 	pairs [][2]string
 }
 
-func newSheet(out term.Output) *sheet { return &sheet{out: out} }
+func newDetailView(out term.Output) *detailView { return &detailView{out: out} }
 
 // title starts a section.
-func (s *sheet) title(style term.Style, format string, args ...any) {
+func (s *detailView) title(style term.Style, format string, args ...any) {
 	s.flush()
 	if len(s.lines) > 0 {
 		s.lines = append(s.lines, "")
@@ -26,21 +26,21 @@ func (s *sheet) title(style term.Style, format string, args ...any) {
 }
 
 // pair adds a name and its value, unless the value is empty.
-func (s *sheet) pair(name, format string, args ...any) {
+func (s *detailView) pair(name, format string, args ...any) {
 	if value := term.Clean(fmt.Sprintf(format, args...)); value != "" {
 		s.pairs = append(s.pairs, [2]string{name, value})
 	}
 }
 
 // table adds preformatted lines.
-func (s *sheet) table(lines []string) {
+func (s *detailView) table(lines []string) {
 	s.flush()
 	for _, line := range lines {
 		s.lines = append(s.lines, "  "+line)
 	}
 }
 
-func (s *sheet) flush() {
+func (s *detailView) flush() {
 	width := 0
 	for _, p := range s.pairs {
 		width = max(width, term.Length(p[0]))
@@ -52,7 +52,7 @@ func (s *sheet) flush() {
 }
 
 // end returns the whole sheet.
-func (s *sheet) end() []string {
+func (s *detailView) end() []string {
 	s.flush()
 	return s.lines
 }

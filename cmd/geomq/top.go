@@ -46,8 +46,8 @@ Without a terminal, or with --watch=false, it prints once and exits.`,
 
 func copyTable(st *admin.Status, history admin.LagHistory) *term.Table {
 	t := term.NewTable(
-		term.Column{Title: "FROM"}, term.Column{Title: "TO"}, term.Column{Title: "LAG", Right: true}, term.Column{Title: "LAST HOUR", Spare: 2},
-		term.Column{Title: "MISSING", Right: true, Spare: 3}, term.Column{Title: "BYTES", Right: true, Spare: 4}, term.Column{Title: "STATE"}, term.Column{Title: "WORST LOG", Spare: 1},
+		term.Column{Title: "FROM"}, term.Column{Title: "TO"}, term.Column{Title: "LAG", Right: true}, term.Column{Title: "LAST HOUR", DropPriority: 2},
+		term.Column{Title: "MISSING", Right: true, DropPriority: 3}, term.Column{Title: "BYTES", Right: true, DropPriority: 4}, term.Column{Title: "STATE"}, term.Column{Title: "WORST LOG", DropPriority: 1},
 	)
 	for _, c := range st.Dashboard().Copies {
 		entries, bytes := term.Count(c.LagEntries), term.Bytes(c.LagBytes)

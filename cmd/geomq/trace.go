@@ -238,7 +238,7 @@ func held(e admin.TracedEntry, copies []admin.Log) tracedEntry {
 }
 
 func tracedLines(out term.Output, found *traceResult, f *traceFlags) []string {
-	s := newSheet(out)
+	s := newDetailView(out)
 	for _, e := range found.Entries {
 		s.title(term.Strong, "offset %s of %s", term.Count(e.Offset), e.Log)
 		if subject, ok := schedule.Subject(e.Subject); ok {

@@ -16,8 +16,8 @@ type Plan struct {
 }
 
 // New plans the files for s in addition to the existing nodes. A host that already has a node of its region gets no new
-// one. The error wraps ErrSheet.
-func New(s Sheet, existingConfigs []*configs.Config) (*Plan, error) {
+// one. The error wraps ErrSpec.
+func New(s Spec, existingConfigs []*configs.Config) (*Plan, error) {
 	p := &Plan{}
 	for _, c := range existingConfigs {
 		p.nodes = append(p.nodes, existingNode(c))
@@ -33,7 +33,7 @@ func New(s Sheet, existingConfigs []*configs.Config) (*Plan, error) {
 	for _, place := range s.Witnesses {
 		p.place(place, configs.RoleWitness)
 	}
-	slices.SortStableFunc(p.nodes, byRegion(p.parties()))
+	slices.SortStableFunc(p.nodes, byRegion(p.sites()))
 	p.validate(s.Logs)
 	if len(p.problems) == 0 {
 		p.configure(s.Logs)
@@ -53,14 +53,14 @@ func union(all, more []geo.Region) []geo.Region {
 	return all
 }
 
-func (p *Plan) parties() []geo.Region { return slices.Concat(p.regions, p.witnesses) }
+func (p *Plan) sites() []geo.Region { return slices.Concat(p.regions, p.witnesses) }
 
 func (p *Plan) refuse(format string, args ...any) {
 	p.problems = append(p.problems, invalid(format, args...))
 }
 
 // place adds a node for each host of a region or witness.
-func (p *Plan) place(at Place, role configs.Role) {
+func (p *Plan) place(at Site, role configs.Role) {
 	own, others := &p.regions, p.witnesses
 	if role == configs.RoleWitness {
 		own, others = &p.witnesses, p.regions
@@ -149,7 +149,7 @@ func (p *Plan) free(region geo.Region, m machine) ports {
 // validate checks the deployment as a whole.
 func (p *Plan) validate(logs []configs.Log) {
 	for _, n := range p.nodes {
-		if slices.Contains(p.parties(), geo.Region(n.config.Node)) {
+		if slices.Contains(p.sites(), geo.Region(n.config.Node)) {
 			p.refuse("%s is a region, and the name of a node of %s; give one of these regions another name", n.config.Node, n.config.Region)
 		}
 		if first := p.nodes[0]; n.isNew && loopback(n.host) != loopback(first.host) {

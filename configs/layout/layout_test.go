@@ -13,8 +13,8 @@ import (
 	"geomq/geo/certs"
 )
 
-// sheetOf parses command-line values. Witnesses have the prefix "witness:".
-func sheetOf(t *testing.T, places ...string) (s Sheet) {
+// specOf parses command-line values. Witnesses have the prefix "witness:".
+func specOf(t *testing.T, places ...string) (s Spec) {
 	t.Helper()
 	for _, text := range places {
 		witness, is := strings.CutPrefix(text, "witness:")
@@ -38,7 +38,7 @@ func written(t *testing.T, dir string, places ...string) map[string]*configs.Con
 	if err != nil {
 		t.Fatal(err)
 	}
-	plan, err := New(sheetOf(t, places...), existingConfigs)
+	plan, err := New(specOf(t, places...), existingConfigs)
 	if err == nil {
 		err = plan.Write(dir)
 	}
@@ -183,7 +183,7 @@ func TestASecondRunNeedsNoSecrets(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if plan, err := New(sheetOf(t, "eu-west=b"), existingConfigs); err != nil || len(plan.Nodes()) != 2 {
+	if plan, err := New(specOf(t, "eu-west=b"), existingConfigs); err != nil || len(plan.Nodes()) != 2 {
 		t.Errorf("%v, %v", plan, err)
 	}
 	if err := replace(filepath.Join(dir, "us-east-1", configFile), text+"regoin: us-east\n"); err != nil {
@@ -252,18 +252,18 @@ func TestInvalidSheetsAreRejected(t *testing.T) {
 		"us-east=a witness:us-east=b":  "us-east is a region and a witness",
 		"witness:office=b":             "name one with its hosts",
 	} {
-		_, err := New(sheetOf(t, strings.Fields(places)...), nil)
-		if !errors.Is(err, ErrSheet) || !strings.Contains(err.Error(), says) {
+		_, err := New(specOf(t, strings.Fields(places)...), nil)
+		if !errors.Is(err, ErrSpec) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%s: %v", places, err)
 		}
 	}
 	for text, says := range map[string]string{"US_East=a": "write us-east", "us-east": "names no hosts", "us-east=": "names no hosts", "all=a": "reserved for merged views"} {
-		if _, err := ParseRegion(text); !errors.Is(err, ErrSheet) || !strings.Contains(err.Error(), says) {
+		if _, err := ParseRegion(text); !errors.Is(err, ErrSpec) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%s: %v", text, err)
 		}
 	}
 	for _, text := range []string{"ORDERS", "orders.>", "ORDERS=", "ORDERS=orders..x", "GEOMQ=a.>"} {
-		if _, err := ParseLog(text); !errors.Is(err, ErrSheet) {
+		if _, err := ParseLog(text); !errors.Is(err, ErrSpec) {
 			t.Errorf("%s: %v", text, err)
 		}
 	}
@@ -290,16 +290,16 @@ func TestSecondRunRejectsUnsafeChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, places := range []string{"us-east=d", "eu-west=b,c,d"} {
-		if _, err := New(sheetOf(t, places), existingConfigs); !errors.Is(err, ErrSheet) || !strings.Contains(err.Error(), "three or more brokers") {
+		if _, err := New(specOf(t, places), existingConfigs); !errors.Is(err, ErrSpec) || !strings.Contains(err.Error(), "three or more brokers") {
 			t.Errorf("%s: %v", places, err)
 		}
 	}
-	other := sheetOf(t, "tokyo=d")
+	other := specOf(t, "tokyo=d")
 	other.Logs = []configs.Log{{Name: "PAYMENTS", Topics: []geo.Topic{"payments.>"}}}
-	if _, err := New(other, existingConfigs); !errors.Is(err, ErrSheet) || !strings.Contains(err.Error(), "PAYMENTS") {
+	if _, err := New(other, existingConfigs); !errors.Is(err, ErrSpec) || !strings.Contains(err.Error(), "PAYMENTS") {
 		t.Errorf("a log that the others lack: %v", err)
 	}
-	plan, err := New(sheetOf(t, "tokyo=d"), existingConfigs)
+	plan, err := New(specOf(t, "tokyo=d"), existingConfigs)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -360,7 +360,7 @@ func TestNewNodesInheritUsersAndSharedSettings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	plan, err := New(sheetOf(t, "tokyo=d.example.com"), existingConfigs)
+	plan, err := New(specOf(t, "tokyo=d.example.com"), existingConfigs)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -37,7 +37,7 @@ func (p *Plan) Advice() (all []string) {
 			add("New nodes have no users_file, like the files here. If the running nodes have one, add it first: a node without it lets every client use all logs.")
 		}
 	}
-	for _, region := range p.parties() {
+	for _, region := range p.sites() {
 		here := p.in(region)
 		if !slices.ContainsFunc(here, func(n *node) bool { return n.isNew }) {
 			continue

@@ -109,8 +109,8 @@ func Table(rules []Rule) string {
 }
 
 // byRegion sorts nodes by region and number, so us-east-10 follows us-east-9.
-func byRegion(parties []geo.Region) func(a, b *node) int {
+func byRegion(sites []geo.Region) func(a, b *node) int {
 	return func(a, b *node) int {
-		return cmp.Or(slices.Index(parties, a.config.Region)-slices.Index(parties, b.config.Region), a.number()-b.number())
+		return cmp.Or(slices.Index(sites, a.config.Region)-slices.Index(sites, b.config.Region), a.number()-b.number())
 	}
 }

@@ -201,7 +201,7 @@ func (p *Plan) env(dir string) (string, error) {
 		return "", err
 	}
 	var nodes []string
-	for _, region := range p.parties() {
+	for _, region := range p.sites() {
 		if here := p.in(region); len(here) > 0 {
 			nodes = append(nodes, "https://"+here[0].config.Advertise.Admin)
 		}

@@ -55,8 +55,8 @@ type Plan struct {
 	Month, Cost float64
 	// Steady and Behind are the compression ratios in steady state and during catch-up.
 	Steady, Behind float64
-	// Doubts lists where the plan exceeds measured limits or cannot be met.
-	Doubts []string
+	// Warnings lists where the plan exceeds measured limits or cannot be met.
+	Warnings []string
 }
 
 // Bandwidth is in bytes per second.
@@ -163,7 +163,7 @@ func credit(needed float64) (size configs.Bytes, set bool) {
 }
 
 func (p *Plan) addWarnings(l Load, faster float64) {
-	add := func(format string, args ...any) { p.Doubts = append(p.Doubts, fmt.Sprintf(format, args...)) }
+	add := func(format string, args ...any) { p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...)) }
 	catchingUp := l.Rate * faster
 	inFlight := catchingUp * (float64(l.Size) + wireOverhead) * l.RTT.Seconds() / creditUtilization
 	switch {

@@ -45,7 +45,7 @@ func TestPlanValues(t *testing.T) {
 			t.Errorf("%s: %g, not %g", what, c[0], c[1])
 		}
 	}
-	if len(p.Doubts) != 0 || p.Set || p.Credit != 16<<20 {
+	if len(p.Warnings) != 0 || p.Set || p.Credit != 16<<20 {
 		t.Errorf("%+v", p)
 	}
 }
@@ -61,8 +61,8 @@ func TestPlanYAML(t *testing.T) {
 	large.Size, large.Rate, large.Outage = 3<<20, 1, 3*day
 	p = planned(t, large)
 	text := p.YAML(large, "FILES")
-	if !strings.Contains(text, "broker: {max_payload: 8MiB}") || !strings.Contains(text, "max_age: 5d") || len(p.Doubts) != 1 {
-		t.Errorf("%s%v", text, p.Doubts)
+	if !strings.Contains(text, "broker: {max_payload: 8MiB}") || !strings.Contains(text, "max_age: 5d") || len(p.Warnings) != 1 {
+		t.Errorf("%s%v", text, p.Warnings)
 	}
 	if _, err := configs.Parse([]byte("region: us-east\ndata: d\n" + strings.Replace(text, "retention:", "topics: [files.>]\n    retention:", 1))); err != nil {
 		t.Error(err)
@@ -92,8 +92,8 @@ func TestWarnings(t *testing.T) {
 	} {
 		l := sampleLoad()
 		change(&l)
-		if p := planned(t, l); !strings.Contains(strings.Join(p.Doubts, "\n"), says) {
-			t.Errorf("%q is missing: %q", says, p.Doubts)
+		if p := planned(t, l); !strings.Contains(strings.Join(p.Warnings, "\n"), says) {
+			t.Errorf("%q is missing: %q", says, p.Warnings)
 		}
 	}
 }

@@ -40,7 +40,7 @@ type Identity struct {
 	changed time.Time // modification time of the loaded certificate file
 	refused error     // why the current files were rejected
 
-	strangers rejections
+	rejections rejections
 }
 
 // Load reads the files. The error wraps ErrFiles.

@@ -76,7 +76,7 @@ func TestClientAuthPolicies(t *testing.T) {
 	dir := t.TempDir()
 	node, files := create(t, dir, "node", "127.0.0.1")
 	app, _ := create(t, dir, "app")
-	stranger, _ := create(t, t.TempDir(), "app", "127.0.0.1")
+	untrusted, _ := create(t, t.TempDir(), "app", "127.0.0.1")
 	nobody, err := Load(Files{CA: files.CA})
 	if err != nil {
 		t.Fatal(err)
@@ -92,7 +92,7 @@ func TestClientAuthPolicies(t *testing.T) {
 		{"a client without a certificate", node.Server(RequireClientCert), nobody.Client(), false, true},
 		{"no certificate, none requested", node.Server(NoClientCert), nobody.Client(), false, false},
 		{"no certificate, optional", node.Server(Known), nobody.Client(), false, false},
-		{"a server with another CA", stranger.Server(NoClientCert), app.Client(), true, true},
+		{"a server with another CA", untrusted.Server(NoClientCert), app.Client(), true, true},
 		{"a server at another host", elsewhere.Server(RequireClientCert), app.Client(), true, true},
 		{"itself, at any address", elsewhere.Server(RequireClientCert), elsewhere.Self(), false, false},
 		{"another node", node.Peers(), node.Peers(), false, false},

@@ -36,20 +36,20 @@ func (id *Identity) Refused(address string, err error) bool {
 	if failed != nil {
 		host = address
 	}
-	id.strangers.mu.Lock()
-	defer id.strangers.mu.Unlock()
-	if s := (Rejection{Host: host, Why: why}); len(id.strangers.peers) < maxRejections && !slices.Contains(id.strangers.peers, s) {
-		id.strangers.peers = append(id.strangers.peers, s)
+	id.rejections.mu.Lock()
+	defer id.rejections.mu.Unlock()
+	if s := (Rejection{Host: host, Why: why}); len(id.rejections.peers) < maxRejections && !slices.Contains(id.rejections.peers, s) {
+		id.rejections.peers = append(id.rejections.peers, s)
 	}
 	return true
 }
 
 // Rejections returns the peers rejected since the last call.
 func (id *Identity) Rejections() []Rejection {
-	id.strangers.mu.Lock()
-	defer id.strangers.mu.Unlock()
-	peers := id.strangers.peers
-	id.strangers.peers = nil
+	id.rejections.mu.Lock()
+	defer id.rejections.mu.Unlock()
+	peers := id.rejections.peers
+	id.rejections.peers = nil
 	return peers
 }
 

@@ -70,9 +70,9 @@ func TestFaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stranger, _ := create(t, t.TempDir(), "stranger", "127.0.0.1")
-	stranger.files.CA = files.CA
-	foreign, err := Load(stranger.files)
+	untrusted, _ := create(t, t.TempDir(), "stranger", "127.0.0.1")
+	untrusted.files.CA = files.CA
+	foreign, err := Load(untrusted.files)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -56,20 +56,20 @@ func TestGateHoldsRecordUntilLogCatchesUp(t *testing.T) {
 	g.Add(Placed{Record: record("c", "ORDERS@us-east", 10)}) // after a held record of the same log
 	g.Add(Placed{Record: record("d", "ELSEWHERE@us-east", 99)})
 	at := geo.Offset(49)
-	standing := func(log string) Position {
+	position := func(log string) Position {
 		return Position{Held: log == "ORDERS@us-east", Last: at, Epochs: geo.FirstEpochs()}
 	}
-	if got := texts(records(g.Release(standing))); got != "b d" {
+	if got := texts(records(g.Release(position))); got != "b d" {
 		t.Errorf("released %q while the log stands at 49", got)
 	}
 	at = 50
-	if got := texts(records(g.Release(standing))); got != "a c" || g.Held() != 0 {
+	if got := texts(records(g.Release(position))); got != "a c" || g.Held() != 0 {
 		t.Errorf("released %q when the log had come to 50, %d are left", got, g.Held())
 	}
 	next := record("e", "ORDERS@us-east", 20)
 	next.Epoch = 2
 	g.Add(Placed{Record: next})
-	if got := texts(records(g.Release(standing))); got != "" {
+	if got := texts(records(g.Release(position))); got != "" {
 		t.Errorf("released %q of an epoch that is not known here", got)
 	}
 }
@@ -78,7 +78,7 @@ func TestGateReleasesAllRecordsInLogOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var g Gate
 		ends := map[string]geo.Offset{}
-		standing := func(log string) Position { return Position{Held: true, Last: ends[log], Epochs: geo.FirstEpochs()} }
+		position := func(log string) Position { return Position{Held: true, Last: ends[log], Epochs: geo.FirstEpochs()} }
 		added, released := map[string][]string{}, map[string][]string{}
 		for i := range rapid.IntRange(1, 60).Draw(t, "steps") {
 			log := rapid.SampledFrom([]string{"A@x", "B@x", ""}).Draw(t, "log")
@@ -93,7 +93,7 @@ func TestGateReleasesAllRecordsInLogOrder(t *testing.T) {
 				g.Add(Placed{Record: r})
 				added[log] = append(added[log], r.Key)
 			}
-			for _, r := range g.Release(standing) {
+			for _, r := range g.Release(position) {
 				if r.Log != "" && ends[r.Log] < r.Offset {
 					t.Fatalf("%s was shown at %d of %d", r.Key, ends[r.Log], r.Offset)
 				}
@@ -101,7 +101,7 @@ func TestGateReleasesAllRecordsInLogOrder(t *testing.T) {
 			}
 		}
 		ends = map[string]geo.Offset{"A@x": 20, "B@x": 20}
-		for _, r := range g.Release(standing) {
+		for _, r := range g.Release(position) {
 			released[r.Log] = append(released[r.Log], r.Key)
 		}
 		for log := range added {

@@ -35,11 +35,11 @@ func (g *Gate) Held() int { return len(g.held) }
 
 // Release removes and returns the records that are now visible, in order. standing returns this region's position in a
 // log.
-func (g *Gate) Release(standing func(log string) Position) []Placed {
+func (g *Gate) Release(position func(log string) Position) []Placed {
 	var released, kept []Placed
 	waits := map[string]bool{}
 	for _, r := range g.held {
-		if r.Log != "" && (waits[r.Log] || !standing(r.Log).reached(r.Record)) {
+		if r.Log != "" && (waits[r.Log] || !position(r.Log).reached(r.Record)) {
 			waits[r.Log] = true
 			kept = append(kept, r)
 			continue

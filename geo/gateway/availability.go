@@ -6,14 +6,14 @@ import (
 	"geomq/geo/states"
 )
 
-// standingOf maps a region's state to the status of its backends. A region that was declared down keeps the clients
+// availabilityOf maps a region's state to the status of its backends. A region that was declared down keeps the clients
 // that can still reach it: it writes its own logs, which replicate when the partition heals.
-func standingOf(s states.Decision) (standing Availability, why string) {
+func availabilityOf(s states.Decision) (availability Availability, why string) {
 	switch s.State {
 	case states.Draining, states.Drained:
-		standing = Draining
+		availability = Draining
 	case states.Joining, states.Down, states.Returning:
-		standing = Returning
+		availability = Returning
 	default:
 		return Serving, ""
 	}
@@ -21,5 +21,5 @@ func standingOf(s states.Decision) (standing Availability, why string) {
 	if s.Reason != "" {
 		why += ": " + s.Reason
 	}
-	return standing, why
+	return availability, why
 }

@@ -60,19 +60,19 @@ type Entry struct {
 type Directory interface {
 	// Watch calls tell with the complete list, initially and after every change, from one goroutine. It returns nil
 	// when ctx is cancelled. After an error, the last list remains in effect.
-	Watch(ctx context.Context, tell func([]Entry)) error
+	Watch(ctx context.Context, update func([]Entry)) error
 }
 
 // Static is a Directory that never changes.
 type Static []Backend
 
 // Watch reports the list once, and blocks until ctx is cancelled.
-func (s Static) Watch(ctx context.Context, tell func([]Entry)) error {
+func (s Static) Watch(ctx context.Context, update func([]Entry)) error {
 	entries := make([]Entry, len(s))
 	for i, b := range s {
 		entries[i] = Entry{Backend: b}
 	}
-	tell(entries)
+	update(entries)
 	<-ctx.Done()
 	return nil
 }

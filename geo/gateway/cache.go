@@ -56,7 +56,7 @@ func (c *Cache) Entries(decided states.Table) []Entry {
 	all := make([]Entry, 0, len(c.known))
 	for _, n := range c.known {
 		e := Entry{Backend: n.backend}
-		e.Standing, e.Why = standingOf(decided.Of(n.backend.Region))
+		e.Standing, e.Why = availabilityOf(decided.Of(n.backend.Region))
 		all = append(all, e)
 	}
 	slices.SortFunc(all, func(x, y Entry) int { return cmp.Compare(x.Name, y.Name) })

@@ -59,7 +59,7 @@ func suspicion(s State) int {
 // time.
 func (m *Machine) position(region geo.Region) int {
 	position := m.preference(region)
-	if position == len(m.terms.Prefer) {
+	if position == len(m.opts.Prefer) {
 		position += max(slices.IndexFunc(m.order, func(r rank) bool { return r.region == region }), 0)
 	}
 	return position
@@ -67,13 +67,13 @@ func (m *Machine) position(region geo.Region) int {
 
 // preference returns a region's configured rank. Unlisted regions share the last one.
 func (m *Machine) preference(region geo.Region) int {
-	if region == m.terms.Region {
+	if region == m.opts.Region {
 		return -1
 	}
-	if i := slices.Index(m.terms.Prefer, region); i >= 0 {
+	if i := slices.Index(m.opts.Prefer, region); i >= 0 {
 		return i
 	}
-	return len(m.terms.Prefer)
+	return len(m.opts.Prefer)
 }
 
 // rank sorts the regions by round-trip time, with hysteresis.

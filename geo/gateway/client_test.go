@@ -288,13 +288,13 @@ func TestStalledClientIsDisconnected(t *testing.T) {
 // directory is a Directory that tests control.
 type directory chan []gateway.Entry
 
-func (d directory) Watch(ctx context.Context, tell func([]gateway.Entry)) error {
+func (d directory) Watch(ctx context.Context, update func([]gateway.Entry)) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case entries := <-d:
-			tell(entries)
+			update(entries)
 		}
 	}
 }

@@ -34,8 +34,8 @@ func (p *session) closeGracefully(cause Cause, rtt time.Duration) {
 		return
 	}
 	p.leaving.Store(true)
-	for end, heard := time.Now().Add(min(maxQuietPeriods*quiet, maxDrainWait)), int64(-1); heard != p.backendBytes.Load() && time.Now().Before(end); {
-		heard = p.backendBytes.Load()
+	for end, received := time.Now().Add(min(maxQuietPeriods*quiet, maxDrainWait)), int64(-1); received != p.backendBytes.Load() && time.Now().Before(end); {
+		received = p.backendBytes.Load()
 		select {
 		case <-time.After(quiet):
 		case <-p.done:

@@ -14,17 +14,17 @@ import (
 
 // Gateway routes client connections to backends.
 type Gateway struct {
-	cfg      Config
-	listener *net.TCPListener
-	dialer   dialer
-	group    sync.WaitGroup // sessions
-	closing  sync.Once
-	brakes   brakes
+	cfg       Config
+	listener  *net.TCPListener
+	dialer    dialer
+	group     sync.WaitGroup // sessions
+	closing   sync.Once
+	throttles throttleSet
 
 	mu          sync.Mutex // guards the fields below
 	machine     *Machine
 	unwatch     func() // cancels the current Directory watch; nil before the first
-	remark      string
+	warning     string
 	sessions    map[*session]struct{}
 	counters    map[string]*counters
 	closed      map[Cause]uint64 // sessions that never reached a backend

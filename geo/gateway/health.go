@@ -84,28 +84,28 @@ func (h *health) updateReadiness(e Readiness) {
 
 // lapsed reports whether the backend's write lease has expired. A self-reported lease expires only if the backend also
 // misses probes: a backend that answers them is running and enforces its own lease, however slow its admin API is.
-func (h *health) lapsed(now time.Time, terms Options) bool {
+func (h *health) lapsed(now time.Time, opts Options) bool {
 	if !h.Until.IsZero() {
 		return !now.Before(h.Until)
 	}
-	return !h.lease.IsZero() && !now.Before(h.lease) && (h.state == StateLapsed || h.silent >= terms.DeadAfter/2)
+	return !h.lease.IsZero() && !now.Before(h.lease) && (h.state == StateLapsed || h.silent >= opts.DeadAfter/2)
 }
 
 // advance accounts for elapsed time. Lease expiry protects against a master that resumes after a pause. A backend that
 // has answered probes for DeadAfter since the expiry is running, and only its admin API is unreachable, so the lease is
 // cleared.
-func (h *health) advance(elapsed time.Duration, terms Options) {
-	if h.state == StateLapsed && h.silent < terms.DeadAfter/2 {
+func (h *health) advance(elapsed time.Duration, opts Options) {
+	if h.state == StateLapsed && h.silent < opts.DeadAfter/2 {
 		h.awake += elapsed
 	}
-	if h.awake >= terms.DeadAfter {
+	if h.awake >= opts.DeadAfter {
 		h.lease, h.awake = time.Time{}, 0
 	}
 	if h.listed { // unlisted backends are not probed
 		h.silent += elapsed
 		h.idle += elapsed
 	}
-	h.ready.advance(elapsed, terms.DeadAfter)
+	h.ready.advance(elapsed, opts.DeadAfter)
 	switch h.state {
 	case StateUp, StateRecovering, StateReturning, StateUnready:
 		h.healthy += elapsed
@@ -113,7 +113,7 @@ func (h *health) advance(elapsed time.Duration, terms Options) {
 	if h.healthy >= failureResetAfter {
 		h.failures = 0
 	}
-	h.allowance = min(h.allowance+terms.Rate*elapsed.Seconds(), max(1, terms.Rate))
+	h.allowance = min(h.allowance+opts.Rate*elapsed.Seconds(), max(1, opts.Rate))
 }
 
 func (h *health) answered(e Answered) {
@@ -128,14 +128,14 @@ func (h *health) answered(e Answered) {
 }
 
 // evaluate returns the backend's current state and a human-readable reason.
-func (h *health) evaluate(now time.Time, terms Options) (State, string) {
+func (h *health) evaluate(now time.Time, opts Options) (State, string) {
 	switch {
 	case h.Standing == Fenced:
 		return StateFenced, orElse(h.Why, "it is fenced")
-	case h.lapsed(now, terms):
+	case h.lapsed(now, opts):
 		return StateLapsed, "its lease has not been renewed"
-	case h.dead(terms) && (h.answeredOnce || h.refused == ""):
-		return StateDead, h.deadReason(terms)
+	case h.dead(opts) && (h.answeredOnce || h.refused == ""):
+		return StateDead, h.deadReason(opts)
 	case !h.listed:
 		return StateDraining, "it is no longer listed"
 	case h.Standing == Draining:
@@ -154,7 +154,7 @@ func (h *health) evaluate(now time.Time, terms Options) (State, string) {
 		return StateRecovering, "it must stay healthy for " + h.probation().String()
 	case h.missed != "":
 		return StateSuspect, h.missed
-	case h.silent >= terms.DeadAfter/2:
+	case h.silent >= opts.DeadAfter/2:
 		return StateSuspect, "a probe is unanswered"
 	}
 	return StateUp, ""
@@ -162,13 +162,13 @@ func (h *health) evaluate(now time.Time, terms Options) (State, string) {
 
 // dead reports whether the backend has been unresponsive for too long. An overloaded backend answers probes late but
 // keeps serving; moving its clients would make them resend messages that it has already stored.
-func (h *health) dead(terms Options) bool {
-	return h.silent >= terms.DeadAfter && (h.idle >= terms.DeadAfter || h.silent >= busyFactor*terms.DeadAfter)
+func (h *health) dead(opts Options) bool {
+	return h.silent >= opts.DeadAfter && (h.idle >= opts.DeadAfter || h.silent >= busyFactor*opts.DeadAfter)
 }
 
 // deadReason explains why the backend is considered dead.
-func (h *health) deadReason(terms Options) string {
-	text := "no probe has been answered for " + terms.DeadAfter.String()
+func (h *health) deadReason(opts Options) string {
+	text := "no probe has been answered for " + opts.DeadAfter.String()
 	if why := orElse(h.refused, h.missed); why != "" {
 		text += ": " + why
 	}
@@ -184,8 +184,8 @@ func (h *health) probation() time.Duration {
 }
 
 // updateState re-evaluates the state and counts failures. It returns the previous state.
-func (h *health) updateState(now time.Time, terms Options) (from State, changed bool) {
-	to, why := h.evaluate(now, terms)
+func (h *health) updateState(now time.Time, opts Options) (from State, changed bool) {
+	to, why := h.evaluate(now, opts)
 	from = h.state
 	if isFailed(to) && !isFailed(from) && h.answeredOnce {
 		h.failures++

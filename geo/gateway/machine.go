@@ -7,14 +7,14 @@ import (
 
 // Machine decides where new connections go and which connections must close. It is not safe for concurrent use.
 type Machine struct {
-	terms    Options
+	opts     Options
 	backends []*health // by name
 	order    []rank    // regions by round-trip time
 	last     time.Time // time of the last event
 }
 
 // NewMachine returns a Machine with no backends.
-func NewMachine(terms Options) *Machine { return &Machine{terms: terms.withDefaults()} }
+func NewMachine(opts Options) *Machine { return &Machine{opts: opts.withDefaults()} }
 
 // Step applies an event and returns the resulting actions. now must not decrease between calls. Events about unknown
 // backends are ignored.
@@ -32,9 +32,9 @@ func (m *Machine) Step(now time.Time, event Event) []Action {
 // probe replies and must not declare backends dead.
 func (m *Machine) advance(now time.Time) {
 	if !m.last.IsZero() {
-		elapsed := min(max(now.Sub(m.last), 0), 2*m.terms.Beat)
+		elapsed := min(max(now.Sub(m.last), 0), 2*m.opts.Beat)
 		for _, h := range m.backends {
-			h.advance(elapsed, m.terms)
+			h.advance(elapsed, m.opts)
 		}
 	}
 	m.last = now
@@ -97,7 +97,7 @@ func (m *Machine) list(entries []Entry) {
 func (m *Machine) reconcile(now time.Time) []Action {
 	var actions []Action
 	for _, h := range m.backends {
-		if from, changed := h.updateState(now, m.terms); changed {
+		if from, changed := h.updateState(now, m.opts); changed {
 			actions = append(actions, Changed{Backend: h.Name, From: from, To: h.state, Why: h.why})
 		}
 	}
@@ -160,15 +160,15 @@ func (m *Machine) closeCause(h *health) (cause Cause, immediate bool) {
 // overloaded machine, the first to recover takes no clients until the others have had time to answer too.
 func (m *Machine) hasAlternative(h *health) bool {
 	return slices.ContainsFunc(m.backends, func(other *health) bool {
-		return other != h && (other.state == StateUp || other.state == StateRecovering && other.healthy >= m.terms.DeadAfter)
+		return other != h && (other.state == StateUp || other.state == StateRecovering && other.healthy >= m.opts.DeadAfter)
 	})
 }
 
 // shouldFailBack reports whether a more preferred region has been healthy long enough to take h's clients. Round-trip
 // times are ignored, because they vary and would make clients flap.
 func (m *Machine) shouldFailBack(h *health) bool {
-	return !m.terms.Stay && slices.ContainsFunc(m.backends, func(other *health) bool {
-		return other.state == StateUp && other.healthy >= m.terms.HomeAfter && m.preference(other.Region) < m.preference(h.Region)
+	return !m.opts.Stay && slices.ContainsFunc(m.backends, func(other *health) bool {
+		return other.state == StateUp && other.healthy >= m.opts.HomeAfter && m.preference(other.Region) < m.preference(h.Region)
 	})
 }
 

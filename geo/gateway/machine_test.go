@@ -27,9 +27,9 @@ type driver struct {
 	answered time.Time
 }
 
-func newDriver(t interface{ Fatalf(string, ...any) }, terms Options, backends ...Backend) *driver {
-	p := &driver{t: t, m: NewMachine(terms), now: time.Unix(1e9, 0), open: map[string]int{}, closed: map[Cause]int{}, answers: map[string]bool{}}
-	p.beat = terms.withDefaults().Beat
+func newDriver(t interface{ Fatalf(string, ...any) }, opts Options, backends ...Backend) *driver {
+	p := &driver{t: t, m: NewMachine(opts), now: time.Unix(1e9, 0), open: map[string]int{}, closed: map[Cause]int{}, answers: map[string]bool{}}
+	p.beat = opts.withDefaults().Beat
 	for _, b := range backends {
 		p.entries = append(p.entries, Entry{Backend: b})
 		p.answers[b.Name] = true

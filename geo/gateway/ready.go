@@ -23,7 +23,7 @@ const (
 
 // watchReady polls a backend's /readyz until ctx is cancelled. An unreachable admin API implies nothing about the
 // broker, and is ignored.
-func watchReady(ctx context.Context, b Backend, secure *tls.Config, report func(Event), brakes *brakes) {
+func watchReady(ctx context.Context, b Backend, secure *tls.Config, report func(Event), throttles *throttleSet) {
 	client := &http.Client{
 		Timeout:       readyTimeout,
 		Transport:     &http.Transport{TLSClientConfig: secure, MaxIdleConns: 1, IdleConnTimeout: time.Minute},
@@ -39,7 +39,7 @@ func watchReady(ctx context.Context, b Backend, secure *tls.Config, report func(
 				every = min(readyInterval, max(time.Until(event.Until)/4, readyInterval/10)) // poll again before the lease expires
 			}
 			report(event)
-			brakes.update(b, reported, time.Now())
+			throttles.update(b, reported, time.Now())
 		}
 		sys.Sleep(ctx, every)
 	}
@@ -62,7 +62,7 @@ func checkReady(ctx context.Context, client *http.Client, address string) (event
 	}
 	switch response.StatusCode {
 	case http.StatusOK:
-		return Readiness{Ready: true, Until: leaseExpiry(response.Header, sentAt)}, parseBrakes(response.Header), true
+		return Readiness{Ready: true, Until: leaseExpiry(response.Header, sentAt)}, parseThrottles(response.Header), true
 	case http.StatusServiceUnavailable:
 		return Readiness{Why: "its node is not ready: " + reason(text)}, nil, true
 	}

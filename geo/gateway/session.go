@@ -103,7 +103,7 @@ func (p *session) run(ctx context.Context) {
 	if err := p.forwardFirst(&counters.received); err != nil {
 		p.end(causeOf(err))
 	} else {
-		to := &throttledWriter{Writer: p.upstream.stream, ctx: ctx, brakes: &p.gateway.brakes, region: p.region}
+		to := &throttledWriter{Writer: p.upstream.stream, ctx: ctx, throttles: &p.gateway.throttles, region: p.region}
 		p.flow(p.upstream.stream, p.clientStream, &upstreamWriter{to, p}, &counters.received, CauseClient, CauseBackend)
 	}
 	group.Wait()

@@ -50,7 +50,7 @@ func (g *Gateway) Status() Status {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	st := Status{
-		Listen: g.Addr(), Region: g.cfg.Terms.Region, Serves: g.machine.Serves(), Remark: g.remark,
+		Listen: g.Addr(), Region: g.cfg.Terms.Region, Serves: g.machine.Serves(), Remark: g.warning,
 		Connections: len(g.sessions), MaxConnections: g.cfg.MaxConnections,
 		Closed: maps.Clone(g.closed), Backends: []BackendStatus{},
 	}

@@ -32,32 +32,32 @@ type Throttle struct {
 // String formats b for ThrottleHeader.
 func (b Throttle) String() string { return string(b.Topic) + " " + b.Hold.String() }
 
-// parseBrakes parses the ThrottleHeader values of a response, skipping invalid ones.
-func parseBrakes(h http.Header) (brakes []Throttle) {
+// parseThrottles parses the ThrottleHeader values of a response, skipping invalid ones.
+func parseThrottles(h http.Header) (throttles []Throttle) {
 	for _, text := range h.Values(ThrottleHeader) {
 		topic, hold, _ := strings.Cut(text, " ")
 		if d, err := time.ParseDuration(hold); err == nil && d > 0 {
-			brakes = append(brakes, Throttle{geo.Topic(topic), d})
+			throttles = append(throttles, Throttle{geo.Topic(topic), d})
 		}
 	}
-	return brakes
+	return throttles
 }
 
-// brakes holds the Brakes reported by all backends. A report applies to the whole region, because the node that knows a
+// throttleSet holds the Brakes reported by all backends. A report applies to the whole region, because the node that knows a
 // log's lag need not be the one to which a client is connected.
-type brakes struct {
+type throttleSet struct {
 	active  atomic.Bool // whether there is any report; lets Write skip the lock
 	mu      sync.Mutex
 	reports map[string]throttleReport // by backend
 }
 
 type throttleReport struct {
-	region geo.Region
-	brakes []Throttle
-	until  time.Time
+	region    geo.Region
+	throttles []Throttle
+	until     time.Time
 }
 
-func (b *brakes) update(from Backend, reported []Throttle, now time.Time) {
+func (b *throttleSet) update(from Backend, reported []Throttle, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.reports, from.Name)
@@ -71,16 +71,16 @@ func (b *brakes) update(from Backend, reported []Throttle, now time.Time) {
 }
 
 // hold returns the delay for a publish to subject in region.
-func (b *brakes) hold(region geo.Region, subject string, now time.Time) (longest time.Duration) {
+func (b *throttleSet) hold(region geo.Region, subject string, now time.Time) (longest time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, report := range b.reports {
 		if report.region != region || now.After(report.until) {
 			continue
 		}
-		for _, brake := range report.brakes {
-			if brake.Topic.Matches(subject) {
-				longest = max(longest, brake.Hold)
+		for _, throttle := range report.throttles {
+			if throttle.Topic.Matches(subject) {
+				longest = max(longest, throttle.Hold)
 			}
 		}
 	}
@@ -91,19 +91,19 @@ func (b *brakes) hold(region geo.Region, subject string, now time.Time) (longest
 // and requests are delayed only if they are in the same read as a publish.
 type throttledWriter struct {
 	io.Writer
-	ctx    context.Context
-	brakes *brakes
-	region geo.Region
+	ctx       context.Context
+	throttles *throttleSet
+	region    geo.Region
 	// subject is the subject of the client's last publish. The next write may start in the middle of a message.
 	subject string
 }
 
 func (b *throttledWriter) Write(p []byte) (int, error) {
-	if b.brakes.active.Load() {
+	if b.throttles.active.Load() {
 		if subject, ok := published(p); ok {
 			b.subject = subject
 		}
-		if hold := b.brakes.hold(b.region, b.subject, time.Now()); hold > 0 && !sys.Sleep(b.ctx, hold) {
+		if hold := b.throttles.hold(b.region, b.subject, time.Now()); hold > 0 && !sys.Sleep(b.ctx, hold) {
 			return 0, fmt.Errorf("the connection ended while it was throttled: %w", context.Cause(b.ctx))
 		}
 	}

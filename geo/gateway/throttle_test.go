@@ -12,15 +12,15 @@ import (
 // Only publishers to a throttled topic are delayed, even in the middle of a message, and only until the report expires.
 func TestPublishersAreThrottled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var b brakes
+		var b throttleSet
 		var passed bytes.Buffer
 		h := http.Header{}
 		h.Add(ThrottleHeader, Throttle{"orders.>", 100 * time.Millisecond}.String())
 		h.Add(ThrottleHeader, "of a later version")
-		b.update(Backend{Name: "us-east/2", Region: "us-east"}, parseBrakes(h), time.Now())
+		b.update(Backend{Name: "us-east/2", Region: "us-east"}, parseThrottles(h), time.Now())
 		ctx, stop := context.WithCancel(t.Context())
-		here := &throttledWriter{Writer: &passed, ctx: ctx, brakes: &b, region: "us-east"}
-		elsewhere := &throttledWriter{Writer: &passed, ctx: ctx, brakes: &b, region: "eu-west"}
+		here := &throttledWriter{Writer: &passed, ctx: ctx, throttles: &b, region: "us-east"}
+		elsewhere := &throttledWriter{Writer: &passed, ctx: ctx, throttles: &b, region: "eu-west"}
 		for _, c := range []struct {
 			to   *throttledWriter
 			text string

@@ -34,11 +34,11 @@ func (g *Gateway) directory(ctx context.Context) (context.Context, Directory) {
 
 // Follow replaces the Directory and the options, except Region and Beat. Connections to backends that remain listed are
 // not affected.
-func (g *Gateway) Follow(directory Directory, terms Options) {
+func (g *Gateway) Follow(directory Directory, opts Options) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	terms.Region, terms.Beat = g.cfg.Terms.Region, g.cfg.Terms.Beat
-	g.machine.terms, g.cfg.Directory = terms.withDefaults(), directory
+	opts.Region, opts.Beat = g.cfg.Terms.Region, g.cfg.Terms.Beat
+	g.machine.opts, g.cfg.Directory = opts.withDefaults(), directory
 	if g.unwatch != nil {
 		g.unwatch()
 	}
@@ -48,7 +48,7 @@ func (g *Gateway) Follow(directory Directory, terms Options) {
 func (g *Gateway) SetWarning(text string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.remark = text
+	g.warning = text
 }
 
 // probes holds the probers of the listed backends.
@@ -90,7 +90,7 @@ func (p *probes) start(ctx context.Context, b Backend) {
 	prober := &prober{backend: b, dialer: dialer, interval: g.cfg.ProbeEvery, report: report}
 	p.group.Go(func() { prober.run(ctx) })
 	if b.Admin != "" {
-		p.group.Go(func() { watchReady(ctx, b, g.cfg.TLS.Backend, report, &g.brakes) })
+		p.group.Go(func() { watchReady(ctx, b, g.cfg.TLS.Backend, report, &g.throttles) })
 	}
 }
 

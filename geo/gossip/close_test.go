@@ -13,7 +13,7 @@ func TestCloseLeavesNothingRunning(t *testing.T) {
 	a := start(t, config("us-east"))
 	b := start(t, seeded("eu-west", a.Addr(), freeAddr(t)))
 	c := start(t, seeded("ap-south", b.Addr()))
-	awaitLives(t, []*Members{a, b, c}, a, b, c)
+	awaitIncarnations(t, []*Members{a, b, c}, a, b, c)
 	all := []*Members{c, a, b}
 
 	var closing sync.WaitGroup

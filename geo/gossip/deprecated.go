@@ -4,7 +4,7 @@ package gossip
 type Rival = Duplicate
 
 // Deprecated: Use [Members.Duplicates].
-func (m *Members) Rivals() (rivals []Duplicate, sure bool, changed <-chan struct{}) {
+func (m *Members) Rivals() (duplicates []Duplicate, complete bool, changed <-chan struct{}) {
 	return m.Duplicates()
 }
 

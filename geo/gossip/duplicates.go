@@ -31,10 +31,10 @@ func (n Node) prevails(other Node) bool {
 // Duplicates returns the other processes that run under this node's name. sure is false at startup until the first join
 // attempt has finished and all other incarnations in the view have been probed. changed is closed when the result
 // changes.
-func (m *Members) Duplicates() (rivals []Duplicate, sure bool, changed <-chan struct{}) {
+func (m *Members) Duplicates() (duplicates []Duplicate, complete bool, changed <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.rivals, m.sure, m.rivalsChanged
+	return m.duplicates, m.complete, m.duplicatesChanged
 }
 
 // Duplicate is a duplicate node: another process that runs under this node's name.

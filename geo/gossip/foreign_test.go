@@ -119,9 +119,9 @@ func TestOtherKeysAreKeptOut(t *testing.T) {
 	eventually(t, "the noise to be refused", func() bool { return refusals(a) >= before+50 })
 
 	b := start(t, keyed(seeded("eu-west", a.Addr()), keyA))
-	awaitLives(t, []*Members{a, b}, a, b)
-	awaitLives(t, []*Members{wrong}, wrong)
-	awaitLives(t, []*Members{open}, open)
+	awaitIncarnations(t, []*Members{a, b}, a, b)
+	awaitIncarnations(t, []*Members{wrong}, wrong)
+	awaitIncarnations(t, []*Members{open}, open)
 	if n := log.count("not encrypted with our key"); n != 1 {
 		t.Errorf("the warning was logged %d times, want once", n)
 	}
@@ -168,7 +168,7 @@ func TestOtherSystemsAreKeptOut(t *testing.T) {
 		conn.Close()
 	}
 	b := start(t, seeded("eu-west", a.Addr()))
-	awaitLives(t, []*Members{a, b}, a, b)
+	awaitIncarnations(t, []*Members{a, b}, a, b)
 	if n := log.count("not a geomq node"); n != 1 {
 		t.Errorf("the foreign sender was logged %d times, want once", n)
 	}
@@ -198,7 +198,7 @@ func TestUnreadableMembersAreLeftOut(t *testing.T) {
 	}
 	eventually(t, "all unreadable members to join", func() bool { return a.list.NumMembers() == 12 })
 	b := start(t, seeded("ap-south", a.Addr()))
-	awaitLives(t, []*Members{a, b}, a, b)
+	awaitIncarnations(t, []*Members{a, b}, a, b)
 }
 
 // A member whose metadata becomes unreadable, as in an upgrade, leaves the view until it is readable again.

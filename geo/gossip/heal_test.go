@@ -25,7 +25,7 @@ func TestDuplicatesAreDetectedAfterPartitionHeals(t *testing.T) {
 				f.set(false)
 				healed := time.Now()
 				for _, m := range []*Members{old, replacement} {
-					awaitRival(t, m)
+					awaitDuplicate(t, m)
 				}
 				t.Logf("they met after %s", time.Since(healed).Round(10*time.Millisecond))
 			})
@@ -48,21 +48,21 @@ func replaced(t *testing.T, f *fault, timing Timing) (old, replacement *Members)
 	fast.Sync, fast.Rejoin, fast.Remember = WAN().Sync, WAN().Rejoin, time.Millisecond
 	other := open(1, config("eu-west"), fast)
 	old = open(0, seeded("us-east", other.Addr()), timing) // not a seed of any other node
-	awaitLives(t, []*Members{old, other}, old, other)
+	awaitIncarnations(t, []*Members{old, other}, old, other)
 	f.set(true)
-	awaitLives(t, []*Members{other}, other)
+	awaitIncarnations(t, []*Members{other}, other)
 	replacement = open(1, seeded("us-east", other.Addr()), fast)
-	awaitLives(t, []*Members{other}, other, replacement)
+	awaitIncarnations(t, []*Members{other}, other, replacement)
 	return old, replacement
 }
 
-// awaitRival waits until a node has detected its duplicate.
-func awaitRival(t *testing.T, m *Members) {
+// awaitDuplicate waits until a node has detected its duplicate.
+func awaitDuplicate(t *testing.T, m *Members) {
 	t.Helper()
 	late := time.After(detectTimeout)
 	for {
-		rivals, _, changed := m.Duplicates()
-		if len(rivals) == 1 {
+		duplicates, _, changed := m.Duplicates()
+		if len(duplicates) == 1 {
 			return
 		}
 		select {

@@ -112,8 +112,8 @@ func await(t *testing.T, m *Members, what string, wanted func([]Node) bool) {
 	}
 }
 
-// awaitLives waits until every observer sees exactly the given incarnations.
-func awaitLives(t *testing.T, observers []*Members, incarnations ...*Members) {
+// awaitIncarnations waits until every observer sees exactly the given incarnations.
+func awaitIncarnations(t *testing.T, observers []*Members, incarnations ...*Members) {
 	t.Helper()
 	var want []Node
 	for _, l := range incarnations {

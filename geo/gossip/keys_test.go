@@ -11,25 +11,25 @@ func TestKeyRotation(t *testing.T) {
 	a := start(t, keyed(config("us-east"), keyA))
 	b := start(t, keyed(seeded("eu-west", a.Addr()), keyA))
 	both := []*Members{a, b}
-	awaitLives(t, both, a, b)
+	awaitIncarnations(t, both, a, b)
 	for _, keys := range [][][]byte{{keyA, keyB}, {keyB, keyA}, {keyB}} {
 		for _, m := range both {
 			if err := m.UseKeys(keys); err != nil {
 				t.Fatal(err)
 			}
 			joiner := start(t, keyed(seeded("ap-south", a.Addr()), a.keys.GetPrimaryKey()))
-			awaitLives(t, []*Members{a, b, joiner}, a, b, joiner)
+			awaitIncarnations(t, []*Members{a, b, joiner}, a, b, joiner)
 			if err := joiner.Leave(joiner.cfg.Timing.Stream); err != nil {
 				t.Fatal(err)
 			}
 			joiner.Close()
-			awaitLives(t, both, a, b)
+			awaitIncarnations(t, both, a, b)
 		}
 	}
 	old := start(t, keyed(seeded("ap-south", a.Addr()), keyA))
 	eventually(t, "the old key to be refused", func() bool { host, _ := a.OtherKey(); return host != "" })
-	awaitLives(t, both, a, b)
-	awaitLives(t, []*Members{old}, old)
+	awaitIncarnations(t, both, a, b)
+	awaitIncarnations(t, []*Members{old}, old)
 	if err := a.UseKeys(nil); !errors.Is(err, ErrConfig) {
 		t.Errorf("encryption was turned off: %v", err)
 	}

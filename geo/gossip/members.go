@@ -33,19 +33,19 @@ type Members struct {
 	stop    context.CancelFunc
 	running sync.WaitGroup
 
-	mu      sync.Mutex // guards the fields below
-	view    *view
-	nodes   []Node // view.nodes() as last published
-	changed chan struct{}
-	joined  bool            // the first join attempt has finished
-	probing map[string]bool // own incarnations being probed, by member name
-	rivals  []Duplicate     // as last published, like sure
-	sure    bool
-	dirty   bool // our metadata has changed and must be announced
-	// rivalsChanged is closed and replaced when rivals or sure changes.
-	rivalsChanged chan struct{}
-	reached       map[string]netip.AddrPort // gossip addresses of all living members, by member name
-	stopped       bool                      // set by Close; updates are ignored
+	mu         sync.Mutex // guards the fields below
+	view       *view
+	nodes      []Node // view.nodes() as last published
+	changed    chan struct{}
+	joined     bool            // the first join attempt has finished
+	probing    map[string]bool // own incarnations being probed, by member name
+	duplicates []Duplicate     // as last published, like sure
+	complete   bool
+	dirty      bool // our metadata has changed and must be announced
+	// duplicatesChanged is closed and replaced when rivals or sure changes.
+	duplicatesChanged chan struct{}
+	reached           map[string]netip.AddrPort // gossip addresses of all living members, by member name
+	stopped           bool                      // set by Close; updates are ignored
 
 	peersMu sync.Mutex // guards the peers and their file
 	peers   peers
@@ -144,12 +144,12 @@ func (m *Members) ended(member string) {
 
 // publish makes the view visible and wakes its watchers. The caller must hold m.mu.
 func (m *Members) publish() {
-	rivals, sure := m.view.rivals()
-	sure = sure && m.joined
-	if !slices.Equal(rivals, m.rivals) || sure != m.sure {
-		m.rivals, m.sure = rivals, sure
-		close(m.rivalsChanged)
-		m.rivalsChanged = make(chan struct{})
+	duplicates, complete := m.view.duplicates()
+	complete = complete && m.joined
+	if !slices.Equal(duplicates, m.duplicates) || complete != m.complete {
+		m.duplicates, m.complete = duplicates, complete
+		close(m.duplicatesChanged)
+		m.duplicatesChanged = make(chan struct{})
 	}
 	if nodes := m.view.nodes(); !slices.Equal(nodes, m.nodes) {
 		m.nodes = nodes

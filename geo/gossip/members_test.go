@@ -16,7 +16,7 @@ func TestDiscoveryIsTransitive(t *testing.T) {
 	a := start(t, config("us-east"))
 	b := start(t, seeded("eu-west", a.Addr()))
 	c := start(t, seeded("ap-south", b.Addr()))
-	awaitLives(t, []*Members{a, b, c}, a, b, c)
+	awaitIncarnations(t, []*Members{a, b, c}, a, b, c)
 
 	got := a.Region("eu-west")
 	if !slices.Equal(got, []Node{b.cfg.Self}) {
@@ -46,14 +46,14 @@ func TestSeedStartsLate(t *testing.T) {
 	cfg := seeded("ap-south", seed)
 	cfg.Listen = seed
 	c := start(t, cfg)
-	awaitLives(t, []*Members{a, b, c}, a, b, c)
+	awaitIncarnations(t, []*Members{a, b, c}, a, b, c)
 }
 
 func TestSeedByHostName(t *testing.T) {
 	a := start(t, config("us-east"))
 	_, port, _ := net.SplitHostPort(a.Addr())
 	b := start(t, seeded("eu-west", "localhost:"+port))
-	awaitLives(t, []*Members{a, b}, a, b)
+	awaitIncarnations(t, []*Members{a, b}, a, b)
 }
 
 // A node restarts at another address while its old incarnation is still believed alive. All nodes must show the new
@@ -65,11 +65,11 @@ func TestRestartAtNewAddressSupersedesOldIncarnation(t *testing.T) {
 	a := open(config("us-east"))
 	b := open(seeded("eu-west", a.Addr()))
 	c := open(seeded("ap-south", a.Addr()))
-	awaitLives(t, []*Members{a, b, c}, a, b, c)
+	awaitIncarnations(t, []*Members{a, b, c}, a, b, c)
 
 	closeAll(t, b)
 	back := open(seeded("eu-west", a.Addr()))
-	awaitLives(t, []*Members{a, c, back}, a, back, c)
+	awaitIncarnations(t, []*Members{a, c, back}, a, back, c)
 	if !isAliveAt(a, b.cfg.Self) || !isAliveAt(c, b.cfg.Self) {
 		t.Fatal("the old incarnation was already declared dead; the test proves nothing")
 	}
@@ -96,11 +96,11 @@ func TestOldIncarnationTimesOut(t *testing.T) {
 	t.Parallel()
 	a := start(t, mortal(config("us-east")))
 	b := start(t, mortal(seeded("eu-west", a.Addr())))
-	awaitLives(t, []*Members{a, b}, a, b)
+	awaitIncarnations(t, []*Members{a, b}, a, b)
 	closeAll(t, b)
 	back := start(t, mortal(seeded("eu-west", a.Addr())))
 	eventually(t, "the end of the old incarnation", func() bool { return !isAliveAt(a, b.cfg.Self) })
-	awaitLives(t, []*Members{a, back}, a, back)
+	awaitIncarnations(t, []*Members{a, back}, a, back)
 }
 
 func TestKilledNodeDisappears(t *testing.T) {
@@ -108,9 +108,9 @@ func TestKilledNodeDisappears(t *testing.T) {
 	a := start(t, mortal(config("us-east")))
 	b := start(t, mortal(seeded("eu-west", a.Addr())))
 	c := start(t, mortal(seeded("ap-south", a.Addr())))
-	awaitLives(t, []*Members{a, b, c}, a, b, c)
+	awaitIncarnations(t, []*Members{a, b, c}, a, b, c)
 	closeAll(t, c)
-	awaitLives(t, []*Members{a, b}, a, b)
+	awaitIncarnations(t, []*Members{a, b}, a, b)
 }
 
 // A node that leaves disappears at once, although the suspicion timeout is an hour.
@@ -118,11 +118,11 @@ func TestLeaveIsSeenAtOnce(t *testing.T) {
 	a := start(t, config("us-east"))
 	b := start(t, seeded("eu-west", a.Addr()))
 	c := start(t, seeded("ap-south", a.Addr()))
-	awaitLives(t, []*Members{a, b, c}, a, b, c)
+	awaitIncarnations(t, []*Members{a, b, c}, a, b, c)
 	if err := c.Leave(testTimeout); err != nil {
 		t.Fatal(err)
 	}
-	awaitLives(t, []*Members{a, b}, a, b)
+	awaitIncarnations(t, []*Members{a, b}, a, b)
 
 	if err := c.Leave(testTimeout); err != nil {
 		t.Errorf("a second Leave: %v", err)
@@ -139,17 +139,17 @@ func TestLeaveDoesNotWaitForGossipRounds(t *testing.T) {
 	quiet := seeded("eu-west", a.Addr())
 	quiet.Timing.Gossip = time.Hour
 	b := start(t, quiet)
-	awaitLives(t, []*Members{a, b}, a, b)
+	awaitIncarnations(t, []*Members{a, b}, a, b)
 	if err := errors.Join(b.Leave(testTimeout), b.Close()); err != nil {
 		t.Fatal(err)
 	}
-	awaitLives(t, []*Members{a}, a)
+	awaitIncarnations(t, []*Members{a}, a)
 }
 
 func TestUnacknowledgedLeaveTimesOut(t *testing.T) {
 	a := start(t, config("us-east"))
 	b := start(t, seeded("eu-west", a.Addr()))
-	awaitLives(t, []*Members{a, b}, a, b)
+	awaitIncarnations(t, []*Members{a, b}, a, b)
 	closeAll(t, a)
 	silent, err := net.Listen("tcp", a.Addr())
 	if err != nil {
@@ -199,9 +199,9 @@ func TestDuplicateNodes(t *testing.T) {
 	first := start(t, config("us-east"))
 	second := start(t, seeded("us-east", first.Addr()))
 	observer := start(t, seeded("eu-west", second.Addr()))
-	awaitRivals(t, first, Duplicate{Node: second.cfg.Self})
-	awaitRivals(t, second, Duplicate{Node: first.cfg.Self, Prevails: true})
-	awaitLives(t, []*Members{observer}, observer, first)
+	awaitDuplicates(t, first, Duplicate{Node: second.cfg.Self})
+	awaitDuplicates(t, second, Duplicate{Node: first.cfg.Self, Prevails: true})
+	awaitIncarnations(t, []*Members{observer}, observer, first)
 	if got := second.Region("us-east"); !slices.Equal(got, []Node{second.cfg.Self}) {
 		t.Errorf("a node must see itself as itself, it sees %v", got)
 	}
@@ -209,15 +209,15 @@ func TestDuplicateNodes(t *testing.T) {
 	second.Opened(7)
 	open := second.cfg.Self
 	open.Epoch = 7
-	awaitRivals(t, first, Duplicate{Node: open, Prevails: true})
-	awaitRivals(t, second, Duplicate{Node: first.cfg.Self})
+	awaitDuplicates(t, first, Duplicate{Node: open, Prevails: true})
+	awaitDuplicates(t, second, Duplicate{Node: first.cfg.Self})
 	await(t, observer, "the process that has the logs open", func(nodes []Node) bool { return slices.Contains(nodes, open) })
 
 	if err := second.Leave(testTimeout); err != nil {
 		t.Fatal(err)
 	}
-	awaitRivals(t, first)
-	awaitLives(t, []*Members{observer}, observer, first)
+	awaitDuplicates(t, first)
+	awaitIncarnations(t, []*Members{observer}, observer, first)
 }
 
 // A killed process is not a duplicate of its successor, even while gossip still lists it.
@@ -225,21 +225,21 @@ func TestEndedIncarnationIsNotADuplicate(t *testing.T) {
 	t.Parallel()
 	a := start(t, config("us-east"))
 	b := start(t, seeded("eu-west", a.Addr()))
-	awaitLives(t, []*Members{a, b}, a, b)
+	awaitIncarnations(t, []*Members{a, b}, a, b)
 	closeAll(t, b)
 	elsewhere := start(t, seeded("eu-west", a.Addr()))
-	awaitRivals(t, elsewhere)
+	awaitDuplicates(t, elsewhere)
 	if !isAliveAt(elsewhere, b.cfg.Self) {
 		t.Fatal("the old incarnation was already declared dead; the test proves nothing")
 	}
-	awaitLives(t, []*Members{a}, a, elsewhere)
+	awaitIncarnations(t, []*Members{a}, a, elsewhere)
 }
 
-func awaitRivals(t *testing.T, m *Members, want ...Duplicate) {
+func awaitDuplicates(t *testing.T, m *Members, want ...Duplicate) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("%s to detect its duplicates", m.cfg.Self.Boot), func() bool {
-		rivals, sure, _ := m.Duplicates()
-		return sure && slices.Equal(rivals, want)
+		duplicates, complete, _ := m.Duplicates()
+		return complete && slices.Equal(duplicates, want)
 	})
 }
 

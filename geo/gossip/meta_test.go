@@ -77,9 +77,9 @@ func FuzzMeta(f *testing.F) {
 			}
 			return
 		}
-		told := n
-		told.Started = time.Time{} // decoding accepts any start time
-		if problems := told.problems(); len(problems) > 0 {
+		decoded := n
+		decoded.Started = time.Time{} // decoding accepts any start time
+		if problems := decoded.problems(); len(problems) > 0 {
 			t.Fatalf("%v was let in: %v", n, problems)
 		}
 		if n.member() != member {
@@ -128,7 +128,7 @@ func TestOpenRejectsOversizedMeta(t *testing.T) {
 	}
 	a := start(t, cfg)
 	b := start(t, seeded("eu-west", a.Addr()))
-	awaitLives(t, []*Members{a, b}, a, b)
+	awaitIncarnations(t, []*Members{a, b}, a, b)
 }
 
 func TestOpenOnTakenPort(t *testing.T) {
@@ -146,7 +146,7 @@ func TestAdvertisedAddressWithTheRealPort(t *testing.T) {
 	cfg.Advertise = "localhost:0"
 	a := start(t, cfg)
 	b := start(t, seeded("eu-west", a.Addr()))
-	awaitLives(t, []*Members{a, b}, a, b)
+	awaitIncarnations(t, []*Members{a, b}, a, b)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if got := b.reached[a.cfg.Self.member()].String(); got != a.Addr() {

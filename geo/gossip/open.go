@@ -28,15 +28,15 @@ func Open(cfg Config) (*Members, error) {
 		return nil, err
 	}
 	m := &Members{
-		cfg:           cfg,
-		logs:          newLogBridge(cfg.Log),
-		wake:          make(chan struct{}, 1),
-		view:          newView(cfg.Self),
-		changed:       make(chan struct{}),
-		reached:       make(map[string]netip.AddrPort),
-		probing:       make(map[string]bool),
-		moved:         make(chan struct{}),
-		rivalsChanged: make(chan struct{}),
+		cfg:               cfg,
+		logs:              newLogBridge(cfg.Log),
+		wake:              make(chan struct{}, 1),
+		view:              newView(cfg.Self),
+		changed:           make(chan struct{}),
+		reached:           make(map[string]netip.AddrPort),
+		probing:           make(map[string]bool),
+		moved:             make(chan struct{}),
+		duplicatesChanged: make(chan struct{}),
 	}
 	m.number.Store(1)
 	m.seeds.Store(&m.cfg.Join)

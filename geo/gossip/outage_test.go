@@ -46,18 +46,18 @@ func TestPartitionLongerThanMemory(t *testing.T) {
 	a := f.open(t, 0, config("us-east"))
 	b := f.open(t, 0, seeded("us-west", a.Addr()))
 	c := f.open(t, 1, seeded("eu-west", a.Addr()))
-	awaitLives(t, []*Members{a, b, c}, a, b, c)
+	awaitIncarnations(t, []*Members{a, b, c}, a, b, c)
 
 	f.set(true)
-	awaitLives(t, []*Members{a, b}, a, b)
-	awaitLives(t, []*Members{c}, c)
+	awaitIncarnations(t, []*Members{a, b}, a, b)
+	awaitIncarnations(t, []*Members{c}, c)
 	for _, m := range []*Members{a, b} {
 		spyOn(t, m).awaitForgotten(t, c)
 	}
 	spyOn(t, c).awaitForgotten(t, a, b)
 
 	f.set(false)
-	awaitLives(t, []*Members{a, b, c}, a, b, c)
+	awaitIncarnations(t, []*Members{a, b, c}, a, b, c)
 }
 
 // All nodes stop. They restart without seeds, and all but one on new ports. The one remembered address that is still
@@ -74,7 +74,7 @@ func TestRestartOfAllFromPeersFiles(t *testing.T) {
 	b := start(t, *configs["eu-west"])
 	configs["ap-south"].Join = []string{b.Addr()}
 	c := start(t, *configs["ap-south"])
-	awaitLives(t, []*Members{a, b, c}, a, b, c)
+	awaitIncarnations(t, []*Members{a, b, c}, a, b, c)
 	for _, m := range []*Members{a, b, c} {
 		eventually(t, "both peers in the file", func() bool {
 			saved, err := readPeers(m.cfg.PeersFile)
@@ -91,7 +91,7 @@ func TestRestartOfAllFromPeersFiles(t *testing.T) {
 	c = again("ap-south", "127.0.0.1:0")
 	b = again("eu-west", "127.0.0.1:0")
 	a = again("us-east", a.Addr())
-	awaitLives(t, []*Members{a, b, c}, a, b, c)
+	awaitIncarnations(t, []*Members{a, b, c}, a, b, c)
 }
 
 // A corrupt peers file causes a warning, and is replaced at the next update.
@@ -107,7 +107,7 @@ func TestCorruptPeersFile(t *testing.T) {
 		t.Error("the corrupt file was not logged")
 	}
 	b := start(t, seeded("eu-west", a.Addr()))
-	awaitLives(t, []*Members{a, b}, a, b)
+	awaitIncarnations(t, []*Members{a, b}, a, b)
 	eventually(t, "a good file", func() bool {
 		saved, err := readPeers(cfg.PeersFile)
 		return err == nil && len(saved.All) == 1 && saved.All[0].Addr == b.Addr()
@@ -121,6 +121,6 @@ func TestPeersFileInMissingDir(t *testing.T) {
 	cfg.PeersFile, cfg.Log = peersFile(t)+"/none/peers.json", log.logger()
 	a := start(t, cfg)
 	b := start(t, seeded("eu-west", a.Addr()))
-	awaitLives(t, []*Members{a, b}, a, b)
+	awaitIncarnations(t, []*Members{a, b}, a, b)
 	eventually(t, "a warning", func() bool { return log.count("cannot save the peers") == 1 })
 }

@@ -125,19 +125,19 @@ func (v *view) setLiveness(member string, is liveness) bool {
 	return true
 }
 
-// rivals returns the duplicates of this node. sure is false while any incarnation is unprobed.
-func (v *view) rivals() (rivals []Duplicate, sure bool) {
-	sure = true
+// duplicates returns the duplicates of this node. sure is false while any incarnation is unprobed.
+func (v *view) duplicates() (duplicates []Duplicate, complete bool) {
+	complete = true
 	for _, other := range v.otherSelves() {
 		switch other.liveness {
 		case unprobed:
-			sure = false
+			complete = false
 		case duplicate:
-			rivals = append(rivals, Duplicate{Node: other.node, Prevails: other.node.prevails(v.self)})
+			duplicates = append(duplicates, Duplicate{Node: other.node, Prevails: other.node.prevails(v.self)})
 		}
 	}
-	slices.SortFunc(rivals, func(a, b Duplicate) int { return strings.Compare(a.Boot, b.Boot) })
-	return rivals, sure
+	slices.SortFunc(duplicates, func(a, b Duplicate) int { return strings.Compare(a.Boot, b.Boot) })
+	return duplicates, complete
 }
 
 // neededNumber returns the incarnation number that this node needs in order to be preferred to its ended incarnations

@@ -142,16 +142,16 @@ func TestDuplicatesAgreeOnWinner(t *testing.T) {
 			}
 			v := newView(self)
 			v.update(other, 7, noAddr)
-			if rivals, sure := v.rivals(); len(rivals) > 0 || sure {
-				t.Errorf("%s: %v counts as a duplicate before it was probed", tt.name, rivals)
+			if duplicates, complete := v.duplicates(); len(duplicates) > 0 || complete {
+				t.Errorf("%s: %v counts as a duplicate before it was probed", tt.name, duplicates)
 			}
 			v.setLiveness(other.member(), duplicate)
 			want, number := []Duplicate{{Node: other, Prevails: self == tt.goes}}, uint64(1)
 			if self == tt.stays {
 				number = 8
 			}
-			if rivals, sure := v.rivals(); !sure || !slices.Equal(rivals, want) {
-				t.Errorf("%s: %s sees %v", tt.name, self.Boot, rivals)
+			if duplicates, complete := v.duplicates(); !complete || !slices.Equal(duplicates, want) {
+				t.Errorf("%s: %s sees %v", tt.name, self.Boot, duplicates)
 			}
 			if got := v.neededNumber(1); got != number {
 				t.Errorf("%s: %s has the number %d, want %d", tt.name, self.Boot, got, number)

@@ -4,25 +4,25 @@ import "time"
 
 // Granter tracks a voter's grant for one target.
 type Granter struct {
-	terms  Terms
+	opts   Terms
 	holder string // empty if unknown
 	until  time.Duration
 }
 
 // NewGranter returns the Granter of a process that began at started. Earlier grants are unknown, so it assumes one was
 // made at that time.
-func NewGranter(terms Terms, started time.Duration) Granter {
-	return Granter{terms: terms, until: started + terms.Wait()}
+func NewGranter(opts Terms, started time.Duration) Granter {
+	return Granter{opts: opts, until: started + opts.Wait()}
 }
 
 // Grant records that a grant is being sent to holder.
 func (g *Granter) Grant(now time.Duration, holder string) {
-	g.holder, g.until = holder, max(g.until, now+g.terms.Wait())
+	g.holder, g.until = holder, max(g.until, now+g.opts.Wait())
 }
 
 // Lapsed reports whether the voter may vote for claimant, because no other node can still hold its grant.
-func (g *Granter) Lapsed(now time.Duration, claimant string) bool {
-	return now >= g.until || g.holder == claimant
+func (g *Granter) Lapsed(now time.Duration, candidate string) bool {
+	return now >= g.until || g.holder == candidate
 }
 
 // Left returns the remaining time of the grant, and its holder if known.

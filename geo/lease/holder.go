@@ -10,10 +10,10 @@ const history = 64
 
 // Holder tracks a lease on the holder's side.
 type Holder struct {
-	terms  Terms
-	last   uint64
-	asks   [history]request // ring buffer, indexed by request number
-	grants []Grant          // the newest for each voter and configuration
+	opts     Terms
+	last     uint64
+	requests [history]request // ring buffer, indexed by request number
+	grants   []Grant          // the newest for each voter and configuration
 }
 
 type request struct {
@@ -35,19 +35,19 @@ type Grant struct {
 }
 
 // NewHolder returns a Holder without grants.
-func NewHolder(terms Terms) *Holder { return &Holder{terms: terms} }
+func NewHolder(opts Terms) *Holder { return &Holder{opts: opts} }
 
 // Ask records a request that is sent now, and returns its number. scope is an additional value to be granted; a greater
 // scope includes all smaller ones.
 func (h *Holder) Ask(now time.Duration, scope uint64) uint64 {
 	h.last++
-	h.asks[h.last%history] = request{h.last, now, scope}
+	h.requests[h.last%history] = request{h.last, now, scope}
 	return h.last
 }
 
 // Granted records a grant. Grants may be late, duplicated or reordered. Those for forgotten requests are ignored.
 func (h *Holder) Granted(g Grant) {
-	a := h.asks[g.Number%history]
+	a := h.requests[g.Number%history]
 	if g.Number == 0 || a.number != g.Number {
 		return
 	}
@@ -72,7 +72,7 @@ func (h *Holder) Until(under uint64, enough Quorum) time.Duration {
 	if !ok {
 		return 0
 	}
-	return sent + h.terms.Length
+	return sent + h.opts.Length
 }
 
 // Scope returns the greatest scope that a quorum has ever granted.

@@ -11,8 +11,8 @@ import (
 func TestRestoredLogSkipsItsUnknownGrowth(t *testing.T) {
 	const hint = 1_800_000_000
 	now, extent := time.Unix(hint, 0), geo.Extent{First: 1, Last: 100, Epochs: geo.FirstEpochs()}
-	holder := func(heard *geo.LastHeartbeat) Event {
-		return Told{Region: "eu-west", Exists: true, Extent: extent, Heard: heard}
+	holder := func(heartbeat *geo.LastHeartbeat) Event {
+		return Told{Region: "eu-west", Exists: true, Extent: extent, Heard: heartbeat}
 	}
 	for name, c := range map[string]struct {
 		age    time.Duration

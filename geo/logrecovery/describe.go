@@ -51,14 +51,14 @@ func (m *Machine) describeWait(awaited []*holder, until time.Duration) descripti
 		unreachable = append(unreachable, text)
 	}
 	list := strings.Join(unreachable, ", ")
-	if m.doubt == "" && !m.facts.Fresh {
+	if m.uncleanReason == "" && !m.facts.Fresh {
 		return description(fmt.Sprintf("%s is closed while it asks %s where its copy ends; the log's tail appears intact, so it opens within %s even without an answer.", m.facts.Log, list, until))
 	}
 	then := "it continues in a new epoch, and entries that only they have go to the ledger"
 	switch {
 	case m.facts.Fed:
 		then = "it continues its migration"
-	case m.doubt == "":
+	case m.uncleanReason == "":
 		then = "it begins at offset 1"
 	}
 	return description(fmt.Sprintf("%s is closed: %s. It waits for %s, up to %s in total (open_wait), then %s. Start them or repair the network, and it opens as soon as they respond.", m.facts.Log, m.why(), list, until, then))
@@ -96,8 +96,8 @@ func (m *Machine) describeNewEpoch(d NewEpoch) description {
 	if n := d.Nowhere.Len(); n > 0 {
 		fmt.Fprintf(&b, " %d of them were in the middle of the log, at offsets %s.", n, list(d.Nowhere))
 	}
-	if lacking, left := m.Left(); left != "" {
-		fmt.Fprintf(&b, " Offsets %s are missing in the middle of the log, %s.", list(lacking), left)
+	if missing, left := m.Left(); left != "" {
+		fmt.Fprintf(&b, " Offsets %s are missing in the middle of the log, %s.", list(missing), left)
 	}
 	if d.Retire.Len() > 0 {
 		fmt.Fprintf(&b, " %d of the origin's own entries no longer belong to any epoch and go to its ledger.", d.Retire.Len())
@@ -137,27 +137,27 @@ func (m *Machine) describeLost(lost Lost) string {
 // describeEstimate estimates the loss without a checkpoint, from the last heartbeat that another region received.
 func (m *Machine) describeEstimate(asked string) string {
 	unknown := "The origin has no checkpoint to show how many acknowledged entries are not " + asked
-	h := m.lastHeard()
+	h := m.latestHeartbeat()
 	if h == nil {
 		return unknown + ", and no reachable region knows its last offset: any entries after the newest remaining one are missing"
 	}
-	when := h.heard.At.UTC().Format(time.RFC3339)
-	entries := h.heard.Beyond(m.kept())
+	when := h.heartbeat.At.UTC().Format(time.RFC3339)
+	entries := h.heartbeat.Beyond(m.kept())
 	if entries == 0 {
 		return fmt.Sprintf("%s. When %s received its last heartbeat, at %s, none was missing; any entries that it accepted later are", unknown, h.region, when)
 	}
 	window := ""
-	if h.heard.Window > 0 {
-		window = fmt.Sprintf(" of its last %.1f s", h.heard.Window.Seconds())
+	if h.heartbeat.Window > 0 {
+		window = fmt.Sprintf(" of its last %.1f s", h.heartbeat.Window.Seconds())
 	}
 	return fmt.Sprintf("%s. From its rate when %s received its last heartbeat, at %s, about %s%s may be missing, plus any that it accepted later",
 		unknown, h.region, when, geo.Entries(entries), window)
 }
 
-// lastHeard returns the region with the origin's most recent heartbeat, or nil.
-func (m *Machine) lastHeard() (last *holder) {
+// latestHeartbeat returns the region with the origin's most recent heartbeat, or nil.
+func (m *Machine) latestHeartbeat() (last *holder) {
 	for _, h := range m.holders {
-		if h.agrees() && h.heard != nil && (last == nil || h.heard.At.After(last.heard.At)) {
+		if h.agrees() && h.heartbeat != nil && (last == nil || h.heartbeat.At.After(last.heartbeat.At)) {
 			last = h
 		}
 	}

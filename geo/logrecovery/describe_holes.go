@@ -7,19 +7,19 @@ import (
 	"geomq/geo"
 )
 
-func (m *Machine) describeHoles(unasked []*holder) description {
+func (m *Machine) describeHoles(unqueried []*holder) description {
 	return description(fmt.Sprintf("%s is closed: %s, and offsets %s are missing in the middle. It waits for %s to report whether they have them, up to %s in total (open_wait). Start them or repair the network.",
-		m.facts.Log, m.why(), list(m.holes.missing), names(unasked), m.facts.OpenWait))
+		m.facts.Log, m.why(), list(m.holes.missing), names(unqueried), m.facts.OpenWait))
 }
 
-// describeDiverged and describeUnasked explain why gaps are not repaired, and what to do.
+// describeDiverged and describeUnqueried explain why gaps are not repaired, and what to do.
 func (m *Machine) describeDiverged(diverged *holder) string {
 	return fmt.Sprintf("and cannot be repaired, because the copy in %s has diverged (%s%s): links that need them halt with cause gap. Repair that replica (geomq log repair), then restart the origin's node",
 		diverged.region, diverged.contradicts, diverged.conflict)
 }
 
-func (m *Machine) describeUnasked(unasked []*holder) string {
-	return fmt.Sprintf("and %s did not report whether it can serve them: links that need them halt with cause gap. Start it, then restart the origin's node, which fetches them or writes them off if no region has them (or skip them in each region: geomq link accept-gap)", names(unasked))
+func (m *Machine) describeUnqueried(unqueried []*holder) string {
+	return fmt.Sprintf("and %s did not report whether it can serve them: links that need them halt with cause gap. Start it, then restart the origin's node, which fetches them or writes them off if no region has them (or skip them in each region: geomq link accept-gap)", names(unqueried))
 }
 
 func (m *Machine) describeWriteOff(nowhere geo.Ranges) description {

@@ -19,7 +19,7 @@ type holder struct {
 	// ready is set if it serves the log, and scanned if it has reported its gaps.
 	ready, scanned bool
 	missing        geo.Ranges
-	heard          *geo.LastHeartbeat
+	heartbeat      *geo.LastHeartbeat
 	// unanswered is set after a failed query, and failure is the reason.
 	unanswered bool
 	failure    string
@@ -52,7 +52,7 @@ func (m *Machine) onResponse(e Told) {
 		h.current, h.unanswered, h.failure = false, true, e.Problem
 	default:
 		h.current, h.known, h.exists, h.extent, h.deletions = true, true, e.Exists, e.Extent, e.Deletions
-		h.ready, h.scanned, h.missing, h.heard = e.Ready, e.Looked, e.Lacking, e.Heard
+		h.ready, h.scanned, h.missing, h.heartbeat = e.Ready, e.Looked, e.Lacking, e.Heard
 	}
 }
 
@@ -85,8 +85,8 @@ func (m *Machine) evaluate() {
 			h.conflict = fmt.Sprintf("its epochs %s conflict with %s", h.extent.Epochs, m.table)
 		}
 	}
-	if m.doubt == "" && !m.made {
-		m.doubt = m.tailLossEvidence()
+	if m.uncleanReason == "" && !m.made {
+		m.uncleanReason = m.tailLossEvidence()
 	}
 }
 

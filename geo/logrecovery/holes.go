@@ -10,8 +10,8 @@ import (
 // A power failure can leave a hole in the middle of a log, if a newer block file reached the disk and an older one did
 // not. JetStream cannot insert entries, so the stream is rebuilt if other regions have them.
 
-// survey is the result of scanning the origin's stream and records.
-type survey struct {
+// scanState is the result of scanning the origin's stream and records.
+type scanState struct {
 	done bool
 	// missing are the unexplained gaps.
 	missing geo.Ranges
@@ -25,9 +25,9 @@ type survey struct {
 	epochs      geo.Epochs
 }
 
-// surveyed records a scan. If the stream was deleted, it remembers the old start and epochs, which the new stream does
+// onScan records a scan. If the stream was deleted, it remembers the old start and epochs, which the new stream does
 // not have.
-func (m *Machine) surveyed(e Surveyed) {
+func (m *Machine) onScan(e Surveyed) {
 	s := &m.holes
 	if m.own.Last > 0 && e.Own.Last == 0 {
 		s.first, s.last, s.epochs = m.own.First, m.own.Last, m.own.Epochs
@@ -48,7 +48,7 @@ func (m *Machine) surveyed(e Surveyed) {
 
 // Unsurveyed reports whether the caller must scan the origin's stream for gaps. This is needed once if the tail may be
 // lost.
-func (m *Machine) Unsurveyed() bool { return m.doubt != "" && !m.holes.done && !m.made }
+func (m *Machine) Unsurveyed() bool { return m.uncleanReason != "" && !m.holes.done && !m.made }
 
 // Left returns the unexplained gaps that remain in the log, and the reason.
 func (m *Machine) Left() (geo.Ranges, string) { return m.holes.missing, m.holes.left }
@@ -57,20 +57,20 @@ func (m *Machine) Left() (geo.Ranges, string) { return m.holes.missing, m.holes.
 // done.
 func (m *Machine) repair() (decision Decision, ok bool) {
 	missing := m.holes.missing
-	if m.doubt == "" || len(missing) == 0 || m.holes.left != "" {
+	if m.uncleanReason == "" || len(missing) == 0 || m.holes.left != "" {
 		return nil, false
 	}
 	nowhere := without(missing, m.copies(func(h *holder) bool { return true }))
 	unserved := without(missing, m.copies(func(h *holder) bool { return h.ready }))
-	unasked := m.unasked(len(nowhere) == 0)
-	if len(unasked) > 0 && m.elapsed < m.facts.OpenWait {
-		return Wait{Until: m.facts.OpenWait, For: regions(unasked), description: m.describeHoles(unasked)}, true
+	unqueried := m.unqueried(len(nowhere) == 0)
+	if len(unqueried) > 0 && m.elapsed < m.facts.OpenWait {
+		return Wait{Until: m.facts.OpenWait, For: regions(unqueried), description: m.describeHoles(unqueried)}, true
 	}
 	switch diverged := m.findHolder(func(h *holder) bool { return h.known && h.exists && !h.agrees() }); {
 	case diverged != nil:
 		m.holes.left = m.describeDiverged(diverged)
-	case len(nowhere) > 0 && len(unasked) > 0, len(nowhere) == 0 && len(unserved) > 0:
-		m.holes.left = m.describeUnasked(unasked)
+	case len(nowhere) > 0 && len(unqueried) > 0, len(nowhere) == 0 && len(unserved) > 0:
+		m.holes.left = m.describeUnqueried(unqueried)
 	case len(nowhere) > 0 && m.facts.Fed:
 		m.holes.left = "and cannot be restored, because JetStream cannot insert entries: migrate the stream into another log"
 	case len(nowhere) > 0:
@@ -81,8 +81,8 @@ func (m *Machine) repair() (decision Decision, ok bool) {
 	return nil, false
 }
 
-// unasked returns the regions that have not reported their gaps or, if serve is set, do not serve the log yet.
-func (m *Machine) unasked(serve bool) []*holder {
+// unqueried returns the regions that have not reported their gaps or, if serve is set, do not serve the log yet.
+func (m *Machine) unqueried(serve bool) []*holder {
 	return slices.DeleteFunc(slices.Clone(m.holders), func(h *holder) bool {
 		return h.current && (!h.exists || h.scanned && (h.ready || !serve))
 	})
@@ -145,8 +145,8 @@ func (m *Machine) putBackDone(e Returned) {
 	m.setOwn(e.Own)
 }
 
-// gives returns the last offset that can be pulled from a copy before its own first gap.
-func (m *Machine) gives(h *holder) geo.Offset {
+// lastContiguous returns the last offset that can be pulled from a copy before its own first gap.
+func (m *Machine) lastContiguous(h *holder) geo.Offset {
 	reach, next := m.reach(h.extent), m.own.Last+1
 	for _, r := range h.missing {
 		for _, part := range m.holes.lost.Without(r) {

@@ -13,8 +13,8 @@ type Machine struct {
 	own     geo.Extent
 	holders []*holder // in the order of Facts.Others
 	elapsed time.Duration
-	// doubt is why the tail may be lost, or "" if it is intact. Once set, it is never cleared.
-	doubt string
+	// uncleanReason is why the tail may be lost, or "" if it is intact. Once set, it is never cleared.
+	uncleanReason string
 	// table is the longest epoch table that is consistent with the origin's.
 	table geo.Epochs
 	// decided is the table of the last NewEpoch.
@@ -22,7 +22,7 @@ type Machine struct {
 	// made is set once that decision has been executed.
 	made   bool
 	pulled bool
-	holes  survey
+	holes  scanState
 }
 
 // New returns a Machine for the facts at broker startup.
@@ -35,12 +35,12 @@ func New(facts Facts) *Machine {
 			m.holders = append(m.holders, &holder{region: region})
 		}
 	}
-	m.doubt = firstDoubt(facts)
+	m.uncleanReason = initialUncleanReason(facts)
 	m.evaluate()
 	return m
 }
 
-func firstDoubt(f Facts) string {
+func initialUncleanReason(f Facts) string {
 	switch {
 	case f.Fresh && f.Note.Known:
 		return "its stream is gone"
@@ -68,7 +68,7 @@ func (m *Machine) Step(event Event) Decision {
 	case Made:
 		m.executed(e)
 	case Surveyed:
-		m.surveyed(e)
+		m.onScan(e)
 	case Returned:
 		m.putBackDone(e)
 	case Tick:
@@ -111,7 +111,7 @@ func (m *Machine) Decision() Decision {
 
 // Doubt returns why the log's tail may be lost, or "" if it is intact. The caller must persist a non-empty result
 // across crashes.
-func (m *Machine) Doubt() string { return m.doubt }
+func (m *Machine) Doubt() string { return m.uncleanReason }
 
 // Forgetful reports whether the origin may have lost its other records about the log, such as deletions. They must then
 // be fetched from other regions.
@@ -122,24 +122,24 @@ func (m *Machine) Forgetful() bool { return m.needsNewEpoch() }
 func (m *Machine) Floor() geo.Offset { return m.floor() }
 
 // Told returns the regions that have responded.
-func (m *Machine) Told() (told []geo.Region) {
+func (m *Machine) Told() (resp []geo.Region) {
 	for _, h := range m.holders {
 		if h.current {
-			told = append(told, h.region)
+			resp = append(resp, h.region)
 		}
 	}
-	return told
+	return resp
 }
 
 // needsNewEpoch reports whether the log cannot continue in its epoch: its tail may be lost, it is new here and some
 // regions have not responded, or it has a new master.
 func (m *Machine) needsNewEpoch() bool {
-	return m.doubt != "" || m.facts.Fresh && len(m.awaited()) > 0 || m.table.Latest().Number < m.facts.Least
+	return m.uncleanReason != "" || m.facts.Fresh && len(m.awaited()) > 0 || m.table.Latest().Number < m.facts.Least
 }
 
 // timeout returns how long to wait for other regions.
 func (m *Machine) timeout() time.Duration {
-	if !m.facts.Fed && (m.doubt != "" || m.facts.Fresh) {
+	if !m.facts.Fed && (m.uncleanReason != "" || m.facts.Fresh) {
 		return m.facts.OpenWait
 	}
 	return m.facts.AskWait

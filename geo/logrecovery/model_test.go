@@ -69,7 +69,7 @@ func (w *world) link(t *rapid.T) {
 func (w *world) relay(t *rapid.T) {
 	h, from := w.draw(t), w.draw(t)
 	if h != from && h.up && from.up && h.halted == "" && from.exists {
-		if follow(t, w, h, from, 1<<40) == "gap" && !w.brittle && !w.amnesia && len(from.lacking()) == 0 {
+		if follow(t, w, h, from, 1<<40) == "gap" && !w.brittle && !w.amnesia && len(from.missing()) == 0 {
 			t.Fatalf("%s has a gap: %s", from.region, w)
 		}
 	}
@@ -121,7 +121,7 @@ func (w *world) hole(t *rapid.T) {
 		h.punch(t, h.table.Latest().First, h.last)
 	}
 	w.run(t)
-	for _, r := range h.lacking() {
+	for _, r := range h.missing() {
 		for o := r.First; o <= r.Last && w.open && h.halted == ""; o++ {
 			if id, there := w.log.entries[o]; there && w.log.table.At(o) == h.table.At(o) {
 				h.entries[o] = id
@@ -250,15 +250,15 @@ func (w *world) nextEvent(t *rapid.T, d Wait) Event {
 		return Silent{h.region, "no route"}
 	}
 	h.up = true
-	told := Told{Region: h.region, Exists: h.exists, Extent: h.extent(), Ready: rapid.IntRange(0, 3).Draw(t, "ready") > 0}
-	if told.Looked = h.exists && !w.settled; told.Looked {
-		told.Lacking = h.lacking()
+	resp := Told{Region: h.region, Exists: h.exists, Extent: h.extent(), Ready: rapid.IntRange(0, 3).Draw(t, "ready") > 0}
+	if resp.Looked = h.exists && !w.settled; resp.Looked {
+		resp.Lacking = h.missing()
 	}
-	return told
+	return resp
 }
 
 func (w *world) survey() Surveyed {
-	s := Surveyed{Own: w.log.extent(), Lacking: w.log.lacking(), Lost: w.log.deleted}
+	s := Surveyed{Own: w.log.extent(), Lacking: w.log.missing(), Lost: w.log.deleted}
 	for _, o := range slices.Sorted(maps.Keys(w.ledger)) {
 		if o > w.log.last {
 			s.Kept = append(s.Kept, Kept{Epoch: w.ledger[o].epoch, Range: geo.Range{First: o, Last: o}})
@@ -353,7 +353,7 @@ func (w *world) pull(t *rapid.T, d PullBack) Event {
 		through = d.Through
 	}
 	if cause := follow(t, w, w.log, from, through); cause != "" {
-		if cause == "gap" && len(from.lacking()) > 0 {
+		if cause == "gap" && len(from.missing()) > 0 {
 			return PullFailed{Region: from.region, Reason: cause, Own: w.log.extent()}
 		}
 		if !w.amnesia && !w.brittle {
@@ -387,15 +387,15 @@ func (w *world) check(t *rapid.T, m *Machine, d NewEpoch) {
 	if err := d.Table.Validate(); err != nil || !d.Table.Extends(w.log.table) || d.Table.Latest() != d.Epoch {
 		t.Fatalf("%s after %s: %v", d.Table, w.log.table, err)
 	}
-	if lacking := d.Table.Skipped().Without(d.Skip); lacking.Len() != d.Lacking.Len() || lacking.Len() > 0 && !w.brittle && !w.amnesia {
-		t.Fatalf("missing %v, reported %v: %s", lacking, d.Lacking, w)
+	if missing := d.Table.Skipped().Without(d.Skip); missing.Len() != d.Lacking.Len() || missing.Len() > 0 && !w.brittle && !w.amnesia {
+		t.Fatalf("missing %v, reported %v: %s", missing, d.Lacking, w)
 	}
 	w.brittle = w.brittle || d.Lacking.Len() > 0
 	for _, h := range m.holders {
 		if copied := w.holder(h.region); h.current && copied.exists && d.Epoch.First <= copied.last {
 			t.Fatalf("epoch at %d, but %s reported %d", d.Epoch.First, h.region, copied.last)
 		}
-		if h.current && h.agrees() && m.furthest(h) > m.position(m.own) && !h.exhausted && m.start(h) <= m.gives(h) {
+		if h.current && h.agrees() && m.furthest(h) > m.position(m.own) && !h.exhausted && m.start(h) <= m.lastContiguous(h) {
 			t.Fatalf("%s is ahead, but was not pulled from: %s", h.region, w)
 		}
 	}
@@ -414,13 +414,13 @@ func (w *world) admit(t *rapid.T, m *Machine) {
 	if w.unsure && w.log.last < w.newest() {
 		w.amnesia = true // no responding region knew the lost entries
 	}
-	lacking, left := m.Left()
-	for _, r := range w.log.lacking() {
-		if (left == "" || !lacking.Covers(r)) && m.Doubt() != "" && !w.brittle && !w.amnesia {
+	missing, left := m.Left()
+	for _, r := range w.log.missing() {
+		if (left == "" || !missing.Covers(r)) && m.Doubt() != "" && !w.brittle && !w.amnesia {
 			t.Fatalf("it opens without %s, and does not report it: %s", r, w)
 		}
 	}
-	w.brittle, w.bare = w.brittle || len(w.log.lacking()) > 0, false
+	w.brittle, w.bare = w.brittle || len(w.log.missing()) > 0, false
 	for _, h := range m.holders {
 		if !h.current || !h.exists {
 			continue

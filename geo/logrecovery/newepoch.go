@@ -14,7 +14,7 @@ func (m *Machine) newEpoch() NewEpoch {
 		First:   1,
 	}
 	// A log that no responding region knows starts at offset 1.
-	if floor := m.floor(); floor > 0 || m.doubt != "" {
+	if floor := m.floor(); floor > 0 || m.uncleanReason != "" {
 		epoch.First = floor + geo.Offset(m.facts.Margin) + 1
 	}
 	table := append(m.table[:len(m.table):len(m.table)], epoch)
@@ -75,7 +75,7 @@ func (m *Machine) number() uint64 {
 // remembers. After the loss of all regions, the holders come from backups too.
 func (m *Machine) mayRepeatRestore() bool {
 	if m.facts.Backup {
-		return m.lastHeard() == nil
+		return m.latestHeartbeat() == nil
 	}
 	return !m.facts.RestoredFrom.IsZero() && m.findHolder((*holder).agrees) == nil
 }
@@ -89,8 +89,8 @@ func (m *Machine) floor() geo.Offset {
 		}
 	}
 	if since := m.facts.RestoredFrom; !since.IsZero() {
-		if h := m.lastHeard(); h != nil && h.heard.At.After(since) && h.heard.Last < maxOffset {
-			floor, since = max(floor, h.heard.Last), h.heard.At
+		if h := m.latestHeartbeat(); h != nil && h.heartbeat.At.After(since) && h.heartbeat.Last < maxOffset {
+			floor, since = max(floor, h.heartbeat.Last), h.heartbeat.At
 		}
 		floor += geo.GrowthBound(m.facts.Now.Sub(since))
 	}
@@ -142,8 +142,8 @@ func (m *Machine) kept() geo.Offset {
 
 func (m *Machine) why() string {
 	switch {
-	case m.doubt != "":
-		return m.doubt
+	case m.uncleanReason != "":
+		return m.uncleanReason
 	case len(m.awaited()) == 0:
 		return "it has a new master"
 	}

@@ -13,7 +13,7 @@ func (m *Machine) pullBack() (PullBack, bool) {
 	next := m.own.Last + 1
 	ahead := slices.DeleteFunc(slices.Clone(m.holders), func(h *holder) bool {
 		return !h.current || h.exhausted || !h.agrees() || m.furthest(h) <= m.position(m.own) ||
-			m.start(h) > m.gives(h)+1 // its entries no longer belong to any epoch
+			m.start(h) > m.lastContiguous(h)+1 // its entries no longer belong to any epoch
 	})
 	connects := func(h *holder) bool { return m.start(h) <= next }
 	if slices.ContainsFunc(ahead, connects) {
@@ -24,9 +24,9 @@ func (m *Machine) pullBack() (PullBack, bool) {
 	}
 	through := geo.Offset(0)
 	for _, h := range ahead {
-		through = max(through, m.gives(h))
+		through = max(through, m.lastContiguous(h))
 	}
-	ahead = slices.DeleteFunc(ahead, func(h *holder) bool { return m.gives(h) < through })
+	ahead = slices.DeleteFunc(ahead, func(h *holder) bool { return m.lastContiguous(h) < through })
 	slices.SortStableFunc(ahead, func(a, b *holder) int {
 		return cmp.Or(cmp.Compare(m.start(a), m.start(b)), -cmp.Compare(len(a.extent.Epochs), len(b.extent.Epochs)))
 	})
@@ -58,7 +58,7 @@ func (m *Machine) start(h *holder) geo.Offset {
 
 // furthest is like position, but stops at the holder's own first gap.
 func (m *Machine) furthest(h *holder) geo.Offset {
-	if given := m.gives(h); given < m.reach(h.extent) {
+	if given := m.lastContiguous(h); given < m.reach(h.extent) {
 		return given
 	}
 	return m.position(h.extent)

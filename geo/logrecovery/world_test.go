@@ -33,8 +33,8 @@ func (c *stored) create(first geo.Offset, table geo.Epochs) {
 	c.entries = map[geo.Offset]int{}
 }
 
-// lacking returns the unexplained gaps.
-func (c *stored) lacking() (lacking geo.Ranges) {
+// missing returns the unexplained gaps.
+func (c *stored) missing() (missing geo.Ranges) {
 	explained := c.table.Skipped()
 	for _, r := range c.deleted {
 		explained = explained.Add(r)
@@ -43,13 +43,13 @@ func (c *stored) lacking() (lacking geo.Ranges) {
 		first := r.First
 		for o := r.First; o <= r.Last; o++ {
 			if _, there := c.entries[o]; there {
-				lacking = lacking.Add(geo.Range{First: first, Last: o - 1})
+				missing = missing.Add(geo.Range{First: first, Last: o - 1})
 				first = o + 1
 			}
 		}
-		lacking = lacking.Add(geo.Range{First: first, Last: r.Last})
+		missing = missing.Add(geo.Range{First: first, Last: r.Last})
 	}
-	return lacking
+	return missing
 }
 
 func (c *stored) cut(first geo.Offset) {

@@ -35,7 +35,7 @@ func (m *Machine) InFlight(p Place) bool { return len(m.intents[p]) > 0 }
 
 // takeIntent applies an intent or its withdrawal. record is the location of r.
 func (m *Machine) takeIntent(record Place, r Record) {
-	for p := range places(r.Sending) {
+	for p := range positions(r.Sending) {
 		if r.Word == Withdrawn {
 			m.intents[p] = slices.DeleteFunc(m.intents[p], func(i Place) bool { return i == Place{record.Origin, r.Intent} })
 			if len(m.intents[p]) == 0 {

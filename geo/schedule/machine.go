@@ -56,8 +56,8 @@ func (m *Machine) Take(region geo.Region, at geo.Offset, r Record) {
 		case Commit, Drop, Ask:
 			m.apply(p, r.Word, r.At)
 		case Claim:
-			claimant := m.origin(p.Origin)
-			claimant.claimed = max(claimant.claimed, p.Offset)
+			candidate := m.origin(p.Origin)
+			candidate.claimed = max(candidate.claimed, p.Offset)
 		case Sent, Dropped, Lapsed, Cancelled:
 			result := outcomeOf[r.Word]
 			if p.Origin == region {
@@ -92,7 +92,7 @@ func (m *Machine) origin(region geo.Region) *origin {
 }
 
 func (m *Machine) hold(o *origin, p Place, r Record) {
-	word, decided := m.early[p]
+	kind, decided := m.early[p]
 	delete(m.early, p)
 	m.Identify(p, r.Fingerprint, r.At)
 	if m.Outcome(p) != "" {
@@ -100,7 +100,7 @@ func (m *Machine) hold(o *origin, p Place, r Record) {
 	}
 	o.add(p.Offset, r.Due, r.Half)
 	if decided {
-		o.apply(p.Offset, word, r.At)
+		o.apply(p.Offset, kind, r.At)
 	}
 }
 
@@ -134,15 +134,15 @@ func (m *Machine) sweep() {
 func (m *Machine) Due(now time.Time, region geo.Region, limit int) (tasks []Task) {
 	o := m.origin(region)
 	for len(tasks) < limit {
-		offset, word, due := o.next(now)
+		offset, kind, due := o.next(now)
 		if !due {
 			break
 		}
 		p := Place{region, offset}
 		if m.InFlight(p) { // it may be in a log already, so it cannot be dropped
-			word = Sent
+			kind = Sent
 		}
-		tasks = append(tasks, Task{p, word})
+		tasks = append(tasks, Task{p, kind})
 	}
 	return tasks
 }

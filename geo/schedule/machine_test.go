@@ -120,15 +120,15 @@ func TestLookupsCreateNoState(t *testing.T) {
 
 func TestMaxDelayIsEnforced(t *testing.T) {
 	for _, c := range []struct {
-		terms Terms
-		fits  bool
+		opts Terms
+		fits bool
 	}{
 		{Terms{After: time.Hour}, true}, {Terms{After: time.Hour + 1}, false},
 		{Terms{At: noon.Add(time.Hour)}, true}, {Terms{At: noon.Add(time.Hour + 1)}, false}, {Terms{At: noon.Add(-time.Hour)}, true},
 		{Terms{Producer: "SHOP"}, true},
 	} {
-		if err := c.terms.Check(noon, time.Hour); (err == nil) != c.fits || err != nil && !errors.Is(err, ErrTerms) {
-			t.Errorf("%+v: %v", c.terms, err)
+		if err := c.opts.Check(noon, time.Hour); (err == nil) != c.fits || err != nil && !errors.Is(err, ErrTerms) {
+			t.Errorf("%+v: %v", c.opts, err)
 		}
 	}
 }

@@ -39,15 +39,15 @@ const (
 	dropped                      // must be dropped
 	dispatched                   // its task was returned by Due
 
-	asked     state = 1 << 4 // unit of the query count
-	askedMask state = 15
-	dueAt     state = 1 << 8
+	asked      state = 1 << 4 // unit of the query count
+	checksMask state = 15
+	dueAt      state = 1 << 8
 
 	gone state = -1 // finished
 )
 
 func (s state) at() int64        { return int64(s / dueAt) }
-func (s state) times() int       { return int(s / asked & askedMask) }
+func (s state) times() int       { return int(s / asked & checksMask) }
 func (s state) has(f state) bool { return s&f != 0 }
 
 // withDue returns s with another due time.
@@ -152,7 +152,7 @@ func (o *origin) valid(t timer) bool {
 }
 
 // next dispatches the first due task.
-func (o *origin) next(now time.Time) (offset geo.Offset, word Word, due bool) {
+func (o *origin) next(now time.Time) (offset geo.Offset, kind Word, due bool) {
 	for len(o.timers) > 0 && o.timers[0].at <= now.UnixMilli() {
 		t := o.pop()
 		if !o.valid(t) {

@@ -19,7 +19,7 @@ const (
 
 var outcomeOf = map[Word]outcome{Sent: wasSent, Lapsed: wasLapsed, Dropped: wasDropped, Cancelled: wasDropped}
 
-func (o outcome) word() Word {
+func (o outcome) kind() Word {
 	switch {
 	case o&wasSent != 0:
 		return Sent
@@ -85,7 +85,7 @@ func (m *Machine) finish(p Place, result outcome) {
 // Outcome returns Sent, Dropped or Lapsed, or "" if no outcome was read. Only Sent is final without a confirmation.
 func (m *Machine) Outcome(p Place) Word {
 	if o := m.origins[p.Origin]; o != nil {
-		return o.outcomes.get(p.Offset).word()
+		return o.outcomes.get(p.Offset).kind()
 	}
 	return ""
 }
@@ -104,7 +104,7 @@ func (m *Machine) Foreign(region geo.Region, limit int) (tasks []Task) {
 	for _, n := range pages {
 		for i, result := range o.outcomes[n].all {
 			if offset := n*pageSize + geo.Offset(i); result.foreign() && offset >= o.first {
-				if tasks = append(tasks, Task{Place{region, offset}, result.word()}); len(tasks) == limit {
+				if tasks = append(tasks, Task{Place{region, offset}, result.kind()}); len(tasks) == limit {
 					return tasks
 				}
 			}

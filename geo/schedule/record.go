@@ -103,9 +103,9 @@ func Withdrawal(intent geo.Offset, places ...Place) Record {
 }
 
 // Places iterates over the record's Messages.
-func (r Record) Places() iter.Seq[Place] { return places(r.Messages) }
+func (r Record) Places() iter.Seq[Place] { return positions(r.Messages) }
 
-func places(messages map[geo.Region][]geo.Offset) iter.Seq[Place] {
+func positions(messages map[geo.Region][]geo.Offset) iter.Seq[Place] {
 	return func(yield func(Place) bool) {
 		for origin, offsets := range messages {
 			for _, offset := range offsets {

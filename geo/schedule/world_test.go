@@ -30,9 +30,9 @@ type region struct {
 	name  geo.Region
 	clock time.Duration // clock skew
 	// The local copies of all regions' logs.
-	later map[geo.Region][]Record
-	shop  map[geo.Region][]publication
-	heard int // index of the last decision seen
+	later    map[geo.Region][]Record
+	shop     map[geo.Region][]publication
+	lastSeen int // index of the last decision seen
 
 	dead    bool
 	machine *Machine
@@ -59,7 +59,7 @@ func newWorld(t *rapid.T) *world {
 }
 
 func (p *region) begin() {
-	p.dead, p.machine, p.acts, p.wrote, p.heard = false, &Machine{}, map[geo.Region]bool{}, time.Time{}, 0
+	p.dead, p.machine, p.acts, p.wrote, p.lastSeen = false, &Machine{}, map[geo.Region]bool{}, time.Time{}, 0
 }
 
 func (w *world) any(label string, fit func(*region) bool) *region {
@@ -100,7 +100,7 @@ func (w *world) copy(to, from *region, some int) {
 		a, b = len(to.shop[r]), len(from.shop[r])
 		to.shop[r] = append(to.shop[r], from.shop[r][min(a, b):min(a+some, b)]...)
 	}
-	to.heard = min(max(to.heard, from.heard), to.heard+some)
+	to.lastSeen = min(max(to.lastSeen, from.lastSeen), to.lastSeen+some)
 }
 
 // read feeds the local logs to the machine.
@@ -119,7 +119,7 @@ func (w *world) knows(p *region) bool {
 		if other.dead {
 			continue
 		}
-		if other.heard > p.heard {
+		if other.lastSeen > p.lastSeen {
 			return false
 		}
 		for _, log := range regions {
@@ -134,7 +134,7 @@ func (w *world) knows(p *region) bool {
 // act executes the due tasks. The region crashes after the given number of steps.
 func (w *world) act(p *region, steps int) {
 	p.read()
-	table := w.decided[p.heard]
+	table := w.decided[p.lastSeen]
 	for _, origin := range regions {
 		if table[origin] != p.name {
 			delete(p.acts, origin)
@@ -171,12 +171,12 @@ func (w *world) act(p *region, steps int) {
 			}
 			ends[t.Word] = append(ends[t.Word], t.Place)
 		}
-		for _, word := range []Word{Sent, Dropped, Lapsed, Ask} {
-			if len(ends[word]) > 0 {
+		for _, kind := range []Word{Sent, Dropped, Lapsed, Ask} {
+			if len(ends[kind]) > 0 {
 				if !step() {
 					return
 				}
-				w.write(p, About(word, ends[word]...))
+				w.write(p, About(kind, ends[kind]...))
 			}
 		}
 		p.read()
@@ -207,7 +207,7 @@ func (w *world) decide(cut geo.Region) {
 	w.decided = append(w.decided, next)
 	for _, r := range regions {
 		if !w.places[r].dead && r != cut {
-			w.places[r].heard = len(w.decided) - 1 // the others learn it by replication
+			w.places[r].lastSeen = len(w.decided) - 1 // the others learn it by replication
 			break
 		}
 	}

@@ -54,7 +54,7 @@ func (m *Machine) delay(region geo.Region) (wait time.Duration, able bool) {
 			continue
 		}
 		if next == m.cfg.Self {
-			return wait, m.able()
+			return wait, m.canServe()
 		}
 		wait += m.cfg.Terms.Turn
 	}
@@ -74,7 +74,7 @@ func (m *Machine) wantsFailback() (alone, wanted bool) {
 	switch {
 	case m.failoverRegionFailed():
 		return true, true
-	case m.well == 0 || !m.able():
+	case m.healthySince == 0 || !m.canServe():
 		return false, false
 	case stranded:
 		return false, true
@@ -83,7 +83,7 @@ func (m *Machine) wantsFailback() (alone, wanted bool) {
 	case m.decided.Of(m.cfg.Self).State == Draining: // the drain was interrupted before the handover
 		return false, true
 	}
-	return false, !m.lags() && !m.cfg.Terms.Stay && m.now-m.well >= m.failbackDelay(m.cfg.Self)
+	return false, !m.lags() && !m.cfg.Terms.Stay && m.now-m.healthySince >= m.failbackDelay(m.cfg.Self)
 }
 
 // failoverRegionFailed reports whether the other of two voters has taken over this region and then failed, and the
@@ -94,7 +94,7 @@ func (m *Machine) failoverRegionFailed() bool {
 }
 
 func (m *Machine) mayDecideAlone() bool {
-	return m.cfg.Terms.Alone && !m.cfg.Terms.Manual && len(m.cfg.voters()) == 2 && m.able()
+	return m.cfg.Terms.Alone && !m.cfg.Terms.Manual && len(m.cfg.voters()) == 2 && m.canServe()
 }
 
 // lags reports whether replication lags in either direction between this region and a reachable one.
@@ -104,7 +104,7 @@ func (m *Machine) lags() bool { return len(m.laggingFrom()) > 0 || len(m.lagging
 // ignored: it may last for weeks, and only causes consumer groups to process some messages twice.
 func (m *Machine) laggingFrom() (late []geo.Region) {
 	for _, other := range m.cfg.Regions {
-		if _, heard := m.sight(other); other != m.cfg.Self && heard && !m.impaired(other) && slices.Contains(m.own.Behind, other) && !slices.Contains(m.own.Paused, other) {
+		if _, reported := m.healthReport(other); other != m.cfg.Self && reported && !m.impaired(other) && slices.Contains(m.own.Behind, other) && !slices.Contains(m.own.Paused, other) {
 			late = append(late, other)
 		}
 	}
@@ -115,11 +115,11 @@ func (m *Machine) laggingFrom() (late []geo.Region) {
 // ignored here too, because region itself has those messages and processes them.
 func (m *Machine) laggingTo(region geo.Region) (late []geo.Region) {
 	for _, other := range m.cfg.Regions {
-		s, heard := m.sight(other)
+		s, reported := m.healthReport(other)
 		if other == m.cfg.Self {
-			s, heard = HealthReport{Behind: m.own.Behind, Paused: m.own.Paused}, true
+			s, reported = HealthReport{Behind: m.own.Behind, Paused: m.own.Paused}, true
 		}
-		if other != region && heard && !m.impaired(other) && slices.Contains(s.Behind, region) && !slices.Contains(s.Paused, region) {
+		if other != region && reported && !m.impaired(other) && slices.Contains(s.Behind, region) && !slices.Contains(s.Paused, region) {
 			late = append(late, other)
 		}
 	}
@@ -159,7 +159,7 @@ func (m *Machine) Silent() (silent []geo.Region) {
 // Unseen returns the voters that have not been seen yet, but are still within the startup grace period.
 func (m *Machine) Unseen() (unsure []geo.Region) {
 	for _, v := range m.cfg.voters() {
-		if _, ok := m.heard[v]; !ok && v != m.cfg.Self && !m.silent(v, m.cfg.Terms.SuspectAfter) {
+		if _, ok := m.lastSeen[v]; !ok && v != m.cfg.Self && !m.silent(v, m.cfg.Terms.SuspectAfter) {
 			unsure = append(unsure, v)
 		}
 	}
@@ -171,7 +171,7 @@ func (m *Machine) Silence(voter geo.Region) time.Duration {
 	if !m.silent(voter, m.cfg.Terms.SuspectAfter) {
 		return 0
 	}
-	if at, ok := m.heard[voter]; ok {
+	if at, ok := m.lastSeen[voter]; ok {
 		return m.now - at
 	}
 	return m.now - m.start
@@ -185,7 +185,7 @@ func (m *Machine) FailbackBlocker(answered bool) string {
 		return m.own.Fault
 	case !m.own.Serves:
 		return "its logs are not open"
-	case m.well == 0 && !answered:
+	case m.healthySince == 0 && !answered:
 		return "it has no two-way connection with a majority of the voters"
 	}
 	if late := m.laggingFrom(); len(late) > 0 {

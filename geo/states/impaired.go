@@ -60,8 +60,8 @@ func (m *Machine) failed(region geo.Region, limit time.Duration) bool {
 	return m.silent(region, limit) || m.impaired(region) && m.now >= m.abstainUntil
 }
 
-// able reports whether this node can take on work for its region.
-func (m *Machine) able() bool { return m.own.Serves && m.own.Fault == "" }
+// canServe reports whether this node can take on work for its region.
+func (m *Machine) canServe() bool { return m.own.Serves && m.own.Fault == "" }
 
 // Impairment returns why a region that answers cannot do its work, or "". A node does not receive the reports of its own
 // region's other nodes, so for its own region it relies on the other voters.
@@ -71,7 +71,7 @@ func (m *Machine) Impairment(region geo.Region) string {
 	}
 	if region == m.cfg.Self && m.own.Fault != "" {
 		for _, voter := range m.cfg.voters() {
-			if s, ok := m.sight(voter); ok && s.Impaired[region] != "" {
+			if s, ok := m.healthReport(voter); ok && s.Impaired[region] != "" {
 				return s.Impaired[region]
 			}
 		}

@@ -24,19 +24,19 @@ const (
 // Machine is one voter's failure detector and failover logic. It uses no clock, does no I/O, and is not safe for
 // concurrent use.
 type Machine struct {
-	cfg    Config
-	now    time.Duration
-	start  time.Duration
-	awake  time.Duration // the start, or the end of the last stall
-	own    Own
-	heard  map[geo.Region]time.Duration
-	sights map[geo.Region]seen
+	cfg      Config
+	now      time.Duration
+	start    time.Duration
+	awake    time.Duration // the start, or the end of the last stall
+	own      Own
+	lastSeen map[geo.Region]time.Duration
+	reports  map[geo.Region]seen
 	// decided holds the regions that have joined or have a decision.
-	decided Table
-	needed  map[geo.Region]time.Duration // since when a takeover has been needed
-	claims  map[geo.Region]bool          // claims in progress
-	well    time.Duration                // since when this region has been healthy, or 0
-	joining time.Duration                // time of the last Join
+	decided      Table
+	needed       map[geo.Region]time.Duration // since when a takeover has been needed
+	claims       map[geo.Region]bool          // claims in progress
+	healthySince time.Duration                // since when this region has been healthy, or 0
+	joining      time.Duration                // time of the last Join
 	// failedBack is when each region was seen to fail back, and relapses how often it failed soon afterwards. Other
 	// regions remember this for a region that is in a crash loop.
 	failedBack map[geo.Region]time.Duration
@@ -56,7 +56,7 @@ type seen struct {
 func New(cfg Config, now time.Duration) *Machine {
 	cfg.Terms = cfg.Terms.withDefaults()
 	return &Machine{
-		cfg: cfg, now: now, start: now, awake: now, heard: map[geo.Region]time.Duration{}, sights: map[geo.Region]seen{}, decided: Table{},
+		cfg: cfg, now: now, start: now, awake: now, lastSeen: map[geo.Region]time.Duration{}, reports: map[geo.Region]seen{}, decided: Table{},
 		needed: map[geo.Region]time.Duration{}, claims: map[geo.Region]bool{},
 		failedBack: map[geo.Region]time.Duration{}, relapses: map[geo.Region]int{}, faults: map[geo.Region]*faults{},
 	}
@@ -68,7 +68,7 @@ func (m *Machine) Step(now time.Duration, event Event) []Action {
 	m.Advance(now)
 	switch e := event.(type) {
 	case Seen:
-		m.heard[e.From] = max(m.heard[e.From], m.now-max(e.Ago, 0))
+		m.lastSeen[e.From] = max(m.lastSeen[e.From], m.now-max(e.Ago, 0))
 	case Reported:
 		m.onReport(e.From, e.Sight)
 	case Decided:
@@ -89,10 +89,10 @@ func (m *Machine) Step(now time.Duration, event Event) []Action {
 
 // onReport records a node's report. A node with a fault does not replace the report of a working node of its region.
 func (m *Machine) onReport(from geo.Region, s HealthReport) {
-	m.heard[from] = m.now
+	m.lastSeen[from] = m.now
 	m.report(from, s.Fault)
-	if last, recent := m.sight(from); s.Fault == "" || !recent || last.Fault != "" {
-		m.sights[from] = seen{s, m.now}
+	if last, recent := m.healthReport(from); s.Fault == "" || !recent || last.Fault != "" {
+		m.reports[from] = seen{s, m.now}
 	}
 }
 
@@ -100,14 +100,14 @@ func (m *Machine) onReport(from geo.Region, s HealthReport) {
 // waiting in socket buffers. Their earlier reports are discarded as stale.
 func (m *Machine) Advance(now time.Duration) {
 	if gap := now - m.now; gap > m.cfg.Terms.DownAfter/2 {
-		for region := range m.heard {
-			m.heard[region] += gap
+		for region := range m.lastSeen {
+			m.lastSeen[region] += gap
 		}
 		for _, f := range m.faults {
 			f.since += gap
 		}
 		m.start, m.awake = m.start+gap, now
-		m.sights, m.well = map[geo.Region]seen{}, 0
+		m.reports, m.healthySince = map[geo.Region]seen{}, 0
 	}
 	m.now = max(m.now, now)
 }
@@ -141,7 +141,7 @@ func (m *Machine) trackRelapses(s Decision) {
 // failbackDelay returns how long a region must be healthy before it fails back. It doubles with each relapse.
 func (m *Machine) failbackDelay(region geo.Region) time.Duration {
 	relapses := m.relapses[region]
-	for _, s := range m.sights {
+	for _, s := range m.reports {
 		relapses = max(relapses, s.Relapses[region])
 	}
 	return m.cfg.Terms.HomeAfter << min(max(relapses, 0), maxRelapses)
@@ -152,7 +152,7 @@ func (m *Machine) silent(region geo.Region, limit time.Duration) bool {
 	if region == m.cfg.Self {
 		return false
 	}
-	if at, ok := m.heard[region]; ok {
+	if at, ok := m.lastSeen[region]; ok {
 		return m.now-at >= limit
 	}
 	return m.now-m.start >= max(limit, m.cfg.Terms.Grace)
@@ -167,13 +167,13 @@ func (m *Machine) misses(voter, region geo.Region) bool {
 	if voter == m.cfg.Self {
 		return m.failed(region, m.cfg.Terms.DownAfter)
 	}
-	s, ok := m.sight(voter)
+	s, ok := m.healthReport(voter)
 	return ok && !m.impaired(voter) && slices.Contains(s.Silent, region)
 }
 
-// sight returns a voter's last report, and whether it is recent.
-func (m *Machine) sight(voter geo.Region) (HealthReport, bool) {
-	s, ok := m.sights[voter]
+// healthReport returns a voter's last report, and whether it is recent.
+func (m *Machine) healthReport(voter geo.Region) (HealthReport, bool) {
+	s, ok := m.reports[voter]
 	return s.HealthReport, ok && m.now-s.at < m.cfg.Terms.SuspectAfter
 }
 
@@ -190,15 +190,15 @@ func (m *Machine) majority(says func(geo.Region) bool) bool {
 // updateHealth tracks since when this region has been healthy: its logs are open, and it has two-way connectivity with
 // a majority.
 func (m *Machine) updateHealth() {
-	hears := func(voter geo.Region) bool {
-		s, ok := m.sight(voter)
+	reachable := func(voter geo.Region) bool {
+		s, ok := m.healthReport(voter)
 		return voter == m.cfg.Self || ok && !slices.Contains(s.Silent, m.cfg.Self)
 	}
-	switch well := m.own.Serves && m.majority(hears); {
-	case !well:
-		m.well = 0
-	case m.well == 0:
-		m.well = max(m.now, 1)
+	switch healthy := m.own.Serves && m.majority(reachable); {
+	case !healthy:
+		m.healthySince = 0
+	case m.healthySince == 0:
+		m.healthySince = max(m.now, 1)
 	}
 }
 
@@ -266,7 +266,7 @@ func (m *Machine) why(region geo.Region) string {
 // there is nothing to take over.
 func (m *Machine) join() {
 	_, known := m.decided[m.cfg.Self]
-	if known || m.joining > 0 && m.now-m.joining < m.cfg.Terms.Grace || m.well == 0 || m.lags() || !slices.Contains(m.cfg.Regions, m.cfg.Self) {
+	if known || m.joining > 0 && m.now-m.joining < m.cfg.Terms.Grace || m.healthySince == 0 || m.lags() || !slices.Contains(m.cfg.Regions, m.cfg.Self) {
 		return
 	}
 	m.joining = max(m.now, 1)
@@ -308,8 +308,8 @@ func (m *Machine) Table() Table {
 }
 
 func (m *Machine) observe(s Decision) Decision {
-	sight, heard := m.sight(s.Region)
-	back := heard && sight.Returning || s.Region == m.cfg.Self && m.returning()
+	report, reported := m.healthReport(s.Region)
+	back := reported && report.Returning || s.Region == m.cfg.Self && m.returning()
 	s.Impairment = m.Impairment(s.Region)
 	switch {
 	case s.State == Up && s.Impairment != "":
@@ -324,8 +324,8 @@ func (m *Machine) observe(s Decision) Decision {
 
 // progress describes how far a returning region has caught up.
 func (m *Machine) progress(region geo.Region) string {
-	sight, _ := m.sight(region)
-	behind, paused := sight.Behind, sight.Paused
+	report, _ := m.healthReport(region)
+	behind, paused := report.Behind, report.Paused
 	if region == m.cfg.Self {
 		behind, paused = m.own.Behind, m.own.Paused
 	}

@@ -15,7 +15,7 @@ func TestSlowMistakesAreNoticed(t *testing.T) {
 		{"one voter declares a region down", "machine.go", "return m.majority(func(voter geo.Region) bool { return m.misses(voter, region) })", "return m.silent(region, m.cfg.Terms.DownAfter)"},
 		{"a region that never joined is declared down", "failover.go", "!joined || m.cfg.Terms.Manual", "!joined && false || m.cfg.Terms.Manual"},
 		{"all regions take over at once", "failover.go", "wait += m.cfg.Terms.Turn", "wait += 0"},
-		{"failback is immediate", "failover.go", "m.now-m.well >= m.failbackDelay(m.cfg.Self)", "true"},
+		{"failback is immediate", "failover.go", "m.now-m.healthySince >= m.failbackDelay(m.cfg.Self)", "true"},
 		{"relapses are forgotten", "machine.go", "m.relapses[s.Region]++", "_ = at"},
 		{"the loss of a failover region is not detected", "failover.go", "return m.lost(s.StandIn) || s.StandIn != region && m.decided.Of(s.StandIn).State != Up", "return s.StandIn == region && m.lost(region)"},
 		{"two that are drained at once hand over to each other", "drain.go", "if other < m.cfg.Self {", "if false {"},

@@ -146,8 +146,8 @@ func (w *world) expectFailover(lost geo.Region) {
 }
 
 // three returns three voters that have been healthy for a while.
-func three(terms Options, witnesses ...geo.Region) *world {
-	w := newWorld(7, Config{Regions: all[:3-len(witnesses)], Witnesses: witnesses, Terms: terms})
+func three(opts Options, witnesses ...geo.Region) *world {
+	w := newWorld(7, Config{Regions: all[:3-len(witnesses)], Witnesses: witnesses, Terms: opts})
 	for _, p := range w.parties {
 		p.start()
 	}
@@ -178,7 +178,7 @@ func TestFlappingRegionFailsOverOnce(t *testing.T) {
 }
 
 // cutOff repeatedly partitions a region from the other two, and heals it in between.
-func (w *world) cutOff(region geo.Region, times int, lost, well time.Duration) {
+func (w *world) cutOff(region geo.Region, times int, lost, healthy time.Duration) {
 	for range times {
 		for _, other := range all[:3] {
 			if other != region {
@@ -187,7 +187,7 @@ func (w *world) cutOff(region geo.Region, times int, lost, well time.Duration) {
 		}
 		w.run(lost)
 		clear(w.cut)
-		w.run(well)
+		w.run(healthy)
 	}
 }
 

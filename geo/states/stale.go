@@ -9,7 +9,7 @@ func (m *Machine) waking() bool { return m.now-m.awake < m.cfg.Terms.SuspectAfte
 // heard or counts as silent. A region that is cut off keeps working, so the second case cannot rule out a later decision.
 func (m *Machine) Current() bool {
 	reported := func(voter geo.Region) bool {
-		_, recent := m.sight(voter)
+		_, recent := m.healthReport(voter)
 		return recent || voter == m.cfg.Self
 	}
 	return !m.waking() && (m.majority(reported) || len(m.Unseen()) == 0)
@@ -28,6 +28,6 @@ func (m *Machine) Unconfirmed(region geo.Region) bool {
 	case m.lost(region) || m.unavailable(region, m.cfg.Terms.SuspectAfter):
 		return false
 	}
-	s, recent := m.sight(region)
+	s, recent := m.healthReport(region)
 	return !recent || s.Term != decision.Term
 }

@@ -125,14 +125,14 @@ func (p *party) broadcast(i int) {
 	if (int(p.w.now/beat)+2*i)%10 != 0 && (period == 0 || p.w.now%period >= 2*beat) {
 		return
 	}
-	sight := p.machine.HealthReport()
+	healthReport := p.machine.HealthReport()
 	for _, to := range p.w.parties {
 		if to == p || !p.w.reaches(p.name, to.name) {
 			continue
 		}
 		p.w.after(p.w.span(0, 150*time.Millisecond), func() {
 			if to.machine != nil && !to.asleep {
-				to.step(Reported{From: p.name, Sight: sight})
+				to.step(Reported{From: p.name, Sight: healthReport})
 				if p.minority != "" {
 					to.step(Reported{From: p.name, Sight: HealthReport{Fault: p.minority, Silent: p.w.cfg.voters()}})
 				}

@@ -20,14 +20,14 @@ type claimState struct {
 	elected time.Duration // when the election was won
 	planned bool
 
-	lease    *lease.Holder
-	askNext  time.Duration
-	wanted   []Reach            // included in each lease request
-	scope    uint64             // version of wanted
-	scopes   map[uint64][]Reach // ungranted scopes, and the last granted one
-	extended time.Duration
-	serving  bool
-	since    time.Duration // when the open claim last started to wait for its lease
+	lease       *lease.Holder
+	nextRequest time.Duration
+	wanted      []Reach            // included in each lease request
+	scope       uint64             // version of wanted
+	scopes      map[uint64][]Reach // ungranted scopes, and the last granted one
+	extended    time.Duration
+	serving     bool
+	since       time.Duration // when the open claim last started to wait for its lease
 }
 
 type intent int
@@ -64,7 +64,7 @@ func (m *Machine) problemOf(o *Override) string {
 	if o == nil {
 		return ""
 	}
-	if problem := (Record{Override: o}).problemOfOverride(); problem != "" {
+	if problem := (Record{Override: o}).checkOverride(); problem != "" {
 		return fmt.Sprintf("%s is not claimed: %s.", m.cfg.Target, problem)
 	}
 	without := func(p Party) bool { return slices.Contains(o.Without, p) }
@@ -80,8 +80,8 @@ func (m *Machine) problemOf(o *Override) string {
 
 func (m *Machine) withdraw() { m.intent = withdraws }
 
-// enough reports whether the voters are a majority, or all that an override has left.
-func (m *Machine) enough(has func(Party) bool) bool {
+// hasQuorum reports whether the voters are a majority, or all that an override has left.
+func (m *Machine) hasQuorum(has func(Party) bool) bool {
 	if m.voters.Majority(has) {
 		return true
 	}
@@ -136,7 +136,7 @@ func (m *Machine) winner() (best *Record) {
 
 // newClaim starts a claim with the next term, if a majority is reachable.
 func (m *Machine) newClaim() {
-	if m.now < m.retry || !m.enough(m.reachable) {
+	if m.now < m.retry || !m.hasQuorum(m.reachable) {
 		return
 	}
 	why := "the election restarts: too many voters have voted for a later term"
@@ -146,7 +146,7 @@ func (m *Machine) newClaim() {
 	m.fence(m.mine, why)
 	n, epoch := m.highest()
 	m.mine, m.planned, m.elected = Term{N: n + 1, Claimant: m.cfg.Self}, false, 0
-	m.lease, m.scopes, m.wanted, m.askNext = lease.NewHolder(m.cfg.Lease), nil, nil, 0
+	m.lease, m.scopes, m.wanted, m.nextRequest = lease.NewHolder(m.cfg.Lease), nil, nil, 0
 	m.claiming = m.write(Record{Kind: KindClaim, Term: m.mine, Epoch: epoch + 1, Voters: m.voters, Stage: Wanted, Override: m.override})
 }
 
@@ -159,8 +159,8 @@ func (m *Machine) highest() (n, epoch uint64) {
 				continue
 			}
 			n, epoch = max(n, r.Term.N, r.Passed), max(epoch, r.Epoch)
-			for _, reach := range r.Reaches {
-				epoch = max(epoch, reach.Epochs.Latest().Number)
+			for _, position := range r.Reaches {
+				epoch = max(epoch, position.Epochs.Latest().Number)
 			}
 		}
 	}
@@ -169,7 +169,7 @@ func (m *Machine) highest() (n, epoch uint64) {
 
 func (m *Machine) advance(c Record) {
 	switch {
-	case c.Stage == Wanted && m.committed(m.voters) && c.Voters.Same(m.voters) && m.enough(m.votedFor(c.Term)):
+	case c.Stage == Wanted && m.committed(m.voters) && c.Voters.Same(m.voters) && m.hasQuorum(m.votedFor(c.Term)):
 		m.elected = m.now
 		m.setStage(c, Elected, nil)
 		return
@@ -202,11 +202,11 @@ func (m *Machine) shouldRestart(c Record) bool {
 	if c.Stage == Wanted {
 		could = m.mayVoteFor
 	}
-	if m.serving || !m.enough(m.reachable) {
+	if m.serving || !m.hasQuorum(m.reachable) {
 		return false
 	}
 	stuck := c.Stage == Open && m.cfg.Lease.Length > 0 && m.now > m.since+2*(m.cfg.Lease.Wait()+m.cfg.Patience)
-	return stuck || !m.enough(func(p Party) bool { return m.reachable(p) && could(c, p) })
+	return stuck || !m.hasQuorum(func(p Party) bool { return m.reachable(p) && could(c, p) })
 }
 
 func (m *Machine) mayVoteFor(c Record, p Party) bool {
@@ -236,8 +236,8 @@ func (m *Machine) backOff() {
 	m.mine, m.retry = Term{}, m.now+m.cfg.Patience*time.Duration(rank+1)/4
 }
 
-func (m *Machine) setStage(c Record, stage Stage, reaches []Reach) {
-	c.Stage, c.Reaches = stage, reaches
+func (m *Machine) setStage(c Record, stage Stage, positions []Reach) {
+	c.Stage, c.Reaches = stage, positions
 	m.claiming = m.write(c)
 }
 
@@ -281,7 +281,7 @@ func (m *Machine) plan(c Record) {
 // it.
 func (m *Machine) logs() []string {
 	logs := slices.Clone(m.cfg.Logs)
-	for _, r := range m.knownReaches() {
+	for _, r := range m.knownPositions() {
 		if r.Note == "" && !slices.Contains(logs, r.Log) {
 			logs = append(logs, r.Log)
 		}
@@ -309,7 +309,7 @@ func (m *Machine) sources(t Term, log string) (sources []Source) {
 func (m *Machine) ready(e Ready) {
 	c := m.own().claim
 	if !m.planned || m.claiming != nil || c == nil || c.Stage != Elected || e.Term != m.mine || c.Term != m.mine ||
-		m.intent != claims || problemOfReaches(e.Reaches) != "" {
+		m.intent != claims || checkPositions(e.Reaches) != "" {
 		return
 	}
 	m.since = m.now

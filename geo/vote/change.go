@@ -8,7 +8,7 @@ import (
 
 // reconfigure handles an operator's request for the next voter configuration.
 func (m *Machine) reconfigure(next Voters) {
-	switch problem := problemOfVoters(next); {
+	switch problem := checkVoters(next); {
 	case problem != "" || len(next.Members) == 0:
 		m.do(Refused{fmt.Sprintf("The voters on %s are unchanged: %s.", m.cfg.Target, problem)})
 	case next.Same(m.voters):
@@ -28,7 +28,7 @@ func (m *Machine) reconfigure(next Voters) {
 // started with other voters and have a separate history.
 func (m *Machine) findNewerVoters() {
 	for _, p := range slices.Sorted(maps.Keys(m.peers)) {
-		if vote := m.peers[p].vote; vote != nil && m.matters(p) {
+		if vote := m.peers[p].vote; vote != nil && m.participates(p) {
 			m.propose(vote.Voters)
 		}
 	}

@@ -21,12 +21,12 @@ type pair struct {
 	done     []Action
 }
 
-func newPair(t *testing.T, target Target, voters Voters, parties ...Party) *pair {
+func newPair(t *testing.T, target Target, voters Voters, peerIDs ...Party) *pair {
 	p := &pair{t: t, now: time.Hour, machines: map[Party]*Machine{}, disks: map[Party][]Record{}, away: map[Party]bool{}}
-	for _, self := range parties {
+	for _, self := range peerIDs {
 		cfg := Config{
 			Self: self, Target: target, Voters: voters, Lease: terms, Started: 0, Life: 1,
-			Silence: time.Second, Patience: time.Second, Holders: parties, Logs: []string{theLog},
+			Silence: time.Second, Patience: time.Second, Holders: peerIDs, Logs: []string{theLog},
 		}
 		if strings.HasPrefix(string(target), "down/") {
 			cfg.Lease, cfg.Holders, cfg.Logs = lease.Terms{}, nil, nil
@@ -40,46 +40,46 @@ func newPair(t *testing.T, target Target, voters Voters, parties ...Party) *pair
 	return p
 }
 
-// tell sends an event to one machine, and executes the resulting actions.
-func (p *pair) tell(to Party, e Event) {
+// step sends an event to one machine, and executes the resulting actions.
+func (p *pair) step(to Party, e Event) {
 	for _, a := range p.machines[to].Step(p.now, e) {
 		p.done = append(p.done, a)
 		switch a := a.(type) {
 		case Write:
 			p.disks[to] = append(p.disks[to], a.Record)
-			p.tell(to, Written{a.ID})
+			p.step(to, Written{a.ID})
 			p.others(to, Read{From: to, Record: a.Record})
 		case SendAsk:
 			p.send(to, a.To, Asked{From: to, Ask: a.Ask})
 		case SendGrant:
 			p.send(to, a.To, Granted{From: to, Grant: a.Grant})
 		case Freeze:
-			p.tell(to, Frozen{Term: a.Term, Reaches: []Reach{{Log: theLog, Epochs: geo.FirstEpochs(), Offset: 40}}})
+			p.step(to, Frozen{Term: a.Term, Reaches: []Reach{{Log: theLog, Epochs: geo.FirstEpochs(), Offset: 40}}})
 		case Opening:
 			ready := Ready{Term: a.Term}
 			for _, plan := range a.Plans {
 				ready.Reaches = append(ready.Reaches, Reach{Log: plan.Log, Epochs: plan.Table, Offset: plan.Table.Latest().First + 500})
 			}
-			p.tell(to, ready)
+			p.step(to, ready)
 		}
 	}
 }
 
 func (p *pair) send(from, to Party, e Event) {
 	if !p.away[from] && !p.away[to] && p.machines[to] != nil {
-		p.tell(to, e)
+		p.step(to, e)
 	}
 }
 
 func (p *pair) others(from Party, e Event) {
-	for _, to := range sortedParties(p.machines) {
+	for _, to := range sortedPeerIDs(p.machines) {
 		if to != from {
 			p.send(from, to, e)
 		}
 	}
 }
 
-func sortedParties(machines map[Party]*Machine) (all []Party) {
+func sortedPeerIDs(machines map[Party]*Machine) (all []Party) {
 	for p := range machines {
 		all = append(all, p)
 	}
@@ -88,20 +88,20 @@ func sortedParties(machines map[Party]*Machine) (all []Party) {
 }
 
 // back ends a peer's partition, and replicates the compacted control logs.
-func (p *pair) back(party Party) {
-	p.away[party] = false
-	for _, other := range sortedParties(p.machines) {
+func (p *pair) back(peerID Party) {
+	p.away[peerID] = false
+	for _, other := range sortedPeerIDs(p.machines) {
 		for _, r := range p.compacted(other) {
-			p.send(other, party, Read{From: other, Record: r})
+			p.send(other, peerID, Read{From: other, Record: r})
 		}
-		for _, r := range p.compacted(party) {
-			p.send(party, other, Read{From: party, Record: r})
+		for _, r := range p.compacted(peerID) {
+			p.send(peerID, other, Read{From: peerID, Record: r})
 		}
 	}
 }
 
-func (p *pair) compacted(party Party) (records []Record) {
-	disk := p.disks[party]
+func (p *pair) compacted(peerID Party) (records []Record) {
+	disk := p.disks[peerID]
 	for i, r := range disk {
 		if !slices.ContainsFunc(disk[i+1:], func(later Record) bool { return later.Kind == r.Kind }) {
 			records = append(records, r)
@@ -125,9 +125,9 @@ func (p *pair) restart(self Party) {
 func (p *pair) pass(d time.Duration) {
 	for end := p.now + d; p.now < end; {
 		p.now += 100 * time.Millisecond
-		for _, self := range sortedParties(p.machines) {
+		for _, self := range sortedPeerIDs(p.machines) {
 			p.others(self, Heard{From: self})
-			p.tell(self, Tick{})
+			p.step(self, Tick{})
 		}
 	}
 }
@@ -164,7 +164,7 @@ func TestTermNumbersSurviveReconfiguration(t *testing.T) {
 	p := newPair(t, "down/x", first, "a", "b", "c", "d", "e", "f", "g")
 	p.away = map[Party]bool{"d": true, "e": true, "f": true, "g": true}
 	p.pass(time.Second)
-	p.tell("a", Claim{})
+	p.step("a", Claim{})
 	p.pass(time.Second)
 	before := p.machines["a"].Status().Claim
 	if before == nil || before.Stage != Open {
@@ -174,19 +174,19 @@ func TestTermNumbersSurviveReconfiguration(t *testing.T) {
 	second, _ := first.With("f")
 	third, _ := second.With("g")
 	for _, next := range []Voters{second, third} {
-		for _, party := range []Party{"a", "b", "c", "d"} {
-			p.tell(party, Reconfigure{next})
+		for _, peerID := range []Party{"a", "b", "c", "d"} {
+			p.step(peerID, Reconfigure{next})
 		}
 		p.pass(time.Second)
 	}
 	p.away = map[Party]bool{"a": true, "b": true, "c": true}
-	for _, party := range []Party{"e", "f", "g"} { // they see only d's last vote
-		p.tell(party, Read{From: "d", Record: *p.machines["d"].own().vote})
+	for _, peerID := range []Party{"e", "f", "g"} { // they see only d's last vote
+		p.step(peerID, Read{From: "d", Record: *p.machines["d"].own().vote})
 	}
 	p.pass(time.Second)
-	p.tell("g", Claim{})
+	p.step("g", Claim{})
 	p.pass(time.Second)
-	p.tell("g", Read{From: "a", Record: *p.machines["a"].own().vote})
+	p.step("g", Read{From: "a", Record: *p.machines["a"].own().vote})
 	p.pass(time.Second)
 	if after := p.machines["g"].Status().Claim; after == nil || after.Stage != Open || after.Term.N <= before.Term.N || after.Epoch <= before.Epoch {
 		t.Errorf("%s, and then %s", before, after)

@@ -65,7 +65,7 @@ func Decode(b []byte) (Record, error) {
 
 func (r Record) validate() error {
 	for _, problem := range []string{
-		r.head(), r.body(), problemOfVoters(r.Voters), problemOfReaches(r.Reaches), r.problemOfOverride(),
+		r.head(), r.body(), checkVoters(r.Voters), checkPositions(r.Reaches), r.checkOverride(),
 	} {
 		if problem != "" {
 			return fmt.Errorf("%w: %s", ErrRecord, problem)
@@ -114,12 +114,12 @@ func (r Record) body() string {
 	return ""
 }
 
-func problemOfReaches(reaches []Reach) string {
-	if len(reaches) > maxLogs {
-		return fmt.Sprintf("it names %d logs, at most %d are allowed", len(reaches), maxLogs)
+func checkPositions(positions []Reach) string {
+	if len(positions) > maxLogs {
+		return fmt.Sprintf("it names %d logs, at most %d are allowed", len(positions), maxLogs)
 	}
 	seen := map[string]bool{}
-	for _, r := range reaches {
+	for _, r := range positions {
 		switch {
 		case !validName(r.Log) && r.Log != NoteLog || seen[r.Log]:
 			return fmt.Sprintf("it names a log %.40q", r.Log)
@@ -137,7 +137,7 @@ func problemOfReaches(reaches []Reach) string {
 	return ""
 }
 
-func (r Record) problemOfOverride() string {
+func (r Record) checkOverride() string {
 	o := r.Override
 	switch {
 	case o == nil:

@@ -48,7 +48,7 @@ func (c Config) problem() string {
 	case c.Silence <= 0 || c.Patience <= 0:
 		return "Silence and Patience must be positive"
 	}
-	if problem := problemOfVoters(c.Voters); problem != "" {
+	if problem := checkVoters(c.Voters); problem != "" {
 		return problem
 	}
 	if err := c.Lease.Validate(); err != nil {
@@ -115,7 +115,7 @@ func (m *Machine) Step(now time.Duration, event Event) []Action {
 	case Heard:
 		m.markSeen(e.From)
 	case Asked:
-		m.asked(e)
+		m.onRequest(e)
 	case Granted:
 		m.granted(e)
 	case Frozen:
@@ -170,19 +170,19 @@ const maxPeers = 4 * maxVoters
 // read applies a record unless its author is not the owner of the log. It also keeps records of peers that are not
 // relevant yet, because they are not delivered again.
 func (m *Machine) read(e Read) {
-	if e.From == e.Record.Party && e.From != m.cfg.Self && (m.matters(e.From) || len(m.peers) < maxPeers) {
+	if e.From == e.Record.Party && e.From != m.cfg.Self && (m.participates(e.From) || len(m.peers) < maxPeers) {
 		m.take(e.From, e.Record)
 	}
 }
 
-// matters reports whether p takes part in decisions about the target.
-func (m *Machine) matters(p Party) bool {
+// participates reports whether p takes part in decisions about the target.
+func (m *Machine) participates(p Party) bool {
 	return p == m.cfg.Self || m.voters.Has(p) || slices.Contains(m.voters.Before, p) || slices.Contains(m.cfg.Holders, p) ||
 		m.next != nil && m.next.Has(p)
 }
 
 func (m *Machine) markSeen(p Party) {
-	if p != m.cfg.Self && m.matters(p) {
+	if p != m.cfg.Self && m.participates(p) {
 		m.at(p).lastSeen, m.at(p).answers = m.now, true
 	}
 }
@@ -234,19 +234,19 @@ func older(r, s Record) bool {
 }
 
 // learn merges offsets that writers may have used into m.known.
-func (m *Machine) learn(reaches []Reach) {
-	for _, r := range reaches {
+func (m *Machine) learn(positions []Reach) {
+	for _, r := range positions {
 		if _, there := m.known[r.Log]; there || len(m.known) < maxLogs {
 			m.known[r.Log] = m.known[r.Log].Merge(r)
 		}
 	}
 }
 
-func (m *Machine) knownReaches() []Reach {
-	reaches := make([]Reach, 0, len(m.known))
+func (m *Machine) knownPositions() []Reach {
+	positions := make([]Reach, 0, len(m.known))
 	for _, r := range m.known {
-		reaches = append(reaches, r)
+		positions = append(positions, r)
 	}
-	slices.SortFunc(reaches, func(a, b Reach) int { return cmp.Compare(a.Log, b.Log) })
-	return reaches
+	slices.SortFunc(positions, func(a, b Reach) int { return cmp.Compare(a.Log, b.Log) })
+	return positions
 }

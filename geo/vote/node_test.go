@@ -19,7 +19,7 @@ func (n *node) execute(a Action) {
 	case Freeze:
 		n.until, n.opening = 0, Term{}
 		n.later(40*time.Millisecond, func() Event {
-			return Frozen{Term: a.Term, Reaches: []Reach{n.reach(n.end)}}
+			return Frozen{Term: a.Term, Reaches: []Reach{n.position(n.end)}}
 		})
 	case Opening:
 		w.logf("%s opens %s: %s", n.name, a.Term, a.Plans[0].Table)
@@ -37,9 +37,9 @@ func (n *node) execute(a Action) {
 
 // later runs do within d, unless the process ends first.
 func (n *node) later(d time.Duration, do func() Event) {
-	life := n.life
+	incarnation := n.incarnation
 	n.w.after(n.w.takes(d), func() {
-		if n.life != life || n.machine == nil {
+		if n.incarnation != incarnation || n.machine == nil {
 			return
 		}
 		if e := do(); e != nil {
@@ -50,10 +50,10 @@ func (n *node) later(d time.Duration, do func() Event) {
 
 // write persists records in order. A crash loses those still pending.
 func (n *node) write(a Write) {
-	life := n.life
+	incarnation := n.incarnation
 	n.lastWrite = max(n.lastWrite, n.w.now) + n.w.takes(40*time.Millisecond)
 	n.w.after(n.lastWrite-n.w.now, func() {
-		if n.life != life {
+		if n.incarnation != incarnation {
 			return
 		}
 		n.w.checkRecord(n, a.Record)
@@ -77,7 +77,7 @@ func (n *node) maybeCrash(kind Kind) {
 	n.w.after(n.w.span(0, 100*time.Millisecond), n.restart)
 }
 
-func (n *node) reach(offset geo.Offset) Reach {
+func (n *node) position(offset geo.Offset) Reach {
 	return Reach{Log: theLog, Epochs: newest(n.table), Offset: offset}
 }
 
@@ -146,7 +146,7 @@ func (n *node) produce() {
 	if !n.valid() || n.machine == nil {
 		return
 	}
-	room := reachOf(n.reaches, theLog).Offset
+	room := positionOf(n.positions, theLog).Offset
 	for range n.w.rand.IntN(8) {
 		if n.end >= room {
 			break
@@ -159,19 +159,19 @@ func (n *node) produce() {
 	}
 	if n.end+ahead/2 > n.asked {
 		n.asked = n.end + ahead
-		n.raise(n.reach(n.end + ahead))
+		n.raise(n.position(n.end + ahead))
 	}
 	n.decide()
 }
 
 // raise reserves more offsets.
 func (n *node) raise(r Reach) {
-	reaches := []Reach{r}
+	positions := []Reach{r}
 	if n.notes != nil {
 		n.notes.all[theLog] = r
-		reaches = n.notes.wants()
+		positions = n.notes.wants()
 	}
-	n.step(Raise{Reaches: reaches})
+	n.step(Raise{Reaches: positions})
 }
 
 func (n *node) follow() {
@@ -199,8 +199,8 @@ func (n *node) extend(a Extend) {
 	}
 	n.w.checkOneWriter(n)
 	n.w.checkOffsets(n, a)
-	n.record(reachOf(a.Reaches, theLog).Epochs)
-	n.until, n.reaches = max(n.until, a.Until), a.Reaches
+	n.record(positionOf(a.Reaches, theLog).Epochs)
+	n.until, n.positions = max(n.until, a.Until), a.Reaches
 	n.applyNotes()
 }
 
@@ -244,7 +244,7 @@ func (w *world) checkOffsets(n *node, a Extend) {
 		vote := w.node(p).latest(KindVote)
 		return vote != nil && covers(vote.Reaches, a.Reaches)
 	}) {
-		w.fail("%s may use offsets up to %d, and no majority knows", n.name, reachOf(a.Reaches, theLog).Offset)
+		w.fail("%s may use offsets up to %d, and no majority knows", n.name, positionOf(a.Reaches, theLog).Offset)
 	}
 }
 

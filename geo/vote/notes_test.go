@@ -25,9 +25,9 @@ func (s *notes) wants() []Reach {
 	return slices.SortedFunc(maps.Values(s.all), func(a, b Reach) int { return strings.Compare(b.Log, a.Log) })
 }
 
-func reachOf(reaches []Reach, log string) Reach {
-	if at := slices.IndexFunc(reaches, func(r Reach) bool { return r.Log == log }); at >= 0 {
-		return reaches[at]
+func positionOf(positions []Reach, log string) Reach {
+	if at := slices.IndexFunc(positions, func(r Reach) bool { return r.Log == log }); at >= 0 {
+		return positions[at]
 	}
 	return Reach{}
 }
@@ -56,7 +56,7 @@ func (n *node) decide() {
 	if n.notes == nil || !n.valid() {
 		return
 	}
-	for _, r := range n.reaches {
+	for _, r := range n.positions {
 		if r.Log != theLog && r.Log != NoteLog {
 			w.added[r.Log] = max(w.added[r.Log], r.Offset-geo.Offset(w.rand.IntN(ahead)))
 		}
@@ -80,7 +80,7 @@ func (n *node) applyNotes() {
 		}
 	}
 	n.notes.begins = nil
-	decided := reachOf(n.reaches, NoteLog).Note
+	decided := positionOf(n.positions, NoteLog).Note
 	if !strings.HasPrefix(decided, w.decided) {
 		w.fail("%s applies the decisions %q, but %q were made", n.name, decided, w.decided)
 	}

@@ -58,8 +58,8 @@ func (p planning) plan() Plan {
 }
 
 // distance is 0 for the candidate itself, whose entries need no fetching.
-func (p planning) distance(party Party) int {
-	if party == p.self {
+func (p planning) distance(peerID Party) int {
+	if peerID == p.self {
 		return 0
 	}
 	return 1

@@ -14,8 +14,8 @@ func table(text string) geo.Epochs {
 	return epochs
 }
 
-func source(party Party, epochs string, offset geo.Offset) Source {
-	return Source{Party: party, Reach: Reach{Log: theLog, Epochs: table(epochs), Offset: offset}}
+func source(peerID Party, epochs string, offset geo.Offset) Source {
+	return Source{Party: peerID, Reach: Reach{Log: theLog, Epochs: table(epochs), Offset: offset}}
 }
 
 func TestPlanNextEpoch(t *testing.T) {

@@ -21,7 +21,7 @@ func (p *pair) passWithOneMaster(d time.Duration) {
 }
 
 func (p *pair) serving() []Party {
-	return slices.DeleteFunc(sortedParties(p.machines), func(self Party) bool { return !p.machines[self].Status().Serving })
+	return slices.DeleteFunc(sortedPeerIDs(p.machines), func(self Party) bool { return !p.machines[self].Status().Serving })
 }
 
 // TestConsecutiveReconfigurationsWaitForLease covers a majority, two versions later, that contains no voter of the
@@ -33,20 +33,20 @@ func TestConsecutiveReconfigurationsWaitForLease(t *testing.T) {
 	p := newPair(t, theTopic, first, "a", "b", "c", "d", "e")
 	p.away = map[Party]bool{"c": true, "d": true, "e": true}
 	p.pass(time.Second)
-	p.tell("a", Claim{})
+	p.step("a", Claim{})
 	p.pass(time.Second)
-	p.tell("c", Reconfigure{second})
-	p.tell("c", Reconfigure{third})
+	p.step("c", Reconfigure{second})
+	p.step("c", Reconfigure{third})
 
 	p.away["a"] = true
-	for _, party := range []Party{"c", "d", "e"} {
-		p.back(party)
+	for _, peerID := range []Party{"c", "d", "e"} {
+		p.back(peerID)
 	}
 	for _, self := range []Party{"b", "c", "d", "e"} {
 		p.others(self, Heard{From: self})
 	}
 	p.wantServing("a", true)
-	p.tell("d", Claim{})
+	p.step("d", Claim{})
 	p.passWithOneMaster(5 * time.Second)
 	p.wantServing("d", true)
 }
@@ -56,7 +56,7 @@ func TestConsecutiveReconfigurationsWaitForLease(t *testing.T) {
 func TestGrantsToAnEarlierProcessAreIgnored(t *testing.T) {
 	p := newPair(t, theTopic, FirstVoters("a", "b", "c"), "a", "b", "c")
 	p.pass(time.Second)
-	p.tell("a", Claim{})
+	p.step("a", Claim{})
 	p.pass(time.Second)
 	p.wantServing("a", true)
 	var late []Granted
@@ -68,13 +68,13 @@ func TestGrantsToAnEarlierProcessAreIgnored(t *testing.T) {
 
 	p.away["a"] = true
 	p.restart("a")
-	p.tell("b", Claim{})
+	p.step("b", Claim{})
 	p.passWithOneMaster(5 * time.Second)
 	p.wantServing("b", true)
-	p.tell("a", Claim{})
+	p.step("a", Claim{})
 	for range 10 {
 		for _, answer := range late {
-			p.tell("a", answer)
+			p.step("a", answer)
 		}
 		p.passWithOneMaster(100 * time.Millisecond)
 	}
@@ -88,17 +88,17 @@ func TestAbandonedConfigurationCannotElect(t *testing.T) {
 	withY, _ := first.With("y")
 	later, _ := withX.With("z")
 	p := newPair(t, "down/eu", first, "y")
-	vote := func(party Party, term Term, v Voters) Event {
-		return Read{From: party, Record: Record{Format: format, Kind: KindVote, Target: "down/eu", Party: party, Term: term, Epoch: term.N, Voters: v}}
+	vote := func(peerID Party, term Term, v Voters) Event {
+		return Read{From: peerID, Record: Record{Format: format, Kind: KindVote, Target: "down/eu", Party: peerID, Term: term, Epoch: term.N, Voters: v}}
 	}
-	p.tell("y", vote("a", Term{}, withY))
-	for _, party := range withY.Before {
-		p.tell("y", Heard{From: party})
+	p.step("y", vote("a", Term{}, withY))
+	for _, peerID := range withY.Before {
+		p.step("y", Heard{From: peerID})
 	}
-	p.tell("y", Claim{})
+	p.step("y", Claim{})
 	mine := p.machines["y"].Status().Claim.Term
-	for _, party := range []Party{"a", "b"} {
-		p.tell("y", vote(party, mine, withY))
+	for _, peerID := range []Party{"a", "b"} {
+		p.step("y", vote(peerID, mine, withY))
 	}
 	p.wantText("y", "it has 3 of 5 votes")
 
@@ -116,16 +116,16 @@ func TestAbandonedConfigurationCannotElect(t *testing.T) {
 func TestVoterWithTooManyLogsDoesNotGrant(t *testing.T) {
 	p := newPair(t, theTopic, FirstVoters("a", "b", "c"), "a", "b", "c")
 	p.pass(time.Second)
-	p.tell("a", Claim{})
+	p.step("a", Claim{})
 	p.pass(time.Second)
 	p.wantServing("a", true)
 	add := func(from, to int) {
 		table := p.machines["a"].known[theLog]
-		reaches := []Reach{table}
+		positions := []Reach{table}
 		for i := from; i < to; i++ {
-			reaches = append(reaches, Reach{Log: fmt.Sprintf("MORE-%d@us-east", i), Epochs: geo.FirstEpochs(), Offset: 1})
+			positions = append(positions, Reach{Log: fmt.Sprintf("MORE-%d@us-east", i), Epochs: geo.FirstEpochs(), Offset: 1})
 		}
-		p.tell("a", Raise{Reaches: reaches})
+		p.step("a", Raise{Reaches: positions})
 	}
 	add(1, maxLogs)
 	p.pass(5 * time.Second)
@@ -145,7 +145,7 @@ func TestLateVoterGrantsTheLease(t *testing.T) {
 	p := newPair(t, theTopic, FirstVoters("a", "b", "c"), "a", "b", "c")
 	p.away = map[Party]bool{"c": true}
 	p.pass(time.Second)
-	p.tell("a", Claim{})
+	p.step("a", Claim{})
 	p.pass(time.Second)
 	p.wantServing("a", true)
 	p.back("c")

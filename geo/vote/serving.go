@@ -13,17 +13,17 @@ const renewalsPerLease = 5
 
 // requestLease sends a lease request to all voters if one is due.
 func (m *Machine) requestLease(c Record) {
-	if m.cfg.Lease.Length <= 0 || m.now < m.askNext {
+	if m.cfg.Lease.Length <= 0 || m.now < m.nextRequest {
 		return
 	}
-	m.askNext = m.now + m.cfg.Lease.Length/renewalsPerLease
+	m.nextRequest = m.now + m.cfg.Lease.Length/renewalsPerLease
 	request := Ask{
 		Target: m.cfg.Target, Term: c.Term, Life: m.cfg.Life, Number: m.lease.Ask(m.now, m.scope),
 		Length: m.cfg.Lease.Length, Reaches: m.wanted,
 	}
 	for _, p := range m.voters.Members {
 		if p == m.cfg.Self {
-			m.asked(Asked{From: p, Ask: request})
+			m.onRequest(Asked{From: p, Ask: request})
 			continue
 		}
 		m.do(SendAsk{To: p, Ask: request})
@@ -33,62 +33,62 @@ func (m *Machine) requestLease(c Record) {
 func (m *Machine) granted(e Granted) {
 	m.markSeen(e.From)
 	g := e.Grant
-	if g.Target == m.cfg.Target && g.Term == m.mine && g.Life == m.cfg.Life && m.matters(e.From) && g.Under < maxNumber {
+	if g.Target == m.cfg.Target && g.Term == m.mine && g.Life == m.cfg.Life && m.participates(e.From) && g.Under < maxNumber {
 		m.lease.Granted(lease.Grant{Voter: string(e.From), Under: g.Under, Number: g.Number})
 	}
 }
 
 // quorum adapts enough to lease.Quorum.
 func (m *Machine) quorum(has func(string) bool) bool {
-	return m.enough(func(p Party) bool { return has(string(p)) })
+	return m.hasQuorum(func(p Party) bool { return has(string(p)) })
 }
 
 // raise reserves more offsets with an immediate lease request.
-func (m *Machine) raise(reaches []Reach) {
+func (m *Machine) raise(positions []Reach) {
 	c := m.own().claim
-	if problemOfReaches(reaches) == "" && c != nil && c.Stage == Open && m.mine == c.Term {
-		m.want(reaches)
-		m.askNext = 0
+	if checkPositions(positions) == "" && c != nil && c.Stage == Open && m.mine == c.Term {
+		m.want(positions)
+		m.nextRequest = 0
 	}
 }
 
-func (m *Machine) want(reaches []Reach) {
-	reaches = slices.Clone(reaches)
-	for i, r := range reaches { // a greater scope must include all smaller ones
+func (m *Machine) want(positions []Reach) {
+	positions = slices.Clone(positions)
+	for i, r := range positions { // a greater scope must include all smaller ones
 		if at := slices.IndexFunc(m.wanted, func(w Reach) bool { return w.Log == r.Log }); at >= 0 {
-			reaches[i] = m.wanted[at].Merge(r)
+			positions[i] = m.wanted[at].Merge(r)
 		}
 	}
 	m.scope++
-	m.wanted = reaches
+	m.wanted = positions
 	granted := m.lease.Scope(m.voters.Version, m.quorum)
 	maps.DeleteFunc(m.scopes, func(scope uint64, _ []Reach) bool { return scope < granted || scope > granted && scope+1 < m.scope })
 	if m.scopes == nil {
 		m.scopes = map[uint64][]Reach{}
 	}
-	m.scopes[m.scope] = reaches
+	m.scopes[m.scope] = positions
 }
 
 // extend emits an Extend if a quorum has extended the lease.
 func (m *Machine) extend(c Record) {
 	until := m.lease.Until(m.voters.Version, m.quorum)
-	reaches, ok := m.offsets()
+	positions, ok := m.offsets()
 	if c.Stage != Open || !ok || until <= max(m.now, m.extended) || m.of != m.voters.Version {
 		return
 	}
 	m.serving, m.extended = true, until
-	m.do(Extend{Term: c.Term, Until: until, Reaches: reaches})
+	m.do(Extend{Term: c.Term, Until: until, Reaches: positions})
 }
 
 // offsets returns the reserved offsets that a quorum has on disk.
-func (m *Machine) offsets() (reaches []Reach, ok bool) {
+func (m *Machine) offsets() (positions []Reach, ok bool) {
 	granted, best := m.lease.Scope(m.voters.Version, m.quorum), uint64(0)
 	for scope, r := range m.scopes {
 		if scope <= granted && scope > best {
-			best, reaches, ok = scope, r, true
+			best, positions, ok = scope, r, true
 		}
 	}
-	return reaches, ok
+	return positions, ok
 }
 
 // checkExpiry fences a master whose lease has expired. The Guard has already stopped it.

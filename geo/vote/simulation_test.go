@@ -81,7 +81,7 @@ func (w *world) randomFault() {
 	case 13:
 		n.step(Withdraw{})
 	default:
-		w.claimants()
+		w.candidates()
 	}
 }
 
@@ -144,8 +144,8 @@ func (w *world) partition() {
 	}
 }
 
-// claimants makes random holders claim at once.
-func (w *world) claimants() {
+// candidates makes random holders claim at once.
+func (w *world) candidates() {
 	for _, n := range w.nodes {
 		if slices.Contains(n.holders, n.name) && w.rand.IntN(2) == 0 {
 			n.step(Claim{})
@@ -215,7 +215,7 @@ func (w *world) serve(timeout time.Duration) (took time.Duration) {
 		w.run(100 * time.Millisecond)
 		if !slices.ContainsFunc(w.nodes, (*node).valid) {
 			since = w.now
-			w.claimants()
+			w.candidates()
 		}
 		if w.now-since > 2*time.Second {
 			return since - start

@@ -35,7 +35,7 @@ func (m *Machine) Status() Status {
 			s.Reached = append(s.Reached, p)
 		}
 	}
-	s.NeedsPerson = m.intent == claims && !m.serving && !m.enough(m.reachable)
+	s.NeedsPerson = m.intent == claims && !m.serving && !m.hasQuorum(m.reachable)
 	s.Text = m.describe(s)
 	return s
 }

@@ -46,7 +46,7 @@ func (m *Machine) consider() {
 		return
 	}
 	c := m.bestClaim()
-	if c == nil || !m.granter.Lapsed(m.now, string(c.Party)) || m.hurried(c.Party) {
+	if c == nil || !m.granter.Lapsed(m.now, string(c.Party)) || m.votedRecently(c.Party) {
 		return
 	}
 	if c.Party != m.lastVote().Term.Claimant { // repeated claims do not extend a candidate's time
@@ -55,14 +55,14 @@ func (m *Machine) consider() {
 	m.vote(c.Term, c.Epoch)
 }
 
-// hurried reports whether this voter voted for another candidate too recently for that one to have won. It is not
+// votedRecently reports whether this voter voted for another candidate too recently for that one to have won. It is not
 // needed for safety.
-func (m *Machine) hurried(claimant Party) bool {
-	return m.votedAt > 0 && m.now < m.votedAt+m.cfg.Patience && m.lastVote().Term.Claimant != claimant
+func (m *Machine) votedRecently(candidate Party) bool {
+	return m.votedAt > 0 && m.now < m.votedAt+m.cfg.Patience && m.lastVote().Term.Claimant != candidate
 }
 
 func (m *Machine) vote(term Term, epoch uint64) {
-	m.voting = m.write(Record{Kind: KindVote, Term: term, Epoch: epoch, Voters: m.voters, Passed: m.passed, Reaches: m.knownReaches()})
+	m.voting = m.write(Record{Kind: KindVote, Term: term, Epoch: epoch, Voters: m.voters, Passed: m.passed, Reaches: m.knownPositions()})
 }
 
 // bestClaim returns the highest claim that this voter may vote for, or nil. It ignores unreachable candidates, which
@@ -91,15 +91,15 @@ func (m *Machine) knownEpoch() (number uint64) {
 	return number
 }
 
-// asked grants a lease to the term of this voter's last vote, once the requested offsets are on disk here.
-func (m *Machine) asked(e Asked) {
+// onRequest grants a lease to the term of this voter's last vote, once the requested offsets are on disk here.
+func (m *Machine) onRequest(e Asked) {
 	m.markSeen(e.From)
-	if !m.grantable(e) || problemOfReaches(e.Ask.Reaches) != "" {
+	if !m.grantable(e) || checkPositions(e.Ask.Reaches) != "" {
 		return
 	}
 	if !covers(m.own().vote.Reaches, e.Ask.Reaches) {
 		m.learn(e.Ask.Reaches)
-		if covers(m.knownReaches(), e.Ask.Reaches) { // otherwise it tracks too many logs
+		if covers(m.knownPositions(), e.Ask.Reaches) { // otherwise it tracks too many logs
 			m.waiting = &e
 		}
 		return

@@ -32,7 +32,7 @@ func (v Voters) Without(p Party) (Voters, error) {
 
 func (v Voters) next(members []Party) (Voters, error) {
 	next := Voters{Version: v.Version + 1, Members: sorted(members), Before: v.Members}
-	if problem := problemOfVoters(next); problem != "" {
+	if problem := checkVoters(next); problem != "" {
 		return v, fmt.Errorf("%w: %s", ErrVoters, problem)
 	}
 	return next, nil
@@ -75,8 +75,8 @@ func count(members []Party, has func(Party) bool) (n int) {
 	return n
 }
 
-// problemOfVoters returns why v is invalid, or "". The zero Voters is valid.
-func problemOfVoters(v Voters) string {
+// checkVoters returns why v is invalid, or "". The zero Voters is valid.
+func checkVoters(v Voters) string {
 	if len(v.Members) == 0 && v.Version == 0 && len(v.Before) == 0 {
 		return ""
 	}
@@ -107,9 +107,9 @@ func sorted(members []Party) []Party {
 	return slices.Compact(members)
 }
 
-func list(parties []Party) string {
-	names := make([]string, len(parties))
-	for i, p := range parties {
+func list(peerIDs []Party) string {
+	names := make([]string, len(peerIDs))
+	for i, p := range peerIDs {
 		names[i] = string(p)
 	}
 	return strings.Join(names, ", ")

@@ -29,7 +29,7 @@ type world struct {
 	nodes []*node
 	cut   map[[2]Party]bool // partitioned paths, by sender and receiver
 	calm  bool              // no message is lost or slow
-	swift bool              // operations take almost no time
+	fast  bool              // operations take almost no time
 	lives uint64
 
 	newest  geo.Offset            // the highest offset ever assigned
@@ -76,23 +76,23 @@ type node struct {
 	end   geo.Offset
 
 	// Volatile state.
-	machine   *Machine
-	life      uint64
-	asleep    bool
-	backlog   []Event
-	read      map[Party]int // read positions in the other control logs
-	until     time.Duration // the Guard
-	reaches   []Reach
-	asked     geo.Offset // the last reserved offset
-	notes     *notes     // nil unless this process opened the term
-	opening   Term
-	serves    Term
-	lastWrite time.Duration
+	machine     *Machine
+	incarnation uint64
+	asleep      bool
+	backlog     []Event
+	read        map[Party]int // read positions in the other control logs
+	until       time.Duration // the Guard
+	positions   []Reach
+	asked       geo.Offset // the last reserved offset
+	notes       *notes     // nil unless this process opened the term
+	opening     Term
+	serves      Term
+	lastWrite   time.Duration
 }
 
 func newWorld(seed uint64, names []Party, voters, holders int) *world {
 	w := &world{rand: rand.New(rand.NewPCG(seed, 1)), cut: map[[2]Party]bool{}, winners: map[uint64]Party{}, added: map[string]geo.Offset{}}
-	w.swift = w.rand.IntN(4) == 0
+	w.fast = w.rand.IntN(4) == 0
 	first := FirstVoters(names[:voters]...)
 	keep := slices.Clone(names)
 	w.rand.Shuffle(len(keep), func(i, j int) { keep[i], keep[j] = keep[j], keep[i] })
@@ -121,7 +121,7 @@ func (w *world) span(from, to time.Duration) time.Duration {
 
 // takes returns a random duration for an operation.
 func (w *world) takes(upTo time.Duration) time.Duration {
-	if w.swift {
+	if w.fast {
 		upTo /= 20
 	}
 	return w.span(0, upTo)
@@ -186,10 +186,10 @@ func (n *node) valid() bool { return n.machine != nil && n.clock() < n.until }
 func (n *node) start() {
 	w := n.w
 	w.lives++
-	n.life, n.read, n.until, n.asleep, n.backlog, n.notes = w.lives, map[Party]int{}, 0, false, nil, nil
+	n.incarnation, n.read, n.until, n.asleep, n.backlog, n.notes = w.lives, map[Party]int{}, 0, false, nil, nil
 	cfg := Config{
 		Self: n.name, Target: theTopic, Voters: n.initial, Logs: []string{theLog}, Holders: n.holders, Lease: terms,
-		Started: n.clock(), Life: n.life, Silence: 600 * time.Millisecond, Patience: 800 * time.Millisecond, Margin: 20_000,
+		Started: n.clock(), Life: n.incarnation, Silence: 600 * time.Millisecond, Patience: 800 * time.Millisecond, Margin: 20_000,
 	}
 	machine, err := New(cfg, n.kept())
 	if err != nil {
@@ -215,16 +215,16 @@ func (n *node) replaced(i int) bool {
 // crash ends the process, losing its volatile state.
 func (n *node) crash() {
 	n.w.logf("%s crashes", n.name)
-	n.machine, n.until, n.life = nil, 0, 0
+	n.machine, n.until, n.incarnation = nil, 0, 0
 }
 
 // sleep pauses the process while its clock keeps running.
 func (n *node) sleep(d time.Duration) {
-	life := n.life
+	incarnation := n.incarnation
 	n.asleep = true
 	n.w.logf("%s sleeps for %v", n.name, d)
 	n.w.after(d, func() {
-		if n.life != life {
+		if n.incarnation != incarnation {
 			return
 		}
 		n.asleep = false

@@ -13,14 +13,14 @@ const never = -time.Hour
 type candidate struct {
 	region geo.Region
 
-	asking  bool          // a query is in flight
-	asked   time.Duration // when the latest query was sent
-	applied geo.Offset    // the replica's last offset at that time
-	at      time.Duration // when the last query was answered or timed out
-	replied bool          // the last query was answered
-	reply   Reply
-	good    int // origin only: consecutive replies in favour of failing back
-	short   int // origin only: consecutive replies that end before the replica
+	querying bool          // a query is in flight
+	queried  time.Duration // when the latest query was sent
+	applied  geo.Offset    // the replica's last offset at that time
+	at       time.Duration // when the last query was answered or timed out
+	replied  bool          // the last query was answered
+	reply    Reply
+	good     int // origin only: consecutive replies in favour of failing back
+	short    int // origin only: consecutive replies that end before the replica
 
 	failed       int           // consecutive sessions without progress
 	retry        time.Duration // earliest time for the next session
@@ -77,7 +77,7 @@ func (d *candidate) forget() { d.replied, d.good, d.short = false, 0, 0 }
 
 // answer records the holder's reply.
 func (d *candidate) answer(now time.Duration, reply Reply) {
-	d.asking, d.at, d.replied, d.reply = false, now, true, reply
+	d.querying, d.at, d.replied, d.reply = false, now, true, reply
 	switch {
 	case !reply.Ready:
 		d.good, d.short, d.failed = 0, 0, 0 // explains why it refused sessions
@@ -95,6 +95,6 @@ func (d *candidate) answer(now time.Duration, reply Reply) {
 }
 
 func (d *candidate) timedOut(now time.Duration) {
-	d.asking, d.at = false, now
+	d.querying, d.at = false, now
 	d.forget()
 }

@@ -20,13 +20,13 @@ func (c *Chooser) decide(now time.Duration) Decision {
 			d.Pull = next.region
 		}
 	}
-	d.Ask = c.dueQueries(now)
+	d.Query = c.dueQueries(now)
 	return d
 }
 
 func (c *Chooser) open(now time.Duration, next *candidate) {
 	c.current, c.leaving, c.next = next, "", nil
-	c.session = Progress{Heard: now, Applied: c.applied, Arrived: c.session.Arrived}
+	c.session = Progress{LastSeen: now, Applied: c.applied, Arrived: c.session.Arrived}
 	c.opened = now
 }
 
@@ -186,7 +186,7 @@ func (c *Chooser) leave(now time.Duration) Reason {
 	case !c.streaming && c.current == c.origin:
 		return c.leaveUnresponsive(now)
 	case !c.streaming:
-	case c.quiet(now) >= c.cfg.Patience && c.unresponsive() && c.relay(now) != nil:
+	case c.quiet(now) >= c.cfg.IdleTimeout && c.unresponsive() && c.relay(now) != nil:
 		return Unanswered
 	case c.stalled != never && now-c.stalled >= StallTimeout && c.other(now) > c.applied:
 		return Stalled
@@ -203,7 +203,7 @@ func (c *Chooser) leave(now time.Duration) Reason {
 func (c *Chooser) leaveUnresponsive(now time.Duration) Reason {
 	o := c.origin
 	trusted := o.failed < maxFailures || now < c.opened+Grace // after repeated failures, a new attempt still gets Grace
-	answered := c.session.Heard > c.opened || o.ready(now) && trusted && !o.isAvoided(now)
+	answered := c.session.LastSeen > c.opened || o.ready(now) && trusted && !o.isAvoided(now)
 	down := o.at >= c.searching || now >= c.searching+Grace
 	if answered || !down || !c.settled(now) || c.halted || c.relay(now) == nil {
 		return ""
@@ -212,10 +212,14 @@ func (c *Chooser) leaveUnresponsive(now time.Duration) Reason {
 }
 
 // quiet returns how long nothing has been received in the current session.
-func (c *Chooser) quiet(now time.Duration) time.Duration { return now - max(c.session.Heard, c.opened) }
+func (c *Chooser) quiet(now time.Duration) time.Duration {
+	return now - max(c.session.LastSeen, c.opened)
+}
 
 // unresponsive reports whether a query to the current holder has timed out since its last message.
-func (c *Chooser) unresponsive() bool { return !c.current.replied && c.current.at >= c.session.Heard }
+func (c *Chooser) unresponsive() bool {
+	return !c.current.replied && c.current.at >= c.session.LastSeen
+}
 
 // other returns the highest last offset known of any holder but the current one.
 func (c *Chooser) other(now time.Duration) geo.Offset {

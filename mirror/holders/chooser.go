@@ -43,10 +43,10 @@ type Config struct {
 	Holders []geo.Region
 	// NoOrigin indicates that all Holders are relays.
 	NoOrigin bool
-	// Mute indicates that holders cannot be queried, so only the first is used.
-	Mute bool
-	// Patience is how long a session may receive nothing before it is considered lost.
-	Patience time.Duration
+	// NoQueries indicates that holders cannot be queried, so only the first is used.
+	NoQueries bool
+	// IdleTimeout is how long a session may receive nothing before it is considered lost.
+	IdleTimeout time.Duration
 }
 
 // Chooser selects the holder from which a link pulls. It is not safe for concurrent use.
@@ -80,17 +80,17 @@ type Chooser struct {
 // New returns a Chooser for a link that starts at time 0.
 func New(cfg Config) *Chooser {
 	c := &Chooser{cfg: cfg, holdDown: MinHoldDown, stalled: never}
-	if cfg.Mute {
+	if cfg.NoQueries {
 		c.cfg.Holders = cfg.Holders[:min(1, len(cfg.Holders))]
 	}
 	for _, region := range c.cfg.Holders {
-		c.candidates = append(c.candidates, &candidate{region: region, asked: never, at: never, retry: never, avoidedUntil: never})
+		c.candidates = append(c.candidates, &candidate{region: region, queried: never, at: never, retry: never, avoidedUntil: never})
 	}
-	if len(c.candidates) > 0 && (!cfg.NoOrigin || cfg.Mute) {
+	if len(c.candidates) > 0 && (!cfg.NoOrigin || cfg.NoQueries) {
 		c.origin = c.candidates[0]
 		c.searching = initialTimeout // the origin is usually healthy, so no queries are needed
 		for _, d := range c.candidates {
-			d.asked = initialTimeout - QueryInterval
+			d.queried = initialTimeout - QueryInterval
 		}
 	}
 	return c

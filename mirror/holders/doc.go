@@ -11,7 +11,7 @@
 //   - If it does not respond within Grace, the link fails over to a relay that is ready, does not lag the replica, has
 //     an epoch table that extends the replica's, and still has the next offset. The relay with the highest offset wins;
 //     among those within Slack of it, the one with the lowest latency.
-//   - The link leaves the current holder if it receives nothing for Config.Patience, or no entries for StallTimeout
+//   - The link leaves the current holder if it receives nothing for Config.IdleTimeout, or no entries for StallTimeout
 //     although some holder has more. It also leaves a relay if another is MaxLagEntries ahead, or if it takes longer
 //     than MaxLagDuration to reach another's offset. It only switches to a holder that is known to be better.
 //   - The link fails back from a relay once the origin has answered two consecutive queries, QueryInterval apart. If
@@ -27,12 +27,12 @@
 //
 // # Concurrency and failure
 //
-// A Chooser is a pure state machine without clock or I/O, used by one goroutine. The caller answers each Ask with one
+// A Chooser is a pure state machine without clock or I/O, used by one goroutine. The caller answers each Query with one
 // Reply or Unreachable per holder, and each Pull and Leave with one Ended, in any order and at any time. A reply is
 // valid for ReplyTTL.
 //
 // # Testing
 //
-// stories_test.go has scenario tests. model_test.go simulates regions that crash, stall and flap at random, and checks
+// scenario_test.go has scenario tests. model_test.go simulates regions that crash, stall and flap at random, and checks
 // the rules above against the simulation's state.
 package holders

@@ -25,7 +25,7 @@ func (c *Chooser) ended(now time.Duration, ev Ended) {
 		return
 	}
 	if again := d == c.origin && !streamed && d.failed > 0; !halted && !(again && c.intervalFactor() > 1) {
-		c.askAll()
+		c.queryAll()
 	}
 	d.retry = now + ev.Pause
 	switch ev.Class {
@@ -114,9 +114,9 @@ func (c *Chooser) haltIfAllContradict(now time.Duration) {
 	}
 }
 
-// askAll makes a query to every holder due.
-func (c *Chooser) askAll() {
+// queryAll makes a query to every holder due.
+func (c *Chooser) queryAll() {
 	for _, d := range c.candidates {
-		d.asked = never
+		d.queried = never
 	}
 }

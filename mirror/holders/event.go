@@ -36,7 +36,7 @@ type (
 		Head      geo.Offset // the holder's last reported offset
 		Arrived   uint64     // incremented for each frame, and for each part of a large one
 		Busy      bool       // the replica is still applying received entries
-		Heard     time.Duration
+		LastSeen  time.Duration
 	}
 	// Ended reports that the current session has ended.
 	Ended struct {
@@ -66,8 +66,8 @@ const (
 
 // Decision lists the actions that a link must take now.
 type Decision struct {
-	// Ask lists the holders to query.
-	Ask []geo.Region
+	// Query lists the holders to query.
+	Query []geo.Region
 	// Pull is the holder to open a session with, "" for none.
 	Pull geo.Region
 	// Leave is the reason to end the current session, or "" to keep it.

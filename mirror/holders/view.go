@@ -9,21 +9,21 @@ import (
 
 // View is a snapshot of a Chooser's state for status output.
 type View struct {
-	// Present is the holder whose session is open or being opened, or "" between sessions.
-	Present geo.Region
+	// Current is the holder whose session is open or being opened, or "" between sessions.
+	Current geo.Region
 	// Why is the reason why the link does not pull from the origin, or "" if it does.
 	Why      string
-	Holders  []Known
+	Holders  []HolderView
 	Switches uint64 // number of times that streaming moved to a different holder
 }
 
-// Known is the known state of one holder.
-type Known struct {
+// HolderView is the known state of one holder.
+type HolderView struct {
 	Holder geo.Region
 	Origin bool
-	// Told is false if the holder did not answer the last query or was never queried.
-	Told  bool
-	Ready bool
+	// Replied is false if the holder did not answer the last query or was never queried.
+	Replied bool
+	Ready   bool
 	// At is when the last query was answered or timed out; negative if there was none.
 	At        time.Duration
 	Last      geo.Offset
@@ -36,12 +36,12 @@ type Known struct {
 
 // View returns the state at time now.
 func (c *Chooser) View(now time.Duration) View {
-	v := View{Why: c.why(now), Switches: c.switches, Holders: make([]Known, 0, len(c.candidates))}
+	v := View{Why: c.why(now), Switches: c.switches, Holders: make([]HolderView, 0, len(c.candidates))}
 	if c.current != nil {
-		v.Present = c.current.region
+		v.Current = c.current.region
 	}
 	for _, d := range c.candidates {
-		k := Known{Holder: d.region, Origin: d == c.origin, Told: d.replied, At: d.at,
+		k := HolderView{Holder: d.region, Origin: d == c.origin, Replied: d.replied, At: d.at,
 			Ready: d.replied && d.reply.Ready, Last: d.reply.Last, Time: d.reply.Time, RoundTrip: d.reply.RoundTrip}
 		if d.isAvoided(now) {
 			k.AvoidedUntil, k.Avoided = d.avoidedUntil, d.avoided

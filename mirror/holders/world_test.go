@@ -45,7 +45,7 @@ type world struct {
 	epochs  geo.Epochs
 
 	session *session
-	asked   map[geo.Region]bool
+	queried map[geo.Region]bool
 	queue   []delivery
 	asks    int
 	pulls   int
@@ -59,7 +59,7 @@ type session struct {
 	began     time.Duration
 	streaming bool
 	leaving   bool
-	heard     time.Duration
+	lastSeen  time.Duration
 	head      geo.Offset
 	arrived   uint64
 	since     time.Duration // of streaming
@@ -71,11 +71,11 @@ type delivery struct {
 }
 
 func newWorld(t fataler, names ...geo.Region) *world {
-	w := &world{t: t, asked: map[geo.Region]bool{}, applied: 1000, epochs: geo.FirstEpochs()}
+	w := &world{t: t, queried: map[geo.Region]bool{}, applied: 1000, epochs: geo.FirstEpochs()}
 	for i, name := range names {
 		w.regions = append(w.regions, &simRegion{name: name, up: true, ready: true, first: 1, last: 1000, epochs: geo.FirstEpochs(), trip: time.Duration(20+10*i) * time.Millisecond})
 	}
-	w.cfg = Config{Holders: names, Patience: sessionTimeout}
+	w.cfg = Config{Holders: names, IdleTimeout: sessionTimeout}
 	return w
 }
 
@@ -105,7 +105,7 @@ func (w *world) fail(format string, args ...any) {
 func (w *world) step(ev Event) {
 	if w.session != nil {
 		s := w.session
-		w.do(w.c.Step(w.now, Progress{Streaming: s.streaming, Applied: w.applied, Head: s.head, Arrived: s.arrived, Heard: s.heard}))
+		w.do(w.c.Step(w.now, Progress{Streaming: s.streaming, Applied: w.applied, Head: s.head, Arrived: s.arrived, LastSeen: s.lastSeen}))
 	}
 	if _, ok := ev.(Ended); ok {
 		w.note("%s ended %+v", w.session.with.name, ev)
@@ -116,12 +116,12 @@ func (w *world) step(ev Event) {
 }
 
 func (w *world) do(d Decision) {
-	for _, to := range d.Ask {
-		if w.asked[to] {
+	for _, to := range d.Query {
+		if w.queried[to] {
 			w.fail("%s is asked again before it has answered", to)
 		}
 		w.asks++
-		w.asked[to] = true
+		w.queried[to] = true
 		w.answer(w.at(to))
 	}
 	if d.Leave != "" {
@@ -189,9 +189,9 @@ func (w *world) deliver() {
 	for _, d := range due {
 		switch ev := d.ev.(type) {
 		case Reply:
-			w.asked[ev.Holder] = false
+			w.queried[ev.Holder] = false
 		case Unreachable:
-			w.asked[ev.Holder] = false
+			w.queried[ev.Holder] = false
 		case Ended:
 			if w.session == nil {
 				continue
@@ -207,7 +207,7 @@ func (w *world) work() {
 	if s.leaving {
 		return
 	}
-	switch quiet := w.now - max(s.heard, s.began); {
+	switch quiet := w.now - max(s.lastSeen, s.began); {
 	case p.up && !s.streaming && w.now-s.began >= p.opening():
 		w.open()
 	case !s.streaming && w.now-s.began >= 800*time.Millisecond:
@@ -224,7 +224,7 @@ func (p *simRegion) opening() time.Duration { return max(p.handshake, 2*p.trip) 
 // open simulates the source's reply to a Hello.
 func (w *world) open() {
 	s, p := w.session, w.session.with
-	s.heard = w.now
+	s.lastSeen = w.now
 	switch {
 	case p.refuses != Left:
 		w.over(p.refuses, "refused")
@@ -248,7 +248,7 @@ func (w *world) over(class Class, cause string) {
 func (w *world) stream() {
 	s, p := w.session, w.session.with
 	if w.now%time.Second == 0 || !p.stalled && p.last > w.applied {
-		s.heard, s.head = w.now, p.last
+		s.lastSeen, s.head = w.now, p.last
 	}
 	if !p.stalled && p.last > w.applied {
 		w.applied = min(p.last, w.applied+5000)

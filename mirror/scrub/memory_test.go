@@ -148,34 +148,34 @@ func (m *memory) Read(_ context.Context, from geo.Offset) (mirror.Reader, error)
 }
 
 type memoryReader struct {
-	log  *memory
-	next geo.Offset
-	lent []entry.Entry
+	log      *memory
+	next     geo.Offset
+	borrowed []entry.Entry
 }
 
 func (r *memoryReader) Next(ctx context.Context) ([]entry.Entry, error) {
-	for i := range r.lent { // invalidate the previous batch
-		r.lent[i].Body, r.lent[i].Subject = nil, []byte("invalid")
+	for i := range r.borrowed { // invalidate the previous batch
+		r.borrowed[i].Body, r.borrowed[i].Subject = nil, []byte("invalid")
 	}
 	r.log.mu.Lock()
 	size := 100
 	if r.log.batch != nil {
 		size = r.log.batch()
 	}
-	r.lent = r.lent[:0]
-	for ; r.next <= r.log.last && len(r.lent) < size; r.next++ {
+	r.borrowed = r.borrowed[:0]
+	for ; r.next <= r.log.last && len(r.borrowed) < size; r.next++ {
 		if r.log.broken[r.next] {
 			break
 		}
 		if e, ok := r.log.entries[r.next]; ok {
-			r.lent = append(r.lent, e)
+			r.borrowed = append(r.borrowed, e)
 		}
 	}
 	stuck := r.log.broken[r.next]
 	r.log.mu.Unlock()
 	switch {
-	case len(r.lent) > 0:
-		return r.lent, nil
+	case len(r.borrowed) > 0:
+		return r.borrowed, nil
 	case stuck:
 		return nil, fmt.Errorf("%w: offset %d", entry.ErrStored, r.next)
 	}

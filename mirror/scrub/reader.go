@@ -165,7 +165,7 @@ func (r *patchedReader) merge(ctx context.Context) ([]entry.Entry, error) {
 	last := r.batch[len(r.batch)-1].Offset
 	if first, ok := r.overlay.from(geo.BlockOf(r.next)); !ok || first > geo.BlockOf(last) {
 		r.next = last + 1
-		return r.give(len(r.batch)), nil
+		return r.emit(len(r.batch)), nil
 	}
 	given := 0
 	for ; given < len(r.batch); given++ {
@@ -183,10 +183,10 @@ func (r *patchedReader) merge(ctx context.Context) ([]entry.Entry, error) {
 		}
 		r.next = offset + 1
 	}
-	return r.give(given), nil
+	return r.emit(given), nil
 }
 
-func (r *patchedReader) give(n int) []entry.Entry {
+func (r *patchedReader) emit(n int) []entry.Entry {
 	out := r.batch[:n]
 	r.batch = r.batch[n:]
 	return out

@@ -72,16 +72,16 @@ func hurried(t *testing.T, r *rand.Rand, reader mirror.Reader) ([]entry.Entry, e
 // damage corrupts offsets of block and returns the patch that repairs them.
 func damage(r *rand.Rand, log *memory, block geo.Block, original []entry.Entry) *Patch {
 	within := block.Range()
-	spoilt := map[geo.Offset]bool{}
+	corrupted := map[geo.Offset]bool{}
 	for range r.IntN(5) {
 		first := within.First + geo.Offset(r.IntN(geo.BlockSize))
 		last := min(first+geo.Offset([]int{0, 0, 1, 5, 300, 1024}[r.IntN(6)]), within.Last)
 		kind := r.IntN(3)
 		for o := first; o <= last; o++ {
-			if spoilt[o] {
+			if corrupted[o] {
 				continue
 			}
-			switch spoilt[o] = true; kind {
+			switch corrupted[o] = true; kind {
 			case 0:
 				log.lose(geo.Range{First: o, Last: o})
 			case 1:
@@ -93,7 +93,7 @@ func damage(r *rand.Rand, log *memory, block geo.Block, original []entry.Entry) 
 	}
 	patch := Patch{Block: block}
 	for o := within.First; o <= within.Last; o++ {
-		if spoilt[o] {
+		if corrupted[o] {
 			patch.Entries = append(patch.Entries, original[o-1])
 		}
 	}

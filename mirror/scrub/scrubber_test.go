@@ -72,7 +72,7 @@ func TestCorruptBlockIsPatchedAndReportedUntilRepaired(t *testing.T) {
 }
 
 func TestMissingEntriesAreServedFromPatches(t *testing.T) {
-	for name, spoil := range map[string]func(*memory){
+	for name, corrupt := range map[string]func(*memory){
 		"one entry":             func(m *memory) { m.lose(geo.Range{First: 2000, Last: 2000}) },
 		"a block's beginning":   func(m *memory) { m.lose(geo.Range{First: 1025, Last: 1300}) },
 		"a block's end":         func(m *memory) { m.lose(geo.Range{First: 1900, Last: 2048}) },
@@ -92,7 +92,7 @@ func TestMissingEntriesAreServedFromPatches(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inTime(t, 4096, func(s *fixture) {
-				spoil(s.log)
+				corrupt(s.log)
 				status := s.run(5 * time.Minute)
 				if status.Failures == 0 || status.Repaired != status.Failures {
 					t.Errorf("%+v", status)

@@ -48,7 +48,7 @@ func Verify(ctx context.Context, log geo.CommitLog, holders []Holder, progress f
 		extents: make([]geo.Extent, len(holders)), failed: make([]error, len(holders)),
 	}
 	v.measure(ctx)
-	v.report.NotComparable = v.lacking()
+	v.report.NotComparable = v.missing()
 	common := v.common()
 	v.report.Compared = common
 	if v.alive() > 0 && common.Len() > 0 {
@@ -78,12 +78,12 @@ func distinct(holders []Holder) error {
 // replica appears to be ahead of it.
 func (v *verification) measure(ctx context.Context) {
 	isOrigin := func(h Holder) bool { return h.Region() == v.log.Origin }
-	v.ask(ctx, func(h Holder) bool { return !isOrigin(h) })
-	v.ask(ctx, isOrigin)
+	v.query(ctx, func(h Holder) bool { return !isOrigin(h) })
+	v.query(ctx, isOrigin)
 }
 
-// ask concurrently queries the extents of the holders that which selects.
-func (v *verification) ask(ctx context.Context, which func(Holder) bool) {
+// query concurrently queries the extents of the holders that which selects.
+func (v *verification) query(ctx context.Context, which func(Holder) bool) {
 	errs := make([]error, len(v.holders))
 	var asking sync.WaitGroup
 	for i, h := range v.holders {
@@ -135,8 +135,8 @@ func (v *verification) union() geo.Range {
 	return all
 }
 
-// lacking returns the parts of the union that each holder is missing.
-func (v *verification) lacking() []MissingRange {
+// missing returns the parts of the union that each holder is missing.
+func (v *verification) missing() []MissingRange {
 	var out []MissingRange
 	all := v.union()
 	for i, e := range v.extents {

@@ -189,7 +189,7 @@ func TestTrimAfterManyDifferencesIsNotCounted(t *testing.T) {
 
 // The test covers every way in which a holder can fail. A difference between the other two must still be found.
 func TestFailedHolderMakesReportIncomplete(t *testing.T) {
-	for name, spoil := range map[string]func(*memory){
+	for name, corrupt := range map[string]func(*memory){
 		"unreachable": func(m *memory) { m.extent = func() (geo.Extent, error) { return geo.Extent{}, errCut } },
 		"cut in the middle": func(m *memory) {
 			m.forge = func(_ uint64, s *Stretch) error {
@@ -207,7 +207,7 @@ func TestFailedHolderMakesReportIncomplete(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			list := listed(3000)
 			failing := holder("eu-west", list)
-			spoil(failing)
+			corrupt(failing)
 			report := verified(t, holder("us-east", list), failing, holder("ap-south", list))
 			if report.Outcome != Incomplete || report.Holders[1].Problem == "" || report.Offsets != 3000 {
 				t.Fatalf("%s: %+v", report, report)

@@ -12,9 +12,9 @@ type Column struct {
 	Title string
 	// Right aligns the cells to the right.
 	Right bool
-	// Spare selects the columns to drop if the table is too wide, highest first. A column with 0 is never
+	// DropPriority selects the columns to drop if the table is too wide, highest first. A column with 0 is never
 	// dropped.
-	Spare int
+	DropPriority int
 }
 
 // Cell is a text with a style.
@@ -112,7 +112,7 @@ func total(shown, widths []int) int {
 func (t *Table) nextToDrop(shown []int) int {
 	at, highest := -1, 0
 	for pos, i := range shown {
-		if s := t.columns[i].Spare; s > 0 && s >= highest {
+		if s := t.columns[i].DropPriority; s > 0 && s >= highest {
 			at, highest = pos, s
 		}
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 func logs() *Table {
-	t := NewTable(Column{Title: "LOG"}, Column{Title: "LAST", Right: true}, Column{Title: "MODE", Spare: 2}, Column{Title: "NOTE", Spare: 1})
+	t := NewTable(Column{Title: "LOG"}, Column{Title: "LAST", Right: true}, Column{Title: "MODE", DropPriority: 2}, Column{Title: "NOTE", DropPriority: 1})
 	t.Row(Text("ORDERS@us-east"), Text("39,244"), Text("single"), Cell{Text: "fine", Style: Good})
 	t.Row(Text("É@x"), Text("7"))
 	return t

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// maxEndsPerAsk limits the logs named in one Ask, so that it stays below maxAsk.
-	maxEndsPerAsk = 400
-	// maxConcurrentAsks limits how many logs are inspected or queried individually at the same time.
-	maxConcurrentAsks = 32
+	// maxEndsPerQuery limits the logs named in one Ask, so that it stays below maxQueryBytes.
+	maxEndsPerQuery = 400
+	// maxConcurrentQueries limits how many logs are inspected or queried individually at the same time.
+	maxConcurrentQueries = 32
 )
 
 // Ended is an upper bound on the last offset of a log at its origin, as of Ago before the reply.
@@ -53,7 +53,7 @@ func (s *Sources) ends(ctx context.Context, logs []string, to geo.Region) []*End
 // inParallel calls do for 0 to n-1 with bounded concurrency and waits for all calls.
 func inParallel(n int, do func(int)) {
 	var all sync.WaitGroup
-	slots := make(chan struct{}, maxConcurrentAsks)
+	slots := make(chan struct{}, maxConcurrentQueries)
 	for i := range n {
 		slots <- struct{}{}
 		all.Go(func() {
@@ -94,20 +94,20 @@ func ageOf(e *entry.Entry) *time.Duration {
 // LinkStatus.Lag is relative to that offset. A relay returns the latest value it knows. An origin that does not support
 // the batched query is queried log by log. QueryEnds returns the error of the first query that fails.
 func QueryEnds(ctx context.Context, a Querier, to geo.Region, links []*Link) error {
-	for chunk := range slices.Chunk(links, maxEndsPerAsk) {
-		if err := askEnds(ctx, a, to, chunk); err != nil {
+	for chunk := range slices.Chunk(links, maxEndsPerQuery) {
+		if err := queryEnds(ctx, a, to, chunk); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func askEnds(ctx context.Context, a Querier, to geo.Region, links []*Link) error {
-	ask := Query{To: links[0].cfg.To}
+func queryEnds(ctx context.Context, a Querier, to geo.Region, links []*Link) error {
+	query := Query{To: links[0].cfg.To}
 	for _, l := range links {
-		ask.Ends = append(ask.Ends, l.cfg.Log.Stream())
+		query.Ends = append(query.Ends, l.cfg.Log.Stream())
 	}
-	request, err := json.Marshal(ask)
+	request, err := json.Marshal(query)
 	if err != nil {
 		return fmt.Errorf("query %s for last offsets: %w", to, err)
 	}
@@ -117,7 +117,7 @@ func askEnds(ctx context.Context, a Querier, to geo.Region, links []*Link) error
 		return fmt.Errorf("query %s for last offsets: %w", to, err)
 	}
 	var s HolderState
-	if err := json.Unmarshal(answer, &s); err != nil || len(answer) > maxStanding || s.Region != to {
+	if err := json.Unmarshal(answer, &s); err != nil || len(answer) > maxReplyBytes || s.Region != to {
 		return fmt.Errorf("query %s for last offsets: %w: %d bytes from region %q", to, ErrMessage, len(answer), s.Region)
 	}
 	for i, ended := range s.Ends[:min(len(s.Ends), len(links))] {
@@ -130,17 +130,17 @@ func askEnds(ctx context.Context, a Querier, to geo.Region, links []*Link) error
 		}
 	}
 	links = slices.DeleteFunc(slices.Clone(links), func(l *Link) bool { return l.cfg.Holders[0] != to || !l.needsAgeQuery(s.Ends == nil) })
-	inParallel(len(links), func(i int) { links[i].askAge(ctx, a, to) })
+	inParallel(len(links), func(i int) { links[i].queryAge(ctx, a, to) })
 	return nil
 }
 
-// askAge queries the origin for this log's last offset and for the age of the first entry that the replica is missing.
-func (l *Link) askAge(ctx context.Context, a Querier, to geo.Region) {
+// queryAge queries the origin for this log's last offset and for the age of the first entry that the replica is missing.
+func (l *Link) queryAge(ctx context.Context, a Querier, to geo.Region) {
 	l.mu.Lock()
 	applied := l.status.Applied
 	l.mu.Unlock()
 	asked := time.Now()
-	s, _, err := askHolder(ctx, a, to, l.cfg.Log, Query{Log: l.cfg.Log.Stream(), To: l.cfg.To, Behind: &applied})
+	s, _, err := queryHolder(ctx, a, to, l.cfg.Log, Query{Log: l.cfg.Log.Stream(), To: l.cfg.To, Behind: &applied})
 	if err != nil || !s.Exists || !s.Origin {
 		return // the lag stays unknown until the next query
 	}
@@ -154,15 +154,15 @@ func (l *Link) askAge(ctx context.Context, a Querier, to geo.Region) {
 func (l *Link) HasPosition() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.stood
+	return l.hasPosition
 }
 
 // SetPosition sets the replica's last offset before the link runs; 0 if there is no replica.
 func (l *Link) SetPosition(last geo.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.stood {
-		l.status.Applied, l.stood = last, true
+	if !l.hasPosition {
+		l.status.Applied, l.hasPosition = last, true
 	}
 }
 
@@ -218,7 +218,7 @@ func (l *Link) ended(e endSample) {
 func (l *Link) needsAgeQuery(always bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.stood && (always || l.ends.imprecise(l.status.Applied))
+	return l.hasPosition && (always || l.ends.imprecise(l.status.Applied))
 }
 
 // Ended returns the most recent sample of the origin's last offset and its time. ok is false if there is none.

@@ -11,9 +11,9 @@ import (
 	"geomq/internal/testkit/script"
 )
 
-// TestStories runs the scripts in testdata/stories. The first line names the regions, which start out healthy. The
+// TestScripts runs the scripts in testdata/stories. The first line names the regions, which start out healthy. The
 // output is each change of a region's state, with the observers if they disagree.
-func TestStories(t *testing.T) {
+func TestScripts(t *testing.T) {
 	script.Play(t, "stories", func() script.Handler { return new(deployment).handle })
 }
 
@@ -28,7 +28,7 @@ func (d *deployment) handle(line script.Line) []string {
 	} else {
 		d.apply(line)
 	}
-	output := d.standings()
+	output := d.regionStates()
 	changes := slices.DeleteFunc(slices.Clone(output), func(s string) bool { return slices.Contains(d.output, s) })
 	d.output = output
 	return changes
@@ -75,8 +75,8 @@ func (d *deployment) apply(line script.Line) {
 	}
 }
 
-// standings returns each region's state as seen by the running voters.
-func (d *deployment) standings() (output []string) {
+// regionStates returns each region's state as seen by the running voters.
+func (d *deployment) regionStates() (output []string) {
 	for _, region := range d.cfg.Regions {
 		by := map[string][]string{}
 		var texts []string

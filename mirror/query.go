@@ -10,11 +10,11 @@ import (
 	"geomq/geo"
 )
 
-// maxAsk and maxStanding limit the size of a query and of its reply, in bytes. The size of a reply is dominated by the
+// maxQueryBytes and maxReplyBytes limit the size of a query and of its reply, in bytes. The size of a reply is dominated by the
 // log's epoch table.
 const (
-	maxAsk      = 64 << 10
-	maxStanding = maxHandshake
+	maxQueryBytes = 64 << 10
+	maxReplyBytes = maxHandshake
 )
 
 // Query is a query for the state of a log at a holder. It is sent as JSON; fields may be added but never renamed.
@@ -69,24 +69,24 @@ type HolderState struct {
 
 // Answer handles one Ask. It returns a HolderState as JSON for any input, with Problem set on failure, and takes at most
 // inspectTimeout.
-func (s *Sources) Answer(ctx context.Context, ask []byte) []byte {
-	standing, err := s.standing(ctx, ask)
+func (s *Sources) Answer(ctx context.Context, query []byte) []byte {
+	state, err := s.holderState(ctx, query)
 	if err != nil {
-		standing = HolderState{Region: s.Region, Problem: err.Error()}
+		state = HolderState{Region: s.Region, Problem: err.Error()}
 	}
-	text, err := json.Marshal(standing)
-	if err != nil || len(text) > maxStanding {
+	text, err := json.Marshal(state)
+	if err != nil || len(text) > maxReplyBytes {
 		text, _ = json.Marshal(HolderState{Region: s.Region, Problem: "the reply is too long"}) // two strings: cannot fail
 	}
 	return text
 }
 
-func (s *Sources) standing(ctx context.Context, ask []byte) (HolderState, error) {
+func (s *Sources) holderState(ctx context.Context, query []byte) (HolderState, error) {
 	var a Query
-	if len(ask) > maxAsk {
-		return HolderState{}, fmt.Errorf("%w: a query of %d bytes", ErrMessage, len(ask))
+	if len(query) > maxQueryBytes {
+		return HolderState{}, fmt.Errorf("%w: a query of %d bytes", ErrMessage, len(query))
 	}
-	if err := json.Unmarshal(ask, &a); err != nil {
+	if err := json.Unmarshal(query, &a); err != nil {
 		return HolderState{}, fmt.Errorf("%w: %w", ErrMessage, err)
 	}
 	if len(a.Ends) > 0 {
@@ -98,40 +98,40 @@ func (s *Sources) standing(ctx context.Context, ask []byte) (HolderState, error)
 	}
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
-	standing := HolderState{Region: s.Region, Origin: id.Origin == s.Region}
+	state := HolderState{Region: s.Region, Origin: id.Origin == s.Region}
 	log, err := s.Holder.Held(ctx, id)
 	if errors.Is(err, ErrNoLog) {
-		return standing, nil
+		return state, nil
 	}
 	if err != nil {
 		return HolderState{}, err
 	}
-	if standing.Extent, err = extentBeyond(ctx, log, a.Beyond); err != nil {
+	if state.Extent, err = extentBeyond(ctx, log, a.Beyond); err != nil {
 		return HolderState{}, err
 	}
-	standing.Exists, standing.Ready, standing.Flushed = true, s.ready(id), s.Flushed != nil && s.Flushed(id)
+	state.Exists, state.Ready, state.Flushed = true, s.ready(id), s.Flushed != nil && s.Flushed(id)
 	if s.Heard != nil {
-		standing.Heard = s.Heard(id)
+		state.Heard = s.Heard(id)
 	}
-	if a.Behind != nil && standing.Origin && standing.Extent.Last > *a.Behind {
-		if standing.Age, err = ageAfter(ctx, log, *a.Behind); err != nil {
+	if a.Behind != nil && state.Origin && state.Extent.Last > *a.Behind {
+		if state.Age, err = ageAfter(ctx, log, *a.Behind); err != nil {
 			return HolderState{}, err
 		}
 	}
 	if a.Lacking {
-		if standing.Lacking, standing.Looked, err = missingOf(ctx, log); err != nil {
+		if state.Lacking, state.Looked, err = missingOf(ctx, log); err != nil {
 			return HolderState{}, err
 		}
 	}
 	remaining := maxDeletedBytes
 	err = eachDeletion(ctx, log, 0, func(d *geo.Deletion) {
-		standing.Deletions = d.Number
+		state.Deletions = d.Number
 		if a.After != nil && d.Number > *a.After && remaining > 0 {
 			note := Encode(nil, &DeletionNote{Deletion: *d})
-			standing.Deleted, remaining = append(standing.Deleted, note), remaining-len(note)
+			state.Deleted, remaining = append(state.Deleted, note), remaining-len(note)
 		}
 	})
-	return standing, err
+	return state, err
 }
 
 const (
@@ -197,33 +197,33 @@ const maxDeletedBytes = 4 << 10
 // A HolderState with a Problem is not an error. The error wraps ErrMessage if the reply is inconsistent, ErrNoSource if
 // there is no responder, and otherwise the error of a.
 func QueryHolder(ctx context.Context, a Querier, to geo.Region, log geo.CommitLog, self geo.Region) (HolderState, time.Duration, error) {
-	return askHolder(ctx, a, to, log, Query{Log: log.Stream(), To: self})
+	return queryHolder(ctx, a, to, log, Query{Log: log.Stream(), To: self})
 }
 
 // QueryMissing is like QueryHolder but also requests the offsets that are missing at the holder.
 func QueryMissing(ctx context.Context, a Querier, to geo.Region, log geo.CommitLog, self geo.Region) (HolderState, time.Duration, error) {
-	return askHolder(ctx, a, to, log, Query{Log: log.Stream(), To: self, Lacking: true})
+	return queryHolder(ctx, a, to, log, Query{Log: log.Stream(), To: self, Lacking: true})
 }
 
 // QueryBeyond is like QueryHolder but lets the holder wait up to half a second for its log to grow past an offset.
 func QueryBeyond(ctx context.Context, a Querier, to geo.Region, log geo.CommitLog, self geo.Region, beyond geo.Offset) (HolderState, error) {
-	standing, _, err := askHolder(ctx, a, to, log, Query{Log: log.Stream(), To: self, Beyond: &beyond})
-	return standing, err
+	state, _, err := queryHolder(ctx, a, to, log, Query{Log: log.Stream(), To: self, Beyond: &beyond})
+	return state, err
 }
 
 // QueryDeletions queries region to, on behalf of region self, for the deletions of log that are numbered higher than
 // after. It returns the first batch and the number of the last deletion that the holder knows; if that is higher, the
 // caller queries again. Errors are as for QueryHolder, except that a Problem is an error too.
 func QueryDeletions(ctx context.Context, a Querier, to geo.Region, log geo.CommitLog, self geo.Region, after uint64) ([]geo.Deletion, uint64, error) {
-	standing, _, err := askHolder(ctx, a, to, log, Query{Log: log.Stream(), To: self, After: &after})
-	if err == nil && standing.Problem != "" {
-		err = fmt.Errorf("%s cannot list the deletions of %s: %s", to, log, standing.Problem)
+	state, _, err := queryHolder(ctx, a, to, log, Query{Log: log.Stream(), To: self, After: &after})
+	if err == nil && state.Problem != "" {
+		err = fmt.Errorf("%s cannot list the deletions of %s: %s", to, log, state.Problem)
 	}
 	if err != nil {
 		return nil, 0, err
 	}
 	var deleted []geo.Deletion
-	for _, note := range standing.Deleted {
+	for _, note := range state.Deleted {
 		m, err := Decode(note)
 		d, ok := m.(*DeletionNote)
 		if err == nil && (!ok || d.Deletion.Number <= after) {
@@ -234,11 +234,11 @@ func QueryDeletions(ctx context.Context, a Querier, to geo.Region, log geo.Commi
 		}
 		deleted, after = append(deleted, d.Deletion), d.Deletion.Number
 	}
-	return deleted, standing.Deletions, nil
+	return deleted, state.Deletions, nil
 }
 
-func askHolder(ctx context.Context, a Querier, to geo.Region, log geo.CommitLog, ask Query) (HolderState, time.Duration, error) {
-	request, err := json.Marshal(ask)
+func queryHolder(ctx context.Context, a Querier, to geo.Region, log geo.CommitLog, query Query) (HolderState, time.Duration, error) {
+	request, err := json.Marshal(query)
 	if err != nil {
 		return HolderState{}, 0, fmt.Errorf("query %s for %s: %w", to, log, err)
 	}
@@ -248,16 +248,16 @@ func askHolder(ctx context.Context, a Querier, to geo.Region, log geo.CommitLog,
 	if err != nil {
 		return HolderState{}, elapsed, fmt.Errorf("query %s for %s: %w", to, log, err)
 	}
-	standing, err := parseStanding(answer, to, log)
+	state, err := parseHolderState(answer, to, log)
 	if err != nil {
 		return HolderState{}, elapsed, fmt.Errorf("the reply of %s for %s: %w", to, log, err)
 	}
-	return standing, elapsed, nil
+	return state, elapsed, nil
 }
 
-func parseStanding(answer []byte, to geo.Region, log geo.CommitLog) (HolderState, error) {
+func parseHolderState(answer []byte, to geo.Region, log geo.CommitLog) (HolderState, error) {
 	var s HolderState
-	if len(answer) > maxStanding {
+	if len(answer) > maxReplyBytes {
 		return s, fmt.Errorf("%w: %d bytes", ErrMessage, len(answer))
 	}
 	if err := json.Unmarshal(answer, &s); err != nil {

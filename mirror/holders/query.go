@@ -14,7 +14,7 @@ func (c *Chooser) dueQueries(now time.Duration) []geo.Region {
 	var ask []geo.Region
 	for _, d := range c.candidates {
 		if due, ok := c.due(now, d); ok && now >= due {
-			d.asking, d.asked, d.applied = true, now, c.applied
+			d.querying, d.queried, d.applied = true, now, c.applied
 			ask = append(ask, d.region)
 		}
 	}
@@ -23,14 +23,14 @@ func (c *Chooser) dueQueries(now time.Duration) []geo.Region {
 
 // hasChoice reports whether there are alternatives, and so a reason to query holders.
 func (c *Chooser) hasChoice() bool {
-	return !c.cfg.Mute && (len(c.candidates) > 1 || c.origin == nil)
+	return !c.cfg.NoQueries && (len(c.candidates) > 1 || c.origin == nil)
 }
 
 // due returns when a holder must be queried next. ok is false if no query is planned.
 func (c *Chooser) due(now time.Duration, d *candidate) (at time.Duration, ok bool) {
 	every := QueryInterval
 	switch {
-	case d.asking:
+	case d.querying:
 		return 0, false
 	case c.halted, c.originRecovering(now):
 		every = HaltInterval
@@ -45,7 +45,7 @@ func (c *Chooser) due(now time.Duration, d *candidate) (at time.Duration, ok boo
 	if d != c.origin {
 		every = min(every*c.intervalFactor(), ReplyTTL) // a link that needs a relay must know of one
 	}
-	return d.asked + every, true
+	return d.queried + every, true
 }
 
 // baseHolders is the number of holders for which relays are queried at the nominal intervals; with twice as many, they
@@ -66,7 +66,7 @@ func (c *Chooser) originRecovering(now time.Duration) bool {
 
 // suspect reports whether the current session appears to be failing.
 func (c *Chooser) suspect(now time.Duration) bool {
-	return c.streaming && (c.quiet(now) >= c.cfg.Patience*2/3 || c.stalled != never && now-c.stalled >= StallTimeout/2)
+	return c.streaming && (c.quiet(now) >= c.cfg.IdleTimeout*2/3 || c.stalled != never && now-c.stalled >= StallTimeout/2)
 }
 
 // Next returns the latest time for the next Tick, unless another event comes first.
@@ -86,7 +86,7 @@ func (c *Chooser) Next(now time.Duration) time.Duration {
 	case c.suspect(now):
 		next = min(next, now+100*time.Millisecond)
 	case c.streaming && c.current == c.origin:
-		next = min(next, max(c.session.Heard, c.opened)+c.cfg.Patience*2/3)
+		next = min(next, max(c.session.LastSeen, c.opened)+c.cfg.IdleTimeout*2/3)
 	}
 	// Session progress is read on ticks, which must be frequent while a session is being opened or is served by a
 	// relay.

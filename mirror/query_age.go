@@ -12,7 +12,7 @@ import (
 // own clock, so the result does not depend on clock skew. It is accurate to within half the round trip.
 func AskAge(ctx context.Context, a Querier, log geo.CommitLog, self geo.Region, offset geo.Offset) (time.Duration, error) {
 	behind := offset - 1
-	s, elapsed, err := askHolder(ctx, a, log.Origin, log, Query{Log: log.Stream(), To: self, Behind: &behind})
+	s, elapsed, err := queryHolder(ctx, a, log.Origin, log, Query{Log: log.Stream(), To: self, Behind: &behind})
 	if err != nil {
 		return 0, err
 	}

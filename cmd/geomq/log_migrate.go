@@ -15,9 +15,9 @@ import (
 // passwordVariable holds the password for the source server of a migration.
 const passwordVariable = "GEOMQ_FROM_PASSWORD"
 
-func newTake(a *app) *cobra.Command {
+func newMigrate(a *app) *cobra.Command {
 	var f operationFlags
-	var order admin.TakeOrder
+	var op admin.TakeOrder
 	var region string
 	var access accessFlags
 	cmd := &cobra.Command{
@@ -44,21 +44,21 @@ LOG is a log name (SALES), optionally with its origin region (SALES@us-east).` +
   geomq log take SALES --cut-over`,
 		Args: arguments("LOG"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if order.Access, err = access.read(&order.From); err != nil {
+			if op.Access, err = access.read(&op.From); err != nil {
 				return err
 			}
-			order.Reason = f.reason
-			return a.take(cmd, &f, order, args[0], region)
+			op.Reason = f.reason
+			return a.migrate(cmd, &f, op, args[0], region)
 		},
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&order.From, "from", "", "`URL` of the server that has the stream, or a comma-separated list")
-	flags.StringVar(&order.Stream, "stream", "", "`NAME` of the source stream (default: the name of LOG)")
-	flags.BoolVar(&order.CutOver, "cut-over", false, "switch producers and consumers from the stream to LOG")
-	flags.BoolVar(&order.Lost, "lost", false, "with --cut-over: the other server is permanently lost; open LOG with the messages copied so far")
-	flags.BoolVar(&order.Abort, "abort", false, "cancel the migration before the cut-over, and leave the stream unchanged")
+	flags.StringVar(&op.From, "from", "", "`URL` of the server that has the stream, or a comma-separated list")
+	flags.StringVar(&op.Stream, "stream", "", "`NAME` of the source stream (default: the name of LOG)")
+	flags.BoolVar(&op.CutOver, "cut-over", false, "switch producers and consumers from the stream to LOG")
+	flags.BoolVar(&op.Lost, "lost", false, "with --cut-over: the other server is permanently lost; open LOG with the messages copied so far")
+	flags.BoolVar(&op.Abort, "abort", false, "cancel the migration before the cut-over, and leave the stream unchanged")
 	flags.StringVar(&region, "region", "", "origin `REGION` of LOG (default: its only origin, or the region that is contacted)")
 	access.flags(cmd)
 	a.completeFirst(cmd, &f.connectionFlags, logNames)
@@ -66,12 +66,12 @@ LOG is a log name (SALES), optionally with its origin region (SALES@us-east).` +
 	return cmd
 }
 
-func (a *app) take(cmd *cobra.Command, f *operationFlags, order admin.TakeOrder, log, region string) error {
-	order.Log, order.Region = geo.LogName(log), geo.Region(region)
+func (a *app) migrate(cmd *cobra.Command, f *operationFlags, op admin.TakeOrder, log, region string) error {
+	op.Log, op.Region = geo.LogName(log), geo.Region(region)
 	if id, err := geo.ParseCommitLog(log); err == nil {
-		order.Log, order.Region = id.Log, id.Origin
+		op.Log, op.Region = id.Log, id.Origin
 	}
-	if order.Region == "" {
+	if op.Region == "" {
 		d, err := a.find(cmd.Context(), f.connectionFlags)
 		if err != nil {
 			return err
@@ -80,9 +80,9 @@ func (a *app) take(cmd *cobra.Command, f *operationFlags, order admin.TakeOrder,
 		if err != nil {
 			return err
 		}
-		order.Region = migrationRegion(&st, order.Log)
+		op.Region = migrationRegion(&st, op.Log)
 	}
-	return a.order(cmd, f, order, func(dry bool) admin.Order { order.DryRun = dry; return order })
+	return a.runOperation(cmd, f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
 }
 
 // migrationRegion returns the region that is migrating a stream into log. If there is none, it returns the log's only

@@ -8,10 +8,10 @@ import (
 	"geomq/internal/testkit/script"
 )
 
-// TestStories runs the scripts in testdata/stories. The first line names the target and the peers, which all vote
+// TestScripts runs the scripts in testdata/stories. The first line names the target and the peers, which all vote
 // unless voters= is given. The output is each change of a peer's status.
-func TestStories(t *testing.T) {
-	script.Play(t, "stories", func() script.Handler { return (&scriptRunner{t: t}).tell })
+func TestScripts(t *testing.T) {
+	script.Play(t, "stories", func() script.Handler { return (&scriptRunner{t: t}).handle })
 }
 
 type scriptRunner struct {
@@ -20,7 +20,7 @@ type scriptRunner struct {
 	state map[Party]string
 }
 
-func (c *scriptRunner) tell(line script.Line) (changes []string) {
+func (c *scriptRunner) handle(line script.Line) (changes []string) {
 	if line.At(0) == "about" {
 		c.begin(line)
 		return nil
@@ -35,7 +35,7 @@ func (c *scriptRunner) tell(line script.Line) (changes []string) {
 			changes = append(changes, fmt.Sprintf("recorded: %s", w.Record.Override))
 		}
 	}
-	for _, self := range sortedParties(c.machines) {
+	for _, self := range sortedPeerIDs(c.machines) {
 		if now := summary(c.machines[self]); now != c.state[self] {
 			changes = append(changes, fmt.Sprintf("%s: %s", self, strings.TrimPrefix(now, string(self)+" ")))
 			c.state[self] = now
@@ -45,14 +45,14 @@ func (c *scriptRunner) tell(line script.Line) (changes []string) {
 }
 
 func (c *scriptRunner) begin(line script.Line) {
-	parties := partiesOf(line.From(2))
-	voters := parties
+	peerIDs := peerIDsOf(line.From(2))
+	voters := peerIDs
 	if text := line.Text("voters", ""); text != "" {
-		voters = partiesOf(strings.ReplaceAll(text, ",", " "))
+		voters = peerIDsOf(strings.ReplaceAll(text, ",", " "))
 	}
-	c.pair, c.state = newPair(c.t, Target(line.At(1)), FirstVoters(voters...), parties...), map[Party]string{}
-	for party, m := range c.machines {
-		if why := line.Text(string(party), ""); why != "" {
+	c.pair, c.state = newPair(c.t, Target(line.At(1)), FirstVoters(voters...), peerIDs...), map[Party]string{}
+	for peerID, m := range c.machines {
+		if why := line.Text(string(peerID), ""); why != "" {
 			m.cfg.Abstain = strings.ReplaceAll(why, "_", " ")
 		}
 	}
@@ -67,9 +67,9 @@ func (c *scriptRunner) apply(line script.Line) {
 	self := Party(line.At(0))
 	switch line.From(1) {
 	case "claims":
-		c.pair.tell(self, Claim{override(line)})
+		c.pair.step(self, Claim{override(line)})
 	case "withdraws":
-		c.pair.tell(self, Withdraw{})
+		c.pair.step(self, Withdraw{})
 	case "is cut off":
 		c.away[self] = true
 	case "is back":
@@ -79,14 +79,14 @@ func (c *scriptRunner) apply(line script.Line) {
 	case "hears old words of " + line.At(len(line.Words)-1):
 		from := Party(line.At(len(line.Words) - 1))
 		for _, r := range c.disks[from] {
-			c.pair.tell(self, Read{From: from, Record: r})
+			c.pair.step(self, Read{From: from, Record: r})
 		}
 	case "changes the voters":
 		next := c.machines[self].Status().Voters
 		next.Before = next.Members
-		next.Members, next.Version = partiesOf(strings.ReplaceAll(line.Text("to", ""), ",", " ")), next.Version+1
+		next.Members, next.Version = peerIDsOf(strings.ReplaceAll(line.Text("to", ""), ",", " ")), next.Version+1
 		next.Version = line.Number("version", next.Version)
-		c.pair.tell(self, Reconfigure{next})
+		c.pair.step(self, Reconfigure{next})
 	default:
 		panic("unknown event: " + line.From(1))
 	}
@@ -98,10 +98,10 @@ func override(line script.Line) *Override {
 		return nil
 	}
 	return &Override{By: line.Text("by", ""), Reason: strings.ReplaceAll(line.Text("reason", ""), "_", " "),
-		Without: partiesOf(strings.ReplaceAll(line.Text("without", ""), ",", " ")), Stopped: line.Text("stopped", "") != ""}
+		Without: peerIDsOf(strings.ReplaceAll(line.Text("without", ""), ",", " ")), Stopped: line.Text("stopped", "") != ""}
 }
 
-func partiesOf(text string) (all []Party) {
+func peerIDsOf(text string) (all []Party) {
 	for name := range strings.FieldsSeq(text) {
 		all = append(all, Party(name))
 	}

@@ -22,7 +22,7 @@ func TestSetupGuideErrorsMatchTheOutput(t *testing.T) {
 	}
 	dir := t.TempDir()
 	c := newCLI(nil)
-	inFolder := func(names ...string) string { return filepath.Join(append([]string{dir}, names...)...) }
+	inDir := func(names ...string) string { return filepath.Join(append([]string{dir}, names...)...) }
 	initialise := func(flags ...string) result {
 		return c.run(t.Context(), append([]string{"init", "--dir", dir}, flags...)...)
 	}
@@ -31,7 +31,7 @@ func TestSetupGuideErrorsMatchTheOutput(t *testing.T) {
 	}
 	check := func(node string, change func(file string)) result {
 		copied := filepath.Join(t.TempDir(), node)
-		if err := os.CopyFS(copied, os.DirFS(inFolder(node))); err != nil {
+		if err := os.CopyFS(copied, os.DirFS(inDir(node))); err != nil {
 			t.Fatal(err)
 		}
 		change(copied)
@@ -43,9 +43,9 @@ func TestSetupGuideErrorsMatchTheOutput(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	mistakes := map[string]func() result{
-		"The service user does not own the gossip key": func() result { return checkAsOtherUser(t, inFolder("us-east-1"), "gossip.key") },
-		"The service user does not own the TLS key":    func() result { return checkAsOtherUser(t, inFolder("us-east-1"), "node.key") },
+	errorCases := map[string]func() result{
+		"The service user does not own the gossip key": func() result { return checkAsOtherUser(t, inDir("us-east-1"), "gossip.key") },
+		"The service user does not own the TLS key":    func() result { return checkAsOtherUser(t, inDir("us-east-1"), "node.key") },
 		"The certificate does not cover the advertised host": func() result {
 			return check("us-east-1", func(copied string) {
 				file := filepath.Join(copied, "geomq.yaml")
@@ -57,15 +57,15 @@ func TestSetupGuideErrorsMatchTheOutput(t *testing.T) {
 		"The node has another region's certificate": func() result {
 			return check("us-east-1", func(copied string) {
 				for _, name := range []string{"node.crt", "node.key"} {
-					text, err := os.ReadFile(inFolder("eu-west-1", name))
+					text, err := os.ReadFile(inDir("eu-west-1", name))
 					must(err)
 					must(os.WriteFile(filepath.Join(copied, name), text, 0o600))
 				}
 			})
 		},
 		"A certificate of that name already exists": func() result {
-			c.run(t.Context(), "cert", "billing", "--dir", inFolder("authority"))
-			return c.run(t.Context(), "cert", "billing", "--dir", inFolder("authority"))
+			c.run(t.Context(), "cert", "billing", "--dir", inDir("authority"))
+			return c.run(t.Context(), "cert", "billing", "--dir", inDir("authority"))
 		},
 		"All hosts already have nodes": func() result { return initialise("--region", "us-east=127.0.0.11") },
 		"A host is listed twice in a region": func() result {
@@ -78,17 +78,17 @@ func TestSetupGuideErrorsMatchTheOutput(t *testing.T) {
 		if len(cells) != 2 {
 			break
 		}
-		make := mistakes[cells[0]]
+		make := errorCases[cells[0]]
 		if make == nil {
 			t.Errorf("the test does not reproduce the mistake %q", cells[0])
 			continue
 		}
-		delete(mistakes, cells[0])
+		delete(errorCases, cells[0])
 		if r := make(); r.code == exitOK || !strings.Contains(r.err, strings.Trim(cells[1], "`")) {
 			t.Errorf("%s: the guide says %s, the program\n%s", cells[0], cells[1], r.err)
 		}
 	}
-	for mistake := range mistakes {
+	for mistake := range errorCases {
 		t.Errorf("the guide lacks the mistake %q", mistake)
 	}
 }

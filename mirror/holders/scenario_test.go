@@ -16,7 +16,7 @@ func TestNoQueriesWhileOriginIsHealthy(t *testing.T) {
 	if w.asks != 0 || w.pulls != 1 {
 		t.Errorf("%d asks, %d sessions", w.asks, w.pulls)
 	}
-	if v := w.c.View(w.now); v.Present != "us" || v.Why != "" || len(v.Holders) != 3 {
+	if v := w.c.View(w.now); v.Current != "us" || v.Why != "" || len(v.Holders) != 3 {
 		t.Errorf("%+v", v)
 	}
 }
@@ -503,7 +503,7 @@ func TestOriginThatRefusedSessionsGetsGrace(t *testing.T) {
 
 func TestOnlyFirstHolderIsUsedWithoutQueries(t *testing.T) {
 	w := three(t)
-	w.cfg.Mute = true
+	w.cfg.NoQueries = true
 	w.start().run(time.Minute)
 	w.kill("us").run(time.Minute)
 	pulls := w.pulls

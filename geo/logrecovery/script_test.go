@@ -13,9 +13,9 @@ import (
 
 var orders = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 
-// TestStories runs the scripts in testdata/stories. The first line describes the stream and checkpoint of
+// TestScripts runs the scripts in testdata/stories. The first line describes the stream and checkpoint of
 // ORDERS@us-east, whose other regions are eu-west and ap-south. Only changed output is shown.
-func TestStories(t *testing.T) {
+func TestScripts(t *testing.T) {
 	script.Play(t, "stories", func() script.Handler { return new(origin).handle })
 }
 
@@ -120,25 +120,25 @@ func event(line script.Line) Event {
 	case "starts":
 		return Told{Region: region, Problem: line.From(2)}
 	}
-	return told(region, line)
+	return parseResponse(region, line)
 }
 
-// told parses "eu-west has 1..100" and "eu-west has nothing". With "keeps" instead of "has", the region has scanned for
+// parseResponse parses "eu-west has 1..100" and "eu-west has nothing". With "keeps" instead of "has", the region has scanned for
 // gaps; with "serves", it also serves the log.
-func told(region geo.Region, line script.Line) Told {
+func parseResponse(region geo.Region, line script.Line) Told {
 	if line.At(2) == "nothing" {
 		return Told{Region: region}
 	}
-	told := Told{Region: region, Exists: true, Extent: extent(line, 2), Deletions: line.Number("deletions", 0), Lacking: line.Ranges("lacking")}
-	told.Ready, told.Looked = line.At(1) == "serves", line.At(1) != "has"
-	if heard := line.Text("heard", ""); heard != "" {
-		at, err := time.Parse(time.RFC3339, heard)
+	resp := Told{Region: region, Exists: true, Extent: extent(line, 2), Deletions: line.Number("deletions", 0), Lacking: line.Ranges("lacking")}
+	resp.Ready, resp.Looked = line.At(1) == "serves", line.At(1) != "has"
+	if heartbeat := line.Text("heard", ""); heartbeat != "" {
+		at, err := time.Parse(time.RFC3339, heartbeat)
 		if err != nil {
 			panic(err)
 		}
-		told.Heard = &geo.LastHeartbeat{At: at, Last: line.Offset("last", 0), Unheard: line.Number("unheard", 0), Window: line.Duration("window", "0s")}
+		resp.Heard = &geo.LastHeartbeat{At: at, Last: line.Offset("last", 0), Unheard: line.Number("unheard", 0), Window: line.Duration("window", "0s")}
 	}
-	return told
+	return resp
 }
 
 // describe summarizes a decision.

@@ -23,15 +23,15 @@ func TestAskDeletionsReturnsAllPages(t *testing.T) {
 	for o := 2*geo.Offset(geo.BlockSize) + 1; o < 2*geo.BlockSize+400; o++ {
 		log.withdraw(true, o)
 	}
-	asker := direct{sources: sourcesOf(log)}
-	standing, _, err := QueryHolder(t.Context(), asker, "us-east", ordersLog, "eu-west")
-	if err != nil || standing.Deletions != uint64(len(log.deletions)) || len(standing.Deleted) != 0 {
-		t.Fatalf("it reports %d deletions and sends %d unrequested: %v", standing.Deletions, len(standing.Deleted), err)
+	querier := direct{sources: sourcesOf(log)}
+	state, _, err := QueryHolder(t.Context(), querier, "us-east", ordersLog, "eu-west")
+	if err != nil || state.Deletions != uint64(len(log.deletions)) || len(state.Deleted) != 0 {
+		t.Fatalf("it reports %d deletions and sends %d unrequested: %v", state.Deletions, len(state.Deleted), err)
 	}
 	var got []geo.Deletion
 	for last := uint64(1); uint64(len(got)) < last; {
 		var some []geo.Deletion
-		if some, last, err = QueryDeletions(t.Context(), asker, "us-east", ordersLog, "eu-west", uint64(len(got))); err != nil || len(some) == 0 {
+		if some, last, err = QueryDeletions(t.Context(), querier, "us-east", ordersLog, "eu-west", uint64(len(got))); err != nil || len(some) == 0 {
 			t.Fatalf("after %d of %d: %v", len(got), last, err)
 		}
 		got = append(got, some...)
@@ -41,7 +41,7 @@ func TestAskDeletionsReturnsAllPages(t *testing.T) {
 			t.Fatalf("deletion %d came as %+v", i+1, got[i])
 		}
 	}
-	if some, last, err := QueryDeletions(t.Context(), asker, "us-east", ordersLog, "eu-west", 1000); err != nil || len(some) != 0 || last != uint64(len(got)) {
+	if some, last, err := QueryDeletions(t.Context(), querier, "us-east", ordersLog, "eu-west", 1000); err != nil || len(some) != 0 || last != uint64(len(got)) {
 		t.Errorf("after the last: %v, %d, %v", some, last, err)
 	}
 	old := direct{answer: func([]byte) ([]byte, error) {

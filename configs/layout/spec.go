@@ -12,30 +12,30 @@ import (
 	"geomq/geo"
 )
 
-// ErrSheet means that a Sheet is invalid. The message says what to change.
-var ErrSheet = errors.New("invalid deployment")
+// ErrSpec means that a Spec is invalid. The message says what to change.
+var ErrSpec = errors.New("invalid deployment")
 
-// sheetError is one error in a Sheet. It matches ErrSheet but omits its text, because there may be many.
-type sheetError string
+// specError is one error in a Spec. It matches ErrSpec but omits its text, because there may be many.
+type specError string
 
-func invalid(format string, args ...any) error { return sheetError(fmt.Sprintf(format, args...)) }
+func invalid(format string, args ...any) error { return specError(fmt.Sprintf(format, args...)) }
 
-func (r sheetError) Error() string { return string(r) }
+func (r specError) Error() string { return string(r) }
 
-// Is matches ErrSheet.
-func (r sheetError) Is(target error) bool { return target == ErrSheet }
+// Is matches ErrSpec.
+func (r specError) Is(target error) bool { return target == ErrSpec }
 
-// Sheet is the requested deployment.
-type Sheet struct {
-	Regions []Place
+// Spec is the requested deployment.
+type Spec struct {
+	Regions []Site
 	// Witnesses are sites with one node that only votes.
-	Witnesses []Place
+	Witnesses []Site
 	// Logs need only a name and topics. If empty, the existing logs or Default are used.
 	Logs []configs.Log
 }
 
-// Place is a region or a witness with its machines.
-type Place struct {
+// Site is a region or a witness with its machines.
+type Site struct {
 	Name geo.Region
 	// Hosts are names or addresses, with an optional NATS port.
 	Hosts []string
@@ -45,37 +45,37 @@ type Place struct {
 var Default = configs.Log{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}
 
 // ParseRegion parses us-east=host1,host2.
-func ParseRegion(text string) (Place, error) {
+func ParseRegion(text string) (Site, error) {
 	name, hosts, found := strings.Cut(text, "=")
 	if !found || strings.TrimSpace(hosts) == "" {
-		return Place{}, invalid("%q names no hosts; write e.g. us-east=host1,host2", text)
+		return Site{}, invalid("%q names no hosts; write e.g. us-east=host1,host2", text)
 	}
-	return placeOf(name, hosts)
+	return parseSite(name, hosts)
 }
 
 // ParseWitness parses office=host, or a bare host for a site named witness.
-func ParseWitness(text string) (Place, error) {
+func ParseWitness(text string) (Site, error) {
 	name, host, found := strings.Cut(text, "=")
 	if !found {
 		name, host = "witness", text
 	}
-	p, err := placeOf(name, host)
+	p, err := parseSite(name, host)
 	if err == nil && len(p.Hosts) != 1 {
 		err = invalid("%q: a witness is one node on one host; write e.g. office=host", text)
 	}
 	return p, err
 }
 
-func placeOf(name, hosts string) (Place, error) {
+func parseSite(name, hosts string) (Site, error) {
 	name = strings.TrimSpace(name)
 	region, err := geo.ParseRegion(name)
 	if err != nil {
 		if like, failed := geo.ParseRegion(strings.ToLower(strings.NewReplacer("_", "-", " ", "-", ".", "-").Replace(name))); failed == nil {
 			err = fmt.Errorf("%w; write %s", err, like)
 		}
-		return Place{}, invalid("%v", err)
+		return Site{}, invalid("%v", err)
 	}
-	p := Place{Name: region}
+	p := Site{Name: region}
 	for host := range strings.SplitSeq(hosts, ",") {
 		if host = strings.TrimSpace(host); host != "" {
 			p.Hosts = append(p.Hosts, host)

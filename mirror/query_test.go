@@ -73,11 +73,11 @@ func TestAskHolderReportsBrokerError(t *testing.T) {
 }
 
 func TestInvalidQueryReturnsProblem(t *testing.T) {
-	for name, ask := range map[string]string{
-		"nothing": "", "no JSON": "hello", "no log": `{"log":""}`, "another kind": `{"log":7}`, "endless": `{"log":"` + strings.Repeat("x", maxAsk) + `"}`,
+	for name, query := range map[string]string{
+		"nothing": "", "no JSON": "hello", "no log": `{"log":""}`, "another kind": `{"log":7}`, "endless": `{"log":"` + strings.Repeat("x", maxQueryBytes) + `"}`,
 	} {
 		var got HolderState
-		if err := json.Unmarshal(sourcesOf(newMemLog(1)).Answer(t.Context(), []byte(ask)), &got); err != nil || got.Problem == "" || got.Exists {
+		if err := json.Unmarshal(sourcesOf(newMemLog(1)).Answer(t.Context(), []byte(query)), &got); err != nil || got.Problem == "" || got.Exists {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 	}
@@ -91,7 +91,7 @@ func TestInconsistentRepliesAreRejected(t *testing.T) {
 		"not its origin":   `{"region":"us-east","exists":true,"extent":{"first":1,"last":5,"epochs":[{"number":1,"first":1}]}}`,
 		"begins too late":  `{"region":"us-east","exists":true,"origin":true,"extent":{"first":7,"last":5,"epochs":[{"number":1,"first":1}]}}`,
 		"a false sequence": `{"region":"us-east","exists":true,"origin":true,"extent":{"first":1,"last":5,"epochs":[{"number":1,"first":0}]}}`,
-		"endless":          strings.Repeat(" ", maxStanding+1),
+		"endless":          strings.Repeat(" ", maxReplyBytes+1),
 	} {
 		a := direct{answer: func([]byte) ([]byte, error) { return []byte(answer), nil }}
 		if got, _, err := QueryHolder(t.Context(), a, "us-east", ordersLog, "eu-west"); !errors.Is(err, ErrMessage) {
@@ -107,12 +107,12 @@ func TestQueryWithoutResponder(t *testing.T) {
 	}
 }
 
-func FuzzStanding(f *testing.F) {
+func FuzzHolderState(f *testing.F) {
 	f.Add([]byte(`{"region":"us-east","exists":true,"origin":true,"extent":{"first":1,"last":5,"epochs":[{"number":1,"first":1}]}}`))
 	f.Add([]byte(`{"region":"us-east","problem":"x"}`))
 	sources := sourcesOf(newMemLog(1))
 	f.Fuzz(func(t *testing.T, answer []byte) {
-		s, err := parseStanding(answer, "us-east", ordersLog)
+		s, err := parseHolderState(answer, "us-east", ordersLog)
 		if err == nil && s.Exists && s.Extent.Epochs.Validate() != nil {
 			t.Errorf("%+v was accepted", s)
 		}
