@@ -13,10 +13,10 @@ import (
 
 var orders = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 
-// TestScripts runs the scripts in testdata/stories. The first line describes the stream and checkpoint of
+// TestScripts runs the scripts in testdata/scripts. The first line describes the stream and checkpoint of
 // ORDERS@us-east, whose other regions are eu-west and ap-south. Only changed output is shown.
 func TestScripts(t *testing.T) {
-	script.Play(t, "stories", func() script.Handler { return new(origin).handle })
+	script.Play(t, "scripts", func() script.Handler { return new(origin).handle })
 }
 
 // origin holds the Machine, its current decision and its last output.

@@ -11,10 +11,10 @@ import (
 	"geomq/internal/testkit/script"
 )
 
-// TestScripts runs the scripts in testdata/stories. The first line names the regions, which start out healthy. The
+// TestScripts runs the scripts in testdata/scripts. The first line names the regions, which start out healthy. The
 // output is each change of a region's state, with the observers if they disagree.
 func TestScripts(t *testing.T) {
-	script.Play(t, "stories", func() script.Handler { return new(deployment).handle })
+	script.Play(t, "scripts", func() script.Handler { return new(deployment).handle })
 }
 
 type deployment struct {

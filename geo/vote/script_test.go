@@ -8,10 +8,10 @@ import (
 	"geomq/internal/testkit/script"
 )
 
-// TestScripts runs the scripts in testdata/stories. The first line names the target and the peers, which all vote
+// TestScripts runs the scripts in testdata/scripts. The first line names the target and the peers, which all vote
 // unless voters= is given. The output is each change of a peer's status.
 func TestScripts(t *testing.T) {
-	script.Play(t, "stories", func() script.Handler { return (&scriptRunner{t: t}).handle })
+	script.Play(t, "scripts", func() script.Handler { return (&scriptRunner{t: t}).handle })
 }
 
 type scriptRunner struct {
