@@ -183,7 +183,7 @@ func (p *sinkPlayer) play(line words) []Action {
 		return p.machine.Step(Renewed{})
 	case "allowed":
 		return p.machine.Step(Allowed{line.Number("paid", 0), Allowance{First: line.Number("first", 0), PerSec: line.Number("rate", 0)}})
-	case "lent":
+	case "borrowed":
 		return p.machine.Step(CreditBorrowed{script.Number(line.At(1))})
 	case "retuned":
 		return p.machine.Step(Retuned{})
@@ -225,7 +225,7 @@ func (p *sourcePlayer) play(line words) []Action {
 		return p.machine.Step(Packed{line.frame(1)})
 	case "headed":
 		return p.machine.Step(Headed{line.extent(), deletions(line.Text("deleted", ""))})
-	case "brought":
+	case "batches":
 		return p.machine.Step(BatchesRead{script.Number(line.At(1))})
 	case "sealed":
 		var seals []geo.Seal

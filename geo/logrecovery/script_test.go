@@ -21,27 +21,27 @@ func TestScripts(t *testing.T) {
 
 // origin holds the Machine, its current decision and its last output.
 type origin struct {
-	machine *Machine
-	does    Decision
-	output  []string
+	machine  *Machine
+	decision Decision
+	output   []string
 }
 
 func (o *origin) handle(line script.Line) []string {
-	before := o.does
+	before := o.decision
 	if line.At(0) == "origin" {
 		o.machine = New(facts(line))
 	} else {
 		o.machine.Step(event(line))
 	}
 	m := o.machine
-	o.does = m.Decision()
-	output := []string{describe(o.does)}
-	if !fewer(before, o.does) {
-		output = append(output, "“"+o.does.String()+"”")
+	o.decision = m.Decision()
+	output := []string{describe(o.decision)}
+	if !fewer(before, o.decision) {
+		output = append(output, "“"+o.decision.String()+"”")
 	}
 	output = append(output, m.Warnings()...)
 	if m.Doubt() != "" {
-		output = append(output, "doubt: "+m.Doubt(), fmt.Sprintf("reserves offsets up to %d", m.Floor()))
+		output = append(output, "unclean: "+m.Doubt(), fmt.Sprintf("reserves offsets up to %d", m.Floor()))
 	}
 	if m.Forgetful() {
 		output = append(output, "fetches deletions from other regions")
@@ -61,13 +61,13 @@ func fewer(before, now Decision) bool {
 	return a.Until == b.Until && len(b.For) < len(a.For)
 }
 
-// facts parses "origin 1..100 note=90..10090 doubt its machine lost power". Without a doubt, the tail is intact.
+// facts parses "origin 1..100 checkpoint=90..10090 unclean its machine lost power". Without "unclean", the tail is intact.
 // "origin new" has no stream.
 func facts(line script.Line) Facts {
 	f := Facts{
-		Fed: line.Text("fed", "") != "",
+		Fed: line.Text("migrating", "") != "",
 		Log: orders, Others: []geo.Region{"eu-west", "ap-south"}, AskWait: time.Second, OpenWait: 30 * time.Second,
-		Deletions: line.Number("deletions", 0), Hint: line.Number("hint", 1_700_000_000), Least: line.Number("least", 0),
+		Deletions: line.Number("deletions", 0), Hint: line.Number("hint", 1_700_000_000), Least: line.Number("minepoch", 0),
 	}
 	if line.At(1) == "new" {
 		f.Fresh = true
@@ -77,14 +77,14 @@ func facts(line script.Line) Facts {
 	if line.Text("others", "") == "none" {
 		f.Others = []geo.Region{"us-east"}
 	}
-	if note := line.Text("note", ""); note != "" {
-		r := script.Range(note)
+	if text := line.Text("checkpoint", ""); text != "" {
+		r := script.Range(text)
 		f.Note = Note{Known: true, Seen: r.First, Ceiling: r.Last, Flushed: line.Text("flushed", "") != "", Removed: line.Text("removed", "") != ""}
 	}
 	if line.Text("opened", "") != "" {
 		f.Opened = line.Epochs("opened")
 	}
-	f.Doubt = strings.TrimPrefix(line.From(2), "doubt ")
+	f.Doubt = strings.TrimPrefix(line.From(2), "unclean ")
 	f.TailSafe = f.Doubt == "" && !f.Fresh
 	return f
 }
@@ -100,12 +100,12 @@ func event(line script.Line) Event {
 		return Tick{script.Duration(line.At(1))}
 	case "fetched":
 		return PulledBack{extent(line, 1)}
-	case "made":
+	case "executed":
 		return Made{extent(line, 1)}
 	case "appended":
 		return Returned{extent(line, 1)}
-	case "looked":
-		s := Surveyed{Own: extent(line, 1), Lacking: line.Ranges("lacking"), Lost: line.Ranges("lost"), Refused: line.From(2)}
+	case "scanned":
+		s := Surveyed{Own: extent(line, 1), Lacking: line.Ranges("missing"), Lost: line.Ranges("lost"), Refused: line.From(2)}
 		for _, r := range line.Ranges("kept") {
 			s.Kept = append(s.Kept, Kept{Epoch: line.Number("of", 1), Range: r})
 		}
@@ -115,8 +115,8 @@ func event(line script.Line) Event {
 	switch line.At(1) {
 	case "silent":
 		return Silent{region, line.From(2)}
-	case "breaks":
-		return PullFailed{Region: region, Own: extent(line, 2), Contradicts: line.Text("for", "") == "good", Reason: line.From(3)}
+	case "fails":
+		return PullFailed{Region: region, Own: extent(line, 2), Contradicts: line.Text("permanent", "") != "", Reason: line.From(3)}
 	case "starts":
 		return Told{Region: region, Problem: line.From(2)}
 	}
@@ -129,14 +129,14 @@ func parseResponse(region geo.Region, line script.Line) Told {
 	if line.At(2) == "nothing" {
 		return Told{Region: region}
 	}
-	resp := Told{Region: region, Exists: true, Extent: extent(line, 2), Deletions: line.Number("deletions", 0), Lacking: line.Ranges("lacking")}
+	resp := Told{Region: region, Exists: true, Extent: extent(line, 2), Deletions: line.Number("deletions", 0), Lacking: line.Ranges("missing")}
 	resp.Ready, resp.Looked = line.At(1) == "serves", line.At(1) != "has"
-	if heartbeat := line.Text("heard", ""); heartbeat != "" {
+	if heartbeat := line.Text("heartbeat", ""); heartbeat != "" {
 		at, err := time.Parse(time.RFC3339, heartbeat)
 		if err != nil {
 			panic(err)
 		}
-		resp.Heard = &geo.LastHeartbeat{At: at, Last: line.Offset("last", 0), Unheard: line.Number("unheard", 0), Window: line.Duration("window", "0s")}
+		resp.Heard = &geo.LastHeartbeat{At: at, Last: line.Offset("last", 0), Unheard: line.Number("unreported", 0), Window: line.Duration("window", "0s")}
 	}
 	return resp
 }
@@ -153,7 +153,7 @@ func describe(decision Decision) (do string) {
 		}
 	case NewEpoch:
 		do = fmt.Sprintf("begin an epoch: %s", d.Table)
-		do += some("skip", geo.Ranges(nil).Add(d.Skip)) + some("lacking", d.Lacking) + some("nowhere", d.Nowhere) + some("retire", d.Retire)
+		do += some("skip", geo.Ranges(nil).Add(d.Skip)) + some("missing", d.Lacking) + some("nowhere", d.Nowhere) + some("retire", d.Retire)
 		if d.Lost.Known {
 			do += fmt.Sprintf(" lost=%d…%d", d.Lost.AtLeast, d.Lost.AtMost)
 		}

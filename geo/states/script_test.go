@@ -41,7 +41,7 @@ func (d *deployment) begin(line script.Line) {
 	d.world = newWorld(7, cfg)
 	d.ordered = map[geo.Region]bool{}
 	for _, p := range d.parties {
-		if string(p.name) != line.Text("unborn", "") {
+		if string(p.name) != line.Text("unstarted", "") {
 			p.start()
 		}
 	}
@@ -66,7 +66,7 @@ func (d *deployment) apply(line script.Line) {
 		d.cut[pair(region, other)] = true
 	case "reaches":
 		delete(d.cut, pair(region, other))
-	case "hands its work to":
+	case "hands over to":
 		d.term++
 		d.ordered[region] = true
 		d.party(region).decide(Decision{Region: region, State: Drained, Term: d.term, StandIn: other, Since: time.Unix(5, 0)})

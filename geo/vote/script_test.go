@@ -76,7 +76,7 @@ func (c *scriptRunner) apply(line script.Line) {
 		c.back(self)
 	case "restarts":
 		c.restart(self)
-	case "hears old words of " + line.At(len(line.Words)-1):
+	case "replays the records of " + line.At(len(line.Words)-1):
 		from := Party(line.At(len(line.Words) - 1))
 		for _, r := range c.disks[from] {
 			c.pair.step(self, Read{From: from, Record: r})
@@ -92,7 +92,7 @@ func (c *scriptRunner) apply(line script.Line) {
 	}
 }
 
-// override parses by=anna without=a,b stopped=yes reason=both_burn.
+// override parses by=anna without=a,b stopped=yes reason=both_destroyed.
 func override(line script.Line) *Override {
 	if line.Text("without", "") == "" {
 		return nil
