@@ -159,8 +159,20 @@ func describeConfig(file string, err error) error {
 	if !errors.As(err, &problems) {
 		return err
 	}
-	return fmt.Errorf("%s has %s\n%s", file, plural(len(problems), "problem"), indent(problems.Error()))
+	return &configError{file, problems}
 }
+
+// configError reports the problems of a configuration file.
+type configError struct {
+	file     string
+	problems configs.Problems
+}
+
+func (e *configError) Error() string {
+	return fmt.Sprintf("%s has %s\n%s", e.file, plural(len(e.problems), "problem"), indent(e.problems.Error()))
+}
+
+func (e *configError) Unwrap() error { return e.problems }
 
 func indent(text string) string { return "  " + strings.ReplaceAll(text, "\n", "\n  ") }
 

@@ -74,3 +74,13 @@ func TestConfigReferenceListsEveryField(t *testing.T) {
 		t.Errorf("only %d lines", lines)
 	}
 }
+
+// A problem of the tls section begins with "tls: ", as a failed handshake does.
+func TestConfigCheckGivesNoHandshakeHintForTLSProblems(t *testing.T) {
+	file := writeConfig(t, validConfig+"tls: {cert: geomq.yaml, key: geomq.yaml, ca: geomq.yaml}\n")
+	r := newCLI(nil).run(t.Context(), "config", "check", file)
+	contains(t, r.err, "\n  tls: ")
+	if r.code != exitFailed || strings.Contains(r.err, certEnv) {
+		t.Errorf("exit code %d, stderr %q; want a failure that does not mention %s", r.code, r.err, certEnv)
+	}
+}
