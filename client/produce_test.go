@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -66,7 +67,11 @@ func TestPublishingAgainWithTheSameIDIsRecognised(t *testing.T) {
 // rejecting replies to messages with the given JetStream errors in order, and then acknowledges them.
 func (r *region) rejecting(subject string, refusals ...string) {
 	r.t.Helper()
+	// Fake time advances only when all goroutines are blocked, so messages that are produced together are all in
+	// flight before the first is rejected. Otherwise one without a key could overtake those that await a retry.
+	delayFirstReply := sync.OnceFunc(func() { time.Sleep(time.Millisecond) })
 	_, err := r.nc.Subscribe(subject, func(m *nats.Msg) {
+		delayFirstReply()
 		answer := `{"stream":"BUSY@us-east","seq":1}`
 		if len(refusals) > 0 {
 			answer, refusals = `{"error":`+refusals[0]+`}`, refusals[1:]
