@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -21,11 +22,15 @@ import (
 // maxSkip limits --skip. A consumer can stall for minutes on such a gap; see geo.GrowthBound.
 const maxSkip uint64 = 100_000_000_000
 
+type restoreFlags struct {
+	id, region  string
+	files, data []string
+	rejoin      bool
+	skip        uint64
+}
+
 func newRestore(a *app) *cobra.Command {
-	var id, region string
-	var files, data []string
-	var rejoin bool
-	var skip uint64
+	var f restoreFlags
 	cmd := &cobra.Command{
 		Use:   "restore ADDRESS [DIR]",
 		Short: "Restore a region from a backup, as an isolated copy or as a replacement",
@@ -57,72 +62,93 @@ afterwards.` + addressHelp,
   geomq restore s3://backups/geomq -c /etc/geomq/geomq.yaml --rejoin`,
 		Args: arguments("ADDRESS", "[DIR]"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if (len(files) == 0) == (len(args) < 2) {
-				return usagef("specify either DIR, for an isolated copy, or -c FILE, for that node's data directory")
-			}
-			if rejoin && len(files) == 0 {
-				return usagef("a copy in DIR never joins the deployment: for --rejoin give the node's configuration with -c FILE")
-			}
-			var nodes []*configs.Config
-			if skip > maxSkip || skip > 0 && len(files) == 0 {
-				return usagef("--skip needs -c, and is at most %s", term.Count(maxSkip))
-			}
-			if len(data) > 0 && len(data) != len(files) {
-				return usagef("give --data once for each -c, in the same order")
-			}
-			for i, file := range files {
-				cfg, err := configs.Load(file)
-				if err != nil {
-					return describeConfig(file, err)
-				}
-				if len(data) > 0 {
-					if cfg.Data, err = filepath.Abs(data[i]); err != nil {
-						return err
-					}
-				}
-				nodes = append(nodes, cfg)
-				if region == "" {
-					region = string(cfg.Region)
-				}
-			}
-			var name []string
-			if id != "" {
-				name = []string{id}
-			}
-			from, index, err := openBackup(cmd.Context(), args[0], geo.Region(region), name)
-			if err != nil {
-				return err
-			}
-			defer store.Discard(from)
-			started := time.Now()
-			bar := newBackupBar(a, "restoring")
-			r := restoring.Config{Store: from, Index: index, Rejoin: rejoin, Skip: skip, OnProgress: bar.show}
-			var differences []restoring.Difference
-			if len(nodes) > 0 {
-				differences, err = restoring.Into(cmd.Context(), r, nodes...)
-			} else {
-				nodes, files = make([]*configs.Config, 1), []string{restoring.ConfigFile(args[1], string(index.Region.Region))}
-				nodes[0], differences, err = restoring.Beside(cmd.Context(), args[1], r)
-			}
-			bar.clear()
-			if err != nil {
-				return explainRestore(err)
-			}
-			if len(args) < 2 {
-				age := time.Since(index.Began)
-				a.notice("the backup is %s old, so each log skips %s offsets, unless another region knows a later end. If a log may have received more messages than that, restore again with --skip",
-					term.Duration(age), term.Count(max(skip, uint64(geo.GrowthBound(age)))))
-			}
-			return errors.Join(a.printLines(restoredLines(index, differences, nodes, files, data, time.Since(started))), incomplete(differences))
+			return a.restore(cmd.Context(), f, args)
 		},
 	}
-	cmd.Flags().StringArrayVarP(&files, "config", "c", nil, "restore into the data directory of the node configuration `FILE`; once for each node of the region")
-	cmd.Flags().StringArrayVar(&data, "data", nil, "with -c: restore into `DIR` instead of the file's data directory; once for each -c")
-	cmd.Flags().Uint64Var(&skip, "skip", 0, "with -c: skip at least `N` offsets in each log, if one may have received more messages since the backup than the default allows for")
-	cmd.Flags().BoolVar(&rejoin, "rejoin", false, "with -c: confirm that the node should rejoin the original deployment")
-	cmd.Flags().StringVar(&id, "backup", "", "name of the `BACKUP` to restore (default: the newest)")
-	cmd.Flags().StringVar(&region, "region", "", "restore the newest backup of `REGION`")
+	cmd.Flags().StringArrayVarP(&f.files, "config", "c", nil, "restore into the data directory of the node configuration `FILE`; once for each node of the region")
+	cmd.Flags().StringArrayVar(&f.data, "data", nil, "with -c: restore into `DIR` instead of the file's data directory; once for each -c")
+	cmd.Flags().Uint64Var(&f.skip, "skip", 0, "with -c: skip at least `N` offsets in each log, if one may have received more messages since the backup than the default allows for")
+	cmd.Flags().BoolVar(&f.rejoin, "rejoin", false, "with -c: confirm that the node should rejoin the original deployment")
+	cmd.Flags().StringVar(&f.id, "backup", "", "name of the `BACKUP` to restore (default: the newest)")
+	cmd.Flags().StringVar(&f.region, "region", "", "restore the newest backup of `REGION`")
 	return cmd
+}
+
+func (f restoreFlags) validate(hasDir bool) error {
+	if (len(f.files) > 0) == hasDir {
+		return usagef("specify either DIR, for an isolated copy, or -c FILE, for that node's data directory")
+	}
+	if f.rejoin && len(f.files) == 0 {
+		return usagef("a copy in DIR never joins the deployment: for --rejoin give the node's configuration with -c FILE")
+	}
+	if f.skip > maxSkip || f.skip > 0 && len(f.files) == 0 {
+		return usagef("--skip needs -c, and is at most %s", term.Count(maxSkip))
+	}
+	if len(f.data) > 0 && len(f.data) != len(f.files) {
+		return usagef("give --data once for each -c, in the same order")
+	}
+	return nil
+}
+
+// loadNodes loads the configurations given with -c, and applies --data to them.
+func (f restoreFlags) loadNodes() ([]*configs.Config, error) {
+	var nodes []*configs.Config
+	for i, file := range f.files {
+		cfg, err := configs.Load(file)
+		if err != nil {
+			return nil, describeConfig(file, err)
+		}
+		if len(f.data) > 0 {
+			if cfg.Data, err = filepath.Abs(f.data[i]); err != nil {
+				return nil, err
+			}
+		}
+		nodes = append(nodes, cfg)
+	}
+	return nodes, nil
+}
+
+// restore restores the backup at args[0], into the directory args[1] or into the nodes given with -c.
+func (a *app) restore(ctx context.Context, f restoreFlags, args []string) error {
+	if err := f.validate(len(args) > 1); err != nil {
+		return err
+	}
+	nodes, err := f.loadNodes()
+	if err != nil {
+		return err
+	}
+	if f.region == "" && len(nodes) > 0 {
+		f.region = string(nodes[0].Region)
+	}
+	var name []string
+	if f.id != "" {
+		name = []string{f.id}
+	}
+	from, index, err := openBackup(ctx, args[0], geo.Region(f.region), name)
+	if err != nil {
+		return err
+	}
+	defer store.Discard(from)
+	started := time.Now()
+	bar := newBackupBar(a, "restoring")
+	r := restoring.Config{Store: from, Index: index, Rejoin: f.rejoin, Skip: f.skip, OnProgress: bar.show}
+	var differences []restoring.Difference
+	if len(nodes) > 0 {
+		differences, err = restoring.Into(ctx, r, nodes...)
+	} else {
+		nodes, f.files = make([]*configs.Config, 1), []string{restoring.ConfigFile(args[1], string(index.Region.Region))}
+		nodes[0], differences, err = restoring.Beside(ctx, args[1], r)
+	}
+	bar.clear()
+	if err != nil {
+		return explainRestore(err)
+	}
+	if len(args) < 2 {
+		age := time.Since(index.Began)
+		a.notice("the backup is %s old, so each log skips %s offsets, unless another region knows a later end. If a log may have received more messages than that, restore again with --skip",
+			term.Duration(age), term.Count(max(f.skip, uint64(geo.GrowthBound(age)))))
+	}
+	return errors.Join(a.printLines(restoredLines(index, differences, nodes, f.files, f.data, time.Since(started))), incomplete(differences))
 }
 
 func explainRestore(err error) error {
