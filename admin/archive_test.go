@@ -43,7 +43,7 @@ func TestLedgerPaginationThroughAnotherRegion(t *testing.T) {
 		t.Errorf("%d pages: %v", pages, read)
 	}
 	if page, err := c.Ledger(t.Context(), "us-east", LedgerQuery{}); err != nil || len(page.Records) > 0 {
-		t.Errorf("its own: %v %+v", err, page)
+		t.Errorf("local region: %v %+v", err, page)
 	}
 	if page, err := c.Ledger(t.Context(), "eu-west", LedgerQuery{Stream: "BILLS@us-east"}); err != nil || len(page.Records) > 0 {
 		t.Errorf("another log: %v %+v", err, page)

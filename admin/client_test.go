@@ -104,7 +104,7 @@ func TestAnEntryArrivesByteForByte(t *testing.T) {
 		t.Errorf("digest %s", got.Digest)
 	}
 	if plain, err := c.Entry(t.Context(), "ORDERS@us-east", 1); err != nil || plain.Header != nil {
-		t.Errorf("no header came as %q, %v", plain.Header, err)
+		t.Errorf("an empty header was decoded as %q, %v", plain.Header, err)
 	}
 	if _, err := c.Entry(t.Context(), "ORDERS@us-east", 9); !errors.Is(err, ErrNotFound) {
 		t.Errorf("%v", err)

@@ -42,7 +42,7 @@ func TestEntriesOnlyInClosedDuplicateAreUnsafe(t *testing.T) {
 	} {
 		v := Assess(s).Regions[0]
 		if v.Safe != Unsafe || v.Entries != 50 || !strings.Contains(v.Text, "≤ 50 entries of ORDERS@us-east are only in the process at http://old") {
-			t.Errorf("%s says %+v", who, v)
+			t.Errorf("%s reports %+v", who, v)
 		}
 		result := Assess(s).Troubles
 		if len(result) != 1 || !strings.Contains(result[0].Text, "runs twice") || !strings.Contains(result[0].Text, "≤ 50 entries") {

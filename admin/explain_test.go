@@ -37,7 +37,7 @@ func TestExplainIdentifiesBottleneck(t *testing.T) {
 			t.Errorf("%s: %+v", by, e)
 		}
 		if e.GoneSeconds == nil || *e.GoneSeconds != 60 {
-			t.Errorf("%s: it takes %v s", by, e.GoneSeconds)
+			t.Errorf("%s: got %v s", by, e.GoneSeconds)
 		}
 	}
 }

@@ -39,7 +39,7 @@ func TestMergePrefersBestInformedNode(t *testing.T) {
 			t.Fatalf("%+v", out)
 		}
 		if l := out.Logs[0]; l.Last != 9 || l.State != LogHalted || l.Problem != "disk full" {
-			t.Errorf("the fault that one node knows of got lost: %+v", l)
+			t.Errorf("the fault that only one node reported was lost: %+v", l)
 		}
 	}
 }

@@ -98,7 +98,7 @@ func TestNonLoopbackOperationsRequireAuthOrInsecure(t *testing.T) {
 		t.Errorf("%q", reason)
 	}
 	if reason := s.forbids(op, caller{known: true}); reason != "" {
-		t.Errorf("from somebody who has logged in: %q", reason)
+		t.Errorf("from an authenticated user: %q", reason)
 	}
 	s.cfg.Insecure = true
 	if reason := s.forbids(op, caller{}); reason != "" {
@@ -139,7 +139,7 @@ func TestInvalidOperationsAreRejected(t *testing.T) {
 		t.Errorf("an unknown verb: %d", code)
 	}
 	if code, _ := post(t, s.URL()+"/api/v1/do/log/purge", strings.Repeat(" ", maxOperationBytes+1)); code != 400 {
-		t.Errorf("a huge order: %d", code)
+		t.Errorf("oversized request: %d", code)
 	}
 }
 
@@ -204,12 +204,12 @@ func TestARegionIsAddedByAnotherOne(t *testing.T) {
 	for asked, s := range join(t, all) {
 		got, err := dial(t, s.URL()).Do(t.Context(), AddRegionOrder{Region: "us-east"}, nil)
 		if err != nil || got.Region != "eu-west" {
-			t.Errorf("asked in %s: by %q, %v", asked, got.Region, err)
+			t.Errorf("request in %s: handled by %q, %v", asked, got.Region, err)
 		}
 	}
 	alone := operators("us-east")
 	if got, err := dial(t, join(t, alone)["us-east"].URL()).Do(t.Context(), AddRegionOrder{Region: "us-east"}, nil); err != nil || got.Region != "us-east" {
-		t.Errorf("asked where no other region answers: by %q, %v", got.Region, err)
+		t.Errorf("request with no other region reachable: handled by %q, %v", got.Region, err)
 	}
 }
 
@@ -253,12 +253,12 @@ func TestOperationRunsOnLeader(t *testing.T) {
 	}
 	for name, s := range servers {
 		if got, err := dial(t, s.URL()).Do(t.Context(), purge, nil); err != nil || got.Node != "n2" {
-			t.Errorf("asked at %s: %v, done by %q", name, err, got.Node)
+			t.Errorf("request to %s: %v, executed by %q", name, err, got.Node)
 		}
 	}
 	leader.do = follower.do // nobody leads
 	if _, err := dial(t, servers["far"].URL()).Do(t.Context(), purge, nil); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "n2 leads") {
-		t.Errorf("nobody leads: %v", err)
+		t.Errorf("without a leader: %v", err)
 	}
 }
 
@@ -279,15 +279,15 @@ func TestOperationDuringElectionSuggestsRetry(t *testing.T) {
 	for name, s := range servers {
 		_, err := dial(t, s.URL()).Do(t.Context(), purge, nil)
 		if !errors.Is(err, ErrRefused) {
-			t.Fatalf("asked at %s: %v", name, err)
+			t.Fatalf("request to %s: %v", name, err)
 		}
 		for _, part := range []string{"n2 is not the master", "connection refused at http://127.0.0.1:1", "elected within seconds: try again"} {
 			if !strings.Contains(err.Error(), part) {
-				t.Errorf("asked at %s, %q is missing: %v", name, part, err)
+				t.Errorf("request to %s: %q is missing: %v", name, part, err)
 			}
 		}
 		if strings.Contains(err.Error(), "geomq dev") {
-			t.Errorf("asked at %s: %v", name, err)
+			t.Errorf("request to %s: %v", name, err)
 		}
 	}
 }
@@ -341,7 +341,7 @@ func TestOperationErrorsReachClient(t *testing.T) {
 			var last Step
 			_, err := c.Do(t.Context(), purge, func(s Step) { last = s })
 			if !errors.Is(err, want) || !strings.Contains(err.Error(), "because") || begun != (last.Note == name) {
-				t.Errorf("%s, begun %v: %v, last told %+v", name, begun, err, last)
+				t.Errorf("%s, started %v: %v, last reported %+v", name, begun, err, last)
 			}
 		}
 	}

@@ -76,14 +76,14 @@ func TestProblemMessages(t *testing.T) {
 		"an origin without its broker":     {threeRegionStatus(at, held("us-east", 0, in(LogWaiting))), true, "ORDERS@us-east is not ready in us-east, producers are refused"},
 		"a replica that is yet to be made": {threeRegionStatus(at, held("us-east", 0), held("eu-west", 0, in(LogWaiting))), false, ""},
 		"a stream that is none of ours":    {threeRegionStatus(at, held("eu-west", 0, in(LogConflict))), true, "ORDERS@us-east can't be used in eu-west"},
-		"halted, and no link tells why":    {threeRegionStatus(at, held("eu-west", 5, in(LogHalted))), true, "ORDERS@us-east has stopped in eu-west"},
+		"halted, and no link reports why":  {threeRegionStatus(at, held("eu-west", 5, in(LogHalted))), true, "ORDERS@us-east has stopped in eu-west"},
 		"a hole that nobody made": {threeRegionStatus(at, held("us-east", 9, func(l *Log) { l.Problem = "offset 7 is missing" }), held("eu-west", 9)), true,
 			"ORDERS@us-east in us-east: offset 7 is missing"},
 		"a damaged origin": {threeRegionStatus(at, held("us-east", 9, func(l *Log) { l.Role, l.Lacking = RoleOrigin, geo.Ranges{{First: 2, Last: 3}} }), held("eu-west", 9)), true,
 			"ORDERS@us-east in us-east is missing entries for no recorded reason at offsets 2…3, which are not replicated; to restore them from another region's copy, see docs/operating.md, repairing an origin"},
 		"damaged": {threeRegionStatus(at, held("us-east", 9), held("eu-west", 9, func(l *Log) { l.Damaged = geo.Ranges{{First: 1, Last: 1024}} })), true,
 			"ORDERS@us-east in eu-west has corrupt entries at offsets 1…1024, which are not replicated; fetch them from another holder: geomq log repair ORDERS@us-east --region eu-west"},
-		"lacking in many places": {threeRegionStatus(at, held("us-east", 99), held("eu-west", 99, func(l *Log) {
+		"many missing ranges": {threeRegionStatus(at, held("us-east", 99), held("eu-west", 99, func(l *Log) {
 			l.Lacking = geo.Ranges{{First: 1, Last: 1}, {First: 3, Last: 4}, {First: 6, Last: 6}, {First: 8, Last: 8}, {First: 10, Last: 10}}
 		})), true, "ORDERS@us-east in eu-west is missing entries for no recorded reason at offsets 1, 3…4, 6 and 2 more ranges (6 in total), which are not replicated; fetch them from another holder: geomq log repair ORDERS@us-east --region eu-west"},
 		"gaps that were accepted are none": {threeRegionStatus(at, held("us-east", 9), held("eu-west", 9, func(l *Log) { l.Gaps = geo.Ranges{{First: 1, Last: 2}} })), false, ""},
@@ -158,7 +158,7 @@ func TestPausesAndLimitsThatEndangerARegionAreReported(t *testing.T) {
 		t.Error("a local status must not report a risk")
 	}
 	if all := Assess(ordered(900)).Troubles; len(all) > 0 {
-		t.Errorf("it is safe to lose: %+v", all)
+		t.Errorf("the region is reported as safe to lose: %+v", all)
 	}
 }
 

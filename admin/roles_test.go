@@ -125,7 +125,7 @@ func TestEachRouteRequiresARole(t *testing.T) {
 	if found < 40 {
 		t.Errorf("found only %d routes in routes.go", found)
 	}
-	if code := request(apiPath+"status", "stranger"); code != http.StatusUnauthorized {
+	if code := request(apiPath+"status", "unlisted"); code != http.StatusUnauthorized {
 		t.Errorf("a wrong password: %d", code)
 	}
 }
@@ -187,7 +187,7 @@ func TestForwardedOperationKeepsItsUser(t *testing.T) {
 	}
 	there.list(t, true, map[string]users.Role{"root": users.View})
 	if _, err := root.Do(t.Context(), purge, nil); !errors.Is(err, ErrForbidden) {
-		t.Errorf("us-east lists root as somebody who may look: %v", err)
+		t.Errorf("us-east lists root with the view role: %v", err)
 	}
 	there.list(t, true, allRoles)
 

@@ -35,7 +35,7 @@ func TestLivenessAndReadiness(t *testing.T) {
 		t.Errorf("Ready: %v", err)
 	}
 	if code, _ := fetch(t, s2, "GET", "/healthz", ""); code != 200 {
-		t.Errorf("a node that is not ready still lives: %d", code)
+		t.Errorf("liveness check of a node that is not ready: %d", code)
 	}
 }
 

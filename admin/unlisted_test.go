@@ -24,7 +24,7 @@ func TestUnlistedClientsAreReported(t *testing.T) {
 		st := Status{At: now, Unlisted: []Unlisted{c.of}}
 		found := findProblems(st)
 		if len(found) != min(1, len(c.want)) || len(found) > 0 && found[0].Grave {
-			t.Fatalf("%+v gives %+v", c.of, found)
+			t.Fatalf("%+v: got %+v", c.of, found)
 		}
 		for _, text := range c.want {
 			if !strings.Contains(found[0].Text, text) {

@@ -185,7 +185,7 @@ func testRejectedMessages(t *testing.T, r *region, p *Producer) {
 	if at("quick") > at("first") || at("first") > at("second") || at("second") > at("third") || at("third") > at("lost: no log") ||
 		at("one") > at("two") || at("two") > at("three") ||
 		at("large: refused") > at("first") || at("deaf: no answer") < at("third") || len(results) != 10 {
-		t.Errorf("they were done in the order %s", order)
+		t.Errorf("messages completed in the order %s", order)
 	}
 }
 
@@ -277,7 +277,7 @@ func TestCloseRunsAllCallbacks(t *testing.T) {
 			started := time.Now()
 			p.Close()
 			if want := map[bool]int{true: 1000}[still]; failed != want || took != 1000-want || time.Since(started) > defaultFinishTimeout+time.Second {
-				t.Errorf("closed after %v with %d messages taken and %d failed", time.Since(started), took, failed)
+				t.Errorf("closed after %v with %d messages accepted and %d failed", time.Since(started), took, failed)
 			}
 			if err := p.ProduceAsync(t.Context(), Message{Subject: "orders.x"}, nil); !errors.Is(err, ErrClosed) {
 				t.Errorf("closed: %v", err)

@@ -83,7 +83,7 @@ func TestConsumeThroughCrashes(t *testing.T) {
 				return crash
 			}
 			if worked[r.MsgID] {
-				t.Errorf("%s came twice, the second time at %s %d", r.MsgID, r.Stream, r.Offset)
+				t.Errorf("%s was delivered twice, the second time at %s %d", r.MsgID, r.Stream, r.Offset)
 			}
 			if r.Offset <= last[r.Stream] {
 				t.Errorf("%s: %d after %d", r.Stream, r.Offset, last[r.Stream])
@@ -102,7 +102,7 @@ func TestConsumeThroughCrashes(t *testing.T) {
 	}
 	for key := range keys {
 		if !worked[key] {
-			t.Errorf("%s never came", key)
+			t.Errorf("%s was never delivered", key)
 		}
 	}
 }
@@ -134,7 +134,7 @@ func TestLateDuplicateIsSkippedAfterARestart(t *testing.T) {
 	r.apply(south, replicaEntry(301, again, longAgo.Add(time.Hour)))
 	r.apply(south, replicaEntry(302, "another", longAgo))
 	if got := consume(1); got.MsgID != "another" {
-		t.Errorf("%s came again, at %s %d", got.MsgID, got.Stream, got.Offset)
+		t.Errorf("%s was redelivered at %s %d", got.MsgID, got.Stream, got.Offset)
 	}
 }
 

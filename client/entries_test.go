@@ -36,7 +36,7 @@ func TestBatchesResumeAfterTheirCursor(t *testing.T) {
 				}
 				for _, r := range batch {
 					if read++; string(r.Body) != fmt.Sprint(read) {
-						t.Fatalf("entry %s came as number %d", r.Body, read)
+						t.Fatalf("entry %s was delivered at index %d", r.Body, read)
 					}
 				}
 				if len(batch) == 30 {
@@ -64,7 +64,7 @@ func TestBatchesResumeAfterTheirCursor(t *testing.T) {
 		started := time.Now()
 		work(201)
 		if took := time.Since(started); took > 61*time.Second {
-			t.Errorf("a single entry came after %v", took)
+			t.Errorf("a single entry was delivered after %v", took)
 		}
 	})
 }

@@ -34,6 +34,6 @@ func TestConsumeFailsOverToALaggingRegion(t *testing.T) {
 		return nil
 	})
 	if err != nil || len(seen) != 6 {
-		t.Errorf("%d messages came, then: %v", len(seen), err)
+		t.Errorf("received %d messages, then: %v", len(seen), err)
 	}
 }

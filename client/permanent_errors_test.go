@@ -70,7 +70,7 @@ func TestPermanentErrorsFailFast(t *testing.T) {
 			_, err := NewProducer(ctx, ProducerConfig{URL: "nats://ann:wrong@" + address})
 			return err
 		}, ErrUnreachable, "nats://" + address + ": nats: Authorization Violation; check the user"},
-		"a stranger's certificate": {func() error {
+		"an untrusted certificate": {func() error {
 			_, err := NewProducer(ctx, ProducerConfig{URL: "tls://ann:secret@" + untrusted})
 			return err
 		}, ErrUnreachable, "check the client's certificate"},

@@ -106,11 +106,11 @@ func testTransientRejections(t *testing.T, r *region, options ...nats.Option) {
 	const url, timeout = "nats://127.0.0.1:1", 3*transientRetryDelay + transientRetryDelay/2
 	r.rejecting("soon.x", busy, inProcess, busy)
 	r.rejecting("busy.x", slices.Repeat([]string{busy}, 1000)...)
-	r.rejecting("doubt.x", slices.Repeat([]string{inProcess}, 1000)...)
+	r.rejecting("unknown.x", slices.Repeat([]string{inProcess}, 1000)...)
 	r.rejecting("never.x", headerTooLarge, headerTooLarge, busy)
 	p := producer(t, ProducerConfig{URL: url, AckTimeout: timeout, Options: options})
 	for subject, c := range map[string]struct{ failed, indeterminate bool }{
-		"soon.x": {}, "busy.x": {failed: true}, "doubt.x": {failed: true, indeterminate: true}, "never.x": {failed: true},
+		"soon.x": {}, "busy.x": {failed: true}, "unknown.x": {failed: true, indeterminate: true}, "never.x": {failed: true},
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

@@ -107,7 +107,7 @@ func TestFollowDecodesARestoredTail(t *testing.T) {
 	r.fence("3-4,8-90")
 	r.apply(east, restoredEntry(8))
 	if got := follow(t, FollowConfig{URL: b.url(), Log: "ORDERS", From: FromOffset(8), Max: 1})["us-east"]; got[0].Replica || got[0].MsgID != "id" {
-		t.Errorf("a fenced origin was taken for a replica: %+v", got[0])
+		t.Errorf("a fenced origin was treated as a replica: %+v", got[0])
 	}
 }
 

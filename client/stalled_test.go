@@ -209,7 +209,7 @@ func TestProduceFailsOverWithShortDeadlines(t *testing.T) {
 		f.setStalled(1, false)
 		f.setStalled(2, false)
 		if strings.Count(log.String(), "producer switched to another address") != 1 {
-			t.Errorf("the log says:\n%s", &log)
+			t.Errorf("log output:\n%s", &log)
 		}
 	})
 }
@@ -263,7 +263,7 @@ func TestConsumersFailOverFromAStalledRegion(t *testing.T) {
 		cancel()
 		ended.Wait()
 		if strings.Count(log.String(), "lost: nats://127.0.0.1:1: ") != 2 || strings.Count(log.String(), "address=nats://127.0.0.1:2") != 2 {
-			t.Errorf("the log says:\n%s", &log)
+			t.Errorf("log output:\n%s", &log)
 		}
 	})
 }
@@ -356,7 +356,7 @@ func TestShutdownLetsRunningHandlersFinish(t *testing.T) {
 			}
 		})
 		if info := group.CachedInfo(); info.AckFloor.Stream != 1 || info.NumRedelivered > 0 {
-			t.Errorf("it is not acknowledged at once: %+v", info)
+			t.Errorf("the message was not acknowledged immediately: %+v", info)
 		}
 		if worked, ended, err := work(time.Hour); worked != defaultFinishTimeout || ended > defaultFinishTimeout+time.Second || err == nil {
 			t.Errorf("work of an hour was ended after %v, and all after %v: %v", worked, ended, err)

@@ -78,11 +78,11 @@ func TestTokenIsInjective(t *testing.T) {
 			t.Fatalf("%q and %q become %q", a, b, Token(a))
 		}
 		if back, err := Untoken(Token(a)); err == nil && back != a || err != nil && !errors.Is(err, ErrCutToken) {
-			t.Fatalf("%q comes back as %q, %v", a, back, err)
+			t.Fatalf("round trip of %q = %q, %v", a, back, err)
 		}
 		// Encoding a token again changes it, unless it contains no escapes.
 		if strings.Contains(Token(a), "%") && Token(Token(a)) == Token(a) {
-			t.Fatalf("the token of %q stands for itself", a)
+			t.Fatalf("%q was not escaped in its token", a)
 		}
 	})
 }
@@ -94,7 +94,7 @@ func FuzzUntoken(f *testing.F) {
 	f.Fuzz(func(t *testing.T, token string) {
 		text, err := Untoken(token)
 		if err == nil && Token(text) != token {
-			t.Fatalf("%q is taken for %q, whose token is %q", token, text, Token(text))
+			t.Fatalf("%q was decoded as %q, whose token is %q", token, text, Token(text))
 		}
 		if err != nil && !errors.Is(err, ErrToken) && !errors.Is(err, ErrCutToken) {
 			t.Fatal(err)
@@ -109,7 +109,7 @@ func TestSubjects(t *testing.T) {
 	}
 	for _, topic := range []string{"", ">", "orders.>", "orders.*", "a..b", "a b", "$JS.x", "_INBOX.x", "geomq.r", "a."} {
 		if _, err := Subject(topic, "k"); !errors.Is(err, ErrSubject) {
-			t.Errorf("%q is taken for a topic: %v", topic, err)
+			t.Errorf("%q was accepted as a topic: %v", topic, err)
 		}
 	}
 }

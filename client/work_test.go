@@ -164,7 +164,7 @@ func TestBadMessageDoesNotFailItsBatch(t *testing.T) {
 		return err
 	})
 	if got, want := strings.Join(calls, " "), "1234 1 2 3 4 567 2"; got != want {
-		t.Errorf("the program was given %s, not %s", got, want)
+		t.Errorf("the handler received %s, want %s", got, want)
 	}
 	if c, err := r.js.Consumer(t.Context(), "ORDERS@us-east", "BILLING"); err != nil || c.CachedInfo().AckFloor.Stream != 7 {
 		t.Errorf("not all is acknowledged: %+v, %v", c.CachedInfo(), err)
@@ -197,7 +197,7 @@ func TestBatchConcurrencyAndRetryAfter(t *testing.T) {
 	_ = WorkBatches(ctx, WorkConfig{URL: b.url(), Group: "BILLING"}, 1, func(_ context.Context, one []Received) error {
 		e := one[0]
 		if last, again := retriedAt.Load(e.Offset); again && time.Since(last.(time.Time)) < delay {
-			t.Errorf("delivery %d came after %s", e.Deliveries, time.Since(last.(time.Time)))
+			t.Errorf("delivery %d arrived after %s", e.Deliveries, time.Since(last.(time.Time)))
 		}
 		switch e.Deliveries {
 		case 1:
@@ -216,7 +216,7 @@ func TestBatchConcurrencyAndRetryAfter(t *testing.T) {
 		return fmt.Errorf("bill: %w", RetryAfter(delay, nil))
 	})
 	if int(done.Load()) != processors {
-		t.Errorf("%d of %d entries were worked on side by side, and came four times", done.Load(), processors)
+		t.Errorf("%d of %d entries were processed concurrently and delivered four times", done.Load(), processors)
 	}
 }
 

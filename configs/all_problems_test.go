@@ -98,7 +98,7 @@ func TestKeyFileIsRelativeToConfiguration(t *testing.T) {
 		t.Errorf("got the key %q, %v", raw, err)
 	}
 	if ps := c.Validate(); len(ps) > 0 || c.Gossip.KeyFile != "" {
-		t.Errorf("the loaded configuration does not stand by itself: %v %+v", ps, c.Gossip)
+		t.Errorf("the loaded configuration is not self-contained: %v %+v", ps, c.Gossip)
 	}
 }
 
@@ -129,17 +129,17 @@ func TestKeyFileProblemsComeWithTheOthers(t *testing.T) {
 func TestLoadNamesFilesItCannotRead(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "none.yaml")
 	if _, err := Load(missing); !errors.Is(err, fs.ErrNotExist) || !strings.Contains(err.Error(), missing) {
-		t.Errorf("a missing file gave %v", err)
+		t.Errorf("missing file: got %v", err)
 	}
 	_, err := Load(write(t, good+"gossip: {key_file: none.key}\n", ""))
 	if err == nil || !strings.Contains(err.Error(), "gossip.key_file (line 3): can't be read") {
-		t.Errorf("a missing key file gave %v", err)
+		t.Errorf("missing key file: got %v", err)
 	}
 }
 
 func TestLoadStopsReadingAHugeFile(t *testing.T) {
 	_, err := Load(write(t, strings.Repeat("#", 3*maxFile), ""))
 	if err == nil || !strings.Contains(err.Error(), "larger than 1MiB") {
-		t.Errorf("a file of 3 MiB gave %v", err)
+		t.Errorf("file of 3 MiB: got %v", err)
 	}
 }

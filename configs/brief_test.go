@@ -36,7 +36,7 @@ func TestMarshalBriefRoundTrip(t *testing.T) {
 			t.Errorf("%s is hardly shorter than with all defaults:\n%s", file, brief)
 		}
 		if !strings.HasPrefix(string(brief), "# above\n# all\n") || len(c.Logs) > 0 && !strings.Contains(string(brief), "\n\n# what is kept\nlogs:") {
-			t.Errorf("%s lacks its comments:\n%s", file, brief)
+			t.Errorf("%s is missing its comments:\n%s", file, brief)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func TestEveryExampleLoads(t *testing.T) {
 			continue
 		}
 		if ps := c.Validate(); len(ps) > 0 {
-			t.Errorf("%s: what Load returned is refused by Validate:\n%v", file, ps)
+			t.Errorf("%s: Validate rejects the result of Load:\n%v", file, ps)
 		}
 		if (len(c.Logs) == 0) != (c.Role == RoleWitness) || c.Gossip.KeyFile != "" {
 			t.Errorf("%s: loaded without logs, or with its key unread: %+v", file, c)

@@ -57,7 +57,7 @@ backends:
 		}
 	}
 	if slices.Contains(got, "backends[5].server") {
-		t.Error("another machine's port is taken for the gateway's own")
+		t.Error("another machine's port was treated as the gateway's own")
 	}
 	if strings.Contains(err.Error(), "u:p") {
 		t.Error("a password is in the message")
@@ -73,7 +73,7 @@ func TestGatewayBackendCertRequiresClientCA(t *testing.T) {
 	const anybody = "listen: '0.0.0.0:4222'\nbackends: [{region: us-east, server: 'nats://a:4222'}]\n" +
 		"tls: {cert: c, key: k, backend_ca: a, backend_cert: c, backend_key: k"
 	if _, err := ParseGateway([]byte(anybody + "}\n")); err == nil || !strings.Contains(err.Error(), "tls.client_ca") {
-		t.Errorf("anybody may connect: %v", err)
+		t.Errorf("unauthenticated clients may connect: %v", err)
 	}
 	for _, right := range []string{anybody + ", client_ca: a}\n", anybody + "}\ninsecure: true\n"} {
 		if _, err := ParseGateway([]byte(right)); err != nil {
@@ -89,7 +89,7 @@ func FuzzParseGateway(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		g, err := ParseGateway(data)
 		if err == nil && len(g.Validate()) > 0 {
-			t.Errorf("%q gave what Validate refuses", data)
+			t.Errorf("%q was parsed into a configuration that Validate rejects", data)
 		}
 	})
 }

@@ -94,7 +94,7 @@ func TestMarshalReadsBackEqual(t *testing.T) {
 		}
 		back, err := Parse(data)
 		if err != nil {
-			t.Fatalf("what was written is refused: %v\n%s", err, data)
+			t.Fatalf("the marshalled configuration is rejected: %v\n%s", err, data)
 		}
 		c.FillDefaults()
 		if !reflect.DeepEqual(*back, c) {

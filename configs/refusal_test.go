@@ -267,7 +267,7 @@ func TestEachErrorIsReportedWithItsPath(t *testing.T) {
 				t.Fatalf("accepted, or refused without Problems: %v", err)
 			}
 			if r.only && len(found) != 1 {
-				t.Errorf("one mistake gave %d problems:\n%v", len(found), found)
+				t.Errorf("one error produced %d problems:\n%v", len(found), found)
 			}
 			for _, p := range found {
 				if p.Path == r.path && p.Line == r.line && strings.Contains(p.Text, r.words) {

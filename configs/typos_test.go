@@ -12,7 +12,7 @@ import (
 
 // typed is a valid file. Each case below mistypes a part of it.
 const typed = `region: us-east
-data: geomq-data # a folder
+data: geomq-data # a directory
 logs:
   - name: ORDERS
     topics: [orders.>]
@@ -82,9 +82,9 @@ func TestTyposAreExplained(t *testing.T) {
 		{"region: ", "region:\u00a0", "", 1, "a special space (U+00A0)"},
 		{"[orders.>]", "[*.orders]", "", 5, "in quotes"},
 		{"geomq-data", `"C:\geomq"`, "", 2, "single quotes"},
-		{"a folder", "un r\xe9pertoire", "", 2, "not in UTF-8 (byte 0xe9); save the file as UTF-8"},
-		{"a folder", "a\x00folder", "", 2, "a NUL"},
-		{"a folder", "a\afolder", "", 2, "control character U+0007"},
+		{"a directory", "un r\xe9pertoire", "", 2, "not in UTF-8 (byte 0xe9); save the file as UTF-8"},
+		{"a directory", "a\x00directory", "", 2, "a NUL"},
+		{"a directory", "a\adirectory", "", 2, "control character U+0007"},
 		{"geomq-data", "$HOME/geomq", "data", 2, "names the variable $HOME, which is not expanded without braces; write ${HOME}"},
 		{"geomq-data", "${GEOMQ_TEST_UNSET}", "data", 2, "names the variable GEOMQ_TEST_UNSET, which is not set"},
 		{"[orders.>]", "[${TOPIC}]", "", 5, "must be quoted: \"${NAME}\""},

@@ -105,7 +105,7 @@ func TestUsersAreChanged(t *testing.T) {
 	}
 	err := change(func(us []users.User) []users.User { return append(us, us[0]) })
 	if after, _ := os.ReadFile(path); err == nil || string(after) != want {
-		t.Errorf("an invalid change gave %v and\n%s", err, after)
+		t.Errorf("an invalid change returned %v and\n%s", err, after)
 	}
 	if left, _ := filepath.Glob(filepath.Join(filepath.Dir(path), ".*")); len(left) > 0 {
 		t.Errorf("left behind: %v", left)

@@ -220,10 +220,10 @@ func TestOverfullSliceIsReportedAsUnsure(t *testing.T) {
 		}
 	}
 	if f := s.evaluate(s.store(atEast, keyOf(noon, 3), noon)); f.Verdict != Repeat {
-		t.Errorf("one that did fit: %s", f.Verdict)
+		t.Errorf("a key within the memory limit: %s", f.Verdict)
 	}
 	if f := s.evaluate(s.store(atEast, keyOf(noon, 15), noon)); f.Verdict != Fresh || !f.Unsure {
-		t.Errorf("one that did not: %+v", f)
+		t.Errorf("a key beyond the memory limit: %+v", f)
 	}
 }
 

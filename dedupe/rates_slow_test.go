@@ -94,6 +94,6 @@ func TestSlowPlainKeysOfTwoHours(t *testing.T) {
 		t.Errorf("%d keys were misclassified", wrong)
 	}
 	if limit > 120<<20 {
-		t.Errorf("they took %d MB", limit>>20)
+		t.Errorf("used %d MB", limit>>20)
 	}
 }

@@ -72,7 +72,7 @@ func TestSlowTheArchives(t *testing.T) {
 		}
 		for _, module := range info.Deps {
 			if !strings.Contains(string(sbom), module.Path+"@"+module.Version) {
-				t.Errorf("the list lacks %s %s of %s", module.Path, module.Version, platform)
+				t.Errorf("the list does not contain %s %s of %s", module.Path, module.Version, platform)
 			}
 		}
 		if system == runtime.GOOS && arch == runtime.GOARCH {
@@ -81,7 +81,7 @@ func TestSlowTheArchives(t *testing.T) {
 	}
 	version := strings.Split(filepath.Base(filepath.Dir(own)), "_")[1]
 	if says := command(t, own, "version"); !strings.Contains(says, version) {
-		t.Errorf("version %s says %s", version, says)
+		t.Errorf("version %s printed %s", version, says)
 	}
 	data := filepath.Join(to, "data")
 	dev := exec.Command(own, "dev", "--ports", "random", "--regions", "berlin", "--data", data)
@@ -95,7 +95,7 @@ func TestSlowTheArchives(t *testing.T) {
 	}()
 	testkit.Await(t, time.Minute, func(context.Context) error { _, err := os.Stat(data + "/dev.json"); return err })
 	if out := command(t, own, "pub", "orders.created.42", "paid", "--dev", data); !strings.Contains(out, "ORDERS@berlin  offset 1 ") {
-		t.Errorf("publishing says %s", out)
+		t.Errorf("publishing printed %s", out)
 	}
 }
 
@@ -127,7 +127,7 @@ func TestSlowDebianPackage(t *testing.T) {
 	m.mustRun(t, "systemctl reload geomq")
 	m.mustRun(t, "cp -p /etc/geomq/geomq.yaml /root && echo 'lgos: []' >> /etc/geomq/geomq.yaml")
 	if out, err := m.run("systemctl reload geomq"); err == nil || !strings.Contains(m.journal(), "lgos") {
-		t.Errorf("a file with a mistake is taken, or the mistake isn't named: %s\n%s", out, m.journal())
+		t.Errorf("an invalid file was accepted, or its error is not named: %s\n%s", out, m.journal())
 	}
 	m.mustRun(t, "cp -p /root/geomq.yaml /etc/geomq")
 	if running != pid() {
@@ -155,7 +155,7 @@ func TestSlowDebianPackage(t *testing.T) {
 	message()
 
 	if out := m.mustRun(t, "dpkg --purge geomq"); !strings.Contains(out, "the messages stay in /var/lib/geomq") {
-		t.Errorf("purging tells nothing of the messages: %s", out)
+		t.Errorf("the output of purge does not mention the messages: %s", out)
 	}
 	m.mustRun(t, "test ! -e /etc/geomq && dpkg --force-confold -i /root/geomq.deb && sed -i 's/us-east/berlin/' /etc/geomq/geomq.yaml && systemctl start geomq")
 	message()
@@ -186,11 +186,11 @@ func TestSlowRPMPackage(t *testing.T) {
 	}
 	checkSystemctl := func(want string) {
 		t.Helper()
-		if got := in("cat /told; : > /told"); got != want {
-			t.Errorf("systemd was told\n%s\nand not\n%s", got, want)
+		if got := in("cat /calls; : > /calls"); got != want {
+			t.Errorf("systemctl calls:\n%s\nwant:\n%s", got, want)
 		}
 	}
-	in(`mkdir -p /run/systemd/system && printf '#!/bin/sh\necho "$*" >> /told\n' > /usr/bin/systemctl && chmod +x /usr/bin/systemctl`)
+	in(`mkdir -p /run/systemd/system && printf '#!/bin/sh\necho "$*" >> /calls\n' > /usr/bin/systemctl && chmod +x /usr/bin/systemctl`)
 
 	rpm("-i", pkg)
 	checkSystemctl("daemon-reload\nis-active --quiet geomq")
@@ -210,7 +210,7 @@ func TestSlowRPMPackage(t *testing.T) {
 	in("grep -q '# Each log' /etc/geomq/geomq.yaml.rpmnew")
 
 	if out := rpm("-e", "geomq"); !strings.Contains(out, "the messages stay in /var/lib/geomq") {
-		t.Errorf("removing tells nothing of the messages: %s", out)
+		t.Errorf("the output of remove does not mention the messages: %s", out)
 	}
 	checkSystemctl("disable --now geomq\ndaemon-reload")
 	kept("/etc/geomq/geomq.yaml.rpmsave")

@@ -76,7 +76,7 @@ func TestSlowFromAGitAddress(t *testing.T) {
 	in("", "git", "clone", "--quiet", "https://"+address, "clone")
 	in("clone", "go", "install", "-trimpath", "./cmd/geomq")
 	if says, commit := in("", "bin/geomq", "version"), in("clone", "git", "rev-parse", "HEAD"); !strings.HasPrefix(says, "geomq v0.1.0 (go") || !strings.Contains(says, commit) {
-		t.Errorf("what was installed from the tag v0.1.0 at %s calls itself %s", commit, says)
+		t.Errorf("the binary installed from the tag v0.1.0 at %s reports version %s", commit, says)
 	}
 
 	if err := os.Mkdir(dir+"/app", 0o755); err != nil {

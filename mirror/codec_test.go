@@ -254,15 +254,15 @@ func TestSizesOnTheWire(t *testing.T) {
 		38: &Frame{}, 45: &SealNote{}, 53: &SealNote{Seal: geo.Seal{Absent: make([]geo.Offset, 1)}}, 69: &Beat{}, 29: &Credit{}, 13: &Bye{},
 	} {
 		if got := len(Encode(nil, m)); got != size {
-			t.Errorf("a %s takes %d bytes, not %d", m.Kind(), got, size)
+			t.Errorf("a %s is %d bytes, want %d", m.Kind(), got, size)
 		}
 	}
 	if got := len(Encode(nil, &Hole{})); got != 38 {
-		t.Errorf("a hole takes %d bytes, not 38", got)
+		t.Errorf("a hole is %d bytes, want 38", got)
 	}
 	d := sampleDeletion(1, 11, 12)
 	if got := len(Encode(nil, &DeletionNote{Deletion: d})); got != 49+2*24+len(d.Reason) || uint64(got) != deletionSize(&d) {
-		t.Errorf("a deletion takes %d bytes and counts for %d", got, deletionSize(&d))
+		t.Errorf("a deletion is %d bytes, but is accounted as %d", got, deletionSize(&d))
 	}
 	if FrameOverhead != 38 {
 		t.Errorf("FrameOverhead is %d", FrameOverhead)

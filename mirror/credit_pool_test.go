@@ -45,7 +45,7 @@ func TestLinkBorrowsCreditOnHighLatencyPath(t *testing.T) {
 	pool := NewCreditPool(8 << 20)
 	alone, borrowed := caughtUp(nil), caughtUp(pool)
 	if 2*borrowed > alone {
-		t.Errorf("it took %s with a credit pool, %s without", borrowed, alone)
+		t.Errorf("catching up took %s with a credit pool, %s without", borrowed, alone)
 	}
 	if pool.available != 8<<20 {
 		t.Errorf("%d bytes are left of %d", pool.available, 8<<20)
@@ -64,7 +64,7 @@ func TestStoppedLinkReturnsBorrowedCredit(t *testing.T) {
 			return ""
 		})
 		if w.behind() == "" {
-			t.Error("it has caught up already")
+			t.Error("the link has already caught up")
 		}
 	})
 	if pool.available != 1<<20 {
@@ -76,7 +76,7 @@ func TestCreditPoolIsNotOverdrawn(t *testing.T) {
 	r := NewCreditPool(100)
 	a, b := r.resize(0, 60), r.resize(0, 60)
 	if a != 60 || b != 40 {
-		t.Errorf("100 bytes were lent as %d and %d", a, b)
+		t.Errorf("a pool of 100 bytes granted %d and %d", a, b)
 	}
 	if a, b = r.resize(a, 0), r.resize(b, 60); a != 0 || b != 60 {
 		t.Errorf("the first link kept %d, the second has %d", a, b)

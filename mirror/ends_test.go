@@ -73,7 +73,7 @@ func (o *observer) watch(length time.Duration, rate int, bounded bool) {
 		}
 		s, truth, answered := o.link.Status(), o.truth(), time.Since(start) > time.Second
 		if answered && s.Asked.IsZero() || !s.Asked.IsZero() && s.Age < truth || answered && bounded && s.Age > truth+2*time.Second+o.trip {
-			o.t.Errorf("after %s the lag is %s, the link says %s, asked %s ago", time.Since(start), truth, s.Age, time.Since(s.Asked))
+			o.t.Errorf("after %s the lag is %s, the link reports %s, queried %s ago", time.Since(start), truth, s.Age, time.Since(s.Asked))
 			return
 		}
 	}
@@ -120,7 +120,7 @@ func TestLinkWaitsForOriginRecovery(t *testing.T) {
 		}
 		w.net.set(func() {
 			if w.net.dials > 2 { // it may have tried before the first reply
-				t.Errorf("it has connected %d times to an origin that reported that it is not open", w.net.dials)
+				t.Errorf("the link connected %d times to an origin that reported that it is not open", w.net.dials)
 			}
 		})
 		open.Store(true)

@@ -134,7 +134,7 @@ func TestDeletionWaitsForInFlightEntries(t *testing.T) {
 		}
 		w.matched()
 		if n := w.link.Status().Sessions; n != 1 {
-			t.Errorf("it took %d sessions", n)
+			t.Errorf("needed %d sessions", n)
 		}
 	})
 }
@@ -419,7 +419,7 @@ func TestReplicaMatchesOriginUnderLogFaults(t *testing.T) {
 			break
 		}
 	}
-	t.Logf("%d entries went to ledgers", ledgers)
+	t.Logf("%d entries were moved to ledgers", ledgers)
 	if *chaosSeed == 0 && ledgers == 0 {
 		t.Error("no schedule retired an entry: the epochs have no effect")
 	}

@@ -196,10 +196,10 @@ func TestLinkOvertakenByRetentionHalts(t *testing.T) {
 		w.startLink()
 		s := w.halted(CauseTrimmed)
 		if s.Missing != (geo.Range{First: 101, Last: 300}) {
-			t.Errorf("it says that %s is missing", s.Missing)
+			t.Errorf("%s is reported as missing", s.Missing)
 		}
 		if !strings.Contains(s.Reason, "101…300") {
-			t.Errorf("the reason does not name what is missing: %s", s.Reason)
+			t.Errorf("the reason does not name the missing offsets: %s", s.Reason)
 		}
 		time.Sleep(20 * time.Second)
 		if w.replica().end() != 100 || w.link.Status().State != StateHalted {
@@ -218,7 +218,7 @@ func TestRetentionOvertakesDuringSession(t *testing.T) {
 		w.origin.cut(15_001)
 		s := w.halted(CauseTrimmed)
 		if !strings.Contains(s.Reason, "…15000") {
-			t.Errorf("the reason does not name what is missing: %s", s.Reason)
+			t.Errorf("the reason does not name the missing offsets: %s", s.Reason)
 		}
 		if end := w.replica().end(); end > 15_000 {
 			t.Errorf("the replica jumped to %d", end)
@@ -236,7 +236,7 @@ func TestUnexplainedHoleHaltsLink(t *testing.T) {
 			t.Errorf("the replica ends at %d: %s", w.replica().end(), s.Reason)
 		}
 		if p := w.sealer.Problem(); p != "" {
-			t.Errorf("the sealer complains about a block that is not whole yet: %s", p)
+			t.Errorf("the sealer reports a problem for an incomplete block: %s", p)
 		}
 		w.origin.publish(w.rand, 2000)
 		w.within(5*time.Second, func() string {
@@ -336,7 +336,7 @@ func TestSealDetectsDivergedEntry(t *testing.T) {
 		w.origin.publish(w.rand, 100)
 		time.Sleep(30 * time.Second)
 		if s := w.link.Status(); s.State != StateHalted || w.replica().end() != end || s.Sessions != sessions {
-			t.Errorf("the link is %s after %d sessions more, the replica went on from %d to %d", s.State, s.Sessions-sessions, end, w.replica().end())
+			t.Errorf("the link is %s after %d more sessions; the replica advanced from %d to %d", s.State, s.Sessions-sessions, end, w.replica().end())
 		}
 	})
 }
@@ -374,7 +374,7 @@ func TestLiveEntryArrivesWithinLinger(t *testing.T) {
 			w.origin.publish(w.rand, 1)
 			w.within(linger+time.Millisecond, w.behind)
 			if t.Failed() {
-				t.Fatalf("entry %d came late", i)
+				t.Fatalf("entry %d arrived late", i)
 			}
 		}
 	})

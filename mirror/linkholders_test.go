@@ -266,13 +266,13 @@ func TestLastHeartbeatOfFailedOrigin(t *testing.T) {
 		time.Sleep(time.Minute)
 		heartbeat := r.link.Status().Heard
 		if age := died.Sub(heartbeat.At); age < 0 || age > r.cfg.Heartbeat {
-			t.Errorf("its last heartbeat was %s before it died", age)
+			t.Errorf("the origin's last heartbeat was %s before it failed", age)
 		}
 		if end := r.replica().end(); heartbeat.Last+600 < end || heartbeat.Last > end {
-			t.Errorf("its last heartbeat reported %d, and it reached %d", heartbeat.Last, end)
+			t.Errorf("the last heartbeat reported %d, and the replica reached %d", heartbeat.Last, end)
 		}
 		if heartbeat.Unheard < 400 || heartbeat.Unheard > 700 || heartbeat.Window != r.cfg.Heartbeat {
-			t.Errorf("it accepted 500 per heartbeat, but the estimate is %d in %s", heartbeat.Unheard, heartbeat.Window)
+			t.Errorf("the origin accepted 500 per heartbeat, but the estimate is %d in %s", heartbeat.Unheard, heartbeat.Window)
 		}
 	})
 }
@@ -300,7 +300,7 @@ func TestNoQueriesWhileOriginServes(t *testing.T) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if len(r.queries) > 0 {
-			t.Errorf("asked: %v", r.queries)
+			t.Errorf("query: %v", r.queries)
 		}
 	})
 }
@@ -519,7 +519,7 @@ func TestOffsetsTrimmedEverywhereHaltLink(t *testing.T) {
 		r.relays["ap-south"].cluster.held().cut(2301)
 		r.startLink()
 		if s := r.halted(CauseTrimmed); !strings.Contains(s.Reason, "2001…2300") {
-			t.Errorf("the reason does not name what is missing: %s", s.Reason)
+			t.Errorf("the reason does not name the missing offsets: %s", s.Reason)
 		}
 	})
 }

@@ -111,7 +111,7 @@ func (l *memLog) store(e *entry.Entry) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if e.Offset != l.last+1 {
-		return fmt.Errorf("%w: offset %d behind %d", ErrFenced, e.Offset, l.last)
+		return fmt.Errorf("%w: offset %d after %d", ErrFenced, e.Offset, l.last)
 	}
 	if old, ok := l.shown[e.Offset]; ok && old != digest {
 		l.broken = fmt.Sprintf("offset %d was shown as two entries", e.Offset)
@@ -431,11 +431,11 @@ func (l *memLog) Delete(_ context.Context, d geo.Deletion) error {
 	defer l.mu.Unlock()
 	switch next := uint64(len(l.deletions)) + 1; {
 	case d.Number > next:
-		return fmt.Errorf("deletion %d came where %d was due", d.Number, next)
+		return fmt.Errorf("got deletion %d, want %d", d.Number, next)
 	case d.Number == next:
 		l.deletions = append(l.deletions, d)
 	case !slices.Equal(l.deletions[d.Number-1].Offsets, d.Offsets):
-		return fmt.Errorf("deletion %d came as another one", d.Number)
+		return fmt.Errorf("deletion %d differs from the original", d.Number)
 	}
 	return nil
 }

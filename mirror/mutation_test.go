@@ -64,7 +64,7 @@ var mutations = []mutant{
 	{"deleted entries in flight are shown", "mirror/sinkflow.go", "Skip: skip, Without: without}", "Skip: skip, Without: without[len(without):]}", links, "RecordedButUnexecutedDeletionIsApplied"},
 	{"a deletion may be left out", "mirror/sinkflow.go", "case m.Deletion.Number != s.deletions+1:", "case m.Deletion.Number <= s.deletions:", links, "SinkScripts"},
 	{"replicas follow a relay's first offset", "mirror/sinkflow.go", "s.holder != s.cfg.Log.Origin || first", "first", links, "SinkScripts"},
-	{"a replica beyond a new epoch goes on", "mirror/sinkopen.go", "s.initial.Last >= m.Epochs[len(ours)].First {", "s.initial.Last > 1<<60 {", links, "SinkScripts"},
+	{"a replica beyond a new epoch continues", "mirror/sinkopen.go", "s.initial.Last >= m.Epochs[len(ours)].First {", "s.initial.Last > 1<<60 {", links, "SinkScripts"},
 	{"nothing is retired", "mirror/sinkadopt.go", "if a.Retire.Len() > 0 {", "if a.Retire.Len() > 1<<60 {", links, "OrphanedEntriesMoveToLedger"},
 	{"seals of retired entries stay", "mirror/sinkadopt.go", "if err := s.replica.DropSeals(ctx, a.Last); err != nil {", "if err := error(nil); err != nil {", links, "OrphanedEntriesMoveToLedger"},
 	{"the epochs are recorded before the entries are retired", "mirror/sinkadopt.go", "if a.Retire.Len() > 0 {", "if err := s.replica.SetEpochs(ctx, a.Epochs); err != nil {\n\t\treturn err\n\t}\n\tif a.Retire.Len() > 0 {", links, "OrphanedEntriesMoveToLedger"},

@@ -135,14 +135,14 @@ func proveFrom(t *testing.T, log *proofLog, from geo.Offset) (got []geo.Offset, 
 		}
 		if err != nil {
 			if _, again := reader.Next(ctx); !errors.Is(again, err) {
-				t.Errorf("after %v came %v", err, again)
+				t.Errorf("%v was followed by %v", err, again)
 			}
 			return got, err
 		}
 		for i := range entries {
 			want := log.at(entries[i].Offset)
 			if !sameEntry(&entries[i], &want) {
-				t.Fatalf("offset %d came as %+v, the log has %+v", entries[i].Offset, entries[i], want)
+				t.Fatalf("offset %d = %+v, the log has %+v", entries[i].Offset, entries[i], want)
 			}
 			got = append(got, entries[i].Offset)
 		}
@@ -156,7 +156,7 @@ func consecutive(t *testing.T, got []geo.Offset, first, last geo.Offset) {
 	}
 	for i, o := range got {
 		if o != first+geo.Offset(i) {
-			t.Fatalf("offset %d came where %d was due", o, first+geo.Offset(i))
+			t.Fatalf("got offset %d, want %d", o, first+geo.Offset(i))
 		}
 	}
 }
@@ -275,7 +275,7 @@ func TestProvePassesUnsealedTailImmediately(t *testing.T) {
 			}
 		}
 		if time.Since(start) > 0 || queries > 1 {
-			t.Errorf("it waited %s and looked for seals %d times", time.Since(start), queries)
+			t.Errorf("waited %s and looked up seals %d times", time.Since(start), queries)
 		}
 	})
 }

@@ -26,7 +26,7 @@ func TestAskDeletionsReturnsAllPages(t *testing.T) {
 	querier := direct{sources: sourcesOf(log)}
 	state, _, err := QueryHolder(t.Context(), querier, "us-east", ordersLog, "eu-west")
 	if err != nil || state.Deletions != uint64(len(log.deletions)) || len(state.Deleted) != 0 {
-		t.Fatalf("it reports %d deletions and sends %d unrequested: %v", state.Deletions, len(state.Deleted), err)
+		t.Fatalf("the holder reports %d deletions and sends %d unrequested: %v", state.Deletions, len(state.Deleted), err)
 	}
 	var got []geo.Deletion
 	for last := uint64(1); uint64(len(got)) < last; {
@@ -38,7 +38,7 @@ func TestAskDeletionsReturnsAllPages(t *testing.T) {
 	}
 	for i := range log.deletions {
 		if *deletionSum(&got[i]) != *deletionSum(&log.deletions[i]) {
-			t.Fatalf("deletion %d came as %+v", i+1, got[i])
+			t.Fatalf("deletion %d = %+v", i+1, got[i])
 		}
 	}
 	if some, last, err := QueryDeletions(t.Context(), querier, "us-east", ordersLog, "eu-west", 1000); err != nil || len(some) != 0 || last != uint64(len(got)) {
@@ -74,7 +74,7 @@ func TestConflictingDeletionNumberHaltsLink(t *testing.T) {
 		w.startLink()
 		s := w.halted(CauseConflict)
 		if !strings.Contains(s.Reason, "deletion 2 of ORDERS@us-east") {
-			t.Errorf("it halts with %q", s.Reason)
+			t.Errorf("the link halts with %q", s.Reason)
 		}
 		if w.replica().at(50).Subject == nil {
 			t.Error("the conflicting deletion was executed")

@@ -70,7 +70,7 @@ func TestOnlyCompleteBlocksAreSealed(t *testing.T) {
 				t.Errorf("%d entries: %d blocks sealed, want %d", n, len(got), want)
 			}
 			if n == 5000 && log.readers() != 1 {
-				t.Errorf("reading began %d times for one run", log.readers())
+				t.Errorf("the reader was opened %d times for one run", log.readers())
 			}
 		})
 	}

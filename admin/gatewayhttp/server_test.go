@@ -81,7 +81,7 @@ func TestMetricsIncludeAllValues(t *testing.T) {
 		`geomq_gateway_backend_transitions_total{backend="a",region="us-east",state="up"} 1`,
 	} {
 		if !strings.Contains(text, want+"\n") {
-			t.Errorf("the metrics lack %s", want)
+			t.Errorf("the metrics do not contain %s", want)
 		}
 	}
 }

@@ -116,7 +116,7 @@ func TestFullDiskLeavesNoPartialObject(t *testing.T) {
 		})
 		absent(t, s, "second")
 		if size := sizeOf(t, dir); size > 10_000 {
-			t.Errorf("%d bytes are still taken at %s", size, address)
+			t.Errorf("%d bytes are still in use at %s", size, address)
 		}
 		if found := list(t, s, ""); len(found) != 1 {
 			t.Errorf("%s has %v", address, found)

@@ -76,7 +76,7 @@ func TestBusyServerIsRetried(t *testing.T) {
 		asked.Store(0)
 		t.Setenv("AWS_REGION", region)
 		if _, err := openBucket(t.Context(), "backups", defaultTimeouts); err != nil || asked.Load() < 3 {
-			t.Errorf("region %q, asked %d times: %v", region, asked.Load(), err)
+			t.Errorf("region %q, %d requests: %v", region, asked.Load(), err)
 		}
 	}
 }
@@ -126,14 +126,14 @@ func TestS3CredentialSources(t *testing.T) {
 		t.Errorf("without keys: %v", err)
 	}
 	if asked.Load() != nil {
-		t.Error("a server was asked without keys")
+		t.Error("a request was sent without credentials")
 	}
 	write(t, filepath.Join(dir, "credentials"), "[night]\naws_access_key_id = owl\naws_secret_access_key = secret\n")
 	if _, err := Open(t.Context(), "s3://backups"); err != nil {
 		t.Fatal(err)
 	}
 	if who := asked.Load().(string); !strings.Contains(who, "Credential=owl/") || !strings.Contains(who, "/eu-north-1/") {
-		t.Errorf("asked as %s", who)
+		t.Errorf("requested as %s", who)
 	}
 }
 

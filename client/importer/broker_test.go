@@ -64,7 +64,7 @@ func (b *testBroker) start() {
 	for _, nc := range b.own {
 		for end := time.Now().Add(deadline); nc.ConnectedServerId() != s.ID(); runtime.Gosched() {
 			if time.Now().After(end) {
-				b.t.Fatal("the test's own connection does not come back")
+				b.t.Fatal("the test's own connection did not reconnect")
 			}
 		}
 	}

@@ -368,7 +368,7 @@ func TestProgressIsReportedInOrderAndAtTheEnd(t *testing.T) {
 	cfg.Input, cfg.Dedupe = bytes.NewReader(content), true
 	cfg.Progress = func(p Progress) {
 		if p.Phase == last.Phase && p.Done < last.Done {
-			t.Errorf("progress went back from %+v to %+v", last, p)
+			t.Errorf("progress regressed from %+v to %+v", last, p)
 		}
 		last = p
 		times = append(times, time.Now())

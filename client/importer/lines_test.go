@@ -79,7 +79,7 @@ func TestLineIDsRoundTrip(t *testing.T) {
 			t.Fatalf("%s is line %d", a.of(line), got)
 		}
 		if _, ok := b.line(a.of(line)); ok {
-			t.Fatal("another run's id is taken for ours")
+			t.Fatal("another run's id was recognised as this run's")
 		}
 	})
 	for _, foreign := range []string{"", "x", "-0", "-+1", "-01", "-", "-99999999999999999999"} {

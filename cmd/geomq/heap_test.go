@@ -48,7 +48,7 @@ func TestIdleNodeReleasesMemory(t *testing.T) {
 	newHeapPacer(200 * time.Millisecond) // runs until the process exits
 	for range 4 {                        // on a loaded machine the idle timer may fire during fill, and not again
 		if busy := fill(much, held); busy < before+much {
-			t.Fatalf("%d MiB are held after %d MiB came to %d MiB", busy>>20, much>>20, before>>20)
+			t.Fatalf("%d MiB are retained after %d MiB were added to %d MiB", busy>>20, much>>20, before>>20)
 		}
 		for started := time.Now(); time.Since(started) < 3*time.Second; time.Sleep(50 * time.Millisecond) {
 			if held() <= before+little {

@@ -80,7 +80,7 @@ func TestSetupGuideErrorsMatchTheOutput(t *testing.T) {
 		}
 		make := errorCases[cells[0]]
 		if make == nil {
-			t.Errorf("the test does not reproduce the mistake %q", cells[0])
+			t.Errorf("the test does not reproduce the error %q", cells[0])
 			continue
 		}
 		delete(errorCases, cells[0])
@@ -89,7 +89,7 @@ func TestSetupGuideErrorsMatchTheOutput(t *testing.T) {
 		}
 	}
 	for mistake := range errorCases {
-		t.Errorf("the guide lacks the mistake %q", mistake)
+		t.Errorf("the guide does not list the error %q", mistake)
 	}
 }
 

@@ -80,7 +80,7 @@ func TestEachNodesLedgerIsQueried(t *testing.T) {
 	}
 	r := runAgainst(t, d, "ledger", "republish", "--log", "ORDERS@us-east", "--region", "us-east", "--yes")
 	if orders := d.regions["us-east"].changed(); r.code != exitOK || len(orders) != 1 || orders[0].(admin.RepublishOrder).Node != "us-east-2" || slave.ledger[0].Again == nil {
-		t.Errorf("exit code %d, orders %+v, ledger %+v\n%s%s", r.code, orders, slave.ledger, r.out, r.err)
+		t.Errorf("exit code %d, operations %+v, ledger %+v\n%s%s", r.code, orders, slave.ledger, r.out, r.err)
 	}
 	slave.stop()
 	const silent = "the ledger of us-east/us-east-2 is not shown"
@@ -106,7 +106,7 @@ func TestAnEntryInTwoLedgersIsPublishedOnce(t *testing.T) {
 		}
 		for _, record := range d.regions[region].ledger {
 			if record.Again == nil {
-				t.Errorf("the ledger of %s does not know that %s was published again", region, record.ID)
+				t.Errorf("the ledger of %s does not mark %s as republished", region, record.ID)
 			}
 		}
 	}
@@ -157,7 +157,7 @@ func TestRepublishPlan(t *testing.T) {
 				t.Errorf("%s: %s publishes %v", name, region, got.from[ledgerRef{region: region}])
 			}
 			if ids := got.notes[ledgerRef{region: region}]; (c.notes[region] != "") != (len(ids) == 1) || len(ids) == 1 && ids[0].ID != c.notes[region] {
-				t.Errorf("%s: %s is told of %+v", name, region, ids)
+				t.Errorf("%s: %s received %+v", name, region, ids)
 			}
 		}
 	}

@@ -13,7 +13,7 @@ func TestManyLinksWithOneReasonTakeOneLine(t *testing.T) {
 	for i := range 82 {
 		l := admin.Link{Log: geo.LogName(fmt.Sprint("L", i)), Origin: "c", From: "c", To: "a", State: admin.LinkWaiting, Reason: "c does not answer"}
 		if i >= 80 {
-			l.State, l.Reason = admin.LinkHalted, "it lacks entries"
+			l.State, l.Reason = admin.LinkHalted, "entries are missing"
 		}
 		st.Links = append(st.Links, l)
 	}

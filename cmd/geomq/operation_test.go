@@ -152,7 +152,7 @@ func TestNothingChangesWithoutConfirmation(t *testing.T) {
 			contains(t, r.out, "planned; nothing has been changed yet", "3 entries would go")
 		}
 		if c.orders == 0 && strings.Contains(r.out, "are gone") {
-			t.Errorf("it says that something was done:\n%s", r.out)
+			t.Errorf("the output reports a change:\n%s", r.out)
 		}
 	}
 }

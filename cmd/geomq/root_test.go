@@ -26,7 +26,7 @@ func TestEveryCommandHasHelp(t *testing.T) {
 	walk(newRoot(newCLI(nil).app), func(cmd *cobra.Command) {
 		path := cmd.CommandPath()
 		if cmd.Short == "" || cmd.Long == "" || cmd.Example == "" {
-			t.Errorf("%s lacks Short, Long or Example", path)
+			t.Errorf("%s has no Short, Long or Example", path)
 		}
 		if strings.HasSuffix(cmd.Short, ".") || strings.Contains(cmd.Short, "\n") {
 			t.Errorf("%s: Short is a sentence part without a dot: %q", path, cmd.Short)

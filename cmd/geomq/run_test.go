@@ -33,7 +33,7 @@ func TestServerRunsTheConfiguredNodeAndLogsItsAddresses(t *testing.T) {
 	contains(t, r.err, "msg=ready region=us-east node=us-east-1 nats=nats://127.0.0.1:1 admin=http://127.0.0.1:2", "msg=stopped")
 	r = c.run(t.Context(), "server", "-c", writeConfig(t, validConfig), "--log-format", "json", "--log-level", "error")
 	if r.err != "" {
-		t.Errorf("at level error it says %s", r.err)
+		t.Errorf("output at level error: %s", r.err)
 	}
 }
 
@@ -80,17 +80,17 @@ func TestSecondInterruptTerminates(t *testing.T) {
 		go watchSignals(signals, done, func() { calls <- "first" }, func() { calls <- "second" })
 		signals <- os.Interrupt
 		if got := <-calls; got != "first" {
-			t.Errorf("the first signal does what the %s should", got)
+			t.Errorf("the first signal had the effect of the %s", got)
 		}
 		signals <- os.Interrupt // the same Ctrl-C, forwarded by the parent process
 		synctest.Wait()
 		if len(calls) > 0 {
-			t.Error("one Ctrl-C that came twice ended the process at once")
+			t.Error("a duplicated Ctrl-C ended the process immediately")
 		}
 		time.Sleep(signalDebounce + time.Millisecond)
 		signals <- syscall.SIGTERM
 		if got := <-calls; got != "second" {
-			t.Errorf("the second signal does what the %s should", got)
+			t.Errorf("the second signal had the effect of the %s", got)
 		}
 	})
 }

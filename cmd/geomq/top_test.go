@@ -45,7 +45,7 @@ func TestTopReportsAnUnreachableOrigin(t *testing.T) {
 	}
 	for line := range strings.Lines(strings.Join(copyTable(st, admin.LagHistory{}).Lines(term.Fixed(nil, 200, 50, false)), "\n")) {
 		if strings.HasPrefix(line, "us-east") && strings.Contains(line, "streaming") {
-			t.Errorf("a copy of it streams: %s", line)
+			t.Errorf("a replica is streaming: %s", line)
 		}
 	}
 }

@@ -24,7 +24,7 @@ func TestTraceSearchesDelayedAndDeadLetterLogs(t *testing.T) {
 			got = append(got, string(copies[0].Log))
 		}
 		if strings.Join(got, " ") != want {
-			t.Errorf("--log %s looks in %s", name, got)
+			t.Errorf("--log %s searches %s", name, got)
 		}
 	}
 }

@@ -155,6 +155,6 @@ func TestStatusNamesUnrestrictedUsers(t *testing.T) {
 	st.Verdict = admin.Assess(st)
 	contains(t, strings.Join(statusLines(term.Output{}, &st), "\n"), "delete consumers: ann, bob, cy;")
 	if len(st.Verdict.Troubles) > 0 {
-		t.Errorf("unrestricted users count as troubles: %+v", st.Verdict.Troubles)
+		t.Errorf("unrestricted users are reported as problems: %+v", st.Verdict.Troubles)
 	}
 }

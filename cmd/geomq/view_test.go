@@ -153,7 +153,7 @@ func TestStatusExitCodes(t *testing.T) {
 	contains(t, r.out, "SAFE to lose us-east: no")
 
 	if r = newCLI(nil).run(t.Context(), "status", "--admin", "http://127.0.0.1:1"); r.code != exitFailed {
-		t.Errorf("nobody answers: exit code %d", r.code)
+		t.Errorf("no node reachable: exit code %d", r.code)
 	}
 }
 

@@ -98,7 +98,7 @@ func TestEveryTopologyIsConsistent(t *testing.T) {
 					}
 				}
 				if len(nodes) > 1 && len(c.Gossip.Join) == 0 {
-					t.Errorf("%s joins nobody", name)
+					t.Errorf("%s has no gossip seeds", name)
 				}
 			}
 			one := nodes[setTopology.of]
@@ -190,7 +190,7 @@ func TestASecondRunNeedsNoSecrets(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Read(dir); err == nil || !strings.Contains(err.Error(), "regoin") {
-		t.Errorf("a mistake: %v", err)
+		t.Errorf("invalid input: %v", err)
 	}
 }
 
@@ -208,7 +208,7 @@ func TestInterruptedRunCanBeRepeated(t *testing.T) {
 			t.Fatal(err)
 		}
 		if nodes := written(t, dir, places...); nodes["us-east-2"] == nil || nodes["eu-west-1"] == nil {
-			t.Errorf("there are %v", nodes)
+			t.Errorf("got %v", nodes)
 		}
 	}
 }
@@ -297,7 +297,7 @@ func TestSecondRunRejectsUnsafeChanges(t *testing.T) {
 	other := specOf(t, "tokyo=d")
 	other.Logs = []configs.Log{{Name: "PAYMENTS", Topics: []geo.Topic{"payments.>"}}}
 	if _, err := New(other, existingConfigs); !errors.Is(err, ErrSpec) || !strings.Contains(err.Error(), "PAYMENTS") {
-		t.Errorf("a log that the others lack: %v", err)
+		t.Errorf("a log that the other regions do not have: %v", err)
 	}
 	plan, err := New(specOf(t, "tokyo=d"), existingConfigs)
 	if err != nil {
@@ -310,7 +310,7 @@ func TestSecondRunRejectsUnsafeChanges(t *testing.T) {
 		t.Errorf("without the authority: %v", err)
 	}
 	if _, err := os.Stat(filepath.Join(dir, "tokyo-1")); err == nil {
-		t.Error("half of it was written")
+		t.Error("the deployment was partly written")
 	}
 }
 
@@ -326,7 +326,7 @@ func TestACertificateNamesItsRegion(t *testing.T) {
 		t.Error(err)
 	}
 	if err := id.CheckRegion("eu-west"); !errors.Is(err, certs.ErrRegion) {
-		t.Errorf("it speaks for eu-west: %v", err)
+		t.Errorf("the certificate is valid for eu-west: %v", err)
 	}
 }
 

@@ -78,7 +78,7 @@ func TestTheLargestMessages(t *testing.T) {
 	}
 	l.Size = 9 << 20
 	if _, err := New(l); !errors.Is(err, ErrLoad) {
-		t.Errorf("messages that no broker takes: %v", err)
+		t.Errorf("messages too large for any broker: %v", err)
 	}
 }
 

@@ -187,7 +187,7 @@ func TestSlowPodsStayReachable(t *testing.T) {
 	}
 	for _, want := range []string{"path: /readyz?gateway=true", "fieldPath: status.podIP", "[${POD_IP}]:7946"} {
 		if !strings.Contains(string(text), want) {
-			t.Errorf("the release lacks %s", want)
+			t.Errorf("the release does not contain %s", want)
 		}
 	}
 }
@@ -202,7 +202,7 @@ func TestSlowTheChartHasTheAlerts(t *testing.T) {
 	}
 	i := slices.IndexFunc(all, func(o object) bool { return o["kind"] == "PrometheusRule" })
 	if i < 0 {
-		t.Fatal("there are none")
+		t.Fatal("found none")
 	}
 	is, err := sigs.Marshal(all[i]["spec"])
 	if err != nil {

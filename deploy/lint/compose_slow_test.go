@@ -111,7 +111,7 @@ func TestSlowComposeVolumesStayWritable(t *testing.T) {
 func TestSlowGossipPortIsPublishedForUDP(t *testing.T) {
 	for file, want := range map[string]string{"../../docs/install.md": "-p 7946:7946/udp", "../container/Containerfile": " 7946/udp"} {
 		if !strings.Contains(read(t, file), want) {
-			t.Errorf("%s lacks %q", file, want)
+			t.Errorf("%s does not contain %q", file, want)
 		}
 	}
 }

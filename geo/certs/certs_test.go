@@ -99,7 +99,7 @@ func TestClientAuthPolicies(t *testing.T) {
 	} {
 		_, err, denied := connect(t, one.server, one.client)
 		if (err != nil) != one.fails || (denied != nil) != one.denied {
-			t.Errorf("%s: the client says %v, the server %v", one.name, err, denied)
+			t.Errorf("%s: client error %v, server error %v", one.name, err, denied)
 		}
 	}
 }

@@ -52,7 +52,7 @@ func TestCertificateMeetsPlatformLimits(t *testing.T) {
 func TestCertificateExpiresWithItsCA(t *testing.T) {
 	dir := t.TempDir()
 	if c := leaf(t, dir, "node", 2*caLifetime); time.Until(c.NotAfter) > caLifetime {
-		t.Errorf("it is valid until %s, after its CA expires", c.NotAfter)
+		t.Errorf("the certificate is valid until %s, after its CA expires", c.NotAfter)
 	}
 }
 

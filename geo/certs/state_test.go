@@ -70,7 +70,7 @@ func TestFaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	untrusted, _ := create(t, t.TempDir(), "stranger", "127.0.0.1")
+	untrusted, _ := create(t, t.TempDir(), "untrusted", "127.0.0.1")
 	untrusted.files.CA = files.CA
 	foreign, err := Load(untrusted.files)
 	if err != nil {

@@ -60,11 +60,11 @@ func TestGateHoldsRecordUntilLogCatchesUp(t *testing.T) {
 		return Position{Held: log == "ORDERS@us-east", Last: at, Epochs: geo.FirstEpochs()}
 	}
 	if got := texts(records(g.Release(position))); got != "b d" {
-		t.Errorf("released %q while the log stands at 49", got)
+		t.Errorf("released %q while the log ends at 49", got)
 	}
 	at = 50
 	if got := texts(records(g.Release(position))); got != "a c" || g.Held() != 0 {
-		t.Errorf("released %q when the log had come to 50, %d are left", got, g.Held())
+		t.Errorf("released %q when the log reached 50, %d remain", got, g.Held())
 	}
 	next := record("e", "ORDERS@us-east", 20)
 	next.Epoch = 2

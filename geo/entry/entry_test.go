@@ -15,7 +15,7 @@ func TestGeomqHeadersCannotBeForged(t *testing.T) {
 		block := []byte("NATS/1.0\r\n" + name + ": enveloped\r\n\r\n")
 		header, _ := roundTrip(t, Entry{Offset: 3, Subject: []byte("s"), Time: 42, Header: block, Body: []byte("x")})
 		if !bytes.Contains(header, []byte("\r\nGq-"+name+": ")) {
-			t.Errorf("%s stands unescaped in %q", name, header)
+			t.Errorf("%s is unescaped in %q", name, header)
 		}
 	}
 }

@@ -26,7 +26,7 @@ func roundTrip(t *testing.T, e Entry) (header, body []byte) {
 			t.Fatalf("FromStored(%q, %q): %v", header, body, err)
 		}
 		if !same(&got, &e) {
-			t.Fatalf("came back as %+v, went in as %+v", got, e)
+			t.Fatalf("round trip = %+v, want %+v", got, e)
 		}
 	}
 	return header, body
@@ -135,7 +135,7 @@ func TestFromStoredRejectsCorruptHeaders(t *testing.T) {
 		"nothing":        nil,
 	} {
 		if _, err := FromStored(5, nil, damaged, body); err == nil {
-			t.Errorf("%s: taken as an entry", name)
+			t.Errorf("%s: accepted as an entry", name)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func TestConnectURLsAreHidden(t *testing.T) {
 	}
 	own := strings.Replace(g.Addr(), "127.0.0.1", "localhost", 1)
 	if found := nc.DiscoveredServers(); len(found) != 1 || !strings.HasSuffix(found[0], own) {
-		t.Errorf("the client knows of %v", found)
+		t.Errorf("the client discovered %v", found)
 	}
 	third := startServer(t, clusterConf("c", a.ClusterAddr()))
 	await(t, 10*time.Second, func() error {
@@ -49,7 +49,7 @@ func TestConnectURLsAreHidden(t *testing.T) {
 		t.Fatal(err)
 	}
 	if found := nc.DiscoveredServers(); len(found) != 1 {
-		t.Errorf("after the cluster changed the client knows of %v", found)
+		t.Errorf("after the cluster changed, the client discovered %v", found)
 	}
 }
 
@@ -279,7 +279,7 @@ func TestStalledClientIsDisconnected(t *testing.T) {
 	}
 	await(t, 9*time.Second, func() error { // the server itself would wait for 10 s
 		if row := g.row("a"); row.Connections > 0 {
-			return fmt.Errorf("it is still there: %+v", row)
+			return fmt.Errorf("still present: %+v", row)
 		}
 		return nil
 	})

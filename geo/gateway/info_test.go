@@ -100,7 +100,7 @@ func FuzzParseBackend(f *testing.F) {
 			t.Errorf("%q: %v", text, err)
 		}
 		if err == nil && CheckBackends([]Backend{b}) != nil {
-			t.Errorf("%q gave %+v, which is refused", text, b)
+			t.Errorf("%q was parsed as %+v, which is invalid", text, b)
 		}
 	})
 }

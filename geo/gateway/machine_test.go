@@ -127,7 +127,7 @@ func TestUnresponsiveBackendLosesClientsAfterDeadAfter(t *testing.T) {
 		t.Fatal("the client was moved before DeadAfter")
 	}
 	if got := p.connect(); got != "east-2" {
-		t.Errorf("a new client went to %s, which has not answered for a while", got)
+		t.Errorf("a new client was routed to %s, which is unresponsive", got)
 	}
 	p.run(time.Second)
 	p.want("east-1", StateDead)
@@ -176,14 +176,14 @@ func TestBusyBackendKeepsClientsLonger(t *testing.T) {
 		p.run(p.beat)
 	}
 	if took := p.now.Sub(began); took < 7*time.Second || took > 9*time.Second {
-		t.Errorf("its client was taken away after %s", took)
+		t.Errorf("the client was disconnected after %s", took)
 	}
 	p = newDriver(t, Options{Region: "us-east"}, east(1), west(1))
 	p.connect()
 	p.answers["east-1"] = false
 	p.step(Flowed{Backend: "east-1"}) // the last bytes, then nothing
 	if p.run(3 * time.Second); p.open["east-1"] > 0 {
-		t.Error("a backend that is silent in every way keeps its client")
+		t.Error("a completely unresponsive backend keeps its client")
 	}
 }
 
@@ -221,7 +221,7 @@ func TestProbationGrowsForFlappingBackend(t *testing.T) {
 	}
 	for i := 1; i < len(waits); i++ {
 		if waits[i] < 3*waits[i-1]/2 {
-			t.Errorf("it was used again after %v", waits)
+			t.Errorf("the backend was used again after %v", waits)
 		}
 	}
 }
@@ -294,7 +294,7 @@ func TestPausedMasterLosesClientsWithItsLease(t *testing.T) {
 	p.answers["east-1"] = true
 	p.run(time.Second)
 	if at := p.connect(); at != "" {
-		t.Errorf("a client is taken to %s, which has just woken", at)
+		t.Errorf("a client was routed to %s, which has just resumed", at)
 	}
 	renew()
 	if p.connect() != "east-1" {
@@ -302,7 +302,7 @@ func TestPausedMasterLosesClientsWithItsLease(t *testing.T) {
 	}
 	p.run(5 * time.Second)
 	if p.connect() != "east-1" {
-		t.Error("it answers probes, but is not used because its admin API is unreachable")
+		t.Error("the backend answers probes, but is not used because its admin API is unreachable")
 	}
 }
 
@@ -325,7 +325,7 @@ func TestDrainIsRateLimitedAndNeedsAlternative(t *testing.T) {
 	p.list()
 	p.run(10 * time.Second)
 	if p.open["east-1"] != 50 {
-		t.Fatalf("%d are left although nobody takes the others", p.open["east-1"])
+		t.Fatalf("%d clients remain although no backend can accept the others", p.open["east-1"])
 	}
 	p.entries = append(p.entries, Entry{Backend: east(2)})
 	p.answers["east-2"] = true
@@ -372,7 +372,7 @@ func TestReadinessIsDebounced(t *testing.T) {
 	p.step(Readiness{Backend: "east-1", Ready: true})
 	p.run(5 * time.Second)
 	if len(p.closed) != 0 {
-		t.Fatalf("one moment of not being ready cost %v", p.closed)
+		t.Fatalf("a brief readiness failure caused %v", p.closed)
 	}
 	p.step(Readiness{Backend: "east-1", Ready: false, Why: "ORDERS@us-east is not open"})
 	p.run(3 * time.Second)
@@ -391,7 +391,7 @@ func TestClientsFailOverAndFailBackGradually(t *testing.T) {
 	p.answers["east-1"] = false
 	for range 20 {
 		if got := p.connect(); got != "west-1" {
-			t.Fatalf("a client went to %s", got)
+			t.Fatalf("a client was routed to %s", got)
 		}
 	}
 	p.run(5 * time.Second)
@@ -424,7 +424,7 @@ func TestClientsStayWhereTheyAreWhileRoundTripsVary(t *testing.T) {
 		chosen[p.connect()] = true
 	}
 	if len(chosen) != 2 || len(p.closed) != 0 {
-		t.Errorf("clients went to %v, and were moved: %v", chosen, p.closed)
+		t.Errorf("clients were routed to %v, and were moved: %v", chosen, p.closed)
 	}
 }
 
@@ -432,7 +432,7 @@ func TestStayDisablesFailback(t *testing.T) {
 	p := newDriver(t, Options{Region: "us-east", HomeAfter: time.Second, Stay: true}, east(1), west(1))
 	p.step(Refused{Backend: "east-1"})
 	if got := p.connect(); got != "west-1" {
-		t.Fatalf("a client went to %s", got)
+		t.Fatalf("a client was routed to %s", got)
 	}
 	p.run(time.Minute)
 	if len(p.closed) != 0 {
@@ -454,7 +454,7 @@ func TestRegionsAreOrderedByRTTWithHysteresis(t *testing.T) {
 	}
 	rtt(19*time.Millisecond, 20*time.Millisecond)
 	if got := p.m.Choose()[0].Name; got != "west-1" {
-		t.Errorf("a millisecond made it choose %s", got)
+		t.Errorf("a difference of one millisecond changed the choice to %s", got)
 	}
 	rtt(5*time.Millisecond, 20*time.Millisecond)
 	if got := p.m.Choose()[0].Name; got != "east-1" {
@@ -532,7 +532,7 @@ func (p *driver) check(t *rapid.T, names []string) {
 	for _, name := range names {
 		h := p.m.backend(name)
 		if h.open != p.open[name] || h.ending != 0 {
-			t.Fatalf("%s: the machine counts %d and %d, there are %d", name, h.open, h.ending, p.open[name])
+			t.Fatalf("%s: the machine counts %d and %d, want %d", name, h.open, h.ending, p.open[name])
 		}
 		gone := h.state == StateFenced || h.state == StateLapsed || h.state == StateDead && p.m.hasAlternative(h)
 		if gone && h.open > 0 {
@@ -551,12 +551,12 @@ func (p *driver) check(t *rapid.T, names []string) {
 func TestClientsFailBackAfterRegionCatchesUp(t *testing.T) {
 	p := newDriver(t, Options{Region: "us-east", HomeAfter: 10 * time.Second}, east(1), west(1))
 	if at := p.connect(); at != "east-1" {
-		t.Fatalf("began at %s", at)
+		t.Fatalf("started at %s", at)
 	}
 	p.entry("east-1").Standing = Returning
 	p.list()
 	if at := p.connect(); at != "west-1" {
-		t.Errorf("a new client is taken to %q, which has yet to catch up", at)
+		t.Errorf("a new client was routed to %q, which has not caught up", at)
 	}
 	p.run(time.Minute)
 	if p.open["east-1"] != 1 || p.open["west-1"] != 1 {
@@ -565,7 +565,7 @@ func TestClientsFailBackAfterRegionCatchesUp(t *testing.T) {
 	p.answers["west-1"] = false
 	p.run(5 * time.Second)
 	if at := p.connect(); at != "east-1" {
-		t.Errorf("with nobody else left a client is taken to %q", at)
+		t.Errorf("with no other backend, a client was routed to %q", at)
 	}
 	p.answers["west-1"] = true
 	p.run(time.Minute)

@@ -112,7 +112,7 @@ func (b *backendProcess) launch(t testing.TB) {
 	t.Helper()
 	var firstLine string
 	if b.cmd, firstLine = launch(t, serverEnv+"="+b.file); firstLine != "ready" {
-		t.Fatalf("the server says %q", firstLine)
+		t.Fatalf("the server replied %q", firstLine)
 	}
 }
 

@@ -91,7 +91,7 @@ func TestTLSPassesThrough(t *testing.T) {
 	g := startGateway(t, gateway.Config{}, backendOf("a", startServer(t, i.block(""))))
 	works(t, connect(t, g.Addr(), i.trusted()))
 	if _, err := nats.Connect("nats://"+g.Addr(), nats.Secure(&tls.Config{RootCAs: x509.NewCertPool()})); err == nil {
-		t.Error("a client that trusts nobody was let in")
+		t.Error("a client that trusts no CA connected")
 	}
 }
 
@@ -101,7 +101,7 @@ func TestMutualTLSPassesThrough(t *testing.T) {
 	g := startGateway(t, gateway.Config{}, backendOf("a", startServer(t, i.block("verify: true"))))
 	works(t, connect(t, g.Addr(), i.trusted(), nats.ClientCert(i.cert, i.key)))
 	if _, err := nats.Connect("nats://"+g.Addr(), i.trusted()); err == nil {
-		t.Error("a client without a certificate was let in")
+		t.Error("a client without a certificate was accepted")
 	}
 }
 
@@ -132,7 +132,7 @@ func TestTLSTermination(t *testing.T) {
 			nc := connect(t, g.Addr(), options...)
 			works(t, nc)
 			if found := nc.DiscoveredServers(); len(found) > 1 {
-				t.Errorf("the client knows of %v", found)
+				t.Errorf("the client discovered %v", found)
 			}
 			conn, r := dialRaw(t, g.Addr())
 			_, _ = io.WriteString(conn, "CONNECT {}\r\nPING\r\n") // the gateway may close the connection first
@@ -173,7 +173,7 @@ func TestOptionalTLS(t *testing.T) {
 			secure := connect(t, g.Addr(), i.trusted())
 			works(t, secure)
 			if _, err := secure.TLSConnectionState(); err != nil {
-				t.Errorf("a client that asked for TLS has none: %v", err)
+				t.Errorf("a client that requested TLS has a plaintext connection: %v", err)
 			}
 		})
 	}

@@ -27,7 +27,7 @@ func TestDuplicatesAreDetectedAfterPartitionHeals(t *testing.T) {
 				for _, m := range []*Members{old, replacement} {
 					awaitDuplicate(t, m)
 				}
-				t.Logf("they met after %s", time.Since(healed).Round(10*time.Millisecond))
+				t.Logf("the nodes discovered each other after %s", time.Since(healed).Round(10*time.Millisecond))
 			})
 		}
 	}

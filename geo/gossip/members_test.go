@@ -157,7 +157,7 @@ func TestUnacknowledgedLeaveTimesOut(t *testing.T) {
 	}
 	defer silent.Close()
 	if err := b.Leave(50 * time.Millisecond); !errors.Is(err, ErrLeave) {
-		t.Errorf("it leaves with %v", err)
+		t.Errorf("Leave: %v", err)
 	}
 }
 
@@ -169,7 +169,7 @@ func TestLeaveAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	if took := time.Since(began); took > testTimeout/2 {
-		t.Errorf("it took %s", took)
+		t.Errorf("took %s", took)
 	}
 }
 

@@ -28,7 +28,7 @@ func TestMetaRoundTrip(t *testing.T) {
 		for _, number := range []uint64{0, 1, maxIncarnation} {
 			got, gotNumber, err := decodeMeta(n.member(), encodeMeta(n, number))
 			if err != nil || got != n || gotNumber != number {
-				t.Errorf("%v, life %d came back as %v, life %d, %v", n, number, got, gotNumber, err)
+				t.Errorf("round trip of %v, incarnation %d = %v, incarnation %d, %v", n, number, got, gotNumber, err)
 			}
 		}
 	}
@@ -80,14 +80,14 @@ func FuzzMeta(f *testing.F) {
 		decoded := n
 		decoded.Started = time.Time{} // decoding accepts any start time
 		if problems := decoded.problems(); len(problems) > 0 {
-			t.Fatalf("%v was let in: %v", n, problems)
+			t.Fatalf("%v was accepted: %v", n, problems)
 		}
 		if n.member() != member {
 			t.Fatalf("%q became %q", member, n.member())
 		}
 		again, numberAgain, err := decodeMeta(n.member(), encodeMeta(n, number))
 		if err != nil || again != n || numberAgain != number {
-			t.Fatalf("%v, life %d came back as %v, life %d, %v", n, number, again, numberAgain, err)
+			t.Fatalf("round trip of %v, incarnation %d = %v, incarnation %d, %v", n, number, again, numberAgain, err)
 		}
 	})
 }

@@ -26,7 +26,7 @@ func TestPeersKeepTheLatestAddressOfEachNode(t *testing.T) {
 		{incarnationOf("eu", "3", 3), "10.0.0.1:2", true},
 	} {
 		if got := b.remember(update.node, at(update.addr)); got != update.want {
-			t.Errorf("%s at %s: news %v, want %v", update.node.member(), update.addr, got, update.want)
+			t.Errorf("%s at %s: changed %v, want %v", update.node.member(), update.addr, got, update.want)
 		}
 	}
 	want := []peer{{"eu", "eu", "10.0.0.1:2"}, {"ap", "ap", "10.0.0.2:1"}}
@@ -93,7 +93,7 @@ func FuzzPeers(f *testing.F) {
 		}
 		for _, p := range b.All {
 			if _, ok := plainAddr(p.Addr); !ok || checkName(p.Name) != nil {
-				t.Fatalf("%v was let in", p)
+				t.Fatalf("%v was accepted", p)
 			}
 		}
 	})

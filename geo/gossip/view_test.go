@@ -53,7 +53,7 @@ func TestViewShowsOneIncarnationPerNode(t *testing.T) {
 		{"all ended", func(v *view) {
 			v.update(old, 1, noAddr)
 			v.ended(old.member())
-			v.ended("never heard of")
+			v.ended("unknown")
 		}, "[us/us/me]"},
 		{"self, not another incarnation of this node", func(v *view) {
 			v.update(incarnationOf("us", "another", 200), 7, noAddr)

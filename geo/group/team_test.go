@@ -53,7 +53,7 @@ func TestStickyWorkStaysUntilAnotherRegionHasMembers(t *testing.T) {
 	for _, members := range [][]geo.Region{nil, {"eu"}, {"us"}} {
 		team.Members = members
 		if got, _ := team.Worker(); got != append(members, "ap")[0] {
-			t.Errorf("with members in %v the work goes to %s", members, got)
+			t.Errorf("with members in %v, the part is assigned to %s", members, got)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func TestBootClockAdvances(t *testing.T) {
 	for range 1000 {
 		now := c.Now()
 		if now < before {
-			t.Fatalf("it went back from %v to %v", before, now)
+			t.Fatalf("the clock went backwards from %v to %v", before, now)
 		}
 		before = now
 	}

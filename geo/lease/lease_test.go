@@ -59,12 +59,12 @@ func TestLeaseLastsWhileQuorumGrantsAreValid(t *testing.T) {
 	second := h.Ask(500*time.Millisecond, 2)
 	grant("b", second, 1)
 	if got := h.Until(1, enough); got != 2100*time.Millisecond {
-		t.Errorf("it lasts until %v: the older of two grants applies", got)
+		t.Errorf("the lease expires at %v, but the older of two grants applies", got)
 	}
 	grant("a", second, 1)
 	grant("a", first, 1) // late, and twice
 	if got := h.Until(1, enough); got != 2500*time.Millisecond {
-		t.Errorf("it lasts until %v", got)
+		t.Errorf("the lease expires at %v", got)
 	}
 	if h.Scope(1, enough) != 2 {
 		t.Errorf("scope %d", h.Scope(1, enough))
@@ -92,17 +92,17 @@ func TestGrantsForForgottenRequestsAreIgnored(t *testing.T) {
 	}
 	h.Granted(Grant{Voter: "a", Under: 1, Number: first})
 	if got := h.Until(1, majorityOf("a")); got != 0 {
-		t.Errorf("it lasts until %v", got)
+		t.Errorf("the lease expires at %v", got)
 	}
 }
 
 func TestRestartedVoterWaits(t *testing.T) {
 	g := NewGranter(terms, 10*time.Second)
 	if g.Lapsed(10*time.Second+terms.Wait()-1, "a") {
-		t.Error("it votes before all possible earlier grants have expired")
+		t.Error("the voter may vote before all possible earlier grants have expired")
 	}
 	if !g.Lapsed(10*time.Second+terms.Wait(), "a") {
-		t.Error("it waits for ever")
+		t.Error("the voter waits forever")
 	}
 	g.Grant(20*time.Second, "a")
 	if !g.Lapsed(20*time.Second, "a") || g.Lapsed(20*time.Second, "b") {
@@ -130,15 +130,15 @@ func TestGuardExpiresDuringPause(t *testing.T) {
 	g.Extend(time.Second) // a late, older extension
 	c.Advance(1999 * time.Millisecond)
 	if !g.Valid() || g.Left() != time.Millisecond {
-		t.Errorf("it has lapsed early, %v are left", g.Left())
+		t.Errorf("the grant expired early, with %v remaining", g.Left())
 	}
 	c.Advance(30 * time.Second) // SIGSTOP
 	if g.Valid() || g.Left() != 0 {
-		t.Error("it is valid after the pause")
+		t.Error("the lease is valid after the pause")
 	}
 	g.Extend(40 * time.Second)
 	if g.Fence(); g.Valid() {
-		t.Error("it is valid after Fence")
+		t.Error("the lease is valid after Fence")
 	}
 }
 

@@ -63,6 +63,6 @@ func TestLeaseExpiresWhileProcessIsStopped(t *testing.T) {
 		t.Fatal(err)
 	}
 	if line, err := lines.ReadString('\n'); err != nil || strings.TrimSpace(line) != "true" {
-		t.Errorf("it kept serving after it resumed: %q, %v", line, err)
+		t.Errorf("the process kept serving after it resumed: %q, %v", line, err)
 	}
 }

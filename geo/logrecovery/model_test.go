@@ -417,7 +417,7 @@ func (w *world) admit(t *rapid.T, m *Machine) {
 	missing, left := m.Left()
 	for _, r := range w.log.missing() {
 		if (left == "" || !missing.Covers(r)) && m.Doubt() != "" && !w.brittle && !w.amnesia {
-			t.Fatalf("it opens without %s, and does not report it: %s", r, w)
+			t.Fatalf("the log opens without %s, and does not report it: %s", r, w)
 		}
 	}
 	w.brittle, w.bare = w.brittle || len(w.log.missing()) > 0, false

@@ -170,7 +170,7 @@ func TestPendingMessagesUseLittleMemory(t *testing.T) {
 		m.Take("eu-west", geo.Offset(i+1), Record{Word: Sent, Messages: map[geo.Region][]geo.Offset{"us-east": {last.Offset}}})
 	}
 	if m.Count("us-east") != 0 || cap(m.origin("us-east").slots)+cap(m.origin("us-east").timers) > 10_000 {
-		t.Errorf("%d messages wait, behind %v", m.Count("us-east"), last)
+		t.Errorf("%d messages are pending after %v", m.Count("us-east"), last)
 	}
 }
 

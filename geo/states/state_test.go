@@ -56,7 +56,7 @@ func TestStallDiscardsFailoverReason(t *testing.T) {
 	}
 	m.Step(now+30*time.Second, Tick{Own: Own{Serves: true}})
 	if s, err := m.Win("us-east", 2); !errors.Is(err, ErrObsolete) {
-		t.Errorf("it decided from stale observations: %s", s)
+		t.Errorf("decided from stale observations: %s", s)
 	}
 }
 
@@ -104,7 +104,7 @@ func TestFailbackWaitsForReplication(t *testing.T) {
 			}
 		}
 		if unfit := m.FailbackBlocker(false); failsBack != (c.path == "") || (unfit == "") != failsBack || !strings.HasSuffix(unfit, c.path) {
-			t.Errorf("%s: home %v, unfit %q", name, failsBack, unfit)
+			t.Errorf("%s: failback %v, blocker %q", name, failsBack, unfit)
 		}
 	}
 }
@@ -122,6 +122,6 @@ func TestStepIsLinearInRegions(t *testing.T) {
 		m.Step(0, Decided{Decision{Region: region, State: Up, StandIn: region}})
 	}
 	if lists := testing.AllocsPerRun(10, func() { m.Step(0, Tick{Own{Serves: true}}) }); lists > 2*regions {
-		t.Errorf("a step with %d regions makes %.0f lists", regions, lists)
+		t.Errorf("a step with %d regions makes %.0f allocations", regions, lists)
 	}
 }

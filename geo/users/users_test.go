@@ -111,7 +111,7 @@ func TestNKeysSign(t *testing.T) {
 	signature, _ := pair.Sign([]byte("nonce"))
 	for _, form := range []*base64.Encoding{base64.RawURLEncoding, base64.StdEncoding} {
 		if u := d.BySignature(key, "nonce", form.EncodeToString(signature)); u == nil || u.Name != "robot" {
-			t.Errorf("its own signature: %+v", u)
+			t.Errorf("the user's own signature: %+v", u)
 		}
 	}
 	if u := d.BySignature(key, "another", base64.RawURLEncoding.EncodeToString(signature)); u != nil {
@@ -147,11 +147,11 @@ func TestHashesAreChecked(t *testing.T) {
 	}
 	for _, password := range []string{"", string(make([]byte, 73))} {
 		if _, err := Hash(password); !errors.Is(err, ErrPassword) {
-			t.Errorf("a password of %d bytes gives %v", len(password), err)
+			t.Errorf("password of %d bytes: got %v", len(password), err)
 		}
 	}
 	var found Problems
 	if _, err := New([]User{{Name: "ann", Password: "$2a$31$" + hash[7:]}}, nil, true); !errors.As(err, &found) {
-		t.Errorf("a hash that takes days gives %v", err)
+		t.Errorf("hash with an excessive cost: got %v", err)
 	}
 }

@@ -143,7 +143,7 @@ func (p *pair) wantText(self Party, words ...string) {
 	p.t.Helper()
 	for _, w := range words {
 		if text := p.machines[self].Status().Text; !strings.Contains(text, w) {
-			p.t.Errorf("%s says %q, not %q", self, text, w)
+			p.t.Errorf("%s reports %q, want %q", self, text, w)
 		}
 	}
 }
@@ -222,9 +222,9 @@ func TestVotersAreAddedAndRemovedOnce(t *testing.T) {
 		t.Errorf("%s: %v", four, err)
 	}
 	if _, err := first.Without("x"); !errors.Is(err, ErrVoters) {
-		t.Errorf("nobody was removed: %v", err)
+		t.Errorf("no voter was removed: %v", err)
 	}
 	if _, err := first.With("a"); !errors.Is(err, ErrVoters) {
-		t.Errorf("nobody was added: %v", err)
+		t.Errorf("no voter was added: %v", err)
 	}
 }

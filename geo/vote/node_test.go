@@ -64,7 +64,7 @@ func (n *node) write(a Write) {
 	})
 }
 
-// maybeCrash sometimes crashes the process just after a record reached the disk, before it is told.
+// maybeCrash sometimes crashes the process just after a record reached the disk, before the machine is notified.
 func (n *node) maybeCrash(kind Kind) {
 	odds := 60
 	if kind == KindPromise {

@@ -131,7 +131,7 @@ func TestVoterWithTooManyLogsDoesNotGrant(t *testing.T) {
 	p.pass(5 * time.Second)
 	p.wantServing("a", true)
 	if room := p.machines["b"].Status().Room; room != 0 {
-		t.Errorf("b has room for %d more", room)
+		t.Errorf("b can track %d more logs", room)
 	}
 	add(maxLogs, maxLogs+10)
 	p.pass(time.Second * 3 / 2)

@@ -167,7 +167,7 @@ func (w *world) change(n *node) {
 	if err != nil || len(next.Members) < 2 {
 		return
 	}
-	w.logf("%s is told of %s", n.name, next)
+	w.logf("%s is reconfigured to %s", n.name, next)
 	for _, to := range w.nodes {
 		if to == n || w.rand.IntN(2) == 0 {
 			to.step(Reconfigure{next})

@@ -14,7 +14,7 @@ func TestNoQueriesWhileOriginIsHealthy(t *testing.T) {
 	w.at("us").rate = 1
 	w.start().within(time.Second, "us").stays(time.Hour, "us")
 	if w.asks != 0 || w.pulls != 1 {
-		t.Errorf("%d asks, %d sessions", w.asks, w.pulls)
+		t.Errorf("%d queries, %d sessions", w.asks, w.pulls)
 	}
 	if v := w.c.View(w.now); v.Current != "us" || v.Why != "" || len(v.Holders) != 3 {
 		t.Errorf("%+v", v)
@@ -50,7 +50,7 @@ func TestNoBusyLoopWithoutHolders(t *testing.T) {
 	}
 	w.start().kill("us").run(time.Minute)
 	if looks > 5 {
-		t.Errorf("it woke up immediately %d times", looks)
+		t.Errorf("the chooser woke up immediately %d times", looks)
 	}
 }
 
@@ -63,7 +63,7 @@ func TestRelayQueriesScaleDownWithManyRegions(t *testing.T) {
 		w.kill(region)
 	}
 	if w.run(time.Minute); w.asks > 5*60 { // the origin each second, 14 relays each 5 s, and all at first
-		t.Errorf("%d asks in a minute", w.asks)
+		t.Errorf("%d queries in a minute", w.asks)
 	}
 	w = newWorld(t, regions...)
 	w.start().run(time.Minute)
@@ -386,7 +386,7 @@ func TestOffsetsMissingEverywhereHaltLink(t *testing.T) {
 	asks := w.asks
 	w.run(time.Minute)
 	if n := w.asks - asks; !w.c.Halted() || n > 60 {
-		t.Errorf("%d asks in a minute; halted: %t", n, w.c.Halted())
+		t.Errorf("%d queries in a minute; halted: %t", n, w.c.Halted())
 	}
 	w.at("eu").last = 1500
 	w.within(HaltInterval+2*time.Second, "eu").run(time.Second)
@@ -453,7 +453,7 @@ func TestStartPrefersHighLatencyOrigin(t *testing.T) {
 	w.at("us").handshake = 700 * time.Millisecond
 	w.start().stays(0, "").within(time.Second, "us").stays(time.Minute, "us")
 	if w.c.View(w.now).Switches != 0 {
-		t.Error("the link went elsewhere first")
+		t.Error("the link tried another holder first")
 	}
 }
 
@@ -509,7 +509,7 @@ func TestOnlyFirstHolderIsUsedWithoutQueries(t *testing.T) {
 	pulls := w.pulls
 	w.heal("us").within(time.Second, "us")
 	if w.asks != 0 || pulls < 60 {
-		t.Errorf("%d asks, %d sessions", w.asks, pulls)
+		t.Errorf("%d queries, %d sessions", w.asks, pulls)
 	}
 }
 
@@ -520,7 +520,7 @@ func TestOriginDownCausesNoRetryStorm(t *testing.T) {
 	asks, pulls := w.asks, w.pulls
 	w.run(10 * time.Minute)
 	if n := w.asks - asks; n > 600+200+10 || w.pulls != pulls {
-		t.Errorf("%d asks and %d sessions in ten minutes", n, w.pulls-pulls)
+		t.Errorf("%d queries and %d sessions in ten minutes", n, w.pulls-pulls)
 	}
 }
 
@@ -532,7 +532,7 @@ func TestOriginWithLostTailHaltsLink(t *testing.T) {
 	w.at("us").last = 900
 	w.heal("us").run(10 * time.Second)
 	if !w.c.Halted() {
-		w.fail("the origin says that it has less, and the link goes on with %q", w.from())
+		w.fail("the origin reports an earlier end, and the link continues with %q", w.from())
 	}
 	w.at("us").ready = false // it fetches its tail back
 	w.at("us").last = 1000

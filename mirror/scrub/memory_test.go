@@ -319,7 +319,7 @@ func (s *fixture) served(from geo.Offset) error {
 		}
 		for i := range entries {
 			if entries[i].Offset != next {
-				return fmt.Errorf("offset %d came where %d was due", entries[i].Offset, next)
+				return fmt.Errorf("got offset %d, want %d", entries[i].Offset, next)
 			}
 			if h.Entry(&entries[i]) != h.Entry(&s.entries[next-1]) {
 				return fmt.Errorf("offset %d is another entry", next)

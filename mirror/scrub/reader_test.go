@@ -45,7 +45,7 @@ func TestPatchedLogMatchesOriginal(t *testing.T) {
 				var h entry.Hasher
 				for i := range entries {
 					if entries[i].Offset != next || h.Entry(&entries[i]) != h.Entry(&original[next-1]) {
-						t.Fatalf("seed %d, from %d: offset %d came where %d was due, or otherwise", seed, from, entries[i].Offset, next)
+						t.Fatalf("seed %d, from %d: got offset %d, want %d with the original content", seed, from, entries[i].Offset, next)
 					}
 					next++
 				}
@@ -167,7 +167,7 @@ func TestLostPatchIsRebuilt(t *testing.T) {
 			t.Errorf("%v, blocks %v", err, s.overlay.Blocks())
 		}
 		if fmt.Sprint(s.run(2 * time.Minute).Broken[0].From) != "us-east" || s.served(1) != nil {
-			t.Error("it was not patched again")
+			t.Error("the block was not patched again")
 		}
 	})
 }
@@ -201,7 +201,7 @@ func TestPatchAfterHoleIsApplied(t *testing.T) {
 						next = 1025
 					}
 					if entries[i].Offset != next || h.Entry(&entries[i]) != h.Entry(&original[next-1]) {
-						t.Fatalf("from %d: offset %d came where %d was due, or otherwise", from, entries[i].Offset, next)
+						t.Fatalf("from %d: got offset %d, want %d with the original content", from, entries[i].Offset, next)
 					}
 					next++
 				}

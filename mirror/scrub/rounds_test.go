@@ -23,7 +23,7 @@ func play(t *testing.T, r *rounds, now time.Time, oldest, sealed, recent geo.Blo
 		got = append(got, fmt.Sprintf("%d-%d", first, end-1))
 		r.read(end)
 	}
-	t.Fatal("it never ends")
+	t.Fatal("does not terminate")
 	return nil
 }
 

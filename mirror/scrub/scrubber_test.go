@@ -146,7 +146,7 @@ func TestFailedFetchIsReportedAndRetried(t *testing.T) {
 			t.Fatalf("%+v", status)
 		}
 		if err := s.served(1); err == nil {
-			t.Error("it was served")
+			t.Error("unexpectedly served")
 		}
 		s.others["ap-south"] = cut
 		if status = s.run(2 * time.Minute); status.Failures != 1 || status.Repaired != 1 {
@@ -196,7 +196,7 @@ func TestDeletedEntryIsNotMissing(t *testing.T) {
 			t.Fatalf("%+v", status)
 		}
 		if patch, _ := s.patches.Get(t.Context(), 1); len(patch.Entries) != 1 || patch.Entries[0].Offset != 1600 {
-			t.Errorf("the patch brings back what was deleted: %d entries", len(patch.Entries))
+			t.Errorf("the patch restores deleted entries: %d entries", len(patch.Entries))
 		}
 	})
 }
@@ -219,7 +219,7 @@ func TestSurplusEntryIsDropped(t *testing.T) {
 		if status := s.run(time.Minute); status.Repaired != 1 {
 			t.Fatalf("%+v", status)
 		}
-		if err := s.served(1); err == nil || !strings.Contains(err.Error(), "offset 1301 came where 1300 was due") {
+		if err := s.served(1); err == nil || !strings.Contains(err.Error(), "got offset 1301, want 1300") {
 			t.Error(err)
 		}
 	})
@@ -238,7 +238,7 @@ func TestNewestBlocksAreScrubbedFirst(t *testing.T) {
 		first := slices.Index(s.log.read, geo.Block(29).Range().First)
 		oldest := slices.Index(s.log.read, 1)
 		if first < 0 || oldest < first {
-			t.Errorf("reading began at %v", s.log.read[:min(len(s.log.read), 40)])
+			t.Errorf("reads started at %v", s.log.read[:min(len(s.log.read), 40)])
 		}
 	})
 }
@@ -293,11 +293,11 @@ func TestScrubbersShareRateLimit(t *testing.T) {
 		for slices.ContainsFunc(scrubbers, func(s *Scrubber) bool { return s.Status().Blocks < 20 }) {
 			time.Sleep(10 * time.Millisecond)
 			if time.Since(began) > 2*least {
-				t.Fatal("it takes far too long")
+				t.Fatal("timed out")
 			}
 		}
 		if took := time.Since(began); took < least*95/100 {
-			t.Errorf("it took %s, at that rate it takes %s", took, least)
+			t.Errorf("took %s, want about %s at that rate", took, least)
 		}
 		cancel()
 		running.Wait()

@@ -71,7 +71,7 @@ func checkRoundTrip(t *testing.T, first, lines string) {
 		t.Errorf("%d bytes become %d", len(whole), len(split))
 	}
 	if got, err := Join(nil, split, len(whole)); err != nil || string(got) != whole {
-		t.Errorf("%q comes back as %q: %v", whole, got, err)
+		t.Errorf("round trip of %q = %q: %v", whole, got, err)
 	}
 }
 

@@ -115,7 +115,7 @@ func FuzzStretch(f *testing.F) {
 			t.Fatalf("%q can't be read back: %v", written, err)
 		}
 		if again.Digest != s.Digest || again.Range != s.Range || again.Entries != s.Entries || (again.Sealed == nil) != (s.Sealed == nil) {
-			t.Errorf("%+v came back as %+v", s, again)
+			t.Errorf("round trip of %+v = %+v", s, again)
 		}
 	})
 }
@@ -153,7 +153,7 @@ func TestRecordedDeletionDoesNotChangeDigest(t *testing.T) {
 			t.Errorf("%s: deleting changed the digest", before[i].Range)
 		}
 		if before[i].Digest == unexplained[i].Digest {
-			t.Errorf("%s: an entry that is missing without a reason goes unnoticed", before[i].Range)
+			t.Errorf("%s: an unexplained missing entry was not detected", before[i].Range)
 		}
 	}
 	if after[0].Entries != 1023 {

@@ -157,7 +157,7 @@ func TestDifferenceAfterTrimmedPartIsFound(t *testing.T) {
 		t.Fatalf("%s: %+v", report, report.Differences)
 	}
 	if broken := report.Differences[0].BreakSeal; broken != nil {
-		t.Errorf("a seal of the whole block was held against a part of it, for %v", broken)
+		t.Errorf("the seal of a whole block was compared with a part of it, for %v", broken)
 	}
 }
 
