@@ -53,7 +53,7 @@ func (s *Server) query(ctx context.Context, n Node) peerStatus {
 	return peerStatus{node: n, status: status, err: err, quiet: err != nil && ctx.Err() != nil && s.quiet(n.Region, start)}
 }
 
-// noHeartbeatSince reports whether this node has links from region and none has received a heartbeat since the given
+// quiet reports whether this node has links from region and none has received a heartbeat since the given
 // time.
 func (s *Server) quiet(region geo.Region, since time.Time) (quiet bool) {
 	for _, l := range s.cfg.Backend.Links() {

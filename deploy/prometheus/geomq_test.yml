@@ -44,7 +44,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, instance: slave}
             exp_annotations: {summary: slave has stopped replicating its master's logs and needs an operator; see geomq status, runbook: "docs/operating.md#replacing-a-disk"}
-  - name: a region is gone, a link has never heard of its origin, a log is closed, a group has no members
+  - name: a region is gone, a link has never reached its origin, a log is closed, a group has no members
     interval: 30s
     input_series:
       - {series: 'geomq_region_state{region="us-east",state="down",instance="a"}', values: 1x40}

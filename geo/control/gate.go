@@ -33,7 +33,7 @@ func (g *Gate) Add(p Placed) { g.held = append(g.held, p) }
 // Held returns the number of waiting records.
 func (g *Gate) Held() int { return len(g.held) }
 
-// Release removes and returns the records that are now visible, in order. standing returns this region's position in a
+// Release removes and returns the records that are now visible, in order. position returns this region's position in a
 // log.
 func (g *Gate) Release(position func(log string) Position) []Placed {
 	var released, kept []Placed

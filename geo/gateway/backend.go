@@ -58,7 +58,7 @@ type Entry struct {
 // Directory provides backend discovery. A node implements it from its view of the deployment; Static serves a fixed
 // list.
 type Directory interface {
-	// Watch calls tell with the complete list, initially and after every change, from one goroutine. It returns nil
+	// Watch calls update with the complete list, initially and after every change, from one goroutine. It returns nil
 	// when ctx is cancelled. After an error, the last list remains in effect.
 	Watch(ctx context.Context, update func([]Entry)) error
 }

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// ThrottleHeader is the header of a readiness response in which a node lists its Brakes, one per line.
+	// ThrottleHeader is the header of a readiness response in which a node lists its throttles, one per line.
 	ThrottleHeader = "Geomq-Brake"
 	// throttleTTL is how long a node's report applies unless it is repeated.
 	throttleTTL = 5 * readyInterval
@@ -43,7 +43,7 @@ func parseThrottles(h http.Header) (throttles []Throttle) {
 	return throttles
 }
 
-// throttleSet holds the Brakes reported by all backends. A report applies to the whole region, because the node that knows a
+// throttleSet holds the throttles reported by all backends. A report applies to the whole region, because the node that knows a
 // log's lag need not be the one to which a client is connected.
 type throttleSet struct {
 	active  atomic.Bool // whether there is any report; lets Write skip the lock

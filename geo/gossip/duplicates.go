@@ -28,7 +28,7 @@ func (n Node) prevails(other Node) bool {
 	return n.olderThan(other)
 }
 
-// Duplicates returns the other processes that run under this node's name. sure is false at startup until the first join
+// Duplicates returns the other processes that run under this node's name. complete is false at startup until the first join
 // attempt has finished and all other incarnations in the view have been probed. changed is closed when the result
 // changes.
 func (m *Members) Duplicates() (duplicates []Duplicate, complete bool, changed <-chan struct{}) {

@@ -39,10 +39,10 @@ type Members struct {
 	changed    chan struct{}
 	joined     bool            // the first join attempt has finished
 	probing    map[string]bool // own incarnations being probed, by member name
-	duplicates []Duplicate     // as last published, like sure
+	duplicates []Duplicate     // as last published, like complete
 	complete   bool
 	dirty      bool // our metadata has changed and must be announced
-	// duplicatesChanged is closed and replaced when rivals or sure changes.
+	// duplicatesChanged is closed and replaced when duplicates or complete changes.
 	duplicatesChanged chan struct{}
 	reached           map[string]netip.AddrPort // gossip addresses of all living members, by member name
 	stopped           bool                      // set by Close; updates are ignored

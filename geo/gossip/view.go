@@ -125,7 +125,7 @@ func (v *view) setLiveness(member string, is liveness) bool {
 	return true
 }
 
-// duplicates returns the duplicates of this node. sure is false while any incarnation is unprobed.
+// duplicates returns the duplicates of this node. complete is false while any incarnation is unprobed.
 func (v *view) duplicates() (duplicates []Duplicate, complete bool) {
 	complete = true
 	for _, other := range v.otherSelves() {

@@ -20,8 +20,8 @@
 // # Guard
 //
 // Code that serves under a lease calls Guard.Valid, which is one atomic load and one clock reading (1.4 µs in a
-// sandbox that intercepts system calls). Once false, it stays false until Extend. It depends on no goroutine, so a
-// process that was stopped for 30 s sees the expiry on its first call.
+// sandbox that intercepts system calls, and much less without). Once false, it stays false until Extend. It depends on
+// no goroutine, so a process that was stopped for 30 s sees the expiry on its first call.
 //
 // A process can be paused for any time between Valid and the action that depends on it. Where possible, check after the
 // action and before acknowledging it.
@@ -31,19 +31,9 @@
 // update. These entries lie beyond the end that the process had promised, in an older epoch, and are moved to the
 // ledger. Their number is bounded by the socket buffers plus what arrives during that time.
 //
-// # Concurrency
+// # Clocks
 //
-// Holder and Granter are pure, take the time as an argument, and are not safe for concurrent use. Guard is safe for
-// concurrent use; tests drive it with ManualClock.
-//
-// # References
-//
-// C. Gray and D. Cheriton, Leases (SOSP 1989), for leases without synchronized clocks. M. Burrows, Chubby (OSDI 2006),
-// and M. Trencseni et al., PaxosLease (2012), for diskless majority leases with a wait after a restart.
-//
-// Package clock provides a monotonic clock for leases that also advances during system suspend.
-//
-// # Guarantees
+// BootClock returns a monotonic clock for leases. A reading is one system call and does not allocate.
 //
 // Readings never decrease, and are meaningless on another machine or after a reboot. Time during which the process was
 // stopped (SIGSTOP, a debugger, a frozen cgroup) is counted. On Linux, which has CLOCK_BOOTTIME, so is system suspend.
@@ -53,6 +43,13 @@
 // No guest clock can count a pause or snapshot restore that the hypervisor hides. Linux's kvmclock and Hyper-V's clock
 // do count pauses. With other clocks, a lease can outlive its term by the length of the pause.
 //
-// A reading is one system call and does not allocate (1.4 µs in a sandbox that intercepts system calls, and much less
-// without). Clocks are safe for concurrent use. Tests can use Manual.
+// # Concurrency
+//
+// Holder and Granter are pure, take the time as an argument, and are not safe for concurrent use. Guard and the clocks are
+// safe for concurrent use. Tests use ManualClock.
+//
+// # References
+//
+// C. Gray and D. Cheriton, Leases (SOSP 1989), for leases without synchronized clocks. M. Burrows, Chubby (OSDI 2006),
+// and M. Trencseni et al., PaxosLease (2012), for diskless majority leases with a wait after a restart.
 package lease

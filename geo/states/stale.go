@@ -6,7 +6,7 @@ import "geomq/geo"
 func (m *Machine) waking() bool { return m.now-m.awake < m.cfg.Terms.SuspectAfter }
 
 // Current reports whether, since the start or the last stall, a majority of voters has reported, or every voter has either been
-// heard or counts as silent. A region that is cut off keeps working, so the second case cannot rule out a later decision.
+// seen or counts as silent. A region that is cut off keeps working, so the second case cannot rule out a later decision.
 func (m *Machine) Current() bool {
 	reported := func(voter geo.Region) bool {
 		_, recent := m.healthReport(voter)

@@ -1,14 +1,14 @@
 # The only node of region eu-west, witness for the two of us-east.
 #
-# Before you use it: put your own host names in place of example.com, your own key
-# into example.key (the one there is published with geomq), and make a certificate:
+# Before you use it: replace example.com with your host names, put your own key
+# into example.key (the example is public), and create a certificate:
 #   geomq cert eu-west-1 --host eu-west-1.geomq.example.com
 
 region: eu-west
 node: eu-west-1
 regions: [us-east, eu-west]   # the same list on every node
 data: /var/lib/geomq
-tls: {cert: eu-west-1.crt, key: eu-west-1.key, ca: ca.crt}   # from this file's folder
+tls: {cert: eu-west-1.crt, key: eu-west-1.key, ca: ca.crt}   # relative to this file
 
 listen:
   nats: 0.0.0.0:4222

@@ -1,14 +1,14 @@
 # Node 2 of region us-east: a master and a slave, on two machines.
 #
-# Before you use it: put your own host names in place of example.com, your own key
-# into example.key (the one there is published with geomq), and make a certificate:
+# Before you use it: replace example.com with your host names, put your own key
+# into example.key (the example is public), and create a certificate:
 #   geomq cert us-east-2 --host us-east-2.geomq.example.com
 
 region: us-east
 node: us-east-2
 regions: [us-east, eu-west]   # the same list on every node
 data: /var/lib/geomq
-tls: {cert: us-east-2.crt, key: us-east-2.key, ca: ca.crt}   # from this file's folder
+tls: {cert: us-east-2.crt, key: us-east-2.key, ca: ca.crt}   # relative to this file
 
 listen:
   nats: 0.0.0.0:4222
@@ -24,13 +24,13 @@ gossip:
   join: [us-east-1.geomq.example.com:7946]
   key_file: example.key
 
-# Each node has a broker of its own. One of them is the master: it takes what producers
-# send, and the other copies it. When the master dies the other takes its place, if more
-# than half of nodes and witness agree. Without a witness a person has to, and a master
-# whose slave dies stops, too: it can't know that the slave isn't master.
+# Each node runs its own broker. The master accepts publishes, and the slave replicates
+# them. If the master fails, a majority of the nodes and the witness promotes the slave.
+# Without a witness an operator must do so, and a master also stops when its slave fails,
+# because it cannot rule out that the slave was promoted.
 broker:
   nodes: [us-east-1, us-east-2]   # the preferred master first; the same on both nodes
-  witness: eu-west-1              # a node elsewhere that has a vote; it needs no setting
+  witness: eu-west-1              # a voting node in another region; it needs no configuration for this
 
 logs:
   - name: ORDERS

@@ -1,16 +1,16 @@
 # Node 1 of region eu-west, in a deployment of three regions.
 #
-# Before you use it: put your own host names in place of example.com, your own key
-# into example.key (the one there is published with geomq), and make a certificate:
+# Before you use it: replace example.com with your host names, put your own key
+# into example.key (the example is public), and create a certificate:
 #   geomq cert eu-west-1 --host eu-west-1.geomq.example.com
 
 region: eu-west
 node: eu-west-1
 regions: [us-east, eu-west, ap-south]   # the same list on every node
 data: /var/lib/geomq
-tls: {cert: eu-west-1.crt, key: eu-west-1.key, ca: ca.crt}   # from this file's folder
+tls: {cert: eu-west-1.crt, key: eu-west-1.key, ca: ca.crt}   # relative to this file
 
-# 0.0.0.0 is every address of the machine, so what others dial has to be said.
+# 0.0.0.0 is every address of the machine, so the advertised addresses are required.
 listen:
   nats: 0.0.0.0:4222
   gossip: 0.0.0.0:7946
@@ -21,9 +21,9 @@ advertise:
   admin: eu-west-1.geomq.example.com:8300
 
 gossip:
-  # One member of any other region is enough; the rest is learned from it.
+  # One member of any other region is enough; the others are discovered through it.
   join: [us-east-1.geomq.example.com:7946]
-  # Counts from this file's folder. The same key on every node.
+  # Relative to this file. The same key on every node.
   key_file: example.key
 
 broker:

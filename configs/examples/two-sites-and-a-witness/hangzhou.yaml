@@ -1,16 +1,16 @@
-# Node 1 of region hangzhou: one of two sites, with a witness at a third place.
+# Node 1 of region hangzhou: one of two sites, with a witness at a third site.
 #
-# Before you use it: put your own host names in place of example.com, your own key
-# into example.key (the one there is published with geomq), and make a certificate:
+# Before you use it: replace example.com with your host names, put your own key
+# into example.key (the example is public), and create a certificate:
 #   geomq cert hangzhou-1 --host hangzhou.geomq.example.com
 
 region: hangzhou
 regions: [shanghai, hangzhou]   # the same list on every node
-# Two sites can't tell which of them is cut off. The witness decides with whom it
-# still speaks: two of the three are a majority, and that side does the other's work.
+# Two sites alone cannot distinguish a failure from a partition. The site that still
+# reaches the witness has a majority, and the other site fails over to it.
 witnesses: [office]
 data: /var/lib/geomq
-tls: {cert: hangzhou-1.crt, key: hangzhou-1.key, ca: ca.crt}   # from this file's folder
+tls: {cert: hangzhou-1.crt, key: hangzhou-1.key, ca: ca.crt}   # relative to this file
 
 listen:
   nats: 0.0.0.0:4222
@@ -26,7 +26,7 @@ gossip:
   key_file: example.key
 
 # These are the defaults. `takeover: manual` and `failback: manual` leave both steps
-# to a person: geomq failover, geomq failback.
+# to an operator: geomq failover, geomq failback.
 failover:
   takeover: auto
   failback: auto

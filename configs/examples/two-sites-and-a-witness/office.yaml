@@ -1,5 +1,5 @@
-# The witness: it keeps no messages, only what regions decide, and votes. It needs
-# little: a small machine at a third place that reaches both sites, 100 MB of disk.
+# The witness: it votes and stores the regions' decisions, but no messages. It needs
+# little: a small machine at a third site that reaches both sites, 100 MB of disk.
 #
 # Its certificate: geomq cert office-1 --host office.geomq.example.com
 
@@ -8,7 +8,7 @@ role: witness
 regions: [shanghai, hangzhou]   # the same lists on every node
 witnesses: [office]
 data: /var/lib/geomq
-tls: {cert: office-1.crt, key: office-1.key, ca: ca.crt}   # from this file's folder
+tls: {cert: office-1.crt, key: office-1.key, ca: ca.crt}   # relative to this file
 
 listen:
   nats: 0.0.0.0:4222        # the regions' links, no clients
