@@ -15,7 +15,7 @@
 //
 // Each command group has its own file. Commands access streams, the environment and the clock through an app, so tests
 // can run the whole command tree in memory. Errors are returned to main and formatted there (explain.go). Tables and
-// terminal handling are in internal/table and internal/term.
+// terminal handling are in internal/term.
 //
 // # Signals
 //
