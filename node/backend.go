@@ -44,37 +44,37 @@ func (n *Node) backend() backend {
 	return backend{
 		Collector:           n.status,
 		Archive:             controllog.Archive{Recent: n.recent, Log: n.log, Recorder: n.events},
-		groupOperations:     groupCatalog{n}.adopter(),
+		groupOperations:     groupNode{n}.adopter(),
 		BucketService:       kv.Operations{Manager: n.buckets},
-		DelayedService:      delayed.Operations{Scheduler: n.later},
+		DelayedService:      delayed.Operations{Scheduler: n.delayed},
 		QueueOperator:       queues.Operations{Manager: n.queues},
 		ReplicaOperator:     replicaOperations{replication.Operations{Manager: n.replicas}, n},
 		Retirer:             logadmin.RetiredOperations{RetiredLogs: n.retired},
-		Promoter:            n.lead,
-		Drainer:             n.handover,
-		Operations:          failover.Operations{Commands: n.regions.Commands(), Features: &n.features},
-		BacklogCounter:      delayed.Lifecycle{Scheduler: n.later},
+		Promoter:            n.role,
+		Drainer:             n.balancer,
+		Operations:          failover.Operations{Commands: n.failover.Commands(), Features: &n.features},
+		BacklogCounter:      delayed.Lifecycle{Scheduler: n.delayed},
 		Ledger:              n.ledger,
 		LagLimits:           replication.LagLimits{Manager: n.replicas},
 		Migrator:            migrate.Operations{Migrator: n.migration},
-		BackupSource:        export.Saver{Settings: n.settings, Version: n.opts.Version, Secret: n.secret, Broker: n.broker, Lead: n.lead},
-		ConnectivityChecker: reacher{n},
+		BackupSource:        export.Saver{Settings: n.settings, Version: n.opts.Version, Secret: n.secret, Broker: n.broker, Lead: n.role},
+		ConnectivityChecker: connectivityChecker{n},
 		Tracer:              tracer{n},
 	}
 }
 
-// reacher probes the ports of other nodes for the admin API. It requires the node's own ports to be bound.
-type reacher struct{ *Node }
+// connectivityChecker probes the ports of other nodes for the admin API. It requires the node's own ports to be bound.
+type connectivityChecker struct{ *Node }
 
 // Reach implements admin.ConnectivityChecker.
-func (n reacher) Reach(ctx context.Context, to admin.Ports) admin.Connectivity {
-	now := n.now()
+func (n connectivityChecker) Reach(ctx context.Context, to admin.Ports) admin.Connectivity {
+	now := n.config()
 	key, _ := now.Gossip.Key.Bytes() // validated
 	own := admin.Ports{Region: n.cfg.Region, Node: n.cfg.Node, Boot: n.boot, NATS: n.NATS(), Admin: n.Admin(), Gossip: n.cfg.Advertise.Gossip}
 	if members := n.members.Members; own.Gossip == "" && members != nil {
 		own.Gossip = members.Addr()
 	}
-	return (&peers.Prober{Own: own, TLS: n.identity.ClientTLS(), Key: key, Secret: n.secret(), Via: now.Link.Via}).Reach(ctx, to)
+	return (&peers.Prober{Own: own, TLS: n.credentials.ClientTLS(), Key: key, Secret: n.secret(), Via: now.Link.Via}).Reach(ctx, to)
 }
 
 // tracer finds messages and adds their state in each consumer group.

@@ -13,11 +13,11 @@ import (
 // bucketNode adapts a Node for package buckets.
 type bucketNode struct{ node *Node }
 
-func (b bucketNode) Begin(bucket geo.Bucket, log configs.Log, id geo.CommitLog) {
+func (b bucketNode) Start(bucket geo.Bucket, log configs.Log, id geo.CommitLog) {
 	n := b.node
-	for _, d := range n.workers.all() {
-		if of, _, is := d.ID.Log.Bucket(); is && of == bucket && d.ID != id {
-			n.workers.drop(d.ID)
+	for _, w := range n.workers.all() {
+		if of, _, is := w.ID.Log.Bucket(); is && of == bucket && w.ID != id {
+			n.workers.drop(w.ID)
 		}
 	}
 	if _, named := n.logs.Named(id.Log); !named || len(n.workers.all()) == 0 {
@@ -28,10 +28,10 @@ func (b bucketNode) Begin(bucket geo.Bucket, log configs.Log, id geo.CommitLog) 
 			n.log.Error("could not block writes to a bucket until it is open", "log", log.Name, "error", err)
 		}
 	}
-	n.queues.Begin(id.Origin, logs.Generation{Log: log.Name})
+	n.queues.StartGeneration(id.Origin, logs.Generation{Log: log.Name})
 }
 
-func (b bucketNode) End(ctx context.Context, id geo.CommitLog, through geo.Offset, why string) error {
+func (b bucketNode) Remove(ctx context.Context, id geo.CommitLog, through geo.Offset, why string) error {
 	n := b.node
 	n.workers.drop(id)
 	held, err := n.store.Lookup(ctx, id)
@@ -56,11 +56,11 @@ func (b bucketNode) Close(ctx context.Context, id geo.CommitLog, why string) err
 	return logadmin.Retire(ctx, log, why)
 }
 
-func (b bucketNode) Make(ctx context.Context, log configs.Log, id geo.CommitLog, like geo.Extent) (logs.Stored, error) {
+func (b bucketNode) Create(ctx context.Context, log configs.Log, id geo.CommitLog, like geo.Extent) (logs.Stored, error) {
 	cfg := b.node.workerWithoutLink(id, log).originConfig()
 	cfg.Fenced, cfg.First, cfg.Epochs = true, like.First, like.Epochs
-	made, err := b.node.broker.OpenOrigin(ctx, cfg)
-	return b.node.store.Of(made), err
+	created, err := b.node.broker.OpenOrigin(ctx, cfg)
+	return b.node.store.Of(created), err
 }
 
 func (b bucketNode) Settle(id geo.CommitLog, end geo.Offset) error {
@@ -68,13 +68,13 @@ func (b bucketNode) Settle(id geo.CommitLog, end geo.Offset) error {
 }
 
 func (b bucketNode) Blocked(id geo.CommitLog) string {
-	d := b.node.workers.of(id)
-	if d == nil || d.Link == nil {
+	w := b.node.workers.of(id)
+	if w == nil || w.Link == nil {
 		return ""
 	}
-	if s := d.Link.Status(); s.State == mirror.StateHalted {
+	if s := w.Link.Status(); s.State == mirror.StateHalted {
 		return s.Reason
 	}
-	why, _, _ := d.copy.Waits()
+	why, _, _ := w.copy.WaitReason()
 	return why
 }

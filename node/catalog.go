@@ -21,7 +21,7 @@ type catalog struct {
 }
 
 func (c *catalog) Streams() (streams []broker.VirtualStream) {
-	for _, log := range slices.Concat(c.node.now().Logs, c.node.dead.All()) {
+	for _, log := range slices.Concat(c.node.config().Logs, c.node.deadLetterLogs.All()) {
 		if !slices.Contains(log.Regions, c.node.cfg.Region) {
 			continue
 		}
@@ -45,9 +45,9 @@ func (c *catalog) Parts(log geo.LogName) (parts []geo.CommitLog) {
 	if !c.ready.Load() {
 		return nil
 	}
-	for _, d := range c.node.workers.all() {
-		if d.ID.Log == log {
-			parts = append(parts, d.ID)
+	for _, w := range c.node.workers.all() {
+		if w.ID.Log == log {
+			parts = append(parts, w.ID)
 		}
 	}
 	origin := func(id geo.CommitLog) geo.Region {
@@ -63,7 +63,7 @@ func (c *catalog) Parts(log geo.LogName) (parts []geo.CommitLog) {
 }
 
 func (c *catalog) Leader() string {
-	if !c.ready.Load() || c.node.lead.Elsewhere() != nil {
+	if !c.ready.Load() || c.node.role.CheckLeader() != nil {
 		return ""
 	}
 	if !c.node.cfg.Broker.Clustered() {
@@ -98,7 +98,7 @@ func (c *catalog) groups() groups.Applications {
 
 func (c *catalog) Clients(g *group.Definition) []*group.Client { return c.groups().Clients(g) }
 func (c *catalog) Idle(g *group.Definition) bool               { return c.groups().Idle(g) }
-func (c *catalog) Silent() []geo.Region                        { return c.node.regions.Silent() }
+func (c *catalog) Silent() []geo.Region                        { return c.node.failover.Silent() }
 
 func (c *catalog) Progress(g *group.Definition, log geo.LogName) []broker.GroupProgress {
 	return c.groups().Progress(g, log)

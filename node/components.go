@@ -29,29 +29,29 @@ import (
 // to act together, an adapter such as bucketNode combines them.
 
 func (n *Node) newMigration() *migrate.Migrator {
-	return migrate.New(migrate.Deps{Config: n.cfg, Broker: n.broker, Lead: n.lead, Disk: n.disk, Node: migrationNode{&n.workers, n}, MaxEntry: n.maxEntry()})
+	return migrate.New(migrate.Deps{Config: n.cfg, Broker: n.broker, Lead: n.role, Disk: n.disk, Node: migrationNode{&n.workers, n}, MaxEntry: n.maxEntry()})
 }
 
 func (n *Node) newStatus() *status.Collector {
 	return status.New(status.Deps{
-		Logs: n.logs, Boot: n.boot, Broker: n.broker, Records: n.records, Lead: n.lead, Gate: n.gate,
+		Logs: n.logs, Boot: n.boot, Broker: n.broker, Records: n.records, Lead: n.role, Gate: n.gate,
 		Workers: &n.workers, Gossip: &n.members, Membership: n.membership, Decisions: &n.decisions,
-		History: n.recent, Placement: n.copies, Balancer: n.handover, Extend: statusNode{n}.show,
+		History: n.recent, Placement: n.placement, Balancer: n.balancer, Extend: statusNode{n}.show,
 	})
 }
 
-func (n *Node) newOwn() *status.ClientStreams {
+func (n *Node) newClientStreams() *status.ClientStreams {
 	return status.NewClientStreams(status.ClientStreamDeps{
 		Config: n.cfg, Broker: n.broker, Log: n.log, Settings: n.settings, Events: n.events,
-		Workers: &n.workers, Gate: n.gate, Lead: n.lead,
+		Workers: &n.workers, Gate: n.gate, Lead: n.role,
 	})
 }
 
 func (n *Node) newBuckets() *kv.Manager {
 	return kv.New(kv.Deps{
 		Config: n.cfg, Broker: n.broker, Log: n.log, Events: n.events, Workers: &n.workers, Peers: &n.peers,
-		Definitions: n.bucketDefs, Lead: definingLead{n.lead, n}, Capacity: n.lead, Node: bucketNode{n},
-		Network: n.dialer, Regions: n.regions, ClientStreams: n.own,
+		Definitions: n.bucketDefs, Lead: memberLeadership{n.role, n}, Capacity: n.role, Node: bucketNode{n},
+		Network: n.dialer, Regions: n.failover, ClientStreams: n.clientStreams,
 	})
 }
 
@@ -59,11 +59,11 @@ func (n *Node) newLeafs() *status.LeafMonitor {
 	return status.NewLeafMonitor(status.LeafDeps{Config: n.cfg, Broker: n.broker, Configured: n.logs, Log: n.log})
 }
 
-func (n *Node) newHandover() *placement.Balancer {
+func (n *Node) newBalancer() *placement.Balancer {
 	return placement.NewBalancer(placement.BalancerDeps{Config: n.cfg, Broker: n.broker, Log: n.log, Disk: n.disk, Peers: &n.peers})
 }
 
-func (n *Node) newDuplicateDetector() *recovery.DuplicateGuard {
+func (n *Node) newDuplicateGuard() *recovery.DuplicateGuard {
 	return recovery.NewDuplicateGuard(recovery.DuplicateDeps{
 		Config: n.cfg, Broker: n.broker, Log: n.log, Configured: n.logs, Events: n.events,
 		Workers: &n.workers, Gossip: &n.members, Gate: n.gate,
@@ -74,16 +74,16 @@ func (n *Node) newDuplicateDetector() *recovery.DuplicateGuard {
 func (n *Node) newRecovery() *recovery.Manager {
 	return recovery.New(recovery.Deps{
 		Config: n.cfg, Broker: n.broker, Log: n.log, Settings: n.settings, Workers: &n.workers, Gossip: &n.members,
-		Started: n.started, DataDir: n.dataDir, Lead: n.lead, Gate: n.gate, Unloaded: n.unloaded,
-		Regions: n.regions, Queues: n.queues, Tasks: &n.group, Link: n.linkConfig,
+		Started: n.started, DataDir: n.dataDir, Lead: n.role, Gate: n.gate, Unloaded: n.unloaded,
+		Regions: n.failover, Queues: n.queues, Tasks: &n.tasks, Link: n.linkConfig,
 	})
 }
 
 func (n *Node) newQueues() *queues.Manager {
 	deps := queues.Deps{
 		Config: n.cfg, Broker: n.broker, Log: n.log, Settings: n.settings, Configured: n.logs, Started: n.started,
-		Journal: n.records.Generations, Lead: n.lead, Gate: n.gate, Control: n.control,
-		Node: queueNode{&n.workers, n}, Features: &n.features, Tasks: &n.group,
+		Journal: n.records.Generations, Lead: n.role, Gate: n.gate, Control: n.control,
+		Node: queueNode{&n.workers, n}, Features: &n.features, Tasks: &n.tasks,
 	}
 	if n.master != nil {
 		deps.Decisions = n.master
@@ -91,32 +91,32 @@ func (n *Node) newQueues() *queues.Manager {
 	return queues.New(deps)
 }
 
-// newRegions creates the component for failover decisions. Gossip is not running yet.
-func (n *Node) newRegions() *failover.Controller {
+// newFailover creates the component for failover decisions. Gossip is not running yet.
+func (n *Node) newFailover() *failover.Controller {
 	return failover.New(failover.Deps{
 		Config: n.cfg, Log: n.log, Settings: n.settings, Configured: n.logs, Events: n.events, Workers: &n.workers,
 		Gossip: &n.members, Peers: &n.peers, Network: n.dialer, Records: n.control, Decisions: &n.decisions,
-		Places: n.membership, Started: n.started, Gate: n.gate, Disk: n.disk, Mark: n.dataDir.Mark, Lead: n.lead,
-		Work: &n.features, Health: &healthCheck{node: n}, Readiness: n.status, Ledger: &n.records.Counts, Restart: &n.restart,
+		Registry: n.membership, Started: n.started, Gate: n.gate, Disk: n.disk, Marker: n.dataDir.Mark, Lead: n.role,
+		Features: &n.features, Health: &healthCheck{node: n}, Readiness: n.status, Ledger: &n.records.Counts, Restart: &n.restart,
 	})
 }
 
 func (n *Node) newReplicas() *replication.Manager {
 	tuning := replication.NewTuning(replication.TuningDeps{
 		Config: n.cfg, Log: n.log, Settings: n.settings, Events: n.events, Workers: &n.workers,
-		Gossip: &n.members, Peers: &n.peers, Lead: n.lead, Decisions: &n.decisions,
+		Gossip: &n.members, Peers: &n.peers, Lead: n.role, Decisions: &n.decisions,
 	})
 	return replication.New(replication.Deps{
 		Config: n.cfg, Broker: n.broker, Log: n.log, Settings: n.settings, Events: n.events, Workers: &n.workers,
 		Gossip: &n.members, Peers: &n.peers, Dialer: n.dialer, Control: n.control, Started: n.started,
-		Disk: n.disk, Pace: n.pace, Tuning: tuning, Local: n.ledger, Master: n.master,
+		Disk: n.disk, ScrubLimiter: n.scrubLimiter, Tuning: tuning, Local: n.ledger, Master: n.master,
 	})
 }
 
 func (n *Node) newLedger() logadmin.Ledger {
 	return logadmin.Ledger{Service: logadmin.New(logadmin.Deps{
 		Config: n.cfg, Broker: n.broker, Log: n.log, Configured: n.logs, Workers: &n.workers, Peers: &n.peers,
-		Store: n.store, Lead: n.lead, Queues: n.queues, Node: entryNode{n}, Features: &n.features, MaxEntry: n.maxEntry(),
+		Store: n.store, Lead: n.role, Queues: n.queues, Node: entryNode{n}, Features: &n.features, MaxEntry: n.maxEntry(),
 	})}
 }
 
@@ -125,18 +125,18 @@ func (n *Node) retiredRule() logadmin.RetirementRule {
 	return logadmin.RetirementRule{Region: n.cfg.Region, Configured: n.logs}
 }
 
-func (n *Node) newRetired(shut []geo.Topic) *logadmin.RetiredLogs {
+func (n *Node) newRetired(blocked []geo.Topic) *logadmin.RetiredLogs {
 	return logadmin.NewRetiredLogs(logadmin.RetiredDeps{
 		Config: n.cfg, Broker: n.broker, Log: n.log, Events: n.events, Workers: &n.workers, Peers: &n.peers,
-		RetirementRule: n.retiredRule(), Started: n.started, Lead: n.lead, Node: retiredNode{n},
-		Features: &n.features, Shut: shut, Placement: n.copies, Service: n.ledger.Service,
+		RetirementRule: n.retiredRule(), Started: n.started, Lead: n.role, Node: retiredNode{n},
+		Features: &n.features, Blocked: blocked, Placement: n.placement, Service: n.ledger.Service,
 	})
 }
 
 func (n *Node) newViews() *view.Manager {
 	return view.New(view.Deps{
 		Logs: n.logs, Broker: n.broker, Log: n.log, Settings: n.settings, Workers: &n.workers,
-		Lead: n.lead, Disk: n.disk, NewLog: n.newLog,
+		Lead: n.role, Disk: n.disk, NewLog: n.newLog,
 	})
 }
 
@@ -147,29 +147,29 @@ func (n *Node) newMaster() (*master.Member, error) {
 	}
 	return master.New(master.Deps{
 		Config: n.cfg, Broker: n.broker, Log: n.log, Configured: n.logs, Workers: &n.workers, Network: n.dialer,
-		Disk: n.disk, Balancer: n.handover, Restored: n.dataDir.Mark.Previous().Restored,
+		Disk: n.disk, Balancer: n.balancer, Restored: n.dataDir.Mark.Previous().Restored,
 		ServeLinks: func(ctx context.Context) error { return n.listener().Run(ctx) },
 	})
 }
 
 func (n *Node) newGroups() *groups.Coordinator {
-	dead := &deadletters.Store{Config: n.cfg, Made: n.dead, Writer: groupWriter{n}, Workers: &n.workers, Regions: n.regions, Capacity: n.lead}
+	dead := &deadletters.Store{Config: n.cfg, Logs: n.deadLetterLogs, Writer: groupWriter{n}, Workers: &n.workers, Regions: n.failover, Capacity: n.role}
 	return groups.New(groups.Deps{
-		Config: n.cfg, Log: n.log, Events: n.events, Workers: &n.workers, Peers: &n.peers, Regions: n.regions,
-		Positions: n.positions, Dead: dead, Lead: definingLead{n.lead, n}, Queues: n.queues, Node: groupCatalog{n},
+		Config: n.cfg, Log: n.log, Events: n.events, Workers: &n.workers, Peers: &n.peers, Regions: n.failover,
+		Positions: n.positions, Dead: dead, Lead: memberLeadership{n.role, n}, Queues: n.queues, Node: groupNode{n},
 	})
 }
 
 func (n *Node) newDelayed() *delayed.Scheduler {
 	return delayed.New(delayed.Deps{
-		Region: n.cfg.Region, Broker: n.broker, Regions: n.regions, Configured: n.logs, Workers: &n.workers,
+		Region: n.cfg.Region, Broker: n.broker, Regions: n.failover, Configured: n.logs, Workers: &n.workers,
 		Peers: n.dialer, Membership: n.membership, DeadLetters: n.groups.Dead,
 		ManualFailover: n.cfg.Failover.Takeover == configs.TakeoverManual || len(n.cfg.Sites()) == 2 && n.cfg.Failover.OnSilence == configs.SilenceWait,
 	})
 }
 
-// newLead returns the node's role within its region.
-func (n *Node) newLead() logs.Role {
+// newRole returns the node's role within its region.
+func (n *Node) newRole() logs.Role {
 	switch {
 	case n.master != nil:
 		return n.master
@@ -190,8 +190,8 @@ func (n *Node) newStore() *logs.Store {
 // measureDisk measures the free space of the data directory. Tests replace it.
 var measureDisk = diskspace.Statfs
 
-// newSpace creates the monitor of disk and broker store usage.
-func (n *Node) newSpace() *diskspace.Monitor {
+// newDiskMonitor creates the monitor of disk and broker store usage.
+func (n *Node) newDiskMonitor() *diskspace.Monitor {
 	return diskspace.New(diskspace.Config{
 		Region: n.cfg.Region, Node: n.cfg.Node, Dir: n.cfg.Data, Limits: n.cfg.Disk, Measure: measureDisk,
 		MaxStore: n.cfg.Broker.MaxStore, Stored: func() (uint64, error) { return n.broker.Stored() }, Log: n.log,

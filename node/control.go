@@ -12,15 +12,15 @@ import (
 func (n *Node) newFollower(region geo.Region) *controllog.Follower {
 	return &controllog.Follower{
 		Region: region, Store: n.store, Recent: n.recent, Log: n.log.With("log", geo.ControlLog(region).Stream()), Workers: &n.workers,
-		HasRead: func(at geo.Offset) { n.regions.HasRead(region, at) },
+		HasRead: func(at geo.Offset) { n.failover.HasRead(region, at) },
 		OnRead: func(ctx context.Context, r control.Record) (isEvent bool) {
 			n.definitions.Observe(region, r)
 			switch r.Kind {
 			case control.Vote, control.RegionJoined, control.RegionPlace:
-				n.regions.Read(region, r)
+				n.failover.Read(region, r)
 				return false
 			case control.RegionState:
-				n.regions.Read(region, r)
+				n.failover.Read(region, r)
 			case control.LogQueues:
 				return n.queues.Apply(ctx, region, r)
 			}
@@ -31,7 +31,7 @@ func (n *Node) newFollower(region geo.Region) *controllog.Follower {
 			case r.Kind == control.GroupDefined:
 				n.groups.Define(r)
 			case r.Kind == control.GroupAdopted:
-				groupCatalog{n}.adopter().NoteAdopted(r)
+				groupNode{n}.adopter().NoteAdopted(r)
 			case r.Kind == control.LogDeleted:
 				n.groups.NotePurge(r)
 			case r.Kind == control.AlertTold:
@@ -39,7 +39,7 @@ func (n *Node) newFollower(region geo.Region) *controllog.Follower {
 			case r.Kind == control.BucketDefined:
 				n.buckets.Apply(r)
 			case r.Kind == control.OwnStreams:
-				n.own.Apply(r)
+				n.clientStreams.Apply(r)
 			case (r.Kind == control.LinkPaused || r.Kind == control.LinkSet) && region == n.cfg.Region:
 				n.replicas.Tuning.Apply(r)
 			}

@@ -25,30 +25,30 @@ const (
 func (n *Node) runWorkers(ctx context.Context) {
 	n.disk.UpdateGate(n.gate) // before any log accepts publishes
 	for n.duplicates.AwaitAlone(ctx) {
-		working, stop := context.WithCancel(ctx)
+		workCtx, stop := context.WithCancel(ctx)
 		var group sync.WaitGroup
-		n.workers.start(func(d *worker) {
-			d.running.Add(1)
+		n.workers.start(func(w *worker) {
+			w.running.Add(1)
 			group.Go(func() {
-				defer d.running.Done()
-				d.run(working)
+				defer w.running.Done()
+				w.run(workCtx)
 			})
 		})
-		group.Go(func() { n.lead.Run(working) })
+		group.Go(func() { n.role.Run(workCtx) })
 		for _, region := range append(n.cfg.Sites(), n.membership.Gone()...) { // decisions of removed regions still apply
-			group.Go(func() { n.newFollower(region).Run(working) })
+			group.Go(func() { n.newFollower(region).Run(workCtx) })
 		}
-		group.Go(func() { n.views.Run(working) })
-		group.Go(func() { n.retired.Run(working) })
-		group.Go(func() { n.recovery.Watch(working) })
-		group.Go(func() { n.disk.Watch(working, n.gate, n.hasSuccessor) })
-		group.Go(func() { n.recovery.SyncFences(working) })
-		group.Go(func() { n.queues.WatchBrokers(working) })
-		group.Go(func() { n.replicas.ReportEvents(working) })
-		group.Go(func() { n.groups.Run(working) })
-		group.Go(func() { n.handover.Run(working) })
-		group.Go(func() { n.copies.Run(working) })
-		group.Go(func() { n.buckets.Run(working) })
+		group.Go(func() { n.views.Run(workCtx) })
+		group.Go(func() { n.retired.Run(workCtx) })
+		group.Go(func() { n.recovery.Watch(workCtx) })
+		group.Go(func() { n.disk.Watch(workCtx, n.gate, n.hasSuccessor) })
+		group.Go(func() { n.recovery.SyncFences(workCtx) })
+		group.Go(func() { n.queues.WatchBrokers(workCtx) })
+		group.Go(func() { n.replicas.ReportEvents(workCtx) })
+		group.Go(func() { n.groups.Run(workCtx) })
+		group.Go(func() { n.balancer.Run(workCtx) })
+		group.Go(func() { n.placement.Run(workCtx) })
+		group.Go(func() { n.buckets.Run(workCtx) })
 		failing := n.awaitFailure(ctx)
 		n.workers.stop()
 		stop()
@@ -69,8 +69,8 @@ func (n *Node) awaitFailure(ctx context.Context) error {
 		if err := n.broker.Failing(); err != nil {
 			return err
 		}
-		if err := n.copies.TakeDue(); err != nil {
-			n.handover.Leave()
+		if err := n.placement.TakeRestartRequest(); err != nil {
+			n.balancer.Leave()
 			return err
 		}
 	}
@@ -83,8 +83,8 @@ func (n *Node) restartBroker(ctx context.Context, why error) {
 	if n.gate.For(logs.GateDuplicate) == "" {
 		n.events.Record(control.Record{Kind: control.EngineFailing, Key: string(control.EngineFailing) + "/" + n.cfg.Node, Text: why.Error()})
 	}
-	for _, d := range n.workers.all() {
-		d.interrupt(why)
+	for _, w := range n.workers.all() {
+		w.interrupt(why)
 	}
 	for {
 		err := n.broker.Shut(n.logs.Topics())
@@ -119,5 +119,5 @@ func (n *Node) awaitFreeSpace(ctx context.Context) bool {
 
 // hasSuccessor reports whether other brokers can take over this node's logs.
 func (n *Node) hasSuccessor(ctx context.Context) bool {
-	return n.handover.Possible(ctx) || n.master != nil && n.master.HasSuccessor(ctx)
+	return n.balancer.HasSuccessor(ctx) || n.master != nil && n.master.HasSuccessor(ctx)
 }

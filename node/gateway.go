@@ -13,10 +13,10 @@ func (n *Node) newGateway() (*gateway.Gateway, error) {
 	if n.cfg.Listen.Gateway == "" {
 		return nil, nil
 	}
-	secure := n.identity.Gateway()
+	secure := n.credentials.Gateway()
 	secure.Secret = n.secret
 	g, err := gateway.New(gateway.Config{
-		Listen: n.cfg.Listen.Gateway, Directory: n.newDirectory(), Terms: gatewayOptions(n.now()),
+		Listen: n.cfg.Listen.Gateway, Directory: n.newDirectory(), Terms: gatewayOptions(n.config()),
 		TLS: secure, Log: n.log,
 	})
 	if err != nil {
@@ -28,11 +28,11 @@ func (n *Node) newGateway() (*gateway.Gateway, error) {
 // newDirectory creates the gateway's source of broker addresses.
 func (n *Node) newDirectory() *peers.Directory {
 	host := ""
-	if n.identity.Identity != nil {
-		host = n.identity.Host()
+	if n.credentials.Identity != nil {
+		host = n.credentials.Host()
 	}
 	return &peers.Directory{
-		Config: n.now(), Lead: n.lead, Log: n.log, Gossip: &n.members, Decisions: &n.decisions, Broker: n.broker, Host: host,
+		Config: n.config(), Lead: n.role, Log: n.log, Gossip: &n.members, Decisions: &n.decisions, Broker: n.broker, Host: host,
 	}
 }
 

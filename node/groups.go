@@ -22,11 +22,11 @@ type groupOperations interface {
 	admin.GroupAdopter
 }
 
-// groupCatalog implements groups.Node, and tells the broker which consumers belong to groups.
-type groupCatalog struct{ *Node }
+// groupNode implements groups.Node, and tells the broker which consumers belong to groups.
+type groupNode struct{ *Node }
 
 // groupNames returns the names of the known consumer groups.
-func (n groupCatalog) groupNames() (names []string) {
+func (n groupNode) groupNames() (names []string) {
 	known, _ := n.positions.Definitions()
 	for _, g := range known {
 		if !g.Deleted {
@@ -36,46 +36,46 @@ func (n groupCatalog) groupNames() (names []string) {
 	return names
 }
 
-func (n groupCatalog) adopter() groups.Adopter {
+func (n groupNode) adopter() groups.Adopter {
 	return groups.Adopter{Operations: groups.Operations{Coordinator: n.groups}}
 }
 
 // GroupsOf implements groups.Node.
-func (n groupCatalog) GroupsOf(team string) []string {
+func (n groupNode) GroupsOf(team string) []string {
 	t, _ := n.users.Now().Team(team)
 	return t.Groups
 }
 
 // isGroup reports whether a consumer group of that name consumes the stream.
-func (n groupCatalog) isGroup(stream, name string) bool {
+func (n groupNode) isGroup(stream, name string) bool {
 	id, err := geo.ParseCommitLog(stream)
 	g := n.positions.Definition(name)
 	if err != nil || id.Origin == logs.ViewRegion || g == nil || g.Deleted {
 		return false
 	}
 	log, _ := n.logs.Named(id.Log)
-	return g.Consumes(log.Topics) || n.dead.Retries(&log, g) != nil
+	return g.Consumes(log.Topics) || n.deadLetterLogs.Retries(&log, g) != nil
 }
 
 // groupWriter provides the log operations that consumer groups need.
 type groupWriter struct{ node *Node }
 
-func (o groupWriter) Open(log *logs.Log) error {
-	_, err := o.node.ledger.Own(log.ID.Stream())
+func (w groupWriter) Open(log *logs.Log) error {
+	_, err := w.node.ledger.Own(log.ID.Stream())
 	return err
 }
 
-func (o groupWriter) Publish(ctx context.Context, log *logs.Log, subject string, header, body []byte) error {
-	_, err := o.node.ledger.Publish(ctx, log, subject, header, body)
+func (w groupWriter) Publish(ctx context.Context, log *logs.Log, subject string, header, body []byte) error {
+	_, err := w.node.ledger.Publish(ctx, log, subject, header, body)
 	return err
 }
 
-func (o groupWriter) Erase(ctx context.Context, s lifecycle.Steps, log *logs.Log, reason string, gone geo.Ranges) error {
-	return o.node.ledger.Erase(ctx, s, log, reason, gone)
+func (w groupWriter) Erase(ctx context.Context, s lifecycle.Steps, log *logs.Log, reason string, gone geo.Ranges) error {
+	return w.node.ledger.Erase(ctx, s, log, reason, gone)
 }
 
 // StartLog starts the workers of a dead-letter log. It does nothing before plan has run.
-func (n groupCatalog) StartLog(dead configs.Log) {
+func (n groupNode) StartLog(dead configs.Log) {
 	if len(n.workers.all()) == 0 || !slices.Contains(dead.Regions, n.cfg.Region) {
 		return
 	}
@@ -83,22 +83,22 @@ func (n groupCatalog) StartLog(dead configs.Log) {
 		n.log.Error("could not block publishes to a log until it is open", "log", dead.Name, "error", err)
 	}
 	for _, origin := range dead.Regions {
-		n.queues.Begin(origin, logs.Generation{Log: dead.Name, Spread: dead.Spread()})
+		n.queues.StartGeneration(origin, logs.Generation{Log: dead.Name, Spread: dead.Spread()})
 	}
 }
 
 // SendUpdate sends an update to all nodes of a region and returns one reply.
-func (n groupCatalog) SendUpdate(ctx context.Context, region geo.Region, update []byte) ([]byte, error) {
+func (n groupNode) SendUpdate(ctx context.Context, region geo.Region, update []byte) ([]byte, error) {
 	text, err := json.Marshal(n.groupMessage(update))
 	if err != nil {
 		return nil, err
 	}
-	answer, err := n.dialer.Notify(ctx, region, text)
+	reply, err := n.dialer.Notify(ctx, region, text)
 	var m failover.Message
 	if err == nil {
-		err = json.Unmarshal(answer, &m)
+		err = json.Unmarshal(reply, &m)
 	}
-	n.regions.Adopt(m)
+	n.failover.Adopt(m)
 	return m.Groups, err
 }
 
@@ -109,6 +109,6 @@ func (n *Node) loadGroups() (assigned []string) {
 		n.log.Warn("could not load consumer group positions; using those of other regions", "error", err)
 	}
 	known, _ := n.positions.Definitions()
-	n.dead.Provide(known)
+	n.deadLetterLogs.Ensure(known)
 	return groups.ScopeOnce(known)
 }

@@ -27,9 +27,9 @@ func (h *healthCheck) Fault() string {
 		return fmt.Sprintf("the storage of %s is full", n.cfg.Node)
 	case h.storageFailed():
 		return fmt.Sprintf("the storage of %s has failed", n.cfg.Node)
-	case !n.lead.Settled():
+	case !n.role.Settled():
 		return "no master is elected"
-	case n.lead.Elsewhere() != nil:
+	case n.role.CheckLeader() != nil:
 		return n.cfg.Node + " is a slave"
 	case n.cfg.Broker.Clustered():
 		if _, led := n.broker.KnownLeader(geo.ControlLog(n.cfg.Region)); !led {

@@ -25,28 +25,28 @@ func registerFeatures(n *Node) {
 	n.features = lifecycle.Registry{Events: n.events, Features: []lifecycle.Feature{
 		groups.Lifecycle{Coordinator: n.groups},
 		deadletters.Lifecycle{Store: n.groups.Dead},
-		delayed.Lifecycle{Scheduler: n.later, Peers: &n.peers},
-		delayed.Lifecycle{Scheduler: n.later, Peers: &n.peers, Transactions: true},
+		delayed.Lifecycle{Scheduler: n.delayed, Peers: &n.peers},
+		delayed.Lifecycle{Scheduler: n.delayed, Peers: &n.peers, Transactions: true},
 		kv.Lifecycle{Manager: n.buckets},
 		view.Lifecycle{Manager: n.views},
-		status.ClientStreamLifecycle{ClientStreams: n.own},
+		status.ClientStreamLifecycle{ClientStreams: n.clientStreams},
 		settings.Lifecycle{Users: n.users},
 	}}
 	n.definitions = &lifecycle.DefinitionCopier{Region: n.cfg.Region, Node: n.cfg.Node, Log: n.control, Members: n.membership, Features: n.features.Features}
 }
 
-// definingLead is the logs.Leadership of features that write definitions. It refuses their operations in a removed region,
+// memberLeadership is the logs.Leadership of features that write definitions. It refuses their operations in a removed region,
 // whose control log no other region reads.
-type definingLead struct {
+type memberLeadership struct {
 	logs.Leadership
 	node *Node
 }
 
-func (l definingLead) Elsewhere() error {
+func (l memberLeadership) CheckLeader() error {
 	if region := l.node.cfg.Region; l.node.membership.Of(region).Gone {
 		return fmt.Errorf("%w: %s was removed from the deployment: send the command to another region, with --admin", admin.ErrRefused, region)
 	}
-	return l.Leadership.Elsewhere()
+	return l.Leadership.CheckLeader()
 }
 
 // replicaOperations adds the consequences for features to the operations on replicas.
@@ -74,7 +74,7 @@ func (o replicaOperations) PauseLinks(ctx context.Context, op admin.PauseLinksOr
 
 // restartWarnings describes what the local region would abandon if it were restarted with next.
 func (n reloader) restartWarnings(ctx context.Context, next *configs.Config) (all []string) {
-	now, region := n.now(), n.cfg.Region
+	now, region := n.config(), n.cfg.Region
 	kept := func(name geo.LogName) bool {
 		return slices.ContainsFunc(append(next.DelayedLogs(), next.Logs...), func(l configs.Log) bool {
 			return l.Name == name && slices.Contains(l.Regions, region)

@@ -24,22 +24,22 @@ import (
 
 // newSlaveLink creates the link over which a slave replicates one of its region's logs, from the master or else from
 // another region.
-func (n *Node) newSlaveLink(d *worker) *mirror.Link {
-	holders := []geo.Region{d.ID.Origin}
-	return n.master.Link(d.Log, n.linkConfig(d.ID, append(holders, d.OtherRegions()...)))
+func (n *Node) newSlaveLink(w *worker) *mirror.Link {
+	holders := []geo.Region{w.ID.Origin}
+	return n.master.Link(w.Log, n.linkConfig(w.ID, append(holders, w.OtherRegions()...)))
 }
 
 // handleNodeMessage handles a message addressed to this node: group positions from its master, or an election message.
 func (n *Node) handleNodeMessage(text []byte) []byte {
 	if update := n.handleGroupUpdate(text); update != nil {
-		answer, _ := json.Marshal(n.groupMessage(update)) // cannot fail: the payload is valid JSON
-		return answer
+		reply, _ := json.Marshal(n.groupMessage(update)) // cannot fail: the payload is valid JSON
+		return reply
 	}
 	return n.master.Vote(text)
 }
 
 func (n *Node) groupMessage(update []byte) failover.Message {
-	m := n.regions.NewMessage()
+	m := n.failover.NewMessage()
 	m.Groups = update
 	return m
 }
@@ -50,26 +50,26 @@ func (n *Node) handleGroupUpdate(text []byte) json.RawMessage {
 	if json.Unmarshal(text, &m) != nil || len(m.Groups) == 0 {
 		return nil
 	}
-	n.regions.Adopt(m)
+	n.failover.Adopt(m)
 	return n.positions.Handle(m.Groups)
 }
 
-// newLink creates the link that replicates d's log from its origin or another holder.
-func (n *Node) newLink(d *worker) *mirror.Link {
-	holders := []geo.Region{d.ID.Origin}
-	for _, region := range d.Config.Regions {
-		if region != d.ID.Origin && region != n.cfg.Region {
+// newLink creates the link that replicates w's log from its origin or another holder.
+func (n *Node) newLink(w *worker) *mirror.Link {
+	holders := []geo.Region{w.ID.Origin}
+	for _, region := range w.Config.Regions {
+		if region != w.ID.Origin && region != n.cfg.Region {
 			holders = append(holders, region)
 		}
 	}
-	cfg := n.linkConfig(d.ID, holders)
-	cfg.Replicas = n.groups.Replicas(d.Log)
+	cfg := n.linkConfig(w.ID, holders)
+	cfg.Replicas = n.groups.Replicas(w.Log)
 	return mirror.NewLink(cfg)
 }
 
 // linkConfig returns the link settings that all of the node's links share.
 func (n *Node) linkConfig(id geo.CommitLog, holders []geo.Region) mirror.LinkConfig {
-	link := n.now().Link
+	link := n.config().Link
 	codec, _ := mirror.ParseCodec(string(link.Compression)) // validated
 	cfg := mirror.LinkConfig{
 		Log: id, Holders: holders, Asker: n.dialer, To: n.cfg.Region, Dialer: n.dialer, Replicas: n.store,
@@ -105,28 +105,28 @@ func (n *Node) listenerAs(name geo.Region) *natslink.Listener {
 	return &natslink.Listener{
 		URL: n.broker.LocalURL(), TLS: n.broker.LocalTLS(), User: broker.LinkUser, Password: n.broker.OwnLinkPassword(),
 		Name: n.cfg.Node, Serve: sources.Serve, Log: n.log,
-		Answer: sources.Answer, Put: n.relay, OnNotify: func(text []byte) []byte { return n.regions.Handle(text, n.handleGroupUpdate(text)) },
+		Answer: sources.Answer, Put: n.relay, OnNotify: func(text []byte) []byte { return n.failover.Handle(text, n.handleGroupUpdate(text)) },
 	}
 }
 
 // relay handles a request that another region has sent with Dialer.Put.
 func (n *Node) relay(ctx context.Context, m *nats.Msg) []byte {
 	if strings.HasPrefix(m.Subject, delayed.PeerSubject) {
-		return n.later.Relay(ctx, m)
+		return n.delayed.Relay(ctx, m)
 	}
 	return n.buckets.Store(ctx, m)
 }
 
 func (n *Node) sources() *mirror.Sources {
 	return &mirror.Sources{
-		Region: n.cfg.Region, Holder: n.store, MaxEntry: n.maxEntry(), Ready: n.serves, Denies: n.regions.Denies, Strange: n.checkPeerRegion, Heard: n.lastHeartbeat, Ended: n.replicas.Ended, Flushed: n.logs.Flushes, Log: n.log,
+		Region: n.cfg.Region, Holder: n.store, MaxEntry: n.maxEntry(), Ready: n.serves, Denies: n.failover.Denies, Strange: n.checkPeerRegion, Heard: n.lastHeartbeat, Ended: n.replicas.Ended, Flushed: n.logs.Flushes, Log: n.log,
 	}
 }
 
 // checkPeerRegion returns a reason to reject a session if the sink's certificate is for another region.
 func (n *Node) checkPeerRegion(conn mirror.Conn, to geo.Region) string {
 	link, ok := conn.(interface{ Peer() string })
-	if !ok || n.identity.Identity == nil {
+	if !ok || n.credentials.Identity == nil {
 		return ""
 	}
 	address, cert := n.broker.Shown(link.Peer())
@@ -141,26 +141,26 @@ func (n *Node) checkPeerRegion(conn mirror.Conn, to geo.Region) string {
 	if err == nil {
 		return ""
 	}
-	n.identity.Refused(address, err)
+	n.credentials.Refused(address, err)
 	return err.Error()
 }
 
 // serves reports whether other regions may replicate a log. A log of this region is served only once it is open.
 func (n *Node) serves(id geo.CommitLog) bool {
-	d := n.workers.of(id)
+	w := n.workers.of(id)
 	switch {
-	case d == nil:
+	case w == nil:
 		return true
-	case d.IsOrigin():
-		return d.Opened()
+	case w.IsOrigin():
+		return w.Opened()
 	}
-	return !d.copy.Paused()
+	return !w.copy.Paused()
 }
 
 // lastHeartbeat returns the last heartbeat received from the origin of another region's log.
 func (n *Node) lastHeartbeat(id geo.CommitLog) *geo.LastHeartbeat {
-	if d := n.workers.of(id); d != nil && !d.IsOwn() {
-		s := d.Link.Status()
+	if w := n.workers.of(id); w != nil && !w.IsOwn() {
+		s := w.Link.Status()
 		return s.LastHeartbeat()
 	}
 	return nil
@@ -171,18 +171,18 @@ func (n *Node) newDialer() *natslink.Dialer {
 	addresses := &natslink.Addresses{Config: n.cfg, Settings: n.settings, Gossip: &n.members}
 	return &natslink.Dialer{
 		Name: n.cfg.Node, User: broker.LinkUser, Password: func() string { return broker.LinkPassword(n.secret()) },
-		TLS: n.identity.ClientTLS(), Plaintext: n.identity.OnConnect(), Addresses: addresses.Of, Nodes: addresses.IsNode,
-		Region: addresses.RegionOf, Refused: n.identity.Refused,
+		TLS: n.credentials.ClientTLS(), Plaintext: n.credentials.OnConnect(), Addresses: addresses.Of, Nodes: addresses.IsNode,
+		Region: addresses.RegionOf, Refused: n.credentials.Refused,
 	}
 }
 
-// confirm serves client requests for the regions that hold a message, until ctx is cancelled.
-func (n *Node) confirm(ctx context.Context) error {
+// serveConfirms serves client requests for the regions that hold a message, until ctx is cancelled.
+func (n *Node) serveConfirms(ctx context.Context) error {
 	return replication.ServeConfirms(ctx, replication.ConfirmConfig{
 		Region: n.cfg.Region, Conn: n.broker.Conn(), Subject: broker.ConfirmSubject, Asker: n,
 		Regions: func(id geo.CommitLog) ([]geo.Region, bool) {
-			if d := n.workers.of(id); d != nil {
-				return d.Config.Regions, true
+			if w := n.workers.of(id); w != nil {
+				return w.Config.Regions, true
 			}
 			return nil, false
 		},
@@ -200,24 +200,24 @@ func (n *Node) confirm(ctx context.Context) error {
 func (n *Node) serveFailbackChecks(ctx context.Context) error {
 	const maxConcurrent = 1000
 	return logs.ServeRequests(ctx, n.broker.Conn(), states.WellSubject, maxConcurrent, func(m *nats.Msg) {
-		region, answer := geo.Region(strings.TrimPrefix(m.Subject, states.WellSubject)), states.Well
+		region, reply := geo.Region(strings.TrimPrefix(m.Subject, states.WellSubject)), states.Well
 		if s := n.States().Of(region); s.State != states.Up {
-			answer = "the region is " + string(s.State)
+			reply = "the region is " + string(s.State)
 		} else if region == n.cfg.Region && n.status.Ready() != nil {
-			answer = "the node is not ready" // the reason is only for admin API users
+			reply = "the node is not ready" // the reason is only for admin API users
 		}
-		_ = m.Respond([]byte(answer)) // without a reply the producer does not fail back
+		_ = m.Respond([]byte(reply)) // without a reply the producer does not fail back
 	}, func(*nats.Msg) {})
 }
 
-// fetch serves the filtered fetches of group members until ctx is cancelled.
-func (n *Node) fetch(ctx context.Context) error {
+// serveFetches serves the filtered fetches of group members until ctx is cancelled.
+func (n *Node) serveFetches(ctx context.Context) error {
 	return groups.ServeFetches(ctx, groups.FetchConfig{
 		Conn: n.broker.Conn(), Subject: broker.FetchSubject,
-		Work: func(group, inbox string) groups.FetchTarget {
+		Target: func(group, inbox string) groups.FetchTarget {
 			g, here, elsewhere := n.groups.Streams(group)
 			hidden := func(stream string) bool { return !n.broker.Reads(inbox, stream) }
-			return groups.FetchTarget{Here: slices.DeleteFunc(here, hidden), Elsewhere: slices.DeleteFunc(elsewhere, hidden), Group: g}
+			return groups.FetchTarget{Assigned: slices.DeleteFunc(here, hidden), Standby: slices.DeleteFunc(elsewhere, hidden), Group: g}
 		},
 		Sender: func() (groups.Sender, error) {
 			return n.broker.Courier(nil)

@@ -15,11 +15,11 @@ type migrationNode struct {
 	node *Node
 }
 
-func (t migrationNode) BeginDeletion(ctx context.Context, log *logs.Log) (end func(), err error) {
-	return t.node.workerOf(log).origin.BeginDeletion(ctx)
+func (n migrationNode) BeginDeletion(ctx context.Context, log *logs.Log) (end func(), err error) {
+	return n.node.workerOf(log).origin.BeginDeletion(ctx)
 }
 
-func (t migrationNode) ResetGroup(ctx context.Context, group string, log geo.CommitLog, at geo.Offset) error {
-	_, err := groups.Operations{Coordinator: t.node.groups}.ResetGroup(ctx, admin.ResetGroupOrder{Name: group, Log: log.Stream(), Offset: at}, func(admin.Step) {})
+func (n migrationNode) ResetGroup(ctx context.Context, group string, log geo.CommitLog, at geo.Offset) error {
+	_, err := groups.Operations{Coordinator: n.node.groups}.ResetGroup(ctx, admin.ResetGroupOrder{Name: group, Log: log.Stream(), Offset: at}, func(admin.Step) {})
 	return err
 }

@@ -45,13 +45,13 @@ import (
 
 // Node is one node of a region.
 type Node struct {
-	cfg      *configs.Config // from the file, with later membership changes
-	logs     logs.Configured
-	opts     Options
-	log      *slog.Logger
-	identity *peers.Credentials
-	boot     string
-	started  time.Time
+	cfg         *configs.Config // from the file, with later membership changes
+	logs        logs.Configured
+	opts        Options
+	log         *slog.Logger
+	credentials *peers.Credentials
+	boot        string
+	started     time.Time
 
 	broker         *broker.Broker
 	members        peers.Gossip
@@ -74,8 +74,8 @@ type Node struct {
 	recovery       *recovery.Manager
 	retired        *logadmin.RetiredLogs
 	retiredWorkers retiredWorkers
-	pace           *scrub.RateLimiter // nil if scrubbing is disabled
-	lead           logs.Role
+	scrubLimiter   *scrub.RateLimiter // nil if scrubbing is disabled
+	role           logs.Role
 	master         *master.Member // nil unless the region uses master/slave replication
 	witness        *master.Witness
 	workers        workerSet
@@ -87,26 +87,26 @@ type Node struct {
 	ledger         logadmin.Ledger
 	status         *status.Collector
 	decisions      failover.Decisions
-	regions        *failover.Controller
+	failover       *failover.Controller
 	membership     *failover.Registry
 	settings       *settings.File
 	users          *settings.Users // nil without a users file
-	handover       *placement.Balancer
-	copies         *placement.Reconciler
+	balancer       *placement.Balancer
+	placement      *placement.Reconciler
 	gate           *logs.Gate
 	duplicates     *recovery.DuplicateGuard
 	alerts         *alerts.Watcher
-	own            *status.ClientStreams
+	clientStreams  *status.ClientStreams
 	bucketDefs     *kv.Definitions
 	buckets        *kv.Manager
 	leafs          *status.LeafMonitor
-	group          sync.WaitGroup
+	tasks          sync.WaitGroup
 
-	positions *groups.Positions // of consumer groups
-	dead      *deadletters.Logs
-	groups    *groups.Coordinator
-	catalog   catalog
-	later     *delayed.Scheduler
+	positions      *groups.Positions // of consumer groups
+	deadLetterLogs *deadletters.Logs
+	groups         *groups.Coordinator
+	catalog        catalog
+	delayed        *delayed.Scheduler
 
 	features    lifecycle.Registry
 	definitions *lifecycle.DefinitionCopier
@@ -122,7 +122,7 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg = membership.Begin()
+	cfg = membership.StartupConfig()
 	if problems := cfg.Validate(); len(problems) > 0 {
 		return nil, fmt.Errorf("after applying the recorded region additions and removals: %w", problems)
 	}
@@ -142,29 +142,31 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 		cfg: cfg, opts: opts, boot: uuid.NewString(), started: time.Now(),
 		log:   opts.Log.With("region", cfg.Region, "node", cfg.Node),
 		ready: make(chan struct{}), restart: restartSignal{done: make(chan struct{})}, recent: controllog.NewRecent(controllog.MaxRecent),
-		positions: groups.NewPositions(cfg.Region), gate: logs.NewGate(), lead: logs.StandaloneRole{},
+		positions: groups.NewPositions(cfg.Region), gate: logs.NewGate(), role: logs.StandaloneRole{},
 		control:    controllog.NewWriter(opts.Log.With("region", cfg.Region, "node", cfg.Node)),
 		membership: membership,
 	}
-	if n.identity, err = peers.NewCredentials(cfg, n.log); err != nil {
+	if n.credentials, err = peers.NewCredentials(cfg, n.log); err != nil {
 		return nil, err
 	}
 	if n.users, err = settings.OpenUsers(cfg.UsersFile, n.log); err != nil {
 		return nil, err
 	}
 	n.events = controllog.Recorder{Region: cfg.Region, Node: cfg.Node, Writer: n.control}
-	n.peers = peers.Peers{Region: cfg.Region, Boot: n.boot, Gossip: &n.members, Credentials: n.identity, Secret: n.secret}
+	n.peers = peers.Peers{Region: cfg.Region, Boot: n.boot, Gossip: &n.members, Credentials: n.credentials, Secret: n.secret}
 	if file := membership.File().Regions; !slices.Equal(file, cfg.Regions) {
 		n.log.Warn("the configured regions differ from the recorded membership, which takes precedence; change it with geomq region add or geomq region remove", "named", file, "are", cfg.Regions)
 	}
-	n.dead = deadletters.NewLogs(n.now, n.log)
+	n.deadLetterLogs = deadletters.NewLogs(n.config, n.log)
 	n.bucketDefs = kv.NewDefinitions(cfg, n.log)
-	n.logs = logs.Configured{Config: cfg, Logs: func() []configs.Log { return n.now().Logs }, Implicit: func() []configs.Log { return slices.Concat(n.dead.All(), n.now().DelayedLogs(), n.bucketDefs.Logs()) }}
-	n.disk = n.newSpace()
+	n.logs = logs.Configured{Config: cfg, Logs: func() []configs.Log { return n.config().Logs }, Implicit: func() []configs.Log {
+		return slices.Concat(n.deadLetterLogs.All(), n.config().DelayedLogs(), n.bucketDefs.Logs())
+	}}
+	n.disk = n.newDiskMonitor()
 	if n.cfg.Scrub.Rate > 0 {
-		n.pace = scrub.NewRateLimiter(int64(n.cfg.Scrub.Rate))
+		n.scrubLimiter = scrub.NewRateLimiter(int64(n.cfg.Scrub.Rate))
 	}
-	n.settings = settings.New(settings.Deps{Disk: n.disk, Pace: n.pace, Log: n.log, Membership: membership, Events: n.events}, membership.File())
+	n.settings = settings.New(settings.Deps{Disk: n.disk, ScrubLimiter: n.scrubLimiter, Log: n.log, Membership: membership, Events: n.events}, membership.File())
 	return n, nil
 }
 
@@ -202,12 +204,12 @@ func (n *Node) Gateway() string {
 // reported in the log, an event and the status.
 func (n *Node) Reload(cfg *configs.Config, err error) { n.settings.Reload(cfg, err) }
 
-// now returns the running configuration, including reloaded changes.
-func (n *Node) now() *configs.Config { return n.settings.Current() }
+// config returns the running configuration, including reloaded changes.
+func (n *Node) config() *configs.Config { return n.settings.Current() }
 
 // secrets returns all currently accepted secrets.
 func (n *Node) secrets() [][]byte {
-	all, _ := secrets(n.now()) // validated
+	all, _ := secrets(n.config()) // validated
 	return all
 }
 

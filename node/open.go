@@ -69,14 +69,14 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	if err != nil {
 		return nil, err
 	}
-	storageSecret, keys, err := brokerSecrets(n.now())
+	storageSecret, keys, err := brokerSecrets(n.config())
 	if err != nil {
 		return nil, err
 	}
-	cfg := brokerConfig(n.cfg, storageSecret, keys, n.identity.Identity, slices.Concat(n.logs.Topics(), blocked), n.opts.BrokerLog)
+	cfg := brokerConfig(n.cfg, storageSecret, keys, n.credentials.Identity, slices.Concat(n.logs.Topics(), blocked), n.opts.BrokerLog)
 	cfg.NoOwn, cfg.Users = status.ClientStreamRefusal(n.cfg), n.users.Now()
-	cfg.SyncAlways, cfg.Groups, cfg.Permit = n.logs.SomeFlushed(), assigned, func() error { return n.lead.Permit() }
-	cfg.Protected, cfg.IsGroup = groupCatalog{n}.groupNames(), groupCatalog{n}.isGroup
+	cfg.SyncAlways, cfg.Groups, cfg.Permit = n.logs.SomeFlushed(), assigned, func() error { return n.role.Permit() }
+	cfg.Protected, cfg.IsGroup = groupNode{n}.groupNames(), groupNode{n}.isGroup
 	n.catalog.node, cfg.Catalog = n, &n.catalog
 	cfg.Plain, cfg.Lazy = func(empty bool) bool { return n.replicas.Plain(empty) }, func(id geo.CommitLog) bool { return !n.logs.Flushes(id) }
 	if n.cfg.Broker.Clustered() && n.dataDir.Mark.NeedsRejoin() {
@@ -101,20 +101,20 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err error) {
 	n.store = n.newStore()
 	n.dialer = n.newDialer()
-	n.handover, n.duplicates = n.newHandover(), n.newDuplicateDetector()
-	n.copies = placement.NewReconciler(placement.ReconcilerDeps{Logs: n.logs, Broker: n.broker, Log: n.log, Events: n.events, Balancer: n.handover})
+	n.balancer, n.duplicates = n.newBalancer(), n.newDuplicateGuard()
+	n.placement = placement.NewReconciler(placement.ReconcilerDeps{Logs: n.logs, Broker: n.broker, Log: n.log, Events: n.events, Balancer: n.balancer})
 	if n.master, err = n.newMaster(); err != nil {
 		return err
 	}
-	n.lead = n.newLead()
+	n.role = n.newRole()
 	n.status = n.newStatus()
-	n.own, n.leafs = n.newOwn(), n.newLeafs()
+	n.clientStreams, n.leafs = n.newClientStreams(), n.newLeafs()
 	n.alerts = n.newAlerts()
-	n.regions = n.newRegions()
+	n.failover = n.newFailover()
 	n.queues = n.newQueues()
 	n.ledger = n.newLedger()
 	n.groups = n.newGroups()
-	n.later = n.newDelayed()
+	n.delayed = n.newDelayed()
 	n.buckets = n.newBuckets()
 	n.recovery = n.newRecovery()
 	n.witness = &master.Witness{
@@ -139,7 +139,7 @@ func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err err
 // closeCycles sets the dependencies on components that are created after their users.
 func (n *Node) closeCycles() {
 	n.store.Placement, n.store.Recovery = n.queues, n.recovery
-	n.handover.Readiness = n.status
+	n.balancer.Readiness = n.status
 	if n.master != nil {
 		n.master.Queues, n.master.Readiness = n.queues, n.status
 	}
@@ -156,7 +156,7 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 	}
 	adminConfig := admin.Config{
 		Listen: n.cfg.Listen.Admin, Names: hostNames(n.cfg.Advertise.Admin), Backend: n.backend(), Version: n.opts.Version, Log: n.log, Users: listed, Secrets: n.secrets,
-		Insecure: n.cfg.Insecure, Identity: n.identity.Identity, Verify: n.cfg.TLS.RequiresClientCert(), Optional: n.cfg.TLS.Optional, Collectors: gatewayhttp.Collectors(n.gateway),
+		Insecure: n.cfg.Insecure, Identity: n.credentials.Identity, Verify: n.cfg.TLS.RequiresClientCert(), Optional: n.cfg.TLS.Optional, Collectors: gatewayhttp.Collectors(n.gateway),
 	}
 	if n.gateway != nil {
 		adminConfig.Gateway = n.gateway.Status
@@ -170,7 +170,7 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 			return fmt.Errorf("listen.monitor: %w", err)
 		}
 	}
-	keys, err := n.now().Gossip.Keys()
+	keys, err := n.config().Gossip.Keys()
 	if err != nil {
 		return err
 	}

@@ -53,29 +53,29 @@ func (n *Node) queuesOf(log *configs.Log, held []broker.Held) (all []geo.CommitL
 }
 
 func (n *Node) newWorker(id geo.CommitLog, log configs.Log) *worker {
-	d := n.workerWithoutLink(id, log)
+	w := n.workerWithoutLink(id, log)
 	switch {
 	case id.Origin != n.cfg.Region:
-		d.Link = n.newLink(d)
+		w.Link = n.newLink(w)
 	case n.master != nil:
-		d.Link = n.newSlaveLink(d)
+		w.Link = n.newSlaveLink(w)
 	}
-	return d
+	return w
 }
 
 // workerWithoutLink creates a worker that has no replication link.
 func (n *Node) workerWithoutLink(id geo.CommitLog, config configs.Log) *worker {
 	log := n.newLog(id, config)
 	queue := n.queues.Queue(log)
-	d := &worker{node: n, Log: log, queue: queue, origin: n.recovery.Origin(log, queue), copy: n.replicas.Copy(log), unreplicated: replication.NewLagLimiter(log, queue)}
-	d.lifetime, d.end = context.WithCancel(context.Background())
-	d.statusLog = &status.Log{Log: log, Queue: queue, Copy: d.copy, Tuner: d.copy.Tuner(), Worker: d}
-	return d
+	w := &worker{node: n, Log: log, queue: queue, origin: n.recovery.Origin(log, queue), copy: n.replicas.Copy(log), lagLimiter: replication.NewLagLimiter(log, queue)}
+	w.lifetime, w.cancel = context.WithCancel(context.Background())
+	w.statusLog = &status.Log{Log: log, Queue: queue, Copy: w.copy, Tuner: w.copy.Tuner(), Worker: w}
+	return w
 }
 
 // newLog creates the handle of a log. In a cluster, the node starts as a non-leader.
 func (n *Node) newLog(id geo.CommitLog, log configs.Log) *logs.Log {
-	l := &logs.Log{ID: id, Config: log, Region: n.cfg.Region, Store: n.store, Logger: n.log.With("log", id.Stream()), Events: n.events, Gate: n.gate.Log(), DataDir: n.dataDir, Asker: n.dialer}
+	l := &logs.Log{ID: id, Config: log, Region: n.cfg.Region, Store: n.store, Logger: n.log.With("log", id.Stream()), Events: n.events, Gate: n.gate.Log(), DataDir: n.dataDir, Querier: n.dialer}
 	l.Leads.Store(!n.cfg.Broker.Clustered())
 	l.Pinned = n.cfg.Broker.Clustered() && log.Mode != configs.ModeSync
 	return l
@@ -83,8 +83,8 @@ func (n *Node) newLog(id geo.CommitLog, log configs.Log) *logs.Log {
 
 // workerOf returns the worker of an active or retired log.
 func (n *Node) workerOf(log *logs.Log) *worker {
-	if d := n.workers.of(log.ID); d != nil {
-		return d
+	if w := n.workers.of(log.ID); w != nil {
+		return w
 	}
 	return n.retiredWorkers.of(n, log.ID)
 }

@@ -11,16 +11,16 @@ type queueNode struct {
 	node *Node
 }
 
-func (q queueNode) Begin(log configs.Log, all []geo.CommitLog) {
+func (q queueNode) Start(log configs.Log, all []geo.CommitLog) {
 	n := q.node
 	for _, id := range all {
 		if n.workers.of(id) == nil {
-			d := n.newWorker(id, log)
-			d.origin.Late.Store(true)
-			n.workers.add(d)
+			w := n.newWorker(id, log)
+			w.origin.AddedAtRuntime.Store(true)
+			n.workers.add(w)
 		}
 	}
 	if all[0].Origin == n.cfg.Region && n.master != nil {
-		n.master.Grown()
+		n.master.QueuesAdded()
 	}
 }

@@ -22,9 +22,9 @@ type reloader struct{ *Node }
 
 // follow pushes configuration changes to the components that do not poll for them, until ctx is cancelled.
 func (n reloader) follow(ctx context.Context) {
-	for was := n.cfg; ; {
+	for prev := n.cfg; ; {
 		now, changed := n.settings.Now()
-		err := n.apply(ctx, was, now)
+		err := n.apply(ctx, prev, now)
 		if ctx.Err() != nil {
 			return
 		}
@@ -34,8 +34,8 @@ func (n reloader) follow(ctx context.Context) {
 			n.settings.SetRestartWarnings(n.restartWarnings(ctx, next))
 			retry = time.After(restartWarningInterval)
 		}
-		if was = now; err != nil {
-			was, retry = n.cfg, time.After(time.Second) // retry everything; apply is idempotent
+		if prev = now; err != nil {
+			prev, retry = n.cfg, time.After(time.Second) // retry everything; apply is idempotent
 		}
 		select {
 		case <-changed:
@@ -47,8 +47,8 @@ func (n reloader) follow(ctx context.Context) {
 }
 
 // apply applies the differences between two configurations. It is idempotent.
-func (n reloader) apply(ctx context.Context, was, now *configs.Config) error {
-	if was == now {
+func (n reloader) apply(ctx context.Context, prev, now *configs.Config) error {
+	if prev == now {
 		return nil
 	}
 	keys, err := now.Gossip.Keys()
@@ -65,7 +65,7 @@ func (n reloader) apply(ctx context.Context, was, now *configs.Config) error {
 		n.gateway.Follow(n.newDirectory(), gatewayOptions(now))
 	}
 	var errs []error
-	before := append(was.DelayedLogs(), was.Logs...)
+	before := append(prev.DelayedLogs(), prev.Logs...)
 	for _, log := range append(now.DelayedLogs(), now.Logs...) {
 		at := slices.IndexFunc(before, func(l configs.Log) bool { return l.Name == log.Name })
 		switch {
@@ -76,10 +76,10 @@ func (n reloader) apply(ctx context.Context, was, now *configs.Config) error {
 		}
 	}
 	known, _ := n.positions.Definitions()
-	for _, dead := range n.dead.Provide(known) {
-		groupCatalog(n).StartLog(dead)
+	for _, dead := range n.deadLetterLogs.Ensure(known) {
+		groupNode(n).StartLog(dead)
 	}
-	for _, dead := range n.dead.All() { // these follow their source log, or a configuration that names them now
+	for _, dead := range n.deadLetterLogs.All() { // these follow their source log, or a configuration that names them now
 		errs = append(errs, n.changeLog(ctx, dead.Name))
 	}
 	return errors.Join(errs...)
@@ -94,12 +94,12 @@ func (n reloader) setUsers(directory *users.Directory) error {
 // control record about their queues also starts them.
 func (n reloader) startLog(ctx context.Context, log configs.Log) error {
 	missing := slices.DeleteFunc(slices.Clone(log.Origins()), func(origin geo.Region) bool {
-		return slices.ContainsFunc(n.workers.all(), func(d *worker) bool { return d.ID.Log == log.Name && d.ID.Origin == origin })
+		return slices.ContainsFunc(n.workers.all(), func(w *worker) bool { return w.ID.Log == log.Name && w.ID.Origin == origin })
 	})
 	if !slices.Contains(log.Regions, n.cfg.Region) || len(missing) == 0 {
 		return nil
 	}
-	if why := n.lead.Full(1); why != "" {
+	if why := n.role.Full(1); why != "" {
 		return fmt.Errorf("cannot start log %s: %s", log.Name, why)
 	}
 	if slices.Contains(missing, n.cfg.Region) {
@@ -116,28 +116,28 @@ func (n reloader) startLog(ctx context.Context, log configs.Log) error {
 		if !known {
 			generation = logs.Generation{Log: log.Name, Spread: log.Spread()}
 		}
-		n.queues.Begin(id.Origin, generation)
+		n.queues.StartGeneration(id.Origin, generation)
 	}
 	return nil
 }
 
 // changeLog applies a log's current limits to the region's own queues. Replicas take their limits from their origins.
 func (n reloader) changeLog(ctx context.Context, log geo.LogName) error {
-	for _, d := range n.workers.all() {
-		if d.ID.Log != log || !d.IsOwn() {
+	for _, w := range n.workers.all() {
+		if w.ID.Log != log || !w.IsOwn() {
 			continue
 		}
-		_, err := n.broker.Lookup(ctx, d.ID)
+		_, err := n.broker.Lookup(ctx, w.ID)
 		if errors.Is(err, broker.ErrNoLog) {
 			continue // it will be created with the new limits
 		}
 		if err == nil {
-			cfg := d.originConfig()
+			cfg := w.originConfig()
 			cfg.Guarded, cfg.Fenced = cfg.Guarded || cfg.Fenced, false // a master's open log must stay open
 			_, err = n.broker.OpenOrigin(ctx, cfg)
 		}
 		if err != nil {
-			return fmt.Errorf("change the limits of %s: %w", d.ID, err)
+			return fmt.Errorf("change the limits of %s: %w", w.ID, err)
 		}
 	}
 	return nil

@@ -16,17 +16,17 @@ type retiredWorkers struct {
 	byID map[geo.CommitLog]*worker
 }
 
-func (f *retiredWorkers) of(n *Node, id geo.CommitLog) *worker {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.byID == nil {
-		f.byID = map[geo.CommitLog]*worker{}
+func (w *retiredWorkers) of(n *Node, id geo.CommitLog) *worker {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.byID == nil {
+		w.byID = map[geo.CommitLog]*worker{}
 	}
-	if f.byID[id] == nil {
-		f.byID[id] = n.workerWithoutLink(id, configs.Log{Name: id.Log})
-		f.byID[id].Update(func(s *logs.State) { s.Open, s.Fenced = true, "it is retired" })
+	if w.byID[id] == nil {
+		w.byID[id] = n.workerWithoutLink(id, configs.Log{Name: id.Log})
+		w.byID[id].Update(func(s *logs.State) { s.Open, s.Fenced = true, "it is retired" })
 	}
-	return f.byID[id]
+	return w.byID[id]
 }
 
 // retiredNode adapts a Node for package retired.
@@ -43,17 +43,17 @@ func (r retiredNode) Remove(ctx context.Context, id geo.CommitLog) error {
 	if id.Origin == logs.ViewRegion {
 		return n.views.Remove(ctx, id)
 	}
-	remove := func(ctx context.Context, d *worker) error {
+	remove := func(ctx context.Context, w *worker) error {
 		if err := n.records.Forget(ctx, id); err != nil {
 			return err
 		}
-		return d.copy.Remove(ctx)
+		return w.copy.Remove(ctx)
 	}
-	if d := n.workers.of(id); d != nil {
-		return d.copy.Pause(ctx, func(ctx context.Context) error { return remove(ctx, d) })
+	if w := n.workers.of(id); w != nil {
+		return w.copy.Pause(ctx, func(ctx context.Context) error { return remove(ctx, w) })
 	}
-	d := n.retiredWorkers.of(n, id)
-	if err := remove(ctx, d); err != nil || !d.IsOwn() {
+	w := n.retiredWorkers.of(n, id)
+	if err := remove(ctx, w); err != nil || !w.IsOwn() {
 		return err
 	}
 	return n.dataDir.Notes.Removed(id.Stream())

@@ -19,45 +19,45 @@ func (n *Node) Run(ctx context.Context) error {
 		return errors.Join(err, n.close())
 	}
 	n.catalog.ready.Store(true)
-	n.records.Added = n.events.Kept
+	n.records.Added = n.events.LedgerAdded
 	n.events.Started(n.opts.Version, n.dataDir.Mark.Previous())
 	n.queues.AnnounceAll()
-	links, stopLinks := context.WithCancel(context.WithoutCancel(ctx))
-	answers, stopAnswers := context.WithCancel(context.WithoutCancel(ctx))
-	defer stopAnswers()
-	defer stopLinks()
+	workCtx, stopWork := context.WithCancel(context.WithoutCancel(ctx))
+	serveCtx, stopServing := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopServing()
+	defer stopWork()
 	failed := make(chan error, 8) // one slot for each caller of report
 	var serving sync.WaitGroup
 	if n.master == nil {
-		serving.Go(func() { report(failed, n.listener().Run(answers)) })
+		serving.Go(func() { report(failed, n.listener().Run(serveCtx)) })
 	} else {
-		serving.Go(func() { n.master.Elect(answers) })
+		serving.Go(func() { n.master.Elect(serveCtx) })
 	}
-	serving.Go(func() { report(failed, n.ownListener().Run(answers)) })
-	serving.Go(func() { report(failed, n.admin.Run(answers)) })
+	serving.Go(func() { report(failed, n.ownListener().Run(serveCtx)) })
+	serving.Go(func() { report(failed, n.admin.Run(serveCtx)) })
 	if n.monitor != nil {
-		serving.Go(func() { report(failed, n.monitor.Run(answers)) })
+		serving.Go(func() { report(failed, n.monitor.Run(serveCtx)) })
 	}
 	if n.gateway != nil {
-		n.group.Go(func() { report(failed, n.gateway.Run(links)) })
+		n.tasks.Go(func() { report(failed, n.gateway.Run(workCtx)) })
 	}
-	n.group.Go(func() { report(failed, n.confirm(links)) })
-	n.group.Go(func() { report(failed, n.fetch(links)) })
-	n.group.Go(func() { report(failed, n.serveFailbackChecks(links)) })
-	n.group.Go(func() { n.runWorkers(links) })
-	n.group.Go(func() { n.regions.Run(links) })
-	n.group.Go(func() { n.announce(links) })
-	n.group.Go(func() { n.ledger.RunRetention(links) })
-	n.group.Go(func() { n.replicas.WatchLag(links) })
-	n.group.Go(func() { n.duplicates.Watch(links) })
-	n.group.Go(func() { n.identity.Watch(links, n.members.Members, n.events) })
-	n.group.Go(func() { n.alerts.Run(links) })
-	n.group.Go(func() { n.definitions.Run(links) })
-	n.group.Go(func() { n.own.Run(links) })
-	n.group.Go(func() { n.users.Watch(links, reloader{n}.setUsers) })
-	n.group.Go(func() { n.broadcast.Run(links) })
-	n.group.Go(func() { n.leafs.Run(links) })
-	n.group.Go(func() { reloader{n}.follow(links) })
+	n.tasks.Go(func() { report(failed, n.serveConfirms(workCtx)) })
+	n.tasks.Go(func() { report(failed, n.serveFetches(workCtx)) })
+	n.tasks.Go(func() { report(failed, n.serveFailbackChecks(workCtx)) })
+	n.tasks.Go(func() { n.runWorkers(workCtx) })
+	n.tasks.Go(func() { n.failover.Run(workCtx) })
+	n.tasks.Go(func() { n.signalReady(workCtx) })
+	n.tasks.Go(func() { n.ledger.RunRetention(workCtx) })
+	n.tasks.Go(func() { n.replicas.WatchLag(workCtx) })
+	n.tasks.Go(func() { n.duplicates.Watch(workCtx) })
+	n.tasks.Go(func() { n.credentials.Watch(workCtx, n.members.Members, n.events) })
+	n.tasks.Go(func() { n.alerts.Run(workCtx) })
+	n.tasks.Go(func() { n.definitions.Run(workCtx) })
+	n.tasks.Go(func() { n.clientStreams.Run(workCtx) })
+	n.tasks.Go(func() { n.users.Watch(workCtx, reloader{n}.setUsers) })
+	n.tasks.Go(func() { n.broadcast.Run(workCtx) })
+	n.tasks.Go(func() { n.leafs.Run(workCtx) })
+	n.tasks.Go(func() { reloader{n}.follow(workCtx) })
 	var err error
 	select {
 	case <-ctx.Done():
@@ -70,10 +70,10 @@ func (n *Node) Run(ctx context.Context) error {
 	if own := n.workers.Find(geo.ControlLog(n.cfg.Region)); own != nil && own.IsOrigin() && own.Opened() { // otherwise the event cannot be written
 		n.events.Stopped()
 	}
-	n.handover.Leave()
-	stopLinks()
-	n.group.Wait()
-	stopAnswers()
+	n.balancer.Leave()
+	stopWork()
+	n.tasks.Wait()
+	stopServing()
 	serving.Wait()
 	return errors.Join(err, n.close())
 }
@@ -84,12 +84,12 @@ func report(failed chan<- error, err error) {
 	}
 }
 
-// announce closes n.ready once the node's own logs are open.
-func (n *Node) announce(ctx context.Context) {
+// signalReady closes n.ready once the node's own logs are open.
+func (n *Node) signalReady(ctx context.Context) {
 	ticker := time.NewTicker(20 * time.Millisecond)
 	defer ticker.Stop()
 	for {
-		if n.lead.Settled() && n.status.Open() {
+		if n.role.Settled() && n.status.Open() {
 			close(n.ready)
 			return
 		}

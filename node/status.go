@@ -19,16 +19,16 @@ func (s statusNode) show(to *admin.Status, held []broker.Held) {
 	n := s.node
 	to.ToleranceSeconds = n.settings.Running().Status.Tolerance.Seconds()
 	to.Retired = n.retired.Show(held)
-	to.Witnesses = n.regions.Witnesses()
+	to.Witnesses = n.failover.Witnesses()
 	to.Findings = s.findings()
 	to.LossAccepted = n.recent.Latest(control.LossAccepted)
-	to.Twins, to.Certificates = n.duplicates.Show(), n.identity.Show()
+	to.Twins, to.Certificates = n.duplicates.Show(), n.credentials.Show()
 	to.Configurations = []admin.Configuration{n.users.AddTo(n.settings.Show())}
-	if since := n.handover.Drained(); !since.IsZero() {
+	if since := n.balancer.Drained(); !since.IsZero() {
 		to.Drains = []admin.Drain{{Region: n.cfg.Region, Node: n.cfg.Node, Since: since}}
 	}
-	to.Own, to.Unlisted = n.own.Show(), s.unlisted()
-	to.Leafs, to.Durables = n.leafs.Show(), groupCatalog{n}.adopter().DurableNames()
+	to.Own, to.Unlisted = n.clientStreams.Show(), s.unlisted()
+	to.Leafs, to.Durables = n.leafs.Show(), groupNode{n}.adopter().DurableNames()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	to.Buckets = n.buckets.Show(ctx)
@@ -49,16 +49,16 @@ func (s statusNode) findings() (all []admin.Problem) {
 			all = append(all, admin.Problem{Kind: kind, Region: n.cfg.Region, Node: n.cfg.Node, Text: text})
 		}
 	}
-	add(admin.ProblemLog, n.copies.Problems())
-	add(admin.ProblemRegion, n.lead.Problems())
+	add(admin.ProblemLog, n.placement.Problems())
+	add(admin.ProblemRegion, n.role.Problems())
 	add(admin.ProblemConfiguration, n.settings.Problems(n.cfg.Node))
 	add(admin.ProblemConfiguration, n.users.Problems(n.cfg.Node))
-	add(admin.ProblemConfiguration, n.users.UnknownGroups(n.cfg.Node, groupCatalog{n}.groupNames()))
+	add(admin.ProblemConfiguration, n.users.UnknownGroups(n.cfg.Node, groupNode{n}.groupNames()))
 	add(admin.ProblemConfiguration, peers.OtherKey(n.cfg.Node, n.members.Members))
 	for _, text := range n.alerts.Problems(n.cfg.Node) { // critical, because no other problem can raise an alert
 		all = append(all, admin.Problem{Kind: admin.ProblemConfiguration, Grave: true, Region: n.cfg.Region, Node: n.cfg.Node, Text: text})
 	}
-	return slices.Concat(all, n.lead.Copies(), n.groups.Troubles())
+	return slices.Concat(all, n.role.Copies(), n.groups.Problems())
 }
 
 // unlisted returns the clients that connected without being in the users file, or nil if there is no such file.

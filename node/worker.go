@@ -28,166 +28,166 @@ type worker struct {
 	copy   *replication.Copy
 	origin *recovery.Origin
 
-	unreplicated *replication.LagLimiter
-	statusLog    *status.Log
+	lagLimiter *replication.LagLimiter
+	statusLog  *status.Log
 
 	lifetime context.Context // cancelled when the worker is dropped
-	end      func()
+	cancel   func()
 	running  sync.WaitGroup
 }
 
 // Problem returns why the log is not open or is stalled, or "".
-func (d *worker) Problem() string {
-	if why := d.node.gate.For(logs.GateDuplicate); why != "" && d.IsOwn() {
+func (w *worker) Problem() string {
+	if why := w.node.gate.For(logs.GateDuplicate); why != "" && w.IsOwn() {
 		return why
 	}
-	now := d.State()
+	now := w.State()
 	switch {
-	case now.Away != "":
-		return fmt.Sprintf("its only copy is on broker %s, which is down: restart that broker", now.Away)
+	case now.DownBroker != "":
+		return fmt.Sprintf("its only copy is on broker %s, which is down: restart that broker", now.DownBroker)
 	case now.Err != nil:
 		return now.Err.Error()
-	case d.copy.RepairStatus() != "":
-		return d.copy.RepairStatus()
-	case now.Opening != nil && now.Opening.Text != "":
-		return now.Opening.Text
+	case w.copy.RepairStatus() != "":
+		return w.copy.RepairStatus()
+	case now.Recovery != nil && now.Recovery.Text != "":
+		return now.Recovery.Text
 	case now.Fenced != "":
 		return now.Fenced
-	case d.unreplicated.Problem() != "":
-		return d.unreplicated.Problem()
+	case w.lagLimiter.Problem() != "":
+		return w.lagLimiter.Problem()
 	}
-	if why := d.node.views.Problem(d.Log); why != "" {
+	if why := w.node.views.Problem(w.Log); why != "" {
 		return why
 	}
-	return d.origin.Problem()
+	return w.origin.Problem()
 }
 
-func (d *worker) StuckWork() string {
-	return cmp.Or(d.node.groups.RefusedDeadLetters(d.Log), d.node.later.Problem(d.Log))
+func (w *worker) StuckWork() string {
+	return cmp.Or(w.node.groups.RefusedDeadLetters(w.Log), w.node.delayed.Problem(w.Log))
 }
 
-func (d *worker) Advice() string          { return d.node.queues.Outdated(d.Config) }
-func (d *worker) Delayed() *admin.Waiting { return d.node.later.Show(d.Log) }
-func (d *worker) AddedAtRuntime() bool    { return d.origin.Late.Load() }
+func (w *worker) Advice() string          { return w.node.queues.Outdated(w.Config) }
+func (w *worker) Delayed() *admin.Waiting { return w.node.delayed.Show(w.Log) }
+func (w *worker) AddedAtRuntime() bool    { return w.origin.AddedAtRuntime.Load() }
 
 // run runs the worker until ctx is cancelled or the worker is dropped.
-func (d *worker) run(ctx context.Context) {
+func (w *worker) run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(d.lifetime, cancel)()
-	if d.node.cfg.Broker.Elects() && d.IsOwn() {
-		d.node.master.Work(ctx, d.Log)
+	defer context.AfterFunc(w.lifetime, cancel)()
+	if w.node.cfg.Broker.Elects() && w.IsOwn() {
+		w.node.master.Work(ctx, w.Log)
 		return
 	}
-	d.serve(ctx)
+	w.serve(ctx)
 }
 
 // serve runs the log as an origin or a replica. It reopens the log after a broker restart.
-func (d *worker) serve(ctx context.Context) {
-	if d.IsOrigin() && !d.origin.Open(ctx) {
+func (w *worker) serve(ctx context.Context) {
+	if w.IsOrigin() && !w.origin.Open(ctx) {
 		return
 	}
-	if d.IsOrigin() && d.ID.Control() {
+	if w.IsOrigin() && w.ID.Control() {
 		var watching sync.WaitGroup
-		if d.node.cfg.Broker.Clustered() {
-			watching.Go(func() { d.origin.WatchFence(ctx) })
+		if w.node.cfg.Broker.Clustered() {
+			watching.Go(func() { w.origin.WatchFence(ctx) })
 		}
-		d.node.control.Run(ctx, controllog.Stored{Stored: d.Stored()}, d.writes)
+		w.node.control.Run(ctx, controllog.Stored{Stored: w.Stored()}, w.writes)
 		watching.Wait()
 		return
 	}
 	for ctx.Err() == nil {
-		if d.whileLeading(ctx); d.origin.Reopens() && !d.origin.Open(ctx) {
+		if w.whileLeading(ctx); w.origin.Reopens() && !w.origin.Open(ctx) {
 			return
 		}
 	}
 }
 
 // originConfig returns the desired configuration of the log's stream.
-func (d *worker) originConfig() broker.LogConfig {
+func (w *worker) originConfig() broker.LogConfig {
 	// Other brokers assume that an unfenced log has been recovered.
-	guarded := d.queue.Generation() > 0 || d.node.cfg.Broker.Clustered() && !d.ID.Control()
-	limits := d.Config
-	if now, named := d.node.logs.Named(d.ID.Log); named { // a reload may have changed the limits
+	guarded := w.queue.Generation() > 0 || w.node.cfg.Broker.Clustered() && !w.ID.Control()
+	limits := w.Config
+	if now, named := w.node.logs.Named(w.ID.Log); named { // a reload may have changed the limits
 		limits = now
 	}
-	if _, delays := d.Config.Awaited(); delays {
+	if _, delays := w.Config.Awaited(); delays {
 		limits.Retention.MaxAge = 0 // package later applies it, except to pending messages
 	}
 	largest := int32(0)
-	if deadletters.IsLog(&d.Config) {
-		largest = int32(min(deadletters.Largest(d.node.cfg), 1<<30))
+	if deadletters.IsLog(&w.Config) {
+		largest = int32(min(deadletters.Largest(w.node.cfg), 1<<30))
 	}
 	return broker.LogConfig{
-		ID: d.ID, MaxMsgSize: largest, Topics: d.Config.Topics, Spread: d.queue.Spread(), Guarded: guarded, Replicas: d.node.logs.CopiesOf(d.Config),
+		ID: w.ID, MaxMsgSize: largest, Topics: w.Config.Topics, Spread: w.queue.Spread(), Guarded: guarded, Replicas: w.node.logs.CopiesOf(w.Config),
 		MaxAge: limits.Retention.MaxAge, MaxBytes: int64(limits.Retention.MaxBytes), MaxEntries: limits.Retention.MaxEntries,
-		DedupeWindow: limits.DedupeWindow, History: d.Config.History, Fenced: d.node.cfg.Broker.Elects(),
+		DedupeWindow: limits.DedupeWindow, History: w.Config.History, Fenced: w.node.cfg.Broker.Elects(),
 	}
 }
 
 // whileLeading waits until this node leads the log, and then works until it loses leadership or ctx is cancelled.
-func (d *worker) whileLeading(ctx context.Context) {
-	for !d.writes(ctx) {
+func (w *worker) whileLeading(ctx context.Context) {
+	for !w.writes(ctx) {
 		if !sys.Sleep(ctx, time.Second) {
 			return
 		}
 	}
-	working, stop := context.WithCancel(ctx)
+	workCtx, stop := context.WithCancel(ctx)
 	defer stop()
-	if d.node.cfg.Broker.Clustered() {
-		d.Leads.Store(true)
-		defer d.Leads.Store(false)
+	if w.node.cfg.Broker.Clustered() {
+		w.Leads.Store(true)
+		defer w.Leads.Store(false)
 	}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		d.work(working)
+		w.work(workCtx)
 	}()
-	for d.node.cfg.Broker.Clustered() && d.writes(ctx) && !d.origin.MustReopen(ctx) && sys.Sleep(ctx, time.Second) {
+	for w.node.cfg.Broker.Clustered() && w.writes(ctx) && !w.origin.MustReopen(ctx) && sys.Sleep(ctx, time.Second) {
 	}
-	if d.node.cfg.Broker.Clustered() {
+	if w.node.cfg.Broker.Clustered() {
 		stop()
 	}
 	<-done
 }
 
 // work runs the tasks of the log's leader until ctx is cancelled.
-func (d *worker) work(ctx context.Context) {
+func (w *worker) work(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	wg.Go(func() { d.copy.Scrub(ctx) })
-	wg.Go(func() { d.node.lead.While(ctx, func(ctx context.Context) { d.node.groups.Work(ctx, d.Log) }) })
-	wg.Go(func() { d.node.lead.While(ctx, func(ctx context.Context) { d.node.broadcast.Work(ctx, d.Log) }) })
-	if !d.IsOrigin() {
-		if d.IsOwn() {
-			wg.Go(func() { d.node.master.Settle(ctx, d.Log) })
+	wg.Go(func() { w.copy.Scrub(ctx) })
+	wg.Go(func() { w.node.role.WhileLeader(ctx, func(ctx context.Context) { w.node.groups.Work(ctx, w.Log) }) })
+	wg.Go(func() { w.node.role.WhileLeader(ctx, func(ctx context.Context) { w.node.broadcast.Work(ctx, w.Log) }) })
+	if !w.IsOrigin() {
+		if w.IsOwn() {
+			wg.Go(func() { w.node.master.Settle(ctx, w.Log) })
 		}
-		d.copy.Follow(ctx)
+		w.copy.Follow(ctx)
 		return
 	}
-	if d.Config.MaxUnreplicated.Entries > 0 {
-		wg.Go(func() { d.unreplicated.Watch(ctx) })
+	if w.Config.MaxUnreplicated.Entries > 0 {
+		wg.Go(func() { w.lagLimiter.Watch(ctx) })
 	}
-	wg.Go(func() { d.node.migration.Work(ctx, d.Log) })
-	wg.Go(func() { d.node.later.Work(ctx, d.Log) })
-	if err := d.queue.TakeOver(ctx); err != nil {
-		d.Logger.Error("could not take over a queue that was moved here", "error", err)
+	wg.Go(func() { w.node.migration.Work(ctx, w.Log) })
+	wg.Go(func() { w.node.delayed.Work(ctx, w.Log) })
+	if err := w.queue.TakeOver(ctx); err != nil {
+		w.Logger.Error("could not take over a queue that was moved here", "error", err)
 	}
-	if d.node.cfg.Broker.Clustered() { // another broker may have restored entries since this one started
-		if err := d.Stored().RecallIDs(ctx); err != nil && ctx.Err() == nil {
-			d.Logger.Warn("could not load the IDs of restored messages; producer retries may create duplicates", "err", err)
+	if w.node.cfg.Broker.Clustered() { // another broker may have restored entries since this one started
+		if err := w.Stored().RecallIDs(ctx); err != nil && ctx.Err() == nil {
+			w.Logger.Warn("could not load the IDs of restored messages; producer retries may create duplicates", "err", err)
 		}
 	}
-	d.origin.Seal(ctx)
+	w.origin.Seal(ctx)
 }
 
 // writes reports whether this node may write the log now.
-func (d *worker) writes(ctx context.Context) bool { return d.node.lead.Writes(ctx, d.Log) }
+func (w *worker) writes(ctx context.Context) bool { return w.node.role.Writes(ctx, w.Log) }
 
 // interrupt marks the log as closed while its broker restarts.
-func (d *worker) interrupt(why error) {
-	if d.IsOrigin() {
-		d.origin.Close()
-		d.Update(func(s *logs.State) { s.Err = why })
+func (w *worker) interrupt(why error) {
+	if w.IsOrigin() {
+		w.origin.Close()
+		w.Update(func(s *logs.State) { s.Err = why })
 	}
 }

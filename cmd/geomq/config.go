@@ -129,7 +129,7 @@ func sendTestAlert(ctx context.Context, cfg *configs.Config) error {
 		return usagef("--alert: the file has no alerts.webhook")
 	}
 	nothing := admin.Problem{Region: cfg.Region, Node: cfg.Node, Text: "this is a test alert from geomq; no action is needed"}
-	m := alerts.Message{At: time.Now(), Region: cfg.Region, Node: cfg.Node, Alerts: []alerts.Alert{{ID: alerts.TestID, Over: true, Problem: nothing}}}
+	m := alerts.Message{At: time.Now(), Region: cfg.Region, Node: cfg.Node, Alerts: []alerts.Alert{{ID: alerts.TestID, Resolved: true, Problem: nothing}}}
 	if err := alerts.Send(ctx, cfg.Alerts, m); err != nil {
 		return fmt.Errorf("alerts.webhook: %w", err)
 	}

@@ -89,12 +89,12 @@ type failure struct {
 // alertRecord is the payload of a control.AlertTold record. Turn increases with each notification about an alert, which
 // orders the records of different regions without clocks.
 type alertRecord struct {
-	Turn    int           `json:"turn"`
-	Trouble admin.Problem `json:"trouble"`
+	Seq     int           `json:"turn"`
+	Problem admin.Problem `json:"trouble"`
 }
 
 // firing reports whether the last notification announced a problem.
-func (t alertRecord) firing() bool { return t.Turn%2 == 1 }
+func (r alertRecord) firing() bool { return r.Seq%2 == 1 }
 
 // Apply processes a record from any region's control log.
 func (w *Watcher) Apply(r control.Record) {
@@ -105,7 +105,7 @@ func (w *Watcher) Apply(r control.Record) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if id := strings.TrimPrefix(r.Key, keyPrefix); t.Turn > w.alertRecord[id].Turn {
+	if id := strings.TrimPrefix(r.Key, keyPrefix); t.Seq > w.alertRecord[id].Seq {
 		if w.alertRecord == nil {
 			w.alertRecord = map[string]alertRecord{}
 		}
@@ -203,9 +203,9 @@ func (w *Watcher) evaluate(s *admin.Status) (due []Alert) {
 		}
 	}
 	for id, t := range w.alertRecord {
-		if t.firing() && !present[id] && observable(s, t.Trouble) {
+		if t.firing() && !present[id] && observable(s, t.Problem) {
 			if w.scores[id]++; w.scores[id] >= resolveChecks {
-				due = append(due, Alert{ID: id, Over: true, Problem: t.Trouble})
+				due = append(due, Alert{ID: id, Resolved: true, Problem: t.Problem})
 			}
 		}
 	}
@@ -215,7 +215,7 @@ func (w *Watcher) evaluate(s *admin.Status) (due []Alert) {
 // recordSent records that a was sent.
 func (w *Watcher) recordSent(a Alert) {
 	w.mu.Lock()
-	next := alertRecord{Turn: w.alertRecord[a.ID].Turn + 1, Trouble: a.Problem}
+	next := alertRecord{Seq: w.alertRecord[a.ID].Seq + 1, Problem: a.Problem}
 	w.mu.Unlock()
 	payload, err := json.Marshal(next)
 	if err != nil {
@@ -223,7 +223,7 @@ func (w *Watcher) recordSent(a Alert) {
 		return
 	}
 	text := "alert sent: " + a.Text
-	if a.Over {
+	if a.Resolved {
 		text = "alert resolved: " + a.Text
 	}
 	r := control.Record{Kind: control.AlertTold, Key: keyPrefix + a.ID, Text: text, Payload: control.Payload(payload)}

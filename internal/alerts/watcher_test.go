@@ -95,7 +95,7 @@ func (d *deployment) start(t *testing.T, self geo.Region) {
 				return errors.New("no way out")
 			}
 			for _, a := range m.Alerts {
-				d.sent = append(d.sent, fmt.Sprintf("%s: %s over=%v", m.Region, a.ID, a.Over))
+				d.sent = append(d.sent, fmt.Sprintf("%s: %s over=%v", m.Region, a.ID, a.Resolved))
 			}
 			return nil
 		},

@@ -33,8 +33,8 @@ const TestID = "test"
 // Alert is a problem that is firing or resolved.
 type Alert struct {
 	// ID is the same when the alert fires and when it is resolved.
-	ID   string `json:"id"`
-	Over bool   `json:"over"`
+	ID       string `json:"id"`
+	Resolved bool   `json:"over"`
 	admin.Problem
 }
 
@@ -52,7 +52,7 @@ func (a Alert) title() string {
 	switch {
 	case a.ID == TestID:
 		return "Test alert:"
-	case a.Over:
+	case a.Resolved:
 		return "Resolved:"
 	}
 	return "Needs attention:"
@@ -63,7 +63,7 @@ func (m Message) Text() string {
 	var text strings.Builder
 	text.WriteString("geomq")
 	left := len(m.Alerts)
-	for _, part := range []Alert{{}, {Over: true}, {ID: TestID}} {
+	for _, part := range []Alert{{}, {Resolved: true}, {ID: TestID}} {
 		title := "\n" + part.title()
 		for _, a := range m.Alerts {
 			line := "\n- " + shortened(a.Text)

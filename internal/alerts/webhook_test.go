@@ -23,7 +23,7 @@ var message = Message{
 	At: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Region: "eu-west", Node: "eu-west-1",
 	Alerts: []Alert{
 		{ID: "link/ap-south/ORDERS@us-east", Problem: admin.Problem{Kind: admin.ProblemLink, Grave: true, Region: "ap-south", Log: "ORDERS@us-east", Text: `it has stopped: <!channel> & <@all>`}},
-		{ID: "disk/us-east/n1", Over: true, Problem: admin.Problem{Kind: admin.ProblemDisk, Grave: true, Region: "us-east", Text: "its disk is full"}},
+		{ID: "disk/us-east/n1", Resolved: true, Problem: admin.Problem{Kind: admin.ProblemDisk, Grave: true, Region: "us-east", Text: "its disk is full"}},
 	},
 }
 
@@ -120,7 +120,7 @@ func TestErrorsDoNotLeakTheToken(t *testing.T) {
 }
 
 func TestTestAlertHasItsOwnHeading(t *testing.T) {
-	m := Message{Alerts: []Alert{{ID: TestID, Over: true, Problem: admin.Problem{Text: "nothing is wrong"}}}}
+	m := Message{Alerts: []Alert{{ID: TestID, Resolved: true, Problem: admin.Problem{Text: "nothing is wrong"}}}}
 	if text := m.Text(); !strings.HasPrefix(text, "geomq\nTest alert:\n- nothing is wrong\n(") {
 		t.Error(text)
 	}

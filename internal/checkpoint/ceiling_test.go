@@ -14,17 +14,17 @@ func TestRaiseCeilingFromOtherNodes(t *testing.T) {
 	must(t, n.RaiseCeiling(orders, 400_000))
 	n = openCheckpoints(t, dir)
 	wantCheckpoint(t, n, orders, 0, 500_000)
-	if checkpoint, _ := n.Checkpoint(orders); !checkpoint.Told {
+	if checkpoint, _ := n.Checkpoint(orders); !checkpoint.Reported {
 		t.Error("a ceiling from other nodes is not flagged as such")
 	}
 	must(t, n.Seen(orders, 20, 0))
 	wantCheckpoint(t, n, orders, 20, 500_000)
-	if checkpoint, _ := openCheckpoints(t, dir).Checkpoint(orders); checkpoint.Told {
+	if checkpoint, _ := openCheckpoints(t, dir).Checkpoint(orders); checkpoint.Reported {
 		t.Error("an open log has no checkpoint of its own")
 	}
 	must(t, n.RaiseCeiling(orders, 600_000))
 	wantCheckpoint(t, n, orders, 20, 600_000)
-	if checkpoint, _ := n.Checkpoint(orders); checkpoint.Told {
+	if checkpoint, _ := n.Checkpoint(orders); checkpoint.Reported {
 		t.Error("the checkpoint of acknowledged offsets was forgotten")
 	}
 }

@@ -35,9 +35,9 @@ type Checkpoint struct {
 	Ceiling geo.Offset `json:"ceiling"`
 	// Peak is the highest rate ever reported, in entries per second.
 	Peak uint64 `json:"peak"`
-	// Told indicates that Ceiling came from other nodes and the log has not been open since, so more may have been
+	// Reported indicates that Ceiling came from other nodes and the log has not been open since, so more may have been
 	// acknowledged.
-	Told bool `json:"told,omitempty"`
+	Reported bool `json:"told,omitempty"`
 	// RestoredFrom is the time of the backup or copy that the log came from, until Ceiling allows for that.
 	RestoredFrom time.Time `json:"restored_from,omitzero"`
 	// Backup means that the log comes from a backup and has not been open since.
@@ -49,8 +49,8 @@ type Checkpoint struct {
 }
 
 // headroom returns the distance from the last offset to a new ceiling.
-func (n Checkpoint) headroom() geo.Offset {
-	return geo.Offset(max(minHeadroom, min(n.Peak, uint64(maxOffset)/100)*uint64(horizon/time.Second)))
+func (c Checkpoint) headroom() geo.Offset {
+	return geo.Offset(max(minHeadroom, min(c.Peak, uint64(maxOffset)/100)*uint64(horizon/time.Second)))
 }
 
 // stored is the file form of a Checkpoint, which includes the log's name.
@@ -100,11 +100,11 @@ func OpenCheckpoints(dir string, flushed func(stream string) bool) (*Checkpoints
 	return n, nil
 }
 
-func (n *Checkpoints) open() error {
-	if err := os.MkdirAll(n.dir, 0o700); err != nil {
+func (c *Checkpoints) open() error {
+	if err := os.MkdirAll(c.dir, 0o700); err != nil {
 		return err
 	}
-	entries, err := os.ReadDir(n.dir)
+	entries, err := os.ReadDir(c.dir)
 	if err != nil {
 		return err
 	}
@@ -112,26 +112,26 @@ func (n *Checkpoints) open() error {
 		if !strings.HasSuffix(entry.Name(), suffix) {
 			continue
 		}
-		if err := n.load(entry.Name()); err != nil {
+		if err := c.load(entry.Name()); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (n *Checkpoints) load(name string) error {
-	body, err := read(filepath.Join(n.dir, name))
+func (c *Checkpoints) load(name string) error {
+	body, err := read(filepath.Join(c.dir, name))
 	var s stored
 	if err == nil {
 		s, err = decodeCheckpoint(body)
 	}
 	switch {
 	case errors.Is(err, errCorrupt) || err == nil && fileName(s.Stream) != name:
-		n.corrupt = append(n.corrupt, name)
+		c.corrupt = append(c.corrupt, name)
 	case err != nil:
 		return err
 	default:
-		n.checkpoints[s.Stream] = &slot{checkpoint: s.Checkpoint, ok: true}
+		c.checkpoints[s.Stream] = &slot{checkpoint: s.Checkpoint, ok: true}
 	}
 	return nil
 }
@@ -140,11 +140,11 @@ func fileName(stream string) string { return url.PathEscape(stream) + suffix }
 
 // Corrupt returns the files that were not valid checkpoints at open. They are treated as missing and eventually
 // rewritten.
-func (n *Checkpoints) Corrupt() []string { return slices.Clone(n.corrupt) }
+func (c *Checkpoints) Corrupt() []string { return slices.Clone(c.corrupt) }
 
 // Checkpoint returns a log's checkpoint and whether it has one.
-func (n *Checkpoints) Checkpoint(stream string) (Checkpoint, bool) {
-	s := n.slot(stream)
+func (c *Checkpoints) Checkpoint(stream string) (Checkpoint, bool) {
+	s := c.slot(stream)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.checkpoint, s.ok
@@ -156,51 +156,51 @@ func (n *Checkpoints) Checkpoint(stream string) (Checkpoint, bool) {
 //
 // Seen rarely writes and may be called often. An idle log that grows by more than the headroom between two calls
 // outruns its checkpoint.
-func (n *Checkpoints) Seen(stream string, end geo.Offset, ratePerSecond uint64) error {
-	s := n.slot(stream)
+func (c *Checkpoints) Seen(stream string, end geo.Offset, ratePerSecond uint64) error {
+	s := c.slot(stream)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := s.checkpoint
 	next.Peak = max(next.Peak, ratePerSecond)
 	end = min(end, maxOffset)
-	if s.ok && !s.checkpoint.Told && s.checkpoint.RestoredFrom.IsZero() && !s.checkpoint.Removed && s.checkpoint.Flushed == n.flushed(stream) && end+next.headroom()/2 <= next.Ceiling {
+	if s.ok && !s.checkpoint.Reported && s.checkpoint.RestoredFrom.IsZero() && !s.checkpoint.Removed && s.checkpoint.Flushed == c.flushed(stream) && end+next.headroom()/2 <= next.Ceiling {
 		s.checkpoint.Peak = next.Peak
 		return nil
 	}
-	next.Seen, next.Ceiling, next.Told = max(end, next.Seen), max(end+next.headroom(), next.Ceiling), false
-	next.Flushed, next.Removed, next.RestoredFrom, next.Backup = n.flushed(stream), false, time.Time{}, false
-	return n.write(stream, s, next)
+	next.Seen, next.Ceiling, next.Reported = max(end, next.Seen), max(end+next.headroom(), next.Ceiling), false
+	next.Flushed, next.Removed, next.RestoredFrom, next.Backup = c.flushed(stream), false, time.Time{}, false
+	return c.write(stream, s, next)
 }
 
 // RaiseCeiling raises a log's ceiling to a value learned from other nodes, so that a new epoch starts beyond it even if
 // they are unreachable by then. After an error the old checkpoint remains.
-func (n *Checkpoints) RaiseCeiling(stream string, ceiling geo.Offset) error {
-	return n.raise(stream, ceiling, false)
+func (c *Checkpoints) RaiseCeiling(stream string, ceiling geo.Offset) error {
+	return c.raise(stream, ceiling, false)
 }
 
 // RaiseFloor is RaiseCeiling for the floor of a recovery, which allows for the growth since Checkpoint.RestoredFrom. It
 // clears that time, so that a repeated recovery does not add the growth again.
-func (n *Checkpoints) RaiseFloor(stream string, floor geo.Offset) error {
-	return n.raise(stream, floor, true)
+func (c *Checkpoints) RaiseFloor(stream string, floor geo.Offset) error {
+	return c.raise(stream, floor, true)
 }
 
-func (n *Checkpoints) raise(stream string, ceiling geo.Offset, coversRestore bool) error {
-	s := n.slot(stream)
+func (c *Checkpoints) raise(stream string, ceiling geo.Offset, coversRestore bool) error {
+	s := c.slot(stream)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := s.checkpoint
 	if coversRestore && !next.RestoredFrom.IsZero() {
-		next.RestoredFrom, next.Told = time.Time{}, true
+		next.RestoredFrom, next.Reported = time.Time{}, true
 	} else if min(ceiling, maxOffset) <= next.Ceiling {
 		return nil
 	}
-	next.Ceiling, next.Told, next.Flushed = max(min(ceiling, maxOffset), next.Ceiling), next.Told || !s.ok, false
-	return n.write(stream, s, next)
+	next.Ceiling, next.Reported, next.Flushed = max(min(ceiling, maxOffset), next.Ceiling), next.Reported || !s.ok, false
+	return c.write(stream, s, next)
 }
 
 // restored records that a log comes from a backup or copy of the given time, and raises its ceiling.
-func (n *Checkpoints) restored(stream string, from time.Time, ceiling geo.Offset, backup bool) error {
-	s := n.slot(stream)
+func (c *Checkpoints) restored(stream string, from time.Time, ceiling geo.Offset, backup bool) error {
+	s := c.slot(stream)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := s.checkpoint
@@ -208,12 +208,12 @@ func (n *Checkpoints) restored(stream string, from time.Time, ceiling geo.Offset
 		next.RestoredFrom = from
 	}
 	next.Backup = next.Backup || backup
-	return n.write(stream, s, next)
+	return c.write(stream, s, next)
 }
 
 // Removed records that an operator removed a log: its entries do not count as lost, and no offset is reused.
-func (n *Checkpoints) Removed(stream string) error {
-	s := n.slot(stream)
+func (c *Checkpoints) Removed(stream string) error {
+	s := c.slot(stream)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.ok { // the log was never written
@@ -221,14 +221,14 @@ func (n *Checkpoints) Removed(stream string) error {
 	}
 	next := s.checkpoint
 	next.Removed = true
-	return n.write(stream, s, next)
+	return c.write(stream, s, next)
 }
 
 // write requires the slot's lock.
-func (n *Checkpoints) write(stream string, s *slot, next Checkpoint) error {
+func (c *Checkpoints) write(stream string, s *slot, next Checkpoint) error {
 	body, err := json.Marshal(stored{stream, next})
 	if err == nil {
-		err = Save(filepath.Join(n.dir, fileName(stream)), body)
+		err = Save(filepath.Join(c.dir, fileName(stream)), body)
 	}
 	if err != nil {
 		return fmt.Errorf("checkpoint of %s: %w", stream, err)
@@ -238,25 +238,25 @@ func (n *Checkpoints) write(stream string, s *slot, next Checkpoint) error {
 }
 
 // Forget deletes the checkpoint of a log that was removed permanently.
-func (n *Checkpoints) Forget(stream string) error {
-	s := n.slot(stream)
+func (c *Checkpoints) Forget(stream string) error {
+	s := c.slot(stream)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	err := os.Remove(filepath.Join(n.dir, fileName(stream)))
-	if err = errors.Join(ignoreNotExist(err), sys.Fsync(n.dir)); err != nil {
+	err := os.Remove(filepath.Join(c.dir, fileName(stream)))
+	if err = errors.Join(ignoreNotExist(err), sys.Fsync(c.dir)); err != nil {
 		return fmt.Errorf("checkpoint of %s: %w", stream, err)
 	}
 	s.checkpoint, s.ok = Checkpoint{}, false
 	return nil
 }
 
-func (n *Checkpoints) slot(stream string) *slot {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	s := n.checkpoints[stream]
+func (c *Checkpoints) slot(stream string) *slot {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.checkpoints[stream]
 	if s == nil {
 		s = &slot{}
-		n.checkpoints[stream] = s
+		c.checkpoints[stream] = s
 	}
 	return s
 }

@@ -185,7 +185,7 @@ func TestConcurrentCheckpoints(t *testing.T) {
 	}
 }
 
-func FuzzNote(f *testing.F) {
+func FuzzCheckpoint(f *testing.F) {
 	f.Add([]byte(`{"stream":"ORDERS@us-east","seen":1,"ceiling":10001,"peak":5}`))
 	f.Add([]byte(`{"stream":"A@b","seen":18446744073709551615,"ceiling":18446744073709551615}`))
 	f.Fuzz(func(t *testing.T, body []byte) {

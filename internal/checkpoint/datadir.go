@@ -35,44 +35,44 @@ const settleDelay = time.Second
 
 // SettleReplica records that a replica has no missing entries in its middle. Calls are batched, because there may be
 // many replicas, and origin logs in recovery write to the same file.
-func (t *DataDir) SettleReplica(ctx context.Context, log geo.CommitLog) error {
-	if safe, _ := t.Mark.TailSafe(log.Stream()); safe {
+func (d *DataDir) SettleReplica(ctx context.Context, log geo.CommitLog) error {
+	if safe, _ := d.Mark.TailSafe(log.Stream()); safe {
 		return nil
 	}
-	t.mu.Lock()
-	t.pending = append(t.pending, log.Stream())
-	t.mu.Unlock()
+	d.mu.Lock()
+	d.pending = append(d.pending, log.Stream())
+	d.mu.Unlock()
 	if !sys.Sleep(ctx, settleDelay) {
 		return nil // the next start checks again
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if len(t.pending) == 0 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(d.pending) == 0 {
 		return nil // another call has written the batch
 	}
-	streams := t.pending
-	t.pending = nil
-	return t.Mark.Settle(streams...)
+	streams := d.pending
+	d.pending = nil
+	return d.Mark.Settle(streams...)
 }
 
 // SharedSafe reports whether a clustered log cannot have lost its tail. Its leader has what a majority had, but if the
 // leader lost power, the others may have too. The log then stays unclean, across restarts, until it has been seen open.
-func (t *DataDir) SharedSafe(log geo.CommitLog) bool {
-	return !t.Mark.MarkedUnclean(log.Stream()) && (t.Mark.Previous().Missing || !t.Mark.Unclean(log.Stream()))
+func (d *DataDir) SharedSafe(log geo.CommitLog) bool {
+	return !d.Mark.MarkedUnclean(log.Stream()) && (d.Mark.Previous().Missing || !d.Mark.Unclean(log.Stream()))
 }
 
 // Followed records that another broker has opened a clustered log.
-func (t *DataDir) Followed(log geo.CommitLog) error {
-	if !t.Mark.Unclean(log.Stream()) {
+func (d *DataDir) Followed(log geo.CommitLog) error {
+	if !d.Mark.Unclean(log.Stream()) {
 		return nil
 	}
-	return t.Mark.Settle(log.Stream())
+	return d.Mark.Settle(log.Stream())
 }
 
 // UncleanReason returns the reason why JetStream's index files may not match its data files, or "". After a kill, too,
 // they may predate a purge.
-func (t *DataDir) UncleanReason() string {
-	switch p := t.Mark.Previous(); {
+func (d *DataDir) UncleanReason() string {
+	switch p := d.Mark.Previous(); {
 	case p.Missing:
 		return "the directory has no shutdown marker from an earlier run"
 	case p.Restored:
@@ -110,34 +110,34 @@ func OpenDataDir(dir string, region geo.Region, shared bool, flushed func(stream
 }
 
 // Close records a clean shutdown. The broker must have been closed.
-func (t *DataDir) Close(dir string) error {
+func (d *DataDir) Close(dir string) error {
 	if err := FsyncTree(dir); err != nil {
 		return fmt.Errorf("sync %s to disk; the next start will treat this shutdown as a crash: %w", dir, err)
 	}
-	return t.Mark.MarkClean()
+	return d.Mark.MarkClean()
 }
 
-// Facts fills in what is known about a log's tail. alone indicates that only one broker of a cluster stores it.
-func (t *DataDir) Facts(f *logrecovery.Facts, alone bool) {
-	f.TailSafe, f.Doubt = t.Mark.TailSafe(f.Log.Stream())
-	if t.shared && !alone {
-		f.TailSafe = t.SharedSafe(f.Log)
+// FillFacts fills in what is known about a log's tail. alone indicates that only one broker of a cluster stores it.
+func (d *DataDir) FillFacts(f *logrecovery.Facts, alone bool) {
+	f.TailSafe, f.Doubt = d.Mark.TailSafe(f.Log.Stream())
+	if d.shared && !alone {
+		f.TailSafe = d.SharedSafe(f.Log)
 	}
-	checkpoint, known := t.Notes.Checkpoint(f.Log.Stream())
-	f.Note = logrecovery.Note{Known: known, Seen: checkpoint.Seen, Ceiling: checkpoint.Ceiling, Stale: checkpoint.Told || !checkpoint.RestoredFrom.IsZero(), Removed: checkpoint.Removed}
+	checkpoint, known := d.Notes.Checkpoint(f.Log.Stream())
+	f.Note = logrecovery.Note{Known: known, Seen: checkpoint.Seen, Ceiling: checkpoint.Ceiling, Stale: checkpoint.Reported || !checkpoint.RestoredFrom.IsZero(), Removed: checkpoint.Removed}
 	f.RestoredFrom, f.Now, f.Backup = checkpoint.RestoredFrom, time.Now(), checkpoint.Backup
-	f.Note.Flushed = checkpoint.Flushed && !t.Mark.MarkedUnclean(f.Log.Stream())
+	f.Note.Flushed = checkpoint.Flushed && !d.Mark.MarkedUnclean(f.Log.Stream())
 	if !f.Log.Control() { // control logs grow slowly
 		f.Margin = Margin
 	}
 }
 
 // Settle records that a log is open, and its last offset. It is called before producers are admitted.
-func (t *DataDir) Settle(log geo.CommitLog, end geo.Offset) error {
+func (d *DataDir) Settle(log geo.CommitLog, end geo.Offset) error {
 	// The marker is written first: a crash in between must not leave a checkpoint for a log that appears never to have
 	// been open. Nothing writes to the log until both are stored.
-	if err := t.Mark.Settle(log.Stream()); err != nil {
+	if err := d.Mark.Settle(log.Stream()); err != nil {
 		return err
 	}
-	return t.Notes.Seen(log.Stream(), end, 0)
+	return d.Notes.Seen(log.Stream(), end, 0)
 }

@@ -17,7 +17,7 @@ func factsAfterStart(t *testing.T, dir string, cluster bool) (*DataDir, logrecov
 	f, err := OpenDataDir(dir, "us-east", cluster, nil)
 	must(t, err)
 	facts := logrecovery.Facts{Log: ordersLog}
-	f.Facts(&facts, false)
+	f.FillFacts(&facts, false)
 	return f, facts
 }
 

@@ -236,7 +236,7 @@ func TestFsyncTreeReportsErrors(t *testing.T) {
 	}
 }
 
-func FuzzMark(f *testing.F) {
+func FuzzMarker(f *testing.F) {
 	f.Add([]byte(`{"boot":"b","settled":{"A@b":true},"doubted":null}`))
 	f.Add([]byte("null"))
 	f.Fuzz(func(t *testing.T, body []byte) {

@@ -56,13 +56,13 @@ func recordRestore(marker *Marker, checkpoints *Checkpoints) error {
 
 // ViewCeiling returns the offset beyond which a merged view that ends at last must continue. It is 0 unless the
 // directory was restored or copied.
-func (t *DataDir) ViewCeiling(view geo.CommitLog, last geo.Offset) (geo.Offset, error) {
-	if _, done := t.bounded.Load(view); !done && t.copyGrowth > 0 {
-		if err := t.Notes.RaiseCeiling(view.Stream(), last+t.copyGrowth); err != nil {
+func (d *DataDir) ViewCeiling(view geo.CommitLog, last geo.Offset) (geo.Offset, error) {
+	if _, done := d.bounded.Load(view); !done && d.copyGrowth > 0 {
+		if err := d.Notes.RaiseCeiling(view.Stream(), last+d.copyGrowth); err != nil {
 			return 0, err
 		}
-		t.bounded.Store(view, true)
+		d.bounded.Store(view, true)
 	}
-	checkpoint, _ := t.Notes.Checkpoint(view.Stream())
+	checkpoint, _ := d.Notes.Checkpoint(view.Stream())
 	return checkpoint.Ceiling, nil
 }

@@ -146,11 +146,11 @@ func (f *Follower) release(ctx context.Context) {
 // A log that this region does not hold, or whose link is halted, is not waited for.
 func (f *Follower) position(ctx context.Context, stream string) control.Position {
 	id, err := geo.ParseCommitLog(stream)
-	d := f.Workers.Find(id)
-	if err != nil || d == nil {
+	log := f.Workers.Find(id)
+	if err != nil || log == nil {
 		return control.Position{}
 	}
-	if !d.IsOrigin() && d.Link.Status().State == mirror.StateHalted {
+	if !log.IsOrigin() && log.Link.Status().State == mirror.StateHalted {
 		return control.Position{}
 	}
 	held, err := f.Store.Lookup(ctx, id)

@@ -31,28 +31,28 @@ type Recent struct {
 func NewRecent(capacity int) *Recent { return &Recent{capacity: capacity} }
 
 // Add appends an event. The events of one origin must arrive in offset order.
-func (b *Recent) Add(e Event) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if len(b.events) >= b.capacity {
-		b.events = append(b.events[:0], b.events[len(b.events)-b.capacity/2:]...)
+func (rec *Recent) Add(e Event) {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	if len(rec.events) >= rec.capacity {
+		rec.events = append(rec.events[:0], rec.events[len(rec.events)-rec.capacity/2:]...)
 	}
-	b.events = append(b.events, e)
+	rec.events = append(rec.events, e)
 }
 
 // Forget drops the events of a control log that is going to be read again.
-func (b *Recent) Forget(origin geo.Region) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.events = slices.DeleteFunc(b.events, func(e Event) bool { return e.Origin == origin })
+func (rec *Recent) Forget(origin geo.Region) {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	rec.events = slices.DeleteFunc(rec.events, func(e Event) bool { return e.Origin == origin })
 }
 
 // After returns up to limit events after a cursor, oldest first, and the next cursor. more reports whether further
 // events exist.
-func (b *Recent) After(c admin.EventCursor, limit int) (found []Event, next admin.EventCursor, more bool) {
+func (rec *Recent) After(c admin.EventCursor, limit int) (found []Event, next admin.EventCursor, more bool) {
 	next = admin.EventCursor{}
 	maps.Copy(next, c)
-	found = b.sortedAfter(c)
+	found = rec.sortedAfter(c)
 	if more = len(found) > limit; more {
 		found = found[:limit]
 	}
@@ -64,16 +64,16 @@ func (b *Recent) After(c admin.EventCursor, limit int) (found []Event, next admi
 
 // sortedAfter returns the events after a cursor, sorted by time, because a starting node reads the control logs one by
 // one. Events of one origin keep their order even if its clock went backwards.
-func (b *Recent) sortedAfter(c admin.EventCursor) (found []Event) {
+func (rec *Recent) sortedAfter(c admin.EventCursor) (found []Event) {
 	type dated struct {
 		Event
 		at time.Time
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
 	var all []dated
 	latest := map[geo.Region]time.Time{}
-	for _, e := range b.events {
+	for _, e := range rec.events {
 		if e.Offset <= c[e.Origin] {
 			continue
 		}
@@ -90,10 +90,10 @@ func (b *Recent) sortedAfter(c admin.EventCursor) (found []Event) {
 }
 
 // Latest returns the time of the newest event of a kind, or zero if there is none.
-func (b *Recent) Latest(kind control.Kind) (at time.Time) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, e := range b.events {
+func (rec *Recent) Latest(kind control.Kind) (at time.Time) {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	for _, e := range rec.events {
 		if e.Kind == kind && e.At.After(at) {
 			at = e.At
 		}
@@ -103,11 +103,11 @@ func (b *Recent) Latest(kind control.Kind) (at time.Time) {
 
 // Stopped returns when the last node of a region shut down cleanly. It returns zero if a node is running or has
 // crashed.
-func (b *Recent) Stopped(region geo.Region) (at time.Time) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (rec *Recent) Stopped(region geo.Region) (at time.Time) {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
 	last := map[string]control.Record{}
-	for _, e := range b.events {
+	for _, e := range rec.events {
 		if e.Origin == region && (e.Kind == control.NodeStarted || e.Kind == control.NodeStopped) {
 			last[e.Node] = e.Record
 		}

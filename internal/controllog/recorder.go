@@ -20,16 +20,16 @@ type Recorder struct {
 }
 
 // Record writes r with the node's name and the current time.
-func (n Recorder) Record(r control.Record) (written <-chan struct{}) {
-	r.Region, r.Node, r.At = n.Region, n.Node, time.Now().UTC()
-	return n.Writer.Put(r)
+func (rec Recorder) Record(r control.Record) (written <-chan struct{}) {
+	r.Region, r.Node, r.At = rec.Region, rec.Node, time.Now().UTC()
+	return rec.Writer.Put(r)
 }
 
 // Started records that the node has started, and how its previous run ended.
-func (n Recorder) Started(version string, before checkpoint.Previous) {
-	n.Record(control.Record{
-		Kind: control.NodeStarted, Key: string(control.NodeStarted) + "/" + n.Node,
-		Text: fmt.Sprintf("node %s started, version %s%s", n.Node, version, lastRun(before)),
+func (rec Recorder) Started(version string, before checkpoint.Previous) {
+	rec.Record(control.Record{
+		Kind: control.NodeStarted, Key: string(control.NodeStarted) + "/" + rec.Node,
+		Text: fmt.Sprintf("node %s started, version %s%s", rec.Node, version, lastRun(before)),
 	})
 }
 
@@ -49,22 +49,22 @@ func lastRun(p checkpoint.Previous) string {
 }
 
 // Stopped records that the node is shutting down, and waits briefly for the write.
-func (n Recorder) Stopped() {
+func (rec Recorder) Stopped() {
 	timer := time.NewTimer(stopRecordTimeout)
 	defer timer.Stop()
 	select {
-	case <-n.Record(control.Record{
-		Kind: control.NodeStopped, Key: string(control.NodeStopped) + "/" + n.Node,
-		Text: fmt.Sprintf("node %s stopped", n.Node),
+	case <-rec.Record(control.Record{
+		Kind: control.NodeStopped, Key: string(control.NodeStopped) + "/" + rec.Node,
+		Text: fmt.Sprintf("node %s stopped", rec.Node),
 	}):
 	case <-timer.C:
 	}
 }
 
-// Kept records that entries were moved to the ledger.
-func (n Recorder) Kept(log geo.CommitLog, r geo.Range, entries int, reason string) {
-	n.Record(control.Record{
-		Kind: control.LedgerAdded, Key: fmt.Sprintf("%s/%s/%s/%d", control.LedgerAdded, log.Stream(), n.Region, r.First), Log: log.Stream(),
-		Text: fmt.Sprintf("%d entries of %s (offsets %s) are in the ledger of %s: %s", entries, log, r, n.Region, reason),
+// LedgerAdded records that entries were moved to the ledger.
+func (rec Recorder) LedgerAdded(log geo.CommitLog, r geo.Range, entries int, reason string) {
+	rec.Record(control.Record{
+		Kind: control.LedgerAdded, Key: fmt.Sprintf("%s/%s/%s/%d", control.LedgerAdded, log.Stream(), rec.Region, r.First), Log: log.Stream(),
+		Text: fmt.Sprintf("%d entries of %s (offsets %s) are in the ledger of %s: %s", entries, log, r, rec.Region, reason),
 	})
 }

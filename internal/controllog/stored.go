@@ -15,13 +15,13 @@ import (
 type Stored struct{ logs.Stored }
 
 // Entries implements Log.
-func (l Stored) Entries(ctx context.Context, r geo.Range) iter.Seq2[*entry.Entry, error] {
-	return logs.Entries(ctx, l.Stored, r)
+func (s Stored) Entries(ctx context.Context, r geo.Range) iter.Seq2[*entry.Entry, error] {
+	return logs.Entries(ctx, s.Stored, r)
 }
 
 // Write implements Log.
-func (l Stored) Write(ctx context.Context, entries []entry.Entry) error {
-	appender, err := l.Appender(ctx, broker.AppendConfig{Last: entries[0].Offset - 1})
+func (s Stored) Write(ctx context.Context, entries []entry.Entry) error {
+	appender, err := s.Appender(ctx, broker.AppendConfig{Last: entries[0].Offset - 1})
 	if err != nil {
 		return err
 	}
@@ -32,7 +32,7 @@ func (l Stored) Write(ctx context.Context, entries []entry.Entry) error {
 	if err := appender.Settle(ctx); err != nil {
 		return err
 	}
-	if err := l.Flush(ctx); err != nil {
+	if err := s.Flush(ctx); err != nil {
 		return fmt.Errorf("flush records from offset %d: %w", entries[0].Offset, err)
 	}
 	return nil

@@ -45,7 +45,7 @@ type Writer struct {
 	offsets map[string]geo.Offset // offset of each key's last record
 	known   geo.Offset            // latest and offsets are complete up to here
 
-	urged chan struct{} // signals that urgent may have records
+	urgentReady chan struct{} // signals that urgent may have records
 
 	mu     sync.Mutex // guards the fields below against goroutines other than Run
 	latest control.Latest
@@ -64,7 +64,7 @@ type queued struct {
 
 // NewWriter returns a Writer that reports write failures to log.
 func NewWriter(log *slog.Logger) *Writer {
-	return &Writer{log: log, queue: make(chan queued, maxQueued), urged: make(chan struct{}, 1), offsets: map[string]geo.Offset{}}
+	return &Writer{log: log, queue: make(chan queued, maxQueued), urgentReady: make(chan struct{}, 1), offsets: map[string]geo.Offset{}}
 }
 
 // Put queues a record without blocking. The returned channel is closed when the record is written.
@@ -86,7 +86,7 @@ func (w *Writer) PutReliable(r control.Record, permit func(control.Record, geo.O
 	w.urgent = append(w.urgent, q)
 	w.mu.Unlock()
 	select {
-	case w.urged <- struct{}{}:
+	case w.urgentReady <- struct{}{}:
 	default:
 	}
 	return q.written
@@ -143,7 +143,7 @@ func (w *Writer) Run(ctx context.Context, held Log, leads func(context.Context) 
 			for len(w.queue) > 0 {
 				w.waiting = append(w.waiting, <-w.queue)
 			}
-		case <-w.urged:
+		case <-w.urgentReady:
 			w.waiting = append(w.waiting, w.takeUrgent()...)
 		case <-ticker.C:
 			w.refresh(ctx, leads)

@@ -19,8 +19,8 @@ const decideTimeout = 2500 * time.Millisecond
 // submit commits or drops a message, and returns its outcome. Unless subject is empty, it must be the message's. The
 // request goes directly to the region that publishes the message. If that fails, it is recorded here and reaches that
 // region by a link.
-func (w *logWorker) submit(ctx context.Context, word schedule.Word, p schedule.Place, subject string) schedule.Answer {
-	request := peerRequest{Word: word, Place: p, Subject: subject}
+func (w *logWorker) submit(ctx context.Context, decision schedule.Word, p schedule.Place, subject string) schedule.Answer {
+	request := peerRequest{Decision: decision, Position: p, Subject: subject}
 	if !slices.Contains(w.Config.Regions, p.Origin) {
 		return refusal(schedule.CodeUnknown, 404, "%s is not a region of log %s", p.Origin, w.name)
 	}
@@ -35,25 +35,25 @@ func (w *logWorker) submit(ctx context.Context, word schedule.Word, p schedule.P
 
 // decide records a commit or a drop in this region, and waits for the outcome.
 func (w *logWorker) decide(ctx context.Context, request peerRequest) schedule.Answer {
-	p := request.Place
+	p := request.Position
 	deciding, cancel := context.WithTimeout(ctx, decideTimeout)
 	defer cancel()
 	m, refused := w.lookup(deciding, p, request.Subject)
 	if refused.Error != nil {
 		return refused
 	}
-	if request.Word == schedule.Commit && len(entry.Value(m.Header, schedule.DeliverOn)) == 0 {
+	if request.Decision == schedule.Commit && len(entry.Value(m.Header, schedule.DeliverOn)) == 0 {
 		return refusal(schedule.CodeTerms, 400, "the message is delayed, and needs no commit")
 	}
 	if w.waits(p) {
-		if _, err := w.write(deciding, schedule.About(request.Word, p)); err != nil {
-			return refusal(schedule.CodeClosed, 503, "%s did not acknowledge the %s (%v): retry", w.ID, request.Word, err)
+		if _, err := w.write(deciding, schedule.About(request.Decision, p)); err != nil {
+			return refusal(schedule.CodeClosed, 503, "%s did not acknowledge the %s (%v): retry", w.ID, request.Decision, err)
 		}
 	}
 	var outcome schedule.Word
 	if !w.await(deciding, func(m *schedule.Machine) bool { outcome = m.Outcome(p); return outcome != "" }) {
 		table, _ := w.scheduler.Regions.States()
-		return refusal(schedule.CodeUnheard, 504, "the %s is recorded in %s, but %s has not executed it yet, so the outcome is unknown: retry", request.Word, w.Region, w.worker(table, p.Origin))
+		return refusal(schedule.CodeUnheard, 504, "the %s is recorded in %s, but %s has not executed it yet, so the outcome is unknown: retry", request.Decision, w.Region, w.worker(table, p.Origin))
 	}
 	if outcome != schedule.Sent {
 		if confirmed := w.confirm(ctx, p, &m); confirmed.Outcome != schedule.Dropped {
@@ -88,7 +88,7 @@ func (w *logWorker) lookup(ctx context.Context, p schedule.Place, subject string
 
 // confirm establishes that no region has published a dropped message, or ever will.
 func (w *logWorker) confirm(ctx context.Context, p schedule.Place, m *entry.Entry) schedule.Answer {
-	request := peerRequest{Word: schedule.Cancelled, Place: p, Fingerprint: w.hold(m, string(m.Subject)).Fingerprint, Stored: m.When()}
+	request := peerRequest{Decision: schedule.Cancelled, Position: p, Fingerprint: w.hold(m, string(m.Subject)).Fingerprint, Stored: m.When()}
 	own, err := w.cancel(ctx, request)
 	if err != nil {
 		return refusal(schedule.CodeClosed, 503, "%s did not acknowledge the drop (%v): retry", w.ID, err)
@@ -124,13 +124,13 @@ func (w *logWorker) ask(ctx context.Context, p schedule.Place) {
 	w.mu.Lock()
 	waiting, _ := w.machine.Find(p)
 	w.mu.Unlock()
-	question := encode(schedule.Question{
+	query := encode(schedule.Question{
 		Message: w.messageName(p), Subject: string(m.Subject), ID: string(entry.Value(m.Header, entry.MessageID)), Times: max(0, waiting.Asked-1), // this question counts already
 	})
 	short, cancel := context.WithTimeout(ctx, schedule.AskPause/2)
 	defer cancel()
-	answer, err := w.scheduler.Broker.AskProducer(short, string(entry.Value(m.Header, schedule.Producer)), string(m.Subject), question)
-	if word := schedule.Word(answer); err == nil && (word == schedule.Commit || word == schedule.Drop) {
-		w.submit(ctx, word, p, "")
+	answer, err := w.scheduler.Broker.AskProducer(short, string(entry.Value(m.Header, schedule.Producer)), string(m.Subject), query)
+	if decision := schedule.Word(answer); err == nil && (decision == schedule.Commit || decision == schedule.Drop) {
+		w.submit(ctx, decision, p, "")
 	}
 }

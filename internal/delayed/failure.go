@@ -13,20 +13,20 @@ type failureState struct {
 }
 
 // observe records err and reports whether it is new.
-func (t *failureState) observe(err error, now time.Time) (isNew bool) {
+func (s *failureState) observe(err error, now time.Time) (isNew bool) {
 	text := err.Error()
-	isNew = text != t.why
-	if now.Sub(t.last) > failureTTL {
-		t.since, isNew = now, true
+	isNew = text != s.why
+	if now.Sub(s.last) > failureTTL {
+		s.since, isNew = now, true
 	}
-	t.why, t.last = text, now
+	s.why, s.last = text, now
 	return isNew
 }
 
 // now returns the current error and its duration, or "" if there is none.
-func (t *failureState) now(now time.Time) (why string, lasts time.Duration) {
-	if now.Sub(t.last) > failureTTL {
+func (s *failureState) now(now time.Time) (why string, lasts time.Duration) {
+	if now.Sub(s.last) > failureTTL {
 		return "", 0
 	}
-	return t.why, now.Sub(t.since)
+	return s.why, now.Sub(s.since)
 }

@@ -24,8 +24,8 @@ const lateAfter = 30 * time.Second
 
 // Show returns the pending messages of a log, or nil if this node does not lead it. Only the region that publishes them
 // reports lateness.
-func (k *Scheduler) Show(log *logs.Log) *admin.Waiting {
-	w := k.of(log.ID.Log)
+func (s *Scheduler) Show(log *logs.Log) *admin.Waiting {
+	w := s.of(log.ID.Log)
 	if w == nil {
 		return nil
 	}
@@ -52,8 +52,8 @@ func (w *logWorker) status(origin geo.Region) *admin.Waiting {
 }
 
 // Problem describes why the messages of a log are late or cannot be dropped, or returns "".
-func (k *Scheduler) Problem(log *logs.Log) string {
-	w := k.of(log.ID.Log)
+func (s *Scheduler) Problem(log *logs.Log) string {
+	w := s.of(log.ID.Log)
 	if w == nil || !log.IsOwn() { // in a cluster, status shows each log as its leader sees it
 		return ""
 	}
@@ -110,22 +110,22 @@ func (o Operations) Later(ctx context.Context, name string, limit int) (list adm
 }
 
 // listOne lists a single message if it is pending, or returns its outcome.
-func (k *Scheduler) listOne(ctx context.Context, stream, name string) (list admin.DelayedList, err error) {
+func (s *Scheduler) listOne(ctx context.Context, stream, name string) (list admin.DelayedList, err error) {
 	log, _, _ := strings.Cut(stream, "@")
-	w := k.of(geo.LogName(log))
+	w := s.of(geo.LogName(log))
 	if w == nil {
-		return list, k.notFound(stream)
+		return list, s.notFound(stream)
 	}
-	place, err := schedule.ParsePlace(name, w.ID.Log)
+	position, err := schedule.ParsePlace(name, w.ID.Log)
 	if err != nil {
 		return list, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
 	}
-	if w.known(place.Origin) < place.Offset {
+	if w.known(position.Origin) < position.Offset {
 		return list, fmt.Errorf("%w: %s has not read a message at %s", admin.ErrNotFound, w.Region, name)
 	}
 	w.mu.Lock()
-	m, waits := w.machine.Find(place)
-	list.Outcome = string(w.machine.Outcome(place))
+	m, waits := w.machine.Find(position)
+	list.Outcome = string(w.machine.Outcome(position))
 	w.mu.Unlock()
 	if !waits {
 		return list, nil
@@ -144,17 +144,17 @@ func selects(name string, target geo.LogName, id geo.CommitLog) bool {
 	return name == "" || (log == string(target) || log == string(id.Log)) && (!listOne || origin == string(id.Origin))
 }
 
-func (k *Scheduler) notFound(name string) error {
-	for _, log := range k.Workers.Logs() {
+func (s *Scheduler) notFound(name string) error {
+	for _, log := range s.Workers.Logs() {
 		if target, is := log.Config.Awaited(); is && selects(name, target, log.ID) {
 			return fmt.Errorf("%w: this node does not lead the log of delayed messages", admin.ErrElsewhere)
 		}
 	}
 	named, _, _ := strings.Cut(name, "@")
-	if log, known := k.Configured.Named(geo.LogName(named)); known && len(log.Regions) > 0 && !slices.Contains(log.Regions, k.Region) {
-		return fmt.Errorf("%w: %s does not have %s: ask a node of %s, with --admin", admin.ErrNotFound, k.Region, named, log.Regions[0])
+	if log, known := s.Configured.Named(geo.LogName(named)); known && len(log.Regions) > 0 && !slices.Contains(log.Regions, s.Region) {
+		return fmt.Errorf("%w: %s does not have %s: ask a node of %s, with --admin", admin.ErrNotFound, s.Region, named, log.Regions[0])
 	}
-	return fmt.Errorf("%w: delayed messages are not enabled for %s in %s: give the log the option later, or see geomq log ls", admin.ErrNotFound, cmp.Or(name, "any log"), k.Region)
+	return fmt.Errorf("%w: delayed messages are not enabled for %s in %s: give the log the option later, or see geomq log ls", admin.ErrNotFound, cmp.Or(name, "any log"), s.Region)
 }
 
 // deleted returns the deleted offsets of a region's log, or nil on error. The machine keeps such messages until they
@@ -218,25 +218,25 @@ func (o Operations) DropLater(ctx context.Context, op admin.DropLaterOrder, repo
 	if w == nil {
 		return admin.Outcome{}, o.notFound(op.Log)
 	}
-	place := schedule.Place{Origin: id.Origin, Offset: op.Offset}
+	position := schedule.Place{Origin: id.Origin, Offset: op.Offset}
 	if op.DryRun {
-		if !w.waits(place) {
-			return admin.Outcome{}, fmt.Errorf("%w: no message is pending at %s: see geomq delayed ls", admin.ErrNotFound, w.messageName(place))
+		if !w.waits(position) {
+			return admin.Outcome{}, fmt.Errorf("%w: no message is pending at %s: see geomq delayed ls", admin.ErrNotFound, w.messageName(position))
 		}
-		return admin.Outcome{Entries: 1, Text: w.messageName(place) + " would be dropped"}, nil
+		return admin.Outcome{Entries: 1, Text: w.messageName(position) + " would be dropped"}, nil
 	}
-	answer := w.submit(ctx, schedule.Drop, place, "")
+	answer := w.submit(ctx, schedule.Drop, position, "")
 	switch {
 	case answer.Error != nil && answer.Error.ErrCode == schedule.CodeUnknown:
-		return admin.Outcome{}, fmt.Errorf("%w: %s: %s", admin.ErrNotFound, w.messageName(place), answer.Error.Description)
+		return admin.Outcome{}, fmt.Errorf("%w: %s: %s", admin.ErrNotFound, w.messageName(position), answer.Error.Description)
 	case answer.Error != nil && answer.Error.Code >= 500: // not a refusal: the drop may take effect
-		return admin.Outcome{}, fmt.Errorf("%s: %s", w.messageName(place), answer.Error.Description)
+		return admin.Outcome{}, fmt.Errorf("%s: %s", w.messageName(position), answer.Error.Description)
 	case answer.Error != nil:
 		return admin.Outcome{}, fmt.Errorf("%w: %s", admin.ErrRefused, answer.Error.Description)
 	case answer.Outcome == schedule.Sent:
-		return admin.Outcome{}, fmt.Errorf("%w: %s was already delivered", admin.ErrRefused, w.messageName(place))
+		return admin.Outcome{}, fmt.Errorf("%w: %s was already delivered", admin.ErrRefused, w.messageName(position))
 	case answer.Outcome == schedule.Lapsed:
-		return admin.Outcome{}, fmt.Errorf("%w: %s was already dead-lettered: see geomq group dead-letters", admin.ErrRefused, w.messageName(place))
+		return admin.Outcome{}, fmt.Errorf("%w: %s was already dead-lettered: see geomq group dead-letters", admin.ErrRefused, w.messageName(position))
 	}
-	return admin.Outcome{Entries: 1, Text: w.messageName(place) + " was dropped, and will not be delivered"}, nil
+	return admin.Outcome{Entries: 1, Text: w.messageName(position) + " was dropped, and will not be delivered"}, nil
 }

@@ -27,9 +27,9 @@ const (
 
 // peerRequest is a request to the leader of the log in another region. All requests are idempotent.
 type peerRequest struct {
-	// Word is Commit or Drop for a forwarded client request, Cancelled to confirm a drop, or Claim to witness a claim.
-	Word  schedule.Word  `json:"word"`
-	Place schedule.Place `json:"place"`
+	// Decision is Commit or Drop for a forwarded client request, Cancelled to confirm a drop, or Claim to witness a claim.
+	Decision schedule.Word  `json:"word"`
+	Position schedule.Place `json:"place"`
 
 	Subject     string               `json:"subject,omitempty"`     // Commit and Drop
 	Fingerprint schedule.Fingerprint `json:"fingerprint,omitempty"` // Cancelled
@@ -37,7 +37,7 @@ type peerRequest struct {
 }
 
 func (r peerRequest) timeout() time.Duration {
-	if r.Word == schedule.Commit || r.Word == schedule.Drop {
+	if r.Decision == schedule.Commit || r.Decision == schedule.Drop {
 		return decideTimeout + peerTimeout + transitTime
 	}
 	return peerTimeout
@@ -58,14 +58,14 @@ func encode(v any) []byte {
 }
 
 // Relay passes a request from another region to the node that leads the log, and returns the reply.
-func (k *Scheduler) Relay(ctx context.Context, m *nats.Msg) []byte {
+func (s *Scheduler) Relay(ctx context.Context, m *nats.Msg) []byte {
 	var request peerRequest
 	if err := json.Unmarshal(m.Data, &request); err != nil {
 		return encode(peerReply{Failure: err.Error()})
 	}
 	ctx, cancel := context.WithTimeout(ctx, request.timeout())
 	defer cancel()
-	reply, err := k.Broker.Conn().RequestWithContext(ctx, m.Subject, m.Data)
+	reply, err := s.Broker.Conn().RequestWithContext(ctx, m.Subject, m.Data)
 	if err != nil {
 		return encode(peerReply{Failure: err.Error()})
 	}
@@ -101,7 +101,7 @@ func (w *logWorker) call(ctx context.Context, to geo.Region, request peerRequest
 		err = errors.New(reply.Failure)
 	}
 	if err != nil {
-		w.Logger.Debug("a request about delayed messages failed", "to", to, "request", request.Word, "error", err)
+		w.Logger.Debug("a request about delayed messages failed", "to", to, "request", request.Decision, "error", err)
 	}
 	return reply, err
 }
@@ -130,14 +130,14 @@ func (w *logWorker) handlePeer(ctx context.Context, data []byte) (reply peerRepl
 	err := json.Unmarshal(data, &request)
 	switch {
 	case err != nil:
-	case request.Word == schedule.Commit, request.Word == schedule.Drop:
+	case request.Decision == schedule.Commit, request.Decision == schedule.Drop:
 		reply.Answer = new(w.decide(ctx, request))
-	case request.Word == schedule.Cancelled:
+	case request.Decision == schedule.Cancelled:
 		reply.Report, err = w.cancel(ctx, request)
-	case request.Word == schedule.Claim:
-		reply.Read, err = w.witness(ctx, request.Place)
+	case request.Decision == schedule.Claim:
+		reply.Read, err = w.witness(ctx, request.Position)
 	default:
-		err = fmt.Errorf("unknown request %.40q", request.Word)
+		err = fmt.Errorf("unknown request %.40q", request.Decision)
 	}
 	if err != nil {
 		reply.Failure = err.Error()
@@ -147,7 +147,7 @@ func (w *logWorker) handlePeer(ctx context.Context, data []byte) (reply peerRepl
 
 // cancel ensures that this region will not publish a message or a copy of it, unless the report says that it may have.
 func (w *logWorker) cancel(ctx context.Context, request peerRequest) (schedule.Report, error) {
-	p := request.Place
+	p := request.Position
 	w.mu.Lock()
 	w.machine.Identify(p, request.Fingerprint, request.Stored)
 	w.mu.Unlock()

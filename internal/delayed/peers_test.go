@@ -19,7 +19,7 @@ type fixedRegions struct {
 
 func (r fixedRegions) States() (states.Table, <-chan struct{}) { return r.table, nil }
 func (r fixedRegions) Silent() []geo.Region                    { return slices.Clone(r.silent) }
-func (r fixedRegions) Learn(context.Context)                   {}
+func (r fixedRegions) SyncDecisions(context.Context)           {}
 
 func TestOnlyRegionsDeclaredDownByAnOperatorAreAbandoned(t *testing.T) {
 	for name, c := range map[string]struct {

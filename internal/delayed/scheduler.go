@@ -46,51 +46,51 @@ type Peers interface {
 // Regions provides the state of regions.
 type Regions interface {
 	peers.Regions
-	// Learn blocks until the decisions of all reachable regions are known here.
-	Learn(context.Context)
+	// SyncDecisions blocks until the decisions of all reachable regions are known here.
+	SyncDecisions(context.Context)
 }
 
 // Scheduler stores delayed and transactional messages, and delivers them when they are due.
 type Scheduler struct {
 	Deps
 
-	mu    sync.Mutex   // guards works
-	works []*logWorker // of logs that this node leads
+	mu      sync.Mutex   // guards works
+	workers []*logWorker // of logs that this node leads
 }
 
 // New returns an idle Scheduler.
 func New(deps Deps) *Scheduler { return &Scheduler{Deps: deps} }
 
 // Work delivers the pending messages in log until ctx is cancelled. It returns at once for other kinds of log.
-func (k *Scheduler) Work(ctx context.Context, log *logs.Log) {
+func (s *Scheduler) Work(ctx context.Context, log *logs.Log) {
 	name, is := log.Config.Awaited()
 	for is && ctx.Err() == nil {
-		w := &logWorker{Log: log, scheduler: k, name: name, loaded: make(chan struct{}), progress: make(chan struct{})}
-		k.change(func(works []*logWorker) []*logWorker { return append(works, w) })
+		w := &logWorker{Log: log, scheduler: s, name: name, loaded: make(chan struct{}), progress: make(chan struct{})}
+		s.change(func(workers []*logWorker) []*logWorker { return append(workers, w) })
 		w.run(ctx)
-		k.change(func(works []*logWorker) []*logWorker {
-			return slices.DeleteFunc(slices.Clone(works), func(o *logWorker) bool { return o == w })
+		s.change(func(workers []*logWorker) []*logWorker {
+			return slices.DeleteFunc(slices.Clone(workers), func(o *logWorker) bool { return o == w })
 		})
 	}
 }
 
-func (k *Scheduler) change(to func([]*logWorker) []*logWorker) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.works = to(slices.Clip(k.works))
+func (s *Scheduler) change(to func([]*logWorker) []*logWorker) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.workers = to(slices.Clip(s.workers))
 }
 
-func (k *Scheduler) all() []*logWorker {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.works
+func (s *Scheduler) all() []*logWorker {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.workers
 }
 
 // of returns the worker for a log of pending messages, or nil if this node does not lead it.
-func (k *Scheduler) of(log geo.LogName) *logWorker {
-	works := k.all()
-	if at := slices.IndexFunc(works, func(w *logWorker) bool { return w.ID.Log == log }); at >= 0 {
-		return works[at]
+func (s *Scheduler) of(log geo.LogName) *logWorker {
+	workers := s.all()
+	if at := slices.IndexFunc(workers, func(w *logWorker) bool { return w.ID.Log == log }); at >= 0 {
+		return workers[at]
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ var errNotPublished = errors.New("not published")
 
 // execute runs tasks and records their outcomes.
 func (s *sender) execute(ctx context.Context, tasks []schedule.Task) {
-	done := byWord(tasks)
+	done := byDecision(tasks)
 	sent, rejected := s.publishInOrder(ctx, done[schedule.Sent])
 	s.mustRecord(ctx, schedule.About(schedule.Sent, sent...))
 	s.mustRecord(ctx, schedule.About(schedule.Dropped, done[schedule.Dropped]...))
@@ -56,32 +56,32 @@ func (s *sender) execute(ctx context.Context, tasks []schedule.Task) {
 
 // publishInOrder returns the messages that were published and those that the log will never accept. It puts the others back.
 // After a failure it tries only the oldest message, because a log that reopens during a batch accepts only the newer ones.
-func (s *sender) publishInOrder(ctx context.Context, places []schedule.Place) (sent, rejected []schedule.Place) {
+func (s *sender) publishInOrder(ctx context.Context, positions []schedule.Place) (sent, rejected []schedule.Place) {
 	failing := !s.failingSince.IsZero()
 	ordered := !failing || time.Since(s.failingSince) < orderTimeout || s.targetClosed()
-	if len(places) == 0 || time.Now().Before(s.retryAt) {
-		s.putBack(true, places...)
+	if len(positions) == 0 || time.Now().Before(s.retryAt) {
+		s.putBack(true, positions...)
 		return nil, nil
 	}
 	if failing && ordered {
-		s.putBack(true, places[1:]...)
-		places = places[:1]
+		s.putBack(true, positions[1:]...)
+		positions = positions[:1]
 	}
 	failed := false
-	for i, err := range s.publish(ctx, places, ordered) {
+	for i, err := range s.publish(ctx, positions, ordered) {
 		switch {
 		case err == nil:
-			sent = append(sent, places[i])
-		case !s.waits(places[i]): // dropped meanwhile
+			sent = append(sent, positions[i])
+		case !s.waits(positions[i]): // dropped meanwhile
 		case final(err):
-			s.Logger.Warn("a delayed message cannot be published", "message", s.messageName(places[i]), "error", err)
-			rejected = append(rejected, places[i])
+			s.Logger.Warn("a delayed message cannot be published", "message", s.messageName(positions[i]), "error", err)
+			rejected = append(rejected, positions[i])
 		default:
 			if !failed {
-				s.reportError(fmt.Errorf("deliver %s: %w", s.messageName(places[i]), err))
+				s.reportError(fmt.Errorf("deliver %s: %w", s.messageName(positions[i]), err))
 			}
 			failed = true
-			s.putBack(ordered, places[i])
+			s.putBack(ordered, positions[i])
 		}
 	}
 	switch now := time.Now(); {
@@ -103,10 +103,10 @@ func (s *sender) targetClosed() bool {
 }
 
 // putBack returns failed tasks to the machine: in their order, or after the tasks that are due now.
-func (s *sender) putBack(ordered bool, places ...schedule.Place) {
+func (s *sender) putBack(ordered bool, positions ...schedule.Place) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, p := range places {
+	for _, p := range positions {
 		if ordered {
 			s.machine.Retry(p)
 		} else {
@@ -116,16 +116,16 @@ func (s *sender) putBack(ordered bool, places ...schedule.Place) {
 }
 
 // publish sends messages under an intent, and returns the error of each.
-func (s *sender) publish(ctx context.Context, places []schedule.Place, ordered bool) []error {
-	intent, err := s.apply(ctx, schedule.Intent(places...))
-	results := slices.Repeat([]error{errNotPublished}, len(places))
+func (s *sender) publish(ctx context.Context, positions []schedule.Place, ordered bool) []error {
+	intent, err := s.apply(ctx, schedule.Intent(positions...))
+	results := slices.Repeat([]error{errNotPublished}, len(positions))
 	if err != nil {
-		results = slices.Repeat([]error{fmt.Errorf("%w: %v", errNotPublished, err)}, len(places))
+		results = slices.Repeat([]error{fmt.Errorf("%w: %v", errNotPublished, err)}, len(positions))
 	} else {
 		// A drop that was confirmed before the intent has been read now. A later one finds the intent.
-		allowed := slices.DeleteFunc(slices.Clone(places), func(p schedule.Place) bool { return !s.waits(p) || !s.mayPublish(p.Origin) })
+		allowed := slices.DeleteFunc(slices.Clone(positions), func(p schedule.Place) bool { return !s.waits(p) || !s.mayPublish(p.Origin) })
 		errs := s.send(ctx, allowed, ordered)
-		for i, p := range places {
+		for i, p := range positions {
 			if len(allowed) > 0 && allowed[0] == p {
 				results[i], allowed, errs = errs[0], allowed[1:], errs[1:]
 			}
@@ -134,7 +134,7 @@ func (s *sender) publish(ctx context.Context, places []schedule.Place, ordered b
 	var unsent []schedule.Place
 	for i, err := range results {
 		if final(err) || errors.Is(err, errNotPublished) || errors.Is(err, jetstream.ErrNoStreamResponse) {
-			unsent = append(unsent, places[i])
+			unsent = append(unsent, positions[i])
 		}
 	}
 	if intent > 0 && len(unsent) > 0 {
@@ -152,27 +152,27 @@ func final(err error) bool {
 
 // send publishes messages into the log, and returns the error of each. If ordered is set, it stops at the first message that
 // it cannot read.
-func (s *sender) send(ctx context.Context, places []schedule.Place, ordered bool) []error {
+func (s *sender) send(ctx context.Context, positions []schedule.Place, ordered bool) []error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sendTimeout)
 	defer cancel()
-	messages, failed := make([]*nats.Msg, len(places)), make([]error, len(places))
+	messages, failed := make([]*nats.Msg, len(positions)), make([]error, len(positions))
 	var reading sync.WaitGroup
-	for first := range min(readers, len(places)) {
+	for first := range min(readers, len(positions)) {
 		reading.Go(func() {
-			for i := first; i < len(places); i += readers {
-				messages[i], failed[i] = s.message(ctx, places[i])
+			for i := first; i < len(positions); i += readers {
+				messages[i], failed[i] = s.message(ctx, positions[i])
 			}
 		})
 	}
 	reading.Wait()
 	js, err := jetstream.New(s.scheduler.Broker.Conn(), jetstream.WithPublishAsyncTimeout(sendTimeout))
 	if err != nil {
-		return slices.Repeat([]error{err}, len(places))
+		return slices.Repeat([]error{err}, len(positions))
 	}
 	defer js.CleanupPublisher()
 	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), sendTimeout) // reading may have used it up
 	defer cancel()
-	acks := make([]jetstream.PubAckFuture, len(places))
+	acks := make([]jetstream.PubAckFuture, len(positions))
 	stopped := false
 	for i, m := range messages {
 		switch {

@@ -105,26 +105,26 @@ func (s *sender) adoptOutcomes(ctx context.Context) {
 	s.mu.Lock()
 	tasks := s.machine.Foreign(s.Region, 20*batchSize)
 	s.mu.Unlock()
-	for word, places := range byWord(tasks) {
-		if s.recordAll(ctx, word, places) != nil {
+	for decision, positions := range byDecision(tasks) {
+		if s.recordAll(ctx, decision, positions) != nil {
 			return // the next call finds them again
 		}
 	}
 }
 
-func (s *sender) recordAll(ctx context.Context, word schedule.Word, places []schedule.Place) error {
-	for batch := range slices.Chunk(places, batchSize) {
-		if _, err := s.apply(ctx, schedule.About(word, batch...)); err != nil {
+func (s *sender) recordAll(ctx context.Context, decision schedule.Word, positions []schedule.Place) error {
+	for batch := range slices.Chunk(positions, batchSize) {
+		if _, err := s.apply(ctx, schedule.About(decision, batch...)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func byWord(tasks []schedule.Task) map[schedule.Word][]schedule.Place {
-	places := map[schedule.Word][]schedule.Place{}
+func byDecision(tasks []schedule.Task) map[schedule.Word][]schedule.Place {
+	positions := map[schedule.Word][]schedule.Place{}
 	for _, t := range tasks {
-		places[t.Word] = append(places[t.Word], t.Place)
+		positions[t.Word] = append(positions[t.Word], t.Place)
 	}
-	return places
+	return positions
 }

@@ -116,12 +116,12 @@ func (s *server) handle(ctx context.Context, m *nats.Msg) {
 		respond(m, refusal(schedule.CodeTerms, 400, "give it one of the headers %s and %s, not both", schedule.SayCommit, schedule.SayDrop))
 		return
 	}
-	for header, word := range map[string]schedule.Word{schedule.SayCommit: schedule.Commit, schedule.SayDrop: schedule.Drop} {
+	for header, decision := range map[string]schedule.Word{schedule.SayCommit: schedule.Commit, schedule.SayDrop: schedule.Drop} {
 		name := m.Header.Get(header)
 		if name == "" {
 			continue
 		}
-		if !s.spawn(func() { respond(m, s.handleDecision(ctx, word, name, m.Subject[len(schedule.Before):])) }) {
+		if !s.spawn(func() { respond(m, s.handleDecision(ctx, decision, name, m.Subject[len(schedule.Before):])) }) {
 			respond(m, refusal(schedule.CodeTooMany, 503, "the node is stopping, or %d commits and drops are in flight: retry", maxRequests))
 		}
 		return
@@ -194,12 +194,12 @@ func (s *server) count() (n int) {
 }
 
 // handleDecision applies a client's commit or drop to the named message, and returns the outcome.
-func (s *server) handleDecision(ctx context.Context, word schedule.Word, name, subject string) schedule.Answer {
-	place, err := schedule.ParsePlace(name, s.ID.Log)
+func (s *server) handleDecision(ctx context.Context, decision schedule.Word, name, subject string) schedule.Answer {
+	position, err := schedule.ParsePlace(name, s.ID.Log)
 	if err != nil {
 		return refusal(schedule.CodeTerms, 400, "%v", err)
 	}
-	answer := s.submit(ctx, word, place, subject)
-	answer.Message = s.messageName(place)
+	answer := s.submit(ctx, decision, position, subject)
+	answer.Message = s.messageName(position)
 	return answer
 }

@@ -34,7 +34,7 @@ func (s *sender) awaitHandover(ctx context.Context, previous states.Table, assig
 // takeOver activates the assigned origins, once this region has read everything that the reachable regions have. The own
 // origin needs no claim, so it is activated even if the claim fails.
 func (s *sender) takeOver(ctx context.Context, assigned []geo.Region) error {
-	s.scheduler.Regions.Learn(ctx)
+	s.scheduler.Regions.SyncDecisions(ctx)
 	var claimErr error
 	if slices.ContainsFunc(assigned, func(r geo.Region) bool { return !s.mayPublish(r) }) {
 		if claimErr = s.acquireClaim(ctx); claimErr != nil && slices.Contains(s.active, s.Region) {
@@ -73,7 +73,7 @@ func (s *sender) acquireClaim(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	replies := s.callAll(ctx, peerRequest{Word: schedule.Claim, Place: schedule.Place{Origin: s.Region, Offset: claim}})
+	replies := s.callAll(ctx, peerRequest{Decision: schedule.Claim, Position: schedule.Place{Origin: s.Region, Offset: claim}})
 	witnesses := append(slices.Sorted(maps.Keys(replies)), s.Region)
 	if !s.quorum().Claimed(witnesses) {
 		return fmt.Errorf("%s cannot take over, because of the regions %s only %s answered, and the others may have dropped messages: start them, or declare them down with geomq failover --force",
@@ -111,8 +111,8 @@ func (s *sender) remoteEnds(ctx context.Context) (ends map[geo.Region]geo.Offset
 			answers, failed := log.QueryAll(ctx, s.reachable())
 			mu.Lock()
 			defer mu.Unlock()
-			for _, standing := range answers {
-				ends[log.ID.Origin] = max(ends[log.ID.Origin], standing.Extent.Last)
+			for _, regionState := range answers {
+				ends[log.ID.Origin] = max(ends[log.ID.Origin], regionState.Extent.Last)
 			}
 			for _, region := range s.reachable() {
 				if failed[region] != nil && !slices.Contains(s.quorum().Abandoned, region) && 2*(len(answers)+1) <= len(s.Config.Regions) {
@@ -183,12 +183,12 @@ func (s *sender) arrived(ctx context.Context, held logs.Stored, since time.Time)
 		if err != nil || e.When().After(since.Add(searchWindow)) {
 			return found, err
 		}
-		place, err := schedule.ParsePlace(string(entry.Value(e.Header, schedule.Origin)), s.ID.Log)
-		if err != nil || !s.waits(place) && !s.report(place).InFlight {
+		position, err := schedule.ParsePlace(string(entry.Value(e.Header, schedule.Origin)), s.ID.Log)
+		if err != nil || !s.waits(position) && !s.report(position).InFlight {
 			continue
 		}
-		if m, err := s.published(ctx, place); err == nil && string(m.Subject) == string(e.Subject) { // otherwise a client forged the header
-			found = append(found, place)
+		if m, err := s.published(ctx, position); err == nil && string(m.Subject) == string(e.Subject) { // otherwise a client forged the header
+			found = append(found, position)
 		}
 	}
 	return found, nil

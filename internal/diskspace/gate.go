@@ -14,20 +14,20 @@ const CheckInterval = time.Second
 // Watch monitors free space until ctx is cancelled. It stops links below one threshold and closes the gate below the
 // other, and reverses both when space is available again. While canHandOver reports that other brokers can take over,
 // the gate stays open for up to handoverTimeout.
-func (s *Monitor) Watch(ctx context.Context, producers *logs.Gate, canHandOver func(context.Context) bool) {
+func (m *Monitor) Watch(ctx context.Context, producers *logs.Gate, canHandOver func(context.Context) bool) {
 	for ctx.Err() == nil {
-		s.Check()
-		if s.Refusal() == "" || time.Since(s.Now().Since) >= handoverTimeout || !canHandOver(ctx) {
-			producers.Close(logs.GateDisk, s.Refusal())
+		m.Check()
+		if m.Refusal() == "" || time.Since(m.Now().Since) >= handoverTimeout || !canHandOver(ctx) {
+			producers.Close(logs.GateDisk, m.Refusal())
 		}
 		sys.Sleep(ctx, CheckInterval)
 	}
 }
 
 // UpdateGate measures immediately and updates the gate. It is called before logs are opened.
-func (s *Monitor) UpdateGate(producers *logs.Gate) {
-	s.Check()
-	producers.Close(logs.GateDisk, s.Refusal())
+func (m *Monitor) UpdateGate(producers *logs.Gate) {
+	m.Check()
+	producers.Close(logs.GateDisk, m.Refusal())
 }
 
 // handoverTimeout is how long a broker with a full disk may transfer leadership before it rejects producers.

@@ -10,51 +10,51 @@ import (
 type resource struct{ name, remedy string }
 
 // scarcest returns the disk or the store, whichever has the smaller free fraction.
-func (s *Monitor) scarcest() (free, total uint64, what resource) {
-	u := s.watcher.Usage()
-	if onDisk := (Usage{Free: u.Free, Total: u.Total}); u.FreePart() < onDisk.FreePart() {
+func (m *Monitor) scarcest() (free, total uint64, what resource) {
+	u := m.watcher.Usage()
+	if onDisk := (Usage{Free: u.Free, Total: u.Total}); u.FreeFraction() < onDisk.FreeFraction() {
 		return u.Limit - min(u.Used, u.Limit), u.Limit, resource{
-			name:   fmt.Sprintf("the store of node %s, broker.max_store (%s),", s.cfg.Node, s.cfg.MaxStore),
+			name:   fmt.Sprintf("the store of node %s, broker.max_store (%s),", m.cfg.Node, m.cfg.MaxStore),
 			remedy: "raise broker.max_store and restart the node, or lower the logs' retention",
 		}
 	}
-	return u.Free, u.Total, resource{name: "the disk of node " + s.cfg.Node, remedy: "free some space"}
+	return u.Free, u.Total, resource{name: "the disk of node " + m.cfg.Node, remedy: "free some space"}
 }
 
 // CheckSecondCopy returns an error if the disk cannot hold a second copy of the stored data.
-func (s *Monitor) CheckSecondCopy() error {
-	stored, err := s.cfg.Stored()
+func (m *Monitor) CheckSecondCopy() error {
+	stored, err := m.cfg.Stored()
 	if err != nil {
 		return nil // an unresponsive broker is a reason to rebuild
 	}
-	disk, err := s.cfg.Measure(s.cfg.Dir)
+	disk, err := m.cfg.Measure(m.cfg.Dir)
 	if err != nil {
-		return fmt.Errorf("%w: cannot measure the disk of %s: %w", admin.ErrRefused, s.cfg.Node, err)
+		return fmt.Errorf("%w: cannot measure the disk of %s: %w", admin.ErrRefused, m.cfg.Node, err)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if keep := disk.Total / 100 * uint64(s.limits.StopReplicas); disk.Total > 1 && disk.Free < stored+keep {
-		return fmt.Errorf("%w: the disk of %s has no space for a second copy of its %d MB: drain the region, stop its node, and start it with an empty data directory on another disk", admin.ErrRefused, s.cfg.Node, stored>>20)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if keep := disk.Total / 100 * uint64(m.limits.StopReplicas); disk.Total > 1 && disk.Free < stored+keep {
+		return fmt.Errorf("%w: the disk of %s has no space for a second copy of its %d MB: drain the region, stop its node, and start it with an empty data directory on another disk", admin.ErrRefused, m.cfg.Node, stored>>20)
 	}
 	return nil
 }
 
 // Refusal returns why producers must be rejected, or "".
-func (s *Monitor) Refusal() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.disk.State != admin.DiskFull {
+func (m *Monitor) Refusal() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.disk.State != admin.DiskFull {
 		return ""
 	}
-	return fmt.Sprintf("%s is full: producers are refused below %d %% free; %s, and publishing resumes automatically", s.what.name, s.disk.FenceOrigins, s.what.remedy)
+	return fmt.Sprintf("%s is full: producers are refused below %d %% free; %s, and publishing resumes automatically", m.what.name, m.disk.FenceOrigins, m.what.remedy)
 }
 
 // LowReason returns why replicas are not written, or "".
-func (s *Monitor) LowReason() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.disk.State == "" || s.disk.State == admin.DiskOK {
+func (m *Monitor) LowReason() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.disk.State == "" || m.disk.State == admin.DiskOK {
 		return ""
 	}
-	return fmt.Sprintf("%s is below %d %% free: its replicas are not written; %s, and replication resumes automatically", s.what.name, s.disk.StopReplicas, s.what.remedy)
+	return fmt.Sprintf("%s is below %d %% free: its replicas are not written; %s, and replication resumes automatically", m.what.name, m.disk.StopReplicas, m.what.remedy)
 }

@@ -31,7 +31,7 @@ type Config struct {
 // Monitor tracks the free space of the node's disk and its broker's store.
 type Monitor struct {
 	cfg     Config
-	watcher *Watcher
+	watcher *watcher
 
 	stored uint64 // the last result of Config.Stored; only Check uses it
 
@@ -45,8 +45,8 @@ type Monitor struct {
 // New returns a Space that allows everything until its first Check.
 func New(cfg Config) *Monitor {
 	s := &Monitor{cfg: cfg, limits: cfg.Limits, changed: make(chan struct{})}
-	s.watcher = NewWatcher(WatcherConfig{
-		Folder: cfg.Dir, Log: cfg.Log, Measure: s.measure,
+	s.watcher = newWatcher(watcherConfig{
+		Dir: cfg.Dir, Log: cfg.Log, Measure: s.measure,
 		Thresholds: thresholds(cfg.Limits),
 	})
 	return s
@@ -57,23 +57,23 @@ func thresholds(l configs.Disk) Thresholds {
 }
 
 // Limit sets the thresholds for the next Check.
-func (s *Monitor) Limit(to configs.Disk) {
-	s.mu.Lock()
-	s.limits = to
-	s.mu.Unlock()
-	s.watcher.Limit(thresholds(to))
+func (m *Monitor) Limit(to configs.Disk) {
+	m.mu.Lock()
+	m.limits = to
+	m.mu.Unlock()
+	m.watcher.Limit(thresholds(to))
 }
 
 // measure returns the usage of the disk, and of the broker's store if that has a limit.
-func (s *Monitor) measure() (Usage, error) {
-	usage, err := s.cfg.Measure(s.cfg.Dir)
-	if err != nil || s.cfg.MaxStore <= 0 {
+func (m *Monitor) measure() (Usage, error) {
+	usage, err := m.cfg.Measure(m.cfg.Dir)
+	if err != nil || m.cfg.MaxStore <= 0 {
 		return usage, err
 	}
-	if stored, err := s.cfg.Stored(); err == nil { // it fails while the server restarts
-		s.stored = stored
+	if stored, err := m.cfg.Stored(); err == nil { // it fails while the server restarts
+		m.stored = stored
 	}
-	usage.Used, usage.Limit = s.stored, uint64(s.cfg.MaxStore)
+	usage.Used, usage.Limit = m.stored, uint64(m.cfg.MaxStore)
 	return usage, nil
 }
 
@@ -82,50 +82,50 @@ var states = map[State]admin.DiskState{
 }
 
 // Check measures once and publishes the result.
-func (s *Monitor) Check() {
-	state, _ := s.watcher.Check()
-	free, total, what := s.scarcest()
+func (m *Monitor) Check() {
+	state, _ := m.watcher.Check()
+	free, total, what := m.scarcest()
 	now := admin.Disk{
-		Region: s.cfg.Region, Node: s.cfg.Node, State: states[state], Free: free, Total: total,
+		Region: m.cfg.Region, Node: m.cfg.Node, State: states[state], Free: free, Total: total,
 	}
-	if before := s.set(now, what); before != now.State && (before != "" || now.State != admin.DiskOK) {
-		s.cfg.Changed(fmt.Sprintf("%s is %s: %.1f %% free", what.name, now.State, 100*s.watcher.Usage().FreePart()))
+	if before := m.set(now, what); before != now.State && (before != "" || now.State != admin.DiskOK) {
+		m.cfg.Changed(fmt.Sprintf("%s is %s: %.1f %% free", what.name, now.State, 100*m.watcher.Usage().FreeFraction()))
 	}
 }
 
 // set stores the result and returns the previous state.
-func (s *Monitor) set(now admin.Disk, what resource) (before admin.DiskState) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	before, now.Since = s.disk.State, s.disk.Since
-	now.StopReplicas, now.FenceOrigins = s.limits.StopReplicas, s.limits.FenceOrigins
+func (m *Monitor) set(now admin.Disk, what resource) (before admin.DiskState) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	before, now.Since = m.disk.State, m.disk.Since
+	now.StopReplicas, now.FenceOrigins = m.limits.StopReplicas, m.limits.FenceOrigins
 	if before != now.State {
 		now.Since = time.Now()
-		close(s.changed)
-		s.changed = make(chan struct{})
+		close(m.changed)
+		m.changed = make(chan struct{})
 	}
-	s.disk, s.what = now, what
+	m.disk, m.what = now, what
 	return before
 }
 
 // Now returns the last result. Its State is empty before the first Check.
-func (s *Monitor) Now() admin.Disk {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.disk
+func (m *Monitor) Now() admin.Disk {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.disk
 }
 
 // CanReplicate reports whether replicas may be written. The channel is closed when that may have changed.
-func (s *Monitor) CanReplicate() (bool, <-chan struct{}) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.disk.State == "" || s.disk.State == admin.DiskOK, s.changed
+func (m *Monitor) CanReplicate() (bool, <-chan struct{}) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.disk.State == "" || m.disk.State == admin.DiskOK, m.changed
 }
 
 // AwaitLow blocks until replication must stop or ctx is cancelled.
-func (s *Monitor) AwaitLow(ctx context.Context) {
+func (m *Monitor) AwaitLow(ctx context.Context) {
 	for {
-		may, changed := s.CanReplicate()
+		may, changed := m.CanReplicate()
 		if !may {
 			return
 		}

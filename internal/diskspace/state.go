@@ -38,9 +38,9 @@ type Usage struct {
 	Used, Limit uint64
 }
 
-// FreePart returns the free fraction, from 0 to 1, of the file system or the store, whichever is smaller. A file system
+// FreeFraction returns the free fraction, from 0 to 1, of the file system or the store, whichever is smaller. A file system
 // of unknown size counts as free.
-func (u Usage) FreePart() float64 {
+func (u Usage) FreeFraction() float64 {
 	part := 1.0
 	if u.Total > 0 {
 		part = float64(min(u.Free, u.Total)) / float64(u.Total)
@@ -89,7 +89,7 @@ const epsilon = 1e-9
 // Next returns the state that follows now for the given usage. It applies the defaults.
 func (t Thresholds) Next(now State, u Usage) State {
 	t = t.WithDefaults()
-	free := u.FreePart()
+	free := u.FreeFraction()
 	next := OK
 	for _, s := range []struct {
 		state State

@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// WatcherConfig describes a Watcher.
-type WatcherConfig struct {
-	// Folder is the data directory. Measure returns its usage, by default with Statfs.
-	Folder  string
+// watcherConfig describes a Watcher.
+type watcherConfig struct {
+	// Dir is the data directory. Measure returns its usage, by default with Statfs.
+	Dir     string
 	Measure func() (Usage, error)
 	// Thresholds overrides the defaults.
 	Thresholds Thresholds
@@ -32,9 +32,9 @@ func Statfs(dir string) (Usage, error) {
 	return Usage{Free: available * block, Total: (s.Blocks - min(reserved, s.Blocks)) * block}, nil
 }
 
-// Watcher monitors the free space of a data directory.
-type Watcher struct {
-	cfg WatcherConfig
+// watcher monitors the free space of a data directory.
+type watcher struct {
+	cfg watcherConfig
 
 	mu     sync.Mutex // guards the fields below
 	state  State
@@ -42,47 +42,47 @@ type Watcher struct {
 	failed bool // the last measurement failed
 }
 
-// NewWatcher returns a Watcher whose state is OK until the first check.
-func NewWatcher(cfg WatcherConfig) *Watcher {
+// newWatcher returns a Watcher whose state is OK until the first check.
+func newWatcher(cfg watcherConfig) *watcher {
 	if cfg.Measure == nil {
-		cfg.Measure = func() (Usage, error) { return Statfs(cfg.Folder) }
+		cfg.Measure = func() (Usage, error) { return Statfs(cfg.Dir) }
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	cfg.Thresholds = cfg.Thresholds.WithDefaults()
-	return &Watcher{cfg: cfg}
+	return &watcher{cfg: cfg}
 }
 
 // Limit sets the thresholds for subsequent checks.
-func (w *Watcher) Limit(to Thresholds) {
+func (w *watcher) Limit(to Thresholds) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.cfg.Thresholds = to.WithDefaults()
 }
 
 // State returns the result of the last check.
-func (w *Watcher) State() State {
+func (w *watcher) State() State {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.state
 }
 
 // Usage returns the last measurement, or zero before the first.
-func (w *Watcher) Usage() Usage {
+func (w *watcher) Usage() Usage {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.usage
 }
 
 // Check measures once, and returns the state and whether it changed.
-func (w *Watcher) Check() (state State, changed bool) {
+func (w *watcher) Check() (state State, changed bool) {
 	usage, err := w.cfg.Measure()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err != nil {
 		if !w.failed {
-			w.cfg.Log.Warn("cannot measure the free space of the data directory; write restrictions are unchanged", "folder", w.cfg.Folder, "state", w.state.String(), "err", err)
+			w.cfg.Log.Warn("cannot measure the free space of the data directory; write restrictions are unchanged", "folder", w.cfg.Dir, "state", w.state.String(), "err", err)
 		}
 		w.failed = true
 		return w.state, false
@@ -96,7 +96,7 @@ func (w *Watcher) Check() (state State, changed bool) {
 }
 
 // logChange logs a state change. The caller must hold w.mu.
-func (w *Watcher) logChange(before State) {
+func (w *watcher) logChange(before State) {
 	level, text := slog.LevelWarn, "the data directory's disk is filling up: "
 	switch {
 	case w.state == OriginsFence:
@@ -108,13 +108,13 @@ func (w *Watcher) logChange(before State) {
 	default:
 		level, text = slog.LevelInfo, "the data directory's disk has free space again: replicas resume"
 	}
-	w.cfg.Log.Log(context.Background(), level, text, "folder", w.cfg.Folder,
+	w.cfg.Log.Log(context.Background(), level, text, "folder", w.cfg.Dir,
 		"free", w.usage.Free, "total", w.usage.Total, "used", w.usage.Used, "limit", w.usage.Limit, "state", w.state.String())
 }
 
 // Run checks immediately and then at every interval until ctx is cancelled, and returns the error of ctx. It calls
 // changed with the initial state and with each change. The next check waits until changed returns.
-func (w *Watcher) Run(ctx context.Context, every time.Duration, changed func(State)) error {
+func (w *watcher) Run(ctx context.Context, every time.Duration, changed func(State)) error {
 	state, _ := w.Check()
 	changed(state)
 	ticker := time.NewTicker(every)

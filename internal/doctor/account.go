@@ -64,16 +64,16 @@ func read(u *user.User) Account {
 }
 
 // may reports whether the file's mode grants p all permissions in want.
-func (p Account) may(info fs.FileInfo, want fs.FileMode) bool {
+func (a Account) may(info fs.FileInfo, want fs.FileMode) bool {
 	owner, group, ok := ownersOf(info)
-	if !ok || p.ID == 0 {
+	if !ok || a.ID == 0 {
 		return true
 	}
 	mode := info.Mode().Perm()
 	switch {
-	case p.ID == owner:
+	case a.ID == owner:
 		mode >>= 6
-	case slices.Contains(p.Groups, group):
+	case slices.Contains(a.Groups, group):
 		mode >>= 3
 	}
 	return mode&want == want
@@ -81,7 +81,7 @@ func (p Account) may(info fs.FileInfo, want fs.FileMode) bool {
 
 // Blocked returns the file or ancestor directory that denies p the permissions in want, or "". It returns an error if
 // the file does not exist or this process cannot stat it.
-func (p Account) Blocked(file string, want fs.FileMode) (at string, err error) {
+func (a Account) Blocked(file string, want fs.FileMode) (at string, err error) {
 	path, err := filepath.Abs(file)
 	if err != nil {
 		return "", err
@@ -89,15 +89,15 @@ func (p Account) Blocked(file string, want fs.FileMode) (at string, err error) {
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real
 	}
-	for folder := filepath.Dir(path); ; folder = filepath.Dir(folder) {
-		info, err := os.Stat(folder)
+	for dir := filepath.Dir(path); ; dir = filepath.Dir(dir) {
+		info, err := os.Stat(dir)
 		if err != nil && !errors.Is(err, fs.ErrPermission) {
 			return "", err
 		}
-		if err == nil && !p.may(info, toEnter) {
-			at = folder // report the topmost one, which hides those below it
+		if err == nil && !a.may(info, toEnter) {
+			at = dir // report the topmost one, which hides those below it
 		}
-		if folder == filepath.Dir(folder) {
+		if dir == filepath.Dir(dir) {
 			break
 		}
 	}
@@ -105,7 +105,7 @@ func (p Account) Blocked(file string, want fs.FileMode) (at string, err error) {
 		return at, nil
 	}
 	info, err := os.Stat(path)
-	if err != nil || p.may(info, want) {
+	if err != nil || a.may(info, want) {
 		return "", err
 	}
 	return file, nil

@@ -51,8 +51,8 @@ type Config struct {
 	Ask []string
 }
 
-// exam is the state of one Examine call.
-type exam struct {
+// checker is the state of one Examine call.
+type checker struct {
 	Config
 
 	found   []Finding
@@ -66,7 +66,7 @@ type exam struct {
 
 // Examine runs all checks. It takes a few seconds, or longer if nodes are unreachable.
 func Examine(ctx context.Context, cfg Config) []Finding {
-	e := &exam{Config: cfg}
+	e := &checker{Config: cfg}
 	if err := e.prepare(); err != nil {
 		e.add("configuration", Problem, "%v", err)
 		return e.found
@@ -82,44 +82,44 @@ func Examine(ctx context.Context, cfg Config) []Finding {
 }
 
 // add records a finding.
-func (e *exam) add(check string, state State, format string, args ...any) {
-	e.found = append(e.found, Finding{Check: check, State: state, Text: fmt.Sprintf(format, args...)})
+func (chk *checker) add(check string, state State, format string, args ...any) {
+	chk.found = append(chk.found, Finding{Check: check, State: state, Text: fmt.Sprintf(format, args...)})
 }
 
 // prepare loads the node's credentials and advertised addresses.
-func (e *exam) prepare() (err error) {
-	c := e.Node
-	if e.account, err = accountOf(e.User, c.Data); err != nil {
+func (chk *checker) prepare() (err error) {
+	c := chk.Node
+	if chk.account, err = accountOf(chk.User, c.Data); err != nil {
 		return err
 	}
-	if e.prober.Key, err = c.Gossip.Key.Bytes(); err != nil {
+	if chk.prober.Key, err = c.Gossip.Key.Bytes(); err != nil {
 		return err
 	}
-	if e.prober.Secret, err = c.Gossip.Key.Derived(); err != nil {
+	if chk.prober.Secret, err = c.Gossip.Key.Derived(); err != nil {
 		return err
 	}
-	e.prober.Via = c.Link.Via
-	e.prober.Own = admin.Ports{Region: c.Region, Node: c.Node, NATS: c.Advertise.NATS, Gossip: c.Advertise.Gossip}
+	chk.prober.Via = c.Link.Via
+	chk.prober.Own = admin.Ports{Region: c.Region, Node: c.Node, NATS: c.Advertise.NATS, Gossip: c.Advertise.Gossip}
 	if c.Advertise.Admin != "" {
-		e.prober.Own.Admin = e.scheme() + c.Advertise.Admin
+		chk.prober.Own.Admin = chk.scheme() + c.Advertise.Admin
 	}
 	if c.TLS.On() { // configs.CheckCertificate reports errors in the files
-		if e.id, err = certs.Load(certs.Files{Cert: c.TLS.Cert, Key: c.TLS.Key, CA: c.TLS.CA}); err == nil {
-			e.prober.TLS = e.id.Client()
+		if chk.id, err = certs.Load(certs.Files{Cert: c.TLS.Cert, Key: c.TLS.Key, CA: c.TLS.CA}); err == nil {
+			chk.prober.TLS = chk.id.Client()
 		}
 	}
 	return nil
 }
 
 // scheme returns the URL scheme of the node's admin API.
-func (e *exam) scheme() string {
-	if e.Node.TLS.On() && !e.Node.TLS.Optional {
+func (chk *checker) scheme() string {
+	if chk.Node.TLS.On() && !chk.Node.TLS.Optional {
 		return "https://"
 	}
 	return "http://"
 }
 
 // adminClient returns a client for url with the node's credentials. The caller must close it.
-func (e *exam) adminClient(url string, secure *tls.Config) (*admin.Client, error) {
-	return admin.Login{Secret: e.prober.Secret}.Client(url, secure)
+func (chk *checker) adminClient(url string, secure *tls.Config) (*admin.Client, error) {
+	return admin.Login{Secret: chk.prober.Secret}.Client(url, secure)
 }

@@ -128,7 +128,7 @@ func TestPeerFindings(t *testing.T) {
 
 // The guess uses the node's own offset between gossip and admin port.
 func TestGuessAdminPort(t *testing.T) {
-	e := exam{Config: Config{Node: node()}}
+	e := checker{Config: Config{Node: node()}}
 	for member, want := range map[string]string{
 		"b.example.com:7946": "http://b.example.com:8300", "[2001:db8::1]:8046": "http://[2001:db8::1]:8400", "127.0.0.1:7946": "", "b:1x": "", "b:65500": "",
 	} {

@@ -16,33 +16,33 @@ import (
 )
 
 // files checks that the node's user can read the configured files, and that secrets are not world-readable.
-func (e *exam) files() {
-	c, before := e.Node, len(e.found)
-	secrets := configs.Secrets(e.File)
+func (chk *checker) files() {
+	c, before := chk.Node, len(chk.found)
+	secrets := configs.Secrets(chk.File)
 	var checked int
-	for _, file := range distinct(append([]string{e.File, c.UsersFile, c.TLS.Cert, c.TLS.Key, c.TLS.CA}, secrets...)) {
-		at, err := e.account.Blocked(file, toRead)
+	for _, file := range distinct(append([]string{chk.File, c.UsersFile, c.TLS.Cert, c.TLS.Key, c.TLS.CA}, secrets...)) {
+		at, err := chk.account.Blocked(file, toRead)
 		switch {
 		case errors.Is(err, fs.ErrNotExist): // the configuration check reports it
 			continue
 		case err != nil:
-			e.add("files", Untried, "%v; run this as root, or as %s", err, e.account.Name)
+			chk.add("files", Untried, "%v; run this as root, or as %s", err, chk.account.Name)
 			continue
 		case at == file:
-			e.add("files", Problem, "%s, the node's user, cannot read %s: chown %s %s", e.account.Name, file, e.account.Name, file)
+			chk.add("files", Problem, "%s, the node's user, cannot read %s: chown %s %s", chk.account.Name, file, chk.account.Name, file)
 		case at != "":
-			e.add("files", Problem, "%s, the node's user, cannot read %s, because it has no access to %s: chmod o+x %s", e.account.Name, file, at, at)
+			chk.add("files", Problem, "%s, the node's user, cannot read %s, because it has no access to %s: chmod o+x %s", chk.account.Name, file, at, at)
 		}
 		checked++
 		if !slices.Contains(secrets, file) {
 			continue
 		}
 		if at, err := unprivileged.Blocked(file, toRead); err == nil && at == "" {
-			e.add("files", Problem, "%s contains a secret and is world-readable: chmod o-r %s", file, file)
+			chk.add("files", Problem, "%s contains a secret and is world-readable: chmod o-r %s", file, file)
 		}
 	}
-	if len(e.found) == before {
-		e.add("files", OK, "%s can read all %d configured files, and no secret is world-readable", e.account.Name, checked)
+	if len(chk.found) == before {
+		chk.add("files", OK, "%s can read all %d configured files, and no secret is world-readable", chk.account.Name, checked)
 	}
 }
 
@@ -66,27 +66,27 @@ const (
 )
 
 // dataDir checks the data directory, which may not exist yet.
-func (e *exam) dataDir() {
-	data := e.Node.Data
+func (chk *checker) dataDir() {
+	data := chk.Node.Data
 	info, err := os.Stat(data)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		e.missingDir()
+		chk.missingDir()
 	case err != nil:
-		e.add("data", Untried, "%v; run this as root, or as %s", err, e.account.Name)
+		chk.add("data", Untried, "%v; run this as root, or as %s", err, chk.account.Name)
 		return
 	case !info.IsDir():
-		e.add("data", Problem, "%s is not a directory: move it, or correct the data option", data)
+		chk.add("data", Problem, "%s is not a directory: move it, or correct the data option", data)
 		return
 	default:
-		e.existingDir()
+		chk.existingDir()
 	}
 	there := nearest(data)
 	if text := assessFileSystem(fileSystem(there)); text != "" {
-		e.add("data", Notice, "%s is %s", data, text)
+		chk.add("data", Notice, "%s is %s", data, text)
 	}
-	e.freeSpace(there)
-	e.flushes(there)
+	chk.freeSpace(there)
+	chk.flushes(there)
 }
 
 // nearest returns path, or its closest existing ancestor.
@@ -106,20 +106,20 @@ func absolute(path string) string {
 }
 
 // missingDir checks that the node can create its data directory.
-func (e *exam) missingDir() {
-	data, who := e.Node.Data, e.account.Name
-	if at, err := e.account.Blocked(nearest(data), toWrite|toEnter); err == nil && at != "" {
-		e.add("data", Problem, "%s does not exist, and %s, the node's user, cannot create it: mkdir -p %s && chown %s %s", data, who, data, who, data)
+func (chk *checker) missingDir() {
+	data, who := chk.Node.Data, chk.account.Name
+	if at, err := chk.account.Blocked(nearest(data), toWrite|toEnter); err == nil && at != "" {
+		chk.add("data", Problem, "%s does not exist, and %s, the node's user, cannot create it: mkdir -p %s && chown %s %s", data, who, data, who, data)
 		return
 	}
-	e.add("data", OK, "%s does not exist yet; the node will create it", data)
+	chk.add("data", OK, "%s does not exist yet; the node will create it", data)
 }
 
 // existingDir looks for files that the node cannot write, such as those left by a run as root.
-func (e *exam) existingDir() {
-	data, who := e.Node.Data, e.account.Name
-	if at, err := e.account.Blocked(data, toRead|toWrite|toEnter); err == nil && at != "" {
-		e.add("data", Problem, "%s, the node's user, cannot write to %s: chown -R %s %s", who, data, who, data)
+func (chk *checker) existingDir() {
+	data, who := chk.Node.Data, chk.account.Name
+	if at, err := chk.account.Blocked(data, toRead|toWrite|toEnter); err == nil && at != "" {
+		chk.add("data", Problem, "%s, the node's user, cannot write to %s: chown -R %s %s", who, data, who, data)
 		return
 	}
 	foreign, count, unseen := "", 0, ""
@@ -134,7 +134,7 @@ func (e *exam) existingDir() {
 		if err != nil { // a log file that was just deleted
 			return nil
 		}
-		if info, err := entry.Info(); err == nil && info.Mode().Type()&fs.ModeSymlink == 0 && !e.account.may(info, toRead|toWrite) {
+		if info, err := entry.Info(); err == nil && info.Mode().Type()&fs.ModeSymlink == 0 && !chk.account.may(info, toRead|toWrite) {
 			foreign = path
 			return filepath.SkipAll
 		}
@@ -142,11 +142,11 @@ func (e *exam) existingDir() {
 	})
 	switch {
 	case foreign != "":
-		e.add("data", Problem, "%s, the node's user, cannot write %s, possibly because another user ran the node: chown -R %s %s", who, foreign, who, data)
+		chk.add("data", Problem, "%s, the node's user, cannot write %s, possibly because another user ran the node: chown -R %s %s", who, foreign, who, data)
 	case unseen != "":
-		e.add("data", Untried, "could not check whether %s can write all of %s: no permission for %s; run this as root, or as %s", who, data, unseen, who)
+		chk.add("data", Untried, "could not check whether %s can write all of %s: no permission for %s; run this as root, or as %s", who, data, unseen, who)
 	default:
-		e.add("data", OK, "%s can write to %s", who, data)
+		chk.add("data", OK, "%s can write to %s", who, data)
 	}
 }
 
@@ -164,13 +164,13 @@ func assessFileSystem(kind string) string {
 }
 
 // freeSpace compares the disk's capacity with the configured storage limits.
-func (e *exam) freeSpace(at string) {
+func (chk *checker) freeSpace(at string) {
 	usage, err := diskspace.Statfs(at)
 	if err != nil {
-		e.add("disk", Untried, "%v", err)
+		chk.add("disk", Untried, "%v", err)
 		return
 	}
-	e.found = append(e.found, assessFreeSpace(e.Node, usage)...)
+	chk.found = append(chk.found, assessFreeSpace(chk.Node, usage)...)
 }
 
 // assessFreeSpace uses the same thresholds and messages as the node.
@@ -221,13 +221,13 @@ func size(bytes int64) string {
 }
 
 // flushes measures the disk's fsync latency.
-func (e *exam) flushes(at string) {
+func (chk *checker) flushes(at string) {
 	took, err := flush(at)
 	if err != nil {
-		e.add("disk", Untried, "could not measure flush latency: %v", err)
+		chk.add("disk", Untried, "could not measure flush latency: %v", err)
 		return
 	}
-	e.found = append(e.found, assessFlush(e.Node, took))
+	chk.found = append(chk.found, assessFlush(chk.Node, took))
 }
 
 // flush returns the median fsync latency of a temporary file in the directory.
@@ -267,14 +267,14 @@ func assessFlush(c *configs.Config, took time.Duration) Finding {
 }
 
 // process determines which process, if any, has locked the data directory.
-func (e *exam) process() {
-	lock, err := datadir.Hold(e.Node.Data)
+func (chk *checker) process() {
+	lock, err := datadir.Hold(chk.Node.Data)
 	if err == nil {
 		lock.Close()
 	}
-	e.held = errors.Is(err, datadir.ErrDataInUse)
-	if e.held || errors.Is(err, fs.ErrPermission) {
-		e.pid = holderOf(filepath.Join(e.Node.Data, datadir.LockFile))
-		e.held = e.held || e.pid != 0
+	chk.held = errors.Is(err, datadir.ErrDataInUse)
+	if chk.held || errors.Is(err, fs.ErrPermission) {
+		chk.pid = holderOf(filepath.Join(chk.Node.Data, datadir.LockFile))
+		chk.held = chk.held || chk.pid != 0
 	}
 }

@@ -20,12 +20,12 @@ const (
 )
 
 // limits checks the node's resource limits.
-func (e *exam) limits() {
+func (chk *checker) limits() {
 	whose := "this shell's processes"
-	if e.pid != 0 {
+	if chk.pid != 0 {
 		whose = "the node"
 	}
-	e.found = append(e.found, assessFiles(e.Node, openFiles(e.pid), whose), assessMemory(e.Node, memory(e.pid)))
+	chk.found = append(chk.found, assessFiles(chk.Node, openFiles(chk.pid), whose), assessMemory(chk.Node, memory(chk.pid)))
 }
 
 // copies returns the number of CommitLogs that the node holds.
@@ -59,9 +59,9 @@ func assessMemory(c *configs.Config, limit uint64) Finding {
 }
 
 // clock checks that the clock is synchronised. Skew between nodes is checked in others.
-func (e *exam) clock() {
+func (chk *checker) clock() {
 	is, known := synchronised()
-	e.found = append(e.found, assessClock(is, known, up()))
+	chk.found = append(chk.found, assessClock(is, known, up()))
 }
 
 func assessClock(synchronised, known bool, up time.Duration) Finding {

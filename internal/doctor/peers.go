@@ -46,40 +46,40 @@ type peer struct {
 	ahead, margin time.Duration
 }
 
-func (o *peer) name() string { return string(o.Region) + "/" + o.Name }
+func (p *peer) name() string { return string(p.Region) + "/" + p.Name }
 
 // others checks connectivity to and from all other nodes, their clocks and versions, and their view of this node.
-func (e *exam) others(ctx context.Context) {
-	st, err := e.fetchStatus(ctx)
+func (chk *checker) others(ctx context.Context) {
+	st, err := chk.fetchStatus(ctx)
 	if err != nil {
-		e.add("others", Untried, "%v", err)
+		chk.add("others", Untried, "%v", err)
 		return
 	}
 	var all []*peer
 	for _, r := range st.Regions {
 		for _, n := range r.Nodes {
-			if n.Admin != "" && (n.Region != e.Node.Region || n.Name != e.Node.Node) {
+			if n.Admin != "" && (n.Region != chk.Node.Region || n.Name != chk.Node.Node) {
 				all = append(all, &peer{Node: n})
 			}
 		}
 	}
-	each(all, func(o *peer) { e.probe(ctx, o) })
-	whyNot := e.probeBack(ctx, all)
+	each(all, func(o *peer) { chk.probe(ctx, o) })
+	whyNot := chk.probeBack(ctx, all)
 	for _, o := range all {
-		e.found = append(e.found, o.assess(whyNot)...)
+		chk.found = append(chk.found, o.assess(whyNot)...)
 	}
 	for _, r := range st.Regions {
-		if len(r.Nodes) == 0 && r.Name != e.Node.Region {
-			e.add("others", Notice, "no node of %s is reachable: start one; if one is running, check gossip.join, gossip.key, and UDP between the regions", r.Name)
+		if len(r.Nodes) == 0 && r.Name != chk.Node.Region {
+			chk.add("others", Notice, "no node of %s is reachable: start one; if one is running, check gossip.join, gossip.key, and UDP between the regions", r.Name)
 		}
 	}
-	for _, route := range e.Node.Broker.Routes {
-		if err := e.prober.Route(ctx, route); err != nil {
-			e.add("others", Problem, "cannot reach the broker at %s (%s): open its listen.cluster port, or correct broker.routes", route, peers.ProbeProblem(err))
+	for _, route := range chk.Node.Broker.Routes {
+		if err := chk.prober.Route(ctx, route); err != nil {
+			chk.add("others", Problem, "cannot reach the broker at %s (%s): open its listen.cluster port, or correct broker.routes", route, peers.ProbeProblem(err))
 		}
 	}
-	e.versions(all)
-	e.deployment(st)
+	chk.versions(all)
+	chk.deployment(st)
 }
 
 func each(all []*peer, do func(*peer)) {
@@ -91,19 +91,19 @@ func each(all []*peer, do func(*peer)) {
 }
 
 // fetchStatus returns the deployment's status from the first node that responds.
-func (e *exam) fetchStatus(ctx context.Context) (admin.Status, error) {
-	if e.runs {
-		client, err := e.self()
+func (chk *checker) fetchStatus(ctx context.Context) (admin.Status, error) {
+	if chk.runs {
+		client, err := chk.self()
 		if err != nil {
 			return admin.Status{}, err
 		}
 		defer client.Close()
 		return client.Status(ctx, admin.ScopeAll)
 	}
-	members := distinct(append(slices.Clone(e.Node.Gossip.Join), e.savedPeers()...))
-	urls := slices.Clone(e.Ask)
+	members := distinct(append(slices.Clone(chk.Node.Gossip.Join), chk.savedPeers()...))
+	urls := slices.Clone(chk.Ask)
 	for _, member := range members {
-		if url := e.guessAdmin(member); url != "" {
+		if url := chk.guessAdmin(member); url != "" {
 			urls = append(urls, url)
 		}
 	}
@@ -112,7 +112,7 @@ func (e *exam) fetchStatus(ctx context.Context) (admin.Status, error) {
 	}
 	var last error
 	for _, url := range distinct(urls) {
-		client, err := e.adminClient(url, e.prober.TLS)
+		client, err := chk.adminClient(url, chk.prober.TLS)
 		if err != nil {
 			return admin.Status{}, err
 		}
@@ -125,20 +125,20 @@ func (e *exam) fetchStatus(ctx context.Context) (admin.Status, error) {
 		}
 		last = errors.Join(last, fmt.Errorf("%s: %s", url, peers.ProbeProblem(err)))
 	}
-	e.pingMembers(ctx, members)
+	chk.pingMembers(ctx, members)
 	return admin.Status{}, fmt.Errorf("no other node returned a status (%s): run this again when one has started, or pass the admin address of a running node with --admin", strings.ReplaceAll(last.Error(), "\n", "; "))
 }
 
 // savedPeers returns the gossip addresses saved by the node's last run.
-func (e *exam) savedPeers() []string {
-	known, _ := gossip.Remembered(filepath.Join(e.Node.Data, "peers.json")) // gossip.join is the fallback
+func (chk *checker) savedPeers() []string {
+	known, _ := gossip.Remembered(filepath.Join(chk.Node.Data, "peers.json")) // gossip.join is the fallback
 	return known
 }
 
 // guessAdmin guesses a member's admin URL, assuming the same offset between gossip and admin port as on this node.
-func (e *exam) guessAdmin(member string) string {
+func (chk *checker) guessAdmin(member string) string {
 	host, _, err := net.SplitHostPort(member)
-	if err != nil || member == e.Node.Advertise.Gossip || member == e.Node.Listen.Gossip {
+	if err != nil || member == chk.Node.Advertise.Gossip || member == chk.Node.Listen.Gossip {
 		return ""
 	}
 	port := func(address string) int {
@@ -147,21 +147,21 @@ func (e *exam) guessAdmin(member string) string {
 		return n
 	}
 	gossips := port(member)
-	guess := gossips + port(cmp.Or(e.Node.Advertise.Admin, e.Node.Listen.Admin)) - port(cmp.Or(e.Node.Advertise.Gossip, e.Node.Listen.Gossip))
+	guess := gossips + port(cmp.Or(chk.Node.Advertise.Admin, chk.Node.Listen.Admin)) - port(cmp.Or(chk.Node.Advertise.Gossip, chk.Node.Listen.Gossip))
 	if gossips == 0 || guess <= 0 || guess > 65535 {
 		return ""
 	}
-	return e.scheme() + net.JoinHostPort(host, strconv.Itoa(guess))
+	return chk.scheme() + net.JoinHostPort(host, strconv.Itoa(guess))
 }
 
 // pingMembers checks whether gossip reaches the members.
-func (e *exam) pingMembers(ctx context.Context, members []string) {
+func (chk *checker) pingMembers(ctx context.Context, members []string) {
 	for _, member := range members {
-		if member == e.Node.Advertise.Gossip || member == e.Node.Listen.Gossip {
+		if member == chk.Node.Advertise.Gossip || member == chk.Node.Listen.Gossip {
 			continue
 		}
 		failures := 0
-		tried := e.prober.Try(ctx, admin.Ports{Gossip: member})
+		tried := chk.prober.Try(ctx, admin.Ports{Gossip: member})
 		for _, a := range tried {
 			if a.Problem != "" {
 				failures++
@@ -169,29 +169,29 @@ func (e *exam) pingMembers(ctx context.Context, members []string) {
 		}
 		switch {
 		case strings.HasPrefix(tried[0].Problem, gossip.ErrOtherKey.Error()):
-			e.add("others", Problem, "%s: %s; give all nodes of all regions the same gossip.key", member, tried[0].Problem)
+			chk.add("others", Problem, "%s: %s; give all nodes of all regions the same gossip.key", member, tried[0].Problem)
 		case failures == 0:
-			e.add("others", OK, "gossip at %s responds, with the same key", member)
+			chk.add("others", OK, "gossip at %s responds, with the same key", member)
 		case failures < len(tried):
-			e.found = append(e.found, assessAttempts("from here to "+member, tried)...)
+			chk.found = append(chk.found, assessAttempts("from here to "+member, tried)...)
 		default: // a stopped node and a firewall look the same
-			e.add("others", Untried, "no gossip response from %s (%s)", member, tried[0].Problem)
+			chk.add("others", Untried, "no gossip response from %s (%s)", member, tried[0].Problem)
 		}
 	}
 }
 
 // probe requests a node's identity and time, and probes its ports.
-func (e *exam) probe(ctx context.Context, o *peer) {
-	client, err := e.adminClient(o.Admin, certs.ForRegion(e.prober.TLS, o.Region))
+func (chk *checker) probe(ctx context.Context, o *peer) {
+	client, err := chk.adminClient(o.Admin, certs.ForRegion(chk.prober.TLS, o.Region))
 	if err != nil {
 		o.err = err
 		return
 	}
 	defer client.Close()
 	for range 2 { // the second request reuses the connection
-		asking, cancel := context.WithTimeout(ctx, peers.ProbeTimeout)
+		queries, cancel := context.WithTimeout(ctx, peers.ProbeTimeout)
 		began := time.Now()
-		there, err := client.Reach(asking, admin.Ports{})
+		there, err := client.Reach(queries, admin.Ports{})
 		took := time.Since(began)
 		cancel()
 		if o.err = err; err != nil {
@@ -204,24 +204,24 @@ func (e *exam) probe(ctx context.Context, o *peer) {
 	if o.err != nil { // fall back to the addresses that other nodes report
 		ports = admin.Ports{Region: o.Region, Node: o.Name, Boot: o.Boot, NATS: o.NATS, Admin: o.Admin}
 	}
-	o.tried = e.prober.Try(ctx, ports)
+	o.tried = chk.prober.Try(ctx, ports)
 }
 
 // probeBack asks the other nodes to probe our ports. If the node is not running, a temporary listener responds. whyNot
 // explains a probe that was not possible.
-func (e *exam) probeBack(ctx context.Context, all []*peer) (whyNot string) {
+func (chk *checker) probeBack(ctx context.Context, all []*peer) (whyNot string) {
 	if !slices.ContainsFunc(all, func(o *peer) bool { return o.err == nil }) {
 		return ""
 	}
-	if !e.runs {
-		if e.held {
-			return fmt.Sprintf("%s has locked the node's data directory, but does not respond", e.holder())
+	if !chk.runs {
+		if chk.held {
+			return fmt.Sprintf("%s has locked the node's data directory, but does not respond", chk.holder())
 		}
-		if lock, err := datadir.Hold(e.Node.Data); err == nil { // a node that starts now waits for the lock
+		if lock, err := datadir.Hold(chk.Node.Data); err == nil { // a node that starts now waits for the lock
 			defer lock.Close()
 		}
-		e.prober.Own.Boot = uuid.NewString()
-		instead, err := e.prober.Listen(e.place(), e.id)
+		chk.prober.Own.Boot = uuid.NewString()
+		instead, err := chk.prober.Listen(chk.place(), chk.id)
 		if err != nil {
 			return err.Error()
 		}
@@ -233,44 +233,44 @@ func (e *exam) probeBack(ctx context.Context, all []*peer) (whyNot string) {
 		if o.err != nil {
 			return
 		}
-		client, err := e.adminClient(o.Admin, certs.ForRegion(e.prober.TLS, o.Region))
+		client, err := chk.adminClient(o.Admin, certs.ForRegion(chk.prober.TLS, o.Region))
 		if err != nil {
 			o.backErr = err
 			return
 		}
 		defer client.Close()
-		answer, err := client.Reach(ctx, e.prober.Own)
+		answer, err := client.Reach(ctx, chk.prober.Own)
 		o.back, o.backErr = answer.Tried, err
 	})
 	return ""
 }
 
 // assess returns the findings for the peer.
-func (o *peer) assess(whyNot string) (found []Finding) {
+func (p *peer) assess(whyNot string) (found []Finding) {
 	add := func(check string, state State, format string, args ...any) {
 		found = append(found, Finding{check, state, fmt.Sprintf(format, args...)})
 	}
-	found = assessAttempts("from here to "+o.name(), o.tried)
+	found = assessAttempts("from here to "+p.name(), p.tried)
 	switch {
-	case o.err != nil && !o.Answering && len(found) > 0:
-		return []Finding{{"others", Notice, fmt.Sprintf("%s is unreachable from all nodes: start it, or check the network", o.name())}}
-	case errors.Is(o.err, admin.ErrForbidden): // the probe of its admin port failed for the same reason
-		return []Finding{{"others", Problem, fmt.Sprintf("%s rejects this node's credentials: give all nodes of all regions the same gossip.key", o.name())}}
-	case errors.Is(o.err, admin.ErrNotFound):
-		add("others", Untried, "%s runs geomq %s, which cannot probe this node: try again when it is upgraded", o.name(), o.Version)
-	case o.err != nil: // already reported for its admin port
+	case p.err != nil && !p.Answering && len(found) > 0:
+		return []Finding{{"others", Notice, fmt.Sprintf("%s is unreachable from all nodes: start it, or check the network", p.name())}}
+	case errors.Is(p.err, admin.ErrForbidden): // the probe of its admin port failed for the same reason
+		return []Finding{{"others", Problem, fmt.Sprintf("%s rejects this node's credentials: give all nodes of all regions the same gossip.key", p.name())}}
+	case errors.Is(p.err, admin.ErrNotFound):
+		add("others", Untried, "%s runs geomq %s, which cannot probe this node: try again when it is upgraded", p.name(), p.Version)
+	case p.err != nil: // already reported for its admin port
 	case whyNot != "":
-		add("others", Untried, "could not check whether %s reaches this node: %s", o.name(), whyNot)
-	case o.backErr != nil:
-		add("others", Untried, "could not check whether %s reaches this node: %s", o.name(), peers.ProbeProblem(o.backErr))
+		add("others", Untried, "could not check whether %s reaches this node: %s", p.name(), whyNot)
+	case p.backErr != nil:
+		add("others", Untried, "could not check whether %s reaches this node: %s", p.name(), peers.ProbeProblem(p.backErr))
 	default:
-		found = append(found, assessAttempts("from "+o.name()+" to this node", o.back)...)
+		found = append(found, assessAttempts("from "+p.name()+" to this node", p.back)...)
 	}
 	if len(found) == 0 {
-		add("others", OK, "%s and this node reach each other on all ports", o.name())
+		add("others", OK, "%s and this node reach each other on all ports", p.name())
 	}
-	if o.err == nil {
-		found = append(found, assessSkew(o.name(), o.ahead, o.margin)...)
+	if p.err == nil {
+		found = append(found, assessSkew(p.name(), p.ahead, p.margin)...)
 	}
 	return found
 }
@@ -307,13 +307,13 @@ func assessSkew(name string, ahead, margin time.Duration) []Finding {
 }
 
 // versions compares the versions of all nodes with this program's.
-func (e *exam) versions(all []*peer) {
-	by := map[string][]string{e.Version: {"here"}}
+func (chk *checker) versions(all []*peer) {
+	by := map[string][]string{chk.Version: {"here"}}
 	for _, o := range all {
 		by[o.Version] = append(by[o.Version], o.name())
 	}
 	if len(by) == 1 {
-		e.add("versions", OK, "all nodes run geomq %s", e.Version)
+		chk.add("versions", OK, "all nodes run geomq %s", chk.Version)
 		return
 	}
 	var parts []string
@@ -321,18 +321,18 @@ func (e *exam) versions(all []*peer) {
 		parts = append(parts, fmt.Sprintf("%s %s", version, strings.Join(names, ", ")))
 	}
 	slices.Sort(parts)
-	e.add("versions", Notice, "nodes run different versions: %s; that is normal during an upgrade: finish it", strings.Join(parts, "; "))
+	chk.add("versions", Notice, "nodes run different versions: %s; that is normal during an upgrade: finish it", strings.Join(parts, "; "))
 }
 
 // deployment reports configuration mismatches and this node's problems, as "geomq status" does. It uses the current
 // content of this node's file.
-func (e *exam) deployment(st admin.Status) {
-	own := admin.Configuration{Region: e.Node.Region, Node: e.Node.Node, Settings: e.Settings, AgeSeconds: time.Since(e.Changed).Seconds()}
+func (chk *checker) deployment(st admin.Status) {
+	own := admin.Configuration{Region: chk.Node.Region, Node: chk.Node.Node, Settings: chk.Settings, AgeSeconds: time.Since(chk.Changed).Seconds()}
 	st.Configurations = slices.DeleteFunc(st.Configurations, func(c admin.Configuration) bool { return c.Region == own.Region && c.Node == own.Node })
 	st.Configurations = append(st.Configurations, own)
-	before := len(e.found)
+	before := len(chk.found)
 	for _, t := range admin.Assess(st).Troubles {
-		ours := e.runs && t.Region == e.Node.Region && (t.Node == "" || t.Node == e.Node.Node)
+		ours := chk.runs && t.Region == chk.Node.Region && (t.Node == "" || t.Node == chk.Node.Node)
 		if t.Kind != admin.ProblemConfiguration && !ours {
 			continue
 		}
@@ -340,9 +340,9 @@ func (e *exam) deployment(st admin.Status) {
 		if t.Grave {
 			state = Problem
 		}
-		e.add("status", state, "%s", t.Text)
+		chk.add("status", state, "%s", t.Text)
 	}
-	if len(e.found) == before {
-		e.add("status", OK, "the configurations of all reachable nodes agree, and this node has no problems")
+	if len(chk.found) == before {
+		chk.add("status", OK, "the configurations of all reachable nodes agree, and this node has no problems")
 	}
 }

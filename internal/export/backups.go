@@ -44,7 +44,7 @@ func (s Saver) Saved(ctx context.Context) (saved.Region, error) {
 	cfg := s.Settings.Current()
 	region := saved.Region{Region: cfg.Region, Node: cfg.Node, Version: s.Version, Deployment: Deployment(s.Secret())}
 	if cfg.Broker.Elects() { // a slave's logs are copies, and its records are not the region's
-		if err := s.Lead.Elsewhere(); err != nil {
+		if err := s.Lead.CheckLeader(); err != nil {
 			region.Slave = err.Error()
 			return region, nil
 		}

@@ -15,18 +15,18 @@ import (
 )
 
 // AddRegion implements admin.Operator.
-func (o *Commands) AddRegion(ctx context.Context, req admin.AddRegionOrder, report admin.Report) (admin.Outcome, error) {
-	k := o.ctrl
-	if err := o.may(ctx); err != nil {
+func (cmds *Commands) AddRegion(ctx context.Context, req admin.AddRegionOrder, report admin.Report) (admin.Outcome, error) {
+	ctrl := cmds.ctrl
+	if err := cmds.may(ctx); err != nil {
 		return admin.Outcome{}, err
 	}
-	defer k.Places.Hold()()
-	now := k.Places.Of(req.Region)
-	c := &change{Commands: o, steps: lifecycle.NewSteps(report, req.DryRun), place: states.Membership{
+	defer ctrl.Registry.Hold()()
+	now := ctrl.Registry.Of(req.Region)
+	c := &change{Commands: cmds, steps: lifecycle.NewSteps(report, req.DryRun), membership: states.Membership{
 		Region: req.Region, Number: now.Number + 1, Spared: req.Spared, Reason: req.Reason,
 	}}
-	if slices.Contains(k.Places.Parties(), req.Region) {
-		if c.place = now; now.Number == 0 {
+	if slices.Contains(ctrl.Registry.Parties(), req.Region) {
+		if c.membership = now; now.Number == 0 {
 			return admin.Outcome{}, fmt.Errorf("%w: %s is part of the deployment already", admin.ErrRefused, req.Region)
 		}
 	} else if err := c.checkRestarted(); err != nil {
@@ -37,7 +37,7 @@ func (o *Commands) AddRegion(ctx context.Context, req admin.AddRegionOrder, repo
 	if err := c.run(ctx); err != nil {
 		return admin.Outcome{}, err
 	}
-	text := fmt.Sprintf("%s is part of the deployment and receives %s; %s applies the change within seconds. Check its progress with: geomq link ls", req.Region, c.logs(), k.Config.Region)
+	text := fmt.Sprintf("%s is part of the deployment and receives %s; %s applies the change within seconds. Check its progress with: geomq link ls", req.Region, c.logs(), ctrl.Config.Region)
 	if req.DryRun {
 		text = fmt.Sprintf("%s would be part of the deployment, and receive %s", req.Region, c.logs())
 	}
@@ -46,21 +46,21 @@ func (o *Commands) AddRegion(ctx context.Context, req admin.AddRegionOrder, repo
 
 // mayAdd returns an error if the region cannot be added.
 func (c *change) mayAdd(ctx context.Context) error {
-	k, region := c.ctrl, c.place.Region
-	known, _ := k.Places.Now()
-	known, _ = known.With(c.place)
-	next := k.Places.Config(known)
+	ctrl, region := c.ctrl, c.membership.Region
+	known, _ := ctrl.Registry.Now()
+	known, _ = known.With(c.membership)
+	next := ctrl.Registry.Config(known)
 	if problems := next.Validate(); len(problems) > 0 {
-		return fmt.Errorf("%w: the configuration of %s does not allow it: %w", admin.ErrRefused, k.Config.Node, problems)
+		return fmt.Errorf("%w: the configuration of %s does not allow it: %w", admin.ErrRefused, ctrl.Config.Node, problems)
 	}
-	if len(k.nodesOf(region)) == 0 {
+	if len(ctrl.nodesOf(region)) == 0 {
 		return fmt.Errorf("%w: no node of %s is known: start it first, with a configuration that names the regions %s, has the same logs and gossip.key as here, and this node's gossip address (%s) in gossip.join",
-			admin.ErrRefused, region, geo.Names(next.Regions), k.Gossip.Addr())
+			admin.ErrRefused, region, geo.Names(next.Regions), ctrl.Gossip.Addr())
 	}
 	ctx, cancel := context.WithTimeout(ctx, logs.SlowQueryTimeout)
 	defer cancel()
 	configuredRegions := c.configuredRegions(ctx)
-	if configuredRegions != nil && k.Places.Of(region).Gone { // it knows the later membership changes, and applies them once it is added
+	if configuredRegions != nil && ctrl.Registry.Of(region).Gone { // it knows the later membership changes, and applies them once it is added
 		configuredRegions = slices.Sorted(slices.Values(known.Regions(configuredRegions)))
 	}
 	if configuredRegions != nil && !slices.Equal(configuredRegions, slices.Sorted(slices.Values(next.Regions))) {
@@ -71,7 +71,7 @@ func (c *change) mayAdd(ctx context.Context) error {
 			continue
 		}
 		for _, id := range log.CommitLogs(region) {
-			there, _, err := mirror.QueryHolder(ctx, k.Network, region, id, k.Config.Region)
+			there, _, err := mirror.QueryHolder(ctx, ctrl.Network, region, id, ctrl.Config.Region)
 			switch {
 			case err != nil:
 				return fmt.Errorf("%w: the node of %s does not respond: %w", admin.ErrRefused, region, err)
@@ -86,7 +86,7 @@ func (c *change) mayAdd(ctx context.Context) error {
 // configuredRegions returns the sorted regions that the new region's node is configured with, or nil if its admin API
 // is unreachable.
 func (c *change) configuredRegions(ctx context.Context) (configuredRegions []geo.Region) {
-	status, err := c.ctrl.Peers.Status(ctx, c.place.Region)
+	status, err := c.ctrl.Peers.Status(ctx, c.membership.Region)
 	if err != nil {
 		return nil
 	}
@@ -101,15 +101,15 @@ func (c *change) configuredRegions(ctx context.Context) (configuredRegions []geo
 
 // logs lists the logs that a new region receives.
 func (c *change) logs() string {
-	_, next := c.ctrl.Places.Now()
+	_, next := c.ctrl.Registry.Now()
 	if c.steps.Dry {
-		known, _ := c.ctrl.Places.Now()
-		known, _ = known.With(c.place)
-		next = c.ctrl.Places.Config(known)
+		known, _ := c.ctrl.Registry.Now()
+		known, _ = known.With(c.membership)
+		next = c.ctrl.Registry.Config(known)
 	}
 	var names []string
 	for _, log := range next.Logs {
-		if slices.Contains(log.Regions, c.place.Region) {
+		if slices.Contains(log.Regions, c.membership.Region) {
 			names = append(names, string(log.Name))
 		}
 	}

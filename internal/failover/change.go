@@ -16,44 +16,44 @@ import (
 // change is an operation that adds or removes a region.
 type change struct {
 	*Commands
-	steps   lifecycle.Steps
-	place   states.Membership
-	without []geo.Region // regions that need not have all entries of the removed one
+	steps      lifecycle.Steps
+	membership states.Membership
+	without    []geo.Region // regions that need not have all entries of the removed one
 }
 
 // others returns the other reachable parties that must apply the change.
 func (c *change) others() []geo.Region {
 	silent := c.ctrl.Silent()
 	return slices.DeleteFunc(c.ctrl.Config.Sites(), func(r geo.Region) bool {
-		return r == c.ctrl.Config.Region || r == c.place.Region || slices.Contains(silent, r)
+		return r == c.ctrl.Config.Region || r == c.membership.Region || slices.Contains(silent, r)
 	})
 }
 
 // run records the change and waits until the others have applied it.
 func (c *change) run(ctx context.Context) error {
-	k, verb := c.ctrl, "add "+string(c.place.Region)
-	if c.place.Gone {
-		verb = "remove " + string(c.place.Region)
+	ctrl, verb := c.ctrl, "add "+string(c.membership.Region)
+	if c.membership.Gone {
+		verb = "remove " + string(c.membership.Region)
 	}
 	if err := c.awaitLast(ctx); err != nil {
 		return err
 	}
 	err := c.steps.Do(ctx, verb, 0, "recorded in the control log", func(ctx context.Context, _ func(uint64)) error {
-		if c.place.By != "" {
+		if c.membership.By != "" {
 			return nil // an interrupted operation has already recorded it
 		}
-		c.place.By, c.place.Since, c.place.Voters = k.Config.Region, time.Now().UTC(), k.Places.Parties()
+		c.membership.By, c.membership.Since, c.membership.Voters = ctrl.Config.Region, time.Now().UTC(), ctrl.Registry.Parties()
 		return c.write(ctx)
 	})
 	if err == nil && !c.steps.Dry && c.blocksRestarts() {
-		return fmt.Errorf("%w: the change is recorded, and %s must apply it before other regions do: repeat the command once its node has restarted", admin.ErrNotReady, k.Config.Region)
+		return fmt.Errorf("%w: the change is recorded, and %s must apply it before other regions do: repeat the command once its node has restarted", admin.ErrNotReady, ctrl.Config.Region)
 	}
 	for _, other := range c.others() {
 		if err != nil {
 			return err
 		}
 		err = c.steps.Do(ctx, "apply the change in "+string(other), 0, "its node restarts; its clients are disconnected for a second or two", func(ctx context.Context, _ func(uint64)) error {
-			return lifecycle.Until(ctx, func() bool { return k.Places.HasApplied(other) || slices.Contains(k.Silent(), other) })
+			return lifecycle.Until(ctx, func() bool { return ctrl.Registry.HasApplied(other) || slices.Contains(ctrl.Silent(), other) })
 		})
 	}
 	return err
@@ -62,7 +62,7 @@ func (c *change) run(ctx context.Context) error {
 // checkRestarted rejects a new change until this node has restarted with a previously added region. Until then it does
 // not read that region's votes, which the next voter change would need, so it would wait forever.
 func (c *change) checkRestarted() error {
-	_, next := c.ctrl.Places.Now()
+	_, next := c.ctrl.Registry.Now()
 	for _, region := range next.Regions {
 		if !c.steps.Dry && !slices.Contains(c.ctrl.Config.Regions, region) {
 			return fmt.Errorf("%w: %s has not applied the addition of %s yet: repeat the command once its node has restarted", admin.ErrNotReady, c.ctrl.Config.Region, region)
@@ -74,7 +74,7 @@ func (c *change) checkRestarted() error {
 // awaitLast waits until earlier changes of the voters are complete. Two concurrent changes can split the voters until
 // all of them are reachable.
 func (c *change) awaitLast(ctx context.Context) error {
-	if c.place.By != "" || c.ctrl.votersSettled(ctx) {
+	if c.membership.By != "" || c.ctrl.votersSettled(ctx) {
 		return nil
 	}
 	return c.steps.Do(ctx, "complete the previous change of voters", 0, "waiting for a majority", func(ctx context.Context, _ func(uint64)) error {
@@ -84,30 +84,30 @@ func (c *change) awaitLast(ctx context.Context) error {
 
 // write blocks until the change is on disk and known locally.
 func (c *change) write(ctx context.Context) error {
-	k, place := c.ctrl, c.place
-	record := MembershipRecord{Membership: place}.Control()
-	event := control.Record{Kind: control.RegionChanged, Key: string(control.RegionChanged) + "/" + string(place.Region), Text: lifecycle.Reasoned(record.Text, place.Reason)}
+	ctrl, membership := c.ctrl, c.membership
+	record := MembershipRecord{Membership: membership}.Control()
+	event := control.Record{Kind: control.RegionChanged, Key: string(control.RegionChanged) + "/" + string(membership.Region), Text: lifecycle.WithReason(record.Text, membership.Reason)}
 	for _, r := range []*control.Record{&record, &event} {
-		r.Region, r.Node, r.At = k.Config.Region, k.Config.Node, place.Since
+		r.Region, r.Node, r.At = ctrl.Config.Region, ctrl.Config.Node, membership.Since
 		select {
-		case <-k.Records.PutReliable(*r, nil):
+		case <-ctrl.Records.PutReliable(*r, nil):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
-	return k.Places.Add(place)
+	return ctrl.Registry.Add(membership)
 }
 
 // keepsMajority returns an error unless a majority of the voters is reachable, both before and after the change.
 func (c *change) keepsMajority() error {
-	k := c.ctrl
-	silent, region := k.Silent(), c.place.Region
-	before := k.Places.Parties()
+	ctrl := c.ctrl
+	silent, region := ctrl.Silent(), c.membership.Region
+	before := ctrl.Registry.Parties()
 	after := slices.DeleteFunc(slices.Clone(before), func(r geo.Region) bool { return r == region })
-	if !c.place.Gone {
+	if !c.membership.Gone {
 		after = append(after, region)
 	}
-	if len(after) == 0 || !slices.ContainsFunc(after, func(r geo.Region) bool { return slices.Contains(k.Config.Regions, r) }) {
+	if len(after) == 0 || !slices.ContainsFunc(after, func(r geo.Region) bool { return slices.Contains(ctrl.Config.Regions, r) }) {
 		return fmt.Errorf("%w: %s is the only region", admin.ErrRefused, region)
 	}
 	for _, voters := range [][]geo.Region{before, after} {

@@ -26,7 +26,7 @@ func TestPendingRestartBlocksOtherRegions(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		o := (&Controller{Deps: Deps{Config: p.Begin(), Places: p}}).Commands()
+		o := (&Controller{Deps: Deps{Config: p.StartupConfig(), Registry: p}}).Commands()
 		if o.blocksRestarts() {
 			t.Errorf("%s must restart without a change", c.self)
 		}
@@ -45,15 +45,15 @@ func TestPendingRestartBlocksOtherRegions(t *testing.T) {
 
 // A node that applied a removal in its first second would never read the removed region's votes.
 func TestVotersAreUnsettledUntilNodeVotes(t *testing.T) {
-	k := &Controller{
+	ctrl := &Controller{
 		Deps:     Deps{Config: &configs.Config{Region: "us-east"}, Lead: logs.StandaloneRole{}, Workers: fakeWorkers{}},
 		deciders: map[geo.Region]*decider{"eu-west": {}},
 	}
-	if k.votersSettled(t.Context()) {
+	if ctrl.votersSettled(t.Context()) {
 		t.Error("the voters count as settled")
 	}
-	k.Config.Broker.Brokers = 3
-	if !k.votersSettled(t.Context()) {
+	ctrl.Config.Broker.Brokers = 3
+	if !ctrl.votersSettled(t.Context()) {
 		t.Error("it waits although another node votes for its region")
 	}
 }

@@ -21,7 +21,7 @@ func TestAcceptsWrites(t *testing.T) {
 		log("OPEN", true, logs.State{Open: true}),
 		log("FENCED", true, logs.State{Open: true, Fenced: "us-east is drained"}),
 		log("OPENING", true, logs.State{}),
-		log("AWAY", false, logs.State{Open: true, Away: "us-east-2"}),
+		log("AWAY", false, logs.State{Open: true, DownBroker: "us-east-2"}),
 	}
 	o := (&Controller{Deps: Deps{Workers: fakeWorkers{logs: all, former: func(l *logs.Log) bool { return l.ID.Log == "FORMER" }}}}).Commands()
 	written := o.written()

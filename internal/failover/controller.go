@@ -51,14 +51,14 @@ type Deps struct {
 	Restart    Restarter
 	Started    time.Time // of the node
 	Decisions  *Decisions
-	Places     *Registry
+	Registry   *Registry
 	Gate       *logs.Gate
 	Disk       *diskspace.Monitor
-	Mark       *checkpoint.Marker
+	Marker     *checkpoint.Marker
 	Lead       logs.Leadership
 	Records    Records
 	Network    Network
-	Work       Work
+	Features   Features
 	Health     Health
 	Log        *slog.Logger
 }
@@ -108,8 +108,8 @@ type Network interface {
 	Notify(ctx context.Context, to geo.Region, text []byte) (answer []byte, err error)
 }
 
-// Work is what a drained region hands over to other regions.
-type Work interface {
+// Features is what a drained region hands over to other regions.
+type Features interface {
 	HandOver(context.Context) error
 }
 
@@ -129,67 +129,67 @@ type Controller struct {
 
 // New returns a Controller. It is called before the node's logs are opened.
 func New(deps Deps) *Controller {
-	k := &Controller{Deps: deps, deciders: map[geo.Region]*decider{}, read: map[geo.Region]geo.Offset{}}
+	ctrl := &Controller{Deps: deps, deciders: map[geo.Region]*decider{}, read: map[geo.Region]geo.Offset{}}
 	boot := lease.BootClock()
-	k.evaluator = newEvaluator(k, boot)
-	k.evaluator.publish() // otherwise all regions count as up until the first tick
-	k.records = &records{ctrl: k, read: map[vote.Target]geo.Offset{}}
-	k.voter = newVoter(vote.Party(k.Config.Region), k.records, boot, k.Log)
+	ctrl.evaluator = newEvaluator(ctrl, boot)
+	ctrl.evaluator.publish() // otherwise all regions count as up until the first tick
+	ctrl.records = &records{ctrl: ctrl, read: map[vote.Target]geo.Offset{}}
+	ctrl.voter = newVoter(vote.Party(ctrl.Config.Region), ctrl.records, boot, ctrl.Log)
 	// The voters for a removed region are kept up to date too, because it may be added again after all its earlier
 	// voters are gone.
-	for _, region := range append(k.Places.Gone(), k.Config.Regions...) {
-		k.deciders[region] = &decider{ctrl: k, region: region, target: vote.Target("region/" + region)}
+	for _, region := range append(ctrl.Registry.Gone(), ctrl.Config.Regions...) {
+		ctrl.deciders[region] = &decider{ctrl: ctrl, region: region, target: vote.Target("region/" + region)}
 	}
-	return k
+	return ctrl
 }
 
 // Commands returns the admin operations on regions.
-func (k *Controller) Commands() *Commands { return &Commands{k} }
+func (c *Controller) Commands() *Commands { return &Commands{c} }
 
 // Run evaluates regions, votes, and applies membership changes until ctx is cancelled.
-func (k *Controller) Run(ctx context.Context) {
-	k.evaluator.setFault(k.Health.Fault())
-	k.evaluator.tick() // the first message must not report a node with a fault as working
-	defer k.records.sending.Wait()
+func (c *Controller) Run(ctx context.Context) {
+	c.evaluator.setFault(c.Health.Fault())
+	c.evaluator.tick() // the first message must not report a node with a fault as working
+	defer c.records.sending.Wait()
 	var group sync.WaitGroup
 	defer group.Wait()
-	for _, region := range k.Config.Sites() {
-		if region != k.Config.Region {
-			group.Go(func() { k.heartbeat(ctx, region) })
+	for _, region := range c.Config.Sites() {
+		if region != c.Config.Region {
+			group.Go(func() { c.heartbeat(ctx, region) })
 		}
 	}
-	group.Go(func() { k.vote(ctx) })
-	group.Go(func() { k.followMembership(ctx) })
+	group.Go(func() { c.vote(ctx) })
+	group.Go(func() { c.followMembership(ctx) })
 	group.Go(func() {
 		for ; ctx.Err() == nil; sys.Sleep(ctx, observeInterval) {
-			k.observe()
+			c.observe()
 		}
 	})
 	group.Go(func() { // not part of observe, which waits for brokers that may be down
 		for sys.Sleep(ctx, tickInterval) {
-			k.evaluator.setFault(k.Health.Fault())
+			c.evaluator.setFault(c.Health.Fault())
 		}
 	})
 	for sys.Sleep(ctx, tickInterval) {
-		k.evaluator.tick()
+		c.evaluator.tick()
 	}
 }
 
 // vote takes part in all decisions about regions while this node represents its region.
-func (k *Controller) vote(ctx context.Context) {
+func (c *Controller) vote(ctx context.Context) {
 	for ctx.Err() == nil {
-		if !k.leads(ctx) {
+		if !c.leads(ctx) {
 			sys.Sleep(ctx, time.Second)
 			continue
 		}
 		voting, leave := context.WithCancel(ctx)
-		k.records.onOverrun(leave)
+		c.records.onOverrun(leave)
 		var group sync.WaitGroup
-		for _, d := range k.deciders {
+		for _, d := range c.deciders {
 			group.Go(func() { d.run(voting) })
 		}
-		for sys.Sleep(voting, time.Second) && (!k.Config.Broker.Clustered() && !k.Config.Broker.Elects() || k.leads(ctx)) {
-			for _, d := range k.deciders {
+		for sys.Sleep(voting, time.Second) && (!c.Config.Broker.Clustered() && !c.Config.Broker.Elects() || c.leads(ctx)) {
+			for _, d := range c.deciders {
 				d.changeVoters()
 			}
 		}
@@ -199,11 +199,11 @@ func (k *Controller) vote(ctx context.Context) {
 }
 
 // observe samples the local region's state, and treats link activity as heartbeats.
-func (k *Controller) observe() {
-	own := states.Own{Serves: k.Readiness.Unready() == nil}
+func (c *Controller) observe() {
+	own := states.Own{Serves: c.Readiness.Unready() == nil}
 	late := map[geo.Region]bool{} // origins whose replicas lag without being paused
 	lastSeen := map[geo.Region]time.Time{}
-	for _, log := range k.Workers.Logs() {
+	for _, log := range c.Workers.Logs() {
 		if log.Link == nil || !log.Leads.Load() {
 			continue
 		}
@@ -217,20 +217,20 @@ func (k *Controller) observe() {
 		if !slices.Contains(own.Behind, log.ID.Origin) {
 			own.Behind = append(own.Behind, log.ID.Origin)
 		}
-		if !k.Workers.LinkPaused(log) {
+		if !c.Workers.LinkPaused(log) {
 			late[log.ID.Origin] = true
 		}
 	}
 	for from, at := range lastSeen {
-		k.evaluator.step(states.Seen{From: from, Ago: time.Since(at)})
+		c.evaluator.step(states.Seen{From: from, Ago: time.Since(at)})
 	}
 	own.Paused = slices.DeleteFunc(slices.Clone(own.Behind), func(r geo.Region) bool { return late[r] })
 	if own.Serves && len(own.Behind) == 0 {
-		if err := k.Mark.MarkCaughtUp(); err != nil {
-			k.Log.Warn("could not record that the region has caught up", "error", err)
+		if err := c.Marker.MarkCaughtUp(); err != nil {
+			c.Log.Warn("could not record that the region has caught up", "error", err)
 		}
 	}
-	k.evaluator.observe(own)
+	c.evaluator.observe(own)
 }
 
 // caughtUp reports whether a replica lags by less than upToDate.
@@ -239,35 +239,35 @@ func caughtUp(s mirror.LinkStatus) bool {
 }
 
 // leads reports whether this node represents its region.
-func (k *Controller) leads(ctx context.Context) bool {
-	own := geo.ControlLog(k.Config.Region)
-	for _, log := range k.Workers.Logs() {
+func (c *Controller) leads(ctx context.Context) bool {
+	own := geo.ControlLog(c.Config.Region)
+	for _, log := range c.Workers.Logs() {
 		if log.ID == own {
-			return log.Opened() && k.Lead.Writes(ctx, log)
+			return log.Opened() && c.Lead.Writes(ctx, log)
 		}
 	}
 	return false
 }
 
 // checkVoter returns an error unless this node votes for its region.
-func (k *Controller) checkVoter(ctx context.Context) error {
+func (c *Controller) checkVoter(ctx context.Context) error {
 	switch {
-	case k.leads(ctx):
+	case c.leads(ctx):
 		return nil
-	case k.Config.Broker.Clustered():
+	case c.Config.Broker.Clustered():
 		return fmt.Errorf("%w: this node does not lead the control log of its region", admin.ErrElsewhere)
 	}
-	if err := k.Lead.Elsewhere(); err != nil {
+	if err := c.Lead.CheckLeader(); err != nil {
 		return err
 	}
-	return fmt.Errorf("%w: the control log of %s is not open yet", admin.ErrRefused, k.Config.Region)
+	return fmt.Errorf("%w: the control log of %s is not open yet", admin.ErrRefused, c.Config.Region)
 }
 
 // votersSettled reports whether all deciders on this node have the desired voters. It is false until the node votes, a
 // second or two after startup, unless another node votes for the region.
-func (k *Controller) votersSettled(ctx context.Context) bool {
-	elsewhere := errors.Is(k.checkVoter(ctx), admin.ErrElsewhere)
-	for _, d := range k.deciders {
+func (c *Controller) votersSettled(ctx context.Context) bool {
+	elsewhere := errors.Is(c.checkVoter(ctx), admin.ErrElsewhere)
+	for _, d := range c.deciders {
 		if settled, votes := d.settled(); !settled && (votes || !elsewhere) {
 			return false
 		}
@@ -276,9 +276,9 @@ func (k *Controller) votersSettled(ctx context.Context) bool {
 }
 
 // Witnesses returns this region's view of the witnesses.
-func (k *Controller) Witnesses() (all []admin.Witness) {
-	k.evaluator.query(func(m *states.Machine) {
-		for _, w := range k.Config.Witnesses {
+func (c *Controller) Witnesses() (all []admin.Witness) {
+	c.evaluator.query(func(m *states.Machine) {
+		for _, w := range c.Config.Witnesses {
 			all = append(all, admin.Witness{Name: w, SilentSeconds: m.Silence(w).Seconds()})
 		}
 	})
@@ -286,44 +286,44 @@ func (k *Controller) Witnesses() (all []admin.Witness) {
 }
 
 // Silent returns the other voters that do not answer or are impaired. Jobs do not wait for them, but they may be running.
-func (k *Controller) Silent() (silent []geo.Region) {
-	k.evaluator.query(func(m *states.Machine) { silent = m.Silent() })
+func (c *Controller) Silent() (silent []geo.Region) {
+	c.evaluator.query(func(m *states.Machine) { silent = m.Silent() })
 	return silent
 }
 
 // Drained reports whether the region was drained since this node started. A restart ends a drain.
-func (k *Controller) Drained() bool {
-	s, since := k.evaluator.decided(), k.Started
-	if abandoned := k.evaluator.abandonedAt(); abandoned.After(since) {
+func (c *Controller) Drained() bool {
+	s, since := c.evaluator.decided(), c.Started
+	if abandoned := c.evaluator.abandonedAt(); abandoned.After(since) {
 		since = abandoned
 	}
 	return (s.State == states.Draining || s.State == states.Drained) && s.Since.After(since)
 }
 
 // removed returns an explanation if the local region was removed from the deployment, or "".
-func (k *Controller) removed() string {
-	if !k.Places.Of(k.Config.Region).Gone {
+func (c *Controller) removed() string {
+	if !c.Registry.Of(c.Config.Region).Gone {
 		return ""
 	}
-	return fmt.Sprintf("%s is no longer part of the deployment: stop its node, or add it again: geomq region add %s", k.Config.Region, k.Config.Region)
+	return fmt.Sprintf("%s is no longer part of the deployment: stop its node, or add it again: geomq region add %s", c.Config.Region, c.Config.Region)
 }
 
 // updateGate blocks producers while the region is drained or removed.
-func (k *Controller) updateGate() {
+func (c *Controller) updateGate() {
 	why := ""
-	if own := k.Config.Region; k.Drained() {
-		why = fmt.Sprintf("%s is %s: publish in another region; `geomq failback %s` opens it again", own, k.evaluator.decided().State, own)
+	if own := c.Config.Region; c.Drained() {
+		why = fmt.Sprintf("%s is %s: publish in another region; `geomq failback %s` opens it again", own, c.evaluator.decided().State, own)
 	}
-	k.Gate.Close(logs.GateDrained, why)
-	k.Gate.Close(logs.GateRemoved, k.removed())
+	c.Gate.Close(logs.GateDrained, why)
+	c.Gate.Close(logs.GateRemoved, c.removed())
 }
 
 // States is Decisions.Now for jobs that take work from a region without a handover. A region whose absence is unconfirmed (see
 // states.Machine.Unconfirmed) is reported as returning. The channel does not signal a confirmation, so callers also poll.
-func (k *Controller) States() (table states.Table, changed <-chan struct{}) {
-	k.evaluator.query(func(m *states.Machine) {
-		m.Advance(k.evaluator.clock.Now()) // after a stall, the caller may run before the next tick
-		table, changed = k.Decisions.Now()
+func (c *Controller) States() (table states.Table, changed <-chan struct{}) {
+	c.evaluator.query(func(m *states.Machine) {
+		m.Advance(c.evaluator.clock.Now()) // after a stall, the caller may run before the next tick
+		table, changed = c.Decisions.Now()
 		for region, s := range table {
 			if m.Unconfirmed(region) {
 				s.State = states.Returning

@@ -37,14 +37,14 @@ type intent struct {
 }
 
 type outcome struct {
-	standing states.Decision
+	decision states.Decision
 	err      error
 }
 
 // end reports the outcome. Only the first call has an effect.
-func (w *intent) end(s states.Decision, err error) {
+func (i *intent) end(s states.Decision, err error) {
 	select {
-	case w.outcome <- outcome{s, err}:
+	case i.outcome <- outcome{s, err}:
 	default:
 	}
 }
@@ -52,15 +52,15 @@ func (w *intent) end(s states.Decision, err error) {
 // firstVoters returns the initial voters; later changes are in the control logs. For a region that was added by an
 // operation they come from that operation, because configuration files may differ by then.
 func (d *decider) firstVoters() vote.Voters {
-	places := d.ctrl.Places
-	if ordered := places.Of(d.region).Voters; len(ordered) > 0 {
+	memberships := d.ctrl.Registry
+	if ordered := memberships.Of(d.region).Voters; len(ordered) > 0 {
 		return votersOf(ordered)
 	}
-	return votersOf(places.File().Sites())
+	return votersOf(memberships.File().Sites())
 }
 
 // voters returns the desired voters.
-func (d *decider) voters() vote.Voters { return votersOf(d.ctrl.Places.Parties()) }
+func (d *decider) voters() vote.Voters { return votersOf(d.ctrl.Registry.Parties()) }
 
 func votersOf(parties []geo.Region) vote.Voters {
 	var members []vote.Party
@@ -72,15 +72,15 @@ func votersOf(parties []geo.Region) vote.Voters {
 
 // run votes until ctx is cancelled.
 func (d *decider) run(ctx context.Context) {
-	k := d.ctrl
-	poll := k.voter.Poll(voteTarget{
-		Name: d.target, Voters: d.firstVoters(), Work: d, Silence: k.Config.Failover.DownAfter, Ended: d.ended,
+	ctrl := d.ctrl
+	poll := ctrl.voter.Poll(voteTarget{
+		Name: d.target, Voters: d.firstVoters(), Work: d, Silence: ctrl.Config.Failover.DownAfter, Ended: d.ended,
 	})
 	d.use(poll)
 	defer d.use(nil)
 	d.ended() // repeat any earlier claim
 	if err := poll.Run(ctx); err != nil {
-		k.Log.Error("cannot take part in decisions about a region", "about", d.region, "error", err)
+		ctrl.Log.Error("cannot take part in decisions about a region", "about", d.region, "error", err)
 		<-ctx.Done()
 	}
 }
@@ -152,7 +152,7 @@ func (d *decider) claim(alone bool) {
 	var override *vote.Override
 	if alone {
 		override = &vote.Override{By: "failover.on_silence", Reason: "the only other voter is unreachable"}
-		for _, p := range d.ctrl.Places.Parties() {
+		for _, p := range d.ctrl.Registry.Parties() {
 			if p != d.ctrl.Config.Region {
 				override.Without = append(override.Without, vote.Party(p))
 			}
@@ -175,42 +175,42 @@ func (d *decider) Decide(ctx context.Context, term vote.Term) error {
 	d.mu.Lock()
 	intent := d.intent
 	d.mu.Unlock()
-	standing, err := d.decide(ctx, intent, term.N)
+	decision, err := d.decide(ctx, intent, term.N)
 	if intent != nil {
 		d.mu.Lock()
 		d.intent = nil
 		d.mu.Unlock()
-		intent.end(standing, err)
+		intent.end(decision, err)
 	}
 	return err
 }
 
-func (d *decider) decide(ctx context.Context, intent *intent, term uint64) (standing states.Decision, err error) {
-	k := d.ctrl
+func (d *decider) decide(ctx context.Context, intent *intent, term uint64) (decision states.Decision, err error) {
+	ctrl := d.ctrl
 	if intent != nil {
-		standing, err = intent.decide(k.Decisions.Of(d.region))
+		decision, err = intent.decide(ctrl.Decisions.Of(d.region))
 	} else {
-		k.evaluator.tick() // the process may have been suspended since it claimed
-		k.evaluator.query(func(m *states.Machine) { standing, err = m.Win(d.region, term) })
+		ctrl.evaluator.tick() // the process may have been suspended since it claimed
+		ctrl.evaluator.query(func(m *states.Machine) { decision, err = m.Win(d.region, term) })
 	}
 	if err != nil {
-		return standing, err
+		return decision, err
 	}
-	standing.Term = term
-	if standing.Since.IsZero() {
-		standing.Since = time.Now().UTC()
+	decision.Term = term
+	if decision.Since.IsZero() {
+		decision.Since = time.Now().UTC()
 	}
-	if intent == nil && d.region == k.Config.Region {
-		k.evaluator.setOrdered(false) // it fails back although an operator had drained it
+	if intent == nil && d.region == ctrl.Config.Region {
+		ctrl.evaluator.setDrained(false) // it fails back although an operator had drained it
 	}
 	select {
-	case <-k.records.put(stateRecord(standing), d.target):
+	case <-ctrl.records.put(stateRecord(decision), d.target):
 	case <-ctx.Done(): // the decision was already read from the control log, or the node is stopping
-		return standing, nil
+		return decision, nil
 	}
-	k.Log.Info("decided", "term", term, "what", standing.String())
-	k.evaluator.step(states.Decided{Standing: standing})
-	return standing, nil
+	ctrl.Log.Info("decided", "term", term, "what", decision.String())
+	ctrl.evaluator.step(states.Decided{Standing: decision})
+	return decision, nil
 }
 
 // want runs a vote on an operator's intent and returns the decision. The error wraps admin.ErrRefused if the intent is
@@ -233,7 +233,7 @@ func (d *decider) want(ctx context.Context, w *intent) (states.Decision, error) 
 	select {
 	case o := <-w.outcome:
 		d.drop(w)
-		return o.standing, o.err
+		return o.decision, o.err
 	case <-ctx.Done():
 		d.drop(w)
 		return states.Decision{}, fmt.Errorf("no majority has decided about %s: %w", d.region, context.Cause(ctx))

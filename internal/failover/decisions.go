@@ -33,17 +33,17 @@ func (d *Decisions) Of(region geo.Region) states.Decision {
 }
 
 // Apply stores a decision unless a later one is known.
-func (d *Decisions) Apply(standing states.Decision) {
+func (d *Decisions) Apply(decision states.Decision) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if before, ok := d.table[standing.Region]; ok && (before == standing || before.Term > standing.Term) {
+	if before, ok := d.table[decision.Region]; ok && (before == decision || before.Term > decision.Term) {
 		return
 	}
 	next := maps.Clone(d.table)
 	if next == nil {
 		next = states.Table{}
 	}
-	next[standing.Region] = standing
+	next[decision.Region] = decision
 	d.table = next
 	if d.changed != nil {
 		close(d.changed)

@@ -17,13 +17,13 @@ import (
 )
 
 // DrainRegion implements admin.Operator.
-func (o *Commands) DrainRegion(ctx context.Context, req admin.DrainRegionOrder, report admin.Report) (admin.Outcome, error) {
-	d := &drain{Commands: o, req: req, steps: lifecycle.NewSteps(report, req.DryRun)}
-	if err := o.may(ctx); err != nil {
+func (cmds *Commands) DrainRegion(ctx context.Context, req admin.DrainRegionOrder, report admin.Report) (admin.Outcome, error) {
+	d := &drain{Commands: cmds, req: req, steps: lifecycle.NewSteps(report, req.DryRun)}
+	if err := cmds.may(ctx); err != nil {
 		return admin.Outcome{}, err
 	}
 	if !req.DryRun {
-		end, err := o.beginDrain()
+		end, err := cmds.beginDrain()
 		if err != nil {
 			return admin.Outcome{}, err
 		}
@@ -47,11 +47,11 @@ func (o *Commands) DrainRegion(ctx context.Context, req admin.DrainRegionOrder, 
 
 // beginDrain serialises drains of the local region, including their checks. Otherwise a second drain that fails would
 // reopen the logs that the first has closed.
-func (o *Commands) beginDrain() (end func(), err error) {
-	if !o.ctrl.draining.TryLock() {
-		return nil, fmt.Errorf("%w: %s is already being drained: geomq region ls shows when that is done", admin.ErrRefused, o.ctrl.Config.Region)
+func (cmds *Commands) beginDrain() (end func(), err error) {
+	if !cmds.ctrl.draining.TryLock() {
+		return nil, fmt.Errorf("%w: %s is already being drained: geomq region ls shows when that is done", admin.ErrRefused, cmds.ctrl.Config.Region)
 	}
-	return o.ctrl.draining.Unlock, nil
+	return cmds.ctrl.draining.Unlock, nil
 }
 
 // drain is one operation that hands over the local region's work.
@@ -66,17 +66,17 @@ type drain struct {
 
 // check verifies that there is a failover region, and that all regions that must catch up are reachable.
 func (d *drain) check() error {
-	k, region := d.ctrl, d.req.Region
+	ctrl, region := d.ctrl, d.req.Region
 	if err := d.Commands.check(d.req.Without...); err != nil {
 		return err
 	}
-	now := k.Decisions.Of(region)
+	now := ctrl.Decisions.Of(region)
 	if now.State != states.Up {
 		return fmt.Errorf("%w: %s%s", admin.ErrRefused, now, drainHint(now))
 	}
 	var silent []geo.Region
 	var ok bool
-	k.evaluator.query(func(m *states.Machine) {
+	ctrl.evaluator.query(func(m *states.Machine) {
 		d.to, ok = m.Successor(region)
 		silent = m.Silent()
 	})
@@ -84,7 +84,7 @@ func (d *drain) check() error {
 		return fmt.Errorf("%w: no other region is serving, so none could take over from %s", admin.ErrRefused, region)
 	}
 	for _, silent := range silent {
-		if slices.Contains(k.Config.Regions, silent) && !slices.Contains(d.req.Without, silent) {
+		if slices.Contains(ctrl.Config.Regions, silent) && !slices.Contains(d.req.Without, silent) {
 			return fmt.Errorf("%w: %s is unreachable, and would not receive all entries: wait for it, or drain --without %s", admin.ErrRefused, silent, silent)
 		}
 	}
@@ -106,29 +106,29 @@ func drainHint(now states.Decision) string {
 
 // run closes the logs, waits for the replicas and hands over. On failure the logs are reopened.
 func (d *drain) run(ctx context.Context) (err error) {
-	k, region := d.ctrl, d.req.Region
+	ctrl, region := d.ctrl, d.req.Region
 	var closing states.Decision // zero if nothing was closed, as in a dry run
 	defer func() {
 		if err != nil {
-			k.evaluator.abandon()
+			ctrl.evaluator.abandon()
 		}
 	}()
 	if !d.req.DryRun {
-		k.evaluator.setOrdered(true)
+		ctrl.evaluator.setDrained(true)
 	}
 	err = d.steps.Do(ctx, "close the logs to producers", 0, "clients go to other regions", func(ctx context.Context, _ func(uint64)) error {
 		closing, err = d.propose(ctx, region, nil, func(now states.Decision) (states.Decision, error) {
 			if now.State != states.Up {
 				return now, fmt.Errorf("%w: %s", errSuperseded, now)
 			}
-			return states.Decision{Region: region, State: states.Draining, StandIn: region, Reason: lifecycle.Reasoned("an operator requested it", d.req.Reason)}, nil
+			return states.Decision{Region: region, State: states.Draining, StandIn: region, Reason: lifecycle.WithReason("an operator requested it", d.req.Reason)}, nil
 		})
 		if err != nil {
 			return err
 		}
 		return d.until(ctx, closing, func() (bool, error) { return d.closed(ctx), nil })
 	})
-	for _, own := range k.Workers.Logs() {
+	for _, own := range ctrl.Workers.Logs() {
 		if err != nil {
 			return err
 		}
@@ -147,10 +147,10 @@ func (d *drain) run(ctx context.Context) (err error) {
 			if now.Term != closing.Term {
 				return now, fmt.Errorf("%w: %s", errSuperseded, now)
 			}
-			return states.Decision{Region: region, State: states.Drained, StandIn: d.to, Reason: lifecycle.Reasoned("it was drained", d.req.Reason)}, nil
+			return states.Decision{Region: region, State: states.Drained, StandIn: d.to, Reason: lifecycle.WithReason("it was drained", d.req.Reason)}, nil
 		})
 		if err == nil {
-			d.late = k.Work.HandOver(ctx)
+			d.late = ctrl.Features.HandOver(ctx)
 		}
 		return cmp.Or(err, context.Cause(ctx))
 	})
@@ -160,7 +160,7 @@ func (d *drain) run(ctx context.Context) (err error) {
 func (d *drain) closed(ctx context.Context) bool {
 	return !slices.ContainsFunc(d.written(), func(log *logs.Log) bool {
 		taking, err := acceptsWrites(ctx, log)
-		if err != nil || taking || log.Leads.Load() || log.State().Away != "" {
+		if err != nil || taking || log.Leads.Load() || log.State().DownBroker != "" {
 			return err != nil || taking
 		}
 		_, err = log.Stored().Fence(ctx) // already fenced; this waits for the log's final end
@@ -189,13 +189,13 @@ func (d *drain) until(ctx context.Context, closing states.Decision, done func() 
 // successor returns a region whose own control log shows that it was serving after the local logs were closed. Cached
 // state may be stale, and two regions that are drained at once would then hand over to each other.
 func (d *drain) successor(ctx context.Context, closing states.Decision) (next geo.Region, err error) {
-	k := d.ctrl
+	ctrl := d.ctrl
 	err = d.until(ctx, closing, func() (bool, error) {
-		asked, err := k.evaluator.successor()
-		if err != nil || asked == "" || !k.readAll(ctx, asked) {
+		asked, err := ctrl.evaluator.successor()
+		if err != nil || asked == "" || !ctrl.readAll(ctx, asked) {
 			return false, err
 		}
-		next, err = k.evaluator.successor()
+		next, err = ctrl.evaluator.successor()
 		return next == asked, err
 	})
 	return next, err
@@ -227,8 +227,8 @@ func (d *drain) lag(ctx context.Context, own *logs.Log) (longest uint64, who str
 		if region == d.req.Region || slices.Contains(d.req.Without, region) {
 			continue
 		}
-		asking, cancel := context.WithTimeout(ctx, logs.QueryTimeout)
-		there, _, err := mirror.QueryHolder(asking, d.ctrl.Network, region, own.ID, d.req.Region)
+		queries, cancel := context.WithTimeout(ctx, logs.QueryTimeout)
+		there, _, err := mirror.QueryHolder(queries, d.ctrl.Network, region, own.ID, d.req.Region)
 		cancel()
 		left := uint64(extent.Last - min(there.Extent.Last, extent.Last))
 		if err != nil || there.Problem != "" || !there.Exists && extent.Last > 0 {

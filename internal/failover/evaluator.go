@@ -27,10 +27,10 @@ type evaluator struct {
 	abandoned time.Time
 }
 
-func newEvaluator(k *Controller, c lease.Clock) *evaluator {
-	f := k.Config.Failover
-	return &evaluator{ctrl: k, clock: c, machine: states.New(states.Config{
-		Self: k.Config.Region, Regions: k.Config.Regions, Witnesses: k.Config.Witnesses,
+func newEvaluator(ctrl *Controller, c lease.Clock) *evaluator {
+	f := ctrl.Config.Failover
+	return &evaluator{ctrl: ctrl, clock: c, machine: states.New(states.Config{
+		Self: ctrl.Config.Region, Regions: ctrl.Config.Regions, Witnesses: ctrl.Config.Witnesses,
 		Terms: states.Options{
 			SuspectAfter: f.DownAfter * 2 / 3, DownAfter: f.DownAfter, HomeAfter: f.HomeAfter,
 			Manual: f.Takeover == configs.TakeoverManual, Stay: f.Failback == configs.FailbackManual,
@@ -40,99 +40,99 @@ func newEvaluator(k *Controller, c lease.Clock) *evaluator {
 }
 
 // step applies an event and executes the resulting actions.
-func (j *evaluator) step(e states.Event) {
-	k := j.ctrl
-	j.mu.Lock()
-	actions := j.machine.Step(j.clock.Now(), e)
-	j.publish()
-	j.mu.Unlock()
-	k.updateGate()
+func (ev *evaluator) step(e states.Event) {
+	ctrl := ev.ctrl
+	ev.mu.Lock()
+	actions := ev.machine.Step(ev.clock.Now(), e)
+	ev.publish()
+	ev.mu.Unlock()
+	ctrl.updateGate()
 	for _, a := range actions {
 		switch a := a.(type) {
 		case states.Claim:
-			k.deciders[a.Region].claim(a.Alone)
+			ctrl.deciders[a.Region].claim(a.Alone)
 		case states.Withdraw:
-			k.deciders[a.Region].withdraw()
+			ctrl.deciders[a.Region].withdraw()
 		case states.Join:
-			go k.join(a.Standing) // it may query the broker
+			go ctrl.join(a.Standing) // it may query the broker
 		}
 	}
 }
 
 // publish copies the machine's table to Decisions. mu must be held.
-func (j *evaluator) publish() {
-	table := j.machine.Table()
-	for _, region := range j.ctrl.Config.Regions {
-		j.ctrl.Decisions.Apply(table[region])
+func (ev *evaluator) publish() {
+	table := ev.machine.Table()
+	for _, region := range ev.ctrl.Config.Regions {
+		ev.ctrl.Decisions.Apply(table[region])
 	}
 }
 
 // tick advances the machine's time.
-func (j *evaluator) tick() {
-	away := j.ctrl.Drained() || j.ctrl.Places.Of(j.ctrl.Config.Region).Gone
-	j.mu.Lock()
-	own := j.own
-	own.Ordered, own.Fault = away || j.ordered, j.fault
-	j.mu.Unlock()
-	j.step(states.Tick{Own: own})
+func (ev *evaluator) tick() {
+	away := ev.ctrl.Drained() || ev.ctrl.Registry.Of(ev.ctrl.Config.Region).Gone
+	ev.mu.Lock()
+	own := ev.own
+	own.Ordered, own.Fault = away || ev.ordered, ev.fault
+	ev.mu.Unlock()
+	ev.step(states.Tick{Own: own})
 }
 
 // observe records the local region's state for the next tick.
-func (j *evaluator) observe(own states.Own) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.own = own
+func (ev *evaluator) observe(own states.Own) {
+	ev.mu.Lock()
+	defer ev.mu.Unlock()
+	ev.own = own
 }
 
 // setFault records the node's fault for the next tick.
-func (j *evaluator) setFault(fault string) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.fault = fault
+func (ev *evaluator) setFault(fault string) {
+	ev.mu.Lock()
+	defer ev.mu.Unlock()
+	ev.fault = fault
 }
 
 // query calls fn under the lock. fn must not retain the machine.
-func (j *evaluator) query(fn func(*states.Machine)) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	fn(j.machine)
+func (ev *evaluator) query(fn func(*states.Machine)) {
+	ev.mu.Lock()
+	defer ev.mu.Unlock()
+	fn(ev.machine)
 }
 
 // successor returns the failover region according to local state, or "" while another draining region is about to
 // yield. The error wraps admin.ErrRefused.
-func (j *evaluator) successor() (next geo.Region, err error) {
-	j.query(func(m *states.Machine) { next, err = m.DrainTarget() })
+func (ev *evaluator) successor() (next geo.Region, err error) {
+	ev.query(func(m *states.Machine) { next, err = m.DrainTarget() })
 	if err != nil {
-		return "", fmt.Errorf("%w: %w; the logs of %s are reopened", admin.ErrRefused, err, j.ctrl.Config.Region)
+		return "", fmt.Errorf("%w: %w; the logs of %s are reopened", admin.ErrRefused, err, ev.ctrl.Config.Region)
 	}
 	return next, nil
 }
 
 // abandon reopens the local logs after a failed drain, even without a majority. The region then reclaims its work.
-func (j *evaluator) abandon() {
-	j.mu.Lock()
-	j.abandoned = time.Now()
-	j.mu.Unlock()
-	j.setOrdered(false)
+func (ev *evaluator) abandon() {
+	ev.mu.Lock()
+	ev.abandoned = time.Now()
+	ev.mu.Unlock()
+	ev.setDrained(false)
 }
 
 // decided returns the voted state of the local region. Decisions also reflects this node's interpretation: until the
 // next tick, a node that did not run the drain treats the region as returning.
-func (j *evaluator) decided() (own states.Decision) {
-	j.query(func(m *states.Machine) { own = m.Decided().Of(j.ctrl.Config.Region) })
+func (ev *evaluator) decided() (own states.Decision) {
+	ev.query(func(m *states.Machine) { own = m.Decided().Of(ev.ctrl.Config.Region) })
 	return own
 }
 
-func (j *evaluator) abandonedAt() time.Time {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.abandoned
+func (ev *evaluator) abandonedAt() time.Time {
+	ev.mu.Lock()
+	defer ev.mu.Unlock()
+	return ev.abandoned
 }
 
-// setOrdered records whether an operator has drained the region, with immediate effect.
-func (j *evaluator) setOrdered(away bool) {
-	j.mu.Lock()
-	j.ordered = away
-	j.mu.Unlock()
-	j.tick()
+// setDrained records whether an operator has drained the region, with immediate effect.
+func (ev *evaluator) setDrained(away bool) {
+	ev.mu.Lock()
+	ev.ordered = away
+	ev.mu.Unlock()
+	ev.tick()
 }

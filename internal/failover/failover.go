@@ -16,30 +16,30 @@ import (
 )
 
 // Failover implements admin.Operator.
-func (o *Commands) Failover(ctx context.Context, req admin.FailoverOrder, report admin.Report) (admin.Outcome, error) {
-	k := o.ctrl
-	if err := o.may(ctx); err != nil {
+func (cmds *Commands) Failover(ctx context.Context, req admin.FailoverOrder, report admin.Report) (admin.Outcome, error) {
+	ctrl := cmds.ctrl
+	if err := cmds.may(ctx); err != nil {
 		return admin.Outcome{}, err
 	}
-	if err := o.check(req.From); err != nil {
+	if err := cmds.check(req.From); err != nil {
 		return admin.Outcome{}, err
 	}
-	if err := o.awaitReachability(ctx, report, req.From); err != nil {
+	if err := cmds.awaitReachability(ctx, report, req.From); err != nil {
 		return admin.Outcome{}, err
 	}
-	before := k.Decisions.Of(req.From)
-	override, err := o.mayTakeOver(before, req)
+	before := ctrl.Decisions.Of(req.From)
+	override, err := cmds.mayTakeOver(before, req)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
 	s := lifecycle.NewSteps(report, req.DryRun)
 	var decided states.Decision
 	err = s.Do(ctx, "fail over from "+string(req.From)+" to "+string(req.To), 0, "", func(ctx context.Context, _ func(uint64)) error {
-		decided, err = o.propose(ctx, req.From, override, func(now states.Decision) (states.Decision, error) {
+		decided, err = cmds.propose(ctx, req.From, override, func(now states.Decision) (states.Decision, error) {
 			if now.Term != before.Term {
 				return now, fmt.Errorf("%w: %s", errSuperseded, now)
 			}
-			return states.Decision{Region: req.From, State: states.Down, StandIn: req.To, Forced: req.Force || now.Forced, Stopped: req.Stopped && override != nil, Reason: lifecycle.Reasoned("an operator declared it down", req.Reason)}, nil
+			return states.Decision{Region: req.From, State: states.Down, StandIn: req.To, Forced: req.Force || now.Forced, Stopped: req.Stopped && override != nil, Reason: lifecycle.WithReason("an operator declared it down", req.Reason)}, nil
 		})
 		return err
 	})
@@ -55,18 +55,18 @@ func (o *Commands) Failover(ctx context.Context, req admin.FailoverOrder, report
 
 // mayTakeOver returns an error if the failover is not allowed, and the override for voters that the operator has
 // declared stopped.
-func (o *Commands) mayTakeOver(now states.Decision, req admin.FailoverOrder) (*vote.Override, error) {
-	k := o.ctrl
+func (cmds *Commands) mayTakeOver(now states.Decision, req admin.FailoverOrder) (*vote.Override, error) {
+	ctrl := cmds.ctrl
 	var silent []geo.Region
 	var serves bool
-	k.evaluator.query(func(m *states.Machine) { silent, serves = m.Silent(), m.Serves(req.To) })
+	ctrl.evaluator.query(func(m *states.Machine) { silent, serves = m.Silent(), m.Serves(req.To) })
 	switch {
 	case now.StandIn == req.To && (now.Forced || !req.Force):
 		return nil, fmt.Errorf("%w: %s", admin.ErrRefused, now)
 	case now.StandIn == req.From && !slices.Contains(silent, req.From) && !req.Force:
 		return nil, fmt.Errorf("%w: %s is reachable, so it need not be declared down: geomq region drain %s hands its work over without loss; if it cannot, add --force", admin.ErrRefused, req.From, req.From)
 	case !serves:
-		return nil, fmt.Errorf("%w: %s is not serving its own work: %s", admin.ErrRefused, req.To, k.Decisions.Of(req.To))
+		return nil, fmt.Errorf("%w: %s is not serving its own work: %s", admin.ErrRefused, req.To, ctrl.Decisions.Of(req.To))
 	}
 	answers := !slices.Contains(silent, req.From)
 	if req.Force && answers {
@@ -74,7 +74,7 @@ func (o *Commands) mayTakeOver(now states.Decision, req admin.FailoverOrder) (*v
 	}
 	// The operator need not declare a region stopped that is known to be running: it learns of the decision.
 	running := len(silent) == 1 && silent[0] == req.From && (answers || now.Impairment != "")
-	return overrule(len(k.Config.Sites()), silent, req.Stopped || running, cmp.Or(req.Reason, "failover"))
+	return overrule(len(ctrl.Config.Sites()), silent, req.Stopped || running, cmp.Or(req.Reason, "failover"))
 }
 
 // overrule returns an operator's override for the unreachable voters if the others are no majority, or nil. Even with
@@ -94,19 +94,19 @@ func overrule(voters int, silent []geo.Region, stopped bool, reason string) (*vo
 }
 
 // Failback implements admin.Operator.
-func (o *Commands) Failback(ctx context.Context, req admin.FailbackOrder, report admin.Report) (admin.Outcome, error) {
-	k := o.ctrl
-	if err := o.may(ctx); err != nil {
+func (cmds *Commands) Failback(ctx context.Context, req admin.FailbackOrder, report admin.Report) (admin.Outcome, error) {
+	ctrl := cmds.ctrl
+	if err := cmds.may(ctx); err != nil {
 		return admin.Outcome{}, err
 	}
-	before := k.Decisions.Of(req.Region)
+	before := ctrl.Decisions.Of(req.Region)
 	if !before.State.Away() {
 		return admin.Outcome{}, fmt.Errorf("%w: %s: there is nothing to fail back", admin.ErrRefused, before)
 	}
 	var unfit string
 	var silent []geo.Region
-	k.evaluator.query(func(m *states.Machine) { unfit, silent = m.FailbackBlocker(req.Stopped), m.Silent() })
-	override, err := overrule(len(k.Config.Sites()), silent, req.Stopped, cmp.Or(req.Reason, "failback"))
+	ctrl.evaluator.query(func(m *states.Machine) { unfit, silent = m.FailbackBlocker(req.Stopped), m.Silent() })
+	override, err := overrule(len(ctrl.Config.Sites()), silent, req.Stopped, cmp.Or(req.Reason, "failback"))
 	if err != nil {
 		return admin.Outcome{}, err
 	}
@@ -115,32 +115,32 @@ func (o *Commands) Failback(ctx context.Context, req admin.FailbackOrder, report
 	}
 	s := lifecycle.NewSteps(report, req.DryRun)
 	err = s.Do(ctx, "fail back from "+string(before.StandIn), 0, "", func(ctx context.Context, _ func(uint64)) error {
-		_, err := o.propose(ctx, req.Region, override, func(now states.Decision) (states.Decision, error) {
+		_, err := cmds.propose(ctx, req.Region, override, func(now states.Decision) (states.Decision, error) {
 			if now.Term != before.Term {
 				return now, fmt.Errorf("%w: %s", errSuperseded, now)
 			}
-			return states.Decision{Region: req.Region, State: states.Up, StandIn: req.Region, Reason: lifecycle.Reasoned("an operator requested the failback", req.Reason)}, nil
+			return states.Decision{Region: req.Region, State: states.Up, StandIn: req.Region, Reason: lifecycle.WithReason("an operator requested the failback", req.Reason)}, nil
 		})
 		return err
 	})
 	if err == nil && !req.DryRun {
-		k.evaluator.setOrdered(false)
+		ctrl.evaluator.setDrained(false)
 	}
 	if err == nil {
 		err = s.Do(ctx, "open the logs to producers", 0, "", func(ctx context.Context, _ func(uint64)) error {
-			all := o.written()
+			all := cmds.written()
 			return lifecycle.Until(ctx, func() bool {
-				if k.Gate.For(logs.GateDrained) != "" {
+				if ctrl.Gate.For(logs.GateDrained) != "" {
 					return false // the gate has not seen the decision yet
 				}
-				return len(all) == 0 || k.Gate.Why() != "" || slices.ContainsFunc(all, func(log *logs.Log) bool {
+				return len(all) == 0 || ctrl.Gate.Why() != "" || slices.ContainsFunc(all, func(log *logs.Log) bool {
 					taking, err := acceptsWrites(ctx, log)
 					return err == nil && taking
 				})
 			})
 		})
 	}
-	text := fmt.Sprintf("%s has failed back; gateways move its clients back once it has been healthy for %s (gateway.home_after)", req.Region, k.Settings.Current().Gateway.HomeAfter)
+	text := fmt.Sprintf("%s has failed back; gateways move its clients back once it has been healthy for %s (gateway.home_after)", req.Region, ctrl.Settings.Current().Gateway.HomeAfter)
 	if req.DryRun {
 		text = fmt.Sprintf("%s would fail back from %s", req.Region, before.StandIn)
 	}

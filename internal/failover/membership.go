@@ -29,48 +29,48 @@ const (
 
 // AwaitAnswer lets other regions report that this one was removed while it was down, before producers are admitted. It
 // waits longer if gossip sees other regions.
-func (k *Controller) AwaitAnswer(ctx context.Context) {
-	defer k.updateGate()
-	for len(k.Config.Sites()) > 1 {
+func (c *Controller) AwaitAnswer(ctx context.Context) {
+	defer c.updateGate()
+	for len(c.Config.Sites()) > 1 {
 		limit := logs.StartupWait
-		if slices.ContainsFunc(k.Gossip.Nodes(), func(m gossip.Node) bool { return m.Region != k.Config.Region }) {
+		if slices.ContainsFunc(c.Gossip.Nodes(), func(m gossip.Node) bool { return m.Region != c.Config.Region }) {
 			limit = startupCheckTimeout
 		}
 		select {
-		case <-k.Places.Contacted():
+		case <-c.Registry.Contacted():
 			return
 		case <-ctx.Done():
 			return
 		case <-time.After(startupPollInterval):
 		}
-		if time.Since(k.Started) >= limit {
+		if time.Since(c.Started) >= limit {
 			return
 		}
 	}
 }
 
 // followMembership applies membership changes until ctx is cancelled, by restarting the node when it is its turn.
-func (k *Controller) followMembership(ctx context.Context) {
+func (c *Controller) followMembership(ctx context.Context) {
 	wasGone := false
 	for sys.Sleep(ctx, membershipInterval) {
-		known, next := k.Places.Now()
-		if known[k.Config.Region].Gone {
+		known, next := c.Registry.Now()
+		if known[c.Config.Region].Gone {
 			wasGone = true
 			continue
 		}
-		if reflect.DeepEqual(next, k.Config) && !wasGone {
-			k.reportApplied(ctx, known)
+		if reflect.DeepEqual(next, c.Config) && !wasGone {
+			c.reportApplied(ctx, known)
 			continue
 		}
-		first, grows := k.Places.First(k.Config.Regions)
-		if !k.mayRestart(ctx, known, grows) {
+		first, grows := c.Registry.First(c.Config.Regions)
+		if !c.mayRestart(ctx, known, grows) {
 			continue
 		}
-		if err := k.Places.Enforce(first); err != nil {
-			k.Log.Error("could not apply a membership change yet", "error", err)
+		if err := c.Registry.Enforce(first); err != nil {
+			c.Log.Error("could not apply a membership change yet", "error", err)
 		} else {
-			k.Log.Info("an operator added or removed regions", "regions", next.Regions)
-			k.Restart.Request()
+			c.Log.Info("an operator added or removed regions", "regions", next.Regions)
+			c.Restart.Request()
 			return
 		}
 	}
@@ -78,69 +78,69 @@ func (k *Controller) followMembership(ctx context.Context) {
 
 // reportApplied records the membership changes that the region has applied, once its logs are open. The next region
 // then restarts.
-func (k *Controller) reportApplied(ctx context.Context, known states.Memberships) {
-	if k.Readiness.Unready() != nil {
+func (c *Controller) reportApplied(ctx context.Context, known states.Memberships) {
+	if c.Readiness.Unready() != nil {
 		return
 	}
-	if k.Places.Settled() {
-		if err := k.Places.Enforce(known); err != nil {
-			k.Log.Warn("could not record the applied membership changes", "error", err)
+	if c.Registry.Settled() {
+		if err := c.Registry.Enforce(known); err != nil {
+			c.Log.Warn("could not record the applied membership changes", "error", err)
 		}
 	}
-	for _, place := range known {
-		record := MembershipRecord{Membership: place, Applied: true}.Control()
-		last, read := k.Records.Last(record.Key)
+	for _, membership := range known {
+		record := MembershipRecord{Membership: membership, Applied: true}.Control()
+		last, read := c.Records.Last(record.Key)
 		var recorded MembershipRecord
-		if last.Payload != "" && json.Unmarshal([]byte(last.Payload), &recorded) == nil && recorded.Applied && recorded.Number >= place.Number || !read || !k.leads(ctx) {
+		if last.Payload != "" && json.Unmarshal([]byte(last.Payload), &recorded) == nil && recorded.Applied && recorded.Number >= membership.Number || !read || !c.leads(ctx) {
 			continue
 		}
-		if place.Gone {
-			k.keepDecisions()
+		if membership.Gone {
+			c.keepDecisions()
 		}
-		k.Events.Record(record)
+		c.Events.Record(record)
 	}
 }
 
 // keepDecisions copies the region states to the local control log. The original may be in a removed region's control
 // log, which new regions will not read.
-func (k *Controller) keepDecisions() {
+func (c *Controller) keepDecisions() {
 	var decided states.Table
-	k.evaluator.query(func(m *states.Machine) { decided = m.Decided() })
+	c.evaluator.query(func(m *states.Machine) { decided = m.Decided() })
 	for _, s := range decided {
 		record := stateRecord(s)
-		last, _ := k.Records.Last(record.Key)
+		last, _ := c.Records.Last(record.Key)
 		var recorded states.Decision
 		if last.Payload != "" && json.Unmarshal([]byte(last.Payload), &recorded) != nil || recorded.Term >= s.Term {
 			continue
 		}
-		k.Events.Record(record)
+		c.Events.Record(record)
 	}
 }
 
 // mayRestart reports whether it is this node's turn to restart. The voters must be settled first, because votes are
 // read from control logs, and a removed region's log is not read afterwards. A node that adds regions still reads all
 // logs, and may need the new ones to settle the voters.
-func (k *Controller) mayRestart(ctx context.Context, known states.Memberships, grows bool) bool {
-	waited, held := k.Places.Waits()
-	if held || !grows && !k.votersSettled(ctx) {
+func (c *Controller) mayRestart(ctx context.Context, known states.Memberships, grows bool) bool {
+	waited, held := c.Registry.RestartWait()
+	if held || !grows && !c.votersSettled(ctx) {
 		return false
 	}
-	silent := k.Silent()
-	turn := known.Next(k.Config.Sites(), func(r geo.Region) bool {
-		return r != k.Config.Region && (k.Places.HasApplied(r) || slices.Contains(silent, r))
+	silent := c.Silent()
+	turn := known.Next(c.Config.Sites(), func(r geo.Region) bool {
+		return r != c.Config.Region && (c.Registry.HasApplied(r) || slices.Contains(silent, r))
 	})
-	return waited > restartTimeout || turn == k.Config.Region && k.firstOfRegion(waited)
+	return waited > restartTimeout || turn == c.Config.Region && c.firstOfRegion(waited)
 }
 
 // firstOfRegion reports whether this node is next to restart in its region: all nodes are up, and those that sort
 // before it have restarted and had time to catch up.
-func (k *Controller) firstOfRegion(waited time.Duration) bool {
-	nodes := k.nodesOf(k.Config.Region)
+func (c *Controller) firstOfRegion(waited time.Duration) bool {
+	nodes := c.nodesOf(c.Config.Region)
 	for _, node := range nodes {
 		running := time.Since(node.Started)
-		if node.Name < k.Config.Node && (running > waited || running < restartSpacing) {
+		if node.Name < c.Config.Node && (running > waited || running < restartSpacing) {
 			return false
 		}
 	}
-	return len(nodes) >= max(k.Config.Broker.Brokers, len(k.Config.Broker.Nodes))
+	return len(nodes) >= max(c.Config.Broker.Brokers, len(c.Config.Broker.Nodes))
 }

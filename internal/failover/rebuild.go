@@ -23,10 +23,10 @@ type rebuild struct {
 }
 
 func (r *rebuild) run(ctx context.Context) (admin.Outcome, error) {
-	if k := r.ctrl; k.Restart.Requested() {
-		return admin.Outcome{}, fmt.Errorf("%w: node %s is about to restart", admin.ErrNotReady, k.Config.Node)
+	if ctrl := r.ctrl; ctrl.Restart.Requested() {
+		return admin.Outcome{}, fmt.Errorf("%w: node %s is about to restart", admin.ErrNotReady, ctrl.Config.Node)
 	}
-	isNew, _ := r.ctrl.Mark.New()
+	isNew, _ := r.ctrl.Marker.New()
 	if !isNew {
 		return admin.Outcome{}, fmt.Errorf("%w: the disks of %s are not empty, so it uses their data and fetches missing entries automatically. If the data cannot be trusted, --set-aside restarts it empty", admin.ErrRefused, r.Region)
 	}
@@ -38,7 +38,7 @@ func (r *rebuild) run(ctx context.Context) (admin.Outcome, error) {
 	if r.DryRun {
 		return admin.Outcome{Entries: entries, Text: fmt.Sprintf("%s is already fetching its logs from other regions: without --dry-run this command waits until it has them", r.Region)}, nil
 	}
-	return admin.Outcome{Entries: entries, Text: text}, r.ctrl.Mark.MarkCaughtUp()
+	return admin.Outcome{Entries: entries, Text: text}, r.ctrl.Marker.MarkCaughtUp()
 }
 
 // refill waits until this region has caught up on each log. The count is an upper bound, because it includes holes.
@@ -105,19 +105,19 @@ func (r *rebuild) refillProgress(ctx context.Context, log *logs.Log) (now refill
 
 // setAside drains the region and restarts its node with an empty data directory.
 func (r *rebuild) setAside(ctx context.Context, o Operations) (admin.Outcome, error) {
-	k, region := r.ctrl, r.Region
+	ctrl, region := r.ctrl, r.Region
 	if err := r.mayBeginEmpty(ctx); err != nil {
 		return admin.Outcome{}, err
 	}
 	op := lifecycle.Operation{Kind: lifecycle.RegionRebuild, Region: region, AcceptLoss: r.AcceptLoss, Without: r.Without}
-	entries, err := o.vacate(ctx, r.steps, op, lifecycle.Reasoned("its disks are set aside", r.Reason))
+	entries, err := o.vacate(ctx, r.steps, op, lifecycle.WithReason("its disks are set aside", r.Reason))
 	if err != nil {
 		return admin.Outcome{}, err
 	}
 	out := admin.Outcome{Entries: entries}
 	name := "aside-" + time.Now().UTC().Format("20060102-150405")
 	err = r.steps.Do(ctx, "set aside the data on its disks", 0, "kept in the data directory, as "+name, func(context.Context, func(uint64)) error {
-		return checkpoint.PlanAside(k.Config.Data, name)
+		return checkpoint.PlanAside(ctrl.Config.Data, name)
 	})
 	switch {
 	case err != nil:
@@ -126,18 +126,18 @@ func (r *rebuild) setAside(ctx context.Context, o Operations) (admin.Outcome, er
 		out.Text = fmt.Sprintf("%s would restart empty, and fetch its logs from other regions", region)
 		return out, nil
 	}
-	k.Restart.Request()
-	out.Text = fmt.Sprintf("%s restarts empty; its data is kept in the directory %s/%s on node %s until you remove it", region, k.Config.Data, name, k.Config.Node)
+	ctrl.Restart.Request()
+	out.Text = fmt.Sprintf("%s restarts empty; its data is kept in the directory %s/%s on node %s until you remove it", region, ctrl.Config.Data, name, ctrl.Config.Node)
 	return out, nil
 }
 
 // mayBeginEmpty returns an error if the region's data cannot be set aside.
 func (r *rebuild) mayBeginEmpty(ctx context.Context) error {
-	k, region := r.ctrl, r.ctrl.Config.Region
-	if k.Config.Broker.Clustered() || k.Config.Broker.Elects() {
+	ctrl, region := r.ctrl, r.ctrl.Config.Region
+	if ctrl.Config.Broker.Clustered() || ctrl.Config.Broker.Elects() {
 		return fmt.Errorf("%w: %s has several nodes, which would restore each other from the suspect disks: drain it (geomq region drain %s), stop all of them, start them with empty data directories, and follow the progress with geomq region rebuild %s", admin.ErrRefused, region, region, region)
 	}
-	if err := k.Disk.CheckSecondCopy(); err != nil {
+	if err := ctrl.Disk.CheckSecondCopy(); err != nil {
 		return err
 	}
 	return r.checkReplicated(ctx, r.Without)

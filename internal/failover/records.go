@@ -91,7 +91,7 @@ func (r *records) onOverrun(stop func()) {
 // Send implements voteTransport. Parties are regions and witnesses.
 func (r *records) Send(to vote.Party, l voteMessage) {
 	// The message may be lost during shutdown, which the protocol allows.
-	r.sending.Go(func() { r.ctrl.send(context.Background(), geo.Region(to), Message{Letter: l.Encode()}) })
+	r.sending.Go(func() { r.ctrl.send(context.Background(), geo.Region(to), Message{Vote: l.Encode()}) })
 }
 
 func decodeVote(r control.Record) (vote.Record, error) { return vote.Decode([]byte(r.Payload)) }
@@ -106,66 +106,66 @@ func stateRecord(s states.Decision) control.Record {
 }
 
 // Read processes a control log record about regions.
-func (k *Controller) Read(from geo.Region, r control.Record) {
+func (c *Controller) Read(from geo.Region, r control.Record) {
 	switch r.Kind {
 	case control.Vote:
-		k.readVote(from, r)
+		c.readVote(from, r)
 	case control.RegionState, control.RegionJoined:
-		k.readDecision(r)
+		c.readDecision(r)
 	case control.RegionPlace:
-		k.readPlace(from, r)
+		c.readMembership(from, r)
 	}
 }
 
-func (k *Controller) readVote(from geo.Region, r control.Record) {
+func (c *Controller) readVote(from geo.Region, r control.Record) {
 	v, err := decodeVote(r)
 	if err != nil {
-		k.Log.Warn("skipping an invalid vote", "from", from, "error", err)
+		c.Log.Warn("skipping an invalid vote", "from", from, "error", err)
 		return
 	}
-	k.voter.Read(vote.Party(from), v)
+	c.voter.Read(vote.Party(from), v)
 }
 
-func (k *Controller) readDecision(r control.Record) {
+func (c *Controller) readDecision(r control.Record) {
 	var s states.Decision
 	err := json.Unmarshal([]byte(r.Payload), &s)
-	if err != nil || k.deciders[s.Region] == nil {
-		k.Log.Warn("skipping an invalid decision about a region", "text", r.Text, "error", err)
+	if err != nil || c.deciders[s.Region] == nil {
+		c.Log.Warn("skipping an invalid decision about a region", "text", r.Text, "error", err)
 		return
 	}
-	k.evaluator.step(states.Decided{Standing: s})
+	c.evaluator.step(states.Decided{Standing: s})
 }
 
-func (k *Controller) readPlace(from geo.Region, r control.Record) {
+func (c *Controller) readMembership(from geo.Region, r control.Record) {
 	var p MembershipRecord
 	if err := json.Unmarshal([]byte(r.Payload), &p); err != nil || p.Region == "" || p.Number == 0 {
-		k.Log.Warn("skipping an invalid membership change", "from", from, "text", r.Text, "error", err)
+		c.Log.Warn("skipping an invalid membership change", "from", from, "text", r.Text, "error", err)
 		return
 	}
-	if err := k.Places.Read(from, p); err != nil {
-		k.Log.Error("could not store a membership change", "about", p.Region, "error", err)
+	if err := c.Registry.Read(from, p); err != nil {
+		c.Log.Error("could not store a membership change", "about", p.Region, "error", err)
 	}
 }
 
 // HasRead records how far a region's control log has been read.
-func (k *Controller) HasRead(region geo.Region, at geo.Offset) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.read[region] = at
+func (c *Controller) HasRead(region geo.Region, at geo.Offset) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.read[region] = at
 }
 
 // readAll queries the end of a region's control log, and briefly waits until it has been read that far.
-func (k *Controller) readAll(ctx context.Context, region geo.Region) bool {
+func (c *Controller) readAll(ctx context.Context, region geo.Region) bool {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	there, _, err := mirror.QueryHolder(ctx, k.Network, region, geo.ControlLog(region), k.Config.Region)
+	there, _, err := mirror.QueryHolder(ctx, c.Network, region, geo.ControlLog(region), c.Config.Region)
 	if err != nil || there.Problem != "" || !there.Exists {
 		return false
 	}
 	for {
-		k.mu.Lock()
-		read := k.read[region]
-		k.mu.Unlock()
+		c.mu.Lock()
+		read := c.read[region]
+		c.mu.Unlock()
 		if read >= there.Extent.Last {
 			return true
 		}
@@ -175,28 +175,28 @@ func (k *Controller) readAll(ctx context.Context, region geo.Region) bool {
 	}
 }
 
-// Learn reads the decisions of the voters that answer. A read that fails proves nothing, so Learn then blocks until this node's
+// SyncDecisions reads the decisions of the voters that answer. A read that fails proves nothing, so Learn then blocks until this node's
 // region states are current (see states.Machine.Current) or ctx is cancelled.
-func (k *Controller) Learn(ctx context.Context) {
-	silent := k.Silent()
-	var asking sync.WaitGroup
+func (c *Controller) SyncDecisions(ctx context.Context) {
+	silent := c.Silent()
+	var queries sync.WaitGroup
 	var read atomic.Int64
-	for _, other := range k.Config.Sites() {
-		if other != k.Config.Region && !slices.Contains(silent, other) {
-			asking.Go(func() {
-				if k.readAll(ctx, other) {
+	for _, other := range c.Config.Sites() {
+		if other != c.Config.Region && !slices.Contains(silent, other) {
+			queries.Go(func() {
+				if c.readAll(ctx, other) {
 					read.Add(1)
 				}
 			})
 		}
 	}
-	asking.Wait()
-	if int(read.Load()) == len(k.Config.Sites())-1 {
+	queries.Wait()
+	if int(read.Load()) == len(c.Config.Sites())-1 {
 		return
 	}
 	_ = lifecycle.Until(ctx, func() (current bool) { // the caller checks ctx
-		k.evaluator.query(func(m *states.Machine) {
-			m.Advance(k.evaluator.clock.Now())
+		c.evaluator.query(func(m *states.Machine) {
+			m.Advance(c.evaluator.clock.Now())
 			current = m.Current()
 		})
 		return current
@@ -204,14 +204,14 @@ func (k *Controller) Learn(ctx context.Context) {
 }
 
 // join records that the local region has joined. That needs no vote, and has a separate key from later decisions.
-func (k *Controller) join(s states.Decision) {
-	if !k.leads(context.Background()) {
+func (c *Controller) join(s states.Decision) {
+	if !c.leads(context.Background()) {
 		return
 	}
 	s.Since = time.Now().UTC()
 	record := stateRecord(s)
 	record.Kind, record.Key = control.RegionJoined, string(control.RegionJoined)
-	if last, known := k.Records.Last(record.Key); !known || last.Key == "" {
-		k.Events.Record(record)
+	if last, known := c.Records.Last(record.Key); !known || last.Key == "" {
+		c.Events.Record(record)
 	}
 }

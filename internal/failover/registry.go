@@ -61,7 +61,7 @@ func OpenRegistry(file *configs.Config) (*Registry, error) {
 
 // Config returns the configuration with the changes applied. A removed region keeps running, closed to producers, until
 // it is stopped.
-func (p *Registry) Config(known states.Memberships) *configs.Config { return with(p.file, known) }
+func (reg *Registry) Config(known states.Memberships) *configs.Config { return with(reg.file, known) }
 
 func with(file *configs.Config, known states.Memberships) *configs.Config {
 	if len(known) == 0 {
@@ -75,56 +75,56 @@ func with(file *configs.Config, known states.Memberships) *configs.Config {
 }
 
 // With applies the changes in force to a reloaded configuration.
-func (p *Registry) With(file *configs.Config) *configs.Config {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return with(file, p.InForce)
+func (reg *Registry) With(file *configs.Config) *configs.Config {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	return with(file, reg.InForce)
 }
 
 // Add durably stores a change.
-func (p *Registry) Add(place states.Membership) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	known, changed := p.Known.With(place)
+func (reg *Registry) Add(membership states.Membership) error {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	known, changed := reg.Known.With(membership)
 	if !changed {
 		return nil
 	}
-	return p.save(stored{known, p.InForce})
+	return reg.save(stored{known, reg.InForce})
 }
 
 // save requires mu to be held.
-func (p *Registry) save(next stored) error {
+func (reg *Registry) save(next stored) error {
 	body, err := json.Marshal(next)
 	if err == nil {
-		err = checkpoint.Save(p.path, body)
+		err = checkpoint.Save(reg.path, body)
 	}
 	if err != nil {
 		return fmt.Errorf("save the membership changes: %w", err)
 	}
-	p.stored, p.next = next, p.Config(next.Known)
+	reg.stored, reg.next = next, reg.Config(next.Known)
 	return nil
 }
 
 // Enforce makes these changes take effect at the next start. Newer ones need another restart.
-func (p *Registry) Enforce(known states.Memberships) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.save(stored{p.Known, known})
+func (reg *Registry) Enforce(known states.Memberships) error {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	return reg.save(stored{reg.Known, known})
 }
 
 // First returns the changes that a node with the running regions must enforce next. Additions come first (grows), so
 // that it can read all votes before it removes regions.
-func (p *Registry) First(running []geo.Region) (first states.Memberships, grows bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !slices.ContainsFunc(p.next.Regions, func(r geo.Region) bool { return !slices.Contains(running, r) }) {
-		return p.Known, false
+func (reg *Registry) First(running []geo.Region) (first states.Memberships, grows bool) {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if !slices.ContainsFunc(reg.next.Regions, func(r geo.Region) bool { return !slices.Contains(running, r) }) {
+		return reg.Known, false
 	}
-	first = maps.Clone(p.Known)
+	first = maps.Clone(reg.Known)
 	for _, region := range running {
 		if first[region].Gone {
 			delete(first, region)
-			if old, ordered := p.InForce[region]; ordered {
+			if old, ordered := reg.InForce[region]; ordered {
 				first[region] = old
 			}
 		}
@@ -132,57 +132,57 @@ func (p *Registry) First(running []geo.Region) (first states.Memberships, grows 
 	return first, true
 }
 
-// Begin returns the configuration with which the node starts.
-func (p *Registry) Begin() *configs.Config {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.Config(p.InForce)
+// StartupConfig returns the configuration with which the node starts.
+func (reg *Registry) StartupConfig() *configs.Config {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	return reg.Config(reg.InForce)
 }
 
 // Merge stores the changes that another party reports, about the local region and about all. A change that cannot be
 // saved is received again later.
-func (p *Registry) Merge(own *states.Membership, all states.Memberships) {
-	if own != nil && own.Region == p.file.Region {
-		_ = p.Add(*own)
+func (reg *Registry) Merge(own *states.Membership, all states.Memberships) {
+	if own != nil && own.Region == reg.file.Region {
+		_ = reg.Add(*own)
 	}
-	for _, place := range all {
-		if place.Region != "" && place.Number > 0 {
-			_ = p.Add(place)
+	for _, membership := range all {
+		if membership.Region != "" && membership.Number > 0 {
+			_ = reg.Add(membership)
 		}
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
 	select {
-	case <-p.contacted:
+	case <-reg.contacted:
 	default:
-		close(p.contacted)
+		close(reg.contacted)
 	}
 }
 
 // Now returns all known changes and the resulting configuration.
-func (p *Registry) Now() (states.Memberships, *configs.Config) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.Known, p.next
+func (reg *Registry) Now() (states.Memberships, *configs.Config) {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	return reg.Known, reg.next
 }
 
 // File returns the configuration without membership changes.
-func (p *Registry) File() *configs.Config { return p.file }
+func (reg *Registry) File() *configs.Config { return reg.file }
 
 // Contacted returns a channel that is closed when another party has replied.
-func (p *Registry) Contacted() <-chan struct{} { return p.contacted }
+func (reg *Registry) Contacted() <-chan struct{} { return reg.contacted }
 
 // Of returns the last change of a region.
-func (p *Registry) Of(region geo.Region) states.Membership {
-	known, _ := p.Now()
+func (reg *Registry) Of(region geo.Region) states.Membership {
+	known, _ := reg.Now()
 	return known[region]
 }
 
 // Gone returns the other regions that were removed.
-func (p *Registry) Gone() (gone []geo.Region) {
-	known, _ := p.Now()
+func (reg *Registry) Gone() (gone []geo.Region) {
+	known, _ := reg.Now()
 	for _, region := range slices.Sorted(maps.Keys(known)) {
-		if known[region].Gone && region != p.file.Region {
+		if known[region].Gone && region != reg.file.Region {
 			gone = append(gone, region)
 		}
 	}
@@ -190,20 +190,20 @@ func (p *Registry) Gone() (gone []geo.Region) {
 }
 
 // Parties returns the voters.
-func (p *Registry) Parties() []geo.Region {
-	known, _ := p.Now()
-	return append(known.Regions(p.file.Regions), p.file.Witnesses...)
+func (reg *Registry) Parties() []geo.Region {
+	known, _ := reg.Now()
+	return append(known.Regions(reg.file.Regions), reg.file.Witnesses...)
 }
 
 // Hold prevents a restart until release is called.
-func (p *Registry) Hold() (release func()) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.held++
+func (reg *Registry) Hold() (release func()) {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	reg.held++
 	return func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.held--
+		reg.mu.Lock()
+		defer reg.mu.Unlock()
+		reg.held--
 	}
 }
 
@@ -224,49 +224,49 @@ func (r MembershipRecord) Control() control.Record {
 }
 
 // Read processes a record from a region's control log.
-func (p *Registry) Read(from geo.Region, r MembershipRecord) error {
-	if err := p.Add(r.Membership); err != nil || !r.Applied {
+func (reg *Registry) Read(from geo.Region, r MembershipRecord) error {
+	if err := reg.Add(r.Membership); err != nil || !r.Applied {
 		return err
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.applied[from] == nil {
-		p.applied[from] = map[geo.Region]uint64{}
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if reg.applied[from] == nil {
+		reg.applied[from] = map[geo.Region]uint64{}
 	}
-	p.applied[from][r.Region] = r.Number
+	reg.applied[from][r.Region] = r.Number
 	return nil
 }
 
-// Waits returns the time since its first call, for which the node has waited to restart, and whether an operation
+// RestartWait returns the time since its first call, for which the node has waited to restart, and whether an operation
 // prevents the restart.
-func (p *Registry) Waits() (waited time.Duration, held bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.wait.IsZero() {
-		p.wait = time.Now()
+func (reg *Registry) RestartWait() (waited time.Duration, held bool) {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if reg.wait.IsZero() {
+		reg.wait = time.Now()
 	}
-	return time.Since(p.wait), p.held > 0
+	return time.Since(reg.wait), reg.held > 0
 }
 
 // Settled records that no restart is pending. It reports whether known changes are not yet enforced, which happens if
 // they do not affect this node.
-func (p *Registry) Settled() (late bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.wait = time.Time{}
-	return !reflect.DeepEqual(p.Known, p.InForce)
+func (reg *Registry) Settled() (late bool) {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	reg.wait = time.Time{}
+	return !reflect.DeepEqual(reg.Known, reg.InForce)
 }
 
 // HasApplied reports whether a region has applied all known changes. It is true for a removed region, which applies
 // none until it is added again.
-func (p *Registry) HasApplied(region geo.Region) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.Known[region].Gone {
+func (reg *Registry) HasApplied(region geo.Region) bool {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if reg.Known[region].Gone {
 		return true
 	}
-	for _, place := range p.Known {
-		if place.Region != region && p.applied[region][place.Region] < place.Number {
+	for _, membership := range reg.Known {
+		if membership.Region != region && reg.applied[region][membership.Region] < membership.Number {
 			return false
 		}
 	}

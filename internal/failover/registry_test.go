@@ -20,7 +20,7 @@ func TestCrashBeforeEnforceKeepsOldMembership(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := p.Begin().Regions; !slices.Equal(got, running) {
+		if got := p.StartupConfig().Regions; !slices.Equal(got, running) {
 			t.Errorf("running regions are %v, want %v", got, running)
 		}
 		if got := p.Parties(); !slices.Equal(got, known) {
@@ -92,17 +92,17 @@ func TestAdditionsAreEnforcedBeforeRemovals(t *testing.T) {
 	}
 	step := func(grows bool, want ...geo.Region) {
 		t.Helper()
-		first, got := p.First(p.Begin().Regions)
+		first, got := p.First(p.StartupConfig().Regions)
 		if err := p.Enforce(first); err != nil {
 			t.Fatal(err)
 		}
-		if regions := p.Begin().Regions; got != grows || !slices.Equal(regions, want) {
+		if regions := p.StartupConfig().Regions; got != grows || !slices.Equal(regions, want) {
 			t.Errorf("running regions are %v, grows: %v", regions, got)
 		}
 	}
-	take := func(place states.Membership) {
+	take := func(membership states.Membership) {
 		t.Helper()
-		if err := p.Add(place); err != nil {
+		if err := p.Add(membership); err != nil {
 			t.Fatal(err)
 		}
 	}

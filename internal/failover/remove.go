@@ -17,29 +17,29 @@ import (
 
 // RemoveRegion implements admin.Operator.
 func (o Operations) RemoveRegion(ctx context.Context, req admin.RemoveRegionOrder, report admin.Report) (admin.Outcome, error) {
-	k := o.ctrl
+	ctrl := o.ctrl
 	may := o.may
-	if req.Region == k.Config.Region {
-		may = k.checkVoter // also to complete an interrupted removal
+	if req.Region == ctrl.Config.Region {
+		may = ctrl.checkVoter // also to complete an interrupted removal
 	}
 	if err := may(ctx); err != nil {
 		return admin.Outcome{}, err
 	}
-	defer k.Places.Hold()()
-	now := k.Places.Of(req.Region)
-	c := &change{Commands: o.Commands, steps: lifecycle.NewSteps(report, req.DryRun), without: req.Without, place: states.Membership{
+	defer ctrl.Registry.Hold()()
+	now := ctrl.Registry.Of(req.Region)
+	c := &change{Commands: o.Commands, steps: lifecycle.NewSteps(report, req.DryRun), without: req.Without, membership: states.Membership{
 		Region: req.Region, Number: now.Number + 1, Gone: true, Reason: req.Reason,
 	}}
 	var entries uint64
 	var err error
 	switch {
 	case now.Gone: // complete an interrupted removal
-		c.place = now
-	case !slices.Contains(k.Config.Regions, req.Region):
-		return admin.Outcome{}, admin.NoRegion(req.Region, k.Config.Regions)
+		c.membership = now
+	case !slices.Contains(ctrl.Config.Regions, req.Region):
+		return admin.Outcome{}, admin.NoRegion(req.Region, ctrl.Config.Regions)
 	default:
 		if err = c.checkRestarted(); err == nil {
-			err = o.awaitReachability(ctx, report, k.Config.Sites()...)
+			err = o.awaitReachability(ctx, report, ctrl.Config.Sites()...)
 		}
 		if err == nil {
 			err = c.keepsMajority()
@@ -72,7 +72,7 @@ func (o Operations) prepareRemoval(ctx context.Context, c *change, req admin.Rem
 		if err := o.checkReplicated(ctx, req.Without); err != nil {
 			return 0, err
 		}
-		return o.vacate(ctx, c.steps, op, lifecycle.Reasoned("it is being removed", req.Reason))
+		return o.vacate(ctx, c.steps, op, lifecycle.WithReason("it is being removed", req.Reason))
 	}
 	op.DisksLost = req.Lost
 	for _, log := range o.ctrl.Settings.Current().Logs {
@@ -96,28 +96,28 @@ func (o Operations) prepareRemoval(ctx context.Context, c *change, req admin.Rem
 // vacate drains the local region before op discards its disks. Features are consulted before the drain, so that a
 // refusal changes nothing, and again after it, when producers can no longer add anything.
 func (o Operations) vacate(ctx context.Context, s lifecycle.Steps, op lifecycle.Operation, reason string) (entries uint64, err error) {
-	k := o.ctrl
+	ctrl := o.ctrl
 	if err := o.Features.Check(ctx, op); err != nil {
 		return 0, err
 	}
-	if !k.Drained() || k.Decisions.Of(op.Region).State != states.Drained {
+	if !ctrl.Drained() || ctrl.Decisions.Of(op.Region).State != states.Drained {
 		out, err := o.Commands.DrainRegion(ctx, admin.DrainRegionOrder{Region: op.Region, Without: op.Without, Reason: reason, DryRun: s.Dry}, s.Report)
 		if err != nil {
 			return 0, err
 		}
 		entries = out.Entries
 	}
-	drained := k.Decisions.Of(op.Region)
+	drained := ctrl.Decisions.Of(op.Region)
 	err = o.Features.Confirm(ctx, s, op)
 	if errors.Is(err, admin.ErrRefused) { // not wrapped: a refusal promises that nothing has changed
 		return 0, fmt.Errorf("%v. %s stays drained: repeat the command, or run geomq failback %[2]s", err, op.Region)
 	}
-	for _, log := range k.Workers.Logs() {
+	for _, log := range ctrl.Workers.Logs() {
 		if err == nil && log.ID == geo.ControlLog(op.Region) { // it has definitions, and a drain does not wait for it
-			err = equalize(ctx, s, log, slices.Concat(op.Without, k.Config.Witnesses))
+			err = equalize(ctx, s, log, slices.Concat(op.Without, ctrl.Config.Witnesses))
 		}
 	}
-	if now := k.Decisions.Of(op.Region); err == nil && !s.Dry && (now.State != states.Drained || now.Term != drained.Term) {
+	if now := ctrl.Decisions.Of(op.Region); err == nil && !s.Dry && (now.State != states.Drained || now.Term != drained.Term) {
 		err = fmt.Errorf("%w: %s; repeat the command", errSuperseded, now) // producers may have written again
 	}
 	return entries, err
@@ -126,21 +126,21 @@ func (o Operations) vacate(ctx context.Context, s lifecycle.Steps, op lifecycle.
 // prepareUnreachable checks that an unreachable region may be removed, and waits until all other regions have the
 // longest copy of its logs.
 func (c *change) prepareUnreachable(ctx context.Context, req admin.RemoveRegionOrder) error {
-	k, region := c.ctrl, c.place.Region
-	now := k.Decisions.Of(region)
+	ctrl, region := c.ctrl, c.membership.Region
+	now := ctrl.Decisions.Of(region)
 	switch {
-	case !slices.Contains(k.Silent(), region):
+	case !slices.Contains(ctrl.Silent(), region):
 		return fmt.Errorf("%w: %s is reachable: run the same command in %s, so that it hands its work over", admin.ErrRefused, region, region)
 	case !now.State.Away():
 		return fmt.Errorf("%w: %s; fail over to another region first: geomq failover --from %s", admin.ErrRefused, now, region)
 	case now.State != states.Drained && !req.Lost:
 		return fmt.Errorf("%w: %s is down, and its disks may have entries that no other region has: start it, and then remove it. If its disks are permanently lost, add --lost", admin.ErrRefused, region)
 	}
-	for _, d := range k.Workers.Logs() {
-		if d.ID.Origin != region {
+	for _, log := range ctrl.Workers.Logs() {
+		if log.ID.Origin != region {
 			continue
 		}
-		if err := equalize(ctx, c.steps, d, c.without); err != nil {
+		if err := equalize(ctx, c.steps, log, c.without); err != nil {
 			return err
 		}
 	}
@@ -148,11 +148,11 @@ func (c *change) prepareUnreachable(ctx context.Context, req admin.RemoveRegionO
 }
 
 // equalize waits until all regions, except those in without, have the longest copy of a log.
-func equalize(ctx context.Context, s lifecycle.Steps, d *logs.Log, without []geo.Region) error {
+func equalize(ctx context.Context, s lifecycle.Steps, log *logs.Log, without []geo.Region) error {
 	look := func() (shortest, longest geo.Offset, note string) {
-		others := slices.DeleteFunc(d.OtherRegions(), func(r geo.Region) bool { return r == d.ID.Origin || slices.Contains(without, r) })
-		replies, silent := d.QueryAll(ctx, others)
-		if held, err := d.Lookup(ctx); err == nil {
+		others := slices.DeleteFunc(log.OtherRegions(), func(r geo.Region) bool { return r == log.ID.Origin || slices.Contains(without, r) })
+		replies, silent := log.QueryAll(ctx, others)
+		if held, err := log.Lookup(ctx); err == nil {
 			if own, err := held.Extent(ctx); err == nil {
 				shortest, longest = own.Last, own.Last
 			}
@@ -163,7 +163,7 @@ func equalize(ctx context.Context, s lifecycle.Steps, d *logs.Log, without []geo
 		}
 		note = waitsFor(slices.DeleteFunc(slices.Sorted(maps.Keys(replies)), func(r geo.Region) bool { return replies[r].Extent.Last == longest }), nil)
 		if local < longest { // --without cannot exclude the local region
-			note = "waiting for " + string(d.Region) + resumeHint
+			note = "waiting for " + string(log.Region) + resumeHint
 		}
 		if len(silent) > 0 {
 			shortest, note = 0, fmt.Sprintf("no response from %s: wait for it, or continue --without it", geo.Names(slices.Sorted(maps.Keys(silent))))
@@ -172,7 +172,7 @@ func equalize(ctx context.Context, s lifecycle.Steps, d *logs.Log, without []geo
 		return shortest, longest, note
 	}
 	shortest, longest, note := look()
-	name := "replicate " + d.ID.Stream() + " to all regions"
+	name := "replicate " + log.ID.Stream() + " to all regions"
 	return s.Do(ctx, name, uint64(longest-shortest), note, func(ctx context.Context, _ func(uint64)) error {
 		for total := longest - shortest; shortest < longest; shortest, longest, note = look() {
 			s.Report(admin.Step{Name: name, State: admin.StepRunning, Done: uint64(total - min(total, longest-shortest)), Total: uint64(total), Note: note})

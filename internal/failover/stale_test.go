@@ -19,21 +19,21 @@ func (c *manualClock) CountsSuspension() bool { return true }
 
 // newFailoverRegion returns a controller of us-east that has just started and read that it has taken over from eu-west.
 func newFailoverRegion(t *testing.T) (*Controller, *manualClock) {
-	register, c := placesOfTwo(t), &manualClock{}
-	k := New(Deps{Config: register.Begin(), Decisions: &Decisions{}, Places: register, Gate: logs.NewGate()})
-	k.evaluator = newEvaluator(k, c)
-	k.evaluator.step(states.Decided{Standing: states.Decision{Region: "eu-west", State: states.Down, StandIn: "us-east", Term: 1}})
-	return k, c
+	registry, c := twoRegionRegistry(t), &manualClock{}
+	ctrl := New(Deps{Config: registry.StartupConfig(), Decisions: &Decisions{}, Registry: registry, Gate: logs.NewGate()})
+	ctrl.evaluator = newEvaluator(ctrl, c)
+	ctrl.evaluator.step(states.Decided{Standing: states.Decision{Region: "eu-west", State: states.Down, StandIn: "us-east", Term: 1}})
+	return ctrl, c
 }
 
 func TestFailoverIsConfirmedAgainAfterStartOrStall(t *testing.T) {
-	k, c := newFailoverRegion(t)
+	ctrl, c := newFailoverRegion(t)
 	expect := func(when string, after time.Duration, want states.State) {
 		t.Helper()
 		for end := c.now + after; c.now < end; c.now += tickInterval {
-			k.evaluator.tick()
+			ctrl.evaluator.tick()
 		}
-		if table, _ := k.States(); table.Of("eu-west").State != want {
+		if table, _ := ctrl.States(); table.Of("eu-west").State != want {
 			t.Errorf("%s: %s, want %s", when, table.Of("eu-west"), want)
 		}
 	}
@@ -42,9 +42,9 @@ func TestFailoverIsConfirmedAgainAfterStartOrStall(t *testing.T) {
 	c.now += time.Minute
 	expect("after a stall", 0, states.Returning)
 	expect("when eu-west is still unreachable", 3*time.Second, states.Down)
-	k.evaluator.step(states.Seen{From: "eu-west"})
+	ctrl.evaluator.step(states.Seen{From: "eu-west"})
 	expect("when a link receives from eu-west", 0, states.Returning)
-	k.evaluator.step(states.Reported{From: "eu-west", Sight: states.HealthReport{Term: 1}})
+	ctrl.evaluator.step(states.Reported{From: "eu-west", Sight: states.HealthReport{Term: 1}})
 	expect("when eu-west confirms the decision", 0, states.Down)
 }
 
@@ -54,32 +54,32 @@ func (unreachable) Ask(context.Context, geo.Region, []byte) ([]byte, error) {
 	return nil, context.DeadlineExceeded
 }
 
-func TestLearnWaitsAfterAFailedRead(t *testing.T) {
+func TestSyncDecisionsWaitsAfterAFailedRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k, c := newFailoverRegion(t)
-		k.Network = unreachable{}
+		ctrl, c := newFailoverRegion(t)
+		ctrl.Network = unreachable{}
 		for ; c.now < 5*time.Second; c.now += tickInterval {
-			k.evaluator.tick()
+			ctrl.evaluator.tick()
 		}
 		done := make(chan struct{}, 1)
 		go func() {
-			k.Learn(t.Context())
+			ctrl.SyncDecisions(t.Context())
 			done <- struct{}{}
 		}()
 		if synctest.Wait(); len(done) > 0 {
 			t.Error("Learn returned although eu-west has neither answered nor been found unreachable")
 		}
-		k.evaluator.step(states.Reported{From: "eu-west"})
+		ctrl.evaluator.step(states.Reported{From: "eu-west"})
 		<-done
 	})
 }
 
 func TestMessagesCarryDecisions(t *testing.T) {
-	k, _ := newFailoverRegion(t)
+	ctrl, _ := newFailoverRegion(t)
 	failback := states.Table{"eu-west": {Region: "eu-west", State: states.Up, StandIn: "eu-west", Term: 2}}
 	exchange := func(m Message) (answer Message) {
 		text, _ := json.Marshal(m)
-		if err := json.Unmarshal(k.Handle(text, nil), &answer); err != nil {
+		if err := json.Unmarshal(ctrl.Handle(text, nil), &answer); err != nil {
 			t.Fatal(err)
 		}
 		return answer
@@ -88,7 +88,7 @@ func TestMessagesCarryDecisions(t *testing.T) {
 		t.Errorf("after a message from outside the deployment: %s", got)
 	}
 	exchange(Message{Region: "eu-west", Decisions: failback})
-	if got := k.Decisions.Of("eu-west"); got.State != states.Up {
+	if got := ctrl.Decisions.Of("eu-west"); got.State != states.Up {
 		t.Errorf("after a message with the failback: %s", got)
 	}
 }

@@ -16,32 +16,32 @@ type inbox struct {
 
 func newInbox() inbox { return inbox{ready: make(chan struct{}, 1)} }
 
-func (b *inbox) put(e vote.Event) {
-	b.mu.Lock()
-	if heard, ok := e.(vote.Heard); !ok || !b.holds(heard) {
-		b.events = append(b.events, e)
+func (i *inbox) put(e vote.Event) {
+	i.mu.Lock()
+	if lastSeen, ok := e.(vote.Heard); !ok || !i.holds(lastSeen) {
+		i.events = append(i.events, e)
 	}
-	b.mu.Unlock()
+	i.mu.Unlock()
 	select {
-	case b.ready <- struct{}{}:
+	case i.ready <- struct{}{}:
 	default:
 	}
 }
 
 // holds reports whether an identical heartbeat is queued, so that they do not pile up.
-func (b *inbox) holds(heard vote.Heard) bool {
-	for _, e := range b.events {
-		if e == vote.Event(heard) {
+func (i *inbox) holds(lastSeen vote.Heard) bool {
+	for _, e := range i.events {
+		if e == vote.Event(lastSeen) {
 			return true
 		}
 	}
 	return false
 }
 
-func (b *inbox) take() []vote.Event {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	events := b.events
-	b.events = nil
+func (i *inbox) take() []vote.Event {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	events := i.events
+	i.events = nil
 	return events
 }

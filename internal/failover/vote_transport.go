@@ -35,8 +35,8 @@ type voteMessage struct {
 const maxMessageBytes = 64 << 10
 
 // Encode returns the JSON encoding.
-func (l voteMessage) Encode() []byte {
-	b, _ := json.Marshal(l) // cannot fail
+func (m voteMessage) Encode() []byte {
+	b, _ := json.Marshal(m) // cannot fail
 	return b
 }
 
@@ -55,16 +55,16 @@ func decodeVoteMessage(b []byte) (voteMessage, error) {
 	return l, nil
 }
 
-func (l voteMessage) target() vote.Target {
-	if l.Ask != nil {
-		return l.Ask.Target
+func (m voteMessage) target() vote.Target {
+	if m.Ask != nil {
+		return m.Ask.Target
 	}
-	return l.Grant.Target
+	return m.Grant.Target
 }
 
-func (l voteMessage) event() vote.Event {
-	if l.Ask != nil {
-		return vote.Asked{From: l.From, Ask: *l.Ask}
+func (m voteMessage) event() vote.Event {
+	if m.Ask != nil {
+		return vote.Asked{From: m.From, Ask: *m.Ask}
 	}
-	return vote.Granted{From: l.From, Grant: *l.Grant}
+	return vote.Granted{From: m.From, Grant: *m.Grant}
 }

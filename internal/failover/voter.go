@@ -49,8 +49,8 @@ func (v *voter) Read(from vote.Party, r vote.Record) {
 	}
 }
 
-// Heard records a heartbeat from a party.
-func (v *voter) Heard(from vote.Party) {
+// Heartbeat records a heartbeat from a party.
+func (v *voter) Heartbeat(from vote.Party) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, s := range v.polls {

@@ -85,7 +85,7 @@ func (p *party) beat(ctx context.Context) {
 		log := slices.Clone(p.log)
 		p.mu.Unlock()
 		p.send(everybody, func(other *party) {
-			other.voter.Heard(p.name)
+			other.voter.Heartbeat(p.name)
 			for _, r := range log {
 				other.voter.Read(p.name, r)
 			}

@@ -32,11 +32,11 @@ type Adopter struct{ Operations }
 var _ admin.GroupAdopter = Adopter{}
 
 // Durables implements admin.GroupAdopter.
-func (o Adopter) Durables(ctx context.Context, q admin.DurableQuery) (found []admin.Durable, err error) {
-	if err := o.Lead.Elsewhere(); err != nil {
+func (ad Adopter) Durables(ctx context.Context, q admin.DurableQuery) (found []admin.Durable, err error) {
+	if err := ad.Lead.CheckLeader(); err != nil {
 		return nil, err
 	}
-	for _, log := range o.Workers.Logs() {
+	for _, log := range ad.Workers.Logs() {
 		if log.ID.Control() || log.ID.Compacted() || q.Log != "" && log.ID.Log != q.Log {
 			continue
 		}
@@ -53,7 +53,7 @@ func (o Adopter) Durables(ctx context.Context, q admin.DurableQuery) (found []ad
 		}
 		s := d.Settings
 		found = append(found, admin.Durable{
-			Region: o.Config.Region, Stream: log.ID.Stream(), Topics: topicsOf(log, s.Topics), AckWait: s.AckWait, Backoff: s.Backoff,
+			Region: ad.Config.Region, Stream: log.ID.Stream(), Topics: topicsOf(log, s.Topics), AckWait: s.AckWait, Backoff: s.Backoff,
 			MaxDeliver: s.MaxDeliver, MaxAckPending: s.MaxAckPending, Config: d.JSON, Created: d.Created, DeliverSubject: d.DeliverSubject,
 			Floor: d.Floor, Unsupported: d.Unsupported, InPlace: d.InPlace, Paused: d.Paused, InFlight: d.InFlight,
 		})
@@ -62,13 +62,13 @@ func (o Adopter) Durables(ctx context.Context, q admin.DurableQuery) (found []ad
 }
 
 // survey returns the matching consumers of regions, in their order, and the errors of the regions that did not answer.
-func (o Adopter) survey(ctx context.Context, regions []geo.Region, q admin.DurableQuery) ([]admin.Durable, map[geo.Region]error) {
+func (ad Adopter) survey(ctx context.Context, regions []geo.Region, q admin.DurableQuery) ([]admin.Durable, map[geo.Region]error) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	found, errs := make([][]admin.Durable, len(regions)), make([]error, len(regions))
 	var asking sync.WaitGroup
 	for i, region := range regions {
-		asking.Go(func() { found[i], errs[i] = o.durablesIn(ctx, region, q) })
+		asking.Go(func() { found[i], errs[i] = ad.durablesIn(ctx, region, q) })
 	}
 	asking.Wait()
 	failed := map[geo.Region]error{}
@@ -80,11 +80,11 @@ func (o Adopter) survey(ctx context.Context, regions []geo.Region, q admin.Durab
 	return slices.Concat(found...), failed
 }
 
-func (o Adopter) durablesIn(ctx context.Context, region geo.Region, q admin.DurableQuery) ([]admin.Durable, error) {
-	if region == o.Config.Region {
-		return o.Durables(ctx, q)
+func (ad Adopter) durablesIn(ctx context.Context, region geo.Region, q admin.DurableQuery) ([]admin.Durable, error) {
+	if region == ad.Config.Region {
+		return ad.Durables(ctx, q)
 	}
-	client, err := o.Peers.Holder(ctx, region)
+	client, err := ad.Peers.Holder(ctx, region)
 	if err != nil {
 		return nil, err
 	}
@@ -98,8 +98,8 @@ func logOf(d admin.Durable) geo.CommitLog {
 }
 
 // findDurables returns the consumers that op selects and a stream of their log. Both are nil if there are none.
-func (o Adopter) findDurables(ctx context.Context, op admin.AdoptGroupOrder) (found []admin.Durable, log *logs.Log, err error) {
-	found, failed := o.survey(ctx, o.Config.Regions, admin.DurableQuery{Name: op.Name, Team: op.Team, Log: op.Log})
+func (ad Adopter) findDurables(ctx context.Context, op admin.AdoptGroupOrder) (found []admin.Durable, log *logs.Log, err error) {
+	found, failed := ad.survey(ctx, ad.Config.Regions, admin.DurableQuery{Name: op.Name, Team: op.Team, Log: op.Log})
 	var names []string
 	for _, d := range found {
 		names = append(names, string(logOf(d).Log))
@@ -108,12 +108,12 @@ func (o Adopter) findDurables(ctx context.Context, op admin.AdoptGroupOrder) (fo
 	if names = slices.Compact(names); len(names) > 1 {
 		return nil, nil, fmt.Errorf("%w: the logs %s each have a consumer %s; choose one with --log", admin.ErrBadRequest, strings.Join(names, ", "), op.Name)
 	}
-	holders := o.Config.Regions
+	holders := ad.Config.Regions
 	if len(found) > 0 {
-		all := o.Workers.Logs()
-		at := slices.IndexFunc(all, func(d *logs.Log) bool { return d.ID.Log == logOf(found[0]).Log })
+		all := ad.Workers.Logs()
+		at := slices.IndexFunc(all, func(l *logs.Log) bool { return l.ID.Log == logOf(found[0]).Log })
 		if at < 0 {
-			return nil, nil, fmt.Errorf("%w: %s does not have the log %s; send the command to %s, with --admin", admin.ErrRefused, o.Config.Region, names[0], found[0].Region)
+			return nil, nil, fmt.Errorf("%w: %s does not have the log %s; send the command to %s, with --admin", admin.ErrRefused, ad.Config.Region, names[0], found[0].Region)
 		}
 		log, holders = all[at], all[at].Config.Regions
 	}
@@ -127,55 +127,55 @@ func (o Adopter) findDurables(ctx context.Context, op admin.AdoptGroupOrder) (fo
 }
 
 // AdoptGroup implements admin.GroupAdopter. It records a group.Adoption, on which each region's work loop acts.
-func (o Adopter) AdoptGroup(ctx context.Context, op admin.AdoptGroupOrder, report admin.Report) (admin.Outcome, error) {
-	if err := o.Lead.Elsewhere(); err != nil {
+func (ad Adopter) AdoptGroup(ctx context.Context, op admin.AdoptGroupOrder, report admin.Report) (admin.Outcome, error) {
+	if err := ad.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}
-	found, log, err := o.findDurables(ctx, op)
+	found, log, err := ad.findDurables(ctx, op)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	known := o.Positions.Definition(op.Name)
+	known := ad.Positions.Definition(op.Name)
 	exists := known != nil && !known.Deleted
 	switch {
 	case len(found) == 0 && exists && known.Adopt != nil:
 		return admin.Outcome{Text: fmt.Sprintf("group %s has adopted its consumers already", op.Name)}, nil
 	case len(found) == 0:
 		return admin.Outcome{}, fmt.Errorf("%w: no region has a client's durable consumer %s; check --log, and name a team's consumer with --team", admin.ErrNotFound, op.Name)
-	case op.Team != "" && !slices.Contains(o.Node.GroupsOf(op.Team), op.Name):
+	case op.Team != "" && !slices.Contains(ad.Node.GroupsOf(op.Team), op.Name):
 		return admin.Outcome{}, fmt.Errorf("%w: team %s could not use the group; first add %s to the team's groups in the users file of every node", admin.ErrRefused, op.Team, op.Name)
 	}
-	g, err := o.adoptingDefinition(ctx, op, known, log, found)
+	g, err := ad.adoptingDefinition(ctx, op, known, log, found)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	on := o.logsOf(g)
-	if err := o.Dead.Check(g, on); err != nil {
+	on := ad.logsOf(g)
+	if err := ad.Dead.Check(g, on); err != nil {
 		return admin.Outcome{}, err
 	}
-	g.GaveUp = o.Dead.GaveUp(known, g)
+	g.GaveUp = ad.Dead.FormerSources(known, g)
 
 	outcome := admin.Outcome{Text: adoptionText(op, g, exists, on, found)}
 	s := lifecycle.NewSteps(report, op.DryRun)
-	err = o.record(ctx, s, known, g, fmt.Sprintf("group %s adopts the durable consumers of that name on %s", g.Name, log.ID.Log))
+	err = ad.record(ctx, s, known, g, fmt.Sprintf("group %s adopts the durable consumers of that name on %s", g.Name, log.ID.Log))
 	if err == nil && exists && !op.DryRun {
-		o.carryProgress(known, g)
+		ad.carryProgress(known, g)
 	}
 	if err == nil {
-		err = o.Dead.Await(ctx, s, g, on)
+		err = ad.Dead.Await(ctx, s, g, on)
 	}
 	if err == nil {
-		err = o.awaitAdoption(ctx, s, g, found)
+		err = ad.awaitAdoption(ctx, s, g, found)
 	}
 	if err != nil || op.DryRun {
 		return outcome, err
 	}
-	return outcome, o.awaitConsumers(ctx, s, g, on)
+	return outcome, ad.awaitConsumers(ctx, s, g, on)
 }
 
 // adoptingDefinition returns the group that replaces found. An existing group keeps its settings; a new one takes those of
 // the newest consumer.
-func (o Adopter) adoptingDefinition(ctx context.Context, op admin.AdoptGroupOrder, known *group.Definition, log *logs.Log, found []admin.Durable) (*group.Definition, error) {
+func (ad Adopter) adoptingDefinition(ctx context.Context, op admin.AdoptGroupOrder, known *group.Definition, log *logs.Log, found []admin.Durable) (*group.Definition, error) {
 	clientOf := func(d admin.Durable) *group.Client {
 		return &group.Client{Stream: string(log.ID.Log), Consumer: op.Name, Config: d.Config, Created: d.Created.UnixNano()}
 	}
@@ -217,7 +217,7 @@ func (o Adopter) adoptingDefinition(ctx context.Context, op admin.AdoptGroupOrde
 	}
 	g.Starts = map[group.Part]group.Start{}
 	if op.New {
-		if err := o.startAtEnd(ctx, g, o.logsOf(g)); err != nil {
+		if err := ad.startAtEnd(ctx, g, ad.logsOf(g)); err != nil {
 			return nil, err
 		}
 	}
@@ -241,11 +241,11 @@ func rewindStarts(g *group.Definition, found []admin.Durable) {
 }
 
 // carryProgress keeps what the group has processed itself on the parts that rewindStarts restarted.
-func (o Adopter) carryProgress(known, g *group.Definition) {
-	for _, share := range o.Positions.Shares(g.Name) {
+func (ad Adopter) carryProgress(known, g *group.Definition) {
+	for _, share := range ad.Positions.Shares(g.Name) {
 		if before, now := known.Start(share.Part), g.Start(share.Part); share.Life == before.Life && now.Life > before.Life {
 			done := share.Done.Without(group.UpTo(before.Floor)).Union(group.UpTo(now.Floor))
-			o.Positions.AddProgress(share.PositionKey, group.Progress{Life: now.Life, Turn: share.Turn, Done: done})
+			ad.Positions.AddProgress(share.PositionKey, group.Progress{Life: now.Life, Turn: share.Turn, Done: done})
 		}
 	}
 }
@@ -267,7 +267,7 @@ func adoptionText(op admin.AdoptGroupOrder, g *group.Definition, exists bool, on
 	for _, d := range found {
 		regions[d.Stream]++
 	}
-	switch others := slices.DeleteFunc(slices.Clone(on), func(d *logs.Log) bool { return regions[d.ID.Stream()] > 0 }); {
+	switch others := slices.DeleteFunc(slices.Clone(on), func(log *logs.Log) bool { return regions[log.ID.Stream()] > 0 }); {
 	case exists:
 		text += "; the group exists, and keeps its settings and its progress"
 	case len(others) > 0 && op.New:
@@ -282,12 +282,12 @@ func adoptionText(op admin.AdoptGroupOrder, g *group.Definition, exists bool, on
 }
 
 // awaitAdoption returns when none of found is left in its region.
-func (o Adopter) awaitAdoption(ctx context.Context, s lifecycle.Steps, g *group.Definition, found []admin.Durable) error {
+func (ad Adopter) awaitAdoption(ctx context.Context, s lifecycle.Steps, g *group.Definition, found []admin.Durable) error {
 	ctx, cancel := context.WithTimeout(ctx, adoptTimeout)
 	defer cancel()
 	q := admin.DurableQuery{Name: g.Name, Team: g.Adopt.Team, Log: g.Adopt.Log}
 	converted := func(d admin.Durable) bool {
-		left, err := o.durablesIn(ctx, d.Region, q)
+		left, err := ad.durablesIn(ctx, d.Region, q)
 		return err == nil && !slices.ContainsFunc(left, func(l admin.Durable) bool { return l.Stream == d.Stream })
 	}
 	for _, d := range found {

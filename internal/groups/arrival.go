@@ -33,67 +33,67 @@ type arrival struct {
 }
 
 // arriving is called before entries are written to a replica.
-func (d *groupLog) arriving(ctx context.Context) {
+func (l *groupLog) arriving(ctx context.Context) {
 	now := time.Now()
-	before := d.arrival.newest.Swap(now.UnixNano())
-	if d.IsOwn() || d.ID.Control() || now.UnixNano()-before < int64(arrivalGap) {
+	before := l.arrival.newest.Swap(now.UnixNano())
+	if l.IsOwn() || l.ID.Control() || now.UnixNano()-before < int64(arrivalGap) {
 		return
 	}
-	k := d.coord
-	if table, _ := k.Regions.States(); table.Of(d.ID.Origin).StandIn == d.ID.Origin {
+	coord := l.coord
+	if table, _ := coord.Regions.States(); table.Of(l.ID.Origin).StandIn == l.ID.Origin {
 		return
 	}
-	definitions, _ := k.Positions.Definitions()
+	definitions, _ := coord.Positions.Definitions()
 	for _, g := range definitions {
-		if g.Deleted || g.Scope != group.Once || !serves(d.Log, g) {
+		if g.Deleted || g.Scope != group.Once || !serves(l.Log, g) {
 			continue
 		}
-		part := g.PartOf(d.ID, k.Config.Region)
-		if k.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), d.ID.Origin).Turn.Region == k.Config.Region {
-			d.awaitArrival(ctx, g.Name)
+		part := g.PartOf(l.ID, coord.Config.Region)
+		if coord.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), l.ID.Origin).Turn.Region == coord.Config.Region {
+			l.awaitArrival(ctx, g.Name)
 		}
 	}
 }
 
 // awaitArrival pauses a group's consumer until the replica has caught up.
-func (d *groupLog) awaitArrival(ctx context.Context, name string) {
-	d.arrival.mu.Lock()
-	defer d.arrival.mu.Unlock()
-	d.arrival.began, d.arrival.goal = time.Now(), 0
-	held, err := d.Lookup(ctx)
+func (l *groupLog) awaitArrival(ctx context.Context, name string) {
+	l.arrival.mu.Lock()
+	defer l.arrival.mu.Unlock()
+	l.arrival.began, l.arrival.goal = time.Now(), 0
+	held, err := l.Lookup(ctx)
 	if err == nil {
 		err = held.PauseConsumer(ctx, name)
 	}
 	if err != nil { // the consumer may not exist yet
-		d.Logger.Debug("could not pause a consumer while its replica catches up", "group", name, "error", err)
+		l.Logger.Debug("could not pause a consumer while its replica catches up", "group", name, "error", err)
 	}
 }
 
 // resume resumes a consumer unless an arrival is in progress.
-func (d *groupLog) resume(ctx context.Context, held logs.Stored, name string) error {
-	d.arrival.mu.Lock()
-	defer d.arrival.mu.Unlock()
-	if !d.arrived() {
+func (l *groupLog) resume(ctx context.Context, held logs.Stored, name string) error {
+	l.arrival.mu.Lock()
+	defer l.arrival.mu.Unlock()
+	if !l.arrived() {
 		return nil
 	}
 	return held.ResumeConsumer(ctx, name)
 }
 
 // hasArrived reports whether the arrival appears to be complete.
-func (d *groupLog) hasArrived() bool {
-	d.arrival.mu.Lock()
-	defer d.arrival.mu.Unlock()
-	return d.arrived()
+func (l *groupLog) hasArrived() bool {
+	l.arrival.mu.Lock()
+	defer l.arrival.mu.Unlock()
+	return l.arrived()
 }
 
 // arrived requires mu to be held. Only the origin's last offset is reliable, because another source may still be
 // catching up.
-func (d *groupLog) arrived() bool {
-	a := &d.arrival
+func (l *groupLog) arrived() bool {
+	a := &l.arrival
 	if a.began.IsZero() {
 		return true
 	}
-	s := d.Link.Status()
+	s := l.Link.Status()
 	if a.goal == 0 && s.State == mirror.StateStreaming && s.Origin && s.HeadAt.After(a.began) {
 		a.goal = s.Head.Last
 	}
@@ -105,10 +105,10 @@ func (d *groupLog) arrived() bool {
 }
 
 // arrivedSince reports whether an arrival began after t.
-func (d *groupLog) arrivedSince(t time.Time) bool {
-	d.arrival.mu.Lock()
-	defer d.arrival.mu.Unlock()
-	return d.arrival.began.After(t)
+func (l *groupLog) arrivedSince(t time.Time) bool {
+	l.arrival.mu.Lock()
+	defer l.arrival.mu.Unlock()
+	return l.arrival.began.After(t)
 }
 
 // arrivals wraps the replicas that links write, to detect arriving entries.
@@ -118,20 +118,20 @@ type arrivals struct {
 }
 
 // Open implements mirror.Replicas.
-func (f arrivals) Open(ctx context.Context, id geo.CommitLog) (mirror.Replica, error) {
-	return f.replica(f.Store.Open(ctx, id))
+func (a arrivals) Open(ctx context.Context, id geo.CommitLog) (mirror.Replica, error) {
+	return a.replica(a.Store.Open(ctx, id))
 }
 
 // Create implements mirror.Replicas.
-func (f arrivals) Create(ctx context.Context, id geo.CommitLog, first geo.Offset, epochs geo.Epochs) (mirror.Replica, error) {
-	return f.replica(f.Store.Create(ctx, id, first, epochs))
+func (a arrivals) Create(ctx context.Context, id geo.CommitLog, first geo.Offset, epochs geo.Epochs) (mirror.Replica, error) {
+	return a.replica(a.Store.Create(ctx, id, first, epochs))
 }
 
-func (f arrivals) replica(r mirror.Replica, err error) (mirror.Replica, error) {
+func (a arrivals) replica(r mirror.Replica, err error) (mirror.Replica, error) {
 	if err != nil {
 		return nil, err
 	}
-	return arrivingLog{r, f.log}, nil
+	return arrivingLog{r, a.log}, nil
 }
 
 type arrivingLog struct {

@@ -38,16 +38,16 @@ type consumer struct {
 // held reports whether a member may still be processing an unacknowledged message. The member has the ack wait, which
 // it may extend; after that the message counts as abandoned. The delivery time is not stored, but precedes the
 // consumer's last activity.
-func (s *consumer) held(g *group.Definition, active time.Time) bool {
+func (c *consumer) held(g *group.Definition, active time.Time) bool {
 	wait := g.AckWait
 	if len(g.Backoff) > 0 {
 		wait = max(wait, g.Backoff[0])
 	}
-	return !s.acked.Held.IsZero() && min(time.Since(s.acked.Held), time.Since(active)) < wait
+	return !c.acked.Held.IsZero() && min(time.Since(c.acked.Held), time.Since(active)) < wait
 }
 
 // quiescent reports whether a paused consumer cannot have changed, because nothing is in flight.
-func (s *consumer) quiescent() bool {
-	nothing := s.stamp != broker.Stamp{} && len(s.acked.Open)+len(s.acked.GivenUp) == 0
-	return nothing && !s.pausedSince.IsZero() && time.Since(s.pausedSince) > finishTimeout
+func (c *consumer) quiescent() bool {
+	nothing := c.stamp != broker.Stamp{} && len(c.acked.Open)+len(c.acked.GivenUp) == 0
+	return nothing && !c.pausedSince.IsZero() && time.Since(c.pausedSince) > finishTimeout
 }

@@ -98,73 +98,73 @@ type groupLog struct {
 	waits          map[string]string // the log that an ordered group must finish first
 }
 
-func (k *Coordinator) of(log *logs.Log) *groupLog {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	s := k.logs[log.ID]
+func (c *Coordinator) of(log *logs.Log) *groupLog {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.logs[log.ID]
 	if s == nil {
-		s = &groupLog{Log: log, coord: k, problems: map[string]string{}, stuck: map[string]string{}, refusedLetters: map[string]string{}, redelivered: map[string]uint64{}, created: map[string]bool{}, waits: map[string]string{}}
-		k.logs[log.ID] = s
+		s = &groupLog{Log: log, coord: c, problems: map[string]string{}, stuck: map[string]string{}, refusedLetters: map[string]string{}, redelivered: map[string]uint64{}, created: map[string]bool{}, waits: map[string]string{}}
+		c.logs[log.ID] = s
 	}
 	return s
 }
 
 // Replicas returns the store for a log's link. It pauses groups while late entries arrive.
-func (k *Coordinator) Replicas(log *logs.Log) mirror.Replicas { return arrivals{log.Store, k.of(log)} }
+func (c *Coordinator) Replicas(log *logs.Log) mirror.Replicas { return arrivals{log.Store, c.of(log)} }
 
 // RefusedDeadLetters describes the messages of a log that could not be dead-lettered, or returns "".
-func (k *Coordinator) RefusedDeadLetters(log *logs.Log) string {
-	d := k.of(log)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return strings.Join(slices.Sorted(maps.Values(d.refusedLetters)), "; ")
+func (c *Coordinator) RefusedDeadLetters(log *logs.Log) string {
+	l := c.of(log)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return strings.Join(slices.Sorted(maps.Values(l.refusedLetters)), "; ")
 }
 
 // define applies a definition, and starts the dead-letter logs that it needs.
-func (k *Coordinator) define(g *group.Definition) {
-	k.Positions.Define(g)
-	Applications{k}.noteClient(g)
+func (c *Coordinator) define(g *group.Definition) {
+	c.Positions.Define(g)
+	Applications{c}.noteClient(g)
 	// Every broker protects the group from its own clients, also if it leads none of the logs.
-	if on := k.logsOf(g); len(on) > 0 && !g.Deleted {
+	if on := c.logsOf(g); len(on) > 0 && !g.Deleted {
 		if err := on[0].Store.Broker.ProtectGroup(g.Name); err != nil {
-			k.Log.Error("clients can reconfigure a consumer group", "group", g.Name, "error", err)
+			c.Log.Error("clients can reconfigure a consumer group", "group", g.Name, "error", err)
 		}
-	} else if len(on) > 0 && g == k.Positions.Definition(g.Name) {
+	} else if len(on) > 0 && g == c.Positions.Definition(g.Name) {
 		on[0].Store.Broker.UnprotectGroup(g.Name)
 	}
-	for _, dead := range k.Dead.Made.Provide([]*group.Definition{g}) {
-		k.Node.StartLog(dead)
+	for _, dead := range c.Dead.Logs.Ensure([]*group.Definition{g}) {
+		c.Node.StartLog(dead)
 	}
 }
 
 // logsOf returns the CommitLogs that a group consumes in this region.
-func (k *Coordinator) logsOf(g *group.Definition) (on []*logs.Log) {
-	for _, d := range k.Workers.Logs() {
-		if serves(d, g) {
-			on = append(on, d)
+func (c *Coordinator) logsOf(g *group.Definition) (on []*logs.Log) {
+	for _, log := range c.Workers.Logs() {
+		if serves(log, g) {
+			on = append(on, log)
 		}
 	}
 	return on
 }
 
 // consumes returns the settings of g's consumer on a log, or nil if it has none there.
-func (k *Coordinator) consumes(d *logs.Log, g *group.Definition) *group.Definition {
-	if serves(d, g) {
+func (c *Coordinator) consumes(log *logs.Log, g *group.Definition) *group.Definition {
+	if serves(log, g) {
 		return g
 	}
-	return k.Dead.Made.Retries(&d.Config, g)
+	return c.Dead.Logs.Retries(&log.Config, g)
 }
 
 // activeLogs returns logsOf(g) and the dead-letter logs in which retries are waiting for g.
-func (k *Coordinator) activeLogs(g *group.Definition) []*logs.Log {
-	on := k.logsOf(g)
-	for _, d := range k.Workers.Logs() {
-		if k.Dead.Made.Retries(&d.Config, g) == nil {
+func (c *Coordinator) activeLogs(g *group.Definition) []*logs.Log {
+	on := c.logsOf(g)
+	for _, log := range c.Workers.Logs() {
+		if c.Dead.Logs.Retries(&log.Config, g) == nil {
 			continue
 		}
-		part := g.PartOf(d.ID, k.Config.Region)
-		if k.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), d.ID.Origin).Left > 0 {
-			on = append(on, d)
+		part := g.PartOf(log.ID, c.Config.Region)
+		if c.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), log.ID.Origin).Lag > 0 {
+			on = append(on, log)
 		}
 	}
 	return on
@@ -172,42 +172,42 @@ func (k *Coordinator) activeLogs(g *group.Definition) []*logs.Log {
 
 // NotePurge takes a control.LogDeleted record, so that purged messages do not count as expired.
 // Deletions of single messages are in the log's deletion journal instead.
-func (k *Coordinator) NotePurge(r control.Record) {
+func (c *Coordinator) NotePurge(r control.Record) {
 	if strings.HasSuffix(r.Key, fmt.Sprintf("/before/%d", r.Offset+1)) {
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		k.purged[r.Log] = max(k.purged[r.Log], r.Offset)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.purged[r.Log] = max(c.purged[r.Log], r.Offset)
 	}
 }
 
-func (k *Coordinator) purgedThrough(log geo.CommitLog) geo.Offset {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.purged[log.Stream()]
+func (c *Coordinator) purgedThrough(log geo.CommitLog) geo.Offset {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.purged[log.Stream()]
 }
 
 // Streams returns a group's streams, split by whether they are assigned to this region. g is nil if the group does not
 // exist.
-func (k *Coordinator) Streams(name string) (g *group.Definition, here, elsewhere []string) {
-	g, err := k.lookupGroup(name)
+func (c *Coordinator) Streams(name string) (g *group.Definition, here, elsewhere []string) {
+	g, err := c.lookupGroup(name)
 	if err != nil {
 		return nil, nil, nil
 	}
-	self := k.Config.Region
-	for _, d := range k.activeLogs(g) {
-		part := g.PartOf(d.ID, self)
-		turn := k.Positions.Share(PositionKey{Group: name, Part: part}, g.Start(part), d.ID.Origin).Turn
+	self := c.Config.Region
+	for _, log := range c.activeLogs(g) {
+		part := g.PartOf(log.ID, self)
+		turn := c.Positions.Share(PositionKey{Group: name, Part: part}, g.Start(part), log.ID.Origin).Turn
 		if g.Scope == group.Everywhere || turn.Region == self {
-			here = append(here, d.ID.Stream())
+			here = append(here, log.ID.Stream())
 		} else {
-			elsewhere = append(elsewhere, d.ID.Stream())
+			elsewhere = append(elsewhere, log.ID.Stream())
 		}
 	}
 	return g, here, elsewhere
 }
 
-func (k *Coordinator) lookupGroup(name string) (*group.Definition, error) {
-	known := k.Positions.Definition(name)
+func (c *Coordinator) lookupGroup(name string) (*group.Definition, error) {
+	known := c.Positions.Definition(name)
 	if known == nil || known.Deleted {
 		return nil, fmt.Errorf("%w: there is no group %s; see geomq group ls", admin.ErrNotFound, name)
 	}

@@ -68,27 +68,27 @@ type storeFailure struct {
 func (f storeFailure) refused() bool { return errors.Is(f.err, admin.ErrRefused) }
 
 // offsets returns, in ascending order, either the refused messages or the others.
-func (u storeFailures) offsets(refused bool) []geo.Offset {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(u)), func(o geo.Offset) bool { return u[o].refused() != refused })
+func (f storeFailures) offsets(refused bool) []geo.Offset {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(f)), func(o geo.Offset) bool { return f[o].refused() != refused })
 }
 
 // failure describes the first error that may be transient, or returns "".
-func (u storeFailures) failure() string {
-	offsets := u.offsets(false)
+func (f storeFailures) failure() string {
+	offsets := f.offsets(false)
 	if len(offsets) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("the dead letter for offset %d cannot be stored: %v", offsets[0], u[offsets[0]].err)
+	return fmt.Sprintf("the dead letter for offset %d cannot be stored: %v", offsets[0], f[offsets[0]].err)
 }
 
 // text describes the refused messages, or returns "".
-func (u storeFailures) text(group string, log geo.CommitLog) string {
-	offsets := u.offsets(true)
+func (f storeFailures) text(group string, log geo.CommitLog) string {
+	offsets := f.offsets(true)
 	if len(offsets) == 0 {
 		return ""
 	}
 	return fmt.Sprintf("group %s has %d messages that cannot be dead-lettered and remain unacknowledged; the first is offset %d: %v. Process it manually, then delete it: geomq log delete %s %d",
-		group, len(offsets), offsets[0], u[offsets[0]].err, log, offsets[0])
+		group, len(offsets), offsets[0], f[offsets[0]].err, log, offsets[0])
 }
 
 // deadLog returns this region's log for the group's dead letters, or nil.
@@ -139,7 +139,7 @@ func (o Operations) DeadLetters(ctx context.Context, name string, limit int) ([]
 
 // RepublishDead implements admin.GroupService.
 func (o Operations) RepublishDead(ctx context.Context, op admin.RepublishDeadOrder, report admin.Report) (admin.Outcome, error) {
-	if err := o.Lead.Elsewhere(); err != nil {
+	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}
 	groups, _ := o.Positions.Definitions()
@@ -148,7 +148,7 @@ func (o Operations) RepublishDead(ctx context.Context, op admin.RepublishDeadOrd
 
 // RetryDead implements admin.GroupRecoverer.
 func (o Operations) RetryDead(ctx context.Context, op admin.RetryDeadOrder, report admin.Report) (admin.Outcome, error) {
-	if err := o.Lead.Elsewhere(); err != nil {
+	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}
 	g, err := o.lookupGroup(op.Name)

@@ -60,20 +60,20 @@ func (w *logWorker) skipDuplicates(ctx context.Context, g *group.Definition, sta
 // peers returns the other origins' logs and the offsets processed there. caughtUp is false while a local replica lacks
 // some of them.
 func (w *logWorker) peers(ctx context.Context, g *group.Definition) (peers []duplicateSource, caughtUp bool, err error) {
-	k := w.coord
+	coord := w.coord
 	caughtUp = true
-	for _, d := range k.logsOf(g) {
-		if d.ID.Log != w.ID.Log || d.ID.Origin == w.ID.Origin {
+	for _, log := range coord.logsOf(g) {
+		if log.ID.Log != w.ID.Log || log.ID.Origin == w.ID.Origin {
 			continue
 		}
-		part := g.PartOf(d.ID, k.Config.Region)
+		part := g.PartOf(log.ID, coord.Config.Region)
 		start := g.Start(part)
-		known := k.Positions.Share(PositionKey{Group: g.Name, Part: part}, start, d.ID.Origin).Done
-		worked := geo.Ranges(known).Intersect(geo.Range{First: start.Floor + 1, Last: known.Last()})
-		if len(worked) == 0 {
+		known := coord.Positions.Share(PositionKey{Group: g.Name, Part: part}, start, log.ID.Origin).Done
+		processed := geo.Ranges(known).Intersect(geo.Range{First: start.Floor + 1, Last: known.Last()})
+		if len(processed) == 0 {
 			continue
 		}
-		held, err := d.Lookup(ctx)
+		held, err := log.Lookup(ctx)
 		if errors.Is(err, broker.ErrNoLog) {
 			caughtUp = false
 			continue
@@ -86,7 +86,7 @@ func (w *logWorker) peers(ctx context.Context, g *group.Definition) (peers []dup
 			return nil, false, err
 		}
 		caughtUp = caughtUp && extent.Last >= known.Last()
-		peers = append(peers, duplicateSource{Held: held, Done: worked, Extent: extent})
+		peers = append(peers, duplicateSource{Held: held, Done: processed, Extent: extent})
 	}
 	return peers, caughtUp, nil
 }

@@ -114,17 +114,17 @@ func (s *search) match(e *entry.Entry) (more bool) {
 }
 
 // between calls match for the processed entries in a span until it returns false.
-func (p *duplicateSource) between(ctx context.Context, s span, match func(*entry.Entry) bool) error {
-	first, err := logs.Before(ctx, p.Held, p.Extent, s.from)
+func (d *duplicateSource) between(ctx context.Context, s span, match func(*entry.Entry) bool) error {
+	first, err := logs.Before(ctx, d.Held, d.Extent, s.from)
 	if err != nil {
 		return err
 	}
-	for _, r := range coalesce(p.Done.Intersect(geo.Range{First: first + 1, Last: p.Extent.Last})) {
-		for e, err := range logs.Entries(ctx, p.Held, r) {
+	for _, r := range coalesce(d.Done.Intersect(geo.Range{First: first + 1, Last: d.Extent.Last})) {
+		for e, err := range logs.Entries(ctx, d.Held, r) {
 			if err != nil {
 				return err
 			}
-			if e.When().After(s.to) || p.Done.Contains(e.Offset) && !match(e) {
+			if e.When().After(s.to) || d.Done.Contains(e.Offset) && !match(e) {
 				return nil
 			}
 		}

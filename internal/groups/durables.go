@@ -29,13 +29,13 @@ type durableCache struct {
 }
 
 // DurableNames returns the clients' durable consumers that this node hosts on logs with several origins.
-func (k Adopter) DurableNames() []admin.DurableName {
-	c := &k.durables
+func (ad Adopter) DurableNames() []admin.DurableName {
+	c := &ad.durables
 	c.mu.Lock()
 	if c.listing == nil && time.Since(c.listedAt) > durablesTTL {
 		c.listing = make(chan struct{})
 		go func() {
-			names := k.listDurables()
+			names := ad.listDurables()
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			close(c.listing)
@@ -53,15 +53,15 @@ func (k Adopter) DurableNames() []admin.DurableName {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(c.names), func(d admin.DurableName) bool { // the listing may be older than the conversion
-		g := k.Positions.Definition(d.Name)
+		g := ad.Positions.Definition(d.Name)
 		return g != nil && !g.Deleted && g.Adopt != nil && g.Adopt.Log == d.Log && g.Adopt.Team == d.Team &&
 			c.listedAt.Before(time.Unix(0, g.Adopt.Before).Add(adoptTimeout))
 	})
 }
 
-func (k Adopter) listDurables() (names []admin.DurableName) {
-	replicas := slices.DeleteFunc(slices.Clone(k.Workers.Logs()), func(d *logs.Log) bool { return d.IsOwn() || d.ID.Control() || d.ID.Compacted() })
-	if len(replicas) == 0 || k.Lead.Elsewhere() != nil {
+func (ad Adopter) listDurables() (names []admin.DurableName) {
+	replicas := slices.DeleteFunc(slices.Clone(ad.Workers.Logs()), func(log *logs.Log) bool { return log.IsOwn() || log.ID.Control() || log.ID.Compacted() })
+	if len(replicas) == 0 || ad.Lead.CheckLeader() != nil {
 		return nil
 	}
 	replicated := map[geo.LogName]bool{}
@@ -70,11 +70,11 @@ func (k Adopter) listDurables() (names []admin.DurableName) {
 	}
 	all, err := replicas[0].Store.Broker.LocalDurables()
 	if err != nil {
-		k.Log.Debug("could not list durable consumers", "error", err)
+		ad.Log.Debug("could not list durable consumers", "error", err)
 	}
 	seen := map[admin.DurableName]bool{}
 	for _, d := range all {
-		name := admin.DurableName{Region: k.Config.Region, Node: k.Config.Node, Log: d.Log.Log, Team: d.Team, Name: d.Name, Replica: d.Log.Origin != k.Config.Region}
+		name := admin.DurableName{Region: ad.Config.Region, Node: ad.Config.Node, Log: d.Log.Log, Team: d.Team, Name: d.Name, Replica: d.Log.Origin != ad.Config.Region}
 		// Clients choose these names, and status prints them in a command for the operator's shell.
 		_, invalid := admin.AdoptGroupOrder{Name: d.Name, Team: d.Team}.In()
 		if replicated[name.Log] && d.Log.Origin != logs.ViewRegion && invalid == nil && !seen[name] {

@@ -29,8 +29,8 @@ const (
 // expiryMonitor detects messages that retention removes before one group has acknowledged them in
 // one log. Its durable state is in group.Expiry.
 type expiryMonitor struct {
-	life uint64
-	turn group.Turn
+	incarnation uint64
+	turn        group.Turn
 
 	matching geo.Ranges // pending offsets that match a filtered group's topic
 	scanned  geo.Offset // the end of the search for them
@@ -47,8 +47,8 @@ type expiryMonitor struct {
 // without the consumer's latest state, which includes skipped messages.
 func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Definition, state *consumer, before Share, here group.Here) (group.Expiry, error) {
 	e := before.Expiry
-	if m.life != before.Life || m.turn != before.Turn {
-		*m = expiryMonitor{life: before.Life, turn: before.Turn, matching: geo.Ranges{}.Add(e.Next), delivered: e.Delivered}
+	if m.incarnation != before.Life || m.turn != before.Turn {
+		*m = expiryMonitor{incarnation: before.Life, turn: before.Turn, matching: geo.Ranges{}.Add(e.Next), delivered: e.Delivered}
 	}
 	if w.ID.Compacted() || !state.informed && e.Version > 0 {
 		return e, nil
@@ -89,8 +89,8 @@ func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Defini
 func (m *expiryMonitor) track(w *logWorker, topics geo.Topics, ahead geo.Range, inFlight []geo.Offset, pending geo.Ranges) (next geo.Range, err error) {
 	var found geo.Ranges
 	search := geo.Range{First: max(ahead.First, m.scanned+1), Last: ahead.Last}
-	if room := lookahead - int(m.matching.Intersect(ahead).Len()); room > 0 && search.Len() > 0 {
-		if found, m.scanned, err = w.held.Matching(topics, search, room); err != nil {
+	if capacity := lookahead - int(m.matching.Intersect(ahead).Len()); capacity > 0 && search.Len() > 0 {
+		if found, m.scanned, err = w.held.Matching(topics, search, capacity); err != nil {
 			return next, err
 		}
 	}
@@ -153,7 +153,7 @@ func unacceptedLoss(g *group.Definition, s Share) uint64 {
 
 // AcceptGroupLoss implements admin.GroupRecoverer.
 func (o Operations) AcceptGroupLoss(ctx context.Context, op admin.AcceptGroupLossOrder, report admin.Report) (admin.Outcome, error) {
-	if err := o.Lead.Elsewhere(); err != nil {
+	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}
 	known, err := o.lookupGroup(op.Name)

@@ -44,8 +44,8 @@ type FetchConfig struct {
 	Conn *nats.Conn // to a broker of the region
 	// Subject is the prefix of members' requests. The group's name follows it.
 	Subject string
-	// Work returns the streams of a group that the subscriber of inbox may read.
-	Work func(group, inbox string) FetchTarget
+	// Target returns the streams of a group that the subscriber of inbox may read.
+	Target func(group, inbox string) FetchTarget
 	// Sender returns a Sender, or an error if none is available yet.
 	Sender func() (Sender, error)
 }
@@ -53,8 +53,8 @@ type FetchConfig struct {
 // FetchTarget lists the streams of a group.
 type FetchTarget struct {
 	Group *group.Definition // nil if the group does not exist
-	// Here lists the streams assigned to this region, and Elsewhere those that may be assigned to it later.
-	Here, Elsewhere []string
+	// Assigned lists the streams assigned to this region, and Elsewhere those that may be assigned to it later.
+	Assigned, Standby []string
 }
 
 // Sender delivers messages to members.
@@ -88,8 +88,8 @@ func (c FetchConfig) answer(ctx context.Context, m *nats.Msg) {
 	if err == nil && wants.Filter != "" {
 		f.filter, err = filter.Parse(wants.Filter)
 	}
-	f.work = c.Work(f.group, f.inbox)
-	if err == nil && len(f.work.Here)+len(f.work.Elsewhere) == 0 {
+	f.work = c.Target(f.group, f.inbox)
+	if err == nil && len(f.work.Assigned)+len(f.work.Standby) == 0 {
 		err = fmt.Errorf("there is no group %s, or you may not read its logs; see geomq group ls", f.group)
 	}
 	if err == nil {
@@ -127,10 +127,10 @@ func (f *fetch) run(ctx context.Context) error {
 	wait := shortWait
 	for ahead := 0; f.result.Entries < f.batch && f.sender.Hears(f.inbox); {
 		before := f.result
-		ready, err := f.probe(context.WithoutCancel(ctx), f.work.Here, 0)
+		ready, err := f.probe(context.WithoutCancel(ctx), f.work.Assigned, 0)
 		if err == nil && len(ready) == 0 && f.result.Entries == 0 && ctx.Err() == nil {
 			begun := time.Now()
-			ready, err = f.probe(ctx, slices.Concat(f.work.Here, f.work.Elsewhere), min(wait, time.Until(until)))
+			ready, err = f.probe(ctx, slices.Concat(f.work.Assigned, f.work.Standby), min(wait, time.Until(until)))
 			if wait = min(2*wait, longWait); err == nil && len(ready) == 0 {
 				sys.Sleep(ctx, shortWait-time.Since(begun)) // a consumer that has reached MaxWaiting replies immediately
 			}

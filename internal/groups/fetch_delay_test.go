@@ -30,8 +30,8 @@ func TestFetchWaitsForADelayedDelivery(t *testing.T) {
 		member := &slowSender{}
 		cfg := FetchConfig{
 			Conn: conn, Subject: "fetch.",
-			Work: func(string, string) FetchTarget {
-				return FetchTarget{Group: &group.Definition{Ordered: true, MaxAckPending: 1}, Here: []string{"STALLED"}}
+			Target: func(string, string) FetchTarget {
+				return FetchTarget{Group: &group.Definition{Ordered: true, MaxAckPending: 1}, Assigned: []string{"STALLED"}}
 			},
 			Sender: func() (Sender, error) { return member, nil },
 		}

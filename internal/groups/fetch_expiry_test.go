@@ -33,8 +33,8 @@ func TestFetchExpiresWhileSkippingMessages(t *testing.T) {
 		member := &slowSender{delay: roundTime}
 		cfg := FetchConfig{
 			Conn: conn, Subject: "fetch.",
-			Work: func(string, string) FetchTarget {
-				return FetchTarget{Group: &group.Definition{MaxAckPending: backlog}, Here: []string{"ORDERS"}}
+			Target: func(string, string) FetchTarget {
+				return FetchTarget{Group: &group.Definition{MaxAckPending: backlog}, Assigned: []string{"ORDERS"}}
 			},
 			Sender: func() (Sender, error) { return member, nil },
 		}

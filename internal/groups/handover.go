@@ -19,12 +19,12 @@ const (
 
 // HandOver blocks until this region's assignments have moved to other regions, and those have its positions. The error
 // names a group that did not move in time.
-func (k *Coordinator) HandOver(ctx context.Context) error {
+func (c *Coordinator) HandOver(ctx context.Context) error {
 	deadline := time.Now().Add(handOverTimeout)
 	for {
-		successors, err := k.successors()
+		successors, err := c.successors()
 		if err == nil {
-			err = k.syncSuccessors(ctx, successors)
+			err = c.syncSuccessors(ctx, successors)
 		}
 		switch {
 		case err == nil:
@@ -39,20 +39,20 @@ func (k *Coordinator) HandOver(ctx context.Context) error {
 
 // successors returns the reachable regions that are assigned replicated logs. The error names a group that is still
 // assigned to this region.
-func (k *Coordinator) successors() (successors []geo.Region, err error) {
-	definitions, _ := k.Positions.Definitions()
+func (c *Coordinator) successors() (successors []geo.Region, err error) {
+	definitions, _ := c.Positions.Definitions()
 	for _, name := range ScopeOnce(definitions) {
-		g := k.Positions.Definition(name)
-		for _, log := range k.activeLogs(g) {
-			if !slices.ContainsFunc(log.Workers(), func(r geo.Region) bool { return r != k.Config.Region }) {
+		g := c.Positions.Definition(name)
+		for _, log := range c.activeLogs(g) {
+			if !slices.ContainsFunc(log.ConsumerRegions(), func(r geo.Region) bool { return r != c.Config.Region }) {
 				continue
 			}
-			part := g.PartOf(log.ID, k.Config.Region)
-			worker := k.Positions.Share(PositionKey{Group: name, Part: part}, g.Start(part), log.ID.Origin).Turn.Region
-			if worker == k.Config.Region {
+			part := g.PartOf(log.ID, c.Config.Region)
+			worker := c.Positions.Share(PositionKey{Group: name, Part: part}, g.Start(part), log.ID.Origin).Turn.Region
+			if worker == c.Config.Region {
 				return nil, fmt.Errorf("group %s is still consuming %s here", name, log.ID)
 			}
-			if !slices.Contains(successors, worker) && !slices.Contains(k.Regions.Silent(), worker) {
+			if !slices.Contains(successors, worker) && !slices.Contains(c.Regions.Silent(), worker) {
 				successors = append(successors, worker)
 			}
 		}
@@ -60,10 +60,10 @@ func (k *Coordinator) successors() (successors []geo.Region, err error) {
 	return successors, nil
 }
 
-func (k *Coordinator) syncSuccessors(ctx context.Context, successors []geo.Region) error {
-	messages, _ := k.Positions.Update(Cursor{}, true)
+func (c *Coordinator) syncSuccessors(ctx context.Context, successors []geo.Region) error {
+	messages, _ := c.Positions.Update(Cursor{}, true)
 	for _, successor := range successors {
-		if err := k.sendAll(ctx, successor, messages); err != nil {
+		if err := c.sendAll(ctx, successor, messages); err != nil {
 			return fmt.Errorf("%s has not received the consumer groups' positions: %w", successor, err)
 		}
 	}

@@ -58,7 +58,7 @@ func (l Lifecycle) Assess(ctx context.Context, op lifecycle.Operation) (all []li
 			all = append(all, l.remoteBacklog(op, g)...)
 			for _, log := range l.Workers.Logs() {
 				consumer := g
-				if retry := l.Dead.Made.Retries(&log.Config, g); retry != nil && (op.Covers(log.ID) || op.Abandons() && op.Covers(sourceOf(log.ID))) {
+				if retry := l.Dead.Logs.Retries(&log.Config, g); retry != nil && (op.Covers(log.ID) || op.Abandons() && op.Covers(sourceOf(log.ID))) {
 					consumer = retry
 				} else if !slices.Contains(covered, log) {
 					continue
@@ -92,7 +92,7 @@ func sourceOf(dead geo.CommitLog) geo.CommitLog {
 func (l Lifecycle) backlog(ctx context.Context, op lifecycle.Operation, g *group.Definition, log *logs.Log) ([]lifecycle.Consequence, error) {
 	regions := []geo.Region{log.ID.Origin}
 	if g.Scope == group.Everywhere {
-		regions = slices.DeleteFunc(slices.Clone(log.Workers()), func(r geo.Region) bool {
+		regions = slices.DeleteFunc(slices.Clone(log.ConsumerRegions()), func(r geo.Region) bool {
 			return op.Abandons() && r == op.Region || slices.Contains(op.Without, r)
 		})
 	}
@@ -105,7 +105,7 @@ func (l Lifecycle) backlog(ctx context.Context, op lifecycle.Operation, g *group
 		case err != nil:
 			return nil, err
 		case first > 0 && op.Abandons():
-			return []lifecycle.Consequence{unfinished(g, log.ID, max(share.Left, 1))}, nil
+			return []lifecycle.Consequence{unfinished(g, log.ID, max(share.Lag, 1))}, nil
 		case first > 0:
 			return []lifecycle.Consequence{lifecycle.Noticef("warning: group %s has not processed all of these entries and will skip them, the first at offset %d", g.Name, first)}, nil
 		}
@@ -142,8 +142,8 @@ func (l Lifecycle) remoteBacklog(op lifecycle.Operation, g *group.Definition) (a
 		stream, region, _ := strings.Cut(string(share.Part), "/")
 		id, err := geo.ParseCommitLog(stream)
 		remote := slices.ContainsFunc(op.Remote, func(log configs.Log) bool { return log.Name == id.Log || log.Name == sourceOf(id).Log })
-		if err == nil && remote && op.Covers(id) && geo.Region(region) != op.Region && (share.Left > 0 || !share.Current) {
-			all = append(all, unfinished(g, id, max(share.Left, 1)))
+		if err == nil && remote && op.Covers(id) && geo.Region(region) != op.Region && (share.Lag > 0 || !share.Current) {
+			all = append(all, unfinished(g, id, max(share.Lag, 1)))
 		}
 	}
 	return all

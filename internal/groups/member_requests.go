@@ -106,15 +106,15 @@ func (w *logWorker) handleCancel(ctx context.Context, definitions []*group.Defin
 }
 
 // extra returns the number of exempt deliveries.
-func (s *consumer) extra() int {
-	return slices.Max(append(slices.Collect(maps.Values(s.cancelled)), 0))
+func (c *consumer) extra() int {
+	return slices.Max(append(slices.Collect(maps.Values(c.cancelled)), 0))
 }
 
 // pruneCancelled restores the consumer's limit once the exempt messages are acknowledged.
-func (s *consumer) pruneCancelled() {
-	before := s.extra()
-	maps.DeleteFunc(s.cancelled, func(o geo.Offset, _ int) bool { return !slices.Contains(s.acked.Open, o) })
-	if s.extra() != before {
-		s.revision = 0
+func (c *consumer) pruneCancelled() {
+	before := c.extra()
+	maps.DeleteFunc(c.cancelled, func(o geo.Offset, _ int) bool { return !slices.Contains(c.acked.Open, o) })
+	if c.extra() != before {
+		c.revision = 0
 	}
 }

@@ -39,7 +39,7 @@ var _ admin.GroupService = Operations{}
 
 // CreateGroup implements admin.GroupService.
 func (o Operations) CreateGroup(ctx context.Context, op admin.CreateGroupOrder, report admin.Report) (admin.Outcome, error) {
-	if err := o.Lead.Elsewhere(); err != nil {
+	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}
 	g, known := op.Definition(), o.Positions.Definition(op.Name)
@@ -53,7 +53,7 @@ func (o Operations) CreateGroup(ctx context.Context, op admin.CreateGroupOrder, 
 	if err := errors.Join(checkOrder(g, on, o.Queues), o.Dead.Check(g, on)); err != nil {
 		return admin.Outcome{}, err
 	}
-	g.GaveUp = o.Dead.GaveUp(known, g)
+	g.GaveUp = o.Dead.FormerSources(known, g)
 	begins := "with the oldest message"
 	switch {
 	case known != nil && !known.Deleted && (!slices.Equal(known.Filter(), g.Filter()) || known.Scope != g.Scope):
@@ -92,7 +92,7 @@ func (o Operations) CreateGroup(ctx context.Context, op admin.CreateGroupOrder, 
 
 // DeleteGroup implements admin.GroupService.
 func (o Operations) DeleteGroup(ctx context.Context, op admin.DeleteGroupOrder, report admin.Report) (admin.Outcome, error) {
-	if err := o.Lead.Elsewhere(); err != nil {
+	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}
 	known, err := o.lookupGroup(op.Name)
@@ -116,7 +116,7 @@ func (o Operations) DeleteGroup(ctx context.Context, op admin.DeleteGroupOrder, 
 func (o Operations) checkRetriesFinished(ctx context.Context, g *group.Definition) error {
 	var resets []string
 	for _, log := range o.Workers.Logs() {
-		if o.Dead.Made.Retries(&log.Config, g) == nil {
+		if o.Dead.Logs.Retries(&log.Config, g) == nil {
 			continue
 		}
 		if err := o.awaitReplica(ctx, log); err != nil {
@@ -142,8 +142,8 @@ func (o Operations) checkRetriesFinished(ctx context.Context, g *group.Definitio
 
 func names(on []*logs.Log) string {
 	var all []string
-	for _, d := range on {
-		all = append(all, d.ID.Stream())
+	for _, log := range on {
+		all = append(all, log.ID.Stream())
 	}
 	return strings.Join(all, ", ")
 }
@@ -158,8 +158,8 @@ func nextRevision(known *group.Definition) uint64 {
 // startAtEnd starts a new group after the local end of each log.
 func (o Operations) startAtEnd(ctx context.Context, g *group.Definition, on []*logs.Log) error {
 	g.Starts = map[group.Part]group.Start{}
-	for _, d := range on {
-		held, err := d.Lookup(ctx)
+	for _, log := range on {
+		held, err := log.Lookup(ctx)
 		if err != nil {
 			return err
 		}
@@ -167,8 +167,8 @@ func (o Operations) startAtEnd(ctx context.Context, g *group.Definition, on []*l
 		if err != nil {
 			return err
 		}
-		for _, region := range d.Config.Regions {
-			g.Starts[g.PartOf(d.ID, region)] = group.Start{Life: g.Life, Floor: extent.Last}
+		for _, region := range log.Config.Regions {
+			g.Starts[g.PartOf(log.ID, region)] = group.Start{Life: g.Life, Floor: extent.Last}
 		}
 	}
 	return nil
@@ -222,10 +222,10 @@ func (o Operations) awaitConsumers(ctx context.Context, s lifecycle.Steps, g *gr
 	defer cancel()
 	name := "create its consumers in " + string(o.Config.Region)
 	return s.Do(ctx, name, uint64(len(on)), "other regions create theirs when they receive the definition", func(ctx context.Context, done func(uint64)) error {
-		for i, d := range on {
-			for !o.hasConsumer(ctx, d, g.Name) {
+		for i, log := range on {
+			for !o.hasConsumer(ctx, log, g.Name) {
 				if !sys.Sleep(ctx, o.consumerPollInterval()) {
-					return fmt.Errorf("%w: %s has no consumer yet; the group is recorded, and the consumer is created as soon as possible (geomq group show %s)", admin.ErrNotReady, d.ID, g.Name)
+					return fmt.Errorf("%w: %s has no consumer yet; the group is recorded, and the consumer is created as soon as possible (geomq group show %s)", admin.ErrNotReady, log.ID, g.Name)
 				}
 			}
 			done(uint64(i + 1))

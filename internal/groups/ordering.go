@@ -14,10 +14,10 @@ import (
 
 // checkOrder rejects an ordered group on a log that spreads messages over queues without a key.
 func checkOrder(g *group.Definition, on []*logs.Log, queues Queues) error {
-	for _, d := range on {
-		if spread := queues.SpreadOf(d.Config, d.ID.Origin); g.Ordered && spread.Several() && spread.Key == 0 && spread.Header == "" {
+	for _, log := range on {
+		if spread := queues.SpreadOf(log.Config, log.ID.Origin); g.Ordered && spread.Several() && spread.Key == 0 && spread.Header == "" {
 			return fmt.Errorf("%w: log %s has several queues and no key, so its messages have no order; give it a key, such as key: {token: 3}, or one queue",
-				admin.ErrRefused, d.ID.Log)
+				admin.ErrRefused, log.ID.Log)
 		}
 	}
 	return nil
@@ -30,38 +30,38 @@ type strict struct {
 }
 
 // waits reports whether the group must finish another origin's log first.
-func (w strict) waits(ctx context.Context) (bool, error) {
-	lines, err := w.lines(ctx)
-	first, stream := w.ID, ""
-	if first.Origin = lines.First(w.ID.Origin); first.Origin != "" {
+func (s strict) waits(ctx context.Context) (bool, error) {
+	lines, err := s.lines(ctx)
+	first, stream := s.ID, ""
+	if first.Origin = lines.First(s.ID.Origin); first.Origin != "" {
 		stream = first.Stream()
 	}
-	w.setWaitsFor(w.group.Name, stream)
+	s.setWaitsFor(s.group.Name, stream)
 	return stream != "", err
 }
 
 // lines returns the logs of all origins for this queue, or nil if none can block another.
-func (w strict) lines(ctx context.Context) (lines group.Lines, err error) {
-	g := w.group
+func (s strict) lines(ctx context.Context) (lines group.Lines, err error) {
+	g := s.group
 	if !g.Ordered || g.Scope != group.Once {
 		return nil, nil
 	}
-	table, _ := w.coord.Regions.States()
+	table, _ := s.coord.Regions.States()
 	var on []*logs.Log
-	for _, d := range w.coord.logsOf(g) {
-		if d.ID.Log != w.ID.Log || d.ID.Queue != w.ID.Queue {
+	for _, log := range s.coord.logsOf(g) {
+		if log.ID.Log != s.ID.Log || log.ID.Queue != s.ID.Queue {
 			continue
 		}
-		part := g.PartOf(d.ID, w.coord.Config.Region)
-		share := w.coord.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), d.ID.Origin)
-		on = append(on, d)
-		lines = append(lines, group.Line{Origin: d.ID.Origin, StandIn: table.Of(d.ID.Origin).StandIn, Progress: share.Progress})
+		part := g.PartOf(log.ID, s.coord.Config.Region)
+		share := s.coord.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), log.ID.Origin)
+		on = append(on, log)
+		lines = append(lines, group.Line{Origin: log.ID.Origin, StandIn: table.Of(log.ID.Origin).StandIn, Progress: share.Progress})
 	}
 	if lines.AtHome() {
 		return nil, nil
 	}
-	for i, d := range on {
-		if lines[i].Last, lines[i].End, err = newest(ctx, d, g.Filter()); err != nil {
+	for i, l := range on {
+		if lines[i].Last, lines[i].End, err = newest(ctx, l, g.Filter()); err != nil {
 			return nil, err
 		}
 	}
@@ -69,8 +69,8 @@ func (w strict) lines(ctx context.Context) (lines group.Lines, err error) {
 }
 
 // newest returns the offset of the last local entry that matches topics, and the end of the local copy.
-func newest(ctx context.Context, d *logs.Log, topics geo.Topics) (last, end geo.Offset, err error) {
-	held, err := d.Lookup(ctx)
+func newest(ctx context.Context, log *logs.Log, topics geo.Topics) (last, end geo.Offset, err error) {
+	held, err := log.Lookup(ctx)
 	if errors.Is(err, broker.ErrNoLog) {
 		return 0, 0, nil
 	}
@@ -86,19 +86,19 @@ func newest(ctx context.Context, d *logs.Log, topics geo.Topics) (last, end geo.
 
 // ahead returns what the group must process before it continues with a log that is handed over to next. On failback,
 // the log's new entries come after everything that this region's own log has now.
-func (w strict) ahead(ctx context.Context, state *consumer, next geo.Region) (*group.Ahead, error) {
-	if !w.group.Ordered || next != w.ID.Origin {
-		return w.share(w.group).Ahead, nil
+func (s strict) ahead(ctx context.Context, state *consumer, next geo.Region) (*group.Ahead, error) {
+	if !s.group.Ordered || next != s.ID.Origin {
+		return s.share(s.group).Ahead, nil
 	}
 	from, err := state.failbackAt, error(nil)
 	if from == 0 { // the consumer was already paused
-		from, err = w.held.Newest(ctx, w.group.Filter()...)
+		from, err = s.held.Newest(ctx, s.group.Filter()...)
 	}
-	for _, d := range w.coord.logsOf(w.group) {
-		if err == nil && d.IsOwn() && d.ID.Log == w.ID.Log && d.ID.Queue == w.ID.Queue {
+	for _, log := range s.coord.logsOf(s.group) {
+		if err == nil && log.IsOwn() && log.ID.Log == s.ID.Log && log.ID.Queue == s.ID.Queue {
 			var last geo.Offset
-			last, _, err = newest(ctx, d, w.group.Filter())
-			return &group.Ahead{Origin: d.ID.Origin, Through: last, From: from}, err
+			last, _, err = newest(ctx, log, s.group.Filter())
+			return &group.Ahead{Origin: log.ID.Origin, Through: last, From: from}, err
 		}
 	}
 	return nil, err

@@ -31,8 +31,8 @@ type Share struct {
 
 // Backlog is the assigned region's report on a part.
 type Backlog struct {
-	// Left is the number of unprocessed messages.
-	Left uint64 `json:"left"`
+	// Lag is the number of unprocessed messages.
+	Lag uint64 `json:"left"`
 	// Unknown is why Left may be too low, or empty.
 	Unknown string `json:"unknown,omitempty"`
 	// Stuck is why the group is blocked, or empty.
@@ -44,7 +44,7 @@ type Backlog struct {
 // backlogFor returns the part of s's report that still holds at p.
 func (s *Share) backlogFor(p group.Progress) Backlog {
 	if p.Life != s.Life || p.Turn != s.Turn {
-		return Backlog{Left: s.Left}
+		return Backlog{Lag: s.Lag}
 	}
 	return s.Backlog
 }
@@ -78,72 +78,72 @@ func NewPositions(self geo.Region) *Positions {
 }
 
 // Define stores a definition if it is newer than the known one.
-func (b *Positions) Define(d *group.Definition) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if known := b.definitions[d.Name]; known != nil && !d.Newer(known) {
+func (pos *Positions) Define(d *group.Definition) {
+	pos.mu.Lock()
+	defer pos.mu.Unlock()
+	if known := pos.definitions[d.Name]; known != nil && !d.Newer(known) {
 		return
 	}
-	b.definitions[d.Name] = d
-	at, found := slices.BinarySearchFunc(b.byName, d.Name, func(e *group.Definition, name string) int { return strings.Compare(e.Name, name) })
-	b.byName = slices.Clone(b.byName)
+	pos.definitions[d.Name] = d
+	at, found := slices.BinarySearchFunc(pos.byName, d.Name, func(e *group.Definition, name string) int { return strings.Compare(e.Name, name) })
+	pos.byName = slices.Clone(pos.byName)
 	if found {
-		b.byName[at] = d
+		pos.byName[at] = d
 	} else {
-		b.byName = slices.Insert(b.byName, at, d)
+		pos.byName = slices.Insert(pos.byName, at, d)
 	}
 	if d.Deleted {
-		delete(b.shares, d.Name)
+		delete(pos.shares, d.Name)
 	}
-	b.announce()
+	pos.announce()
 }
 
 // announce requires mu to be held.
-func (b *Positions) announce() {
-	close(b.changed)
-	b.changed = make(chan struct{})
-	b.markDirty()
+func (pos *Positions) announce() {
+	close(pos.changed)
+	pos.changed = make(chan struct{})
+	pos.markDirty()
 }
 
-func (b *Positions) markDirty() {
+func (pos *Positions) markDirty() {
 	select {
-	case b.dirty <- struct{}{}:
+	case pos.dirty <- struct{}{}:
 	default:
 	}
 }
 
 // Definitions returns all definitions sorted by name, including deleted ones. The caller must not modify them. The
 // channel is closed when a definition or an assignment changes.
-func (b *Positions) Definitions() ([]*group.Definition, <-chan struct{}) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.byName, b.changed
+func (pos *Positions) Definitions() ([]*group.Definition, <-chan struct{}) {
+	pos.mu.Lock()
+	defer pos.mu.Unlock()
+	return pos.byName, pos.changed
 }
 
 // Definition returns the named definition, or nil.
-func (b *Positions) Definition(name string) *group.Definition {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.definitions[name]
+func (pos *Positions) Definition(name string) *group.Definition {
+	pos.mu.Lock()
+	defer pos.mu.Unlock()
+	return pos.definitions[name]
 }
 
 // Share returns the state of a part. If none is known for start's life, the part begins at start and is assigned to
 // region first.
-func (b *Positions) Share(k PositionKey, start group.Start, first geo.Region) Share {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if s := b.shares[k.Group][k.Part]; s != nil && s.Life >= start.Life {
+func (pos *Positions) Share(k PositionKey, start group.Start, first geo.Region) Share {
+	pos.mu.Lock()
+	defer pos.mu.Unlock()
+	if s := pos.shares[k.Group][k.Part]; s != nil && s.Life >= start.Life {
 		return s.Share
 	}
 	return Share{PositionKey: k, Progress: group.Begin(start, first)}
 }
 
 // Shares returns the known parts of a group.
-func (b *Positions) Shares(name string) []Share {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (pos *Positions) Shares(name string) []Share {
+	pos.mu.Lock()
+	defer pos.mu.Unlock()
 	var found []Share
-	for _, s := range b.shares[name] {
+	for _, s := range pos.shares[name] {
 		found = append(found, s.Share)
 	}
 	slices.SortFunc(found, func(s, t Share) int { return s.compare(t.PositionKey) })
@@ -152,62 +152,62 @@ func (b *Positions) Shares(name string) []Share {
 
 // Report records this node's progress, whether this region has members, and the backlog if the part is assigned to this
 // region.
-func (b *Positions) Report(k PositionKey, p group.Progress, members bool, backlog Backlog) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	backlog.Current = p.Turn.Region == b.self
+func (pos *Positions) Report(k PositionKey, p group.Progress, members bool, backlog Backlog) {
+	pos.mu.Lock()
+	defer pos.mu.Unlock()
+	backlog.Current = p.Turn.Region == pos.self
 	s := Share{PositionKey: k, Progress: p, Backlog: backlog}
-	if known := b.shares[k.Group][k.Part]; known != nil {
+	if known := pos.shares[k.Group][k.Part]; known != nil {
 		s.Members = known.Members
-		if p.Turn.Region != b.self {
+		if p.Turn.Region != pos.self {
 			s.Backlog = known.backlogFor(p)
 		}
 	}
-	s.Members = with(s.Members, b.self, members)
-	b.merge(s, true)
+	s.Members = with(s.Members, pos.self, members)
+	pos.merge(s, true)
 }
 
 // AddProgress merges p into a part, and leaves its members and backlog unchanged.
-func (b *Positions) AddProgress(k PositionKey, p group.Progress) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (pos *Positions) AddProgress(k PositionKey, p group.Progress) {
+	pos.mu.Lock()
+	defer pos.mu.Unlock()
 	s := Share{PositionKey: k, Progress: p}
-	if known := b.shares[k.Group][k.Part]; known != nil {
+	if known := pos.shares[k.Group][k.Part]; known != nil {
 		s.Members, s.Backlog = known.Members, known.backlogFor(p)
 	}
-	b.merge(s, true)
+	pos.merge(s, true)
 }
 
 // merge requires mu to be held.
-func (b *Positions) merge(s Share, own bool) {
-	if d := b.definitions[s.Group]; d != nil && d.Deleted {
+func (pos *Positions) merge(s Share, own bool) {
+	if d := pos.definitions[s.Group]; d != nil && d.Deleted {
 		return
 	}
-	known := b.shares[s.Group][s.Part]
+	known := pos.shares[s.Group][s.Part]
 	if known == nil {
 		known = &versionedShare{Share: Share{PositionKey: s.PositionKey}}
-		if b.shares[s.Group] == nil {
-			b.shares[s.Group] = map[group.Part]*versionedShare{}
+		if pos.shares[s.Group] == nil {
+			pos.shares[s.Group] = map[group.Part]*versionedShare{}
 		}
-		b.shares[s.Group][s.Part] = known
+		pos.shares[s.Group][s.Part] = known
 	} else if s.Life < known.Life || known.Merge(s.Progress).Turn != s.Turn {
 		s.Backlog = known.Backlog // counted under an earlier assignment
 	}
 	if known.Knows(s.Progress) && known.Backlog == s.Backlog && slices.Equal(known.Members, s.Members) {
 		return
 	}
-	b.changes++
-	known.any = b.changes
+	pos.changes++
+	known.any = pos.changes
 	if own {
-		known.own = b.changes
+		known.own = pos.changes
 	}
 	turn := known.Turn
 	known.Progress = known.Merge(s.Progress)
 	known.Members, known.Backlog = s.Members, s.Backlog
 	if known.Turn != turn && (turn.Region != "" || known.Turn.Number > 0) { // all regions already assume the first assignment
-		b.announce()
+		pos.announce()
 	}
-	b.markDirty()
+	pos.markDirty()
 }
 
 // with returns regions with region added or removed.

@@ -21,13 +21,13 @@ type stored struct {
 
 // Save replaces file with the table's contents. It does not flush, because other regions have the same state after a
 // power failure.
-func (b *Positions) Save(file string) error {
-	b.mu.Lock()
+func (pos *Positions) Save(file string) error {
+	pos.mu.Lock()
 	s := stored{
-		Definitions: slices.Collect(maps.Values(b.definitions)),
-		Shares:      b.sorted(func(*versionedShare) bool { return true }),
+		Definitions: slices.Collect(maps.Values(pos.definitions)),
+		Shares:      pos.sorted(func(*versionedShare) bool { return true }),
 	}
-	b.mu.Unlock()
+	pos.mu.Unlock()
 	text, err := json.Marshal(s)
 	if err == nil {
 		err = sys.ReplaceFile(file, text)
@@ -40,7 +40,7 @@ func (b *Positions) Save(file string) error {
 
 // Load merges a file written by Save. A missing file counts as empty. An unreadable one, as after a power failure,
 // yields an error that the caller may ignore.
-func (b *Positions) Load(file string) error {
+func (pos *Positions) Load(file string) error {
 	text, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -54,13 +54,13 @@ func (b *Positions) Load(file string) error {
 	}
 	for _, d := range s.Definitions {
 		if d != nil && d.Validate() == nil {
-			b.Define(d)
+			pos.Define(d)
 		}
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	pos.mu.Lock()
+	defer pos.mu.Unlock()
 	for _, known := range s.Shares {
-		b.merge(known, false)
+		pos.merge(known, false)
 	}
 	return nil
 }

@@ -43,11 +43,11 @@ func syncTo(t *testing.T, from, to *Positions, c *Cursor, all bool) (messages in
 func TestChangesAreSentOnce(t *testing.T) {
 	us, eu, ap := NewPositions("us-east"), NewPositions("eu-west"), NewPositions("ap-south")
 	var toEU, toAP, euToAP Cursor
-	us.Report(billing, upTo(5, 0, "us-east"), true, Backlog{Left: 7})
+	us.Report(billing, upTo(5, 0, "us-east"), true, Backlog{Lag: 7})
 	if n := syncTo(t, us, eu, &toEU, false) + syncTo(t, us, ap, &toAP, false); n != 2 {
 		t.Fatalf("%d messages", n)
 	}
-	us.Report(billing, upTo(5, 0, "us-east"), true, Backlog{Left: 7})
+	us.Report(billing, upTo(5, 0, "us-east"), true, Backlog{Lag: 7})
 	if n := syncTo(t, us, eu, &toEU, false); n != 0 {
 		t.Errorf("%d messages without a change", n)
 	}
@@ -56,11 +56,11 @@ func TestChangesAreSentOnce(t *testing.T) {
 	}
 	for _, b := range []*Positions{eu, ap} {
 		s := b.Share(billing, group.Start{Life: 1}, "us-east")
-		if s.Done.Floor() != 5 || s.Left != 7 || !slices.Equal(s.Members, []geo.Region{"us-east"}) {
+		if s.Done.Floor() != 5 || s.Lag != 7 || !slices.Equal(s.Members, []geo.Region{"us-east"}) {
 			t.Errorf("%s knows %+v", b.self, s)
 		}
 	}
-	us.Report(billing, upTo(9, 0, "us-east"), false, Backlog{Left: 3})
+	us.Report(billing, upTo(9, 0, "us-east"), false, Backlog{Lag: 3})
 	syncTo(t, us, eu, &toEU, false)
 	if n := syncTo(t, eu, ap, &euToAP, true); n != 1 { // as if us-east could not reach ap-south
 		t.Errorf("a relay takes %d messages", n)
@@ -80,7 +80,7 @@ func TestFullSyncIsPaged(t *testing.T) {
 	for i := range 50 {
 		p := upTo(0, 0, "us-east")
 		p.Done = group.Except(8000, open)
-		us.Report(PositionKey{Group: fmt.Sprint("G", i), Part: "ORDERS@us-east"}, p, true, Backlog{Left: 1})
+		us.Report(PositionKey{Group: fmt.Sprint("G", i), Part: "ORDERS@us-east"}, p, true, Backlog{Lag: 1})
 	}
 	pieces := 0
 	for after, more := (*PositionKey)(nil), true; more; pieces++ {
@@ -105,7 +105,7 @@ func TestSaveAndLoad(t *testing.T) {
 		t.Errorf("no file: %v", err)
 	}
 	b.Define(definition("BILLING", 1))
-	b.Report(billing, upTo(5, 3, "eu-west"), true, Backlog{Left: 7})
+	b.Report(billing, upTo(5, 3, "eu-west"), true, Backlog{Lag: 7})
 	if err := b.Save(file); err != nil {
 		t.Fatal(err)
 	}
@@ -124,12 +124,12 @@ func TestDeletedGroupLosesItsPositions(t *testing.T) {
 	_, changed := b.Definitions()
 	b.Define(definition("BILLING", 2))
 	<-changed
-	b.Report(billing, upTo(5, 0, "us-east"), true, Backlog{Left: 7})
+	b.Report(billing, upTo(5, 0, "us-east"), true, Backlog{Lag: 7})
 	gone := definition("BILLING", 3)
 	gone.Deleted = true
 	b.Define(gone)
 	b.Define(definition("BILLING", 1)) // late
-	b.Report(billing, upTo(6, 0, "us-east"), true, Backlog{Left: 6})
+	b.Report(billing, upTo(6, 0, "us-east"), true, Backlog{Lag: 6})
 	if left := b.Shares("BILLING"); len(left) > 0 || !b.Definition("BILLING").Deleted {
 		t.Errorf("there is still %+v", left)
 	}
@@ -154,7 +154,7 @@ func TestTablesConverge(t *testing.T) {
 		if random.IntN(10) == 0 {
 			known.Turn = known.Turn.Next(regions[from])
 		}
-		tables[from].Report(billing, known, random.IntN(2) == 0, Backlog{Left: random.Uint64N(3)})
+		tables[from].Report(billing, known, random.IntN(2) == 0, Backlog{Lag: random.Uint64N(3)})
 	}
 	for range 2 {
 		for i := range 9 {

@@ -25,29 +25,29 @@ type Update struct {
 type Cursor struct{ own, any uint64 }
 
 // Dirty signals that there may be changes to send.
-func (b *Positions) Dirty() <-chan struct{} { return b.dirty }
+func (pos *Positions) Dirty() <-chan struct{} { return pos.dirty }
 
 // Update returns the encoded changes after c, and the cursor to use once they are delivered. It includes changes
 // received from other nodes only if all is set.
-func (b *Positions) Update(c Cursor, all bool) (messages [][]byte, next Cursor) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	next = Cursor{own: b.changes, any: c.any}
+func (pos *Positions) Update(c Cursor, all bool) (messages [][]byte, next Cursor) {
+	pos.mu.Lock()
+	defer pos.mu.Unlock()
+	next = Cursor{own: pos.changes, any: c.any}
 	if all {
-		next.any = b.changes
+		next.any = pos.changes
 	}
-	fresh := b.sorted(func(s *versionedShare) bool { return s.own > c.own || all && s.any > c.any })
+	fresh := pos.sorted(func(s *versionedShare) bool { return s.own > c.own || all && s.any > c.any })
 	for len(fresh) > 0 {
-		n := b.page(fresh)
+		n := pos.page(fresh)
 		messages, fresh = append(messages, encode(n)), fresh[len(n.Shares):]
 	}
 	return messages, next
 }
 
 // sorted requires mu to be held.
-func (b *Positions) sorted(which func(*versionedShare) bool) []Share {
+func (pos *Positions) sorted(which func(*versionedShare) bool) []Share {
 	var found []Share
-	for _, parts := range b.shares {
+	for _, parts := range pos.shares {
 		for _, s := range parts {
 			if which(s) {
 				found = append(found, s.Share)
@@ -59,18 +59,18 @@ func (b *Positions) sorted(which func(*versionedShare) bool) []Share {
 }
 
 // page returns the prefix of shares that fits into one Update.
-func (b *Positions) page(shares []Share) Update {
+func (pos *Positions) page(shares []Share) Update {
 	size := 0
 	for i, s := range shares {
 		if size > maxUpdateBytes {
-			return Update{From: b.self, Shares: shares[:i], More: true}
+			return Update{From: pos.self, Shares: shares[:i], More: true}
 		}
 		size += 450 + len(s.Unknown) + len(s.Stuck) + 10*len(s.Done)
 		if s.Interim != nil {
 			size += 10 * (len(s.Interim.Given) + len(s.Interim.Worked))
 		}
 	}
-	return Update{From: b.self, Shares: shares}
+	return Update{From: pos.self, Shares: shares}
 }
 
 func encode(n Update) []byte {
@@ -79,39 +79,39 @@ func encode(n Update) []byte {
 }
 
 // Request returns a request for all positions of another node, which Handle answers.
-func (b *Positions) Request(after *PositionKey) []byte {
-	return encode(Update{From: b.self, Want: true, After: after})
+func (pos *Positions) Request(after *PositionKey) []byte {
+	return encode(Update{From: pos.self, Want: true, After: after})
 }
 
 // Handle applies an update and returns the reply. Invalid updates are ignored.
-func (b *Positions) Handle(update []byte) (answer []byte) {
-	n, err := b.Apply(update)
+func (pos *Positions) Handle(update []byte) (answer []byte) {
+	n, err := pos.Apply(update)
 	if err != nil || !n.Want {
-		return encode(Update{From: b.self})
+		return encode(Update{From: pos.self})
 	}
-	return encode(b.after(n.After))
+	return encode(pos.after(n.After))
 }
 
 // Apply merges an update, or the reply to a Request.
-func (b *Positions) Apply(update []byte) (Update, error) {
+func (pos *Positions) Apply(update []byte) (Update, error) {
 	var n Update
 	if err := json.Unmarshal(update, &n); err != nil {
 		return n, err
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	pos.mu.Lock()
+	defer pos.mu.Unlock()
 	for _, s := range n.Shares {
-		b.mergeRemote(n.From, s)
+		pos.mergeRemote(n.From, s)
 	}
 	return n, nil
 }
 
 // mergeRemote merges a Share from a region. A region is authoritative for its own membership, and for the backlog of
 // the parts assigned to it. mu must be held.
-func (b *Positions) mergeRemote(from geo.Region, s Share) {
+func (pos *Positions) mergeRemote(from geo.Region, s Share) {
 	has, backlog := slices.Contains(s.Members, from), s.Backlog
 	s.Members, s.Backlog = nil, Backlog{}
-	if known := b.shares[s.Group][s.Part]; known != nil {
+	if known := pos.shares[s.Group][s.Part]; known != nil {
 		s.Members, s.Backlog = known.Members, known.backlogFor(s.Progress)
 	}
 	s.Members = with(s.Members, from, has)
@@ -119,12 +119,12 @@ func (b *Positions) mergeRemote(from geo.Region, s Share) {
 		s.Backlog = backlog
 		s.Current = true
 	}
-	b.merge(s, false)
+	pos.merge(s, false)
 }
 
 // after returns one page of the shares after a key.
-func (b *Positions) after(k *PositionKey) Update {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.page(b.sorted(func(s *versionedShare) bool { return k == nil || s.compare(*k) > 0 }))
+func (pos *Positions) after(k *PositionKey) Update {
+	pos.mu.Lock()
+	defer pos.mu.Unlock()
+	return pos.page(pos.sorted(func(s *versionedShare) bool { return k == nil || s.compare(*k) > 0 }))
 }

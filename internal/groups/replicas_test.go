@@ -49,7 +49,7 @@ func TestAFailedRequestDoesNotProveThatAReplicaIsCurrent(t *testing.T) {
 					Config:  &configs.Config{Region: "eu-west", Regions: []geo.Region{"us-east", "eu-west"}},
 					Regions: silentFrom{at: time.Now().Add(c.silentAfter)},
 				})}
-				log := &logs.Log{ID: geo.CommitLog{Log: "ORDERS", Origin: c.origin}, Region: "eu-west", Asker: unreachable{}}
+				log := &logs.Log{ID: geo.CommitLog{Log: "ORDERS", Origin: c.origin}, Region: "eu-west", Querier: unreachable{}}
 				if err := orders.awaitReplica(t.Context(), log); !errors.Is(err, c.want) {
 					t.Errorf("got %v, want %v", err, c.want)
 				}

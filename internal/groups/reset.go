@@ -17,7 +17,7 @@ import (
 // ResetGroup implements admin.GroupService. The selected parts start a new life at another offset, and every region
 // discards their old positions.
 func (o Operations) ResetGroup(ctx context.Context, op admin.ResetGroupOrder, report admin.Report) (admin.Outcome, error) {
-	if err := o.Lead.Elsewhere(); err != nil {
+	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}
 	known, err := o.lookupGroup(op.Name)
@@ -34,17 +34,17 @@ func (o Operations) ResetGroup(ctx context.Context, op admin.ResetGroupOrder, re
 	}
 	var outcome admin.Outcome
 	var moves []string
-	for _, d := range o.Workers.Logs() {
-		named := op.Log == d.ID.Stream() && o.consumes(d, known) != nil // retries are reset only by name
-		if !named && (op.Log != "" || !serves(d, known)) {
+	for _, log := range o.Workers.Logs() {
+		named := op.Log == log.ID.Stream() && o.consumes(log, known) != nil // retries are reset only by name
+		if !named && (op.Log != "" || !serves(log, known)) {
 			continue
 		}
 		if op.Now || op.Time != nil {
-			if err := o.awaitReplica(ctx, d); err != nil {
+			if err := o.awaitReplica(ctx, log); err != nil {
 				return admin.Outcome{}, err
 			}
 		}
-		held, err := d.Lookup(ctx)
+		held, err := log.Lookup(ctx)
 		if err != nil {
 			return admin.Outcome{}, err
 		}
@@ -52,8 +52,8 @@ func (o Operations) ResetGroup(ctx context.Context, op admin.ResetGroupOrder, re
 		if err != nil {
 			return admin.Outcome{}, err
 		}
-		for _, part := range parts(d, known, op.Region) {
-			from := o.Positions.Share(PositionKey{Group: g.Name, Part: part}, known.Start(part), d.ID.Origin).Done
+		for _, part := range parts(log, known, op.Region) {
+			from := o.Positions.Share(PositionKey{Group: g.Name, Part: part}, known.Start(part), log.ID.Origin).Done
 			g.Starts[part] = group.Start{Life: known.Revision + 1, Floor: floor, Again: end}
 			again, skipped, err := moved(ctx, held, from, floor)
 			if err != nil {
@@ -107,11 +107,11 @@ func (o Operations) checkLike(g *group.Definition, region geo.Region) error {
 }
 
 // parts returns a group's parts on the log, in one region or in all.
-func parts(d *logs.Log, g *group.Definition, region geo.Region) []group.Part {
+func parts(log *logs.Log, g *group.Definition, region geo.Region) []group.Part {
 	var parts []group.Part
-	for _, r := range d.Config.Regions {
+	for _, r := range log.Config.Regions {
 		if region == "" || r == region || g.Scope == group.Once {
-			parts = append(parts, g.PartOf(d.ID, r))
+			parts = append(parts, g.PartOf(log.ID, r))
 		}
 	}
 	return slices.Compact(parts)

@@ -15,30 +15,30 @@ import (
 	"geomq/internal/logs"
 )
 
-// Troubles returns the groups that are stuck on this node, have lost messages to retention in this
+// Problems returns the groups that are stuck on this node, have lost messages to retention in this
 // region, or wait here while their members are in a region that has not failed back yet.
-func (k *Coordinator) Troubles() (all []admin.Problem) {
+func (c *Coordinator) Problems() (all []admin.Problem) {
 	add := func(log, text string) {
-		all = append(all, admin.Problem{Kind: admin.TroubleGroup, Grave: true, Region: k.Config.Region, Log: log, Text: text})
+		all = append(all, admin.Problem{Kind: admin.TroubleGroup, Grave: true, Region: c.Config.Region, Log: log, Text: text})
 	}
-	for _, d := range k.Workers.Logs() {
-		for _, text := range k.of(d).stuckGroups() {
-			add(d.ID.Stream(), text)
+	for _, l := range c.Workers.Logs() {
+		for _, text := range c.of(l).stuckGroups() {
+			add(l.ID.Stream(), text)
 		}
 	}
-	table, _ := k.Regions.States()
-	definitions, _ := k.Positions.Definitions()
+	table, _ := c.Regions.States()
+	definitions, _ := c.Positions.Definitions()
 	for _, g := range definitions {
 		if g.Deleted {
 			continue
 		}
-		for _, s := range k.shares(g.Name) {
-			if lost := unacceptedLoss(g, s); lost > 0 && s.Turn.Region == k.Config.Region {
+		for _, s := range c.shares(g.Name) {
+			if lost := unacceptedLoss(g, s); lost > 0 && s.Turn.Region == c.Config.Region {
 				log, _, _ := strings.Cut(string(s.Part), "/")
 				add(log, lossText(g.Name, s.Part, lost))
 			}
-			if text := awaitingFailback(k.Config.Region, s, table); text != "" && g.Scope == group.Once {
-				all = append(all, admin.Problem{Kind: admin.ProblemRegion, Region: k.Config.Region, Log: string(s.Part), Text: text})
+			if text := awaitingFailback(c.Config.Region, s, table); text != "" && g.Scope == group.Once {
+				all = append(all, admin.Problem{Kind: admin.ProblemRegion, Region: c.Config.Region, Log: string(s.Part), Text: text})
 			}
 		}
 	}
@@ -47,9 +47,9 @@ func (k *Coordinator) Troubles() (all []admin.Problem) {
 
 // shares returns the parts of a group's work, except those of removed regions. Their positions are kept in case the
 // region is added again, but no region updates them.
-func (k *Coordinator) shares(name string) []Share {
-	removed := func(r geo.Region) bool { return r != "" && !slices.Contains(k.Config.Regions, r) }
-	return slices.DeleteFunc(k.Positions.Shares(name), func(s Share) bool {
+func (c *Coordinator) shares(name string) []Share {
+	removed := func(r geo.Region) bool { return r != "" && !slices.Contains(c.Config.Regions, r) }
+	return slices.DeleteFunc(c.Positions.Shares(name), func(s Share) bool {
 		stream, region, _ := strings.Cut(string(s.Part), "/")
 		id, err := geo.ParseCommitLog(stream)
 		return err == nil && removed(id.Origin) || removed(geo.Region(region))
@@ -60,7 +60,7 @@ func (k *Coordinator) shares(name string) []Share {
 func awaitingFailback(self geo.Region, s Share, table states.Table) string {
 	serves := func(r geo.Region) bool { return table.Of(r).StandIn == r }
 	back := slices.IndexFunc(s.Members, func(r geo.Region) bool { return table.Of(r).State == states.Returning })
-	if s.Turn.Region != self || s.Left == 0 || back < 0 || slices.ContainsFunc(s.Members, serves) {
+	if s.Turn.Region != self || s.Lag == 0 || back < 0 || slices.ContainsFunc(s.Members, serves) {
 		return ""
 	}
 	home := s.Members[back]
@@ -69,18 +69,18 @@ func awaitingFailback(self geo.Region, s Share, table states.Table) string {
 }
 
 // Groups implements admin.GroupService.
-func (k *Coordinator) Groups(context.Context) ([]admin.Group, error) {
-	definitions, _ := k.Positions.Definitions()
+func (c *Coordinator) Groups(context.Context) ([]admin.Group, error) {
+	definitions, _ := c.Positions.Definitions()
 	var all []admin.Group
 	for _, g := range definitions {
 		if !g.Deleted {
-			all = append(all, k.describe(g))
+			all = append(all, c.describe(g))
 		}
 	}
 	return all, nil
 }
 
-func (k *Coordinator) describe(g *group.Definition) admin.Group {
+func (c *Coordinator) describe(g *group.Definition) admin.Group {
 	shown := admin.Group{
 		Name: g.Name, Topic: geo.Topic(g.Filter().String()), Scope: g.Scope, Ordered: g.Ordered, AckWaitSeconds: g.AckWait.Seconds(), MaxDeliver: g.MaxDeliver, MaxAckPending: g.MaxAckPending,
 		Parts: []admin.GroupPart{},
@@ -92,16 +92,16 @@ func (k *Coordinator) describe(g *group.Definition) admin.Group {
 		shown.BackoffSeconds = append(shown.BackoffSeconds, wait.Seconds())
 	}
 	on := map[string]*logs.Log{}
-	for _, d := range k.Workers.Logs() {
-		on[d.ID.Stream()] = d
+	for _, l := range c.Workers.Logs() {
+		on[l.ID.Stream()] = l
 	}
-	table, _ := k.Regions.States()
-	silent := k.Regions.Silent()
-	absent := func(r geo.Region) bool { return slices.Contains(silent, r) || !slices.Contains(k.Config.Regions, r) }
-	for _, s := range k.shares(g.Name) {
+	table, _ := c.Regions.States()
+	silent := c.Regions.Silent()
+	absent := func(r geo.Region) bool { return slices.Contains(silent, r) || !slices.Contains(c.Config.Regions, r) }
+	for _, s := range c.shares(g.Name) {
 		log, own, _ := strings.Cut(string(s.Part), "/")
 		part := admin.GroupPart{
-			Log: log, Region: s.Turn.Region, Turn: s.Turn.Number, Floor: s.Done.Floor(), Above: s.Done.Above(), Left: s.Left, Repeats: s.Repeats, Twice: s.Twice,
+			Log: log, Region: s.Turn.Region, Turn: s.Turn.Number, Floor: s.Done.Floor(), Above: s.Done.Above(), Left: s.Lag, Repeats: s.Repeats, Twice: s.Twice,
 			Members: slices.DeleteFunc(append([]geo.Region{}, s.Members...), absent), Expired: unacceptedLoss(g, s), LeftUnknown: s.Unknown, Stuck: s.Stuck,
 		}
 		switch worker := s.Turn.Region; {
@@ -110,10 +110,10 @@ func (k *Coordinator) describe(g *group.Definition) admin.Group {
 		case !s.Current || s.Life < g.Start(s.Part).Life:
 			part.LeftUnknown = fmt.Sprintf("%s has not reported it yet", worker)
 		}
-		if d := on[log]; d != nil && (own == "" || own == string(k.Config.Region)) {
-			k.of(d).annotate(g.Name, &part)
+		if d := on[log]; d != nil && (own == "" || own == string(c.Config.Region)) {
+			c.of(d).annotate(g.Name, &part)
 		}
-		if d := on[log]; d != nil && k.Dead.Made.Retries(&d.Config, g) != nil && part.Left+part.Expired == 0 && part.Stuck == "" {
+		if d := on[log]; d != nil && c.Dead.Logs.Retries(&d.Config, g) != nil && part.Left+part.Expired == 0 && part.Stuck == "" {
 			continue // no retries are waiting
 		}
 		shown.Parts = append(shown.Parts, part)
@@ -122,81 +122,81 @@ func (k *Coordinator) describe(g *group.Definition) admin.Group {
 }
 
 // setProblem stores a group's reconciliation error for the admin API. An empty text clears it.
-func (d *groupLog) setProblem(group, text string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.problems[group] = text; text == "" {
-		delete(d.problems, group)
+func (l *groupLog) setProblem(group, text string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.problems[group] = text; text == "" {
+		delete(l.problems, group)
 	}
 }
 
 // setStuck stores why a group is blocked and which of its dead letters were refused. It reports whether either was set
 // before.
-func (d *groupLog) setStuck(group, stuck, refused string) (was bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	was = d.stuck[group] != "" || d.refusedLetters[group] != ""
-	if d.stuck[group] = stuck; stuck == "" {
-		delete(d.stuck, group)
+func (l *groupLog) setStuck(group, stuck, refused string) (was bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	was = l.stuck[group] != "" || l.refusedLetters[group] != ""
+	if l.stuck[group] = stuck; stuck == "" {
+		delete(l.stuck, group)
 	}
-	if d.refusedLetters[group] = refused; refused == "" {
-		delete(d.refusedLetters, group)
+	if l.refusedLetters[group] = refused; refused == "" {
+		delete(l.refusedLetters, group)
 	}
 	return was
 }
 
-func (d *groupLog) stuckGroups() []string {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return slices.Sorted(maps.Values(d.stuck))
+func (l *groupLog) stuckGroups() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Sorted(maps.Values(l.stuck))
 }
 
 // clearReports drops the reports of a node that no longer leads the log and cannot update them.
-func (d *groupLog) clearReports() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	clear(d.problems)
-	clear(d.stuck)
-	clear(d.refusedLetters)
-	clear(d.waits)
+func (l *groupLog) clearReports() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	clear(l.problems)
+	clear(l.stuck)
+	clear(l.refusedLetters)
+	clear(l.waits)
 }
 
 // setCreated stores whether a group has a consumer.
-func (d *groupLog) setCreated(group string, made bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.created[group] = made; !made {
-		delete(d.created, group)
+func (l *groupLog) setCreated(group string, made bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.created[group] = made; !made {
+		delete(l.created, group)
 	}
 }
 
 // isCreated reports whether the group is known to have a consumer.
-func (d *groupLog) isCreated(group string) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.created[group]
+func (l *groupLog) isCreated(group string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.created[group]
 }
 
 // setWaitsFor stores the log that a group must finish first. An empty name clears it.
-func (d *groupLog) setWaitsFor(group, first string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.waits[group] = first; first == "" {
-		delete(d.waits, group)
+func (l *groupLog) setWaitsFor(group, first string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.waits[group] = first; first == "" {
+		delete(l.waits, group)
 	}
 }
 
 // annotate adds this node's status of the group to part.
-func (d *groupLog) annotate(group string, part *admin.GroupPart) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	part.Problem, part.Again, part.WaitsFor = d.problems[group], d.redelivered[group], d.waits[group]
-	part.Stuck = cmp.Or(part.Stuck, d.stuck[group], d.refusedLetters[group])
+func (l *groupLog) annotate(group string, part *admin.GroupPart) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	part.Problem, part.Again, part.WaitsFor = l.problems[group], l.redelivered[group], l.waits[group]
+	part.Stuck = cmp.Or(part.Stuck, l.stuck[group], l.refusedLetters[group])
 }
 
 // addRedelivered counts processed offsets that are delivered again.
-func (d *groupLog) addRedelivered(group string, offsets uint64) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.redelivered[group] += offsets
+func (l *groupLog) addRedelivered(group string, offsets uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.redelivered[group] += offsets
 }

@@ -29,7 +29,7 @@ func TestGroupAwaitingFailbackIsReported(t *testing.T) {
 		{"assigned to a third region", "us-east", "ap-south", 5, states.Returning, false},
 		{"us-east is down", "us-east", "eu-west", 5, states.Down, false},
 	} {
-		s := Share{PositionKey: PositionKey{Group: "BILLING", Part: "ORDERS@us-east"}, Backlog: Backlog{Left: c.left}}
+		s := Share{PositionKey: PositionKey{Group: "BILLING", Part: "ORDERS@us-east"}, Backlog: Backlog{Lag: c.left}}
 		s.Progress = group.Progress{Turn: group.Turn{Region: c.turn}}
 		for _, m := range strings.Fields(c.members) {
 			s.Members = append(s.Members, geo.Region(m))
@@ -51,7 +51,7 @@ func TestPartsOfRemovedRegionsAreNotShown(t *testing.T) {
 		group.Once:       {"ORDERS@us-east", "ORDERS@tokyo"},
 		group.Everywhere: {"ORDERS@us-east/us-east", "ORDERS@tokyo/us-east", "ORDERS@us-east/tokyo"},
 	} {
-		k := New(Deps{
+		coord := New(Deps{
 			Config: &configs.Config{Region: "us-east", Regions: []geo.Region{"us-east"}}, Positions: NewPositions("us-east"),
 			Regions: healthyRegions{}, Workers: noLogs{},
 		})
@@ -60,9 +60,9 @@ func TestPartsOfRemovedRegionsAreNotShown(t *testing.T) {
 			if strings.Contains(string(part), "tokyo") {
 				backlog.Stuck = "blocked"
 			}
-			k.Positions.Report(PositionKey{Group: "BILLING", Part: part}, group.Progress{Turn: group.Turn{Region: "us-east"}}, false, backlog)
+			coord.Positions.Report(PositionKey{Group: "BILLING", Part: part}, group.Progress{Turn: group.Turn{Region: "us-east"}}, false, backlog)
 		}
-		if got := k.describe(&group.Definition{Name: "BILLING", Scope: scope}).Parts; len(got) != 1 || got[0].Stuck != "" {
+		if got := coord.describe(&group.Definition{Name: "BILLING", Scope: scope}).Parts; len(got) != 1 || got[0].Stuck != "" {
 			t.Errorf("scope %s: got %+v, want only %s", scope, got, parts[0])
 		}
 	}
@@ -71,11 +71,11 @@ func TestPartsOfRemovedRegionsAreNotShown(t *testing.T) {
 func TestMembersOfRemovedRegionsAreNotShown(t *testing.T) {
 	table := NewPositions("tokyo") // makes the noted members those of a removed region
 	table.Report(PositionKey{Group: "BILLING", Part: "ORDERS@us-east"}, group.Progress{}, true, Backlog{})
-	k := New(Deps{
+	coord := New(Deps{
 		Config: &configs.Config{Region: "us-east", Regions: []geo.Region{"us-east"}}, Positions: table,
 		Regions: healthyRegions{}, Workers: noLogs{},
 	})
-	if got := k.describe(&group.Definition{Name: "BILLING"}).Parts; len(got) != 1 || len(got[0].Members) > 0 {
+	if got := coord.describe(&group.Definition{Name: "BILLING"}).Parts; len(got) != 1 || len(got[0].Members) > 0 {
 		t.Errorf("got %+v, want one part without members", got)
 	}
 }

@@ -55,7 +55,7 @@ func (m *stallMonitor) persistent(cause string, now time.Time) string {
 // countBacklog returns this region's count of the messages that the group has yet to process, and
 // why the group is blocked, if it is.
 func countBacklog(w *logWorker, g *group.Definition, state *consumer, c broker.Consumer, v group.View) (b Backlog, blocked string) {
-	b.Left = c.Pending + uint64(c.Open+len(state.acked.GivenUp))
+	b.Lag = c.Pending + uint64(c.Open+len(state.acked.GivenUp))
 	blocked = state.stall.cause(g, v, state.acked)
 	if v.Progress.Turn.Region != v.Self {
 		return b, blocked
@@ -78,7 +78,7 @@ func countBacklog(w *logWorker, g *group.Definition, state *consumer, c broker.C
 	} else if floor := v.Progress.Done.Floor(); floor > v.End {
 		blocked = fmt.Sprintf("the log ends before the group's position %d; move the group with geomq group reset", floor)
 	}
-	if g.IsRetry() && b.Left > 0 && len(w.share(g).Members) == 0 {
+	if g.IsRetry() && b.Lag > 0 && len(w.share(g).Members) == 0 {
 		blocked = "retried dead letters are waiting, but no member fetches from this stream"
 	}
 	return b, blocked

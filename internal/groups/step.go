@@ -28,7 +28,7 @@ const noTurn = ^uint64(0)
 
 // view returns the input of group.Next. Its progress includes the local members' acknowledgements.
 func (w *logWorker) view(g *group.Definition, state *consumer, c broker.Consumer, exists bool) (Share, group.View) {
-	k := w.coord
+	coord := w.coord
 	share := w.share(g)
 	here := group.Here{
 		Exists: exists, Paused: c.Paused, Life: c.Marks.Life, Turn: c.Marks.Turn,
@@ -45,7 +45,7 @@ func (w *logWorker) view(g *group.Definition, state *consumer, c broker.Consumer
 		progress = progress.Merge(group.Progress{Life: here.Life, Done: here.Done})
 	}
 	view := group.View{
-		Self: k.Config.Region, Worker: k.Config.Region, Progress: progress, Here: here, End: w.end,
+		Self: coord.Config.Region, Worker: coord.Config.Region, Progress: progress, Here: here, End: w.end,
 		Settled: time.Since(state.paused) > finishTimeout && (!state.needsSkip || time.Since(state.pausedSince) > finishTimeout),
 	}
 	if state.turn != progress.Turn || state.since.IsZero() {
@@ -55,12 +55,12 @@ func (w *logWorker) view(g *group.Definition, state *consumer, c broker.Consumer
 		members := share.Members
 		// Members may be about to connect. Those of an application's group announce themselves, and get the work back at once.
 		if time.Since(state.since) < memberTimeout && g.Client == nil {
-			members = append(slices.Clone(members), k.Config.Region)
+			members = append(slices.Clone(members), coord.Config.Region)
 		}
-		table, _ := k.Regions.States()
+		table, _ := coord.Regions.States()
 		team := group.Team{
-			Self: k.Config.Region, Origin: w.ID.Origin, Regions: w.Workers(), Holder: progress.Turn.Region,
-			Members: members, Silent: k.Regions.Silent(), States: table, Sticky: g.Client != nil,
+			Self: coord.Config.Region, Origin: w.ID.Origin, Regions: w.ConsumerRegions(), Holder: progress.Turn.Region,
+			Members: members, Silent: coord.Regions.Silent(), States: table, Sticky: g.Client != nil,
 		}
 		view.Worker, view.Gone = team.Worker()
 	}
@@ -151,8 +151,8 @@ func (w *logWorker) occupied(g *group.Definition, state *consumer) bool {
 	return w.consumers[g.Name].Inside > 0 && time.Since(state.pausedSince) < pullLifetime
 }
 
-// knows reports whether the initial sync of assignments has finished.
-func (w *logWorker) knows(g *group.Definition) bool {
+// hasSynced reports whether the initial sync of assignments has finished.
+func (w *logWorker) hasSynced(g *group.Definition) bool {
 	if g.Scope == group.Everywhere {
 		return true
 	}

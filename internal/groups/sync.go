@@ -39,10 +39,10 @@ func ScopeOnce(known []*group.Definition) (names []string) {
 
 // PauseAll pauses the consumers of all groups with scope once, because their logs may have been assigned to another
 // region.
-func (k *Coordinator) PauseAll(ctx context.Context) {
-	known, _ := k.Positions.Definitions()
-	for _, log := range k.Workers.Logs() {
-		Pause(ctx, log, ScopeOnce(slices.DeleteFunc(slices.Clone(known), func(g *group.Definition) bool { return k.consumes(log, g) == nil })))
+func (c *Coordinator) PauseAll(ctx context.Context) {
+	known, _ := c.Positions.Definitions()
+	for _, log := range c.Workers.Logs() {
+		Pause(ctx, log, ScopeOnce(slices.DeleteFunc(slices.Clone(known), func(g *group.Definition) bool { return c.consumes(log, g) == nil })))
 	}
 }
 
@@ -74,45 +74,45 @@ func Pause(ctx context.Context, log *logs.Log, groups []string) {
 }
 
 // serves reports whether g consumes the log.
-func serves(d *logs.Log, g *group.Definition) bool {
-	return !d.ID.Control() && g.Consumes(d.Config.Topics)
+func serves(log *logs.Log, g *group.Definition) bool {
+	return !log.ID.Control() && g.Consumes(log.Config.Topics)
 }
 
 // Define applies a definition from a control log.
-func (k *Coordinator) Define(r control.Record) {
+func (c *Coordinator) Define(r control.Record) {
 	d, err := group.Decode([]byte(r.Payload))
 	if err != nil {
-		k.Log.Warn("skipping an invalid consumer group definition", "key", r.Key, "error", err)
+		c.Log.Warn("skipping an invalid consumer group definition", "key", r.Key, "error", err)
 		return
 	}
-	k.define(d)
+	c.define(d)
 }
 
 // syncTargets returns the recipients of position updates: the other regions, this region if it is a cluster, and a
 // master's slaves by name.
-func (k *Coordinator) syncTargets() (syncTargets []geo.Region) {
-	for _, region := range k.Config.Regions {
-		if region != k.Config.Region || k.Config.Broker.Clustered() {
+func (c *Coordinator) syncTargets() (syncTargets []geo.Region) {
+	for _, region := range c.Config.Regions {
+		if region != c.Config.Region || c.Config.Broker.Clustered() {
 			syncTargets = append(syncTargets, region)
 		}
 	}
-	return append(syncTargets, logs.Siblings(k.Config)...)
+	return append(syncTargets, logs.Siblings(c.Config)...)
 }
 
 // Run exchanges group positions with other nodes until ctx is cancelled. A slave only receives, because its own
 // positions are stale.
-func (k *Coordinator) Run(ctx context.Context) {
+func (c *Coordinator) Run(ctx context.Context) {
 	var senders sync.WaitGroup
 	defer senders.Wait()
 	dirty := map[geo.Region]chan struct{}{}
 	var asking sync.WaitGroup
-	for _, target := range k.syncTargets() {
+	for _, target := range c.syncTargets() {
 		wake := make(chan struct{}, 1)
 		dirty[target] = wake
 		answered := make(chan struct{})
 		senders.Go(func() {
 			defer close(answered)
-			k.fetchPositions(ctx, target)
+			c.fetchPositions(ctx, target)
 		})
 		asking.Go(func() {
 			select {
@@ -121,18 +121,18 @@ func (k *Coordinator) Run(ctx context.Context) {
 			}
 		})
 		senders.Go(func() {
-			k.Lead.While(ctx, func(ctx context.Context) { k.sendUpdates(ctx, target, wake) })
+			c.Lead.WhileLeader(ctx, func(ctx context.Context) { c.sendUpdates(ctx, target, wake) })
 		})
 	}
 	asking.Wait()
-	k.knownOnce.Do(func() { close(k.known) })
-	k.save()
+	c.knownOnce.Do(func() { close(c.known) })
+	c.save()
 	for {
 		select {
 		case <-ctx.Done():
-			k.save()
+			c.save()
 			return
-		case <-k.Positions.Dirty():
+		case <-c.Positions.Dirty():
 		}
 		for _, wake := range dirty {
 			select {
@@ -141,30 +141,30 @@ func (k *Coordinator) Run(ctx context.Context) {
 			}
 		}
 		if sys.Sleep(ctx, syncInterval) {
-			k.save()
+			c.save()
 		}
 	}
 }
 
-func (k *Coordinator) save() {
-	if known, _ := k.Positions.Definitions(); len(known) == 0 {
+func (c *Coordinator) save() {
+	if known, _ := c.Positions.Definitions(); len(known) == 0 {
 		return
 	}
-	if err := k.Positions.Save(filepath.Join(k.Config.Data, File)); err != nil {
-		k.Log.Warn("could not save consumer group positions", "error", err)
+	if err := c.Positions.Save(filepath.Join(c.Config.Data, File)); err != nil {
+		c.Log.Warn("could not save consumer group positions", "error", err)
 	}
 }
 
 // fetchPositions fetches all positions from a region, and retries until it has them or ctx is cancelled. Otherwise a
 // region sends only the positions that change.
-func (k *Coordinator) fetchPositions(ctx context.Context, region geo.Region) {
+func (c *Coordinator) fetchPositions(ctx context.Context, region geo.Region) {
 	for after := (*PositionKey)(nil); ctx.Err() == nil; {
 		attempt, cancel := context.WithTimeout(ctx, initialSyncTimeout)
-		answer, err := k.Node.SendUpdate(attempt, region, k.Positions.Request(after))
+		answer, err := c.Node.SendUpdate(attempt, region, c.Positions.Request(after))
 		cancel()
 		var known Update
 		if err == nil {
-			known, err = k.Positions.Apply(answer)
+			known, err = c.Positions.Apply(answer)
 		}
 		if err != nil {
 			sys.Sleep(ctx, syncInterval)
@@ -179,15 +179,15 @@ func (k *Coordinator) fetchPositions(ctx context.Context, region geo.Region) {
 
 // sendUpdates sends changes to one region until ctx is cancelled. A slave also receives relayed updates immediately,
 // because it may become master.
-func (k *Coordinator) sendUpdates(ctx context.Context, region geo.Region, dirty <-chan struct{}) {
+func (c *Coordinator) sendUpdates(ctx context.Context, region geo.Region, dirty <-chan struct{}) {
 	var cursor Cursor
-	relayed, sibling := time.Now(), slices.Contains(logs.Siblings(k.Config), region)
+	relayed, sibling := time.Now(), slices.Contains(logs.Siblings(c.Config), region)
 	for ctx.Err() == nil {
 		all := sibling || time.Since(relayed) > relayInterval
-		messages, next := k.Positions.Update(cursor, all)
-		err := k.sendAll(ctx, region, messages)
+		messages, next := c.Positions.Update(cursor, all)
+		err := c.sendAll(ctx, region, messages)
 		if err != nil {
-			k.Log.Debug("could not send consumer group positions, retrying", "to", region, "error", err)
+			c.Log.Debug("could not send consumer group positions, retrying", "to", region, "error", err)
 			sys.Sleep(ctx, syncInterval)
 			continue
 		}
@@ -201,10 +201,10 @@ func (k *Coordinator) sendUpdates(ctx context.Context, region geo.Region, dirty 
 	}
 }
 
-func (k *Coordinator) sendAll(ctx context.Context, region geo.Region, messages [][]byte) error {
+func (c *Coordinator) sendAll(ctx context.Context, region geo.Region, messages [][]byte) error {
 	for _, m := range messages {
 		short, cancel := context.WithTimeout(ctx, sendTimeout)
-		_, err := k.Node.SendUpdate(short, region, m)
+		_, err := c.Node.SendUpdate(short, region, m)
 		cancel()
 		if err != nil {
 			return err

@@ -21,12 +21,12 @@ func TestSyncStartsForManyRegions(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	asked := make(chan geo.Region, 1000)
-	k := New(Deps{
+	coord := New(Deps{
 		Config: cfg, Positions: NewPositions("r0"), Lead: logs.StandaloneRole{}, Log: slog.New(slog.DiscardHandler),
 		Node: echoNode{recipients: asked},
 	})
 	ended := make(chan struct{})
-	go func() { k.Run(ctx); close(ended) }()
+	go func() { coord.Run(ctx); close(ended) }()
 	all := map[geo.Region]bool{}
 	for len(all) < len(cfg.Regions)-1 {
 		select {

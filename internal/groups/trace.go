@@ -10,24 +10,24 @@ import (
 type Traces struct{ *Coordinator }
 
 // Of returns the state of e in each group that consumes it.
-func (k Traces) Of(e *admin.TracedEntry) (all []admin.TracedGroup) {
+func (t Traces) Of(e *admin.TracedEntry) (all []admin.TracedGroup) {
 	log, err := geo.ParseCommitLog(e.Log)
 	if err != nil {
 		return nil
 	}
-	definitions, _ := k.Positions.Definitions()
+	definitions, _ := t.Positions.Definitions()
 	for _, g := range definitions {
 		if g.Deleted || !g.Filter().Matches(e.Subject) {
 			continue
 		}
 		regions := []geo.Region{log.Origin}
 		if g.Scope == group.Everywhere {
-			regions = k.Config.Regions
+			regions = t.Config.Regions
 		}
 		for _, region := range regions {
 			part := g.PartOf(log, region)
 			start := g.Start(part)
-			share := k.Positions.Share(PositionKey{Group: g.Name, Part: part}, start, region)
+			share := t.Positions.Share(PositionKey{Group: g.Name, Part: part}, start, region)
 			state := admin.TracedOpen
 			if e.Offset <= start.Floor {
 				state = admin.TracedPassed

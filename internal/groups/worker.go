@@ -46,20 +46,20 @@ type logWorker struct {
 }
 
 // Work reconciles the groups of a log that this node leads, until ctx is cancelled.
-func (k *Coordinator) Work(ctx context.Context, log *logs.Log) {
-	d := k.of(log)
-	if d.ID.Control() {
+func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
+	l := c.of(log)
+	if l.ID.Control() {
 		return
 	}
-	w := &logWorker{groupLog: d, known: map[string]*consumer{}, consumers: map[string]broker.Consumer{}}
+	w := &logWorker{groupLog: l, known: map[string]*consumer{}, consumers: map[string]broker.Consumer{}}
 	defer w.pauseOnExit()
-	defer d.clearReports()
+	defer l.clearReports()
 	cancelled, deadLetter, joined := w.subscribe(ctx, group.CancelSubject), w.subscribe(ctx, group.DeadLetterSubject), w.subscribe(ctx, group.Joined)
 	ticker := time.NewTicker(roundInterval)
 	defer ticker.Stop()
 	for all := true; ctx.Err() == nil; {
-		definitions, changed := k.Positions.Definitions()
-		_, decided := k.Regions.States()
+		definitions, changed := c.Positions.Definitions()
+		_, decided := c.Regions.States()
 		tick := ticker.C
 		if !w.round(ctx, definitions, all) {
 			tick = nil
@@ -157,7 +157,7 @@ func (w *logWorker) problem(ctx context.Context, g *group.Definition, state *con
 		return
 	}
 	if share := w.share(g); !g.Deleted && !missing {
-		backlog := Backlog{Left: share.Left, Unknown: "its consumer is unavailable", Stuck: w.reportStuck(g, state, err.Error())}
+		backlog := Backlog{Lag: share.Lag, Unknown: "its consumer is unavailable", Stuck: w.reportStuck(g, state, err.Error())}
 		w.coord.Positions.Report(share.PositionKey, share.Progress, time.Since(state.members) < memberTimeout, backlog)
 	}
 	if text := err.Error(); text != state.refused {
@@ -297,7 +297,7 @@ func (w *logWorker) reconcile(ctx context.Context, g *group.Definition, state *c
 	if err := w.refreshEnd(ctx, g); err != nil {
 		return err
 	}
-	state.informed = w.knows(g)
+	state.informed = w.hasSynced(g)
 	share, view := w.view(g, state, c, exists)
 	if view.Waits, err = (strict{w, g}).waits(ctx); err != nil {
 		return err

@@ -37,80 +37,80 @@ func NewDefinitions(cfg *configs.Config, log *slog.Logger) *Definitions {
 
 // Load reads the definitions of the previous run. An unreadable file, as after a power failure, is ignored because the
 // control logs have the same information.
-func (b *Definitions) Load() {
-	text, err := os.ReadFile(filepath.Join(b.cfg.Data, file))
+func (defs *Definitions) Load() {
+	text, err := os.ReadFile(filepath.Join(defs.cfg.Data, file))
 	var all []Definition
 	if err == nil {
 		err = json.Unmarshal(text, &all)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		b.log.Warn("could not load bucket definitions; using control logs only", "error", err)
+		defs.log.Warn("could not load bucket definitions; using control logs only", "error", err)
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	defs.mu.Lock()
+	defer defs.mu.Unlock()
 	for _, d := range all {
-		b.known[d.Bucket] = d
+		defs.known[d.Bucket] = d
 	}
 }
 
 // Update stores d unless it is outdated, and reports whether it did.
-func (b *Definitions) Update(d Definition) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if known, ok := b.known[d.Bucket]; ok && !d.replaces(known) {
+func (defs *Definitions) Update(d Definition) bool {
+	defs.mu.Lock()
+	defer defs.mu.Unlock()
+	if known, ok := defs.known[d.Bucket]; ok && !d.replaces(known) {
 		return false
 	}
-	b.known[d.Bucket] = d
-	if err := b.save(); err != nil {
-		b.log.Warn("could not save a bucket definition; after a restart it is read from control logs", "bucket", d.Bucket, "error", err)
+	defs.known[d.Bucket] = d
+	if err := defs.save(); err != nil {
+		defs.log.Warn("could not save a bucket definition; after a restart it is read from control logs", "bucket", d.Bucket, "error", err)
 	}
 	return true
 }
 
 // save requires mu to be held.
-func (b *Definitions) save() error {
-	text, err := json.Marshal(slices.Collect(maps.Values(b.known)))
+func (defs *Definitions) save() error {
+	text, err := json.Marshal(slices.Collect(maps.Values(defs.known)))
 	if err != nil {
 		return err
 	}
-	if err = sys.ReplaceFile(filepath.Join(b.cfg.Data, file), text); err != nil {
+	if err = sys.ReplaceFile(filepath.Join(defs.cfg.Data, file), text); err != nil {
 		return fmt.Errorf("save bucket definitions: %w", err)
 	}
 	return nil
 }
 
 // Of returns the definition of a bucket, even a deleted one.
-func (b *Definitions) Of(bucket geo.Bucket) (Definition, bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	d, known := b.known[bucket]
+func (defs *Definitions) Of(bucket geo.Bucket) (Definition, bool) {
+	defs.mu.Lock()
+	defer defs.mu.Unlock()
+	d, known := defs.known[bucket]
 	return d, known
 }
 
 // All returns the definitions sorted by name, including deleted buckets.
-func (b *Definitions) All() []Definition {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return slices.SortedFunc(maps.Values(b.known), func(d, e Definition) int { return cmp.Compare(d.Bucket, e.Bucket) })
+func (defs *Definitions) All() []Definition {
+	defs.mu.Lock()
+	defer defs.mu.Unlock()
+	return slices.SortedFunc(maps.Values(defs.known), func(d, e Definition) int { return cmp.Compare(d.Bucket, e.Bucket) })
 }
 
 // Logs returns the log configuration of each bucket.
-func (b *Definitions) Logs() (all []configs.Log) {
-	for _, d := range b.All() {
+func (defs *Definitions) Logs() (all []configs.Log) {
+	for _, d := range defs.All() {
 		if !d.Deleted {
-			all = append(all, b.logOf(d))
+			all = append(all, defs.logOf(d))
 		}
 	}
 	return all
 }
 
 // logOf returns a bucket's log configuration. It uses flush: sync if any log of the region does.
-func (b *Definitions) logOf(d Definition) configs.Log {
+func (defs *Definitions) logOf(d Definition) configs.Log {
 	log := configs.Log{Name: d.Log().Log, Topics: []geo.Topic{d.Bucket.Topic()}, Home: d.Home, History: d.History}
-	if slices.ContainsFunc(b.cfg.Logs, func(l configs.Log) bool { return l.Flush == configs.FlushSync }) {
+	if slices.ContainsFunc(defs.cfg.Logs, func(l configs.Log) bool { return l.Flush == configs.FlushSync }) {
 		log.Flush = configs.FlushSync
 	}
-	next := *b.cfg
+	next := *defs.cfg
 	next.Logs = []configs.Log{log}
 	next.FillDefaults()
 	return next.Logs[0]

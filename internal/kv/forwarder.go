@@ -37,118 +37,118 @@ type forwarder struct {
 }
 
 // setEnabled starts or stops forwarding the puts of a bucket.
-func (c *forwarder) setEnabled(b geo.Bucket, enabled bool) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	sub := c.subs[b]
+func (f *forwarder) setEnabled(b geo.Bucket, enabled bool) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	sub := f.subs[b]
 	switch {
 	case enabled == (sub != nil):
 		return nil
 	case enabled:
 		topics := []geo.Topic{b.Topic()}
-		if err := c.manager.Broker.Admit(topics); err != nil { // the topics were blocked while this region was the home
+		if err := f.manager.Broker.Admit(topics); err != nil { // the topics were blocked while this region was the home
 			return err
 		}
-		sub, err := c.manager.Broker.Conn().QueueSubscribe(string(b.Topic()), group, c.handle)
+		sub, err := f.manager.Broker.Conn().QueueSubscribe(string(b.Topic()), group, f.handle)
 		if err == nil {
-			c.subs[b] = sub
+			f.subs[b] = sub
 		}
 		return err
 	}
-	delete(c.subs, b)
+	delete(f.subs, b)
 	return sub.Unsubscribe()
 }
 
-func (c *forwarder) stop() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for b, sub := range c.subs {
+func (f *forwarder) stop() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for b, sub := range f.subs {
 		_ = sub.Unsubscribe() // fails only on a closed connection
-		delete(c.subs, b)
+		delete(f.subs, b)
 	}
 }
 
 // handle forwards one put after earlier puts of the same key have finished.
-func (c *forwarder) handle(m *nats.Msg) {
-	c.slots <- struct{}{}
+func (f *forwarder) handle(m *nats.Msg) {
+	f.slots <- struct{}{}
 	ended := make(chan struct{})
-	c.mu.Lock()
-	before := c.last[m.Subject]
-	c.last[m.Subject] = ended
-	c.mu.Unlock()
+	f.mu.Lock()
+	before := f.last[m.Subject]
+	f.last[m.Subject] = ended
+	f.mu.Unlock()
 	go func() {
 		if before != nil {
 			<-before
 		}
-		answer := c.manager.forward(m)
+		answer := f.manager.forward(m)
 		if m.Reply != "" && answer != nil {
 			_ = m.Respond(answer) // the client may be gone
 		}
-		c.mu.Lock()
-		if c.last[m.Subject] == ended {
-			delete(c.last, m.Subject)
+		f.mu.Lock()
+		if f.last[m.Subject] == ended {
+			delete(f.last, m.Subject)
 		}
-		c.mu.Unlock()
+		f.mu.Unlock()
 		close(ended)
-		<-c.slots
+		<-f.slots
 	}()
 }
 
 // forward returns the home region's reply, or an error reply.
-func (k *Manager) forward(m *nats.Msg) []byte {
-	d, known := k.Of(bucketOf(m.Subject))
+func (mgr *Manager) forward(m *nats.Msg) []byte {
+	d, known := mgr.Of(bucketOf(m.Subject))
 	if !known || d.Deleted {
 		return broker.PutRefusal(fmt.Sprintf("bucket %s no longer exists", bucketOf(m.Subject)))
 	}
-	if d.Home == k.Config.Region {
+	if d.Home == mgr.Config.Region {
 		return nil // the bucket has just moved here, and its log replies
 	}
-	if k.lost(d.Home) {
-		return k.readOnly(d, nil)
+	if mgr.lost(d.Home) {
+		return mgr.readOnly(d, nil)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), forwardTimeout)
 	defer cancel()
-	answer, err := k.Network.Put(ctx, d.Home, &nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data})
+	answer, err := mgr.Network.Put(ctx, d.Home, &nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data})
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return broker.PutRefusal(fmt.Sprintf("%s, the home of bucket %s, timed out: the put may or may not have been stored; read the key before you retry", d.Home, d.Bucket))
 	case err != nil:
-		return k.readOnly(d, err)
+		return mgr.readOnly(d, err)
 	}
 	return answer
 }
 
 // lost reports whether a region is unreachable or has left the deployment.
-func (k *Manager) lost(home geo.Region) bool {
-	return !slices.Contains(k.Config.Regions, home) || slices.Contains(k.Regions.Silent(), home)
+func (mgr *Manager) lost(home geo.Region) bool {
+	return !slices.Contains(mgr.Config.Regions, home) || slices.Contains(mgr.Regions.Silent(), home)
 }
 
 // readOnly returns the reply for a put that was not stored.
-func (k *Manager) readOnly(d Definition, err error) []byte {
+func (mgr *Manager) readOnly(d Definition, err error) []byte {
 	if err != nil && !errors.Is(err, mirror.ErrNoSource) {
-		k.Log.Debug("could not forward a put to the home region", "bucket", d.Bucket, "error", err)
+		mgr.Log.Debug("could not forward a put to the home region", "bucket", d.Bucket, "error", err)
 	}
-	return broker.PutRefusal(fmt.Sprintf("bucket %s is read-only in %s: its home %s is unreachable. Nothing was stored", d.Bucket, k.Config.Region, d.Home))
+	return broker.PutRefusal(fmt.Sprintf("bucket %s is read-only in %s: its home %s is unreachable. Nothing was stored", d.Bucket, mgr.Config.Region, d.Home))
 }
 
 // Store writes a put that another region has forwarded, and returns JetStream's reply.
-func (k *Manager) Store(ctx context.Context, m *nats.Msg) []byte {
+func (mgr *Manager) Store(ctx context.Context, m *nats.Msg) []byte {
 	if strings.HasPrefix(m.Subject, closing) {
-		return k.close(ctx, m)
+		return mgr.close(ctx, m)
 	}
-	d, known := k.Of(bucketOf(m.Subject))
+	d, known := mgr.Of(bucketOf(m.Subject))
 	switch {
 	case !known || d.Deleted:
-		return broker.PutRefusal(fmt.Sprintf("%s has no bucket %s", k.Config.Region, bucketOf(m.Subject)))
-	case d.Home != k.Config.Region: // forwarding it again could loop
+		return broker.PutRefusal(fmt.Sprintf("%s has no bucket %s", mgr.Config.Region, bucketOf(m.Subject)))
+	case d.Home != mgr.Config.Region: // forwarding it again could loop
 		return broker.PutRefusal(fmt.Sprintf("bucket %s has moved to %s: try again", d.Bucket, d.Home))
 	}
 	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
 	defer cancel()
-	answer, err := k.Broker.Conn().RequestMsgWithContext(ctx, m)
+	answer, err := mgr.Broker.Conn().RequestMsgWithContext(ctx, m)
 	if errors.Is(err, nats.ErrNoResponders) {
 		why := "its log is recovering"
-		if log := k.Workers.Find(d.Log()); log != nil {
+		if log := mgr.Workers.Find(d.Log()); log != nil {
 			why = cmp.Or(log.Gate.Why(), log.State().Fenced, why)
 		}
 		return broker.PutRefusal(fmt.Sprintf("bucket %s is not accepting writes in its home %s: %s", d.Bucket, d.Home, why))

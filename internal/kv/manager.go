@@ -52,14 +52,14 @@ type ClientStreams interface {
 
 // Node provides the log operations that a Manager needs.
 type Node interface {
-	// Begin starts the workers of a bucket's log and stops those of its previous logs.
-	Begin(geo.Bucket, configs.Log, geo.CommitLog)
-	// End deletes the local copy of a previous log. Entries after through are moved to the ledger first.
-	End(ctx context.Context, id geo.CommitLog, through geo.Offset, why string) error
+	// Start starts the workers of a bucket's log and stops those of its previous logs.
+	Start(geo.Bucket, configs.Log, geo.CommitLog)
+	// Remove deletes the local copy of a previous log. Entries after through are moved to the ledger first.
+	Remove(ctx context.Context, id geo.CommitLog, through geo.Offset, why string) error
 	// Close blocks publishing to a log. An empty reason unblocks it.
 	Close(ctx context.Context, id geo.CommitLog, why string) error
-	// Make creates a fenced origin log that starts like the given extent. Settle marks it as complete.
-	Make(ctx context.Context, log configs.Log, id geo.CommitLog, like geo.Extent) (logs.Stored, error)
+	// Create creates a fenced origin log that starts like the given extent. Settle marks it as complete.
+	Create(ctx context.Context, log configs.Log, id geo.CommitLog, like geo.Extent) (logs.Stored, error)
 	Settle(id geo.CommitLog, end geo.Offset) error
 	// Blocked returns why the link of a log is paused or halted, or "".
 	Blocked(geo.CommitLog) string
@@ -79,109 +79,109 @@ type Manager struct {
 
 // New returns a Manager. The broker must be running.
 func New(deps Deps) *Manager {
-	k := &Manager{Deps: deps, changed: make(chan struct{}, 1), cleaned: map[geo.Bucket]uint64{}, checked: map[geo.Bucket]checked{}, problems: map[geo.Bucket]string{}}
-	k.forwarder = &forwarder{manager: k, slots: make(chan struct{}, maxInFlight), subs: map[geo.Bucket]*nats.Subscription{}, last: map[string]chan struct{}{}}
-	return k
+	mgr := &Manager{Deps: deps, changed: make(chan struct{}, 1), cleaned: map[geo.Bucket]uint64{}, checked: map[geo.Bucket]checked{}, problems: map[geo.Bucket]string{}}
+	mgr.forwarder = &forwarder{manager: mgr, slots: make(chan struct{}, maxInFlight), subs: map[geo.Bucket]*nats.Subscription{}, last: map[string]chan struct{}{}}
+	return mgr
 }
 
 // Apply processes a record from any region's control log.
-func (k *Manager) Apply(r control.Record) {
+func (mgr *Manager) Apply(r control.Record) {
 	var d Definition
 	if err := json.Unmarshal([]byte(r.Payload), &d); err != nil || d.Log().Log == "" {
-		k.Log.Warn("skipping an invalid bucket record", "region", r.Region, "text", r.Text, "error", err)
+		mgr.Log.Warn("skipping an invalid bucket record", "region", r.Region, "text", r.Text, "error", err)
 		return
 	}
-	k.define(d)
+	mgr.define(d)
 }
 
 // define applies a definition unless a newer one is known.
-func (k *Manager) define(d Definition) {
-	if !k.Update(d) {
+func (mgr *Manager) define(d Definition) {
+	if !mgr.Update(d) {
 		return
 	}
-	k.Node.Begin(d.Bucket, k.logOf(d), d.Log())
+	mgr.Node.Start(d.Bucket, mgr.logOf(d), d.Log())
 	select {
-	case k.changed <- struct{}{}:
+	case mgr.changed <- struct{}{}:
 	default:
 	}
 }
 
 // Run reconciles the buckets until ctx is cancelled.
-func (k *Manager) Run(ctx context.Context) {
-	defer k.forwarder.stop()
+func (mgr *Manager) Run(ctx context.Context) {
+	defer mgr.forwarder.stop()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-k.changed:
+		case <-mgr.changed:
 		case <-timer.C:
 		}
-		for _, d := range k.All() {
-			k.setProblem(ctx, d, k.reconcile(ctx, d))
+		for _, d := range mgr.All() {
+			mgr.setProblem(ctx, d, mgr.reconcile(ctx, d))
 		}
 		timer.Reset(reconcileInterval)
 	}
 }
 
 // setProblem stores a bucket's local error, and logs it if it has changed.
-func (k *Manager) setProblem(ctx context.Context, d Definition, err error) {
+func (mgr *Manager) setProblem(ctx context.Context, d Definition, err error) {
 	text := ""
 	if err != nil {
 		text = err.Error()
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if text != "" && text != k.problems[d.Bucket] && ctx.Err() == nil {
-		k.Log.Warn("could not reconcile a bucket, retrying", "bucket", d.Bucket, "error", err)
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	if text != "" && text != mgr.problems[d.Bucket] && ctx.Err() == nil {
+		mgr.Log.Warn("could not reconcile a bucket, retrying", "bucket", d.Bucket, "error", err)
 	}
-	k.problems[d.Bucket] = text
+	mgr.problems[d.Bucket] = text
 }
 
 // reconcile makes the bucket available to local clients and forwards their puts.
-func (k *Manager) reconcile(ctx context.Context, d Definition) error {
-	if k.cleaned[d.Bucket] != d.Number { // first, so that nothing is written to a log that has moved away
-		if err := k.removeOldLogs(ctx, d, func(id geo.CommitLog) bool { return d.Deleted || id.Origin == k.Config.Region }); err != nil {
+func (mgr *Manager) reconcile(ctx context.Context, d Definition) error {
+	if mgr.cleaned[d.Bucket] != d.Number { // first, so that nothing is written to a log that has moved away
+		if err := mgr.removeOldLogs(ctx, d, func(id geo.CommitLog) bool { return d.Deleted || id.Origin == mgr.Config.Region }); err != nil {
 			return err
 		}
 	}
 	if d.Deleted {
-		return k.release(ctx, d)
+		return mgr.release(ctx, d)
 	}
-	k.Broker.Reserve(d.Bucket)
-	if err := k.forwarder.setEnabled(d.Bucket, d.Home != k.Config.Region); err != nil {
+	mgr.Broker.Reserve(d.Bucket)
+	if err := mgr.forwarder.setEnabled(d.Bucket, d.Home != mgr.Config.Region); err != nil {
 		return err
 	}
-	if err := k.Broker.CloseDivergedBucket(ctx, d.Bucket); err != nil { // on every node: only followers notice it
+	if err := mgr.Broker.CloseDivergedBucket(ctx, d.Bucket); err != nil { // on every node: only followers notice it
 		return err
 	}
-	log := k.Workers.Find(d.Log())
-	if log == nil || !k.acts(ctx, log) {
+	log := mgr.Workers.Find(d.Log())
+	if log == nil || !mgr.managesStream(ctx, log) {
 		return nil
 	}
-	state, err := k.Broker.Bucket(ctx, d.Bucket)
+	state, err := mgr.Broker.Bucket(ctx, d.Bucket)
 	if err == nil && state.Log == d.Log().Stream() {
-		err = k.dropStale(ctx, d, log, state)
-	} else if err == nil && !k.ready(ctx, d, log) {
+		err = mgr.dropStale(ctx, d, log, state)
+	} else if err == nil && !mgr.ready(ctx, d, log) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	if err := k.Broker.OpenBucket(ctx, d.Log()); err != nil || k.cleaned[d.Bucket] == d.Number {
+	if err := mgr.Broker.OpenBucket(ctx, d.Log()); err != nil || mgr.cleaned[d.Bucket] == d.Number {
 		return err
 	}
-	err = k.removeOldLogs(ctx, d, func(geo.CommitLog) bool { return true })
+	err = mgr.removeOldLogs(ctx, d, func(geo.CommitLog) bool { return true })
 	if err == nil {
-		k.cleaned[d.Bucket] = d.Number
+		mgr.cleaned[d.Bucket] = d.Number
 	}
 	return err
 }
 
 // ready reports whether the local copy can be served. It must have everything that clients have seen before, and must
 // not be catching up.
-func (k *Manager) ready(ctx context.Context, d Definition, log *logs.Log) bool {
+func (mgr *Manager) ready(ctx context.Context, d Definition, log *logs.Log) bool {
 	held, err := log.Lookup(ctx)
 	if err != nil {
 		return false // the link has not created it yet
@@ -190,7 +190,7 @@ func (k *Manager) ready(ctx context.Context, d Definition, log *logs.Log) bool {
 	if err != nil || extent.Last < d.minOffset() {
 		return false
 	}
-	return log.IsOrigin() || k.lost(d.Home) || caughtUp(log, extent)
+	return log.IsOrigin() || mgr.lost(d.Home) || caughtUp(log, extent)
 }
 
 // caughtUp reports whether a replica with that extent has everything that its link's source has.
@@ -199,31 +199,31 @@ func caughtUp(log *logs.Log, extent geo.Extent) bool {
 	return s.State == mirror.StateStreaming && extent.Last >= s.Head.Last
 }
 
-// acts reports whether this node creates the bucket's stream: it leads the log, or has a standalone broker.
-func (k *Manager) acts(ctx context.Context, log *logs.Log) bool {
-	return k.Config.Broker.Elects() || k.Lead.Writes(ctx, log)
+// managesStream reports whether this node creates the bucket's stream: it leads the log, or has a standalone broker.
+func (mgr *Manager) managesStream(ctx context.Context, log *logs.Log) bool {
+	return mgr.Config.Broker.Elects() || mgr.Lead.Writes(ctx, log)
 }
 
 // release makes a deleted bucket's name available to clients.
-func (k *Manager) release(ctx context.Context, d Definition) error {
-	if k.cleaned[d.Bucket] == d.Number {
+func (mgr *Manager) release(ctx context.Context, d Definition) error {
+	if mgr.cleaned[d.Bucket] == d.Number {
 		return nil
 	}
-	err := errors.Join(k.forwarder.setEnabled(d.Bucket, false), k.Broker.CloseBucket(ctx, d.Bucket))
+	err := errors.Join(mgr.forwarder.setEnabled(d.Bucket, false), mgr.Broker.CloseBucket(ctx, d.Bucket))
 	if err == nil {
-		k.Broker.Release(d.Bucket)
-		err = k.Broker.Admit([]geo.Topic{d.Bucket.Topic()})
+		mgr.Broker.Release(d.Bucket)
+		err = mgr.Broker.Admit([]geo.Topic{d.Bucket.Topic()})
 	}
 	if err == nil {
-		k.cleaned[d.Bucket] = d.Number
+		mgr.cleaned[d.Bucket] = d.Number
 	}
 	return err
 }
 
 // removeOldLogs deletes the bucket's previous logs. Entries that only this region had are moved to the ledger, unless
 // the bucket was deleted.
-func (k *Manager) removeOldLogs(ctx context.Context, d Definition, which func(geo.CommitLog) bool) error {
-	held, err := k.Broker.CommitLogs(ctx)
+func (mgr *Manager) removeOldLogs(ctx context.Context, d Definition, which func(geo.CommitLog) bool) error {
+	held, err := mgr.Broker.CommitLogs(ctx)
 	if err != nil {
 		return err
 	}
@@ -236,7 +236,7 @@ func (k *Manager) removeOldLogs(ctx context.Context, d Definition, which func(ge
 		if d.Deleted {
 			through = h.Extent.Last
 		}
-		errs = append(errs, k.Node.End(ctx, h.ID, through, fmt.Sprintf("not included when bucket %s moved to %s", d.Bucket, d.Home)))
+		errs = append(errs, mgr.Node.Remove(ctx, h.ID, through, fmt.Sprintf("not included when bucket %s moved to %s", d.Bucket, d.Home)))
 	}
 	return errors.Join(errs...)
 }

@@ -38,7 +38,7 @@ type closed struct {
 
 // MoveBucket implements admin.BucketService.
 func (o Operations) MoveBucket(ctx context.Context, op admin.MoveBucketOrder, report admin.Report) (admin.Outcome, error) {
-	if err := o.Lead.Elsewhere(); err != nil {
+	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}
 	s := lifecycle.NewSteps(report, op.DryRun)
@@ -177,10 +177,10 @@ func localEnd(ctx context.Context, log *logs.Log) geo.Offset {
 }
 
 // closeAt makes the home reject puts, and returns the last offset of its log.
-func (k *Manager) closeAt(ctx context.Context, d Definition, next geo.Region) (geo.Offset, error) {
+func (mgr *Manager) closeAt(ctx context.Context, d Definition, next geo.Region) (geo.Offset, error) {
 	ctx, cancel := context.WithTimeout(ctx, logs.SlowQueryTimeout)
 	defer cancel()
-	answer, err := k.Network.Put(ctx, d.Home, &nats.Msg{Subject: closing + string(d.Bucket), Data: []byte(next)})
+	answer, err := mgr.Network.Put(ctx, d.Home, &nats.Msg{Subject: closing + string(d.Bucket), Data: []byte(next)})
 	var reply closed
 	if err == nil {
 		err = json.Unmarshal(answer, &reply)
@@ -195,19 +195,19 @@ func (k *Manager) closeAt(ctx context.Context, d Definition, next geo.Region) (g
 }
 
 // close handles the request of a bucket's next home to fence the log.
-func (k *Manager) close(ctx context.Context, m *nats.Msg) []byte {
-	d, known := k.Of(geo.Bucket(strings.TrimPrefix(m.Subject, closing)))
+func (mgr *Manager) close(ctx context.Context, m *nats.Msg) []byte {
+	d, known := mgr.Of(geo.Bucket(strings.TrimPrefix(m.Subject, closing)))
 	answer := closed{}
 	err := errors.New("this region is not its home")
-	if known && !d.Deleted && d.Home == k.Config.Region {
+	if known && !d.Deleted && d.Home == mgr.Config.Region {
 		err = errors.New("its log is recovering, so its last offset is not known yet")
-		if log := k.Workers.Find(d.Log()); log != nil && log.Opened() {
-			err = k.Node.Close(ctx, d.Log(), moving+string(m.Data))
+		if log := mgr.Workers.Find(d.Log()); log != nil && log.Opened() {
+			err = mgr.Node.Close(ctx, d.Log(), moving+string(m.Data))
 		}
 	}
 	if err == nil {
 		var log *broker.CommitLog
-		if log, err = k.Broker.Lookup(ctx, d.Log()); err == nil {
+		if log, err = mgr.Broker.Lookup(ctx, d.Log()); err == nil {
 			answer.Last, err = log.Fence(ctx)
 		}
 	}
@@ -226,11 +226,11 @@ func (o Operations) copyInto(ctx context.Context, from logs.Stored, d Definition
 	}
 	next := d.movedTo(op.Home, extent.Last)
 	if _, err := o.Broker.Lookup(ctx, next.Log()); err == nil {
-		if err := o.Node.End(ctx, next.Log(), extent.Last, ""); err != nil {
+		if err := o.Node.Remove(ctx, next.Log(), extent.Last, ""); err != nil {
 			return d, err
 		}
 	}
-	log, err := o.Node.Make(ctx, o.logOf(next), next.Log(), extent)
+	log, err := o.Node.Create(ctx, o.logOf(next), next.Log(), extent)
 	if err != nil {
 		return d, err
 	}

@@ -22,7 +22,7 @@ var _ admin.BucketService = Operations{}
 
 // CreateBucket implements admin.BucketService.
 func (o Operations) CreateBucket(ctx context.Context, op admin.CreateBucketOrder, report admin.Report) (admin.Outcome, error) {
-	if err := o.Lead.Elsewhere(); err != nil {
+	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}
 	s := lifecycle.NewSteps(report, op.DryRun)
@@ -59,7 +59,7 @@ func (o Operations) CreateBucket(ctx context.Context, op admin.CreateBucketOrder
 
 // createAfterFloor creates the empty log of a bucket whose name was used before.
 func (o Operations) createAfterFloor(ctx context.Context, d Definition) error {
-	log, err := o.Node.Make(ctx, o.logOf(d), d.Log(), geo.Extent{First: d.Floor + 1, Last: d.Floor, Epochs: geo.FirstEpochs()})
+	log, err := o.Node.Create(ctx, o.logOf(d), d.Log(), geo.Extent{First: d.Floor + 1, Last: d.Floor, Epochs: geo.FirstEpochs()})
 	if err == nil {
 		err = log.Flush(ctx)
 	}
@@ -209,7 +209,7 @@ func (o Operations) availableIn(ctx context.Context, region geo.Region, d Defini
 
 // DeleteBucket implements admin.BucketService.
 func (o Operations) DeleteBucket(ctx context.Context, op admin.DeleteBucketOrder, report admin.Report) (admin.Outcome, error) {
-	if err := o.Lead.Elsewhere(); err != nil {
+	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}
 	d, err := o.lookup(op.Bucket)

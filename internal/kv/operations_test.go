@@ -22,7 +22,7 @@ func TestMasterAndSlaveRegionCannotBeAHome(t *testing.T) {
 
 type soleLead struct{ logs.Leadership }
 
-func (soleLead) Elsewhere() error { return nil }
+func (soleLead) CheckLeader() error { return nil }
 
 type everyLog struct{ logs.Set }
 

@@ -22,7 +22,7 @@ type checked struct {
 
 // dropStale removes a bucket's stream if it no longer matches the log that it mirrors, so that keep rebuilds it.
 // A mirror only appends: it notices neither that its source was truncated nor that it was replaced.
-func (k *Manager) dropStale(ctx context.Context, d Definition, log *logs.Log, state broker.BucketState) error {
+func (mgr *Manager) dropStale(ctx context.Context, d Definition, log *logs.Log, state broker.BucketState) error {
 	held, err := log.Lookup(ctx)
 	if err != nil {
 		return errors.Join(errStale, err)
@@ -33,27 +33,27 @@ func (k *Manager) dropStale(ctx context.Context, d Definition, log *logs.Log, st
 	}
 	now := checked{epoch: extent.Epochs.Latest().Number, through: geo.Offset(state.Revision)}
 	unchecked := geo.Range{First: 1, Last: now.through}
-	if before := k.checked[d.Bucket]; before.epoch == now.epoch {
+	if before := mgr.checked[d.Bucket]; before.epoch == now.epoch {
 		unchecked.First = before.through + 1
 	}
-	stale, err := k.Broker.BucketStale(ctx, d.Log(), extent.Epochs.Skipped().Intersect(unchecked))
+	stale, err := mgr.Broker.BucketStale(ctx, d.Log(), extent.Epochs.Skipped().Intersect(unchecked))
 	if err != nil {
 		return err
 	}
 	if !stale {
-		k.checked[d.Bucket] = now
+		mgr.checked[d.Bucket] = now
 		return nil
 	}
 	if log.IsOrigin() && !log.Opened() || !log.IsOrigin() && !caughtUp(log, extent) {
 		return errStale // until then old values are better than missing keys
 	}
-	if err := k.Broker.CloseBucket(ctx, d.Bucket); err != nil {
+	if err := mgr.Broker.CloseBucket(ctx, d.Bucket); err != nil {
 		return err
 	}
-	k.Log.Warn("rebuilding a bucket, because its log was truncated, repaired or restored", "bucket", d.Bucket)
-	k.Events.Record(control.Record{
+	mgr.Log.Warn("rebuilding a bucket, because its log was truncated, repaired or restored", "bucket", d.Bucket)
+	mgr.Events.Record(control.Record{
 		Kind: control.LogRepaired, Key: log.Key(control.LogRepaired) + "/bucket", Log: log.ID.Stream(),
-		Text: fmt.Sprintf("bucket %s is being rebuilt in %s, because its log was truncated, repaired or restored", d.Bucket, k.Config.Region),
+		Text: fmt.Sprintf("bucket %s is being rebuilt in %s, because its log was truncated, repaired or restored", d.Bucket, mgr.Config.Region),
 	})
 	return nil
 }

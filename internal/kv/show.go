@@ -10,24 +10,24 @@ import (
 )
 
 // Show returns the status of the buckets in this region.
-func (k *Manager) Show(ctx context.Context) (all []admin.Bucket) {
-	for _, d := range k.All() {
+func (mgr *Manager) Show(ctx context.Context) (all []admin.Bucket) {
+	for _, d := range mgr.All() {
 		if !d.Deleted {
-			all = append(all, admin.Bucket{Name: d.Bucket, Home: d.Home, History: d.History, Log: d.Log().Stream(), Copies: []admin.BucketCopy{k.copy(ctx, d)}})
+			all = append(all, admin.Bucket{Name: d.Bucket, Home: d.Home, History: d.History, Log: d.Log().Stream(), Copies: []admin.BucketCopy{mgr.copy(ctx, d)}})
 		}
 	}
 	return all
 }
 
-func (k *Manager) copy(ctx context.Context, d Definition) admin.BucketCopy {
-	c := admin.BucketCopy{Region: k.Config.Region, State: admin.BucketWaiting, Problem: k.problem(d.Bucket)}
-	state, err := k.Broker.Bucket(ctx, d.Bucket)
+func (mgr *Manager) copy(ctx context.Context, d Definition) admin.BucketCopy {
+	c := admin.BucketCopy{Region: mgr.Config.Region, State: admin.BucketWaiting, Problem: mgr.problem(d.Bucket)}
+	state, err := mgr.Broker.Bucket(ctx, d.Bucket)
 	if err != nil || state.Log != d.Log().Stream() || !state.Whole {
 		return c
 	}
 	c.State, c.Revision, c.Revisions, c.Bytes = admin.BucketOpen, state.Revision, state.Revisions, state.Bytes
-	log := k.Workers.Find(d.Log())
-	if k.lost(d.Home) || d.Home == k.Config.Region && log != nil && (!log.Opened() || log.State().Fenced != "") {
+	log := mgr.Workers.Find(d.Log())
+	if mgr.lost(d.Home) || d.Home == mgr.Config.Region && log != nil && (!log.Opened() || log.State().Fenced != "") {
 		c.State = admin.BucketReadOnly
 	}
 	if log != nil {
@@ -38,8 +38,8 @@ func (k *Manager) copy(ctx context.Context, d Definition) admin.BucketCopy {
 	return c
 }
 
-func (k *Manager) problem(b geo.Bucket) string {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.problems[b]
+func (mgr *Manager) problem(b geo.Bucket) string {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	return mgr.problems[b]
 }

@@ -74,16 +74,16 @@ func Until(ctx context.Context, done func() bool) error {
 	return nil
 }
 
-// Reasoned appends an operator's reason in parentheses.
-func Reasoned(what, reason string) string {
+// WithReason appends an operator's reason in parentheses.
+func WithReason(what, reason string) string {
 	if reason == "" {
 		return what
 	}
 	return what + " (" + reason + ")"
 }
 
-// NotAll returns an error if some entries could not be republished. After a partial success the error is not a refusal.
-func NotAll(refused []error, of int) error {
+// PartialFailure returns an error if some entries could not be republished. After a partial success the error is not a refusal.
+func PartialFailure(refused []error, of int) error {
 	if len(refused) == 0 {
 		return nil
 	}

@@ -16,21 +16,21 @@ import (
 )
 
 // erasable returns an origin log whose entries can be deleted, which is either open or retired.
-func (k *Service) erasable(ctx context.Context, stream string) (*logs.Log, error) {
+func (svc *Service) erasable(ctx context.Context, stream string) (*logs.Log, error) {
 	id, err := geo.ParseCommitLog(stream)
-	if err != nil || id.Origin != k.Config.Region {
-		return k.Own(stream)
+	if err != nil || id.Origin != svc.Config.Region {
+		return svc.Own(stream)
 	}
-	log := k.Node.Retired(id)
+	log := svc.Node.Retired(id)
 	if log == nil {
-		return k.Own(stream)
+		return svc.Own(stream)
 	}
-	if err := k.Lead.Elsewhere(); err != nil {
+	if err := svc.Lead.CheckLeader(); err != nil {
 		return nil, err
 	}
-	held, err := k.Broker.Lookup(ctx, id)
+	held, err := svc.Broker.Lookup(ctx, id)
 	if errors.Is(err, broker.ErrNoLog) {
-		return nil, fmt.Errorf("%w: region %s holds no %s", admin.ErrNotFound, k.Config.Region, stream)
+		return nil, fmt.Errorf("%w: region %s holds no %s", admin.ErrNotFound, svc.Config.Region, stream)
 	}
 	if err != nil {
 		return nil, err
@@ -40,12 +40,12 @@ func (k *Service) erasable(ctx context.Context, stream string) (*logs.Log, error
 }
 
 // Delete implements admin.Operator.
-func (k *Service) Delete(ctx context.Context, op admin.DeleteOrder, report admin.Report) (admin.Outcome, error) {
-	log, err := k.erasable(ctx, op.Log)
+func (svc *Service) Delete(ctx context.Context, op admin.DeleteOrder, report admin.Report) (admin.Outcome, error) {
+	log, err := svc.erasable(ctx, op.Log)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	return k.erase(ctx, lifecycle.NewSteps(report, op.DryRun), log, deletion{reason: op.Reason, ranges: op.Offsets, acceptLoss: op.AcceptLoss})
+	return svc.erase(ctx, lifecycle.NewSteps(report, op.DryRun), log, deletion{reason: op.Reason, ranges: op.Offsets, acceptLoss: op.AcceptLoss})
 }
 
 // checkReadable returns an error if an offset in ranges cannot be read. Deletions are recorded with digests, so an
@@ -75,8 +75,8 @@ func checkReadable(ctx context.Context, log *logs.Log, held logs.Stored, ranges 
 }
 
 // Erase deletes the entries at these offsets in all regions.
-func (k *Service) Erase(ctx context.Context, s lifecycle.Steps, log *logs.Log, reason string, gone geo.Ranges) error {
-	_, err := k.erase(ctx, s, log, deletion{reason: reason, ranges: gone, internal: true})
+func (svc *Service) Erase(ctx context.Context, s lifecycle.Steps, log *logs.Log, reason string, gone geo.Ranges) error {
+	_, err := svc.erase(ctx, s, log, deletion{reason: reason, ranges: gone, internal: true})
 	return err
 }
 
@@ -91,8 +91,8 @@ type deletion struct {
 
 // erase deletes the selected entries. The deletion is recorded first, block by block, so that every holder learns why
 // they are missing.
-func (k *Service) erase(ctx context.Context, s lifecycle.Steps, log *logs.Log, d deletion) (admin.Outcome, error) {
-	end, err := k.Node.BeginDeletion(ctx, log)
+func (svc *Service) erase(ctx context.Context, s lifecycle.Steps, log *logs.Log, d deletion) (admin.Outcome, error) {
+	end, err := svc.Node.BeginDeletion(ctx, log)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
@@ -109,7 +109,7 @@ func (k *Service) erase(ctx context.Context, s lifecycle.Steps, log *logs.Log, d
 		err = checkReadable(ctx, log, held, d.ranges, planned)
 	}
 	if err == nil && !d.internal {
-		err = k.Features.Approve(ctx, s, lifecycle.Operation{Kind: lifecycle.LogDelete, Stream: log, Offsets: geo.Deleted(planned), AcceptLoss: d.acceptLoss})
+		err = svc.Features.Approve(ctx, s, lifecycle.Operation{Kind: lifecycle.LogDelete, Stream: log, Offsets: geo.Deleted(planned), AcceptLoss: d.acceptLoss})
 	}
 	if err != nil {
 		return admin.Outcome{}, err
@@ -128,7 +128,7 @@ func (k *Service) erase(ctx context.Context, s lifecycle.Steps, log *logs.Log, d
 		// Replicas delete the entries even if the caller disconnects.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), eraseTimeout)
 		defer cancel()
-		return k.removeDeleted(ctx, log, held, planned, d.reason, done)
+		return svc.removeDeleted(ctx, log, held, planned, d.reason, done)
 	})
 }
 
@@ -136,7 +136,7 @@ func (k *Service) erase(ctx context.Context, s lifecycle.Steps, log *logs.Log, d
 // removes the rest.
 const eraseTimeout = 10 * time.Minute
 
-func (k *Service) removeDeleted(ctx context.Context, log *logs.Log, held logs.Stored, planned []geo.Deletion, reason string, done func(uint64)) error {
+func (svc *Service) removeDeleted(ctx context.Context, log *logs.Log, held logs.Stored, planned []geo.Deletion, reason string, done func(uint64)) error {
 	removed := uint64(0)
 	for _, p := range planned {
 		if err := held.DeleteEntries(ctx, p.Offsets); err != nil {
@@ -145,7 +145,7 @@ func (k *Service) removeDeleted(ctx context.Context, log *logs.Log, held logs.St
 		removed += uint64(len(p.Offsets))
 		done(removed)
 	}
-	k.Node.Removed(ctx, log)
+	svc.Node.Removed(ctx, log)
 	log.Events.Record(control.Record{
 		Kind: control.LogDeleted, Key: fmt.Sprintf("%s/%d", log.Key(control.LogDeleted), planned[0].Number), Log: log.ID.Stream(),
 		Text: fmt.Sprintf("%s of %s %s deleted%s", geo.Entries(removed), log.ID, geo.Are(removed), lifecycle.Because(reason)),

@@ -10,40 +10,40 @@ import (
 )
 
 // Own returns an origin log of this region that is open and led by this node.
-func (k *Service) Own(stream string) (*logs.Log, error) {
-	log, err := k.Led(stream)
+func (svc *Service) Own(stream string) (*logs.Log, error) {
+	log, err := svc.LeaderLog(stream)
 	if err == nil && log.IsOwn() {
-		err = k.Lead.Elsewhere()
+		err = svc.Lead.CheckLeader()
 	}
 	switch {
 	case err != nil:
 		return nil, err
 	case !log.IsOrigin() && !log.IsOwn() || log.ID.Control():
-		return nil, fmt.Errorf("%w: %s is not a log that producers in region %s write", admin.ErrBadRequest, stream, k.Config.Region)
+		return nil, fmt.Errorf("%w: %s is not a log that producers in region %s write", admin.ErrBadRequest, stream, svc.Config.Region)
 	case !log.Opened() || !log.IsOrigin():
-		return nil, fmt.Errorf("%w: %s is not open yet%s", admin.ErrRefused, stream, k.unopened(log))
+		return nil, fmt.Errorf("%w: %s is not open yet%s", admin.ErrRefused, stream, svc.unopened(log))
 	}
 	return log, nil
 }
 
 // unopened explains why an origin log is not open, and whether waiting helps.
-func (k *Service) unopened(log *logs.Log) (text string) {
-	if why := strings.TrimSuffix(k.Workers.Problem(log.ID), "."); why != "" {
+func (svc *Service) unopened(log *logs.Log) (text string) {
+	if why := strings.TrimSuffix(svc.Workers.Problem(log.ID), "."); why != "" {
 		text = ": " + why
 	}
-	if now := log.State(); now.Away == "" && now.Err == nil { // it may have opened just now
+	if now := log.State(); now.DownBroker == "" && now.Err == nil { // it may have opened just now
 		text += ". It opens automatically, within seconds after a change of master: then repeat the command"
 	}
 	return text
 }
 
-// Led returns a log that this node leads.
-func (k *Service) Led(stream string) (*logs.Log, error) {
+// LeaderLog returns a log that this node leads.
+func (svc *Service) LeaderLog(stream string) (*logs.Log, error) {
 	id, err := geo.ParseCommitLog(stream)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
 	}
-	for _, log := range k.Workers.Logs() {
+	for _, log := range svc.Workers.Logs() {
 		if log.ID != id {
 			continue
 		}
@@ -52,8 +52,8 @@ func (k *Service) Led(stream string) (*logs.Log, error) {
 		}
 		return log, nil
 	}
-	if queues := k.queuesFrom(id.Log, id.Origin); len(queues) > 0 {
+	if queues := svc.queuesFrom(id.Log, id.Origin); len(queues) > 0 {
 		return nil, fmt.Errorf("%w: there is no %s: name one of %s", admin.ErrNotFound, stream, geo.Streams(queues))
 	}
-	return nil, fmt.Errorf("%w: region %s holds no %s", admin.ErrNotFound, k.Config.Region, stream)
+	return nil, fmt.Errorf("%w: region %s holds no %s", admin.ErrNotFound, svc.Config.Region, stream)
 }

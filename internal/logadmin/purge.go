@@ -18,27 +18,27 @@ import (
 
 // Purge implements admin.Operator. Offsets refer to one queue. A subject may occur in any queue and among delayed
 // messages, so a purge by subject that names no queue covers all current and former queues in this region.
-func (k *Service) Purge(ctx context.Context, op admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
+func (svc *Service) Purge(ctx context.Context, op admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
 	id, err := geo.ParseCommitLog(op.Log)
 	if err != nil {
 		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
 	}
 	if id.Queue != geo.SoleQueue {
-		return k.purge(ctx, op, report)
+		return svc.purge(ctx, op, report)
 	}
-	queues, err := k.WrittenQueues(ctx, id.Log)
+	queues, err := svc.WrittenQueues(ctx, id.Log)
 	if op.Subject != "" {
-		queues = append(queues, k.delayLogs(id)...)
+		queues = append(queues, svc.delayLogs(id)...)
 	}
 	switch {
 	case err != nil:
 		return admin.Outcome{}, err
 	case len(queues) == 0 || len(queues) == 1 && queues[0] == id:
-		return k.purge(ctx, op, report)
+		return svc.purge(ctx, op, report)
 	case op.Subject != "":
-		return k.purgeAll(ctx, queues, op, report)
+		return svc.purgeAll(ctx, queues, op, report)
 	}
-	out, err := k.purge(ctx, op, report)
+	out, err := svc.purge(ctx, op, report)
 	if err == nil {
 		others := slices.DeleteFunc(queues, func(q geo.CommitLog) bool { return q == id })
 		out.Text += fmt.Sprintf(". %s is one of several queues, each with its own offsets; nothing is purged from %s", id, geo.Streams(others))
@@ -48,13 +48,13 @@ func (k *Service) Purge(ctx context.Context, op admin.PurgeOrder, report admin.R
 
 // WrittenQueues returns all queues of a log that this region's producers have written, including those from before a
 // change of the queue count or the log's retirement.
-func (k *Service) WrittenQueues(ctx context.Context, log geo.LogName) (queues []geo.CommitLog, err error) {
-	if queues = k.queuesFrom(log, k.Config.Region); len(queues) > 0 {
+func (svc *Service) WrittenQueues(ctx context.Context, log geo.LogName) (queues []geo.CommitLog, err error) {
+	if queues = svc.queuesFrom(log, svc.Config.Region); len(queues) > 0 {
 		return queues, nil
 	}
-	held, err := k.Broker.CommitLogs(ctx)
+	held, err := svc.Broker.CommitLogs(ctx)
 	for i := range held {
-		if id := held[i].ID; id.Origin == k.Config.Region && id.Log == log {
+		if id := held[i].ID; id.Origin == svc.Config.Region && id.Log == log {
 			queues = append(queues, id)
 		}
 	}
@@ -63,8 +63,8 @@ func (k *Service) WrittenQueues(ctx context.Context, log geo.LogName) (queues []
 }
 
 // queuesFrom returns an origin's current and former queues of a log that this region holds.
-func (k *Service) queuesFrom(log geo.LogName, origin geo.Region) (queues []geo.CommitLog) {
-	for _, l := range k.Workers.Logs() {
+func (svc *Service) queuesFrom(log geo.LogName, origin geo.Region) (queues []geo.CommitLog) {
+	for _, l := range svc.Workers.Logs() {
 		if l.ID.Log == log && l.ID.Origin == origin {
 			queues = append(queues, l.ID)
 		}
@@ -74,8 +74,8 @@ func (k *Service) queuesFrom(log geo.LogName, origin geo.Region) (queues []geo.C
 }
 
 // delayLogs returns the logs that store delayed messages for id.
-func (k *Service) delayLogs(id geo.CommitLog) (found []geo.CommitLog) {
-	for _, l := range k.Workers.Logs() {
+func (svc *Service) delayLogs(id geo.CommitLog) (found []geo.CommitLog) {
+	for _, l := range svc.Workers.Logs() {
 		if into, is := l.Config.Awaited(); is && into == id.Log && l.ID.Origin == id.Origin {
 			found = append(found, l.ID)
 		}
@@ -86,7 +86,7 @@ func (k *Service) delayLogs(id geo.CommitLog) (found []geo.CommitLog) {
 func byQueue(a, b geo.CommitLog) int { return cmp.Compare(a.Queue, b.Queue) }
 
 // purgeAll purges each queue on its leader. A failure does not stop the remaining queues.
-func (k *Service) purgeAll(ctx context.Context, queues []geo.CommitLog, op admin.PurgeOrder, report admin.Report) (all admin.Outcome, err error) {
+func (svc *Service) purgeAll(ctx context.Context, queues []geo.CommitLog, op admin.PurgeOrder, report admin.Report) (all admin.Outcome, err error) {
 	var failed []error
 	whole := op.Log
 	for _, id := range queues {
@@ -95,12 +95,12 @@ func (k *Service) purgeAll(ctx context.Context, queues []geo.CommitLog, op admin
 			s.Name += ": " + id.Stream()
 			report(s)
 		}
-		out, err := k.purge(ctx, op, named)
+		out, err := svc.purge(ctx, op, named)
 		if errors.Is(err, admin.ErrElsewhere) {
 			if op.Log == whole { // this name selects all queues, so its leader must run the whole operation
 				return admin.Outcome{}, err
 			}
-			out, err = k.purgeElsewhere(ctx, op, named)
+			out, err = svc.purgeRemote(ctx, op, named)
 		}
 		if err != nil {
 			failed = append(failed, fmt.Errorf("%s: %w", id, err))
@@ -119,9 +119,9 @@ func (k *Service) purgeAll(ctx context.Context, queues []geo.CommitLog, op admin
 	return all, err
 }
 
-// purgeElsewhere forwards the purge of a queue to the node that leads it.
-func (k *Service) purgeElsewhere(ctx context.Context, op admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
-	peer, err := k.Peers.Holder(ctx, k.Config.Region)
+// purgeRemote forwards the purge of a queue to the node that leads it.
+func (svc *Service) purgeRemote(ctx context.Context, op admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
+	peer, err := svc.Peers.Holder(ctx, svc.Config.Region)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
@@ -130,8 +130,8 @@ func (k *Service) purgeElsewhere(ctx context.Context, op admin.PurgeOrder, repor
 }
 
 // purge purges one queue. It trims the oldest entries, or deletes those that match a subject.
-func (k *Service) purge(ctx context.Context, order admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
-	log, err := k.erasable(ctx, order.Log)
+func (svc *Service) purge(ctx context.Context, order admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
+	log, err := svc.erasable(ctx, order.Log)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
@@ -151,7 +151,7 @@ func (k *Service) purge(ctx context.Context, order admin.PurgeOrder, report admi
 			}
 			return topic.Matches(string(e.Subject))
 		}
-		return k.erase(ctx, s, log, deletion{ranges: geo.Ranges{extent.Range()}, match: match, reason: order.Reason, acceptLoss: order.AcceptLoss})
+		return svc.erase(ctx, s, log, deletion{ranges: geo.Ranges{extent.Range()}, match: match, reason: order.Reason, acceptLoss: order.AcceptLoss})
 	}
 	present, err := held.Present(ctx, extent.Range())
 	if err != nil {
@@ -166,10 +166,10 @@ func (k *Service) purge(ctx context.Context, order admin.PurgeOrder, report admi
 	}
 	gone := geo.Range{First: extent.First, Last: first - 1}
 	op := lifecycle.Operation{Kind: lifecycle.LogPurge, Stream: log, Offsets: present.Intersect(gone), AcceptLoss: order.AcceptLoss}
-	if err := k.Features.Approve(ctx, s, op); err != nil {
+	if err := svc.Features.Approve(ctx, s, op); err != nil {
 		return admin.Outcome{}, err
 	}
-	return k.trim(ctx, s, log, order.Reason, gone, op.Offsets.Len())
+	return svc.trim(ctx, s, log, order.Reason, gone, op.Offsets.Len())
 }
 
 // newest returns the first offset of the newest n entries, not counting holes.
@@ -186,7 +186,7 @@ func newest(present geo.Ranges, n uint64, extent geo.Extent) geo.Offset {
 }
 
 // trim removes the range gone, which holds count entries, from the start of the log.
-func (k *Service) trim(ctx context.Context, s lifecycle.Steps, log *logs.Log, reason string, gone geo.Range, count uint64) (admin.Outcome, error) {
+func (svc *Service) trim(ctx context.Context, s lifecycle.Steps, log *logs.Log, reason string, gone geo.Range, count uint64) (admin.Outcome, error) {
 	first := gone.Last + 1
 	outcome := admin.Outcome{Entries: count}
 	outcome.Text = fmt.Sprintf("%s begins at offset %d; its replicas follow within a heartbeat", log.ID, first)
@@ -206,7 +206,7 @@ func (k *Service) trim(ctx context.Context, s lifecycle.Steps, log *logs.Log, re
 		})
 		err := log.Stored().Trim(ctx, first)
 		if err == nil {
-			k.Node.Removed(ctx, log)
+			svc.Node.Removed(ctx, log)
 		}
 		return err
 	})

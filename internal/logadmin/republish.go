@@ -26,13 +26,13 @@ func (l Ledger) Republish(ctx context.Context, op admin.RepublishOrder, report a
 	remote := l.Config.Broker.Elects() && op.Node != "" && op.Node != l.Config.Node
 	switch {
 	case len(op.Elsewhere) == 0:
-		if err := l.Lead.Elsewhere(); err != nil {
+		if err := l.Lead.CheckLeader(); err != nil {
 			return admin.Outcome{}, err
 		}
 	case remote:
 		return admin.Outcome{}, fmt.Errorf("%w: this is %s, but the ledger is on %s", admin.ErrElsewhere, l.Config.Node, op.Node)
 	default:
-		return l.markElsewhere(ctx, op, lifecycle.NewSteps(report, op.DryRun))
+		return l.markRemote(ctx, op, lifecycle.NewSteps(report, op.DryRun))
 	}
 	var from ledgerStore = l.Store.Records.Ledger
 	if remote {
@@ -78,7 +78,7 @@ func (l Ledger) Republish(ctx context.Context, op admin.RepublishOrder, report a
 			outcome.Again = append(outcome.Again, again)
 			done(uint64(i) + 1)
 		}
-		return lifecycle.NotAll(refused, len(ids))
+		return lifecycle.PartialFailure(refused, len(ids))
 	})
 	return outcome, err
 }
@@ -235,8 +235,8 @@ func republishedHeader(record *ledger.Record, keyed bool) []byte {
 	return slices.Insert(header, first, fmt.Appendf(nil, "%s: %s\r\n", entry.MessageID, record.Key())...)
 }
 
-// markElsewhere marks entries that another region has republished.
-func (l Ledger) markElsewhere(ctx context.Context, op admin.RepublishOrder, s lifecycle.Steps) (admin.Outcome, error) {
+// markRemote marks entries that another region has republished.
+func (l Ledger) markRemote(ctx context.Context, op admin.RepublishOrder, s lifecycle.Steps) (admin.Outcome, error) {
 	n := uint64(len(op.Elsewhere))
 	outcome := admin.Outcome{Entries: n, Text: fmt.Sprintf("%d entries were republished elsewhere", n)}
 	err := s.Do(ctx, "mark as republished", n, "", func(ctx context.Context, done func(uint64)) error {

@@ -39,8 +39,8 @@ type RetiredDeps struct {
 	Log     *slog.Logger
 	// Features are consulted by operations.
 	Features *lifecycle.Registry
-	// Shut lists topics that are blocked until their streams are fenced.
-	Shut []geo.Topic
+	// Blocked lists topics that are blocked until their streams are fenced.
+	Blocked []geo.Topic
 
 	Workers   Workers
 	Peers     *peers.Peers
@@ -81,83 +81,83 @@ func NewRetiredLogs(deps RetiredDeps) *RetiredLogs {
 }
 
 // Run maintains retired logs until ctx is cancelled.
-func (k *RetiredLogs) Run(ctx context.Context) {
+func (r *RetiredLogs) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		next := idleInterval
-		held, err := k.Broker.CommitLogs(ctx)
+		held, err := r.Broker.CommitLogs(ctx)
 		if err != nil {
 			next = checkInterval
 		}
 		open := false
 		for i := range held {
-			if !k.Retired(held[i].ID) {
+			if !r.Retired(held[i].ID) {
 				continue
 			}
 			next = checkInterval
 			open = open || len(held[i].Topics) > 0
-			log := k.Node.Retired(held[i].ID)
-			k.pauseOnce(ctx, log)
-			if err := k.reconcile(ctx, log, &held[i]); k.isNewError(log.ID, err) && ctx.Err() == nil {
+			log := r.Node.Retired(held[i].ID)
+			r.pauseOnce(ctx, log)
+			if err := r.reconcile(ctx, log, &held[i]); r.isNewError(log.ID, err) && ctx.Err() == nil {
 				log.Logger.Warn("could not maintain an unconfigured log, retrying", "error", err)
 			}
 		}
 		if err == nil && !open {
-			k.admit()
+			r.admit()
 		}
 		sys.Sleep(ctx, next)
 	}
 }
 
 // isNewError records err and reports whether it differs from the previous one.
-func (k *RetiredLogs) isNewError(id geo.CommitLog, err error) bool {
+func (r *RetiredLogs) isNewError(id geo.CommitLog, err error) bool {
 	text := ""
 	if err != nil {
 		text = err.Error()
 	}
-	before := k.lastErr[id]
-	k.lastErr[id] = text
+	before := r.lastErr[id]
+	r.lastErr[id] = text
 	return text != "" && text != before
 }
 
 // admit unblocks topics that no stream accepts any more, because they would block other logs with overlapping topics. A
 // slave blocks producers anyway.
-func (k *RetiredLogs) admit() {
-	if len(k.Shut) > 0 && k.Broker.Admit(k.Shut) == nil {
-		k.Shut = nil
+func (r *RetiredLogs) admit() {
+	if len(r.Blocked) > 0 && r.Broker.Admit(r.Blocked) == nil {
+		r.Blocked = nil
 	}
 }
 
 // pauseOnce pauses the log's consumers once.
-func (k *RetiredLogs) pauseOnce(ctx context.Context, log *logs.Log) {
-	if k.paused[log.ID] {
+func (r *RetiredLogs) pauseOnce(ctx context.Context, log *logs.Log) {
+	if r.paused[log.ID] {
 		return
 	}
 	if _, err := log.Lookup(ctx); err != nil {
 		return
 	}
-	k.paused[log.ID] = true
-	k.Node.PauseGroups(ctx, log)
+	r.paused[log.ID] = true
+	r.Node.PauseGroups(ctx, log)
 }
 
 // reconcile closes an own log to producers, and applies the origin's deletions to a replica.
-func (k *RetiredLogs) reconcile(ctx context.Context, log *logs.Log, held *broker.Held) error {
+func (r *RetiredLogs) reconcile(ctx context.Context, log *logs.Log, held *broker.Held) error {
 	switch {
 	case log.ID.Origin == logs.ViewRegion:
 		return nil
-	case !log.IsOwn() || k.Lead.Elsewhere() != nil:
-		if held.Leader != k.Config.Node {
+	case !log.IsOwn() || r.Lead.CheckLeader() != nil:
+		if held.Leader != r.Config.Node {
 			return nil
 		}
-		return k.prune(ctx, log)
+		return r.prune(ctx, log)
 	}
 	// The checkpoint prevents offset reuse if the log is configured again, even if its stream is lost.
 	if err := log.DataDir.Notes.RaiseCeiling(log.ID.Stream(), held.Extent.Last); err != nil || len(held.Topics) == 0 && held.Retired == "" {
 		return err
 	}
-	if named, err := k.configuredOnPeers(ctx, log.ID); err != nil || named {
+	if named, err := r.configuredOnPeers(ctx, log.ID); err != nil || named {
 		return err
 	}
-	stream, err := k.Broker.Lookup(ctx, log.ID)
+	stream, err := r.Broker.Lookup(ctx, log.ID)
 	if err == nil {
 		_, err = stream.Fence(ctx)
 	}
@@ -172,24 +172,24 @@ func (k *RetiredLogs) reconcile(ctx context.Context, log *logs.Log, held *broker
 
 // configuredOnPeers reports whether another node of the cluster has the log configured. It then stays open, because
 // this node's configuration may be the wrong one. An unreachable node can reopen it later.
-func (k *RetiredLogs) configuredOnPeers(ctx context.Context, id geo.CommitLog) (bool, error) {
-	if k.Config.Broker.Brokers <= 1 {
+func (r *RetiredLogs) configuredOnPeers(ctx context.Context, id geo.CommitLog) (bool, error) {
+	if r.Config.Broker.Brokers <= 1 {
 		return false, nil
 	}
-	peers := k.Peers.Of(k.Region)
-	if len(peers) < k.Config.Broker.Brokers && time.Since(k.Started) < startTimeout {
+	peers := r.Peers.Of(r.Region)
+	if len(peers) < r.Config.Broker.Brokers && time.Since(r.Started) < startTimeout {
 		return false, errors.New("waiting for the region's other brokers, which may have it in their configurations")
 	}
-	return k.namedAt(ctx, peers, id)
+	return r.namedAt(ctx, peers, id)
 }
 
 // namedAt reports whether any of these nodes, except this one, has the log configured.
-func (k *RetiredLogs) namedAt(ctx context.Context, peers []gossip.Node, id geo.CommitLog) (bool, error) {
+func (r *RetiredLogs) namedAt(ctx context.Context, peers []gossip.Node, id geo.CommitLog) (bool, error) {
 	for _, peer := range peers {
-		if peer.Name == k.Config.Node {
+		if peer.Name == r.Config.Node {
 			continue
 		}
-		client, err := k.Peers.Client(peer)
+		client, err := r.Peers.Client(peer)
 		if err != nil {
 			return false, err
 		}
@@ -207,13 +207,13 @@ func (k *RetiredLogs) namedAt(ctx context.Context, peers []gossip.Node, id geo.C
 
 // prune applies the origin's deletions to a retired replica. It does nothing if the origin is unreachable or no longer
 // has the log.
-func (k *RetiredLogs) prune(ctx context.Context, log *logs.Log) error {
-	if !slices.Contains(k.Config.Regions, log.ID.Origin) {
+func (r *RetiredLogs) prune(ctx context.Context, log *logs.Log) error {
+	if !slices.Contains(r.Config.Regions, log.ID.Origin) {
 		return nil
 	}
 	asking, cancel := context.WithTimeout(ctx, logs.SlowQueryTimeout)
 	defer cancel()
-	there, _, err := mirror.QueryHolder(asking, log.Asker, log.ID.Origin, log.ID, k.Region)
+	there, _, err := mirror.QueryHolder(asking, log.Querier, log.ID.Origin, log.ID, r.Region)
 	if err != nil || !there.Exists {
 		return nil
 	}
@@ -246,35 +246,35 @@ func (k *RetiredLogs) prune(ctx context.Context, log *logs.Log) error {
 		err = held.Trim(ctx, first)
 	}
 	if err == nil && (known < there.Deletions || own.Entries > 0 && first > own.Last) {
-		k.DropView(ctx, log.ID)
+		r.DropView(ctx, log.ID)
 	}
 	return err
 }
 
 // DropView deletes the merged view of a retired log that has lost entries, because the view is no longer maintained.
-func (k *RetiredLogs) DropView(ctx context.Context, id geo.CommitLog) {
-	if view := (geo.CommitLog{Log: id.Log, Queue: geo.SoleQueue, Origin: logs.ViewRegion}); k.Retired(view) && k.Retired(id) {
-		k.Node.DropView(ctx, id.Log)
+func (r *RetiredLogs) DropView(ctx context.Context, id geo.CommitLog) {
+	if view := (geo.CommitLog{Log: id.Log, Queue: geo.SoleQueue, Origin: logs.ViewRegion}); r.Retired(view) && r.Retired(id) {
+		r.Node.DropView(ctx, id.Log)
 	}
 }
 
 // Show returns the status of the retired logs in held.
-func (k *RetiredLogs) Show(held []broker.Held) (shown []admin.Log) {
+func (r *RetiredLogs) Show(held []broker.Held) (shown []admin.Log) {
 	for i := range held {
 		h := &held[i]
-		if !k.Retired(h.ID) {
+		if !r.Retired(h.ID) {
 			continue
 		}
 		role := admin.RoleReplica
-		if h.ID.Origin == k.Region {
+		if h.ID.Origin == r.Region {
 			role = admin.RoleOrigin
 		}
 		extent := h.Extent
 		shown = append(shown, admin.Log{
-			Log: h.ID.Log, Queue: h.ID.Queue.Label(), Origin: h.ID.Origin, Region: k.Region, Role: role, Stream: h.ID.Stream(),
+			Log: h.ID.Log, Queue: h.ID.Queue.Label(), Origin: h.ID.Origin, Region: r.Region, Role: role, Stream: h.ID.Stream(),
 			First: extent.First, Last: extent.Last, Entries: extent.Entries, Bytes: extent.Bytes, LastTime: extent.LastTime,
-			Epoch: extent.Epochs.Latest().Number, Epochs: extent.Epochs, Replicas: len(h.Copies), Copies: k.Placement.Describe(*h),
-			State: admin.LogRetired, Problem: k.why(h.ID),
+			Epoch: extent.Epochs.Latest().Number, Epochs: extent.Epochs, Replicas: len(h.Copies), Copies: r.Placement.Describe(*h),
+			State: admin.LogRetired, Problem: r.why(h.ID),
 		})
 	}
 	return shown

@@ -28,7 +28,7 @@ func (o RetiredOperations) RetireLog(ctx context.Context, op admin.RetireOrder, 
 	if len(own) == 0 {
 		return o.retireUnconfigured(ctx, op, s)
 	}
-	why, name := lifecycle.Reasoned("retired by an operator on "+time.Now().UTC().Format(time.DateOnly), op.Reason), "close "+string(op.Log)+" to producers"
+	why, name := lifecycle.WithReason("retired by an operator on "+time.Now().UTC().Format(time.DateOnly), op.Reason), "close "+string(op.Log)+" to producers"
 	if op.Undo {
 		why, name = "", "open "+string(op.Log)+" to producers"
 	}
@@ -193,7 +193,7 @@ func (o RetiredOperations) replicaRegions(ctx context.Context, log *logs.Log) (o
 // checkTarget rejects an operation for another node. Without a node name the master executes it and forwards it.
 func (o RetiredOperations) checkTarget(node string) error {
 	if node == "" {
-		return o.Lead.Elsewhere()
+		return o.Lead.CheckLeader()
 	}
 	if node != o.Config.Node {
 		return fmt.Errorf("%w: this is node %s, not %s", admin.ErrElsewhere, o.Config.Node, node)

@@ -15,21 +15,21 @@ import (
 )
 
 // Find opens a log of this region by its stream's name.
-func (k *Service) Find(ctx context.Context, stream string) (logs.Stored, error) {
+func (svc *Service) Find(ctx context.Context, stream string) (logs.Stored, error) {
 	id, err := geo.ParseCommitLog(stream)
 	if err != nil {
 		return logs.Stored{}, fmt.Errorf("%w: %w", admin.ErrNotFound, err)
 	}
-	log, err := k.Store.Lookup(ctx, id)
+	log, err := svc.Store.Lookup(ctx, id)
 	if errors.Is(err, mirror.ErrNoLog) {
-		return logs.Stored{}, fmt.Errorf("%w: region %s holds no %s", admin.ErrNotFound, k.Config.Region, stream)
+		return logs.Stored{}, fmt.Errorf("%w: region %s holds no %s", admin.ErrNotFound, svc.Config.Region, stream)
 	}
 	return log, err
 }
 
 // Digests implements admin.Backend.
-func (k *Service) Digests(ctx context.Context, q admin.DigestQuery, yield func(verify.Stretch) error) error {
-	log, err := k.Find(ctx, q.Stream)
+func (svc *Service) Digests(ctx context.Context, q admin.DigestQuery, yield func(verify.Stretch) error) error {
+	log, err := svc.Find(ctx, q.Stream)
 	if err != nil {
 		return err
 	}
@@ -85,8 +85,8 @@ func deletedDigests(ctx context.Context, log logs.Stored, r geo.Range) (map[geo.
 }
 
 // Entry implements admin.Backend.
-func (k *Service) Entry(ctx context.Context, stream string, offset geo.Offset) (admin.EntryView, error) {
-	log, err := k.Find(ctx, stream)
+func (svc *Service) Entry(ctx context.Context, stream string, offset geo.Offset) (admin.EntryView, error) {
+	log, err := svc.Find(ctx, stream)
 	if err != nil {
 		return admin.EntryView{}, err
 	}
@@ -98,5 +98,5 @@ func (k *Service) Entry(ctx context.Context, stream string, offset geo.Offset) (
 		view.Header, view.Body = bytes.Clone(view.Header), bytes.Clone(view.Body)
 		return view, nil
 	}
-	return admin.EntryView{}, fmt.Errorf("%w: %s has no entry at offset %d in region %s", admin.ErrNotFound, stream, offset, k.Config.Region)
+	return admin.EntryView{}, fmt.Errorf("%w: %s has no entry at offset %d in region %s", admin.ErrNotFound, stream, offset, svc.Config.Region)
 }

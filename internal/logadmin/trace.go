@@ -15,8 +15,8 @@ const tracePageTimeout = 3 * time.Second
 
 // Trace searches this region's copy of a log for a message. It scans, because IDs are not indexed. The result has no
 // information about groups.
-func (k *Service) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage, error) {
-	log, err := k.Find(ctx, q.Stream)
+func (svc *Service) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage, error) {
+	log, err := svc.Find(ctx, q.Stream)
 	if err != nil {
 		return admin.TracePage{}, err
 	}

@@ -82,15 +82,15 @@ func nextStored(ctx context.Context, reader *broker.Reader) ([]entry.Entry, erro
 }
 
 // Present returns the offsets of r that have an entry.
-func (l Stored) Present(ctx context.Context, r geo.Range) (geo.Ranges, error) {
-	extent, err := l.Extent(ctx)
+func (s Stored) Present(ctx context.Context, r geo.Range) (geo.Ranges, error) {
+	extent, err := s.Extent(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if r = r.Intersect(extent.Range()); r.Len() == 0 {
 		return nil, nil
 	}
-	missing, err := l.Missing(ctx, r)
+	missing, err := s.Missing(ctx, r)
 	return missing.Without(r), err
 }
 

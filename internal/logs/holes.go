@@ -11,19 +11,19 @@ import (
 // Unexplained returns the offsets within the log's extent that have no local entry for no recorded reason: no epoch
 // skips them, no deletion names them, and no operator accepted their loss. A power cut leaves such a hole if a newer
 // block file reached the disk and an older one did not. It returns nothing for a compacted log.
-func (l Stored) Unexplained(ctx context.Context) (geo.Ranges, error) {
-	if l.ID().Compacted() {
+func (s Stored) Unexplained(ctx context.Context) (geo.Ranges, error) {
+	if s.ID().Compacted() {
 		return nil, nil
 	}
-	extent, err := l.Extent(ctx)
+	extent, err := s.Extent(ctx)
 	if err != nil {
 		return nil, err
 	}
-	missing, err := l.Missing(ctx, extent.Range())
+	missing, err := s.Missing(ctx, extent.Range())
 	if err != nil || len(missing) == 0 {
 		return nil, err
 	}
-	explained, err := l.Explained(ctx, extent.Epochs)
+	explained, err := s.Explained(ctx, extent.Epochs)
 	if err != nil {
 		return nil, err
 	}
@@ -31,25 +31,25 @@ func (l Stored) Unexplained(ctx context.Context) (geo.Ranges, error) {
 }
 
 // Explained returns the offsets that have a recorded reason for having no entry.
-func (l Stored) Explained(ctx context.Context, epochs geo.Epochs) (geo.Ranges, error) {
-	gaps, err := l.Gaps(ctx)
+func (s Stored) Explained(ctx context.Context, epochs geo.Epochs) (geo.Ranges, error) {
+	gaps, err := s.Gaps(ctx)
 	if err != nil {
 		return nil, err
 	}
-	deleted, err := l.Store.Records.Deletions.All(ctx, l.ID())
+	deleted, err := s.Store.Records.Deletions.All(ctx, s.ID())
 	if err != nil {
 		return nil, err
 	}
 	return geo.Union(epochs.Skipped(), gaps, geo.Deleted(deleted)), nil
 }
 
-// Lacking is like Unexplained but omits patched blocks, which are served correctly.
-func (l Stored) Lacking(ctx context.Context) (geo.Ranges, error) {
-	lacking, err := l.Unexplained(ctx)
-	if err != nil || len(lacking) == 0 {
+// Unavailable is like Unexplained but omits patched blocks, which are served correctly.
+func (s Stored) Unavailable(ctx context.Context) (geo.Ranges, error) {
+	missing, err := s.Unexplained(ctx)
+	if err != nil || len(missing) == 0 {
 		return nil, err
 	}
-	blocks, err := l.Store.Records.PatchesOf(l.ID()).Blocks(ctx)
+	blocks, err := s.Store.Records.PatchesOf(s.ID()).Blocks(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -57,20 +57,20 @@ func (l Stored) Lacking(ctx context.Context) (geo.Ranges, error) {
 	for _, block := range blocks {
 		patched = patched.Add(block.Range())
 	}
-	return geo.Minus(lacking, patched), nil
+	return geo.Minus(missing, patched), nil
 }
 
 // EraseDeleted removes entries whose deletion was recorded but interrupted by a crash.
-func (l Stored) EraseDeleted(ctx context.Context) error {
-	known, err := l.Store.Records.Deletions.All(ctx, l.ID())
+func (s Stored) EraseDeleted(ctx context.Context) error {
+	known, err := s.Store.Records.Deletions.All(ctx, s.ID())
 	if err != nil || len(known) == 0 {
 		return err
 	}
-	extent, err := l.Extent(ctx)
+	extent, err := s.Extent(ctx)
 	if err != nil {
 		return err
 	}
-	missing, err := l.Missing(ctx, extent.Range())
+	missing, err := s.Missing(ctx, extent.Range())
 	if err != nil {
 		return err
 	}
@@ -82,15 +82,15 @@ func (l Stored) EraseDeleted(ctx context.Context) error {
 			}
 		}
 	}
-	if err := l.DeleteEntries(ctx, left); err != nil {
+	if err := s.DeleteEntries(ctx, left); err != nil {
 		return fmt.Errorf("remove deleted entries: %w", err)
 	}
 	return nil
 }
 
 // SkipTo turns the offsets after last, the end of a fenced log, up to through into holes.
-func (l Stored) SkipTo(ctx context.Context, last, through geo.Offset) error {
-	appender, err := l.Append(ctx, last, func(geo.Offset) {})
+func (s Stored) SkipTo(ctx context.Context, last, through geo.Offset) error {
+	appender, err := s.Append(ctx, last, func(geo.Offset) {})
 	if err != nil {
 		return err
 	}

@@ -27,16 +27,16 @@ func CacheWhileIdle(held Stored, tail *checkpoint.Tail) mirror.OriginLog {
 }
 
 // Extent may be up to two seconds old, which only delays sealing.
-func (l *idleCache) Extent(ctx context.Context) (geo.Extent, error) {
-	if seen, ok := l.tail.Recent(); ok && l.cached && sameExtent(seen, l.extent) {
-		return l.extent, nil
+func (c *idleCache) Extent(ctx context.Context) (geo.Extent, error) {
+	if seen, ok := c.tail.Recent(); ok && c.cached && sameExtent(seen, c.extent) {
+		return c.extent, nil
 	}
-	l.cached, l.known = false, false
-	extent, err := l.Stored.Extent(ctx)
+	c.cached, c.known = false, false
+	extent, err := c.Stored.Extent(ctx)
 	if err != nil {
 		return geo.Extent{}, err
 	}
-	l.cached, l.extent = true, extent
+	c.cached, c.extent = true, extent
 	return extent, nil
 }
 
@@ -45,32 +45,32 @@ func sameExtent(a, b geo.Extent) bool {
 }
 
 // Read invalidates the cache, because a sealer that has work to do needs the current state.
-func (l *idleCache) Read(ctx context.Context, from geo.Offset) (mirror.Reader, error) {
-	l.cached = false
-	return l.Stored.Read(ctx, from)
+func (c *idleCache) Read(ctx context.Context, from geo.Offset) (mirror.Reader, error) {
+	c.cached = false
+	return c.Stored.Read(ctx, from)
 }
 
 // Unsealed queries the broker once per extent.
-func (l *idleCache) Unsealed(ctx context.Context) (geo.Block, error) {
-	if l.known {
-		return l.unsealed, nil
+func (c *idleCache) Unsealed(ctx context.Context) (geo.Block, error) {
+	if c.known {
+		return c.unsealed, nil
 	}
-	block, err := l.Stored.Unsealed(ctx)
-	l.unsealed, l.known = block, err == nil
+	block, err := c.Stored.Unsealed(ctx)
+	c.unsealed, c.known = block, err == nil
 	return block, err
 }
 
-func (l *idleCache) PutSeal(ctx context.Context, seal geo.Seal) error {
-	l.known = false
-	return l.Stored.PutSeal(ctx, seal)
+func (c *idleCache) PutSeal(ctx context.Context, seal geo.Seal) error {
+	c.known = false
+	return c.Stored.PutSeal(ctx, seal)
 }
 
-func (l *idleCache) DropSeals(ctx context.Context, last geo.Offset) error {
-	l.known = false
-	return l.Stored.DropSeals(ctx, last)
+func (c *idleCache) DropSeals(ctx context.Context, last geo.Offset) error {
+	c.known = false
+	return c.Stored.DropSeals(ctx, last)
 }
 
-func (l *idleCache) TrimSeals(ctx context.Context, first geo.Offset) error {
-	l.known = false
-	return l.Stored.TrimSeals(ctx, first)
+func (c *idleCache) TrimSeals(ctx context.Context, first geo.Offset) error {
+	c.known = false
+	return c.Stored.TrimSeals(ctx, first)
 }

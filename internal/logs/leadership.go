@@ -13,16 +13,16 @@ import (
 type Leadership interface {
 	// Writes reports whether this node is the log's writer. It may make network calls.
 	Writes(ctx context.Context, log *Log) bool
-	// While runs work whenever this node is responsible for the region's singleton tasks, and cancels it when that
+	// WhileLeader runs work whenever this node is responsible for the region's singleton tasks, and cancels it when that
 	// ends. It blocks until ctx is cancelled.
-	While(ctx context.Context, work func(context.Context))
-	// Cover durably reserves the epochs, and some offsets after last, for the log. It blocks until the reservation
+	WhileLeader(ctx context.Context, work func(context.Context))
+	// Reserve durably reserves the epochs, and some offsets after last, for the log. It blocks until the reservation
 	// would survive the loss of this node.
-	Cover(ctx context.Context, log geo.CommitLog, epochs geo.Epochs, last geo.Offset) error
-	// Facts adds leadership information to the input of a log's recovery.
-	Facts(*logrecovery.Facts)
-	// Elsewhere returns an error if another node must execute operations on the region.
-	Elsewhere() error
+	Reserve(ctx context.Context, log geo.CommitLog, epochs geo.Epochs, last geo.Offset) error
+	// FillFacts adds leadership information to the input of a log's recovery.
+	FillFacts(*logrecovery.Facts)
+	// CheckLeader returns an error if another node must execute operations on the region.
+	CheckLeader() error
 	// Show adds the leader and the copies to a log's status.
 	Show(log *Log, status *admin.Log)
 }
@@ -36,17 +36,19 @@ type StandaloneRole struct{}
 // Writes implements Lead.
 func (StandaloneRole) Writes(context.Context, *Log) bool { return true }
 
-// While implements Lead.
-func (StandaloneRole) While(ctx context.Context, work func(context.Context)) { work(ctx) }
+// WhileLeader implements Lead.
+func (StandaloneRole) WhileLeader(ctx context.Context, work func(context.Context)) { work(ctx) }
 
-// Cover implements Lead.
-func (StandaloneRole) Cover(context.Context, geo.CommitLog, geo.Epochs, geo.Offset) error { return nil }
+// Reserve implements Lead.
+func (StandaloneRole) Reserve(context.Context, geo.CommitLog, geo.Epochs, geo.Offset) error {
+	return nil
+}
 
-// Facts implements Lead.
-func (StandaloneRole) Facts(*logrecovery.Facts) {}
+// FillFacts implements Lead.
+func (StandaloneRole) FillFacts(*logrecovery.Facts) {}
 
-// Elsewhere implements Lead.
-func (StandaloneRole) Elsewhere() error { return nil }
+// CheckLeader implements Lead.
+func (StandaloneRole) CheckLeader() error { return nil }
 
 // Show implements Lead.
 func (StandaloneRole) Show(*Log, *admin.Log) {}

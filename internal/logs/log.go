@@ -31,9 +31,9 @@ type Log struct {
 	DataDir *checkpoint.DataDir // shutdown marker and checkpoints
 	// Link replicates the log from elsewhere. It is nil if this node is always the origin.
 	Link *mirror.Link
-	// Asker queries other regions, and individual nodes by name.
-	Asker  mirror.Querier
-	Events Recorder
+	// Querier queries other regions, and individual nodes by name.
+	Querier mirror.Querier
+	Events  Recorder
 
 	// Pinned indicates that only one of the region's brokers stores the log.
 	Pinned bool
@@ -48,15 +48,15 @@ type Log struct {
 
 // State is a node's view of a log, as shown in its status.
 type State struct {
-	Open    bool             // at the origin: producers may write, unless fenced
-	Fenced  string           // why an open log accepts no writes
-	Err     error            // why recovery failed
-	Opening *admin.Opening   // at the origin, until recovery is complete
-	Began   time.Time        // when recovery started
-	Taking  *admin.Migration // progress of the migration of an existing stream
-	Undone  string           // human-readable: what recovery could not complete
-	Home    string           // the stream's last known leader
-	Away    string           // the broker with the only copy, while it is unreachable
+	Open       bool             // at the origin: producers may write, unless fenced
+	Fenced     string           // why an open log accepts no writes
+	Err        error            // why recovery failed
+	Recovery   *admin.Opening   // at the origin, until recovery is complete
+	Began      time.Time        // when recovery started
+	Migration  *admin.Migration // progress of the migration of an existing stream
+	Incomplete string           // human-readable: what recovery could not complete
+	Home       string           // the stream's last known leader
+	DownBroker string           // the broker with the only copy, while it is unreachable
 }
 
 // State returns the current state.
@@ -118,8 +118,8 @@ func (l *Log) Key(kind control.Kind) string {
 // Denied reports whether the holder refuses to replicate the log to this region although it is configured here.
 func (l *Log) Denied() bool { return l.Link != nil && l.Link.Status().Cause == mirror.CauseDenied }
 
-// Workers returns the regions that can process the log's messages.
-func (l *Log) Workers() []geo.Region {
+// ConsumerRegions returns the regions that can process the log's messages.
+func (l *Log) ConsumerRegions() []geo.Region {
 	if l.Denied() {
 		return l.OtherRegions()
 	}

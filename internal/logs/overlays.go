@@ -16,20 +16,20 @@ type overlays struct {
 
 // serve returns a log with its patches applied. Until its overlay is open, the log is served as stored; mirror.Prove
 // withholds corrupt entries.
-func (s *overlays) serve(id geo.CommitLog, held mirror.HeldLog) mirror.HeldLog {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if overlay := s.all[id]; overlay != nil {
+func (o *overlays) serve(id geo.CommitLog, held mirror.HeldLog) mirror.HeldLog {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if overlay := o.all[id]; overlay != nil {
 		return overlay.Serve(held)
 	}
 	return held
 }
 
-func (s *overlays) Put(id geo.CommitLog, overlay *scrub.Overlay) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.all == nil {
-		s.all = map[geo.CommitLog]*scrub.Overlay{}
+func (o *overlays) Put(id geo.CommitLog, overlay *scrub.Overlay) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.all == nil {
+		o.all = map[geo.CommitLog]*scrub.Overlay{}
 	}
-	s.all[id] = overlay
+	o.all[id] = overlay
 }

@@ -33,7 +33,7 @@ func (l *Log) QueryAll(ctx context.Context, regions []geo.Region) (replies map[g
 	var mu sync.Mutex
 	for _, region := range regions {
 		group.Go(func() {
-			standing, _, err := mirror.QueryHolder(ctx, l.Asker, region, l.ID, l.Region)
+			standing, _, err := mirror.QueryHolder(ctx, l.Querier, region, l.ID, l.Region)
 			if err == nil && standing.Problem != "" {
 				err = errors.New(standing.Problem)
 			}
@@ -54,7 +54,7 @@ func (l *Log) QueryAll(ctx context.Context, regions []geo.Region) (replies map[g
 func (l *Log) DeletionsAfter(ctx context.Context, region geo.Region, after uint64) ([]geo.Deletion, error) {
 	ctx, cancel := context.WithTimeout(ctx, SlowQueryTimeout)
 	defer cancel()
-	page, _, err := mirror.QueryDeletions(ctx, l.Asker, region, l.ID, l.Region, after)
+	page, _, err := mirror.QueryDeletions(ctx, l.Querier, region, l.ID, l.Region, after)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrIncompleteDeletions, err)
 	}

@@ -14,23 +14,23 @@ type RateMeter struct {
 }
 
 // Sample records the current total. Samples less than half a second apart are ignored.
-func (c *RateMeter) Sample(bytes uint64, now time.Time) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	passed := now.Sub(c.at)
+func (m *RateMeter) Sample(bytes uint64, now time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	passed := now.Sub(m.at)
 	if passed < time.Second/2 {
 		return
 	}
-	c.second = 0
-	if !c.at.IsZero() && bytes >= c.bytes {
-		c.second = uint64(float64(bytes-c.bytes) / passed.Seconds())
+	m.second = 0
+	if !m.at.IsZero() && bytes >= m.bytes {
+		m.second = uint64(float64(bytes-m.bytes) / passed.Seconds())
 	}
-	c.bytes, c.at = bytes, now
+	m.bytes, m.at = bytes, now
 }
 
 // Rate returns the bytes per second between the last two samples.
-func (c *RateMeter) Rate() uint64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.second
+func (m *RateMeter) Rate() uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.second
 }

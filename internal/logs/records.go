@@ -147,7 +147,7 @@ func (r *Records) CopyReadable(ctx context.Context, log Stored, taken geo.Range,
 		})
 	})
 	if err = errors.Join(err, failed); err == nil {
-		unread, err = NotAmong(ctx, log, taken, kept)
+		unread, err = UnreadOffsets(ctx, log, taken, kept)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("put offsets %s of %s into the ledger: %w", taken, log.ID(), err)
@@ -187,9 +187,9 @@ func EachReadable(ctx context.Context, log Stored, r geo.Range, each func(*entry
 	return nil
 }
 
-// NotAmong returns the offsets of taken that have an entry and are not in read. A broker of a cluster may lag behind
+// UnreadOffsets returns the offsets of taken that have an entry and are not in read. A broker of a cluster may lag behind
 // the leader.
-func NotAmong(ctx context.Context, log Stored, taken geo.Range, read []geo.Offset) (unread geo.Ranges, err error) {
+func UnreadOffsets(ctx context.Context, log Stored, taken geo.Range, read []geo.Offset) (unread geo.Ranges, err error) {
 	present, err := log.Present(ctx, taken)
 	if err != nil {
 		return nil, err

@@ -19,9 +19,9 @@ type Role interface {
 	Run(ctx context.Context)
 	// Settled reports whether the region's leader is known.
 	Settled() bool
-	// Within runs work with a context that is cancelled when the node's role changes. Between two roles it does
+	// WithinRole runs work with a context that is cancelled when the node's role changes. Between two roles it does
 	// nothing.
-	Within(ctx context.Context, work func(context.Context))
+	WithinRole(ctx context.Context, work func(context.Context))
 	// Problems returns conflicts with the region's other nodes. Copies returns the problems of this node's copies of
 	// the region's own logs.
 	Problems() []string
@@ -53,8 +53,8 @@ func (StandaloneRole) Promote(_ context.Context, op admin.PromoteOrder, _ admin.
 // Settled implements Role.
 func (StandaloneRole) Settled() bool { return true }
 
-// Within implements Role.
-func (StandaloneRole) Within(ctx context.Context, work func(context.Context)) { work(ctx) }
+// WithinRole implements Role.
+func (StandaloneRole) WithinRole(ctx context.Context, work func(context.Context)) { work(ctx) }
 
 // Full implements Role.
 func (StandaloneRole) Full(int) string { return "" }

@@ -40,43 +40,43 @@ type Tails interface {
 }
 
 // Held implements mirror.Holder. The returned log has its patches applied.
-func (c *Store) Held(ctx context.Context, id geo.CommitLog) (mirror.HeldLog, error) {
-	held, err := c.Lookup(ctx, id)
+func (s *Store) Held(ctx context.Context, id geo.CommitLog) (mirror.HeldLog, error) {
+	held, err := s.Lookup(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	return c.Overlays.serve(id, held), nil
+	return s.Overlays.serve(id, held), nil
 }
 
 // Open implements mirror.Replicas. It removes the fillers that a session left if it was interrupted while making holes.
-func (c *Store) Open(ctx context.Context, id geo.CommitLog) (mirror.Replica, error) {
-	log, err := c.Lookup(ctx, id)
+func (s *Store) Open(ctx context.Context, id geo.CommitLog) (mirror.Replica, error) {
+	log, err := s.Lookup(ctx, id)
 	if err != nil {
 		return nil, err
 	}
 	return log, log.RemoveFillers(ctx)
 }
 
-func (c *Store) Lookup(ctx context.Context, id geo.CommitLog) (Stored, error) {
-	log, err := c.Broker.Lookup(ctx, id)
-	return c.Of(log), Translate(err)
+func (s *Store) Lookup(ctx context.Context, id geo.CommitLog) (Stored, error) {
+	log, err := s.Broker.Lookup(ctx, id)
+	return s.Of(log), Translate(err)
 }
 
 // Of combines a stream with its records.
-func (c *Store) Of(log *broker.CommitLog) Stored { return Stored{log, c} }
+func (s *Store) Of(log *broker.CommitLog) Stored { return Stored{log, s} }
 
 // Create implements mirror.Replicas.
-func (c *Store) Create(ctx context.Context, id geo.CommitLog, first geo.Offset, epochs geo.Epochs) (mirror.Replica, error) {
-	if err := c.Recovery.Creatable(id); err != nil {
+func (s *Store) Create(ctx context.Context, id geo.CommitLog, first geo.Offset, epochs geo.Epochs) (mirror.Replica, error) {
+	if err := s.Recovery.Creatable(id); err != nil {
 		return nil, err
 	}
-	log, err := c.Broker.OpenReplica(ctx, broker.ReplicaConfig{
-		ID: id, First: first, Epochs: epochs, Replicas: c.Configured.Copies(id.Log), History: c.Configured.History(id.Log), Home: c.Placement.BrokerFor(ctx, id),
+	log, err := s.Broker.OpenReplica(ctx, broker.ReplicaConfig{
+		ID: id, First: first, Epochs: epochs, Replicas: s.Configured.Copies(id.Log), History: s.Configured.History(id.Log), Home: s.Placement.BrokerFor(ctx, id),
 	})
 	if err != nil {
 		return nil, Translate(err)
 	}
-	return c.Of(log), nil
+	return s.Of(log), nil
 }
 
 // Translate maps the broker's errors to those that links act on.

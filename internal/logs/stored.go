@@ -17,46 +17,46 @@ type Stored struct {
 }
 
 // Extent implements mirror.HeldLog. It also updates the log's Tail.
-func (l Stored) Extent(ctx context.Context) (geo.Extent, error) {
+func (s Stored) Extent(ctx context.Context) (geo.Extent, error) {
 	asked := time.Now()
-	extent, err := l.CommitLog.Extent(ctx)
-	if tail := l.Store.Tails.TailOf(l.ID()); err == nil && tail != nil {
+	extent, err := s.CommitLog.Extent(ctx)
+	if tail := s.Store.Tails.TailOf(s.ID()); err == nil && tail != nil {
 		tail.Observe(extent, asked)
 	}
 	return extent, err
 }
 
-func (l Stored) Read(ctx context.Context, from geo.Offset) (mirror.Reader, error) {
-	return l.Replay(ctx, from, l.Store.Window)
+func (s Stored) Read(ctx context.Context, from geo.Offset) (mirror.Reader, error) {
+	return s.Replay(ctx, from, s.Store.Window)
 }
 
-func (l Stored) Unsealed(ctx context.Context) (geo.Block, error) {
-	newest, ok, err := l.SealedTo(ctx)
+func (s Stored) Unsealed(ctx context.Context) (geo.Block, error) {
+	newest, ok, err := s.SealedTo(ctx)
 	if err != nil || !ok {
 		return 0, err
 	}
 	return newest + 1, nil
 }
 
-func (l Stored) PutSeal(ctx context.Context, seal geo.Seal) error {
-	return Translate(l.CommitLog.PutSeal(ctx, seal))
+func (s Stored) PutSeal(ctx context.Context, seal geo.Seal) error {
+	return Translate(s.CommitLog.PutSeal(ctx, seal))
 }
 
 // Deletions implements mirror.HeldLog.
-func (l Stored) Deletions(ctx context.Context, after uint64) ([]geo.Deletion, error) {
-	return l.Store.Records.Deletions.After(ctx, l.ID(), after)
+func (s Stored) Deletions(ctx context.Context, after uint64) ([]geo.Deletion, error) {
+	return s.Store.Records.Deletions.After(ctx, s.ID(), after)
 }
 
 // RecordDeletions numbers the planned deletions and records them.
-func (l Stored) RecordDeletions(ctx context.Context, planned []geo.Deletion, reason string, done func(uint64)) error {
-	last, err := l.Store.Records.Deletions.Last(ctx, l.ID())
+func (s Stored) RecordDeletions(ctx context.Context, planned []geo.Deletion, reason string, done func(uint64)) error {
+	last, err := s.Store.Records.Deletions.Last(ctx, s.ID())
 	if err != nil {
 		return err
 	}
 	now := time.Now().UnixNano()
 	for i := range planned {
 		planned[i].Number, planned[i].At, planned[i].Reason = last+uint64(i)+1, now, reason
-		if err := l.Store.Records.Deletions.Record(ctx, l.ID(), planned[i]); err != nil {
+		if err := s.Store.Records.Deletions.Record(ctx, s.ID(), planned[i]); err != nil {
 			return err
 		}
 		done(uint64(i) + 1)
@@ -66,21 +66,21 @@ func (l Stored) RecordDeletions(ctx context.Context, planned []geo.Deletion, rea
 
 // Retire implements mirror.Replica. Fillers of an interrupted session may have arrived after this one started. They are
 // not entries, so they are removed first.
-func (l Stored) Retire(ctx context.Context, r geo.Range, reason string) error {
-	if err := l.RemoveFillers(ctx); err != nil {
+func (s Stored) Retire(ctx context.Context, r geo.Range, reason string) error {
+	if err := s.RemoveFillers(ctx); err != nil {
 		return err
 	}
-	present, err := l.Present(ctx, r)
+	present, err := s.Present(ctx, r)
 	if err == nil {
-		err = l.RemoveStrays(ctx, present)
+		err = s.RemoveStrays(ctx, present)
 	}
 	if err != nil || len(present) == 0 {
 		return err
 	}
-	if _, _, bucket := l.ID().Log.Bucket(); bucket && l.ID().Origin != l.Store.Records.region {
-		return l.discard(ctx, r, reason)
+	if _, _, bucket := s.ID().Log.Bucket(); bucket && s.ID().Origin != s.Store.Records.region {
+		return s.discard(ctx, r, reason)
 	}
-	return l.Store.Records.retire(ctx, l, r, reason)
+	return s.Store.Records.retire(ctx, s, r, reason)
 }
 
 // errRefetch ends the session of a link whose replica was discarded. The next session creates it again.
@@ -88,11 +88,11 @@ var errRefetch = errors.New("the replica of the bucket's log was truncated, and 
 
 // discard keeps the entries in r in the ledger, and removes the replica of a bucket's log. Deleting only those
 // entries is not enough: they have displaced older revisions of their keys, which are current again.
-func (l Stored) discard(ctx context.Context, r geo.Range, reason string) error {
-	if _, err := l.Store.Records.copyToLedger(ctx, l, r, reason); err != nil {
+func (s Stored) discard(ctx context.Context, r geo.Range, reason string) error {
+	if _, err := s.Store.Records.copyToLedger(ctx, s, r, reason); err != nil {
 		return err
 	}
-	if err := l.Store.Broker.Remove(ctx, l.ID()); err != nil {
+	if err := s.Store.Broker.Remove(ctx, s.ID()); err != nil {
 		return err
 	}
 	return errRefetch
@@ -100,24 +100,24 @@ func (l Stored) discard(ctx context.Context, r geo.Range, reason string) error {
 
 // SetEpochs implements mirror.Replica. The entries are flushed before the table is written, because a table that
 // outlived entries of its epochs would name offsets that are written again.
-func (l Stored) SetEpochs(ctx context.Context, epochs geo.Epochs) error {
-	if err := l.Flush(ctx); err != nil {
+func (s Stored) SetEpochs(ctx context.Context, epochs geo.Epochs) error {
+	if err := s.Flush(ctx); err != nil {
 		return err
 	}
-	return l.CommitLog.SetEpochs(ctx, epochs)
+	return s.CommitLog.SetEpochs(ctx, epochs)
 }
 
 // Delete implements mirror.Replica. The entries are removed before the deletion is recorded, so a record implies that
 // they are gone.
-func (l Stored) Delete(ctx context.Context, d geo.Deletion) error {
-	if err := l.DeleteEntries(ctx, d.Offsets); err != nil {
+func (s Stored) Delete(ctx context.Context, d geo.Deletion) error {
+	if err := s.DeleteEntries(ctx, d.Offsets); err != nil {
 		return err
 	}
-	return l.Store.Records.Deletions.Record(ctx, l.ID(), d)
+	return s.Store.Records.Deletions.Record(ctx, s.ID(), d)
 }
 
-func (l Stored) Append(ctx context.Context, last geo.Offset, applied func(geo.Offset)) (mirror.Appender, error) {
-	a, err := l.Appender(ctx, broker.AppendConfig{Last: last, Window: l.Store.Window, OnApplied: applied})
+func (s Stored) Append(ctx context.Context, last geo.Offset, applied func(geo.Offset)) (mirror.Appender, error) {
+	a, err := s.Appender(ctx, broker.AppendConfig{Last: last, Window: s.Store.Window, OnApplied: applied})
 	if err != nil {
 		return nil, Translate(err)
 	}

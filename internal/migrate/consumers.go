@@ -56,12 +56,12 @@ func nextOf(c *jetstream.ConsumerInfo, last geo.Offset) geo.Offset {
 
 // moveConsumers gives the log's consumers the positions of the source's consumers of the same names. It creates durable
 // consumers and resets groups, but leaves those that are already in use.
-func (t *migration) moveConsumers(ctx context.Context, from *source, last geo.Offset) (all []movedConsumer, err error) {
+func (mig *migration) moveConsumers(ctx context.Context, from *source, last geo.Offset) (all []movedConsumer, err error) {
 	durables, err := from.durables(ctx)
 	if err != nil {
 		return nil, err
 	}
-	groups, err := t.log.Stored().Consumers(ctx)
+	groups, err := mig.log.Stored().Consumers(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -70,9 +70,9 @@ func (t *migration) moveConsumers(ctx context.Context, from *source, last geo.Of
 		worker, is := groups[d.Name]
 		switch m.group = is; {
 		case !is:
-			m.left, err = consume(ctx, t.migrator.Broker.Conn(), t.log.ID.Stream(), d.Config, m.at)
+			m.left, err = consume(ctx, mig.migrator.Broker.Conn(), mig.log.ID.Stream(), d.Config, m.at)
 		case worker.New:
-			err = t.migrator.Node.ResetGroup(ctx, d.Name, t.log.ID, m.at)
+			err = mig.migrator.Node.ResetGroup(ctx, d.Name, mig.log.ID, m.at)
 		default:
 			m.left = "its members already consume here"
 		}

@@ -42,7 +42,7 @@ func (c *copier) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	missing, err := c.held.Lacking(ctx)
+	missing, err := c.held.Unavailable(ctx)
 	if err != nil {
 		return err
 	}

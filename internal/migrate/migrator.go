@@ -75,18 +75,18 @@ type migration struct {
 	stuck    error           // permanent error since the last operation
 }
 
-func (k *Migrator) of(log *logs.Log) *migration {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.migrations[log.ID] == nil {
-		k.migrations[log.ID] = &migration{migrator: k, log: log, signal: make(chan struct{}, 1)}
+func (m *Migrator) of(log *logs.Log) *migration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.migrations[log.ID] == nil {
+		m.migrations[log.ID] = &migration{migrator: m, log: log, signal: make(chan struct{}, 1)}
 	}
-	return k.migrations[log.ID]
+	return m.migrations[log.ID]
 }
 
 // Work runs the migration of a log that the node leads, until ctx is cancelled.
-func (k *Migrator) Work(ctx context.Context, log *logs.Log) {
-	t := k.of(log)
+func (m *Migrator) Work(ctx context.Context, log *logs.Log) {
+	t := m.of(log)
 	defer t.show(nil)
 	for backoff := minBackoff; ctx.Err() == nil; {
 		s, err := t.state(ctx)
@@ -121,7 +121,7 @@ func (k *Migrator) Work(ctx context.Context, log *logs.Log) {
 }
 
 // runPhase acts on s until the state changes or an error occurs.
-func (t *migration) runPhase(ctx context.Context, s state) error {
+func (mig *migration) runPhase(ctx context.Context, s state) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	defer watching.Wait()
@@ -129,13 +129,13 @@ func (t *migration) runPhase(ctx context.Context, s state) error {
 	renewed := false
 	watching.Go(func() {
 		select {
-		case <-t.signal:
+		case <-mig.signal:
 			renewed = true
 			cancel()
 		case <-ctx.Done():
 		}
 	})
-	err := t.do(ctx, s)
+	err := mig.do(ctx, s)
 	cancel()
 	watching.Wait()
 	if renewed {
@@ -144,16 +144,16 @@ func (t *migration) runPhase(ctx context.Context, s state) error {
 	return err
 }
 
-func (t *migration) do(ctx context.Context, s state) error {
+func (mig *migration) do(ctx context.Context, s state) error {
 	switch {
 	case s.Phase == begun:
-		return t.shut(ctx)
+		return mig.shut(ctx)
 	case s.Phase == returning:
-		return t.giveBack(ctx, s)
+		return mig.restoreSubjects(ctx, s)
 	case s.Phase == cutting && s.Lost:
-		return t.openLost(ctx)
+		return mig.openLost(ctx)
 	}
-	from, err := dial(s.From, s.Stream, t.accessNow())
+	from, err := dial(s.From, s.Stream, mig.accessNow())
 	if err != nil {
 		return err
 	}
@@ -165,13 +165,13 @@ func (t *migration) do(ctx context.Context, s state) error {
 	if err != nil {
 		return err
 	}
-	return t.follow(ctx, s, from)
+	return mig.follow(ctx, s, from)
 }
 
-// giveBack returns the stream's subjects to it. A log that is still empty reopens.
-func (t *migration) giveBack(ctx context.Context, s state) error {
+// restoreSubjects returns the stream's subjects to it. A log that is still empty reopens.
+func (mig *migration) restoreSubjects(ctx context.Context, s state) error {
 	if len(s.Subjects) > 0 {
-		from, err := dial(s.From, s.Stream, t.accessNow())
+		from, err := dial(s.From, s.Stream, mig.accessNow())
 		if err != nil {
 			return err
 		}
@@ -180,11 +180,11 @@ func (t *migration) giveBack(ctx context.Context, s state) error {
 			return err
 		}
 	}
-	own, err := t.log.Stored().Extent(ctx)
+	own, err := mig.log.Stored().Extent(ctx)
 	if err != nil {
 		return err
 	}
-	return t.change(ctx, func(s *state) error {
+	return mig.change(ctx, func(s *state) error {
 		if s.Phase, s.Subjects = aborted, nil; own.Last == 0 {
 			*s = state{}
 		}
@@ -193,7 +193,7 @@ func (t *migration) giveBack(ctx context.Context, s state) error {
 }
 
 // follow copies the stream into the log until an error occurs or the log opens.
-func (t *migration) follow(ctx context.Context, s state, from *source) (err error) {
+func (mig *migration) follow(ctx context.Context, s state, from *source) (err error) {
 	wait, through := time.Second, geo.Offset(0)
 	if s.Phase == cutting {
 		if through, err = from.release(ctx); err != nil {
@@ -201,7 +201,7 @@ func (t *migration) follow(ctx context.Context, s state, from *source) (err erro
 		}
 		wait = cutOverWait
 	}
-	c := t.copier()
+	c := mig.copier()
 	defer c.close()
 	if err := c.begin(ctx); err != nil {
 		return err
@@ -209,13 +209,13 @@ func (t *migration) follow(ctx context.Context, s state, from *source) (err erro
 	if err := from.verifyTail(ctx, c.held, c.last); err != nil {
 		return err
 	}
-	r, err := from.read(ctx, c.last+1, &t.consumer)
+	r, err := from.read(ctx, c.last+1, &mig.consumer)
 	if err != nil {
 		return err
 	}
 	defer r.close()
 	for s.Phase != cutting || c.last < through {
-		if hasSpace, _ := t.migrator.Disk.CanReplicate(); !hasSpace {
+		if hasSpace, _ := mig.migrator.Disk.CanReplicate(); !hasSpace {
 			return errFull
 		}
 		entries, pending, err := r.next(ctx, wait)
@@ -223,18 +223,18 @@ func (t *migration) follow(ctx context.Context, s state, from *source) (err erro
 			err = c.write(ctx, entries)
 		}
 		if err == nil && len(entries) == 0 && through > 0 {
-			err = t.end(ctx, c, from, through)
+			err = mig.end(ctx, c, from, through)
 		}
 		if err != nil {
 			return err
 		}
-		t.progress(s, pending)
+		mig.progress(s, pending)
 	}
-	return t.open(ctx, c, from)
+	return mig.open(ctx, c, from)
 }
 
 // end advances the log to through if the stream has no more messages.
-func (t *migration) end(ctx context.Context, c *copier, from *source, through geo.Offset) error {
+func (mig *migration) end(ctx context.Context, c *copier, from *source, through geo.Offset) error {
 	more, err := from.holds(ctx, c.last+1)
 	if err != nil || more {
 		return err
@@ -242,36 +242,36 @@ func (t *migration) end(ctx context.Context, c *copier, from *source, through ge
 	return c.skipTo(ctx, through)
 }
 
-func (t *migration) copier() *copier {
-	k, log := t.migrator, t.log
+func (mig *migration) copier() *copier {
+	migrator, log := mig.migrator, mig.log
 	return &copier{
-		log: log, held: log.Stored(), maxSize: k.MaxEntry,
-		recording: func(ctx context.Context) (func(), error) { return k.Node.BeginDeletion(ctx, log) },
+		log: log, held: log.Stored(), maxSize: migrator.MaxEntry,
+		recording: func(ctx context.Context) (func(), error) { return migrator.Node.BeginDeletion(ctx, log) },
 		cover: func(ctx context.Context, epochs geo.Epochs, last geo.Offset) error {
-			return k.Lead.Cover(ctx, log.ID, epochs, last)
+			return migrator.Lead.Reserve(ctx, log.ID, epochs, last)
 		},
 	}
 }
 
-func (t *migration) progress(s state, pending uint64) {
-	t.mu.Lock()
-	t.caughtUp, t.stuck = pending == 0, nil
-	t.mu.Unlock()
-	t.show(&admin.Migration{From: s.of(), Behind: pending})
+func (mig *migration) progress(s state, pending uint64) {
+	mig.mu.Lock()
+	mig.caughtUp, mig.stuck = pending == 0, nil
+	mig.mu.Unlock()
+	mig.show(&admin.Migration{From: s.of(), Behind: pending})
 }
 
 // openLost opens the log with the messages copied so far.
-func (t *migration) openLost(ctx context.Context) error {
-	c := t.copier()
+func (mig *migration) openLost(ctx context.Context) error {
+	c := mig.copier()
 	defer c.close()
 	if err := c.begin(ctx); err != nil {
 		return err
 	}
-	return t.open(ctx, c, nil)
+	return mig.open(ctx, c, nil)
 }
 
 // open completes the migration and opens the log to producers.
-func (t *migration) open(ctx context.Context, c *copier, from *source) error {
+func (mig *migration) open(ctx context.Context, c *copier, from *source) error {
 	if err := c.settle(ctx); err != nil {
 		return err
 	}
@@ -279,21 +279,21 @@ func (t *migration) open(ctx context.Context, c *copier, from *source) error {
 	var moved []movedConsumer
 	if from != nil {
 		var err error
-		if moved, err = t.moveConsumers(ctx, from, c.last); err != nil {
+		if moved, err = mig.moveConsumers(ctx, from, c.last); err != nil {
 			return err
 		}
 	}
-	t.mu.Lock()
-	t.moved = moved
-	t.mu.Unlock()
+	mig.mu.Lock()
+	mig.moved = moved
+	mig.mu.Unlock()
 	if err := c.held.RecallIDs(ctx); err != nil { // producers now retry here
 		return err
 	}
-	if err := t.log.DataDir.Settle(t.log.ID, c.last); err != nil {
+	if err := mig.log.DataDir.Settle(mig.log.ID, c.last); err != nil {
 		return err
 	}
 	var of string
-	err := t.change(ctx, func(s *state) error {
+	err := mig.change(ctx, func(s *state) error {
 		if s.Phase != cutting {
 			return errChanged
 		}
@@ -301,14 +301,14 @@ func (t *migration) open(ctx context.Context, c *copier, from *source) error {
 		return nil
 	})
 	if err == nil {
-		t.event(fmt.Sprintf("%s has taken over %s, and continues at offset %d%s", t.log.ID, of, c.last+1, positions(moved)))
+		mig.event(fmt.Sprintf("%s has taken over %s, and continues at offset %d%s", mig.log.ID, of, c.last+1, positions(moved)))
 	}
 	return err
 }
 
 // state reads the state stored with the log's stream.
-func (t *migration) state(ctx context.Context) (state, error) {
-	text, _, err := t.log.Stored().Taken(ctx)
+func (mig *migration) state(ctx context.Context) (state, error) {
+	text, _, err := mig.log.Stored().Taken(ctx)
 	if err != nil {
 		return state{}, err
 	}
@@ -316,79 +316,79 @@ func (t *migration) state(ctx context.Context) (state, error) {
 }
 
 // change updates the stored state, unless to returns an error.
-func (t *migration) change(ctx context.Context, to func(*state) error) error {
-	t.changing.Lock()
-	defer t.changing.Unlock()
-	s, err := t.state(ctx)
+func (mig *migration) change(ctx context.Context, to func(*state) error) error {
+	mig.changing.Lock()
+	defer mig.changing.Unlock()
+	s, err := mig.state(ctx)
 	if err == nil {
 		err = to(&s)
 	}
 	if err != nil {
 		return err
 	}
-	why := s.why(t.log.ID.Log)
-	if err := t.log.Stored().SetTaken(ctx, s.String(), why); err != nil {
+	why := s.why(mig.log.ID.Log)
+	if err := mig.log.Stored().SetTaken(ctx, s.String(), why); err != nil {
 		return err
 	}
 	if why != "" {
-		t.log.Update(func(l *logs.State) { l.Fenced = why })
+		mig.log.Update(func(l *logs.State) { l.Fenced = why })
 	}
-	t.log.Gate.Notify()
+	mig.log.Gate.Notify()
 	return nil
 }
 
 // wake makes Work reread the state.
-func (t *migration) wake() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.stuck = nil
+func (mig *migration) wake() {
+	mig.mu.Lock()
+	defer mig.mu.Unlock()
+	mig.stuck = nil
 	select {
-	case t.signal <- struct{}{}:
+	case mig.signal <- struct{}{}:
 	default:
 	}
 }
 
-func (t *migration) accessNow() *admin.Access {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.access
+func (mig *migration) accessNow() *admin.Access {
+	mig.mu.Lock()
+	defer mig.mu.Unlock()
+	return mig.access
 }
 
 // fail publishes the error in the log's status.
-func (t *migration) fail(s state, err error) {
-	t.mu.Lock()
-	if permanent(err) && len(t.signal) == 0 { // a newer operation has not been tried yet
-		t.stuck = err
+func (mig *migration) fail(s state, err error) {
+	mig.mu.Lock()
+	if permanent(err) && len(mig.signal) == 0 { // a newer operation has not been tried yet
+		mig.stuck = err
 	}
-	t.mu.Unlock()
+	mig.mu.Unlock()
 	text := err.Error()
 	if denied(err) {
-		text += ". Credentials are kept only in memory: repeat the command with the user or the certificate: geomq log take " + string(t.log.ID.Log) + " --from " + s.From + " --stream " + s.Stream + " --help"
+		text += ". Credentials are kept only in memory: repeat the command with the user or the certificate: geomq log take " + string(mig.log.ID.Log) + " --from " + s.From + " --stream " + s.Stream + " --help"
 	}
-	if now := t.log.State().Taking; now == nil || now.Problem != text {
-		t.log.Logger.Warn("could not continue the migration of a stream, retrying", "stream", s.Stream, "server", s.From, "error", err)
+	if now := mig.log.State().Migration; now == nil || now.Problem != text {
+		mig.log.Logger.Warn("could not continue the migration of a stream, retrying", "stream", s.Stream, "server", s.From, "error", err)
 	}
-	t.show(&admin.Migration{From: s.of(), Problem: text, Behind: t.behind()})
+	mig.show(&admin.Migration{From: s.of(), Problem: text, Behind: mig.behind()})
 }
 
-func (t *migration) behind() uint64 {
-	if now := t.log.State().Taking; now != nil {
+func (mig *migration) behind() uint64 {
+	if now := mig.log.State().Migration; now != nil {
 		return now.Behind
 	}
 	return 0
 }
 
-func (t *migration) show(taking *admin.Migration) {
-	t.log.Update(func(s *logs.State) { s.Taking = taking })
+func (mig *migration) show(taking *admin.Migration) {
+	mig.log.Update(func(s *logs.State) { s.Migration = taking })
 }
 
 // shut closes the log to producers, and starts the migration only if the log is empty.
-func (t *migration) shut(ctx context.Context) error {
-	end, err := t.log.Stored().Fence(ctx)
+func (mig *migration) shut(ctx context.Context) error {
+	end, err := mig.log.Stored().Fence(ctx)
 	if err != nil {
 		return err
 	}
-	return t.change(ctx, func(s *state) error {
+	return mig.change(ctx, func(s *state) error {
 		if s.Phase = follows; end > 0 {
 			*s = state{} // the log reopens
 		}
@@ -397,4 +397,4 @@ func (t *migration) shut(ctx context.Context) error {
 }
 
 // event records an event about the migration.
-func (t *migration) event(text string) { t.log.Event(control.LogTaken, text) }
+func (mig *migration) event(text string) { mig.log.Event(control.LogTaken, text) }

@@ -51,7 +51,7 @@ func (o Operations) TakeLog(ctx context.Context, op admin.TakeOrder, report admi
 
 // find returns the migration of op's log and its stored state.
 func (o Operations) find(ctx context.Context, op admin.TakeOrder) (*migration, state, error) {
-	if err := o.Lead.Elsewhere(); err != nil {
+	if err := o.Lead.CheckLeader(); err != nil {
 		return nil, state{}, err
 	}
 	written := o.Node.Writable(op.Log)
@@ -91,14 +91,14 @@ func streamOf(op admin.TakeOrder) string {
 }
 
 // begin starts or resumes the migration, and cuts over if op requests it.
-func (t *migration) begin(ctx context.Context, p lifecycle.Steps, s state, op admin.TakeOrder) (admin.Outcome, error) {
+func (mig *migration) begin(ctx context.Context, p lifecycle.Steps, s state, op admin.TakeOrder) (admin.Outcome, error) {
 	next := s
 	if op.From != "" {
 		next.From, next.Stream = op.From, streamOf(op)
 	}
 	access := op.Access
 	if access == nil {
-		access = t.accessNow()
+		access = mig.accessNow()
 	}
 	from, err := dial(next.From, next.Stream, access)
 	if err != nil {
@@ -109,19 +109,19 @@ func (t *migration) begin(ctx context.Context, p lifecycle.Steps, s state, op ad
 	if err != nil {
 		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrRefused, err)
 	}
-	f, err := t.facts(ctx, s, info, from.nc.MaxPayload())
+	f, err := mig.preflight(ctx, s, info, from.nc.MaxPayload())
 	if err != nil {
 		return admin.Outcome{}, err
 	}
 	if f.settings, err = from.settings(ctx); err != nil {
 		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrRefused, err)
 	}
-	against := obstacles(f)
+	against := blockers(f)
 	if f.begun && !info.Created.Equal(s.Created) {
 		against = append(against, errRecreated.Error())
 	}
 	if len(against) > 0 {
-		return admin.Outcome{}, fmt.Errorf("%w: %s cannot take over %s: %s", admin.ErrRefused, t.log.ID, next.of(), strings.Join(against, "; "))
+		return admin.Outcome{}, fmt.Errorf("%w: %s cannot take over %s: %s", admin.ErrRefused, mig.log.ID, next.of(), strings.Join(against, "; "))
 	}
 	next.Created = info.Created
 	for _, w := range warnings(f) {
@@ -131,24 +131,24 @@ func (t *migration) begin(ctx context.Context, p lifecycle.Steps, s state, op ad
 		}
 		p.Report(step)
 	}
-	return t.execute(ctx, p, next, op, from, info)
+	return mig.execute(ctx, p, next, op, from, info)
 }
 
-func (t *migration) facts(ctx context.Context, s state, info *jetstream.StreamInfo, largest int64) (facts, error) {
-	k, own := t.migrator, t.log
+func (mig *migration) preflight(ctx context.Context, s state, info *jetstream.StreamInfo, largest int64) (preflight, error) {
+	migrator, own := mig.migrator, mig.log
 	held, err := own.Lookup(ctx)
 	if err != nil {
-		return facts{}, err
+		return preflight{}, err
 	}
 	extent, err := held.Extent(ctx)
-	f := facts{
-		stream: info.Config, state: info.State, largest: largest, log: own.Config, region: own.Region, elects: k.Config.Broker.Elects(),
-		queues: len(k.Node.Writable(own.ID.Log)), last: extent.Last, begun: s.Phase != "", maxSize: k.MaxEntry, copied: extent.Bytes,
+	f := preflight{
+		stream: info.Config, state: info.State, largest: largest, log: own.Config, region: own.Region, elects: migrator.Config.Broker.Elects(),
+		queues: len(migrator.Node.Writable(own.ID.Log)), last: extent.Last, begun: s.Phase != "", maxSize: migrator.MaxEntry, copied: extent.Bytes,
 	}
 	if s.Phase == cutting { // its subjects have been removed
 		f.stream.Subjects = s.Subjects
 	}
-	if disk := k.Disk.Now(); disk.Total > 0 {
+	if disk := migrator.Disk.Now(); disk.Total > 0 {
 		kept := disk.Total / 100 * uint64(disk.StopReplicas)
 		f.free = max(disk.Free, kept+1) - kept
 	}
@@ -156,25 +156,25 @@ func (t *migration) facts(ctx context.Context, s state, info *jetstream.StreamIn
 }
 
 // execute records next and waits until the log has caught up.
-func (t *migration) execute(ctx context.Context, p lifecycle.Steps, next state, op admin.TakeOrder, from *source, info *jetstream.StreamInfo) (admin.Outcome, error) {
-	total, id := info.State.Msgs, t.log.ID
+func (mig *migration) execute(ctx context.Context, p lifecycle.Steps, next state, op admin.TakeOrder, from *source, info *jetstream.StreamInfo) (admin.Outcome, error) {
+	total, id := info.State.Msgs, mig.log.ID
 	note := fmt.Sprintf("offsets %d to %d, %s", info.State.FirstSeq, info.State.LastSeq, megabytes(info.State.Bytes))
-	err := p.Do(ctx, "close "+id.Stream()+" to producers", 0, "", func(ctx context.Context, _ func(uint64)) error { return t.record(ctx, next) })
+	err := p.Do(ctx, "close "+id.Stream()+" to producers", 0, "", func(ctx context.Context, _ func(uint64)) error { return mig.record(ctx, next) })
 	if err == nil {
 		err = p.Do(ctx, "copy the existing messages", total, note, func(ctx context.Context, done func(uint64)) error {
-			return t.await(ctx, func(s state, now *admin.Migration) bool {
+			return mig.await(ctx, func(s state, now *admin.Migration) bool {
 				if now != nil {
 					done(total - min(now.Behind, total))
 				}
-				return s.Phase == over || s.Phase == cutting || t.isCaughtUp()
+				return s.Phase == over || s.Phase == cutting || mig.isCaughtUp()
 			})
 		})
 	}
 	if err == nil && op.CutOver {
-		return t.cutOver(ctx, p, next, info)
+		return mig.cutOver(ctx, p, next, info)
 	}
 	if err == nil && p.Dry {
-		err = t.plan(ctx, p, from, info)
+		err = mig.plan(ctx, p, from, info)
 	}
 	out := admin.Outcome{Entries: total, Text: fmt.Sprintf("%s has caught up with %s, and follows it. Clients keep using the stream until you cut over: geomq log take %s --cut-over", id, next.of(), id.Log)}
 	if p.Dry {
@@ -184,7 +184,7 @@ func (t *migration) execute(ctx context.Context, p lifecycle.Steps, next state, 
 }
 
 // plan shows where consumers would resume if the log were opened now.
-func (t *migration) plan(ctx context.Context, p lifecycle.Steps, from *source, info *jetstream.StreamInfo) error {
+func (mig *migration) plan(ctx context.Context, p lifecycle.Steps, from *source, info *jetstream.StreamInfo) error {
 	durables, err := from.durables(ctx)
 	for _, d := range durables {
 		p.Plan(fmt.Sprintf("resume %s at offset %d", d.Name, nextOf(d, geo.Offset(info.State.LastSeq))), 0, "at the cut-over, from its position then")
@@ -193,8 +193,8 @@ func (t *migration) plan(ctx context.Context, p lifecycle.Steps, from *source, i
 }
 
 // record stores next, which starts the copy.
-func (t *migration) record(ctx context.Context, next state) error {
-	err := t.change(ctx, func(s *state) error {
+func (mig *migration) record(ctx context.Context, next state) error {
+	err := mig.change(ctx, func(s *state) error {
 		if s.Phase == over || s.Phase == cutting { // by another operation
 			return nil
 		}
@@ -208,29 +208,29 @@ func (t *migration) record(ctx context.Context, next state) error {
 	if err != nil {
 		return err
 	}
-	t.mu.Lock()
-	t.caughtUp = false
-	t.mu.Unlock()
-	t.wake()
-	return t.await(ctx, func(s state, _ *admin.Migration) bool { return s.Phase != begun })
+	mig.mu.Lock()
+	mig.caughtUp = false
+	mig.mu.Unlock()
+	mig.wake()
+	return mig.await(ctx, func(s state, _ *admin.Migration) bool { return s.Phase != begun })
 }
 
 // await blocks until far reports true.
-func (t *migration) await(ctx context.Context, far func(state, *admin.Migration) bool) error {
+func (mig *migration) await(ctx context.Context, far func(state, *admin.Migration) bool) error {
 	for {
-		s, err := t.state(ctx)
+		s, err := mig.state(ctx)
 		switch {
 		case err != nil:
 			return err
 		case s.Phase == "":
-			return fmt.Errorf("%w: a client has published to %s in the meantime, so its offsets are in use: migrate the stream into a log of another name", admin.ErrRefused, t.log.ID)
+			return fmt.Errorf("%w: a client has published to %s in the meantime, so its offsets are in use: migrate the stream into a log of another name", admin.ErrRefused, mig.log.ID)
 		case s.Phase == aborted || s.Phase == returning:
 			return errors.New("another operation has aborted the migration")
-		case far(s, t.log.State().Taking):
+		case far(s, mig.log.State().Migration):
 			return nil
 		}
-		if err := t.stuckNow(); err != nil {
-			return fmt.Errorf("%w. %s is stalled; geomq log take %s --abort leaves the stream to its clients", err, t.log.ID, t.log.ID.Log)
+		if err := mig.stuckNow(); err != nil {
+			return fmt.Errorf("%w. %s is stalled; geomq log take %s --abort leaves the stream to its clients", err, mig.log.ID, mig.log.ID.Log)
 		}
 		if !sys.Sleep(ctx, pollInterval) {
 			return context.Cause(ctx)
@@ -238,23 +238,23 @@ func (t *migration) await(ctx context.Context, far func(state, *admin.Migration)
 	}
 }
 
-func (t *migration) stuckNow() error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.stuck
+func (mig *migration) stuckNow() error {
+	mig.mu.Lock()
+	defer mig.mu.Unlock()
+	return mig.stuck
 }
 
-func (t *migration) isCaughtUp() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.caughtUp
+func (mig *migration) isCaughtUp() bool {
+	mig.mu.Lock()
+	defer mig.mu.Unlock()
+	return mig.caughtUp
 }
 
 // cutOver removes the stream's subjects, and opens the log once it has caught up.
-func (t *migration) cutOver(ctx context.Context, p lifecycle.Steps, next state, info *jetstream.StreamInfo) (admin.Outcome, error) {
-	id := t.log.ID
+func (mig *migration) cutOver(ctx context.Context, p lifecycle.Steps, next state, info *jetstream.StreamInfo) (admin.Outcome, error) {
+	id := mig.log.ID
 	err := p.Do(ctx, "remove the stream's subjects, and open "+id.Stream(), 0, strings.Join(info.Config.Subjects, ", "), func(ctx context.Context, _ func(uint64)) error {
-		err := t.change(ctx, func(s *state) error {
+		err := mig.change(ctx, func(s *state) error {
 			if s.Phase == follows {
 				s.Phase, s.Subjects = cutting, info.Config.Subjects
 			}
@@ -263,19 +263,19 @@ func (t *migration) cutOver(ctx context.Context, p lifecycle.Steps, next state, 
 		if err != nil {
 			return err
 		}
-		t.wake()
-		return t.awaitOpen(ctx)
+		mig.wake()
+		return mig.awaitOpen(ctx)
 	})
 	if err != nil || p.Dry {
 		return admin.Outcome{Text: fmt.Sprintf("%s would replace %s", id, next.of())}, err
 	}
-	return t.opened(p, next, info.Config.Subjects)
+	return mig.opened(p, next, info.Config.Subjects)
 }
 
 // awaitOpen blocks until producers can write the log.
-func (t *migration) awaitOpen(ctx context.Context) error {
-	err := t.await(ctx, func(s state, _ *admin.Migration) bool { return s.Phase == over })
-	for err == nil && t.log.State().Fenced != "" {
+func (mig *migration) awaitOpen(ctx context.Context) error {
+	err := mig.await(ctx, func(s state, _ *admin.Migration) bool { return s.Phase == over })
+	for err == nil && mig.log.State().Fenced != "" {
 		if !sys.Sleep(ctx, pollInterval) {
 			return context.Cause(ctx)
 		}
@@ -284,13 +284,13 @@ func (t *migration) awaitOpen(ctx context.Context) error {
 }
 
 // opened returns the outcome of a cut-over, including how to undo it.
-func (t *migration) opened(p lifecycle.Steps, s state, subjects []string) (admin.Outcome, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, m := range t.moved {
+func (mig *migration) opened(p lifecycle.Steps, s state, subjects []string) (admin.Outcome, error) {
+	mig.mu.Lock()
+	defer mig.mu.Unlock()
+	for _, m := range mig.moved {
 		p.Report(admin.Step{Name: m.String(), State: admin.StepDone})
 	}
-	out := admin.Outcome{Text: fmt.Sprintf("%s has replaced %s: point its clients here", t.log.ID, s.of())}
+	out := admin.Outcome{Text: fmt.Sprintf("%s has replaced %s: point its clients here", mig.log.ID, s.of())}
 	if len(subjects) > 0 {
 		out.Undo = []string{fmt.Sprintf("nats --server %s stream edit %s --subjects %q --force, which does not bring back what is published here", s.From, s.Stream, strings.Join(subjects, ","))}
 	}
@@ -298,18 +298,18 @@ func (t *migration) opened(p lifecycle.Steps, s state, subjects []string) (admin
 }
 
 // moveConsumersAgain handles a repeated cut-over. The stream's consumers may have advanced since the first.
-func (t *migration) moveConsumersAgain(ctx context.Context, p lifecycle.Steps, s state, op admin.TakeOrder) (admin.Outcome, error) {
+func (mig *migration) moveConsumersAgain(ctx context.Context, p lifecycle.Steps, s state, op admin.TakeOrder) (admin.Outcome, error) {
 	if !op.CutOver {
-		return admin.Outcome{}, fmt.Errorf("%w: %s has taken over %s already, up to offset %d", admin.ErrRefused, t.log.ID, s.of(), s.Last)
+		return admin.Outcome{}, fmt.Errorf("%w: %s has taken over %s already, up to offset %d", admin.ErrRefused, mig.log.ID, s.of(), s.Last)
 	}
-	out := admin.Outcome{Text: fmt.Sprintf("%s has replaced %s; its consumers resume from their current positions there, except for those in use here", t.log.ID, s.of())}
+	out := admin.Outcome{Text: fmt.Sprintf("%s has replaced %s; its consumers resume from their current positions there, except for those in use here", mig.log.ID, s.of())}
 	err := p.Do(ctx, "move the consumers to their current positions", 0, "", func(ctx context.Context, _ func(uint64)) error {
-		from, err := dial(s.From, s.Stream, t.accessNow())
+		from, err := dial(s.From, s.Stream, mig.accessNow())
 		if err != nil {
 			return err
 		}
 		defer from.close()
-		moved, err := t.moveConsumers(ctx, from, s.Last)
+		moved, err := mig.moveConsumers(ctx, from, s.Last)
 		for _, m := range moved {
 			p.Report(admin.Step{Name: m.String(), State: admin.StepDone})
 		}
@@ -319,12 +319,12 @@ func (t *migration) moveConsumersAgain(ctx context.Context, p lifecycle.Steps, s
 }
 
 // abandonSource opens the log with the messages copied so far, because the source server is lost.
-func (t *migration) abandonSource(ctx context.Context, p lifecycle.Steps, s state) (admin.Outcome, error) {
+func (mig *migration) abandonSource(ctx context.Context, p lifecycle.Steps, s state) (admin.Outcome, error) {
 	if !s.active() && s.Phase != aborted {
-		return admin.Outcome{}, fmt.Errorf("%w: %s is not migrating a stream", admin.ErrRefused, t.log.ID)
+		return admin.Outcome{}, fmt.Errorf("%w: %s is not migrating a stream", admin.ErrRefused, mig.log.ID)
 	}
-	err := p.Do(ctx, "open "+t.log.ID.Stream()+" with the messages copied so far", 0, "messages that were not copied are lost", func(ctx context.Context, _ func(uint64)) error {
-		err := t.change(ctx, func(s *state) error {
+	err := p.Do(ctx, "open "+mig.log.ID.Stream()+" with the messages copied so far", 0, "messages that were not copied are lost", func(ctx context.Context, _ func(uint64)) error {
+		err := mig.change(ctx, func(s *state) error {
 			if s.Phase != over {
 				s.Phase, s.Lost = cutting, true
 			}
@@ -333,22 +333,22 @@ func (t *migration) abandonSource(ctx context.Context, p lifecycle.Steps, s stat
 		if err != nil {
 			return err
 		}
-		t.wake()
-		return t.awaitOpen(ctx)
+		mig.wake()
+		return mig.awaitOpen(ctx)
 	})
-	return admin.Outcome{Text: fmt.Sprintf("%s replaces %s with the messages copied so far; create the consumers manually", t.log.ID, s.of())}, err
+	return admin.Outcome{Text: fmt.Sprintf("%s replaces %s with the messages copied so far; create the consumers manually", mig.log.ID, s.of())}, err
 }
 
 // abort leaves the stream to its clients. The log stays closed, because it holds the stream's offsets.
-func (t *migration) abort(ctx context.Context, p lifecycle.Steps, s state) (admin.Outcome, error) {
+func (mig *migration) abort(ctx context.Context, p lifecycle.Steps, s state) (admin.Outcome, error) {
 	switch s.Phase {
 	case "":
-		return admin.Outcome{}, fmt.Errorf("%w: %s is not migrating a stream", admin.ErrRefused, t.log.ID)
+		return admin.Outcome{}, fmt.Errorf("%w: %s is not migrating a stream", admin.ErrRefused, mig.log.ID)
 	case over:
-		return admin.Outcome{}, fmt.Errorf("%w: %s has been open since it took over %s, and may have messages that exist nowhere else: see docs/from-nats.md for how to roll back", admin.ErrRefused, t.log.ID, s.of())
+		return admin.Outcome{}, fmt.Errorf("%w: %s has been open since it took over %s, and may have messages that exist nowhere else: see docs/from-nats.md for how to roll back", admin.ErrRefused, mig.log.ID, s.of())
 	}
 	err := p.Do(ctx, "leave "+s.of()+" unchanged", 0, "", func(ctx context.Context, _ func(uint64)) error {
-		err := t.change(ctx, func(s *state) error {
+		err := mig.change(ctx, func(s *state) error {
 			if s.Phase == over {
 				return fmt.Errorf("%w: it was opened in the meantime", admin.ErrRefused)
 			}
@@ -358,20 +358,20 @@ func (t *migration) abort(ctx context.Context, p lifecycle.Steps, s state) (admi
 		if err != nil {
 			return err
 		}
-		t.wake()
-		return t.awaitReturn(ctx)
+		mig.wake()
+		return mig.awaitReturn(ctx)
 	})
-	out := admin.Outcome{Text: fmt.Sprintf("%s stays closed with the messages copied so far; repeat the original command to resume", t.log.ID)}
-	if s, failed := t.state(ctx); failed == nil && s.Phase == "" && !p.Dry {
-		out.Text = fmt.Sprintf("%s is empty, and accepts messages from producers again", t.log.ID)
+	out := admin.Outcome{Text: fmt.Sprintf("%s stays closed with the messages copied so far; repeat the original command to resume", mig.log.ID)}
+	if s, failed := mig.state(ctx); failed == nil && s.Phase == "" && !p.Dry {
+		out.Text = fmt.Sprintf("%s is empty, and accepts messages from producers again", mig.log.ID)
 	}
 	return out, err
 }
 
 // awaitReturn blocks until the stream has its subjects again.
-func (t *migration) awaitReturn(ctx context.Context) error {
+func (mig *migration) awaitReturn(ctx context.Context) error {
 	for {
-		s, err := t.state(ctx)
+		s, err := mig.state(ctx)
 		if err != nil || s.Phase != returning {
 			return err
 		}

@@ -63,7 +63,7 @@ func TestSettingsAreRefusedOrWarnedAbout(t *testing.T) {
 		`{"max_age":1,"max_bytes":1,"max_msgs":1}`:  "max_age max_bytes max_msgs",
 		`{"newer":true}`:                            "newer",
 	} {
-		f := facts{
+		f := preflight{
 			log:   configs.Log{Topics: []geo.Topic{"sales.>"}, DedupeWindow: 2 * time.Minute},
 			state: jetstream.StreamState{Consumers: 2}, maxSize: 1 << 20,
 		}
@@ -73,7 +73,7 @@ func TestSettingsAreRefusedOrWarnedAbout(t *testing.T) {
 			}
 		}
 		got := warnedSettings(f)
-		if len(obstacles(f)) > 0 {
+		if len(blockers(f)) > 0 {
 			got = refused
 		}
 		if got != want {
@@ -83,7 +83,7 @@ func TestSettingsAreRefusedOrWarnedAbout(t *testing.T) {
 }
 
 func TestMessagesBeyondTheLogsLimitsAreWarnedAbout(t *testing.T) {
-	f := facts{largest: 8 << 20, maxSize: 1 << 20, state: jetstream.StreamState{Msgs: 11, Bytes: 1001, FirstTime: time.Now().Add(-2 * time.Hour)}}
+	f := preflight{largest: 8 << 20, maxSize: 1 << 20, state: jetstream.StreamState{Msgs: 11, Bytes: 1001, FirstTime: time.Now().Add(-2 * time.Hour)}}
 	f.log.Retention = configs.Retention{MaxAge: time.Hour, MaxBytes: 1000, MaxEntries: 10}
 	if got := warnedSettings(f); got != "max_age max_bytes max_msg_size max_msgs" {
 		t.Errorf("got warnings for %q", got)
@@ -93,7 +93,7 @@ func TestMessagesBeyondTheLogsLimitsAreWarnedAbout(t *testing.T) {
 func TestDifferentRetentionLimitsAreWarnedAbout(t *testing.T) {
 	const all = "max_age max_bytes max_msgs"
 	for limit, want := range map[int64]string{-1: all, 0: all, 5: all, 10: "", 20: all} {
-		f := facts{stream: jetstream.StreamConfig{MaxAge: time.Duration(limit), MaxBytes: limit, MaxMsgs: limit}}
+		f := preflight{stream: jetstream.StreamConfig{MaxAge: time.Duration(limit), MaxBytes: limit, MaxMsgs: limit}}
 		f.log.Retention = configs.Retention{MaxAge: 10, MaxBytes: 10, MaxEntries: 10}
 		if got := warnedSettings(f); got != want {
 			t.Errorf("stream limits of %d: got warnings for %q, want %q", limit, got, want)
@@ -101,7 +101,7 @@ func TestDifferentRetentionLimitsAreWarnedAbout(t *testing.T) {
 	}
 }
 
-func warnedSettings(f facts) string {
+func warnedSettings(f preflight) string {
 	var settings []string
 	for _, w := range warnings(f) {
 		settings = append(settings, w.setting)

@@ -24,8 +24,8 @@ const (
 	requestTimeout = 5 * time.Second
 	// probeInterval separates probes of the stream's end.
 	probeInterval = 5 * time.Millisecond
-	// impossible is an expected sequence that no stream reaches.
-	impossible = 1 << 62
+	// impossibleSeq is an expected sequence that no stream reaches.
+	impossibleSeq = 1 << 62
 	// probeSize is the max_msg_size that a stream needs to accept the header of a probe.
 	probeSize = 64
 	// errCodeSealed is JetStream's error for a write to a sealed stream.
@@ -132,7 +132,7 @@ func (s *source) release(ctx context.Context) (end geo.Offset, err error) {
 // probe publishes a message that must be rejected. The rejection is ordered after all messages in flight, and contains
 // the stream's last sequence.
 func (s *source) probe(ctx context.Context) (geo.Offset, error) {
-	_, err := s.js.Publish(ctx, s.parked(), nil, jetstream.WithExpectLastSequence(impossible), jetstream.WithRetryAttempts(0))
+	_, err := s.js.Publish(ctx, s.parked(), nil, jetstream.WithExpectLastSequence(impossibleSeq), jetstream.WithRetryAttempts(0))
 	var refusal *jetstream.APIError
 	if err == nil {
 		return 0, errors.New("a message with an impossible expected sequence was accepted")

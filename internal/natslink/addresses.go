@@ -23,20 +23,20 @@ type Addresses struct {
 }
 
 // IsNode reports whether name is a node rather than a region.
-func (b *Addresses) IsNode(name geo.Region) bool {
-	broker := b.Config.Broker
+func (a *Addresses) IsNode(name geo.Region) bool {
+	broker := a.Config.Broker
 	return slices.Contains(broker.Nodes, string(name)) || broker.Witness != "" && string(name) == broker.Witness
 }
 
 // RegionOf returns the region of a node or region name, or "" for an unknown node.
-func (b *Addresses) RegionOf(name geo.Region) geo.Region {
+func (a *Addresses) RegionOf(name geo.Region) geo.Region {
 	switch {
-	case !b.IsNode(name):
+	case !a.IsNode(name):
 		return name
-	case string(name) != b.Config.Broker.Witness:
-		return b.Config.Region
+	case string(name) != a.Config.Broker.Witness:
+		return a.Config.Region
 	}
-	nodes := b.Gossip.Nodes()
+	nodes := a.Gossip.Nodes()
 	if at := slices.IndexFunc(nodes, func(n gossip.Node) bool { return n.Name == string(name) }); at >= 0 {
 		return nodes[at].Region
 	}
@@ -44,17 +44,17 @@ func (b *Addresses) RegionOf(name geo.Region) geo.Region {
 }
 
 // Of lists the brokers of a region, or of a node, as host:port or URL.
-func (b *Addresses) Of(name geo.Region) []string {
-	if b.IsNode(name) {
-		return b.ofNode(name)
+func (a *Addresses) Of(name geo.Region) []string {
+	if a.IsNode(name) {
+		return a.ofNode(name)
 	}
-	cfg, detours := b.Config, b.Settings.Current().Link.Via
-	if address, ok := detours[name]; ok {
+	cfg, routes := a.Config, a.Settings.Current().Link.Via
+	if address, ok := routes[name]; ok {
 		return []string{address}
 	}
 	var all []string
-	for _, peer := range b.Gossip.Region(name) {
-		switch via, ok := detours[geo.Region(peer.Name)]; {
+	for _, peer := range a.Gossip.Region(name) {
+		switch via, ok := routes[geo.Region(peer.Name)]; {
 		case name == cfg.Region && peer.Name == cfg.Node: // a node that looks for the master is not the master
 		case name == cfg.Region && ok:
 			all = append(all, via)
@@ -67,20 +67,20 @@ func (b *Addresses) Of(name geo.Region) []string {
 
 // ofNode caches a node's address, because gossip forgets unreachable nodes and an election must find them when a
 // partition heals.
-func (b *Addresses) ofNode(name geo.Region) []string {
-	if via, ok := b.Settings.Current().Link.Via[name]; ok {
+func (a *Addresses) ofNode(name geo.Region) []string {
+	if via, ok := a.Settings.Current().Link.Via[name]; ok {
 		return []string{via}
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	nodes := b.Gossip.Nodes()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	nodes := a.Gossip.Nodes()
 	if at := slices.IndexFunc(nodes, func(n gossip.Node) bool { return n.Name == string(name) }); at >= 0 {
-		if b.last == nil {
-			b.last = map[geo.Region]string{}
+		if a.last == nil {
+			a.last = map[geo.Region]string{}
 		}
-		b.last[name] = nodes[at].NATS
+		a.last[name] = nodes[at].NATS
 	}
-	if address := b.last[name]; address != "" {
+	if address := a.last[name]; address != "" {
 		return []string{address}
 	}
 	return nil

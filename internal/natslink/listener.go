@@ -70,7 +70,7 @@ func (l *Listener) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("listen for links at %s: %w", l.URL, err)
 	}
-	asks, err := nc.QueueSubscribe(l.subject(askSubject), queueGroup, func(m *nats.Msg) {
+	asks, err := nc.QueueSubscribe(l.subject(querySubject), queueGroup, func(m *nats.Msg) {
 		// One goroutine per query, since the broker may be slow.
 		sessions.Go(func() {
 			_ = m.Respond(l.Answer(ctx, m.Data)) // the requester retries
@@ -90,7 +90,7 @@ func (l *Listener) Run(ctx context.Context) error {
 	}
 	if l.OnNotify != nil {
 		// No queue group: every node of a region receives all notifications.
-		if _, err := nc.Subscribe(l.subject(tellSubject), func(m *nats.Msg) { _ = m.Respond(l.OnNotify(m.Data)) }); err != nil {
+		if _, err := nc.Subscribe(l.subject(notifySubject), func(m *nats.Msg) { _ = m.Respond(l.OnNotify(m.Data)) }); err != nil {
 			return fmt.Errorf("listen for notifications at %s: %w", l.URL, err)
 		}
 	}

@@ -55,24 +55,24 @@ func load(cfg *configs.Config) (*certs.Identity, error) {
 }
 
 // ClientTLS returns the configuration for outgoing connections, or nil without TLS.
-func (k *Credentials) ClientTLS() *tls.Config {
-	if k.Identity == nil {
+func (c *Credentials) ClientTLS() *tls.Config {
+	if c.Identity == nil {
 		return nil
 	}
-	return k.Client()
+	return c.Client()
 }
 
 // Gateway returns the gateway's TLS settings: the broker's towards clients, and the node's towards brokers. The caller
 // adds the Secret.
-func (k *Credentials) Gateway() gateway.TLS {
-	if k.Identity == nil {
+func (c *Credentials) Gateway() gateway.TLS {
+	if c.Identity == nil {
 		return gateway.TLS{}
 	}
-	clients := certs.ClientPolicy(k.cfg.TLS.Verify)
-	if clients == certs.NoClientCert && k.cfg.UsersFile != "" {
+	clients := certs.ClientPolicy(c.cfg.TLS.Verify)
+	if clients == certs.NoClientCert && c.cfg.UsersFile != "" {
 		clients = certs.Known // users may still log in by certificate
 	}
-	return gateway.TLS{Server: k.Server(clients), Backend: k.Client(), Optional: k.cfg.TLS.Optional}
+	return gateway.TLS{Server: c.Server(clients), Backend: c.Client(), Optional: c.cfg.TLS.Optional}
 }
 
 // plaintextLinks records the brokers that links reach without TLS, and why. The zero value is ready for use.
@@ -83,8 +83,8 @@ type plaintextLinks struct {
 
 // OnConnect returns a callback that records whether a link fell back to plaintext. It is nil unless tls.optional is
 // set.
-func (k *Credentials) OnConnect() func(address string, why error) {
-	if !k.cfg.TLS.Optional {
+func (c *Credentials) OnConnect() func(address string, why error) {
+	if !c.cfg.TLS.Optional {
 		return nil
 	}
 	return func(address string, why error) {
@@ -95,43 +95,43 @@ func (k *Credentials) OnConnect() func(address string, why error) {
 		case why != nil:
 			text = why.Error()
 		}
-		if k.plaintext.note(address, text) {
-			k.log.Warn("a link fell back to plaintext, as tls.optional allows", "broker", address, "reason", text)
+		if c.plaintext.note(address, text) {
+			c.log.Warn("a link fell back to plaintext, as tls.optional allows", "broker", address, "reason", text)
 		}
 	}
 }
 
 // note stores why, and reports whether it is a new, non-empty reason.
-func (c *plaintextLinks) note(address, why string) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.why == nil {
-		c.why = map[string]string{}
+func (l *plaintextLinks) note(address, why string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.why == nil {
+		l.why = map[string]string{}
 	}
-	changed := why != "" && c.why[address] != why
-	if c.why[address] = why; why == "" {
-		delete(c.why, address)
+	changed := why != "" && l.why[address] != why
+	if l.why[address] = why; why == "" {
+		delete(l.why, address)
 	}
 	return changed
 }
 
-func (c *plaintextLinks) list() (all []string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, address := range slices.Sorted(maps.Keys(c.why)) {
-		all = append(all, address+": "+c.why[address])
+func (l *plaintextLinks) list() (all []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, address := range slices.Sorted(maps.Keys(l.why)) {
+		all = append(all, address+": "+l.why[address])
 	}
 	return all
 }
 
 // Show returns the certificate's status for the admin API.
-func (k *Credentials) Show() []admin.Certificate {
-	if k.Identity == nil {
+func (c *Credentials) Show() []admin.Certificate {
+	if c.Identity == nil {
 		return nil
 	}
-	state := k.State()
+	state := c.State()
 	shown := admin.Certificate{
-		Region: k.cfg.Region, Node: k.cfg.Node, File: state.File, Until: state.Until, Optional: k.cfg.TLS.Optional, Clear: k.plaintext.list(),
+		Region: c.cfg.Region, Node: c.cfg.Node, File: state.File, Until: state.Until, Optional: c.cfg.TLS.Optional, Clear: c.plaintext.list(),
 	}
 	if state.Refused != nil {
 		shown.Refused = state.Refused.Error()
@@ -140,23 +140,23 @@ func (k *Credentials) Show() []admin.Certificate {
 }
 
 // Watch reports each certificate problem and its resolution once, and reports rejected clients.
-func (k *Credentials) Watch(ctx context.Context, members *gossip.Members, events logs.Recorder) {
+func (c *Credentials) Watch(ctx context.Context, members *gossip.Members, events logs.Recorder) {
 	reported, rejected := "", rejections{reported: map[certs.Rejection]time.Time{}}
 	for {
-		k.reportRejections(&rejected, members, events)
+		c.reportRejections(&rejected, members, events)
 		text := ""
-		if k.Identity != nil {
-			text = k.Show()[0].Problem(time.Now())
+		if c.Identity != nil {
+			text = c.Show()[0].Problem(time.Now())
 		}
 		if text != reported {
 			reported = text
 			if text == "" {
-				text = fmt.Sprintf("the certificate of node %s is OK again", k.cfg.Node)
-				k.log.Info("the node's certificate is OK again")
+				text = fmt.Sprintf("the certificate of node %s is OK again", c.cfg.Node)
+				c.log.Info("the node's certificate is OK again")
 			} else {
-				k.log.Warn("the node's certificate needs attention", "problem", text)
+				c.log.Warn("the node's certificate needs attention", "problem", text)
 			}
-			events.Record(control.Record{Kind: control.NodeCertificate, Key: string(control.NodeCertificate) + "/" + k.cfg.Node, Text: text})
+			events.Record(control.Record{Kind: control.NodeCertificate, Key: string(control.NodeCertificate) + "/" + c.cfg.Node, Text: text})
 		}
 		if !sys.Sleep(ctx, time.Second) {
 			return

@@ -28,17 +28,17 @@ type rejections struct {
 }
 
 // Refused records that address was rejected, if err is a certificate error.
-func (k *Credentials) Refused(address string, err error) {
-	if k.Identity != nil {
-		k.Identity.Refused(address, err)
+func (c *Credentials) Refused(address string, err error) {
+	if c.Identity != nil {
+		c.Identity.Refused(address, err)
 	}
 }
 
 // reportRejections records newly rejected clients.
-func (k *Credentials) reportRejections(s *rejections, members *gossip.Members, events logs.Recorder) {
+func (c *Credentials) reportRejections(s *rejections, members *gossip.Members, events logs.Recorder) {
 	var rejected []certs.Rejection
-	if k.Identity != nil {
-		rejected = k.Rejections()
+	if c.Identity != nil {
+		rejected = c.Rejections()
 	}
 	if members != nil {
 		if from, at := members.OtherKey(); from != "" && at.After(s.key) {
@@ -53,10 +53,10 @@ func (k *Credentials) reportRejections(s *rejections, members *gossip.Members, e
 			continue
 		}
 		s.reported[one] = now
-		k.log.Warn("rejected an unauthenticated client", "host", one.Host, "reason", one.Why)
+		c.log.Warn("rejected an unauthenticated client", "host", one.Host, "reason", one.Why)
 		events.Record(control.Record{
-			Kind: control.StrangerRefused, Key: string(control.StrangerRefused) + "/" + k.cfg.Node + "/" + one.Host,
-			Text: fmt.Sprintf("node %s refused %s: %s", k.cfg.Node, one.Host, one.Why),
+			Kind: control.StrangerRefused, Key: string(control.StrangerRefused) + "/" + c.cfg.Node + "/" + one.Host,
+			Text: fmt.Sprintf("node %s refused %s: %s", c.cfg.Node, one.Host, one.Why),
 		})
 	}
 }

@@ -63,14 +63,14 @@ func (p *Prober) open(s *Responder, at Addresses, id *certs.Identity) (err error
 }
 
 // serveInfo sends a NATS INFO line and the certificate to each connection.
-func (s *Responder) serveInfo(name string, id *certs.Identity) {
+func (r *Responder) serveInfo(name string, id *certs.Identity) {
 	line, _ := json.Marshal(info{Name: name, Offers: id != nil}) // cannot fail
 	for {
-		conn, err := s.nats.Accept()
+		conn, err := r.nats.Accept()
 		if err != nil {
 			return
 		}
-		s.serving.Go(func() {
+		r.serving.Go(func() {
 			defer conn.Close()
 			conn.SetDeadline(time.Now().Add(ProbeTimeout / 4))
 			fmt.Fprintf(conn, "INFO %s\r\n", line)
@@ -92,21 +92,21 @@ func (p *Prober) answer(w http.ResponseWriter, r *http.Request) {
 }
 
 // Close frees the ports.
-func (s *Responder) Close() error {
+func (r *Responder) Close() error {
 	var errs []error
-	if s.nats != nil {
-		errs = append(errs, s.nats.Close())
+	if r.nats != nil {
+		errs = append(errs, r.nats.Close())
 	}
-	if s.gossip != nil {
-		s.gossip.Close()
+	if r.gossip != nil {
+		r.gossip.Close()
 	}
-	if s.admin != nil {
+	if r.admin != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), ProbeTimeout/4)
 		defer cancel()
-		if s.admin.Shutdown(ctx) != nil {
-			errs = append(errs, s.admin.Close())
+		if r.admin.Shutdown(ctx) != nil {
+			errs = append(errs, r.admin.Close())
 		}
 	}
-	s.serving.Wait()
+	r.serving.Wait()
 	return errors.Join(errs...)
 }

@@ -65,7 +65,7 @@ func (q *Queue) begin(ctx context.Context, held logs.Stored, now logs.Generation
 		Generation: now.Number, Queues: uint64(slices.Max(now.Former) + 1), Sole: slices.Contains(now.Former, geo.SoleQueue),
 	}
 	own.Epochs = append(slices.Clone(own.Epochs), next)
-	if err := q.manager.Lead.Cover(ctx, q.ID, own.Epochs, next.First-1); err != nil {
+	if err := q.manager.Lead.Reserve(ctx, q.ID, own.Epochs, next.First-1); err != nil {
 		return own, err
 	}
 	if err := held.Respread(ctx, own.Epochs, now.Spread, q.Config.Topics); err != nil {
@@ -82,9 +82,9 @@ func (q *Queue) begin(ctx context.Context, held logs.Stored, now logs.Generation
 	return own, nil
 }
 
-// Waits returns why a queue must stay closed, or "": the log is retired, a stream is being migrated into it, or another
+// WaitReason returns why a queue must stay closed, or "": the log is retired, a stream is being migrated into it, or another
 // queue has not reached the generation.
-func (q *Queue) Waits(ctx context.Context) (why string, err error) {
+func (q *Queue) WaitReason(ctx context.Context) (why string, err error) {
 	if why, err = q.Stored().Closed(ctx); err != nil || why != "" {
 		return why, err
 	}
@@ -92,30 +92,30 @@ func (q *Queue) Waits(ctx context.Context) (why string, err error) {
 }
 
 // incomplete describes a queue of an own log that has not reached the generation, or returns "".
-func (k *Manager) incomplete(ctx context.Context, now logs.Generation) (why string, err error) {
-	if k.Config.Broker.Clustered() { // another node may have decided a moment ago
-		_, newer, err := k.Journal.RecordOf(ctx, now.Next(now.Spread).Key())
+func (m *Manager) incomplete(ctx context.Context, now logs.Generation) (why string, err error) {
+	if m.Config.Broker.Clustered() { // another node may have decided a moment ago
+		_, newer, err := m.Journal.RecordOf(ctx, now.Next(now.Spread).Key())
 		if err != nil {
 			return "", err
 		}
 		if newer {
-			return fmt.Sprintf("%s is about to change its queues", now.Log), k.read(ctx)
+			return fmt.Sprintf("%s is about to change its queues", now.Log), m.read(ctx)
 		}
 	}
-	if k.known.isWhole(now.Log, now.Number) {
+	if m.known.isComplete(now.Log, now.Number) {
 		return "", nil
 	}
-	if _, whole, err := k.Journal.RecordOf(ctx, now.CompleteKey()); err != nil || whole {
+	if _, whole, err := m.Journal.RecordOf(ctx, now.CompleteKey()); err != nil || whole {
 		if whole {
-			k.known.setWhole(now.Log, now.Number)
+			m.known.setComplete(now.Log, now.Number)
 		}
 		return "", err
 	}
-	if gone := k.away(now); gone != "" {
+	if gone := m.away(now); gone != "" {
 		return fmt.Sprintf("%s is changing its queues, and %s", now.Log, gone), nil
 	}
-	for _, id := range now.CommitLogs(k.Config.Region) {
-		held, err := k.Broker.Lookup(ctx, id)
+	for _, id := range now.CommitLogs(m.Config.Region) {
+		held, err := m.Broker.Lookup(ctx, id)
 		if errors.Is(err, broker.ErrNoLog) {
 			continue // it will be created fenced
 		}
@@ -130,31 +130,31 @@ func (k *Manager) incomplete(ctx context.Context, now logs.Generation) (why stri
 			return fmt.Sprintf("%s is changing its queues, and %s is not closed yet", now.Log, id), nil
 		}
 	}
-	if _, err := k.Journal.Put(ctx, now.CompleteKey(), now.Encode()); err != nil {
+	if _, err := m.Journal.Put(ctx, now.CompleteKey(), now.Encode()); err != nil {
 		return "", err
 	}
-	k.known.setWhole(now.Log, now.Number)
+	m.known.setComplete(now.Log, now.Number)
 	return "", nil
 }
 
 // Advance moves the open queues that this node leads to their logs' generations. Active queues keep accepting messages
 // until the new ones are ready.
-func (k *Manager) Advance(ctx context.Context) {
-	for _, log := range k.Configured.All() {
-		now, _ := k.Known(log.Name, k.Config.Region)
-		if !k.known.isReady(log.Name, now.Number) && k.prepared(ctx, now) {
-			k.known.setReady(log.Name, now.Number)
+func (m *Manager) Advance(ctx context.Context) {
+	for _, log := range m.Configured.All() {
+		now, _ := m.Known(log.Name, m.Config.Region)
+		if !m.known.isReady(log.Name, now.Number) && m.prepared(ctx, now) {
+			m.known.setReady(log.Name, now.Number)
 		}
-		if k.known.routedBefore(log.Name, now.Number) {
-			if err := k.route(log); err != nil {
-				k.Log.Error("could not route messages to the log's current queues, retrying", "log", log.Name, "error", err)
+		if m.known.routedBefore(log.Name, now.Number) {
+			if err := m.route(log); err != nil {
+				m.Log.Error("could not route messages to the log's current queues, retrying", "log", log.Name, "error", err)
 			}
 		}
 	}
 	var advancing sync.WaitGroup
 	defer advancing.Wait()
-	for _, q := range k.Node.Queues() {
-		if now, _ := k.Known(q.ID.Log, k.Config.Region); q.worksHere() && q.reached.Load() < now.Number {
+	for _, q := range m.Node.Queues() {
+		if now, _ := m.Known(q.ID.Log, m.Config.Region); q.ledLocally() && q.reached.Load() < now.Number {
 			advancing.Go(func() {
 				if err := q.advanceOpen(ctx, now); err != nil && ctx.Err() == nil {
 					q.Logger.Error("could not close the queue for its log's new number of queues, retrying", "error", err)
@@ -165,9 +165,9 @@ func (k *Manager) Advance(ctx context.Context) {
 }
 
 // prepared reports whether all queues that the generation activates are ready for it.
-func (k *Manager) prepared(ctx context.Context, now logs.Generation) bool {
-	for _, id := range now.Spread.CommitLogs(now.Log, k.Config.Region) {
-		held, err := k.Broker.Lookup(ctx, id)
+func (m *Manager) prepared(ctx context.Context, now logs.Generation) bool {
+	for _, id := range now.Spread.CommitLogs(now.Log, m.Config.Region) {
+		held, err := m.Broker.Lookup(ctx, id)
 		if err != nil {
 			return false
 		}
@@ -182,8 +182,8 @@ func (k *Manager) prepared(ctx context.Context, now logs.Generation) bool {
 	return true
 }
 
-// worksHere reports whether this node leads the queue, and it is an origin that is open or permanently closed.
-func (q *Queue) worksHere() bool {
+// ledLocally reports whether this node leads the queue, and it is an origin that is open or permanently closed.
+func (q *Queue) ledLocally() bool {
 	return q.IsOrigin() && !q.ID.Control() && q.Opened() && q.Leads.Load()
 }
 
@@ -198,7 +198,7 @@ func (q *Queue) advanceOpen(ctx context.Context, now logs.Generation) error {
 	}
 	changed, err := q.Advance(ctx, q.Stored())
 	if err == nil && !changed { // another node has closed it, and may have reopened it
-		_, err = q.Waits(ctx)
+		_, err = q.WaitReason(ctx)
 	}
 	if err != nil || !changed {
 		return err
@@ -212,10 +212,10 @@ func (q *Queue) advanceOpen(ctx context.Context, now logs.Generation) error {
 }
 
 // Waiting reports whether a queue led by this node, or the routing, has not reached its log's generation.
-func (k *Manager) Waiting() bool {
-	return slices.ContainsFunc(k.Node.Queues(), func(q *Queue) bool {
-		now, _ := k.Known(q.ID.Log, k.Config.Region)
-		waits := q.reached.Load() < now.Number || !q.Former() && !k.known.isWhole(q.ID.Log, now.Number)
-		return waits && q.worksHere() || k.known.routedBefore(q.ID.Log, now.Number)
+func (m *Manager) Waiting() bool {
+	return slices.ContainsFunc(m.Node.Queues(), func(q *Queue) bool {
+		now, _ := m.Known(q.ID.Log, m.Config.Region)
+		waits := q.reached.Load() < now.Number || !q.Former() && !m.known.isComplete(q.ID.Log, now.Number)
+		return waits && q.ledLocally() || m.known.routedBefore(q.ID.Log, now.Number)
 	})
 }

@@ -31,13 +31,13 @@ func pick(brokers []string, id geo.CommitLog) string {
 }
 
 // BrokerFor returns the broker on which to create a log, or "" if the server may choose.
-func (k *Manager) BrokerFor(ctx context.Context, id geo.CommitLog) string {
-	if log, _ := k.Configured.Named(id.Log); !k.Config.Broker.Clustered() || log.Mode != configs.ModeMultiMaster {
+func (m *Manager) BrokerFor(ctx context.Context, id geo.CommitLog) string {
+	if log, _ := m.Configured.Named(id.Log); !m.Config.Broker.Clustered() || log.Mode != configs.ModeMultiMaster {
 		return ""
 	}
 	for {
-		reachable, err := k.Broker.Neighbours()
-		if err == nil && (len(reachable) >= k.Config.Broker.Brokers || time.Since(k.Started) > startTimeout) {
+		reachable, err := m.Broker.Neighbours()
+		if err == nil && (len(reachable) >= m.Config.Broker.Brokers || time.Since(m.Started) > startTimeout) {
 			return pick(reachable, id)
 		}
 		if !sys.Sleep(ctx, brokerPollInterval/5) {
@@ -48,11 +48,11 @@ func (k *Manager) BrokerFor(ctx context.Context, id geo.CommitLog) string {
 
 // away describes the unreachable brokers that hold the only copy of a queue of g, or returns "". The other queues wait
 // for them.
-func (k *Manager) away(g logs.Generation) string {
+func (m *Manager) away(g logs.Generation) string {
 	waiting := map[string][]string{} // streams by broker
-	for _, id := range g.CommitLogs(k.Config.Region) {
-		if q := k.Node.QueueOf(id); q != nil && q.State().Away != "" {
-			waiting[q.State().Away] = append(waiting[q.State().Away], id.Stream())
+	for _, id := range g.CommitLogs(m.Config.Region) {
+		if q := m.Node.QueueOf(id); q != nil && q.State().DownBroker != "" {
+			waiting[q.State().DownBroker] = append(waiting[q.State().DownBroker], id.Stream())
 		}
 	}
 	var all []string
@@ -63,16 +63,16 @@ func (k *Manager) away(g logs.Generation) string {
 }
 
 // WatchBrokers routes messages without a key around queues whose broker is unreachable, until ctx is cancelled.
-func (k *Manager) WatchBrokers(ctx context.Context) {
-	if !slices.ContainsFunc(k.Node.Queues(), func(q *Queue) bool { return q.Pinned }) {
+func (m *Manager) WatchBrokers(ctx context.Context) {
+	if !slices.ContainsFunc(m.Node.Queues(), func(q *Queue) bool { return q.Pinned }) {
 		return
 	}
 	for before := []string(nil); sys.Sleep(ctx, brokerPollInterval); {
-		reachable, err := k.Broker.Neighbours()
+		reachable, err := m.Broker.Neighbours()
 		if err != nil {
 			continue
 		}
-		for _, q := range k.Node.Queues() {
+		for _, q := range m.Node.Queues() {
 			if q.Pinned {
 				q.updateReachability(reachable)
 			}
@@ -81,9 +81,9 @@ func (k *Manager) WatchBrokers(ctx context.Context) {
 			continue
 		}
 		before = reachable
-		for _, log := range k.Configured.All() {
-			if err := k.route(log); err != nil {
-				k.Log.Error("could not route messages around the queues of an unreachable broker", "log", log.Name, "error", err)
+		for _, log := range m.Configured.All() {
+			if err := m.route(log); err != nil {
+				m.Log.Error("could not route messages around the queues of an unreachable broker", "log", log.Name, "error", err)
 				before = nil
 			}
 		}
@@ -93,8 +93,8 @@ func (k *Manager) WatchBrokers(ctx context.Context) {
 // updateReachability records whether the queue's broker is reachable.
 func (q *Queue) updateReachability(reachable []string) {
 	q.Update(func(s *logs.State) {
-		if s.Away = s.Home; slices.Contains(reachable, s.Home) {
-			s.Away = ""
+		if s.DownBroker = s.Home; slices.Contains(reachable, s.Home) {
+			s.DownBroker = ""
 		}
 	})
 }
@@ -113,9 +113,9 @@ func (q *Queue) TakeOver(ctx context.Context) error {
 	return q.DataDir.Mark.Settle(q.ID.Stream())
 }
 
-// BrokerAway reports whether a queue that cannot be looked up is pinned to an unreachable broker, so that it cannot be
+// BrokerDown reports whether a queue that cannot be looked up is pinned to an unreachable broker, so that it cannot be
 // written.
-func (q *Queue) BrokerAway() bool {
+func (q *Queue) BrokerDown() bool {
 	if !q.Pinned || q.manager.Broker.Keeps(q.ID) {
 		return false
 	}

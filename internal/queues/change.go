@@ -23,7 +23,7 @@ type Operations struct{ *Manager }
 // Queues implements admin.QueueOperator. Once the decision is stored, the queues' leaders complete the change even if
 // the operation is cancelled.
 func (o Operations) Queues(ctx context.Context, op admin.QueuesOrder, report admin.Report) (admin.Outcome, error) {
-	if err := o.Lead.Elsewhere(); err != nil {
+	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}
 	s := lifecycle.NewSteps(report, op.DryRun)

@@ -54,13 +54,13 @@ func (k *known) set(origin geo.Region, next logs.Generation) {
 	k.newest[logOf{next.Log, origin}] = next
 }
 
-func (k *known) isWhole(log geo.LogName, number uint64) bool {
+func (k *known) isComplete(log geo.LogName, number uint64) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return number == 0 || k.whole[log] >= number
 }
 
-func (k *known) setWhole(log geo.LogName, number uint64) {
+func (k *known) setComplete(log geo.LogName, number uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.whole[log] = max(k.whole[log], number)
@@ -99,8 +99,8 @@ func (k *known) routedBefore(log geo.LogName, number uint64) bool {
 	return open && routed < number
 }
 
-// shut clears all routes.
-func (k *known) shut() {
+// resetRoutes clears all routes.
+func (k *known) resetRoutes() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	clear(k.routed)

@@ -43,8 +43,8 @@ type Node interface {
 	Queues() []*Queue
 	// QueueOf returns a running queue, or nil.
 	QueueOf(geo.CommitLog) *Queue
-	// Begin starts those of a log's queues that are not running yet.
-	Begin(log configs.Log, all []geo.CommitLog)
+	// Start starts those of a log's queues that are not running yet.
+	Start(log configs.Log, all []geo.CommitLog)
 	// Problem returns why a queue is not open.
 	Problem(geo.CommitLog) string
 }
@@ -74,15 +74,15 @@ type Manager struct {
 
 // New returns a Manager. It is called before the node's logs are opened.
 func New(deps Deps) *Manager {
-	k := &Manager{Deps: deps, known: newKnown()}
-	if k.Decisions == nil {
-		k.Decisions = journal{k}
+	mgr := &Manager{Deps: deps, known: newKnown()}
+	if mgr.Decisions == nil {
+		mgr.Decisions = journal{mgr}
 	}
-	return k
+	return mgr
 }
 
 // elects reports whether the region elects a master among standalone brokers.
-func (k *Manager) elects() bool { return len(k.Config.Broker.Nodes) > 0 }
+func (m *Manager) elects() bool { return len(m.Config.Broker.Nodes) > 0 }
 
 // Queue is the queue state of one CommitLog.
 type Queue struct {
@@ -95,7 +95,7 @@ type Queue struct {
 }
 
 // Queue returns a new Queue for a log that the node is about to start.
-func (k *Manager) Queue(log *logs.Log) *Queue { return &Queue{Log: log, manager: k} }
+func (m *Manager) Queue(log *logs.Log) *Queue { return &Queue{Log: log, manager: m} }
 
 // Close resets the queue to its unopened state.
 func (q *Queue) Close() {

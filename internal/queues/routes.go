@@ -37,38 +37,38 @@ func (q *Queue) isGuarded() bool {
 }
 
 // route directs a log's messages to its current queues, unless one of them is not guarded yet.
-func (k *Manager) route(log configs.Log) error {
+func (m *Manager) route(log configs.Log) error {
 	var away []geo.Queue
-	spread, own := k.SpreadOf(log, k.Config.Region), false
-	for _, q := range k.Node.Queues() {
+	spread, own := m.SpreadOf(log, m.Config.Region), false
+	for _, q := range m.Node.Queues() {
 		if !q.IsOrigin() || q.ID.Log != log.Name || q.Former() {
 			continue
 		}
 		if !q.isGuarded() {
 			return nil
 		}
-		if own = true; q.State().Away != "" {
+		if own = true; q.State().DownBroker != "" {
 			away = append(away, q.ID.Queue)
 		}
 	}
-	now, _ := k.Known(log.Name, k.Config.Region)
+	now, _ := m.Known(log.Name, m.Config.Region)
 	switch {
-	case !own || !k.known.route(log.Name, now.Number):
+	case !own || !m.known.route(log.Name, now.Number):
 		return nil
 	case !spread.Several():
-		return k.Broker.Admit(log.Topics)
+		return m.Broker.Admit(log.Topics)
 	}
-	return k.Broker.Spread(log.Name, log.Topics, spread, away...)
+	return m.Broker.Spread(log.Name, log.Topics, spread, away...)
 }
 
-// Shut records that producers are not routed to any log.
-func (k *Manager) Shut() { k.known.shut() }
+// ResetRoutes records that producers are not routed to any log.
+func (m *Manager) ResetRoutes() { m.known.resetRoutes() }
 
 // QueueFor returns this region's CommitLog for a subject, or the first queue if any would do.
-func (k *Manager) QueueFor(log geo.LogName, subject string) geo.CommitLog {
-	id := geo.CommitLog{Log: log, Queue: geo.SoleQueue, Origin: k.Config.Region}
-	if l, known := k.Configured.Named(log); known {
-		id.Queue, _ = k.SpreadOf(l, k.Config.Region).Of(subject)
+func (m *Manager) QueueFor(log geo.LogName, subject string) geo.CommitLog {
+	id := geo.CommitLog{Log: log, Queue: geo.SoleQueue, Origin: m.Config.Region}
+	if l, known := m.Configured.Named(log); known {
+		id.Queue, _ = m.SpreadOf(l, m.Config.Region).Of(subject)
 	}
 	return id
 }

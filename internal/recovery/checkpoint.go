@@ -25,64 +25,64 @@ func ConfigureUncleanBroker(cfg *broker.Config, all []configs.Log, dataDir *chec
 
 // checkClusterUnclean marks a replicated log as unclean if it may have lost entries that only other brokers had
 // acknowledged, and reports whether it did.
-func (l *Origin) checkClusterUnclean(ctx context.Context) (bool, error) {
-	if l.ID.Control() || l.Pinned {
+func (origin *Origin) checkClusterUnclean(ctx context.Context) (bool, error) {
+	if origin.ID.Control() || origin.Pinned {
 		return false, nil
 	}
-	who, err := l.Stored().Doubt(ctx)
+	who, err := origin.Stored().Doubt(ctx)
 	if err != nil || who == "" {
 		return false, err
 	}
-	return true, l.DataDir.Mark.MarkUnclean(l.ID.Stream(), who+" and others lost power at the same time, without a clean shutdown")
+	return true, origin.DataDir.Mark.MarkUnclean(origin.ID.Stream(), who+" and others lost power at the same time, without a clean shutdown")
 }
 
 // MustReopen reports whether an open log that this node leads may have lost such entries. If so, Reopens reports it
 // too. A log in recovery checks this by itself.
-func (l *Origin) MustReopen(ctx context.Context) bool {
-	if !l.IsOrigin() || !l.Opened() {
+func (origin *Origin) MustReopen(ctx context.Context) bool {
+	if !origin.IsOrigin() || !origin.Opened() {
 		return false
 	}
-	doubt, err := l.checkClusterUnclean(ctx)
-	if err == nil && doubt {
-		l.needsRecovery.Store(true)
+	unclean, err := origin.checkClusterUnclean(ctx)
+	if err == nil && unclean {
+		origin.needsRecovery.Store(true)
 	}
-	return err == nil && doubt
+	return err == nil && unclean
 }
 
 // shareCheckpoint sends the checkpoint to the cluster, if that is due.
-func (l *Origin) shareCheckpoint(ctx context.Context) {
-	if err := l.share(ctx, l.Stored()); err != nil && ctx.Err() == nil {
-		l.Logger.Debug("could not send the queue's checkpoint to the cluster, retrying", "error", err)
+func (origin *Origin) shareCheckpoint(ctx context.Context) {
+	if err := origin.share(ctx, origin.Stored()); err != nil && ctx.Err() == nil {
+		origin.Logger.Debug("could not send the queue's checkpoint to the cluster, retrying", "error", err)
 	}
 }
 
 // share sends the cluster the ceiling of a queue that only this broker stores. It doubles the checkpoint's headroom, so
 // that the queue can continue while the other brokers are briefly unreachable.
-func (l *Origin) share(ctx context.Context, held logs.Stored) error {
-	checkpoint, known := l.DataDir.Notes.Checkpoint(l.ID.Stream())
-	if !l.Pinned || !known || uint64(checkpoint.Ceiling) <= l.shared.Load() {
+func (origin *Origin) share(ctx context.Context, held logs.Stored) error {
+	checkpoint, known := origin.DataDir.Notes.Checkpoint(origin.ID.Stream())
+	if !origin.Pinned || !known || uint64(checkpoint.Ceiling) <= origin.shared.Load() {
 		return nil
 	}
 	ceiling := checkpoint.Ceiling + (checkpoint.Ceiling - checkpoint.Seen)
 	if err := held.Promised(ctx, checkpoint.Seen, ceiling); err != nil {
 		return err
 	}
-	l.shared.Store(uint64(ceiling))
+	origin.shared.Store(uint64(ceiling))
 	return nil
 }
 
 // recall merges the cluster's knowledge of the log's end into a checkpoint. That replaces a checkpoint that was lost
 // with the disk or comes from an older one. For a replicated log, it adds the checkpoints of the brokers that lost
 // power.
-func (l *Origin) recall(ctx context.Context, held logs.Stored, checkpoint *logrecovery.Note) error {
-	if !l.manager.Config.Broker.Clustered() || l.Pinned && checkpoint.Known && !checkpoint.Stale {
+func (origin *Origin) recall(ctx context.Context, held logs.Stored, checkpoint *logrecovery.Note) error {
+	if !origin.manager.Config.Broker.Clustered() || origin.Pinned && checkpoint.Known && !checkpoint.Stale {
 		return nil
 	}
 	seen, ceiling, err := held.Promise(ctx)
 	if err != nil || ceiling == 0 {
 		return err
 	}
-	stale := !l.Pinned && (checkpoint.Stale || !checkpoint.Known)
+	stale := !origin.Pinned && (checkpoint.Stale || !checkpoint.Known)
 	*checkpoint = logrecovery.Note{Known: true, Stale: stale, Seen: max(seen, checkpoint.Seen), Ceiling: max(ceiling, checkpoint.Ceiling), Flushed: checkpoint.Flushed && !checkpoint.Stale}
 	return nil
 }

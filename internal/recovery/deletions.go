@@ -29,12 +29,12 @@ var errContradicts = errors.New("its deletions contradict those of the origin")
 
 // recoverDeletions fetches the other regions' deletions if this region may have lost some. Regions that replied during
 // recovery must report before the log opens; the others may report later.
-func (o *recovery) recoverDeletions(ctx context.Context) error {
-	l, records := o.origin, o.origin.Store.Records.Deletions
+func (rec *recovery) recoverDeletions(ctx context.Context) error {
+	l, records := rec.origin, rec.origin.Store.Records.Deletions
 	if l.ID.Control() {
 		return nil
 	}
-	if o.machine.Forgetful() {
+	if rec.machine.Forgetful() {
 		if err := records.MarkUnverified(ctx, l.ID); err != nil {
 			return err
 		}
@@ -44,11 +44,11 @@ func (o *recovery) recoverDeletions(ctx context.Context) error {
 		return err
 	}
 	for attempt := 1; ; attempt++ {
-		pending, err := l.syncDeletions(ctx, o.held, o.machine.Told())
+		pending, err := l.syncDeletions(ctx, rec.held, rec.machine.Told())
 		if err != nil || len(pending) == 0 {
 			return err
 		}
-		left := slices.ContainsFunc(o.machine.Told(), func(r geo.Region) bool { return pending[r] != nil })
+		left := slices.ContainsFunc(rec.machine.Told(), func(r geo.Region) bool { return pending[r] != nil })
 		if !left || attempt >= maxAttempts {
 			break
 		}
@@ -56,47 +56,47 @@ func (o *recovery) recoverDeletions(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
-	l.manager.Tasks.Go(func() { l.syncDeletionsLoop(ctx, o.held) })
+	l.manager.Tasks.Go(func() { l.syncDeletionsLoop(ctx, rec.held) })
 	return nil
 }
 
 // syncDeletionsLoop queries the unreachable regions until all have reported.
-func (l *Origin) syncDeletionsLoop(ctx context.Context, held logs.Stored) {
+func (origin *Origin) syncDeletionsLoop(ctx context.Context, held logs.Stored) {
 	for sys.Sleep(ctx, deletionSyncInterval) {
-		if !l.deleting.TryLock() {
+		if !origin.deleting.TryLock() {
 			continue
 		}
-		pending, err := l.syncDeletions(ctx, held, l.Config.Regions)
-		l.deleting.Unlock()
+		pending, err := origin.syncDeletions(ctx, held, origin.Config.Regions)
+		origin.deleting.Unlock()
 		if err == nil && len(pending) == 0 {
 			return
 		}
 		if err != nil && ctx.Err() == nil {
-			l.Logger.Warn("could not fetch the deletions of other regions, retrying", "error", err)
+			origin.Logger.Warn("could not fetch the deletions of other regions, retrying", "error", err)
 		}
 	}
 }
 
 // BeginDeletion serialises delete operations on the log. The caller must call end.
-func (l *Origin) BeginDeletion(ctx context.Context) (end func(), err error) {
-	if !l.deleting.TryLock() {
-		return nil, fmt.Errorf("%w: another operation is deleting from %s", admin.ErrRefused, l.ID)
+func (origin *Origin) BeginDeletion(ctx context.Context) (end func(), err error) {
+	if !origin.deleting.TryLock() {
+		return nil, fmt.Errorf("%w: another operation is deleting from %s", admin.ErrRefused, origin.ID)
 	}
-	if err := l.checkDeletionsVerified(ctx, l.Stored()); err != nil {
-		l.deleting.Unlock()
+	if err := origin.checkDeletionsVerified(ctx, origin.Stored()); err != nil {
+		origin.deleting.Unlock()
 		return nil, err
 	}
-	return l.deleting.Unlock, nil
+	return origin.deleting.Unlock, nil
 }
 
 // checkDeletionsVerified refuses a delete operation while another region may know deletions that this one has lost,
 // because the operation would reuse their numbers.
-func (l *Origin) checkDeletionsVerified(ctx context.Context, held logs.Stored) error {
-	unverified, err := held.Store.Records.Deletions.Unverified(ctx, l.ID)
+func (origin *Origin) checkDeletionsVerified(ctx context.Context, held logs.Stored) error {
+	unverified, err := held.Store.Records.Deletions.Unverified(ctx, origin.ID)
 	if err != nil || !unverified {
 		return err
 	}
-	pending, err := l.syncDeletions(ctx, held, l.Config.Regions)
+	pending, err := origin.syncDeletions(ctx, held, origin.Config.Regions)
 	if err != nil || len(pending) == 0 {
 		return err
 	}
@@ -106,35 +106,35 @@ func (l *Origin) checkDeletionsVerified(ctx context.Context, held logs.Stored) e
 	}
 	slices.Sort(why)
 	return fmt.Errorf("%w: region %s lost records of %s, and not every other region has reported its deletions since: %s. Start these regions, or remove those that are gone permanently from the configuration, and repeat the operation",
-		admin.ErrRefused, l.ID.Origin, l.ID, strings.Join(why, "; "))
+		admin.ErrRefused, origin.ID.Origin, origin.ID, strings.Join(why, "; "))
 }
 
 // syncDeletions queries those of regions that have not reported, and executes the deletions that are missing locally.
 // It returns the regions that still have to report, with the reasons. If there are none, the log's deletions are marked
 // as verified. It must not be called concurrently.
-func (l *Origin) syncDeletions(ctx context.Context, held logs.Stored, regions []geo.Region) (pending map[geo.Region]error, err error) {
+func (origin *Origin) syncDeletions(ctx context.Context, held logs.Stored, regions []geo.Region) (pending map[geo.Region]error, err error) {
 	records := held.Store.Records.Deletions
 	own, err := held.Extent(ctx)
 	if err != nil {
 		return nil, err
 	}
-	replies, pending := l.QueryAll(ctx, records.Unreported(l.ID, regions))
+	replies, pending := origin.QueryAll(ctx, records.Unreported(origin.ID, regions))
 	for _, region := range slices.Sorted(maps.Keys(replies)) {
 		if theirs := replies[region]; logs.EpochsCompatible(own.Epochs, theirs.Extent.Epochs) {
-			err = l.syncFrom(ctx, held, region, theirs.Deletions)
+			err = origin.syncFrom(ctx, held, region, theirs.Deletions)
 		}
 		switch {
 		case errors.Is(err, errContradicts):
-			l.reportContradiction(region, err)
+			origin.reportContradiction(region, err)
 		case errors.Is(err, logs.ErrIncompleteDeletions):
 			pending[region] = err
 			continue
 		case err != nil:
 			return pending, err
 		}
-		records.MarkReported(l.ID, region)
+		records.MarkReported(origin.ID, region)
 	}
-	for _, region := range records.Unreported(l.ID, l.Config.Regions) {
+	for _, region := range records.Unreported(origin.ID, origin.Config.Regions) {
 		if pending[region] == nil {
 			pending[region] = logs.ErrIncompleteDeletions
 		}
@@ -142,13 +142,13 @@ func (l *Origin) syncDeletions(ctx context.Context, held logs.Stored, regions []
 	if len(pending) > 0 {
 		return pending, nil
 	}
-	return nil, records.MarkVerified(ctx, l.ID)
+	return nil, records.MarkVerified(ctx, origin.ID)
 }
 
 // syncFrom executes a region's deletions up to number theirs that are missing locally. The last deletion that both have
 // must be identical.
-func (l *Origin) syncFrom(ctx context.Context, held logs.Stored, region geo.Region, theirs uint64) error {
-	own, err := held.Store.Records.Deletions.Last(ctx, l.ID)
+func (origin *Origin) syncFrom(ctx context.Context, held logs.Stored, region geo.Region, theirs uint64) error {
+	own, err := held.Store.Records.Deletions.Last(ctx, origin.ID)
 	if err != nil || theirs == 0 {
 		return err
 	}
@@ -157,21 +157,21 @@ func (l *Origin) syncFrom(ctx context.Context, held logs.Stored, region geo.Regi
 		after--
 	}
 	for after < theirs {
-		page, err := l.DeletionsAfter(ctx, region, after)
+		page, err := origin.DeletionsAfter(ctx, region, after)
 		if err != nil {
 			return err
 		}
 		for i := range page {
-			if err := l.applyDeletion(ctx, held, &page[i]); err != nil {
+			if err := origin.applyDeletion(ctx, held, &page[i]); err != nil {
 				return err
 			}
 		}
 		after = page[len(page)-1].Number
 	}
 	if after > own {
-		l.Events.Record(control.Record{
-			Kind: control.LogDeleted, Key: l.Key(control.LogDeleted) + "/learnt/" + string(region), Log: l.ID.Stream(),
-			Text: fmt.Sprintf("%d deletions of %s that %s had lost were fetched from %[4]s and executed again", after-own, l.ID, l.ID.Origin, region),
+		origin.Events.Record(control.Record{
+			Kind: control.LogDeleted, Key: origin.Key(control.LogDeleted) + "/learnt/" + string(region), Log: origin.ID.Stream(),
+			Text: fmt.Sprintf("%d deletions of %s that %s had lost were fetched from %[4]s and executed again", after-own, origin.ID, origin.ID.Origin, region),
 		})
 	}
 	return nil
@@ -179,9 +179,9 @@ func (l *Origin) syncFrom(ctx context.Context, held logs.Stored, region geo.Regi
 
 // applyDeletion records a deletion under its number and then executes it. It never overwrites a record, and removes no
 // entry whose digest differs from the deletion's.
-func (l *Origin) applyDeletion(ctx context.Context, held logs.Stored, deletion *geo.Deletion) error {
+func (origin *Origin) applyDeletion(ctx context.Context, held logs.Stored, deletion *geo.Deletion) error {
 	records := held.Store.Records.Deletions
-	known, err := records.UpTo(ctx, l.ID, deletion.Number)
+	known, err := records.UpTo(ctx, origin.ID, deletion.Number)
 	if err != nil {
 		return err
 	}
@@ -200,7 +200,7 @@ func (l *Origin) applyDeletion(ctx context.Context, held logs.Stored, deletion *
 		return nil
 	})
 	if err == nil {
-		err = records.Record(ctx, l.ID, *deletion)
+		err = records.Record(ctx, origin.ID, *deletion)
 	}
 	if err == nil {
 		err = held.DeleteEntries(ctx, deletion.Offsets)
@@ -212,10 +212,10 @@ func sameDeletion(a, b *geo.Deletion) bool {
 	return a.Number == b.Number && a.Block == b.Block && a.At == b.At && slices.Equal(a.Offsets, b.Offsets) && slices.Equal(a.Digests, b.Digests)
 }
 
-func (l *Origin) reportContradiction(region geo.Region, err error) {
-	l.Logger.Error("another region's deletions differ from the local ones", "from", region, "error", err)
-	l.Events.Record(control.Record{
-		Kind: control.LogDeleted, Key: l.Key(control.LogDeleted) + "/contradicts/" + string(region), Log: l.ID.Stream(),
-		Text: fmt.Sprintf("%s and %s do not agree on what was deleted of %s: %v; the link into %s halts until its replica is repaired", l.ID.Origin, region, l.ID, err, region),
+func (origin *Origin) reportContradiction(region geo.Region, err error) {
+	origin.Logger.Error("another region's deletions differ from the local ones", "from", region, "error", err)
+	origin.Events.Record(control.Record{
+		Kind: control.LogDeleted, Key: origin.Key(control.LogDeleted) + "/contradicts/" + string(region), Log: origin.ID.Stream(),
+		Text: fmt.Sprintf("%s and %s do not agree on what was deleted of %s: %v; the link into %s halts until its replica is repaired", origin.ID.Origin, region, origin.ID, err, region),
 	})
 }

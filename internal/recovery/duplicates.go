@@ -51,30 +51,30 @@ func NewDuplicateGuard(deps DuplicateDeps) *DuplicateGuard {
 const uncleanReason = "another process of this node had it open meanwhile"
 
 // prevailing returns the first process to which this one must yield, or nil.
-func prevailing(rivals []gossip.Duplicate) *gossip.Duplicate {
-	if at := slices.IndexFunc(rivals, func(r gossip.Duplicate) bool { return r.Prevails }); at >= 0 {
-		return &rivals[at]
+func prevailing(duplicates []gossip.Duplicate) *gossip.Duplicate {
+	if at := slices.IndexFunc(duplicates, func(r gossip.Duplicate) bool { return r.Prevails }); at >= 0 {
+		return &duplicates[at]
 	}
 	return nil
 }
 
 // AwaitAlone blocks until no other process of this node has precedence. It returns false if ctx is cancelled first.
 // After a start, it briefly waits for gossip to reach a node that would know of a duplicate.
-func (k *DuplicateGuard) AwaitAlone(ctx context.Context) bool {
+func (g *DuplicateGuard) AwaitAlone(ctx context.Context) bool {
 	timer := time.NewTimer(logs.StartupWait)
 	defer timer.Stop()
 	for late := false; ; {
-		rivals, sure, changed := k.Gossip.Duplicates()
-		other := prevailing(rivals)
-		if other == nil && (sure || late) {
-			k.yieldedTo = ""
-			k.Gate.Open(logs.GateDuplicate)
+		duplicates, certain, changed := g.Gossip.Duplicates()
+		other := prevailing(duplicates)
+		if other == nil && (certain || late) {
+			g.yieldedTo = ""
+			g.Gate.Open(logs.GateDuplicate)
 			return ctx.Err() == nil
 		}
 		if other != nil {
-			k.yield(other)
-			k.markUnclean() // a log may have been in recovery
-			k.Gossip.Closed()
+			g.yield(other)
+			g.markUnclean() // a log may have been in recovery
+			g.Gossip.Closed()
 		}
 		select {
 		case <-changed:
@@ -88,14 +88,14 @@ func (k *DuplicateGuard) AwaitAlone(ctx context.Context) bool {
 
 // AwaitSuperseded blocks producers and returns the reason as soon as another process has precedence. It returns nil
 // after pause.
-func (k *DuplicateGuard) AwaitSuperseded(ctx context.Context, pause time.Duration) error {
+func (g *DuplicateGuard) AwaitSuperseded(ctx context.Context, pause time.Duration) error {
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
 	for {
-		rivals, _, changed := k.Gossip.Duplicates()
-		if other := prevailing(rivals); other != nil {
-			k.yield(other)
-			return errors.New(k.Gate.For(logs.GateDuplicate))
+		duplicates, _, changed := g.Gossip.Duplicates()
+		if other := prevailing(duplicates); other != nil {
+			g.yield(other)
+			return errors.New(g.Gate.For(logs.GateDuplicate))
 		}
 		select {
 		case <-changed:
@@ -109,24 +109,24 @@ func (k *DuplicateGuard) AwaitSuperseded(ctx context.Context, pause time.Duratio
 
 // yield blocks producers and marks the logs as unclean, so that they reopen in a new epoch and entries that only this
 // process has move to the ledger.
-func (k *DuplicateGuard) yield(other *gossip.Duplicate) {
-	if k.yieldedTo == other.Boot {
+func (g *DuplicateGuard) yield(other *gossip.Duplicate) {
+	if g.yieldedTo == other.Boot {
 		return
 	}
-	k.yieldedTo = other.Boot
-	k.Gate.Close(logs.GateDuplicate, fmt.Sprintf("another process of node %s is running at %s, and this one keeps its logs closed until that one exits: stop one of the two", other.Name, other.Admin))
-	if err := k.Broker.Shut(k.Configured.Topics()); err != nil {
-		k.Log.Error("could not block the topics of a duplicate node; closing its logs", "error", err)
+	g.yieldedTo = other.Boot
+	g.Gate.Close(logs.GateDuplicate, fmt.Sprintf("another process of node %s is running at %s, and this one keeps its logs closed until that one exits: stop one of the two", other.Name, other.Admin))
+	if err := g.Broker.Shut(g.Configured.Topics()); err != nil {
+		g.Log.Error("could not block the topics of a duplicate node; closing its logs", "error", err)
 	}
-	k.markUnclean()
-	k.Gossip.Closed()
-	k.Log.Error("another process of this node is running: this one keeps its logs closed until that one exits; stop one of the two",
+	g.markUnclean()
+	g.Gossip.Closed()
+	g.Log.Error("another process of this node is running: this one keeps its logs closed until that one exits; stop one of the two",
 		"admin", other.Admin, "nats", other.NATS, "boot", other.Boot)
 }
 
 // markUnclean records that another process may have written the region's logs.
-func (k *DuplicateGuard) markUnclean() {
-	for _, log := range k.Workers.Logs() {
+func (g *DuplicateGuard) markUnclean() {
+	for _, log := range g.Workers.Logs() {
 		if safe, _ := log.DataDir.Mark.TailSafe(log.ID.Stream()); !safe || !log.IsOwn() {
 			continue
 		}
@@ -137,21 +137,21 @@ func (k *DuplicateGuard) markUnclean() {
 }
 
 // Watch reports duplicate processes that have yielded to this one.
-func (k *DuplicateGuard) Watch(ctx context.Context) {
+func (g *DuplicateGuard) Watch(ctx context.Context) {
 	reported := ""
 	for {
-		rivals, _, changed := k.Gossip.Duplicates()
+		duplicates, _, changed := g.Gossip.Duplicates()
 		text := ""
-		if len(rivals) > 0 && prevailing(rivals) == nil {
-			text = fmt.Sprintf("another process of node %s is running at %s; it keeps its logs closed: stop one of the two", k.Config.Node, rivals[0].Admin)
+		if len(duplicates) > 0 && prevailing(duplicates) == nil {
+			text = fmt.Sprintf("another process of node %s is running at %s; it keeps its logs closed: stop one of the two", g.Config.Node, duplicates[0].Admin)
 			if text != reported {
-				k.Log.Warn("another process of this node is running: it must keep its logs closed; stop one of the two", "admin", rivals[0].Admin, "nats", rivals[0].NATS, "boot", rivals[0].Boot)
+				g.Log.Warn("another process of this node is running: it must keep its logs closed; stop one of the two", "admin", duplicates[0].Admin, "nats", duplicates[0].NATS, "boot", duplicates[0].Boot)
 			}
-		} else if reported != "" && len(rivals) == 0 {
-			text = fmt.Sprintf("node %s no longer has a duplicate process", k.Config.Node)
+		} else if reported != "" && len(duplicates) == 0 {
+			text = fmt.Sprintf("node %s no longer has a duplicate process", g.Config.Node)
 		}
 		if text != "" && text != reported {
-			k.Events.Record(control.Record{Kind: control.NodeTwin, Key: string(control.NodeTwin) + "/" + k.Config.Node, Text: text})
+			g.Events.Record(control.Record{Kind: control.NodeTwin, Key: string(control.NodeTwin) + "/" + g.Config.Node, Text: text})
 			reported = text
 		}
 		select {
@@ -163,10 +163,10 @@ func (k *DuplicateGuard) Watch(ctx context.Context) {
 }
 
 // Show lists the other processes of this node, for the admin API.
-func (k *DuplicateGuard) Show() (all []admin.Duplicate) {
-	rivals, _, _ := k.Gossip.Duplicates()
-	for _, r := range rivals {
-		all = append(all, admin.Duplicate{Region: k.Config.Region, Node: k.Config.Node, NATS: r.NATS, Admin: r.Admin, Started: r.Started, Prevails: r.Prevails})
+func (g *DuplicateGuard) Show() (all []admin.Duplicate) {
+	duplicates, _, _ := g.Gossip.Duplicates()
+	for _, r := range duplicates {
+		all = append(all, admin.Duplicate{Region: g.Config.Region, Node: g.Config.Node, NATS: r.NATS, Admin: r.Admin, Started: r.Started, Prevails: r.Prevails})
 	}
 	return all
 }

@@ -14,7 +14,7 @@ const queuePollInterval = 50 * time.Millisecond
 
 // SyncFences keeps the fences of open logs in line with their publish blocks until ctx is cancelled. It also applies
 // changes to the number of queues, because both fence logs and must not do so concurrently.
-func (k *Manager) SyncFences(ctx context.Context) {
+func (m *Manager) SyncFences(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -22,17 +22,17 @@ func (k *Manager) SyncFences(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
-		case <-k.Gate.Changed():
+		case <-m.Gate.Changed():
 		}
 		done := true // if the node is not active, the next recovery consults the gate
-		k.Lead.Within(ctx, func(ctx context.Context) {
-			k.Queues.Advance(ctx)
-			done = k.syncAll(ctx)
+		m.Lead.WithinRole(ctx, func(ctx context.Context) {
+			m.Queues.Advance(ctx)
+			done = m.syncAll(ctx)
 		})
 		switch {
-		case k.Queues.Waiting():
+		case m.Queues.Waiting():
 			timer.Reset(queuePollInterval)
-		case !done || k.Config.Broker.Clustered():
+		case !done || m.Config.Broker.Clustered():
 			timer.Reset(fenceRetryInterval)
 		default:
 			timer.Stop()
@@ -41,16 +41,16 @@ func (k *Manager) SyncFences(ctx context.Context) {
 }
 
 // syncAll reports whether the fences of all open logs match their gates.
-func (k *Manager) syncAll(ctx context.Context) (done bool) {
+func (m *Manager) syncAll(ctx context.Context) (done bool) {
 	done = true
-	for _, d := range k.Workers.Origins() {
-		if !d.IsOrigin() || d.ID.Control() || d.queue.Former() || !d.Opened() || !d.Leads.Load() {
+	for _, origin := range m.Workers.Origins() {
+		if !origin.IsOrigin() || origin.ID.Control() || origin.queue.Former() || !origin.Opened() || !origin.Leads.Load() {
 			continue
 		}
-		if err := d.SyncFence(ctx, d.Gate.Why()); err != nil {
+		if err := origin.SyncFence(ctx, origin.Gate.Why()); err != nil {
 			done = false
 			if ctx.Err() == nil {
-				d.Logger.Error("could not fence or unfence the log, retrying", "error", err)
+				origin.Logger.Error("could not fence or unfence the log, retrying", "error", err)
 			}
 		}
 	}

@@ -30,37 +30,37 @@ const (
 
 // firstSurvey skips the search for holes if the log is unclean only because of a master change, which cannot lose
 // entries in its middle.
-func (o *recovery) firstSurvey(ctx context.Context) (logrecovery.Event, error) {
-	if o.machine.Doubt() != logs.HandedOver {
-		return o.survey(ctx, "")
+func (rec *recovery) firstSurvey(ctx context.Context) (logrecovery.Event, error) {
+	if rec.machine.Doubt() != logs.HandedOver {
+		return rec.survey(ctx, "")
 	}
-	own, err := o.held.Extent(ctx)
+	own, err := rec.held.Extent(ctx)
 	return logrecovery.Surveyed{Own: own}, err
 }
 
 // survey finds the log's missing offsets and the state of earlier repairs. refused is the reason why the last step
 // could not be executed.
-func (o *recovery) survey(ctx context.Context, refused string) (logrecovery.Event, error) {
-	own, err := o.held.Extent(ctx)
+func (rec *recovery) survey(ctx context.Context, refused string) (logrecovery.Event, error) {
+	own, err := rec.held.Extent(ctx)
 	if err != nil {
 		return nil, err
 	}
 	s := logrecovery.Surveyed{Own: own, Refused: refused}
-	if s.Lacking, err = o.held.Lacking(ctx); err != nil {
+	if s.Lacking, err = rec.held.Unavailable(ctx); err != nil {
 		return nil, err
 	}
-	if s.Lost, err = o.writtenOff(ctx); err != nil {
+	if s.Lost, err = rec.lostOffsets(ctx); err != nil {
 		return nil, err
 	}
-	if o.rebuilding {
-		s.Kept, err = o.keptAside(ctx, own)
+	if rec.rebuilding {
+		s.Kept, err = rec.savedEntries(ctx, own)
 	}
 	return s, err
 }
 
-// writtenOff returns the offsets that are recorded as lost.
-func (o *recovery) writtenOff(ctx context.Context) (lost geo.Ranges, err error) {
-	known, err := o.held.Store.Records.Deletions.All(ctx, o.origin.ID)
+// lostOffsets returns the offsets that are recorded as lost.
+func (rec *recovery) lostOffsets(ctx context.Context) (lost geo.Ranges, err error) {
+	known, err := rec.held.Store.Records.Deletions.All(ctx, rec.origin.ID)
 	for i := range known {
 		for at, offset := range known[i].Offsets {
 			if known[i].Digests[at] == (entry.Digest{}) {
@@ -71,13 +71,13 @@ func (o *recovery) writtenOff(ctx context.Context) (lost geo.Ranges, err error) 
 	return geo.Union(lost), err
 }
 
-// keptAside returns the ledger entries that belong after the log's end.
-func (o *recovery) keptAside(ctx context.Context, own geo.Extent) (kept []logrecovery.Kept, err error) {
-	o.kept = map[geo.Offset]string{}
+// savedEntries returns the ledger entries that belong after the log's end.
+func (rec *recovery) savedEntries(ctx context.Context, own geo.Extent) (kept []logrecovery.Kept, err error) {
+	rec.kept = map[geo.Offset]string{}
 	epochs := map[geo.Offset]uint64{}
-	err = o.origin.Store.Records.Ledger.Each(ctx, ledger.Filter{Log: o.origin.ID, Pending: true}, func(r ledger.Record) error {
+	err = rec.origin.Store.Records.Ledger.Each(ctx, ledger.Filter{Log: rec.origin.ID, Pending: true}, func(r ledger.Record) error {
 		if r.Reason == setAsideReason && r.Entry.Offset > own.Last {
-			o.kept[r.Entry.Offset], epochs[r.Entry.Offset] = r.ID, r.Epoch
+			rec.kept[r.Entry.Offset], epochs[r.Entry.Offset] = r.ID, r.Epoch
 		}
 		return nil
 	})
@@ -100,46 +100,46 @@ func (o *recovery) keptAside(ctx context.Context, own geo.Extent) (kept []logrec
 
 // writeOff records entries that no region has as deletions. It numbers them only once all regions have reported their
 // deletions.
-func (o *recovery) writeOff(ctx context.Context, step logrecovery.WriteOff) (logrecovery.Event, error) {
-	if err := o.markUnclean(); err != nil {
+func (rec *recovery) writeOff(ctx context.Context, step logrecovery.WriteOff) (logrecovery.Event, error) {
+	if err := rec.markUnclean(); err != nil {
 		return nil, err
 	}
-	if _, err := o.held.Fence(ctx); err != nil {
+	if _, err := rec.held.Fence(ctx); err != nil {
 		return nil, err
 	}
-	l := o.origin
+	l := rec.origin
 	l.deleting.Lock()
 	defer l.deleting.Unlock()
 	if err := l.Store.Records.Deletions.MarkUnverified(ctx, l.ID); err != nil {
 		return nil, err
 	}
-	pending, err := l.syncDeletions(ctx, o.held, l.Config.Regions)
+	pending, err := l.syncDeletions(ctx, rec.held, l.Config.Regions)
 	if err != nil {
 		return nil, err
 	}
 	for region, why := range pending {
-		return o.survey(ctx, fmt.Sprintf("%s did not report its deletions (%v)", region, why))
+		return rec.survey(ctx, fmt.Sprintf("%s did not report its deletions (%v)", region, why))
 	}
-	missing, err := o.held.Lacking(ctx) // the fetched deletions may explain some
+	missing, err := rec.held.Unavailable(ctx) // the fetched deletions may explain some
 	if err != nil {
 		return nil, err
 	}
 	if offsets := geo.Common(step.Offsets, missing); len(offsets) > 0 {
-		if err := o.recordLost(ctx, offsets); err != nil {
+		if err := rec.recordLost(ctx, offsets); err != nil {
 			return nil, err
 		}
 	}
-	return o.survey(ctx, "")
+	return rec.survey(ctx, "")
 }
 
 // recordLost records lost entries as deletions with zero digests. Seals that include their real digests could never
 // match again, so they are dropped and recomputed.
-func (o *recovery) recordLost(ctx context.Context, lost geo.Ranges) error {
-	if err := o.held.DropSeals(ctx, lost[0].First-1); err != nil {
+func (rec *recovery) recordLost(ctx context.Context, lost geo.Ranges) error {
+	if err := rec.held.DropSeals(ctx, lost[0].First-1); err != nil {
 		return err
 	}
-	l := o.origin
-	if err := o.held.RecordDeletions(ctx, logs.EmptyDeletions(lost), lostReason, func(uint64) {}); err != nil {
+	l := rec.origin
+	if err := rec.held.RecordDeletions(ctx, logs.EmptyDeletions(lost), lostReason, func(uint64) {}); err != nil {
 		return err
 	}
 	l.Events.Record(control.Record{
@@ -151,30 +151,30 @@ func (o *recovery) recordLost(ctx context.Context, lost geo.Ranges) error {
 
 // rebuild removes the stream, once the regions that have its entries have confirmed that again and the entries that
 // only this region has are in the ledger. If the removal is interrupted, the next start completes it.
-func (o *recovery) rebuild(ctx context.Context, step logrecovery.Anew) (logrecovery.Event, error) {
-	o.rebuilding = true
-	if err := o.markUnclean(); err != nil {
+func (rec *recovery) rebuild(ctx context.Context, step logrecovery.Anew) (logrecovery.Event, error) {
+	rec.rebuilding = true
+	if err := rec.markUnclean(); err != nil {
 		return nil, err
 	}
-	if _, err := o.held.Fence(ctx); err != nil {
+	if _, err := rec.held.Fence(ctx); err != nil {
 		return nil, err
 	}
 	kept := uint64(0)
 	for _, r := range step.Keep {
-		entries, unread, err := o.origin.Store.Records.CopyReadable(ctx, o.held, r, setAsideReason)
+		entries, unread, err := rec.origin.Store.Records.CopyReadable(ctx, rec.held, r, setAsideReason)
 		if err != nil {
 			return nil, err
 		}
 		if len(unread) > 0 {
-			return o.survey(ctx, fmt.Sprintf("only this region has entries at offsets %s, and they cannot be read", unread.List()))
+			return rec.survey(ctx, fmt.Sprintf("only this region has entries at offsets %s, and they cannot be read", unread.List()))
 		}
 		kept += uint64(len(entries))
 	}
-	if began := time.Now(); !o.confirmed(ctx, step) {
-		o.waited += time.Since(began)
-		return logrecovery.Tick{Elapsed: o.waited}, nil
+	if began := time.Now(); !rec.confirmed(ctx, step) {
+		rec.waited += time.Since(began)
+		return logrecovery.Tick{Elapsed: rec.waited}, nil
 	}
-	l := o.origin
+	l := rec.origin
 	l.Event(control.LogRepaired, fmt.Sprintf("%s is missing offsets %s in its middle at its origin %s, and is being rebuilt from %s; %d entries that no other region has are kept in the ledger until they are restored",
 		l.ID, step.Lacking.List(), l.ID.Origin, geo.Names(slices.Sorted(slices.Values(step.From))), kept))
 	if err := l.manager.Broker.RemoveOrigin(ctx, l.ID); err != nil {
@@ -187,79 +187,79 @@ func (o *recovery) rebuild(ctx context.Context, step logrecovery.Anew) (logrecov
 	if !l.create(ctx, home) {
 		return nil, ctx.Err()
 	}
-	o.held = l.Stored()
-	if _, err := o.held.Fence(ctx); err != nil {
+	rec.held = l.Stored()
+	if _, err := rec.held.Fence(ctx); err != nil {
 		return nil, err
 	}
-	return o.survey(ctx, "")
+	return rec.survey(ctx, "")
 }
 
 // confirmed queries the source regions of a rebuild again, and reports whether the decision still holds.
-func (o *recovery) confirmed(ctx context.Context, step logrecovery.Anew) bool {
-	l := o.origin
+func (rec *recovery) confirmed(ctx context.Context, step logrecovery.Anew) bool {
+	l := rec.origin
 	for _, region := range step.From {
 		ctx, cancel := context.WithTimeout(ctx, logs.SlowQueryTimeout)
-		standing, _, err := mirror.QueryMissing(ctx, l.Asker, region, l.ID, l.Region)
+		state, _, err := mirror.QueryMissing(ctx, l.Querier, region, l.ID, l.Region)
 		cancel()
 		if err != nil {
-			standing.Problem = err.Error()
+			state.Problem = err.Error()
 		}
-		o.machine.Step(replyEvent(region, standing))
+		rec.machine.Step(replyEvent(region, state))
 	}
-	again, is := o.machine.Decision().(logrecovery.Anew)
+	again, is := rec.machine.Decision().(logrecovery.Anew)
 	return is && slices.Equal(again.Keep, step.Keep) && slices.Equal(again.From, step.From)
 }
 
 // putBack restores entries from the ledger at their original offsets.
-func (o *recovery) putBack(ctx context.Context, step logrecovery.PutBack) (logrecovery.Event, error) {
-	if err := o.markUnclean(); err != nil {
+func (rec *recovery) putBack(ctx context.Context, step logrecovery.PutBack) (logrecovery.Event, error) {
+	if err := rec.markUnclean(); err != nil {
 		return nil, err
 	}
-	last, err := o.held.Fence(ctx)
+	last, err := rec.held.Fence(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if step.Table != nil {
-		if err := o.setEpochs(ctx, step.Table); err != nil {
+		if err := rec.setEpochs(ctx, step.Table); err != nil {
 			return nil, err
 		}
 	}
-	if err := o.skipTo(ctx, last, step.Range.First-1); err != nil {
+	if err := rec.skipTo(ctx, last, step.Range.First-1); err != nil {
 		return nil, err
 	}
-	if err := o.held.BeginRestore(ctx, step.Range.Last); err != nil {
+	if err := rec.held.BeginRestore(ctx, step.Range.Last); err != nil {
 		return nil, err
 	}
-	ids, failed := o.appendKept(ctx, step.Range.First-1, step.Range)
-	if err := o.held.EndRestore(ctx); err != nil {
+	ids, failed := rec.appendKept(ctx, step.Range.First-1, step.Range)
+	if err := rec.held.EndRestore(ctx); err != nil {
 		return nil, err
 	}
 	if failed != nil {
 		return nil, failed
 	}
-	if err := o.held.Flush(ctx); err != nil {
+	if err := rec.held.Flush(ctx); err != nil {
 		return nil, err
 	}
-	own, err := o.held.Extent(ctx)
+	own, err := rec.held.Extent(ctx)
 	for i, id := range ids {
 		if offset := step.Range.First + geo.Offset(i); err == nil && offset <= own.Last {
-			as := fmt.Sprintf("%s/%d/%d", o.origin.ID.Stream(), own.Epochs.At(offset), offset)
-			err = o.origin.Store.Records.Ledger.MarkRepublished(ctx, id, as, time.Now())
+			as := fmt.Sprintf("%s/%d/%d", rec.origin.ID.Stream(), own.Epochs.At(offset), offset)
+			err = rec.origin.Store.Records.Ledger.MarkRepublished(ctx, id, as, time.Now())
 		}
 	}
 	return logrecovery.Returned{Own: own}, err
 }
 
 // appendKept appends ledger entries, waits until the broker has stored them, and returns their record IDs.
-func (o *recovery) appendKept(ctx context.Context, last geo.Offset, r geo.Range) (ids []string, err error) {
-	appender, err := o.held.Append(ctx, last, func(geo.Offset) {})
+func (rec *recovery) appendKept(ctx context.Context, last geo.Offset, r geo.Range) (ids []string, err error) {
+	appender, err := rec.held.Append(ctx, last, func(geo.Offset) {})
 	if err != nil {
 		return nil, err
 	}
 	defer appender.Close()
 	var batch []entry.Entry
 	for offset := r.First; offset <= r.Last; offset++ {
-		record, err := o.origin.Store.Records.Ledger.Show(ctx, o.kept[offset])
+		record, err := rec.origin.Store.Records.Ledger.Show(ctx, rec.kept[offset])
 		if err != nil {
 			return nil, err
 		}
@@ -276,31 +276,31 @@ func (o *recovery) appendKept(ctx context.Context, last geo.Offset, r geo.Range)
 }
 
 // pullPast pulls past offsets that are recorded as lost, which the holders may not know yet.
-func (o *recovery) pullPast(ctx context.Context, step logrecovery.PullBack) (*logrecovery.PullFailed, error) {
-	lost, err := o.writtenOff(ctx)
+func (rec *recovery) pullPast(ctx context.Context, step logrecovery.PullBack) (*logrecovery.PullFailed, error) {
+	lost, err := rec.lostOffsets(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if len(lost) == 0 {
-		return o.pull(ctx, step), nil
+		return rec.pull(ctx, step), nil
 	}
-	if err := o.held.SetGaps(ctx, lost); err != nil {
+	if err := rec.held.SetGaps(ctx, lost); err != nil {
 		return nil, err
 	}
-	failed := o.pull(ctx, step)
-	return failed, o.held.SetGaps(ctx, nil)
+	failed := rec.pull(ctx, step)
+	return failed, rec.held.SetGaps(ctx, nil)
 }
 
 // reportLeftovers reports the holes that recovery could not repair. The log stays unclean, so the next start tries
 // again.
-func (o *recovery) reportLeftovers() error {
-	missing, why := o.machine.Left()
+func (rec *recovery) reportLeftovers() error {
+	missing, why := rec.machine.Left()
 	if why == "" || len(missing) == 0 {
 		return nil
 	}
-	l := o.origin
+	l := rec.origin
 	text := fmt.Sprintf("offsets %s of %s are missing %s", missing[:min(len(missing), 5)].List(), l.ID, why)
 	l.Logger.Error("holes remain in the log", "offsets", missing.List(), "why", why)
-	l.Update(func(s *logs.State) { s.Undone = text })
+	l.Update(func(s *logs.State) { s.Incomplete = text })
 	return l.DataDir.Mark.MarkUnclean(l.ID.Stream(), "offsets were missing in its middle at its last recovery")
 }

@@ -62,14 +62,14 @@ type Queue interface {
 	// Guard blocks producers during recovery, and Admit unblocks them.
 	Guard(context.Context) error
 	Admit() error
-	// Recall looks up the layout of the generation that the log's epochs name. Advance moves the stream to the newest
+	// RestoreGeneration looks up the layout of the generation that the log's epochs name. Advance moves the stream to the newest
 	// generation.
-	Recall(ctx context.Context, generation uint64)
+	RestoreGeneration(ctx context.Context, generation uint64)
 	Advance(context.Context, logs.Stored) (news bool, err error)
-	// Waits returns the reason why producers may not be admitted yet, or "".
-	Waits(context.Context) (why string, err error)
-	// BrokerAway reports whether the only broker that stores the queue is unreachable.
-	BrokerAway() bool
+	// WaitReason returns the reason why producers may not be admitted yet, or "".
+	WaitReason(context.Context) (why string, err error)
+	// BrokerDown reports whether the only broker that stores the queue is unreachable.
+	BrokerDown() bool
 	// Close resets the queue to its state before recovery.
 	Close()
 }
@@ -81,6 +81,6 @@ type Manager struct{ Deps }
 func New(deps Deps) *Manager { return &Manager{deps} }
 
 // Origin returns the recovery handle for a log.
-func (k *Manager) Origin(log *logs.Log, queue Queue) *Origin {
-	return &Origin{Log: log, manager: k, queue: queue}
+func (m *Manager) Origin(log *logs.Log, queue Queue) *Origin {
+	return &Origin{Log: log, manager: m, queue: queue}
 }

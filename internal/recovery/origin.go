@@ -30,11 +30,11 @@ type Origin struct {
 	manager *Manager
 	queue   Queue
 
-	Tail          checkpoint.Tail // cached extent
-	Late          atomic.Bool     // the queue was added while the node was running and is not open yet
-	needsRecovery atomic.Bool     // the open log must be recovered again
-	shared        atomic.Uint64   // the checkpoint ceiling that was last shared with the cluster
-	deleting      sync.Mutex      // held during a delete operation
+	Tail           checkpoint.Tail // cached extent
+	AddedAtRuntime atomic.Bool     // the queue was added while the node was running and is not open yet
+	needsRecovery  atomic.Bool     // the open log must be recovered again
+	shared         atomic.Uint64   // the checkpoint ceiling that was last shared with the cluster
+	deleting       sync.Mutex      // held during a delete operation
 	// seenClosed indicates that the log was seen closed since the start. Only Open uses it.
 	seenClosed bool
 
@@ -43,43 +43,43 @@ type Origin struct {
 }
 
 // Close resets the log to its state before recovery. Callers that just saw it open continue to use the stream.
-func (l *Origin) Close() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.sealer = nil
-	l.Tail.Reset()
-	l.queue.Close()
-	l.shared.Store(0)
-	l.Update(func(s *logs.State) {
+func (origin *Origin) Close() {
+	origin.mu.Lock()
+	defer origin.mu.Unlock()
+	origin.sealer = nil
+	origin.Tail.Reset()
+	origin.queue.Close()
+	origin.shared.Store(0)
+	origin.Update(func(s *logs.State) {
 		began := time.Now()
-		*s = logs.State{Err: s.Err, Home: s.Home, Away: s.Away, Began: began, Opening: &admin.Opening{State: "asking", Since: began}}
+		*s = logs.State{Err: s.Err, Home: s.Home, DownBroker: s.DownBroker, Began: began, Recovery: &admin.Opening{State: "asking", Since: began}}
 	})
 }
 
 // Open recovers the log. In a cluster only the stream's leader does; the other nodes admit their clients once the log
 // accepts writes. A log is recovered again after each restart of its broker. Open returns false if ctx is cancelled
 // first.
-func (l *Origin) Open(ctx context.Context) bool {
-	l.Close()
-	if !l.awaitLoadable(ctx) {
+func (origin *Origin) Open(ctx context.Context) bool {
+	origin.Close()
+	if !origin.awaitLoadable(ctx) {
 		return false
 	}
-	fresh, ok := l.missing(ctx)
+	fresh, ok := origin.missing(ctx)
 	home := ""
 	if ok && fresh {
-		home = l.Store.Placement.BrokerFor(ctx, l.ID)
+		home = origin.Store.Placement.BrokerFor(ctx, origin.ID)
 	}
-	return ok && l.create(ctx, home) && l.awaitOpen(ctx, fresh)
+	return ok && origin.create(ctx, home) && origin.awaitOpen(ctx, fresh)
 }
 
 // Reopens reports, once, whether the open log must be recovered again.
-func (l *Origin) Reopens() bool { return l.needsRecovery.Swap(false) }
+func (origin *Origin) Reopens() bool { return origin.needsRecovery.Swap(false) }
 
 // Seal seals the open log until ctx is cancelled.
-func (l *Origin) Seal(ctx context.Context) {
-	l.mu.Lock()
-	sealer := l.sealer
-	l.mu.Unlock()
+func (origin *Origin) Seal(ctx context.Context) {
+	origin.mu.Lock()
+	sealer := origin.sealer
+	origin.mu.Unlock()
 	if sealer == nil { // compacted logs have no seals
 		<-ctx.Done()
 		return
@@ -88,33 +88,33 @@ func (l *Origin) Seal(ctx context.Context) {
 }
 
 // Problem returns the reason why the log is not being sealed, or "".
-func (l *Origin) Problem() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (origin *Origin) Problem() string {
+	origin.mu.Lock()
+	defer origin.mu.Unlock()
 	switch {
-	case l.sealer != nil:
-		return l.sealer.Problem()
-	case l.IsOrigin() && l.Stored().CommitLog == nil:
+	case origin.sealer != nil:
+		return origin.sealer.Problem()
+	case origin.IsOrigin() && origin.Stored().CommitLog == nil:
 		return "its broker has not answered yet"
 	}
 	return ""
 }
 
 // openWait returns how long an unclean log waits for regions that may have more of it.
-func (l *Origin) openWait() time.Duration {
-	return max(l.manager.Settings.Current().Broker.OpenWait, logs.StartupWait)
+func (origin *Origin) openWait() time.Duration {
+	return max(origin.manager.Settings.Current().Broker.OpenWait, logs.StartupWait)
 }
 
 // awaitOpen recovers the log if this node leads its stream, and returns when it is open here or at another broker.
-func (l *Origin) awaitOpen(ctx context.Context, fresh bool) bool {
+func (origin *Origin) awaitOpen(ctx context.Context, fresh bool) bool {
 	for ctx.Err() == nil {
-		if l.manager.Lead.Writes(ctx, l.Log) {
-			if l.openLeading(ctx, fresh) == nil {
+		if origin.manager.Lead.Writes(ctx, origin.Log) {
+			if origin.openLeading(ctx, fresh) == nil {
 				return true
 			}
 			continue
 		}
-		if l.follow(ctx) {
+		if origin.follow(ctx) {
 			return true
 		}
 		if !sys.Sleep(ctx, handoverDelay/5) {
@@ -126,17 +126,17 @@ func (l *Origin) awaitOpen(ctx context.Context, fresh bool) bool {
 
 // openLeading recovers the log. In a cluster it continues only while this node leads the stream, and first gives the
 // previous leader time to notice and stop, because two concurrent recoveries would start two epochs.
-func (l *Origin) openLeading(ctx context.Context, fresh bool) error {
-	if !l.manager.Config.Broker.Clustered() {
-		return l.openLog(ctx, fresh)
+func (origin *Origin) openLeading(ctx context.Context, fresh bool) error {
+	if !origin.manager.Config.Broker.Clustered() {
+		return origin.openLog(ctx, fresh)
 	}
-	if _, err := l.checkClusterUnclean(ctx); err != nil {
-		l.fail(err)
+	if _, err := origin.checkClusterUnclean(ctx); err != nil {
+		origin.fail(err)
 		return err
 	}
-	if !l.DataDir.SharedSafe(l.ID) {
-		if err := l.markClosed(ctx); err != nil { // immediately: other nodes assume that an unfenced log may be served
-			l.fail(err)
+	if !origin.DataDir.SharedSafe(origin.ID) {
+		if err := origin.markClosed(ctx); err != nil { // immediately: other nodes assume that an unfenced log may be served
+			origin.fail(err)
 			return err
 		}
 		if !sys.Sleep(ctx, handoverDelay) {
@@ -149,43 +149,43 @@ func (l *Origin) openLeading(ctx context.Context, fresh bool) error {
 	defer stop()
 	watching.Go(func() {
 		defer stop()
-		for l.manager.Lead.Writes(leading, l.Log) && sys.Sleep(leading, handoverDelay/5) {
+		for origin.manager.Lead.Writes(leading, origin.Log) && sys.Sleep(leading, handoverDelay/5) {
 		}
 	})
-	return l.openLog(leading, fresh)
+	return origin.openLog(leading, fresh)
 }
 
 // follow admits this node's clients if the log's leader has admitted its own.
-func (l *Origin) follow(ctx context.Context) bool {
-	held := l.Stored()
-	if l.Pinned { // the broker that stores the queue recovers it
-		l.fail(l.queue.Admit())
-		l.settled(held, "")
+func (origin *Origin) follow(ctx context.Context) bool {
+	held := origin.Stored()
+	if origin.Pinned { // the broker that stores the queue recovers it
+		origin.fail(origin.queue.Admit())
+		origin.settled(held, "")
 		return true
-	} else if !l.ID.Control() && l.queue.Former() { // it stays fenced, so its recovery is not observable
-		l.settled(held, "")
+	} else if !origin.ID.Control() && origin.queue.Former() { // it stays fenced, so its recovery is not observable
+		origin.settled(held, "")
 		return true
-	} else if !l.openedElsewhere(ctx, held) {
-		if l.seenClosed && l.queue.Spread().Several() {
-			l.fail(l.queue.Admit()) // the fence still blocks producers
+	} else if !origin.openedElsewhere(ctx, held) {
+		if origin.seenClosed && origin.queue.Spread().Several() {
+			origin.fail(origin.queue.Admit()) // the fence still blocks producers
 		}
 		return false
 	}
-	if err := l.DataDir.Followed(l.ID); err != nil {
-		l.fail(err)
+	if err := origin.DataDir.Followed(origin.ID); err != nil {
+		origin.fail(err)
 		return false
 	}
-	if !l.ID.Control() {
+	if !origin.ID.Control() {
 		err := held.RecallIDs(ctx) // this broker may be the next leader
 		if err == nil {
-			err = l.queue.Admit()
+			err = origin.queue.Admit()
 		}
 		if err != nil {
-			l.fail(err)
+			origin.fail(err)
 			return false
 		}
 	}
-	l.settled(held, "")
+	origin.settled(held, "")
 	return true
 }
 
@@ -193,32 +193,32 @@ func (l *Origin) follow(ctx context.Context) bool {
 // so an unfenced log proves nothing: the leader may be about to fence it. It is sufficient if the log was seen closed
 // before, or if the leader had a majority without this node. If neither is observed within leaderFenceTimeout, the
 // leader is assumed to be clean.
-func (l *Origin) openedElsewhere(ctx context.Context, held logs.Stored) bool {
-	closed, err := l.isClosed(ctx, held)
+func (origin *Origin) openedElsewhere(ctx context.Context, held logs.Stored) bool {
+	closed, err := origin.isClosed(ctx, held)
 	if err != nil || closed {
-		l.seenClosed = l.seenClosed || closed
+		origin.seenClosed = origin.seenClosed || closed
 		return false
 	}
-	if l.seenClosed || l.DataDir.SharedSafe(l.ID) || time.Since(l.State().Began) > leaderFenceTimeout {
+	if origin.seenClosed || origin.DataDir.SharedSafe(origin.ID) || time.Since(origin.State().Began) > leaderFenceTimeout {
 		return true
 	}
 	led, err := held.LedFor(ctx)
-	return err == nil && led > time.Since(l.manager.Started)
+	return err == nil && led > time.Since(origin.manager.Started)
 }
 
 // markClosed signals to the region's other nodes that the log has not been recovered yet. A control log is always
 // fenced, so its writers' allowance is revoked instead.
-func (l *Origin) markClosed(ctx context.Context) error {
-	_, err := l.Stored().Fence(ctx)
-	if err == nil && l.ID.Control() {
-		err = l.Stored().EndRestore(ctx)
+func (origin *Origin) markClosed(ctx context.Context) error {
+	_, err := origin.Stored().Fence(ctx)
+	if err == nil && origin.ID.Control() {
+		err = origin.Stored().EndRestore(ctx)
 	}
 	return err
 }
 
 // isClosed reports whether the stream shows that the log has not been recovered yet.
-func (l *Origin) isClosed(ctx context.Context, held logs.Stored) (bool, error) {
-	if !l.ID.Control() {
+func (origin *Origin) isClosed(ctx context.Context, held logs.Stored) (bool, error) {
+	if !origin.ID.Control() {
 		return held.Fenced(ctx)
 	}
 	// A write before it is open would occupy offsets that recovery must restore from other regions.
@@ -232,21 +232,21 @@ func (l *Origin) isClosed(ctx context.Context, held logs.Stored) (bool, error) {
 
 // create retries until the stream exists, creating it on broker home if necessary. A conflict is retried too, since an
 // operator may fix it.
-func (l *Origin) create(ctx context.Context, home string) bool {
+func (origin *Origin) create(ctx context.Context, home string) bool {
 	for pause := 200 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
-		cfg := l.manager.Workers.OriginConfig(l.Log) // each time, since the configuration may change
+		cfg := origin.manager.Workers.OriginConfig(origin.Log) // each time, since the configuration may change
 		cfg.Home = home
-		held, err := l.manager.Broker.OpenOrigin(ctx, cfg)
+		held, err := origin.manager.Broker.OpenOrigin(ctx, cfg)
 		if ctx.Err() != nil {
 			return false
 		}
-		l.fail(err)
+		origin.fail(err)
 		if err == nil {
-			l.SetStream(held)
+			origin.SetStream(held)
 			return true
 		}
-		if l.queue.BrokerAway() {
-			l.fail(l.queue.Admit())
+		if origin.queue.BrokerDown() {
+			origin.fail(origin.queue.Admit())
 		}
 		if !sys.Sleep(ctx, pause) {
 			return false
@@ -255,12 +255,12 @@ func (l *Origin) create(ctx context.Context, home string) bool {
 }
 
 // openLog returns when the log is open, or with the error of ctx. fresh indicates that its stream did not exist before.
-func (l *Origin) openLog(ctx context.Context, fresh bool) error {
+func (origin *Origin) openLog(ctx context.Context, fresh bool) error {
 	for {
-		err := l.queue.Guard(ctx)
+		err := origin.queue.Guard(ctx)
 		var o *recovery
 		if err == nil {
-			o, err = newRecovery(ctx, l, fresh)
+			o, err = newRecovery(ctx, origin, fresh)
 		}
 		if err == nil {
 			err = o.run(ctx)
@@ -269,7 +269,7 @@ func (l *Origin) openLog(ctx context.Context, fresh bool) error {
 		if err == nil || ctx.Err() != nil {
 			return ctx.Err()
 		}
-		l.fail(err)
+		origin.fail(err)
 		if !sys.Sleep(ctx, retryDelay) {
 			return ctx.Err()
 		}
@@ -277,16 +277,16 @@ func (l *Origin) openLog(ctx context.Context, fresh bool) error {
 }
 
 // missing reports whether the stream does not exist. ok is false if ctx was cancelled before the broker answered.
-func (l *Origin) missing(ctx context.Context) (missing, ok bool) {
+func (origin *Origin) missing(ctx context.Context) (missing, ok bool) {
 	for {
-		_, err := l.manager.Broker.Lookup(ctx, l.ID)
+		_, err := origin.manager.Broker.Lookup(ctx, origin.ID)
 		if err == nil || errors.Is(err, broker.ErrNoLog) || logs.IsConflict(err) {
 			return errors.Is(err, broker.ErrNoLog), true
 		}
-		if l.queue.BrokerAway() {
-			err = errors.Join(err, l.queue.Admit())
+		if origin.queue.BrokerDown() {
+			err = errors.Join(err, origin.queue.Admit())
 		}
-		l.fail(err)
+		origin.fail(err)
 		if !sys.Sleep(ctx, retryDelay) {
 			return false, false
 		}
@@ -294,25 +294,25 @@ func (l *Origin) missing(ctx context.Context) (missing, ok bool) {
 }
 
 // fail records why the log could not be recovered, and logs the error if it is new. nil clears it.
-func (l *Origin) fail(err error) {
-	l.Update(func(s *logs.State) {
+func (origin *Origin) fail(err error) {
+	origin.Update(func(s *logs.State) {
 		if err != nil && (s.Err == nil || s.Err.Error() != err.Error()) {
-			l.Logger.Error("could not recover the log, retrying", "error", err)
+			origin.Logger.Error("could not recover the log, retrying", "error", err)
 		}
 		s.Err = err
 	})
 }
 
 // settled records that the log is open. fenced is the reason why it accepts no writes, if any.
-func (l *Origin) settled(held logs.Stored, fenced string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.Update(func(s *logs.State) { s.Open, s.Opening, s.Err, s.Fenced = true, nil, nil, fenced })
-	l.Late.Store(false)
-	if !l.ID.Control() {
-		l.Gate.Notify() // it may have changed since it was consulted
+func (origin *Origin) settled(held logs.Stored, fenced string) {
+	origin.mu.Lock()
+	defer origin.mu.Unlock()
+	origin.Update(func(s *logs.State) { s.Open, s.Recovery, s.Err, s.Fenced = true, nil, nil, fenced })
+	origin.AddedAtRuntime.Store(false)
+	if !origin.ID.Control() {
+		origin.Gate.Notify() // it may have changed since it was consulted
 	}
-	if !l.ID.Compacted() {
-		l.sealer = &mirror.Sealer{ID: l.ID, Log: logs.CacheWhileIdle(held, &l.Tail), Logger: l.Logger}
+	if !origin.ID.Compacted() {
+		origin.sealer = &mirror.Sealer{ID: origin.ID, Log: logs.CacheWhileIdle(held, &origin.Tail), Logger: origin.Logger}
 	}
 }

@@ -62,13 +62,13 @@ func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) 
 		return nil, err
 	}
 	facts.Fed = taking != ""
-	l.DataDir.Facts(&facts, l.Pinned)
+	l.DataDir.FillFacts(&facts, l.Pinned)
 	if err := l.recall(ctx, held, &facts.Note); err != nil {
 		return nil, err
 	}
 	rebuilding := facts.Doubt == rebuildingReason
 	facts.Fresh = fresh || own.Last == 0 && !facts.Note.Known
-	l.manager.Lead.Facts(&facts)
+	l.manager.Lead.FillFacts(&facts)
 	return &recovery{
 		origin: l, held: held, machine: logrecovery.New(facts), start: time.Now(),
 		answers: make(chan answer, len(l.Config.Regions)), queries: map[geo.Region]query{}, rebuilding: rebuilding,
@@ -77,45 +77,45 @@ func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) 
 
 // run executes decisions until the log is open. It returns on a broker error, and the next run starts from the current
 // facts.
-func (o *recovery) run(ctx context.Context) error {
-	if o.machine.Doubt() != "" {
+func (rec *recovery) run(ctx context.Context) error {
+	if rec.machine.Doubt() != "" {
 		// The gate blocks clients; the fence also blocks anything that JetStream itself could be made to deliver.
-		if _, err := o.held.Fence(ctx); err != nil {
+		if _, err := rec.held.Fence(ctx); err != nil {
 			return err
 		}
-		if err := o.held.RenewCopies(ctx); err != nil {
+		if err := rec.held.RenewCopies(ctx); err != nil {
 			return err
 		}
-		o.reserveQueryTime()
+		rec.reserveQueryTime()
 	}
-	for decision := o.machine.Decision(); ; {
+	for decision := rec.machine.Decision(); ; {
 		var event logrecovery.Event
 		var err error
-		if o.machine.Unsurveyed() {
-			if event, err = o.firstSurvey(ctx); err != nil {
+		if rec.machine.Unsurveyed() {
+			if event, err = rec.firstSurvey(ctx); err != nil {
 				return err
 			}
-			decision = o.machine.Step(event)
+			decision = rec.machine.Step(event)
 			continue
 		}
-		o.report(decision)
+		rec.report(decision)
 		switch step := decision.(type) {
 		case logrecovery.Wait:
-			event = o.wait(ctx, step)
+			event = rec.wait(ctx, step)
 		case logrecovery.PullBack:
-			event, err = o.pullBack(ctx, step)
+			event, err = rec.pullBack(ctx, step)
 		case logrecovery.NewEpoch:
-			event, err = o.retry(ctx, func() (logrecovery.Event, error) { return o.newEpoch(ctx, step) })
+			event, err = rec.retry(ctx, func() (logrecovery.Event, error) { return rec.newEpoch(ctx, step) })
 		case logrecovery.Finish:
-			event, err = o.retry(ctx, func() (logrecovery.Event, error) { return o.skip(ctx, step.Through) })
+			event, err = rec.retry(ctx, func() (logrecovery.Event, error) { return rec.skip(ctx, step.Through) })
 		case logrecovery.WriteOff:
-			event, err = o.writeOff(ctx, step)
+			event, err = rec.writeOff(ctx, step)
 		case logrecovery.Anew:
-			event, err = o.rebuild(ctx, step)
+			event, err = rec.rebuild(ctx, step)
 		case logrecovery.PutBack:
-			event, err = o.putBack(ctx, step)
+			event, err = rec.putBack(ctx, step)
 		case logrecovery.Open:
-			return o.admit(ctx)
+			return rec.admit(ctx)
 		}
 		if err == nil {
 			err = ctx.Err()
@@ -123,39 +123,39 @@ func (o *recovery) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		decision = o.machine.Step(event)
+		decision = rec.machine.Step(event)
 	}
 }
 
 // reserveQueryTime leaves the other regions, which are queried last, time to answer, however long the brokers took.
-func (o *recovery) reserveQueryTime() {
-	o.waited = min(time.Since(o.start), max(o.origin.openWait()-logs.SlowQueryTimeout, 0))
+func (rec *recovery) reserveQueryTime() {
+	rec.waited = min(time.Since(rec.start), max(rec.origin.openWait()-logs.SlowQueryTimeout, 0))
 }
 
 // retry repeats a step that the broker failed to execute. Deciding again instead would start another epoch after the
 // incomplete one.
-func (o *recovery) retry(ctx context.Context, work func() (logrecovery.Event, error)) (event logrecovery.Event, err error) {
+func (rec *recovery) retry(ctx context.Context, work func() (logrecovery.Event, error)) (event logrecovery.Event, err error) {
 	for range maxAttempts {
 		if event, err = work(); err == nil || ctx.Err() != nil {
 			break
 		}
-		o.origin.fail(err)
+		rec.origin.fail(err)
 		sys.Sleep(ctx, retryDelay)
 	}
 	return event, err
 }
 
 // report updates the status, and logs the decision if it is new.
-func (o *recovery) report(decision logrecovery.Decision) {
+func (rec *recovery) report(decision logrecovery.Decision) {
 	text := decision.String()
-	o.show(decision)
-	if text == o.lastLogged || isWait(decision) && time.Since(o.start) < reportAfter {
+	rec.show(decision)
+	if text == rec.lastLogged || isWait(decision) && time.Since(rec.start) < reportAfter {
 		return
 	}
-	o.lastLogged = text
-	o.origin.Logger.Info("opening", "what", text)
+	rec.lastLogged = text
+	rec.origin.Logger.Info("opening", "what", text)
 	if isWait(decision) {
-		o.origin.Event(control.LogOpening, text)
+		rec.origin.Event(control.LogOpening, text)
 	}
 }
 
@@ -165,64 +165,64 @@ func isWait(decision logrecovery.Decision) bool {
 }
 
 // wait queries the regions that have not replied and returns the first event.
-func (o *recovery) wait(ctx context.Context, step logrecovery.Wait) logrecovery.Event {
+func (rec *recovery) wait(ctx context.Context, step logrecovery.Wait) logrecovery.Event {
 	for _, region := range step.For {
-		if q := o.queries[region]; !q.inFlight && time.Since(q.began) >= q.backoff() {
-			o.ask(ctx, region)
+		if q := rec.queries[region]; !q.inFlight && time.Since(q.began) >= q.backoff() {
+			rec.ask(ctx, region)
 		}
 	}
 	timer := time.NewTimer(queryInterval / 10)
 	defer timer.Stop()
 	// A timer that fires much too late means that this process was stalled, and its queries with it.
-	defer func(began time.Time) { o.waited += min(time.Since(began), queryInterval) }(time.Now())
+	defer func(began time.Time) { rec.waited += min(time.Since(began), queryInterval) }(time.Now())
 	select {
-	case a := <-o.answers:
-		q := o.queries[a.region]
+	case a := <-rec.answers:
+		q := rec.queries[a.region]
 		q.inFlight = false
 		if a.failed && time.Since(q.began) >= q.timeout() {
 			q.timeouts++
 		}
-		o.queries[a.region] = q
+		rec.queries[a.region] = q
 		return a.event
 	case <-timer.C:
 	case <-ctx.Done():
 	}
-	return logrecovery.Tick{Elapsed: o.waited}
+	return logrecovery.Tick{Elapsed: rec.waited}
 }
 
 // ask queries a region in the background. There is at most one query per region in flight, and the channel has capacity
 // for all of them.
-func (o *recovery) ask(ctx context.Context, region geo.Region) {
-	q := o.queries[region]
+func (rec *recovery) ask(ctx context.Context, region geo.Region) {
+	q := rec.queries[region]
 	q.began, q.inFlight, q.sent = time.Now(), true, q.sent+1
-	o.queries[region] = q
+	rec.queries[region] = q
 	// The search for holes is only worthwhile if the tail may be lost.
-	whole := o.machine.Doubt() != ""
-	answers, l := o.answers, o.origin
+	whole := rec.machine.Doubt() != ""
+	answers, l := rec.answers, rec.origin
 	l.manager.Tasks.Go(func() {
-		a := askRegion(ctx, l.Log, region, whole, q.timeout())
+		a := queryRegion(ctx, l.Log, region, whole, q.timeout())
 		if whole && a.failed {
 			// Searching a large log for holes can take longer than any timeout. The region must still be able to report
 			// its last offset.
-			a.event = askRegion(ctx, l.Log, region, false, q.timeout()).event
+			a.event = queryRegion(ctx, l.Log, region, false, q.timeout()).event
 		}
 		answers <- a
 	})
 }
 
-// askRegion queries a region for its last offset and, if whole is set, for its missing offsets.
-func askRegion(ctx context.Context, l *logs.Log, region geo.Region, whole bool, timeout time.Duration) answer {
+// queryRegion queries a region for its last offset and, if whole is set, for its missing offsets.
+func queryRegion(ctx context.Context, l *logs.Log, region geo.Region, whole bool, timeout time.Duration) answer {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	ask := mirror.QueryHolder
 	if whole {
 		ask = mirror.QueryMissing
 	}
-	standing, _, err := ask(ctx, l.Asker, region, l.ID, l.Region)
+	state, _, err := ask(ctx, l.Querier, region, l.ID, l.Region)
 	if err != nil {
 		return answer{region: region, event: logrecovery.Silent{Region: region, Reason: err.Error()}, failed: true}
 	}
-	return answer{region: region, event: replyEvent(region, standing), failed: standing.Problem != ""}
+	return answer{region: region, event: replyEvent(region, state), failed: state.Problem != ""}
 }
 
 func replyEvent(region geo.Region, s mirror.HolderState) logrecovery.Told {

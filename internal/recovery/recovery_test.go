@@ -78,7 +78,7 @@ func TestReportedOffsetsAreCheckpointedFirst(t *testing.T) {
 	id := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 	facts := logrecovery.Facts{Log: id, Own: geo.Extent{First: 1, Last: 100, Epochs: geo.FirstEpochs()}, Others: []geo.Region{"eu-west"}, OpenWait: 1}
 	o := &recovery{origin: &Origin{Log: &logs.Log{ID: id, DataDir: open()}}}
-	o.origin.DataDir.Facts(&facts, false)
+	o.origin.DataDir.FillFacts(&facts, false)
 	o.machine = logrecovery.New(facts)
 	first, ok := o.machine.Step(logrecovery.Told{Region: "eu-west", Exists: true, Extent: geo.Extent{
 		First: 1, Last: 700_000, Epochs: append(geo.FirstEpochs(), geo.Epoch{Number: 5, PrevEnd: 1, First: 2}),
@@ -89,7 +89,7 @@ func TestReportedOffsetsAreCheckpointedFirst(t *testing.T) {
 	if err := o.markUnclean(); err != nil {
 		t.Fatal(err)
 	}
-	open().Facts(&facts, false) // the process has died
+	open().FillFacts(&facts, false) // the process has died
 	again := logrecovery.New(facts)
 	again.Step(logrecovery.Silent{Region: "eu-west"})
 	second, ok := again.Step(logrecovery.Tick{Elapsed: 2}).(logrecovery.NewEpoch)
@@ -122,7 +122,7 @@ func uncleanRecovery(group *sync.WaitGroup) *recovery {
 	cfg := &configs.Config{Broker: configs.Broker{OpenWait: 30 * time.Second}}
 	return &recovery{
 		origin: &Origin{
-			Log:     &logs.Log{ID: id, Region: id.Origin, Asker: slowSurveyor{}},
+			Log:     &logs.Log{ID: id, Region: id.Origin, Querier: slowSurveyor{}},
 			manager: New(Deps{Settings: fixedSettings{cfg}, Tasks: group}),
 		},
 		machine: logrecovery.New(logrecovery.Facts{

@@ -24,64 +24,64 @@ const (
 
 // markUnclean marks the log as unclean before any repair, so that it does not look safe after a crash. It also
 // checkpoints the offsets that other regions reported, because they may be unreachable during the next recovery.
-func (o *recovery) markUnclean() error {
-	doubt, stream := o.machine.Doubt(), o.origin.ID.Stream()
-	if doubt == "" {
+func (rec *recovery) markUnclean() error {
+	unclean, stream := rec.machine.Doubt(), rec.origin.ID.Stream()
+	if unclean == "" {
 		return nil
 	}
-	if o.rebuilding {
-		doubt = rebuildingReason
+	if rec.rebuilding {
+		unclean = rebuildingReason
 	}
-	if err := o.origin.DataDir.Mark.MarkUnclean(stream, doubt); err != nil {
+	if err := rec.origin.DataDir.Mark.MarkUnclean(stream, unclean); err != nil {
 		return err
 	}
-	return o.origin.DataDir.Notes.RaiseFloor(stream, o.machine.Floor())
+	return rec.origin.DataDir.Notes.RaiseFloor(stream, rec.machine.Floor())
 }
 
 // setEpochs returns when the table is on disk, since later steps depend on it.
-func (o *recovery) setEpochs(ctx context.Context, table geo.Epochs) error {
-	if err := o.held.SetEpochs(ctx, table); err != nil {
+func (rec *recovery) setEpochs(ctx context.Context, table geo.Epochs) error {
+	if err := rec.held.SetEpochs(ctx, table); err != nil {
 		return err
 	}
-	return o.held.Flush(ctx)
+	return rec.held.Flush(ctx)
 }
 
 // pullBack fetches the entries that this region lost from a holder.
-func (o *recovery) pullBack(ctx context.Context, step logrecovery.PullBack) (logrecovery.Event, error) {
-	if err := o.markUnclean(); err != nil {
+func (rec *recovery) pullBack(ctx context.Context, step logrecovery.PullBack) (logrecovery.Event, error) {
+	if err := rec.markUnclean(); err != nil {
 		return nil, err
 	}
-	last, err := o.held.Fence(ctx)
+	last, err := rec.held.Fence(ctx)
 	if err != nil {
 		return nil, err
 	}
 	// Seals beyond the end belong to lost entries.
-	if err := o.held.DropSeals(ctx, last); err != nil {
+	if err := rec.held.DropSeals(ctx, last); err != nil {
 		return nil, err
 	}
-	if err := o.held.BeginRestore(ctx, step.Through+restoreSlack); err != nil {
+	if err := rec.held.BeginRestore(ctx, step.Through+restoreSlack); err != nil {
 		return nil, err
 	}
 	if step.Table != nil {
-		if err := o.jump(ctx, last, step); err != nil {
+		if err := rec.jump(ctx, last, step); err != nil {
 			return nil, err
 		}
 	}
 	began := time.Now()
-	failed, err := o.pullPast(ctx, step)
+	failed, err := rec.pullPast(ctx, step)
 	if err != nil {
 		return nil, err
 	}
-	if err := o.held.EndRestore(ctx); err != nil {
+	if err := rec.held.EndRestore(ctx); err != nil {
 		return nil, err
 	}
-	own, err := o.held.Extent(ctx)
+	own, err := rec.held.Extent(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if failed != nil && own.Last < step.Through {
 		failed.Own = own
-		o.waited += min(time.Since(began), pullTimeout)
+		rec.waited += min(time.Since(began), pullTimeout)
 		return *failed, nil
 	}
 	return logrecovery.PulledBack{Own: own}, nil
@@ -89,19 +89,19 @@ func (o *recovery) pullBack(ctx context.Context, step logrecovery.PullBack) (log
 
 // jump empties the log and continues at the holders' first offset, because the origin's retention had removed
 // everything before it. If it is interrupted, recovery decides again.
-func (o *recovery) jump(ctx context.Context, last geo.Offset, step logrecovery.PullBack) error {
-	if err := o.held.Trim(ctx, last+1); err != nil {
+func (rec *recovery) jump(ctx context.Context, last geo.Offset, step logrecovery.PullBack) error {
+	if err := rec.held.Trim(ctx, last+1); err != nil {
 		return err
 	}
-	if err := o.setEpochs(ctx, step.Table); err != nil {
+	if err := rec.setEpochs(ctx, step.Table); err != nil {
 		return err
 	}
-	return o.skipTo(ctx, last, step.First-1)
+	return rec.skipTo(ctx, last, step.First-1)
 }
 
 // pull runs a link from the holders into the log until it reaches step.Through, or returns the reason why it did not.
-func (o *recovery) pull(ctx context.Context, step logrecovery.PullBack) *logrecovery.PullFailed {
-	cfg := o.origin.manager.Link(o.origin.ID, step.From)
+func (rec *recovery) pull(ctx context.Context, step logrecovery.PullBack) *logrecovery.PullFailed {
+	cfg := rec.origin.manager.Link(rec.origin.ID, step.From)
 	cfg.NoOrigin, cfg.Until = true, step.Through
 	cfg.Admission = nil // waiting for admission would count against the holder
 	link := mirror.NewLink(cfg)
@@ -123,7 +123,7 @@ func (o *recovery) pull(ctx context.Context, step logrecovery.PullBack) *logreco
 		case <-ticker.C:
 		}
 		s := link.Status()
-		o.showPulled(s.From, s.Applied)
+		rec.showPulled(s.From, s.Applied)
 		if s.Applied > applied {
 			applied, since = s.Applied, time.Now()
 		}
@@ -136,86 +136,86 @@ func (o *recovery) pull(ctx context.Context, step logrecovery.PullBack) *logreco
 
 // newEpoch starts the decided epoch. The table is recorded before the holes are written, so that recovery can complete
 // it after a crash.
-func (o *recovery) newEpoch(ctx context.Context, step logrecovery.NewEpoch) (logrecovery.Event, error) {
-	if err := o.markUnclean(); err != nil {
+func (rec *recovery) newEpoch(ctx context.Context, step logrecovery.NewEpoch) (logrecovery.Event, error) {
+	if err := rec.markUnclean(); err != nil {
 		return nil, err
 	}
-	if err := o.origin.manager.Lead.Cover(ctx, o.origin.ID, step.Table, step.Epoch.First-1); err != nil {
+	if err := rec.origin.manager.Lead.Reserve(ctx, rec.origin.ID, step.Table, step.Epoch.First-1); err != nil {
 		return nil, err
 	}
-	last, err := o.held.Fence(ctx)
+	last, err := rec.held.Fence(ctx)
 	if err != nil {
 		return nil, err
 	}
 	for _, r := range step.Retire {
-		if err := o.held.Retire(ctx, r, step.Why); err != nil {
+		if err := rec.held.Retire(ctx, r, step.Why); err != nil {
 			return nil, err
 		}
 	}
-	if err := o.held.DropSeals(ctx, last); err != nil {
+	if err := rec.held.DropSeals(ctx, last); err != nil {
 		return nil, err
 	}
-	if err := o.setEpochs(ctx, step.Table); err != nil {
+	if err := rec.setEpochs(ctx, step.Table); err != nil {
 		return nil, err
 	}
-	l := o.origin
+	l := rec.origin
 	l.Events.Record(control.Record{
 		Kind: control.LogEpoch, Key: fmt.Sprintf("%s/%d", l.Key(control.LogEpoch), step.Epoch.Number),
 		Log: l.ID.Stream(), Epoch: step.Epoch.Number, Offset: step.Epoch.First - 1, Text: step.String(),
 	})
-	return o.skip(ctx, step.Epoch.First-1)
+	return rec.skip(ctx, step.Epoch.First-1)
 }
 
 // skip turns the offsets from the log's end up to through into holes.
-func (o *recovery) skip(ctx context.Context, through geo.Offset) (logrecovery.Event, error) {
-	last, err := o.held.Fence(ctx)
+func (rec *recovery) skip(ctx context.Context, through geo.Offset) (logrecovery.Event, error) {
+	last, err := rec.held.Fence(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := o.skipTo(ctx, last, through); err != nil {
+	if err := rec.skipTo(ctx, last, through); err != nil {
 		return nil, err
 	}
-	own, err := o.held.Extent(ctx)
+	own, err := rec.held.Extent(ctx)
 	return logrecovery.Made{Own: own}, err
 }
 
-func (o *recovery) skipTo(ctx context.Context, last, through geo.Offset) error {
-	return o.held.SkipTo(ctx, last, through)
+func (rec *recovery) skipTo(ctx context.Context, last, through geo.Offset) error {
+	return rec.held.SkipTo(ctx, last, through)
 }
 
 // admit completes recovery and admits producers.
-func (o *recovery) admit(ctx context.Context) error {
-	l := o.origin
-	own, err := o.held.Extent(ctx)
+func (rec *recovery) admit(ctx context.Context) error {
+	l := rec.origin
+	own, err := rec.held.Extent(ctx)
 	if err != nil {
 		return err
 	}
-	if err := o.recoverDeletions(ctx); err != nil {
+	if err := rec.recoverDeletions(ctx); err != nil {
 		return err
 	}
-	if err := o.origin.manager.Lead.Cover(ctx, o.origin.ID, own.Epochs, own.Last); err != nil {
+	if err := rec.origin.manager.Lead.Reserve(ctx, rec.origin.ID, own.Epochs, own.Last); err != nil {
 		return err
 	}
-	o.settled = true // from here on it may be recorded as open
+	rec.settled = true // from here on it may be recorded as open
 	if err := l.DataDir.Settle(l.ID, own.Last); err != nil {
 		return fmt.Errorf("record that %s is open: %w", l.ID, err)
 	}
 	if l.manager.Config.Broker.Clustered() {
-		if err := errors.Join(l.share(ctx, o.held), o.held.Trust(ctx)); err != nil {
+		if err := errors.Join(l.share(ctx, rec.held), rec.held.Trust(ctx)); err != nil {
 			return err
 		}
 	}
-	if err := o.reportLeftovers(); err != nil {
+	if err := rec.reportLeftovers(); err != nil {
 		return err
 	}
 	l.manager.Gossip.Opened(own.Epochs.Latest().Number)
 	if l.ID.Control() {
-		return l.KeepFenced(ctx, o.held)
+		return l.KeepFenced(ctx, rec.held)
 	}
 	if last := own.Epochs.Generation(); last > 0 {
-		l.queue.Recall(ctx, last)
+		l.queue.RestoreGeneration(ctx, last)
 	}
-	if err := l.admitProducers(ctx, o.held); err != nil {
+	if err := l.admitProducers(ctx, rec.held); err != nil {
 		return err
 	}
 	l.Events.Record(control.Record{

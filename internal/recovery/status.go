@@ -10,17 +10,17 @@ import (
 )
 
 // show publishes the state of recovery for the admin API.
-func (o *recovery) show(decision logrecovery.Decision) {
-	o.origin.Update(func(s *logs.State) {
+func (rec *recovery) show(decision logrecovery.Decision) {
+	rec.origin.Update(func(s *logs.State) {
 		shown := admin.Opening{Text: decision.String(), Since: time.Now()}
-		if s.Opening != nil && s.Opening.Text == shown.Text {
-			shown.Since = s.Opening.Since
+		if s.Recovery != nil && s.Recovery.Text == shown.Text {
+			shown.Since = s.Recovery.Since
 		}
 		switch step := decision.(type) {
 		case logrecovery.Wait:
 			shown.State, shown.Silent = "asking", step.For
 			if step.Until > logs.StartupWait {
-				shown.State, shown.Until = "waiting", time.Now().Add(step.Until-o.waited)
+				shown.State, shown.Until = "waiting", time.Now().Add(step.Until-rec.waited)
 			}
 		case logrecovery.PullBack:
 			shown.State, shown.From, shown.Through = "pulling", step.From[0], step.Through
@@ -33,17 +33,17 @@ func (o *recovery) show(decision logrecovery.Decision) {
 		case logrecovery.Open:
 			return
 		}
-		s.Opening = &shown
+		s.Recovery = &shown
 	})
 }
 
 // showPulled publishes the progress of a pull.
-func (o *recovery) showPulled(from geo.Region, applied geo.Offset) {
-	o.origin.Update(func(s *logs.State) {
-		if s.Opening != nil {
-			shown := *s.Opening
+func (rec *recovery) showPulled(from geo.Region, applied geo.Offset) {
+	rec.origin.Update(func(s *logs.State) {
+		if s.Recovery != nil {
+			shown := *s.Recovery
 			shown.From, shown.Pulled = from, applied
-			s.Opening = &shown
+			s.Recovery = &shown
 		}
 	})
 }

@@ -23,14 +23,14 @@ type Unloaded map[string]broker.Unloaded
 // RepairStreams repairs unloadable streams before the broker starts. If doubt is set, the files may differ from what
 // was written, and the broker is made to scan all of them. In a cluster, stream configurations come from the other
 // brokers instead.
-func RepairStreams(data, doubt string, clustered bool, log *slog.Logger) (Unloaded, error) {
-	if doubt != "" {
+func RepairStreams(data, unclean string, clustered bool, log *slog.Logger) (Unloaded, error) {
+	if unclean != "" {
 		dropped, err := broker.DropIndexes(data)
 		if err != nil && !errors.Is(err, broker.ErrDataInUse) {
 			return nil, err
 		}
 		if dropped {
-			log.Info("scanning the files of all logs before using them", "reason", doubt)
+			log.Info("scanning the files of all logs before using them", "reason", unclean)
 		}
 	}
 	if clustered {
@@ -75,13 +75,13 @@ func (u Unloaded) problem(id geo.CommitLog, region geo.Region) error {
 
 // awaitLoadable blocks while the log's stream is on disk but cannot be loaded, because it must not be replaced. It
 // returns false if ctx is cancelled.
-func (l *Origin) awaitLoadable(ctx context.Context) bool {
+func (origin *Origin) awaitLoadable(ctx context.Context) bool {
 	for {
-		problem := l.manager.Unloaded.problem(l.ID, l.Region)
+		problem := origin.manager.Unloaded.problem(origin.ID, origin.Region)
 		if problem == nil {
 			return ctx.Err() == nil
 		}
-		l.fail(problem)
+		origin.fail(problem)
 		if !sys.Sleep(ctx, unloadedPollInterval) {
 			return false
 		}
@@ -90,8 +90,8 @@ func (l *Origin) awaitLoadable(ctx context.Context) bool {
 
 // Creatable refuses to create a replica in place of one that cannot be loaded. A repair operation removes the old one
 // first.
-func (k *Manager) Creatable(id geo.CommitLog) error {
-	if problem := k.Unloaded.problem(id, k.Config.Region); problem != nil {
+func (m *Manager) Creatable(id geo.CommitLog) error {
+	if problem := m.Unloaded.problem(id, m.Config.Region); problem != nil {
 		return fmt.Errorf("%w: %w", mirror.ErrStream, problem)
 	}
 	return nil

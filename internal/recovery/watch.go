@@ -15,20 +15,20 @@ type leaderReports interface {
 }
 
 // Watch keeps the checkpoints of this region's open logs ahead of their ends until ctx is cancelled.
-func (k *Manager) Watch(ctx context.Context) { k.watch(ctx, k.Broker.Reports()) }
+func (m *Manager) Watch(ctx context.Context) { m.watch(ctx, m.Broker.Reports()) }
 
-func (k *Manager) watch(ctx context.Context, reports leaderReports) {
-	open := func() []checkpoint.WatchedLog { return k.watched(reports) }
-	cfg := checkpoint.WatchConfig{Open: open, MessageCount: k.Broker.TakenIn, Checkpoint: k.DataDir.Notes.Seen, Log: k.Log}
-	if k.Config.Broker.Clustered() {
+func (m *Manager) watch(ctx context.Context, reports leaderReports) {
+	open := func() []checkpoint.WatchedLog { return m.watched(reports) }
+	cfg := checkpoint.WatchConfig{Open: open, MessageCount: m.Broker.TakenIn, Checkpoint: m.DataDir.Notes.Seen, Log: m.Log}
+	if m.Config.Broker.Clustered() {
 		cfg.MessageCount, cfg.Updates = nil, reports.News()
 	}
 	checkpoint.WatchTails(ctx, cfg)
 }
 
 // watched returns this region's open logs. Others are excluded because a checkpoint implies that the log has been open.
-func (k *Manager) watched(reports leaderReports) (open []checkpoint.WatchedLog) {
-	for _, l := range k.Workers.Origins() {
+func (m *Manager) watched(reports leaderReports) (open []checkpoint.WatchedLog) {
+	for _, l := range m.Workers.Origins() {
 		if !l.IsOrigin() || !l.Opened() {
 			continue
 		}

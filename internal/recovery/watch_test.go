@@ -26,7 +26,7 @@ func TestFollowerCheckpointsWhenLeaderReports(t *testing.T) {
 		}
 		follower := &Origin{Log: &logs.Log{ID: geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}}}
 		follower.Update(func(s *logs.State) { s.Open = true })
-		k := New(Deps{
+		mgr := New(Deps{
 			Config: &configs.Config{Broker: configs.Broker{Brokers: 3}}, DataDir: dataDir, Log: slog.New(slog.DiscardHandler),
 			Workers: oneOrigin{origin: follower},
 		})
@@ -35,7 +35,7 @@ func TestFollowerCheckpointsWhenLeaderReports(t *testing.T) {
 		defer running.Wait()
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		running.Go(func() { k.watch(ctx, reports) })
+		running.Go(func() { mgr.watch(ctx, reports) })
 
 		for _, end := range []geo.Offset{1000, 1_000_000} {
 			reports.end.Store(uint64(end))

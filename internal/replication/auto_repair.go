@@ -55,16 +55,16 @@ func newAutoRepair(c *Copy) *autoRepair {
 }
 
 // releaseLink allows the log's link to run.
-func (m *autoRepair) releaseLink() {
-	if !m.linkReleased() {
-		close(m.released)
+func (a *autoRepair) releaseLink() {
+	if !a.linkReleased() {
+		close(a.released)
 	}
 }
 
 // linkReleased reports whether the link may run.
-func (m *autoRepair) linkReleased() bool {
+func (a *autoRepair) linkReleased() bool {
 	select {
-	case <-m.released:
+	case <-a.released:
 		return true
 	default:
 		return false
@@ -72,9 +72,9 @@ func (m *autoRepair) linkReleased() bool {
 }
 
 // await blocks until the link may run. It returns false if an operation requests the copy or ctx is cancelled first.
-func (m *autoRepair) await(ctx context.Context, asked <-chan struct{}) bool {
+func (a *autoRepair) await(ctx context.Context, asked <-chan struct{}) bool {
 	select {
-	case <-m.released:
+	case <-a.released:
 		return true
 	case <-asked:
 	case <-ctx.Done():
@@ -83,14 +83,14 @@ func (m *autoRepair) await(ctx context.Context, asked <-chan struct{}) bool {
 }
 
 // run returns when no offsets are missing or ctx is cancelled.
-func (m *autoRepair) run(ctx context.Context) {
-	defer m.copy.showRepair("", false)
-	if m.linkReleased() {
+func (a *autoRepair) run(ctx context.Context) {
+	defer a.copy.showRepair("", false)
+	if a.linkReleased() {
 		return
 	}
-	for pause := minRepairBackoff; !m.done(ctx); pause = min(2*pause, m.maxBackoff()) {
-		if time.Since(m.began) > maxLinkHold {
-			m.releaseLink()
+	for pause := minRepairBackoff; !a.done(ctx); pause = min(2*pause, a.maxBackoff()) {
+		if time.Since(a.began) > maxLinkHold {
+			a.releaseLink()
 		}
 		// The jitter keeps two regions with incomplete replicas from blocking each other forever by querying at the
 		// same moment.
@@ -98,49 +98,49 @@ func (m *autoRepair) run(ctx context.Context) {
 			return
 		}
 	}
-	m.releaseLink()
-	if err := m.copy.DataDir.SettleReplica(ctx, m.copy.ID); err != nil {
-		m.copy.Logger.Warn("could not record that the replica is complete; the next start checks again", "error", err)
+	a.releaseLink()
+	if err := a.copy.DataDir.SettleReplica(ctx, a.copy.ID); err != nil {
+		a.copy.Logger.Warn("could not record that the replica is complete; the next start checks again", "error", err)
 	}
 }
 
-func (m *autoRepair) maxBackoff() time.Duration {
-	if m.linkReleased() {
+func (a *autoRepair) maxBackoff() time.Duration {
+	if a.linkReleased() {
 		return idleRepairBackoff
 	}
 	return maxRepairBackoff
 }
 
 // done makes one attempt and reports whether the repair is finished.
-func (m *autoRepair) done(ctx context.Context) bool {
-	held, missing, err := m.findMissing(ctx)
+func (a *autoRepair) done(ctx context.Context) bool {
+	held, missing, err := a.findMissing(ctx)
 	switch {
 	case errors.Is(err, errOriginUnknown):
-		m.releaseLink() // whatever the link appends would be copied again
+		a.releaseLink() // whatever the link appends would be copied again
 		return false
 	case err != nil:
-		m.report("can't be looked at", fmt.Sprintf("cannot determine which offsets are missing: %v", err))
+		a.report("can't be looked at", fmt.Sprintf("cannot determine which offsets are missing: %v", err))
 		return false
 	case len(missing) == 0:
 		return true
 	}
-	switch err = m.fromAnyHolder(ctx, held, missing); {
+	switch err = a.fromAnyHolder(ctx, held, missing); {
 	case err == nil, errors.Is(err, errComplete):
 		return true
 	case ctx.Err() != nil:
 	case errors.Is(err, errNoRepair):
-		m.releaseLink()
-		m.reportMissing("left", missing, err)
+		a.releaseLink()
+		a.reportMissing("left", missing, err)
 	default:
-		m.reportMissing("waits", missing, fmt.Errorf("it will be rebuilt as soon as another region is usable: %w", err))
+		a.reportMissing("waits", missing, fmt.Errorf("it will be rebuilt as soon as another region is usable: %w", err))
 	}
 	return false
 }
 
 // findMissing returns the replica's missing offsets. It returns none if there is no replica, or if the stream is not a
 // replica, which the link reports. The error is errOriginUnknown if offsets can only be missing at the front.
-func (m *autoRepair) findMissing(ctx context.Context) (logs.Stored, geo.Ranges, error) {
-	held, err := m.copy.Lookup(ctx)
+func (a *autoRepair) findMissing(ctx context.Context) (logs.Stored, geo.Ranges, error) {
+	held, err := a.copy.Lookup(ctx)
 	if errors.Is(err, mirror.ErrNoLog) || errors.Is(err, mirror.ErrStream) {
 		return held, nil, nil
 	}
@@ -149,7 +149,7 @@ func (m *autoRepair) findMissing(ctx context.Context) (logs.Stored, geo.Ranges, 
 	}
 	missing, err := held.Unexplained(ctx)
 	if err == nil && len(missing) == 0 {
-		missing, err = m.front(ctx, held)
+		missing, err = a.front(ctx, held)
 	}
 	return held, missing, err
 }
@@ -157,13 +157,13 @@ func (m *autoRepair) findMissing(ctx context.Context) (logs.Stored, geo.Ranges, 
 // front returns the offsets that are missing before the replica's first one. If the oldest block file reached the disk
 // empty, they look trimmed. Only the origin can tell, because it trims first. A slave trims its own copy, and may have
 // been the master, so its first offset implies nothing.
-func (m *autoRepair) front(ctx context.Context, held logs.Stored) (geo.Ranges, error) {
+func (a *autoRepair) front(ctx context.Context, held logs.Stored) (geo.Ranges, error) {
 	own, err := held.Extent(ctx)
-	if err != nil || own.First <= 1 || m.copy.IsOwn() {
+	if err != nil || own.First <= 1 || a.copy.IsOwn() {
 		return nil, err
 	}
-	origin := m.copy.ID.Origin
-	replies, _ := m.copy.QueryAll(ctx, []geo.Region{origin})
+	origin := a.copy.ID.Origin
+	replies, _ := a.copy.QueryAll(ctx, []geo.Region{origin})
 	if !replies[origin].Ready {
 		return nil, errOriginUnknown
 	}
@@ -176,28 +176,28 @@ func (m *autoRepair) front(ctx context.Context, held logs.Stored) (geo.Ranges, e
 }
 
 // reportMissing reports the replica's missing offsets.
-func (m *autoRepair) reportMissing(state string, missing geo.Ranges, err error) {
-	m.report(state, fmt.Sprintf("%s; %v", m.what("is missing", missing), err))
+func (a *autoRepair) reportMissing(state string, missing geo.Ranges, err error) {
+	a.report(state, fmt.Sprintf("%s; %v", a.what("is missing", missing), err))
 }
 
-func (m *autoRepair) what(verb string, missing geo.Ranges) string {
-	return fmt.Sprintf("the replica %s offsets %s for no recorded reason (%s)", verb, missing.Brief(), m.reason)
+func (a *autoRepair) what(verb string, missing geo.Ranges) string {
+	return fmt.Sprintf("the replica %s offsets %s for no recorded reason (%s)", verb, missing.Brief(), a.reason)
 }
 
 // report shows text in the status, and logs it if state has changed. The text may change with every attempt.
-func (m *autoRepair) report(state, text string) {
-	m.copy.showRepair(text, !m.linkReleased())
-	if state != m.lastLogged {
-		m.lastLogged = state
-		m.copy.Logger.Warn("a replica may have to be rebuilt", "what", text)
+func (a *autoRepair) report(state, text string) {
+	a.copy.showRepair(text, !a.linkReleased())
+	if state != a.lastLogged {
+		a.lastLogged = state
+		a.copy.Logger.Warn("a replica may have to be rebuilt", "what", text)
 	}
 }
 
 // steps reports the steps of an automatic repair in the status.
-func (m *autoRepair) steps(missing geo.Ranges, from geo.Region) lifecycle.Steps {
+func (a *autoRepair) steps(missing geo.Ranges, from geo.Region) lifecycle.Steps {
 	return lifecycle.Steps{Report: func(s admin.Step) {
 		if s.State == admin.StepPlanned || s.State == admin.StepRunning {
-			m.reportMissing("mending", missing, fmt.Errorf("it is being rebuilt automatically from %s: %s", from, s.Name))
+			a.reportMissing("mending", missing, fmt.Errorf("it is being rebuilt automatically from %s: %s", from, s.Name))
 		}
 	}}
 }

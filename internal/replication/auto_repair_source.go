@@ -17,46 +17,46 @@ import (
 // fromAnyHolder rebuilds the replica from the first usable holder: the origin or, while that is unreachable, a region
 // that has all local entries. The error lists why none was usable, and wraps errNoRepair if an early retry is
 // pointless.
-func (m *autoRepair) fromAnyHolder(ctx context.Context, held logs.Stored, missing geo.Ranges) error {
+func (a *autoRepair) fromAnyHolder(ctx context.Context, held logs.Stored, missing geo.Ranges) error {
 	own, err := held.Extent(ctx)
 	if err != nil {
 		return err
 	}
-	replies, unreachable := m.copy.QueryAll(ctx, m.copy.holders())
+	replies, unreachable := a.copy.QueryAll(ctx, a.copy.holders())
 	var reasons []string
 	for _, region := range slices.Sorted(maps.Keys(unreachable)) {
 		reasons = append(reasons, fmt.Sprintf("%s does not respond (%v)", region, unreachable[region]))
 	}
-	candidates, rest := m.candidates(own, replies)
+	candidates, rest := a.candidates(own, replies)
 	reasons = append(reasons, rest...)
 	giveUp := len(unreachable) == 0 && len(candidates) == len(replies)
 	for _, region := range candidates {
-		err := m.from(ctx, held, missing, region, replies[region])
+		err := a.from(ctx, held, missing, region, replies[region])
 		if err == nil || errors.Is(err, errComplete) || ctx.Err() != nil {
 			return err
 		}
 		// An origin that serves its log is authoritative, so the link can continue.
 		is := errors.Is(err, errNoRepair)
-		giveUp = giveUp && is || is && region == m.copy.ID.Origin
+		giveUp = giveUp && is || is && region == a.copy.ID.Origin
 		reasons = append(reasons, fmt.Sprintf("%s: %v", region, err))
 	}
 	err = errors.New(strings.Join(reasons, "; "))
 	if giveUp {
-		err = fmt.Errorf("%w: %w; compare its holders: geomq verify %s", errNoRepair, err, m.copy.ID)
+		err = fmt.Errorf("%w: %w; compare its holders: geomq verify %s", errNoRepair, err, a.copy.ID)
 	}
 	return err
 }
 
 // candidates returns the regions from which the replica could be rebuilt, and the reasons against the others. It
 // returns none while the origin is recovering the log, because the origin may need the local entries.
-func (m *autoRepair) candidates(own geo.Extent, replies map[geo.Region]mirror.HolderState) (usable []geo.Region, reasons []string) {
-	origin, answers := replies[m.copy.ID.Origin]
+func (a *autoRepair) candidates(own geo.Extent, replies map[geo.Region]mirror.HolderState) (usable []geo.Region, reasons []string) {
+	origin, answers := replies[a.copy.ID.Origin]
 	if answers && !origin.Ready {
-		return nil, []string{fmt.Sprintf("%s is recovering the log", m.copy.ID.Origin)}
+		return nil, []string{fmt.Sprintf("%s is recovering the log", a.copy.ID.Origin)}
 	}
 	for _, region := range slices.Sorted(maps.Keys(replies)) {
 		switch s := replies[region]; {
-		case region == m.copy.ID.Origin:
+		case region == a.copy.ID.Origin:
 			usable = slices.Insert(usable, 0, region)
 		case !s.Exists || !s.Ready:
 			reasons = append(reasons, fmt.Sprintf("%s does not serve it now", region))
@@ -71,9 +71,9 @@ func (m *autoRepair) candidates(own geo.Extent, replies map[geo.Region]mirror.Ho
 
 // from rebuilds the replica from one region, unless that region is missing the same offsets or local entries would be
 // lost.
-func (m *autoRepair) from(ctx context.Context, held logs.Stored, missing geo.Ranges, region geo.Region, standing mirror.HolderState) error {
-	c := m.copy
-	known, err := m.explainedBy(ctx, held, region, standing)
+func (a *autoRepair) from(ctx context.Context, held logs.Stored, missing geo.Ranges, region geo.Region, state mirror.HolderState) error {
+	c := a.copy
+	known, err := a.explainedBy(ctx, held, region, state)
 	if err != nil {
 		return err
 	}
@@ -88,12 +88,12 @@ func (m *autoRepair) from(ctx context.Context, held logs.Stored, missing geo.Ran
 	if len(has) == 0 {
 		return fmt.Errorf("%w, because that region is missing them too", errNoRepair)
 	}
-	r := &repair{copy: c, held: held, from: region, because: m.what("was missing", left)}
+	r := &repair{copy: c, held: held, from: region, because: a.what("was missing", left)}
 	if region != c.ID.Origin {
 		r.why = fmt.Sprintf("the origin %s cannot be queried", c.ID.Origin)
 	}
-	r.checkSafe = func(ctx context.Context) error { return m.checkSafe(ctx, r, left, standing) }
-	err = c.Pause(ctx, func(ctx context.Context) error { return r.run(ctx, m.steps(left, region)) })
+	r.checkSafe = func(ctx context.Context) error { return a.checkSafe(ctx, r, left, state) }
+	err = c.Pause(ctx, func(ctx context.Context) error { return r.run(ctx, a.steps(left, region)) })
 	if err == nil {
 		c.Logger.Warn("a replica was rebuilt", "from", region, "what", r.text(false))
 	}
@@ -102,16 +102,16 @@ func (m *autoRepair) from(ctx context.Context, held logs.Stored, missing geo.Ran
 
 // explainedBy returns the offsets for which another holder has a recorded reason. A crash may have prevented recording
 // it locally.
-func (m *autoRepair) explainedBy(ctx context.Context, held logs.Stored, region geo.Region, standing mirror.HolderState) (geo.Ranges, error) {
-	known := standing.Extent.Epochs.Skipped()
-	if first := standing.Extent.First; first > 1 {
+func (a *autoRepair) explainedBy(ctx context.Context, held logs.Stored, region geo.Region, state mirror.HolderState) (geo.Ranges, error) {
+	known := state.Extent.Epochs.Skipped()
+	if first := state.Extent.First; first > 1 {
 		known = known.Add(geo.Range{First: 1, Last: first - 1}) // trimmed there
 	}
-	after, err := held.Store.Records.Deletions.Last(ctx, m.copy.ID)
+	after, err := held.Store.Records.Deletions.Last(ctx, a.copy.ID)
 	var deletions []geo.Deletion
-	for err == nil && after < standing.Deletions {
+	for err == nil && after < state.Deletions {
 		var page []geo.Deletion
-		if page, err = m.copy.DeletionsAfter(ctx, region, after); err != nil {
+		if page, err = a.copy.DeletionsAfter(ctx, region, after); err != nil {
 			break
 		}
 		deletions = append(deletions, page...)
@@ -123,7 +123,7 @@ func (m *autoRepair) explainedBy(ctx context.Context, held logs.Stored, region g
 // checkSafe is called after the link was paused and both copies were compared. Entries that only this region has may
 // move to the ledger if the log's epochs exclude them, as a link would do. Any other such entry means either divergence
 // or data loss at the other holder, and only an operator can tell which.
-func (m *autoRepair) checkSafe(ctx context.Context, r *repair, missing geo.Ranges, standing mirror.HolderState) error {
+func (a *autoRepair) checkSafe(ctx context.Context, r *repair, missing geo.Ranges, state mirror.HolderState) error {
 	explained, err := r.held.Explained(ctx, r.extent.Epochs)
 	if err != nil {
 		return err
@@ -131,10 +131,10 @@ func (m *autoRepair) checkSafe(ctx context.Context, r *repair, missing geo.Range
 	if len(geo.Minus(missing, explained)) == 0 {
 		return errComplete // a deletion was being recorded
 	}
-	if !standing.Extent.Epochs.Extends(r.extent.Epochs) {
+	if !state.Extent.Epochs.Extends(r.extent.Epochs) {
 		return fmt.Errorf("%w, because its epochs contradict those of %s", errNoRepair, r.from)
 	}
-	if only := geo.Minus(r.lost, standing.Extent.Epochs.Skipped()); len(only) > 0 {
+	if only := geo.Minus(r.lost, state.Extent.Epochs.Skipped()); len(only) > 0 {
 		return fmt.Errorf("%w: %w, because %s does not have the local entries at offsets %s", errNoRepair, admin.ErrRefused, r.from, only.Brief())
 	}
 	return nil

@@ -72,12 +72,12 @@ func (w *endWatch) poll() {
 	for next, wanted := w.next(); wanted; next, wanted = w.next() {
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(c.closing, confirmQueryTimeout)
-		standing, err := mirror.QueryBeyond(ctx, c.Asker, w.region, w.log, c.Region, next-1)
+		state, err := mirror.QueryBeyond(ctx, c.Asker, w.region, w.log, c.Region, next-1)
 		cancel()
-		if err == nil && standing.Exists {
-			w.update(standing)
+		if err == nil && state.Exists {
+			w.update(state)
 		}
-		if (err != nil || standing.Extent.Last < next) && time.Since(began) < pollInterval {
+		if (err != nil || state.Extent.Last < next) && time.Since(began) < pollInterval {
 			sys.Sleep(c.closing, pollInterval)
 		}
 	}
@@ -102,10 +102,10 @@ func (w *endWatch) has(offset geo.Offset) bool {
 	return time.Since(w.at) < replyTTL && offset <= w.known.Extent.Last && w.known.Extent.Epochs.At(offset) > 0
 }
 
-func (w *endWatch) update(standing mirror.HolderState) {
+func (w *endWatch) update(state mirror.HolderState) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.known, w.at = standing, time.Now()
+	w.known, w.at = state, time.Now()
 	close(w.changed)
 	w.changed = make(chan struct{})
 }

@@ -58,21 +58,21 @@ type gap struct{ *Copy }
 
 // target returns the offsets to accept: those that the operation names, or else those that the link reports as missing.
 // It fails unless the link is halted by missing offsets.
-func (c gap) target(ctx context.Context, held logs.Stored, named geo.Ranges) (geo.Ranges, error) {
-	status, region := c.Link.Status(), c.Region
-	lacks := status.MissingOffsets()
-	if len(lacks) == 0 {
-		return nil, fmt.Errorf("%w: the link of %s into %s is %s, and not halted by missing offsets: there is no gap to accept", admin.ErrRefused, c.ID, region, status.State)
+func (g gap) target(ctx context.Context, held logs.Stored, named geo.Ranges) (geo.Ranges, error) {
+	status, region := g.Link.Status(), g.Region
+	absent := status.MissingOffsets()
+	if len(absent) == 0 {
+		return nil, fmt.Errorf("%w: the link of %s into %s is %s, and not halted by missing offsets: there is no gap to accept", admin.ErrRefused, g.ID, region, status.State)
 	}
 	if len(named) == 0 {
-		named = lacks
+		named = absent
 	}
 	extent, err := held.Extent(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if named[0].First <= extent.Last {
-		return nil, fmt.Errorf("%w: %s has already reached offset %d in %s; a gap must start after that", admin.ErrRefused, c.ID, extent.Last, region)
+		return nil, fmt.Errorf("%w: %s has already reached offset %d in %s; a gap must start after that", admin.ErrRefused, g.ID, extent.Last, region)
 	}
 	return named, nil
 }
@@ -80,17 +80,17 @@ func (c gap) target(ctx context.Context, held logs.Stored, named geo.Ranges) (ge
 // missing queries all other regions for ranges, and refuses the operation if any has entries there. It returns the
 // regions that are missing all of them and those that did not reply. An entry that the link found to be corrupt counts
 // as missing.
-func (c gap) missing(ctx context.Context, ranges geo.Ranges) (without, unreachable []geo.Region, err error) {
+func (g gap) missing(ctx context.Context, ranges geo.Ranges) (without, unreachable []geo.Region, err error) {
 	unserved := geo.Ranges(nil)
-	if status := c.Link.Status(); status.Cause == mirror.CauseGap {
+	if status := g.Link.Status(); status.Cause == mirror.CauseGap {
 		unserved = status.MissingOffsets()
 	}
 	end := geo.Offset(0)
-	for _, region := range c.Config.Regions {
-		if region == c.Region {
+	for _, region := range g.Config.Regions {
+		if region == g.Region {
 			continue
 		}
-		has, extent, err := c.has(ctx, region, geo.Minus(ranges, unserved))
+		has, extent, err := g.has(ctx, region, geo.Minus(ranges, unserved))
 		switch {
 		case ctx.Err() != nil:
 			return nil, nil, ctx.Err()
@@ -98,7 +98,7 @@ func (c gap) missing(ctx context.Context, ranges geo.Ranges) (without, unreachab
 			unreachable = append(unreachable, region)
 		case len(has) > 0:
 			return nil, nil, fmt.Errorf("%w: region %s has entries of %s at offsets %s; let the link fetch them, or accept other offsets",
-				admin.ErrRefused, region, c.ID, has[:min(len(has), 5)].List())
+				admin.ErrRefused, region, g.ID, has[:min(len(has), 5)].List())
 		default:
 			without, end = append(without, region), max(end, extent.Last)
 		}
@@ -107,10 +107,10 @@ func (c gap) missing(ctx context.Context, ranges geo.Ranges) (without, unreachab
 	slices.Sort(unreachable)
 	if last := ranges[len(ranges)-1].Last; len(without) == 0 {
 		return nil, nil, fmt.Errorf("%w: no other region reports whether it has offsets %s of %s: %s",
-			admin.ErrRefused, ranges.List(), c.ID, describeHolders(without, unreachable))
+			admin.ErrRefused, ranges.List(), g.ID, describeHolders(without, unreachable))
 	} else if last > end {
 		return nil, nil, fmt.Errorf("%w: %s ends at offset %d in %s; offset %d is not missing, it has not been written yet",
-			admin.ErrRefused, c.ID, end, geo.Names(without), last)
+			admin.ErrRefused, g.ID, end, geo.Names(without), last)
 	}
 	return without, unreachable, nil
 }

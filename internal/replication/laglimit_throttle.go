@@ -26,17 +26,17 @@ type throttle struct {
 
 // step returns the new delay, given the log's last offset, the offset that enough regions have replicated, and the time
 // since the last step.
-func (b *throttle) step(end, copied geo.Offset, limit int64, passed time.Duration) time.Duration {
+func (t *throttle) step(end, copied geo.Offset, limit int64, passed time.Duration) time.Duration {
 	rate := func(now, before geo.Offset) float64 { return float64(now-min(before, now)) / passed.Seconds() }
-	written, replicated := rate(end, b.end), rate(copied, b.copied)
-	b.end, b.copied = end, copied
+	written, replicated := rate(end, t.end), rate(copied, t.copied)
+	t.end, t.copied = end, copied
 	free := float64(limit)/2 - float64(end-min(copied, end)) // negative if the backlog is too large
 	switch {
-	case b.delay == 0 && free >= 0:
+	case t.delay == 0 && free >= 0:
 		return 0
 	case -free > float64(limit)/2 && written == 0: // the next write would exceed the limit
-		b.delay = maxDelay
-		return b.delay
+		t.delay = maxDelay
+		return t.delay
 	}
 	wanted := max(replicated+free/convergenceTime.Seconds(), replicated/8, 1)
 	// The square root damps the loop, because a decision only affects the rates after two steps.
@@ -44,12 +44,12 @@ func (b *throttle) step(end, copied geo.Offset, limit int64, passed time.Duratio
 	if free > float64(limit)/4 { // links have spare capacity of unknown size
 		factor = min(factor, 0.8)
 	}
-	b.delay = min(time.Duration(float64(max(b.delay, minDelay))*factor), maxDelay)
-	if b.delay < minDelay {
-		b.delay = 0
+	t.delay = min(time.Duration(float64(max(t.delay, minDelay))*factor), maxDelay)
+	if t.delay < minDelay {
+		t.delay = 0
 		if free < 0 {
-			b.delay = minDelay
+			t.delay = minDelay
 		}
 	}
-	return b.delay
+	return t.delay
 }

@@ -83,11 +83,11 @@ func (l *LagLimiter) poll(ctx context.Context, ends map[geo.Region]geo.Offset, o
 
 // end queries a region for its last offset.
 func (l *LagLimiter) end(ctx context.Context, region geo.Region) (geo.Offset, error) {
-	standing, _, err := mirror.QueryHolder(ctx, l.Asker, region, l.ID, l.ID.Origin)
-	if err == nil && standing.Problem != "" {
-		err = errors.New(standing.Problem)
+	state, _, err := mirror.QueryHolder(ctx, l.Querier, region, l.ID, l.ID.Origin)
+	if err == nil && state.Problem != "" {
+		err = errors.New(state.Problem)
 	}
-	return standing.Extent.Last, err
+	return state.Extent.Last, err
 }
 
 // refuse blocks producers while the backlog is too large, if the log's action is refuse.

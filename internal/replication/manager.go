@@ -21,22 +21,22 @@ import (
 
 // Deps are the dependencies of a Manager.
 type Deps struct {
-	Config   *configs.Config
-	Settings logs.Settings
-	Gossip   peers.Membership
-	Peers    *peers.Peers
-	Events   logs.Recorder
-	Control  ControlLog
-	Local    LocalLogs
-	Master   Master // used only on a slave
-	Started  time.Time
-	Broker   *broker.Broker
-	Disk     *diskspace.Monitor
-	Pace     *scrub.RateLimiter // nil disables scrubbing
-	Dialer   Dialer
-	Workers  Workers
-	Tuning   *Tuning
-	Log      *slog.Logger
+	Config       *configs.Config
+	Settings     logs.Settings
+	Gossip       peers.Membership
+	Peers        *peers.Peers
+	Events       logs.Recorder
+	Control      ControlLog
+	Local        LocalLogs
+	Master       Master // used only on a slave
+	Started      time.Time
+	Broker       *broker.Broker
+	Disk         *diskspace.Monitor
+	ScrubLimiter *scrub.RateLimiter // nil disables scrubbing
+	Dialer       Dialer
+	Workers      Workers
+	Tuning       *Tuning
+	Log          *slog.Logger
 }
 
 // Workers provides the node's running logs.
@@ -56,8 +56,8 @@ type ControlLog interface {
 
 // LocalLogs looks up and reads the logs that an operator names.
 type LocalLogs interface {
-	// Led fails unless this node leads the log, and Own unless producers write it here.
-	Led(stream string) (*logs.Log, error)
+	// LeaderLog fails unless this node leads the log, and Own unless producers write it here.
+	LeaderLog(stream string) (*logs.Log, error)
 	Own(stream string) (*logs.Log, error)
 	Digests(ctx context.Context, q admin.DigestQuery, yield func(verify.Stretch) error) error
 }
@@ -83,7 +83,7 @@ type Manager struct {
 func New(deps Deps) *Manager { return &Manager{Deps: deps} }
 
 // Copy returns the handle for the local copy of a log.
-func (k *Manager) Copy(log *logs.Log) *Copy { return &Copy{Log: log, manager: k} }
+func (mgr *Manager) Copy(log *logs.Log) *Copy { return &Copy{Log: log, manager: mgr} }
 
 // Tuner returns the operator's settings for the copy's link.
 func (c *Copy) Tuner() Tuner { return c.manager.Tuning.Tuner(c.Log) }
@@ -102,13 +102,13 @@ func (o Operations) SetLinks(ctx context.Context, op admin.SetLinksOrder, report
 }
 
 // replica returns the copy that an operator names. It fails if that is not a replica, or another node leads it.
-func (k *Manager) replica(stream string) (*Copy, error) {
-	log, err := k.Local.Led(stream)
+func (mgr *Manager) replica(stream string) (*Copy, error) {
+	log, err := mgr.Local.LeaderLog(stream)
 	if err != nil {
 		return nil, err
 	}
 	if log.IsOrigin() {
-		return nil, fmt.Errorf("%w: region %s is the origin of %s and holds no replica of it", admin.ErrBadRequest, k.Config.Region, stream)
+		return nil, fmt.Errorf("%w: region %s is the origin of %s and holds no replica of it", admin.ErrBadRequest, mgr.Config.Region, stream)
 	}
-	return k.Workers.CopyOf(log.ID), nil
+	return mgr.Workers.CopyOf(log.ID), nil
 }

@@ -110,9 +110,9 @@ func (c *Copy) untilPaused(ctx context.Context, pauseRequested <-chan struct{}, 
 func ofLink(p *pause) chan struct{}  { return p.link }
 func ofScrub(p *pause) chan struct{} { return p.scrub }
 
-// Waits returns why the link is not running, as a sentence and possibly a cause, and since when. why is empty if the
+// WaitReason returns why the link is not running, as a sentence and possibly a cause, and since when. why is empty if the
 // link may run.
-func (c *Copy) Waits() (why, cause string, since time.Time) {
+func (c *Copy) WaitReason() (why, cause string, since time.Time) {
 	c.mu.Lock()
 	pause, status := c.pause, c.repairStatus
 	c.mu.Unlock()

@@ -27,42 +27,42 @@ type plain struct {
 // Plain reports whether all readers of this node's replicas support the plain form: the nodes that share a broker's
 // streams, the versions to which an upgrade may be rolled back, and the connected clients. A non-empty log also waits
 // until all regions are reachable.
-func (k *Manager) Plain(empty bool) bool {
-	nodes := k.Gossip.Nodes()
+func (mgr *Manager) Plain(empty bool) bool {
+	nodes := mgr.Gossip.Nodes()
 	if slices.ContainsFunc(nodes, func(m gossip.Node) bool { return m.Protocol < mirror.PlainVersion }) {
 		return false
 	}
 	reachable := func(r geo.Region) int {
 		return len(slices.DeleteFunc(slices.Clone(nodes), func(m gossip.Node) bool { return m.Region != r }))
 	}
-	if reachable(k.Config.Region) < k.Config.Broker.Brokers {
+	if reachable(mgr.Config.Region) < mgr.Config.Broker.Brokers {
 		return false
 	}
-	older, since := k.olderReader(empty)
+	older, since := mgr.olderReader(empty)
 	if empty || older {
 		return !older
 	}
-	return time.Since(since) > plainDelay && !slices.ContainsFunc(k.Config.Regions, func(r geo.Region) bool { return reachable(r) == 0 })
+	return time.Since(since) > plainDelay && !slices.ContainsFunc(mgr.Config.Regions, func(r geo.Region) bool { return reachable(r) == 0 })
 }
 
 // olderReader reports whether a client that cannot read the plain form is connected to this broker, and when one was
 // last seen, or else when the node started. Unless urgent is set, the result may be a second old.
-func (k *Manager) olderReader(urgent bool) (now bool, last time.Time) {
-	p := &k.plain
+func (mgr *Manager) olderReader(urgent bool) (now bool, last time.Time) {
+	p := &mgr.plain
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if urgent || time.Since(p.checkedAt) > time.Second {
 		before := p.older
-		p.checkedAt, p.older = time.Now(), olderAmong(k.Broker.Clients())
+		p.checkedAt, p.older = time.Now(), olderAmong(mgr.Broker.Clients())
 		if p.older != "" && before == "" {
-			k.Log.Warn("replicas keep the old header format while a client built with an older client package is connected: rebuild that client", "connection", p.older)
+			mgr.Log.Warn("replicas keep the old header format while a client built with an older client package is connected: rebuild that client", "connection", p.older)
 		}
 	}
 	if p.older != "" {
 		p.since = time.Now()
 	}
 	if p.since.IsZero() {
-		p.since = k.Started
+		p.since = mgr.Started
 	}
 	return p.older != "", p.since
 }

@@ -201,7 +201,7 @@ func (r *repair) survey(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		unread, err := logs.NotAmong(ctx, r.held, only, read)
+		unread, err := logs.UnreadOffsets(ctx, r.held, only, read)
 		if err != nil {
 			return err
 		}
@@ -258,11 +258,11 @@ func (r *repair) differing(ctx context.Context, holder verify.Holder, within geo
 func (r *repair) checkSource(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, sourceCheckTimeout)
 	defer cancel()
-	standing, _, err := mirror.QueryHolder(ctx, r.copy.Asker, r.from, r.copy.ID, r.copy.Region)
+	state, _, err := mirror.QueryHolder(ctx, r.copy.Querier, r.from, r.copy.ID, r.copy.Region)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: ask %s whether it serves %s: %w", admin.ErrRefused, r.from, r.copy.ID, err)
-	case !standing.Exists || !standing.Ready:
+	case !state.Exists || !state.Ready:
 		return fmt.Errorf("%w: region %s does not serve %s now: it is itself recovering or rebuilding it", admin.ErrRefused, r.from, r.copy.ID)
 	}
 	return nil

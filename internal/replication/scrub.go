@@ -97,7 +97,7 @@ func (l storedLog) PutSeal(ctx context.Context, seal geo.Seal) error {
 }
 
 // scrubs reports whether the log is scrubbed.
-func (c *Copy) scrubs() bool { return c.manager.Pace != nil && !c.ID.Compacted() }
+func (c *Copy) scrubs() bool { return c.manager.ScrubLimiter != nil && !c.ID.Compacted() }
 
 // Scrub scrubs the log's sealed blocks until ctx is cancelled. It starts a new Scrubber after each pause, because a
 // rebuild invalidates the earlier results.
@@ -123,11 +123,11 @@ func (c *Copy) scrubOne(ctx context.Context) {
 		}
 	}
 	c.Store.Overlays.Put(c.ID, overlay)
-	k, stored := c.manager, storedLog{c.Store, c.ID, new(atomic.Uint64)}
-	codec, _ := mirror.ParseCodec(string(k.Settings.Current().Link.Compression)) // validated
+	mgr, stored := c.manager, storedLog{c.Store, c.ID, new(atomic.Uint64)}
+	codec, _ := mirror.ParseCodec(string(mgr.Settings.Current().Link.Compression)) // validated
 	scrubber := scrub.New(scrub.Config{
-		Log: c.ID, Region: c.Region, Held: stored, Overlay: overlay, Others: c.others, RateLimiter: k.Pace, Logger: c.Logger,
-		Fetcher: scrub.Links{Log: c.ID, To: c.Region, Held: stored, Dialer: k.Dialer, Codec: codec, Heartbeat: k.Config.Link.Heartbeat},
+		Log: c.ID, Region: c.Region, Held: stored, Overlay: overlay, Others: c.others, RateLimiter: mgr.ScrubLimiter, Logger: c.Logger,
+		Fetcher: scrub.Links{Log: c.ID, To: c.Region, Held: stored, Dialer: mgr.Dialer, Codec: codec, Heartbeat: mgr.Config.Link.Heartbeat},
 	})
 	c.mu.Lock()
 	c.scrubber = scrubber

@@ -27,11 +27,11 @@ type Tuner struct {
 }
 
 // Tuner returns the Tuner of a log's link.
-func (k *Tuning) Tuner(log *logs.Log) Tuner { return Tuner{log, k} }
+func (tn *Tuning) Tuner(log *logs.Log) Tuner { return Tuner{log, tn} }
 
-func (c Tuner) now() (t tuned) {
-	overrides, _ := c.controller.overrides.about(c.Log, control.LinkSet)
-	for _, o := range slices.Backward(inForce(overrides)) { // the first one is applied last and wins
+func (tuner Tuner) now() (t tuned) {
+	overrides, _ := tuner.controller.overrides.about(tuner.Log, control.LinkSet)
+	for _, o := range slices.Backward(effective(overrides)) { // the first one is applied last and wins
 		if o.MaxRate > 0 {
 			t.rate = o
 		}
@@ -62,27 +62,27 @@ func (t *tuned) next() (next time.Time) {
 }
 
 // Tune applies the current settings to the link. It returns when the next override expires, or zero.
-func (c Tuner) Tune() (next time.Time) {
-	if c.IsOwn() {
+func (tuner Tuner) Tune() (next time.Time) {
+	if tuner.IsOwn() {
 		return time.Time{}
 	}
-	t := c.now()
-	link := &c.controller.Settings.Current().Link
+	t := tuner.now()
+	link := &tuner.controller.Settings.Current().Link
 	codec, _ := mirror.ParseCodec(cmp.Or(t.compression.Compression, string(link.Compression))) // both were validated
-	pool := c.controller.pool
+	pool := tuner.controller.pool
 	if t.credit.Credit > 0 || link.Credit != configs.Defaults().Link.Credit { // explicitly set
 		pool = nil
 	}
-	c.Link.Tune(mirror.Tuning{
+	tuner.Link.Tune(mirror.Tuning{
 		Credit: cmp.Or(t.credit.Credit, uint64(link.Credit)), Frame: cmp.Or(int(t.frame.Frame), int(link.Frame)), Codec: codec, Bank: pool,
-		Purse: c.controller.limiters.of(c.limiterKey(&t)), First: slices.Contains(t.first.First, c.ID.Log),
+		Purse: tuner.controller.limiters.of(tuner.limiterKey(&t)), First: slices.Contains(t.first.First, tuner.ID.Log),
 	})
 	return t.next()
 }
 
 // limiterKey identifies the link's rate limiter. A log with its own rate limit has its own limiter.
-func (c Tuner) limiterKey(t *tuned) string {
-	return cmp.Or(t.rate.key, overrideKey(control.LinkSet, c.ID.Origin, ""))
+func (tuner Tuner) limiterKey(t *tuned) string {
+	return cmp.Or(t.rate.key, overrideKey(control.LinkSet, tuner.ID.Origin, ""))
 }
 
 // limiterSet holds the rate limiters by record key.
@@ -92,31 +92,31 @@ type limiterSet struct {
 	busy sync.Mutex // serialises UpdateLimits
 }
 
-func (p *limiterSet) of(key string) *mirror.RateLimiter {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.all == nil {
-		p.all = map[string]*mirror.RateLimiter{}
+func (s *limiterSet) of(key string) *mirror.RateLimiter {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.all == nil {
+		s.all = map[string]*mirror.RateLimiter{}
 	}
-	if p.all[key] == nil {
-		p.all[key] = new(mirror.RateLimiter)
+	if s.all[key] == nil {
+		s.all[key] = new(mirror.RateLimiter)
 	}
-	return p.all[key]
+	return s.all[key]
 }
 
 // UpdateLimits sets each rate limiter to this node's share of the limit. The node runs only some of the region's links;
 // if the region's nodes have separate brokers, each pulls everything.
-func (k *Tuning) UpdateLimits() {
-	k.limiters.busy.Lock()
-	defer k.limiters.busy.Unlock()
+func (tn *Tuning) UpdateLimits() {
+	tn.limiters.busy.Lock()
+	defer tn.limiters.busy.Unlock()
 	type part struct{ rate, links, ours uint64 }
 	parts := map[string]*part{}
-	for _, c := range k.Workers.Logs() {
+	for _, c := range tn.Workers.Logs() {
 		if c.ID.Control() || c.IsOwn() {
 			continue
 		}
-		t := k.Tuner(c).now()
-		key := k.Tuner(c).limiterKey(&t)
+		t := tn.Tuner(c).now()
+		key := tn.Tuner(c).limiterKey(&t)
 		if parts[key] == nil {
 			parts[key] = &part{rate: t.rate.MaxRate}
 		}
@@ -127,18 +127,18 @@ func (k *Tuning) UpdateLimits() {
 	}
 	for key, p := range parts {
 		ours := max(p.ours, 1) // also limits a link that this node is about to take over
-		k.limiters.of(key).Set(p.rate*ours/p.links/k.pullers(), int(ours))
+		tn.limiters.of(key).Set(p.rate*ours/p.links/tn.pullers(), int(ours))
 	}
 }
 
 // pullers returns how many nodes of the region pull the same logs.
-func (k *Tuning) pullers() uint64 {
-	if len(k.Config.Broker.Nodes) == 0 {
+func (tn *Tuning) pullers() uint64 {
+	if len(tn.Config.Broker.Nodes) == 0 {
 		return 1
 	}
 	n := 0
-	for _, node := range k.Gossip.Nodes() {
-		if node.Region == k.Config.Region {
+	for _, node := range tn.Gossip.Nodes() {
+		if node.Region == tn.Config.Region {
 			n++
 		}
 	}
@@ -146,12 +146,12 @@ func (k *Tuning) pullers() uint64 {
 }
 
 // Settings returns the link's effective settings and their sources.
-func (c Tuner) Settings() []admin.LinkSetting {
-	if c.ID.Control() || c.IsOwn() {
+func (tuner Tuner) Settings() []admin.LinkSetting {
+	if tuner.ID.Control() || tuner.IsOwn() {
 		return nil
 	}
-	t := c.now()
-	link, defaults := c.controller.Settings.Current().Link, configs.Defaults().Link
+	t := tuner.now()
+	link, defaults := tuner.controller.Settings.Current().Link, configs.Defaults().Link
 	setting := func(name, value string, o *override, file bool) admin.LinkSetting {
 		s := admin.LinkSetting{Name: name, Value: value, Source: "default", At: o.At, Until: o.Until, Reason: o.Reason}
 		if file {
@@ -160,8 +160,8 @@ func (c Tuner) Settings() []admin.LinkSetting {
 		if !o.At.IsZero() {
 			s.Source, s.Value = "order", o.values()[name]
 		}
-		if o.key == overrideKey(control.LinkSet, c.ID.Origin, c.ID.Log) {
-			s.Log = c.ID.Log
+		if o.key == overrideKey(control.LinkSet, tuner.ID.Origin, tuner.ID.Log) {
+			s.Log = tuner.ID.Log
 		}
 		return s
 	}
@@ -172,10 +172,10 @@ func (c Tuner) Settings() []admin.LinkSetting {
 		setting("frame", link.Frame.String(), &t.frame, link.Frame != defaults.Frame),
 		setting("compression", string(link.Compression), &t.compression, link.Compression != defaults.Compression),
 	}
-	if o, _ := c.pausedNow(); !o.Until.IsZero() {
+	if o, _ := tuner.pausedNow(); !o.Until.IsZero() {
 		pause := admin.LinkSetting{Name: "pause", Value: "yes", Source: "order", At: o.At, Until: o.Until, Reason: o.Reason}
-		if o.key == overrideKey(control.LinkPaused, c.ID.Origin, c.ID.Log) {
-			pause.Log = c.ID.Log
+		if o.key == overrideKey(control.LinkPaused, tuner.ID.Origin, tuner.ID.Log) {
+			pause.Log = tuner.ID.Log
 		}
 		all = append(all, pause)
 	}
@@ -204,8 +204,8 @@ func (o *override) values() map[string]string {
 }
 
 // Show adds the link's settings, rates and bottleneck to its description.
-func (c Tuner) Show(link *admin.Link, f mirror.Flow) {
-	link.Settings, link.MaxRate = c.Settings(), c.MaxRate()
+func (tuner Tuner) Show(link *admin.Link, f mirror.Flow) {
+	link.Settings, link.MaxRate = tuner.Settings(), tuner.MaxRate()
 	link.Flow = &admin.LinkFlow{AppliedRate: f.Applied, WrittenRate: f.Written, WireRate: f.Wire, Capped: f.Unpaid, Unapplied: f.Full}
 	if f.Starved >= 0 {
 		link.Flow.Starved = &f.Starved
@@ -218,7 +218,7 @@ func (c Tuner) Show(link *admin.Link, f mirror.Flow) {
 }
 
 // MaxRate returns the rate limit in bytes per second that the link shares with others, or 0 if there is none.
-func (c Tuner) MaxRate() uint64 {
-	t := c.now()
+func (tuner Tuner) MaxRate() uint64 {
+	t := tuner.now()
 	return t.rate.MaxRate
 }

@@ -41,14 +41,14 @@ func overrideKey(kind control.Kind, from geo.Region, log geo.LogName) string {
 }
 
 // Apply applies a link record from this region's control log.
-func (k *Tuning) Apply(r control.Record) {
+func (tn *Tuning) Apply(r control.Record) {
 	var overrides []override
 	payload := string(r.Payload)
 	if r.Kind == control.LinkPaused {
 		payload = "[" + payload + "]"
 	}
 	if err := json.Unmarshal([]byte(payload), &overrides); err != nil {
-		k.Log.Warn("ignored an invalid link override", "key", r.Key, "error", err)
+		tn.Log.Warn("ignored an invalid link override", "key", r.Key, "error", err)
 		return
 	}
 	for i := range overrides {
@@ -57,8 +57,8 @@ func (k *Tuning) Apply(r control.Record) {
 	if r.Kind == control.LinkPaused && overrides[0].Until.IsZero() {
 		overrides = nil // a resume
 	}
-	k.overrides.put(r.Key, overrides)
-	k.UpdateLimits()
+	tn.overrides.put(r.Key, overrides)
+	tn.UpdateLimits()
 }
 
 func (s *overrideSet) put(key string, overrides []override) {
@@ -80,17 +80,17 @@ func (s *overrideSet) notify() {
 }
 
 // Retune makes the links pick up a changed configuration.
-func (k *Tuning) Retune() {
-	k.overrides.mu.Lock()
-	defer k.overrides.mu.Unlock()
-	k.overrides.notify()
+func (tn *Tuning) Retune() {
+	tn.overrides.mu.Lock()
+	defer tn.overrides.mu.Unlock()
+	tn.overrides.notify()
 }
 
 // at returns the unexpired overrides of a record.
 func (s *overrideSet) at(key string) []override {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return inForce(s.overrides[key])
+	return effective(s.overrides[key])
 }
 
 // under returns the unexpired overrides of a kind for one log of an origin, or for any of its logs if log is empty.
@@ -100,14 +100,14 @@ func (s *overrideSet) under(kind control.Kind, from geo.Region, log geo.LogName)
 	key := overrideKey(kind, from, log)
 	for _, at := range slices.Sorted(maps.Keys(s.overrides)) {
 		if at == key || strings.HasPrefix(at, key+"/") {
-			all = append(all, inForce(s.overrides[at])...)
+			all = append(all, effective(s.overrides[at])...)
 		}
 	}
 	return all
 }
 
-// inForce returns the overrides that have not expired.
-func inForce(overrides []override) []override {
+// effective returns the overrides that have not expired.
+func effective(overrides []override) []override {
 	return slices.DeleteFunc(slices.Clone(overrides), func(o override) bool { return !o.Until.IsZero() && !o.Until.After(time.Now()) })
 }
 
@@ -126,11 +126,11 @@ func (s *overrideSet) about(log *logs.Log, kind control.Kind) (overrides []overr
 }
 
 // affectedLogs returns the logs that an operation applies to.
-func (k *Tuning) affectedLogs(from, to geo.Region, log geo.LogName) (named []geo.LogName, err error) {
-	if err := k.Lead.Elsewhere(); err != nil {
+func (tn *Tuning) affectedLogs(from, to geo.Region, log geo.LogName) (named []geo.LogName, err error) {
+	if err := tn.Lead.CheckLeader(); err != nil {
 		return nil, err
 	}
-	for _, l := range k.Settings.Current().Logs {
+	for _, l := range tn.Settings.Current().Logs {
 		if (log == "" || log == l.Name) && slices.Contains(l.Regions, from) && slices.Contains(l.Regions, to) {
 			named = append(named, l.Name)
 		}
@@ -143,8 +143,8 @@ func (k *Tuning) affectedLogs(from, to geo.Region, log geo.LogName) (named []geo
 
 // announce writes the new overrides, by record key, to the control log for all nodes of the region. what describes
 // their effect.
-func (k *Tuning) announce(ctx context.Context, kind control.Kind, after map[string][]override, what, reason string, s lifecycle.Steps) error {
-	return s.Do(ctx, "notify all nodes of "+string(k.Config.Region), 0, what, func(ctx context.Context, _ func(uint64)) error {
+func (tn *Tuning) announce(ctx context.Context, kind control.Kind, after map[string][]override, what, reason string, s lifecycle.Steps) error {
+	return s.Do(ctx, "notify all nodes of "+string(tn.Config.Region), 0, what, func(ctx context.Context, _ func(uint64)) error {
 		for _, key := range slices.Sorted(maps.Keys(after)) {
 			var payload any = after[key]
 			if kind == control.LinkPaused {
@@ -154,10 +154,10 @@ func (k *Tuning) announce(ctx context.Context, kind control.Kind, after map[stri
 			if err != nil {
 				return err
 			}
-			r := control.Record{Kind: kind, Key: key, Text: lifecycle.Reasoned(what, reason), Payload: control.Payload(text)}
+			r := control.Record{Kind: kind, Key: key, Text: lifecycle.WithReason(what, reason), Payload: control.Payload(text)}
 			select {
-			case <-k.Events.Record(r):
-				k.Apply(r)
+			case <-tn.Events.Record(r):
+				tn.Apply(r)
 			case <-ctx.Done():
 				return context.Cause(ctx)
 			}

@@ -12,10 +12,10 @@ import (
 )
 
 // pausedNow returns the active pause that ends last, and a channel that is closed when the overrides change.
-func (c Tuner) pausedNow() (op override, changed <-chan struct{}) {
-	overrides, changed := c.controller.overrides.about(c.Log, control.LinkPaused)
+func (tuner Tuner) pausedNow() (op override, changed <-chan struct{}) {
+	overrides, changed := tuner.controller.overrides.about(tuner.Log, control.LinkPaused)
 	// A takeover needs the most complete copy: of the failed region's logs, and of all records about delayed messages.
-	if _, delays := c.Config.Awaited(); delays || len(overrides) > 0 && c.controller.isFailoverFor(c.ID.Origin) {
+	if _, delays := tuner.Config.Awaited(); delays || len(overrides) > 0 && tuner.controller.isFailoverFor(tuner.ID.Origin) {
 		return op, changed
 	}
 	for _, o := range overrides {
@@ -26,14 +26,14 @@ func (c Tuner) pausedNow() (op override, changed <-chan struct{}) {
 	return op, changed
 }
 
-func (k *Tuning) isFailoverFor(origin geo.Region) bool {
-	table, _ := k.Decisions.Now()
-	return table.Of(origin).StandIn == k.Config.Region
+func (tn *Tuning) isFailoverFor(origin geo.Region) bool {
+	table, _ := tn.Decisions.Now()
+	return table.Of(origin).StandIn == tn.Config.Region
 }
 
 // Paused describes the link's active pause and its start. why is empty if there is none.
-func (c Tuner) Paused() (why string, since time.Time) {
-	op, _ := c.pausedNow()
+func (tuner Tuner) Paused() (why string, since time.Time) {
+	op, _ := tuner.pausedNow()
 	if op.Until.IsZero() {
 		return "", time.Time{}
 	}
@@ -41,10 +41,10 @@ func (c Tuner) Paused() (why string, since time.Time) {
 }
 
 // Await blocks while the link is paused. It returns false if asked is closed or ctx is cancelled first.
-func (c Tuner) Await(ctx context.Context, asked <-chan struct{}) bool {
+func (tuner Tuner) Await(ctx context.Context, asked <-chan struct{}) bool {
 	for {
-		_, decided := c.controller.Decisions.Now()
-		op, changed := c.pausedNow()
+		_, decided := tuner.controller.Decisions.Now()
+		op, changed := tuner.pausedNow()
 		if op.Until.IsZero() {
 			return true
 		}
@@ -61,15 +61,15 @@ func (c Tuner) Await(ctx context.Context, asked <-chan struct{}) bool {
 }
 
 // Run keeps the running link's settings up to date. It returns when the link is paused or ctx is cancelled.
-func (c Tuner) Run(ctx context.Context) {
+func (tuner Tuner) Run(ctx context.Context) {
 	for {
-		_, decided := c.controller.Decisions.Now()
-		pause, changed := c.pausedNow()
+		_, decided := tuner.controller.Decisions.Now()
+		pause, changed := tuner.pausedNow()
 		if !pause.Until.IsZero() {
 			return
 		}
 		var over <-chan time.Time
-		if next := c.Tune(); !next.IsZero() {
+		if next := tuner.Tune(); !next.IsZero() {
 			over = time.After(time.Until(next))
 		}
 		select {
@@ -83,41 +83,41 @@ func (c Tuner) Run(ctx context.Context) {
 }
 
 // PauseLinks implements the method of admin.ReplicaOperator.
-func (k *Tuning) PauseLinks(ctx context.Context, op admin.PauseLinksOrder, report admin.Report) (admin.Outcome, error) {
-	named, err := k.affectedLogs(op.From, op.To, op.Log)
+func (tn *Tuning) PauseLinks(ctx context.Context, op admin.PauseLinksOrder, report admin.Report) (admin.Outcome, error) {
+	named, err := tn.affectedLogs(op.From, op.To, op.Log)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
 	key, s := overrideKey(control.LinkPaused, op.From, op.Log), lifecycle.NewSteps(report, op.DryRun)
 	if op.Seconds == 0 {
-		return k.resume(ctx, op, joined(named), s)
+		return tn.resume(ctx, op, joined(named), s)
 	}
 	if !op.Anyway {
-		if err := k.checkSafe(ctx, op.From, op.Log, 0); err != nil {
+		if err := tn.checkSafe(ctx, op.From, op.Log, 0); err != nil {
 			return admin.Outcome{}, err
 		}
 	}
 	now := time.Now()
 	pause := override{At: now.UTC().Truncate(time.Second), Until: now.Add(time.Duration(op.Seconds) * time.Second).UTC().Truncate(time.Second), Reason: op.Reason}
 	what := fmt.Sprintf("%s does not replicate %s from %s until %s", op.To, joined(named), op.From, pause.Until.Format(time.RFC3339))
-	if k.isFailoverFor(op.From) {
+	if tn.isFailoverFor(op.From) {
 		what = fmt.Sprintf("%s has taken over for %s, so the pause of %s takes effect only after the failback; it ends at %s", op.To, op.From, joined(named), pause.Until.Format(time.RFC3339))
 	}
-	undo := redoCommands(k.overrides.at(key), op.To)
+	undo := redoCommands(tn.overrides.at(key), op.To)
 	if len(undo) == 0 {
 		undo = []string{"geomq link resume " + path(op.From, op.To, op.Log)}
 	}
-	err = k.announce(ctx, control.LinkPaused, map[string][]override{key: {pause}}, what, op.Reason, s)
+	err = tn.announce(ctx, control.LinkPaused, map[string][]override{key: {pause}}, what, op.Reason, s)
 	return admin.Outcome{Text: what, Undo: undo}, err
 }
 
 // resume resumes the links that an operation names. If it names no log, pauses of individual logs end too.
-func (k *Tuning) resume(ctx context.Context, op admin.PauseLinksOrder, named string, s lifecycle.Steps) (admin.Outcome, error) {
-	if all := k.overrides.at(overrideKey(control.LinkPaused, op.From, "")); op.Log != "" && len(all) > 0 {
+func (tn *Tuning) resume(ctx context.Context, op admin.PauseLinksOrder, named string, s lifecycle.Steps) (admin.Outcome, error) {
+	if all := tn.overrides.at(overrideKey(control.LinkPaused, op.From, "")); op.Log != "" && len(all) > 0 {
 		return admin.Outcome{}, fmt.Errorf("%w: all logs of %s are paused until %s; resume them all: geomq link resume %s",
 			admin.ErrRefused, op.From, all[0].Until.Format(time.RFC3339), path(op.From, op.To, ""))
 	}
-	gone := k.overrides.under(control.LinkPaused, op.From, op.Log)
+	gone := tn.overrides.under(control.LinkPaused, op.From, op.Log)
 	if len(gone) == 0 {
 		return admin.Outcome{Text: fmt.Sprintf("%s from %s is not paused in %s", named, op.From, op.To)}, nil
 	}
@@ -126,16 +126,16 @@ func (k *Tuning) resume(ctx context.Context, op admin.PauseLinksOrder, named str
 		after[o.key] = nil
 	}
 	what := fmt.Sprintf("%s replicates %s from %s again", op.To, named, op.From)
-	return admin.Outcome{Text: what, Undo: redoCommands(gone, op.To)}, k.announce(ctx, control.LinkPaused, after, what, op.Reason, s)
+	return admin.Outcome{Text: what, Undo: redoCommands(gone, op.To)}, tn.announce(ctx, control.LinkPaused, after, what, op.Reason, s)
 }
 
 // checkSafe refuses an operation that would leave the newest messages of its logs only at their origin: no other region
 // has them, and this one would receive less than is written. rate is the new limit in bytes per second, or 0 for a
 // pause.
-func (k *Tuning) checkSafe(ctx context.Context, from geo.Region, log geo.LogName, rate uint64) error {
+func (tn *Tuning) checkSafe(ctx context.Context, from geo.Region, log geo.LogName, rate uint64) error {
 	const hint = "use --anyway to proceed"
 	var status admin.Status
-	client, err := k.Peers.Holder(ctx, from)
+	client, err := tn.Peers.Holder(ctx, from)
 	if err == nil {
 		defer client.Close()
 		status, err = client.Status(ctx, admin.ScopeAll)
@@ -143,11 +143,11 @@ func (k *Tuning) checkSafe(ctx context.Context, from geo.Region, log geo.LogName
 	if err != nil {
 		return fmt.Errorf("%w: cannot determine which other regions have the newest messages of %s: %w; %s", admin.ErrRefused, from, err, hint)
 	}
-	needs, to := status.Needs(from, k.Config.Region, log), k.Config.Region
+	needs, to := status.Needs(from, tn.Config.Region, log), tn.Config.Region
 	if rate > 0 && float64(rate) >= needs {
 		return nil
 	}
-	for _, c := range k.Workers.Logs() {
+	for _, c := range tn.Workers.Logs() {
 		if _, delays := c.Config.Awaited(); delays && rate == 0 {
 			continue // never paused
 		}

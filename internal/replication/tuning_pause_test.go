@@ -13,14 +13,14 @@ import (
 
 func TestPauseInFailoverRegionReportsDeferral(t *testing.T) {
 	cfg := &configs.Config{Region: "eu-west", Logs: []configs.Log{{Name: "ORDERS", Regions: []geo.Region{"us-east", "eu-west"}}}}
-	for standIn, deferred := range map[geo.Region]bool{"us-east": false, "ap-south": false, "eu-west": true} {
-		k := NewTuning(TuningDeps{
+	for failoverRegion, deferred := range map[geo.Region]bool{"us-east": false, "ap-south": false, "eu-west": true} {
+		tuning := NewTuning(TuningDeps{
 			Config: cfg, Settings: fixedSettings{cfg}, Lead: logs.StandaloneRole{},
-			Decisions: fixedDecisions{"us-east": {Region: "us-east", StandIn: standIn}},
+			Decisions: fixedDecisions{"us-east": {Region: "us-east", StandIn: failoverRegion}},
 		})
-		out, err := k.PauseLinks(t.Context(), admin.PauseLinksOrder{From: "us-east", To: "eu-west", Seconds: 60, Anyway: true, DryRun: true}, func(admin.Step) {})
+		out, err := tuning.PauseLinks(t.Context(), admin.PauseLinksOrder{From: "us-east", To: "eu-west", Seconds: 60, Anyway: true, DryRun: true}, func(admin.Step) {})
 		if err != nil || strings.Contains(out.Text, "after the failback") != deferred {
-			t.Errorf("the failover region of us-east is %s: %q, %v", standIn, out.Text, err)
+			t.Errorf("the failover region of us-east is %s: %q, %v", failoverRegion, out.Text, err)
 		}
 	}
 }

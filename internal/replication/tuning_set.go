@@ -19,27 +19,27 @@ import (
 const maxOverrides = 10
 
 // SetLinks implements the method of admin.ReplicaOperator.
-func (k *Tuning) SetLinks(ctx context.Context, op admin.SetLinksOrder, report admin.Report) (admin.Outcome, error) {
-	named, err := k.affectedLogs(op.From, op.To, op.Log)
+func (tn *Tuning) SetLinks(ctx context.Context, op admin.SetLinksOrder, report admin.Report) (admin.Outcome, error) {
+	named, err := tn.affectedLogs(op.From, op.To, op.Log)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	before := k.overrides.at(overrideKey(control.LinkSet, op.From, op.Log))
-	if err := k.checkPriority(op, before); err != nil {
+	before := tn.overrides.at(overrideKey(control.LinkSet, op.From, op.Log))
+	if err := tn.checkPriority(op, before); err != nil {
 		return admin.Outcome{}, err
 	}
 	what := fmt.Sprintf("%s replicates %s from %s ", op.To, joined(named), op.From)
-	after, how, undo := plan(op, before, k.overrides.under(control.LinkSet, op.From, op.Log))
+	after, how, undo := plan(op, before, tn.overrides.under(control.LinkSet, op.From, op.Log))
 	if len(after) == 0 {
 		return admin.Outcome{Text: what + "as before: there is no such override"}, nil
 	}
-	if rate := k.lowered(op, before, after); rate > 0 && !op.Anyway {
-		if err := k.checkSafe(ctx, op.From, op.Log, rate); err != nil {
+	if rate := tn.lowered(op, before, after); rate > 0 && !op.Anyway {
+		if err := tn.checkSafe(ctx, op.From, op.Log, rate); err != nil {
 			return admin.Outcome{}, err
 		}
 	}
-	err = k.announce(ctx, control.LinkSet, after, what+how, op.Reason, lifecycle.NewSteps(report, op.DryRun))
-	return admin.Outcome{Text: what + how + "." + k.describeThroughput(op), Undo: undo}, err
+	err = tn.announce(ctx, control.LinkSet, after, what+how, op.Reason, lifecycle.NewSteps(report, op.DryRun))
+	return admin.Outcome{Text: what + how + "." + tn.describeThroughput(op), Undo: undo}, err
 }
 
 // plan returns the overrides after an operation by record key, a description of the result, and the commands that undo
@@ -67,10 +67,10 @@ func plan(op admin.SetLinksOrder, before, active []override) (after map[string][
 
 // lowered returns the rate limit of an operation's logs if the operation lowers it, and otherwise 0. A log without its
 // own limit shares that of its origin.
-func (k *Tuning) lowered(op admin.SetLinksOrder, before []override, after map[string][]override) uint64 {
+func (tn *Tuning) lowered(op admin.SetLinksOrder, before []override, after map[string][]override) uint64 {
 	var shared uint64
 	if op.Log != "" {
-		shared = rateOf(k.overrides.at(overrideKey(control.LinkSet, op.From, "")))
+		shared = rateOf(tn.overrides.at(overrideKey(control.LinkSet, op.From, "")))
 	}
 	was, is := cmp.Or(rateOf(before), shared), cmp.Or(rateOf(after[overrideKey(control.LinkSet, op.From, op.Log)]), shared)
 	if was != 0 && was <= is {
@@ -129,9 +129,9 @@ func listed(values map[string]string, dashes string) string {
 }
 
 // checkPriority refuses unknown logs, and priorities that would have no effect.
-func (k *Tuning) checkPriority(op admin.SetLinksOrder, before []override) error {
+func (tn *Tuning) checkPriority(op admin.SetLinksOrder, before []override) error {
 	for _, log := range op.First {
-		if _, err := k.affectedLogs(op.From, op.To, log); err != nil {
+		if _, err := tn.affectedLogs(op.From, op.To, log); err != nil {
 			return err
 		}
 	}
@@ -139,7 +139,7 @@ func (k *Tuning) checkPriority(op admin.SetLinksOrder, before []override) error 
 	if len(op.First) == 0 || capped {
 		return nil
 	}
-	return fmt.Errorf("%w: log priorities need a shared rate limit: add --max-rate, %s", admin.ErrRefused, shared(k.throughput(op)))
+	return fmt.Errorf("%w: log priorities need a shared rate limit: add --max-rate, %s", admin.ErrRefused, shared(tn.throughput(op)))
 }
 
 // shared proposes a shared rate limit from the recent throughput. Throughput below the lowest allowed limit says
@@ -152,19 +152,19 @@ func shared(throughput float64) string {
 }
 
 // describeThroughput reports the recent throughput for comparison with a new rate limit.
-func (k *Tuning) describeThroughput(op admin.SetLinksOrder) string {
+func (tn *Tuning) describeThroughput(op admin.SetLinksOrder) string {
 	if op.MaxRate == 0 {
 		return ""
 	}
-	if rate := k.throughput(op); rate > 1000 {
+	if rate := tn.throughput(op); rate > 1000 {
 		return fmt.Sprintf(" Recent throughput: %s.", perSecond(rate))
 	}
 	return " Recent throughput: almost none."
 }
 
 // throughput returns the recent bytes per second of this node's links that an operation affects.
-func (k *Tuning) throughput(op admin.SetLinksOrder) (rate float64) {
-	for _, c := range k.Workers.Logs() {
+func (tn *Tuning) throughput(op admin.SetLinksOrder) (rate float64) {
+	for _, c := range tn.Workers.Logs() {
 		if c.ID.Origin == op.From && !c.ID.Control() && !c.IsOwn() && (op.Log == "" || op.Log == c.ID.Log) {
 			rate += c.Link.Status().Flow.Wire
 		}

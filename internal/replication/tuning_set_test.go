@@ -16,13 +16,13 @@ func TestUndoOfUnset(t *testing.T) {
 		{key: all, Until: time.Date(2100, 1, 2, 6, 0, 0, 0, time.UTC), Reason: "Ann's backup", LinkSettings: admin.LinkSettings{MaxRate: 1e6}},
 		{key: all, LinkSettings: admin.LinkSettings{Credit: 8 << 20}},
 	}
-	standing := slices.Concat(before, []override{{key: audit, LinkSettings: admin.LinkSettings{Compression: "s2"}}})
+	state := slices.Concat(before, []override{{key: audit, LinkSettings: admin.LinkSettings{Compression: "s2"}}})
 	capped := `geomq link set us-east:eu-west --max-rate 1MB/s --until 2100-01-02T06:00:00Z --reason 'Ann'\''s backup'`
 	for last, want := range map[bool][]string{
 		true:  {capped},
 		false: {"geomq link set us-east:eu-west --log AUDIT --compression s2", "geomq link set us-east:eu-west --credit 8MiB", capped},
 	} {
-		after, _, undo := plan(admin.SetLinksOrder{From: "us-east", To: "eu-west", Last: last}, before, standing)
+		after, _, undo := plan(admin.SetLinksOrder{From: "us-east", To: "eu-west", Last: last}, before, state)
 		if !slices.Equal(undo, want) {
 			t.Errorf("%q undoes it, want %q", undo, want)
 		}

@@ -30,9 +30,9 @@ const (
 )
 
 // ReportEvents records when links halt or switch holders, until ctx is cancelled.
-func (k *Manager) ReportEvents(ctx context.Context) {
+func (mgr *Manager) ReportEvents(ctx context.Context) {
 	for sys.Sleep(ctx, reportInterval) {
-		for _, c := range k.Workers.Copies() {
+		for _, c := range mgr.Workers.Copies() {
 			if c.IsOrigin() {
 				continue
 			}
@@ -54,19 +54,19 @@ type pulled struct {
 
 // WatchLag keeps the links informed of their origins' last offsets until ctx is cancelled. That includes links that are
 // halted or out of disk space.
-func (k *Manager) WatchLag(ctx context.Context) {
+func (mgr *Manager) WatchLag(ctx context.Context) {
 	type query struct{ open, unanswered atomic.Bool }
 	queries := map[geo.Region]*query{}
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	began := time.Now()
 	for pause := fastLagInterval; sys.Sleep(ctx, pause); {
-		pause = min(k.Config.Link.Heartbeat, lagInterval)
+		pause = min(mgr.Config.Link.Heartbeat, lagInterval)
 		if time.Since(began) < startPeriod {
 			pause = min(pause, fastLagInterval)
 		}
-		k.Tuning.UpdateLimits()
-		for origin, p := range k.pulls() {
+		mgr.Tuning.UpdateLimits()
+		for origin, p := range mgr.pulls() {
 			if slices.ContainsFunc(p.links, (*mirror.Link).OriginRecovering) {
 				pause = min(pause, fastLagInterval)
 			}
@@ -82,16 +82,16 @@ func (k *Manager) WatchLag(ctx context.Context) {
 				if !q.unanswered.Load() {
 					p.relays = nil
 				}
-				q.unanswered.Store(k.askEnds(ctx, origin, p) != nil)
+				q.unanswered.Store(mgr.queryEnds(ctx, origin, p) != nil)
 			})
 		}
 	}
 }
 
 // pulls returns this node's links by origin.
-func (k *Manager) pulls() map[geo.Region]*pulled {
+func (mgr *Manager) pulls() map[geo.Region]*pulled {
 	all := map[geo.Region]*pulled{}
-	for _, c := range k.Workers.Copies() {
+	for _, c := range mgr.Workers.Copies() {
 		if c.IsOrigin() || !c.Leads.Load() {
 			continue
 		}
@@ -102,7 +102,7 @@ func (k *Manager) pulls() map[geo.Region]*pulled {
 		}
 		p.copies, p.links = append(p.copies, c), append(p.links, c.Link)
 		for _, region := range c.Config.Regions {
-			if region != c.ID.Origin && region != k.Config.Region && !slices.Contains(p.relays, region) {
+			if region != c.ID.Origin && region != mgr.Config.Region && !slices.Contains(p.relays, region) {
 				p.relays = append(p.relays, region)
 			}
 		}
@@ -110,8 +110,8 @@ func (k *Manager) pulls() map[geo.Region]*pulled {
 	return all
 }
 
-// askEnds queries an origin, and its relays in parallel. It fails if the origin does not reply.
-func (k *Manager) askEnds(ctx context.Context, origin geo.Region, p *pulled) error {
+// queryEnds queries an origin, and its relays in parallel. It fails if the origin does not reply.
+func (mgr *Manager) queryEnds(ctx context.Context, origin geo.Region, p *pulled) error {
 	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
 	for _, c := range p.copies {
@@ -120,21 +120,21 @@ func (k *Manager) askEnds(ctx context.Context, origin geo.Region, p *pulled) err
 	var relays sync.WaitGroup
 	defer relays.Wait()
 	for _, region := range p.relays {
-		relays.Go(func() { _ = mirror.QueryEnds(ctx, k.Dialer, region, p.links) }) // retried at the next tick
+		relays.Go(func() { _ = mirror.QueryEnds(ctx, mgr.Dialer, region, p.links) }) // retried at the next tick
 	}
-	return mirror.QueryEnds(ctx, k.Dialer, origin, p.links)
+	return mirror.QueryEnds(ctx, mgr.Dialer, origin, p.links)
 }
 
 // Ended returns the latest known sample of the origin's last offset of a log, and its time.
-func (k *Manager) Ended(ctx context.Context, id geo.CommitLog) (last geo.Offset, at time.Time, ok bool) {
-	c := k.Workers.CopyOf(id)
+func (mgr *Manager) Ended(ctx context.Context, id geo.CommitLog) (last geo.Offset, at time.Time, ok bool) {
+	c := mgr.Workers.CopyOf(id)
 	if c == nil {
 		return 0, time.Time{}, false
 	}
 	if !c.IsOrigin() {
 		return c.Link.Ended()
 	}
-	if tail := c.Store.Tails.TailOf(id); tail != nil && k.Config.Broker.Clustered() {
+	if tail := c.Store.Tails.TailOf(id); tail != nil && mgr.Config.Broker.Clustered() {
 		if extent, seen := tail.Latest(); time.Since(seen) < maxExtentAge {
 			return extent.Last, seen, true
 		}

@@ -18,11 +18,11 @@ import (
 
 // Deps are the dependencies of a File.
 type Deps struct {
-	Disk       *diskspace.Monitor
-	Pace       *scrub.RateLimiter // nil if scrubbing is off
-	Log        *slog.Logger
-	Membership Membership
-	Events     logs.Recorder
+	Disk         *diskspace.Monitor
+	ScrubLimiter *scrub.RateLimiter // nil if scrubbing is off
+	Log          *slog.Logger
+	Membership   Membership
+	Events       logs.Recorder
 }
 
 // Membership applies the recorded region additions and removals to a configuration.
@@ -94,8 +94,8 @@ func (f *File) Reload(cfg *configs.Config, err error) {
 	}
 	next := reloadable(f.file, cfg)
 	f.Disk.Limit(next.Disk)
-	if f.Pace != nil {
-		f.Pace.Limit(int64(next.Scrub.Rate))
+	if f.ScrubLimiter != nil {
+		f.ScrubLimiter.Limit(int64(next.Scrub.Rate))
 	}
 	changes := strings.Join(f.file.Changes(next), ", ")
 	f.file, f.refused, f.pending = next, "", next.Changes(cfg)

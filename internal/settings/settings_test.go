@@ -22,7 +22,7 @@ func TestReload(t *testing.T) {
 	free := diskspace.New(diskspace.Config{Limits: file.Disk, Measure: func(string) (diskspace.Usage, error) { return diskspace.Usage{Free: 1, Total: 1}, nil }, Log: slog.New(slog.DiscardHandler)})
 	var events eventTexts
 	f := New(Deps{
-		Disk: free, Pace: scrub.NewRateLimiter(1), Log: slog.New(slog.NewTextHandler(&log, nil)), Membership: fixedMembership{},
+		Disk: free, ScrubLimiter: scrub.NewRateLimiter(1), Log: slog.New(slog.NewTextHandler(&log, nil)), Membership: fixedMembership{},
 		Events: &events,
 	}, &file)
 	next := file

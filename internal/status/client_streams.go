@@ -71,14 +71,14 @@ func NewClientStreams(deps ClientStreamDeps) *ClientStreams {
 }
 
 // Show returns this region's streams, and the last reported streams of other regions.
-func (k *ClientStreams) Show() (all []admin.ClientStreams) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if own := k.now(); len(own.Streams) > 0 {
+func (c *ClientStreams) Show() (all []admin.ClientStreams) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if own := c.now(); len(own.Streams) > 0 {
 		all = append(all, own)
 	}
-	for region, reported := range k.reported {
-		if region != k.Config.Region && len(reported.Streams) > 0 {
+	for region, reported := range c.reported {
+		if region != c.Config.Region && len(reported.Streams) > 0 {
 			all = append(all, reported)
 		}
 	}
@@ -86,36 +86,36 @@ func (k *ClientStreams) Show() (all []admin.ClientStreams) {
 }
 
 // now requires mu to be held.
-func (k *ClientStreams) now() admin.ClientStreams {
-	shown := admin.ClientStreams{Region: k.Config.Region}
-	for i, s := range k.streams {
+func (c *ClientStreams) now() admin.ClientStreams {
+	shown := admin.ClientStreams{Region: c.Config.Region}
+	for i, s := range c.streams {
 		if shown.Bytes += s.Bytes; i < maxListed {
 			shown.Streams = append(shown.Streams, s.String())
 		}
 	}
-	shown.More = len(k.streams) - len(shown.Streams)
+	shown.More = len(c.streams) - len(shown.Streams)
 	return shown
 }
 
 // Apply processes a record from any region's control log.
-func (k *ClientStreams) Apply(r control.Record) {
+func (c *ClientStreams) Apply(r control.Record) {
 	var report admin.ClientStreams
 	if err := json.Unmarshal([]byte(r.Payload), &report); err != nil {
-		k.Log.Warn("skipping an invalid record of client streams", "region", r.Region, "error", err)
+		c.Log.Warn("skipping an invalid record of client streams", "region", r.Region, "error", err)
 		return
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.reported[report.Region] = report
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.reported[report.Region] = report
 }
 
 // publish records the list of streams if it has changed.
-func (k *ClientStreams) publish(ctx context.Context) {
-	k.mu.Lock()
-	own := k.now()
-	last := k.reported[own.Region]
-	k.mu.Unlock()
-	if slices.Equal(own.Streams, last.Streams) && own.More == last.More || !k.isReporter(ctx) {
+func (c *ClientStreams) publish(ctx context.Context) {
+	c.mu.Lock()
+	own := c.now()
+	last := c.reported[own.Region]
+	c.mu.Unlock()
+	if slices.Equal(own.Streams, last.Streams) && own.More == last.More || !c.isReporter(ctx) {
 		return
 	}
 	text := "no client streams remain in " + string(own.Region)
@@ -123,73 +123,73 @@ func (k *ClientStreams) publish(ctx context.Context) {
 		text = fmt.Sprintf("clients have %d streams of their own in %s: %s", len(own.Streams)+own.More, own.Region, strings.Join(own.Streams, ", "))
 	}
 	payload, _ := json.Marshal(own) // cannot fail
-	k.Events.Record(control.Record{Kind: control.OwnStreams, Key: string(control.OwnStreams), Text: text, Payload: control.Payload(payload)})
+	c.Events.Record(control.Record{Kind: control.OwnStreams, Key: string(control.OwnStreams), Text: text, Payload: control.Payload(payload)})
 }
 
 // Run monitors the streams until ctx is cancelled.
-func (k *ClientStreams) Run(ctx context.Context) {
-	for ClientStreamRefusal(k.Config) == "" && ctx.Err() == nil {
-		if err := k.check(ctx); err != nil && ctx.Err() == nil {
-			k.Log.Warn("could not check client streams, retrying", "error", err)
+func (c *ClientStreams) Run(ctx context.Context) {
+	for ClientStreamRefusal(c.Config) == "" && ctx.Err() == nil {
+		if err := c.check(ctx); err != nil && ctx.Err() == nil {
+			c.Log.Warn("could not check client streams, retrying", "error", err)
 		}
 		sys.Sleep(ctx, checkInterval)
 	}
 }
 
-func (k *ClientStreams) check(ctx context.Context) error {
-	full := k.Gate.For(logs.GateDisk)
-	if time.Since(k.listed) < listInterval && full == k.full {
+func (c *ClientStreams) check(ctx context.Context) error {
+	full := c.Gate.For(logs.GateDisk)
+	if time.Since(c.listed) < listInterval && full == c.full {
 		return nil
 	}
-	streams, err := k.Broker.OwnStreams(ctx)
+	streams, err := c.Broker.OwnStreams(ctx)
 	if err != nil {
 		return err
 	}
-	k.mu.Lock()
-	k.streams = streams
-	k.mu.Unlock()
-	if !k.listed.IsZero() { // earlier records have been read by the second check
-		k.publish(ctx)
+	c.mu.Lock()
+	c.streams = streams
+	c.mu.Unlock()
+	if !c.listed.IsZero() { // earlier records have been read by the second check
+		c.publish(ctx)
 	}
-	k.listed, k.full = time.Now(), full
-	why := k.why(full, streams)
-	if why == k.shut {
+	c.listed, c.full = time.Now(), full
+	why := c.why(full, streams)
+	if why == c.shut {
 		return nil
 	}
-	k.Log.Warn("the write block on client streams has changed", "streams", len(streams), "closed", why)
+	c.Log.Warn("the write block on client streams has changed", "streams", len(streams), "closed", why)
 	if why == "" {
-		err = k.Broker.AdmitOwn(k.closed)
+		err = c.Broker.AdmitOwn(c.closed)
 	} else {
-		k.closed = append(k.closed, streams...)
-		err = k.Broker.ShutOwn(why, k.closed)
+		c.closed = append(c.closed, streams...)
+		err = c.Broker.ShutOwn(why, c.closed)
 	}
 	if err != nil {
-		k.listed = time.Time{} // retry immediately
+		c.listed = time.Time{} // retry immediately
 		return err
 	}
-	if k.shut = why; why == "" {
-		k.closed = nil
+	if c.shut = why; why == "" {
+		c.closed = nil
 	}
 	return nil
 }
 
 // why returns why clients cannot write to their streams, or "".
-func (k *ClientStreams) why(full string, streams []broker.OwnStream) string {
+func (c *ClientStreams) why(full string, streams []broker.OwnStream) string {
 	sum := uint64(0)
 	for _, s := range streams {
 		sum += s.Bytes
 	}
-	switch limit := k.Settings.Current().Own.MaxBytes; {
+	switch limit := c.Settings.Current().Own.MaxBytes; {
 	case full != "":
-		return fmt.Sprintf("clients' own streams in %s are not accepting messages: %s", k.Config.Region, full)
+		return fmt.Sprintf("clients' own streams in %s are not accepting messages: %s", c.Config.Region, full)
 	case limit > 0 && sum >= uint64(limit):
-		return fmt.Sprintf("clients' own streams in %s have reached own.max_bytes (%v) together: purge or delete some", k.Config.Region, limit)
+		return fmt.Sprintf("clients' own streams in %s have reached own.max_bytes (%v) together: purge or delete some", c.Config.Region, limit)
 	}
 	return ""
 }
 
 // isReporter reports whether this node writes the region's control log.
-func (k *ClientStreams) isReporter(ctx context.Context) bool {
-	log := k.Workers.Find(geo.ControlLog(k.Config.Region))
-	return log != nil && log.IsOrigin() && k.Lead.Writes(ctx, log)
+func (c *ClientStreams) isReporter(ctx context.Context) bool {
+	log := c.Workers.Find(geo.ControlLog(c.Config.Region))
+	return log != nil && log.IsOrigin() && c.Lead.Writes(ctx, log)
 }

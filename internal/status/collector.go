@@ -80,27 +80,27 @@ type Collector struct {
 func New(deps Deps) *Collector { return &Collector{Deps: deps} }
 
 // Close stops background work. No status may be requested afterwards.
-func (k *Collector) Close() { k.refresher.close() }
+func (c *Collector) Close() { c.refresher.close() }
 
 // Local implements admin.Backend.
-func (k *Collector) Local() admin.Status {
-	all := k.Workers.StatusLogs()
-	status, held := k.local(all, k.refresher.start(all, k.Records))
-	status.Links = k.Links()
-	k.Extend(&status, held)
+func (c *Collector) Local() admin.Status {
+	all := c.Workers.StatusLogs()
+	status, held := c.local(all, c.refresher.start(all, c.Records))
+	status.Links = c.Links()
+	c.Extend(&status, held)
 	return status
 }
 
 // LocalOf implements admin.LogShower.
-func (k *Collector) LocalOf(stream string) admin.Status {
+func (c *Collector) LocalOf(stream string) admin.Status {
 	id, _ := geo.ParseCommitLog(stream) // an invalid name matches no log
-	one := slices.DeleteFunc(slices.Clone(k.Workers.StatusLogs()), func(l *Log) bool { return l.ID != id })
-	ctx, cancel := context.WithTimeout(k.refresher.context(), refreshWait)
+	one := slices.DeleteFunc(slices.Clone(c.Workers.StatusLogs()), func(l *Log) bool { return l.ID != id })
+	ctx, cancel := context.WithTimeout(c.refresher.context(), refreshWait)
 	defer cancel()
-	status, held := k.local(one, func() { refreshAll(ctx, one) })
+	status, held := c.local(one, func() { refreshAll(ctx, one) })
 	var others admin.Status
 	if len(status.Logs) == 0 {
-		k.Extend(&others, slices.DeleteFunc(held, func(h broker.Held) bool { return h.ID != id }))
+		c.Extend(&others, slices.DeleteFunc(held, func(h broker.Held) bool { return h.ID != id }))
 	}
 	status.Retired = others.Retired
 	return status
@@ -108,19 +108,19 @@ func (k *Collector) LocalOf(stream string) admin.Status {
 
 // local returns a status with the given logs, and the broker's full listing. refreshed blocks until the logs' details
 // are ready.
-func (k *Collector) local(shown []*Log, refreshed func()) (admin.Status, []broker.Held) {
-	status := admin.Status{At: time.Now(), Region: k.Logs.Region, Node: k.Logs.Node, Regions: k.withAbsent(k.Regions())}
+func (c *Collector) local(shown []*Log, refreshed func()) (admin.Status, []broker.Held) {
+	status := admin.Status{At: time.Now(), Region: c.Logs.Region, Node: c.Logs.Node, Regions: c.withAbsent(c.Regions())}
 	limit := listTimeout
-	if k.Broker.Failing() != nil {
+	if c.Broker.Failing() != nil {
 		limit = failingListTimeout
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	held, err := k.Broker.CommitLogs(ctx)
+	held, err := c.Broker.CommitLogs(ctx)
 	refreshed()
 	if err != nil {
-		status.Problems = append(status.Problems, fmt.Sprintf("region %s: the broker of node %s could not list its logs: %v", k.Logs.Region, k.Logs.Node, err))
+		status.Problems = append(status.Problems, fmt.Sprintf("region %s: the broker of node %s could not list its logs: %v", c.Logs.Region, c.Logs.Node, err))
 	}
-	status.Logs = k.logs(shown, held, err != nil)
+	status.Logs = c.logs(shown, held, err != nil)
 	return status, held
 }

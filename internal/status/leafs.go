@@ -35,33 +35,33 @@ type LeafMonitor struct {
 func NewLeafMonitor(deps LeafDeps) *LeafMonitor { return &LeafMonitor{LeafDeps: deps} }
 
 // Show returns the result of the last poll.
-func (k *LeafMonitor) Show() []admin.Leaf {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.all
+func (m *LeafMonitor) Show() []admin.Leaf {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.all
 }
 
 // Run polls until ctx is cancelled.
-func (k *LeafMonitor) Run(ctx context.Context) {
-	for k.Config.Listen.Leaf != "" && ctx.Err() == nil {
-		seen, err := k.Broker.Leafs(ctx, k.Configured.Topics())
+func (m *LeafMonitor) Run(ctx context.Context) {
+	for m.Config.Listen.Leaf != "" && ctx.Err() == nil {
+		seen, err := m.Broker.Leafs(ctx, m.Configured.Topics())
 		if err == nil {
-			k.update(seen)
+			m.update(seen)
 		} else if ctx.Err() == nil {
-			k.Log.Warn("could not list leaf nodes, retrying", "error", err)
+			m.Log.Warn("could not list leaf nodes, retrying", "error", err)
 		}
 		sys.Sleep(ctx, pollInterval)
 	}
 }
 
-func (k *LeafMonitor) update(seen []broker.Leaf) {
+func (m *LeafMonitor) update(seen []broker.Leaf) {
 	var all []admin.Leaf
 	for _, l := range seen {
 		all = append(all, admin.Leaf{
-			Region: k.Config.Region, Node: k.Config.Node, Name: l.Name, ID: l.ID, Domain: l.Domain, Streams: l.Streams, Unknown: l.Unknown,
+			Region: m.Config.Region, Node: m.Config.Node, Name: l.Name, ID: l.ID, Domain: l.Domain, Streams: l.Streams, Unknown: l.Unknown,
 		})
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.all = all
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.all = all
 }

@@ -7,7 +7,7 @@ import (
 
 // Links describes this node's links. A slave's replication from its master is shown with the log instead, because it
 // does not protect against the loss of the region.
-func (k *Collector) Links() []admin.Link { return Links(k.Workers.StatusLogs(), k.Logs.Node) }
+func (c *Collector) Links() []admin.Link { return Links(c.Workers.StatusLogs(), c.Logs.Node) }
 
 // Links describes the links of the given logs, even while the node is starting.
 func Links(all []*Log, node string) []admin.Link {
@@ -25,7 +25,7 @@ func (l *Log) showLink(node string) admin.Link {
 	status := l.Link.Status()
 	link := describeLink(status, node)
 	link.Queue, link.Stream = l.Queue.Label(), l.ID.Stream()
-	if why, cause, since := l.Copy.Waits(); why != "" && link.State != admin.LinkStreaming {
+	if why, cause, since := l.Copy.WaitReason(); why != "" && link.State != admin.LinkStreaming {
 		link.State, link.Cause, link.Reason, link.Since, link.Missing = admin.LinkWaiting, cause, why, since, nil
 	}
 	l.Tuner.Show(&link, status.Flow)

@@ -45,14 +45,14 @@ type Queue interface {
 	// Spread returns the log's current layout. Former reports whether the queue was removed from it.
 	Spread() geo.Spread
 	Former() bool
-	// BrokerAway reports whether the queue's only broker is unreachable.
-	BrokerAway() bool
+	// BrokerDown reports whether the queue's only broker is unreachable.
+	BrokerDown() bool
 }
 
 // Copy provides the state of the local copy of a log.
 type Copy interface {
-	// Waits returns why the link is not running, as text and as a cause, and since when. why is "" if it may run.
-	Waits() (why, cause string, since time.Time)
+	// WaitReason returns why the link is not running, as text and as a cause, and since when. why is "" if it may run.
+	WaitReason() (why, cause string, since time.Time)
 	// ShowScrub adds the scrub progress.
 	ShowScrub(*admin.Log)
 }
@@ -63,34 +63,34 @@ type Tuner interface {
 }
 
 // logs describes the shown logs, using the broker's listing.
-func (k *Collector) logs(shown []*Log, listed []broker.Held, unknown bool) (all []admin.Log) {
+func (c *Collector) logs(shown []*Log, listed []broker.Held, unknown bool) (all []admin.Log) {
 	held := make(map[geo.CommitLog]broker.Held, len(listed))
 	for _, h := range listed {
 		held[h.ID] = h
 	}
-	lost := k.Records.Counts.Counted()
+	lost := c.Records.Counts.Counted()
 	for _, l := range shown {
-		log := k.describe(l)
+		log := c.describe(l)
 		if sum, ok := lost[l.ID]; ok {
 			log.Ledger = &admin.LedgerCount{Entries: sum.Entries, Open: sum.Entries - sum.Republished}
-			if k.Logs.Broker.Elects() {
-				log.Ledger.Nodes = []string{k.Logs.Node}
+			if c.Logs.Broker.Elects() {
+				log.Ledger.Nodes = []string{c.Logs.Node}
 			}
 		}
 		log.Unknown = unknown
 		if now, ok := held[l.ID]; ok {
 			log.Unknown = now.Role == ""
-			log = k.measure(l, log, now)
-			log.Copies, log.Term = k.Placement.Describe(now), k.Broker.Term(now)
+			log = c.measure(l, log, now)
+			log.Copies, log.Term = c.Placement.Describe(now), c.Broker.Term(now)
 		}
-		k.Lead.Show(l.Log, &log)
+		c.Lead.Show(l.Log, &log)
 		all = append(all, log)
 	}
 	return all
 }
 
 // describe returns the part of a log's status that needs no broker request.
-func (k *Collector) describe(l *Log) admin.Log {
+func (c *Collector) describe(l *Log) admin.Log {
 	role, state := admin.RoleReplica, admin.LogWaiting
 	if l.IsOwn() {
 		role = admin.RoleOrigin
@@ -99,30 +99,30 @@ func (k *Collector) describe(l *Log) admin.Log {
 		state = admin.LogConflict
 	}
 	log := admin.Log{
-		Log: l.ID.Log, Queue: l.Queue.Label(), Origin: l.ID.Origin, Region: k.Logs.Region, Role: role,
+		Log: l.ID.Log, Queue: l.Queue.Label(), Origin: l.ID.Origin, Region: c.Logs.Region, Role: role,
 		Stream: l.ID.Stream(), Topics: l.Config.Topics, Regions: l.Config.Regions, First: 1,
-		Mode: string(l.Config.Mode), Flush: string(l.Config.Flush), Replicas: k.Logs.CopiesOf(l.Config),
+		Mode: string(l.Config.Mode), Flush: string(l.Config.Flush), Replicas: c.Logs.CopiesOf(l.Config),
 		State: state, Problem: l.Worker.Problem(),
 	}
 	if l.IsOwn() && !l.ID.Control() && l.ID == l.Queue.Spread().CommitLogs(l.ID.Log, l.ID.Origin)[0] {
 		log.Note = l.Worker.Advice()
 	}
-	if left := cmp.Or(l.State().Undone, l.Worker.StuckWork()); left != "" {
+	if left := cmp.Or(l.State().Incomplete, l.Worker.StuckWork()); left != "" {
 		log.Problem = left
 	}
 	now := l.State()
-	log.Opening, log.Fenced, log.Taking, log.Waiting = now.Opening, now.Fenced, now.Taking, l.Worker.Delayed()
+	log.Opening, log.Fenced, log.Taking, log.Waiting = now.Recovery, now.Fenced, now.Migration, l.Worker.Delayed()
 	return log
 }
 
 // measure adds the broker's current or last known state.
-func (k *Collector) measure(l *Log, log admin.Log, held broker.Held) admin.Log {
+func (c *Collector) measure(l *Log, log admin.Log, held broker.Held) admin.Log {
 	extent := held.Extent
 	log.First, log.Last, log.Entries, log.Bytes = extent.First, extent.Last, extent.Entries, extent.Bytes
 	log.LastTime, log.Epoch, log.Epochs = extent.LastTime, extent.Epochs.Latest().Number, extent.Epochs
 	log.Holes = extent.Range().Len() - min(extent.Entries, extent.Range().Len())
-	if log.State == admin.LogWaiting && l.State().Away == "" {
-		if why := k.Placement.StallReason(held); why != "" {
+	if log.State == admin.LogWaiting && l.State().DownBroker == "" {
+		if why := c.Placement.StallReason(held); why != "" {
 			log.Problem = why
 		} else if log.State = l.state(held.Fenced); log.State == admin.LogFenced && held.Retired != "" {
 			log.State = admin.LogRetired

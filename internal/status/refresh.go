@@ -45,49 +45,49 @@ type singleFlight struct {
 }
 
 // begin starts work unless it is running. The channel is closed when it ends.
-func (o *singleFlight) begin(group *sync.WaitGroup, work func()) <-chan struct{} {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.done != nil {
-		return o.done
+func (f *singleFlight) begin(group *sync.WaitGroup, work func()) <-chan struct{} {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.done != nil {
+		return f.done
 	}
 	done := make(chan struct{})
-	o.done = done
+	f.done = done
 	group.Go(func() {
 		work()
-		o.mu.Lock()
-		defer o.mu.Unlock()
+		f.mu.Lock()
+		defer f.mu.Unlock()
 		close(done)
-		o.done = nil
+		f.done = nil
 	})
 	return done
 }
 
 // context returns a context that close cancels.
-func (l *refresher) context() context.Context {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.ctx == nil {
-		l.ctx, l.stop = context.WithCancel(context.Background())
+func (r *refresher) context() context.Context {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.ctx == nil {
+		r.ctx, r.stop = context.WithCancel(context.Background())
 	}
-	return l.ctx
+	return r.ctx
 }
 
 // close cancels the background work and waits for it.
-func (l *refresher) close() {
-	l.context()
-	l.stop()
-	l.group.Wait()
+func (r *refresher) close() {
+	r.context()
+	r.stop()
+	r.group.Wait()
 }
 
 // start refreshes stale details. wait blocks until that is done or refreshWait has passed, after which it continues in
 // the background.
-func (l *refresher) start(all []*Log, records *logs.Records) (wait func()) {
-	ctx := l.context()
+func (r *refresher) start(all []*Log, records *logs.Records) (wait func()) {
+	ctx := r.context()
 	timer := time.NewTimer(refreshWait)
 	cached := []<-chan struct{}{
-		l.logs.begin(&l.group, func() { refreshAll(ctx, all) }),
-		l.ledger.begin(&l.group, func() { records.Counts.Count(ctx, records.Ledger) }),
+		r.logs.begin(&r.group, func() { refreshAll(ctx, all) }),
+		r.ledger.begin(&r.group, func() { records.Counts.Count(ctx, records.Ledger) }),
 	}
 	return func() {
 		defer timer.Stop()
@@ -106,7 +106,7 @@ func refreshAll(ctx context.Context, all []*Log) {
 	defer looking.Wait()
 	slots := make(chan struct{}, maxRefreshes)
 	for _, d := range all {
-		if d.State().Away != "" {
+		if d.State().DownBroker != "" {
 			continue
 		}
 		slots <- struct{}{}

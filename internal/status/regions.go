@@ -7,12 +7,12 @@ import (
 )
 
 // Regions lists the configured regions and those known to gossip.
-func (k *Collector) Regions() []admin.Region {
+func (c *Collector) Regions() []admin.Region {
 	var regions []admin.Region
-	for _, name := range k.Logs.Regions {
+	for _, name := range c.Logs.Regions {
 		regions = append(regions, admin.Region{Name: name, Configured: true, State: admin.RegionUnknown, Nodes: []admin.Node{}})
 	}
-	for _, peer := range k.Peers() {
+	for _, peer := range c.Peers() {
 		at := slices.IndexFunc(regions, func(r admin.Region) bool { return r.Name == peer.Region })
 		if at < 0 {
 			at = len(regions)
@@ -21,44 +21,44 @@ func (k *Collector) Regions() []admin.Region {
 		regions[at].Nodes = append(regions[at].Nodes, peer)
 		regions[at].State = admin.RegionUp
 	}
-	table, _ := k.Decisions.Now()
+	table, _ := c.Decisions.Now()
 	for i := range regions {
 		regions[i].Standing = table.Of(regions[i].Name)
 		if len(regions[i].Nodes) == 0 {
-			regions[i].Stopped = k.History.Stopped(regions[i].Name)
+			regions[i].Stopped = c.History.Stopped(regions[i].Name)
 		}
 	}
 	return regions
 }
 
 // Peers implements admin.Backend.
-func (k *Collector) Peers() []admin.Node {
-	members := k.Gossip.Members
+func (c *Collector) Peers() []admin.Node {
+	members := c.Gossip.Members
 	if members == nil {
 		return nil
 	}
 	var peers []admin.Node
 	for _, m := range members.Nodes() {
-		if m.Region != k.Logs.Region && k.Membership.Of(m.Region).Gone {
+		if m.Region != c.Logs.Region && c.Membership.Of(m.Region).Gone {
 			continue // removed regions are not queried
 		}
 		peers = append(peers, admin.Node{
 			Region: m.Region, Name: m.Name, Boot: m.Boot, Version: m.Version, Started: m.Started,
-			NATS: m.NATS, Admin: m.Admin, Self: m.Boot == k.Boot, Answering: true,
+			NATS: m.NATS, Admin: m.Admin, Self: m.Boot == c.Boot, Answering: true,
 		})
 	}
 	return peers
 }
 
 // withAbsent adds the expected brokers of this region that gossip has declared dead.
-func (k *Collector) withAbsent(regions []admin.Region) []admin.Region {
-	members := k.Gossip.Members
-	at := slices.IndexFunc(regions, func(r admin.Region) bool { return r.Name == k.Logs.Region })
+func (c *Collector) withAbsent(regions []admin.Region) []admin.Region {
+	members := c.Gossip.Members
+	at := slices.IndexFunc(regions, func(r admin.Region) bool { return r.Name == c.Logs.Region })
 	if at < 0 || members == nil {
 		return regions
 	}
-	own, all := &regions[at], max(k.Logs.Broker.Brokers, len(k.Logs.Broker.Nodes))
-	for _, gone := range members.Gone(k.Logs.Region) {
+	own, all := &regions[at], max(c.Logs.Broker.Brokers, len(c.Logs.Broker.Nodes))
+	for _, gone := range members.Gone(c.Logs.Region) {
 		if len(own.Nodes) < all {
 			own.Nodes = append(own.Nodes, admin.Node{Region: gone.Region, Name: gone.Name})
 		}

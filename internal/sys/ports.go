@@ -96,7 +96,7 @@ func ReserveAddresses(targets ...*string) error {
 
 // TryPort returns the error from listening on a TCP address, or nil if it is available.
 func TryPort(address string) error {
-	return briefly(func() (io.Closer, error) { return net.Listen("tcp", address) })
+	return tryListen(func() (io.Closer, error) { return net.Listen("tcp", address) })
 }
 
 // free checks that a loopback port is available for TCP and UDP.
@@ -104,12 +104,12 @@ func free(port int) error {
 	if err := TryPort(at(loopback, port)); err != nil {
 		return err
 	}
-	return briefly(func() (io.Closer, error) { return net.ListenPacket("udp", at(loopback, port)) })
+	return tryListen(func() (io.Closer, error) { return net.ListenPacket("udp", at(loopback, port)) })
 }
 
-// briefly opens and closes a listener. It blocks forks meanwhile, because a child would hold the listener until it
+// tryListen opens and closes a listener. It blocks forks meanwhile, because a child would hold the listener until it
 // calls exec.
-func briefly(listen func() (io.Closer, error)) error {
+func tryListen(listen func() (io.Closer, error)) error {
 	firstChild()
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()

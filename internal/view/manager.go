@@ -38,28 +38,28 @@ type Deps struct {
 // Manager maintains the configured views and removes the others.
 type Manager struct {
 	Deps
-	troubles stalls
+	problems stalls
 }
 
 // New returns a Manager.
 func New(deps Deps) *Manager { return &Manager{Deps: deps} }
 
 // Run builds or removes each log's view until ctx is cancelled.
-func (k *Manager) Run(ctx context.Context) {
+func (m *Manager) Run(ctx context.Context) {
 	all := map[geo.LogName]*task{}
 	for ctx.Err() == nil {
-		now, changed := k.Settings.Now()
+		now, changed := m.Settings.Now()
 		for _, log := range now.Logs {
 			before := all[log.Name]
-			if !slices.Contains(log.Regions, k.Logs.Region) || before != nil && before.view == log.View {
+			if !slices.Contains(log.Regions, m.Logs.Region) || before != nil && before.view == log.View {
 				continue
 			}
 			if before != nil {
 				before.end()
 			}
-			do := func(ctx context.Context) { k.Drop(ctx, log.Name) }
+			do := func(ctx context.Context) { m.Drop(ctx, log.Name) }
 			if log.View {
-				do = func(ctx context.Context) { k.merge(ctx, log) }
+				do = func(ctx context.Context) { m.merge(ctx, log) }
 			}
 			all[log.Name] = begin(ctx, log.View, do)
 		}
@@ -91,19 +91,19 @@ func viewOf(log geo.LogName) geo.CommitLog {
 }
 
 // Drop removes a log's view, and retries until it succeeds.
-func (k *Manager) Drop(ctx context.Context, log geo.LogName) {
+func (m *Manager) Drop(ctx context.Context, log geo.LogName) {
 	id := viewOf(log)
 	for ctx.Err() == nil {
-		_, err := k.Broker.Lookup(ctx, id)
+		_, err := m.Broker.Lookup(ctx, id)
 		if errors.Is(err, broker.ErrNoLog) {
 			return
 		}
 		if err == nil {
-			k.Log.Info("removing the merged view, which is no longer configured", "log", id.Stream())
-			err = k.Remove(ctx, id)
+			m.Log.Info("removing the merged view, which is no longer configured", "log", id.Stream())
+			err = m.Remove(ctx, id)
 		}
 		if err != nil && ctx.Err() == nil {
-			k.Log.Warn("could not remove the merged view, retrying", "log", id.Stream(), "error", err)
+			m.Log.Warn("could not remove the merged view, retrying", "log", id.Stream(), "error", err)
 			sys.Sleep(ctx, time.Second/2)
 		}
 	}
@@ -118,21 +118,21 @@ func ignoreNotExist(err error) error {
 }
 
 // Remove deletes a view and its checkpoints.
-func (k *Manager) Remove(ctx context.Context, id geo.CommitLog) error {
-	return errors.Join(k.Broker.Remove(ctx, id), ignoreNotExist(os.Remove(k.checkpointFile(id))))
+func (m *Manager) Remove(ctx context.Context, id geo.CommitLog) error {
+	return errors.Join(m.Broker.Remove(ctx, id), ignoreNotExist(os.Remove(m.checkpointFile(id))))
 }
 
-func (k *Manager) checkpointFile(id geo.CommitLog) string {
-	return filepath.Join(k.Logs.Data, id.Stream()+".notes")
+func (m *Manager) checkpointFile(id geo.CommitLog) string {
+	return filepath.Join(m.Logs.Data, id.Stream()+".notes")
 }
 
 // merge builds a log's view while this node leads its stream and has disk space, until ctx is cancelled.
-func (k *Manager) merge(ctx context.Context, log configs.Log) {
+func (m *Manager) merge(ctx context.Context, log configs.Log) {
 	id := viewOf(log.Name)
-	view := k.NewLog(id, log)
+	view := m.NewLog(id, log)
 	may := func() bool {
-		hasSpace, _ := k.Disk.CanReplicate()
-		return hasSpace && k.Lead.Writes(ctx, view)
+		hasSpace, _ := m.Disk.CanReplicate()
+		return hasSpace && m.Lead.Writes(ctx, view)
 	}
 	for ctx.Err() == nil {
 		if !may() {
@@ -140,14 +140,14 @@ func (k *Manager) merge(ctx context.Context, log configs.Log) {
 			continue
 		}
 		working, stop := context.WithCancel(ctx)
-		b, queues := k.builder(view, log), len(k.Workers.Logs())
+		b, queues := m.builder(view, log), len(m.Workers.Logs())
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
 			b.Run(working)
 		}()
 		view.Leads.Store(true)
-		for may() && len(k.Workers.Logs()) == queues && sys.Sleep(ctx, time.Second) {
+		for may() && len(m.Workers.Logs()) == queues && sys.Sleep(ctx, time.Second) {
 		}
 		view.Leads.Store(false)
 		stop()
@@ -155,16 +155,16 @@ func (k *Manager) merge(ctx context.Context, log configs.Log) {
 	}
 }
 
-func (k *Manager) builder(of *logs.Log, log configs.Log) *Builder {
+func (m *Manager) builder(of *logs.Log, log configs.Log) *Builder {
 	var all []geo.CommitLog
-	for _, d := range k.Workers.Logs() {
-		if d.ID.Log == log.Name {
-			all = append(all, d.ID)
+	for _, l := range m.Workers.Logs() {
+		if l.ID.Log == log.Name {
+			all = append(all, l.ID)
 		}
 	}
 	store, id := of.Store, of.ID
 	return &Builder{Config: Config{
-		View: id, Logs: all, Holder: store, Logger: k.Log.With("log", id.Stream()),
+		View: id, Logs: all, Holder: store, Logger: m.Log.With("log", id.Stream()),
 		Entries: func(ctx context.Context, log geo.CommitLog, r geo.Range) iter.Seq2[*entry.Entry, error] {
 			held, err := store.Lookup(ctx, log)
 			if err != nil {
@@ -204,18 +204,18 @@ func (k *Manager) builder(of *logs.Log, log configs.Log) *Builder {
 			return held.SetMerged(ctx, text)
 		},
 		TailSafe: func() bool {
-			if k.Logs.Broker.Clustered() {
+			if m.Logs.Broker.Clustered() {
 				return of.DataDir.SharedSafe(id)
 			}
 			safe, _ := of.DataDir.Mark.TailSafe(id.Stream())
-			return safe || k.Logs.Flushes(id)
+			return safe || m.Logs.Flushes(id)
 		},
 		Ceiling:        func(last geo.Offset) (geo.Offset, error) { return of.DataDir.ViewCeiling(id, last) },
 		Settle:         func() error { return of.DataDir.Mark.Settle(id.Stream()) },
-		CheckpointFile: k.checkpointFile(id),
-		Report:         func(problem string) { k.troubles.set(log.Name, problem) },
+		CheckpointFile: m.checkpointFile(id),
+		Report:         func(problem string) { m.problems.set(log.Name, problem) },
 		MaxAge: func() time.Duration {
-			now, _ := k.Logs.Named(log.Name)
+			now, _ := m.Logs.Named(log.Name)
 			return now.Retention.MaxAge
 		},
 	}}

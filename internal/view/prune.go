@@ -39,8 +39,8 @@ type pruned struct {
 	from     geo.Offset // last view offset at which the log's merge position was before first
 }
 
-func (f *pruner) runOnce(ctx context.Context) error {
-	view, err := f.Holder.Held(ctx, f.View)
+func (p *pruner) runOnce(ctx context.Context) error {
+	view, err := p.Holder.Held(ctx, p.View)
 	if err != nil {
 		return err
 	}
@@ -48,29 +48,29 @@ func (f *pruner) runOnce(ctx context.Context) error {
 	if err != nil || extent.Entries == 0 {
 		return err
 	}
-	merged, err := f.lastVector(ctx, extent)
+	merged, err := p.lastVector(ctx, extent)
 	if err != nil {
 		return err
 	}
 	s := search{all: extent.Range(), from: extent.Last, gone: map[geo.CommitLog]geo.Ranges{}, next: map[geo.CommitLog]pruned{}}
 	for log, at := range merged {
-		if err := f.findRemoved(ctx, &s, log, at.Offset); err != nil {
+		if err := p.findRemoved(ctx, &s, log, at.Offset); err != nil {
 			return err
 		}
 	}
 	if len(s.gone) > 0 {
-		if err := f.remove(ctx, &s); err != nil {
+		if err := p.remove(ctx, &s); err != nil {
 			return err
 		}
 	}
-	f.pruned = s.next
+	p.pruned = s.next
 	return nil
 }
 
 // findRemoved adds to s the merged entries that a log no longer has.
-func (f *pruner) findRemoved(ctx context.Context, s *search, log geo.CommitLog, merged geo.Offset) error {
-	known, gone := f.pruned[log], geo.Ranges(nil)
-	held, err := f.Holder.Held(ctx, log)
+func (p *pruner) findRemoved(ctx context.Context, s *search, log geo.CommitLog, merged geo.Offset) error {
+	known, gone := p.pruned[log], geo.Ranges(nil)
+	held, err := p.Holder.Held(ctx, log)
 	if errors.Is(err, mirror.ErrNoLog) { // it is being rebuilt, or was removed
 		s.next[log] = known
 		return nil
@@ -131,9 +131,9 @@ type search struct {
 }
 
 // remove deletes the entries that s selects from the view.
-func (f *pruner) remove(ctx context.Context, s *search) error {
+func (p *pruner) remove(ctx context.Context, s *search) error {
 	ahead := maps.Clone(s.gone) // removals that the scan has not passed yet
-	for e, err := range f.Entries(ctx, f.View, geo.Range{First: max(s.from, s.all.First), Last: s.all.Last}) {
+	for e, err := range p.Entries(ctx, p.View, geo.Range{First: max(s.from, s.all.First), Last: s.all.Last}) {
 		if err != nil {
 			return err
 		}
@@ -155,11 +155,11 @@ func (f *pruner) remove(ctx context.Context, s *search) error {
 		})
 	}
 	if s.last != nil { // merging resumes from this position
-		if err := f.SetPosition(ctx, s.last.String()); err != nil {
+		if err := p.SetPosition(ctx, s.last.String()); err != nil {
 			return err
 		}
 	}
-	return f.Remove(ctx, s.front+1, s.offsets)
+	return p.Remove(ctx, s.front+1, s.offsets)
 }
 
 // classify decides whether to remove one entry of the view.

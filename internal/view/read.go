@@ -66,26 +66,26 @@ type watermark struct {
 
 func newWatermark() *watermark { return &watermark{changed: make(chan struct{})} }
 
-func (m *watermark) set(at geo.Offset) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.at = at
-	close(m.changed)
-	m.changed = make(chan struct{})
+func (w *watermark) set(at geo.Offset) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.at = at
+	close(w.changed)
+	w.changed = make(chan struct{})
 }
 
-func (m *watermark) reached(at geo.Offset) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.at >= at
+func (w *watermark) reached(at geo.Offset) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.at >= at
 }
 
 // await blocks until the view has stored at. It returns false if writing fails or ctx is cancelled.
-func (m *watermark) await(ctx context.Context, at geo.Offset, failed <-chan struct{}) bool {
+func (w *watermark) await(ctx context.Context, at geo.Offset, failed <-chan struct{}) bool {
 	for {
-		m.mu.Lock()
-		done, changed := m.at >= at, m.changed
-		m.mu.Unlock()
+		w.mu.Lock()
+		done, changed := w.at >= at, w.changed
+		w.mu.Unlock()
 		if done {
 			return true
 		}

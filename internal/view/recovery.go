@@ -17,22 +17,22 @@ type survivors struct {
 }
 
 // has reports whether an entry, or a duplicate of it, is in the view.
-func (t *survivors) has(log geo.CommitLog, e *entry.Entry) bool {
-	if len(t.logs) == 0 {
+func (s *survivors) has(log geo.CommitLog, e *entry.Entry) bool {
+	if len(s.logs) == 0 {
 		return false
 	}
 	key := entry.Value(e.Header, entry.MessageID)
-	return t.logs[log].Contains(e.Offset) || len(key) > 0 && t.keys[string(key)]
+	return s.logs[log].Contains(e.Offset) || len(key) > 0 && s.keys[string(key)]
 }
 
 // passed reports whether merging has reached its old position, and then resets t.
-func (t *survivors) passed(v Vector) bool {
-	for log, at := range t.until {
+func (s *survivors) passed(v Vector) bool {
+	for log, at := range s.until {
 		if v[log].Offset < at.Offset {
 			return false
 		}
 	}
-	*t = survivors{}
+	*s = survivors{}
 	return true
 }
 

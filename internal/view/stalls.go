@@ -24,28 +24,28 @@ type stall struct {
 }
 
 // set records why a log's view is stalled. An empty text clears it.
-func (t *stalls) set(log geo.LogName, text string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.of == nil {
-		t.of = map[geo.LogName]stall{}
+func (s *stalls) set(log geo.LogName, text string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.of == nil {
+		s.of = map[geo.LogName]stall{}
 	}
-	now, ok := t.of[log]
+	now, ok := s.of[log]
 	if !ok {
 		now.since = time.Now()
 	}
 	if now.text = text; text == "" {
-		delete(t.of, log)
+		delete(s.of, log)
 		return
 	}
-	t.of[log] = now
+	s.of[log] = now
 }
 
 // Problem returns why the view of an own log is stalled, or "".
-func (k *Manager) Problem(log *logs.Log) string {
-	k.troubles.mu.Lock()
-	defer k.troubles.mu.Unlock()
-	now, ok := k.troubles.of[log.ID.Log]
+func (m *Manager) Problem(log *logs.Log) string {
+	m.problems.mu.Lock()
+	defer m.problems.mu.Unlock()
+	now, ok := m.problems.of[log.ID.Log]
 	if !ok || !log.IsOrigin() || time.Since(now.since) < stallGrace {
 		return ""
 	}

@@ -54,26 +54,26 @@ func Largest(cfg *configs.Config) int64 {
 
 // StoreExpired dead-letters a transactional message that its producer neither committed nor rolled back. The producer's
 // name takes the place of the group.
-func (k *Store) StoreExpired(ctx context.Context, log geo.LogName, producer, from string, e *entry.Entry) error {
-	dead := k.Log(log)
+func (st *Store) StoreExpired(ctx context.Context, log geo.LogName, producer, from string, e *entry.Entry) error {
+	dead := st.Log(log)
 	if dead == nil {
-		return fmt.Errorf("%w: %s has no log %s%s for uncommitted transactions", admin.ErrNotReady, k.Config.Region, log, Suffix)
+		return fmt.Errorf("%w: %s has no log %s%s for uncommitted transactions", admin.ErrNotReady, st.Config.Region, log, Suffix)
 	}
-	return k.Add(ctx, dead, cmp.Or(producer, "nobody"), from, e)
+	return st.Add(ctx, dead, cmp.Or(producer, "nobody"), from, e)
 }
 
 // Add publishes a dead letter for e to the log dead. from locates e, who names the group, and more holds additional
 // headers.
-func (k *Store) Add(ctx context.Context, dead *logs.Log, who, from string, e *entry.Entry, more ...[2]string) error {
+func (st *Store) Add(ctx context.Context, dead *logs.Log, who, from string, e *entry.Entry, more ...[2]string) error {
 	key, original := who+"/"+from, string(e.Subject)
 	if group.IsRetrySubject(who, original) { // keep the new key, or the letter would be dropped as a duplicate
 		from, original = string(entry.Value(e.Header, headerFrom)), originalSubject(e.Header)
 	}
 	lines := append([][2]string{
-		{entry.MessageID, key}, {headerGroup, who}, {headerFrom, from}, {headerSubject, original}, {headerRegion, string(k.Config.Region)},
+		{entry.MessageID, key}, {headerGroup, who}, {headerFrom, from}, {headerSubject, original}, {headerRegion, string(st.Config.Region)},
 	}, more...)
 	subject := letterSubject(fmt.Sprintf("%s%s.%s.", subjectStart, Source(dead.ID.Log), who), original)
-	limit := Largest(k.Config)
+	limit := Largest(st.Config)
 	header := headerWith(e.Header, append(lines, producersID(e.Header)...))
 	if int64(len(header)+len(e.Body)) > limit {
 		header = headerWith(e.Header, lines)
@@ -86,7 +86,7 @@ func (k *Store) Add(ctx context.Context, dead *logs.Log, who, from string, e *en
 	if size := int64(len(header) + len(body)); size > limit {
 		return fmt.Errorf("%w: with its headers it would have %d bytes, %d more than broker.max_payload allows", admin.ErrRefused, size, size-limit)
 	}
-	return k.Writer.Publish(ctx, dead, subject, header, body)
+	return st.Writer.Publish(ctx, dead, subject, header, body)
 }
 
 // letterSubject appends a publishable form of original to prefix. The exact subject is in a header.

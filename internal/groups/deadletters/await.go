@@ -23,15 +23,15 @@ const (
 
 // Await blocks until the group's dead-letter logs in this region are open, or are waiting only for unreachable regions.
 // Such a log opens later by itself, and dead letters are held until then.
-func (k *Store) Await(ctx context.Context, s lifecycle.Steps, g *group.Definition, on []*logs.Log) error {
+func (st *Store) Await(ctx context.Context, s lifecycle.Steps, g *group.Definition, on []*logs.Log) error {
 	if g.MaxDeliver == 0 {
 		return nil
 	}
 	var all []*logs.Log // one for each log
 	var names []string
-	for _, d := range on {
-		if !slices.ContainsFunc(all, func(e *logs.Log) bool { return e.ID.Log == d.ID.Log }) {
-			all, names = append(all, d), append(names, string(d.ID.Log+Suffix))
+	for _, log := range on {
+		if !slices.ContainsFunc(all, func(e *logs.Log) bool { return e.ID.Log == log.ID.Log }) {
+			all, names = append(all, log), append(names, string(log.ID.Log+Suffix))
 		}
 	}
 	name, total := "create the dead-letter log", uint64(len(all))
@@ -42,7 +42,7 @@ func (k *Store) Await(ctx context.Context, s lifecycle.Steps, g *group.Definitio
 	short, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
 	for {
-		open, note, settled := describe(k.Config.Region, k.logStatus(all), k.Regions.Silent())
+		open, note, settled := describe(st.Config.Region, st.logStatus(all), st.Regions.Silent())
 		s.Report(admin.Step{Name: name, State: admin.StepRunning, Done: open, Total: total, Note: note})
 		if settled || !sys.Sleep(short, openPollInterval) {
 			s.Report(admin.Step{Name: name, State: admin.StepDone, Done: open, Total: total, Note: note})
@@ -61,13 +61,13 @@ type logStatus struct {
 }
 
 // logStatus returns the state of the dead-letter log of each log in on.
-func (k *Store) logStatus(on []*logs.Log) (all []logStatus) {
-	for _, d := range on {
-		one := logStatus{log: d.ID.Log + Suffix, regions: d.Config.Regions}
-		if dead := k.Log(d.ID.Log); dead != nil {
+func (st *Store) logStatus(on []*logs.Log) (all []logStatus) {
+	for _, l := range on {
+		one := logStatus{log: l.ID.Log + Suffix, regions: l.Config.Regions}
+		if dead := st.Log(l.ID.Log); dead != nil {
 			now := dead.State()
 			one.open = now.Open
-			if o := now.Opening; o != nil {
+			if o := now.Recovery; o != nil {
 				one.awaits, one.until = o.Silent, o.Until
 			}
 		}

@@ -50,7 +50,7 @@ func (l Lifecycle) Assess(ctx context.Context, op lifecycle.Operation) (all []li
 			all = append(all, lifecycle.Noticef("%s of %s cannot be republished while %s refuses producers", geo.Entries(count), log.ID, op.Region))
 		}
 	}
-	for _, dead := range slices.Concat(l.Made.All(), op.Remote) {
+	for _, dead := range slices.Concat(l.Logs.All(), op.Remote) {
 		for _, log := range op.Remote {
 			if IsLog(&dead) && (dead.Name == log.Name || dead.Name == log.Name+Suffix) {
 				return all, lifecycle.NoReplica(log)

@@ -57,9 +57,9 @@ func (l *Logs) add(log configs.Log) bool {
 	return true
 }
 
-// Provide adds a dead-letter log for each log that has a group with a delivery limit, or that accepts transactions, and
+// Ensure adds a dead-letter log for each log that has a group with a delivery limit, or that accepts transactions, and
 // returns the new ones. A log is kept even when it is no longer needed.
-func (l *Logs) Provide(definitions []*group.Definition) (more []configs.Log) {
+func (l *Logs) Ensure(definitions []*group.Definition) (more []configs.Log) {
 	cfg := l.now()
 	for i := range cfg.Logs {
 		log := &cfg.Logs[i]
@@ -113,32 +113,32 @@ func IsLog(l *configs.Log) bool {
 }
 
 // Check returns an error if g needs a dead-letter log that cannot be created.
-func (k *Store) Check(g *group.Definition, on []*logs.Log) error {
+func (st *Store) Check(g *group.Definition, on []*logs.Log) error {
 	if g.MaxDeliver == 0 {
 		return nil
 	}
 	more := 0
-	for i, d := range on {
-		if IsLog(&d.Config) {
-			return fmt.Errorf("%w: %s holds dead letters, which cannot be dead-lettered again: omit the delivery limit", admin.ErrRefused, d.ID.Log)
+	for i, log := range on {
+		if IsLog(&log.Config) {
+			return fmt.Errorf("%w: %s holds dead letters, which cannot be dead-lettered again: omit the delivery limit", admin.ErrRefused, log.ID.Log)
 		}
-		if _, _, err := logOf(k.Made.now(), &d.Config); err != nil {
+		if _, _, err := logOf(st.Logs.now(), &log.Config); err != nil {
 			return fmt.Errorf("%w: dead letters from %s need a log %s%s with the topic %s, which the configuration does not allow: %w",
-				admin.ErrRefused, d.ID.Log, d.ID.Log, Suffix, topicOf(d.ID.Log), err)
+				admin.ErrRefused, log.ID.Log, log.ID.Log, Suffix, topicOf(log.ID.Log), err)
 		}
-		if k.Log(d.ID.Log) == nil && !slices.ContainsFunc(on[:i], func(e *logs.Log) bool { return e.ID.Log == d.ID.Log }) {
+		if st.Log(log.ID.Log) == nil && !slices.ContainsFunc(on[:i], func(e *logs.Log) bool { return e.ID.Log == log.ID.Log }) {
 			more++
 		}
 	}
-	if why := k.Capacity.Full(more); why != "" {
+	if why := st.Capacity.Full(more); why != "" {
 		return fmt.Errorf("%w: the group's dead letters need %d more logs, and %s: omit the delivery limit", admin.ErrRefused, more, why)
 	}
 	return nil
 }
 
-// GaveUp returns the logs from which the known definition dead-letters messages and its replacement g does not.
-func (k *Store) GaveUp(known, g *group.Definition) (logs []geo.LogName) {
-	configured := k.Made.now().Logs
+// FormerSources returns the logs from which the known definition dead-letters messages and its replacement g does not.
+func (st *Store) FormerSources(known, g *group.Definition) (logs []geo.LogName) {
+	configured := st.Logs.now().Logs
 	for i := range configured {
 		log := &configured[i]
 		if known != nil && known.MayDeadLetter(log.Name, log.Topics) && !g.MayDeadLetter(log.Name, log.Topics) {

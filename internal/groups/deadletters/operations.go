@@ -19,13 +19,13 @@ import (
 )
 
 // List returns up to limit of a group's newest dead letters from all regions, oldest first.
-func (k *Store) List(ctx context.Context, name string, limit int) ([]admin.DeadLetter, error) {
+func (st *Store) List(ctx context.Context, name string, limit int) ([]admin.DeadLetter, error) {
 	var all []admin.DeadLetter
-	for _, d := range k.Workers.Logs() {
-		if !strings.HasSuffix(string(d.ID.Log), Suffix) {
+	for _, log := range st.Workers.Logs() {
+		if !strings.HasSuffix(string(log.ID.Log), Suffix) {
 			continue
 		}
-		held, err := d.Lookup(ctx)
+		held, err := log.Lookup(ctx)
 		if errors.Is(err, broker.ErrNoLog) {
 			continue // not created yet
 		}
@@ -67,14 +67,14 @@ func read(ctx context.Context, held logs.Stored, r geo.Range, name string) (foun
 
 // Republish publishes this region's dead letters under their original subjects, and deletes them. The plan names the
 // groups that will receive them.
-func (k *Store) Republish(ctx context.Context, op admin.RepublishDeadOrder, groups []*group.Definition, report admin.Report) (admin.Outcome, error) {
-	n, err := k.resendAll(ctx, lifecycle.NewSteps(report, op.DryRun), op.Name, resender{
+func (st *Store) Republish(ctx context.Context, op admin.RepublishDeadOrder, groups []*group.Definition, report admin.Report) (admin.Outcome, error) {
+	n, err := st.resendAll(ctx, lifecycle.NewSteps(report, op.DryRun), op.Name, resender{
 		step: "republish the dead letters in %s", reason: "republished",
 		plan: func(_ *logs.Log, letters []admin.DeadLetter) (string, error) {
 			return receivers(op.Name, letters, groups), nil
 		},
-		send: func(ctx context.Context, d *logs.Log, l admin.DeadLetter) error {
-			return k.republishOne(ctx, d.Stored(), l)
+		send: func(ctx context.Context, log *logs.Log, l admin.DeadLetter) error {
+			return st.republishOne(ctx, log.Stored(), l)
 		},
 	})
 	outcome := admin.Outcome{Entries: n}
@@ -85,7 +85,7 @@ func (k *Store) Republish(ctx context.Context, op admin.RepublishDeadOrder, grou
 	if op.DryRun {
 		verb = "would be"
 	}
-	outcome.Text = fmt.Sprintf("%d dead letters of group %s %s republished in %s", outcome.Entries, op.Name, verb, k.Config.Region)
+	outcome.Text = fmt.Sprintf("%d dead letters of group %s %s republished in %s", outcome.Entries, op.Name, verb, st.Config.Region)
 	return outcome, nil
 }
 
@@ -99,20 +99,20 @@ type resender struct {
 
 // resendAll sends and deletes a group's dead letters in this region's own logs, and returns their
 // number. A failure in one log does not stop the others.
-func (k *Store) resendAll(ctx context.Context, s lifecycle.Steps, name string, r resender) (total uint64, failed error) {
-	for _, d := range k.Workers.Logs() {
-		if d.IsOwn() && strings.HasSuffix(string(d.ID.Log), Suffix) {
-			n, err := k.resend(ctx, s, d, name, r)
+func (st *Store) resendAll(ctx context.Context, s lifecycle.Steps, name string, r resender) (total uint64, failed error) {
+	for _, log := range st.Workers.Logs() {
+		if log.IsOwn() && strings.HasSuffix(string(log.ID.Log), Suffix) {
+			n, err := st.resend(ctx, s, log, name, r)
 			total, failed = total+n, errors.Join(failed, err)
 		}
 	}
 	return total, failed
 }
 
-func (k *Store) resend(ctx context.Context, s lifecycle.Steps, d *logs.Log, name string, r resender) (uint64, error) {
-	held, err := d.Lookup(ctx)
+func (st *Store) resend(ctx context.Context, s lifecycle.Steps, log *logs.Log, name string, r resender) (uint64, error) {
+	held, err := log.Lookup(ctx)
 	if err != nil {
-		return 0, cmp.Or(k.Writer.Open(d), err)
+		return 0, cmp.Or(st.Writer.Open(log), err)
 	}
 	extent, err := held.Extent(ctx)
 	if err != nil {
@@ -123,25 +123,25 @@ func (k *Store) resend(ctx context.Context, s lifecycle.Steps, d *logs.Log, name
 		return 0, err
 	}
 	// Checked only for logs with letters, because different brokers may lead the region's logs.
-	if err := k.Writer.Open(d); errors.Is(err, admin.ErrElsewhere) {
+	if err := st.Writer.Open(log); errors.Is(err, admin.ErrElsewhere) {
 		if !s.Dry {
-			return 0, fmt.Errorf("run the command again for the dead letters in %s: %w", d.ID, err)
+			return 0, fmt.Errorf("run the command again for the dead letters in %s: %w", log.ID, err)
 		}
 	} else if err != nil {
 		return 0, err
 	}
-	if why := d.Gate.Why(); why != "" {
-		return 0, fmt.Errorf("%w: %s is closed to producers: %s", admin.ErrRefused, d.ID, why)
+	if why := log.Gate.Why(); why != "" {
+		return 0, fmt.Errorf("%w: %s is closed to producers: %s", admin.ErrRefused, log.ID, why)
 	}
-	note, err := r.plan(d, letters)
+	note, err := r.plan(log, letters)
 	if err != nil {
 		return 0, err
 	}
 	var gone geo.Ranges
-	err = s.Do(ctx, fmt.Sprintf(r.step, d.ID), uint64(len(letters)), note, func(ctx context.Context, done func(uint64)) error {
+	err = s.Do(ctx, fmt.Sprintf(r.step, log.ID), uint64(len(letters)), note, func(ctx context.Context, done func(uint64)) error {
 		var refused []error
 		for i, l := range letters {
-			err := r.send(ctx, d, l)
+			err := r.send(ctx, log, l)
 			if err != nil {
 				err = fmt.Errorf("%s/%d: %w", l.Log, l.Offset, err)
 			}
@@ -155,14 +155,14 @@ func (k *Store) resend(ctx context.Context, s lifecycle.Steps, d *logs.Log, name
 			gone = gone.Add(geo.Range{First: l.Offset, Last: l.Offset})
 			done(uint64(i) + 1)
 		}
-		return lifecycle.NotAll(refused, len(letters))
+		return lifecycle.PartialFailure(refused, len(letters))
 	})
 	// Delete the letters that were sent even if others failed, so that they are not sent twice.
 	if len(gone) > 0 {
 		// Retries are in the same log, and must be on disk before the deletion is.
 		deleted := held.Flush(ctx)
 		if deleted == nil {
-			deleted = k.Writer.Erase(ctx, s, d, r.reason, gone)
+			deleted = st.Writer.Erase(ctx, s, log, r.reason, gone)
 		}
 		err = errors.Join(err, deleted)
 	}
@@ -188,10 +188,10 @@ func receivers(name string, letters []admin.DeadLetter, groups []*group.Definiti
 }
 
 // republishOne republishes a dead letter, with its log and offset as the message ID.
-func (k *Store) republishOne(ctx context.Context, held logs.Stored, l admin.DeadLetter) error {
-	target := k.logFor(l.Subject)
+func (st *Store) republishOne(ctx context.Context, held logs.Stored, l admin.DeadLetter) error {
+	target := st.logFor(l.Subject)
 	if target == nil {
-		return fmt.Errorf("%w: no log of %s accepts the subject %s any more", admin.ErrRefused, k.Config.Region, l.Subject)
+		return fmt.Errorf("%w: no log of %s accepts the subject %s any more", admin.ErrRefused, st.Config.Region, l.Subject)
 	}
 	for e, err := range logs.Entries(ctx, held, geo.Range{First: l.Offset, Last: l.Offset}) {
 		if err != nil {
@@ -200,19 +200,19 @@ func (k *Store) republishOne(ctx context.Context, held logs.Stored, l admin.Dead
 		key := fmt.Sprintf("%s/%d", l.Log, l.Offset)
 		block, body := unpack(e)
 		header := headerWith(block, append([][2]string{{entry.MessageID, key}}, producersID(block)...))
-		if len(header) > maxHeaderBytes || int64(len(header)+len(body)) > int64(k.Config.Broker.MaxPayload)-broker.Reserve { // without an ID it has its original size
+		if len(header) > maxHeaderBytes || int64(len(header)+len(body)) > int64(st.Config.Broker.MaxPayload)-broker.Reserve { // without an ID it has its original size
 			header = headerWith(block, nil)
 		}
-		return k.Writer.Publish(ctx, target, l.Subject, header, body)
+		return st.Writer.Publish(ctx, target, l.Subject, header, body)
 	}
 	return nil
 }
 
 // logFor returns this region's origin log for a subject, or nil.
-func (k *Store) logFor(subject string) *logs.Log {
-	for _, d := range k.Workers.Logs() {
-		if d.IsOrigin() && !d.ID.Control() && slices.ContainsFunc(d.Config.Topics, func(t geo.Topic) bool { return t.Matches(subject) }) {
-			return d
+func (st *Store) logFor(subject string) *logs.Log {
+	for _, log := range st.Workers.Logs() {
+		if log.IsOrigin() && !log.ID.Control() && slices.ContainsFunc(log.Config.Topics, func(t geo.Topic) bool { return t.Matches(subject) }) {
+			return log
 		}
 	}
 	return nil

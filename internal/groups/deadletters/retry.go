@@ -38,14 +38,14 @@ func (l *Logs) Retries(dead *configs.Log, g *group.Definition) *group.Definition
 func Retry(ctx context.Context, k *Store, s lifecycle.Steps, g *group.Definition) (uint64, error) {
 	return k.resendAll(ctx, s, g.Name, resender{
 		step: "retry the dead letters in %s", reason: "retried",
-		plan: func(d *logs.Log, _ []admin.DeadLetter) (string, error) {
-			if k.Made.Retries(&d.Config, g) == nil {
-				return "", fmt.Errorf("%w: group %s has no consumer for retries on %s; use geomq group dead-letters republish", admin.ErrRefused, g.Name, d.ID)
+		plan: func(log *logs.Log, _ []admin.DeadLetter) (string, error) {
+			if k.Logs.Retries(&log.Config, g) == nil {
+				return "", fmt.Errorf("%w: group %s has no consumer for retries on %s; use geomq group dead-letters republish", admin.ErrRefused, g.Name, log.ID)
 			}
-			return fmt.Sprintf("for group %s only; members that read single origins must also fetch from %s", g.Name, d.ID.Log), nil
+			return fmt.Sprintf("for group %s only; members that read single origins must also fetch from %s", g.Name, log.ID.Log), nil
 		},
-		send: func(ctx context.Context, d *logs.Log, l admin.DeadLetter) error {
-			e, err := d.Stored().Entry(ctx, l.Offset)
+		send: func(ctx context.Context, log *logs.Log, l admin.DeadLetter) error {
+			e, err := log.Stored().Entry(ctx, l.Offset)
 			if err != nil {
 				return err
 			}
@@ -55,7 +55,7 @@ func Retry(ctx context.Context, k *Store, s lifecycle.Steps, g *group.Definition
 			if len(header) > maxHeaderBytes {
 				return fmt.Errorf("%w: its headers are too large for a retry; use geomq group dead-letters republish", admin.ErrRefused)
 			}
-			return k.Writer.Publish(ctx, d, letterSubject(g.RetryPrefix(Source(d.ID.Log), k.Config.Region), l.Subject), header, body)
+			return k.Writer.Publish(ctx, log, letterSubject(g.RetryPrefix(Source(log.ID.Log), k.Config.Region), l.Subject), header, body)
 		},
 	})
 }

@@ -16,7 +16,7 @@ import (
 // Store writes, lists and republishes a region's dead letters.
 type Store struct {
 	Config *configs.Config
-	Made   *Logs
+	Logs   *Logs
 	Writer Writer
 
 	Workers  logs.Set
@@ -35,10 +35,10 @@ type Writer interface {
 }
 
 // Log returns this region's dead-letter log for log, or nil.
-func (k *Store) Log(log geo.LogName) *logs.Log {
-	for _, d := range k.Workers.Logs() {
-		if d.IsOrigin() && d.ID.Log == log+Suffix && takes(&d.Config, log) {
-			return d
+func (st *Store) Log(log geo.LogName) *logs.Log {
+	for _, l := range st.Workers.Logs() {
+		if l.IsOrigin() && l.ID.Log == log+Suffix && takes(&l.Config, log) {
+			return l
 		}
 	}
 	return nil

@@ -118,16 +118,16 @@ func (o *ownLogs) Settle(ctx context.Context, log *logs.Log) {
 }
 
 func (l *ownLog) settled() bool {
-	safe, doubt := l.DataDir.Mark.TailSafe(l.ID.Stream())
-	return safe || doubt == logs.HandedOver
+	safe, unclean := l.DataDir.Mark.TailSafe(l.ID.Stream())
+	return safe || unclean == logs.HandedOver
 }
 
 // maxLag is the lag up to which a copy counts as up to date. Under load it always lags.
 const maxLag = 2_000
 
-// hadAll reports whether this node's copy has caught up with the master at some point, and nothing has invalidated that
+// wasInSync reports whether this node's copy has caught up with the master at some point, and nothing has invalidated that
 // since. It is true if there has never been a master.
-func (l *ownLog) hadAll() bool {
+func (l *ownLog) wasInSync() bool {
 	s := l.Link.Status()
 	end := masterEnd(&s)
 	if s.Skipped.Without(geo.Range{First: s.Applied + 1, Last: end}).Len() > maxLag {

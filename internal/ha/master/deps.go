@@ -65,6 +65,6 @@ type Queues interface {
 	Inherit(logs.Generation)
 	// Adopt applies a newly decided generation.
 	Adopt(logs.Generation)
-	// Shut records that producers are not routed to any queue.
-	Shut()
+	// ResetRoutes records that producers are not routed to any queue.
+	ResetRoutes()
 }

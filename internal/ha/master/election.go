@@ -15,22 +15,22 @@ import (
 
 // electionConfig configures one party in one election.
 type electionConfig struct {
-	Self   vote.Party
-	Target vote.Target
-	Terms  electionOptions
+	Self    vote.Party
+	Target  vote.Target
+	Options electionOptions
 	// File stores the party's records.
 	File string
-	// Forgetful reports that File may be older than the party's promises, as in a restored data directory. The file is
+	// Restored reports that File may be older than the party's promises, as in a restored data directory. The file is
 	// then ignored.
-	Forgetful bool
+	Restored bool
 	// Ask sends a request to another party and returns the result of its Answer.
 	Ask func(ctx context.Context, to vote.Party, request []byte) ([]byte, error)
 	// Do receives the actions that this package does not handle itself: Freeze, Opening, Extend, Fence, Lost and
 	// Refused. It must not block or call the Election.
 	Do func(vote.Action)
-	// Shut reports whether this party rejects producers although it is master, which is passed on to the others. It may
+	// Blocked reports whether this party rejects producers although it is master, which is passed on to the others. It may
 	// be nil, and must not call the Election.
-	Shut func() bool
+	Blocked func() bool
 	// Clock measures leases. The default is lease.BootClock().
 	Clock lease.Clock
 	Log   *slog.Logger
@@ -38,9 +38,9 @@ type electionConfig struct {
 
 // Election is one party's state in the election for a target.
 type Election struct {
-	cfg     electionConfig
-	started time.Duration
-	life    uint64
+	cfg         electionConfig
+	started     time.Duration
+	incarnation uint64
 
 	mu      sync.Mutex // guards the fields below
 	machine *vote.Machine
@@ -62,9 +62,9 @@ func newElection(cfg electionConfig) (*Election, error) {
 	if cfg.Do == nil {
 		cfg.Do = func(vote.Action) {}
 	}
-	e := &Election{cfg: cfg, started: cfg.Clock.Now(), life: uint64(time.Now().UnixMicro()), peers: map[vote.Party]*peer{}, changed: make(chan struct{}), expiry: time.NewTimer(0)}
+	e := &Election{cfg: cfg, started: cfg.Clock.Now(), incarnation: uint64(time.Now().UnixMicro()), peers: map[vote.Party]*peer{}, changed: make(chan struct{}), expiry: time.NewTimer(0)}
 	var err error
-	if e.memory, err = readStorage(cfg.File, cfg.Forgetful); err != nil {
+	if e.memory, err = readStorage(cfg.File, cfg.Restored); err != nil {
 		return nil, err
 	}
 	if err := e.begin(); err != nil {
@@ -78,10 +78,10 @@ func newElection(cfg electionConfig) (*Election, error) {
 
 // begin builds the state machine from the stored records. The caller must have exclusive access.
 func (e *Election) begin() error {
-	t := e.cfg.Terms
+	t := e.cfg.Options
 	cfg := vote.Config{
 		Self: e.cfg.Self, Target: e.cfg.Target, Voters: vote.FirstVoters(t.Voters...), Logs: t.Logs, Holders: t.Holders,
-		Lease: t.Lease, Started: e.started, Life: e.life, Silence: t.Silence, Patience: t.Patience, Margin: t.Margin,
+		Lease: t.Lease, Started: e.started, Life: e.incarnation, Silence: t.Silence, Patience: t.Timeout, Margin: t.Margin,
 	}
 	if !e.memory.Whole {
 		cfg.Abstain = "it is new or has lost its records, and has not yet heard from all other voters"
@@ -103,7 +103,7 @@ func (e *Election) begin() error {
 
 // others returns all parties except this one.
 func (e *Election) others() []vote.Party {
-	all := slices.Concat(e.cfg.Terms.Voters, e.cfg.Terms.Holders)
+	all := slices.Concat(e.cfg.Options.Voters, e.cfg.Options.Holders)
 	slices.Sort(all)
 	return slices.DeleteFunc(slices.Compact(all), func(p vote.Party) bool { return p == e.cfg.Self })
 }
@@ -115,7 +115,7 @@ func (e *Election) Run(ctx context.Context) {
 	for _, p := range e.others() {
 		group.Go(func() { e.poll(ctx, p) })
 	}
-	ticker := time.NewTicker(e.cfg.Terms.heartbeat() / 2)
+	ticker := time.NewTicker(e.cfg.Options.heartbeat() / 2)
 	defer ticker.Stop()
 	for {
 		select {
@@ -233,11 +233,11 @@ func (e *Election) Master() (master vote.Party, until time.Time, changed <-chan 
 	return master, until, e.changed
 }
 
-// Shut reports whether the master has announced that it rejects producers.
-func (e *Election) Shut(master vote.Party) bool {
+// Blocked reports whether the master has announced that it rejects producers.
+func (e *Election) Blocked(master vote.Party) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.peer(master).shut
+	return e.peer(master).blocked
 }
 
 // Reachable returns the other parties that were seen recently.
@@ -245,24 +245,24 @@ func (e *Election) Reachable() (heard []vote.Party) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, p := range slices.Sorted(maps.Keys(e.peers)) {
-		if at := e.peers[p].lastSeen; !at.IsZero() && time.Since(at) < e.cfg.Terms.Silence {
+		if at := e.peers[p].lastSeen; !at.IsZero() && time.Since(at) < e.cfg.Options.Silence {
 			heard = append(heard, p)
 		}
 	}
 	return heard
 }
 
-// Forgetful returns the voters that have not announced support for notes since this party started, for example
+// WithoutNotes returns the voters that have not announced support for notes since this party started, for example
 // because they run an older version.
-func (e *Election) Forgetful() (forgetful []vote.Party) {
+func (e *Election) WithoutNotes() (outdated []vote.Party) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	for _, p := range e.cfg.Terms.Voters {
+	for _, p := range e.cfg.Options.Voters {
 		if p != e.cfg.Self && !e.peer(p).notes {
-			forgetful = append(forgetful, p)
+			outdated = append(outdated, p)
 		}
 	}
-	return forgetful
+	return outdated
 }
 
 // SinceSeen returns the time since p was last seen, or since this party started.

@@ -16,7 +16,7 @@ func (e *Election) collect(from vote.Party, records []vote.Record) {
 		return
 	}
 	e.peer(from).records = append([]vote.Record{}, records...)
-	for _, p := range e.cfg.Terms.Voters {
+	for _, p := range e.cfg.Options.Voters {
 		if p != e.cfg.Self && e.peer(p).records == nil {
 			return
 		}

@@ -17,25 +17,25 @@ type electionOptions struct {
 	Logs    []string     `json:"logs"`
 	Lease   lease.Terms  `json:"lease"`
 	// Silence, Patience and Margin are those of vote.Config.
-	Silence  time.Duration `json:"silence"`
-	Patience time.Duration `json:"patience"`
-	Margin   uint64        `json:"margin"`
+	Silence time.Duration `json:"silence"`
+	Timeout time.Duration `json:"patience"`
+	Margin  uint64        `json:"margin"`
 }
 
 // heartbeat returns the polling interval when nothing changes.
-func (t electionOptions) heartbeat() time.Duration {
-	return max(t.Lease.Length/10, 20*time.Millisecond)
+func (o electionOptions) heartbeat() time.Duration {
+	return max(o.Lease.Length/10, 20*time.Millisecond)
 }
 
 // differs describes how other differs from t, or returns "". Logs may differ during a configuration rollout.
-func (t electionOptions) differs(other electionOptions) string {
+func (o electionOptions) differs(other electionOptions) string {
 	switch {
-	case !sameParties(t.Voters, other.Voters):
-		return fmt.Sprintf("the voters are %v here and %v there", t.Voters, other.Voters)
-	case !sameParties(t.Holders, other.Holders):
-		return fmt.Sprintf("the nodes of the group are %v here and %v there", t.Holders, other.Holders)
-	case t.Lease != other.Lease:
-		return fmt.Sprintf("leases last %v here and %v there", t.Lease.Length, other.Lease.Length)
+	case !sameParties(o.Voters, other.Voters):
+		return fmt.Sprintf("the voters are %v here and %v there", o.Voters, other.Voters)
+	case !sameParties(o.Holders, other.Holders):
+		return fmt.Sprintf("the nodes of the group are %v here and %v there", o.Holders, other.Holders)
+	case o.Lease != other.Lease:
+		return fmt.Sprintf("leases last %v here and %v there", o.Lease.Length, other.Lease.Length)
 	}
 	return ""
 }

@@ -24,8 +24,8 @@ type message struct {
 	Grant   *vote.Grant       `json:"grant,omitempty"`
 	// Serves is a lower bound for the remaining time of the party's lease.
 	Serves time.Duration `json:"serves,omitempty"`
-	// Shut reports that the master rejects producers.
-	Shut bool `json:"shut,omitempty"`
+	// Blocked reports that the master rejects producers.
+	Blocked bool `json:"shut,omitempty"`
 	// Notes reports that the party supports vote.NoteLog.
 	Notes bool `json:"notes,omitempty"`
 	// Problem explains why a request was rejected. The other fields are then unset.
@@ -40,7 +40,7 @@ type peer struct {
 	lastSeen time.Time
 	asked    time.Time     // when the newest answered request was sent
 	serves   time.Time     // end of its lease
-	shut     bool          // it rejects producers
+	blocked  bool          // it rejects producers
 	notes    bool          // it supports notes
 	records  []vote.Record // its records during bootstrap; nil until it is first seen
 	problem  string
@@ -87,16 +87,16 @@ func (e *Election) poll(ctx context.Context, to vote.Party) {
 		})
 		select {
 		case <-answered:
-		case <-time.After(time.Duration(resendFraction * float64(e.cfg.Terms.Silence))):
+		case <-time.After(time.Duration(resendFraction * float64(e.cfg.Options.Silence))):
 		}
-		timer.Reset(max(e.cfg.Terms.heartbeat()-time.Since(began), 0))
+		timer.Reset(max(e.cfg.Options.heartbeat()-time.Since(began), 0))
 	}
 }
 
 // ask accepts an answer for as long as a grant in it could extend the lease. Discarding late answers would end
 // every term on a machine that is merely slow. It is safe because a lease counts from when it was requested.
 func (e *Election) ask(ctx context.Context, to vote.Party, began time.Time) {
-	ctx, cancel := context.WithTimeout(ctx, max(e.cfg.Terms.Lease.Length, e.cfg.Terms.Silence))
+	ctx, cancel := context.WithTimeout(ctx, max(e.cfg.Options.Lease.Length, e.cfg.Options.Silence))
 	defer cancel()
 	answer, err := e.cfg.Ask(ctx, to, e.outgoing(to))
 	if err != nil {
@@ -104,7 +104,7 @@ func (e *Election) ask(ctx context.Context, to vote.Party, began time.Time) {
 	}
 	w, records, err := parse(answer)
 	if err != nil || w.Problem != "" || w.From != to {
-		e.objected(to, w, err)
+		e.noteRejection(to, w, err)
 		return
 	}
 	e.mu.Lock()
@@ -125,7 +125,7 @@ func (e *Election) ask(ctx context.Context, to vote.Party, began time.Time) {
 	e.receive(w, records)
 }
 
-func (e *Election) objected(to vote.Party, w message, err error) {
+func (e *Election) noteRejection(to vote.Party, w message, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	p := e.peer(to)
@@ -146,7 +146,7 @@ func (e *Election) Answer(request []byte) []byte {
 		err = fmt.Errorf("%w: it is about %s", ErrMessage, w.Target)
 	}
 	if err == nil {
-		if text := e.cfg.Terms.differs(w.Terms); text != "" {
+		if text := e.cfg.Options.differs(w.Terms); text != "" {
 			err = fmt.Errorf("%w: %s; give all nodes of the group the same configuration", ErrMessage, text)
 		}
 	}
@@ -167,7 +167,7 @@ func refuse(err error) []byte {
 // receive processes another party's message. mu must be held.
 func (e *Election) receive(w message, records []vote.Record) {
 	p := e.peer(w.From)
-	p.lastSeen, p.problem, p.notes, p.shut = time.Now(), "", w.Notes, w.Shut
+	p.lastSeen, p.problem, p.notes, p.blocked = time.Now(), "", w.Notes, w.Blocked
 	if w.Serves == 0 && !p.serves.IsZero() { // it has resigned
 		p.serves = time.Time{}
 		e.notify()
@@ -190,8 +190,8 @@ func (e *Election) outgoing(to vote.Party) []byte {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	p := e.peer(to)
-	w := message{From: e.cfg.Self, Target: e.cfg.Target, Terms: e.cfg.Terms, Notes: true, Ask: p.ask, Grant: p.grant, Serves: e.machine.LeaseLeft(e.cfg.Clock.Now())}
-	w.Shut = w.Serves > 0 && e.cfg.Shut != nil && e.cfg.Shut()
+	w := message{From: e.cfg.Self, Target: e.cfg.Target, Terms: e.cfg.Options, Notes: true, Ask: p.ask, Grant: p.grant, Serves: e.machine.LeaseLeft(e.cfg.Clock.Now())}
+	w.Blocked = w.Serves > 0 && e.cfg.Blocked != nil && e.cfg.Blocked()
 	p.ask, p.grant = nil, nil
 	select {
 	case <-p.wake: // this message covers it

@@ -47,13 +47,13 @@ func readStorage(path string, restored bool) (storage, error) {
 }
 
 // put blocks until the record is on disk. On error, m is unchanged.
-func (m *storage) put(path string, r vote.Record) error {
-	last := maps.Clone(m.last)
+func (s *storage) put(path string, r vote.Record) error {
+	last := maps.Clone(s.last)
 	last[r.Kind] = r
-	return m.replace(path, m.Whole, last)
+	return s.replace(path, s.Whole, last)
 }
 
-func (m *storage) replace(path string, whole bool, last map[vote.Kind]vote.Record) error {
+func (s *storage) replace(path string, whole bool, last map[vote.Kind]vote.Record) error {
 	next := storage{Format: storageFormat, Whole: whole, Records: map[vote.Kind]json.RawMessage{}, last: last}
 	for kind, r := range last {
 		text, err := r.Encode()
@@ -67,15 +67,15 @@ func (m *storage) replace(path string, whole bool, last map[vote.Kind]vote.Recor
 		err = checkpoint.Save(path, body)
 	}
 	if err == nil {
-		*m = next
+		*s = next
 	}
 	return err
 }
 
 // records returns the records in a valid write order.
-func (m *storage) records() (all []vote.Record) {
-	for _, kind := range slices.Sorted(maps.Keys(m.last)) {
-		all = append(all, m.last[kind])
+func (s *storage) records() (all []vote.Record) {
+	for _, kind := range slices.Sorted(maps.Keys(s.last)) {
+		all = append(all, s.last[kind])
 	}
 	return all
 }

@@ -25,11 +25,11 @@ const theLog = "ORDERS@us-east"
 
 // parties connects elections over a simulated network whose paths can be cut.
 type parties struct {
-	t     *testing.T
-	start time.Time
-	dir   string
-	terms electionOptions
-	delay atomic.Int64 // added to each reply
+	t       *testing.T
+	start   time.Time
+	dir     string
+	options electionOptions
+	delay   atomic.Int64 // added to each reply
 
 	mu  sync.Mutex // guards the fields below, and the members
 	all map[vote.Party]*member
@@ -42,9 +42,9 @@ type member struct {
 	parties *parties
 	until   time.Duration // end of its lease
 	opened  vote.Term     // for which it has opened the log
-	terms   []vote.Term   // under which it served
+	options []vote.Term   // under which it served
 	events  chan vote.Event
-	shut    atomic.Bool // it rejects producers
+	blocked atomic.Bool // it rejects producers
 	stop    func()
 }
 
@@ -55,9 +55,9 @@ func (p *parties) Now() time.Duration { return time.Since(p.start) }
 func (p *parties) CountsSuspension() bool { return true }
 
 func newParties(t *testing.T, voters ...vote.Party) *parties {
-	return &parties{t: t, start: time.Now(), dir: t.TempDir(), all: map[vote.Party]*member{}, cut: map[[2]vote.Party]bool{}, terms: electionOptions{
+	return &parties{t: t, start: time.Now(), dir: t.TempDir(), all: map[vote.Party]*member{}, cut: map[[2]vote.Party]bool{}, options: electionOptions{
 		Voters: voters, Holders: []vote.Party{"us-east-1", "us-east-2"}, Logs: []string{theLog},
-		Lease: lease.Terms{Length: 2 * time.Second, Drift: 0.01}, Silence: time.Second, Patience: time.Second,
+		Lease: lease.Terms{Length: 2 * time.Second, Drift: 0.01}, Silence: time.Second, Timeout: time.Second,
 	}}
 }
 
@@ -65,11 +65,11 @@ func (p *parties) file(self vote.Party) string { return filepath.Join(p.dir, str
 
 func (p *parties) launch(self vote.Party) *member {
 	m := &member{parties: p, events: make(chan vote.Event, 100)}
-	e, err := newElection(electionConfig{Self: self, Target: "master/us-east", Terms: p.terms, File: p.file(self), Clock: p, Log: slog.New(slog.DiscardHandler),
+	e, err := newElection(electionConfig{Self: self, Target: "master/us-east", Options: p.options, File: p.file(self), Clock: p, Log: slog.New(slog.DiscardHandler),
 		Ask: func(ctx context.Context, to vote.Party, request []byte) ([]byte, error) {
 			return p.carry(ctx, self, to, request)
 		},
-		Do: m.do, Shut: m.shut.Load,
+		Do: m.do, Blocked: m.blocked.Load,
 	})
 	if err != nil {
 		p.t.Fatal(err)
@@ -139,8 +139,8 @@ func (m *member) do(a vote.Action) {
 		if a.Term != m.opened {
 			m.parties.t.Errorf("%s serves term %s, and has opened the log for term %s", m.cfg.Self, a.Term, m.opened)
 		}
-		if n := len(m.terms); n == 0 || m.terms[n-1] != a.Term {
-			m.terms = append(m.terms, a.Term)
+		if n := len(m.options); n == 0 || m.options[n-1] != a.Term {
+			m.options = append(m.options, a.Term)
 		}
 		m.until = a.Until
 		for p, other := range m.parties.all {
@@ -166,7 +166,7 @@ func (m *member) serves() bool {
 func (m *member) served() []vote.Term {
 	m.parties.mu.Lock()
 	defer m.parties.mu.Unlock()
-	return slices.Clone(m.terms)
+	return slices.Clone(m.options)
 }
 
 // cutOff partitions one from the given parties, and heals all other paths.
@@ -241,9 +241,9 @@ func TestBlockedMasterIsAnnounced(t *testing.T) {
 		one, two := p.launch("us-east-1"), p.launch("us-east-2")
 		one.Submit(vote.Claim{})
 		p.await(5*time.Second, "the first master", one.serves)
-		for _, shut := range []bool{true, false} {
-			one.shut.Store(shut)
-			p.await(time.Second, fmt.Sprintf("us-east-2 learns that shut is %t", shut), func() bool { return two.Shut("us-east-1") == shut })
+		for _, blocked := range []bool{true, false} {
+			one.blocked.Store(blocked)
+			p.await(time.Second, fmt.Sprintf("us-east-2 learns that shut is %t", blocked), func() bool { return two.Blocked("us-east-1") == blocked })
 		}
 		if master, _, _ := two.Master(); master != "us-east-1" {
 			t.Errorf("%q is master", master)
@@ -335,7 +335,7 @@ func TestVoterAbstainsAfterDiskLoss(t *testing.T) {
 // It also rejects groups that do not list it as a voter.
 func TestAWitnessNeedsNoConfiguration(t *testing.T) {
 	p := newParties(t, "us-east-1", "us-east-2", "eu-west-1")
-	one, err := newElection(electionConfig{Self: "us-east-1", Target: "master/us-east", Terms: p.terms, File: p.file("us-east-1"), Clock: p, Log: slog.New(slog.DiscardHandler)})
+	one, err := newElection(electionConfig{Self: "us-east-1", Target: "master/us-east", Options: p.options, File: p.file("us-east-1"), Clock: p, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -359,14 +359,14 @@ func TestAWitnessNeedsNoConfiguration(t *testing.T) {
 func TestMismatchedSettingsAreRejected(t *testing.T) {
 	p := newParties(t, "us-east-1", "us-east-2")
 	make := func(self vote.Party) *Election {
-		e, err := newElection(electionConfig{Self: self, Target: "master/us-east", Terms: p.terms, File: p.file(self), Clock: p, Log: slog.New(slog.DiscardHandler)})
+		e, err := newElection(electionConfig{Self: self, Target: "master/us-east", Options: p.options, File: p.file(self), Clock: p, Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return e
 	}
 	one := make("us-east-1")
-	p.terms.Voters = append(p.terms.Voters, "eu-west-1")
+	p.options.Voters = append(p.options.Voters, "eu-west-1")
 	two := make("us-east-2")
 	if w, _, err := parse(two.Answer(one.outgoing("us-east-2"))); err != nil || !strings.Contains(w.Problem, "eu-west-1") {
 		t.Errorf("reply: %+v, %v", w, err)
@@ -376,7 +376,7 @@ func TestMismatchedSettingsAreRejected(t *testing.T) {
 func TestOlderVersionsDoNotSupportNotes(t *testing.T) {
 	p := newParties(t, "us-east-1", "us-east-2")
 	make := func(self vote.Party) *Election {
-		e, err := newElection(electionConfig{Self: self, Target: "master/us-east", Terms: p.terms, File: p.file(self), Clock: p, Log: slog.New(slog.DiscardHandler)})
+		e, err := newElection(electionConfig{Self: self, Target: "master/us-east", Options: p.options, File: p.file(self), Clock: p, Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -385,11 +385,11 @@ func TestOlderVersionsDoNotSupportNotes(t *testing.T) {
 	one, two := make("us-east-1"), make("us-east-2")
 	request := one.outgoing("us-east-2")
 	for _, c := range []struct {
-		request   string
-		forgetful int
+		request  string
+		outdated int
 	}{{"{", 1}, {string(request), 0}, {strings.Replace(string(request), `"notes":true`, `"other":true`, 1), 1}} {
 		two.Answer([]byte(c.request))
-		if got := two.Forgetful(); len(got) != c.forgetful {
+		if got := two.WithoutNotes(); len(got) != c.outdated {
 			t.Errorf("after %s: %v", c.request, got)
 		}
 	}

@@ -55,12 +55,12 @@ func New(deps Deps) (*Member, error) {
 	}
 	var err error
 	s.election, err = newElection(electionConfig{
-		Self: vote.Party(deps.Config.Node), Target: vote.Target("master/" + deps.Config.Region), Terms: terms(deps.Config),
-		File: filepath.Join(deps.Config.Data, "master"), Forgetful: deps.Restored,
+		Self: vote.Party(deps.Config.Node), Target: vote.Target("master/" + deps.Config.Region), Options: optionsOf(deps.Config),
+		File: filepath.Join(deps.Config.Data, "master"), Restored: deps.Restored,
 		Ask: func(ctx context.Context, to vote.Party, request []byte) ([]byte, error) {
 			return deps.Network.Notify(ctx, geo.Region(to), request)
 		},
-		Do: p.onAction, Shut: func() bool { return p.Permit() != nil }, Log: deps.Log,
+		Do: p.onAction, Blocked: func() bool { return p.Permit() != nil }, Log: deps.Log,
 	})
 	if err != nil {
 		return nil, err
@@ -68,85 +68,85 @@ func New(deps Deps) (*Member, error) {
 	return p, nil
 }
 
-// terms returns the region's election settings.
-func terms(cfg *configs.Config) electionOptions {
-	terms := electionOptions{
-		Lease: lease.Terms{Length: leaseLength, Drift: leaseDrift}, Silence: peerTimeout, Patience: claimDelay, Margin: vote.MinMargin,
+// optionsOf returns the region's election settings.
+func optionsOf(cfg *configs.Config) electionOptions {
+	options := electionOptions{
+		Lease: lease.Terms{Length: leaseLength, Drift: leaseDrift}, Silence: peerTimeout, Timeout: claimDelay, Margin: vote.MinMargin,
 		Logs: []string{geo.ControlLog(cfg.Region).Stream()},
 	}
 	for _, name := range cfg.Broker.Nodes {
-		terms.Holders = append(terms.Holders, vote.Party(name))
+		options.Holders = append(options.Holders, vote.Party(name))
 	}
-	terms.Voters = slices.Clone(terms.Holders)
+	options.Voters = slices.Clone(options.Holders)
 	if cfg.Broker.Witness != "" {
-		terms.Voters = append(terms.Voters, vote.Party(cfg.Broker.Witness))
+		options.Voters = append(options.Voters, vote.Party(cfg.Broker.Witness))
 	}
 	for _, log := range cfg.Logs {
 		if slices.Contains(log.Regions, cfg.Region) {
 			for _, id := range log.CommitLogs(cfg.Region) {
-				terms.Logs = append(terms.Logs, id.Stream())
+				options.Logs = append(options.Logs, id.Stream())
 			}
 		}
 	}
-	return terms
+	return options
 }
 
 // Elect takes part in elections until ctx is cancelled. It must keep running during a handover.
-func (p *Member) Elect(ctx context.Context) { p.election.Run(ctx) }
+func (m *Member) Elect(ctx context.Context) { m.election.Run(ctx) }
 
 // Vote handles another party's election request.
-func (p *Member) Vote(request []byte) (answer []byte) { return p.election.Answer(request) }
+func (m *Member) Vote(request []byte) (answer []byte) { return m.election.Answer(request) }
 
 // Open marks the node's streams as a slave's copies, and blocks reads of logs without slave_reads. It must be called
 // before clients connect.
-func (p *Member) Open() error {
-	p.Broker.About(p.served)
-	return p.withhold(false)
+func (m *Member) Open() error {
+	m.Broker.About(m.served)
+	return m.withhold(false)
 }
 
-// Grown applies a slave's read restrictions to a log's new queues.
-func (p *Member) Grown() {
-	if !p.isSlave() {
+// QueuesAdded applies a slave's read restrictions to a log's new queues.
+func (m *Member) QueuesAdded() {
+	if !m.isSlave() {
 		return // the next role applies them
 	}
-	if err := p.withhold(false); err != nil {
-		p.Log.Error("could not restrict reads on this slave: clients may read logs that only the master should serve", "error", err)
+	if err := m.withhold(false); err != nil {
+		m.Log.Error("could not restrict reads on this slave: clients may read logs that only the master should serve", "error", err)
 	}
 }
 
 // onAction handles urgent actions and queues the rest for Run. The election calls it, so it must not call the election.
-func (p *Member) onAction(a vote.Action) {
+func (m *Member) onAction(a vote.Action) {
 	switch a := a.(type) {
 	case vote.Extend:
-		if p.extend(a) {
+		if m.extend(a) {
 			return
 		}
 	case vote.Fence:
-		p.shut()
+		m.blocked()
 	}
 	select {
-	case p.actions <- a:
+	case m.actions <- a:
 	default:
-		p.Log.Error("dropping an election action: the queue is full", "left out", fmt.Sprintf("%T", a))
+		m.Log.Error("dropping an election action: the queue is full", "left out", fmt.Sprintf("%T", a))
 	}
 }
 
-// shut blocks producers, even if this term's lease is still valid.
-func (p *Member) shut() {
-	p.term.end()
-	if err := p.Broker.Shut(p.Configured.Topics()); err != nil {
-		p.Log.Error("could not block the topics of a master that has lost its lease; its logs are being fenced", "error", err)
+// blocked blocks producers, even if this term's lease is still valid.
+func (m *Member) blocked() {
+	m.term.end()
+	if err := m.Broker.Shut(m.Configured.Topics()); err != nil {
+		m.Log.Error("could not block the topics of a master that has lost its lease; its logs are being fenced", "error", err)
 	}
 }
 
 // Run performs the node's role until ctx is cancelled. A master then waits for a slave to catch up and resigns. Only
 // Run ends roles.
-func (p *Member) Run(ctx context.Context) {
+func (m *Member) Run(ctx context.Context) {
 	roles := context.WithoutCancel(ctx)
-	p.drain()
-	p.claim.started = time.Now()
-	p.follow(roles)
-	defer p.roles.end()
+	m.drain()
+	m.claim.started = time.Now()
+	m.follow(roles)
+	defer m.roles.end()
 	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
 	seconds := time.NewTicker(time.Second)
@@ -154,72 +154,72 @@ func (p *Member) Run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
-			p.handOver(roles)
+			m.handOver(roles)
 			return
-		case a := <-p.actions:
-			p.act(roles, a)
+		case a := <-m.actions:
+			m.act(roles, a)
 		case <-ticker.C:
-			p.maybeClaim()
-			p.raise()
-			p.applyNote()
+			m.maybeClaim()
+			m.raise()
+			m.applyNote()
 		case now := <-seconds.C:
-			p.sampleThroughput(now)
-			p.yield(roles, now)
-			p.supersedeNote()
+			m.sampleThroughput(now)
+			m.yield(roles, now)
+			m.supersedeNote()
 		}
 	}
 }
 
 // drain discards actions that were queued before Run started.
-func (p *Member) drain() {
+func (m *Member) drain() {
 	for {
 		select {
-		case <-p.actions:
+		case <-m.actions:
 		default:
 			return
 		}
 	}
 }
 
-func (p *Member) act(ctx context.Context, a vote.Action) {
+func (m *Member) act(ctx context.Context, a vote.Action) {
 	switch a := a.(type) {
 	case vote.Freeze:
-		p.roles.end()
-		reaches, err := p.fence(ctx)
+		m.roles.end()
+		reaches, err := m.fence(ctx)
 		if err == nil {
-			p.election.Submit(vote.Frozen{Term: a.Term, Reaches: reaches})
+			m.election.Submit(vote.Frozen{Term: a.Term, Reaches: reaches})
 		} else if ctx.Err() == nil {
-			p.Log.Error("could not determine the ends of the logs; the next master must proceed without this node", "error", err)
+			m.Log.Error("could not determine the ends of the logs; the next master must proceed without this node", "error", err)
 		}
-		p.follow(ctx)
+		m.follow(ctx)
 	case vote.Opening:
-		p.roles.end()
-		p.lead(ctx, a)
+		m.roles.end()
+		m.lead(ctx, a)
 	case vote.Extend: // repeated for each one until the election agrees
-		if p.Elected() {
-			p.Log.Error("this node holds the lease of a term for which it has not opened the logs: resigning", "term", a.Term.String())
-			p.resign()
+		if m.Elected() {
+			m.Log.Error("this node holds the lease of a term for which it has not opened the logs: resigning", "term", a.Term.String())
+			m.resign()
 		}
 	case vote.Fence:
-		p.Log.Warn("this node is no longer master", "term", a.Term.String(), "why", a.Why)
-		p.roles.end()
-		if _, err := p.fence(ctx); err != nil && ctx.Err() == nil {
-			p.Log.Error("could not fence the logs of a master that has lost its lease; clients are blocked", "error", err)
+		m.Log.Warn("this node is no longer master", "term", a.Term.String(), "why", a.Why)
+		m.roles.end()
+		if _, err := m.fence(ctx); err != nil && ctx.Err() == nil {
+			m.Log.Error("could not fence the logs of a master that has lost its lease; clients are blocked", "error", err)
 		}
-		p.resign()
-		p.follow(ctx)
+		m.resign()
+		m.follow(ctx)
 	case vote.Lost:
-		p.Log.Info("another node is master", "term", a.To.String())
-		p.resign()
+		m.Log.Info("another node is master", "term", a.To.String())
+		m.resign()
 	case vote.Refused:
-		p.Log.Error("the claim for master was refused", "why", a.Why)
-		p.refuse(a.Why)
+		m.Log.Error("the claim for master was refused", "why", a.Why)
+		m.refuse(a.Why)
 	}
 }
 
 // resign ends this node's claim. It may claim again later.
-func (p *Member) resign() {
-	p.claim.end()
-	p.term.end()
-	p.election.Submit(vote.Withdraw{})
+func (m *Member) resign() {
+	m.claim.end()
+	m.term.end()
+	m.election.Submit(vote.Withdraw{})
 }

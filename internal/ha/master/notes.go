@@ -31,15 +31,15 @@ type notes struct {
 	proposing sync.Mutex
 	applied   geo.Offset // number of the term's last applied note
 	// unconfigured holds the decisions about logs that are not in this node's configuration.
-	unconfigured spreads
+	unconfigured layouts
 }
 
-// spreads is the content of a note: the current generations of the region's logs.
-type spreads []logs.Generation
+// layouts is the content of a note: the current generations of the region's logs.
+type layouts []logs.Generation
 
 // of returns the index of a log, or -1.
-func (s spreads) of(log geo.LogName) int {
-	return slices.IndexFunc(s, func(g logs.Generation) bool { return g.Log == log })
+func (l layouts) of(log geo.LogName) int {
+	return slices.IndexFunc(l, func(g logs.Generation) bool { return g.Log == log })
 }
 
 // inherit applies the decisions of earlier masters before any log is opened. A log that the note omits uses its locally
@@ -77,7 +77,7 @@ func (n *notes) written(id geo.CommitLog) bool {
 }
 
 // noted returns the generations that the voters must store. term.mu must be held.
-func (n *notes) noted() spreads {
+func (n *notes) noted() layouts {
 	all := slices.Clone(n.unconfigured)
 	for _, log := range n.Configured.Own() {
 		if g, _ := n.Queues.Known(log.Name, n.Config.Region); g.Number > 0 || g.Spread.Several() {
@@ -88,12 +88,12 @@ func (n *notes) noted() spreads {
 }
 
 // write builds the term's note with that number. term.mu must be held.
-func (n *notes) write(number geo.Offset, all spreads) vote.Reach {
+func (n *notes) write(number geo.Offset, all layouts) vote.Reach {
 	text, _ := json.Marshal(all) // cannot fail
 	return vote.Reach{Log: vote.NoteLog, Epochs: geo.Epochs{{Number: n.term.epoch, First: 1}}, Offset: number, Note: string(text)}
 }
 
-func (n *notes) read(note vote.Reach) (all spreads) {
+func (n *notes) read(note vote.Reach) (all layouts) {
 	if note.Note == "" {
 		return nil
 	}
@@ -114,7 +114,7 @@ func (n *notes) Decide(ctx context.Context, g logs.Generation) error {
 		if known, _ := n.Queues.Known(g.Log, n.Config.Region); known.Number >= g.Number {
 			return nil
 		}
-		if n.Elsewhere() != nil || n.term.Epoch() != epoch {
+		if n.CheckLeader() != nil || n.term.Epoch() != epoch {
 			return fmt.Errorf("%w: %s lost its lease during the change; the next master may or may not complete it: see geomq log ls", admin.ErrRefused, n.Config.Node)
 		}
 		if !sys.Sleep(ctx, decidePollInterval) {
@@ -128,7 +128,7 @@ func (n *notes) propose(g logs.Generation) error {
 	n.proposing.Lock()
 	defer n.proposing.Unlock()
 	region := n.Config.Region
-	if unsupported := n.election.Forgetful(); len(unsupported) > 0 {
+	if unsupported := n.election.WithoutNotes(); len(unsupported) > 0 {
 		return fmt.Errorf("%w: the voters %v for the master of %s have not responded yet, or run an older version that cannot store the number of queues: upgrade them first", admin.ErrRefused, unsupported, region)
 	}
 	room := n.election.Status().Room
@@ -155,7 +155,7 @@ func (n *notes) propose(g logs.Generation) error {
 	n.term.mu.Unlock()
 	switch {
 	case !serves:
-		return n.Elsewhere()
+		return n.CheckLeader()
 	case pending:
 		return fmt.Errorf("%w: another change was decided, or is about to be", broker.ErrTaken)
 	case more > room || !note.Fits():

@@ -86,8 +86,8 @@ func (r *roles) isSlave() bool {
 	return r.now != nil && !r.now.master
 }
 
-// Within runs work in the current role, which cancels and waits for it when it ends. Between roles it does nothing.
-func (r *roles) Within(ctx context.Context, work func(context.Context)) {
+// WithinRole runs work in the current role, which cancels and waits for it when it ends. Between roles it does nothing.
+func (r *roles) WithinRole(ctx context.Context, work func(context.Context)) {
 	if now, _ := r.enter(); now != nil {
 		defer now.work.Done()
 		work(now.ctx)
@@ -95,36 +95,36 @@ func (r *roles) Within(ctx context.Context, work func(context.Context)) {
 }
 
 // follow starts the slave role.
-func (p *Member) follow(ctx context.Context) { p.begin(ctx, false) }
+func (m *Member) follow(ctx context.Context) { m.begin(ctx, false) }
 
 // lead starts the master role, in which the logs are opened like any origin's.
-func (p *Member) lead(ctx context.Context, a vote.Opening) {
-	p.Log.Info("this node was elected master and is opening the logs", "term", a.Term.String())
-	p.term.begin(a)
-	for _, l := range p.all() {
-		l.pace = pace{}
+func (m *Member) lead(ctx context.Context, a vote.Opening) {
+	m.Log.Info("this node was elected master and is opening the logs", "term", a.Term.String())
+	m.term.begin(a)
+	for _, l := range m.all() {
+		l.rate = writeRate{}
 	}
-	p.inherit(a.Note)
-	p.begin(ctx, true)
+	m.inherit(a.Note)
+	m.begin(ctx, true)
 }
 
-func (p *Member) begin(ctx context.Context, master bool) {
-	p.Queues.Shut()
-	if err := p.withhold(master); err != nil {
-		p.Log.Error("clients may read at this slave what only the master should give out", "error", err)
+func (m *Member) begin(ctx context.Context, master bool) {
+	m.Queues.ResetRoutes()
+	if err := m.withhold(master); err != nil {
+		m.Log.Error("clients may read at this slave what only the master should give out", "error", err)
 	}
-	if r := p.roles.begin(ctx, master); master {
-		r.work.Go(func() { p.answer(r.ctx) })
+	if r := m.roles.begin(ctx, master); master {
+		r.work.Go(func() { m.answer(r.ctx) })
 	}
 }
 
 // answer starts serving the links of other regions.
-func (p *Member) answer(ctx context.Context) {
+func (m *Member) answer(ctx context.Context) {
 	for {
-		if err := p.ServeLinks(ctx); err == nil {
+		if err := m.ServeLinks(ctx); err == nil {
 			return
 		} else if ctx.Err() == nil {
-			p.Log.Error("other regions cannot reach this master, retrying", "error", err)
+			m.Log.Error("other regions cannot reach this master, retrying", "error", err)
 		}
 		if !sys.Sleep(ctx, answerRetryDelay) {
 			return
@@ -133,18 +133,18 @@ func (p *Member) answer(ctx context.Context) {
 }
 
 // Work runs one of the region's own logs in the node's current role, until ctx is cancelled.
-func (p *Member) Work(ctx context.Context, log *logs.Log) {
+func (m *Member) Work(ctx context.Context, log *logs.Log) {
 	for {
-		now := p.join(ctx)
+		now := m.join(ctx)
 		if now == nil {
 			return
 		}
 		if now.master {
 			log.Master.Store(true)
-			p.Workers.Lead(now.ctx, log)
+			m.Workers.Lead(now.ctx, log)
 			log.Master.Store(false)
 		} else {
-			p.Workers.Copy(now.ctx, log)
+			m.Workers.Copy(now.ctx, log)
 		}
 		<-now.ctx.Done() // the worker may return early
 		now.work.Done()
@@ -152,4 +152,4 @@ func (p *Member) Work(ctx context.Context, log *logs.Log) {
 }
 
 // Writes implements logs.Leadership. It is always true, because work on own logs runs within a role.
-func (p *Member) Writes(context.Context, *logs.Log) bool { return true }
+func (m *Member) Writes(context.Context, *logs.Log) bool { return true }

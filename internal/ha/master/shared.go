@@ -25,8 +25,8 @@ func (s *shared) Settled() bool { return s.Master() != "" }
 // Elected reports whether this node holds the lease. Its logs may not be open yet.
 func (s *shared) Elected() bool { return s.Master() == s.Config.Node }
 
-// Elsewhere implements logs.Leadership. Only the master executes operations.
-func (s *shared) Elsewhere() error {
+// CheckLeader implements logs.Leadership. Only the master executes operations.
+func (s *shared) CheckLeader() error {
 	if s.Elected() {
 		return nil
 	}

@@ -93,9 +93,9 @@ func (t *term) Epoch() uint64 {
 	return t.epoch
 }
 
-// Facts implements logs.Leadership. It supplies the log's next epoch, the epochs that earlier masters could have opened, and
+// FillFacts implements logs.Leadership. It supplies the log's next epoch, the epochs that earlier masters could have opened, and
 // the offsets that they could have used.
-func (t *term) Facts(f *logrecovery.Facts) {
+func (t *term) FillFacts(f *logrecovery.Facts) {
 	t.mu.Lock()
 	plan, planned := t.plans[f.Log.Stream()]
 	t.mu.Unlock()
@@ -131,9 +131,9 @@ func (t *term) Facts(f *logrecovery.Facts) {
 	}
 }
 
-// Cover implements logs.Leadership. It blocks until a majority of the voters has stored the log's epochs and a reservation
+// Reserve implements logs.Leadership. It blocks until a majority of the voters has stored the log's epochs and a reservation
 // beyond last. The first call of a term also waits for all other logs and for the lease.
-func (t *term) Cover(ctx context.Context, id geo.CommitLog, epochs geo.Epochs, last geo.Offset) error {
+func (t *term) Reserve(ctx context.Context, id geo.CommitLog, epochs geo.Epochs, last geo.Offset) error {
 	want := reachOf(id, epochs, last+minReserve)
 	t.want(want)
 	for {
@@ -181,8 +181,8 @@ func (t *term) complete() bool {
 	})
 }
 
-// While implements logs.Leadership.
-func (t *term) While(ctx context.Context, work func(context.Context)) {
+// WhileLeader implements logs.Leadership.
+func (t *term) WhileLeader(ctx context.Context, work func(context.Context)) {
 	for ctx.Err() == nil {
 		serves, changed := t.now()
 		if serves {

@@ -57,7 +57,7 @@ func (w *Witness) election(msg message) (*Election, error) {
 		return nil, err
 	}
 	e, err := newElection(electionConfig{
-		Self: w.Self, Target: msg.Target, Terms: msg.Terms, Log: w.Log, Forgetful: w.Restored,
+		Self: w.Self, Target: msg.Target, Options: msg.Terms, Log: w.Log, Restored: w.Restored,
 		File: filepath.Join(w.Dir, url.PathEscape(string(msg.Target))),
 	})
 	if err != nil {

@@ -49,7 +49,7 @@ type Balancer struct {
 func NewBalancer(deps BalancerDeps) *Balancer { return &Balancer{BalancerDeps: deps} }
 
 // Drained returns when the drain began, or zero if the broker is not drained.
-func (k *Balancer) Drained() time.Time { return k.drain.since() }
+func (b *Balancer) Drained() time.Time { return b.drain.since() }
 
 // drain is the broker's drain state. The zero value is not drained.
 type drain struct {
@@ -83,45 +83,45 @@ const (
 )
 
 // Drain implements admin.Drainer.
-func (k *Balancer) Drain(ctx context.Context, op admin.DrainOrder, report admin.Report) (admin.Outcome, error) {
-	if op.Node != k.Config.Node {
-		return admin.Outcome{}, fmt.Errorf("%w: this is node %s, not %s; geomq broker ls lists the running nodes", admin.ErrElsewhere, k.Config.Node, op.Node)
+func (b *Balancer) Drain(ctx context.Context, op admin.DrainOrder, report admin.Report) (admin.Outcome, error) {
+	if op.Node != b.Config.Node {
+		return admin.Outcome{}, fmt.Errorf("%w: this is node %s, not %s; geomq broker ls lists the running nodes", admin.ErrElsewhere, b.Config.Node, op.Node)
 	}
 	if op.Undo {
-		return k.undrain(op, report)
+		return b.undrain(op, report)
 	}
-	fit := k.fitToLead(ctx)
-	if !k.Config.Broker.Clustered() || len(fit) == 0 {
-		return admin.Outcome{}, fmt.Errorf("%w: no other broker of %s is ready to take over from %s; nothing was changed", admin.ErrRefused, k.Config.Region, k.Config.Node)
+	fit := b.eligibleLeaders(ctx)
+	if !b.Config.Broker.Clustered() || len(fit) == 0 {
+		return admin.Outcome{}, fmt.Errorf("%w: no other broker of %s is ready to take over from %s; nothing was changed", admin.ErrRefused, b.Config.Region, b.Config.Node)
 	}
 	if op.DryRun {
 		report(admin.Step{Name: stepLeave, State: admin.StepPlanned, Note: "gateways move them gracefully"})
 		report(admin.Step{Name: stepLeads, State: admin.StepPlanned})
-		return admin.Outcome{Text: fmt.Sprintf("%s would hand over to %d other brokers", k.Config.Node, len(fit))}, nil
+		return admin.Outcome{Text: fmt.Sprintf("%s would hand over to %d other brokers", b.Config.Node, len(fit))}, nil
 	}
-	k.drain.set(true)
+	b.drain.set(true)
 	report(admin.Step{Name: stepLeave, State: admin.StepDone, Note: "gateways now move them gracefully"})
-	if err := k.handOver(ctx, fit, report); err != nil {
+	if err := b.handOver(ctx, fit, report); err != nil {
 		report(admin.Step{Name: stepLeads, State: admin.StepFailed, Note: err.Error()})
 		return admin.Outcome{}, err
 	}
-	return admin.Outcome{Text: fmt.Sprintf("%s no longer leads anything and may be stopped; it returns to service when it is restarted, or with --undo", k.Config.Node)}, nil
+	return admin.Outcome{Text: fmt.Sprintf("%s no longer leads anything and may be stopped; it returns to service when it is restarted, or with --undo", b.Config.Node)}, nil
 }
 
-func (k *Balancer) undrain(op admin.DrainOrder, report admin.Report) (admin.Outcome, error) {
+func (b *Balancer) undrain(op admin.DrainOrder, report admin.Report) (admin.Outcome, error) {
 	if op.DryRun {
 		report(admin.Step{Name: stepAgain, State: admin.StepPlanned})
-		return admin.Outcome{Text: k.Config.Node + " would return to service"}, nil
+		return admin.Outcome{Text: b.Config.Node + " would return to service"}, nil
 	}
-	k.drain.set(false)
+	b.drain.set(false)
 	report(admin.Step{Name: stepAgain, State: admin.StepDone})
-	return admin.Outcome{Text: k.Config.Node + " is back in service; leadership is rebalanced within about a minute"}, nil
+	return admin.Outcome{Text: b.Config.Node + " is back in service; leadership is rebalanced within about a minute"}, nil
 }
 
 // handOver retries until the broker leads nothing, because others may still be catching up or electing a leader.
-func (k *Balancer) handOver(ctx context.Context, fit candidates, report admin.Report) error {
+func (b *Balancer) handOver(ctx context.Context, fit candidates, report admin.Report) error {
 	for deadline := time.Now().Add(drainTimeout); ; {
-		err := k.Broker.HandOver(ctx, fit.has, func(done, total int) {
+		err := b.Broker.HandOver(ctx, fit.has, func(done, total int) {
 			state := admin.StepRunning
 			if done == total {
 				state = admin.StepDone
@@ -142,70 +142,70 @@ func (k *Balancer) handOver(ctx context.Context, fit candidates, report admin.Re
 
 // Run balances leadership across the region's brokers: a broker that leads two streams more than another transfers one.
 // A broker that is drained or has a full disk transfers all.
-func (k *Balancer) Run(ctx context.Context) {
-	if !k.Config.Broker.Clustered() {
+func (b *Balancer) Run(ctx context.Context) {
+	if !b.Config.Broker.Clustered() {
 		return
 	}
 	for looked := time.Now(); sys.Sleep(ctx, drainInterval); {
-		drained := !k.drain.since().IsZero() || k.Disk.Refusal() != ""
-		if !drained && (time.Since(looked) < balanceInterval || k.Readiness.Unready() != nil) {
+		drained := !b.drain.since().IsZero() || b.Disk.Refusal() != ""
+		if !drained && (time.Since(looked) < balanceInterval || b.Readiness.Unready() != nil) {
 			continue
 		}
 		looked = time.Now()
-		fit := sync.OnceValue(func() candidates { return k.fitToLead(ctx) }) // lazily, because it fetches their full status
+		fit := sync.OnceValue(func() candidates { return b.eligibleLeaders(ctx) }) // lazily, because it fetches their full status
 		var err error
 		if !drained {
-			_, err = k.Broker.EvenOut(ctx, func(node string) bool { return fit().has(node) })
+			_, err = b.Broker.EvenOut(ctx, func(node string) bool { return fit().has(node) })
 		} else if len(fit()) > 0 {
-			err = k.Broker.HandOver(ctx, fit().has, func(int, int) {})
+			err = b.Broker.HandOver(ctx, fit().has, func(int, int) {})
 		}
 		if err != nil && ctx.Err() == nil {
-			k.Log.Debug("could not transfer leadership, retrying", "error", err)
+			b.Log.Debug("could not transfer leadership, retrying", "error", err)
 		}
 	}
 }
 
 // Leave transfers leadership before the broker stops, so that others need not wait for a timeout.
-func (k *Balancer) Leave() {
-	if !k.Config.Broker.Clustered() {
+func (b *Balancer) Leave() {
+	if !b.Config.Broker.Clustered() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()
-	fit := k.fitToLead(ctx)
+	fit := b.eligibleLeaders(ctx)
 	if len(fit) == 0 {
 		return // the whole region is stopping
 	}
-	if err := k.Broker.HandOver(ctx, fit.has, func(int, int) {}); err != nil {
-		k.Log.Info("stopping while this broker is still a leader: others take over in a second", "error", err)
+	if err := b.Broker.HandOver(ctx, fit.has, func(int, int) {}); err != nil {
+		b.Log.Info("stopping while this broker is still a leader: others take over in a second", "error", err)
 	}
 }
 
 // candidates is the set of brokers that may become leaders.
 type candidates map[string]bool
 
-func (f candidates) has(node string) bool { return f[node] }
+func (c candidates) has(node string) bool { return c[node] }
 
-// fitToLead returns the region's other brokers that are ready and have free disk space.
-func (k *Balancer) fitToLead(ctx context.Context) candidates {
+// eligibleLeaders returns the region's other brokers that are ready and have free disk space.
+func (b *Balancer) eligibleLeaders(ctx context.Context) candidates {
 	ctx, cancel := context.WithTimeout(ctx, drainInterval)
 	defer cancel()
-	return k.others(ctx, func(node *admin.Client) bool {
+	return b.others(ctx, func(node *admin.Client) bool {
 		return node.Ready(ctx) == nil && diskIn(ctx, node, admin.DiskOK, admin.DiskLow)
 	})
 }
 
 // others returns the region's other reachable nodes that satisfy should.
-func (k *Balancer) others(ctx context.Context, should func(*admin.Client) bool) candidates {
+func (b *Balancer) others(ctx context.Context, should func(*admin.Client) bool) candidates {
 	fit := candidates{}
 	var mu sync.Mutex
 	var asking sync.WaitGroup
-	for _, peer := range k.Peers.Of(k.Config.Region) {
-		if peer.Name == k.Config.Node || peer.Admin == "" {
+	for _, peer := range b.Peers.Of(b.Config.Region) {
+		if peer.Name == b.Config.Node || peer.Admin == "" {
 			continue
 		}
 		asking.Go(func() {
-			client, err := k.Peers.Client(peer)
+			client, err := b.Peers.Client(peer)
 			if err != nil {
 				return
 			}
@@ -227,12 +227,12 @@ func diskIn(ctx context.Context, node *admin.Client, states ...admin.DiskState) 
 	return err == nil && !slices.ContainsFunc(status.Disks, func(d admin.Disk) bool { return !slices.Contains(states, d.State) })
 }
 
-// Possible reports whether another broker could take over now.
-func (k *Balancer) Possible(ctx context.Context) bool {
-	return k.Config.Broker.Clustered() && len(k.fitToLead(ctx)) > 0
+// HasSuccessor reports whether another broker could take over now.
+func (b *Balancer) HasSuccessor(ctx context.Context) bool {
+	return b.Config.Broker.Clustered() && len(b.eligibleLeaders(ctx)) > 0
 }
 
 // SpaceElsewhere reports whether another reachable node of the region has free disk space.
-func (k *Balancer) SpaceElsewhere(ctx context.Context) bool {
-	return len(k.others(ctx, func(node *admin.Client) bool { return diskIn(ctx, node, admin.DiskOK) })) > 0
+func (b *Balancer) SpaceElsewhere(ctx context.Context) bool {
+	return len(b.others(ctx, func(node *admin.Client) bool { return diskIn(ctx, node, admin.DiskOK) })) > 0
 }

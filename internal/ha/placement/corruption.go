@@ -69,8 +69,8 @@ func (d *corruptionDetector) renew(id geo.CommitLog, why string) {
 	d.renewed[id], d.due = why, true
 }
 
-// takeDue returns errCorruptCopy once for each required broker restart.
-func (d *corruptionDetector) takeDue() error {
+// takeRestartRequest returns errCorruptCopy once for each required broker restart.
+func (d *corruptionDetector) takeRestartRequest() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.due {

@@ -29,11 +29,11 @@ func stale(held broker.Held) bool {
 }
 
 // StallReason returns the reason why a log accepts no writes according to its brokers, or "".
-func (k *Reconciler) StallReason(held broker.Held) string {
+func (r *Reconciler) StallReason(held broker.Held) string {
 	if !stale(held) && held.Agrees() {
 		return ""
 	}
-	unreachable := unreachableBrokers(held, k.Broker.Neighbours)
+	unreachable := unreachableBrokers(held, r.Broker.Neighbours)
 	switch {
 	case len(unreachable) == 1 && len(held.Copies) == 1:
 		return fmt.Sprintf("broker %s, which has its only copy, is unreachable: start it again", unreachable[0])
@@ -82,14 +82,14 @@ func (s *stateCache) get(b *broker.Broker) ([]broker.Held, error) {
 
 // Stalls returns an error for each open log that accepts no writes because brokers are unreachable. Queues pinned to a
 // single broker are ignored, since they do not block the others.
-func (k *Reconciler) Stalls(all []*logs.Log) (errs []error) {
-	if !k.Logs.Broker.Clustered() {
+func (r *Reconciler) Stalls(all []*logs.Log) (errs []error) {
+	if !r.Logs.Broker.Clustered() {
 		return nil
 	}
 	leaderless := map[geo.CommitLog]bool{}
 	for _, log := range all {
 		if log.IsOrigin() && !log.Pinned && log.Opened() {
-			if _, known := k.Broker.KnownLeader(log.ID); !known {
+			if _, known := r.Broker.KnownLeader(log.ID); !known {
 				leaderless[log.ID] = true
 			}
 		}
@@ -97,7 +97,7 @@ func (k *Reconciler) Stalls(all []*logs.Log) (errs []error) {
 	if len(leaderless) == 0 {
 		return nil
 	}
-	stateCache, err := k.cache.get(k.Broker)
+	stateCache, err := r.cache.get(r.Broker)
 	if err != nil {
 		return []error{fmt.Errorf("cannot determine whether logs accept writes: %w", err)}
 	}
@@ -105,7 +105,7 @@ func (k *Reconciler) Stalls(all []*logs.Log) (errs []error) {
 		if !leaderless[held.ID] {
 			continue
 		}
-		if why := k.StallReason(held); why != "" {
+		if why := r.StallReason(held); why != "" {
 			errs = append(errs, fmt.Errorf("%s accepts no writes: %s", held.ID, why))
 		}
 	}
@@ -113,9 +113,9 @@ func (k *Reconciler) Stalls(all []*logs.Log) (errs []error) {
 }
 
 // Describe returns the state of each broker's copy of a log.
-func (k *Reconciler) Describe(held broker.Held) []admin.Copy {
+func (r *Reconciler) Describe(held broker.Held) []admin.Copy {
 	var copies []admin.Copy
-	unreachable := unreachableBrokers(held, k.Broker.Neighbours)
+	unreachable := unreachableBrokers(held, r.Broker.Neighbours)
 	for _, c := range held.Copies {
 		behind := min(c.Behind, uint64(held.Extent.Last))
 		shown := admin.Copy{
@@ -129,7 +129,7 @@ func (k *Reconciler) Describe(held broker.Held) []admin.Copy {
 			shown.Offline, shown.InSync, shown.SilentSeconds = true, false, time.Since(held.Silent).Seconds()
 		}
 		if !c.Leads {
-			shown.TransferredByteInSecond = k.rates.rate(held, c.Broker)
+			shown.TransferredByteInSecond = r.rates.rate(held, c.Broker)
 		}
 		copies = append(copies, shown)
 	}

@@ -21,35 +21,35 @@ type copyID struct {
 	broker string
 }
 
-func (l *transferRates) meter(log geo.CommitLog, broker string) *logs.RateMeter {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.of == nil {
-		l.of = map[copyID]*logs.RateMeter{}
+func (r *transferRates) meter(log geo.CommitLog, broker string) *logs.RateMeter {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.of == nil {
+		r.of = map[copyID]*logs.RateMeter{}
 	}
 	key := copyID{log, broker}
-	if l.of[key] == nil {
-		l.of[key] = new(logs.RateMeter)
+	if r.of[key] == nil {
+		r.of[key] = new(logs.RateMeter)
 	}
-	return l.of[key]
+	return r.of[key]
 }
 
 // sample records the progress of the slaves of all logs.
-func (l *transferRates) sample(all []broker.Held, now time.Time) {
+func (r *transferRates) sample(all []broker.Held, now time.Time) {
 	for _, h := range all {
 		entries := uint64(max(h.Extent.First, 1)-1) + h.Extent.Entries // skipped offsets have no size
 		for _, c := range h.Copies {
 			if !c.Leads {
-				l.meter(h.ID, c.Broker).Sample(entries-min(c.Behind, entries), now)
+				r.meter(h.ID, c.Broker).Sample(entries-min(c.Behind, entries), now)
 			}
 		}
 	}
 }
 
 // rate returns the recent transfer rate to a broker's copy, in bytes per second.
-func (l *transferRates) rate(h broker.Held, broker string) uint64 {
+func (r *transferRates) rate(h broker.Held, broker string) uint64 {
 	if h.Extent.Entries == 0 {
 		return 0
 	}
-	return uint64(float64(l.meter(h.ID, broker).Rate()) * float64(h.Extent.Bytes) / float64(h.Extent.Entries))
+	return uint64(float64(r.meter(h.ID, broker).Rate()) * float64(h.Extent.Bytes) / float64(h.Extent.Entries))
 }

@@ -16,22 +16,22 @@ import (
 )
 
 // Unready returns an error if clients should use another node.
-func (p *Member) Unready() error {
-	self, region := p.Config.Node, p.Config.Region
-	switch master, _, _ := p.election.Master(); string(master) {
+func (m *Member) Unready() error {
+	self, region := m.Config.Node, m.Config.Region
+	switch master, _, _ := m.election.Master(); string(master) {
 	case self:
-		return p.Permit()
+		return m.Permit()
 	case "":
-		return fmt.Errorf("region %s has no master: %s", region, p.election.Status().Text)
+		return fmt.Errorf("region %s has no master: %s", region, m.election.Status().Text)
 	default:
 		return fmt.Errorf("%s is a slave; publish to %s, the master of %s, or through a gateway", self, master, region)
 	}
 }
 
 // Problems returns the reasons for which other nodes are excluded from the election.
-func (p *Member) Problems() (problems []string) {
-	for _, problem := range p.election.Problems() {
-		problems = append(problems, fmt.Sprintf("the master of %s is elected without %s; does it run this version, with the same configuration?", p.Config.Region, problem))
+func (m *Member) Problems() (problems []string) {
+	for _, problem := range m.election.Problems() {
+		problems = append(problems, fmt.Sprintf("the master of %s is elected without %s; does it run this version, with the same configuration?", m.Config.Region, problem))
 	}
 	return problems
 }
@@ -41,16 +41,16 @@ const electionGrace = 10 * time.Second
 
 // Annotate marks the master as the region's only usable broker. It also excludes other regions, because a failed master
 // is replaced within seconds, unless the region is drained or electionGrace has passed.
-func (p *Member) Annotate(entries []gateway.Entry) []gateway.Entry {
-	master, until, _ := p.election.Master()
-	ours := func(e gateway.Entry) bool { return e.Region == p.Config.Region }
-	stays := !p.vacancy.lasts(master != "", electionGrace) &&
+func (m *Member) Annotate(entries []gateway.Entry) []gateway.Entry {
+	master, until, _ := m.election.Master()
+	ours := func(e gateway.Entry) bool { return e.Region == m.Config.Region }
+	stays := !m.vacancy.lasts(master != "", electionGrace) &&
 		!slices.ContainsFunc(entries, func(e gateway.Entry) bool { return ours(e) && e.Standing == gateway.Draining })
 	for i := range entries {
 		switch e := &entries[i]; {
 		case !ours(*e):
 			if stays {
-				e.Standing, e.Why = gateway.Draining, fmt.Sprintf("clients of %s stay there, or wait for its next master", p.Config.Region)
+				e.Standing, e.Why = gateway.Draining, fmt.Sprintf("clients of %s stay there, or wait for its next master", m.Config.Region)
 			}
 		case master == "":
 			e.Standing, e.Why = gateway.Fenced, "its region has no master now"
@@ -84,37 +84,37 @@ func (v *vacancy) lasts(master bool, long time.Duration) bool {
 }
 
 // whyBlocked returns why producers cannot write a log whose local copy is healthy, or "".
-func (p *Member) whyBlocked(l *ownLog, master string) string {
+func (m *Member) whyBlocked(l *ownLog, master string) string {
 	switch {
 	case master == "":
-		return cmp.Or(p.election.Status().Text, "there is no master")
-	case master != p.Config.Node && p.election.Shut(vote.Party(master)):
+		return cmp.Or(m.election.Status().Text, "there is no master")
+	case master != m.Config.Node && m.election.Blocked(vote.Party(master)):
 		return fmt.Sprintf("the master, %s, is not accepting messages", master)
-	case master != p.Config.Node:
+	case master != m.Config.Node:
 		return ""
 	case !l.IsOrigin():
 		return fmt.Sprintf("%s is master, but has not opened it yet", master)
 	}
-	if err := p.Permit(); err != nil {
+	if err := m.Permit(); err != nil {
 		return err.Error()
 	}
 	return ""
 }
 
 // Show implements logs.Leadership. It adds the election state and this node's copy.
-func (p *Member) Show(of *logs.Log, log *admin.Log) {
+func (m *Member) Show(of *logs.Log, log *admin.Log) {
 	if !of.IsOwn() {
 		return
 	}
-	l, master, status := p.of(of), p.Master(), p.election.Status()
+	l, master, status := m.of(of), m.Master(), m.election.Status()
 	log.Term, log.Election = status.Voted.N, &admin.Election{Term: status.Voted.N}
 	if master == "" {
 		log.Election.Text = status.Text
 	}
-	if why := p.whyBlocked(l, master); why != "" && (log.State == admin.LogOpen || log.State == admin.LogFenced) {
+	if why := m.whyBlocked(l, master); why != "" && (log.State == admin.LogOpen || log.State == admin.LogFenced) {
 		log.State, log.Problem = admin.LogWaiting, why
 	}
-	log.Copies = append([]admin.Copy{l.copy(master, log.Last)}, p.offline()...)
+	log.Copies = append([]admin.Copy{l.copy(master, log.Last)}, m.offline()...)
 }
 
 // copy returns the status of this node's copy.
@@ -125,7 +125,7 @@ func (l *ownLog) copy(master string, last geo.Offset) admin.Copy {
 		return c
 	}
 	s := l.Link.Status()
-	c.SlaveAckOffset, c.TransferredByteInSecond = s.Applied, l.carried.Rate()
+	c.SlaveAckOffset, c.TransferredByteInSecond = s.Applied, l.throughput.Rate()
 	if last := masterEnd(&s); last > s.Applied {
 		c.Diff = uint64(last - s.Applied)
 	}
@@ -134,22 +134,22 @@ func (l *ownLog) copy(master string, last geo.Offset) admin.Copy {
 }
 
 // Copies reports this slave's copies that are being rebuilt or have halted.
-func (p *Member) Copies() (all []admin.Problem) {
-	for _, l := range p.all() {
+func (m *Member) Copies() (all []admin.Problem) {
+	for _, l := range m.all() {
 		if l.IsOrigin() {
 			continue
 		}
-		if t := p.copyTrouble(l.ID, l.Link.Status(), p.Workers.RepairStatus(l.Log)); t.Text != "" {
+		if t := m.copyProblem(l.ID, l.Link.Status(), m.Workers.RepairStatus(l.Log)); t.Text != "" {
 			all = append(all, t)
 		}
 	}
 	return all
 }
 
-// copyTrouble returns a copy's problem, with an empty text if there is none. A halted copy is critical: it needs an
+// copyProblem returns a copy's problem, with an empty text if there is none. A halted copy is critical: it needs an
 // operator, and newer entries are lost if the master fails meanwhile.
-func (p *Member) copyTrouble(id geo.CommitLog, link mirror.LinkStatus, mending string) admin.Problem {
-	t := admin.Problem{Kind: admin.ProblemLog, Region: p.Config.Region, Log: id.Stream(), Node: p.Config.Node, Text: mending}
+func (m *Member) copyProblem(id geo.CommitLog, link mirror.LinkStatus, mending string) admin.Problem {
+	t := admin.Problem{Kind: admin.ProblemLog, Region: m.Config.Region, Log: id.Stream(), Node: m.Config.Node, Text: mending}
 	if link.State != mirror.StateHalted {
 		return t
 	}
@@ -176,9 +176,9 @@ func masterEnd(s *mirror.LinkStatus) geo.Offset {
 }
 
 // offline returns the copies of the nodes that have not been seen for a lease.
-func (p *Member) offline() (copies []admin.Copy) {
-	for _, name := range p.Config.Broker.Nodes {
-		if silent := p.election.SinceSeen(vote.Party(name)); name != p.Config.Node && silent > leaseLength {
+func (m *Member) offline() (copies []admin.Copy) {
+	for _, name := range m.Config.Broker.Nodes {
+		if silent := m.election.SinceSeen(vote.Party(name)); name != m.Config.Node && silent > leaseLength {
 			copies = append(copies, admin.Copy{Node: name, Offline: true, SilentSeconds: silent.Seconds()})
 		}
 	}
@@ -186,9 +186,9 @@ func (p *Member) offline() (copies []admin.Copy) {
 }
 
 // Full returns why the region cannot hold that many more logs, or "".
-func (p *Member) Full(more int) string {
-	if more <= p.election.Status().Room {
+func (m *Member) Full(more int) string {
+	if more <= m.election.Status().Room {
 		return ""
 	}
-	return fmt.Sprintf("the voters for the master of %s cannot track that many", p.Config.Region)
+	return fmt.Sprintf("the voters for the master of %s cannot track that many", m.Config.Region)
 }

@@ -13,28 +13,28 @@ import (
 	"geomq/geo/entry"
 )
 
-func TestObstacles(t *testing.T) {
-	for want, change := range map[string]func(*facts){
-		"":                     func(*facts) {},
-		"master and slaves":    func(f *facts) { f.elects = true },
-		"has 4 queues":         func(f *facts) { f.queues = 4 },
-		"used offsets up to 7": func(f *facts) { f.last = 7 },
-		"retention: WorkQueue": func(f *facts) { f.stream.Retention = jetstream.WorkQueuePolicy },
-		"retention: Interest":  func(f *facts) { f.stream.Retention = jetstream.InterestPolicy },
-		"is a mirror":          func(f *facts) { f.stream.Mirror = &jetstream.StreamSource{Name: "A"} },
-		"from other streams":   func(f *facts) { f.stream.Sources = []*jetstream.StreamSource{{Name: "A"}} },
-		"no topic for the stream's subjects returns": func(f *facts) { f.stream.Subjects = []string{"sales.eu", "returns"} },
-		"no topic for the stream's subjects >":       func(f *facts) { f.stream.Subjects = []string{">"} },
-		"disk has only 1.0":                          func(f *facts) { f.state.Bytes, f.free = 2e6, 1e6 },
+func TestPreflightBlockers(t *testing.T) {
+	for want, change := range map[string]func(*preflight){
+		"":                     func(*preflight) {},
+		"master and slaves":    func(f *preflight) { f.elects = true },
+		"has 4 queues":         func(f *preflight) { f.queues = 4 },
+		"used offsets up to 7": func(f *preflight) { f.last = 7 },
+		"retention: WorkQueue": func(f *preflight) { f.stream.Retention = jetstream.WorkQueuePolicy },
+		"retention: Interest":  func(f *preflight) { f.stream.Retention = jetstream.InterestPolicy },
+		"is a mirror":          func(f *preflight) { f.stream.Mirror = &jetstream.StreamSource{Name: "A"} },
+		"from other streams":   func(f *preflight) { f.stream.Sources = []*jetstream.StreamSource{{Name: "A"}} },
+		"no topic for the stream's subjects returns": func(f *preflight) { f.stream.Subjects = []string{"sales.eu", "returns"} },
+		"no topic for the stream's subjects >":       func(f *preflight) { f.stream.Subjects = []string{">"} },
+		"disk has only 1.0":                          func(f *preflight) { f.state.Bytes, f.free = 2e6, 1e6 },
 	} {
-		f := facts{stream: jetstream.StreamConfig{Subjects: []string{"sales.*.eu"}}, log: configs.Log{Name: "SALES", Topics: []geo.Topic{"sales.>"}}, region: "us-east", queues: 1, maxSize: 1 << 20}
+		f := preflight{stream: jetstream.StreamConfig{Subjects: []string{"sales.*.eu"}}, log: configs.Log{Name: "SALES", Topics: []geo.Topic{"sales.>"}}, region: "us-east", queues: 1, maxSize: 1 << 20}
 		change(&f)
-		if got := strings.Join(obstacles(f), "; "); !strings.Contains(got, want) || (got == "") != (want == "") {
+		if got := strings.Join(blockers(f), "; "); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
-	f := facts{last: 7, begun: true, stream: jetstream.StreamConfig{MaxConsumers: 1}, state: jetstream.StreamState{Consumers: 1, Bytes: 3e6}, copied: 2e6, free: 1e6}
-	if got := obstacles(f); len(got) > 0 {
+	f := preflight{last: 7, begun: true, stream: jetstream.StreamConfig{MaxConsumers: 1}, state: jetstream.StreamState{Consumers: 1, Bytes: 3e6}, copied: 2e6, free: 1e6}
+	if got := blockers(f); len(got) > 0 {
 		t.Errorf("a started migration cannot resume: %q", got)
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"geomq/geo"
 )
 
-// facts determine whether a stream can be migrated into a log.
-type facts struct {
+// preflight determine whether a stream can be migrated into a log.
+type preflight struct {
 	stream jetstream.StreamConfig
 	state  jetstream.StreamState
 	// settings is the configuration as the server sent it, with the fields that the client library does not know.
@@ -34,8 +34,8 @@ type facts struct {
 	copied  uint64 // bytes that the log already has
 }
 
-// obstacles returns the reasons that prevent the migration, each with a remedy.
-func obstacles(f facts) (all []string) {
+// blockers returns the reasons that prevent the migration, each with a remedy.
+func blockers(f preflight) (all []string) {
 	in := func(is bool, text string, about ...any) {
 		if is {
 			all = append(all, fmt.Sprintf(text, about...))
@@ -50,15 +50,15 @@ func obstacles(f facts) (all []string) {
 }
 
 // age returns the age of the stream's oldest message, or 0 if it is empty.
-func (f facts) age() time.Duration {
-	if f.state.Msgs == 0 {
+func (p preflight) age() time.Duration {
+	if p.state.Msgs == 0 {
 		return 0
 	}
-	return time.Since(f.state.FirstTime)
+	return time.Since(p.state.FirstTime)
 }
 
 // missingTopics checks that the log's topics cover the stream's subjects.
-func missingTopics(f facts) string {
+func missingTopics(f preflight) string {
 	left := uncovered(f.stream.Subjects, f.log.Topics)
 	return when(len(left) > 0, "%s has no topic for the stream's subjects %s: set topics: [%s] in the configuration, and restart the nodes",
 		f.log.Name, strings.Join(left, ", "), strings.Join(f.stream.Subjects, ", "))

@@ -15,20 +15,20 @@ const (
 	reserveDuration = 4 * time.Second
 )
 
-// pace tracks a log's write rate.
-type pace struct {
+// writeRate tracks a log's write rate.
+type writeRate struct {
 	last geo.Offset
 	at   time.Time
 	peak float64 // entries per second
 }
 
-// see records a log's end and returns the number of offsets to reserve beyond it.
-func (p *pace) see(last geo.Offset, now time.Time) geo.Offset {
-	if passed := now.Sub(p.at).Seconds(); !p.at.IsZero() && passed > 0 && last > p.last {
-		p.peak = max(p.peak, float64(last-p.last)/max(passed, tickInterval.Seconds()))
+// observe records a log's end and returns the number of offsets to reserve beyond it.
+func (r *writeRate) observe(last geo.Offset, now time.Time) geo.Offset {
+	if passed := now.Sub(r.at).Seconds(); !r.at.IsZero() && passed > 0 && last > r.last {
+		r.peak = max(r.peak, float64(last-r.last)/max(passed, tickInterval.Seconds()))
 	}
-	p.last, p.at = last, now
-	return max(minReserve, geo.Offset(p.peak*reserveDuration.Seconds()))
+	r.last, r.at = last, now
+	return max(minReserve, geo.Offset(r.peak*reserveDuration.Seconds()))
 }
 
 // raise extends the reservations of open logs.
@@ -49,7 +49,7 @@ func (t *term) raise() {
 		if !seen {
 			continue
 		}
-		ahead := l.pace.see(extent.Last, time.Now())
+		ahead := l.rate.observe(extent.Last, time.Now())
 		t.mu.Lock()
 		want, ok := t.wanted[l.ID.Stream()]
 		t.mu.Unlock()

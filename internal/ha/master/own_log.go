@@ -24,8 +24,8 @@ type ownLogs struct {
 type ownLog struct {
 	*logs.Log
 	*shared
-	carried logs.RateMeter // throughput of a slave's link
-	pace    pace           // owned by Run
+	throughput logs.RateMeter // throughput of a slave's link
+	rate       writeRate      // owned by Run
 }
 
 // all returns the node's current own logs.
@@ -78,12 +78,12 @@ func reachOf(id geo.CommitLog, epochs geo.Epochs, last geo.Offset) vote.Reach {
 func (o *ownLogs) sampleThroughput(now time.Time) {
 	for _, l := range o.all() {
 		if !l.IsOrigin() {
-			l.carried.Sample(l.Link.Status().Wire, now)
+			l.throughput.Sample(l.Link.Status().Wire, now)
 		}
 	}
 }
 
 // haveAll reports whether all copies had caught up when the master was last seen.
 func (o *ownLogs) haveAll() bool {
-	return !slices.ContainsFunc(o.all(), func(l *ownLog) bool { return !l.hadAll() })
+	return !slices.ContainsFunc(o.all(), func(l *ownLog) bool { return !l.wasInSync() })
 }

@@ -28,7 +28,7 @@ func TestHaltedSlaveCopyIsCritical(t *testing.T) {
 		{"has halted", "", mirror.StateHalted, "the copy of ORDERS@us-east on its slave us-east-2 has halted: offset 7 differs;", true},
 		{"has halted, and cannot be repaired", "it lacks offset 7", mirror.StateHalted, "it lacks offset 7", true},
 	} {
-		found := p.copyTrouble(orders, mirror.LinkStatus{State: c.state, Reason: "offset 7 differs"}, c.mending)
+		found := p.copyProblem(orders, mirror.LinkStatus{State: c.state, Reason: "offset 7 differs"}, c.mending)
 		assessment := admin.Assess(admin.Status{Region: "us-east", Findings: []admin.Problem{found}})
 		if !strings.HasPrefix(found.Text, c.text) || c.text == "" && found.Text != "" || assessment.Critical() != c.grave {
 			t.Errorf("a copy that %s: %+v", c.name, found)

@@ -11,13 +11,13 @@ import (
 // Denies returns why this node does not replicate a log to a region, or "". This node's configuration decides, not the
 // requester's. A requester is identified by its region, or by its node name if it is a slave. An origin may always read
 // its own log, because it may have lost its disks.
-func (k *Controller) Denies(id geo.CommitLog, to geo.Region) string {
-	log, named := k.Configured.Named(id.Log)
-	own := k.Config.Region
+func (c *Controller) Denies(id geo.CommitLog, to geo.Region) string {
+	log, named := c.Configured.Named(id.Log)
+	own := c.Config.Region
 	switch {
-	case id.Control() || to == id.Origin || k.isSlaveOf(id.Origin, to) || named && slices.Contains(log.Regions, to):
+	case id.Control() || to == id.Origin || c.isSlaveOf(id.Origin, to) || named && slices.Contains(log.Regions, to):
 		return ""
-	case !slices.Contains(k.Config.Regions, to):
+	case !slices.Contains(c.Config.Regions, to):
 		return fmt.Sprintf("%s replicates %s only to regions of the deployment, and %s is not one: geomq region add %s", own, id, to, to)
 	case !named:
 		return fmt.Sprintf("%s does not replicate %s, because its configuration has no log %s: add it there, or remove it from the configuration of %s", own, id, id.Log, to)
@@ -27,15 +27,15 @@ func (k *Controller) Denies(id geo.CommitLog, to geo.Region) string {
 }
 
 // isSlaveOf reports whether name is a node of region. Slaves request their own region's logs under their node names.
-func (k *Controller) isSlaveOf(region, name geo.Region) bool {
-	if region == k.Config.Region && slices.Contains(k.Config.Broker.Nodes, string(name)) {
+func (c *Controller) isSlaveOf(region, name geo.Region) bool {
+	if region == c.Config.Region && slices.Contains(c.Config.Broker.Nodes, string(name)) {
 		return true
 	}
-	return !slices.Contains(k.Config.Regions, name) &&
-		slices.ContainsFunc(k.nodesOf(region), func(m gossip.Node) bool { return m.Name == string(name) })
+	return !slices.Contains(c.Config.Regions, name) &&
+		slices.ContainsFunc(c.nodesOf(region), func(m gossip.Node) bool { return m.Name == string(name) })
 }
 
 // nodesOf returns a region's nodes known to gossip, sorted by name.
-func (k *Controller) nodesOf(region geo.Region) []gossip.Node {
-	return slices.DeleteFunc(k.Gossip.Nodes(), func(n gossip.Node) bool { return n.Region != region })
+func (c *Controller) nodesOf(region geo.Region) []gossip.Node {
+	return slices.DeleteFunc(c.Gossip.Nodes(), func(n gossip.Node) bool { return n.Region != region })
 }

@@ -90,7 +90,7 @@ func TestWatcherReportsChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		free := []float64{50, 50, 8, 8, 3, 3, 5.5, 7, -1, -1, 20, 20}
 		var logged bytes.Buffer
-		w := NewWatcher(WatcherConfig{Folder: "data", Log: slog.New(slog.NewTextHandler(&logged, nil)), Measure: func() (Usage, error) {
+		w := newWatcher(watcherConfig{Dir: "data", Log: slog.New(slog.NewTextHandler(&logged, nil)), Measure: func() (Usage, error) {
 			now := free[0]
 			free = free[1:]
 			if now < 0 {
@@ -127,7 +127,7 @@ func TestStatfs(t *testing.T) {
 	if _, err := Statfs(filepath.Join(t.TempDir(), "none")); err == nil {
 		t.Error("Statfs succeeded for a missing directory")
 	}
-	state, _ := NewWatcher(WatcherConfig{Folder: t.TempDir(), Thresholds: Thresholds{Replicas: 1e-12, Origins: 1e-12, Margin: 1e-12}}).Check()
+	state, _ := newWatcher(watcherConfig{Dir: t.TempDir(), Thresholds: Thresholds{Replicas: 1e-12, Origins: 1e-12, Margin: 1e-12}}).Check()
 	if state != OK {
 		t.Errorf("%s", state)
 	}

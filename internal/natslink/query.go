@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	askSubject  = "geomq.ask"
-	tellSubject = "geomq.tell"
-	putSubject  = "geomq.put."
+	querySubject  = "geomq.ask"
+	notifySubject = "geomq.tell"
+	putSubject    = "geomq.put."
 	// redialDelay is how long a failed dial is cached, since many links query a region at the same time.
 	redialDelay = 300 * time.Millisecond
 )
@@ -36,13 +36,13 @@ type queryConn struct {
 // Ask implements mirror.Querier. It sends a query to any source of region to, or to a specific node. All requests to one
 // destination share a connection, which is closed when a request times out, because a partition has no other symptom.
 func (d *Dialer) Ask(ctx context.Context, to geo.Region, request []byte) ([]byte, error) {
-	return d.request(ctx, to, &nats.Msg{Subject: d.subject(askSubject, to), Data: request})
+	return d.request(ctx, to, &nats.Msg{Subject: d.subject(querySubject, to), Data: request})
 }
 
 // Notify sends a notification to all nodes of region to, or to one node, and returns the first reply. It uses the
 // connection of Ask.
 func (d *Dialer) Notify(ctx context.Context, to geo.Region, data []byte) ([]byte, error) {
-	return d.request(ctx, to, &nats.Msg{Subject: d.subject(tellSubject, to), Data: data})
+	return d.request(ctx, to, &nats.Msg{Subject: d.subject(notifySubject, to), Data: data})
 }
 
 // Put forwards a client's message to one node of region to and returns the reply. It uses the connection of Ask.
@@ -137,37 +137,37 @@ func (d *Dialer) queryConn(to geo.Region) *queryConn {
 
 // connect returns the connection and whether it had to wait for it. If ctx expires, the dial continues for later
 // requests, because on a slow path it takes longer than a request's timeout.
-func (a *queryConn) connect(ctx context.Context, d *Dialer, to geo.Region) (nc *nats.Conn, waited bool, err error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.nc != nil && !a.nc.IsClosed() {
-		return a.nc, false, nil
+func (c *queryConn) connect(ctx context.Context, d *Dialer, to geo.Region) (nc *nats.Conn, waited bool, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.nc != nil && !c.nc.IsClosed() {
+		return c.nc, false, nil
 	}
-	if a.dialing == nil {
-		if a.err != nil && time.Since(a.failed) < redialDelay {
-			return nil, false, a.err
+	if c.dialing == nil {
+		if c.err != nil && time.Since(c.failed) < redialDelay {
+			return nil, false, c.err
 		}
-		a.dialing = make(chan struct{})
-		d.dialling.Go(func() { a.dial(d, to) })
+		c.dialing = make(chan struct{})
+		d.dialling.Go(func() { c.dial(d, to) })
 	}
-	dialing := a.dialing
-	a.mu.Unlock()
+	dialing := c.dialing
+	c.mu.Unlock()
 	select {
 	case <-dialing:
 	case <-ctx.Done():
 	}
-	a.mu.Lock()
+	c.mu.Lock()
 	switch {
-	case a.nc != nil:
-		return a.nc, true, nil
-	case a.dialing != nil:
+	case c.nc != nil:
+		return c.nc, true, nil
+	case c.dialing != nil:
 		return nil, true, fmt.Errorf("connect to %s: %w", to, context.Cause(ctx))
 	}
-	return nil, true, a.err
+	return nil, true, c.err
 }
 
 // dial connects to the first of the region's brokers that responds.
-func (a *queryConn) dial(d *Dialer, to geo.Region) {
+func (c *queryConn) dial(d *Dialer, to geo.Region) {
 	addresses := d.Addresses(to)
 	err := errUnreachable(to)
 	var nc *nats.Conn
@@ -181,14 +181,14 @@ func (a *queryConn) dial(d *Dialer, to geo.Region) {
 		}
 		d.avoid(address)
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.nc, a.address, a.err, a.failed = nc, address, err, time.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.nc, c.address, c.err, c.failed = nc, address, err, time.Now()
 	if len(addresses) == 0 {
-		a.failed = time.Time{} // nothing was tried, and gossip may know an address by the next request
+		c.failed = time.Time{} // nothing was tried, and gossip may know an address by the next request
 	}
-	close(a.dialing)
-	a.dialing = nil
+	close(c.dialing)
+	c.dialing = nil
 }
 
 func (d *Dialer) isClosed() bool {
@@ -198,22 +198,22 @@ func (d *Dialer) isClosed() bool {
 }
 
 // leave closes nc and returns its address, or "" if another connection has replaced it.
-func (a *queryConn) leave(nc *nats.Conn) (address string) {
-	a.mu.Lock()
-	if a.nc == nc {
-		address = a.address
+func (c *queryConn) leave(nc *nats.Conn) (address string) {
+	c.mu.Lock()
+	if c.nc == nc {
+		address = c.address
 	}
-	a.mu.Unlock()
-	a.discard(nc)
+	c.mu.Unlock()
+	c.discard(nc)
 	return address
 }
 
 // discard closes nc unless another connection has replaced it. If nc is nil, it closes any connection.
-func (a *queryConn) discard(nc *nats.Conn) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.nc != nil && (nc == nil || a.nc == nc) {
-		a.nc.Close()
-		a.nc = nil
+func (c *queryConn) discard(nc *nats.Conn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.nc != nil && (nc == nil || c.nc == nc) {
+		c.nc.Close()
+		c.nc = nil
 	}
 }
