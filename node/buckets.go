@@ -10,7 +10,7 @@ import (
 	"geomq/mirror"
 )
 
-// bucketNode adapts a Node for package buckets.
+// bucketNode adapts a Node for package kv.
 type bucketNode struct{ node *Node }
 
 func (b bucketNode) Start(bucket geo.Bucket, log configs.Log, id geo.CommitLog) {

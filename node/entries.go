@@ -7,7 +7,7 @@ import (
 	"geomq/internal/logs"
 )
 
-// entryNode adapts a Node for package entries.
+// entryNode adapts a Node for package logadmin.
 type entryNode struct{ node *Node }
 
 func (e entryNode) Retired(id geo.CommitLog) *logs.Log {

@@ -13,13 +13,13 @@ import (
 // repeatedly, and fail at its first write each time.
 const storageProbation = 3 * time.Second
 
-// healthCheck implements regions.Health.
+// healthCheck implements failover.Health.
 type healthCheck struct {
 	node     *Node
 	failedAt time.Time // when the storage was last seen failing; zero once it has recovered
 }
 
-// Fault implements regions.Health.
+// Fault implements failover.Health.
 func (h *healthCheck) Fault() string {
 	n := h.node
 	switch {

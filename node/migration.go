@@ -9,7 +9,7 @@ import (
 	"geomq/internal/logs"
 )
 
-// migrationNode adapts a Node for package taking, which migrates streams into logs.
+// migrationNode adapts a Node for package migrate.
 type migrationNode struct {
 	*workerSet
 	node *Node

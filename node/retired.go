@@ -29,7 +29,7 @@ func (w *retiredWorkers) of(n *Node, id geo.CommitLog) *worker {
 	return w.byID[id]
 }
 
-// retiredNode adapts a Node for package retired.
+// retiredNode adapts a Node for package logadmin.
 type retiredNode struct{ node *Node }
 
 func (r retiredNode) Retired(id geo.CommitLog) *logs.Log {

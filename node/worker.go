@@ -112,7 +112,7 @@ func (w *worker) originConfig() broker.LogConfig {
 		limits = now
 	}
 	if _, delays := w.Config.Awaited(); delays {
-		limits.Retention.MaxAge = 0 // package later applies it, except to pending messages
+		limits.Retention.MaxAge = 0 // package delayed applies it, except to pending messages
 	}
 	largest := int32(0)
 	if deadletters.IsLog(&w.Config) {

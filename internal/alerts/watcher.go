@@ -86,7 +86,7 @@ type failure struct {
 	err error
 }
 
-// alertRecord is the payload of a control.AlertTold record. Turn increases with each notification about an alert, which
+// alertRecord is the payload of a control.AlertTold record. Seq increases with each notification about an alert, which
 // orders the records of different regions without clocks.
 type alertRecord struct {
 	Seq     int           `json:"turn"`

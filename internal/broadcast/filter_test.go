@@ -58,7 +58,7 @@ func TestClockIsMeasuredAgainOnlyAfterAStep(t *testing.T) {
 			time.Sleep(time.Minute)
 		}
 		if origin.asks != 2 {
-			t.Errorf("the origin was asked %d times, want 2", origin.asks)
+			t.Errorf("the origin was queried %d times, want 2", origin.asks)
 		}
 	})
 }

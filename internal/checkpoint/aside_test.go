@@ -32,7 +32,7 @@ func TestSetAsideRunsOnce(t *testing.T) {
 	}
 	must(t, SetAside(dir))
 	if m := start(t, dir, "monday"); m.Previous().Missing {
-		t.Error("it was set aside a second time")
+		t.Error("SetAside ran twice")
 	}
 }
 

@@ -1,9 +1,10 @@
-// Package checkpoint stores the state that a node needs after a crash to assess its own disk: a shutdown marker that tells
-// whether the tails of its logs can be trusted, and checkpoints that bound the offsets that may have been acknowledged.
+// Package checkpoint stores the state that a node needs after a crash to assess its own disk: a shutdown marker that
+// records whether the tails of its logs can be trusted, and checkpoints that bound the offsets that may have been
+// acknowledged.
 //
-// # Guarantees
+// # Shutdown marker
 //
-// After a start, a Mark reports whether a log's tail is complete. It is if the log was opened in this directory
+// After a start, a Marker reports whether a log's tail is complete. It is if the log was opened in this directory
 // before, and nothing since could have lost unsynced writes. A clean shutdown or a process crash loses nothing; a
 // reboot without a clean shutdown, or a copied directory, may. A log stays unclean until Settle, across any number of
 // crashes and clean shutdowns. If the system provides no boot ID, only a clean shutdown counts.
@@ -12,26 +13,13 @@
 // or, within one boot, a different device. A restored block device looks like the original; that case is detected by
 // querying other regions.
 //
+// # Checkpoints
+//
 // A Checkpoint guarantees that nothing beyond its Ceiling has been acknowledged, provided that Seen is called often
 // enough for the log not to outrun it.
 //
-// Every write is atomic: a new file is written, synced and renamed, and its directory is synced. If that fails, for
-// example on a full disk, the old file stays valid and the call returns an error. A corrupt or truncated file is
-// treated as missing, which is safe in both cases: no marker means unclean, and no checkpoint means no bound on which a
-// new epoch could wrongly rely.
-//
-// # Concurrency
-//
-// All methods are safe for concurrent use. The broker's lock on the directory ensures that only one process uses it.
-//
-// # Testing
-//
-// Use a temporary directory. OpenAs takes a boot ID, so a different ID simulates a power cut.
-//
-// Package ends watches the last offsets of a node's open logs, and reserves offsets ahead of them in each log's
+// WatchTails watches the last offsets of a node's open logs, and reserves offsets ahead of them in each log's
 // checkpoint. After a power cut, the checkpoint bounds the offsets that may have been used.
-//
-// # Guarantees
 //
 // Whenever power fails, a log has acknowledged nothing more than Margin beyond the ceiling of its checkpoint, provided
 // that a checkpoint reaches the disk within 0.1 s. watch.go has the calculation. An idle log is not queried if another
@@ -40,10 +28,17 @@
 //
 // # Concurrency and failure
 //
-// One goroutine calls Run. A Tail is safe for concurrent use. An unresponsive log does not delay the others. A failure
-// to write a checkpoint is logged once and retried.
+// All methods are safe for concurrent use. The broker's lock on the directory ensures that only one process uses it.
+//
+// One goroutine calls WatchTails. An unresponsive log does not delay the others. A failure to write a checkpoint is
+// logged once and retried.
+//
+// Every write is atomic: a new file is written, synced and renamed, and its directory is synced. If that fails, for
+// example on a full disk, the old file stays valid and the call returns an error. A corrupt or truncated file is
+// treated as missing, which is safe in both cases: no marker means unclean, and no checkpoint means no bound on which a
+// new epoch could wrongly rely.
 //
 // # Testing
 //
-// Config consists of three functions and a channel.
+// Use a temporary directory. OpenAs takes a boot ID, so a different ID simulates a power cut.
 package checkpoint

@@ -150,7 +150,7 @@ func TestCopiedDirIsDetected(t *testing.T) {
 		"another time":  {ID: "a", Inode: 1, Device: 2, Modified: 9},
 	} {
 		if !was.copied(now, false) {
-			t.Errorf("%s passes for the original", name)
+			t.Errorf("%s was not detected as a copy", name)
 		}
 	}
 	if moved := (identity{ID: "a", Inode: 1, Device: 9, Modified: 3}); !moved.copied(now, true) || moved.copied(now, false) {
@@ -241,7 +241,7 @@ func FuzzMarker(f *testing.F) {
 	f.Add([]byte("null"))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		if again, err := unseal(seal(body)); err != nil || string(again) != string(body) {
-			t.Fatalf("%q comes back as %q, %v", body, again, err)
+			t.Fatalf("round trip of %q: got %q, %v", body, again, err)
 		}
 		if r, err := decodeRecord(body); err == nil {
 			r.clone().Settled["x"] = true

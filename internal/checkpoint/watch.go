@@ -56,7 +56,7 @@ type WatchedLog struct {
 	Share func(context.Context)
 }
 
-// WatchConfig configures Run.
+// WatchConfig configures WatchTails.
 type WatchConfig struct {
 	// Open lists the logs that are open at this node.
 	Open func() []WatchedLog

@@ -1,4 +1,9 @@
-// Package controllog writes a region's control log, which keeps the last record of each key.
+// Package controllog writes a region's control log, which keeps the last record of each key, and reads the control logs
+// of all regions as an event history.
+//
+// A Writer appends records, and a Recorder adds the node's name and the time to them. One Follower per region reads
+// them. Recent holds the newest events in memory, and the control logs hold all of them. A cursor has an offset for
+// each control log, so a client can resume on any node.
 //
 // # Guarantees
 //
@@ -12,9 +17,4 @@
 // # Concurrency
 //
 // Calls to Run must not overlap. All other methods are safe for concurrent use.
-//
-// Package events provides the records of all regions' control logs as an event history.
-//
-// Recent holds the newest events in memory, and the control logs hold all of them. A cursor has an offset for each
-// control log, so a client can resume on any node. Recent is safe for concurrent use.
 package controllog

@@ -42,7 +42,7 @@ func TestSlowBatchIsAcknowledgedAfterReadTimeout(t *testing.T) {
 	}
 
 	// The last message of the batch is missing. Only its read asks for the log's extent,
-	// which calls Store.Tail: that is where the test stalls the read.
+	// which calls Tails.TailOf: that is where the test stalls the read.
 	batch = append(batch, schedule.Place{Origin: "us-east", Offset: stored + 1})
 	records, err := logs.OpenRecords(t.Context(), b, "us-east", 1)
 	if err != nil {

@@ -1,5 +1,8 @@
-// Package disk restricts a broker's writes when its data directory runs out of space. Replicas stop first, which leaves
-// the remaining space to origins, whose producers are waiting. Origins are then fenced before a write can fail.
+// Package diskspace restricts a node's writes when its disk or its broker's store runs out of space.
+//
+// A Monitor has two thresholds. Below the first, replication stops, which leaves the remaining space to origins, whose
+// producers are waiting. Below the second, origins are fenced before a write can fail. Both resume automatically. A
+// Monitor allows everything until its first Check, which must therefore precede any client.
 //
 // # Guarantees
 //
@@ -9,25 +12,11 @@
 // Free space is the smaller of two fractions: that of the file system available to unprivileged processes, and that of
 // the server's limit (Usage.Limit).
 //
-// # Concurrency
+// # Concurrency and failure
 //
-// Thresholds and Usage are plain values. One goroutine runs a Watcher, and any may call State.
-//
-// # Failure
+// Calls to Check must not overlap. All other methods are safe for concurrent use. A Monitor does I/O only through
+// Config.Measure and Config.Stored.
 //
 // If free space cannot be measured, the state is unchanged and the error is logged once. A briefly unreadable directory
 // must not stop a region.
-//
-// # Testing
-//
-// Set Config.Measure, and call Watcher.Check for each step.
-//
-// Package space monitors a node's free space, on its disk and in its broker's store, and reports what that allows.
-//
-// The thresholds are those of package disk. Below the first, replication stops. Below the second, producers are
-// rejected. Both resume automatically. A Space allows everything until its first Check, which must therefore precede
-// any client.
-//
-// Calls to Check must not overlap. All other methods are safe for concurrent use. A Space does I/O only through
-// Config.Measure and Config.Stored.
 package diskspace

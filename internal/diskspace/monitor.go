@@ -12,7 +12,7 @@ import (
 	"geomq/geo"
 )
 
-// Config configures a Space.
+// Config configures a Monitor.
 type Config struct {
 	Region geo.Region
 	Node   string
@@ -42,7 +42,7 @@ type Monitor struct {
 	changed chan struct{} // closed and replaced at every change of state
 }
 
-// New returns a Space that allows everything until its first Check.
+// New returns a Monitor that allows everything until its first Check.
 func New(cfg Config) *Monitor {
 	s := &Monitor{cfg: cfg, limits: cfg.Limits, changed: make(chan struct{})}
 	s.watcher = newWatcher(watcherConfig{

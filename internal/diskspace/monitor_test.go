@@ -55,7 +55,7 @@ func TestADiskFillsUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTest(0)
 		if pulls, _ := r.CanReplicate(); !pulls || r.Refusal() != "" {
-			t.Error("something is blocked before the first check")
+			t.Error("writes are blocked before the first check")
 		}
 		r.check(t, admin.DiskOK, "", "")
 		stopped := make(chan struct{})

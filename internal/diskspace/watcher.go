@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// watcherConfig describes a Watcher.
+// watcherConfig describes a watcher.
 type watcherConfig struct {
 	// Dir is the data directory. Measure returns its usage, by default with Statfs.
 	Dir     string
@@ -27,7 +27,7 @@ func Statfs(dir string) (Usage, error) {
 		return Usage{}, fmt.Errorf("get the free space of %s: %w", dir, err)
 	}
 	block, available := uint64(s.Bsize), uint64(max(s.Bavail, 0)) // signed, and possibly negative, on some systems
-	// Space reserved for root counts as neither free nor usable.
+	// Monitor reserved for root counts as neither free nor usable.
 	reserved := s.Bfree - min(available, s.Bfree)
 	return Usage{Free: available * block, Total: (s.Blocks - min(reserved, s.Blocks)) * block}, nil
 }
@@ -42,7 +42,7 @@ type watcher struct {
 	failed bool // the last measurement failed
 }
 
-// newWatcher returns a Watcher whose state is OK until the first check.
+// newWatcher returns a watcher whose state is OK until the first check.
 func newWatcher(cfg watcherConfig) *watcher {
 	if cfg.Measure == nil {
 		cfg.Measure = func() (Usage, error) { return Statfs(cfg.Dir) }

@@ -81,7 +81,7 @@ func TestNextIsMonotonic(t *testing.T) {
 			t.Fatalf("%s becomes %s at the next check", less, again)
 		}
 		if worse := th.Next(OK, percent(a)); worse > th.Next(now, percent(a)) {
-			t.Fatalf("from ok it gets worse than from %s", now)
+			t.Fatalf("the transition from ok is more restrictive than that from %s", now)
 		}
 	})
 }
@@ -94,7 +94,7 @@ func TestWatcherReportsChanges(t *testing.T) {
 			now := free[0]
 			free = free[1:]
 			if now < 0 {
-				return Usage{}, errors.New("no such folder")
+				return Usage{}, errors.New("no such directory")
 			}
 			return percent(now), nil
 		}})
@@ -108,7 +108,7 @@ func TestWatcherReportsChanges(t *testing.T) {
 			t.Errorf("reported %q, want %q, %v", reported, want, err)
 		}
 		if n := strings.Count(logged.String(), "cannot measure"); n != 1 {
-			t.Errorf("%d lines about measuring in\n%s", n, logged.String())
+			t.Errorf("%d measurement warnings in\n%s", n, logged.String())
 		}
 		if n := strings.Count(logged.String(), "\n"); n != 5 {
 			t.Errorf("%d lines\n%s", n, logged.String())
@@ -135,6 +135,6 @@ func TestStatfs(t *testing.T) {
 
 func TestStateString(t *testing.T) {
 	if OK.String() != "ok" || State(7).String() != "state 7" || !OK.Replicas() || ReplicasStop.Replicas() || !ReplicasStop.Origins() || OriginsFence.Origins() {
-		t.Error("names or meanings of states")
+		t.Error("unexpected state name or write permission")
 	}
 }

@@ -50,7 +50,7 @@ func TestBlockedReportsTopmostDirectory(t *testing.T) {
 		}
 	}
 	if _, err := owner.Blocked(filepath.Join(root, "none"), toRead); !os.IsNotExist(err) {
-		t.Errorf("a file that isn't there: %v", err)
+		t.Errorf("missing file: %v", err)
 	}
 }
 

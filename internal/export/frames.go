@@ -30,7 +30,7 @@ type FrameWriter struct {
 	buffer []byte
 }
 
-// NewFrameWriter returns a Writer that writes to to. The caller remains responsible for closing to.
+// NewFrameWriter returns a FrameWriter that writes to to. The caller remains responsible for closing to.
 func NewFrameWriter(to io.Writer) *FrameWriter { return &FrameWriter{to: to, codec: mirror.Zstd} }
 
 // Add buffers an entry for writing. The caller may reuse e afterwards.
@@ -53,7 +53,7 @@ func (w *FrameWriter) flush() error {
 
 // Append copies the frames that from has, up to but without its end, and calls each with the entries of every frame
 // before it writes the frame. If from fails, only whole frames have been written, so the caller can continue with
-// another reader. The error is that of Read, of each or of the underlying writer.
+// another reader. The error is that of ReadFrames, of each or of the underlying writer.
 func (w *FrameWriter) Append(from io.Reader, each func([]entry.Entry) error) error {
 	if w.packer.Count() > 0 {
 		if err := w.flush(); err != nil {

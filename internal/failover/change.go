@@ -117,7 +117,7 @@ func (c *change) keepsMajority() error {
 		}
 		text := fmt.Sprintf("of the voters %s only %s are reachable, which is no majority: bring others back first", geo.Names(voters), geo.Names(answer))
 		if slices.Contains(silent, region) {
-			text += fmt.Sprintf("; %s itself may come back with an empty data folder, on any machine", region)
+			text += fmt.Sprintf("; %s itself may come back with an empty data directory, on any machine", region)
 		}
 		return fmt.Errorf("%w: %s", admin.ErrRefused, text)
 	}

@@ -50,11 +50,11 @@ func TestVotersAreUnsettledUntilNodeVotes(t *testing.T) {
 		deciders: map[geo.Region]*decider{"eu-west": {}},
 	}
 	if ctrl.votersSettled(t.Context()) {
-		t.Error("the voters count as settled")
+		t.Error("the voters are reported as settled")
 	}
 	ctrl.Config.Broker.Brokers = 3
 	if !ctrl.votersSettled(t.Context()) {
-		t.Error("it waits although another node votes for its region")
+		t.Error("the node waits although another node votes for its region")
 	}
 }
 

@@ -285,7 +285,7 @@ func (c *Controller) Witnesses() (all []admin.Witness) {
 	return all
 }
 
-// Silent returns the other voters that do not answer or are impaired. Jobs do not wait for them, but they may be running.
+// Silent returns the other voters that do not answer or are impaired. Features do not wait for them, but they may be running.
 func (c *Controller) Silent() (silent []geo.Region) {
 	c.evaluator.query(func(m *states.Machine) { silent = m.Silent() })
 	return silent
@@ -318,7 +318,7 @@ func (c *Controller) updateGate() {
 	c.Gate.Close(logs.GateRemoved, c.removed())
 }
 
-// States is Decisions.Now for jobs that take work from a region without a handover. A region whose absence is unconfirmed (see
+// States is Decisions.Now for features that take work from a region without a handover. A region whose absence is unconfirmed (see
 // states.Machine.Unconfirmed) is reported as returning. The channel does not signal a confirmation, so callers also poll.
 func (c *Controller) States() (table states.Table, changed <-chan struct{}) {
 	c.evaluator.query(func(m *states.Machine) {

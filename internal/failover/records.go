@@ -175,7 +175,7 @@ func (c *Controller) readAll(ctx context.Context, region geo.Region) bool {
 	}
 }
 
-// SyncDecisions reads the decisions of the voters that answer. A read that fails proves nothing, so Learn then blocks until this node's
+// SyncDecisions reads the decisions of the voters that answer. A read that fails proves nothing, so SyncDecisions then blocks until this node's
 // region states are current (see states.Machine.Current) or ctx is cancelled.
 func (c *Controller) SyncDecisions(ctx context.Context) {
 	silent := c.Silent()

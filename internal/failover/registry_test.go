@@ -77,7 +77,7 @@ func TestHasApplied(t *testing.T) {
 		t.Error("tokyo, which was removed at the same time as eu-west, is waited for")
 	}
 	if all := p.Gone(); !slices.Equal(all, []geo.Region{"eu-west", "tokyo"}) || !p.Of("tokyo").Gone || !p.Settled() {
-		t.Errorf("%v are gone", all)
+		t.Errorf("removed regions: %v", all)
 	}
 }
 

@@ -67,7 +67,7 @@ func TestSyncDecisionsWaitsAfterAFailedRead(t *testing.T) {
 			done <- struct{}{}
 		}()
 		if synctest.Wait(); len(done) > 0 {
-			t.Error("Learn returned although eu-west has neither answered nor been found unreachable")
+			t.Error("SyncDecisions returned although eu-west has neither answered nor been found unreachable")
 		}
 		ctrl.evaluator.step(states.Reported{From: "eu-west"})
 		<-done

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// defaultSilence is the default of Target.Silence.
+	// defaultSilence is the default of voteTarget.Silence.
 	defaultSilence = 3 * time.Second
 	// claimTimeout is how long a claim has to win.
 	claimTimeout     = time.Second

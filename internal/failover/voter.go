@@ -24,7 +24,7 @@ type voter struct {
 	unwritten map[vote.Target][]<-chan struct{} // writes that may not be on disk yet
 }
 
-// newVoter returns the Voter of party self, which uses the clock c.
+// newVoter returns the voter of party self, which uses the clock c.
 func newVoter(self vote.Party, transport voteTransport, c lease.Clock, log *slog.Logger) *voter {
 	return &voter{
 		self: self, transport: transport, clock: c, log: log,

@@ -186,7 +186,7 @@ func TestAMajorityDecidesAndAMinorityDoesNot(t *testing.T) {
 		polls["b"].Claim(&vote.Override{By: "me", Reason: "a test", Without: []vote.Party{"a", "c"}})
 		synctest.Wait()
 		if polls["b"].Refused() == "" {
-			t.Error("one of three may overrule two that are not known to be stopped")
+			t.Error("one of three voters may override two that are not known to be stopped")
 		}
 		w.isolate("b", false)
 		expect(t, decisions, "b decides 2", 3*time.Second)
@@ -241,7 +241,7 @@ func TestNewPollWaitsForPendingWrites(t *testing.T) {
 		}
 		time.Sleep(2 * time.Second)
 		if s, ok := second.Status(); !ok || s.Claim == nil {
-			t.Errorf("it has forgotten its claim: %+v", s)
+			t.Errorf("the claim was lost: %+v", s)
 		}
 	})
 }

@@ -5,36 +5,33 @@
 //	go c.Run(ctx)       // syncs group positions with other regions
 //	go c.Work(ctx, log) // for each log, while this node leads it
 //
-// The pure package geo/group decides the next step for a consumer, Positions holds the shared state, and a
-// Coordinator executes the steps on the broker. One goroutine on a log's leader serves all groups of that log. If two
-// run at once, a message may be processed twice, but is never skipped.
+// The pure package geo/group decides the next step for a consumer, Positions holds the shared state, and a Coordinator
+// executes the steps on the broker. One goroutine on a log's leader serves all groups of that log. If two run at once,
+// a message may be processed twice, but is never skipped.
 //
-// Package repeats finds duplicates that a consumer group can skip. A message that a producer resent in another region
-// is stored in two origins' logs under the same key.
+// A message that a producer resent in another region is stored in two origins' logs under the same key. The Coordinator
+// finds such duplicates, so that a group can skip them.
 //
-// Package fetches delivers the messages that match a filter to members of consumer groups.
+// # Positions
+//
+// Positions stores the definitions of consumer groups and their progress in all regions.
+//
+// Definitions come from the control logs. Progress comes from the local consumers (Report) and from the updates of
+// other regions (Handle). Duplicate and late updates are harmless. Positions is safe for concurrent use. It is saved to
+// a file and loaded at startup; unsaved progress is received again from other regions, or the messages are processed
+// again.
+//
+// # Filtered fetches
+//
+// ServeFetches delivers the messages that match a filter to members of groups. It has one caller, and waits for all
+// requests that it has started.
 //
 // A member sends a group.Fetch and receives messages from all of the group's logs, each with JetStream's
 // acknowledgement subject. The final reply is a group.Fetched.
 //
-// # Guarantees
-//
 // A member outside the assigned region waits, as with any pull request. Messages that do not match are acknowledged for
 // the whole group. A message that exceeds the batch, or whose member has disconnected, is returned immediately.
 //
-// # Failure
-//
 // One node handles each request. If it fails, the final reply is missing and the member retries. Messages in flight are
 // redelivered after the group's ack wait.
-//
-// # Concurrency
-//
-// Run has one caller, and waits for all requests that it has started.
-//
-// Package positions stores the definitions of consumer groups and their progress in all regions.
-//
-// Definitions come from the control logs. Progress comes from the local consumers (Report) and from the updates of
-// other regions (Handle). Duplicate and late updates are harmless. A Table is safe for concurrent use. It is saved to a
-// file and loaded at startup; unsaved progress is received again from other regions, or the messages are processed
-// again.
 package groups

@@ -49,7 +49,7 @@ func findDuplicates(ctx context.Context, log logs.Stored, topics geo.Topics, pee
 	return s.found, !s.timedOut, err
 }
 
-// search is the state of one Find call.
+// search is the state of one findDuplicates call.
 type search struct {
 	log      logs.Stored
 	topics   geo.Topics

@@ -53,7 +53,7 @@ type FetchConfig struct {
 // FetchTarget lists the streams of a group.
 type FetchTarget struct {
 	Group *group.Definition // nil if the group does not exist
-	// Assigned lists the streams assigned to this region, and Elsewhere those that may be assigned to it later.
+	// Assigned lists the streams assigned to this region, and Standby those that may be assigned to it later.
 	Assigned, Standby []string
 }
 

@@ -33,7 +33,7 @@ type Share struct {
 type Backlog struct {
 	// Lag is the number of unprocessed messages.
 	Lag uint64 `json:"left"`
-	// Unknown is why Left may be too low, or empty.
+	// Unknown is why Lag may be too low, or empty.
 	Unknown string `json:"unknown,omitempty"`
 	// Stuck is why the group is blocked, or empty.
 	Stuck string `json:"stuck,omitempty"`
@@ -69,7 +69,7 @@ type Positions struct {
 	dirty       chan struct{} // signals changes to send
 }
 
-// NewPositions returns an empty Table for region self.
+// NewPositions returns empty Positions for region self.
 func NewPositions(self geo.Region) *Positions {
 	return &Positions{
 		self: self, definitions: map[string]*group.Definition{}, shares: map[string]map[group.Part]*versionedShare{},

@@ -13,7 +13,7 @@ import (
 	"geomq/internal/sys"
 )
 
-// stored is a Table's file.
+// stored is the file format of Positions.
 type stored struct {
 	Definitions []*group.Definition `json:"definitions"`
 	Shares      []Share             `json:"shares"`

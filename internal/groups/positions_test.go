@@ -66,7 +66,7 @@ func TestChangesAreSentOnce(t *testing.T) {
 		t.Errorf("a relay takes %d messages", n)
 	}
 	if s := ap.Share(billing, group.Start{Life: 1}, "us-east"); s.Done.Floor() != 9 {
-		t.Errorf("ap-south knows %+v", s)
+		t.Errorf("state in ap-south: %+v", s)
 	}
 }
 
@@ -91,7 +91,7 @@ func TestFullSyncIsPaged(t *testing.T) {
 		after, more = &n.Shares[len(n.Shares)-1].PositionKey, n.More
 	}
 	if len(eu.shares) != 50 || pieces < 2 {
-		t.Errorf("%d shares in %d pieces", len(eu.shares), pieces)
+		t.Errorf("got %d shares in %d pages", len(eu.shares), pieces)
 	}
 	if messages, _ := us.Update(Cursor{}, true); len(messages) != pieces {
 		t.Errorf("pushing the same table takes %d messages", len(messages))
@@ -131,7 +131,7 @@ func TestDeletedGroupLosesItsPositions(t *testing.T) {
 	b.Define(definition("BILLING", 1)) // late
 	b.Report(billing, upTo(6, 0, "us-east"), true, Backlog{Lag: 6})
 	if left := b.Shares("BILLING"); len(left) > 0 || !b.Definition("BILLING").Deleted {
-		t.Errorf("there is still %+v", left)
+		t.Errorf("got %+v, want none", left)
 	}
 }
 

@@ -126,7 +126,7 @@ func (o Operations) checkTeamBuckets(ctx context.Context, bucket geo.Bucket) err
 // clientStreams returns the streams that clients have created, by region.
 func (o Operations) clientStreams(ctx context.Context) ([]admin.ClientStreams, error) {
 	here := admin.ClientStreams{Region: o.Config.Region}
-	local, err := o.Broker.OwnStreams(ctx) // o.Own may be several seconds old
+	local, err := o.Broker.OwnStreams(ctx) // o.ClientStreams may be several seconds old
 	if err != nil {
 		return nil, fmt.Errorf("%w: list the streams of clients in %s: %w; try again", admin.ErrNotReady, here.Region, err)
 	}

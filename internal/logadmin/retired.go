@@ -28,7 +28,7 @@ const (
 	startTimeout = 15 * time.Second
 )
 
-// RetiredDeps are the dependencies of a Manager.
+// RetiredDeps are the dependencies of a RetiredLogs.
 type RetiredDeps struct {
 	RetirementRule
 	Config  *configs.Config
@@ -54,7 +54,7 @@ type Placement interface {
 	Describe(broker.Held) []admin.Copy
 }
 
-// RetiredNode provides the log operations that a Manager needs.
+// RetiredNode provides the log operations that a RetiredLogs needs.
 type RetiredNode interface {
 	// Retired returns the handle of a retired log, which is the same on every call.
 	Retired(geo.CommitLog) *logs.Log
@@ -75,7 +75,7 @@ type RetiredLogs struct {
 	lastErr map[geo.CommitLog]string // last error
 }
 
-// NewRetiredLogs returns a Manager. The broker must be running.
+// NewRetiredLogs returns a RetiredLogs. The broker must be running.
 func NewRetiredLogs(deps RetiredDeps) *RetiredLogs {
 	return &RetiredLogs{RetiredDeps: deps, paused: map[geo.CommitLog]bool{}, lastErr: map[geo.CommitLog]string{}}
 }

@@ -17,7 +17,7 @@ type RetirementRule struct {
 
 // Retired reports whether the region's configuration excludes the log or view.
 func (r RetirementRule) Retired(id geo.CommitLog) bool {
-	if id.Compacted() { // package buckets manages those
+	if id.Compacted() { // package kv manages those
 		return false
 	}
 	log, named := r.Configured.Named(id.Log)

@@ -16,7 +16,7 @@ import (
 // pageSize is the maximum number of deletions that After returns.
 const pageSize = 256
 
-// DeletionStore persists the records of a Journal. broker.Journal implements it.
+// DeletionStore persists the records of a DeletionJournal. broker.Journal implements it.
 type DeletionStore interface {
 	RecordOf(ctx context.Context, key string) (broker.Record, bool, error)
 	Put(ctx context.Context, key string, data []byte) (seq uint64, err error)
@@ -34,7 +34,7 @@ type DeletionJournal struct {
 	reported map[geo.CommitLog][]geo.Region   // regions that have reported since the log was marked unverified
 }
 
-// NewDeletionJournal returns a Journal over store. shared indicates that other nodes also write to it.
+// NewDeletionJournal returns a DeletionJournal over store. shared indicates that other nodes also write to it.
 func NewDeletionJournal(store DeletionStore, shared bool) *DeletionJournal {
 	return &DeletionJournal{store: store, shared: shared, known: map[geo.CommitLog][]geo.Deletion{}, reported: map[geo.CommitLog][]geo.Region{}}
 }

@@ -4,11 +4,21 @@
 //	held, err := store.Lookup(ctx, id)
 //	for e, err := range logs.Entries(ctx, held, geo.Range{First: 1, Last: 100}) { … }
 //
-// The package is safe for concurrent use. No stream state is cached: each call queries the broker, so a Stored remains
-// valid when its log's leader changes. Broker errors are translated to those that links act on, such as
-// mirror.ErrNoLog.
+// It also declares the interfaces that many features depend on, such as Set, Recorder and Settings, and serves the NATS
+// requests that clients address to geomq itself (ServeRequests).
 //
-// Package gate tracks the reasons for which publishing to a region's logs is blocked.
+// # Leadership
+//
+// A log has one writer at a time, which depends on the region's topology. A single broker writes all logs
+// (StandaloneRole). In a cluster, the leader of a log's stream writes it (ClusterRole). Among standalone brokers, the
+// elected master writes all logs. Features use Leadership and are independent of the topology.
+//
+// Its answers may be briefly stale: two nodes can both act as the writer for a second, and the log's fence and expected
+// offset then let only one succeed.
+//
+// # Gates
+//
+// A Gate tracks the reasons for which publishing to a region's logs is blocked.
 //
 //	region := logs.NewGate()
 //	log := region.Log()
@@ -19,24 +29,12 @@
 // Each component closes and opens the gate for its own reason, independently of the others. Publishing resumes when no
 // reason remains. The goroutine that fences logs waits on Changed.
 //
-// A Gate is safe for concurrent use. It is not persisted: after a restart, components close it again before logs are
-// opened.
+// A Gate is not persisted: after a restart, components close it again before logs are opened.
 //
-// Package lead tells a node's jobs whether this node is the one in its region that should run them.
+// # Deletions
 //
-// A log has one writer at a time, which depends on the region's topology. A single broker writes all logs (Alone). In a
-// cluster, the leader of a log's stream writes it (Cluster). Among standalone brokers, the elected master writes all
-// logs. Jobs use a Lead and are independent of the topology.
-//
-// A Lead is safe for concurrent use. Its answers may be briefly stale: two nodes can both act as the writer for a
-// second, and the log's fence and expected offset then let only one succeed.
-//
-// Package requests serves the NATS requests that clients address to geomq itself.
-//
-// Package deletions records which entries of a log were deleted on purpose, so that no holder mistakes the holes for
+// A DeletionJournal records which entries of a log were deleted on purpose, so that no holder mistakes the holes for
 // data loss.
-//
-// # Guarantees
 //
 // The deletions of a log are numbered from 1 without gaps, even across crashes: Record accepts only the next number,
 // and Drop removes the last one first. A recorded deletion may not have been executed yet. The caller executes it
@@ -46,11 +44,11 @@
 // deletions. The marker is stored with the deletions. The set of regions that have reported is not, so all are queried
 // again after a crash.
 //
-// # Concurrency
+// # Concurrency and failure
 //
-// A Journal is safe for concurrent use. Several nodes may share a store.
+// The package is safe for concurrent use. No stream state is cached: each call queries the broker, so a Stored remains
+// valid when its log's leader changes. Broker errors are translated to those that links act on, such as
+// mirror.ErrNoLog.
 //
-// # Testing
-//
-// Store has three methods, which the tests implement in memory.
+// Several nodes may share a DeletionStore.
 package logs

@@ -34,7 +34,7 @@ func TestGateStaysClosedWhileAnyReasonRemains(t *testing.T) {
 	region.Open(GateDisk)
 	wants("the disk has space", "eu-west is behind", "", true)
 	if region.For(GateDisk) != "" || orders.For(GateReplicas) == "" {
-		t.Error("reasons are mixed up")
+		t.Error("the gate returned the wrong reason")
 	}
 	orders.Open(GateReplicas)
 	wants("no reason remains", "", "", true)

@@ -30,27 +30,27 @@ type Leadership interface {
 // HandedOver is the reason for an unclean tail after a change of master. It is stored in the shutdown marker.
 const HandedOver = "its master is a new one"
 
-// StandaloneRole is the Lead for a region with one broker.
+// StandaloneRole is the Leadership for a region with one broker.
 type StandaloneRole struct{}
 
-// Writes implements Lead.
+// Writes implements Leadership.
 func (StandaloneRole) Writes(context.Context, *Log) bool { return true }
 
-// WhileLeader implements Lead.
+// WhileLeader implements Leadership.
 func (StandaloneRole) WhileLeader(ctx context.Context, work func(context.Context)) { work(ctx) }
 
-// Reserve implements Lead.
+// Reserve implements Leadership.
 func (StandaloneRole) Reserve(context.Context, geo.CommitLog, geo.Epochs, geo.Offset) error {
 	return nil
 }
 
-// FillFacts implements Lead.
+// FillFacts implements Leadership.
 func (StandaloneRole) FillFacts(*logrecovery.Facts) {}
 
-// CheckLeader implements Lead.
+// CheckLeader implements Leadership.
 func (StandaloneRole) CheckLeader() error { return nil }
 
-// Show implements Lead.
+// Show implements Leadership.
 func (StandaloneRole) Show(*Log, *admin.Log) {}
 
 // Siblings returns the other nodes of a region that elects its master.

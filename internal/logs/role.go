@@ -9,7 +9,7 @@ import (
 	"geomq/geo/gateway"
 )
 
-// Role is the full leadership interface that the node drives. Jobs use only Lead.
+// Role is the full leadership interface that the node drives. Features use only Leadership.
 type Role interface {
 	Leadership
 	ClientPolicy
@@ -65,17 +65,17 @@ func (StandaloneRole) Problems() []string { return nil }
 // Copies implements Role.
 func (StandaloneRole) Copies() []admin.Problem { return nil }
 
-// Permit implements Clients.
+// Permit implements ClientPolicy.
 func (StandaloneRole) Permit() error { return nil }
 
-// Unready implements Clients.
+// Unready implements ClientPolicy.
 func (StandaloneRole) Unready() error { return nil }
 
-// Changed implements Clients.
+// Changed implements ClientPolicy.
 func (StandaloneRole) Changed() <-chan struct{} { return nil }
 
-// Lease implements Clients.
+// Lease implements ClientPolicy.
 func (StandaloneRole) Lease() (time.Duration, bool) { return 0, false }
 
-// Annotate implements Clients.
+// Annotate implements ClientPolicy.
 func (StandaloneRole) Annotate(entries []gateway.Entry) []gateway.Entry { return entries }

@@ -9,7 +9,7 @@ import (
 	"geomq/geo/gossip"
 )
 
-// ClusterRole is the Lead for a region whose brokers form a cluster. Each log has a leader, which also runs the
+// ClusterRole is the Leadership for a region whose brokers form a cluster. Each log has a leader, which also runs the
 // once-per-region tasks for that log.
 type ClusterRole struct {
 	StandaloneRole
@@ -22,7 +22,7 @@ type Gossip interface {
 	Region(geo.Region) []gossip.Node
 }
 
-// Writes implements Lead. The region's first reachable node is responsible for a replica that does not exist yet. If
+// Writes implements Leadership. The region's first reachable node is responsible for a replica that does not exist yet. If
 // the leader cannot be determined, the previous answer stands.
 func (c ClusterRole) Writes(ctx context.Context, log *Log) bool {
 	leader, err := log.Store.Broker.Leader(ctx, log.ID)

@@ -54,7 +54,7 @@ func TestGapsArePreserved(t *testing.T) {
 		"2000…999999": gaps(1999, some(1_000_000, 1_000_001)),
 	} {
 		if got.List() != want {
-			t.Errorf("gaps are %s, not %s", got.List(), want)
+			t.Errorf("gaps = %s, want %s", got.List(), want)
 		}
 	}
 	c := copier{epochs: geo.FirstEpochs()}
@@ -70,7 +70,7 @@ func TestGapsArePreserved(t *testing.T) {
 func TestConsumerResumesAtItsPosition(t *testing.T) {
 	c := &jetstream.ConsumerInfo{AckFloor: jetstream.SequenceInfo{Stream: 10}, Delivered: jetstream.SequenceInfo{Stream: 20}, Config: jetstream.ConsumerConfig{AckPolicy: jetstream.AckExplicitPolicy}}
 	if got := nextOf(c, 100); got != 11 {
-		t.Errorf("it resumes at %d", got)
+		t.Errorf("the consumer resumes at %d", got)
 	}
 	if c.Config.AckPolicy = jetstream.AckNonePolicy; nextOf(c, 100) != 21 || nextOf(c, 15) != 16 {
 		t.Errorf("a consumer without acknowledgements resumes at %d", nextOf(c, 100))
@@ -86,7 +86,7 @@ func TestHeaderBlockIsDeterministic(t *testing.T) {
 		}
 	}
 	if headerBlock(nil) != nil {
-		t.Error("a message without headers has some")
+		t.Error("got headers for a message without any")
 	}
 }
 

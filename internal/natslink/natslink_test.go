@@ -112,7 +112,7 @@ func TestMessagesCrossInOrderBothWays(t *testing.T) {
 	})
 	c, first := dial(t, d, []byte("hello"))
 	if string(first) != "hello" {
-		t.Fatalf("the hello came back as %q", first)
+		t.Fatalf("echoed hello = %q", first)
 	}
 	if trip := c.(mirror.RoundTripper).RoundTrip(); trip <= 0 || trip > time.Second {
 		t.Errorf("a round trip of %s", trip)
@@ -210,7 +210,7 @@ func TestQueriesShareOneConnection(t *testing.T) {
 	}
 	all.Wait()
 	if d.queryConn("us-east").nc != before {
-		t.Error("the connection was not kept")
+		t.Error("the connection was not reused")
 	}
 }
 
@@ -218,7 +218,7 @@ func TestQueriesShareOneConnection(t *testing.T) {
 func TestUnresponsiveRegionIsRedialled(t *testing.T) {
 	b, d := region(t)
 	if _, err := d.Ask(deadline(t), "us-east", nil); !errors.Is(err, mirror.ErrNoSource) {
-		t.Fatalf("nobody listens: %v", err)
+		t.Fatalf("no listener: %v", err)
 	}
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -242,7 +242,7 @@ func TestUnresponsiveRegionIsRedialled(t *testing.T) {
 			return
 		}
 		if ctx.Err() != nil {
-			t.Fatal("never asked again")
+			t.Fatal("the query was not retried")
 		}
 	}
 }
@@ -263,12 +263,12 @@ func TestDialOnSlowPathSurvivesQueryTimeout(t *testing.T) {
 		cancel()
 		if err == nil {
 			if string(answer) != string(echo(ctx, []byte("where"))) {
-				t.Errorf("the answer is %q", answer)
+				t.Errorf("reply = %q", answer)
 			}
 			return
 		}
 		if overall.Err() != nil {
-			t.Fatal("no request is ever answered:", err)
+			t.Fatal("no request got a reply:", err)
 		}
 	}
 }
@@ -301,7 +301,7 @@ func TestOneOfSeveralBrokersAnswersForTheRegion(t *testing.T) {
 	for range 10 {
 		dial(t, d, []byte("hello"))
 		if answer, err := d.Ask(deadline(t), "us-east", []byte("?")); err != nil || string(answer) != "answer to ?" {
-			t.Fatalf("the region answers %q, %v", answer, err)
+			t.Fatalf("region reply = %q, %v", answer, err)
 		}
 	}
 	for want, ask := range map[string]func(context.Context, geo.Region, []byte) ([]byte, error){"the slave": d.Ask, "the slave's vote": d.Notify} {
@@ -310,7 +310,7 @@ func TestOneOfSeveralBrokersAnswersForTheRegion(t *testing.T) {
 			answer, err = ask(deadline(t), "us-east-2", nil)
 		}
 		if err != nil || string(answer) != want {
-			t.Errorf("the node answers %q, %v", answer, err)
+			t.Errorf("node reply = %q, %v", answer, err)
 		}
 	}
 }
@@ -339,7 +339,7 @@ func TestListenerRetriesBusyBroker(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := silent.Read(make([]byte, 1)); err == nil { // until the listener times out
-		t.Fatal("it speaks before the server does")
+		t.Fatal("the client sent data before the server's greeting")
 	}
 	again, err := busy.Accept()
 	if err != nil {

@@ -49,7 +49,7 @@ func TestBalanceAfterAddingABroker(t *testing.T) {
 					}
 				}
 				if len(moves) != got {
-					t.Errorf("%d copies are moved where %d would do", len(moves), got)
+					t.Errorf("moved %d copies, want %d", len(moves), got)
 				}
 			}
 		}

@@ -94,10 +94,10 @@ func TestReportedOffsetsAreCheckpointedFirst(t *testing.T) {
 	again.Step(logrecovery.Silent{Region: "eu-west"})
 	second, ok := again.Step(logrecovery.Tick{Elapsed: 2}).(logrecovery.NewEpoch)
 	if !ok || second.Epoch.First < first.Epoch.First {
-		t.Errorf("after the restart it decides: %s", again.Decision())
+		t.Errorf("decision after restart: %s", again.Decision())
 	}
 	if second.Lost.Known {
-		t.Errorf("it claims to know what is lost: %s", second)
+		t.Errorf("the loss is reported as known: %s", second)
 	}
 }
 
@@ -139,7 +139,7 @@ func TestLocalWorkDoesNotUseUpOpenWait(t *testing.T) {
 		time.Sleep(time.Minute) // the origin scans its own log
 		for range 2 {
 			if next := o.machine.Step(o.wait(t.Context(), logrecovery.Wait{})); !isWait(next) {
-				t.Fatalf("eu-west was never asked, and the decision is: %s", next)
+				t.Fatalf("eu-west was never queried, and the decision is: %s", next)
 			}
 		}
 	})

@@ -20,7 +20,7 @@ const unloadedPollInterval = 2 * time.Second
 // that is removed from the disk is ignored.
 type Unloaded map[string]broker.Unloaded
 
-// RepairStreams repairs unloadable streams before the broker starts. If doubt is set, the files may differ from what
+// RepairStreams repairs unloadable streams before the broker starts. If unclean is set, the files may differ from what
 // was written, and the broker is made to scan all of them. In a cluster, stream configurations come from the other
 // brokers instead.
 func RepairStreams(data, unclean string, clustered bool, log *slog.Logger) (Unloaded, error) {

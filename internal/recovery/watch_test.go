@@ -16,7 +16,7 @@ import (
 	"geomq/internal/logs"
 )
 
-// TestFollowerCheckpointsWhenLeaderReports: the margin of package ends leaves a follower no
+// TestFollowerCheckpointsWhenLeaderReports: the margin of WatchTails leaves a follower no
 // time to wait for its next poll. The fake clock never advances here, so no poll happens.
 func TestFollowerCheckpointsWhenLeaderReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -30,7 +30,7 @@ func (e *ends) Ask(ctx context.Context, to geo.Region, request []byte) ([]byte, 
 	e.asked++
 	last, ok := e.of[to]
 	if !ok {
-		return nil, errors.New("nobody answers")
+		return nil, errors.New("no responders")
 	}
 	epochs := geo.Epochs{{Number: 1, First: 1}}
 	return json.Marshal(mirror.HolderState{Region: to, Exists: true, Ready: true, Extent: geo.Extent{First: 1, Last: last, Epochs: epochs}})
@@ -90,7 +90,7 @@ func TestConfirmWaitsForEnoughRegions(t *testing.T) {
 			}
 		}
 		if a := c.answer(t.Context(), "ORDERS@us-east", []byte(`{"offset":1,"regions":9}`)); a.Error == "" || !a.Mistaken {
-			t.Errorf("more regions than there are: %+v", a)
+			t.Errorf("request for too many regions: %+v", a)
 		}
 	})
 }
@@ -121,7 +121,7 @@ func TestWaitingClientsShareOneQuery(t *testing.T) {
 		}
 		clients.Wait()
 		if others.asked > 10 {
-			t.Errorf("regions were asked %d times", others.asked)
+			t.Errorf("regions were queried %d times", others.asked)
 		}
 	})
 }

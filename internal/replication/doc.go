@@ -5,6 +5,11 @@
 //	go copy.Scrub(ctx)  // for each log, while this node leads it
 //	go copy.Follow(ctx) // for each log that a link replicates
 //
+// Tuning applies operators' overrides to the links into this region: pauses, rate limits, priorities, credit, frame
+// size and compression.
+//
+// # Repair
+//
 // A replica only grows at its end, through its link (package mirror). Any other defect therefore has one repair: the
 // replica is rebuilt from another holder, after the entries that only this region has were saved in the ledger. The
 // need for a repair is detected by:
@@ -18,39 +23,26 @@
 // entries, or from one that is being rebuilt itself. If the correct copy cannot be determined automatically, the link
 // stays halted and reports why.
 //
-// The package is safe for concurrent use. A repair that a crash interrupts starts again, because the shutdown marker
-// keeps a copy unclean until it was found to be complete.
+// # Confirmed publishes
 //
-// Package tuning applies operators' overrides to the links into this region: pauses, rate limits, priorities, credit,
-// frame size and compression.
-//
-// Package confirms tells clients which other regions have replicated their message.
-//
-// # Guarantees
+// ServeConfirms reports to clients which other regions have replicated their message. Package geo/confirm defines the
+// request and the reply.
 //
 // A region counts as holding a message only if it confirmed so within the last second, because it may lose its disk.
 // The reply is sent when enough regions have the message or the client's timeout expires, and includes the state of
 // every region. Regardless of the number of waiting clients, at most one query per region and log is in flight.
 //
-// # Concurrency
+// # Limits on lag
 //
-// Run waits for all its goroutines before it returns.
+// A LagLimiter enforces max_unreplicated. It tracks how many messages of a region's own log have been replicated to too
+// few other regions. While there are too many, producers are refused, or gateways delay their messages.
 //
-// # Testing
-//
-// Package geo/confirm defines the request and reply. The tests simulate the other regions in memory, in fake time.
-//
-// Package unreplicated enforces max_unreplicated. It tracks how many messages of a region's own log have been
-// replicated to too few other regions. While there are too many, producers are refused, or gateways delay their
-// messages.
+// An unreachable region is assumed to be at its last known offset. A log may exceed its limit by what it accepts in one
+// LagPollInterval plus one second, until it is fenced.
 //
 // # Concurrency and failure
 //
-// One goroutine calls Watch; everything else is safe for concurrent use. An unreachable region is assumed to be at its
-// last known offset. A log may exceed its limit by what it accepts in one LagPollInterval plus one second, until it is
-// fenced.
-//
-// # Testing
-//
-// The throttle is pure.
+// One goroutine calls LagLimiter.Watch; everything else is safe for concurrent use. ServeConfirms waits for its
+// goroutines before it returns. A repair that a crash interrupts starts again, because the shutdown marker keeps a copy
+// unclean until it was found to be complete.
 package replication

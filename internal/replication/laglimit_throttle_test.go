@@ -20,7 +20,7 @@ func TestThrottleUsesMaxDelayBeyondLimit(t *testing.T) {
 		b.step(61, 61, 50, time.Second)
 	}
 	if b.delay != 0 {
-		t.Errorf("all is replicated, and producers wait for %s", b.delay)
+		t.Errorf("producers are delayed by %s without a backlog", b.delay)
 	}
 }
 
@@ -56,7 +56,7 @@ func TestThrottleConverges(t *testing.T) {
 				}
 			}
 			if carried := (copied - before) / 100; carried < 0.95*c.carries {
-				t.Errorf("links carry %.0f/s, and could carry %.0f", carried, c.carries)
+				t.Errorf("link throughput = %.0f/s, capacity %.0f", carried, c.carries)
 			}
 			for range 60 {
 				second(2 * c.maxRate)

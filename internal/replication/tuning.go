@@ -9,7 +9,7 @@ import (
 	"geomq/mirror"
 )
 
-// TuningDeps are the dependencies of a Controller.
+// TuningDeps are the dependencies of a Tuning.
 type TuningDeps struct {
 	Config    *configs.Config
 	Settings  logs.Settings
@@ -33,7 +33,7 @@ type Tuning struct {
 	pool      *mirror.CreditPool // credit pool of all links
 }
 
-// NewTuning returns a Controller without overrides.
+// NewTuning returns a Tuning without overrides.
 func NewTuning(deps TuningDeps) *Tuning {
 	return &Tuning{TuningDeps: deps, pool: mirror.NewCreditPool(creditPoolSize)}
 }

@@ -24,7 +24,7 @@ func TestUndoOfUnset(t *testing.T) {
 	} {
 		after, _, undo := plan(admin.SetLinksOrder{From: "us-east", To: "eu-west", Last: last}, before, state)
 		if !slices.Equal(undo, want) {
-			t.Errorf("%q undoes it, want %q", undo, want)
+			t.Errorf("undo command = %q, want %q", undo, want)
 		}
 		if left := len(after[all]); (left == 1) != last {
 			t.Errorf("%d overrides for all logs are left, last %v", left, last)

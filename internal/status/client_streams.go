@@ -38,7 +38,7 @@ func ClientStreamRefusal(cfg *configs.Config) string {
 	return ""
 }
 
-// ClientStreamDeps are the dependencies of a Monitor.
+// ClientStreamDeps are the dependencies of a ClientStreams.
 type ClientStreamDeps struct {
 	Config   *configs.Config
 	Settings logs.Settings
@@ -65,7 +65,7 @@ type ClientStreams struct {
 	reported map[geo.Region]admin.ClientStreams // last record of each region
 }
 
-// NewClientStreams returns a Monitor.
+// NewClientStreams returns a ClientStreams.
 func NewClientStreams(deps ClientStreamDeps) *ClientStreams {
 	return &ClientStreams{ClientStreamDeps: deps, reported: map[geo.Region]admin.ClientStreams{}}
 }

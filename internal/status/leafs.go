@@ -15,7 +15,7 @@ import (
 
 const pollInterval = 10 * time.Second
 
-// LeafDeps are the dependencies of a Monitor.
+// LeafDeps are the dependencies of a LeafMonitor.
 type LeafDeps struct {
 	Config     *configs.Config
 	Broker     *broker.Broker
@@ -31,7 +31,7 @@ type LeafMonitor struct {
 	all []admin.Leaf
 }
 
-// NewLeafMonitor returns a Monitor.
+// NewLeafMonitor returns a LeafMonitor.
 func NewLeafMonitor(deps LeafDeps) *LeafMonitor { return &LeafMonitor{LeafDeps: deps} }
 
 // Show returns the result of the last poll.

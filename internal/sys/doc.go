@@ -1,26 +1,33 @@
-// Package files replaces files atomically: a reader sees either the old or the new contents.
+// Package sys provides operating system primitives: atomic file replacement, port reservation, CPU priority for
+// producers, and a cancellable sleep.
 //
-// Package ports reserves loopback ports for servers that will listen on them later, such as child processes and
-// libraries that do not accept a listener.
+// # Files
+//
+// While ReplaceFile runs, a reader sees either the old or the new contents.
+//
+// # Ports
+//
+// ReservePort reserves loopback ports for servers that will listen on them later, such as child processes and libraries
+// that do not accept a listener.
 //
 // A port is reserved by listening on the same port at another loopback address. It then appears taken to this package
-// in every process, and to servers that listen on all addresses, but a server can still bind it at 127.0.0.1. Any
-// chooses ports below the ephemeral range. Otherwise a client that dials a stopped server could be assigned that same
-// port, connect to itself, and keep the server from restarting.
+// in every process, and to servers that listen on all addresses, but a server can still bind it at 127.0.0.1.
+// ReserveAnyPort chooses ports below the ephemeral range. Otherwise a client that dials a stopped server could be
+// assigned that same port, connect to itself, and keep the server from restarting.
 //
-// Where loopback has only 127.0.0.1, as on macOS, a port in the range of Any is reserved by a UDP socket on a
-// corresponding port above that range.
+// Where loopback has only 127.0.0.1, as on macOS, a port in the range of ReserveAnyPort is reserved by a UDP socket on
+// a corresponding port above that range.
 //
-// Package producers gives producers CPU priority over replication links.
+// # Priority
+//
+// YieldToProducers gives producers CPU priority over replication links.
 //
 //	sys.NoteProducerWrite(since)                  // when producers are under heavy load
 //	sys.YieldToProducers(func() { pack(frame) }) // a link's work
 //
-// While producers are busy, First runs one function at a time, with the fairness of a sync.Mutex. Links then use at
-// most one CPU, and none starves. Otherwise First does not limit concurrency.
+// While producers are busy, YieldToProducers runs one function at a time, with the fairness of a sync.Mutex. Links then
+// use at most one CPU, and none starves. Otherwise YieldToProducers does not limit concurrency.
 //
-// All functions are safe for concurrent use. Do not wait for a peer inside First, because that would block all links.
-// Writing to a replica's store is fine, since links share the disk anyway.
-//
-// Package sleep provides a cancellable sleep.
+// These functions are safe for concurrent use. Do not wait for a peer inside YieldToProducers, because that would block
+// all links. Writing to a replica's store is fine, since links share the disk anyway.
 package sys

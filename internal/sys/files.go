@@ -10,7 +10,7 @@ import (
 // Use it for data that can be recreated.
 func ReplaceFile(path string, text []byte) error { return replace(path, text, false) }
 
-// ReplaceFileDurably is like Replace, but fsyncs the file and its directory.
+// ReplaceFileDurably is like ReplaceFile, but fsyncs the file and its directory.
 func ReplaceFileDurably(path string, text []byte) error { return replace(path, text, true) }
 
 func replace(path string, text []byte, durable bool) error {

@@ -27,10 +27,10 @@ func TestReplace(t *testing.T) {
 			t.Error("a directory was replaced")
 		}
 		if files, err := os.ReadDir(dir); err != nil || len(files) != 2 {
-			t.Errorf("there are %v, %v", files, err)
+			t.Errorf("got %v, %v", files, err)
 		}
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("others may read it: %v, %v", info.Mode(), err)
+		t.Errorf("the file is readable by other users: %v, %v", info.Mode(), err)
 	}
 }

@@ -26,7 +26,7 @@ var reserved = struct {
 	ports map[int]io.Closer
 }{ports: map[int]io.Closer{}}
 
-// ReservePort reserves a TCP and UDP port for a server at 127.0.0.1, until Release or process exit.
+// ReservePort reserves a TCP and UDP port for a server at 127.0.0.1, until ReleasePort or process exit.
 func ReservePort(port int) error {
 	reserved.Lock()
 	defer reserved.Unlock()
@@ -47,7 +47,7 @@ func ReservePort(port int) error {
 	return nil
 }
 
-// reserve opens the socket that makes Keep fail for this port in other processes.
+// reserve opens the socket that makes ReservePort fail for this port in other processes.
 func reserve(port int) (io.Closer, error) {
 	l, err := net.Listen("tcp", at(guard, port))
 	switch {
@@ -82,7 +82,7 @@ func ReserveAnyPort() (port int, err error) {
 	return 0, fmt.Errorf("no free port between %d and %d after 1000 attempts: %w", first, end, err)
 }
 
-// ReserveAddresses sets each target to 127.0.0.1 with a port from Any.
+// ReserveAddresses sets each target to 127.0.0.1 with a port from ReserveAnyPort.
 func ReserveAddresses(targets ...*string) error {
 	for _, target := range targets {
 		port, err := ReserveAnyPort()

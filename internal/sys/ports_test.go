@@ -22,8 +22,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// keepElsewhere reports whether another process can reserve the port.
-func keepElsewhere(t *testing.T, port int) bool {
+// reserveInOtherProcess reports whether another process can reserve the port.
+func reserveInOtherProcess(t *testing.T, port int) bool {
 	t.Helper()
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), keepEnv+"="+strconv.Itoa(port))
@@ -42,15 +42,15 @@ func TestPortIsReservedAcrossProcesses(t *testing.T) {
 	if ReservePort(port) == nil {
 		t.Error("this process reserved it twice")
 	}
-	if keepElsewhere(t, port) {
+	if reserveInOtherProcess(t, port) {
 		t.Error("another process reserved it too")
 	}
 	server, err := net.Listen("tcp", at(loopback, port))
 	if err != nil {
-		t.Fatalf("a server can't listen on the port that was kept for it: %v", err)
+		t.Fatalf("cannot listen on the reserved port: %v", err)
 	}
 	ReleasePort(port)
-	if keepElsewhere(t, port) {
+	if reserveInOtherProcess(t, port) {
 		t.Error("another process reserved a port on which a server listens")
 	}
 	server.Close()
@@ -60,7 +60,7 @@ func TestPortIsReservedAcrossProcesses(t *testing.T) {
 	ReleasePort(port)
 }
 
-func TestKeepFailsIfUDPPortIsInUse(t *testing.T) {
+func TestReservePortFailsIfUDPPortIsInUse(t *testing.T) {
 	gossip, err := net.ListenPacket("udp", at(loopback, 0))
 	if err != nil {
 		t.Fatal(err)

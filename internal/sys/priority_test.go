@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// peak returns the peak concurrency of ten calls of First.
+// peak returns the peak concurrency of ten calls of YieldToProducers.
 func peak() int32 {
 	var group sync.WaitGroup
 	var running, peak atomic.Int32
@@ -37,7 +37,7 @@ func TestLinksAreSerializedWhileProducersAreBusy(t *testing.T) {
 	})
 	NoteProducerWrite(since)
 	if n := peak(); n != 1 {
-		t.Errorf("%d at once while producers are busy", n)
+		t.Errorf("concurrency %d while producers are busy", n)
 	}
 	synctest.Test(t, func(t *testing.T) {
 		NoteProducerWrite(since)

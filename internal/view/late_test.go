@@ -209,7 +209,7 @@ func TestDuplicateIsDetectedTwoHoursLater(t *testing.T) {
 					seen[string(entry.Value(merged[i].Header, entry.MessageID))]++
 				}
 				if seen[id] != c.copies || seen["marker"] != 1 || len(seen) != len(logs[west].entries)+len(logs[east].entries)-1 {
-					t.Errorf("the message is there %d times, not %d, the marker %d times, and %d keys", seen[id], c.copies, seen["marker"], len(seen))
+					t.Errorf("got %d copies of the message, want %d; %d markers and %d keys", seen[id], c.copies, seen["marker"], len(seen))
 				}
 			})
 		})

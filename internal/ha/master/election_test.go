@@ -187,7 +187,7 @@ func (p *parties) await(within time.Duration, what string, so func() bool) {
 			for name, m := range maps.Clone(p.all) {
 				p.t.Logf("%s: %s %v", name, m.Status().Text, m.Problems())
 			}
-			p.t.Fatalf("not within %s: %s", within, what)
+			p.t.Fatalf("timed out after %s: %s", within, what)
 		}
 	}
 }
@@ -218,7 +218,7 @@ func TestPartitionWithWitnessFailsOver(t *testing.T) {
 		two.Submit(vote.Claim{})
 		time.Sleep(10 * time.Second)
 		if !one.serves() || two.serves() || len(one.served()) != 1 {
-			t.Fatal("a claim has disturbed a master that serves")
+			t.Fatal("a claim interrupted the active master")
 		}
 		p.cutOff("us-east-1", "us-east-2", "eu-west-1")
 		p.await(5*time.Second, "the second master", two.serves)
@@ -327,7 +327,7 @@ func TestVoterAbstainsAfterDiskLoss(t *testing.T) {
 			return two.serves() && witness.Status().Voted == two.served()[len(two.served())-1]
 		})
 		if last := two.served()[len(two.served())-1]; last.N <= term.N+1 {
-			t.Errorf("term %s has won after %s was in doubt", last, term)
+			t.Errorf("term %s won after term %s was indeterminate", last, term)
 		}
 	})
 }

@@ -24,9 +24,9 @@ func TestHaltedSlaveCopyIsCritical(t *testing.T) {
 		grave         bool
 	}{
 		{"is healthy", "", mirror.StateStreaming, "", false},
-		{"is being rebuilt", "it lacks offset 7", mirror.StateWaiting, "it lacks offset 7", false},
+		{"is being rebuilt", "offset 7 is missing", mirror.StateWaiting, "offset 7 is missing", false},
 		{"has halted", "", mirror.StateHalted, "the copy of ORDERS@us-east on its slave us-east-2 has halted: offset 7 differs;", true},
-		{"has halted, and cannot be repaired", "it lacks offset 7", mirror.StateHalted, "it lacks offset 7", true},
+		{"has halted, and cannot be repaired", "offset 7 is missing", mirror.StateHalted, "offset 7 is missing", true},
 	} {
 		found := p.copyProblem(orders, mirror.LinkStatus{State: c.state, Reason: "offset 7 differs"}, c.mending)
 		assessment := admin.Assess(admin.Status{Region: "us-east", Findings: []admin.Problem{found}})
