@@ -179,7 +179,7 @@ func (n *Node) newDialer() *natslink.Dialer {
 // serveConfirms serves client requests for the regions that hold a message, until ctx is cancelled.
 func (n *Node) serveConfirms(ctx context.Context) error {
 	return replication.ServeConfirms(ctx, replication.ConfirmConfig{
-		Region: n.cfg.Region, Conn: n.broker.Conn(), Subject: broker.ConfirmSubject, Asker: n,
+		Region: n.cfg.Region, Conn: n.broker.Conn(), Subject: broker.ConfirmSubject, Querier: n,
 		Regions: func(id geo.CommitLog) ([]geo.Region, bool) {
 			if w := n.workers.of(id); w != nil {
 				return w.Config.Regions, true

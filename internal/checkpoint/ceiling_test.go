@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A ceiling from other nodes is permanent, says nothing about what was acknowledged, and loses its Told flag once the
+// A ceiling from other nodes is permanent, says nothing about what was acknowledged, and loses its Reported flag once the
 // log is open.
 func TestRaiseCeilingFromOtherNodes(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "notes")

@@ -26,7 +26,7 @@ type votePoll struct {
 	refused string
 }
 
-// Poll returns a Poll for t. Only one Poll per target may run at a time.
+// Poll returns a poll for t. Only one poll per target may run at a time.
 func (v *voter) Poll(t voteTarget) *votePoll {
 	return &votePoll{voter: v, target: t, log: v.log.With("target", string(t.Name)), inbox: newInbox()}
 }

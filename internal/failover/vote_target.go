@@ -16,7 +16,7 @@ const (
 	voteTickInterval = claimTimeout / 10
 )
 
-// voteTarget is the subject of a Poll.
+// voteTarget is the subject of a poll.
 type voteTarget struct {
 	Name vote.Target
 	// Voters are the initial voters. The party's records override them.

@@ -130,7 +130,7 @@ func (w *work) Decide(_ context.Context, term vote.Term) error {
 	return nil
 }
 
-// polls starts a Poll for each party.
+// polls starts a poll for each party.
 func (w *network) polls(decisions chan string, target voteTarget) map[vote.Party]*votePoll {
 	polls := map[vote.Party]*votePoll{}
 	for name, p := range w.parties {

@@ -37,7 +37,7 @@ type Backlog struct {
 	Unknown string `json:"unknown,omitempty"`
 	// Stuck is why the group is blocked, or empty.
 	Stuck string `json:"stuck,omitempty"`
-	// Current is false for a report from an earlier assignment or life, or from before this node started.
+	// Current is false for a report from an earlier assignment or incarnation, or from before this node started.
 	Current bool `json:"-"`
 }
 
@@ -127,7 +127,7 @@ func (pos *Positions) Definition(name string) *group.Definition {
 	return pos.definitions[name]
 }
 
-// Share returns the state of a part. If none is known for start's life, the part begins at start and is assigned to
+// Share returns the state of a part. If none is known for start's incarnation, the part begins at start and is assigned to
 // region first.
 func (pos *Positions) Share(k PositionKey, start group.Start, first geo.Region) Share {
 	pos.mu.Lock()

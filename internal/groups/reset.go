@@ -14,7 +14,7 @@ import (
 	"geomq/internal/logs"
 )
 
-// ResetGroup implements admin.GroupService. The selected parts start a new life at another offset, and every region
+// ResetGroup implements admin.GroupService. The selected parts start a new incarnation at another offset, and every region
 // discards their old positions.
 func (o Operations) ResetGroup(ctx context.Context, op admin.ResetGroupOrder, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.CheckLeader(); err != nil {

@@ -184,7 +184,7 @@ func (w *logWorker) serve(ctx context.Context, g *group.Definition, p group.Prog
 }
 
 // prime moves a paused consumer to the group's position, and returns the number of processed offsets that will be
-// redelivered. same reports that the consumer has no state from an earlier life.
+// redelivered. same reports that the consumer has no state from an earlier incarnation.
 func (w *logWorker) prime(ctx context.Context, g *group.Definition, p group.Progress, same bool) (again uint64, err error) {
 	extent, err := w.held.Extent(ctx)
 	if err == nil && !same {
@@ -196,7 +196,7 @@ func (w *logWorker) prime(ctx context.Context, g *group.Definition, p group.Prog
 	return w.held.PrimeConsumer(ctx, g.Name, geo.Ranges(p.Done.Within(extent.Last)))
 }
 
-// forget discards the consumer's state from an earlier life. It then waits, because the server may be writing the old
+// forget discards the consumer's state from an earlier incarnation. It then waits, because the server may be writing the old
 // state during the reset, which would remain on disk.
 func (w *logWorker) forget(ctx context.Context, g *group.Definition, p group.Progress) error {
 	err := w.held.ResetConsumer(ctx, g.Name, p.Done.Floor())

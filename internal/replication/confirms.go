@@ -28,8 +28,8 @@ type ConfirmConfig struct {
 	Conn   *nats.Conn // connection to a local broker
 	// Subject is the prefix of client requests, which is followed by a log's stream name.
 	Subject string
-	// Asker reaches all regions, including the local one.
-	Asker mirror.Querier
+	// Querier reaches all regions, including the local one.
+	Querier mirror.Querier
 	// Regions returns the regions that hold a log. ok is false if the local region does not.
 	Regions func(geo.CommitLog) (all []geo.Region, ok bool)
 	// Entry reads an entry from the local copy.

@@ -72,7 +72,7 @@ func (w *endWatch) poll() {
 	for next, wanted := w.next(); wanted; next, wanted = w.next() {
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(c.closing, confirmQueryTimeout)
-		state, err := mirror.QueryBeyond(ctx, c.Asker, w.region, w.log, c.Region, next-1)
+		state, err := mirror.QueryBeyond(ctx, c.Querier, w.region, w.log, c.Region, next-1)
 		cancel()
 		if err == nil && state.Exists {
 			w.update(state)

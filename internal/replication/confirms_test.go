@@ -16,7 +16,7 @@ import (
 	"geomq/mirror"
 )
 
-// ends is an Asker that reports each region's last offset. Regions that are not listed are unreachable.
+// ends is a Querier that reports each region's last offset. Regions that are not listed are unreachable.
 type ends struct {
 	mu    sync.Mutex // guards the fields below
 	of    map[geo.Region]geo.Offset
@@ -45,7 +45,7 @@ func (e *ends) set(region geo.Region, last geo.Offset) {
 func newTest(t *testing.T, of map[geo.Region]geo.Offset) (*confirmer, *ends) {
 	asker := &ends{of: of}
 	c := newConfirmer(t.Context(), ConfirmConfig{
-		Region: "us-east", Asker: asker,
+		Region: "us-east", Querier: asker,
 		Regions: func(id geo.CommitLog) ([]geo.Region, bool) {
 			return []geo.Region{"us-east", "eu-west", "ap-south"}, id.Log == "ORDERS"
 		},

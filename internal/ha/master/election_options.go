@@ -16,7 +16,7 @@ type electionOptions struct {
 	Holders []vote.Party `json:"holders"`
 	Logs    []string     `json:"logs"`
 	Lease   lease.Terms  `json:"lease"`
-	// Silence, Patience and Margin are those of vote.Config.
+	// Silence, Timeout and Margin are passed to vote.Config.
 	Silence time.Duration `json:"silence"`
 	Timeout time.Duration `json:"patience"`
 	Margin  uint64        `json:"margin"`

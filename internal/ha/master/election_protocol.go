@@ -10,7 +10,7 @@ import (
 	"geomq/geo/vote"
 )
 
-// resendFraction is the fraction of Terms.Silence after which the next request is sent without waiting for a reply.
+// resendFraction is the fraction of Options.Silence after which the next request is sent without waiting for a reply.
 const resendFraction = 0.5
 
 // message is a request or a reply. It is encoded as JSON; fields may be added, but never renamed.

@@ -19,7 +19,7 @@ const maxElections = 256
 // requests. It is safe for concurrent use.
 type Witness struct {
 	Self vote.Party
-	// Dir stores its records. Restored is as Config.Forgetful.
+	// Dir stores its records. Restored is as in electionConfig.
 	Dir      string
 	Restored bool
 	Log      *slog.Logger
