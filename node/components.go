@@ -97,7 +97,8 @@ func (n *Node) newFailover() *failover.Controller {
 		Config: n.cfg, Log: n.log, Settings: n.settings, Configured: n.logs, Events: n.events, Workers: &n.workers,
 		Gossip: &n.members, Peers: &n.peers, Network: n.dialer, Records: n.control, Decisions: &n.decisions,
 		Registry: n.membership, Started: n.started, Gate: n.gate, Disk: n.disk, Marker: n.dataDir.Mark, Lead: n.role,
-		Features: &n.features, Health: &healthCheck{node: n}, Readiness: n.status, Ledger: &n.records.Counts, Restart: &n.restart,
+		Features: &n.features, Readiness: n.status, Ledger: &n.records.Counts, Restart: &n.restart,
+		Health: &failover.HealthCheck{Config: n.cfg, Broker: n.broker, Gate: n.gate, Role: n.role, Workers: &n.workers},
 	})
 }
 

@@ -12,11 +12,9 @@ import (
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/entry"
-	"geomq/geo/states"
 	"geomq/internal/delayed"
 	"geomq/internal/failover"
 	"geomq/internal/groups"
-	"geomq/internal/logs"
 	"geomq/internal/natslink"
 	"geomq/internal/replication"
 	"geomq/mirror"
@@ -194,20 +192,6 @@ func (n *Node) serveConfirms(ctx context.Context) error {
 			return held.Entry(ctx, offset)
 		},
 	})
-}
-
-// serveFailbackChecks tells producers whether they may fail back, until ctx is cancelled.
-func (n *Node) serveFailbackChecks(ctx context.Context) error {
-	const maxConcurrent = 1000
-	return logs.ServeRequests(ctx, n.broker.Conn(), states.WellSubject, maxConcurrent, func(m *nats.Msg) {
-		region, reply := geo.Region(strings.TrimPrefix(m.Subject, states.WellSubject)), states.Well
-		if s := n.States().Of(region); s.State != states.Up {
-			reply = "the region is " + string(s.State)
-		} else if region == n.cfg.Region && n.status.Ready() != nil {
-			reply = "the node is not ready" // the reason is only for admin API users
-		}
-		_ = m.Respond([]byte(reply)) // without a reply the producer does not fail back
-	}, func(*nats.Msg) {})
 }
 
 // serveFetches serves the filtered fetches of group members until ctx is cancelled.

@@ -43,7 +43,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	n.tasks.Go(func() { report(failed, n.serveConfirms(workCtx)) })
 	n.tasks.Go(func() { report(failed, n.serveFetches(workCtx)) })
-	n.tasks.Go(func() { report(failed, n.serveFailbackChecks(workCtx)) })
+	n.tasks.Go(func() { report(failed, n.status.ServeFailbackChecks(workCtx)) })
 	n.tasks.Go(func() { n.runWorkers(workCtx) })
 	n.tasks.Go(func() { n.failover.Run(workCtx) })
 	n.tasks.Go(func() { n.signalReady(workCtx) })

@@ -9,6 +9,7 @@ import (
 	"geomq/broker"
 	"geomq/geo/control"
 	"geomq/internal/peers"
+	"geomq/internal/status"
 )
 
 // statusNode adapts a Node for package status.
@@ -27,7 +28,10 @@ func (s statusNode) show(to *admin.Status, held []broker.Held) {
 	if since := n.balancer.Drained(); !since.IsZero() {
 		to.Drains = []admin.Drain{{Region: n.cfg.Region, Node: n.cfg.Node, Since: since}}
 	}
-	to.Own, to.Unlisted = n.clientStreams.Show(), s.unlisted()
+	to.Own = n.clientStreams.Show()
+	if n.users != nil {
+		to.Unlisted = status.Unlisted(n.cfg, n.broker, n.users.Now())
+	}
 	to.Leafs, to.Durables = n.leafs.Show(), groupNode{n}.adopter().DurableNames()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
@@ -59,23 +63,4 @@ func (s statusNode) findings() (all []admin.Problem) {
 		all = append(all, admin.Problem{Kind: admin.ProblemConfiguration, Grave: true, Region: n.cfg.Region, Node: n.cfg.Node, Text: text})
 	}
 	return slices.Concat(all, n.role.Copies(), n.groups.Problems())
-}
-
-// unlisted returns the clients that connected without being in the users file, or nil if there is no such file.
-func (s statusNode) unlisted() []admin.Unlisted {
-	n := s.node
-	if n.users == nil {
-		return nil
-	}
-	all := admin.Unlisted{Region: n.cfg.Region, Node: n.cfg.Node, Refuses: n.users.Now().RefusesUnlisted(), Came: []admin.UnlistedClient{}, Refused: []admin.UnlistedClient{}}
-	all.Unrestricted = n.users.Now().Unrestricted()
-	for _, v := range n.broker.Visitors() {
-		client := admin.UnlistedClient{Address: v.Address, Client: v.Client, User: v.User, Certificate: v.Certificate, Reason: v.Refused, Last: v.Last}
-		if v.Refused == "" {
-			all.Came = append(all.Came, client)
-		} else {
-			all.Refused = append(all.Refused, client)
-		}
-	}
-	return []admin.Unlisted{all}
 }
