@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -26,6 +25,8 @@ import (
 	"geomq/geo/group"
 	"geomq/geo/saved"
 	"geomq/geo/users"
+	"geomq/internal/dev"
+	"geomq/internal/lab"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 	"geomq/mirror/verify"
@@ -35,70 +36,40 @@ import (
 // region is a node that runs in this process.
 type region struct {
 	*node.Node
-	cfg   *configs.Config
-	js    jetstream.JetStream
-	stop  func()
-	nodes chan *node.Node
-	ended chan error
+	cfg  *configs.Config
+	js   jetstream.JetStream
+	stop func()
 }
 
 func start(t testing.TB, cfg *configs.Config) *region {
 	t.Helper()
-	r := launch(t, cfg)
-	r.await(t)
-	return r
+	return startAll(t, []*configs.Config{cfg})[0]
 }
 
-// startAll starts the nodes of one region.
-func startAll(t *testing.T, cfgs []*configs.Config) (all []*region) {
+// startAll starts nodes and waits until they are ready.
+func startAll(t testing.TB, cfgs []*configs.Config) (all []*region) {
 	t.Helper()
+	var runners []*dev.Runner
 	for _, cfg := range cfgs {
-		all = append(all, launch(t, cfg))
+		r, runner := &region{cfg: cfg}, dev.Start(context.Background(), cfg, node.Options{Version: "test", Log: testkit.Log(t)})
+		r.stop = func() {
+			if r.js != nil {
+				r.js.Conn().Close()
+			}
+			if err := runner.Stop(); err != nil {
+				t.Error(err)
+			}
+		}
+		t.Cleanup(r.stop)
+		all, runners = append(all, r), append(runners, runner)
 	}
-	for _, r := range all {
-		r.await(t)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	for i, r := range all {
+		r.Node = must(runners[i].AwaitReady(ctx))(t)
+		r.js = must(jetstream.New(must(nats.Connect(r.NATS()))(t)))(t)
 	}
 	return all
-}
-
-// launch returns before the node is ready.
-func launch(t testing.TB, cfg *configs.Config) *region {
-	t.Helper()
-	ctx, cancel := context.WithCancel(context.Background())
-	r := &region{cfg: cfg, nodes: make(chan *node.Node, 9), ended: make(chan error, 1)}
-	log := testkit.Log(t)
-	go func() {
-		r.ended <- node.Run(ctx, cfg, node.Options{Version: "test", Log: log}, func(_ context.Context, n *node.Node) { r.nodes <- n })
-	}()
-	r.stop = sync.OnceFunc(func() {
-		if r.js != nil {
-			r.js.Conn().Close()
-		}
-		cancel()
-		if err := <-r.ended; err != nil {
-			t.Error(err)
-		}
-	})
-	t.Cleanup(r.stop)
-	return r
-}
-
-// await blocks until the node is ready.
-func (r *region) await(t testing.TB) {
-	t.Helper()
-	select {
-	case r.Node = <-r.nodes:
-	case err := <-r.ended:
-		r.ended <- nil
-		t.Fatal(err)
-	}
-	select {
-	case <-r.Ready():
-	case <-time.After(2 * time.Minute):
-		t.Fatal("the node is not ready")
-	}
-	nc := must(nats.Connect(r.NATS()))(t)
-	r.js = must(jetstream.New(nc))(t)
 }
 
 func must[T any](value T, err error) func(testing.TB) T {
@@ -113,16 +84,21 @@ func must[T any](value T, err error) func(testing.TB) T {
 
 // singleRegion returns the configuration of a one-region deployment.
 func singleRegion(t testing.TB) *configs.Config {
-	cfg := configs.Defaults()
-	cfg.Region, cfg.Regions = "us-east", []geo.Region{"us-east"}
-	cfg.Data = filepath.Join(t.TempDir(), "data")
-	cfg.Listen = configs.Listen{NATS: "127.0.0.1:0", Cluster: "127.0.0.1:0", Gossip: testkit.FreePort(t), Admin: "127.0.0.1:0"}
-	cfg.Gossip.Join, cfg.Gossip.Key = []string{cfg.Listen.Gossip}, "MDEyMzQ1Njc4OWFiY2RlZg=="
-	cfg.Gossip.OtherKeys = []configs.GossipKey{"c2l4dGVlbiBieXRlcyBvaw=="}
-	cfg.Broker.OpenWait = time.Second
-	cfg.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}}
-	cfg.FillDefaults()
-	return &cfg
+	return regionConfigs(t, lab.Topology{})[0]
+}
+
+// regionConfigs configures the nodes of us-east.
+func regionConfigs(t testing.TB, topology lab.Topology) []*configs.Config {
+	topology.Regions = []geo.Region{"us-east"}
+	cfgs := testkit.Configs(t, topology)
+	for _, cfg := range cfgs {
+		cfg.Listen.NATS, cfg.Listen.Admin = "127.0.0.1:0", "127.0.0.1:0" // tests run copies of a configuration
+		cfg.Gossip.Join, cfg.Gossip.Key = []string{cfgs[0].Listen.Gossip}, "MDEyMzQ1Njc4OWFiY2RlZg=="
+		cfg.Gossip.OtherKeys = []configs.GossipKey{"c2l4dGVlbiBieXRlcyBvaw=="}
+		cfg.Broker.OpenWait = time.Second
+		cfg.FillDefaults()
+	}
+	return cfgs
 }
 
 func (r *region) publish(t *testing.T, first, last int) {

@@ -16,7 +16,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/users"
-	"geomq/internal/testkit"
+	"geomq/internal/lab"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -74,16 +74,9 @@ func TestSlowClusterIsRestored(t *testing.T) {
 
 // cluster configures a region of three brokers.
 func cluster(t *testing.T, key string) (all []*configs.Config) {
-	routes := []string{testkit.FreePort(t), testkit.FreePort(t), testkit.FreePort(t)}
-	for i := range routes {
-		cfg := singleRegion(t)
-		cfg.Node, cfg.Gossip.Key = fmt.Sprintf("us-east-%d", i+1), configs.GossipKey(key)
-		cfg.Broker.Brokers, cfg.Broker.Routes, cfg.Listen.Cluster = 3, routes, routes[i]
-		if cfg.Logs[0].Mode = ""; i > 0 {
-			cfg.Gossip.Join = []string{all[0].Listen.Gossip}
-		}
-		cfg.FillDefaults()
-		all = append(all, cfg)
+	all = regionConfigs(t, lab.Topology{Brokers: 3})
+	for _, cfg := range all {
+		cfg.Gossip.Key = configs.GossipKey(key)
 	}
 	return all
 }

@@ -11,8 +11,8 @@ import (
 
 	"geomq/admin"
 	"geomq/backup/restoring"
-	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/lab"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -20,17 +20,7 @@ import (
 // after the restore, and that a standalone copy is a single node.
 func TestSlowMasterSlaveRegionIsRestored(t *testing.T) {
 	parallel.Deploy(t, 3)
-	names := []string{"us-east-1", "us-east-2", "us-east-3"}
-	var cfgs []*configs.Config
-	for _, name := range names {
-		cfg := singleRegion(t)
-		cfg.Node, cfg.Data, cfg.Broker.Nodes = name, filepath.Join(t.TempDir(), "data"), names
-		if cfg.Logs[0].Mode = ""; len(cfgs) > 0 {
-			cfg.Gossip.Join = []string{cfgs[0].Listen.Gossip}
-		}
-		cfg.FillDefaults()
-		cfgs = append(cfgs, cfg)
-	}
+	cfgs := regionConfigs(t, lab.Topology{Brokers: 3, MasterSlave: true})
 	live := startAll(t, cfgs)
 	master := masterOf(t, live)
 	master.publish(t, 1, 3000)
@@ -49,7 +39,7 @@ func TestSlowMasterSlaveRegionIsRestored(t *testing.T) {
 		r.stop()
 	}
 	for _, cfg := range cfgs {
-		cfg.Data = filepath.Join(t.TempDir(), "anew")
+		cfg.Data = filepath.Join(t.TempDir(), "restored")
 	}
 	r := restoring.Config{Store: openStore(t, at), Index: index, Rejoin: true}
 	if _, err := restoring.Into(t.Context(), r, cfgs[0]); !errors.Is(err, restoring.ErrConfig) {

@@ -54,7 +54,7 @@ func TestSlowBroadcastSkipsTheBacklog(t *testing.T) {
 	w := newDeployment(t, withBroadcast, "us-east", "eu-west")
 	var logged logCapture
 	w.logger = slog.New(slog.NewTextHandler(&logged, nil))
-	w.stops["eu-west"]()
+	w.stop("eu-west")
 	w.start("eu-west")
 	w.await("eu-west")
 	east, s := w.client("us-east"), subscribe(t, "a subscriber", "", w.client("eu-west"))
@@ -159,7 +159,7 @@ func TestSlowBroadcastMovesToTheNewMaster(t *testing.T) {
 	atMaster.awaitBroadcast(west)
 	atMaster.expect(publishDistinct(t, west, "before", 20)...)
 	atSlave.expect()
-	w.stops[master]()
+	w.stop(master)
 	atSlave.awaitBroadcast(west)
 	atSlave.expect(publishDistinct(t, west, "after", 20)...)
 	expectStored(t, w.client(slave), "us-east", 0)

@@ -39,7 +39,7 @@ func TestSlowBucketConvergesAfterItsHomeIsRestored(t *testing.T) {
 		return stream.CachedInfo().Created
 	}
 	before := created()
-	w.stops["us-east"]()
+	w.stop("us-east")
 	data := w.cfgs["us-east"].Data
 	if err := os.CopyFS(data+"-old", os.DirFS(data)); err != nil {
 		t.Fatal(err)

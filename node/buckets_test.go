@@ -95,7 +95,7 @@ func TestBucketIsConsistentAcrossRegions(t *testing.T) {
 		}
 	}
 
-	w.stops["eu-west"]()
+	w.stop("eu-west")
 	for i := range 5 { // more than the history keeps
 		if _, err := near.Put(ctx, "count", fmt.Append(nil, i)); err != nil {
 			t.Fatal(err)
@@ -104,7 +104,7 @@ func TestBucketIsConsistentAcrossRegions(t *testing.T) {
 	w.start("eu-west")
 	w.await("eu-west")
 	w.awaitValue(far, "count", "4", 8)
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.start("us-east")
 	w.await("us-east")
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
@@ -136,7 +136,7 @@ func TestBucketIsReadOnlyWhileHomeIsDown(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.awaitValue(kv, "color", "red", 1)
-	w.stops["us-east"]()
+	w.stop("us-east")
 	began := time.Now()
 	if _, err := kv.Put(t.Context(), "color", []byte("blue")); err == nil || !strings.Contains(err.Error(), "us-east") || time.Since(began) > 5*time.Second {
 		t.Errorf("put without its home, after %v: %v", time.Since(began), err)
@@ -201,12 +201,12 @@ func TestBucketMovesFromLostHome(t *testing.T) {
 		w.awaitValue(kv[region], "color", "red", 1)
 	}
 	for _, region := range []geo.Region{"eu-west", "ap-south"} {
-		w.stops[region]()
+		w.stop(region)
 	}
 	if _, err := kv["us-east"].Put(t.Context(), "color", []byte("blue")); err != nil {
 		t.Fatal(err)
 	}
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.start("eu-west", "ap-south")
 	w.await("eu-west")
 	testkit.Await(t, startTimeout, func(context.Context) error {

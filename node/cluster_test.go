@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/lab"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -22,39 +22,16 @@ import (
 // place of region names.
 func newCluster(t *testing.T, changes ...func(*configs.Config)) (w *deployment, brokers []geo.Region) {
 	t.Helper()
-	parallel.SkipInShort(t)
-	parallel.Deploy(t, 4)
-	w = emptyDeployment(t)
-	data, seed := t.TempDir(), testkit.FreePort(t)
-	routes := []string{testkit.FreePort(t), testkit.FreePort(t), testkit.FreePort(t)}
-	add := func(name geo.Region, region geo.Region, adjust func(*configs.Config)) {
-		cfg := configs.Defaults()
-		cfg.Region, cfg.Regions, cfg.Node = region, []geo.Region{"us-east", "eu-west"}, string(name)
-		cfg.Data = filepath.Join(data, string(name))
-		cfg.Listen = listen(t)
-		cfg.Gossip.Join = []string{seed}
-		cfg.Link.Heartbeat = heartbeat
-		cfg.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}}
-		adjust(&cfg)
-		for _, change := range changes {
-			change(&cfg)
-		}
-		cfg.FillDefaults()
-		w.cfgs[name] = &cfg
-		w.start(name)
-	}
-	add("eu-west", "eu-west", func(cfg *configs.Config) { cfg.Listen.Gossip = seed })
-	for i := range routes {
-		name := geo.Region(fmt.Sprintf("us-east-%d", i+1))
-		add(name, "us-east", func(c *configs.Config) {
-			c.Listen.Cluster, c.Broker.Brokers, c.Broker.Routes = routes[i], len(routes), routes
-		})
-		brokers = append(brokers, name)
-	}
-	for name := range w.nodes {
-		w.await(name)
-	}
-	return w, brokers
+	cfgs := eastAndWest(t, 3)
+	cfgs[0].Node = "eu-west"
+	names := []geo.Region{"eu-west", "us-east-1", "us-east-2", "us-east-3"}
+	return deploy(t, names, cfgs, changes...), names[1:]
+}
+
+// eastAndWest configures one node in eu-west, followed by the given number in us-east.
+func eastAndWest(t *testing.T, brokers int) []*configs.Config {
+	cfgs := testkit.Configs(t, lab.Topology{Regions: []geo.Region{"us-east", "eu-west"}, BrokersIn: map[geo.Region]int{"us-east": brokers}})
+	return slices.Concat(cfgs[brokers:], cfgs[:brokers])
 }
 
 // leader returns the node that leads us-east's log.
@@ -146,7 +123,7 @@ func TestClusterWithFullDisksAndLostFence(t *testing.T) {
 			w.setFree(name, 50)
 		}
 	}
-	w.stops[full]()
+	w.stop(full)
 	next := uint64(0)
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -313,7 +290,7 @@ func checkControlLogCopies(t *testing.T, w *deployment, brokers []geo.Region) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.stops[geo.Region(leader)]()
+	w.stop(geo.Region(leader))
 	w.nodes["eu-west"].Event(testRecord("without a broker", "without a broker"))
 	for _, name := range brokers {
 		if string(name) != leader {

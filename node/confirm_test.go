@@ -64,7 +64,7 @@ func TestOtherRegionsConfirmMessage(t *testing.T) {
 		t.Errorf("asked in another region: %+v, want %+v", there, both)
 	}
 
-	w.stops["ap-south"]()
+	w.stop("ap-south")
 	if ack, err = js.Publish(t.Context(), "orders.x", []byte("pay again")); err != nil {
 		t.Fatal(err)
 	}

@@ -124,7 +124,7 @@ func TestControlLogKeepsLastRecordPerKey(t *testing.T) {
 		w.nodes["us-east"].Event(testRecord(fmt.Sprint("key ", i%3), fmt.Sprint("text ", i)))
 	}
 	w.awaitEvent("eu-west", "us-east", "text 29")
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.start("us-east")
 	w.await("us-east")
 	w.nodes["us-east"].Event(testRecord("key 0", "the last of all"))
@@ -257,12 +257,12 @@ func TestNodeRecordsStartAndStop(t *testing.T) {
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	name := w.nodes["us-east"].Name()
 	w.awaitEvent("eu-west", "us-east", "node "+name+" started, version test, with a new data directory")
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.start("us-east")
 	w.await("us-east")
 	w.awaitEvent("eu-west", "us-east", "node "+name+" started, version test")
 	w.awaitEvent("us-east", "us-east", "node "+name+" stopped")
-	w.stops["us-east"]()
+	w.stop("us-east")
 	running, err := checkpoint.Open(w.cfgs["us-east"].Data) // the state after a crash
 	if err != nil {
 		t.Fatal(err)
@@ -292,7 +292,7 @@ func TestHaltedLinkRecordIsClearedAfterRestart(t *testing.T) {
 		w.nodes["eu-west"].Event(control.Record{Kind: control.LinkHalted, Key: key, Log: "ORDERS@us-east", Text: "it is halted"})
 		time.Sleep(2 * time.Second) // links are checked once per second
 	}
-	w.stops["eu-west"]()
+	w.stop("eu-west")
 	w.start("eu-west")
 	w.await("eu-west")
 	w.awaitLink("eu-west", streaming)
@@ -302,7 +302,7 @@ func TestHaltedLinkRecordIsClearedAfterRestart(t *testing.T) {
 		}
 		return nil
 	})
-	w.stops["eu-west"]()
+	w.stop("eu-west")
 	w.start("eu-west")
 	w.await("eu-west")
 	if last := w.lastEvent("eu-west", key); last != string(control.LinkStreaming) {

@@ -42,7 +42,7 @@ func BenchmarkDashboardCost(b *testing.B) {
 	w.holds("eu-west", "ORDERS@us-east", 0)
 	steady := admin.SetLinksOrder{From: "us-east", To: "eu-west", Log: "ORDERS", LinkSettings: admin.LinkSettings{MaxRate: wire}}
 	wantOutcome(b, 0)(w.nodes["eu-west"].Backend().SetLinks(b.Context(), steady, ignoreSteps))
-	w.stops["eu-west"]()
+	w.stop("eu-west")
 	js := w.client("us-east")
 	for i := range n {
 		if _, err := js.PublishAsync("orders.created."+strconv.Itoa(i%500), fmt.Appendf(nil, `{"id":%d,"state":"created","customer":%d}`, i, i*7919%100_003)); err != nil {

@@ -66,7 +66,7 @@ func TestSlowDropNeedsEveryRegionThatCouldDeliver(t *testing.T) {
 	local := w.schedule(w.client("eu-west"), "local", "Deliver-After", "1h")
 	retried := w.schedule(w.client("eu-west"), "retried", "Deliver-After", "1h", "Nats-Msg-Id", "a", "Later-Retry", "true")
 	w.holds("eu-west", "ORDERS-LATER@us-east", 1)
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.awaitOutcome("ap-south", "Drop", local, schedule.Dropped)
 	w.awaitUnconfirmedDrop("ap-south", lost, "us-east")
 	w.awaitUnconfirmedDrop("eu-west", retried, "us-east")
@@ -127,7 +127,7 @@ func TestSlowTakeoverBehindPausedLinks(t *testing.T) {
 	w.holds("ap-south", "ORDERS@us-east", 1)
 	pending, _ := schedule.ParsePlace(w.schedule(us, "pending", "Deliver-After", "10s"), "ORDERS-LATER")
 	w.holds("ap-south", "ORDERS-LATER@us-east", uint64(pending.Offset))
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.awaitDelivered("eu-west", pending.String(), "pending")
 	w.holds("eu-west", "ORDERS@us-east", 1)
 }
@@ -178,7 +178,7 @@ func TestSlowRetentionKeepsPendingMessages(t *testing.T) {
 	w.schedule(w.client("us-east"), "finished", "Deliver-After", "0s")
 	w.awaitDelivered("us-east", "us-east/1", "finished")
 	pending, _ := schedule.ParsePlace(w.schedule(w.client("us-east"), "pending", "Deliver-After", "20s"), "ORDERS-LATER")
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.cfgs["us-east"].Logs[0].Later = time.Second
 	w.start("us-east")
 	w.await("us-east")

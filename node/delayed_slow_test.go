@@ -29,7 +29,7 @@ func TestSlowDelayedMessagesAreNotRedeliveredAfterRestart(t *testing.T) {
 	<-js.PublishAsyncComplete()
 	place := w.schedule(js, "last", "Deliver-After", "0s")
 	w.awaitDelivered("us-east", strings.TrimPrefix(place, "ORDERS-LATER@"), "last")
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.start("us-east")
 	w.await("us-east")
 	place = w.schedule(w.client("us-east"), "probe", "Deliver-After", "0s")

@@ -195,7 +195,7 @@ func TestCommitOfUnreplicatedMessage(t *testing.T) {
 	if answer := w.decide("us-east", "Commit", "ORDERS-LATER@us-east/7"); answer.Error == nil || answer.Error.ErrCode != schedule.CodeUnknown {
 		t.Errorf("the origin's answer is %+v", answer.Error)
 	}
-	w.stops["us-east"]()
+	w.stop("us-east")
 	if answer := w.decide("eu-west", "Commit", "ORDERS-LATER@us-east/7"); answer.Error == nil || answer.Error.ErrCode != schedule.CodeUnheard {
 		t.Errorf("the answer is %+v", answer.Error)
 	}
@@ -423,7 +423,7 @@ func (w *deployment) checkDeliveryAfterStop(leader geo.Region, nodes ...geo.Regi
 		}
 		w.schedule(w.client(at), fmt.Sprint(i), "Deliver-After", fmt.Sprintf("%dms", 100*i), "Nats-Msg-Id", fmt.Sprint(i))
 	}
-	w.stops[leader]()
+	w.stop(leader)
 	at := nodes[0]
 	if at == leader {
 		at = nodes[1]

@@ -19,7 +19,7 @@ import (
 // image stops a region, copies its data directory and restarts it.
 func (w *deployment) image(region geo.Region) (image string) {
 	w.t.Helper()
-	w.stops[region]()
+	w.stop(region)
 	image = w.cfgs[region].Data + "-old"
 	if err := os.CopyFS(image, os.DirFS(w.cfgs[region].Data)); err != nil {
 		w.t.Fatal(err)
@@ -69,7 +69,7 @@ func TestRestoredOriginRecoversDeletions(t *testing.T) {
 		w.holds(region, "ORDERS@us-east", 100)
 		w.awaitDeletions(region, 1)
 	}
-	w.stops["us-east"]()
+	w.stop("us-east")
 	stored := filepath.Join(w.cfgs["us-east"].Data, "jetstream")
 	if err := os.CopyFS(stored+"-old", os.DirFS(stored)); err != nil {
 		t.Fatal(err)
@@ -79,8 +79,8 @@ func TestRestoredOriginRecoversDeletions(t *testing.T) {
 	wantOutcome(t, 2)(w.delete(one(7), one(100)))
 	wantOutcome(t, 1)(w.delete(one(50)))
 	w.awaitDeletions("eu-west", 3)
-	w.stops["ap-south"]() // it may know of more deletions
-	w.stops["us-east"]()
+	w.stop("ap-south") // it may know of more deletions
+	w.stop("us-east")
 	// The shutdown marker does not reveal the restore, as with an image of the whole device.
 	if err := errors.Join(os.RemoveAll(stored), os.Rename(stored+"-old", stored)); err != nil {
 		t.Fatal(err)
@@ -119,8 +119,8 @@ func TestOriginLearnsDeletionFromReturningRegion(t *testing.T) {
 	old := w.image("us-east")
 	wantOutcome(t, 1)(w.delete(one(7)))
 	w.awaitDeletions("eu-west", 1)
-	w.stops["eu-west"]()
-	w.stops["us-east"]()
+	w.stop("eu-west")
+	w.stop("us-east")
 	w.cfgs["us-east"].Data = old
 	w.cfgs["us-east"].Broker.OpenWait = time.Second
 	w.start("us-east")
@@ -129,7 +129,7 @@ func TestOriginLearnsDeletionFromReturningRegion(t *testing.T) {
 		t.Errorf("eu-west may know of other deletions: %v", err)
 	}
 	// The unconfirmed state survives a clean restart.
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.start("us-east")
 	w.await("us-east")
 	if _, err := w.delete(one(9)); !errors.Is(err, admin.ErrRefused) {
@@ -159,7 +159,7 @@ func TestConflictingDeletionsHaltLink(t *testing.T) {
 	w := newDeployment(t, longOpenWait(t), "us-east", "eu-west")
 	w.publish(w.client("us-east"), 20)
 	w.holds("eu-west", "ORDERS@us-east", 20)
-	w.stops["us-east"]()
+	w.stop("us-east")
 	other := geo.Deletion{Number: 1, Offsets: []geo.Offset{3}, Digests: [][16]byte{{1}}, At: 1}
 	if err := w.nodes["eu-west"].RecordDeletion(t.Context(), orders, other); err != nil {
 		t.Fatal(err)

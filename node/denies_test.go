@@ -39,7 +39,7 @@ func TestExcludedRegionIsDeniedLog(t *testing.T) {
 		t.Errorf("remove the excluded replica: %v", err)
 	}
 
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.denied("eu-west")
 	if _, err := w.client("ap-south").Stream(t.Context(), "ORDERS@us-east"); err == nil {
 		t.Error("an excluded region holds a replica")
@@ -75,7 +75,7 @@ func TestLocallyConfiguredLogDoesNotBlockFailback(t *testing.T) {
 	for region := range w.nodes {
 		w.awaitState(region, geostates.Up, region)
 	}
-	w.stops["eu-west"]()
+	w.stop("eu-west")
 	delete(w.nodes, "eu-west")
 	w.awaitState("eu-west", geostates.Down, "ap-south")
 	w.restart(withLogs(append(w.cfgs["eu-west"].Logs, configs.Log{Name: "STOCK", Topics: []geo.Topic{"stock.>"}})...), "eu-west")

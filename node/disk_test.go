@@ -160,7 +160,7 @@ func TestOriginRejectsPublishesOnFullDisk(t *testing.T) {
 	})
 	w.holds("eu-west", "ORDERS@us-east", last)
 
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.start("us-east")
 	w.await("us-east")
 	js = w.client("us-east")

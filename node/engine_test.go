@@ -85,8 +85,8 @@ func TestBrokerRestartsAfterWriteFailure(t *testing.T) {
 func TestInterruptedFirstRecoveryStartsNoEpoch(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, longOpenWait(t), "us-east", "eu-west")
-	w.stops["us-east"]()
-	w.stops["eu-west"]()
+	w.stop("us-east")
+	w.stop("eu-west")
 	for _, region := range []geo.Region{"us-east", "eu-west"} {
 		w.cfgs[region].Data += "-new"
 	}
@@ -94,7 +94,7 @@ func TestInterruptedFirstRecoveryStartsNoEpoch(t *testing.T) {
 	first := w.nodes["us-east"]
 	w.awaitRecovering("us-east")
 	<-time.After(600 * time.Millisecond) // two checkpoint intervals
-	w.stops["us-east"]()
+	w.stop("us-east")
 	select {
 	case <-first.Ready():
 		t.Fatal("it did not wait")

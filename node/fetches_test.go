@@ -232,7 +232,7 @@ func TestFilteredFetchOnReplica(t *testing.T) {
 	if died, reply := home.receive(home.fetchRequest("BILLING", fetchRequest)); len(died) != 2 {
 		t.Errorf("us-east gets %d, %+v", len(died), reply)
 	}
-	w.stops["us-east"]()
+	w.stop("us-east")
 	for _, region := range []geo.Region{"eu-west", "ap-south"} {
 		w.nodes[region].Decide(decided.Decision{Region: "us-east", State: decided.Down, Term: 1, StandIn: "eu-west"})
 	}
@@ -276,7 +276,7 @@ func TestFetchFromCluster(t *testing.T) {
 		fetch(broker, i)
 	}
 	leader := w.leader("us-east-1")
-	w.stops[leader]()
+	w.stop(leader)
 	for i, broker := range brokers {
 		if broker != leader {
 			fetch(broker, 10+i)

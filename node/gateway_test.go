@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -18,6 +17,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/lab"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -74,7 +74,7 @@ func TestEmbeddedGatewayServesClientsAndMetrics(t *testing.T) {
 		}
 		return err
 	})
-	w.stops["us-east"]()
+	w.stop("us-east")
 	testkit.Await(t, startTimeout, func(context.Context) error {
 		if nc.IsConnected() {
 			return fmt.Errorf("the client is still connected to a node that has stopped")
@@ -88,29 +88,15 @@ func brokerProcesses(t *testing.T, adjust ...func(*configs.Config)) (processes m
 	t.Helper()
 	parallel.Deploy(t, 3)
 	processes, cfgs = map[string]*testkit.Process{}, map[string]*configs.Config{}
-	seed, routes := testkit.FreePort(t), []string{testkit.FreePort(t), testkit.FreePort(t), testkit.FreePort(t)}
-	for i, cluster := range routes {
-		cfg := configs.Defaults()
-		cfg.Region, cfg.Node, cfg.Data = "us-east", fmt.Sprintf("us-east-%d", i+1), t.TempDir()
-		cfg.Listen = configs.Listen{NATS: testkit.FreePort(t), Cluster: cluster, Gossip: testkit.FreePort(t), Admin: testkit.FreePort(t), Gateway: testkit.FreePort(t)}
-		if i == 0 {
-			cfg.Listen.Gossip = seed
-		}
-		cfg.Gossip.Join, cfg.Broker.Brokers, cfg.Broker.Routes = []string{seed}, len(routes), routes
-		cfg.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}}
+	for _, cfg := range testkit.Configs(t, lab.Topology{Regions: []geo.Region{"us-east"}, Brokers: 3}) {
+		cfg.Data, cfg.Listen.Gateway = t.TempDir(), testkit.FreePort(t)
 		for _, change := range adjust {
-			change(&cfg)
+			change(cfg)
 		}
 		cfg.FillDefaults()
-		text, err := cfg.Marshal()
-		if err != nil {
-			t.Fatal(err)
-		}
 		file := filepath.Join(cfg.Data, "geomq.yaml")
-		if err := os.WriteFile(file, text, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		processes[cfg.Node], cfgs[cfg.Node] = testkit.Start(t, "server", "-c", file), &cfg
+		testkit.WriteConfig(t, file, cfg)
+		processes[cfg.Node], cfgs[cfg.Node] = testkit.Start(t, "server", "-c", file), cfg
 	}
 	t.Cleanup(func() {
 		for name, process := range processes {

@@ -53,7 +53,7 @@ func TestQueueCountChangePreservesKeyOrder(t *testing.T) {
 	if err := w.nodes["us-east"].RecordQueues(t.Context(), "ORDERS", geo.Spread{Queues: 4, Key: 3}); err != nil {
 		t.Fatal(err)
 	}
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.start("us-east")
 	w.await("us-east")
 	if status := fmt.Sprintf("%+v", w.nodes["us-east"].Backend().Local().Logs); strings.Count(status, "set queues: 4 and key: {token: 3} there") != 1 {

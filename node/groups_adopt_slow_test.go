@@ -207,7 +207,7 @@ func TestSlowAdoptedPositionSurvivesLossOfPositionsFile(t *testing.T) {
 	w.publishOrders("us-east", 6)
 	ackExcept(t, w.durable("us-east", east, replaced("billing")), 5, 2, 4)
 	w.mustAdopt("us-east", admin.AdoptGroupOrder{Name: "billing"})
-	w.stops["us-east"]()
+	w.stop("us-east")
 	data := w.cfgs["us-east"].Data
 	consumers, _ := filepath.Glob(filepath.Join(data, "*", "*", "*", "streams", east, "obs", "billing"))
 	more, _ := filepath.Glob(filepath.Join(data, "*", "*", "streams", east, "obs", "billing"))
@@ -239,7 +239,7 @@ func TestSlowAdoptWithARegionDown(t *testing.T) {
 	defer cancel()
 	_, err := w.nodes["us-east"].Backend().AdoptGroup(ctx, admin.AdoptGroupOrder{Name: "billing"}, func(s admin.Step) {
 		if s.Name == "record the group" && s.State == admin.StepPlanned {
-			w.stops["eu-west"]()
+			w.stop("eu-west")
 		} else if strings.HasSuffix(s.Name, "in eu-west") {
 			cancel()
 		}
@@ -306,7 +306,7 @@ func TestSlowRestartDoesNotPauseAnUnadoptedConsumer(t *testing.T) {
 		}
 		return nil
 	})
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.start("us-east")
 	w.await("us-east")
 	if c, err := w.client("us-east").Consumer(t.Context(), east, "billing"); err != nil || c.CachedInfo().Paused {
@@ -330,7 +330,7 @@ func TestSlowAdoptInACluster(t *testing.T) {
 		w.receives(at, east, name, want...)
 	}
 
-	w.stops[brokers[2]]()
+	w.stop(brokers[2])
 	began := time.Now()
 	if hints := w.adoptHints(at); len(hints) != 1 || !strings.Contains(hints[0], "left") || time.Since(began) > 5*time.Second {
 		t.Errorf("with a broker down, status suggests %q after %s", hints, time.Since(began))
@@ -346,7 +346,7 @@ func TestSlowAdoptedPositionReachesTheNextMaster(t *testing.T) {
 	ackExcept(t, w.durable(master, east, jetstream.ConsumerConfig{Durable: "billing"}), 5, 2, 4)
 	w.mustAdopt("eu-west-1", admin.AdoptGroupOrder{Name: "billing"})
 	w.inSync(master, slave)
-	w.stops[master]()
+	w.stop(master)
 	w.receives(slave, east, "billing", 2, 4, 6)
 }
 

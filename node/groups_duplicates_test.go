@@ -116,7 +116,7 @@ func TestGroupSkipsCrossRegionDuplicates(t *testing.T) {
 	w.setFree("eu-west", 8) // pauses replication
 	w.awaitLink("eu-west", func(l admin.Link) bool { return l.State == admin.LinkWaiting })
 	w.send("us-east", makeIDs("late", 1, 60, 1))
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.setFree("eu-west", 50)
 
 	again := append(makeIDs("known", 1, 90, 3), makeIDs("late", 1, 60, 2)...)

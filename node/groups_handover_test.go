@@ -44,7 +44,7 @@ func TestDrainedRegionCanStopImmediately(t *testing.T) {
 	if _, err := w.nodes["us-east"].Backend().DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east"}, func(admin.Step) {}); err != nil {
 		t.Fatal(err)
 	}
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.join("eu-west", "BILLING", did)
 	testkit.Await(t, 20*time.Second, func(context.Context) error {
 		if got := did.count(); got < n {

@@ -93,7 +93,7 @@ func TestOrderedGroupAcrossFailoverAndFailback(t *testing.T) {
 	w.send("us-east", numbers(1, 20))
 	w.holds("eu-west", "ORDERS@us-east", 20)
 	w.awaitPart("eu-west", "ORDERS@us-east", func(admin.GroupPart) bool { return true })
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.nodes["eu-west"].Decide(decided.Decision{Region: "us-east", State: decided.Down, Term: 1, StandIn: "eu-west"})
 	w.send("eu-west", numbers(21, 40))
 	c := &orderRecorder{blockAt: 41, resume: make(chan struct{})}

@@ -166,7 +166,7 @@ func TestSlowDeadLetterRetryReachesOneGroup(t *testing.T) {
 			}
 		}
 		w.holds(remote, "ORDERS-DLQ@us-east", 4)
-		w.stops[at]()
+		w.stop(at)
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -192,12 +192,12 @@ func TestSlowGroupBacklogIsUnknownWithoutCurrentData(t *testing.T) {
 	w.startGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>"})
 	w.join("eu-west", "BILLING", &work{done: map[string][]geo.Region{}})
 	w.awaitGroupPart("us-east", "BILLING", func(p admin.GroupPart) bool { return p.Region == "eu-west" && p.LeftUnknown == "" })
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.awaitGroupPart("eu-west", "BILLING", func(p admin.GroupPart) bool { return strings.Contains(p.LeftUnknown, "the replica in eu-west") })
 	w.start("us-east")
 	w.await("us-east")
 	w.awaitGroupPart("us-east", "BILLING", func(p admin.GroupPart) bool { return p.Region == "eu-west" && p.LeftUnknown == "" })
-	w.stops["eu-west"]()
+	w.stop("eu-west")
 	w.awaitGroupPart("us-east", "BILLING", func(p admin.GroupPart) bool { return p.LeftUnknown == "eu-west is unavailable" })
 }
 
@@ -224,8 +224,8 @@ func TestSlowGroupBacklogIsUnknownWithoutQuorum(t *testing.T) {
 	w.startGroup(brokers[0], admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>"})
 	leader := w.leader(brokers[0])
 	followers := slices.DeleteFunc(brokers, func(b geo.Region) bool { return b == leader })
-	w.stops[followers[0]]()
-	w.stops[leader]()
+	w.stop(followers[0])
+	w.stop(leader)
 	for _, at := range []geo.Region{followers[1], "eu-west"} {
 		w.awaitGroupPart(at, "BILLING", func(p admin.GroupPart) bool { return p.LeftUnknown != "" })
 	}

@@ -287,7 +287,7 @@ func TestGroupFailoverAndFailback(t *testing.T) {
 		}
 		return fmt.Errorf("eu-west knows %+v", all)
 	})
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.join("eu-west", "BILLING", did)
 	w.join("ap-south", "BILLING", did)
 	for _, region := range []geo.Region{"eu-west", "ap-south"} {
@@ -499,7 +499,7 @@ func TestDeadLetters(t *testing.T) {
 	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Second}); err != nil {
 		t.Fatal(err)
 	}
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.start("us-east")
 	w.await("us-east")
 	outcome, err := w.nodes["us-east"].Backend().RepublishDead(t.Context(), admin.RepublishDeadOrder{Name: "BILLING", Region: "us-east"}, func(admin.Step) {})
@@ -563,7 +563,7 @@ func TestGroupSurvivesLeaderChange(t *testing.T) {
 		})
 	}
 	awaitWork(300)
-	w.stops[leader]()
+	w.stop(leader)
 	testkit.Await(t, time.Minute, func(ctx context.Context) error { // until a new leader is elected
 		return withShortTimeout(ctx, func(ctx context.Context) error {
 			_, err := w.client(other).Publish(ctx, "orders.created.1", nil)
@@ -675,7 +675,7 @@ func TestCreateGroupWhileRegionIsDown(t *testing.T) {
 	for region := range w.nodes {
 		w.awaitState(region, decided.Up, region)
 	}
-	w.stops["ap-south"]()
+	w.stop("ap-south")
 	delete(w.nodes, "ap-south")
 	w.awaitState("ap-south", decided.Down, "us-east")
 	var last admin.Step

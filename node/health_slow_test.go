@@ -45,11 +45,11 @@ func TestSlowOperatorFailsOverRegionWithoutMaster(t *testing.T) {
 	w := newPairDeployment(t, quickFailover)
 	w.awaitState("us-east", geostates.Up, "us-east")
 	master, slave := w.master()
-	w.stops[slave]()
+	w.stop(slave)
 	w.cfgs[slave].Link.Via = map[geo.Region]string{"eu-west-1": testkit.FreePort(t)} // cuts it off from the election's witness
 	w.start(slave)
 	w.await(slave)
-	w.stops[master]()
+	w.stop(master)
 	w.awaitReason("eu-west-1", geostates.Suspect, "no master")
 	w.awaitReason(slave, geostates.Suspect, "no master")
 

@@ -33,7 +33,7 @@ func (w *deployment) hole(region geo.Region, powerCut bool, offsets ...geo.Range
 	if err := log.DeleteEntries(w.t.Context(), all); err != nil {
 		w.t.Fatal(err)
 	}
-	w.stops[region]()
+	w.stop(region)
 	w.crashed(region, powerCut)
 }
 
@@ -142,7 +142,7 @@ func TestReplicaWithHoleIsRebuilt(t *testing.T) {
 func TestHoleRepairWhileOriginIsDown(t *testing.T) {
 	t.Parallel()
 	w := newFilled(t)
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.hole("eu-west", true, geo.Range{First: 300, Last: 420})
 	w.up("eu-west")
 	w.wantOffsets(w.awaitEqual("ap-south", "eu-west"), upTo(900))
@@ -178,8 +178,8 @@ func TestHoleRepairWaitsForAnotherRegion(t *testing.T) {
 	})
 	w.awaitDeletions("eu-west", 1)
 	w.awaitDeletions("ap-south", 1)
-	w.stops["us-east"]()
-	w.stops["ap-south"]()
+	w.stop("us-east")
+	w.stop("ap-south")
 	w.hole("eu-west", true, geo.Range{First: 300, Last: 420})
 	w.up("eu-west")
 	w.awaitProblem("eu-west", "is missing offsets 300…420")
@@ -193,7 +193,7 @@ func TestHoleRepairWaitsForAnotherRegion(t *testing.T) {
 	if err := w.nodes["eu-west"].Forget(t.Context(), orders); err != nil {
 		t.Fatal(err)
 	}
-	w.stops["eu-west"]()
+	w.stop("eu-west")
 	w.crashed("eu-west", false) // the unclean state of the previous start persists
 	w.up("eu-west")
 	w.awaitProblem("eu-west", "is missing offsets 7, 100, 300…420")
@@ -278,9 +278,9 @@ func TestLostPrefixIsRepaired(t *testing.T) {
 			return nil
 		})
 	}
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.hole("eu-west", true, geo.Range{First: 51, Last: 200})
-	w.stops["ap-south"]()
+	w.stop("ap-south")
 	w.crashed("ap-south", true)
 	w.start("ap-south")
 	w.up("eu-west")

@@ -26,7 +26,7 @@ func TestPausedReplicaReportsLag(t *testing.T) {
 		return l.LagSeconds != nil && *l.LagSeconds < truth+1.5 && truth > 2
 	}
 	w.awaitLink("eu-west", behind)
-	w.stops["eu-west"]()
+	w.stop("eu-west")
 	w.start("eu-west")
 	w.await("eu-west")
 	w.awaitLink("eu-west", behind)

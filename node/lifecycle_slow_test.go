@@ -127,7 +127,7 @@ func TestSlowDefinitionsSurviveTheRegionThatIssuedThem(t *testing.T) {
 			}
 			if lost {
 				w.awaitEvent("ap-south", "us-east", "group SHIPPING consumes")
-				w.stops["us-east"]()
+				w.stop("us-east")
 				testkit.Await(t, startTimeout, func(context.Context) error {
 					_, err := w.execute("eu-west", admin.RemoveRegionOrder{Region: "us-east", By: "eu-west", Lost: true})
 					return err
@@ -137,11 +137,11 @@ func TestSlowDefinitionsSurviveTheRegionThatIssuedThem(t *testing.T) {
 				if _, err := w.execute("us-east", admin.DeleteGroupOrder{Name: "SHIPPING"}); !errors.Is(err, admin.ErrRefused) {
 					t.Errorf("deleting a group in the removed region: %v", err)
 				}
-				w.stops["us-east"]()
+				w.stop("us-east")
 			}
 			w.awaitRestart("ap-south")
 			w.awaitRestart("eu-west")
-			w.stops["eu-west"]()
+			w.stop("eu-west")
 			if err := os.RemoveAll(w.cfgs["eu-west"].Data); err != nil {
 				t.Fatal(err)
 			}

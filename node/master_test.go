@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -24,35 +23,12 @@ import (
 // keyed by node name.
 func newPairDeployment(t *testing.T, changes ...func(*configs.Config)) *deployment {
 	t.Helper()
-	parallel.SkipInShort(t)
-	parallel.Deploy(t, 3)
-	w := emptyDeployment(t)
-	data, seed := t.TempDir(), testkit.FreePort(t)
-	for _, name := range []geo.Region{"eu-west-1", "us-east-1", "us-east-2"} {
-		cfg := configs.Defaults()
-		cfg.Region, cfg.Node, cfg.Regions = name[:7], string(name), []geo.Region{"us-east", "eu-west"}
-		cfg.Data = filepath.Join(data, string(name))
-		cfg.Listen = listen(t)
+	cfgs := eastAndWest(t, 2)
+	for _, cfg := range cfgs {
 		cfg.Listen.Gateway = testkit.FreePort(t)
-		cfg.Gossip.Join = []string{seed}
-		cfg.Link.Heartbeat = heartbeat
 		cfg.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}, SlaveReads: true}, {Name: "BILLS", Topics: []geo.Topic{"bills.>"}}}
-		if name == "eu-west-1" {
-			cfg.Listen.Gossip = seed
-		} else {
-			cfg.Broker.Nodes, cfg.Broker.Witness = []string{"us-east-1", "us-east-2"}, "eu-west-1"
-		}
-		for _, change := range changes {
-			change(&cfg)
-		}
-		cfg.FillDefaults()
-		w.cfgs[name] = &cfg
-		w.start(name)
 	}
-	for name := range w.cfgs {
-		w.await(name)
-	}
-	return w
+	return deploy(t, []geo.Region{"eu-west-1", "us-east-1", "us-east-2"}, cfgs, changes...)
 }
 
 // master waits for us-east to have a master, and returns it and the slave.
@@ -99,7 +75,7 @@ func TestSlaveTakesOverAfterCleanShutdown(t *testing.T) {
 	sent := w.publishID(js, "once")
 	opErr := make(chan error, 1)
 	go func() { opErr <- w.retryOperationDuringFailover(slave) }()
-	w.stops[master]()
+	w.stop(master)
 	if err := <-opErr; err != nil {
 		t.Errorf("an operation while the next master opens its logs: %v", err)
 	}
@@ -124,10 +100,10 @@ func TestStoppingMasterReportsNotReady(t *testing.T) {
 	master, slave := w.master()
 	js := w.client(master)
 	awaitAck(t, js, startTimeout)
-	w.stops[slave]()
+	w.stop(slave)
 	w.publish(js, 10) // not replicated to the slave
 	at, stopped := w.nodes[master].Backend(), make(chan struct{})
-	go func() { defer close(stopped); w.stops[master]() }()
+	go func() { defer close(stopped); w.stop(master) }()
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		if _, err := js.Publish(ctx, "orders.late", nil); err == nil {
 			return errors.New("producers are still let in")
@@ -154,7 +130,7 @@ func TestSlaveSkipsPurgedEntries(t *testing.T) {
 	master, slave := w.master()
 	w.publish(w.client(master), 20)
 	w.inSync(master, slave)
-	w.stops[slave]()
+	w.stop(slave)
 	w.publish(w.client(master), 100)
 	if _, err := w.nodes[master].Backend().Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Before: 111}, ignoreSteps); err != nil {
 		t.Fatal(err)
@@ -303,7 +279,7 @@ func TestGroupResumesOnNextMaster(t *testing.T) {
 			}
 			return nil
 		})
-		w.stops[master]()
+		w.stop(master)
 		master, slave = slave, master
 		testkit.Await(t, startTimeout, func(context.Context) error {
 			if now := w.nodes[master].Master(); now != master {
@@ -348,7 +324,7 @@ func TestDeadLettersSurviveMasterChange(t *testing.T) {
 // failOverTo stops the master and waits until the slave has replaced it.
 func (w *deployment) failOverTo(slave, master geo.Region) {
 	w.t.Helper()
-	w.stops[master]()
+	w.stop(master)
 	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		if now := w.nodes[slave].Master(); now != slave {
 			return fmt.Errorf("%s is master", now)
@@ -433,7 +409,7 @@ func TestSlaveReads(t *testing.T) {
 		}
 		return nil
 	})
-	w.stops[master]()
+	w.stop(master)
 	for _, stream := range []string{"ORDERS@us-east", "BILLS@us-east"} {
 		testkit.Await(t, startTimeout, func(context.Context) error {
 			by, err := read(stream)

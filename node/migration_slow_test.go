@@ -37,8 +37,7 @@ func TestSlowStreamMigrationInCluster(t *testing.T) {
 		return errors.New("no broker leads the log")
 	})
 	w.holds("eu-west", "SALES@us-east", 2000)
-	w.stops[leader]()
-	delete(w.stops, leader)
+	w.stop(leader)
 	if _, err := there.Publish(t.Context(), "sales.late", nil); err != nil {
 		t.Fatal(err)
 	}

@@ -252,7 +252,7 @@ func TestStreamMigrationAbortAndResume(t *testing.T) {
 	sales(t, there, 10)
 	old.Shutdown()
 	old.WaitForShutdown()
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.start("us-east")
 	w.await("us-east")
 	w.awaitSalesOpen("us-east", false)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -18,6 +17,8 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/dev"
+	"geomq/internal/lab"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 	"geomq/node"
@@ -33,109 +34,92 @@ const heartbeat = time.Second
 func emptyDeployment(t testing.TB) *deployment {
 	return &deployment{
 		t: t, logger: testkit.Log(t), cfgs: map[geo.Region]*configs.Config{}, nodes: map[geo.Region]*node.Node{},
-		stops: map[geo.Region]func(){}, instances: map[geo.Region]chan *node.Node{},
+		runners: map[geo.Region]*dev.Runner{}, starts: map[geo.Region]int{},
 	}
 }
 
 // deployment runs the nodes of several regions in this process.
 type deployment struct {
-	t         testing.TB
-	logger    *slog.Logger
-	cfgs      map[geo.Region]*configs.Config
-	nodes     map[geo.Region]*node.Node
-	stops     map[geo.Region]func()
-	instances map[geo.Region]chan *node.Node // receives each new Node, also after a restart by an operation
+	t       testing.TB
+	logger  *slog.Logger
+	cfgs    map[geo.Region]*configs.Config
+	nodes   map[geo.Region]*node.Node
+	runners map[geo.Region]*dev.Runner
+	starts  map[geo.Region]int // the number of each runner's starts that the test has waited for
 }
 
+// newDeployment starts regions of one node each.
 func newDeployment(t testing.TB, adjust func(*configs.Config), regions ...geo.Region) *deployment {
 	t.Helper()
+	return deploy(t, regions, testkit.Configs(t, lab.Topology{Regions: regions}), adjust)
+}
+
+// deploy starts nodes in order and waits until they are ready. They all join the first one. names are their keys in the
+// deployment's maps.
+func deploy(t testing.TB, names []geo.Region, cfgs []*configs.Config, changes ...func(*configs.Config)) *deployment {
+	t.Helper()
 	parallel.SkipInShort(t)
-	parallel.Deploy(t, len(regions))
+	parallel.Deploy(t, len(cfgs))
 	w := emptyDeployment(t)
-	data := t.TempDir()
-	seed := testkit.FreePort(t)
-	for i, region := range regions {
-		cfg := configs.Defaults()
-		cfg.Region, cfg.Regions = region, regions
-		cfg.Data = filepath.Join(data, string(region))
-		cfg.Listen = listen(t)
-		if i == 0 {
-			cfg.Listen.Gossip = seed
-		}
-		cfg.Gossip.Join = []string{seed}
-		cfg.Link.Heartbeat = heartbeat
-		cfg.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}}
-		if adjust != nil {
-			adjust(&cfg)
+	for i, cfg := range cfgs {
+		cfg.Gossip.Join, cfg.Link.Heartbeat = []string{cfgs[0].Listen.Gossip}, heartbeat
+		cfg.Listen.Admin = "127.0.0.1:0" // peers must learn the new address after each restart
+		for _, change := range changes {
+			if change != nil {
+				change(cfg)
+			}
 		}
 		cfg.FillDefaults()
-		w.cfgs[region] = &cfg
-		w.start(region)
+		w.cfgs[names[i]] = cfg
+		w.start(names[i])
 	}
-	for _, region := range regions {
-		w.await(region)
+	for _, name := range names {
+		w.await(name)
 	}
 	return w
 }
 
-// listen returns a node's listen addresses. The gossip port stays reserved: peers keep contacting a stopped node, and
-// would otherwise pull another test's node into their deployment.
-func listen(t testing.TB) configs.Listen {
-	return configs.Listen{NATS: testkit.FreePort(t), Cluster: "127.0.0.1:0", Gossip: testkit.FreePort(t), Admin: "127.0.0.1:0"}
-}
-
 // start starts the regions' nodes without waiting for readiness.
 func (w *deployment) start(regions ...geo.Region) {
-	if len(w.stops) == 0 {
+	if len(w.runners) == 0 {
 		w.t.Cleanup(w.stopAll)
 	}
-	ended := make([]chan error, len(regions))
-	for i, region := range regions {
-		ended[i] = w.launch(region)
+	for _, region := range regions {
+		w.runners[region] = dev.Start(context.Background(), w.cfgs[region], node.Options{Version: "test", Log: w.logger})
 	}
-	for i, region := range regions {
-		select {
-		case w.nodes[region] = <-w.instances[region]:
-		case err := <-ended[i]:
-			ended[i] <- nil
-			w.t.Fatal(err)
-		}
+	for _, region := range regions {
+		w.awaitStart(region, 1)
 	}
 }
 
-func (w *deployment) launch(region geo.Region) (ended chan error) {
-	ctx, cancel := context.WithCancel(context.Background())
-	ended, instances := make(chan error, 1), make(chan *node.Node, 9)
-	go func() {
-		ended <- node.Run(ctx, w.cfgs[region], node.Options{Version: "test", Log: w.logger}, func(_ context.Context, n *node.Node) { instances <- n })
-	}()
-	w.instances[region] = instances
-	w.stops[region] = func() {
-		cancel()
-		if err := <-ended; err != nil {
-			w.t.Errorf("region %s: %v", region, err)
-		}
-		ended <- nil
+func (w *deployment) awaitStart(region geo.Region, count int) {
+	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
+	defer cancel()
+	n, err := w.runners[region].AwaitStart(ctx, count)
+	if err != nil {
+		w.t.Fatalf("start %d of %s: %v", count, region, err)
 	}
-	return ended
+	w.nodes[region], w.starts[region] = n, count
+}
+
+func (w *deployment) stop(region geo.Region) {
+	if err := w.runners[region].Stop(); err != nil {
+		w.t.Errorf("region %s: %v", region, err)
+	}
 }
 
 // stopAll stops all regions concurrently, so that none waits for another.
 func (w *deployment) stopAll() {
 	var all sync.WaitGroup
-	for _, stop := range w.stops {
-		all.Go(stop)
+	for region := range w.runners {
+		all.Go(func() { w.stop(region) })
 	}
 	all.Wait()
 }
 
 // awaitRestart waits until an operation has restarted a region's node and it is ready.
 func (w *deployment) awaitRestart(region geo.Region) {
-	select {
-	case w.nodes[region] = <-w.instances[region]:
-	case <-time.After(startTimeout):
-		w.t.Fatalf("the node of %s did not restart", region)
-	}
+	w.awaitStart(region, w.starts[region]+1)
 	w.await(region)
 }
 
@@ -250,7 +234,7 @@ func TestRestartedRegionCatchesUp(t *testing.T) {
 	}
 	publish(100)
 	w.holds("eu-west", "ORDERS@us-east", 100)
-	w.stops["eu-west"]()
+	w.stop("eu-west")
 	publish(2000)
 	w.start("eu-west")
 	w.await("eu-west")

@@ -62,7 +62,7 @@ func TestDrainedRegionReopensWhenLastRegionFails(t *testing.T) {
 			return nil
 		})
 	}
-	w.stops["ap-south"]()
+	w.stop("ap-south")
 	delete(w.nodes, "ap-south")
 	testkit.Await(t, startTimeout, func(context.Context) error {
 		if w.tryPublish("us-east") == nil {

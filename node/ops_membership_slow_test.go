@@ -57,7 +57,7 @@ func TestSlowRemoveAndAddOneOfTwoRegions(t *testing.T) {
 	}
 	w.awaitRestart("eu-west")
 	w.awaitRegions("eu-west", "eu-west")
-	w.stops["us-east"]()
+	w.stop("us-east")
 	if err := os.Remove(filepath.Join(w.cfgs["us-east"].Data, "regions")); err != nil {
 		t.Fatal(err)
 	}
@@ -106,10 +106,10 @@ func TestSlowAddedRegionVotes(t *testing.T) {
 	for _, region := range []geo.Region{"eu-west", "us-east", "tokyo"} {
 		w.awaitState(region, geostates.Up, region)
 	}
-	w.stops["us-east"]()
+	w.stop("us-east")
 	delete(w.nodes, "us-east")
 	w.awaitState("us-east", geostates.Down, "tokyo")
-	w.stops["eu-west"]()
+	w.stop("eu-west")
 	w.start("eu-west") // has not heard from us-east since its start
 	w.await("eu-west")
 	orders = w.nodes["eu-west"].Backend()

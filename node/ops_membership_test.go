@@ -55,7 +55,7 @@ func (w *deployment) removeSelfInterrupted(region, other geo.Region) {
 		w.t.Fatalf("the operation was not cancelled: %v", err)
 	}
 	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
-		if len(w.instances[other]) > 0 {
+		if w.runners[other].State().Starts > w.starts[other] {
 			return nil
 		}
 		ctx, cancel := context.WithTimeout(ctx, startTimeout/2)
@@ -105,7 +105,7 @@ func TestAddAndRemoveRegion(t *testing.T) {
 	}
 	w.awaitRestart("eu-west")
 	w.awaitRestart("us-east")
-	w.stops["tokyo"]()
+	w.stop("tokyo")
 	delete(w.nodes, "tokyo")
 	for region := range w.nodes {
 		w.awaitRegions(region, originalRegions...)
@@ -162,7 +162,7 @@ func TestRemovedRegionForwardsItsOwnAddition(t *testing.T) {
 		return err
 	})
 	w.awaitRestart("us-east")
-	w.stops["eu-west"]()
+	w.stop("eu-west")
 	delete(w.nodes, "eu-west")
 	if _, err := do(admin.AddRegionOrder{Region: "ap-south"}, "us-east"); err != nil {
 		t.Fatal(err)

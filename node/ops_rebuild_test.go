@@ -32,7 +32,7 @@ func TestRegionRebuild(t *testing.T) {
 	if _, err := w.nodes["us-east"].Backend().RebuildRegion(t.Context(), admin.RebuildRegionOrder{Region: "us-east"}, func(admin.Step) {}); err != nil {
 		t.Errorf("rebuilding a new region: %v", err)
 	}
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.start("us-east")
 	w.await("us-east")
 	first := w.nodes["us-east"]

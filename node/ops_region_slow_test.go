@@ -32,7 +32,7 @@ func TestSlowDrainedRegionFailsBackWhenPeerFails(t *testing.T) {
 			if _, err := orders.DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east"}, logStep); err != nil {
 				t.Fatal(err)
 			}
-			w.stops["eu-west"]()
+			w.stop("eu-west")
 			delete(w.nodes, "eu-west")
 			if onSilence == configs.SilenceWait {
 				testkit.Await(t, startTimeout, func(context.Context) error { // until eu-west is seen as unreachable

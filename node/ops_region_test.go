@@ -91,7 +91,7 @@ func TestConcurrentFailoversAgree(t *testing.T) {
 	for region := range w.nodes {
 		w.awaitState(region, geostates.Up, region)
 	}
-	w.stops["us-east"]()
+	w.stop("us-east")
 	delete(w.nodes, "us-east")
 	done := make(chan error, 2)
 	for _, to := range []geo.Region{"eu-west", "ap-south"} {

@@ -176,7 +176,7 @@ func TestRecordedDeletionIsCompleted(t *testing.T) {
 		}
 	}
 	record(1, 20)
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.start("us-east")
 	w.await("us-east")
 	w.wantOffsets(w.awaitEqual("us-east", "eu-west"), upTo(20, 20))

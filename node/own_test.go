@@ -53,7 +53,7 @@ func TestClientStreamsRespectDiskLimits(t *testing.T) {
 	closed("free")
 	w.setFree("us-east", 50)
 	open()
-	w.stops["us-east"]()
+	w.stop("us-east")
 	testkit.Await(t, startTimeout, func(context.Context) error { // the surviving region knows of the stream
 		if own := w.nodes["eu-west"].Backend().Local().Own; len(own) != 1 || !slices.Equal(own[0].Streams, []string{"KV_conf"}) {
 			return fmt.Errorf("status says %+v", own)

@@ -50,7 +50,7 @@ func TestLinkSettingsPersistAndExpire(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	w.stops["ap-south"]()
+	w.stop("ap-south")
 	w.start("ap-south")
 	w.awaitLink("ap-south", is("2MB/s by order", string(orders.Log)+" by order", "8MiB by order", "256KiB by default", "s2 by order"))
 	w.holds("ap-south", log, w.publish(js, 10))
@@ -77,7 +77,7 @@ func TestPauseLinks(t *testing.T) {
 	w.awaitLink("ap-south", paused)
 	w.holds("eu-west", log, w.publish(js, 20))
 	w.awaitLink("ap-south", paused)
-	w.stops["ap-south"]()
+	w.stop("ap-south")
 	w.start("ap-south")
 	w.awaitLink("ap-south", func(l admin.Link) bool { return l.Cause == admin.LinkPaused })
 
@@ -127,7 +127,7 @@ func TestRateLimitOnLastReplica(t *testing.T) {
 			t.Fatalf("eu-west has everything, too: %v", err)
 		}
 	}
-	w.stops["eu-west"]()
+	w.stop("eu-west")
 	err := busy()
 	for late := time.Now().Add(20 * time.Second); err == nil && time.Now().Before(late); err = busy() {
 	}
@@ -160,7 +160,7 @@ func TestPausedLinkDoesNotBlockFailback(t *testing.T) {
 	w.holds("eu-west", log, 10)
 	op := admin.PauseLinksOrder{From: "us-east", To: "eu-west", Seconds: 3600}
 	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().PauseLinks(t.Context(), op, ignoreSteps))
-	w.stops["eu-west"]()
+	w.stop("eu-west")
 	delete(w.nodes, "eu-west")
 	w.awaitState("eu-west", geostates.Down, "ap-south")
 	w.publish(js, 10)

@@ -31,7 +31,7 @@ func TestQueueLayoutSurvivesDiskLoss(t *testing.T) {
 	w.holds("eu-west", ack.Stream, ack.Sequence)
 	w.awaitQueueLabels(map[string]string{"ORDERS@us-east": admin.SoleQueue, "ORDERS-0@us-east": "0", "ORDERS-1@us-east": "1", "ORDERS@eu-west": "0"})
 
-	w.stops["us-east"]()
+	w.stop("us-east")
 	if err := os.RemoveAll(w.cfgs["us-east"].Data); err != nil {
 		t.Fatal(err)
 	}

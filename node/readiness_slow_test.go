@@ -10,11 +10,12 @@ import (
 	"net/netip"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gossip"
+	"geomq/internal/dev"
+	"geomq/internal/lab"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 	"geomq/node"
@@ -41,14 +42,14 @@ func TestSlowGatewayStaysReadyWithoutQuorum(t *testing.T) {
 	}
 	answers("/readyz?gateway=true", http.StatusOK)
 
-	w.stops[brokers[1]]()
-	w.stops[brokers[2]]()
+	w.stop(brokers[1])
+	w.stop(brokers[2])
 	answers("/readyz", http.StatusServiceUnavailable)
 	answers("/readyz?gateway=true", http.StatusOK)
 	_, js := dialGateway(t, survivor.Gateway())
 	awaitAck(t, js, startTimeout)
 
-	w.stops["eu-west"]()
+	w.stop("eu-west")
 	answers("/readyz?gateway=true", http.StatusServiceUnavailable)
 }
 
@@ -70,31 +71,15 @@ func (c *changingName) LookupNetIP(_ context.Context, _, host string) ([]netip.A
 func TestSlowNodeFollowsAdvertisedName(t *testing.T) {
 	t.Parallel()
 	parallel.Deploy(t, 1)
-	cfg := configs.Defaults()
-	cfg.Region, cfg.Data, cfg.Listen = "us-east", t.TempDir(), listen(t)
-	cfg.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}}
+	cfg := testkit.Configs(t, lab.Topology{Regions: []geo.Region{"us-east"}})[0]
 	_, closedPort, _ := net.SplitHostPort(testkit.FreePort(t)) // so the first address does not reach the node
 	cfg.Advertise.Gossip = net.JoinHostPort("broker.test", closedPort)
 	cfg.FillDefaults()
 
 	var name changingName
-	ctx, stop := context.WithCancel(t.Context())
-	ready, ended := make(chan struct{}, 2), make(chan struct{})
-	go func() {
-		defer close(ended)
-		options := node.Options{Log: testkit.Log(t), Timing: gossip.Loopback(), Resolver: &name}
-		err := node.Run(ctx, &cfg, options, func(ctx context.Context, n *node.Node) {
-			select {
-			case <-n.Ready():
-				ready <- struct{}{}
-			case <-ctx.Done():
-			}
-		})
-		if err != nil {
-			t.Error(err)
-		}
-	}()
-	defer func() { stop(); <-ended }()
+	w := emptyDeployment(t)
+	w.runners["us-east"] = dev.Start(t.Context(), cfg, node.Options{Log: w.logger, Timing: gossip.Loopback(), Resolver: &name})
+	defer w.stopAll()
 	testkit.Await(t, startTimeout, func(context.Context) error {
 		if n := name.lookups.Load(); n < 2 {
 			return fmt.Errorf("the name was looked up %d times", n)
@@ -103,12 +88,6 @@ func TestSlowNodeFollowsAdvertisedName(t *testing.T) {
 	})
 	for _, address := range []string{"127.0.0.1", "127.0.0.2"} { // nothing is sent to the second one
 		name.address.Store(new(netip.MustParseAddr(address)))
-		select {
-		case <-ready:
-		case <-ended:
-			t.Fatal("the node has stopped")
-		case <-time.After(startTimeout):
-			t.Fatalf("the node did not start with the address %s", address)
-		}
+		w.awaitRestart("us-east")
 	}
 }

@@ -25,7 +25,7 @@ func TestOriginRecoversFromOldDisk(t *testing.T) {
 	w := newDeployment(t, longOpenWait(t), "us-east", "eu-west")
 	w.publish(w.client("us-east"), 100)
 	w.holds("eu-west", "ORDERS@us-east", 100)
-	w.stops["us-east"]()
+	w.stop("us-east")
 	data := w.cfgs["us-east"].Data
 	if err := os.CopyFS(data+"-old", os.DirFS(data)); err != nil {
 		t.Fatal(err)
@@ -35,8 +35,8 @@ func TestOriginRecoversFromOldDisk(t *testing.T) {
 	w.publish(w.client("us-east"), 99)
 	w.publishID(w.client("us-east"), "once")
 	w.holds("eu-west", "ORDERS@us-east", 200)
-	w.stops["us-east"]()
-	w.stops["eu-west"]()
+	w.stop("us-east")
+	w.stop("eu-west")
 	w.cfgs["us-east"].Data = data + "-old"
 	w.start("us-east")
 	w.awaitRecovering("us-east")
@@ -56,7 +56,7 @@ func TestOriginRecoversFromOldDisk(t *testing.T) {
 		t.Errorf("the log continues at %d after %d", next, l.Last)
 	}
 	again := w.publishID(js, "once")
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.start("us-east")
 	w.await("us-east")
 	if later := w.publishID(w.client("us-east"), "once"); again != 200 || later != 200 {
@@ -71,11 +71,11 @@ func TestLogIsNotServedDuringRecovery(t *testing.T) {
 	w := newDeployment(t, longOpenWait(t), "us-east", "eu-west", "ap-south")
 	w.publish(w.client("us-east"), 10)
 	w.holds("eu-west", "ORDERS@us-east", 10)
-	w.stops["us-east"]()
+	w.stop("us-east")
 	if err := os.RemoveAll(w.cfgs["us-east"].Data); err != nil {
 		t.Fatal(err)
 	}
-	w.stops["ap-south"]()
+	w.stop("ap-south")
 	w.start("us-east") // learns of the log from eu-west, and waits for ap-south
 	w.awaitRecovering("us-east")
 	testkit.Await(t, startTimeout, func(context.Context) error {
@@ -110,8 +110,8 @@ func TestRetriedFirstRecoveryStartsNoEpoch(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := newDeployment(t, longOpenWait(t), "us-east", "eu-west")
-			w.stops["us-east"]()
-			w.stops["eu-west"]()
+			w.stop("us-east")
+			w.stop("eu-west")
 			for _, region := range []geo.Region{"us-east", "eu-west"} {
 				w.cfgs[region].Data += "-new"
 			}

@@ -54,7 +54,7 @@ func TestWitnessEnablesFailover(t *testing.T) {
 	if err != nil || len(held) != 3 {
 		t.Errorf("the witness holds %d logs, not the three control logs: %v", len(held), err)
 	}
-	w.stops["hangzhou"]()
+	w.stop("hangzhou")
 	delete(w.nodes, "hangzhou")
 	w.awaitState("hangzhou", geostates.Down, "shanghai")
 }
@@ -65,7 +65,7 @@ func TestAutomaticFailoverAndFailback(t *testing.T) {
 	for region := range w.nodes {
 		w.awaitState(region, geostates.Up, region)
 	}
-	w.stops["us-east"]()
+	w.stop("us-east")
 	delete(w.nodes, "us-east")
 	t.Logf("declared down after %v", w.awaitState("us-east", geostates.Down, "eu-west"))
 	w.start("us-east")

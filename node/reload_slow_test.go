@@ -42,7 +42,7 @@ func TestSlowReloadAddsLogOnSeveralBrokers(t *testing.T) {
 		w.reload(more, slave, master)
 		publishEventually(t, w.client(master), "payments.made.1")
 		w.holds(slave, "PAYMENTS@us-east", 1)
-		w.stops[master]()
+		w.stop(master)
 		publishEventually(t, w.client(slave), "payments.made.1")
 		w.start(master)
 		w.await(master)

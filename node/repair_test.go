@@ -147,7 +147,7 @@ func TestAcceptGap(t *testing.T) {
 	ctx := t.Context()
 	w.refusesGap("eu-west", "no gap to accept", geo.Ranges{{First: 21, Last: 50}}) // not written yet
 	w.refusesGap("eu-west", "no gap to accept", nil)
-	w.stops["eu-west"]()
+	w.stop("eu-west")
 	w.publish(js, 80)
 	wantOutcome(t, 50)(w.nodes["us-east"].Backend().Purge(ctx, admin.PurgeOrder{Log: orders.Stream(), Before: 51}, ignoreSteps))
 	w.start("eu-west")
@@ -191,7 +191,7 @@ func TestAcceptedGapDoesNotPropagate(t *testing.T) {
 	w.publish(js, 20)
 	for _, region := range []geo.Region{"eu-west", "ap-south"} {
 		w.holds(region, "ORDERS@us-east", 20)
-		w.stops[region]()
+		w.stop(region)
 	}
 	w.publish(js, 80)
 	ctx := t.Context()
@@ -222,7 +222,7 @@ func TestAcceptedGapDoesNotPropagate(t *testing.T) {
 	w.start("ap-south")
 	w.await("ap-south")
 	w.awaitLink("ap-south", haltedAtGap)
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.awaitLink("ap-south", func(l admin.Link) bool { return l.From == "eu-west" && haltedAtGap(l) })
 }
 
@@ -234,7 +234,7 @@ func TestMutualRepairsLoseNothing(t *testing.T) {
 	for _, region := range []geo.Region{"eu-west", "ap-south"} {
 		w.holds(region, "ORDERS@us-east", 900)
 	}
-	w.stops["us-east"]()
+	w.stop("us-east")
 	ctx := t.Context()
 	from := map[geo.Region]geo.Region{"eu-west": "ap-south", "ap-south": "eu-west"}
 	var mu sync.Mutex
@@ -278,7 +278,7 @@ func TestRepairWhileOriginIsDown(t *testing.T) {
 	w.setFree("ap-south", 8) // pauses its links
 	w.awaitLink("ap-south", func(l admin.Link) bool { return l.State == admin.LinkWaiting })
 	w.forgeConflict("eu-west")
-	w.stops["us-east"]()
+	w.stop("us-east")
 	eu, ctx := w.nodes["eu-west"].Backend(), t.Context()
 	op := admin.RepairOrder{Log: orders.Stream(), Region: "eu-west", DryRun: true}
 	outcome, err := eu.Repair(ctx, op, ignoreSteps)
@@ -293,7 +293,7 @@ func TestRepairWhileOriginIsDown(t *testing.T) {
 	op.From, op.DryRun = "ap-south", false
 	wantOutcome(t, 2)(eu.Repair(ctx, op, ignoreSteps))
 	w.wantOffsets(w.awaitEqual("eu-west", "ap-south"), upTo(900))
-	w.stops["ap-south"]()
+	w.stop("ap-south")
 	op.From = ""
 	if _, err = eu.Repair(ctx, op, ignoreSteps); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "no other region serves") {
 		t.Errorf("no holder is left: %v", err)
@@ -307,7 +307,7 @@ func TestRepairCountsUnreadableEntries(t *testing.T) {
 	w.publish(w.client("us-east"), 900)
 	w.holds("eu-west", "ORDERS@us-east", 900)
 	w.forgeConflict("eu-west")
-	w.stops["eu-west"]()
+	w.stop("eu-west")
 	w.corrupt("eu-west", "message 799")
 	w.start("eu-west")
 	w.await("eu-west")

@@ -38,7 +38,7 @@ func TestSlowUnconfigureLogInCluster(t *testing.T) {
 	})
 	log := configs.Log{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}
 	for _, name := range brokers {
-		w.stops[name]()
+		w.stop(name)
 	}
 	for _, name := range brokers {
 		w.cfgs[name].Logs = []configs.Log{log}
@@ -86,7 +86,7 @@ func TestSlowUnconfigureLogOnMasterAndSlave(t *testing.T) {
 	if _, err := w.nodes[master].Backend().RetireLog(t.Context(), op, func(admin.Step) {}); err != nil {
 		t.Fatal(err)
 	}
-	w.stops[master]()
+	w.stop(master)
 	_, next := w.master()
 	testkit.Await(t, startTimeout, func(context.Context) error {
 		if next = w.nodes[slave].Master(); next == master || next == "" {

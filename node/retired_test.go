@@ -18,7 +18,7 @@ import (
 func (w *deployment) restart(change func(*configs.Config), nodes ...geo.Region) {
 	w.t.Helper()
 	for _, name := range nodes {
-		w.stops[name]()
+		w.stop(name)
 	}
 	for _, name := range nodes {
 		change(w.cfgs[name])

@@ -71,7 +71,7 @@ func TestScrubDetectsCorruptBlock(t *testing.T) {
 	if stored := w.held("eu-west"); reflect.DeepEqual(stored, right) {
 		t.Fatal("the stream itself is not damaged")
 	}
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.setFree("ap-south", 50)
 	w.holds("ap-south", "ORDERS@us-east", 2100)
 	if got := w.held("ap-south"); !reflect.DeepEqual(got, right) {

@@ -99,7 +99,7 @@ func catchUp(t testing.TB) (bytesPerEvent, eventsPerSecond float64) {
 	const n = 200_000
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	w.holds("eu-west", "ORDERS@eu-west", 0)
-	w.stops["eu-west"]()
+	w.stop("eu-west")
 	js := w.client("us-east")
 	var size int
 	for i, e := range testkit.Events(t, n) {
@@ -182,8 +182,8 @@ func BenchmarkIdleLink(b *testing.B) {
 			w.holds("us-east", fmt.Sprintf("LOG%dX@eu-west", i), 0)
 			w.holds("eu-west", fmt.Sprintf("LOG%dX@us-east", i), 0)
 		}
-		defer w.stops["us-east"]()
-		defer w.stops["eu-west"]()
+		defer w.stop("us-east")
+		defer w.stop("eu-west")
 		w.awaitAllStreaming() // opening a session costs far more than keeping it
 		const d = 8 * time.Second
 		before := processCPUTime(b)

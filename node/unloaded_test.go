@@ -22,7 +22,7 @@ import (
 // region. It returns the stream's directory.
 func (w *deployment) tear(region geo.Region, file string) (dataDir string) {
 	w.t.Helper()
-	w.stops[region]()
+	w.stop(region)
 	dataDir = filepath.Join(w.cfgs[region].Data, "jetstream", "APP", "streams", orders.Stream())
 	copies := filepath.Join(w.cfgs[region].Data, "stream-configurations")
 	if err := errors.Join(os.Truncate(filepath.Join(dataDir, file), 11), os.RemoveAll(copies)); err != nil {
@@ -35,7 +35,7 @@ func (w *deployment) tear(region geo.Region, file string) (dataDir string) {
 // restartWithout restarts a region after moving a directory away, as an operator would.
 func (w *deployment) restartWithout(region geo.Region, dataDir string) {
 	w.t.Helper()
-	w.stops[region]()
+	w.stop(region)
 	if err := os.Rename(dataDir, filepath.Join(w.t.TempDir(), "away")); err != nil {
 		w.t.Fatal(err)
 	}

@@ -28,7 +28,7 @@ func TestMaxUnreplicatedRejectsPublishes(t *testing.T) {
 	js := w.client("us-east")
 	taken := w.publish(js, 10)
 	w.holds("eu-west", "ORDERS@us-east", uint64(taken))
-	w.stops["eu-west"]()
+	w.stop("eu-west")
 
 	publish := func() error { // one plain publish
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
@@ -91,7 +91,7 @@ func TestMaxUnreplicatedAppliesBackpressure(t *testing.T) {
 	if b := backpressure(); b != "" {
 		t.Errorf("producers are held back from the start: %s", b)
 	}
-	w.stops["eu-west"]()
+	w.stop("eu-west")
 	direct := w.client("us-east")
 	testkit.Await(t, startTimeout, func(context.Context) error { // entries present at the first check count as replicated
 		if backpressure() == "" {

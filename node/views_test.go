@@ -86,7 +86,7 @@ func TestViewHasEachKeyOnce(t *testing.T) {
 	w.checkViewDeletion(t, regions)
 	w.checkViewPurge(t, regions)
 
-	w.stops["eu-west"]()
+	w.stop("eu-west")
 	w.cfgs["eu-west"].Logs[0].View = false
 	w.start("eu-west")
 	w.await("eu-west")
@@ -135,7 +135,7 @@ func (w *deployment) checkViewPurge(t *testing.T, regions []geo.Region) {
 	for _, region := range regions {
 		others[region] = w.inView(t.Context(), region, "orders.1")
 	}
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.start("us-east")
 	w.await("us-east")
 	if _, err := w.client("us-east").Publish(t.Context(), "orders.0", []byte("next")); err != nil {

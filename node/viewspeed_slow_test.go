@@ -27,7 +27,7 @@ func BenchmarkViewBuild(b *testing.B) {
 		}
 	}
 	<-js.PublishAsyncComplete()
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.cfgs["us-east"].Logs[0].View = true
 	w.start("us-east")
 	w.await("us-east")

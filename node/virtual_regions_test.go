@@ -146,7 +146,7 @@ func TestRealStreamShadowsAVirtualStream(t *testing.T) {
 		need(connect(user).CreateStream(t.Context(), jetstream.StreamConfig{Name: name, Subjects: []string{"old.>"}}))(t)
 		need(connect(user).Publish(t.Context(), "old.1", []byte("old")))(t)
 	}
-	w.stops["us-east"]()
+	w.stop("us-east")
 	w.cfgs["us-east"].Logs[0].Aliases = []configs.Alias{{Name: "OLD"}, {Name: "KEPT"}}
 	w.start("us-east")
 	w.await("us-east")

@@ -17,6 +17,8 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/dev"
+	"geomq/internal/lab"
 	"geomq/internal/sys"
 )
 
@@ -41,9 +43,9 @@ type Group = admin.CreateGroupOrder
 
 // Deployment is a set of single-node regions.
 type Deployment struct {
-	dir     string
-	ports   []int
-	regions []*region
+	dir      string
+	reserved []*configs.Config // the nodes whose ports Close releases
+	regions  []*region
 	// fail reports errors that occur after startup.
 	fail func(error)
 }
@@ -65,10 +67,7 @@ func Start(t testing.TB, cfg Config) *Deployment {
 // the test.
 func Open(cfg Config) (*Deployment, error) {
 	if len(cfg.Regions) == 0 {
-		cfg.Regions = []geo.Region{"us-east", "eu-west", "ap-south"}
-	}
-	if len(cfg.Logs) == 0 {
-		cfg.Logs = []configs.Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}}
+		cfg.Regions = dev.DefaultRegions()
 	}
 	d := &Deployment{fail: func(err error) { panic(err) }}
 	if err := d.open(cfg); err != nil {
@@ -189,8 +188,10 @@ func (d *Deployment) Close() {
 		})
 	}
 	all.Wait()
-	sys.ReleasePort(d.ports...)
-	d.ports = nil
+	for _, c := range d.reserved {
+		lab.ReleasePorts(c)
+	}
+	d.reserved = nil
 	if err := errors.Join(append(errs, os.RemoveAll(d.dir))...); err != nil {
 		d.fail(err)
 	}

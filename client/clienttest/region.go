@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -12,7 +11,8 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo/states"
-	"geomq/internal/sys"
+	"geomq/internal/dev"
+	"geomq/internal/lab"
 	"geomq/node"
 )
 
@@ -22,31 +22,19 @@ type region struct {
 	logger *slog.Logger
 	admin  *admin.Client
 
-	mu      sync.Mutex // guards nodeRun
-	nodeRun *nodeRun   // nil while the region is stopped
-}
-
-// nodeRun is one run of a node.
-type nodeRun struct {
-	end   context.CancelFunc
-	ended chan struct{} // closed once err is set
-	err   error
+	mu     sync.Mutex  // guards runner
+	runner *dev.Runner // nil while the region is stopped
 }
 
 // configure creates the configuration of each region.
-func (d *Deployment) configure(cfg Config) error {
-	var seeds []string
-	for _, name := range cfg.Regions {
-		c := configs.Defaults()
-		c.Region, c.Regions, c.Data, c.Logs = name, cfg.Regions, filepath.Join(d.dir, string(name)), slices.Clone(cfg.Logs)
-		for _, address := range []*string{&c.Listen.NATS, &c.Listen.Cluster, &c.Listen.Gossip, &c.Listen.Admin} {
-			port, err := sys.ReserveAnyPort()
-			if err != nil {
-				return err
-			}
-			d.ports, *address = append(d.ports, port), fmt.Sprint("127.0.0.1:", port)
+func (d *Deployment) configure(cfg Config) (err error) {
+	if d.reserved, err = (lab.Topology{Regions: cfg.Regions}).Configs(d.dir); err != nil {
+		return err
+	}
+	for _, c := range d.reserved {
+		if len(cfg.Logs) > 0 {
+			c.Logs = slices.Clone(cfg.Logs)
 		}
-		c.Gossip.Join, seeds = slices.Clone(seeds), append(seeds, c.Listen.Gossip)
 		c.Failover.DownAfter, c.Failover.HomeAfter = 2*time.Second, time.Second
 		c.Disk.StopReplicas, c.Disk.FenceOrigins = 2, 1 // percent; development machines often have nearly full disks
 		c.FillDefaults()
@@ -57,7 +45,7 @@ func (d *Deployment) configure(cfg Config) error {
 		if err != nil {
 			return err
 		}
-		d.regions = append(d.regions, &region{cfg: &c, logger: cfg.Logger, admin: adminClient})
+		d.regions = append(d.regions, &region{cfg: c, logger: cfg.Logger, admin: adminClient})
 	}
 	return nil
 }
@@ -66,41 +54,32 @@ func (d *Deployment) configure(cfg Config) error {
 func (r *region) start() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.nodeRun != nil {
-		return
+	if r.runner == nil {
+		r.runner = dev.Start(context.Background(), r.cfg, node.Options{Version: "clienttest", Log: r.logger})
 	}
-	ctx, end := context.WithCancel(context.Background())
-	l := &nodeRun{end: end, ended: make(chan struct{})}
-	r.nodeRun = l
-	go func() {
-		defer close(l.ended)
-		l.err = node.Run(ctx, r.cfg, node.Options{Version: "clienttest", Log: r.logger}, func(context.Context, *node.Node) {})
-	}()
 }
 
 // stop is a no-op if the region is stopped.
 func (r *region) stop() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	l := r.nodeRun
-	if r.nodeRun = nil; l == nil {
+	runner := r.runner
+	if r.runner = nil; runner == nil {
 		return nil
 	}
-	l.end()
-	<-l.ended
-	return l.err
+	return runner.Stop()
 }
 
 // running reports whether the region should be running, and the error if it has exited unexpectedly.
 func (r *region) running() (bool, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.nodeRun == nil {
+	if r.runner == nil {
 		return false, nil
 	}
 	select {
-	case <-r.nodeRun.ended:
-		return true, r.nodeRun.err
+	case <-r.runner.Done():
+		return true, r.runner.Stop()
 	default:
 		return true, nil
 	}

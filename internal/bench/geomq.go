@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/dev"
 	"geomq/internal/lab"
 	"geomq/internal/sys"
 	"geomq/node"
@@ -19,7 +21,7 @@ import (
 const (
 	originRegion  geo.Region  = "us-east"
 	replicaRegion geo.Region  = "eu-west"
-	logName       geo.LogName = "ORDERS"
+	logName       geo.LogName = lab.Log
 )
 
 // copied is the log that a round copies.
@@ -30,40 +32,30 @@ var copied = geo.CommitLog{Log: logName, Queue: geo.SoleQueue, Origin: originReg
 // The second region keeps its data directory between rounds and loses only its replica. With an empty disk its own logs
 // would start a new epoch each time, and the rounds would measure skipping offsets.
 type geomqSide struct {
-	origin *runningNode
-	proxy  *lab.Proxy
-	gossip string
-	data   string // the second region's data directory
-	tune   func(*configs.Link)
+	origin  *runningNode
+	proxy   *lab.Proxy
+	replica *configs.Config
+	tune    func(*configs.Link)
 }
 
 func openGeomq(ctx context.Context, dir string) (*geomqSide, error) {
-	s, nats := &geomqSide{data: dir + "-" + string(replicaRegion)}, ""
-	err := sys.ReserveAddresses(&nats, &s.gossip)
+	cfgs, err := lab.Topology{Regions: []geo.Region{originRegion, replicaRegion}}.Configs(dir)
 	if err != nil {
 		return nil, err
 	}
-	if s.proxy, err = lab.NewProxy(nats); err != nil {
+	for _, c := range cfgs {
+		c.Logs[0].Topics = []geo.Topic{topics}
+		c.FillDefaults()
+	}
+	origin, s := cfgs[0], &geomqSide{replica: cfgs[1]}
+	if s.proxy, err = lab.NewProxy(origin.Listen.NATS); err != nil {
 		return nil, err
 	}
-	cfg := s.config(originRegion, dir)
-	cfg.Listen.NATS, cfg.Listen.Gossip = nats, s.gossip
-	cfg.Broker.OpenWait = 0 // the other region has not started and has no data
-	cfg.FillDefaults()
-	if s.origin, err = startNode(ctx, &cfg); err != nil {
+	origin.Broker.OpenWait = 0 // the other region has not started and has no data
+	if s.origin, err = startNode(ctx, origin); err != nil {
 		return nil, errors.Join(err, s.proxy.Close())
 	}
 	return s, nil
-}
-
-// config returns a node configuration with default settings.
-func (s *geomqSide) config(region geo.Region, data string) configs.Config {
-	cfg := configs.Defaults()
-	cfg.Region, cfg.Regions, cfg.Data = region, []geo.Region{originRegion, replicaRegion}, data
-	cfg.Listen = configs.Listen{NATS: "127.0.0.1:0", Cluster: "127.0.0.1:0", Gossip: "127.0.0.1:0", Admin: "127.0.0.1:0"}
-	cfg.Gossip.Join = []string{s.gossip}
-	cfg.Logs = []configs.Log{{Name: logName, Topics: []geo.Topic{topics}}}
-	return cfg
 }
 
 func (s *geomqSide) name() string                { return Geomq }
@@ -72,12 +64,11 @@ func (s *geomqSide) producers() (string, string) { return s.origin.node.NATS(), 
 // attach starts the second region. Timing starts at its first connection to the origin's region.
 func (s *geomqSide) attach(ctx context.Context, _ string, roundTrip time.Duration) (replica, error) {
 	path := s.proxy.Open(roundTrip)
-	cfg := s.config(replicaRegion, s.data)
+	cfg := *s.replica
 	cfg.Link.Via = map[geo.Region]string{originRegion: s.proxy.Addr()}
 	if s.tune != nil {
 		s.tune(&cfg.Link)
 	}
-	cfg.FillDefaults()
 	n, err := startNode(ctx, &cfg)
 	if err != nil {
 		return nil, err
@@ -86,18 +77,17 @@ func (s *geomqSide) attach(ctx context.Context, _ string, roundTrip time.Duratio
 	defer late.Stop()
 	select {
 	case <-path.Used():
-		return &geomqReplica{runningNode: n, path: path, data: s.data}, nil
-	case err = <-n.ended:
-		n.ended <- err // for close
+		return &geomqReplica{runningNode: n, path: path, data: cfg.Data}, nil
+	case <-n.Done(): // Stop returns the cause
 	case <-late.C:
 		err = fmt.Errorf("%w: no link after %s", ErrStuck, stallTimeout)
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
-	return nil, errors.Join(err, n.close())
+	return nil, errors.Join(err, n.Stop())
 }
 
-func (s *geomqSide) close() error { return errors.Join(s.origin.close(), s.proxy.Close()) }
+func (s *geomqSide) close() error { return errors.Join(s.origin.Stop(), s.proxy.Close()) }
 
 type geomqReplica struct {
 	*runningNode
@@ -124,7 +114,7 @@ func (r *geomqReplica) settle(ctx context.Context, last uint64) error {
 }
 
 func (r *geomqReplica) close() error {
-	if err := r.runningNode.close(); err != nil {
+	if err := r.Stop(); err != nil {
 		return err
 	}
 	return broker.Discard(r.data, copied)
@@ -132,33 +122,16 @@ func (r *geomqReplica) close() error {
 
 // runningNode is a node in this process.
 type runningNode struct {
-	node  *node.Node
-	stop  context.CancelFunc
-	ended chan error // capacity 1
+	*dev.Runner
+	node *node.Node
 }
 
 // startNode starts a node and waits until it is ready.
 func startNode(ctx context.Context, cfg *configs.Config) (*runningNode, error) {
-	n, err := node.New(cfg, node.Options{Version: "bench"})
+	r := dev.Start(context.WithoutCancel(ctx), cfg, node.Options{Version: "bench"})
+	n, err := r.AwaitReady(ctx)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("region %s: %w", cfg.Region, cmp.Or(r.Stop(), err))
 	}
-	running, stop := context.WithCancel(context.WithoutCancel(ctx))
-	r := &runningNode{node: n, stop: stop, ended: make(chan error, 1)}
-	go func() { r.ended <- n.Run(running) }()
-	select {
-	case <-n.Ready():
-		return r, nil
-	case err := <-r.ended:
-		stop()
-		return nil, fmt.Errorf("region %s: %w", cfg.Region, err)
-	case <-ctx.Done():
-		return nil, errors.Join(ctx.Err(), r.close())
-	}
-}
-
-// close stops the node and waits for it. It must be called only once.
-func (r *runningNode) close() error {
-	r.stop()
-	return <-r.ended
+	return &runningNode{r, n}, nil
 }

@@ -1,16 +1,11 @@
 package bench
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"os"
 	"os/exec"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -49,12 +44,12 @@ func (s GrowSize) String() string {
 
 func measureSize(ctx context.Context, cfg *GrowConfig, size GrowSize) (p GrowPoint, err error) {
 	p.GrowSize = size
-	d, err := writeConfigs(cfg, size)
-	defer func() { err = errors.Join(err, d.close()) }()
+	d, err := newGrowDeployment(cfg, size)
 	if err != nil {
 		return p, err
 	}
-	if p.Start, err = d.start(ctx, d.nodes...); err != nil {
+	defer func() { err = errors.Join(err, d.Close()) }()
+	if p.Start, err = d.start(ctx); err != nil {
 		return p, err
 	}
 	if seconds, err := d.cpuSeconds(ctx); err == nil { // CPU time is barely affected by other load
@@ -66,9 +61,8 @@ func measureSize(ctx context.Context, cfg *GrowConfig, size GrowSize) (p GrowPoi
 	if err = d.measureIdle(ctx, &p); err != nil {
 		return p, err
 	}
-	last := d.nodes[len(d.nodes)-1]
-	last.Kill()
-	if p.Restart, err = d.start(ctx, last); err != nil {
+	d.Nodes[len(d.Nodes)-1].Kill()
+	if p.Restart, err = d.start(ctx); err != nil {
 		return p, err
 	}
 	cfg.logf("%s: healthy again %s after restarting a killed node", size, p.Restart.Round(time.Millisecond))
@@ -90,12 +84,12 @@ func (d *growDeployment) measureIdle(ctx context.Context, p *GrowPoint) error {
 		return err
 	}
 	p.Idle = (after - before) / time.Since(began).Seconds()
-	for _, n := range d.nodes {
-		u, err := usageOf(ctx, n)
+	for _, n := range d.Nodes {
+		u, err := n.Usage(ctx)
 		if err != nil {
 			return err
 		}
-		p.Memory = max(p.Memory, u.memory)
+		p.Memory = max(p.Memory, u.Memory)
 	}
 	if p.Status, err = medianLatency(func() error {
 		return lab.Until(ctx, lab.Timeout, d.status) // retries count toward the latency
@@ -103,7 +97,7 @@ func (d *growDeployment) measureIdle(ctx context.Context, p *GrowPoint) error {
 		return err
 	}
 	p.Metrics, err = medianLatency(func() error {
-		_, err := usageOf(ctx, d.nodes[0])
+		_, err := d.Nodes[0].Get(ctx, "/metrics")
 		return err
 	})
 	return err
@@ -111,7 +105,7 @@ func (d *growDeployment) measureIdle(ctx context.Context, p *GrowPoint) error {
 
 // status returns an error unless geomq status succeeds.
 func (d *growDeployment) status(ctx context.Context) error {
-	out, err := exec.CommandContext(ctx, d.cfg.Program, "status", "--admin", d.nodes[0].Admin).CombinedOutput()
+	out, err := exec.CommandContext(ctx, d.cfg.Program, "status", "--admin", d.Nodes[0].Admin).CombinedOutput()
 	if err != nil {
 		verdict, _, _ := strings.Cut(string(out), "\nREGION ") // a line for each link follows
 		d.cfg.logf("%s: retrying geomq status (%v)", d.size, err)
@@ -134,53 +128,14 @@ func medianLatency(work func() error) (time.Duration, error) {
 	return took[samples/2], nil
 }
 
-// cpuSeconds returns the total CPU time of all nodes. It reads /proc on Linux. Elsewhere it uses the metrics, which
-// adds the cost of scraping.
+// cpuSeconds returns the total CPU time of all nodes.
 func (d *growDeployment) cpuSeconds(ctx context.Context) (seconds float64, err error) {
-	for _, n := range d.nodes {
-		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.Cmd.Process.Pid))
-		if fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:])); len(fields) > 12 {
-			user, _ := strconv.ParseFloat(fields[11], 64) // in hundredths
-			system, _ := strconv.ParseFloat(fields[12], 64)
-			seconds += (user + system) / 100
-			continue
-		}
-		u, err := usageOf(ctx, n)
+	for _, n := range d.Nodes {
+		u, err := n.Usage(ctx)
 		if err != nil {
 			return 0, err
 		}
-		seconds += u.cpuSeconds
+		seconds += u.CPU.Seconds()
 	}
 	return seconds, nil
-}
-
-// usage is a node's CPU time in seconds and memory in bytes.
-type usage struct {
-	cpuSeconds float64
-	memory     uint64
-}
-
-// usageOf reads a node's usage from its metrics.
-func usageOf(ctx context.Context, n *lab.Node) (u usage, err error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.Admin+"/metrics", nil)
-	if err != nil {
-		return u, err
-	}
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return u, err
-	}
-	defer response.Body.Close()
-	lines := bufio.NewScanner(response.Body)
-	for lines.Scan() {
-		name, value, _ := strings.Cut(lines.Text(), " ")
-		number, _ := strconv.ParseFloat(value, 64) // comment lines do not parse
-		switch name {
-		case "process_cpu_seconds_total":
-			u.cpuSeconds = number
-		case "process_resident_memory_bytes":
-			u.memory = uint64(number)
-		}
-	}
-	return u, lines.Err()
 }

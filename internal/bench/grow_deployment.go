@@ -3,9 +3,8 @@ package bench
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -19,55 +18,28 @@ import (
 
 // growDeployment is the nodes of all regions.
 type growDeployment struct {
-	cfg   *GrowConfig
-	size  GrowSize
-	dir   string
-	nodes []*lab.Node
+	cfg  *GrowConfig
+	size GrowSize
+	*lab.Deployment
 }
 
-// writeConfigs writes default configurations, apart from names, addresses, brokers and the heartbeat.
-func writeConfigs(cfg *GrowConfig, size GrowSize) (d *growDeployment, err error) {
-	d = &growDeployment{cfg: cfg, size: size}
-	if d.dir, err = os.MkdirTemp(cfg.Dir, "geomq-bench-grow-"); err != nil {
-		return d, err
-	}
-	brokers := cfg.Brokers
-	regions, addresses := make([]geo.Region, size.Regions), make([]configs.Listen, size.Regions*brokers)
-	for i := range regions {
-		regions[i] = geo.Region(fmt.Sprintf("region-%d", i+1))
-	}
-	var gossip, routes []string
-	for i := range addresses {
-		l := &addresses[i]
-		if err := sys.ReserveAddresses(&l.NATS, &l.Cluster, &l.Gossip, &l.Admin); err != nil {
-			return d, err
-		}
-		gossip, routes = append(gossip, l.Gossip), append(routes, l.Cluster)
+// newGrowDeployment configures nodes with default settings, apart from their logs and the heartbeat.
+func newGrowDeployment(cfg *GrowConfig, size GrowSize) (*growDeployment, error) {
+	topology := lab.Topology{Brokers: cfg.Brokers}
+	for i := range size.Regions {
+		topology.Regions = append(topology.Regions, geo.Region(fmt.Sprintf("region-%d", i+1)))
 	}
 	var logs []configs.Log
 	for i := range size.Logs {
 		logs = append(logs, configs.Log{Name: geo.LogName(fmt.Sprintf("LOG%d", i+1)), Topics: []geo.Topic{geo.Topic(growTopic(i) + ">")}})
 	}
-	for i, listen := range addresses {
-		c := configs.Defaults()
-		c.Region, c.Regions, c.Logs = regions[i/brokers], regions, logs
-		c.Node = fmt.Sprintf("%s-%d", c.Region, i%brokers+1)
-		c.Data, c.Listen, c.Gossip.Join = filepath.Join(d.dir, c.Node), listen, gossip
-		if brokers > 1 {
-			c.Broker.Brokers, c.Broker.Routes = brokers, routes[i-i%brokers:][:brokers]
-		}
-		c.Link.Heartbeat = cmp.Or(cfg.Heartbeat, c.Link.Heartbeat)
-		c.FillDefaults()
-		if err := c.Validate(); err != nil {
-			return d, fmt.Errorf("%w: %w", ErrConfig, err)
-		}
-		n, err := lab.NewNode(d.dir, &c)
-		if err != nil {
-			return d, err
-		}
-		d.nodes = append(d.nodes, n)
+	d, err := lab.NewDeployment(lab.Options{Topology: topology, Program: cfg.Program, Dir: cfg.Dir, Configure: func(c *configs.Config) {
+		c.Logs, c.Link.Heartbeat = logs, cmp.Or(cfg.Heartbeat, c.Link.Heartbeat)
+	}})
+	if errors.As(err, new(configs.Problems)) {
+		err = fmt.Errorf("%w: %w", ErrConfig, err)
 	}
-	return d, nil
+	return &growDeployment{cfg, size, d}, err
 }
 
 // growTopic returns a log's subject prefix.
@@ -76,18 +48,11 @@ func growTopic(log int) string { return fmt.Sprintf("topic-%d.", log+1) }
 // maxPollDelay is the longest pause between health checks.
 const maxPollDelay = 100 * time.Millisecond
 
-// start launches nodes and returns the time until the deployment is healthy.
-func (d *growDeployment) start(ctx context.Context, nodes ...*lab.Node) (time.Duration, error) {
+// start launches the stopped nodes and returns the time until the deployment is healthy.
+func (d *growDeployment) start(ctx context.Context) (time.Duration, error) {
 	began := time.Now()
-	for _, n := range nodes {
-		if err := n.Launch(d.cfg.Program); err != nil {
-			return 0, err
-		}
-	}
-	for _, n := range nodes {
-		if err := n.AwaitReady(ctx); err != nil {
-			return 0, err
-		}
+	if err := d.Start(ctx); err != nil {
+		return 0, err
 	}
 	deadline, cancel := context.WithTimeout(ctx, lab.Timeout)
 	defer cancel()
@@ -108,7 +73,7 @@ func (d *growDeployment) start(ctx context.Context, nodes ...*lab.Node) (time.Du
 
 // healthy returns nil if every link is streaming and there are no critical problems.
 func (d *growDeployment) healthy(ctx context.Context) error {
-	client, err := admin.NewClient(d.nodes[0].Admin)
+	client, err := admin.NewClient(d.Nodes[0].Admin)
 	if err != nil {
 		return err
 	}
@@ -141,7 +106,7 @@ func (d *growDeployment) create(ctx context.Context) (time.Duration, error) {
 	if d.size.Groups == 0 {
 		return 0, nil
 	}
-	client, err := admin.NewClient(d.nodes[0].Admin)
+	client, err := admin.NewClient(d.Nodes[0].Admin)
 	if err != nil {
 		return 0, err
 	}
@@ -176,17 +141,4 @@ func (d *growDeployment) create(ctx context.Context) (time.Duration, error) {
 	default:
 		return time.Since(began), nil
 	}
-}
-
-// close kills all processes and removes their data.
-func (d *growDeployment) close() error {
-	for _, n := range d.nodes {
-		if n.Process != nil {
-			n.Kill()
-		}
-	}
-	if d.dir == "" {
-		return nil
-	}
-	return os.RemoveAll(d.dir)
 }

@@ -69,7 +69,7 @@ func (r *haRegion) failMaster(ctx context.Context, stream string) (d failure, er
 // revive undoes failMaster.
 func (r *haRegion) revive(ctx context.Context, n *lab.Node, ended time.Time) error {
 	if !r.cfg.Stop {
-		return n.Launch(r.cfg.Program)
+		return n.Launch()
 	}
 	if err := sleepFor(ctx, pauseTime-time.Since(ended)); err != nil {
 		return err

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"geomq/configs"
-	"geomq/geo"
 	"geomq/internal/lab"
 )
 
@@ -39,24 +38,6 @@ func HAModes() []configs.Mode {
 		modes = append(modes, s.mode)
 	}
 	return modes
-}
-
-// fill sets the mode-specific parts of a broker's configuration.
-func (s *setup) fill(c *configs.Config, names, routes []string) {
-	c.Logs[0].Mode, c.Logs[0].Queues = s.mode, max(1, s.queues)
-	switch {
-	case s.elects:
-		c.Regions = []geo.Region{regionName, witnessRegion}
-		c.Logs[0].Regions = c.Regions[:1]
-		c.Logs[0].SlaveReads = true // to inspect their copies
-		if c.Region == regionName {
-			c.Broker.Nodes, c.Broker.Witness = names, witnessName
-		} else {
-			c.Logs[0].Mode = configs.ModeSingle // it does not hold the log
-		}
-	case s.brokers > 1:
-		c.Broker.Brokers, c.Broker.Routes = s.brokers, routes
-	}
 }
 
 func soleBroker(_ context.Context, r *haRegion, _ string) (string, error) {

@@ -4,140 +4,73 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"slices"
 
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/lab"
-	"geomq/internal/sys"
 )
 
 const (
-	regionName geo.Region  = "us-east"
-	haLog      geo.LogName = "ORDERS"
-	haTopics   geo.Topic   = "orders.>"
+	regionName geo.Region = "us-east"
 	// witnessRegion is the region of the witness.
 	witnessRegion geo.Region = "eu-west"
 )
-
-const witnessName = "eu-west-1"
 
 var errNoMaster = errors.New("the log has no master")
 
 // haRegion is one region's brokers, a gateway and a client.
 type haRegion struct {
-	cfg     *HAConfig
-	setup   setup
-	dir     string
-	nodes   []*lab.Node
-	witness *lab.Node // only where a master is elected
-	streams []string  // one for each queue
-	gateway *lab.Process
-	client  *haClient
+	cfg        *HAConfig
+	setup      setup
+	deployment *lab.Deployment
+	nodes      []*lab.Node // without the witness
+	streams    []string    // one for each queue
+	client     *haClient
 }
 
 // startRegion starts a region and waits until it accepts writes through its gateway.
-func startRegion(ctx context.Context, cfg *HAConfig, s setup, flush configs.Flush) (r *haRegion, err error) {
-	r = &haRegion{cfg: cfg, setup: s}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, r.close())
-			r = nil
+func startRegion(ctx context.Context, cfg *HAConfig, s setup, flush configs.Flush) (*haRegion, error) {
+	topology := lab.Topology{Regions: []geo.Region{regionName}, BrokersIn: map[geo.Region]int{regionName: s.brokers}}
+	if s.elects {
+		topology.Regions = append(topology.Regions, witnessRegion)
+	}
+	d, err := lab.NewDeployment(lab.Options{Topology: topology, Program: cfg.Program, Dir: cfg.Dir, Configure: func(c *configs.Config) {
+		l := &c.Logs[0]
+		l.Regions, l.Flush, l.Queues = []geo.Region{regionName}, flush, s.queues
+		l.SlaveReads = s.elects // to inspect their copies
+		if c.Region == regionName {
+			l.Mode = s.mode
 		}
-	}()
-	if r.dir, err = os.MkdirTemp(cfg.Dir, "geomq-bench-ha-"); err != nil {
-		return r, err
-	}
-	if err = r.writeConfigs(flush); err != nil {
-		return r, err
-	}
-	for _, n := range r.all() {
-		if err = n.Launch(r.cfg.Program); err != nil {
-			return r, err
-		}
-	}
-	if !s.elects { // slaves are never ready
-		for _, n := range r.nodes {
-			if err = n.AwaitReady(ctx); err != nil {
-				return r, err
-			}
-		}
-	}
-	address, err := r.openGateway()
+	}})
 	if err != nil {
-		return r, err
+		return nil, err
+	}
+	r := &haRegion{cfg: cfg, setup: s, deployment: d, nodes: d.Nodes[:s.brokers]}
+	for _, id := range r.nodes[0].Config.Logs[0].CommitLogs(regionName) {
+		r.streams = append(r.streams, id.Stream())
+	}
+	if err := r.start(ctx); err != nil {
+		return nil, errors.Join(err, r.close())
+	}
+	return r, nil
+}
+
+func (r *haRegion) start(ctx context.Context) error {
+	if err := r.deployment.Start(ctx); err != nil {
+		return err
+	}
+	var backends []string
+	for _, n := range r.nodes {
+		backends = append(backends, "--backend", fmt.Sprintf("%s=nats://%s,admin=%s,name=%s", regionName, n.NATS, n.Admin, n.Name))
+	}
+	address, err := r.deployment.StartGateway(regionName, backends...)
+	if err != nil {
+		return err
 	}
 	if r.client, err = connect(ctx, address); err != nil {
-		return r, err
+		return err
 	}
-	return r, r.awaitSlaves(ctx)
-}
-
-// all returns all `geomq server` processes.
-func (r *haRegion) all() []*lab.Node {
-	if r.witness == nil {
-		return r.nodes
-	}
-	return append(slices.Clone(r.nodes), r.witness)
-}
-
-// writeConfigs writes default configurations, apart from names, addresses and the mode.
-func (r *haRegion) writeConfigs(flush configs.Flush) error {
-	addresses := make([]configs.Listen, r.setup.brokers)
-	var names, routes []string
-	for i := range addresses {
-		l := &addresses[i]
-		if err := sys.ReserveAddresses(&l.NATS, &l.Cluster, &l.Gossip, &l.Admin); err != nil {
-			return err
-		}
-		names, routes = append(names, fmt.Sprintf("%s-%d", regionName, i+1)), append(routes, l.Cluster)
-	}
-	write := func(region geo.Region, name string, listen configs.Listen) (*lab.Node, error) {
-		c := configs.Defaults()
-		c.Region, c.Node, c.Listen = region, name, listen
-		c.Data = filepath.Join(r.dir, c.Node)
-		c.Gossip.Join = []string{addresses[0].Gossip}
-		c.Logs = []configs.Log{{Name: haLog, Topics: []geo.Topic{haTopics}, Flush: flush}}
-		r.setup.fill(&c, names, routes)
-		c.FillDefaults()
-		if r.streams == nil {
-			for _, id := range c.Logs[0].CommitLogs(regionName) {
-				r.streams = append(r.streams, id.Stream())
-			}
-		}
-		return lab.NewNode(r.dir, &c)
-	}
-	for i, listen := range addresses {
-		n, err := write(regionName, names[i], listen)
-		if err != nil {
-			return err
-		}
-		r.nodes = append(r.nodes, n)
-	}
-	if !r.setup.elects {
-		return nil
-	}
-	var l configs.Listen
-	err := sys.ReserveAddresses(&l.NATS, &l.Cluster, &l.Gossip, &l.Admin)
-	if err == nil {
-		r.witness, err = write(witnessRegion, witnessName, l)
-	}
-	return err
-}
-
-func (r *haRegion) openGateway() (address string, err error) {
-	var admin string
-	if err := sys.ReserveAddresses(&address, &admin); err != nil {
-		return "", err
-	}
-	args := []string{"gateway", "--region", string(regionName), "--listen", address, "--admin", admin}
-	for _, n := range r.nodes {
-		args = append(args, "--backend", fmt.Sprintf("%s=nats://%s,admin=%s,name=%s", regionName, n.NATS, n.Admin, n.Name))
-	}
-	r.gateway, err = lab.Start(r.cfg.Program, args...)
-	return address, err
+	return r.awaitSlaves(ctx)
 }
 
 // close kills all processes and removes their data.
@@ -145,16 +78,5 @@ func (r *haRegion) close() error {
 	if r.client != nil {
 		r.client.conn.Close()
 	}
-	for _, n := range r.all() {
-		if n.Process != nil {
-			n.Kill()
-		}
-	}
-	if r.gateway != nil {
-		r.gateway.Kill()
-	}
-	if r.dir == "" {
-		return nil
-	}
-	return os.RemoveAll(r.dir)
+	return r.deployment.Close()
 }

@@ -31,12 +31,16 @@ func Loss(ctx context.Context, cfg LossConfig) (report *LossReport, err error) {
 	if err := cfg.fill(); err != nil {
 		return nil, err
 	}
-	w, err := startDeployment(ctx, &cfg)
-	defer func() { err = errors.Join(err, w.close()) }()
+	d, err := lab.NewDeployment(lab.Options{Topology: lab.Topology{Regions: cfg.Regions}, Program: cfg.Program, Dir: cfg.Dir})
 	if err != nil {
 		return nil, err
 	}
-	if err := w.command(ctx, "group", "create", lossGroup, "--topic", string(lossTopics), "--yes"); err != nil {
+	defer func() { err = errors.Join(err, d.Close()) }()
+	w := &lossDeployment{cfg: &cfg, Deployment: d}
+	if err := w.start(ctx); err != nil {
+		return nil, err
+	}
+	if err := w.command(ctx, "group", "create", lossGroup, "--topic", lab.Topic, "--yes"); err != nil {
 		return nil, err
 	}
 	s := &scenario{lossDeployment: w, lost: cfg.Regions[0], tally: newTally()}
@@ -68,7 +72,7 @@ func (s *scenario) openApps(ctx context.Context) error {
 }
 
 func stream(origin geo.Region) string {
-	return geo.CommitLog{Log: lossLog, Queue: geo.SoleQueue, Origin: origin}.Stream()
+	return geo.CommitLog{Log: logName, Queue: geo.SoleQueue, Origin: origin}.Stream()
 }
 
 // play runs the applications, the failure and the recovery.
@@ -152,7 +156,7 @@ func (s *scenario) lose(ctx context.Context) error {
 	for _, a := range s.apps {
 		a.held.Store(nil)
 	}
-	s.nodes[0].Kill()
+	s.Nodes[0].Kill()
 	killed := time.Now()
 	s.cfg.logf("%s is killed", s.lost)
 	published := s.apps[0].nextAck("")
@@ -175,7 +179,7 @@ func (s *scenario) lose(ctx context.Context) error {
 func (s *scenario) bringBack(ctx context.Context) error {
 	home := s.apps[0].nextAck("@" + string(s.lost))
 	began := time.Now()
-	if err := s.nodes[0].Launch(s.cfg.Program); err != nil {
+	if err := s.Nodes[0].Launch(); err != nil {
 		return err
 	}
 	s.cfg.logf("%s is restarted", s.lost)

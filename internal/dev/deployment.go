@@ -6,23 +6,18 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
-	"strconv"
+	"slices"
 
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/lab"
 	"geomq/internal/sys"
 )
 
-// The log that a dev deployment has.
-const (
-	devLog   = geo.LogName("ORDERS")
-	devTopic = geo.Topic("orders.>")
-	// devKey selects 42 in orders.created.42 as the key. It matters only with several queues.
-	devKey = 3
-)
+// devKey selects 42 in orders.created.42 as the key. It matters only with several queues.
+const devKey = 3
 
 // DefaultRegions returns the regions of `geomq dev` without --regions.
 func DefaultRegions() []geo.Region { return []geo.Region{"us-east", "eu-west", "ap-south"} }
@@ -57,83 +52,39 @@ func (o *Options) configure(p *picker) ([]*configs.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	picked, err := o.pickPorts(p)
+	picked := map[string]listeners{}
+	cfgs, err := lab.Topology{Regions: o.Regions, Brokers: o.Brokers, Listen: func(c *configs.Config) (err error) {
+		picked[c.Node], err = p.node(c.Node, len(picked))
+		c.Listen = picked[c.Node].addresses()
+		return err
+	}}.Configs(o.Data)
 	if err != nil {
 		return nil, err
 	}
-	var cfgs []*configs.Config
-	for _, region := range o.Regions {
-		for i := range o.Brokers {
-			cfg := o.config(region, i, picked)
-			cfg.Gossip.Key = key
-			if err := o.write(cfg); err != nil {
-				return nil, err
-			}
-			cfgs = append(cfgs, cfg)
+	for i, c := range cfgs {
+		c.Data = filepath.Join(o.Data, string(c.Region), c.Node)
+		// All nodes start together, so it is enough to join the first node of the deployment and of the region.
+		seeds := slices.Compact([]string{cfgs[0].Listen.Gossip, cfgs[i-i%o.Brokers].Listen.Gossip})
+		c.Gossip.Key, c.Gossip.Join = key, without(seeds, c.Listen.Gossip)
+		c.Broker.Routes = without(c.Broker.Routes, c.Listen.Cluster)
+		c.Logs[0].Queues, c.Logs[0].Later, c.Logs[0].Key.Token = o.Queues, o.Later, devKey
+		c.FillDefaults()
+		if err := os.MkdirAll(c.Data, 0o700); err != nil {
+			return nil, fmt.Errorf("create the data directory of %s: %w", c.Node, err)
 		}
-	}
-	return cfgs, nil
-}
-
-func nodeName(region geo.Region, i int) string { return fmt.Sprintf("%s-%d", region, i+1) }
-
-func (o *Options) pickPorts(p *picker) (map[string]listeners, error) {
-	picked := map[string]listeners{}
-	for r, region := range o.Regions {
-		for i := range o.Brokers {
-			name := nodeName(region, i)
-			own, err := p.node(name, r*o.Brokers+i)
-			if err != nil {
-				return nil, err
-			}
-			picked[name] = own
+		if err := lab.WriteConfig(filepath.Join(c.Data, "geomq.yaml"), c); err != nil { // only for reference
+			return nil, err
 		}
 	}
 	text, err := json.Marshal(picked)
 	if err != nil {
 		return nil, err
 	}
-	return picked, sys.ReplaceFile(portsFile(o.Data), text)
+	return cfgs, sys.ReplaceFile(portsFile(o.Data), text)
 }
 
-// config returns the configuration of one node. It joins the first node of the first region, and the first of its own.
-func (o *Options) config(region geo.Region, i int, picked map[string]listeners) *configs.Config {
-	at := func(port int) string { return net.JoinHostPort(loopback, strconv.Itoa(port)) }
-	name := nodeName(region, i)
-	own := picked[name]
-	cfg := configs.Defaults()
-	cfg.Region, cfg.Node, cfg.Regions = region, name, o.Regions
-	cfg.Data = filepath.Join(o.Data, string(region), name)
-	cfg.Listen = configs.Listen{NATS: at(own.NATS), Cluster: at(own.Cluster), Gossip: at(own.Gossip), Admin: at(own.Admin)}
-	if o.Leafs {
-		cfg.Listen.Leaf = at(own.Leaf)
-	}
-	for _, seed := range []string{nodeName(o.Regions[0], 0), nodeName(region, 0)} {
-		if address := at(picked[seed].Gossip); seed != name && (len(cfg.Gossip.Join) == 0 || cfg.Gossip.Join[0] != address) {
-			cfg.Gossip.Join = append(cfg.Gossip.Join, address)
-		}
-	}
-	cfg.Broker.Brokers = o.Brokers
-	for other := range o.Brokers {
-		if other != i {
-			cfg.Broker.Routes = append(cfg.Broker.Routes, at(picked[nodeName(region, other)].Cluster))
-		}
-	}
-	cfg.Logs = []configs.Log{{Name: devLog, Topics: []geo.Topic{devTopic}, Queues: o.Queues, Later: o.Later, Key: configs.Key{Token: devKey}}}
-	cfg.FillDefaults()
-	return &cfg
-}
-
-// write saves the configuration in the node's data directory, for reference.
-func (o *Options) write(cfg *configs.Config) error {
-	text, err := cfg.Marshal()
-	if err != nil {
-		return err
-	}
-	if err := os.MkdirAll(cfg.Data, 0o700); err != nil {
-		return fmt.Errorf("create the data directory of %s: %w", cfg.Node, err)
-	}
-	return sys.ReplaceFile(filepath.Join(cfg.Data, "geomq.yaml"), text)
+func without(addresses []string, own string) []string {
+	return slices.DeleteFunc(addresses, func(a string) bool { return a == own })
 }
 
 // key reads the deployment's gossip key, or creates it.

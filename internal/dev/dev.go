@@ -15,6 +15,7 @@ import (
 	"geomq/admin"
 	"geomq/broker"
 	"geomq/geo"
+	"geomq/internal/lab"
 	"geomq/internal/sys"
 	"geomq/node"
 )
@@ -81,15 +82,16 @@ func Run(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
-	nodes := &nodes{ready: make([]*node.Node, len(cfgs))}
+	nodes := make([]*Runner, len(cfgs))
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var running sync.WaitGroup
 	failures := make([]error, len(cfgs))
 	for i, cfg := range cfgs {
+		nodes[i] = Start(ctx, cfg, node.Options{Version: o.Version, Log: o.Log})
 		running.Go(func() {
-			failures[i] = node.Run(ctx, cfg, node.Options{Version: o.Version, Log: o.Log}, nodes.onStart(i))
-			if failures[i] != nil {
+			<-nodes[i].Done()
+			if failures[i] = nodes[i].Stop(); failures[i] != nil {
 				cancel(failures[i])
 			}
 		})
@@ -102,6 +104,15 @@ func Run(ctx context.Context, o Options) error {
 	fmt.Fprintln(o.Out, "\nclosing")
 	running.Wait()
 	return errors.Join(unless(context.Cause(ctx), context.Canceled), errors.Join(distinct(failures, context.Cause(ctx))...))
+}
+
+// readyNodes returns each runner's node, or nil if it has never been ready.
+func readyNodes(runners []*Runner) []*node.Node {
+	nodes := make([]*node.Node, len(runners))
+	for i, r := range runners {
+		nodes[i] = r.State().Ready
+	}
+	return nodes
 }
 
 func regionCount(regions int) string {
@@ -148,11 +159,11 @@ func lockDir(ctx context.Context, dir string) (io.Closer, error) {
 }
 
 // serve waits until the deployment is ready, and shows the links until ctx is cancelled.
-func (o *Options) serve(ctx context.Context, nodes *nodes, began time.Time) error {
+func (o *Options) serve(ctx context.Context, nodes []*Runner, began time.Time) error {
 	if err := o.awaitReady(ctx, nodes); err != nil || ctx.Err() != nil {
 		return err
 	}
-	addresses := o.addresses(nodes.all())
+	addresses := o.addresses(readyNodes(nodes))
 	text, err := json.Marshal(addresses)
 	if err != nil {
 		return err
@@ -166,13 +177,13 @@ func (o *Options) serve(ctx context.Context, nodes *nodes, began time.Time) erro
 }
 
 // awaitReady blocks until every log is open and every link is streaming, or ctx is cancelled.
-func (o *Options) awaitReady(ctx context.Context, nodes *nodes) error {
+func (o *Options) awaitReady(ctx context.Context, nodes []*Runner) error {
 	poll := time.NewTicker(50 * time.Millisecond)
 	defer poll.Stop()
 	progress := time.NewTicker(progressInterval)
 	defer progress.Stop()
 	for best, progressAt := 0, time.Now(); ; {
-		answering, missing := o.missing(nodes.all())
+		answering, missing := o.missing(readyNodes(nodes))
 		if missing == "" {
 			return nil
 		}
@@ -200,7 +211,7 @@ func (o *Options) missing(nodes []*node.Node) (answering int, text string) {
 		}
 	}
 	if i := slices.Index(nodes, nil); i >= 0 {
-		return answering, fmt.Sprintf("%d of %d nodes are ready, %s is not", answering, len(nodes), nodeName(o.Regions[i/o.Brokers], i%o.Brokers))
+		return answering, fmt.Sprintf("%d of %d nodes are ready, %s is not", answering, len(nodes), lab.NodeName(o.Regions[i/o.Brokers], i%o.Brokers))
 	}
 	streaming := 0
 	for _, n := range nodes {

@@ -4,9 +4,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 
+	"geomq/configs"
 	"geomq/internal/sys"
 )
 
@@ -22,6 +25,15 @@ type listeners struct {
 	Gossip  int `json:"gossip"`
 	Admin   int `json:"admin"`
 	Leaf    int `json:"leaf,omitempty"`
+}
+
+func (l listeners) addresses() configs.Listen {
+	at := func(port int) string { return net.JoinHostPort(loopback, strconv.Itoa(port)) }
+	listen := configs.Listen{NATS: at(l.NATS), Cluster: at(l.Cluster), Gossip: at(l.Gossip), Admin: at(l.Admin)}
+	if l.Leaf != 0 {
+		listen.Leaf = at(l.Leaf)
+	}
+	return listen
 }
 
 // firstPorts are the default ports of the first node. Other nodes use the following ones.

@@ -42,13 +42,13 @@ func program() string {
 }
 
 // watch shows one line per link until ctx is cancelled. It redraws on a terminal, and otherwise prints only changes.
-func (o *Options) watch(ctx context.Context, nodes *nodes) {
+func (o *Options) watch(ctx context.Context, nodes []*Runner) {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 	b := linkTable{options: o, entries: map[string]uint64{}, shown: map[string]string{}}
 	for {
 		var links []admin.Link
-		for _, n := range nodes.all() {
+		for _, n := range readyNodes(nodes) {
 			links = append(links, n.Links()...)
 		}
 		b.show(links)

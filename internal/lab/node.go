@@ -3,35 +3,27 @@ package lab
 import (
 	"context"
 	"fmt"
+	"io"
 	"net/http"
-	"os"
-	"path/filepath"
 
 	"geomq/configs"
 )
 
-// Node is a `geomq server`. Its Process is replaced on each start.
+// Node is a `geomq server` of a Deployment. Its Process is nil before the first launch, and is replaced on each one.
 type Node struct {
 	Name string
 	// NATS is host:port, Admin a URL.
 	NATS, Admin string
-	file        string
+	Config      *configs.Config
 	*Process
+
+	program, file string
+	http          *http.Client
 }
 
-// NewNode writes a node's configuration to dir. It does not start the node.
-func NewNode(dir string, c *configs.Config) (*Node, error) {
-	text, err := c.Marshal()
-	if err != nil {
-		return nil, err
-	}
-	n := &Node{Name: c.Node, NATS: c.Listen.NATS, Admin: "http://" + c.Listen.Admin, file: filepath.Join(dir, c.Node+".yaml")}
-	return n, os.WriteFile(n.file, text, 0o600)
-}
-
-// Launch starts or restarts the node.
-func (n *Node) Launch(program string) (err error) {
-	n.Process, err = Start(program, "server", "-c", n.file)
+// Launch starts or restarts the node without waiting for it.
+func (n *Node) Launch() (err error) {
+	n.Process, err = Start(n.program, "server", "-c", n.file)
 	return err
 }
 
@@ -45,17 +37,31 @@ func (n *Node) Ready(ctx context.Context) error {
 	if n.Ended() {
 		return fmt.Errorf("it has exited; last output:\n%s", n.ShortOutput())
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.Admin+"/readyz", nil)
-	if err != nil {
-		return err
-	}
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return err
-	}
-	response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("/readyz returned %s; last output:\n%s", response.Status, n.ShortOutput())
+	if _, err := n.Get(ctx, "/readyz"); err != nil {
+		return fmt.Errorf("%w; last output:\n%s", err, n.ShortOutput())
 	}
 	return nil
+}
+
+// Get requests a path of the node's admin API.
+func (n *Node) Get(ctx context.Context, path string) ([]byte, error) {
+	return Get(ctx, n.http, n.Admin+path)
+}
+
+// Get returns the body at url, or an error unless the status is 200.
+func Get(ctx context.Context, client *http.Client, url string) ([]byte, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	response, err := client.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s returned %s: %s", url, response.Status, body)
+	}
+	return body, err
 }

@@ -18,15 +18,17 @@ var allowed = map[string][]string{
 	"broker":     {"geo"},
 	"configs":    {"geo"},
 	"client":     {"geo", "dedupe"},
-	"clienttest": {"geo", "admin", "configs", "node"},
+	"clienttest": {"geo", "admin", "configs", "node", "lab", "dev"},
 	"admin":      {"geo", "mirror"},
 	"shared":     {"geo", "dedupe", "mirror", "broker", "configs", "admin"},
 	"feature":    {"geo", "dedupe", "mirror", "broker", "configs", "admin", "shared"},
 	"node":       {"geo", "dedupe", "mirror", "broker", "configs", "admin", "shared", "feature"},
-	"bench":      {"geo", "admin", "broker", "configs", "client", "node"},
-	"cmd":        {"geo", "mirror", "configs", "admin", "client", "feature", "node", "bench", "backup"},
-	"testkit":    {"geo", "bench"},
-	"test":       {"geo", "admin", "client", "bench", "configs", "testkit"},
+	"bench":      {"geo", "admin", "broker", "configs", "client", "node", "lab", "dev"},
+	"lab":        {"geo", "configs"},
+	"dev":        {"geo", "admin", "broker", "configs", "node", "lab"},
+	"cmd":        {"geo", "mirror", "configs", "admin", "client", "feature", "node", "dev", "bench", "backup"},
+	"testkit":    {"geo", "configs", "lab"},
+	"test":       {"geo", "admin", "client", "lab", "configs", "testkit"},
 	"deploy":     {},
 }
 
@@ -36,8 +38,9 @@ var layers = map[string][]string{
 	"base":       {"internal/jserr", "internal/sys"},
 	"shared":     {"internal/checkpoint", "internal/diskspace", "internal/lifecycle", "internal/logs", "internal/peers"},
 	"clienttest": {"client/clienttest"}, // it links the server, which package client must not
-	"node":       {"internal/dev"},      // it starts nodes, which a feature must not
-	"bench":      {"internal/bench", "internal/lab"},
+	"dev":        {"internal/dev"},      // it starts nodes, which a feature must not
+	"bench":      {"internal/bench"},
+	"lab":        {"internal/lab"},
 	"testkit":    {"internal/testkit"},
 }
 

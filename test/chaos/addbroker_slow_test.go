@@ -87,15 +87,15 @@ func (r *Regions) add(t *testing.T, region string) (name string) {
 		t.Fatal(err)
 	}
 	name = fmt.Sprintf("%s-%d", region, len(nodes)+1)
-	c.Node, c.Data, c.Advertise = name, filepath.Join(t.TempDir(), name), configs.Advertise{}
+	c.Node, c.Data = name, filepath.Join(t.TempDir(), name)
 	c.Broker.Routes = append(c.Broker.Routes, c.Listen.Cluster)
-	c.Listen = configs.Listen{NATS: testkit.FreePort(t), Cluster: testkit.FreePort(t), Gossip: testkit.FreePort(t), Admin: testkit.FreePort(t)}
+	testkit.ReservePorts(t, c)
 	c.Broker.Brokers++
 	c.FillDefaults()
 	s := writeConfig(t, c, name)
 	last := slices.IndexFunc(r.sites, func(s *site) bool { return s.Name == nodes[len(nodes)-1] })
 	r.sites = slices.Insert(r.sites, last+1, s)
-	r.launch(t, s)
+	s.launch(t)
 	s.awaitReady(t)
 	return name
 }

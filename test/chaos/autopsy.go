@@ -40,23 +40,15 @@ func (r *Regions) startFromCopy(t testing.TB, region string) *site {
 	if err := os.CopyFS(c.Data, os.DirFS(s.data)); err != nil {
 		t.Fatal(err)
 	}
-	c.Listen = configs.Listen{NATS: testkit.FreePort(t), Cluster: testkit.FreePort(t), Gossip: testkit.FreePort(t), Admin: testkit.FreePort(t)}
-	c.Advertise = configs.Advertise{NATS: c.Listen.NATS, Gossip: c.Listen.Gossip, Admin: c.Listen.Admin}
+	testkit.ReservePorts(t, c)
+	c.FillDefaults()
 	c.Gossip.Join = nil
 	for _, other := range c.Regions {
 		if string(other) != region {
 			c.Link.Via[other] = testkit.FreePort(t) // an unused port
 		}
 	}
-	isolated := &site{config: filepath.Join(dir, "config.yaml"), data: c.Data}
-	isolated.Region = Region{Name: region, NATS: "nats://" + c.Listen.NATS, Admin: "http://" + c.Listen.Admin}
-	text, err := c.Marshal()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(isolated.config, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	isolated.process = testkit.Start(t, "server", "-c", isolated.config)
+	isolated := writeConfig(t, c, region)
+	isolated.launch(t)
 	return isolated
 }

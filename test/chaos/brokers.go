@@ -3,9 +3,6 @@ package chaos
 import (
 	"context"
 	"errors"
-	"fmt"
-	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
@@ -13,46 +10,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/configs"
-	"geomq/geo"
 	"geomq/internal/testkit"
 )
-
-// brokerConfigs derives the configuration of each broker from the region's configuration.
-func brokerConfigs(t testing.TB, c *configs.Config) []*configs.Config {
-	t.Helper()
-	brokers := make([]*configs.Config, c.Broker.Brokers)
-	var routes []string
-	for i := range brokers {
-		b := *c
-		b.Node, b.Data = fmt.Sprintf("%s-%d", c.Region, i+1), filepath.Join(c.Data, fmt.Sprint(i+1))
-		if i > 0 { // other regions join the first broker
-			b.Listen = configs.Listen{NATS: testkit.FreePort(t), Cluster: testkit.FreePort(t), Gossip: testkit.FreePort(t), Admin: testkit.FreePort(t)}
-			b.Advertise = configs.Advertise{}
-			b.Gossip.Join = append([]string{c.Advertise.Gossip}, c.Gossip.Join...)
-		}
-		brokers[i], routes = &b, append(routes, b.Listen.Cluster)
-	}
-	for _, b := range brokers {
-		if len(brokers) == 2 {
-			b.Broker.Brokers, b.Broker.Nodes, b.Broker.Witness = 1, []string{brokers[0].Node, brokers[1].Node}, witnessNode(c)
-			b.Listen.Gateway, b.Gateway.Elsewhere = testkit.FreePort(t), false
-			b.Logs = slices.Clone(b.Logs)
-			for i := range b.Logs {
-				b.Logs[i].Mode = configs.ModeAsync
-			}
-		} else {
-			b.Broker.Routes = routes
-		}
-		b.FillDefaults()
-	}
-	return brokers
-}
-
-// witnessNode returns the name of a node in another region.
-func witnessNode(c *configs.Config) string {
-	others := slices.DeleteFunc(slices.Clone(c.Regions), func(r geo.Region) bool { return r == c.Region })
-	return string(others[0]) + "-1"
-}
 
 // routeViaGateway makes the clients of a master or slave connect through its gateway.
 func routeViaGateway(s *site, c *configs.Config) *site {

@@ -34,7 +34,7 @@ func TestSlowDuplicateClusterBrokerExits(t *testing.T) {
 	first.awaitReady(t)
 
 	r.Kill(t, master)
-	r.launch(t, second)
+	second.launch(t)
 	second.awaitReady(t)
 	*first = *second
 	if account := checkConverged(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {

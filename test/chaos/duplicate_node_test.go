@@ -29,11 +29,10 @@ func (r *Regions) replace(t *testing.T, region string) *site {
 		t.Fatal(err)
 	}
 	c.Data = filepath.Join(t.TempDir(), region)
-	c.Listen = configs.Listen{NATS: testkit.FreePort(t), Cluster: testkit.FreePort(t), Gossip: testkit.FreePort(t), Admin: testkit.FreePort(t)}
-	c.Advertise = configs.Advertise{}
+	testkit.ReservePorts(t, c)
 	c.FillDefaults()
 	s := writeConfig(t, c, region)
-	r.launch(t, s)
+	s.launch(t)
 	return s
 }
 

@@ -19,10 +19,10 @@ func (r *Regions) Kill(t testing.TB, region string) {
 func (r *Regions) Launch(t testing.TB, region string) {
 	t.Helper()
 	s := r.site(t, region)
-	if !s.ended() {
+	if !s.process.Ended() {
 		t.Fatalf("%s is still running: kill it first", region)
 	}
-	r.launch(t, s)
+	s.launch(t)
 }
 
 // Restart starts a killed region and waits until it is ready.

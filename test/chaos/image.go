@@ -21,7 +21,7 @@ type Image struct {
 func (r *Regions) Image(t testing.TB, region string) *Image {
 	t.Helper()
 	s := r.site(t, region)
-	if s.up && !s.ended() {
+	if s.up && !s.process.Ended() {
 		s.process.Pause()
 		defer s.process.Resume()
 		awaitHalt(t, s.process.Cmd.Process.Pid)
@@ -47,7 +47,7 @@ func (r *Regions) PutBack(t testing.TB, region string, i *Image) {
 func (r *Regions) Wipe(t testing.TB, region string) {
 	t.Helper()
 	s := r.site(t, region)
-	if !s.ended() {
+	if !s.process.Ended() {
 		t.Fatalf("%s is still running: kill it before removing its data", region)
 	}
 	s.endRecorder(t)

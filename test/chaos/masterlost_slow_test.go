@@ -42,34 +42,22 @@ func masterFailover(t *testing.T, m masterFault, nodes int, bound time.Duration)
 	l := newLAN(t)
 	p := &pair{t: t, nodes: map[string]*site{}, History: NewHistory()}
 	p.Origin = "us-east"
-	hosts, plans := map[string]*host{}, map[string]*configs.Config{}
-	var joins, routes, region []string
+	hosts, topology := map[string]*host{}, eastAndWest(nodes)
+	topology.Listen = func(c *configs.Config) error {
+		hosts[c.Node] = l.host()
+		hosts[c.Node].configure(c)
+		return nil
+	}
+	var region []string
 	gatewayAddr := testkit.FreePort(t)
 	gatewayArgs := []string{"gateway", "--listen", gatewayAddr, "--admin", testkit.FreePort(t)}
-	for i := range nodes + 1 {
-		c := baseConfig(t, "us-east", []string{"us-east", "eu-west"})
-		if c.Node = fmt.Sprintf("us-east-%d", i+1); i == nodes {
-			c.Region, c.Node = "eu-west", "eu-west-1"
-		} else {
-			region = append(region, c.Node)
-		}
-		h := l.host()
-		h.configure(c)
-		hosts[c.Node], plans[c.Node] = h, c
-		joins, routes = append(joins, c.Listen.Gossip), append(routes, c.Listen.Cluster)
+	for _, c := range nodeConfigs(t, topology) {
+		name := c.Node
 		if c.Region == "us-east" {
+			region = append(region, name)
 			gatewayArgs = append(gatewayArgs, "--backend", fmt.Sprintf("us-east=nats://%s,admin=http://%s,name=%s", c.Listen.NATS, c.Listen.Admin, c.Node))
 		}
-	}
-	for name, c := range plans {
-		c.Gossip.Join = joins
-		switch {
-		case c.Region != "us-east":
-		case nodes == 3:
-			c.Broker.Brokers, c.Broker.Routes = nodes, routes[:nodes]
-		default:
-			c.Broker.Nodes, c.Broker.Witness, c.Logs[0].SlaveReads = region, "eu-west-1", true
-		}
+		c.Logs[0].SlaveReads = c.Broker.Elects()
 		c.FillDefaults()
 		p.nodes[name] = writeConfig(t, c, name)
 		p.nodes[name].process = hosts[name].start(t, "server", "-c", p.nodes[name].config)

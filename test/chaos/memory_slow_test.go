@@ -3,9 +3,9 @@
 package chaos
 
 import (
+	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"testing"
 	"time"
 
@@ -39,16 +39,14 @@ func BenchmarkMemoryAfterBurst(b *testing.B) {
 }
 
 // resident returns the resident set size of a process in bytes.
-func resident(t testing.TB, p *testkit.Process) int {
+func resident(t testing.TB, p *testkit.Process) uint64 {
 	t.Helper()
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Cmd.Process.Pid))
-	if err != nil {
+	usage, err := p.Usage()
+	if errors.Is(err, os.ErrNotExist) {
 		t.Skip("no /proc: ", err)
 	}
-	_, line, _ := strings.Cut(string(text), "VmRSS:")
-	var kilobytes int
-	if _, err := fmt.Sscan(line, &kilobytes); err != nil {
+	if err != nil {
 		t.Fatal(err)
 	}
-	return kilobytes << 10
+	return usage.Memory
 }

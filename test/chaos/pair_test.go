@@ -70,41 +70,36 @@ func preparePair(t testing.TB, witness bool, configure func(*configs.Config)) *p
 	p := &pair{t: t, nodes: map[string]*site{}, gateways: map[string]string{}, History: NewHistory(), order: positionOf}
 	p.paths, p.votePaths = map[string]*lab.Proxy{}, map[string]*lab.Proxy{}
 	p.Origin = "us-east"
-	plans := map[string]*configs.Config{}
-	for _, name := range pairNodes {
-		c := baseConfig(t, name[:7], []string{"us-east", "eu-west"})
-		c.Node, c.Data = name, filepath.Join(parallel.OnDisk(t), name)
-		c.Logs[0].SlaveReads = true
+	cfgs := nodeConfigs(t, eastAndWest(2))
+	for i, c := range cfgs {
+		c.Data, c.Logs[0].SlaveReads = filepath.Join(parallel.OnDisk(t), c.Node), true
 		configure(c)
-		c.Link.Via = map[geo.Region]string{}
-		plans[name] = c
-	}
-	for name, c := range plans {
-		for other, o := range plans {
-			if other != name {
-				c.Gossip.Join = append(c.Gossip.Join, o.Listen.Gossip)
+		if c.Region == "us-east" {
+			p.addGateway(c)
+			p.votePaths[c.Node] = testkit.StartProxy(t, cfgs[2].Listen.NATS)
+			if witness {
+				c.Link.Via["eu-west-1"] = p.votePaths[c.Node].Addr()
+			} else {
+				c.Broker.Witness = ""
 			}
+			other := cfgs[1-i]
+			p.paths[c.Node] = testkit.StartProxy(t, other.Listen.NATS)
+			c.Link.Via[geo.Region(other.Node)] = p.paths[c.Node].Addr()
 		}
-		if name == "eu-west-1" {
-			continue
-		}
-		c.Listen.Gateway = testkit.FreePort(t)
-		c.Gateway.Elsewhere = false
-		p.gateways[name] = "nats://" + c.Listen.Gateway
-		c.Broker.Nodes = pairNodes[:2]
-		p.votePaths[name] = testkit.StartProxy(t, plans["eu-west-1"].Listen.NATS)
-		if witness {
-			c.Broker.Witness = "eu-west-1"
-			c.Link.Via["eu-west-1"] = p.votePaths[name].Addr()
-		}
-		other := pairNodes[1-slices.Index(pairNodes, name)]
-		p.paths[name] = testkit.StartProxy(t, plans[other].Listen.NATS)
-		c.Link.Via[geo.Region(other)] = p.paths[name].Addr()
-	}
-	for _, name := range pairNodes {
-		p.nodes[name] = writeConfig(t, plans[name], name)
+		p.nodes[c.Node] = writeConfig(t, c, c.Node)
 	}
 	return p
+}
+
+// eastAndWest returns a topology with the given number of nodes in us-east, and one in eu-west.
+func eastAndWest(brokers int) lab.Topology {
+	return lab.Topology{Regions: []geo.Region{"us-east", "eu-west"}, BrokersIn: map[geo.Region]int{"us-east": brokers}}
+}
+
+// addGateway gives a node a gateway that routes only within its region.
+func (p *pair) addGateway(c *configs.Config) {
+	c.Listen.Gateway, c.Gateway.Elsewhere = testkit.FreePort(p.t), false
+	p.gateways[c.Node] = "nats://" + c.Listen.Gateway
 }
 
 // connectVia routes publishes through a node's gateway. The gateway dies with its node, so choose a node that survives.
@@ -123,13 +118,7 @@ func (p *pair) connectVia(node string) {
 	}
 }
 
-func (p *pair) launch(name string) {
-	s := p.nodes[name]
-	if s.recorded && s.recorder == nil {
-		s.recorder = startRecorder(s.data)
-	}
-	s.process = testkit.Start(p.t, "server", "-c", s.config)
-}
+func (p *pair) launch(name string) { p.nodes[name].launch(p.t) }
 
 // ready returns the result of a node's /readyz, which is nil only for the master.
 func (p *pair) ready(ctx context.Context, name string) error {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -22,8 +21,8 @@ import (
 
 // Log is the log that every region of a Regions has, and Topic its topic.
 const (
-	Log   = "ORDERS"
-	Topic = "orders.>"
+	Log   = lab.Log
+	Topic = lab.Topic
 )
 
 // openWait is how long the recovery of a log whose tail may be lost waits for unreachable regions.
@@ -43,7 +42,7 @@ type Options struct {
 	PowerCuts bool
 	// StrictDirectories makes PowerCut also remove the block files whose directories were not synced. It needs strace.
 	StrictDirectories bool
-	// Configure changes a region's configuration before it is written.
+	// Configure changes each node's configuration before it is written.
 	Configure func(*configs.Config)
 	// assignHost, if set, puts a region on its own host and returns the function that runs geomq there. Such regions
 	// have no proxies between them; their hosts can be disconnected instead.
@@ -91,7 +90,6 @@ type site struct {
 	trace    *directoryTrace // of the current process; nil without Options.StrictDirectories
 	flushed  bool
 	lazy     []string
-	launches int
 	earlier  []*testkit.Process // the processes before the current one, for their output
 	up       bool               // desired state; Failed detects unexpected exits
 }
@@ -105,43 +103,39 @@ func StartRegions(t testing.TB, o Options) *Regions {
 	}
 	parallel.Deploy(t, len(o.Regions)+len(o.Brokers))
 	r := &Regions{paths: map[pull]*lab.Proxy{}}
-	plans := make(map[string]*configs.Config, len(o.Regions))
-	relays := make(map[string]*relay, len(o.Regions))
-	hosts := map[string]program{}
-	for _, name := range o.Regions {
-		plans[name] = baseConfig(t, name, o.Regions)
-		if o.PowerCuts {
-			plans[name].Data = filepath.Join(parallel.OnDisk(t), name)
-		}
+	relays, hosts := map[geo.Region]*relay{}, map[geo.Region]program{}
+	topology := lab.Topology{BrokersIn: map[geo.Region]int{}, Listen: func(c *configs.Config) error {
+		testkit.ReservePorts(t, c)
 		if o.assignHost != nil {
-			hosts[name] = o.assignHost(plans[name])
+			hosts[c.Region] = o.assignHost(c)
 		}
-		plans[name].Broker.Brokers = max(1, o.Brokers[name])
-		if o.CutGossip {
-			relays[name] = startRelay(t, plans[name].Listen.Gossip)
-			plans[name].Advertise.Gossip = relays[name].Addr()
+		if o.CutGossip && relays[c.Region] == nil { // only for the region's first node
+			relays[c.Region] = startRelay(t, c.Listen.Gossip)
+			c.Advertise.Gossip = relays[c.Region].Addr()
 		}
-		plans[name].FillDefaults()
-	}
+		return nil
+	}}
 	for _, name := range o.Regions {
-		for _, s := range r.writeConfigs(t, plans, name, o) {
-			s.relay, s.recorded, s.Secure = relays[name], o.PowerCuts, o.Secure
-			if o.run != nil {
-				s.run = o.run
+		topology.Regions = append(topology.Regions, geo.Region(name))
+		topology.BrokersIn[geo.Region(name)] = o.Brokers[name]
+	}
+	cfgs := nodeConfigs(t, topology)
+	for _, c := range cfgs {
+		for _, source := range cfgs {
+			if source.Region != c.Region && o.Brokers[string(source.Region)] <= 1 && o.assignHost == nil {
+				r.routeViaProxy(t, c, source)
 			}
-			if o.StrictDirectories {
-				s.run = s.startTraced
-			}
-			if o.assignHost != nil {
-				s.run = hosts[name]
-			}
-			t.Cleanup(func() { s.endRecorder(t) })
-			r.sites = append(r.sites, s)
 		}
+		s := o.newSite(t, c)
+		s.relay = relays[c.Region]
+		if o.assignHost != nil {
+			s.run = hosts[c.Region]
+		}
+		r.sites = append(r.sites, s)
 	}
 	t.Cleanup(func() { r.dumpLogs(t) })
 	for _, s := range r.sites {
-		r.launch(t, s)
+		s.launch(t)
 	}
 	for _, s := range r.sites {
 		s.awaitReady(t)
@@ -149,56 +143,63 @@ func StartRegions(t testing.TB, o Options) *Regions {
 	return r
 }
 
-// baseConfig returns a region's configuration without its peers.
-func baseConfig(t testing.TB, name string, regions []string) *configs.Config {
-	c := configs.Defaults()
-	c.Region, c.Data = geo.Region(name), filepath.Join(t.TempDir(), name)
-	for _, other := range regions {
-		c.Regions = append(c.Regions, geo.Region(other))
+// nodeConfigs returns the configurations of a topology, with the settings that all fault tests share.
+func nodeConfigs(t testing.TB, topology lab.Topology) []*configs.Config {
+	cfgs := testkit.Configs(t, topology)
+	for _, c := range cfgs {
+		c.Broker.OpenWait, c.Link.Via = openWait, map[geo.Region]string{}
 	}
-	c.Listen = configs.Listen{NATS: testkit.FreePort(t), Cluster: testkit.FreePort(t), Gossip: testkit.FreePort(t), Admin: testkit.FreePort(t)}
-	c.Broker.OpenWait = openWait
-	c.Logs = []configs.Log{{Name: Log, Topics: []geo.Topic{Topic}}}
-	return &c
+	return cfgs
 }
 
-// writeConfigs writes the configurations of a region's brokers, with a proxy on the path to each other region.
-func (r *Regions) writeConfigs(t testing.TB, plans map[string]*configs.Config, name string, o Options) []*site {
-	t.Helper()
-	c := plans[name]
-	c.Link.Via = map[geo.Region]string{}
-	for other, plan := range plans {
-		if other == name {
-			continue
-		}
-		c.Gossip.Join = append(c.Gossip.Join, plan.Advertise.Gossip)
-		if plan.Broker.Brokers > 1 || o.assignHost != nil {
-			continue
-		}
-		path := testkit.StartProxy(t, plan.Listen.NATS)
-		r.paths[pull{sink: name, source: other}] = path
-		c.Link.Via[geo.Region(other)] = path.Addr()
+// routeViaProxy makes sink pull from source through the proxy between their regions.
+func (r *Regions) routeViaProxy(t testing.TB, sink, source *configs.Config) {
+	route := pull{string(sink.Region), string(source.Region)}
+	if r.paths[route] == nil {
+		r.paths[route] = testkit.StartProxy(t, source.Listen.NATS)
 	}
+	sink.Link.Via[source.Region] = r.paths[route].Addr()
+}
+
+// newSite applies the options to a node and writes its configuration.
+func (o *Options) newSite(t testing.TB, c *configs.Config) *site {
+	t.Helper()
+	name := string(c.Region)
+	if o.Brokers[name] > 1 {
+		name = c.Node
+	}
+	if o.PowerCuts {
+		c.Data = filepath.Join(parallel.OnDisk(t), name)
+	}
+	c.FillDefaults()
 	if o.Configure != nil {
 		o.Configure(c)
 	}
-	if c.Broker.Brokers == 1 {
-		return []*site{writeConfig(t, c, name)}
+	if c.Broker.Elects() {
+		c.Listen.Gateway, c.Gateway.Elsewhere = testkit.FreePort(t), false
+		c.Logs = slices.Clone(c.Logs)
+		for i := range c.Logs {
+			c.Logs[i].Mode = configs.ModeAsync
+		}
 	}
-	var sites []*site
-	for _, broker := range brokerConfigs(t, c) {
-		sites = append(sites, routeViaGateway(writeConfig(t, broker, broker.Node), broker))
+	if name == c.Node {
+		c.FillDefaults()
 	}
-	return sites
+	s := routeViaGateway(writeConfig(t, c, name), c)
+	s.recorded, s.Secure = o.PowerCuts, o.Secure
+	if o.run != nil {
+		s.run = o.run
+	}
+	if o.StrictDirectories {
+		s.run = s.startTraced
+	}
+	t.Cleanup(func() { s.endRecorder(t) })
+	return s
 }
 
 // writeConfig writes a broker's configuration file.
 func writeConfig(t testing.TB, c *configs.Config, name string) *site {
 	t.Helper()
-	text, err := c.Marshal()
-	if err != nil {
-		t.Fatal(err)
-	}
 	s := &site{region: string(c.Region), config: filepath.Join(t.TempDir(), name+".yaml"), data: c.Data, gossip: c.Listen.Gossip, run: testkit.Start}
 	s.flushed = slices.ContainsFunc(c.Logs, func(l configs.Log) bool { return l.Flush == configs.FlushSync })
 	for _, l := range c.Logs {
@@ -206,21 +207,13 @@ func writeConfig(t testing.TB, c *configs.Config, name string) *site {
 			s.lazy = append(s.lazy, string(l.Name)+"@")
 		}
 	}
-	s.Region = Region{Name: name, NATS: "nats://" + c.Listen.NATS, Admin: adminURL(c)}
-	if err := os.WriteFile(s.config, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	s.Region = Region{Name: name, NATS: "nats://" + c.Listen.NATS, Admin: lab.AdminURL(c)}
+	testkit.WriteConfig(t, s.config, c)
 	return s
 }
 
-func adminURL(c *configs.Config) string {
-	if c.TLS.RequiresClientCert() {
-		return "https://" + c.Listen.Admin
-	}
-	return "http://" + c.Listen.Admin
-}
-
-func (r *Regions) launch(t testing.TB, s *site) {
+// launch starts the process without waiting for it.
+func (s *site) launch(t testing.TB) {
 	t.Helper()
 	if s.recorded && s.recorder == nil {
 		s.recorder = startRecorder(s.data)
@@ -229,7 +222,7 @@ func (r *Regions) launch(t testing.TB, s *site) {
 		s.earlier = append(s.earlier, s.process)
 	}
 	s.process = s.run(t, "server", "-c", s.config)
-	s.launches, s.up = s.launches+1, true
+	s.up = true
 }
 
 // insecureClient probes readiness without verifying certificates.
@@ -243,33 +236,14 @@ func (s *site) awaitReady(t testing.TB) {
 		ready = s.Admin + "/healthz"
 	}
 	testkit.Await(t, 60*time.Second, func(ctx context.Context) error {
-		if s.ended() {
+		if s.process.Ended() {
 			t.Fatalf("region %s exited with %d:\n%s", s.Name, s.process.ExitCode(), s.process.Output())
 		}
-		request, err := http.NewRequestWithContext(ctx, http.MethodGet, ready, nil)
-		if err != nil {
-			return err
-		}
-		answer, err := insecureClient.Do(request)
-		if err != nil {
-			return err
-		}
-		defer answer.Body.Close()
-		if answer.StatusCode != http.StatusOK {
-			why, _ := io.ReadAll(answer.Body) // best effort
-			return fmt.Errorf("%s answers %s: %s; output of %s:\n%s", ready, answer.Status, why, s.Name, s.process.Output())
+		if _, err := lab.Get(ctx, insecureClient, ready); err != nil {
+			return fmt.Errorf("%w; output of %s:\n%s", err, s.Name, s.process.Output())
 		}
 		return nil
 	})
-}
-
-func (s *site) ended() bool {
-	select {
-	case <-s.process.Done():
-		return true
-	default:
-		return false
-	}
 }
 
 // All returns the regions in the order of Options. A multi-broker region has the NATS URLs of all brokers and the admin
@@ -308,7 +282,7 @@ func (r *Regions) Output(t testing.TB, region string) string {
 // Failed returns an error if a region has exited unexpectedly.
 func (r *Regions) Failed() error {
 	for _, s := range r.sites {
-		if s.up && s.ended() {
+		if s.up && s.process.Ended() {
 			return fmt.Errorf("region %s exited unexpectedly with %d:\n%s", s.Name, s.process.ExitCode(), s.process.Output())
 		}
 	}

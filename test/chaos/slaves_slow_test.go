@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/lab"
 	"geomq/internal/testkit"
@@ -21,24 +20,15 @@ func startTrio(t *testing.T) (p *pair, region []string, path *lab.Proxy) {
 	p = &pair{t: t, nodes: map[string]*site{}, gateways: map[string]string{}, History: NewHistory(), order: positionOf}
 	p.Origin = "us-east"
 	region = []string{"us-east-1", "us-east-2", "us-east-3"}
-	plans := make([]*configs.Config, len(region))
-	var joins []string
-	for i, name := range region {
-		c := baseConfig(t, "us-east", []string{"us-east"})
-		c.Node, c.Broker.Nodes, c.Logs[0].SlaveReads = name, region, true
-		c.Listen.Gateway, c.Gateway.Elsewhere = testkit.FreePort(t), false
-		p.gateways[name] = "nats://" + c.Listen.Gateway
-		plans[i], joins = c, append(joins, c.Listen.Gossip)
-	}
-	path = testkit.StartProxy(t, plans[0].Listen.NATS)
-	plans[1].Link.Via = map[geo.Region]string{"us-east-1": path.Addr()}
-	for i, name := range region {
-		plans[i].Gossip.Join = joins
-		plans[i].FillDefaults()
-		p.nodes[name] = writeConfig(t, plans[i], name)
-	}
-	for _, name := range region {
-		p.launch(name)
+	cfgs := nodeConfigs(t, lab.Topology{Regions: []geo.Region{"us-east"}, Brokers: 3, MasterSlave: true})
+	path = testkit.StartProxy(t, cfgs[0].Listen.NATS)
+	cfgs[1].Link.Via["us-east-1"] = path.Addr()
+	for _, c := range cfgs {
+		c.Logs[0].SlaveReads = true
+		p.addGateway(c)
+		c.FillDefaults()
+		p.nodes[c.Node] = writeConfig(t, c, c.Node)
+		p.launch(c.Node)
 	}
 	return p, region, path
 }

@@ -12,6 +12,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/lab"
 	"geomq/internal/testkit"
 )
 
@@ -130,10 +131,11 @@ func TestSlowWitnessBreaksTie(t *testing.T) {
 	r, load, work := twoSites(t, func(c *configs.Config) {
 		c.Witnesses, c.Failover.HomeAfter, seed = []geo.Region{"office"}, time.Second, c.Listen.Gossip
 	})
-	office := baseConfig(t, "office", []string{"us-east", "eu-west"})
+	office := nodeConfigs(t, lab.Topology{Regions: []geo.Region{"office"}})[0]
+	office.Regions = []geo.Region{"us-east", "eu-west"}
 	office.Role, office.Witnesses, office.Logs, office.Gossip.Join = configs.RoleWitness, []geo.Region{"office"}, nil, []string{seed}
 	office.FillDefaults()
-	r.launch(t, writeConfig(t, office, "office"))
+	writeConfig(t, office, "office").launch(t)
 	awaitJoined(t, r, "us-east", "eu-west")
 
 	away := outageNow()

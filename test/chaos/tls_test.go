@@ -16,6 +16,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/control"
+	"geomq/internal/lab"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -141,14 +142,8 @@ func (s *site) reconfigure(t *testing.T, change func(*configs.Config)) {
 		t.Fatal(err)
 	}
 	change(cfg)
-	text, err := cfg.Marshal()
-	if err == nil {
-		err = os.WriteFile(s.config, text, 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Admin = adminURL(cfg)
+	testkit.WriteConfig(t, s.config, cfg)
+	s.Admin = lab.AdminURL(cfg)
 }
 
 // linked returns an error unless all links are streaming.

@@ -1,0 +1,34 @@
+package testkit
+
+import (
+	"testing"
+
+	"geomq/configs"
+	"geomq/internal/lab"
+)
+
+// Configs is lab.Topology.Configs with a temporary directory.
+func Configs(t testing.TB, topology lab.Topology) []*configs.Config {
+	t.Helper()
+	cfgs, err := topology.Configs(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cfgs
+}
+
+// ReservePorts gives a node new addresses.
+func ReservePorts(t testing.TB, c *configs.Config) {
+	t.Helper()
+	if err := lab.ReservePorts(c); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// WriteConfig saves a node's configuration.
+func WriteConfig(t testing.TB, file string, c *configs.Config) {
+	t.Helper()
+	if err := lab.WriteConfig(file, c); err != nil {
+		t.Fatal(err)
+	}
+}
