@@ -107,9 +107,9 @@ func (d *growDeployment) measureIdle(ctx context.Context, p *GrowPoint) error {
 func (d *growDeployment) status(ctx context.Context) error {
 	out, err := exec.CommandContext(ctx, d.cfg.Program, "status", "--admin", d.Nodes[0].Admin).CombinedOutput()
 	if err != nil {
-		verdict, _, _ := strings.Cut(string(out), "\nREGION ") // a line for each link follows
+		summary, _, _ := strings.Cut(string(out), "\nREGION ") // a line for each link follows
 		d.cfg.logf("%s: retrying geomq status (%v)", d.size, err)
-		return fmt.Errorf("geomq status: %w:\n%s", err, verdict)
+		return fmt.Errorf("geomq status: %w:\n%s", err, summary)
 	}
 	return nil
 }

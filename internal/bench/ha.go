@@ -113,7 +113,7 @@ func measureMode(ctx context.Context, cfg *HAConfig, s setup, flush configs.Flus
 		return row, fmt.Errorf("%w: publishes are still not acknowledged after %s", ErrStuck, lab.Timeout)
 	}
 	row.Acked, row.Failed = len(r.client.acked), r.client.tries
-	row.Lost, row.Ledger, err = r.account(ctx)
+	row.Lost, row.Ledger, err = r.countLosses(ctx)
 	logf("of %d acknowledged messages the log is missing %d, of which %d are in a ledger", row.Acked, row.Lost, row.Ledger)
 	return row, err
 }

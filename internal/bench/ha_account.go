@@ -14,9 +14,9 @@ import (
 	"geomq/internal/lab"
 )
 
-// account checks that each acknowledged message is in the log at its acknowledged position. lost counts those that are
+// countLosses checks that each acknowledged message is in the log at its acknowledged position. lost counts those that are
 // not, and kept counts the lost ones that are in a ledger.
-func (r *haRegion) account(ctx context.Context) (lost, kept int, err error) {
+func (r *haRegion) countLosses(ctx context.Context) (lost, kept int, err error) {
 	if err := r.awaitSlaves(ctx); err != nil {
 		return 0, 0, err
 	}

@@ -49,7 +49,7 @@ func Loss(ctx context.Context, cfg LossConfig) (report *LossReport, err error) {
 	if err := s.openApps(ctx); err != nil {
 		return nil, err
 	}
-	return &s.report, s.play(ctx)
+	return &s.report, s.run(ctx)
 }
 
 type scenario struct {
@@ -75,8 +75,8 @@ func stream(origin geo.Region) string {
 	return geo.CommitLog{Log: logName, Queue: geo.SoleQueue, Origin: origin}.Stream()
 }
 
-// play runs the applications, the failure and the recovery.
-func (s *scenario) play(ctx context.Context) error {
+// run runs the applications, the failure and the recovery.
+func (s *scenario) run(ctx context.Context) error {
 	working, stopWork := context.WithCancel(ctx)
 	stopPublishing := make(chan struct{})
 	var publishers, members sync.WaitGroup
@@ -84,7 +84,7 @@ func (s *scenario) play(ctx context.Context) error {
 		defer a.conn.Close()
 		publishers.Go(func() { a.publish(working, s.cfg.Rate, stopPublishing) })
 		for _, origin := range s.cfg.Regions {
-			members.Go(func() { a.work(working, stream(origin)) })
+			members.Go(func() { a.consume(working, stream(origin)) })
 		}
 	}
 	defer members.Wait()
@@ -94,12 +94,12 @@ func (s *scenario) play(ctx context.Context) error {
 	if err := s.settle(ctx); err != nil {
 		return err
 	}
-	if err := s.lose(ctx); err != nil {
+	if err := s.killRegion(ctx); err != nil {
 		return err
 	}
 	s.cfg.logf("%s stays down for %s", s.lost, s.cfg.Away)
 	sys.Sleep(ctx, s.cfg.Away)
-	if err := s.bringBack(ctx); err != nil {
+	if err := s.restartRegion(ctx); err != nil {
 		return err
 	}
 	close(stopPublishing)
@@ -114,7 +114,7 @@ func (s *scenario) play(ctx context.Context) error {
 func (s *scenario) settle(ctx context.Context) error {
 	var mu sync.Mutex
 	seen := map[geo.Region]bool{}
-	onWork(s.apps, func(w work) {
+	onDelivery(s.apps, func(w delivery) {
 		mu.Lock()
 		defer mu.Unlock()
 		seen[w.member] = seen[w.member] || w.at.stream == stream(w.member)
@@ -138,30 +138,30 @@ func (s *scenario) settle(ctx context.Context) error {
 // awaitUp waits until the first region is declared up.
 func (s *scenario) awaitUp(ctx context.Context) error {
 	return lab.Within(ctx, fmt.Sprintf("the decision that %s is up", s.lost), func(ctx context.Context) error {
-		standing, err := s.decided(ctx)
-		if err == nil && standing.State != states.Up {
-			err = fmt.Errorf("it is %s: %s", standing.State, standing.Reason)
+		decision, err := s.decided(ctx)
+		if err == nil && decision.State != states.Up {
+			err = fmt.Errorf("it is %s: %s", decision.State, decision.Reason)
 		}
 		return err
 	})
 }
 
-// lose kills the region and waits for the failover.
-func (s *scenario) lose(ctx context.Context) error {
+// killRegion kills the region and waits for the failover.
+func (s *scenario) killRegion(ctx context.Context) error {
 	left := stream(s.lost)
 	for _, a := range s.apps {
-		a.held.Store(&left)
+		a.paused.Store(&left)
 	}
 	sys.Sleep(ctx, backlog)
 	for _, a := range s.apps {
-		a.held.Store(nil)
+		a.paused.Store(nil)
 	}
 	s.Nodes[0].Kill()
 	killed := time.Now()
 	s.cfg.logf("%s is killed", s.lost)
 	published := s.apps[0].nextAck("")
 	taken := make(chan time.Time, 1)
-	onWork(s.apps, func(w work) {
+	onDelivery(s.apps, func(w delivery) {
 		if w.at.stream == left {
 			select {
 			case taken <- time.Now():
@@ -175,8 +175,8 @@ func (s *scenario) lose(ctx context.Context) error {
 	return s.step(ctx, fmt.Sprintf("another region consumes the backlog of %s", left), killed, takeoverBound, taken)
 }
 
-// bringBack restarts the region and waits for the failback.
-func (s *scenario) bringBack(ctx context.Context) error {
+// restartRegion restarts the region and waits for the failback.
+func (s *scenario) restartRegion(ctx context.Context) error {
 	home := s.apps[0].nextAck("@" + string(s.lost))
 	began := time.Now()
 	if err := s.Nodes[0].Launch(); err != nil {

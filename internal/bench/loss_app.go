@@ -33,16 +33,16 @@ type app struct {
 	conn   *nats.Conn
 	js     jetstream.JetStream
 	tally  *tally
-	// held is a stream that the application temporarily does not consume.
-	held atomic.Pointer[string]
+	// paused is a stream that the application temporarily does not consume.
+	paused atomic.Pointer[string]
 
 	mu    sync.Mutex
 	onAck func(published time.Time, stream string) // called for each acknowledgement
-	got   func(work)
+	got   func(delivery)
 }
 
 func newApp(ctx context.Context, region geo.Region, address string, t *tally) (*app, error) {
-	a := &app{region: region, tally: t, onAck: func(time.Time, string) {}, got: func(work) {}}
+	a := &app{region: region, tally: t, onAck: func(time.Time, string) {}, got: func(delivery) {}}
 	err := lab.Within(ctx, "a client at the gateway of "+string(region), func(context.Context) (err error) {
 		a.conn, err = nats.Connect("nats://"+address, nats.MaxReconnects(-1), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // the default handler prints
 		return err
@@ -102,10 +102,10 @@ func (a *app) publishOne(ctx context.Context, id string) {
 	}
 }
 
-// work consumes one stream until ctx is cancelled.
-func (a *app) work(ctx context.Context, stream string) {
+// consume consumes one stream until ctx is cancelled.
+func (a *app) consume(ctx context.Context, stream string) {
 	for ctx.Err() == nil {
-		if held := a.held.Load(); held != nil && *held == stream {
+		if held := a.paused.Load(); held != nil && *held == stream {
 			sys.Sleep(ctx, 20*time.Millisecond)
 			continue
 		}
@@ -123,7 +123,7 @@ func (a *app) fetch(ctx context.Context, stream string) error {
 		return err
 	}
 	for range 20 { // then the consumer is looked up again
-		if held := a.held.Load(); held != nil && *held == stream {
+		if held := a.paused.Load(); held != nil && *held == stream {
 			return nil
 		}
 		batch, err := consumer.Fetch(batchSize, jetstream.FetchMaxWait(time.Second))
@@ -147,8 +147,8 @@ func (a *app) process(m jetstream.Msg) error {
 	if err != nil {
 		return err
 	}
-	w := work{id: string(m.Data()), at: lossPosition{meta.Stream, meta.Sequence.Stream}, member: a.region}
-	a.tally.worked(w)
+	w := delivery{id: string(m.Data()), at: lossPosition{meta.Stream, meta.Sequence.Stream}, member: a.region}
+	a.tally.processed(w)
 	a.mu.Lock()
 	got := a.got
 	a.mu.Unlock()
@@ -173,8 +173,8 @@ func (a *app) nextAck(suffix string) <-chan time.Time {
 	return first
 }
 
-// onWork sets the callback for processed messages on all apps.
-func onWork(apps []*app, got func(work)) {
+// onDelivery sets the callback for processed messages on all apps.
+func onDelivery(apps []*app, got func(delivery)) {
 	for _, a := range apps {
 		a.mu.Lock()
 		a.got = got

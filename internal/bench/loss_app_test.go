@@ -16,12 +16,12 @@ import (
 type slowRegion struct {
 	jetstream.JetStream
 	after          time.Duration
-	got, now, most atomic.Int64
+	got, now, peak atomic.Int64
 }
 
 func (s *slowRegion) PublishMsg(ctx context.Context, _ *nats.Msg, _ ...jetstream.PublishOpt) (*jetstream.PubAck, error) {
 	s.got.Add(1)
-	s.most.Store(max(s.most.Load(), s.now.Add(1)))
+	s.peak.Store(max(s.peak.Load(), s.now.Add(1)))
 	defer s.now.Add(-1)
 	select {
 	case <-time.After(s.after):
@@ -38,7 +38,7 @@ func TestLateMessagesAreNotLost(t *testing.T) {
 		for n := range 30 {
 			id := strconv.Itoa(n)
 			known.acked(id)
-			time.AfterFunc(time.Duration(n)*10*time.Second, func() { known.worked(work{id: id}) })
+			time.AfterFunc(time.Duration(n)*10*time.Second, func() { known.processed(delivery{id: id}) })
 		}
 		known.acked("lost")
 		known.idle(t.Context(), 15*time.Second)
@@ -65,8 +65,8 @@ func TestApplicationDoesNotRetrySlowAcks(t *testing.T) {
 				t.Fatalf("%d messages were sent, and %s was not acknowledged", region.got.Load(), id)
 			}
 		}
-		if got, most := region.got.Load(), region.most.Load(); got < 4000 || most > maxInFlight {
-			t.Errorf("%d messages in 30 s, up to %d in flight", got, most)
+		if got, peak := region.got.Load(), region.peak.Load(); got < 4000 || peak > maxInFlight {
+			t.Errorf("%d messages in 30 s, up to %d in flight", got, peak)
 		}
 	})
 }

@@ -26,8 +26,8 @@ type lossPosition struct {
 	offset uint64
 }
 
-// work is one delivery to a member.
-type work struct {
+// delivery is one delivery to a member.
+type delivery struct {
 	id     string
 	at     lossPosition
 	member geo.Region
@@ -55,7 +55,7 @@ func (t *tally) acked(id string) {
 	t.of(id).acked = true
 }
 
-func (t *tally) worked(w work) {
+func (t *tally) processed(w delivery) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.of(w.id).positions[w.at]++

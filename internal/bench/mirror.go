@@ -141,7 +141,7 @@ func (r *run) round(ctx context.Context, side side, number int, delay time.Durat
 		return round, err
 	}
 	defer stop()
-	before, err := processorTime()
+	before, err := cpuTime()
 	if err != nil {
 		return round, err
 	}
@@ -156,7 +156,7 @@ func (r *run) round(ctx context.Context, side side, number int, delay time.Durat
 	if err != nil {
 		return round, err
 	}
-	after, err := processorTime()
+	after, err := cpuTime()
 	if err != nil {
 		return round, err
 	}

@@ -68,14 +68,14 @@ func TestAMeasurementEndsWithItsContext(t *testing.T) {
 func TestInvalidConfigIsRejected(t *testing.T) {
 	t.Parallel()
 	good := Config{Events: 1, Rounds: 1, Delays: []time.Duration{0}}
-	for name, spoil := range map[string]func(*Config){
+	for name, mutate := range map[string]func(*Config){
 		"no events": func(c *Config) { c.Events = 0 },
 		"no rounds": func(c *Config) { c.Rounds = 0 },
 		"no delays": func(c *Config) { c.Delays = nil },
 		"no time":   func(c *Config) { c.Delays = []time.Duration{-1} },
 	} {
 		cfg := good
-		spoil(&cfg)
+		mutate(&cfg)
 		if _, err := Mirror(t.Context(), cfg); !errors.Is(err, ErrConfig) {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -82,7 +82,7 @@ func (p *publishing) round(ctx context.Context, side side, number int) (round Ro
 		return round, err
 	}
 	defer stop()
-	before, err := processorTime()
+	before, err := cpuTime()
 	if err != nil {
 		return round, err
 	}
@@ -105,7 +105,7 @@ func (p *publishing) round(ctx context.Context, side side, number int) (round Ro
 		return round, err
 	}
 	stop()
-	after, err := processorTime()
+	after, err := cpuTime()
 	if err != nil {
 		return round, err
 	}

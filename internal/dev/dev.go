@@ -77,7 +77,7 @@ func Run(ctx context.Context, o Options) error {
 	picker := &picker{random: o.RandomPorts, leafs: o.Leafs, last: lastPorts(o.Data), shifted: func(what string, wanted, got int) {
 		fmt.Fprintf(o.Out, "port %d is in use: the %s is %d\n", wanted, what, got)
 	}}
-	defer func() { sys.ReleasePort(picker.kept...) }()
+	defer func() { sys.ReleasePort(picker.reserved...) }()
 	cfgs, err := o.configure(picker)
 	if err != nil {
 		return err
@@ -168,7 +168,7 @@ func (o *Options) serve(ctx context.Context, nodes []*Runner, began time.Time) e
 	if err != nil {
 		return err
 	}
-	o.greet(addresses, time.Since(began)) // first, so that the output is complete when the file appears
+	o.printUsage(addresses, time.Since(began)) // first, so that the output is complete when the file appears
 	if err := sys.ReplaceFile(AddressesFile(o.Data), text); err != nil {
 		return err
 	}
@@ -183,12 +183,12 @@ func (o *Options) awaitReady(ctx context.Context, nodes []*Runner) error {
 	progress := time.NewTicker(progressInterval)
 	defer progress.Stop()
 	for best, progressAt := 0, time.Now(); ; {
-		answering, missing := o.missing(readyNodes(nodes))
+		ready, missing := o.missing(readyNodes(nodes))
 		if missing == "" {
 			return nil
 		}
-		if answering > best {
-			best, progressAt = answering, time.Now()
+		if ready > best {
+			best, progressAt = ready, time.Now()
 		}
 		if time.Since(progressAt) > startTimeout {
 			return fmt.Errorf("startup has made no progress for %s: %s; run again with --verbose to see why", startTimeout, missing)
@@ -204,14 +204,14 @@ func (o *Options) awaitReady(ctx context.Context, nodes []*Runner) error {
 }
 
 // missing counts the ready nodes and links. text describes what is not ready, or is empty.
-func (o *Options) missing(nodes []*node.Node) (answering int, text string) {
+func (o *Options) missing(nodes []*node.Node) (ready int, text string) {
 	for _, n := range nodes {
 		if n != nil {
-			answering++
+			ready++
 		}
 	}
 	if i := slices.Index(nodes, nil); i >= 0 {
-		return answering, fmt.Sprintf("%d of %d nodes are ready, %s is not", answering, len(nodes), lab.NodeName(o.Regions[i/o.Brokers], i%o.Brokers))
+		return ready, fmt.Sprintf("%d of %d nodes are ready, %s is not", ready, len(nodes), lab.NodeName(o.Regions[i/o.Brokers], i%o.Brokers))
 	}
 	streaming := 0
 	for _, n := range nodes {
@@ -221,7 +221,7 @@ func (o *Options) missing(nodes []*node.Node) (answering int, text string) {
 				continue
 			}
 			if l.State == admin.LinkHalted {
-				return answering, "" // waiting longer would not help; the table shows it
+				return ready, "" // waiting longer would not help; the table shows it
 			}
 		}
 	}
@@ -232,7 +232,7 @@ func (o *Options) missing(nodes []*node.Node) (answering int, text string) {
 	if want := logs * len(o.Regions) * (len(o.Regions) - 1); streaming < want {
 		text = fmt.Sprintf("%d of %d links are streaming", streaming, want)
 	}
-	return answering + streaming, text
+	return ready + streaming, text
 }
 
 func (o *Options) addresses(nodes []*node.Node) Addresses {

@@ -41,10 +41,10 @@ var firstPorts = listeners{NATS: 4222, Cluster: 6222, Gossip: 7946, Admin: 8300,
 
 // picker reserves ports for nodes.
 type picker struct {
-	random bool
-	leafs  bool                 // nodes accept leaf connections
-	last   map[string]listeners // ports of the previous run, by node
-	kept   []int
+	random   bool
+	leafs    bool                 // nodes accept leaf connections
+	last     map[string]listeners // ports of the previous run, by node
+	reserved []int
 	// shifted is called when a default port is in use.
 	shifted func(what string, wanted, got int)
 }
@@ -79,16 +79,16 @@ func (p *picker) node(name string, index int) (listeners, error) {
 func (p *picker) pick(what string, wanted, last int) (port int, err error) {
 	// Reuse the port of the previous run if it is of the requested kind (default or random).
 	byDefault := last >= wanted && last < wanted+span
-	if last != 0 && byDefault != p.random && p.keep(last) {
+	if last != 0 && byDefault != p.random && p.reserve(last) {
 		return last, nil
 	}
 	if p.random {
 		port, err = sys.ReserveAnyPort()
-		p.kept = append(p.kept, port)
+		p.reserved = append(p.reserved, port)
 		return port, err
 	}
 	for port := wanted; port < wanted+span; port++ {
-		if !p.keep(port) {
+		if !p.reserve(port) {
 			continue
 		}
 		if port != wanted {
@@ -99,11 +99,11 @@ func (p *picker) pick(what string, wanted, last int) (port int, err error) {
 	return 0, fmt.Errorf("no free %s from %d to %d: free one, or use --ports random", what, wanted, wanted+span-1)
 }
 
-func (p *picker) keep(port int) bool {
+func (p *picker) reserve(port int) bool {
 	if sys.ReservePort(port) != nil {
 		return false
 	}
-	p.kept = append(p.kept, port)
+	p.reserved = append(p.reserved, port)
 	return true
 }
 

@@ -17,7 +17,7 @@ func TestConcurrentDeploymentsGetDistinctPorts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer func() { sys.ReleasePort(p.kept...) }()
+			defer func() { sys.ReleasePort(p.reserved...) }()
 			for _, port := range []int{own.NATS, own.Cluster, own.Gossip, own.Admin} {
 				if taken[port] {
 					t.Errorf("random %t: port %d is taken twice", random, port)

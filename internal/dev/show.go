@@ -12,8 +12,8 @@ import (
 	"geomq/admin"
 )
 
-// greet prints the addresses and some commands to try.
-func (o *Options) greet(a Addresses, took time.Duration) {
+// printUsage prints the addresses and some commands to try.
+func (o *Options) printUsage(a Addresses, took time.Duration) {
 	w := tabwriter.NewWriter(o.Out, 0, 0, 3, ' ', 0)
 	fmt.Fprintf(w, "\nREGION\tNATS\tADMIN\n")
 	for _, r := range a.Regions {
@@ -79,8 +79,8 @@ func (b *linkTable) show(links []admin.Link) {
 			lines = append(lines, "\x1b[2K"+line)
 			continue
 		}
-		if gist := fmt.Sprint(l.State, l.Reason); b.shown[name] != gist {
-			b.shown[name] = gist
+		if summary := fmt.Sprint(l.State, l.Reason); b.shown[name] != summary {
+			b.shown[name] = summary
 			lines = append(lines, strings.TrimSpace(line+" "+l.Reason))
 		}
 	}

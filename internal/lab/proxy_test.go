@@ -87,20 +87,20 @@ func TestResetAffectsOldAndNewConnections(t *testing.T) {
 	conn := dial(t, p)
 	mustAnswer(t, conn, "hello")
 	p.Reset()
-	told := func(err error) {
+	notified := func(err error) {
 		t.Helper()
 		if !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
 			t.Errorf("want a reset, got %v", err)
 		}
 	}
 	_, err := roundTripText(conn, "hello", 10*time.Second)
-	told(err)
+	notified(err)
 	fresh, err := net.Dial("tcp", p.Addr())
 	if err == nil { // otherwise the dial was reset
 		defer fresh.Close()
 		_, err = roundTripText(fresh, "hello", 10*time.Second)
 	}
-	told(err)
+	notified(err)
 	p.Heal()
 	mustAnswer(t, dial(t, p), "hello again")
 }
@@ -184,11 +184,11 @@ func TestHalfOpenResetsOnlyOneSide(t *testing.T) {
 		}
 		ends := meet()
 		p.HalfOpen(towardsTarget)
-		told, silent := ends[0], ends[1]
+		notified, silent := ends[0], ends[1]
 		if towardsTarget {
-			told, silent = silent, told
+			notified, silent = silent, notified
 		}
-		if _, err := roundTripText(told, "hello", 10*time.Second); !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
+		if _, err := roundTripText(notified, "hello", 10*time.Second); !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
 			t.Errorf("the reset side got %v, want a reset", err)
 		}
 		mustBeSilent(t, silent)

@@ -53,8 +53,8 @@ func TestSlowBrokerWithCorruptBlock(t *testing.T) {
 func promoteAndCheck(t *testing.T, r *Regions, load *Workload, broken string) {
 	t.Helper()
 	makeLeader(t, r, load, broken)
-	if account := checkConverged(t, r, load); account.Nowhere.Len() > 0 {
-		t.Errorf("I1: %d acknowledged messages were lost", account.Nowhere.Len())
+	if account := checkConverged(t, r, load); account.Lost.Len() > 0 {
+		t.Errorf("I1: %d acknowledged messages were lost", account.Lost.Len())
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 func routeViaGateway(s *site, c *configs.Config) *site {
 	if len(c.Broker.Nodes) > 0 {
 		own := s.Region
-		s.own, s.NATS = &own, "nats://"+c.Listen.Gateway
+		s.direct, s.NATS = &own, "nats://"+c.Listen.Gateway
 	}
 	return s
 }
@@ -26,8 +26,8 @@ func routeViaGateway(s *site, c *configs.Config) *site {
 func (r *Regions) Slaves() []Region {
 	var all []Region
 	for _, s := range r.sites {
-		if s.own != nil {
-			all = append(all, *s.own)
+		if s.direct != nil {
+			all = append(all, *s.direct)
 		}
 	}
 	return all

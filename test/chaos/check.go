@@ -28,46 +28,46 @@ type CheckOptions struct {
 	ExactLedger bool
 }
 
-// Account summarizes the fate of the acknowledged messages.
-type Account struct {
+// LossSummary summarizes the fate of the acknowledged messages.
+type LossSummary struct {
 	// Acked is the number of acknowledged messages.
 	Acked int
 	// Ledger is the number of messages that survive only in a ledger.
 	Ledger int
-	// Nowhere holds the offsets that no region has, which is allowed only after a disk fault.
-	Nowhere geo.Ranges
+	// Lost holds the offsets that no region has, which is allowed only after a disk fault.
+	Lost geo.Ranges
 }
 
 // Check calls Evaluate with only the Order option.
-func (h *History) Check(holdings []Holding, order func(key string) (position int)) error {
-	_, err := h.Evaluate(holdings, CheckOptions{Order: order})
+func (h *History) Check(logCopies []LogCopy, order func(key string) (position int)) error {
+	_, err := h.Evaluate(logCopies, CheckOptions{Order: order})
 	return err
 }
 
 // Evaluate compares the final state of the regions with the history in linear time. It returns every violation of I1
 // (acknowledged messages are in every region; losses explained by a disk fault are counted instead), I2 (no unpublished
 // or duplicate keys), I3 (order), I4 (same offset, same entry) and I5 (no gaps or changed entries).
-func (h *History) Evaluate(holdings []Holding, opts CheckOptions) (Account, error) {
+func (h *History) Evaluate(logCopies []LogCopy, opts CheckOptions) (LossSummary, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	j := &evaluation{History: h, CheckOptions: opts, broken: violations{}, account: Account{Acked: len(h.acked)}}
+	j := &evaluation{History: h, CheckOptions: opts, broken: violations{}, account: LossSummary{Acked: len(h.acked)}}
 	for _, broken := range h.broken {
 		j.broken.add(strings.SplitN(broken, ":", 2)[0], "%s", broken)
 	}
-	keys := make([]map[string]uint64, len(holdings))
+	keys := make([]map[string]uint64, len(logCopies))
 	anywhere := map[uint64]bool{}
-	for i, holding := range holdings {
-		keys[i] = j.entries(holding, anywhere)
+	for i, logCopy := range logCopies {
+		keys[i] = j.checkEntries(logCopy, anywhere)
 	}
-	j.epochs(holdings)
-	for i, holding := range holdings {
-		j.acknowledged(holding, keys[i], anywhere)
+	j.checkEpochs(logCopies)
+	for i, logCopy := range logCopies {
+		j.checkAcknowledged(logCopy, keys[i], anywhere)
 	}
-	j.shownOnly(anywhere)
+	j.checkObserved(anywhere)
 	if opts.ExactLedger {
-		j.surplus(anywhere)
+		j.checkLedgers(anywhere)
 	}
-	j.settle(anywhere)
+	j.countLosses(anywhere)
 	return j.account, j.broken.err()
 }
 
@@ -76,40 +76,40 @@ type evaluation struct {
 	*History
 	CheckOptions
 	broken  violations
-	account Account
+	account LossSummary
 }
 
-// entries checks one region's entries and returns the offset of each key.
-func (j *evaluation) entries(holding Holding, anywhere map[uint64]bool) map[string]uint64 {
-	at := make(map[string]uint64, len(holding.Entries))
+// checkEntries checks one region's entries and returns the offset of each key.
+func (j *evaluation) checkEntries(logCopy LogCopy, anywhere map[uint64]bool) map[string]uint64 {
+	at := make(map[string]uint64, len(logCopy.Entries))
 	last, next := map[string]int{}, uint64(1) // last position by producer
 	holes := j.Holes
-	for _, r := range holding.Epochs.Skipped() {
+	for _, r := range logCopy.Epochs.Skipped() {
 		holes = holes.Add(r)
 	}
-	for _, e := range holding.Entries {
+	for _, e := range logCopy.Entries {
 		if e.Offset > next && !holes.Covers(geo.Range{First: geo.Offset(next), Last: geo.Offset(e.Offset - 1)}) || e.Offset < next {
-			j.broken.add("I5", "I5: %s shows offset %d after %d", holding.Region, e.Offset, next-1)
+			j.broken.add("I5", "I5: %s shows offset %d after %d", logCopy.Region, e.Offset, next-1)
 		}
 		next = e.Offset + 1
 		if holes.Contains(geo.Offset(e.Offset)) {
-			j.broken.add("I5 hole", "I5: %s holds an entry at offset %d, which should be a hole", holding.Region, e.Offset)
+			j.broken.add("I5 hole", "I5: %s holds an entry at offset %d, which should be a hole", logCopy.Region, e.Offset)
 		}
 		if before, twice := at[e.Key]; twice && e.Key != "" {
-			j.broken.add("I2", "I2: %s holds key %s at offset %d and at %d", holding.Region, e.Key, before, e.Offset)
+			j.broken.add("I2", "I2: %s holds key %s at offset %d and at %d", logCopy.Region, e.Key, before, e.Offset)
 		}
 		if len(j.sent) > 0 && !j.sent[e.Key] {
-			j.broken.add("I2 sent", "I2: %s holds key %q at offset %d, which nobody published", holding.Region, e.Key, e.Offset)
+			j.broken.add("I2 sent", "I2: %s holds key %q at offset %d, which nobody published", logCopy.Region, e.Key, e.Offset)
 		}
 		at[e.Key], anywhere[e.Offset] = e.Offset, true
-		j.same(holding.Region, e)
-		j.ordered(holding.Region, e, last)
+		j.checkEqual(logCopy.Region, e)
+		j.checkOrder(logCopy.Region, e, last)
 	}
 	return at
 }
 
-// same compares an entry with the first observation of its offset in any region.
-func (j *evaluation) same(region string, e Held) {
+// checkEqual compares an entry with the first observation of its offset in any region.
+func (j *evaluation) checkEqual(region string, e StoredEntry) {
 	seen, ok := j.seen[e.Offset]
 	switch {
 	case !ok:
@@ -119,8 +119,8 @@ func (j *evaluation) same(region string, e Held) {
 	}
 }
 
-// ordered checks that an entry follows the previous entry of its producer.
-func (j *evaluation) ordered(region string, e Held, last map[string]int) {
+// checkOrder checks that an entry follows the previous entry of its producer.
+func (j *evaluation) checkOrder(region string, e StoredEntry, last map[string]int) {
 	if j.Order == nil {
 		return
 	}
@@ -139,10 +139,10 @@ func (j *evaluation) ordered(region string, e Held, last map[string]int) {
 	last[producer] = position
 }
 
-// epochs checks that no two regions have conflicting epoch tables.
-func (j *evaluation) epochs(holdings []Holding) {
-	for i, a := range holdings {
-		for _, b := range holdings[i+1:] {
+// checkEpochs checks that no two regions have conflicting epoch tables.
+func (j *evaluation) checkEpochs(logCopies []LogCopy) {
+	for i, a := range logCopies {
+		for _, b := range logCopies[i+1:] {
 			if !a.Epochs.Extends(b.Epochs) && !b.Epochs.Extends(a.Epochs) {
 				j.broken.add("I4 epochs", "I4: the epochs are %s in %s and %s in %s", a.Epochs, a.Region, b.Epochs, b.Region)
 			}

@@ -12,20 +12,20 @@ import (
 // missing postfix a truncated tail. The middle must never be missing.
 type lost struct{ prefix, middle, postfix []uint64 }
 
-// acknowledged reports acknowledged messages that are missing from a region although they exist, or must exist,
+// checkAcknowledged reports acknowledged messages that are missing from a region although they exist, or must exist,
 // elsewhere.
-func (j *evaluation) acknowledged(holding Holding, at map[string]uint64, anywhere map[uint64]bool) {
+func (j *evaluation) checkAcknowledged(logCopy LogCopy, at map[string]uint64, anywhere map[uint64]bool) {
 	first, last := uint64(1), uint64(0)
-	if n := len(holding.Entries); n > 0 {
-		first, last = holding.Entries[0].Offset, holding.Entries[n-1].Offset
+	if n := len(logCopy.Entries); n > 0 {
+		first, last = logCopy.Entries[0].Offset, logCopy.Entries[n-1].Offset
 	}
 	var l lost
 	for key, offset := range j.acked {
 		found, ok := at[key]
 		switch {
 		case ok && found != offset:
-			j.broken.add("I4 ack", "I4: %s holds %s at offset %d, but it was acknowledged at %d", holding.Region, key, found, offset)
-		case ok, j.excused(offset, anywhere):
+			j.broken.add("I4 ack", "I4: %s holds %s at offset %d, but it was acknowledged at %d", logCopy.Region, key, found, offset)
+		case ok, j.mayBeMissing(offset, anywhere):
 		case offset < first:
 			l.prefix = append(l.prefix, offset)
 		case offset > last:
@@ -34,9 +34,9 @@ func (j *evaluation) acknowledged(holding Holding, at map[string]uint64, anywher
 			l.middle = append(l.middle, offset)
 		}
 	}
-	j.reportMissing(holding.Region, "prefix", fmt.Sprintf("before its first offset %d", first), l.prefix)
-	j.reportMissing(holding.Region, "middle", "inside the log", l.middle)
-	j.reportMissing(holding.Region, "postfix", fmt.Sprintf("after its last offset %d", last), l.postfix)
+	j.reportMissing(logCopy.Region, "prefix", fmt.Sprintf("before its first offset %d", first), l.prefix)
+	j.reportMissing(logCopy.Region, "middle", "inside the log", l.middle)
+	j.reportMissing(logCopy.Region, "postfix", fmt.Sprintf("after its last offset %d", last), l.postfix)
 }
 
 func (j *evaluation) reportMissing(region, part, where string, offsets []uint64) {
@@ -45,24 +45,24 @@ func (j *evaluation) reportMissing(region, part, where string, offsets []uint64)
 	}
 }
 
-// excused reports whether an acknowledged entry may be missing: its origin lost it before it was observed elsewhere, or
+// mayBeMissing reports whether an acknowledged entry may be missing: its origin lost it before it was observed elsewhere, or
 // a ledger holds it.
-func (j *evaluation) excused(offset uint64, anywhere map[uint64]bool) bool {
+func (j *evaluation) mayBeMissing(offset uint64, anywhere map[uint64]bool) bool {
 	_, safe := j.holder(offset)
-	return !anywhere[offset] && (j.kept(offset) || !safe)
+	return !anywhere[offset] && (j.inLedger(offset) || !safe)
 }
 
-// kept reports whether a ledger holds the entry at offset.
-func (j *evaluation) kept(offset uint64) bool {
+// inLedger reports whether a ledger holds the entry at offset.
+func (j *evaluation) inLedger(offset uint64) bool {
 	_, ok := j.Ledger[offset]
 	return ok
 }
 
-// shownOnly reports observed entries, acknowledged or not, that should have survived but are in no region.
-func (j *evaluation) shownOnly(anywhere map[uint64]bool) {
+// checkObserved reports observed entries, acknowledged or not, that should have survived but are in no region.
+func (j *evaluation) checkObserved(anywhere map[uint64]bool) {
 	missing := map[string][]uint64{}
 	for offset := range j.seen {
-		if region, ok := j.holder(offset); ok && !anywhere[offset] && !j.kept(offset) {
+		if region, ok := j.holder(offset); ok && !anywhere[offset] && !j.inLedger(offset) {
 			missing[region] = append(missing[region], offset)
 		}
 	}
@@ -72,8 +72,8 @@ func (j *evaluation) shownOnly(anywhere map[uint64]bool) {
 	}
 }
 
-// surplus reports ledger entries that are still in the log or were never published.
-func (j *evaluation) surplus(anywhere map[uint64]bool) {
+// checkLedgers reports ledger entries that are still in the log or were never published.
+func (j *evaluation) checkLedgers(anywhere map[uint64]bool) {
 	for offset, id := range j.Ledger {
 		switch {
 		case anywhere[offset]:
@@ -84,13 +84,13 @@ func (j *evaluation) surplus(anywhere map[uint64]bool) {
 	}
 }
 
-// settle counts the acknowledged messages that are in no log.
-func (j *evaluation) settle(anywhere map[uint64]bool) {
+// countLosses counts the acknowledged messages that are in no log.
+func (j *evaluation) countLosses(anywhere map[uint64]bool) {
 	var nowhere []uint64
 	for key, offset := range j.acked {
 		switch {
 		case anywhere[offset]:
-		case j.kept(offset):
+		case j.inLedger(offset):
 			j.account.Ledger++
 			if id := j.Ledger[offset]; j.name(id) != key {
 				j.broken.add("I4 ledger", "I4: a ledger holds %q at offset %d, but %s was acknowledged there", id, offset, key)
@@ -99,7 +99,7 @@ func (j *evaluation) settle(anywhere map[uint64]bool) {
 			nowhere = append(nowhere, offset)
 		}
 	}
-	j.account.Nowhere = ranges(nowhere)
+	j.account.Lost = ranges(nowhere)
 }
 
 // ranges merges offsets into ranges.
@@ -133,7 +133,7 @@ func spans(offsets []uint64) string {
 }
 
 // Add adds the account of another log to a.
-func (a *Account) Add(b Account) {
+func (a *LossSummary) Add(b LossSummary) {
 	a.Acked, a.Ledger = a.Acked+b.Acked, a.Ledger+b.Ledger
-	a.Nowhere = append(a.Nowhere, b.Nowhere...) // offsets of different logs must not be merged
+	a.Lost = append(a.Lost, b.Lost...) // offsets of different logs must not be merged
 }

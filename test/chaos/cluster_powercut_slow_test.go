@@ -41,7 +41,7 @@ func allMachinesLosePower(t *testing.T, flush configs.Flush) {
 	}
 	progress(t, load)
 	account := checkConverged(t, r, load)
-	if lost := account.Nowhere.Len(); flush == configs.FlushSync && lost > 0 {
+	if lost := account.Lost.Len(); flush == configs.FlushSync && lost > 0 {
 		t.Errorf("I1: %d acknowledged messages were lost", lost)
 	}
 }

@@ -44,8 +44,8 @@ func TestSlowLeaderPowerCut(t *testing.T) {
 		progress(t, load)
 		r.Restart(t, master)
 	}
-	if account := checkConverged(t, r, load); account.Nowhere.Len() > 0 {
-		t.Errorf("I1: %d acknowledged messages were lost", account.Nowhere.Len())
+	if account := checkConverged(t, r, load); account.Lost.Len() > 0 {
+		t.Errorf("I1: %d acknowledged messages were lost", account.Lost.Len())
 	}
 }
 

@@ -48,8 +48,8 @@ func mastersAreKilled(t *testing.T, flush configs.Flush, kills int) {
 	if fastest > 3*time.Second { // 2 to 9 s with the server's default timeouts
 		t.Errorf("the fastest failover took %s", fastest)
 	}
-	if account := checkConverged(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
-		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Nowhere.Len(), account.Ledger)
+	if account := checkConverged(t, r, load); account.Lost.Len() > 0 || account.Ledger > 0 {
+		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Lost.Len(), account.Ledger)
 	}
 }
 

@@ -52,12 +52,12 @@ func holds(t *testing.T, r *Regions, h *History, region string, n int) {
 	testkit.Await(t, 30*time.Second, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
-		holding, err := h.holdAtLeast(ctx, r.site(t, region).Region, stream("us-east"), n)
-		if err == nil && len(holding.Entries) != n {
-			err = fmt.Errorf("%s holds %d entries, not %d", region, len(holding.Entries), n)
+		logCopy, err := h.readCopyUpTo(ctx, r.site(t, region).Region, stream("us-east"), n)
+		if err == nil && len(logCopy.Entries) != n {
+			err = fmt.Errorf("%s holds %d entries, not %d", region, len(logCopy.Entries), n)
 		}
 		if err == nil {
-			err = h.Check([]Holding{holding}, nil)
+			err = h.Check([]LogCopy{logCopy}, nil)
 		}
 		return err
 	})

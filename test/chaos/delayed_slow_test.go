@@ -38,7 +38,7 @@ func TestSlowDelayedMessagesAfterDiskRestore(t *testing.T) {
 	p.awaitReplicated(t, p.publish(t, "new", "Deliver-After", "5s"))
 	p.awaitCount(t, p.count(t.Context(), "us-east", "us-east")+100)
 	p.Kill(t, "us-east")
-	p.PutBack(t, "us-east", image)
+	p.RestoreImage(t, "us-east", image)
 	p.Restart(t, "us-east")
 	p.awaitDelivered(t, time.Time{})
 	p.awaitFailback(t)
@@ -167,12 +167,12 @@ func BenchmarkDelayedStartup(b *testing.B) {
 		b.Fatalf("fewer than %d messages wait (%v)", n, err)
 	}
 	for b.Loop() {
-		came := p.count(b.Context(), "us-east", "us-east")
+		arrived := p.count(b.Context(), "us-east", "us-east")
 		p.Kill(b, "us-east")
 		begin := time.Now()
 		p.Restart(b, "us-east")
-		p.publish(b, fmt.Sprint("probe-", came), schedule.DeliverAfter, "0s")
-		p.awaitCount(b, came+1)
+		p.publish(b, fmt.Sprint("probe-", arrived), schedule.DeliverAfter, "0s")
+		p.awaitCount(b, arrived+1)
 		b.ReportMetric(time.Since(begin).Seconds(), "s-start")
 	}
 }

@@ -30,12 +30,12 @@ func TestDeletedEntriesAreGoneEverywhere(t *testing.T) {
 		testkit.Await(t, 30*time.Second, func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 			defer cancel()
-			holding, err := h.Hold(ctx, region, stream("us-east"))
-			if err == nil && len(holding.Entries) != 2100-int(holes.Len()) {
-				err = fmt.Errorf("%s holds %d entries", region.Name, len(holding.Entries))
+			logCopy, err := h.ReadCopy(ctx, region, stream("us-east"))
+			if err == nil && len(logCopy.Entries) != 2100-int(holes.Len()) {
+				err = fmt.Errorf("%s holds %d entries", region.Name, len(logCopy.Entries))
 			}
 			if err == nil {
-				_, err = NewHistory().Evaluate([]Holding{holding}, CheckOptions{Holes: holes})
+				_, err = NewHistory().Evaluate([]LogCopy{logCopy}, CheckOptions{Holes: holes})
 			}
 			return err
 		})

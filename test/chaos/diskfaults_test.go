@@ -42,7 +42,7 @@ func oldImage(l *faultLab) fault {
 		begin: func() { image = l.regions.Image(l.t, region) },
 		end: func() {
 			l.regions.Kill(l.t, region)
-			l.regions.PutBack(l.t, region, image)
+			l.regions.RestoreImage(l.t, region, image)
 			l.sleep(l.between(50*time.Millisecond, time.Second))
 			l.load.RecordDiskLoss(region, image.Taken)
 			l.regions.Restart(l.t, region)

@@ -29,8 +29,8 @@ func rollingDowngrade(t *testing.T, brokers int) {
 			}
 		}
 	}
-	if account := checkConverged(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
-		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Nowhere.Len(), account.Ledger)
+	if account := checkConverged(t, r, load); account.Lost.Len() > 0 || account.Ledger > 0 {
+		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Lost.Len(), account.Ledger)
 	}
 	work.check(t, away...)
 }

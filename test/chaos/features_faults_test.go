@@ -283,7 +283,7 @@ func repairLog(l *faultLab) fault {
 }
 
 func purgeLog(l *faultLab) fault {
-	return l.operation("log purge", scrapSubjects, featureLog+" --subject "+scrapSubjects)
+	return l.operation("log purge", disposableSubjects, featureLog+" --subject "+disposableSubjects)
 }
 
 func changeQueueCount(l *faultLab) fault {
@@ -374,7 +374,7 @@ func recreateGroup(l *faultLab) fault {
 
 // createAndDeleteGroup creates and deletes a group, which no region may resurrect.
 func createAndDeleteGroup(l *faultLab) fault {
-	f := l.operation("group create", "TEMPORARY", "TEMPORARY --topic "+scrapSubjects)
+	f := l.operation("group create", "TEMPORARY", "TEMPORARY --topic "+disposableSubjects)
 	f.cleanup = func() { l.ensure("group delete TEMPORARY", exitRefused) }
 	return f
 }

@@ -90,7 +90,7 @@ func (l *faultLab) featureRound(m mix) {
 	var pending *pendingWork
 	if healthyMajority {
 		var err error
-		pending, err = l.features.leaveWork(region, delay)
+		pending, err = l.features.createPendingWork(region, delay)
 		l.recordError(err)
 	}
 	for i, f := range faults {

@@ -21,8 +21,8 @@ type pendingWork struct {
 	job, task            *groupJob
 }
 
-// leaveWork creates pending work in a region. The delayed message is due after the given time.
-func (w *featureWorkload) leaveWork(region string, delay time.Duration) (*pendingWork, error) {
+// createPendingWork creates pending work in a region. The delayed message is due after the given time.
+func (w *featureWorkload) createPendingWork(region string, delay time.Duration) (*pendingWork, error) {
 	ctx, cancel := context.WithTimeout(w.ctx, resumeTimeout)
 	defer cancel()
 	i := slices.IndexFunc(w.clients, func(c *featureClient) bool { return c.Name == region })
@@ -105,10 +105,10 @@ func (w *featureWorkload) probeBucket(c *featureClient, faults string) {
 
 // probeRegionAccepts checks that a healthy region stores messages itself. Clients that fail over would hide a closed log.
 func (w *featureWorkload) probeRegionAccepts(c *featureClient) {
-	for _, terms := range []client.DeliveryOptions{{}, {After: maxDelay}} {
+	for _, options := range []client.DeliveryOptions{{}, {After: maxDelay}} {
 		id := w.newID("scrap")
 		w.probe("a publish in "+c.Name, "no fault", time.Now(), func(ctx context.Context) error {
-			_, err := c.pinned.Produce(ctx, messageWithID("shop.scrap."+id, id, terms))
+			_, err := c.pinned.Produce(ctx, messageWithID("shop.scrap."+id, id, options))
 			return err
 		})
 	}

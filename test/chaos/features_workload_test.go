@@ -27,8 +27,8 @@ const (
 	orderedGroup = "STEPS"
 	// plainGroup is a durable consumer that an application creates on the log's plain name, using only nats.go.
 	plainGroup = "TASKS"
-	// scrapSubjects are published only to be purged.
-	scrapSubjects       = "shop.scrap.>"
+	// disposableSubjects are published only to be purged.
+	disposableSubjects  = "shop.scrap.>"
 	transactionProducer = "CHECKOUT"
 )
 
@@ -111,7 +111,7 @@ func startFeatureWorkload(t *testing.T, regions []Region, seed uint64) *featureW
 		w.every(700*time.Millisecond, func() { w.writers.Go(func() { w.sendTask(c) }) })
 		w.every(400*time.Millisecond, func() { w.sendOrdered(c) })
 		w.every(300*time.Millisecond, func() { w.writeBucket(c) })
-		w.every(2*time.Second, func() { w.sendScrap(c) })
+		w.every(2*time.Second, func() { w.sendDisposable(c) })
 	}
 	return w
 }
@@ -191,21 +191,21 @@ func publishRefused(err error) bool {
 
 func tooLate(err error) bool { return errors.Is(err, client.ErrTooLate) }
 
-func messageWithID(subject, id string, terms client.DeliveryOptions) client.Message {
-	return client.Message{Subject: subject, Header: map[string][]string{jetstream.MsgIDHeader: {id}}, Terms: terms}
+func messageWithID(subject, id string, options client.DeliveryOptions) client.Message {
+	return client.Message{Subject: subject, Header: map[string][]string{jetstream.MsgIDHeader: {id}}, Terms: options}
 }
 
 func placeName(stream string, offset geo.Offset) string { return fmt.Sprintf("%s/%d", stream, offset) }
 
 // schedule publishes a delayed message or a transaction.
 func (w *featureWorkload) schedule(ctx context.Context, c *featureClient, m *scheduledMessage) (ack client.Ack, err error) {
-	terms := client.DeliveryOptions{At: m.due}
+	options := client.DeliveryOptions{At: m.due}
 	if m.due.IsZero() {
-		terms.Producer = transactionProducer
+		options.Producer = transactionProducer
 	}
 	w.locked(func() { w.messages[m.id], w.history.messages = m, append(w.history.messages, m) })
 	err = w.record(&m.publish, c, publishRefused, func() error {
-		ack, err = c.roaming.Produce(ctx, messageWithID("shop.scheduled."+m.id, m.id, terms))
+		ack, err = c.roaming.Produce(ctx, messageWithID("shop.scheduled."+m.id, m.id, options))
 		return err
 	})
 	w.locked(func() { m.place = placeName(ack.Stream, ack.Offset) })
@@ -402,10 +402,10 @@ func (w *featureWorkload) handleTask(m jetstream.Msg) {
 	}
 }
 
-func (w *featureWorkload) sendScrap(c *featureClient) {
+func (w *featureWorkload) sendDisposable(c *featureClient) {
 	id := w.newID("scrap")
-	terms := client.DeliveryOptions{After: time.Duration(w.random(2)) * maxDelay}
-	w.withTimeout(func(ctx context.Context) { _, _ = c.roaming.Produce(ctx, messageWithID("shop.scrap."+id, id, terms)) })
+	options := client.DeliveryOptions{After: time.Duration(w.random(2)) * maxDelay}
+	w.withTimeout(func(ctx context.Context) { _, _ = c.roaming.Produce(ctx, messageWithID("shop.scrap."+id, id, options)) })
 }
 
 // finish stops the writers, waits until every message is due, and starts to read what the logs contain in the end.

@@ -143,13 +143,13 @@ func (l *groupWorkload) work(ctx context.Context, js jetstream.JetStream, region
 			return
 		}
 		for m := range batch.Messages() {
-			l.workOn(ctx, m, delivery{region: region, fetched: fetched})
+			l.process(ctx, m, delivery{region: region, fetched: fetched})
 		}
 		err = batch.Error()
 	}
 }
 
-func (l *groupWorkload) workOn(ctx context.Context, m jetstream.Msg, s delivery) {
+func (l *groupWorkload) process(ctx context.Context, m jetstream.Msg, s delivery) {
 	meta, err := m.Metadata()
 	if err != nil {
 		return
@@ -253,14 +253,14 @@ func (l *groupWorkload) idle(ctx context.Context, logs ...string) error {
 // were processed twice. Publishing must have ended.
 func (l *groupWorkload) account(ctx context.Context, timeout time.Duration) (entries int, twice []position, err error) {
 	var logs []string
-	all := map[position]Seen{}
+	all := map[position]Digest{}
 	for _, region := range l.regions {
 		log := stream(region.Name)
-		holding, err := NewHistory().holdWithRetry(ctx, region, log)
+		logCopy, err := NewHistory().readCopyWithRetry(ctx, region, log)
 		if err != nil {
 			return 0, nil, err
 		}
-		for _, e := range holding.Entries {
+		for _, e := range logCopy.Entries {
 			all[position{log, e.Offset}] = e.What
 		}
 		logs = append(logs, log)
@@ -347,10 +347,10 @@ func (l *groupWorkload) awaitTakeover(t *testing.T, region string, lost time.Tim
 
 // compare returns the messages that were skipped and those that were redelivered. For a message in two regions' logs,
 // processing one copy is enough.
-func (l *groupWorkload) compare(all map[position]Seen) (skipped, twice []position) {
+func (l *groupWorkload) compare(all map[position]Digest) (skipped, twice []position) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	finished := map[Seen]bool{}
+	finished := map[Digest]bool{}
 	for at, what := range all {
 		finished[what] = finished[what] || len(l.done[at]) > 0
 	}

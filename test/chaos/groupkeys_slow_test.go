@@ -96,11 +96,11 @@ func (l *groupWorkload) byKey(t *testing.T) map[string][]position {
 	places := map[string][]position{}
 	for _, region := range l.regions {
 		log := stream(region.Name)
-		holding, err := NewHistory().holdWithRetry(t.Context(), region, log)
+		logCopy, err := NewHistory().readCopyWithRetry(t.Context(), region, log)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, e := range holding.Entries {
+		for _, e := range logCopy.Entries {
 			places[e.Key] = append(places[e.Key], position{log, e.Offset})
 		}
 	}

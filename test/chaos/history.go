@@ -11,8 +11,8 @@ import (
 	"geomq/geo"
 )
 
-// Seen is a digest of the subject, key and body that a reader observed at one offset.
-type Seen [16]byte
+// Digest is a digest of the subject, key and body that a reader observed at one offset.
+type Digest [16]byte
 
 // History records the acknowledgements and reads of one CommitLog in all regions. It is safe for concurrent use.
 type History struct {
@@ -32,7 +32,7 @@ type History struct {
 
 // observation is an entry that was read in a region at some time.
 type observation struct {
-	what   Seen
+	what   Digest
 	region string
 	at     time.Time
 }
@@ -66,8 +66,8 @@ func (h *History) Acked(key string, offset uint64) {
 	h.observer(h.Origin).saw(geo.Offset(offset), time.Now())
 }
 
-// Saw records that a region returned an entry at offset.
-func (h *History) Saw(region string, offset uint64, what Seen) {
+// RecordRead records that a region returned an entry at offset.
+func (h *History) RecordRead(region string, offset uint64, what Digest) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := observation{what, region, time.Now()}

@@ -33,9 +33,9 @@ func (r *Regions) Image(t testing.TB, region string) *Image {
 	return i
 }
 
-// PutBack replaces the data directory of a killed region with a copy of the image. The files get new inodes, as after a
+// RestoreImage replaces the data directory of a killed region with a copy of the image. The files get new inodes, as after a
 // real restore.
-func (r *Regions) PutBack(t testing.TB, region string, i *Image) {
+func (r *Regions) RestoreImage(t testing.TB, region string, i *Image) {
 	t.Helper()
 	r.Wipe(t, region)
 	if err := os.CopyFS(r.site(t, region).data, os.DirFS(i.dir)); err != nil {

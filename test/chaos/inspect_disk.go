@@ -9,20 +9,20 @@ import (
 	"geomq/internal/testkit"
 )
 
-// Autopsy returns each origin's log as it survives in the data directory of a killed region. It reads an isolated node
+// InspectDisk returns each origin's log as it survives in the data directory of a killed region. It reads an isolated node
 // that runs on a copy of the directory, so the region is not modified.
-func (r *Regions) Autopsy(t testing.TB, region string, histories map[string]*History) map[string]Holding {
+func (r *Regions) InspectDisk(t testing.TB, region string, histories map[string]*History) map[string]LogCopy {
 	t.Helper()
 	isolated := r.startFromCopy(t, region)
 	t.Cleanup(isolated.process.Kill)
 	defer isolated.process.Kill()
-	found := map[string]Holding{}
+	found := map[string]LogCopy{}
 	for origin, h := range histories {
-		holding, err := h.holdWithRetry(t.Context(), isolated.Region, stream(origin))
+		logCopy, err := h.readCopyWithRetry(t.Context(), isolated.Region, stream(origin))
 		if err != nil {
 			t.Fatalf("read the surviving data in %s of %s: %v\n%s", region, stream(origin), err, isolated.process.Output())
 		}
-		found[origin] = holding
+		found[origin] = logCopy
 	}
 	return found
 }

@@ -61,15 +61,15 @@ func TestKill(t *testing.T) {
 	if err := h.ReadAcks(f); err != nil {
 		t.Fatal(err)
 	}
-	var holdings []Holding
+	var logCopies []LogCopy
 	for _, r := range d.Regions {
 		testkit.Await(t, 30*time.Second, func(ctx context.Context) error {
-			holding, err := h.holdAtLeast(ctx, r, "ORDERS@us-east", events)
-			if err == nil && len(holding.Entries) < events {
-				err = fmt.Errorf("%s holds %d of %d", r.Name, len(holding.Entries), events)
+			logCopy, err := h.readCopyUpTo(ctx, r, "ORDERS@us-east", events)
+			if err == nil && len(logCopy.Entries) < events {
+				err = fmt.Errorf("%s holds %d of %d", r.Name, len(logCopy.Entries), events)
 			}
 			if err == nil {
-				holdings = append(holdings, holding)
+				logCopies = append(logCopies, logCopy)
 			}
 			return err
 		})
@@ -77,10 +77,10 @@ func TestKill(t *testing.T) {
 	if got := h.AckCount(); got != events {
 		t.Errorf("%d events were acknowledged, want %d", got, events)
 	}
-	if err := h.Check(holdings, positionOf); err != nil {
+	if err := h.Check(logCopies, positionOf); err != nil {
 		t.Error(err)
 	}
-	t.Logf("%d kills, %d events acknowledged, %d offsets watched in %d regions", kills, h.AckCount(), h.SeenCount(), len(holdings))
+	t.Logf("%d kills, %d events acknowledged, %d offsets watched in %d regions", kills, h.AckCount(), h.SeenCount(), len(logCopies))
 }
 
 // startImport runs `geomq import -`, fed at a steady rate.

@@ -84,7 +84,7 @@ func (m mix) into(t *testing.T, r *result) {
 
 // check runs the checker, even after earlier failures.
 func (l *faultLab) check() {
-	l.load.AllowWrittenOff(l.t, l.regions)
+	l.load.AllowReportedLoss(l.t, l.regions)
 	account, err := l.load.Evaluate(l.t.Context(), l.regions.ledgers(l.t))
 	l.recordError(err)
 	l.result.account(l.load, account)

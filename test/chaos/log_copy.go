@@ -15,44 +15,44 @@ import (
 	"geomq/internal/lab"
 )
 
-// Holding is one region's final copy of a CommitLog.
-type Holding struct {
+// LogCopy is one region's final copy of a CommitLog.
+type LogCopy struct {
 	Region  string
-	Entries []Held
+	Entries []StoredEntry
 	// Epochs is the region's epoch table for the log. Offsets that it skips are holes.
 	Epochs geo.Epochs
 }
 
-// Held is one entry of a Holding.
-type Held struct {
+// StoredEntry is one entry of a Holding.
+type StoredEntry struct {
 	Offset uint64
 	Key    string
-	What   Seen
+	What   Digest
 }
 
 // keyHeaders are the headers that hold an entry's key at the origin and in a replica.
 var keyHeaders = []string{"Nats-Msg-Id", "Gq-Nats-Msg-Id"}
 
-// See returns the digest of a message's subject, Nats-Msg-Id and body.
-func See(subject, id string, body []byte) Seen {
+// DigestMessage returns the digest of a message's subject, Nats-Msg-Id and body.
+func DigestMessage(subject, id string, body []byte) Digest {
 	sum := sha256.New()
 	fmt.Fprintf(sum, "%d %d %s%s", len(subject), len(id), subject, id)
 	sum.Write(body)
-	return Seen(sum.Sum(nil)[:16])
+	return Digest(sum.Sum(nil)[:16])
 }
 
-func (h *History) held(m jetstream.Msg) (Held, error) {
+func (h *History) parseEntry(m jetstream.Msg) (StoredEntry, error) {
 	meta, err := m.Metadata()
 	if err != nil {
-		return Held{}, err
+		return StoredEntry{}, err
 	}
-	e := Held{Offset: meta.Sequence.Stream}
+	e := StoredEntry{Offset: meta.Sequence.Stream}
 	for _, name := range keyHeaders {
 		if id := m.Headers().Get(name); id != "" {
 			e.Key = id
 		}
 	}
-	e.What = See(m.Subject(), e.Key, m.Data())
+	e.What = DigestMessage(m.Subject(), e.Key, m.Data())
 	e.Key = h.name(e.Key)
 	return e, nil
 }
@@ -65,62 +65,62 @@ func (h *History) name(id string) string {
 	return id
 }
 
-// Hold reads a region's whole copy of stream as a plain NATS client.
-func (h *History) Hold(ctx context.Context, region Region, stream string) (Holding, error) {
-	return h.holdAtLeast(ctx, region, stream, 0)
+// ReadCopy reads a region's whole copy of stream as a plain NATS client.
+func (h *History) ReadCopy(ctx context.Context, region Region, stream string) (LogCopy, error) {
+	return h.readCopyUpTo(ctx, region, stream, 0)
 }
 
-// holdAtLeast is like Hold, but fails without reading if the stream has fewer than n entries. This makes polling cheap.
-func (h *History) holdAtLeast(ctx context.Context, region Region, stream string, n int) (Holding, error) {
-	holding := Holding{Region: region.Name}
-	nc, err := nats.Connect(region.NATS, region.trust)
+// readCopyUpTo is like Hold, but fails without reading if the stream has fewer than n entries. This makes polling cheap.
+func (h *History) readCopyUpTo(ctx context.Context, region Region, stream string, n int) (LogCopy, error) {
+	logCopy := LogCopy{Region: region.Name}
+	nc, err := nats.Connect(region.NATS, region.optionalTLS)
 	if err != nil {
-		return holding, err
+		return logCopy, err
 	}
 	defer nc.Close()
 	js, err := jetstream.New(nc)
 	if err != nil {
-		return holding, err
+		return logCopy, err
 	}
 	s, err := js.Stream(ctx, stream)
 	if err != nil {
-		return holding, fmt.Errorf("%s in %s: %w", stream, region.Name, err)
+		return logCopy, fmt.Errorf("%s in %s: %w", stream, region.Name, err)
 	}
-	if holding.Epochs, err = epochsOf(s.CachedInfo().Config); err != nil {
-		return holding, fmt.Errorf("%s in %s: %w", stream, region.Name, err)
+	if logCopy.Epochs, err = epochsOf(s.CachedInfo().Config); err != nil {
+		return logCopy, fmt.Errorf("%s in %s: %w", stream, region.Name, err)
 	}
 	last := s.CachedInfo().State.LastSeq
 	if have := s.CachedInfo().State.Msgs; have < uint64(n) {
-		return holding, fmt.Errorf("%s holds %d entries of %s, not %d", region.Name, have, stream, n)
+		return logCopy, fmt.Errorf("%s holds %d entries of %s, not %d", region.Name, have, stream, n)
 	} else if have == 0 {
-		return holding, nil
+		return logCopy, nil
 	}
-	last = holding.lastEntry(last, s.CachedInfo().State.FirstSeq)
-	err = h.follow(ctx, s, nil, func(e Held) bool {
-		holding.Entries = append(holding.Entries, e)
+	last = logCopy.lastEntry(last, s.CachedInfo().State.FirstSeq)
+	err = h.follow(ctx, s, nil, func(e StoredEntry) bool {
+		logCopy.Entries = append(logCopy.Entries, e)
 		return e.Offset < last
 	})
-	return holding, err
+	return logCopy, err
 }
 
-// holdWithRetry retries Hold until the region responds. A missing stream counts as empty.
-func (h *History) holdWithRetry(ctx context.Context, region Region, stream string) (Holding, error) {
-	holding := Holding{Region: region.Name}
+// readCopyWithRetry retries Hold until the region responds. A missing stream counts as empty.
+func (h *History) readCopyWithRetry(ctx context.Context, region Region, stream string) (LogCopy, error) {
+	logCopy := LogCopy{Region: region.Name}
 	err := lab.Until(ctx, time.Minute, func(ctx context.Context) (err error) {
 		trying, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
-		holding, err = h.Hold(trying, region, stream)
+		logCopy, err = h.ReadCopy(trying, region, stream)
 		if errors.Is(err, jetstream.ErrStreamNotFound) {
 			return nil
 		}
 		return err
 	})
-	return holding, err
+	return logCopy, err
 }
 
 // lastEntry returns the offset of the last entry in a log that ends at last, ignoring trailing holes from the latest
 // epochs.
-func (h *Holding) lastEntry(last, first uint64) uint64 {
+func (h *LogCopy) lastEntry(last, first uint64) uint64 {
 	for _, e := range slices.Backward(h.Epochs) {
 		if last >= uint64(e.First) || uint64(e.PrevEnd) < first {
 			break
@@ -142,7 +142,7 @@ func epochsOf(c jetstream.StreamConfig) (geo.Epochs, error) {
 }
 
 // follow reads a stream from the start, optionally filtered by subjects, until each returns false.
-func (h *History) follow(ctx context.Context, s jetstream.Stream, subjects []string, each func(Held) bool) error {
+func (h *History) follow(ctx context.Context, s jetstream.Stream, subjects []string, each func(StoredEntry) bool) error {
 	consumer, err := s.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{DeliverPolicy: jetstream.DeliverAllPolicy, FilterSubjects: subjects})
 	if err != nil {
 		return err
@@ -157,7 +157,7 @@ func (h *History) follow(ctx context.Context, s jetstream.Stream, subjects []str
 		if err != nil {
 			return err
 		}
-		e, err := h.held(m)
+		e, err := h.parseEntry(m)
 		if err != nil {
 			return err
 		}
@@ -181,7 +181,7 @@ func (h *History) Observe(ctx context.Context, region Region, stream string) {
 
 // observe returns on the first error, since the region is killed repeatedly.
 func (h *History) observe(ctx context.Context, region Region, stream string) {
-	nc, err := nats.Connect(region.NATS, region.trust, nats.NoReconnect())
+	nc, err := nats.Connect(region.NATS, region.optionalTLS, nats.NoReconnect())
 	if err != nil {
 		return
 	}
@@ -198,8 +198,8 @@ func (h *History) observe(ctx context.Context, region Region, stream string) {
 	if err != nil {
 		return
 	}
-	_ = h.follow(ctx, s, []string{Topic}, func(seen Held) bool {
-		h.Saw(region.Name, seen.Offset, seen.What)
+	_ = h.follow(ctx, s, []string{Topic}, func(seen StoredEntry) bool {
+		h.RecordRead(region.Name, seen.Offset, seen.What)
 		return ctx.Err() == nil
 	}) // fails only when the region dies or the test ends
 }

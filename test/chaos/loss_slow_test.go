@@ -42,7 +42,7 @@ func lostAtFullRate(t *testing.T, o Options, lose, back func(*Regions, testing.T
 	l.startMembers(t, r)
 	w := idleWorkload(t, r)
 	clients := publishEverywhere(t, r, w.Histories, func(region string) string { return configuredGateway(t, r, region) })
-	keepUp(t, clients)
+	checkAckRate(t, clients)
 	l.buildBacklog(t, "us-east", uint64(2*clients[0].pace))
 
 	gone := time.Now()
@@ -60,12 +60,12 @@ func lostAtFullRate(t *testing.T, o Options, lose, back func(*Regions, testing.T
 	returned := time.Now()
 	testkit.Await(t, 2*time.Minute, func(ctx context.Context) error { return l.checkFailedBack(ctx, l.regions...) })
 	t.Logf("client failover after %s; group takeover after %s, backlog done after %s, failback %s after the return", elsewhere, taken, done, time.Since(returned))
-	keepUp(t, clients)
+	checkAckRate(t, clients)
 	for _, c := range clients {
 		c.stop()
 	}
-	if account := checkConverged(t, r, w); account.Ledger > 0 || account.Nowhere.Len() > 0 {
-		t.Errorf("I1: %d acknowledged messages are only in a ledger, and %d were lost", account.Ledger, account.Nowhere.Len())
+	if account := checkConverged(t, r, w); account.Ledger > 0 || account.Lost.Len() > 0 {
+		t.Errorf("I1: %d acknowledged messages are only in a ledger, and %d were lost", account.Ledger, account.Lost.Len())
 	}
 	l.check(t, window)
 }
@@ -89,7 +89,7 @@ func TestSlowClientFailoverLatency(t *testing.T) {
 		ok := t.Run(fmt.Sprintf("%s is %s, loss %d", lost, how, i+1), func(t *testing.T) {
 			c := newGatewayClient(t, r, lost)
 			c.until(t, lost)
-			keepUp(t, clients[i%3:i%3+1])
+			checkAckRate(t, clients[i%3:i%3+1])
 			lose(r, t, lost)
 			began := time.Now()
 			for err := c.elsewhere(t.Context(), lost); err != nil; err = c.elsewhere(t.Context(), lost) {

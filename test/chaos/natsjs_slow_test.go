@@ -127,19 +127,19 @@ func (w *logHistories) check(t *testing.T) {
 		Producer: func(id string) string { return strings.TrimSuffix(id, lineOf(id)) },
 	}
 	for log, h := range w.histories {
-		var holdings []Holding
+		var logCopies []LogCopy
 		for _, region := range w.regions {
-			holding, err := h.holdWithRetry(t.Context(), region, log)
+			logCopy, err := h.readCopyWithRetry(t.Context(), region, log)
 			if err != nil {
 				t.Fatal(err)
 			}
-			holdings = append(holdings, holding)
+			logCopies = append(logCopies, logCopy)
 		}
-		account, err := h.Evaluate(holdings, opts)
-		if err != nil || account.Nowhere.Len() > 0 {
-			t.Errorf("I1: %s: %d acknowledged messages were lost, %v", log, account.Nowhere.Len(), err)
+		account, err := h.Evaluate(logCopies, opts)
+		if err != nil || account.Lost.Len() > 0 {
+			t.Errorf("I1: %s: %d acknowledged messages were lost, %v", log, account.Lost.Len(), err)
 		}
-		t.Logf("%s: %d acknowledged, %d held", log, account.Acked, len(holdings[0].Entries))
+		t.Logf("%s: %d acknowledged, %d held", log, account.Acked, len(logCopies[0].Entries))
 	}
 }
 
@@ -225,7 +225,7 @@ func (a *natsJS) record(line appEvent, w *logHistories, l *groupWorkload) {
 		a.acks = append(a.acks, ack{time.Now(), line.Stream})
 		a.mu.Unlock()
 	case "work":
-		h.Saw(a.region, line.Offset, See(line.Subject, line.ID, []byte(line.Body)))
+		h.RecordRead(a.region, line.Offset, DigestMessage(line.Subject, line.ID, []byte(line.Body)))
 		at := time.UnixMilli(line.At)
 		l.record(position{line.Stream, line.Offset}, delivery{region: a.region, began: at, acked: at})
 	case "finish":

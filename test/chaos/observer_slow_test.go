@@ -68,7 +68,7 @@ func observe(ctx context.Context, t testing.TB, r *Regions, region string) *stat
 		if s.region != region {
 			continue
 		}
-		broker := cmp.Or(s.own, &s.Region)
+		broker := cmp.Or(s.direct, &s.Region)
 		nc, err := nats.Connect(broker.NATS, nats.MaxReconnects(-1), nats.ReconnectWait(50*time.Millisecond), nats.ReconnectJitter(0, 0), nats.ReconnectBufSize(-1),
 			nats.IgnoreDiscoveredServers(), nats.RetryOnFailedConnect(true), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 		if err != nil {

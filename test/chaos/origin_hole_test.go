@@ -81,28 +81,28 @@ func punchHole(t *testing.T, r *Regions, h *History) {
 }
 
 // awaitEqual waits until every region holds the same n entries, and checks them.
-func awaitEqual(t *testing.T, r *Regions, h *History, n int, holes geo.Ranges) Account {
+func awaitEqual(t *testing.T, r *Regions, h *History, n int, holes geo.Ranges) LossSummary {
 	t.Helper()
-	var account Account
+	var account LossSummary
 	testkit.Await(t, 40*time.Second, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
-		var holdings []Holding
+		var logCopies []LogCopy
 		for _, region := range r.All() {
-			holding, err := h.holdAtLeast(ctx, region, stream("us-east"), n)
-			if err == nil && len(holding.Entries) != n {
-				err = fmt.Errorf("%s holds %d entries, not %d", region.Name, len(holding.Entries), n)
+			logCopy, err := h.readCopyUpTo(ctx, region, stream("us-east"), n)
+			if err == nil && len(logCopy.Entries) != n {
+				err = fmt.Errorf("%s holds %d entries, not %d", region.Name, len(logCopy.Entries), n)
 			}
 			if err != nil {
 				return fmt.Errorf("%w; links: %s", err, r.linksOf(t, region.Name))
 			}
-			if len(holding.Epochs) < 2 {
-				return fmt.Errorf("the epochs are %s in %s", holding.Epochs, region.Name)
+			if len(logCopy.Epochs) < 2 {
+				return fmt.Errorf("the epochs are %s in %s", logCopy.Epochs, region.Name)
 			}
-			holdings = append(holdings, holding)
+			logCopies = append(logCopies, logCopy)
 		}
 		var err error
-		account, err = h.Evaluate(holdings, CheckOptions{Holes: holes, Ledger: r.ledgers(t)["us-east"]})
+		account, err = h.Evaluate(logCopies, CheckOptions{Holes: holes, Ledger: r.ledgers(t)["us-east"]})
 		return err
 	})
 	verified(t, r)
@@ -136,7 +136,7 @@ func TestOriginWithHoleIsRebuiltFromReplicas(t *testing.T) {
 	punchHole(t, r, h)
 	r.Restart(t, "us-east")
 	fill(t, r, h, 241, 260)
-	if a := awaitEqual(t, r, h, 260, nil); a.Nowhere.Len() > 0 || a.Ledger > 0 {
+	if a := awaitEqual(t, r, h, 260, nil); a.Lost.Len() > 0 || a.Ledger > 0 {
 		t.Errorf("%+v", a)
 	}
 }
@@ -155,7 +155,7 @@ func TestRebuiltOriginKeepsUnreplicatedTail(t *testing.T) {
 	r.Restart(t, "eu-west")
 	r.site(t, "us-east").awaitReady(t)
 	fill(t, r, h, 261, 270)
-	if a := awaitEqual(t, r, h, 270, nil); a.Nowhere.Len() > 0 {
+	if a := awaitEqual(t, r, h, 270, nil); a.Lost.Len() > 0 {
 		t.Errorf("%+v", a)
 	}
 }
@@ -173,12 +173,12 @@ func TestUnrecoverableHoleIsReported(t *testing.T) {
 	r.Launch(t, "us-east")
 	r.Restart(t, "eu-west")
 	r.site(t, "us-east").awaitReady(t)
-	holding, err := holeHistory().Hold(t.Context(), r.site(t, "us-east").Region, stream("us-east"))
+	logCopy, err := holeHistory().ReadCopy(t.Context(), r.site(t, "us-east").Region, stream("us-east"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	left := map[uint64]bool{}
-	for _, e := range holding.Entries {
+	for _, e := range logCopy.Entries {
 		left[e.Offset] = true
 	}
 	var lostOffsets []uint64
@@ -193,11 +193,11 @@ func TestUnrecoverableHoleIsReported(t *testing.T) {
 	holes := ranges(lostOffsets)
 	fill(t, r, h, 241, 250)
 	account := awaitEqual(t, r, h, 250-len(lostOffsets), holes)
-	if account.Nowhere.Len() != uint64(len(lostOffsets)) {
-		t.Errorf("I8: %d messages were lost, but %d are counted", len(lostOffsets), account.Nowhere.Len())
+	if account.Lost.Len() != uint64(len(lostOffsets)) {
+		t.Errorf("I8: %d messages were lost, but %d are counted", len(lostOffsets), account.Lost.Len())
 	}
 	out, _ := testkit.Run(t, "events", "--admin", r.All()[0].Admin)
-	if reported := offsetsWrittenOff(out)["us-east"]; !slices.Equal(reported, holes) {
+	if reported := parseReportedLoss(out)["us-east"]; !slices.Equal(reported, holes) {
 		t.Errorf("I5: events report %v, but %v were lost:\n%s", reported, holes, out)
 	}
 }
@@ -237,7 +237,7 @@ func TestOriginKilledDuringRebuild(t *testing.T) {
 	r.Rate(t, "us-east", "eu-west", 0)
 	r.site(t, "us-east").awaitReady(t)
 	fill(t, r, h, 241, 250)
-	if a := awaitEqual(t, r, h, 250, nil); a.Nowhere.Len() > 0 {
+	if a := awaitEqual(t, r, h, 250, nil); a.Lost.Len() > 0 {
 		t.Errorf("%+v", a)
 	}
 }
@@ -262,7 +262,7 @@ func TestHoleRemainsWhileReplicaIsDown(t *testing.T) {
 	r.Kill(t, "us-east")
 	r.Restart(t, "us-east")
 	fill(t, r, h, 246, 250)
-	if a := awaitEqual(t, r, h, 250, nil); a.Nowhere.Len() > 0 {
+	if a := awaitEqual(t, r, h, 250, nil); a.Lost.Len() > 0 {
 		t.Errorf("%+v", a)
 	}
 }

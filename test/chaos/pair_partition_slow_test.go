@@ -110,7 +110,7 @@ func (c *publishers) awaitProgress(node string) {
 // checkOneWriterPerEpoch checks that each epoch has one writer (I7) and that epochs do not overlap.
 func (c *publishers) checkOneWriterPerEpoch() {
 	c.t.Helper()
-	held, err := c.Hold(c.t.Context(), c.nodes[pairNodes[0]].Region, stream("us-east"))
+	held, err := c.ReadCopy(c.t.Context(), c.nodes[pairNodes[0]].Region, stream("us-east"))
 	if err != nil {
 		c.t.Fatal(err)
 	}

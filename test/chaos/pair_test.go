@@ -235,18 +235,18 @@ func (p *pair) checkConvergedAt(region, all []string) (lost int) {
 func (p *pair) checkLogConverged(history *History, stream string, region, all []string) (lost int) {
 	p.t.Helper()
 	ledger := map[uint64]string{}
-	var holdings []Holding
+	var logCopies []LogCopy
 	testkit.Await(p.t, 2*time.Minute, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 20*time.Second) // a request to a node that just restarted may be lost
 		defer cancel()
-		holdings = nil
+		logCopies = nil
 		for _, name := range all {
-			h, err := history.Hold(ctx, p.nodes[name].Region, stream)
+			h, err := history.ReadCopy(ctx, p.nodes[name].Region, stream)
 			if err != nil {
 				return err
 			}
-			if holdings = append(holdings, h); len(h.Entries) != len(holdings[0].Entries) || h.Epochs.String() != holdings[0].Epochs.String() {
-				return fmt.Errorf("%s holds %d entries in epochs %s, %s %d in %s", name, len(h.Entries), h.Epochs, all[0], len(holdings[0].Entries), holdings[0].Epochs)
+			if logCopies = append(logCopies, h); len(h.Entries) != len(logCopies[0].Entries) || h.Epochs.String() != logCopies[0].Epochs.String() {
+				return fmt.Errorf("%s holds %d entries in epochs %s, %s %d in %s", name, len(h.Entries), h.Epochs, all[0], len(logCopies[0].Entries), logCopies[0].Epochs)
 			}
 		}
 		return nil
@@ -254,11 +254,11 @@ func (p *pair) checkLogConverged(history *History, stream string, region, all []
 	for offset, id := range p.ledger(region)[stream] {
 		ledger[offset] = history.name(id)
 	}
-	account, err := history.Evaluate(holdings, CheckOptions{Order: p.order, Ledger: ledger, ExactLedger: true})
-	if err != nil || account.Nowhere.Len() > 0 && !p.lossAllowed {
-		p.t.Fatalf("I1: %v; lost: %v\n%s", err, account.Nowhere, p.recentOutput())
+	account, err := history.Evaluate(logCopies, CheckOptions{Order: p.order, Ledger: ledger, ExactLedger: true})
+	if err != nil || account.Lost.Len() > 0 && !p.lossAllowed {
+		p.t.Fatalf("I1: %v; lost: %v\n%s", err, account.Lost, p.recentOutput())
 	}
-	p.t.Logf("%s: %d acknowledged, %d of them in a ledger, %d lost, epochs %s", stream, account.Acked, account.Ledger, account.Nowhere.Len(), holdings[0].Epochs)
+	p.t.Logf("%s: %d acknowledged, %d of them in a ledger, %d lost, epochs %s", stream, account.Acked, account.Ledger, account.Lost.Len(), logCopies[0].Epochs)
 	return account.Ledger
 }
 

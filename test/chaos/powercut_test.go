@@ -37,7 +37,7 @@ func after(t testing.TB, d time.Duration) {
 }
 
 // checkConverged stops the workload, waits until all replicas have caught up, runs the checker and returns its account.
-func checkConverged(t *testing.T, r *Regions, load *Workload) Account {
+func checkConverged(t *testing.T, r *Regions, load *Workload) LossSummary {
 	t.Helper()
 	load.Finish(t, convergeTimeout)
 	var ends map[string]uint64
@@ -48,11 +48,11 @@ func checkConverged(t *testing.T, r *Regions, load *Workload) Account {
 		return err
 	})
 	verified(t, r)
-	load.AllowWrittenOff(t, r)
+	load.AllowReportedLoss(t, r)
 	account, err := load.Evaluate(t.Context(), r.ledgers(t))
 	if err != nil {
 		t.Error(err)
 	}
-	t.Logf("%d acknowledged, of which %d are in a ledger and %d are lost", account.Acked, account.Ledger, account.Nowhere.Len())
+	t.Logf("%d acknowledged, of which %d are in a ledger and %d are lost", account.Acked, account.Ledger, account.Lost.Len())
 	return account
 }

@@ -58,7 +58,7 @@ func (p *producer) publish(ctx context.Context, n int) {
 		cancel()
 		if err == nil {
 			p.history.Acked(strconv.Itoa(n), ack.Sequence)
-			p.history.Saw(p.region, ack.Sequence, See(m.Subject, id, m.Data))
+			p.history.RecordRead(p.region, ack.Sequence, DigestMessage(m.Subject, id, m.Data))
 			return
 		}
 		select {

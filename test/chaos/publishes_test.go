@@ -33,14 +33,14 @@ func publishTo(ctx context.Context, t *testing.T, rate int, subject, url string,
 		t.Fatal(err)
 	}
 	p := &publishLoad{subject: subject}
-	p.group.Go(func() { atPace(ctx, rate, func(number int) { p.publish(js, strconv.Itoa(number)) }) })
+	p.group.Go(func() { atRate(ctx, rate, func(number int) { p.publish(js, strconv.Itoa(number)) }) })
 	return p
 }
 
-// atPace calls each concurrently with 1, 2 and so on, rate times a second until ctx ends, and waits
+// atRate calls each concurrently with 1, 2 and so on, rate times a second until ctx ends, and waits
 // for the calls to return. At most 30 seconds' worth are in flight, which bounds the memory of a
 // test on an overloaded machine.
-func atPace(ctx context.Context, rate int, each func(number int)) {
+func atRate(ctx context.Context, rate int, each func(number int)) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	inFlight := make(chan struct{}, 30*rate)

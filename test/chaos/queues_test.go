@@ -63,11 +63,11 @@ func observeQueues(t *testing.T, r *Regions) map[string]*History {
 func queuesAgree(t *testing.T, r *Regions, histories map[string]*History) (acked int) {
 	t.Helper()
 	for name, h := range histories {
-		var holdings []Holding
+		var logCopies []LogCopy
 		for _, region := range r.All() {
-			holdings = append(holdings, h.awaitAll(t, region, name))
+			logCopies = append(logCopies, h.awaitAll(t, region, name))
 		}
-		if err := h.Check(holdings, positionOf); err != nil {
+		if err := h.Check(logCopies, positionOf); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 		if h.AckCount() == 0 {
@@ -79,16 +79,16 @@ func queuesAgree(t *testing.T, r *Regions, histories map[string]*History) (acked
 }
 
 // awaitAll waits until a region holds as many entries of a stream as were acknowledged.
-func (h *History) awaitAll(t *testing.T, region Region, stream string) (holding Holding) {
+func (h *History) awaitAll(t *testing.T, region Region, stream string) (logCopy LogCopy) {
 	t.Helper()
 	testkit.Await(t, time.Minute, func(ctx context.Context) (err error) {
-		holding, err = h.holdAtLeast(ctx, region, stream, h.AckCount())
-		if err == nil && len(holding.Entries) < h.AckCount() {
-			err = fmt.Errorf("%s holds %d of %d entries of %s", region.Name, len(holding.Entries), h.AckCount(), stream)
+		logCopy, err = h.readCopyUpTo(ctx, region, stream, h.AckCount())
+		if err == nil && len(logCopy.Entries) < h.AckCount() {
+			err = fmt.Errorf("%s holds %d of %d entries of %s", region.Name, len(logCopy.Entries), h.AckCount(), stream)
 		}
 		return err
 	})
-	return holding
+	return logCopy
 }
 
 // publishKeys publishes ascending numbers, retrying each until it is acknowledged. It returns an error if one is stored

@@ -56,7 +56,7 @@ func TestSlowWipedBrokerRecoversItsQueue(t *testing.T) {
 		end()
 		t.Logf("%s is back without its disk; %d messages are acknowledged", lost, queuesAgree(t, r, histories))
 	}
-	wipedAlone(t, r, nodes[0], nodes[1])
+	checkWipeWithoutReplica(t, r, nodes[0], nodes[1])
 }
 
 // The same for a log with one queue.
@@ -77,9 +77,9 @@ func TestSlowWipedBrokerRecoversSingleLog(t *testing.T) {
 	checkConverged(t, r, load)
 }
 
-// wipedAlone wipes a broker while the other region is down, so the cluster itself must know which offsets were used.
+// checkWipeWithoutReplica wipes a broker while the other region is down, so the cluster itself must know which offsets were used.
 // Entries that only eu-west has move to its ledger.
-func wipedAlone(t *testing.T, r *Regions, alive, lost string) {
+func checkWipeWithoutReplica(t *testing.T, r *Regions, alive, lost string) {
 	t.Helper()
 	js := connect(t, r.site(t, alive).Region)
 	ends := func(js jetstream.JetStream) (ends map[string]uint64) {

@@ -62,8 +62,8 @@ func rebuild(t *testing.T, brokers int, how func(*Regions)) {
 		}
 		return nil
 	})
-	if account := checkConverged(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
-		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Nowhere.Len(), account.Ledger)
+	if account := checkConverged(t, r, load); account.Lost.Len() > 0 || account.Ledger > 0 {
+		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Lost.Len(), account.Ledger)
 	}
 	entries, twice, err := group.account(t.Context(), failbackTimeout)
 	if err == nil {

@@ -167,15 +167,15 @@ func (r *recorder) link(path string) (inode uint64, size int64, err error) {
 		return 0, 0, err
 	}
 	inode = inodeOf(info)
-	if err := os.Rename(held, r.held(inode)); err != nil {
+	if err := os.Rename(held, r.linkPath(inode)); err != nil {
 		return 0, 0, err
 	}
 	_ = os.Remove(held) // a rename onto another link to the same file leaves both
 	return inode, info.Size(), nil
 }
 
-// held returns the path of the hard link for an inode.
-func (r *recorder) held(inode uint64) string { return filepath.Join(r.shadow, fmt.Sprint(inode)) }
+// linkPath returns the path of the hard link for an inode.
+func (r *recorder) linkPath(inode uint64) string { return filepath.Join(r.shadow, fmt.Sprint(inode)) }
 
 // lastScanBefore returns the time of the last scan before at. A rollback to at loses all writes after that scan.
 func (r *recorder) lastScanBefore(at time.Time) time.Time {

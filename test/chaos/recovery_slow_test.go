@@ -20,7 +20,7 @@ func TestSlowOriginRestoredFromOldImage(t *testing.T) {
 	reached(t, load, "ap-south", "us-east", 300)
 	lost := outageNow()
 	r.Kill(t, "us-east")
-	r.PutBack(t, "us-east", image)
+	r.RestoreImage(t, "us-east", image)
 	load.RecordDiskLoss("us-east", image.Taken)
 	r.Restart(t, "us-east")
 	reached(t, load, "ap-south", "us-east", 500)

@@ -36,7 +36,7 @@ func TestOriginRecoversTailFromReplica(t *testing.T) {
 	lost := outageNow()
 	since := powerCutLosingTail(t, r, load, rng, "us-east", "eu-west")
 	lost.to = time.Now().Add(ackSyncDelay)
-	left := r.Autopsy(t, "us-east", load.Histories)["us-east"]
+	left := r.InspectDisk(t, "us-east", load.Histories)["us-east"]
 	ahead, err := load.end(t.Context(), "eu-west", "us-east")
 	if err != nil {
 		t.Fatal(err)
@@ -232,7 +232,7 @@ func TestPowerCutOfAllMachines(t *testing.T) {
 	lost := outage{from: r.PowerCut(t, rand.New(rand.NewPCG(seed, 0)), names...)} // group acknowledgements are lost too
 	lost.to = time.Now()
 	for _, name := range names {
-		load.RecordSurvivors(name, r.Autopsy(t, name, load.Histories))
+		load.RecordSurvivors(name, r.InspectDisk(t, name, load.Histories))
 	}
 	for _, name := range names {
 		r.Launch(t, name)
@@ -264,7 +264,7 @@ func TestOriginOpensWithoutUnreachableReplica(t *testing.T) {
 	lost.to = time.Now()
 	r.Heal(t, "us-east", "eu-west")
 	r.Heal(t, "ap-south", "eu-west")
-	r.PutBack(t, "us-east", image)
+	r.RestoreImage(t, "us-east", image)
 	load.RecordDiskLoss("us-east", image.Taken)
 	r.Restart(t, "us-east")
 	reached(t, load, "eu-west", "us-east", 12_500) // beyond the margin
@@ -291,7 +291,7 @@ func reached(t *testing.T, load *Workload, region, origin string, offset uint64)
 	})
 }
 
-func lastOf(h Holding) uint64 {
+func lastOf(h LogCopy) uint64 {
 	if len(h.Entries) == 0 {
 		return 0
 	}

@@ -79,8 +79,8 @@ type site struct {
 	gossip  string // host:port on which it listens
 	relay   *relay // gossip relay, or nil
 	process *testkit.Process
-	// own holds the direct addresses of a master or slave. Clients use its gateway.
-	own *Region
+	// direct holds the direct addresses of a master or slave. Clients use its gateway.
+	direct *Region
 	// run starts geomq on the region's host.
 	run program
 	// recorded enables recorder for the data directory. flushed means that writes are synced before they are
@@ -232,7 +232,7 @@ var insecureClient = &http.Client{Transport: &http.Transport{TLSClientConfig: &t
 func (s *site) awaitReady(t testing.TB) {
 	t.Helper()
 	ready := s.Admin + "/readyz"
-	if s.own != nil {
+	if s.direct != nil {
 		ready = s.Admin + "/healthz"
 	}
 	testkit.Await(t, 60*time.Second, func(ctx context.Context) error {

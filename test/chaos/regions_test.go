@@ -18,12 +18,12 @@ func TestWipedReplicaCatchesUp(t *testing.T) {
 	h := NewHistory()
 	whole := func(region Region) func(context.Context) error {
 		return func(ctx context.Context) error {
-			holding, err := h.holdAtLeast(ctx, region, stream("us-east"), 1500)
-			if err == nil && len(holding.Entries) != 1500 {
-				err = fmt.Errorf("%s holds %d of 1500", region.Name, len(holding.Entries))
+			logCopy, err := h.readCopyUpTo(ctx, region, stream("us-east"), 1500)
+			if err == nil && len(logCopy.Entries) != 1500 {
+				err = fmt.Errorf("%s holds %d of 1500", region.Name, len(logCopy.Entries))
 			}
 			if err == nil {
-				err = h.Check([]Holding{holding}, nil)
+				err = h.Check([]LogCopy{logCopy}, nil)
 			}
 			return err
 		}

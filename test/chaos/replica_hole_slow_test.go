@@ -50,29 +50,29 @@ func cutBlock(t *testing.T, r *Regions, region string, block int) {
 // countEntries returns the number of entries in a region's copy of us-east's log.
 func countEntries(t *testing.T, r *Regions, region string) int {
 	t.Helper()
-	holding, err := NewHistory().Hold(t.Context(), r.site(t, region).Region, stream("us-east"))
+	logCopy, err := NewHistory().ReadCopy(t.Context(), r.site(t, region).Region, stream("us-east"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return len(holding.Entries)
+	return len(logCopy.Entries)
 }
 
 // awaitRepaired waits until the regions hold all n entries, and checks them.
 func awaitRepaired(t *testing.T, r *Regions, h *History, n int, regions ...string) {
 	t.Helper()
 	testkit.Await(t, convergeTimeout, func(ctx context.Context) error {
-		var holdings []Holding
+		var logCopies []LogCopy
 		for _, region := range regions {
-			holding, err := h.holdAtLeast(ctx, r.site(t, region).Region, stream("us-east"), n)
-			if err == nil && len(holding.Entries) != n {
-				err = fmt.Errorf("%s holds %d entries, not %d", region, len(holding.Entries), n)
+			logCopy, err := h.readCopyUpTo(ctx, r.site(t, region).Region, stream("us-east"), n)
+			if err == nil && len(logCopy.Entries) != n {
+				err = fmt.Errorf("%s holds %d entries, not %d", region, len(logCopy.Entries), n)
 			}
 			if err != nil {
 				return fmt.Errorf("%w; links: %s", err, r.linksOf(t, region))
 			}
-			holdings = append(holdings, holding)
+			logCopies = append(logCopies, logCopy)
 		}
-		_, err := h.Evaluate(holdings, CheckOptions{})
+		_, err := h.Evaluate(logCopies, CheckOptions{})
 		return err
 	})
 }
@@ -94,8 +94,8 @@ const (
 	rebuiltText = "rebuilt from "
 )
 
-// threeFilled starts three regions that each hold 250 large entries of us-east.
-func threeFilled(t *testing.T) (*Regions, *History) {
+// startFilledRegions starts three regions that each hold 250 large entries of us-east.
+func startFilledRegions(t *testing.T) (*Regions, *History) {
 	t.Helper()
 	r := StartRegions(t, Options{})
 	h := holeHistory()
@@ -111,7 +111,7 @@ func threeFilled(t *testing.T) (*Regions, *History) {
 // mere process crash.
 func TestSlowReplicaWithHoleIsRebuilt(t *testing.T) {
 	t.Parallel()
-	r, h := threeFilled(t)
+	r, h := startFilledRegions(t)
 
 	r.Kill(t, "eu-west")
 	fillWith(t, r, h, 251, 260, largeBody)
@@ -155,7 +155,7 @@ func reaches(t *testing.T, r *Regions, region string, offset uint64) {
 // removed and the status explains the wait.
 func TestSlowHolesEverywhereAfterAPowerCut(t *testing.T) {
 	t.Parallel()
-	r, h := threeFilled(t)
+	r, h := startFilledRegions(t)
 	for _, region := range r.All() {
 		r.Kill(t, region.Name)
 	}

@@ -10,17 +10,17 @@ import (
 	"geomq/internal/testkit"
 )
 
-// writtenOff matches the event in which an origin reports that messages in the middle of its log are lost in all
+// reportedLoss matches the event in which an origin reports that messages in the middle of its log are lost in all
 // regions. It also accepts the wording of older releases, which upgrade tests run.
-var writtenOff = regexp.MustCompile(`acknowledged (?:messages|entries) of ` + Log + `@(\S+), offsets ([0-9…, ]+), are (?:lost|nowhere)`)
+var reportedLoss = regexp.MustCompile(`acknowledged (?:messages|entries) of ` + Log + `@(\S+), offsets ([0-9…, ]+), are (?:lost|nowhere)`)
 
-// AllowWrittenOff reads the written-off offsets from `geomq events`. Evaluate treats them as holes and counts their
+// AllowReportedLoss reads the written-off offsets from `geomq events`. Evaluate treats them as holes and counts their
 // acknowledged messages as lost.
-func (w *Workload) AllowWrittenOff(t testing.TB, r *Regions) {
+func (w *Workload) AllowReportedLoss(t testing.TB, r *Regions) {
 	t.Helper()
 	for _, s := range r.sites {
 		out, _ := testkit.Run(t, "events", "--kind", "log.deleted", "--admin", s.Admin)
-		for origin, ranges := range offsetsWrittenOff(out) {
+		for origin, ranges := range parseReportedLoss(out) {
 			for _, lost := range ranges {
 				w.lost[origin] = w.lost[origin].Add(lost)
 			}
@@ -28,9 +28,9 @@ func (w *Workload) AllowWrittenOff(t testing.TB, r *Regions) {
 	}
 }
 
-func offsetsWrittenOff(events string) map[string]geo.Ranges {
+func parseReportedLoss(events string) map[string]geo.Ranges {
 	found := map[string]geo.Ranges{}
-	for _, match := range writtenOff.FindAllStringSubmatch(events, -1) {
+	for _, match := range reportedLoss.FindAllStringSubmatch(events, -1) {
 		for span := range strings.SplitSeq(match[2], ", ") {
 			var r geo.Range
 			if n, _ := fmt.Sscanf(span, "%d…%d", &r.First, &r.Last); n == 1 {

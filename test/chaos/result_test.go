@@ -44,8 +44,8 @@ func newResult(mix string, seed uint64, duration time.Duration) *result {
 
 func (r *result) recovered(took time.Duration) { r.Recovery = max(r.Recovery, took.Seconds()) }
 
-func (r *result) account(load *Workload, a Account) {
-	r.Operations, r.Watched, r.Ledger, r.Nowhere = a.Acked, load.SeenCount(), a.Ledger, a.Nowhere.Len()
+func (r *result) account(load *Workload, a LossSummary) {
+	r.Operations, r.Watched, r.Ledger, r.Nowhere = a.Acked, load.SeenCount(), a.Ledger, a.Lost.Len()
 }
 
 // end completes the result after the test, and logs its figures if it passed.

@@ -24,9 +24,9 @@ func TestRetentionOvertakesStoppedReplica(t *testing.T) {
 	ends := func(n uint64) {
 		t.Helper()
 		testkit.Await(t, 20*time.Second, func(ctx context.Context) error {
-			holding, err := h.Hold(ctx, r.All()[1], stream("us-east"))
-			if err == nil && lastOf(holding) != n {
-				err = fmt.Errorf("eu-west ends at %d, not at %d", lastOf(holding), n)
+			logCopy, err := h.ReadCopy(ctx, r.All()[1], stream("us-east"))
+			if err == nil && lastOf(logCopy) != n {
+				err = fmt.Errorf("eu-west ends at %d, not at %d", lastOf(logCopy), n)
 			}
 			return err
 		})

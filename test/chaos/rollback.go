@@ -84,7 +84,7 @@ func (r *recorder) restore(path string, inode uint64) error {
 	if err := errors.Join(ignoreNotExist(os.Remove(path)), os.MkdirAll(filepath.Dir(path), 0o700)); err != nil {
 		return err
 	}
-	return os.Link(r.held(inode), path)
+	return os.Link(r.linkPath(inode), path)
 }
 
 // versionAt returns the version that was current at the given time.

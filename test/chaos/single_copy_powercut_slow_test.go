@@ -129,12 +129,12 @@ func missing(t *testing.T, broker Region, all writtenKeys) int {
 	t.Helper()
 	js := connect(t, broker)
 	var lost atomic.Int64
-	var asking sync.WaitGroup
+	var query sync.WaitGroup
 	slots := make(chan struct{}, 16)
 	for name, entries := range all.streams {
 		for offset, want := range entries {
 			slots <- struct{}{}
-			asking.Go(func() {
+			query.Go(func() {
 				defer func() { <-slots }()
 				err := lab.Until(t.Context(), time.Minute, func(ctx context.Context) error {
 					got, err := entryAt(ctx, js, name, offset)
@@ -151,7 +151,7 @@ func missing(t *testing.T, broker Region, all writtenKeys) int {
 			})
 		}
 	}
-	asking.Wait()
+	query.Wait()
 	return int(lost.Load())
 }
 

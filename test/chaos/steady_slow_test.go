@@ -67,7 +67,7 @@ func (l *steadyLoad) start(t *testing.T, gate string, rate int) {
 	running := make(chan struct{})
 	go func() {
 		defer close(running)
-		atPace(ctx, rate, publish)
+		atRate(ctx, rate, publish)
 	}()
 	l.stop = func() {
 		cancel()
@@ -112,8 +112,8 @@ func publishEverywhere(t *testing.T, r *Regions, histories map[string]*History, 
 	return clients
 }
 
-// keepUp checks that acknowledgements nearly match the publish rate.
-func keepUp(t *testing.T, clients []*steadyLoad) {
+// checkAckRate checks that acknowledgements nearly match the publish rate.
+func checkAckRate(t *testing.T, clients []*steadyLoad) {
 	t.Helper()
 	for _, c := range clients {
 		if got := c.rate(t); got < 0.95*float64(c.pace) {

@@ -48,7 +48,7 @@ func writeStore(t *testing.T, path string) {
 		fillStore(t, region, i*100)
 	}
 	runOperation(t, r, "group", "create", storedGroup, "--topic", Topic, "--max-deliver", "1")
-	rejected := workSome(t, r.All()[0])
+	rejected := consumeSome(t, r.All()[0])
 	runOperation(t, r, "log", "queues", Log, "3", "--region", "us-east")
 	fillStore(t, r.All()[0], 1000)
 	runOperation(t, r, "log", "purge", "EVENTS@us-east", "--before", "10")
@@ -209,8 +209,8 @@ func fillStore(t *testing.T, region Region, from int) {
 	}
 }
 
-// workSome consumes some of the group's messages, and returns how many of them it rejected.
-func workSome(t *testing.T, region Region) (rejected int) {
+// consumeSome consumes some of the group's messages, and returns how many of them it rejected.
+func consumeSome(t *testing.T, region Region) (rejected int) {
 	t.Helper()
 	js := connect(t, region)
 	var messages jetstream.MessageBatch
@@ -243,7 +243,7 @@ func loseTail(t *testing.T, r *Regions) {
 	verified(t, r)
 	r.Kill(t, "eu-west")
 	r.Kill(t, "us-east")
-	r.PutBack(t, "us-east", image)
+	r.RestoreImage(t, "us-east", image)
 	r.Restart(t, "us-east")
 	fillStore(t, r.All()[0], 3000)
 	r.Restart(t, "eu-west")

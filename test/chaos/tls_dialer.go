@@ -12,9 +12,9 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// trust is a nats.Option that uses TLS only with servers that require it. Given a TLS configuration, nats.go would
+// optionalTLS is a nats.Option that uses TLS only with servers that require it. Given a TLS configuration, nats.go would
 // demand TLS from every server.
-func (r Region) trust(o *nats.Options) error {
+func (r Region) optionalTLS(o *nats.Options) error {
 	if r.Secure != nil {
 		o.CustomDialer = optionalTLSDialer{r.Secure}
 	}

@@ -73,7 +73,7 @@ func startRollout(t *testing.T, configure func(*rollout, *configs.Config), regio
 	publishing, stop := context.WithCancel(t.Context())
 	c.stop = stop
 	t.Cleanup(stop)
-	c.roaming = publishTo(publishing, t, 200, "audit.abroad", strings.Join(urls, ","), c.regions.All()[0].trust, nats.MaxReconnects(-1))
+	c.roaming = publishTo(publishing, t, 200, "audit.abroad", strings.Join(urls, ","), c.regions.All()[0].optionalTLS, nats.MaxReconnects(-1))
 	return c
 }
 

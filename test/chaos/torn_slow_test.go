@@ -29,12 +29,12 @@ func TestSlowKillDuringStreamCreation(t *testing.T) {
 			testkit.Await(t, time.Minute, func(ctx context.Context) error {
 				ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 				defer cancel()
-				holding, err := h.holdAtLeast(ctx, region, stream("us-east"), written)
-				if err == nil && len(holding.Entries) != written {
-					err = fmt.Errorf("%s: %s holds %d of %d", after, region.Name, len(holding.Entries), written)
+				logCopy, err := h.readCopyUpTo(ctx, region, stream("us-east"), written)
+				if err == nil && len(logCopy.Entries) != written {
+					err = fmt.Errorf("%s: %s holds %d of %d", after, region.Name, len(logCopy.Entries), written)
 				}
 				if err == nil {
-					err = h.Check([]Holding{holding}, nil)
+					err = h.Check([]LogCopy{logCopy}, nil)
 				}
 				return err
 			})

@@ -60,8 +60,8 @@ func upgrade(t *testing.T, old string, newerOptions []string, brokers int) {
 			}
 		}
 	}
-	if account := checkConverged(t, r, load); account.Nowhere.Len() > 0 || account.Ledger > 0 {
-		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Nowhere.Len(), account.Ledger)
+	if account := checkConverged(t, r, load); account.Lost.Len() > 0 || account.Ledger > 0 {
+		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Lost.Len(), account.Ledger)
 	}
 	work.check(t, away...)
 	if out, code := testkit.Run(t, "events", "--kind", "link.halted", "--admin", r.admin("us-east")); code != 0 || strings.Contains(out, "halted") {
@@ -99,9 +99,9 @@ func checkCommands(t *testing.T, program, node string) {
 	t.Helper()
 	for _, command := range []string{"status", "log ls", "group ls", "events --tail 5", "verify"} {
 		testkit.Await(t, convergeTimeout, func(ctx context.Context) error {
-			asking := exec.CommandContext(ctx, program, append(strings.Fields(command), "--admin", node)...)
-			out, err := asking.CombinedOutput()
-			if err != nil && (command != "status" || asking.ProcessState.ExitCode() != notSafe) {
+			query := exec.CommandContext(ctx, program, append(strings.Fields(command), "--admin", node)...)
+			out, err := query.CombinedOutput()
+			if err != nil && (command != "status" || query.ProcessState.ExitCode() != notSafe) {
 				return fmt.Errorf("%s %s at %s: %w\n%s", program, command, node, err, out)
 			}
 			return nil

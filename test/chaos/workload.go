@@ -82,7 +82,7 @@ func idleWorkload(t testing.TB, r *Regions, origins ...string) *Workload {
 
 func connect(t testing.TB, region Region) jetstream.JetStream {
 	t.Helper()
-	nc, err := nats.Connect(region.NATS, region.trust, nats.MaxReconnects(-1), nats.ReconnectWait(10*time.Millisecond), nats.ReconnectJitter(0, 0),
+	nc, err := nats.Connect(region.NATS, region.optionalTLS, nats.MaxReconnects(-1), nats.ReconnectWait(10*time.Millisecond), nats.ReconnectJitter(0, 0),
 		nats.RetryOnFailedConnect(true), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	if err != nil {
 		t.Fatal(err)
@@ -170,11 +170,11 @@ func (w *Workload) RecordDiskLoss(region string, since time.Time) {
 }
 
 // RecordSurvivors records the result of Autopsy. Everything else on the region's disk counts as lost.
-func (w *Workload) RecordSurvivors(region string, holdings map[string]Holding) {
+func (w *Workload) RecordSurvivors(region string, logCopies map[string]LogCopy) {
 	w.RecordDiskLoss(region, time.Time{})
-	for origin, holding := range holdings {
-		for _, e := range holding.Entries {
-			w.Histories[origin].Saw(region, e.Offset, e.What)
+	for origin, logCopy := range logCopies {
+		for _, e := range logCopy.Entries {
+			w.Histories[origin].RecordRead(region, e.Offset, e.What)
 		}
 	}
 }
@@ -182,24 +182,24 @@ func (w *Workload) RecordSurvivors(region string, holdings map[string]Holding) {
 // Check compares the final state of the regions with all reads and acknowledgements.
 func (w *Workload) Check(ctx context.Context) error {
 	account, err := w.Evaluate(ctx, nil)
-	if err == nil && account.Nowhere.Len() > 0 {
-		err = fmt.Errorf("I1: %d acknowledged messages were lost", account.Nowhere.Len())
+	if err == nil && account.Lost.Len() > 0 {
+		err = fmt.Errorf("I1: %d acknowledged messages were lost", account.Lost.Len())
 	}
 	return err
 }
 
 // Evaluate is like Check, but tolerates disk faults and returns the fate of the acknowledged messages. ledger holds the
 // message IDs in any ledger, by origin and offset.
-func (w *Workload) Evaluate(ctx context.Context, ledger map[string]map[uint64]string) (Account, error) {
+func (w *Workload) Evaluate(ctx context.Context, ledger map[string]map[uint64]string) (LossSummary, error) {
 	w.quit()
-	var sum Account
+	var sum LossSummary
 	var errs []error
 	for origin, h := range w.Histories {
-		holdings, err := w.hold(ctx, origin)
+		logCopies, err := w.readCopies(ctx, origin)
 		if err != nil {
 			return sum, err
 		}
-		account, err := h.Evaluate(holdings, CheckOptions{Order: positionOf, Ledger: ledger[origin], Holes: w.lost[origin]})
+		account, err := h.Evaluate(logCopies, CheckOptions{Order: positionOf, Ledger: ledger[origin], Holes: w.lost[origin]})
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", stream(origin), err))
 		}
@@ -208,24 +208,24 @@ func (w *Workload) Evaluate(ctx context.Context, ledger map[string]map[uint64]st
 	return sum, errors.Join(errs...)
 }
 
-func (w *Workload) hold(ctx context.Context, origin string) ([]Holding, error) {
-	var holdings []Holding
+func (w *Workload) readCopies(ctx context.Context, origin string) ([]LogCopy, error) {
+	var logCopies []LogCopy
 	for _, region := range w.regions {
-		var holding Holding
+		var logCopy LogCopy
 		err := lab.Until(ctx, time.Minute, func(ctx context.Context) (err error) {
 			trying, cancel := context.WithTimeout(ctx, 20*time.Second) // a busy broker may drop the consumer, which would block forever
 			defer cancel()
-			if holding, err = w.Histories[origin].Hold(trying, region, stream(origin)); err != nil {
-				err = fmt.Errorf("read %s in %s (got %d entries): %w", stream(origin), region.Name, len(holding.Entries), err)
+			if logCopy, err = w.Histories[origin].ReadCopy(trying, region, stream(origin)); err != nil {
+				err = fmt.Errorf("read %s in %s (got %d entries): %w", stream(origin), region.Name, len(logCopy.Entries), err)
 			}
 			return err
 		})
 		if err != nil {
 			return nil, err
 		}
-		holdings = append(holdings, holding)
+		logCopies = append(logCopies, logCopy)
 	}
-	return holdings, nil
+	return logCopies, nil
 }
 
 // SeenCount is the number of offsets at which readers or producers saw something.

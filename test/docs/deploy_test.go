@@ -24,13 +24,13 @@ func TestAlertsAndDashboardsUseServedMetrics(t *testing.T) {
 			t.Errorf("no node serves %s", name)
 		}
 	}
-	alerts, books := strings.Count(rules, "- alert:"), regexp.MustCompile(`runbook: (\S+)#(\S+)`).FindAllStringSubmatch(rules, -1)
-	if len(books) != alerts {
-		t.Errorf("%d alerts have %d runbook links", alerts, len(books))
+	alerts, runbooks := strings.Count(rules, "- alert:"), regexp.MustCompile(`runbook: (\S+)#(\S+)`).FindAllStringSubmatch(rules, -1)
+	if len(runbooks) != alerts {
+		t.Errorf("%d alerts have %d runbook links", alerts, len(runbooks))
 	}
-	for _, book := range books {
-		if !slices.Contains(anchors(read(t, book[1])), book[2]) {
-			t.Errorf("%s has no heading #%s", book[1], book[2])
+	for _, runbook := range runbooks {
+		if !slices.Contains(anchors(read(t, runbook[1])), runbook[2]) {
+			t.Errorf("%s has no heading #%s", runbook[1], runbook[2])
 		}
 	}
 }

@@ -15,20 +15,20 @@ import (
 	"geomq/internal/testkit"
 )
 
-// sequels maps pages to the page whose deployments they continue to use.
-var sequels = map[string]string{"docs/backup.md": "docs/operating.md"}
+// prerequisites maps pages to the page whose deployments they continue to use.
+var prerequisites = map[string]string{"docs/backup.md": "docs/operating.md"}
 
 // TestTheGuides runs the sh blocks of README.md and of every document below docs/.
 func TestTheGuides(t *testing.T) {
 	t.Parallel()
 	for _, document := range documents(t) {
-		if sequels[document] != "" {
+		if prerequisites[document] != "" {
 			continue
 		}
 		all := scripts(t, document)
-		for sequel, first := range sequels {
+		for prerequisite, first := range prerequisites {
 			if first == document {
-				all = append(all, scripts(t, sequel)...)
+				all = append(all, scripts(t, prerequisite)...)
 			}
 		}
 		for _, s := range scenarios(all) {

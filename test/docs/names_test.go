@@ -38,7 +38,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 func anchors(document string) (all []string) {
 	for _, heading := range heading.FindAllStringSubmatch(document, -1) {
 		text := strings.ToLower(link.ReplaceAllString(heading[1], "]"))
-		text = strings.ReplaceAll(besideWords.ReplaceAllString(text, ""), " ", "-")
+		text = strings.ReplaceAll(punctuation.ReplaceAllString(text, ""), " ", "-")
 		anchor := text
 		for n := 1; slices.Contains(all, anchor); n++ {
 			anchor = fmt.Sprintf("%s-%d", text, n)
@@ -50,7 +50,7 @@ func anchors(document string) (all []string) {
 
 var (
 	heading     = regexp.MustCompile(`(?m)^#+ (.+)$`)
-	besideWords = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
+	punctuation = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
 )
 
 // fileName matches source file names in design pages: `fence.go`, `operations*.go`.
