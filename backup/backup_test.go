@@ -204,7 +204,7 @@ func TestStandaloneCopyIsCompleteAndIsolated(t *testing.T) {
 	must(client.Do(t.Context(), admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 100}, nil))(t)
 	awaitSeals(t, live, "ORDERS@us-east", 2048)
 	if got := live.work(t, 20); got != 20 {
-		t.Fatalf("the group has worked up to %d", got)
+		t.Fatalf("the group has processed up to %d", got)
 	}
 	guest := must(admin.Login{User: "guest", Password: "secret"}.Client(live.Admin(), nil))(t)
 	if _, err := (&backup.Nodes{Client: guest}).Region(t.Context()); !errors.Is(err, admin.ErrForbidden) {
@@ -291,7 +291,7 @@ func expectIsolated(t *testing.T, live, again *region) {
 			if n := len(st.Regions[0].Nodes); n != 1 {
 				t.Fatalf("%d nodes are one region", n)
 			}
-			return slices.ContainsFunc(st.Verdict.Troubles, func(trouble admin.Problem) bool { return strings.Contains(fmt.Sprint(trouble), "rejects gossip") })
+			return slices.ContainsFunc(st.Verdict.Troubles, func(problem admin.Problem) bool { return strings.Contains(fmt.Sprint(problem), "rejects gossip") })
 		})
 	}
 }
@@ -332,7 +332,7 @@ func TestInterruptedAndCorruptBackups(t *testing.T) {
 		t.Fatalf("a backup that was cut off is there: %v", x)
 	}
 	if all := must(backup.List(t.Context(), openStore(t, at)))(t); len(all) != 1 || len(check(t, at, whole).Damage) > 0 {
-		t.Fatalf("the backup from before is not what it was: %v", all)
+		t.Fatalf("the earlier backup has changed: %v", all)
 	}
 	taken := live.backUp(t, at, 1)
 	if _, bytes := taken.Totals(); taken.Written > bytes/2 {
@@ -362,7 +362,7 @@ func TestInterruptedAndCorruptBackups(t *testing.T) {
 		t.Error("a part of it is left")
 	}
 	if r := check(t, at, live.backUp(t, at, 1)); len(r.Damage) > 0 {
-		t.Errorf("the next backup uses what is damaged: %v", r.Damage)
+		t.Errorf("the next backup reuses corrupt data: %v", r.Damage)
 	}
 	if err := backup.Prune(t.Context(), openStore(t, at), "us-east", taken.Region.Deployment, 1, time.Now().AddDate(0, 1, 0)); err != nil {
 		t.Fatal(err)

@@ -236,7 +236,7 @@ func (c *contents) probe() {
 				continue
 			}
 			if origin := from[0] + " " + from[1]; seen[origin] {
-				t.Errorf("%s has taken message %s again", name, origin)
+				t.Errorf("%s accepted message %s again", name, origin)
 			} else {
 				seen[origin] = true
 			}

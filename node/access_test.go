@@ -592,7 +592,7 @@ func TestStatusReportsProblemsOfUsersFiles(t *testing.T) {
 			st, err = api.Status(ctx, admin.ScopeAll)
 			for _, text := range want {
 				if got := fmt.Sprint(st.Verdict.Troubles); err == nil && !strings.Contains(got, text) {
-					err = fmt.Errorf("no trouble has %q: %s", text, got)
+					err = fmt.Errorf("no problem contains %q: %s", text, got)
 				}
 			}
 			return err

@@ -39,7 +39,7 @@ func TestClientStreamsRespectDiskLimits(t *testing.T) {
 		t.Helper()
 		testkit.Await(t, startTimeout, func(ctx context.Context) error {
 			if put("c", 1) == nil {
-				return fmt.Errorf("the bucket takes keys")
+				return fmt.Errorf("the bucket accepts keys")
 			}
 			_, err := js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "more"})
 			if err == nil || !strings.Contains(err.Error(), reason) {
@@ -56,7 +56,7 @@ func TestClientStreamsRespectDiskLimits(t *testing.T) {
 	w.stop("us-east")
 	testkit.Await(t, startTimeout, func(context.Context) error { // the surviving region knows of the stream
 		if own := w.nodes["eu-west"].Backend().Local().Own; len(own) != 1 || !slices.Equal(own[0].Streams, []string{"KV_conf"}) {
-			return fmt.Errorf("status says %+v", own)
+			return fmt.Errorf("status reports %+v", own)
 		}
 		return nil
 	})

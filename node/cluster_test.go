@@ -57,10 +57,10 @@ func TestClusterWithFullDisksAndLostFence(t *testing.T) {
 	parallel.Long(t)
 	w, brokers := newCluster(t)
 	for _, name := range brokers {
-		w.nodes[name].Event(testRecord("trouble of "+string(name), "trouble of "+string(name)))
+		w.nodes[name].Event(testRecord("problem of "+string(name), "problem of "+string(name)))
 	}
 	for _, name := range brokers {
-		w.awaitEvent("eu-west", "us-east", "trouble of "+string(name))
+		w.awaitEvent("eu-west", "us-east", "problem of "+string(name))
 	}
 	last := w.publish(w.client(brokers[0]), 50)
 	w.holds("eu-west", orders.Stream(), last)

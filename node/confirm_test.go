@@ -25,7 +25,7 @@ func (w *deployment) requestConfirm(region geo.Region, stream, request string) c
 	defer nc.Close()
 	reply, err := nc.Request("geomq.confirm."+stream, []byte(request), 30*time.Second)
 	if err != nil {
-		w.t.Fatalf("ask %s about %s: %v", region, stream, err)
+		w.t.Fatalf("query %s about %s: %v", region, stream, err)
 	}
 	var answer confirm.Answer
 	if err := json.Unmarshal(reply.Data, &answer); err != nil {
@@ -34,7 +34,7 @@ func (w *deployment) requestConfirm(region geo.Region, stream, request string) c
 	return answer
 }
 
-func states(a confirm.Answer) map[geo.Region]confirm.State {
+func confirmStates(a confirm.Answer) map[geo.Region]confirm.State {
 	states := map[geo.Region]confirm.State{}
 	for _, h := range a.Regions {
 		states[h.Region] = h.State
@@ -57,26 +57,26 @@ func TestOtherRegionsConfirmMessage(t *testing.T) {
 		t.Fatal(err)
 	}
 	both := w.requestConfirm("us-east", ack.Stream, `{"offset": 1, "regions": 2, "timeout": "30s"}`)
-	if got := states(both); !both.Confirmed || got["eu-west"] != confirm.Held || got["ap-south"] != confirm.Flushed || len(both.Digest) != 32 {
+	if got := confirmStates(both); !both.Confirmed || got["eu-west"] != confirm.Held || got["ap-south"] != confirm.Flushed || len(both.Digest) != 32 {
 		t.Fatalf("%+v", both)
 	}
 	if there := w.requestConfirm("eu-west", ack.Stream, `{"offset": 1, "regions": 2, "timeout": "30s"}`); !there.Confirmed || there.Digest != both.Digest {
-		t.Errorf("asked in another region: %+v, want %+v", there, both)
+		t.Errorf("queried in another region: %+v, want %+v", there, both)
 	}
 
 	w.stop("ap-south")
 	if ack, err = js.Publish(t.Context(), "orders.x", []byte("pay again")); err != nil {
 		t.Fatal(err)
 	}
-	if one := w.requestConfirm("us-east", ack.Stream, "2"); !one.Confirmed || states(one)["eu-west"] != confirm.Held {
+	if one := w.requestConfirm("us-east", ack.Stream, "2"); !one.Confirmed || confirmStates(one)["eu-west"] != confirm.Held {
 		t.Errorf("one region is enough: %+v", one)
 	}
 	two := w.requestConfirm("us-east", ack.Stream, `{"offset": 2, "regions": 2, "timeout": "1500ms"}`)
-	if got := states(two); two.Confirmed || got["eu-west"] != confirm.Held || got["ap-south"] != confirm.Silent {
-		t.Errorf("one region is away: %+v", two)
+	if got := confirmStates(two); two.Confirmed || got["eu-west"] != confirm.Held || got["ap-south"] != confirm.Silent {
+		t.Errorf("one region is down: %+v", two)
 	}
-	if later := w.requestConfirm("us-east", ack.Stream, `{"offset": 3, "timeout": "1500ms"}`); later.Confirmed || states(later)["eu-west"] != confirm.Behind {
-		t.Errorf("an offset that is yet to come: %+v", later)
+	if later := w.requestConfirm("us-east", ack.Stream, `{"offset": 3, "timeout": "1500ms"}`); later.Confirmed || confirmStates(later)["eu-west"] != confirm.Behind {
+		t.Errorf("a future offset: %+v", later)
 	}
 	for stream, request := range map[string]string{ack.Stream: "?", "BILLS@us-east": "1", "GEOMQ@us-east": "1", "ORDERS@eu-west": `{"offset":1,"regions":3}`} {
 		if wrong := w.requestConfirm("us-east", stream, request); wrong.Error == "" || wrong.Confirmed {

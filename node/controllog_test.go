@@ -101,7 +101,7 @@ func TestControlWritersSupersedeEachOther(t *testing.T) {
 		wantTexts(t, m, "second", "third")
 		<-one.PutReliable(control.Record{}, nil)
 		if last, known := one.Last("a"); !known || last.Text != "third" || one.End() != 3 {
-			t.Errorf("it knows of %q at %d, %v", last.Text, one.End(), known)
+			t.Errorf("it reports %q at %d, %v", last.Text, one.End(), known)
 		}
 	})
 }

@@ -17,7 +17,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/schedule"
-	geostates "geomq/geo/states"
+	"geomq/geo/states"
 	"geomq/internal/testkit"
 )
 
@@ -25,7 +25,7 @@ import (
 func newDelayingDeployment(t *testing.T) *deployment {
 	w := newDeployment(t, func(c *configs.Config) { enableDelayed(c); quickFailover(c) }, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	return w
 }

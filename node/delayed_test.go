@@ -23,7 +23,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/schedule"
-	geostates "geomq/geo/states"
+	"geomq/geo/states"
 	waiting "geomq/internal/delayed"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
@@ -76,7 +76,7 @@ func (w *deployment) deliveries(region geo.Region) map[string][]string {
 		from := string(entry.Value(e.Header, schedule.Origin))
 		deliveries[from] = append(deliveries[from], string(e.Body))
 		if string(e.Subject) != "orders.paid.42" {
-			w.t.Errorf("%q came under %s", e.Body, e.Subject)
+			w.t.Errorf("%q arrived on subject %s", e.Body, e.Subject)
 		}
 	}
 	return deliveries
@@ -113,7 +113,7 @@ func TestDelayedMessagesAndTransactions(t *testing.T) {
 	}
 	w.awaitDelivered("us-east", strings.TrimPrefix(half, "ORDERS-LATER@"), "committed")
 	if deliveries := w.deliveries("us-east"); len(deliveries) != 2 {
-		t.Errorf("%v came", deliveries)
+		t.Errorf("%v arrived", deliveries)
 	}
 	sent := admin.DropLaterOrder{Log: "ORDERS-LATER@us-east", Offset: 1}
 	if _, err := w.nodes["us-east"].Backend().DropLater(t.Context(), sent, ignoreSteps); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "ORDERS-LATER@us-east/1 was already delivered") {
@@ -217,7 +217,7 @@ func TestOpenTransactionQueriesProducer(t *testing.T) {
 	position := w.schedule(us, "asked", "Deliver-On", "commit", "Producer", "SHOP", "Nats-Msg-Id", "a")
 	w.awaitDelivered("us-east", strings.TrimPrefix(position, "ORDERS-LATER@"), "asked")
 	if q := <-asked; q.Message != position || q.Subject != "orders.paid.42" || q.ID != "a" {
-		t.Errorf("it was asked for %+v", q)
+		t.Errorf("it received the request %+v", q)
 	}
 	orphan := w.schedule(us, "orphan", "Deliver-On", "commit", "Producer", "GONE")
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
@@ -234,13 +234,13 @@ func TestOpenTransactionQueriesProducer(t *testing.T) {
 	if letters, err := w.nodes["us-east"].Backend().DeadLetters(t.Context(), "GONE", 10); err != nil || len(letters) != 1 || letters[0].Subject != "orders.paid.42" {
 		t.Errorf("the dead letters of GONE are %+v, %v", letters, err)
 	}
-	lapsed, _ := schedule.ParsePlace(orphan, "ORDERS-LATER")
-	drop := admin.DropLaterOrder{Log: "ORDERS-LATER@us-east", Offset: lapsed.Offset}
+	expired, _ := schedule.ParsePlace(orphan, "ORDERS-LATER")
+	drop := admin.DropLaterOrder{Log: "ORDERS-LATER@us-east", Offset: expired.Offset}
 	if out, err := w.nodes["us-east"].Backend().DropLater(t.Context(), drop, ignoreSteps); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "dead-lettered") {
 		t.Errorf("a dead letter is dropped: %q, %v", out.Text, err)
 	}
 	if deliveries := w.deliveries("us-east"); len(deliveries) != 1 {
-		t.Errorf("%v came", deliveries)
+		t.Errorf("%v arrived", deliveries)
 	}
 }
 
@@ -371,7 +371,7 @@ func TestDelayedMessagesDuringDrain(t *testing.T) {
 	parallel.Long(t)
 	w := newDeployment(t, func(c *configs.Config) { enableDelayed(c); quickFailover(c) }, "us-east", "eu-west")
 	for region := range w.nodes {
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	const n = 400
 	js := w.client("us-east")
@@ -389,7 +389,7 @@ func TestDelayedMessagesDuringDrain(t *testing.T) {
 				}
 			}
 			if len(deliveries) < want {
-				return fmt.Errorf("%d of %d messages have come", len(deliveries), want)
+				return fmt.Errorf("%d of %d messages have arrived", len(deliveries), want)
 			}
 			return nil
 		})
@@ -408,7 +408,7 @@ func TestDelayedMessagesDuringDrain(t *testing.T) {
 	if count := awaitDelivered(n); count != n {
 		t.Errorf("%d messages were delivered %d times", n, count)
 	}
-	t.Logf("%d messages came in us-east, %d in eu-west", len(w.deliveries("us-east")), len(w.deliveries("eu-west")))
+	t.Logf("%d messages arrived in us-east, %d in eu-west", len(w.deliveries("us-east")), len(w.deliveries("eu-west")))
 }
 
 // checkDeliveryAfterStop schedules messages at all nodes of a region, stops the leader, and waits until each is
@@ -431,7 +431,7 @@ func (w *deployment) checkDeliveryAfterStop(leader geo.Region, nodes ...geo.Regi
 	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		held, err := w.client(at).Stream(ctx, "ORDERS@us-east")
 		if err == nil && held.CachedInfo().State.Msgs != n {
-			err = fmt.Errorf("%d of %d messages have come", held.CachedInfo().State.Msgs, n)
+			err = fmt.Errorf("%d of %d messages have arrived", held.CachedInfo().State.Msgs, n)
 		}
 		return err
 	})

@@ -37,7 +37,7 @@ func (w *deployment) awaitDeletions(region geo.Region, deletions uint64) {
 	w.t.Helper()
 	testkit.Await(w.t, time.Minute, func(context.Context) error {
 		if l := w.log(region); l.Deletions != deletions {
-			return fmt.Errorf("%s knows of %d deletions, not %d; links: %+v", region, l.Deletions, deletions, w.nodes[region].Links())
+			return fmt.Errorf("%s reports %d deletions, not %d; links: %+v", region, l.Deletions, deletions, w.nodes[region].Links())
 		}
 		return nil
 	})

@@ -117,14 +117,14 @@ func TestUnconfirmedDeletionsSurviveCrash(t *testing.T) {
 		t.Errorf("%v have not replied", silent)
 	}
 	j = logs.NewDeletionJournal(m, false)
-	if doubted, err := j.Unverified(t.Context(), orders); !doubted || err != nil || len(j.Unreported(orders, regions)) != 2 {
-		t.Errorf("after a crash: %v, %v, %v", doubted, err, j.Unreported(orders, regions))
+	if unverified, err := j.Unverified(t.Context(), orders); !unverified || err != nil || len(j.Unreported(orders, regions)) != 2 {
+		t.Errorf("after a crash: %v, %v, %v", unverified, err, j.Unreported(orders, regions))
 	}
 	if err := j.MarkVerified(t.Context(), orders); err != nil {
 		t.Fatal(err)
 	}
-	if doubted, err := j.Unverified(t.Context(), orders); doubted || err != nil {
-		t.Errorf("after confirmation: %v, %v", doubted, err)
+	if unverified, err := j.Unverified(t.Context(), orders); unverified || err != nil {
+		t.Errorf("after confirmation: %v, %v", unverified, err)
 	}
 	wantLast(t, j, 0)
 }

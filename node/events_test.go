@@ -62,7 +62,7 @@ func TestEventsAreOrderedByTime(t *testing.T) {
 	first, cursor, more := b.After(nil, 4)
 	rest, _, _ := b.After(cursor, 4)
 	if got := fmt.Sprint(texts(append(first, rest...))); got != "[us-east 1 eu-west 1 us-east 2 us-east 3 eu-west 2 us-east 4]" || !more {
-		t.Errorf("they come as %s, more: %v", got, more)
+		t.Errorf("they arrive as %s, more: %v", got, more)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
-	geostates "geomq/geo/states"
+	"geomq/geo/states"
 	"geomq/internal/testkit"
 )
 
@@ -73,11 +73,11 @@ func TestLocallyConfiguredLogDoesNotBlockFailback(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, quickFailover, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	w.stop("eu-west")
 	delete(w.nodes, "eu-west")
-	w.awaitState("eu-west", geostates.Down, "ap-south")
+	w.awaitState("eu-west", states.Down, "ap-south")
 	w.restart(withLogs(append(w.cfgs["eu-west"].Logs, configs.Log{Name: "STOCK", Topics: []geo.Topic{"stock.>"}})...), "eu-west")
-	w.awaitState("eu-west", geostates.Up, "eu-west")
+	w.awaitState("eu-west", states.Up, "eu-west")
 }

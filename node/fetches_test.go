@@ -18,7 +18,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
-	decided "geomq/geo/states"
+	"geomq/geo/states"
 	"geomq/internal/testkit"
 )
 
@@ -147,7 +147,7 @@ func TestFilteredFetchScansBacklog(t *testing.T) {
 	w.publishOrders("us-east", sold)
 	got, reply := b.receiveAndAck(b.fetchRequest("BILLING", `{"filter":"total > 5","expires":"5ms"}`))
 	if len(got) > 0 || reply.Passed >= sold || reply.Error != "" {
-		t.Errorf("for a request that expires at once came %q, %+v", got, reply)
+		t.Errorf("a request that expires immediately returned %q, %+v", got, reply)
 	}
 	b.publish(9)
 	limit := 0
@@ -189,7 +189,7 @@ func TestFilteredFetchRedeliversAfterMemberCrash(t *testing.T) {
 		died, _ := b.receive(b.fetchRequest(c.group, fetchRequest))
 		// The ten skipped messages are in flight until the broker has processed their acknowledgements.
 		if len(died) < max(c.limit-10, 1) || died[0].Subject != "orders.created.10" {
-			t.Fatalf("%s: %d came", c.group, len(died))
+			t.Fatalf("%s: %d arrived", c.group, len(died))
 		}
 		more, reply := b.receive(b.fetchRequest(c.group, `{"batch":1000,"filter":"total >= 10","expires":"1ms"}`))
 		if n := len(died) + len(more); n > c.limit && time.Since(began) < ackWait {
@@ -198,7 +198,7 @@ func TestFilteredFetchRedeliversAfterMemberCrash(t *testing.T) {
 		testkit.Await(t, startTimeout, func(context.Context) error {
 			got, reply := b.receiveAndAck(b.fetchRequest(c.group, fetchRequest))
 			if !slices.Contains(got, "orders.created.10 x") {
-				return fmt.Errorf("%s: after a member's death came %q, %+v", c.group, got, reply)
+				return fmt.Errorf("%s: after a member failed, got %q, %+v", c.group, got, reply)
 			}
 			return nil
 		})
@@ -226,7 +226,7 @@ func TestFilteredFetchOnReplica(t *testing.T) {
 	w.holds("eu-west", "ORDERS@us-east", 4)
 	w.awaitPart("eu-west", "ORDERS@us-east", func(admin.GroupPart) bool { return true })
 	if got, reply := away.receiveAndAck(away.fetchRequest("BILLING", `{"batch":10,"expires":"500ms"}`)); len(got) > 0 || reply != (group.Fetched{}) {
-		t.Errorf("while us-east works eu-west gets %q, %+v", got, reply)
+		t.Errorf("while us-east is active, eu-west receives %q, %+v", got, reply)
 	}
 	const fetchRequest = `{"batch":10,"filter":"\"Nats-Msg-Id\" like 'b%' and (total is null or total < 6)","expires":"20s"}`
 	if died, reply := home.receive(home.fetchRequest("BILLING", fetchRequest)); len(died) != 2 {
@@ -234,7 +234,7 @@ func TestFilteredFetchOnReplica(t *testing.T) {
 	}
 	w.stop("us-east")
 	for _, region := range []geo.Region{"eu-west", "ap-south"} {
-		w.nodes[region].Decide(decided.Decision{Region: "us-east", State: decided.Down, Term: 1, StandIn: "eu-west"})
+		w.nodes[region].Decide(states.Decision{Region: "us-east", State: states.Down, Term: 1, StandIn: "eu-west"})
 	}
 	var all []string
 	for len(all) < 2 {

@@ -69,7 +69,7 @@ func TestEmbeddedGatewayServesClientsAndMetrics(t *testing.T) {
 		text, err := io.ReadAll(answer.Body)
 		for _, want := range []string{"geomq_gateway_serves 1", `geomq_gateway_backend_state{backend="us-east/us-east-1",region="us-east",state="up"} 1`} {
 			if err == nil && !strings.Contains(string(text), want+"\n") {
-				err = fmt.Errorf("the metrics lack %s", want)
+				err = fmt.Errorf("the metrics do not contain %s", want)
 			}
 		}
 		return err
@@ -133,7 +133,7 @@ func TestGatewayClientsSurviveBrokerKills(t *testing.T) {
 
 	killed := nc.ConnectedServerName()
 	processes[killed].Kill()
-	t.Logf("%s was killed; the next ack came after %s", killed, awaitAck(t, js, 40*time.Second))
+	t.Logf("%s was killed; the next ack arrived after %s", killed, awaitAck(t, js, 40*time.Second))
 
 	var left string
 	for name := range processes {
@@ -174,7 +174,7 @@ func killAndRestartAll(t *testing.T, processes map[string]*testkit.Process, cfgs
 	for name, cfg := range cfgs {
 		processes[name] = testkit.Start(t, "server", "-c", cfg.Data+"/geomq.yaml")
 	}
-	t.Logf("all brokers were killed after %d acks; the next one came after %s", len(ids), awaitAck(t, js, startTimeout))
+	t.Logf("all brokers were killed after %d acks; the next one arrived after %s", len(ids), awaitAck(t, js, startTimeout))
 	var s jetstream.Stream
 	testkit.Await(t, startTimeout, func(ctx context.Context) (err error) { // requests during an election get no reply
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)

@@ -16,7 +16,7 @@ import (
 	"geomq/admin"
 	"geomq/client"
 	"geomq/geo"
-	geostates "geomq/geo/states"
+	"geomq/geo/states"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -74,10 +74,10 @@ func TestQueueCountChangePreservesKeyOrder(t *testing.T) {
 			t.Fatal(err)
 		}
 		if takes := s.CachedInfo().Config.Subjects[0] == "orders.>"; takes != open {
-			t.Errorf("%s takes %v", stream, s.CachedInfo().Config.Subjects)
+			t.Errorf("%s accepts %v", stream, s.CachedInfo().Config.Subjects)
 		}
 	}
-	w.awaitState("us-east", geostates.Up, "us-east")
+	w.awaitState("us-east", states.Up, "us-east")
 	drain := admin.DrainRegionOrder{Region: "us-east"} // must not wait for permanently closed queues
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()

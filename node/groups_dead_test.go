@@ -62,7 +62,7 @@ func TestLargeDeadLetters(t *testing.T) {
 		letters, err := w.nodes["eu-west"].Backend().DeadLetters(ctx, "BILLING", 10)
 		if err != nil || len(letters) != 2 || letters[0].Subject != "orders.large" || letters[1].Subject != "orders.small" {
 			groups, _ := w.nodes["us-east"].Backend().Groups(ctx)
-			return fmt.Errorf("eu-west knows of %+v, %v; us-east says %q; groups: %+v", letters, err, w.log("us-east").Problem, groups)
+			return fmt.Errorf("eu-west reports %+v, %v; us-east reports %q; groups: %+v", letters, err, w.log("us-east").Problem, groups)
 		}
 		return nil
 	})
@@ -75,10 +75,10 @@ func TestLargeDeadLetters(t *testing.T) {
 	select {
 	case size := <-sizes:
 		if size != largest {
-			t.Errorf("the large one comes back with %d bytes", size)
+			t.Errorf("the large message is returned with %d bytes", size)
 		}
 	case <-time.After(20 * time.Second):
-		t.Error("the large one does not come back")
+		t.Error("the large message is not returned")
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
-	decided "geomq/geo/states"
+	"geomq/geo/states"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -130,7 +130,7 @@ func TestGroupSkipsCrossRegionDuplicates(t *testing.T) {
 	did.await(t, len(again)) // all except the unacknowledged one, plus the one with the reused ID
 	w.awaitPart("eu-west", "ORDERS@eu-west", func(p admin.GroupPart) bool { return uint64(p.Floor)+p.Above == uint64(len(again)) })
 
-	w.nodes["eu-west"].Decide(decided.Decision{Region: "us-east", State: decided.Down, Term: 1, StandIn: "eu-west"})
+	w.nodes["eu-west"].Decide(states.Decision{Region: "us-east", State: states.Down, Term: 1, StandIn: "eu-west"})
 	w.startMember("eu-west", "ORDERS@us-east", did, "")
 	did.await(t, 90+30+1)
 	w.awaitPart("eu-west", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.Repeats == 29 && p.Floor == 90 })
@@ -138,8 +138,8 @@ func TestGroupSkipsCrossRegionDuplicates(t *testing.T) {
 	w.start("us-east")
 	w.await("us-east")
 	did.await(t, 90+60+1)
-	w.nodes["us-east"].Decide(decided.Decision{Region: "us-east", State: decided.Up, Term: 2, StandIn: "us-east"})
-	w.nodes["eu-west"].Decide(decided.Decision{Region: "us-east", State: decided.Up, Term: 2, StandIn: "us-east"})
+	w.nodes["us-east"].Decide(states.Decision{Region: "us-east", State: states.Up, Term: 2, StandIn: "us-east"})
+	w.nodes["eu-west"].Decide(states.Decision{Region: "us-east", State: states.Up, Term: 2, StandIn: "us-east"})
 	w.startMember("us-east", "ORDERS@us-east", did, "")
 	w.awaitPart("us-east", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.Repeats == 59 && p.Floor == 150 && p.Region == "us-east" })
 	w.send("us-east", makeIDs("new", 1, 10, 1))
@@ -173,6 +173,6 @@ func (w *deployment) awaitPart(region geo.Region, log string, wanted func(admin.
 				}
 			}
 		}
-		return fmt.Errorf("%s knows %+v, %v", region, all, err)
+		return fmt.Errorf("%s reports %+v, %v", region, all, err)
 	})
 }

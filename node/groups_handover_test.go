@@ -9,7 +9,7 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/group"
-	geostates "geomq/geo/states"
+	"geomq/geo/states"
 	"geomq/internal/testkit"
 )
 
@@ -18,7 +18,7 @@ func TestDrainedRegionCanStopImmediately(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	for region := range w.nodes {
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)

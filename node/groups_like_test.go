@@ -39,7 +39,7 @@ func TestGroupResetToOtherRegionsPosition(t *testing.T) {
 	testkit.Await(t, 20*time.Second, func(context.Context) error { // until ap-south knows the position of eu-west
 		plan, err := reset(true)
 		if want := "group CACHES: ORDERS@us-east/us-east moves from offset 1 to 61"; err != nil || plan.Text != want {
-			return fmt.Errorf("a dry run says %q, %v", plan.Text, err)
+			return fmt.Errorf("a dry run reports %q, %v", plan.Text, err)
 		}
 		return nil
 	})
@@ -80,7 +80,7 @@ func (w *deployment) awaitCommitted(at geo.Region, log string, region geo.Region
 				return nil
 			}
 		}
-		return fmt.Errorf("%s knows %+v", at, all[0].Parts)
+		return fmt.Errorf("%s reports %+v", at, all[0].Parts)
 	})
 }
 
@@ -116,11 +116,11 @@ func TestRedeliveryFollowsBackoff(t *testing.T) {
 		}
 	}
 	if others != 2 {
-		t.Errorf("the others came %d times", others)
+		t.Errorf("the others arrived %d times", others)
 	}
 	for n, want := range backoff {
 		if waited := given[n+1].Sub(given[n]); waited < want*9/10 || waited > want+10*time.Second {
-			t.Errorf("delivery %d came %s after the previous one, want %s", n+2, waited, want)
+			t.Errorf("delivery %d arrived %s after the previous one, want %s", n+2, waited, want)
 		}
 	}
 }

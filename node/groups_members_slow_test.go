@@ -29,7 +29,7 @@ func TestSlowAbandonedMessageDoesNotBlockReassignment(t *testing.T) {
 	testkit.Await(t, time.Minute, func(ctx context.Context) error {
 		if did.count() < 10 {
 			all, err := w.nodes["us-east"].Backend().Groups(ctx)
-			return fmt.Errorf("%d of 10 are done; us-east knows %+v, %v", did.count(), all, err)
+			return fmt.Errorf("%d of 10 are done; us-east reports %+v, %v", did.count(), all, err)
 		}
 		return nil
 	})

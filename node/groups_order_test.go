@@ -17,7 +17,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
-	decided "geomq/geo/states"
+	"geomq/geo/states"
 	"geomq/internal/testkit"
 )
 
@@ -94,7 +94,7 @@ func TestOrderedGroupAcrossFailoverAndFailback(t *testing.T) {
 	w.holds("eu-west", "ORDERS@us-east", 20)
 	w.awaitPart("eu-west", "ORDERS@us-east", func(admin.GroupPart) bool { return true })
 	w.stop("us-east")
-	w.nodes["eu-west"].Decide(decided.Decision{Region: "us-east", State: decided.Down, Term: 1, StandIn: "eu-west"})
+	w.nodes["eu-west"].Decide(states.Decision{Region: "us-east", State: states.Down, Term: 1, StandIn: "eu-west"})
 	w.send("eu-west", numbers(21, 40))
 	c := &orderRecorder{blockAt: 41, resume: make(chan struct{})}
 	w.awaitPart("eu-west", "ORDERS@eu-west", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@us-east" })
@@ -107,7 +107,7 @@ func TestOrderedGroupAcrossFailoverAndFailback(t *testing.T) {
 	w.await("us-east")
 	c.startMember(w, "us-east", "ORDERS@us-east")
 	for _, region := range []geo.Region{"eu-west", "us-east"} {
-		w.nodes[region].Decide(decided.Decision{Region: "us-east", State: decided.Up, Term: 2, StandIn: "us-east"})
+		w.nodes[region].Decide(states.Decision{Region: "us-east", State: states.Up, Term: 2, StandIn: "us-east"})
 	}
 	w.awaitPart("us-east", "ORDERS@us-east", func(p admin.GroupPart) bool { return p.WaitsFor == "ORDERS@eu-west" })
 	w.send("us-east", numbers(61, 80))

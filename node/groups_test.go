@@ -17,7 +17,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
-	decided "geomq/geo/states"
+	"geomq/geo/states"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -230,11 +230,11 @@ func TestGroupScopes(t *testing.T) {
 		for _, region := range threeRegions {
 			all, err := w.nodes[region].Backend().Groups(ctx)
 			if err != nil || len(all) != 2 || len(all[0].Parts) != 3 || len(all[1].Parts) != 9 {
-				return fmt.Errorf("%s knows %+v, %v", region, all, err)
+				return fmt.Errorf("%s reports %+v, %v", region, all, err)
 			}
 			for _, part := range append(all[0].Parts, all[1].Parts...) {
 				if part.Floor != n || part.Left != 0 || part.Above != 0 || len(part.Members) == 0 {
-					return fmt.Errorf("%s knows %+v", region, part)
+					return fmt.Errorf("%s reports %+v", region, part)
 				}
 			}
 		}
@@ -285,13 +285,13 @@ func TestGroupFailoverAndFailback(t *testing.T) {
 				return nil
 			}
 		}
-		return fmt.Errorf("eu-west knows %+v", all)
+		return fmt.Errorf("eu-west reports %+v", all)
 	})
 	w.stop("us-east")
 	w.join("eu-west", "BILLING", did)
 	w.join("ap-south", "BILLING", did)
 	for _, region := range []geo.Region{"eu-west", "ap-south"} {
-		w.nodes[region].Decide(decided.Decision{Region: "us-east", State: decided.Down, Term: 1, StandIn: "eu-west"})
+		w.nodes[region].Decide(states.Decision{Region: "us-east", State: states.Down, Term: 1, StandIn: "eu-west"})
 	}
 	lost := time.Now()
 	testkit.Await(t, 10*time.Second, func(context.Context) error {
@@ -307,7 +307,7 @@ func TestGroupFailoverAndFailback(t *testing.T) {
 	w.await("us-east")
 	w.join("us-east", "BILLING", did)
 	for _, region := range threeRegions {
-		w.nodes[region].Decide(decided.Decision{Region: "us-east", State: decided.Up, Term: 2, StandIn: "us-east"})
+		w.nodes[region].Decide(states.Decision{Region: "us-east", State: states.Up, Term: 2, StandIn: "us-east"})
 	}
 	testkit.Await(t, 30*time.Second, func(ctx context.Context) error {
 		all, _ := w.nodes["ap-south"].Backend().Groups(ctx)
@@ -316,7 +316,7 @@ func TestGroupFailoverAndFailback(t *testing.T) {
 				return nil
 			}
 		}
-		return fmt.Errorf("ap-south knows %+v", all)
+		return fmt.Errorf("ap-south reports %+v", all)
 	})
 	w.publishOrders("us-east", 300)
 	testkit.Await(t, 10*time.Second, func(context.Context) error {
@@ -460,7 +460,7 @@ func TestDeadLetters(t *testing.T) {
 	var letters []admin.DeadLetter
 	testkit.Await(t, 20*time.Second, func(ctx context.Context) error {
 		if letters, err = w.nodes["eu-west"].Backend().DeadLetters(ctx, "BILLING", 10); err != nil || len(letters) != 2 {
-			return fmt.Errorf("eu-west knows of %+v, %v", letters, err)
+			return fmt.Errorf("eu-west reports %+v, %v", letters, err)
 		}
 		return nil
 	})
@@ -579,7 +579,7 @@ func TestGroupSurvivesLeaderChange(t *testing.T) {
 				return nil
 			}
 		}
-		return fmt.Errorf("eu-west knows %+v, %v", all, err)
+		return fmt.Errorf("eu-west reports %+v, %v", all, err)
 	})
 }
 
@@ -673,11 +673,11 @@ func TestCreateGroupWhileRegionIsDown(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, quickFailover, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {
-		w.awaitState(region, decided.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	w.stop("ap-south")
 	delete(w.nodes, "ap-south")
-	w.awaitState("ap-south", decided.Down, "us-east")
+	w.awaitState("ap-south", states.Down, "us-east")
 	var last admin.Step
 	began := time.Now()
 	op := admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 2, AckWait: time.Minute, MaxAckPending: 100}
@@ -729,7 +729,7 @@ func TestStalledGroupIsReportedBeforeFailback(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, region := range threeRegions {
-		w.nodes[region].Decide(decided.Decision{Region: "us-east", State: decided.Returning, Term: 1, StandIn: "eu-west"})
+		w.nodes[region].Decide(states.Decision{Region: "us-east", State: states.Returning, Term: 1, StandIn: "eu-west"})
 	}
 	w.join("us-east", "BILLING", &work{done: map[string][]geo.Region{}})
 	testkit.Await(t, 20*time.Second, func(ctx context.Context) error {

@@ -11,12 +11,12 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	geostates "geomq/geo/states"
+	"geomq/geo/states"
 	"geomq/internal/testkit"
 )
 
 // awaitReason waits until a node reports the state of us-east with a reason that contains the text.
-func (w *deployment) awaitReason(node geo.Region, state geostates.State, text string) {
+func (w *deployment) awaitReason(node geo.Region, state states.State, text string) {
 	w.t.Helper()
 	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		if s := w.nodes[node].States().Of("us-east"); s.State != state || !strings.Contains(s.Reason, text) {
@@ -30,28 +30,28 @@ func TestSlowRegionWithFullDiskFailsOver(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, quickFailover, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	w.setFree("us-east", 1)
-	w.awaitState("us-east", geostates.Down, "eu-west")
-	w.awaitReason("ap-south", geostates.Down, "is full")
+	w.awaitState("us-east", states.Down, "eu-west")
+	w.awaitReason("ap-south", states.Down, "is full")
 	w.setFree("us-east", 50)
-	w.awaitState("us-east", geostates.Up, "us-east")
+	w.awaitState("us-east", states.Up, "us-east")
 }
 
 // Two regions have no majority without the impaired one, so the operator decides.
 func TestSlowOperatorFailsOverRegionWithoutMaster(t *testing.T) {
 	t.Parallel()
 	w := newPairDeployment(t, quickFailover)
-	w.awaitState("us-east", geostates.Up, "us-east")
+	w.awaitState("us-east", states.Up, "us-east")
 	master, slave := w.master()
 	w.stop(slave)
 	w.cfgs[slave].Link.Via = map[geo.Region]string{"eu-west-1": testkit.FreePort(t)} // cuts it off from the election's witness
 	w.start(slave)
 	w.await(slave)
 	w.stop(master)
-	w.awaitReason("eu-west-1", geostates.Suspect, "no master")
-	w.awaitReason(slave, geostates.Suspect, "no master")
+	w.awaitReason("eu-west-1", states.Suspect, "no master")
+	w.awaitReason(slave, states.Suspect, "no master")
 
 	_, err := w.nodes[slave].Backend().DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east"}, func(admin.Step) {})
 	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "geomq failover --from us-east") {
@@ -60,28 +60,28 @@ func TestSlowOperatorFailsOverRegionWithoutMaster(t *testing.T) {
 	if _, err := w.nodes["eu-west-1"].Backend().Failover(t.Context(), admin.FailoverOrder{From: "us-east", To: "eu-west"}, func(admin.Step) {}); err != nil {
 		t.Fatal(err)
 	}
-	w.awaitReason(slave, geostates.Down, "an operator declared it down")
+	w.awaitReason(slave, states.Down, "an operator declared it down")
 	if w.nodes[slave].States().Of("us-east").Stopped {
 		t.Error("I11: us-east counts as stopped without --stopped, so drops would not wait for it")
 	}
 	w.start(master)
-	w.awaitState("us-east", geostates.Up, "us-east")
+	w.awaitState("us-east", states.Up, "us-east")
 }
 
 func TestSlowForcedFailoverOfHealthyRegion(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	for region := range w.nodes {
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	op := admin.FailoverOrder{From: "us-east", To: "eu-west", Force: true}
 	if _, err := w.nodes["eu-west"].Backend().Failover(t.Context(), op, func(admin.Step) {}); err != nil {
 		t.Fatal(err)
 	}
-	w.awaitState("us-east", geostates.Down, "eu-west")
+	w.awaitState("us-east", states.Down, "eu-west")
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		_, err := w.nodes["us-east"].Backend().Failback(ctx, admin.FailbackOrder{Region: "us-east"}, func(admin.Step) {})
 		return err
 	})
-	w.awaitState("us-east", geostates.Up, "us-east")
+	w.awaitState("us-east", states.Up, "us-east")
 }

@@ -58,7 +58,7 @@ func (w *deployment) awaitProblem(region geo.Region, text string) {
 	w.t.Helper()
 	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		if got := w.log(region).Problem; text == "" && got != "" || !strings.Contains(got, text) {
-			return fmt.Errorf("%s says %q, not %q; links: %+v", region, got, text, w.nodes[region].Links())
+			return fmt.Errorf("%s reports %q, not %q; links: %+v", region, got, text, w.nodes[region].Links())
 		}
 		return nil
 	})

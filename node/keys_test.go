@@ -76,7 +76,7 @@ func TestGossipKeyRotation(t *testing.T) {
 	for key, passes := range map[configs.GossipKey]bool{old: false, next: true} {
 		nc, err := nats.Connect("nats://"+w.cfgs["us-east"].Listen.NATS, nats.UserInfo(broker.LinkUser, node.LinkPasswordOf(key)))
 		if (err == nil) != passes {
-			t.Errorf("a link with the old key is let in: %v; with the new one: %v, %v", !passes, passes, err)
+			t.Errorf("link accepted with the old key: %v; with the new key: %v, %v", !passes, passes, err)
 		}
 		if nc != nil {
 			nc.Close()

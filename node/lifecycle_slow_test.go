@@ -16,14 +16,14 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
-	geostates "geomq/geo/states"
+	"geomq/geo/states"
 	"geomq/internal/testkit"
 )
 
 func newRemovalDeployment(t *testing.T, regions ...geo.Region) *deployment {
 	w := newDeployment(t, func(c *configs.Config) { quickFailover(c); enableDelayed(c) }, regions...)
 	for _, region := range regions {
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	return w
 }
@@ -47,7 +47,7 @@ func TestSlowRegionRemovalRefusesLossesUntilAccepted(t *testing.T) {
 	op := removeUsEast
 	op.AcceptLoss = "dead-letters,delayed-messages,buckets,client-streams"
 	w.needsAcceptance("us-east", removeUsEast, op.AcceptLoss)
-	if now := w.nodes["us-east"].States().Of("us-east"); now.State != geostates.Up {
+	if now := w.nodes["us-east"].States().Of("us-east"); now.State != states.Up {
 		t.Fatalf("after a refusal: %s", now)
 	}
 	w.mustExecute("us-east", op)

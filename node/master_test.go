@@ -106,7 +106,7 @@ func TestStoppingMasterReportsNotReady(t *testing.T) {
 	go func() { defer close(stopped); w.stop(master) }()
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		if _, err := js.Publish(ctx, "orders.late", nil); err == nil {
-			return errors.New("producers are still let in")
+			return errors.New("producers are still accepted")
 		}
 		return nil
 	})
@@ -117,7 +117,7 @@ func TestStoppingMasterReportsNotReady(t *testing.T) {
 	default:
 	}
 	if ready == nil || log.State == admin.LogOpen {
-		t.Errorf("producers are refused, and it says that it is ready (%v) and that the log is %s", ready, log.State)
+		t.Errorf("producers are refused, and it reports that it is ready (%v) and that the log is %s", ready, log.State)
 	}
 	<-stopped
 }
@@ -140,7 +140,7 @@ func TestSlaveSkipsPurgedEntries(t *testing.T) {
 	w.await(slave)
 	w.inSync(master, slave)
 	if same := w.awaitEqual(master, slave); len(same) != 20 {
-		t.Errorf("what both hold is %v", same)
+		t.Errorf("the entries in both regions: %v", same)
 	}
 	w.failOverTo(slave, master)
 	w.awaitEntries(slave, 20)
@@ -155,7 +155,7 @@ func (w *deployment) inSync(master, slave geo.Region) {
 				continue
 			}
 			if has := w.log(master); c.SlaveAckOffset != has.Last || w.log(slave).Entries != has.Entries {
-				return fmt.Errorf("%+v says that it is in sync with %+v", w.log(slave), has)
+				return fmt.Errorf("%+v reports that it is in sync with %+v", w.log(slave), has)
 			}
 			return nil
 		}
@@ -198,7 +198,7 @@ func TestMasterRepublishesSlaveLedger(t *testing.T) {
 		})
 		page, err := c.Ledger(t.Context(), "us-east", admin.LedgerQuery{Node: string(slave)})
 		if err != nil || len(page.Records) != 1 || page.Node != string(slave) || page.Records[0].Again == nil {
-			t.Fatalf("asked at %s, the slave's ledger is %+v, %v", asked, page, err)
+			t.Fatalf("%s reports the slave's ledger as %+v, %v", asked, page, err)
 		}
 	}
 	lost.Offset = 8 // the producer has retried it meanwhile
@@ -208,11 +208,11 @@ func TestMasterRepublishesSlaveLedger(t *testing.T) {
 	master, _ := w.master()
 	op := admin.RepublishOrder{Region: "us-east", Node: string(slave), Log: orders.Stream(), DryRun: true}
 	if plan, err := w.nodes[master].Backend().Republish(t.Context(), op, ignoreSteps); err != nil || plan.Entries != 0 || !strings.Contains(plan.Text, "1 are already in the log") {
-		t.Errorf("what is in the log already: %v, %+v", err, plan)
+		t.Errorf("entries already in the log: %v, %+v", err, plan)
 	}
 	op.DryRun = false
 	if done, err := w.nodes[master].Backend().Republish(t.Context(), op, ignoreSteps); err != nil || len(done.Again) != 1 || !done.Again[0].Duplicate {
-		t.Errorf("what is in the log already: %v, %+v", err, done)
+		t.Errorf("entries already in the log: %v, %+v", err, done)
 	}
 	w.awaitEntries("eu-west-1", 1)
 	js := w.client("eu-west-1")
@@ -275,7 +275,7 @@ func TestGroupResumesOnNextMaster(t *testing.T) {
 		committed := w.committed(master)
 		testkit.Await(t, startTimeout, func(context.Context) error {
 			if knows := w.committed(slave); knows < committed || committed == 0 {
-				return fmt.Errorf("%s knows of work up to %d, %s up to %d", slave, knows, master, committed)
+				return fmt.Errorf("%s has the position %d, and %s has %d", slave, knows, master, committed)
 			}
 			return nil
 		})
@@ -313,7 +313,7 @@ func TestDeadLettersSurviveMasterChange(t *testing.T) {
 	testkit.Await(t, startTimeout, func(ctx context.Context) error { // otherwise the next master may redeliver the message
 		log, err := w.client(master).Stream(ctx, "ORDERS@us-east")
 		if err == nil && uint64(w.committed(slave)) < log.CachedInfo().State.LastSeq {
-			err = errors.New("the slave lacks the group's position")
+			err = errors.New("the slave is missing the group's position")
 		}
 		return err
 	})
@@ -354,7 +354,7 @@ func (w *deployment) abandonMessage(master geo.Region, letters int, nodes ...geo
 		testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 			found, err := w.nodes[node].Backend().DeadLetters(ctx, "BILLING", 10)
 			if err != nil || len(found) != letters {
-				return fmt.Errorf("%s, with %s as master, knows of %+v, %v; its links: %+v", node, master, found, err, w.nodes[node].Links())
+				return fmt.Errorf("%s, with %s as master, reports %+v, %v; its links: %+v", node, master, found, err, w.nodes[node].Links())
 			}
 			return nil
 		})

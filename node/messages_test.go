@@ -106,7 +106,7 @@ func TestEveryKindOfMessageReplicatesExactly(t *testing.T) {
 	}
 	<-time.After(300 * time.Millisecond) // the duplicate window of the origin
 	publish(message{"orders.key", headers("Nats-Msg-Id: twice"), []byte("c")})
-	t.Logf("%d messages sent, %d of them taken by the origin, up to offset %d", len(all)+1, stored, last)
+	t.Logf("%d messages sent, %d accepted by the origin, up to offset %d", len(all)+1, stored, last)
 	w.holds("eu-west", "ORDERS@us-east", last)
 	compare(t, w, "ORDERS@us-east", last)
 }
@@ -176,11 +176,11 @@ func TestUnusualRawSubjects(t *testing.T) {
 		}
 		before := last
 		if last = s.CachedInfo().State.LastSeq; last < uint64(len(subjects)) || last != before {
-			return fmt.Errorf("the origin has taken %d", last)
+			return fmt.Errorf("the origin has accepted %d", last)
 		}
 		return nil
 	})
-	t.Logf("the origin has taken %d of %d", last, 2*len(subjects))
+	t.Logf("the origin has accepted %d of %d", last, 2*len(subjects))
 	w.holds("eu-west", "ORDERS@us-east", last)
 	compare(t, w, "ORDERS@us-east", last)
 	stream, err := w.client("eu-west").Stream(t.Context(), "ORDERS@us-east")

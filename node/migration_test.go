@@ -283,7 +283,7 @@ func TestStreamMigrationAbortAndResume(t *testing.T) {
 		t.Errorf("the log has %d entries from %d on", l.Entries, l.First)
 	}
 	if _, err := there.Publish(t.Context(), "sales.after", nil, jetstream.WithRetryAttempts(0)); err == nil {
-		t.Error("the old stream still takes messages")
+		t.Error("the old stream still accepts messages")
 	}
 	if out, err := w.take("us-east", admin.TakeOrder{Abort: true}); !errors.Is(err, admin.ErrRefused) {
 		t.Errorf("aborting after the cut-over: %+v, %v", out, err)

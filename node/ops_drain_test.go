@@ -8,7 +8,7 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	geostates "geomq/geo/states"
+	"geomq/geo/states"
 	"geomq/internal/testkit"
 )
 
@@ -17,7 +17,7 @@ func TestMutualDrainRefusesOneRegion(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, quickFailover, "us-east", "eu-west")
 	for region := range w.nodes {
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	closed := map[geo.Region]chan error{}
 	for region, n := range w.nodes {
@@ -37,8 +37,8 @@ func TestMutualDrainRefusesOneRegion(t *testing.T) {
 	if errs[drained] != nil || !errors.Is(errs[yielded], admin.ErrRefused) {
 		t.Fatalf("%v", errs)
 	}
-	w.awaitState(drained, geostates.Drained, yielded)
-	w.awaitState(yielded, geostates.Up, yielded)
+	w.awaitState(drained, states.Drained, yielded)
+	w.awaitState(yielded, states.Up, yielded)
 	testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish(yielded) }) // its logs open again
 }
 
@@ -47,7 +47,7 @@ func TestDrainedRegionReopensWhenLastRegionFails(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, quickFailover, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	for _, region := range []geo.Region{"us-east", "eu-west"} {
 		if _, err := w.nodes[region].Backend().DrainRegion(t.Context(), admin.DrainRegionOrder{Region: region}, func(admin.Step) {}); err != nil {
@@ -55,8 +55,8 @@ func TestDrainedRegionReopensWhenLastRegionFails(t *testing.T) {
 		}
 		testkit.Await(t, startTimeout, func(context.Context) error {
 			for at, n := range w.nodes {
-				if s := n.States().Of(region); s.State != geostates.Drained {
-					return fmt.Errorf("%s says: %s", at, s)
+				if s := n.States().Of(region); s.State != states.Drained {
+					return fmt.Errorf("%s reports: %s", at, s)
 				}
 			}
 			return nil

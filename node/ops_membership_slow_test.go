@@ -16,7 +16,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	geostates "geomq/geo/states"
+	"geomq/geo/states"
 	"geomq/internal/testkit"
 )
 
@@ -46,7 +46,7 @@ func (w *deployment) checkStaysBlocked(region geo.Region) {
 func TestSlowRemoveAndAddOneOfTwoRegions(t *testing.T) {
 	w := newDeployment(t, quickFailover, "eu-west", "us-east")
 	for region := range w.nodes {
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	if err := w.tryPublish("us-east"); err != nil {
 		t.Fatal(err)
@@ -73,7 +73,7 @@ func TestSlowRemoveAndAddOneOfTwoRegions(t *testing.T) {
 	w.awaitRestart("eu-west")
 	for region := range w.nodes {
 		w.awaitRegions(region, "eu-west", "us-east")
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("us-east") })
 	testkit.Await(t, startTimeout, func(context.Context) error {
@@ -104,11 +104,11 @@ func TestSlowAddedRegionVotes(t *testing.T) {
 	w.awaitRestart("us-east")
 	w.awaitRestart("eu-west")
 	for _, region := range []geo.Region{"eu-west", "us-east", "tokyo"} {
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	w.stop("us-east")
 	delete(w.nodes, "us-east")
-	w.awaitState("us-east", geostates.Down, "tokyo")
+	w.awaitState("us-east", states.Down, "tokyo")
 	w.stop("eu-west")
 	w.start("eu-west") // has not heard from us-east since its start
 	w.await("eu-west")
@@ -129,7 +129,7 @@ func TestSlowAddedRegionVotes(t *testing.T) {
 	w.awaitRestart("eu-west")
 	for _, region := range []geo.Region{"eu-west", "tokyo"} {
 		w.awaitRegions(region, "eu-west", "office", "tokyo")
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	w.start("us-east") // its disks were not lost after all
 	w.checkStaysBlocked("us-east")

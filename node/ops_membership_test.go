@@ -11,7 +11,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	geostates "geomq/geo/states"
+	"geomq/geo/states"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -25,7 +25,7 @@ func (w *deployment) awaitRegions(at geo.Region, want ...geo.Region) {
 			got = append(got, r.Name)
 		}
 		if slices.Sort(got); !slices.Equal(got, want) {
-			return fmt.Errorf("%s knows of %v", at, got)
+			return fmt.Errorf("%s reports %v", at, got)
 		}
 		return nil
 	})
@@ -73,7 +73,7 @@ func TestAddAndRemoveRegion(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, withoutTokyo, "eu-west", "us-east", "tokyo")
 	for _, region := range originalRegions {
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	if err := errors.Join(w.tryPublish("us-east"), w.tryPublish("tokyo")); err != nil {
 		t.Fatal(err)
@@ -91,7 +91,7 @@ func TestAddAndRemoveRegion(t *testing.T) {
 	w.awaitRestart("us-east")
 	for region := range w.nodes {
 		w.awaitRegions(region, "eu-west", "tokyo", "us-east")
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 		w.holds(region, "ORDERS@tokyo", 1)
 		w.holds(region, "ORDERS@us-east", 1)
 	}
@@ -120,7 +120,7 @@ func TestRemovedRegionForwardsItsOwnAddition(t *testing.T) {
 	parallel.Long(t)
 	w := newDeployment(t, quickFailover, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	logStep := func(s admin.Step) { t.Logf("%+v", s) }
 	do := func(op admin.Order, at geo.Region) (admin.Outcome, error) {
@@ -144,7 +144,7 @@ func TestRemovedRegionForwardsItsOwnAddition(t *testing.T) {
 			t.Errorf("%s in a removed region: %v", op.Verb(), err)
 		}
 	}
-	w.awaitState("ap-south", geostates.Up, "ap-south")
+	w.awaitState("ap-south", states.Up, "ap-south")
 	if _, err := do(admin.RemoveRegionOrder{Region: "ap-south", By: "ap-south"}, "ap-south"); err != nil {
 		t.Fatal(err)
 	}
@@ -172,7 +172,7 @@ func TestRemovedRegionForwardsItsOwnAddition(t *testing.T) {
 	w.awaitRestart("ap-south") // and without eu-west
 	for region := range w.nodes {
 		w.awaitRegions(region, "ap-south", "us-east")
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 		testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish(region) })
 	}
 }

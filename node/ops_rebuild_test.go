@@ -10,7 +10,7 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	geostates "geomq/geo/states"
+	"geomq/geo/states"
 	"geomq/internal/testkit"
 	"geomq/node"
 )
@@ -21,7 +21,7 @@ func TestRegionRebuild(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, quickFailover, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	for _, region := range []geo.Region{"us-east", "us-east", "eu-west"} {
 		if err := w.tryPublish(region); err != nil {
@@ -36,7 +36,7 @@ func TestRegionRebuild(t *testing.T) {
 	w.start("us-east")
 	w.await("us-east")
 	first := w.nodes["us-east"]
-	w.awaitState("us-east", geostates.Up, "us-east")
+	w.awaitState("us-east", states.Up, "us-east")
 
 	rebuild := func(n *node.Node, o admin.RebuildRegionOrder) (admin.Outcome, error) {
 		o.Region = "us-east"
@@ -73,6 +73,6 @@ func TestRegionRebuild(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(w.cfgs["us-east"].Data, "set-aside")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the next start would set everything aside again: %v", err)
 	}
-	w.awaitState("us-east", geostates.Up, "us-east")
+	w.awaitState("us-east", states.Up, "us-east")
 	testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("us-east") })
 }

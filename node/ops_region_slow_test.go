@@ -15,7 +15,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
-	geostates "geomq/geo/states"
+	"geomq/geo/states"
 	"geomq/internal/testkit"
 )
 
@@ -26,7 +26,7 @@ func TestSlowDrainedRegionFailsBackWhenPeerFails(t *testing.T) {
 		t.Run(string(onSilence), func(t *testing.T) {
 			w := newDeployment(t, func(c *configs.Config) { quickFailover(c); c.Failover.OnSilence = onSilence }, "eu-west", "us-east")
 			for region := range w.nodes {
-				w.awaitState(region, geostates.Up, region)
+				w.awaitState(region, states.Up, region)
 			}
 			orders, logStep := w.nodes["us-east"].Backend(), func(s admin.Step) { t.Logf("%+v", s) }
 			if _, err := orders.DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east"}, logStep); err != nil {
@@ -40,11 +40,11 @@ func TestSlowDrainedRegionFailsBackWhenPeerFails(t *testing.T) {
 					return err
 				})
 			}
-			w.awaitState("us-east", geostates.Up, "us-east")
+			w.awaitState("us-east", states.Up, "us-east")
 			testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("us-east") })
 			op := admin.FailoverOrder{From: "eu-west", To: "us-east"}
 			if onSilence == configs.SilenceTakeover {
-				w.awaitState("eu-west", geostates.Down, "us-east")
+				w.awaitState("eu-west", states.Down, "us-east")
 				return
 			}
 			if _, err := orders.Failover(t.Context(), op, logStep); !errors.Is(err, admin.ErrRefused) {
@@ -54,7 +54,7 @@ func TestSlowDrainedRegionFailsBackWhenPeerFails(t *testing.T) {
 			if _, err := orders.Failover(t.Context(), op, logStep); err != nil {
 				t.Error(err)
 			}
-			w.awaitState("eu-west", geostates.Down, "us-east")
+			w.awaitState("eu-west", states.Down, "us-east")
 		})
 	}
 }
@@ -64,7 +64,7 @@ func TestSlowDrainedRegionFailsBackWhenPeerFails(t *testing.T) {
 func TestSlowClusterDrainAndFailback(t *testing.T) {
 	w, brokers := newCluster(t, quickFailover)
 	for _, region := range []geo.Region{"us-east", "eu-west"} {
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	voter := geo.Region("")
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
@@ -108,5 +108,5 @@ func TestSlowClusterDrainAndFailback(t *testing.T) {
 		_, err := backend.Failback(ctx, admin.FailbackOrder{Region: "us-east"}, logStep)
 		return err
 	})
-	w.awaitState("us-east", geostates.Up, "us-east")
+	w.awaitState("us-east", states.Up, "us-east")
 }

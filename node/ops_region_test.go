@@ -11,7 +11,7 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	geostates "geomq/geo/states"
+	"geomq/geo/states"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
@@ -28,7 +28,7 @@ func TestDrainAndFailback(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, quickFailover, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	for range 50 {
 		if err := w.tryPublish("us-east"); err != nil {
@@ -58,7 +58,7 @@ func TestDrainAndFailback(t *testing.T) {
 		t.Errorf("the cancelled drain: %v", err)
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("us-east") })
-	w.awaitState("us-east", geostates.Up, "us-east")
+	w.awaitState("us-east", states.Up, "us-east")
 
 	var steps []admin.Step
 	outcome, err := orders.DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east", Reason: "a test"}, func(s admin.Step) { steps = append(steps, s) })
@@ -74,14 +74,14 @@ func TestDrainAndFailback(t *testing.T) {
 			t.Errorf("%s has %d of %d entries", region, there, own)
 		}
 	}
-	w.awaitState("us-east", geostates.Drained, "eu-west")
+	w.awaitState("us-east", states.Drained, "eu-west")
 	_, err = orders.DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east"}, func(admin.Step) {})
 	refused("drain of a drained region", err)
 	testkit.Await(t, startTimeout, func(context.Context) error {
 		_, err := orders.Failback(t.Context(), admin.FailbackOrder{Region: "us-east"}, func(admin.Step) {})
 		return err
 	})
-	w.awaitState("us-east", geostates.Up, "us-east")
+	w.awaitState("us-east", states.Up, "us-east")
 	testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("us-east") })
 }
 
@@ -89,7 +89,7 @@ func TestConcurrentFailoversAgree(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, quickFailover, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	w.stop("us-east")
 	delete(w.nodes, "us-east")
@@ -99,7 +99,7 @@ func TestConcurrentFailoversAgree(t *testing.T) {
 			var err error
 			for ctx := t.Context(); ctx.Err() == nil; { // until us-east is seen as unreachable
 				_, err = w.nodes[to].Backend().Failover(ctx, admin.FailoverOrder{From: "us-east", To: to}, func(admin.Step) {})
-				if !errors.Is(err, admin.ErrRefused) || w.nodes[to].States().Of("us-east").State == geostates.Down {
+				if !errors.Is(err, admin.ErrRefused) || w.nodes[to].States().Of("us-east").State == states.Down {
 					break
 				}
 				time.Sleep(100 * time.Millisecond)
@@ -110,7 +110,7 @@ func TestConcurrentFailoversAgree(t *testing.T) {
 	t.Logf("%v; %v", <-done, <-done)
 	testkit.Await(t, startTimeout, func(context.Context) error {
 		one, other := w.nodes["eu-west"].States().Of("us-east"), w.nodes["ap-south"].States().Of("us-east")
-		if one != other || one.State != geostates.Down {
+		if one != other || one.State != states.Down {
 			return fmt.Errorf("%s; %s", one, other)
 		}
 		return nil
@@ -122,7 +122,7 @@ func TestConcurrentDrainIsRefused(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, quickFailover, "us-east", "eu-west")
 	for region := range w.nodes {
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	drain := func(report admin.Report) error {
 		_, err := w.nodes["us-east"].Backend().DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east"}, report)
@@ -142,5 +142,5 @@ func TestConcurrentDrainIsRefused(t *testing.T) {
 			t.Errorf("a concurrent drain: %v", err)
 		}
 	}
-	w.awaitState("us-east", geostates.Drained, "eu-west")
+	w.awaitState("us-east", states.Drained, "eu-west")
 }

@@ -92,7 +92,7 @@ func TestPurge(t *testing.T) {
 	wantOutcome(t, 15)(us.Purge(ctx, admin.PurgeOrder{Log: orders.Stream(), Subject: "orders.*.0", DryRun: true}, ignoreSteps))
 	w.wantOffsets(w.awaitEqual("us-east", "eu-west"), upTo(100))
 	if _, err := us.Purge(ctx, admin.PurgeOrder{Log: orders.Stream(), Before: 102}, ignoreSteps); !errors.Is(err, admin.ErrRefused) {
-		t.Errorf("purging what is not there yet: %v", err)
+		t.Errorf("purging future offsets: %v", err)
 	}
 	wantOutcome(t, 10)(us.Purge(ctx, admin.PurgeOrder{Log: orders.Stream(), Before: 11}, ignoreSteps))
 	wantOutcome(t, 0)(us.Purge(ctx, admin.PurgeOrder{Log: orders.Stream(), Before: 11}, ignoreSteps))
@@ -148,7 +148,7 @@ func TestDelete(t *testing.T) {
 	wantOutcome(t, 0)(us.Delete(ctx, op, ignoreSteps))
 	beyond := admin.DeleteOrder{Log: orders.Stream(), Offsets: geo.Ranges{{First: 101, Last: 140}}}
 	if _, err := us.Delete(ctx, beyond, ignoreSteps); !errors.Is(err, admin.ErrRefused) {
-		t.Errorf("what is not there yet: %v", err)
+		t.Errorf("a future offset: %v", err)
 	}
 	w.setFree("eu-west", 50)
 	w.wantOffsets(w.awaitEqual("us-east", "eu-west"), upTo(100, 1, 40, 41, 60, 61, 100))
@@ -157,7 +157,7 @@ func TestDelete(t *testing.T) {
 	}
 	w.wantOffsets(w.awaitEqual("us-east", "eu-west"), upTo(101, 1, 40, 41, 60, 61, 100))
 	if l := w.log("eu-west"); l.Deletions != 1 {
-		t.Errorf("the replica knows of %d deletions", l.Deletions)
+		t.Errorf("the replica reports %d deletions", l.Deletions)
 	}
 }
 

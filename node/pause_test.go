@@ -10,7 +10,7 @@ import (
 
 	"geomq/admin"
 	"geomq/geo"
-	geostates "geomq/geo/states"
+	"geomq/geo/states"
 )
 
 // Link settings survive a restart. When a temporary rate limit expires, the previous one applies again.
@@ -153,7 +153,7 @@ func TestPausedLinkDoesNotBlockFailback(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, quickFailover, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	js, log := w.client("us-east"), orders.Stream()
 	w.holds("ap-south", log, w.publish(js, 10))
@@ -162,9 +162,9 @@ func TestPausedLinkDoesNotBlockFailback(t *testing.T) {
 	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().PauseLinks(t.Context(), op, ignoreSteps))
 	w.stop("eu-west")
 	delete(w.nodes, "eu-west")
-	w.awaitState("eu-west", geostates.Down, "ap-south")
+	w.awaitState("eu-west", states.Down, "ap-south")
 	w.publish(js, 10)
 	w.start("eu-west")
-	w.awaitState("eu-west", geostates.Up, "eu-west")
+	w.awaitState("eu-west", states.Up, "eu-west")
 	w.awaitLink("eu-west", func(l admin.Link) bool { return l.Cause == admin.LinkPaused && l.Applied == 10 })
 }

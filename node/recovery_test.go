@@ -127,7 +127,7 @@ func TestRetriedFirstRecoveryStartsNoEpoch(t *testing.T) {
 			w.start("eu-west")
 			testkit.Await(t, startTimeout, func(context.Context) error {
 				if l := w.log("us-east"); !strings.Contains(l.Problem, "record that") {
-					return fmt.Errorf("it says %q", l.Problem)
+					return fmt.Errorf("it reports %q", l.Problem)
 				}
 				return nil
 			})

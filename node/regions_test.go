@@ -8,13 +8,13 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
-	geostates "geomq/geo/states"
+	"geomq/geo/states"
 	"geomq/internal/testkit"
 )
 
 // awaitState waits until all running nodes report the given state of a region. It requires an explicit entry, because a
 // node that just started defaults every region to up.
-func (w *deployment) awaitState(region geo.Region, state geostates.State, failoverRegion geo.Region) (took time.Duration) {
+func (w *deployment) awaitState(region geo.Region, state states.State, failoverRegion geo.Region) (took time.Duration) {
 	w.t.Helper()
 	began := time.Now()
 	testkit.Await(w.t, startTimeout, func(context.Context) error {
@@ -24,7 +24,7 @@ func (w *deployment) awaitState(region geo.Region, state geostates.State, failov
 				return fmt.Errorf("%s has no state for %s yet", at, region)
 			}
 			if s.State != state || s.StandIn != failoverRegion {
-				return fmt.Errorf("%s says: %s", at, s)
+				return fmt.Errorf("%s reports: %s", at, s)
 			}
 		}
 		return nil
@@ -48,7 +48,7 @@ func TestWitnessEnablesFailover(t *testing.T) {
 		}
 	}, "shanghai", "hangzhou", "office")
 	for _, region := range sites {
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	held, err := w.nodes["office"].Broker().CommitLogs(t.Context())
 	if err != nil || len(held) != 3 {
@@ -56,19 +56,19 @@ func TestWitnessEnablesFailover(t *testing.T) {
 	}
 	w.stop("hangzhou")
 	delete(w.nodes, "hangzhou")
-	w.awaitState("hangzhou", geostates.Down, "shanghai")
+	w.awaitState("hangzhou", states.Down, "shanghai")
 }
 
 func TestAutomaticFailoverAndFailback(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, quickFailover, "us-east", "eu-west", "ap-south")
 	for region := range w.nodes {
-		w.awaitState(region, geostates.Up, region)
+		w.awaitState(region, states.Up, region)
 	}
 	w.stop("us-east")
 	delete(w.nodes, "us-east")
-	t.Logf("declared down after %v", w.awaitState("us-east", geostates.Down, "eu-west"))
+	t.Logf("declared down after %v", w.awaitState("us-east", states.Down, "eu-west"))
 	w.start("us-east")
 	w.await("us-east")
-	t.Logf("failed back after %v", w.awaitState("us-east", geostates.Up, "us-east"))
+	t.Logf("failed back after %v", w.awaitState("us-east", states.Up, "us-east"))
 }

@@ -45,7 +45,7 @@ func (w *deployment) awaitConfigProblem(at geo.Region, text string) {
 			}
 		}
 		if got := strings.Join(all, "\n"); text == "" && got != "" || !strings.Contains(got, text) {
-			return fmt.Errorf("%s says %q, not %q", at, got, text)
+			return fmt.Errorf("%s reports %q, not %q", at, got, text)
 		}
 		return nil
 	})

@@ -211,7 +211,7 @@ func TestAcceptedGapDoesNotPropagate(t *testing.T) {
 	outcome, err := w.nodes["eu-west"].Backend().AcceptGap(ctx, admin.AcceptGapOrder{Log: orders.Stream(), Region: "eu-west"}, ignoreSteps)
 	wantOutcome(t, 2)(outcome, err)
 	if !strings.Contains(outcome.Text, "us-east cannot serve them; ap-south did not answer") {
-		t.Errorf("it says %q", outcome.Text)
+		t.Errorf("it reports %q", outcome.Text)
 	}
 	w.holds("eu-west", "ORDERS@us-east", 100)
 	w.wantOffsets(w.awaitEqual("us-east", "eu-west"), upTo(100, 30, 31))
@@ -284,7 +284,7 @@ func TestRepairWhileOriginIsDown(t *testing.T) {
 	outcome, err := eu.Repair(ctx, op, ignoreSteps)
 	wantOutcome(t, 1)(outcome, err)
 	if !strings.Contains(outcome.Text, "from ap-south: 899 entries are the same there, 1 that only") {
-		t.Errorf("it says %q", outcome.Text)
+		t.Errorf("it reports %q", outcome.Text)
 	}
 	w.forgeConflict("eu-west", entry.Entry{Subject: []byte("orders.only"), Body: []byte("a")})
 	if _, err = eu.Repair(ctx, op, ignoreSteps); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "--from to name one of ap-south (offsets 1…900)") {
@@ -317,7 +317,7 @@ func TestRepairCountsUnreadableEntries(t *testing.T) {
 		outcome, err := eu.Repair(ctx, op, ignoreSteps)
 		wantOutcome(t, 1)(outcome, err)
 		if !strings.Contains(outcome.Text, "898 entries are the same there, 1 that only") || !strings.Contains(outcome.Text, "1 can't be read here: offsets 800") {
-			t.Errorf("it says %q", outcome.Text)
+			t.Errorf("it reports %q", outcome.Text)
 		}
 	}
 	w.wantOffsets(w.awaitEqual("us-east", "eu-west"), upTo(900))

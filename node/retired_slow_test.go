@@ -49,7 +49,7 @@ func TestSlowUnconfigureLogInCluster(t *testing.T) {
 		w.await(name)
 	}
 	if offset := w.awaitAccepted(w.client(brokers[0])); offset != last+2 {
-		t.Errorf("it came back at %d, not %d", offset, last+2)
+		t.Errorf("it resumed at %d, want %d", offset, last+2)
 	}
 	w.holds("eu-west", "ORDERS@us-east", uint64(last+2))
 }

@@ -165,7 +165,7 @@ func TestRetireLog(t *testing.T) {
 	log := configs.Log{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}
 	w.restart(withLogs(log), "us-east")
 	if w.tryPublish("us-east") == nil {
-		t.Error("a retired log takes entries after a restart")
+		t.Error("a retired log accepts entries after a restart")
 	}
 	if state := w.log("us-east").State; state != admin.LogRetired {
 		t.Errorf("it is %s", state)
@@ -183,7 +183,7 @@ func TestRetireLog(t *testing.T) {
 	retire(false) // retiring an already unconfigured log succeeds
 	w.restart(withLogs(log), "us-east")
 	if offset := w.awaitAccepted(w.client("us-east")); offset != last+2 {
-		t.Errorf("it came back at %d, not %d", offset, last+2)
+		t.Errorf("it resumed at %d, want %d", offset, last+2)
 	}
 }
 

@@ -86,6 +86,6 @@ func TestScrubDetectsCorruptBlock(t *testing.T) {
 		t.Error("the rebuilt replica differs from the origin")
 	}
 	if !slices.ContainsFunc(w.ledger("eu-west"), func(r admin.LedgerRecord) bool { return strings.HasSuffix(r.ID, "/1/700") }) {
-		t.Error("what only eu-west had is not in its ledger")
+		t.Error("the entries that only eu-west had are not in its ledger")
 	}
 }

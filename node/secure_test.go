@@ -76,7 +76,7 @@ func TestMutualTLSRejectsClientsWithoutCertificate(t *testing.T) {
 			t.Error(err)
 		}
 		if st, err := api.Status(t.Context(), admin.ScopeAll); !errors.Is(err, c.want) || err == nil && len(st.Regions) != 2 {
-			t.Errorf("the node says %d regions, %v; expected %v", len(st.Regions), err, c.want)
+			t.Errorf("the node reports %d regions, %v; expected %v", len(st.Regions), err, c.want)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"geomq/admin"
 	"geomq/client"
 	"geomq/geo/group"
-	regionstates "geomq/geo/states"
+	"geomq/geo/states"
 	"geomq/internal/testkit"
 	"geomq/node"
 )
@@ -51,9 +51,9 @@ func teamUserDeadLetters(t *testing.T, n *node.Node, login []nats.Option) {
 func teamUserChecksRegionHealth(t *testing.T, n *node.Node, login []nats.Option) {
 	conn := dial(t, n.NATS(), login...).Conn()
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
-		reply, err := conn.RequestWithContext(ctx, regionstates.WellSubject+"us-east", nil)
-		if err == nil && string(reply.Data) != regionstates.Well {
-			err = fmt.Errorf("the health check returned %q, want %q", reply.Data, regionstates.Well)
+		reply, err := conn.RequestWithContext(ctx, states.WellSubject+"us-east", nil)
+		if err == nil && string(reply.Data) != states.Well {
+			err = fmt.Errorf("the health check returned %q, want %q", reply.Data, states.Well)
 		}
 		return err
 	})

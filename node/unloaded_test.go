@@ -48,7 +48,7 @@ func (w *deployment) awaitUnloadable(text func() string) {
 	w.t.Helper()
 	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		if got := text(); !strings.Contains(got, "JetStream can't load it") || !strings.Contains(got, "meta.inf") || !strings.Contains(got, "move") {
-			return fmt.Errorf("it says %q", got)
+			return fmt.Errorf("it reports %q", got)
 		}
 		return nil
 	})

@@ -43,7 +43,7 @@ func TestMaxUnreplicatedRejectsPublishes(t *testing.T) {
 			return nil
 		}
 		sent++
-		return fmt.Errorf("message %d was taken, or not answered: %v", sent, err)
+		return fmt.Errorf("message %d was accepted, or got no reply: %v", sent, err)
 	})
 	if sent <= 50 {
 		t.Errorf("refused after %d entries, 50 are allowed", sent)
@@ -64,7 +64,7 @@ func TestMaxUnreplicatedRejectsPublishes(t *testing.T) {
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error {
 		if publish() == nil {
-			return errors.New("producers are still let in")
+			return errors.New("producers are still accepted")
 		}
 		return nil
 	})
@@ -112,7 +112,7 @@ func TestMaxUnreplicatedAppliesBackpressure(t *testing.T) {
 		began := time.Now()
 		_, err := js.Publish(ctx, "orders.x", nil)
 		if took := time.Since(began); err == nil && took < time.Second/2 {
-			err = fmt.Errorf("a message was taken after %s", took)
+			err = fmt.Errorf("a message was accepted after %s", took)
 		}
 		return err
 	})

@@ -65,7 +65,7 @@ func TestUsersFileReload(t *testing.T) {
 	})
 	for _, url := range []string{east.NATS(), gateway} {
 		if _, err := nats.Connect(url); err == nil || !strings.Contains(err.Error(), "only listed users may connect") {
-			t.Errorf("without a login %s says %v", url, err)
+			t.Errorf("without a login %s reports %v", url, err)
 		}
 	}
 

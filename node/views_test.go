@@ -71,7 +71,7 @@ func TestViewHasEachKeyOnce(t *testing.T) {
 		seen := map[string]bool{}
 		for _, m := range w.readView(region, 500) {
 			if key := string(m.Data()); seen[key] || m.Headers().Get("Gq-Nats-Msg-Id") != key || !strings.Contains(m.Headers().Get("Merged"), "ORDERS@") {
-				t.Fatalf("I2: %s: %v came twice or is not as it was: %v", region, key, m.Headers())
+				t.Fatalf("I2: %s: %v is duplicated or modified: %v", region, key, m.Headers())
 			}
 			seen[string(m.Data())] = true
 		}

@@ -481,7 +481,7 @@ func virtualResume(t *testing.T, w *deployment, js jetstream.JetStream) {
 	want := []string{"us-east 1", "us-east 2", "us-east 3", "eu-west 1", "eu-west 2", "eu-west 3", "eu-west 4", "us-east 4"}
 	msgs := fetchN(t, ordered(js, "resumed_1", 1), 8)
 	if got := bodiesOf(msgs); !slices.Equal(got, want) {
-		t.Fatalf("received %v, want the order of time", got)
+		t.Fatalf("received %v, want chronological order", got)
 	}
 	for i, m := range msgs {
 		meta, n := need(m.Metadata())(t), uint64(i+1)

@@ -78,7 +78,7 @@ func TestProducerFailsBack(t *testing.T) {
 	produce(t, stays, "orders.away")
 	testkit.Await(t, waitTimeout, func(context.Context) error {
 		if answer := ask(t, d.URL("eu-west"), states.WellSubject+"us-east", ""); answer != "the region is down" {
-			return fmt.Errorf("eu-west says %q", answer)
+			return fmt.Errorf("eu-west reports %q", answer)
 		}
 		return nil
 	})

@@ -20,7 +20,7 @@ const (
 	idlePeriod = 6 * time.Second
 )
 
-// Grow measures every Size. On error it also returns the completed points. The error is ErrConfig, ErrStuck, ctx's
+// Grow measures every size. On error it also returns the completed points. The error is ErrConfig, ErrStuck, ctx's
 // or a system error.
 func Grow(ctx context.Context, cfg GrowConfig) ([]GrowPoint, error) {
 	if err := cfg.validate(); err != nil {

@@ -8,7 +8,7 @@ import (
 // GrowSize is the size of a deployment. Each region writes every log.
 type GrowSize struct{ Regions, Logs, Groups int }
 
-// GrowConfig configures Measure. Program is required.
+// GrowConfig configures Grow. Program is required.
 type GrowConfig struct {
 	// Program is the path of the geomq binary.
 	Program string
@@ -53,7 +53,7 @@ func (c *GrowConfig) logf(format string, args ...any) {
 	}
 }
 
-// GrowPoint has the results for one Size.
+// GrowPoint has the results for one GrowSize.
 type GrowPoint struct {
 	GrowSize
 	// Start is the time from launching all nodes until the deployment is healthy.

@@ -24,7 +24,7 @@ type HARow struct {
 	Flush configs.Flush
 	// PerSecond is the maximum rate of acknowledged publishes from one client.
 	PerSecond float64
-	// Rate is the steady publish rate: Config.Rate, capped at half of PerSecond to avoid queueing.
+	// Rate is the steady publish rate: HAConfig.Rate, capped at half of PerSecond to avoid queueing.
 	Rate int
 	// P50 and P99 are ack latencies at Rate without failures.
 	P50, P99 time.Duration

@@ -8,7 +8,7 @@ import (
 	"geomq/configs"
 )
 
-// HAConfig configures Measure. Program is required.
+// HAConfig configures HA. Program is required.
 type HAConfig struct {
 	// Program is the path of the geomq binary.
 	Program string

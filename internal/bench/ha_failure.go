@@ -11,7 +11,7 @@ import (
 // failure is the effect of one master failure on the client.
 type failure struct {
 	node string
-	// first and all are samples for Row.FirstAcks and Row.AllQueues.
+	// first and all are samples for HARow.FirstAcks and HARow.AllQueues.
 	first, all time.Duration
 }
 

@@ -9,10 +9,10 @@ import (
 	"geomq/geo"
 )
 
-// ErrScenario means that the Config is invalid. The message names the field.
+// ErrScenario means that the LossConfig is invalid. The message names the field.
 var ErrScenario = errors.New("invalid scenario")
 
-// LossConfig configures Run. Program is required.
+// LossConfig configures Loss. Program is required.
 type LossConfig struct {
 	// Program is the path of the geomq binary.
 	Program string
@@ -69,7 +69,7 @@ type LossStep struct {
 // Missed reports whether the step exceeded its bound.
 func (s LossStep) Missed() bool { return s.Bound > 0 && s.Took > s.Bound }
 
-// LossReport is the result of Run.
+// LossReport is the result of Loss.
 type LossReport struct {
 	Lost  geo.Region
 	Steps []LossStep

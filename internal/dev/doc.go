@@ -1,5 +1,9 @@
-// Package dev runs a multi-region deployment in one process on loopback, for evaluation, manual tests and demos. Every
-// node is a real node, whose configuration is written to its data directory.
+// Package dev runs real nodes in the current process. Package lab runs them as child processes instead.
+//
+// Start runs one node, usually with a configuration from lab.Topology. Tests, benchmarks and clienttest build on it.
+//
+// Run implements `geomq dev`: a multi-region deployment on loopback, for evaluation, manual tests and demos. It writes
+// each node's configuration to the node's directory.
 //
 // The data directory contains a directory for each region and node, and:
 //

@@ -69,7 +69,7 @@ func TestFileIsRepeatedWithVariations(t *testing.T) {
 		t.Errorf("only %d of %d events differ", len(seen), len(all))
 	}
 	if second := string(all[3].Body); !strings.Contains(second, `"big":12345678901234567890`) || !strings.Contains(second, `"user":"u1"`) {
-		t.Errorf("the second round changes what it should not, or not what it should: %s", second)
+		t.Errorf("the second round varies the wrong fields: %s", second)
 	}
 }
 
@@ -108,7 +108,7 @@ func TestErrorsNameFileAndLine(t *testing.T) {
 	}
 	for _, err := range LoadEvents(filepath.Join(dir, "missing"), 1) {
 		if err == nil {
-			t.Error("a file that is not there gives events")
+			t.Error("a missing file yields events")
 		}
 	}
 }

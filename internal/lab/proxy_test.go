@@ -71,7 +71,7 @@ func roundTripText(conn net.Conn, text string, timeout time.Duration) (string, e
 func mustAnswer(t *testing.T, conn net.Conn, text string) {
 	t.Helper()
 	if got, err := roundTripText(conn, text, 10*time.Second); got != text {
-		t.Fatalf("%q came back for %q: %v", got, text, err)
+		t.Fatalf("got %q, want %q: %v", got, text, err)
 	}
 }
 
@@ -246,7 +246,7 @@ func TestLatencyDoesNotLimitBandwidth(t *testing.T) {
 	}()
 	got, err := io.ReadAll(conn)
 	if err != nil || !bytes.Equal(got, sent) {
-		t.Fatalf("%d bytes came back of %d, or other ones: %v", len(got), size, err)
+		t.Fatalf("the echo differs: got %d of %d bytes: %v", len(got), size, err)
 	}
 	if took := time.Since(began); took < roundTrip || took > bound {
 		t.Errorf("%d bytes took %s", size, took)

@@ -89,6 +89,6 @@ func TestRegionKilledWithMessagesInFlight(t *testing.T) {
 	}
 	testkit.Await(t, time.Minute, func(context.Context) error { return c.has([]*producerApp{s}) })
 	if len(c.wrong) > 0 {
-		t.Errorf("I3: %d messages came twice or out of order, first %s", len(c.wrong), c.wrong[0])
+		t.Errorf("I3: %d messages arrived twice or out of order, first %s", len(c.wrong), c.wrong[0])
 	}
 }

@@ -80,7 +80,7 @@ func bucketHomeRegionDown(t *testing.T, brokers map[string]int) {
 	testkit.Await(t, time.Minute, func(ctx context.Context) error {
 		e, err := home.Get(ctx, "color")
 		if err == nil && string(e.Value()) != "green" {
-			err = fmt.Errorf("the old home still says %s", e.Value())
+			err = fmt.Errorf("the old home still reports %s", e.Value())
 		}
 		return err
 	})

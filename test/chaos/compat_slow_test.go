@@ -177,7 +177,7 @@ func (c *compatRun) awaitServedBy(home bool) {
 	err := lab.Until(c.t.Context(), failbackTimeout, func(ctx context.Context) error {
 		s, err := c.regions.RegionStatus(ctx, "eu-west", compatHome)
 		if err == nil && (s.StandIn == compatHome) != home {
-			err = fmt.Errorf("eu-west says: %s", s)
+			err = fmt.Errorf("eu-west reports: %s", s)
 		}
 		return err
 	})

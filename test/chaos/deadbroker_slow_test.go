@@ -64,7 +64,7 @@ func statusWithout(t *testing.T, end func(*Regions, testing.TB, string)) {
 		after(t, 200*time.Millisecond)
 	}
 	if fastest > time.Second {
-		t.Errorf("no status came in less than %s", fastest)
+		t.Errorf("no status arrived in less than %s", fastest)
 	}
 }
 

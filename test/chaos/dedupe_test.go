@@ -77,7 +77,7 @@ func consume(t *testing.T, url string, from client.Cursor, seen map[string]bool,
 	cfg := client.FollowConfig{URL: url, Log: geo.LogName(Log), Cursor: from, Max: count}
 	err := client.Consume(ctx, cfg, func(r client.Received) error {
 		if seen[r.MsgID] {
-			t.Errorf("I2: %s came twice, the second time at %s %d", r.MsgID, r.Stream, r.Offset)
+			t.Errorf("I2: %s arrived twice, the second time at %s %d", r.MsgID, r.Stream, r.Offset)
 		}
 		seen[r.MsgID], next = true, r.Cursor()
 		return nil

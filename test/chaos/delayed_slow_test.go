@@ -24,7 +24,7 @@ func TestSlowDelayedMessagesDuringPartition(t *testing.T) {
 	p := startDelayed(t, 500, 14*time.Millisecond, Options{CutGossip: true})
 	p.isolate(t, "us-east")
 	late, _ := p.awaitDelivered(t, time.Time{})
-	t.Logf("the last one came %s late", late)
+	t.Logf("the last one arrived %s late", late)
 	p.rejoin(t, "us-east")
 	p.awaitFailback(t)
 	t.Logf("I2: %d messages are in two logs", p.duplicates(t))

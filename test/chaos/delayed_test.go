@@ -87,7 +87,7 @@ func (p *delayedLoad) awaitCount(t testing.TB, n int) {
 	t.Helper()
 	testkit.Await(t, time.Minute, func(ctx context.Context) error {
 		if delivered := p.count(ctx, "us-east", "us-east"); delivered < n {
-			return fmt.Errorf("%d messages have come", delivered)
+			return fmt.Errorf("%d messages have arrived", delivered)
 		}
 		return nil
 	})
@@ -131,7 +131,7 @@ func (p *delayedLoad) awaitDelivered(t testing.TB, lost time.Time) (late time.Du
 			all += p.count(ctx, "eu-west", origin)
 		}
 		if all < wanted {
-			return fmt.Errorf("%d of %d messages have come", all, len(p.due))
+			return fmt.Errorf("%d of %d messages have arrived", all, len(p.due))
 		}
 		delivered := map[string]bool{}
 		late, missing = 0, nil
@@ -144,7 +144,7 @@ func (p *delayedLoad) awaitDelivered(t testing.TB, lost time.Time) (late time.Du
 		}
 		for id, due := range p.due {
 			if !delivered[id] && due.After(lost) {
-				return fmt.Errorf("%d of %d messages have come", len(delivered), len(p.due))
+				return fmt.Errorf("%d of %d messages have arrived", len(delivered), len(p.due))
 			} else if !delivered[id] {
 				missing = append(missing, id)
 			}
@@ -161,7 +161,7 @@ func (p *delayedLoad) awaitFailback(t testing.TB) {
 	p.publish(t, "probe", schedule.DeliverAfter, "0s")
 	testkit.Await(t, time.Minute, func(ctx context.Context) error {
 		if _, delivered := p.arrivals(ctx, t, "us-east", "us-east")["probe"]; !delivered {
-			return errors.New("us-east does not send what is due")
+			return errors.New("us-east does not deliver the due messages")
 		}
 		return nil
 	})

@@ -66,7 +66,7 @@ func TestDevAvoidsBusyDefaultPort(t *testing.T) {
 		t.Errorf("listens on the busy port: %s", d.Regions[0].NATS)
 	}
 	if out := d.Process.Output(); !strings.Contains(out, "4222 is in use") {
-		t.Errorf("says nothing about the busy port:\n%s", out)
+		t.Errorf("the output does not mention the busy port:\n%s", out)
 	}
 }
 

@@ -2,8 +2,8 @@
 // in docs/ARCHITECTURE.md.
 //
 // Dev runs `geomq dev`. Regions runs one `geomq server` process per broker, with a proxy on each replication path. Its
-// methods inject process faults (Kill, Launch, Restart, Stop, Continue), disk faults (PowerCut, Image, PutBack, Wipe)
-// and network faults (Cut, Heal, Delay, Slice, Rate). Autopsy reads the disk of a killed region. A typical test calls
+// methods inject process faults (Kill, Launch, Restart, Stop, Continue), disk faults (PowerCut, Image, RestoreImage, Wipe)
+// and network faults (Cut, Heal, Delay, Slice, Rate). InspectDisk reads the disk of a killed region. A typical test calls
 // StartRegions and StartWorkload, injects faults, and runs the checker; see recovery_test.go.
 //
 // A Workload runs producers in some regions and readers in all. A History records acknowledgements and reads. Evaluate

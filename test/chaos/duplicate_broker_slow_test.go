@@ -25,7 +25,7 @@ func TestSlowDuplicateClusterBrokerExits(t *testing.T) {
 	second.process.Wait(t, 30*time.Second)
 	if out := second.process.Output(); second.process.ExitCode() != 1 ||
 		!strings.Contains(out, "another process runs as node "+master) || !strings.Contains(out, "stop that process first") {
-		t.Errorf("the second process ended with %d and said:\n%s", second.process.ExitCode(), out)
+		t.Errorf("the second process exited with %d:\n%s", second.process.ExitCode(), out)
 	}
 	progress(t, load)
 	if now := r.Master(t, "us-east"); now != master {

@@ -66,7 +66,7 @@ func (s *site) awaitClosed(t *testing.T) {
 		}
 		defer answer.Body.Close()
 		if why, err := io.ReadAll(answer.Body); err != nil || !strings.Contains(string(why), "stop one of the two") {
-			return fmt.Errorf("readyz says %s, %v\n%s", why, err, s.process.Output())
+			return fmt.Errorf("readyz reports %s, %v\n%s", why, err, s.process.Output())
 		}
 		return nil
 	})

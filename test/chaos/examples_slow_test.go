@@ -86,7 +86,7 @@ func TestSlowOrdersAreStoredOnceAndBilled(t *testing.T) {
 	testkit.Await(t, 2*time.Minute, func(ctx context.Context) error { // the duplicates that us-east brings back must have no effect
 		groups, err := eu.Groups(ctx)
 		if err != nil || slices.ContainsFunc(groups[0].Parts, func(p admin.GroupPart) bool { return p.Left > 0 }) {
-			return fmt.Errorf("work is left: %+v, %w", groups, err)
+			return fmt.Errorf("a backlog remains: %+v, %w", groups, err)
 		}
 		letters, err := eu.DeadLetters(ctx, "BILLING", 1000)
 		reasons := map[string]bool{}

@@ -92,7 +92,7 @@ func TestFeatureCheckerDetectsEachViolation(t *testing.T) {
 		{"drop undone by a change of master", func(h *history) { h.recalled.deliver(); h.losses = lossBetween(14, 16, false, true) }, "I11: "},
 
 		{"regions differ", func(h *history) { h.bucket.final["west"]["k"] = h.watch.updates[0]; h.bucket.watches = nil }, "I12: key k ends as"},
-		{"region lacks a key", func(h *history) { delete(h.bucket.final["west"], "k") }, "I12: key k ends as"},
+		{"region is missing a key", func(h *history) { delete(h.bucket.final["west"], "k") }, "I12: key k ends as"},
 		{"watcher misses the last write", func(h *history) { h.watch.updates = h.watch.updates[:1] }, "I12: a watcher in west last saw"},
 		{"closed watcher misses the last write", func(h *history) { h.watch.updates, h.watch.closed = h.watch.updates[:1], true }, ""},
 		{"watcher goes backwards", func(h *history) { h.watch.updates = append(h.watch.updates, h.watch.updates...) }, "I12: a watcher in west saw"},

@@ -167,7 +167,7 @@ func TestGoClientsSurviveRegionFailure(t *testing.T) {
 			t.Errorf("I3: %s got %d messages twice or out of order, first %s", c.name, len(c.wrong), c.wrong[0])
 		}
 	}
-	t.Logf("%d messages, of which eu-west took %d in place of us-east", len(consumers[0].seen), away())
+	t.Logf("%d messages, of which %d failed over to eu-west", len(consumers[0].seen), away())
 }
 
 // Confirm reports the holders of a message with healthy links, during a partition, and after the origin is killed.
@@ -203,7 +203,7 @@ func TestConfirmReportsHolders(t *testing.T) {
 				}
 				held, err := connect(t, at).Stream(ctx, ack.Stream)
 				if err != nil || held.CachedInfo().State.LastSeq < uint64(ack.Offset) || at.Name == "us-east" {
-					t.Errorf("%s is said to have offset %d: %v", holder, ack.Offset, err)
+					t.Errorf("%s is reported to have offset %d: %v", holder, ack.Offset, err)
 				}
 			}
 		}

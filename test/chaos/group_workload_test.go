@@ -335,7 +335,7 @@ func (l *groupWorkload) awaitTakeover(t *testing.T, region string, lost time.Tim
 	testkit.Await(t, time.Minute, func(ctx context.Context) error {
 		p, err := l.part(ctx, stream(region))
 		if err == nil && p.Region == geo.Region(region) {
-			err = fmt.Errorf("%s still works on %s", p.Region, p.Log)
+			err = fmt.Errorf("%s still processes %s", p.Region, p.Log)
 		}
 		if err == nil && l.of(p.Log, string(p.Region), lost) == 0 {
 			err = fmt.Errorf("no member in %s has started on %s", p.Region, p.Log)

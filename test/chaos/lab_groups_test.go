@@ -95,7 +95,7 @@ func (l *faultLab) awaitFailback() {
 				at := node.Name
 				s, err := l.regions.RegionStatus(ctx, at, about)
 				if err == nil && (s.State != states.Up || s.StandIn != geo.Region(about)) {
-					err = fmt.Errorf("%s says: %s", at, s)
+					err = fmt.Errorf("%s reports: %s", at, s)
 				}
 				if err != nil {
 					for _, op := range [][]string{{"failback"}, {"region", "add"}} { // refused until the region has caught up, or if it does not apply

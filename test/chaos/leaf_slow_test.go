@@ -70,7 +70,7 @@ func TestSlowExistingServerAsLeafNode(t *testing.T) {
 	}
 	defer varz.Body.Close()
 	if text, err := io.ReadAll(varz.Body); err != nil || !strings.Contains(string(text), `"leafnodes": 1`) {
-		t.Errorf("the broker's monitoring says %s, %v", text, err)
+		t.Errorf("the broker's monitoring reports %s, %v", text, err)
 	}
 
 	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "SALES", Subjects: []string{"orders.sold"}}); err != nil {
@@ -91,7 +91,7 @@ func awaitStatusText(t *testing.T, r *Regions, what string) {
 	t.Helper()
 	testkit.Await(t, 40*time.Second, func(context.Context) error {
 		if out, _ := testkit.Run(t, "status", "--admin", r.All()[1].Admin); !strings.Contains(out, what) {
-			return fmt.Errorf("geomq status doesn't say %q:\n%s", what, out)
+			return fmt.Errorf("geomq status does not print %q:\n%s", what, out)
 		}
 		return nil
 	})

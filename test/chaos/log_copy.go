@@ -23,7 +23,7 @@ type LogCopy struct {
 	Epochs geo.Epochs
 }
 
-// StoredEntry is one entry of a Holding.
+// StoredEntry is one entry of a LogCopy.
 type StoredEntry struct {
 	Offset uint64
 	Key    string
@@ -70,7 +70,7 @@ func (h *History) ReadCopy(ctx context.Context, region Region, stream string) (L
 	return h.readCopyUpTo(ctx, region, stream, 0)
 }
 
-// readCopyUpTo is like Hold, but fails without reading if the stream has fewer than n entries. This makes polling cheap.
+// readCopyUpTo is like ReadCopy, but fails without reading if the stream has fewer than n entries. This makes polling cheap.
 func (h *History) readCopyUpTo(ctx context.Context, region Region, stream string, n int) (LogCopy, error) {
 	logCopy := LogCopy{Region: region.Name}
 	nc, err := nats.Connect(region.NATS, region.optionalTLS)
@@ -103,7 +103,7 @@ func (h *History) readCopyUpTo(ctx context.Context, region Region, stream string
 	return logCopy, err
 }
 
-// readCopyWithRetry retries Hold until the region responds. A missing stream counts as empty.
+// readCopyWithRetry retries ReadCopy until the region responds. A missing stream counts as empty.
 func (h *History) readCopyWithRetry(ctx context.Context, region Region, stream string) (LogCopy, error) {
 	logCopy := LogCopy{Region: region.Name}
 	err := lab.Until(ctx, time.Minute, func(ctx context.Context) (err error) {

@@ -24,7 +24,7 @@ var masterFaults = []masterFault{
 			p.nodes[master].process = h.start(p.t, "server", "-c", p.nodes[master].config)
 		}},
 	{"vanished", func(_ *pair, h *host, _ string) { h.disconnect() }, func(_ *pair, h *host, _ string) { h.reconnect() }},
-	{"stands still", func(p *pair, _ *host, master string) { p.nodes[master].process.Pause() },
+	{"is paused", func(p *pair, _ *host, master string) { p.nodes[master].process.Pause() },
 		func(p *pair, _ *host, master string) { p.nodes[master].process.Resume() }},
 }
 
@@ -69,7 +69,7 @@ func masterFailover(t *testing.T, m masterFault, nodes int, bound time.Duration)
 	rate := load.rate(t)
 	m.lose(p, hosts[master], master)
 	took := load.next(t)
-	t.Logf("%s %s at %.0f messages a second, and the first new acknowledgement came after %s", master, m.name, rate, took)
+	t.Logf("%s %s at %.0f messages a second, and the first new acknowledgement arrived after %s", master, m.name, rate, took)
 	if took > bound || rate < 1900 {
 		t.Errorf("more than %s, or less than 1,900 a second", bound)
 	}

@@ -71,7 +71,7 @@ func TestSlowMixedReplicationModes(t *testing.T) {
 	r.Kill(t, alone)
 	testkit.Await(t, time.Minute, func(ctx context.Context) error { return publish(ctx, "payments.b") })
 	if err := publish(t.Context(), "metrics.b"); err == nil {
-		t.Error("a log with one copy takes messages without the broker that has it")
+		t.Error("a log with one copy accepts messages without the broker that has it")
 	}
 	r.Restart(t, alone)
 	testkit.Await(t, time.Minute, func(ctx context.Context) error { return publish(ctx, "metrics.c") })

@@ -125,7 +125,7 @@ func (c *publishers) checkOneWriterPerEpoch() {
 		}
 		writers[epoch] = node
 	}
-	c.t.Logf("%d acknowledged; who wrote which epoch: %v", len(c.ackedBy), writers)
+	c.t.Logf("%d acknowledged; writers by epoch: %v", len(c.ackedBy), writers)
 	if len(c.writers) > len(held.Epochs) {
 		c.t.Errorf("I7: %d times another node acknowledged, in %d epochs: there were two masters at once", len(c.writers)-1, len(held.Epochs))
 	}

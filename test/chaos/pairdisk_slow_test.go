@@ -130,7 +130,7 @@ func (p *pair) checkStatusNames(at, node string) {
 	p.t.Logf("status, exit code %d:\n%s", code, out)
 	reported := slices.ContainsFunc(strings.Split(out, "\n"), func(line string) bool { return strings.HasPrefix(line, "! ") && strings.Contains(line, node) })
 	if code == 0 || !reported {
-		p.t.Errorf("status ends with %d and does not say what is wrong with %s:\n%s", code, node, p.recentOutput())
+		p.t.Errorf("status exits with %d and does not report the problem of %s:\n%s", code, node, p.recentOutput())
 	}
 }
 

@@ -38,7 +38,7 @@ func TestSlowMasterFailoverWithSeveralQueues(t *testing.T) {
 	}
 	for subject, stream := range w.last {
 		if queue, _ := keyed.Of(subject); stream != (geo.CommitLog{Log: Log, Queue: queue, Origin: "us-east"}).Stream() {
-			t.Errorf("%s went into %s", subject, stream)
+			t.Errorf("%s was stored in %s", subject, stream)
 		}
 	}
 	if len(w.histories) != keyed.Queues {

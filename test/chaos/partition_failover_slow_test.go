@@ -35,7 +35,7 @@ func TestSlowFailoverAfterKillAndPartition(t *testing.T) {
 	reached(t, load, "ap-south", "ap-south", end+100)
 	for _, other := range all[:2] {
 		if s, err := r.RegionStatus(t.Context(), "ap-south", other); err != nil || s.State != states.Suspect || string(s.StandIn) != other {
-			t.Errorf("alone, ap-south says: %s, %v", s, err)
+			t.Errorf("alone, ap-south reports: %s, %v", s, err)
 		}
 	}
 	r.Heal(t, "ap-south", "us-east")

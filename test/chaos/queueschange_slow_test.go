@@ -108,7 +108,7 @@ func checkKeyOrder(ctx context.Context, region Region, acked map[string][]int) e
 	}
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
-	done := errors.New("all has come")
+	done := errors.New("all messages have arrived")
 	count := all
 	err := client.Follow(ctx, client.FollowConfig{URL: region.NATS, Log: Log, Origins: []geo.Region{"us-east"}}, func(one client.Received) error {
 		number, _ := strconv.Atoi(string(one.Body))

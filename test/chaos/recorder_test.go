@@ -181,7 +181,7 @@ func TestPowerCutKeepsSyncedWrites(t *testing.T) {
 		case sizes == nil && !os.IsNotExist(err):
 			t.Errorf("%s is still there: %v", name, err)
 		case sizes != nil && (err != nil || !slices.Contains(sizes, info.Size())):
-			t.Errorf("%s has another size than one of %v: %v", name, sizes, err)
+			t.Errorf("%s differs in size from one of %v: %v", name, sizes, err)
 		}
 	}
 }

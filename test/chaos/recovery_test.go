@@ -190,7 +190,7 @@ func lossEstimated(t *testing.T, r *Regions, at, lost string) {
 				return nil
 			}
 		}
-		return errors.Join(err, fmt.Errorf("%s says of the loss of %s: %+v", at, lost, s.Verdict.Regions))
+		return errors.Join(err, fmt.Errorf("%s assesses the loss of %s as %+v", at, lost, s.Verdict.Regions))
 	})
 }
 

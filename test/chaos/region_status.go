@@ -39,7 +39,7 @@ func (r *Regions) RegionStatus(ctx context.Context, at, about string) (states.De
 			return region.RegionStatus, nil
 		}
 	}
-	return states.Decision{}, fmt.Errorf("%s knows no region %s", at, about)
+	return states.Decision{}, fmt.Errorf("%s does not list region %s", at, about)
 }
 
 // AwaitFailover waits until all regions in at report failoverRegion as serving region about, and returns the elapsed
@@ -51,7 +51,7 @@ func (r *Regions) AwaitFailover(t testing.TB, timeout time.Duration, about, fail
 		for _, region := range at {
 			s, err := r.RegionStatus(ctx, region, about)
 			if err == nil && (s.StandIn != geo.Region(failoverRegion) || failoverRegion == about && s.State != states.Up) {
-				err = fmt.Errorf("%s says: %s", region, s)
+				err = fmt.Errorf("%s reports: %s", region, s)
 			}
 			if err != nil {
 				return err
@@ -69,7 +69,7 @@ func awaitJoined(t testing.TB, r *Regions, regions ...string) {
 		testkit.Await(t, time.Minute, func(ctx context.Context) error {
 			for _, at := range regions {
 				if s, err := r.RegionStatus(ctx, at, about); err != nil || s.State != states.Up {
-					return fmt.Errorf("%s says: %s, %v", at, s, err)
+					return fmt.Errorf("%s reports: %s, %v", at, s, err)
 				}
 			}
 			return nil

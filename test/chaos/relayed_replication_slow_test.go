@@ -88,7 +88,7 @@ func awaitStableEnd(t *testing.T, load *Workload, region, origin string) uint64 
 			last, since = end, time.Now()
 		}
 		if time.Since(since) < time.Second {
-			return fmt.Errorf("%s in %s has just come to %d", stream(origin), region, end)
+			return fmt.Errorf("%s in %s has just reached %d", stream(origin), region, end)
 		}
 		return nil
 	})

@@ -14,7 +14,7 @@ import (
 // regions. It also accepts the wording of older releases, which upgrade tests run.
 var reportedLoss = regexp.MustCompile(`acknowledged (?:messages|entries) of ` + Log + `@(\S+), offsets ([0-9…, ]+), are (?:lost|nowhere)`)
 
-// AllowReportedLoss reads the written-off offsets from `geomq events`. Evaluate treats them as holes and counts their
+// AllowReportedLoss reads the lost offsets from `geomq events`. Evaluate treats them as holes and counts their
 // acknowledged messages as lost.
 func (w *Workload) AllowReportedLoss(t testing.TB, r *Regions) {
 	t.Helper()

@@ -183,7 +183,7 @@ func (c contents) differs(now contents, err error) error {
 		}
 	}
 	if !reflect.DeepEqual(c.Left, now.Left) {
-		errs = append(errs, fmt.Errorf("%s has %v left to do, and had %v", storedGroup, now.Left, c.Left))
+		errs = append(errs, fmt.Errorf("%s has the backlog %v, previously %v", storedGroup, now.Left, c.Left))
 	}
 	if !slices.Equal(c.DeadLetters, now.DeadLetters) {
 		errs = append(errs, fmt.Errorf("the dead letters are %v, and were %v", now.DeadLetters, c.DeadLetters))

@@ -25,7 +25,7 @@ type Workload struct {
 	clients  map[string]jetstream.JetStream
 	producer map[string]*producer
 	quit     context.CancelFunc    // ends the readers
-	lost     map[string]geo.Ranges // written-off offsets by origin; see AllowWrittenOff
+	lost     map[string]geo.Ranges // lost offsets by origin; see AllowReportedLoss
 	// throttled reduces the publish rate to a sixteenth while the test is not waiting for messages.
 	throttled atomic.Bool
 }
@@ -169,7 +169,7 @@ func (w *Workload) RecordDiskLoss(region string, since time.Time) {
 	}
 }
 
-// RecordSurvivors records the result of Autopsy. Everything else on the region's disk counts as lost.
+// RecordSurvivors records the result of InspectDisk. Everything else on the region's disk counts as lost.
 func (w *Workload) RecordSurvivors(region string, logCopies map[string]LogCopy) {
 	w.RecordDiskLoss(region, time.Time{})
 	for origin, logCopy := range logCopies {

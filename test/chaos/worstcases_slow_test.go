@@ -44,11 +44,11 @@ func (r *Regions) awaitState(t *testing.T, at, about string, want ...states.Stat
 		s, err := r.RegionStatus(ctx, at, about)
 		for _, state := range want {
 			if err == nil && s.State == state {
-				t.Logf("%s says: %s", at, s)
+				t.Logf("%s reports: %s", at, s)
 				return nil
 			}
 		}
-		return fmt.Errorf("%s says: %s, %v, not %v", at, s, err, want)
+		return fmt.Errorf("%s reports: %s, %v, not %v", at, s, err, want)
 	})
 }
 

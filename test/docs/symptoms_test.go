@@ -19,7 +19,7 @@ func TestDocumentedSymptomsExistInSource(t *testing.T) {
 		for _, row := range rows {
 			for part := range strings.SplitSeq(strings.ReplaceAll(row[0], between, "…"), "…") {
 				if !strings.Contains(source, part) {
-					t.Errorf("%s: geomq never says %q", heading, part)
+					t.Errorf("%s: geomq never prints %q", heading, part)
 				}
 			}
 		}
