@@ -13,15 +13,10 @@ import (
 	"geomq/internal/groups"
 )
 
-// infrastructure lists the packages below internal that keep no state for applications on top of logs, or are part
-// of a feature in their parent directory.
+// infrastructure lists the packages below internal that keep no state for applications on top of logs.
 var infrastructure = strings.Fields(`
-	broadcast checkpoint checkpoint/ends control/controllog control/events dev directory doctor export
-	failover failover/membership failover/votes groups/fetches groups/positions groups/repeats
-	ha/copies ha/handover ha/master ha/master/election identity lifecycle logadmin/entries logadmin/queues logadmin/retired
-	logs logs/deletions logs/gate logs/lead logs/requests logs/space logs/steps migrate peers reach recovery recovery/duplicates
-	replication replication/confirms replication/natslink replication/tuning replication/unreplicated
-	status status/alerts status/leafs`)
+	alerts bench broadcast checkpoint controllog dev diskspace doctor export failover ha/master ha/placement jserr lab
+	lifecycle logadmin logs migrate natslink peers queues recovery replication sys testkit testkit/parallel testkit/script`)
 
 func TestEveryFeatureIsRegistered(t *testing.T) {
 	matrix, err := os.ReadFile("../docs/design/lifecycle.md")
