@@ -26,7 +26,7 @@ type DeliveryOptions struct {
 	Producer string
 }
 
-// of returns the subject and headers of a message with these terms.
+// of returns the subject and headers of a message with these options.
 func (t DeliveryOptions) of(subject string, header map[string][]string) (string, map[string][]string) {
 	if t == (DeliveryOptions{}) {
 		return subject, header
@@ -126,7 +126,7 @@ func (d *endpoint) sendOutcome(ctx context.Context, subject, outcome, position s
 // TransactionCheck is a transaction check: a region's request for the outcome of a pending message.
 type TransactionCheck = schedule.Question
 
-// Outcome is the reply to a Question.
+// Outcome is the reply to a TransactionCheck.
 type Outcome = schedule.Word
 
 // The outcomes of a transaction.

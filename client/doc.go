@@ -26,7 +26,7 @@
 //	WorkBatches            the same in batches, in parallel
 //
 //	Producer.Confirm       waits until a message is replicated to other regions; ConfirmAll for several
-//	Producer.Commit        commits a transactional message (see Terms); Drop cancels it
+//	Producer.Commit        commits a transactional message (see DeliveryOptions); Drop cancels it
 //
 // Use Hooks for metrics and tracing, and package importer to import files.
 //
@@ -37,7 +37,7 @@
 // discards them in any case. Publish makes one attempt at one address. ProduceAsync does not block; Flush and Close
 // wait until every message is acknowledged or has failed.
 //
-// A message can be delayed, or held until Commit, before it enters its log (see Terms). Drop cancels it from any
+// A message can be delayed, or held until Commit, before it enters its log (see DeliveryOptions). Drop cancels it from any
 // region. Answer responds to transaction checks, which regions send for messages whose producer has crashed.
 //
 // Consume delivers each key once across all origins and queues. If its Cursor is stored with the results of processing,

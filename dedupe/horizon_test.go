@@ -121,7 +121,7 @@ func TestEachKeyIsFreshOnce(t *testing.T) {
 			}
 			seen[c.Key] = true
 			if again := s.evaluate(c); again.Verdict != Resend {
-				t.Fatalf("judged again: %s", again.Verdict)
+				t.Fatalf("classified again: %s", again.Verdict)
 			}
 		}
 	})

@@ -17,10 +17,10 @@ type observer struct {
 	*world
 	trip         time.Duration // of a query
 	unresponsive bool          // the origin answers no queries
-	old          bool          // the origin's version does not support Ask.Ends
+	old          bool          // the origin's version does not support Query.Ends
 }
 
-// Ask implements Asker.
+// Ask implements Querier.
 func (o *observer) Ask(ctx context.Context, _ geo.Region, request []byte) ([]byte, error) {
 	time.Sleep(o.trip / 2)
 	if o.unresponsive {

@@ -124,7 +124,7 @@ type Conn interface {
 	Close() error
 }
 
-// Querier sends an Ask to any source of a region and returns the reply. It returns ErrNoSource if there is no responder.
+// Querier sends a Query to any source of a region and returns the reply. It returns ErrNoSource if there is no responder.
 type Querier interface {
 	Ask(ctx context.Context, to geo.Region, request []byte) ([]byte, error)
 }

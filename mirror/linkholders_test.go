@@ -15,7 +15,7 @@ import (
 )
 
 // regions is a world with relays between the origin and the link under test. Each relay is a replica with its own link
-// from the origin. It implements Dialer and Asker.
+// from the origin. It implements Dialer and Querier.
 type regions struct {
 	*world
 	relays map[geo.Region]*relay
@@ -91,7 +91,7 @@ func (r *regions) startRelay(relay *relay) {
 	}
 }
 
-// relayDialer is a relay's Dialer and Asker, with its own network to the origin.
+// relayDialer is a relay's Dialer and Querier, with its own network to the origin.
 type relayDialer struct {
 	*regions
 	from *relay

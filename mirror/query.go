@@ -36,7 +36,7 @@ type Query struct {
 	Ends []string `json:"ends,omitempty"`
 }
 
-// HolderState is a holder's reply to an Ask, sent as JSON.
+// HolderState is a holder's reply to a Query, sent as JSON.
 type HolderState struct {
 	Region geo.Region `json:"region"`
 	// Exists is false if the holder has no such log, in which case Extent is not set.
@@ -50,7 +50,7 @@ type HolderState struct {
 	Deletions uint64 `json:"deletions,omitempty"`
 	// Flushed reports whether the holder's entries are synced to disk.
 	Flushed bool `json:"flushed,omitempty"`
-	// Deleted holds the deletions after Ask.After in wire format, or the first ones if there are many.
+	// Deleted holds the deletions after Query.After in wire format, or the first ones if there are many.
 	Deleted [][]byte `json:"deleted,omitempty"`
 	// Looked reports whether Lacking is valid. Lacking lists, on request, the offsets within Extent that are missing
 	// for no recorded reason. Looked is false if there are too many ranges.
@@ -59,15 +59,15 @@ type HolderState struct {
 	// Heard is the last heartbeat that the holder received from the log's origin. It is nil if there was none since the
 	// holder started, or if the holder runs an older version.
 	Heard *geo.LastHeartbeat `json:"heard,omitempty"`
-	// Age answers Ask.Behind. It is nil if there is no such entry or its age is unknown.
+	// Age answers Query.Behind. It is nil if there is no such entry or its age is unknown.
 	Age *time.Duration `json:"age,omitempty"`
-	// Ends answers Ask.Ends in the same order, with nil for unknown logs. Older holders reply with a Problem instead.
+	// Ends answers Query.Ends in the same order, with nil for unknown logs. Older holders reply with a Problem instead.
 	Ends []*Ended `json:"ends,omitempty"`
 	// Problem is the reason why the query failed. If it is set, only Region is set as well.
 	Problem string `json:"problem,omitempty"`
 }
 
-// Answer handles one Ask. It returns a HolderState as JSON for any input, with Problem set on failure, and takes at most
+// Answer handles one Query. It returns a HolderState as JSON for any input, with Problem set on failure, and takes at most
 // inspectTimeout.
 func (s *Sources) Answer(ctx context.Context, query []byte) []byte {
 	state, err := s.holderState(ctx, query)
@@ -135,7 +135,7 @@ func (s *Sources) holderState(ctx context.Context, query []byte) (HolderState, e
 }
 
 const (
-	// longPollTimeout is how long an Ask may wait for an offset. It is short because a partition can only be detected
+	// longPollTimeout is how long a Query may wait for an offset. It is short because a partition can only be detected
 	// by a missing reply.
 	longPollTimeout = 500 * time.Millisecond
 	// The log's end is polled with backoff from minPollInterval to maxPollInterval: an awaited entry usually arrives

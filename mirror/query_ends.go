@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// maxEndsPerQuery limits the logs named in one Ask, so that it stays below maxQueryBytes.
+	// maxEndsPerQuery limits the logs named in one Query, so that it stays below maxQueryBytes.
 	maxEndsPerQuery = 400
 	// maxConcurrentQueries limits how many logs are inspected or queried individually at the same time.
 	maxConcurrentQueries = 32
@@ -30,7 +30,7 @@ type Ended struct {
 	Starved *float64 `json:"starved,omitempty"`
 }
 
-// ends answers Ask.Ends.
+// ends answers Query.Ends.
 func (s *Sources) ends(ctx context.Context, logs []string, to geo.Region) []*Ended {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()

@@ -84,7 +84,7 @@ func (p *RateLimiter) owed(priority bool) (sum float64) {
 	return sum
 }
 
-// share divides budget equally among the debtors of one priority, and redistributes any excess.
+// share divides budget equally among the waiting accounts of one priority, and redistributes any excess.
 func (p *RateLimiter) share(priority bool, budget float64) {
 	for budget > 0.5 {
 		n := p.count(priority)

@@ -22,7 +22,7 @@ func TestRejectionsAreParsedFromServerLogs(t *testing.T) {
 	} {
 		for range 2 {
 			if id.ObserveLogLine(line) != matches {
-				t.Errorf("Hears returned %v: %s", !matches, line)
+				t.Errorf("ObserveLogLine returned %v: %s", !matches, line)
 			}
 		}
 	}

@@ -2,18 +2,18 @@
 // healthy backend, and closes it when that backend fails, so that the client reconnects to another one.
 //
 // A client needs minutes to detect an unresponsive server: nats.go pings every two minutes and tolerates two missed
-// replies. The gateway detects it after Terms.DeadAfter, 2 s by default, and closes the connection. The client then
+// replies. The gateway detects it after Options.DeadAfter, 2 s by default, and closes the connection. The client then
 // reconnects as it would after a server restart.
 //
 // # Guarantees
 //
 //   - A client receives nothing until a backend has sent its INFO. A backend that accepts connections but does not
 //     respond is skipped within Config.DialTimeout.
-//   - Connections to a backend that is unresponsive for Terms.DeadAfter are closed as soon as another backend is
+//   - Connections to a backend that is unresponsive for Options.DeadAfter are closed as soon as another backend is
 //     available. A backend that misses probes but still sends data to clients counts as busy, not dead.
 //   - Connections to a backend that is fenced or whose lease has expired are closed at once, even if no other backend
 //     is available. Leases come from the Directory or the backend's /readyz.
-//   - Clients of draining, less preferred or unready backends are moved at Terms.Rate per second, and only while
+//   - Clients of draining, less preferred or unready backends are moved at Options.Rate per second, and only while
 //     another backend is available. Messages in flight are acknowledged first, so that they are not resent elsewhere;
 //     new publishes are held back. A change in round-trip times never moves clients.
 //   - One lost probe moves no clients. A flapping backend must stay healthy for increasing periods before it is used

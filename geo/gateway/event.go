@@ -48,7 +48,7 @@ type Opened struct{ Backend string }
 // Closed reports that a connection ended, or that the attempt failed.
 type Closed struct{ Backend string }
 
-// Tick advances the time. It is sent every Terms.Beat.
+// Tick advances the time. It is sent every Options.Beat.
 type Tick struct{}
 
 func (Listed) event()    {}

@@ -20,7 +20,7 @@ func (g *Granter) Grant(now time.Duration, holder string) {
 	g.holder, g.until = holder, max(g.until, now+g.opts.Wait())
 }
 
-// Lapsed reports whether the voter may vote for claimant, because no other node can still hold its grant.
+// Lapsed reports whether the voter may vote for candidate, because no other node can still hold its grant.
 func (g *Granter) Lapsed(now time.Duration, candidate string) bool {
 	return now >= g.until || g.holder == candidate
 }

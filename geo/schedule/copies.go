@@ -20,7 +20,7 @@ const (
 // Fingerprint is equal for the copies that a producer's retries leave in several regions. Zero matches nothing.
 type Fingerprint uint64
 
-// Fingerprint hashes a message with these terms. Messages without an id have no copies.
+// Fingerprint hashes a message with these options. Messages without an id have no copies.
 func (t Terms) Fingerprint(id, subject string, body []byte) Fingerprint {
 	if id == "" {
 		return 0

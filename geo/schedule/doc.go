@@ -7,7 +7,8 @@
 //	}
 //
 // Each region has a log with its clients' pending messages and with its records about any region's messages. Every region
-// reads all of these logs. One region at a time executes the tasks of an origin: the origin itself, or its stand-in.
+// reads all of these logs. One region at a time executes the tasks of an origin: the origin itself, or its failover
+// region.
 // During a partition both may.
 //
 // # Guarantees

@@ -51,7 +51,7 @@ type Own struct {
 
 // HealthReport is a voter's view of the other voters. It is broadcast periodically.
 type HealthReport struct {
-	// Silent are the voters that are impaired or have been unreachable for Terms.DownAfter.
+	// Silent are the voters that are impaired or have been unreachable for Options.DownAfter.
 	Silent []geo.Region `json:"silent,omitempty"`
 	// Impaired holds the reason for each voter that answers but cannot do its work.
 	Impaired map[geo.Region]string `json:"impaired,omitempty"`

@@ -146,7 +146,7 @@ func (m *Machine) serves(region geo.Region) bool {
 	return !m.lost(region) && !m.unavailable(region, m.cfg.Terms.DownAfter) && m.decided.Of(region).State == Up
 }
 
-// Silent returns the other voters that are impaired, or have been unreachable for Terms.SuspectAfter.
+// Silent returns the other voters that are impaired, or have been unreachable for Options.SuspectAfter.
 func (m *Machine) Silent() (silent []geo.Region) {
 	for _, v := range m.cfg.voters() {
 		if m.unavailable(v, m.cfg.Terms.SuspectAfter) {

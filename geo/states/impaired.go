@@ -12,7 +12,7 @@ import (
 // A region is impaired when its nodes answer, but each of them has been reporting a fault for impairedAfter. A single report
 // without a fault clears the region, so an isolated broker or a slave cannot make a working region look impaired.
 
-// electionAllowance is added to Terms.DownAfter so that the election of a leader or master does not cause a failover.
+// electionAllowance is added to Options.DownAfter so that the election of a leader or master does not cause a failover.
 const electionAllowance = 5 * time.Second
 
 // faults are the reports from a region since its last report without a fault.

@@ -42,7 +42,7 @@ type party struct {
 	machine  *Machine      // nil while it is down
 	skew     time.Duration // clock offset
 	asleep   bool
-	fault    string // reported by the party
+	fault    string // reported by the peer
 	minority string // reported by a second node of its region
 	life     int
 	log      map[string]Decision // its control log, compacted by key

@@ -23,7 +23,7 @@ var terms = lease.Terms{Length: time.Second, Drift: 0.05}
 // world simulates peers with their disks, clocks and network, deterministically from one seed.
 type world struct {
 	rand  *rand.Rand
-	now   time.Duration // true time, which no party knows
+	now   time.Duration // true time, which no peer knows
 	queue moments
 	count int
 	nodes []*node
