@@ -10,7 +10,7 @@ import (
 )
 
 // An origin that lost its deletion records gets all of them back, over several pages and including one of maximum size.
-func TestAskDeletionsReturnsAllPages(t *testing.T) {
+func TestQueryDeletionsReturnsAllPages(t *testing.T) {
 	log := newMemLog(1)
 	log.publish(rand.New(rand.NewPCG(1, 1)), 3*geo.BlockSize)
 	whole := geo.Block(1).Range()

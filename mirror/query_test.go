@@ -30,7 +30,7 @@ func sourcesOf(log *memLog) *Sources {
 	return &Sources{Region: "us-east", Holder: &memCluster{log: log}, Log: slog.New(slog.DiscardHandler)}
 }
 
-func TestAskHolderReportsExtent(t *testing.T) {
+func TestQueryHolderReportsExtent(t *testing.T) {
 	log := newMemLog(1)
 	log.publish(rand.New(rand.NewPCG(1, 1)), 20)
 	log.reopen(20, 500)
@@ -50,7 +50,7 @@ func TestAskHolderReportsExtent(t *testing.T) {
 	}
 }
 
-func TestAskHolderReportsMissingLog(t *testing.T) {
+func TestQueryHolderReportsMissingLog(t *testing.T) {
 	got, _, err := QueryHolder(t.Context(), direct{sources: sourcesOf(nil)}, "us-east", ordersLog, "eu-west")
 	if err != nil || got.Exists || got.Problem != "" || !got.Origin {
 		t.Errorf("%+v, %v", got, err)
@@ -63,7 +63,7 @@ func (brokenHolder) Held(context.Context, geo.CommitLog) (HeldLog, error) {
 	return nil, errors.New("the broker is down")
 }
 
-func TestAskHolderReportsBrokerError(t *testing.T) {
+func TestQueryHolderReportsBrokerError(t *testing.T) {
 	sources := sourcesOf(nil)
 	sources.Holder = brokenHolder{}
 	got, _, err := QueryHolder(t.Context(), direct{sources: sources}, "us-east", ordersLog, "eu-west")

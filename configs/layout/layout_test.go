@@ -232,7 +232,7 @@ func contents(t *testing.T, dir string) map[string]string {
 }
 
 // Each message must say what to write instead.
-func TestInvalidSheetsAreRejected(t *testing.T) {
+func TestInvalidSpecsAreRejected(t *testing.T) {
 	t.Parallel()
 	for places, says := range map[string]string{
 		"us-east=a,a":                  "a appears twice in us-east",

@@ -142,7 +142,7 @@ func TestGuardExpiresDuringPause(t *testing.T) {
 	}
 }
 
-func TestInvalidTerms(t *testing.T) {
+func TestInvalidOptions(t *testing.T) {
 	for _, bad := range []Terms{{Length: -1}, {Drift: -0.1}, {Drift: 0.5}} {
 		if err := bad.Validate(); !errors.Is(err, ErrTerms) {
 			t.Errorf("%+v: %v", bad, err)

@@ -73,7 +73,7 @@ func TestFirstDecisionWins(t *testing.T) {
 	r.due(0, Task{sent, Dropped})
 }
 
-func TestProducersAreAskedUntilTheyAnswer(t *testing.T) {
+func TestTransactionChecksRepeatUntilAnswered(t *testing.T) {
 	r := &reader{t: t}
 	silent, answers := r.hold(AskAfter, true), r.hold(AskAfter, true)
 	r.due(AskAfter - time.Millisecond)

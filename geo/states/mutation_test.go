@@ -8,8 +8,8 @@ import (
 	"geomq/internal/testkit"
 )
 
-// TestSlowMistakesAreNoticed applies one mutation at a time, and expects the package's tests to fail.
-func TestSlowMistakesAreNoticed(t *testing.T) {
+// TestSlowMutationsAreDetected applies one mutation at a time, and expects the package's tests to fail.
+func TestSlowMutationsAreDetected(t *testing.T) {
 	for _, m := range []struct{ name, file, old, new string }{
 		{"half of the voters are a majority", "machine.go", "return n > len(voters)/2", "return n >= len(voters)/2"},
 		{"one voter declares a region down", "machine.go", "return m.majority(func(voter geo.Region) bool { return m.misses(voter, region) })", "return m.silent(region, m.cfg.Terms.DownAfter)"},

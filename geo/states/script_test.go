@@ -40,7 +40,7 @@ func (d *deployment) begin(line script.Line) {
 		Terms: Options{Manual: is("manual"), Stay: is("stay"), Alone: is("alone")}}
 	d.world = newWorld(7, cfg)
 	d.ordered = map[geo.Region]bool{}
-	for _, p := range d.parties {
+	for _, p := range d.peers {
 		if string(p.name) != line.Text("unstarted", "") {
 			p.start()
 		}
@@ -58,9 +58,9 @@ func (d *deployment) apply(line script.Line) {
 	switch what := strings.TrimSuffix(line.From(1), " "+last); what {
 	case "is":
 		if last == "lost" {
-			d.party(region).crash()
+			d.peer(region).crash()
 		} else {
-			d.party(region).start()
+			d.peer(region).start()
 		}
 	case "loses":
 		d.cut[pair(region, other)] = true
@@ -69,7 +69,7 @@ func (d *deployment) apply(line script.Line) {
 	case "hands over to":
 		d.term++
 		d.ordered[region] = true
-		d.party(region).decide(Decision{Region: region, State: Drained, Term: d.term, StandIn: other, Since: time.Unix(5, 0)})
+		d.peer(region).decide(Decision{Region: region, State: Drained, Term: d.term, StandIn: other, Since: time.Unix(5, 0)})
 	default:
 		panic("unknown event: " + what)
 	}
@@ -80,11 +80,11 @@ func (d *deployment) regionStates() (output []string) {
 	for _, region := range d.cfg.Regions {
 		by := map[string][]string{}
 		var texts []string
-		for _, p := range d.parties {
+		for _, p := range d.peers {
 			if p.machine == nil {
 				continue
 			}
-			text := p.says(region).String()
+			text := p.decisionFor(region).String()
 			if by[text] == nil {
 				texts = append(texts, text)
 			}

@@ -24,7 +24,7 @@ func TestAllRegionsFailBackAfterRandomFaults(t *testing.T) {
 			cfg.Witnesses = []geo.Region{"office"}
 		}
 		w := newWorld(rapid.Uint64().Draw(t, "seed"), cfg)
-		for _, p := range w.parties {
+		for _, p := range w.peers {
 			p.start()
 			w.run(w.span(0, 4*time.Second))
 		}
@@ -39,7 +39,7 @@ func TestAllRegionsFailBackAfterRandomFaults(t *testing.T) {
 		w.heal()
 		w.settle()
 		w.expectAllUp("after all had healed")
-		lost := w.parties[rapid.IntRange(0, regions-1).Draw(t, "lost")]
+		lost := w.peers[rapid.IntRange(0, regions-1).Draw(t, "lost")]
 		lost.crash()
 		w.run(6 * time.Second)
 		w.expectFailover(lost.name)
@@ -55,8 +55,8 @@ func TestAllRegionsFailBackAfterRandomFaults(t *testing.T) {
 }
 
 func (w *world) randomFault() {
-	p := w.parties[w.rand.IntN(len(w.parties))]
-	other := w.parties[w.rand.IntN(len(w.parties))]
+	p := w.peers[w.rand.IntN(len(w.peers))]
+	other := w.peers[w.rand.IntN(len(w.peers))]
 	switch w.rand.IntN(10) {
 	case 0, 1:
 		w.logf("%s crashes", p.name)
@@ -75,7 +75,7 @@ func (w *world) randomFault() {
 		w.cut[pair(p.name, other.name)] = true
 	case 6:
 		w.logf("%s is cut off", p.name)
-		for _, o := range w.parties {
+		for _, o := range w.peers {
 			w.cut[pair(p.name, o.name)] = true
 		}
 	case 7:
@@ -93,7 +93,7 @@ func (w *world) heal() {
 	w.logf("all heals")
 	clear(w.cut)
 	clear(w.flaps)
-	for _, p := range w.parties {
+	for _, p := range w.peers {
 		p.asleep, p.fault = false, ""
 		if p.machine == nil {
 			p.start()
@@ -105,8 +105,8 @@ func (w *world) heal() {
 func (w *world) settle() {
 	w.run(35 * time.Second)
 	for range 50 {
-		if !slices.ContainsFunc(w.parties, func(p *party) bool {
-			return slices.ContainsFunc(w.cfg.Regions, func(r geo.Region) bool { return p.says(r).StandIn != r })
+		if !slices.ContainsFunc(w.peers, func(p *peer) bool {
+			return slices.ContainsFunc(w.cfg.Regions, func(r geo.Region) bool { return p.decisionFor(r).StandIn != r })
 		}) {
 			break
 		}
@@ -117,12 +117,12 @@ func (w *world) settle() {
 
 // expectAllUp checks that every voter sees every region as up.
 func (w *world) expectAllUp(when string) {
-	for _, p := range w.parties {
+	for _, p := range w.peers {
 		if p.machine == nil {
 			continue
 		}
 		for _, region := range w.cfg.Regions {
-			if s := p.says(region); s.State != Up || s.StandIn != region {
+			if s := p.decisionFor(region); s.State != Up || s.StandIn != region {
 				w.fail("%s, %s says: %s", when, p.name, s)
 			}
 		}
@@ -131,12 +131,12 @@ func (w *world) expectAllUp(when string) {
 
 // expectFailover checks that every voter sees a lost region as failed over to the next one.
 func (w *world) expectFailover(lost geo.Region) {
-	for _, p := range w.parties {
+	for _, p := range w.peers {
 		if p.machine == nil {
 			continue
 		}
-		s := p.says(lost)
-		if s.State != Down || s.StandIn == lost || w.party(s.StandIn).machine == nil {
+		s := p.decisionFor(lost)
+		if s.State != Down || s.StandIn == lost || w.peer(s.StandIn).machine == nil {
 			w.fail("%s was lost, and %s says: %s", lost, p.name, s)
 		}
 		if first := slices.IndexFunc(w.cfg.after(lost), func(r geo.Region) bool { return r == s.StandIn }); first != 0 {
@@ -148,7 +148,7 @@ func (w *world) expectFailover(lost geo.Region) {
 // three returns three voters that have been healthy for a while.
 func three(opts Options, witnesses ...geo.Region) *world {
 	w := newWorld(7, Config{Regions: all[:3-len(witnesses)], Witnesses: witnesses, Terms: opts})
-	for _, p := range w.parties {
+	for _, p := range w.peers {
 		p.start()
 	}
 	w.run(20 * time.Second)

@@ -19,7 +19,7 @@ type world struct {
 	rand    *rand.Rand
 	now     time.Duration
 	cfg     Config
-	parties []*party
+	peers   []*peer
 	cut     map[[2]geo.Region]bool
 	flaps   map[geo.Region]time.Duration // reachable only briefly once per period
 	term    uint64
@@ -36,7 +36,7 @@ type event struct {
 	do func()
 }
 
-type party struct {
+type peer struct {
 	w        *world
 	name     geo.Region
 	machine  *Machine      // nil while it is down
@@ -52,7 +52,7 @@ type party struct {
 func newWorld(seed uint64, cfg Config) *world {
 	w := &world{rand: rand.New(rand.NewPCG(seed, 1)), cfg: cfg, cut: map[[2]geo.Region]bool{}, flaps: map[geo.Region]time.Duration{}, decisions: map[geo.Region]int{}}
 	for i, name := range cfg.voters() {
-		w.parties = append(w.parties, &party{w: w, name: name, skew: time.Duration(i) * time.Hour, log: map[string]Decision{}})
+		w.peers = append(w.peers, &peer{w: w, name: name, skew: time.Duration(i) * time.Hour, log: map[string]Decision{}})
 	}
 	return w
 }
@@ -68,8 +68,8 @@ func (w *world) fail(format string, args ...any) {
 	}
 }
 
-func (w *world) party(name geo.Region) *party {
-	return w.parties[slices.IndexFunc(w.parties, func(p *party) bool { return p.name == name })]
+func (w *world) peer(name geo.Region) *peer {
+	return w.peers[slices.IndexFunc(w.peers, func(p *peer) bool { return p.name == name })]
 }
 
 func (w *world) after(d time.Duration, do func()) { w.coming = append(w.coming, event{w.now + d, do}) }
@@ -77,7 +77,7 @@ func (w *world) after(d time.Duration, do func()) { w.coming = append(w.coming, 
 // reaches reports whether two running voters can communicate.
 func (w *world) reaches(a, b geo.Region) bool {
 	for _, name := range []geo.Region{a, b} {
-		p := w.party(name)
+		p := w.peer(name)
 		if p.machine == nil || p.asleep {
 			return false
 		}
@@ -107,7 +107,7 @@ func (w *world) run(d time.Duration) {
 			}
 			w.coming = append(w.coming, e)
 		}
-		for i, p := range w.parties {
+		for i, p := range w.peers {
 			if p.machine == nil || p.asleep {
 				continue
 			}
@@ -120,13 +120,13 @@ func (w *world) run(d time.Duration) {
 }
 
 // broadcast sends the voter's report and replicates its control logs.
-func (p *party) broadcast(i int) {
+func (p *peer) broadcast(i int) {
 	period := p.w.flaps[p.name]
 	if (int(p.w.now/beat)+2*i)%10 != 0 && (period == 0 || p.w.now%period >= 2*beat) {
 		return
 	}
 	healthReport := p.machine.HealthReport()
-	for _, to := range p.w.parties {
+	for _, to := range p.w.peers {
 		if to == p || !p.w.reaches(p.name, to.name) {
 			continue
 		}
@@ -142,7 +142,7 @@ func (p *party) broadcast(i int) {
 	}
 }
 
-func (p *party) read(from *party) {
+func (p *peer) read(from *peer) {
 	for _, key := range slices.Sorted(maps.Keys(from.log)) {
 		s := from.log[key]
 		if old, ok := p.log[key]; !ok || s.After(old) {
@@ -156,7 +156,7 @@ func (w *world) span(from, to time.Duration) time.Duration {
 	return from + time.Duration(w.rand.Int64N(int64(to-from)))
 }
 
-func (p *party) start() {
+func (p *peer) start() {
 	p.machine, p.asleep, p.claims = New(p.w.cfg.of(p.name), p.w.now+p.skew), false, map[geo.Region]bool{}
 	p.life++
 	for _, s := range p.log {
@@ -164,17 +164,17 @@ func (p *party) start() {
 	}
 }
 
-// says returns the voter's view of a region.
-func (p *party) says(region geo.Region) Decision { return p.machine.Table().Of(region) }
+// decisionFor returns the voter's view of a region.
+func (p *peer) decisionFor(region geo.Region) Decision { return p.machine.Table().Of(region) }
 
 func (c Config) of(self geo.Region) Config {
 	c.Self = self
 	return c
 }
 
-func (p *party) crash() { p.machine = nil }
+func (p *peer) crash() { p.machine = nil }
 
-func (p *party) step(e Event) {
+func (p *peer) step(e Event) {
 	actions := p.machine.Step(p.w.now+p.skew, e)
 	for _, a := range actions {
 		switch a := a.(type) {
@@ -191,19 +191,19 @@ func (p *party) step(e Event) {
 }
 
 // elect lets the claim win once the voter reaches a majority.
-func (p *party) elect(c Claim) {
+func (p *peer) elect(c Claim) {
 	life := p.life
 	p.w.after(p.w.span(100*time.Millisecond, 600*time.Millisecond), func() {
 		if p.life != life || p.machine == nil || !p.claims[c.Region] {
 			return
 		}
 		n := 0
-		for _, v := range p.w.parties {
+		for _, v := range p.w.peers {
 			if p.w.reaches(p.name, v.name) {
 				n++
 			}
 		}
-		if p.asleep || n <= len(p.w.parties)/2 && !c.Alone {
+		if p.asleep || n <= len(p.w.peers)/2 && !c.Alone {
 			p.elect(c)
 			return
 		}
@@ -217,7 +217,7 @@ func (p *party) elect(c Claim) {
 	})
 }
 
-func (p *party) decide(s Decision) {
+func (p *peer) decide(s Decision) {
 	key := fmt.Sprint(p.name, s.Region, s.Term > 0)
 	p.log[key] = s
 	p.w.decisions[s.Region]++

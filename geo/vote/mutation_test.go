@@ -46,14 +46,14 @@ var rare = []mutant{
 	{"grants to an earlier process count", "geo/vote/serving.go", " && g.Life == m.cfg.Life", ""},
 }
 
-// TestSlowMistakesTurnTheSimulationRed applies one mutation at a time, and expects the simulation to fail. The lease
+// TestSlowSimulationDetectsMutations applies one mutation at a time, and expects the simulation to fail. The lease
 // test covers mutations that an election's duration usually hides.
-func TestSlowMistakesTurnTheSimulationRed(t *testing.T) {
+func TestSlowSimulationDetectsMutations(t *testing.T) {
 	expectDetected(t, mutations, "AtMostOneMaster|HolderExpiresBeforeVoter")
 }
 
-// TestSlowRareMistakesTurnStoriesRed covers mutations of reconfiguration and late grants.
-func TestSlowRareMistakesTurnStoriesRed(t *testing.T) {
+// TestSlowRareMutationsAreDetected covers mutations of reconfiguration and late grants.
+func TestSlowRareMutationsAreDetected(t *testing.T) {
 	expectDetected(t, rare, "ConsecutiveReconfigurations|AbandonedConfiguration|TermNumbersSurvive|EarlierProcess")
 }
 
