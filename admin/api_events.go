@@ -26,7 +26,7 @@ type Event struct {
 	Key  string `json:"key"`
 	// Log is the CommitLog that the event concerns, if any.
 	Log string `json:"log,omitempty"`
-	// Text describes the event. Data is an OrderRecord for the kinds region.order and order.given, and is otherwise
+	// Text describes the event. Data is an OperationRecord for the kinds region.order and order.given, and is otherwise
 	// absent.
 	Text string          `json:"text"`
 	Data json.RawMessage `json:"data,omitempty"`

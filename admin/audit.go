@@ -11,8 +11,8 @@ import (
 	"geomq/geo"
 )
 
-// OrderRecord is the audit record of an operation that completed or was interrupted.
-type OrderRecord struct {
+// OperationRecord is the audit record of an operation that completed or was interrupted.
+type OperationRecord struct {
 	Verb string `json:"verb"`
 	// Region is the operation's target: the failed region for a failover, or the region that ran it if it names none.
 	Region geo.Region `json:"region"`
@@ -33,8 +33,8 @@ type OrderRecord struct {
 	Steps []Step `json:"steps"`
 }
 
-// OrderService is an optional Operator interface that stores audit records. KeepOrder must not block.
-type OrderService interface{ KeepOrder(OrderRecord) }
+// AuditService is an optional Operator interface that stores audit records. KeepOrder must not block.
+type AuditService interface{ KeepOrder(OperationRecord) }
 
 const (
 	// maxRecordText (in characters) and maxRecordSteps limit the size of a record.
@@ -44,10 +44,10 @@ const (
 
 // recordOf returns the audit record of a finished operation whose request body is body. There is none for a dry run or
 // an operation that was refused before it started.
-func recordOf(op Order, body []byte, steps []Step, text string, err error, began time.Time) (OrderRecord, bool) {
+func recordOf(op Operation, body []byte, steps []Step, text string, err error, began time.Time) (OperationRecord, bool) {
 	changed := slices.ContainsFunc(steps, func(s Step) bool { return s.State != StepPlanned })
 	if op.Dry() || err != nil && !changed {
-		return OrderRecord{}, false
+		return OperationRecord{}, false
 	}
 	var target struct { // all operations use the same field names for their targets
 		Region, From, To                geo.Region
@@ -61,7 +61,7 @@ func recordOf(op Order, body []byte, steps []Step, text string, err error, began
 	for i := range steps {
 		steps[i].Note = shortened(steps[i].Note)
 	}
-	return OrderRecord{
+	return OperationRecord{
 		Verb: CommandOf(op), Region: cmp.Or(target.Region, target.From), To: target.To, Log: target.Log, Name: cmp.Or(target.Name, target.Bucket), Node: target.Node,
 		Reason: shortened(target.Reason), Began: began.UTC(), Seconds: seconds(began), Done: err == nil, Text: shortened(text), Steps: steps,
 	}, true
@@ -75,7 +75,7 @@ func shortened(text string) string {
 }
 
 // String formats the record as a sentence.
-func (r OrderRecord) String() string {
+func (r OperationRecord) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s %s", r.Verb, r.target())
 	if r.Reason != "" {
@@ -108,7 +108,7 @@ func (r OrderRecord) String() string {
 }
 
 // target names the operation's target as commands do.
-func (r OrderRecord) target() string {
+func (r OperationRecord) target() string {
 	where := string(r.Region)
 	if strings.HasPrefix(r.Verb, "link ") && r.To != "" {
 		where += ":" + string(r.To)

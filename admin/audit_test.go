@@ -12,11 +12,11 @@ var duration = regexp.MustCompile(`[0-9]+\.[0-9] s`)
 
 // Records have step durations, also for interrupted operations. An operation that changed nothing has no record.
 func TestOperationsAreAudited(t *testing.T) {
-	drain := DrainRegionOrder{Region: "us-east", Reason: "a new kernel"}
+	drain := DrainRegionRequest{Region: "us-east", Reason: "a new kernel"}
 	dry := drain
 	dry.DryRun = true
-	run := func(last StepState, err error) func(context.Context, Order, Report) (Outcome, error) {
-		return func(_ context.Context, op Order, report Report) (Outcome, error) {
+	run := func(last StepState, err error) func(context.Context, Operation, Report) (Outcome, error) {
+		return func(_ context.Context, op Operation, report Report) (Outcome, error) {
 			report(Step{Name: "close the logs", State: StepPlanned})
 			report(Step{Name: "wait for others", State: StepPlanned})
 			if last != StepPlanned {
@@ -30,8 +30,8 @@ func TestOperationsAreAudited(t *testing.T) {
 	}
 	gone := errors.New("whoever asked has gone")
 	for name, c := range map[string]struct {
-		op   Order
-		do   func(context.Context, Order, Report) (Outcome, error)
+		op   Operation
+		do   func(context.Context, Operation, Report) (Outcome, error)
 		text string
 	}{
 		"done":           {drain, run(StepDone, nil), "region drain us-east (a new kernel) completed in T s by anonymous at 127.0.0.1: it may be stopped. Steps: close the logs T s, wait for others T s"},
@@ -39,8 +39,8 @@ func TestOperationsAreAudited(t *testing.T) {
 		"refused":        {drain, run(StepPlanned, gone), ""},
 		"only planned":   {dry, run(StepPlanned, nil), ""},
 		"about a log":    {purge, run(StepDone, nil), "log purge ORDERS@us-east completed in T s by anonymous at 127.0.0.1: it may be stopped. Steps: close the logs T s, wait for others T s"},
-		"about a bucket": {DeleteBucketOrder{Bucket: "conf"}, run(StepDone, nil), "bucket delete conf in us-east completed in T s by anonymous at 127.0.0.1: it may be stopped. Steps: close the logs T s, wait for others T s"},
-		"about a link":   {PauseLinksOrder{From: "eu-west", To: "us-east"}, run(StepDone, nil), "link resume eu-west:us-east completed in T s by anonymous at 127.0.0.1: it may be stopped. Steps: close the logs T s, wait for others T s"},
+		"about a bucket": {DeleteBucketRequest{Bucket: "conf"}, run(StepDone, nil), "bucket delete conf in us-east completed in T s by anonymous at 127.0.0.1: it may be stopped. Steps: close the logs T s, wait for others T s"},
+		"about a link":   {PauseLinksRequest{From: "eu-west", To: "us-east"}, run(StepDone, nil), "link resume eu-west:us-east completed in T s by anonymous at 127.0.0.1: it may be stopped. Steps: close the logs T s, wait for others T s"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := &operator{node: orders("us-east", 5), do: c.do}

@@ -35,23 +35,23 @@ type Drain struct {
 	Since  time.Time  `json:"since"`
 }
 
-// DrainOrder makes a broker transfer its leaderships and move its clients through the gateways, so that it can be
+// DrainRequest makes a broker transfer its leaderships and move its clients through the gateways, so that it can be
 // stopped. It stays drained until it restarts or the operation is sent with Undo.
-type DrainOrder struct {
+type DrainRequest struct {
 	Region geo.Region `json:"region"`
 	Node   string     `json:"node"`
 	Undo   bool       `json:"undo,omitempty"`
 	DryRun bool       `json:"dry_run,omitempty"`
 }
 
-// Verb implements Order.
-func (DrainOrder) Verb() string { return "broker drain" }
+// Verb implements Operation.
+func (DrainRequest) Verb() string { return "broker drain" }
 
-// Dry implements Order.
-func (o DrainOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o DrainRequest) Dry() bool { return o.DryRun }
 
-// In implements Order. It returns the broker's region.
-func (o DrainOrder) In() (geo.Region, error) {
+// In implements Operation. It returns the broker's region.
+func (o DrainRequest) In() (geo.Region, error) {
 	if o.Node == "" {
 		return "", fmt.Errorf("%w: specify the broker to drain; geomq broker ls lists them", ErrBadRequest)
 	}
@@ -61,5 +61,5 @@ func (o DrainOrder) In() (geo.Region, error) {
 // Drainer is an optional Operator interface for draining a broker. Drain returns ErrElsewhere if the operation names
 // another node.
 type Drainer interface {
-	Drain(ctx context.Context, op DrainOrder, report Report) (Outcome, error)
+	Drain(ctx context.Context, op DrainRequest, report Report) (Outcome, error)
 }

@@ -47,23 +47,23 @@ type BucketCopy struct {
 	Problem string `json:"problem,omitempty"`
 }
 
-// CreateBucketOrder creates a KV bucket in all regions. It runs in Home.
-type CreateBucketOrder struct {
+// CreateBucketRequest creates a KV bucket in all regions. It runs in Home.
+type CreateBucketRequest struct {
 	Bucket  geo.Bucket `json:"bucket"`
 	Home    geo.Region `json:"home"`
 	History int        `json:"history"`
 	DryRun  bool       `json:"dry_run,omitempty"`
 }
 
-// DeleteBucketOrder deletes a bucket and its contents in all regions.
-type DeleteBucketOrder struct {
+// DeleteBucketRequest deletes a bucket and its contents in all regions.
+type DeleteBucketRequest struct {
 	Bucket geo.Bucket `json:"bucket"`
 	Reason string     `json:"reason,omitempty"`
 	DryRun bool       `json:"dry_run,omitempty"`
 }
 
-// MoveBucketOrder makes Home the bucket's home region. It runs in Home.
-type MoveBucketOrder struct {
+// MoveBucketRequest makes Home the bucket's home region. It runs in Home.
+type MoveBucketRequest struct {
 	Bucket geo.Bucket `json:"bucket"`
 	Home   geo.Region `json:"home"`
 	// Lost declares that the current home region is lost.
@@ -72,34 +72,34 @@ type MoveBucketOrder struct {
 	DryRun bool   `json:"dry_run,omitempty"`
 }
 
-// Verb implements Order.
-func (MoveBucketOrder) Verb() string { return "bucket move" }
+// Verb implements Operation.
+func (MoveBucketRequest) Verb() string { return "bucket move" }
 
-// Dry implements Order.
-func (o MoveBucketOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o MoveBucketRequest) Dry() bool { return o.DryRun }
 
-// In implements Order. It returns the new home region.
-func (o MoveBucketOrder) In() (geo.Region, error) {
+// In implements Operation. It returns the new home region.
+func (o MoveBucketRequest) In() (geo.Region, error) {
 	return o.Home, firstError(checkBucket(o.Bucket), checkRegion(o.Home))
 }
 
 // maxHistory is JetStream's limit for KV buckets.
 const maxHistory = 64
 
-// Verb implements Order.
-func (CreateBucketOrder) Verb() string { return "bucket create" }
+// Verb implements Operation.
+func (CreateBucketRequest) Verb() string { return "bucket create" }
 
-// Verb implements Order.
-func (DeleteBucketOrder) Verb() string { return "bucket delete" }
+// Verb implements Operation.
+func (DeleteBucketRequest) Verb() string { return "bucket delete" }
 
-// Dry implements Order.
-func (o CreateBucketOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o CreateBucketRequest) Dry() bool { return o.DryRun }
 
-// Dry implements Order.
-func (o DeleteBucketOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o DeleteBucketRequest) Dry() bool { return o.DryRun }
 
-// In implements Order. It returns the bucket's home region.
-func (o CreateBucketOrder) In() (geo.Region, error) {
+// In implements Operation. It returns the bucket's home region.
+func (o CreateBucketRequest) In() (geo.Region, error) {
 	var err error
 	if o.History < 1 || o.History > maxHistory {
 		err = fmt.Errorf("%w: a bucket keeps 1 to %d revisions of a key", ErrBadRequest, maxHistory)
@@ -107,8 +107,8 @@ func (o CreateBucketOrder) In() (geo.Region, error) {
 	return o.Home, firstError(checkBucket(o.Bucket), checkRegion(o.Home), err)
 }
 
-// In implements Order. Any region can run the operation.
-func (o DeleteBucketOrder) In() (geo.Region, error) { return "", checkBucket(o.Bucket) }
+// In implements Operation. Any region can run the operation.
+func (o DeleteBucketRequest) In() (geo.Region, error) { return "", checkBucket(o.Bucket) }
 
 func checkBucket(b geo.Bucket) error {
 	if _, err := geo.ParseBucket(string(b)); err != nil {
@@ -119,9 +119,9 @@ func checkBucket(b geo.Bucket) error {
 
 // BucketService is an optional Operator interface for managing multi-region buckets.
 type BucketService interface {
-	CreateBucket(ctx context.Context, op CreateBucketOrder, report Report) (Outcome, error)
-	MoveBucket(ctx context.Context, op MoveBucketOrder, report Report) (Outcome, error)
-	DeleteBucket(ctx context.Context, op DeleteBucketOrder, report Report) (Outcome, error)
+	CreateBucket(ctx context.Context, op CreateBucketRequest, report Report) (Outcome, error)
+	MoveBucket(ctx context.Context, op MoveBucketRequest, report Report) (Outcome, error)
+	DeleteBucket(ctx context.Context, op DeleteBucketRequest, report Report) (Outcome, error)
 }
 
 // mergeBuckets merges another node's bucket status into s. For each region, the first node that has the bucket wins. A

@@ -29,7 +29,7 @@ func TestStatusReportsBucketsWhoseHomeIsDown(t *testing.T) {
 // The bucket would keep showing entries that were removed by offset.
 func TestBucketLogCannotBePurged(t *testing.T) {
 	stream := geo.CommitLog{Log: geo.Bucket("conf").Log(1), Queue: geo.SoleQueue, Origin: "us-east"}.Stream()
-	for _, op := range []Order{PurgeOrder{Log: stream, Before: 3}, DeleteOrder{Log: stream, Offsets: geo.Ranges{{First: 1, Last: 1}}}} {
+	for _, op := range []Operation{PurgeRequest{Log: stream, Before: 3}, DeleteRequest{Log: stream, Offsets: geo.Ranges{{First: 1, Last: 1}}}} {
 		if _, err := op.In(); err == nil || !strings.Contains(err.Error(), "nats kv purge conf") {
 			t.Errorf("%s: %v", op.Verb(), err)
 		}

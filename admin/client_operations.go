@@ -20,7 +20,7 @@ const maxOperationLine = 16 << 20
 // The error is nil only if the node reported an outcome. If the response is truncated, the error wraps ErrNoAnswer and
 // the operation may be partly applied; sending it again completes it. Other errors wrap ErrBadRequest, ErrRefused,
 // ErrForbidden, ErrNotFound or ErrNotReady.
-func (c *Client) Do(ctx context.Context, op Order, progress Report) (Outcome, error) {
+func (c *Client) Do(ctx context.Context, op Operation, progress Report) (Outcome, error) {
 	if _, err := op.In(); err != nil {
 		return Outcome{}, err
 	}

@@ -47,22 +47,22 @@ type DelayedList struct {
 	Outcome string `json:"outcome,omitempty"`
 }
 
-// DropLaterOrder cancels a pending message.
-type DropLaterOrder struct {
+// DropDelayedRequest cancels a pending message.
+type DropDelayedRequest struct {
 	// Log is the stream that stores it.
 	Log    string     `json:"log"`
 	Offset geo.Offset `json:"offset"`
 	DryRun bool       `json:"dry_run,omitempty"`
 }
 
-// Verb implements Order.
-func (DropLaterOrder) Verb() string { return "later drop" }
+// Verb implements Operation.
+func (DropDelayedRequest) Verb() string { return "later drop" }
 
-// Dry implements Order.
-func (o DropLaterOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o DropDelayedRequest) Dry() bool { return o.DryRun }
 
-// In implements Order. Any region can run the operation.
-func (o DropLaterOrder) In() (geo.Region, error) {
+// In implements Operation. Any region can run the operation.
+func (o DropDelayedRequest) In() (geo.Region, error) {
 	_, err := originOf(o.Log)
 	if err == nil && o.Offset == 0 {
 		err = fmt.Errorf("%w: specify the offset of the pending message", ErrBadRequest)
@@ -75,7 +75,7 @@ type DelayedService interface {
 	// Later lists pending messages by due time. name is a log (in all regions), a stream, a single message such as
 	// SHOP-LATER@us-east/17, or empty for all logs.
 	Later(ctx context.Context, name string, limit int) (DelayedList, error)
-	DropLater(ctx context.Context, op DropLaterOrder, report Report) (Outcome, error)
+	DropLater(ctx context.Context, op DropDelayedRequest, report Report) (Outcome, error)
 }
 
 var errNoDelayed = fmt.Errorf("%w: this node does not handle delayed messages", ErrNotReady)

@@ -65,8 +65,8 @@ type GroupKeeper = GroupService
 // Deprecated: Use [DelayedService].
 type LaterKeeper = DelayedService
 
-// Deprecated: Use [OrderService].
-type OrderKeeper = OrderService
+// Deprecated: Use [AuditService].
+type OrderKeeper = AuditService
 
 // Deprecated: Use [DelayedList].
 type LaterList = DelayedList
@@ -135,3 +135,96 @@ const LogTaking = LogMigrating
 func (c *Client) Later(ctx context.Context, name string, limit int) (list DelayedList, err error) {
 	return c.Delayed(ctx, name, limit)
 }
+
+// Deprecated: Use [Operation].
+type Order = Operation
+
+// Deprecated: Use [OperationRecord].
+type OrderRecord = OperationRecord
+
+// Deprecated: Use [DrainRequest].
+type DrainOrder = DrainRequest
+
+// Deprecated: Use [CreateBucketRequest].
+type CreateBucketOrder = CreateBucketRequest
+
+// Deprecated: Use [DeleteBucketRequest].
+type DeleteBucketOrder = DeleteBucketRequest
+
+// Deprecated: Use [MoveBucketRequest].
+type MoveBucketOrder = MoveBucketRequest
+
+// Deprecated: Use [DropDelayedRequest].
+type DropLaterOrder = DropDelayedRequest
+
+// Deprecated: Use [CreateGroupRequest].
+type CreateGroupOrder = CreateGroupRequest
+
+// Deprecated: Use [DeleteGroupRequest].
+type DeleteGroupOrder = DeleteGroupRequest
+
+// Deprecated: Use [ResetGroupRequest].
+type ResetGroupOrder = ResetGroupRequest
+
+// Deprecated: Use [RepublishDeadRequest].
+type RepublishDeadOrder = RepublishDeadRequest
+
+// Deprecated: Use [PurgeRequest].
+type PurgeOrder = PurgeRequest
+
+// Deprecated: Use [DeleteRequest].
+type DeleteOrder = DeleteRequest
+
+// Deprecated: Use [RepairRequest].
+type RepairOrder = RepairRequest
+
+// Deprecated: Use [AcceptGapRequest].
+type AcceptGapOrder = AcceptGapRequest
+
+// Deprecated: Use [AdmitRequest].
+type AdmitOrder = AdmitRequest
+
+// Deprecated: Use [RebalanceRequest].
+type EvenOrder = RebalanceRequest
+
+// Deprecated: Use [RepublishRequest].
+type RepublishOrder = RepublishRequest
+
+// Deprecated: Use [DrainRegionRequest].
+type DrainRegionOrder = DrainRegionRequest
+
+// Deprecated: Use [RebuildRegionRequest].
+type RebuildRegionOrder = RebuildRegionRequest
+
+// Deprecated: Use [AddRegionRequest].
+type AddRegionOrder = AddRegionRequest
+
+// Deprecated: Use [RemoveRegionRequest].
+type RemoveRegionOrder = RemoveRegionRequest
+
+// Deprecated: Use [FailoverRequest].
+type FailoverOrder = FailoverRequest
+
+// Deprecated: Use [FailbackRequest].
+type FailbackOrder = FailbackRequest
+
+// Deprecated: Use [MigrateRequest].
+type TakeOrder = MigrateRequest
+
+// Deprecated: Use [PauseLinksRequest].
+type PauseLinksOrder = PauseLinksRequest
+
+// Deprecated: Use [PromoteRequest].
+type PromoteOrder = PromoteRequest
+
+// Deprecated: Use [QueuesRequest].
+type QueuesOrder = QueuesRequest
+
+// Deprecated: Use [RetireRequest].
+type RetireOrder = RetireRequest
+
+// Deprecated: Use [RemoveLogRequest].
+type RemoveLogOrder = RemoveLogRequest
+
+// Deprecated: Use [SetLinksRequest].
+type SetLinksOrder = SetLinksRequest

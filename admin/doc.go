@@ -26,7 +26,7 @@
 //
 // # Operations
 //
-// Every change is an operation, represented by an Order and sent as JSON by POST. Any node accepts it and forwards it
+// Every change is an Operation, sent as JSON by POST. Any node accepts it and forwards it
 // at most once, to a node of the region that must run it. The response is NDJSON: {"step":…} for progress, {} as a
 // keepalive, and finally {"outcome":…} or {"error":…}. A response without a final line was truncated; sending the
 // operation again completes it. With "dry_run" the steps are only planned. An operation is cancelled when its client

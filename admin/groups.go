@@ -45,7 +45,7 @@ type GroupPart struct {
 	// LeftUnknown is why the real backlog may be larger than Left, or empty.
 	LeftUnknown string `json:"left_unknown,omitempty"`
 	// Expired is a lower bound on the messages that retention removed before the group acknowledged
-	// them, since the last AcceptGroupLossOrder or reset.
+	// them, since the last AcceptGroupLossRequest or reset.
 	Expired uint64 `json:"expired,omitempty"`
 	// Stuck is why the group is blocked or cannot store a dead letter, or empty.
 	Stuck string `json:"stuck,omitempty"`
@@ -65,8 +65,8 @@ type GroupPart struct {
 	Problem string `json:"problem,omitempty"`
 }
 
-// CreateGroupOrder creates a group or updates its settings.
-type CreateGroupOrder struct {
+// CreateGroupRequest creates a group or updates its settings.
+type CreateGroupRequest struct {
 	Name  string      `json:"name"`
 	Topic geo.Topic   `json:"topic"`
 	Scope group.Scope `json:"scope"`
@@ -81,14 +81,14 @@ type CreateGroupOrder struct {
 	DryRun  bool `json:"dry_run,omitempty"`
 }
 
-// DeleteGroupOrder deletes a group and its positions in all regions.
-type DeleteGroupOrder struct {
+// DeleteGroupRequest deletes a group and its positions in all regions.
+type DeleteGroupRequest struct {
 	Name   string `json:"name"`
 	DryRun bool   `json:"dry_run,omitempty"`
 }
 
-// ResetGroupOrder moves a group's position. Exactly one of Beginning, Now, Offset, Time and Like must be set.
-type ResetGroupOrder struct {
+// ResetGroupRequest moves a group's position. Exactly one of Beginning, Now, Offset, Time and Like must be set.
+type ResetGroupRequest struct {
 	Name string `json:"name"`
 	// Log restricts the reset to one CommitLog's stream.
 	Log string `json:"log,omitempty"`
@@ -123,22 +123,22 @@ type DeadLetter struct {
 	Reason string `json:"reason,omitempty"`
 }
 
-// RepublishDeadOrder republishes a group's dead letters from Region's own dead-letter log to their original subjects
+// RepublishDeadRequest republishes a group's dead letters from Region's own dead-letter log to their original subjects
 // and removes them from that log.
-type RepublishDeadOrder struct {
+type RepublishDeadRequest struct {
 	Name   string     `json:"name"`
 	Region geo.Region `json:"region"`
 	DryRun bool       `json:"dry_run,omitempty"`
 }
 
-// Verb implements Order.
-func (RepublishDeadOrder) Verb() string { return verbRepublishDead }
+// Verb implements Operation.
+func (RepublishDeadRequest) Verb() string { return verbRepublishDead }
 
-// Dry implements Order.
-func (o RepublishDeadOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o RepublishDeadRequest) Dry() bool { return o.DryRun }
 
-// In implements Order.
-func (o RepublishDeadOrder) In() (geo.Region, error) {
+// In implements Operation.
+func (o RepublishDeadRequest) In() (geo.Region, error) {
 	return o.Region, firstError(badGroup(group.CheckName(o.Name)), checkRegion(o.Region))
 }
 
@@ -150,17 +150,17 @@ const (
 	verbDeleteGroup   = "group delete"
 )
 
-// Verb implements Order.
-func (CreateGroupOrder) Verb() string { return verbCreateGroup }
+// Verb implements Operation.
+func (CreateGroupRequest) Verb() string { return verbCreateGroup }
 
-// Verb implements Order.
-func (ResetGroupOrder) Verb() string { return verbResetGroup }
+// Verb implements Operation.
+func (ResetGroupRequest) Verb() string { return verbResetGroup }
 
-// Dry implements Order.
-func (o ResetGroupOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o ResetGroupRequest) Dry() bool { return o.DryRun }
 
-// In implements Order. Any region can run the operation.
-func (o ResetGroupOrder) In() (geo.Region, error) {
+// In implements Operation. Any region can run the operation.
+func (o ResetGroupRequest) In() (geo.Region, error) {
 	err := badGroup(group.CheckName(o.Name))
 	if err == nil && o.Log != "" {
 		_, err = originOf(o.Log)
@@ -175,20 +175,20 @@ func (o ResetGroupOrder) In() (geo.Region, error) {
 	return "", err
 }
 
-// Verb implements Order.
-func (DeleteGroupOrder) Verb() string { return verbDeleteGroup }
+// Verb implements Operation.
+func (DeleteGroupRequest) Verb() string { return verbDeleteGroup }
 
-// Dry implements Order.
-func (o CreateGroupOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o CreateGroupRequest) Dry() bool { return o.DryRun }
 
-// Dry implements Order.
-func (o DeleteGroupOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o DeleteGroupRequest) Dry() bool { return o.DryRun }
 
-// In implements Order. Any region can run the operation.
-func (o CreateGroupOrder) In() (geo.Region, error) { return "", badGroup(o.Definition().Validate()) }
+// In implements Operation. Any region can run the operation.
+func (o CreateGroupRequest) In() (geo.Region, error) { return "", badGroup(o.Definition().Validate()) }
 
-// In implements Order. Any region can run the operation.
-func (o DeleteGroupOrder) In() (geo.Region, error) { return "", badGroup(group.CheckName(o.Name)) }
+// In implements Operation. Any region can run the operation.
+func (o DeleteGroupRequest) In() (geo.Region, error) { return "", badGroup(group.CheckName(o.Name)) }
 
 func badGroup(err error) error {
 	if err != nil {
@@ -198,7 +198,7 @@ func badGroup(err error) error {
 }
 
 // Definition returns the requested group definition.
-func (o CreateGroupOrder) Definition() *group.Definition {
+func (o CreateGroupRequest) Definition() *group.Definition {
 	return &group.Definition{
 		Name: o.Name, Topic: o.Topic, Scope: o.Scope, AckWait: o.AckWait, Backoff: o.Backoff,
 		MaxDeliver: o.MaxDeliver, MaxAckPending: o.MaxAckPending, Ordered: o.Ordered,
@@ -212,8 +212,8 @@ type GroupService interface {
 	Groups(ctx context.Context) ([]Group, error)
 	// DeadLetters lists up to limit of a group's newest dead letters, oldest first.
 	DeadLetters(ctx context.Context, name string, limit int) ([]DeadLetter, error)
-	CreateGroup(ctx context.Context, op CreateGroupOrder, report Report) (Outcome, error)
-	DeleteGroup(ctx context.Context, op DeleteGroupOrder, report Report) (Outcome, error)
-	ResetGroup(ctx context.Context, op ResetGroupOrder, report Report) (Outcome, error)
-	RepublishDead(ctx context.Context, op RepublishDeadOrder, report Report) (Outcome, error)
+	CreateGroup(ctx context.Context, op CreateGroupRequest, report Report) (Outcome, error)
+	DeleteGroup(ctx context.Context, op DeleteGroupRequest, report Report) (Outcome, error)
+	ResetGroup(ctx context.Context, op ResetGroupRequest, report Report) (Outcome, error)
+	RepublishDead(ctx context.Context, op RepublishDeadRequest, report Report) (Outcome, error)
 }

@@ -14,14 +14,14 @@ import (
 
 // GroupAdopter is implemented by a Backend that converts clients' durable consumers to groups.
 type GroupAdopter interface {
-	AdoptGroup(ctx context.Context, op AdoptGroupOrder, report Report) (Outcome, error)
+	AdoptGroup(ctx context.Context, op AdoptGroupRequest, report Report) (Outcome, error)
 	// Durables returns the consumers in this region that match q. The error wraps ErrElsewhere at a slave.
 	Durables(ctx context.Context, q DurableQuery) ([]Durable, error)
 }
 
-// AdoptGroupOrder converts the durable consumers of one name on the streams of a log, in all regions,
+// AdoptGroupRequest converts the durable consumers of one name on the streams of a log, in all regions,
 // to the group of that name.
-type AdoptGroupOrder struct {
+type AdoptGroupRequest struct {
 	Name string `json:"name"`
 	// Log is required if several logs have such consumers.
 	Log geo.LogName `json:"log,omitempty"`
@@ -32,14 +32,14 @@ type AdoptGroupOrder struct {
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
-// Verb implements Order.
-func (AdoptGroupOrder) Verb() string { return "group adopt" }
+// Verb implements Operation.
+func (AdoptGroupRequest) Verb() string { return "group adopt" }
 
-// Dry implements Order.
-func (o AdoptGroupOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o AdoptGroupRequest) Dry() bool { return o.DryRun }
 
-// In implements Order: any region that has the log can execute it.
-func (o AdoptGroupOrder) In() (geo.Region, error) {
+// In implements Operation: any region that has the log can execute it.
+func (o AdoptGroupRequest) In() (geo.Region, error) {
 	err := badGroup(group.CheckName(o.Name))
 	if err == nil && o.Team != "" && group.CheckName(o.Team) != nil {
 		err = badGroup(errors.New("the team's name may have only letters, digits, '_' and '-'"))
@@ -90,7 +90,7 @@ func (s *Server) serveDurables(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	q := DurableQuery{Name: r.PathValue("name"), Team: r.URL.Query().Get("team"), Log: geo.LogName(r.URL.Query().Get("log"))}
-	if _, err := (AdoptGroupOrder{Name: q.Name, Team: q.Team}).In(); err != nil {
+	if _, err := (AdoptGroupRequest{Name: q.Name, Team: q.Team}).In(); err != nil {
 		fail(w, err)
 		return
 	}

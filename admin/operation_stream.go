@@ -27,7 +27,7 @@ type operationLine struct {
 type operationStream struct {
 	w     http.ResponseWriter
 	lines *json.Encoder
-	op    Order
+	op    Operation
 	wrote bool
 	last  time.Time
 
@@ -37,7 +37,7 @@ type operationStream struct {
 	began  map[string]time.Time
 }
 
-func newOperationStream(w http.ResponseWriter, op Order) *operationStream {
+func newOperationStream(w http.ResponseWriter, op Operation) *operationStream {
 	return &operationStream{w: w, lines: json.NewEncoder(w), op: op, last: time.Now()}
 }
 

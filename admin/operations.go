@@ -6,9 +6,9 @@ import (
 	"geomq/geo"
 )
 
-// PurgeOrder permanently removes entries of a log in every region. It runs in the origin's region. Exactly one of
+// PurgeRequest permanently removes entries of a log in every region. It runs in the origin's region. Exactly one of
 // Before, Keep and Subject must be set.
-type PurgeOrder struct {
+type PurgeRequest struct {
 	// Log is the CommitLog's stream, e.g. "ORDERS@us-east".
 	Log string `json:"log"`
 	// Before becomes the first offset.
@@ -23,8 +23,8 @@ type PurgeOrder struct {
 	AcceptLoss string `json:"accept_loss,omitempty"`
 }
 
-// DeleteOrder permanently removes individual entries of a log in every region. It runs in the origin's region.
-type DeleteOrder struct {
+// DeleteRequest permanently removes individual entries of a log in every region. It runs in the origin's region.
+type DeleteRequest struct {
 	Log     string     `json:"log"`
 	Offsets geo.Ranges `json:"offsets"`
 	Reason  string     `json:"reason,omitempty"`
@@ -33,9 +33,9 @@ type DeleteOrder struct {
 	AcceptLoss string `json:"accept_loss,omitempty"`
 }
 
-// RepairOrder repairs Region's copy of a log from another holder. It fixes corrupt blocks, missing entries and a
+// RepairRequest repairs Region's copy of a log from another holder. It fixes corrupt blocks, missing entries and a
 // diverged replica. Entries that only Region has are first saved to its ledger.
-type RepairOrder struct {
+type RepairRequest struct {
 	Log    string     `json:"log"`
 	Region geo.Region `json:"region"`
 	// From is the holder to fetch from; empty lets the node choose.
@@ -43,8 +43,8 @@ type RepairOrder struct {
 	DryRun bool       `json:"dry_run,omitempty"`
 }
 
-// AcceptGapOrder lets Region's replica skip offsets that no holder has.
-type AcceptGapOrder struct {
+// AcceptGapRequest lets Region's replica skip offsets that no holder has.
+type AcceptGapRequest struct {
 	Log    string     `json:"log"`
 	Region geo.Region `json:"region"`
 	// Ranges are the offsets to skip. Empty means those that the halted link reports as missing.
@@ -53,8 +53,8 @@ type AcceptGapOrder struct {
 	DryRun bool       `json:"dry_run,omitempty"`
 }
 
-// AdmitOrder temporarily lets producers write a log that exceeds max_unreplicated.
-type AdmitOrder struct {
+// AdmitRequest temporarily lets producers write a log that exceeds max_unreplicated.
+type AdmitRequest struct {
 	Log string `json:"log"`
 	// Seconds is the duration.
 	Seconds uint64 `json:"seconds"`
@@ -62,16 +62,16 @@ type AdmitOrder struct {
 	DryRun  bool   `json:"dry_run,omitempty"`
 }
 
-// EvenOrder rebalances a log's queues across Region's brokers (mode multi-master or sync).
-type EvenOrder struct {
+// RebalanceRequest rebalances a log's queues across Region's brokers (mode multi-master or sync).
+type RebalanceRequest struct {
 	Log    geo.LogName `json:"log"`
 	Region geo.Region  `json:"region"`
 	DryRun bool        `json:"dry_run,omitempty"`
 }
 
-// RepublishOrder republishes entries from Region's ledger, with their keys, to Region's own log of the same name.
+// RepublishRequest republishes entries from Region's ledger, with their keys, to Region's own log of the same name.
 // Exactly one of IDs, Log and Elsewhere must be set.
-type RepublishOrder struct {
+type RepublishRequest struct {
 	Region geo.Region `json:"region"`
 	// Node selects a node's ledger, as in LedgerRecord.Node. It is empty for a shared ledger. Any node that can publish
 	// runs the operation.
@@ -85,9 +85,9 @@ type RepublishOrder struct {
 	DryRun    bool          `json:"dry_run,omitempty"`
 }
 
-// DrainRegionOrder prepares Region for shutdown: it closes the region's logs to producers, waits for the other regions
+// DrainRegionRequest prepares Region for shutdown: it closes the region's logs to producers, waits for the other regions
 // to catch up, and fails over. It runs in Region. If it is cancelled, the logs are reopened.
-type DrainRegionOrder struct {
+type DrainRegionRequest struct {
 	Region geo.Region `json:"region"`
 	// Without lists regions that need not catch up.
 	Without []geo.Region `json:"without,omitempty"`
@@ -95,9 +95,9 @@ type DrainRegionOrder struct {
 	DryRun  bool         `json:"dry_run,omitempty"`
 }
 
-// RebuildRegionOrder waits until Region, started with empty disks, has recovered its own logs and its replicas. It runs
+// RebuildRegionRequest waits until Region, started with empty disks, has recovered its own logs and its replicas. It runs
 // in Region.
-type RebuildRegionOrder struct {
+type RebuildRegionRequest struct {
 	Region geo.Region `json:"region"`
 	// SetAside drains Region, moves its existing data aside and restarts it empty. The operation ends when the rebuild
 	// begins; send it again without SetAside to follow the progress.
@@ -110,8 +110,8 @@ type RebuildRegionOrder struct {
 	AcceptLoss string `json:"accept_loss,omitempty"`
 }
 
-// AddRegionOrder adds Region, whose nodes must be running, to the deployment. Any region may run it.
-type AddRegionOrder struct {
+// AddRegionRequest adds Region, whose nodes must be running, to the deployment. Any region may run it.
+type AddRegionRequest struct {
 	Region geo.Region `json:"region"`
 	// Spared lists logs that all other regions have but Region will not.
 	Spared []geo.LogName `json:"spared,omitempty"`
@@ -119,9 +119,9 @@ type AddRegionOrder struct {
 	DryRun bool          `json:"dry_run,omitempty"`
 }
 
-// RemoveRegionOrder permanently removes Region from the deployment. It runs in By: Region itself, which is drained, or
+// RemoveRegionRequest permanently removes Region from the deployment. It runs in By: Region itself, which is drained, or
 // another region if Region is lost.
-type RemoveRegionOrder struct {
+type RemoveRegionRequest struct {
 	Region geo.Region `json:"region"`
 	By     geo.Region `json:"by"`
 	// Lost declares that Region's disks, and any unreplicated data, are permanently lost.
@@ -134,8 +134,8 @@ type RemoveRegionOrder struct {
 	AcceptLoss string `json:"accept_loss,omitempty"`
 }
 
-// FailoverOrder fails the lost region From over to To. It runs in To.
-type FailoverOrder struct {
+// FailoverRequest fails the lost region From over to To. It runs in To.
+type FailoverRequest struct {
 	From geo.Region `json:"from"`
 	To   geo.Region `json:"to"`
 	// Stopped asserts that all unreachable regions are stopped, so that the others can decide without a majority.
@@ -146,10 +146,10 @@ type FailoverOrder struct {
 	DryRun bool   `json:"dry_run,omitempty"`
 }
 
-// FailbackOrder fails back to Region immediately. It runs in Region.
-type FailbackOrder struct {
+// FailbackRequest fails back to Region immediately. It runs in Region.
+type FailbackRequest struct {
 	Region geo.Region `json:"region"`
-	// Stopped is as for a FailoverOrder.
+	// Stopped is as for a FailoverRequest.
 	Stopped bool   `json:"stopped,omitempty"`
 	Reason  string `json:"reason,omitempty"`
 	DryRun  bool   `json:"dry_run,omitempty"`
@@ -216,28 +216,28 @@ type Outcome struct {
 type Operator interface {
 	QueueOperator
 	ReplicaOperator
-	Purge(ctx context.Context, op PurgeOrder, report Report) (Outcome, error)
-	Delete(ctx context.Context, op DeleteOrder, report Report) (Outcome, error)
-	Admit(ctx context.Context, op AdmitOrder, report Report) (Outcome, error)
-	Republish(ctx context.Context, op RepublishOrder, report Report) (Outcome, error)
-	DrainRegion(ctx context.Context, op DrainRegionOrder, report Report) (Outcome, error)
-	AddRegion(ctx context.Context, op AddRegionOrder, report Report) (Outcome, error)
-	RemoveRegion(ctx context.Context, op RemoveRegionOrder, report Report) (Outcome, error)
-	RebuildRegion(ctx context.Context, op RebuildRegionOrder, report Report) (Outcome, error)
-	Failover(ctx context.Context, op FailoverOrder, report Report) (Outcome, error)
-	Failback(ctx context.Context, op FailbackOrder, report Report) (Outcome, error)
+	Purge(ctx context.Context, op PurgeRequest, report Report) (Outcome, error)
+	Delete(ctx context.Context, op DeleteRequest, report Report) (Outcome, error)
+	Admit(ctx context.Context, op AdmitRequest, report Report) (Outcome, error)
+	Republish(ctx context.Context, op RepublishRequest, report Report) (Outcome, error)
+	DrainRegion(ctx context.Context, op DrainRegionRequest, report Report) (Outcome, error)
+	AddRegion(ctx context.Context, op AddRegionRequest, report Report) (Outcome, error)
+	RemoveRegion(ctx context.Context, op RemoveRegionRequest, report Report) (Outcome, error)
+	RebuildRegion(ctx context.Context, op RebuildRegionRequest, report Report) (Outcome, error)
+	Failover(ctx context.Context, op FailoverRequest, report Report) (Outcome, error)
+	Failback(ctx context.Context, op FailbackRequest, report Report) (Outcome, error)
 }
 
 // ReplicaOperator runs operations on replicas and links.
 type ReplicaOperator interface {
-	Repair(ctx context.Context, op RepairOrder, report Report) (Outcome, error)
-	AcceptGap(ctx context.Context, op AcceptGapOrder, report Report) (Outcome, error)
-	PauseLinks(ctx context.Context, op PauseLinksOrder, report Report) (Outcome, error)
-	SetLinks(ctx context.Context, op SetLinksOrder, report Report) (Outcome, error)
+	Repair(ctx context.Context, op RepairRequest, report Report) (Outcome, error)
+	AcceptGap(ctx context.Context, op AcceptGapRequest, report Report) (Outcome, error)
+	PauseLinks(ctx context.Context, op PauseLinksRequest, report Report) (Outcome, error)
+	SetLinks(ctx context.Context, op SetLinksRequest, report Report) (Outcome, error)
 }
 
 // QueueOperator runs operations on a log's queues.
 type QueueOperator interface {
-	Even(ctx context.Context, op EvenOrder, report Report) (Outcome, error)
-	Queues(ctx context.Context, op QueuesOrder, report Report) (Outcome, error)
+	Even(ctx context.Context, op RebalanceRequest, report Report) (Outcome, error)
+	Queues(ctx context.Context, op QueuesRequest, report Report) (Outcome, error)
 }

@@ -6,8 +6,8 @@ import (
 	"geomq/geo"
 )
 
-// Order is an administrative operation, such as a PurgeOrder or a FailoverOrder.
-type Order interface {
+// Operation is an administrative operation, such as a PurgeRequest or a FailoverRequest.
+type Operation interface {
 	// Verb returns the command name, such as "log purge".
 	Verb() string
 	// In validates the operation and returns the region that must run it, or "" for any region. The error wraps
@@ -28,66 +28,66 @@ const (
 	verbRepublish = "ledger republish"
 )
 
-// Verb implements Order.
-func (PurgeOrder) Verb() string { return verbPurge }
+// Verb implements Operation.
+func (PurgeRequest) Verb() string { return verbPurge }
 
-// Verb implements Order.
-func (DeleteOrder) Verb() string { return verbDelete }
+// Verb implements Operation.
+func (DeleteRequest) Verb() string { return verbDelete }
 
-// Verb implements Order.
-func (RepairOrder) Verb() string { return verbRepair }
+// Verb implements Operation.
+func (RepairRequest) Verb() string { return verbRepair }
 
-// Verb implements Order.
-func (AcceptGapOrder) Verb() string { return verbAcceptGap }
+// Verb implements Operation.
+func (AcceptGapRequest) Verb() string { return verbAcceptGap }
 
-// Verb implements Order.
-func (AdmitOrder) Verb() string { return verbAdmit }
+// Verb implements Operation.
+func (AdmitRequest) Verb() string { return verbAdmit }
 
-// Verb implements Order.
-func (EvenOrder) Verb() string { return verbEven }
+// Verb implements Operation.
+func (RebalanceRequest) Verb() string { return verbEven }
 
-// Verb implements Order.
-func (RepublishOrder) Verb() string { return verbRepublish }
+// Verb implements Operation.
+func (RepublishRequest) Verb() string { return verbRepublish }
 
-// Dry implements Order.
-func (o PurgeOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o PurgeRequest) Dry() bool { return o.DryRun }
 
-// Dry implements Order.
-func (o DeleteOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o DeleteRequest) Dry() bool { return o.DryRun }
 
-// Dry implements Order.
-func (o RepairOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o RepairRequest) Dry() bool { return o.DryRun }
 
-// Dry implements Order.
-func (o AcceptGapOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o AcceptGapRequest) Dry() bool { return o.DryRun }
 
-// Dry implements Order.
-func (o AdmitOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o AdmitRequest) Dry() bool { return o.DryRun }
 
-// Dry implements Order.
-func (o EvenOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o RebalanceRequest) Dry() bool { return o.DryRun }
 
-// Dry implements Order.
-func (o RepublishOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o RepublishRequest) Dry() bool { return o.DryRun }
 
-// In implements Order. It returns the origin's region.
-func (o PurgeOrder) In() (geo.Region, error) {
+// In implements Operation. It returns the origin's region.
+func (o PurgeRequest) In() (geo.Region, error) {
 	if !exactlyOne(o.Before > 0, o.Keep != nil, o.Subject != "") {
 		return "", fmt.Errorf("%w: specify exactly one of before, keep and subject", ErrBadRequest)
 	}
 	return purgeableOrigin(o.Log)
 }
 
-// In implements Order. It returns the origin's region.
-func (o DeleteOrder) In() (geo.Region, error) {
+// In implements Operation. It returns the origin's region.
+func (o DeleteRequest) In() (geo.Region, error) {
 	if err := checkRanges(o.Offsets); err != nil || len(o.Offsets) == 0 {
 		return "", fmt.Errorf("%w: specify the offsets to delete in ascending order; offsets start at 1", ErrBadRequest)
 	}
 	return purgeableOrigin(o.Log)
 }
 
-// In implements Order.
-func (o RepairOrder) In() (geo.Region, error) {
+// In implements Operation.
+func (o RepairRequest) In() (geo.Region, error) {
 	if o.From != "" && o.From == o.Region {
 		return "", fmt.Errorf("%w: %s can't be repaired from itself; name another holder", ErrBadRequest, o.Region)
 	}
@@ -95,8 +95,8 @@ func (o RepairOrder) In() (geo.Region, error) {
 	return o.Region, firstError(err, checkRegion(o.Region))
 }
 
-// In implements Order.
-func (o AcceptGapOrder) In() (geo.Region, error) {
+// In implements Operation.
+func (o AcceptGapRequest) In() (geo.Region, error) {
 	origin, err := originOf(o.Log)
 	if err == nil && origin == o.Region {
 		err = fmt.Errorf("%w: %s is the origin of %s; gaps are accepted for replicas only", ErrBadRequest, o.Region, o.Log)
@@ -104,8 +104,8 @@ func (o AcceptGapOrder) In() (geo.Region, error) {
 	return o.Region, firstError(err, checkRegion(o.Region), checkRanges(o.Ranges))
 }
 
-// In implements Order. It returns the origin's region.
-func (o AdmitOrder) In() (geo.Region, error) {
+// In implements Operation. It returns the origin's region.
+func (o AdmitRequest) In() (geo.Region, error) {
 	if o.Seconds == 0 || o.Seconds > maxAdmitSeconds {
 		return "", fmt.Errorf("%w: specify a duration from 1 s to 24 h", ErrBadRequest)
 	}
@@ -115,8 +115,8 @@ func (o AdmitOrder) In() (geo.Region, error) {
 // maxAdmitSeconds is one day. For longer, change max_unreplicated.
 const maxAdmitSeconds = 24 * 60 * 60
 
-// In implements Order.
-func (o EvenOrder) In() (geo.Region, error) {
+// In implements Operation.
+func (o RebalanceRequest) In() (geo.Region, error) {
 	_, err := geo.ParseLogName(string(o.Log))
 	if err != nil {
 		err = fmt.Errorf("%w: %w; name the log without a region, e.g. ORDERS", ErrBadRequest, err)
@@ -124,8 +124,8 @@ func (o EvenOrder) In() (geo.Region, error) {
 	return o.Region, firstError(err, checkRegion(o.Region))
 }
 
-// In implements Order.
-func (o RepublishOrder) In() (geo.Region, error) {
+// In implements Operation.
+func (o RepublishRequest) In() (geo.Region, error) {
 	if !exactlyOne(len(o.IDs) > 0, o.Log != "", len(o.Elsewhere) > 0) {
 		return "", fmt.Errorf("%w: specify either ledger ids or a log", ErrBadRequest)
 	}

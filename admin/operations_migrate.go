@@ -10,9 +10,9 @@ import (
 	"geomq/geo"
 )
 
-// TakeOrder migrates a stream from another NATS server into Region's log, preserving offsets. The log follows the
+// MigrateRequest migrates a stream from another NATS server into Region's log, preserving offsets. The log follows the
 // stream and rejects producers until an operation with CutOver. It runs in Region.
-type TakeOrder struct {
+type MigrateRequest struct {
 	Log    geo.LogName `json:"log"`
 	Region geo.Region  `json:"region"`
 	// From is a comma-separated list of the source server's URLs, and Stream is its stream. Both are optional once the
@@ -52,14 +52,14 @@ type Migration struct {
 	Problem string `json:"problem,omitempty"`
 }
 
-// Verb implements Order.
-func (TakeOrder) Verb() string { return "log take" }
+// Verb implements Operation.
+func (MigrateRequest) Verb() string { return "log take" }
 
-// Dry implements Order.
-func (o TakeOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o MigrateRequest) Dry() bool { return o.DryRun }
 
-// In implements Order.
-func (o TakeOrder) In() (geo.Region, error) {
+// In implements Operation.
+func (o MigrateRequest) In() (geo.Region, error) {
 	var err error
 	switch {
 	case o.CutOver && o.Abort:
@@ -71,7 +71,7 @@ func (o TakeOrder) In() (geo.Region, error) {
 	case strings.ContainsAny(o.Stream, " .*>/\\\t\r\n"):
 		err = fmt.Errorf("%w: %q is not a valid stream name", ErrBadRequest, o.Stream)
 	}
-	_, named := EvenOrder{Log: o.Log, Region: o.Region}.In()
+	_, named := RebalanceRequest{Log: o.Log, Region: o.Region}.In()
 	return o.Region, firstError(err, checkServers(o.From), named)
 }
 
@@ -95,5 +95,5 @@ func checkServers(list string) error {
 
 // Migrator is an optional Operator interface for migrating streams from other servers.
 type Migrator interface {
-	TakeLog(ctx context.Context, op TakeOrder, report Report) (Outcome, error)
+	TakeLog(ctx context.Context, op MigrateRequest, report Report) (Outcome, error)
 }

@@ -9,8 +9,8 @@ import (
 // maxPauseSeconds is 30 days. For longer, change the configuration.
 const maxPauseSeconds = 30 * 24 * 60 * 60
 
-// PauseLinksOrder pauses or resumes replication of From's logs to To.
-type PauseLinksOrder struct {
+// PauseLinksRequest pauses or resumes replication of From's logs to To.
+type PauseLinksRequest struct {
 	From geo.Region `json:"from"`
 	To   geo.Region `json:"to"`
 	// Log selects one log. Empty means all.
@@ -23,14 +23,14 @@ type PauseLinksOrder struct {
 	DryRun bool   `json:"dry_run,omitempty"`
 }
 
-// Verb implements Order.
-func (PauseLinksOrder) Verb() string { return "link pause" }
+// Verb implements Operation.
+func (PauseLinksRequest) Verb() string { return "link pause" }
 
-// Dry implements Order.
-func (o PauseLinksOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o PauseLinksRequest) Dry() bool { return o.DryRun }
 
-// In implements Order. It returns To.
-func (o PauseLinksOrder) In() (geo.Region, error) {
+// In implements Operation. It returns To.
+func (o PauseLinksRequest) In() (geo.Region, error) {
 	err := checkPath(o.From, o.To)
 	if err == nil && o.Seconds > maxPauseSeconds {
 		err = fmt.Errorf("%w: links can be paused for at most 30 days", ErrBadRequest)

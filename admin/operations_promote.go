@@ -9,8 +9,8 @@ import (
 	"geomq/geo/users"
 )
 
-// PromoteOrder lets a node become its region's master without the votes of unreachable nodes.
-type PromoteOrder struct {
+// PromoteRequest lets a node become its region's master without the votes of unreachable nodes.
+type PromoteRequest struct {
 	Region geo.Region `json:"region"`
 	Node   string     `json:"node"`
 	// Without lists the voters to exclude.
@@ -23,14 +23,14 @@ type PromoteOrder struct {
 
 const verbPromote = "region promote"
 
-// Verb implements Order.
-func (PromoteOrder) Verb() string { return verbPromote }
+// Verb implements Operation.
+func (PromoteRequest) Verb() string { return verbPromote }
 
-// Dry implements Order.
-func (o PromoteOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o PromoteRequest) Dry() bool { return o.DryRun }
 
-// In implements Order.
-func (o PromoteOrder) In() (geo.Region, error) {
+// In implements Operation.
+func (o PromoteRequest) In() (geo.Region, error) {
 	if o.Node == "" || len(o.Without) == 0 || o.Reason == "" {
 		return "", fmt.Errorf("%w: specify the node, the voters to exclude, and a reason", ErrBadRequest)
 	}
@@ -39,11 +39,11 @@ func (o PromoteOrder) In() (geo.Region, error) {
 
 // Promoter is an optional Operator interface for regions that elect a master. Errors are as for Operator.
 type Promoter interface {
-	Promote(ctx context.Context, op PromoteOrder, report Report) (Outcome, error)
+	Promote(ctx context.Context, op PromoteRequest, report Report) (Outcome, error)
 }
 
 func servePromote(s *Server, needed users.Role) http.HandlerFunc {
-	return serveOperation(s, needed, func(o Operator, ctx context.Context, op PromoteOrder, report Report) (Outcome, error) {
+	return serveOperation(s, needed, func(o Operator, ctx context.Context, op PromoteRequest, report Report) (Outcome, error) {
 		p, ok := o.(Promoter)
 		if !ok {
 			return Outcome{}, fmt.Errorf("%w: the nodes of %s do not elect a master", ErrRefused, op.Region)

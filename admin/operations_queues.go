@@ -6,9 +6,9 @@ import (
 	"geomq/geo"
 )
 
-// QueuesOrder changes the number of queues or the partition key of Region's log while producers keep writing. Consumers
+// QueuesRequest changes the number of queues or the partition key of Region's log while producers keep writing. Consumers
 // finish the old queues first. It runs in Region.
-type QueuesOrder struct {
+type QueuesRequest struct {
 	Log    geo.LogName `json:"log"`
 	Region geo.Region  `json:"region"`
 	Queues int         `json:"queues"`
@@ -20,14 +20,14 @@ type QueuesOrder struct {
 	DryRun    bool   `json:"dry_run,omitempty"`
 }
 
-// Verb implements Order.
-func (QueuesOrder) Verb() string { return "log queues" }
+// Verb implements Operation.
+func (QueuesRequest) Verb() string { return "log queues" }
 
-// Dry implements Order.
-func (o QueuesOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o QueuesRequest) Dry() bool { return o.DryRun }
 
-// In implements Order.
-func (o QueuesOrder) In() (geo.Region, error) {
+// In implements Operation.
+func (o QueuesRequest) In() (geo.Region, error) {
 	var err error
 	if o.Queues < 1 || o.Queues > geo.MaxQueues || o.KeyToken != nil && *o.KeyToken < 0 {
 		err = fmt.Errorf("%w: a log has 1 to %d queues, and tokens are counted from 1", ErrBadRequest, geo.MaxQueues)
@@ -35,6 +35,6 @@ func (o QueuesOrder) In() (geo.Region, error) {
 	if o.KeyToken != nil && o.KeyHeader != "" {
 		err = fmt.Errorf("%w: the key is a token of the subject or a header, not both", ErrBadRequest)
 	}
-	_, named := EvenOrder{Log: o.Log, Region: o.Region}.In()
+	_, named := RebalanceRequest{Log: o.Log, Region: o.Region}.In()
 	return o.Region, firstError(err, named)
 }

@@ -7,9 +7,9 @@ import (
 	"geomq/geo"
 )
 
-// RetireOrder closes a log to Region's producers and waits until the other regions have all its entries. The log
+// RetireRequest closes a log to Region's producers and waits until the other regions have all its entries. The log
 // remains readable. It runs in Region.
-type RetireOrder struct {
+type RetireRequest struct {
 	Log    geo.LogName `json:"log"`
 	Region geo.Region  `json:"region"`
 	// Undo reopens the log.
@@ -20,34 +20,34 @@ type RetireOrder struct {
 	DryRun bool   `json:"dry_run,omitempty"`
 }
 
-// RemoveLogOrder deletes a log that Region is not configured to hold from its disks. Other regions keep their copies.
+// RemoveLogRequest deletes a log that Region is not configured to hold from its disks. Other regions keep their copies.
 // It runs in Region.
-type RemoveLogOrder struct {
+type RemoveLogRequest struct {
 	// Log is a log's name, or one CommitLog.
 	Log    string     `json:"log"`
 	Region geo.Region `json:"region"`
 	// LastCopy allows deleting entries that no other region has.
 	LastCopy bool `json:"last_copy,omitempty"`
-	// Node is as for a RetireOrder.
+	// Node is as for a RetireRequest.
 	Node   string `json:"node,omitempty"`
 	Reason string `json:"reason,omitempty"`
 	DryRun bool   `json:"dry_run,omitempty"`
 }
 
-// Verb implements Order.
-func (RetireOrder) Verb() string { return "log retire" }
+// Verb implements Operation.
+func (RetireRequest) Verb() string { return "log retire" }
 
-// Verb implements Order.
-func (RemoveLogOrder) Verb() string { return "log remove" }
+// Verb implements Operation.
+func (RemoveLogRequest) Verb() string { return "log remove" }
 
-// Dry implements Order.
-func (o RetireOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o RetireRequest) Dry() bool { return o.DryRun }
 
-// Dry implements Order.
-func (o RemoveLogOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o RemoveLogRequest) Dry() bool { return o.DryRun }
 
-// In implements Order.
-func (o RetireOrder) In() (geo.Region, error) {
+// In implements Operation.
+func (o RetireRequest) In() (geo.Region, error) {
 	_, err := geo.ParseLogName(string(o.Log))
 	if err != nil {
 		err = fmt.Errorf("%w: %w; name the log without a region, e.g. ORDERS", ErrBadRequest, err)
@@ -55,8 +55,8 @@ func (o RetireOrder) In() (geo.Region, error) {
 	return o.Region, firstError(err, checkRegion(o.Region))
 }
 
-// In implements Order.
-func (o RemoveLogOrder) In() (geo.Region, error) {
+// In implements Operation.
+func (o RemoveLogRequest) In() (geo.Region, error) {
 	_, err := geo.ParseLogName(o.Log)
 	if log, wrong := geo.ParseCommitLog(o.Log); wrong == nil && !log.Control() {
 		err = nil
@@ -69,6 +69,6 @@ func (o RemoveLogOrder) In() (geo.Region, error) {
 
 // Retirer is an optional Operator interface for retiring and removing logs.
 type Retirer interface {
-	RetireLog(ctx context.Context, op RetireOrder, report Report) (Outcome, error)
-	RemoveLog(ctx context.Context, op RemoveLogOrder, report Report) (Outcome, error)
+	RetireLog(ctx context.Context, op RetireRequest, report Report) (Outcome, error)
+	RemoveLog(ctx context.Context, op RemoveLogRequest, report Report) (Outcome, error)
 }

@@ -51,9 +51,9 @@ func (s *LinkSettings) check() error {
 	return nil
 }
 
-// SetLinksOrder overrides the settings of the links that replicate From's logs to To. Without settings, it removes the
+// SetLinksRequest overrides the settings of the links that replicate From's logs to To. Without settings, it removes the
 // overrides.
-type SetLinksOrder struct {
+type SetLinksRequest struct {
 	From geo.Region `json:"from"`
 	To   geo.Region `json:"to"`
 	// Log selects one log. Empty means all.
@@ -69,14 +69,14 @@ type SetLinksOrder struct {
 	DryRun bool   `json:"dry_run,omitempty"`
 }
 
-// Verb implements Order.
-func (SetLinksOrder) Verb() string { return "link set" }
+// Verb implements Operation.
+func (SetLinksRequest) Verb() string { return "link set" }
 
-// Dry implements Order.
-func (o SetLinksOrder) Dry() bool { return o.DryRun }
+// Dry implements Operation.
+func (o SetLinksRequest) Dry() bool { return o.DryRun }
 
-// In implements Order. It returns To.
-func (o SetLinksOrder) In() (geo.Region, error) {
+// In implements Operation. It returns To.
+func (o SetLinksRequest) In() (geo.Region, error) {
 	err := firstError(checkPath(o.From, o.To), o.check())
 	if err == nil && o.Log != "" && len(o.First) > 0 {
 		err = fmt.Errorf("%w: priority logs can only be set for all of a region's logs together", ErrBadRequest)
@@ -115,13 +115,13 @@ type LinkSetting struct {
 }
 
 // CommandOf returns the command name of an operation. It differs from Verb for "link unset" and "link resume".
-func CommandOf(op Order) string {
+func CommandOf(op Operation) string {
 	switch o := op.(type) {
-	case SetLinksOrder:
+	case SetLinksRequest:
 		if o.Empty() {
 			return "link unset"
 		}
-	case PauseLinksOrder:
+	case PauseLinksRequest:
 		if o.Seconds == 0 {
 			return "link resume"
 		}

@@ -16,7 +16,7 @@ import (
 	"geomq/geo"
 )
 
-var purge = PurgeOrder{Log: "ORDERS@us-east", Before: 3}
+var purge = PurgeRequest{Log: "ORDERS@us-east", Before: 3}
 
 // post sends body as an operation, with extra headers.
 func post(t *testing.T, url, body string, headers ...string) (int, string) {
@@ -172,16 +172,16 @@ func TestAnyNodeForwardsOperations(t *testing.T) {
 	all := operators("us-east", "eu-west", "ap-south")
 	servers := join(t, all)
 	for _, c := range []struct {
-		op Order
+		op Operation
 		in geo.Region
 	}{
 		{purge, "us-east"},
-		{PurgeOrder{Log: "ORDERS@eu-west", Keep: ptr(uint64(0)), DryRun: true}, "eu-west"},
-		{DeleteOrder{Log: "ORDERS-3@us-east", Offsets: geo.Ranges{{First: 2, Last: 2}}, Reason: "by law"}, "us-east"},
-		{RepairOrder{Log: "ORDERS@us-east", Region: "eu-west", From: "ap-south"}, "eu-west"},
-		{AcceptGapOrder{Log: "ORDERS@us-east", Region: "ap-south"}, "ap-south"},
-		{AdmitOrder{Log: "ORDERS@us-east", Seconds: 60}, "us-east"},
-		{RepublishOrder{Region: "eu-west", IDs: []string{"ORDERS@us-east/1/7"}}, "eu-west"},
+		{PurgeRequest{Log: "ORDERS@eu-west", Keep: ptr(uint64(0)), DryRun: true}, "eu-west"},
+		{DeleteRequest{Log: "ORDERS-3@us-east", Offsets: geo.Ranges{{First: 2, Last: 2}}, Reason: "by law"}, "us-east"},
+		{RepairRequest{Log: "ORDERS@us-east", Region: "eu-west", From: "ap-south"}, "eu-west"},
+		{AcceptGapRequest{Log: "ORDERS@us-east", Region: "ap-south"}, "ap-south"},
+		{AdmitRequest{Log: "ORDERS@us-east", Seconds: 60}, "us-east"},
+		{RepublishRequest{Region: "eu-west", IDs: []string{"ORDERS@us-east/1/7"}}, "eu-west"},
 	} {
 		for asked, s := range servers {
 			before := len(all[c.in].received())
@@ -202,13 +202,13 @@ func TestAnyNodeForwardsOperations(t *testing.T) {
 func TestARegionIsAddedByAnotherOne(t *testing.T) {
 	all := operators("us-east", "eu-west")
 	for asked, s := range join(t, all) {
-		got, err := dial(t, s.URL()).Do(t.Context(), AddRegionOrder{Region: "us-east"}, nil)
+		got, err := dial(t, s.URL()).Do(t.Context(), AddRegionRequest{Region: "us-east"}, nil)
 		if err != nil || got.Region != "eu-west" {
 			t.Errorf("request in %s: handled by %q, %v", asked, got.Region, err)
 		}
 	}
 	alone := operators("us-east")
-	if got, err := dial(t, join(t, alone)["us-east"].URL()).Do(t.Context(), AddRegionOrder{Region: "us-east"}, nil); err != nil || got.Region != "us-east" {
+	if got, err := dial(t, join(t, alone)["us-east"].URL()).Do(t.Context(), AddRegionRequest{Region: "us-east"}, nil); err != nil || got.Region != "us-east" {
 		t.Errorf("request with no other region reachable: handled by %q, %v", got.Region, err)
 	}
 }
@@ -218,12 +218,12 @@ func TestOperationForUnreachableRegionFails(t *testing.T) {
 	b.peers = []Node{{Region: "us-east", Name: "n1", Self: true}, {Region: "eu-west", Name: "n1", Admin: "http://127.0.0.1:1"}}
 	c := dial(t, serve(t, b).URL())
 	for region, part := range map[geo.Region]string{"eu-west": "connection refused at http://127.0.0.1:1", "ap-south": "none is known"} {
-		_, err := c.Do(t.Context(), RepairOrder{Log: "ORDERS@us-east", Region: region}, nil)
+		_, err := c.Do(t.Context(), RepairRequest{Log: "ORDERS@us-east", Region: region}, nil)
 		if !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "no node of "+string(region)) || !strings.Contains(err.Error(), part) {
 			t.Errorf("%s: %v", region, err)
 		}
 	}
-	if _, err := c.Do(t.Context(), RepairOrder{Log: "ORDERS@us-east", Region: "nowhere"}, nil); !errors.Is(err, ErrBadRequest) || !strings.Contains(err.Error(), "no region nowhere") {
+	if _, err := c.Do(t.Context(), RepairRequest{Log: "ORDERS@us-east", Region: "nowhere"}, nil); !errors.Is(err, ErrBadRequest) || !strings.Contains(err.Error(), "no region nowhere") {
 		t.Errorf("a region that does not exist: %v", err)
 	}
 	// A node that fails after accepting the operation may have applied part of it.
@@ -232,7 +232,7 @@ func TestOperationForUnreachableRegionFails(t *testing.T) {
 	b.node.mu.Lock()
 	b.peers[1].Admin = dies.URL
 	b.node.mu.Unlock()
-	if _, err := c.Do(t.Context(), RepairOrder{Log: "ORDERS@us-east", Region: "eu-west"}, nil); !errors.Is(err, ErrNotReady) || !strings.Contains(err.Error(), "may be partly applied") {
+	if _, err := c.Do(t.Context(), RepairRequest{Log: "ORDERS@us-east", Region: "eu-west"}, nil); !errors.Is(err, ErrNotReady) || !strings.Contains(err.Error(), "may be partly applied") {
 		t.Errorf("a node that dies: %v", err)
 	}
 }
@@ -240,7 +240,7 @@ func TestOperationForUnreachableRegionFails(t *testing.T) {
 // The first of two nodes returns ErrElsewhere. The request comes from both regions.
 func TestOperationRunsOnLeader(t *testing.T) {
 	follower, leader, far := &operator{node: orders("us-east", 5)}, &operator{node: orders("us-east", 5)}, &operator{node: orders("eu-west", 5)}
-	follower.do = func(context.Context, Order, Report) (Outcome, error) {
+	follower.do = func(context.Context, Operation, Report) (Outcome, error) {
 		return Outcome{}, fmt.Errorf("%w: n2 leads ORDERS@us-east", ErrElsewhere)
 	}
 	servers := map[string]*Server{"n1": serve(t, follower), "n2": serve(t, leader), "far": serve(t, far)}
@@ -265,7 +265,7 @@ func TestOperationRunsOnLeader(t *testing.T) {
 // The master has failed and its slave is not elected yet. The request goes to the slave or to another region.
 func TestOperationDuringElectionSuggestsRetry(t *testing.T) {
 	slave, far := &operator{node: orders("us-east", 5)}, &operator{node: orders("eu-west", 5)}
-	slave.do = func(context.Context, Order, Report) (Outcome, error) {
+	slave.do = func(context.Context, Operation, Report) (Outcome, error) {
 		return Outcome{}, fmt.Errorf("%w: n2 is not the master of us-east now", ErrElsewhere)
 	}
 	servers := map[string]*Server{"n2": serve(t, slave), "far": serve(t, far)}
@@ -295,7 +295,7 @@ func TestOperationDuringElectionSuggestsRetry(t *testing.T) {
 func TestProgressIsStreamed(t *testing.T) {
 	all := operators("us-east", "eu-west")
 	proceed := make(chan struct{})
-	all["us-east"].do = func(_ context.Context, _ Order, report Report) (Outcome, error) {
+	all["us-east"].do = func(_ context.Context, _ Operation, report Report) (Outcome, error) {
 		report(Step{Name: "record", State: StepPlanned})
 		report(Step{Name: "remove", State: StepPlanned})
 		report(Step{Name: "record", State: StepDone})
@@ -332,7 +332,7 @@ func TestOperationErrorsReachClient(t *testing.T) {
 	b, c := all["us-east"], dial(t, join(t, all)["eu-west"].URL())
 	for name, want := range map[string]error{"refused": ErrRefused, "not found": ErrNotFound, "not ready": ErrNotReady} {
 		for _, begun := range []bool{false, true} {
-			b.do = func(_ context.Context, _ Order, report Report) (Outcome, error) {
+			b.do = func(_ context.Context, _ Operation, report Report) (Outcome, error) {
 				if begun {
 					report(Step{Name: "record", State: StepFailed, Note: name})
 				}
@@ -351,7 +351,7 @@ func TestOperationErrorsReachClient(t *testing.T) {
 func TestClientCancellationCancelsOperation(t *testing.T) {
 	all := operators("us-east", "eu-west")
 	begun, ended := make(chan struct{}), make(chan struct{})
-	all["us-east"].do = func(ctx context.Context, _ Order, report Report) (Outcome, error) {
+	all["us-east"].do = func(ctx context.Context, _ Operation, report Report) (Outcome, error) {
 		report(Step{Name: "remove", State: StepRunning})
 		close(begun)
 		<-ctx.Done()

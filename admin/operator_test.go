@@ -12,13 +12,13 @@ import (
 // operator is a node that runs operations and has a ledger and events.
 type operator struct {
 	*node
-	do func(context.Context, Order, Report) (Outcome, error)
+	do func(context.Context, Operation, Report) (Outcome, error)
 
 	mu     sync.Mutex
-	ops    []Order
+	ops    []Operation
 	ledger []LedgerRecord
 	events []Event
-	kept   []OrderRecord
+	kept   []OperationRecord
 	// polled is closed on the next read of the events.
 	polled chan struct{}
 }
@@ -31,7 +31,7 @@ func (o *operator) nextPoll() <-chan struct{} {
 	return o.polled
 }
 
-func (o *operator) record(ctx context.Context, op Order, report Report) (Outcome, error) {
+func (o *operator) record(ctx context.Context, op Operation, report Report) (Outcome, error) {
 	o.mu.Lock()
 	o.ops = append(o.ops, op)
 	do := o.do
@@ -42,68 +42,68 @@ func (o *operator) record(ctx context.Context, op Order, report Report) (Outcome
 	return do(ctx, op, report)
 }
 
-// KeepOrder implements OrderService.
-func (o *operator) KeepOrder(r OrderRecord) {
+// KeepOrder implements AuditService.
+func (o *operator) KeepOrder(r OperationRecord) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.kept = append(o.kept, r)
 }
 
-func (o *operator) received() []Order { o.mu.Lock(); defer o.mu.Unlock(); return o.ops }
+func (o *operator) received() []Operation { o.mu.Lock(); defer o.mu.Unlock(); return o.ops }
 
-func (o *operator) DrainRegion(ctx context.Context, op DrainRegionOrder, report Report) (Outcome, error) {
+func (o *operator) DrainRegion(ctx context.Context, op DrainRegionRequest, report Report) (Outcome, error) {
 	return o.record(ctx, op, report)
 }
 
-func (o *operator) AddRegion(ctx context.Context, op AddRegionOrder, report Report) (Outcome, error) {
+func (o *operator) AddRegion(ctx context.Context, op AddRegionRequest, report Report) (Outcome, error) {
 	return o.record(ctx, op, report)
 }
 
-func (o *operator) RemoveRegion(ctx context.Context, op RemoveRegionOrder, report Report) (Outcome, error) {
+func (o *operator) RemoveRegion(ctx context.Context, op RemoveRegionRequest, report Report) (Outcome, error) {
 	return o.record(ctx, op, report)
 }
 
-func (o *operator) RebuildRegion(ctx context.Context, op RebuildRegionOrder, report Report) (Outcome, error) {
+func (o *operator) RebuildRegion(ctx context.Context, op RebuildRegionRequest, report Report) (Outcome, error) {
 	return o.record(ctx, op, report)
 }
 
-func (o *operator) Failover(ctx context.Context, op FailoverOrder, report Report) (Outcome, error) {
+func (o *operator) Failover(ctx context.Context, op FailoverRequest, report Report) (Outcome, error) {
 	return o.record(ctx, op, report)
 }
 
-func (o *operator) Failback(ctx context.Context, op FailbackOrder, report Report) (Outcome, error) {
+func (o *operator) Failback(ctx context.Context, op FailbackRequest, report Report) (Outcome, error) {
 	return o.record(ctx, op, report)
 }
 
-func (o *operator) Purge(ctx context.Context, op PurgeOrder, report Report) (Outcome, error) {
+func (o *operator) Purge(ctx context.Context, op PurgeRequest, report Report) (Outcome, error) {
 	return o.record(ctx, op, report)
 }
 
-func (o *operator) Delete(ctx context.Context, op DeleteOrder, report Report) (Outcome, error) {
+func (o *operator) Delete(ctx context.Context, op DeleteRequest, report Report) (Outcome, error) {
 	return o.record(ctx, op, report)
 }
 
-func (o *operator) Repair(ctx context.Context, op RepairOrder, report Report) (Outcome, error) {
+func (o *operator) Repair(ctx context.Context, op RepairRequest, report Report) (Outcome, error) {
 	return o.record(ctx, op, report)
 }
 
-func (o *operator) AcceptGap(ctx context.Context, op AcceptGapOrder, report Report) (Outcome, error) {
+func (o *operator) AcceptGap(ctx context.Context, op AcceptGapRequest, report Report) (Outcome, error) {
 	return o.record(ctx, op, report)
 }
 
-func (o *operator) Admit(ctx context.Context, op AdmitOrder, report Report) (Outcome, error) {
+func (o *operator) Admit(ctx context.Context, op AdmitRequest, report Report) (Outcome, error) {
 	return o.record(ctx, op, report)
 }
 
-func (o *operator) Even(ctx context.Context, op EvenOrder, report Report) (Outcome, error) {
+func (o *operator) Even(ctx context.Context, op RebalanceRequest, report Report) (Outcome, error) {
 	return o.record(ctx, op, report)
 }
 
-func (o *operator) Queues(ctx context.Context, op QueuesOrder, report Report) (Outcome, error) {
+func (o *operator) Queues(ctx context.Context, op QueuesRequest, report Report) (Outcome, error) {
 	return o.record(ctx, op, report)
 }
 
-func (o *operator) Republish(ctx context.Context, op RepublishOrder, report Report) (Outcome, error) {
+func (o *operator) Republish(ctx context.Context, op RepublishRequest, report Report) (Outcome, error) {
 	return o.record(ctx, op, report)
 }
 
@@ -197,22 +197,22 @@ func (l *lines) Header() http.Header {
 func (l *lines) Write(p []byte) (int, error) { l.written += string(p); return len(p), nil }
 func (l *lines) WriteHeader(int)             {}
 
-func (o *operator) SetLinks(ctx context.Context, op SetLinksOrder, report Report) (Outcome, error) {
+func (o *operator) SetLinks(ctx context.Context, op SetLinksRequest, report Report) (Outcome, error) {
 	return o.record(ctx, op, report)
 }
 
-func (o *operator) PauseLinks(ctx context.Context, op PauseLinksOrder, report Report) (Outcome, error) {
+func (o *operator) PauseLinks(ctx context.Context, op PauseLinksRequest, report Report) (Outcome, error) {
 	return o.record(ctx, op, report)
 }
 
-func (o *operator) CreateBucket(ctx context.Context, op CreateBucketOrder, report Report) (Outcome, error) {
+func (o *operator) CreateBucket(ctx context.Context, op CreateBucketRequest, report Report) (Outcome, error) {
 	return o.record(ctx, op, report)
 }
 
-func (o *operator) MoveBucket(ctx context.Context, op MoveBucketOrder, report Report) (Outcome, error) {
+func (o *operator) MoveBucket(ctx context.Context, op MoveBucketRequest, report Report) (Outcome, error) {
 	return o.record(ctx, op, report)
 }
 
-func (o *operator) DeleteBucket(ctx context.Context, op DeleteBucketOrder, report Report) (Outcome, error) {
+func (o *operator) DeleteBucket(ctx context.Context, op DeleteBucketRequest, report Report) (Outcome, error) {
 	return o.record(ctx, op, report)
 }

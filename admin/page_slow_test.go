@@ -144,9 +144,9 @@ func (o *activeOperator) Local() Status { return o.activeNode.Local() }
 func TestSlowRateLimitInBrowser(t *testing.T) {
 	const danger, again = "no other region has them", "geomq link set us-east:ap-south --max-rate 5MB/s --until 2100-01-02T06:00:00Z --reason 'backup'"
 	ap := copying("ap-south", 0.4)
-	var given SetLinksOrder
-	do := func(_ context.Context, op Order, _ Report) (Outcome, error) {
-		set := op.(SetLinksOrder)
+	var given SetLinksRequest
+	do := func(_ context.Context, op Operation, _ Report) (Outcome, error) {
+		set := op.(SetLinksRequest)
 		if set.MaxRate > 0 && !set.Anyway {
 			return Outcome{}, fmt.Errorf("%w: %s", ErrRefused, danger)
 		}

@@ -23,7 +23,7 @@ func pathOf(verb string) string { return operationPath + strings.ReplaceAll(verb
 
 // serveOperation checks the caller's role, then runs the operation with do or forwards it to the region that must run it.
 // It responds with one JSON line per update and a final one with the outcome or error.
-func serveOperation[O Order](s *Server, needed users.Role, do func(Operator, context.Context, O, Report) (Outcome, error)) http.HandlerFunc {
+func serveOperation[O Operation](s *Server, needed users.Role, do func(Operator, context.Context, O, Report) (Outcome, error)) http.HandlerFunc {
 	var kind O
 	s.needs[pathOf(kind.Verb())] = needed
 	return func(w http.ResponseWriter, r *http.Request) {
@@ -42,7 +42,7 @@ func serveOperation[O Order](s *Server, needed users.Role, do func(Operator, con
 			fail(w, err)
 			return
 		}
-		if add, ok := any(op).(AddRegionOrder); ok && add.Region == s.region() {
+		if add, ok := any(op).(AddRegionRequest); ok && add.Region == s.region() {
 			region = s.otherLiveRegion()
 		}
 		if region != "" && region != s.region() {
@@ -62,7 +62,7 @@ func serveOperation[O Order](s *Server, needed users.Role, do func(Operator, con
 			s.forward(w, r, s.region(), body, err)
 			return
 		}
-		if service, ok := operator.(OrderService); ok && !by.node {
+		if service, ok := operator.(AuditService); ok && !by.node {
 			if record, ok := recordOf(op, body, out.timed(), outcome.Text, err, began); ok {
 				record.User, record.Region = by.name, cmp.Or(record.Region, s.region())
 				service.KeepOrder(record)
@@ -83,7 +83,7 @@ var (
 
 // ifImplements adapts a method of the optional interface K for serveOperation. It returns unsupported if the Operator is
 // not a K.
-func ifImplements[K any, O Order](unsupported error, do func(K, context.Context, O, Report) (Outcome, error)) func(Operator, context.Context, O, Report) (Outcome, error) {
+func ifImplements[K any, O Operation](unsupported error, do func(K, context.Context, O, Report) (Outcome, error)) func(Operator, context.Context, O, Report) (Outcome, error) {
 	return func(operator Operator, ctx context.Context, op O, report Report) (Outcome, error) {
 		if impl, ok := operator.(K); ok {
 			return do(impl, ctx, op, report)
@@ -93,7 +93,7 @@ func ifImplements[K any, O Order](unsupported error, do func(K, context.Context,
 }
 
 // readOperation decodes r's body strictly, because a partly understood operation must not run.
-func readOperation[O Order](w http.ResponseWriter, r *http.Request) (op O, body []byte, err error) {
+func readOperation[O Operation](w http.ResponseWriter, r *http.Request) (op O, body []byte, err error) {
 	body, err = io.ReadAll(http.MaxBytesReader(w, r.Body, maxOperationBytes))
 	if err != nil {
 		return op, nil, fmt.Errorf("%w: cannot read the request body: %w", ErrBadRequest, err)

@@ -201,7 +201,7 @@ func TestStandaloneCopyIsCompleteAndIsolated(t *testing.T) {
 	bucket := must(live.js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "conf"}))(t)
 	must(bucket.PutString(t.Context(), "color", "red"))(t)
 	client := must(admin.NewClient(live.Admin()))(t)
-	must(client.Do(t.Context(), admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 100}, nil))(t)
+	must(client.Do(t.Context(), admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 100}, nil))(t)
 	awaitSeals(t, live, "ORDERS@us-east", 2048)
 	if got := live.work(t, 20); got != 20 {
 		t.Fatalf("the group has processed up to %d", got)
@@ -216,7 +216,7 @@ func TestStandaloneCopyIsCompleteAndIsolated(t *testing.T) {
 	if r := check(t, at, first); len(r.Damage) > 0 || r.Sealed != 2 {
 		t.Errorf("%+v", r)
 	}
-	must(client.Do(t.Context(), admin.DeleteOrder{Log: "ORDERS@us-east", Offsets: geo.Ranges{{First: 5, Last: 6}}}, nil))(t)
+	must(client.Do(t.Context(), admin.DeleteRequest{Log: "ORDERS@us-east", Offsets: geo.Ranges{{First: 5, Last: 6}}}, nil))(t)
 	live.publish(t, 3001, 3010)
 	must(bucket.PutString(t.Context(), "color", "blue"))(t)
 	second := live.backUp(t, at, 0)
@@ -452,7 +452,7 @@ func TestLostRegionIsRestoredAndCatchesUp(t *testing.T) {
 		t.Error(report)
 	}
 	must(other.js.CreateStream(ctx, jetstream.StreamConfig{Name: "COPY", Sources: []*jetstream.StreamSource{{Name: "ORDERS@us-east"}}}))(t)
-	repaired := must(replica.Do(ctx, admin.RepairOrder{Log: "ORDERS@us-east", Region: "eu-west"}, nil))(t)
+	repaired := must(replica.Do(ctx, admin.RepairRequest{Log: "ORDERS@us-east", Region: "eu-west"}, nil))(t)
 	if !strings.Contains(fmt.Sprint(repaired), "a second time in COPY") {
 		t.Errorf("the repair does not report its effect on a client's stream: %+v", repaired)
 	}

@@ -463,8 +463,8 @@ func (f *accessFixture) checkRole(t *testing.T, id accessIdentity, unlisted stri
 	}
 	defer api.Close()
 	_, view := api.Entry(t.Context(), "HR@us-east", 1)
-	_, operate := api.Do(t.Context(), admin.CreateGroupOrder{Name: "G", Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 1, DryRun: true}, nil)
-	_, purge := api.Do(t.Context(), admin.PurgeOrder{Log: "HR@us-east", Before: 2, DryRun: true}, nil)
+	_, operate := api.Do(t.Context(), admin.CreateGroupRequest{Name: "G", Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 1, DryRun: true}, nil)
+	_, purge := api.Do(t.Context(), admin.PurgeRequest{Log: "HR@us-east", Before: 2, DryRun: true}, nil)
 	for role, err := range map[users.Role]error{users.View: view, users.Operate: operate, users.Admin: purge} {
 		if allowed := id.role.Covers(role); allowed && err != nil || !allowed && !errors.Is(err, admin.ErrForbidden) {
 			t.Errorf("a request for the role %s with the role %q: %v", role, id.role, err)

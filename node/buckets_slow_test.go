@@ -69,16 +69,16 @@ func TestSlowBucketMoveOverPausedLinkAndRecreation(t *testing.T) {
 	kv := w.bucket("conf", "us-east", "us-east", "eu-west")
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	pause := admin.PauseLinksOrder{From: "us-east", To: "eu-west", Seconds: 3600, Anyway: true}
+	pause := admin.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: 3600, Anyway: true}
 	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().PauseLinks(ctx, pause, ignoreSteps))
-	if _, err := w.nodes["eu-west"].Backend().MoveBucket(ctx, admin.MoveBucketOrder{Bucket: "conf", Home: "eu-west"}, ignoreSteps); !errors.Is(err, admin.ErrRefused) {
+	if _, err := w.nodes["eu-west"].Backend().MoveBucket(ctx, admin.MoveBucketRequest{Bucket: "conf", Home: "eu-west"}, ignoreSteps); !errors.Is(err, admin.ErrRefused) {
 		t.Fatalf("move over a paused link: %v", err)
 	}
 	old := putEventually(t, kv["us-east"], "color", "old")
 	pause.Seconds = 0
 	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().PauseLinks(ctx, pause, ignoreSteps))
 
-	wantOutcome(t, 0)(w.nodes["us-east"].Backend().DeleteBucket(ctx, admin.DeleteBucketOrder{Bucket: "conf"}, ignoreSteps))
+	wantOutcome(t, 0)(w.nodes["us-east"].Backend().DeleteBucket(ctx, admin.DeleteBucketRequest{Bucket: "conf"}, ignoreSteps))
 	kv = w.bucket("conf", "us-east", "us-east", "eu-west")
 	revision := putEventually(t, kv["eu-west"], "color", "new")
 	if revision <= old {

@@ -20,7 +20,7 @@ import (
 // bucket creates a bucket and opens it as a client in each of the regions.
 func (w *deployment) bucket(name geo.Bucket, home geo.Region, regions ...geo.Region) map[geo.Region]jetstream.KeyValue {
 	w.t.Helper()
-	op := admin.CreateBucketOrder{Bucket: name, Home: home, History: 2}
+	op := admin.CreateBucketRequest{Bucket: name, Home: home, History: 2}
 	if _, err := w.nodes[home].Backend().CreateBucket(w.t.Context(), op, func(admin.Step) {}); err != nil {
 		w.t.Fatal(err)
 	}
@@ -113,7 +113,7 @@ func TestBucketIsConsistentAcrossRegions(t *testing.T) {
 	})
 	w.awaitValue(near, "count", "5", 9)
 
-	if _, err := w.nodes["eu-west"].Backend().DeleteBucket(ctx, admin.DeleteBucketOrder{Bucket: "conf"}, func(admin.Step) {}); err != nil {
+	if _, err := w.nodes["eu-west"].Backend().DeleteBucket(ctx, admin.DeleteBucketRequest{Bucket: "conf"}, func(admin.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 	for region := range kv { // the name is now free for a plain bucket
@@ -151,7 +151,7 @@ func TestBucketIsReadOnlyWhileHomeIsDown(t *testing.T) {
 
 // move changes a bucket's home region.
 func (w *deployment) move(name geo.Bucket, home geo.Region, lost bool) (admin.Outcome, error) {
-	op := admin.MoveBucketOrder{Bucket: name, Home: home, Lost: lost}
+	op := admin.MoveBucketRequest{Bucket: name, Home: home, Lost: lost}
 	return w.nodes[home].Backend().MoveBucket(w.t.Context(), op, func(admin.Step) {})
 }
 

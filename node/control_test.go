@@ -83,7 +83,7 @@ func TestEveryRegionOperationIsRecorded(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east")
 	for i, text := range []string{"whoever asked has gone", "it may be stopped"} {
-		w.nodes["us-east"].Backend().KeepOrder(admin.OrderRecord{
+		w.nodes["us-east"].Backend().KeepOrder(admin.OperationRecord{
 			Verb: "region drain", Region: "us-east", Began: time.Unix(int64(i), 0).UTC(), Done: i == 1, Text: text,
 			Steps: []admin.Step{{Name: "close the logs", State: admin.StepDone, Seconds: 0.25}},
 		})
@@ -92,7 +92,7 @@ func TestEveryRegionOperationIsRecorded(t *testing.T) {
 	kept := 0
 	found, _ := w.events("us-east", "us-east", nil)
 	for _, e := range found {
-		var record admin.OrderRecord
+		var record admin.OperationRecord
 		if e.Kind != string(control.RegionOrder) {
 			continue
 		}
@@ -138,7 +138,7 @@ func TestControlLogKeepsLastRecordPerKey(t *testing.T) {
 		if n, err := w.records(ctx, "us-east"); err != nil || n != keys {
 			return fmt.Errorf("%d keys have %d records: %v", keys, n, err)
 		}
-		if _, err := w.nodes["eu-west"].Backend().Repair(ctx, admin.RepairOrder{Log: "GEOMQ@us-east", Region: "eu-west"}, func(admin.Step) {}); err != nil {
+		if _, err := w.nodes["eu-west"].Backend().Repair(ctx, admin.RepairRequest{Log: "GEOMQ@us-east", Region: "eu-west"}, func(admin.Step) {}); err != nil {
 			t.Fatal(err)
 		}
 		w.holds("eu-west", "GEOMQ@us-east", end)
@@ -334,7 +334,7 @@ func TestControlLogRebuildLeavesLedgerEmpty(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().Repair(t.Context(), admin.RepairOrder{Log: id.Stream(), Region: "eu-west"}, ignoreSteps))
+	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().Repair(t.Context(), admin.RepairRequest{Log: id.Stream(), Region: "eu-west"}, ignoreSteps))
 	w.awaitEvent("eu-west", "us-east", "is open")
 	if found := w.ledger("eu-west"); len(found) > 0 {
 		t.Errorf("the ledger has %v", found)

@@ -118,7 +118,7 @@ func TestSlowTakeoverBehindPausedLinks(t *testing.T) {
 	w := newDelayingDeployment(t)
 	us := w.client("us-east")
 	for from, to := range map[geo.Region]geo.Region{"us-east": "eu-west", "eu-west": "us-east"} {
-		wantOutcome(t, 0)(w.nodes[to].Backend().PauseLinks(t.Context(), admin.PauseLinksOrder{From: from, To: to, Seconds: 3600, Anyway: true}, ignoreSteps))
+		wantOutcome(t, 0)(w.nodes[to].Backend().PauseLinks(t.Context(), admin.PauseLinksRequest{From: from, To: to, Seconds: 3600, Anyway: true}, ignoreSteps))
 	}
 	w.awaitOutcome("eu-west", "Drop", w.schedule(us, "recalled", "Deliver-After", "1h"), schedule.Dropped)
 	if _, err := us.Publish(t.Context(), "orders.paid.42", nil); err != nil {
@@ -137,7 +137,7 @@ func TestSlowDelayedMessagesKeepTheirOrderWhileTheLogIsClosed(t *testing.T) {
 	w := newDeployment(t, enableDelayed, "us-east")
 	js, orders := w.client("us-east"), w.nodes["us-east"].Backend()
 	retire := func(undo bool) {
-		if _, err := orders.RetireLog(t.Context(), admin.RetireOrder{Log: "ORDERS", Region: "us-east", Undo: undo}, ignoreSteps); err != nil {
+		if _, err := orders.RetireLog(t.Context(), admin.RetireRequest{Log: "ORDERS", Region: "us-east", Undo: undo}, ignoreSteps); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -115,7 +115,7 @@ func TestDelayedMessagesAndTransactions(t *testing.T) {
 	if deliveries := w.deliveries("us-east"); len(deliveries) != 2 {
 		t.Errorf("%v arrived", deliveries)
 	}
-	sent := admin.DropLaterOrder{Log: "ORDERS-LATER@us-east", Offset: 1}
+	sent := admin.DropDelayedRequest{Log: "ORDERS-LATER@us-east", Offset: 1}
 	if _, err := w.nodes["us-east"].Backend().DropLater(t.Context(), sent, ignoreSteps); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "ORDERS-LATER@us-east/1 was already delivered") {
 		t.Errorf("dropping a delivered message: %v", err)
 	}
@@ -235,7 +235,7 @@ func TestOpenTransactionQueriesProducer(t *testing.T) {
 		t.Errorf("the dead letters of GONE are %+v, %v", letters, err)
 	}
 	expired, _ := schedule.ParsePlace(orphan, "ORDERS-LATER")
-	drop := admin.DropLaterOrder{Log: "ORDERS-LATER@us-east", Offset: expired.Offset}
+	drop := admin.DropDelayedRequest{Log: "ORDERS-LATER@us-east", Offset: expired.Offset}
 	if out, err := w.nodes["us-east"].Backend().DropLater(t.Context(), drop, ignoreSteps); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "dead-lettered") {
 		t.Errorf("a dead letter is dropped: %q, %v", out.Text, err)
 	}
@@ -303,8 +303,8 @@ func TestPurgeRemovesDelayedMessages(t *testing.T) {
 	w.schedule(us, "came", "Deliver-After", "0s")
 	w.awaitDelivered("us-east", "us-east/1", "came")
 	w.schedule(us, "waits", "Deliver-After", "1h")
-	wantOutcome(t, 0)(w.nodes["us-east"].Backend().Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Subject: "orders.*.43"}, ignoreSteps))
-	wantOutcome(t, 3)(w.nodes["us-east"].Backend().Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Subject: "orders.*.42"}, ignoreSteps))
+	wantOutcome(t, 0)(w.nodes["us-east"].Backend().Purge(t.Context(), admin.PurgeRequest{Log: "ORDERS@us-east", Subject: "orders.*.43"}, ignoreSteps))
+	wantOutcome(t, 3)(w.nodes["us-east"].Backend().Purge(t.Context(), admin.PurgeRequest{Log: "ORDERS@us-east", Subject: "orders.*.42"}, ignoreSteps))
 	for _, region := range []geo.Region{"us-east", "eu-west"} {
 		testkit.Await(t, startTimeout, func(ctx context.Context) error {
 			log, err := w.client(region).Stream(ctx, "ORDERS-LATER@us-east")
@@ -326,7 +326,7 @@ func TestPurgedDelayedMessagesAreNotListed(t *testing.T) {
 	w := newDeployment(t, enableDelayed, "us-east")
 	us, orders := w.client("us-east"), w.nodes["us-east"].Backend()
 	w.schedule(us, "purged", "Deliver-After", "30m")
-	wantOutcome(t, 1)(orders.Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Subject: "orders.*.42"}, ignoreSteps))
+	wantOutcome(t, 1)(orders.Purge(t.Context(), admin.PurgeRequest{Log: "ORDERS@us-east", Subject: "orders.*.42"}, ignoreSteps))
 	w.schedule(us, "stays", "Deliver-After", "1h", "Nats-Msg-Id", "stays")
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
 		list, err := orders.Later(ctx, "", 1)
@@ -397,12 +397,12 @@ func TestDelayedMessagesDuringDrain(t *testing.T) {
 	}
 	awaitDelivered(n / 10)
 	orders := w.nodes["us-east"].Backend()
-	if _, err := orders.DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east"}, ignoreSteps); err != nil {
+	if _, err := orders.DrainRegion(t.Context(), admin.DrainRegionRequest{Region: "us-east"}, ignoreSteps); err != nil {
 		t.Fatal(err)
 	}
 	awaitDelivered(min(len(w.deliveries("us-east"))+n/10, n)) // a slow drain leaves none pending
 	testkit.Await(t, startTimeout, func(context.Context) error {
-		_, err := orders.Failback(t.Context(), admin.FailbackOrder{Region: "us-east"}, ignoreSteps)
+		_, err := orders.Failback(t.Context(), admin.FailbackRequest{Region: "us-east"}, ignoreSteps)
 		return err
 	})
 	if count := awaitDelivered(n); count != n {

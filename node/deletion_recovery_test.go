@@ -30,7 +30,7 @@ func (w *deployment) image(region geo.Region) (image string) {
 }
 
 func (w *deployment) delete(offsets ...geo.Range) (admin.Outcome, error) {
-	return w.nodes["us-east"].Backend().Delete(w.t.Context(), admin.DeleteOrder{Log: orders.Stream(), Offsets: offsets}, ignoreSteps)
+	return w.nodes["us-east"].Backend().Delete(w.t.Context(), admin.DeleteRequest{Log: orders.Stream(), Offsets: offsets}, ignoreSteps)
 }
 
 func (w *deployment) awaitDeletions(region geo.Region, deletions uint64) {
@@ -173,7 +173,7 @@ func TestConflictingDeletionsHaltLink(t *testing.T) {
 	if here, there := len(w.held("us-east")), len(w.held("eu-west")); here != 19 || there != 20 {
 		t.Errorf("us-east holds %d entries, eu-west %d", here, there)
 	}
-	_, err := w.nodes["eu-west"].Backend().Repair(t.Context(), admin.RepairOrder{Log: orders.Stream(), Region: "eu-west"}, ignoreSteps)
+	_, err := w.nodes["eu-west"].Backend().Repair(t.Context(), admin.RepairRequest{Log: orders.Stream(), Region: "eu-west"}, ignoreSteps)
 	if err != nil {
 		t.Fatal(err)
 	}

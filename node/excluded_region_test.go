@@ -35,7 +35,7 @@ func TestExcludedRegionIsDeniedLog(t *testing.T) {
 	if _, err := w.nodes["ap-south"].Broker().OpenReplica(t.Context(), broker.ReplicaConfig{ID: log}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := w.removeLog("ap-south", admin.RemoveLogOrder{Log: "ORDERS@us-east"}); err != nil {
+	if _, err := w.removeLog("ap-south", admin.RemoveLogRequest{Log: "ORDERS@us-east"}); err != nil {
 		t.Errorf("remove the excluded replica: %v", err)
 	}
 

@@ -96,7 +96,7 @@ func (b fetcher) publish(totals ...int) {
 func TestFetchWithFilter(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east")
-	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	b := w.newFetcher("us-east")
@@ -139,7 +139,7 @@ func TestFetchWithFilter(t *testing.T) {
 func TestFilteredFetchScansBacklog(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east")
-	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	b := w.newFetcher("us-east")
@@ -168,7 +168,7 @@ func TestFilteredFetchRedeliversAfterMemberCrash(t *testing.T) {
 	t.Parallel()
 	const ackWait = time.Second
 	w := newDeployment(t, nil, "us-east")
-	for _, op := range []admin.CreateGroupOrder{
+	for _, op := range []admin.CreateGroupRequest{
 		{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: ackWait},
 		{Name: "LEDGER", Topic: "orders.>", Scope: group.Once, AckWait: ackWait, Ordered: true},
 	} {
@@ -214,7 +214,7 @@ func TestFilteredFetchRedeliversAfterMemberCrash(t *testing.T) {
 func TestFilteredFetchOnReplica(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, threeRegions...)
-	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	home, away := w.newFetcher("us-east"), w.newFetcher("eu-west")
@@ -252,7 +252,7 @@ func TestFilteredFetchOnReplica(t *testing.T) {
 func TestFetchFromCluster(t *testing.T) {
 	t.Parallel()
 	w, brokers := newCluster(t)
-	if err := w.createGroup("eu-west", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: 2 * time.Second}); err != nil {
+	if err := w.createGroup("eu-west", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, AckWait: 2 * time.Second}); err != nil {
 		t.Fatal(err)
 	}
 	fetch := func(broker geo.Region, total int) {
@@ -303,7 +303,7 @@ teams:
 		t.Fatal(err)
 	}
 	w := newDeployment(t, func(c *configs.Config) { c.UsersFile, c.Gossip.Key = file, "MDEyMzQ1Njc4OWFiY2RlZg==" }, "us-east")
-	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	w.newFetcher("us-east").publish(9, 1, 8)

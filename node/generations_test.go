@@ -34,7 +34,7 @@ func TestQueueCountChangePreservesKeyOrder(t *testing.T) {
 	change := func(queues int, header string) {
 		t.Helper()
 		writer.more(100)
-		op := admin.QueuesOrder{Log: "ORDERS", Region: "us-east", Queues: queues, KeyHeader: header}
+		op := admin.QueuesRequest{Log: "ORDERS", Region: "us-east", Queues: queues, KeyHeader: header}
 		if header == "" {
 			op.KeyToken = &key
 		}
@@ -78,7 +78,7 @@ func TestQueueCountChangePreservesKeyOrder(t *testing.T) {
 		}
 	}
 	w.awaitState("us-east", states.Up, "us-east")
-	drain := admin.DrainRegionOrder{Region: "us-east"} // must not wait for permanently closed queues
+	drain := admin.DrainRegionRequest{Region: "us-east"} // must not wait for permanently closed queues
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	if _, err := w.nodes["us-east"].Backend().DrainRegion(ctx, drain, ignoreSteps); err != nil {

@@ -30,7 +30,7 @@ func replaced(name string) jetstream.ConsumerConfig {
 	return jetstream.ConsumerConfig{Durable: name, DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: 1}
 }
 
-func (w *deployment) mustAdopt(at geo.Region, op admin.AdoptGroupOrder) {
+func (w *deployment) mustAdopt(at geo.Region, op admin.AdoptGroupRequest) {
 	w.t.Helper()
 	if _, err := w.adopt(at, op); err != nil {
 		w.t.Fatal(err)
@@ -64,7 +64,7 @@ func TestSlowAdoptReplacesConsumers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.mustAdopt("us-east", admin.AdoptGroupOrder{Name: "push", New: true})
+	w.mustAdopt("us-east", admin.AdoptGroupRequest{Name: "push", New: true})
 	expectPush := func(stream string, offset uint64) {
 		t.Helper()
 		m, err := pushed.NextMsg(30 * time.Second)
@@ -84,15 +84,15 @@ func TestSlowAdoptReplacesConsumers(t *testing.T) {
 	if _, err := none.Next(); err != nil {
 		t.Fatal(err)
 	}
-	w.mustAdopt("us-east", admin.AdoptGroupOrder{Name: "none"})
+	w.mustAdopt("us-east", admin.AdoptGroupRequest{Name: "none"})
 	w.receives("us-east", east, "none", 2, 3, 4, 5, 6)
 
 	ackExcept(t, w.durable("us-east", east, jetstream.ConsumerConfig{Durable: "memory", MemoryStorage: true}), 4)
-	w.mustAdopt("us-east", admin.AdoptGroupOrder{Name: "memory"})
+	w.mustAdopt("us-east", admin.AdoptGroupRequest{Name: "memory"})
 	w.receives("us-east", east, "memory", 5, 6)
 
 	ackExcept(t, w.durable("us-east", west, jetstream.ConsumerConfig{Durable: "replica"}), 5, 2)
-	w.mustAdopt("us-east", admin.AdoptGroupOrder{Name: "replica"})
+	w.mustAdopt("us-east", admin.AdoptGroupRequest{Name: "replica"})
 	w.receives("us-east", west, "replica", 2, 6)
 
 	for _, cfg := range []jetstream.ConsumerConfig{{Durable: "limited"}, replaced("limited-replaced")} {
@@ -100,7 +100,7 @@ func TestSlowAdoptReplacesConsumers(t *testing.T) {
 		c := w.durable("us-east", east, cfg)
 		ackExcept(t, c, 3, 2)
 		ackExcept(t, c, 1)
-		w.mustAdopt("us-east", admin.AdoptGroupOrder{Name: cfg.Durable})
+		w.mustAdopt("us-east", admin.AdoptGroupRequest{Name: cfg.Durable})
 		w.receives("us-east", east, cfg.Durable, 5, 6)
 	}
 
@@ -172,7 +172,7 @@ func TestSlowAdoptWhileApplicationsRun(t *testing.T) {
 		}
 	}()
 	for name := range done {
-		if _, err := w.adopt("us-east", admin.AdoptGroupOrder{Name: name}); err != nil {
+		if _, err := w.adopt("us-east", admin.AdoptGroupRequest{Name: name}); err != nil {
 			t.Error(err)
 		}
 	}
@@ -206,7 +206,7 @@ func TestSlowAdoptedPositionSurvivesLossOfPositionsFile(t *testing.T) {
 	w := newDeployment(t, nil, "us-east")
 	w.publishOrders("us-east", 6)
 	ackExcept(t, w.durable("us-east", east, replaced("billing")), 5, 2, 4)
-	w.mustAdopt("us-east", admin.AdoptGroupOrder{Name: "billing"})
+	w.mustAdopt("us-east", admin.AdoptGroupRequest{Name: "billing"})
 	w.stop("us-east")
 	data := w.cfgs["us-east"].Data
 	consumers, _ := filepath.Glob(filepath.Join(data, "*", "*", "*", "streams", east, "obs", "billing"))
@@ -230,14 +230,14 @@ func TestSlowAdoptWithARegionDown(t *testing.T) {
 	w.holds("us-east", west, 6)
 	ackExcept(t, w.durable("eu-west", west, replaced("billing")), 5, 2)
 	w.durable("us-east", "ORDERS@us-east", jetstream.ConsumerConfig{Durable: "billing"})
-	if _, err := w.adopt("us-east", admin.AdoptGroupOrder{Name: "billing", DryRun: true}); err != nil {
+	if _, err := w.adopt("us-east", admin.AdoptGroupRequest{Name: "billing", DryRun: true}); err != nil {
 		t.Fatal(err)
 	}
 
 	// eu-west stops after it has reported its consumer, and before the group is recorded.
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	_, err := w.nodes["us-east"].Backend().AdoptGroup(ctx, admin.AdoptGroupOrder{Name: "billing"}, func(s admin.Step) {
+	_, err := w.nodes["us-east"].Backend().AdoptGroup(ctx, admin.AdoptGroupRequest{Name: "billing"}, func(s admin.Step) {
 		if s.Name == "record the group" && s.State == admin.StepPlanned {
 			w.stop("eu-west")
 		} else if strings.HasSuffix(s.Name, "in eu-west") {
@@ -247,12 +247,12 @@ func TestSlowAdoptWithARegionDown(t *testing.T) {
 	if !errors.Is(err, admin.ErrNotReady) {
 		t.Errorf("an incomplete adoption returned %v", err)
 	}
-	_, err = w.nodes["us-east"].Backend().AdoptGroup(t.Context(), admin.AdoptGroupOrder{Name: "other"}, func(admin.Step) {})
+	_, err = w.nodes["us-east"].Backend().AdoptGroup(t.Context(), admin.AdoptGroupRequest{Name: "other"}, func(admin.Step) {})
 	if !errors.Is(err, admin.ErrNotReady) || !strings.Contains(err.Error(), "eu-west did not report") {
 		t.Errorf("an adoption without eu-west returned %v", err)
 	}
 	// A change of settings must not cancel the adoption.
-	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "billing", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "billing", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	w.start("eu-west")
@@ -275,7 +275,7 @@ func TestSlowAdoptKeepsTheProgressOfAnExistingGroup(t *testing.T) {
 	w.publishOrders("eu-west", 1)
 	w.holds("us-east", "ORDERS@eu-west", 1)
 	ackExcept(t, w.durable("eu-west", east, jetstream.ConsumerConfig{Durable: "billing"}), 2)
-	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "billing", Topic: "orders.>", Scope: group.Once, New: true}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "billing", Topic: "orders.>", Scope: group.Once, New: true}); err != nil {
 		t.Fatal(err)
 	}
 	w.publishOrders("us-east", 2)
@@ -287,7 +287,7 @@ func TestSlowAdoptKeepsTheProgressOfAnExistingGroup(t *testing.T) {
 		}
 		return nil
 	})
-	w.mustAdopt("us-east", admin.AdoptGroupOrder{Name: "billing"})
+	w.mustAdopt("us-east", admin.AdoptGroupRequest{Name: "billing"})
 	w.receives("us-east", east, "billing", 3, 4)
 }
 
@@ -297,7 +297,7 @@ func TestSlowRestartDoesNotPauseAnUnadoptedConsumer(t *testing.T) {
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	w.publishOrders("us-east", 2)
 	w.durable("us-east", east, jetstream.ConsumerConfig{Durable: "billing"})
-	if err := w.createGroup("eu-west", admin.CreateGroupOrder{Name: "billing", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup("eu-west", admin.CreateGroupRequest{Name: "billing", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error {
@@ -326,7 +326,7 @@ func TestSlowAdoptInACluster(t *testing.T) {
 	ackExcept(t, w.durable(at, east, jetstream.ConsumerConfig{Durable: "single", Replicas: 1}), 3)
 	w.durable(at, east, jetstream.ConsumerConfig{Durable: "left"})
 	for name, want := range map[string][]uint64{"billing": {2, 4, 6}, "audit": {5, 6}, "single": {4, 5, 6}} {
-		w.mustAdopt("eu-west", admin.AdoptGroupOrder{Name: name})
+		w.mustAdopt("eu-west", admin.AdoptGroupRequest{Name: name})
 		w.receives(at, east, name, want...)
 	}
 
@@ -344,7 +344,7 @@ func TestSlowAdoptedPositionReachesTheNextMaster(t *testing.T) {
 	master, slave := w.master()
 	w.publishOrders(master, 6)
 	ackExcept(t, w.durable(master, east, jetstream.ConsumerConfig{Durable: "billing"}), 5, 2, 4)
-	w.mustAdopt("eu-west-1", admin.AdoptGroupOrder{Name: "billing"})
+	w.mustAdopt("eu-west-1", admin.AdoptGroupRequest{Name: "billing"})
 	w.inSync(master, slave)
 	w.stop(master)
 	w.receives(slave, east, "billing", 2, 4, 6)
@@ -378,7 +378,7 @@ func TestSlowAdoptATeamsConsumer(t *testing.T) {
 	if hints := w.adoptHints("us-east"); len(hints) != 1 || hints[0] != "geomq group adopt billing --log ORDERS --team shop" {
 		t.Errorf("status suggests %q", hints)
 	}
-	op := admin.AdoptGroupOrder{Name: "billing", Team: "shop"}
+	op := admin.AdoptGroupRequest{Name: "billing", Team: "shop"}
 	if _, err := w.adopt("us-east", op); !errors.Is(err, admin.ErrRefused) {
 		t.Errorf("without the right to the group: %v", err)
 	}

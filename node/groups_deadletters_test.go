@@ -65,7 +65,7 @@ func (w *deployment) awaitDeadLetters(name string, n int) (letters []admin.DeadL
 func TestDeadLettersPreserveUnusualMessages(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east")
-	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
 		t.Fatal(err)
 	}
 	sent := []*nats.Msg{
@@ -89,7 +89,7 @@ func TestDeadLettersPreserveUnusualMessages(t *testing.T) {
 			t.Errorf("dead letter %d has the subject %.40q, want %.40q", i, letter.Subject, sent[i].Subject)
 		}
 	}
-	if _, err := w.nodes["us-east"].Backend().RepublishDead(t.Context(), admin.RepublishDeadOrder{Name: "BILLING", Region: "us-east"}, func(admin.Step) {}); err != nil {
+	if _, err := w.nodes["us-east"].Backend().RepublishDead(t.Context(), admin.RepublishDeadRequest{Name: "BILLING", Region: "us-east"}, func(admin.Step) {}); err != nil {
 		t.Fatalf("%.300v", err)
 	}
 	for i, want := range sent {
@@ -103,7 +103,7 @@ func TestDeadLettersPreserveUnusualMessages(t *testing.T) {
 func TestDeadLetterLogFollowsReloadedRetention(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, func(c *configs.Config) { c.Logs[0].Retention.MaxAge = time.Hour }, "us-east")
-	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
 		t.Fatal(err)
 	}
 	js := w.client("us-east")

@@ -108,7 +108,7 @@ func TestGroupSkipsCrossRegionDuplicates(t *testing.T) {
 	parallel.Long(t)
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	did := &processedBodies{done: map[string][]string{}}
-	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.created.*", Scope: group.Once, AckWait: 10 * time.Minute}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.created.*", Scope: group.Once, AckWait: 10 * time.Minute}); err != nil {
 		t.Fatal(err)
 	}
 	w.send("us-east", makeIDs("known", 1, 90, 1))
@@ -154,7 +154,7 @@ func TestGroupSkipsCrossRegionDuplicates(t *testing.T) {
 	clear(did.done)
 	did.mu.Unlock()
 	// A reset redelivers everything, including the skipped duplicates.
-	op := admin.ResetGroupOrder{Name: "BILLING", Log: "ORDERS@us-east", Beginning: true}
+	op := admin.ResetGroupRequest{Name: "BILLING", Log: "ORDERS@us-east", Beginning: true}
 	if _, err := w.nodes["us-east"].Backend().ResetGroup(t.Context(), op, func(admin.Step) {}); err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,7 @@ func TestGroupResetToOtherRegionsPosition(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, threeRegions...)
 	did := &work{done: map[string][]geo.Region{}}
-	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "CACHES", Topic: "orders.>", Scope: group.Everywhere}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "CACHES", Topic: "orders.>", Scope: group.Everywhere}); err != nil {
 		t.Fatal(err)
 	}
 	w.publishOrders("us-east", 60)
@@ -33,7 +33,7 @@ func TestGroupResetToOtherRegionsPosition(t *testing.T) {
 	})
 	leave()
 	reset := func(dry bool) (admin.Outcome, error) {
-		op := admin.ResetGroupOrder{Name: "CACHES", Log: "ORDERS@us-east", Region: "us-east", Like: "eu-west", DryRun: dry}
+		op := admin.ResetGroupRequest{Name: "CACHES", Log: "ORDERS@us-east", Region: "us-east", Like: "eu-west", DryRun: dry}
 		return w.nodes["ap-south"].Backend().ResetGroup(t.Context(), op, func(admin.Step) {})
 	}
 	testkit.Await(t, 20*time.Second, func(context.Context) error { // until ap-south knows the position of eu-west
@@ -89,7 +89,7 @@ func TestRedeliveryFollowsBackoff(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east")
 	backoff := []time.Duration{500 * time.Millisecond, 1500 * time.Millisecond, 3 * time.Second}
-	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, Backoff: backoff}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, Backoff: backoff}); err != nil {
 		t.Fatal(err)
 	}
 	w.publishOrders("us-east", 3)

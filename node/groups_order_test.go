@@ -87,7 +87,7 @@ func numbers(first, last int) (all []string) {
 func TestOrderedGroupAcrossFailoverAndFailback(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
-	if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "LEDGER", Topic: "orders.created.*", Scope: group.Once, Ordered: true}); err != nil {
+	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "LEDGER", Topic: "orders.created.*", Scope: group.Once, Ordered: true}); err != nil {
 		t.Fatal(err)
 	}
 	w.send("us-east", numbers(1, 20))
@@ -119,7 +119,7 @@ func TestOrderedGroupAcrossFailoverAndFailback(t *testing.T) {
 func TestOrderedGroupRequiresKey(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, func(c *configs.Config) { c.Logs[0].Queues = 2 }, "us-east")
-	op := admin.CreateGroupOrder{Name: "LEDGER", Topic: "orders.>", Scope: group.Once, Ordered: true}
+	op := admin.CreateGroupRequest{Name: "LEDGER", Topic: "orders.>", Scope: group.Once, Ordered: true}
 	if err := w.createGroup("us-east", op); !errors.Is(err, admin.ErrRefused) {
 		t.Errorf("there is no key: %v", err)
 	}
@@ -129,7 +129,7 @@ func TestOrderedGroupRequiresKey(t *testing.T) {
 func TestPlanWarnsWhenOrderingIsDisabled(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east")
-	op := admin.CreateGroupOrder{Name: "LEDGER", Topic: "orders.>", Scope: group.Once, Ordered: true, AckWait: time.Minute, MaxAckPending: 1}
+	op := admin.CreateGroupRequest{Name: "LEDGER", Topic: "orders.>", Scope: group.Once, Ordered: true, AckWait: time.Minute, MaxAckPending: 1}
 	if err := w.createGroup("us-east", op); err != nil {
 		t.Fatal(err)
 	}

@@ -50,7 +50,7 @@ func (w *deployment) hasGroupProblem(at geo.Region, text string) bool {
 	})
 }
 
-func (w *deployment) startGroup(at geo.Region, op admin.CreateGroupOrder) {
+func (w *deployment) startGroup(at geo.Region, op admin.CreateGroupRequest) {
 	w.t.Helper()
 	op.Scope = group.Once
 	if err := w.createGroup(at, op); err != nil {
@@ -78,21 +78,21 @@ func forEachRegionKind(t *testing.T, adjust func(*configs.Config), test func(t *
 func TestSlowRetentionLossIsReportedUntilAccepted(t *testing.T) {
 	forEachRegionKind(t, func(c *configs.Config) { c.Logs[0].Retention.MaxEntries = 100 }, func(t *testing.T, w *deployment, at, remote geo.Region) {
 		for name, topic := range map[string]geo.Topic{"IDLE": "orders.>", "FILTERED": "orders.created.*", "UNRELATED": "orders.paid.*", "REMOTE": "orders.>"} {
-			w.startGroup(at, admin.CreateGroupOrder{Name: name, Topic: topic})
+			w.startGroup(at, admin.CreateGroupRequest{Name: name, Topic: topic})
 		}
 		w.join(remote, "REMOTE", &work{done: map[string][]geo.Region{}})
 		w.publishOrders(at, 100)
 		w.awaitBacklog(at, "FILTERED", 100)
 		w.awaitGroupPart(at, "REMOTE", func(p admin.GroupPart) bool { return p.Floor >= 100 })
 		w.publishOrders(at, 30)
-		w.startGroup(at, admin.CreateGroupOrder{Name: "LATE", Topic: "orders.>"})
+		w.startGroup(at, admin.CreateGroupRequest{Name: "LATE", Topic: "orders.>"})
 		w.awaitExpired(remote, "IDLE", 30)
 		w.awaitExpired(remote, "FILTERED", 30)
 		w.awaitEvent(remote, "us-east", "at least 30 entries of ORDERS@us-east before group IDLE")
 		if !w.hasGroupProblem(at, "accept-loss IDLE") {
 			t.Error("the loss is not in the status")
 		}
-		if out, err := w.nodes[at].Backend().AcceptGroupLoss(t.Context(), admin.AcceptGroupLossOrder{Name: "IDLE"}, func(admin.Step) {}); err != nil || out.Entries != 30 {
+		if out, err := w.nodes[at].Backend().AcceptGroupLoss(t.Context(), admin.AcceptGroupLossRequest{Name: "IDLE"}, func(admin.Step) {}); err != nil || out.Entries != 30 {
 			t.Fatalf("accept the loss: %+v, %v", out, err)
 		}
 		if w.hasGroupProblem(at, "accept-loss IDLE") {
@@ -108,10 +108,10 @@ func TestSlowRetentionLossIsReportedUntilAccepted(t *testing.T) {
 
 func TestSlowRetentionLossExcludesDeletionsAndSurvivesRestarts(t *testing.T) {
 	w := newDeployment(t, nil, "us-east")
-	w.startGroup("us-east", admin.CreateGroupOrder{Name: "ALL", Topic: "orders.>"})
-	w.startGroup("us-east", admin.CreateGroupOrder{Name: "FILTERED", Topic: "orders.created.*"})
+	w.startGroup("us-east", admin.CreateGroupRequest{Name: "ALL", Topic: "orders.>"})
+	w.startGroup("us-east", admin.CreateGroupRequest{Name: "FILTERED", Topic: "orders.created.*"})
 	w.publishOrders("us-east", 100)
-	if _, err := w.nodes["us-east"].Backend().Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Before: 21}, func(admin.Step) {}); err != nil {
+	if _, err := w.nodes["us-east"].Backend().Purge(t.Context(), admin.PurgeRequest{Log: "ORDERS@us-east", Before: 21}, func(admin.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := w.delete(geo.Range{First: 21, Last: 25}, geo.Range{First: 41, Last: 45}); err != nil {
@@ -130,7 +130,7 @@ func TestSlowRetentionLossExcludesDeletionsAndSurvivesRestarts(t *testing.T) {
 func TestSlowDeadLetterRetryReachesOneGroup(t *testing.T) {
 	forEachRegionKind(t, quickFailover, func(t *testing.T, w *deployment, at, remote geo.Region) {
 		for _, name := range []string{"BILLING", "SHIPPING"} {
-			w.startGroup(at, admin.CreateGroupOrder{Name: name, Topic: "orders.>", MaxDeliver: 1, AckWait: 2 * time.Second})
+			w.startGroup(at, admin.CreateGroupRequest{Name: name, Topic: "orders.>", MaxDeliver: 1, AckWait: 2 * time.Second})
 		}
 		awaitLetters := func(n int) {
 			t.Helper()
@@ -151,7 +151,7 @@ func TestSlowDeadLetterRetryReachesOneGroup(t *testing.T) {
 			for _, dry := range []bool{true, false} {
 				testkit.Await(t, startTimeout, func(ctx context.Context) error {
 					for _, n := range w.nodes { // only the leader of the dead-letter log can do it
-						if out, err := n.Backend().RetryDead(ctx, admin.RetryDeadOrder{Name: "BILLING", Region: "us-east", DryRun: dry}, func(admin.Step) {}); err == nil && out.Entries == 1 {
+						if out, err := n.Backend().RetryDead(ctx, admin.RetryDeadRequest{Name: "BILLING", Region: "us-east", DryRun: dry}, func(admin.Step) {}); err == nil && out.Entries == 1 {
 							return nil
 						}
 					}
@@ -189,7 +189,7 @@ func TestSlowDeadLetterRetryReachesOneGroup(t *testing.T) {
 
 func TestSlowGroupBacklogIsUnknownWithoutCurrentData(t *testing.T) {
 	w := newDeployment(t, nil, "us-east", "eu-west")
-	w.startGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>"})
+	w.startGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>"})
 	w.join("eu-west", "BILLING", &work{done: map[string][]geo.Region{}})
 	w.awaitGroupPart("us-east", "BILLING", func(p admin.GroupPart) bool { return p.Region == "eu-west" && p.LeftUnknown == "" })
 	w.stop("us-east")
@@ -203,11 +203,11 @@ func TestSlowGroupBacklogIsUnknownWithoutCurrentData(t *testing.T) {
 
 func TestSlowGroupLeavesARegionWhoseLinkIsPaused(t *testing.T) {
 	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
-	w.startGroup("us-east", admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>"})
+	w.startGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>"})
 	did := &work{done: map[string][]geo.Region{}}
 	w.join("eu-west", "BILLING", did)
 	w.awaitGroupPart("us-east", "BILLING", func(p admin.GroupPart) bool { return p.Region == "eu-west" })
-	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().PauseLinks(t.Context(), admin.PauseLinksOrder{From: "us-east", To: "eu-west", Seconds: 3600, Anyway: true}, ignoreSteps))
+	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().PauseLinks(t.Context(), admin.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: 3600, Anyway: true}, ignoreSteps))
 	time.Sleep(3 * time.Second) // long enough for a handover, which must not happen while no other region has members
 	if all, err := w.nodes["eu-west"].Backend().Groups(t.Context()); err != nil || !slices.ContainsFunc(all[0].Parts, func(p admin.GroupPart) bool {
 		return p.Log == "ORDERS@us-east" && p.Region == "eu-west" && slices.Contains(p.Members, "eu-west")
@@ -221,7 +221,7 @@ func TestSlowGroupLeavesARegionWhoseLinkIsPaused(t *testing.T) {
 
 func TestSlowGroupBacklogIsUnknownWithoutQuorum(t *testing.T) {
 	w, brokers := newCluster(t)
-	w.startGroup(brokers[0], admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>"})
+	w.startGroup(brokers[0], admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>"})
 	leader := w.leader(brokers[0])
 	followers := slices.DeleteFunc(brokers, func(b geo.Region) bool { return b == leader })
 	w.stop(followers[0])
@@ -233,8 +233,8 @@ func TestSlowGroupBacklogIsUnknownWithoutQuorum(t *testing.T) {
 
 func TestSlowStuckGroupIsReported(t *testing.T) {
 	w := newDeployment(t, nil, "us-east")
-	w.startGroup("us-east", admin.CreateGroupOrder{Name: "ORDERED", Topic: "orders.>", Ordered: true, AckWait: time.Second})
-	w.startGroup("us-east", admin.CreateGroupOrder{Name: "LIMITED", Topic: "orders.>", MaxDeliver: 1, AckWait: time.Second})
+	w.startGroup("us-east", admin.CreateGroupRequest{Name: "ORDERED", Topic: "orders.>", Ordered: true, AckWait: time.Second})
+	w.startGroup("us-east", admin.CreateGroupRequest{Name: "LIMITED", Topic: "orders.>", MaxDeliver: 1, AckWait: time.Second})
 	w.publishOrders("us-east", 1)
 	js := w.client("us-east")
 	w.setFree("us-east", 0) // closes the dead-letter log
@@ -274,7 +274,7 @@ func TestSlowRetentionLossDistinguishesFastAndSlowMembers(t *testing.T) {
 	forEachRegionKind(t, func(c *configs.Config) { c.Logs[0].Retention.MaxEntries = 50 }, func(t *testing.T, w *deployment, at, _ geo.Region) {
 		js, consumers := w.client(at), map[string]jetstream.Consumer{}
 		for _, name := range []string{"FAST", "SLOW"} {
-			w.startGroup(at, admin.CreateGroupOrder{Name: name, Topic: "orders.>"})
+			w.startGroup(at, admin.CreateGroupRequest{Name: name, Topic: "orders.>"})
 			c, err := js.Consumer(t.Context(), "ORDERS@us-east", name)
 			if err != nil {
 				t.Fatal(err)

@@ -269,7 +269,7 @@ func TestLostPrefixIsRepaired(t *testing.T) {
 	t.Parallel()
 	w := newFilled(t)
 	ctx := t.Context()
-	wantOutcome(t, 50)(w.nodes["us-east"].Backend().Purge(ctx, admin.PurgeOrder{Log: orders.Stream(), Before: 51}, ignoreSteps))
+	wantOutcome(t, 50)(w.nodes["us-east"].Backend().Purge(ctx, admin.PurgeRequest{Log: orders.Stream(), Before: 51}, ignoreSteps))
 	for _, region := range []geo.Region{"eu-west", "ap-south"} {
 		testkit.Await(t, startTimeout, func(context.Context) error {
 			if first := w.log(region).First; first != 51 {

@@ -55,7 +55,7 @@ type replicaOperations struct {
 	node *Node
 }
 
-func (o replicaOperations) Repair(ctx context.Context, op admin.RepairOrder, report admin.Report) (admin.Outcome, error) {
+func (o replicaOperations) Repair(ctx context.Context, op admin.RepairRequest, report admin.Report) (admin.Outcome, error) {
 	out, err := o.ReplicaOperator.Repair(ctx, op, report)
 	id, _ := geo.ParseCommitLog(op.Log) // Repair has rejected an invalid name
 	if log := o.node.workers.Find(id); err == nil && log != nil {
@@ -64,7 +64,7 @@ func (o replicaOperations) Repair(ctx context.Context, op admin.RepairOrder, rep
 	return out, err
 }
 
-func (o replicaOperations) PauseLinks(ctx context.Context, op admin.PauseLinksOrder, report admin.Report) (admin.Outcome, error) {
+func (o replicaOperations) PauseLinks(ctx context.Context, op admin.PauseLinksRequest, report admin.Report) (admin.Outcome, error) {
 	out, err := o.ReplicaOperator.PauseLinks(ctx, op, report)
 	if err == nil && op.Seconds > 0 {
 		o.node.features.Describe(ctx, lifecycle.NewSteps(report, op.DryRun), lifecycle.Operation{Kind: lifecycle.LinkPause, Region: op.From, Log: op.Log})

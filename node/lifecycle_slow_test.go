@@ -28,7 +28,7 @@ func newRemovalDeployment(t *testing.T, regions ...geo.Region) *deployment {
 	return w
 }
 
-var removeUsEast = admin.RemoveRegionOrder{Region: "us-east", By: "us-east"}
+var removeUsEast = admin.RemoveRegionRequest{Region: "us-east", By: "us-east"}
 
 func TestSlowRegionRemovalRefusesLossesUntilAccepted(t *testing.T) {
 	t.Parallel()
@@ -43,7 +43,7 @@ func TestSlowRegionRemovalRefusesLossesUntilAccepted(t *testing.T) {
 	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "PRIVATE"}); err != nil {
 		t.Fatal(err)
 	}
-	w.needsAcceptance("us-east", admin.RebuildRegionOrder{Region: "us-east", SetAside: true, DryRun: true}, "client-streams")
+	w.needsAcceptance("us-east", admin.RebuildRegionRequest{Region: "us-east", SetAside: true, DryRun: true}, "client-streams")
 	op := removeUsEast
 	op.AcceptLoss = "dead-letters,delayed-messages,buckets,client-streams"
 	w.needsAcceptance("us-east", removeUsEast, op.AcceptLoss)
@@ -120,21 +120,21 @@ func TestSlowDefinitionsSurviveTheRegionThatIssuedThem(t *testing.T) {
 			w.createBilling("ap-south")
 			w.bucket("conf", "ap-south")
 			w.awaitEvent("us-east", "ap-south", "group BILLING consumes")
-			w.mustExecute("us-east", admin.DeleteGroupOrder{Name: "BILLING"})
-			w.mustExecute("us-east", admin.DeleteBucketOrder{Bucket: "conf"})
-			if err := w.createGroup("us-east", admin.CreateGroupOrder{Name: "SHIPPING", Topic: "orders.>", Scope: group.Once}); err != nil {
+			w.mustExecute("us-east", admin.DeleteGroupRequest{Name: "BILLING"})
+			w.mustExecute("us-east", admin.DeleteBucketRequest{Bucket: "conf"})
+			if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "SHIPPING", Topic: "orders.>", Scope: group.Once}); err != nil {
 				t.Fatal(err)
 			}
 			if lost {
 				w.awaitEvent("ap-south", "us-east", "group SHIPPING consumes")
 				w.stop("us-east")
 				testkit.Await(t, startTimeout, func(context.Context) error {
-					_, err := w.execute("eu-west", admin.RemoveRegionOrder{Region: "us-east", By: "eu-west", Lost: true})
+					_, err := w.execute("eu-west", admin.RemoveRegionRequest{Region: "us-east", By: "eu-west", Lost: true})
 					return err
 				})
 			} else {
 				w.mustExecute("us-east", removeUsEast)
-				if _, err := w.execute("us-east", admin.DeleteGroupOrder{Name: "SHIPPING"}); !errors.Is(err, admin.ErrRefused) {
+				if _, err := w.execute("us-east", admin.DeleteGroupRequest{Name: "SHIPPING"}); !errors.Is(err, admin.ErrRefused) {
 					t.Errorf("deleting a group in the removed region: %v", err)
 				}
 				w.stop("us-east")
@@ -170,7 +170,7 @@ func TestSlowLogRemovalNamesTheLogsThatStay(t *testing.T) {
 	w.awaitDeadLetters("BILLING", 1)
 	w.schedule(w.client("us-east"), "reminder", "Deliver-After", "30m")
 	w.restart(func(c *configs.Config) { c.Logs = []configs.Log{payments} }, "us-east")
-	plan := fmt.Sprint(w.mustExecute("us-east", admin.RemoveLogOrder{Log: "ORDERS", Region: "us-east", LastCopy: true, DryRun: true}).Steps)
+	plan := fmt.Sprint(w.mustExecute("us-east", admin.RemoveLogRequest{Log: "ORDERS", Region: "us-east", LastCopy: true, DryRun: true}).Steps)
 	if !strings.Contains(plan, "ORDERS-LATER stays") || !strings.Contains(plan, "ORDERS-DLQ stays") {
 		t.Errorf("the plan: %s", plan)
 	}
@@ -184,7 +184,7 @@ func TestSlowRegionRemovalWaitsForRetriedDeadLetters(t *testing.T) {
 	w.publishOrders("us-east", 1)
 	w.rejectAll(js, "BILLING", 1)
 	w.awaitDeadLetters("BILLING", 1)
-	w.mustExecute("us-east", admin.RetryDeadOrder{Name: "BILLING", Region: "us-east"})
+	w.mustExecute("us-east", admin.RetryDeadRequest{Name: "BILLING", Region: "us-east"})
 	op := removeUsEast
 	op.DryRun = true
 	if plan := fmt.Sprint(w.mustExecute("us-east", op).Steps); !strings.Contains(plan, "ORDERS-DLQ@us-east left (to skip them: geomq group reset BILLING --log ORDERS-DLQ@us-east --to now)") {

@@ -14,7 +14,7 @@ import (
 )
 
 // execute sends an operation to a node's admin API.
-func (w *deployment) execute(at geo.Region, op admin.Order) (admin.Outcome, error) {
+func (w *deployment) execute(at geo.Region, op admin.Operation) (admin.Outcome, error) {
 	api, err := admin.NewClient(w.nodes[at].Admin())
 	if err != nil {
 		return admin.Outcome{}, err
@@ -23,7 +23,7 @@ func (w *deployment) execute(at geo.Region, op admin.Order) (admin.Outcome, erro
 	return api.Do(w.t.Context(), op, ignoreSteps)
 }
 
-func (w *deployment) mustExecute(at geo.Region, op admin.Order) admin.Outcome {
+func (w *deployment) mustExecute(at geo.Region, op admin.Operation) admin.Outcome {
 	w.t.Helper()
 	out, err := w.execute(at, op)
 	if err != nil {
@@ -33,7 +33,7 @@ func (w *deployment) mustExecute(at geo.Region, op admin.Order) admin.Outcome {
 }
 
 // needsAcceptance checks that an operation is refused for the losses of exactly these features.
-func (w *deployment) needsAcceptance(at geo.Region, op admin.Order, features string) {
+func (w *deployment) needsAcceptance(at geo.Region, op admin.Operation, features string) {
 	w.t.Helper()
 	if _, err := w.execute(at, op); !errors.Is(err, admin.ErrRefused) || !strings.HasSuffix(err.Error(), "--accept-loss "+features) {
 		w.t.Fatalf("%s: got %v, want a refusal for %s", op.Verb(), err, features)
@@ -42,7 +42,7 @@ func (w *deployment) needsAcceptance(at geo.Region, op admin.Order, features str
 
 func (w *deployment) createBilling(at geo.Region) {
 	w.t.Helper()
-	if err := w.createGroup(at, admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
+	if err := w.createGroup(at, admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}); err != nil {
 		w.t.Fatal(err)
 	}
 }
@@ -52,12 +52,12 @@ func TestDeletingEntriesConsultsFeatures(t *testing.T) {
 	w := newDeployment(t, enableDelayed, "us-east")
 	const delayed = "ORDERS-LATER@us-east"
 	w.decide("us-east", "Drop", w.schedule(w.client("us-east"), "recalled", "Deliver-After", "30m"))
-	if out := w.mustExecute("us-east", admin.PurgeOrder{Log: delayed, Subject: "orders.>", DryRun: true}); out.Entries != 1 {
+	if out := w.mustExecute("us-east", admin.PurgeRequest{Log: delayed, Subject: "orders.>", DryRun: true}); out.Entries != 1 {
 		t.Errorf("a purge by subject removes %d entries, want the message without its outcome records", out.Entries)
 	}
-	w.needsAcceptance("us-east", admin.DeleteOrder{Log: delayed, Offsets: geo.Ranges{{First: 2, Last: 2}}}, "delayed-messages,transactions")
-	w.needsAcceptance("us-east", admin.PurgeOrder{Log: delayed, Before: 2}, "delayed-messages,transactions")
-	w.mustExecute("us-east", admin.PurgeOrder{Log: delayed, Before: 2, AcceptLoss: "delayed-messages,transactions"})
+	w.needsAcceptance("us-east", admin.DeleteRequest{Log: delayed, Offsets: geo.Ranges{{First: 2, Last: 2}}}, "delayed-messages,transactions")
+	w.needsAcceptance("us-east", admin.PurgeRequest{Log: delayed, Before: 2}, "delayed-messages,transactions")
+	w.mustExecute("us-east", admin.PurgeRequest{Log: delayed, Before: 2, AcceptLoss: "delayed-messages,transactions"})
 	w.awaitEvent("us-east", "us-east", "with --accept-loss delayed-messages")
 	metrics, err := http.Get(w.nodes["us-east"].Admin() + "/metrics")
 	if err != nil {
@@ -70,7 +70,7 @@ func TestDeletingEntriesConsultsFeatures(t *testing.T) {
 
 	w.createBilling("us-east")
 	w.publishOrders("us-east", 1)
-	plan := w.mustExecute("us-east", admin.PurgeOrder{Log: "ORDERS@us-east", Before: 2, DryRun: true})
+	plan := w.mustExecute("us-east", admin.PurgeRequest{Log: "ORDERS@us-east", Before: 2, DryRun: true})
 	if !strings.Contains(fmt.Sprint(plan.Steps), "group BILLING has not processed") {
 		t.Errorf("the plan does not name the group: %+v", plan.Steps)
 	}

@@ -22,7 +22,7 @@ func TestSlowSlaveInheritsQueueChanges(t *testing.T) {
 		t.Helper()
 		writer.more(100)
 		key := 3
-		op := admin.QueuesOrder{Log: "ORDERS", Region: "us-east", Queues: queues, KeyHeader: header}
+		op := admin.QueuesRequest{Log: "ORDERS", Region: "us-east", Queues: queues, KeyHeader: header}
 		if header == "" {
 			op.KeyToken = &key
 		}

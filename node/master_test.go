@@ -59,9 +59,9 @@ func TestSlaveTakesOverAfterCleanShutdown(t *testing.T) {
 		t.Errorf("%s is master, though us-east-1 is preferred", master)
 	}
 	at := w.nodes[slave].Backend() // redirects operations to the master
-	_, drain := at.DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east", DryRun: true}, ignoreSteps)
-	_, purge := at.Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", DryRun: true}, ignoreSteps)
-	_, create := at.CreateGroup(t.Context(), admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", DryRun: true}, ignoreSteps)
+	_, drain := at.DrainRegion(t.Context(), admin.DrainRegionRequest{Region: "us-east", DryRun: true}, ignoreSteps)
+	_, purge := at.Purge(t.Context(), admin.PurgeRequest{Log: "ORDERS@us-east", DryRun: true}, ignoreSteps)
+	_, create := at.CreateGroup(t.Context(), admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", DryRun: true}, ignoreSteps)
 	for _, err := range []error{drain, purge, create} {
 		if !errors.Is(err, admin.ErrElsewhere) {
 			t.Errorf("a slave handled an operation: %v", err)
@@ -132,7 +132,7 @@ func TestSlaveSkipsPurgedEntries(t *testing.T) {
 	w.inSync(master, slave)
 	w.stop(slave)
 	w.publish(w.client(master), 100)
-	if _, err := w.nodes[master].Backend().Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Before: 111}, ignoreSteps); err != nil {
+	if _, err := w.nodes[master].Backend().Purge(t.Context(), admin.PurgeRequest{Log: "ORDERS@us-east", Before: 111}, ignoreSteps); err != nil {
 		t.Fatal(err)
 	}
 	w.publish(w.client(master), 10)
@@ -168,7 +168,7 @@ func (w *deployment) inSync(master, slave geo.Region) {
 func (w *deployment) retryOperationDuringFailover(slave geo.Region) error {
 	at := w.nodes[slave].Backend()
 	for late := time.Now().Add(startTimeout); time.Now().Before(late); <-time.After(200 * time.Microsecond) {
-		_, err := at.Purge(w.t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Before: 1, DryRun: true}, ignoreSteps)
+		_, err := at.Purge(w.t.Context(), admin.PurgeRequest{Log: "ORDERS@us-east", Before: 1, DryRun: true}, ignoreSteps)
 		if err == nil || !errors.Is(err, admin.ErrElsewhere) && !strings.Contains(err.Error(), "opens automatically") {
 			return err
 		}
@@ -191,7 +191,7 @@ func TestMasterRepublishesSlaveLedger(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		op := admin.RepublishOrder{Region: "us-east", Node: string(slave), Log: orders.Stream()}
+		op := admin.RepublishRequest{Region: "us-east", Node: string(slave), Log: orders.Stream()}
 		testkit.Await(t, startTimeout, func(ctx context.Context) error {
 			_, err := c.Do(ctx, op, nil)
 			return err
@@ -206,7 +206,7 @@ func TestMasterRepublishesSlaveLedger(t *testing.T) {
 		t.Fatal(err)
 	}
 	master, _ := w.master()
-	op := admin.RepublishOrder{Region: "us-east", Node: string(slave), Log: orders.Stream(), DryRun: true}
+	op := admin.RepublishRequest{Region: "us-east", Node: string(slave), Log: orders.Stream(), DryRun: true}
 	if plan, err := w.nodes[master].Backend().Republish(t.Context(), op, ignoreSteps); err != nil || plan.Entries != 0 || !strings.Contains(plan.Text, "1 are already in the log") {
 		t.Errorf("entries already in the log: %v, %+v", err, plan)
 	}
@@ -248,7 +248,7 @@ func TestGroupResumesOnNextMaster(t *testing.T) {
 	w := newPairDeployment(t)
 	master, slave := w.master()
 	did := &work{done: map[string][]geo.Region{}}
-	if err := w.createGroup(master, admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+	if err := w.createGroup(master, admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
 		t.Fatal(err)
 	}
 	const n, open = 200, 10
@@ -306,7 +306,7 @@ func TestDeadLettersSurviveMasterChange(t *testing.T) {
 	w.failOverTo(master, slave)
 	w.start(slave)
 	w.await(slave)
-	if err := w.createGroup(master, admin.CreateGroupOrder{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1, AckWait: time.Second}); err != nil {
+	if err := w.createGroup(master, admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1, AckWait: time.Second}); err != nil {
 		t.Fatal(err)
 	}
 	w.abandonMessage(master, 1, master, slave, "eu-west-1")

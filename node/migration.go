@@ -20,6 +20,6 @@ func (n migrationNode) BeginDeletion(ctx context.Context, log *logs.Log) (end fu
 }
 
 func (n migrationNode) ResetGroup(ctx context.Context, group string, log geo.CommitLog, at geo.Offset) error {
-	_, err := groups.Operations{Coordinator: n.node.groups}.ResetGroup(ctx, admin.ResetGroupOrder{Name: group, Log: log.Stream(), Offset: at}, func(admin.Step) {})
+	_, err := groups.Operations{Coordinator: n.node.groups}.ResetGroup(ctx, admin.ResetGroupRequest{Name: group, Log: log.Stream(), Offset: at}, func(admin.Step) {})
 	return err
 }

@@ -71,7 +71,7 @@ func newSales(t testing.TB, regions ...geo.Region) *deployment {
 	}, regions...)
 }
 
-func (w *deployment) take(region geo.Region, op admin.TakeOrder) (admin.Outcome, error) {
+func (w *deployment) take(region geo.Region, op admin.MigrateRequest) (admin.Outcome, error) {
 	op.Log, op.Region = "SALES", region
 	return w.nodes[region].Backend().TakeLog(w.t.Context(), op, ignoreSteps)
 }
@@ -97,7 +97,7 @@ func TestStreamMigration(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	op := admin.TakeOrder{From: old.ClientURL()}
+	op := admin.MigrateRequest{From: old.ClientURL()}
 	dry := op
 	dry.DryRun = true
 	if out, err := w.take("us-east", dry); err != nil {
@@ -111,7 +111,7 @@ func TestStreamMigration(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.holds("eu-west", "SALES@us-east", 3001)
-	out, err := w.take("us-east", admin.TakeOrder{CutOver: true})
+	out, err := w.take("us-east", admin.MigrateRequest{CutOver: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,10 +155,10 @@ func TestStreamMigration(t *testing.T) {
 		t.Fatal(out, err)
 	}
 	old.Shutdown()
-	if out, err := w.take("eu-west", admin.TakeOrder{CutOver: true}); !errors.Is(err, admin.ErrRefused) {
+	if out, err := w.take("eu-west", admin.MigrateRequest{CutOver: true}); !errors.Is(err, admin.ErrRefused) {
 		t.Errorf("cut-over from a server that is down: %+v, %v", out, err)
 	}
-	if out, err := w.take("eu-west", admin.TakeOrder{CutOver: true, Lost: true}); err != nil {
+	if out, err := w.take("eu-west", admin.MigrateRequest{CutOver: true, Lost: true}); err != nil {
 		t.Fatal(out, err)
 	}
 	if ack, err := w.client("eu-west").Publish(t.Context(), "sales.new", nil); err != nil || ack.Sequence != 2 {
@@ -224,12 +224,12 @@ func TestStreamMigrationAbortAndResume(t *testing.T) {
 		return s, dial(t, s.ClientURL())
 	}
 	old, there := start()
-	op := admin.TakeOrder{From: old.ClientURL()}
+	op := admin.MigrateRequest{From: old.ClientURL()}
 
 	if _, err := there.CreateStream(t.Context(), jetstream.StreamConfig{Name: "SALES", Subjects: []string{"sales.>"}}); err != nil {
 		t.Fatal(err)
 	}
-	for _, o := range []admin.TakeOrder{op, {Abort: true}} { // nothing was copied
+	for _, o := range []admin.MigrateRequest{op, {Abort: true}} { // nothing was copied
 		if out, err := w.take("us-east", o); err != nil {
 			t.Fatal(out, err)
 		}
@@ -266,7 +266,7 @@ func TestStreamMigrationAbortAndResume(t *testing.T) {
 	stream = sales(t, there, 10)
 	w.holds("us-east", "SALES@us-east", 2020)
 
-	if out, err := w.take("us-east", admin.TakeOrder{Abort: true}); err != nil {
+	if out, err := w.take("us-east", admin.MigrateRequest{Abort: true}); err != nil {
 		t.Fatal(out, err)
 	}
 	w.awaitSalesOpen("us-east", false)
@@ -285,10 +285,10 @@ func TestStreamMigrationAbortAndResume(t *testing.T) {
 	if _, err := there.Publish(t.Context(), "sales.after", nil, jetstream.WithRetryAttempts(0)); err == nil {
 		t.Error("the old stream still accepts messages")
 	}
-	if out, err := w.take("us-east", admin.TakeOrder{Abort: true}); !errors.Is(err, admin.ErrRefused) {
+	if out, err := w.take("us-east", admin.MigrateRequest{Abort: true}); !errors.Is(err, admin.ErrRefused) {
 		t.Errorf("aborting after the cut-over: %+v, %v", out, err)
 	}
-	if out, err := w.take("us-east", admin.TakeOrder{CutOver: true}); err != nil {
+	if out, err := w.take("us-east", admin.MigrateRequest{CutOver: true}); err != nil {
 		t.Errorf("consumers can't be moved again: %+v, %v", out, err)
 	}
 }
@@ -329,7 +329,7 @@ func TestStreamMigrationWithDirectGets(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
-	for _, op := range []admin.TakeOrder{{From: old.ClientURL()}, {CutOver: true}} {
+	for _, op := range []admin.MigrateRequest{{From: old.ClientURL()}, {CutOver: true}} {
 		op.Log, op.Region = "SALES", "us-east"
 		if _, err := w.nodes["us-east"].Backend().TakeLog(ctx, op, ignoreSteps); err != nil {
 			t.Fatalf("%v: %+v", err, w.salesLog("us-east").Taking)
@@ -352,7 +352,7 @@ func TestStreamMigrationFailsOnPermanentError(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
-	op := admin.TakeOrder{Log: "SALES", Region: "us-east", From: old.ClientURL(), CutOver: true}
+	op := admin.MigrateRequest{Log: "SALES", Region: "us-east", From: old.ClientURL(), CutOver: true}
 	if _, err := w.nodes["us-east"].Backend().TakeLog(ctx, op, ignoreSteps); err == nil || !strings.Contains(err.Error(), "broker.max_payload") {
 		t.Fatalf("the operation does not report the oversized message: %v", err)
 	}
@@ -402,7 +402,7 @@ func TestStreamMigrationWarnsAboutRestrictiveSettings(t *testing.T) {
 				t.Fatal(err)
 			}
 			warned := false
-			op := admin.TakeOrder{Log: name, Region: "us-east", From: old.ClientURL(), CutOver: true}
+			op := admin.MigrateRequest{Log: name, Region: "us-east", From: old.ClientURL(), CutOver: true}
 			_, err = w.nodes["us-east"].Backend().TakeLog(ctx, op, func(s admin.Step) { warned = warned || s.Feature == setting })
 			next := uint64(2)
 			if config.NoAck {

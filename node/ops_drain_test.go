@@ -24,7 +24,7 @@ func TestMutualDrainRefusesOneRegion(t *testing.T) {
 		done := make(chan error, 1)
 		closed[region] = done
 		go func() {
-			_, err := n.Backend().DrainRegion(t.Context(), admin.DrainRegionOrder{Region: region}, func(admin.Step) {})
+			_, err := n.Backend().DrainRegion(t.Context(), admin.DrainRegionRequest{Region: region}, func(admin.Step) {})
 			done <- err
 		}()
 	}
@@ -50,7 +50,7 @@ func TestDrainedRegionReopensWhenLastRegionFails(t *testing.T) {
 		w.awaitState(region, states.Up, region)
 	}
 	for _, region := range []geo.Region{"us-east", "eu-west"} {
-		if _, err := w.nodes[region].Backend().DrainRegion(t.Context(), admin.DrainRegionOrder{Region: region}, func(admin.Step) {}); err != nil {
+		if _, err := w.nodes[region].Backend().DrainRegion(t.Context(), admin.DrainRegionRequest{Region: region}, func(admin.Step) {}); err != nil {
 			t.Fatal(err)
 		}
 		testkit.Await(t, startTimeout, func(context.Context) error {

@@ -52,7 +52,7 @@ func TestSlowRemoveAndAddOneOfTwoRegions(t *testing.T) {
 		t.Fatal(err)
 	}
 	logStep := func(s admin.Step) { t.Logf("%+v", s) }
-	if _, err := w.nodes["us-east"].Backend().RemoveRegion(t.Context(), admin.RemoveRegionOrder{Region: "us-east", By: "us-east"}, logStep); err != nil {
+	if _, err := w.nodes["us-east"].Backend().RemoveRegion(t.Context(), admin.RemoveRegionRequest{Region: "us-east", By: "us-east"}, logStep); err != nil {
 		t.Fatal(err)
 	}
 	w.awaitRestart("eu-west")
@@ -63,10 +63,10 @@ func TestSlowRemoveAndAddOneOfTwoRegions(t *testing.T) {
 	}
 	w.start("us-east")
 	w.checkStaysBlocked("us-east")
-	if _, err := w.nodes["eu-west"].Backend().RemoveRegion(t.Context(), admin.RemoveRegionOrder{Region: "eu-west", By: "eu-west"}, logStep); !errors.Is(err, admin.ErrRefused) {
+	if _, err := w.nodes["eu-west"].Backend().RemoveRegion(t.Context(), admin.RemoveRegionRequest{Region: "eu-west", By: "eu-west"}, logStep); !errors.Is(err, admin.ErrRefused) {
 		t.Errorf("removing the last region: %v", err)
 	}
-	if _, err := w.nodes["eu-west"].Backend().AddRegion(t.Context(), admin.AddRegionOrder{Region: "us-east"}, logStep); err != nil {
+	if _, err := w.nodes["eu-west"].Backend().AddRegion(t.Context(), admin.AddRegionRequest{Region: "us-east"}, logStep); err != nil {
 		t.Fatal(err)
 	}
 	w.awaitRestart("us-east")
@@ -77,7 +77,7 @@ func TestSlowRemoveAndAddOneOfTwoRegions(t *testing.T) {
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("us-east") })
 	testkit.Await(t, startTimeout, func(context.Context) error {
-		_, err := w.nodes["us-east"].Backend().DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east"}, logStep)
+		_, err := w.nodes["us-east"].Backend().DrainRegion(t.Context(), admin.DrainRegionRequest{Region: "us-east"}, logStep)
 		return err
 	})
 }
@@ -97,7 +97,7 @@ func TestSlowAddedRegionVotes(t *testing.T) {
 	logStep := func(s admin.Step) { t.Logf("%+v", s) }
 	orders := w.nodes["eu-west"].Backend()
 	testkit.Await(t, startTimeout, func(context.Context) error {
-		_, err := orders.AddRegion(t.Context(), admin.AddRegionOrder{Region: "tokyo"}, logStep)
+		_, err := orders.AddRegion(t.Context(), admin.AddRegionRequest{Region: "tokyo"}, logStep)
 		return err
 	})
 	w.awaitRestart("office")
@@ -113,10 +113,10 @@ func TestSlowAddedRegionVotes(t *testing.T) {
 	w.start("eu-west") // has not heard from us-east since its start
 	w.await("eu-west")
 	orders = w.nodes["eu-west"].Backend()
-	if _, err := orders.RemoveRegion(t.Context(), admin.RemoveRegionOrder{Region: "us-east", By: "eu-west", Lost: true, DryRun: true}, logStep); err != nil {
+	if _, err := orders.RemoveRegion(t.Context(), admin.RemoveRegionRequest{Region: "us-east", By: "eu-west", Lost: true, DryRun: true}, logStep); err != nil {
 		t.Errorf("right after its start: %v", err)
 	}
-	op := admin.RemoveRegionOrder{Region: "us-east", By: "eu-west"}
+	op := admin.RemoveRegionRequest{Region: "us-east", By: "eu-west"}
 	if _, err := orders.RemoveRegion(t.Context(), op, logStep); !errors.Is(err, admin.ErrRefused) {
 		t.Errorf("removing a down region without --lost: %v", err)
 	}

@@ -46,7 +46,7 @@ func withoutTokyo(c *configs.Config) {
 func (w *deployment) removeSelfInterrupted(region, other geo.Region) {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	defer cancel()
-	_, err := w.nodes[region].Backend().RemoveRegion(ctx, admin.RemoveRegionOrder{Region: region, By: region}, func(s admin.Step) {
+	_, err := w.nodes[region].Backend().RemoveRegion(ctx, admin.RemoveRegionRequest{Region: region, By: region}, func(s admin.Step) {
 		if s.Name == "remove "+string(region) && s.State == admin.StepDone {
 			cancel()
 		}
@@ -60,7 +60,7 @@ func (w *deployment) removeSelfInterrupted(region, other geo.Region) {
 		}
 		ctx, cancel := context.WithTimeout(ctx, startTimeout/2)
 		defer cancel()
-		_, err := w.nodes[other].Backend().RemoveRegion(ctx, admin.RemoveRegionOrder{Region: region, By: other}, func(admin.Step) {})
+		_, err := w.nodes[other].Backend().RemoveRegion(ctx, admin.RemoveRegionRequest{Region: region, By: other}, func(admin.Step) {})
 		if errors.Is(err, context.DeadlineExceeded) {
 			w.t.Fatalf("%s and the other regions wait for each other: %v", other, err)
 		}
@@ -80,11 +80,11 @@ func TestAddAndRemoveRegion(t *testing.T) {
 	}
 	logStep := func(s admin.Step) { t.Logf("%+v", s) }
 	orders := w.nodes["us-east"].Backend()
-	if _, err := orders.AddRegion(t.Context(), admin.AddRegionOrder{Region: "paris"}, logStep); !errors.Is(err, admin.ErrRefused) {
+	if _, err := orders.AddRegion(t.Context(), admin.AddRegionRequest{Region: "paris"}, logStep); !errors.Is(err, admin.ErrRefused) {
 		t.Errorf("adding a region without nodes: %v", err)
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error {
-		_, err := orders.AddRegion(t.Context(), admin.AddRegionOrder{Region: "tokyo"}, logStep)
+		_, err := orders.AddRegion(t.Context(), admin.AddRegionRequest{Region: "tokyo"}, logStep)
 		return err
 	})
 	w.awaitRestart("eu-west")
@@ -123,7 +123,7 @@ func TestRemovedRegionForwardsItsOwnAddition(t *testing.T) {
 		w.awaitState(region, states.Up, region)
 	}
 	logStep := func(s admin.Step) { t.Logf("%+v", s) }
-	do := func(op admin.Order, at geo.Region) (admin.Outcome, error) {
+	do := func(op admin.Operation, at geo.Region) (admin.Outcome, error) {
 		asked, err := admin.NewClient(w.nodes[at].Admin())
 		if err != nil {
 			t.Fatal(err)
@@ -131,40 +131,40 @@ func TestRemovedRegionForwardsItsOwnAddition(t *testing.T) {
 		defer asked.Close()
 		return asked.Do(t.Context(), op, logStep)
 	}
-	if _, err := do(admin.RemoveRegionOrder{Region: "us-east", By: "us-east"}, "us-east"); err != nil {
+	if _, err := do(admin.RemoveRegionRequest{Region: "us-east", By: "us-east"}, "us-east"); err != nil {
 		t.Fatal(err)
 	}
 	w.awaitRestart("eu-west")
 	w.awaitRestart("ap-south")
 	testkit.Await(t, startTimeout, func(context.Context) error { return w.tryPublish("eu-west") }) // which a rebuild would wait for
-	for _, op := range []admin.Order{
-		admin.FailbackOrder{Region: "us-east"}, admin.RemoveRegionOrder{Region: "eu-west", By: "us-east"}, admin.RebuildRegionOrder{Region: "us-east"},
+	for _, op := range []admin.Operation{
+		admin.FailbackRequest{Region: "us-east"}, admin.RemoveRegionRequest{Region: "eu-west", By: "us-east"}, admin.RebuildRegionRequest{Region: "us-east"},
 	} {
 		if _, err := do(op, "us-east"); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "geomq region add us-east") {
 			t.Errorf("%s in a removed region: %v", op.Verb(), err)
 		}
 	}
 	w.awaitState("ap-south", states.Up, "ap-south")
-	if _, err := do(admin.RemoveRegionOrder{Region: "ap-south", By: "ap-south"}, "ap-south"); err != nil {
+	if _, err := do(admin.RemoveRegionRequest{Region: "ap-south", By: "ap-south"}, "ap-south"); err != nil {
 		t.Fatal(err)
 	}
 	w.awaitRestart("eu-west")
-	if out, err := do(admin.AddRegionOrder{Region: "us-east"}, "us-east"); err != nil || out.Region != "eu-west" {
+	if out, err := do(admin.AddRegionRequest{Region: "us-east"}, "us-east"); err != nil || out.Region != "eu-west" {
 		t.Fatalf("not added, by %q: %v", out.Region, err)
 	}
-	if _, err := do(admin.AddRegionOrder{Region: "ap-south"}, "eu-west"); !errors.Is(err, admin.ErrNotReady) {
+	if _, err := do(admin.AddRegionRequest{Region: "ap-south"}, "eu-west"); !errors.Is(err, admin.ErrNotReady) {
 		t.Errorf("a second region was added before the first one's votes were read: %v", err)
 	}
 	w.awaitRestart("us-east")
 	w.awaitRestart("eu-west")
 	testkit.Await(t, startTimeout, func(context.Context) error { // until us-east serves
-		_, err := do(admin.RemoveRegionOrder{Region: "eu-west", By: "eu-west"}, "eu-west")
+		_, err := do(admin.RemoveRegionRequest{Region: "eu-west", By: "eu-west"}, "eu-west")
 		return err
 	})
 	w.awaitRestart("us-east")
 	w.stop("eu-west")
 	delete(w.nodes, "eu-west")
-	if _, err := do(admin.AddRegionOrder{Region: "ap-south"}, "us-east"); err != nil {
+	if _, err := do(admin.AddRegionRequest{Region: "ap-south"}, "us-east"); err != nil {
 		t.Fatal(err)
 	}
 	w.awaitRestart("us-east")

@@ -42,14 +42,14 @@ func TestDrainAndFailback(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	_, err := w.nodes["eu-west"].Backend().Failover(t.Context(), admin.FailoverOrder{From: "us-east", To: "eu-west"}, func(admin.Step) {})
+	_, err := w.nodes["eu-west"].Backend().Failover(t.Context(), admin.FailoverRequest{From: "us-east", To: "eu-west"}, func(admin.Step) {})
 	refused("failover from a reachable region", err)
-	_, err = orders.Failback(t.Context(), admin.FailbackOrder{Region: "us-east"}, func(admin.Step) {})
+	_, err = orders.Failback(t.Context(), admin.FailbackRequest{Region: "us-east"}, func(admin.Step) {})
 	refused("failback of a region that is up", err)
 
 	// A drain that is cancelled after closing the logs reopens them.
 	ctx, cancel := context.WithCancel(t.Context())
-	_, err = orders.DrainRegion(ctx, admin.DrainRegionOrder{Region: "us-east"}, func(s admin.Step) {
+	_, err = orders.DrainRegion(ctx, admin.DrainRegionRequest{Region: "us-east"}, func(s admin.Step) {
 		if s.State == admin.StepDone {
 			cancel()
 		}
@@ -61,7 +61,7 @@ func TestDrainAndFailback(t *testing.T) {
 	w.awaitState("us-east", states.Up, "us-east")
 
 	var steps []admin.Step
-	outcome, err := orders.DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east", Reason: "a test"}, func(s admin.Step) { steps = append(steps, s) })
+	outcome, err := orders.DrainRegion(t.Context(), admin.DrainRegionRequest{Region: "us-east", Reason: "a test"}, func(s admin.Step) { steps = append(steps, s) })
 	if err != nil {
 		t.Fatalf("%v, after %+v", err, steps)
 	}
@@ -75,10 +75,10 @@ func TestDrainAndFailback(t *testing.T) {
 		}
 	}
 	w.awaitState("us-east", states.Drained, "eu-west")
-	_, err = orders.DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east"}, func(admin.Step) {})
+	_, err = orders.DrainRegion(t.Context(), admin.DrainRegionRequest{Region: "us-east"}, func(admin.Step) {})
 	refused("drain of a drained region", err)
 	testkit.Await(t, startTimeout, func(context.Context) error {
-		_, err := orders.Failback(t.Context(), admin.FailbackOrder{Region: "us-east"}, func(admin.Step) {})
+		_, err := orders.Failback(t.Context(), admin.FailbackRequest{Region: "us-east"}, func(admin.Step) {})
 		return err
 	})
 	w.awaitState("us-east", states.Up, "us-east")
@@ -98,7 +98,7 @@ func TestConcurrentFailoversAgree(t *testing.T) {
 		go func() {
 			var err error
 			for ctx := t.Context(); ctx.Err() == nil; { // until us-east is seen as unreachable
-				_, err = w.nodes[to].Backend().Failover(ctx, admin.FailoverOrder{From: "us-east", To: to}, func(admin.Step) {})
+				_, err = w.nodes[to].Backend().Failover(ctx, admin.FailoverRequest{From: "us-east", To: to}, func(admin.Step) {})
 				if !errors.Is(err, admin.ErrRefused) || w.nodes[to].States().Of("us-east").State == states.Down {
 					break
 				}
@@ -125,7 +125,7 @@ func TestConcurrentDrainIsRefused(t *testing.T) {
 		w.awaitState(region, states.Up, region)
 	}
 	drain := func(report admin.Report) error {
-		_, err := w.nodes["us-east"].Backend().DrainRegion(t.Context(), admin.DrainRegionOrder{Region: "us-east"}, report)
+		_, err := w.nodes["us-east"].Backend().DrainRegion(t.Context(), admin.DrainRegionRequest{Region: "us-east"}, report)
 		return err
 	}
 	var seconds []error

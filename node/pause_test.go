@@ -28,7 +28,7 @@ func TestLinkSettingsPersistAndExpire(t *testing.T) {
 			return slices.Equal(found, values)
 		}
 	}
-	set := func(op admin.SetLinksOrder) error {
+	set := func(op admin.SetLinksRequest) error {
 		op.From, op.To = "us-east", "ap-south"
 		_, err := w.nodes["ap-south"].Backend().SetLinks(t.Context(), op, ignoreSteps)
 		return err
@@ -37,15 +37,15 @@ func TestLinkSettingsPersistAndExpire(t *testing.T) {
 	w.awaitLink("ap-south", usual)
 
 	first := admin.LinkSettings{First: []geo.LogName{orders.Log}}
-	if err := set(admin.SetLinksOrder{LinkSettings: first}); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "--max-rate") {
+	if err := set(admin.SetLinksRequest{LinkSettings: first}); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "--max-rate") {
 		t.Errorf("log priority without a rate limit: %v", err)
 	}
-	if err := set(admin.SetLinksOrder{DryRun: true, LinkSettings: admin.LinkSettings{MaxRate: 1e6}}); err != nil {
+	if err := set(admin.SetLinksRequest{DryRun: true, LinkSettings: admin.LinkSettings{MaxRate: 1e6}}); err != nil {
 		t.Error(err)
 	}
 	w.awaitLink("ap-south", usual)
 	first.MaxRate, first.Credit = 2e6, 8<<20
-	for _, op := range []admin.SetLinksOrder{{LinkSettings: first}, {LinkSettings: admin.LinkSettings{MaxRate: 1e6}, Seconds: 4}, {Log: orders.Log, LinkSettings: admin.LinkSettings{Compression: "s2"}}} {
+	for _, op := range []admin.SetLinksRequest{{LinkSettings: first}, {LinkSettings: admin.LinkSettings{MaxRate: 1e6}, Seconds: 4}, {Log: orders.Log, LinkSettings: admin.LinkSettings{Compression: "s2"}}} {
 		if err := set(op); err != nil {
 			t.Error(err)
 		}
@@ -54,7 +54,7 @@ func TestLinkSettingsPersistAndExpire(t *testing.T) {
 	w.start("ap-south")
 	w.awaitLink("ap-south", is("2MB/s by order", string(orders.Log)+" by order", "8MiB by order", "256KiB by default", "s2 by order"))
 	w.holds("ap-south", log, w.publish(js, 10))
-	if err := errors.Join(set(admin.SetLinksOrder{}), set(admin.SetLinksOrder{Log: orders.Log, Last: true})); err != nil {
+	if err := errors.Join(set(admin.SetLinksRequest{}), set(admin.SetLinksRequest{Log: orders.Log, Last: true})); err != nil {
 		t.Error(err)
 	}
 	w.awaitLink("ap-south", usual)
@@ -68,7 +68,7 @@ func TestPauseLinks(t *testing.T) {
 	js, log := w.client("us-east"), orders.Stream()
 	w.holds("ap-south", log, w.publish(js, 10))
 	paused := func(l admin.Link) bool { return l.Cause == admin.LinkPaused && l.Applied == 10 }
-	op := admin.PauseLinksOrder{From: "us-east", To: "ap-south", Seconds: 3600, Reason: "the cable is needed"}
+	op := admin.PauseLinksRequest{From: "us-east", To: "ap-south", Seconds: 3600, Reason: "the cable is needed"}
 
 	dry := op
 	dry.DryRun = true
@@ -81,7 +81,7 @@ func TestPauseLinks(t *testing.T) {
 	w.start("ap-south")
 	w.awaitLink("ap-south", func(l admin.Link) bool { return l.Cause == admin.LinkPaused })
 
-	other := admin.PauseLinksOrder{From: "us-east", To: "eu-west", Seconds: 3600}
+	other := admin.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: 3600}
 	_, err := w.nodes["eu-west"].Backend().PauseLinks(t.Context(), other, ignoreSteps)
 	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "--anyway") {
 		t.Errorf("pausing the last active replica: %v", err)
@@ -106,12 +106,12 @@ func TestRateLimitOnLastReplica(t *testing.T) {
 	js, log := w.client("us-east"), orders.Stream()
 	w.holds("ap-south", log, w.publish(js, 10))
 	w.holds("eu-west", log, 10)
-	set := func(op admin.SetLinksOrder, rate uint64) error {
+	set := func(op admin.SetLinksRequest, rate uint64) error {
 		op.From, op.To, op.MaxRate = "us-east", "ap-south", rate
 		_, err := w.nodes["ap-south"].Backend().SetLinks(t.Context(), op, ignoreSteps)
 		return err
 	}
-	dry := admin.SetLinksOrder{DryRun: true}
+	dry := admin.SetLinksRequest{DryRun: true}
 	busy := func() error { // for a second
 		for began := time.Now(); time.Since(began) < time.Second; <-time.After(5 * time.Millisecond) {
 			noise := make([]byte, 4<<10)
@@ -137,13 +137,13 @@ func TestRateLimitOnLastReplica(t *testing.T) {
 	if err := set(dry, 1e9); err != nil {
 		t.Errorf("a limit above the publish rate: %v", err)
 	}
-	if err := errors.Join(set(admin.SetLinksOrder{Anyway: true}, 20_000), set(admin.SetLinksOrder{}, 30_000)); err != nil {
+	if err := errors.Join(set(admin.SetLinksRequest{Anyway: true}, 20_000), set(admin.SetLinksRequest{}, 30_000)); err != nil {
 		t.Errorf("forcing a limit and then raising it: %v", err)
 	}
-	if err := set(admin.SetLinksOrder{Last: true}, 0); !errors.Is(err, admin.ErrRefused) {
+	if err := set(admin.SetLinksRequest{Last: true}, 0); !errors.Is(err, admin.ErrRefused) {
 		t.Errorf("reverting to the lower limit: %v", err)
 	}
-	if err := set(admin.SetLinksOrder{}, 0); err != nil {
+	if err := set(admin.SetLinksRequest{}, 0); err != nil {
 		t.Error(err)
 	}
 }
@@ -158,7 +158,7 @@ func TestPausedLinkDoesNotBlockFailback(t *testing.T) {
 	js, log := w.client("us-east"), orders.Stream()
 	w.holds("ap-south", log, w.publish(js, 10))
 	w.holds("eu-west", log, 10)
-	op := admin.PauseLinksOrder{From: "us-east", To: "eu-west", Seconds: 3600}
+	op := admin.PauseLinksRequest{From: "us-east", To: "eu-west", Seconds: 3600}
 	wantOutcome(t, 0)(w.nodes["eu-west"].Backend().PauseLinks(t.Context(), op, ignoreSteps))
 	w.stop("eu-west")
 	delete(w.nodes, "eu-west")

@@ -18,7 +18,7 @@ func TestQueueLayoutSurvivesDiskLoss(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	for _, queues := range []int{2, 1} {
-		if _, err := w.nodes["us-east"].Backend().Queues(t.Context(), admin.QueuesOrder{Log: "ORDERS", Region: "us-east", Queues: queues}, ignoreSteps); err != nil {
+		if _, err := w.nodes["us-east"].Backend().Queues(t.Context(), admin.QueuesRequest{Log: "ORDERS", Region: "us-east", Queues: queues}, ignoreSteps); err != nil {
 			t.Fatal(err)
 		}
 		w.publish(w.client("us-east"), 10)

@@ -66,7 +66,7 @@ func TestRepair(t *testing.T) {
 	}
 	w.awaitLink("eu-west", func(l admin.Link) bool { return l.State == admin.LinkHalted && l.Cause == "ahead" })
 	eu, ctx := w.nodes["eu-west"].Backend(), t.Context()
-	op := admin.RepairOrder{Log: orders.Stream(), Region: "eu-west"}
+	op := admin.RepairRequest{Log: orders.Stream(), Region: "eu-west"}
 	dry := op
 	dry.DryRun = true
 	wantOutcome(t, 4)(eu.Repair(ctx, dry, ignoreSteps))
@@ -100,18 +100,18 @@ func TestRepair(t *testing.T) {
 // checkRepublish republishes TestRepair's ledger into eu-west's own log.
 func checkRepublish(t *testing.T, w *deployment) {
 	eu, ctx := w.nodes["eu-west"], t.Context()
-	dry := admin.RepublishOrder{Region: "eu-west", Log: orders.Stream(), DryRun: true}
+	dry := admin.RepublishRequest{Region: "eu-west", Log: orders.Stream(), DryRun: true}
 	wantOutcome(t, 4)(eu.Backend().Republish(ctx, dry, ignoreSteps))
 	// Simulate a crash between publishing and recording it.
 	first, err := eu.PublishAgain(ctx, "ORDERS@us-east/1/1501")
 	if err != nil || first.Duplicate || first.As != "ORDERS@eu-west/1/1" {
 		t.Fatalf("published as %+v, %v", first, err)
 	}
-	outcome, err := eu.Backend().Republish(ctx, admin.RepublishOrder{Region: "eu-west", Log: orders.Stream()}, ignoreSteps)
+	outcome, err := eu.Backend().Republish(ctx, admin.RepublishRequest{Region: "eu-west", Log: orders.Stream()}, ignoreSteps)
 	if err == nil || errors.Is(err, admin.ErrRefused) || !strings.Contains(fmt.Sprint(err), "elsewhere.x") || len(outcome.Again) != 3 {
 		t.Errorf("of four entries, one with a foreign subject: %+v, %v", outcome.Again, err)
 	}
-	if outcome, err = eu.Backend().Republish(ctx, admin.RepublishOrder{Region: "eu-west", Log: orders.Stream()}, ignoreSteps); !errors.Is(err, admin.ErrRefused) || len(outcome.Again) != 0 {
+	if outcome, err = eu.Backend().Republish(ctx, admin.RepublishRequest{Region: "eu-west", Log: orders.Stream()}, ignoreSteps); !errors.Is(err, admin.ErrRefused) || len(outcome.Again) != 0 {
 		t.Errorf("of the one with a foreign subject: %+v, %v", outcome.Again, err)
 	}
 	for _, again := range outcome.Again {
@@ -149,7 +149,7 @@ func TestAcceptGap(t *testing.T) {
 	w.refusesGap("eu-west", "no gap to accept", nil)
 	w.stop("eu-west")
 	w.publish(js, 80)
-	wantOutcome(t, 50)(w.nodes["us-east"].Backend().Purge(ctx, admin.PurgeOrder{Log: orders.Stream(), Before: 51}, ignoreSteps))
+	wantOutcome(t, 50)(w.nodes["us-east"].Backend().Purge(ctx, admin.PurgeRequest{Log: orders.Stream(), Before: 51}, ignoreSteps))
 	w.start("eu-west")
 	w.await("eu-west")
 	w.awaitLink("eu-west", func(l admin.Link) bool {
@@ -159,7 +159,7 @@ func TestAcceptGap(t *testing.T) {
 	w.refusesGap("eu-west", "has already reached offset 20", geo.Ranges{{First: 10, Last: 50}})
 	w.refusesGap("eu-west", "us-east has entries of ORDERS@us-east at offsets 51…60", geo.Ranges{{First: 21, Last: 60}})
 	w.refusesGap("eu-west", "has not been written yet", geo.Ranges{{First: 21, Last: 50}, {First: 101, Last: 120}})
-	op := admin.AcceptGapOrder{Log: orders.Stream(), Region: "eu-west"}
+	op := admin.AcceptGapRequest{Log: orders.Stream(), Region: "eu-west"}
 	dry := op
 	dry.DryRun = true
 	wantOutcome(t, 30)(eu.AcceptGap(ctx, dry, ignoreSteps))
@@ -174,7 +174,7 @@ func TestAcceptGap(t *testing.T) {
 // refusesGap checks that accepting the given ranges is refused with the reason.
 func (w *deployment) refusesGap(region geo.Region, why string, ranges geo.Ranges) {
 	w.t.Helper()
-	_, err := w.nodes[region].Backend().AcceptGap(w.t.Context(), admin.AcceptGapOrder{Log: orders.Stream(), Region: region, Ranges: ranges}, ignoreSteps)
+	_, err := w.nodes[region].Backend().AcceptGap(w.t.Context(), admin.AcceptGapRequest{Log: orders.Stream(), Region: region, Ranges: ranges}, ignoreSteps)
 	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), why) {
 		w.t.Errorf("accepting %v: %v, want a refusal with %s", ranges, err, why)
 	}
@@ -208,7 +208,7 @@ func TestAcceptedGapDoesNotPropagate(t *testing.T) {
 	w.start("eu-west")
 	w.await("eu-west")
 	w.awaitLink("eu-west", haltedAtGap)
-	outcome, err := w.nodes["eu-west"].Backend().AcceptGap(ctx, admin.AcceptGapOrder{Log: orders.Stream(), Region: "eu-west"}, ignoreSteps)
+	outcome, err := w.nodes["eu-west"].Backend().AcceptGap(ctx, admin.AcceptGapRequest{Log: orders.Stream(), Region: "eu-west"}, ignoreSteps)
 	wantOutcome(t, 2)(outcome, err)
 	if !strings.Contains(outcome.Text, "us-east cannot serve them; ap-south did not answer") {
 		t.Errorf("it reports %q", outcome.Text)
@@ -242,7 +242,7 @@ func TestMutualRepairsLoseNothing(t *testing.T) {
 	var group sync.WaitGroup
 	for region, from := range from {
 		group.Go(func() {
-			_, err := w.nodes[region].Backend().Repair(ctx, admin.RepairOrder{Log: orders.Stream(), Region: region, From: from}, ignoreSteps)
+			_, err := w.nodes[region].Backend().Repair(ctx, admin.RepairRequest{Log: orders.Stream(), Region: region, From: from}, ignoreSteps)
 			mu.Lock()
 			defer mu.Unlock()
 			done[region] = err
@@ -280,7 +280,7 @@ func TestRepairWhileOriginIsDown(t *testing.T) {
 	w.forgeConflict("eu-west")
 	w.stop("us-east")
 	eu, ctx := w.nodes["eu-west"].Backend(), t.Context()
-	op := admin.RepairOrder{Log: orders.Stream(), Region: "eu-west", DryRun: true}
+	op := admin.RepairRequest{Log: orders.Stream(), Region: "eu-west", DryRun: true}
 	outcome, err := eu.Repair(ctx, op, ignoreSteps)
 	wantOutcome(t, 1)(outcome, err)
 	if !strings.Contains(outcome.Text, "from ap-south: 899 entries are the same there, 1 that only") {
@@ -312,7 +312,7 @@ func TestRepairCountsUnreadableEntries(t *testing.T) {
 	w.start("eu-west")
 	w.await("eu-west")
 	eu, ctx := w.nodes["eu-west"].Backend(), t.Context()
-	op := admin.RepairOrder{Log: orders.Stream(), Region: "eu-west", DryRun: true}
+	op := admin.RepairRequest{Log: orders.Stream(), Region: "eu-west", DryRun: true}
 	for _, op.DryRun = range []bool{true, false} {
 		outcome, err := eu.Repair(ctx, op, ignoreSteps)
 		wantOutcome(t, 1)(outcome, err)

@@ -68,7 +68,7 @@ func TestSlowUnconfigureLogOnMasterAndSlave(t *testing.T) {
 		t.Error("an unconfigured log accepts publishes")
 	}
 	purge := func() error {
-		_, err := w.nodes[master].Backend().Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@us-east", Before: 11}, func(admin.Step) {})
+		_, err := w.nodes[master].Backend().Purge(t.Context(), admin.PurgeRequest{Log: "ORDERS@us-east", Before: 11}, func(admin.Step) {})
 		return err
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error { return purge() })
@@ -82,7 +82,7 @@ func TestSlowUnconfigureLogOnMasterAndSlave(t *testing.T) {
 		t.Errorf("I2: offset %d is used again", offset)
 	}
 
-	op := admin.RetireOrder{Log: "ORDERS", Region: "us-east"}
+	op := admin.RetireRequest{Log: "ORDERS", Region: "us-east"}
 	if _, err := w.nodes[master].Backend().RetireLog(t.Context(), op, func(admin.Step) {}); err != nil {
 		t.Fatal(err)
 	}

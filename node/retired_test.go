@@ -48,7 +48,7 @@ func (w *deployment) awaitRetired(at geo.Region, stream string, entries uint64) 
 	})
 }
 
-func (w *deployment) removeLog(at geo.Region, op admin.RemoveLogOrder) (admin.Outcome, error) {
+func (w *deployment) removeLog(at geo.Region, op admin.RemoveLogRequest) (admin.Outcome, error) {
 	op.Region = w.cfgs[at].Region
 	return w.nodes[at].Backend().RemoveLog(w.t.Context(), op, func(admin.Step) {})
 }
@@ -81,12 +81,12 @@ func TestUnconfigureAndReconfigureLog(t *testing.T) {
 	if _, err := w.delete(geo.Range{First: 1, Last: 1}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := w.nodes["ap-south"].Backend().Purge(t.Context(), admin.PurgeOrder{Log: "ORDERS@ap-south", Before: 2}, func(admin.Step) {}); err != nil {
+	if _, err := w.nodes["ap-south"].Backend().Purge(t.Context(), admin.PurgeRequest{Log: "ORDERS@ap-south", Before: 2}, func(admin.Step) {}); err != nil {
 		t.Errorf("a retired log can't be purged: %v", err)
 	}
 	w.awaitRetired("ap-south", "ORDERS@us-east", 1)
 	w.awaitRetired("us-east", "ORDERS@ap-south", 1)
-	if _, err := w.removeLog("eu-west", admin.RemoveLogOrder{Log: "ORDERS@us-east"}); !errors.Is(err, admin.ErrRefused) {
+	if _, err := w.removeLog("eu-west", admin.RemoveLogRequest{Log: "ORDERS@us-east"}); !errors.Is(err, admin.ErrRefused) {
 		t.Errorf("a log that the configuration names is removed: %v", err)
 	}
 
@@ -101,7 +101,7 @@ func TestUnconfigureAndReconfigureLog(t *testing.T) {
 	w.holds("ap-south", "ORDERS@us-east", 3)
 
 	w.restart(withLogs(two), "ap-south")
-	if _, err := w.removeLog("ap-south", admin.RemoveLogOrder{Log: "ORDERS"}); err != nil {
+	if _, err := w.removeLog("ap-south", admin.RemoveLogRequest{Log: "ORDERS"}); err != nil {
 		t.Fatal(err)
 	}
 	if left := w.nodes["ap-south"].Backend().Local().Retired; len(left) > 0 {
@@ -130,17 +130,17 @@ func TestCorrectMisspeltLogName(t *testing.T) {
 	if offset := w.awaitAccepted(w.client("us-east")); offset != 1 {
 		t.Errorf("the first entry of the right log has offset %d", offset)
 	}
-	if _, err := w.removeLog("us-east", admin.RemoveLogOrder{Log: "ODRERS@us-east", DryRun: true}); err != nil {
+	if _, err := w.removeLog("us-east", admin.RemoveLogRequest{Log: "ODRERS@us-east", DryRun: true}); err != nil {
 		t.Errorf("eu-west has the entry, too: %v", err)
 	}
 	w.restart(withLogs(right), "eu-west")
-	if _, err := w.removeLog("eu-west", admin.RemoveLogOrder{Log: "ODRERS"}); err != nil {
+	if _, err := w.removeLog("eu-west", admin.RemoveLogRequest{Log: "ODRERS"}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := w.removeLog("us-east", admin.RemoveLogOrder{Log: "ODRERS"}); !errors.Is(err, admin.ErrRefused) {
+	if _, err := w.removeLog("us-east", admin.RemoveLogRequest{Log: "ODRERS"}); !errors.Is(err, admin.ErrRefused) {
 		t.Errorf("the last copy was removed without LastCopy: %v", err)
 	}
-	if out, err := w.removeLog("us-east", admin.RemoveLogOrder{Log: "ODRERS", LastCopy: true}); err != nil || out.Entries != 1 {
+	if out, err := w.removeLog("us-east", admin.RemoveLogRequest{Log: "ODRERS", LastCopy: true}); err != nil || out.Entries != 1 {
 		t.Errorf("%+v, %v", out, err)
 	}
 }
@@ -152,7 +152,7 @@ func TestRetireLog(t *testing.T) {
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	retire := func(undo bool) {
 		t.Helper()
-		op := admin.RetireOrder{Log: "ORDERS", Region: "us-east", Undo: undo}
+		op := admin.RetireRequest{Log: "ORDERS", Region: "us-east", Undo: undo}
 		if _, err := w.nodes["us-east"].Backend().RetireLog(t.Context(), op, func(admin.Step) {}); err != nil {
 			t.Fatal(err)
 		}
@@ -201,7 +201,7 @@ func TestRetireSingleRegionLog(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	var last admin.Step
-	_, err := w.nodes["us-east"].Backend().RetireLog(ctx, admin.RetireOrder{Log: "EXTRA", Region: "us-east"}, func(s admin.Step) { last = s })
+	_, err := w.nodes["us-east"].Backend().RetireLog(ctx, admin.RetireRequest{Log: "EXTRA", Region: "us-east"}, func(s admin.Step) { last = s })
 	if err != nil || !strings.Contains(last.Note, "stay only in us-east: the configurations of eu-west have no log EXTRA") {
 		t.Errorf("%+v, %v", last, err)
 	}
@@ -222,7 +222,7 @@ func TestReplicateFromFormerHolder(t *testing.T) {
 	w.awaitRetired("ap-south", "ORDERS@ap-south", 1)
 
 	w.restart(withLogs(log), "ap-south", "us-east", "eu-west")
-	if _, err := w.nodes["ap-south"].Backend().RetireLog(t.Context(), admin.RetireOrder{Log: "ORDERS", Region: "ap-south"}, func(admin.Step) {}); err != nil {
+	if _, err := w.nodes["ap-south"].Backend().RetireLog(t.Context(), admin.RetireRequest{Log: "ORDERS", Region: "ap-south"}, func(admin.Step) {}); err != nil {
 		t.Fatal(err)
 	}
 	w.restart(withLogs(two), "ap-south", "us-east", "eu-west")

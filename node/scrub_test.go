@@ -78,7 +78,7 @@ func TestScrubDetectsCorruptBlock(t *testing.T) {
 		t.Error("the corrupt block was replicated")
 	}
 
-	op := admin.RepairOrder{Log: orders.Stream(), Region: "eu-west", From: "ap-south"}
+	op := admin.RepairRequest{Log: orders.Stream(), Region: "eu-west", From: "ap-south"}
 	wantOutcome(t, 1)(w.nodes["eu-west"].Backend().Repair(t.Context(), op, ignoreSteps))
 	w.holds("eu-west", "ORDERS@us-east", 2100)
 	testkit.Await(t, startTimeout, damaged(0))

@@ -18,7 +18,7 @@ import (
 )
 
 // refunds allows so many deliveries that only a member's request produces a dead letter.
-var refunds = admin.CreateGroupOrder{Name: "REFUNDS", Topic: "orders.refunded.>", Scope: group.Once, MaxDeliver: 100}
+var refunds = admin.CreateGroupRequest{Name: "REFUNDS", Topic: "orders.refunded.>", Scope: group.Once, MaxDeliver: 100}
 
 // teamUserDeadLetters checks that client.DeadLetter works for a user whose team has the group
 // refunds and may publish and read orders.

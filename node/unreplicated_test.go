@@ -55,11 +55,11 @@ func TestMaxUnreplicatedRejectsPublishes(t *testing.T) {
 		return nil
 	})
 	us := w.nodes["us-east"].Backend()
-	if _, err := us.Admit(t.Context(), admin.AdmitOrder{Log: orders.Stream(), Seconds: 3600}, ignoreSteps); err != nil {
+	if _, err := us.Admit(t.Context(), admin.AdmitRequest{Log: orders.Stream(), Seconds: 3600}, ignoreSteps); err != nil {
 		t.Fatal(err)
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error { return publish() })
-	if _, err := us.Admit(t.Context(), admin.AdmitOrder{Log: orders.Stream(), Seconds: 1}, ignoreSteps); err != nil {
+	if _, err := us.Admit(t.Context(), admin.AdmitRequest{Log: orders.Stream(), Seconds: 1}, ignoreSteps); err != nil {
 		t.Fatal(err)
 	}
 	testkit.Await(t, startTimeout, func(context.Context) error {

@@ -420,7 +420,7 @@ func virtualOperatorSettings(t *testing.T, w *deployment, js jetstream.JetStream
 		t.Errorf("the ack wait is %s after an update", got)
 	}
 	fetchN(t, need(js.Consumer(t.Context(), "ORDERS", "tuned"))(t), 8)
-	need(0, w.createGroup("eu-west", admin.CreateGroupOrder{Name: "tuned", Topic: "orders.paid", Scope: group.Once, AckWait: time.Hour}))(t)
+	need(0, w.createGroup("eu-west", admin.CreateGroupRequest{Name: "tuned", Topic: "orders.paid", Scope: group.Once, AckWait: time.Hour}))(t)
 	c := need(js.CreateOrUpdateConsumer(t.Context(), "ORDERS", cfg))(t)
 	if got := c.CachedInfo().Config.AckWait; got != time.Hour {
 		t.Errorf("the application changed the operator's ack wait to %s", got)
@@ -430,7 +430,7 @@ func virtualOperatorSettings(t *testing.T, w *deployment, js jetstream.JetStream
 	_, err := js.CreateOrUpdateConsumer(t.Context(), "ORDERS", cfg)
 	wantError(t, err, "an operator has configured")
 
-	need(0, w.createGroup("eu-west", admin.CreateGroupOrder{Name: "provided", Topic: "orders.paid", Scope: group.Once}))(t)
+	need(0, w.createGroup("eu-west", admin.CreateGroupRequest{Name: "provided", Topic: "orders.paid", Scope: group.Once}))(t)
 	need(js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "provided", FilterSubjects: []string{"orders.paid"}}))(t)
 	_, err = js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "provided", HeadersOnly: true})
 	wantError(t, err, "headers_only false")
@@ -564,7 +564,7 @@ func virtualDeadLetters(t *testing.T, w *deployment, js jetstream.JetStream) {
 	retried := make(chan jetstream.Msg, 9)
 	defer need(c.Consume(func(m jetstream.Msg) { retried <- m }))(t).Stop()
 	awaitMessages(t, js, "ORDERS-DLQ", 1)
-	need(w.nodes["eu-west"].Backend().RetryDead(t.Context(), admin.RetryDeadOrder{Name: "failing", Region: "eu-west"}, func(admin.Step) {}))(t)
+	need(w.nodes["eu-west"].Backend().RetryDead(t.Context(), admin.RetryDeadRequest{Name: "failing", Region: "eu-west"}, func(admin.Step) {}))(t)
 	select {
 	case m := <-retried:
 		if m.Subject() != "orders.paid" || string(m.Data()) != "us-east 4" {

@@ -39,7 +39,7 @@ type Config struct {
 }
 
 // Group describes a consumer group. Name and Topic are required.
-type Group = admin.CreateGroupOrder
+type Group = admin.CreateGroupRequest
 
 // Deployment is a set of single-node regions.
 type Deployment struct {

@@ -169,7 +169,7 @@ func TestRetriedDeadLetterKeepsItsKeyAndPassesTheFilter(t *testing.T) {
 		if letters, err := d.Admin("us-east").DeadLetters(ctx, "BILLING", 1); len(letters) == 0 {
 			return errors.Join(errors.New("there is no dead letter"), err)
 		}
-		_, err := d.Admin("us-east").Do(ctx, admin.RetryDeadOrder{Name: "BILLING", Region: "us-east"}, func(admin.Step) {})
+		_, err := d.Admin("us-east").Do(ctx, admin.RetryDeadRequest{Name: "BILLING", Region: "us-east"}, func(admin.Step) {})
 		return err
 	})
 	if r := next(t, retried, "the retry"); r.Key != "42" {

@@ -159,11 +159,11 @@ node can be stopped. The drain ends when the node restarts, or with --undo.` + o
 			if err != nil {
 				return err
 			}
-			op := admin.DrainOrder{Node: args[0], Undo: undo}
+			op := admin.DrainRequest{Node: args[0], Undo: undo}
 			if op.Region, err = regionOfBroker(&st, args[0], geo.Region(region)); err != nil {
 				return err
 			}
-			_, err = a.execute(cmd.Context(), d, &f, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			_, err = a.execute(cmd.Context(), d, &f, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 			return err
 		},
 	}

@@ -28,7 +28,7 @@ forwarded to the bucket's home region. A key has the same revisions everywhere.`
 
 func newBucketCreate(a *app) *cobra.Command {
 	var f operationFlags
-	op := admin.CreateBucketOrder{}
+	op := admin.CreateBucketRequest{}
 	cmd := &cobra.Command{
 		Use:   "create NAME --home REGION",
 		Short: "Create a KV bucket in all regions",
@@ -44,7 +44,7 @@ down, the bucket is read-only.` + operationHelp,
 				return usagef("geomq bucket create needs --home REGION: the region that handles the bucket's writes")
 			}
 			op.Bucket = geo.Bucket(args[0])
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -56,7 +56,7 @@ down, the bucket is read-only.` + operationHelp,
 
 func newBucketMove(a *app) *cobra.Command {
 	var f operationFlags
-	op := admin.MoveBucketOrder{}
+	op := admin.MoveBucketRequest{}
 	cmd := &cobra.Command{
 		Use:   "move NAME --home REGION",
 		Short: "Change a bucket's home region",
@@ -75,7 +75,7 @@ ledger ls). New revisions then start 50,000 higher.` + operationHelp,
 				return usagef("geomq bucket move needs --home REGION: the new home region")
 			}
 			op.Bucket, op.Reason = geo.Bucket(args[0]), f.reason
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -97,8 +97,8 @@ is down deletes it when it returns.` + operationHelp,
 		Example: "  geomq bucket delete conf --yes",
 		Args:    arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			op := admin.DeleteBucketOrder{Bucket: geo.Bucket(args[0]), Reason: f.reason}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			op := admin.DeleteBucketRequest{Bucket: geo.Bucket(args[0]), Reason: f.reason}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)

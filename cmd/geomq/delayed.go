@@ -197,8 +197,8 @@ has the message's log, and reports if the message has already been sent.` + oper
 			if err != nil {
 				return err
 			}
-			op := admin.DropLaterOrder{Log: stream, Offset: offset}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			op := admin.DropDelayedRequest{Log: stream, Offset: offset}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)

@@ -33,7 +33,7 @@ processed.`,
 func newGroupCreate(a *app) *cobra.Command {
 	var f operationFlags
 	var topic, scope, from string
-	op := admin.CreateGroupOrder{}
+	op := admin.CreateGroupRequest{}
 	cmd := &cobra.Command{
 		Use:   "create NAME --topic TOPIC",
 		Short: "Create a group, or change its settings",
@@ -69,7 +69,7 @@ Run create again to change a group's settings. Topic and scope cannot change.` +
 				op.MaxAckPending = 1
 			}
 			op.Name, op.Topic, op.Scope, op.New = args[0], geo.Topic(topic), group.Scope(scope), from == "now"
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -96,8 +96,8 @@ them when it returns.` + operationHelp,
 		Example: "  geomq group delete BILLING --yes",
 		Args:    arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			op := admin.DeleteGroupOrder{Name: args[0]}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			op := admin.DeleteGroupRequest{Name: args[0]}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -116,8 +116,8 @@ reported again.` + operationHelp,
 		Example: "  geomq group accept-loss BILLING --yes",
 		Args:    arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			op := admin.AcceptGroupLossOrder{Name: args[0]}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			op := admin.AcceptGroupLossRequest{Name: args[0]}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)

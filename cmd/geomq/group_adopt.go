@@ -39,8 +39,8 @@ limit cannot be converted.` + operationHelp,
 			if from != "beginning" && from != "now" {
 				return usagef("--from must be beginning or now, not %q", from)
 			}
-			op := admin.AdoptGroupOrder{Name: args[0], Log: geo.LogName(log), Team: team, New: from == "now"}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			op := admin.AdoptGroupRequest{Name: args[0], Log: geo.LogName(log), Team: team, New: from == "now"}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)

@@ -9,7 +9,7 @@ import (
 )
 
 // AdoptGroup implements admin.GroupAdopter.
-func (r *fakeRegion) AdoptGroup(_ context.Context, o admin.AdoptGroupOrder, report admin.Report) (admin.Outcome, error) {
+func (r *fakeRegion) AdoptGroup(_ context.Context, o admin.AdoptGroupRequest, report admin.Report) (admin.Outcome, error) {
 	return r.execute(o, report)
 }
 
@@ -30,11 +30,11 @@ func TestGroupAdoptCommand(t *testing.T) {
 			t.Errorf("%s: exit code %d: %s%s", flag, r.code, r.out, r.err)
 		}
 	}
-	var got []admin.Order
+	var got []admin.Operation
 	for _, region := range d.regions {
 		got = append(got, region.changed()...)
 	}
-	if want := (admin.AdoptGroupOrder{Name: "billing", Log: "ORDERS", Team: "shop", New: true}); len(got) != 1 || got[0] != want {
+	if want := (admin.AdoptGroupRequest{Name: "billing", Log: "ORDERS", Team: "shop", New: true}); len(got) != 1 || got[0] != want {
 		t.Errorf("the regions executed %+v, want %+v", got, want)
 	}
 }

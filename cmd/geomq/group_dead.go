@@ -86,8 +86,8 @@ Dead-Letter-Subject. client.Work and geomq.fetch read these streams already;
 other members must fetch from them too.` + operationHelp,
 		Example: "  geomq group dead-letters retry BILLING --dry-run",
 	}
-	return resendCommand(a, cmd, func(name string, region geo.Region, dry bool) admin.Order {
-		return admin.RetryDeadOrder{Name: name, Region: region, DryRun: dry}
+	return resendCommand(a, cmd, func(name string, region geo.Region, dry bool) admin.Operation {
+		return admin.RetryDeadRequest{Name: name, Region: region, DryRun: dry}
 	})
 }
 
@@ -101,13 +101,13 @@ dead-letter log. They become new messages, so every group on that topic receives
 them. To reach one group only, use geomq group dead-letters retry.` + operationHelp,
 		Example: "  geomq group dead-letters republish BILLING --dry-run",
 	}
-	return resendCommand(a, cmd, func(name string, region geo.Region, dry bool) admin.Order {
-		return admin.RepublishDeadOrder{Name: name, Region: region, DryRun: dry}
+	return resendCommand(a, cmd, func(name string, region geo.Region, dry bool) admin.Operation {
+		return admin.RepublishDeadRequest{Name: name, Region: region, DryRun: dry}
 	})
 }
 
 // resendCommand makes cmd run an operation in each region that has dead letters of the group.
-func resendCommand(a *app, cmd *cobra.Command, op func(name string, region geo.Region, dry bool) admin.Order) *cobra.Command {
+func resendCommand(a *app, cmd *cobra.Command, op func(name string, region geo.Region, dry bool) admin.Operation) *cobra.Command {
 	var f operationFlags
 	cmd.Args = arguments("NAME")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -127,7 +127,7 @@ func resendCommand(a *app, cmd *cobra.Command, op func(name string, region geo.R
 				continue
 			}
 			known[log.Origin] = true
-			orders = append(orders, func(dry bool) admin.Order { return op(args[0], log.Origin, dry) })
+			orders = append(orders, func(dry bool) admin.Operation { return op(args[0], log.Origin, dry) })
 		}
 		if len(orders) == 0 {
 			return a.printLines([]string{"the group has no dead letters"})

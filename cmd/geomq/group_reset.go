@@ -14,7 +14,7 @@ import (
 func newGroupReset(a *app) *cobra.Command {
 	var f operationFlags
 	var to, region string
-	op := admin.ResetGroupOrder{}
+	op := admin.ResetGroupRequest{}
 	cmd := &cobra.Command{
 		Use:   "reset NAME --to POSITION",
 		Short: "Move a group to another position",
@@ -38,7 +38,7 @@ Messages that are being processed are redelivered if they come after POSITION.` 
 				return err
 			}
 			op.Name, op.Region = args[0], geo.Region(region)
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -52,7 +52,7 @@ Messages that are being processed are redelivered if they come after POSITION.` 
 }
 
 // parseResetTarget parses the value of --to into order.
-func parseResetTarget(op *admin.ResetGroupOrder, position string, now time.Time) error {
+func parseResetTarget(op *admin.ResetGroupRequest, position string, now time.Time) error {
 	switch position {
 	case "beginning":
 		op.Beginning = true

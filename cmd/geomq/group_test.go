@@ -26,22 +26,22 @@ func (r *fakeRegion) Groups(context.Context) ([]admin.Group, error) {
 }
 
 // CreateGroup implements admin.GroupService.
-func (r *fakeRegion) CreateGroup(_ context.Context, o admin.CreateGroupOrder, report admin.Report) (admin.Outcome, error) {
+func (r *fakeRegion) CreateGroup(_ context.Context, o admin.CreateGroupRequest, report admin.Report) (admin.Outcome, error) {
 	return r.execute(o, report)
 }
 
 // DeleteGroup implements admin.GroupService.
-func (r *fakeRegion) DeleteGroup(_ context.Context, o admin.DeleteGroupOrder, report admin.Report) (admin.Outcome, error) {
+func (r *fakeRegion) DeleteGroup(_ context.Context, o admin.DeleteGroupRequest, report admin.Report) (admin.Outcome, error) {
 	return r.execute(o, report)
 }
 
 // ResetGroup implements admin.GroupService.
-func (r *fakeRegion) ResetGroup(_ context.Context, o admin.ResetGroupOrder, report admin.Report) (admin.Outcome, error) {
+func (r *fakeRegion) ResetGroup(_ context.Context, o admin.ResetGroupRequest, report admin.Report) (admin.Outcome, error) {
 	return r.execute(o, report)
 }
 
 // RepublishDead implements admin.GroupService.
-func (r *fakeRegion) RepublishDead(_ context.Context, o admin.RepublishDeadOrder, report admin.Report) (admin.Outcome, error) {
+func (r *fakeRegion) RepublishDead(_ context.Context, o admin.RepublishDeadRequest, report admin.Report) (admin.Outcome, error) {
 	return r.execute(o, report)
 }
 
@@ -67,22 +67,22 @@ func TestDeadLetters(t *testing.T) {
 func TestGroupResetPositions(t *testing.T) {
 	for _, c := range []struct {
 		to   string
-		want admin.ResetGroupOrder
+		want admin.ResetGroupRequest
 	}{
-		{"beginning", admin.ResetGroupOrder{Beginning: true}},
-		{"now", admin.ResetGroupOrder{Now: true}},
-		{"12,000", admin.ResetGroupOrder{Offset: 12_000}},
-		{"90m", admin.ResetGroupOrder{Time: ptr(noon.Add(-90 * time.Minute))}},
-		{"2026-02-28T09:30:00Z", admin.ResetGroupOrder{Time: ptr(time.Date(2026, 2, 28, 9, 30, 0, 0, time.UTC))}},
-		{"eu-west", admin.ResetGroupOrder{Like: "eu-west"}},
+		{"beginning", admin.ResetGroupRequest{Beginning: true}},
+		{"now", admin.ResetGroupRequest{Now: true}},
+		{"12,000", admin.ResetGroupRequest{Offset: 12_000}},
+		{"90m", admin.ResetGroupRequest{Time: ptr(noon.Add(-90 * time.Minute))}},
+		{"2026-02-28T09:30:00Z", admin.ResetGroupRequest{Time: ptr(time.Date(2026, 2, 28, 9, 30, 0, 0, time.UTC))}},
+		{"eu-west", admin.ResetGroupRequest{Like: "eu-west"}},
 	} {
-		var got admin.ResetGroupOrder
+		var got admin.ResetGroupRequest
 		if err := parseResetTarget(&got, c.to, noon); err != nil || !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: %+v, %v", c.to, got, err)
 		}
 	}
 	for _, to := range []string{"", "0", "Yesterday", "-5m"} {
-		if err := parseResetTarget(&admin.ResetGroupOrder{}, to, noon); err == nil {
+		if err := parseResetTarget(&admin.ResetGroupRequest{}, to, noon); err == nil {
 			t.Errorf("%q was accepted as a position", to)
 		}
 	}
@@ -125,12 +125,12 @@ func TestGroupCreateAndDelete(t *testing.T) {
 }
 
 // RetryDead implements admin.GroupRecoverer.
-func (r *fakeRegion) RetryDead(_ context.Context, o admin.RetryDeadOrder, report admin.Report) (admin.Outcome, error) {
+func (r *fakeRegion) RetryDead(_ context.Context, o admin.RetryDeadRequest, report admin.Report) (admin.Outcome, error) {
 	return r.execute(o, report)
 }
 
 // AcceptGroupLoss implements admin.GroupRecoverer.
-func (r *fakeRegion) AcceptGroupLoss(_ context.Context, o admin.AcceptGroupLossOrder, report admin.Report) (admin.Outcome, error) {
+func (r *fakeRegion) AcceptGroupLoss(_ context.Context, o admin.AcceptGroupLossRequest, report admin.Report) (admin.Outcome, error) {
 	return r.execute(o, report)
 }
 

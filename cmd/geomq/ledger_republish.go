@@ -85,8 +85,8 @@ func (a *app) republish(ctx context.Context, f *operationFlags, region, log stri
 	for _, s := range sortedLedgers(c.from) {
 		for chunk := range slices.Chunk(c.from[s], maxIDsPerOperation) {
 			from = append(from, s)
-			orders = append(orders, func(dry bool) admin.Order {
-				return admin.RepublishOrder{Region: s.region, Node: s.node, IDs: chunk, DryRun: dry}
+			orders = append(orders, func(dry bool) admin.Operation {
+				return admin.RepublishRequest{Region: s.region, Node: s.node, IDs: chunk, DryRun: dry}
 			})
 		}
 	}
@@ -218,7 +218,7 @@ func (c *republishPlan) missing(ids []string) []string {
 func markRepublished(ctx context.Context, d *deployment, notes map[ledgerRef][]admin.Republished) error {
 	for _, s := range sortedLedgers(notes) {
 		for chunk := range slices.Chunk(notes[s], maxIDsPerOperation) {
-			if _, err := d.node.Do(ctx, admin.RepublishOrder{Region: s.region, Node: s.node, Elsewhere: chunk}, nil); err != nil {
+			if _, err := d.node.Do(ctx, admin.RepublishRequest{Region: s.region, Node: s.node, Elsewhere: chunk}, nil); err != nil {
 				return fmt.Errorf("the messages were republished, but the ledger of %s could not be updated: %w; run the same command again", s, err)
 			}
 		}

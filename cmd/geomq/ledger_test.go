@@ -79,7 +79,7 @@ func TestEachNodesLedgerIsQueried(t *testing.T) {
 		contains(t, runAgainst(t, d, "ledger", "show", "ORDERS@us-east/1/6", "--region="+region).out, "in the ledger of us-east/us-east-2")
 	}
 	r := runAgainst(t, d, "ledger", "republish", "--log", "ORDERS@us-east", "--region", "us-east", "--yes")
-	if orders := d.regions["us-east"].changed(); r.code != exitOK || len(orders) != 1 || orders[0].(admin.RepublishOrder).Node != "us-east-2" || slave.ledger[0].Again == nil {
+	if orders := d.regions["us-east"].changed(); r.code != exitOK || len(orders) != 1 || orders[0].(admin.RepublishRequest).Node != "us-east-2" || slave.ledger[0].Again == nil {
 		t.Errorf("exit code %d, operations %+v, ledger %+v\n%s%s", r.code, orders, slave.ledger, r.out, r.err)
 	}
 	slave.stop()
@@ -100,7 +100,7 @@ func TestAnEntryInTwoLedgersIsPublishedOnce(t *testing.T) {
 	published := map[string]int{}
 	for _, region := range threeRegions {
 		for _, o := range d.regions[region].changed() {
-			for _, id := range o.(admin.RepublishOrder).IDs {
+			for _, id := range o.(admin.RepublishRequest).IDs {
 				published[id]++
 			}
 		}

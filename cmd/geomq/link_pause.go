@@ -10,7 +10,7 @@ import (
 
 func newPause(a *app) *cobra.Command {
 	var f operationFlags
-	var op admin.PauseLinksOrder
+	var op admin.PauseLinksRequest
 	period := time.Hour
 	cmd := &cobra.Command{
 		Use:   "pause FROM:TO",
@@ -42,7 +42,7 @@ be lost with FROM. --anyway overrides this.` + operationHelp,
 
 func newResume(a *app) *cobra.Command {
 	var f operationFlags
-	var op admin.PauseLinksOrder
+	var op admin.PauseLinksRequest
 	cmd := &cobra.Command{
 		Use:   "resume FROM:TO",
 		Short: "Resume paused links",
@@ -56,14 +56,14 @@ With --log it ends only the pause of that log.` + operationHelp,
 	return cmd
 }
 
-func (a *app) pauseFlags(cmd *cobra.Command, f *operationFlags, op *admin.PauseLinksOrder) {
+func (a *app) pauseFlags(cmd *cobra.Command, f *operationFlags, op *admin.PauseLinksRequest) {
 	f.flags(cmd)
 	f.reasonFlag(cmd)
 	cmd.Flags().StringVar((*string)(&op.Log), "log", "", "only `LOG` (default: all logs of FROM)")
 	a.completeFlag(cmd, "log", &f.connectionFlags, logNames)
 }
 
-func (a *app) pauseLinks(cmd *cobra.Command, f *operationFlags, op admin.PauseLinksOrder, path string) (err error) {
+func (a *app) pauseLinks(cmd *cobra.Command, f *operationFlags, op admin.PauseLinksRequest, path string) (err error) {
 	if op.From, op.To, err = fromTo(path); err != nil {
 		return err
 	}
@@ -71,5 +71,5 @@ func (a *app) pauseLinks(cmd *cobra.Command, f *operationFlags, op admin.PauseLi
 		return err
 	}
 	op.Reason = f.reason
-	return a.runOperation(cmd, f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+	return a.runOperation(cmd, f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 }

@@ -15,7 +15,7 @@ import (
 
 func newLinkSet(a *app) *cobra.Command {
 	var f operationFlags
-	var op admin.SetLinksOrder
+	var op admin.SetLinksRequest
 	var period time.Duration
 	cmd := &cobra.Command{
 		Use:   "set FROM:TO",
@@ -63,7 +63,7 @@ trip. Control messages are never rate-limited.` + operationHelp,
 
 func newLinkUnset(a *app) *cobra.Command {
 	var f operationFlags
-	var op admin.SetLinksOrder
+	var op admin.SetLinksRequest
 	cmd := &cobra.Command{
 		Use:   "unset FROM:TO",
 		Short: "Remove the overrides made with link set",
@@ -80,7 +80,7 @@ only the overrides of that log.` + operationHelp,
 	return cmd
 }
 
-func (a *app) setFlags(cmd *cobra.Command, f *operationFlags, op *admin.SetLinksOrder) {
+func (a *app) setFlags(cmd *cobra.Command, f *operationFlags, op *admin.SetLinksRequest) {
 	f.flags(cmd)
 	f.reasonFlag(cmd)
 	cmd.Flags().StringVar((*string)(&op.Log), "log", "", "only `LOG` (default: all logs of FROM)")
@@ -88,7 +88,7 @@ func (a *app) setFlags(cmd *cobra.Command, f *operationFlags, op *admin.SetLinks
 	cmd.Flags().BoolVar(&op.Anyway, "anyway", false, "apply the limit even if no other region has the newest messages")
 }
 
-func (a *app) setLinks(cmd *cobra.Command, f *operationFlags, op admin.SetLinksOrder, path string) (err error) {
+func (a *app) setLinks(cmd *cobra.Command, f *operationFlags, op admin.SetLinksRequest, path string) (err error) {
 	if op.From, op.To, err = fromTo(path); err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (a *app) setLinks(cmd *cobra.Command, f *operationFlags, op admin.SetLinksO
 		}
 	}
 	op.Reason = f.reason
-	return a.runOperation(cmd, f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+	return a.runOperation(cmd, f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 }
 
 // fromTo parses FROM:TO.

@@ -17,7 +17,7 @@ const passwordVariable = "GEOMQ_FROM_PASSWORD"
 
 func newMigrate(a *app) *cobra.Command {
 	var f operationFlags
-	var op admin.TakeOrder
+	var op admin.MigrateRequest
 	var region string
 	var access accessFlags
 	cmd := &cobra.Command{
@@ -66,7 +66,7 @@ LOG is a log name (SALES), optionally with its origin region (SALES@us-east).` +
 	return cmd
 }
 
-func (a *app) migrate(cmd *cobra.Command, f *operationFlags, op admin.TakeOrder, log, region string) error {
+func (a *app) migrate(cmd *cobra.Command, f *operationFlags, op admin.MigrateRequest, log, region string) error {
 	op.Log, op.Region = geo.LogName(log), geo.Region(region)
 	if id, err := geo.ParseCommitLog(log); err == nil {
 		op.Log, op.Region = id.Log, id.Origin
@@ -82,7 +82,7 @@ func (a *app) migrate(cmd *cobra.Command, f *operationFlags, op admin.TakeOrder,
 		}
 		op.Region = migrationRegion(&st, op.Log)
 	}
-	return a.runOperation(cmd, f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+	return a.runOperation(cmd, f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 }
 
 // migrationRegion returns the region that is migrating a stream into log. If there is none, it returns the log's only

@@ -29,17 +29,17 @@ The origin records the deletion first, so that it is not mistaken for data loss.
 		Args: arguments("LOG"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if log, err := geo.ParseLogName(args[0]); err == nil && subject != "" {
-				return a.purgeEverywhere(cmd.Context(), &f, admin.PurgeOrder{Subject: subject, Reason: f.reason, AcceptLoss: f.acceptLoss()}, log)
+				return a.purgeEverywhere(cmd.Context(), &f, admin.PurgeRequest{Subject: subject, Reason: f.reason, AcceptLoss: f.acceptLoss()}, log)
 			}
 			log, err := parseCommitLogArg(args[0])
 			if err != nil {
 				return err
 			}
-			op := admin.PurgeOrder{Log: log.Stream(), Before: geo.Offset(before), Subject: subject, Reason: f.reason, AcceptLoss: f.acceptLoss()}
+			op := admin.PurgeRequest{Log: log.Stream(), Before: geo.Offset(before), Subject: subject, Reason: f.reason, AcceptLoss: f.acceptLoss()}
 			if cmd.Flags().Changed("keep") {
 				op.Keep = &keep
 			}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -53,7 +53,7 @@ The origin records the deletion first, so that it is not mistaken for data loss.
 }
 
 // purgeEverywhere applies a purge to every origin of log.
-func (a *app) purgeEverywhere(ctx context.Context, f *operationFlags, op admin.PurgeOrder, log geo.LogName) error {
+func (a *app) purgeEverywhere(ctx context.Context, f *operationFlags, op admin.PurgeRequest, log geo.LogName) error {
 	d, err := a.find(ctx, f.connectionFlags)
 	if err != nil {
 		return err
@@ -66,7 +66,7 @@ func (a *app) purgeEverywhere(ctx context.Context, f *operationFlags, op admin.P
 	for _, origin := range originsOf(&st, log) {
 		one := op
 		one.Log = geo.CommitLog{Log: log, Queue: geo.SoleQueue, Origin: origin}.Stream()
-		orders = append(orders, func(dry bool) admin.Order { one.DryRun = dry; return one })
+		orders = append(orders, func(dry bool) admin.Operation { one.DryRun = dry; return one })
 	}
 	if len(orders) == 0 {
 		return noSuchLog(&st, log)
@@ -96,8 +96,8 @@ first, so that the rest of the log can still be verified.` + operationHelp,
 			if err != nil {
 				return &usageError{err}
 			}
-			op := admin.DeleteOrder{Log: log.Stream(), Offsets: ranges, Reason: f.reason, AcceptLoss: f.acceptLoss()}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			op := admin.DeleteRequest{Log: log.Stream(), Offsets: ranges, Reason: f.reason, AcceptLoss: f.acceptLoss()}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -128,8 +128,8 @@ ledger ls". LOG is one CommitLog (ORDERS@us-east).` + operationHelp,
 			if region == "" {
 				return usagef("geomq log repair needs --region REGION: the region whose copy to repair")
 			}
-			op := admin.RepairOrder{Log: log.Stream(), Region: geo.Region(region), From: geo.Region(from)}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			op := admin.RepairRequest{Log: log.Stream(), Region: geo.Region(region), From: geo.Region(from)}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -158,8 +158,8 @@ after --for, or when the node restarts. LOG is one CommitLog (ORDERS@us-east).` 
 			if err != nil {
 				return err
 			}
-			op := admin.AdmitOrder{Log: log.Stream(), Seconds: uint64(max(period, 0).Seconds()), Reason: f.reason}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			op := admin.AdmitRequest{Log: log.Stream(), Seconds: uint64(max(period, 0).Seconds()), Reason: f.reason}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -187,8 +187,8 @@ is a log name (ORDERS).` + operationHelp,
 			if region == "" {
 				return usagef("geomq log even needs --region REGION: the region to rebalance")
 			}
-			op := admin.EvenOrder{Log: geo.LogName(args[0]), Region: geo.Region(region)}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			op := admin.RebalanceRequest{Log: geo.LogName(args[0]), Region: geo.Region(region)}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -223,14 +223,14 @@ configured number.` + operationHelp,
 			if region == "" {
 				return usagef("geomq log queues needs --region REGION: the region whose queues to change")
 			}
-			op := admin.QueuesOrder{Log: geo.LogName(args[0]), Region: geo.Region(region), Queues: number}
+			op := admin.QueuesRequest{Log: geo.LogName(args[0]), Region: geo.Region(region), Queues: number}
 			if cmd.Flags().Changed("key-token") {
 				op.KeyToken = &token
 			}
 			if op.KeyHeader = header; header == "" && cmd.Flags().Changed("key-header") {
 				return usagef("--key-header needs the name of a header; --key-token 0 makes the whole subject the key")
 			}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -269,8 +269,8 @@ offsets that "geomq link ls" lists as missing. LOG is one CommitLog
 			if err != nil {
 				return usagef("--offsets: %w", err)
 			}
-			op := admin.AcceptGapOrder{Log: log.Stream(), Region: geo.Region(region), Ranges: ranges, Reason: f.reason}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			op := admin.AcceptGapRequest{Log: log.Stream(), Region: geo.Region(region), Ranges: ranges, Reason: f.reason}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -283,7 +283,7 @@ offsets that "geomq link ls" lists as missing. LOG is one CommitLog
 }
 
 // runOperation validates a single operation and then executes it.
-func (a *app) runOperation(cmd *cobra.Command, f *operationFlags, op admin.Order, make operationFunc) error {
+func (a *app) runOperation(cmd *cobra.Command, f *operationFlags, op admin.Operation, make operationFunc) error {
 	if _, err := op.In(); err != nil {
 		return &usageError{err}
 	}

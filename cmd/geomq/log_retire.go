@@ -29,7 +29,7 @@ is a log name (ORDERS).` + operationHelp,
 		Args: arguments("LOG"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			log := geo.LogName(args[0])
-			if _, err := (admin.RetireOrder{Log: log, Region: "any"}).In(); err != nil {
+			if _, err := (admin.RetireRequest{Log: log, Region: "any"}).In(); err != nil {
 				return &usageError{err}
 			}
 			d, err := a.find(cmd.Context(), f.connectionFlags)
@@ -48,8 +48,8 @@ is a log name (ORDERS).` + operationHelp,
 			}
 			var orders []operationFunc
 			for _, r := range regions {
-				orders = append(orders, func(dry bool) admin.Order {
-					return admin.RetireOrder{Log: log, Region: r, Undo: undo, Reason: f.reason, DryRun: dry}
+				orders = append(orders, func(dry bool) admin.Operation {
+					return admin.RetireRequest{Log: log, Region: r, Undo: undo, Reason: f.reason, DryRun: dry}
 				})
 			}
 			_, err = a.execute(cmd.Context(), d, &f, orders...)
@@ -111,8 +111,8 @@ or one CommitLog (ORDERS@us-east).` + operationHelp,
 			if region == "" {
 				return usagef("geomq log remove needs --region REGION: the region to remove the log from")
 			}
-			op := admin.RemoveLogOrder{Log: args[0], Region: geo.Region(region), LastCopy: lastCopy, Reason: f.reason}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			op := admin.RemoveLogRequest{Log: args[0], Region: geo.Region(region), LastCopy: lastCopy, Reason: f.reason}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)

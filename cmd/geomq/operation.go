@@ -57,7 +57,7 @@ Exit codes: 0 success, or with --dry-run the operation is possible; 5 refused or
 not confirmed, and nothing was changed; 1 failed partway.`
 
 // operationFunc builds an operation, either as a dry run or for execution.
-type operationFunc func(dryRun bool) admin.Order
+type operationFunc func(dryRun bool) admin.Operation
 
 // execute plans the operations, asks for confirmation, runs them in order and returns their outcomes.
 func (a *app) execute(ctx context.Context, d *deployment, f *operationFlags, orders ...operationFunc) ([]admin.Outcome, error) {
@@ -107,8 +107,8 @@ func (a *app) send(ctx context.Context, d *deployment, dryRun bool, orders []ope
 }
 
 // interruptedError describes the state of an operation that the user interrupted.
-func interruptedError(op admin.Order) error {
-	if drain, ok := op.(admin.DrainRegionOrder); ok {
+func interruptedError(op admin.Operation) error {
+	if drain, ok := op.(admin.DrainRegionRequest); ok {
 		return fmt.Errorf("%s was interrupted; unless it had just finished, the logs of %s are reopened: see geomq region ls", admin.CommandOf(op), drain.Region)
 	}
 	return fmt.Errorf("%s was interrupted; completed steps remain in effect, and the same command finishes it", admin.CommandOf(op))

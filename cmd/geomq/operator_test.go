@@ -13,7 +13,7 @@ import (
 // fakeOperator makes a fakeRegion an admin.Operator and an admin.Archive.
 type fakeOperator struct {
 	mu       sync.Mutex
-	received []admin.Order
+	received []admin.Operation
 	refuse   error
 	// failOnce is the error of the next operation only.
 	failOnce error
@@ -27,7 +27,7 @@ type fakeOperator struct {
 }
 
 // execute implements every operation as two steps, the second with a count.
-func (o *fakeOperator) execute(op admin.Order, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) execute(op admin.Operation, report admin.Report) (admin.Outcome, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if err := o.failOnce; err != nil {
@@ -52,78 +52,78 @@ func (o *fakeOperator) execute(op admin.Order, report admin.Report) (admin.Outco
 }
 
 // changed returns the executed operations, without dry runs.
-func (o *fakeOperator) changed() []admin.Order {
+func (o *fakeOperator) changed() []admin.Operation {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(o.received), admin.Order.Dry)
+	return slices.DeleteFunc(slices.Clone(o.received), admin.Operation.Dry)
 }
 
-func (o *fakeOperator) DrainRegion(_ context.Context, op admin.DrainRegionOrder, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) DrainRegion(_ context.Context, op admin.DrainRegionRequest, report admin.Report) (admin.Outcome, error) {
 	return o.execute(op, report)
 }
 
-func (o *fakeOperator) AddRegion(_ context.Context, op admin.AddRegionOrder, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) AddRegion(_ context.Context, op admin.AddRegionRequest, report admin.Report) (admin.Outcome, error) {
 	return o.execute(op, report)
 }
 
-func (o *fakeOperator) RemoveRegion(_ context.Context, op admin.RemoveRegionOrder, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) RemoveRegion(_ context.Context, op admin.RemoveRegionRequest, report admin.Report) (admin.Outcome, error) {
 	return o.execute(op, report)
 }
 
-func (o *fakeOperator) RebuildRegion(_ context.Context, op admin.RebuildRegionOrder, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) RebuildRegion(_ context.Context, op admin.RebuildRegionRequest, report admin.Report) (admin.Outcome, error) {
 	return o.execute(op, report)
 }
 
-func (o *fakeOperator) Failover(_ context.Context, op admin.FailoverOrder, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) Failover(_ context.Context, op admin.FailoverRequest, report admin.Report) (admin.Outcome, error) {
 	return o.execute(op, report)
 }
 
-func (o *fakeOperator) Failback(_ context.Context, op admin.FailbackOrder, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) Failback(_ context.Context, op admin.FailbackRequest, report admin.Report) (admin.Outcome, error) {
 	return o.execute(op, report)
 }
 
-func (o *fakeOperator) Purge(_ context.Context, op admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) Purge(_ context.Context, op admin.PurgeRequest, report admin.Report) (admin.Outcome, error) {
 	return o.execute(op, report)
 }
 
-func (o *fakeOperator) RetireLog(_ context.Context, op admin.RetireOrder, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) RetireLog(_ context.Context, op admin.RetireRequest, report admin.Report) (admin.Outcome, error) {
 	return o.execute(op, report)
 }
 
-func (o *fakeOperator) RemoveLog(_ context.Context, op admin.RemoveLogOrder, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) RemoveLog(_ context.Context, op admin.RemoveLogRequest, report admin.Report) (admin.Outcome, error) {
 	return o.execute(op, report)
 }
 
-func (o *fakeOperator) TakeLog(_ context.Context, op admin.TakeOrder, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) TakeLog(_ context.Context, op admin.MigrateRequest, report admin.Report) (admin.Outcome, error) {
 	return o.execute(op, report)
 }
 
-func (o *fakeOperator) Delete(_ context.Context, op admin.DeleteOrder, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) Delete(_ context.Context, op admin.DeleteRequest, report admin.Report) (admin.Outcome, error) {
 	return o.execute(op, report)
 }
 
-func (o *fakeOperator) Repair(_ context.Context, op admin.RepairOrder, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) Repair(_ context.Context, op admin.RepairRequest, report admin.Report) (admin.Outcome, error) {
 	return o.execute(op, report)
 }
 
-func (o *fakeOperator) Admit(_ context.Context, op admin.AdmitOrder, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) Admit(_ context.Context, op admin.AdmitRequest, report admin.Report) (admin.Outcome, error) {
 	return o.execute(op, report)
 }
 
-func (o *fakeOperator) AcceptGap(_ context.Context, op admin.AcceptGapOrder, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) AcceptGap(_ context.Context, op admin.AcceptGapRequest, report admin.Report) (admin.Outcome, error) {
 	return o.execute(op, report)
 }
 
-func (o *fakeOperator) Even(_ context.Context, op admin.EvenOrder, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) Even(_ context.Context, op admin.RebalanceRequest, report admin.Report) (admin.Outcome, error) {
 	return o.execute(op, report)
 }
 
-func (o *fakeOperator) Queues(_ context.Context, op admin.QueuesOrder, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) Queues(_ context.Context, op admin.QueuesRequest, report admin.Report) (admin.Outcome, error) {
 	return o.execute(op, report)
 }
 
 // Republish assigns offsets from 100 on and marks the records.
-func (o *fakeOperator) Republish(_ context.Context, op admin.RepublishOrder, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) Republish(_ context.Context, op admin.RepublishRequest, report admin.Report) (admin.Outcome, error) {
 	out, err := o.execute(op, report)
 	if err == nil && op.Node != o.ledgerOwner {
 		o = o.peer
@@ -213,10 +213,10 @@ func lost(region geo.Region, offset geo.Offset, digest string) admin.LedgerRecor
 	}
 }
 
-func (o *fakeOperator) SetLinks(_ context.Context, op admin.SetLinksOrder, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) SetLinks(_ context.Context, op admin.SetLinksRequest, report admin.Report) (admin.Outcome, error) {
 	return o.execute(op, report)
 }
 
-func (o *fakeOperator) PauseLinks(_ context.Context, op admin.PauseLinksOrder, report admin.Report) (admin.Outcome, error) {
+func (o *fakeOperator) PauseLinks(_ context.Context, op admin.PauseLinksRequest, report admin.Report) (admin.Outcome, error) {
 	return o.execute(op, report)
 }

@@ -33,12 +33,12 @@ restart, so you can update the files later.` + operationHelp,
   geomq link ls   # shows the progress`,
 		Args: arguments("REGION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			op := admin.AddRegionOrder{Region: geo.Region(args[0]), Reason: f.reason}
+			op := admin.AddRegionRequest{Region: geo.Region(args[0]), Reason: f.reason}
 			for _, log := range excluded {
 				op.Spared = append(op.Spared, geo.LogName(log))
 			}
-			return a.changeMembership(cmd.Context(), &f, func(*admin.Status) (admin.Order, operationFunc) {
-				return op, func(dry bool) admin.Order { op.DryRun = dry; return op }
+			return a.changeMembership(cmd.Context(), &f, func(*admin.Status) (admin.Operation, operationFunc) {
+				return op, func(dry bool) admin.Operation { op.DryRun = dry; return op }
 			})
 		},
 	}
@@ -62,7 +62,7 @@ func unconfiguredRegionNames(st *admin.Status) (names []string) {
 func newRemove(a *app) *cobra.Command {
 	var f operationFlags
 	var without []string
-	var op admin.RemoveRegionOrder
+	var op admin.RemoveRegionRequest
 	cmd := &cobra.Command{
 		Use:   "remove REGION",
 		Short: "Permanently remove a region from the deployment",
@@ -89,12 +89,12 @@ restart. "geomq region add" adds REGION again.` + operationHelp,
 			for _, r := range without {
 				op.Without = append(op.Without, geo.Region(r))
 			}
-			return a.changeMembership(cmd.Context(), &f, func(st *admin.Status) (admin.Order, operationFunc) {
+			return a.changeMembership(cmd.Context(), &f, func(st *admin.Status) (admin.Operation, operationFunc) {
 				op.By = op.Region
 				if !regionIsKnown(st, op.Region) {
 					op.By = st.Region
 				}
-				return op, func(dry bool) admin.Order { op.DryRun = dry; return op }
+				return op, func(dry bool) admin.Operation { op.DryRun = dry; return op }
 			})
 		},
 	}
@@ -110,7 +110,7 @@ restart. "geomq region add" adds REGION again.` + operationHelp,
 
 // changeMembership executes an operation that restarts nodes, possibly including the one that it was sent to. If the
 // connection is lost, it sends the operation again to finish it. order builds the operation from that node's status.
-func (a *app) changeMembership(ctx context.Context, f *operationFlags, op func(*admin.Status) (admin.Order, operationFunc)) error {
+func (a *app) changeMembership(ctx context.Context, f *operationFlags, op func(*admin.Status) (admin.Operation, operationFunc)) error {
 	try := func(f *operationFlags, again bool) (sent bool, err error) {
 		d, err := a.find(ctx, f.connectionFlags)
 		if err == nil && again {

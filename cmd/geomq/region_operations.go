@@ -29,11 +29,11 @@ If the drain is interrupted, for example by Ctrl-C, the logs are reopened. Use
   geomq region drain us-east --without ap-south`,
 		Args: arguments("REGION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			op := admin.DrainRegionOrder{Region: geo.Region(args[0]), Reason: f.reason}
+			op := admin.DrainRegionRequest{Region: geo.Region(args[0]), Reason: f.reason}
 			for _, r := range without {
 				op.Without = append(op.Without, geo.Region(r))
 			}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)
@@ -46,7 +46,7 @@ If the drain is interrupted, for example by Ctrl-C, the logs are reopened. Use
 
 func newFailover(a *app) *cobra.Command {
 	var f operationFlags
-	var op admin.FailoverOrder
+	var op admin.FailoverRequest
 	var from, to string
 	cmd := &cobra.Command{
 		Use:   "failover --from REGION",
@@ -89,7 +89,7 @@ stopped.` + operationHelp,
 			if _, err := op.In(); err != nil {
 				return &usageError{err}
 			}
-			_, err = a.execute(cmd.Context(), d, &f, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			_, err = a.execute(cmd.Context(), d, &f, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 			return err
 		},
 	}
@@ -142,8 +142,8 @@ verified that they are stopped.` + operationHelp,
   geomq failback us-east --yes`,
 		Args: arguments("REGION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			op := admin.FailbackOrder{Region: geo.Region(args[0]), Stopped: stopped, Reason: f.reason}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			op := admin.FailbackRequest{Region: geo.Region(args[0]), Stopped: stopped, Reason: f.reason}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)

@@ -22,8 +22,8 @@ return.` + operationHelp,
 		Example: `  geomq region promote us-east us-east-2 --without us-east-1 --reason "its machine is dead"`,
 		Args:    arguments("REGION", "NODE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			op := admin.PromoteOrder{Region: geo.Region(args[0]), Node: args[1], Without: without, Stopped: stopped, Reason: f.reason}
-			return a.runOperation(cmd, &f, op, func(dry bool) admin.Order { op.DryRun = dry; return op })
+			op := admin.PromoteRequest{Region: geo.Region(args[0]), Node: args[1], Without: without, Stopped: stopped, Reason: f.reason}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
 		},
 	}
 	f.flags(cmd)

@@ -20,7 +20,7 @@ const (
 func newRebuild(a *app) *cobra.Command {
 	var f operationFlags
 	var without []string
-	var op admin.RebuildRegionOrder
+	var op admin.RebuildRegionRequest
 	cmd := &cobra.Command{
 		Use:   "rebuild REGION",
 		Short: "Rebuild a region's data from the other regions",
@@ -64,15 +64,15 @@ more. The messages then go to the ledger.` + operationHelp,
 
 // rebuild sets the region's data aside if requested, and waits until it has caught up. Waiting changes nothing, so it
 // needs no confirmation.
-func (a *app) rebuild(ctx context.Context, f *operationFlags, op admin.RebuildRegionOrder) error {
+func (a *app) rebuild(ctx context.Context, f *operationFlags, op admin.RebuildRegionRequest) error {
 	d, err := a.find(ctx, f.connectionFlags)
 	if err != nil {
 		return err
 	}
-	in := func(op admin.RebuildRegionOrder) operationFunc {
-		return func(dry bool) admin.Order { op.DryRun = dry; return op }
+	in := func(op admin.RebuildRegionRequest) operationFunc {
+		return func(dry bool) admin.Operation { op.DryRun = dry; return op }
 	}
-	wait := in(admin.RebuildRegionOrder{Region: op.Region})
+	wait := in(admin.RebuildRegionRequest{Region: op.Region})
 	if !op.SetAside {
 		yes := *f
 		yes.yes = true

@@ -62,7 +62,7 @@ const (
 	OwnStreams    Kind = "streams.own"    // the set of client-created streams changed; the last record applies
 	BucketDefined Kind = "bucket.defined" // a KV bucket's definition; Payload is a buckets.Definition
 	AlertTold     Kind = "alert.told"     // the webhook was notified of a problem or its resolution
-	RegionOrder   Kind = "region.order"   // an operation on a region ended; Payload is an admin.OrderRecord
+	RegionOrder   Kind = "region.order"   // an operation on a region ended; Payload is an admin.OperationRecord
 	OrderGiven    Kind = "order.given"    // any other operation ended; see Once
 
 	// These kinds are internal and not shown to operators.

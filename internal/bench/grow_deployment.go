@@ -115,7 +115,7 @@ func (d *growDeployment) create(ctx context.Context) (time.Duration, error) {
 	var wg sync.WaitGroup
 	slots, failed := make(chan struct{}, createConcurrency), make(chan error, 1)
 	for i := range d.size.Groups {
-		order := admin.CreateGroupOrder{
+		order := admin.CreateGroupRequest{
 			Name: fmt.Sprintf("group-%d", i+1), Topic: geo.Topic(growTopic(i%d.size.Logs) + ">"), Scope: group.Once,
 			AckWait: 30 * time.Second, MaxAckPending: 1000,
 		}

@@ -20,11 +20,11 @@ type Archive struct {
 	Recorder Recorder
 }
 
-var _ admin.OrderService = Archive{}
+var _ admin.AuditService = Archive{}
 
-// KeepOrder implements admin.OrderService. Each operation has its own key, so that interrupted ones remain visible.
+// KeepOrder implements admin.AuditService. Each operation has its own key, so that interrupted ones remain visible.
 // Region operations are rare and never expire.
-func (a Archive) KeepOrder(r admin.OrderRecord) {
+func (a Archive) KeepOrder(r admin.OperationRecord) {
 	payload, err := json.Marshal(r)
 	if err != nil {
 		a.Log.Error("could not record an operation", "order", r.String(), "error", err)

@@ -206,7 +206,7 @@ func (w *logWorker) show(ctx context.Context, m schedule.Waiting) (admin.Delayed
 }
 
 // DropLater implements admin.DelayedService.
-func (o Operations) DropLater(ctx context.Context, op admin.DropLaterOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) DropLater(ctx context.Context, op admin.DropDelayedRequest, report admin.Report) (admin.Outcome, error) {
 	id, err := geo.ParseCommitLog(op.Log)
 	if err != nil {
 		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)

@@ -15,7 +15,7 @@ import (
 )
 
 // AddRegion implements admin.Operator.
-func (cmds *Commands) AddRegion(ctx context.Context, req admin.AddRegionOrder, report admin.Report) (admin.Outcome, error) {
+func (cmds *Commands) AddRegion(ctx context.Context, req admin.AddRegionRequest, report admin.Report) (admin.Outcome, error) {
 	ctrl := cmds.ctrl
 	if err := cmds.may(ctx); err != nil {
 		return admin.Outcome{}, err

@@ -27,7 +27,7 @@ var errSuperseded = errors.New("another decision was made in the meantime")
 type Commands struct{ ctrl *Controller }
 
 // RebuildRegion implements admin.Operator.
-func (cmds *Commands) RebuildRegion(ctx context.Context, req admin.RebuildRegionOrder, report admin.Report) (admin.Outcome, error) {
+func (cmds *Commands) RebuildRegion(ctx context.Context, req admin.RebuildRegionRequest, report admin.Report) (admin.Outcome, error) {
 	r := &rebuild{cmds, lifecycle.NewSteps(report, req.DryRun), req}
 	return r.run(ctx)
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // DrainRegion implements admin.Operator.
-func (cmds *Commands) DrainRegion(ctx context.Context, req admin.DrainRegionOrder, report admin.Report) (admin.Outcome, error) {
+func (cmds *Commands) DrainRegion(ctx context.Context, req admin.DrainRegionRequest, report admin.Report) (admin.Outcome, error) {
 	d := &drain{Commands: cmds, req: req, steps: lifecycle.NewSteps(report, req.DryRun)}
 	if err := cmds.may(ctx); err != nil {
 		return admin.Outcome{}, err
@@ -57,7 +57,7 @@ func (cmds *Commands) beginDrain() (end func(), err error) {
 // drain is one operation that hands over the local region's work.
 type drain struct {
 	*Commands
-	req     admin.DrainRegionOrder
+	req     admin.DrainRegionRequest
 	steps   lifecycle.Steps
 	to      geo.Region // the failover region
 	entries uint64     // entries that other regions lacked

@@ -16,7 +16,7 @@ import (
 )
 
 // Failover implements admin.Operator.
-func (cmds *Commands) Failover(ctx context.Context, req admin.FailoverOrder, report admin.Report) (admin.Outcome, error) {
+func (cmds *Commands) Failover(ctx context.Context, req admin.FailoverRequest, report admin.Report) (admin.Outcome, error) {
 	ctrl := cmds.ctrl
 	if err := cmds.may(ctx); err != nil {
 		return admin.Outcome{}, err
@@ -55,7 +55,7 @@ func (cmds *Commands) Failover(ctx context.Context, req admin.FailoverOrder, rep
 
 // mayTakeOver returns an error if the failover is not allowed, and the override for voters that the operator has
 // declared stopped.
-func (cmds *Commands) mayTakeOver(now states.Decision, req admin.FailoverOrder) (*vote.Override, error) {
+func (cmds *Commands) mayTakeOver(now states.Decision, req admin.FailoverRequest) (*vote.Override, error) {
 	ctrl := cmds.ctrl
 	var silent []geo.Region
 	var serves bool
@@ -94,7 +94,7 @@ func overrule(voters int, silent []geo.Region, stopped bool, reason string) (*vo
 }
 
 // Failback implements admin.Operator.
-func (cmds *Commands) Failback(ctx context.Context, req admin.FailbackOrder, report admin.Report) (admin.Outcome, error) {
+func (cmds *Commands) Failback(ctx context.Context, req admin.FailbackRequest, report admin.Report) (admin.Outcome, error) {
 	ctrl := cmds.ctrl
 	if err := cmds.may(ctx); err != nil {
 		return admin.Outcome{}, err

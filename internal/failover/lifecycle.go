@@ -14,7 +14,7 @@ type Operations struct {
 }
 
 // AddRegion implements admin.Operator.
-func (o Operations) AddRegion(ctx context.Context, req admin.AddRegionOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) AddRegion(ctx context.Context, req admin.AddRegionRequest, report admin.Report) (admin.Outcome, error) {
 	defer o.ctrl.Registry.Hold()()
 	out, err := o.Commands.AddRegion(ctx, req, report)
 	if err == nil {
@@ -24,7 +24,7 @@ func (o Operations) AddRegion(ctx context.Context, req admin.AddRegionOrder, rep
 }
 
 // DrainRegion implements admin.Operator.
-func (o Operations) DrainRegion(ctx context.Context, req admin.DrainRegionOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) DrainRegion(ctx context.Context, req admin.DrainRegionRequest, report admin.Report) (admin.Outcome, error) {
 	out, err := o.Commands.DrainRegion(ctx, req, report)
 	if err == nil {
 		o.Features.Describe(ctx, lifecycle.NewSteps(report, req.DryRun), lifecycle.Operation{Kind: lifecycle.RegionDrain, Region: req.Region})
@@ -33,7 +33,7 @@ func (o Operations) DrainRegion(ctx context.Context, req admin.DrainRegionOrder,
 }
 
 // RebuildRegion implements admin.Operator.
-func (o Operations) RebuildRegion(ctx context.Context, req admin.RebuildRegionOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) RebuildRegion(ctx context.Context, req admin.RebuildRegionRequest, report admin.Report) (admin.Outcome, error) {
 	if !req.SetAside || o.ctrl.Restart.Requested() {
 		return o.Commands.RebuildRegion(ctx, req, report)
 	}

@@ -19,7 +19,7 @@ import (
 type rebuild struct {
 	*Commands
 	steps lifecycle.Steps
-	admin.RebuildRegionOrder
+	admin.RebuildRegionRequest
 }
 
 func (r *rebuild) run(ctx context.Context) (admin.Outcome, error) {

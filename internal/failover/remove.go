@@ -16,7 +16,7 @@ import (
 )
 
 // RemoveRegion implements admin.Operator.
-func (o Operations) RemoveRegion(ctx context.Context, req admin.RemoveRegionOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) RemoveRegion(ctx context.Context, req admin.RemoveRegionRequest, report admin.Report) (admin.Outcome, error) {
 	ctrl := o.ctrl
 	may := o.may
 	if req.Region == ctrl.Config.Region {
@@ -62,7 +62,7 @@ func (o Operations) RemoveRegion(ctx context.Context, req admin.RemoveRegionOrde
 }
 
 // prepareRemoval returns once the deployment no longer depends on the region, except for accepted losses.
-func (o Operations) prepareRemoval(ctx context.Context, c *change, req admin.RemoveRegionOrder) (entries uint64, err error) {
+func (o Operations) prepareRemoval(ctx context.Context, c *change, req admin.RemoveRegionRequest) (entries uint64, err error) {
 	local := o.ctrl.Config.Region
 	op := lifecycle.Operation{Kind: lifecycle.RegionRemove, Region: req.Region, AcceptLoss: req.AcceptLoss, Without: req.Without}
 	if req.Region == local {
@@ -101,7 +101,7 @@ func (o Operations) vacate(ctx context.Context, s lifecycle.Steps, op lifecycle.
 		return 0, err
 	}
 	if !ctrl.Drained() || ctrl.Decisions.Of(op.Region).State != states.Drained {
-		out, err := o.Commands.DrainRegion(ctx, admin.DrainRegionOrder{Region: op.Region, Without: op.Without, Reason: reason, DryRun: s.Dry}, s.Report)
+		out, err := o.Commands.DrainRegion(ctx, admin.DrainRegionRequest{Region: op.Region, Without: op.Without, Reason: reason, DryRun: s.Dry}, s.Report)
 		if err != nil {
 			return 0, err
 		}
@@ -125,7 +125,7 @@ func (o Operations) vacate(ctx context.Context, s lifecycle.Steps, op lifecycle.
 
 // prepareUnreachable checks that an unreachable region may be removed, and waits until all other regions have the
 // longest copy of its logs.
-func (c *change) prepareUnreachable(ctx context.Context, req admin.RemoveRegionOrder) error {
+func (c *change) prepareUnreachable(ctx context.Context, req admin.RemoveRegionRequest) error {
 	ctrl, region := c.ctrl, c.membership.Region
 	now := ctrl.Decisions.Of(region)
 	switch {

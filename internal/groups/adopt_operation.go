@@ -98,7 +98,7 @@ func logOf(d admin.Durable) geo.CommitLog {
 }
 
 // findDurables returns the consumers that op selects and a stream of their log. Both are nil if there are none.
-func (ad Adopter) findDurables(ctx context.Context, op admin.AdoptGroupOrder) (found []admin.Durable, log *logs.Log, err error) {
+func (ad Adopter) findDurables(ctx context.Context, op admin.AdoptGroupRequest) (found []admin.Durable, log *logs.Log, err error) {
 	found, failed := ad.survey(ctx, ad.Config.Regions, admin.DurableQuery{Name: op.Name, Team: op.Team, Log: op.Log})
 	var names []string
 	for _, d := range found {
@@ -127,7 +127,7 @@ func (ad Adopter) findDurables(ctx context.Context, op admin.AdoptGroupOrder) (f
 }
 
 // AdoptGroup implements admin.GroupAdopter. It records a group.Adoption, on which each region's work loop acts.
-func (ad Adopter) AdoptGroup(ctx context.Context, op admin.AdoptGroupOrder, report admin.Report) (admin.Outcome, error) {
+func (ad Adopter) AdoptGroup(ctx context.Context, op admin.AdoptGroupRequest, report admin.Report) (admin.Outcome, error) {
 	if err := ad.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}
@@ -175,7 +175,7 @@ func (ad Adopter) AdoptGroup(ctx context.Context, op admin.AdoptGroupOrder, repo
 
 // adoptingDefinition returns the group that replaces found. An existing group keeps its settings; a new one takes those of
 // the newest consumer.
-func (ad Adopter) adoptingDefinition(ctx context.Context, op admin.AdoptGroupOrder, known *group.Definition, log *logs.Log, found []admin.Durable) (*group.Definition, error) {
+func (ad Adopter) adoptingDefinition(ctx context.Context, op admin.AdoptGroupRequest, known *group.Definition, log *logs.Log, found []admin.Durable) (*group.Definition, error) {
 	clientOf := func(d admin.Durable) *group.Client {
 		return &group.Client{Stream: string(log.ID.Log), Consumer: op.Name, Config: d.Config, Created: d.Created.UnixNano()}
 	}
@@ -261,7 +261,7 @@ func floorsOf(g *group.Definition, found []admin.Durable) map[group.Part]geo.Off
 }
 
 // adoptionText describes the result of op for the plan.
-func adoptionText(op admin.AdoptGroupOrder, g *group.Definition, exists bool, on []*logs.Log, found []admin.Durable) string {
+func adoptionText(op admin.AdoptGroupRequest, g *group.Definition, exists bool, on []*logs.Log, found []admin.Durable) string {
 	text := fmt.Sprintf("group %s consumes %s and continues where the consumers of that name are", g.Name, g.Filter())
 	regions := map[string]int{} // by stream
 	for _, d := range found {

@@ -21,7 +21,7 @@ type Applications struct{ *Coordinator }
 
 // Delete deletes an application's group.
 func (a Applications) Delete(ctx context.Context, name string) error {
-	_, err := Operations{Coordinator: a.Coordinator, ForClient: true}.DeleteGroup(ctx, admin.DeleteGroupOrder{Name: name}, func(admin.Step) {})
+	_, err := Operations{Coordinator: a.Coordinator, ForClient: true}.DeleteGroup(ctx, admin.DeleteGroupRequest{Name: name}, func(admin.Step) {})
 	return err
 }
 

@@ -138,7 +138,7 @@ func (o Operations) DeadLetters(ctx context.Context, name string, limit int) ([]
 }
 
 // RepublishDead implements admin.GroupService.
-func (o Operations) RepublishDead(ctx context.Context, op admin.RepublishDeadOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) RepublishDead(ctx context.Context, op admin.RepublishDeadRequest, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}
@@ -147,7 +147,7 @@ func (o Operations) RepublishDead(ctx context.Context, op admin.RepublishDeadOrd
 }
 
 // RetryDead implements admin.GroupRecoverer.
-func (o Operations) RetryDead(ctx context.Context, op admin.RetryDeadOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) RetryDead(ctx context.Context, op admin.RetryDeadRequest, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}

@@ -76,7 +76,7 @@ func (ad Adopter) listDurables() (names []admin.DurableName) {
 	for _, d := range all {
 		name := admin.DurableName{Region: ad.Config.Region, Node: ad.Config.Node, Log: d.Log.Log, Team: d.Team, Name: d.Name, Replica: d.Log.Origin != ad.Config.Region}
 		// Clients choose these names, and status prints them in a command for the operator's shell.
-		_, invalid := admin.AdoptGroupOrder{Name: d.Name, Team: d.Team}.In()
+		_, invalid := admin.AdoptGroupRequest{Name: d.Name, Team: d.Team}.In()
 		if replicated[name.Log] && d.Log.Origin != logs.ViewRegion && invalid == nil && !seen[name] {
 			names, seen[name] = append(names, name), true
 		}

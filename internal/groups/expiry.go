@@ -152,7 +152,7 @@ func unacceptedLoss(g *group.Definition, s Share) uint64 {
 }
 
 // AcceptGroupLoss implements admin.GroupRecoverer.
-func (o Operations) AcceptGroupLoss(ctx context.Context, op admin.AcceptGroupLossOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) AcceptGroupLoss(ctx context.Context, op admin.AcceptGroupLossRequest, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}

@@ -38,7 +38,7 @@ type Operations struct {
 var _ admin.GroupService = Operations{}
 
 // CreateGroup implements admin.GroupService.
-func (o Operations) CreateGroup(ctx context.Context, op admin.CreateGroupOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) CreateGroup(ctx context.Context, op admin.CreateGroupRequest, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}
@@ -91,7 +91,7 @@ func (o Operations) CreateGroup(ctx context.Context, op admin.CreateGroupOrder, 
 }
 
 // DeleteGroup implements admin.GroupService.
-func (o Operations) DeleteGroup(ctx context.Context, op admin.DeleteGroupOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) DeleteGroup(ctx context.Context, op admin.DeleteGroupRequest, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}

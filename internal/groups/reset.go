@@ -16,7 +16,7 @@ import (
 
 // ResetGroup implements admin.GroupService. The selected parts start a new incarnation at another offset, and every region
 // discards their old positions.
-func (o Operations) ResetGroup(ctx context.Context, op admin.ResetGroupOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) ResetGroup(ctx context.Context, op admin.ResetGroupRequest, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}
@@ -118,7 +118,7 @@ func parts(log *logs.Log, g *group.Definition, region geo.Region) []group.Part {
 }
 
 // resetTo returns the offset after which the group resumes, and the log's last offset.
-func (o Operations) resetTo(ctx context.Context, held logs.Stored, g *group.Definition, op admin.ResetGroupOrder) (floor, end geo.Offset, err error) {
+func (o Operations) resetTo(ctx context.Context, held logs.Stored, g *group.Definition, op admin.ResetGroupRequest) (floor, end geo.Offset, err error) {
 	extent, err := held.Extent(ctx)
 	if err != nil {
 		return 0, 0, err
@@ -127,7 +127,7 @@ func (o Operations) resetTo(ctx context.Context, held logs.Stored, g *group.Defi
 	return floor, extent.Last, err
 }
 
-func (o Operations) resetIn(ctx context.Context, held logs.Stored, extent geo.Extent, g *group.Definition, op admin.ResetGroupOrder) (geo.Offset, error) {
+func (o Operations) resetIn(ctx context.Context, held logs.Stored, extent geo.Extent, g *group.Definition, op admin.ResetGroupRequest) (geo.Offset, error) {
 	id := held.ID()
 	switch {
 	case op.Like != "":

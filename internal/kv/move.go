@@ -37,7 +37,7 @@ type closed struct {
 }
 
 // MoveBucket implements admin.BucketService.
-func (o Operations) MoveBucket(ctx context.Context, op admin.MoveBucketOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) MoveBucket(ctx context.Context, op admin.MoveBucketRequest, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}
@@ -84,7 +84,7 @@ func (o Operations) lookup(bucket geo.Bucket) (Definition, error) {
 }
 
 // movable rejects a move that would lose data without the operator's consent.
-func (o Operations) movable(ctx context.Context, d Definition, op admin.MoveBucketOrder) error {
+func (o Operations) movable(ctx context.Context, d Definition, op admin.MoveBucketRequest) error {
 	if err := o.checkCreate(ctx, Definition{Bucket: d.Bucket, Home: op.Home}); err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (o Operations) movable(ctx context.Context, d Definition, op admin.MoveBuck
 }
 
 // move creates the bucket's next log, which is not yet writable.
-func (o Operations) move(ctx context.Context, s lifecycle.Steps, d Definition, op admin.MoveBucketOrder) (next Definition, err error) {
+func (o Operations) move(ctx context.Context, s lifecycle.Steps, d Definition, op admin.MoveBucketRequest) (next Definition, err error) {
 	log, through := o.Workers.Find(d.Log()), geo.Offset(0)
 	if op.Lost {
 		through, err = o.longestCopy(ctx, d, log)
@@ -219,7 +219,7 @@ func (mgr *Manager) close(ctx context.Context, m *nats.Msg) []byte {
 }
 
 // copyInto creates the bucket's new log in this region. An incomplete log from an earlier attempt is replaced.
-func (o Operations) copyInto(ctx context.Context, from logs.Stored, d Definition, op admin.MoveBucketOrder) (Definition, error) {
+func (o Operations) copyInto(ctx context.Context, from logs.Stored, d Definition, op admin.MoveBucketRequest) (Definition, error) {
 	extent, err := from.Extent(ctx)
 	if err != nil {
 		return d, err

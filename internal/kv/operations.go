@@ -21,7 +21,7 @@ type Operations struct{ *Manager }
 var _ admin.BucketService = Operations{}
 
 // CreateBucket implements admin.BucketService.
-func (o Operations) CreateBucket(ctx context.Context, op admin.CreateBucketOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) CreateBucket(ctx context.Context, op admin.CreateBucketRequest, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}
@@ -208,7 +208,7 @@ func (o Operations) availableIn(ctx context.Context, region geo.Region, d Defini
 }
 
 // DeleteBucket implements admin.BucketService.
-func (o Operations) DeleteBucket(ctx context.Context, op admin.DeleteBucketOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) DeleteBucket(ctx context.Context, op admin.DeleteBucketRequest, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}

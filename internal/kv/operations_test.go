@@ -38,11 +38,11 @@ func TestTeamBucketOfTheSameNameBlocksCreationButNotAMove(t *testing.T) {
 		Definitions: &Definitions{}, Config: &configs.Config{Region: "us-east"}, Broker: b, Lead: soleLead{}, Workers: everyLog{},
 		Capacity: logs.StandaloneRole{}, ClientStreams: clientStreams{{Region: "ap-south", Streams: []string{"shop/KV_conf"}}},
 	})}
-	_, err = o.CreateBucket(t.Context(), admin.CreateBucketOrder{Bucket: "conf", Home: "us-east", DryRun: true}, func(admin.Step) {})
+	_, err = o.CreateBucket(t.Context(), admin.CreateBucketRequest{Bucket: "conf", Home: "us-east", DryRun: true}, func(admin.Step) {})
 	if !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "team shop") {
 		t.Errorf("create: got %v, want a refusal that names the team", err)
 	}
-	if err := o.movable(t.Context(), Definition{Bucket: "conf", Home: "eu-west"}, admin.MoveBucketOrder{Bucket: "conf", Home: "us-east", Lost: true}); err != nil {
+	if err := o.movable(t.Context(), Definition{Bucket: "conf", Home: "eu-west"}, admin.MoveBucketRequest{Bucket: "conf", Home: "us-east", Lost: true}); err != nil {
 		t.Errorf("move: %v", err)
 	}
 }

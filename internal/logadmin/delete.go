@@ -40,7 +40,7 @@ func (svc *Service) erasable(ctx context.Context, stream string) (*logs.Log, err
 }
 
 // Delete implements admin.Operator.
-func (svc *Service) Delete(ctx context.Context, op admin.DeleteOrder, report admin.Report) (admin.Outcome, error) {
+func (svc *Service) Delete(ctx context.Context, op admin.DeleteRequest, report admin.Report) (admin.Outcome, error) {
 	log, err := svc.erasable(ctx, op.Log)
 	if err != nil {
 		return admin.Outcome{}, err

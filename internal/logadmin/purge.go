@@ -18,7 +18,7 @@ import (
 
 // Purge implements admin.Operator. Offsets refer to one queue. A subject may occur in any queue and among delayed
 // messages, so a purge by subject that names no queue covers all current and former queues in this region.
-func (svc *Service) Purge(ctx context.Context, op admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
+func (svc *Service) Purge(ctx context.Context, op admin.PurgeRequest, report admin.Report) (admin.Outcome, error) {
 	id, err := geo.ParseCommitLog(op.Log)
 	if err != nil {
 		return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
@@ -86,7 +86,7 @@ func (svc *Service) delayLogs(id geo.CommitLog) (found []geo.CommitLog) {
 func byQueue(a, b geo.CommitLog) int { return cmp.Compare(a.Queue, b.Queue) }
 
 // purgeAll purges each queue on its leader. A failure does not stop the remaining queues.
-func (svc *Service) purgeAll(ctx context.Context, queues []geo.CommitLog, op admin.PurgeOrder, report admin.Report) (all admin.Outcome, err error) {
+func (svc *Service) purgeAll(ctx context.Context, queues []geo.CommitLog, op admin.PurgeRequest, report admin.Report) (all admin.Outcome, err error) {
 	var failed []error
 	whole := op.Log
 	for _, id := range queues {
@@ -120,7 +120,7 @@ func (svc *Service) purgeAll(ctx context.Context, queues []geo.CommitLog, op adm
 }
 
 // purgeRemote forwards the purge of a queue to the node that leads it.
-func (svc *Service) purgeRemote(ctx context.Context, op admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
+func (svc *Service) purgeRemote(ctx context.Context, op admin.PurgeRequest, report admin.Report) (admin.Outcome, error) {
 	peer, err := svc.Peers.Holder(ctx, svc.Config.Region)
 	if err != nil {
 		return admin.Outcome{}, err
@@ -130,7 +130,7 @@ func (svc *Service) purgeRemote(ctx context.Context, op admin.PurgeOrder, report
 }
 
 // purge purges one queue. It trims the oldest entries, or deletes those that match a subject.
-func (svc *Service) purge(ctx context.Context, order admin.PurgeOrder, report admin.Report) (admin.Outcome, error) {
+func (svc *Service) purge(ctx context.Context, order admin.PurgeRequest, report admin.Report) (admin.Outcome, error) {
 	log, err := svc.erasable(ctx, order.Log)
 	if err != nil {
 		return admin.Outcome{}, err

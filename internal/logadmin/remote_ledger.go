@@ -64,7 +64,7 @@ func (l remoteLedger) Each(ctx context.Context, f ledger.Filter, each func(ledge
 
 // MarkRepublished marks a record as republished.
 func (l remoteLedger) MarkRepublished(ctx context.Context, id, as string, at time.Time) error {
-	_, err := l.client.Do(ctx, admin.RepublishOrder{Region: l.region, Node: l.node, Elsewhere: []admin.Republished{{ID: id, As: as, At: at}}}, nil)
+	_, err := l.client.Do(ctx, admin.RepublishRequest{Region: l.region, Node: l.node, Elsewhere: []admin.Republished{{ID: id, As: as, At: at}}}, nil)
 	if err != nil {
 		return fmt.Errorf("republished as %s, but could not record that on %s: %w", as, l.node, err)
 	}

@@ -22,7 +22,7 @@ const publishTimeout = 5 * time.Second
 
 // Republish implements admin.Operator. It publishes ledger entries, with their keys, to this region's own log of the
 // same name.
-func (l Ledger) Republish(ctx context.Context, op admin.RepublishOrder, report admin.Report) (admin.Outcome, error) {
+func (l Ledger) Republish(ctx context.Context, op admin.RepublishRequest, report admin.Report) (admin.Outcome, error) {
 	remote := l.Config.Broker.Elects() && op.Node != "" && op.Node != l.Config.Node
 	switch {
 	case len(op.Elsewhere) == 0:
@@ -91,7 +91,7 @@ type ledgerStore interface {
 }
 
 // pending returns the selected IDs that have not been republished.
-func pending(ctx context.Context, from ledgerStore, op admin.RepublishOrder) ([]string, error) {
+func pending(ctx context.Context, from ledgerStore, op admin.RepublishRequest) ([]string, error) {
 	var ids []string
 	for _, id := range op.IDs {
 		record, err := from.Show(ctx, id)
@@ -236,7 +236,7 @@ func republishedHeader(record *ledger.Record, keyed bool) []byte {
 }
 
 // markRemote marks entries that another region has republished.
-func (l Ledger) markRemote(ctx context.Context, op admin.RepublishOrder, s lifecycle.Steps) (admin.Outcome, error) {
+func (l Ledger) markRemote(ctx context.Context, op admin.RepublishRequest, s lifecycle.Steps) (admin.Outcome, error) {
 	n := uint64(len(op.Elsewhere))
 	outcome := admin.Outcome{Entries: n, Text: fmt.Sprintf("%d entries were republished elsewhere", n)}
 	err := s.Do(ctx, "mark as republished", n, "", func(ctx context.Context, done func(uint64)) error {

@@ -19,7 +19,7 @@ type RetiredOperations struct{ *RetiredLogs }
 
 // RetireLog implements admin.Retirer. The retirement is stored with the log's streams, where any node that opens them
 // finds it, until the log is removed from the configuration.
-func (o RetiredOperations) RetireLog(ctx context.Context, op admin.RetireOrder, report admin.Report) (admin.Outcome, error) {
+func (o RetiredOperations) RetireLog(ctx context.Context, op admin.RetireRequest, report admin.Report) (admin.Outcome, error) {
 	s := lifecycle.NewSteps(report, op.DryRun)
 	if err := o.checkTarget(op.Node); err != nil {
 		return admin.Outcome{}, err
@@ -42,7 +42,7 @@ func (o RetiredOperations) RetireLog(ctx context.Context, op admin.RetireOrder, 
 		return nil
 	})
 	if err == nil && op.Node == "" {
-		err = o.forward(ctx, s, func(node string) admin.Order { op.Node = node; return op })
+		err = o.forward(ctx, s, func(node string) admin.Operation { op.Node = node; return op })
 	}
 	if err != nil || op.Undo || op.Node != "" {
 		return admin.Outcome{Text: fmt.Sprintf("%s accepts messages in %s again", op.Log, op.Region)}, err
@@ -72,7 +72,7 @@ func (o RetiredOperations) RetireLog(ctx context.Context, op admin.RetireOrder, 
 
 // retireUnconfigured retires a log that is no longer configured. It already rejects producers, so what remains is to
 // check that other regions have its entries.
-func (o RetiredOperations) retireUnconfigured(ctx context.Context, op admin.RetireOrder, s lifecycle.Steps) (admin.Outcome, error) {
+func (o RetiredOperations) retireUnconfigured(ctx context.Context, op admin.RetireRequest, s lifecycle.Steps) (admin.Outcome, error) {
 	held, err := o.Broker.CommitLogs(ctx)
 	if err != nil {
 		return admin.Outcome{}, err
@@ -202,7 +202,7 @@ func (o RetiredOperations) checkTarget(node string) error {
 }
 
 // forward repeats an operation on the other nodes of a region that elects its master.
-func (o RetiredOperations) forward(ctx context.Context, s lifecycle.Steps, op func(node string) admin.Order) error {
+func (o RetiredOperations) forward(ctx context.Context, s lifecycle.Steps, op func(node string) admin.Operation) error {
 	for _, name := range logs.Siblings(o.Config) {
 		node := string(name)
 		err := s.Do(ctx, "repeat on "+node, 0, "", func(ctx context.Context, _ func(uint64)) error {

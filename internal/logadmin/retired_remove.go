@@ -15,7 +15,7 @@ import (
 )
 
 // RemoveLog implements admin.Retirer.
-func (o RetiredOperations) RemoveLog(ctx context.Context, req admin.RemoveLogOrder, report admin.Report) (admin.Outcome, error) {
+func (o RetiredOperations) RemoveLog(ctx context.Context, req admin.RemoveLogRequest, report admin.Report) (admin.Outcome, error) {
 	s := lifecycle.NewSteps(report, req.DryRun)
 	if err := o.checkTarget(req.Node); err != nil {
 		return admin.Outcome{}, err
@@ -54,12 +54,12 @@ func (o RetiredOperations) RemoveLog(ctx context.Context, req admin.RemoveLogOrd
 		})
 	}
 	if req.Node == "" {
-		err = o.forward(ctx, s, func(node string) admin.Order { req.Node = node; return req })
+		err = o.forward(ctx, s, func(node string) admin.Operation { req.Node = node; return req })
 	}
 	return out, err
 }
 
-func (o RetiredOperations) describeRemoval(ctx context.Context, s lifecycle.Steps, req admin.RemoveLogOrder) error {
+func (o RetiredOperations) describeRemoval(ctx context.Context, s lifecycle.Steps, req admin.RemoveLogRequest) error {
 	held, err := o.Broker.CommitLogs(ctx)
 	if err != nil {
 		return err

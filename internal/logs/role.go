@@ -46,7 +46,7 @@ type ClientPolicy interface {
 func (StandaloneRole) Run(context.Context) {}
 
 // Promote implements admin.Promoter.
-func (StandaloneRole) Promote(_ context.Context, op admin.PromoteOrder, _ admin.Report) (admin.Outcome, error) {
+func (StandaloneRole) Promote(_ context.Context, op admin.PromoteRequest, _ admin.Report) (admin.Outcome, error) {
 	return admin.Outcome{}, fmt.Errorf("%w: the nodes of %s form a cluster, and do not elect a master", admin.ErrRefused, op.Region)
 }
 

@@ -23,7 +23,7 @@ type Operations struct{ *Migrator }
 
 // TakeLog implements admin.Migrator. Once the state is recorded, the migration continues even if the operation is
 // cancelled.
-func (o Operations) TakeLog(ctx context.Context, op admin.TakeOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) TakeLog(ctx context.Context, op admin.MigrateRequest, report admin.Report) (admin.Outcome, error) {
 	t, s, err := o.find(ctx, op)
 	if err != nil {
 		return admin.Outcome{}, err
@@ -50,7 +50,7 @@ func (o Operations) TakeLog(ctx context.Context, op admin.TakeOrder, report admi
 }
 
 // find returns the migration of op's log and its stored state.
-func (o Operations) find(ctx context.Context, op admin.TakeOrder) (*migration, state, error) {
+func (o Operations) find(ctx context.Context, op admin.MigrateRequest) (*migration, state, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
 		return nil, state{}, err
 	}
@@ -71,7 +71,7 @@ func (o Operations) find(ctx context.Context, op admin.TakeOrder) (*migration, s
 }
 
 // unconfigured returns an error that explains how to configure the missing log.
-func (o Operations) unconfigured(ctx context.Context, op admin.TakeOrder) error {
+func (o Operations) unconfigured(ctx context.Context, op admin.MigrateRequest) error {
 	topics := "the stream's subjects"
 	if from, err := dial(op.From, streamOf(op), op.Access); err == nil {
 		defer from.close()
@@ -83,7 +83,7 @@ func (o Operations) unconfigured(ctx context.Context, op admin.TakeOrder) error 
 		admin.ErrNotFound, op.Region, op.Log, op.Log, topics)
 }
 
-func streamOf(op admin.TakeOrder) string {
+func streamOf(op admin.MigrateRequest) string {
 	if op.Stream != "" {
 		return op.Stream
 	}
@@ -91,7 +91,7 @@ func streamOf(op admin.TakeOrder) string {
 }
 
 // begin starts or resumes the migration, and cuts over if op requests it.
-func (mig *migration) begin(ctx context.Context, p lifecycle.Steps, s state, op admin.TakeOrder) (admin.Outcome, error) {
+func (mig *migration) begin(ctx context.Context, p lifecycle.Steps, s state, op admin.MigrateRequest) (admin.Outcome, error) {
 	next := s
 	if op.From != "" {
 		next.From, next.Stream = op.From, streamOf(op)
@@ -156,7 +156,7 @@ func (mig *migration) preflight(ctx context.Context, s state, info *jetstream.St
 }
 
 // execute records next and waits until the log has caught up.
-func (mig *migration) execute(ctx context.Context, p lifecycle.Steps, next state, op admin.TakeOrder, from *source, info *jetstream.StreamInfo) (admin.Outcome, error) {
+func (mig *migration) execute(ctx context.Context, p lifecycle.Steps, next state, op admin.MigrateRequest, from *source, info *jetstream.StreamInfo) (admin.Outcome, error) {
 	total, id := info.State.Msgs, mig.log.ID
 	note := fmt.Sprintf("offsets %d to %d, %s", info.State.FirstSeq, info.State.LastSeq, megabytes(info.State.Bytes))
 	err := p.Do(ctx, "close "+id.Stream()+" to producers", 0, "", func(ctx context.Context, _ func(uint64)) error { return mig.record(ctx, next) })
@@ -298,7 +298,7 @@ func (mig *migration) opened(p lifecycle.Steps, s state, subjects []string) (adm
 }
 
 // moveConsumersAgain handles a repeated cut-over. The stream's consumers may have advanced since the first.
-func (mig *migration) moveConsumersAgain(ctx context.Context, p lifecycle.Steps, s state, op admin.TakeOrder) (admin.Outcome, error) {
+func (mig *migration) moveConsumersAgain(ctx context.Context, p lifecycle.Steps, s state, op admin.MigrateRequest) (admin.Outcome, error) {
 	if !op.CutOver {
 		return admin.Outcome{}, fmt.Errorf("%w: %s has taken over %s already, up to offset %d", admin.ErrRefused, mig.log.ID, s.of(), s.Last)
 	}

@@ -22,7 +22,7 @@ type Operations struct{ *Manager }
 
 // Queues implements admin.QueueOperator. Once the decision is stored, the queues' leaders complete the change even if
 // the operation is cancelled.
-func (o Operations) Queues(ctx context.Context, op admin.QueuesOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) Queues(ctx context.Context, op admin.QueuesRequest, report admin.Report) (admin.Outcome, error) {
 	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}
@@ -73,7 +73,7 @@ func (o Operations) Queues(ctx context.Context, op admin.QueuesOrder, report adm
 }
 
 // wanted returns the log that op names and its new layout, which is validated like a configuration.
-func (o Operations) wanted(op admin.QueuesOrder) (log configs.Log, next geo.Spread, err error) {
+func (o Operations) wanted(op admin.QueuesRequest) (log configs.Log, next geo.Spread, err error) {
 	cfg := *o.Settings.Current()
 	at := slices.IndexFunc(cfg.Logs, func(l configs.Log) bool {
 		return l.Name == op.Log && slices.Contains(l.Regions, o.Config.Region)

@@ -15,7 +15,7 @@ import (
 
 // Even implements admin.QueueOperator. It moves queue copies one at a time until each origin's queues are spread evenly
 // over the reachable brokers. Leadership of replicated queues is balanced automatically.
-func (o Operations) Even(ctx context.Context, op admin.EvenOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) Even(ctx context.Context, op admin.RebalanceRequest, report admin.Report) (admin.Outcome, error) {
 	reachable, err := o.Broker.Neighbours()
 	if err != nil {
 		return admin.Outcome{}, err

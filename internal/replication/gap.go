@@ -16,7 +16,7 @@ import (
 
 // AcceptGap implements admin.ReplicaOperator. It refuses offsets that a reachable region has, or that have not been
 // written yet.
-func (o Operations) AcceptGap(ctx context.Context, op admin.AcceptGapOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) AcceptGap(ctx context.Context, op admin.AcceptGapRequest, report admin.Report) (admin.Outcome, error) {
 	c, held, err := o.find(ctx, op.Log)
 	if err != nil {
 		return admin.Outcome{}, err

@@ -17,7 +17,7 @@ import (
 type LagLimits struct{ Manager *Manager }
 
 // Admit implements admin.Operator.
-func (l LagLimits) Admit(ctx context.Context, op admin.AdmitOrder, report admin.Report) (admin.Outcome, error) {
+func (l LagLimits) Admit(ctx context.Context, op admin.AdmitRequest, report admin.Report) (admin.Outcome, error) {
 	own, err := l.Manager.Local.Own(op.Log)
 	if err != nil {
 		return admin.Outcome{}, err

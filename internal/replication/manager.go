@@ -92,12 +92,12 @@ func (c *Copy) Tuner() Tuner { return c.manager.Tuning.Tuner(c.Log) }
 type Operations struct{ *Manager }
 
 // PauseLinks implements admin.ReplicaOperator.
-func (o Operations) PauseLinks(ctx context.Context, op admin.PauseLinksOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) PauseLinks(ctx context.Context, op admin.PauseLinksRequest, report admin.Report) (admin.Outcome, error) {
 	return o.Tuning.PauseLinks(ctx, op, report)
 }
 
 // SetLinks implements admin.ReplicaOperator.
-func (o Operations) SetLinks(ctx context.Context, op admin.SetLinksOrder, report admin.Report) (admin.Outcome, error) {
+func (o Operations) SetLinks(ctx context.Context, op admin.SetLinksRequest, report admin.Report) (admin.Outcome, error) {
 	return o.Tuning.SetLinks(ctx, op, report)
 }
 

@@ -83,7 +83,7 @@ func (tuner Tuner) Run(ctx context.Context) {
 }
 
 // PauseLinks implements the method of admin.ReplicaOperator.
-func (tn *Tuning) PauseLinks(ctx context.Context, op admin.PauseLinksOrder, report admin.Report) (admin.Outcome, error) {
+func (tn *Tuning) PauseLinks(ctx context.Context, op admin.PauseLinksRequest, report admin.Report) (admin.Outcome, error) {
 	named, err := tn.affectedLogs(op.From, op.To, op.Log)
 	if err != nil {
 		return admin.Outcome{}, err
@@ -112,7 +112,7 @@ func (tn *Tuning) PauseLinks(ctx context.Context, op admin.PauseLinksOrder, repo
 }
 
 // resume resumes the links that an operation names. If it names no log, pauses of individual logs end too.
-func (tn *Tuning) resume(ctx context.Context, op admin.PauseLinksOrder, named string, s lifecycle.Steps) (admin.Outcome, error) {
+func (tn *Tuning) resume(ctx context.Context, op admin.PauseLinksRequest, named string, s lifecycle.Steps) (admin.Outcome, error) {
 	if all := tn.overrides.at(overrideKey(control.LinkPaused, op.From, "")); op.Log != "" && len(all) > 0 {
 		return admin.Outcome{}, fmt.Errorf("%w: all logs of %s are paused until %s; resume them all: geomq link resume %s",
 			admin.ErrRefused, op.From, all[0].Until.Format(time.RFC3339), path(op.From, op.To, ""))

@@ -19,7 +19,7 @@ import (
 const maxOverrides = 10
 
 // SetLinks implements the method of admin.ReplicaOperator.
-func (tn *Tuning) SetLinks(ctx context.Context, op admin.SetLinksOrder, report admin.Report) (admin.Outcome, error) {
+func (tn *Tuning) SetLinks(ctx context.Context, op admin.SetLinksRequest, report admin.Report) (admin.Outcome, error) {
 	named, err := tn.affectedLogs(op.From, op.To, op.Log)
 	if err != nil {
 		return admin.Outcome{}, err
@@ -44,7 +44,7 @@ func (tn *Tuning) SetLinks(ctx context.Context, op admin.SetLinksOrder, report a
 
 // plan returns the overrides after an operation by record key, a description of the result, and the commands that undo
 // it. before holds the overrides of the operation's own record, and active also those of individual logs.
-func plan(op admin.SetLinksOrder, before, active []override) (after map[string][]override, how string, undo []string) {
+func plan(op admin.SetLinksRequest, before, active []override) (after map[string][]override, how string, undo []string) {
 	key := overrideKey(control.LinkSet, op.From, op.Log)
 	after = map[string][]override{}
 	if !op.Empty() {
@@ -67,7 +67,7 @@ func plan(op admin.SetLinksOrder, before, active []override) (after map[string][
 
 // lowered returns the rate limit of an operation's logs if the operation lowers it, and otherwise 0. A log without its
 // own limit shares that of its origin.
-func (tn *Tuning) lowered(op admin.SetLinksOrder, before []override, after map[string][]override) uint64 {
+func (tn *Tuning) lowered(op admin.SetLinksRequest, before []override, after map[string][]override) uint64 {
 	var shared uint64
 	if op.Log != "" {
 		shared = rateOf(tn.overrides.at(overrideKey(control.LinkSet, op.From, "")))
@@ -90,7 +90,7 @@ func rateOf(overrides []override) uint64 {
 }
 
 // newOverride returns the override that an operation creates.
-func newOverride(op admin.SetLinksOrder) override {
+func newOverride(op admin.SetLinksRequest) override {
 	s := override{At: time.Now().UTC().Truncate(time.Second), Reason: op.Reason, LinkSettings: op.LinkSettings}
 	if op.Seconds > 0 {
 		s.Until = s.At.Add(time.Duration(op.Seconds) * time.Second)
@@ -129,7 +129,7 @@ func listed(values map[string]string, dashes string) string {
 }
 
 // checkPriority refuses unknown logs, and priorities that would have no effect.
-func (tn *Tuning) checkPriority(op admin.SetLinksOrder, before []override) error {
+func (tn *Tuning) checkPriority(op admin.SetLinksRequest, before []override) error {
 	for _, log := range op.First {
 		if _, err := tn.affectedLogs(op.From, op.To, log); err != nil {
 			return err
@@ -152,7 +152,7 @@ func shared(throughput float64) string {
 }
 
 // describeThroughput reports the recent throughput for comparison with a new rate limit.
-func (tn *Tuning) describeThroughput(op admin.SetLinksOrder) string {
+func (tn *Tuning) describeThroughput(op admin.SetLinksRequest) string {
 	if op.MaxRate == 0 {
 		return ""
 	}
@@ -163,7 +163,7 @@ func (tn *Tuning) describeThroughput(op admin.SetLinksOrder) string {
 }
 
 // throughput returns the recent bytes per second of this node's links that an operation affects.
-func (tn *Tuning) throughput(op admin.SetLinksOrder) (rate float64) {
+func (tn *Tuning) throughput(op admin.SetLinksRequest) (rate float64) {
 	for _, c := range tn.Workers.Logs() {
 		if c.ID.Origin == op.From && !c.ID.Control() && !c.IsOwn() && (op.Log == "" || op.Log == c.ID.Log) {
 			rate += c.Link.Status().Flow.Wire

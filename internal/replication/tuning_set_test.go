@@ -22,7 +22,7 @@ func TestUndoOfUnset(t *testing.T) {
 		true:  {capped},
 		false: {"geomq link set us-east:eu-west --log AUDIT --compression s2", "geomq link set us-east:eu-west --credit 8MiB", capped},
 	} {
-		after, _, undo := plan(admin.SetLinksOrder{From: "us-east", To: "eu-west", Last: last}, before, state)
+		after, _, undo := plan(admin.SetLinksRequest{From: "us-east", To: "eu-west", Last: last}, before, state)
 		if !slices.Equal(undo, want) {
 			t.Errorf("undo command = %q, want %q", undo, want)
 		}

@@ -79,7 +79,7 @@ func boundedGroupWorkload(t *testing.T, r *Regions, ackWait time.Duration, pendi
 	if l.node, err = admin.NewClient(l.regions[1].Admin); err != nil {
 		t.Fatal(err)
 	}
-	order := admin.CreateGroupOrder{Name: l.group, Topic: Topic, Scope: group.Once, AckWait: ackWait, MaxAckPending: l.pending}
+	order := admin.CreateGroupRequest{Name: l.group, Topic: Topic, Scope: group.Once, AckWait: ackWait, MaxAckPending: l.pending}
 	if _, err := l.node.Do(t.Context(), order, nil); err != nil {
 		t.Fatal(err)
 	}

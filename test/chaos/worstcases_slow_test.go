@@ -139,7 +139,7 @@ func TestSlowRegionDiesDuringFailback(t *testing.T) {
 	var second outage
 	testkit.Await(t, time.Minute, func(ctx context.Context) error {
 		died := false
-		_, err := client.Do(ctx, admin.FailbackOrder{Region: "us-east"}, func(step admin.Step) {
+		_, err := client.Do(ctx, admin.FailbackRequest{Region: "us-east"}, func(step admin.Step) {
 			if !died && step.State == admin.StepRunning {
 				died, second = true, outageNow()
 				r.Kill(t, "us-east")

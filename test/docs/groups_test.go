@@ -11,19 +11,19 @@ func (fullBackend) Groups(context.Context) ([]admin.Group, error) {
 	return []admin.Group{{Name: "BILLING", Parts: []admin.GroupPart{{Log: "ORDERS@us-east", Region: "eu-west"}}}}, nil
 }
 
-func (fullBackend) CreateGroup(context.Context, admin.CreateGroupOrder, admin.Report) (admin.Outcome, error) {
+func (fullBackend) CreateGroup(context.Context, admin.CreateGroupRequest, admin.Report) (admin.Outcome, error) {
 	return admin.Outcome{}, admin.ErrRefused
 }
 
-func (fullBackend) DeleteGroup(context.Context, admin.DeleteGroupOrder, admin.Report) (admin.Outcome, error) {
+func (fullBackend) DeleteGroup(context.Context, admin.DeleteGroupRequest, admin.Report) (admin.Outcome, error) {
 	return admin.Outcome{}, admin.ErrRefused
 }
 
-func (fullBackend) ResetGroup(context.Context, admin.ResetGroupOrder, admin.Report) (admin.Outcome, error) {
+func (fullBackend) ResetGroup(context.Context, admin.ResetGroupRequest, admin.Report) (admin.Outcome, error) {
 	return admin.Outcome{}, admin.ErrRefused
 }
 
-func (fullBackend) RepublishDead(context.Context, admin.RepublishDeadOrder, admin.Report) (admin.Outcome, error) {
+func (fullBackend) RepublishDead(context.Context, admin.RepublishDeadRequest, admin.Report) (admin.Outcome, error) {
 	return admin.Outcome{}, admin.ErrRefused
 }
 

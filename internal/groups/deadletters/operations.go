@@ -67,7 +67,7 @@ func read(ctx context.Context, held logs.Stored, r geo.Range, name string) (foun
 
 // Republish publishes this region's dead letters under their original subjects, and deletes them. The plan names the
 // groups that will receive them.
-func (st *Store) Republish(ctx context.Context, op admin.RepublishDeadOrder, groups []*group.Definition, report admin.Report) (admin.Outcome, error) {
+func (st *Store) Republish(ctx context.Context, op admin.RepublishDeadRequest, groups []*group.Definition, report admin.Report) (admin.Outcome, error) {
 	n, err := st.resendAll(ctx, lifecycle.NewSteps(report, op.DryRun), op.Name, resender{
 		step: "republish the dead letters in %s", reason: "republished",
 		plan: func(_ *logs.Log, letters []admin.DeadLetter) (string, error) {

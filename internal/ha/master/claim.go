@@ -97,7 +97,7 @@ func (c *claim) end() {
 }
 
 // Promote implements admin.Promoter.
-func (c *claim) Promote(ctx context.Context, op admin.PromoteOrder, report admin.Report) (admin.Outcome, error) {
+func (c *claim) Promote(ctx context.Context, op admin.PromoteRequest, report admin.Report) (admin.Outcome, error) {
 	if op.Node != c.Config.Node {
 		return admin.Outcome{}, fmt.Errorf("%w: this is %s", admin.ErrElsewhere, c.Config.Node)
 	}

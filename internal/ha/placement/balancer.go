@@ -83,7 +83,7 @@ const (
 )
 
 // Drain implements admin.Drainer.
-func (b *Balancer) Drain(ctx context.Context, op admin.DrainOrder, report admin.Report) (admin.Outcome, error) {
+func (b *Balancer) Drain(ctx context.Context, op admin.DrainRequest, report admin.Report) (admin.Outcome, error) {
 	if op.Node != b.Config.Node {
 		return admin.Outcome{}, fmt.Errorf("%w: this is node %s, not %s; geomq broker ls lists the running nodes", admin.ErrElsewhere, b.Config.Node, op.Node)
 	}
@@ -108,7 +108,7 @@ func (b *Balancer) Drain(ctx context.Context, op admin.DrainOrder, report admin.
 	return admin.Outcome{Text: fmt.Sprintf("%s no longer leads anything and may be stopped; it returns to service when it is restarted, or with --undo", b.Config.Node)}, nil
 }
 
-func (b *Balancer) undrain(op admin.DrainOrder, report admin.Report) (admin.Outcome, error) {
+func (b *Balancer) undrain(op admin.DrainRequest, report admin.Report) (admin.Outcome, error) {
 	if op.DryRun {
 		report(admin.Step{Name: stepAgain, State: admin.StepPlanned})
 		return admin.Outcome{Text: b.Config.Node + " would return to service"}, nil
