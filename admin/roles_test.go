@@ -100,9 +100,9 @@ func TestEachRouteRequiresARole(t *testing.T) {
 	}
 	destroy := []string{"log/purge", "log/delete", "log/remove", "log/queues", "link/accept-gap", "group/delete", "bucket/delete", "region/promote", "region/remove", "region/rebuild"}
 	found := 0
-	for _, route := range regexp.MustCompile(`mux\.Handle(?:Func)?\((apiPath|orderPath|)\+?"([^"]+)"`).FindAllStringSubmatch(string(source), -1) {
+	for _, route := range regexp.MustCompile(`mux\.Handle(?:Func)?\((apiPath|operationPath|)\+?"([^"]+)"`).FindAllStringSubmatch(string(source), -1) {
 		found++
-		path := map[string]string{"apiPath": apiPath, "orderPath": operationPath}[route[1]] + route[2]
+		path := map[string]string{"apiPath": apiPath, "operationPath": operationPath}[route[1]] + route[2]
 		path = strings.NewReplacer("{stream}", "ORDERS@us-east", "{offset}", "1", "{name}", "BILLING", "{$}", "").Replace(path)
 		may := []string{"viewer", "operator", "root"}
 		switch {
@@ -112,7 +112,7 @@ func TestEachRouteRequiresARole(t *testing.T) {
 			may = nil
 		case slices.Contains(destroy, route[2]), strings.HasPrefix(route[2], "backup"): // a backup includes secrets
 			may = []string{"root"}
-		case route[1] == "orderPath":
+		case route[1] == "operationPath":
 			may = []string{"operator", "root"}
 		}
 		for _, user := range []string{"", "app", "viewer", "operator", "root"} {
