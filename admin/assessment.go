@@ -42,7 +42,7 @@ const (
 	ProblemLog         ProblemKind = "log"    // a log that does not accept entries
 	ProblemLink        ProblemKind = "link"   // a link that waits for an operator
 	ProblemDamage      ProblemKind = "damage" // missing or corrupt entries
-	TroubleGroup       ProblemKind = "group"  // a consumer group that is stuck or has lost messages
+	ProblemGroup       ProblemKind = "group"  // a consumer group that is stuck or has lost messages
 	ProblemDisk        ProblemKind = "disk"
 	ProblemRegion      ProblemKind = "region" // a region that is unreachable or has failed over
 	ProblemCertificate ProblemKind = "certificate"
@@ -56,7 +56,7 @@ const (
 const ProblemRisk ProblemKind = "risk"
 
 // problemKinds lists the other kinds, for the metric.
-var problemKinds = []ProblemKind{ProblemLog, ProblemLink, ProblemDamage, ProblemDisk, ProblemRegion, ProblemCertificate, ProblemLedger, TroubleGroup, ProblemConfiguration}
+var problemKinds = []ProblemKind{ProblemLog, ProblemLink, ProblemDamage, ProblemDisk, ProblemRegion, ProblemCertificate, ProblemLedger, ProblemGroup, ProblemConfiguration}
 
 // Problem is a problem that will not resolve itself soon.
 type Problem struct {

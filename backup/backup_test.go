@@ -164,7 +164,7 @@ func (r *region) backUp(t testing.TB, to string, keep int) *backup.Index {
 // copyOf restores a backup beside the deployment, and requires a result without differences.
 func copyOf(t testing.TB, dir, at string, index *backup.Index) *configs.Config {
 	t.Helper()
-	cfg, differences, err := restoring.Beside(t.Context(), dir, restoring.Config{Store: openStore(t, at), Index: index})
+	cfg, differences, err := restoring.Standalone(t.Context(), dir, restoring.Config{Store: openStore(t, at), Index: index})
 	if err != nil || len(differences) > 0 {
 		t.Fatalf("restore: %v, differences %v", err, differences)
 	}
@@ -261,7 +261,7 @@ func TestStandaloneCopyIsCompleteAndIsolated(t *testing.T) {
 	if ack := must(again.js.Publish(t.Context(), "orders.1", nil))(t); ack.Sequence <= 3010 {
 		t.Errorf("the copy's log continues at %d", ack.Sequence)
 	}
-	if _, _, err := restoring.Beside(t.Context(), to, restoring.Config{Store: openStore(t, at), Index: second}); !errors.Is(err, restoring.ErrNotEmpty) {
+	if _, _, err := restoring.Standalone(t.Context(), to, restoring.Config{Store: openStore(t, at), Index: second}); !errors.Is(err, restoring.ErrNotEmpty) {
 		t.Errorf("a second copy in the same place: %v", err)
 	}
 	if _, err := restoring.Into(t.Context(), restoring.Config{Store: openStore(t, at), Index: second, Rejoin: true}, live.cfg); !errors.Is(err, broker.ErrDataInUse) {
@@ -355,7 +355,7 @@ func TestInterruptedAndCorruptBackups(t *testing.T) {
 		t.Errorf("the damage isn't found: %+v", r)
 	}
 	to := t.TempDir()
-	if _, _, err := restoring.Beside(t.Context(), to, restoring.Config{Store: openStore(t, at), Index: taken}); !errors.Is(err, backup.ErrDamaged) {
+	if _, _, err := restoring.Standalone(t.Context(), to, restoring.Config{Store: openStore(t, at), Index: taken}); !errors.Is(err, backup.ErrDamaged) {
 		t.Errorf("a damaged backup is restored: %v", err)
 	}
 	if left, _ := filepath.Glob(filepath.Join(to, "us-east", "data", "jetstream")); len(left) > 0 {
@@ -414,7 +414,7 @@ func TestLostRegionIsRestoredAndCatchesUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := restoring.Config{Store: openStore(t, at), Index: index}
-	if _, err := restoring.Into(t.Context(), r, east); !errors.Is(err, restoring.ErrSame) {
+	if _, err := restoring.Into(t.Context(), r, east); !errors.Is(err, restoring.ErrSameDeployment) {
 		t.Fatalf("the restored node would rejoin without Rejoin: %v", err)
 	}
 	r.Rejoin, r.Skip = true, 1<<40 // nothing may iterate over the gap

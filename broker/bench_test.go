@@ -84,7 +84,7 @@ var publishers = map[string]func(testing.TB, *Broker){
 	"never shut": func(t testing.TB, b *Broker) { openOrigin(t, b) },
 	"admitted": func(t testing.TB, b *Broker) {
 		openOrigin(t, b)
-		if err := b.Shut([]geo.Topic{"orders.>"}); err != nil {
+		if err := b.Block([]geo.Topic{"orders.>"}); err != nil {
 			t.Fatal(err)
 		}
 		b.Admit([]geo.Topic{"orders.>"})

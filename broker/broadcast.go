@@ -59,7 +59,7 @@ func NewBroadcaster(b *Broker, id geo.CommitLog, teamsOnly bool) (_ *Broadcaster
 	if c.subscribers, err = private.SubscribersOf(app); err != nil {
 		return nil, err
 	}
-	if c.sender, err = b.Courier([]string{c.stream}); err != nil {
+	if c.sender, err = b.Sender([]string{c.stream}); err != nil {
 		return nil, err
 	}
 	if c.markers, err = b.api.Conn.SubscribeSync(jsapi.NewInbox()); err != nil {

@@ -232,8 +232,8 @@ func (b *Broker) HandOver(ctx context.Context, fit func(broker string) bool, pro
 	return b.leads().HandOver(ctx, fit, progress)
 }
 
-// EvenOut transfers the leadership of one stream to a broker that leads at least two fewer, and reports whether it did.
-func (b *Broker) EvenOut(ctx context.Context, fit func(broker string) bool) (moved bool, err error) {
+// Rebalance transfers the leadership of one stream to a broker that leads at least two fewer, and reports whether it did.
+func (b *Broker) Rebalance(ctx context.Context, fit func(broker string) bool) (moved bool, err error) {
 	return b.leads().Rebalance(ctx, fit)
 }
 

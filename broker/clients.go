@@ -40,10 +40,10 @@ func (b *Broker) openGate() {
 	b.gate = gate.New(cfg)
 }
 
-// Shut blocks client publishes to topics. They get a "no responders" error and are not stored, while reads continue.
+// Block blocks client publishes to topics. They get a "no responders" error and are not stored, while reads continue.
 // Messages that were already accepted may still be stored; CommitLog.Fence waits for those. In a cluster, each broker
 // blocks only its own clients.
-func (b *Broker) Shut(topics []geo.Topic) error {
+func (b *Broker) Block(topics []geo.Topic) error {
 	b.own.Reserve(topics)
 	return b.gate.Block(topics)
 }
@@ -64,9 +64,9 @@ func (b *Broker) OwnStreams(ctx context.Context) ([]OwnStream, error) {
 	return all, err
 }
 
-// ShutOwn prevents clients from creating streams and from publishing to the given ones. A client that tries to create
+// BlockOwn prevents clients from creating streams and from publishing to the given ones. A client that tries to create
 // one receives why as the error.
-func (b *Broker) ShutOwn(why string, streams []OwnStream) error {
+func (b *Broker) BlockOwn(why string, streams []OwnStream) error {
 	b.own.Shut(why)
 	topics := topicsOf(streams)
 	return errors.Join(b.gate.Block(topics[""]), b.teams.Shut(topics))
@@ -104,9 +104,9 @@ func (b *Broker) Withhold(streams []string, reason string) error {
 	return b.gate.Withhold(streams, reason)
 }
 
-// TakeTurns adds groups whose members must wait, on every log, until they are admitted. A standalone Broker starts with
+// HoldMembers adds groups whose members must wait, on every log, until they are admitted. A standalone Broker starts with
 // Config.Groups. In a cluster it does nothing, because members wait at the paused consumers.
-func (b *Broker) TakeTurns(groups ...string) error { return b.gate.HoldMembers(groups...) }
+func (b *Broker) HoldMembers(groups ...string) error { return b.gate.HoldMembers(groups...) }
 
 // ProtectGroup keeps clients from reconfiguring the consumers of a group; see Config.IsGroup.
 func (b *Broker) ProtectGroup(name string) error { return b.gate.Protect(name) }
@@ -143,8 +143,8 @@ func (b *Broker) Clients() (names []string) {
 // Reads reports whether the subscriber of inbox may read a log's stream.
 func (b *Broker) Reads(inbox, stream string) bool { return b.teams.Reads(inbox, stream) }
 
-// Courier returns a Sender on the first of the streams that this broker has, or on any stream if there are none.
-func (b *Broker) Courier(streams []string) (*Sender, error) {
+// Sender returns a Sender on the first of the streams that this broker has, or on any stream if there are none.
+func (b *Broker) Sender(streams []string) (*Sender, error) {
 	return b.sender.get(b.server(), streams)
 }
 
@@ -180,7 +180,7 @@ func (b *Broker) AskProducer(ctx context.Context, name, subject string, request 
 		return nil, err
 	}
 	defer func() { _ = replies.Unsubscribe() }() // fails only if the connection is closed
-	accounts := append(b.teams.CheckSubjects(name, subject), schedule.AskSubject(name))
+	accounts := append(b.teams.CheckSubjects(name, subject), schedule.CheckSubject(name))
 	for _, at := range accounts {
 		if err := b.api.Conn.PublishRequest(at, inbox, request); err != nil {
 			return nil, err
@@ -213,9 +213,9 @@ func Snippet(log geo.LogName, origin geo.Region, topics []geo.Topic, s geo.Sprea
 	return streams.Snippet(log, origin, topics, s, secret)
 }
 
-// TakenIn returns the number of messages that the logs' account has received since the server started. It sends no
+// MessagesReceived returns the number of messages that the logs' account has received since the server started. It sends no
 // request, so it can be polled ten times a second.
-func (b *Broker) TakenIn() (uint64, error) {
+func (b *Broker) MessagesReceived() (uint64, error) {
 	stats, err := b.server().AccountStatz(&server.AccountStatzOptions{Accounts: []string{datadir.AppAccount}, IncludeUnused: true})
 	if err != nil {
 		return 0, err
@@ -283,8 +283,8 @@ func (b *Broker) Shown(subject string) (address string, cert *x509.Certificate) 
 // UnlistedClient is a client that connected without being listed as a user.
 type UnlistedClient = access.UnlistedClient
 
-// Visitors returns the unlisted clients of the last 24 hours, newest first.
-func (b *Broker) Visitors() []UnlistedClient {
+// UnlistedClients returns the unlisted clients of the last 24 hours, newest first.
+func (b *Broker) UnlistedClients() []UnlistedClient {
 	if b.cfg.Users == nil {
 		return nil
 	}

@@ -55,7 +55,7 @@ type Config struct {
 	// Lazy, if not nil, returns true.
 	SyncAlways bool
 	Lazy       func(geo.CommitLog) bool
-	// Shut lists the topics that are blocked from the start until Broker.Admit. See Broker.Shut.
+	// Shut lists the topics that are blocked from the start until Broker.Admit. See Broker.Block.
 	Shut []geo.Topic
 	// Strange means that Data may be missing single-copy streams that the cluster has assigned to this server, because
 	// the directory is new, copied or incompletely written. Open then checks with the cluster before clients of other
@@ -76,7 +76,7 @@ type Config struct {
 	NoOwn string
 	// Users lists who may connect. If it is nil, anyone may connect, with equal permissions. See Broker.SetUsers.
 	Users *users.Directory
-	// Groups lists the consumer groups whose members wait for admission. See Broker.TakeTurns.
+	// Groups lists the consumer groups whose members wait for admission. See Broker.HoldMembers.
 	Groups []string
 	// Protected are the groups that are protected from the start: see Broker.ProtectGroup. IsGroup
 	// reports whether the consumer of such a name on a stream belongs to the group.

@@ -367,7 +367,7 @@ func TestMembersAreHeldForAllRequestSubjects(t *testing.T) {
 		b := openBroker(t, cfg)
 		log := openOrigin(t, b)
 		if later {
-			if err := b.TakeTurns(billing.Name); err != nil {
+			if err := b.HoldMembers(billing.Name); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -393,7 +393,7 @@ func TestMembersAreHeldForAllRequestSubjects(t *testing.T) {
 				}
 				await(t, func() bool { return waiting() == 0 })
 			}
-			if err := b.Shut([]geo.Topic{"orders.>"}); err != nil { // removing a mapping reorders the others
+			if err := b.Block([]geo.Topic{"orders.>"}); err != nil { // removing a mapping reorders the others
 				t.Fatal(err)
 			}
 			b.Admit([]geo.Topic{"orders.>"})

@@ -30,16 +30,16 @@ type (
 // ErrDataInUse is returned by Open, as a *DataInUseError, if a running process has locked the data directory.
 var ErrDataInUse = datadir.ErrDataInUse
 
-// LockFolder locks a data directory until the result is closed.
-func LockFolder(dir string) (io.Closer, error) { return datadir.Lock(dir) }
+// LockDataDir locks a data directory until the result is closed.
+func LockDataDir(dir string) (io.Closer, error) { return datadir.Lock(dir) }
 
 // CheckStore verifies that this process can open every store file in a data directory. It returns an *UnopenableError
 // for the first one that it cannot.
 func CheckStore(data string) error { return datadir.Check(data) }
 
-// MendStreams repairs the unloadable streams in a standalone broker's data directory. It returns the repaired streams
+// RepairStreams repairs the unloadable streams in a standalone broker's data directory. It returns the repaired streams
 // and those beyond repair.
-func MendStreams(data string) (repaired []string, unloaded []Unloaded, err error) {
+func RepairStreams(data string) (repaired []string, unloaded []Unloaded, err error) {
 	return datadir.Repair(data)
 }
 

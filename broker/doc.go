@@ -8,7 +8,7 @@
 //
 // # Guarantees
 //
-// Two mechanisms control publishing. The gate (Config.Shut, Broker.Shut, Admit) blocks client publishes to topics, from
+// Two mechanisms control publishing. The gate (Config.Shut, Broker.Block, Admit) blocks client publishes to topics, from
 // the moment a server starts. The fence (CommitLog.Fence) removes the topics from the stream and returns its exact end.
 // While an origin is fenced, an Appender can restore entries that it has lost and create holes (Appender.Skip).
 // Restored entries are stored in a different format. Their offsets are durably recorded in the stream's metadata before

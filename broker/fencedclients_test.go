@@ -102,7 +102,7 @@ func TestFenceBlocksJetStreamReplies(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := b.Shut([]geo.Topic{"orders.>"}); err != nil {
+	if err := b.Block([]geo.Topic{"orders.>"}); err != nil {
 		t.Fatal(err)
 	}
 	query()

@@ -42,15 +42,15 @@ func TestTeamFetchesOnlyForOwnGroups(t *testing.T) {
 		if !b.Reads(m.Reply, orders.Stream()) || b.Reads(m.Reply, "STOCK@us-east") || !b.Reads("_INBOX.anybody", "STOCK@us-east") {
 			t.Error("a team reads other logs than its own")
 		}
-		sender, err := b.Courier([]string{"NOTHING", orders.Stream()})
+		sender, err := b.Sender([]string{"NOTHING", orders.Stream()})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !sender.Hears(m.Reply) || sender.Hears(m.Reply+".x") {
+		if !sender.HasInterest(m.Reply) || sender.HasInterest(m.Reply+".x") {
 			t.Errorf("wrong interest reported for %s", m.Reply)
 		}
 		const ack = "$JS.ACK.ORDERS@us-east.billing.1.1.1.0.0"
-		sender.Bring(m.Reply, &nats.Msg{Subject: "orders.created.1", Reply: ack, Data: []byte("x"), Header: nats.Header{"total": {"5", "6"}}})
+		sender.SendMsg(m.Reply, &nats.Msg{Subject: "orders.created.1", Reply: ack, Data: []byte("x"), Header: nats.Header{"total": {"5", "6"}}})
 		got, err := inbox.NextMsg(5 * time.Second)
 		if err != nil || got.Subject != "orders.created.1" || got.Reply != ack || string(got.Data) != "x" || len(got.Header["total"]) != 2 {
 			t.Errorf("%+v, %v", got, err)

@@ -45,7 +45,7 @@ func TestBlockedTopicRejectsPublishes(t *testing.T) {
 			}
 			stored++
 		}
-		if err := b.Shut(wildTopics); err != nil {
+		if err := b.Block(wildTopics); err != nil {
 			t.Fatal(err)
 		}
 		for _, subject := range append(subjectsOf, "orders.created.2") {

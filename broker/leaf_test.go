@@ -212,7 +212,7 @@ func TestClientRestrictionsApplyToLeafNodes(t *testing.T) {
 func checkLeafRestrictions(t *testing.T, brokers []*Broker, origin, replica *CommitLog) {
 	t.Helper()
 	for _, b := range brokers {
-		if err := b.Shut([]geo.Topic{"later.>"}); err != nil {
+		if err := b.Block([]geo.Topic{"later.>"}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -156,7 +156,7 @@ func TestClientStreamsCannotOverlapLogs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := b.Shut([]geo.Topic{"later.>"}); err != nil { // a log that is not open yet
+	if err := b.Block([]geo.Topic{"later.>"}); err != nil { // a log that is not open yet
 		t.Fatal(err)
 	}
 	logsAreUntouched(t, js)

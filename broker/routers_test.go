@@ -203,7 +203,7 @@ func TestRouterRejectsClosedQueueImmediately(t *testing.T) {
 	if info, err := js.StreamInfo(queues[0].ID().Stream()); err != nil || !strings.HasPrefix(info.Config.Subjects[0], gate.RoutedSubject+"hidden.") {
 		t.Errorf("clients see %v, %v", info, err)
 	}
-	if err := b.Shut([]geo.Topic{"orders.>", "paid.*"}); err != nil {
+	if err := b.Block([]geo.Topic{"orders.>", "paid.*"}); err != nil {
 		t.Fatal(err)
 	}
 	closed("a shut log", "orders.x")

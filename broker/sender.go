@@ -31,8 +31,8 @@ type Sender struct {
 	queue     private.Sender
 }
 
-// Hears reports whether any subscription matches inbox.
-func (c *Sender) Hears(inbox string) bool { return c.app.SubscriptionInterest(inbox) }
+// HasInterest reports whether any subscription matches inbox.
+func (c *Sender) HasInterest(inbox string) bool { return c.app.SubscriptionInterest(inbox) }
 
 // Bound reports whether there is a subscription to exactly this subject, in this queue group if one is given.
 func (c *Sender) Bound(subject, queue string) bool { return c.listeners.Exactly(subject, queue) }
@@ -42,8 +42,8 @@ func (c *Sender) Send(inbox, subject, reply string, header, body []byte) {
 	c.queue.Send(inbox, subject, reply, header, body)
 }
 
-// Bring is Send for a message of nats.go.
-func (c *Sender) Bring(inbox string, m *nats.Msg) {
+// SendMsg is Send for a message of nats.go.
+func (c *Sender) SendMsg(inbox string, m *nats.Msg) {
 	var header []byte
 	if len(m.Header) > 0 {
 		header = entry.Block(m.Header)

@@ -88,7 +88,7 @@ func TestPublishIsRoutedByKey(t *testing.T) {
 	}
 	check(false)
 	for range 2 {
-		if err := b.Shut([]geo.Topic{"orders.>"}); err != nil {
+		if err := b.Block([]geo.Topic{"orders.>"}); err != nil {
 			t.Fatal(err)
 		}
 		for _, subject := range []string{"orders.x", "orders.x.1", "orders.x.1.2"} {

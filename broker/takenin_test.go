@@ -5,7 +5,7 @@ import "testing"
 func TestTakenInCountsReceivedMessages(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
-	before, err := b.TakenIn()
+	before, err := b.MessagesReceived()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -16,7 +16,7 @@ func TestTakenInCountsReceivedMessages(t *testing.T) {
 		}
 	}
 	await(t, func() bool {
-		now, err := b.TakenIn()
+		now, err := b.MessagesReceived()
 		return err == nil && now >= before+1000 && now < before+1100
 	})
 }

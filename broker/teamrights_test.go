@@ -350,7 +350,7 @@ func TestBlockedLogRejectsTeamImmediately(t *testing.T) {
 	t.Parallel()
 	b, origin, _ := teamRegion(t)
 	_, js := inTeam(t, b, "shop")
-	if err := b.Shut([]geo.Topic{"orders.>"}); err != nil {
+	if err := b.Block([]geo.Topic{"orders.>"}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := js.Publish(deadline(t), "orders.x", nil, jetstream.WithRetryAttempts(0)); !errors.Is(err, jetstream.ErrNoStreamResponse) {
@@ -441,7 +441,7 @@ func TestOwnStreamsIncludeTeams(t *testing.T) {
 	if err != nil || len(own) != 1 || own[0].String() != "shop/KV_conf" || own[0].Bytes == 0 {
 		t.Fatalf("own streams: %+v, %v", own, err)
 	}
-	if err := b.ShutOwn("the disk is full", own); err != nil {
+	if err := b.BlockOwn("the disk is full", own); err != nil {
 		t.Fatal(err)
 	}
 	if err := put(); !errors.Is(err, jetstream.ErrNoStreamResponse) {

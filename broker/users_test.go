@@ -176,7 +176,7 @@ func TestUserDirectoryChanges(t *testing.T) {
 
 // unlistedWith returns the unlisted clients that were admitted, or rejected for the given reason.
 func unlistedWith(b *Broker, refused string) (all []UnlistedClient) {
-	for _, v := range b.Visitors() {
+	for _, v := range b.UnlistedClients() {
 		if v.Refused == refused || refused != "" && strings.Contains(v.Refused, refused) {
 			all = append(all, v)
 		}

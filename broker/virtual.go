@@ -40,7 +40,7 @@ func (v virtualBroker) Dial(ctx context.Context, name string) (*wire.Conn, error
 }
 
 func (v virtualBroker) Sender() (virtual.Sender, error) {
-	c, err := v.b.Courier(nil)
+	c, err := v.b.Sender(nil)
 	if err != nil {
 		return nil, err
 	}

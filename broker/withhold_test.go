@@ -42,7 +42,7 @@ func TestClientsCannotReadWithheldStream(t *testing.T) {
 	}
 	const why = "this is a slave"
 	for _, withheld := range [][]string{nil, {orders.Stream()}, {orders.Stream()}, nil} {
-		if err := errors.Join(b.Withhold(withheld, why), b.Shut([]geo.Topic{"other.>"})); err != nil {
+		if err := errors.Join(b.Withhold(withheld, why), b.Block([]geo.Topic{"other.>"})); err != nil {
 			t.Fatal(err)
 		}
 		b.Admit([]geo.Topic{"other.>"}) // reorders the server's mappings

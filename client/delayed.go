@@ -57,7 +57,7 @@ func (c *PublishConfig) markRetry(maybeStored bool) {
 // Commit releases the transactional message that ack identifies. The error wraps ErrTooLate if the message already has
 // another outcome, or no longer exists. It wraps ErrNoAck if ctx ended before the outcome was known; any Producer may retry.
 func (p *Producer) Commit(ctx context.Context, ack Ack) error {
-	return p.sendOutcome(ctx, ack, schedule.SayCommit, schedule.Sent)
+	return p.sendOutcome(ctx, ack, schedule.CommitHeader, schedule.Sent)
 }
 
 // Drop cancels a delayed message or rolls back a transaction. If it returns nil, the message is never delivered. It retries
@@ -66,10 +66,10 @@ func (p *Producer) Commit(ctx context.Context, ack Ack) error {
 // A caller that produces a message again after ErrNoAck must add the header "Later-Retry: true". Otherwise Drop does not
 // wait for an unreachable region that may have stored the first attempt.
 func (p *Producer) Drop(ctx context.Context, ack Ack) error {
-	return p.sendOutcome(ctx, ack, schedule.SayDrop, schedule.Dropped)
+	return p.sendOutcome(ctx, ack, schedule.DropHeader, schedule.Dropped)
 }
 
-func (p *Producer) sendOutcome(ctx context.Context, ack Ack, outcome string, want schedule.Word) error {
+func (p *Producer) sendOutcome(ctx context.Context, ack Ack, outcome string, want schedule.Kind) error {
 	position := fmt.Sprintf("%s/%d", ack.Stream, ack.Offset)
 	switch {
 	case !strings.HasPrefix(ack.Subject, schedule.Before):
@@ -124,10 +124,10 @@ func (d *endpoint) sendOutcome(ctx context.Context, subject, outcome, position s
 }
 
 // TransactionCheck is a transaction check: a region's request for the outcome of a pending message.
-type TransactionCheck = schedule.Question
+type TransactionCheck = schedule.TransactionCheck
 
 // Outcome is the reply to a TransactionCheck.
-type Outcome = schedule.Word
+type Outcome = schedule.Kind
 
 // The outcomes of a transaction.
 const (
@@ -150,7 +150,7 @@ func Answer(ctx context.Context, cfg ProducerConfig, name string, decide func(co
 	}
 	defer nc.Close()
 	checks := make(chan *nats.Msg, 64)
-	if _, err := nc.ChanQueueSubscribe(schedule.AskSubject(name), "geomq", checks); err != nil {
+	if _, err := nc.ChanQueueSubscribe(schedule.CheckSubject(name), "geomq", checks); err != nil {
 		return fmt.Errorf("subscribe to transaction checks for %s: %w", name, err)
 	}
 	for {

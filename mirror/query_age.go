@@ -8,9 +8,9 @@ import (
 	"geomq/geo"
 )
 
-// AskAge asks the origin of log, on behalf of region self, for the age of the entry at offset. The origin measures it by its
+// QueryAge asks the origin of log, on behalf of region self, for the age of the entry at offset. The origin measures it by its
 // own clock, so the result does not depend on clock skew. It is accurate to within half the round trip.
-func AskAge(ctx context.Context, a Querier, log geo.CommitLog, self geo.Region, offset geo.Offset) (time.Duration, error) {
+func QueryAge(ctx context.Context, a Querier, log geo.CommitLog, self geo.Region, offset geo.Offset) (time.Duration, error) {
 	behind := offset - 1
 	s, elapsed, err := queryHolder(ctx, a, log.Origin, log, Query{Log: log.Stream(), To: self, Behind: &behind})
 	if err != nil {

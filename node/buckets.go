@@ -24,7 +24,7 @@ func (b bucketNode) Start(bucket geo.Bucket, log configs.Log, id geo.CommitLog) 
 		return // deleted, or started later by plan
 	}
 	if id.Origin == n.cfg.Region {
-		if err := n.broker.Shut(log.Topics); err != nil { // until it is open
+		if err := n.broker.Block(log.Topics); err != nil { // until it is open
 			n.log.Error("could not block writes to a bucket until it is open", "log", log.Name, "error", err)
 		}
 	}

@@ -96,7 +96,7 @@ func (n *Node) newFailover() *failover.Controller {
 	return failover.New(failover.Deps{
 		Config: n.cfg, Log: n.log, Settings: n.settings, Configured: n.logs, Events: n.events, Workers: &n.workers,
 		Gossip: &n.members, Peers: &n.peers, Network: n.dialer, Records: n.control, Decisions: &n.decisions,
-		Registry: n.membership, Started: n.started, Gate: n.gate, Disk: n.disk, Marker: n.dataDir.Mark, Lead: n.role,
+		Registry: n.membership, Started: n.started, Gate: n.gate, Disk: n.disk, Marker: n.dataDir.Marker, Lead: n.role,
 		Features: &n.features, Readiness: n.status, Ledger: &n.records.Counts, Restart: &n.restart,
 		Health: &failover.HealthCheck{Config: n.cfg, Broker: n.broker, Gate: n.gate, Role: n.role, Workers: &n.workers},
 	})
@@ -148,7 +148,7 @@ func (n *Node) newMaster() (*master.Member, error) {
 	}
 	return master.New(master.Deps{
 		Config: n.cfg, Broker: n.broker, Log: n.log, Configured: n.logs, Workers: &n.workers, Network: n.dialer,
-		Disk: n.disk, Balancer: n.balancer, Restored: n.dataDir.Mark.Previous().Restored,
+		Disk: n.disk, Balancer: n.balancer, Restored: n.dataDir.Marker.Previous().Restored,
 		ServeLinks: func(ctx context.Context) error { return n.listener().Run(ctx) },
 	})
 }

@@ -16,7 +16,7 @@ func (n *Node) newFollower(region geo.Region) *controllog.Follower {
 		OnRead: func(ctx context.Context, r control.Record) (isEvent bool) {
 			n.definitions.Observe(region, r)
 			switch r.Kind {
-			case control.Vote, control.RegionJoined, control.RegionPlace:
+			case control.Vote, control.RegionJoined, control.RegionMembership:
 				n.failover.Read(region, r)
 				return false
 			case control.RegionState:
@@ -34,11 +34,11 @@ func (n *Node) newFollower(region geo.Region) *controllog.Follower {
 				groupNode{n}.adopter().NoteAdopted(r)
 			case r.Kind == control.LogDeleted:
 				n.groups.NotePurge(r)
-			case r.Kind == control.AlertTold:
+			case r.Kind == control.AlertSent:
 				n.alerts.Apply(r)
 			case r.Kind == control.BucketDefined:
 				n.buckets.Apply(r)
-			case r.Kind == control.OwnStreams:
+			case r.Kind == control.ClientStreams:
 				n.clientStreams.Apply(r)
 			case (r.Kind == control.LinkPaused || r.Kind == control.LinkSet) && region == n.cfg.Region:
 				n.replicas.Tuning.Apply(r)

@@ -93,7 +93,7 @@ func TestEveryRegionOperationIsRecorded(t *testing.T) {
 	found, _ := w.events("us-east", "us-east", nil)
 	for _, e := range found {
 		var record admin.OperationRecord
-		if e.Kind != string(control.RegionOrder) {
+		if e.Kind != string(control.RegionOperation) {
 			continue
 		}
 		if err := json.Unmarshal(e.Data, &record); err != nil || len(record.Steps) != 1 || record.Steps[0].Seconds != 0.25 {

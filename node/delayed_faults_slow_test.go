@@ -31,7 +31,7 @@ func newDelayingDeployment(t *testing.T) *deployment {
 }
 
 // awaitOutcome repeats a commit or a drop until its outcome is known.
-func (w *deployment) awaitOutcome(region geo.Region, decision, place string, want schedule.Word) {
+func (w *deployment) awaitOutcome(region geo.Region, decision, place string, want schedule.Kind) {
 	w.t.Helper()
 	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		answer := w.decide(region, decision, place)
@@ -125,7 +125,7 @@ func TestSlowTakeoverBehindPausedLinks(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.holds("ap-south", "ORDERS@us-east", 1)
-	pending, _ := schedule.ParsePlace(w.schedule(us, "pending", "Deliver-After", "10s"), "ORDERS-LATER")
+	pending, _ := schedule.ParsePosition(w.schedule(us, "pending", "Deliver-After", "10s"), "ORDERS-LATER")
 	w.holds("ap-south", "ORDERS-LATER@us-east", uint64(pending.Offset))
 	w.stop("us-east")
 	w.awaitDelivered("eu-west", pending.String(), "pending")
@@ -177,7 +177,7 @@ func TestSlowRetentionKeepsPendingMessages(t *testing.T) {
 	}, "us-east")
 	w.schedule(w.client("us-east"), "finished", "Deliver-After", "0s")
 	w.awaitDelivered("us-east", "us-east/1", "finished")
-	pending, _ := schedule.ParsePlace(w.schedule(w.client("us-east"), "pending", "Deliver-After", "20s"), "ORDERS-LATER")
+	pending, _ := schedule.ParsePosition(w.schedule(w.client("us-east"), "pending", "Deliver-After", "20s"), "ORDERS-LATER")
 	w.stop("us-east")
 	w.cfgs["us-east"].Logs[0].Later = time.Second
 	w.start("us-east")

@@ -104,7 +104,7 @@ func TestDelayedMessagesAndTransactions(t *testing.T) {
 	recalled := w.schedule(us, "recalled", "Deliver-At", time.Now().Add(time.Hour).Format(time.RFC3339))
 	half := w.schedule(us, "committed", "Deliver-On", "commit", "Producer", "SHOP")
 	for decision, position := range map[string]string{"Drop": recalled, "Commit": half} {
-		want := map[string]schedule.Word{"Drop": schedule.Dropped, "Commit": schedule.Sent}[decision]
+		want := map[string]schedule.Kind{"Drop": schedule.Dropped, "Commit": schedule.Sent}[decision]
 		for _, region := range []geo.Region{"eu-west", "us-east"} { // a repeated request gets the same reply
 			if got := w.decide(region, decision, position); got.Outcome != want || got.Message != position {
 				t.Errorf("%s of %s in %s: %+v", decision, position, region, got)
@@ -145,7 +145,7 @@ func TestCommitRacesWithDrop(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, enableDelayed, "us-east", "eu-west")
 	us := w.client("us-east")
-	outcomes := map[schedule.Word]int{}
+	outcomes := map[schedule.Kind]int{}
 	for i := range 20 {
 		position := w.schedule(us, fmt.Sprint(i), "Deliver-On", "commit", "Producer", "SHOP")
 		decisions := map[geo.Region]string{"us-east": "Commit", "eu-west": "Drop"}
@@ -196,7 +196,7 @@ func TestCommitOfUnreplicatedMessage(t *testing.T) {
 		t.Errorf("the origin's answer is %+v", answer.Error)
 	}
 	w.stop("us-east")
-	if answer := w.decide("eu-west", "Commit", "ORDERS-LATER@us-east/7"); answer.Error == nil || answer.Error.ErrCode != schedule.CodeUnheard {
+	if answer := w.decide("eu-west", "Commit", "ORDERS-LATER@us-east/7"); answer.Error == nil || answer.Error.ErrCode != schedule.CodeOutcomePending {
 		t.Errorf("the answer is %+v", answer.Error)
 	}
 }
@@ -234,7 +234,7 @@ func TestOpenTransactionQueriesProducer(t *testing.T) {
 	if letters, err := w.nodes["us-east"].Backend().DeadLetters(t.Context(), "GONE", 10); err != nil || len(letters) != 1 || letters[0].Subject != "orders.paid.42" {
 		t.Errorf("the dead letters of GONE are %+v, %v", letters, err)
 	}
-	expired, _ := schedule.ParsePlace(orphan, "ORDERS-LATER")
+	expired, _ := schedule.ParsePosition(orphan, "ORDERS-LATER")
 	drop := admin.DropDelayedRequest{Log: "ORDERS-LATER@us-east", Offset: expired.Offset}
 	if out, err := w.nodes["us-east"].Backend().DropLater(t.Context(), drop, ignoreSteps); !errors.Is(err, admin.ErrRefused) || !strings.Contains(err.Error(), "dead-lettered") {
 		t.Errorf("a dead letter is dropped: %q, %v", out.Text, err)

@@ -87,7 +87,7 @@ func (n *Node) restartBroker(ctx context.Context, why error) {
 		w.interrupt(why)
 	}
 	for {
-		err := n.broker.Shut(n.logs.Topics())
+		err := n.broker.Block(n.logs.Topics())
 		if err == nil && !n.awaitFreeSpace(ctx) {
 			return
 		}

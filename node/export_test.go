@@ -28,7 +28,7 @@ import (
 var disks sync.Map
 
 func init() {
-	schedule.AskAfter, schedule.AskPause = 300*time.Millisecond, 500*time.Millisecond
+	schedule.FirstCheckDelay, schedule.CheckInterval = 300*time.Millisecond, 500*time.Millisecond
 	measureDisk = func(dataDir string) (diskspace.Usage, error) {
 		if usage, ok := disks.Load(dataDir); ok {
 			return usage.(diskspace.Usage), nil
@@ -115,7 +115,7 @@ func (n *Node) PublishAgain(ctx context.Context, id string) (admin.Republished, 
 	if err != nil {
 		return admin.Republished{}, err
 	}
-	log, err := n.ledger.Own(geo.CommitLog{Log: record.Log.Log, Queue: record.Log.Queue, Origin: n.cfg.Region}.Stream())
+	log, err := n.ledger.OriginLog(geo.CommitLog{Log: record.Log.Log, Queue: record.Log.Queue, Origin: n.cfg.Region}.Stream())
 	if err != nil {
 		return admin.Republished{}, err
 	}
@@ -146,7 +146,7 @@ func (n *Node) Held(ctx context.Context, id geo.CommitLog) (all []entry.Entry, e
 // NextEpochStart returns the first offset at which a new epoch of an own log could start if its tail were lost now, or
 // 0 without a checkpoint.
 func (n *Node) NextEpochStart(id geo.CommitLog) geo.Offset {
-	note, ok := n.dataDir.Notes.Checkpoint(id.Stream())
+	note, ok := n.dataDir.Checkpoints.Checkpoint(id.Stream())
 	if !ok {
 		return 0
 	}
@@ -159,7 +159,9 @@ func (n *Node) Replica(ctx context.Context, id geo.CommitLog) (mirror.Replica, e
 }
 
 // TailSafe reports whether a replica is recorded as having no holes, and otherwise why it may have one.
-func (n *Node) TailSafe(id geo.CommitLog) (bool, string) { return n.dataDir.Mark.TailSafe(id.Stream()) }
+func (n *Node) TailSafe(id geo.CommitLog) (bool, string) {
+	return n.dataDir.Marker.TailSafe(id.Stream())
+}
 
 // Forget drops a replica's metadata, which is the first step of a rebuild.
 func (n *Node) Forget(ctx context.Context, id geo.CommitLog) error { return n.records.Forget(ctx, id) }

@@ -61,7 +61,7 @@ func (n groupNode) isGroup(stream, name string) bool {
 type groupWriter struct{ node *Node }
 
 func (w groupWriter) Open(log *logs.Log) error {
-	_, err := w.node.ledger.Own(log.ID.Stream())
+	_, err := w.node.ledger.OriginLog(log.ID.Stream())
 	return err
 }
 
@@ -79,7 +79,7 @@ func (n groupNode) StartLog(dead configs.Log) {
 	if len(n.workers.all()) == 0 || !slices.Contains(dead.Regions, n.cfg.Region) {
 		return
 	}
-	if err := n.broker.Shut(dead.Topics); err != nil { // its stream may exist and need recovery
+	if err := n.broker.Block(dead.Topics); err != nil { // its stream may exist and need recovery
 		n.log.Error("could not block publishes to a log until it is open", "log", dead.Name, "error", err)
 	}
 	for _, origin := range dead.Regions {

@@ -46,7 +46,7 @@ func (w *deployment) awaitBacklog(at geo.Region, name string, n uint64) {
 
 func (w *deployment) hasGroupProblem(at geo.Region, text string) bool {
 	return slices.ContainsFunc(w.nodes[at].Backend().Local().Findings, func(t admin.Problem) bool {
-		return t.Kind == admin.TroubleGroup && t.Grave && strings.Contains(t.Text, text)
+		return t.Kind == admin.ProblemGroup && t.Grave && strings.Contains(t.Text, text)
 	})
 }
 

@@ -204,7 +204,7 @@ func (n *Node) serveFetches(ctx context.Context) error {
 			return groups.FetchTarget{Assigned: slices.DeleteFunc(here, hidden), Standby: slices.DeleteFunc(elsewhere, hidden), Group: g}
 		},
 		Sender: func() (groups.Sender, error) {
-			return n.broker.Courier(nil)
+			return n.broker.Sender(nil)
 		},
 	})
 }

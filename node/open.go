@@ -79,14 +79,14 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	cfg.Protected, cfg.IsGroup = groupNode{n}.groupNames(), groupNode{n}.isGroup
 	n.catalog.node, cfg.Catalog = n, &n.catalog
 	cfg.Plain, cfg.Lazy = func(empty bool) bool { return n.replicas.Plain(empty) }, func(id geo.CommitLog) bool { return !n.logs.Flushes(id) }
-	if n.cfg.Broker.Clustered() && n.dataDir.Mark.NeedsRejoin() {
+	if n.cfg.Broker.Clustered() && n.dataDir.Marker.NeedsRejoin() {
 		recovery.ConfigureUncleanBroker(&cfg, n.cfg.Logs, n.dataDir)
 	}
 	if n.broker, err = broker.Open(ctx, cfg); err != nil {
 		return nil, err
 	}
 	if n.cfg.Broker.Clustered() {
-		if err = n.dataDir.Mark.MarkRejoined(); err != nil {
+		if err = n.dataDir.Marker.MarkRejoined(); err != nil {
 			return nil, err
 		}
 	}
@@ -118,7 +118,7 @@ func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err err
 	n.buckets = n.newBuckets()
 	n.recovery = n.newRecovery()
 	n.witness = &master.Witness{
-		Self: vote.Party(n.cfg.Node), Dir: filepath.Join(n.cfg.Data, "votes"), Restored: n.dataDir.Mark.Previous().Restored, Log: n.log,
+		Self: vote.PeerID(n.cfg.Node), Dir: filepath.Join(n.cfg.Data, "votes"), Restored: n.dataDir.Marker.Previous().Restored, Log: n.log,
 	}
 	n.replicas, n.retired, n.views, n.migration = n.newReplicas(), n.newRetired(blocked), n.newViews(), n.newMigration()
 	n.broadcast = broadcast.New(n.broker, n.settings, n.log)

@@ -129,7 +129,7 @@ func TestRejectedPeersAreReportedWithReason(t *testing.T) {
 	}
 	defer api.Close()
 	testkit.Await(t, startTimeout, func(ctx context.Context) error {
-		page, err := api.Events(ctx, admin.EventQuery{Kinds: []string{string(control.StrangerRefused)}, Limit: 100})
+		page, err := api.Events(ctx, admin.EventQuery{Kinds: []string{string(control.PeerRejected)}, Limit: 100})
 		if err != nil {
 			return err
 		}

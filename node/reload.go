@@ -103,7 +103,7 @@ func (n reloader) startLog(ctx context.Context, log configs.Log) error {
 		return fmt.Errorf("cannot start log %s: %s", log.Name, why)
 	}
 	if slices.Contains(missing, n.cfg.Region) {
-		if err := n.broker.Shut(log.Topics); err != nil { // until it is open
+		if err := n.broker.Block(log.Topics); err != nil { // until it is open
 			return fmt.Errorf("block publishes to log %s until it is open: %w", log.Name, err)
 		}
 	}

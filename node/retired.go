@@ -56,7 +56,7 @@ func (r retiredNode) Remove(ctx context.Context, id geo.CommitLog) error {
 	if err := remove(ctx, w); err != nil || !w.IsOwn() {
 		return err
 	}
-	return n.dataDir.Notes.Removed(id.Stream())
+	return n.dataDir.Checkpoints.Removed(id.Stream())
 }
 
 func (r retiredNode) PauseGroups(ctx context.Context, log *logs.Log) {

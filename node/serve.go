@@ -20,7 +20,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	n.catalog.ready.Store(true)
 	n.records.Added = n.events.LedgerAdded
-	n.events.Started(n.opts.Version, n.dataDir.Mark.Previous())
+	n.events.Started(n.opts.Version, n.dataDir.Marker.Previous())
 	n.queues.AnnounceAll()
 	workCtx, stopWork := context.WithCancel(context.WithoutCancel(ctx))
 	serveCtx, stopServing := context.WithCancel(context.WithoutCancel(ctx))

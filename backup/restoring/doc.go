@@ -1,7 +1,7 @@
 // Package restoring restores a node's data directory from a backup.
 //
 //	differences, err := restoring.Into(ctx, restoring.Config{Store: store, Index: index}, cfg)
-//	copy, differences, err := restoring.Beside(ctx, "/srv/copy", restoring.Config{…})
+//	copy, differences, err := restoring.Standalone(ctx, "/srv/copy", restoring.Config{…})
 //	// then start a node with that configuration
 //
 // # Guarantees
@@ -16,5 +16,5 @@
 //
 // Only the gossip key decides whether the node belongs to the original deployment. Passwords and geomq's internal
 // subjects are derived from the key again. A copy with its own key and the live deployment therefore reject each other,
-// even if they know each other's addresses. Beside always generates a new key.
+// even if they know each other's addresses. Standalone always generates a new key.
 package restoring

@@ -27,8 +27,8 @@ import (
 var (
 	// ErrNotEmpty means that a node has already run in the target directory.
 	ErrNotEmpty = errors.New("a node has already run in this directory")
-	// ErrSame means that the node has the gossip key of the original deployment, but Config.Rejoin is not set.
-	ErrSame = errors.New("it has the gossip key of the deployment that was backed up")
+	// ErrSameDeployment means that the node has the gossip key of the original deployment, but Config.Rejoin is not set.
+	ErrSameDeployment = errors.New("it has the gossip key of the deployment that was backed up")
 	// ErrConfig means that the backup does not match the configuration.
 	ErrConfig = errors.New("the backup does not match the configuration")
 	// ErrDiffers means that a restored log is not equal to the backup.
@@ -136,7 +136,7 @@ func validate(r Config, nodes []*configs.Config) error {
 		case cfg.Gossip.Key != nodes[0].Gossip.Key:
 			return fmt.Errorf("%w: the nodes have different gossip keys", ErrConfig)
 		case export.Deployment(secret) == of.Deployment && !r.Rejoin:
-			return ErrSame
+			return ErrSameDeployment
 		}
 		names[cfg.Node], names[cfg.Data] = true, true
 	}
@@ -148,7 +148,7 @@ func lockEmpty(data string) (io.Closer, error) {
 	if err := os.MkdirAll(data, 0o700); err != nil {
 		return nil, err
 	}
-	lock, err := broker.LockFolder(data)
+	lock, err := broker.LockDataDir(data)
 	if err != nil {
 		return nil, err
 	}

@@ -19,14 +19,14 @@ import (
 	"geomq/internal/sys"
 )
 
-// ConfigFile returns the path at which Beside writes a region's configuration.
+// ConfigFile returns the path at which Standalone writes a region's configuration.
 func ConfigFile(dir, region string) string {
 	return filepath.Join(dir, region, saved.Configuration)
 }
 
-// Beside restores a standalone copy of a region into a directory. It writes a configuration for a single node on
+// Standalone restores a standalone copy of a region into a directory. It writes a configuration for a single node on
 // loopback, with a new gossip key. Regions restored into the same directory form one deployment.
-func Beside(ctx context.Context, dir string, r Config) (*configs.Config, []Difference, error) {
+func Standalone(ctx context.Context, dir string, r Config) (*configs.Config, []Difference, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return nil, nil, err

@@ -21,7 +21,7 @@ var (
 // wireLines describes the subjects and headers that clients use. Most are unexported constants, so
 // it searches the constant declarations of all packages.
 func wireLines(t *testing.T, m *goModule) (lines []string) {
-	for _, name := range []string{schedule.DeliverAt, schedule.DeliverAfter, schedule.DeliverOn, schedule.Producer, schedule.SayCommit, schedule.SayDrop, schedule.Origin} {
+	for _, name := range []string{schedule.DeliverAt, schedule.DeliverAfter, schedule.DeliverOn, schedule.Producer, schedule.CommitHeader, schedule.DropHeader, schedule.Origin} {
 		lines = append(lines, "header "+name)
 	}
 	for path := range m.packages {

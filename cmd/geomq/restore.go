@@ -137,7 +137,7 @@ func (a *app) restore(ctx context.Context, f restoreFlags, args []string) error 
 		differences, err = restoring.Into(ctx, r, nodes...)
 	} else {
 		nodes, f.files = make([]*configs.Config, 1), []string{restoring.ConfigFile(args[1], string(index.Region.Region))}
-		nodes[0], differences, err = restoring.Beside(ctx, args[1], r)
+		nodes[0], differences, err = restoring.Standalone(ctx, args[1], r)
 	}
 	bar.clear()
 	if err != nil {
@@ -152,7 +152,7 @@ func (a *app) restore(ctx context.Context, f restoreFlags, args []string) error 
 }
 
 func explainRestore(err error) error {
-	if errors.Is(err, restoring.ErrSame) {
+	if errors.Is(err, restoring.ErrSameDeployment) {
 		return fmt.Errorf("the node's configuration: %w. The node would rejoin that deployment. If you want that, and the region's old nodes are permanently gone, add --rejoin. For an isolated copy, give DIR instead of -c. Nothing was done", err)
 	}
 	return fmt.Errorf("%w; nothing was restored", err)

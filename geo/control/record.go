@@ -16,72 +16,72 @@ type Kind string
 
 // The kinds of records.
 const (
-	NodeStarted Kind = "node.started"
-	NodeStopped Kind = "node.stopped"
-	NodeTwin    Kind = "node.twin" // a duplicate node appeared or disappeared
+	NodeStarted   Kind = "node.started"
+	NodeStopped   Kind = "node.stopped"
+	NodeDuplicate Kind = "node.twin" // a duplicate node appeared or disappeared
 	// NodeCertificate reports that a certificate expires soon or its replacement was rejected, or that the problem is
 	// resolved.
 	NodeCertificate Kind = "node.certificate"
 	// NodeConfiguration reports a configuration reload: the changes applied, and those that need a restart.
 	NodeConfiguration Kind = "node.configuration"
-	// StrangerRefused reports a peer whose certificate or gossip key belongs to another deployment or region.
-	StrangerRefused Kind = "stranger.refused"
+	// PeerRejected reports a peer whose certificate or gossip key belongs to another deployment or region.
+	PeerRejected Kind = "stranger.refused"
 
-	LogOpening Kind = "log.opening" // in recovery and closed to clients
-	LogOpened  Kind = "log.opened"  // accepts writes
-	LogEpoch   Kind = "log.epoch"   // a new epoch started
-	LogFenced  Kind = "log.fenced"  // rejects writes
-	LogQueues  Kind = "log.queues"  // the log's queue layout changed in a region
-	LogTaken   Kind = "log.taken"   // progress of a migration from another server's stream
+	LogOpening  Kind = "log.opening" // in recovery and closed to clients
+	LogOpened   Kind = "log.opened"  // accepts writes
+	LogEpoch    Kind = "log.epoch"   // a new epoch started
+	LogFenced   Kind = "log.fenced"  // rejects writes
+	LogQueues   Kind = "log.queues"  // the log's queue layout changed in a region
+	LogMigrated Kind = "log.taken"   // progress of a migration from another server's stream
 	// LogUnreplicated reports that the limit on unreplicated entries is exceeded, or no longer.
 	LogUnreplicated Kind = "log.unreplicated"
-	// LaterStalled: delayed messages are late or drops cannot be confirmed, or no longer.
-	LaterStalled Kind = "later.stalled"
+	// DelayedStalled: delayed messages are late or drops cannot be confirmed, or no longer.
+	DelayedStalled Kind = "later.stalled"
 
-	LogDeleted    Kind = "log.deleted"    // entries were deleted on purpose
-	LogDamaged    Kind = "log.damaged"    // a block does not match its seal
-	LogRepaired   Kind = "log.repaired"   // a replica was rebuilt
-	LinkHalted    Kind = "link.halted"    // needs operator action
-	LinkStreaming Kind = "link.streaming" // resumed; replaces the LinkHalted record
-	LinkHolder    Kind = "link.holder"    // switched to another source
-	LinkPaused    Kind = "link.paused"    // an operator paused or resumed links
-	LinkSet       Kind = "link.set"       // an operator changed link settings
-	GapAccepted   Kind = "gap.accepted"   // an operator abandoned missing offsets
-	LossAccepted  Kind = "loss.accepted"  // an operator accepted data loss in an operation
-	LedgerAdded   Kind = "ledger.added"   // entries were orphaned
-	DiskState     Kind = "disk.state"     // a node's disk has crossed a threshold
-	EngineFailing Kind = "engine.failing" // a broker refuses writes
-	GroupDefined  Kind = "group.defined"  // a consumer group's definition; Payload is a group.Definition
-	GroupAdopted  Kind = "group.adopted"  // a consumer group took over a durable consumer; its Payload has the position
-	GroupRepeats  Kind = "group.repeats"  // a consumer group skipped duplicates from other origins
-	GroupTwice    Kind = "group.twice"    // a consumer group processed messages in two regions, one of them declared down
-	GroupExpired  Kind = "group.expired"  // retention removed messages before a consumer group acknowledged them
-	GroupStuck    Kind = "group.stuck"    // a consumer group is blocked or cannot store a dead letter, or has recovered
-	RegionState   Kind = "region.state"   // the state decided for a region
-	RegionChanged Kind = "region.changed" // a region was added or removed
-	OwnStreams    Kind = "streams.own"    // the set of client-created streams changed; the last record applies
-	BucketDefined Kind = "bucket.defined" // a KV bucket's definition; Payload is a buckets.Definition
-	AlertTold     Kind = "alert.told"     // the webhook was notified of a problem or its resolution
-	RegionOrder   Kind = "region.order"   // an operation on a region ended; Payload is an admin.OperationRecord
-	OrderGiven    Kind = "order.given"    // any other operation ended; see Once
+	LogDeleted         Kind = "log.deleted"    // entries were deleted on purpose
+	LogDamaged         Kind = "log.damaged"    // a block does not match its seal
+	LogRepaired        Kind = "log.repaired"   // a replica was rebuilt
+	LinkHalted         Kind = "link.halted"    // needs operator action
+	LinkStreaming      Kind = "link.streaming" // resumed; replaces the LinkHalted record
+	LinkHolder         Kind = "link.holder"    // switched to another source
+	LinkPaused         Kind = "link.paused"    // an operator paused or resumed links
+	LinkSet            Kind = "link.set"       // an operator changed link settings
+	GapAccepted        Kind = "gap.accepted"   // an operator abandoned missing offsets
+	LossAccepted       Kind = "loss.accepted"  // an operator accepted data loss in an operation
+	LedgerAdded        Kind = "ledger.added"   // entries were orphaned
+	DiskState          Kind = "disk.state"     // a node's disk has crossed a threshold
+	EngineFailing      Kind = "engine.failing" // a broker refuses writes
+	GroupDefined       Kind = "group.defined"  // a consumer group's definition; Payload is a group.Definition
+	GroupAdopted       Kind = "group.adopted"  // a consumer group took over a durable consumer; its Payload has the position
+	GroupRepeats       Kind = "group.repeats"  // a consumer group skipped duplicates from other origins
+	GroupTwice         Kind = "group.twice"    // a consumer group processed messages in two regions, one of them declared down
+	GroupExpired       Kind = "group.expired"  // retention removed messages before a consumer group acknowledged them
+	GroupStuck         Kind = "group.stuck"    // a consumer group is blocked or cannot store a dead letter, or has recovered
+	RegionState        Kind = "region.state"   // the state decided for a region
+	RegionChanged      Kind = "region.changed" // a region was added or removed
+	ClientStreams      Kind = "streams.own"    // the set of client-created streams changed; the last record applies
+	BucketDefined      Kind = "bucket.defined" // a KV bucket's definition; Payload is a buckets.Definition
+	AlertSent          Kind = "alert.told"     // the webhook was notified of a problem or its resolution
+	RegionOperation    Kind = "region.order"   // an operation on a region ended; Payload is an admin.OperationRecord
+	OperationRequested Kind = "order.given"    // any other operation ended; see Once
 
 	// These kinds are internal and not shown to operators.
-	Vote         Kind = "vote"          // a record of package vote
-	RegionJoined Kind = "region.joined" // the region participates from now on
-	RegionPlace  Kind = "region.place"  // a region's membership, as set by an operator
+	Vote             Kind = "vote"          // a record of package vote
+	RegionJoined     Kind = "region.joined" // the region participates from now on
+	RegionMembership Kind = "region.place"  // a region's membership, as set by an operator
 )
 
 // Kinds returns the kinds that are shown to operators.
 func Kinds() []Kind {
 	return []Kind{
-		LossAccepted, NodeStarted, NodeStopped, NodeTwin, NodeCertificate, NodeConfiguration, StrangerRefused, LogOpening, LogOpened, LogEpoch, LogFenced, LogQueues, LogTaken, LogUnreplicated, LogDeleted, LogDamaged, LogRepaired, LaterStalled,
-		LinkHalted, LinkStreaming, LinkHolder, LinkPaused, LinkSet, GapAccepted, LedgerAdded, DiskState, EngineFailing, RegionState, RegionChanged, RegionOrder, GroupDefined, GroupRepeats,
-		GroupAdopted, GroupTwice, GroupExpired, GroupStuck, AlertTold, OwnStreams, BucketDefined, OrderGiven,
+		LossAccepted, NodeStarted, NodeStopped, NodeDuplicate, NodeCertificate, NodeConfiguration, PeerRejected, LogOpening, LogOpened, LogEpoch, LogFenced, LogQueues, LogMigrated, LogUnreplicated, LogDeleted, LogDamaged, LogRepaired, DelayedStalled,
+		LinkHalted, LinkStreaming, LinkHolder, LinkPaused, LinkSet, GapAccepted, LedgerAdded, DiskState, EngineFailing, RegionState, RegionChanged, RegionOperation, GroupDefined, GroupRepeats,
+		GroupAdopted, GroupTwice, GroupExpired, GroupStuck, AlertSent, ClientStreams, BucketDefined, OperationRequested,
 	}
 }
 
 // Once reports whether records of this kind are one-off events, which expire instead of being rewritten.
-func (k Kind) Once() bool { return k == OrderGiven || k == StrangerRefused }
+func (k Kind) Once() bool { return k == OperationRequested || k == PeerRejected }
 
 const (
 	maxRecord = 64 << 10

@@ -5,16 +5,16 @@
 // Two rules ensure mutual exclusion despite lost, delayed or duplicated messages, without comparing the clocks of
 // different machines:
 //
-//   - A Holder counts Terms.Length on its own clock from when it sent the request that a voter granted. It holds the
+//   - A Holder counts Options.Length on its own clock from when it sent the request that a voter granted. It holds the
 //     lease while the grants of a quorum are valid.
-//   - A Granter counts Terms.Wait on its own clock from when it sent the grant. Wait is Length plus the worst-case
+//   - A Granter counts Options.Wait on its own clock from when it sent the grant. Wait is Length plus the worst-case
 //     drift of a slow holder and a fast voter.
 //
 // The request is sent before the grant, so a grant always expires at the holder first. A restarted voter has forgotten
-// its grants, and therefore waits for Terms.Wait before it votes for anyone. Package vote adds the last rule: a voter
+// its grants, and therefore waits for Options.Wait before it votes for anyone. Package vote adds the last rule: a voter
 // that has voted for another candidate stops granting.
 //
-// Terms.Drift is the only assumption about hardware: a clock with a larger rate error breaks the lease. Quartz drifts
+// Options.Drift is the only assumption about hardware: a clock with a larger rate error breaks the lease. Quartz drifts
 // by up to 0.01%, NTP slewing adds 0.05%, and live migration of a virtual machine briefly adds more. 1% is ample.
 //
 // # Guard

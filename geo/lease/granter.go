@@ -4,14 +4,14 @@ import "time"
 
 // Granter tracks a voter's grant for one target.
 type Granter struct {
-	opts   Terms
+	opts   Options
 	holder string // empty if unknown
 	until  time.Duration
 }
 
 // NewGranter returns the Granter of a process that began at started. Earlier grants are unknown, so it assumes one was
 // made at that time.
-func NewGranter(opts Terms, started time.Duration) Granter {
+func NewGranter(opts Options, started time.Duration) Granter {
 	return Granter{opts: opts, until: started + opts.Wait()}
 }
 
@@ -20,13 +20,13 @@ func (g *Granter) Grant(now time.Duration, holder string) {
 	g.holder, g.until = holder, max(g.until, now+g.opts.Wait())
 }
 
-// Lapsed reports whether the voter may vote for candidate, because no other node can still hold its grant.
-func (g *Granter) Lapsed(now time.Duration, candidate string) bool {
+// Expired reports whether the voter may vote for candidate, because no other node can still hold its grant.
+func (g *Granter) Expired(now time.Duration, candidate string) bool {
 	return now >= g.until || g.holder == candidate
 }
 
-// Left returns the remaining time of the grant, and its holder if known.
-func (g *Granter) Left(now time.Duration) (time.Duration, string) {
+// Remaining returns the remaining time of the grant, and its holder if known.
+func (g *Granter) Remaining(now time.Duration) (time.Duration, string) {
 	return max(g.until-now, 0), g.holder
 }
 

@@ -30,7 +30,7 @@ func (g *Guard) Extend(until time.Duration) {
 // Fence ends the lease at once.
 func (g *Guard) Fence() { g.until.Store(0) }
 
-// Left returns the remaining time of the lease, or 0 if it is not held.
-func (g *Guard) Left() time.Duration {
+// Remaining returns the remaining time of the lease, or 0 if it is not held.
+func (g *Guard) Remaining() time.Duration {
 	return max(time.Duration(g.until.Load())-g.clock.Now(), 0)
 }

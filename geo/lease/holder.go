@@ -10,7 +10,7 @@ const history = 64
 
 // Holder tracks a lease on the holder's side.
 type Holder struct {
-	opts     Terms
+	opts     Options
 	last     uint64
 	requests [history]request // ring buffer, indexed by request number
 	grants   []Grant          // the newest for each voter and configuration
@@ -25,8 +25,8 @@ type request struct {
 // Grant is a voter's response to a request.
 type Grant struct {
 	Voter string
-	// Under is the version of the voter's configuration.
-	Under uint64
+	// ConfigVersion is the version of the voter's configuration.
+	ConfigVersion uint64
 	// Number identifies the request.
 	Number uint64
 
@@ -35,11 +35,11 @@ type Grant struct {
 }
 
 // NewHolder returns a Holder without grants.
-func NewHolder(opts Terms) *Holder { return &Holder{opts: opts} }
+func NewHolder(opts Options) *Holder { return &Holder{opts: opts} }
 
-// Ask records a request that is sent now, and returns its number. scope is an additional value to be granted; a greater
+// Request records a request that is sent now, and returns its number. scope is an additional value to be granted; a greater
 // scope includes all smaller ones.
-func (h *Holder) Ask(now time.Duration, scope uint64) uint64 {
+func (h *Holder) Request(now time.Duration, scope uint64) uint64 {
 	h.last++
 	h.requests[h.last%history] = request{h.last, now, scope}
 	return h.last
@@ -52,8 +52,8 @@ func (h *Holder) Granted(g Grant) {
 		return
 	}
 	g.sent, g.scope = a.sent, a.scope
-	h.grants = slices.DeleteFunc(h.grants, func(old Grant) bool { return old.Under+1 < g.Under })
-	at := slices.IndexFunc(h.grants, func(old Grant) bool { return old.Voter == g.Voter && old.Under == g.Under })
+	h.grants = slices.DeleteFunc(h.grants, func(old Grant) bool { return old.ConfigVersion+1 < g.ConfigVersion })
+	at := slices.IndexFunc(h.grants, func(old Grant) bool { return old.Voter == g.Voter && old.ConfigVersion == g.ConfigVersion })
 	if at < 0 {
 		h.grants = append(h.grants, g)
 		return
@@ -86,10 +86,10 @@ func best[T ~int64 | ~uint64](grants []Grant, under uint64, enough Quorum, value
 	for _, candidate := range grants {
 		reached := func(voter string) bool {
 			return slices.ContainsFunc(grants, func(g Grant) bool {
-				return g.Voter == voter && g.Under == under && value(g) >= value(candidate)
+				return g.Voter == voter && g.ConfigVersion == under && value(g) >= value(candidate)
 			})
 		}
-		if v := value(candidate); candidate.Under == under && (!ok || v > best) && enough(reached) {
+		if v := value(candidate); candidate.ConfigVersion == under && (!ok || v > best) && enough(reached) {
 			best, ok = v, true
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-var terms = Terms{Length: 2 * time.Second, Drift: 0.05}
+var terms = Options{Length: 2 * time.Second, Drift: 0.05}
 
 func majorityOf(voters ...string) Quorum {
 	return func(has func(string) bool) bool {
@@ -32,17 +32,17 @@ func TestHolderExpiresBeforeVoter(t *testing.T) {
 		clockOf := func(rate float64, at time.Duration) time.Duration { return time.Duration(float64(at) * rate) }
 
 		h := NewHolder(terms)
-		number := h.Ask(clockOf(holderRate, sent), 1)
+		number := h.Request(clockOf(holderRate, sent), 1)
 		g := NewGranter(terms, -terms.Wait())
 		g.Grant(clockOf(voterRate, sent+way), "holder")
-		h.Granted(Grant{Voter: "a", Under: 1, Number: number})
+		h.Granted(Grant{Voter: "a", ConfigVersion: 1, Number: number})
 
 		ends := time.Duration(float64(h.Until(1, majorityOf("a"))) / holderRate)
-		if early := ends - time.Microsecond; g.Lapsed(clockOf(voterRate, early), "another") {
+		if early := ends - time.Microsecond; g.Expired(clockOf(voterRate, early), "another") {
 			t.Fatalf("the grant expires at the voter at %v, but the holder serves until %v", early, ends)
 		}
 		late := sent + way + time.Duration(float64(terms.Wait())/(1-terms.Drift)) + time.Microsecond
-		if !g.Lapsed(clockOf(voterRate, late), "another") {
+		if !g.Expired(clockOf(voterRate, late), "another") {
 			t.Fatalf("the grant has not expired at the voter by %v", late)
 		}
 	})
@@ -50,13 +50,15 @@ func TestHolderExpiresBeforeVoter(t *testing.T) {
 
 func TestLeaseLastsWhileQuorumGrantsAreValid(t *testing.T) {
 	h, enough := NewHolder(terms), majorityOf("a", "b", "c")
-	grant := func(voter string, number, under uint64) { h.Granted(Grant{Voter: voter, Under: under, Number: number}) }
-	first := h.Ask(100*time.Millisecond, 1)
+	grant := func(voter string, number, under uint64) {
+		h.Granted(Grant{Voter: voter, ConfigVersion: under, Number: number})
+	}
+	first := h.Request(100*time.Millisecond, 1)
 	grant("a", first, 1)
 	if h.Until(1, enough) != 0 {
 		t.Error("one of three is enough")
 	}
-	second := h.Ask(500*time.Millisecond, 2)
+	second := h.Request(500*time.Millisecond, 2)
 	grant("b", second, 1)
 	if got := h.Until(1, enough); got != 2100*time.Millisecond {
 		t.Errorf("the lease expires at %v, but the older of two grants applies", got)
@@ -86,11 +88,11 @@ func TestLeaseLastsWhileQuorumGrantsAreValid(t *testing.T) {
 
 func TestGrantsForForgottenRequestsAreIgnored(t *testing.T) {
 	h := NewHolder(terms)
-	first := h.Ask(time.Second, 1)
+	first := h.Request(time.Second, 1)
 	for range history {
-		h.Ask(2*time.Second, 1)
+		h.Request(2*time.Second, 1)
 	}
-	h.Granted(Grant{Voter: "a", Under: 1, Number: first})
+	h.Granted(Grant{Voter: "a", ConfigVersion: 1, Number: first})
 	if got := h.Until(1, majorityOf("a")); got != 0 {
 		t.Errorf("the lease expires at %v", got)
 	}
@@ -98,23 +100,23 @@ func TestGrantsForForgottenRequestsAreIgnored(t *testing.T) {
 
 func TestRestartedVoterWaits(t *testing.T) {
 	g := NewGranter(terms, 10*time.Second)
-	if g.Lapsed(10*time.Second+terms.Wait()-1, "a") {
+	if g.Expired(10*time.Second+terms.Wait()-1, "a") {
 		t.Error("the voter may vote before all possible earlier grants have expired")
 	}
-	if !g.Lapsed(10*time.Second+terms.Wait(), "a") {
+	if !g.Expired(10*time.Second+terms.Wait(), "a") {
 		t.Error("the voter waits forever")
 	}
 	g.Grant(20*time.Second, "a")
-	if !g.Lapsed(20*time.Second, "a") || g.Lapsed(20*time.Second, "b") {
+	if !g.Expired(20*time.Second, "a") || g.Expired(20*time.Second, "b") {
 		t.Error("only the holder itself may claim again")
 	}
-	if left, holder := g.Left(21 * time.Second); left != terms.Wait()-time.Second || holder != "a" {
+	if left, holder := g.Remaining(21 * time.Second); left != terms.Wait()-time.Second || holder != "a" {
 		t.Errorf("%v of %s", left, holder)
 	}
-	if g.Release(21*time.Second, "b"); g.Lapsed(21*time.Second, "b") {
+	if g.Release(21*time.Second, "b"); g.Expired(21*time.Second, "b") {
 		t.Error("a release by another node freed the grant")
 	}
-	if g.Release(21*time.Second, "a"); !g.Lapsed(21*time.Second, "b") {
+	if g.Release(21*time.Second, "a"); !g.Expired(21*time.Second, "b") {
 		t.Error("a released grant is still held")
 	}
 }
@@ -129,11 +131,11 @@ func TestGuardExpiresDuringPause(t *testing.T) {
 	g.Extend(2 * time.Second)
 	g.Extend(time.Second) // a late, older extension
 	c.Advance(1999 * time.Millisecond)
-	if !g.Valid() || g.Left() != time.Millisecond {
-		t.Errorf("the grant expired early, with %v remaining", g.Left())
+	if !g.Valid() || g.Remaining() != time.Millisecond {
+		t.Errorf("the grant expired early, with %v remaining", g.Remaining())
 	}
 	c.Advance(30 * time.Second) // SIGSTOP
-	if g.Valid() || g.Left() != 0 {
+	if g.Valid() || g.Remaining() != 0 {
 		t.Error("the lease is valid after the pause")
 	}
 	g.Extend(40 * time.Second)
@@ -143,12 +145,12 @@ func TestGuardExpiresDuringPause(t *testing.T) {
 }
 
 func TestInvalidOptions(t *testing.T) {
-	for _, bad := range []Terms{{Length: -1}, {Drift: -0.1}, {Drift: 0.5}} {
-		if err := bad.Validate(); !errors.Is(err, ErrTerms) {
+	for _, bad := range []Options{{Length: -1}, {Drift: -0.1}, {Drift: 0.5}} {
+		if err := bad.Validate(); !errors.Is(err, ErrOptions) {
 			t.Errorf("%+v: %v", bad, err)
 		}
 	}
-	if (Terms{}).Wait() != 0 || terms.Validate() != nil || terms.Wait() <= terms.Length {
+	if (Options{}).Wait() != 0 || terms.Validate() != nil || terms.Wait() <= terms.Length {
 		t.Error("terms")
 	}
 }

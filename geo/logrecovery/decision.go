@@ -45,9 +45,9 @@ type (
 		Retire geo.Ranges
 		// Skip are the offsets after the stream's end that become holes. It may be empty.
 		Skip geo.Range
-		// Lacking are offsets of earlier epochs that no reachable region has, and that no epoch explains. It is usually
+		// Missing are offsets of earlier epochs that no reachable region has, and that no epoch explains. It is usually
 		// empty.
-		Lacking geo.Ranges
+		Missing geo.Ranges
 		Lost    Lost
 		// Nowhere are the offsets in the middle of the log that this recovery wrote off. Lost includes them.
 		Nowhere geo.Ranges
@@ -67,16 +67,16 @@ type (
 		Offsets geo.Ranges
 		description
 	}
-	// Anew means to rebuild the log: save the entries at Keep in the ledger, delete the stream and its seals, and
-	// create an empty stream. Other regions can serve the offsets Lacking, which are missing in the middle of the log.
+	// Rebuild means to rebuild the log: save the entries at Keep in the ledger, delete the stream and its seals, and
+	// create an empty stream. Other regions can serve the offsets Missing, which are missing in the middle of the log.
 	// After an interruption, either the decision is made again, or the stream is gone and everything is fetched.
-	Anew struct {
-		Lacking, Keep geo.Ranges
+	Rebuild struct {
+		Missing, Keep geo.Ranges
 		// From are the regions that have the remaining entries. They are queried again before anything is deleted.
 		From []geo.Region
 		description
 	}
-	// PutBack means to append the entries that an Anew saved, at their original offsets. First, the caller records
+	// PutBack means to append the entries that a Rebuild saved, at their original offsets. First, the caller records
 	// Table unless it is nil, and skips from the stream's end to Range.
 	PutBack struct {
 		Table geo.Epochs

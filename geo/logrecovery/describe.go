@@ -56,7 +56,7 @@ func (m *Machine) describeWait(awaited []*holder, until time.Duration) descripti
 	}
 	then := "it continues in a new epoch, and entries that only they have go to the ledger"
 	switch {
-	case m.facts.Fed:
+	case m.facts.Migrating:
 		then = "it continues its migration"
 	case m.uncleanReason == "":
 		then = "it begins at offset 1"
@@ -102,8 +102,8 @@ func (m *Machine) describeNewEpoch(d NewEpoch) description {
 	if d.Retire.Len() > 0 {
 		fmt.Fprintf(&b, " %d of the origin's own entries no longer belong to any epoch and go to its ledger.", d.Retire.Len())
 	}
-	if d.Lacking.Len() > 0 {
-		fmt.Fprintf(&b, " %d offsets from %d on are missing here and no epoch explains them: links that need them halt with cause gap (geomq link accept-gap).", d.Lacking.Len(), d.Lacking[0].First)
+	if d.Missing.Len() > 0 {
+		fmt.Fprintf(&b, " %d offsets from %d on are missing here and no epoch explains them: links that need them halt with cause gap (geomq link accept-gap).", d.Missing.Len(), d.Missing[0].First)
 	}
 	return description(b.String())
 }
@@ -113,7 +113,7 @@ func (m *Machine) describeNewEpoch(d NewEpoch) description {
 // replication. It therefore affects only the message, never the decision.
 func (m *Machine) blank() bool {
 	later := m.findHolder(func(h *holder) bool { return h.exists && !geo.FirstEpochs().Extends(h.extent.Epochs) })
-	return !m.facts.Note.Known && m.floor() == 0 && len(m.awaited()) == 0 && later == nil
+	return !m.facts.Checkpoint.Known && m.floor() == 0 && len(m.awaited()) == 0 && later == nil
 }
 
 func (m *Machine) describeLost(lost Lost) string {
@@ -122,7 +122,7 @@ func (m *Machine) describeLost(lost Lost) string {
 		asked = "in any reachable region"
 	}
 	switch {
-	case m.facts.Note.Removed && lost.AtMost == 0:
+	case m.facts.Checkpoint.Removed && lost.AtMost == 0:
 		return "Nothing is missing except what an operator removed"
 	case !lost.Known:
 		return m.describeEstimate(asked)
@@ -174,7 +174,7 @@ func (m *Machine) describeOpen() description {
 	switch {
 	case m.made:
 		state = "its new epoch has started"
-	case m.facts.Fed:
+	case m.facts.Migrating:
 		state = "its migration copies any missing entries again"
 	case m.facts.Fresh:
 		state = "it is new"

@@ -9,7 +9,7 @@ import (
 
 func (m *Machine) describeHoles(unqueried []*holder) description {
 	return description(fmt.Sprintf("%s is closed: %s, and offsets %s are missing in the middle. It waits for %s to report whether they have them, up to %s in total (open_wait). Start them or repair the network.",
-		m.facts.Log, m.why(), list(m.holes.missing), names(unqueried), m.facts.OpenWait))
+		m.facts.Log, m.why(), list(m.holes.missing), names(unqueried), m.facts.RecoveryTimeout))
 }
 
 // describeDiverged and describeUnqueried explain why gaps are not repaired, and what to do.

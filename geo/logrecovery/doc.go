@@ -8,7 +8,7 @@
 // # Guarantees
 //
 //   - A log accepts no writes until all regions have reported where their copies end, unless its tail is known to be
-//     intact or Facts.OpenWait has passed.
+//     intact or Facts.RecoveryTimeout has passed.
 //   - Entries that a responding region has and the origin does not are first fetched at their original offsets.
 //   - If a log with a doubtful tail has gaps in the middle, they are filled from other regions. No entry that exists
 //     only at the origin is discarded, and only entries that no region has are written off.
@@ -20,31 +20,31 @@
 //     conflict on first contact and are never merged.
 //
 // One case cannot be handled: the origin has lost the log and its checkpoint, and the only region with a copy is
-// unreachable for longer than OpenWait. The log then restarts at offset 1, and that region will reject it.
+// unreachable for longer than RecoveryTimeout. The log then restarts at offset 1, and that region will reject it.
 //
 // # Usage
 //
 // The caller keeps the log closed, and queries the regions in Facts.Others until they respond. It passes every event to
 // Machine.Step and executes the Decision, whose outcome is the next event:
 //
-//	Wait      query again, tick     ▶ Told, Silent, Tick
+//	Wait      query again, tick     ▶ Response, NoResponse, Tick
 //	PullBack  run a link            ▶ PulledBack or PullFailed
-//	NewEpoch  retire, record, skip  ▶ Made
-//	Finish    skip                  ▶ Made
-//	WriteOff  record deletions      ▶ Surveyed
-//	Anew      save, delete, create  ▶ Surveyed
-//	PutBack   append                ▶ Returned
+//	NewEpoch  retire, record, skip  ▶ Executed
+//	Finish    skip                  ▶ Executed
+//	WriteOff  record deletions      ▶ ScanResult
+//	Rebuild   save, delete, create  ▶ ScanResult
+//	PutBack   append                ▶ PutBackDone
 //	Open      admit producers
 //
-// If Machine.Unsurveyed is true, the caller first scans its stream for gaps and sends Surveyed.
+// If Machine.NeedsScan is true, the caller first scans its stream for gaps and sends ScanResult.
 //
 // A tail is intact only if the log has been open since the event that made it doubtful. The caller therefore keeps a
 // durable flag per log. It sets the flag once the log is open, and clears it before executing a decision while
-// Machine.Doubt is not empty, so that an interrupted recovery is not mistaken for an intact tail. Before it admits
-// producers, it writes the checkpoint that becomes Facts.Note at the next start.
+// Machine.UncleanReason is not empty, so that an interrupted recovery is not mistaken for an intact tail. Before it admits
+// producers, it writes the checkpoint that becomes Facts.Checkpoint at the next start.
 //
-// Likewise, while Machine.Doubt is not empty, the checkpoint must reserve Machine.Floor before a decision is executed.
-// Otherwise a later recovery that cannot reach the same regions would start its epoch too low. If Machine.Forgetful is
+// Likewise, while Machine.UncleanReason is not empty, the checkpoint must reserve Machine.Floor before a decision is executed.
+// Otherwise a later recovery that cannot reach the same regions would start its epoch too low. If Machine.MayHaveLostRecords is
 // true, the caller fetches and applies deletions before it admits producers, and numbers no new deletion until all
 // regions have reported theirs.
 //

@@ -10,8 +10,8 @@ import (
 type Event interface{ event() }
 
 type (
-	// Told is a region's response to a query. A later response replaces it.
-	Told struct {
+	// Response is a region's response to a query. A later response replaces it.
+	Response struct {
 		Region geo.Region
 		// Exists is set if the region has a copy, which Extent describes.
 		Exists bool
@@ -20,17 +20,17 @@ type (
 		Deletions uint64
 		// Ready is set if the region serves the log to other regions.
 		Ready bool
-		// Looked is set if the region has scanned its copy for unexplained gaps. Lacking holds the result.
-		Looked  bool
-		Lacking geo.Ranges
-		// Heard is the last heartbeat that the region received from the origin, or nil.
-		Heard *geo.LastHeartbeat
+		// Scanned is set if the region has scanned its copy for unexplained gaps. Missing holds the result.
+		Scanned bool
+		Missing geo.Ranges
+		// Heartbeat is the last heartbeat that the region received from the origin, or nil.
+		Heartbeat *geo.LastHeartbeat
 		// Problem is set if the region could not answer, e.g. because its broker is starting. The other fields are then
 		// invalid, and the region is queried again.
 		Problem string
 	}
-	// Silent reports an unanswered query, with the reason if known.
-	Silent struct {
+	// NoResponse reports an unanswered query, with the reason if known.
+	NoResponse struct {
 		Region geo.Region
 		Reason string
 	}
@@ -47,36 +47,36 @@ type (
 		// Own is the stream's current extent.
 		Own geo.Extent
 	}
-	// Made reports that a NewEpoch or Finish has completed. Own is the stream's new extent.
-	Made struct{ Own geo.Extent }
-	// Surveyed is the result of scanning the origin's stream and records. It is sent when Machine.Unsurveyed is true,
-	// and after a WriteOff or Anew.
-	Surveyed struct {
+	// Executed reports that a NewEpoch or Finish has completed. Own is the stream's new extent.
+	Executed struct{ Own geo.Extent }
+	// ScanResult is the result of scanning the origin's stream and records. It is sent when Machine.NeedsScan is true,
+	// and after a WriteOff or Rebuild.
+	ScanResult struct {
 		Own geo.Extent
-		// Lacking are the gaps within Own that no epoch, deletion or operation explains.
-		Lacking geo.Ranges
+		// Missing are the gaps within Own that no epoch, deletion or operation explains.
+		Missing geo.Ranges
 		// Lost are all offsets that were ever written off.
 		Lost geo.Ranges
-		// Kept are the entries that an Anew saved and that have not been put back.
+		// Kept are the entries that a Rebuild saved and that have not been put back.
 		Kept []Kept
-		// Refused is the reason why a WriteOff or Anew failed. The log is then unchanged.
+		// Refused is the reason why a WriteOff or Rebuild failed. The log is then unchanged.
 		Refused string
 	}
-	// Returned reports that a PutBack has ended. Own is the stream's new extent. If it has not grown, the remaining
+	// PutBackDone reports that a PutBack has ended. Own is the stream's new extent. If it has not grown, the remaining
 	// entries stay in the ledger.
-	Returned struct{ Own geo.Extent }
+	PutBackDone struct{ Own geo.Extent }
 	// Tick reports the time since the Machine was created.
 	Tick struct{ Elapsed time.Duration }
 )
 
-func (Told) event()       {}
-func (Silent) event()     {}
-func (PulledBack) event() {}
-func (PullFailed) event() {}
-func (Made) event()       {}
-func (Surveyed) event()   {}
-func (Returned) event()   {}
-func (Tick) event()       {}
+func (Response) event()    {}
+func (NoResponse) event()  {}
+func (PulledBack) event()  {}
+func (PullFailed) event()  {}
+func (Executed) event()    {}
+func (ScanResult) event()  {}
+func (PutBackDone) event() {}
+func (Tick) event()        {}
 
 // Kept is a range of entries of one epoch that is saved outside the log.
 type Kept struct {

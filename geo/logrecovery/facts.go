@@ -23,19 +23,19 @@ type Facts struct {
 	// Fresh is set if the stream did not exist when the broker started, or is empty and was never open. Own is then
 	// empty or zero.
 	Fresh bool
-	// TailSafe is set if no acknowledged entry can be missing at the end of Own. Otherwise Doubt gives the reason as a
+	// TailSafe is set if no acknowledged entry can be missing at the end of Own. Otherwise UncleanReason gives the reason as a
 	// clause ("its machine lost power"). The tail of a fresh log is never safe.
-	TailSafe bool
-	Doubt    string
+	TailSafe      bool
+	UncleanReason string
 	// Deletions is the number of the last deletion that the origin has recorded.
 	Deletions uint64
-	// Note is the origin's fsynced checkpoint. It is written before producers are admitted, so every log that was ever
+	// Checkpoint is the origin's fsynced checkpoint. It is written before producers are admitted, so every log that was ever
 	// open here has one.
-	Note Note
+	Checkpoint Checkpoint
 	// Others are the other regions that should hold the log.
 	Others []geo.Region
-	// AskWait bounds the wait for other regions if the tail is intact, and OpenWait if it may be lost.
-	AskWait, OpenWait time.Duration
+	// QueryTimeout bounds the wait for other regions if the tail is intact, and RecoveryTimeout if it may be lost.
+	QueryTimeout, RecoveryTimeout time.Duration
 	// Margin is the minimum gap before a new epoch: the entries that can be acknowledged in 10 s at peak rate. It is
 	// raised to MinMargin.
 	Margin uint64
@@ -47,19 +47,19 @@ type Facts struct {
 	// Hint is a number that no earlier recovery has used, e.g. the Unix time. It becomes the epoch number if some
 	// regions are unreachable.
 	Hint uint64
-	// Least is the minimum epoch number, which a newly elected master was given. If it is 0, the log stays in its epoch
+	// MinEpoch is the minimum epoch number, which a newly elected master was given. If it is 0, the log stays in its epoch
 	// where possible.
-	Least uint64
+	MinEpoch uint64
 	// Opened are the epochs that earlier masters were allowed to start. They are added to the table even if no region
 	// reports them, so that a holder of their entries can find out where they ended.
 	Opened geo.Epochs
-	// Fed is set while the log is being migrated from another server's stream and accepts no producers. A lost tail is
+	// Migrating is set while the log is being migrated from another server's stream and accepts no producers. A lost tail is
 	// copied again, with the same entries at the same offsets, so the log stays in its epoch.
-	Fed bool
+	Migrating bool
 }
 
-// Note is the checkpoint that an origin writes while its log is open.
-type Note struct {
+// Checkpoint is the checkpoint that an origin writes while its log is open.
+type Checkpoint struct {
 	Known bool
 	// Seen is the log's end at the checkpoint; all entries through it were acknowledged. None after Ceiling was.
 	Seen, Ceiling geo.Offset

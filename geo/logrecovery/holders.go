@@ -44,7 +44,7 @@ func (m *Machine) holder(region geo.Region) *holder {
 	return nil
 }
 
-func (m *Machine) onResponse(e Told) {
+func (m *Machine) onResponse(e Response) {
 	h := m.holder(e.Region)
 	switch {
 	case h == nil:
@@ -52,7 +52,7 @@ func (m *Machine) onResponse(e Told) {
 		h.current, h.unanswered, h.failure = false, true, e.Problem
 	default:
 		h.current, h.known, h.exists, h.extent, h.deletions = true, true, e.Exists, e.Extent, e.Deletions
-		h.ready, h.scanned, h.missing, h.heartbeat = e.Ready, e.Looked, e.Lacking, e.Heard
+		h.ready, h.scanned, h.missing, h.heartbeat = e.Ready, e.Scanned, e.Missing, e.Heartbeat
 	}
 }
 
@@ -137,7 +137,7 @@ func (m *Machine) tailLossEvidence() string {
 		}
 		return ""
 	}
-	if note := m.facts.Note; note.Known && note.Seen > m.own.Last {
+	if note := m.facts.Checkpoint; note.Known && note.Seen > m.own.Last {
 		return fmt.Sprintf("it ends at %d, but %d had been acknowledged", m.own.Last, note.Seen)
 	}
 	if e := m.own.Epochs.Latest(); m.own.Last < e.PrevEnd {

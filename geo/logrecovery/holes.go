@@ -27,7 +27,7 @@ type scanState struct {
 
 // onScan records a scan. If the stream was deleted, it remembers the old start and epochs, which the new stream does
 // not have.
-func (m *Machine) onScan(e Surveyed) {
+func (m *Machine) onScan(e ScanResult) {
 	s := &m.holes
 	if m.own.Last > 0 && e.Own.Last == 0 {
 		s.first, s.last, s.epochs = m.own.First, m.own.Last, m.own.Epochs
@@ -39,16 +39,16 @@ func (m *Machine) onScan(e Surveyed) {
 			}
 		}
 	}
-	s.done, s.missing, s.lost, s.kept = true, e.Lacking, e.Lost, e.Kept
+	s.done, s.missing, s.lost, s.kept = true, e.Missing, e.Lost, e.Kept
 	if e.Refused != "" {
 		s.left = fmt.Sprintf("and cannot be repaired, because %s: links that need them halt with cause gap. Fix that, then restart the origin's node", e.Refused)
 	}
 	m.setOwn(e.Own)
 }
 
-// Unsurveyed reports whether the caller must scan the origin's stream for gaps. This is needed once if the tail may be
+// NeedsScan reports whether the caller must scan the origin's stream for gaps. This is needed once if the tail may be
 // lost.
-func (m *Machine) Unsurveyed() bool { return m.uncleanReason != "" && !m.holes.done && !m.made }
+func (m *Machine) NeedsScan() bool { return m.uncleanReason != "" && !m.holes.done && !m.made }
 
 // Left returns the unexplained gaps that remain in the log, and the reason.
 func (m *Machine) Left() (geo.Ranges, string) { return m.holes.missing, m.holes.left }
@@ -63,15 +63,15 @@ func (m *Machine) repair() (decision Decision, ok bool) {
 	nowhere := without(missing, m.copies(func(h *holder) bool { return true }))
 	unserved := without(missing, m.copies(func(h *holder) bool { return h.ready }))
 	unqueried := m.unqueried(len(nowhere) == 0)
-	if len(unqueried) > 0 && m.elapsed < m.facts.OpenWait {
-		return Wait{Until: m.facts.OpenWait, For: regions(unqueried), description: m.describeHoles(unqueried)}, true
+	if len(unqueried) > 0 && m.elapsed < m.facts.RecoveryTimeout {
+		return Wait{Until: m.facts.RecoveryTimeout, For: regions(unqueried), description: m.describeHoles(unqueried)}, true
 	}
 	switch diverged := m.findHolder(func(h *holder) bool { return h.known && h.exists && !h.agrees() }); {
 	case diverged != nil:
 		m.holes.left = m.describeDiverged(diverged)
 	case len(nowhere) > 0 && len(unqueried) > 0, len(nowhere) == 0 && len(unserved) > 0:
 		m.holes.left = m.describeUnqueried(unqueried)
-	case len(nowhere) > 0 && m.facts.Fed:
+	case len(nowhere) > 0 && m.facts.Migrating:
 		m.holes.left = "and cannot be restored, because JetStream cannot insert entries: migrate the stream into another log"
 	case len(nowhere) > 0:
 		return WriteOff{Offsets: nowhere, description: m.describeWriteOff(nowhere)}, true
@@ -101,12 +101,12 @@ func (m *Machine) copies(selected func(*holder) bool) (have geo.Ranges) {
 	return have
 }
 
-// rebuild returns an Anew that saves the entries that no other region has.
-func (m *Machine) rebuild() Anew {
+// rebuild returns a Rebuild that saves the entries that no other region has.
+func (m *Machine) rebuild() Rebuild {
 	own := geo.Ranges(nil).Add(geo.Range{First: m.own.First, Last: m.own.Last})
 	keep := without(without(own, m.copies(func(h *holder) bool { return h.ready })), m.own.Epochs.Skipped())
 	from := slices.DeleteFunc(slices.Clone(m.holders), func(h *holder) bool { return !h.current || !h.scanned || !h.ready || !h.agrees() })
-	return Anew{Lacking: m.holes.missing, Keep: keep, From: regions(from), description: m.describeRebuild(keep)}
+	return Rebuild{Missing: m.holes.missing, Keep: keep, From: regions(from), description: m.describeRebuild(keep)}
 }
 
 // putBack returns a PutBack if the next entry is one that was saved. It may start an epoch that the new stream does not
@@ -137,7 +137,7 @@ func (m *Machine) putBack() (PutBack, bool) {
 }
 
 // putBackDone records the result of a PutBack. One that made no progress is not retried.
-func (m *Machine) putBackDone(e Returned) {
+func (m *Machine) putBackDone(e PutBackDone) {
 	if e.Own.Last <= m.own.Last {
 		m.holes.kept = nil
 	}

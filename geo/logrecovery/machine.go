@@ -42,22 +42,22 @@ func New(facts Facts) *Machine {
 
 func initialUncleanReason(f Facts) string {
 	switch {
-	case f.Fresh && f.Note.Known:
+	case f.Fresh && f.Checkpoint.Known:
 		return "its stream is gone"
 	case f.Fresh || f.TailSafe:
 		return ""
-	case f.Doubt == "":
+	case f.UncleanReason == "":
 		return "its tail may be lost"
 	}
-	return f.Doubt
+	return f.UncleanReason
 }
 
 // Step applies an event and returns the current decision. Regions that are not in Facts.Others are ignored.
 func (m *Machine) Step(event Event) Decision {
 	switch e := event.(type) {
-	case Told:
+	case Response:
 		m.onResponse(e)
-	case Silent:
+	case NoResponse:
 		if h := m.holder(e.Region); h != nil && !h.current {
 			h.unanswered, h.failure = true, e.Reason
 		}
@@ -65,11 +65,11 @@ func (m *Machine) Step(event Event) Decision {
 		m.pulledBack(e)
 	case PullFailed:
 		m.pullFailed(e)
-	case Made:
+	case Executed:
 		m.executed(e)
-	case Surveyed:
+	case ScanResult:
 		m.onScan(e)
-	case Returned:
+	case PutBackDone:
 		m.putBackDone(e)
 	case Tick:
 		m.elapsed = max(m.elapsed, e.Elapsed)
@@ -88,7 +88,7 @@ func (m *Machine) Decision() Decision {
 			return back
 		}
 		if pull, ok := m.pullBack(); ok {
-			if wait, ok := m.wait(m.facts.AskWait); ok {
+			if wait, ok := m.wait(m.facts.QueryTimeout); ok {
 				return wait
 			}
 			return pull
@@ -96,7 +96,7 @@ func (m *Machine) Decision() Decision {
 		if wait, ok := m.wait(m.timeout()); ok {
 			return wait
 		}
-		if m.needsNewEpoch() && !m.facts.Fed {
+		if m.needsNewEpoch() && !m.facts.Migrating {
 			if m.dropIncomplete() {
 				return m.Decision()
 			}
@@ -109,20 +109,20 @@ func (m *Machine) Decision() Decision {
 	return m.open()
 }
 
-// Doubt returns why the log's tail may be lost, or "" if it is intact. The caller must persist a non-empty result
+// UncleanReason returns why the log's tail may be lost, or "" if it is intact. The caller must persist a non-empty result
 // across crashes.
-func (m *Machine) Doubt() string { return m.uncleanReason }
+func (m *Machine) UncleanReason() string { return m.uncleanReason }
 
-// Forgetful reports whether the origin may have lost its other records about the log, such as deletions. They must then
+// MayHaveLostRecords reports whether the origin may have lost its other records about the log, such as deletions. They must then
 // be fetched from other regions.
-func (m *Machine) Forgetful() bool { return m.needsNewEpoch() }
+func (m *Machine) MayHaveLostRecords() bool { return m.needsNewEpoch() }
 
 // Floor returns the highest offset known to be used or reserved. The caller must fsync it before executing a decision,
 // because the region that reported it may be unreachable when an interrupted recovery restarts.
 func (m *Machine) Floor() geo.Offset { return m.floor() }
 
-// Told returns the regions that have responded.
-func (m *Machine) Told() (resp []geo.Region) {
+// Responders returns the regions that have responded.
+func (m *Machine) Responders() (resp []geo.Region) {
 	for _, h := range m.holders {
 		if h.current {
 			resp = append(resp, h.region)
@@ -134,22 +134,22 @@ func (m *Machine) Told() (resp []geo.Region) {
 // needsNewEpoch reports whether the log cannot continue in its epoch: its tail may be lost, it is new here and some
 // regions have not responded, or it has a new master.
 func (m *Machine) needsNewEpoch() bool {
-	return m.uncleanReason != "" || m.facts.Fresh && len(m.awaited()) > 0 || m.table.Latest().Number < m.facts.Least
+	return m.uncleanReason != "" || m.facts.Fresh && len(m.awaited()) > 0 || m.table.Latest().Number < m.facts.MinEpoch
 }
 
 // timeout returns how long to wait for other regions.
 func (m *Machine) timeout() time.Duration {
-	if !m.facts.Fed && (m.uncleanReason != "" || m.facts.Fresh) {
-		return m.facts.OpenWait
+	if !m.facts.Migrating && (m.uncleanReason != "" || m.facts.Fresh) {
+		return m.facts.RecoveryTimeout
 	}
-	return m.facts.AskWait
+	return m.facts.QueryTimeout
 }
 
 // wait returns a Wait if any region is still worth waiting for. If the tail is intact, one failed query is enough to
 // stop waiting for a region.
 func (m *Machine) wait(timeout time.Duration) (Wait, bool) {
 	awaited := m.awaited()
-	if timeout <= m.facts.AskWait {
+	if timeout <= m.facts.QueryTimeout {
 		awaited = slices.DeleteFunc(awaited, func(h *holder) bool { return h.unanswered })
 	}
 	if len(awaited) == 0 || m.elapsed >= timeout {
@@ -197,11 +197,11 @@ func (m *Machine) pullFailed(e PullFailed) {
 		h.contradicts = e.Reason
 	case !progress:
 		h.current, h.unanswered, h.failure = false, false, e.Reason
-		h.exhausted = m.elapsed >= m.facts.OpenWait
+		h.exhausted = m.elapsed >= m.facts.RecoveryTimeout
 	}
 }
 
-func (m *Machine) executed(e Made) {
+func (m *Machine) executed(e Executed) {
 	m.setOwn(e.Own)
 	m.made = m.own.Epochs.Extends(m.decided)
 }

@@ -200,10 +200,10 @@ func (w *world) start(t *rapid.T, last bool) {
 				return
 			}
 		}
-		if m.Doubt() != "" {
+		if m.UncleanReason() != "" {
 			w.settled = false
 		}
-		if m.Unsurveyed() {
+		if m.NeedsScan() {
 			d = m.Step(w.survey())
 			continue
 		}
@@ -226,10 +226,10 @@ func (w *world) execute(t *rapid.T, m *Machine, d Decision) Decision {
 			t.Fatalf("%v are no holes: %s", skipped, w)
 		}
 		w.log.last = d.Through
-		return m.Step(Made{w.log.extent()})
+		return m.Step(Executed{w.log.extent()})
 	case WriteOff:
 		return w.writeOff(t, m, d)
-	case Anew:
+	case Rebuild:
 		return w.rebuild(t, m, d)
 	case PutBack:
 		return w.putBack(t, m, d)
@@ -247,18 +247,18 @@ func (w *world) nextEvent(t *rapid.T, d Wait) Event {
 	case rapid.IntRange(0, 5).Draw(t, "late") == 0:
 		return Tick{d.Until}
 	case !h.up && rapid.IntRange(0, 3).Draw(t, "returns") > 0:
-		return Silent{h.region, "no route"}
+		return NoResponse{h.region, "no route"}
 	}
 	h.up = true
-	resp := Told{Region: h.region, Exists: h.exists, Extent: h.extent(), Ready: rapid.IntRange(0, 3).Draw(t, "ready") > 0}
-	if resp.Looked = h.exists && !w.settled; resp.Looked {
-		resp.Lacking = h.missing()
+	resp := Response{Region: h.region, Exists: h.exists, Extent: h.extent(), Ready: rapid.IntRange(0, 3).Draw(t, "ready") > 0}
+	if resp.Scanned = h.exists && !w.settled; resp.Scanned {
+		resp.Missing = h.missing()
 	}
 	return resp
 }
 
-func (w *world) survey() Surveyed {
-	s := Surveyed{Own: w.log.extent(), Lacking: w.log.missing(), Lost: w.log.deleted}
+func (w *world) survey() ScanResult {
+	s := ScanResult{Own: w.log.extent(), Missing: w.log.missing(), Lost: w.log.deleted}
 	for _, o := range slices.Sorted(maps.Keys(w.ledger)) {
 		if o > w.log.last {
 			s.Kept = append(s.Kept, Kept{Epoch: w.ledger[o].epoch, Range: geo.Range{First: o, Last: o}})
@@ -282,7 +282,7 @@ func (w *world) writeOff(t *rapid.T, m *Machine, d WriteOff) Decision {
 }
 
 // rebuild may crash before or after the stream is deleted.
-func (w *world) rebuild(t *rapid.T, m *Machine, d Anew) Decision {
+func (w *world) rebuild(t *rapid.T, m *Machine, d Rebuild) Decision {
 	if w.ledger == nil {
 		w.ledger = map[geo.Offset]ledgerEntry{}
 	}
@@ -327,7 +327,7 @@ func (w *world) putBack(t *rapid.T, m *Machine, d PutBack) Decision {
 		}
 		w.log.entries[o], w.log.last = w.ledger[o].id, o
 	}
-	return m.Step(Returned{w.log.extent()})
+	return m.Step(PutBackDone{w.log.extent()})
 }
 
 func (w *world) pull(t *rapid.T, d PullBack) Event {
@@ -380,17 +380,17 @@ func (w *world) begin(t *rapid.T, m *Machine, d NewEpoch) Decision {
 	} else if rapid.Bool().Draw(t, "crash") {
 		return nil
 	}
-	return m.Step(Made{w.log.extent()})
+	return m.Step(Executed{w.log.extent()})
 }
 
 func (w *world) check(t *rapid.T, m *Machine, d NewEpoch) {
 	if err := d.Table.Validate(); err != nil || !d.Table.Extends(w.log.table) || d.Table.Latest() != d.Epoch {
 		t.Fatalf("%s after %s: %v", d.Table, w.log.table, err)
 	}
-	if missing := d.Table.Skipped().Without(d.Skip); missing.Len() != d.Lacking.Len() || missing.Len() > 0 && !w.brittle && !w.amnesia {
-		t.Fatalf("missing %v, reported %v: %s", missing, d.Lacking, w)
+	if missing := d.Table.Skipped().Without(d.Skip); missing.Len() != d.Missing.Len() || missing.Len() > 0 && !w.brittle && !w.amnesia {
+		t.Fatalf("missing %v, reported %v: %s", missing, d.Missing, w)
 	}
-	w.brittle = w.brittle || d.Lacking.Len() > 0
+	w.brittle = w.brittle || d.Missing.Len() > 0
 	for _, h := range m.holders {
 		if copied := w.holder(h.region); h.current && copied.exists && d.Epoch.First <= copied.last {
 			t.Fatalf("epoch at %d, but %s reported %d", d.Epoch.First, h.region, copied.last)
@@ -416,7 +416,7 @@ func (w *world) admit(t *rapid.T, m *Machine) {
 	}
 	missing, left := m.Left()
 	for _, r := range w.log.missing() {
-		if (left == "" || !missing.Covers(r)) && m.Doubt() != "" && !w.brittle && !w.amnesia {
+		if (left == "" || !missing.Covers(r)) && m.UncleanReason() != "" && !w.brittle && !w.amnesia {
 			t.Fatalf("the log opens without %s, and does not report it: %s", r, w)
 		}
 	}

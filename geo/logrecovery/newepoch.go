@@ -22,7 +22,7 @@ func (m *Machine) newEpoch() NewEpoch {
 	decision := NewEpoch{
 		Epoch: epoch, Table: table,
 		Retire: m.retired(), Skip: geo.Range{First: m.own.Last + 1, Last: epoch.First - 1},
-		Lacking: table.Skipped().Without(geo.Range{First: m.own.Last + 1, Last: epoch.First - 1}),
+		Missing: table.Skipped().Without(geo.Range{First: m.own.Last + 1, Last: epoch.First - 1}),
 		Lost:    m.count(), Nowhere: m.holes.nowhere, Why: m.why(),
 	}
 	decision.description = m.describeNewEpoch(decision)
@@ -65,7 +65,7 @@ func (m *Machine) number() uint64 {
 			}
 		}
 	}
-	if number = max(number+1, m.facts.Least); certain {
+	if number = max(number+1, m.facts.MinEpoch); certain {
 		return number
 	}
 	return max(number, m.facts.Hint)
@@ -94,7 +94,7 @@ func (m *Machine) floor() geo.Offset {
 		}
 		floor += geo.GrowthBound(m.facts.Now.Sub(since))
 	}
-	if note := m.facts.Note; note.Known {
+	if note := m.facts.Checkpoint; note.Known {
 		floor = max(floor, min(max(note.Seen, note.Ceiling), maxOffset))
 	}
 	return floor
@@ -111,9 +111,9 @@ func (m *Machine) retired() geo.Ranges {
 
 // count bounds the acknowledged entries that no responding region has.
 func (m *Machine) count() Lost {
-	note, end := m.facts.Note, m.kept()
+	note, end := m.facts.Checkpoint, m.kept()
 	if note.Removed {
-		note = Note{Known: true, Seen: end, Ceiling: end}
+		note = Checkpoint{Known: true, Seen: end, Ceiling: end}
 	}
 	if !note.Known || note.Stale || end > note.Ceiling {
 		return Lost{}

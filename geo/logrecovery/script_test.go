@@ -40,13 +40,13 @@ func (o *origin) handle(line script.Line) []string {
 		output = append(output, "“"+o.decision.String()+"”")
 	}
 	output = append(output, m.Warnings()...)
-	if m.Doubt() != "" {
-		output = append(output, "unclean: "+m.Doubt(), fmt.Sprintf("reserves offsets up to %d", m.Floor()))
+	if m.UncleanReason() != "" {
+		output = append(output, "unclean: "+m.UncleanReason(), fmt.Sprintf("reserves offsets up to %d", m.Floor()))
 	}
-	if m.Forgetful() {
+	if m.MayHaveLostRecords() {
 		output = append(output, "fetches deletions from other regions")
 	}
-	if m.Unsurveyed() {
+	if m.NeedsScan() {
 		output = append(output, "scans its stream for gaps")
 	}
 	fresh := slices.DeleteFunc(slices.Clone(output), func(s string) bool { return slices.Contains(o.output, s) })
@@ -65,9 +65,9 @@ func fewer(before, now Decision) bool {
 // "origin new" has no stream.
 func facts(line script.Line) Facts {
 	f := Facts{
-		Fed: line.Text("migrating", "") != "",
-		Log: orders, Others: []geo.Region{"eu-west", "ap-south"}, AskWait: time.Second, OpenWait: 30 * time.Second,
-		Deletions: line.Number("deletions", 0), Hint: line.Number("hint", 1_700_000_000), Least: line.Number("minepoch", 0),
+		Migrating: line.Text("migrating", "") != "",
+		Log:       orders, Others: []geo.Region{"eu-west", "ap-south"}, QueryTimeout: time.Second, RecoveryTimeout: 30 * time.Second,
+		Deletions: line.Number("deletions", 0), Hint: line.Number("hint", 1_700_000_000), MinEpoch: line.Number("minepoch", 0),
 	}
 	if line.At(1) == "new" {
 		f.Fresh = true
@@ -79,13 +79,13 @@ func facts(line script.Line) Facts {
 	}
 	if text := line.Text("checkpoint", ""); text != "" {
 		r := script.Range(text)
-		f.Note = Note{Known: true, Seen: r.First, Ceiling: r.Last, Flushed: line.Text("flushed", "") != "", Removed: line.Text("removed", "") != ""}
+		f.Checkpoint = Checkpoint{Known: true, Seen: r.First, Ceiling: r.Last, Flushed: line.Text("flushed", "") != "", Removed: line.Text("removed", "") != ""}
 	}
 	if line.Text("opened", "") != "" {
 		f.Opened = line.Epochs("opened")
 	}
-	f.Doubt = strings.TrimPrefix(line.From(2), "unclean ")
-	f.TailSafe = f.Doubt == "" && !f.Fresh
+	f.UncleanReason = strings.TrimPrefix(line.From(2), "unclean ")
+	f.TailSafe = f.UncleanReason == "" && !f.Fresh
 	return f
 }
 
@@ -101,11 +101,11 @@ func event(line script.Line) Event {
 	case "fetched":
 		return PulledBack{extent(line, 1)}
 	case "executed":
-		return Made{extent(line, 1)}
+		return Executed{extent(line, 1)}
 	case "appended":
-		return Returned{extent(line, 1)}
+		return PutBackDone{extent(line, 1)}
 	case "scanned":
-		s := Surveyed{Own: extent(line, 1), Lacking: line.Ranges("missing"), Lost: line.Ranges("lost"), Refused: line.From(2)}
+		s := ScanResult{Own: extent(line, 1), Missing: line.Ranges("missing"), Lost: line.Ranges("lost"), Refused: line.From(2)}
 		for _, r := range line.Ranges("kept") {
 			s.Kept = append(s.Kept, Kept{Epoch: line.Number("of", 1), Range: r})
 		}
@@ -114,29 +114,29 @@ func event(line script.Line) Event {
 	region := geo.Region(line.At(0))
 	switch line.At(1) {
 	case "silent":
-		return Silent{region, line.From(2)}
+		return NoResponse{region, line.From(2)}
 	case "fails":
 		return PullFailed{Region: region, Own: extent(line, 2), Contradicts: line.Text("permanent", "") != "", Reason: line.From(3)}
 	case "starts":
-		return Told{Region: region, Problem: line.From(2)}
+		return Response{Region: region, Problem: line.From(2)}
 	}
 	return parseResponse(region, line)
 }
 
 // parseResponse parses "eu-west has 1..100" and "eu-west has nothing". With "keeps" instead of "has", the region has scanned for
 // gaps; with "serves", it also serves the log.
-func parseResponse(region geo.Region, line script.Line) Told {
+func parseResponse(region geo.Region, line script.Line) Response {
 	if line.At(2) == "nothing" {
-		return Told{Region: region}
+		return Response{Region: region}
 	}
-	resp := Told{Region: region, Exists: true, Extent: extent(line, 2), Deletions: line.Number("deletions", 0), Lacking: line.Ranges("missing")}
-	resp.Ready, resp.Looked = line.At(1) == "serves", line.At(1) != "has"
+	resp := Response{Region: region, Exists: true, Extent: extent(line, 2), Deletions: line.Number("deletions", 0), Missing: line.Ranges("missing")}
+	resp.Ready, resp.Scanned = line.At(1) == "serves", line.At(1) != "has"
 	if heartbeat := line.Text("heartbeat", ""); heartbeat != "" {
 		at, err := time.Parse(time.RFC3339, heartbeat)
 		if err != nil {
 			panic(err)
 		}
-		resp.Heard = &geo.LastHeartbeat{At: at, Last: line.Offset("last", 0), Unheard: line.Number("unreported", 0), Window: line.Duration("window", "0s")}
+		resp.Heartbeat = &geo.LastHeartbeat{At: at, Last: line.Offset("last", 0), Unheard: line.Number("unreported", 0), Window: line.Duration("window", "0s")}
 	}
 	return resp
 }
@@ -153,7 +153,7 @@ func describe(decision Decision) (do string) {
 		}
 	case NewEpoch:
 		do = fmt.Sprintf("begin an epoch: %s", d.Table)
-		do += some("skip", geo.Ranges(nil).Add(d.Skip)) + some("missing", d.Lacking) + some("nowhere", d.Nowhere) + some("retire", d.Retire)
+		do += some("skip", geo.Ranges(nil).Add(d.Skip)) + some("missing", d.Missing) + some("nowhere", d.Nowhere) + some("retire", d.Retire)
 		if d.Lost.Known {
 			do += fmt.Sprintf(" lost=%d…%d", d.Lost.AtLeast, d.Lost.AtMost)
 		}
@@ -161,8 +161,8 @@ func describe(decision Decision) (do string) {
 		do = fmt.Sprintf("skip up to %d", d.Through)
 	case WriteOff:
 		do = fmt.Sprintf("write off %v", d.Offsets)
-	case Anew:
-		do = fmt.Sprintf("rebuild for %v, keeping %v, from %v", d.Lacking, d.Keep, d.From)
+	case Rebuild:
+		do = fmt.Sprintf("rebuild for %v, keeping %v, from %v", d.Missing, d.Keep, d.From)
 	case PutBack:
 		do = fmt.Sprintf("append %v", d.Range)
 		if d.Table != nil {

@@ -70,7 +70,7 @@ func (c *stored) clone() *stored {
 // disk is the origin's durable state.
 type disk struct {
 	log     *stored
-	note    Note
+	note    Checkpoint
 	settled bool       // the log has been open since its tail was last in doubt
 	durable geo.Offset // the offset through which the log survives a power failure
 	ledger  map[geo.Offset]ledgerEntry
@@ -142,7 +142,7 @@ func (w *world) publish(t *rapid.T, n int) {
 const headroom = 40_000
 
 func (w *world) promise() {
-	w.note = Note{Known: true, Seen: w.log.last, Ceiling: w.log.last + headroom}
+	w.note = Checkpoint{Known: true, Seen: w.log.last, Ceiling: w.log.last + headroom}
 }
 
 // follow models one link session from from to to, up to through. It returns why the link halts, if it does.
@@ -243,10 +243,10 @@ func (w *world) holder(region geo.Region) *stored {
 func (w *world) facts() Facts {
 	w.hint++
 	f := Facts{
-		Log: orders, TailSafe: w.settled, Doubt: "its machine lost power", Note: w.note,
-		AskWait: time.Second, OpenWait: 30 * time.Second, Margin: MinMargin, Hint: w.hint,
+		Log: orders, TailSafe: w.settled, UncleanReason: "its machine lost power", Checkpoint: w.note,
+		QueryTimeout: time.Second, RecoveryTimeout: 30 * time.Second, Margin: MinMargin, Hint: w.hint,
 	}
-	f.Note.Stale = w.stale
+	f.Checkpoint.Stale = w.stale
 	f.Fresh = !w.log.exists || w.log.last == 0 && !w.note.Known && !w.settled
 	if !w.log.exists {
 		w.log.create(1, geo.FirstEpochs())

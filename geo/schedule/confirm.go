@@ -16,8 +16,8 @@ type Report struct {
 }
 
 // Report returns what the machine knows about a message and its copies.
-func (m *Machine) Report(p Place) (r Report) {
-	for _, c := range append([]Place{p}, m.copies[p]...) {
+func (m *Machine) Report(p Position) (r Report) {
+	for _, c := range append([]Position{p}, m.copies[p]...) {
 		r.Sent = r.Sent || m.Outcome(c) == Sent
 		r.InFlight = r.InFlight || m.InFlight(c)
 		r.Senders = append(r.Senders, c.Origin)
@@ -31,13 +31,13 @@ func (m *Machine) Report(p Place) (r Report) {
 }
 
 // InFlight reports whether a region has recorded an intent to publish the message, and no result.
-func (m *Machine) InFlight(p Place) bool { return len(m.intents[p]) > 0 }
+func (m *Machine) InFlight(p Position) bool { return len(m.intents[p]) > 0 }
 
 // takeIntent applies an intent or its withdrawal. record is the location of r.
-func (m *Machine) takeIntent(record Place, r Record) {
+func (m *Machine) takeIntent(record Position, r Record) {
 	for p := range positions(r.Sending) {
-		if r.Word == Withdrawn {
-			m.intents[p] = slices.DeleteFunc(m.intents[p], func(i Place) bool { return i == Place{record.Origin, r.Intent} })
+		if r.Kind == Withdrawn {
+			m.intents[p] = slices.DeleteFunc(m.intents[p], func(i Position) bool { return i == Position{record.Origin, r.Intent} })
 			if len(m.intents[p]) == 0 {
 				delete(m.intents, p)
 			}
@@ -73,7 +73,7 @@ func (q Quorum) Claimed(witnesses []geo.Region) bool {
 
 // Confirm returns Sent or Dropped if the reports prove it. Otherwise it returns the regions whose reports are missing, which
 // are none if the message is in flight. A message that was retried may have a copy in any region.
-func (q Quorum) Confirm(reports map[geo.Region]Report, retried bool) (outcome Word, missing []geo.Region) {
+func (q Quorum) Confirm(reports map[geo.Region]Report, retried bool) (outcome Kind, missing []geo.Region) {
 	var senders []geo.Region
 	inFlight := false
 	for _, r := range reports {

@@ -16,7 +16,7 @@ type dropRace struct {
 	quorum    Quorum
 	logs      map[geo.Region][]Record
 	machines  map[geo.Region]*Machine
-	copies    []Place
+	copies    []Position
 	delivered bool
 	confirmed bool
 }
@@ -35,17 +35,17 @@ func (d *dropRace) apply(at geo.Region, r Record) geo.Offset {
 }
 
 // deliver returns the steps by which a region publishes a message.
-func (d *dropRace) deliver(at geo.Region, p Place) (steps []func()) {
+func (d *dropRace) deliver(at geo.Region, p Position) (steps []func()) {
 	var claim, intent geo.Offset
 	witnesses := []geo.Region{at}
 	if at != p.Origin {
-		steps = append(steps, func() { claim = d.apply(at, About(Claim)) })
+		steps = append(steps, func() { claim = d.apply(at, NewRecord(Claim)) })
 		for _, witness := range d.quorum.Regions {
 			if witness == at || d.rng.IntN(2) == 0 {
 				continue
 			}
 			steps = append(steps, func() {
-				d.apply(witness, About(Claim, Place{at, claim}))
+				d.apply(witness, NewRecord(Claim, Position{at, claim}))
 				for _, log := range d.quorum.Regions {
 					d.read(at, log, d.machines[witness].Read(log))
 				}
@@ -63,20 +63,20 @@ func (d *dropRace) deliver(at geo.Region, p Place) (steps []func()) {
 			if _, pending := d.machines[at].Find(p); intent == 0 || !pending || d.rng.IntN(3) == 0 {
 				d.apply(at, Withdrawal(intent, p))
 			} else if d.delivered = true; d.rng.IntN(2) == 0 { // otherwise it crashes first
-				d.apply(at, About(Sent, p))
+				d.apply(at, NewRecord(Sent, p))
 			}
 		},
-		func() { d.apply(at, About(Release)) })
+		func() { d.apply(at, NewRecord(Release)) })
 }
 
 // drop returns the steps of one confirmation.
-func (d *dropRace) drop(p Place) (steps []func()) {
+func (d *dropRace) drop(p Position) (steps []func()) {
 	reports := map[geo.Region]Report{}
 	for _, i := range d.rng.Perm(len(d.quorum.Regions)) {
 		if at := d.quorum.Regions[i]; d.rng.IntN(4) > 0 {
 			steps = append(steps, func() {
 				d.machines[at].Identify(p, 1, noon)
-				d.apply(at, About(Cancelled, p))
+				d.apply(at, NewRecord(Cancelled, p))
 				reports[at] = d.machines[at].Report(p)
 			})
 		}
@@ -96,7 +96,7 @@ func TestConfirmedDropIsNeverDelivered(t *testing.T) {
 			d.machines[r] = &Machine{}
 		}
 		for _, origin := range all[:1+d.rng.IntN(2)] {
-			d.copies = append(d.copies, Place{origin, d.apply(origin, Record{Word: Hold, Fingerprint: 1})})
+			d.copies = append(d.copies, Position{origin, d.apply(origin, Record{Kind: Hold, Fingerprint: 1})})
 		}
 		actors := [][]func(){d.drop(d.copies[0]), d.drop(d.copies[0])}
 		for _, r := range all {
@@ -133,7 +133,7 @@ func TestDropQuorum(t *testing.T) {
 	for _, c := range []struct {
 		quorum  Quorum
 		reports map[geo.Region]Report
-		want    Word
+		want    Kind
 	}{
 		{Quorum{Regions: three}, map[geo.Region]Report{"a": ofA, "b": ofA}, Dropped},
 		{Quorum{Regions: three}, map[geo.Region]Report{"b": ofA, "c": ofA}, ""},
@@ -164,12 +164,12 @@ func TestMessageInFlightCannotBeDropped(t *testing.T) {
 
 func TestOnlyRecentMessagesOfOtherRegionsAreCopies(t *testing.T) {
 	var m Machine
-	m.Take("a", 1, Record{Word: Hold, Fingerprint: 1, At: noon})
-	m.Take("a", 2, About(Dropped, Place{"a", 1}))
-	m.Take("b", 1, Record{Word: Hold, Fingerprint: 1, At: noon.Add(time.Minute)})
-	m.Take("b", 2, Record{Word: Hold, Fingerprint: 2, At: noon.Add(time.Minute)})
-	m.Take("c", 1, Record{Word: Hold, Fingerprint: 1, At: noon.Add(time.Hour)})
-	for p, want := range map[Place]bool{{"b", 1}: false, {"b", 2}: true, {"c", 1}: true} {
+	m.Take("a", 1, Record{Kind: Hold, Fingerprint: 1, At: noon})
+	m.Take("a", 2, NewRecord(Dropped, Position{"a", 1}))
+	m.Take("b", 1, Record{Kind: Hold, Fingerprint: 1, At: noon.Add(time.Minute)})
+	m.Take("b", 2, Record{Kind: Hold, Fingerprint: 2, At: noon.Add(time.Minute)})
+	m.Take("c", 1, Record{Kind: Hold, Fingerprint: 1, At: noon.Add(time.Hour)})
+	for p, want := range map[Position]bool{{"b", 1}: false, {"b", 2}: true, {"c", 1}: true} {
 		if _, pending := m.Find(p); pending != want {
 			t.Errorf("%s: pending is %t", p, pending)
 		}
@@ -180,7 +180,7 @@ func TestOriginAdoptsForeignOutcomes(t *testing.T) {
 	r := &reader{t: t}
 	expired, own, foreign, pending := r.hold(0, false), r.hold(0, false), r.hold(0, false), r.hold(0, false)
 	r.Trim("us-east", own.Offset)
-	r.Take("eu-west", 1, About(Sent, expired, own, foreign))
+	r.Take("eu-west", 1, NewRecord(Sent, expired, own, foreign))
 	r.write(0, Sent, own)
 	if got, want := r.Foreign("us-east", 9), []Task{{foreign, Sent}}; !slices.Equal(got, want) {
 		t.Errorf("Foreign = %v, want %v", got, want)

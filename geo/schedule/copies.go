@@ -21,7 +21,7 @@ const (
 type Fingerprint uint64
 
 // Fingerprint hashes a message with these options. Messages without an id have no copies.
-func (t Terms) Fingerprint(id, subject string, body []byte) Fingerprint {
+func (t Options) Fingerprint(id, subject string, body []byte) Fingerprint {
 	if id == "" {
 		return 0
 	}
@@ -39,17 +39,17 @@ type indexed struct {
 }
 
 // Matches returns the copies of a message in the logs of other regions than its origin.
-func (m *Machine) Matches(origin geo.Region, f Fingerprint, stored time.Time) (copies []Place) {
+func (m *Machine) Matches(origin geo.Region, f Fingerprint, stored time.Time) (copies []Position) {
 	for region, o := range m.origins {
 		if c, ok := o.index[f]; ok && region != origin && stored.Sub(time.Unix(int64(c.stored), 0)).Abs() <= copyWindow {
-			copies = append(copies, Place{region, c.offset})
+			copies = append(copies, Position{region, c.offset})
 		}
 	}
 	return copies
 }
 
 // Identify links a message to its copies. Take calls it; call it directly for a message that may not have been read yet.
-func (m *Machine) Identify(p Place, f Fingerprint, stored time.Time) {
+func (m *Machine) Identify(p Position, f Fingerprint, stored time.Time) {
 	if f == 0 {
 		return
 	}

@@ -20,13 +20,15 @@ const stored, message, record = "geomq.later.", ".message.", ".record"
 // Topic returns the subjects of a log's pending messages and records. Only geomq publishes to them.
 func Topic(log geo.LogName) geo.Topic { return geo.Topic(stored + string(log) + ".>") }
 
-// Waits returns the subject under which a message for subject is stored while it is pending.
-func Waits(log geo.LogName, subject string) string { return stored + string(log) + message + subject }
+// PendingSubject returns the subject under which a message for subject is stored while it is pending.
+func PendingSubject(log geo.LogName, subject string) string {
+	return stored + string(log) + message + subject
+}
 
 // Records returns the subject of a log's records.
 func Records(log geo.LogName) string { return stored + string(log) + record }
 
-// Subject is the inverse of Waits. It reports false if waits is not the subject of a pending message.
+// Subject is the inverse of PendingSubject. It reports false if waits is not the subject of a pending message.
 func Subject(waits string) (string, bool) {
 	rest, _ := strings.CutPrefix(waits, stored)
 	log, subject, is := strings.Cut(rest, message)
@@ -45,48 +47,48 @@ const (
 	// Retried, with any value, marks a message that an earlier attempt may have stored in another region.
 	Retried = "Later-Retry"
 
-	// SayCommit and SayDrop refer to a pending message by the stream and sequence of its acknowledgement. A publish
+	// CommitHeader and DropHeader refer to a pending message by the stream and sequence of its acknowledgement. A publish
 	// with either header carries no message of its own.
-	SayCommit = "Commit"
-	SayDrop   = "Drop"
+	CommitHeader = "Commit"
+	DropHeader   = "Drop"
 )
 
 // Origin is the header of a delivered message that identifies the pending message, e.g. "us-east/17".
 const Origin = "Later"
 
-// ErrTerms indicates invalid delivery headers.
-var ErrTerms = errors.New("invalid delivery options")
+// ErrOptions indicates invalid delivery headers.
+var ErrOptions = errors.New("invalid delivery options")
 
-// Terms are a message's delivery options. Exactly one of At, After and Producer is set.
-type Terms struct {
+// Options are a message's delivery options. Exactly one of At, After and Producer is set.
+type Options struct {
 	At    time.Time
 	After time.Duration
 	// Producer is the name of the producer to query for a commit.
 	Producer string
 }
 
-// ParseTerms parses a message's headers. value returns a header's value, or "". The error wraps ErrTerms.
-func ParseTerms(value func(name string) string) (t Terms, err error) {
+// ParseOptions parses a message's headers. value returns a header's value, or "". The error wraps ErrOptions.
+func ParseOptions(value func(name string) string) (t Options, err error) {
 	at, after, on := value(DeliverAt), value(DeliverAfter), value(DeliverOn)
 	switch {
 	case at != "" && after == "" && on == "":
 		if t.At, err = time.Parse(time.RFC3339, at); err != nil {
-			return t, fmt.Errorf("%w: %s is %.60q, which is not a time like 2026-12-24T18:00:00Z", ErrTerms, DeliverAt, at)
+			return t, fmt.Errorf("%w: %s is %.60q, which is not a time like 2026-12-24T18:00:00Z", ErrOptions, DeliverAt, at)
 		}
 	case after != "" && at == "" && on == "":
 		if t.After, err = parseDelay(after); err != nil || t.After < 0 {
-			return t, fmt.Errorf("%w: %s is %.60q, which is not a duration like 30s, 90m or 2d", ErrTerms, DeliverAfter, after)
+			return t, fmt.Errorf("%w: %s is %.60q, which is not a duration like 30s, 90m or 2d", ErrOptions, DeliverAfter, after)
 		}
 	case on != "" && at == "" && after == "":
 		t.Producer = value(Producer)
 		if on != OnCommit {
-			return t, fmt.Errorf("%w: %s is %.60q, and can only be %s", ErrTerms, DeliverOn, on, OnCommit)
+			return t, fmt.Errorf("%w: %s is %.60q, and can only be %s", ErrOptions, DeliverOn, on, OnCommit)
 		}
 		if err := CheckProducer(t.Producer); err != nil {
 			return t, err
 		}
 	default:
-		return t, fmt.Errorf("%w: set exactly one of the headers %s, %s and %s", ErrTerms, DeliverAt, DeliverAfter, DeliverOn)
+		return t, fmt.Errorf("%w: set exactly one of the headers %s, %s and %s", ErrOptions, DeliverAt, DeliverAfter, DeliverOn)
 	}
 	return t, nil
 }
@@ -100,42 +102,42 @@ func parseDelay(text string) (time.Duration, error) {
 	return time.ParseDuration(text)
 }
 
-// CheckProducer returns an error wrapping ErrTerms unless name is a single subject token.
+// CheckProducer returns an error wrapping ErrOptions unless name is a single subject token.
 func CheckProducer(name string) error {
 	topic, err := geo.ParseTopic("x." + name)
 	if err != nil || strings.ContainsAny(string(topic[2:]), ".*>") || len(name) > 100 {
-		return fmt.Errorf("%w: %s is %.60q, but must be a single subject token at which the producer answers commit queries", ErrTerms, Producer, name)
+		return fmt.Errorf("%w: %s is %.60q, but must be a single subject token at which the producer answers commit queries", ErrOptions, Producer, name)
 	}
 	return nil
 }
 
 // Hold returns the record for a message with these options that was stored at the given time.
-func (t Terms) Hold(stored time.Time) Record {
-	r := Record{Word: Hold, At: stored, Due: t.At}
+func (t Options) Hold(stored time.Time) Record {
+	r := Record{Kind: Hold, At: stored, Due: t.At}
 	if t.Producer != "" {
-		r.Half, r.Due = true, stored.Add(AskAfter)
+		r.Half, r.Due = true, stored.Add(FirstCheckDelay)
 	} else if t.At.IsZero() {
 		r.Due = stored.Add(t.After)
 	}
 	return r
 }
 
-// Check returns an error wrapping ErrTerms if the delay exceeds limit.
-func (t Terms) Check(now time.Time, limit time.Duration) error {
+// Check returns an error wrapping ErrOptions if the delay exceeds limit.
+func (t Options) Check(now time.Time, limit time.Duration) error {
 	if wait := max(t.After, t.At.Sub(now)); wait > limit {
-		return fmt.Errorf("%w: the delay is %s, but the log allows at most %s (option later)", ErrTerms, wait.Round(time.Second), limit)
+		return fmt.Errorf("%w: the delay is %s, but the log allows at most %s (option later)", ErrOptions, wait.Round(time.Second), limit)
 	}
 	return nil
 }
 
-// Asks is the subject prefix of commit queries.
-const Asks = "later-ask."
+// CheckPrefix is the subject prefix of commit queries.
+const CheckPrefix = "later-ask."
 
-// AskSubject returns the subject at which a producer receives commit queries.
-func AskSubject(producer string) string { return Asks + producer }
+// CheckSubject returns the subject at which a producer receives commit queries.
+func CheckSubject(producer string) string { return CheckPrefix + producer }
 
-// Question is the JSON body of a commit query. The producer replies with OnCommit or "drop".
-type Question struct {
+// TransactionCheck is the JSON body of a commit query. The producer replies with OnCommit or "drop".
+type TransactionCheck struct {
 	// Message identifies the message as its acknowledgement did, e.g. "SHOP-LATER@us-east/17".
 	Message string `json:"message"`
 	// Subject is its destination subject, and ID its Nats-Msg-Id.
@@ -149,7 +151,7 @@ type Question struct {
 type Answer struct {
 	Message string `json:"message,omitempty"`
 	// Outcome is Sent, Dropped or Lapsed.
-	Outcome Word `json:"outcome,omitempty"`
+	Outcome Kind `json:"outcome,omitempty"`
 	// Error is set instead of Outcome if the request failed.
 	Error *Refusal `json:"error,omitempty"`
 }
@@ -163,10 +165,10 @@ type Refusal struct {
 
 // Error codes, chosen not to collide with those of nats-server.
 const (
-	CodeTerms   = 19410 // invalid options or message reference
-	CodeTooMany = 19411 // too many pending messages
-	CodeClosed  = 19412 // the log does not accept writes now
-	CodeUnknown = 19413 // no such pending message
-	CodeUnheard = 19414 // the outcome is not known yet
-	CodeDropped = 19415 // the id belongs to a message that was dropped
+	CodeOptions        = 19410 // invalid options or message reference
+	CodeTooMany        = 19411 // too many pending messages
+	CodeClosed         = 19412 // the log does not accept writes now
+	CodeUnknown        = 19413 // no such pending message
+	CodeOutcomePending = 19414 // the outcome is not known yet
+	CodeDropped        = 19415 // the id belongs to a message that was dropped
 )

@@ -7,27 +7,27 @@ import (
 	"geomq/geo"
 )
 
-// AskTimes is how often a producer is queried about a transaction before its message lapses.
-const AskTimes = 15
+// MaxChecks is how often a producer is queried about a transaction before its message lapses.
+const MaxChecks = 15
 
-// AskAfter is how long a producer has to commit before the first query, and AskPause is the interval between queries.
+// FirstCheckDelay is how long a producer has to commit before the first query, and CheckInterval is the interval between queries.
 // Tests shorten them.
-var AskAfter, AskPause = 6 * time.Second, 30 * time.Second
+var FirstCheckDelay, CheckInterval = 6 * time.Second, 30 * time.Second
 
 // Machine tracks pending messages. The zero value is ready to use.
 type Machine struct {
 	origins map[geo.Region]*origin
 	// early holds decisions about messages that have not been read yet. swept is its size after the last sweep.
-	early map[Place]Word
+	early map[Position]Kind
 	swept int
 	// intents holds the positions of each message's open Intent records, and copies the copies of each message.
-	intents, copies map[Place][]Place
+	intents, copies map[Position][]Position
 }
 
-// Task is a due action for a message. Word is the record to append afterwards: Sent, Dropped, Lapsed or Ask.
+// Task is a due action for a message. Kind is the record to append afterwards: Sent, Dropped, Lapsed or Check.
 type Task struct {
-	Place
-	Word Word
+	Position
+	Kind Kind
 }
 
 // Take applies an entry of a region's log.
@@ -37,29 +37,29 @@ func (m *Machine) Take(region geo.Region, at geo.Offset, r Record) {
 		return // a duplicate
 	}
 	o.last = at
-	if r.Word == Hold {
-		m.hold(o, Place{region, at}, r)
+	if r.Kind == Hold {
+		m.hold(o, Position{region, at}, r)
 		return
 	}
-	if r.Word.Ends() {
+	if r.Kind.IsOutcome() {
 		o.wrote = r.At
 	}
 	switch {
-	case r.Word == Release:
+	case r.Kind == Release:
 		o.released = at
-	case r.Word == Claim && len(r.Messages) == 0:
+	case r.Kind == Claim && len(r.Messages) == 0:
 		o.claimed = max(o.claimed, at)
 	}
-	m.takeIntent(Place{region, at}, r)
-	for p := range r.Places() {
-		switch r.Word {
-		case Commit, Drop, Ask:
-			m.apply(p, r.Word, r.At)
+	m.takeIntent(Position{region, at}, r)
+	for p := range r.Positions() {
+		switch r.Kind {
+		case Commit, Drop, Check:
+			m.apply(p, r.Kind, r.At)
 		case Claim:
 			candidate := m.origin(p.Origin)
 			candidate.claimed = max(candidate.claimed, p.Offset)
 		case Sent, Dropped, Lapsed, Cancelled:
-			result := outcomeOf[r.Word]
+			result := outcomeOf[r.Kind]
 			if p.Origin == region {
 				result |= atOrigin
 			}
@@ -82,8 +82,8 @@ func (m *Machine) Wrote(region geo.Region) time.Time { return m.origin(region).w
 
 func (m *Machine) origin(region geo.Region) *origin {
 	if m.origins == nil {
-		m.origins, m.early = map[geo.Region]*origin{}, map[Place]Word{}
-		m.intents, m.copies = map[Place][]Place{}, map[Place][]Place{}
+		m.origins, m.early = map[geo.Region]*origin{}, map[Position]Kind{}
+		m.intents, m.copies = map[Position][]Position{}, map[Position][]Position{}
 	}
 	if m.origins[region] == nil {
 		m.origins[region] = &origin{outcomes: outcomes{}, index: map[Fingerprint]indexed{}}
@@ -91,7 +91,7 @@ func (m *Machine) origin(region geo.Region) *origin {
 	return m.origins[region]
 }
 
-func (m *Machine) hold(o *origin, p Place, r Record) {
+func (m *Machine) hold(o *origin, p Position, r Record) {
 	kind, decided := m.early[p]
 	delete(m.early, p)
 	m.Identify(p, r.Fingerprint, r.At)
@@ -104,14 +104,14 @@ func (m *Machine) hold(o *origin, p Place, r Record) {
 	}
 }
 
-// apply applies a Commit, Drop or Ask to a message that may not have been read yet.
-func (m *Machine) apply(p Place, w Word, at time.Time) {
+// apply applies a Commit, Drop or Check to a message that may not have been read yet.
+func (m *Machine) apply(p Position, w Kind, at time.Time) {
 	o := m.origin(p.Origin)
 	if p.Offset <= o.last {
 		o.apply(p.Offset, w, at)
 		return
 	}
-	if _, decided := m.early[p]; w != Ask && !decided {
+	if _, decided := m.early[p]; w != Check && !decided {
 		m.early[p] = w
 		m.sweep()
 	}
@@ -138,7 +138,7 @@ func (m *Machine) Due(now time.Time, region geo.Region, limit int) (tasks []Task
 		if !due {
 			break
 		}
-		p := Place{region, offset}
+		p := Position{region, offset}
 		if m.InFlight(p) { // it may be in a log already, so it cannot be dropped
 			kind = Sent
 		}
@@ -148,10 +148,10 @@ func (m *Machine) Due(now time.Time, region geo.Region, limit int) (tasks []Task
 }
 
 // Again reschedules a task that could not be executed.
-func (m *Machine) Again(p Place, at time.Time) { m.origin(p.Origin).again(p.Offset, at) }
+func (m *Machine) Again(p Position, at time.Time) { m.origin(p.Origin).again(p.Offset, at) }
 
 // Retry puts a failed task back at its original position in the order.
-func (m *Machine) Retry(p Place) {
+func (m *Machine) Retry(p Position) {
 	if s := m.origin(p.Origin).find(p.Offset); s != nil {
 		at := s.state.at()
 		if s.state.has(dropped) {
@@ -187,7 +187,7 @@ func (m *Machine) Next(region geo.Region) (time.Time, bool) {
 
 // Waiting describes a pending message.
 type Waiting struct {
-	Place
+	Position
 	// Due is the delivery time or, if Half is set, the time of the next query to the producer.
 	Due time.Time
 	// Half is set if the message awaits a commit. Asked counts the queries to its producer.
@@ -202,7 +202,7 @@ func (m *Machine) Count(region geo.Region) int {
 }
 
 // Find returns a pending message. It reports false if the message is not pending.
-func (m *Machine) Find(p Place) (Waiting, bool) {
+func (m *Machine) Find(p Position) (Waiting, bool) {
 	if o := m.origins[p.Origin]; o != nil {
 		if s := o.find(p.Offset); s != nil {
 			return s.waiting(p.Origin), true

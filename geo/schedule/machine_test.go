@@ -19,15 +19,15 @@ type reader struct {
 	at geo.Offset
 }
 
-func (r *reader) hold(due time.Duration, half bool) Place {
+func (r *reader) hold(due time.Duration, half bool) Position {
 	r.at++
-	r.Take("us-east", r.at, Record{Word: Hold, Due: noon.Add(due), Half: half})
-	return Place{"us-east", r.at}
+	r.Take("us-east", r.at, Record{Kind: Hold, Due: noon.Add(due), Half: half})
+	return Position{"us-east", r.at}
 }
 
-func (r *reader) write(after time.Duration, w Word, places ...Place) {
+func (r *reader) write(after time.Duration, w Kind, places ...Position) {
 	r.at++
-	said := About(w, places...)
+	said := NewRecord(w, places...)
 	said.At = noon.Add(after)
 	r.Take("us-east", r.at, said)
 }
@@ -60,7 +60,7 @@ func TestMessagesAreDueInTheOrderOfTheirTimes(t *testing.T) {
 
 func TestFirstDecisionWins(t *testing.T) {
 	r := &reader{t: t}
-	commits, drops, recalled := r.hold(AskAfter, true), r.hold(AskAfter, true), r.hold(time.Hour, false)
+	commits, drops, recalled := r.hold(FirstCheckDelay, true), r.hold(FirstCheckDelay, true), r.hold(time.Hour, false)
 	r.write(0, Commit, commits)
 	r.write(0, Drop, commits, drops, recalled)
 	r.write(0, Commit, drops)
@@ -75,32 +75,32 @@ func TestFirstDecisionWins(t *testing.T) {
 
 func TestTransactionChecksRepeatUntilAnswered(t *testing.T) {
 	r := &reader{t: t}
-	silent, answers := r.hold(AskAfter, true), r.hold(AskAfter, true)
-	r.due(AskAfter - time.Millisecond)
-	r.due(AskAfter, Task{silent, Ask}, Task{answers, Ask})
-	r.write(AskAfter, Commit, answers) // concurrent with the query
-	r.write(AskAfter, Ask, silent, answers)
-	r.due(AskAfter, Task{answers, Sent})
-	at := AskAfter
-	for range AskTimes - 1 {
-		at += AskPause
+	silent, answers := r.hold(FirstCheckDelay, true), r.hold(FirstCheckDelay, true)
+	r.due(FirstCheckDelay - time.Millisecond)
+	r.due(FirstCheckDelay, Task{silent, Check}, Task{answers, Check})
+	r.write(FirstCheckDelay, Commit, answers) // concurrent with the query
+	r.write(FirstCheckDelay, Check, silent, answers)
+	r.due(FirstCheckDelay, Task{answers, Sent})
+	at := FirstCheckDelay
+	for range MaxChecks - 1 {
+		at += CheckInterval
 		r.due(at - time.Millisecond)
-		r.due(at, Task{silent, Ask})
-		r.write(at, Ask, silent)
+		r.due(at, Task{silent, Check})
+		r.write(at, Check, silent)
 	}
-	r.due(at+AskPause, Task{silent, Lapsed})
+	r.due(at+CheckInterval, Task{silent, Lapsed})
 }
 
 // TestLogsAreReadInAnyOrder checks that a decision may be read before its message.
 func TestLogsAreReadInAnyOrder(t *testing.T) {
 	var m Machine
-	places := []Place{{"us-east", 1}, {"us-east", 2}, {"us-east", 3}}
-	m.Take("eu-west", 1, About(Drop, places[0], places[1]))
-	m.Take("eu-west", 2, About(Commit, places[0], places[1], places[2]))
-	m.Take("eu-west", 3, About(Sent, places[1]))
+	places := []Position{{"us-east", 1}, {"us-east", 2}, {"us-east", 3}}
+	m.Take("eu-west", 1, NewRecord(Drop, places[0], places[1]))
+	m.Take("eu-west", 2, NewRecord(Commit, places[0], places[1], places[2]))
+	m.Take("eu-west", 3, NewRecord(Sent, places[1]))
 	for _, p := range places {
-		m.Take(p.Origin, p.Offset, Record{Word: Hold, Due: noon, Half: true})
-		m.Take(p.Origin, p.Offset, Record{Word: Hold, Due: noon, Half: true}) // read again
+		m.Take(p.Origin, p.Offset, Record{Kind: Hold, Due: noon, Half: true})
+		m.Take(p.Origin, p.Offset, Record{Kind: Hold, Due: noon, Half: true}) // read again
 	}
 	if got, want := m.Due(noon, "us-east", 9), []Task{{places[0], Dropped}, {places[2], Sent}}; !slices.Equal(got, want) {
 		t.Errorf("%v is due, not %v", got, want)
@@ -113,21 +113,21 @@ func TestLogsAreReadInAnyOrder(t *testing.T) {
 // TestLookupsCreateNoState matters because clients may name any region.
 func TestLookupsCreateNoState(t *testing.T) {
 	var m Machine
-	if _, waits := m.Find(Place{"nowhere", 1}); waits || m.Read("nowhere") != 0 || len(m.origins) > 0 {
+	if _, waits := m.Find(Position{"nowhere", 1}); waits || m.Read("nowhere") != 0 || len(m.origins) > 0 {
 		t.Errorf("state was created for unknown regions: %v", m.origins)
 	}
 }
 
 func TestMaxDelayIsEnforced(t *testing.T) {
 	for _, c := range []struct {
-		opts Terms
+		opts Options
 		fits bool
 	}{
-		{Terms{After: time.Hour}, true}, {Terms{After: time.Hour + 1}, false},
-		{Terms{At: noon.Add(time.Hour)}, true}, {Terms{At: noon.Add(time.Hour + 1)}, false}, {Terms{At: noon.Add(-time.Hour)}, true},
-		{Terms{Producer: "SHOP"}, true},
+		{Options{After: time.Hour}, true}, {Options{After: time.Hour + 1}, false},
+		{Options{At: noon.Add(time.Hour)}, true}, {Options{At: noon.Add(time.Hour + 1)}, false}, {Options{At: noon.Add(-time.Hour)}, true},
+		{Options{Producer: "SHOP"}, true},
 	} {
-		if err := c.opts.Check(noon, time.Hour); (err == nil) != c.fits || err != nil && !errors.Is(err, ErrTerms) {
+		if err := c.opts.Check(noon, time.Hour); (err == nil) != c.fits || err != nil && !errors.Is(err, ErrOptions) {
 			t.Errorf("%+v: %v", c.opts, err)
 		}
 	}
@@ -135,12 +135,12 @@ func TestMaxDelayIsEnforced(t *testing.T) {
 
 func TestParsePlace(t *testing.T) {
 	for _, text := range []string{"us-east/17", "SHOP-LATER@us-east/17"} {
-		if p, err := ParsePlace(text, "SHOP-LATER"); err != nil || p != (Place{"us-east", 17}) {
+		if p, err := ParsePosition(text, "SHOP-LATER"); err != nil || p != (Position{"us-east", 17}) {
 			t.Errorf("%s: %v, %v", text, p, err)
 		}
 	}
 	for _, text := range []string{"", "17", "us-east", "us-east/0", "us-east/x", "SHOP@us-east/17", "us east/17", "@/1"} {
-		if p, err := ParsePlace(text, "SHOP-LATER"); !errors.Is(err, ErrPlace) {
+		if p, err := ParsePosition(text, "SHOP-LATER"); !errors.Is(err, ErrPosition) {
 			t.Errorf("%q: %v, %v", text, p, err)
 		}
 	}
@@ -153,7 +153,7 @@ func TestPendingMessagesUseLittleMemory(t *testing.T) {
 	runtime.GC()
 	runtime.ReadMemStats(&before)
 	for i := range n {
-		m.Take("us-east", geo.Offset(i+1), Record{Word: Hold, Due: noon.Add(time.Duration(i*7919%n) * time.Millisecond)})
+		m.Take("us-east", geo.Offset(i+1), Record{Kind: Hold, Due: noon.Add(time.Duration(i*7919%n) * time.Millisecond)})
 	}
 	runtime.GC()
 	runtime.ReadMemStats(&after)
@@ -167,7 +167,7 @@ func TestPendingMessagesUseLittleMemory(t *testing.T) {
 			t.Fatalf("after %d ms %v is due", i, due)
 		}
 		last = due[0]
-		m.Take("eu-west", geo.Offset(i+1), Record{Word: Sent, Messages: map[geo.Region][]geo.Offset{"us-east": {last.Offset}}})
+		m.Take("eu-west", geo.Offset(i+1), Record{Kind: Sent, Messages: map[geo.Region][]geo.Offset{"us-east": {last.Offset}}})
 	}
 	if m.Count("us-east") != 0 || cap(m.origin("us-east").slots)+cap(m.origin("us-east").timers) > 10_000 {
 		t.Errorf("%d messages are pending after %v", m.Count("us-east"), last)
@@ -184,7 +184,7 @@ func BenchmarkFourMillionWait(b *testing.B) {
 		runtime.GC()
 		runtime.ReadMemStats(&before)
 		for i := range 4_000_000 {
-			m.Take("us-east", geo.Offset(i+1), Record{Word: Hold, Fingerprint: Fingerprint(i + 1), Due: noon.Add(time.Duration(i*7919%4_000_000) * time.Millisecond)})
+			m.Take("us-east", geo.Offset(i+1), Record{Kind: Hold, Fingerprint: Fingerprint(i + 1), Due: noon.Add(time.Duration(i*7919%4_000_000) * time.Millisecond)})
 		}
 		runtime.GC()
 		runtime.ReadMemStats(&after)

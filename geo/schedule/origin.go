@@ -55,7 +55,7 @@ func (s state) withDue(at int64) state { return s&(dueAt-1) | state(max(at, 0))*
 
 func (s slot) waiting(origin geo.Region) Waiting {
 	return Waiting{
-		Place: Place{origin, s.offset}, Due: time.UnixMilli(s.state.at()), Half: s.state.has(half) && !s.state.has(committed|dropped), Asked: s.state.times(),
+		Position: Position{origin, s.offset}, Due: time.UnixMilli(s.state.at()), Half: s.state.has(half) && !s.state.has(committed|dropped), Asked: s.state.times(),
 	}
 }
 
@@ -94,26 +94,26 @@ func (o *origin) schedule(s *slot, at time.Time) {
 	o.push(timer{s.state.at(), s.offset})
 }
 
-// apply applies a Commit, Drop or Ask to a message that was read. The first of Commit and Drop wins. A message with a
+// apply applies a Commit, Drop or Check to a message that was read. The first of Commit and Drop wins. A message with a
 // dispatched task stays dispatched until its record arrives or the task is returned.
-func (o *origin) apply(offset geo.Offset, w Word, at time.Time) {
+func (o *origin) apply(offset geo.Offset, w Kind, at time.Time) {
 	s := o.find(offset)
 	if s == nil {
 		return
 	}
 	decided := s.state.has(committed | dropped)
 	switch {
-	case w == Ask && s.state.has(half):
-		if s.state.times() < AskTimes {
+	case w == Check && s.state.has(half):
+		if s.state.times() < MaxChecks {
 			s.state += asked
 		}
 		if !decided {
-			o.schedule(s, at.Add(AskPause))
+			o.schedule(s, at.Add(CheckInterval))
 		} else if s.state.has(dispatched) {
 			o.schedule(s, time.UnixMilli(0))
 		}
 	case !decided && (w == Drop || w == Commit && s.state.has(half)):
-		s.state |= map[Word]state{Drop: dropped, Commit: committed}[w]
+		s.state |= map[Kind]state{Drop: dropped, Commit: committed}[w]
 		if !s.state.has(dispatched) {
 			o.schedule(s, time.UnixMilli(0))
 		}
@@ -152,7 +152,7 @@ func (o *origin) valid(t timer) bool {
 }
 
 // next dispatches the first due task.
-func (o *origin) next(now time.Time) (offset geo.Offset, kind Word, due bool) {
+func (o *origin) next(now time.Time) (offset geo.Offset, kind Kind, due bool) {
 	for len(o.timers) > 0 && o.timers[0].at <= now.UnixMilli() {
 		t := o.pop()
 		if !o.valid(t) {
@@ -166,14 +166,14 @@ func (o *origin) next(now time.Time) (offset geo.Offset, kind Word, due bool) {
 }
 
 // task returns the action for a message that is due.
-func (s state) task() Word {
+func (s state) task() Kind {
 	switch {
 	case s.has(dropped):
 		return Dropped
 	case s.has(committed) || !s.has(half):
 		return Sent
-	case s.times() < AskTimes:
-		return Ask
+	case s.times() < MaxChecks:
+		return Check
 	}
 	return Lapsed
 }

@@ -17,9 +17,9 @@ const (
 	atOrigin // one of the records is in the same log as the message
 )
 
-var outcomeOf = map[Word]outcome{Sent: wasSent, Lapsed: wasLapsed, Dropped: wasDropped, Cancelled: wasDropped}
+var outcomeOf = map[Kind]outcome{Sent: wasSent, Lapsed: wasLapsed, Dropped: wasDropped, Cancelled: wasDropped}
 
-func (o outcome) kind() Word {
+func (o outcome) kind() Kind {
 	switch {
 	case o&wasSent != 0:
 		return Sent
@@ -66,7 +66,7 @@ func (s outcomes) add(offset geo.Offset, more outcome) {
 }
 
 // finish records an outcome. A drop also applies to the message's copies.
-func (m *Machine) finish(p Place, result outcome) {
+func (m *Machine) finish(p Position, result outcome) {
 	o := m.origin(p.Origin)
 	before := o.outcomes.get(p.Offset)
 	o.outcomes.add(p.Offset, result)
@@ -83,7 +83,7 @@ func (m *Machine) finish(p Place, result outcome) {
 }
 
 // Outcome returns Sent, Dropped or Lapsed, or "" if no outcome was read. Only Sent is final without a confirmation.
-func (m *Machine) Outcome(p Place) Word {
+func (m *Machine) Outcome(p Position) Kind {
 	if o := m.origins[p.Origin]; o != nil {
 		return o.outcomes.get(p.Offset).kind()
 	}
@@ -104,7 +104,7 @@ func (m *Machine) Foreign(region geo.Region, limit int) (tasks []Task) {
 	for _, n := range pages {
 		for i, result := range o.outcomes[n].all {
 			if offset := n*pageSize + geo.Offset(i); result.foreign() && offset >= o.first {
-				if tasks = append(tasks, Task{Place{region, offset}, result.kind()}); len(tasks) == limit {
+				if tasks = append(tasks, Task{Position{region, offset}, result.kind()}); len(tasks) == limit {
 					return tasks
 				}
 			}
@@ -120,7 +120,7 @@ func (m *Machine) Trim(region geo.Region, first geo.Offset) {
 		return
 	}
 	o.first = first
-	trimmed := func(p Place, _ []Place) bool { return p.Origin == region && p.Offset < first }
+	trimmed := func(p Position, _ []Position) bool { return p.Origin == region && p.Offset < first }
 	maps.DeleteFunc(o.outcomes, func(n geo.Offset, _ *outcomePage) bool { return n < first/pageSize })
 	maps.DeleteFunc(m.intents, trimmed)
 	maps.DeleteFunc(m.copies, trimmed)

@@ -13,42 +13,42 @@ import (
 	"geomq/geo"
 )
 
-// Word is the type of a Record.
-type Word string
+// Kind is the type of a Record.
+type Kind string
 
 // The record types. They are part of the stored format: they are never renamed, and readers skip unknown ones.
 const (
 	// Hold is a pending message, stored as its producer sent it.
-	Hold Word = "hold"
+	Hold Kind = "hold"
 
 	// Commit and Drop are a client's decisions about messages.
-	Commit Word = "commit"
-	Drop   Word = "drop"
+	Commit Kind = "commit"
+	Drop   Kind = "drop"
 
-	// Ask records that the producers were queried for their decision.
-	Ask Word = "ask"
+	// Check records that the producers were queried for their decision.
+	Check Kind = "ask"
 
 	// Sent, Dropped and Lapsed are outcomes. A message lapses if its producer never responds.
-	Sent    Word = "sent"
-	Dropped Word = "dropped"
-	Lapsed  Word = "lapsed"
+	Sent    Kind = "sent"
+	Dropped Kind = "dropped"
+	Lapsed  Kind = "lapsed"
 
 	// Withdrawn states that the messages of an Intent were not published.
-	Withdrawn Word = "withdrawn"
+	Withdrawn Kind = "withdrawn"
 	// Cancelled is a region's promise not to publish the messages, unless an Intent precedes it.
-	Cancelled Word = "cancelled"
+	Cancelled Kind = "cancelled"
 	// Claim announces that the region may publish other regions' messages, until its next Release. A witness repeats
 	// the claim in its own log, with the position of the original.
-	Claim   Word = "claim"
-	Release Word = "release"
+	Claim   Kind = "claim"
+	Release Kind = "release"
 )
 
-// Ends reports whether w is an outcome.
-func (w Word) Ends() bool { return w == Sent || w == Dropped || w == Lapsed }
+// IsOutcome reports whether w is an outcome.
+func (w Kind) IsOutcome() bool { return w == Sent || w == Dropped || w == Lapsed }
 
 // Record is an entry in a region's log of pending messages.
 type Record struct {
-	Word Word `json:"word"`
+	Kind Kind `json:"word"`
 	// Messages are the offsets to which the record applies, by origin. It is empty for Hold.
 	Messages map[geo.Region][]geo.Offset `json:"messages,omitempty"`
 	// Sending are the messages of an Intent or of its withdrawal. A withdrawal also has the offset of the intent.
@@ -73,15 +73,15 @@ func (r Record) Encode() []byte {
 
 // Decode parses the output of Encode.
 func Decode(body []byte) (r Record, err error) {
-	if err = json.Unmarshal(body, &r); err == nil && (r.Word == "" || r.Word == Hold) {
+	if err = json.Unmarshal(body, &r); err == nil && (r.Kind == "" || r.Kind == Hold) {
 		err = errors.New("the record has no valid type")
 	}
 	return r, err
 }
 
-// About returns a record of type w about the given messages.
-func About(w Word, places ...Place) Record {
-	r := Record{Word: w, Messages: map[geo.Region][]geo.Offset{}}
+// NewRecord returns a record of type w about the given messages.
+func NewRecord(w Kind, places ...Position) Record {
+	r := Record{Kind: w, Messages: map[geo.Region][]geo.Offset{}}
 	for _, p := range places {
 		r.Messages[p.Origin] = append(r.Messages[p.Origin], p.Offset)
 	}
@@ -93,23 +93,23 @@ func About(w Word, places ...Place) Record {
 
 // Intent returns the record that precedes the publishing of messages. Older versions read it as an empty Sent record,
 // which also marks where to search for unrecorded messages.
-func Intent(places ...Place) Record {
-	return Record{Word: Sent, Sending: About(Sent, places...).Messages}
+func Intent(places ...Position) Record {
+	return Record{Kind: Sent, Sending: NewRecord(Sent, places...).Messages}
 }
 
 // Withdrawal returns the record that takes messages out of the intent at an offset of the same log.
-func Withdrawal(intent geo.Offset, places ...Place) Record {
-	return Record{Word: Withdrawn, Sending: About(Withdrawn, places...).Messages, Intent: intent}
+func Withdrawal(intent geo.Offset, places ...Position) Record {
+	return Record{Kind: Withdrawn, Sending: NewRecord(Withdrawn, places...).Messages, Intent: intent}
 }
 
-// Places iterates over the record's Messages.
-func (r Record) Places() iter.Seq[Place] { return positions(r.Messages) }
+// Positions iterates over the record's Messages.
+func (r Record) Positions() iter.Seq[Position] { return positions(r.Messages) }
 
-func positions(messages map[geo.Region][]geo.Offset) iter.Seq[Place] {
-	return func(yield func(Place) bool) {
+func positions(messages map[geo.Region][]geo.Offset) iter.Seq[Position] {
+	return func(yield func(Position) bool) {
 		for origin, offsets := range messages {
 			for _, offset := range offsets {
-				if !yield(Place{origin, offset}) {
+				if !yield(Position{origin, offset}) {
 					return
 				}
 			}
@@ -117,31 +117,31 @@ func positions(messages map[geo.Region][]geo.Offset) iter.Seq[Place] {
 	}
 }
 
-// Place identifies a pending message by its origin and offset.
-type Place struct {
+// Position identifies a pending message by its origin and offset.
+type Position struct {
 	Origin geo.Region
 	Offset geo.Offset
 }
 
 // String formats p as in "us-east/17".
-func (p Place) String() string { return fmt.Sprintf("%s/%d", p.Origin, p.Offset) }
+func (p Position) String() string { return fmt.Sprintf("%s/%d", p.Origin, p.Offset) }
 
-// ErrPlace indicates an invalid reference to a pending message.
-var ErrPlace = errors.New("invalid message reference: use the stream and sequence from its acknowledgement, such as SHOP-LATER@us-east/17")
+// ErrPosition indicates an invalid reference to a pending message.
+var ErrPosition = errors.New("invalid message reference: use the stream and sequence from its acknowledgement, such as SHOP-LATER@us-east/17")
 
-// ParsePlace parses the output of String, optionally prefixed with log and "@".
-func ParsePlace(text string, log geo.LogName) (Place, error) {
+// ParsePosition parses the output of String, optionally prefixed with log and "@".
+func ParsePosition(text string, log geo.LogName) (Position, error) {
 	stream, number, _ := strings.Cut(text, "/")
 	if name, region, named := strings.Cut(stream, "@"); named {
 		if geo.LogName(name) != log {
-			return Place{}, fmt.Errorf("%w: %.100q is not in %s", ErrPlace, text, log)
+			return Position{}, fmt.Errorf("%w: %.100q is not in %s", ErrPosition, text, log)
 		}
 		stream = region
 	}
 	origin, err := geo.ParseRegion(stream)
 	offset, bad := strconv.ParseUint(number, 10, 64)
 	if err != nil || bad != nil || offset == 0 {
-		return Place{}, fmt.Errorf("%w: %.100q", ErrPlace, text)
+		return Position{}, fmt.Errorf("%w: %.100q", ErrPosition, text)
 	}
-	return Place{origin, geo.Offset(offset)}, nil
+	return Position{origin, geo.Offset(offset)}, nil
 }

@@ -20,9 +20,9 @@ type world struct {
 	now       time.Time
 	places    map[geo.Region]*region
 	decided   []map[geo.Region]geo.Region // failover assignments, newest last
-	held      []Place
-	sent      map[Place]bool // messages published in any log
-	disrupted bool           // a region crashed mid-task, or was wrongly declared down
+	held      []Position
+	sent      map[Position]bool // messages published in any log
+	disrupted bool              // a region crashed mid-task, or was wrongly declared down
 }
 
 // region is one simulated region. Its volatile state is reset on restart.
@@ -41,12 +41,12 @@ type region struct {
 }
 
 type publication struct {
-	Place
+	Position
 	at time.Time
 }
 
 func newWorld(t *rapid.T) *world {
-	w := &world{t: t, now: noon, places: map[geo.Region]*region{}, sent: map[Place]bool{}}
+	w := &world{t: t, now: noon, places: map[geo.Region]*region{}, sent: map[Position]bool{}}
 	home := map[geo.Region]geo.Region{}
 	for _, r := range regions {
 		home[r] = r
@@ -84,7 +84,7 @@ func (w *world) at(p *region) time.Time { return w.now.Add(p.clock) }
 func (w *world) write(p *region, r Record) {
 	r.At = w.at(p)
 	p.later[p.name] = append(p.later[p.name], r)
-	if r.Word.Ends() {
+	if r.Kind.IsOutcome() {
 		p.wrote = r.At
 	}
 }
@@ -145,7 +145,7 @@ func (w *world) act(p *region, steps int) {
 				continue
 			}
 			if found := p.unrecorded(); len(found) > 0 {
-				w.write(p, About(Sent, found...))
+				w.write(p, NewRecord(Sent, found...))
 				p.read()
 			}
 			p.acts[origin] = true
@@ -159,24 +159,24 @@ func (w *world) act(p *region, steps int) {
 			if !step() {
 				return
 			}
-			w.write(p, About(Sent))
+			w.write(p, NewRecord(Sent))
 		}
-		ends := map[Word][]Place{}
+		ends := map[Kind][]Position{}
 		for _, t := range tasks {
 			if !step() {
 				return
 			}
-			if t.Word == Sent {
-				p.shop[p.name] = append(p.shop[p.name], publication{t.Place, w.at(p)})
+			if t.Kind == Sent {
+				p.shop[p.name] = append(p.shop[p.name], publication{t.Position, w.at(p)})
 			}
-			ends[t.Word] = append(ends[t.Word], t.Place)
+			ends[t.Kind] = append(ends[t.Kind], t.Position)
 		}
-		for _, kind := range []Word{Sent, Dropped, Lapsed, Ask} {
+		for _, kind := range []Kind{Sent, Dropped, Lapsed, Check} {
 			if len(ends[kind]) > 0 {
 				if !step() {
 					return
 				}
-				w.write(p, About(kind, ends[kind]...))
+				w.write(p, NewRecord(kind, ends[kind]...))
 			}
 		}
 		p.read()
@@ -184,11 +184,11 @@ func (w *world) act(p *region, steps int) {
 }
 
 // unrecorded returns the messages that were published but have no known outcome record.
-func (p *region) unrecorded() (found []Place) {
+func (p *region) unrecorded() (found []Position) {
 	for _, r := range regions {
 		for _, e := range p.shop[r] {
-			if _, waits := p.machine.Find(e.Place); waits && !e.at.Before(p.machine.Wrote(r)) {
-				found = append(found, e.Place)
+			if _, waits := p.machine.Find(e.Position); waits && !e.at.Before(p.machine.Wrote(r)) {
+				found = append(found, e.Position)
 			}
 		}
 	}
@@ -221,13 +221,13 @@ func TestNoMessageIsLostOrSentTwice(t *testing.T) {
 			"hold": func(t *rapid.T) {
 				if p := w.any("in", isAlive); p != nil {
 					due := w.at(p).Add(time.Duration(rapid.IntRange(0, 5000).Draw(t, "ms")) * time.Millisecond)
-					w.write(p, Record{Word: Hold, Due: due, Half: rapid.IntRange(0, 3).Draw(t, "half") == 0})
-					w.held = append(w.held, Place{p.name, geo.Offset(len(p.later[p.name]))})
+					w.write(p, Record{Kind: Hold, Due: due, Half: rapid.IntRange(0, 3).Draw(t, "half") == 0})
+					w.held = append(w.held, Position{p.name, geo.Offset(len(p.later[p.name]))})
 				}
 			},
 			"say": func(t *rapid.T) {
 				if p := w.any("in", isAlive); p != nil && len(w.held) > 0 {
-					w.write(p, About(rapid.SampledFrom([]Word{Commit, Drop}).Draw(t, "word"), rapid.SampledFrom(w.held).Draw(t, "message")))
+					w.write(p, NewRecord(rapid.SampledFrom([]Kind{Commit, Drop}).Draw(t, "word"), rapid.SampledFrom(w.held).Draw(t, "message")))
 				}
 			},
 			"copy": func(t *rapid.T) {
@@ -273,8 +273,8 @@ func (w *world) settle() {
 	}
 	w.decide("")
 	w.now = w.now.Add(2 * time.Hour) // everything is due on every clock
-	for range 3 * (AskTimes + 3) {
-		w.now = w.now.Add(AskPause)
+	for range 3 * (MaxChecks + 3) {
+		w.now = w.now.Add(CheckInterval)
 		for range 3 {
 			for _, r := range regions {
 				for _, s := range regions {
@@ -289,12 +289,12 @@ func (w *world) settle() {
 // once checks that no log has a message twice.
 func (w *world) once() {
 	for _, r := range regions {
-		seen := map[Place]bool{}
+		seen := map[Position]bool{}
 		for _, e := range w.places[r].shop[r] {
-			if seen[e.Place] {
-				w.t.Fatalf("%s is in the log of %s twice", e.Place, r)
+			if seen[e.Position] {
+				w.t.Fatalf("%s is in the log of %s twice", e.Position, r)
 			}
-			seen[e.Place], w.sent[e.Place] = true, true
+			seen[e.Position], w.sent[e.Position] = true, true
 		}
 	}
 }
@@ -302,13 +302,13 @@ func (w *world) once() {
 // all checks that each message has an outcome that all regions know. A failover region may drop a message that a
 // crashed or partitioned region has already published.
 func (w *world) all() {
-	ended := map[Place][]Word{}
+	ended := map[Position][]Kind{}
 	for _, r := range regions {
 		for _, record := range w.places[r].later[r] {
 			for origin, offsets := range record.Messages {
 				for _, o := range offsets {
-					if p := (Place{origin, o}); record.Word.Ends() {
-						ended[p] = append(ended[p], record.Word)
+					if p := (Position{origin, o}); record.Kind.IsOutcome() {
+						ended[p] = append(ended[p], record.Kind)
 					}
 				}
 			}

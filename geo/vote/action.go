@@ -16,14 +16,14 @@ type (
 		ID     uint64
 		Record Record
 	}
-	// SendAsk sends a lease request directly to a voter. It may be lost.
-	SendAsk struct {
-		To  Party
-		Ask Ask
+	// SendRequest sends a lease request directly to a voter. It may be lost.
+	SendRequest struct {
+		To      PeerID
+		Request LeaseRequest
 	}
 	// SendGrant answers a lease request. It may be lost.
 	SendGrant struct {
-		To    Party
+		To    PeerID
 		Grant Grant
 	}
 	// Freeze restricts the target's local logs to entries from holders whose table has reached Epoch (see
@@ -41,16 +41,16 @@ type (
 	Opening struct {
 		Term  Term
 		Plans []Plan
-		Note  Reach
+		Note  Position
 	}
-	// Extend allows the master to serve until the given time on Step's clock; see lease.Guard.Extend. Reaches are the
+	// Extend allows the master to serve until the given time on Step's clock; see lease.Guard.Extend. Positions are the
 	// tables that it may record and the offsets that it may use, which a majority has on disk. It must record missing
 	// epochs before it serves. If a log is shorter than they say the previous epoch was, because a crash lost a fetched
 	// tail, the master withdraws and claims again instead.
 	Extend struct {
-		Term    Term
-		Until   time.Duration
-		Reaches []Reach
+		Term      Term
+		Until     time.Duration
+		Positions []Position
 	}
 	// Fence stops serving at once, by lease.Guard.Fence and by fencing the logs. It cancels an Opening in progress. If
 	// the lease merely expired, an Extend may follow.
@@ -64,21 +64,21 @@ type (
 	Refused struct{ Why string }
 )
 
-func (Write) action()     {}
-func (SendAsk) action()   {}
-func (SendGrant) action() {}
-func (Freeze) action()    {}
-func (Opening) action()   {}
-func (Extend) action()    {}
-func (Fence) action()     {}
-func (Lost) action()      {}
-func (Refused) action()   {}
+func (Write) action()       {}
+func (SendRequest) action() {}
+func (SendGrant) action()   {}
+func (Freeze) action()      {}
+func (Opening) action()     {}
+func (Extend) action()      {}
+func (Fence) action()       {}
+func (Lost) action()        {}
+func (Refused) action()     {}
 
 // Plan describes how one log continues in a new term.
 type Plan struct {
 	Log string
 	// Sources are the holders that promised, most advanced first. The tail is fetched from the first reachable one, up
-	// to its Reach. If that is not the first source, PrevEnd is its end instead.
+	// to its Position. If that is not the first source, PrevEnd is its end instead.
 	Sources []Source
 	// Table is the newest part of the log's epoch table, ending with the new epoch. It includes epochs of which no
 	// source has an entry, so that other holders can learn where they ended.
@@ -87,6 +87,6 @@ type Plan struct {
 
 // Source is a holder and its position.
 type Source struct {
-	Party Party
-	Reach Reach
+	Peer     PeerID
+	Position Position
 }

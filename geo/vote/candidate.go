@@ -22,9 +22,9 @@ type claimState struct {
 
 	lease       *lease.Holder
 	nextRequest time.Duration
-	wanted      []Reach            // included in each lease request
-	scope       uint64             // version of wanted
-	scopes      map[uint64][]Reach // ungranted scopes, and the last granted one
+	wanted      []Position            // included in each lease request
+	scope       uint64                // version of wanted
+	scopes      map[uint64][]Position // ungranted scopes, and the last granted one
 	extended    time.Duration
 	serving     bool
 	since       time.Duration // when the open claim last started to wait for its lease
@@ -48,7 +48,7 @@ func (m *Machine) claim(o *Override) {
 	m.intent = claims
 	if c := m.own().claim; started && c != nil && c.Stage == Open {
 		m.mine, m.override, m.since = c.Term, c.Override, m.now
-		m.want(c.Reaches)
+		m.want(c.Positions)
 	}
 	if o == nil {
 		return
@@ -67,7 +67,7 @@ func (m *Machine) problemOf(o *Override) string {
 	if problem := (Record{Override: o}).checkOverride(); problem != "" {
 		return fmt.Sprintf("%s is not claimed: %s.", m.cfg.Target, problem)
 	}
-	without := func(p Party) bool { return slices.Contains(o.Without, p) }
+	without := func(p PeerID) bool { return slices.Contains(o.Without, p) }
 	switch {
 	case count(m.voters.Members, without) == len(m.voters.Members):
 		return fmt.Sprintf("%s is not claimed: no voter would be left. Exclude only unreachable voters.", m.cfg.Target)
@@ -81,11 +81,11 @@ func (m *Machine) problemOf(o *Override) string {
 func (m *Machine) withdraw() { m.intent = withdraws }
 
 // hasQuorum reports whether the voters are a majority, or all that an override has left.
-func (m *Machine) hasQuorum(has func(Party) bool) bool {
+func (m *Machine) hasQuorum(has func(PeerID) bool) bool {
 	if m.voters.Majority(has) {
 		return true
 	}
-	return m.override != nil && !slices.ContainsFunc(m.voters.Members, func(p Party) bool {
+	return m.override != nil && !slices.ContainsFunc(m.voters.Members, func(p PeerID) bool {
 		return !has(p) && !slices.Contains(m.override.Without, p)
 	})
 }
@@ -145,7 +145,7 @@ func (m *Machine) newClaim() {
 	}
 	m.fence(m.mine, why)
 	n, epoch := m.highest()
-	m.mine, m.planned, m.elected = Term{N: n + 1, Claimant: m.cfg.Self}, false, 0
+	m.mine, m.planned, m.elected = Term{N: n + 1, Candidate: m.cfg.Self}, false, 0
 	m.lease, m.scopes, m.wanted, m.nextRequest = lease.NewHolder(m.cfg.Lease), nil, nil, 0
 	m.claiming = m.write(Record{Kind: KindClaim, Term: m.mine, Epoch: epoch + 1, Voters: m.voters, Stage: Wanted, Override: m.override})
 }
@@ -159,7 +159,7 @@ func (m *Machine) highest() (n, epoch uint64) {
 				continue
 			}
 			n, epoch = max(n, r.Term.N, r.Passed), max(epoch, r.Epoch)
-			for _, position := range r.Reaches {
+			for _, position := range r.Positions {
 				epoch = max(epoch, position.Epochs.Latest().Number)
 			}
 		}
@@ -187,8 +187,8 @@ func (m *Machine) advance(c Record) {
 
 // votedFor returns a predicate for the peers that voted for t. Such a vote was cast under the claim's configuration,
 // even if the peer has since adopted a later one, because adoption keeps the last vote.
-func (m *Machine) votedFor(t Term) func(Party) bool {
-	return func(p Party) bool {
+func (m *Machine) votedFor(t Term) func(PeerID) bool {
+	return func(p PeerID) bool {
 		at := m.peers[p]
 		return at != nil && at.vote != nil && at.vote.Term == t
 	}
@@ -205,11 +205,11 @@ func (m *Machine) shouldRestart(c Record) bool {
 	if m.serving || !m.hasQuorum(m.reachable) {
 		return false
 	}
-	stuck := c.Stage == Open && m.cfg.Lease.Length > 0 && m.now > m.since+2*(m.cfg.Lease.Wait()+m.cfg.Patience)
-	return stuck || !m.hasQuorum(func(p Party) bool { return m.reachable(p) && could(c, p) })
+	stuck := c.Stage == Open && m.cfg.Lease.Length > 0 && m.now > m.since+2*(m.cfg.Lease.Wait()+m.cfg.ElectionTimeout)
+	return stuck || !m.hasQuorum(func(p PeerID) bool { return m.reachable(p) && could(c, p) })
 }
 
-func (m *Machine) mayVoteFor(c Record, p Party) bool {
+func (m *Machine) mayVoteFor(c Record, p PeerID) bool {
 	at := m.peers[p]
 	switch {
 	case !c.Voters.Same(m.voters):
@@ -220,7 +220,7 @@ func (m *Machine) mayVoteFor(c Record, p Party) bool {
 	return max(at.vote.Term.N, at.vote.Passed) < c.Term.N && max(at.vote.Epoch, m.knownEpoch()) < c.Epoch
 }
 
-func (m *Machine) mayGrant(c Record, p Party) bool {
+func (m *Machine) mayGrant(c Record, p PeerID) bool {
 	at := m.peers[p]
 	return at == nil || at.vote == nil || at.vote.Term.N <= c.Term.N
 }
@@ -233,11 +233,11 @@ func (m *Machine) backOff() {
 			rank++
 		}
 	}
-	m.mine, m.retry = Term{}, m.now+m.cfg.Patience*time.Duration(rank+1)/4
+	m.mine, m.retry = Term{}, m.now+m.cfg.ElectionTimeout*time.Duration(rank+1)/4
 }
 
-func (m *Machine) setStage(c Record, stage Stage, positions []Reach) {
-	c.Stage, c.Reaches = stage, positions
+func (m *Machine) setStage(c Record, stage Stage, positions []Position) {
+	c.Stage, c.Positions = stage, positions
 	m.claiming = m.write(c)
 }
 
@@ -248,13 +248,13 @@ func (m *Machine) end(c Record, why string) {
 	m.setStage(c, Withdrawn, nil)
 }
 
-// promised reports whether this peer and all reachable holders have promised. It waits at most Patience for other
+// promised reports whether this peer and all reachable holders have promised. It waits at most ElectionTimeout for other
 // holders.
 func (m *Machine) promised(c Record) bool {
 	for _, p := range m.cfg.Holders {
 		at := m.peers[p]
 		done := at != nil && at.promise != nil && at.promise.Term == c.Term
-		late := p != m.cfg.Self && m.now >= m.elected+m.cfg.Patience
+		late := p != m.cfg.Self && m.now >= m.elected+m.cfg.ElectionTimeout
 		if !done && !late && m.reachable(p) {
 			return false
 		}
@@ -267,7 +267,7 @@ func (m *Machine) plan(c Record) {
 	var plans []Plan
 	for _, log := range m.logs() {
 		p := planning{log: log, self: m.cfg.Self, epoch: c.Epoch, margin: m.cfg.Margin, sources: m.sources(c.Term, log), known: m.known[log]}
-		if slices.ContainsFunc(p.sources, func(s Source) bool { return s.Reach.Epochs.Latest().Number >= c.Epoch }) {
+		if slices.ContainsFunc(p.sources, func(s Source) bool { return s.Position.Epochs.Latest().Number >= c.Epoch }) {
 			m.backOff()
 			return
 		}
@@ -295,9 +295,9 @@ func (m *Machine) sources(t Term, log string) (sources []Source) {
 		if at.promise == nil || at.promise.Term != t {
 			continue
 		}
-		for _, r := range at.promise.Reaches {
+		for _, r := range at.promise.Positions {
 			if r.Log == log {
-				sources = append(sources, Source{Party: p, Reach: r})
+				sources = append(sources, Source{Peer: p, Position: r})
 			}
 		}
 	}
@@ -309,10 +309,10 @@ func (m *Machine) sources(t Term, log string) (sources []Source) {
 func (m *Machine) ready(e Ready) {
 	c := m.own().claim
 	if !m.planned || m.claiming != nil || c == nil || c.Stage != Elected || e.Term != m.mine || c.Term != m.mine ||
-		m.intent != claims || checkPositions(e.Reaches) != "" {
+		m.intent != claims || checkPositions(e.Positions) != "" {
 		return
 	}
 	m.since = m.now
-	m.want(e.Reaches)
-	m.setStage(*c, Open, e.Reaches)
+	m.want(e.Positions)
+	m.setStage(*c, Open, e.Positions)
 }

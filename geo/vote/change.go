@@ -46,7 +46,7 @@ func (m *Machine) propose(v Voters) {
 // committed reports whether a majority of the previous members has voted under v, after which no earlier version can
 // decide anything. Votes under later versions do not count, because they may descend from a competitor of v.
 func (m *Machine) committed(v Voters) bool {
-	return len(v.Before) == 0 || majority(v.Before, func(p Party) bool {
+	return len(v.Before) == 0 || majority(v.Before, func(p PeerID) bool {
 		at := m.peers[p]
 		return at != nil && at.vote != nil && at.vote.Voters.Same(v)
 	})
@@ -98,7 +98,7 @@ func (m *Machine) decidedBefore(next Voters) (number, epoch uint64) {
 }
 
 // member reports whether p is in v or its predecessor.
-func member(v Voters, p Party) bool { return v.Has(p) || slices.Contains(v.Before, p) }
+func member(v Voters, p PeerID) bool { return v.Has(p) || slices.Contains(v.Before, p) }
 
 // mayAdopt reports whether next may replace the current version. That requires the current version to be committed, and
 // all leases under its predecessor to have expired. A vote under a later version proves both, so others may follow at

@@ -15,21 +15,21 @@ import (
 type pair struct {
 	t        *testing.T
 	now      time.Duration
-	machines map[Party]*Machine
-	disks    map[Party][]Record
-	away     map[Party]bool
+	machines map[PeerID]*Machine
+	disks    map[PeerID][]Record
+	away     map[PeerID]bool
 	done     []Action
 }
 
-func newPair(t *testing.T, target Target, voters Voters, peerIDs ...Party) *pair {
-	p := &pair{t: t, now: time.Hour, machines: map[Party]*Machine{}, disks: map[Party][]Record{}, away: map[Party]bool{}}
+func newPair(t *testing.T, target Target, voters Voters, peerIDs ...PeerID) *pair {
+	p := &pair{t: t, now: time.Hour, machines: map[PeerID]*Machine{}, disks: map[PeerID][]Record{}, away: map[PeerID]bool{}}
 	for _, self := range peerIDs {
 		cfg := Config{
-			Self: self, Target: target, Voters: voters, Lease: terms, Started: 0, Life: 1,
-			Silence: time.Second, Patience: time.Second, Holders: peerIDs, Logs: []string{theLog},
+			Self: self, Target: target, Voters: voters, Lease: terms, Started: 0, Incarnation: 1,
+			PeerTimeout: time.Second, ElectionTimeout: time.Second, Holders: peerIDs, Logs: []string{theLog},
 		}
 		if strings.HasPrefix(string(target), "down/") {
-			cfg.Lease, cfg.Holders, cfg.Logs = lease.Terms{}, nil, nil
+			cfg.Lease, cfg.Holders, cfg.Logs = lease.Options{}, nil, nil
 		}
 		m, err := New(cfg, nil)
 		if err != nil {
@@ -41,7 +41,7 @@ func newPair(t *testing.T, target Target, voters Voters, peerIDs ...Party) *pair
 }
 
 // step sends an event to one machine, and executes the resulting actions.
-func (p *pair) step(to Party, e Event) {
+func (p *pair) step(to PeerID, e Event) {
 	for _, a := range p.machines[to].Step(p.now, e) {
 		p.done = append(p.done, a)
 		switch a := a.(type) {
@@ -49,29 +49,29 @@ func (p *pair) step(to Party, e Event) {
 			p.disks[to] = append(p.disks[to], a.Record)
 			p.step(to, Written{a.ID})
 			p.others(to, Read{From: to, Record: a.Record})
-		case SendAsk:
-			p.send(to, a.To, Asked{From: to, Ask: a.Ask})
+		case SendRequest:
+			p.send(to, a.To, Requested{From: to, Request: a.Request})
 		case SendGrant:
 			p.send(to, a.To, Granted{From: to, Grant: a.Grant})
 		case Freeze:
-			p.step(to, Frozen{Term: a.Term, Reaches: []Reach{{Log: theLog, Epochs: geo.FirstEpochs(), Offset: 40}}})
+			p.step(to, Frozen{Term: a.Term, Positions: []Position{{Log: theLog, Epochs: geo.FirstEpochs(), Offset: 40}}})
 		case Opening:
 			ready := Ready{Term: a.Term}
 			for _, plan := range a.Plans {
-				ready.Reaches = append(ready.Reaches, Reach{Log: plan.Log, Epochs: plan.Table, Offset: plan.Table.Latest().First + 500})
+				ready.Positions = append(ready.Positions, Position{Log: plan.Log, Epochs: plan.Table, Offset: plan.Table.Latest().First + 500})
 			}
 			p.step(to, ready)
 		}
 	}
 }
 
-func (p *pair) send(from, to Party, e Event) {
+func (p *pair) send(from, to PeerID, e Event) {
 	if !p.away[from] && !p.away[to] && p.machines[to] != nil {
 		p.step(to, e)
 	}
 }
 
-func (p *pair) others(from Party, e Event) {
+func (p *pair) others(from PeerID, e Event) {
 	for _, to := range sortedPeerIDs(p.machines) {
 		if to != from {
 			p.send(from, to, e)
@@ -79,7 +79,7 @@ func (p *pair) others(from Party, e Event) {
 	}
 }
 
-func sortedPeerIDs(machines map[Party]*Machine) (all []Party) {
+func sortedPeerIDs(machines map[PeerID]*Machine) (all []PeerID) {
 	for p := range machines {
 		all = append(all, p)
 	}
@@ -88,7 +88,7 @@ func sortedPeerIDs(machines map[Party]*Machine) (all []Party) {
 }
 
 // back ends a peer's partition, and replicates the compacted control logs.
-func (p *pair) back(peerID Party) {
+func (p *pair) back(peerID PeerID) {
 	p.away[peerID] = false
 	for _, other := range sortedPeerIDs(p.machines) {
 		for _, r := range p.compacted(other) {
@@ -100,7 +100,7 @@ func (p *pair) back(peerID Party) {
 	}
 }
 
-func (p *pair) compacted(peerID Party) (records []Record) {
+func (p *pair) compacted(peerID PeerID) (records []Record) {
 	disk := p.disks[peerID]
 	for i, r := range disk {
 		if !slices.ContainsFunc(disk[i+1:], func(later Record) bool { return later.Kind == r.Kind }) {
@@ -111,9 +111,9 @@ func (p *pair) compacted(peerID Party) (records []Record) {
 }
 
 // restart replaces a peer's process, keeping its disk.
-func (p *pair) restart(self Party) {
+func (p *pair) restart(self PeerID) {
 	cfg := p.machines[self].cfg
-	cfg.Started, cfg.Life = p.now, cfg.Life+1
+	cfg.Started, cfg.Incarnation = p.now, cfg.Incarnation+1
 	m, err := New(cfg, p.disks[self])
 	if err != nil {
 		p.t.Fatal(err)
@@ -126,20 +126,20 @@ func (p *pair) pass(d time.Duration) {
 	for end := p.now + d; p.now < end; {
 		p.now += 100 * time.Millisecond
 		for _, self := range sortedPeerIDs(p.machines) {
-			p.others(self, Heard{From: self})
+			p.others(self, Heartbeat{From: self})
 			p.step(self, Tick{})
 		}
 	}
 }
 
-func (p *pair) wantServing(self Party, want bool) {
+func (p *pair) wantServing(self PeerID, want bool) {
 	p.t.Helper()
 	if s := p.machines[self].Status(); s.Serving != want {
 		p.t.Fatalf("%s serves: %v; %s", self, s.Serving, s.Text)
 	}
 }
 
-func (p *pair) wantText(self Party, words ...string) {
+func (p *pair) wantText(self PeerID, words ...string) {
 	p.t.Helper()
 	for _, w := range words {
 		if text := p.machines[self].Status().Text; !strings.Contains(text, w) {
@@ -162,7 +162,7 @@ func (p *pair) refusal() (text string) {
 func TestTermNumbersSurviveReconfiguration(t *testing.T) {
 	first := FirstVoters("a", "b", "c", "d", "e")
 	p := newPair(t, "down/x", first, "a", "b", "c", "d", "e", "f", "g")
-	p.away = map[Party]bool{"d": true, "e": true, "f": true, "g": true}
+	p.away = map[PeerID]bool{"d": true, "e": true, "f": true, "g": true}
 	p.pass(time.Second)
 	p.step("a", Claim{})
 	p.pass(time.Second)
@@ -174,13 +174,13 @@ func TestTermNumbersSurviveReconfiguration(t *testing.T) {
 	second, _ := first.With("f")
 	third, _ := second.With("g")
 	for _, next := range []Voters{second, third} {
-		for _, peerID := range []Party{"a", "b", "c", "d"} {
+		for _, peerID := range []PeerID{"a", "b", "c", "d"} {
 			p.step(peerID, Reconfigure{next})
 		}
 		p.pass(time.Second)
 	}
-	p.away = map[Party]bool{"a": true, "b": true, "c": true}
-	for _, peerID := range []Party{"e", "f", "g"} { // they see only d's last vote
+	p.away = map[PeerID]bool{"a": true, "b": true, "c": true}
+	for _, peerID := range []PeerID{"e", "f", "g"} { // they see only d's last vote
 		p.step(peerID, Read{From: "d", Record: *p.machines["d"].own().vote})
 	}
 	p.pass(time.Second)
@@ -194,16 +194,16 @@ func TestTermNumbersSurviveReconfiguration(t *testing.T) {
 }
 
 func TestNewRejectsInvalidConfig(t *testing.T) {
-	good := Config{Self: "a", Target: "t", Voters: FirstVoters("a"), Silence: 1, Patience: 1}
+	good := Config{Self: "a", Target: "t", Voters: FirstVoters("a"), PeerTimeout: 1, ElectionTimeout: 1}
 	for name, corrupt := range map[string]func(*Config){
-		"no name":           func(c *Config) { c.Self = "" },
-		"nobody votes":      func(c *Config) { c.Voters = Voters{} },
-		"odd voters":        func(c *Config) { c.Voters.Version = 0 },
-		"many logs":         func(c *Config) { c.Logs = make([]string, maxLogs+1) },
-		"a nameless log":    func(c *Config) { c.Logs = []string{""} },
-		"no Patience":       func(c *Config) { c.Patience = 0 },
-		"a broken clock":    func(c *Config) { c.Lease.Drift = 1 },
-		"Life out of range": func(c *Config) { c.Life = maxNumber },
+		"no name":                  func(c *Config) { c.Self = "" },
+		"nobody votes":             func(c *Config) { c.Voters = Voters{} },
+		"odd voters":               func(c *Config) { c.Voters.Version = 0 },
+		"many logs":                func(c *Config) { c.Logs = make([]string, maxLogs+1) },
+		"a nameless log":           func(c *Config) { c.Logs = []string{""} },
+		"no ElectionTimeout":       func(c *Config) { c.ElectionTimeout = 0 },
+		"a broken clock":           func(c *Config) { c.Lease.Drift = 1 },
+		"Incarnation out of range": func(c *Config) { c.Incarnation = maxNumber },
 	} {
 		c := good
 		corrupt(&c)

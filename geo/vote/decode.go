@@ -16,7 +16,7 @@ const (
 	maxVoters = 15
 	// maxNote limits the encoded size of a note.
 	maxNote = 8 << 10
-	// MaxEpochs is the number of epochs that a Reach holds. A returning holder is rebuilt if it has more epochs than
+	// MaxEpochs is the number of epochs that a Position holds. A returning holder is rebuilt if it has more epochs than
 	// that which no other peer has.
 	MaxEpochs = 6
 	// maxNumber bounds numbers and offsets. Records with larger values are rejected.
@@ -65,7 +65,7 @@ func Decode(b []byte) (Record, error) {
 
 func (r Record) validate() error {
 	for _, problem := range []string{
-		r.head(), r.body(), checkVoters(r.Voters), checkPositions(r.Reaches), r.checkOverride(),
+		r.head(), r.body(), checkVoters(r.Voters), checkPositions(r.Positions), r.checkOverride(),
 	} {
 		if problem != "" {
 			return fmt.Errorf("%w: %s", ErrRecord, problem)
@@ -80,8 +80,8 @@ func (r Record) head() string {
 		return fmt.Sprintf("its format is %d", r.Format)
 	case !validName(string(r.Target)):
 		return fmt.Sprintf("its target is %.40q", r.Target)
-	case !validName(string(r.Party)):
-		return fmt.Sprintf("its peer is %.40q", r.Party)
+	case !validName(string(r.Peer)):
+		return fmt.Sprintf("its peer is %.40q", r.Peer)
 	case r.Term.N >= maxNumber || r.Epoch >= maxNumber || r.Passed >= maxNumber:
 		return "its numbers are out of range"
 	}
@@ -91,15 +91,15 @@ func (r Record) head() string {
 func (r Record) body() string {
 	switch r.Kind {
 	case KindClaim:
-		if stages[r.Stage] == 0 || r.Term.N == 0 || r.Term.Claimant != r.Party || r.Epoch == 0 {
+		if stages[r.Stage] == 0 || r.Term.N == 0 || r.Term.Candidate != r.Peer || r.Epoch == 0 {
 			return "it is not a valid claim"
 		}
 	case KindVote:
-		if (r.Term.N == 0) != (r.Term.Claimant == "") || r.Term.N > 0 && !validName(string(r.Term.Claimant)) {
+		if (r.Term.N == 0) != (r.Term.Candidate == "") || r.Term.N > 0 && !validName(string(r.Term.Candidate)) {
 			return "it is not a valid vote"
 		}
 	case KindPromise:
-		if r.Term.N == 0 || !validName(string(r.Term.Claimant)) || r.Epoch == 0 {
+		if r.Term.N == 0 || !validName(string(r.Term.Candidate)) || r.Epoch == 0 {
 			return "it is not a valid promise"
 		}
 	default:
@@ -114,7 +114,7 @@ func (r Record) body() string {
 	return ""
 }
 
-func checkPositions(positions []Reach) string {
+func checkPositions(positions []Position) string {
 	if len(positions) > maxLogs {
 		return fmt.Sprintf("it names %d logs, at most %d are allowed", len(positions), maxLogs)
 	}
@@ -162,7 +162,7 @@ func validName(text string) bool {
 }
 
 // Fits reports whether the note is small enough to store. Check it before a Raise.
-func (r Reach) Fits() bool { return noteFits(r.Note) }
+func (r Position) Fits() bool { return noteFits(r.Note) }
 
 func noteFits(note string) bool {
 	text, err := json.Marshal(note)

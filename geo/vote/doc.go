@@ -4,8 +4,8 @@
 //
 // # Terms
 //
-// A peer (Party) has its own control log. Voters are the configured regions and witnesses. Holders store the target's
-// logs. A candidate (claimant) wants the target, and need not be a voter. A term is a pair of number and candidate. One
+// A peer (PeerID) has its own control log. Voters are the configured regions and witnesses. Holders store the target's
+// logs. A candidate wants the target, and need not be a voter. A term is a pair of number and candidate. One
 // Machine plays all of these roles.
 //
 // # Guarantees
@@ -15,12 +15,12 @@
 //     and each vote is for a higher number than the last.
 //   - At any instant, at most one peer may serve a target that has leases, meaning that it has an unexpired Extend on
 //     its own clock. This holds despite lost, delayed, duplicated or reordered messages and paused processes, provided
-//     that no clock drifts by more than lease.Terms.Drift.
+//     that no clock drifts by more than lease.Options.Drift.
 //   - A holder keeps a durable promise across crashes: its logs accept entries only from holders that have the promised
 //     epoch or a later one.
 //   - No offset is used in two epochs, whatever data is lost; see Offsets.
 //   - If a majority of voters and a claiming holder are connected, the claim is served within a few multiples of
-//     Patience and lease.Terms.Wait.
+//     ElectionTimeout and lease.Options.Wait.
 //
 // There is no protection against Byzantine peers, or peers that lose durable records (see Config.Abstain). A target
 // without leases may briefly have two owners: the highest term wins, and every action on a decision carries its term.
@@ -42,7 +42,7 @@
 // holders act.
 //
 // 4. Each holder that reads this freezes its logs: it rejects entries from tables that end before F, and records where
-// its logs end. This is its promise. The candidate waits for itself and, for at most Patience, for every recently seen
+// its logs end. This is its promise. The candidate waits for itself and, for at most ElectionTimeout, for every recently seen
 // holder.
 //
 // 5. The promises determine the most advanced tail (by epoch, then offset) and the start of the new epoch. The
@@ -100,11 +100,11 @@
 // # Usage
 //
 // The caller passes events to Step with a reading of lease/clock, and executes the actions in order. Records go to the
-// local control log, which is fsynced and compacted by Record.Key. Asks, Grants and heartbeats are sent directly over
+// local control log, which is fsynced and compacted by Record.Key. Lease requests, grants and heartbeats are sent directly over
 // links, and may be lost. A master checks a lease.Guard before serving. The caller decides who claims and when; a claim
 // on a target with a healthy master just waits.
 //
-// A voter votes only for recently seen candidates, and gives its candidate Patience to win. This prevents duelling
+// A voter votes only for recently seen candidates, and gives its candidate ElectionTimeout to win. This prevents duelling
 // candidates, and is not needed for safety.
 //
 // # Concurrency, failure and memory

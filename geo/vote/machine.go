@@ -11,22 +11,22 @@ import (
 
 // Config configures a peer's Machine for one target.
 type Config struct {
-	Self   Party
+	Self   PeerID
 	Target Target
 	// Voters is the initial configuration. The peer's records take precedence.
 	Voters Voters
 	// Logs are the target's logs, or none if it is only a decision. Holders are the peers that store them.
 	Logs    []string
-	Holders []Party
+	Holders []PeerID
 	// Lease must be the same at all peers.
-	Lease lease.Terms
-	// Started is no earlier than the start of this process, on Step's clock. Life is a number that is unique among this
+	Lease lease.Options
+	// Started is no earlier than the start of this process, on Step's clock. Incarnation is a number that is unique among this
 	// peer's processes.
-	Started time.Duration
-	Life    uint64
-	// Silence is the timeout after which a peer counts as unreachable. Patience scales the delay before a failed claim
+	Started     time.Duration
+	Incarnation uint64
+	// PeerTimeout is the timeout after which a peer counts as unreachable. ElectionTimeout scales the delay before a failed claim
 	// is retried, and bounds the wait for a reachable holder.
-	Silence, Patience time.Duration
+	PeerTimeout, ElectionTimeout time.Duration
 	// Margin is the number of entries that the logs can accept in 10 s at peak rate. It is raised to MinMargin.
 	Margin uint64
 	// Abstain is the reason why this peer must not vote: its control log may have lost durable records, as with a new
@@ -43,10 +43,10 @@ func (c Config) problem() string {
 		return "there are no voters"
 	case len(c.Logs) > maxLogs:
 		return fmt.Sprintf("%d logs exceed the limit of %d: split the target", len(c.Logs), maxLogs)
-	case c.Life >= maxNumber:
+	case c.Incarnation >= maxNumber:
 		return "its incarnation number is out of range"
-	case c.Silence <= 0 || c.Patience <= 0:
-		return "Silence and Patience must be positive"
+	case c.PeerTimeout <= 0 || c.ElectionTimeout <= 0:
+		return "PeerTimeout and ElectionTimeout must be positive"
 	}
 	if problem := checkVoters(c.Voters); problem != "" {
 		return problem
@@ -73,8 +73,8 @@ type peer struct {
 type Machine struct {
 	cfg     Config
 	now     time.Duration
-	peers   map[Party]*peer
-	known   map[string]Reach // offsets that any writer may have used
+	peers   map[PeerID]*peer
+	known   map[string]Position // offsets that any writer may have used
 	actions []Action
 	writes  uint64
 
@@ -89,7 +89,7 @@ func New(cfg Config, own []Record) (*Machine, error) {
 	if problem := cfg.problem(); problem != "" {
 		return nil, fmt.Errorf("%w: %s", ErrConfig, problem)
 	}
-	m := &Machine{cfg: cfg, now: cfg.Started, peers: map[Party]*peer{}, known: map[string]Reach{}}
+	m := &Machine{cfg: cfg, now: cfg.Started, peers: map[PeerID]*peer{}, known: map[string]Position{}}
 	m.voters = cfg.Voters
 	m.granter = lease.NewGranter(cfg.Lease, cfg.Started)
 	m.lease = lease.NewHolder(cfg.Lease)
@@ -112,9 +112,9 @@ func (m *Machine) Step(now time.Duration, event Event) []Action {
 		m.read(e)
 	case Written:
 		m.written(e.ID)
-	case Heard:
+	case Heartbeat:
 		m.markSeen(e.From)
-	case Asked:
+	case Requested:
 		m.onRequest(e)
 	case Granted:
 		m.granted(e)
@@ -123,7 +123,7 @@ func (m *Machine) Step(now time.Duration, event Event) []Action {
 	case Ready:
 		m.ready(e)
 	case Raise:
-		m.raise(e.Reaches)
+		m.raise(e.Positions)
 	case Claim:
 		m.claim(e.Override)
 	case Withdraw:
@@ -142,7 +142,7 @@ func (m *Machine) do(a Action) { m.actions = append(m.actions, a) }
 
 // write emits a Write and returns the pending record.
 func (m *Machine) write(r Record) *pending {
-	r.Format, r.Target, r.Party = format, m.cfg.Target, m.cfg.Self
+	r.Format, r.Target, r.Peer = format, m.cfg.Target, m.cfg.Self
 	m.writes++
 	m.do(Write{ID: m.writes, Record: r})
 	return &pending{id: m.writes, record: r}
@@ -170,30 +170,30 @@ const maxPeers = 4 * maxVoters
 // read applies a record unless its author is not the owner of the log. It also keeps records of peers that are not
 // relevant yet, because they are not delivered again.
 func (m *Machine) read(e Read) {
-	if e.From == e.Record.Party && e.From != m.cfg.Self && (m.participates(e.From) || len(m.peers) < maxPeers) {
+	if e.From == e.Record.Peer && e.From != m.cfg.Self && (m.participates(e.From) || len(m.peers) < maxPeers) {
 		m.take(e.From, e.Record)
 	}
 }
 
 // participates reports whether p takes part in decisions about the target.
-func (m *Machine) participates(p Party) bool {
+func (m *Machine) participates(p PeerID) bool {
 	return p == m.cfg.Self || m.voters.Has(p) || slices.Contains(m.voters.Before, p) || slices.Contains(m.cfg.Holders, p) ||
 		m.next != nil && m.next.Has(p)
 }
 
-func (m *Machine) markSeen(p Party) {
+func (m *Machine) markSeen(p PeerID) {
 	if p != m.cfg.Self && m.participates(p) {
 		m.at(p).lastSeen, m.at(p).answers = m.now, true
 	}
 }
 
 // reachable reports whether p was seen recently.
-func (m *Machine) reachable(p Party) bool {
+func (m *Machine) reachable(p PeerID) bool {
 	at, known := m.peers[p]
-	return p == m.cfg.Self || known && at.answers && m.now-at.lastSeen < m.cfg.Silence
+	return p == m.cfg.Self || known && at.answers && m.now-at.lastSeen < m.cfg.PeerTimeout
 }
 
-func (m *Machine) at(p Party) *peer {
+func (m *Machine) at(p PeerID) *peer {
 	if m.peers[p] == nil {
 		m.peers[p] = &peer{}
 	}
@@ -203,7 +203,7 @@ func (m *Machine) at(p Party) *peer {
 func (m *Machine) own() *peer { return m.at(m.cfg.Self) }
 
 // take stores a durable record, unless a later one of its kind is known.
-func (m *Machine) take(from Party, r Record) {
+func (m *Machine) take(from PeerID, r Record) {
 	if r.Target != m.cfg.Target || r.validate() != nil {
 		return
 	}
@@ -214,7 +214,7 @@ func (m *Machine) take(from Party, r Record) {
 	}
 	*slot = &r
 	if r.Kind != KindPromise {
-		m.learn(r.Reaches)
+		m.learn(r.Positions)
 	}
 	// Release only the term that this voter granted: replaying a log repeats the withdrawals of earlier terms.
 	if r.Kind == KindClaim && r.Stage == Withdrawn && r.Term == m.lastVote().Term {
@@ -234,7 +234,7 @@ func older(r, s Record) bool {
 }
 
 // learn merges offsets that writers may have used into m.known.
-func (m *Machine) learn(positions []Reach) {
+func (m *Machine) learn(positions []Position) {
 	for _, r := range positions {
 		if _, there := m.known[r.Log]; there || len(m.known) < maxLogs {
 			m.known[r.Log] = m.known[r.Log].Merge(r)
@@ -242,11 +242,11 @@ func (m *Machine) learn(positions []Reach) {
 	}
 }
 
-func (m *Machine) knownPositions() []Reach {
-	positions := make([]Reach, 0, len(m.known))
+func (m *Machine) knownPositions() []Position {
+	positions := make([]Position, 0, len(m.known))
 	for _, r := range m.known {
 		positions = append(positions, r)
 	}
-	slices.SortFunc(positions, func(a, b Reach) int { return cmp.Compare(a.Log, b.Log) })
+	slices.SortFunc(positions, func(a, b Position) int { return cmp.Compare(a.Log, b.Log) })
 	return positions
 }

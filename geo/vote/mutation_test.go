@@ -16,8 +16,8 @@ type mutant struct {
 }
 
 var mutations = []mutant{
-	{"a vote counts before it is on disk", "geo/vote/voter.go", "m.voting = m.write(Record{Kind: KindVote, Term: term, Epoch: epoch, Voters: m.voters, Passed: m.passed, Reaches: m.knownPositions()})",
-		"m.voting = m.write(Record{Kind: KindVote, Term: term, Epoch: epoch, Voters: m.voters, Passed: m.passed, Reaches: m.knownPositions()})\n\tm.take(m.cfg.Self, m.voting.record)"},
+	{"a vote counts before it is on disk", "geo/vote/voter.go", "m.voting = m.write(Record{Kind: KindVote, Term: term, Epoch: epoch, Voters: m.voters, Passed: m.passed, Positions: m.knownPositions()})",
+		"m.voting = m.write(Record{Kind: KindVote, Term: term, Epoch: epoch, Voters: m.voters, Passed: m.passed, Positions: m.knownPositions()})\n\tm.take(m.cfg.Self, m.voting.record)"},
 	{"the own vote counts twice", "geo/vote/voters.go", "return n\n}\n\n// checkVoters", "return n + min(n, 1)\n}\n\n// checkVoters"},
 	{"half of the voters are a majority", "geo/vote/voters.go", "return count(members, has) > len(members)/2", "return count(members, has) >= len(members)/2"},
 	{"a voter votes twice in a term after a crash", "geo/vote/machine.go", "for _, r := range own {\n\t\tm.take(cfg.Self, r)\n\t}", "for _, r := range own {\n\t\tif r.Kind != KindVote {\n\t\t\tm.take(cfg.Self, r)\n\t\t}\n\t}"},
@@ -27,9 +27,9 @@ var mutations = []mutant{
 	{"a lease counts from when the answer came", "geo/lease/holder.go", "g.sent, g.scope = a.sent, a.scope", "g.sent, g.scope = h.requests[h.last%history].sent, a.scope"},
 	{"no margin for clocks", "geo/lease/options.go", "return time.Duration(float64(t.Length)*(1+t.Drift)/(1-t.Drift)) + time.Nanosecond", "return t.Length"},
 	{"a voter forgets its grants in a crash", "geo/lease/granter.go", "return Granter{opts: opts, until: started + opts.Wait()}", "return Granter{opts: opts, until: started}"},
-	{"a voter votes while its grant lasts", "geo/vote/voter.go", "c == nil || !m.granter.Lapsed(m.now, string(c.Party)) || m.votedRecently(c.Party)", "c == nil || m.votedRecently(c.Party)"},
-	{"a voter grants to a term that it has left", "geo/vote/voter.go", "own.Term == e.Ask.Term && m.lastVote().Term == e.Ask.Term", "own.Term.N >= e.Ask.Term.N"},
-	{"offsets may be used before a majority knows", "geo/vote/voter.go", "if !covers(m.own().vote.Reaches, e.Ask.Reaches) {", "if false {"},
+	{"a voter votes while its grant lasts", "geo/vote/voter.go", "c == nil || !m.granter.Expired(m.now, string(c.Peer)) || m.votedRecently(c.Peer)", "c == nil || m.votedRecently(c.Peer)"},
+	{"a voter grants to a term that it has left", "geo/vote/voter.go", "own.Term == e.Request.Term && m.lastVote().Term == e.Request.Term", "own.Term.N >= e.Request.Term.N"},
+	{"offsets may be used before a majority knows", "geo/vote/voter.go", "if !covers(m.own().vote.Positions, e.Request.Positions) {", "if false {"},
 	{"a new epoch begins at the furthest promised end", "geo/vote/plan.go", "used := max(end, p.known.Offset, table.Latest().First-1)", "used := end"},
 	{"logs that masters have added are forgotten", "geo/vote/candidate.go", "for _, log := range m.logs() {", "for _, log := range m.cfg.Logs {"},
 	{"notes of two terms are compared by their numbers", "geo/vote/plan.go", "if s.compare(r) > 0 {", "if s.Offset > r.Offset {"},
@@ -43,7 +43,7 @@ var rare = []mutant{
 	{"votes under a later version speak for any before", "geo/vote/change.go", "at.vote != nil && at.vote.Voters.Same(v)\n\t})", "at.vote != nil && (at.vote.Voters.Same(v) || at.vote.Voters.Version > v.Version)\n\t})"},
 	{"term numbers restart with new voters", "geo/vote/change.go", "m.passed = passed", "_ = passed"},
 	{"epoch numbers restart with new voters", "geo/vote/change.go", "m.vote(m.lastVote().Term, epoch)", "_ = epoch\n\tm.vote(m.lastVote().Term, m.lastVote().Epoch)"},
-	{"grants to an earlier process count", "geo/vote/serving.go", " && g.Life == m.cfg.Life", ""},
+	{"grants to an earlier process count", "geo/vote/serving.go", " && g.Incarnation == m.cfg.Incarnation", ""},
 }
 
 // TestSlowSimulationDetectsMutations applies one mutation at a time, and expects the simulation to fail. The lease

@@ -12,14 +12,14 @@ func (n *node) execute(a Action) {
 	switch a := a.(type) {
 	case Write:
 		n.write(a)
-	case SendAsk:
-		w.send(n.name, a.To, Asked{From: n.name, Ask: a.Ask})
+	case SendRequest:
+		w.send(n.name, a.To, Requested{From: n.name, Request: a.Request})
 	case SendGrant:
 		w.send(n.name, a.To, Granted{From: n.name, Grant: a.Grant})
 	case Freeze:
 		n.until, n.opening = 0, Term{}
 		n.later(40*time.Millisecond, func() Event {
-			return Frozen{Term: a.Term, Reaches: []Reach{n.position(n.end)}}
+			return Frozen{Term: a.Term, Positions: []Position{n.position(n.end)}}
 		})
 	case Opening:
 		w.logf("%s opens %s: %s", n.name, a.Term, a.Plans[0].Table)
@@ -77,8 +77,8 @@ func (n *node) maybeCrash(kind Kind) {
 	n.w.after(n.w.span(0, 100*time.Millisecond), n.restart)
 }
 
-func (n *node) position(offset geo.Offset) Reach {
-	return Reach{Log: theLog, Epochs: newest(n.table), Offset: offset}
+func (n *node) position(offset geo.Offset) Position {
+	return Position{Log: theLog, Epochs: newest(n.table), Offset: offset}
 }
 
 // openEpoch fetches the tail and returns Ready with the new table.
@@ -88,12 +88,12 @@ func (n *node) openEpoch(o Opening) Event {
 	}
 	plan := o.Plans[0]
 	for _, s := range plan.Sources {
-		from := n.w.node(s.Party)
+		from := n.w.node(s.Peer)
 		if from == n {
 			break
 		}
-		if from.machine != nil && n.w.open(s.Party, n.name) {
-			n.fetch(from, s.Reach.Offset)
+		if from.machine != nil && n.w.open(s.Peer, n.name) {
+			n.fetch(from, s.Position.Offset)
 			break
 		}
 	}
@@ -111,8 +111,8 @@ func (n *node) openEpoch(o Opening) Event {
 		n.w.fail("%s made a table %s: %v", n.name, table, err)
 	}
 	n.asked = table.Latest().First + ahead
-	n.notes = n.inherit(o, Reach{Log: theLog, Epochs: newest(table), Offset: n.asked})
-	return Ready{Term: o.Term, Reaches: n.notes.wants()}
+	n.notes = n.inherit(o, Position{Log: theLog, Epochs: newest(table), Offset: n.asked})
+	return Ready{Term: o.Term, Positions: n.notes.wants()}
 }
 
 // fetch copies another holder's entries, as a link does.
@@ -165,13 +165,13 @@ func (n *node) produce() {
 }
 
 // raise reserves more offsets.
-func (n *node) raise(r Reach) {
-	positions := []Reach{r}
+func (n *node) raise(r Position) {
+	positions := []Position{r}
 	if n.notes != nil {
 		n.notes.all[theLog] = r
 		positions = n.notes.wants()
 	}
-	n.step(Raise{Reaches: positions})
+	n.step(Raise{Positions: positions})
 }
 
 func (n *node) follow() {
@@ -199,8 +199,8 @@ func (n *node) extend(a Extend) {
 	}
 	n.w.checkOneWriter(n)
 	n.w.checkOffsets(n, a)
-	n.record(positionOf(a.Reaches, theLog).Epochs)
-	n.until, n.positions = max(n.until, a.Until), a.Reaches
+	n.record(positionOf(a.Positions, theLog).Epochs)
+	n.until, n.positions = max(n.until, a.Until), a.Positions
 	n.applyNotes()
 }
 
@@ -240,11 +240,11 @@ func (w *world) checkOneWriter(n *node) {
 // checkOffsets verifies that a majority has the reserved offsets on disk.
 func (w *world) checkOffsets(n *node, a Extend) {
 	voters := n.machine.Status().Voters
-	if !voters.Majority(func(p Party) bool {
+	if !voters.Majority(func(p PeerID) bool {
 		vote := w.node(p).latest(KindVote)
-		return vote != nil && covers(vote.Reaches, a.Reaches)
+		return vote != nil && covers(vote.Positions, a.Positions)
 	}) {
-		w.fail("%s may use offsets up to %d, and no majority knows", n.name, positionOf(a.Reaches, theLog).Offset)
+		w.fail("%s may use offsets up to %d, and no majority knows", n.name, positionOf(a.Positions, theLog).Offset)
 	}
 }
 
@@ -259,8 +259,8 @@ func (w *world) checkRecord(n *node, r Record) {
 	switch {
 	case r.Kind == KindVote:
 		w.checkVote(n, r)
-	case r.Kind == KindPromise && r.Reaches[0].Offset != n.end && r.Epoch > n.table.Latest().Number:
-		w.fail("%s promised to end at %d and ends at %d", n.name, r.Reaches[0].Offset, n.end)
+	case r.Kind == KindPromise && r.Positions[0].Offset != n.end && r.Epoch > n.table.Latest().Number:
+		w.fail("%s promised to end at %d and ends at %d", n.name, r.Positions[0].Offset, n.end)
 	case r.Kind == KindClaim && r.Stage == Elected:
 		w.checkElection(r)
 	}
@@ -275,7 +275,7 @@ func (w *world) checkVote(n *node, r Record) {
 	if r.Term.N < last.Term.N || r.Term.N == last.Term.N && r.Term != last.Term || r.Epoch < last.Epoch {
 		w.fail("%s votes for %s after %s", n.name, r.Term, last.Term)
 	}
-	if !covers(r.Reaches, last.Reaches) {
+	if !covers(r.Positions, last.Positions) {
 		w.fail("%s forgets offsets that were used", n.name)
 	}
 	if r.Voters.Version > last.Voters.Version {
@@ -285,13 +285,13 @@ func (w *world) checkVote(n *node, r Record) {
 
 // checkElection verifies that a term has one winner, with a majority of durable votes.
 func (w *world) checkElection(r Record) {
-	if other, there := w.winners[r.Term.N]; there && other != r.Party {
-		w.fail("%s and %s have won term %d", other, r.Party, r.Term.N)
+	if other, there := w.winners[r.Term.N]; there && other != r.Peer {
+		w.fail("%s and %s have won term %d", other, r.Peer, r.Term.N)
 	}
-	w.winners[r.Term.N] = r.Party
-	if r.Override == nil && !r.Voters.Majority(func(p Party) bool {
+	w.winners[r.Term.N] = r.Peer
+	if r.Override == nil && !r.Voters.Majority(func(p PeerID) bool {
 		return slices.ContainsFunc(w.node(p).disk, func(v Record) bool { return v.Kind == KindVote && v.Term == r.Term })
 	}) {
-		w.fail("%s says that it won term %d, and its votes are not on disk", r.Party, r.Term.N)
+		w.fail("%s says that it won term %d, and its votes are not on disk", r.Peer, r.Term.N)
 	}
 }

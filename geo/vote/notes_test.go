@@ -12,8 +12,8 @@ import (
 // notes are a master's decisions to add logs to the target. Each decision is a letter and a dot, and a note holds all
 // of them. Added logs have no replicas, so the next master learns of them and their offsets only from the voters.
 type notes struct {
-	epoch uint64           // of the term
-	all   map[string]Reach // the positions to store at the voters
+	epoch uint64              // of the term
+	all   map[string]Position // the positions to store at the voters
 	// begins holds the first offsets of the added logs. It is nil once the term serves.
 	begins map[string]geo.Offset
 }
@@ -21,24 +21,24 @@ type notes struct {
 // maxDecisions limits the added logs.
 const maxDecisions = 12
 
-func (s *notes) wants() []Reach {
-	return slices.SortedFunc(maps.Values(s.all), func(a, b Reach) int { return strings.Compare(b.Log, a.Log) })
+func (s *notes) wants() []Position {
+	return slices.SortedFunc(maps.Values(s.all), func(a, b Position) int { return strings.Compare(b.Log, a.Log) })
 }
 
-func positionOf(positions []Reach, log string) Reach {
-	if at := slices.IndexFunc(positions, func(r Reach) bool { return r.Log == log }); at >= 0 {
+func positionOf(positions []Position, log string) Position {
+	if at := slices.IndexFunc(positions, func(r Position) bool { return r.Log == log }); at >= 0 {
 		return positions[at]
 	}
-	return Reach{}
+	return Position{}
 }
 
 // inherit takes over the decisions of earlier masters.
-func (n *node) inherit(o Opening, log Reach) *notes {
-	s := &notes{epoch: o.Plans[0].Table.Latest().Number, all: map[string]Reach{theLog: log}, begins: map[string]geo.Offset{}}
+func (n *node) inherit(o Opening, log Position) *notes {
+	s := &notes{epoch: o.Plans[0].Table.Latest().Number, all: map[string]Position{theLog: log}, begins: map[string]geo.Offset{}}
 	for _, plan := range o.Plans[1:] {
 		next := plan.Table.Latest()
 		s.begins[plan.Log] = next.First
-		s.all[plan.Log] = Reach{Log: plan.Log, Epochs: newest(plan.Table), Offset: next.First + ahead}
+		s.all[plan.Log] = Position{Log: plan.Log, Epochs: newest(plan.Table), Offset: next.First + ahead}
 	}
 	if o.Note.Note != "" {
 		s.note(1, o.Note.Note)
@@ -47,7 +47,7 @@ func (n *node) inherit(o Opening, log Reach) *notes {
 }
 
 func (s *notes) note(number geo.Offset, text string) {
-	s.all[NoteLog] = Reach{Log: NoteLog, Epochs: geo.Epochs{{Number: s.epoch, First: 1}}, Offset: number, Note: text}
+	s.all[NoteLog] = Position{Log: NoteLog, Epochs: geo.Epochs{{Number: s.epoch, First: 1}}, Offset: number, Note: text}
 }
 
 // decide sometimes adds a log, and writes to the existing ones.
@@ -64,7 +64,7 @@ func (n *node) decide() {
 	last := n.notes.all[NoteLog]
 	if len(last.Note) < 2*maxDecisions && w.rand.IntN(40) == 0 {
 		n.notes.note(last.Offset+1, last.Note+string(rune('a'+w.rand.IntN(26)))+".")
-		n.step(Raise{Reaches: n.notes.wants()})
+		n.step(Raise{Positions: n.notes.wants()})
 	}
 }
 
@@ -89,7 +89,7 @@ func (n *node) applyNotes() {
 	}
 	name := fmt.Sprintf("MORE-%d@us-east", len(decided)/2)
 	if _, there := n.notes.all[name]; !there {
-		n.notes.all[name] = Reach{Log: name, Epochs: geo.Epochs{{Number: n.notes.epoch, First: 1}}, Offset: ahead}
-		n.step(Raise{Reaches: n.notes.wants()})
+		n.notes.all[name] = Position{Log: name, Epochs: geo.Epochs{{Number: n.notes.epoch, First: 1}}, Offset: ahead}
+		n.step(Raise{Positions: n.notes.wants()})
 	}
 }

@@ -11,12 +11,12 @@ import (
 const MinMargin = 10_000
 
 // compare orders positions in one log by epoch, and then by offset.
-func (r Reach) compare(s Reach) int {
+func (r Position) compare(s Position) int {
 	return cmp.Or(cmp.Compare(r.Epochs.Latest().Number, s.Epochs.Latest().Number), cmp.Compare(r.Offset, s.Offset))
 }
 
 // Merge combines the offsets that r and s say may have been used. Of two notes, the later wins.
-func (r Reach) Merge(s Reach) Reach {
+func (r Position) Merge(s Position) Position {
 	if s.Note != "" {
 		if s.compare(r) > 0 {
 			return s
@@ -34,20 +34,20 @@ func (r Reach) Merge(s Reach) Reach {
 // planning is a candidate's input for planning one log.
 type planning struct {
 	log     string
-	self    Party
+	self    PeerID
 	epoch   uint64
 	margin  uint64
 	sources []Source // the promises
-	known   Reach    // offsets that any writer may have used; zero if none ever wrote
+	known   Position // offsets that any writer may have used; zero if none ever wrote
 }
 
 func (p planning) plan() Plan {
 	slices.SortFunc(p.sources, func(a, b Source) int {
-		return cmp.Or(b.Reach.compare(a.Reach), cmp.Compare(p.distance(a.Party), p.distance(b.Party)), cmp.Compare(a.Party, b.Party))
+		return cmp.Or(b.Position.compare(a.Position), cmp.Compare(p.distance(a.Peer), p.distance(b.Peer)), cmp.Compare(a.Peer, b.Peer))
 	})
-	furthest := Reach{Log: p.log}
+	furthest := Position{Log: p.log}
 	if len(p.sources) > 0 {
-		furthest = p.sources[0].Reach
+		furthest = p.sources[0].Position
 	}
 	if len(furthest.Epochs) == 0 {
 		furthest.Epochs = geo.FirstEpochs()
@@ -58,7 +58,7 @@ func (p planning) plan() Plan {
 }
 
 // distance is 0 for the candidate itself, whose entries need no fetching.
-func (p planning) distance(peerID Party) int {
+func (p planning) distance(peerID PeerID) int {
 	if peerID == p.self {
 		return 0
 	}
@@ -67,7 +67,7 @@ func (p planning) distance(peerID Party) int {
 
 // complete extends the most advanced holder's table with the opened epochs of which it has no entries. It also returns
 // where the last of them ended.
-func (p planning) complete(furthest Reach) (geo.Epochs, geo.Offset) {
+func (p planning) complete(furthest Position) (geo.Epochs, geo.Offset) {
 	table, end := slices.Clone(furthest.Epochs), max(furthest.Offset, furthest.Epochs.Latest().First-1)
 	for _, e := range p.known.Epochs {
 		if e.Number > table.Latest().Number {
@@ -82,7 +82,7 @@ func (p planning) complete(furthest Reach) (geo.Epochs, geo.Offset) {
 func (p planning) first(table geo.Epochs, end geo.Offset) geo.Offset {
 	used := max(end, p.known.Offset, table.Latest().First-1)
 	for _, s := range p.sources {
-		used = max(used, s.Reach.Offset)
+		used = max(used, s.Position.Offset)
 	}
 	if used == 0 {
 		return 1

@@ -35,10 +35,10 @@ func (m *Machine) mayPromise(c Record) bool {
 
 // frozen writes the promise, now that the logs reject older epochs.
 func (m *Machine) frozen(e Frozen) {
-	if m.freezing == nil || m.freezing.Term != e.Term || checkPositions(e.Reaches) != "" {
+	if m.freezing == nil || m.freezing.Term != e.Term || checkPositions(e.Positions) != "" {
 		return
 	}
-	m.promising = m.write(Record{Kind: KindPromise, Term: e.Term, Epoch: m.freezing.Epoch, Reaches: e.Reaches})
+	m.promising = m.write(Record{Kind: KindPromise, Term: e.Term, Epoch: m.freezing.Epoch, Positions: e.Positions})
 	m.freezing = nil
 }
 

@@ -20,8 +20,8 @@ func (p *pair) passWithOneMaster(d time.Duration) {
 	}
 }
 
-func (p *pair) serving() []Party {
-	return slices.DeleteFunc(sortedPeerIDs(p.machines), func(self Party) bool { return !p.machines[self].Status().Serving })
+func (p *pair) serving() []PeerID {
+	return slices.DeleteFunc(sortedPeerIDs(p.machines), func(self PeerID) bool { return !p.machines[self].Status().Serving })
 }
 
 // TestConsecutiveReconfigurationsWaitForLease covers a majority, two versions later, that contains no voter of the
@@ -31,7 +31,7 @@ func TestConsecutiveReconfigurationsWaitForLease(t *testing.T) {
 	second, _ := first.With("d")
 	third, _ := second.With("e")
 	p := newPair(t, theTopic, first, "a", "b", "c", "d", "e")
-	p.away = map[Party]bool{"c": true, "d": true, "e": true}
+	p.away = map[PeerID]bool{"c": true, "d": true, "e": true}
 	p.pass(time.Second)
 	p.step("a", Claim{})
 	p.pass(time.Second)
@@ -39,11 +39,11 @@ func TestConsecutiveReconfigurationsWaitForLease(t *testing.T) {
 	p.step("c", Reconfigure{third})
 
 	p.away["a"] = true
-	for _, peerID := range []Party{"c", "d", "e"} {
+	for _, peerID := range []PeerID{"c", "d", "e"} {
 		p.back(peerID)
 	}
-	for _, self := range []Party{"b", "c", "d", "e"} {
-		p.others(self, Heard{From: self})
+	for _, self := range []PeerID{"b", "c", "d", "e"} {
+		p.others(self, Heartbeat{From: self})
 	}
 	p.wantServing("a", true)
 	p.step("d", Claim{})
@@ -88,23 +88,23 @@ func TestAbandonedConfigurationCannotElect(t *testing.T) {
 	withY, _ := first.With("y")
 	later, _ := withX.With("z")
 	p := newPair(t, "down/eu", first, "y")
-	vote := func(peerID Party, term Term, v Voters) Event {
-		return Read{From: peerID, Record: Record{Format: format, Kind: KindVote, Target: "down/eu", Party: peerID, Term: term, Epoch: term.N, Voters: v}}
+	vote := func(peerID PeerID, term Term, v Voters) Event {
+		return Read{From: peerID, Record: Record{Format: format, Kind: KindVote, Target: "down/eu", Peer: peerID, Term: term, Epoch: term.N, Voters: v}}
 	}
 	p.step("y", vote("a", Term{}, withY))
 	for _, peerID := range withY.Before {
-		p.step("y", Heard{From: peerID})
+		p.step("y", Heartbeat{From: peerID})
 	}
 	p.step("y", Claim{})
 	mine := p.machines["y"].Status().Claim.Term
-	for _, peerID := range []Party{"a", "b"} {
+	for _, peerID := range []PeerID{"a", "b"} {
 		p.step("y", vote(peerID, mine, withY))
 	}
 	p.wantText("y", "it has 3 of 5 votes")
 
 	m := p.machines["y"]
 	m.vote(mine, mine.N) // a pending write keeps it from adopting
-	for _, a := range m.Step(p.now, vote("c", Term{N: mine.N, Claimant: "x"}, later)) {
+	for _, a := range m.Step(p.now, vote("c", Term{N: mine.N, Candidate: "x"}, later)) {
 		if w, ok := a.(Write); ok {
 			t.Error(w.Record)
 		}
@@ -121,16 +121,16 @@ func TestVoterWithTooManyLogsDoesNotGrant(t *testing.T) {
 	p.wantServing("a", true)
 	add := func(from, to int) {
 		table := p.machines["a"].known[theLog]
-		positions := []Reach{table}
+		positions := []Position{table}
 		for i := from; i < to; i++ {
-			positions = append(positions, Reach{Log: fmt.Sprintf("MORE-%d@us-east", i), Epochs: geo.FirstEpochs(), Offset: 1})
+			positions = append(positions, Position{Log: fmt.Sprintf("MORE-%d@us-east", i), Epochs: geo.FirstEpochs(), Offset: 1})
 		}
-		p.step("a", Raise{Reaches: positions})
+		p.step("a", Raise{Positions: positions})
 	}
 	add(1, maxLogs)
 	p.pass(5 * time.Second)
 	p.wantServing("a", true)
-	if room := p.machines["b"].Status().Room; room != 0 {
+	if room := p.machines["b"].Status().FreeLogSlots; room != 0 {
 		t.Errorf("b can track %d more logs", room)
 	}
 	add(maxLogs, maxLogs+10)
@@ -143,7 +143,7 @@ func TestVoterWithTooManyLogsDoesNotGrant(t *testing.T) {
 // A witness that starts after the election must grant the lease too. Otherwise the master loses its lease with its slave.
 func TestLateVoterGrantsTheLease(t *testing.T) {
 	p := newPair(t, theTopic, FirstVoters("a", "b", "c"), "a", "b", "c")
-	p.away = map[Party]bool{"c": true}
+	p.away = map[PeerID]bool{"c": true}
 	p.pass(time.Second)
 	p.step("a", Claim{})
 	p.pass(time.Second)

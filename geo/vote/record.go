@@ -7,25 +7,25 @@ import (
 	"geomq/geo"
 )
 
-// Party is the name of a peer with its own control log: a region, a witness or a broker.
-type Party string
+// PeerID is the name of a peer with its own control log: a region, a witness or a broker.
+type PeerID string
 
 // Target is the subject of an election, e.g. "master/ORDERS@us-east/2" or "down/eu-west".
 type Target string
 
 // Term is a claim's number and candidate.
 type Term struct {
-	N        uint64 `json:"n"`
-	Claimant Party  `json:"claimant"`
+	N         uint64 `json:"n"`
+	Candidate PeerID `json:"claimant"`
 }
 
 // Compare orders terms by number, and then by candidate.
 func (t Term) Compare(u Term) int {
-	return cmp.Or(cmp.Compare(t.N, u.N), cmp.Compare(t.Claimant, u.Claimant))
+	return cmp.Or(cmp.Compare(t.N, u.N), cmp.Compare(t.Candidate, u.Candidate))
 }
 
 // String writes t as "7 of eu-west".
-func (t Term) String() string { return fmt.Sprintf("%d of %s", t.N, t.Claimant) }
+func (t Term) String() string { return fmt.Sprintf("%d of %s", t.N, t.Candidate) }
 
 // Kind is the type of a Record.
 type Kind string
@@ -56,7 +56,7 @@ type Record struct {
 	Format int    `json:"format"`
 	Kind   Kind   `json:"kind"`
 	Target Target `json:"target"`
-	Party  Party  `json:"party"`
+	Peer   PeerID `json:"party"`
 	// Term is the term claimed, voted for or promised. In a vote, it is the highest that the peer has voted for, or
 	// zero.
 	Term Term `json:"term"`
@@ -68,36 +68,36 @@ type Record struct {
 	// only for higher ones.
 	Passed uint64 `json:"passed,omitempty"`
 	Stage  Stage  `json:"stage,omitempty"` // claims only
-	// Reaches holds, in a promise, the peer's position in each log. In a vote or an open claim, it holds the offsets
+	// Positions holds, in a promise, the peer's position in each log. In a vote or an open claim, it holds the offsets
 	// that writers may have used.
-	Reaches  []Reach   `json:"reaches,omitempty"`
-	Override *Override `json:"override,omitempty"` // claims only
+	Positions []Position `json:"reaches,omitempty"`
+	Override  *Override  `json:"override,omitempty"` // claims only
 }
 
 // Key returns the record's compaction key.
-func (r Record) Key() string { return string(r.Kind) + "/" + string(r.Target) + "/" + string(r.Party) }
+func (r Record) Key() string { return string(r.Kind) + "/" + string(r.Target) + "/" + string(r.Peer) }
 
-// Reach is a position in a log.
-type Reach struct {
+// Position is a position in a log.
+type Position struct {
 	Log string `json:"log"`
 	// Epochs are the newest epochs of the log's table, at most MaxEpochs.
 	Epochs geo.Epochs `json:"epochs"`
 	// Offset is the last offset that is stored or reserved.
 	Offset geo.Offset `json:"offset"`
-	// Note is a master's decision for its successors. It has its own Reach, whose Log is NoteLog, whose epoch is the
+	// Note is a master's decision for its successors. It has its own Position, whose Log is NoteLog, whose epoch is the
 	// term's, and whose offset counts the term's notes.
 	Note string `json:"note,omitempty"`
 }
 
-// NoteLog is the Log of a Reach that holds a note. It is not a valid log name, so versions without notes reject such a
+// NoteLog is the Log of a Position that holds a note. It is not a valid log name, so versions without notes reject such a
 // record or request instead of dropping the note.
 const NoteLog = "*"
 
 // Override is an operator's decision to proceed without unreachable voters.
 type Override struct {
-	By      string  `json:"by"`
-	Reason  string  `json:"reason"`
-	Without []Party `json:"without"`
+	By      string   `json:"by"`
+	Reason  string   `json:"reason"`
+	Without []PeerID `json:"without"`
 	// Stopped is the operator's confirmation that the voters in Without are not serving. It is required if they are a
 	// majority.
 	Stopped bool `json:"stopped,omitempty"`
@@ -112,13 +112,13 @@ func (o Override) String() string {
 func (r Record) String() string {
 	switch {
 	case r.Kind == KindVote && r.Term.N == 0:
-		return fmt.Sprintf("%s votes on %s under %s.", r.Party, r.Target, r.Voters)
+		return fmt.Sprintf("%s votes on %s under %s.", r.Peer, r.Target, r.Voters)
 	case r.Kind == KindVote:
-		return fmt.Sprintf("%s has voted for term %s of %s, under %s.", r.Party, r.Term, r.Target, r.Voters)
+		return fmt.Sprintf("%s has voted for term %s of %s, under %s.", r.Peer, r.Term, r.Target, r.Voters)
 	case r.Kind == KindPromise:
-		return fmt.Sprintf("%s has promised term %s of %s to accept nothing older than epoch %d.", r.Party, r.Term, r.Target, r.Epoch)
+		return fmt.Sprintf("%s has promised term %s of %s to accept nothing older than epoch %d.", r.Peer, r.Term, r.Target, r.Epoch)
 	}
-	text := fmt.Sprintf("%s claims %s with term %d: %s", r.Party, r.Target, r.Term.N, r.Stage)
+	text := fmt.Sprintf("%s claims %s with term %d: %s", r.Peer, r.Target, r.Term.N, r.Stage)
 	if r.Override != nil {
 		return text + "; " + r.Override.String()
 	}

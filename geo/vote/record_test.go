@@ -11,16 +11,16 @@ import (
 
 func claimRecord() Record {
 	return Record{
-		Format: format, Kind: KindClaim, Target: theTopic, Party: "eu-west", Term: Term{7, "eu-west"}, Epoch: 4,
+		Format: format, Kind: KindClaim, Target: theTopic, Peer: "eu-west", Term: Term{7, "eu-west"}, Epoch: 4,
 		Voters: FirstVoters("us-east", "eu-west", "witness-1"), Stage: Open,
-		Reaches:  []Reach{{Log: theLog, Epochs: geo.FirstEpochs(), Offset: 9}},
-		Override: &Override{By: "anna", Reason: "us-east burns", Without: []Party{"us-east"}},
+		Positions: []Position{{Log: theLog, Epochs: geo.FirstEpochs(), Offset: 9}},
+		Override:  &Override{By: "anna", Reason: "us-east burns", Without: []PeerID{"us-east"}},
 	}
 }
 
 func TestRecordRoundTrip(t *testing.T) {
-	vote := Record{Format: format, Kind: KindVote, Target: "down/eu-west", Party: "us-east", Voters: FirstVoters("us-east")}
-	promise := Record{Format: format, Kind: KindPromise, Target: theTopic, Party: "a", Term: Term{1, "b"}, Epoch: 2}
+	vote := Record{Format: format, Kind: KindVote, Target: "down/eu-west", Peer: "us-east", Voters: FirstVoters("us-east")}
+	promise := Record{Format: format, Kind: KindPromise, Target: theTopic, Peer: "a", Term: Term{1, "b"}, Epoch: 2}
 	for _, want := range []Record{claimRecord(), vote, promise} {
 		b, err := want.Encode()
 		if err != nil {
@@ -32,7 +32,7 @@ func TestRecordRoundTrip(t *testing.T) {
 				t.Errorf("%s: %+v, %v", text, got, err)
 			}
 		}
-		if want.String() == "" || !strings.HasSuffix(want.Key(), "/"+string(want.Party)) {
+		if want.String() == "" || !strings.HasSuffix(want.Key(), "/"+string(want.Peer)) {
 			t.Errorf("%s: %s", want.Key(), want)
 		}
 	}
@@ -42,31 +42,31 @@ func TestInvalidRecordsAreRejected(t *testing.T) {
 	for name, corrupt := range map[string]func(*Record){
 		"no target":                    func(r *Record) { r.Target = "" },
 		"a target with a blank":        func(r *Record) { r.Target = "a b" },
-		"no party":                     func(r *Record) { r.Party = "" },
+		"no party":                     func(r *Record) { r.Peer = "" },
 		"a format of the past":         func(r *Record) { r.Format = 0 },
 		"an unknown kind":              func(r *Record) { r.Kind = "vote.other" },
-		"a claim for another":          func(r *Record) { r.Term.Claimant = "us-east" },
+		"a claim for another":          func(r *Record) { r.Term.Candidate = "us-east" },
 		"a claim without a stage":      func(r *Record) { r.Stage = "" },
 		"a claim without an epoch":     func(r *Record) { r.Epoch = 0 },
 		"a term beyond all":            func(r *Record) { r.Term.N = maxNumber },
-		"an offset beyond all":         func(r *Record) { r.Reaches[0].Offset = maxNumber },
-		"no table":                     func(r *Record) { r.Reaches[0].Epochs = nil },
-		"a log twice":                  func(r *Record) { r.Reaches = append(r.Reaches, r.Reaches[0]) },
-		"a note about a log":           func(r *Record) { r.Reaches[0].Note = "of whom?" },
-		"a note that says nothing":     func(r *Record) { r.Reaches[0].Log = NoteLog },
-		"a note that is too long":      func(r *Record) { r.Reaches[0].Log, r.Reaches[0].Note = NoteLog, strings.Repeat("<", maxNote/6+1) },
-		"too many logs":                func(r *Record) { r.Reaches = make([]Reach, maxLogs+1) },
+		"an offset beyond all":         func(r *Record) { r.Positions[0].Offset = maxNumber },
+		"no table":                     func(r *Record) { r.Positions[0].Epochs = nil },
+		"a log twice":                  func(r *Record) { r.Positions = append(r.Positions, r.Positions[0]) },
+		"a note about a log":           func(r *Record) { r.Positions[0].Note = "of whom?" },
+		"a note that says nothing":     func(r *Record) { r.Positions[0].Log = NoteLog },
+		"a note that is too long":      func(r *Record) { r.Positions[0].Log, r.Positions[0].Note = NoteLog, strings.Repeat("<", maxNote/6+1) },
+		"too many logs":                func(r *Record) { r.Positions = make([]Position, maxLogs+1) },
 		"no voters":                    func(r *Record) { r.Voters = Voters{} },
-		"voters out of order":          func(r *Record) { r.Voters.Members = []Party{"b", "a"} },
-		"a voter twice":                func(r *Record) { r.Voters.Members = []Party{"a", "a"} },
-		"two changes of voters at one": func(r *Record) { r.Voters = Voters{2, []Party{"a", "b", "c"}, []Party{"a"}} },
+		"voters out of order":          func(r *Record) { r.Voters.Members = []PeerID{"b", "a"} },
+		"a voter twice":                func(r *Record) { r.Voters.Members = []PeerID{"a", "a"} },
+		"two changes of voters at one": func(r *Record) { r.Voters = Voters{2, []PeerID{"a", "b", "c"}, []PeerID{"a"}} },
 		"an override without a name":   func(r *Record) { r.Override.By = "" },
 		"an override of nobody":        func(r *Record) { r.Override.Without = nil },
 		"a promise under voters":       func(r *Record) { r.Kind, r.Stage, r.Override = KindPromise, "", nil },
 		"a vote with a stage":          func(r *Record) { r.Kind = KindVote },
 	} {
 		r := claimRecord()
-		r.Override = &Override{By: "anna", Reason: "why", Without: []Party{"us-east"}}
+		r.Override = &Override{By: "anna", Reason: "why", Without: []PeerID{"us-east"}}
 		corrupt(&r)
 		if _, err := r.Encode(); !errors.Is(err, ErrRecord) {
 			t.Errorf("%s: %v", name, err)
@@ -85,22 +85,22 @@ func TestInvalidRecordsAreRejected(t *testing.T) {
 // TestTheLargestRecordFits checks that every valid record can be encoded.
 func TestTheLargestRecordFits(t *testing.T) {
 	r := claimRecord()
-	r.Reaches = nil
+	r.Positions = nil
 	for i := range maxLogs - 1 {
 		table := geo.Epochs{}
 		for e := range MaxEpochs {
 			first := geo.Offset(maxNumber - 100 + 2*e)
 			table = append(table, geo.Epoch{Number: uint64(maxNumber - 100 + e), PrevEnd: first - 1, First: first, Generation: uint64(maxNumber - 100 + e), Queues: geo.MaxQueues, Sole: true})
 		}
-		r.Reaches = append(r.Reaches, Reach{Log: strings.Repeat("L", maxName-2) + string(rune('A'+i/26)) + string(rune('A'+i%26)), Epochs: table, Offset: maxNumber - 1})
+		r.Positions = append(r.Positions, Position{Log: strings.Repeat("L", maxName-2) + string(rune('A'+i/26)) + string(rune('A'+i%26)), Epochs: table, Offset: maxNumber - 1})
 	}
-	r.Reaches = append(r.Reaches, Reach{Log: NoteLog, Epochs: geo.FirstEpochs(), Offset: maxNumber - 1, Note: strings.Repeat("<", maxNote/6-1)})
+	r.Positions = append(r.Positions, Position{Log: NoteLog, Epochs: geo.FirstEpochs(), Offset: maxNumber - 1, Note: strings.Repeat("<", maxNote/6-1)})
 	if b, err := r.Encode(); err != nil {
 		t.Errorf("%d bytes: %v", len(b), err)
 	}
 }
 
-// TestOlderVersionsRefuseNotes checks that NoteLog is an invalid log name. Older versions do not know Reach.Note, and
+// TestOlderVersionsRefuseNotes checks that NoteLog is an invalid log name. Older versions do not know Position.Note, and
 // must reject it rather than drop it.
 func TestOlderVersionsRefuseNotes(t *testing.T) {
 	if validName(NoteLog) {
@@ -125,12 +125,12 @@ func FuzzDecode(f *testing.F) {
 		if back, err := Decode(again); err != nil || back.Key() != r.Key() || back.Term != r.Term {
 			t.Fatalf("%q becomes %q: %v", b, again, err)
 		}
-		m, err := New(Config{Self: "p", Target: r.Target, Voters: FirstVoters("p", "q"), Life: 1, Silence: 1, Patience: 1}, []Record{r})
+		m, err := New(Config{Self: "p", Target: r.Target, Voters: FirstVoters("p", "q"), Incarnation: 1, PeerTimeout: 1, ElectionTimeout: 1}, []Record{r})
 		if err != nil {
 			return
 		}
 		for i := range 5 {
-			m.Step(1, []Event{Claim{}, Read{r.Party, r}, Heard{r.Party}, Reconfigure{r.Voters}, Tick{}}[i])
+			m.Step(1, []Event{Claim{}, Read{r.Peer, r}, Heartbeat{r.Peer}, Reconfigure{r.Voters}, Tick{}}[i])
 		}
 	})
 }

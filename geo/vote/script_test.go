@@ -17,7 +17,7 @@ func TestScripts(t *testing.T) {
 type scriptRunner struct {
 	*pair
 	t     *testing.T
-	state map[Party]string
+	state map[PeerID]string
 }
 
 func (c *scriptRunner) handle(line script.Line) (changes []string) {
@@ -50,7 +50,7 @@ func (c *scriptRunner) begin(line script.Line) {
 	if text := line.Text("voters", ""); text != "" {
 		voters = peerIDsOf(strings.ReplaceAll(text, ",", " "))
 	}
-	c.pair, c.state = newPair(c.t, Target(line.At(1)), FirstVoters(voters...), peerIDs...), map[Party]string{}
+	c.pair, c.state = newPair(c.t, Target(line.At(1)), FirstVoters(voters...), peerIDs...), map[PeerID]string{}
 	for peerID, m := range c.machines {
 		if why := line.Text(string(peerID), ""); why != "" {
 			m.cfg.Abstain = strings.ReplaceAll(why, "_", " ")
@@ -64,7 +64,7 @@ func (c *scriptRunner) apply(line script.Line) {
 		c.pass(script.Duration(line.At(1)))
 		return
 	}
-	self := Party(line.At(0))
+	self := PeerID(line.At(0))
 	switch line.From(1) {
 	case "claims":
 		c.pair.step(self, Claim{override(line)})
@@ -77,7 +77,7 @@ func (c *scriptRunner) apply(line script.Line) {
 	case "restarts":
 		c.restart(self)
 	case "replays the records of " + line.At(len(line.Words)-1):
-		from := Party(line.At(len(line.Words) - 1))
+		from := PeerID(line.At(len(line.Words) - 1))
 		for _, r := range c.disks[from] {
 			c.pair.step(self, Read{From: from, Record: r})
 		}
@@ -101,9 +101,9 @@ func override(line script.Line) *Override {
 		Without: peerIDsOf(strings.ReplaceAll(line.Text("without", ""), ",", " ")), Stopped: line.Text("stopped", "") != ""}
 }
 
-func peerIDsOf(text string) (all []Party) {
+func peerIDsOf(text string) (all []PeerID) {
 	for name := range strings.FieldsSeq(text) {
-		all = append(all, Party(name))
+		all = append(all, PeerID(name))
 	}
 	return all
 }

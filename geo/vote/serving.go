@@ -17,34 +17,34 @@ func (m *Machine) requestLease(c Record) {
 		return
 	}
 	m.nextRequest = m.now + m.cfg.Lease.Length/renewalsPerLease
-	request := Ask{
-		Target: m.cfg.Target, Term: c.Term, Life: m.cfg.Life, Number: m.lease.Ask(m.now, m.scope),
-		Length: m.cfg.Lease.Length, Reaches: m.wanted,
+	request := LeaseRequest{
+		Target: m.cfg.Target, Term: c.Term, Incarnation: m.cfg.Incarnation, Number: m.lease.Request(m.now, m.scope),
+		Length: m.cfg.Lease.Length, Positions: m.wanted,
 	}
 	for _, p := range m.voters.Members {
 		if p == m.cfg.Self {
-			m.onRequest(Asked{From: p, Ask: request})
+			m.onRequest(Requested{From: p, Request: request})
 			continue
 		}
-		m.do(SendAsk{To: p, Ask: request})
+		m.do(SendRequest{To: p, Request: request})
 	}
 }
 
 func (m *Machine) granted(e Granted) {
 	m.markSeen(e.From)
 	g := e.Grant
-	if g.Target == m.cfg.Target && g.Term == m.mine && g.Life == m.cfg.Life && m.participates(e.From) && g.Under < maxNumber {
-		m.lease.Granted(lease.Grant{Voter: string(e.From), Under: g.Under, Number: g.Number})
+	if g.Target == m.cfg.Target && g.Term == m.mine && g.Incarnation == m.cfg.Incarnation && m.participates(e.From) && g.ConfigVersion < maxNumber {
+		m.lease.Granted(lease.Grant{Voter: string(e.From), ConfigVersion: g.ConfigVersion, Number: g.Number})
 	}
 }
 
 // quorum adapts enough to lease.Quorum.
 func (m *Machine) quorum(has func(string) bool) bool {
-	return m.hasQuorum(func(p Party) bool { return has(string(p)) })
+	return m.hasQuorum(func(p PeerID) bool { return has(string(p)) })
 }
 
 // raise reserves more offsets with an immediate lease request.
-func (m *Machine) raise(positions []Reach) {
+func (m *Machine) raise(positions []Position) {
 	c := m.own().claim
 	if checkPositions(positions) == "" && c != nil && c.Stage == Open && m.mine == c.Term {
 		m.want(positions)
@@ -52,19 +52,19 @@ func (m *Machine) raise(positions []Reach) {
 	}
 }
 
-func (m *Machine) want(positions []Reach) {
+func (m *Machine) want(positions []Position) {
 	positions = slices.Clone(positions)
 	for i, r := range positions { // a greater scope must include all smaller ones
-		if at := slices.IndexFunc(m.wanted, func(w Reach) bool { return w.Log == r.Log }); at >= 0 {
+		if at := slices.IndexFunc(m.wanted, func(w Position) bool { return w.Log == r.Log }); at >= 0 {
 			positions[i] = m.wanted[at].Merge(r)
 		}
 	}
 	m.scope++
 	m.wanted = positions
 	granted := m.lease.Scope(m.voters.Version, m.quorum)
-	maps.DeleteFunc(m.scopes, func(scope uint64, _ []Reach) bool { return scope < granted || scope > granted && scope+1 < m.scope })
+	maps.DeleteFunc(m.scopes, func(scope uint64, _ []Position) bool { return scope < granted || scope > granted && scope+1 < m.scope })
 	if m.scopes == nil {
-		m.scopes = map[uint64][]Reach{}
+		m.scopes = map[uint64][]Position{}
 	}
 	m.scopes[m.scope] = positions
 }
@@ -77,11 +77,11 @@ func (m *Machine) extend(c Record) {
 		return
 	}
 	m.serving, m.extended = true, until
-	m.do(Extend{Term: c.Term, Until: until, Reaches: positions})
+	m.do(Extend{Term: c.Term, Until: until, Positions: positions})
 }
 
 // offsets returns the reserved offsets that a quorum has on disk.
-func (m *Machine) offsets() (positions []Reach, ok bool) {
+func (m *Machine) offsets() (positions []Position, ok bool) {
 	granted, best := m.lease.Scope(m.voters.Version, m.quorum), uint64(0)
 	for scope, r := range m.scopes {
 		if scope <= granted && scope > best {

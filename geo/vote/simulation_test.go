@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-var names = []Party{"ap-south", "eu-west", "sa-east", "us-east", "us-west", "witness-1", "witness-2"}
+var names = []PeerID{"ap-south", "eu-west", "sa-east", "us-east", "us-west", "witness-1", "witness-2"}
 
 // TestElectionHasAtMostOneMaster runs crashes, pauses, partitions and concurrent claims with worst-case clocks, and
 // then checks liveness after healing.
@@ -67,7 +67,7 @@ func (w *world) randomFault() {
 		}
 	case 4:
 		w.logf("%s no longer reaches %s", n.name, other.name)
-		w.cut[[2]Party{n.name, other.name}] = true
+		w.cut[[2]PeerID{n.name, other.name}] = true
 	case 5:
 		w.partition()
 	case 6, 7, 8:
@@ -91,8 +91,8 @@ func (w *world) isolate(n *node) {
 	w.logf("%s is cut off, way %d", n.name, way)
 	for _, other := range w.nodes {
 		if other != n {
-			w.cut[[2]Party{n.name, other.name}] = way != 0
-			w.cut[[2]Party{other.name, n.name}] = way != 1
+			w.cut[[2]PeerID{n.name, other.name}] = way != 0
+			w.cut[[2]PeerID{other.name, n.name}] = way != 1
 		}
 	}
 }
@@ -130,7 +130,7 @@ func (n *node) restart() {
 
 // partition splits the peers into two sides.
 func (w *world) partition() {
-	side := map[Party]bool{}
+	side := map[PeerID]bool{}
 	for _, n := range w.nodes {
 		side[n.name] = w.rand.IntN(2) == 0
 	}
@@ -138,7 +138,7 @@ func (w *world) partition() {
 	for _, a := range w.nodes {
 		for _, b := range w.nodes {
 			if side[a.name] != side[b.name] {
-				w.cut[[2]Party{a.name, b.name}] = true
+				w.cut[[2]PeerID{a.name, b.name}] = true
 			}
 		}
 	}

@@ -10,32 +10,32 @@ type Status struct {
 	Voters Voters
 	// Settled is set if a majority of the previous voters has adopted Voters.
 	Settled bool
-	// Reached are the reachable voters, including this one.
-	Reached []Party
+	// Reachable are the reachable voters, including this one.
+	Reachable []PeerID
 	// Voted is this peer's highest vote, and Claim its claim, if any.
 	Voted Term
 	Claim *Record
-	// Room is the number of further logs that this peer can track. The first note counts as one.
-	Room int
+	// FreeLogSlots is the number of further logs that this peer can track. The first note counts as one.
+	FreeLogSlots int
 	// Noted is set if this peer knows a note of any term.
 	Noted bool
 	// Serving is set while an Extend is valid.
 	Serving bool
-	// NeedsPerson is set if a claim cannot proceed without an operator, because no majority is reachable.
-	NeedsPerson bool
+	// NeedsOperator is set if a claim cannot proceed without an operator, because no majority is reachable.
+	NeedsOperator bool
 	// Text describes the status and any remedy.
 	Text string
 }
 
 // Status returns the status as of the last Step.
 func (m *Machine) Status() Status {
-	s := Status{Voters: m.voters, Settled: m.committed(m.voters), Voted: m.lastVote().Term, Claim: m.own().claim, Serving: m.serving, Room: maxLogs - len(m.known), Noted: m.known[NoteLog].Note != ""}
+	s := Status{Voters: m.voters, Settled: m.committed(m.voters), Voted: m.lastVote().Term, Claim: m.own().claim, Serving: m.serving, FreeLogSlots: maxLogs - len(m.known), Noted: m.known[NoteLog].Note != ""}
 	for _, p := range m.voters.Members {
 		if m.reachable(p) {
-			s.Reached = append(s.Reached, p)
+			s.Reachable = append(s.Reachable, p)
 		}
 	}
-	s.NeedsPerson = m.intent == claims && !m.serving && !m.hasQuorum(m.reachable)
+	s.NeedsOperator = m.intent == claims && !m.serving && !m.hasQuorum(m.reachable)
 	s.Text = m.describe(s)
 	return s
 }
@@ -45,16 +45,16 @@ func (m *Machine) describe(s Status) string {
 	switch {
 	case m.serving:
 		return fmt.Sprintf("%s serves %s under term %s.", self, target, m.mine)
-	case s.NeedsPerson:
+	case s.NeedsOperator:
 		away := slices.DeleteFunc(slices.Clone(m.voters.Members), m.reachable)
 		return fmt.Sprintf("%s needs an operator: %d of %d voters are reachable, %d are needed, and %s cannot be reached. Bring one back or, if they are certainly stopped, exclude them by name.",
-			target, len(s.Reached), len(m.voters.Members), m.voters.Needed(), list(away))
+			target, len(s.Reachable), len(m.voters.Members), m.voters.Needed(), list(away))
 	case m.intent == claims:
 		return m.describeClaim()
 	case m.cfg.Abstain != "" && m.voters.Has(self):
 		return fmt.Sprintf("%s does not vote on %s: %s. Remove it from the voters, and add it again under another name.", self, target, m.cfg.Abstain)
 	}
-	if left, holder := m.granter.Left(m.now); left > 0 && holder != "" {
+	if left, holder := m.granter.Remaining(m.now); left > 0 && holder != "" {
 		return fmt.Sprintf("%s has granted %s to %s for %v more.", self, target, holder, left)
 	}
 	return fmt.Sprintf("%s has no claim on %s.", self, target)

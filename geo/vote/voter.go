@@ -13,7 +13,7 @@ type voterState struct {
 	granter lease.Granter
 	voting  *pending // a vote being written: binding, but not counted yet
 	votedAt time.Duration
-	waiting *Asked // granted once its offsets are on disk
+	waiting *Requested // granted once its offsets are on disk
 
 	passed  uint64  // see Record.Passed
 	next    *Voters // a later configuration that was seen
@@ -46,10 +46,10 @@ func (m *Machine) consider() {
 		return
 	}
 	c := m.bestClaim()
-	if c == nil || !m.granter.Lapsed(m.now, string(c.Party)) || m.votedRecently(c.Party) {
+	if c == nil || !m.granter.Expired(m.now, string(c.Peer)) || m.votedRecently(c.Peer) {
 		return
 	}
-	if c.Party != m.lastVote().Term.Claimant { // repeated claims do not extend a candidate's time
+	if c.Peer != m.lastVote().Term.Candidate { // repeated claims do not extend a candidate's time
 		m.votedAt = m.now
 	}
 	m.vote(c.Term, c.Epoch)
@@ -57,12 +57,12 @@ func (m *Machine) consider() {
 
 // votedRecently reports whether this voter voted for another candidate too recently for that one to have won. It is not
 // needed for safety.
-func (m *Machine) votedRecently(candidate Party) bool {
-	return m.votedAt > 0 && m.now < m.votedAt+m.cfg.Patience && m.lastVote().Term.Claimant != candidate
+func (m *Machine) votedRecently(candidate PeerID) bool {
+	return m.votedAt > 0 && m.now < m.votedAt+m.cfg.ElectionTimeout && m.lastVote().Term.Candidate != candidate
 }
 
 func (m *Machine) vote(term Term, epoch uint64) {
-	m.voting = m.write(Record{Kind: KindVote, Term: term, Epoch: epoch, Voters: m.voters, Passed: m.passed, Reaches: m.knownPositions()})
+	m.voting = m.write(Record{Kind: KindVote, Term: term, Epoch: epoch, Voters: m.voters, Passed: m.passed, Positions: m.knownPositions()})
 }
 
 // bestClaim returns the highest claim that this voter may vote for, or nil. It ignores unreachable candidates, which
@@ -92,14 +92,14 @@ func (m *Machine) knownEpoch() (number uint64) {
 }
 
 // onRequest grants a lease to the term of this voter's last vote, once the requested offsets are on disk here.
-func (m *Machine) onRequest(e Asked) {
+func (m *Machine) onRequest(e Requested) {
 	m.markSeen(e.From)
-	if !m.grantable(e) || checkPositions(e.Ask.Reaches) != "" {
+	if !m.grantable(e) || checkPositions(e.Request.Positions) != "" {
 		return
 	}
-	if !covers(m.own().vote.Reaches, e.Ask.Reaches) {
-		m.learn(e.Ask.Reaches)
-		if covers(m.knownPositions(), e.Ask.Reaches) { // otherwise it tracks too many logs
+	if !covers(m.own().vote.Positions, e.Request.Positions) {
+		m.learn(e.Request.Positions)
+		if covers(m.knownPositions(), e.Request.Positions) { // otherwise it tracks too many logs
 			m.waiting = &e
 		}
 		return
@@ -107,10 +107,10 @@ func (m *Machine) onRequest(e Asked) {
 	m.grant(e)
 }
 
-func (m *Machine) grantable(e Asked) bool {
+func (m *Machine) grantable(e Requested) bool {
 	own := m.own().vote
-	return m.votes() && own != nil && e.From == e.Ask.Term.Claimant && e.Ask.Target == m.cfg.Target && e.Ask.Length <= m.cfg.Lease.Length &&
-		own.Term == e.Ask.Term && m.lastVote().Term == e.Ask.Term
+	return m.votes() && own != nil && e.From == e.Request.Term.Candidate && e.Request.Target == m.cfg.Target && e.Request.Length <= m.cfg.Lease.Length &&
+		own.Term == e.Request.Term && m.lastVote().Term == e.Request.Term
 }
 
 // answerWaiting grants the waiting request if its offsets are on disk, and otherwise writes them.
@@ -122,7 +122,7 @@ func (m *Machine) answerWaiting() {
 	switch {
 	case !m.grantable(e):
 		m.waiting = nil
-	case covers(m.own().vote.Reaches, e.Ask.Reaches):
+	case covers(m.own().vote.Positions, e.Request.Positions):
 		m.waiting = nil
 		m.grant(e)
 	default:
@@ -130,9 +130,9 @@ func (m *Machine) answerWaiting() {
 	}
 }
 
-func (m *Machine) grant(e Asked) {
+func (m *Machine) grant(e Requested) {
 	m.granter.Grant(m.now, string(e.From))
-	g := Grant{Target: m.cfg.Target, Term: e.Ask.Term, Life: e.Ask.Life, Number: e.Ask.Number, Under: m.own().vote.Voters.Version}
+	g := Grant{Target: m.cfg.Target, Term: e.Request.Term, Incarnation: e.Request.Incarnation, Number: e.Request.Number, ConfigVersion: m.own().vote.Voters.Version}
 	if e.From == m.cfg.Self {
 		m.granted(Granted{From: e.From, Grant: g})
 		return
@@ -141,9 +141,9 @@ func (m *Machine) grant(e Asked) {
 }
 
 // covers reports whether have includes all positions in asked.
-func covers(have, asked []Reach) bool {
-	return !slices.ContainsFunc(asked, func(a Reach) bool {
-		return !slices.ContainsFunc(have, func(t Reach) bool {
+func covers(have, asked []Position) bool {
+	return !slices.ContainsFunc(asked, func(a Position) bool {
+		return !slices.ContainsFunc(have, func(t Position) bool {
 			if a.Note != "" {
 				return t.Log == a.Log && t.compare(a) >= 0
 			}

@@ -18,7 +18,7 @@ const (
 	ahead = 300
 )
 
-var terms = lease.Terms{Length: time.Second, Drift: 0.05}
+var terms = lease.Options{Length: time.Second, Drift: 0.05}
 
 // world simulates peers with their disks, clocks and network, deterministically from one seed.
 type world struct {
@@ -27,15 +27,15 @@ type world struct {
 	queue moments
 	count int
 	nodes []*node
-	cut   map[[2]Party]bool // partitioned paths, by sender and receiver
-	calm  bool              // no message is lost or slow
-	fast  bool              // operations take almost no time
+	cut   map[[2]PeerID]bool // partitioned paths, by sender and receiver
+	calm  bool               // no message is lost or slow
+	fast  bool               // operations take almost no time
 	lives uint64
 
 	newest  geo.Offset            // the highest offset ever assigned
 	added   map[string]geo.Offset // the same for logs that masters have added
 	decided string                // the decisions that masters have applied, concatenated
-	winners map[uint64]Party      // by term number
+	winners map[uint64]PeerID     // by term number
 	trace   []string
 	failed  string
 	served  int // how many terms served
@@ -65,9 +65,9 @@ func (q *moments) Pop() any {
 // node is a simulated peer. Its disk survives crashes.
 type node struct {
 	w       *world
-	name    Party
+	name    PeerID
 	initial Voters
-	holders []Party
+	holders []PeerID
 	rate    float64
 	zero    time.Duration // what its clock showed at true time 0
 
@@ -80,9 +80,9 @@ type node struct {
 	incarnation uint64
 	asleep      bool
 	backlog     []Event
-	read        map[Party]int // read positions in the other control logs
-	until       time.Duration // the Guard
-	positions   []Reach
+	read        map[PeerID]int // read positions in the other control logs
+	until       time.Duration  // the Guard
+	positions   []Position
 	asked       geo.Offset // the last reserved offset
 	notes       *notes     // nil unless this process opened the term
 	opening     Term
@@ -90,8 +90,8 @@ type node struct {
 	lastWrite   time.Duration
 }
 
-func newWorld(seed uint64, names []Party, voters, holders int) *world {
-	w := &world{rand: rand.New(rand.NewPCG(seed, 1)), cut: map[[2]Party]bool{}, winners: map[uint64]Party{}, added: map[string]geo.Offset{}}
+func newWorld(seed uint64, names []PeerID, voters, holders int) *world {
+	w := &world{rand: rand.New(rand.NewPCG(seed, 1)), cut: map[[2]PeerID]bool{}, winners: map[uint64]PeerID{}, added: map[string]geo.Offset{}}
 	w.fast = w.rand.IntN(4) == 0
 	first := FirstVoters(names[:voters]...)
 	keep := slices.Clone(names)
@@ -154,10 +154,10 @@ func (w *world) fail(format string, args ...any) {
 }
 
 // open reports whether a message gets through.
-func (w *world) open(from, to Party) bool { return !w.cut[[2]Party{from, to}] }
+func (w *world) open(from, to PeerID) bool { return !w.cut[[2]PeerID{from, to}] }
 
 // send delivers a message directly, and may lose, delay or duplicate it.
-func (w *world) send(from, to Party, event Event) {
+func (w *world) send(from, to PeerID, event Event) {
 	times := 1
 	if !w.calm {
 		times = []int{0, 1, 1, 1, 1, 1, 2}[w.rand.IntN(7)]
@@ -173,7 +173,7 @@ func (w *world) send(from, to Party, event Event) {
 	}
 }
 
-func (w *world) node(name Party) *node {
+func (w *world) node(name PeerID) *node {
 	return w.nodes[slices.IndexFunc(w.nodes, func(n *node) bool { return n.name == name })]
 }
 
@@ -186,10 +186,10 @@ func (n *node) valid() bool { return n.machine != nil && n.clock() < n.until }
 func (n *node) start() {
 	w := n.w
 	w.lives++
-	n.incarnation, n.read, n.until, n.asleep, n.backlog, n.notes = w.lives, map[Party]int{}, 0, false, nil, nil
+	n.incarnation, n.read, n.until, n.asleep, n.backlog, n.notes = w.lives, map[PeerID]int{}, 0, false, nil, nil
 	cfg := Config{
 		Self: n.name, Target: theTopic, Voters: n.initial, Logs: []string{theLog}, Holders: n.holders, Lease: terms,
-		Started: n.clock(), Life: n.incarnation, Silence: 600 * time.Millisecond, Patience: 800 * time.Millisecond, Margin: 20_000,
+		Started: n.clock(), Incarnation: n.incarnation, PeerTimeout: 600 * time.Millisecond, ElectionTimeout: 800 * time.Millisecond, Margin: 20_000,
 	}
 	machine, err := New(cfg, n.kept())
 	if err != nil {
@@ -246,7 +246,7 @@ func (n *node) beat() {
 	if n.machine != nil && !n.asleep {
 		for _, to := range n.w.nodes {
 			if to != n {
-				n.w.send(n.name, to.name, Heard{From: n.name})
+				n.w.send(n.name, to.name, Heartbeat{From: n.name})
 			}
 		}
 	}

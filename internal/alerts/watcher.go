@@ -86,7 +86,7 @@ type failure struct {
 	err error
 }
 
-// alertRecord is the payload of a control.AlertTold record. Seq increases with each notification about an alert, which
+// alertRecord is the payload of a control.AlertSent record. Seq increases with each notification about an alert, which
 // orders the records of different regions without clocks.
 type alertRecord struct {
 	Seq     int           `json:"turn"`
@@ -226,7 +226,7 @@ func (w *Watcher) recordSent(a Alert) {
 	if a.Resolved {
 		text = "alert resolved: " + a.Text
 	}
-	r := control.Record{Kind: control.AlertTold, Key: keyPrefix + a.ID, Text: text, Payload: control.Payload(payload)}
+	r := control.Record{Kind: control.AlertSent, Key: keyPrefix + a.ID, Text: text, Payload: control.Payload(payload)}
 	w.Apply(r) // takes effect immediately, even if the control log is unwritable
 	w.Events.Record(r)
 }

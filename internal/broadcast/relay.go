@@ -47,7 +47,7 @@ func newRelay(b *broker.Broker, log *logs.Log, teamsOnly bool) *relay {
 	r := &relay{broker: b, log: log, teamsOnly: teamsOnly}
 	if !log.IsOwn() {
 		r.filter.askAge = func(ctx context.Context, offset geo.Offset) (time.Duration, error) {
-			return mirror.AskAge(ctx, log.Querier, log.ID, log.Region, offset)
+			return mirror.QueryAge(ctx, log.Querier, log.ID, log.Region, offset)
 		}
 	}
 	return r

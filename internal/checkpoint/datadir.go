@@ -14,8 +14,8 @@ import (
 
 // DataDir is the crash recovery state of a data directory.
 type DataDir struct {
-	Mark  *Marker
-	Notes *Checkpoints
+	Marker      *Marker
+	Checkpoints *Checkpoints
 	// shared indicates that a majority of brokers stores every entry, so a log that was never open here may have been
 	// open elsewhere.
 	shared bool
@@ -36,7 +36,7 @@ const settleDelay = time.Second
 // SettleReplica records that a replica has no missing entries in its middle. Calls are batched, because there may be
 // many replicas, and origin logs in recovery write to the same file.
 func (d *DataDir) SettleReplica(ctx context.Context, log geo.CommitLog) error {
-	if safe, _ := d.Mark.TailSafe(log.Stream()); safe {
+	if safe, _ := d.Marker.TailSafe(log.Stream()); safe {
 		return nil
 	}
 	d.mu.Lock()
@@ -52,27 +52,27 @@ func (d *DataDir) SettleReplica(ctx context.Context, log geo.CommitLog) error {
 	}
 	streams := d.pending
 	d.pending = nil
-	return d.Mark.Settle(streams...)
+	return d.Marker.Settle(streams...)
 }
 
 // SharedSafe reports whether a clustered log cannot have lost its tail. Its leader has what a majority had, but if the
 // leader lost power, the others may have too. The log then stays unclean, across restarts, until it has been seen open.
 func (d *DataDir) SharedSafe(log geo.CommitLog) bool {
-	return !d.Mark.MarkedUnclean(log.Stream()) && (d.Mark.Previous().Missing || !d.Mark.Unclean(log.Stream()))
+	return !d.Marker.MarkedUnclean(log.Stream()) && (d.Marker.Previous().Missing || !d.Marker.Unclean(log.Stream()))
 }
 
 // Followed records that another broker has opened a clustered log.
 func (d *DataDir) Followed(log geo.CommitLog) error {
-	if !d.Mark.Unclean(log.Stream()) {
+	if !d.Marker.Unclean(log.Stream()) {
 		return nil
 	}
-	return d.Mark.Settle(log.Stream())
+	return d.Marker.Settle(log.Stream())
 }
 
 // UncleanReason returns the reason why JetStream's index files may not match its data files, or "". After a kill, too,
 // they may predate a purge.
 func (d *DataDir) UncleanReason() string {
-	switch p := d.Mark.Previous(); {
+	switch p := d.Marker.Previous(); {
 	case p.Missing:
 		return "the directory has no shutdown marker from an earlier run"
 	case p.Restored:
@@ -102,7 +102,7 @@ func OpenDataDir(dir string, region geo.Region, shared bool, flushed func(stream
 	if err != nil {
 		return nil, err
 	}
-	t := &DataDir{Mark: marker, Notes: checkpoints, shared: shared}
+	t := &DataDir{Marker: marker, Checkpoints: checkpoints, shared: shared}
 	if marker.Previous().Restored {
 		t.copyGrowth = geo.GrowthBound(time.Since(marker.previousAt))
 	}
@@ -114,19 +114,19 @@ func (d *DataDir) Close(dir string) error {
 	if err := FsyncTree(dir); err != nil {
 		return fmt.Errorf("sync %s to disk; the next start will treat this shutdown as a crash: %w", dir, err)
 	}
-	return d.Mark.MarkClean()
+	return d.Marker.MarkClean()
 }
 
 // FillFacts fills in what is known about a log's tail. alone indicates that only one broker of a cluster stores it.
 func (d *DataDir) FillFacts(f *logrecovery.Facts, alone bool) {
-	f.TailSafe, f.Doubt = d.Mark.TailSafe(f.Log.Stream())
+	f.TailSafe, f.UncleanReason = d.Marker.TailSafe(f.Log.Stream())
 	if d.shared && !alone {
 		f.TailSafe = d.SharedSafe(f.Log)
 	}
-	checkpoint, known := d.Notes.Checkpoint(f.Log.Stream())
-	f.Note = logrecovery.Note{Known: known, Seen: checkpoint.Seen, Ceiling: checkpoint.Ceiling, Stale: checkpoint.Reported || !checkpoint.RestoredFrom.IsZero(), Removed: checkpoint.Removed}
+	checkpoint, known := d.Checkpoints.Checkpoint(f.Log.Stream())
+	f.Checkpoint = logrecovery.Checkpoint{Known: known, Seen: checkpoint.Seen, Ceiling: checkpoint.Ceiling, Stale: checkpoint.Reported || !checkpoint.RestoredFrom.IsZero(), Removed: checkpoint.Removed}
 	f.RestoredFrom, f.Now, f.Backup = checkpoint.RestoredFrom, time.Now(), checkpoint.Backup
-	f.Note.Flushed = checkpoint.Flushed && !d.Mark.MarkedUnclean(f.Log.Stream())
+	f.Checkpoint.Flushed = checkpoint.Flushed && !d.Marker.MarkedUnclean(f.Log.Stream())
 	if !f.Log.Control() { // control logs grow slowly
 		f.Margin = Margin
 	}
@@ -136,8 +136,8 @@ func (d *DataDir) FillFacts(f *logrecovery.Facts, alone bool) {
 func (d *DataDir) Settle(log geo.CommitLog, end geo.Offset) error {
 	// The marker is written first: a crash in between must not leave a checkpoint for a log that appears never to have
 	// been open. Nothing writes to the log until both are stored.
-	if err := d.Mark.Settle(log.Stream()); err != nil {
+	if err := d.Marker.Settle(log.Stream()); err != nil {
 		return err
 	}
-	return d.Notes.Seen(log.Stream(), end, 0)
+	return d.Checkpoints.Seen(log.Stream(), end, 0)
 }

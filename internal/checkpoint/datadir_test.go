@@ -34,12 +34,12 @@ func TestCopyIsRememberedUntilFloorIsRaised(t *testing.T) {
 			t.Errorf("start %d: %+v", start, facts)
 		}
 	}
-	must(t, f.Notes.RaiseCeiling(ordersLog.Stream(), 90_000)) // as for a log that is not configured
-	if checkpoint, _ := f.Notes.Checkpoint(ordersLog.Stream()); checkpoint.RestoredFrom.IsZero() {
+	must(t, f.Checkpoints.RaiseCeiling(ordersLog.Stream(), 90_000)) // as for a log that is not configured
+	if checkpoint, _ := f.Checkpoints.Checkpoint(ordersLog.Stream()); checkpoint.RestoredFrom.IsZero() {
 		t.Errorf("a ceiling that does not allow for the copy's age has cleared it: %+v", checkpoint)
 	}
-	must(t, f.Notes.RaiseFloor(ordersLog.Stream(), 10_000_100))
-	if _, facts := factsAfterStart(t, image, false); !facts.RestoredFrom.IsZero() || facts.TailSafe || !facts.Note.Stale || facts.Note.Ceiling != 10_000_100 {
+	must(t, f.Checkpoints.RaiseFloor(ordersLog.Stream(), 10_000_100))
+	if _, facts := factsAfterStart(t, image, false); !facts.RestoredFrom.IsZero() || facts.TailSafe || !facts.Checkpoint.Stale || facts.Checkpoint.Ceiling != 10_000_100 {
 		t.Errorf("after raising the floor: %+v", facts)
 	}
 }
@@ -48,7 +48,7 @@ func TestRestoredClusterDoesNotTrustItsLogs(t *testing.T) {
 	dir, taken := t.TempDir(), time.Unix(1_800_000_000, 0)
 	must(t, RecordBackup(dir, taken, map[geo.CommitLog]geo.Offset{ordersLog: 1000}))
 	for start := range 2 {
-		if _, facts := factsAfterStart(t, dir, true); facts.TailSafe || !facts.Backup || facts.Note.Ceiling != 1000 || !facts.RestoredFrom.Equal(taken) {
+		if _, facts := factsAfterStart(t, dir, true); facts.TailSafe || !facts.Backup || facts.Checkpoint.Ceiling != 1000 || !facts.RestoredFrom.Equal(taken) {
 			t.Errorf("start %d: %+v", start, facts)
 		}
 	}

@@ -58,11 +58,11 @@ func recordRestore(marker *Marker, checkpoints *Checkpoints) error {
 // directory was restored or copied.
 func (d *DataDir) ViewCeiling(view geo.CommitLog, last geo.Offset) (geo.Offset, error) {
 	if _, done := d.bounded.Load(view); !done && d.copyGrowth > 0 {
-		if err := d.Notes.RaiseCeiling(view.Stream(), last+d.copyGrowth); err != nil {
+		if err := d.Checkpoints.RaiseCeiling(view.Stream(), last+d.copyGrowth); err != nil {
 			return 0, err
 		}
 		d.bounded.Store(view, true)
 	}
-	checkpoint, _ := d.Notes.Checkpoint(view.Stream())
+	checkpoint, _ := d.Checkpoints.Checkpoint(view.Stream())
 	return checkpoint.Ceiling, nil
 }

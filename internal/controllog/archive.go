@@ -30,9 +30,9 @@ func (a Archive) KeepOrder(r admin.OperationRecord) {
 		a.Log.Error("could not record an operation", "order", r.String(), "error", err)
 		return
 	}
-	kind := control.OrderGiven
+	kind := control.OperationRequested
 	if first, _, _ := strings.Cut(r.Verb, " "); slices.Contains([]string{"region", "failover", "failback"}, first) {
-		kind = control.RegionOrder
+		kind = control.RegionOperation
 	}
 	a.Recorder.Record(control.Record{
 		Kind: kind, Key: fmt.Sprintf("%s/%s/%s/%s", kind, r.Region, r.Verb, r.Began.Format(time.RFC3339Nano)), Log: r.Log,
@@ -48,7 +48,7 @@ func (a Archive) Events(_ context.Context, after admin.EventCursor, limit int) (
 		shown := admin.Event{
 			Region: e.Origin, Offset: e.Offset, Time: e.At, Node: e.Node, Kind: string(e.Kind), Key: e.Key, Log: e.Log, Text: e.Text,
 		}
-		if e.Kind == control.RegionOrder || e.Kind == control.OrderGiven { // other payloads are internal
+		if e.Kind == control.RegionOperation || e.Kind == control.OperationRequested { // other payloads are internal
 			shown.Data = json.RawMessage(e.Payload)
 		}
 		page.Events = append(page.Events, shown)

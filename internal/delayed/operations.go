@@ -116,7 +116,7 @@ func (s *Scheduler) listOne(ctx context.Context, stream, name string) (list admi
 	if w == nil {
 		return list, s.notFound(stream)
 	}
-	position, err := schedule.ParsePlace(name, w.ID.Log)
+	position, err := schedule.ParsePosition(name, w.ID.Log)
 	if err != nil {
 		return list, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
 	}
@@ -194,9 +194,9 @@ func (w *logWorker) soonest(region geo.Region, limit int, deleted geo.Ranges) (s
 
 func (w *logWorker) show(ctx context.Context, m schedule.Waiting) (admin.DelayedMessage, error) {
 	shown := admin.DelayedMessage{Log: w.of(m.Origin).Stream(), Offset: m.Offset, Due: m.Due, Asked: m.Asked}
-	e, err := w.published(ctx, m.Place)
+	e, err := w.published(ctx, m.Position)
 	if err != nil {
-		return shown, fmt.Errorf("show %s: %w", w.messageName(m.Place), err)
+		return shown, fmt.Errorf("show %s: %w", w.messageName(m.Position), err)
 	}
 	shown.Subject, shown.ID = string(e.Subject), string(entry.Value(e.Header, entry.MessageID))
 	if m.Half {
@@ -218,7 +218,7 @@ func (o Operations) DropLater(ctx context.Context, op admin.DropDelayedRequest, 
 	if w == nil {
 		return admin.Outcome{}, o.notFound(op.Log)
 	}
-	position := schedule.Place{Origin: id.Origin, Offset: op.Offset}
+	position := schedule.Position{Origin: id.Origin, Offset: op.Offset}
 	if op.DryRun {
 		if !w.waits(position) {
 			return admin.Outcome{}, fmt.Errorf("%w: no message is pending at %s: see geomq delayed ls", admin.ErrNotFound, w.messageName(position))

@@ -28,8 +28,8 @@ const (
 // peerRequest is a request to the leader of the log in another region. All requests are idempotent.
 type peerRequest struct {
 	// Decision is Commit or Drop for a forwarded client request, Cancelled to confirm a drop, or Claim to witness a claim.
-	Decision schedule.Word  `json:"word"`
-	Position schedule.Place `json:"place"`
+	Decision schedule.Kind     `json:"word"`
+	Position schedule.Position `json:"place"`
 
 	Subject     string               `json:"subject,omitempty"`     // Commit and Drop
 	Fingerprint schedule.Fingerprint `json:"fingerprint,omitempty"` // Cancelled
@@ -154,13 +154,13 @@ func (w *logWorker) cancel(ctx context.Context, request peerRequest) (schedule.R
 	if report := w.report(p); report.Sent || report.InFlight {
 		return report, nil
 	}
-	err := w.persist(ctx, schedule.About(schedule.Cancelled, p), func(m *schedule.Machine) bool { return m.Outcome(p) != "" })
+	err := w.persist(ctx, schedule.NewRecord(schedule.Cancelled, p), func(m *schedule.Machine) bool { return m.Outcome(p) != "" })
 	return w.report(p), err
 }
 
 // witness records another region's claim, and returns how far each log has been read here.
-func (w *logWorker) witness(ctx context.Context, claim schedule.Place) (map[geo.Region]geo.Offset, error) {
-	err := w.persist(ctx, schedule.About(schedule.Claim, claim), func(m *schedule.Machine) bool { return m.Claim(claim.Origin) >= claim.Offset })
+func (w *logWorker) witness(ctx context.Context, claim schedule.Position) (map[geo.Region]geo.Offset, error) {
+	err := w.persist(ctx, schedule.NewRecord(schedule.Claim, claim), func(m *schedule.Machine) bool { return m.Claim(claim.Origin) >= claim.Offset })
 	read := map[geo.Region]geo.Offset{}
 	for _, region := range w.Config.Regions {
 		read[region] = w.known(region)

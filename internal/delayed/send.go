@@ -37,10 +37,10 @@ var errNotPublished = errors.New("not published")
 func (s *sender) execute(ctx context.Context, tasks []schedule.Task) {
 	done := byDecision(tasks)
 	sent, rejected := s.publishInOrder(ctx, done[schedule.Sent])
-	s.mustRecord(ctx, schedule.About(schedule.Sent, sent...))
-	s.mustRecord(ctx, schedule.About(schedule.Dropped, done[schedule.Dropped]...))
-	s.mustRecord(ctx, schedule.About(schedule.Ask, done[schedule.Ask]...))
-	lapsed := slices.DeleteFunc(append(rejected, done[schedule.Lapsed]...), func(p schedule.Place) bool {
+	s.mustRecord(ctx, schedule.NewRecord(schedule.Sent, sent...))
+	s.mustRecord(ctx, schedule.NewRecord(schedule.Dropped, done[schedule.Dropped]...))
+	s.mustRecord(ctx, schedule.NewRecord(schedule.Check, done[schedule.Check]...))
+	lapsed := slices.DeleteFunc(append(rejected, done[schedule.Lapsed]...), func(p schedule.Position) bool {
 		err := s.deadLetter(ctx, p)
 		if err != nil {
 			s.reportError(err)
@@ -48,7 +48,7 @@ func (s *sender) execute(ctx context.Context, tasks []schedule.Task) {
 		}
 		return err != nil
 	})
-	s.mustRecord(ctx, schedule.About(schedule.Lapsed, lapsed...))
+	s.mustRecord(ctx, schedule.NewRecord(schedule.Lapsed, lapsed...))
 	if time.Now().Before(s.retryAt) {
 		sys.Sleep(ctx, retryDelay) // the blocked messages are still due
 	}
@@ -56,7 +56,7 @@ func (s *sender) execute(ctx context.Context, tasks []schedule.Task) {
 
 // publishInOrder returns the messages that were published and those that the log will never accept. It puts the others back.
 // After a failure it tries only the oldest message, because a log that reopens during a batch accepts only the newer ones.
-func (s *sender) publishInOrder(ctx context.Context, positions []schedule.Place) (sent, rejected []schedule.Place) {
+func (s *sender) publishInOrder(ctx context.Context, positions []schedule.Position) (sent, rejected []schedule.Position) {
 	failing := !s.failingSince.IsZero()
 	ordered := !failing || time.Since(s.failingSince) < orderTimeout || s.targetClosed()
 	if len(positions) == 0 || time.Now().Before(s.retryAt) {
@@ -103,7 +103,7 @@ func (s *sender) targetClosed() bool {
 }
 
 // putBack returns failed tasks to the machine: in their order, or after the tasks that are due now.
-func (s *sender) putBack(ordered bool, positions ...schedule.Place) {
+func (s *sender) putBack(ordered bool, positions ...schedule.Position) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range positions {
@@ -116,14 +116,14 @@ func (s *sender) putBack(ordered bool, positions ...schedule.Place) {
 }
 
 // publish sends messages under an intent, and returns the error of each.
-func (s *sender) publish(ctx context.Context, positions []schedule.Place, ordered bool) []error {
+func (s *sender) publish(ctx context.Context, positions []schedule.Position, ordered bool) []error {
 	intent, err := s.apply(ctx, schedule.Intent(positions...))
 	results := slices.Repeat([]error{errNotPublished}, len(positions))
 	if err != nil {
 		results = slices.Repeat([]error{fmt.Errorf("%w: %v", errNotPublished, err)}, len(positions))
 	} else {
 		// A drop that was confirmed before the intent has been read now. A later one finds the intent.
-		allowed := slices.DeleteFunc(slices.Clone(positions), func(p schedule.Place) bool { return !s.waits(p) || !s.mayPublish(p.Origin) })
+		allowed := slices.DeleteFunc(slices.Clone(positions), func(p schedule.Position) bool { return !s.waits(p) || !s.mayPublish(p.Origin) })
 		errs := s.send(ctx, allowed, ordered)
 		for i, p := range positions {
 			if len(allowed) > 0 && allowed[0] == p {
@@ -131,7 +131,7 @@ func (s *sender) publish(ctx context.Context, positions []schedule.Place, ordere
 			}
 		}
 	}
-	var unsent []schedule.Place
+	var unsent []schedule.Position
 	for i, err := range results {
 		if final(err) || errors.Is(err, errNotPublished) || errors.Is(err, jetstream.ErrNoStreamResponse) {
 			unsent = append(unsent, positions[i])
@@ -152,7 +152,7 @@ func final(err error) bool {
 
 // send publishes messages into the log, and returns the error of each. If ordered is set, it stops at the first message that
 // it cannot read.
-func (s *sender) send(ctx context.Context, positions []schedule.Place, ordered bool) []error {
+func (s *sender) send(ctx context.Context, positions []schedule.Position, ordered bool) []error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sendTimeout)
 	defer cancel()
 	messages, failed := make([]*nats.Msg, len(positions)), make([]error, len(positions))
@@ -201,7 +201,7 @@ func (s *sender) send(ctx context.Context, positions []schedule.Place, ordered b
 
 // message returns a pending message in the form in which it is published. Without a producer's ID it gets one that is
 // the same in every region.
-func (s *sender) message(ctx context.Context, p schedule.Place) (*nats.Msg, error) {
+func (s *sender) message(ctx context.Context, p schedule.Position) (*nats.Msg, error) {
 	e, err := s.published(ctx, p)
 	if err != nil {
 		return nil, err
@@ -241,7 +241,7 @@ func (s *sender) mustRecord(ctx context.Context, r schedule.Record) {
 }
 
 // deadLetter stores a message as a dead letter.
-func (s *sender) deadLetter(ctx context.Context, p schedule.Place) error {
+func (s *sender) deadLetter(ctx context.Context, p schedule.Position) error {
 	e, err := s.published(ctx, p)
 	if errors.Is(err, errGone) {
 		return nil

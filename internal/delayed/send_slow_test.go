@@ -33,17 +33,17 @@ func TestSlowBatchIsAcknowledgedAfterReadTimeout(t *testing.T) {
 	}
 	orders, delayed := open("ORDERS", "orders.>"), open("ORDERS-LATER", schedule.Topic("ORDERS"))
 	const stored = 50
-	var batch []schedule.Place
+	var batch []schedule.Position
 	for offset := geo.Offset(1); offset <= stored; offset++ {
-		if _, err := b.Conn().Request(schedule.Waits("ORDERS", "orders.created"), nil, time.Minute); err != nil {
+		if _, err := b.Conn().Request(schedule.PendingSubject("ORDERS", "orders.created"), nil, time.Minute); err != nil {
 			t.Fatal(err)
 		}
-		batch = append(batch, schedule.Place{Origin: "us-east", Offset: offset})
+		batch = append(batch, schedule.Position{Origin: "us-east", Offset: offset})
 	}
 
 	// The last message of the batch is missing. Only its read asks for the log's extent,
 	// which calls Tails.TailOf: that is where the test stalls the read.
-	batch = append(batch, schedule.Place{Origin: "us-east", Offset: stored + 1})
+	batch = append(batch, schedule.Position{Origin: "us-east", Offset: stored + 1})
 	records, err := logs.OpenRecords(t.Context(), b, "us-east", 1)
 	if err != nil {
 		t.Fatal(err)

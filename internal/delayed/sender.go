@@ -112,19 +112,19 @@ func (s *sender) adoptOutcomes(ctx context.Context) {
 	}
 }
 
-func (s *sender) recordAll(ctx context.Context, decision schedule.Word, positions []schedule.Place) error {
+func (s *sender) recordAll(ctx context.Context, decision schedule.Kind, positions []schedule.Position) error {
 	for batch := range slices.Chunk(positions, batchSize) {
-		if _, err := s.apply(ctx, schedule.About(decision, batch...)); err != nil {
+		if _, err := s.apply(ctx, schedule.NewRecord(decision, batch...)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func byDecision(tasks []schedule.Task) map[schedule.Word][]schedule.Place {
-	positions := map[schedule.Word][]schedule.Place{}
+func byDecision(tasks []schedule.Task) map[schedule.Kind][]schedule.Position {
+	positions := map[schedule.Kind][]schedule.Position{}
 	for _, t := range tasks {
-		positions[t.Word] = append(positions[t.Word], t.Place)
+		positions[t.Kind] = append(positions[t.Kind], t.Position)
 	}
 	return positions
 }

@@ -90,7 +90,7 @@ func (s *server) relayAck(ctx context.Context, ack *nats.Msg) {
 			return
 		}
 		s.mu.Lock()
-		why := s.droppedBefore(schedule.Place{Origin: s.Region, Offset: geo.Offset(stored.Sequence)})
+		why := s.droppedBefore(schedule.Position{Origin: s.Region, Offset: geo.Offset(stored.Sequence)})
 		s.mu.Unlock()
 		if why != nil {
 			respond(m, schedule.Answer{Error: why})
@@ -101,7 +101,7 @@ func (s *server) relayAck(ctx context.Context, ack *nats.Msg) {
 }
 
 // droppedBefore refuses a duplicate of messages that will never be delivered. The caller holds s.mu.
-func (s *server) droppedBefore(originals ...schedule.Place) *schedule.Refusal {
+func (s *server) droppedBefore(originals ...schedule.Position) *schedule.Refusal {
 	for _, p := range originals {
 		if outcome := s.machine.Outcome(p); outcome == schedule.Dropped || outcome == schedule.Lapsed {
 			return refusal(schedule.CodeDropped, 409, "this %s belongs to %s, which was %s: publish the message with a new id", entry.MessageID, s.messageName(p), outcome).Error
@@ -112,11 +112,11 @@ func (s *server) droppedBefore(originals ...schedule.Place) *schedule.Refusal {
 
 // handle processes a delayed message, a commit or a drop.
 func (s *server) handle(ctx context.Context, m *nats.Msg) {
-	if m.Header.Get(schedule.SayCommit) != "" && m.Header.Get(schedule.SayDrop) != "" {
-		respond(m, refusal(schedule.CodeTerms, 400, "give it one of the headers %s and %s, not both", schedule.SayCommit, schedule.SayDrop))
+	if m.Header.Get(schedule.CommitHeader) != "" && m.Header.Get(schedule.DropHeader) != "" {
+		respond(m, refusal(schedule.CodeOptions, 400, "give it one of the headers %s and %s, not both", schedule.CommitHeader, schedule.DropHeader))
 		return
 	}
-	for header, decision := range map[string]schedule.Word{schedule.SayCommit: schedule.Commit, schedule.SayDrop: schedule.Drop} {
+	for header, decision := range map[string]schedule.Kind{schedule.CommitHeader: schedule.Commit, schedule.DropHeader: schedule.Drop} {
 		name := m.Header.Get(header)
 		if name == "" {
 			continue
@@ -130,7 +130,7 @@ func (s *server) handle(ctx context.Context, m *nats.Msg) {
 		respond(m, schedule.Answer{Error: why})
 		return
 	}
-	held := &nats.Msg{Subject: schedule.Waits(s.name, m.Subject[len(schedule.Before):]), Header: m.Header, Data: m.Data}
+	held := &nats.Msg{Subject: schedule.PendingSubject(s.name, m.Subject[len(schedule.Before):]), Header: m.Header, Data: m.Data}
 	if m.Reply != "" {
 		held.Reply = s.acks + m.Reply
 	}
@@ -150,13 +150,13 @@ func refusal(code uint16, status int, text string, args ...any) schedule.Answer 
 
 // validate returns why a message cannot be accepted, or nil.
 func (s *server) validate(m *nats.Msg) *schedule.Refusal {
-	terms, err := schedule.ParseTerms(m.Header.Get)
+	terms, err := schedule.ParseOptions(m.Header.Get)
 	if err == nil {
 		log, _ := s.scheduler.Configured.Named(s.name)
 		err = terms.Check(time.Now(), log.Later)
 	}
 	if err != nil {
-		return refusal(schedule.CodeTerms, 400, "%v", err).Error
+		return refusal(schedule.CodeOptions, 400, "%v", err).Error
 	}
 	if limit := int(s.scheduler.Broker.MaxPayload()) - broker.Reserve - headerReserve - len(m.Subject); m.Size()-len(m.Subject)-len(m.Reply) > limit {
 		return refusal(jserr.TooLarge, 400, "message size exceeds maximum allowed: a delayed message may have %d bytes, headers included", limit).Error
@@ -194,10 +194,10 @@ func (s *server) count() (n int) {
 }
 
 // handleDecision applies a client's commit or drop to the named message, and returns the outcome.
-func (s *server) handleDecision(ctx context.Context, decision schedule.Word, name, subject string) schedule.Answer {
-	position, err := schedule.ParsePlace(name, s.ID.Log)
+func (s *server) handleDecision(ctx context.Context, decision schedule.Kind, name, subject string) schedule.Answer {
+	position, err := schedule.ParsePosition(name, s.ID.Log)
 	if err != nil {
-		return refusal(schedule.CodeTerms, 400, "%v", err)
+		return refusal(schedule.CodeOptions, 400, "%v", err)
 	}
 	answer := s.submit(ctx, decision, position, subject)
 	answer.Message = s.messageName(position)

@@ -138,14 +138,14 @@ func (w *logWorker) progressed() <-chan struct{} {
 	return w.progress
 }
 
-func (w *logWorker) waits(p schedule.Place) bool {
+func (w *logWorker) waits(p schedule.Position) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	_, waits := w.machine.Find(p)
 	return waits
 }
 
-func (w *logWorker) report(p schedule.Place) schedule.Report {
+func (w *logWorker) report(p schedule.Position) schedule.Report {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.machine.Report(p)

@@ -69,11 +69,11 @@ func (s *sender) mayPublish(origin geo.Region) bool {
 func (s *sender) acquireClaim(ctx context.Context) (err error) {
 	claim := s.openClaim(s.Region)
 	if claim == 0 {
-		if claim, err = s.apply(ctx, schedule.About(schedule.Claim)); err != nil {
+		if claim, err = s.apply(ctx, schedule.NewRecord(schedule.Claim)); err != nil {
 			return err
 		}
 	}
-	replies := s.callAll(ctx, peerRequest{Decision: schedule.Claim, Position: schedule.Place{Origin: s.Region, Offset: claim}})
+	replies := s.callAll(ctx, peerRequest{Decision: schedule.Claim, Position: schedule.Position{Origin: s.Region, Offset: claim}})
 	witnesses := append(slices.Sorted(maps.Keys(replies)), s.Region)
 	if !s.quorum().Claimed(witnesses) {
 		return fmt.Errorf("%s cannot take over, because of the regions %s only %s answered, and the others may have dropped messages: start them, or declare them down with geomq failover --force",
@@ -91,7 +91,7 @@ func (s *sender) acquireClaim(ctx context.Context) (err error) {
 // release closes this region's claim, so that drops no longer need its confirmation.
 func (s *sender) release(ctx context.Context) {
 	if s.claim = 0; s.openClaim(s.Region) > 0 {
-		_, _ = s.apply(ctx, schedule.About(schedule.Release)) // the next call retries
+		_, _ = s.apply(ctx, schedule.NewRecord(schedule.Release)) // the next call retries
 	}
 }
 
@@ -145,7 +145,7 @@ func (s *sender) catchUp(ctx context.Context, ends map[geo.Region]geo.Offset) er
 
 // unrecorded returns the messages that are already in their target logs, although no region has recorded their
 // delivery.
-func (s *sender) unrecorded(ctx context.Context) (found []schedule.Place, err error) {
+func (s *sender) unrecorded(ctx context.Context) (found []schedule.Position, err error) {
 	for _, log := range s.scheduler.Workers.Logs() {
 		s.mu.Lock()
 		since := s.machine.Wrote(log.ID.Origin)
@@ -170,7 +170,7 @@ func (s *sender) unrecorded(ctx context.Context) (found []schedule.Place, err er
 }
 
 // arrived returns the messages that entered a log shortly after since, but are still considered pending.
-func (s *sender) arrived(ctx context.Context, held logs.Stored, since time.Time) (found []schedule.Place, err error) {
+func (s *sender) arrived(ctx context.Context, held logs.Stored, since time.Time) (found []schedule.Position, err error) {
 	extent, err := held.Extent(ctx)
 	if err != nil {
 		return nil, err
@@ -183,7 +183,7 @@ func (s *sender) arrived(ctx context.Context, held logs.Stored, since time.Time)
 		if err != nil || e.When().After(since.Add(searchWindow)) {
 			return found, err
 		}
-		position, err := schedule.ParsePlace(string(entry.Value(e.Header, schedule.Origin)), s.ID.Log)
+		position, err := schedule.ParsePosition(string(entry.Value(e.Header, schedule.Origin)), s.ID.Log)
 		if err != nil || !s.waits(position) && !s.report(position).InFlight {
 			continue
 		}

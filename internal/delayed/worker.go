@@ -86,7 +86,7 @@ func (w *logWorker) upkeep(ctx context.Context) {
 	for reported := false; sys.Sleep(ctx, upkeepInterval); {
 		if problem := w.problem(); reported != (problem != "") {
 			reported = !reported
-			w.Event(control.LaterStalled, fmt.Sprintf("%s: %s", w.ID, cmp.Or(problem, "delayed messages and drops are processed again")))
+			w.Event(control.DelayedStalled, fmt.Sprintf("%s: %s", w.ID, cmp.Or(problem, "delayed messages and drops are processed again")))
 		}
 		attempt, cancel := context.WithTimeout(ctx, upkeepInterval)
 		if w.awaitLoaded(attempt) {
@@ -157,7 +157,7 @@ func (w *logWorker) read(ctx context.Context, id geo.CommitLog, created *time.Ti
 
 // ingest feeds entries to the machine. Only questions after offset old are sent to producers.
 func (w *logWorker) ingest(ctx context.Context, region geo.Region, batch []entry.Entry, old geo.Offset) {
-	var asks []schedule.Place
+	var asks []schedule.Position
 	w.mu.Lock()
 	for i := range batch {
 		e := &batch[i]
@@ -166,8 +166,8 @@ func (w *logWorker) ingest(ctx context.Context, region geo.Region, batch []entry
 			w.Logger.Warn("skipping an invalid entry in the log of delayed messages", "region", region, "offset", e.Offset)
 		}
 		w.machine.Take(region, e.Offset, r)
-		if r.Word == schedule.Ask && e.Offset > old {
-			asks = slices.AppendSeq(asks, r.Places())
+		if r.Kind == schedule.Check && e.Offset > old {
+			asks = slices.AppendSeq(asks, r.Positions())
 		}
 	}
 	close(w.progress)
@@ -180,9 +180,9 @@ func (w *logWorker) ingest(ctx context.Context, region geo.Region, batch []entry
 
 // hold returns the record of a stored message.
 func (w *logWorker) hold(e *entry.Entry, subject string) schedule.Record {
-	terms, err := schedule.ParseTerms(func(name string) string { return string(entry.Value(e.Header, name)) })
+	terms, err := schedule.ParseOptions(func(name string) string { return string(entry.Value(e.Header, name)) })
 	if err != nil { // options of a newer version must not hold the message back
-		terms = schedule.Terms{At: e.When()}
+		terms = schedule.Options{At: e.When()}
 	}
 	r := terms.Hold(e.When())
 	if len(w.Config.Regions) > 1 {
@@ -211,7 +211,7 @@ var (
 
 // published returns the message at p as its producer sent it. An entry that is missing during a repair does not yield
 // errGone.
-func (w *logWorker) published(ctx context.Context, p schedule.Place) (e entry.Entry, err error) {
+func (w *logWorker) published(ctx context.Context, p schedule.Position) (e entry.Entry, err error) {
 	held, err := w.Store.Lookup(ctx, w.of(p.Origin))
 	if err == nil {
 		e, err = held.Entry(ctx, p.Offset)
@@ -235,7 +235,9 @@ func (w *logWorker) published(ctx context.Context, p schedule.Place) (e entry.En
 }
 
 // messageName returns the name by which users and clients refer to a message.
-func (w *logWorker) messageName(p schedule.Place) string { return string(w.ID.Log) + "@" + p.String() }
+func (w *logWorker) messageName(p schedule.Position) string {
+	return string(w.ID.Log) + "@" + p.String()
+}
 
 // spawn runs a request in a goroutine. It returns false if there are too many, or the worker is stopping.
 func (w *logWorker) spawn(request func()) bool {

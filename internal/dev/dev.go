@@ -143,7 +143,7 @@ func lockDir(ctx context.Context, dir string) (io.Closer, error) {
 	again := time.NewTicker(100 * time.Millisecond)
 	defer again.Stop()
 	for waited := false; ; waited = true {
-		lock, err := broker.LockFolder(dir)
+		lock, err := broker.LockDataDir(dir)
 		if err == nil && waited {
 			<-again.C
 		}

@@ -11,7 +11,7 @@ import (
 // A killed process may hold the lock for a moment.
 func TestLockWaitsForKilledProcess(t *testing.T) {
 	dir := t.TempDir()
-	before, err := broker.LockFolder(dir)
+	before, err := broker.LockDataDir(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func TestLockWaitsForKilledProcess(t *testing.T) {
 func TestLockFailsIfDirectoryStaysInUse(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	other, err := broker.LockFolder(dir)
+	other, err := broker.LockDataDir(dir)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -134,7 +134,7 @@ func New(deps Deps) *Controller {
 	ctrl.evaluator = newEvaluator(ctrl, boot)
 	ctrl.evaluator.publish() // otherwise all regions count as up until the first tick
 	ctrl.records = &records{ctrl: ctrl, read: map[vote.Target]geo.Offset{}}
-	ctrl.voter = newVoter(vote.Party(ctrl.Config.Region), ctrl.records, boot, ctrl.Log)
+	ctrl.voter = newVoter(vote.PeerID(ctrl.Config.Region), ctrl.records, boot, ctrl.Log)
 	// The voters for a removed region are kept up to date too, because it may be added again after all its earlier
 	// voters are gone.
 	for _, region := range append(ctrl.Registry.Gone(), ctrl.Config.Regions...) {

@@ -63,9 +63,9 @@ func (d *decider) firstVoters() vote.Voters {
 func (d *decider) voters() vote.Voters { return votersOf(d.ctrl.Registry.Parties()) }
 
 func votersOf(parties []geo.Region) vote.Voters {
-	var members []vote.Party
+	var members []vote.PeerID
 	for _, p := range parties {
-		members = append(members, vote.Party(p))
+		members = append(members, vote.PeerID(p))
 	}
 	return vote.FirstVoters(members...)
 }
@@ -116,13 +116,13 @@ func (d *decider) changeVoters() {
 	}
 	status, ok := d.poll.Status()
 	want, have := d.voters().Members, status.Voters
-	if !ok || slices.Equal(want, have.Members) || !have.Has(vote.Party(d.ctrl.Config.Region)) { // a non-voter only follows
+	if !ok || slices.Equal(want, have.Members) || !have.Has(vote.PeerID(d.ctrl.Config.Region)) { // a non-voter only follows
 		return
 	}
 	next, err := have, error(nil)
-	if at := slices.IndexFunc(want, func(p vote.Party) bool { return !have.Has(p) }); at >= 0 {
+	if at := slices.IndexFunc(want, func(p vote.PeerID) bool { return !have.Has(p) }); at >= 0 {
 		next, err = have.With(want[at])
-	} else if at := slices.IndexFunc(have.Members, func(p vote.Party) bool { return !slices.Contains(want, p) }); at >= 0 {
+	} else if at := slices.IndexFunc(have.Members, func(p vote.PeerID) bool { return !slices.Contains(want, p) }); at >= 0 {
 		next, err = have.Without(have.Members[at])
 	}
 	if err == nil {
@@ -154,7 +154,7 @@ func (d *decider) claim(alone bool) {
 		override = &vote.Override{By: "failover.on_silence", Reason: "the only other voter is unreachable"}
 		for _, p := range d.ctrl.Registry.Parties() {
 			if p != d.ctrl.Config.Region {
-				override.Without = append(override.Without, vote.Party(p))
+				override.Without = append(override.Without, vote.PeerID(p))
 			}
 		}
 	}

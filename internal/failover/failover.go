@@ -88,7 +88,7 @@ func overrule(voters int, silent []geo.Region, stopped bool, reason string) (*vo
 	}
 	override := &vote.Override{By: "an operator", Reason: reason, Stopped: true}
 	for _, region := range silent {
-		override.Without = append(override.Without, vote.Party(region))
+		override.Without = append(override.Without, vote.PeerID(region))
 	}
 	return override, nil
 }

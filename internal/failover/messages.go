@@ -96,12 +96,12 @@ func (c *Controller) receive(text []byte) (from geo.Region) {
 	}
 	c.Registry.Merge(m.Gone, m.Places)
 	c.Adopt(m)
-	c.voter.Heartbeat(vote.Party(m.Region))
+	c.voter.Heartbeat(vote.PeerID(m.Region))
 	if m.Observation != nil {
 		c.evaluator.step(states.Reported{From: m.Region, Sight: *m.Observation})
 	}
 	if len(m.Vote) > 0 {
-		if l, err := decodeVoteMessage(m.Vote); err == nil && l.From == vote.Party(m.Region) {
+		if l, err := decodeVoteMessage(m.Vote); err == nil && l.From == vote.PeerID(m.Region) {
 			c.voter.Receive(l)
 		}
 	}

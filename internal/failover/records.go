@@ -89,7 +89,7 @@ func (r *records) onOverrun(stop func()) {
 }
 
 // Send implements voteTransport. Parties are regions and witnesses.
-func (r *records) Send(to vote.Party, l voteMessage) {
+func (r *records) Send(to vote.PeerID, l voteMessage) {
 	// The message may be lost during shutdown, which the protocol allows.
 	r.sending.Go(func() { r.ctrl.send(context.Background(), geo.Region(to), Message{Vote: l.Encode()}) })
 }
@@ -112,7 +112,7 @@ func (c *Controller) Read(from geo.Region, r control.Record) {
 		c.readVote(from, r)
 	case control.RegionState, control.RegionJoined:
 		c.readDecision(r)
-	case control.RegionPlace:
+	case control.RegionMembership:
 		c.readMembership(from, r)
 	}
 }
@@ -123,7 +123,7 @@ func (c *Controller) readVote(from geo.Region, r control.Record) {
 		c.Log.Warn("skipping an invalid vote", "from", from, "error", err)
 		return
 	}
-	c.voter.Read(vote.Party(from), v)
+	c.voter.Read(vote.PeerID(from), v)
 }
 
 func (c *Controller) readDecision(r control.Record) {

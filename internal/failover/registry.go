@@ -220,7 +220,7 @@ func (r MembershipRecord) Control() control.Record {
 	if r.Gone {
 		text = fmt.Sprintf("%s is no longer part of the deployment", r.Region)
 	}
-	return control.Record{Kind: control.RegionPlace, Key: string(control.RegionPlace) + "/" + string(r.Region), Text: text, Payload: control.Payload(payload)}
+	return control.Record{Kind: control.RegionMembership, Key: string(control.RegionMembership) + "/" + string(r.Region), Text: text, Payload: control.Payload(payload)}
 }
 
 // Read processes a record from a region's control log.

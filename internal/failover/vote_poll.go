@@ -127,8 +127,8 @@ func (p *votePoll) execute(ctx context.Context, a vote.Action) {
 	switch a := a.(type) {
 	case vote.Write:
 		p.write(ctx, a)
-	case vote.SendAsk:
-		p.voter.transport.Send(a.To, voteMessage{From: self, Ask: &a.Ask})
+	case vote.SendRequest:
+		p.voter.transport.Send(a.To, voteMessage{From: self, Ask: &a.Request})
 	case vote.SendGrant:
 		p.voter.transport.Send(a.To, voteMessage{From: self, Grant: &a.Grant})
 	case vote.Freeze:

@@ -37,9 +37,9 @@ type voteWork interface {
 }
 
 // config returns the state machine's configuration.
-func (t voteTarget) config(self vote.Party, now time.Duration, life uint64) vote.Config {
+func (t voteTarget) config(self vote.PeerID, now time.Duration, life uint64) vote.Config {
 	return vote.Config{
-		Self: self, Target: t.Name, Voters: t.Voters, Started: now, Life: life,
-		Silence: cmp.Or(t.Silence, defaultSilence), Patience: claimTimeout,
+		Self: self, Target: t.Name, Voters: t.Voters, Started: now, Incarnation: life,
+		PeerTimeout: cmp.Or(t.Silence, defaultSilence), ElectionTimeout: claimTimeout,
 	}
 }

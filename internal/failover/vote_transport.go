@@ -18,7 +18,7 @@ type voteTransport interface {
 	// not block, and never drops a record.
 	Write(r vote.Record) (written <-chan struct{})
 	// Send sends a message directly to another party. It does not block, and may lose the message.
-	Send(to vote.Party, l voteMessage)
+	Send(to vote.PeerID, l voteMessage)
 }
 
 // errVoteMessage reports an invalid message, which the receiver ignores.
@@ -26,9 +26,9 @@ var errVoteMessage = errors.New("invalid vote message")
 
 // voteMessage is sent directly between parties. Exactly one of Ask and Grant is set.
 type voteMessage struct {
-	From  vote.Party  `json:"from"`
-	Ask   *vote.Ask   `json:"ask,omitempty"`
-	Grant *vote.Grant `json:"grant,omitempty"`
+	From  vote.PeerID        `json:"from"`
+	Ask   *vote.LeaseRequest `json:"ask,omitempty"`
+	Grant *vote.Grant        `json:"grant,omitempty"`
 }
 
 // maxMessageBytes exceeds the size of the largest Ask.
@@ -64,7 +64,7 @@ func (m voteMessage) target() vote.Target {
 
 func (m voteMessage) event() vote.Event {
 	if m.Ask != nil {
-		return vote.Asked{From: m.From, Ask: *m.Ask}
+		return vote.Requested{From: m.From, Request: *m.Ask}
 	}
 	return vote.Granted{From: m.From, Grant: *m.Grant}
 }

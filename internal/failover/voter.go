@@ -13,7 +13,7 @@ const maxKept = 10_000
 
 // voter dispatches one party's input to its polls.
 type voter struct {
-	self      vote.Party
+	self      vote.PeerID
 	transport voteTransport
 	clock     lease.Clock
 	log       *slog.Logger
@@ -25,7 +25,7 @@ type voter struct {
 }
 
 // newVoter returns the voter of party self, which uses the clock c.
-func newVoter(self vote.Party, transport voteTransport, c lease.Clock, log *slog.Logger) *voter {
+func newVoter(self vote.PeerID, transport voteTransport, c lease.Clock, log *slog.Logger) *voter {
 	return &voter{
 		self: self, transport: transport, clock: c, log: log,
 		polls: map[vote.Target]*votePoll{}, read: map[string]vote.Read{}, unwritten: map[vote.Target][]<-chan struct{}{},
@@ -33,7 +33,7 @@ func newVoter(self vote.Party, transport voteTransport, c lease.Clock, log *slog
 }
 
 // Read processes a record from another party's control log, in log order.
-func (v *voter) Read(from vote.Party, r vote.Record) {
+func (v *voter) Read(from vote.PeerID, r vote.Record) {
 	if from == v.self {
 		return
 	}
@@ -50,11 +50,11 @@ func (v *voter) Read(from vote.Party, r vote.Record) {
 }
 
 // Heartbeat records a heartbeat from a party.
-func (v *voter) Heartbeat(from vote.Party) {
+func (v *voter) Heartbeat(from vote.PeerID) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, s := range v.polls {
-		s.push(vote.Heard{From: from})
+		s.push(vote.Heartbeat{From: from})
 	}
 }
 

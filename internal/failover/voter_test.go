@@ -17,17 +17,17 @@ import (
 type network struct {
 	t       *testing.T
 	start   time.Time
-	parties map[vote.Party]*party
+	parties map[vote.PeerID]*party
 	group   sync.WaitGroup
 
 	mu  sync.Mutex // guards cut
-	cut map[vote.Party]bool
+	cut map[vote.PeerID]bool
 }
 
 // party has an in-memory control log.
 type party struct {
 	network *network
-	name    vote.Party
+	name    vote.PeerID
 	voter   *voter
 
 	mu   sync.Mutex // guards log
@@ -39,8 +39,8 @@ type party struct {
 func (w *network) Now() time.Duration     { return time.Since(w.start) }
 func (w *network) CountsSuspension() bool { return true }
 
-func newNetwork(t *testing.T, names ...vote.Party) *network {
-	w := &network{t: t, start: time.Now(), parties: map[vote.Party]*party{}, cut: map[vote.Party]bool{}}
+func newNetwork(t *testing.T, names ...vote.PeerID) *network {
+	w := &network{t: t, start: time.Now(), parties: map[vote.PeerID]*party{}, cut: map[vote.PeerID]bool{}}
 	for _, name := range names {
 		p := &party{network: w, name: name, disk: 5 * time.Millisecond}
 		p.voter = newVoter(name, p, w, slog.New(slog.DiscardHandler))
@@ -53,14 +53,14 @@ func newNetwork(t *testing.T, names ...vote.Party) *network {
 	return w
 }
 
-func (w *network) isolate(name vote.Party, cut bool) {
+func (w *network) isolate(name vote.PeerID, cut bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.cut[name] = cut
 }
 
 // send calls do on each reachable party after the network's latency.
-func (p *party) send(to func(vote.Party) bool, do func(*party)) {
+func (p *party) send(to func(vote.PeerID) bool, do func(*party)) {
 	for name, other := range p.network.parties {
 		if name != p.name && to(name) {
 			p.network.group.Go(func() {
@@ -76,7 +76,7 @@ func (p *party) send(to func(vote.Party) bool, do func(*party)) {
 	}
 }
 
-func everybody(vote.Party) bool { return true }
+func everybody(vote.PeerID) bool { return true }
 
 // beat sends heartbeats and replicates the party's log.
 func (p *party) beat(ctx context.Context) {
@@ -111,17 +111,17 @@ func (p *party) Write(r vote.Record) <-chan struct{} {
 	return written
 }
 
-func (p *party) Send(to vote.Party, l voteMessage) {
+func (p *party) Send(to vote.PeerID, l voteMessage) {
 	sent, err := decodeVoteMessage(l.Encode())
 	if err != nil {
 		p.network.t.Error(err)
 	}
-	p.send(func(name vote.Party) bool { return name == to }, func(other *party) { other.voter.Receive(sent) })
+	p.send(func(name vote.PeerID) bool { return name == to }, func(other *party) { other.voter.Receive(sent) })
 }
 
 // work reports its decisions.
 type work struct {
-	name      vote.Party
+	name      vote.PeerID
 	decisions chan string
 }
 
@@ -131,8 +131,8 @@ func (w *work) Decide(_ context.Context, term vote.Term) error {
 }
 
 // polls starts a poll for each party.
-func (w *network) polls(decisions chan string, target voteTarget) map[vote.Party]*votePoll {
-	polls := map[vote.Party]*votePoll{}
+func (w *network) polls(decisions chan string, target voteTarget) map[vote.PeerID]*votePoll {
+	polls := map[vote.PeerID]*votePoll{}
 	for name, p := range w.parties {
 		mine := target
 		mine.Work = &work{name: name, decisions: decisions}
@@ -180,10 +180,10 @@ func TestAMajorityDecidesAndAMinorityDoesNot(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		polls["b"].Claim(nil)
 		time.Sleep(time.Minute)
-		if s, _ := polls["b"].Status(); !s.NeedsPerson || len(decisions) > 0 {
+		if s, _ := polls["b"].Status(); !s.NeedsOperator || len(decisions) > 0 {
 			t.Errorf("b is isolated, but made %d decisions: %+v", len(decisions), s)
 		}
-		polls["b"].Claim(&vote.Override{By: "me", Reason: "a test", Without: []vote.Party{"a", "c"}})
+		polls["b"].Claim(&vote.Override{By: "me", Reason: "a test", Without: []vote.PeerID{"a", "c"}})
 		synctest.Wait()
 		if polls["b"].Refused() == "" {
 			t.Error("one of three voters may override two that are not known to be stopped")

@@ -59,9 +59,9 @@ type FetchTarget struct {
 
 // Sender delivers messages to members.
 type Sender interface {
-	// Hears reports whether inbox has a subscriber, and Bring delivers a message to it.
-	Hears(inbox string) bool
-	Bring(inbox string, m *nats.Msg)
+	// HasInterest reports whether inbox has a subscriber, and Bring delivers a message to it.
+	HasInterest(inbox string) bool
+	SendMsg(inbox string, m *nats.Msg)
 }
 
 // ServeFetches serves fetch requests until ctx is cancelled. It runs on every node that can deliver to members, and each request
@@ -106,7 +106,7 @@ func (c FetchConfig) answer(ctx context.Context, m *nats.Msg) {
 		f.result.Error = err.Error()
 	}
 	text, _ := json.Marshal(f.result) // cannot fail
-	f.sender.Bring(f.inbox, &nats.Msg{Subject: f.inbox, Data: text})
+	f.sender.SendMsg(f.inbox, &nats.Msg{Subject: f.inbox, Data: text})
 }
 
 // fetch is one request of a member.
@@ -125,7 +125,7 @@ type fetch struct {
 func (f *fetch) run(ctx context.Context) error {
 	until, _ := ctx.Deadline()
 	wait := shortWait
-	for ahead := 0; f.result.Entries < f.batch && f.sender.Hears(f.inbox); {
+	for ahead := 0; f.result.Entries < f.batch && f.sender.HasInterest(f.inbox); {
 		before := f.result
 		ready, err := f.probe(context.WithoutCancel(ctx), f.work.Assigned, 0)
 		if err == nil && len(ready) == 0 && f.result.Entries == 0 && ctx.Err() == nil {
@@ -235,9 +235,9 @@ func (f *fetch) dispatch(m *nats.Msg) {
 	case f.filter != nil && !f.filter.Matches(headers(m, meta.Sequence.Stream)):
 		f.result.Passed++
 		_ = f.Conn.Publish(m.Reply, nil) // on failure it is redelivered and filtered again
-	case f.result.Entries < f.batch && f.sender.Hears(f.inbox):
+	case f.result.Entries < f.batch && f.sender.HasInterest(f.inbox):
 		f.result.Entries++
-		f.sender.Bring(f.inbox, m)
+		f.sender.SendMsg(f.inbox, m)
 	default:
 		if f.work.Group.MaxDeliver > 0 {
 			_, _ = f.Conn.Request(group.CancelSubject(meta.Stream, f.group), fmt.Append(nil, meta.Sequence.Stream), replyTimeout) // on failure the delivery counts towards MaxDeliver

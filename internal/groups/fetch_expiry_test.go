@@ -70,13 +70,13 @@ type slowSender struct {
 	received []*nats.Msg
 }
 
-func (c *slowSender) Hears(string) bool {
+func (c *slowSender) HasInterest(string) bool {
 	c.rounds++
 	time.Sleep(c.delay)
 	return true
 }
 
-func (c *slowSender) Bring(_ string, m *nats.Msg) { c.received = append(c.received, m) }
+func (c *slowSender) SendMsg(_ string, m *nats.Msg) { c.received = append(c.received, m) }
 
 // consumerWithBacklog starts a server with a pull consumer that has n pending messages without
 // headers, and returns a connection to it.

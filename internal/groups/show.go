@@ -19,7 +19,7 @@ import (
 // region, or wait here while their members are in a region that has not failed back yet.
 func (c *Coordinator) Problems() (all []admin.Problem) {
 	add := func(log, text string) {
-		all = append(all, admin.Problem{Kind: admin.TroubleGroup, Grave: true, Region: c.Config.Region, Log: log, Text: text})
+		all = append(all, admin.Problem{Kind: admin.ProblemGroup, Grave: true, Region: c.Config.Region, Log: log, Text: text})
 	}
 	for _, l := range c.Workers.Logs() {
 		for _, text := range c.of(l).stuckGroups() {

@@ -342,7 +342,7 @@ func (w *logWorker) ensureConsumer(ctx context.Context, g *group.Definition, sta
 		return err
 	}
 	if g.Scope == group.Once {
-		if err := w.Store.Broker.TakeTurns(g.Name); err != nil {
+		if err := w.Store.Broker.HoldMembers(g.Name); err != nil {
 			return err
 		}
 	}

@@ -112,7 +112,7 @@ func WriteConfig(file string, c *configs.Config) error {
 
 // AdminURL returns the URL of a node's admin API.
 func AdminURL(c *configs.Config) string {
-	if c.TLS.Proves() {
+	if c.TLS.RequiresClientCert() {
 		return "https://" + c.Listen.Admin
 	}
 	return "http://" + c.Listen.Admin

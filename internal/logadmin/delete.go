@@ -19,11 +19,11 @@ import (
 func (svc *Service) erasable(ctx context.Context, stream string) (*logs.Log, error) {
 	id, err := geo.ParseCommitLog(stream)
 	if err != nil || id.Origin != svc.Config.Region {
-		return svc.Own(stream)
+		return svc.OriginLog(stream)
 	}
 	log := svc.Node.Retired(id)
 	if log == nil {
-		return svc.Own(stream)
+		return svc.OriginLog(stream)
 	}
 	if err := svc.Lead.CheckLeader(); err != nil {
 		return nil, err

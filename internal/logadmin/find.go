@@ -9,8 +9,8 @@ import (
 	"geomq/internal/logs"
 )
 
-// Own returns an origin log of this region that is open and led by this node.
-func (svc *Service) Own(stream string) (*logs.Log, error) {
+// OriginLog returns an origin log of this region that is open and led by this node.
+func (svc *Service) OriginLog(stream string) (*logs.Log, error) {
 	log, err := svc.LeaderLog(stream)
 	if err == nil && log.IsOwn() {
 		err = svc.Lead.CheckLeader()

@@ -137,7 +137,7 @@ func (l Ledger) republish(ctx context.Context, from ledgerStore, id string) (adm
 
 // writable returns an origin log that accepts messages. In a cluster, any broker forwards them to the leader.
 func (l Ledger) writable(stream string) (*logs.Log, error) {
-	log, err := l.Own(stream)
+	log, err := l.OriginLog(stream)
 	if l.Config.Broker.Brokers <= 1 || !errors.Is(err, admin.ErrElsewhere) {
 		return log, err
 	}

@@ -397,4 +397,4 @@ func (mig *migration) shut(ctx context.Context) error {
 }
 
 // event records an event about the migration.
-func (mig *migration) event(text string) { mig.log.Event(control.LogTaken, text) }
+func (mig *migration) event(text string) { mig.log.Event(control.LogMigrated, text) }

@@ -55,7 +55,7 @@ func (c *Credentials) reportRejections(s *rejections, members *gossip.Members, e
 		s.reported[one] = now
 		c.log.Warn("rejected an unauthenticated client", "host", one.Host, "reason", one.Why)
 		events.Record(control.Record{
-			Kind: control.StrangerRefused, Key: string(control.StrangerRefused) + "/" + c.cfg.Node + "/" + one.Host,
+			Kind: control.PeerRejected, Key: string(control.PeerRejected) + "/" + c.cfg.Node + "/" + one.Host,
 			Text: fmt.Sprintf("node %s refused %s: %s", c.cfg.Node, one.Host, one.Why),
 		})
 	}

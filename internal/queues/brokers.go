@@ -107,10 +107,10 @@ func (q *Queue) TakeOver(ctx context.Context) error {
 	if err := q.Stored().Show(ctx); err != nil {
 		return err
 	}
-	if safe, _ := q.DataDir.Mark.TailSafe(q.ID.Stream()); safe {
+	if safe, _ := q.DataDir.Marker.TailSafe(q.ID.Stream()); safe {
 		return nil
 	}
-	return q.DataDir.Mark.Settle(q.ID.Stream())
+	return q.DataDir.Marker.Settle(q.ID.Stream())
 }
 
 // BrokerDown reports whether a queue that cannot be looked up is pinned to an unreachable broker, so that it cannot be

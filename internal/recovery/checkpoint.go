@@ -17,7 +17,7 @@ func ConfigureUncleanBroker(cfg *broker.Config, all []configs.Log, dataDir *chec
 	cfg.Strange = slices.ContainsFunc(all, func(l configs.Log) bool { return l.Mode != configs.ModeSync })
 	if !cfg.SyncAlways {
 		cfg.Noted = func(id geo.CommitLog) (seen, ceiling geo.Offset) {
-			checkpoint, _ := dataDir.Notes.Checkpoint(id.Stream())
+			checkpoint, _ := dataDir.Checkpoints.Checkpoint(id.Stream())
 			return checkpoint.Seen, checkpoint.Ceiling
 		}
 	}
@@ -33,7 +33,7 @@ func (origin *Origin) checkClusterUnclean(ctx context.Context) (bool, error) {
 	if err != nil || who == "" {
 		return false, err
 	}
-	return true, origin.DataDir.Mark.MarkUnclean(origin.ID.Stream(), who+" and others lost power at the same time, without a clean shutdown")
+	return true, origin.DataDir.Marker.MarkUnclean(origin.ID.Stream(), who+" and others lost power at the same time, without a clean shutdown")
 }
 
 // MustReopen reports whether an open log that this node leads may have lost such entries. If so, Reopens reports it
@@ -59,7 +59,7 @@ func (origin *Origin) shareCheckpoint(ctx context.Context) {
 // share sends the cluster the ceiling of a queue that only this broker stores. It doubles the checkpoint's headroom, so
 // that the queue can continue while the other brokers are briefly unreachable.
 func (origin *Origin) share(ctx context.Context, held logs.Stored) error {
-	checkpoint, known := origin.DataDir.Notes.Checkpoint(origin.ID.Stream())
+	checkpoint, known := origin.DataDir.Checkpoints.Checkpoint(origin.ID.Stream())
 	if !origin.Pinned || !known || uint64(checkpoint.Ceiling) <= origin.shared.Load() {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (origin *Origin) share(ctx context.Context, held logs.Stored) error {
 // recall merges the cluster's knowledge of the log's end into a checkpoint. That replaces a checkpoint that was lost
 // with the disk or comes from an older one. For a replicated log, it adds the checkpoints of the brokers that lost
 // power.
-func (origin *Origin) recall(ctx context.Context, held logs.Stored, checkpoint *logrecovery.Note) error {
+func (origin *Origin) recall(ctx context.Context, held logs.Stored, checkpoint *logrecovery.Checkpoint) error {
 	if !origin.manager.Config.Broker.Clustered() || origin.Pinned && checkpoint.Known && !checkpoint.Stale {
 		return nil
 	}
@@ -83,6 +83,6 @@ func (origin *Origin) recall(ctx context.Context, held logs.Stored, checkpoint *
 		return err
 	}
 	stale := !origin.Pinned && (checkpoint.Stale || !checkpoint.Known)
-	*checkpoint = logrecovery.Note{Known: true, Stale: stale, Seen: max(seen, checkpoint.Seen), Ceiling: max(ceiling, checkpoint.Ceiling), Flushed: checkpoint.Flushed && !checkpoint.Stale}
+	*checkpoint = logrecovery.Checkpoint{Known: true, Stale: stale, Seen: max(seen, checkpoint.Seen), Ceiling: max(ceiling, checkpoint.Ceiling), Flushed: checkpoint.Flushed && !checkpoint.Stale}
 	return nil
 }

@@ -34,7 +34,7 @@ func (rec *recovery) recoverDeletions(ctx context.Context) error {
 	if l.ID.Control() {
 		return nil
 	}
-	if rec.machine.Forgetful() {
+	if rec.machine.MayHaveLostRecords() {
 		if err := records.MarkUnverified(ctx, l.ID); err != nil {
 			return err
 		}
@@ -44,11 +44,11 @@ func (rec *recovery) recoverDeletions(ctx context.Context) error {
 		return err
 	}
 	for attempt := 1; ; attempt++ {
-		pending, err := l.syncDeletions(ctx, rec.held, rec.machine.Told())
+		pending, err := l.syncDeletions(ctx, rec.held, rec.machine.Responders())
 		if err != nil || len(pending) == 0 {
 			return err
 		}
-		left := slices.ContainsFunc(rec.machine.Told(), func(r geo.Region) bool { return pending[r] != nil })
+		left := slices.ContainsFunc(rec.machine.Responders(), func(r geo.Region) bool { return pending[r] != nil })
 		if !left || attempt >= maxAttempts {
 			break
 		}

@@ -115,7 +115,7 @@ func (g *DuplicateGuard) yield(other *gossip.Duplicate) {
 	}
 	g.yieldedTo = other.Boot
 	g.Gate.Close(logs.GateDuplicate, fmt.Sprintf("another process of node %s is running at %s, and this one keeps its logs closed until that one exits: stop one of the two", other.Name, other.Admin))
-	if err := g.Broker.Shut(g.Configured.Topics()); err != nil {
+	if err := g.Broker.Block(g.Configured.Topics()); err != nil {
 		g.Log.Error("could not block the topics of a duplicate node; closing its logs", "error", err)
 	}
 	g.markUnclean()
@@ -127,10 +127,10 @@ func (g *DuplicateGuard) yield(other *gossip.Duplicate) {
 // markUnclean records that another process may have written the region's logs.
 func (g *DuplicateGuard) markUnclean() {
 	for _, log := range g.Workers.Logs() {
-		if safe, _ := log.DataDir.Mark.TailSafe(log.ID.Stream()); !safe || !log.IsOwn() {
+		if safe, _ := log.DataDir.Marker.TailSafe(log.ID.Stream()); !safe || !log.IsOwn() {
 			continue
 		}
-		if err := log.DataDir.Mark.MarkUnclean(log.ID.Stream(), uncleanReason); err != nil {
+		if err := log.DataDir.Marker.MarkUnclean(log.ID.Stream(), uncleanReason); err != nil {
 			log.Logger.Error("could not record that another process has the log open", "error", err)
 		}
 	}
@@ -151,7 +151,7 @@ func (g *DuplicateGuard) Watch(ctx context.Context) {
 			text = fmt.Sprintf("node %s no longer has a duplicate process", g.Config.Node)
 		}
 		if text != "" && text != reported {
-			g.Events.Record(control.Record{Kind: control.NodeTwin, Key: string(control.NodeTwin) + "/" + g.Config.Node, Text: text})
+			g.Events.Record(control.Record{Kind: control.NodeDuplicate, Key: string(control.NodeDuplicate) + "/" + g.Config.Node, Text: text})
 			reported = text
 		}
 		select {

@@ -31,11 +31,11 @@ const (
 // firstSurvey skips the search for holes if the log is unclean only because of a master change, which cannot lose
 // entries in its middle.
 func (rec *recovery) firstSurvey(ctx context.Context) (logrecovery.Event, error) {
-	if rec.machine.Doubt() != logs.HandedOver {
+	if rec.machine.UncleanReason() != logs.HandedOver {
 		return rec.survey(ctx, "")
 	}
 	own, err := rec.held.Extent(ctx)
-	return logrecovery.Surveyed{Own: own}, err
+	return logrecovery.ScanResult{Own: own}, err
 }
 
 // survey finds the log's missing offsets and the state of earlier repairs. refused is the reason why the last step
@@ -45,8 +45,8 @@ func (rec *recovery) survey(ctx context.Context, refused string) (logrecovery.Ev
 	if err != nil {
 		return nil, err
 	}
-	s := logrecovery.Surveyed{Own: own, Refused: refused}
-	if s.Lacking, err = rec.held.Unavailable(ctx); err != nil {
+	s := logrecovery.ScanResult{Own: own, Refused: refused}
+	if s.Missing, err = rec.held.Unavailable(ctx); err != nil {
 		return nil, err
 	}
 	if s.Lost, err = rec.lostOffsets(ctx); err != nil {
@@ -151,7 +151,7 @@ func (rec *recovery) recordLost(ctx context.Context, lost geo.Ranges) error {
 
 // rebuild removes the stream, once the regions that have its entries have confirmed that again and the entries that
 // only this region has are in the ledger. If the removal is interrupted, the next start completes it.
-func (rec *recovery) rebuild(ctx context.Context, step logrecovery.Anew) (logrecovery.Event, error) {
+func (rec *recovery) rebuild(ctx context.Context, step logrecovery.Rebuild) (logrecovery.Event, error) {
 	rec.rebuilding = true
 	if err := rec.markUnclean(); err != nil {
 		return nil, err
@@ -176,7 +176,7 @@ func (rec *recovery) rebuild(ctx context.Context, step logrecovery.Anew) (logrec
 	}
 	l := rec.origin
 	l.Event(control.LogRepaired, fmt.Sprintf("%s is missing offsets %s in its middle at its origin %s, and is being rebuilt from %s; %d entries that no other region has are kept in the ledger until they are restored",
-		l.ID, step.Lacking.List(), l.ID.Origin, geo.Names(slices.Sorted(slices.Values(step.From))), kept))
+		l.ID, step.Missing.List(), l.ID.Origin, geo.Names(slices.Sorted(slices.Values(step.From))), kept))
 	if err := l.manager.Broker.RemoveOrigin(ctx, l.ID); err != nil {
 		return nil, err
 	}
@@ -195,7 +195,7 @@ func (rec *recovery) rebuild(ctx context.Context, step logrecovery.Anew) (logrec
 }
 
 // confirmed queries the source regions of a rebuild again, and reports whether the decision still holds.
-func (rec *recovery) confirmed(ctx context.Context, step logrecovery.Anew) bool {
+func (rec *recovery) confirmed(ctx context.Context, step logrecovery.Rebuild) bool {
 	l := rec.origin
 	for _, region := range step.From {
 		ctx, cancel := context.WithTimeout(ctx, logs.SlowQueryTimeout)
@@ -206,7 +206,7 @@ func (rec *recovery) confirmed(ctx context.Context, step logrecovery.Anew) bool 
 		}
 		rec.machine.Step(replyEvent(region, state))
 	}
-	again, is := rec.machine.Decision().(logrecovery.Anew)
+	again, is := rec.machine.Decision().(logrecovery.Rebuild)
 	return is && slices.Equal(again.Keep, step.Keep) && slices.Equal(again.From, step.From)
 }
 
@@ -247,7 +247,7 @@ func (rec *recovery) putBack(ctx context.Context, step logrecovery.PutBack) (log
 			err = rec.origin.Store.Records.Ledger.MarkRepublished(ctx, id, as, time.Now())
 		}
 	}
-	return logrecovery.Returned{Own: own}, err
+	return logrecovery.PutBackDone{Own: own}, err
 }
 
 // appendKept appends ledger entries, waits until the broker has stored them, and returns their record IDs.
@@ -302,5 +302,5 @@ func (rec *recovery) reportLeftovers() error {
 	text := fmt.Sprintf("offsets %s of %s are missing %s", missing[:min(len(missing), 5)].List(), l.ID, why)
 	l.Logger.Error("holes remain in the log", "offsets", missing.List(), "why", why)
 	l.Update(func(s *logs.State) { s.Incomplete = text })
-	return l.DataDir.Mark.MarkUnclean(l.ID.Stream(), "offsets were missing in its middle at its last recovery")
+	return l.DataDir.Marker.MarkUnclean(l.ID.Stream(), "offsets were missing in its middle at its last recovery")
 }

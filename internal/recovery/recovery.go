@@ -51,8 +51,8 @@ func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) 
 	}
 	facts := logrecovery.Facts{
 		Log: l.ID, Own: own,
-		Others:  slices.DeleteFunc(slices.Clone(l.Config.Regions), func(r geo.Region) bool { return r == l.ID.Origin }),
-		AskWait: logs.StartupWait, OpenWait: l.openWait(), Hint: uint64(time.Now().Unix()),
+		Others:       slices.DeleteFunc(slices.Clone(l.Config.Regions), func(r geo.Region) bool { return r == l.ID.Origin }),
+		QueryTimeout: logs.StartupWait, RecoveryTimeout: l.openWait(), Hint: uint64(time.Now().Unix()),
 	}
 	if facts.Deletions, err = held.Store.Records.Deletions.Last(ctx, l.ID); err != nil {
 		return nil, err
@@ -61,13 +61,13 @@ func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) 
 	if err != nil {
 		return nil, err
 	}
-	facts.Fed = taking != ""
+	facts.Migrating = taking != ""
 	l.DataDir.FillFacts(&facts, l.Pinned)
-	if err := l.recall(ctx, held, &facts.Note); err != nil {
+	if err := l.recall(ctx, held, &facts.Checkpoint); err != nil {
 		return nil, err
 	}
-	rebuilding := facts.Doubt == rebuildingReason
-	facts.Fresh = fresh || own.Last == 0 && !facts.Note.Known
+	rebuilding := facts.UncleanReason == rebuildingReason
+	facts.Fresh = fresh || own.Last == 0 && !facts.Checkpoint.Known
 	l.manager.Lead.FillFacts(&facts)
 	return &recovery{
 		origin: l, held: held, machine: logrecovery.New(facts), start: time.Now(),
@@ -78,7 +78,7 @@ func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) 
 // run executes decisions until the log is open. It returns on a broker error, and the next run starts from the current
 // facts.
 func (rec *recovery) run(ctx context.Context) error {
-	if rec.machine.Doubt() != "" {
+	if rec.machine.UncleanReason() != "" {
 		// The gate blocks clients; the fence also blocks anything that JetStream itself could be made to deliver.
 		if _, err := rec.held.Fence(ctx); err != nil {
 			return err
@@ -91,7 +91,7 @@ func (rec *recovery) run(ctx context.Context) error {
 	for decision := rec.machine.Decision(); ; {
 		var event logrecovery.Event
 		var err error
-		if rec.machine.Unsurveyed() {
+		if rec.machine.NeedsScan() {
 			if event, err = rec.firstSurvey(ctx); err != nil {
 				return err
 			}
@@ -110,7 +110,7 @@ func (rec *recovery) run(ctx context.Context) error {
 			event, err = rec.retry(ctx, func() (logrecovery.Event, error) { return rec.skip(ctx, step.Through) })
 		case logrecovery.WriteOff:
 			event, err = rec.writeOff(ctx, step)
-		case logrecovery.Anew:
+		case logrecovery.Rebuild:
 			event, err = rec.rebuild(ctx, step)
 		case logrecovery.PutBack:
 			event, err = rec.putBack(ctx, step)
@@ -197,7 +197,7 @@ func (rec *recovery) ask(ctx context.Context, region geo.Region) {
 	q.began, q.inFlight, q.sent = time.Now(), true, q.sent+1
 	rec.queries[region] = q
 	// The search for holes is only worthwhile if the tail may be lost.
-	whole := rec.machine.Doubt() != ""
+	whole := rec.machine.UncleanReason() != ""
 	answers, l := rec.answers, rec.origin
 	l.manager.Tasks.Go(func() {
 		a := queryRegion(ctx, l.Log, region, whole, q.timeout())
@@ -220,15 +220,15 @@ func queryRegion(ctx context.Context, l *logs.Log, region geo.Region, whole bool
 	}
 	state, _, err := ask(ctx, l.Querier, region, l.ID, l.Region)
 	if err != nil {
-		return answer{region: region, event: logrecovery.Silent{Region: region, Reason: err.Error()}, failed: true}
+		return answer{region: region, event: logrecovery.NoResponse{Region: region, Reason: err.Error()}, failed: true}
 	}
 	return answer{region: region, event: replyEvent(region, state), failed: state.Problem != ""}
 }
 
-func replyEvent(region geo.Region, s mirror.HolderState) logrecovery.Told {
-	return logrecovery.Told{
+func replyEvent(region geo.Region, s mirror.HolderState) logrecovery.Response {
+	return logrecovery.Response{
 		Region: region, Exists: s.Exists, Extent: s.Extent, Deletions: s.Deletions, Problem: s.Problem,
-		Ready: s.Ready, Looked: s.Looked, Lacking: s.Lacking, Heard: s.Heard,
+		Ready: s.Ready, Scanned: s.Looked, Missing: s.Lacking, Heartbeat: s.Heard,
 	}
 }
 

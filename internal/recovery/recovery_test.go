@@ -27,9 +27,9 @@ func TestFailedStepIsRetried(t *testing.T) {
 			if tries++; tries < 5 {
 				return nil, slow
 			}
-			return logrecovery.Made{}, nil
+			return logrecovery.Executed{}, nil
 		})
-		if _, made := event.(logrecovery.Made); !made || err != nil || tries != 5 {
+		if _, made := event.(logrecovery.Executed); !made || err != nil || tries != 5 {
 			t.Errorf("after %d tries: %v, %v", tries, event, err)
 		}
 		if _, err := o.retry(t.Context(), func() (logrecovery.Event, error) { return nil, slow }); !errors.Is(err, slow) {
@@ -49,7 +49,7 @@ func TestFailedStepIsRetried(t *testing.T) {
 func TestOtherRegionsGetTimeAfterSlowBrokers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := &configs.Config{Broker: configs.Broker{OpenWait: 30 * time.Second}}
-		facts := logrecovery.Facts{Others: []geo.Region{"eu-west"}, Doubt: "its machine lost power", OpenWait: cfg.Broker.OpenWait, AskWait: logs.StartupWait}
+		facts := logrecovery.Facts{Others: []geo.Region{"eu-west"}, UncleanReason: "its machine lost power", RecoveryTimeout: cfg.Broker.OpenWait, QueryTimeout: logs.StartupWait}
 		o := &recovery{
 			origin: &Origin{manager: New(Deps{Settings: fixedSettings{cfg}})}, machine: logrecovery.New(facts), start: time.Now(),
 		}
@@ -76,11 +76,11 @@ func TestReportedOffsetsAreCheckpointedFirst(t *testing.T) {
 		return dataDir
 	}
 	id := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
-	facts := logrecovery.Facts{Log: id, Own: geo.Extent{First: 1, Last: 100, Epochs: geo.FirstEpochs()}, Others: []geo.Region{"eu-west"}, OpenWait: 1}
+	facts := logrecovery.Facts{Log: id, Own: geo.Extent{First: 1, Last: 100, Epochs: geo.FirstEpochs()}, Others: []geo.Region{"eu-west"}, RecoveryTimeout: 1}
 	o := &recovery{origin: &Origin{Log: &logs.Log{ID: id, DataDir: open()}}}
 	o.origin.DataDir.FillFacts(&facts, false)
 	o.machine = logrecovery.New(facts)
-	first, ok := o.machine.Step(logrecovery.Told{Region: "eu-west", Exists: true, Extent: geo.Extent{
+	first, ok := o.machine.Step(logrecovery.Response{Region: "eu-west", Exists: true, Extent: geo.Extent{
 		First: 1, Last: 700_000, Epochs: append(geo.FirstEpochs(), geo.Epoch{Number: 5, PrevEnd: 1, First: 2}),
 	}}).(logrecovery.NewEpoch)
 	if !ok || first.Epoch.First < 700_000 {
@@ -91,7 +91,7 @@ func TestReportedOffsetsAreCheckpointedFirst(t *testing.T) {
 	}
 	open().FillFacts(&facts, false) // the process has died
 	again := logrecovery.New(facts)
-	again.Step(logrecovery.Silent{Region: "eu-west"})
+	again.Step(logrecovery.NoResponse{Region: "eu-west"})
 	second, ok := again.Step(logrecovery.Tick{Elapsed: 2}).(logrecovery.NewEpoch)
 	if !ok || second.Epoch.First < first.Epoch.First {
 		t.Errorf("decision after restart: %s", again.Decision())
@@ -127,7 +127,7 @@ func uncleanRecovery(group *sync.WaitGroup) *recovery {
 		},
 		machine: logrecovery.New(logrecovery.Facts{
 			Log: id, Own: geo.Extent{First: 1, Last: 100, Entries: 100, Epochs: geo.FirstEpochs()}, Others: []geo.Region{"eu-west"},
-			Doubt: "its machine lost power", OpenWait: cfg.Broker.OpenWait, AskWait: logs.StartupWait,
+			UncleanReason: "its machine lost power", RecoveryTimeout: cfg.Broker.OpenWait, QueryTimeout: logs.StartupWait,
 		}),
 		start: time.Now(), answers: make(chan answer, 1), queries: map[geo.Region]query{},
 	}

@@ -25,17 +25,17 @@ const (
 // markUnclean marks the log as unclean before any repair, so that it does not look safe after a crash. It also
 // checkpoints the offsets that other regions reported, because they may be unreachable during the next recovery.
 func (rec *recovery) markUnclean() error {
-	unclean, stream := rec.machine.Doubt(), rec.origin.ID.Stream()
+	unclean, stream := rec.machine.UncleanReason(), rec.origin.ID.Stream()
 	if unclean == "" {
 		return nil
 	}
 	if rec.rebuilding {
 		unclean = rebuildingReason
 	}
-	if err := rec.origin.DataDir.Mark.MarkUnclean(stream, unclean); err != nil {
+	if err := rec.origin.DataDir.Marker.MarkUnclean(stream, unclean); err != nil {
 		return err
 	}
-	return rec.origin.DataDir.Notes.RaiseFloor(stream, rec.machine.Floor())
+	return rec.origin.DataDir.Checkpoints.RaiseFloor(stream, rec.machine.Floor())
 }
 
 // setEpochs returns when the table is on disk, since later steps depend on it.
@@ -176,7 +176,7 @@ func (rec *recovery) skip(ctx context.Context, through geo.Offset) (logrecovery.
 		return nil, err
 	}
 	own, err := rec.held.Extent(ctx)
-	return logrecovery.Made{Own: own}, err
+	return logrecovery.Executed{Own: own}, err
 }
 
 func (rec *recovery) skipTo(ctx context.Context, last, through geo.Offset) error {

@@ -24,7 +24,7 @@ func (rec *recovery) show(decision logrecovery.Decision) {
 			}
 		case logrecovery.PullBack:
 			shown.State, shown.From, shown.Through = "pulling", step.From[0], step.Through
-		case logrecovery.Anew:
+		case logrecovery.Rebuild:
 			shown.State, shown.From = "pulling", step.From[0]
 		case logrecovery.PutBack:
 			shown.State, shown.Through = "pulling", step.Range.Last

@@ -36,7 +36,7 @@ func RepairStreams(data, unclean string, clustered bool, log *slog.Logger) (Unlo
 	if clustered {
 		return nil, advise(broker.CheckStore(data), data)
 	}
-	repaired, torn, err := broker.MendStreams(data)
+	repaired, torn, err := broker.RepairStreams(data)
 	for _, stream := range repaired {
 		log.Warn("the checksum of a stream's configuration was corrupt, probably after a power cut, and has been rewritten", "stream", stream)
 	}

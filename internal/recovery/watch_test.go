@@ -41,7 +41,7 @@ func TestFollowerCheckpointsWhenLeaderReports(t *testing.T) {
 			reports.end.Store(uint64(end))
 			reports.updates <- struct{}{}
 			synctest.Wait()
-			if note, _ := dataDir.Notes.Checkpoint(follower.ID.Stream()); note.Seen != end {
+			if note, _ := dataDir.Checkpoints.Checkpoint(follower.ID.Stream()); note.Seen != end {
 				t.Fatalf("the checkpoint is at offset %d after the leader reported %d", note.Seen, end)
 			}
 		}

@@ -47,7 +47,7 @@ type autoRepair struct {
 
 func newAutoRepair(c *Copy) *autoRepair {
 	m := &autoRepair{copy: c, released: make(chan struct{}), began: time.Now()}
-	safe, reason := c.DataDir.Mark.TailSafe(c.ID.Stream())
+	safe, reason := c.DataDir.Marker.TailSafe(c.ID.Stream())
 	if m.reason = reason; safe || c.ID.Compacted() || c.IsOwn() {
 		m.releaseLink()
 	}

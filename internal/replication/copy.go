@@ -105,7 +105,7 @@ func (c *Copy) Remove(ctx context.Context) error {
 	if !c.IsOwn() {
 		return c.manager.Broker.Remove(ctx, c.ID)
 	}
-	if err := c.DataDir.Mark.MarkUnclean(c.ID.Stream(), corruptReason); err != nil {
+	if err := c.DataDir.Marker.MarkUnclean(c.ID.Stream(), corruptReason); err != nil {
 		return err
 	}
 	return c.manager.Broker.RemoveOrigin(ctx, c.ID)

@@ -18,7 +18,7 @@ type LagLimits struct{ Manager *Manager }
 
 // Admit implements admin.Operator.
 func (l LagLimits) Admit(ctx context.Context, op admin.AdmitRequest, report admin.Report) (admin.Outcome, error) {
-	own, err := l.Manager.Local.Own(op.Log)
+	own, err := l.Manager.Local.OriginLog(op.Log)
 	if err != nil {
 		return admin.Outcome{}, err
 	}

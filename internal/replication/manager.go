@@ -56,9 +56,9 @@ type ControlLog interface {
 
 // LocalLogs looks up and reads the logs that an operator names.
 type LocalLogs interface {
-	// LeaderLog fails unless this node leads the log, and Own unless producers write it here.
+	// LeaderLog fails unless this node leads the log, and OriginLog unless producers write it here.
 	LeaderLog(stream string) (*logs.Log, error)
-	Own(stream string) (*logs.Log, error)
+	OriginLog(stream string) (*logs.Log, error)
 	Digests(ctx context.Context, q admin.DigestQuery, yield func(verify.Stretch) error) error
 }
 

@@ -123,7 +123,7 @@ func (c *ClientStreams) publish(ctx context.Context) {
 		text = fmt.Sprintf("clients have %d streams of their own in %s: %s", len(own.Streams)+own.More, own.Region, strings.Join(own.Streams, ", "))
 	}
 	payload, _ := json.Marshal(own) // cannot fail
-	c.Events.Record(control.Record{Kind: control.OwnStreams, Key: string(control.OwnStreams), Text: text, Payload: control.Payload(payload)})
+	c.Events.Record(control.Record{Kind: control.ClientStreams, Key: string(control.ClientStreams), Text: text, Payload: control.Payload(payload)})
 }
 
 // Run monitors the streams until ctx is cancelled.
@@ -161,7 +161,7 @@ func (c *ClientStreams) check(ctx context.Context) error {
 		err = c.Broker.AdmitOwn(c.closed)
 	} else {
 		c.closed = append(c.closed, streams...)
-		err = c.Broker.ShutOwn(why, c.closed)
+		err = c.Broker.BlockOwn(why, c.closed)
 	}
 	if err != nil {
 		c.listed = time.Time{} // retry immediately

@@ -11,7 +11,7 @@ import (
 func Unlisted(cfg *configs.Config, b *broker.Broker, listed *users.Directory) []admin.Unlisted {
 	all := admin.Unlisted{Region: cfg.Region, Node: cfg.Node, Refuses: listed.RefusesUnlisted(), Came: []admin.UnlistedClient{}, Refused: []admin.UnlistedClient{}}
 	all.Unrestricted = listed.Unrestricted()
-	for _, v := range b.Visitors() {
+	for _, v := range b.UnlistedClients() {
 		client := admin.UnlistedClient{Address: v.Address, Client: v.Client, User: v.User, Certificate: v.Certificate, Reason: v.Refused, Last: v.Last}
 		if v.Refused == "" {
 			all.Came = append(all.Came, client)

@@ -207,11 +207,11 @@ func (m *Manager) builder(of *logs.Log, log configs.Log) *Builder {
 			if m.Logs.Broker.Clustered() {
 				return of.DataDir.SharedSafe(id)
 			}
-			safe, _ := of.DataDir.Mark.TailSafe(id.Stream())
+			safe, _ := of.DataDir.Marker.TailSafe(id.Stream())
 			return safe || m.Logs.Flushes(id)
 		},
 		Ceiling:        func(last geo.Offset) (geo.Offset, error) { return of.DataDir.ViewCeiling(id, last) },
-		Settle:         func() error { return of.DataDir.Mark.Settle(id.Stream()) },
+		Settle:         func() error { return of.DataDir.Marker.Settle(id.Stream()) },
 		CheckpointFile: m.checkpointFile(id),
 		Report:         func(problem string) { m.problems.set(log.Name, problem) },
 		MaxAge: func() time.Duration {

@@ -232,7 +232,7 @@ func TestDelayedMessagesSurviveRegionFailure(t *testing.T) {
 	p.Kill(t, "us-east")
 	killed := time.Now()
 	commit := nats.NewMsg("later.orders.paid")
-	commit.Header.Set(schedule.SayCommit, fmt.Sprintf("ORDERS-LATER@us-east/%d", half))
+	commit.Header.Set(schedule.CommitHeader, fmt.Sprintf("ORDERS-LATER@us-east/%d", half))
 	testkit.Await(t, time.Minute, func(ctx context.Context) error {
 		reply, err := p.clients["eu-west"].Conn().RequestMsgWithContext(ctx, commit)
 		if err != nil {

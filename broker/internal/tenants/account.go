@@ -108,7 +108,7 @@ func open(s *server.Server, team rights) (*account, error) {
 			return nil, err
 		}
 	}
-	const api, all, asked = access.TeamsAPI + ">", "$JS.>", schedule.Asks + ">"
+	const api, all, asked = access.TeamsAPI + ">", "$JS.>", schedule.CheckPrefix + ">"
 	for _, step := range []func() error{
 		func() error { return system.AddServiceExport(api, nil) },
 		func() error { return a.of.AddServiceImport(system, jsapi.Prefix+">", api) },

@@ -76,8 +76,8 @@ type Catalog interface {
 
 // Sender delivers messages to clients as JetStream does.
 type Sender interface {
-	// Hears reports whether any subscription matches the subject.
-	Hears(subject string) bool
+	// HasInterest reports whether any subscription matches the subject.
+	HasInterest(subject string) bool
 	// Bound reports whether there is a subscription to exactly this subject, in this queue group if one is given.
 	Bound(subject, queue string) bool
 	// Send delivers a message to the subscribers of inbox. Messages arrive in the order of the calls.

@@ -334,7 +334,7 @@ func (s consumerAPI) refreshDurable(ctx context.Context, one *session) {
 		one.closeLocked(statusLeadershipChange) // clients pull again, and Pull now knows better
 	case t.group != nil:
 		one.setGroup(t.group)
-	case t.owner != "" && one.sender.Hears(pullSubject(t.owner, one.stream.Name, one.name)):
+	case t.owner != "" && one.sender.HasInterest(pullSubject(t.owner, one.stream.Name, one.name)):
 		one.forward = one.forwardTo(pullSubject(t.owner, one.stream.Name, one.name))
 	case t.native != nil && canRelay(t.native.Config):
 		part, _ := geo.ParseCommitLog(t.native.Stream)

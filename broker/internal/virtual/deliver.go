@@ -81,7 +81,7 @@ func (s *session) oldest() (oldest *source) {
 func (s *session) deliver(src *source, m *message) bool {
 	for len(s.waiting) > 0 {
 		r := s.waiting[0]
-		if !s.sender.Hears(r.inbox) {
+		if !s.sender.HasInterest(r.inbox) {
 			s.finish(r, "")
 			continue
 		}

@@ -264,7 +264,7 @@ func (s *session) nextDeadline(now time.Time) (next time.Time) {
 // dropAbandoned removes the requests whose clients have unsubscribed.
 func (s *session) dropAbandoned() {
 	for i := len(s.waiting) - 1; i >= 0; i-- {
-		if r := s.waiting[i]; !s.sender.Hears(r.inbox) || r.push != nil && !s.sender.Bound(r.inbox, r.push.DeliverGroup) {
+		if r := s.waiting[i]; !s.sender.HasInterest(r.inbox) || r.push != nil && !s.sender.Bound(r.inbox, r.push.DeliverGroup) {
 			s.finish(r, "")
 		}
 	}

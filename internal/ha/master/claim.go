@@ -73,7 +73,7 @@ func (c *claim) delay() (wait time.Duration) {
 		switch {
 		case starts:
 			wait += startupGrace
-		case slices.Contains(heard, vote.Party(name)):
+		case slices.Contains(heard, vote.PeerID(name)):
 			wait += claimDelay
 		}
 	}
@@ -103,7 +103,7 @@ func (c *claim) Promote(ctx context.Context, op admin.PromoteRequest, report adm
 	}
 	override := vote.Override{By: "an operator", Reason: op.Reason, Stopped: op.Stopped}
 	for _, name := range op.Without {
-		override.Without = append(override.Without, vote.Party(name))
+		override.Without = append(override.Without, vote.PeerID(name))
 	}
 	s := lifecycle.NewSteps(report, op.DryRun)
 	outcome := admin.Outcome{Text: fmt.Sprintf("%s is master of %s, by an operator's override for %v", op.Node, op.Region, op.Without)}

@@ -118,7 +118,7 @@ func (o *ownLogs) Settle(ctx context.Context, log *logs.Log) {
 }
 
 func (l *ownLog) settled() bool {
-	safe, unclean := l.DataDir.Mark.TailSafe(l.ID.Stream())
+	safe, unclean := l.DataDir.Marker.TailSafe(l.ID.Stream())
 	return safe || unclean == logs.HandedOver
 }
 

@@ -15,7 +15,7 @@ import (
 
 // electionConfig configures one party in one election.
 type electionConfig struct {
-	Self    vote.Party
+	Self    vote.PeerID
 	Target  vote.Target
 	Options electionOptions
 	// File stores the party's records.
@@ -24,7 +24,7 @@ type electionConfig struct {
 	// then ignored.
 	Restored bool
 	// Ask sends a request to another party and returns the result of its Answer.
-	Ask func(ctx context.Context, to vote.Party, request []byte) ([]byte, error)
+	Ask func(ctx context.Context, to vote.PeerID, request []byte) ([]byte, error)
 	// Do receives the actions that this package does not handle itself: Freeze, Opening, Extend, Fence, Lost and
 	// Refused. It must not block or call the Election.
 	Do func(vote.Action)
@@ -48,7 +48,7 @@ type Election struct {
 	memory  storage
 	writes  []vote.Write // not yet on disk, in order
 	failed  bool         // the last write failed
-	peers   map[vote.Party]*peer
+	peers   map[vote.PeerID]*peer
 	changed chan struct{} // closed when the result of Master changes
 	expiry  *time.Timer   // fires when this party's lease ends
 }
@@ -62,7 +62,7 @@ func newElection(cfg electionConfig) (*Election, error) {
 	if cfg.Do == nil {
 		cfg.Do = func(vote.Action) {}
 	}
-	e := &Election{cfg: cfg, started: cfg.Clock.Now(), incarnation: uint64(time.Now().UnixMicro()), peers: map[vote.Party]*peer{}, changed: make(chan struct{}), expiry: time.NewTimer(0)}
+	e := &Election{cfg: cfg, started: cfg.Clock.Now(), incarnation: uint64(time.Now().UnixMicro()), peers: map[vote.PeerID]*peer{}, changed: make(chan struct{}), expiry: time.NewTimer(0)}
 	var err error
 	if e.memory, err = readStorage(cfg.File, cfg.Restored); err != nil {
 		return nil, err
@@ -81,7 +81,7 @@ func (e *Election) begin() error {
 	t := e.cfg.Options
 	cfg := vote.Config{
 		Self: e.cfg.Self, Target: e.cfg.Target, Voters: vote.FirstVoters(t.Voters...), Logs: t.Logs, Holders: t.Holders,
-		Lease: t.Lease, Started: e.started, Life: e.incarnation, Silence: t.Silence, Patience: t.Timeout, Margin: t.Margin,
+		Lease: t.Lease, Started: e.started, Incarnation: e.incarnation, PeerTimeout: t.Silence, ElectionTimeout: t.Timeout, Margin: t.Margin,
 	}
 	if !e.memory.Whole {
 		cfg.Abstain = "it is new or has lost its records, and has not yet heard from all other voters"
@@ -102,10 +102,10 @@ func (e *Election) begin() error {
 }
 
 // others returns all parties except this one.
-func (e *Election) others() []vote.Party {
+func (e *Election) others() []vote.PeerID {
 	all := slices.Concat(e.cfg.Options.Voters, e.cfg.Options.Holders)
 	slices.Sort(all)
-	return slices.DeleteFunc(slices.Compact(all), func(p vote.Party) bool { return p == e.cfg.Self })
+	return slices.DeleteFunc(slices.Compact(all), func(p vote.PeerID) bool { return p == e.cfg.Self })
 }
 
 // Run exchanges messages with the other parties until ctx is cancelled.
@@ -156,8 +156,8 @@ func (e *Election) step(event vote.Event) {
 		switch a := action.(type) {
 		case vote.Write:
 			e.writes = append(e.writes, a)
-		case vote.SendAsk:
-			e.peer(a.To).ask = &a.Ask
+		case vote.SendRequest:
+			e.peer(a.To).ask = &a.Request
 			e.peer(a.To).poke()
 		case vote.SendGrant:
 			e.peer(a.To).grant = &a.Grant
@@ -218,7 +218,7 @@ func (e *Election) Accepts(epoch uint64) bool {
 
 // Master returns the known master and a lower bound for the end of its lease, or "" if no valid lease is known. The
 // channel is closed when the master changes or its lease is extended.
-func (e *Election) Master() (master vote.Party, until time.Time, changed <-chan struct{}) {
+func (e *Election) Master() (master vote.PeerID, until time.Time, changed <-chan struct{}) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	now := time.Now()
@@ -234,14 +234,14 @@ func (e *Election) Master() (master vote.Party, until time.Time, changed <-chan 
 }
 
 // Blocked reports whether the master has announced that it rejects producers.
-func (e *Election) Blocked(master vote.Party) bool {
+func (e *Election) Blocked(master vote.PeerID) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.peer(master).blocked
 }
 
 // Reachable returns the other parties that were seen recently.
-func (e *Election) Reachable() (heard []vote.Party) {
+func (e *Election) Reachable() (heard []vote.PeerID) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, p := range slices.Sorted(maps.Keys(e.peers)) {
@@ -254,7 +254,7 @@ func (e *Election) Reachable() (heard []vote.Party) {
 
 // WithoutNotes returns the voters that have not announced support for notes since this party started, for example
 // because they run an older version.
-func (e *Election) WithoutNotes() (outdated []vote.Party) {
+func (e *Election) WithoutNotes() (outdated []vote.PeerID) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, p := range e.cfg.Options.Voters {
@@ -266,7 +266,7 @@ func (e *Election) WithoutNotes() (outdated []vote.Party) {
 }
 
 // SinceSeen returns the time since p was last seen, or since this party started.
-func (e *Election) SinceSeen(p vote.Party) time.Duration {
+func (e *Election) SinceSeen(p vote.PeerID) time.Duration {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if other := e.peers[p]; other != nil && !other.lastSeen.IsZero() {

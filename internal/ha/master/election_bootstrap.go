@@ -11,7 +11,7 @@ import (
 // it may have voted.
 
 // collect stores a voter's records during bootstrap. mu must be held.
-func (e *Election) collect(from vote.Party, records []vote.Record) {
+func (e *Election) collect(from vote.PeerID, records []vote.Record) {
 	if e.memory.Whole {
 		return
 	}
@@ -28,14 +28,14 @@ func (e *Election) collect(from vote.Party, records []vote.Record) {
 
 // bootstrap makes this party a voter.
 func (e *Election) bootstrap() error {
-	forgotten := vote.Record{Kind: vote.KindVote, Format: 1, Target: e.cfg.Target, Party: e.cfg.Self, Voters: e.machine.Status().Voters}
-	known := map[string]vote.Reach{}
+	forgotten := vote.Record{Kind: vote.KindVote, Format: 1, Target: e.cfg.Target, Peer: e.cfg.Self, Voters: e.machine.Status().Voters}
+	known := map[string]vote.Position{}
 	for _, r := range e.allRecords() {
 		forgotten.Term.N, forgotten.Epoch = max(forgotten.Term.N, r.Term.N), max(forgotten.Epoch, r.Epoch)
 		if r.Voters.Version > forgotten.Voters.Version {
 			forgotten.Voters = r.Voters
 		}
-		for _, reach := range r.Reaches {
+		for _, reach := range r.Positions {
 			forgotten.Epoch = max(forgotten.Epoch, reach.Epochs.Latest().Number)
 			if r.Kind != vote.KindPromise {
 				known[reach.Log] = known[reach.Log].Merge(reach)
@@ -45,9 +45,9 @@ func (e *Election) bootstrap() error {
 	last := maps.Clone(e.memory.last)
 	if forgotten.Term.N > 0 {
 		// Vote in a term that this party never claimed, so that the vote counts for no candidate.
-		forgotten.Term = vote.Term{N: forgotten.Term.N + 1, Claimant: e.cfg.Self}
+		forgotten.Term = vote.Term{N: forgotten.Term.N + 1, Candidate: e.cfg.Self}
 		for _, reach := range known {
-			forgotten.Reaches = append(forgotten.Reaches, reach)
+			forgotten.Positions = append(forgotten.Positions, reach)
 		}
 		last[vote.KindVote] = forgotten
 	}

@@ -12,10 +12,10 @@ import (
 // electionOptions are the settings on which all parties of an election must agree.
 type electionOptions struct {
 	// Voters are the initial voters. Holders store the logs.
-	Voters  []vote.Party `json:"voters"`
-	Holders []vote.Party `json:"holders"`
-	Logs    []string     `json:"logs"`
-	Lease   lease.Terms  `json:"lease"`
+	Voters  []vote.PeerID `json:"voters"`
+	Holders []vote.PeerID `json:"holders"`
+	Logs    []string      `json:"logs"`
+	Lease   lease.Options `json:"lease"`
 	// Silence, Timeout and Margin are passed to vote.Config.
 	Silence time.Duration `json:"silence"`
 	Timeout time.Duration `json:"patience"`
@@ -40,7 +40,7 @@ func (o electionOptions) differs(other electionOptions) string {
 	return ""
 }
 
-func sameParties(a, b []vote.Party) bool {
+func sameParties(a, b []vote.PeerID) bool {
 	a, b = slices.Clone(a), slices.Clone(b)
 	slices.Sort(a)
 	slices.Sort(b)

@@ -15,13 +15,13 @@ const resendFraction = 0.5
 
 // message is a request or a reply. It is encoded as JSON; fields may be added, but never renamed.
 type message struct {
-	From   vote.Party      `json:"from"`
+	From   vote.PeerID     `json:"from"`
 	Target vote.Target     `json:"target"`
 	Terms  electionOptions `json:"terms"`
 	// Records are all of the party's stored records.
-	Records []json.RawMessage `json:"records,omitempty"`
-	Ask     *vote.Ask         `json:"ask,omitempty"`
-	Grant   *vote.Grant       `json:"grant,omitempty"`
+	Records []json.RawMessage  `json:"records,omitempty"`
+	Ask     *vote.LeaseRequest `json:"ask,omitempty"`
+	Grant   *vote.Grant        `json:"grant,omitempty"`
 	// Serves is a lower bound for the remaining time of the party's lease.
 	Serves time.Duration `json:"serves,omitempty"`
 	// Blocked reports that the master rejects producers.
@@ -35,7 +35,7 @@ type message struct {
 // peer is the known state of another party and the pending output for it. It is guarded by Election.mu.
 type peer struct {
 	wake     chan struct{} // signals pending output
-	ask      *vote.Ask
+	ask      *vote.LeaseRequest
 	grant    *vote.Grant
 	lastSeen time.Time
 	asked    time.Time     // when the newest answered request was sent
@@ -56,7 +56,7 @@ func (p *peer) poke() {
 }
 
 // peer returns the state of p, which is created on demand. mu must be held.
-func (e *Election) peer(p vote.Party) *peer {
+func (e *Election) peer(p vote.PeerID) *peer {
 	if e.peers[p] == nil {
 		e.peers[p] = newPeer()
 	}
@@ -64,7 +64,7 @@ func (e *Election) peer(p vote.Party) *peer {
 }
 
 // poll exchanges messages with another party until ctx is cancelled.
-func (e *Election) poll(ctx context.Context, to vote.Party) {
+func (e *Election) poll(ctx context.Context, to vote.PeerID) {
 	e.mu.Lock()
 	wake := e.peer(to).wake
 	e.mu.Unlock()
@@ -95,7 +95,7 @@ func (e *Election) poll(ctx context.Context, to vote.Party) {
 
 // ask accepts an answer for as long as a grant in it could extend the lease. Discarding late answers would end
 // every term on a machine that is merely slow. It is safe because a lease counts from when it was requested.
-func (e *Election) ask(ctx context.Context, to vote.Party, began time.Time) {
+func (e *Election) ask(ctx context.Context, to vote.PeerID, began time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, max(e.cfg.Options.Lease.Length, e.cfg.Options.Silence))
 	defer cancel()
 	answer, err := e.cfg.Ask(ctx, to, e.outgoing(to))
@@ -125,7 +125,7 @@ func (e *Election) ask(ctx context.Context, to vote.Party, began time.Time) {
 	e.receive(w, records)
 }
 
-func (e *Election) noteRejection(to vote.Party, w message, err error) {
+func (e *Election) noteRejection(to vote.PeerID, w message, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	p := e.peer(to)
@@ -173,12 +173,12 @@ func (e *Election) receive(w message, records []vote.Record) {
 		e.notify()
 	}
 	e.collect(w.From, records)
-	e.step(vote.Heard{From: w.From})
+	e.step(vote.Heartbeat{From: w.From})
 	for _, r := range records {
 		e.step(vote.Read{From: w.From, Record: r})
 	}
 	if w.Ask != nil {
-		e.step(vote.Asked{From: w.From, Ask: *w.Ask})
+		e.step(vote.Requested{From: w.From, Request: *w.Ask})
 	}
 	if w.Grant != nil {
 		e.step(vote.Granted{From: w.From, Grant: *w.Grant})
@@ -186,7 +186,7 @@ func (e *Election) receive(w message, records []vote.Record) {
 }
 
 // outgoing returns the next message for a party.
-func (e *Election) outgoing(to vote.Party) []byte {
+func (e *Election) outgoing(to vote.PeerID) []byte {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	p := e.peer(to)

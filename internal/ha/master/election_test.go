@@ -32,8 +32,8 @@ type parties struct {
 	delay   atomic.Int64 // added to each reply
 
 	mu  sync.Mutex // guards the fields below, and the members
-	all map[vote.Party]*member
-	cut map[[2]vote.Party]bool
+	all map[vote.PeerID]*member
+	cut map[[2]vote.PeerID]bool
 }
 
 // member executes decisions like a node with one log.
@@ -54,19 +54,19 @@ func (p *parties) Now() time.Duration { return time.Since(p.start) }
 // CountsSuspension implements lease.Clock.
 func (p *parties) CountsSuspension() bool { return true }
 
-func newParties(t *testing.T, voters ...vote.Party) *parties {
-	return &parties{t: t, start: time.Now(), dir: t.TempDir(), all: map[vote.Party]*member{}, cut: map[[2]vote.Party]bool{}, options: electionOptions{
-		Voters: voters, Holders: []vote.Party{"us-east-1", "us-east-2"}, Logs: []string{theLog},
-		Lease: lease.Terms{Length: 2 * time.Second, Drift: 0.01}, Silence: time.Second, Timeout: time.Second,
+func newParties(t *testing.T, voters ...vote.PeerID) *parties {
+	return &parties{t: t, start: time.Now(), dir: t.TempDir(), all: map[vote.PeerID]*member{}, cut: map[[2]vote.PeerID]bool{}, options: electionOptions{
+		Voters: voters, Holders: []vote.PeerID{"us-east-1", "us-east-2"}, Logs: []string{theLog},
+		Lease: lease.Options{Length: 2 * time.Second, Drift: 0.01}, Silence: time.Second, Timeout: time.Second,
 	}}
 }
 
-func (p *parties) file(self vote.Party) string { return filepath.Join(p.dir, string(self)) }
+func (p *parties) file(self vote.PeerID) string { return filepath.Join(p.dir, string(self)) }
 
-func (p *parties) launch(self vote.Party) *member {
+func (p *parties) launch(self vote.PeerID) *member {
 	m := &member{parties: p, events: make(chan vote.Event, 100)}
 	e, err := newElection(electionConfig{Self: self, Target: "master/us-east", Options: p.options, File: p.file(self), Clock: p, Log: slog.New(slog.DiscardHandler),
-		Ask: func(ctx context.Context, to vote.Party, request []byte) ([]byte, error) {
+		Ask: func(ctx context.Context, to vote.PeerID, request []byte) ([]byte, error) {
 			return p.carry(ctx, self, to, request)
 		},
 		Do: m.do, Blocked: m.blocked.Load,
@@ -104,11 +104,11 @@ func (p *parties) launch(self vote.Party) *member {
 }
 
 // carry delivers a request with a latency of 10 ms each way. It times out if the path is cut or the receiver is down.
-func (p *parties) carry(ctx context.Context, from, to vote.Party, request []byte) ([]byte, error) {
+func (p *parties) carry(ctx context.Context, from, to vote.PeerID, request []byte) ([]byte, error) {
 	time.Sleep(10 * time.Millisecond)
 	p.mu.Lock()
 	other := p.all[to]
-	gone := p.cut[[2]vote.Party{from, to}] || p.cut[[2]vote.Party{to, from}] || other == nil
+	gone := p.cut[[2]vote.PeerID{from, to}] || p.cut[[2]vote.PeerID{to, from}] || other == nil
 	p.mu.Unlock()
 	if gone {
 		<-ctx.Done()
@@ -126,15 +126,15 @@ func (p *parties) carry(ctx context.Context, from, to vote.Party, request []byte
 func (m *member) do(a vote.Action) {
 	m.parties.mu.Lock()
 	defer m.parties.mu.Unlock()
-	reach := vote.Reach{Log: theLog, Epochs: geo.FirstEpochs(), Offset: 100}
+	reach := vote.Position{Log: theLog, Epochs: geo.FirstEpochs(), Offset: 100}
 	switch a := a.(type) {
 	case vote.Freeze:
-		m.events <- vote.Frozen{Term: a.Term, Reaches: []vote.Reach{reach}}
+		m.events <- vote.Frozen{Term: a.Term, Positions: []vote.Position{reach}}
 	case vote.Opening:
 		m.opened = a.Term
 		reach.Epochs = a.Plans[0].Table
 		reach.Offset = reach.Epochs.Latest().First + 1000
-		m.events <- vote.Ready{Term: a.Term, Reaches: []vote.Reach{reach}}
+		m.events <- vote.Ready{Term: a.Term, Positions: []vote.Position{reach}}
 	case vote.Extend:
 		if a.Term != m.opened {
 			m.parties.t.Errorf("%s serves term %s, and has opened the log for term %s", m.cfg.Self, a.Term, m.opened)
@@ -170,12 +170,12 @@ func (m *member) served() []vote.Term {
 }
 
 // cutOff partitions one from the given parties, and heals all other paths.
-func (p *parties) cutOff(one vote.Party, from ...vote.Party) {
+func (p *parties) cutOff(one vote.PeerID, from ...vote.PeerID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	clear(p.cut)
 	for _, other := range from {
-		p.cut[[2]vote.Party{one, other}] = true
+		p.cut[[2]vote.PeerID{one, other}] = true
 	}
 }
 
@@ -265,10 +265,10 @@ func TestPartitionWithoutWitnessNeedsOperator(t *testing.T) {
 		if one.serves() || two.serves() {
 			t.Error("one of two nodes serves without the other's vote")
 		}
-		if s := two.Status(); !s.NeedsPerson || !strings.Contains(s.Text, "us-east-1") {
+		if s := two.Status(); !s.NeedsOperator || !strings.Contains(s.Text, "us-east-1") {
 			t.Errorf("status: %s", s.Text)
 		}
-		two.Submit(vote.Claim{Override: &vote.Override{By: "anna", Reason: "its machine is off", Without: []vote.Party{"us-east-1"}}})
+		two.Submit(vote.Claim{Override: &vote.Override{By: "anna", Reason: "its machine is off", Without: []vote.PeerID{"us-east-1"}}})
 		p.await(5*time.Second, "the master chosen by the operator", two.serves)
 		two.stop()
 		two = p.launch("us-east-2")
@@ -358,7 +358,7 @@ func TestAWitnessNeedsNoConfiguration(t *testing.T) {
 // Nodes with different configurations must not decide together.
 func TestMismatchedSettingsAreRejected(t *testing.T) {
 	p := newParties(t, "us-east-1", "us-east-2")
-	make := func(self vote.Party) *Election {
+	make := func(self vote.PeerID) *Election {
 		e, err := newElection(electionConfig{Self: self, Target: "master/us-east", Options: p.options, File: p.file(self), Clock: p, Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
@@ -375,7 +375,7 @@ func TestMismatchedSettingsAreRejected(t *testing.T) {
 
 func TestOlderVersionsDoNotSupportNotes(t *testing.T) {
 	p := newParties(t, "us-east-1", "us-east-2")
-	make := func(self vote.Party) *Election {
+	make := func(self vote.PeerID) *Election {
 		e, err := newElection(electionConfig{Self: self, Target: "master/us-east", Options: p.options, File: p.file(self), Clock: p, Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)

@@ -45,11 +45,11 @@ func (m *Member) handOver(ctx context.Context) {
 }
 
 // awaitSlave waits for a slave to reach ends, and reports whether one did.
-func (m *Member) awaitSlave(ctx context.Context, ends []vote.Reach) bool {
+func (m *Member) awaitSlave(ctx context.Context, ends []vote.Position) bool {
 	for {
 		for _, name := range m.Config.Broker.Nodes {
-			party := vote.Party(name)
-			if slices.Contains(m.election.Reachable(), party) && !slices.ContainsFunc(ends, func(r vote.Reach) bool { return !m.has(ctx, party, r) }) {
+			party := vote.PeerID(name)
+			if slices.Contains(m.election.Reachable(), party) && !slices.ContainsFunc(ends, func(r vote.Position) bool { return !m.has(ctx, party, r) }) {
 				return true
 			}
 		}
@@ -60,7 +60,7 @@ func (m *Member) awaitSlave(ctx context.Context, ends []vote.Reach) bool {
 }
 
 // has reports whether a slave has replicated a log up to end.
-func (m *Member) has(ctx context.Context, slave vote.Party, end vote.Reach) bool {
+func (m *Member) has(ctx context.Context, slave vote.PeerID, end vote.Position) bool {
 	id, err := geo.ParseCommitLog(end.Log)
 	if err != nil {
 		return true

@@ -55,9 +55,9 @@ func New(deps Deps) (*Member, error) {
 	}
 	var err error
 	s.election, err = newElection(electionConfig{
-		Self: vote.Party(deps.Config.Node), Target: vote.Target("master/" + deps.Config.Region), Options: optionsOf(deps.Config),
+		Self: vote.PeerID(deps.Config.Node), Target: vote.Target("master/" + deps.Config.Region), Options: optionsOf(deps.Config),
 		File: filepath.Join(deps.Config.Data, "master"), Restored: deps.Restored,
-		Ask: func(ctx context.Context, to vote.Party, request []byte) ([]byte, error) {
+		Ask: func(ctx context.Context, to vote.PeerID, request []byte) ([]byte, error) {
 			return deps.Network.Notify(ctx, geo.Region(to), request)
 		},
 		Do: p.onAction, Blocked: func() bool { return p.Permit() != nil }, Log: deps.Log,
@@ -71,15 +71,15 @@ func New(deps Deps) (*Member, error) {
 // optionsOf returns the region's election settings.
 func optionsOf(cfg *configs.Config) electionOptions {
 	options := electionOptions{
-		Lease: lease.Terms{Length: leaseLength, Drift: leaseDrift}, Silence: peerTimeout, Timeout: claimDelay, Margin: vote.MinMargin,
+		Lease: lease.Options{Length: leaseLength, Drift: leaseDrift}, Silence: peerTimeout, Timeout: claimDelay, Margin: vote.MinMargin,
 		Logs: []string{geo.ControlLog(cfg.Region).Stream()},
 	}
 	for _, name := range cfg.Broker.Nodes {
-		options.Holders = append(options.Holders, vote.Party(name))
+		options.Holders = append(options.Holders, vote.PeerID(name))
 	}
 	options.Voters = slices.Clone(options.Holders)
 	if cfg.Broker.Witness != "" {
-		options.Voters = append(options.Voters, vote.Party(cfg.Broker.Witness))
+		options.Voters = append(options.Voters, vote.PeerID(cfg.Broker.Witness))
 	}
 	for _, log := range cfg.Logs {
 		if slices.Contains(log.Regions, cfg.Region) {
@@ -134,7 +134,7 @@ func (m *Member) onAction(a vote.Action) {
 // blocked blocks producers, even if this term's lease is still valid.
 func (m *Member) blocked() {
 	m.term.end()
-	if err := m.Broker.Shut(m.Configured.Topics()); err != nil {
+	if err := m.Broker.Block(m.Configured.Topics()); err != nil {
 		m.Log.Error("could not block the topics of a master that has lost its lease; its logs are being fenced", "error", err)
 	}
 }
@@ -187,7 +187,7 @@ func (m *Member) act(ctx context.Context, a vote.Action) {
 		m.roles.end()
 		reaches, err := m.fence(ctx)
 		if err == nil {
-			m.election.Submit(vote.Frozen{Term: a.Term, Reaches: reaches})
+			m.election.Submit(vote.Frozen{Term: a.Term, Positions: reaches})
 		} else if ctx.Err() == nil {
 			m.Log.Error("could not determine the ends of the logs; the next master must proceed without this node", "error", err)
 		}

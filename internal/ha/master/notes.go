@@ -44,7 +44,7 @@ func (l layouts) of(log geo.LogName) int {
 
 // inherit applies the decisions of earlier masters before any log is opened. A log that the note omits uses its locally
 // known generation. If there is none, it has one queue if it has been written, and otherwise the configured layout.
-func (n *notes) inherit(note vote.Reach) {
+func (n *notes) inherit(note vote.Position) {
 	decided := n.read(note)
 	for _, log := range n.Configured.Own() {
 		g, known := n.Queues.Known(log.Name, n.Config.Region)
@@ -88,12 +88,12 @@ func (n *notes) noted() layouts {
 }
 
 // write builds the term's note with that number. term.mu must be held.
-func (n *notes) write(number geo.Offset, all layouts) vote.Reach {
+func (n *notes) write(number geo.Offset, all layouts) vote.Position {
 	text, _ := json.Marshal(all) // cannot fail
-	return vote.Reach{Log: vote.NoteLog, Epochs: geo.Epochs{{Number: n.term.epoch, First: 1}}, Offset: number, Note: string(text)}
+	return vote.Position{Log: vote.NoteLog, Epochs: geo.Epochs{{Number: n.term.epoch, First: 1}}, Offset: number, Note: string(text)}
 }
 
-func (n *notes) read(note vote.Reach) (all layouts) {
+func (n *notes) read(note vote.Position) (all layouts) {
 	if note.Note == "" {
 		return nil
 	}
@@ -131,7 +131,7 @@ func (n *notes) propose(g logs.Generation) error {
 	if unsupported := n.election.WithoutNotes(); len(unsupported) > 0 {
 		return fmt.Errorf("%w: the voters %v for the master of %s have not responded yet, or run an older version that cannot store the number of queues: upgrade them first", admin.ErrRefused, unsupported, region)
 	}
-	room := n.election.Status().Room
+	room := n.election.Status().FreeLogSlots
 	n.term.mu.Lock()
 	last, noted := n.term.wanted[vote.NoteLog]
 	more := 0

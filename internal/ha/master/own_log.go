@@ -48,7 +48,7 @@ func (o *ownLogs) of(log *logs.Log) *ownLog {
 }
 
 // fence durably closes the region's logs on this node and returns their ends. Logs without a local copy are omitted.
-func (o *ownLogs) fence(ctx context.Context) (reaches []vote.Reach, err error) {
+func (o *ownLogs) fence(ctx context.Context) (reaches []vote.Position, err error) {
 	for _, l := range o.all() {
 		held, err := l.Lookup(ctx)
 		if errors.Is(err, mirror.ErrNoLog) {
@@ -70,8 +70,8 @@ func (o *ownLogs) fence(ctx context.Context) (reaches []vote.Reach, err error) {
 	return reaches, nil
 }
 
-func reachOf(id geo.CommitLog, epochs geo.Epochs, last geo.Offset) vote.Reach {
-	return vote.Reach{Log: id.Stream(), Epochs: epochs[max(0, len(epochs)-vote.MaxEpochs):], Offset: last}
+func reachOf(id geo.CommitLog, epochs geo.Epochs, last geo.Offset) vote.Position {
+	return vote.Position{Log: id.Stream(), Epochs: epochs[max(0, len(epochs)-vote.MaxEpochs):], Offset: last}
 }
 
 // sampleThroughput records the bytes that a slave's links have transferred.

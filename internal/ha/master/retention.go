@@ -44,7 +44,7 @@ func (l *ownLog) jumpTo(ctx context.Context, held logs.Stored, master geo.Extent
 	if !l.election.Accepts(master.Epochs.Latest().Number) {
 		return nil
 	}
-	if err := l.DataDir.Mark.MarkUnclean(l.ID.Stream(), trimmedByMaster); err != nil {
+	if err := l.DataDir.Marker.MarkUnclean(l.ID.Stream(), trimmedByMaster); err != nil {
 		return err
 	}
 	if newer := master.Epochs[len(own.Epochs):]; len(newer) > 0 && own.Last > newer[0].PrevEnd {

@@ -88,7 +88,7 @@ func (m *Member) whyBlocked(l *ownLog, master string) string {
 	switch {
 	case master == "":
 		return cmp.Or(m.election.Status().Text, "there is no master")
-	case master != m.Config.Node && m.election.Blocked(vote.Party(master)):
+	case master != m.Config.Node && m.election.Blocked(vote.PeerID(master)):
 		return fmt.Sprintf("the master, %s, is not accepting messages", master)
 	case master != m.Config.Node:
 		return ""
@@ -178,7 +178,7 @@ func masterEnd(s *mirror.LinkStatus) geo.Offset {
 // offline returns the copies of the nodes that have not been seen for a lease.
 func (m *Member) offline() (copies []admin.Copy) {
 	for _, name := range m.Config.Broker.Nodes {
-		if silent := m.election.SinceSeen(vote.Party(name)); name != m.Config.Node && silent > leaseLength {
+		if silent := m.election.SinceSeen(vote.PeerID(name)); name != m.Config.Node && silent > leaseLength {
 			copies = append(copies, admin.Copy{Node: name, Offline: true, SilentSeconds: silent.Seconds()})
 		}
 	}
@@ -187,7 +187,7 @@ func (m *Member) offline() (copies []admin.Copy) {
 
 // Full returns why the region cannot hold that many more logs, or "".
 func (m *Member) Full(more int) string {
-	if more <= m.election.Status().Room {
+	if more <= m.election.Status().FreeLogSlots {
 		return ""
 	}
 	return fmt.Sprintf("the voters for the master of %s cannot track that many", m.Config.Region)

@@ -24,11 +24,11 @@ type term struct {
 	id        vote.Term
 	epoch     uint64 // number of the epochs that the term opens
 	plans     map[string]vote.Plan
-	wanted    map[string]vote.Reach // requested reservations, by log
-	requested bool                  // all logs have requested one
-	granted   map[string]vote.Reach // reservations stored by a majority
-	serves    bool                  // the election has reported a valid lease
-	changed   chan struct{}         // closed when granted or serves changes
+	wanted    map[string]vote.Position // requested reservations, by log
+	requested bool                     // all logs have requested one
+	granted   map[string]vote.Position // reservations stored by a majority
+	serves    bool                     // the election has reported a valid lease
+	changed   chan struct{}            // closed when granted or serves changes
 }
 
 // begin starts a new term, which serves once its lease is granted.
@@ -36,7 +36,7 @@ func (t *term) begin(a vote.Opening) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.id, t.requested, t.serves = a.Term, false, false
-	t.plans, t.wanted, t.granted = map[string]vote.Plan{}, map[string]vote.Reach{}, nil
+	t.plans, t.wanted, t.granted = map[string]vote.Plan{}, map[string]vote.Position{}, nil
 	for _, plan := range a.Plans {
 		t.plans[plan.Log], t.epoch = plan, plan.Table.Latest().Number
 	}
@@ -49,8 +49,8 @@ func (t *term) extend(a vote.Extend) bool {
 	if a.Term != t.id {
 		return false
 	}
-	t.serves, t.granted = true, map[string]vote.Reach{}
-	for _, r := range a.Reaches {
+	t.serves, t.granted = true, map[string]vote.Position{}
+	for _, r := range a.Positions {
 		t.granted[r.Log] = r
 	}
 	t.notify()
@@ -101,32 +101,32 @@ func (t *term) FillFacts(f *logrecovery.Facts) {
 	t.mu.Unlock()
 	if !planned { // the log is new, or was closed before the region elected masters
 		if g, _ := t.Queues.Known(f.Log.Log, f.Log.Origin); g.Number == 0 { // otherwise the queue gets an epoch with its generation
-			f.Least, f.Hint = t.Epoch(), t.Epoch()
+			f.MinEpoch, f.Hint = t.Epoch(), t.Epoch()
 		}
 		return
 	}
 	next := plan.Table.Latest()
-	f.Least, f.Hint, f.Opened = next.Number, next.Number, plan.Table[:max(len(plan.Table)-1, 0)]
+	f.MinEpoch, f.Hint, f.Opened = next.Number, next.Number, plan.Table[:max(len(plan.Table)-1, 0)]
 	for _, s := range plan.Sources {
-		if string(s.Party) != t.Config.Node {
-			f.Others = append(f.Others, geo.Region(s.Party))
+		if string(s.Peer) != t.Config.Node {
+			f.Others = append(f.Others, geo.Region(s.Peer))
 		}
 	}
 	// The voters' state is newer than this node's checkpoint, which dates from its own last term. After a restore they
 	// have none, and the checkpoint has the higher ceiling.
-	own := f.Note
-	f.Margin, f.Note = vote.MinMargin, logrecovery.Note{}
+	own := f.Checkpoint
+	f.Margin, f.Checkpoint = vote.MinMargin, logrecovery.Checkpoint{}
 	if used := next.First - 1; own.Stale && own.Ceiling > used {
-		f.Note = own
+		f.Checkpoint = own
 	} else if used > vote.MinMargin {
-		f.Note = logrecovery.Note{Known: true, Ceiling: used - vote.MinMargin}
+		f.Checkpoint = logrecovery.Checkpoint{Known: true, Ceiling: used - vote.MinMargin}
 	}
 	if f.Fresh {
 		return
 	}
 	// Do not wait for slow nodes unless this node's own disk may have lost data.
-	if f.TailSafe || f.Doubt == logs.HandedOver {
-		f.TailSafe, f.Doubt, f.OpenWait = false, logs.HandedOver, f.AskWait
+	if f.TailSafe || f.UncleanReason == logs.HandedOver {
+		f.TailSafe, f.UncleanReason, f.RecoveryTimeout = false, logs.HandedOver, f.QueryTimeout
 		f.RestoredFrom, f.Backup = time.Time{}, false // this copy has followed a master since
 	}
 }
@@ -152,7 +152,7 @@ func (t *term) Reserve(ctx context.Context, id geo.CommitLog, epochs geo.Epochs,
 }
 
 // want requests a larger reservation for a log.
-func (t *term) want(r vote.Reach) {
+func (t *term) want(r vote.Position) {
 	t.mu.Lock()
 	before, ok := t.wanted[r.Log]
 	if ok && before.Offset >= r.Offset && before.Epochs.Latest().Number >= r.Epochs.Latest().Number {
@@ -166,9 +166,9 @@ func (t *term) want(r vote.Reach) {
 	t.mu.Unlock()
 	switch {
 	case requested:
-		t.election.Submit(vote.Raise{Reaches: reaches})
+		t.election.Submit(vote.Raise{Positions: reaches})
 	case complete:
-		t.election.Submit(vote.Ready{Term: id, Reaches: reaches})
+		t.election.Submit(vote.Ready{Term: id, Positions: reaches})
 	}
 }
 

@@ -18,7 +18,7 @@ const maxElections = 256
 // Witness votes in the elections of groups to which the node does not belong. It learns their configuration from their
 // requests. It is safe for concurrent use.
 type Witness struct {
-	Self vote.Party
+	Self vote.PeerID
 	// Dir stores its records. Restored is as in electionConfig.
 	Dir      string
 	Restored bool

@@ -155,7 +155,7 @@ func (b *Balancer) Run(ctx context.Context) {
 		fit := sync.OnceValue(func() candidates { return b.eligibleLeaders(ctx) }) // lazily, because it fetches their full status
 		var err error
 		if !drained {
-			_, err = b.Broker.EvenOut(ctx, func(node string) bool { return fit().has(node) })
+			_, err = b.Broker.Rebalance(ctx, func(node string) bool { return fit().has(node) })
 		} else if len(fit()) > 0 {
 			err = b.Broker.HandOver(ctx, fit().has, func(int, int) {})
 		}
