@@ -37,7 +37,7 @@ type DelayedMessage struct {
 	Asked    int       `json:"asked,omitempty"`
 }
 
-// DelayedList is the result of Later.
+// DelayedList is the result of [Client.Delayed].
 type DelayedList struct {
 	// Waiting is the total count. Messages lists those that are due first.
 	Waiting  int              `json:"waiting"`

@@ -256,7 +256,7 @@ func TestOperationRunsOnLeader(t *testing.T) {
 			t.Errorf("request to %s: %v, executed by %q", name, err, got.Node)
 		}
 	}
-	leader.do = follower.do // nobody leads
+	leader.do = follower.do // there is no leader
 	if _, err := dial(t, servers["far"].URL()).Do(t.Context(), purge, nil); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "n2 leads") {
 		t.Errorf("without a leader: %v", err)
 	}

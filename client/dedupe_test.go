@@ -25,7 +25,7 @@ func uuidAt(t time.Time, n int) string {
 	return id.String()
 }
 
-// replicaEntry is an entry as its origin stored it at a time.
+// replicaEntry returns an entry that its origin stored at the given time.
 func replicaEntry(offset int, key string, stored time.Time) entry.Entry {
 	header := ""
 	if key != "" {

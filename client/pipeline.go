@@ -46,7 +46,7 @@ type asyncMessage struct {
 	ctx           context.Context
 	cfg           PublishConfig
 	done          func(Ack, error)
-	hook          func(Ack, error) // of Hooks.Produce
+	hook          func(Ack, error) // returned by Hooks.Produce
 	number        uint64           // in the order of ProduceAsync
 	route         *route           // of the last attempt
 	sent          time.Time

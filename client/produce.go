@@ -78,7 +78,7 @@ func Publish(ctx context.Context, cfg PublishConfig, each func(Ack) error) error
 	if err != nil {
 		return err
 	}
-	// The broker leaves a forbidden publish unanswered and reports it separately: stop waiting for the acknowledgement then.
+	// The broker reports a forbidden publish asynchronously and never acknowledges it, so that error cancels the wait.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	onViolation := nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {

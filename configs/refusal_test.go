@@ -26,7 +26,7 @@ var refusals = []struct {
 	words      string // in its text
 	only       bool   // no other problem may be reported
 }{
-	// The form of the file.
+	// File syntax and structure.
 	{"no YAML", good + "logs: [", "", 3, "not valid YAML", true},
 	{"tab", "region: us-east\n\tdata: d\n", "", 2, "not valid YAML", true},
 	{"a list", "- a\n", "", 1, "is a list, not a mapping", true},

@@ -77,7 +77,7 @@ func (c *Config) SharedSettings() []Setting {
 	return all
 }
 
-// general returns the path as in Reference.
+// general returns the setting's path in the form that Reference uses.
 func (s Setting) general() string {
 	if _, rest, ok := strings.Cut(s.Path, "]."); ok {
 		return "logs[]." + rest

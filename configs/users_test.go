@@ -12,7 +12,7 @@ import (
 	"geomq/geo/users"
 )
 
-const hash = "$2a$04$E5jUY5vJuPuFdlJyLGO7Q.lFv9mqBiFVSKMkCq5iVmx4kVMzYfGUm" // of nothing in particular
+const hash = "$2a$04$E5jUY5vJuPuFdlJyLGO7Q.lFv9mqBiFVSKMkCq5iVmx4kVMzYfGUm" // an arbitrary bcrypt hash
 
 const usersText = `# who may do what
 unlisted: refuse

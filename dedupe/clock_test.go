@@ -11,7 +11,7 @@ import (
 func TestClockSkewIgnoresBacklogs(t *testing.T) {
 	const fast, late = -time.Hour, 2 * time.Hour
 	type span struct {
-		off   time.Duration // of the origin's clock, as seen locally
+		off   time.Duration // skew of the origin's clock, as seen locally
 		late  time.Duration // how long ago its first entry was stored
 		lasts time.Duration // in the origin's time
 		pace  int           // origin time delivered per unit of local time

@@ -39,7 +39,7 @@ type destination struct {
 type waitQueue struct {
 	active, limit int
 	minLatency    time.Duration // lowest reply latency; 0 before the first reply
-	waiting       list.List     // of chan struct{}, each closed on admission
+	waiting       list.List     // elements are chan struct{}, each closed on admission
 }
 
 // attempt is the slot of an admitted link.

@@ -15,7 +15,7 @@ import (
 // lag that the link reports.
 type observer struct {
 	*world
-	trip         time.Duration // of a query
+	trip         time.Duration // round-trip time of a query
 	unresponsive bool          // the origin answers no queries
 	old          bool          // the origin's version does not support Query.Ends
 }

@@ -31,7 +31,7 @@ func updateAverage(mean *float64, now float64, elapsed time.Duration) {
 // meter computes a Flow.
 type meter struct {
 	flow            Flow
-	at              time.Time // of the last sample
+	at              time.Time // time of the last sample
 	throttled, full float64   // 1 if true at the last sample
 	counted         time.Time // when entries and wire were read
 	entries         uint64

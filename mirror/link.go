@@ -66,7 +66,7 @@ type Link struct {
 	lastHeartbeat lastHeartbeat
 	choice        choice
 	hasPosition   bool       // Applied is known
-	ends          endHistory // of the log's origin
+	ends          endHistory // recent end offsets of the log's origin
 	recoveringAt  time.Time  // when the origin reported that it is recovering the log; zero if it is ready or unknown
 
 	retuned chan struct{} // closed when the session must restart with new settings

@@ -16,7 +16,7 @@ type path struct {
 	dialer   Dialer
 	holder   geo.Region
 	log      *slog.Logger
-	start    time.Time       // of the link's run
+	start    time.Time       // start time of the link's run
 	group    *sync.WaitGroup // tracks the background goroutines
 	lastSeen atomic.Int64    // when data last arrived, relative to start; 0 if never
 	received atomic.Uint64   // bytes received as of the last complete message or call of Came

@@ -205,7 +205,7 @@ func (l *Link) setStarved(from geo.Region, fraction *float64) {
 	}
 }
 
-// recordEnd records a sample of the origin's last offset.
+// ended records a sample of the origin's last offset.
 func (l *Link) ended(e endSample) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -57,7 +57,7 @@ type Sink struct {
 	recorded  uint64 // number of the last deletion known to be in the replica
 	waiting   []pendingBytes
 	received  uint64 // total uncompressed bytes received
-	freed     uint64 // of these, applied
+	freed     uint64 // the part that has been applied
 	granted   uint64 // last grant sent to the source
 
 	head    Head

@@ -26,7 +26,7 @@ type Source struct {
 
 	now, lastSeen time.Duration // relative to the start of the session
 
-	number  uint64     // of the last frame, hole or deletion sent
+	number  uint64     // sequence number of the last frame, hole or deletion sent
 	sent    geo.Offset // last offset sent
 	bytes   uint64     // total uncompressed bytes sent
 	granted uint64

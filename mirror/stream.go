@@ -129,7 +129,7 @@ func (s *packStream) open(requested Codec, shaped bool) (first, ok bool) {
 	return true, s.begin(requested, shaped)
 }
 
-// next returns head unchanged, followed by numbers and texts compressed as the next part of the open stream. The result
+// next returns head unchanged, followed by the numbers and texts buffers compressed as the next part of the open stream. The result
 // is valid until the next call.
 func (s *packStream) next(head, numbers, texts []byte) []byte {
 	s.out.Reset()

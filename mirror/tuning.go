@@ -48,7 +48,7 @@ type throttle struct {
 	allowance Allowance
 	wire      uint64 // wire bytes received
 	received  uint64 // uncompressed bytes of frames
-	paid      uint64 // of these, released
+	paid      uint64 // the part that has been released
 	open      []byteCounts
 	due       *time.Timer // fires when the first of open may be released
 }

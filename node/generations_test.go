@@ -94,7 +94,7 @@ type writer struct {
 
 	mu    sync.Mutex // guards the fields below
 	acked []int
-	last  time.Time     // of the last acknowledgement
+	last  time.Time     // time of the last acknowledgement
 	wait  time.Duration // longest gap between acknowledgements
 }
 

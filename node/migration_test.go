@@ -387,7 +387,7 @@ func TestStreamMigrationWarnsAboutRestrictiveSettings(t *testing.T) {
 	there, here := dial(t, old.ClientURL()), w.client("us-east")
 	for name, restrict := range streams {
 		t.Run(string(name), func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second) // less than an abandoned consumer lives
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second) // expires before an abandoned consumer does
 			defer cancel()
 			setting := string(name)
 			config := jetstream.StreamConfig{Name: setting, Subjects: []string{setting}}

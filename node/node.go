@@ -102,7 +102,7 @@ type Node struct {
 	leafs          *status.LeafMonitor
 	tasks          sync.WaitGroup
 
-	positions      *groups.Positions // of consumer groups
+	positions      *groups.Positions // consumer group positions
 	deadLetterLogs *deadletters.Logs
 	groups         *groups.Coordinator
 	catalog        catalog

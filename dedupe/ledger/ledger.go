@@ -136,7 +136,7 @@ func (l *Ledger) Forget(ctx context.Context, old func(*Record) bool) (forgotten 
 		return 0, err
 	}
 	for _, id := range expired {
-		for _, key := range []string{markKey(id), id} { // mark first, so that none is orphaned
+		for _, key := range []string{markKey(id), id} { // remove the marker first, so that it is never orphaned
 			stored, found, err := l.store.RecordOf(ctx, key)
 			if err == nil && found {
 				err = l.store.Delete(ctx, stored.Seq)

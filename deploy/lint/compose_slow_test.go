@@ -41,7 +41,7 @@ type machine struct {
 	project *types.Project
 	hosts   map[string]string // by service
 	volumes string            // directory
-	port    map[string]string // of gateways, which are all published on localhost
+	port    map[string]string // gateway ports, which are all published on localhost
 }
 
 func newMachine(t *testing.T) *machine {

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// program is geomq, built from the checkout around this module.
+// program is the path of the geomq binary, built from the enclosing repository.
 var program string
 
 func TestMain(m *testing.M) {

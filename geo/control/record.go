@@ -60,7 +60,7 @@ const (
 	RegionState        Kind = "region.state"   // the state decided for a region
 	RegionChanged      Kind = "region.changed" // a region was added or removed
 	ClientStreams      Kind = "streams.own"    // the set of client-created streams changed; the last record applies
-	BucketDefined      Kind = "bucket.defined" // a KV bucket's definition; Payload is a buckets.Definition
+	BucketDefined      Kind = "bucket.defined" // a KV bucket's definition; Payload is a kv.Definition
 	AlertSent          Kind = "alert.told"     // the webhook was notified of a problem or its resolution
 	RegionOperation    Kind = "region.order"   // an operation on a region ended; Payload is an admin.OperationRecord
 	OperationRequested Kind = "order.given"    // any other operation ended; see Once

@@ -18,7 +18,7 @@ const (
 // rank is an element of the order of regions by round-trip time.
 type rank struct {
 	region geo.Region
-	rtt    time.Duration // of the nearest backend, or 0 if unknown
+	rtt    time.Duration // round-trip time to the nearest backend, or 0 if unknown
 }
 
 // Choose returns the backends to try for a new connection, best first. It omits those that must not be used.

@@ -42,7 +42,7 @@ func TestAwaitAddressRetriesUntilItsTimeout(t *testing.T) {
 func TestMovedNeedsANewAddressAndAnUnreachableOldOne(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		answer             string // of DNS after the start; nothing is sent there
+		answer             string // DNS answer after startup; nothing is sent there
 		unreachable, moved bool
 	}{
 		"new address":                     {answer: "127.0.0.2", unreachable: true, moved: true},

@@ -14,7 +14,7 @@ import (
 type region struct {
 	name   geo.Region
 	alive  bool
-	end    geo.Offset // of its replica
+	end    geo.Offset // last offset of its replica
 	known  Progress
 	worker geo.Region // the region that it thinks should work
 

@@ -17,7 +17,7 @@ type origin struct {
 	timers []timer    // min-heap by due time; stale timers are skipped
 
 	first             geo.Offset // the first retained offset
-	claimed, released geo.Offset // of the newest Claim and Release
+	claimed, released geo.Offset // offsets of the newest Claim and Release
 	outcomes          outcomes
 	index             map[Fingerprint]indexed
 	unswept           int // additions to index since its last sweep

@@ -69,7 +69,7 @@ type node struct {
 	initial Voters
 	holders []PeerID
 	rate    float64
-	zero    time.Duration // what its clock showed at true time 0
+	zero    time.Duration // clock reading at true time 0
 
 	disk  []Record // the control log
 	table geo.Epochs

@@ -29,7 +29,7 @@ type deployment struct {
 	cut    map[geo.Region]bool
 	lost   map[geo.Region]bool    // declared down by a majority
 	full   map[geo.Region]bool    // disks
-	risk   admin.RegionAssessment // of us-east
+	risk   admin.RegionAssessment // assessment of us-east
 	broken map[geo.Region]bool    // the region cannot reach the webhook
 	sent   []string
 	log    []control.Record

@@ -166,7 +166,7 @@ func refused(to configs.Alerts, status int, body []byte) error {
 		return fmt.Errorf("HTTP status %d %s: %.200s", status, http.StatusText(status), to.Webhook.Without(string(body)))
 	}
 	var response struct {
-		ErrCode, Code               int // of DingTalk and WeCom, and of Feishu
+		ErrCode, Code               int // DingTalk and WeCom set ErrCode; Feishu sets Code
 		ErrMsg, Msg, Message, Error string
 		OK, Success                 any
 	}

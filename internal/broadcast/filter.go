@@ -27,7 +27,7 @@ type filter struct {
 
 	skew       time.Duration // converts a time of the origin to local time
 	measured   bool          // a measurement has succeeded
-	measuredAt time.Time     // of the last attempt
+	measuredAt time.Time     // time of the last attempt
 
 	lastOffset geo.Offset // of the newest entry that was selected or skipped
 	lastTime   int64

@@ -23,7 +23,7 @@ func (r fixedRegions) SyncDecisions(context.Context)           {}
 
 func TestOnlyRegionsDeclaredDownByAnOperatorAreAbandoned(t *testing.T) {
 	for name, c := range map[string]struct {
-		forced, stopped bool // of us-east
+		forced, stopped bool // state of us-east
 		silent, want    []geo.Region
 	}{
 		"failed over":                      {silent: []geo.Region{"us-east"}},

@@ -24,7 +24,7 @@ const (
 type sender struct {
 	*logWorker
 	active []geo.Region // the origins whose takeover is complete
-	claim  geo.Offset   // of this region's claim, once a quorum has witnessed it
+	claim  geo.Offset   // offset of this region's claim, once a quorum has witnessed it
 
 	// failingSince is zero unless the last attempt to publish failed. The next attempt is at retryAt.
 	failingSince, retryAt time.Time

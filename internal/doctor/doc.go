@@ -11,7 +11,7 @@
 // # Guarantees
 //
 // The checks change nothing and leave nothing behind. If the node is not running, the doctor listens on its ports for a
-// few seconds so that other nodes can probe them (package reach). A node that starts meanwhile waits, unless it has no
+// few seconds so that other nodes can probe them (package peers). A node that starts meanwhile waits, unless it has no
 // data directory yet. A check that cannot be made is reported as Untried, with the reason.
 //
 // # Testing

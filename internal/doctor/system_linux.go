@@ -122,7 +122,7 @@ func synchronised() (is, known bool) {
 	return state != failed && clock.Status&unsynchronised == 0, err == nil
 }
 
-// uptime returns the machine's uptime, or 0 if it is unknown.
+// up returns the machine's uptime, or 0 if it is unknown.
 func up() time.Duration {
 	var info syscall.Sysinfo_t
 	if syscall.Sysinfo(&info) != nil {

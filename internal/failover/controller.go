@@ -49,7 +49,7 @@ type Deps struct {
 	Readiness  logs.Readiness
 	Ledger     Ledger
 	Restart    Restarter
-	Started    time.Time // of the node
+	Started    time.Time // start time of the node
 	Decisions  *Decisions
 	Registry   *Registry
 	Gate       *logs.Gate

@@ -59,7 +59,7 @@ type FetchTarget struct {
 
 // Sender delivers messages to members.
 type Sender interface {
-	// HasInterest reports whether inbox has a subscriber, and Bring delivers a message to it.
+	// HasInterest reports whether inbox has a subscriber, and SendMsg delivers a message to it.
 	HasInterest(inbox string) bool
 	SendMsg(inbox string, m *nats.Msg)
 }

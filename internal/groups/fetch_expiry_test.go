@@ -62,8 +62,8 @@ func TestFetchExpiresWhileSkippingMessages(t *testing.T) {
 	})
 }
 
-// slowSender delays and counts the rounds of a request: while no message matches the filter, the request calls Hears
-// once per round.
+// slowSender delays and counts the rounds of a request: while no message matches the filter, the request calls
+// HasInterest once per round.
 type slowSender struct {
 	delay    time.Duration
 	rounds   int

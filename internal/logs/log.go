@@ -39,7 +39,7 @@ type Log struct {
 	Pinned bool
 
 	Master atomic.Bool // this node is the elected master and writes the log
-	Leads  atomic.Bool // this node believes that it is the log's leader
+	Leads  atomic.Bool // whether this node is the log's leader; may be stale
 
 	mu     sync.Mutex // guards the fields below
 	stream *broker.CommitLog

@@ -28,7 +28,7 @@ type Responder struct {
 	nats    net.Listener
 	gossip  *gossip.Responder
 	admin   *http.Server
-	api     net.Addr // of admin
+	api     net.Addr // address of the admin API
 	serving sync.WaitGroup
 }
 

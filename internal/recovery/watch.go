@@ -8,7 +8,7 @@ import (
 	"geomq/internal/checkpoint"
 )
 
-// leaderReports is the part of *broker.LeaderReports that Watch uses.
+// leaderReports is the part of the result of Broker.Reports that Watch uses.
 type leaderReports interface {
 	Of(geo.CommitLog) broker.LeaderReport
 	News() <-chan struct{}

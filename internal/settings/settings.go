@@ -44,7 +44,7 @@ type File struct {
 	next     *configs.Config // the newest usable file; nil before the first reload
 	warnings []string        // what a restart with next would abandon
 	applyErr string          // why a part of now is not applied yet
-	agreed   []admin.Setting // of now; computed on demand
+	agreed   []admin.Setting // derived from now; computed on demand
 }
 
 // New returns a File with the node's initial configuration.

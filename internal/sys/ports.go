@@ -17,7 +17,7 @@ const (
 	guard    = "127.0.0.2"
 )
 
-// Any chooses ports in [first, end).
+// Free ports are chosen from [first, end).
 const first, end = 12_000, 32_000
 
 // reserved holds the socket that reserves each port of this process, or nil if there is none.

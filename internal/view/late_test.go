@@ -154,7 +154,7 @@ var east, west, all = log(geo.SoleQueue, "us-east"), log(geo.SoleQueue, "eu-west
 func TestDuplicateIsDetectedTwoHoursLater(t *testing.T) {
 	for _, c := range []struct {
 		name      string
-		off       time.Duration // of us-east's clock
+		off       time.Duration // skew of us-east's clock
 		restarted bool
 		plain     bool // the ID is not a UUIDv7
 		unheard   bool // no earlier entry of us-east was merged

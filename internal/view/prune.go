@@ -119,7 +119,7 @@ func deleted(ctx context.Context, held mirror.HeldLog, after uint64, merged geo.
 
 // search finds the view's entries that came from the offsets in gone.
 type search struct {
-	all  geo.Range  // of the view
+	all  geo.Range  // offset range of the view
 	from geo.Offset // where to start; 0 scans the whole view
 	gone map[geo.CommitLog]geo.Ranges
 	next map[geo.CommitLog]pruned
@@ -127,7 +127,7 @@ type search struct {
 	front   geo.Offset   // the view is trimmed through here
 	offsets []geo.Offset // later offsets to delete
 	stays   bool         // an entry that stays has been seen
-	last    *position    // of the view's last entry, if that is removed
+	last    *position    // position of the view's last entry, if that is removed
 }
 
 // remove deletes the entries that s selects from the view.

@@ -50,7 +50,7 @@ type world struct {
 	asks    int
 	pulls   int
 	log     []string
-	next    time.Duration // of a Tick
+	next    time.Duration // time of the next Tick
 	check   func()
 }
 
@@ -62,7 +62,7 @@ type session struct {
 	lastSeen  time.Duration
 	head      geo.Offset
 	arrived   uint64
-	since     time.Duration // of streaming
+	since     time.Duration // when streaming started
 }
 
 type delivery struct {

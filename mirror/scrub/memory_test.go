@@ -31,7 +31,7 @@ type memory struct {
 	deletions []geo.Deletion
 	batch     func() int
 	read      []geo.Offset // start offsets of readers
-	down      error        // of the broker
+	down      error        // simulated broker error
 }
 
 // list returns n entries, one second apart.

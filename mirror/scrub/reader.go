@@ -23,7 +23,7 @@ type patchedReader struct {
 	reader  mirror.Reader
 	readPos geo.Offset // reader will return no earlier offset
 	next    geo.Offset // all earlier offsets have been returned
-	patch   *Patch     // of the block of next or a later one; nil if not looked up
+	patch   *Patch     // patch for the block containing next, or for a later one; nil if not looked up
 	out     []entry.Entry
 	batch   []entry.Entry // read but not yet returned
 }

@@ -72,7 +72,7 @@ func (p *pair) checkInSync(ctx context.Context, slave string) error {
 type keyWriter struct {
 	*pair
 	histories map[string]*History // by stream
-	numbers   map[string][]int    // what was acknowledged, by subject
+	numbers   map[string][]int    // acknowledged numbers, by subject
 	last      map[string]string   // the stream that got a subject last
 }
 

@@ -38,7 +38,7 @@ func TestWipedReplicaCatchesUp(t *testing.T) {
 	verified(t, r)
 }
 
-// Regions lose each other during a gossip partition, and rejoin afterwards.
+// Regions become unreachable to each other during a gossip partition, and rejoin afterwards.
 func TestGossipPartitionHeals(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, CutGossip: true})
