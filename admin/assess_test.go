@@ -192,7 +192,7 @@ func TestAssessmentSumsLogs(t *testing.T) {
 	}
 }
 
-func TestUnsafeOutweighsUnknownInTheCode(t *testing.T) {
+func TestUnsafeCodeOverridesUnknown(t *testing.T) {
 	for _, op := range [][2]Safety{{Unsafe, Uncertain}, {Uncertain, Unsafe}} {
 		if code := worse(worse(0, op[0]), op[1]); code != 1 {
 			t.Errorf("%v: %d", op, code)

@@ -91,7 +91,7 @@ func TestDigestsReturnsYieldError(t *testing.T) {
 	}
 }
 
-func TestAnEntryArrivesByteForByte(t *testing.T) {
+func TestEntryArrivesByteForByte(t *testing.T) {
 	b := orders("us-east", 3)
 	b.entries[2] = entry.Entry{Offset: 2, Time: 1700000000123456789, Subject: []byte("orders.x"), Header: []byte("NATS/1.0\r\nA: \xff\r\n\r\n"), Body: []byte{0, 255, 10}}
 	c := dial(t, serve(t, b).URL())
@@ -173,7 +173,7 @@ func TestUnreachableNodeErrors(t *testing.T) {
 	}
 }
 
-func TestARedirectIsNotFollowed(t *testing.T) {
+func TestRedirectIsNotFollowed(t *testing.T) {
 	node := serve(t, orders("us-east", 1))
 	s := httptest.NewServer(http.RedirectHandler(node.URL()+"/api/v1/status", http.StatusFound))
 	t.Cleanup(s.Close)

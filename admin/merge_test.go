@@ -75,7 +75,7 @@ func TestUnreachableNodesAndRegionsAreReported(t *testing.T) {
 }
 
 // Replication continues and only the admin API is slow.
-func TestASlowRegionIsNotDead(t *testing.T) {
+func TestSlowRegionIsNotDead(t *testing.T) {
 	for want, last := range map[RegionState]time.Time{RegionSlow: statusTime.Add(-time.Second), RegionUnreachable: statusTime.Add(-10 * time.Second)} {
 		beat := func(l *Link) { l.From, l.To, l.LastHeartbeat = "eu-west", "us-east", last }
 		own := threeRegionStatus(pulled("us-east", 9, 9, ptr(0.0), beat))

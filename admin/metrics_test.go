@@ -120,7 +120,7 @@ geomq_region_nodes{region="us-east"} 1
 }
 
 // A link can have one row from before a restart and one from after it.
-func TestALinkThatIsListedTwiceDoesNotBreakTheScrape(t *testing.T) {
+func TestDuplicateLinkDoesNotBreakScrape(t *testing.T) {
 	b := full()
 	b.status.Links = append(b.status.Links, b.status.Links[0])
 	s := serve(t, b)

@@ -199,7 +199,7 @@ func TestAnyNodeForwardsOperations(t *testing.T) {
 }
 
 // This holds even if the request goes to the new region's own node.
-func TestARegionIsAddedByAnotherOne(t *testing.T) {
+func TestRegionIsAddedByAnotherOne(t *testing.T) {
 	all := operators("us-east", "eu-west")
 	for asked, s := range join(t, all) {
 		got, err := dial(t, s.URL()).Do(t.Context(), AddRegionRequest{Region: "us-east"}, nil)

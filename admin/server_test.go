@@ -84,7 +84,7 @@ func TestUnknownHostIsRejected(t *testing.T) {
 	}
 }
 
-func TestAHugeHeaderIsRefused(t *testing.T) {
+func TestHugeHeaderIsRefused(t *testing.T) {
 	t.Parallel()
 	s := serve(t, orders("us-east", 1))
 	if code, _ := fetch(t, s, "GET", "/healthz?"+strings.Repeat("x", 64<<10), ""); code != 431 {
@@ -92,7 +92,7 @@ func TestAHugeHeaderIsRefused(t *testing.T) {
 	}
 }
 
-func TestPartsOfTheStatus(t *testing.T) {
+func TestStatusSectionEndpoints(t *testing.T) {
 	s := serve(t, orders("us-east", 5))
 	for path, part := range map[string]string{
 		"regions": `{"regions":[{"name":"us-east","configured":true,`,
@@ -151,7 +151,7 @@ func TestStatusIsNotBlockedByUnreachableNodes(t *testing.T) {
 }
 
 // Its last heartbeat was recent when it was queried, but none followed.
-func TestAFrozenRegionIsNotSlow(t *testing.T) {
+func TestFrozenRegionIsReportedUnreachable(t *testing.T) {
 	for want, beat := range map[RegionState]time.Duration{RegionUnreachable: -time.Millisecond, RegionSlow: time.Minute} {
 		us, eu := orders("us-east", 9), peer("eu-west", "n1")
 		eu.Admin = blackHole(t)

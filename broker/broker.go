@@ -54,7 +54,7 @@ type Broker struct {
 	sender      senderCache
 	stopVirtual func() // nil until the first server runs
 
-	redirects tenants.Redirects // for the logs that are broadcast
+	redirects tenants.Redirects // redirects for broadcast logs
 
 	closing sync.Once
 }

@@ -72,7 +72,7 @@ func (b *Broker) BlockOwn(why string, streams []OwnStream) error {
 	return errors.Join(b.gate.Block(topics[""]), b.teams.Shut(topics))
 }
 
-// AdmitOwn undoes ShutOwn.
+// AdmitOwn undoes BlockOwn.
 func (b *Broker) AdmitOwn(streams []OwnStream) error {
 	b.own.Shut("")
 	return errors.Join(b.gate.Admit(topicsOf(streams)[""]), b.teams.Shut(nil))

@@ -165,7 +165,7 @@ func TestDeletedRecordsAreGone(t *testing.T) {
 	}
 }
 
-func TestEachEndsWithTheCallersError(t *testing.T) {
+func TestEachReturnsCallbackError(t *testing.T) {
 	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), JournalConfig{})
 	for i := range 10 {
 		put(t, j, fmt.Sprint(i), "")

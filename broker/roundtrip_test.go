@@ -203,7 +203,7 @@ func TestReaderDeliversNewEntriesImmediately(t *testing.T) {
 	}
 }
 
-func TestNextObeysItsContext(t *testing.T) {
+func TestNextHonoursContext(t *testing.T) {
 	l := openOrigin(t, openBroker(t, testConfig(t, "us-east")))
 	r, err := l.Read(deadline(t), 1, 1<<20)
 	if err != nil {

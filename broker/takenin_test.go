@@ -2,7 +2,7 @@ package broker
 
 import "testing"
 
-func TestTakenInCountsReceivedMessages(t *testing.T) {
+func TestMessagesReceived(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
 	before, err := b.MessagesReceived()

@@ -33,7 +33,7 @@ func BenchmarkProducerVersusNatsGo(b *testing.B) {
 	for _, c := range []struct {
 		name       string
 		goroutines int
-		wait       bool // for each acknowledgement
+		wait       bool // whether to wait for each acknowledgement
 		key        bool // nats.go sends an idempotency key
 		messages   int
 	}{

@@ -59,7 +59,7 @@ func twoReplicas(t *testing.T) (*testBroker, *region, map[string]bool) {
 }
 
 // The consumer crashes at random, and the next one resumes from the cursor that was stored with the results.
-func TestConsumeThroughCrashes(t *testing.T) {
+func TestConsumeSurvivesCrashes(t *testing.T) {
 	b, _, keys := twoReplicas(t)
 	random := rand.New(rand.NewPCG(testkit.Seed(t), 0))
 	worked, last := map[string]bool{}, map[string]geo.Offset{}

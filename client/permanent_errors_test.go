@@ -85,7 +85,7 @@ func TestPermanentErrorsFailFast(t *testing.T) {
 }
 
 // Close unblocks waiting calls, and Confirm does not retry if too few regions hold the log.
-func TestProducerDoesNotRetryHopelessCalls(t *testing.T) {
+func TestProducerDoesNotRetryPermanentFailures(t *testing.T) {
 	t.Parallel()
 	b := newBroker(t)
 	r := b.region()

@@ -19,11 +19,11 @@ type pipeline struct {
 	end    context.CancelFunc
 
 	slots     chan struct{}      // one slot per message until its callback has returned, so that no other channel can fill up
-	submitted chan *asyncMessage // from ProduceAsync
+	submitted chan *asyncMessage // receives from ProduceAsync
 	replies   chan *nats.Msg
 	opened    chan *route
 	wakeup    chan struct{}      // makes run check for lost routes and for completion
-	retried   chan *asyncMessage // from deliver
+	retried   chan *asyncMessage // receives from deliver
 	finished  chan *asyncMessage
 
 	mu     sync.Mutex
@@ -32,7 +32,7 @@ type pipeline struct {
 
 	// The remaining fields are owned by run.
 	lastNumber uint64
-	waiting    []*asyncMessage // to be sent, in this order
+	waiting    []*asyncMessage // send queue, in order
 	sent       map[uint64]*asyncMessage
 	bytes      int // total body size of sent
 	// queues has a key for each subject with an exclusive message in flight, and holds the messages that wait for it.
@@ -47,8 +47,8 @@ type asyncMessage struct {
 	cfg           PublishConfig
 	done          func(Ack, error)
 	hook          func(Ack, error) // returned by Hooks.Produce
-	number        uint64           // in the order of ProduceAsync
-	route         *route           // of the last attempt
+	number        uint64           // position in ProduceAsync call order
+	route         *route           // route of the last attempt
 	sent          time.Time
 	exclusive     bool // later messages with the same subject wait for this one
 	indeterminate bool // may have been stored

@@ -25,7 +25,7 @@ func TestTokens(t *testing.T) {
 }
 
 // Long texts with a common prefix get different tokens, and truncation never splits an escape or a character.
-func TestLongTexts(t *testing.T) {
+func TestLongTextsGetDistinctTokens(t *testing.T) {
 	for _, unit := range []string{"x", "é", "東", ".", "a.", "\xff", "🎈"} {
 		seen := map[string]int{}
 		for n := 1; n < 400; n++ {

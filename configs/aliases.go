@@ -27,7 +27,7 @@ type Alias struct {
 func (a *Alias) fields() section {
 	return section{
 		{"name", textOf(&a.Name), "required", ""},
-		{"topics", textsOf(&a.Topics), "all of the log's", ""},
+		{"topics", textsOf(&a.Topics), "all of the log's topics", ""},
 	}
 }
 

@@ -64,15 +64,15 @@ func TestProblemsNameFieldAndLine(t *testing.T) {
 	ps := Problems{
 		{Path: "listen.nats", Line: 7, Text: "is wrong"},
 		{Path: "region", Text: "is required"},
-		{Line: 3, Text: "is no YAML"},
+		{Line: 3, Text: "is not YAML"},
 		{Text: "is too large"},
 	}
-	want := "listen.nats (line 7): is wrong\nregion: is required\nline 3: is no YAML\nis too large"
+	want := "listen.nats (line 7): is wrong\nregion: is required\nline 3: is not YAML\nis too large"
 	if got := ps.Error(); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 	if err := (Problems{}).Err(); err != nil {
-		t.Errorf("no problem became the error %v", err)
+		t.Errorf("empty Problems returned the error %v", err)
 	}
 }
 
@@ -102,10 +102,10 @@ func TestKeyFileIsRelativeToConfiguration(t *testing.T) {
 	}
 }
 
-func TestKeyFileProblemsComeWithTheOthers(t *testing.T) {
+func TestKeyFileProblemsAreReportedWithOtherProblems(t *testing.T) {
 	for keyFile, words := range map[string]string{
-		"":                          "the file holds none",
-		"# only a comment":          "the file holds none",
+		"":                          "the file contains no key",
+		"# only a comment":          "the file contains no key",
 		"MDEy\nMDEyMzQ1Njc4OWFi":    "more than one line",
 		"MDEy":                      "has 3 bytes",
 		"my secret pass phrase":     "not base64",

@@ -41,7 +41,7 @@ func TestMarshalBriefRoundTrip(t *testing.T) {
 	}
 }
 
-// Names that YAML would take for something else are quoted.
+// Names that YAML would parse as another type are quoted.
 func ExampleConfig_MarshalBrief() {
 	c := Defaults()
 	c.Region, c.Node, c.Data = "1e3", "true", "/var/lib/geomq"

@@ -25,7 +25,7 @@ func parsed(t *testing.T, file string) *Config {
 	return c
 }
 
-func TestTheShortestFileGetsEveryDefault(t *testing.T) {
+func TestMinimalFileGetsAllDefaults(t *testing.T) {
 	c := parsed(t, oneLog)
 	want := Config{
 		Region:  "us-east",
@@ -117,7 +117,7 @@ logs:
 	}
 }
 
-func TestDefaultsThatFollowFromOtherFields(t *testing.T) {
+func TestDerivedDefaults(t *testing.T) {
 	short := parsed(t, oneLog+"  retention: {max_age: 30s}\n")
 	if got := short.Logs[0].DedupeWindow; got != 30*time.Second {
 		t.Errorf("keys are remembered for %v, longer than entries of 30s", got)
@@ -125,7 +125,7 @@ func TestDefaultsThatFollowFromOtherFields(t *testing.T) {
 	c := parsed(t, exposed+"listen: {nats: '127.0.0.1:0', gossip: '0.0.0.0:0', admin: '10.0.0.1:8300'}\nadvertise: {gossip: 'g:1'}\n")
 	want := Advertise{NATS: "", Gossip: "g:1", Admin: "10.0.0.1:8300"}
 	if c.Advertise != want {
-		t.Errorf("advertised are %+v, want %+v: a port picked at the start is not known yet", c.Advertise, want)
+		t.Errorf("advertised addresses are %+v, want %+v: a port picked at the start is not known yet", c.Advertise, want)
 	}
 }
 
@@ -142,12 +142,12 @@ func TestAcceptedConfigurations(t *testing.T) {
 		"certificates beyond loopback": good + "tls: {cert: c, key: k, ca: a}\nlisten: {nats: '10.0.0.5:4222'}\ngossip: {key: MDEyMzQ1Njc4OWFiY2RlZg==}\n",
 		"sync log of another region":   twoRegions + "logs: [{name: A, topics: [a], regions: [eu-west], mode: sync}]\n",
 		"a master and a slave":         oneLog + "  mode: async\n" + twoNodes,
-		"a way to the other node":      twoRegions + "broker: {nodes: [us-east-1, us-east-2], witness: eu-west-1}\nlink: {via: {us-east-2: 'h:1', eu-west-1: 'h:2'}}\n",
+		"override for the other node":  twoRegions + "broker: {nodes: [us-east-1, us-east-2], witness: eu-west-1}\nlink: {via: {us-east-2: 'h:1', eu-west-1: 'h:2'}}\n",
 		"async log of another region":  twoRegions + "logs: [{name: A, topics: [a], regions: [eu-west], mode: async}]\n",
 		"topics that only look alike":  good + "logs: [{name: A, topics: [a.*, a.b.c, a]}, {name: B, topics: [a.*.d, b.>]}]\n",
-		"detour to some regions":       twoRegions + "link: {via: {eu-west: '[2001:db8::1]:4222'}}\n",
-		"no detours":                   good + "link: {via: {}}\n",
-		"detour to digits":             good + "regions: [us-east, '2024']\nlink: {via: {'2024': 'localhost:1'}}\n",
+		"override to some regions":     twoRegions + "link: {via: {eu-west: '[2001:db8::1]:4222'}}\n",
+		"no overrides":                 good + "link: {via: {}}\n",
+		"override to digits":           good + "regions: [us-east, '2024']\nlink: {via: {'2024': 'localhost:1'}}\n",
 		"no logs yet":                  good + "logs: []\n",
 		"name of a container":          good + "gossip: {join: ['geomq_eu.my_net:7946', 'a.b.:1']}\n",
 		"size with a space":            good + "link: {credit: 2 MiB}\n",
@@ -163,7 +163,7 @@ func TestAcceptedConfigurations(t *testing.T) {
 }
 
 // Validate also receives configurations that did not come from Parse.
-func TestValidateOfAnEmptyConfig(t *testing.T) {
+func TestValidateEmptyConfig(t *testing.T) {
 	var c Config
 	if ps := c.Validate(); len(ps) < 5 {
 		t.Errorf("an empty Config has only these problems:\n%v", ps)

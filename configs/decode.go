@@ -171,8 +171,8 @@ func (s section) suggest(key *yaml.Node) string {
 	return "valid fields are " + strings.Join(keys, ", ")
 }
 
-// names yields the section's keys with themselves, then those of the sections in
-// it: "retention.max_age" with "max_age".
+// names yields the path and key of each field, then those of nested sections,
+// such as "retention.max_age" and "max_age".
 func (s section) names(yield func(name, last string) bool) {
 	for _, f := range s {
 		if !yield(f.key, f.key) {

@@ -12,7 +12,7 @@ const (
 	defaultDedupeWindow = 2 * time.Minute
 	// syncBrokers is the smallest Raft group of mode sync.
 	syncBrokers = 3
-	// maxCopies is the largest one.
+	// maxCopies is the largest Raft group of mode sync.
 	maxCopies = 5
 )
 

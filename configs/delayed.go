@@ -43,7 +43,7 @@ func (c *Config) delayedLog(log *Log) Log {
 	if log.Retention.MaxAge > 0 {
 		delayed.Retention.MaxAge = log.Later + log.Retention.MaxAge
 	}
-	if log.Mode == ModeMultiMaster { // which needs several queues
+	if log.Mode == ModeMultiMaster { // multi-master needs several queues
 		delayed.Mode = ModeSingle
 		if c.Broker.Clustered() {
 			delayed.Mode = ModeSync

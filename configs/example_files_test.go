@@ -81,7 +81,7 @@ func checkConsistent(t *testing.T, pattern string) {
 	}
 }
 
-func TestAnExampleKeyIsMarkedAsOne(t *testing.T) {
+func TestExampleKeyHasWarning(t *testing.T) {
 	data, err := os.ReadFile("examples/three-regions/example.key")
 	if err != nil {
 		t.Fatal(err)

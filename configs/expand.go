@@ -63,9 +63,9 @@ func (d *decoder) resolve(reference string) (string, error) {
 	value, set := os.LookupEnv(name)
 	switch {
 	case !set:
-		return "", fmt.Errorf("names the variable %s, which is not set in this process's environment", name)
+		return "", fmt.Errorf("references the variable %s, which is not set in this process's environment", name)
 	case value == "":
-		return "", fmt.Errorf("names the variable %s, which is empty", name)
+		return "", fmt.Errorf("references the variable %s, which is empty", name)
 	}
 	return value, nil
 }
@@ -73,7 +73,7 @@ func (d *decoder) resolve(reference string) (string, error) {
 // textOf returns the content of a small file without trailing newlines.
 func (d *decoder) textOf(file string) (string, error) {
 	if d.dir == "" {
-		return "", fmt.Errorf("names the file %s, which is allowed only in a configuration loaded from a file", quote(file))
+		return "", fmt.Errorf("references the file %s, which is allowed only in a configuration loaded from a file", quote(file))
 	}
 	if !filepath.IsAbs(file) {
 		file = filepath.Join(d.dir, file)
@@ -83,13 +83,13 @@ func (d *decoder) textOf(file string) (string, error) {
 	text := strings.TrimRight(plainText(data), "\r\n")
 	switch {
 	case err != nil:
-		return "", fmt.Errorf("names a file that can't be read: %w", err)
+		return "", fmt.Errorf("references a file that can't be read: %w", err)
 	case len(data) > maxSecret:
-		return "", fmt.Errorf("names the file %s, which is larger than 4KiB", file)
+		return "", fmt.Errorf("references the file %s, which is larger than 4KiB", file)
 	case text == "":
-		return "", fmt.Errorf("names the file %s, which is empty", file)
+		return "", fmt.Errorf("references the file %s, which is empty", file)
 	case !utf8.ValidString(text) || strings.Contains(text, "\x00"):
-		return "", fmt.Errorf("names the file %s, which is not UTF-8 text; save it as UTF-8", file)
+		return "", fmt.Errorf("references the file %s, which is not UTF-8 text; save it as UTF-8", file)
 	}
 	return text, nil
 }

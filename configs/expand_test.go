@@ -62,7 +62,7 @@ logs:
 		t.Errorf("written as\n%s\nit is read back as %+v, %v", written, back, err)
 	}
 	g, err := LoadGateway(write("gateway.yaml", `backends: [{server: "nats://probe:${file:password}@127.0.0.1:4223", region: us-east}]`))
-	if err == nil || !strings.Contains(err.Error(), "backends[0].server (line 1): names a file that can't be read") {
+	if err == nil || !strings.Contains(err.Error(), "backends[0].server (line 1): references a file that can't be read") {
 		t.Errorf("%+v, %v", g, err)
 	}
 	write("password", "secret\n")
@@ -71,7 +71,7 @@ logs:
 	}
 }
 
-// Each is one problem that names the field and line and reveals no secret.
+// Each case is one problem that names the field and line and reveals no secret.
 func TestInvalidReferencesAreReported(t *testing.T) {
 	t.Setenv("GEOMQ_TEST_EMPTY", "")
 	t.Setenv("GEOMQ_TEST_SECRET", "hunter2")
@@ -82,8 +82,8 @@ func TestInvalidReferencesAreReported(t *testing.T) {
 		}
 	}
 	for value, says := range map[string]string{
-		"${GEOMQ_TEST_UNSET}":                     "names the variable GEOMQ_TEST_UNSET, which is not set",
-		"${GEOMQ_TEST_EMPTY}":                     "names the variable GEOMQ_TEST_EMPTY, which is empty",
+		"${GEOMQ_TEST_UNSET}":                     "references the variable GEOMQ_TEST_UNSET, which is not set",
+		"${GEOMQ_TEST_EMPTY}":                     "references the variable GEOMQ_TEST_EMPTY, which is empty",
 		"${GEOMQ_TEST_SECRET}${GEOMQ_TEST_UNSET}": "not set",
 		"${GEOMQ_TEST_SECRET:-x}":                 "neither ${VARIABLE} nor ${file:PATH}",
 		"${GEOMQ_TEST_SECRET":                     "neither ${VARIABLE}",

@@ -74,7 +74,7 @@ func (l *Listen) fields() section {
 func (w *NodeGateway) fields() section {
 	return section{
 		{"elsewhere", flagOf(&w.Elsewhere), "", "Whether listen.gateway fails clients over to other regions while this one is unavailable."},
-		{"prefer", textsOf(&w.Prefer), "by round trip", "The order in which other regions are tried."},
+		{"prefer", textsOf(&w.Prefer), "by round-trip time", "The order in which other regions are tried."},
 		{"failback", textOf(&w.Failback), "", "auto: move clients back when this region is healthy again; manual: leave them."},
 		{"home_after", spanOf(&w.HomeAfter), "", "How long the region must be healthy before failback, 1s to 1h."},
 	}
@@ -157,8 +157,8 @@ func (l *Log) fields() section {
 		{"topics", textsOf(&l.Topics), "required", "Subjects that the log stores, such as orders.>; no two logs may overlap."},
 		{"aliases", aliasesOf(&l.Aliases), "none", "Additional stream names of the log, for applications that choose their own. Each is a name, or {name: NAME, topics: [...]} for some of the log's topics."},
 		{"regions", textsOf(&l.Regions), "all regions", "The regions that hold the log. Others receive none of it, regardless of their configuration."},
-		{"mode", textOf(&l.Mode), "async with broker.nodes, sync with 3 brokers or more, else single", "single: one broker stores a message; multi-master: the same, with queues spread across brokers; async: a master with asynchronous slaves; sync: a quorum of 3 or 5 brokers."},
-		{"copies", integerOf(&l.Copies), "5 with 5 brokers or more, else 3", "For mode sync: the replication factor, 3 or 5. With more brokers than that, each holds some of the queues."},
+		{"mode", textOf(&l.Mode), "async with broker.nodes, sync with 3 brokers or more, otherwise single", "single: one broker stores a message; multi-master: the same, with queues spread across brokers; async: a master with asynchronous slaves; sync: a quorum of 3 or 5 brokers."},
+		{"copies", integerOf(&l.Copies), "5 with 5 brokers or more, otherwise 3", "For mode sync: the replication factor, 3 or 5. With more brokers than that, each holds some of the queues."},
 		{"flush", textOf(&l.Flush), string(FlushAsync), "async: acknowledge from the page cache; sync: after fsync."},
 		{"retention", l.Retention.fields(), "", ""},
 		{"dedupe_window", positiveSpanOf(&l.DedupeWindow), "2m, or retention.max_age if less", "How long message ids are remembered, 100ms to 24h."},

@@ -95,7 +95,7 @@ func (g *Gateway) fields() section {
 		{"advertise", textsOf(&g.Advertise), "none", "host:port of this and other gateways, announced to clients; with two, clients reconnect without delay."},
 		{"insecure", flagOf(&g.Insecure), "", "Allow plaintext clients on non-loopback listeners."},
 		{"region", textOf(&g.Region), "none", "The gateway's own region, whose backends come first."},
-		{"prefer", textsOf(&g.Prefer), "by round trip", "The order in which other regions are tried."},
+		{"prefer", textsOf(&g.Prefer), "by round-trip time", "The order in which other regions are tried."},
 		{"failback", textOf(&g.Failback), "", "auto: move clients back to a preferred region that is healthy again; manual: leave them."},
 		{"home_after", spanOf(&g.HomeAfter), "", "How long a region must be healthy before failback, 1s to 1h."},
 		{"dead_after", spanOf(&g.DeadAfter), "", "How long a backend must be unresponsive to be declared dead, 200ms to 1m."},
@@ -115,9 +115,9 @@ func (t *GatewayTLS) fields() section {
 		{"key", textOf(&t.Key), "none", "Key file of cert."},
 		{"client_ca", textOf(&t.ClientCA), "none", "File of the CAs that must sign client certificates."},
 		{"handshake_first", flagOf(&t.HandshakeFirst), "", "TLS from the first byte, as used by servers with handshake_first: true."},
-		{"backend_ca", textOf(&t.BackendCA), "GEOMQ_CA, else the system's", "File of CAs of backends and of the nodes in join."},
-		{"backend_cert", textOf(&t.BackendCert), "GEOMQ_CERT, else none", "Client certificate file presented to them."},
-		{"backend_key", textOf(&t.BackendKey), "GEOMQ_KEY, else none", "Key file of backend_cert."},
+		{"backend_ca", textOf(&t.BackendCA), "GEOMQ_CA, otherwise the system CAs", "File of CAs of backends and of the nodes in join."},
+		{"backend_cert", textOf(&t.BackendCert), "GEOMQ_CERT, if set", "Client certificate file presented to backends and nodes."},
+		{"backend_key", textOf(&t.BackendKey), "GEOMQ_KEY, if set", "Key file of backend_cert."},
 	}
 }
 
@@ -142,7 +142,7 @@ func (v backends) decode(d *decoder, path string, n *yaml.Node) {
 		return
 	}
 	if len(n.Content) > maxBackends {
-		d.fail(path, "names %d backends, the limit is %d", len(n.Content), maxBackends)
+		d.fail(path, "lists %d backends, the limit is %d", len(n.Content), maxBackends)
 		return
 	}
 	*v.at = make([]Backend, len(n.Content))

@@ -9,7 +9,7 @@ import (
 	"geomq/geo"
 )
 
-func TestTheGatewayExampleLoads(t *testing.T) {
+func TestGatewayExampleLoads(t *testing.T) {
 	g, err := LoadGateway("examples/gateway.yaml")
 	if err != nil {
 		t.Fatal(err)

@@ -24,13 +24,13 @@ func (k GossipKey) Bytes() ([]byte, error) {
 	}
 	raw, err := base64.StdEncoding.Strict().DecodeString(string(k))
 	if err != nil {
-		return nil, fmt.Errorf("%w: it is not base64; make one with: head -c 32 /dev/urandom | base64", ErrGossipKey)
+		return nil, fmt.Errorf("%w: it is not base64; generate one with: head -c 32 /dev/urandom | base64", ErrGossipKey)
 	}
 	switch len(raw) {
 	case 16, 24, 32:
 		return raw, nil
 	}
-	return nil, fmt.Errorf("%w: it has %d bytes, not 16, 24 or 32; make one with: head -c 32 /dev/urandom | base64",
+	return nil, fmt.Errorf("%w: it has %d bytes, not 16, 24 or 32; generate one with: head -c 32 /dev/urandom | base64",
 		ErrGossipKey, len(raw))
 }
 
@@ -69,7 +69,7 @@ func keyIn(text string) (GossipKey, error) {
 		}
 	}
 	if key == "" {
-		return "", fmt.Errorf("%w: the file holds none; make one with: head -c 32 /dev/urandom | base64", ErrGossipKey)
+		return "", fmt.Errorf("%w: the file contains no key; generate one with: head -c 32 /dev/urandom | base64", ErrGossipKey)
 	}
 	_, err := key.Bytes()
 	return key, err

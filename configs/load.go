@@ -141,7 +141,7 @@ func readKey(path string) (GossipKey, error) {
 	data, err := readFile(path, maxSecret+1)
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return "", fmt.Errorf("can't be read: %w; give the file to the user who runs geomq, e.g. chown geomq %s", err, path)
+		return "", fmt.Errorf("can't be read: %w; change its owner to the user who runs geomq, e.g. chown geomq %s", err, path)
 	case err != nil:
 		return "", fmt.Errorf("can't be read: %w", err)
 	case len(data) > maxSecret:

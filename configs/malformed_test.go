@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// No file within the 1 MiB limit may take more than seconds or quadratic memory.
+// Any file within the 1 MiB limit must be parsed in seconds and without quadratic memory use.
 func TestHostileFilesAreRefusedQuickly(t *testing.T) {
 	half := maxFile / 8 // large enough to show quadratic cost, and fast with -race
 	for name, file := range map[string]string{
-		"regions times logs":   good + "regions: [us-east" + strings.Repeat(",a", half/2) + "]\nlogs: [" + strings.Repeat("{},", half/3) + "]\n",
-		"regions twice":        good + "regions: [us-east" + strings.Repeat(",a", half/2) + "]\nlogs: [{regions: [" + strings.Repeat("b,", half/2) + "]}]\n",
-		"regions of a log":     oneLog + "  regions: [" + strings.Repeat("b,", half) + "]\n",
-		"aliases of aliases":   "a: &a [x,x]\n" + strings.Repeat("b: &a [*a,*a,*a,*a,*a]\n", 100) + "logs: *a\n",
-		"an alias of itself":   "logs: &a [*a, *a]\n",
-		"unknown fields":       numbered("regionx%d: 1\n", 10_000),
-		"deep lists":           good + "logs: " + strings.Repeat("[", 9_000) + strings.Repeat("]", 9_000) + "\n",
-		"deeper than YAML may": good + "logs: " + strings.Repeat("[", 100_000) + "\n",
-		"one endless name":     "region: " + strings.Repeat("a", 7*half) + "\ndata: d\n",
+		"regions times logs":            good + "regions: [us-east" + strings.Repeat(",a", half/2) + "]\nlogs: [" + strings.Repeat("{},", half/3) + "]\n",
+		"regions twice":                 good + "regions: [us-east" + strings.Repeat(",a", half/2) + "]\nlogs: [{regions: [" + strings.Repeat("b,", half/2) + "]}]\n",
+		"regions of a log":              oneLog + "  regions: [" + strings.Repeat("b,", half) + "]\n",
+		"aliases of aliases":            "a: &a [x,x]\n" + strings.Repeat("b: &a [*a,*a,*a,*a,*a]\n", 100) + "logs: *a\n",
+		"an alias of itself":            "logs: &a [*a, *a]\n",
+		"unknown fields":                numbered("regionx%d: 1\n", 10_000),
+		"deep lists":                    good + "logs: " + strings.Repeat("[", 9_000) + strings.Repeat("]", 9_000) + "\n",
+		"nesting beyond the YAML limit": good + "logs: " + strings.Repeat("[", 100_000) + "\n",
+		"one overlong name":             "region: " + strings.Repeat("a", 7*half) + "\ndata: d\n",
 		"topics with wildcards": good + "logs: [{name: A, topics: [" + numbered("a.b%d.c,", 2_500) +
 			numbered("a.*.d%d,", 2_500) + "]}]\n",
 	} {

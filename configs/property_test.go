@@ -85,7 +85,7 @@ func TestUnits(t *testing.T) {
 	}
 }
 
-func TestMarshalReadsBackEqual(t *testing.T) {
+func TestMarshalRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := drawConfig(t)
 		data, err := c.Marshal()
@@ -103,7 +103,7 @@ func TestMarshalReadsBackEqual(t *testing.T) {
 	})
 }
 
-func TestMarshalLeavesItsConfigAlone(t *testing.T) {
+func TestMarshalDoesNotModifyConfig(t *testing.T) {
 	c := Defaults()
 	c.Region, c.Data, c.Logs = "us-east", "d", []Log{{Name: "A", Topics: []geo.Topic{"a"}}}
 	if _, err := c.Marshal(); err != nil {
@@ -162,8 +162,8 @@ func drawVia(t *rapid.T, c *Config) map[geo.Region]string {
 	}
 	via := map[geo.Region]string{}
 	for _, r := range c.Regions {
-		if r != c.Region && rapid.Bool().Draw(t, "by detour") {
-			via[r] = rapid.SampledFrom([]string{"tunnel:1", "10.0.0.9:4222", "[2001:db8::1]:4222"}).Draw(t, "detour")
+		if r != c.Region && rapid.Bool().Draw(t, "by override") {
+			via[r] = rapid.SampledFrom([]string{"tunnel:1", "10.0.0.9:4222", "[2001:db8::1]:4222"}).Draw(t, "override")
 		}
 	}
 	return via
@@ -215,8 +215,8 @@ func parseable[T ~string](all []T, parse func(string) (T, error)) bool {
 	return true
 }
 
-// The tree must find exactly what comparing every pair finds.
-func TestTheTopicTreeAgreesWithComparingPairs(t *testing.T) {
+// The tree must find the same overlaps as a pairwise comparison.
+func TestTopicTreeMatchesPairwiseComparison(t *testing.T) {
 	token := rapid.SampledFrom([]string{"a", "b", "*"})
 	topic := rapid.Custom(func(t *rapid.T) geo.Topic {
 		tokens := append([]string{rapid.SampledFrom([]string{"a", "b"}).Draw(t, "first")}, rapid.SliceOfN(token, 0, 3).Draw(t, "tokens")...)

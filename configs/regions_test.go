@@ -48,6 +48,6 @@ func TestWithRegions(t *testing.T) {
 	}
 	same := c.WithRegions(c.Regions, func(geo.LogName, geo.Region) bool { return false })
 	if !reflect.DeepEqual(*same, c) {
-		t.Errorf("the same regions make %+v\nof %+v", *same, c)
+		t.Errorf("unchanged regions: got %+v\nwant %+v", *same, c)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestSecretsNamesTheirFiles(t *testing.T) {
+func TestSecretsListsSecretFiles(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string) string {
 		path := filepath.Join(dir, name)
@@ -26,7 +26,7 @@ func TestSecretsNamesTheirFiles(t *testing.T) {
 	t.Chdir(filepath.Dir(dir))
 	near := filepath.Base(dir)
 	if got := Secrets(filepath.Join(near, "geomq.yaml")); got[0] != filepath.Join(near, "hook") {
-		t.Errorf("by a path that is not absolute: %q", got)
+		t.Errorf("with a relative path: %q", got)
 	}
 	open := write("open.yaml", "region: us-east\ndata: d\ngossip: {key: "+key+"}\n")
 	if got := Secrets(open); !slices.Equal(got, []string{open}) {

@@ -9,20 +9,20 @@ import (
 )
 
 // A renamed field would otherwise no longer be compared.
-func TestAgreedFieldsExist(t *testing.T) {
+func TestSharedFieldsExist(t *testing.T) {
 	known := map[string]bool{}
 	for _, f := range Reference() {
 		known[f.Path] = true
 	}
 	for path := range agreed {
 		if !known[path] {
-			t.Errorf("%s is no field", path)
+			t.Errorf("%s is not a field", path)
 		}
 	}
 }
 
 // SharedSettings omits per-node settings and secrets, and normalizes equivalent values.
-func TestAgreedSettings(t *testing.T) {
+func TestSharedSettings(t *testing.T) {
 	logs := "logs:\n- {name: ORDERS, topics: [b.>, a.>], retention: {max_age: 24h}}\n- {name: B, topics: [c], regions: [us-east]}\n"
 	c := parsed(t, "region: us-east\ndata: d\nregions: [us-east, eu-west]\ngossip: {key: MDEyMzQ1Njc4OWFiY2RlZg==}\n"+logs)
 	got := map[string]Setting{}
@@ -50,7 +50,7 @@ func TestAgreedSettings(t *testing.T) {
 	}
 }
 
-func TestChangesAreNamed(t *testing.T) {
+func TestChangesListsChangedFields(t *testing.T) {
 	before := parsed(t, "region: us-east\ndata: d\ndisk: {stop_replicas: 12}\nlogs:\n- {name: A, topics: [a]}\n- {name: B, topics: [b]}\n")
 	now := parsed(t, "region: us-east\ndata: d\ngossip: {key: MDEyMzQ1Njc4OWFiY2RlZg==}\nlogs:\n- {name: C, topics: [c]}\n- {name: B, topics: [b, d]}\n")
 	want := []string{"gossip.key", "disk.stop_replicas", "logs[C]", "logs[B].topics", "logs[A]"}

@@ -28,7 +28,7 @@ var typos = []typo{
 	{regexp.MustCompile(`^\s*[–—]`), "begins with a typographic dash; list items begin with a hyphen, \"- \""},
 	{regexp.MustCompile(`[\[{,]\s*(\w+:\s*)?[^"'\s,]*\$\{`), `has ${…} inside brackets or braces, where it must be quoted: "${NAME}"`},
 	{regexp.MustCompile(`^\s*-\w+:`), "needs a space after the hyphen"},
-	{regexp.MustCompile(`^\s*(- )?\w+\s*=`), "has = where YAML has a colon and a space: \"region: us-east\""},
+	{regexp.MustCompile(`^\s*(- )?\w+\s*=`), "uses = instead of a colon and a space; write e.g. \"region: us-east\""},
 	{regexp.MustCompile(`^\s*(- )?\w+:[^\s/]`), "needs a space after the colon"},
 	{regexp.MustCompile(`[:\[,-] *[*&%@` + "`" + `!]`), "has a value that begins with a YAML special character; put the value in quotes"},
 	{regexp.MustCompile(`"[^"]*\\[^"]*"`), "has a backslash inside double quotes, where it is an escape; use single quotes"},
@@ -108,7 +108,7 @@ func (c *Config) checkTypos(d *decoder) {
 	var found Problems
 	if _, err := os.Stat(c.Data); errors.Is(err, fs.ErrNotExist) { // an existing directory is intentional
 		if name := variable.FindString(c.Data); name != "" {
-			found.add("data", "names the variable %s, which is not expanded without braces; write ${%s}", name, name[1:])
+			found.add("data", "references the variable %s, which is not expanded without braces; write ${%s}", name, name[1:])
 		}
 		found.addTypo("data", c.Data)
 	}

@@ -133,7 +133,7 @@ func TestNodesWithUsersNeedAKey(t *testing.T) {
 	}
 }
 
-func TestUsersSettingDependsOnlyOnMeaning(t *testing.T) {
+func TestUsersSettingIgnoresFormattingAndOrder(t *testing.T) {
 	const base = "users: [{name: a, certificate: CN=a}, {name: b, certificate: CN=b, team: t}]\nteams: [{name: t, read: [X, Y]}]\n"
 	setting := func(old, new string) Setting {
 		t.Helper()

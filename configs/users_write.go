@@ -23,12 +23,12 @@ func ChangeUsers(path string, change func(*users.Directory) (*users.Directory, e
 	}
 	release, err := lockDir(filepath.Dir(path))
 	if err != nil {
-		return fmt.Errorf("change the users: %w", err)
+		return fmt.Errorf("update the users file: %w", err)
 	}
 	defer release()
 	old, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("change the users: %w", err)
+		return fmt.Errorf("update the users file: %w", err)
 	}
 	var before *users.Directory
 	if len(old) > 0 {
@@ -42,7 +42,7 @@ func ChangeUsers(path string, change func(*users.Directory) (*users.Directory, e
 	}
 	text, err := rewritten(old, after)
 	if err != nil {
-		return fmt.Errorf("change the users: %w", err)
+		return fmt.Errorf("update the users file: %w", err)
 	}
 	return replaceFile(path, text)
 }
@@ -71,7 +71,7 @@ func replaceFile(path string, text []byte) error {
 	}
 	file, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 	if err != nil {
-		return fmt.Errorf("change the users: %w", err)
+		return fmt.Errorf("update the users file: %w", err)
 	}
 	defer os.Remove(file.Name()) // already renamed on success
 	_, err = file.Write(text)
@@ -83,7 +83,7 @@ func replaceFile(path string, text []byte) error {
 		err = os.Rename(file.Name(), path)
 	}
 	if err != nil {
-		return fmt.Errorf("change the users: %w", err)
+		return fmt.Errorf("update the users file: %w", err)
 	}
 	return nil
 }

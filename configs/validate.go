@@ -49,7 +49,7 @@ func (c *Config) Validate() Problems {
 	c.Gossip.validate(&ps, c.Listen)
 	if c.UsersFile != "" && c.Gossip.Key == "" && c.Gossip.KeyFile == "" {
 		ps.add("gossip.key", "is required with a users_file: nodes authenticate with it, and without it anyone could impersonate a node; "+
-			"make one with: head -c 32 /dev/urandom | base64")
+			"generate one with: head -c 32 /dev/urandom | base64")
 	}
 	c.Broker.validate(&ps)
 	c.validateGateway(&ps)
@@ -89,7 +89,7 @@ func (c *Config) validateNames(ps *Problems) {
 
 func (c *Config) validateRegions(ps *Problems) {
 	if len(c.Regions) > maxRegions {
-		ps.add("regions", "names %d regions, the limit is %d", len(c.Regions), maxRegions)
+		ps.add("regions", "lists %d regions, the limit is %d", len(c.Regions), maxRegions)
 		return
 	}
 	if c.Region != "" && c.Role != RoleWitness && !slices.Contains(c.Regions, c.Region) {

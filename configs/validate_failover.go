@@ -26,7 +26,7 @@ func (f *Failover) validate(ps *Problems) {
 func (c *Config) validateWitnesses(ps *Problems) {
 	checkEnum(ps, "role", c.Role, RoleRegion, RoleWitness)
 	if len(c.Witnesses) > maxWitnesses {
-		ps.add("witnesses", "names %d witnesses, the limit is %d", len(c.Witnesses), maxWitnesses)
+		ps.add("witnesses", "lists %d witnesses, the limit is %d", len(c.Witnesses), maxWitnesses)
 		return
 	}
 	for i, w := range c.Witnesses {

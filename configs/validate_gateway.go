@@ -125,7 +125,7 @@ func (g *Gateway) validateBackends(ps *Problems) {
 		}
 	}
 	if len(g.Backends) > maxBackends {
-		ps.add("backends", "names %d backends, the limit is %d", len(g.Backends), maxBackends)
+		ps.add("backends", "lists %d backends, the limit is %d", len(g.Backends), maxBackends)
 		return
 	}
 	names := map[string]int{}

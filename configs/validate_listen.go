@@ -118,7 +118,7 @@ func (g *Gossip) validate(ps *Problems, l Listen) {
 	}
 	if g.Key == "" && g.KeyFile == "" && !l.onLoopback() {
 		ps.add("gossip.key", "is required, because the node listens beyond loopback; "+
-			"make one with: head -c 32 /dev/urandom | base64 (or name a gossip.key_file)")
+			"generate one with: head -c 32 /dev/urandom | base64 (or name a gossip.key_file)")
 	}
 	if _, err := g.Key.Bytes(); err != nil {
 		ps.add("gossip.key", "%v", err)

@@ -30,7 +30,7 @@ func (c *Config) validateLogs(ps *Problems) {
 	c.validateAliases(ps)
 }
 
-func tooManyLogs(n int) string { return fmt.Sprintf("names %d logs, the limit is %d", n, maxLogs) }
+func tooManyLogs(n int) string { return fmt.Sprintf("lists %d logs, the limit is %d", n, maxLogs) }
 
 // validateName adds l to the names seen. Case is ignored, because stream names
 // become file names, and not every file system tells "Orders" from "ORDERS".
@@ -57,7 +57,7 @@ func (c *Config) validateLogRegions(ps *Problems, at string, l *Log) {
 		return // errors are reported for the top-level list
 	}
 	if len(l.Regions) > maxRegions {
-		ps.add(at, "names %d regions, the deployment has %d", len(l.Regions), len(c.Regions))
+		ps.add(at, "lists %d regions, the deployment has %d", len(l.Regions), len(c.Regions))
 		return
 	}
 	if len(l.Regions) == 0 {
@@ -102,7 +102,7 @@ func (c *Config) validateMode(ps *Problems, at string, l *Log) {
 func (c *Config) validateCopies(ps *Problems, at string, l *Log) {
 	switch {
 	case l.Copies != 0 && l.Copies != syncBrokers && l.Copies != maxCopies:
-		ps.add(at, "%d is not possible: %d survive the loss of one broker, %d of two", l.Copies, syncBrokers, maxCopies)
+		ps.add(at, "%d is not supported; use %d to tolerate one broker failure, or %d to tolerate two", l.Copies, syncBrokers, maxCopies)
 	case l.Mode == ModeSync && l.Copies > c.Broker.Brokers && c.Broker.Brokers > 1:
 		ps.add(at, "is %d, but the region has %d brokers; add some, or use %d", l.Copies, c.Broker.Brokers, syncBrokers)
 	}

@@ -24,9 +24,9 @@ func (c *Config) validateNodes(ps *Problems) {
 	}
 	switch {
 	case len(b.Nodes) == 1:
-		ps.add("broker.nodes", "names one node; name the region's others too, or leave it out")
+		ps.add("broker.nodes", "lists only one node; add the region's other nodes, or leave it out")
 	case len(b.Nodes) > maxNodes:
-		ps.add("broker.nodes", "names %d nodes, the limit is %d", len(b.Nodes), maxNodes)
+		ps.add("broker.nodes", "lists %d nodes, the limit is %d", len(b.Nodes), maxNodes)
 		return
 	case !slices.Contains(b.Nodes, c.Node):
 		ps.add("broker.nodes", "does not include this node, %s; give every node of the region the same list, and each its own name in node", quote(c.Node))
@@ -38,7 +38,7 @@ func (c *Config) validateNodes(ps *Problems) {
 		ps.add("broker.brokers", "is %d, a cluster, but each of broker.nodes has a broker of its own; leave brokers and routes out", b.Brokers)
 	}
 	if n := len(c.Logs); n > maxAsyncLogs {
-		ps.add("logs", "names %d logs, the limit is %d in a region with broker.nodes", n, maxAsyncLogs)
+		ps.add("logs", "lists %d logs, the limit is %d in a region with broker.nodes", n, maxAsyncLogs)
 	}
 	for i, name := range b.Nodes {
 		c.validateNodeName(ps, index("broker.nodes", i), name)

@@ -25,7 +25,7 @@ func (v text[T]) decode(d *decoder, path string, n *yaml.Node) {
 	case n.Kind != yaml.ScalarNode:
 		d.fail(path, "is %s, not text", kindOf(n))
 	case n.ShortTag() != "!!str":
-		d.fail(path, "is %s, not text; put it in quotes if it is meant as written", kindOf(n))
+		d.fail(path, "is %s, not text; put it in quotes to use it as a string", kindOf(n))
 	case n.Value == "":
 		d.fail(path, "is empty; give it a value or leave the field out")
 	default:

@@ -19,7 +19,7 @@ func (v addressOverrides) decode(d *decoder, path string, n *yaml.Node) {
 		return
 	}
 	if len(n.Content)/2 > maxRegions {
-		d.fail(path, "names %d regions, the limit is %d", len(n.Content)/2, maxRegions)
+		d.fail(path, "lists %d regions, the limit is %d", len(n.Content)/2, maxRegions)
 		return
 	}
 	*v.at = make(map[geo.Region]string, len(n.Content)/2)
@@ -30,7 +30,7 @@ func (v addressOverrides) decode(d *decoder, path string, n *yaml.Node) {
 		line, twice := first[key.Value]
 		switch {
 		case key.Kind != yaml.ScalarNode || key.ShortTag() != "!!str":
-			d.report(at, key.Line, "the region is %s, not text; put it in quotes if it is meant as written", kindOfKey(key))
+			d.report(at, key.Line, "the region is %s, not text; put it in quotes to use it as a string", kindOfKey(key))
 			continue
 		case twice:
 			d.report(at, key.Line, "is a duplicate, first defined in line %d; keep one", line)

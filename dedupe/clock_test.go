@@ -13,7 +13,7 @@ func TestClockSkewIgnoresBacklogs(t *testing.T) {
 	type span struct {
 		off   time.Duration // skew of the origin's clock, as seen locally
 		late  time.Duration // how long ago its first entry was stored
-		lasts time.Duration // in the origin's time
+		lasts time.Duration // duration by the origin's clock
 		pace  int           // origin time delivered per unit of local time
 	}
 	live := func(off time.Duration) span { return span{off: off, lasts: 3 * time.Minute, pace: 1} }
@@ -25,11 +25,11 @@ func TestClockSkewIgnoresBacklogs(t *testing.T) {
 		"fast":                            {[]span{live(fast)}, fast},
 		"slow":                            {[]span{live(time.Hour)}, time.Hour},
 		"set an hour back":                {[]span{live(fast), live(0)}, 0},
-		"set an hour on":                  {[]span{live(0), live(fast)}, fast},
-		"away, and its last seconds come": {[]span{live(fast), {fast, late, 3 * time.Second, 100}}, fast},
-		"away, and two hours come":        {[]span{live(fast), {fast, late, late - time.Minute, 100}}, fast},
-		"away, and well again":            {[]span{live(fast), {fast, late, late, 100}, live(0)}, 0},
-		"two hours come with a pause": {[]span{
+		"set an hour forward":             {[]span{live(0), live(fast)}, fast},
+		"outage, then a short backlog":    {[]span{live(fast), {fast, late, 3 * time.Second, 100}}, fast},
+		"outage, then a two-hour backlog": {[]span{live(fast), {fast, late, late - time.Minute, 100}}, fast},
+		"outage, then recovery":           {[]span{live(fast), {fast, late, late, 100}, live(0)}, 0},
+		"two-hour backlog with a pause": {[]span{
 			live(fast), {fast, late, time.Minute, 100}, {fast, late + time.Hour, time.Minute, 100},
 		}, fast},
 	} {
@@ -58,7 +58,7 @@ func TestPlainKeyDuplicateAfterTwoHours(t *testing.T) {
 		t.Skip("-short: a single goroutine has no races")
 	}
 	const (
-		many = 20_000 // in two hours
+		many = 20_000 // keys stored in two hours
 		lost = many / 24
 	)
 	for _, c := range []struct {

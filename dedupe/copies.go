@@ -13,7 +13,7 @@ import (
 //
 // The zero value is ready to use. It is not safe for concurrent use.
 type Copies struct {
-	wanted map[string][]original // by key
+	wanted map[string][]original // keyed by key
 }
 
 // original is an entry whose duplicates are wanted.

@@ -17,7 +17,7 @@ func message(offset geo.Offset, id, subject, body string) *entry.Entry {
 	return e
 }
 
-func TestCopiesAreTheSameMessage(t *testing.T) {
+func TestCopiesMatchByIDAndContent(t *testing.T) {
 	var copies Copies
 	for _, e := range []*entry.Entry{
 		message(1, "a", "orders.created", "x"), message(2, "b", "orders.created", "x"), message(3, "a", "orders.created", "y"), message(4, "a", "orders.created", "x"),
@@ -46,9 +46,9 @@ func TestCopiesAreTheSameMessage(t *testing.T) {
 		}
 	}
 	if copies.Done() {
-		t.Error("nobody wants b any more")
+		t.Error("Done is true while b is still wanted")
 	}
 	if copies.Find(message(12, "b", "orders.created", "x")); !copies.Done() {
-		t.Error("something is still wanted")
+		t.Error("Done is false, want true")
 	}
 }

@@ -69,11 +69,11 @@ type Finding struct {
 // A Horizon is not safe for concurrent use.
 type Horizon struct {
 	cfg    HorizonConfig
-	logs   []geo.CommitLog // by number
+	logs   []geo.CommitLog // indexed by log number
 	number map[geo.CommitLog]int
-	trails []Trail // by number
+	trails []Trail // indexed by log number
 	memory map[slice]*keys
-	clocks []Clock // by number
+	clocks []Clock // indexed by log number
 	// compared means that clock skew has been estimated from the logs. comparing means that the samples are being read.
 	compared, comparing bool
 	// recalling holds the slices being reloaded. They are unusable until complete.

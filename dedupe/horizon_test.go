@@ -163,7 +163,7 @@ func TestUUIDDuplicateAfterTwoHours(t *testing.T) {
 	}
 }
 
-// Such keys are compared within Spread of the origin's time.
+// Keys without a timestamp are compared within Spread of the origin's time.
 func TestKeysWithoutATime(t *testing.T) {
 	s := newTestReader(HorizonConfig{Spread: 10 * time.Minute})
 	for i, step := range []struct {
@@ -227,7 +227,7 @@ func TestOverfullSliceIsReportedAsUnsure(t *testing.T) {
 	}
 }
 
-func TestATrailStaysSmallAndLeavesNothingOut(t *testing.T) {
+func TestTrailIsBoundedAndComplete(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var trail Trail
 		at := map[geo.Offset]slice{}

@@ -40,7 +40,7 @@ func busy(log geo.CommitLog, offset geo.Offset) Copy {
 
 // Three regions each store 2,000 messages per second with plain ids. The unreplicated tail of us-east arrives two hours
 // later.
-func TestSlowPlainKeysOfTwoHours(t *testing.T) {
+func TestSlowPlainKeysAreDeduplicatedAfterTwoHours(t *testing.T) {
 	heap := func() uint64 {
 		runtime.GC()
 		var m runtime.MemStats

@@ -48,9 +48,9 @@ func TestRecentClassifiesEntries(t *testing.T) {
 		{item(12, "a", "1"), Repeat},
 		{item(13, "", "3"), Fresh},
 		{item(14, "", "3"), Fresh}, // without a key nothing is a repeat
-		{item(15, "", "3"), Fresh}, // pushes 11 out
+		{item(15, "", "3"), Fresh}, // evicts 11
 		{item(11, "a", "1"), Forgotten},
-		{item(16, "", "3"), Fresh}, // pushes 12 out, and with it the key
+		{item(16, "", "3"), Fresh}, // evicts 12 and its key
 		{item(17, "a", "1"), Fresh},
 	} {
 		if got := judge(r, step.e); got != step.want {
@@ -59,8 +59,8 @@ func TestRecentClassifiesEntries(t *testing.T) {
 	}
 }
 
-// TestAgainstAnOracle compares a Recent with a full history of the log.
-func TestAgainstAnOracle(t *testing.T) {
+// TestRecentMatchesOracle compares a Recent with a full history of the log.
+func TestRecentMatchesOracle(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		size := rapid.IntRange(1, 20).Draw(t, "size")
 		r, history := NewRecent(0, size), []*entry.Entry{nil}

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrTrail means that the argument of ParseTrail is malformed.
-var ErrTrail = errors.New("not a trail")
+var ErrTrail = errors.New("invalid trail")
 
 const (
 	// spanSize is the number of offsets in each of a Trail's newest steps.
@@ -192,7 +192,7 @@ func parseTimes(text string) (geo.Ranges, error) {
 		from, fromErr := strconv.ParseUint(first, 10, 63)
 		to, toErr := strconv.ParseUint(last, 10, 63)
 		if fromErr != nil || toErr != nil || to < from {
-			return nil, fmt.Errorf("%w: %q is not from-to", ErrTrail, part)
+			return nil, fmt.Errorf("%w: invalid range %q, want FROM-TO", ErrTrail, part)
 		}
 		times = times.Add(geo.Range{First: geo.Offset(from), Last: geo.Offset(to)})
 	}

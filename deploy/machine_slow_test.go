@@ -107,7 +107,7 @@ func (m *machine) journal() string {
 	return out
 }
 
-// needs skips a test where tools are missing that .ci/full installs.
+// needs skips the test if a tool is missing. .ci/full installs them all.
 func needs(t *testing.T, tools ...string) {
 	t.Helper()
 	if os.Geteuid() != 0 {

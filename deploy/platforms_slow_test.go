@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// crossBuild compiles a package with the flags of deploy/release, whose results the build cache then has.
+// crossBuild compiles a package with the flags of deploy/release, so that both share the build cache.
 func crossBuild(platform, pkg string) (string, error) {
 	system, arch, _ := strings.Cut(platform, "_")
 	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-o", os.DevNull, pkg)

@@ -26,7 +26,7 @@ import (
 // releaseEnv names the directory that deploy/release wrote.
 const releaseEnv = "GEOMQ_RELEASE"
 
-// platforms are those for which a release has a program.
+// platforms lists the platforms that have a release binary.
 var platforms = []string{"linux_amd64", "linux_arm64", "darwin_amd64", "darwin_arm64"}
 
 // released returns the only release file that matches pattern.
@@ -45,7 +45,7 @@ func released(t *testing.T, pattern string) string {
 
 // The checksums must cover every file, each archive must match its platform, the native binary must work, and the SBOM
 // must list its modules.
-func TestSlowTheArchives(t *testing.T) {
+func TestSlowReleaseArchives(t *testing.T) {
 	dir, to := filepath.Dir(released(t, "checksums.txt")), t.TempDir()
 	files, err := os.ReadDir(dir)
 	if checked := command(t, "sh", "-c", `cd "$0" && sha256sum -c checksums.txt`, dir); err != nil || strings.Count(checked, ": OK") != len(files)-1 {
@@ -205,7 +205,7 @@ func TestSlowRPMPackage(t *testing.T) {
 	}
 
 	rpm("-U", later(t, root))
-	checkSystemctl("daemon-reload\nis-active --quiet geomq\ndaemon-reload") // the node runs on
+	checkSystemctl("daemon-reload\nis-active --quiet geomq\ndaemon-reload") // the node keeps running
 	kept("/etc/geomq/geomq.yaml")
 	in("grep -q '# Each log' /etc/geomq/geomq.yaml.rpmnew")
 
@@ -236,7 +236,7 @@ func later(t *testing.T, root string) (pkg string) {
 }
 
 // The image must run with its own entrypoint, as non-root, with its data in /data.
-func TestSlowTheImage(t *testing.T) {
+func TestSlowImageRunsAsNonRoot(t *testing.T) {
 	needs(t, "buildah")
 	image, dir := released(t, "geomq_*_image.tar"), t.TempDir()
 	buildah := func(args ...string) *exec.Cmd {

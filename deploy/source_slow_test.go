@@ -48,7 +48,7 @@ func main() {
 
 // The test installs geomq from a clone, builds a third-party module that gets the client from the same address, and
 // publishes with it.
-func TestSlowFromAGitAddress(t *testing.T) {
+func TestSlowInstallFromGitURL(t *testing.T) {
 	dir := t.TempDir()
 	repository := filepath.Join(dir, "geomq")
 	command(t, "git", "clone", "--quiet", "--bare", "..", repository+".git")

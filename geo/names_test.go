@@ -86,7 +86,7 @@ func TestParseTopic(t *testing.T) {
 	}
 }
 
-func TestOverlapsOfTopics(t *testing.T) {
+func TestTopicOverlaps(t *testing.T) {
 	for _, c := range []struct {
 		a, b string
 		want bool

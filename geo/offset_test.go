@@ -73,7 +73,7 @@ func TestEpochTables(t *testing.T) {
 	}
 }
 
-func TestGenerations(t *testing.T) {
+func TestEpochGenerations(t *testing.T) {
 	table, err := ParseEpochs("1:0:1,2:10:11:1:0:1,7:20:500,8:510:511:3:2:1")
 	if err != nil || table.Generation() != 3 || len(table.Skipped()) != 1 {
 		t.Fatalf("%v, %v: generation %d, skipped %v", table, err, table.Generation(), table.Skipped())

@@ -21,7 +21,7 @@ type batch struct {
 	unpacker Unpacker
 	work     Action
 	entries  []entry.Entry
-	digests  []entry.Digest // of entries
+	digests  []entry.Digest // one digest per entry
 	fresh    []entry.Entry  // the entries that the replica does not have yet
 	more     bool
 	err      *Failed

@@ -206,8 +206,8 @@ func (l *Link) inspect(ctx context.Context) (Replica, ReplicaState, error) {
 // attempts records how a holder responded to earlier sessions.
 type attempts struct {
 	unanswered int           // consecutive attempts without a Welcome
-	handshake  time.Duration // of the last Welcome; zero if there was none
-	pace       pace          // of the path
+	handshake  time.Duration // duration of the last handshake; zero if there was none
+	pace       pace          // the path's pace
 }
 
 func (l *Link) attemptsFor(holder geo.Region) *attempts {

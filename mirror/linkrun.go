@@ -35,7 +35,7 @@ type linkRun struct {
 	group      sync.WaitGroup
 	unanswered map[geo.Region]int // consecutive unanswered queries
 
-	path       *path              // of the current session; nil between sessions
+	path       *path              // current session's path; nil between sessions
 	opened     time.Time          // time of admission; set by the session, read by the loop between sessions
 	stop       context.CancelFunc // ends the current session
 	leaving    holders.Reason
@@ -44,7 +44,7 @@ type linkRun struct {
 	lastLogged string // holder and cause that were logged last
 	haltReason End    // the reason for the halt, if halted
 	reached    time.Time
-	ahead      time.Time // since when the origin reports an end before the replica's; otherwise zero
+	ahead      time.Time // when the origin began to report an end before the replica's, or zero
 	before     uint64    // switches of earlier runs
 }
 

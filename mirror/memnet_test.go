@@ -36,10 +36,10 @@ const (
 	pass fault = iota
 	drop
 	repeat
-	swap // with the next message
+	swap // swapped with the next message
 	flip
 	truncate
-	late // by 100 ms, along with all later messages
+	late // delayed by 100 ms, along with all later messages
 	cutOff
 	replay // another session's frame comes before it
 	faults

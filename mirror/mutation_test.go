@@ -11,7 +11,7 @@ import (
 // mutant is a deliberate bug, and the package whose tests must detect it.
 type mutant struct {
 	name     string
-	file     string // from the module's root
+	file     string // relative to the module root
 	old, new string
 	pkg      string
 	by       string // the test that detects it, without "Test"; empty runs all tests

@@ -37,7 +37,7 @@ type Source struct {
 	completeAt  time.Duration // when the log was last seen to contain everything sent
 	recheck     bool          // skipped offsets were found during a Look, so another is needed to explain them
 	checkingGap bool          // the Look in flight started after the skipped offsets were found
-	gapChecked  bool          // that Look has been answered
+	gapChecked  bool          // whether that Look has been answered
 
 	known           holes
 	unsentDeletions []geo.Deletion // deletions not yet sent

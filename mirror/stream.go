@@ -111,7 +111,7 @@ func newStreamDecoder() *zstd.Decoder {
 // never returned to the pool.
 type packStream struct {
 	codec    Codec        // as requested: zstdStream or zstdStrong
-	from     *encoderPool // the pool of encoder
+	from     *encoderPool // the pool that encoder came from
 	encoder  *zstd.Encoder
 	splitter shapes.Splitter
 	out      bytes.Buffer

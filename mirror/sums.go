@@ -18,7 +18,7 @@ const maxSums = 1 << 14
 type blockSums struct {
 	mu      sync.Mutex
 	block   geo.Block
-	digests []entry.Digest // of the block's first offsets; nil if some were missed
+	digests []entry.Digest // digests of the block's first offsets; nil if some were missed
 	done    map[geo.Block]entry.Digest
 }
 

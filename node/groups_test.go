@@ -27,7 +27,7 @@ var threeRegions = []geo.Region{"us-east", "eu-west", "ap-south"}
 // work records the regions in which each message was processed.
 type work struct {
 	mu   sync.Mutex
-	done map[string][]geo.Region // by "stream/offset"
+	done map[string][]geo.Region // keyed by "stream/offset"
 }
 
 func (w *work) count() int {

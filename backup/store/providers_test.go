@@ -269,7 +269,7 @@ type tokenService struct {
 	refusals  []string // error codes for the next requests
 	lifetime  time.Duration
 	requests  int
-	signature string // of the last request to S3
+	signature string // signature of the last S3 request
 }
 
 // startTokenService starts STS and S3 servers, and configures both endpoints and a role. It returns the path of the token.

@@ -28,7 +28,7 @@ type bucket struct {
 type timeouts struct {
 	first time.Duration // during Open; short, because the endpoint may be mistyped
 	later time.Duration
-	stall time.Duration // for a connection without progress
+	stall time.Duration // timeout for a connection without progress
 }
 
 var defaultTimeouts = timeouts{first: 10 * time.Second, later: 2 * time.Minute, stall: time.Minute}

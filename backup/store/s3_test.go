@@ -93,7 +93,7 @@ func TestFailingServerTimesOut(t *testing.T) {
 	}
 }
 
-func TestServersThatAreNotS3(t *testing.T) {
+func TestNonS3Servers(t *testing.T) {
 	startS3(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>Welcome</html>") })
 	if _, err := openBucket(t.Context(), "backups", shortTimeouts); err == nil || !strings.Contains(err.Error(), "not an S3 server") {
 		t.Errorf("a web site: %v", err)

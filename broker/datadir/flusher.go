@@ -43,7 +43,7 @@ type Flusher struct {
 
 	mu     sync.Mutex     // guards the fields below; held while syncing
 	done   uint64         // newest sequence that is synced
-	closed map[string]int // by directory, the oldest block that may still grow
+	closed map[string]int // keyed by directory, the oldest block that may still grow
 }
 
 func NewFlusher(data string, info *server.StreamInfo) *Flusher {

@@ -32,10 +32,10 @@ type Config struct {
 	// rules as a message handler.
 	OnError func(error)
 
-	DialTimeout  time.Duration // for the whole of Dial; default 10 s
+	DialTimeout  time.Duration // limits the whole of Dial; default 10 s
 	PingInterval time.Duration // idle time before a PING; three idle intervals close the Conn; default 2 s
-	WriteTimeout time.Duration // for writing up to 256 KiB; default 10 s
-	CloseTimeout time.Duration // for Close to write out what is buffered; default 2 s
+	WriteTimeout time.Duration // limits a write of up to 256 KiB; default 10 s
+	CloseTimeout time.Duration // limits the final flush in Close; default 2 s
 	WriteBuffer  int           // buffered bytes at which publishers block; default 4 MiB
 	ReadBuffer   int           // read size under load; grows for larger messages; default 128 KiB
 	MaxMessage   int           // limit on incoming headers plus body; default 64 MiB, or max_payload if larger
@@ -74,7 +74,7 @@ func orInt(n *int, def int) {
 // target is a parsed URL.
 type target struct {
 	address  string // host:port
-	host     string // for the certificate
+	host     string // host name for certificate verification
 	tls      bool
 	user     string
 	password string

@@ -17,7 +17,7 @@ type Conn struct {
 	cfg    Config
 	raw    net.Conn
 	conn   net.Conn // raw, or TLS over it
-	in     *inbound // of the read goroutine
+	in     *inbound // owned by the read goroutine
 	out    *outbox
 	info   atomic.Pointer[serverInfo]
 	server string // name, for logs

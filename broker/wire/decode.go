@@ -25,9 +25,9 @@ const maxLine = 256 << 10
 // op is one decoded operation. Its slices point into the input.
 type op struct {
 	kind kind
-	sid  uint64 // of kindMsg
-	msg  Msg    // of kindMsg
-	text []byte // of kindInfo and kindErr
+	sid  uint64 // set for kindMsg
+	msg  Msg    // set for kindMsg
+	text []byte // set for kindInfo and kindErr
 }
 
 // decode decodes the operation at the start of b into o and returns its length. If b is incomplete, o.kind is kindNone,

@@ -44,7 +44,7 @@ type connectOptions struct {
 type handshake struct {
 	cfg    Config
 	target target
-	raw    net.Conn // what Dial opened
+	raw    net.Conn // connection opened by Dial
 	conn   net.Conn // raw, or TLS over it
 	in     *inbound
 	info   serverInfo

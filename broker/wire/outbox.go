@@ -14,7 +14,7 @@ const writeChunk = 256 << 10
 type outbox struct {
 	conn    net.Conn
 	limit   int           // buffered bytes at which publishers block
-	timeout time.Duration // for each chunk
+	timeout time.Duration // write timeout per chunk
 
 	mu       sync.Mutex
 	filled   sync.Cond // signals the writer: pending is not empty, or it must stop

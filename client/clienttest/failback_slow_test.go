@@ -57,8 +57,8 @@ func testFailbackUnderLoad(t *testing.T, outage time.Duration) {
 	d := clienttest.Start(t, clienttest.Config{Groups: []clienttest.Group{{Name: "BILLING", Topic: "orders.>"}}})
 	var (
 		mu         sync.Mutex
-		processed  = map[string]bool{}          // by message ID
-		deliveries = map[string]int{}           // by message ID
+		processed  = map[string]bool{}          // keyed by message ID
+		deliveries = map[string]int{}           // keyed by message ID
 		latency    = map[string]time.Duration{} // the maximum, by stream
 		restarted  time.Time
 		failedBack time.Time

@@ -117,7 +117,7 @@ func TestReceivedKeyFollowsTheLogsKeyOption(t *testing.T) {
 		},
 		Groups: []clienttest.Group{{Name: "ALL", Topic: "k.>", Scope: group.Everywhere}},
 	})
-	want := map[string]string{ // by subject
+	want := map[string]string{ // keyed by subject
 		"k.token.paid.ann%2Elee": "ann.lee", "k.token.paid.100%.eu": "100%", "k.token.short": "",
 		"k.header.with": "bob", "k.header.without": "", "k.single.paid.42": "k.single.paid.42",
 	}

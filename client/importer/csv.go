@@ -35,7 +35,7 @@ const (
 
 // csvRow is valid until the next read. If length exceeds the limit, text and fields are incomplete.
 type csvRow struct {
-	line   int // where it begins
+	line   int // starting line number
 	length int
 	text   []byte // without the line end
 	fields []string

@@ -21,7 +21,7 @@ type pendingLine struct {
 	sends    int
 	// attempt is the attempt that last sent the line, or 0.
 	attempt int64
-	refused bool // in that attempt
+	refused bool // whether that attempt was rejected
 	settled bool
 	// overtaken is set if a later line with the same subject is settled.
 	overtaken bool

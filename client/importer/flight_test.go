@@ -27,7 +27,7 @@ func (l *simpleLog) take(line int) (geo.Offset, bool) {
 
 // Connections lose a suffix of what was sent. Each line must still be stored once and in order, and the flight must
 // drain.
-func TestFlightKeepsOrderWhenSuffixesAreLost(t *testing.T) {
+func TestInFlightWindowKeepsOrderAfterTailLoss(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		f, log := newFlight(), &simpleLog{at: map[int]geo.Offset{}}
 		total := rapid.IntRange(1, 60).Draw(t, "lines")
@@ -77,7 +77,7 @@ func sendLines(n int) (*flight, []*pendingLine) {
 	return f, sent
 }
 
-func TestFlightDetectsReorderedLines(t *testing.T) {
+func TestInFlightWindowDetectsReorderedLines(t *testing.T) {
 	f, sent := sendLines(6)
 	f.settle(sent[0])
 	f.refuse(sent[1], f.attempt) // s2

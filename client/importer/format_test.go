@@ -293,7 +293,7 @@ func TestStreamedLinesAreNotBuffered(t *testing.T) {
 }
 
 // An unsupported encoding stops the run even with policy Skip, which would otherwise drop line after line.
-func TestAnotherEncodingStopsARun(t *testing.T) {
+func TestUnsupportedEncodingStopsImport(t *testing.T) {
 	_, js, cfg := setup(t, time.Minute)
 	const content = "{\"page\":\"one\"}\n{\"page\":\"caf\xe9\"}\n{\"page\":\"two\"}\n"
 	cfg.Input = strings.NewReader(content)

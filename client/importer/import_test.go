@@ -185,7 +185,7 @@ func TestCorruptGzip(t *testing.T) {
 	}
 }
 
-func TestAnInputThatFailsIsAnError(t *testing.T) {
+func TestInputErrorIsReturned(t *testing.T) {
 	_, js, cfg := setup(t, time.Minute)
 	lines := edits(5, 300)
 	broken := errors.New("the disk is on fire")
@@ -201,7 +201,7 @@ type failing struct{ err error }
 
 func (f failing) Read([]byte) (int, error) { return 0, f.err }
 
-func TestASecondRunOfTheSameFileAddsNothing(t *testing.T) {
+func TestSecondRunOfTheSameFileAddsNothing(t *testing.T) {
 	t.Parallel()
 	_, js, cfg := setup(t, 500*time.Millisecond)
 	cfg.Dedupe = true
@@ -291,7 +291,7 @@ func TestWithoutDedupeASecondRunAddsEverything(t *testing.T) {
 	}
 }
 
-func TestARunThatWasCancelledIsCompletedByTheNext(t *testing.T) {
+func TestNextRunCompletesCancelledRun(t *testing.T) {
 	t.Parallel()
 	_, js, cfg := setup(t, 500*time.Millisecond)
 	lines := edits(8, 4000)

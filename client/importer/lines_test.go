@@ -49,7 +49,7 @@ func referenceLines(content []byte) [][]byte {
 	return lines
 }
 
-func TestAHugeLineIsNotKept(t *testing.T) {
+func TestOversizedLineIsNotBuffered(t *testing.T) {
 	const huge = 64 << 20
 	in := io.MultiReader(io.LimitReader(zeros{}, huge), bytes.NewReader([]byte("\n{}")))
 	l := lineReader{in: bufio.NewReader(in), limit: 1000}

@@ -58,7 +58,7 @@ func indexOf(lines []string, body string) int {
 	return n - 1
 }
 
-func TestARestartDuringADedupeRunOfAHalfImportedFile(t *testing.T) {
+func TestRestartDuringADedupeRunOfAHalfImportedFile(t *testing.T) {
 	t.Parallel()
 	b, js, cfg := setup(t, 500*time.Millisecond)
 	lines := edits(21, 4000)
@@ -91,7 +91,7 @@ func TestARestartDuringADedupeRunOfAHalfImportedFile(t *testing.T) {
 
 // A window of acknowledgements is lost, and the network is cut until the IDs have left the duplicate window. A blind
 // resend would store those lines twice.
-func TestAnOutageLongerThanTheDuplicateWindowStoresNothingTwice(t *testing.T) {
+func TestOutageLongerThanTheDuplicateWindowStoresNothingTwice(t *testing.T) {
 	t.Parallel()
 	b, js, cfg := setup(t, 500*time.Millisecond)
 	lines := edits(22, 3000)
@@ -240,7 +240,7 @@ func shrink(t *testing.T, js jetstream.JetStream) {
 	}
 }
 
-func TestATopicThatAnotherLogCapturesIsNoticed(t *testing.T) {
+func TestTopicCapturedByAnotherLogIsDetected(t *testing.T) {
 	_, js, cfg := setup(t, time.Minute)
 	cfg.Input = bytes.NewReader(joined(edits(27, 200)))
 	cfg.Window = 1

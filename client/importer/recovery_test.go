@@ -79,7 +79,7 @@ func TestSearchPrecedesAResend(t *testing.T) {
 	s.state(true, 0, true).want(rewind, search)
 }
 
-func TestAFailedSearchIsRepeated(t *testing.T) {
+func TestFailedSearchIsRepeated(t *testing.T) {
 	s := newScript(t)
 	s.r.lost(s.v.now, errTest)
 	s.state(true, 0, true).want(rewind).wait(firstBackoff).want(search)

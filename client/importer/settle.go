@@ -69,8 +69,8 @@ func (r *run) checkRight(ctx context.Context, p *pendingLine) error {
 type outcome int
 
 const (
-	stored      outcome = iota // by this send
-	recognised                 // by an earlier send of this run
+	stored      outcome = iota // stored by this send
+	recognised                 // stored by an earlier send of this run
 	preexisting                // before this run
 )
 

@@ -53,7 +53,7 @@ func TestBenchPublishComparesBothSides(t *testing.T) {
 	contains(t, r.err, "warming up: geomq", "round 1 of 1: native")
 }
 
-func TestBenchTuningFindsTheBest(t *testing.T) {
+func TestBenchTuningFindsBestSettings(t *testing.T) {
 	t.Parallel()
 	r := newCLI(nil).run(t.Context(), "bench", "tuning", "--events", "300", "--rounds", "1", "--delay", "1ms", "--mbit", "100", "--dir", t.TempDir())
 	if r.code != exitOK {

@@ -27,7 +27,7 @@ var qualifiedName = regexp.MustCompile(`(geomq/[\w/]+)\.\w+`)
 // goAPI describes the exported API of the stable packages.
 type goAPI struct {
 	lines []string
-	// described has the packages whose signatures are in lines.
+	// described is the set of packages whose signatures are in lines.
 	described map[*types.Package]bool
 	// targets maps the qualified name of a type alias to the type that it denotes.
 	targets map[string]string

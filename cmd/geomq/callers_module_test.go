@@ -19,7 +19,7 @@ import (
 type goModule struct {
 	types.Importer // reads the compiler's export data
 	files          *token.FileSet
-	packages       map[string]listedPackage // by import path
+	packages       map[string]listedPackage // keyed by import path
 }
 
 // listedPackage is the part of the output of go list that goModule uses.

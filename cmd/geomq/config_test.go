@@ -55,7 +55,7 @@ func TestConfigCheckReportsEveryProblem(t *testing.T) {
 	}
 }
 
-func TestTheExamplesOfTheRepositoryAreValid(t *testing.T) {
+func TestRepositoryExamplesAreValid(t *testing.T) {
 	files, err := filepath.Glob("../../configs/examples/*/*.yaml")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no examples: %v", err)

@@ -121,7 +121,7 @@ func TestRegionPicksItsBrokers(t *testing.T) {
 	}
 }
 
-func TestTheShellCompletesRegionsAndLogs(t *testing.T) {
+func TestShellCompletesRegionsAndLogs(t *testing.T) {
 	d := newDeployment(t, 1)
 	c := newCLI(map[string]string{adminEnv: d.url("us-east")})
 	for _, line := range []struct {

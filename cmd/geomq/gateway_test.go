@@ -97,7 +97,7 @@ func until(t *testing.T, condition func() error) {
 	}
 }
 
-func TestAGatewayRunsShowsItsStatusAndStops(t *testing.T) {
+func TestGatewayRunsShowsItsStatusAndStops(t *testing.T) {
 	server, listen, admin := fakeNATSServer(t), testkit.FreePort(t), testkit.FreePort(t)
 	stop := startGateway(t, "--backend", "us-east=nats://"+server+",name=one", "--backend", "eu-west=nats://127.0.0.1:1,name=two",
 		"--region", "us-east", "--listen", listen, "--admin", admin)
@@ -160,7 +160,7 @@ func TestGatewayConfigurationErrors(t *testing.T) {
 	}
 }
 
-func TestTheExampleOfAGatewayIsValid(t *testing.T) {
+func TestGatewayExampleIsValid(t *testing.T) {
 	r := newCLI(nil).run(t.Context(), "gateway", "-c", "../../configs/examples/gateway.yaml", "--check")
 	if r.code != exitOK {
 		t.Fatal(r.err)

@@ -53,7 +53,7 @@ limit cannot be converted.` + operationHelp,
 
 // adoptLines suggest geomq group adopt for the consumers that miss other regions' messages.
 func adoptLines(st *admin.Status) (lines []string) {
-	regions, names := map[string][]string{}, map[string]string{} // by command
+	regions, names := map[string][]string{}, map[string]string{} // keyed by command
 	for _, d := range st.SingleOriginDurables() {
 		command := d.AdoptCommand()
 		regions[command], names[command] = append(regions[command], string(d.Region)), d.Name

@@ -32,7 +32,7 @@ func TestImportProgressText(t *testing.T) {
 	}
 }
 
-func TestSummaryOfAnImport(t *testing.T) {
+func TestImportSummary(t *testing.T) {
 	r := importer.Result{
 		Stream: "ORDERS@us-east", Lines: 39_250, Published: 39_240, AlreadyThere: 4, Blank: 1,
 		Skipped: map[importer.Cause]int{importer.NotAnObject: 1, importer.NoKey: 4},
@@ -50,7 +50,7 @@ func TestSummaryOfAnImport(t *testing.T) {
 	}
 }
 
-func TestAnImportThatAddsNothingUnderANewTopicFails(t *testing.T) {
+func TestImportThatAddsNothingUnderANewTopicFails(t *testing.T) {
 	r := importer.Result{Stream: "ORDERS@us-east", Lines: 2, AlreadyThere: 2}
 	if err := incompleteError(&r); err != nil {
 		t.Error(err)

@@ -26,7 +26,7 @@ func deploymentWithOrphans(t *testing.T) *fakeDeployment {
 	return d
 }
 
-func TestTheLedgersAreListed(t *testing.T) {
+func TestLedgersAreListed(t *testing.T) {
 	d := deploymentWithOrphans(t)
 	r := runAgainst(t, d, "ledger", "ls")
 	if r.code != exitOK || strings.Count(r.out, "ORDERS@us-east/1/") != 5 {
@@ -51,7 +51,7 @@ func TestTheLedgersAreListed(t *testing.T) {
 	}
 }
 
-func TestOneEntryOfTheLedger(t *testing.T) {
+func TestLedgerShowPrintsEntry(t *testing.T) {
 	d := deploymentWithOrphans(t)
 	r := runAgainst(t, d, "ledger", "show", "ORDERS@us-east/1/8")
 	contains(t, r.out, "ORDERS@us-east/1/8 in the ledger of eu-west", "offset 8 of ORDERS@us-east, epoch 1", "NATS/1.0", `"total":"12.50"`,
@@ -91,7 +91,7 @@ func TestEachNodesLedgerIsQueried(t *testing.T) {
 }
 
 // Both ledgers must record the republication.
-func TestAnEntryInTwoLedgersIsPublishedOnce(t *testing.T) {
+func TestEntryInTwoLedgersIsPublishedOnce(t *testing.T) {
 	d := deploymentWithOrphans(t)
 	r := runAgainst(t, d, "ledger", "republish", "--log", "ORDERS@us-east", "--yes")
 	if r.code != exitOK {

@@ -61,7 +61,7 @@ var (
 	inSentences = regexp.MustCompile("`geomq ([^`]+)`")
 )
 
-func TestDocumentsNameCommandsThatExist(t *testing.T) {
+func TestDocumentedCommandsExist(t *testing.T) {
 	for _, pattern := range []string{"../../README.md", "../../docs/*.md", "../../docs/design/*.md"} {
 		pages, err := filepath.Glob(pattern)
 		if err != nil || len(pages) == 0 {

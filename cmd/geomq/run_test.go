@@ -37,7 +37,7 @@ func TestServerRunsTheConfiguredNodeAndLogsItsAddresses(t *testing.T) {
 	}
 }
 
-func TestServerThatCanNotStartSaysWhichNodeAndWhatToDo(t *testing.T) {
+func TestServerStartErrorIncludesNodeAndAdvice(t *testing.T) {
 	c := newCLI(nil)
 	c.serve = func(context.Context, string, *configs.Config, <-chan reloadResult, *slog.Logger, func(string, string)) error {
 		return fmt.Errorf("listen on 127.0.0.1:4222: %w", syscall.EADDRINUSE)
@@ -49,7 +49,7 @@ func TestServerThatCanNotStartSaysWhichNodeAndWhatToDo(t *testing.T) {
 	contains(t, r.err, "node us-east-1 of region us-east: listen on 127.0.0.1:4222", hintPort)
 }
 
-func TestServerRefusesAWrongConfiguration(t *testing.T) {
+func TestServerRejectsInvalidConfiguration(t *testing.T) {
 	r := newCLI(nil).run(t.Context(), "server", "-c", writeConfig(t, "region: US\n"))
 	if r.code != exitFailed {
 		t.Errorf("exit code %d", r.code)

@@ -8,7 +8,7 @@ import (
 	"geomq/internal/bench"
 )
 
-func TestASceneThatMissesABoundFails(t *testing.T) {
+func TestSceneThatMissesABoundFails(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		report bench.LossReport

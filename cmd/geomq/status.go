@@ -92,7 +92,7 @@ func unrestrictedLine(names []string) string {
 
 // delayedLines returns the number of pending delayed messages in each log.
 func delayedLines(st *admin.Status) (lines []string) {
-	counts := map[string]int{} // by stream
+	counts := map[string]int{} // keyed by stream
 	for _, l := range st.Logs {
 		if l.Waiting != nil {
 			counts[l.Stream] = max(counts[l.Stream], l.Waiting.Messages)

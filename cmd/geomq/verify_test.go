@@ -9,7 +9,7 @@ import (
 	"geomq/geo/states"
 )
 
-func TestVerifyOfEqualHolders(t *testing.T) {
+func TestVerifyEqualHolders(t *testing.T) {
 	d := newDeployment(t, 2_500)
 	for _, args := range [][]string{{"verify"}, {"verify", "ORDERS"}, {"verify", "ORDERS@us-east"}} {
 		r := runAgainst(t, d, args...)

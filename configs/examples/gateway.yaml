@@ -14,7 +14,7 @@ listen: 127.0.0.1:4222
 # HTTP: /metrics for Prometheus, /status, /healthz, /readyz.
 admin: 127.0.0.1:8310
 
-# This region's brokers come first, then eu-west's, then all others by round trip.
+# This region's brokers come first, then eu-west's, then all others by round-trip time.
 region: us-east
 prefer: [eu-west]
 # auto fails clients back gracefully once their region has been healthy for this long.

@@ -2,7 +2,7 @@
 // node, to be installed as /etc/geomq.
 //
 //	existing, err := layout.Read("deployment") // nodes from earlier runs, if any
-//	plan, err := layout.New(sheet, existing)   // no I/O
+//	plan, err := layout.New(spec, existing)    // no I/O
 //	err = plan.Write("deployment")
 //
 // # Guarantees

@@ -142,7 +142,7 @@ func TestKeysArePrivate(t *testing.T) {
 }
 
 // Adding a region and a broker leaves the existing files unchanged.
-func TestASecondRunAddsNodes(t *testing.T) {
+func TestSecondRunAddsNodes(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	written(t, dir, "us-east=a,b,c", "eu-west=d")
@@ -170,7 +170,7 @@ func TestASecondRunAddsNodes(t *testing.T) {
 }
 
 // Referenced secrets may exist only on the node's machine.
-func TestASecondRunNeedsNoSecrets(t *testing.T) {
+func TestSecondRunNeedsNoSecrets(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	written(t, dir, "us-east=a")
@@ -315,7 +315,7 @@ func TestSecondRunRejectsUnsafeChanges(t *testing.T) {
 }
 
 // A node's certificate is valid only for its region.
-func TestACertificateNamesItsRegion(t *testing.T) {
+func TestCertificateNamesItsRegion(t *testing.T) {
 	t.Parallel()
 	c := written(t, t.TempDir(), "us-east=a")["us-east-1"]
 	id, err := certs.Load(certs.Files{Cert: c.TLS.Cert, Key: c.TLS.Key, CA: c.TLS.CA})

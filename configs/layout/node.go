@@ -12,7 +12,7 @@ import (
 
 // node is a node of the deployment.
 type node struct {
-	config *configs.Config // with its defaults
+	config *configs.Config // defaults are filled in
 	isNew  bool            // created by this run
 	text   []byte          // a new node's configuration file
 	host   string          // its advertised host

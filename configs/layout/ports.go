@@ -13,7 +13,7 @@ import (
 	"geomq/geo"
 )
 
-// ports are those of one node.
+// ports holds the port numbers of one node.
 type ports struct{ nats, gateway, cluster, gossip, admin int }
 
 // defaultPorts are the ports of the first node on a machine.

@@ -112,7 +112,7 @@ func because(err error) string {
 // machine is where a node runs.
 type machine struct {
 	host string
-	port int // for NATS; 0 picks the next free one
+	port int // NATS port; 0 picks the next free one
 }
 
 // parseMachine parses host, host:port, ::1, [::1] or [::1]:port.

@@ -10,7 +10,7 @@ import (
 )
 
 // ErrLoad means that a Load is invalid.
-var ErrLoad = errors.New("no plan can be made")
+var ErrLoad = errors.New("invalid workload")
 
 // Load is a deployment's workload and outage requirements.
 type Load struct {
@@ -81,7 +81,7 @@ const (
 	maxLinkRate = 90_000
 	// maxPublishRate is the measured rate of one client at one broker. See docs/performance.md.
 	maxPublishRate = 55_000
-	// freePart is what disk.stop_replicas leaves free.
+	// freePart is the share of the disk that disk.stop_replicas leaves free.
 	freePart = 0.10
 	month    = 30 * 24 * time.Hour
 )
@@ -196,7 +196,7 @@ func (l Load) problems() error {
 	const maxDuration = 10 * 365 * 24 * time.Hour
 	check(l.Rate > 0 && l.Rate <= 1e9, "the rate is %g messages per second; it must be above 0 and at most 1,000,000,000", l.Rate)
 	check(l.Size > 0 && l.Size <= configs.LargestPayload, "the message size is %s; it must be from 1 B to %s", l.Size, configs.LargestPayload)
-	check(l.Regions >= 1 && l.Regions <= 64, "there are %d regions; 1 to 64 are possible", l.Regions)
+	check(l.Regions >= 1 && l.Regions <= 64, "there are %d regions; there must be from 1 to 64", l.Regions)
 	check(l.Writers >= 1 && l.Writers <= l.Regions, "producers publish in %d of %d regions; it must be from 1 to all of them", l.Writers, l.Regions)
 	check(l.Copies >= 1 && l.Copies <= 7, "the number of copies per region is %d; it must be from 1 to 7", l.Copies)
 	check(l.RTT >= 0 && l.RTT <= 10*time.Second, "the round trip is %s; it must be from 0 to 10s", l.RTT)

@@ -69,8 +69,8 @@ func TestPlanYAML(t *testing.T) {
 	}
 }
 
-// No plan asks for a broker.max_payload that a node refuses.
-func TestTheLargestMessages(t *testing.T) {
+// A plan never suggests an invalid broker.max_payload.
+func TestPlanRespectsPayloadLimit(t *testing.T) {
 	l := sampleLoad()
 	l.Size = 7 << 20
 	if text := planned(t, l).YAML(l, "FILES"); !strings.Contains(text, "broker: {max_payload: 8MiB}") {

@@ -137,14 +137,14 @@ type decoder struct {
 // open verifies the checksum and version.
 func open(b []byte) (*decoder, error) {
 	if len(b) < 1+sumSize {
-		return nil, fmt.Errorf("%w: %d bytes are too few", ErrRecord, len(b))
+		return nil, fmt.Errorf("%w: too short (%d bytes)", ErrRecord, len(b))
 	}
 	body, sum := b[:len(b)-sumSize], binary.LittleEndian.Uint32(b[len(b)-sumSize:])
 	if crc32.Checksum(body, castagnoli) != sum {
-		return nil, fmt.Errorf("%w: the checksum is wrong", ErrRecord)
+		return nil, fmt.Errorf("%w: checksum mismatch", ErrRecord)
 	}
 	if body[0] != codecVersion {
-		return nil, fmt.Errorf("%w: version %d is unknown", ErrRecord, body[0])
+		return nil, fmt.Errorf("%w: unknown version %d", ErrRecord, body[0])
 	}
 	return &decoder{rest: body[1:]}, nil
 }
@@ -189,10 +189,10 @@ func (d *decoder) time() time.Time {
 
 func (d *decoder) end() error {
 	if d.failed {
-		return fmt.Errorf("%w: it is truncated", ErrRecord)
+		return fmt.Errorf("%w: truncated", ErrRecord)
 	}
 	if len(d.rest) > 0 {
-		return fmt.Errorf("%w: %d bytes follow it", ErrRecord, len(d.rest))
+		return fmt.Errorf("%w: %d trailing bytes", ErrRecord, len(d.rest))
 	}
 	return nil
 }

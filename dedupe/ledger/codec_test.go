@@ -23,7 +23,7 @@ func checkCorruptionDetected(t *testing.T, name string, whole []byte, decode fun
 		flipped[i] ^= 4
 		damaged := map[string][]byte{"cut": whole[:i], "flipped": flipped}
 		if i != len(whole)-sumSize {
-			damaged["cut and sealed"] = appendChecksum(bytes.Clone(whole[:i]))
+			damaged["truncated with a valid checksum"] = appendChecksum(bytes.Clone(whole[:i]))
 		}
 		for what, b := range damaged {
 			if err := decode(b); !errors.Is(err, ErrRecord) {

@@ -55,7 +55,7 @@ func (l *Ledger) PutAll(ctx context.Context, records iter.Seq[Record]) error {
 	}
 	err := l.store.PutAll(ctx, encoded, func(there Stored, data []byte) error { return l.taken(ctx, there, data) })
 	if err != nil {
-		return fmt.Errorf("keep entries in the ledger: %w", err)
+		return fmt.Errorf("store entries in the ledger: %w", err)
 	}
 	return nil
 }

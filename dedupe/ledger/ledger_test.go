@@ -168,7 +168,7 @@ func TestListPagination(t *testing.T) {
 	same(t, "first page", list(t, l, Filter{Log: orders, Limit: 3}), []string{"ORDERS@us-east/1/1", "ORDERS@us-east/1/2", "ORDERS@us-east/1/3"})
 	same(t, "second page", list(t, l, Filter{Log: orders, Limit: 3, After: "ORDERS@us-east/1/3"}), []string{"ORDERS@us-east/1/4", "ORDERS@us-east/1/5", "ORDERS@us-east/2/20"})
 	same(t, "last page", list(t, l, Filter{Log: orders, Limit: 3, After: "ORDERS@us-east/2/20"}), []string{"ORDERS@us-east/2/21"})
-	same(t, "behind it", list(t, l, Filter{After: "ORDERS@us-east/2/21"}), []string(nil))
+	same(t, "past the last page", list(t, l, Filter{After: "ORDERS@us-east/2/21"}), []string(nil))
 	same(t, "another log", list(t, l, Filter{Log: events}), []string{"EVENTS-3@eu-west/2/9"})
 	if _, err := l.List(t.Context(), Filter{After: "nothing"}); !errors.Is(err, ErrUnknown) {
 		t.Errorf("got %v", err)
@@ -196,14 +196,14 @@ func TestForgetRemovesOldRecords(t *testing.T) {
 	}
 	keep(t, l, tail(orders, 1, 2, 2)...)
 	if r, err := l.Show(t.Context(), "ORDERS@us-east/1/2"); err != nil || r.Republished() {
-		t.Errorf("kept again it is %+v, %v", r, err)
+		t.Errorf("after a second Put: %+v, %v", r, err)
 	}
 }
 
 func TestSummary(t *testing.T) {
 	l := New(newMemory())
 	if sums, err := l.Summary(t.Context()); len(sums) > 0 || err != nil {
-		t.Errorf("of nothing: %+v, %v", sums, err)
+		t.Errorf("empty ledger: %+v, %v", sums, err)
 	}
 	keep(t, l, slices.Concat(tail(orders, 3, 200, 201), tail(events, 1, 9, 9), tail(orders, 1, 10, 12))...)
 	if err := l.MarkRepublished(t.Context(), "ORDERS@us-east/1/11", "x", noon); err != nil {
@@ -240,7 +240,7 @@ func TestCorruptRecordDoesNotHideOthers(t *testing.T) {
 	}
 	keep(t, l, tail(orders, 1, 1, 3)...)
 	if got, _ := l.List(t.Context(), Filter{}); len(got) != 3 || string(got[2].Entry.Body) != "entry 2" {
-		t.Errorf("kept again: %q", ids(got))
+		t.Errorf("after a second Put: %q", ids(got))
 	}
 }
 

@@ -132,7 +132,7 @@ func certified(t *testing.T, values map[string]any) (dir string) {
 }
 
 // Every release must be valid for Kubernetes and produce valid node configurations.
-func TestSlowTheChart(t *testing.T) {
+func TestSlowChartRendersValidManifests(t *testing.T) {
 	t.Setenv("POD_IP", "10.0.0.7")
 	for name, text := range releases {
 		t.Run(name, func(t *testing.T) {
@@ -193,7 +193,7 @@ func TestSlowPodsStayReachable(t *testing.T) {
 }
 
 // The alerts must equal those in deploy/prometheus.
-func TestSlowTheChartHasTheAlerts(t *testing.T) {
+func TestSlowChartAlertsMatchPrometheusRules(t *testing.T) {
 	values := parsed(t, releases["a region of three that others reach"])
 	certified(t, values)
 	all, err := rendered(values)
@@ -215,7 +215,7 @@ func TestSlowTheChartHasTheAlerts(t *testing.T) {
 }
 
 // The chart and the Compose file must use the image that deploy/release builds.
-func TestSlowTheImageIsThisVersion(t *testing.T) {
+func TestSlowImageTagMatchesVersion(t *testing.T) {
 	version := strings.TrimSpace(read(t, "../../VERSION"))
 	about := parsed(t, read(t, chart+"/Chart.yaml"))
 	if about["version"] != version || about["appVersion"] != version {
@@ -228,8 +228,8 @@ func TestSlowTheImageIsThisVersion(t *testing.T) {
 	}
 }
 
-// These values would start but not work.
-func TestSlowTheChartRefuses(t *testing.T) {
+// These values would produce a deployment that starts but does not work.
+func TestSlowChartRejectsInvalidValues(t *testing.T) {
 	const one, secrets = "regions: [us-east], run: {us-east: {brokers: 3}}, ", "certificate: {secret: a}, gossip: {secret: b}, "
 	for text, says := range map[string]string{
 		one + "gossip: {secret: b}":                                                     "there is no certificate",

@@ -39,8 +39,8 @@ func project(t *testing.T) *types.Project {
 // and directories as volumes.
 type machine struct {
 	project *types.Project
-	hosts   map[string]string // by service
-	volumes string            // directory
+	hosts   map[string]string // keyed by service
+	volumes string            // directory that holds the volumes
 	port    map[string]string // gateway ports, which are all published on localhost
 }
 

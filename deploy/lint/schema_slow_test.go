@@ -16,7 +16,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// The module that has the schemas of Kubernetes. Nothing of it is built.
+// The module that contains the Kubernetes schemas. It is not compiled.
 const (
 	validator = "sigs.k8s.io/kubectl-validate@v0.0.4"
 	sum       = "h1:tGKuv0awYHn11Cb6KPsZKxUmHgavF46K3NvVH0Nse9U="

@@ -26,7 +26,7 @@ func (s *shop) bill(ctx context.Context) error {
 			for _, r := range batch {
 				var o order
 				if err := json.Unmarshal(r.Body, &o); err != nil || o.Cents <= 0 {
-					return client.DeadLetter(fmt.Errorf("nothing can be billed for %q", r.Body)) // the rest of the batch is retried one by one
+					return client.DeadLetter(fmt.Errorf("invalid order %q", r.Body)) // the rest of the batch is retried one by one
 				}
 				if _, err := tx.Exec("INSERT OR IGNORE INTO bills VALUES (?, ?, ?)", o.ID, o.Cents, r.Deliveries); err != nil {
 					return err

@@ -98,7 +98,7 @@ func (s *shop) report(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		fmt.Printf("%d orders, %d twice, %d billed, %d after more than one try\n", orders, twice, bills, retried)
+		fmt.Printf("%d orders, %d duplicates, %d billed, %d after a retry\n", orders, twice, bills, retried)
 	}
 	return nil
 }

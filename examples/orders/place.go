@@ -33,7 +33,7 @@ func (s *shop) place(ctx context.Context, count int) error {
 			return err
 		}
 	}
-	fmt.Println(count, "orders are placed")
+	fmt.Println(count, "orders placed")
 	return nil
 }
 
@@ -52,6 +52,6 @@ func produceReplicated(ctx context.Context, producer *client.Producer, batch []c
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		slog.Warn("orders are in one region only, producing them again", "error", err)
+		slog.Warn("replication not confirmed, resending orders", "error", err)
 	}
 }

@@ -44,7 +44,7 @@ async function work(stream) {
 async function bill(m) {
   const order = m.json();
   if (order.cents <= 0) {
-    const dead = { offset: m.seq, deliveries: m.info.deliveryCount, reason: "nothing can be billed" };
+    const dead = { offset: m.seq, deliveries: m.info.deliveryCount, reason: "invalid order" };
     const refusal = await nc.request(`GEOMQ.API.GIVEUP.${m.info.stream}.BILLING`, JSON.stringify(dead), { timeout: 5000 });
     if (refusal.data.length > 0) return console.error(refusal.string()); // it comes again
     console.log("given up", order.id);

@@ -50,7 +50,7 @@ async def bill(nc, m):
     """4. Say what has become of an entry. It may come twice: give the bill its order's id as a key."""
     order, at = json.loads(m.data), m.metadata
     if order["cents"] <= 0:
-        dead = {"offset": at.sequence.stream, "deliveries": at.num_delivered, "reason": "nothing can be billed"}
+        dead = {"offset": at.sequence.stream, "deliveries": at.num_delivered, "reason": "invalid order"}
         refusal = await nc.request(f"GEOMQ.API.GIVEUP.{at.stream}.BILLING", json.dumps(dead).encode(), timeout=5)
         if refusal.data:
             return print(refusal.data.decode(), file=sys.stderr)  # it is redelivered

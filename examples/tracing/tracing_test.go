@@ -43,13 +43,13 @@ func TestTraceSurvivesAFailover(t *testing.T) {
 	id := checkout.SpanContext().TraceID()
 	for order, err := range client.Entries(ctx, client.FollowConfig{URL: d.URL("ap-south"), Log: "ORDERS", Max: 1, Hooks: hooks}) {
 		if err != nil || trace.SpanContextFromContext(order.Context()).TraceID() != id || !strings.Contains(order.Header.Get("traceparent"), id.String()) {
-			t.Fatalf("%+v is not of trace %s: %v", order, id, err)
+			t.Fatalf("%+v does not belong to trace %s: %v", order, id, err)
 		}
 	}
 
 	ended := spans.Ended()
 	if len(ended) != 2 || ended[0].Parent().SpanID() != checkout.SpanContext().SpanID() || ended[1].Parent().SpanID() != ended[0].SpanContext().SpanID() {
-		t.Errorf("these are not checkout's send, and its process: %+v", tracetest.SpanStubsFromReadOnlySpans(ended))
+		t.Errorf("want checkout's send and process spans, got %+v", tracetest.SpanStubsFromReadOnlySpans(ended))
 	}
 	var measured metricdata.ResourceMetrics
 	if err := meters.Collect(ctx, &measured); err != nil {
@@ -60,6 +60,6 @@ func TestTraceSurvivesAFailover(t *testing.T) {
 		names = append(names, m.Name)
 	}
 	if slices.Sort(names); !slices.Equal(names, []string{"geomq.client.duration", "geomq.client.moves"}) {
-		t.Errorf("measured are %q", names)
+		t.Errorf("got metrics %q", names)
 	}
 }

@@ -15,7 +15,7 @@ var order = map[string]string{
 
 func headers(name string) (string, bool) { v, there := order[name]; return v, there }
 
-func TestConditions(t *testing.T) {
+func TestFilterExpressions(t *testing.T) {
 	for expression, want := range map[string]bool{
 		"total > 5": true, "total > 12.5": false, "total >= 12.5": true, "total<13": true, "total = 1.25e1": true, "5 < total": true,
 		"items < limit": true, // compared as numbers

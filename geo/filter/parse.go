@@ -41,7 +41,7 @@ const (
 type token struct {
 	kind tokenKind
 	text string
-	at   int // in bytes
+	at   int // byte offset
 }
 
 // parser has one token of lookahead. After the first error, it sees only the end of input.

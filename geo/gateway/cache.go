@@ -22,7 +22,7 @@ const (
 
 // Cache holds the backends that a Directory has discovered. The zero value is empty. It is not safe for concurrent use.
 type Cache struct {
-	known map[string]cachedBackend // by name
+	known map[string]cachedBackend // keyed by name
 }
 
 type cachedBackend struct {

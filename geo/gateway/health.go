@@ -23,13 +23,13 @@ type health struct {
 	Entry
 	listed       bool
 	answeredOnce bool          // has ever answered a probe
-	silent       time.Duration // since the last answer, or since it was listed
-	idle         time.Duration // since it last sent data to clients, or since it was listed
+	silent       time.Duration // time since the last reply, or since it was listed
+	idle         time.Duration // time since it last sent data to clients, or since it was listed
 	// refused and missed are cleared by the next answer.
 	refused, missed string
 	leaving         bool // in lame duck mode
 	failures        int
-	healthy         time.Duration // since its last failure
+	healthy         time.Duration // time since its last failure
 	rtt             time.Duration // smoothed, or 0 if unknown
 	ready           readiness
 	// lease is the lease expiry that the backend reported, or zero. awake is how long it has answered probes since the

@@ -412,7 +412,7 @@ func TestClientsFailOverAndFailBackGradually(t *testing.T) {
 
 // The local region is down, and the nearer of the two others changes every minute. New clients follow, and connected
 // ones stay.
-func TestClientsStayWhereTheyAreWhileRoundTripsVary(t *testing.T) {
+func TestRTTJitterMovesNoClients(t *testing.T) {
 	eu := Backend{Name: "eu-1", Region: "eu", NATS: "10.2.0.1:4222"}
 	p := newDriver(t, Options{Region: "us-east", HomeAfter: 10 * time.Second}, east(1), west(1), eu)
 	p.answers["east-1"] = false

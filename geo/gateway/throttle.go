@@ -48,7 +48,7 @@ func parseThrottles(h http.Header) (throttles []Throttle) {
 type throttleSet struct {
 	active  atomic.Bool // whether there is any report; lets Write skip the lock
 	mu      sync.Mutex
-	reports map[string]throttleReport // by backend
+	reports map[string]throttleReport // keyed by backend
 }
 
 type throttleReport struct {

@@ -102,7 +102,7 @@ func keyed(cfg Config, key []byte) Config {
 
 // Nodes with a wrong or missing key are excluded without disturbing the others, and are logged once rather than per
 // packet.
-func TestOtherKeysAreKeptOut(t *testing.T) {
+func TestWrongGossipKeyIsRejected(t *testing.T) {
 	var log logged
 	cfg := keyed(config("us-east"), keyA)
 	cfg.Log = log.logger()
@@ -149,7 +149,7 @@ func flood(t *testing.T, addr string, packet []byte) {
 }
 
 // Gossip without our label, and noise over UDP and TCP, is rejected.
-func TestOtherSystemsAreKeptOut(t *testing.T) {
+func TestForeignGossipIsRejected(t *testing.T) {
 	var log logged
 	cfg := config("us-east")
 	cfg.Log = log.logger()

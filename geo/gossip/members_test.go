@@ -162,7 +162,7 @@ func TestUnacknowledgedLeaveTimesOut(t *testing.T) {
 }
 
 // Leave does not wait if there are no other members.
-func TestLeaveAlone(t *testing.T) {
+func TestLeaveWithoutPeersDoesNotWait(t *testing.T) {
 	a := start(t, config("us-east"))
 	began := time.Now()
 	if err := a.Leave(testTimeout); err != nil {

@@ -10,7 +10,7 @@ import (
 type fault struct {
 	mu    sync.Mutex
 	split bool
-	side  map[string]int // by gossip address
+	side  map[string]int // keyed by gossip address
 }
 
 func (f *fault) cutFrom(side int) func(addr string) bool {

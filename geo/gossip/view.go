@@ -33,7 +33,7 @@ func (l incarnation) newerThan(other incarnation) bool {
 // view holds the known incarnations and selects those to show. It is pure, and not safe for concurrent use.
 type view struct {
 	self         Node
-	incarnations map[string]*incarnation // by member name, excluding self
+	incarnations map[string]*incarnation // keyed by member name, excluding self
 	ranks        uint64
 }
 

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestFetches(t *testing.T) {
+func TestParseFetchRequest(t *testing.T) {
 	for text, want := range map[string]Fetch{
 		"":                                {Batch: 1},
 		"{}":                              {Batch: 1},

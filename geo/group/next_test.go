@@ -168,9 +168,9 @@ func (w *world) settle(t *rapid.T, end geo.Offset) {
 	}
 }
 
-// TestNothingIsSkipped checks that every message is processed despite crashes, false suspicions, conflicting
-// assignments, lost updates and consumers, and resets.
-func TestNothingIsSkipped(t *testing.T) {
+// TestNoMessageIsSkippedUnderRandomFaults checks that every message is processed despite crashes, false suspicions,
+// conflicting assignments, lost updates and consumers, and resets.
+func TestNoMessageIsSkippedUnderRandomFaults(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld()
 		end := geo.Offset(0)

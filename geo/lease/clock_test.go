@@ -26,7 +26,7 @@ func TestBootClockAdvances(t *testing.T) {
 	}
 }
 
-func TestOtherClocks(t *testing.T) {
+func TestRuntimeAndManualClocks(t *testing.T) {
 	a := runtimeClock{time.Now()}
 	if a.CountsSuspension() || a.Now() < 0 {
 		t.Error("the runtime's clock")

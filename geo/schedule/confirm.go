@@ -58,7 +58,7 @@ func (m *Machine) Claim(region geo.Region) geo.Offset {
 // Quorum decides when enough regions have answered. The regions that confirm a drop and those that witness a claim always
 // intersect, so either the claimant reads the drop before it publishes, or the drop needs the claimant's report.
 type Quorum struct {
-	Regions []geo.Region // of the log
+	Regions []geo.Region // regions that hold the log
 	// Abandoned are the regions whose answers are not required, because an operator has accepted the loss of their state.
 	Abandoned []geo.Region
 	// Manual is set if only an operator can fail a region over.

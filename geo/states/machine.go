@@ -33,9 +33,9 @@ type Machine struct {
 	reports  map[geo.Region]seen
 	// decided holds the regions that have joined or have a decision.
 	decided      Table
-	needed       map[geo.Region]time.Duration // since when a takeover has been needed
+	needed       map[geo.Region]time.Duration // when a takeover became necessary
 	claims       map[geo.Region]bool          // claims in progress
-	healthySince time.Duration                // since when this region has been healthy, or 0
+	healthySince time.Duration                // when this region became healthy, or 0
 	joining      time.Duration                // time of the last Join
 	// failedBack is when each region was seen to fail back, and relapses how often it failed soon afterwards. Other
 	// regions remember this for a region that is in a crash loop.

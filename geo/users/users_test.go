@@ -22,7 +22,7 @@ func hashed(t testing.TB, password string) string {
 	return string(hash)
 }
 
-func TestRolesCoverLesserOnes(t *testing.T) {
+func TestHigherRolesIncludeLowerRoles(t *testing.T) {
 	for i, have := range roles {
 		for j, need := range roles {
 			if have.Covers(need) != (i >= j) {

@@ -80,7 +80,7 @@ func (m *Machine) problemOf(o *Override) string {
 
 func (m *Machine) withdraw() { m.intent = withdraws }
 
-// hasQuorum reports whether the voters are a majority, or all that an override has left.
+// hasQuorum reports whether the voters are a majority, or all that remain under an override.
 func (m *Machine) hasQuorum(has func(PeerID) bool) bool {
 	if m.voters.Majority(has) {
 		return true

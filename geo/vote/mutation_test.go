@@ -11,7 +11,7 @@ import (
 // mutant is a deliberate bug that the tests must detect.
 type mutant struct {
 	name     string
-	file     string // from the module's root
+	file     string // relative to the module root
 	old, new string
 }
 

@@ -12,7 +12,7 @@ import (
 // notes are a master's decisions to add logs to the target. Each decision is a letter and a dot, and a note holds all
 // of them. Added logs have no replicas, so the next master learns of them and their offsets only from the voters.
 type notes struct {
-	epoch uint64              // of the term
+	epoch uint64              // the term's epoch
 	all   map[string]Position // the positions to store at the voters
 	// begins holds the first offsets of the added logs. It is nil once the term serves.
 	begins map[string]geo.Offset

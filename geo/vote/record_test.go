@@ -82,8 +82,8 @@ func TestInvalidRecordsAreRejected(t *testing.T) {
 	}
 }
 
-// TestTheLargestRecordFits checks that every valid record can be encoded.
-func TestTheLargestRecordFits(t *testing.T) {
+// TestLargestRecordFits checks that every valid record can be encoded.
+func TestLargestRecordFits(t *testing.T) {
 	r := claimRecord()
 	r.Positions = nil
 	for i := range maxLogs - 1 {

@@ -35,7 +35,7 @@ type world struct {
 	newest  geo.Offset            // the highest offset ever assigned
 	added   map[string]geo.Offset // the same for logs that masters have added
 	decided string                // the decisions that masters have applied, concatenated
-	winners map[uint64]PeerID     // by term number
+	winners map[uint64]PeerID     // keyed by term number
 	trace   []string
 	failed  string
 	served  int // how many terms served

@@ -59,7 +59,7 @@ type Watcher struct {
 
 	mu          sync.Mutex // guards the fields below
 	alertRecord map[string]alertRecord
-	scores      map[string]int // by alert: progress towards firing or resolving
+	scores      map[string]int // keyed by alert: progress towards firing or resolving
 	// failed is this node's last failed delivery. It is reset when any node delivers an alert.
 	failed *failure
 }

@@ -29,7 +29,7 @@ type filter struct {
 	measured   bool          // a measurement has succeeded
 	measuredAt time.Time     // time of the last attempt
 
-	lastOffset geo.Offset // of the newest entry that was selected or skipped
+	lastOffset geo.Offset // offset of the newest selected or skipped entry
 	lastTime   int64
 
 	skipped uint64 // entries that were too old; the owner resets it

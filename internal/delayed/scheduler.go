@@ -55,7 +55,7 @@ type Scheduler struct {
 	Deps
 
 	mu      sync.Mutex   // guards works
-	workers []*logWorker // of logs that this node leads
+	workers []*logWorker // workers for the logs that this node leads
 }
 
 // New returns an idle Scheduler.

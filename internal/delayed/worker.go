@@ -29,7 +29,7 @@ const (
 type logWorker struct {
 	*logs.Log // this region's log of pending messages
 	scheduler *Scheduler
-	name      geo.LogName // of the target log
+	name      geo.LogName // target log
 	wg        sync.WaitGroup
 	loaded    chan struct{} // closed once the machine has read what this region stored at the start
 
@@ -39,7 +39,7 @@ type logWorker struct {
 	failure     failureState
 	unconfirmed int          // drops that were answered with 504 for lack of a quorum
 	missing     []geo.Region // the regions that the last of them lacked
-	requests    int          // in flight
+	requests    int          // number of requests in flight
 	stopping    bool         // no goroutine may be added to wg
 }
 

@@ -34,7 +34,7 @@ const lockTimeout = 2 * time.Second
 type Options struct {
 	Regions     []geo.Region
 	Brokers     int           // per region
-	Queues      int           // of the log ORDERS
+	Queues      int           // number of queues in the ORDERS log
 	Later       time.Duration // maximum delay of delayed messages
 	Data        string        // data directory
 	RandomPorts bool          // free ports instead of the default ones

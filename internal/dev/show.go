@@ -63,7 +63,7 @@ func (o *Options) watch(ctx context.Context, nodes []*Runner) {
 // linkTable holds the last output of watch.
 type linkTable struct {
 	options *Options
-	entries map[string]uint64 // by link, a second ago
+	entries map[string]uint64 // keyed by link, a second ago
 	shown   map[string]string
 	height  int
 }

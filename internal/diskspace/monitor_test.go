@@ -51,7 +51,7 @@ func (r *test) check(t *testing.T, state admin.DiskState, refusal, scarcity stri
 }
 
 // Replication stops first, then producers are rejected, and each change is reported once.
-func TestADiskFillsUp(t *testing.T) {
+func TestFullDiskStopsReplicationThenProducers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTest(0)
 		if pulls, _ := r.CanReplicate(); !pulls || r.Refusal() != "" {
@@ -82,7 +82,7 @@ func TestADiskFillsUp(t *testing.T) {
 }
 
 // The message names the option, and an unresponsive broker changes nothing.
-func TestAStoreFillsUp(t *testing.T) {
+func TestFullStoreReportsMaxStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTest(1000)
 		r.stored = 960

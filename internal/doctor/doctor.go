@@ -61,7 +61,7 @@ type checker struct {
 	prober  peers.Prober
 	runs    bool // the node responds
 	held    bool // a process has locked the data directory
-	pid     int  // of that process; 0 if unknown
+	pid     int  // ID of that process; 0 if unknown
 }
 
 // Examine runs all checks. It takes a few seconds, or longer if nodes are unreachable.

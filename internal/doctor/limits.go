@@ -61,7 +61,7 @@ func assessMemory(c *configs.Config, limit uint64) Finding {
 // clock checks that the clock is synchronised. Skew between nodes is checked in others.
 func (chk *checker) clock() {
 	is, known := synchronised()
-	chk.found = append(chk.found, assessClock(is, known, up()))
+	chk.found = append(chk.found, assessClock(is, known, uptime()))
 }
 
 func assessClock(synchronised, known bool, up time.Duration) Finding {

@@ -122,8 +122,8 @@ func synchronised() (is, known bool) {
 	return state != failed && clock.Status&unsynchronised == 0, err == nil
 }
 
-// up returns the machine's uptime, or 0 if it is unknown.
-func up() time.Duration {
+// uptime returns the machine's uptime, or 0 if it is unknown.
+func uptime() time.Duration {
 	var info syscall.Sysinfo_t
 	if syscall.Sysinfo(&info) != nil {
 		return 0

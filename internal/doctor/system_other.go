@@ -13,7 +13,7 @@ func fileSystem(string) string       { return "" }
 func holderOf(string) int            { return 0 }
 func memory(int) uint64              { return 0 }
 func synchronised() (is, known bool) { return false, false }
-func up() time.Duration              { return 0 }
+func uptime() time.Duration          { return 0 }
 
 // openFiles returns this process's open file limit, or 0 for another process.
 func openFiles(pid int) uint64 {

@@ -32,7 +32,7 @@ type Registry struct {
 	mu sync.Mutex // guards the fields below
 	stored
 	next *configs.Config // file with Known applied
-	wait time.Time       // since when next differs from the running configuration
+	wait time.Time       // when next began to differ from the running configuration
 	held int             // operations in progress on this node
 	// applied holds the change numbers that other regions have applied.
 	applied map[geo.Region]map[geo.Region]uint64

@@ -169,7 +169,7 @@ func expect(t *testing.T, decisions chan string, want string, timeout time.Durat
 	}
 }
 
-func TestAMajorityDecidesAndAMinorityDoesNot(t *testing.T) {
+func TestDecisionRequiresMajority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newNetwork(t, "a", "b", "c")
 		decisions := make(chan string, 1)

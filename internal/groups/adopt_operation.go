@@ -263,7 +263,7 @@ func floorsOf(g *group.Definition, found []admin.Durable) map[group.Part]geo.Off
 // adoptionText describes the result of op for the plan.
 func adoptionText(op admin.AdoptGroupRequest, g *group.Definition, exists bool, on []*logs.Log, found []admin.Durable) string {
 	text := fmt.Sprintf("group %s consumes %s and continues where the consumers of that name are", g.Name, g.Filter())
-	regions := map[string]int{} // by stream
+	regions := map[string]int{} // keyed by stream
 	for _, d := range found {
 		regions[d.Stream]++
 	}

@@ -12,10 +12,10 @@ import (
 type consumer struct {
 	stamp         broker.Stamp
 	acked         broker.Acked
-	revision      uint64    // of the definition that it is configured with
+	revision      uint64    // revision of the applied definition
 	moved         bool      // the broker's last report is outdated, and must be fetched again
 	paused        time.Time // when this node paused it
-	pausedSince   time.Time // since when it is known to be paused; zero if it is not
+	pausedSince   time.Time // when it was first seen paused; zero if it is not paused
 	members       time.Time // when it last had members
 	turn          group.Turn
 	since         time.Time  // when this node first saw that assignment

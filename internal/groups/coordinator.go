@@ -71,7 +71,7 @@ type Coordinator struct {
 	durables durableCache
 
 	mu     sync.Mutex            // guards the following fields
-	purged map[string]geo.Offset // by stream: the offset through which an operator purged it
+	purged map[string]geo.Offset // keyed by stream: the offset through which an operator purged it
 	logs   map[geo.CommitLog]*groupLog
 	// clients holds each region's latest definition with client settings, by group.
 	clients map[string]map[geo.Region]*group.Definition

@@ -57,7 +57,7 @@ type search struct {
 	timedOut bool
 
 	copies dedupe.Copies
-	times  []time.Time // of the candidates
+	times  []time.Time // candidate timestamps
 	found  geo.Ranges
 }
 

@@ -41,7 +41,7 @@ const (
 
 // FetchConfig configures Run. All fields are required.
 type FetchConfig struct {
-	Conn *nats.Conn // to a broker of the region
+	Conn *nats.Conn // connection to a broker of the region
 	// Subject is the prefix of members' requests. The group's name follows it.
 	Subject string
 	// Target returns the streams of a group that the subscriber of inbox may read.

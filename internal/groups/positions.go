@@ -63,7 +63,7 @@ type Positions struct {
 	mu          sync.Mutex // guards the fields below
 	definitions map[string]*group.Definition
 	byName      []*group.Definition                       // sorted by name; copy on write
-	shares      map[string]map[group.Part]*versionedShare // by group
+	shares      map[string]map[group.Part]*versionedShare // keyed by group
 	changes     uint64
 	changed     chan struct{} // closed when a definition or an assignment changes
 	dirty       chan struct{} // signals changes to send

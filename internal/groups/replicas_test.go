@@ -32,7 +32,7 @@ func (r silentFrom) Silent() []geo.Region {
 	return []geo.Region{"us-east"}
 }
 
-func TestAFailedRequestDoesNotProveThatAReplicaIsCurrent(t *testing.T) {
+func TestFailedRequestDoesNotProveThatAReplicaIsCurrent(t *testing.T) {
 	for name, c := range map[string]struct {
 		origin      geo.Region
 		silentAfter time.Duration

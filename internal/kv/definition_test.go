@@ -7,7 +7,7 @@ import (
 )
 
 // Covers each previous log, and one that lost against a concurrent move.
-func TestThroughOfPreviousLogs(t *testing.T) {
+func TestCutoffOffsetsOfPreviousLogs(t *testing.T) {
 	first := Definition{Bucket: "conf", Number: 1, Home: "us-east", History: 1}
 	second := first.movedTo("eu-west", 100)
 	concurrent := first.movedTo("ap-south", 90)

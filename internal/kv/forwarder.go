@@ -33,7 +33,7 @@ type forwarder struct {
 
 	mu   sync.Mutex // guards the fields below
 	subs map[geo.Bucket]*nats.Subscription
-	last map[string]chan struct{} // by key: closed when the newest put has finished
+	last map[string]chan struct{} // keyed by key: closed when the newest put has finished
 }
 
 // setEnabled starts or stops forwarding the puts of a bucket.

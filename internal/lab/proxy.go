@@ -21,8 +21,8 @@ type Proxy struct {
 	mu         sync.Mutex // guards the fields below
 	conditions conditions
 	sessions   map[*session]struct{}
-	tapes      *[]*Tape // of the connections since Capture, or nil
-	path       *Path    // of the connections since Open, or nil
+	tapes      *[]*Tape // connections recorded since Capture, or nil
+	path       *Path    // path of the connections since Open, or nil
 }
 
 // conditions are the simulated network conditions.

@@ -33,7 +33,7 @@ type DefinitionCopier struct {
 	Features []Feature
 
 	mu       sync.Mutex
-	uncopied map[geo.Region]map[string]definition // by key; guarded by mu
+	uncopied map[geo.Region]map[string]definition // keyed by key; guarded by mu
 }
 
 type definition struct {

@@ -25,7 +25,7 @@ type DeletionStore interface {
 
 // DeletionJournal stores the origins' deletion records by log and number.
 type DeletionJournal struct {
-	store DeletionStore // for all logs of this cluster
+	store DeletionStore // shared by all logs of this cluster
 	// shared indicates that other nodes also write to the store.
 	shared bool
 

@@ -31,7 +31,7 @@ func TestEveryStreamSettingHasARule(t *testing.T) {
 	}
 }
 
-func TestSettingsAreRefusedOrWarnedAbout(t *testing.T) {
+func TestSettingsCauseErrorsOrWarnings(t *testing.T) {
 	const refused = "refused"
 	for config, want := range map[string]string{
 		`{}`: "",

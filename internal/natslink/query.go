@@ -27,7 +27,7 @@ const (
 type queryConn struct {
 	mu      sync.Mutex // guards the fields below
 	nc      *nats.Conn
-	address string        // of nc
+	address string        // address that nc is connected to
 	dialing chan struct{} // closed when the dial completes; nil if none is in progress
 	failed  time.Time
 	err     error

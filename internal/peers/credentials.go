@@ -78,7 +78,7 @@ func (c *Credentials) Gateway() gateway.TLS {
 // plaintextLinks records the brokers that links reach without TLS, and why. The zero value is ready for use.
 type plaintextLinks struct {
 	mu  sync.Mutex
-	why map[string]string // by address
+	why map[string]string // keyed by address
 }
 
 // OnConnect returns a callback that records whether a link fell back to plaintext. It is nil unless tls.optional is

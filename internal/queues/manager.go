@@ -27,7 +27,7 @@ type Deps struct {
 	Broker     *broker.Broker
 	Journal    *broker.Journal // stores queue layouts
 	Lead       logs.Leadership
-	Gate       *logs.Gate // of the region
+	Gate       *logs.Gate // the region's gate
 	Control    ControlLog
 	Node       Node
 	Log        *slog.Logger

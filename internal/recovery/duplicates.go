@@ -19,7 +19,7 @@ import (
 // DuplicateDeps are the dependencies of a Guard.
 type DuplicateDeps struct {
 	Config     *configs.Config
-	Gate       *logs.Gate // of the region
+	Gate       *logs.Gate // the region's gate
 	Log        *slog.Logger
 	Broker     *broker.Broker
 	Configured logs.Configured

@@ -39,7 +39,7 @@ type Origin struct {
 	seenClosed bool
 
 	mu     sync.Mutex     // guards sealer
-	sealer *mirror.Sealer // of an open log
+	sealer *mirror.Sealer // set while the log is open
 }
 
 // Close resets the log to its state before recovery. Callers that just saw it open continue to use the stream.

@@ -235,9 +235,9 @@ func replyEvent(region geo.Region, s mirror.HolderState) logrecovery.Response {
 // query is the state of the queries to one region.
 type query struct {
 	began    time.Time
-	inFlight bool // in flight
-	sent     int  // number of queries sent
-	timeouts int  // number of queries that timed out
+	inFlight bool
+	sent     int // number of queries sent
+	timeouts int // number of queries that timed out
 }
 
 // backoff returns the delay before the next query. Regions often start together, so the first delays are short.

@@ -21,7 +21,7 @@ const (
 // producers or gateways, because doubling the delay halves the rate.
 type throttle struct {
 	delay       time.Duration
-	end, copied geo.Offset // at the last step
+	end, copied geo.Offset // values at the last step
 }
 
 // step returns the new delay, given the log's last offset, the offset that enough regions have replicated, and the time

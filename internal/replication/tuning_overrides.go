@@ -32,7 +32,7 @@ type override struct {
 	Until  time.Time `json:"until"`
 	Reason string    `json:"reason,omitempty"`
 	admin.LinkSettings
-	key string // of the record
+	key string // record key
 }
 
 // overrideKey returns the record key for the overrides of a kind for all logs of an origin, or for one of them.

@@ -14,7 +14,7 @@ import (
 const maxFiles = 5
 
 func TestMethodsOfATypeAreInFewFiles(t *testing.T) {
-	files := map[string]map[string]bool{} // by type
+	files := map[string]map[string]bool{} // keyed by type
 	for _, root := range []string{"node", "internal", "broker"} {
 		err := filepath.WalkDir(filepath.Join("../..", root), func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {

@@ -30,7 +30,7 @@ func TestVectorRoundTrip(t *testing.T) {
 	}
 }
 
-func TestAnEntryKeepsItsOwnHeaders(t *testing.T) {
+func TestEntryKeepsItsOwnHeaders(t *testing.T) {
 	v := Vector{log(0, "us-east"): {1, 17}}
 	for before, after := range map[string]string{
 		"": "\r\n", "NATS/1.0\r\n\r\n": "\r\n", "NATS/1.0\r\nA: b\r\nMerged: mine\r\n\r\n": "A: b\r\nMerged: mine\r\n\r\n",

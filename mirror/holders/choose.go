@@ -221,7 +221,7 @@ func (c *Chooser) unresponsive() bool {
 	return !c.current.replied && c.current.at >= c.session.LastSeen
 }
 
-// other returns the highest last offset known of any holder but the current one.
+// other returns the highest known last offset of any holder except the current one.
 func (c *Chooser) other(now time.Duration) geo.Offset {
 	var end geo.Offset
 	for _, d := range c.candidates {

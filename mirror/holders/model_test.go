@@ -80,7 +80,7 @@ func injectFault(t *rapid.T, w *world) {
 type oracle struct {
 	w         *world
 	applied   geo.Offset
-	stalledAt time.Duration // since when replication has stalled although it could proceed
+	stalledAt time.Duration // when replication stalled although it could proceed
 	behind    map[geo.Region]time.Duration
 	with      geo.Region
 }

@@ -36,7 +36,7 @@ type partHeader struct {
 	Kind    mirror.Damage `json:"kind"`
 	From    geo.Region    `json:"from"`
 	Found   time.Time     `json:"found"`
-	Part    int           `json:"part"` // from 0
+	Part    int           `json:"part"` // zero-based
 	Of      int           `json:"of"`
 	Drop    []geo.Offset  `json:"drop,omitempty"` // only in part 0
 }

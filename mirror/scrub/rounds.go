@@ -25,7 +25,7 @@ type rounds struct {
 	full     bool // the current or last round covers all blocks
 	next     geo.Block
 	attempts int       // failed attempts to read next
-	end      geo.Block // of the current round
+	end      geo.Block // end of the current round
 	began    time.Time
 
 	ended time.Time     // when the last full round ended; zero before the first

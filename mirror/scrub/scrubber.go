@@ -30,7 +30,7 @@ type Config struct {
 	Region geo.Region // the local region
 	// Held is the local copy of the log, without patches.
 	Held    mirror.SealedLog
-	Overlay *Overlay // of this log
+	Overlay *Overlay // this log's overlay
 	// Others returns the regions to fetch from, best first.
 	Others      func() []geo.Region
 	Fetcher     Fetcher
@@ -47,11 +47,11 @@ type Config struct {
 type Scrubber struct {
 	cfg    Config
 	reader *mirror.BlockReader // without patches
-	served *mirror.BlockReader // with patches
+	served *mirror.BlockReader // reads with patches applied
 
 	// Only Run's goroutine uses these fields.
 	rounds        rounds
-	digests       *mirror.BlockDigests // of the last block read; allocated lazily, since many logs have no sealed block
+	digests       *mirror.BlockDigests // digests of the last block read; allocated lazily, since many logs have no sealed block
 	patchesLoaded bool                 // the Overlay's patches have been loaded into failures
 	retried       time.Time
 

@@ -32,7 +32,7 @@ type Digester struct {
 	cfg     DigesterConfig
 	hasher  entry.Hasher
 	piece   geo.Range      // the stretch that is being filled
-	digests []entry.Digest // of the offsets from piece.First so far
+	digests []entry.Digest // digests so far, starting at piece.First
 	entries uint64         // number of digests that belong to an entry
 }
 

@@ -18,10 +18,10 @@ import (
 
 // A fourth broker joins a three-broker region with unreplicated queues, while messages are published through all
 // brokers.
-func TestSlowAFourthMasterIsAdded(t *testing.T) { addBroker(t, configs.ModeMultiMaster, 1) }
+func TestSlowFourthMasterIsAdded(t *testing.T) { addBroker(t, configs.ModeMultiMaster, 1) }
 
 // The same with three copies of each queue.
-func TestSlowAFourthBrokerIsAdded(t *testing.T) { addBroker(t, configs.ModeSync, 3) }
+func TestSlowFourthBrokerIsAdded(t *testing.T) { addBroker(t, configs.ModeSync, 3) }
 
 // addBroker starts another broker, rebalances the queues and kills an old broker. Publishing must continue without
 // loss, and all brokers must hold the same number of copies.

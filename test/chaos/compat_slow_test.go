@@ -384,7 +384,7 @@ type application struct {
 
 // receipts is what an application has recorded.
 type receipts struct {
-	deliveries  map[string][]time.Time // by body
+	deliveries  map[string][]time.Time // keyed by body
 	disconnects []time.Time
 	log         []string
 }

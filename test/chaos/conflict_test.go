@@ -68,7 +68,7 @@ func runOperation(t *testing.T, r *Regions, command ...string) string {
 	t.Helper()
 	out, code := testkit.Run(t, append(command, "--yes", "--admin", r.All()[0].Admin)...)
 	if code != 0 {
-		t.Fatalf("geomq %s exits with %d:\n%s", strings.Join(command, " "), code, out)
+		t.Fatalf("geomq %s exited with code %d:\n%s", strings.Join(command, " "), code, out)
 	}
 	return out
 }

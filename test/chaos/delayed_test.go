@@ -20,8 +20,8 @@ import (
 // delayedLoad is a deployment with delayed messages in us-east that become due one after another.
 type delayedLoad struct {
 	*Regions
-	clients map[string]jetstream.JetStream // by region
-	due     map[string]time.Time           // by id
+	clients map[string]jetstream.JetStream // keyed by region
+	due     map[string]time.Time           // keyed by id
 }
 
 // startDelayed schedules n messages, and returns once all are replicated and the first are delivered.

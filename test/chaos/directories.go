@@ -19,7 +19,7 @@ import (
 // directoryTrace finds the block files whose directory entries a process has not made durable. POSIX requires an
 // fsync of the directory for that. No file attribute shows whether it happened, so the process runs under strace.
 type directoryTrace struct {
-	output   string          // of strace
+	output   string          // strace output
 	existing map[string]bool // the paths that existed before the process started
 }
 

@@ -77,7 +77,7 @@ func TestSlowOrdersAreStoredOnceAndBilled(t *testing.T) {
 	after(t, 40*time.Second)
 	r.Continue(t, "us-east")
 	awaitOutput(t, app, 4, "moved from=us-east to=eu-west")
-	awaitOutput(t, app, 1, `(?m)^30000 orders, 0 twice, 29970 billed, [1-9]`)
+	awaitOutput(t, app, 1, `(?m)^30000 orders, 0 duplicates, 29970 billed, [1-9]`)
 	eu, err := admin.NewClient(r.admin("eu-west"))
 	if err != nil {
 		t.Fatal(err)
@@ -98,7 +98,7 @@ func TestSlowOrdersAreStoredOnceAndBilled(t *testing.T) {
 		}
 		return err
 	})
-	awaitOutput(t, app, strings.Count(app.Output(), "30000 orders, 0 twice")+2, "30000 orders, 0 twice, ")
+	awaitOutput(t, app, strings.Count(app.Output(), "30000 orders, 0 duplicates")+2, "30000 orders, 0 duplicates, ")
 }
 
 // examples/plain/tour.mjs places and bills 200 orders while its region is killed.

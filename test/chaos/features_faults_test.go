@@ -226,7 +226,7 @@ func restoreRegion(l *faultLab) fault {
 func (l *faultLab) mustSucceed(args ...string) {
 	l.t.Helper()
 	if out, code := testkit.Run(l.t, args...); code != 0 {
-		l.t.Fatalf("geomq %s exits with %d:\n%s", strings.Join(args, " "), code, out)
+		l.t.Fatalf("geomq %s exited with code %d:\n%s", strings.Join(args, " "), code, out)
 	}
 }
 

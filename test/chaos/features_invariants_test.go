@@ -21,7 +21,7 @@ const (
 
 // call is one client operation. Its outcome is unknown while it is in flight.
 type call struct {
-	region     string // of the client
+	region     string // the client's region
 	start, end time.Time
 	outcome    outcome
 	err        error

@@ -194,7 +194,7 @@ func (l *faultLab) ensure(line string, otherCodes ...int) {
 	l.t.Helper()
 	testkit.Await(l.t, failbackTimeout, func(context.Context) error {
 		if out, code := testkit.Run(l.t, l.arguments(line)...); code != 0 && !slices.Contains(otherCodes, code) {
-			return fmt.Errorf("geomq %s exits with %d:\n%s", line, code, out)
+			return fmt.Errorf("geomq %s exited with code %d:\n%s", line, code, out)
 		}
 		return nil
 	})

@@ -32,7 +32,7 @@ type groupWorkload struct {
 	// exact is set if members have almost nothing in flight, as with client.Work. A message processed just before a
 	// region failed then counts as acknowledged at that time.
 	exact bool
-	node  *admin.Client // of the second region, because tests fail the first
+	node  *admin.Client // client for the second region, because tests fail the first
 	// processingTime is the time per message, in nanoseconds.
 	processingTime atomic.Int64
 
@@ -298,7 +298,7 @@ func outageNow() outage {
 // logs with more unacknowledged redeliveries than could have been in flight.
 func (l *groupWorkload) checkRedeliveries(twice []position, away []outage) error {
 	found := violations{}
-	open := map[string]int{} // by log
+	open := map[string]int{} // keyed by log
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, at := range twice {

@@ -165,7 +165,7 @@ func (l *groupWorkload) await(t *testing.T, want int, region string, since time.
 
 // Regions are killed, paused and partitioned at random, one at a time, while a group consumes. No message is skipped,
 // and every region fails back.
-func TestSlowGroupThroughFaults(t *testing.T) {
+func TestSlowGroupSurvivesFaults(t *testing.T) {
 	seed := testkit.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	r := StartRegions(t, Options{CutGossip: true})

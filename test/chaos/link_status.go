@@ -85,7 +85,7 @@ func (r *Regions) view(t testing.TB, region string, to any, command ...string) e
 	out, code := testkit.Run(t, append(command, "--json", "--admin", r.admin(region))...)
 	at := strings.IndexByte(out, '{')
 	if at < 0 {
-		return fmt.Errorf("geomq %s exits with %d:\n%s", strings.Join(command, " "), code, out)
+		return fmt.Errorf("geomq %s exited with code %d:\n%s", strings.Join(command, " "), code, out)
 	}
 	err := json.NewDecoder(strings.NewReader(out[at:])).Decode(to)
 	if err != nil && !errors.Is(err, io.EOF) {

@@ -103,7 +103,7 @@ func needsNATSJS(t *testing.T) {
 // logHistories records all logs as seen from all regions. Any client may write to any log.
 type logHistories struct {
 	regions   []Region
-	histories map[string]*History // by stream
+	histories map[string]*History // keyed by stream
 }
 
 func watchAll(t *testing.T, r *Regions) *logHistories {

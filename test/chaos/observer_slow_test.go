@@ -28,7 +28,7 @@ type statusObserver struct {
 	group  sync.WaitGroup
 
 	mu      sync.Mutex               // guards the fields below
-	probes  map[string][]probeResult // by probe and broker
+	probes  map[string][]probeResult // keyed by probe and broker
 	reports []healthReport
 }
 

@@ -19,7 +19,7 @@ import (
 // member is a plain group member behind a gateway that records when it acknowledged each message.
 type member struct {
 	mu   sync.Mutex
-	done map[string][]time.Time // by key
+	done map[string][]time.Time // keyed by key
 }
 
 func (m *member) work(ctx context.Context, js jetstream.JetStream) {

@@ -71,7 +71,7 @@ func (p *pair) checkInSync(ctx context.Context, slave string) error {
 // keyWriter publishes ascending numbers under many keys through a pair's gateway, without retries.
 type keyWriter struct {
 	*pair
-	histories map[string]*History // by stream
+	histories map[string]*History // keyed by stream
 	numbers   map[string][]int    // acknowledged numbers, by subject
 	last      map[string]string   // the stream that got a subject last
 }

@@ -77,7 +77,7 @@ func (s *site) losePower(t testing.TB, rng *rand.Rand, at time.Time) {
 	if err != nil {
 		t.Fatalf("roll %s back by %s: %v", s.data, at.Sub(names), err)
 	}
-	t.Logf("power cut in %s: %d files are older or shorter, %d bytes of blocks gone", s.Name, taken.files, taken.bytes)
+	t.Logf("power cut in %s: %d files are older or shorter, %d bytes of blocks lost", s.Name, taken.files, taken.bytes)
 	for _, block := range unlinked {
 		t.Logf("power cut in %s: the directory entry of %s was not synced", s.Name, recorded.relative(block))
 		if err := ignoreNotExist(os.Remove(block)); err != nil {

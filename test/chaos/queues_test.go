@@ -17,12 +17,12 @@ import (
 	"geomq/internal/testkit"
 )
 
-// keyed is the queue layout of the log in TestQueuesThroughKills.
+// keyed is the queue layout of the log in TestQueuesSurviveKills.
 var keyed = geo.Spread{Queues: 3, Key: 3}
 
-// TestQueuesThroughKills kills an origin with several queues under load. In every queue and region, no acknowledged
+// TestQueuesSurviveKills kills an origin with several queues under load. In every queue and region, no acknowledged
 // message is lost, duplicated or reordered, and each key stays in its queue.
-func TestQueuesThroughKills(t *testing.T) {
+func TestQueuesSurviveKills(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) {
 		c.Logs[0].Queues, c.Logs[0].Key.Token = keyed.Queues, keyed.Key

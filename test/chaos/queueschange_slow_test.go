@@ -22,7 +22,7 @@ import (
 
 // The number of queues changes repeatedly under load, and the region is killed during each change. The operation still
 // completes, no acknowledged message is lost, and every region keeps the order of each key.
-func TestSlowQueuesChangeThroughKills(t *testing.T) {
+func TestSlowQueueChangesSurviveKills(t *testing.T) {
 	seed := testkit.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	r := StartRegions(t, Options{

@@ -87,7 +87,7 @@ type site struct {
 	// acknowledged, except for the logs in lazy.
 	recorded bool
 	recorder *recorder
-	trace    *directoryTrace // of the current process; nil without Options.StrictDirectories
+	trace    *directoryTrace // current process's trace; nil without Options.StrictDirectories
 	flushed  bool
 	lazy     []string
 	earlier  []*testkit.Process // the processes before the current one, for their output

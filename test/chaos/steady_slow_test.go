@@ -37,7 +37,7 @@ type steadyLoad struct {
 	name string
 	// histories records the logs that may store the messages, by origin. It may be nil.
 	histories map[string]*History
-	pace      int // in messages a second
+	pace      int // messages per second
 
 	mu      sync.Mutex
 	nextAck chan struct{} // closed when a message is acknowledged that was first sent after since

@@ -28,8 +28,8 @@ import (
 // storeVariable is the environment variable that names the fixture to write.
 const storeVariable = "GEOMQ_WRITE_STORE"
 
-// TestSlowWriteStoreFixture writes a fixture for TestStoresOfReleasesOpen and checks it in the same way. By default the
-// fixture is temporary. To record a release, build its binary and run:
+// TestSlowWriteStoreFixture writes a fixture for TestStoresFromEarlierReleasesOpen and checks it in the same way. By
+// default the fixture is temporary. To record a release, build its binary and run:
 //
 //	GEOMQ_BINARY=$PWD/geomq GEOMQ_WRITE_STORE=$PWD/test/chaos/testdata/stores/NUMBER-COMMIT.tar.gz go test -tags slow -run TestSlowWriteStoreFixture ./test/chaos
 func TestSlowWriteStoreFixture(t *testing.T) {

@@ -81,9 +81,9 @@ func (c contents) configureStore(cfg *configs.Config, dir string) {
 	}
 }
 
-// TestStoresOfReleasesOpen checks that data directories and backups written by releases have the
+// TestStoresFromEarlierReleasesOpen checks that data directories and backups written by releases have the
 // same contents after an upgrade, and accept new writes.
-func TestStoresOfReleasesOpen(t *testing.T) {
+func TestStoresFromEarlierReleasesOpen(t *testing.T) {
 	t.Parallel()
 	stores, err := filepath.Glob("testdata/stores/*.tar.gz")
 	if err != nil || len(stores) == 0 {
@@ -146,7 +146,7 @@ func startFromBackup(t *testing.T, backups string) *Regions {
 func mustRun(t *testing.T, args ...string) {
 	t.Helper()
 	if out, code := testkit.Run(t, args...); code != 0 {
-		t.Fatalf("geomq %s exits with %d:\n%s", strings.Join(args, " "), code, out)
+		t.Fatalf("geomq %s exited with code %d:\n%s", strings.Join(args, " "), code, out)
 	}
 }
 

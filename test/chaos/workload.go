@@ -19,7 +19,7 @@ import (
 
 // Workload runs producers in some regions and readers in all, as plain NATS clients. It keeps one History per origin.
 type Workload struct {
-	Histories map[string]*History // by origin
+	Histories map[string]*History // keyed by origin
 
 	regions  []Region
 	clients  map[string]jetstream.JetStream

@@ -9,8 +9,8 @@ import (
 	"geomq/internal/testkit"
 )
 
-// A region is paused for 20 seconds and resumes unaware: first as a source with open sessions, then as a sink.
-func TestSlowZombie(t *testing.T) {
+// A region is paused for 20 seconds and then resumed: first as a source with open sessions, then as a sink.
+func TestSlowPausedRegionResumes(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{CutGossip: true})
 	load := StartWorkload(t, r, 400, testkit.Seed(t))

@@ -31,7 +31,7 @@ type skip struct{ Name, Reason string }
 
 // A transcript is the decoded output of one go test command.
 type transcript struct {
-	tests map[[2]string]*outcome // by package directory and test name
+	tests map[[2]string]*outcome // keyed by package directory and test name
 	// packages has the output that belongs to no test, by package directory.
 	packages map[string]*outcome
 	// other has build errors and any lines that are not events.

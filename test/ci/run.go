@@ -28,7 +28,7 @@ const (
 type runner struct {
 	*suite
 	root    string // the repository
-	scratch string // for test binaries
+	scratch string // directory for test binaries
 	out     io.Writer
 
 	mu      sync.Mutex // guards out and results while workers run

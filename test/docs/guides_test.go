@@ -18,8 +18,8 @@ import (
 // prerequisites maps pages to the page whose deployments they continue to use.
 var prerequisites = map[string]string{"docs/backup.md": "docs/operating.md"}
 
-// TestTheGuides runs the sh blocks of README.md and of every document below docs/.
-func TestTheGuides(t *testing.T) {
+// TestGuideCommandsRun runs the sh blocks of README.md and of every document below docs/.
+func TestGuideCommandsRun(t *testing.T) {
 	t.Parallel()
 	for _, document := range documents(t) {
 		if prerequisites[document] != "" {

@@ -47,7 +47,7 @@ func linePattern(line string) string {
 	return b.String() + regexp.QuoteMeta(line[at:])
 }
 
-func TestOutputsAreComparedAsTheyShouldBe(t *testing.T) {
+func TestOutputMatching(t *testing.T) {
 	for _, c := range []struct {
 		want []string
 		got  string

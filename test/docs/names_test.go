@@ -15,7 +15,7 @@ import (
 // link matches a Markdown link to a file, a heading or both.
 var link = regexp.MustCompile(`\]\(([^)#\s]*)(?:#([^)\s]*))?\)`)
 
-func TestLinksLeadSomewhere(t *testing.T) {
+func TestDocumentLinksResolve(t *testing.T) {
 	for _, document := range documents(t) {
 		for _, found := range link.FindAllStringSubmatch(read(t, document), -1) {
 			if strings.Contains(found[1], "://") {
@@ -56,7 +56,7 @@ var (
 // fileName matches source file names in design pages: `fence.go`, `operations*.go`.
 var fileName = regexp.MustCompile("`(?:[a-z]+/)*([a-z_*]+\\.go)`")
 
-func TestFilesThatAreNamedExist(t *testing.T) {
+func TestReferencedFilesExist(t *testing.T) {
 	var there []string
 	err := filepath.WalkDir(module(), func(file string, _ os.DirEntry, err error) error {
 		there = append(there, filepath.Base(file))
@@ -81,7 +81,7 @@ func TestFilesThatAreNamedExist(t *testing.T) {
 // testName matches test names in documents.
 var testName = regexp.MustCompile("`((?:Test|Fuzz)[A-Z][A-Za-z0-9]*)`")
 
-func TestTestsThatAreNamedExist(t *testing.T) {
+func TestReferencedTestsExist(t *testing.T) {
 	there := map[string]bool{}
 	declared := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w+)\(`)
 	err := filepath.WalkDir(module(), func(path string, _ os.DirEntry, err error) error {
@@ -106,7 +106,7 @@ func TestTestsThatAreNamedExist(t *testing.T) {
 	}
 }
 
-func TestTheMapShowsEveryPackage(t *testing.T) {
+func TestPackageMapIsComplete(t *testing.T) {
 	out, err := exec.Command("go", "list", "geomq/...").Output()
 	if err != nil {
 		t.Fatal(err)

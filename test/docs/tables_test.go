@@ -24,7 +24,7 @@ import (
 	"geomq/mirror/verify"
 )
 
-func TestTheTableOfOptionsIsTheReference(t *testing.T) {
+func TestOptionsTableMatchesReference(t *testing.T) {
 	rows := table(read(t, "docs/reference.md"), "## Every option")
 	chinese := table(read(t, "docs/reference.zh-CN.md"), "## 全部配置项")
 	reference := configs.Reference()
@@ -41,7 +41,7 @@ func TestTheTableOfOptionsIsTheReference(t *testing.T) {
 	}
 }
 
-func TestTheTablesOfOptionsOfOtherFilesAreTheirReferences(t *testing.T) {
+func TestOtherOptionsTablesMatchReferences(t *testing.T) {
 	for _, c := range []struct {
 		page, heading string
 		reference     []configs.Field
@@ -59,8 +59,8 @@ func TestTheTablesOfOptionsOfOtherFilesAreTheirReferences(t *testing.T) {
 	}
 }
 
-// Its blocks must equal those of README.md, which TestTheTour runs.
-func TestTheChineseTourIsTheOneThatRuns(t *testing.T) {
+// Its blocks must equal those of README.md, which TestTutorialSessionsRun runs.
+func TestChineseTourMatchesEnglish(t *testing.T) {
 	var run []string
 	for _, b := range blocksIn(read(t, "README.md"), "console") {
 		run = append(run, b.text())
@@ -72,7 +72,7 @@ func TestTheChineseTourIsTheOneThatRuns(t *testing.T) {
 	}
 }
 
-func TestTheTableOfMetricsIsWhatANodeServes(t *testing.T) {
+func TestMetricsTableMatchesServedMetrics(t *testing.T) {
 	rows := table(read(t, "docs/monitoring.md"), "## Metrics")
 	var listed []string
 	for _, row := range rows {

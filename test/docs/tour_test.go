@@ -18,8 +18,8 @@ var (
 	readOnly = regexp.MustCompile(`^\./geomq (status|verify|events|trace|(region|link|log) (ls|show))`)
 )
 
-// TestTheTour runs the sessions of the README and of the guide, which continues in docs/later.md.
-func TestTheTour(t *testing.T) {
+// TestTutorialSessionsRun runs the sessions of the README and of the guide, which continues in docs/later.md.
+func TestTutorialSessionsRun(t *testing.T) {
 	t.Parallel()
 	least := map[string]int{"README.md": 2, "docs/tutorial.md": 2, "docs/guide.md": 3, "docs/later.md": 2}
 	for _, pages := range [][]string{{"README.md", "docs/tutorial.md"}, {"docs/guide.md", "docs/later.md"}} {

@@ -26,7 +26,7 @@ var errConfigured = errors.New("geomq nodes do not accept a nats-server configur
 type regions struct {
 	program string // geomq
 	dir     string
-	logs    string // of each node, in YAML
+	logs    string // each node's log configuration, in YAML
 	ports   ports
 
 	mu      sync.Mutex // guards the fields below

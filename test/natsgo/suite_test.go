@@ -23,7 +23,7 @@ const listening = "^Test(JetStream_)?((Create|CreateOrUpdate|Update)Consumer|Del
 
 // The suite covers streams, consumers, buckets, object stores and services. Every failure must be listed in differs.txt
 // or need a server configuration.
-func TestTheSuiteOfNatsGo(t *testing.T) {
+func TestNatsGoSuite(t *testing.T) {
 	runSuite(t, source(t), "[{name: SHOP, topics: [shop.of.geomq.>]}]", "", listening, "differs.txt")
 }
 

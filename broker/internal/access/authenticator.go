@@ -15,7 +15,7 @@ import (
 	"geomq/internal/jserr"
 )
 
-// AuthConfig describes the broker that Logins serves.
+// AuthConfig describes the broker that an Authenticator serves.
 type AuthConfig struct {
 	Server func() *server.Server // returns the running server
 	// Account returns the name of a team's account.
@@ -38,7 +38,7 @@ type Authenticator struct {
 	keys      [][]byte
 	internal  map[string]*server.User // geomq's internal users
 	unlisted  *server.User            // permissions of unlisted clients
-	open      map[uint64]login        // by connection ID; may include closed connections
+	open      map[uint64]login        // keyed by connection ID; may include closed connections
 	pruneAt   int                     // size of open at which closed connections are pruned
 	seen      unlistedClients
 }
@@ -50,7 +50,7 @@ type login struct {
 	key   []byte // the key that another node used, or nil
 }
 
-// NewAuthenticator returns Logins for the users in directory. If it is nil, anyone may connect.
+// NewAuthenticator returns an Authenticator for the users in directory. If it is nil, anyone may connect.
 func NewAuthenticator(cfg AuthConfig, directory *users.Directory) *Authenticator {
 	return &Authenticator{cfg: cfg, directory: directory, keys: cfg.Keys, seen: unlistedClients{}}
 }
@@ -244,7 +244,7 @@ func (l *Authenticator) Set(directory *users.Directory) {
 	var out []uint64
 	for id, login := range l.open {
 		if !l.remainsValid(login, directory) {
-			out = append(out, id) // kept in open: visitOf needs it until the connection is gone
+			out = append(out, id) // kept in open: forwarded needs it until the connection is gone
 		}
 	}
 	l.mu.Unlock()

@@ -25,7 +25,7 @@ type Config struct {
 
 	MaxPayload, MaxStore int64
 	SyncAlways           bool
-	// Passwords are derived from Secret for this process's connections, from Shared for routes, and from Shown for
+	// Passwords are derived from Secret for this process's connections, from Shared for routes, and from PresentedKey for
 	// connections to other servers.
 	Secret, Shared, PresentedKey []byte
 	Identity                     *certs.Identity

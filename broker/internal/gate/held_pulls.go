@@ -23,7 +23,7 @@ const HeldPullSubject = "GEOMQ.NEXT."
 // maxWaiting limits the held requests. Further ones wait in their paused consumers.
 const maxWaiting = 10_000
 
-// HeldPullsConfig configures a Waiting.
+// HeldPullsConfig configures a HeldPulls.
 type HeldPullsConfig struct {
 	// Cluster is the JetStream domain that requests may use.
 	Cluster string
@@ -50,7 +50,7 @@ type HeldPulls struct {
 	status   *wire.Conn
 }
 
-// NewHeldPulls returns a Waiting. Call Redirect and Serve to receive requests.
+// NewHeldPulls returns a HeldPulls. Call Redirect and Serve to receive requests.
 func NewHeldPulls(cfg HeldPullsConfig) *HeldPulls {
 	w := &HeldPulls{cfg: cfg, groups: map[string]bool{}, admitted: map[Consumer]bool{}, waiting: map[Consumer]map[*request]bool{}}
 	w.Add(cfg.Groups)

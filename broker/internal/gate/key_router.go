@@ -25,11 +25,11 @@ const (
 	// reconnectDelay lets the server finish the messages of a lost connection, which must be stored before those of the
 	// next.
 	reconnectDelay = time.Second
-	// waitTimeout limits the wait for a Router to start, and for its messages to drain when it stops.
+	// waitTimeout limits the wait for a keyRouter to start, and for its messages to drain when it stops.
 	waitTimeout = 5 * time.Second
 )
 
-// keyRouterConfig configures a Router.
+// keyRouterConfig configures a keyRouter.
 type keyRouterConfig struct {
 	Log    geo.LogName
 	Topic  geo.Topic // any one of the log's topics
@@ -54,14 +54,14 @@ type keyRouter struct {
 	done      chan struct{}
 
 	out     *wire.Conn
-	streams private.Listeners // on the server that out is connected to
+	streams private.Listeners // listeners on the server that out is connected to
 
 	// Only route uses the fields below.
 	subject []byte
 	next    int
 }
 
-// openKeyRouter starts a Router, which runs until Close.
+// openKeyRouter starts a keyRouter, which runs until Close.
 func openKeyRouter(cfg keyRouterConfig) *keyRouter {
 	ctx, stop := context.WithCancel(context.Background())
 	r := &keyRouter{keyRouterConfig: cfg, ready: make(chan struct{}), stop: stop, done: make(chan struct{})}
@@ -76,7 +76,7 @@ func openKeyRouter(cfg keyRouterConfig) *keyRouter {
 // SetAway sets the queues that messages without a key avoid.
 func (r *keyRouter) SetAway(queues []geo.Queue) { r.away.Store(&queues) }
 
-// Await waits up to a few seconds until the Router has subscribed. Until it has, clients get "no responders".
+// Await waits up to a few seconds until the keyRouter has subscribed. Until it has, clients get "no responders".
 func (r *keyRouter) Await() {
 	select {
 	case <-r.ready:
@@ -85,7 +85,7 @@ func (r *keyRouter) Await() {
 	}
 }
 
-// Close stops the Router after it has forwarded the messages received.
+// Close stops the keyRouter after it has forwarded the messages received.
 func (r *keyRouter) Close() {
 	r.stop()
 	<-r.done

@@ -18,7 +18,7 @@ func (g *Gate) routerPrefix(log geo.LogName, s geo.Spread) string {
 	return QueueSubject + g.cfg.Token(fmt.Sprintf("%s over %s at %s", log, s, g.cfg.Name)) + "."
 }
 
-// openRouter starts a Router for a log whose key is a header, and waits briefly until it has subscribed. Until then,
+// openRouter starts a keyRouter for a log whose key is a header, and waits briefly until it has subscribed. Until then,
 // clients get "no responders".
 func (g *Gate) openRouter(log geo.LogName, topics []geo.Topic, s geo.Spread, away []geo.Queue) {
 	if s.Header == "" || len(topics) == 0 {
@@ -44,7 +44,7 @@ func (g *Gate) openRouter(log geo.LogName, topics []geo.Topic, s geo.Spread, awa
 	r.Await()
 }
 
-// closeRouters stops the Routers for which idle returns true.
+// closeRouters stops the keyRouters for which idle returns true.
 func (g *Gate) closeRouters(idle func(*keyRouter) bool) {
 	g.mu.Lock()
 	var former []*keyRouter

@@ -64,7 +64,7 @@ type bulk struct {
 	inbox   string
 	acks    *nats.Subscription
 	taken   func(existing Record, data []byte) error
-	number  uint64 // of the last record sent
+	number  uint64 // number of the last record sent
 	waiting map[uint64]bulkRecord
 	bytes   int      // total size of waiting
 	refused []uint64 // waiting records that were not sent or were rejected

@@ -34,11 +34,11 @@ func EncodeSeal(s geo.Seal) []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// DecodeSeal decodes the output of Encode. The error wraps ErrSeal.
+// DecodeSeal decodes the output of EncodeSeal. The error wraps ErrSeal.
 func DecodeSeal(b []byte) (geo.Seal, error) {
 	var s geo.Seal
 	if len(b) < minSealSize {
-		return s, fmt.Errorf("%w: %d bytes are too few", ErrSeal, len(b))
+		return s, fmt.Errorf("%w: too short (%d bytes)", ErrSeal, len(b))
 	}
 	body, sum := b[:len(b)-crcSize], binary.LittleEndian.Uint32(b[len(b)-crcSize:])
 	if crc32.Checksum(body, castagnoli) != sum {

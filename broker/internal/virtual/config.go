@@ -13,7 +13,7 @@ import (
 
 // Limits beyond which clients are refused.
 const (
-	maxGroups     = 1000   // in a deployment; operators can create more
+	maxGroups     = 1000   // per deployment; operators can create more
 	maxEphemerals = 1000   // per broker
 	maxWaiting    = 10_000 // pull requests per broker
 )

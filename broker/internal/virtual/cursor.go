@@ -31,7 +31,7 @@ type cursor struct {
 	mu       sync.Mutex
 	closed   time.Time // zero while the consumer exists
 	position position
-	sequence uint64 // of position
+	sequence uint64 // sequence that corresponds to position
 	history  []step // oldest first
 }
 

@@ -32,7 +32,7 @@ func (s streamAPI) addToList(c Caller, endpoint string, body, response []byte) [
 	}
 	infos, listed := page.infos(), len(page.Streams)
 	last := max(request.Offset, 0)+listed >= page.Total
-	added := max(request.Offset-page.Total, 0) // by earlier pages
+	added := max(request.Offset-page.Total, 0) // items added by earlier pages
 	if request.Subject != "" {
 		streams = slices.DeleteFunc(streams, func(s Stream) bool { return s.Name != string(s.Log) || !s.Topics.Overlaps(geo.Topic(request.Subject)) })
 		page.Streams = slices.DeleteFunc(page.Streams, func(item json.RawMessage) bool {

@@ -36,7 +36,7 @@ const (
 // request is a client's demand for messages: a pull request, or a subscription to a push consumer.
 type request struct {
 	inbox   string
-	body    []byte // of a pull request, to forward it
+	body    []byte // pull request body, kept for forwarding
 	options server.JSApiConsumerGetNextRequest
 	invalid string // why a virtual consumer refuses the request
 	arrived time.Time
@@ -47,7 +47,7 @@ type request struct {
 
 	// The following fields are used for push subscribers only.
 	push   *server.ConsumerConfig
-	client *group.Client // that push was decoded from; nil for an ephemeral consumer
+	client *group.Client // source of push; nil for an ephemeral consumer
 	// flowSubject is where the client confirms flowBytes of the unconfirmed bytes. It is empty if no confirmation is due.
 	flowSubject            string
 	unconfirmed, flowBytes int

@@ -40,7 +40,7 @@ type session struct {
 	flow     *wire.Sub
 
 	delivered, lastID     uint64
-	last                  sequences // of the last delivery
+	last                  sequences // sequences of the last delivery
 	turn                  int       // index of the source that is asked first
 	lastActive, announced time.Time
 	timer                 *time.Timer

@@ -63,7 +63,7 @@ config: {}                  # {status: {tolerance: 10s}}
 gateway: true
 
 storage:
-  size: 100Gi               # of each broker
+  size: 100Gi               # per broker
   class: ""                 # the cluster's default if empty
 
 resources:

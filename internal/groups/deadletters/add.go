@@ -32,7 +32,7 @@ const (
 
 const (
 	maxHeaderBytes  = 1<<16 - 1 // JetStream's limit
-	maxSubjectBytes = 1024      // of the original subject within a letter's subject
+	maxSubjectBytes = 1024      // limits the original subject within a dead letter's subject
 )
 
 // producersID returns the header with the producer's message ID, or nil if there was none.

@@ -55,7 +55,7 @@ func (st *Store) Await(ctx context.Context, s lifecycle.Steps, g *group.Definiti
 type logStatus struct {
 	log     geo.LogName
 	open    bool
-	regions []geo.Region // that hold it
+	regions []geo.Region // regions that hold it
 	awaits  []geo.Region // known regions that must reply before it opens
 	until   time.Time    // when it opens without them; zero if unknown
 }

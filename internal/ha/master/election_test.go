@@ -41,8 +41,8 @@ type member struct {
 	*Election
 	parties *parties
 	until   time.Duration // end of its lease
-	opened  vote.Term     // for which it has opened the log
-	options []vote.Term   // under which it served
+	opened  vote.Term     // term for which it opened the log
+	options []vote.Term   // terms in which it served
 	events  chan vote.Event
 	blocked atomic.Bool // it rejects producers
 	stop    func()
@@ -333,7 +333,7 @@ func TestVoterAbstainsAfterDiskLoss(t *testing.T) {
 }
 
 // It also rejects groups that do not list it as a voter.
-func TestAWitnessNeedsNoConfiguration(t *testing.T) {
+func TestWitnessNeedsNoConfiguration(t *testing.T) {
 	p := newParties(t, "us-east-1", "us-east-2", "eu-west-1")
 	one, err := newElection(electionConfig{Self: "us-east-1", Target: "master/us-east", Options: p.options, File: p.file("us-east-1"), Clock: p, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {

@@ -28,7 +28,7 @@ const (
 var scheduler = struct {
 	sync.Mutex
 	next     *sync.Cond
-	long     map[string]bool // by name, because retaining a test retains everything that any test started
+	long     map[string]bool // keyed by name, because retaining a test retains everything that any test started
 	waiting  []int           // their ranks
 	sampling bool            // one of them is sampling CPU use
 	free     int             // brokers that may start without another sample

@@ -63,7 +63,7 @@ func TestCellsAreSanitized(t *testing.T) {
 	}
 }
 
-func TestNumbers(t *testing.T) {
+func TestNumberFormatting(t *testing.T) {
 	for _, c := range []struct{ got, want string }{
 		{Count(uint64(0)), "0"}, {Count(uint64(999)), "999"}, {Count(uint64(1_000)), "1,000"}, {Count(uint64(39_244_000)), "39,244,000"},
 		{CountOr(nil), "unknown"}, {CountOr(new(uint64)), "0"},

@@ -23,7 +23,7 @@ func TestNonTerminalGetsNoEscapes(t *testing.T) {
 	}
 }
 
-func TestCutCountsWhatIsVisible(t *testing.T) {
+func TestCutIgnoresEscapeSequences(t *testing.T) {
 	red := Output{Colour: true}.Paint(Bad, "halted")
 	for _, c := range []struct {
 		line  string
@@ -71,7 +71,7 @@ func TestScreenCutsToTheTerminalAndLeavesTheLastFrame(t *testing.T) {
 	}
 }
 
-func TestLiveClearsOnlyWhatItShowed(t *testing.T) {
+func TestLiveClearsOnlyItsOwnOutput(t *testing.T) {
 	var b bytes.Buffer
 	l := NewLive(Fixed(&b, 8, 4, false))
 	l.Clear()

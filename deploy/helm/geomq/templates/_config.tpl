@@ -1,4 +1,4 @@
-{{/* The configuration of one broker, given as root, region, number and here, which are the region's values. */}}
+{{/* The configuration of one broker. Arguments: root, region, number and here (the region's values). */}}
 {{- define "geomq.config" }}
 {{- $values := .root.Values }}
 {{- $host := include "geomq.host" . }}

@@ -1,4 +1,4 @@
-{{- /* What would start and not work. The types of values are in values.schema.json. */}}
+{{- /* Rejects values that would produce a broken deployment. The types of values are in values.schema.json. */}}
 {{- if not .Values.run }}
 {{- fail "run is empty: name the region that this release runs, with its brokers" }}
 {{- end }}
