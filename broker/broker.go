@@ -44,12 +44,12 @@ type Broker struct {
 	stale   datadir.StaleDirs // directories to remove before the next server starts
 	owners  storage.Owners
 
-	localSecret []byte                // the secret for connections to this process's own server
-	logins      *access.Authenticator // nil if anyone may connect
-	members     *gate.HeldPulls       // holds back the requests of group members
-	teams       *tenants.Teams
-	own         *tenants.ClientStreams // clients' streams; set when the first server starts
-	buckets     tenants.Buckets        // multi-region buckets; set when the first server starts
+	localSecret   []byte                // the secret for connections to this process's own server
+	logins        *access.Authenticator // nil if anyone may connect
+	members       *gate.HeldPulls       // holds back the requests of group members
+	teams         *tenants.Teams
+	own           *tenants.ClientStreams // clients' streams; set when the first server starts
+	bucketStreams                        // set when the first server starts
 
 	sender      senderCache
 	stopVirtual func() // nil until the first server runs
@@ -126,7 +126,7 @@ func (b *Broker) start(ctx context.Context) error {
 	virtual := serveVirtual(b)
 	b.own = tenants.NewClientStreams(b.api, b.infos.For, b.cfg.NoOwn, virtual)
 	b.own.Reserve(b.cfg.Shut)
-	b.buckets = tenants.Buckets{API: b.api, Remove: b.removeAuxiliary}
+	b.bucketStreams = bucketStreams{tenants.Buckets{API: b.api, Remove: b.removeAuxiliary}, b.own, b.engine}
 	if err := errors.Join(b.gate.Serve(b.api.Conn), b.own.Serve(), b.own.ServeGroups(b.gate.ProtectedAPI(), b.isGroup), b.teams.Serve(b.api.Conn, b.own)); err != nil {
 		return fmt.Errorf("%w: serve clients: %w", ErrStart, err)
 	}

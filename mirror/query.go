@@ -175,11 +175,15 @@ func innermost(log HeldLog) HeldLog {
 	}
 }
 
+// GapReporter is an optional interface of a HeldLog. An origin repairs a gap only from holders that implement it.
+type GapReporter interface {
+	// Lacking returns the offsets that the log is missing for no recorded reason.
+	Lacking(context.Context) (geo.Ranges, error)
+}
+
 // missingOf returns the offsets that log is missing for no recorded reason, if log supports the query.
 func missingOf(ctx context.Context, log HeldLog) (missing geo.Ranges, checked bool, err error) {
-	s, ok := innermost(log).(interface {
-		Lacking(context.Context) (geo.Ranges, error)
-	})
+	s, ok := innermost(log).(GapReporter)
 	if !ok {
 		return nil, false, nil
 	}

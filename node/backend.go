@@ -40,7 +40,7 @@ type backend struct {
 	admin.Tracer
 }
 
-func (n *Node) backend() backend {
+func newBackend(n *Node) backend {
 	return backend{
 		Collector:           n.status,
 		Archive:             controllog.Archive{Recent: n.recent, Log: n.log, Recorder: n.events},

@@ -9,7 +9,7 @@ import (
 )
 
 // newFollower creates a reader that dispatches a region's control log to the components.
-func (n *Node) newFollower(region geo.Region) *controllog.Follower {
+func newFollower(n *Node, region geo.Region) *controllog.Follower {
 	return &controllog.Follower{
 		Region: region, Store: n.store, Recent: n.recent, Log: n.log.With("log", geo.ControlLog(region).Stream()), Workers: &n.workers,
 		HasRead: func(at geo.Offset) { n.failover.HasRead(region, at) },

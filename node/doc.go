@@ -4,8 +4,8 @@
 // The features are packages under internal, which docs/ARCHITECTURE.md lists. Each declares the interfaces that it needs,
 // and imports neither this package nor another feature. This package connects them:
 //
-//   - node.go: the Node and its accessors
-//   - open.go, serve.go: startup and shutdown order
+//   - node.go: the Node and the tasks that Run starts
+//   - open.go: startup and shutdown order
 //   - components.go: the dependencies of each component
 //   - engine.go: tasks that restart with the broker's storage engine
 //   - plan.go, workers.go: the set of running logs

@@ -20,9 +20,12 @@ const (
 	freeSpaceTimeout = time.Minute
 )
 
+// supervisor restarts a node's broker, and the tasks that depend on it, when its storage engine fails.
+type supervisor struct{ *Node }
+
 // runWorkers runs the workers and storage-dependent components until ctx is cancelled. If the storage engine fails, it
 // stops them, restarts the broker and starts them again.
-func (n *Node) runWorkers(ctx context.Context) {
+func (n supervisor) runWorkers(ctx context.Context) {
 	n.disk.UpdateGate(n.gate) // before any log accepts publishes
 	for n.duplicates.AwaitAlone(ctx) {
 		workCtx, stop := context.WithCancel(ctx)
@@ -36,7 +39,7 @@ func (n *Node) runWorkers(ctx context.Context) {
 		})
 		group.Go(func() { n.role.Run(workCtx) })
 		for _, region := range append(n.cfg.Sites(), n.membership.Gone()...) { // decisions of removed regions still apply
-			group.Go(func() { n.newFollower(region).Run(workCtx) })
+			group.Go(func() { newFollower(n.Node, region).Run(workCtx) })
 		}
 		group.Go(func() { n.views.Run(workCtx) })
 		group.Go(func() { n.retired.Run(workCtx) })
@@ -61,7 +64,7 @@ func (n *Node) runWorkers(ctx context.Context) {
 
 // awaitFailure blocks until the broker must restart and returns the reason, for example that its engine rejects writes
 // or a duplicate node has taken over. It returns nil when ctx is cancelled.
-func (n *Node) awaitFailure(ctx context.Context) error {
+func (n supervisor) awaitFailure(ctx context.Context) error {
 	for {
 		if err := n.duplicates.AwaitSuperseded(ctx, engineCheckInterval); err != nil || ctx.Err() != nil {
 			return err
@@ -78,7 +81,7 @@ func (n *Node) awaitFailure(ctx context.Context) error {
 
 // restartBroker restarts the broker until its engine accepts writes. Publishes stay blocked until the logs are
 // reopened.
-func (n *Node) restartBroker(ctx context.Context, why error) {
+func (n supervisor) restartBroker(ctx context.Context, why error) {
 	n.log.Error("restarting the broker", "error", why)
 	if n.gate.For(logs.GateDuplicate) == "" {
 		n.events.Record(control.Record{Kind: control.EngineFailing, Key: string(control.EngineFailing) + "/" + n.cfg.Node, Text: why.Error()})
@@ -106,7 +109,7 @@ func (n *Node) restartBroker(ctx context.Context, why error) {
 
 // awaitFreeSpace waits while the disk is full, because a new engine would fail too. The wait is bounded, because a
 // failed engine cannot serve reads either. It returns false if ctx is cancelled.
-func (n *Node) awaitFreeSpace(ctx context.Context) bool {
+func (n supervisor) awaitFreeSpace(ctx context.Context) bool {
 	for began := time.Now(); ; {
 		if n.disk.UpdateGate(n.gate); n.disk.Refusal() == "" || time.Since(began) > freeSpaceTimeout {
 			return ctx.Err() == nil
@@ -118,6 +121,6 @@ func (n *Node) awaitFreeSpace(ctx context.Context) bool {
 }
 
 // hasSuccessor reports whether other brokers can take over this node's logs.
-func (n *Node) hasSuccessor(ctx context.Context) bool {
+func (n supervisor) hasSuccessor(ctx context.Context) bool {
 	return n.balancer.HasSuccessor(ctx) || n.master != nil && n.master.HasSuccessor(ctx)
 }

@@ -46,7 +46,7 @@ func SetFree(dataDir string, percent uint64) {
 func (n *Node) Broker() *broker.Broker { return n.broker }
 
 // Backend returns the implementation of the node's admin API.
-func (n *Node) Backend() Backend { return n.backend() }
+func (n *Node) Backend() Backend { return newBackend(n) }
 
 // Backend implements the admin API.
 type Backend = backend

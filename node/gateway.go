@@ -9,14 +9,14 @@ import (
 )
 
 // newGateway creates the embedded gateway, or returns nil if none is configured. It serves no clients until it runs.
-func (n *Node) newGateway() (*gateway.Gateway, error) {
+func newGateway(n *Node) (*gateway.Gateway, error) {
 	if n.cfg.Listen.Gateway == "" {
 		return nil, nil
 	}
 	secure := n.credentials.Gateway()
 	secure.Secret = n.secret
 	g, err := gateway.New(gateway.Config{
-		Listen: n.cfg.Listen.Gateway, Directory: n.newDirectory(), Terms: gatewayOptions(n.config()),
+		Listen: n.cfg.Listen.Gateway, Directory: newDirectory(n), Terms: gatewayOptions(n.config()),
 		TLS: secure, Log: n.log,
 	})
 	if err != nil {
@@ -26,7 +26,7 @@ func (n *Node) newGateway() (*gateway.Gateway, error) {
 }
 
 // newDirectory creates the gateway's source of broker addresses.
-func (n *Node) newDirectory() *peers.Directory {
+func newDirectory(n *Node) *peers.Directory {
 	host := ""
 	if n.credentials.Identity != nil {
 		host = n.credentials.Host()

@@ -104,7 +104,7 @@ func (n groupNode) SendUpdate(ctx context.Context, region geo.Region, update []b
 
 // loadGroups loads the saved group state. It returns the groups that are assigned to one region at a time, whose
 // members must wait from the moment the broker starts.
-func (n *Node) loadGroups() (assigned []string) {
+func loadGroups(n *Node) (assigned []string) {
 	if err := n.positions.Load(filepath.Join(n.cfg.Data, groups.File)); err != nil {
 		n.log.Warn("could not load consumer group positions; using those of other regions", "error", err)
 	}

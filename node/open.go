@@ -63,7 +63,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	if n.unloaded, err = recovery.RepairStreams(n.cfg.Data, n.dataDir.UncleanReason(), n.cfg.Broker.Clustered(), n.log); err != nil {
 		return nil, err
 	}
-	assigned := n.loadGroups()
+	assigned := loadGroups(n)
 	n.bucketDefs.Load()
 	blocked, err = n.retiredRule().Topics(n.cfg.Data, n.logs.Topics())
 	if err != nil {
@@ -147,7 +147,7 @@ func (n *Node) closeCycles() {
 
 // openEndpoints opens the gateway, the admin API and gossip.
 func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
-	if n.gateway, err = n.newGateway(); err != nil {
+	if n.gateway, err = newGateway(n); err != nil {
 		return err
 	}
 	var listed func() *users.Directory
@@ -155,7 +155,7 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 		listed = n.users.Now
 	}
 	adminConfig := admin.Config{
-		Listen: n.cfg.Listen.Admin, Names: hostNames(n.cfg.Advertise.Admin), Backend: n.backend(), Version: n.opts.Version, Log: n.log, Users: listed, Secrets: n.secrets,
+		Listen: n.cfg.Listen.Admin, Names: hostNames(n.cfg.Advertise.Admin), Backend: newBackend(n), Version: n.opts.Version, Log: n.log, Users: listed, Secrets: n.secrets,
 		Insecure: n.cfg.Insecure, Identity: n.credentials.Identity, Verify: n.cfg.TLS.RequiresClientCert(), Optional: n.cfg.TLS.Optional, Collectors: gatewayhttp.Collectors(n.gateway),
 	}
 	if n.gateway != nil {

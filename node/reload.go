@@ -62,7 +62,7 @@ func (n reloader) apply(ctx context.Context, prev, now *configs.Config) error {
 	n.members.Join(now.Gossip.Join)
 	n.replicas.Tuning.Retune()
 	if n.gateway != nil {
-		n.gateway.Follow(n.newDirectory(), gatewayOptions(now))
+		n.gateway.Follow(newDirectory(n.Node), gatewayOptions(now))
 	}
 	var errs []error
 	before := append(prev.DelayedLogs(), prev.Logs...)

@@ -6,6 +6,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/mirror"
 )
 
 // Unexplained returns the offsets within the log's extent that have no local entry for no recorded reason: no epoch
@@ -110,3 +111,8 @@ func EmptyDeletions(at geo.Ranges) (planned []geo.Deletion) {
 	}
 	return planned
 }
+
+// Lacking is Unavailable under the released name that mirror.GapReporter requires.
+func (s Stored) Lacking(ctx context.Context) (geo.Ranges, error) { return s.Unavailable(ctx) }
+
+var _ mirror.GapReporter = Stored{}

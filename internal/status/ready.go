@@ -1,12 +1,18 @@
 package status
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
+	"geomq/geo"
+	"geomq/geo/states"
 	"geomq/internal/logs"
 )
 
@@ -61,3 +67,18 @@ func (c *Collector) Ready() error {
 
 // Lease implements admin.Backend.
 func (c *Collector) Lease() (left time.Duration, elected bool) { return c.Lead.Lease() }
+
+// ServeFailbackChecks reports to producers whether they may fail back, until ctx is cancelled.
+func (c *Collector) ServeFailbackChecks(ctx context.Context) error {
+	const maxConcurrent = 1000
+	return logs.ServeRequests(ctx, c.Broker.Conn(), states.WellSubject, maxConcurrent, func(m *nats.Msg) {
+		region, reply := geo.Region(strings.TrimPrefix(m.Subject, states.WellSubject)), states.Well
+		table, _ := c.Decisions.Now()
+		if s := table.Of(region); s.State != states.Up {
+			reply = "the region is " + string(s.State)
+		} else if region == c.Logs.Region && c.Ready() != nil {
+			reply = "the node is not ready" // the reason is only for admin API users
+		}
+		_ = m.Respond([]byte(reply)) // without a reply the producer does not fail back
+	}, func(*nats.Msg) {})
+}
