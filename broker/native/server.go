@@ -53,6 +53,24 @@ func OpenLeaf(data string, hubs ...string) (*Server, error) {
 	return open(opts)
 }
 
+// Serve runs a server with a configuration file until ctx is cancelled.
+func Serve(ctx context.Context, file string) error {
+	opts, err := server.ProcessConfigFile(file)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrStart, err)
+	}
+	opts.NoSigs = true
+	s, err := server.NewServer(opts)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrStart, err)
+	}
+	s.ConfigureLogger()
+	s.Start()
+	defer context.AfterFunc(ctx, s.Shutdown)()
+	s.WaitForShutdown()
+	return nil
+}
+
 func options(data, domain string) *server.Options {
 	return &server.Options{
 		ServerName: domain, Host: loopback, Port: server.RANDOM_PORT, NoSigs: true, NoLog: true,

@@ -17,7 +17,7 @@ import (
 )
 
 type benchFlags struct {
-	bench.Config
+	bench.CompareConfig
 	delay time.Duration
 	json  bool
 }
@@ -31,7 +31,7 @@ do not use a running deployment.`,
 		Example: "  geomq bench mirror",
 	}
 	asGroup(group)
-	group.AddCommand(newBenchMirror(a), newBenchPublish(a), newBenchHA(a), newBenchGrow(a), newBenchTuning(a))
+	group.AddCommand(newBenchMirror(a), newBenchPublish(a), newBenchHA(a), newBenchGrow(a), newBenchTuning(a), newBenchClients(a), newBenchNative())
 	return group
 }
 
@@ -48,12 +48,20 @@ round-trip time of --delay.
 
 Each side runs one warm-up round and then --rounds measured rounds. The ratio is
 geomq's throughput divided by the mirror's, as the median over consecutive pairs
-of rounds. Compare ratios, because absolute rates vary with the machine's load.`,
+of rounds. Compare ratios, because absolute rates vary with the machine's load.
+
+With --brokers, each round starts two new regions of separate processes, without
+proxies or a warm-up. It also measures idle cost, memory, and publishing while
+nothing is replicated.`,
 		Example: `  geomq bench mirror
   geomq bench mirror --input events.ndjson.gz --events 100000 --json
+  geomq bench mirror --brokers 3
   geomq bench mirror --rounds 1 --profile /tmp`,
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if usesProcesses(cmd) {
+				return a.runComparison(cmd, &f, bench.CatchUpScenario)
+			}
 			f.Delays = []time.Duration{0}
 			if f.delay != 0 {
 				f.Delays = append(f.Delays, f.delay)
@@ -62,12 +70,13 @@ of rounds. Compare ratios, because absolute rates vary with the machine's load.`
 		},
 	}
 	f.add(cmd, "`N` events in the origin")
+	f.addTopology(cmd, 0)
 	cmd.Flags().DurationVar(&f.delay, "delay", 80*time.Millisecond, "round-trip time (`RTT`) of the second series; 0 skips it")
 	return cmd
 }
 
 func newBenchPublish(a *app) *cobra.Command {
-	f := benchFlags{Config: bench.Config{Delays: []time.Duration{0}}}
+	var f benchFlags
 	cmd := &cobra.Command{
 		Use:   "publish",
 		Short: "Compare publishing during replication with plain JetStream",
@@ -78,15 +87,24 @@ process.
 
 Throughput is measured up to the last acknowledgement. CPU time and bytes are
 measured until the replica has everything, including seals. Rounds and the ratio
-are as in geomq bench mirror.`,
+are as in geomq bench mirror.
+
+With --brokers, the brokers are separate processes, and throughput is measured
+until the replica has every message. It also measures idle cost, memory, and the
+latency to a consumer in the other region.`,
 		Example: `  geomq bench publish
   geomq bench publish --input events.ndjson.gz --events 100000 --json`,
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if usesProcesses(cmd) {
+				return a.runComparison(cmd, &f, bench.PublishScenario)
+			}
+			f.Delays = []time.Duration{0}
 			return a.runBench(cmd.Context(), &f, "publish", bench.Publish)
 		},
 	}
 	f.add(cmd, "`N` events in each round")
+	f.addTopology(cmd, 0)
 	return cmd
 }
 

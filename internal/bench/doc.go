@@ -19,6 +19,9 @@
 //
 // For a quick test, run Mirror with a few thousand events and one round.
 //
+// Compare runs the brokers of both sides as separate processes, so that it can also measure clusters, idle cost and
+// memory. Its plain servers are this binary without any of geomq's settings.
+//
 // # Scaling
 //
 // Grow measures how a deployment scales with logs, regions and consumer groups: startup time, restart time

@@ -58,7 +58,7 @@ func (d *growDeployment) start(ctx context.Context) (time.Duration, error) {
 	defer cancel()
 	for {
 		polled := time.Now()
-		err := d.healthy(deadline)
+		err := healthy(deadline, d.Deployment)
 		if err == nil {
 			return time.Since(began), nil
 		}
@@ -72,8 +72,8 @@ func (d *growDeployment) start(ctx context.Context) (time.Duration, error) {
 }
 
 // healthy returns nil if every link is streaming and there are no critical problems.
-func (d *growDeployment) healthy(ctx context.Context) error {
-	client, err := admin.NewClient(d.Nodes[0].Admin)
+func healthy(ctx context.Context, d *lab.Deployment) error {
+	client, err := admin.NewSecureClient(d.Nodes[0].Admin, d.ClientTLS)
 	if err != nil {
 		return err
 	}
@@ -88,11 +88,11 @@ func (d *growDeployment) healthy(ctx context.Context) error {
 			links++
 		}
 	}
-	v := &st.Verdict
-	switch all := d.size.Logs * d.size.Regions * (d.size.Regions - 1); {
+	v, regions := &st.Verdict, len(d.Nodes[0].Config.Regions)
+	switch all := len(d.Nodes[0].Config.Logs) * regions * (regions - 1); {
 	case links < all:
 		return fmt.Errorf("%d of %d links are streaming", links, all)
-	case len(v.Regions) < d.size.Regions || v.Code != 0 || v.Critical():
+	case len(v.Regions) < regions || v.Code != 0 || v.Critical():
 		return fmt.Errorf("the assessment is %+v", *v)
 	}
 	return nil

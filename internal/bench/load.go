@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -20,6 +21,8 @@ const (
 	topic  = "orders.created."
 	// stallTimeout is the longest wait without progress.
 	stallTimeout = 30 * time.Second
+	// infoTimeout limits one query for a replica's position.
+	infoTimeout = time.Second
 	// pollInterval is how often a replica's position is checked.
 	pollInterval = 5 * time.Millisecond
 )
@@ -32,10 +35,10 @@ type producer struct {
 	failed chan error
 }
 
-func newProducer(url, stream string) (*producer, error) {
+func newProducer(url, stream string, options ...nats.Option) (*producer, error) {
 	p := &producer{stream: stream, failed: make(chan error, 1)}
 	var err error
-	if p.conn, err = nats.Connect(url); err != nil {
+	if p.conn, err = nats.Connect(url, options...); err != nil {
 		return nil, err
 	}
 	p.js, err = jetstream.New(p.conn, jetstream.WithPublishAsyncMaxPending(inFlight), jetstream.WithPublishAsyncErrHandler(func(_ jetstream.JetStream, _ *nats.Msg, err error) {
@@ -57,6 +60,16 @@ func (p *producer) publish(subject string, body []byte) error {
 		return fmt.Errorf("%s: %w", p.stream, err)
 	}
 	return nil
+}
+
+// publishAll returns when all events are acknowledged.
+func (p *producer) publishAll(ctx context.Context, events []event) error {
+	for _, e := range events {
+		if err := cmp.Or(ctx.Err(), p.publish(e.subject, e.body)); err != nil {
+			return err
+		}
+	}
+	return p.settle(ctx)
 }
 
 // settle waits until everything is acked.
@@ -83,7 +96,8 @@ func (p *producer) settle(ctx context.Context) error {
 func load(ctx context.Context, cfg *Config, sides []side) (meanBytes float64, err error) {
 	var producers []*producer
 	for _, s := range sides {
-		p, err := newProducer(s.producers())
+		url, stream := s.producers()
+		p, err := newProducer(url, stream)
 		if err != nil {
 			return 0, fmt.Errorf("%s: %w", s.name(), err)
 		}
@@ -127,17 +141,29 @@ func await(ctx context.Context, url, stream string, last uint64) (time.Time, err
 	if err != nil {
 		return time.Time{}, err
 	}
-	ticker := time.NewTicker(pollInterval)
+	_, err = awaitStream(ctx, js, stream, last, pollInterval)
+	return time.Now(), err
+}
+
+// awaitStream is like await, but returns when the stream was last seen empty.
+func awaitStream(ctx context.Context, js jetstream.JetStream, stream string, last uint64, interval time.Duration) (empty time.Time, err error) {
+	empty = time.Now()
+	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	var state jetstream.StreamState
 	for moved := time.Now(); ; {
-		before := state.LastSeq
-		if s, err := js.Stream(ctx, stream); err == nil {
+		before, asked := state.LastSeq, time.Now()
+		// A cluster does not respond while a new stream has no leader.
+		query, cancel := context.WithTimeout(ctx, infoTimeout)
+		if s, err := js.Stream(query, stream); err == nil {
 			state = s.CachedInfo().State
+		}
+		if cancel(); state.LastSeq == 0 {
+			empty = asked
 		}
 		switch {
 		case state.LastSeq >= last:
-			return time.Now(), checkComplete(&state, stream, last)
+			return empty, checkComplete(&state, stream, last)
 		case state.LastSeq != before:
 			moved = time.Now()
 		case time.Since(moved) > stallTimeout:

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestBothSidesCatchUpWithEverything(t *testing.T) {
+func TestBothSidesReplicateAllEvents(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("-short: measures speed")
@@ -50,7 +50,7 @@ func TestBothSidesCatchUpWithEverything(t *testing.T) {
 	}
 }
 
-func TestAMeasurementEndsWithItsContext(t *testing.T) {
+func TestCancellationStopsMeasurement(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	dir := t.TempDir()
 	_, err := Mirror(ctx, Config{
@@ -87,7 +87,7 @@ func TestInvalidConfigIsRejected(t *testing.T) {
 	}
 }
 
-func TestARatioIsTheMedianOfPairs(t *testing.T) {
+func TestRatioIsMedianOfPairs(t *testing.T) {
 	s := Series{Rounds: []Round{
 		{Side: Geomq, Number: 0, PerSecond: 900}, {Side: Native, Number: 0, PerSecond: 1}, // warming up
 		{Side: Native, Number: 1, PerSecond: 100}, {Side: Geomq, Number: 1, PerSecond: 150},

@@ -24,10 +24,11 @@ type event struct {
 // events' size on disk. Errors are as for Mirror.
 func Publish(ctx context.Context, cfg Config) (*Report, error) {
 	return measure(ctx, cfg, openSides, func(r *run) (err error) {
-		all, err := r.events()
+		all, mean, err := loadEvents(r.cfg)
 		if err != nil {
 			return err
 		}
+		r.report.MeanBytes = mean
 		p := publishing{run: r, events: all, replicas: map[side]replica{}}
 		defer func() {
 			for _, rep := range p.replicas {
@@ -48,18 +49,17 @@ func Publish(ctx context.Context, cfg Config) (*Report, error) {
 	})
 }
 
-// events loads the events in advance, so that reading them is not measured.
-func (r *run) events() (all []event, err error) {
+// loadEvents loads the events in advance, so that reading them is not measured.
+func loadEvents(cfg *Config) (all []event, meanBytes float64, err error) {
 	var size int
-	for e, err := range lab.LoadEvents(r.cfg.Input, r.cfg.Events) {
+	for e, err := range lab.LoadEvents(cfg.Input, cfg.Events) {
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		size += len(e.Body)
 		all = append(all, event{topic + client.Token(e.Key), e.Body})
 	}
-	r.report.MeanBytes = float64(size) / float64(len(all))
-	return all, nil
+	return all, float64(size) / float64(len(all)), nil
 }
 
 // publishing is one call of Publish.
@@ -71,7 +71,8 @@ type publishing struct {
 
 // round publishes all events once.
 func (p *publishing) round(ctx context.Context, side side, number int) (round Round, err error) {
-	producer, err := newProducer(side.producers())
+	url, stream := side.producers()
+	producer, err := newProducer(url, stream)
 	if err != nil {
 		return round, err
 	}
@@ -88,12 +89,7 @@ func (p *publishing) round(ctx context.Context, side side, number int) (round Ro
 	}
 	rep := p.replicas[side]
 	wire, began := rep.wire(), time.Now()
-	for _, e := range p.events {
-		if err := producer.publish(e.subject, e.body); err != nil {
-			return round, err
-		}
-	}
-	if err := producer.settle(ctx); err != nil {
+	if err := producer.publishAll(ctx, p.events); err != nil {
 		return round, err
 	}
 	took := time.Since(began)

@@ -1,10 +1,7 @@
 package lab
 
 import (
-	"bytes"
 	"context"
-	"fmt"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -12,24 +9,9 @@ import (
 
 // Usage is the resource use of a running process.
 type Usage struct {
-	CPU    time.Duration // user and system time since its start, in steps of 10 ms
-	Memory uint64        // resident bytes
-}
-
-// Usage reads the process's resource use from /proc, which only Linux has.
-func (p *Process) Usage() (Usage, error) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.Cmd.Process.Pid))
-	if err != nil {
-		return Usage{}, err
-	}
-	const utime, stime, rss = 11, 12, 21 // fields after the command name; see proc(5)
-	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	if len(fields) <= rss {
-		return Usage{}, fmt.Errorf("unexpected process status %q", stat)
-	}
-	var user, system, pages uint64
-	_, err = fmt.Sscan(fields[utime]+" "+fields[stime]+" "+fields[rss], &user, &system, &pages)
-	return Usage{CPU: time.Duration(user+system) * 10 * time.Millisecond, Memory: pages * uint64(os.Getpagesize())}, err
+	CPU        time.Duration // user and system time since its start
+	Memory     uint64        // resident bytes
+	PeakMemory uint64        // 0 if unknown
 }
 
 // Usage returns the node's resource use. Without /proc it scrapes the node's metrics, which adds to the CPU time.

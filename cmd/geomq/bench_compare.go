@@ -1,0 +1,111 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"geomq/cmd/geomq/internal/term"
+	"geomq/internal/bench"
+)
+
+func newBenchClients(a *app) *cobra.Command {
+	var f benchFlags
+	cmd := &cobra.Command{
+		Use:   "clients",
+		Short: "Compare concurrent producers and consumer groups with plain JetStream",
+		Long: `clients measures 256 producers that each wait for their acknowledgement: without
+replication, with it, and with a confirmation from the other region. It then
+consumes the messages through a group. Each step runs for up to 2 s.
+
+It alternates with plain NATS servers, as geomq bench mirror --brokers does.`,
+		Example: `  geomq bench clients
+  geomq bench clients --sync --input events.ndjson.gz`,
+		Args: arguments(),
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.runComparison(cmd, &f, bench.ClientScenario) },
+	}
+	f.add(cmd, "`N` different events")
+	f.addTopology(cmd, 1)
+	return cmd
+}
+
+func newBenchNative() *cobra.Command {
+	return &cobra.Command{
+		Use:     bench.NativeCommand + " FILE",
+		Short:   "Run a plain NATS server, the baseline of benchmarks",
+		Long:    "nats-server runs the embedded NATS server without geomq. Benchmarks start it.",
+		Example: "  geomq bench nats-server server.conf",
+		Hidden:  true,
+		Args:    arguments("FILE"),
+		RunE:    func(cmd *cobra.Command, args []string) error { return bench.ServeNative(cmd.Context(), args[0]) },
+	}
+}
+
+// addTopology registers the flags of a comparison between processes.
+func (f *benchFlags) addTopology(cmd *cobra.Command, brokers int) {
+	cmd.Flags().IntVar(&f.Brokers, "brokers", brokers, "run `N` brokers per region, 1 or 3, as separate processes with TLS (Linux only)")
+	cmd.Flags().IntVar(&f.Logs, "logs", 1, "`N` logs, of which one is used; implies separate processes")
+	cmd.Flags().BoolVar(&f.Sync, "sync", false, "fsync messages before acknowledging them; implies separate processes")
+}
+
+// usesProcesses reports whether any flag of addTopology is set.
+func usesProcesses(cmd *cobra.Command) bool {
+	return cmd.Flags().Changed("brokers") || cmd.Flags().Changed("logs") || cmd.Flags().Changed("sync")
+}
+
+func (a *app) runComparison(cmd *cobra.Command, f *benchFlags, scenario bench.Scenario) (err error) {
+	if f.Profiles != "" || cmd.Flags().Changed("delay") && f.delay != 0 {
+		return &usageError{errors.New("--profile and --delay are not supported when the brokers are separate processes")}
+	}
+	if !cmd.Flags().Changed("brokers") {
+		f.Brokers = 1
+	}
+	if f.Program, err = os.Executable(); err != nil {
+		return err
+	}
+	f.Delays, f.Progress = []time.Duration{0}, func(line string) { a.notice("%s", line) }
+	result, err := bench.Compare(cmd.Context(), f.CompareConfig, scenario)
+	if err != nil {
+		return benchError(err)
+	}
+	if f.json {
+		return a.printJSON(comparisonDocument(cmd.Name(), f, result))
+	}
+	t := term.NewTable(term.Column{Title: "MEASUREMENT"}, term.Column{Title: "UNIT"},
+		term.Column{Title: "GEOMQ", Right: true}, term.Column{Title: "NATS", Right: true}, term.Column{Title: "RATIO", Right: true})
+	for _, m := range result.Metrics {
+		native, ratio := "-", "-"
+		if r, ok := m.Ratio(); ok {
+			native, ratio = formatMetric(m.Median(bench.Native)), fmt.Sprintf("%.2f", r)
+		}
+		t.Row(term.Text(m.Name), term.Text(m.Unit), term.Text(formatMetric(m.Median(bench.Geomq))), term.Text(native), term.Text(ratio))
+	}
+	return a.printLines(append(t.Lines(a.out), "",
+		fmt.Sprintf("medians of %s; 2 regions of %s; CPU and memory are totals of all brokers", plural(f.Rounds, "pair"), plural(f.Brokers, "broker")),
+		fmt.Sprintf("%s events of %.0f B on average; %s", thousands(f.Events), result.MeanBytes, machine()), "$ "+commandLine()))
+}
+
+func formatMetric(value float64) string {
+	if value < 100 {
+		return fmt.Sprintf("%.1f", value)
+	}
+	return term.Count(uint64(value))
+}
+
+func comparisonDocument(name string, f *benchFlags, result *bench.Comparison) map[string]any {
+	var metrics []map[string]any
+	for _, m := range result.Metrics {
+		doc := map[string]any{"name": m.Name, "unit": m.Unit, "geomq": rounded(m.Median(bench.Geomq), 2), "rounds": m.Values}
+		if ratio, ok := m.Ratio(); ok {
+			doc["native"], doc["ratio"] = rounded(m.Median(bench.Native), 2), rounded(ratio, 3)
+		}
+		metrics = append(metrics, doc)
+	}
+	return map[string]any{
+		"bench": name, "brokers": f.Brokers, "logs": f.Logs, "sync": f.Sync, "events": f.Events, "mean_bytes": rounded(result.MeanBytes, 1),
+		"metrics": metrics, "machine": machineDocument(), "command": commandLine(),
+	}
+}
