@@ -128,7 +128,7 @@ func (w *worker) originConfig() broker.LogConfig {
 // whileLeading waits until this node leads the log, and then works until it loses leadership or ctx is cancelled.
 func (w *worker) whileLeading(ctx context.Context) {
 	for !w.writes(ctx) {
-		if !sys.Sleep(ctx, time.Second) {
+		if !sys.Tick(ctx, time.Second) {
 			return
 		}
 	}
@@ -143,7 +143,7 @@ func (w *worker) whileLeading(ctx context.Context) {
 		defer close(done)
 		w.work(workCtx)
 	}()
-	for w.node.cfg.Broker.Clustered() && w.writes(ctx) && !w.origin.MustReopen(ctx) && sys.Sleep(ctx, time.Second) {
+	for w.node.cfg.Broker.Clustered() && w.writes(ctx) && !w.origin.MustReopen(ctx) && sys.Tick(ctx, time.Second) {
 	}
 	if w.node.cfg.Broker.Clustered() {
 		stop()

@@ -96,7 +96,7 @@ func WatchTails(ctx context.Context, cfg WatchConfig) {
 			if why := w.due(cfg.MessageCount()); why != notDue {
 				w.poll(ctx, why)
 			}
-			next.Reset(every)
+			next.Reset(sys.UntilTick(every))
 		}
 	}
 }

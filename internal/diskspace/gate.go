@@ -20,7 +20,7 @@ func (m *Monitor) Watch(ctx context.Context, producers *logs.Gate, canHandOver f
 		if m.Refusal() == "" || time.Since(m.Now().Since) >= handoverTimeout || !canHandOver(ctx) {
 			producers.Close(logs.GateDisk, m.Refusal())
 		}
-		sys.Sleep(ctx, CheckInterval)
+		sys.Tick(ctx, CheckInterval)
 	}
 }
 

@@ -161,16 +161,16 @@ func (c *Controller) Run(ctx context.Context) {
 	group.Go(func() { c.vote(ctx) })
 	group.Go(func() { c.followMembership(ctx) })
 	group.Go(func() {
-		for ; ctx.Err() == nil; sys.Sleep(ctx, observeInterval) {
+		for ; ctx.Err() == nil; sys.Tick(ctx, observeInterval) {
 			c.observe()
 		}
 	})
 	group.Go(func() { // not part of observe, which waits for brokers that may be down
-		for sys.Sleep(ctx, tickInterval) {
+		for sys.Tick(ctx, tickInterval) {
 			c.evaluator.setFault(c.Health.Fault())
 		}
 	})
-	for sys.Sleep(ctx, tickInterval) {
+	for sys.Tick(ctx, tickInterval) {
 		c.evaluator.tick()
 	}
 }
@@ -179,7 +179,7 @@ func (c *Controller) Run(ctx context.Context) {
 func (c *Controller) vote(ctx context.Context) {
 	for ctx.Err() == nil {
 		if !c.leads(ctx) {
-			sys.Sleep(ctx, time.Second)
+			sys.Tick(ctx, time.Second)
 			continue
 		}
 		voting, leave := context.WithCancel(ctx)

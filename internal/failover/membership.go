@@ -52,7 +52,7 @@ func (c *Controller) AwaitAnswer(ctx context.Context) {
 // followMembership applies membership changes until ctx is cancelled, by restarting the node when it is its turn.
 func (c *Controller) followMembership(ctx context.Context) {
 	wasGone := false
-	for sys.Sleep(ctx, membershipInterval) {
+	for sys.Tick(ctx, membershipInterval) {
 		known, next := c.Registry.Now()
 		if known[c.Config.Region].Gone {
 			wasGone = true

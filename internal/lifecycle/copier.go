@@ -62,7 +62,7 @@ func (c *DefinitionCopier) Observe(from geo.Region, r control.Record) {
 
 // Run copies definitions until ctx is cancelled. Every node runs it, and the first of a region writes the copy.
 func (c *DefinitionCopier) Run(ctx context.Context) {
-	for sys.Sleep(ctx, PollInterval) {
+	for sys.Tick(ctx, pollInterval/2) {
 		for _, region := range c.Members.Gone() {
 			for _, d := range c.take(region) {
 				r := d.record

@@ -158,7 +158,7 @@ func (c *Credentials) Watch(ctx context.Context, members *gossip.Members, events
 			}
 			events.Record(control.Record{Kind: control.NodeCertificate, Key: string(control.NodeCertificate) + "/" + c.cfg.Node, Text: text})
 		}
-		if !sys.Sleep(ctx, time.Second) {
+		if !sys.Tick(ctx, time.Second) {
 			return
 		}
 	}

@@ -31,7 +31,7 @@ const (
 
 // ReportEvents records when links halt or switch holders, until ctx is cancelled.
 func (mgr *Manager) ReportEvents(ctx context.Context) {
-	for sys.Sleep(ctx, reportInterval) {
+	for sys.Tick(ctx, reportInterval) {
 		for _, c := range mgr.Workers.Copies() {
 			if c.IsOrigin() {
 				continue

@@ -132,7 +132,7 @@ func (c *ClientStreams) Run(ctx context.Context) {
 		if err := c.check(ctx); err != nil && ctx.Err() == nil {
 			c.Log.Warn("could not check client streams, retrying", "error", err)
 		}
-		sys.Sleep(ctx, checkInterval)
+		sys.Tick(ctx, checkInterval)
 	}
 }
 

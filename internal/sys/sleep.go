@@ -2,6 +2,7 @@ package sys
 
 import (
 	"context"
+	"math/rand/v2"
 	"time"
 )
 
@@ -15,4 +16,16 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	case <-ctx.Done():
 		return false
 	}
+}
+
+// phase differs between processes, so that the nodes of a deployment do not act at the same instant.
+var phase = rand.N(time.Minute)
+
+// Tick is like Sleep, but returns at the next multiple of period, which may be immediately. Periodic tasks that use it
+// share their wakeups, which are most of the CPU time of an idle process.
+func Tick(ctx context.Context, period time.Duration) bool { return Sleep(ctx, UntilTick(period)) }
+
+// UntilTick returns how long Tick would sleep.
+func UntilTick(period time.Duration) time.Duration {
+	return period - (time.Duration(time.Now().UnixNano())+phase)%period
 }

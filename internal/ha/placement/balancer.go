@@ -146,7 +146,7 @@ func (b *Balancer) Run(ctx context.Context) {
 	if !b.Config.Broker.Clustered() {
 		return
 	}
-	for looked := time.Now(); sys.Sleep(ctx, drainInterval); {
+	for looked := time.Now(); sys.Tick(ctx, drainInterval); {
 		drained := !b.drain.since().IsZero() || b.Disk.Refusal() != ""
 		if !drained && (time.Since(looked) < balanceInterval || b.Readiness.Unready() != nil) {
 			continue

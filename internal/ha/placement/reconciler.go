@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,27 +41,47 @@ func NewReconciler(deps ReconcilerDeps) *Reconciler { return &Reconciler{Reconci
 
 // Run compares this broker's copies with their leaders' until ctx is cancelled.
 func (r *Reconciler) Run(ctx context.Context) {
+	var before map[geo.CommitLog]broker.OwnCopy
+	quiet := 0 // consecutive rounds without a local change or a finding
 	for r.Logs.Broker.Clustered() && sys.Sleep(ctx, compareInterval) {
-		held, err := r.Broker.CommitLogs(ctx)
-		if err != nil {
-			continue // an election is in progress, or the broker is stopping
-		}
-		r.rates.sample(held, time.Now())
 		own, err := r.Broker.OwnCopies()
-		if err != nil {
-			continue
+		if quiet++; err != nil || !reflect.DeepEqual(own, before) {
+			before, quiet = own, 0
 		}
-		for _, h := range held {
-			if err := r.adjustCopies(ctx, h); err != nil && ctx.Err() == nil {
-				r.Log.Debug("could not adjust the number of copies of a log, retrying", "error", err)
-			}
-			mine, ok := own[h.ID]
-			if !ok || len(h.Copies) < 2 || !h.Silent.IsZero() || h.Leader == "" || h.Leader == r.Logs.Node {
-				continue
-			}
-			r.repair(ctx, h, r.corruption.compare(h.ID, mine.Extent, h.Extent))
+		if (quiet < idleRounds || quiet%idleRounds == 0) && !r.reconcile(ctx) {
+			quiet = 0
 		}
 	}
+}
+
+// idleRounds is how many rounds share one query of all leaders while the local copies do not change.
+const idleRounds = 4
+
+// reconcile runs one comparison, and reports whether all logs have their copies and these equal the leader's.
+func (r *Reconciler) reconcile(ctx context.Context) (settled bool) {
+	held, err := r.Broker.CommitLogs(ctx)
+	if err != nil {
+		return false // an election is in progress, or the broker is stopping
+	}
+	r.rates.sample(held, time.Now())
+	own, err := r.Broker.OwnCopies()
+	if err != nil {
+		return false
+	}
+	settled = true
+	for _, h := range held {
+		if err := r.adjustCopies(ctx, h); err != nil && ctx.Err() == nil {
+			settled = false
+			r.Log.Debug("could not adjust the number of copies of a log, retrying", "error", err)
+		}
+		mine, ok := own[h.ID]
+		settled = settled && ok && h.Silent.IsZero() && mine.Extent.Entries == h.Extent.Entries && !slices.ContainsFunc(h.Copies, func(c broker.Copy) bool { return !c.InSync })
+		if !ok || len(h.Copies) < 2 || !h.Silent.IsZero() || h.Leader == "" || h.Leader == r.Logs.Node {
+			continue
+		}
+		r.repair(ctx, h, r.corruption.compare(h.ID, mine.Extent, h.Extent))
+	}
+	return settled
 }
 
 // adjustCopies sets the number of copies of a log to the configured one. A broker may have been added, and older
