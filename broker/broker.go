@@ -131,9 +131,7 @@ func (b *Broker) start(ctx context.Context) error {
 		return fmt.Errorf("%w: serve clients: %w", ErrStart, err)
 	}
 	if b.cfg.clustered() {
-		if err := b.reports.Exchange(b.api); err != nil {
-			return fmt.Errorf("%w: subscribe to the leader reports of other brokers: %w", ErrStart, err)
-		}
+		b.reports.Exchange(b.api, b.cfg.Brokers)
 	} else if err := b.members.Serve(b.api.Conn, virtual.Serves); err != nil {
 		return fmt.Errorf("%w: serve group members: %w", ErrStart, err)
 	}

@@ -177,6 +177,8 @@ func TestCluster(t *testing.T) {
 	t.Run("copies are rebuilt while another broker opens the log", func(t *testing.T) { renewWhileOpening(t, brokers) })
 	t.Run("the next leader deduplicates restored entries", func(t *testing.T) { retriesAtTheNextLeader(t, brokers) })
 	t.Run("a reader at a lagging follower misses nothing", func(t *testing.T) { readAtLaggingFollower(t, brokers) })
+	t.Run("replay at a corrupt follower", func(t *testing.T) { replayAtCorruptFollower(t, brokers) })
+	t.Run("Raft internals", func(t *testing.T) { checkRaftInternals(t, brokers) })
 	t.Run("a bucket whose log begins with a gap stops no broker", func(t *testing.T) { bucketAfterGap(t, brokers) })
 	t.Run("all copies skip a large range", func(t *testing.T) { skipOnAllCopies(t, brokers) })
 	t.Run("entries keep their age and can be republished", func(t *testing.T) {
@@ -448,6 +450,48 @@ func readAtLaggingFollower(t *testing.T, brokers []*Broker) {
 	}
 	if read != 3 {
 		t.Errorf("read %d entries, want 3", read)
+	}
+}
+
+// A follower's copy has a hole that the others do not have.
+func replayAtCorruptFollower(t *testing.T, brokers []*Broker) {
+	id := geo.CommitLog{Log: "CORRUPT", Queue: geo.SoleQueue, Origin: "us-east"}
+	l, err := brokers[0].OpenReplica(deadline(t), ReplicaConfig{ID: id, Replicas: len(brokers)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l = atLeader(t, brokers, l)
+	appendAll(t, l, AppendConfig{}, makeEntries(1, 9))
+	follower := brokers[slices.IndexFunc(brokers, func(b *Broker) bool { return b != l.broker })]
+	var local private.Copy
+	await(t, func() (ok bool) {
+		local, ok = follower.api.LocalCopy(id.Stream())
+		return ok && local.End() == 9
+	})
+	at, err := follower.Lookup(deadline(t), id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if removed, err := local.Store.RemoveMsg(5); !removed {
+		t.Fatal(err)
+	}
+	var r *Replay
+	await(t, func() bool { // the cluster places the Reader's consumer at random
+		r = replayed(t, at, 1)
+		return len(upTo(t, r, 9)) == 9
+	})
+	appendAll(t, l, AppendConfig{Last: 9}, makeEntries(10, 11))
+	sameEntries(t, upTo(t, r, 11), makeEntries(10, 11))
+}
+
+// If this fails, a failed broker is detected only by the server's timeouts. Update private/raft.go.
+func checkRaftInternals(t *testing.T, brokers []*Broker) {
+	nodes, err := private.RaftNodes(brokers[0].server())
+	if err != nil || len(nodes) == 0 || nodes[0].ID() != private.RaftID(brokers[0].Name()) {
+		t.Fatalf("%d Raft nodes, %v", len(nodes), err)
+	}
+	if _, err := private.PostponeHeartbeat(nodes[0]); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 type (
 	// Reader delivers a CommitLog's entries in order, in canonical form for both origins and replicas.
 	Reader = storage.Reader
-	// Replay is like Reader, but much cheaper for a large backlog.
+	// Replay is like Reader, but much cheaper, because it reads the local store where possible.
 	Replay = storage.Replay
 )
 
@@ -39,6 +39,14 @@ func (l *CommitLog) Replay(ctx context.Context, from geo.Offset, window int) (*R
 // ErrNoEntry if there is none.
 func (l *CommitLog) Entry(ctx context.Context, offset geo.Offset) (entry.Entry, error) {
 	return l.reading.Entry(ctx, offset)
+}
+
+// Written returns a channel that is closed when this broker stores the log's next entry, or nil if it is not the leader.
+func (l *CommitLog) Written() <-chan struct{} {
+	if local, ok := l.broker.api.LocalCopy(l.id.Stream()); ok && l.broker.api.Leads(l.id.Stream()) {
+		return local.Written()
+	}
+	return nil
 }
 
 // Newest returns the offset of the newest entry that matches any of the topics, or 0 if there is none.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/datadir"
 	"geomq/broker/internal/access"
 	"geomq/broker/internal/jsapi"
 	"geomq/broker/internal/storage"
@@ -170,6 +171,9 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 	if err := b.engine.SyncDirectories(id.Stream()); err != nil {
 		return nil, fmt.Errorf("look up %s: %w", id, err)
 	}
+	if role == Origin {
+		b.enableGroupCommit(id)
+	}
 	l := &CommitLog{broker: b, id: id, role: role, replicas: info.Config.Replicas}
 	l.compose(info)
 	return l, nil
@@ -249,6 +253,16 @@ func (b *Broker) relax(id geo.CommitLog) {
 		} else {
 			p.Relax()
 		}
+	}
+}
+
+// enableGroupCommit lets the concurrent producers of a synced log share an fsync. In a cluster, Raft does that.
+func (b *Broker) enableGroupCommit(id geo.CommitLog) {
+	if !b.cfg.SyncAlways || b.cfg.clustered() || id.Control() || b.cfg.Lazy != nil && b.cfg.Lazy(id) {
+		return
+	}
+	if err := private.EnableGroupCommit(b.server(), datadir.AppAccount, id.Stream()); err != nil {
+		b.cfg.Log.Warn("could not enable group commit; each message of this log is synced separately", "log", id.String(), "err", err)
 	}
 }
 

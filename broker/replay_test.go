@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -25,7 +26,7 @@ func replayed(t testing.TB, l *CommitLog, from geo.Offset) *Replay {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { r.Close() })
-	if l.broker.api.Store(l.id.Stream()) == nil {
+	if _, ok := l.broker.api.LocalCopy(l.id.Stream()); !ok {
 		t.Fatal("the server's store is not used")
 	}
 	return r
@@ -198,47 +199,28 @@ func TestReplayClose(t *testing.T) {
 	}
 }
 
-// A Replay switches to the store when producers outrun its Reader, and back to a Reader, which has a consumer, when
-// they pause.
-func TestReplayReadsStoreWhileProducersAreBusy(t *testing.T) {
+func TestReplayFollowsLogWithoutConsumer(t *testing.T) {
 	if parallel.Isolate(t) { // the busy state is process-wide
 		return
 	}
 	b := openBroker(t, testConfig(t, "us-east"))
 	l := openOrigin(t, b)
-	consumers := func() int {
-		info, err := b.api.StreamInfo(deadline(t), orders.Stream())
-		if err != nil {
-			t.Fatal(err)
-		}
-		return info.State.Consumers
-	}
-	r, err := l.Replay(deadline(t), 1, 1<<20)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer r.Close()
-	if n := consumers(); n != 1 {
-		t.Fatalf("%d consumers of a log that is not far ahead", n)
-	}
+	r := replayed(t, l, 1)
 	var got []entry.Entry
-	last := geo.Offset(0)
-	await(t, func() bool {
-		produce(t, l, unkeyed(last+1, last+500))
-		last += 500
-		sys.NoteProducerWrite(time.Second)
-		got = append(got, upTo(t, r, last)...)
-		return consumers() == 0
-	})
-	await(t, func() bool {
+	for last := geo.Offset(0); last < 1000; last += 500 { // first with idle producers, then with busy ones
 		short, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
 		if entries, err := r.Next(short); len(entries) > 0 || !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("%d entries, %v", len(entries), err)
 		}
-		return consumers() == 1
-	})
-	produce(t, l, unkeyed(last+1, last+1))
-	got = append(got, upTo(t, r, last+1)...)
-	sameEntries(t, got, readTo(t, l, 1, last+1))
+		var producer sync.WaitGroup
+		producer.Go(func() { produce(t, l, unkeyed(last+1, last+500)) })
+		got = append(got, upTo(t, r, last+500)...)
+		producer.Wait()
+		sys.NoteProducerWrite(time.Minute)
+	}
+	if info, err := b.api.StreamInfo(deadline(t), orders.Stream()); err != nil || info.State.Consumers > 0 {
+		t.Errorf("the stream has consumers: %+v, %v", info, err)
+	}
+	sameEntries(t, got, readTo(t, l, 1, 1000))
 }

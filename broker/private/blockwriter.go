@@ -27,6 +27,7 @@ type blockWriter struct {
 	state    *server.StreamState
 	unsaved  *int // changes since the store's index was written
 	cfg      *server.FileStoreConfig
+	stream   *server.FileStreamInfo
 	onUpdate *server.StorageUpdateHandler
 	newest   *unsafe.Pointer // the active block
 	size     uintptr         // offset of the size field in a block
@@ -40,7 +41,7 @@ func blockWriterOf(store server.StreamStore, added int) (*blockWriter, error) {
 	}
 	b, parts := &blockWriter{store: v.UnsafePointer(), added: added}, v.Elem()
 	err := errors.Join(fieldPtr(parts, "mu", &b.mu), fieldPtr(parts, "fip", &b.each), fieldPtr(parts, "state", &b.state),
-		fieldPtr(parts, "dirty", &b.unsaved), fieldPtr(parts, "fcfg", &b.cfg), fieldPtr(parts, "scb", &b.onUpdate))
+		fieldPtr(parts, "dirty", &b.unsaved), fieldPtr(parts, "fcfg", &b.cfg), fieldPtr(parts, "cfg", &b.stream), fieldPtr(parts, "scb", &b.onUpdate))
 	if err != nil {
 		return nil, err
 	}
@@ -62,35 +63,41 @@ func (b *blockWriter) append(w *Writer, form Form, entries []entry.Entry, now in
 	if b == nil || len(entries) == 0 {
 		return 0, nil
 	}
-	b.subjects = b.subjects[:0]
-	if err := b.extend(w, form, entries, now); err != nil {
-		return 0, err
+	w.mu.Lock()
+	n, err := b.extend(w, form, entries, now)
+	w.mu.Unlock()
+	if n > 0 {
+		b.signal(w, entries)
 	}
+	return n, err
+}
+
+// signal notifies consumers of the entries that extend has stored.
+func (b *blockWriter) signal(w *Writer, entries []entry.Entry) {
 	for n, subject := range b.subjects {
 		signalConsumers(w.stream, subject, uint64(entries[n].Offset))
 	}
-	return len(b.subjects), nil
 }
 
-// extend stores entries and updates the stream's state as the server would.
-func (b *blockWriter) extend(w *Writer, form Form, entries []entry.Entry, now int64) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+// extend stores entries, updates the stream's state as the server would, and returns their number. The caller must hold
+// w.mu.
+func (b *blockWriter) extend(w *Writer, form Form, entries []entry.Entry, now int64) (int, error) {
 	if *w.raft != nil || *w.last != uint64(entries[0].Offset)-1 {
-		return nil // the regular write path reports the error
+		return 0, nil // the regular write path reports the error
 	}
+	b.subjects = b.subjects[:0]
 	bytes, err := b.write(w, form, entries, now)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	*w.last += uint64(len(b.subjects))
 	b.mu.RLock()
-	handler := *b.onUpdate // a DirSyncer may replace it
+	handler := *b.onUpdate // hookOf may replace it
 	b.mu.RUnlock()
 	if handler != nil {
 		handler(int64(len(b.subjects)), int64(bytes), *w.last, "")
 	}
-	return nil
+	return len(b.subjects), nil
 }
 
 // write stores entries and records their subjects in b.subjects.
@@ -106,20 +113,31 @@ func (b *blockWriter) write(w *Writer, form Form, entries []entry.Entry, now int
 		last := n+1 == len(entries) || b.maxSize(&entries[n+1]) > space
 		subject, header, body := form.Stored(&entries[n])
 		b.subjects = append(b.subjects, string(subject))
-		*b.each = last // also writes the buffered entries
-		err := storeRaw(b.store, b.subjects[n], header, body, uint64(entries[n].Offset), w.timestamp(&entries[n], now), 0, false)
-		*b.each = true
-		if err != nil {
+		offset, at := uint64(entries[n].Offset), w.timestamp(&entries[n], now)
+		if last { // also writes the buffered entries, syncs if the store's policy says so, and applies retention
+			err = storeRaw(b.store, b.subjects[n], header, body, offset, at, 0, false)
+		} else {
+			err = b.buffer(b.subjects[n], header, body, offset, at)
+		}
+		if err != nil && b.state.LastSeq != offset { // otherwise only retention has failed, which the store reports
 			// The store has counted entries that it could not write, and accepts no more writes. Without a saved index
 			// it recounts when it is reopened.
 			*b.state, *b.unsaved = before, 0
 			return 0, err
 		}
-		if last {
+		if bytes += recordSize(len(subject), len(header), len(body)); last {
 			break
 		}
 	}
-	return b.state.Bytes - before.Bytes, nil
+	return bytes, nil
+}
+
+// buffer stores a message without writing it. It suspends retention, for which the store would release its lock.
+func (b *blockWriter) buffer(subject string, header, body []byte, offset uint64, at int64) error {
+	discard := b.stream.Discard
+	*b.each, b.stream.Discard = false, server.DiscardNew
+	defer func() { *b.each, b.stream.Discard = true, discard }()
+	return storeRaw(b.store, subject, header, body, offset, at, 0, false)
 }
 
 // space returns the free bytes in the active block. The caller must hold b.mu.

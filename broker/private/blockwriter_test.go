@@ -10,11 +10,11 @@ func TestFailedBatchWriteIsRolledBack(t *testing.T) {
 	dir := t.TempDir()
 	s, _ := startServer(t, dir)
 	w := writerOf(t, s)
-	if err := w.Write(plain{}, makeEntries(1, 300)); err != nil {
+	if err := w.Write(unchanged{}, makeEntries(1, 300)); err != nil {
 		t.Fatal(err)
 	}
 	field(field(reflect.ValueOf(w.store).Elem(), "lmb").Elem(), "mockWriteErr").SetBool(true)
-	if taken, err := w.blocks.append(w, plain{}, makeEntries(301, 400), 400); err == nil {
+	if taken, err := w.blocks.append(w, unchanged{}, makeEntries(301, 400), 400); err == nil {
 		t.Fatalf("the write failed, but %d entries were accepted", taken)
 	}
 	if last := w.End(); last != 300 {
@@ -23,7 +23,7 @@ func TestFailedBatchWriteIsRolledBack(t *testing.T) {
 	stop(s)
 	s, _ = startServer(t, dir)
 	w = writerOf(t, s)
-	if err := w.Write(plain{}, makeEntries(301, 400)); err != nil {
+	if err := w.Write(unchanged{}, makeEntries(301, 400)); err != nil {
 		t.Fatal(err)
 	}
 	if n := w.store.SubjectsTotals(">")["events.a"]; n != 400 || w.End() != 400 {

@@ -18,8 +18,8 @@ import (
 )
 
 // With sync_interval: always, nats-server before 2.15.4 syncs a new block file but not its directory, so a power cut
-// may remove the file. A file store calls its update handler after each write and before the acknowledgement. This
-// file wraps that handler to sync the directory. It is unnecessary from 2.15.4 on.
+// may remove the file. A storeHook therefore syncs the directory before the acknowledgement.
+// That is unnecessary from 2.15.4 on.
 
 // descriptorTimeout is how long a write waits for a free file descriptor with which to sync a directory.
 const descriptorTimeout = 10 * time.Second
@@ -46,18 +46,14 @@ func NewDirSyncer(s *server.Server, data string) *DirSyncer {
 // Scan hooks the streams of all accounts and the Raft logs that are new since the last call.
 func (d *DirSyncer) Scan() error {
 	var accounts *sync.Map
-	var mu *sync.RWMutex // guards groups
-	var groups *map[string]server.RaftNode
-	parts := reflect.ValueOf(d.server).Elem()
-	if err := errors.Join(fieldPtr(parts, "accounts", &accounts), fieldPtr(parts, "rnMu", &mu), fieldPtr(parts, "raftNodes", &groups)); err != nil {
+	groups, err := RaftNodes(d.server)
+	if err := errors.Join(err, fieldPtr(reflect.ValueOf(d.server).Elem(), "accounts", &accounts)); err != nil {
 		return err
 	}
 	var owners []reflect.Value
-	mu.RLock()
-	for _, group := range *groups {
+	for _, group := range groups {
 		owners = append(owners, reflect.ValueOf(group))
 	}
-	mu.RUnlock()
 	for _, account := range accounts.Range {
 		jetStream, err := lockedField(reflect.ValueOf(account), "js")
 		if err != nil {
@@ -118,8 +114,7 @@ func (d *DirSyncer) hook(store reflect.Value) error {
 		return nil
 	}
 	h, parts := &dirHook{top: d.data}, store.Elem()
-	var handler *server.StorageUpdateHandler
-	if err := errors.Join(fieldPtr(parts, "mu", &h.mu), fieldPtr(parts, "fcfg", &h.cfg), fieldPtr(parts, "scb", &handler)); err != nil {
+	if err := errors.Join(fieldPtr(parts, "mu", &h.mu), fieldPtr(parts, "fcfg", &h.cfg)); err != nil {
 		return err
 	}
 	newest := field(parts, "lmb")
@@ -128,44 +123,36 @@ func (d *DirSyncer) hook(store reflect.Value) error {
 	}
 	h.newest = (*unsafe.Pointer)(newest.Addr().UnsafePointer())
 
-	// All values of one method have the same code pointer.
-	hooked := func() bool { return reflect.ValueOf(*handler).Pointer() == reflect.ValueOf(h.updated).Pointer() }
+	hook, err := hookOf(store)
+	if err != nil {
+		return err
+	}
 	pollRLock(h.mu)
-	skip := hooked() || !h.cfg.SyncAlways
+	skip := hook.dirs.Load() != nil || !h.cfg.SyncAlways
 	h.mu.RUnlock()
 	if skip {
 		return nil
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if hooked() {
+	if hook.dirs.Load() != nil {
 		return nil
 	}
 	if err := h.sync(h.top); err != nil { // the store's own directories may be new, too
 		return err
 	}
-	h.next, *handler = *handler, h.updated
+	hook.dirs.Store(h)
 	return nil
 }
 
-// dirHook is the update handler of one file store.
+// dirHook syncs the directories of one file store.
 type dirHook struct {
 	top    string
-	next   server.StorageUpdateHandler // nil for a Raft log
-	synced atomic.Pointer[byte]        // the newest block whose directory entry is durable
+	synced atomic.Pointer[byte] // the newest block whose directory entry is durable
 
 	mu     *sync.RWMutex // the store's, guards the fields below
 	cfg    *server.FileStoreConfig
 	newest *unsafe.Pointer
-}
-
-func (h *dirHook) updated(msgs, bytes int64, seq uint64, subject string) {
-	if msgs > 0 { // a write; the store has released its lock
-		h.syncNewBlock()
-	}
-	if h.next != nil {
-		h.next(msgs, bytes, seq, subject)
-	}
 }
 
 // syncNewBlock panics if the directory cannot be synced: the handler has no other way to prevent the acknowledgement.

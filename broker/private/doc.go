@@ -20,7 +20,10 @@
 //	writing entries in batches          blockwriter.go  TestServerFunctionSignatures, TestServerStoreLayout
 //	skipping a range of offsets         skip.go         TestServerFunctionSignatures, TestServerStoreLayout
 //	a store's sync policy               policy.go       TestServerStoreLayout
-//	group commit                        flusher.go      TestServerStoreLayout
+//	syncing a replica once per batch    flusher.go      TestServerStoreLayout
+//	a stream's inbound queue            inbound.go      TestGroupCommitMatchesServer
+//	group commit for producers          groupcommit.go  TestGroupCommitMatchesServer, TestServerFunctionSignatures
+//	notifications of a store's writes   hook.go         TestCopyNotifiesOfWritesAndShutdown
 //	syncing a new block's directory     dirsync.go      chaos.TestSlowNewBlockFilesSurviveAPowerCut
 //	message IDs for deduplication       ids.go          TestServerFunctionSignatures, TestServerMessageIDLayout
 //	the subscribers of a subject        listeners.go    TestServerSublistLayout
@@ -29,7 +32,7 @@
 //	delivering messages to clients      sender.go       TestServerFunctionSignatures
 //	receiving messages in process       subscribe.go    TestServerFunctionSignatures, TestSubscribeReceivesMessagesInProcess
 //	the reason for rejecting a client   refusal.go      TestServerFunctionSignatures
-//	election timeouts                   election.go     TestServerElectionVariablesExist
+//	Raft groups and their heartbeats    raft.go         broker.TestCluster
 //	a consumer's state, o.dat           acked.go        TestServerConsumerStateFormat
 //
 // To upgrade nats-server, add its version to knownServers in version.go and run these tests. A failure names the file

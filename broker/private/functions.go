@@ -78,3 +78,34 @@ func unsubscribeInternal(account *server.Account, subscription unsafe.Pointer)
 //
 //go:linkname msgParts github.com/nats-io/nats-server/v2/server.(*client).msgParts
 func msgParts(client unsafe.Pointer, data []byte) (header, body []byte)
+
+// fastBatchOf parses the reply subject of a message in a fast-ingest batch. It returns nil for any other message.
+//
+//go:linkname fastBatchOf github.com/nats-io/nats-server/v2/server.getFastBatch
+func fastBatchOf(reply string, header []byte) (batch *server.FastBatch, invalid bool)
+
+//go:linkname storeFastBatchMsg github.com/nats-io/nats-server/v2/server.(*stream).processJetStreamFastBatchMsg
+func storeFastBatchMsg(stream unsafe.Pointer, batch *server.FastBatch, subject, reply string, header, body []byte, trace unsafe.Pointer) error
+
+//go:linkname storeAtomicBatchMsg github.com/nats-io/nats-server/v2/server.(*stream).processJetStreamAtomicBatchMsg
+func storeAtomicBatchMsg(stream unsafe.Pointer, id, subject, reply string, header, body []byte, trace unsafe.Pointer) error
+
+// headerValue returns the value of a header as the server reads it, or nil.
+//
+//go:linkname headerValue github.com/nats-io/nats-server/v2/server.sliceHeader
+func headerValue(name string, header []byte) []byte
+
+// removeHeader modifies header.
+//
+//go:linkname removeHeader github.com/nats-io/nats-server/v2/server.removeHeaderIfPresent
+func removeHeader(header []byte, name string) []byte
+
+// RaftID returns the ID of the named server in Raft groups.
+//
+//go:linkname RaftID github.com/nats-io/nats-server/v2/server.getHash
+func RaftID(name string) string
+
+// recordSize returns the stored size of a message, given the lengths of its parts.
+//
+//go:linkname recordSize github.com/nats-io/nats-server/v2/server.fileStoreMsgSizeRaw
+func recordSize(subject, header, body int) uint64

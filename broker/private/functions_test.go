@@ -39,6 +39,13 @@ func TestServerFunctionSignatures(t *testing.T) {
 		{"accounts.go", "subscribeInternal", "func(subject string, cb msgHandler) (*subscription, error)"},
 		{"accounts.go", "unsubscribeInternal", "func(sub *subscription)"},
 		{"client.go", "msgParts", "func(data []byte) (hdr []byte, msg []byte)"},
+		{"stream.go", "getFastBatch", "func(reply string, hdr []byte) (*FastBatch, bool)"},
+		{"stream.go", "processJetStreamFastBatchMsg", "func(batch *FastBatch, subject, reply string, hdr, msg []byte, mt *msgTrace) (retErr error)"},
+		{"stream.go", "processJetStreamAtomicBatchMsg", "func(batchId, subject, reply string, hdr, msg []byte, mt *msgTrace) (retErr error)"},
+		{"client.go", "sliceHeader", "func(key string, hdr []byte) []byte"},
+		{"client.go", "removeHeaderIfPresent", "func(hdr []byte, key string) []byte"},
+		{"filestore.go", "fileStoreMsgSizeRaw", "func(slen, hlen, mlen int) uint64"},
+		{"events.go", "getHash", "func(name string) string"},
 		{"client.go", "sendErr", "func(err string)"},
 	} {
 		parsed, err := parser.ParseFile(token.NewFileSet(), filepath.Join(strings.TrimSpace(string(source)), f.file), nil, 0)

@@ -31,14 +31,15 @@ var layoutMatches = sync.OnceValue(func() bool {
 	return sameLayout(reflect.TypeFor[server.StoreMsg](), reflect.TypeFor[Message]())
 })
 
-// sameLayout reports whether a has the field names in b's tags, with the same types and offsets.
+// sameLayout reports whether a has the field names in b's tags, with the same types and offsets. An
+// unsafe.Pointer in b matches any pointer.
 func sameLayout(a, b reflect.Type) bool {
 	if a.Kind() != reflect.Struct || a.NumField() != b.NumField() || a.Size() != b.Size() {
 		return false
 	}
 	for i := range a.NumField() {
 		f, g := a.Field(i), b.Field(i)
-		if f.Name != g.Tag.Get("server") || f.Offset != g.Offset || f.Type != g.Type {
+		if f.Name != g.Tag.Get("server") || f.Offset != g.Offset || f.Type != g.Type && (f.Type.Kind() != reflect.Pointer || g.Type.Kind() != reflect.UnsafePointer) {
 			return false
 		}
 	}

@@ -48,14 +48,6 @@ func stop(s *server.Server) {
 	s.WaitForShutdown()
 }
 
-// plain stores entries unchanged.
-type plain struct{}
-
-func (plain) Stored(e *entry.Entry) (subject, header, body []byte) {
-	return e.Subject, e.Header, e.Body
-}
-func (plain) TakenAt(subject []byte) string { return string(subject) }
-
 func makeEntries(first, last geo.Offset) (entries []entry.Entry) {
 	for o := first; o <= last; o++ {
 		entries = append(entries, entry.Entry{Offset: o, Kept: int64(o), Subject: []byte("events.a"), Body: fmt.Append(nil, o)})
@@ -92,7 +84,7 @@ func TestServerStoreLayout(t *testing.T) {
 	if _, err := StoreOf(s, server.DEFAULT_GLOBAL_ACCOUNT, "MISSING"); err == nil {
 		t.Error("there is a store of a stream that doesn't exist")
 	}
-	if err := w.Write(plain{}, makeEntries(1, 10)); err != nil {
+	if err := w.Write(unchanged{}, makeEntries(1, 10)); err != nil {
 		t.Errorf("%v: update writer.go and blockwriter.go", err)
 	}
 	found, err := StreamOf(s, server.DEFAULT_GLOBAL_ACCOUNT, stream)
@@ -142,7 +134,7 @@ func TestServerStoreLayout(t *testing.T) {
 func TestLoaderYieldsToWriters(t *testing.T) {
 	s, js := startServer(t, t.TempDir())
 	store, w := storeOf(t, s), writerOf(t, s)
-	if err := w.Write(plain{}, makeEntries(1, 2*loadBatch)); err != nil {
+	if err := w.Write(unchanged{}, makeEntries(1, 2*loadBatch)); err != nil {
 		t.Fatal(err)
 	}
 	l, err := LoaderOf(store)
@@ -195,13 +187,6 @@ func TestServerSublistLayout(t *testing.T) {
 	}
 }
 
-// If this fails, replacing a dead leader takes the default 4 to 9 seconds. Update election.go.
-func TestServerElectionVariablesExist(t *testing.T) {
-	if serverDefaults != [...]time.Duration{time.Second, 4 * time.Second, 9 * time.Second} {
-		t.Errorf("they are %v", serverDefaults)
-	}
-}
-
 // If this fails, retries of restored entries are stored twice. Update ids.go.
 func TestServerMessageIDLayout(t *testing.T) {
 	s, js := startServer(t, t.TempDir())
@@ -227,7 +212,7 @@ func TestServerMessageIDLayout(t *testing.T) {
 func TestServerConsumerStateFormat(t *testing.T) {
 	dir := t.TempDir()
 	s, js := startServer(t, dir)
-	if err := writerOf(t, s).Write(plain{}, makeEntries(1, 10)); err != nil {
+	if err := writerOf(t, s).Write(unchanged{}, makeEntries(1, 10)); err != nil {
 		t.Fatal(err)
 	}
 	c, err := js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "READS", AckPolicy: jetstream.AckExplicitPolicy})

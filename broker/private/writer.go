@@ -76,8 +76,8 @@ func WriterOf(s *server.Server, account, stream string) (*Writer, error) {
 	return w, nil
 }
 
-// EnableBatching makes Write store many entries per file write. The stream must have no limits that remove entries, and
-// Form may add at most added bytes to an entry. After an error, entries are written individually.
+// EnableBatching makes Write store many entries per file write. Form
+// may add at most added bytes to an entry. After an error, entries are written individually.
 func (w *Writer) EnableBatching(added int) (err error) {
 	w.blocks, err = blockWriterOf(w.store, added)
 	return err
@@ -110,9 +110,12 @@ func (w *Writer) timestamp(e *entry.Entry, now int64) int64 {
 }
 
 // End returns the stream's last offset.
-func (w *Writer) End() geo.Offset {
+func (w *Writer) End() geo.Offset { return EndOf(w.store) }
+
+// EndOf returns a store's last offset.
+func EndOf(store server.StreamStore) geo.Offset {
 	var state server.StreamState
-	w.store.FastState(&state)
+	store.FastState(&state)
 	return geo.Offset(state.LastSeq)
 }
 

@@ -4,6 +4,8 @@ import (
 	"math"
 	"time"
 
+	"geomq/broker/internal/jsapi"
+
 	"github.com/nats-io/nats-server/v2/server"
 )
 
@@ -46,17 +48,13 @@ func copyOf(peer *server.PeerInfo, ledFor time.Duration) Copy {
 	if peer.Active == 0 { // it has never responded to this leader
 		c.Silent = ledFor
 	}
-	if c.Silent < FollowerTimeout {
+	if c.Silent < jsapi.FollowerTimeout {
 		c.Silent = 0
 		return c
 	}
 	c.InSync, c.Offline = false, true
 	return c
 }
-
-// FollowerTimeout is the time without a response after which a follower is unreachable. Followers respond two to four
-// times a second.
-const FollowerTimeout = 1500 * time.Millisecond
 
 // LedFor returns how long the current leader has led a stream, by that broker's clock. For a single copy it is
 // unbounded.

@@ -5,12 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/datadir"
 	"geomq/broker/internal/jsapi"
+	"geomq/broker/private"
 	"geomq/geo"
 )
 
@@ -207,6 +210,9 @@ func (l *Leaderships) stillLeads(ctx context.Context) error {
 
 // Rebalance transfers the leadership of one stream to a broker that leads at least two fewer, and reports whether it did.
 func (l *Leaderships) Rebalance(ctx context.Context, eligible func(broker string) bool) (moved bool, err error) {
+	if l.balanced() {
+		return false, nil
+	}
 	leads, err := l.streamLeads(ctx, anyBroker)
 	if err != nil {
 		return false, err
@@ -216,6 +222,27 @@ func (l *Leaderships) Rebalance(ctx context.Context, eligible func(broker string
 		return false, nil
 	}
 	return true, l.transfer(ctx, m)
+}
+
+// balanced reports, without requests, whether no peer leads at least two streams fewer than this broker. It counts only
+// streams with a local copy, so it may underestimate the peers.
+func (l *Leaderships) balanced() bool {
+	s := l.api.Server()
+	names, err := private.Names(s, datadir.AppAccount)
+	led := map[string]int{}
+	for _, name := range names {
+		stream, err := private.StreamOf(s, datadir.AppAccount, name)
+		if err != nil {
+			return false
+		}
+		if raft, _ := stream.Raft(); raft != nil {
+			for _, peer := range raft.Peers() {
+				led[peer.ID] += 0
+			}
+			led[raft.GroupLeader()]++
+		}
+	}
+	return err == nil && len(led) > 0 && led[s.Node()] < slices.Min(slices.Collect(maps.Values(led)))+2
 }
 
 // TakeLead makes this broker the leader of a replicated log.

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestLeadsAreSpreadEvenly(t *testing.T) {
+func TestLeadershipsAreBalanced(t *testing.T) {
 	leads := []leadership{
 		{"s1", "a", []string{"b", "c"}}, {"s2", "a", []string{"b", "c"}}, {"s3", "a", []string{"b", "c"}},
 		{"s4", "b", []string{"a", "c"}}, {"s5", "a", nil},

@@ -6,6 +6,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/datadir"
+	"geomq/broker/internal/jsapi"
 )
 
 // Term returns the local Raft term of a log's stream, or 0 if this broker has no copy or the only one.
@@ -28,7 +29,7 @@ func (v *Inventory) raft(group string) (part server.RaftzGroup) {
 func hasQuorum(part server.RaftzGroup) bool {
 	seen := 1
 	for _, peer := range part.Peers {
-		if ago, err := time.ParseDuration(peer.LastSeen); err == nil && ago < FollowerTimeout {
+		if ago, err := time.ParseDuration(peer.LastSeen); err == nil && ago < jsapi.FollowerTimeout {
 			seen++
 		}
 	}

@@ -1,17 +1,16 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
-	"github.com/nats-io/nats.go"
-
 	"geomq/broker/internal/jsapi"
-	"geomq/broker/internal/streams"
 	"geomq/geo"
-	"geomq/internal/sys"
 )
 
 // Every node needs each log's leader and end several times a second, and the JetStream API takes about 0.3 ms per
@@ -39,7 +38,12 @@ func (r Report) Recent() bool { return time.Since(r.At) < 2*ReportInterval }
 type message struct {
 	Broker string                `json:"broker"`
 	Ends   map[string]geo.Offset `json:"ends"` // by stream
-	at     time.Time
+	// Settled means that all of the broker's Raft groups have a live leader. Older versions never set it.
+	Settled bool `json:"settled,omitempty"`
+	// Delay is the broker's recent scheduling delay.
+	Delay time.Duration `json:"delay,omitempty"`
+	at    time.Time
+	text  string
 }
 
 // Reports holds the reports of a cluster's other brokers. It is safe for concurrent use.
@@ -58,38 +62,40 @@ func NewReports(name string) *Reports {
 	return &Reports{name: name, updates: make(chan struct{}, 1), stop: func() {}, last: map[string]message{}}
 }
 
-// Exchange starts sending and receiving reports until Close.
-func (r *Reports) Exchange(api *jsapi.Client) error {
-	_, err := api.System.Subscribe(reportSubject, func(m *nats.Msg) { r.receive(m.Data) })
-	if err != nil {
-		return err
-	}
+// Exchange starts sending and receiving reports, and detecting failed brokers, until Close.
+func (r *Reports) Exchange(api *jsapi.Client, brokers int) {
 	ctx, stop := context.WithCancel(context.Background())
 	r.stop = stop
-	r.sending.Go(func() {
-		for sys.Sleep(ctx, ReportInterval) {
-			if api.System.IsConnected() { // a buffered report would be stale on arrival
-				_ = api.System.Publish(reportSubject, r.own(api)) // on failure, other brokers use the API
-			}
-		}
-	})
-	return nil
+	m := &monitor{reports: r, api: api, brokers: brokers}
+	r.sending.Go(func() { m.run(ctx) })
 }
 
-// own encodes this broker's report.
-func (r *Reports) own(api *jsapi.Client) []byte {
-	m := message{Broker: r.name, Ends: map[string]geo.Offset{}}
-	for info := range api.AllLeading() {
-		if _, isLog := streams.RoleOf(&info.Config); isLog {
-			m.Ends[info.Config.Name] = geo.Offset(info.State.LastSeq)
+// latest returns each other broker's last report.
+func (r *Reports) latest() []message {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Values(r.last))
+}
+
+// refresh reports whether a report need not be decoded, because it is this broker's or repeats the sender's last one.
+func (r *Reports) refresh(body []byte) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for broker, m := range r.last {
+		if m.text == string(body) {
+			m.at = time.Now()
+			r.last[broker] = m
+			return true
 		}
 	}
-	body, _ := json.Marshal(m) // cannot fail: only strings and numbers
-	return body
+	return bytes.HasPrefix(body, []byte(`{"broker":"`+r.name+`"`))
 }
 
 func (r *Reports) receive(body []byte) {
-	m := message{at: time.Now()}
+	if r.refresh(body) {
+		return
+	}
+	m := message{at: time.Now(), text: string(body)}
 	if json.Unmarshal(body, &m) != nil || m.Broker == r.name {
 		return
 	}

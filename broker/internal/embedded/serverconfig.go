@@ -80,9 +80,9 @@ func leafBlock(c Config) (string, error) {
 	return fmt.Sprintf("leafnodes {\n  host: %q\n  port: %d\n%s}\n", host, port, advertise), nil
 }
 
-// routePings closes the routes to a frozen or unreachable broker within 5 s, instead of the server's 90 s. Until then its
+// routePings closes the routes to a frozen or unreachable broker within 6 s, instead of the server's 90 s. Until then its
 // subscriptions remain in every queue group, and their share of the requests gets no reply.
-const routePings = "  ping_interval: \"1s\"\n  ping_max: 4\n"
+const routePings = "  ping_interval: \"2s\"\n  ping_max: 2\n"
 
 func clusterBlock(c Config) (string, error) {
 	host, port, err := hostPort(c.ClusterListen)

@@ -2,7 +2,7 @@ package jsapi
 
 import "testing"
 
-func TestDeliveries(t *testing.T) {
+func TestParseDelivery(t *testing.T) {
 	for subject, want := range map[string]Delivery{
 		"$JS.ACK.ORDERS@us-east.C.1.17.3.1700000000000000000.9":             {17, 3, 1700000000000000000, 9},
 		"$JS.ACK.hub.ACCHASH.ORDERS@us-east.C.1.17.3.1700000000000000000.0": {17, 3, 1700000000000000000, 0},

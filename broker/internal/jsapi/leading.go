@@ -1,43 +1,33 @@
 package jsapi
 
 import (
-	"iter"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/datadir"
 	"geomq/broker/private"
+	"geomq/geo"
 )
 
-// followerTimeout is the maximum age of a live follower's last response. Followers respond four times a second.
-const followerTimeout = time.Second
+// FollowerTimeout is the maximum age of a live follower's last response. Followers respond at least once a second.
+const FollowerTimeout = 2 * time.Second
 
 // Leading returns the info of a stream that this clustered broker leads with a recently seen quorum, and otherwise nil.
 // It lists no followers. While copies are being moved or added, it has the current placement and replica count instead
 // of the requested ones. The result must not be modified.
 func (a *Client) Leading(stream string) *server.StreamInfo {
-	s := a.Server()
-	if a.Standalone || s == nil || !s.JetStreamIsStreamLeader(datadir.AppAccount, stream) {
-		return nil
-	}
-	found, err := private.StreamOf(s, datadir.AppAccount, stream)
-	if err != nil {
-		return nil
-	}
-	raft, err := found.Raft()
-	if err != nil || raft != nil && !hasMajority(raft) {
-		return nil
-	}
-	store, err := found.Store()
-	if err != nil {
+	found, raft, store := a.led(stream)
+	if store == nil {
 		return nil
 	}
 	info := private.StoreInfo(store)
 	if info == nil {
 		return nil
 	}
-	info.TimeStamp, info.Cluster = time.Now().UTC(), &server.ClusterInfo{Leader: s.Name()}
+	info.TimeStamp, info.Cluster = time.Now().UTC(), &server.ClusterInfo{Leader: a.Server().Name()}
+	var err error
 	if info.Config, err = found.Config(); err != nil {
 		return nil
 	}
@@ -50,26 +40,69 @@ func (a *Client) Leading(stream string) *server.StreamInfo {
 	return info
 }
 
-// AllLeading yields every non-nil result of Leading.
-func (a *Client) AllLeading() iter.Seq[*server.StreamInfo] {
-	return func(yield func(*server.StreamInfo) bool) {
-		s := a.Server()
-		if s == nil {
-			return
+// led looks up a stream that this clustered broker leads with a recently seen quorum. Otherwise store is nil.
+func (a *Client) led(stream string) (found private.Stream, raft server.RaftNode, store server.StreamStore) {
+	s := a.Server()
+	if a.Standalone || s == nil || !s.JetStreamIsStreamLeader(datadir.AppAccount, stream) {
+		return found, nil, nil
+	}
+	found, err := private.StreamOf(s, datadir.AppAccount, stream)
+	if err == nil {
+		raft, err = found.Raft()
+	}
+	if err == nil && (raft == nil || raft.Leader() && hasMajority(raft)) {
+		store, _ = found.Store()
+	}
+	return found, raft, store
+}
+
+// LedEnds returns the last offsets of the logs that this broker leads with a recently seen quorum, by stream name.
+func (a *Client) LedEnds(isLog func(*server.StreamConfig) bool) map[string]geo.Offset {
+	ends := map[string]geo.Offset{}
+	names, _ := private.Names(a.Server(), datadir.AppAccount) // none before JetStream runs
+	var cfg server.StreamConfig
+	for _, name := range names {
+		if strings.HasPrefix(name, SealsPrefix) {
+			continue
 		}
-		names, _ := private.Names(s, datadir.AppAccount) // none before JetStream runs
-		for _, name := range names {
-			if info := a.Leading(name); info != nil && !yield(info) {
-				return
-			}
+		found, raft, store := a.led(name)
+		if store == nil {
+			continue
+		}
+		if cfg, _ = found.Config(); isLog(&cfg) && (raft != nil || cfg.Replicas <= 1) {
+			ends[name] = private.EndOf(store)
 		}
 	}
+	return ends
+}
+
+// SealsPrefix starts the name of every seal stream.
+const SealsPrefix = "GEOMQ-SEALS-"
+
+// LocalCopy returns this broker's copy of a stream, if it is the leader's or follows a live leader. A follower has only
+// committed messages, but may lag or be corrupt, so a message that it does not have may still exist.
+func (a *Client) LocalCopy(stream string) (private.Copy, bool) {
+	s := a.Server()
+	if s == nil {
+		return private.Copy{}, false
+	}
+	found, err := private.StreamOf(s, datadir.AppAccount, stream)
+	if err != nil {
+		return private.Copy{}, false
+	}
+	if !a.Standalone && !s.JetStreamIsStreamLeader(datadir.AppAccount, stream) {
+		if raft, _ := found.Raft(); raft == nil || raft.Leaderless() || !raft.Healthy() {
+			return private.Copy{}, false
+		}
+	}
+	local, err := found.Copy()
+	return local, err == nil
 }
 
 func hasMajority(raft server.RaftNode) bool {
 	live, self := 0, raft.ID()
 	for _, peer := range raft.Peers() {
-		if peer.ID == self || time.Since(peer.Last) < followerTimeout {
+		if peer.ID == self || time.Since(peer.Last) < FollowerTimeout {
 			live++
 		}
 	}

@@ -29,6 +29,18 @@ func (a *Client) Store(stream string) server.StreamStore {
 	return store
 }
 
+// Leads reports whether this broker's copy of a stream is authoritative.
+func (a *Client) Leads(stream string) bool { return a.Standalone || a.leaderStore(stream) != nil }
+
+// leaderStore is like Store, but also returns the store of a stream that this broker leads with a quorum.
+func (a *Client) leaderStore(stream string) server.StreamStore {
+	if a.Standalone {
+		return a.Store(stream)
+	}
+	_, _, store := a.led(stream)
+	return store
+}
+
 // LocalInfo returns a stream's state and persisted configuration from its local store, or nil if an API request is needed.
 func (a *Client) LocalInfo(ctx context.Context, stream string) *server.StreamInfo {
 	store := a.Store(stream)
@@ -82,7 +94,7 @@ func (a *Client) NewestAt(ctx context.Context, stream, subject string) (*server.
 // LastFor returns the newest message for a subject from the local store, or nil. sure is false if an API request is
 // needed.
 func (a *Client) LastFor(ctx context.Context, stream, subject string) (last *server.StoredMsg, sure bool) {
-	store := a.Store(stream)
+	store := a.leaderStore(stream)
 	if store == nil || ctx.Err() != nil {
 		return nil, false
 	}
@@ -90,8 +102,24 @@ func (a *Client) LastFor(ctx context.Context, stream, subject string) (last *ser
 	if _, err := store.LoadLastMsg(subject, &found); err != nil {
 		return nil, errors.Is(err, server.ErrStoreMsgNotFound)
 	}
-	m := private.AsMessage(&found)
-	return &server.StoredMsg{Subject: m.Subject, Sequence: m.Sequence, Header: m.Header, Data: m.Body, Time: time.Unix(0, m.Time).UTC()}, true
+	return storedMsg(&found), true
+}
+
+// Message returns a message from the stream's leader. If there is none, the error has CodeNoMessage.
+func (a *Client) Message(ctx context.Context, stream string, sequence uint64) (*server.StoredMsg, error) {
+	if store := a.leaderStore(stream); store != nil && sequence > 0 && ctx.Err() == nil {
+		if found, err := store.LoadMsg(sequence, nil); err == nil { // otherwise the API reports the reason
+			return storedMsg(found), nil
+		}
+	}
+	var response server.JSApiMsgGetResponse
+	err := a.Call(ctx, "STREAM.MSG.GET."+stream, server.JSApiMsgGetRequest{Seq: sequence}, &response)
+	return response.Message, err
+}
+
+func storedMsg(found *server.StoreMsg) *server.StoredMsg {
+	m := private.AsMessage(found)
+	return &server.StoredMsg{Subject: m.Subject, Sequence: m.Sequence, Header: m.Header, Data: m.Body, Time: time.Unix(0, m.Time).UTC()}
 }
 
 // SyncConfiguration syncs a stream's configuration to disk. The server leaves it in the page cache, but it determines

@@ -11,6 +11,9 @@ import (
 	"geomq/geo/entry"
 )
 
+// errMissingLocally means that a follower's copy cannot provide an offset, which other copies may have.
+var errMissingLocally = errors.New("the offset is missing from this broker's copy")
+
 // backlog reads stored entries directly from the server's store. It is not safe for concurrent use.
 type backlog struct {
 	store      server.StreamStore
@@ -73,6 +76,12 @@ func (b *backlog) load() error {
 		}
 		b.loader.Release()
 		if _, err := b.store.LoadMsg(uint64(b.next), &b.msg); err != nil {
+			if errors.Is(err, server.ErrStoreEOF) {
+				return err
+			}
+			if log := b.form.log; !log.API.Leads(log.ID.Stream()) {
+				return errMissingLocally
+			}
 			if _, _, err = b.store.LoadNextMsg(">", true, uint64(b.next), &b.msg); err != nil {
 				return err
 			}

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"geomq/broker/internal/jsapi"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -18,18 +16,19 @@ var ErrNoEntry = errors.New("no entry at this offset")
 // Entry returns the entry at offset with a single request, whereas opening a Reader takes several. The error wraps
 // ErrNoEntry if there is none.
 func (l ReadSource) Entry(ctx context.Context, offset geo.Offset) (entry.Entry, error) {
-	var response server.JSApiMsgGetResponse
-	err := l.API.Call(ctx, "STREAM.MSG.GET."+l.ID.Stream(), server.JSApiMsgGetRequest{Seq: uint64(offset)}, &response)
+	m, err := l.API.Message(ctx, l.ID.Stream(), uint64(offset))
 	if jsapi.HasCode(err, jsapi.CodeNoMessage) {
 		err = ErrNoEntry
 	}
 	if err != nil {
 		return entry.Entry{}, fmt.Errorf("read offset %d of %s: %w", offset, l.ID, err)
 	}
-	m := response.Message
 	stored := entry.Entry{Offset: offset, Time: m.Time.UnixNano(), Subject: []byte(m.Subject), Header: m.Header, Body: m.Data}
 	if len(stored.Header) == 0 {
 		stored.Header = nil
+	}
+	if len(stored.Body) == 0 {
+		stored.Body = nil
 	}
 	return l.Canonical(&stored)
 }

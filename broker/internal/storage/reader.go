@@ -70,18 +70,23 @@ type Reader struct {
 // OpenReader opens a Reader at from, or at the first retained offset after it. It returns ErrBeyondEnd if from is after the
 // next offset to be written. window is in bytes.
 func OpenReader(ctx context.Context, log ReadSource, from geo.Offset, window int) (*Reader, error) {
-	end, err := log.End(ctx)
-	if err != nil {
+	if _, err := log.checkStart(ctx, from); err != nil {
 		return nil, err
-	}
-	if from == 0 || from > end+1 {
-		return nil, fmt.Errorf("read %s from %d: %w: it ends at %d", log.ID, from, ErrBeyondEnd, end)
 	}
 	r, err := newReader(ctx, log, from, window)
 	if err != nil {
 		return nil, fmt.Errorf("read %s from %d: %w", log.ID, from, err)
 	}
 	return r, nil
+}
+
+// checkStart returns the log's last offset, or ErrBeyondEnd if reading cannot start at from.
+func (l ReadSource) checkStart(ctx context.Context, from geo.Offset) (geo.Offset, error) {
+	end, err := l.End(ctx)
+	if err == nil && (from == 0 || from > end+1) {
+		err = fmt.Errorf("read %s from %d: %w: it ends at %d", l.ID, from, ErrBeyondEnd, end)
+	}
+	return end, err
 }
 
 func newReader(ctx context.Context, log ReadSource, from geo.Offset, window int) (*Reader, error) {

@@ -10,84 +10,79 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/internal/jsapi"
+	"geomq/broker/private"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/sys"
 )
 
-// minBacklog is the lag, in entries, from which a Replay reads the store directly.
-const minBacklog = 4096
+// maxFollowerLag is how many entries a follower's copy may be behind its leader's when a Replay is opened on it.
+const maxFollowerLag = 4096
 
-// A Reader involves four goroutines and a connection, which delay producers on a saturated machine. While producers are
-// busy, a Replay therefore switches to the store once a Reader returns largeBatch entries at once, and polls it every
-// pollInterval.
-const (
-	largeBatch   = 100
-	pollInterval = 10 * time.Millisecond
-)
+// busyInterval is the minimum time between reads at the log's end while producers are busy. Waking up for each entry
+// would delay them on a saturated machine.
+const busyInterval = 10 * time.Millisecond
 
-// tailWindow limits the window of a Replay's Reader. A larger backlog is soon read from the store.
-const tailWindow = 1 << 20
-
-// Replay is like Reader, but much cheaper for a large backlog, which it reads directly from the in-process store. At
-// the log's end it switches to a Reader once producers are not busy. One goroutine may call Next, and any may call
-// Close.
+// Replay is like Reader, but much cheaper, because it reads the in-process store and is woken by its writes. In a
+// cluster it uses a Reader if this broker has no current copy, and from an offset that a follower's copy is missing until it
+// has reached the log's end. One goroutine may call Next, and any may call Close.
 type Replay struct {
 	log     ReadSource
 	window  int
-	store   server.StreamStore // nil if it is not accessible
-	backlog *backlog           // nil while the Reader is in use
+	local   private.Copy // zero if there is none
+	backlog *backlog     // nil while the Reader is in use
 	opened  chan struct{}
-	passed  geo.Offset // offset after the Reader's last batch if that was large, otherwise 0
+	resume  geo.Offset // where to continue from the store once the Reader has reached the end, otherwise 0
+
+	closed context.Context
+	close  context.CancelFunc
 
 	mu     sync.Mutex // guards the fields below
 	reader *Reader
 	err    error // why there is no reader
-	cancel context.CancelFunc
 }
 
 // OpenReplay is like OpenReader, but returns a Replay. window limits its memory use in bytes.
 func OpenReplay(ctx context.Context, log ReadSource, from geo.Offset, window int) (*Replay, error) {
-	end, err := log.End(ctx)
+	end, err := log.checkStart(ctx, from)
 	if err != nil {
 		return nil, err
 	}
-	r := &Replay{log: log, window: window, store: log.API.Store(log.ID.Stream()), cancel: func() {}}
-	if r.store != nil && from > 0 && from+minBacklog <= end {
+	r := &Replay{log: log, window: window}
+	r.closed, r.close = context.WithCancel(context.Background())
+	if local, ok := log.API.LocalCopy(log.ID.Stream()); ok && local.End()+maxFollowerLag >= end {
+		r.local = local
 		r.backlog = r.newBacklog(from, form{log: log})
 		return r, r.backlog.form.refresh(ctx)
 	}
-	r.reader, err = r.open(ctx, from)
+	r.reader, err = OpenReader(ctx, log, from, window)
 	return r, err
 }
 
-func (r *Replay) open(ctx context.Context, from geo.Offset) (*Reader, error) {
-	window := r.window
-	if r.store != nil {
-		window = min(window, tailWindow)
-	}
-	return OpenReader(ctx, r.log, from, window)
-}
-
 func (r *Replay) newBacklog(from geo.Offset, f form) *backlog {
-	return &backlog{store: r.store, next: from, form: f, batchBytes: max(r.window/(8*pulls), 1)}
+	return &backlog{store: r.local.Store, next: from, form: f, batchBytes: max(r.window/(8*pulls), 1)}
 }
 
 // Next is like Reader.Next. After an error, open a new Replay.
-func (r *Replay) Next(ctx context.Context) ([]entry.Entry, error) {
+func (r *Replay) Next(ctx context.Context) ([]entry.Entry, error) { return r.next(ctx, true) }
+
+// NextStored is like Next, but returns no entries instead of waiting for some to be written.
+func (r *Replay) NextStored(ctx context.Context) ([]entry.Entry, error) { return r.next(ctx, false) }
+
+func (r *Replay) next(ctx context.Context, wait bool) ([]entry.Entry, error) {
 	reader, err := r.tail()
 	if err != nil {
 		return nil, err
 	}
-	if r.passed > 0 && sys.ProducersBusy() {
+	if r.resume > 0 {
 		r.switchToStore(reader)
 	}
 	if r.backlog != nil {
-		entries, err := r.stored(ctx)
-		if len(entries) > 0 || err != nil {
+		entries, err := r.stored(ctx, wait)
+		if !errors.Is(err, errMissingLocally) {
 			return entries, err
 		}
-		r.follow(ctx, r.backlog.next)
+		r.follow(r.backlog.next)
 		r.backlog = nil
 	}
 	if r.opened != nil {
@@ -100,46 +95,54 @@ func (r *Replay) Next(ctx context.Context) ([]entry.Entry, error) {
 	if reader, err = r.tail(); err != nil {
 		return nil, err
 	}
+	if !wait {
+		return reader.NextStored(ctx)
+	}
 	entries, err := reader.Next(ctx)
-	r.passed = 0
-	if len(entries) >= largeBatch {
-		last := &entries[len(entries)-1]
-		if !r.log.Replica && time.Since(time.Unix(0, last.Kept)) < time.Second {
-			sys.NoteProducerWrite(0)
-		}
-		if r.store != nil {
-			r.passed = last.Offset + 1
+	if len(entries) > 0 && r.local.Store != nil {
+		if last := entries[len(entries)-1].Offset; last == r.local.End() {
+			r.resume = last + 1
 		}
 	}
 	return entries, err
 }
 
-// stored returns the next entries from the store. At the end it polls while producers are busy, and otherwise returns
-// none.
-func (r *Replay) stored(ctx context.Context) ([]entry.Entry, error) {
+// stored returns the next entries of the store.
+func (r *Replay) stored(ctx context.Context, wait bool) ([]entry.Entry, error) {
 	for {
+		written := r.local.Written()
 		entries, err := r.backlog.read()
 		if err != nil {
 			return nil, r.readError(err)
 		}
-		if len(entries) > 0 || !sys.ProducersBusy() {
+		if len(entries) > 0 {
 			return entries, nil
 		}
+		if !wait && r.log.API.Leads(r.log.ID.Stream()) {
+			return nil, nil
+		}
+		if !wait { // a follower may not have applied the newest entries yet
+			return nil, errMissingLocally
+		}
 		r.backlog.useLoader()
-		if !sys.Sleep(ctx, pollInterval) {
+		if sys.ProducersBusy() && !sys.Sleep(ctx, busyInterval) {
 			return nil, context.Cause(ctx)
 		}
-		if _, err := r.tail(); err != nil { // closed meanwhile
-			return nil, err
+		select {
+		case <-written:
+		case <-r.local.Stopped:
+			return nil, r.readError(server.ErrStoreClosed)
+		case <-r.closed.Done():
+			return nil, fmt.Errorf("read %s: %w", r.log.ID, jsapi.ErrClosed)
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
 		}
 	}
 }
 
 // switchToStore closes reader and continues from the store after its last entry.
 func (r *Replay) switchToStore(reader *Reader) {
-	r.backlog = r.newBacklog(r.passed, reader.form)
-	r.backlog.useLoader()
-	r.passed = 0
+	r.backlog, r.resume = r.newBacklog(r.resume, reader.form), 0
 	r.mu.Lock()
 	r.reader = nil
 	r.mu.Unlock()
@@ -159,23 +162,14 @@ func (r *Replay) readError(err error) error {
 	return fmt.Errorf("read %s: %w", r.log.ID, err)
 }
 
-// follow opens a Reader for the entries after the backlog. It ignores the cancellation of ctx, which may be only the
-// caller's batching timeout.
-func (r *Replay) follow(ctx context.Context, from geo.Offset) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jsapi.Timeout)
+// follow opens a Reader in the background, because the context of Next may be only the caller's batching timeout.
+func (r *Replay) follow(from geo.Offset) {
+	ctx, cancel := context.WithTimeout(r.closed, jsapi.Timeout)
 	r.opened = make(chan struct{})
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.err != nil {
-		cancel()
-		close(r.opened)
-		return
-	}
-	r.cancel = cancel
 	go func() {
 		defer cancel()
 		defer close(r.opened)
-		reader, err := r.open(ctx, from)
+		reader, err := OpenReader(ctx, r.log, from, r.window)
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		switch {
@@ -191,7 +185,7 @@ func (r *Replay) follow(ctx context.Context, from geo.Offset) {
 func (r *Replay) Close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.cancel()
+	r.close()
 	if r.reader != nil {
 		return r.reader.Close()
 	}

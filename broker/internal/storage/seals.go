@@ -41,7 +41,7 @@ func SealsOf(id geo.CommitLog, api *jsapi.Client, token string, open func(contex
 }
 
 // SealStream returns the name of a log's seal stream. Each seal has its own write-once subject.
-func SealStream(id geo.CommitLog) string { return "GEOMQ-SEALS-" + id.Stream() }
+func SealStream(id geo.CommitLog) string { return jsapi.SealsPrefix + id.Stream() }
 
 const sealPrefix = "geomq.seal."
 

@@ -1,0 +1,115 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/internal/jsapi"
+	"geomq/broker/internal/streams"
+	"geomq/broker/private"
+	"geomq/internal/sys"
+)
+
+// The heartbeats of all Raft groups are sent together, so that they share system calls and wakeups.
+const (
+	// heartbeatInterval is less than the second after which a group sends its own heartbeat.
+	heartbeatInterval = 6 * ReportInterval
+	// fastHeartbeatInterval applies unless all brokers report that they are settled. A starting broker then finds the
+	// leaders before it calls elections, and so does an older version, whose election timeout is one second.
+	fastHeartbeatInterval = 2 * ReportInterval
+)
+
+// monitor is the goroutine that sends a broker's reports and Raft heartbeats, and runs its detector.
+type monitor struct {
+	reports       *Reports
+	api           *jsapi.Client
+	brokers       int
+	detector      detector
+	lastHeartbeat time.Time
+}
+
+func (m *monitor) run(ctx context.Context) {
+	var subscribed *server.Server
+	for {
+		began, wait := time.Now(), sys.UntilTick(ReportInterval)
+		if s := m.api.Server(); s != nil && s != subscribed && m.subscribe(s) == nil {
+			subscribed = s
+		}
+		if !sys.Sleep(ctx, wait) {
+			return
+		}
+		m.detector.observe(time.Since(began) - wait)
+		if subscribed != nil && subscribed.Running() && m.api.System.IsConnected() { // a buffered report would be stale on arrival
+			m.tick(subscribed)
+		}
+	}
+}
+
+// subscribe receives reports in process, until the server stops.
+func (m *monitor) subscribe(s *server.Server) error {
+	system := s.SystemAccount()
+	if system == nil || !s.Running() {
+		return server.ErrServerNotRunning
+	}
+	_, err := private.Subscribe(system, reportSubject, func(_, _, _, body []byte) { m.reports.receive(body) })
+	m.detector.resumed = time.Now()
+	return err
+}
+
+func (m *monitor) tick(s *server.Server) {
+	nodes, _ := private.RaftNodes(s) // without them, the server's own heartbeats and timeouts apply
+	groups := make([]raftGroup, len(nodes))
+	for i, node := range nodes {
+		groups[i] = node
+	}
+	peers, allSettled := m.peers(s)
+	report := message{Broker: m.reports.name, Ends: m.api.LedEnds(isLog), Settled: m.detector.check(groups, peers), Delay: m.detector.delay().Truncate(10 * time.Millisecond)}
+	body, _ := json.Marshal(report)               // cannot fail: only strings and numbers
+	_ = m.api.System.Publish(reportSubject, body) // on failure, other brokers use the API
+	interval := fastHeartbeatInterval
+	if allSettled {
+		interval = heartbeatInterval
+	}
+	if time.Since(m.lastHeartbeat) > interval-ReportInterval/2 {
+		m.lastHeartbeat = time.Now()
+		sendHeartbeats(nodes)
+	}
+}
+
+func isLog(cfg *server.StreamConfig) bool {
+	_, ok := streams.RoleOf(cfg)
+	return ok
+}
+
+func sendHeartbeats(nodes []server.RaftNode) {
+	for _, node := range nodes {
+		if node.State() != server.Leader {
+			continue
+		}
+		if idle, err := private.PostponeHeartbeat(node); idle || err != nil {
+			node.SendHeartbeat()
+		}
+	}
+}
+
+// peers returns the state of the brokers that have ever sent a report, by Raft ID.
+func (m *monitor) peers(s *server.Server) (peers map[string]peerState, allSettled bool) {
+	peers, settled := map[string]peerState{}, 0
+	for _, last := range m.reports.latest() {
+		overdue := time.Since(last.at) >= disconnectTimeout
+		peers[private.RaftID(last.Broker)] = peerState{reported: last.at, delay: last.Delay, disconnected: overdue && !hasRoute(s, last.Broker)}
+		if last.Settled && time.Since(last.at) < silenceTimeout+delayFactor*last.Delay {
+			settled++
+		}
+	}
+	return peers, settled >= max(m.brokers-1, s.NumRemotes())
+}
+
+func hasRoute(s *server.Server, broker string) bool {
+	routes, err := s.Routez(nil)
+	return err != nil || slices.ContainsFunc(routes.Routes, func(r *server.RouteInfo) bool { return r.RemoteName == broker })
+}
