@@ -142,13 +142,28 @@ const (
 	// either immediately or much later.
 	minPollInterval = time.Millisecond
 	maxPollInterval = 16 * time.Millisecond
+	// notifiedPollInterval applies to a WriteNotifier, which may stop notifying, as after a leader change.
+	notifiedPollInterval = 50 * time.Millisecond
 )
+
+// WriteNotifier is an optional interface of a HeldLog, with which a query need not poll for new entries.
+type WriteNotifier interface {
+	// Written returns a channel that is closed when the next entry is stored, or nil if that cannot be observed.
+	Written() <-chan struct{}
+}
 
 // extentBeyond returns the extent of log. If beyond is not nil, it first waits up to longPollTimeout for the log to
 // grow past it.
 func extentBeyond(ctx context.Context, log HeldLog, beyond *geo.Offset) (geo.Extent, error) {
 	start := time.Now()
 	for pause := minPollInterval; ; pause = min(2*pause, maxPollInterval) {
+		var written <-chan struct{}
+		if notifier, ok := innermost(log).(WriteNotifier); ok && beyond != nil {
+			written = notifier.Written()
+		}
+		if written != nil {
+			pause = notifiedPollInterval
+		}
 		extent, err := log.Extent(ctx)
 		if err != nil || beyond == nil || extent.Last > *beyond || time.Since(start) > longPollTimeout {
 			return extent, err
@@ -156,6 +171,7 @@ func extentBeyond(ctx context.Context, log HeldLog, beyond *geo.Offset) (geo.Ext
 		select {
 		case <-ctx.Done():
 			return extent, nil
+		case <-written:
 		case <-time.After(pause):
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/certs"
-	"geomq/geo/entry"
 	"geomq/internal/delayed"
 	"geomq/internal/failover"
 	"geomq/internal/groups"
@@ -184,12 +183,8 @@ func (n *Node) serveConfirms(ctx context.Context) error {
 			}
 			return nil, false
 		},
-		Entry: func(ctx context.Context, id geo.CommitLog, offset geo.Offset) (entry.Entry, error) {
-			held, err := n.broker.Lookup(ctx, id)
-			if err != nil {
-				return entry.Entry{}, err
-			}
-			return held.Entry(ctx, offset)
+		Lookup: func(ctx context.Context, id geo.CommitLog) (replication.EntryReader, error) {
+			return n.broker.Lookup(ctx, id)
 		},
 	})
 }

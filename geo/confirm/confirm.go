@@ -39,9 +39,9 @@ type Request struct {
 
 // ParseRequest parses a JSON Request or a bare offset, and applies the defaults. The error wraps ErrRequest.
 func ParseRequest(data []byte) (r Request, timeout time.Duration, err error) {
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	decoder.DisallowUnknownFields()
 	if json.Unmarshal(data, &r.Offset) != nil {
+		decoder := json.NewDecoder(bytes.NewReader(data))
+		decoder.DisallowUnknownFields()
 		if err := decoder.Decode(&r); err != nil {
 			return r, 0, fmt.Errorf("%w: %w", ErrRequest, err)
 		}

@@ -128,3 +128,5 @@ func (s Stored) Append(ctx context.Context, last geo.Offset, applied func(geo.Of
 type appender struct{ *broker.Appender }
 
 func (a appender) Err() error { return Translate(a.Appender.Err()) }
+
+var _ mirror.WriteNotifier = Stored{}

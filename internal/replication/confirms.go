@@ -5,9 +5,9 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -22,6 +22,9 @@ import (
 // maxPending limits the clients that wait for a confirmation.
 const maxPending = 10_000
 
+// answerBatch is the number of answers that share a goroutine and a lookup of their log.
+const answerBatch = 64
+
 // ConfirmConfig configures Run. All fields are required.
 type ConfirmConfig struct {
 	Region geo.Region // the local region
@@ -32,8 +35,13 @@ type ConfirmConfig struct {
 	Querier mirror.Querier
 	// Regions returns the regions that hold a log. ok is false if the local region does not.
 	Regions func(geo.CommitLog) (all []geo.Region, ok bool)
-	// Entry reads an entry from the local copy.
-	Entry func(context.Context, geo.CommitLog, geo.Offset) (entry.Entry, error)
+	// Lookup returns the region's copy of a log.
+	Lookup func(context.Context, geo.CommitLog) (EntryReader, error)
+}
+
+// EntryReader reads single entries of a log.
+type EntryReader interface {
+	Entry(context.Context, geo.Offset) (entry.Entry, error)
 }
 
 // ServeConfirms serves clients' requests for which other regions have replicated a message, until ctx is cancelled. Every node of
@@ -41,10 +49,8 @@ type ConfirmConfig struct {
 func ServeConfirms(ctx context.Context, cfg ConfirmConfig) error {
 	c := newConfirmer(ctx, cfg)
 	defer c.group.Wait()
-	return logs.ServeRequests(ctx, cfg.Conn, cfg.Subject, maxPending, func(m *nats.Msg) {
-		respond(m, c.answer(ctx, strings.TrimPrefix(m.Subject, cfg.Subject), m.Data))
-	}, func(m *nats.Msg) {
-		respond(m, confirm.Answer{Error: fmt.Sprintf("%d clients are already waiting for confirmations: retry later", maxPending)})
+	return logs.ReceiveRequests(ctx, cfg.Conn, cfg.Subject, maxPending, func(m *nats.Msg) {
+		c.handle(strings.TrimPrefix(m.Subject, cfg.Subject), m.Data, func(answer confirm.Answer) { respond(m, answer) })
 	})
 }
 
@@ -59,90 +65,72 @@ type confirmer struct {
 	closing context.Context
 	group   sync.WaitGroup
 
+	pending atomic.Int32
+
 	mu   sync.Mutex // guards ends
-	ends map[replicaID]*endWatch
+	ends map[geo.CommitLog]*endWatch
 }
 
 func newConfirmer(closing context.Context, cfg ConfirmConfig) *confirmer {
-	return &confirmer{ConfirmConfig: cfg, closing: closing, ends: map[replicaID]*endWatch{}}
+	return &confirmer{ConfirmConfig: cfg, closing: closing, ends: map[geo.CommitLog]*endWatch{}}
 }
 
-// replicaID identifies one region's copy of a log.
-type replicaID struct {
-	log    geo.CommitLog
-	region geo.Region
-}
-
-func (c *confirmer) answer(ctx context.Context, stream string, data []byte) confirm.Answer {
+// handle starts a request without blocking. reply is called once.
+func (c *confirmer) handle(stream string, data []byte, reply func(confirm.Answer)) {
 	request, timeout, err := confirm.ParseRequest(data)
 	if err != nil {
-		return confirm.Answer{Error: err.Error(), Mistaken: true}
+		reply(confirm.Answer{Error: err.Error(), Mistaken: true})
+		return
 	}
 	answer := confirm.Answer{Log: stream, Offset: request.Offset}
 	id, err := geo.ParseCommitLog(stream)
 	all, ok := c.Regions(id)
-	if err != nil || !ok || id.Control() {
-		answer.Error = fmt.Sprintf("region %s has no log %s", c.Region, stream)
-		return answer
-	}
-	others := slices.DeleteFunc(slices.Clone(all), func(r geo.Region) bool { return r == id.Origin })
-	if request.Regions > len(others) {
-		answer.Error = fmt.Sprintf("%s is in %d regions besides its origin, so %d cannot confirm a message", stream, len(others), request.Regions)
-		answer.Mistaken = true
-		return answer
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	answer.Regions = c.await(ctx, id, others, request)
-	answer.Confirmed = answer.Count() >= request.Regions
-	answer.Digest = c.digest(id, request.Offset)
-	return answer
-}
-
-// await blocks until enough regions have an entry or ctx is cancelled, and returns the state of all of them.
-func (c *confirmer) await(ctx context.Context, log geo.CommitLog, others []geo.Region, request confirm.Request) []confirm.Holding {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	found := make(chan geo.Region, len(others))
-	for _, region := range others {
-		w := c.watch(replicaID{log, region})
-		c.group.Go(func() {
-			if !w.await(ctx, request.Offset) {
-				region = ""
-			}
-			found <- region
-		})
-	}
-	have := map[geo.Region]bool{}
-	for open := len(others); open > 0 && len(have) < request.Regions; open-- {
-		if region := <-found; region != "" {
-			have[region] = true
+	var others []confirm.Holding
+	for _, region := range all {
+		if region != id.Origin {
+			others = append(others, confirm.Holding{Region: region})
 		}
 	}
-	var holdings []confirm.Holding
-	for _, region := range others {
-		holdings = append(holdings, c.watch(replicaID{log, region}).holding(request.Offset, have[region]))
+	switch {
+	case err != nil || !ok || id.Control():
+		answer.Error = fmt.Sprintf("region %s has no log %s", c.Region, stream)
+	case request.Regions > len(others):
+		answer.Error = fmt.Sprintf("%s is in %d regions besides its origin, so %d cannot confirm a message", stream, len(others), request.Regions)
+		answer.Mistaken = true
+	case c.pending.Load() >= maxPending:
+		answer.Error = fmt.Sprintf("%d clients are already waiting for confirmations: retry later", maxPending)
+	default:
+		c.pending.Add(1)
+		answer.Regions = others
+		c.watch(id).add(&waiter{answer: answer, wanted: request.Regions, reply: reply}, timeout)
+		return
 	}
-	return holdings
+	reply(answer)
 }
 
-// digest returns the digest of the local entry, or "" if it cannot be read.
-func (c *confirmer) digest(log geo.CommitLog, offset geo.Offset) string {
+// answerAll replies to requests, with the digest of each local entry that can be read.
+func (c *confirmer) answerAll(id geo.CommitLog, batch []*waiter) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	e, err := c.Entry(ctx, log, offset)
-	if err != nil {
-		return ""
+	log, lookupErr := c.Lookup(ctx, id)
+	var hasher entry.Hasher
+	for _, w := range batch {
+		if lookupErr == nil {
+			if e, err := log.Entry(ctx, w.answer.Offset); err == nil {
+				sum := hasher.Entry(&e)
+				w.answer.Digest = hex.EncodeToString(sum[:])
+			}
+		}
+		c.pending.Add(-1)
+		w.reply(w.answer)
 	}
-	sum := new(entry.Hasher).Entry(&e)
-	return hex.EncodeToString(sum[:])
 }
 
-func (c *confirmer) watch(e replicaID) *endWatch {
+func (c *confirmer) watch(id geo.CommitLog) *endWatch {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.ends[e] == nil {
-		c.ends[e] = &endWatch{replicaID: e, confirmer: c, changed: make(chan struct{}), wanted: map[geo.Offset]int{}}
+	if c.ends[id] == nil {
+		c.ends[id] = &endWatch{log: id, confirmer: c, replicas: map[geo.Region]*replicaEnd{}, waiting: map[*waiter]bool{}}
 	}
-	return c.ends[e]
+	return c.ends[id]
 }

@@ -49,12 +49,22 @@ func newTest(t *testing.T, of map[geo.Region]geo.Offset) (*confirmer, *ends) {
 		Regions: func(id geo.CommitLog) ([]geo.Region, bool) {
 			return []geo.Region{"us-east", "eu-west", "ap-south"}, id.Log == "ORDERS"
 		},
-		Entry: func(_ context.Context, _ geo.CommitLog, o geo.Offset) (entry.Entry, error) {
-			return entry.Entry{Offset: o}, nil
-		},
+		Lookup: func(context.Context, geo.CommitLog) (EntryReader, error) { return emptyEntries{}, nil },
 	})
 	t.Cleanup(c.group.Wait) // as Run does
 	return c, asker
+}
+
+type emptyEntries struct{}
+
+func (emptyEntries) Entry(_ context.Context, o geo.Offset) (entry.Entry, error) {
+	return entry.Entry{Offset: o}, nil
+}
+
+func (c *confirmer) answer(stream string, request []byte) confirm.Answer {
+	reply := make(chan confirm.Answer, 1)
+	c.handle(stream, request, func(a confirm.Answer) { reply <- a })
+	return <-reply
 }
 
 func wantStates(t *testing.T, a confirm.Answer, confirmed bool, states ...confirm.State) {
@@ -73,23 +83,23 @@ func TestConfirmWaitsForEnoughRegions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, others := newTest(t, map[geo.Region]geo.Offset{"eu-west": 7})
 		began := time.Now()
-		wantStates(t, c.answer(t.Context(), "ORDERS@us-east", []byte("7")), true, confirm.Held, confirm.Silent)
+		wantStates(t, c.answer("ORDERS@us-east", []byte("7")), true, confirm.Held, confirm.Silent)
 		if took := time.Since(began); took > 50*time.Millisecond {
 			t.Errorf("it took %s", took)
 		}
 		two := []byte(`{"offset": 8, "regions": 2, "timeout": "3s"}`)
-		wantStates(t, c.answer(t.Context(), "ORDERS@us-east", two), false, confirm.Behind, confirm.Silent)
+		wantStates(t, c.answer("ORDERS@us-east", two), false, confirm.Behind, confirm.Silent)
 		time.AfterFunc(time.Second, func() {
 			others.set("eu-west", 8)
 			others.set("ap-south", 9)
 		})
-		wantStates(t, c.answer(t.Context(), "ORDERS@us-east", two), true, confirm.Held, confirm.Held)
+		wantStates(t, c.answer("ORDERS@us-east", two), true, confirm.Held, confirm.Held)
 		for _, stream := range []string{"BILLS@us-east", "GEOMQ@us-east", "?"} {
-			if a := c.answer(t.Context(), stream, []byte("1")); a.Error == "" || a.Mistaken {
+			if a := c.answer(stream, []byte("1")); a.Error == "" || a.Mistaken {
 				t.Errorf("%s: %+v", stream, a)
 			}
 		}
-		if a := c.answer(t.Context(), "ORDERS@us-east", []byte(`{"offset":1,"regions":9}`)); a.Error == "" || !a.Mistaken {
+		if a := c.answer("ORDERS@us-east", []byte(`{"offset":1,"regions":9}`)); a.Error == "" || !a.Mistaken {
 			t.Errorf("request for too many regions: %+v", a)
 		}
 	})
@@ -99,12 +109,12 @@ func TestConfirmWaitsForEnoughRegions(t *testing.T) {
 func TestStaleReplyDoesNotConfirm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, others := newTest(t, map[geo.Region]geo.Offset{"eu-west": 7, "ap-south": 1})
-		if a := c.answer(t.Context(), "ORDERS@us-east", []byte("7")); !a.Confirmed {
+		if a := c.answer("ORDERS@us-east", []byte("7")); !a.Confirmed {
 			t.Errorf("%+v", a)
 		}
 		time.Sleep(2 * replyTTL) // polling has stopped
 		others.set("eu-west", 0)
-		wantStates(t, c.answer(t.Context(), "ORDERS@us-east", []byte("7")), false, confirm.Behind, confirm.Behind)
+		wantStates(t, c.answer("ORDERS@us-east", []byte("7")), false, confirm.Behind, confirm.Behind)
 	})
 }
 
@@ -114,7 +124,7 @@ func TestWaitingClientsShareOneQuery(t *testing.T) {
 		var clients sync.WaitGroup
 		for i := range 1000 {
 			clients.Go(func() {
-				if a := c.answer(t.Context(), "ORDERS@us-east", fmt.Append(nil, i+1)); !a.Confirmed {
+				if a := c.answer("ORDERS@us-east", fmt.Append(nil, i+1)); !a.Confirmed {
 					t.Errorf("%+v", a)
 				}
 			})
