@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -35,6 +36,31 @@ type delivery struct {
 	meta *nats.MsgMetadata
 	at   messagePosition
 	task *task
+
+	mu      sync.Mutex // guards settled; held while progress is reported
+	settled bool
+}
+
+// reply sends the outcome of a delivery to the broker.
+func (d *delivery) reply(outcome string) error {
+	d.settle()
+	return d.msg.Respond([]byte(outcome))
+}
+
+// inProgress restarts the ack wait. After an outcome it does nothing, because it would postpone the redelivery.
+func (d *delivery) inProgress() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.settled {
+		_ = d.msg.InProgress() // on a lost connection the final acknowledgement fails too
+	}
+}
+
+// settle stops inProgress without sending an outcome.
+func (d *delivery) settle() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.settled = true
 }
 
 func (d *delivery) Subject() string      { return d.msg.Subject }
@@ -50,15 +76,14 @@ func newFetcher(nc *nats.Conn, stream, name string) (f *fetcher, err error) {
 	return f, f.replies.SetPendingLimits(-1, -1) // bounded by the batch size
 }
 
-// fetch waits for one message and adds any others that are immediately available. It may return no messages, or both
-// messages and an error.
-func (f *fetcher) fetch(limit int) ([]*delivery, error) {
-	batch, err := f.request(1, fmt.Sprintf(`"expires": %d`, fetchWait), fetchWait)
-	if len(batch) == 0 || limit == 1 {
-		return batch, err
-	}
-	more, err := f.request(limit-1, `"no_wait": true`, 0)
-	return append(batch, more...), err
+// next waits up to fetchWait for one message.
+func (f *fetcher) next() ([]*delivery, error) {
+	return f.request(1, fmt.Sprintf(`"expires": %d`, fetchWait), fetchWait)
+}
+
+// available returns up to limit messages without waiting for new ones.
+func (f *fetcher) available(limit int) ([]*delivery, error) {
+	return f.request(limit, `"no_wait": true`, 0)
 }
 
 // request sends one pull request and blocks until it finishes.

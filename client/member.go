@@ -24,6 +24,7 @@ type member struct {
 	*workSession
 	consumer jetstream.ConsumerConfig
 	from     source
+	prefetch int // messages to fetch in addition to the next one
 }
 
 func (m *member) run(ctx context.Context) {
@@ -32,11 +33,13 @@ func (m *member) run(ctx context.Context) {
 		return // the connection is closed, which ends the session
 	}
 	for ctx.Err() == nil && !m.draining.Load() {
-		batch, err := f.fetch(m.limit)
+		batch, err := m.fetch(f)
 		if ctx.Err() != nil { // these were already in flight
 			for _, d := range batch {
 				err = errors.Join(err, m.release(d))
 			}
+		} else if len(batch) > 0 && m.limit == 1 {
+			err = m.workEach(ctx, batch)
 		} else if len(batch) > 0 {
 			err = m.work(batch)
 		}
@@ -51,6 +54,20 @@ func (m *member) run(ctx context.Context) {
 // failed without RetryAfter or DeadLetter.
 func (m *member) work(batch []*delivery) error {
 	release := m.keepAlive(batch)
+	done, failed := m.process(batch)
+	release()
+	for _, d := range done[:max(len(done)-1, 0)] {
+		_ = d.reply("+ACK") // on a lost connection the confirmation fails too
+	}
+	err := m.confirm(done)
+	for _, d := range failed {
+		err = errors.Join(err, m.nak(d))
+	}
+	return err
+}
+
+// process runs the handler on a batch, and dead-letters the messages for which it requests that.
+func (m *member) process(batch []*delivery) (done, failed []*delivery) {
 	var owned []*delivery
 	for _, d := range batch {
 		if m.begin(d) {
@@ -61,7 +78,6 @@ func (m *member) work(batch []*delivery) error {
 	for _, d := range owned {
 		close(d.task.done)
 	}
-	var done, failed []*delivery
 	for _, d := range batch {
 		if <-d.task.done; d.task.err == nil || isDeadLetter(d.task.err) && m.deadLetter(d) {
 			done = append(done, d)
@@ -69,13 +85,7 @@ func (m *member) work(batch []*delivery) error {
 			failed = append(failed, d)
 		}
 	}
-	release()
-	err := m.acknowledge(done)
-	for _, d := range failed {
-		m.forget(d)
-		err = errors.Join(err, m.nak(d))
-	}
-	return err
+	return done, failed
 }
 
 // runHandler passes messages to the handler and records the results in their tasks.
@@ -125,19 +135,15 @@ func (w *worker) matches(header nats.Header) bool {
 	})
 }
 
-// acknowledge acknowledges messages, even if Work's context has ended. The consumer processes acknowledgements in
-// order, so its reply to the last one covers all. If one is lost anyway, its message is redelivered.
-func (m *member) acknowledge(done []*delivery) error {
-	ackCtx, cancel := context.WithTimeout(context.Background(), ackRetryTimeout)
-	defer cancel()
-	for i, d := range done {
-		var options []nats.AckOpt
-		if i == len(done)-1 {
-			options = append(options, nats.Context(ackCtx))
-		}
-		if err := d.msg.Ack(options...); err != nil {
-			return fmt.Errorf("processed, but not acknowledged: %w", err)
-		}
+// confirm acknowledges the last of the messages and waits for the reply, even if Work's context has ended. The consumer
+// processes acknowledgements in order, so the reply covers the earlier ones. If one is lost anyway, its message is
+// redelivered.
+func (m *member) confirm(done []*delivery) error {
+	if len(done) == 0 {
+		return nil
+	}
+	if err := done[len(done)-1].msg.AckSync(nats.AckWait(ackRetryTimeout)); err != nil {
+		return fmt.Errorf("processed, but not acknowledged: %w", err)
 	}
 	for _, d := range done {
 		if m.draining.Load() {
@@ -151,6 +157,8 @@ func (m *member) acknowledge(done []*delivery) error {
 
 // nak schedules the redelivery of a failed message, unless that is left to the group's backoff.
 func (m *member) nak(d *delivery) error {
+	d.settle()
+	m.forget(d)
 	if delay, ok := delayOf(d.task.err); ok {
 		// JetStream counts a delay from the end of the ack wait, and then waits for the step of the back-off instead.
 		if cfg := m.consumer; len(cfg.BackOff) > 0 {
@@ -170,7 +178,7 @@ func (m *member) release(d *delivery) error {
 	if m.consumer.MaxDeliver > 0 {
 		_, _ = m.js.Conn().Request(group.CancelSubject(d.at.stream, m.cfg.Group), fmt.Append(nil, d.at.offset), ackRetryTimeout)
 	}
-	return d.msg.Nak()
+	return d.reply("-NAK")
 }
 
 // deadLetter asks the region to dead-letter a message, and reports whether it was stored.
@@ -202,7 +210,7 @@ func (m *member) keepAlive(batch []*delivery) (release func()) {
 			case <-ticker.C:
 			}
 			for _, d := range batch {
-				_ = d.msg.InProgress() // on a lost connection the final acknowledgement fails too
+				d.inProgress()
 			}
 		}
 	})

@@ -70,6 +70,10 @@ type WorkConfig struct {
 // --max-deliver attempts. Errors created by RetryAfter and DeadLetter override this. There is no time limit: while do
 // runs, the message is not delivered to another member.
 //
+// While do is fast, Work prefetches up to 128 messages of a CommitLog, and still passes them to do in order. It releases
+// them to other members if they have waited for a second. It does not prefetch for an --ordered group, or if
+// --max-deliver is below 3.
+//
 // If the broker fails, Work fails over to the next address. Messages whose acknowledgement had not been replicated when
 // a region was lost, at most a second's worth, are delivered again. A message that this process has handled but could
 // not acknowledge is not processed again.
@@ -113,7 +117,7 @@ func WorkBatches(ctx context.Context, cfg WorkConfig, limit int, do func(context
 	cfg.Finish = cmp.Or(cfg.Finish, defaultFinishTimeout)
 	limit = min(max(limit, 1), group.MaxAckPending)
 	cfg.Logger, cfg.Options = withLogger(cfg.Logger, cfg.Options)
-	cfg.Options = append(cfg.Options, nats.SyncQueueLen(limit+64)) // one batch plus late replies; the default costs half a megabyte per member
+	cfg.Options = append(cfg.Options, nats.SyncQueueLen(max(limit, maxPrefetch)+64)) // one batch plus late replies; the default costs half a megabyte per member
 	handlerCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	defer context.AfterFunc(ctx, func() {

@@ -1,0 +1,84 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// A member of Work that fetched and acknowledged each message separately would wait two round trips for it. It
+// therefore fetches as many messages as its handler has recently processed in prefetchTime. A slow handler gets one
+// message at a time, so that the others stay available to other members.
+const (
+	prefetchTime = 10 * time.Millisecond
+	maxPrefetch  = 128
+	// prefetchHold is how long messages wait for a handler that has become slow before they are released.
+	prefetchHold = time.Second
+	// minPrefetchDeliveries is the lowest --max-deliver with prefetching. A crash costs the prefetched messages one attempt.
+	minPrefetchDeliveries = 3
+)
+
+// prefetchLimit returns the maximum number of messages that the member fetches at once.
+func (m *member) prefetchLimit() int {
+	if limit := m.consumer.MaxDeliver; limit > 0 && limit < minPrefetchDeliveries {
+		return 1
+	}
+	return max(min(maxPrefetch, m.consumer.MaxAckPending/(4*m.cfg.AtOnce)), 1)
+}
+
+// fetch waits for one message and adds others that are immediately available. It may return no messages, or both
+// messages and an error.
+func (m *member) fetch(f *fetcher) ([]*delivery, error) {
+	batch, err := f.next()
+	if len(batch) == 0 {
+		return nil, err
+	}
+	more := m.limit - 1
+	// The broker sends redeliveries first. Taking them one by one isolates a message that crashes the process.
+	if first := batch[0].meta; m.limit == 1 && first.NumDelivered == 1 {
+		more = int(min(uint64(m.prefetch), first.NumPending))
+	}
+	if more == 0 {
+		return batch, err
+	}
+	rest, err := f.available(more)
+	return append(batch, rest...), err
+}
+
+// workEach processes messages one at a time, and acknowledges each without waiting for the broker. It releases those that
+// it has not started when ctx ends, at a failback, or after prefetchHold.
+func (m *member) workEach(ctx context.Context, batch []*delivery) (err error) {
+	queue := make(chan *delivery, len(batch))
+	for _, d := range batch[1:] {
+		queue <- d
+	}
+	close(queue)
+	holding, stopHolding := context.WithTimeout(ctx, prefetchHold)
+	released := make(chan error, 1)
+	context.AfterFunc(holding, func() {
+		var err error
+		for d := range queue {
+			err = errors.Join(err, m.release(d))
+		}
+		released <- err
+	})
+	stopKeepAlive := m.keepAlive(batch)
+	var done []*delivery
+	began, started := time.Now(), 0
+	for d := batch[0]; d != nil; d = <-queue {
+		started++
+		if succeeded, _ := m.process([]*delivery{d}); len(succeeded) == 0 {
+			err = errors.Join(err, m.nak(d))
+		} else if done = append(done, d); len(queue) > 0 {
+			_ = d.reply("+ACK") // on a lost connection the confirmation fails too
+		}
+		if holding.Err() != nil || m.draining.Load() || m.js.Conn().IsClosed() {
+			break
+		}
+	}
+	fitting := int(prefetchTime * time.Duration(started) / max(time.Since(began), 1))
+	m.prefetch = max(min(2*started, fitting, m.prefetchLimit())-1, 0)
+	stopHolding()
+	stopKeepAlive()
+	return errors.Join(err, m.confirm(done), <-released)
+}
