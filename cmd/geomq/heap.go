@@ -18,7 +18,7 @@ const (
 	// minGrowth and maxGrowth bound the GC percentage.
 	minGrowth, defaultGrowth, maxGrowth = 50, 100, 400
 	// maxHeadroom bounds the growth in bytes when it exceeds defaultGrowth.
-	maxHeadroom = 256 << 20
+	maxHeadroom = 64 << 20
 	// idleAfter is the time without a collection after which the node counts as idle. It is longer than the store's
 	// block cache expiry.
 	idleAfter = 20 * time.Second

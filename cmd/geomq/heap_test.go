@@ -16,11 +16,11 @@ func TestGCPercentFollowsLoad(t *testing.T) {
 		want   int
 	}{
 		{"a busy small node", 100, quick, 20 << 20, 200},
-		{"still busy", 400, quick, 20 << 20, 400},
-		{"a busy node with a large heap", 100, quick, 180 << 20, 142},
+		{"still busy", 400, quick, 16 << 20, 400},
+		{"a busy node with a large heap", 100, quick, 45 << 20, 142},
 		{"a busy node with a very large heap", 100, quick, 2 << 30, 100},
 		{"neither busy nor idle", 200, usual, 20 << 20, 200},
-		{"the heap has grown", 400, usual, 128 << 20, 200},
+		{"the heap has grown", 400, usual, 32 << 20, 200},
 		{"idle", 100, slow, 180 << 20, 50},
 		{"still idle", 50, slow, 180 << 20, 50},
 		{"busy again", 50, quick, 180 << 20, 100},
