@@ -380,6 +380,22 @@ func TestLiveEntryArrivesWithinLinger(t *testing.T) {
 	})
 }
 
+func TestModerateLoadDoesNotLinger(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		w.origin.publish(w.rand, 1)
+		w.caughtUp()
+		before := w.link.Status().Frames
+		for range 100 {
+			time.Sleep(time.Millisecond)
+			w.origin.publish(w.rand, 1)
+		}
+		w.caughtUp()
+		if frames := w.link.Status().Frames - before; frames != 100 {
+			t.Errorf("100 entries at 1,000/s were sent in %d frames, want one each", frames)
+		}
+	})
+}
+
 func TestBusyLogSendsOneFramePerLinger(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.origin.publish(w.rand, 1)

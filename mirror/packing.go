@@ -15,6 +15,10 @@ import (
 // entry as for a hundred.
 const linger = 3 * time.Millisecond
 
+// lingerPerEntry is how much of linger each entry of a frame adds. A log with longer intervals between its entries would
+// save few frames, so they are sent without delay.
+const lingerPerEntry = 500 * time.Microsecond
+
 // maxLinger is the limit for a source that always has more entries to read but is too slow to fill a frame.
 const maxLinger = 10 * linger
 
@@ -67,7 +71,7 @@ func (p *packing) wait(ctx context.Context) ([]entry.Entry, error) {
 	if p.packer.Count() == 0 {
 		return p.reader.Next(ctx)
 	}
-	short, cancel := context.WithDeadline(ctx, p.sent.Add(linger))
+	short, cancel := context.WithDeadline(ctx, p.sent.Add(min(linger, time.Duration(p.packer.Count())*lingerPerEntry)))
 	defer cancel()
 	entries, err := p.reader.Next(short)
 	if err != nil && ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {

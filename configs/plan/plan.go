@@ -70,6 +70,8 @@ const (
 	storeOverhead = 130
 	// batchDelay is how long a link in steady state collects entries for a frame.
 	batchDelay = 3 * time.Millisecond
+	// minBatchedRate is the rate in entries per second below which each entry may have its own frame.
+	minBatchedRate = 2000
 	// catchUpRatio is the compression of JSON events during catch-up: 500 bytes to 64. See docs/tuning.md.
 	catchUpRatio = 7.8
 	// creditUtilization is the share of the credit that is in flight. With 4 MiB, a link reached 65 % of the
@@ -86,13 +88,15 @@ const (
 	month    = 30 * 24 * time.Hour
 )
 
-// steadyRatios are measured compression ratios by entries per frame, for real events of 437 bytes at 200, 1,000 and
-// 5,000 per second.
+// steadyRatios are measured compression ratios by entries per frame, for real events of 437 bytes.
 var steadyRatios = []struct{ entries, ratio float64 }{{1, 1.6}, {2.5, 2.1}, {14, 4.4}, {350, 6.7}}
 
 // steadyRatio interpolates the compression ratio for a rate in entries per second.
 func steadyRatio(rate float64) float64 {
-	entries := max(1, rate*batchDelay.Seconds())
+	entries := 1.0
+	if rate > minBatchedRate {
+		entries = rate * batchDelay.Seconds()
+	}
 	for i := 1; i < len(steadyRatios); i++ {
 		if a, b := steadyRatios[i-1], steadyRatios[i]; entries <= b.entries {
 			part := math.Log(entries/a.entries) / math.Log(b.entries/a.entries)
