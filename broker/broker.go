@@ -227,12 +227,12 @@ func (b *Broker) Conn() *nats.Conn { return b.api.Conn }
 // done to progress. Producers may see one or two rejections while a log has no leader, for about 100 ms. If some
 // streams could not be transferred, the error wraps ErrStillLeads and the next call retries them.
 func (b *Broker) HandOver(ctx context.Context, fit func(broker string) bool, progress func(done, total int)) error {
-	return b.leads().HandOver(ctx, fit, progress)
+	return b.leads().HandOver(ctx, b.reports.CaughtUp(fit), progress)
 }
 
 // Rebalance transfers the leadership of one stream to a broker that leads at least two fewer, and reports whether it did.
 func (b *Broker) Rebalance(ctx context.Context, fit func(broker string) bool) (moved bool, err error) {
-	return b.leads().Rebalance(ctx, fit)
+	return b.leads().Rebalance(ctx, b.reports.CaughtUp(fit))
 }
 
 // TakeLead makes this broker the leader of a replicated log.

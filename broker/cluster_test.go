@@ -420,6 +420,8 @@ func readAtLaggingFollower(t *testing.T, brokers []*Broker) {
 	})
 	defer raft.ResumeApply()
 	appendAll(t, l, AppendConfig{}, makeEntries(1, 3))
+	eligible := l.broker.reports.CaughtUp(func(string) bool { return true })
+	await(t, func() bool { return !eligible(follower.Name()) })
 
 	var r *Reader
 	await(t, func() bool { // the cluster places consumers at random
@@ -440,6 +442,7 @@ func readAtLaggingFollower(t *testing.T, brokers []*Broker) {
 		t.Fatalf("I14: the log seems to end after %d of 3 entries", len(entries))
 	}
 	raft.ResumeApply()
+	await(t, func() bool { return eligible(follower.Name()) })
 	read := 0
 	for more := true; more; {
 		entries, err := r.NextStored(deadline(t))

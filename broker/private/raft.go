@@ -37,3 +37,16 @@ func PostponeHeartbeat(node server.RaftNode) (bool, error) {
 	*active = time.Now()
 	return true, nil
 }
+
+// ApplyPaused reports whether a follower has paused applying entries while it fetches its stream from the leader. It
+// returns false without waiting if the node is busy.
+func ApplyPaused(node server.RaftNode) (bool, error) {
+	var mu *sync.RWMutex
+	var paused *bool
+	parts := reflect.ValueOf(node).Elem()
+	if err := errors.Join(fieldPtr(parts, "RWMutex", &mu), fieldPtr(parts, "paused", &paused)); err != nil || !mu.TryRLock() {
+		return false, err
+	}
+	defer mu.RUnlock()
+	return *paused, nil
+}

@@ -17,7 +17,7 @@ import (
 // The heartbeats of all Raft groups are sent together, so that they share system calls and wakeups.
 const (
 	// heartbeatInterval is less than the second after which a group sends its own heartbeat.
-	heartbeatInterval = 6 * ReportInterval
+	heartbeatInterval = 5 * ReportInterval
 	// fastHeartbeatInterval applies unless all brokers report that they are settled. A starting broker then finds the
 	// leaders before it calls elections, and so does an older version, whose election timeout is one second.
 	fastHeartbeatInterval = 2 * ReportInterval
@@ -68,6 +68,10 @@ func (m *monitor) tick(s *server.Server) {
 	}
 	peers, allSettled := m.peers(s)
 	report := message{Broker: m.reports.name, Ends: m.api.LedEnds(isLog), Settled: m.detector.check(groups, peers), Delay: m.detector.delay().Truncate(10 * time.Millisecond)}
+	report.CatchingUp = slices.ContainsFunc(nodes, func(node server.RaftNode) bool {
+		paused, _ := private.ApplyPaused(node)
+		return paused
+	})
 	body, _ := json.Marshal(report)               // cannot fail: only strings and numbers
 	_ = m.api.System.Publish(reportSubject, body) // on failure, other brokers use the API
 	interval := fastHeartbeatInterval

@@ -40,6 +40,8 @@ type message struct {
 	Ends   map[string]geo.Offset `json:"ends"` // by stream
 	// Settled means that all of the broker's Raft groups have a live leader. Older versions never set it.
 	Settled bool `json:"settled,omitempty"`
+	// CatchingUp means that the broker is fetching a copy of a stream.
+	CatchingUp bool `json:"catching_up,omitempty"`
 	// Delay is the broker's recent scheduling delay.
 	Delay time.Duration `json:"delay,omitempty"`
 	at    time.Time
@@ -132,6 +134,17 @@ func (r *Reports) Of(id geo.CommitLog) (found Report) {
 		}
 	}
 	return found
+}
+
+// CaughtUp restricts eligible to brokers that are not fetching a copy. Raft considers such a follower current, but it cannot
+// become the leader, and each attempt leaves it without a leader to fetch from.
+func (r *Reports) CaughtUp(eligible func(broker string) bool) func(broker string) bool {
+	return func(broker string) bool {
+		r.mu.Lock()
+		catchingUp := r.last[broker].CatchingUp
+		r.mu.Unlock()
+		return !catchingUp && eligible(broker)
+	}
 }
 
 // News returns a channel that is signalled when a report changes a log's end. It supports one receiver.

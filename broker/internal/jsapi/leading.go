@@ -12,7 +12,7 @@ import (
 )
 
 // FollowerTimeout is the maximum age of a live follower's last response. Followers respond at least once a second.
-const FollowerTimeout = 2 * time.Second
+const FollowerTimeout = 1500 * time.Millisecond
 
 // Leading returns the info of a stream that this clustered broker leads with a recently seen quorum, and otherwise nil.
 // It lists no followers. While copies are being moved or added, it has the current placement and replica count instead
