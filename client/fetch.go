@@ -76,12 +76,13 @@ func newFetcher(nc *nats.Conn, stream, name string) (f *fetcher, err error) {
 	return f, f.replies.SetPendingLimits(-1, -1) // bounded by the batch size
 }
 
-// next waits up to fetchWait for one message.
-func (f *fetcher) next() ([]*delivery, error) {
-	return f.request(1, fmt.Sprintf(`"expires": %d`, fetchWait), fetchWait)
+// within returns up to limit messages that arrive within wait.
+func (f *fetcher) within(limit int, wait time.Duration) ([]*delivery, error) {
+	return f.request(limit, fmt.Sprintf(`"expires": %d`, wait), wait)
 }
 
-// available returns up to limit messages without waiting for new ones.
+// available returns up to limit messages without waiting for new ones. A consumer that reaches MaxAckPending does not
+// end the request, which then takes fetchReplyTimeout.
 func (f *fetcher) available(limit int) ([]*delivery, error) {
 	return f.request(limit, `"no_wait": true`, 0)
 }

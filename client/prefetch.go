@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 )
 
@@ -14,13 +15,11 @@ const (
 	maxPrefetch  = 128
 	// prefetchHold is how long messages wait for a handler that has become slow before they are released.
 	prefetchHold = time.Second
-	// minPrefetchDeliveries is the lowest --max-deliver with prefetching. A crash costs the prefetched messages one attempt.
-	minPrefetchDeliveries = 3
 )
 
 // prefetchLimit returns the maximum number of messages that the member fetches at once.
 func (m *member) prefetchLimit() int {
-	if limit := m.consumer.MaxDeliver; limit > 0 && limit < minPrefetchDeliveries {
+	if m.consumer.MaxDeliver > 0 { // a crash would use up an attempt of each prefetched message
 		return 1
 	}
 	return max(min(maxPrefetch, m.consumer.MaxAckPending/(4*m.cfg.AtOnce)), 1)
@@ -29,19 +28,16 @@ func (m *member) prefetchLimit() int {
 // fetch waits for one message and adds others that are immediately available. It may return no messages, or both
 // messages and an error.
 func (m *member) fetch(f *fetcher) ([]*delivery, error) {
-	batch, err := f.next()
+	batch, err := f.within(1, fetchWait)
 	if len(batch) == 0 {
 		return nil, err
 	}
-	more := m.limit - 1
-	// The broker sends redeliveries first. Taking them one by one isolates a message that crashes the process.
-	if first := batch[0].meta; m.limit == 1 && first.NumDelivered == 1 {
-		more = int(min(uint64(m.prefetch), first.NumPending))
+	var rest []*delivery
+	if m.limit > 1 {
+		rest, err = f.available(m.limit - 1)
+	} else if more := min(uint64(m.prefetch), batch[0].meta.NumPending); more > 0 {
+		rest, err = f.within(int(more), prefetchTime)
 	}
-	if more == 0 {
-		return batch, err
-	}
-	rest, err := f.available(more)
 	return append(batch, rest...), err
 }
 
@@ -54,8 +50,19 @@ func (m *member) workEach(ctx context.Context, batch []*delivery) (err error) {
 	}
 	close(queue)
 	holding, stopHolding := context.WithTimeout(ctx, prefetchHold)
+	var taking sync.Mutex // keeps the handler from taking a message after an earlier one was released
+	next := func() *delivery {
+		taking.Lock()
+		defer taking.Unlock()
+		if holding.Err() != nil || m.draining.Load() || m.js.Conn().IsClosed() {
+			return nil
+		}
+		return <-queue
+	}
 	released := make(chan error, 1)
 	context.AfterFunc(holding, func() {
+		taking.Lock()
+		defer taking.Unlock()
 		var err error
 		for d := range queue {
 			err = errors.Join(err, m.release(d))
@@ -65,15 +72,12 @@ func (m *member) workEach(ctx context.Context, batch []*delivery) (err error) {
 	stopKeepAlive := m.keepAlive(batch)
 	var done []*delivery
 	began, started := time.Now(), 0
-	for d := batch[0]; d != nil; d = <-queue {
+	for d := batch[0]; d != nil; d = next() {
 		started++
 		if succeeded, _ := m.process([]*delivery{d}); len(succeeded) == 0 {
 			err = errors.Join(err, m.nak(d))
 		} else if done = append(done, d); len(queue) > 0 {
 			_ = d.reply("+ACK") // on a lost connection the confirmation fails too
-		}
-		if holding.Err() != nil || m.draining.Load() || m.js.Conn().IsClosed() {
-			break
 		}
 	}
 	fitting := int(prefetchTime * time.Duration(started) / max(time.Since(began), 1))

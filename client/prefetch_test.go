@@ -99,3 +99,24 @@ func TestPrefetchedMessagesGoToAnotherMember(t *testing.T) {
 		until(t, event+": all messages", func() bool { return count.Load() == prefetchBacklog })
 	}
 }
+
+// Most of MaxAckPending is taken by messages that await a retry, so the broker cannot fill a prefetch.
+func TestPrefetchDoesNotStallAtMaxAckPending(t *testing.T) {
+	t.Parallel()
+	b, consumer := backlogFor(t, 0)
+	const pending = prefetchBacklog/2 - 3
+	cfg := consumer.CachedInfo().Config
+	cfg.MaxAckPending = prefetchBacklog / 2
+	if _, err := b.region().js.UpdateConsumer(t.Context(), "ORDERS@us-east", cfg); err != nil {
+		t.Fatal(err)
+	}
+	batch, err := consumer.Fetch(pending)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range batch.Messages() {
+	}
+	var count atomic.Int32
+	startMember(t.Context(), t, b, func(Received) { count.Add(1) })
+	until(t, "the other messages", func() bool { return count.Load() == prefetchBacklog-pending })
+}

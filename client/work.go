@@ -71,8 +71,8 @@ type WorkConfig struct {
 // runs, the message is not delivered to another member.
 //
 // While do is fast, Work prefetches up to 128 messages of a CommitLog, and still passes them to do in order. It releases
-// them to other members if they have waited for a second. It does not prefetch for an --ordered group, or if
-// --max-deliver is below 3.
+// them to other members if they have waited for a second. It does not prefetch for a group with --ordered or
+// --max-deliver.
 //
 // If the broker fails, Work fails over to the next address. Messages whose acknowledgement had not been replicated when
 // a region was lost, at most a second's worth, are delivered again. A message that this process has handled but could
