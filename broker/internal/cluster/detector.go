@@ -19,6 +19,8 @@ const (
 	silenceTimeout = time.Second
 	// delayFactor times the recent scheduling delay is added to silenceTimeout.
 	delayFactor = 8
+	// maxBackoff is how often the time allowed for an election doubles. On a slow disk, votes take long to persist.
+	maxBackoff = 4
 	// delaySamples is the number of ticks from which the scheduling delay is estimated.
 	delaySamples = 32
 )
@@ -26,6 +28,7 @@ const (
 // raftGroup is the part of server.RaftNode that a detector uses.
 type raftGroup interface {
 	Leaderless() bool
+	Term() uint64
 	GroupLeader() string
 	Peers() []*server.Peer
 	Campaign() error
@@ -44,8 +47,15 @@ type detector struct {
 	delays  [delaySamples]time.Duration
 	ticks   int
 	resumed time.Time // end of this process's last pause, before which silence proves nothing
-	// waiting has the groups without a live leader, and since when they have been without an election.
-	waiting map[raftGroup]time.Time
+	// waiting has the groups without a live leader.
+	waiting map[raftGroup]election
+}
+
+// election is the progress of a group towards a new leader.
+type election struct {
+	term     uint64
+	since    time.Time // of the last campaign or change of term
+	attempts int
 }
 
 // observe records how late a tick was.
@@ -73,21 +83,22 @@ func (d *detector) check(groups []raftGroup, peers map[string]peerState) (settle
 	}
 	timeout := silenceTimeout + delayFactor*delay
 	failed := d.failed(groups, peers, timeout)
-	now, waiting := time.Now(), map[raftGroup]time.Time{}
+	now, waiting := time.Now(), map[raftGroup]election{}
 	for _, g := range groups {
 		orphaned := len(failed) > 0 && failed[g.GroupLeader()]
 		if !orphaned && !g.Leaderless() {
 			continue
 		}
-		since, known := d.waiting[g]
-		switch {
-		case orphaned && !known, known && now.Sub(since) >= timeout && len(failed) < len(peers):
-			_ = g.Campaign() // after a random delay of up to 0.8 s; it fails if this broker has become the leader
-			since = now
-		case !known, len(failed) == len(peers): // alone, elections would only raise the term and depose a leader later
-			since = now
+		e, known := d.waiting[g]
+		alone := len(failed) == len(peers) // elections would only raise the term, and depose a leader later
+		if term := g.Term(); !known || term != e.term || alone {
+			e.since, e.term = now, term
 		}
-		waiting[g] = since
+		if orphaned && !known || now.Sub(e.since) >= timeout<<min(max(e.attempts-1, 0), maxBackoff) {
+			_ = g.Campaign() // after a random delay of up to 0.8 s; it fails if this broker has become the leader
+			e.since, e.attempts = now, e.attempts+1
+		}
+		waiting[g] = e
 	}
 	d.waiting = waiting
 	return len(waiting) == 0

@@ -17,6 +17,7 @@ type fakeGroup struct {
 func (g *fakeGroup) Leaderless() bool      { return g.leader == "" }
 func (g *fakeGroup) GroupLeader() string   { return g.leader }
 func (g *fakeGroup) Peers() []*server.Peer { return []*server.Peer{{ID: g.leader, Last: g.active}} }
+func (g *fakeGroup) Term() uint64          { return uint64(len(g.campaigns)) }
 func (g *fakeGroup) Campaign() error {
 	g.leader, g.campaigns = "", append(g.campaigns, time.Now())
 	return nil
@@ -33,7 +34,7 @@ func TestDetectorStartsElections(t *testing.T) {
 		first            time.Duration // when the first election starts
 		electionsIn3Secs int
 	}{
-		"killed":                      {b: peerState{disconnected: true}, first: 450 * ms, electionsIn3Secs: 3},
+		"killed":                      {b: peerState{disconnected: true}, first: 450 * ms, electionsIn3Secs: 2},
 		"frozen":                      {first: 1050 * ms, electionsIn3Secs: 2},
 		"reports are queued":          {raftTraffic: true},
 		"this process was paused":     {pause: 1500 * ms, first: 2550 * ms, electionsIn3Secs: 1},

@@ -23,13 +23,12 @@ const (
 	fastHeartbeatInterval = 2 * ReportInterval
 )
 
-// monitor is the goroutine that sends a broker's reports and Raft heartbeats, and runs its detector.
+// monitor sends a broker's reports and Raft heartbeats, and runs its detector.
 type monitor struct {
-	reports       *Reports
-	api           *jsapi.Client
-	brokers       int
-	detector      detector
-	lastHeartbeat time.Time
+	reports  *Reports
+	api      *jsapi.Client
+	brokers  int
+	detector detector
 }
 
 func (m *monitor) run(ctx context.Context) {
@@ -66,7 +65,7 @@ func (m *monitor) tick(s *server.Server) {
 	for i, node := range nodes {
 		groups[i] = node
 	}
-	peers, allSettled := m.peers(s)
+	peers := m.peers(s)
 	report := message{Broker: m.reports.name, Ends: m.api.LedEnds(isLog), Settled: m.detector.check(groups, peers), Delay: m.detector.delay().Truncate(10 * time.Millisecond)}
 	report.CatchingUp = slices.ContainsFunc(nodes, func(node server.RaftNode) bool {
 		paused, _ := private.ApplyPaused(node)
@@ -74,13 +73,19 @@ func (m *monitor) tick(s *server.Server) {
 	})
 	body, _ := json.Marshal(report)               // cannot fail: only strings and numbers
 	_ = m.api.System.Publish(reportSubject, body) // on failure, other brokers use the API
-	interval := fastHeartbeatInterval
-	if allSettled {
-		interval = heartbeatInterval
-	}
-	if time.Since(m.lastHeartbeat) > interval-ReportInterval/2 {
-		m.lastHeartbeat = time.Now()
-		sendHeartbeats(nodes)
+}
+
+// runHeartbeats has its own goroutine, because tick may wait for a stream that is writing to a slow disk.
+func (m *monitor) runHeartbeats(ctx context.Context) {
+	for last := time.Now(); sys.Tick(ctx, ReportInterval); {
+		s, interval := m.api.Server(), fastHeartbeatInterval
+		if m.allSettled(s) {
+			interval = heartbeatInterval
+		}
+		if time.Since(last) > interval-ReportInterval/2 {
+			last = time.Now()
+			sendHeartbeats(s)
+		}
 	}
 }
 
@@ -89,7 +94,8 @@ func isLog(cfg *server.StreamConfig) bool {
 	return ok
 }
 
-func sendHeartbeats(nodes []server.RaftNode) {
+func sendHeartbeats(s *server.Server) {
+	nodes, _ := private.RaftNodes(s)
 	for _, node := range nodes {
 		if node.State() != server.Leader {
 			continue
@@ -101,16 +107,24 @@ func sendHeartbeats(nodes []server.RaftNode) {
 }
 
 // peers returns the state of the brokers that have ever sent a report, by Raft ID.
-func (m *monitor) peers(s *server.Server) (peers map[string]peerState, allSettled bool) {
-	peers, settled := map[string]peerState{}, 0
+func (m *monitor) peers(s *server.Server) map[string]peerState {
+	peers := map[string]peerState{}
 	for _, last := range m.reports.latest() {
 		overdue := time.Since(last.at) >= disconnectTimeout
 		peers[private.RaftID(last.Broker)] = peerState{reported: last.at, delay: last.Delay, disconnected: overdue && !hasRoute(s, last.Broker)}
+	}
+	return peers
+}
+
+// allSettled reports whether every other broker has recently reported that it is settled.
+func (m *monitor) allSettled(s *server.Server) bool {
+	settled := 0
+	for _, last := range m.reports.latest() {
 		if last.Settled && time.Since(last.at) < silenceTimeout+delayFactor*last.Delay {
 			settled++
 		}
 	}
-	return peers, settled >= max(m.brokers-1, s.NumRemotes())
+	return settled >= max(m.brokers-1, s.NumRemotes())
 }
 
 func hasRoute(s *server.Server, broker string) bool {

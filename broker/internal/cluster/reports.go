@@ -70,6 +70,7 @@ func (r *Reports) Exchange(api *jsapi.Client, brokers int) {
 	r.stop = stop
 	m := &monitor{reports: r, api: api, brokers: brokers}
 	r.sending.Go(func() { m.run(ctx) })
+	r.sending.Go(func() { m.runHeartbeats(ctx) })
 }
 
 // latest returns each other broker's last report.
