@@ -35,7 +35,7 @@ func (l *CommitLog) Replay(ctx context.Context, from geo.Offset, window int) (*R
 	return storage.OpenReplay(ctx, l.reading, from, window)
 }
 
-// Entry returns the entry at offset with a single request, whereas opening a Reader takes several. The error wraps
+// Entry returns the entry at offset with at most one request, whereas opening a Reader takes several. The error wraps
 // ErrNoEntry if there is none.
 func (l *CommitLog) Entry(ctx context.Context, offset geo.Offset) (entry.Entry, error) {
 	return l.reading.Entry(ctx, offset)
@@ -43,7 +43,10 @@ func (l *CommitLog) Entry(ctx context.Context, offset geo.Offset) (entry.Entry, 
 
 // Written returns a channel that is closed when this broker stores the log's next entry, or nil if it is not the leader.
 func (l *CommitLog) Written() <-chan struct{} {
-	if local, ok := l.broker.api.LocalCopy(l.id.Stream()); ok && l.broker.api.Leads(l.id.Stream()) {
+	if !l.broker.api.Leads(l.id.Stream()) {
+		return nil
+	}
+	if local, ok := l.broker.api.LocalCopy(l.id.Stream()); ok {
 		return local.Written()
 	}
 	return nil

@@ -22,8 +22,7 @@ const lingerPerEntry = 500 * time.Microsecond
 // maxLinger is the limit for a source that always has more entries to read but is too slow to fill a frame.
 const maxLinger = 10 * linger
 
-// packing turns a reader's entries into frames: full frames while it lags, and at most one per linger once it has
-// caught up.
+// packing turns a reader's entries into frames: full frames while it lags, and partial ones once it has caught up.
 type packing struct {
 	reader Reader
 	packer Packer

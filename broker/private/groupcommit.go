@@ -27,6 +27,10 @@ import (
 const (
 	// maxCommit limits the messages per fsync, and with that how long readers are blocked.
 	maxCommit = 1024
+	// After a commit that took slowCommit, the store stays unlocked for readTime per message. Otherwise producers that
+	// saturate a slow disk would starve links and consumers.
+	slowCommit = 4 * time.Millisecond
+	readTime   = 10 * time.Microsecond
 	// recordOverhead is the maximum size of a stored message in addition to its subject, header and body.
 	recordOverhead = 34
 )
@@ -148,9 +152,13 @@ func (c *committer) commit(messages []*inbound) int {
 		return 0
 	}
 	defer func() { clear(c.entries) }()
+	began := time.Now()
 	n := c.write(messages, c.maxStore-int64(used))
 	if n > 0 {
 		c.blocks.signal(c.Writer, c.entries)
+	}
+	if took := time.Since(began); took >= slowCommit {
+		time.Sleep(min(took, time.Duration(n)*readTime))
 	}
 	return n
 }

@@ -15,9 +15,10 @@ const loadBatch = 64
 // Loader loads recently stored messages in order. It blocks writers, so it takes the store's lock once for many
 // messages. A nil Loader loads nothing.
 type Loader struct {
-	store unsafe.Pointer
-	mu    *sync.RWMutex // the store's
-	held  int           // messages loaded since mu was taken
+	store  unsafe.Pointer
+	mu     *sync.RWMutex // the store's
+	synced bool          // writers hold mu during an fsync, so polling would rarely find it free
+	held   int           // messages loaded since mu was taken
 }
 
 // LoaderOf returns a Loader, or ErrUnsupported if messages must be loaded individually.
@@ -30,6 +31,8 @@ func LoaderOf(store server.StreamStore) (*Loader, error) {
 	if err := fieldPtr(v.Elem(), "mu", &l.mu); err != nil {
 		return nil, err
 	}
+	policy, err := PolicyOf(store)
+	l.synced = err == nil && policy.Always()
 	return l, nil
 }
 
@@ -42,7 +45,9 @@ func (l *Loader) Load(number uint64, m *server.StoreMsg) error {
 	if l.held == loadBatch {
 		l.Release()
 	}
-	if l.held == 0 {
+	if l.held == 0 && l.synced {
+		l.mu.RLock()
+	} else if l.held == 0 {
 		pollRLock(l.mu)
 	}
 	l.held++

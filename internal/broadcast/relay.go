@@ -22,8 +22,6 @@ const (
 	warnAfter = 5 * time.Second
 	// reportInterval is how long skipped entries are counted before they are logged.
 	reportInterval = 5 * time.Second
-	// burst is the number of entries from which a Replay may have switched to polling the store.
-	burst = 100
 	// idleAfter is how long a log must have no new entries to count as idle.
 	idleAfter = time.Second
 )
@@ -101,40 +99,30 @@ func (r *relay) session(ctx context.Context) (opened bool, err error) {
 	if r.next == 0 || r.term != out.Term() || r.next > extent.Last+1 {
 		r.next, r.term = extent.Last+1, out.Term()
 	}
-	for {
-		reader, err := stored.Replay(ctx, r.next, readWindow)
-		if err != nil {
-			return opened, err
-		}
-		if !opened {
-			r.log.Logger.Info("broadcast started", "next_offset", r.next)
-		}
-		opened, err = true, r.forward(ctx, reader, out)
-		if reader.Close(); err != nil {
-			return true, err
-		}
+	reader, err := stored.Replay(ctx, r.next, readWindow)
+	if err != nil {
+		return false, err
 	}
+	defer reader.Close()
+	r.log.Logger.Info("broadcast started", "next_offset", r.next)
+	return true, r.forward(ctx, reader, out)
 }
 
-// forward publishes the entries of reader. It returns nil when the log has become idle after a burst, so that the reader is
-// replaced: after a burst a Replay polls the store for as long as the producers of any log are busy, whereas a new one waits.
+// forward publishes the entries of reader until an error occurs.
 func (r *relay) forward(ctx context.Context, reader *broker.Replay, out *broker.Broadcaster) error {
-	for total := 0; ; {
-		entries, err := next(ctx, reader, total >= burst || r.filter.skipped > 0)
+	for {
+		entries, err := next(ctx, reader, r.filter.skipped > 0)
 		if err != nil {
 			return err
 		}
 		if len(entries) > 0 {
-			total, r.next = total+len(entries), entries[len(entries)-1].Offset+1
+			r.next = entries[len(entries)-1].Offset + 1
 			if err := r.publish(ctx, out, entries); err != nil {
 				return err
 			}
 		}
 		if r.filter.skipped > 0 && !time.Now().Before(r.reportAt) {
 			r.reportSkipped()
-		}
-		if len(entries) == 0 && total >= burst {
-			return nil
 		}
 	}
 }

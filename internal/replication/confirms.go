@@ -25,6 +25,9 @@ const maxPending = 10_000
 // answerBatch is the number of answers that share a goroutine and a lookup of their log.
 const answerBatch = 64
 
+// digestTimeout limits the read of one entry. After it, the rest of the batch is answered without digests.
+const digestTimeout = time.Second
+
 // ConfirmConfig configures Run. All fields are required.
 type ConfirmConfig struct {
 	Region geo.Region // the local region
@@ -110,12 +113,14 @@ func (c *confirmer) handle(stream string, data []byte, reply func(confirm.Answer
 
 // answerAll replies to requests, with the digest of each local entry that can be read.
 func (c *confirmer) answerAll(id geo.CommitLog, batch []*waiter) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
+	stalled := time.AfterFunc(digestTimeout, cancel)
+	defer stalled.Stop()
 	log, lookupErr := c.Lookup(ctx, id)
 	var hasher entry.Hasher
 	for _, w := range batch {
-		if lookupErr == nil {
+		if stalled.Reset(digestTimeout); lookupErr == nil {
 			if e, err := log.Entry(ctx, w.answer.Offset); err == nil {
 				sum := hasher.Entry(&e)
 				w.answer.Digest = hex.EncodeToString(sum[:])

@@ -13,7 +13,7 @@ import (
 // ErrNoEntry is returned if there is no entry at the requested offset.
 var ErrNoEntry = errors.New("no entry at this offset")
 
-// Entry returns the entry at offset with a single request, whereas opening a Reader takes several. The error wraps
+// Entry returns the entry at offset with at most one request, whereas opening a Reader takes several. The error wraps
 // ErrNoEntry if there is none.
 func (l ReadSource) Entry(ctx context.Context, offset geo.Offset) (entry.Entry, error) {
 	m, err := l.API.Message(ctx, l.ID.Stream(), uint64(offset))

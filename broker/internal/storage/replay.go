@@ -19,9 +19,15 @@ import (
 // maxFollowerLag is how many entries a follower's copy may be behind its leader's when a Replay is opened on it.
 const maxFollowerLag = 4096
 
-// busyInterval is the minimum time between reads at the log's end while producers are busy. Waking up for each entry
-// would delay them on a saturated machine.
-const busyInterval = 10 * time.Millisecond
+// staleTimeout is how long a Replay waits at a follower that is not following a leader.
+const staleTimeout = 5 * time.Second
+
+// Waking up for each entry of a busy log delays producers on a saturated machine. While they are busy, a Replay that has
+// read busyEntries since it last waited pauses for busyInterval.
+const (
+	busyEntries  = 100
+	busyInterval = 10 * time.Millisecond
+)
 
 // Replay is like Reader, but much cheaper, because it reads the in-process store and is woken by its writes. In a
 // cluster it uses a Reader if this broker has no current copy, and from an offset that a follower's copy is missing until it
@@ -31,6 +37,8 @@ type Replay struct {
 	window  int
 	local   private.Copy // zero if there is none
 	backlog *backlog     // nil while the Reader is in use
+	current time.Time    // when the local copy was last seen to be current
+	recent  int          // entries read since the last wait
 	opened  chan struct{}
 	resume  geo.Offset // where to continue from the store once the Reader has reached the end, otherwise 0
 
@@ -48,7 +56,7 @@ func OpenReplay(ctx context.Context, log ReadSource, from geo.Offset, window int
 	if err != nil {
 		return nil, err
 	}
-	r := &Replay{log: log, window: window}
+	r := &Replay{log: log, window: window, current: time.Now()}
 	r.closed, r.close = context.WithCancel(context.Background())
 	if local, ok := log.API.LocalCopy(log.ID.Stream()); ok && local.End()+maxFollowerLag >= end {
 		r.local = local
@@ -67,7 +75,12 @@ func (r *Replay) newBacklog(from geo.Offset, f form) *backlog {
 func (r *Replay) Next(ctx context.Context) ([]entry.Entry, error) { return r.next(ctx, true) }
 
 // NextStored is like Next, but returns no entries instead of waiting for some to be written.
-func (r *Replay) NextStored(ctx context.Context) ([]entry.Entry, error) { return r.next(ctx, false) }
+func (r *Replay) NextStored(ctx context.Context) ([]entry.Entry, error) {
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	return r.next(ctx, false)
+}
 
 func (r *Replay) next(ctx context.Context, wait bool) ([]entry.Entry, error) {
 	reader, err := r.tail()
@@ -111,33 +124,55 @@ func (r *Replay) next(ctx context.Context, wait bool) ([]entry.Entry, error) {
 func (r *Replay) stored(ctx context.Context, wait bool) ([]entry.Entry, error) {
 	for {
 		written := r.local.Written()
+		complete := !wait && r.log.API.Leads(r.log.ID.Stream()) // a follower may not have applied the newest entries
 		entries, err := r.backlog.read()
-		if err != nil {
+		switch r.recent += len(entries); {
+		case err != nil:
 			return nil, r.readError(err)
-		}
-		if len(entries) > 0 {
+		case len(entries) > 0 || complete:
 			return entries, nil
-		}
-		if !wait && r.log.API.Leads(r.log.ID.Stream()) {
-			return nil, nil
-		}
-		if !wait { // a follower may not have applied the newest entries yet
+		case !wait || r.stale():
 			return nil, errMissingLocally
 		}
 		r.backlog.useLoader()
-		if sys.ProducersBusy() && !sys.Sleep(ctx, busyInterval) {
-			return nil, context.Cause(ctx)
-		}
-		select {
-		case <-written:
-		case <-r.local.Stopped:
-			return nil, r.readError(server.ErrStoreClosed)
-		case <-r.closed.Done():
-			return nil, fmt.Errorf("read %s: %w", r.log.ID, jsapi.ErrClosed)
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
+		if err := r.await(ctx, written); err != nil {
+			return nil, err
 		}
 	}
+}
+
+// stale reports whether the local copy has not been current for staleTimeout.
+func (r *Replay) stale() bool {
+	if r.log.API.Standalone || time.Since(r.current) < time.Second {
+		return false
+	}
+	if _, ok := r.log.API.LocalCopy(r.log.ID.Stream()); ok {
+		r.current = time.Now()
+	}
+	return time.Since(r.current) > staleTimeout
+}
+
+// await waits for a write, or in a cluster until the copy must be checked again.
+func (r *Replay) await(ctx context.Context, written <-chan struct{}) error {
+	if r.recent >= busyEntries && sys.ProducersBusy() && !sys.Sleep(ctx, busyInterval) {
+		return context.Cause(ctx)
+	}
+	r.recent = 0
+	var recheck <-chan time.Time
+	if !r.log.API.Standalone {
+		recheck = time.After(sys.UntilTick(staleTimeout / 2))
+	}
+	select {
+	case <-written:
+	case <-recheck:
+	case <-r.local.Stopped:
+		return r.readError(server.ErrStoreClosed)
+	case <-r.closed.Done():
+		return fmt.Errorf("read %s: %w", r.log.ID, jsapi.ErrClosed)
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	return nil
 }
 
 // switchToStore closes reader and continues from the store after its last entry.
