@@ -47,8 +47,8 @@ func newBenchNative() *cobra.Command {
 // addTopology registers the flags of a comparison between processes.
 func (f *benchFlags) addTopology(cmd *cobra.Command, brokers int) {
 	cmd.Flags().IntVar(&f.Brokers, "brokers", brokers, "run `N` brokers per region, 1 or 3, as separate processes with TLS (Linux only)")
-	cmd.Flags().IntVar(&f.Logs, "logs", 1, "`N` logs, of which one is used; implies separate processes")
-	cmd.Flags().BoolVar(&f.Sync, "sync", false, "fsync messages before acknowledging them; implies separate processes")
+	cmd.Flags().IntVar(&f.Logs, "logs", 1, "`N` logs, up to 100; all but one stay idle (brokers run as separate processes)")
+	cmd.Flags().BoolVar(&f.Sync, "sync", false, "fsync messages before acknowledging them (brokers run as separate processes)")
 }
 
 // usesProcesses reports whether any flag of addTopology is set.

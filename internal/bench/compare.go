@@ -29,9 +29,9 @@ func (c *CompareConfig) validate() error {
 	case runtime.GOOS != "linux":
 		return fmt.Errorf("%w: measuring other processes requires Linux", ErrConfig)
 	case c.Brokers != 1 && c.Brokers != 3:
-		return fmt.Errorf("%w: Brokers is %d, must be 1 or 3", ErrConfig, c.Brokers)
+		return fmt.Errorf("%w: --brokers is %d, must be 1 or 3", ErrConfig, c.Brokers)
 	case c.Logs < 1 || c.Logs > maxCompareLogs:
-		return fmt.Errorf("%w: Logs is %d, must be from 1 to %d", ErrConfig, c.Logs, maxCompareLogs)
+		return fmt.Errorf("%w: --logs is %d, must be from 1 to %d", ErrConfig, c.Logs, maxCompareLogs)
 	}
 	return c.Config.validate()
 }
@@ -98,7 +98,7 @@ func Compare(ctx context.Context, cfg CompareConfig, scenario Scenario) (*Compar
 			cfg.logf("round %d: starting %s", round, side)
 			t := &trial{cfg: &cfg, side: side, events: events, result: result}
 			if err := t.run(ctx, scenario); err != nil {
-				return nil, fmt.Errorf("%s, round %d: %w", side, round, err)
+				return nil, fmt.Errorf("round %d of %s: %w", round, side, err)
 			}
 		}
 		slices.Reverse(sides)
