@@ -169,10 +169,16 @@ func (c *rollout) linked(ctx context.Context) error {
 func (c *rollout) finish() {
 	t := c.t
 	t.Helper()
+	testkit.Await(t, time.Minute, func(context.Context) error { // a rollout can take less than 2.5 s
+		if n := c.roaming.sent.Load(); n < 500 {
+			return fmt.Errorf("only %d publishes", n)
+		}
+		return nil
+	})
 	c.stop()
 	c.roaming.group.Wait()
 	t.Logf("%d publishes by a client of all regions, %d needed a second try", c.roaming.sent.Load(), c.roaming.retried.Load())
-	if n := c.roaming.failed.Load(); n > 0 || c.roaming.sent.Load() < 500 {
+	if n := c.roaming.failed.Load(); n > 0 {
 		t.Errorf("of %d publishes %d failed twice, the last with: %v", c.roaming.sent.Load(), n, c.roaming.last.Load())
 	}
 	checkConverged(t, c.regions, c.load)
