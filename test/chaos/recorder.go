@@ -36,6 +36,8 @@ type recorder struct {
 	onDisk map[uint64]int64
 	// synced is the time of the last observed fsync. Directory entries up to then are on disk too.
 	synced time.Time
+	// rewalking is set while a scan repeats its walk, which must not observe further fsyncs.
+	rewalking bool
 	// scans holds the scan times. On a busy machine they are more than scanInterval apart.
 	scans []time.Time
 	err   error
@@ -95,6 +97,16 @@ func (r *recorder) scan(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.scans = append(r.scans, now)
+	// A walk is not atomic. If it observes an fsync, it may have missed directory entries that the fsync made durable.
+	before := r.synced
+	if r.walk(now); !r.synced.Equal(before) {
+		r.rewalking = true
+		r.walk(now)
+		r.rewalking = false
+	}
+}
+
+func (r *recorder) walk(now time.Time) {
 	there := map[string]bool{}
 	err := filepath.WalkDir(r.data, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -143,14 +155,15 @@ func (r *recorder) record(path string, now time.Time) error {
 // measure records how much of the file is on disk. Writeback takes half a minute, so data that is clean sooner was
 // synced. The exception is a file that just replaced another, which some file systems write immediately.
 func (r *recorder) measure(path string, is version, now time.Time) {
-	if !r.hasCachestat || r.onDisk[is.inode] >= is.size {
+	if !r.hasCachestat || r.rewalking || r.onDisk[is.inode] >= is.size {
 		return
 	}
 	inode, size, written := clean(path)
 	if !written || size <= r.onDisk[inode] {
 		return
 	}
-	if _, lastScanBefore := r.onDisk[inode]; lastScanBefore {
+	// The copy of a stream's configuration is synced before it replaces the previous one.
+	if _, seen := r.onDisk[inode]; seen || filepath.Base(filepath.Dir(path)) == "stream-configurations" {
 		r.synced = now
 	}
 	r.onDisk[inode] = size
