@@ -478,6 +478,11 @@ func replayAtCorruptFollower(t *testing.T, brokers []*Broker) {
 	if removed, err := local.Store.RemoveMsg(5); !removed {
 		t.Fatal(err)
 	}
+	for _, e := range makeEntries(4, 5) {
+		if when, err := at.OriginTime(deadline(t), e.Offset); err != nil || !when.Equal(e.When()) {
+			t.Errorf("offset %d has the time %v, %v, want %v", e.Offset, when, err, e.When())
+		}
+	}
 	var r *Replay
 	await(t, func() bool { // the cluster places the Reader's consumer at random
 		r = replayed(t, at, 1)

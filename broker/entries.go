@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"geomq/broker/internal/jsapi"
 	"geomq/broker/internal/storage"
@@ -39,6 +40,12 @@ func (l *CommitLog) Replay(ctx context.Context, from geo.Offset, window int) (*R
 // ErrNoEntry if there is none.
 func (l *CommitLog) Entry(ctx context.Context, offset geo.Offset) (entry.Entry, error) {
 	return l.reading.Entry(ctx, offset)
+}
+
+// OriginTime returns the origin's timestamp of the entry at offset, usually without a request. It may succeed for an entry
+// that has just been deleted.
+func (l *CommitLog) OriginTime(ctx context.Context, offset geo.Offset) (time.Time, error) {
+	return l.reading.OriginTime(ctx, offset)
 }
 
 // Written returns a channel that is closed when this broker stores the log's next entry, or nil if it is not the leader.

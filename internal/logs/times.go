@@ -28,9 +28,9 @@ func Before(ctx context.Context, log Stored, extent geo.Extent, at time.Time) (g
 
 // firstFrom returns the offset and time of the first entry in r, or an offset after r.
 func firstFrom(ctx context.Context, log Stored, r geo.Range) (geo.Offset, time.Time, error) {
-	// There is usually an entry at r.First, and a direct get is much cheaper than a reader.
-	if e, err := log.Entry(ctx, r.First); err == nil {
-		return r.First, e.When(), nil
+	// There is usually an entry at r.First, and looking it up is much cheaper than a reader.
+	if when, err := log.OriginTime(ctx, r.First); err == nil {
+		return r.First, when, nil
 	}
 	for e, err := range Entries(ctx, log, r) {
 		if err != nil {

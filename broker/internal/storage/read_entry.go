@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"geomq/broker/internal/jsapi"
+	"geomq/broker/private"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
@@ -31,4 +33,19 @@ func (l ReadSource) Entry(ctx context.Context, offset geo.Offset) (entry.Entry, 
 		stored.Body = nil
 	}
 	return l.Canonical(&stored)
+}
+
+// OriginTime returns the origin's timestamp of the entry at offset. Unlike Entry it also uses a follower's copy, so it may
+// succeed for an entry that has just been deleted.
+func (l ReadSource) OriginTime(ctx context.Context, offset geo.Offset) (time.Time, error) {
+	if local, ok := l.API.LocalCopy(l.ID.Stream()); ok && offset > 0 && ctx.Err() == nil {
+		if found, err := local.Store.LoadMsg(uint64(offset), nil); err == nil {
+			var s segment
+			s.addLoaded(private.AsMessage(found))
+			e, err := l.Canonical(&s.entries[0])
+			return e.When(), err
+		}
+	}
+	e, err := l.Entry(ctx, offset)
+	return e.When(), err
 }
