@@ -103,6 +103,9 @@ func (s *segment) addLoaded(m *private.Message) {
 	if len(m.Header) > 0 {
 		e.Header = m.Header
 	}
+	if e.Body == nil { // as from a Reader; nil would be null in JSON
+		e.Body = []byte{}
+	}
 	s.entries = append(s.entries, e)
 	s.size += len(m.Subject) + len(m.Buffer)
 }
