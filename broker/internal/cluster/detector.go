@@ -15,11 +15,13 @@ import (
 const (
 	// disconnectTimeout is the silence after which a broker without a route has failed.
 	disconnectTimeout = 400 * time.Millisecond
-	// silenceTimeout is the silence after which a connected broker has failed, and the time allowed for an election.
+	// silenceTimeout is the silence after which a connected broker has failed, or a group without a leader holds an election.
 	silenceTimeout = time.Second
 	// delayFactor times the recent scheduling delay is added to silenceTimeout.
 	delayFactor = 8
-	// maxBackoff is how often the time allowed for an election doubles. On a slow disk, votes take long to persist.
+	// voteTimeout is the time allowed for the votes of one term.
+	voteTimeout = 400 * time.Millisecond
+	// maxBackoff is how often voteTimeout doubles, from the third attempt on. On a slow disk, votes take long to persist.
 	maxBackoff = 4
 	// delaySamples is the number of ticks from which the scheduling delay is estimated.
 	delaySamples = 32
@@ -54,7 +56,7 @@ type detector struct {
 // election is the progress of a group towards a new leader.
 type election struct {
 	term     uint64
-	since    time.Time // of the last campaign or change of term
+	due      time.Time // of the next campaign
 	attempts int
 }
 
@@ -81,8 +83,7 @@ func (d *detector) check(groups []raftGroup, peers map[string]peerState) (settle
 			delay = max(delay, p.delay)
 		}
 	}
-	timeout := silenceTimeout + delayFactor*delay
-	failed := d.failed(groups, peers, timeout)
+	failed := d.failed(groups, peers, silenceTimeout+delayFactor*delay)
 	now, waiting := time.Now(), map[raftGroup]election{}
 	for _, g := range groups {
 		orphaned := len(failed) > 0 && failed[g.GroupLeader()]
@@ -91,12 +92,16 @@ func (d *detector) check(groups []raftGroup, peers map[string]peerState) (settle
 		}
 		e, known := d.waiting[g]
 		alone := len(failed) == len(peers) // elections would only raise the term, and depose a leader later
-		if term := g.Term(); !known || term != e.term || alone {
-			e.since, e.term = now, term
+		if term := g.Term(); alone {
+			e = election{term: term, due: now.Add(2 * fastHeartbeatInterval)} // a returning leader is found first
+		} else if !known {
+			e = election{term: term, due: now.Add(silenceTimeout + 2*delay)}
+		} else if term != e.term {
+			e.term, e.due = term, now.Add((voteTimeout+2*delay)<<min(max(e.attempts-2, 0), maxBackoff))
 		}
-		if orphaned && !known || now.Sub(e.since) >= timeout<<min(max(e.attempts-1, 0), maxBackoff) {
+		if orphaned && !known || !now.Before(e.due) {
 			_ = g.Campaign() // after a random delay of up to 0.8 s; it fails if this broker has become the leader
-			e.since, e.attempts = now, e.attempts+1
+			e.due, e.attempts = now.Add(silenceTimeout+2*delay), e.attempts+1
 		}
 		waiting[g] = e
 	}

@@ -34,15 +34,15 @@ func TestDetectorStartsElections(t *testing.T) {
 		first            time.Duration // when the first election starts
 		electionsIn3Secs int
 	}{
-		"killed":                      {b: peerState{disconnected: true}, first: 450 * ms, electionsIn3Secs: 2},
-		"frozen":                      {first: 1050 * ms, electionsIn3Secs: 2},
+		"killed":                      {b: peerState{disconnected: true}, first: 450 * ms, electionsIn3Secs: 4},
+		"frozen":                      {first: 1050 * ms, electionsIn3Secs: 3},
 		"reports are queued":          {raftTraffic: true},
 		"this process was paused":     {pause: 1500 * ms, first: 2550 * ms, electionsIn3Secs: 1},
 		"this process is starved":     {late: 300 * ms},
 		"the leader is starved":       {b: peerState{delay: 300 * ms}},
-		"killed while starved":        {b: peerState{disconnected: true}, late: 300 * ms, first: 450 * ms, electionsIn3Secs: 1},
+		"killed while starved":        {b: peerState{disconnected: true}, late: 300 * ms, first: 450 * ms, electionsIn3Secs: 2},
 		"no quorum for a retry":       {alone: true, first: 1050 * ms, electionsIn3Secs: 1},
-		"leaderless for other causes": {electing: true, first: 1200 * ms, electionsIn3Secs: 2},
+		"leaderless for other causes": {electing: true, first: 1200 * ms, electionsIn3Secs: 3},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var d detector
