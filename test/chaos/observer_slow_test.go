@@ -109,12 +109,16 @@ func fetch(ctx context.Context, timeout time.Duration, url string) (code int, bo
 }
 
 func (o *statusObserver) try(what string, attempt func() bool) {
-	one := probeResult{at: time.Now()}
+	began := time.Now()
+	one := probeResult{at: began}
 	if one.healthy = attempt(); one.healthy {
 		one.at = time.Now()
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if one.at.Sub(began) > 2*time.Second { // a leader without a quorum queues publishes, so the outage lasted until now
+		o.probes[what] = append(o.probes[what], probeResult{at: one.at})
+	}
 	o.probes[what] = append(o.probes[what], one)
 }
 
