@@ -14,6 +14,7 @@ import (
 
 	"geomq/broker/datadir"
 	"geomq/broker/internal/access"
+	"geomq/broker/internal/blocks"
 	"geomq/broker/internal/cluster"
 	"geomq/broker/internal/embedded"
 	"geomq/broker/internal/gate"
@@ -43,6 +44,7 @@ type Broker struct {
 	unsaved sync.Map          // logs whose last update failed: the server may have applied it without persisting it
 	stale   datadir.StaleDirs // directories to remove before the next server starts
 	owners  storage.Owners
+	blocks  *blocks.Manager
 
 	localSecret   []byte                // the secret for connections to this process's own server
 	logins        *access.Authenticator // nil if anyone may connect
@@ -74,6 +76,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	if len(cfg.Keys) > 0 { // otherwise the holder of a revoked key could derive it
 		b.localSecret = []byte(rand.Text())
 	}
+	b.blocks = blocks.New(blocks.Config{Name: cfg.Name, Data: cfg.Data, Boot: cfg.Boot, Compressed: cfg.Compressed, Plain: cfg.Plain, Log: cfg.Log})
 	b.teams = tenants.NewTeams(b.server, cfg.clustered(), cfg.Users.BrokerTeams())
 	b.openLogins()
 	b.engine = embedded.New(b.embedded())
@@ -102,6 +105,7 @@ func (b *Broker) embedded() embedded.Config {
 		if err := b.stale.Remove(); err != nil {
 			return fmt.Errorf("remove a copy that must be rebuilt: %w", err)
 		}
+		b.blocks.Prepare(b.engine.FailedToDecompress())
 		if b.logins != nil {
 			b.logins.Before(opts)
 		}
@@ -123,6 +127,9 @@ func (b *Broker) start(ctx context.Context) error {
 	}
 	b.api = b.engine.API()
 	b.inventory = cluster.NewInventory(b.cfg.Name, b.api, &b.stale, b.reports)
+	if err := b.blocks.Start(b.api); err != nil {
+		return fmt.Errorf("%w: serve the other brokers: %w", ErrStart, err)
+	}
 	virtual := serveVirtual(b)
 	b.own = tenants.NewClientStreams(b.api, b.infos.For, b.cfg.NoOwn, virtual)
 	b.own.Reserve(b.cfg.Shut)
@@ -268,6 +275,7 @@ func (b *Broker) Close() error {
 		}
 		b.members.Close()
 		b.reports.Close()
+		b.blocks.Close()
 		b.engine.End()
 		b.gate.Close()
 		b.engine.Close()

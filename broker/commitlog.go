@@ -38,16 +38,21 @@ func (l *CommitLog) ID() geo.CommitLog { return l.id }
 // Role reports whether this cluster holds the origin or a replica.
 func (l *CommitLog) Role() Role { return l.role }
 
-// Extent returns the log's current extent according to the stream's leader.
+// Extent returns the log's current extent according to the stream's leader. It includes the offsets of an oldest block file
+// that was lost, until they are restored or trimmed.
 func (l *CommitLog) Extent(ctx context.Context) (geo.Extent, error) {
 	if info := l.broker.api.Leading(l.id.Stream()); info != nil && ctx.Err() == nil {
-		return streams.Extent(info), nil
+		return l.extentOf(info), nil
 	}
 	info, err := l.broker.seenLog(ctx, l.id)
 	if err != nil {
 		return geo.Extent{}, err
 	}
-	return streams.Extent(info), nil
+	return l.extentOf(info), nil
+}
+
+func (l *CommitLog) extentOf(info *server.StreamInfo) geo.Extent {
+	return l.broker.blocks.WithFront(l.id, streams.Extent(info))
 }
 
 // end returns the newest offset.
@@ -115,6 +120,7 @@ func (l *CommitLog) Trim(ctx context.Context, first geo.Offset) error {
 	case first <= have.First:
 		return l.TrimSeals(ctx, first)
 	}
+	l.broker.blocks.TrimFront(l.id, first)
 	request := server.JSApiStreamPurgeRequest{Sequence: uint64(first)}
 	if err := l.broker.api.Call(ctx, "STREAM.PURGE."+l.id.Stream(), request, nil); err != nil {
 		return fmt.Errorf("trim %s to %d: %w", l.id, first, err)

@@ -45,6 +45,7 @@ func (l *CommitLog) compose(info *server.StreamInfo) {
 	l.fenceLog = storage.NewFencer(storage.FencerConfig{Ingest: written, Hidden: b.isolation.Hides})
 	l.reading = storage.ReadSource{
 		ID: id, Replica: l.role == Replica, API: b.api, Dial: b.engine.Dial, MaxMessage: int(b.cfg.MaxPayload) + embedded.Overhead, End: l.end,
+		Unreadable: func(offset geo.Offset) { b.blocks.Suspect(id.Stream(), offset) },
 		Escaped: func(ctx context.Context) (geo.Ranges, error) {
 			info, err := b.info(ctx, id)
 			if err != nil {
@@ -53,7 +54,7 @@ func (l *CommitLog) compose(info *server.StreamInfo) {
 			return streams.Escaped(&info.Config)
 		},
 	}
-	l.holeLog = storage.NewHoles(storage.HolesConfig{ID: id, API: b.api, Info: query, Extent: l.Extent, Flush: l.Flush, Reading: l.reading})
+	l.holeLog = storage.NewHoles(storage.HolesConfig{ID: id, API: b.api, Info: query, Extent: l.Extent, ExtentOf: l.extentOf, Flush: l.Flush, Reading: l.reading})
 	l.appending = storage.AppendTarget{
 		Ingest: written, Dial: b.engine.Dial, Server: b.server, Owner: b.owners.Of(id.Stream()),
 		Standalone: l.role == Replica && info.Config.Replicas <= 1 && !b.cfg.clustered(), FastIngest: info.Config.AllowBatchPublish,

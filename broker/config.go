@@ -55,6 +55,10 @@ type Config struct {
 	// Lazy, if not nil, returns true.
 	SyncAlways bool
 	Lazy       func(geo.CommitLog) bool
+	// Compressed, if not nil, reports whether a log's full block files are compressed.
+	Compressed func(geo.CommitLog) bool
+	// Boot identifies the current boot of the machine. If it is set, large logs get checkpoints for RecoverIndexes.
+	Boot string
 	// Shut lists the topics that are blocked from the start until Broker.Admit. See Broker.Block.
 	Shut []geo.Topic
 	// Strange means that Data may be missing single-copy streams that the cluster has assigned to this server, because

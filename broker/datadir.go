@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/datadir"
+	"geomq/broker/internal/blocks"
 	"geomq/broker/internal/streams"
 	"geomq/geo"
 )
@@ -45,7 +47,15 @@ func RepairStreams(data string) (repaired []string, unloaded []Unloaded, err err
 
 // DropIndexes removes the indexes of all streams, so that the server rebuilds them from the blocks at its next start.
 // Call it after a power failure. It reports whether there are any streams.
-func DropIndexes(data string) (found bool, err error) { return datadir.DropIndexes(data) }
+func DropIndexes(data string) (found bool, err error) {
+	return RecoverIndexes(data, "", slog.New(slog.DiscardHandler))
+}
+
+// RecoverIndexes is like DropIndexes after a process was killed. boot is its Config.Boot, if the machine has not rebooted since.
+// Logs with a checkpoint then get a current index from the blocks that have changed.
+func RecoverIndexes(data, boot string, log *slog.Logger) (found bool, err error) {
+	return blocks.RecoverIndexes(data, boot, log)
+}
 
 // Topics returns the topics of each log in a data directory, without starting a broker. It skips unreadable streams.
 func Topics(data string) (map[geo.CommitLog][]geo.Topic, error) {

@@ -46,7 +46,8 @@ func TestDeletedEntriesStayDeleted(t *testing.T) {
 	check := func() {
 		t.Helper()
 		byReading := storage.NewHoles(storage.HolesConfig{
-			ID: l.id, API: b.api, Reading: l.reading, Scan: true,
+			ExtentOf: streams.Extent,
+			ID:       l.id, API: b.api, Reading: l.reading, Scan: true,
 			Info: func(ctx context.Context) (*server.StreamInfo, error) { return b.info(ctx, l.id) },
 		})
 		sameExtent(t, l, 3, 100, 91)

@@ -173,6 +173,8 @@ type Broker struct {
 	// OpenWait is how long the recovery of a log that may have lost its newest entries waits for unreachable regions
 	// before it proceeds without them.
 	OpenWait time.Duration
+	// RebuildWholeLogs disables the repair of single block files.
+	RebuildWholeLogs bool
 }
 
 // Clustered reports whether the region's brokers form a cluster.
@@ -274,6 +276,8 @@ type Log struct {
 	View bool
 	// Broadcast delivers the new entries of all origins to core NATS subscribers. Logs derived from this one do not inherit it.
 	Broadcast bool
+	// Compress compresses the log's full block files in this region.
+	Compress bool
 	// SlaveReads lets clients read the log at a region's slaves, too.
 	SlaveReads      bool
 	MaxUnreplicated MaxUnreplicated

@@ -108,6 +108,7 @@ func (b *Broker) fields() section {
 		{"max_payload", sizeOf(&b.MaxPayload), "", "The largest message, 64KiB to 8MiB."},
 		{"max_store", sizeOf(&b.MaxStore), "", "Limit on the broker's disk usage; 0 is unlimited."},
 		{"open_wait", spanOf(&b.OpenWait), "", "How long a log that may have lost its newest entries waits for regions that could have them, up to 1h."},
+		{"rebuild_whole_logs", optionalFlagOf(&b.RebuildWholeLogs), "false", "Whether a log with a lost or corrupt block file is fetched again as a whole, instead of being repaired in place."},
 	}
 }
 
@@ -165,6 +166,7 @@ func (l *Log) fields() section {
 		{"later", positiveSpanOf(&l.Later), "none", "Maximum delay of delayed messages, 1s to 366d; also enables transactions."},
 		{"view", flagOf(&l.View), "", "Whether each region also has NAME@all: the messages of all origins, deduplicated by key."},
 		{"broadcast", optionalFlagOf(&l.Broadcast), "false", "Whether core NATS subscribers receive the new messages of all regions, at most once. Messages older than 5s are skipped."},
+		{"compress", optionalFlagOf(&l.Compress), "false", "Whether this region compresses the log's files on disk. Files that are already full stay as they are."},
 		{"slave_reads", flagOf(&l.SlaveReads), "", "For mode async: whether clients may also read the log from slaves, which lag slightly."},
 		{"max_unreplicated", l.MaxUnreplicated.fields(), "", ""},
 		{"queues", integerOf(&l.Queues), "1", "Queues (partitions) per region, 64 at most; messages with the same key stay in order."},

@@ -48,6 +48,7 @@ func (n supervisor) runWorkers(ctx context.Context) {
 		group.Go(func() { n.recovery.SyncFences(workCtx) })
 		group.Go(func() { n.queues.WatchBrokers(workCtx) })
 		group.Go(func() { n.replicas.ReportEvents(workCtx) })
+		group.Go(func() { n.replicas.WatchBlocks(workCtx) })
 		group.Go(func() { n.groups.Run(workCtx) })
 		group.Go(func() { n.balancer.Run(workCtx) })
 		group.Go(func() { n.placement.Run(workCtx) })

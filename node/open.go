@@ -60,7 +60,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	if n.dataDir, err = checkpoint.OpenDataDir(n.cfg.Data, n.cfg.Region, n.cfg.Broker.Clustered(), flushed); err != nil {
 		return nil, err
 	}
-	if n.unloaded, err = recovery.RepairStreams(n.cfg.Data, n.dataDir.UncleanReason(), n.cfg.Broker.Clustered(), n.log); err != nil {
+	if n.unloaded, err = recovery.RepairStreams(n.cfg.Data, n.dataDir.UncleanReason(), n.dataDir.KilledIn(), n.cfg.Broker.Clustered(), n.log); err != nil {
 		return nil, err
 	}
 	assigned := loadGroups(n)
@@ -79,6 +79,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	cfg.Protected, cfg.IsGroup = groupNode{n}.groupNames(), groupNode{n}.isGroup
 	n.catalog.node, cfg.Catalog = n, &n.catalog
 	cfg.Plain, cfg.Lazy = func(empty bool) bool { return n.replicas.Plain(empty) }, func(id geo.CommitLog) bool { return !n.logs.Flushes(id) }
+	cfg.Boot, cfg.Compressed = n.dataDir.Marker.Boot(), n.logs.Compressed
 	if n.cfg.Broker.Clustered() && n.dataDir.Marker.NeedsRejoin() {
 		recovery.ConfigureUncleanBroker(&cfg, n.cfg.Logs, n.dataDir)
 	}
@@ -139,7 +140,7 @@ func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err err
 // closeCycles sets the dependencies on components that are created after their users.
 func (n *Node) closeCycles() {
 	n.store.Placement, n.store.Recovery = n.queues, n.recovery
-	n.balancer.Readiness = n.status
+	n.balancer.Readiness, n.recovery.Blocks = n.status, n.replicas
 	if n.master != nil {
 		n.master.Queues, n.master.Readiness = n.queues, n.status
 	}

@@ -156,7 +156,10 @@ func (w *worker) work(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { w.copy.Scrub(ctx) })
-	wg.Go(func() { w.node.role.WhileLeader(ctx, func(ctx context.Context) { w.node.groups.Work(ctx, w.Log) }) })
+	wg.Go(func() {
+		w.copy.AwaitBlocks(ctx)
+		w.node.role.WhileLeader(ctx, func(ctx context.Context) { w.node.groups.Work(ctx, w.Log) })
+	})
 	wg.Go(func() { w.node.role.WhileLeader(ctx, func(ctx context.Context) { w.node.broadcast.Work(ctx, w.Log) }) })
 	if !w.IsOrigin() {
 		if w.IsOwn() {

@@ -1,5 +1,5 @@
 // Package private contains all of geomq's use of nats-server internals: fields found by reflection, functions linked by
-// name, and one of the server's file formats. Through the public API, most of the cost of an entry is moving it between
+// name, and the server's file formats. Through the public API, most of the cost of an entry is moving it between
 // two parts of one process, which JetStream's own mirrors also avoid.
 //
 //	store, err := private.StoreOf(s, "APP", "ORDERS@us-east")
@@ -33,6 +33,10 @@
 //	receiving messages in process       subscribe.go    TestServerFunctionSignatures, TestSubscribeReceivesMessagesInProcess
 //	the reason for rejecting a client   refusal.go      TestServerFunctionSignatures
 //	Raft groups and their heartbeats    raft.go         broker.TestCluster
+//	block files and index.db            blockfile.go    TestFilesMatchServer
+//	updating an index after a kill      reindex.go      TestReindexMatchesFullRebuild
+//	checking and compressing blocks     store.go        TestServerFunctionSignatures, TestFillRestoresDamagedBlocks
+//	replacing messages in the middle    fill.go         TestServerFunctionSignatures, TestFillRestoresDamagedBlocks
 //	a consumer's state, o.dat           acked.go        TestServerConsumerStateFormat
 //
 // To upgrade nats-server, add its version to knownServers in version.go and run these tests. A failure names the file

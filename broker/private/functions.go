@@ -109,3 +109,33 @@ func RaftID(name string) string
 //
 //go:linkname recordSize github.com/nats-io/nats-server/v2/server.fileStoreMsgSizeRaw
 func recordSize(subject, header, body int) uint64
+
+// writeIndex writes a store's index, unless it is current.
+//
+//go:linkname writeIndex github.com/nats-io/nats-server/v2/server.(*fileStore).forceWriteFullState
+func writeIndex(store unsafe.Pointer) error
+
+// newBlock returns a block that is not part of the store yet. The caller must hold the store's lock.
+//
+//go:linkname newBlock github.com/nats-io/nats-server/v2/server.(*fileStore).initMsgBlock
+func newBlock(store unsafe.Pointer, number uint32) unsafe.Pointer
+
+// sumBlocks recomputes a store's state from its blocks. The caller must hold the store's lock, and no block's.
+//
+//go:linkname sumBlocks github.com/nats-io/nats-server/v2/server.(*fileStore).rebuildStateLocked
+func sumBlocks(store unsafe.Pointer, lost *server.LostStreamData)
+
+// flushBlock writes a block's buffered records. The caller must hold the block's lock, as for the next two functions.
+//
+//go:linkname flushBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).flushPendingMsgsLocked
+func flushBlock(block unsafe.Pointer) (*server.LostStreamData, error)
+
+// overwriteBlock syncs data to a temporary file, and renames that to the block's.
+//
+//go:linkname overwriteBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).atomicOverwriteFile
+func overwriteBlock(block unsafe.Pointer, data []byte, mayCompress bool) error
+
+// reloadBlock drops a block's cache and recomputes its state from its file.
+//
+//go:linkname reloadBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).rebuildStateLocked
+func reloadBlock(block unsafe.Pointer) (_ *server.LostStreamData, tombstones []uint64, _ error)

@@ -45,6 +45,12 @@ func TestServerFunctionSignatures(t *testing.T) {
 		{"client.go", "sliceHeader", "func(key string, hdr []byte) []byte"},
 		{"client.go", "removeHeaderIfPresent", "func(hdr []byte, key string) []byte"},
 		{"filestore.go", "fileStoreMsgSizeRaw", "func(slen, hlen, mlen int) uint64"},
+		{"filestore.go", "forceWriteFullState", "func() error"},
+		{"filestore.go", "initMsgBlock", "func(index uint32) *msgBlock"},
+		{"filestore.go", "(*fileStore).rebuildStateLocked", "func(ld *LostStreamData)"},
+		{"filestore.go", "flushPendingMsgsLocked", "func() (*LostStreamData, error)"},
+		{"filestore.go", "atomicOverwriteFile", "func(buf []byte, allowCompress bool) error"},
+		{"filestore.go", "(*msgBlock).rebuildStateLocked", "func() (*LostStreamData, []uint64, error)"},
 		{"events.go", "getHash", "func(name string) string"},
 		{"client.go", "sendErr", "func(err string)"},
 	} {
@@ -54,7 +60,7 @@ func TestServerFunctionSignatures(t *testing.T) {
 		}
 		found := ""
 		for _, d := range parsed.Decls {
-			if fn, ok := d.(*ast.FuncDecl); ok && fn.Name.Name == f.name {
+			if fn, ok := d.(*ast.FuncDecl); ok && (fn.Name.Name == f.name || fn.Recv != nil && "("+types.ExprString(fn.Recv.List[0].Type)+")."+fn.Name.Name == f.name) {
 				found = types.ExprString(fn.Type)
 			}
 		}

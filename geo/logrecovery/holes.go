@@ -8,7 +8,7 @@ import (
 )
 
 // A power failure can leave a hole in the middle of a log, if a newer block file reached the disk and an older one did
-// not. JetStream cannot insert entries, so the stream is rebuilt if other regions have them.
+// not. If other regions have the entries, the caller restores them in place or rebuilds the stream.
 
 // scanState is the result of scanning the origin's stream and records.
 type scanState struct {
@@ -72,7 +72,7 @@ func (m *Machine) repair() (decision Decision, ok bool) {
 	case len(nowhere) > 0 && len(unqueried) > 0, len(nowhere) == 0 && len(unserved) > 0:
 		m.holes.left = m.describeUnqueried(unqueried)
 	case len(nowhere) > 0 && m.facts.Migrating:
-		m.holes.left = "and cannot be restored, because JetStream cannot insert entries: migrate the stream into another log"
+		m.holes.left = "and cannot be restored, because no region has them: migrate the stream into another log"
 	case len(nowhere) > 0:
 		return WriteOff{Offsets: nowhere, description: m.describeWriteOff(nowhere)}, true
 	default:

@@ -83,6 +83,14 @@ func (d *DataDir) UncleanReason() string {
 	return ""
 }
 
+// KilledIn returns the machine's boot ID if the files are exactly as the previous process wrote them, and otherwise "".
+func (d *DataDir) KilledIn() string {
+	if p := d.Marker.Previous(); p.Missing || p.Restored || !p.SameBoot {
+		return ""
+	}
+	return d.Marker.Boot()
+}
+
 // OpenDataDir reads the state that an earlier run left in the data directory, and marks the directory as in use.
 func OpenDataDir(dir string, region geo.Region, shared bool, flushed func(stream string) bool) (*DataDir, error) {
 	if err := SetAside(dir); err != nil {

@@ -161,6 +161,13 @@ func (m *Marker) path() string { return filepath.Join(m.dir, "running") }
 // Previous returns how the last run in the directory ended.
 func (m *Marker) Previous() Previous { return m.previous }
 
+// Boot returns the ID of the machine's current boot, or "" if it is unknown.
+func (m *Marker) Boot() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.now.Boot
+}
+
 // TailSafe reports whether a log's tail is certain to hold everything acknowledged. If not, it also returns a
 // human-readable reason.
 func (m *Marker) TailSafe(stream string) (bool, string) {

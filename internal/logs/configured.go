@@ -52,6 +52,17 @@ func (c Configured) History(name geo.LogName) int {
 	return log.History
 }
 
+// Compressed reports whether a log's files are compressed. That includes its merged view.
+func (c Configured) Compressed(id geo.CommitLog) bool {
+	logs := c.Logs()
+	for i := range logs { // avoids copying: called every second for every log
+		if logs[i].Compress && logs[i].Name == id.Log {
+			return true
+		}
+	}
+	return false
+}
+
 // Copies returns how many brokers of this region store a log.
 func (c Configured) Copies(name geo.LogName) int {
 	if name == geo.ControlLog(c.Region).Log {

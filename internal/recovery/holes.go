@@ -1,17 +1,21 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"geomq/broker"
 	"geomq/dedupe/ledger"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
 	"geomq/geo/logrecovery"
 	"geomq/internal/logs"
+	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
@@ -147,6 +151,30 @@ func (rec *recovery) recordLost(ctx context.Context, lost geo.Ranges) error {
 		Text: fmt.Sprintf("%d acknowledged messages of %s, offsets %s, are lost: a power cut destroyed them at the origin, and no region has them. The loss is recorded, so replication continues", lost.Len(), l.ID, lost.List()),
 	})
 	return nil
+}
+
+// repair restores the missing entries in place, or rebuilds the log if that is not possible.
+func (rec *recovery) repair(ctx context.Context, step logrecovery.Rebuild) (logrecovery.Event, error) {
+	if err := rec.markUnclean(); err != nil {
+		return nil, err
+	}
+	l, began := rec.origin, time.Now()
+	failed := l.manager.Blocks.RepairBlocks(ctx, l.ID, step.From)
+	if errors.Is(failed, broker.ErrNotInPlace) {
+		return rec.rebuild(ctx, step)
+	}
+	missing, err := rec.held.Unavailable(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if missing.Len() < step.Missing.Len() {
+		return rec.survey(ctx, "")
+	}
+	sys.Sleep(ctx, retryDelay)
+	if rec.waited += time.Since(began); rec.waited < l.openWait() {
+		return rec.survey(ctx, "")
+	}
+	return rec.survey(ctx, fmt.Sprint(cmp.Or(failed, errors.New("the leader's copy is not on this broker"))))
 }
 
 // rebuild removes the stream, once the regions that have its entries have confirmed that again and the entries that

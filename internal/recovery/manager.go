@@ -22,6 +22,7 @@ type Deps struct {
 	Gossip   Gossip
 	Regions  Regions
 	Queues   Queues
+	Blocks   Blocks
 	Tasks    *sync.WaitGroup // the node waits for it at shutdown
 	Started  time.Time
 	Broker   *broker.Broker
@@ -40,6 +41,12 @@ type Workers interface {
 	Origins() []*Origin
 	// OriginConfig returns the configuration of a log's origin stream.
 	OriginConfig(*logs.Log) broker.LogConfig
+}
+
+// Blocks restores the entries that are missing in the middle of this broker's copy of a log, from the other brokers of its
+// cluster and then from holders. The error wraps broker.ErrNotInPlace if the whole log must be fetched again.
+type Blocks interface {
+	RepairBlocks(ctx context.Context, log geo.CommitLog, holders []geo.Region) error
 }
 
 // Regions gives other regions time to report that this region was declared down.

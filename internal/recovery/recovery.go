@@ -83,6 +83,11 @@ func (rec *recovery) run(ctx context.Context) error {
 		if _, err := rec.held.Fence(ctx); err != nil {
 			return err
 		}
+		if rec.origin.manager.Config.Broker.Clustered() {
+			// The other copies are about to be replaced, and may have entries that this one is missing. Recovery handles
+			// whatever is left.
+			_ = rec.origin.manager.Blocks.RepairBlocks(ctx, rec.origin.ID, nil)
+		}
 		if err := rec.held.RenewCopies(ctx); err != nil {
 			return err
 		}
@@ -111,7 +116,7 @@ func (rec *recovery) run(ctx context.Context) error {
 		case logrecovery.WriteOff:
 			event, err = rec.writeOff(ctx, step)
 		case logrecovery.Rebuild:
-			event, err = rec.rebuild(ctx, step)
+			event, err = rec.repair(ctx, step)
 		case logrecovery.PutBack:
 			event, err = rec.putBack(ctx, step)
 		case logrecovery.Open:

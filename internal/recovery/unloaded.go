@@ -20,17 +20,17 @@ const unloadedPollInterval = 2 * time.Second
 // that is removed from the disk is ignored.
 type Unloaded map[string]broker.Unloaded
 
-// RepairStreams repairs unloadable streams before the broker starts. If unclean is set, the files may differ from what
-// was written, and the broker is made to scan all of them. In a cluster, stream configurations come from the other
-// brokers instead.
-func RepairStreams(data, unclean string, clustered bool, log *slog.Logger) (Unloaded, error) {
+// RepairStreams repairs unloadable streams before the broker starts. If unclean is set, the indexes may differ from the
+// files, and are replaced. killedIn is then the machine's boot ID if the previous process was only killed. In a cluster, stream
+// configurations come from the other brokers.
+func RepairStreams(data, unclean, killedIn string, clustered bool, log *slog.Logger) (Unloaded, error) {
 	if unclean != "" {
-		dropped, err := broker.DropIndexes(data)
+		dropped, err := broker.RecoverIndexes(data, killedIn, log)
 		if err != nil && !errors.Is(err, broker.ErrDataInUse) {
 			return nil, err
 		}
 		if dropped {
-			log.Info("scanning the files of all logs before using them", "reason", unclean)
+			log.Info("scanning the files of the logs before using them, as far as no checkpoint covers them", "reason", unclean)
 		}
 	}
 	if clustered {

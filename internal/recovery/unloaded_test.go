@@ -18,7 +18,7 @@ func TestNewDirLogsNoRecoveryScan(t *testing.T) {
 	if dataDir.UncleanReason() == "" {
 		t.Error("a directory without a shutdown marker is trusted")
 	}
-	if _, err := RepairStreams(dir, dataDir.UncleanReason(), false, slog.New(slog.NewTextHandler(log, nil))); err != nil || log.Len() > 0 {
+	if _, err := RepairStreams(dir, dataDir.UncleanReason(), dataDir.KilledIn(), false, slog.New(slog.NewTextHandler(log, nil))); err != nil || log.Len() > 0 {
 		t.Errorf("%v, %s", err, log)
 	}
 }

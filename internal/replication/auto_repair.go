@@ -35,7 +35,8 @@ var (
 	errOriginUnknown = errors.New("the origin does not report where its log begins")
 )
 
-// autoRepair rebuilds a replica in which a power cut has left a hole. It checks once after each start at which the
+// autoRepair holds back the link of a replica in which a power cut has left a hole, until the hole is repaired. It rebuilds
+// the replica if that is not possible in place. It checks once after each start at which the
 // shutdown marker shows the replica as unclean. One goroutine runs it.
 type autoRepair struct {
 	copy       *Copy
@@ -43,6 +44,7 @@ type autoRepair struct {
 	released   chan struct{} // closed when the link may run
 	began      time.Time
 	lastLogged string // the state that was last logged
+	inPlace    error  // the result of the last repair in place
 }
 
 func newAutoRepair(c *Copy) *autoRepair {
@@ -124,6 +126,9 @@ func (a *autoRepair) done(ctx context.Context) bool {
 	case len(missing) == 0:
 		return true
 	}
+	if a.repairedInPlace(ctx, held, missing) {
+		return true
+	}
 	switch err = a.fromAnyHolder(ctx, held, missing); {
 	case err == nil, errors.Is(err, errComplete):
 		return true
@@ -135,6 +140,17 @@ func (a *autoRepair) done(ctx context.Context) bool {
 		a.reportMissing("waits", missing, fmt.Errorf("it will be rebuilt as soon as another region is usable: %w", err))
 	}
 	return false
+}
+
+// repairedInPlace tries to restore only the missing entries, and reports whether that was sufficient.
+func (a *autoRepair) repairedInPlace(ctx context.Context, held logs.Stored, missing geo.Ranges) bool {
+	files, err := a.copy.manager.Broker.BlockFiles(a.copy.ID)
+	if err == nil && !a.copy.manager.Config.Broker.RebuildWholeLogs {
+		files.NoteFront(missing[0])
+	}
+	_, a.inPlace = a.copy.repairBlocks(ctx, a.copy.blockHolders(), nil)
+	missing, err = held.Unexplained(ctx)
+	return a.inPlace == nil && err == nil && len(missing) == 0 && !a.copy.manager.Config.Broker.RebuildWholeLogs
 }
 
 // findMissing returns the replica's missing offsets. It returns none if there is no replica, or if the stream is not a

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"geomq/admin"
+	"geomq/broker"
 	"geomq/geo"
 	"geomq/internal/logs"
 	"geomq/mirror"
@@ -87,6 +88,9 @@ func (a *autoRepair) from(ctx context.Context, held logs.Stored, missing geo.Ran
 	}
 	if len(has) == 0 {
 		return fmt.Errorf("%w, because that region is missing them too", errNoRepair)
+	}
+	if a.inPlace != nil && !errors.Is(a.inPlace, broker.ErrNotInPlace) { // the next attempt may succeed
+		return a.inPlace
 	}
 	r := &repair{copy: c, held: held, from: region, because: a.what("was missing", left)}
 	if region != c.ID.Origin {

@@ -26,6 +26,7 @@ type Copy struct {
 	*logs.Log
 	manager      *Manager
 	lastReported reportedState // the link state that was last recorded
+	blocks       blockRepair
 
 	mu           sync.Mutex // guards the fields below
 	scrubber     *scrub.Scrubber

@@ -126,7 +126,7 @@ func (c *Copy) scrubOne(ctx context.Context) {
 	mgr, stored := c.manager, storedLog{c.Store, c.ID, new(atomic.Uint64)}
 	codec, _ := mirror.ParseCodec(string(mgr.Settings.Current().Link.Compression)) // validated
 	scrubber := scrub.New(scrub.Config{
-		Log: c.ID, Region: c.Region, Held: stored, Overlay: overlay, Others: c.others, RateLimiter: mgr.ScrubLimiter, Logger: c.Logger,
+		Log: c.ID, Region: c.Region, Held: stored, Overlay: overlay, Others: c.others, RateLimiter: mgr.ScrubLimiter, Repairer: scrubRepairer{c}, Logger: c.Logger,
 		Fetcher: scrub.Links{Log: c.ID, To: c.Region, Held: stored, Dialer: mgr.Dialer, Codec: codec, Heartbeat: mgr.Config.Link.Heartbeat},
 	})
 	c.mu.Lock()
@@ -166,8 +166,9 @@ func (c *Copy) lastScrubber() *scrub.Scrubber {
 	return c.scrubber
 }
 
-// ShowScrub adds the scrubber's findings to log.
+// ShowScrub adds the scrubber's findings, and damage that could not be repaired, to log.
 func (c *Copy) ShowScrub(log *admin.Log) {
+	c.showBlocks(log)
 	scrubber := c.lastScrubber()
 	if scrubber == nil {
 		return

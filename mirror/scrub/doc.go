@@ -9,8 +9,8 @@
 // # Guarantees
 //
 //   - A patch is only made from a block that matches the origin's seal.
-//   - The stream itself is not modified. Status keeps reporting the block, with the command to run, until the local
-//     copy is repaired.
+//   - Only a Repairer modifies the stream. If there is none, or it fails, Status keeps reporting the block, with the command
+//     to run, until the local copy is repaired.
 //   - Scrubbers that share a RateLimiter read one log at a time and stay within its rate, averaged over a few blocks.
 //   - An Overlay does not verify what it serves. mirror.Prove wraps it and withholds any block that is still corrupt.
 //

@@ -32,6 +32,15 @@ func (p *RateLimiter) Limit(rate int64) {
 	p.rate = rate
 }
 
+// Read calls read, which returns the number of bytes that it has read, within the rate.
+func (p *RateLimiter) Read(ctx context.Context, read func() int) error {
+	if err := p.acquire(ctx); err != nil {
+		return err
+	}
+	defer p.release()
+	return p.spend(ctx, read())
+}
+
 // acquire blocks until no other Scrubber is reading. The caller must call release.
 func (p *RateLimiter) acquire(ctx context.Context) error {
 	select {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/geo/entry"
 	"geomq/mirror"
 )
 
@@ -35,12 +36,22 @@ type Config struct {
 	Others      func() []geo.Region
 	Fetcher     Fetcher
 	RateLimiter *RateLimiter
+	// Repairer may be nil.
+	Repairer Repairer
 	// Every is the minimum interval between the starts of two rounds. The default is 10 minutes.
 	Every time.Duration
 	// Recent is how much of the log is read first at startup, in origin time before the newest seal. It should be twice
 	// the broker's sync interval, the period that a power cut can corrupt. The default is 4 minutes.
 	Recent time.Duration
 	Logger *slog.Logger
+}
+
+// Repairer modifies the local copy. Each method reports whether it changed anything.
+type Repairer interface {
+	// Repair restores the missing and unreadable entries of the files that overlap r.
+	Repair(ctx context.Context, r geo.Range) bool
+	// Replace stores entries that match their seal in place of the local ones.
+	Replace(ctx context.Context, entries []entry.Entry) bool
 }
 
 // Scrubber repeatedly verifies the sealed blocks of one log.
@@ -196,18 +207,22 @@ func (s *Scrubber) markIntact(ctx context.Context, block geo.Block) error {
 	return nil
 }
 
-// broken ensures that a corrupt block is served from a patch.
+// broken repairs a corrupt block, or else ensures that it is served from a patch.
 func (s *Scrubber) broken(ctx context.Context, seal geo.Seal, broken *mirror.BlockError) error {
 	if s.failures.fail(broken, time.Now()) {
 		s.count(func(status *Status) { status.Failures++ })
 		s.cfg.Logger.Error("a block does not match the origin's seal", "log", s.cfg.Log.Stream(), "block", seal.Block, "error", broken)
+	}
+	if s.cfg.Repairer != nil && s.cfg.Repairer.Repair(ctx, seal.Block.Range()) && s.intact(ctx, seal) {
+		s.count(func(status *Status) { status.Repaired++ })
+		return s.markIntact(ctx, seal.Block)
 	}
 	var served mirror.BlockDigests
 	switch _, _, err := s.served.Check(ctx, seal, &served); {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err == nil && s.failures.patched(seal.Block):
-		return nil
+		return s.applyPatch(ctx, seal)
 	case err == nil: // readable again
 		return s.markIntact(ctx, seal.Block)
 	}
@@ -227,7 +242,27 @@ func (s *Scrubber) broken(ctx context.Context, seal geo.Seal, broken *mirror.Blo
 	s.failures.explain(seal.Block, patch.From, "")
 	s.count(func(status *Status) { status.Repaired++ })
 	s.cfg.Logger.Warn("a corrupt block is served with another holder's entries", "log", s.cfg.Log.Stream(), "block", seal.Block, "from", patch.From)
-	return nil
+	return s.applyPatch(ctx, seal)
+}
+
+// applyPatch writes a block's patch into the local copy, and drops it if the block is then intact.
+func (s *Scrubber) applyPatch(ctx context.Context, seal geo.Seal) error {
+	if s.cfg.Repairer == nil {
+		return nil
+	}
+	patch, err := s.cfg.Overlay.patch(ctx, seal.Block)
+	if patch == nil || !s.cfg.Repairer.Replace(ctx, patch.Entries) || !s.intact(ctx, seal) {
+		return err
+	}
+	return s.markIntact(ctx, seal.Block)
+}
+
+// intact reads a block again, and reports whether it matches its seal.
+func (s *Scrubber) intact(ctx context.Context, seal geo.Seal) bool {
+	s.reader.Close() // it may have read ahead
+	s.served.Close()
+	_, _, err := s.reader.Check(ctx, seal, s.digests)
+	return err == nil
 }
 
 // retry verifies the failed blocks again, once per retryInterval.

@@ -69,7 +69,7 @@ func (m *monitor) tick(s *server.Server) {
 	report := message{Broker: m.reports.name, Ends: m.api.LedEnds(isLog), Settled: m.detector.check(groups, peers), Delay: m.detector.delay().Truncate(10 * time.Millisecond)}
 	report.CatchingUp = slices.ContainsFunc(nodes, func(node server.RaftNode) bool {
 		paused, _ := private.ApplyPaused(node)
-		return paused
+		return paused || node.IsObserver()
 	})
 	body, _ := json.Marshal(report)               // cannot fail: only strings and numbers
 	_ = m.api.System.Publish(reportSubject, body) // on failure, other brokers use the API

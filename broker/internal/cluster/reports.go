@@ -40,7 +40,7 @@ type message struct {
 	Ends   map[string]geo.Offset `json:"ends"` // by stream
 	// Settled means that all of the broker's Raft groups have a live leader. Older versions never set it.
 	Settled bool `json:"settled,omitempty"`
-	// CatchingUp means that the broker is fetching a copy of a stream.
+	// CatchingUp means that the broker is fetching or repairing a copy of a stream.
 	CatchingUp bool `json:"catching_up,omitempty"`
 	// Delay is the broker's recent scheduling delay.
 	Delay time.Duration `json:"delay,omitempty"`

@@ -148,6 +148,13 @@ func (e *Server) Failing() error {
 	return nil
 }
 
+// FailedToDecompress reports whether the last server stopped accepting writes because of a corrupt compressed block.
+func (e *Server) FailedToDecompress() bool {
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+	return e.log != nil && strings.Contains(e.log.writeFailure(), "compress")
+}
+
 // RepairDiverged calls repair if this server's replica of a bucket's stream has stopped because it differs from the
 // leader's. It does so until repair has succeeded once.
 func (e *Server) RepairDiverged(stream string, repair func() error) error {

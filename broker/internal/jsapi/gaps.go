@@ -48,6 +48,11 @@ func StoredOffsets(store server.StreamStore) (stored geo.Range, gaps geo.Ranges,
 	if err != nil {
 		return stored, nil, err
 	}
+	return DecodeOffsets(encoded)
+}
+
+// DecodeOffsets is like StoredOffsets for an encoded stream state, such as a Raft snapshot.
+func DecodeOffsets(encoded []byte) (stored geo.Range, gaps geo.Ranges, err error) {
 	state, err := server.DecodeStreamState(encoded)
 	if err != nil {
 		return stored, nil, err

@@ -21,6 +21,8 @@ type HolesConfig struct {
 	// Info queries the stream's leader. Extent uses local state where possible.
 	Info   func(context.Context) (*server.StreamInfo, error)
 	Extent func(context.Context) (geo.Extent, error)
+	// ExtentOf returns the extent for a result of Info. It may begin before the stream.
+	ExtentOf func(*server.StreamInfo) geo.Extent
 	// Flush syncs the stream's acknowledged entries to disk.
 	Flush   func(context.Context) error
 	Reading ReadSource
@@ -79,9 +81,10 @@ func (l *Holes) Missing(ctx context.Context, r geo.Range) (geo.Ranges, error) {
 	if err != nil {
 		return nil, err
 	}
-	r = r.Intersect(streams.Extent(info).Range())
-	if info.State.NumDeleted == 0 || r.Len() == 0 {
-		return nil, nil
+	stored := streams.Extent(info).Range()
+	front := geo.Ranges(nil).Add(r.Intersect(geo.Range{First: l.cfg.ExtentOf(info).First, Last: stored.First - 1}))
+	if r = r.Intersect(stored); info.State.NumDeleted == 0 || r.Len() == 0 {
+		return front, nil
 	}
 	var missing geo.Ranges
 	if !l.cfg.Scan {
@@ -94,7 +97,7 @@ func (l *Holes) Missing(ctx context.Context, r geo.Range) (geo.Ranges, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find the missing offsets of %s in %v: %w", l.cfg.ID, r, err)
 	}
-	return missing, nil
+	return geo.Union(front, missing), nil
 }
 
 // scanMissing finds the holes by reading the entries.

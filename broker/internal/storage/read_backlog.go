@@ -79,6 +79,9 @@ func (b *backlog) load() error {
 			if errors.Is(err, server.ErrStoreEOF) {
 				return err
 			}
+			if private.IsCorrupt(err) {
+				b.form.log.Unreadable(b.next)
+			}
 			if log := b.form.log; !log.API.Leads(log.ID.Stream()) {
 				return errMissingLocally
 			}

@@ -28,6 +28,8 @@ type ReadSource struct {
 	// End returns the newest offset.
 	End     func(ctx context.Context) (geo.Offset, error)
 	Escaped func(ctx context.Context) (geo.Ranges, error)
+	// Unreadable is called with an offset whose file may be corrupt.
+	Unreadable func(geo.Offset)
 }
 
 // Reader delivers a CommitLog's entries in order, in canonical form for both origins and replicas. One goroutine may

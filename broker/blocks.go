@@ -1,0 +1,19 @@
+package broker
+
+import (
+	"geomq/broker/internal/blocks"
+	"geomq/geo"
+)
+
+type (
+	// BlockFiles is this broker's copy of a log, for finding and repairing damage.
+	BlockFiles = blocks.Copy
+	// BlockCheck is the result of verifying the checksums in one block file.
+	BlockCheck = blocks.Check
+)
+
+// ErrNotInPlace means that a copy can be repaired only by fetching all of it again.
+var ErrNotInPlace = blocks.ErrNotInPlace
+
+// BlockFiles returns this broker's copy of a log, whether or not it leads it. It fails if there is none.
+func (b *Broker) BlockFiles(id geo.CommitLog) (*BlockFiles, error) { return b.blocks.Copy(id) }

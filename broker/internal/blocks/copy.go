@@ -1,0 +1,206 @@
+package blocks
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/datadir"
+	"geomq/broker/internal/jsapi"
+	"geomq/broker/internal/streams"
+	"geomq/broker/private"
+	"geomq/geo"
+	"geomq/geo/entry"
+)
+
+// ErrNotInPlace means that a copy can be repaired only by fetching all of it again.
+var ErrNotInPlace = errors.New("the log's blocks cannot be repaired in place")
+
+// Copy is this broker's copy of a log, whether or not it is the leader's. It is valid until its server stops.
+type Copy struct {
+	id      geo.CommitLog
+	manager *Manager
+	stream  private.Stream
+	store   *private.Store
+}
+
+// Copy returns this broker's copy of a log. The error wraps ErrNotInPlace, or means that there is no copy.
+func (m *Manager) Copy(id geo.CommitLog) (*Copy, error) {
+	stream, err := private.StreamOf(m.api.Server(), datadir.AppAccount, id.Stream())
+	c := &Copy{id: id, manager: m, stream: stream}
+	if err == nil {
+		c.store, err = m.store(id.Stream())
+	}
+	if err != nil {
+		return nil, notInPlace(err)
+	}
+	return c, nil
+}
+
+func notInPlace(err error) error {
+	if errors.Is(err, private.ErrUnsupported) || errors.Is(err, private.ErrNoRoom) {
+		return fmt.Errorf("%w: %w", ErrNotInPlace, err)
+	}
+	return err
+}
+
+// Absent returns the number of offsets without an entry, from the first to the last. It is cheap to call.
+func (c *Copy) Absent() uint64 {
+	var state server.StreamState
+	c.store.FastState(&state)
+	return uint64(state.NumDeleted) + c.manager.LostFront(c.id, geo.Offset(state.FirstSeq)).Len()
+}
+
+// Extent returns the copy's extent, including a lost front.
+func (c *Copy) Extent() geo.Extent {
+	info := &server.StreamInfo{}
+	c.store.FastState(&info.State)
+	info.Config, _ = c.stream.Config() // Manager.Copy has found the stream's fields
+	return c.manager.WithFront(c.id, streams.Extent(info))
+}
+
+// WithFront extends an extent by the log's lost front.
+func (m *Manager) WithFront(id geo.CommitLog, e geo.Extent) geo.Extent {
+	if front := m.LostFront(id, e.First); front.Len() > 0 {
+		e.First = front.First
+	}
+	return e
+}
+
+// Missing returns the offsets of the extent that have no entry.
+func (c *Copy) Missing() (geo.Ranges, error) {
+	stored, gaps, err := jsapi.StoredOffsets(c.store)
+	if err != nil {
+		return nil, err
+	}
+	front := c.manager.LostFront(c.id, stored.First)
+	if front.Len() == 0 {
+		c.DropFront()
+	}
+	return gaps.Add(front), nil
+}
+
+// NoteFront makes r the lost front, if it ends just before the first entry.
+func (c *Copy) NoteFront(r geo.Range) {
+	if r.Last+1 == c.Extent().First {
+		c.manager.setFront(c.id.Stream(), geo.Range{First: r.First, Last: max(r.Last, c.Front().Last)})
+	}
+}
+
+// DropFront gives up on the lost front, which then counts as trimmed.
+func (c *Copy) DropFront() { c.manager.TrimFront(c.id, ^geo.Offset(0)) }
+
+// Front returns the lost front.
+func (c *Copy) Front() geo.Range {
+	var state server.StreamState
+	c.store.FastState(&state)
+	return c.manager.LostFront(c.id, geo.Offset(state.FirstSeq))
+}
+
+// Suspect notes an offset for TakeSuspects.
+func (c *Copy) Suspect(offset geo.Offset) { c.manager.Suspect(c.id.Stream(), offset) }
+
+// TakeSuspects returns and forgets the offsets that readers could not read.
+func (c *Copy) TakeSuspects() geo.Ranges {
+	m := c.manager
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	defer delete(m.suspects, c.id.Stream())
+	return m.suspects[c.id.Stream()]
+}
+
+// Check is the result of verifying the checksums in one block file.
+type Check = private.BlockCheck
+
+// Check verifies the first block file that ends at or after from. ok is false if there is none.
+func (c *Copy) Check(from geo.Offset) (check Check, ok bool, err error) {
+	check, err = c.store.Check(from)
+	if errors.Is(err, server.ErrStoreEOF) {
+		return check, false, nil
+	}
+	return check, err == nil, err
+}
+
+// Entry returns the entry at an offset, if it is readable.
+func (c *Copy) Entry(offset geo.Offset) (entry.Entry, bool) {
+	escaped, err := c.escaped()
+	if err != nil || offset == 0 {
+		return entry.Entry{}, false
+	}
+	found, err := c.store.LoadMsg(uint64(offset), nil)
+	if err != nil {
+		return entry.Entry{}, false
+	}
+	e := storedEntry(found)
+	if escaped(offset) {
+		e, err = entry.FromStored(offset, e.Subject, e.Header, e.Body)
+	}
+	return e, err == nil
+}
+
+func storedEntry(found *server.StoreMsg) entry.Entry {
+	m := private.AsMessage(found)
+	e := entry.Entry{Offset: geo.Offset(m.Sequence), Time: m.Time, Subject: []byte(m.Subject), Body: m.Body}
+	if len(m.Header) > 0 {
+		e.Header = m.Header
+	}
+	return e
+}
+
+// escaped returns a function that reports whether an offset is stored in the form of replicas.
+func (c *Copy) escaped() (func(geo.Offset) bool, error) {
+	cfg, err := c.stream.Config()
+	if err != nil {
+		return nil, err
+	}
+	if role, _ := streams.RoleOf(&cfg); role == streams.Replica {
+		return func(geo.Offset) bool { return true }, nil
+	}
+	ranges, err := streams.Escaped(&cfg)
+	return ranges.Contains, err
+}
+
+// Fill stores entries in place of missing or corrupt ones. They must be in ascending order, and include all corrupt entries of
+// the block files that they belong to. The error may wrap ErrNotInPlace.
+func (c *Copy) Fill(entries []entry.Entry) error {
+	escaped, err := c.escaped()
+	if err != nil {
+		return err
+	}
+	form := (*entry.Entry).Expecting
+	if plain := c.manager.cfg.Plain; plain == nil || c.endsPlain() || plain(false) {
+		form = (*entry.Entry).Stored
+	}
+	messages := make([]entry.Entry, len(entries))
+	for i := range entries {
+		if messages[i] = entries[i]; escaped(entries[i].Offset) {
+			messages[i].Subject, messages[i].Header, messages[i].Body = form(&entries[i], nil)
+		}
+	}
+	// An origin's own timestamp is part of the entry.
+	return c.fill(messages, func(o geo.Offset) bool { return !escaped(o) })
+}
+
+func (c *Copy) endsPlain() bool {
+	last, err := c.store.LoadMsg(uint64(private.EndOf(c.store)), nil)
+	return err == nil && entry.IsPlain(private.AsMessage(last).Header)
+}
+
+func (c *Copy) fill(messages []entry.Entry, exact func(geo.Offset) bool) error {
+	defer c.manager.renewCheckpoint(c.id.Stream())
+	return notInPlace(c.store.Fill(messages, exact))
+}
+
+// Erase removes entries from this copy only. Their deletion must be recorded.
+func (c *Copy) Erase(offsets geo.Ranges) error {
+	for _, offset := range geo.OffsetsOf(offsets) {
+		if _, err := c.store.RemoveMsg(uint64(offset)); err != nil && !errors.Is(err, server.ErrStoreMsgNotFound) {
+			return fmt.Errorf("delete entry %d of %s: %w", offset, c.id, err)
+		}
+	}
+	return nil
+}
+
+// Repaired removes the corrupt files that were kept until the repair.
+func (c *Copy) Repaired() error { return c.store.DropSalvaged() }

@@ -1,0 +1,114 @@
+package blocks
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"geomq/broker/datadir"
+	"geomq/broker/internal/streams"
+	"geomq/geo"
+	"geomq/internal/sys"
+)
+
+// A log that has lost its oldest block looks trimmed, and its replicas would follow. The lost offsets are therefore noted in
+// a file, and count as part of the log until they are restored or the log is trimmed past them.
+const frontFile = "lost-front"
+
+var noFront = geo.Range{First: 1}
+
+func readFront(dir string) geo.Range {
+	var r geo.Range
+	text, err := os.ReadFile(filepath.Join(dir, frontFile))
+	if err == nil {
+		_, err = fmt.Sscanf(string(text), "%d %d", &r.First, &r.Last)
+	}
+	if err != nil {
+		return noFront
+	}
+	return r
+}
+
+func writeFront(dir string, r geo.Range) error {
+	path := filepath.Join(dir, frontFile)
+	if r.Len() > 0 {
+		return sys.ReplaceFileDurably(path, fmt.Appendf(nil, "%d %d\n", r.First, r.Last))
+	}
+	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// noteLostFront compares the first offset in the files with that in the index, which a purge rewrites but retention does not.
+func (l storedLog) noteLostFront() error {
+	indexed := l.IndexedFirst()
+	if indexed == 0 {
+		return nil
+	}
+	first, err := l.FirstReadable()
+	if err != nil || first <= indexed {
+		return nil // the server reports unreadable files
+	}
+	index, err := l.Index()
+	limited := l.config.MaxBytes > 0 || l.config.MaxMsgs > 0 || streams.IsFenced(&l.config) // a fence hides the limits
+	if err != nil || limited && !index.Current || l.config.MaxAge > 0 && time.Since(index.FirstTime) > l.config.MaxAge {
+		return nil
+	}
+	if noted := readFront(string(l.Files)); noted.Len() > 0 && indexed <= noted.Last+1 {
+		indexed = min(indexed, noted.First)
+	}
+	return writeFront(string(l.Files), geo.Range{First: indexed, Last: first - 1})
+}
+
+// LostFront returns the offsets that a log has lost before first, the first one that it stores.
+func (m *Manager) LostFront(id geo.CommitLog, first geo.Offset) geo.Range {
+	if first <= 1 || id.Compacted() {
+		return noFront
+	}
+	m.mu.Lock()
+	noted, exists := m.fronts[id.Stream()]
+	m.mu.Unlock()
+	if exists && noted.First < first && first <= noted.Last+1 {
+		return geo.Range{First: noted.First, Last: first - 1}
+	}
+	if store, err := m.store(id.Stream()); err == nil && !exists {
+		if lost := store.LostFront(); lost.Len() > 0 && lost.Last+1 == first {
+			m.setFront(id.Stream(), lost)
+			return lost
+		}
+	}
+	return noFront
+}
+
+// TrimFront removes the offsets before first from a log's lost front.
+func (m *Manager) TrimFront(id geo.CommitLog, first geo.Offset) {
+	m.mu.Lock()
+	noted := m.fronts[id.Stream()]
+	m.mu.Unlock()
+	if noted.First < first && noted.First <= noted.Last && noted.Last > 0 {
+		m.setFront(id.Stream(), geo.Range{First: min(first, noted.Last+1), Last: noted.Last})
+	}
+}
+
+// Forget drops what is known about a stream that was removed.
+func (m *Manager) Forget(stream string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.fronts, stream)
+	delete(m.suspects, stream)
+	delete(m.checkpoints, stream)
+}
+
+// setFront replaces a log's lost front. An empty one stays in memory, so that the store's own record is not noted again.
+func (m *Manager) setFront(stream string, r geo.Range) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.fronts[stream] = r
+	if err := writeFront(datadir.Stream(m.cfg.Data, stream), r); err != nil {
+		m.cfg.Log.Warn("could not record which of a log's oldest entries are lost", "log", stream, "offsets", r.String(), "err", err)
+	}
+}

@@ -1,0 +1,181 @@
+package blocks
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/datadir"
+	"geomq/broker/internal/jsapi"
+	"geomq/broker/private"
+	"geomq/geo"
+	"geomq/internal/sys"
+)
+
+const (
+	maintainInterval = time.Second
+	// minCheckpointBytes is the size below which reading the whole log is cheap.
+	minCheckpointBytes = 16 << 20
+	// maxCheckpointSubjects is the server's own limit for writing an index, during which producers wait.
+	maxCheckpointSubjects = 1_000_000
+	// A checkpoint is renewed once checkpointBlocks blocks were added or removed, or after checkpointAge if any was.
+	checkpointBlocks = 4
+	checkpointAge    = 30 * time.Second
+	// checkpointShare limits the checkpoints of a log to one part in this many of the time.
+	checkpointShare = 100
+)
+
+// Config configures a Manager. See broker.Config for the fields.
+type Config struct {
+	Name, Data, Boot string
+	Compressed       func(geo.CommitLog) bool
+	Plain            func(empty bool) bool
+	Log              *slog.Logger
+}
+
+// Manager maintains the block files of all logs of a broker. It is safe for concurrent use.
+type Manager struct {
+	cfg     Config
+	api     *jsapi.Client // set by Start
+	stop    func()
+	running sync.WaitGroup
+
+	mu          sync.Mutex // guards the fields below
+	fronts      map[string]geo.Range
+	suspects    map[string]geo.Ranges
+	checkpoints map[string]checkpoint
+}
+
+// checkpoint describes a stream's last checkpoint, or the last failed attempt.
+type checkpoint struct {
+	oldest, newest uint32
+	at             time.Time
+	took           time.Duration
+	failed         bool
+}
+
+// New returns a Manager that has not been started.
+func New(cfg Config) *Manager {
+	return &Manager{cfg: cfg, stop: func() {}, fronts: map[string]geo.Range{}, suspects: map[string]geo.Ranges{}, checkpoints: map[string]checkpoint{}}
+}
+
+// Start maintains the logs, and serves their messages to the other brokers of a cluster, until Close.
+func (m *Manager) Start(api *jsapi.Client) error {
+	ctx, stop := context.WithCancel(context.Background())
+	m.api, m.stop = api, stop
+	m.running.Go(func() { m.run(ctx) })
+	if api.Standalone {
+		return nil
+	}
+	return m.servePeers()
+}
+
+// Close stops the Manager and waits for it.
+func (m *Manager) Close() {
+	m.stop()
+	m.running.Wait()
+}
+
+func (m *Manager) run(ctx context.Context) {
+	var used uint64
+	for changed := time.Now(); sys.Tick(ctx, maintainInterval); {
+		s := m.api.Server()
+		if now, _ := private.StoreUsed(s, datadir.AppAccount); now != used {
+			used, changed = now, time.Now()
+		}
+		// An idle broker is visited only while a checkpoint may be due.
+		if idle := time.Since(changed); idle.Round(maintainInterval)%checkpointAge > 2*maintainInterval {
+			continue
+		}
+		names, _ := private.Names(s, datadir.AppAccount) // none while the server restarts
+		for _, name := range names {
+			if id, err := geo.ParseCommitLog(name); err == nil && !id.Compacted() && ctx.Err() == nil {
+				m.maintain(id)
+			}
+		}
+	}
+}
+
+func (m *Manager) store(stream string) (*private.Store, error) {
+	store, err := private.StoreOf(m.api.Server(), datadir.AppAccount, stream)
+	if err != nil {
+		return nil, err
+	}
+	return private.OpenStore(store)
+}
+
+func (m *Manager) compressed(id geo.CommitLog) bool {
+	return m.cfg.Compressed != nil && !id.Compacted() && m.cfg.Compressed(id)
+}
+
+// Compress turns compression on for this broker's copy of a log, if the log is configured so.
+func (m *Manager) Compress(id geo.CommitLog) {
+	if !m.compressed(id) {
+		return
+	}
+	if store, err := m.store(id.Stream()); err == nil {
+		store.Compress()
+	}
+}
+
+// maintain applies a log's compression, and renews its checkpoint if that is due.
+func (m *Manager) maintain(id geo.CommitLog) {
+	m.Compress(id)
+	store, err := m.store(id.Stream())
+	if err != nil || m.cfg.Boot == "" {
+		return
+	}
+	var state server.StreamState
+	store.FastState(&state)
+	m.mu.Lock()
+	last, exists := m.checkpoints[id.Stream()]
+	m.mu.Unlock()
+	next := checkpoint{at: time.Now()}
+	if state.Bytes >= minCheckpointBytes && state.NumSubjects <= maxCheckpointSubjects {
+		next.oldest, next.newest = store.BlockNumbers()
+	}
+	if exists && !last.due(next) {
+		return
+	}
+	if next.newest > 0 {
+		err = store.Checkpoint(m.cfg.Boot)
+	}
+	if next.newest == 0 || err != nil && last.failed { // its links must not keep removed blocks on disk
+		_ = store.DropCheckpoint()
+	}
+	if err != nil && last.failed {
+		m.cfg.Log.Warn("could not checkpoint a log; a start after a kill will read all of it", "log", id.String(), "err", err)
+	}
+	next.took, next.failed = time.Since(next.at), err != nil
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.checkpoints[id.Stream()] = next
+}
+
+// due reports whether the checkpoint must be renewed, given the current blocks.
+func (c checkpoint) due(now checkpoint) bool {
+	age, moved := now.at.Sub(c.at), max(now.oldest-c.oldest, now.newest-c.newest) // a decrease counts as many
+	return age >= checkpointShare*c.took && (moved >= checkpointBlocks || (moved > 0 || c.failed) && age >= checkpointAge)
+}
+
+// renewCheckpoint makes the next maintenance write a checkpoint.
+func (m *Manager) renewCheckpoint(stream string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.checkpoints, stream)
+}
+
+// maxSuspects limits the ranges of a log that wait for a check. Further ones are reported again when they are read.
+const maxSuspects = 64
+
+// Suspect notes that the message at an offset could not be read.
+func (m *Manager) Suspect(stream string, offset geo.Offset) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.suspects[stream]) < maxSuspects {
+		m.suspects[stream] = m.suspects[stream].Add(geo.Range{First: offset, Last: offset})
+	}
+}

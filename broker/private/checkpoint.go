@@ -1,0 +1,124 @@
+package private
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"geomq/internal/sys"
+)
+
+// A checkpoint lets Reindex update a stream's index from the blocks that have changed since. It is a directory in the stream's:
+//
+//   - The file "state" has a copy of the index, and the size and modification time of each block file from before the
+//     index was written.
+//   - The oldest block files have hard links. If retention removes one, its messages can still be subtracted from the index.
+//
+// Nothing is synced, so a checkpoint is valid only until the machine reboots.
+const (
+	checkpointStart = "geomq checkpoint 1\n"
+	// LinkedBlocks is how many blocks retention can remove before the checkpoint becomes useless.
+	LinkedBlocks = 32
+)
+
+func (d Files) checkpoint() string      { return filepath.Join(string(d), "checkpoint") }
+func (d Files) checkpointState() string { return filepath.Join(d.checkpoint(), "state") }
+
+// fileVersion changes whenever the server modifies or replaces a file.
+type fileVersion struct{ size, modified uint64 }
+
+func versionOf(info fs.FileInfo) fileVersion {
+	return fileVersion{uint64(info.Size()), uint64(info.ModTime().UnixNano())}
+}
+
+// Checkpoint replaces the stream's checkpoint. boot identifies the current boot of the machine. The stream must not remove
+// messages by TTL or by a limit per subject, which leaves no record in the files.
+func (s *Store) Checkpoint(boot string) error {
+	d := s.files
+	if err := os.Mkdir(d.checkpoint(), 0o700); err != nil && !errors.Is(err, fs.ErrExist) { // fails if the stream is gone
+		return err
+	}
+	numbers, err := d.Blocks()
+	if err != nil {
+		return err
+	}
+	var versions []byte
+	var linked []uint32
+	for _, number := range numbers {
+		info, err := d.Stat(number)
+		if err == nil && len(linked) < LinkedBlocks {
+			linked, err = append(linked, number), d.link(number, info)
+		}
+		if errors.Is(err, fs.ErrNotExist) { // retention has just removed it
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		v := versionOf(info)
+		versions = appendUints(versions, uint64(number), v.size, v.modified)
+	}
+	if err := writeIndex(s.at); err != nil {
+		return err
+	}
+	index, err := os.ReadFile(d.indexPath())
+	if err == nil {
+		_, err = decodeIndex(d.stream(), index) // the server may be rewriting it
+	}
+	if err != nil {
+		return err
+	}
+	state := append(appendUints([]byte(checkpointStart+boot+"\n"), uint64(len(versions))), versions...)
+	if err := sys.ReplaceFile(d.checkpointState(), append(state, index...)); err != nil {
+		return err
+	}
+	links, err := blocksIn(d.checkpoint())
+	for _, number := range links {
+		if !slices.Contains(linked, number) {
+			err = errors.Join(err, os.Remove(blockPath(d.checkpoint(), number)))
+		}
+	}
+	return err
+}
+
+// link gives the current file of a block a second name in the checkpoint.
+func (d Files) link(number uint32, current fs.FileInfo) error {
+	path := blockPath(d.checkpoint(), number)
+	if old, err := os.Stat(path); err == nil {
+		if os.SameFile(old, current) {
+			return nil
+		}
+		if err := os.Remove(path); err != nil {
+			return err
+		}
+	}
+	return os.Link(blockPath(d.msgs(), number), path)
+}
+
+// DropCheckpoint removes the checkpoint, if there is one.
+func (d Files) DropCheckpoint() error { return os.RemoveAll(d.checkpoint()) }
+
+// DropCheckpoint removes the checkpoint, if there is one.
+func (s *Store) DropCheckpoint() error { return s.files.DropCheckpoint() }
+
+func (d Files) readCheckpoint(boot string) (*index, map[uint32]fileVersion, error) {
+	data, err := os.ReadFile(d.checkpointState())
+	if err != nil {
+		return nil, nil, err
+	}
+	data, ok := bytes.CutPrefix(data, []byte(checkpointStart+boot+"\n"))
+	if !ok || boot == "" {
+		return nil, nil, errors.New("the checkpoint is from another boot or version")
+	}
+	state := decoder{data: data}
+	list, versions := decoder{data: state.take(state.uint())}, map[uint32]fileVersion{}
+	for len(list.data) > 0 && !list.failed {
+		number := uint32(list.uint())
+		versions[number] = fileVersion{list.uint(), list.uint()}
+	}
+	x, err := decodeIndex(d.stream(), state.data)
+	return x, versions, err
+}

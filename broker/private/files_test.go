@@ -1,0 +1,502 @@
+package private
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+	"pgregory.net/rapid"
+
+	"geomq/geo"
+	"geomq/geo/entry"
+)
+
+const testBoot = "boot"
+
+// fileServer is a server with one stream, whose blocks hold about 30 messages of testMessage.
+type fileServer struct {
+	*Store
+	server *server.Server
+	dir    string
+}
+
+func startFileServer(t rapid.TB, dir string, maxMessages int64) *fileServer {
+	t.Helper()
+	s, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true, JetStream: true, StoreDir: dir})
+	must(t, err)
+	s.Start()
+	if _, err := StoreOf(s, server.DEFAULT_GLOBAL_ACCOUNT, stream); err != nil {
+		conn, err := nats.Connect("", nats.InProcessServer(s))
+		must(t, err)
+		defer conn.Close()
+		js, err := jetstream.New(conn)
+		must(t, err)
+		_, err = js.CreateStream(context.Background(), jetstream.StreamConfig{Name: stream, Subjects: []string{"events.>"}, MaxMsgs: maxMessages})
+		must(t, err)
+	}
+	found, err := StoreOf(s, server.DEFAULT_GLOBAL_ACCOUNT, stream)
+	must(t, err)
+	store, err := OpenStore(found)
+	must(t, err)
+	store.mu.Lock()
+	store.cfg.BlockSize = 4 << 10
+	store.mu.Unlock()
+	return &fileServer{store, s, dir}
+}
+
+func must(t rapid.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func testMessage(o geo.Offset) entry.Entry {
+	m := entry.Entry{Offset: o, Subject: fmt.Appendf(nil, "events.%d", o%2*(o/60%5)), Body: bytes.Repeat(fmt.Append(nil, o%10), 60+int(o%50))}
+	if o%3 > 0 {
+		m.Header = fmt.Appendf(nil, "NATS/1.0\r\nN: %d\r\n\r\n", o)
+	}
+	return m
+}
+
+func (s *fileServer) publish(t rapid.TB, n int) {
+	t.Helper()
+	for range n {
+		m := testMessage(EndOf(s) + 1)
+		_, _, err := s.StoreMsg(string(m.Subject), m.Header, m.Body, 0)
+		must(t, err)
+	}
+}
+
+// awaitCompressed waits for the goroutines that compress the blocks from first to the second newest.
+func (s *fileServer) awaitCompressed(t rapid.TB, first uint32) {
+	t.Helper()
+	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(time.Millisecond) {
+		if left, _ := filepath.Glob(filepath.Join(s.files.msgs(), "*.tmp")); len(left) == 0 {
+			numbers, err := s.files.Blocks()
+			must(t, err)
+			if !slices.ContainsFunc(numbers[:len(numbers)-1], func(n uint32) bool {
+				info, err := s.files.Stat(n)
+				return n >= first && (err != nil || info.Size() > 0 && !s.files.Compressed(n))
+			}) {
+				return
+			}
+		}
+		if time.Now().After(deadline) {
+			t.Fatal("the blocks were not compressed")
+		}
+	}
+}
+
+// contents is what clients can observe of a stream.
+type contents struct {
+	Messages                  []entry.Entry
+	Count, Bytes, First, Last uint64
+	Subjects                  map[string]uint64
+	// BySubject has the offsets that a filtered consumer receives.
+	BySubject map[string][]uint64
+}
+
+func (s *fileServer) contents(t rapid.TB) contents {
+	t.Helper()
+	var state server.StreamState
+	s.FastState(&state)
+	c := contents{Count: state.Msgs, Bytes: state.Bytes, First: state.FirstSeq, Last: state.LastSeq, Subjects: s.SubjectsTotals(">"), BySubject: map[string][]uint64{}}
+	s.each(t, ">", func(m *Message) {
+		c.Messages = append(c.Messages, entry.Entry{Offset: geo.Offset(m.Sequence), Time: m.Time, Subject: []byte(m.Subject), Header: m.Header, Body: m.Body})
+	})
+	for subject := range c.Subjects {
+		s.each(t, subject, func(m *Message) { c.BySubject[subject] = append(c.BySubject[subject], m.Sequence) })
+	}
+	return c
+}
+
+func (s *fileServer) each(t rapid.TB, filter string, yield func(*Message)) {
+	t.Helper()
+	for next := uint64(1); ; {
+		m, seq, err := s.LoadNextMsg(filter, filter == ">", next, nil)
+		if err == server.ErrStoreEOF {
+			return
+		}
+		must(t, err)
+		yield(AsMessage(m))
+		next = seq + 1
+	}
+}
+
+func (c contents) String() string {
+	var offsets []geo.Offset
+	for _, m := range c.Messages {
+		offsets = append(offsets, m.Offset)
+	}
+	return fmt.Sprintf("%d messages, %d bytes, %d to %d, offsets %s, subjects %v", c.Count, c.Bytes, c.First, c.Last, geo.RangesOf(offsets).List(), c.Subjects)
+}
+
+// TestFilesMatchServer checks that the server's files can be decoded, and are reproduced byte for byte.
+func TestFilesMatchServer(t *testing.T) {
+	s := startFileServer(t, t.TempDir(), -1)
+	s.publish(t, 100)
+	_, err := s.RemoveMsg(5)
+	must(t, err)
+	must(t, s.SkipMsgs(101, 10))
+	_, uncompressed := s.BlockNumbers()
+	s.Compress()
+	s.publish(t, 100)
+	s.awaitCompressed(t, uncompressed)
+	stop(s.server)
+	numbers, err := s.files.Blocks()
+	must(t, err)
+	for _, number := range numbers {
+		data, err := os.ReadFile(blockPath(s.files.msgs(), number))
+		must(t, err)
+		c := codecOf(stream, number)
+		if content, _ := decompress(data); !bytes.Equal(c.encode(c.decode(data).records), content) || len(content) == 0 {
+			t.Errorf("block %d is not reproduced: update blockfile.go", number)
+		}
+	}
+	data, err := os.ReadFile(s.files.indexPath())
+	must(t, err)
+	x, err := decodeIndex(stream, data)
+	if err != nil || x.messages != 199 || !bytes.Equal(x.encode(stream), data) {
+		t.Errorf("the index is not reproduced (%v): update index.go", err)
+	}
+	if state, err := s.files.Index(); err != nil || !state.Current || !state.Complete || s.files.IndexedFirst() != 1 {
+		t.Errorf("the index has the state %+v, %v", state, err)
+	}
+}
+
+func FuzzDecodeFiles(f *testing.F) {
+	m := testMessage(1)
+	f.Add(codecOf(stream, 1).encode([]record{recordOf(&m)}))
+	f.Add([]byte(compressedStart + "\x05\xff\x06\x00\x00S2sTwO12345678"))
+	f.Add([]byte(indexStart + "\x01\x01\x01\x01\x01\x01\x01\x01a\x01\x01\x01\x01"))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		c := codecOf(stream, 1)
+		if file := c.decode(data); file.intact() && !bytes.HasPrefix(data, []byte(compressedStart)) && len(c.encode(file.records)) > len(data) {
+			t.Fatal("an intact file has more records than fit")
+		}
+		_, _ = decodeIndex(stream, append(data[:len(data):len(data)], indexChecksum(stream, data)...))
+	})
+}
+
+// copyTree copies a directory as a killed process leaves it, including modification times.
+func copyTree(t rapid.TB, from, to string) Files {
+	t.Helper()
+	must(t, os.CopyFS(to, os.DirFS(from)))
+	must(t, filepath.Walk(from, func(path string, info os.FileInfo, err error) error {
+		if err != nil {
+			return err
+		}
+		return os.Chtimes(filepath.Join(to, path[len(from):]), info.ModTime(), info.ModTime())
+	}))
+	return Files(filepath.Join(to, "jetstream", server.DEFAULT_GLOBAL_ACCOUNT, "streams", stream))
+}
+
+// mutate applies a random operation.
+func (s *fileServer) mutate(t *rapid.T) {
+	var state server.StreamState
+	s.FastState(&state)
+	anyOffset := rapid.Uint64Range(state.FirstSeq, max(state.FirstSeq, state.LastSeq))
+	var err error
+	switch rapid.IntRange(0, 9).Draw(t, "operation") {
+	case 0, 1:
+		first := anyOffset.Draw(t, "delete")
+		for seq := range rapid.Uint64Range(1, 40).Draw(t, "count") {
+			_, _ = s.RemoveMsg(first + seq) // it may not exist
+		}
+	case 2:
+		_, err = s.Compact(min(anyOffset.Draw(t, "trim"), state.FirstSeq+60))
+	case 3:
+		err = s.SkipMsgs(state.LastSeq+1, rapid.SampledFrom([]uint64{1, 50, 100_000}).Draw(t, "skip"))
+	default:
+		s.publish(t, rapid.IntRange(1, 70).Draw(t, "publish"))
+	}
+	must(t, err)
+}
+
+// A start from a checkpoint has the same result as the server's own rebuild from all blocks, under retention, deletions,
+// trimming, skipped offsets, compression and a torn last write.
+func TestReindexMatchesFullRebuild(t *testing.T) {
+	tried, reindexed := 0, 0
+	rapid.Check(t, func(rt *rapid.T) {
+		dir := t.TempDir()
+		defer os.RemoveAll(dir)
+		s := startFileServer(rt, filepath.Join(dir, "live"), rapid.SampledFrom([]int64{-1, 200}).Draw(rt, "max messages"))
+		defer stop(s.server)
+		s.publish(rt, 220)
+		for range rapid.IntRange(0, 4).Draw(rt, "before") {
+			s.mutate(rt)
+		}
+		must(rt, s.Checkpoint(testBoot))
+		for range rapid.IntRange(0, 6).Draw(rt, "after") {
+			s.mutate(rt)
+		}
+		_, newest := s.BlockNumbers()
+		if rapid.Bool().Draw(rt, "compress") {
+			s.Compress()
+			s.publish(rt, 70)
+			s.awaitCompressed(rt, newest)
+			_, newest = s.BlockNumbers()
+		}
+		live := s.contents(rt)
+		if rapid.Bool().Draw(rt, "torn") {
+			m := testMessage(EndOf(s) + 1)
+			file, err := os.OpenFile(blockPath(s.files.msgs(), newest), os.O_APPEND|os.O_WRONLY, 0)
+			must(rt, err)
+			_, err = file.Write(codecOf(stream, newest).encode([]record{recordOf(&m)})[:rapid.IntRange(1, 80).Draw(rt, "bytes")])
+			must(rt, err)
+			must(rt, file.Close())
+		}
+		must(rt, copyTree(rt, s.dir, filepath.Join(dir, "full")).DropIndex())
+		files := copyTree(rt, s.dir, filepath.Join(dir, "quick"))
+		if tried++; files.Reindex(testBoot) != nil {
+			return
+		}
+		reindexed++
+		quick, full := startFileServer(rt, filepath.Join(dir, "quick"), 0), startFileServer(rt, filepath.Join(dir, "full"), 0)
+		defer stop(quick.server)
+		defer stop(full.server)
+		if n := quick.loadedBlocks(); n > 0 {
+			rt.Fatalf("the server did not use the index, and scanned %d blocks", n)
+		}
+		// The server's rebuild brings back messages that were removed without a tombstone. A checkpoint may know better.
+		got, want := quick.contents(rt), full.contents(rt)
+		if !reflect.DeepEqual(got, want) && !(got.between(live, want)) {
+			rt.Fatalf("from the checkpoint:\n%s\nfrom all blocks:\n%s\nbefore the kill:\n%s", got, want, live)
+		}
+		quick.publish(rt, 40)
+	})
+	if reindexed*10 < tried*8 {
+		t.Errorf("only %d of %d checkpoints could be used", reindexed, tried)
+	}
+}
+
+// between reports whether c is consistent, and has all messages of least and only messages of most.
+func (c contents) between(least, most contents) bool {
+	within := func(some, all []entry.Entry) bool {
+		return !slices.ContainsFunc(some, func(m entry.Entry) bool {
+			return !slices.ContainsFunc(all, func(other entry.Entry) bool { return reflect.DeepEqual(m, other) })
+		})
+	}
+	totals := map[string]uint64{}
+	for _, m := range c.Messages {
+		totals[string(m.Subject)]++
+	}
+	return c.Last == least.Last && c.Count == uint64(len(c.Messages)) && reflect.DeepEqual(totals, c.Subjects) &&
+		within(least.Messages, c.Messages) && within(c.Messages, most.Messages) && len(least.Messages) < len(most.Messages)
+}
+
+// loadedBlocks counts the blocks in the middle that the server has read since it started.
+func (s *fileServer) loadedBlocks() (n int) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for i := len(*s.blocks) / 2; i < len(*s.blocks)-1; i++ {
+		b := s.block(i)
+		b.mu.RLock()
+		if checksum := field(reflect.NewAt(s.blockType, b.at).Elem(), "lchk"); !checksum.IsZero() {
+			n++
+		}
+		b.mu.RUnlock()
+	}
+	return n
+}
+
+func TestReindexRejectsDoubtfulCheckpoints(t *testing.T) {
+	for name, change := range map[string]func(*testing.T, *fileServer) string{
+		"reboot": func(*testing.T, *fileServer) string { return "another boot" },
+		"purge": func(t *testing.T, s *fileServer) string {
+			_, err := s.Purge()
+			must(t, err)
+			s.publish(t, 10)
+			stop(s.server)
+			must(t, os.RemoveAll(filepath.Join(string(s.files), "__msgs__"))) // the server does so in the background
+			return testBoot
+		},
+		"truncation": func(t *testing.T, s *fileServer) string {
+			must(t, s.Truncate(1495))
+			s.publish(t, 10)
+			return testBoot
+		},
+		"lost block without a link": func(t *testing.T, s *fileServer) string {
+			must(t, os.Remove(blockPath(s.files.msgs(), LinkedBlocks+2)))
+			return testBoot
+		},
+		"corrupt new block": func(t *testing.T, s *fileServer) string {
+			s.publish(t, 100)
+			_, newest := s.BlockNumbers()
+			flipBit(t, blockPath(s.files.msgs(), newest-1), 8*100)
+			return testBoot
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := startFileServer(t, t.TempDir(), -1)
+			defer stop(s.server)
+			s.publish(t, 1500)
+			must(t, s.Checkpoint(testBoot))
+			must(t, copyTree(t, s.dir, t.TempDir()).Reindex(testBoot))
+			boot := change(t, s)
+			if copyTree(t, s.dir, t.TempDir()).Reindex(boot) == nil {
+				t.Error("the checkpoint was used")
+			}
+		})
+	}
+}
+
+func flipBit(t rapid.TB, path string, bit int) {
+	t.Helper()
+	data, err := os.ReadFile(path)
+	must(t, err)
+	data[bit/8%len(data)] ^= 1 << (bit % 8)
+	must(t, os.WriteFile(path, data, 0o600))
+}
+
+// damage removes a block file, truncates it, or flips a bit.
+func damage(t *rapid.T, path string) {
+	info, err := os.Stat(path)
+	if err != nil || info.Size() == 0 {
+		return
+	}
+	switch rapid.IntRange(0, 2).Draw(t, "damage") {
+	case 0:
+		must(t, os.Remove(path))
+	case 1:
+		must(t, os.Truncate(path, rapid.Int64Range(0, info.Size()-1).Draw(t, "size")))
+	case 2:
+		flipBit(t, path, rapid.IntRange(0, 8*int(info.Size())-1).Draw(t, "bit"))
+	}
+}
+
+// Whatever happens to older block files, Fill restores the stream, and its result survives a rebuild from the files.
+func TestFillRestoresDamagedBlocks(t *testing.T) {
+	rapid.Check(t, func(rt *rapid.T) {
+		dir := t.TempDir()
+		defer os.RemoveAll(dir)
+		s := startFileServer(rt, dir, -1)
+		defer func() { stop(s.server) }()
+		compress := rapid.IntRange(0, 3).Draw(rt, "compress") == 3
+		if compress {
+			s.Compress()
+		}
+		if s.publish(rt, 150); !compress && rapid.Bool().Draw(rt, "long") {
+			s.publish(rt, 950) // many blocks are searched differently
+		}
+		must(rt, s.SkipMsgs(uint64(EndOf(s))+1, rapid.SampledFrom([]uint64{3, 100_000}).Draw(rt, "skip")))
+		s.publish(rt, 100)
+		for _, seq := range rapid.SliceOfN(rapid.Uint64Range(1, 150), 0, 3).Draw(rt, "deleted") {
+			_, _ = s.RemoveMsg(seq) // it may be drawn twice
+		}
+		s.publish(rt, 1)
+		if compress {
+			s.awaitCompressed(rt, 1)
+		}
+		want := s.contents(rt)
+		stop(s.server)
+		numbers, err := s.files.Blocks()
+		must(rt, err)
+		first := rapid.IntRange(0, len(numbers)-3).Draw(rt, "block")
+		for _, number := range numbers[first:min(first+rapid.IntRange(1, 3).Draw(rt, "blocks"), len(numbers)-2)] {
+			damage(rt, blockPath(s.files.msgs(), number))
+		}
+		if rapid.Bool().Draw(rt, "without index") {
+			must(rt, s.files.DropIndex())
+		}
+		if state, _ := s.files.Index(); !state.Complete {
+			for _, number := range numbers {
+				_, err := s.files.Salvage(number)
+				must(rt, err)
+			}
+		}
+		s = startFileServer(rt, dir, 0)
+		if compress {
+			s.Compress()
+		}
+		if rapid.Bool().Draw(rt, "read first") {
+			for _, m := range want.Messages {
+				_, _ = s.LoadMsg(uint64(m.Offset), nil) // the server drops what it finds to be missing
+			}
+		}
+		var corrupt geo.Ranges
+		for check, err := s.Check(1); err != server.ErrStoreEOF; check, err = s.Check(check.Last + 1) {
+			must(rt, err)
+			corrupt = geo.Union(corrupt, check.Corrupt)
+		}
+		// A changed length of the subject or header does not change the checksum. Only a seal reveals it.
+		needed := slices.DeleteFunc(slices.Clone(want.Messages), func(m entry.Entry) bool {
+			if corrupt.Contains(m.Offset) {
+				return false
+			}
+			found, err := s.LoadMsg(uint64(m.Offset), nil)
+			return err == nil && bytes.Equal(AsMessage(found).Body, m.Body)
+		})
+		must(rt, s.Fill(needed, func(geo.Offset) bool { return true }))
+		same := func(when string, exact bool) {
+			got := s.contents(rt)
+			if !exact { // subjects may be counted twice
+				got.Subjects = want.Subjects
+			}
+			if !reflect.DeepEqual(got, want) {
+				rt.Fatalf("%s:\n%s\nwant:\n%s", when, got, want)
+			}
+		}
+		same("after the repair", false)
+		if check, err := s.Check(1); err != nil || len(check.Corrupt) > 0 {
+			rt.Fatalf("offsets %v are still corrupt: %v", check.Corrupt, err)
+		}
+		s.publish(rt, 40)
+		want = s.contents(rt)
+		stop(s.server)
+		s = startFileServer(rt, dir, 0)
+		same("after a restart", true)
+		stop(s.server)
+		must(rt, s.files.DropIndex())
+		s = startFileServer(rt, dir, 0)
+		same("after a rebuild", false)
+	})
+}
+
+// The block that is being written can be repaired, and so can a file that is lost while the server runs.
+func TestFillWhileRunning(t *testing.T) {
+	s := startFileServer(t, t.TempDir(), -1)
+	defer stop(s.server)
+	s.publish(t, 100)
+	want := s.contents(t)
+	_, newest := s.BlockNumbers()
+	flipBit(t, blockPath(s.files.msgs(), newest), 8*40)
+	must(t, os.Remove(blockPath(s.files.msgs(), 1)))
+	b := s.block(0)
+	b.mu.Lock()
+	lost, _, err := reloadBlock(b.at) // as when a reader finds the file missing
+	b.mu.Unlock()
+	must(t, err)
+	sumBlocks(s.at, lost)
+	front := s.LostFront()
+	check, err := s.Check(100)
+	if err != nil || check.Corrupt.Len() != 1 || front.First != 1 || front.Len() != uint64(len(lost.Msgs)) {
+		t.Fatalf("corrupt %v, lost %v: %v", check.Corrupt, front, err)
+	}
+	damaged := check.Corrupt.Add(front)
+	if err := s.Fill(want.Messages[99:], func(geo.Offset) bool { return true }); err == nil {
+		t.Error("a block was rewritten without its corrupt message")
+	}
+	needed := slices.DeleteFunc(slices.Clone(want.Messages), func(m entry.Entry) bool { return !damaged.Contains(m.Offset) })
+	for i := range needed {
+		needed[i].Time = time.Now().Add(time.Hour).UnixNano()
+	}
+	must(t, s.Fill(needed, func(geo.Offset) bool { return false }))
+	got := s.contents(t)
+	if got.String() != want.String() || !slices.IsSortedFunc(got.Messages, func(a, b entry.Entry) int { return int(a.Time - b.Time) }) {
+		t.Errorf("after the repair:\n%s\nwant, with ascending times:\n%s", got, want)
+	}
+	if s.publish(t, 50); len(s.contents(t).Messages) != 150 || s.LostFront().Len() > 0 {
+		t.Errorf("after more writes: %s", s.contents(t))
+	}
+}

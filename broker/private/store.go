@@ -1,0 +1,250 @@
+package private
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"reflect"
+	"slices"
+	"sort"
+	"sync"
+	"sync/atomic"
+	"unsafe"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats-server/v2/server/avl"
+
+	"geomq/geo"
+)
+
+// Store gives access to the blocks of a running file store.
+type Store struct {
+	server.StreamStore
+	at        unsafe.Pointer
+	files     Files
+	blockType reflect.Type
+
+	mu       *sync.RWMutex // the store's; guards the fields below; acquired before a block's
+	state    *server.StreamState
+	cfg      *server.FileStoreConfig
+	stream   *server.FileStreamInfo
+	blocks   *[]unsafe.Pointer // ascending; the last one is being written
+	byNumber reflect.Value
+	lost     **server.LostStreamData // messages that the server has found to be gone
+	unsaved  *int
+	onUpdate *server.StorageUpdateHandler
+	subjects subjectIndex
+	length   *int // of all subjects
+	closed   *atomic.Bool
+}
+
+// OpenStore returns the Store of a file store. The error wraps ErrUnsupported.
+func OpenStore(store server.StreamStore) (*Store, error) {
+	v := reflect.ValueOf(store)
+	if v.Kind() != reflect.Pointer || v.Type().String() != "*server.fileStore" {
+		return nil, fmt.Errorf("%w: %s is not a file store", ErrUnsupported, v.Type())
+	}
+	parts := v.Elem()
+	s := &Store{StreamStore: store, at: v.UnsafePointer(), byNumber: field(parts, "bim")}
+	err := errors.Join(fieldPtr(parts, "mu", &s.mu), fieldPtr(parts, "state", &s.state), fieldPtr(parts, "fcfg", &s.cfg),
+		fieldPtr(parts, "cfg", &s.stream), fieldPtr(parts, "ld", &s.lost), fieldPtr(parts, "dirty", &s.unsaved),
+		fieldPtr(parts, "scb", &s.onUpdate), fieldPtr(parts, "tsl", &s.length), fieldPtr(parts, "closed", &s.closed), checkBlockLayout(parts.Type()))
+	if err != nil {
+		return nil, err
+	}
+	blocks := field(parts, "blks")
+	s.blockType, s.blocks = blocks.Type().Elem().Elem(), (*[]unsafe.Pointer)(blocks.Addr().UnsafePointer())
+	s.subjects = subjectIndex{field(parts, "psim")}
+	s.files = Files(s.cfg.StoreDir) // never changes
+	return s, nil
+}
+
+// blockLayout caches the result of checkBlockLayout.
+var blockLayout struct {
+	sync.Once
+	err error
+}
+
+// checkBlockLayout checks the fields of a file store whose types are unexported.
+func checkBlockLayout(store reflect.Type) error {
+	blockLayout.Do(func() {
+		blocks, _ := store.FieldByName("blks")
+		numbers, _ := store.FieldByName("bim")
+		subjects, _ := store.FieldByName("psim")
+		blockLayout.err = fmt.Errorf("%w: a file store's blocks or subjects have an unexpected layout", ErrUnsupported)
+		if fmt.Sprint(blocks.Type, numbers.Type) != "[]*server.msgBlock map[uint32]*server.msgBlock" || subjects.Type == nil || !isSubjectIndex(subjects.Type) {
+			return
+		}
+		_, blockLayout.err = blockOf(reflect.New(blocks.Type.Elem().Elem()))
+	})
+	return blockLayout.err
+}
+
+// block is a block of a running store.
+type block struct {
+	at     unsafe.Pointer
+	number uint32
+
+	mu          *sync.RWMutex // guards the fields below
+	first, last *messageID
+	messages    *uint64
+	bytes       *uint64
+	deleted     *avl.SequenceSet
+	closed      *bool
+}
+
+type messageID struct {
+	seq  uint64 `server:"seq"` // written atomically
+	time int64  `server:"ts"`
+}
+
+func blockOf(v reflect.Value) (*block, error) {
+	b, parts := &block{at: v.UnsafePointer()}, v.Elem()
+	var number *uint32
+	err := errors.Join(fieldPtr(parts, "index", &number), fieldPtr(parts, "mu", &b.mu), fieldPtr(parts, "msgs", &b.messages),
+		fieldPtr(parts, "bytes", &b.bytes), fieldPtr(parts, "dmap", &b.deleted), fieldPtr(parts, "closed", &b.closed))
+	for name, id := range map[string]**messageID{"first": &b.first, "last": &b.last} {
+		f := field(parts, name)
+		if err != nil || !f.IsValid() || !sameLayout(f.Type(), reflect.TypeFor[messageID]()) {
+			return nil, errors.Join(err, fmt.Errorf("%w: a block has no field %s of the expected type", ErrUnsupported, name))
+		}
+		*id = (*messageID)(f.Addr().UnsafePointer())
+	}
+	b.number = *number
+	return b, nil
+}
+
+func (id *messageID) load() uint64 { return atomic.LoadUint64(&id.seq) }
+
+func (id *messageID) set(seq uint64, time int64) {
+	atomic.StoreUint64(&id.seq, seq)
+	id.time = time
+}
+
+// block returns the block at an index of s.blocks. The caller must hold s.mu.
+func (s *Store) block(i int) *block {
+	b, _ := blockOf(reflect.NewAt(s.blockType, (*s.blocks)[i])) // OpenStore has checked the layout
+	return b
+}
+
+// search returns the index of the first block that ends at or after seq. The caller must hold s.mu.
+func (s *Store) search(seq uint64) int {
+	return sort.Search(len(*s.blocks), func(i int) bool { return s.block(i).last.load() >= seq })
+}
+
+// summary returns a copy of the block's state. The caller must hold b.mu.
+func (b *block) summary() indexBlock {
+	return indexBlock{
+		number: b.number, bytes: *b.bytes, deleted: b.deleted.Clone(),
+		first: b.first.load(), firstTime: b.first.time, last: b.last.load(), lastTime: b.last.time,
+	}
+}
+
+// read returns the content of the block's file, or nothing if it is missing. The caller must hold b.mu.
+func (b *block) read(files Files) ([]byte, error) {
+	if _, err := flushBlock(b.at); err != nil {
+		return nil, err
+	}
+	data, err := os.ReadFile(blockPath(files.msgs(), b.number))
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	return data, err
+}
+
+// BlockCheck is the result of checking one block file.
+type BlockCheck struct {
+	// Last is the block's last offset, and Size the size of its file.
+	Last geo.Offset
+	Size int
+	// Corrupt are the messages that the store counts but cannot read from the file.
+	Corrupt geo.Ranges
+}
+
+// Check verifies the checksums of the first block that ends at or after from. It returns server.ErrStoreEOF if there
+// is none.
+func (s *Store) Check(from geo.Offset) (BlockCheck, error) {
+	s.mu.RLock()
+	var b *block
+	if i := s.search(uint64(from)); i < len(*s.blocks) && !s.closed.Load() {
+		b = s.block(i)
+	}
+	s.mu.RUnlock()
+	if b == nil {
+		return BlockCheck{}, server.ErrStoreEOF
+	}
+	b.mu.Lock()
+	state, removed := b.summary(), *b.closed
+	data, err := b.read(s.files)
+	b.mu.Unlock()
+	check := BlockCheck{Last: max(geo.Offset(state.last), from), Size: len(data)}
+	if removed {
+		return check, nil
+	}
+	if err == nil {
+		check.Corrupt = geo.RangesOf(unreadable(&state, codecOf(s.files.stream(), b.number).decode(data).records))
+	}
+	return check, err
+}
+
+// unreadable returns the messages of a block that are not among the records, which are in ascending order.
+func unreadable(b *indexBlock, records []record) (offsets []geo.Offset) {
+	for seq := b.first; seq <= b.last; seq++ {
+		for len(records) > 0 && (!records[0].isMessage() || records[0].seq < seq) {
+			records = records[1:]
+		}
+		if b.holds(seq) && (len(records) == 0 || records[0].seq != seq) {
+			offsets = append(offsets, geo.Offset(seq))
+		}
+	}
+	return offsets
+}
+
+// IsCorrupt reports whether an error from loading a message may be caused by a damaged file.
+func IsCorrupt(err error) bool {
+	known := []error{nil, server.ErrStoreEOF, server.ErrStoreMsgNotFound, server.ErrStoreClosed}
+	return !slices.Contains(known, err) && err.Error() != "deleted message"
+}
+
+// LostFront returns the offsets just before the first one that the server has dropped because their file was unreadable.
+func (s *Store) LostFront() geo.Range {
+	pollRLock(s.mu)
+	defer s.mu.RUnlock()
+	none := geo.Range{First: 1}
+	if *s.lost == nil {
+		return none
+	}
+	lost := (*s.lost).Msgs
+	if n, _ := slices.BinarySearch(lost, s.state.FirstSeq); n > 0 && lost[n-1]+1 == s.state.FirstSeq {
+		return geo.Range{First: geo.Offset(lost[0]), Last: geo.Offset(lost[n-1])}
+	}
+	return none
+}
+
+// BlockNumbers returns the numbers of the oldest and the newest block.
+func (s *Store) BlockNumbers() (oldest, newest uint32) {
+	pollRLock(s.mu)
+	defer s.mu.RUnlock()
+	if n := len(*s.blocks); n > 0 {
+		return s.block(0).number, s.block(n - 1).number
+	}
+	return 0, 0
+}
+
+// Compress makes the store compress each block that becomes full from now on. The server reads the stream's own setting only
+// when it loads the stream.
+func (s *Store) Compress() {
+	pollRLock(s.mu)
+	on := s.cfg.Compression != server.NoCompression
+	s.mu.RUnlock()
+	if on {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.cfg.Compression = server.S2Compression // blocks read it without s.mu, but only in goroutines that a setting has started
+}
+
+// DropSalvaged removes the files that Files.Salvage has kept.
+func (s *Store) DropSalvaged() error { return os.RemoveAll(s.files.salvaged()) }
