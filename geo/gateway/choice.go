@@ -49,7 +49,7 @@ func suspicion(s State) int {
 	switch s {
 	case StateUp, StateRecovering, StateReturning, StateRefusing:
 		return 0
-	case StateUnknown, StateUnready, StateDead:
+	case StateUnknown, StateDead:
 		return 1
 	}
 	return 2

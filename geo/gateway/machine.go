@@ -157,10 +157,12 @@ func (m *Machine) closeCause(h *health) (cause Cause, immediate bool) {
 }
 
 // hasAlternative reports whether another backend can take h's clients. If all backends stalled together, as on an
-// overloaded machine, the first to recover takes no clients until the others have had time to answer too.
+// overloaded machine, the first to recover takes no clients until the others have had time to answer too. A region
+// that is catching up takes only the clients of an unready backend, which rejects their publishes.
 func (m *Machine) hasAlternative(h *health) bool {
 	return slices.ContainsFunc(m.backends, func(other *health) bool {
-		return other != h && (other.state == StateUp || other.state == StateRecovering && other.healthy >= m.opts.DeadAfter)
+		degraded := other.state == StateRecovering || other.state == StateReturning && h.state == StateUnready
+		return other != h && (other.state == StateUp || degraded && other.healthy >= m.opts.DeadAfter)
 	})
 }
 
@@ -174,5 +176,5 @@ func (m *Machine) shouldFailBack(h *health) bool {
 
 // Serves reports whether any backend is considered able to serve clients.
 func (m *Machine) Serves() bool {
-	return slices.ContainsFunc(m.backends, func(h *health) bool { return h.state.tier() < 2 && h.state != StateUnready })
+	return slices.ContainsFunc(m.backends, func(h *health) bool { return h.state.tier() < 2 })
 }

@@ -576,3 +576,33 @@ func TestClientsFailBackAfterRegionCatchesUp(t *testing.T) {
 		t.Errorf("clients are still away: %v", p.open)
 	}
 }
+
+// A node that is fetching its logs rejects every publish, possibly for hours. A region that is on probation or is
+// catching up accepts them, so it is the better choice even if it is remote.
+func TestUnreadyLocalBackendRanksBelowDegradedRemoteBackend(t *testing.T) {
+	for state, degrade := range map[State]func(*driver){
+		StateReturning: func(p *driver) {
+			p.entry("west-1").Standing = Returning
+			p.list()
+		},
+		StateRecovering: func(p *driver) {
+			for range 4 { // a probation of 16 s
+				p.step(Refused{Backend: "west-1"})
+				p.run(time.Second)
+			}
+		},
+	} {
+		p := newDriver(t, Options{Region: "us-east"}, east(1), west(1))
+		p.connect()
+		degrade(p)
+		p.step(Readiness{Backend: "east-1", Why: "its log is not open"})
+		p.run(3 * time.Second)
+		p.want("west-1", state)
+		if p.closed[CauseUnready] != 1 {
+			t.Errorf("west-1 is %s: the client stays on the unready backend", state)
+		}
+		if got := p.connect(); got != "west-1" {
+			t.Errorf("west-1 is %s: a new client was routed to %s", state, got)
+		}
+	}
+}

@@ -37,18 +37,20 @@ func States() []State {
 }
 
 // never is the tier of backends that get no clients.
-const never = 3
+const never = 4
 
-// tier ranks states for routing: 0 is healthy, 1 is degraded, and 2 is a last resort, tried in case the gateway's
-// assessment is wrong.
+// tier ranks states for routing: 0 is healthy, 1 is degraded but accepts publishes, 2 responds but may reject them, and
+// 3 is a last resort, tried in case the gateway's assessment is wrong.
 func (s State) tier() int {
 	switch s {
 	case StateUp, StateSuspect, StateUnknown:
 		return 0
-	case StateRecovering, StateReturning, StateUnready:
+	case StateRecovering, StateReturning:
 		return 1
-	case StateRefusing, StateDead:
+	case StateUnready:
 		return 2
+	case StateRefusing, StateDead:
+		return 3
 	}
 	return never
 }
