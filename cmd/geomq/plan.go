@@ -28,9 +28,13 @@ func newPlan(a *app) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "plan",
-		Short: "Calculate bandwidth, disks, retention and costs",
-		Long: `plan estimates the resources that a deployment needs for a workload, and how
-much data would be lost with a region. No node is contacted.
+		Short: "Calculate bandwidth, disks, memory, retention and costs",
+		Long: `plan estimates the resources that a deployment needs for a workload, how much
+data would be lost with a region, and how long it takes to rebuild one. No node
+is contacted.
+
+Each distinct subject takes about 100 bytes of memory in every copy of a log. If
+subjects contain a key, such as an order number, pass --subjects.
 
 Compression ratios and link throughput are based on measurements with 437-byte
 JSON events on a two-core machine. Use --compression 1 for incompressible data,
@@ -63,6 +67,7 @@ or the ratio that "geomq link show" reports for your own messages.`,
 	f.IntVar(&l.Regions, "regions", 3, "number of `REGIONS` that hold the log")
 	f.IntVar(&l.Writers, "writers", 0, "number of `REGIONS` with producers (default: all)")
 	f.IntVar(&l.Copies, "copies", 1, "number of `BROKERS` per region that store each message: 3 with mode sync")
+	f.Uint64Var(&l.Subjects, "subjects", 1000, "number of distinct `SUBJECTS` that each region with producers uses within the retention")
 	f.Float64Var(&l.Compression, "compression", 0, "compression ratio of links, such as 3 (default: as measured with JSON events)")
 	f.Float64Var(&l.Price, "price", 0, "egress `PRICE` per gigabyte, e.g. 0.02")
 	f.StringVar(&l.log, "log", "ORDERS", "name of the `LOG` in the generated configuration")
@@ -126,6 +131,16 @@ func planLines(out term.Output, p *plan.Plan, l *planFlags) []string {
 	if l.Copies > 1 {
 		s.pair("each region", "%s on %d brokers", term.Bytes(uint64(p.Region)), l.Copies)
 	}
+	s.title(term.Strong, "Memory")
+	s.pair("each broker", "%s with up to %s distinct subjects per origin (--subjects)", term.Bytes(uint64(p.Memory)), term.Count(l.Subjects))
+	s.pair("with one subject per message", "%s, at %d bytes per subject", term.Bytes(uint64(p.MemoryUnique)), geo.SubjectMemory)
+	s.title(term.Strong, "Rebuilding a region from empty disks")
+	if r := p.Rebuild; l.Regions > 1 {
+		s.pair("until it accepts producers", "at least %s", formatSeconds(r.OwnSeconds))
+		s.pair("until it has all logs", "about %s, at %s", formatSeconds(r.AllSeconds), bits(r.Bandwidth))
+	} else {
+		s.pair("not possible", "no other region has the log; restore a backup")
+	}
 	s.title(term.Strong, "Data loss if a region's disks are destroyed")
 	s.pair("normally", "the last %s", messages(p.Lost))
 	s.pair("after a network partition of "+l.outage, "%s", messages(p.LostCutOff))
@@ -170,6 +185,15 @@ func formatNumber(value float64) string {
 	return term.Count(uint64(value + 0.5))
 }
 
+// formatSeconds formats an estimate, which may exceed the range of time.Duration.
+func formatSeconds(seconds float64) string {
+	const day = 24 * 60 * 60
+	if seconds >= 100*day {
+		return formatNumber(seconds/day) + " days"
+	}
+	return term.Duration(time.Duration(seconds * float64(time.Second)))
+}
+
 func messages(n float64) string {
 	if n < 1 {
 		return "message, if any"
@@ -185,6 +209,10 @@ func planDocument(p *plan.Plan, l *planFlags) map[string]any {
 		"link": both(p.Link), "out": both(p.Out), "in": both(p.In),
 		"compression": map[string]float64{"steady": rounded(p.Steady, 2), "catch_up": rounded(p.Behind, 2)},
 		"disk_bytes":  p.Disk, "region_disk_bytes": p.Region, "retention_seconds": p.Retention.Seconds(), "credit_bytes": p.Credit,
+		"memory_bytes": rounded(p.Memory, 0), "memory_bytes_with_unique_subjects": rounded(p.MemoryUnique, 0),
+		"rebuild": map[string]float64{
+			"own_log_seconds": rounded(p.Rebuild.OwnSeconds, 0), "all_logs_seconds": rounded(p.Rebuild.AllSeconds, 0), "bandwidth": rounded(p.Rebuild.Bandwidth, 0),
+		},
 		"lost_messages": rounded(p.Lost, 1), "lost_messages_after_outage": rounded(p.LostCutOff, 0),
 		"bytes_per_month": rounded(p.Month, 0), "cost_per_month": rounded(p.Cost, 2),
 		"configuration": p.YAML(l.Load, l.log), "doubts": orEmpty(p.Warnings),

@@ -1,5 +1,5 @@
-// Package plan does capacity planning: bandwidth, disk space, retention, link settings, and the data lost with a
-// region.
+// Package plan does capacity planning: bandwidth, disk space, memory, retention, link settings, the data lost with a
+// region, and the time to rebuild it.
 //
 //	p, err := plan.New(plan.Load{Rate: 5000, Size: 1024, Regions: 3, Writers: 3, …})
 //

@@ -31,6 +31,8 @@ type Load struct {
 	Compression float64
 	// Price is the egress cost per gigabyte (10^9 bytes).
 	Price float64
+	// Subjects is the number of distinct subjects that each writing region uses within the retention.
+	Subjects uint64
 }
 
 // Plan has the resources that a Load needs. Rates are bytes per second.
@@ -42,6 +44,10 @@ type Plan struct {
 	// Disk is the file system size per broker, including the free space reserved by disk.stop_replicas. Region is the
 	// total per region.
 	Disk, Region configs.Bytes
+	// Memory is the memory per broker in bytes. MemoryUnique is the same if every message has its own subject.
+	Memory, MemoryUnique float64
+	// Rebuild is zero if there is no other region.
+	Rebuild Rebuild
 	// Retention is logs[].retention.max_age.
 	Retention time.Duration
 	// Credit is the bytes in flight that a link needs to catch up. If Set is true, it must be configured as
@@ -132,6 +138,10 @@ func New(l Load) (*Plan, error) {
 	kept := l.Rate * float64(l.Writers) * p.Retention.Seconds() * (float64(l.Size) + storeOverhead)
 	p.Disk = configs.Bytes(math.Ceil(kept / (1 - freePart)))
 	p.Region = p.Disk * configs.Bytes(l.Copies)
+
+	retained := l.Rate * p.Retention.Seconds()
+	p.Memory, p.MemoryUnique = memory(l, retained, float64(l.Subjects)), memory(l, retained, retained)
+	p.Rebuild = rebuild(l, retained, p.Behind)
 
 	p.Credit, p.Set = credit(l.Rate * faster * raw * l.RTT.Seconds() / creditUtilization)
 	p.Lost = l.Rate * (l.RTT/2 + replicationLatency).Seconds()

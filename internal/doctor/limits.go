@@ -5,15 +5,13 @@ import (
 	"time"
 
 	"geomq/configs"
+	"geomq/configs/plan"
 )
 
 const (
 	// minFiles is the number of file descriptors for clients, in addition to those of logs.
 	minFiles   = 4096
 	filesOfLog = 8
-
-	// Memory use when idle, and the additional use while links catch up. See docs/performance.md.
-	nodeMemory, logMemory, busyMemory = 60 << 20, 1 << 20, 256 << 20
 
 	// justBooted is how long a machine may take to synchronise its clock.
 	justBooted = 5 * time.Minute
@@ -48,7 +46,7 @@ func assessFiles(c *configs.Config, limit uint64, whose string) Finding {
 }
 
 func assessMemory(c *configs.Config, limit uint64) Finding {
-	needs := int64(nodeMemory + logMemory*copies(c) + busyMemory)
+	needs := plan.NodeMemory(copies(c))
 	switch {
 	case limit == 0:
 		return Finding{"limits", Untried, "the memory limit is not available on this system"}

@@ -1,0 +1,45 @@
+package plan
+
+import "geomq/geo"
+
+const (
+	// Memory use of an idle node, of each CommitLog, and the additional use while links catch up. See
+	// docs/performance.md.
+	idleMemory, logMemory, busyMemory = 60 << 20, 1 << 20, 256 << 20
+	// messageMemory is the memory per stored message. Measured at rest: 57 MiB with 1 million, 85 MiB with 10 million.
+	messageMemory = 3
+	// rebuildRate is the messages per second that an origin with an empty disk fetches. Measured: 13 s of CPU time per
+	// million messages of 250 bytes.
+	rebuildRate = 75_000
+	// rebuildBytes limits that rate for larger messages. It is maxLinkRate in uncompressed bytes per second.
+	rebuildBytes = maxLinkRate * (437 + wireOverhead)
+)
+
+// Rebuild is the cost of fetching the retained messages into a region with empty disks.
+type Rebuild struct {
+	// OwnSeconds is the time for the region's own log, during which it rejects producers. AllSeconds is the time for the
+	// logs of all origins at the same total rate.
+	OwnSeconds, AllSeconds float64
+	// Bandwidth is the bytes per second that these times require.
+	Bandwidth float64
+}
+
+// NodeMemory returns the peak memory in bytes of a node with that many CommitLogs, excluding the memory that grows with
+// their contents.
+func NodeMemory(commitLogs int) int64 { return idleMemory + logMemory*int64(commitLogs) + busyMemory }
+
+// memory returns a broker's memory in bytes, given the retained messages and the distinct subjects of each origin.
+func memory(l Load, retained, subjects float64) float64 {
+	perOrigin := retained*messageMemory + min(subjects, retained)*geo.SubjectMemory
+	return float64(NodeMemory(l.Regions)) + float64(l.Writers)*perOrigin
+}
+
+// rebuild estimates a rebuild, given the retained messages of each origin and the link's compression ratio.
+func rebuild(l Load, retained, compression float64) Rebuild {
+	if l.Regions == 1 {
+		return Rebuild{}
+	}
+	raw := float64(l.Size) + wireOverhead
+	rate := min(rebuildRate, rebuildBytes/raw)
+	return Rebuild{OwnSeconds: retained / rate, AllSeconds: float64(l.Writers) * retained / rate, Bandwidth: rate * raw / compression}
+}
