@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"fmt"
 	"time"
 
 	"geomq/geo"
@@ -21,6 +22,22 @@ type Opening struct {
 	From    geo.Region `json:"from,omitempty"`
 	Pulled  geo.Offset `json:"pulled,omitempty"`
 	Through geo.Offset `json:"through,omitempty"`
+	// Percent is the share of the missing offsets that has been fetched. It is nil unless entries are being fetched.
+	Percent *int `json:"percent,omitempty"`
+	// RemainingSeconds estimates the rest of the fetch from its average rate. It is nil until a rate has been measured.
+	RemainingSeconds *float64 `json:"remaining_seconds,omitempty"`
+}
+
+// Progress returns a text like "42 % fetched, about 3 min remaining", or "" unless entries are being fetched.
+func (o *Opening) Progress() string {
+	if o.Percent == nil {
+		return ""
+	}
+	text := fmt.Sprintf("%d %% fetched", *o.Percent)
+	if o.RemainingSeconds != nil {
+		text += fmt.Sprintf(", about %s remaining", ago(time.Duration(*o.RemainingSeconds*float64(time.Second))))
+	}
+	return text
 }
 
 // Scrub has the results of background verification of sealed blocks since the node started.

@@ -55,6 +55,9 @@ const (
 // the same information.
 const ProblemRisk ProblemKind = "risk"
 
+// ProblemSubjects is a log whose distinct subjects take much memory. It is never critical.
+const ProblemSubjects ProblemKind = "subjects"
+
 // problemKinds lists the other kinds, for the metric.
 var problemKinds = []ProblemKind{ProblemLog, ProblemLink, ProblemDamage, ProblemDisk, ProblemRegion, ProblemCertificate, ProblemLedger, ProblemGroup, ProblemConfiguration}
 
@@ -69,6 +72,8 @@ type Problem struct {
 	Node string `json:"node,omitempty"`
 	// Gap means that a link needs offsets that no available holder has.
 	Gap bool `json:"gap,omitempty"`
+	// Opening is the progress of the log's recovery, if that is the problem.
+	Opening *Opening `json:"opening,omitempty"`
 	// Text says what happened, and what to do now.
 	Text string `json:"text"`
 }

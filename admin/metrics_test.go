@@ -24,7 +24,7 @@ var metricNames = []string{
 	"geomq_link_round_trip_seconds", "geomq_link_seals_total", "geomq_link_up", "geomq_link_window_bytes", "geomq_link_wire_bytes_total",
 	"geomq_log_bytes", "geomq_log_damaged_offsets", "geomq_log_deletions_total", "geomq_log_entries", "geomq_log_epoch",
 	"geomq_log_first_offset", "geomq_log_gap_offsets", "geomq_log_holes", "geomq_log_lacking_offsets", "geomq_log_last_offset",
-	"geomq_log_open", "geomq_log_sealed_offset", "geomq_loss_accepted_timestamp_seconds", "geomq_region_nodes", "geomq_region_state", "geomq_scrub_blocks_total",
+	"geomq_log_open", "geomq_log_sealed_offset", "geomq_log_subjects", "geomq_loss_accepted_timestamp_seconds", "geomq_region_nodes", "geomq_region_state", "geomq_scrub_blocks_total",
 	"geomq_scrub_failures_total", "geomq_scrub_repaired_total", "geomq_troubles",
 }
 

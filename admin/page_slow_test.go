@@ -115,6 +115,19 @@ func TestSlowDashboardInBrowser(t *testing.T) {
 	}
 }
 
+func TestSlowDashboardShowsRecoveryProgress(t *testing.T) {
+	b, ap, percent := browse(t), copying("ap-south", 0.6), 42
+	ap.status.Logs[0].State = LogOpening
+	ap.status.Logs[0].Opening = &Opening{State: "pulling", Text: "ORDERS@ap-south is closed.", Percent: &percent, RemainingSeconds: ptr(720.0)}
+	url := threeRegions(t, map[geo.Region]Backend{"eu-west": copying("eu-west", 0.4), "ap-south": ap}).URL()
+	for language, want := range map[string]string{"en": "Recovery: 42 % fetched, about 12 min remaining.", "zh": "已取回 42%，预计还需 12"} {
+		b.open(url, 1240, language, "light")
+		b.until("document.querySelector('main').innerText.includes(`" + want + "`)")
+		b.js("document.getElementById('tab-logs').click()")
+		b.until("document.getElementById('list').innerText.includes(`" + want + "`)")
+	}
+}
+
 // The test also covers browser login while unlisted users are still allowed.
 func TestSlowViewerSeesNoButtons(t *testing.T) {
 	b := browse(t)

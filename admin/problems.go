@@ -44,6 +44,7 @@ func findProblems(s Status) []Problem {
 	}
 	all = append(all, s.retired()...)
 	all = append(all, s.bucketProblems()...)
+	all = append(all, s.subjectProblems()...)
 	slices.SortStableFunc(all, func(a, b Problem) int {
 		switch {
 		case a.Grave == b.Grave:
@@ -132,7 +133,7 @@ func (s *Status) logProblems(l *Log) []Problem {
 			t.Text = l.closedText("is not ready", l.Problem)
 		}
 	case LogOpening:
-		t.Text = l.recoveryText(s.At)
+		t.Text, t.Opening = l.recoveryText(s.At), l.Opening
 	case LogFenced:
 		t.Text = l.closedText("is fenced", firstText(l.Fenced, l.Problem))
 	case LogMigrating:
@@ -177,6 +178,9 @@ func (l *Log) recoveryText(now time.Time) string {
 	text := fmt.Sprintf("%s Producers are refused in %s until then", o.Text, l.Region)
 	if o.Until.After(now) {
 		text += fmt.Sprintf(", for at most %s more", ago(o.Until.Sub(now)))
+	}
+	if progress := o.Progress(); progress != "" {
+		text += ": " + progress
 	}
 	return text
 }

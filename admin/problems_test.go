@@ -66,6 +66,9 @@ func TestProblemMessages(t *testing.T) {
 		"unfit":    {threeRegionStatus(at, halted("eu-west", "refused")), true, "the replica of ORDERS@us-east in eu-west stopped (refused); fix the cause, or rebuild the replica: geomq log repair ORDERS@us-east --region eu-west --dry-run"},
 		"opening": {threeRegionStatus(at, held("us-east", 9, opening), held("eu-west", 9)), true,
 			"ORDERS@us-east is closed: its tail may be lost. It waits for eu-west and ap-south. Producers are refused in us-east until then, for at most 18 s more"},
+		"fetching": {threeRegionStatus(at, held("us-east", 9, in(LogOpening), func(l *Log) {
+			l.Opening = &Opening{State: "pulling", Text: "ORDERS@us-east is closed.", Percent: new(int), RemainingSeconds: ptr(600.0)}
+		}), held("eu-west", 9)), true, "ORDERS@us-east is closed. Producers are refused in us-east until then: 0 % fetched, about 10 min remaining"},
 		"opening, just begun": {threeRegionStatus(at, held("us-east", 9, in(LogOpening)), held("eu-west", 9)), true, "ORDERS@us-east is not open yet in us-east, producers are refused"},
 		"only the control log is opening": {threeRegionStatus(at, held("us-east", 9), held("us-east", 9, opening, func(l *Log) { l.Log, l.Stream = "GEOMQ", "GEOMQ@us-east" })), true,
 			"ORDERS@us-east is closed: its tail may be lost. It waits for eu-west and ap-south."},

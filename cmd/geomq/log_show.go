@@ -101,6 +101,7 @@ func logState(s *detailView, st *admin.Status, l *admin.Log) {
 		if o.Through > 0 {
 			s.pair("recovered", "%s of %s from %s", term.Count(o.Pulled), term.Count(o.Through), o.From)
 		}
+		s.pair("progress", "%s", o.Progress())
 		if !o.Until.IsZero() {
 			s.pair("opens", "in %s at the latest", term.Duration(max(o.Until.Sub(st.At), 0)))
 		}
@@ -128,6 +129,9 @@ func logContents(s *detailView, st *admin.Status, l *admin.Log) {
 	}
 	s.pair("offsets", "%s to %s: %s entries, %s, the newest %s ago", term.Count(l.First), term.Count(l.Last),
 		term.Count(l.Entries), term.Bytes(l.Bytes), term.Since(l.LastTime, st.At))
+	if l.Subjects > 0 {
+		s.pair("subjects", "%s distinct, about %s of memory", term.Count(l.Subjects), term.Bytes(l.Subjects*geo.SubjectMemory))
+	}
 	if len(l.Copies) > 1 {
 		for _, c := range l.Copies {
 			s.pair("copy", "%s", copyText(&c))

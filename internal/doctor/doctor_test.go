@@ -137,3 +137,14 @@ func TestGuessAdminPort(t *testing.T) {
 		}
 	}
 }
+
+func TestManySubjectsInOwnRegionAreANotice(t *testing.T) {
+	chk := checker{Config: Config{Node: &configs.Config{Region: "us-east", Node: "us-east-1"}}, runs: true}
+	chk.deployment(admin.Status{Logs: []admin.Log{
+		{Log: "ORDERS", Origin: "us-east", Region: "us-east", State: admin.LogOpen, Subjects: 2_000_000},
+		{Log: "ORDERS", Origin: "us-east", Region: "eu-west", State: admin.LogOpen, Subjects: 2_000_000},
+	}})
+	if f := chk.found; len(f) != 1 || f[0].State != Notice || !strings.Contains(f[0].Text, "2.0 million distinct subjects in us-east") {
+		t.Errorf("%+v", f)
+	}
+}

@@ -37,6 +37,8 @@ type Origin struct {
 	deleting       sync.Mutex      // held during a delete operation
 	// seenClosed indicates that the log was seen closed since the start. Only Open uses it.
 	seenClosed bool
+	// progress measures the current pull. Only Open uses it.
+	progress pullProgress
 
 	mu     sync.Mutex     // guards sealer
 	sealer *mirror.Sealer // set while the log is open

@@ -1,6 +1,8 @@
 package recovery
 
 import (
+	"cmp"
+	"math"
 	"time"
 
 	"geomq/admin"
@@ -11,6 +13,8 @@ import (
 
 // show publishes the state of recovery for the admin API.
 func (rec *recovery) show(decision logrecovery.Decision) {
+	pull, _ := decision.(logrecovery.PullBack)
+	rec.origin.progress = pullProgress{first: pull.First, through: pull.Through}
 	rec.origin.Update(func(s *logs.State) {
 		shown := admin.Opening{Text: decision.String(), Since: time.Now()}
 		if s.Recovery != nil && s.Recovery.Text == shown.Text {
@@ -39,11 +43,46 @@ func (rec *recovery) show(decision logrecovery.Decision) {
 
 // showPulled publishes the progress of a pull.
 func (rec *recovery) showPulled(from geo.Region, applied geo.Offset) {
+	percent, remaining := rec.origin.progress.update(time.Now(), applied)
 	rec.origin.Update(func(s *logs.State) {
 		if s.Recovery != nil {
 			shown := *s.Recovery
-			shown.From, shown.Pulled = from, applied
+			shown.From, shown.Pulled = cmp.Or(from, shown.From), applied
+			shown.Percent, shown.RemainingSeconds = percent, remaining
 			s.Recovery = &shown
 		}
 	})
+}
+
+const (
+	// minRateSample is how long a pull is measured before its remaining time is estimated.
+	minRateSample = time.Second
+	// maxRemaining caps the estimate, so that it fits a time.Duration.
+	maxRemaining = 365 * 24 * time.Hour
+)
+
+// pullProgress estimates the progress of a pull of the offsets from first to through.
+type pullProgress struct {
+	first, through geo.Offset
+	// The rate is measured from the first entry that arrived, at base and began, so that it excludes the time to connect.
+	base  geo.Offset
+	began time.Time
+}
+
+// update returns the percentage fetched and the seconds remaining, or nil for a value that is unknown.
+func (p *pullProgress) update(now time.Time, applied geo.Offset) (percent *int, remaining *float64) {
+	if p.first == 0 || p.through < p.first {
+		return nil, nil
+	}
+	applied = min(max(applied, p.first-1), p.through)
+	done := int(100 * float64(applied-(p.first-1)) / float64(p.through-(p.first-1)))
+	if p.began.IsZero() && applied >= p.first {
+		p.base, p.began = applied, now
+	}
+	elapsed := now.Sub(p.began)
+	if p.began.IsZero() || applied <= p.base || elapsed < minRateSample {
+		return &done, nil
+	}
+	seconds := math.Ceil(min(elapsed.Seconds()*float64(p.through-applied)/float64(applied-p.base), maxRemaining.Seconds()))
+	return &done, &seconds
 }

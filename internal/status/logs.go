@@ -120,6 +120,7 @@ func (c *Collector) measure(l *Log, log admin.Log, held broker.Held) admin.Log {
 	extent := held.Extent
 	log.First, log.Last, log.Entries, log.Bytes = extent.First, extent.Last, extent.Entries, extent.Bytes
 	log.LastTime, log.Epoch, log.Epochs = extent.LastTime, extent.Epochs.Latest().Number, extent.Epochs
+	log.Subjects = held.Subjects
 	log.Holes = extent.Range().Len() - min(extent.Entries, extent.Range().Len())
 	if log.State == admin.LogWaiting && l.State().DownBroker == "" {
 		if why := c.Placement.StallReason(held); why != "" {

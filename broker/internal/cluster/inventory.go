@@ -52,6 +52,8 @@ type Held struct {
 	ID     geo.CommitLog
 	Role   streams.Role
 	Extent geo.Extent
+	// Subjects is the number of distinct subjects among the stored entries.
+	Subjects uint64
 	// Leader is the server that leads the stream, or empty if there is none.
 	Leader string
 	// Copies lists the brokers' copies, the leader's first.
@@ -120,7 +122,8 @@ func (v *Inventory) heldBy(info *server.StreamInfo) (Held, bool) {
 	spread, _ := streams.SpreadOf(&info.Config) // an invalid value is rejected when the log is opened
 	return Held{ID: id, Role: role, Extent: streams.Extent(info), Leader: Leader(info, v.name), Copies: Copies(info, v.name), Spread: spread,
 		Topics: streams.TopicsOf(&info.Config), Retired: info.Config.Metadata[streams.RetiredKey], Taking: info.Config.Metadata[streams.MigrationFenceKey],
-		Fenced: role == streams.Origin && streams.IsFenced(&info.Config), lastSeen: time.Now(), group: groupOf(info)}, true
+		Fenced: role == streams.Origin && streams.IsFenced(&info.Config), lastSeen: time.Now(), group: groupOf(info),
+		Subjects: uint64(info.State.NumSubjects)}, true
 }
 
 // stateCache holds the last reported state of each log. The zero value is empty.
