@@ -48,6 +48,17 @@ type Scrub struct {
 	Repaired uint64 `json:"repaired"`
 	// Round is when the last full pass ended.
 	Round time.Time `json:"round,omitzero"`
+	// Scrubbed lists, in ascending order, the blocks that were found intact since the node started. It is nil for older
+	// nodes.
+	Scrubbed []ScrubbedBlocks `json:"scrubbed,omitzero"`
+}
+
+// ScrubbedBlocks is a range of blocks that were each last scrubbed between Since and Until.
+type ScrubbedBlocks struct {
+	First geo.Block `json:"first_block"`
+	Last  geo.Block `json:"last_block"`
+	Since time.Time `json:"since,omitzero"`
+	Until time.Time `json:"until,omitzero"`
 }
 
 // LedgerCount says how many entries of a log are in one region's ledger.

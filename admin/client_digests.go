@@ -52,6 +52,9 @@ func digestPath(q DigestQuery) string {
 	values := url.Values{"stream": {q.Stream}, "step": {strconv.FormatUint(q.Step, 10)}}
 	values.Set("first", strconv.FormatUint(uint64(q.Range.First), 10))
 	values.Set("last", strconv.FormatUint(uint64(q.Range.Last), 10))
+	if q.Quick {
+		values.Set("quick", "1")
+	}
 	return apiPath + "digests?" + values.Encode()
 }
 

@@ -37,7 +37,7 @@ func (s *Server) serveDigests(w http.ResponseWriter, r *http.Request) {
 
 // digestQuery parses the parameters. first and last default to the bounds of the local log.
 func (s *Server) digestQuery(values url.Values) (DigestQuery, error) {
-	q := DigestQuery{Stream: values.Get("stream"), Step: geo.BlockSize}
+	q := DigestQuery{Stream: values.Get("stream"), Step: geo.BlockSize, Quick: values.Get("quick") == "1"}
 	if q.Stream == "" {
 		return q, fmt.Errorf("%w: specify the stream, e.g. ?stream=ORDERS@us-east", ErrBadRequest)
 	}

@@ -13,7 +13,7 @@
 //	GET /api/v1/status?scope=local|all   full status and assessment
 //	GET /api/v1/regions, /logs, /links   parts of the status, same parameter
 //	GET /api/v1/desk, /lags              dashboard data, same parameter
-//	GET /api/v1/digests?stream=&first=&last=&step=1024|1
+//	GET /api/v1/digests?stream=&first=&last=&step=1024|1&quick=1
 //	GET /api/v1/entries/{stream}/{offset}
 //	GET /api/v1/ledger?region=&stream=&open=&after=&limit=
 //	GET /api/v1/ledger/entry?region=&id=

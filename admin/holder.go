@@ -30,11 +30,21 @@ func (h holder) Extent(ctx context.Context, log geo.CommitLog) (geo.Extent, erro
 
 // Digests implements verify.Holder. The node recomputes the digests.
 func (h holder) Digests(ctx context.Context, log geo.CommitLog, r geo.Range, step uint64, yield func(verify.Stretch) error) error {
+	return h.digests(ctx, log, DigestQuery{Range: r, Step: step}, yield)
+}
+
+// QuickDigests implements verify.QuickHolder.
+func (h holder) QuickDigests(ctx context.Context, log geo.CommitLog, r geo.Range, yield func(verify.Stretch) error) error {
+	return h.digests(ctx, log, DigestQuery{Range: r, Step: geo.BlockSize, Quick: true}, yield)
+}
+
+func (h holder) digests(ctx context.Context, log geo.CommitLog, q DigestQuery, yield func(verify.Stretch) error) error {
 	l, err := h.find(ctx, log) // an origin may store the log under another stream name
 	if err != nil {
 		return err
 	}
-	return h.client.Digests(ctx, DigestQuery{Stream: l.Stream, Range: r, Step: step}, yield)
+	q.Stream = l.Stream
+	return h.client.Digests(ctx, q, yield)
 }
 
 func (h holder) find(ctx context.Context, log geo.CommitLog) (Log, error) {

@@ -242,7 +242,7 @@ func (j journal) RecordOf(_ context.Context, key string) (broker.Record, bool, e
 }
 
 func (journal) Put(context.Context, string, []byte) (uint64, error) { return 0, errors.ErrUnsupported }
-func (journal) Delete(context.Context, uint64) error                { return errors.ErrUnsupported }
+func (journal) DeleteAll(context.Context, []uint64) error           { return errors.ErrUnsupported }
 
 // savedLog presents a backed-up log to mirror.BlockReader.
 type savedLog struct {

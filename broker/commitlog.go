@@ -111,19 +111,32 @@ func (l *CommitLog) SetEpochs(ctx context.Context, epochs geo.Epochs) error {
 // Trim removes the entries before first and the seals of their blocks. It returns ErrBeyondEnd if first is beyond the
 // end, because JetStream would skip future offsets.
 func (l *CommitLog) Trim(ctx context.Context, first geo.Offset) error {
-	have, err := l.Extent(ctx)
-	switch {
-	case err != nil:
-		return err
-	case first > have.Last+1:
-		return fmt.Errorf("trim %s to %d: %w: it ends at %d", l.id, first, ErrBeyondEnd, have.Last)
-	case first <= have.First:
-		return l.TrimSeals(ctx, first)
-	}
-	l.broker.blocks.TrimFront(l.id, first)
-	request := server.JSApiStreamPurgeRequest{Sequence: uint64(first)}
-	if err := l.broker.api.Call(ctx, "STREAM.PURGE."+l.id.Stream(), request, nil); err != nil {
-		return fmt.Errorf("trim %s to %d: %w", l.id, first, err)
+	return l.TrimInSteps(ctx, first, func(geo.Offset) {})
+}
+
+// trimBytes is roughly how much one request removes. The server reads what it removes, and must reply in time.
+const trimBytes = 64 << 20
+
+// TrimInSteps is like Trim, and calls progress with the log's first offset after each step.
+func (l *CommitLog) TrimInSteps(ctx context.Context, first geo.Offset, progress func(geo.Offset)) error {
+	for reached := geo.Offset(0); reached < first; progress(reached) {
+		have, err := l.Extent(ctx)
+		if err != nil {
+			return err
+		}
+		if first > have.Last+1 {
+			return fmt.Errorf("trim %s to %d: %w: it ends at %d", l.id, first, ErrBeyondEnd, have.Last)
+		}
+		if first <= have.First {
+			break
+		}
+		step := trimBytes/(have.Bytes/max(have.Entries, 1)+1) + 1
+		reached = min(first, max(reached, have.First)+geo.Offset(step))
+		l.broker.blocks.TrimFront(l.id, reached)
+		request := server.JSApiStreamPurgeRequest{Sequence: uint64(reached)}
+		if err := l.broker.api.Call(ctx, "STREAM.PURGE."+l.id.Stream(), request, nil); err != nil {
+			return fmt.Errorf("trim %s to %d: %w", l.id, first, err)
+		}
 	}
 	return l.TrimSeals(ctx, first)
 }

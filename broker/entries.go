@@ -48,9 +48,12 @@ func (l *CommitLog) OriginTime(ctx context.Context, offset geo.Offset) (time.Tim
 	return l.reading.OriginTime(ctx, offset)
 }
 
+// Leads reports whether this broker's copy of the log is authoritative.
+func (l *CommitLog) Leads() bool { return l.broker.api.Leads(l.id.Stream()) }
+
 // Written returns a channel that is closed when this broker stores the log's next entry, or nil if it is not the leader.
 func (l *CommitLog) Written() <-chan struct{} {
-	if !l.broker.api.Leads(l.id.Stream()) {
+	if !l.Leads() {
 		return nil
 	}
 	if local, ok := l.broker.api.LocalCopy(l.id.Stream()); ok {

@@ -7,7 +7,7 @@ import (
 
 // Deletion records that the origin intentionally removes entries from one block. It is written before the removal, so
 // that the gap can always be explained. The deletions of a CommitLog are numbered consecutively from 1, identically in
-// every holder.
+// every holder. The oldest expire once retention has passed them.
 type Deletion struct {
 	Number uint64
 	Block  Block
@@ -19,6 +19,9 @@ type Deletion struct {
 	At int64
 	// Reason is the operator's explanation.
 	Reason string
+	// AfterExpired is set by a receiver, and is neither stored nor sent. It indicates that the receiver lacks the
+	// deletions before this one, and that they have expired at the holder.
+	AfterExpired bool
 }
 
 // When returns At as a time.Time.

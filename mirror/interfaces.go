@@ -42,7 +42,7 @@ type HeldLog interface {
 	// Seals returns the stored seals of blocks first to last, in ascending order.
 	Seals(ctx context.Context, first, last geo.Block) ([]geo.Seal, error)
 	// Deletions returns up to 256 records of entries that the origin deleted, with numbers above after, in ascending
-	// order.
+	// order. The numbers are consecutive, but start later if the first records have expired.
 	Deletions(ctx context.Context, after uint64) ([]geo.Deletion, error)
 }
 
@@ -86,7 +86,8 @@ type Replica interface {
 	Retire(ctx context.Context, r geo.Range, reason string) error
 	// DropSeals removes the seals of blocks that end after last.
 	DropSeals(ctx context.Context, last geo.Offset) error
-	// Delete removes the entries that d names, if present, and then records d. It is idempotent.
+	// Delete removes the entries that d names, if present, and then records d. It is idempotent. If d.AfterExpired is
+	// set, it also removes all entries up to the end of d's block.
 	Delete(ctx context.Context, d geo.Deletion) error
 	// Gaps returns the offsets that an operator has accepted as lost for this replica.
 	Gaps(ctx context.Context) (geo.Ranges, error)

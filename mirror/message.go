@@ -80,6 +80,8 @@ type Hello struct {
 	Deletions uint64 `json:"deletions,omitempty"`
 	// DeletionSum is a digest of that deletion. It lets the holder detect that its own deletion of that number differs.
 	DeletionSum *entry.Digest `json:"deletion_sum,omitempty"`
+	// SkipsExpired indicates that the sink supports Welcome.FirstDeletion. Other sinks are sent placeholders.
+	SkipsExpired bool `json:"skips_expired,omitempty"`
 	// Gaps are the first maxGaps ranges at or after From that an operator has accepted as lost for the replica.
 	Gaps geo.Ranges `json:"gaps,omitempty"`
 	// Codecs lists the codecs that the sink can decompress, in order of preference.
@@ -99,6 +101,9 @@ type Welcome struct {
 	Codec string     `json:"codec"`
 	// Epochs is the holder's epoch table.
 	Epochs geo.Epochs `json:"epochs"`
+	// FirstDeletion is the number of the first deletion that will be sent. Those between Hello.Deletions and it have
+	// expired. It is 0 from older holders, whose records never expire.
+	FirstDeletion uint64 `json:"first_deletion,omitempty"`
 }
 
 // Head describes the extent of a log at a holder.

@@ -46,15 +46,15 @@ func (x *deletionIndex) fillKnown(ctx context.Context, d *BlockDigests, missing 
 			}
 		}
 	}
-	var left geo.Ranges
+	var left []geo.Offset
 	for _, r := range missing {
 		for o := r.First; o <= r.Last; o++ {
 			if _, ok := d.At(o); !ok {
-				left = left.Add(geo.Range{First: o, Last: o})
+				left = append(left, o)
 			}
 		}
 	}
-	return left, nil
+	return geo.RangesOf(left), nil
 }
 
 // refresh indexes the deletions recorded since the last call.

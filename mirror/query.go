@@ -25,6 +25,8 @@ type Query struct {
 	To geo.Region `json:"to"`
 	// After, if set, requests the deletions with a higher number.
 	After *uint64 `json:"after,omitempty"`
+	// SkipsExpired omits expired deletions from the reply, which otherwise has placeholders for them.
+	SkipsExpired bool `json:"skips_expired,omitempty"`
 	// Lacking requests the offsets that are missing at the holder.
 	Lacking bool `json:"lacking,omitempty"`
 	// Beyond, if set, delays the reply until the log's last offset exceeds it or longPollTimeout has passed. Older
@@ -123,15 +125,32 @@ func (s *Sources) holderState(ctx context.Context, query []byte) (HolderState, e
 			return HolderState{}, err
 		}
 	}
-	remaining := maxDeletedBytes
-	err = eachDeletion(ctx, log, 0, func(d *geo.Deletion) {
-		state.Deletions = d.Number
-		if a.After != nil && d.Number > *a.After && remaining > 0 {
-			note := Encode(nil, &DeletionNote{Deletion: *d})
-			state.Deleted, remaining = append(state.Deleted, note), remaining-len(note)
+	if a.After != nil {
+		if state.Deleted, err = encodedDeletions(ctx, log, *a.After, a.SkipsExpired); err != nil {
+			return HolderState{}, err
 		}
-	})
+	}
+	state.Deletions, err = lastDeletion(ctx, log)
 	return state, err
+}
+
+// encodedDeletions returns as many of the deletions above number after as fit in a reply.
+func encodedDeletions(ctx context.Context, log HeldLog, after uint64, skipExpired bool) (notes [][]byte, err error) {
+	page, err := log.Deletions(ctx, after)
+	if err != nil {
+		return nil, fmt.Errorf("read the deletions after number %d: %w", after, err)
+	}
+	for remaining := maxDeletedBytes; remaining > 0 && len(page) > 0; {
+		d := page[0]
+		if d.Number > after+1 && !skipExpired {
+			d = Placeholder(d, after+1)
+		} else {
+			page = page[1:]
+		}
+		note := Encode(nil, &DeletionNote{Deletion: d})
+		notes, remaining, after = append(notes, note), remaining-len(note), d.Number
+	}
+	return notes, nil
 }
 
 const (
@@ -235,7 +254,7 @@ func QueryBeyond(ctx context.Context, a Querier, to geo.Region, log geo.CommitLo
 // after. It returns the first batch and the number of the last deletion that the holder knows; if that is higher, the
 // caller queries again. Errors are as for QueryHolder, except that a Problem is an error too.
 func QueryDeletions(ctx context.Context, a Querier, to geo.Region, log geo.CommitLog, self geo.Region, after uint64) ([]geo.Deletion, uint64, error) {
-	state, _, err := queryHolder(ctx, a, to, log, Query{Log: log.Stream(), To: self, After: &after})
+	state, _, err := queryHolder(ctx, a, to, log, Query{Log: log.Stream(), To: self, After: &after, SkipsExpired: true})
 	if err == nil && state.Problem != "" {
 		err = fmt.Errorf("%s cannot list the deletions of %s: %s", to, log, state.Problem)
 	}
@@ -252,6 +271,7 @@ func QueryDeletions(ctx context.Context, a Querier, to geo.Region, log geo.Commi
 		if err != nil {
 			return nil, 0, fmt.Errorf("the deletions of %s in %s: %w", log, to, err)
 		}
+		d.Deletion.AfterExpired = d.Deletion.Number > after+1
 		deleted, after = append(deleted, d.Deletion), d.Deletion.Number
 	}
 	return deleted, state.Deletions, nil

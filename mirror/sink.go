@@ -55,10 +55,12 @@ type Sink struct {
 	known     holes
 	deletions uint64 // number of the last deletion emitted
 	recorded  uint64 // number of the last deletion known to be in the replica
-	waiting   []pendingBytes
-	received  uint64 // total uncompressed bytes received
-	freed     uint64 // the part that has been applied
-	granted   uint64 // last grant sent to the source
+	// firstDeletion is Welcome.FirstDeletion.
+	firstDeletion uint64
+	waiting       []pendingBytes
+	received      uint64 // total uncompressed bytes received
+	freed         uint64 // the part that has been applied
+	granted       uint64 // last grant sent to the source
 
 	head    Head
 	headAt  time.Duration

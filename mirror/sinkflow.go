@@ -56,13 +56,13 @@ func (s *Sink) deletion(m *DeletionNote) []Action {
 	switch {
 	case m.Number != s.nextFrame:
 		return s.misnumbered(m, m.Number)
-	case m.Deletion.Number != s.deletions+1:
-		return s.end(CauseNumber, fmt.Sprintf("received deletion %d of the log, expected %d", m.Deletion.Number, s.deletions+1))
+	case m.Deletion.Number != max(s.deletions+1, s.firstDeletion):
+		return s.end(CauseNumber, fmt.Sprintf("received deletion %d of the log, expected %d", m.Deletion.Number, max(s.deletions+1, s.firstDeletion)))
 	case !s.hasCredit(size):
 		return s.creditExceeded(m, m.Number, size)
 	}
 	s.nextFrame++
-	s.deletions++
+	m.Deletion.AfterExpired, s.deletions = m.Deletion.Number > s.deletions+1, m.Deletion.Number
 	s.known.add(&m.Deletion)
 	s.addPending(pendingBytes{deletion: m.Deletion.Number, raw: size})
 	return []Action{Delete{m.Deletion}}

@@ -13,7 +13,7 @@ func (s *Sink) start(initial ReplicaState) []Action {
 		Session: s.cfg.Session, MinVersion: MinVersion, MaxVersion: MaxVersion,
 		Log: s.cfg.Log.Stream(), To: s.cfg.To, Credit: s.first, Frame: s.size,
 		Codecs: offered(s.cfg.Codecs), Heartbeat: s.cfg.Heartbeat, Unsealed: initial.Unsealed, MaxEntry: s.cfg.MaxEntry,
-		Deletions: initial.Deletions, DeletionSum: initial.DeletionSum,
+		Deletions: initial.Deletions, DeletionSum: initial.DeletionSum, SkipsExpired: true,
 	}
 	if initial.Exists {
 		hello.From, hello.Last, hello.Epochs = initial.Last+1, initial.Digest, initial.Epochs
@@ -34,6 +34,7 @@ func (s *Sink) welcome(m *Welcome) []Action {
 	s.state = sinkStreaming
 	s.from, s.handed, s.applied = m.From, m.From-1, m.From-1
 	s.deletions, s.recorded = s.initial.Deletions, s.initial.Deletions
+	s.firstDeletion = m.FirstDeletion
 	s.granted, s.noted = s.first, s.initial.Unsealed
 	if !s.initial.Exists {
 		s.noted, s.trimmed = geo.BlockOf(m.From), m.From

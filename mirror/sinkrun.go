@@ -32,6 +32,8 @@ type sinkSession struct {
 	in       chan received
 	failures chan Failed
 	applied  applied
+	// expires indicates that the origin expires deletion records. An older one could not recover from a replica that does.
+	expires  atomic.Bool
 	recorded atomic.Uint64 // number of the last deletion in the replica
 	advanced chan struct{}
 	work     *queue[Action] // each an Apply, Leave or Delete
@@ -166,6 +168,7 @@ func (s *sinkSession) do(ctx context.Context, action Action) *Failed {
 		case <-s.trims: // superseded by the newer one
 		default:
 		}
+		s.expires.Store(s.machine.firstDeletion > 0)
 		s.trims <- a.First
 	case End:
 		s.end = &a
@@ -224,7 +227,11 @@ func (s *sinkSession) trimAll(ctx context.Context) {
 	for {
 		select {
 		case first := <-s.trims:
-			if err := s.replica.Trim(ctx, first); err != nil && ctx.Err() == nil {
+			err := s.replica.Trim(ctx, first)
+			if records, ok := innermost(s.replica).(DeletionExpirer); ok && err == nil && s.expires.Load() {
+				err = records.ExpireDeletions(ctx, first)
+			}
+			if err != nil && ctx.Err() == nil {
 				s.log.Warn("could not trim the replica to its origin's first offset; it retains more than necessary", "first", first, "error", err)
 			}
 		case <-ctx.Done():
@@ -259,7 +266,7 @@ func (s *sinkSession) publish() {
 	}
 	l.status.HeadAt = s.headAt
 	l.status.Head, l.status.Fresh, l.status.Used, l.status.Unpaid = head, fresh, s.machine.InFlight(), s.machine.Unpaid()
-	l.status.Skipped, l.status.Applied = s.machine.Skipped(), s.applied.end()
+	l.status.Skipped, l.status.Applied, l.status.Deletions = s.machine.Skipped(), s.applied.end(), s.recorded.Load()
 	s.lag.update(head.Last, l.status.Applied, time.Now())
 	l.status.Credit, l.status.Window = s.machine.cfg.Credit+s.borrowed, s.machine.window()
 	l.meter.sample(time.Now(), l.status.Unpaid > 0, 2*l.status.Used > l.status.Window, &l.stats)

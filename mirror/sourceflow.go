@@ -39,11 +39,15 @@ func (s *Source) addDeletions(deletions []geo.Deletion) {
 			continue // already found by an overlapping Look
 		}
 		s.known.add(&deletions[i])
-		s.lastDeletion = deletions[i].Number
 		if s.version > 1 {
+			// If records expire during the session, a sink that skips them reconnects for a new Welcome.
+			for n := s.lastDeletion + 1; n < deletions[i].Number && !s.hello.SkipsExpired; n++ {
+				s.unsentDeletions = append(s.unsentDeletions, Placeholder(deletions[i], n))
+			}
 			s.unsentDeletions = append(s.unsentDeletions, deletions[i])
 			s.more = len(deletions) >= deletionPageSize
 		}
+		s.lastDeletion = deletions[i].Number
 	}
 }
 

@@ -35,6 +35,12 @@ func (s *Source) open(hello *Hello, held Held) []Action {
 		Session: hello.Session, Version: s.version, Holder: held.Region, From: from,
 		Head: HeadOf(held.Extent), Codec: codec.String(), Epochs: held.Extent.Epochs,
 	}
+	if hello.SkipsExpired {
+		welcome.FirstDeletion = hello.Deletions + 1
+		if len(held.Deletions) > 0 {
+			welcome.FirstDeletion = held.Deletions[0].Number
+		}
+	}
 	actions := []Action{Send{welcome}, Read{From: from, Codec: codec, Frame: min(max(hello.Frame, minFrame), maxFrame)}}
 	s.addDeletions(held.Deletions)
 	return s.announce(s.flush(actions))

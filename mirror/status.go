@@ -42,6 +42,8 @@ type LinkStatus struct {
 	Codec   Codec
 	// Applied is the replica's end; 0 until it is known.
 	Applied geo.Offset
+	// Deletions is the number of the replica's last deletion; 0 until it is known.
+	Deletions uint64
 	// AppliedTime is the origin time of the newest entry that this link has applied, in Unix nanoseconds; 0 until there
 	// is one.
 	AppliedTime int64

@@ -198,3 +198,8 @@ func LinkPasswordOf(key configs.GossipKey) string {
 
 // Definition returns the group of that name, or nil.
 func (n *Node) Definition(name string) *group.Definition { return n.positions.Definition(name) }
+
+// Deletions returns the deletion records of a log that have not expired.
+func (n *Node) Deletions(ctx context.Context, id geo.CommitLog) ([]geo.Deletion, error) {
+	return n.store.Records.Deletions.All(ctx, id)
+}

@@ -14,6 +14,8 @@ import (
 type heldLog struct {
 	log     geo.CommitLog
 	holders []verify.Holder
+	// copies are the states that the regions report.
+	copies []admin.Log
 	// nodes are the admin clients of the reachable regions.
 	nodes map[geo.Region]*admin.Client
 }
@@ -23,6 +25,7 @@ type heldLog struct {
 func heldLogs(st *admin.Status, as credentials) ([]heldLog, error) {
 	var op []geo.CommitLog
 	regions := map[geo.CommitLog][]geo.Region{}
+	copies := map[geo.CommitLog][]admin.Log{}
 	retired := slices.DeleteFunc(slices.Clone(st.Retired), func(l admin.Log) bool { return l.View() || l.Entries == 0 })
 	for _, l := range sortedLogs(append(retired, st.Logs...)) {
 		c := commitLogOf(l)
@@ -33,6 +36,7 @@ func heldLogs(st *admin.Status, as credentials) ([]heldLog, error) {
 			op = append(op, c)
 		}
 		regions[c] = append(append(regions[c], l.Region), l.Regions...)
+		copies[c] = append(copies[c], l)
 	}
 	nodes, err := adminNodes(st, as)
 	if err != nil {
@@ -40,7 +44,7 @@ func heldLogs(st *admin.Status, as credentials) ([]heldLog, error) {
 	}
 	var held []heldLog
 	for _, c := range op {
-		h := heldLog{log: c, nodes: nodes}
+		h := heldLog{log: c, copies: copies[c], nodes: nodes}
 		for _, region := range sortedRegions(regions[c], c.Origin) {
 			h.holders = append(h.holders, h.holder(st, region))
 		}

@@ -186,7 +186,9 @@ func (a *app) traceIn(ctx context.Context, d *deployment, copies []admin.Log, q 
 	var failed []string
 	for i := range copies {
 		q.Stream = copies[i].Stream
-		entries, scanned, err := traceCopy(ctx, d, copies[i].Region, q)
+		progress := newScanProgress(a, q.Stream, "offsets searched")
+		entries, scanned, err := traceCopy(ctx, d, copies[i].Region, q, progress.show)
+		progress.clear()
 		if err == nil {
 			found.Read += scanned
 			for _, e := range entries {
@@ -207,7 +209,7 @@ func (a *app) traceIn(ctx context.Context, d *deployment, copies []admin.Log, q 
 	return nil
 }
 
-func traceCopy(ctx context.Context, d *deployment, region geo.Region, q admin.TraceQuery) (entries []admin.TracedEntry, scanned uint64, err error) {
+func traceCopy(ctx context.Context, d *deployment, region geo.Region, q admin.TraceQuery, progress func(done, total uint64)) (entries []admin.TracedEntry, scanned uint64, err error) {
 	for {
 		page, err := queryAny(ctx, d, func(n *admin.Client) (admin.TracePage, error) { return n.Trace(ctx, region, q) })
 		if err != nil {
@@ -217,6 +219,7 @@ func traceCopy(ctx context.Context, d *deployment, region geo.Region, q admin.Tr
 		if page.Rest == nil {
 			return entries, scanned, nil
 		}
+		progress(scanned, scanned+page.Rest.Len())
 		q.Range, q.Since, q.Until = *page.Rest, time.Time{}, time.Time{}
 	}
 }

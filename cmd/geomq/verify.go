@@ -20,7 +20,7 @@ var errNoSuchLog = errors.New("no such log")
 
 func newVerify(a *app) *cobra.Command {
 	var w connectionFlags
-	var asJSON bool
+	var asJSON, quick bool
 	cmd := &cobra.Command{
 		Use:   "verify [LOG]",
 		Short: "Verify that all copies of a log have the same messages at the same offsets",
@@ -30,18 +30,23 @@ seals. If they differ, it finds the first differing offset and shows each
 region's version of that message. LOG is a log name (ORDERS, for all origins) or
 one CommitLog (ORDERS@us-east). Without it, all logs are verified.
 
+With --quick it compares the stored seals, and reads only the messages that are
+not sealed yet or known to be damaged. That does not detect a message that
+changed on disk since its block was last scrubbed, so it also shows when that was.
+
 The exit code is 0 if all copies are equal, and 1 if they differ or one could
 not be read completely.`,
 		Example: `  geomq verify
-  geomq verify ORDERS
+  geomq verify ORDERS --quick
   geomq verify ORDERS@us-east --json`,
 		Args: arguments("[LOG]"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.runVerify(cmd.Context(), w, args, asJSON)
+			return a.runVerify(cmd.Context(), w, args, asJSON, quick)
 		},
 	}
 	w.flags(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object with the report of every log")
+	cmd.Flags().BoolVar(&quick, "quick", false, "compare stored seals instead of reading sealed messages")
 	a.completeFirst(cmd, &w, logNames)
 	return cmd
 }
@@ -51,6 +56,8 @@ type logVerification struct {
 	verify.Report
 	// Sides holds each version of the first differing entry.
 	Sides []sideEntry `json:"first_difference,omitempty"`
+	// Scrubbed says when the sealed blocks of each copy were last scrubbed. Only --quick sets it.
+	Scrubbed []scrubbedRange `json:"scrubbed,omitempty"`
 }
 
 // verification is the JSON document of `geomq verify`.
@@ -59,7 +66,7 @@ type verification struct {
 	Logs  []logVerification `json:"logs"`
 }
 
-func (a *app) runVerify(ctx context.Context, w connectionFlags, args []string, asJSON bool) error {
+func (a *app) runVerify(ctx context.Context, w connectionFlags, args []string, asJSON, quick bool) error {
 	d, err := a.find(ctx, w)
 	if err != nil {
 		return err
@@ -74,7 +81,7 @@ func (a *app) runVerify(ctx context.Context, w connectionFlags, args []string, a
 	}
 	document := verification{Clean: true}
 	for _, h := range held {
-		v, err := a.verifyOne(ctx, h)
+		v, err := a.verifyOne(ctx, h, quick)
 		if err != nil {
 			return fmt.Errorf("verify %s: %w", h.log, err)
 		}
@@ -98,14 +105,20 @@ func (a *app) runVerify(ctx context.Context, w connectionFlags, args []string, a
 	return nil
 }
 
-func (a *app) verifyOne(ctx context.Context, h heldLog) (logVerification, error) {
-	progress := newVerifyProgress(a, h.log)
-	report, err := verify.Verify(ctx, h.log, h.holders, progress.show)
+func (a *app) verifyOne(ctx context.Context, h heldLog, quick bool) (v logVerification, err error) {
+	progress := newScanProgress(a, h.log.String(), "offsets compared")
+	if quick {
+		v.Report, err = verify.Quick(ctx, h.log, h.holders, h.damaged(), progress.show)
+		v.Scrubbed = h.scrubbed(&v.Report)
+	} else {
+		v.Report, err = verify.Verify(ctx, h.log, h.holders, progress.show)
+	}
 	progress.clear()
 	if err != nil {
 		return logVerification{}, err
 	}
-	return logVerification{Report: report, Sides: h.sidesOf(ctx, &report)}, nil
+	v.Sides = h.sidesOf(ctx, &v.Report)
+	return v, nil
 }
 
 // chooseLogs returns the logs that args select.
@@ -138,35 +151,35 @@ func chooseLogs(st *admin.Status, args []string, as credentials) ([]heldLog, err
 	return nil, fmt.Errorf("%w: %q; there are %s", errNoSuchLog, args[0], strings.Join(logNames(st), ", "))
 }
 
-// verifyProgress shows the progress of a long verification.
-type verifyProgress struct {
+// scanProgress shows how much of a log a long command has read.
+type scanProgress struct {
 	a         *app
-	log       geo.CommitLog
+	log, unit string
 	live      *term.Live
 	lastShown time.Time
 }
 
-func newVerifyProgress(a *app, log geo.CommitLog) *verifyProgress {
-	p := &verifyProgress{a: a, log: log, lastShown: a.now()}
+func newScanProgress(a *app, log, unit string) *scanProgress {
+	p := &scanProgress{a: a, log: log, unit: unit, lastShown: a.now()}
 	if a.err.Terminal {
 		p.live = term.NewLive(a.err)
 	}
 	return p
 }
 
-const verifyRedrawInterval = 100 * time.Millisecond
+const scanRedrawInterval = 100 * time.Millisecond
 
-func (p *verifyProgress) show(done, total uint64) {
+func (p *scanProgress) show(done, total uint64) {
 	every := plainProgressInterval
 	if p.live != nil {
-		every = verifyRedrawInterval
+		every = scanRedrawInterval
 	}
 	now := p.a.now()
 	if now.Sub(p.lastShown) < every {
 		return
 	}
 	p.lastShown = now
-	text := fmt.Sprintf("%s: %s of %s offsets compared", p.log, term.Count(done), term.Count(total))
+	text := fmt.Sprintf("%s: %s of %s %s", p.log, term.Count(done), term.Count(total), p.unit)
 	if p.live != nil {
 		p.live.Show(text)
 		return
@@ -174,7 +187,7 @@ func (p *verifyProgress) show(done, total uint64) {
 	p.a.notice("%s", text)
 }
 
-func (p *verifyProgress) clear() {
+func (p *scanProgress) clear() {
 	if p.live != nil {
 		p.live.Clear()
 	}

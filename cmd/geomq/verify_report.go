@@ -24,6 +24,9 @@ func verifiedLines(out term.Output, log geo.CommitLog, v logVerification) []stri
 			lines = append(lines, term.Clean(fmt.Sprintf("  %s does not hold %s: %s", l.Region, l.Range, l.Reason)))
 		}
 	}
+	for _, s := range v.Scrubbed {
+		lines = append(lines, "  "+term.Clean(s.String()))
+	}
 	for _, d := range v.Differences {
 		lines = append(lines, "  "+term.Clean(d.String()))
 	}
@@ -53,6 +56,9 @@ func outcomeLine(out term.Output, log geo.CommitLog, r *verify.Report) string {
 		return name + "  " + out.Paint(term.Warn, "INCOMPLETE") + ": " + comparedText(r)
 	case r.Offsets == 0:
 		return name + "  " + out.Paint(term.Good, "empty") + " in " + holders
+	}
+	if r.Quick {
+		holders += " by their stored seals"
 	}
 	return fmt.Sprintf("%s  %s in %s (%s, %s)", name, out.Paint(term.Good, "equal")+upTo(r), holders,
 		entries(r.Entries), plural(int(r.Seals), "seal"))

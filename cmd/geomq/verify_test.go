@@ -4,8 +4,10 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	"geomq/admin"
+	"geomq/geo"
 	"geomq/geo/states"
 )
 
@@ -127,5 +129,31 @@ func TestUnconfiguredLogCanStillBeManaged(t *testing.T) {
 			t.Errorf("%s: exit code %d, %s\n%s", line, r.code, r.err, r.out)
 		}
 		contains(t, r.out, says)
+	}
+}
+
+func TestVerifyQuickShowsScrubTimes(t *testing.T) {
+	d := newDeployment(t, 3_500)
+	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+	scrubs := map[geo.Region]*admin.Scrub{
+		"us-east": {Scrubbed: []admin.ScrubbedBlocks{{First: 1, Last: 1, Since: at, Until: at}}},
+		"eu-west": {}, // an older release
+	}
+	for _, r := range d.regions {
+		r.change = func(st *admin.Status) {
+			for i := range st.Logs {
+				st.Logs[i].Scrub = scrubs[st.Logs[i].Region]
+			}
+		}
+	}
+	contains(t, runAgainst(t, d, "verify", "--quick").out, "equal up to offset 3,500 in 3 regions by their stored seals",
+		"us-east, block 0: never scrubbed", "us-east, block 1: last scrubbed at 2026-01-02T03:04:05Z", "us-east, block 2: never scrubbed",
+		"eu-west, blocks 0 to 2: the node runs an older release", "ap-south, blocks 0 to 2: scrubber off")
+	var document verification
+	if err := json.Unmarshal([]byte(runAgainst(t, d, "verify", "--quick", "--json").out), &document); err != nil {
+		t.Fatal(err)
+	}
+	if log := document.Logs[0]; !log.Quick || len(log.Scrubbed) != 5 || log.Scrubbed[1].State != scrubDone || !log.Scrubbed[1].Until.Equal(at) {
+		t.Errorf("the report is %+v", log)
 	}
 }

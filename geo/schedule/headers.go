@@ -25,6 +25,9 @@ func PendingSubject(log geo.LogName, subject string) string {
 	return stored + string(log) + message + subject
 }
 
+// PendingTopic returns the stored subjects of the pending messages, of any log, whose subjects match topic.
+func PendingTopic(topic geo.Topic) geo.Topic { return stored + "*" + message + topic }
+
 // Records returns the subject of a log's records.
 func Records(log geo.LogName) string { return stored + string(log) + record }
 

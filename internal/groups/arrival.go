@@ -139,6 +139,9 @@ type arrivingLog struct {
 	log *groupLog
 }
 
+// Unwrap gives the link access to the replica's optional interfaces.
+func (l arrivingLog) Unwrap() mirror.HeldLog { return l.Replica }
+
 // Append implements mirror.Replica.
 func (l arrivingLog) Append(ctx context.Context, last geo.Offset, applied func(geo.Offset)) (mirror.Appender, error) {
 	a, err := l.Replica.Append(ctx, last, applied)

@@ -10,7 +10,6 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/geo/entry"
 	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
 )
@@ -83,7 +82,7 @@ func (svc *Service) Erase(ctx context.Context, s lifecycle.Steps, log *logs.Log,
 // deletion selects entries to erase.
 type deletion struct {
 	ranges     geo.Ranges
-	match      func(*entry.Entry) bool // nil matches all
+	topic      geo.Topic // empty matches all
 	reason     string
 	acceptLoss string
 	internal   bool // a feature deletes its own entries, so features are not consulted
@@ -104,8 +103,8 @@ func (svc *Service) erase(ctx context.Context, s lifecycle.Steps, log *logs.Log,
 			return admin.Outcome{}, err
 		}
 	}
-	planned, count, err := plannedDeletions(ctx, held, d.ranges, d.match)
-	if err == nil && d.match == nil {
+	planned, count, err := plannedDeletions(ctx, s, held, d)
+	if err == nil && d.topic == "" {
 		err = checkReadable(ctx, log, held, d.ranges, planned)
 	}
 	if err == nil && !d.internal {
@@ -126,20 +125,21 @@ func (svc *Service) erase(ctx context.Context, s lifecycle.Steps, log *logs.Log,
 	}
 	return outcome, s.Do(ctx, "remove the entries", count, "", func(ctx context.Context, done func(uint64)) error {
 		// Replicas delete the entries even if the caller disconnects.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), eraseTimeout)
-		defer cancel()
-		return svc.removeDeleted(ctx, log, held, planned, d.reason, done)
+		return svc.removeDeleted(context.WithoutCancel(ctx), log, held, planned, d.reason, done)
 	})
 }
 
-// eraseTimeout limits the removal of entries whose deletion is recorded. The next operation, or the log's recovery,
-// removes the rest.
+// eraseTimeout limits the removal of one block's entries. If it passes, the next operation or the log's recovery removes
+// the rest.
 const eraseTimeout = 10 * time.Minute
 
 func (svc *Service) removeDeleted(ctx context.Context, log *logs.Log, held logs.Stored, planned []geo.Deletion, reason string, done func(uint64)) error {
 	removed := uint64(0)
 	for _, p := range planned {
-		if err := held.DeleteEntries(ctx, p.Offsets); err != nil {
+		ctx, cancel := context.WithTimeout(ctx, eraseTimeout)
+		err := held.DeleteEntries(ctx, p.Offsets)
+		cancel()
+		if err != nil {
 			return err
 		}
 		removed += uint64(len(p.Offsets))
@@ -151,27 +151,4 @@ func (svc *Service) removeDeleted(ctx context.Context, log *logs.Log, held logs.
 		Text: fmt.Sprintf("%s of %s %s deleted%s", geo.Entries(removed), log.ID, geo.Are(removed), lifecycle.Because(reason)),
 	})
 	return nil
-}
-
-// plannedDeletions returns the deletions for the matching entries. Their numbers are not set.
-func plannedDeletions(ctx context.Context, held logs.Stored, ranges geo.Ranges, match func(*entry.Entry) bool) (planned []geo.Deletion, count uint64, err error) {
-	for _, r := range ranges {
-		err := logs.EachDigest(ctx, held, r, func(e *entry.Entry, digest entry.Digest) error {
-			if match != nil && !match(e) {
-				return nil
-			}
-			block := geo.BlockOf(e.Offset)
-			if len(planned) == 0 || planned[len(planned)-1].Block != block {
-				planned = append(planned, geo.Deletion{Block: block})
-			}
-			p := &planned[len(planned)-1]
-			p.Offsets, p.Digests = append(p.Offsets, e.Offset), append(p.Digests, digest)
-			count++
-			return nil
-		})
-		if err != nil {
-			return nil, 0, err
-		}
-	}
-	return planned, count, nil
 }

@@ -10,8 +10,6 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/geo/entry"
-	"geomq/geo/schedule"
 	"geomq/internal/lifecycle"
 	"geomq/internal/logs"
 )
@@ -145,13 +143,7 @@ func (svc *Service) purge(ctx context.Context, order admin.PurgeRequest, report 
 		if err != nil {
 			return admin.Outcome{}, fmt.Errorf("%w: %w", admin.ErrBadRequest, err)
 		}
-		match := func(e *entry.Entry) bool {
-			if subject, waits := schedule.Subject(string(e.Subject)); waits {
-				return topic.Matches(subject)
-			}
-			return topic.Matches(string(e.Subject))
-		}
-		return svc.erase(ctx, s, log, deletion{ranges: geo.Ranges{extent.Range()}, match: match, reason: order.Reason, acceptLoss: order.AcceptLoss})
+		return svc.erase(ctx, s, log, deletion{ranges: geo.Ranges{extent.Range()}, topic: topic, reason: order.Reason, acceptLoss: order.AcceptLoss})
 	}
 	present, err := held.Present(ctx, extent.Range())
 	if err != nil {
@@ -169,7 +161,7 @@ func (svc *Service) purge(ctx context.Context, order admin.PurgeRequest, report 
 	if err := svc.Features.Approve(ctx, s, op); err != nil {
 		return admin.Outcome{}, err
 	}
-	return svc.trim(ctx, s, log, order.Reason, gone, op.Offsets.Len())
+	return svc.trim(ctx, s, log, order.Reason, gone, op.Offsets)
 }
 
 // newest returns the first offset of the newest n entries, not counting holes.
@@ -185,9 +177,9 @@ func newest(present geo.Ranges, n uint64, extent geo.Extent) geo.Offset {
 	return first
 }
 
-// trim removes the range gone, which holds count entries, from the start of the log.
-func (svc *Service) trim(ctx context.Context, s lifecycle.Steps, log *logs.Log, reason string, gone geo.Range, count uint64) (admin.Outcome, error) {
-	first := gone.Last + 1
+// trim removes the range gone, which holds the entries present, from the start of the log.
+func (svc *Service) trim(ctx context.Context, s lifecycle.Steps, log *logs.Log, reason string, gone geo.Range, present geo.Ranges) (admin.Outcome, error) {
+	first, count := gone.Last+1, present.Len()
 	outcome := admin.Outcome{Entries: count}
 	outcome.Text = fmt.Sprintf("%s begins at offset %d; its replicas follow within a heartbeat", log.ID, first)
 	if s.Dry {
@@ -196,7 +188,7 @@ func (svc *Service) trim(ctx context.Context, s lifecycle.Steps, log *logs.Log, 
 	if gone.Len() == 0 {
 		outcome.Text = fmt.Sprintf("%s has no entries before offset %d", log.ID, first)
 	}
-	err := s.Do(ctx, "remove the oldest entries in every region", count, fmt.Sprintf("offsets %s", gone), func(ctx context.Context, _ func(uint64)) error {
+	err := s.Do(ctx, "remove the oldest entries in every region", count, fmt.Sprintf("offsets %s", gone), func(ctx context.Context, done func(uint64)) error {
 		if gone.Len() == 0 {
 			return nil
 		}
@@ -204,7 +196,11 @@ func (svc *Service) trim(ctx context.Context, s lifecycle.Steps, log *logs.Log, 
 			Kind: control.LogDeleted, Key: fmt.Sprintf("%s/before/%d", log.Key(control.LogDeleted), first), Log: log.ID.Stream(), Offset: gone.Last,
 			Text: fmt.Sprintf("entries before offset %d of %s are purged%s", first, log.ID, lifecycle.Because(reason)),
 		})
-		err := log.Stored().Trim(ctx, first)
+		// The purge is announced, so it completes even if the caller disconnects. Each step has its own timeout.
+		ctx = context.WithoutCancel(ctx)
+		err := log.Stored().TrimInSteps(ctx, first, func(reached geo.Offset) {
+			done(present.Intersect(geo.Range{First: gone.First, Last: reached - 1}).Len())
+		})
 		if err == nil {
 			svc.Node.Removed(ctx, log)
 		}

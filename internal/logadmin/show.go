@@ -33,25 +33,86 @@ func (svc *Service) Digests(ctx context.Context, q admin.DigestQuery, yield func
 	if err != nil {
 		return err
 	}
-	seals, err := sealsOf(ctx, log, q.Range)
-	if err != nil {
-		return err
-	}
 	deleted, err := deletedDigests(ctx, log, q.Range)
 	if err != nil {
 		return err
 	}
+	d := digester{log: log, query: q, deleted: deleted, yield: yield}
+	if q.Quick && q.Step == geo.BlockSize {
+		if d.present, err = log.Present(ctx, q.Range); err != nil {
+			return err
+		}
+		if d.lost, err = log.Unexplained(ctx); err != nil {
+			return err
+		}
+	}
+	for r := q.Range; r.Len() > 0; {
+		part := r.Intersect(geo.Range{First: r.First, Last: (geo.BlockOf(r.First) + sealPage - 1).Range().Last})
+		if err := d.digest(ctx, part); err != nil {
+			return err
+		}
+		r.First = part.Last + 1
+	}
+	return nil
+}
+
+// sealPage is the number of seals that are read at once. Reading all of a large log's first would exceed the caller's
+// timeout.
+const sealPage = 1024
+
+// digester answers one DigestQuery.
+type digester struct {
+	log     logs.Stored
+	query   admin.DigestQuery
+	deleted map[geo.Offset]entry.Digest
+	// present are the offsets that have an entry, and lost those that have none for no recorded reason. Both are empty
+	// unless the query is quick.
+	present, lost geo.Ranges
+	yield         func(verify.Stretch) error
+}
+
+// digest yields the stretches of r. A quick query reads only the blocks that are partial, unsealed, empty or have lost
+// entries.
+func (d *digester) digest(ctx context.Context, r geo.Range) error {
+	seals, err := sealsOf(ctx, d.log, r)
+	if err != nil {
+		return err
+	}
+	unread := r
+	for block := geo.BlockOf(r.First); len(d.present) > 0 && block <= geo.BlockOf(r.Last); block++ {
+		whole := block.Range()
+		seal, sealed := seals[block]
+		entries := d.present.Intersect(whole).Len()
+		if !sealed || entries == 0 || whole.Intersect(r) != whole || len(d.lost.Intersect(whole)) > 0 {
+			continue
+		}
+		if err := d.read(ctx, geo.Range{First: unread.First, Last: whole.First - 1}, seals); err != nil {
+			return err
+		}
+		if err := d.yield(verify.Stretch{Range: whole, Digest: seal, Entries: entries, Sealed: &seal}); err != nil {
+			return err
+		}
+		unread.First = whole.Last + 1
+	}
+	return d.read(ctx, unread, seals)
+}
+
+// read computes the stretches of r from its entries.
+func (d *digester) read(ctx context.Context, r geo.Range, seals map[geo.Block]entry.Digest) error {
+	if r.Len() == 0 {
+		return nil
+	}
 	return verify.Digest(verify.DigesterConfig{
-		Range: q.Range, Step: q.Step, Yield: yield,
+		Range: r, Step: d.query.Step, Yield: d.yield,
 		Deleted: func(o geo.Offset) (entry.Digest, bool) {
-			digest, ok := deleted[o]
+			digest, ok := d.deleted[o]
 			return digest, ok
 		},
 		Seal: func(block geo.Block) (entry.Digest, bool) {
 			digest, ok := seals[block]
 			return digest, ok
 		},
-	}, logs.Entries(ctx, log, q.Range))
+	}, logs.Entries(ctx, d.log, r))
 }
 
 // sealsOf reads the seals of the blocks in r: 16 bytes for each 1,024 entries.
@@ -75,6 +136,9 @@ func deletedDigests(ctx context.Context, log logs.Stored, r geo.Range) (map[geo.
 	}
 	digests := map[geo.Offset]entry.Digest{}
 	for _, deletion := range known {
+		if deletion.Block.Range().Intersect(r).Len() == 0 {
+			continue
+		}
 		for i, o := range deletion.Offsets {
 			if r.Contains(o) {
 				digests[o] = deletion.Digests[i]

@@ -32,10 +32,7 @@ func (j *DeletionJournal) Unverified(ctx context.Context, log geo.CommitLog) (bo
 
 // MarkVerified clears the marker that MarkUnverified set.
 func (j *DeletionJournal) MarkVerified(ctx context.Context, log geo.CommitLog) error {
-	record, ok, err := j.store.RecordOf(ctx, unverifiedKey(log))
-	if err == nil && ok {
-		err = j.store.Delete(ctx, record.Seq)
-	}
+	err := j.remove(ctx, unverifiedKey(log))
 	if err == nil {
 		j.mu.Lock()
 		defer j.mu.Unlock()

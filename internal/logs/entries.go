@@ -31,7 +31,11 @@ func Entries(ctx context.Context, log Stored, r geo.Range) iter.Seq2[*entry.Entr
 		r = r.Intersect(extent.Range())
 		s := entryScan{log: log, next: r.First, last: r.Last, yield: yield}
 		for attempt := 1; s.next <= s.last; attempt++ {
+			from := s.next
 			err := s.read(ctx)
+			if s.next > from {
+				attempt = 1 // only consecutive stalls count
+			}
 			if attempt < maxReadAttempts && errors.Is(err, ErrStalled) && ctx.Err() == nil {
 				continue // a new Reader sees which entries remain
 			}

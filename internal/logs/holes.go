@@ -56,9 +56,9 @@ func (s Stored) Unavailable(ctx context.Context) (geo.Ranges, error) {
 	}
 	var patched geo.Ranges
 	for _, block := range blocks {
-		patched = patched.Add(block.Range())
+		patched = append(patched, block.Range())
 	}
-	return geo.Minus(missing, patched), nil
+	return geo.Minus(missing, geo.Union(patched)), nil
 }
 
 // EraseDeleted removes entries whose deletion was recorded but interrupted by a crash.

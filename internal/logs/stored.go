@@ -113,7 +113,7 @@ func (s Stored) Delete(ctx context.Context, d geo.Deletion) error {
 	if err := s.DeleteEntries(ctx, d.Offsets); err != nil {
 		return err
 	}
-	return s.Store.Records.Deletions.Record(ctx, s.ID(), d)
+	return s.AdoptDeletion(ctx, d)
 }
 
 func (s Stored) Append(ctx context.Context, last geo.Offset, applied func(geo.Offset)) (mirror.Appender, error) {

@@ -180,13 +180,12 @@ func (origin *Origin) syncFrom(ctx context.Context, held logs.Stored, region geo
 // applyDeletion records a deletion under its number and then executes it. It never overwrites a record, and removes no
 // entry whose digest differs from the deletion's.
 func (origin *Origin) applyDeletion(ctx context.Context, held logs.Stored, deletion *geo.Deletion) error {
-	records := held.Store.Records.Deletions
-	known, err := records.UpTo(ctx, origin.ID, deletion.Number)
+	known, err := held.Store.Records.Deletions.After(ctx, origin.ID, deletion.Number-1)
 	if err != nil {
 		return err
 	}
-	if at := deletion.Number - 1; at < uint64(len(known)) {
-		if !sameDeletion(&known[at], deletion) {
+	if len(known) > 0 { // it is recorded, or has expired here
+		if known[0].Number == deletion.Number && !sameDeletion(&known[0], deletion) {
 			return fmt.Errorf("%w: number %d differs", errContradicts, deletion.Number)
 		}
 		return nil
@@ -200,7 +199,7 @@ func (origin *Origin) applyDeletion(ctx context.Context, held logs.Stored, delet
 		return nil
 	})
 	if err == nil {
-		err = records.Record(ctx, origin.ID, *deletion)
+		err = held.AdoptDeletion(ctx, *deletion)
 	}
 	if err == nil {
 		err = held.DeleteEntries(ctx, deletion.Offsets)

@@ -116,7 +116,7 @@ func (rec *recovery) pull(ctx context.Context, step logrecovery.PullBack) *logre
 	defer cancel()
 	ticker := time.NewTicker(pullPollInterval)
 	defer ticker.Stop()
-	for applied, since := geo.Offset(0), time.Now(); ; {
+	for applied, deletions, since := geo.Offset(0), uint64(0), time.Now(); ; {
 		select {
 		case <-done:
 			return nil
@@ -124,8 +124,8 @@ func (rec *recovery) pull(ctx context.Context, step logrecovery.PullBack) *logre
 		}
 		s := link.Status()
 		rec.showPulled(s.From, s.Applied)
-		if s.Applied > applied {
-			applied, since = s.Applied, time.Now()
+		if s.Applied > applied || s.Deletions > deletions { // deletions are sent before any entry
+			applied, deletions, since = max(applied, s.Applied), max(deletions, s.Deletions), time.Now()
 		}
 		halted := s.State == mirror.StateHalted
 		if halted || time.Since(since) > pullTimeout {

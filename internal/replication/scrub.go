@@ -175,11 +175,13 @@ func (c *Copy) ShowScrub(log *admin.Log) {
 	}
 	status := scrubber.Status()
 	log.Scrub = &admin.Scrub{Blocks: status.Blocks, Failures: status.Failures, Repaired: status.Repaired, Round: status.Round}
+	log.Scrub.Scrubbed = make([]admin.ScrubbedBlocks, len(status.Scrubbed))
+	for i, span := range status.Scrubbed {
+		log.Scrub.Scrubbed[i] = admin.ScrubbedBlocks(span)
+	}
 	for _, failure := range status.Broken {
 		if failure.Kind == mirror.Missing {
-			for _, r := range failure.Missing {
-				log.Lacking = log.Lacking.Add(r)
-			}
+			log.Lacking = geo.Union(log.Lacking, failure.Missing)
 			continue
 		}
 		log.Damaged = log.Damaged.Add(failure.Block.Range())

@@ -39,6 +39,8 @@ type Config struct {
 	Holder mirror.Holder
 	// Entries reads a range of an input or of the view, without waiting for new entries.
 	Entries func(context.Context, geo.CommitLog, geo.Range) iter.Seq2[*entry.Entry, error]
+	// Missing returns the offsets of the view in a range that have no entry.
+	Missing func(context.Context, geo.Range) (geo.Ranges, error)
 	// Open opens the view, and creates it if necessary.
 	Open func(context.Context) (mirror.Replica, error)
 	// Remove deletes the view's entries before first, and those at offsets.

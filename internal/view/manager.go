@@ -172,6 +172,13 @@ func (m *Manager) builder(of *logs.Log, log configs.Log) *Builder {
 			}
 			return logs.Entries(ctx, held, r)
 		},
+		Missing: func(ctx context.Context, r geo.Range) (geo.Ranges, error) {
+			held, err := store.Lookup(ctx, id)
+			if err != nil {
+				return nil, err
+			}
+			return held.Missing(ctx, r)
+		},
 		Open: func(ctx context.Context) (mirror.Replica, error) {
 			view, err := store.Open(ctx, id)
 			if errors.Is(err, mirror.ErrNoLog) {

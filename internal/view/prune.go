@@ -3,7 +3,6 @@ package view
 import (
 	"context"
 	"errors"
-	"maps"
 	"time"
 
 	"geomq/geo"
@@ -11,15 +10,23 @@ import (
 	"geomq/mirror"
 )
 
-// pruneInterval is the interval between checks for removed entries.
-const pruneInterval = 2 * time.Second
+const (
+	// pruneInterval is the interval between checks for removed entries.
+	pruneInterval = 2 * time.Second
+	// maxPruned is the number of ranges of one log that one run takes from its backlog.
+	maxPruned = 256
+)
 
 // prune removes entries from the view that were deleted, purged or expired in its logs, until ctx is cancelled. Its
 // progress is not persisted, so it starts with all known removals, which is idempotent.
 func (b *Builder) prune(ctx context.Context) {
 	f := pruner{Builder: b, pruned: map[geo.CommitLog]pruned{}}
 	for ctx.Err() == nil {
-		if err := f.runOnce(ctx); err != nil && ctx.Err() == nil {
+		err := f.runOnce(ctx)
+		if err == nil && f.busy {
+			continue
+		}
+		if err != nil && ctx.Err() == nil {
 			b.Logger.Debug("could not remove deleted entries from the merged view, retrying", "error", err)
 		}
 		sys.Sleep(ctx, pruneInterval)
@@ -30,16 +37,20 @@ func (b *Builder) prune(ctx context.Context) {
 type pruner struct {
 	*Builder
 	pruned map[geo.CommitLog]pruned
+	busy   bool // the last run left a backlog
 }
 
 // pruned describes the removals of one log that have been applied to the view.
 type pruned struct {
 	deletion uint64     // last deletion number
 	first    geo.Offset // all offsets before it
-	from     geo.Offset // last view offset at which the log's merge position was before first
+	// backlog holds the offsets of large deletions, such as all known ones after a start, that are not applied yet.
+	// Working through it in parts keeps it from delaying new deletions.
+	backlog geo.Ranges
 }
 
 func (p *pruner) runOnce(ctx context.Context) error {
+	p.busy = false
 	view, err := p.Holder.Held(ctx, p.View)
 	if err != nil {
 		return err
@@ -52,14 +63,14 @@ func (p *pruner) runOnce(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s := search{all: extent.Range(), from: extent.Last, gone: map[geo.CommitLog]geo.Ranges{}, next: map[geo.CommitLog]pruned{}}
+	s := search{gone: map[geo.CommitLog]geo.Ranges{}, next: map[geo.CommitLog]pruned{}}
 	for log, at := range merged {
 		if err := p.findRemoved(ctx, &s, log, at.Offset); err != nil {
 			return err
 		}
 	}
 	if len(s.gone) > 0 {
-		if err := p.remove(ctx, &s); err != nil {
+		if err := p.remove(ctx, &s, extent); err != nil {
 			return err
 		}
 	}
@@ -85,12 +96,14 @@ func (p *pruner) findRemoved(ctx context.Context, s *search, log geo.CommitLog, 
 	if gone, known.deletion, err = deleted(ctx, held, known.deletion, merged); err != nil {
 		return err
 	}
-	if len(gone) > 0 {
-		s.from = 0
+	if len(gone) > maxPruned {
+		known.backlog, gone = geo.Union(known.backlog, gone), nil
 	}
+	n := min(len(known.backlog), maxPruned)
+	gone, known.backlog = geo.Union(gone, known.backlog[:n]), known.backlog[n:]
+	p.busy = p.busy || len(known.backlog) > 0
 	if first := min(extent.First, merged+1); first > max(known.first, 1) {
-		gone = gone.Add(geo.Range{First: 1, Last: first - 1})
-		known.first, s.from = first, min(s.from, known.from)
+		gone, known.first = gone.Add(geo.Range{First: 1, Last: first - 1}), first
 	}
 	s.next[log] = known
 	if len(gone) > 0 {
@@ -117,61 +130,26 @@ func deleted(ctx context.Context, held mirror.HeldLog, after uint64, merged geo.
 	}
 }
 
-// search finds the view's entries that came from the offsets in gone.
-type search struct {
-	all  geo.Range  // offset range of the view
-	from geo.Offset // where to start; 0 scans the whole view
-	gone map[geo.CommitLog]geo.Ranges
-	next map[geo.CommitLog]pruned
-
-	front   geo.Offset   // the view is trimmed through here
-	offsets []geo.Offset // later offsets to delete
-	stays   bool         // an entry that stays has been seen
-	last    *position    // position of the view's last entry, if that is removed
-}
-
 // remove deletes the entries that s selects from the view.
-func (p *pruner) remove(ctx context.Context, s *search) error {
-	ahead := maps.Clone(s.gone) // removals that the scan has not passed yet
-	for e, err := range p.Entries(ctx, p.View, geo.Range{First: max(s.from, s.all.First), Last: s.all.Last}) {
-		if err != nil {
-			return err
-		}
-		if s.last = nil; len(ahead) == 0 && s.from > 0 {
-			break
-		}
-		v, log, err := of(e)
-		if err != nil {
-			s.stays = true
-			continue
-		}
-		s.classify(e.Offset, v, log)
-		maps.DeleteFunc(ahead, func(log geo.CommitLog, gone geo.Ranges) bool {
-			if known := s.next[log]; v[log].Offset < known.first {
-				known.from = e.Offset
-				s.next[log] = known
-			}
-			return v[log].Offset >= gone[len(gone)-1].Last
-		})
+func (p *pruner) remove(ctx context.Context, s *search, extent geo.Extent) error {
+	segments, err := p.segments(ctx, extent.Range())
+	if err != nil {
+		return err
 	}
-	if s.last != nil { // merging resumes from this position
-		if err := p.SetPosition(ctx, s.last.String()); err != nil {
+	for _, segment := range segments {
+		if err := p.find(ctx, s, segment); err != nil {
 			return err
 		}
+	}
+	if s.last == nil {
+		return nil
+	}
+	last, err := p.lastEntry(ctx, extent)
+	if err == nil && last.Offset == s.last.offset { // merging resumes from this position
+		err = p.SetPosition(ctx, s.last.String())
+	}
+	if err != nil {
+		return err
 	}
 	return p.Remove(ctx, s.front+1, s.offsets)
-}
-
-// classify decides whether to remove one entry of the view.
-func (s *search) classify(offset geo.Offset, v Vector, log geo.CommitLog) {
-	switch {
-	case !s.gone[log].Contains(v[log].Offset):
-		s.stays = true
-		return
-	case !s.stays && s.from <= s.all.First:
-		s.front = offset
-	default:
-		s.offsets = append(s.offsets, offset)
-	}
-	s.last = &position{offset, v}
 }

@@ -56,10 +56,13 @@ func (m *merger) rewind(ctx context.Context, extent geo.Extent) error {
 				found.until[log] = at
 			}
 		}
-		found.logs[log] = found.logs[log].Add(geo.Range{First: v[log].Offset, Last: v[log].Offset})
+		found.logs[log] = append(found.logs[log], geo.Range{First: v[log].Offset, Last: v[log].Offset})
 		if key := entry.Value(e.Header, entry.MessageID); len(key) > 0 {
 			found.keys[string(key)] = true
 		}
+	}
+	for log, offsets := range found.logs {
+		found.logs[log] = geo.Union(offsets)
 	}
 	m.survivors, m.vector = found, vector
 	return nil

@@ -20,7 +20,8 @@ const (
 type rounds struct {
 	every time.Duration // minimum interval between the starts of two rounds
 
-	warm     bool // the startup pass over the newest blocks has been planned
+	oldest   geo.Block // the first completely retained block
+	warm     bool      // the startup pass over the newest blocks has been planned
 	running  bool
 	full     bool // the current or last round covers all blocks
 	next     geo.Block
@@ -35,6 +36,7 @@ type rounds struct {
 // plan returns the blocks [first, end) to read now, or how long to wait. oldest is the first completely retained block,
 // sealed is the first block without a seal, and recent returns the first block to read at startup.
 func (r *rounds) plan(now time.Time, oldest, sealed geo.Block, recent func() (geo.Block, error)) (first, end geo.Block, wait time.Duration, err error) {
+	r.oldest = oldest
 	if r.running {
 		if r.next = max(r.next, oldest); r.next < r.end {
 			return r.next, min(r.next+blocksPerStep, r.end), 0, nil

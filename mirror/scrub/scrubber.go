@@ -183,6 +183,7 @@ func (s *Scrubber) block(ctx context.Context, seal geo.Seal) error {
 	case errors.As(err, &broken):
 		err = s.broken(ctx, seal, broken)
 	case err == nil && whole:
+		s.count(func(status *Status) { status.Scrubbed = markScrubbed(status.Scrubbed, seal.Block, time.Now()) })
 		err = s.markIntact(ctx, seal.Block)
 	}
 	if err != nil {

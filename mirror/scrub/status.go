@@ -19,6 +19,8 @@ type Status struct {
 	// Round is when the last full round ended, and Took its duration. Both are zero before the first.
 	Round time.Time
 	Took  time.Duration
+	// Scrubbed lists the blocks that were found intact, in ascending order.
+	Scrubbed []Span
 	// Broken lists the blocks that are currently corrupt, patched or not, in ascending order.
 	Broken []Failure
 	// Problem is the error that currently prevents scrubbing, if any.
@@ -28,9 +30,9 @@ type Status struct {
 // Offsets returns the offsets of the corrupt blocks.
 func (s *Status) Offsets() (broken geo.Ranges) {
 	for _, f := range s.Broken {
-		broken = broken.Add(f.Block.Range())
+		broken = append(broken, f.Block.Range())
 	}
-	return broken
+	return geo.Union(broken)
 }
 
 // Failure describes a block whose local copy does not match its seal.
@@ -69,6 +71,7 @@ func (f Failure) String() string {
 func (s *Scrubber) Status() Status {
 	s.mu.Lock()
 	status := s.status
+	status.Scrubbed = slices.Clone(status.Scrubbed)
 	s.mu.Unlock()
 	status.Broken = s.failures.list()
 	return status
@@ -80,9 +83,12 @@ func (s *Scrubber) count(f func(*Status)) {
 	f(&s.status)
 }
 
-// publishRound copies the result of the last round to the status.
+// publishRound copies the result of the last round to the status, and forgets the blocks that are no longer retained.
 func (s *Scrubber) publishRound() {
-	s.count(func(status *Status) { status.Round, status.Took = s.rounds.ended, s.rounds.took })
+	s.count(func(status *Status) {
+		status.Round, status.Took = s.rounds.ended, s.rounds.took
+		status.Scrubbed = slices.DeleteFunc(status.Scrubbed, func(span Span) bool { return span.Last < s.rounds.oldest })
+	})
 }
 
 // setProblem records err in the status and logs it if it is new.

@@ -25,12 +25,14 @@ const (
 type Report struct {
 	Stream  string  `json:"stream"`
 	Outcome Outcome `json:"outcome"`
+	// Quick indicates that stored seals were compared in place of the entries of sealed blocks.
+	Quick bool `json:"quick,omitempty"`
 	// Compared is the range that all readable holders have, Offsets is how much of it was read, and Entries is the
 	// highest number of entries that any holder has in it.
 	Compared geo.Range `json:"compared"`
 	Offsets  uint64    `json:"offsets"`
 	Entries  uint64    `json:"entries"`
-	// Seals counts the seals that were compared with entries.
+	// Seals counts the seals that were compared with entries or, if Quick is set, with each other.
 	Seals   uint64         `json:"seals"`
 	Holders []HolderReport `json:"holders"`
 	// NotComparable lists the ranges that some holder no longer has, or does not have yet.

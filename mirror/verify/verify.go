@@ -27,6 +27,12 @@ type Holder interface {
 	Digests(ctx context.Context, log geo.CommitLog, r geo.Range, step uint64, yield func(Stretch) error) error
 }
 
+// QuickHolder is an optional interface of a Holder, which Quick uses.
+type QuickHolder interface {
+	// QuickDigests is like Digests with a step of one block, but may return a block's stored seal as its digest.
+	QuickDigests(ctx context.Context, log geo.CommitLog, r geo.Range, yield func(Stretch) error) error
+}
+
 // verification is one run of Verify. Its fields belong to the goroutine that
 // compares.
 type verification struct {
@@ -35,18 +41,29 @@ type verification struct {
 	extents []geo.Extent
 	failed  []error // first error per holder
 	report  Report
+	suspect geo.Ranges // offsets that Quick reads in any case
 }
 
 // Verify compares the holders' copies of log. progress, which may be nil, is called with the number of offsets compared
 // so far. The error is that of ctx or wraps ErrHolders; problems with a holder are recorded in the Report instead.
 func Verify(ctx context.Context, log geo.CommitLog, holders []Holder, progress func(done, total uint64)) (Report, error) {
-	if err := distinct(holders); err != nil {
+	v := &verification{log: log, holders: holders, report: Report{Stream: log.Stream()}}
+	return v.run(ctx, progress)
+}
+
+// Quick is like Verify, but compares the stored seals in place of the entries of sealed blocks, so it does not detect
+// an entry that changed on disk after it was sealed. It reads the blocks on which the holders disagree, and those with
+// offsets in suspect. A holder that is no QuickHolder reads everything.
+func Quick(ctx context.Context, log geo.CommitLog, holders []Holder, suspect geo.Ranges, progress func(done, total uint64)) (Report, error) {
+	v := &verification{log: log, holders: holders, report: Report{Stream: log.Stream(), Quick: true}, suspect: suspect}
+	return v.run(ctx, progress)
+}
+
+func (v *verification) run(ctx context.Context, progress func(done, total uint64)) (Report, error) {
+	if err := distinct(v.holders); err != nil {
 		return Report{}, err
 	}
-	v := &verification{
-		log: log, holders: holders, report: Report{Stream: log.Stream()},
-		extents: make([]geo.Extent, len(holders)), failed: make([]error, len(holders)),
-	}
+	v.extents, v.failed = make([]geo.Extent, len(v.holders)), make([]error, len(v.holders))
 	v.measure(ctx)
 	v.report.NotComparable = v.missing()
 	common := v.common()
@@ -166,7 +183,11 @@ func (v *verification) compareAll(ctx context.Context, common geo.Range, progres
 		}
 	}
 	for _, part := range parts {
-		err := v.walk(ctx, part, geo.BlockSize, func(piece geo.Range, answers row) {
+		err := v.walkWith(ctx, part, geo.BlockSize, v.report.Quick, func(piece geo.Range, answers row) {
+			if v.report.Quick && (!answers.agree() && len(v.report.Differences) < Drill || len(v.suspect.Intersect(piece)) > 0) {
+				// Only the entries show whether a seal or an entry is wrong. The outer walk reports a cancellation.
+				_ = v.walk(ctx, piece, geo.BlockSize, func(_ geo.Range, read row) { answers = read })
+			}
 			v.compare(ctx, piece, answers)
 			v.report.Offsets = uint64(piece.Last-common.First) + 1
 			if progress != nil {

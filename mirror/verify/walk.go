@@ -22,6 +22,11 @@ type column struct {
 // that fails is marked and omitted from later rows. walk returns early if ctx is cancelled or no holder is left, and
 // always waits for its goroutines.
 func (v *verification) walk(ctx context.Context, r geo.Range, step uint64, visit func(geo.Range, row)) error {
+	return v.walkWith(ctx, r, step, false, visit)
+}
+
+// walkWith is like walk. If quick is set, holders may return stored seals.
+func (v *verification) walkWith(ctx context.Context, r geo.Range, step uint64, quick bool, visit func(geo.Range, row)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var readers sync.WaitGroup
 	defer readers.Wait()
@@ -29,7 +34,7 @@ func (v *verification) walk(ctx context.Context, r geo.Range, step uint64, visit
 	columns := make([]*column, len(v.holders))
 	for i, h := range v.holders {
 		if v.failed[i] == nil {
-			columns[i] = v.read(ctx, &readers, h, r, step)
+			columns[i] = v.read(ctx, &readers, h, r, step, quick)
 		}
 	}
 	for first := r.First; first <= r.Last && v.alive() > 0; {
@@ -45,20 +50,25 @@ func (v *verification) walk(ctx context.Context, r geo.Range, step uint64, visit
 	return ctx.Err()
 }
 
-func (v *verification) read(ctx context.Context, readers *sync.WaitGroup, h Holder, r geo.Range, step uint64) *column {
+func (v *verification) read(ctx context.Context, readers *sync.WaitGroup, h Holder, r geo.Range, step uint64, quick bool) *column {
 	ctx, cancel := context.WithCancel(ctx)
 	c := &column{pieces: make(chan Stretch, 1), cancel: cancel}
 	readers.Go(func() {
 		defer cancel()
 		defer close(c.pieces)
-		c.err = h.Digests(ctx, v.log, r, step, func(s Stretch) error {
+		yield := func(s Stretch) error {
 			select {
 			case c.pieces <- s:
 				return nil
 			case <-ctx.Done():
 				return ctx.Err()
 			}
-		})
+		}
+		if q, ok := h.(QuickHolder); ok && quick {
+			c.err = q.QuickDigests(ctx, v.log, r, yield)
+		} else {
+			c.err = h.Digests(ctx, v.log, r, step, yield)
+		}
 	})
 	return c
 }

@@ -175,8 +175,15 @@ func next(ctx context.Context, records jetstream.MessagesContext, from uint64, e
 
 // Delete removes a record, if it exists, and frees its key. With Config.Flush the removal is durable.
 func (j *Journal) Delete(ctx context.Context, seq uint64) error {
-	if err := j.remove(ctx, seq); err != nil {
-		return j.failed(fmt.Sprintf("delete record %d of", seq), err)
+	return j.DeleteAll(ctx, []uint64{seq})
+}
+
+// DeleteAll is like Delete, but removes many records in order and flushes once.
+func (j *Journal) DeleteAll(ctx context.Context, seqs []uint64) error {
+	for _, seq := range seqs {
+		if err := j.remove(ctx, seq); err != nil {
+			return j.failed(fmt.Sprintf("delete record %d of", seq), err)
+		}
 	}
 	if j.Flush == nil {
 		return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"geomq/broker/internal/jsapi"
@@ -19,7 +20,7 @@ var ErrNoEntry = errors.New("no entry at this offset")
 // ErrNoEntry if there is none.
 func (l ReadSource) Entry(ctx context.Context, offset geo.Offset) (entry.Entry, error) {
 	m, err := l.API.Message(ctx, l.ID.Stream(), uint64(offset))
-	if jsapi.HasCode(err, jsapi.CodeNoMessage) {
+	if jsapi.HasCode(err, jsapi.CodeNoMessage) || err == nil && strings.HasPrefix(m.Subject, FillerPrefix) {
 		err = ErrNoEntry
 	}
 	if err != nil {

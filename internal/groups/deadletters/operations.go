@@ -152,11 +152,12 @@ func (st *Store) resend(ctx context.Context, s lifecycle.Steps, log *logs.Log, n
 			case err != nil:
 				return err
 			}
-			gone = gone.Add(geo.Range{First: l.Offset, Last: l.Offset})
+			gone = append(gone, geo.Range{First: l.Offset, Last: l.Offset})
 			done(uint64(i) + 1)
 		}
 		return lifecycle.PartialFailure(refused, len(letters))
 	})
+	gone = geo.Union(gone)
 	// Delete the letters that were sent even if others failed, so that they are not sent twice.
 	if len(gone) > 0 {
 		// Retries are in the same log, and must be on disk before the deletion is.

@@ -1,0 +1,144 @@
+package logadmin
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"geomq/admin"
+	"geomq/broker"
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/geo/schedule"
+	"geomq/internal/lifecycle"
+	"geomq/internal/logs"
+)
+
+const (
+	// maxLookups is the longest range whose entries are looked up one by one. A reader reads far ahead.
+	maxLookups = 32
+	// searchLimit is the number of matches that one search of the subject index returns.
+	searchLimit = 64
+	// progressInterval is how often planning reports its progress.
+	progressInterval = time.Second
+)
+
+// plannedDeletions returns the deletions for the selected entries. Their numbers are not set.
+func plannedDeletions(ctx context.Context, s lifecycle.Steps, held logs.Stored, d deletion) (planned []geo.Deletion, count uint64, err error) {
+	// The subject index of a follower may lack entries. Only a retired log is purged there, by reading all of it.
+	if d.topic != "" && held.Leads() {
+		if d.ranges, err = search(ctx, s, held, d); err != nil {
+			return nil, 0, err
+		}
+	}
+	progress := newSlowStep(s, "read the entries", d.ranges.Len())
+	defer func() { progress.end(err) }()
+	var read uint64
+	for _, r := range d.ranges {
+		err := eachDigest(ctx, held, r, func(e *entry.Entry, digest entry.Digest) error {
+			progress.at(read + uint64(e.Offset-r.First))
+			if !d.matches(e) {
+				return nil
+			}
+			block := geo.BlockOf(e.Offset)
+			if len(planned) == 0 || planned[len(planned)-1].Block != block {
+				planned = append(planned, geo.Deletion{Block: block})
+			}
+			p := &planned[len(planned)-1]
+			p.Offsets, p.Digests = append(p.Offsets, e.Offset), append(p.Digests, digest)
+			count++
+			return nil
+		})
+		if err != nil {
+			return nil, 0, err
+		}
+		read += r.Len()
+	}
+	return planned, count, nil
+}
+
+// matches reports whether d selects the subject of e. A pending message has the subject to which it will be delivered.
+func (d *deletion) matches(e *entry.Entry) bool {
+	if d.topic == "" {
+		return true
+	}
+	if subject, pending := schedule.Subject(string(e.Subject)); pending {
+		return d.topic.Matches(subject)
+	}
+	return d.topic.Matches(string(e.Subject))
+}
+
+// search returns the offsets that may match d, according to the server's subject index.
+func search(ctx context.Context, s lifecycle.Steps, held logs.Stored, d deletion) (found geo.Ranges, err error) {
+	topics := geo.Topics{schedule.PendingTopic(d.topic), d.topic}
+	progress := newSlowStep(s, "search the subject index", uint64(len(topics))*d.ranges.Len())
+	defer func() { progress.end(err) }()
+	var searched uint64
+	for _, topic := range topics {
+		for _, r := range d.ranges {
+			for r.Len() > 0 {
+				if err := ctx.Err(); err != nil {
+					return nil, err
+				}
+				some, through, err := held.Matching(geo.Topics{topic}, r, searchLimit)
+				if err != nil {
+					return nil, err
+				}
+				found, searched = append(found, some...), searched+uint64(through+1-r.First)
+				r.First = through + 1
+				progress.at(searched)
+			}
+		}
+	}
+	return geo.Union(found), nil
+}
+
+// eachDigest is like logs.EachDigest, but does not read beyond a short range.
+func eachDigest(ctx context.Context, held logs.Stored, r geo.Range, each func(*entry.Entry, entry.Digest) error) error {
+	if r.Len() > maxLookups {
+		return logs.EachDigest(ctx, held, r, each)
+	}
+	var hasher entry.Hasher
+	for i := range geo.Offset(r.Len()) {
+		e, err := held.Entry(ctx, r.First+i)
+		if err == nil {
+			err = each(&e, hasher.Entry(&e))
+		}
+		if err != nil && !errors.Is(err, broker.ErrNoEntry) {
+			return err
+		}
+	}
+	return nil
+}
+
+// slowStep reports work that changes nothing, and so also runs in a dry run. It appears as a step only if it takes long.
+type slowStep struct {
+	steps lifecycle.Steps
+	step  admin.Step // its State is empty until it has been reported
+	next  time.Time
+}
+
+func newSlowStep(s lifecycle.Steps, name string, total uint64) *slowStep {
+	return &slowStep{steps: s, step: admin.Step{Name: name, Total: total}, next: time.Now().Add(progressInterval)}
+}
+
+func (p *slowStep) at(done uint64) {
+	if now := time.Now(); now.After(p.next) {
+		p.next, p.step.State, p.step.Done = now.Add(progressInterval), admin.StepRunning, done
+		p.steps.Report(p.step)
+	}
+}
+
+func (p *slowStep) end(err error) {
+	switch {
+	case p.step.State == "":
+		return
+	case err != nil:
+		p.step.State, p.step.Note = admin.StepFailed, err.Error()
+	case p.steps.Dry:
+		p.step.State, p.step.Done = admin.StepPlanned, 0
+	default:
+		p.step.State, p.step.Done = admin.StepDone, p.step.Total
+	}
+	p.steps.Report(p.step)
+}

@@ -1,0 +1,278 @@
+//go:build slow
+
+package chaos
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"text/tabwriter"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/broker/datadir"
+	"geomq/configs"
+	"geomq/internal/lab"
+	"geomq/internal/testkit"
+)
+
+const (
+	// sizesVariable lists the log sizes of BenchmarkLargeLog, separated by commas.
+	sizesVariable = "GEOMQ_LOG_SIZES"
+	// scatteredDeletions is the number of entries that are deleted before the log is opened.
+	scatteredDeletions = 100_000
+
+	largeOrigin, largeReplica = "us-east", "eu-west"
+)
+
+// BenchmarkLargeLog prints what recovery and commands cost on logs of real events:
+//
+//	GEOMQ_LOG_SIZES=1000000,10000000 go test -tags slow ./test/chaos -run '^$' -bench LargeLog -benchtime 1x -timeout 3h
+//
+// CPU is that of both nodes and the command.
+func BenchmarkLargeLog(b *testing.B) {
+	b.Setenv("GOGC", "") // tests set GOGC, which disables geomq's own GC tuning
+	rows := []struct {
+		name    string
+		measure func(*largeLog) string
+		cells   string
+	}{ // in the order of measurement: the deletions come late, since they change every block
+		{name: "CPU of verify --quick", measure: (*largeLog).verifyQuick},
+		{name: "CPU to purge one subject with 10 adjacent messages", measure: func(l *largeLog) string { return l.purge("orders.adjacent") }},
+		{name: "The same, spread over the whole log", measure: func(l *largeLog) string { return l.purge("orders.spread") }},
+		{name: "Time until a deleted message has left the view", measure: (*largeLog).leaveView},
+		{name: "Bytes read at a start after kill -9", measure: (*largeLog).restartAfterKill},
+		{name: "Bytes fetched to repair one block", measure: (*largeLog).repairBlock},
+		{name: "Time to open a log with 100,000 scattered deletions", measure: (*largeLog).openWithDeletions},
+	}
+	var header string
+	for text := range strings.SplitSeq(cmp.Or(os.Getenv(sizesVariable), "200000"), ",") {
+		size, err := strconv.Atoi(text)
+		if err != nil || size < 2*scatteredDeletions {
+			b.Fatalf("%s: %q is not a size of at least %d", sizesVariable, text, 2*scatteredDeletions)
+		}
+		b.Run(text, func(b *testing.B) {
+			l, cells := fillLargeLog(b, size), make([]string, len(rows))
+			for i, row := range rows {
+				cells[i] = row.measure(l)
+				b.Logf("%s: %s", row.name, cells[i])
+			}
+			header += "\t" + text
+			for i := range rows {
+				rows[i].cells += "\t" + cells[i]
+			}
+		})
+	}
+	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "Messages"+header)
+	for _, row := range rows {
+		fmt.Fprintln(table, row.name+row.cells)
+	}
+	table.Flush()
+}
+
+// largeLog is a deployment whose origin has a large log. Only the replica's region has a view.
+type largeLog struct {
+	*testing.B
+	regions *Regions
+	size    int
+	timeout time.Duration // limits each wait
+}
+
+func fillLargeLog(b *testing.B, size int) *largeLog {
+	l := &largeLog{B: b, size: size, timeout: time.Minute + time.Duration(size)*100*time.Microsecond}
+	l.regions = StartRegions(b, Options{Regions: []string{largeOrigin, largeReplica}, Configure: func(c *configs.Config) {
+		c.Scrub.Rate, c.Logs[0].DedupeWindow, c.Logs[0].View = 0, time.Second, c.Region == largeReplica
+	}})
+	l.publish(size, func(n int) string {
+		switch {
+		case n%(size/scatteredDeletions) == 1 && n/(size/scatteredDeletions) < scatteredDeletions:
+			return fmt.Sprintf("orders.scattered.%d", n%10)
+		case n%(size/10) == 0 && n/(size/10) < 10:
+			return "orders.spread"
+		}
+		return fmt.Sprintf("orders.created.%d", n%997)
+	})
+	l.publish(10, func(int) string { return "orders.adjacent" })
+	l.publish(5000, func(n int) string { return fmt.Sprintf("orders.created.%d", n%997) })
+	l.awaitCopies()
+	return l
+}
+
+func (l *largeLog) site(region string) *site { return l.regions.site(l, region) }
+
+func (l *largeLog) check(err error) {
+	l.Helper()
+	if err != nil {
+		l.Fatal(err)
+	}
+}
+
+// publish sends count events to the origin, and waits until they are acknowledged.
+func (l *largeLog) publish(count int, subject func(n int) string) {
+	js, n := connect(l, l.site(largeOrigin).Region), 0
+	defer js.Conn().Close()
+	var pending []jetstream.PubAckFuture
+	for e, err := range lab.LoadEvents(os.Getenv(testkit.EventsVariable), count) {
+		l.check(err)
+		ack, err := js.PublishAsync(subject(n), e.Body)
+		l.check(err)
+		if pending, n = append(pending, ack), n+1; len(pending) < 2000 && n < count {
+			continue
+		}
+		timeout := time.After(time.Minute)
+		for _, ack := range pending {
+			select {
+			case <-ack.Ok():
+			case err := <-ack.Err():
+				l.Fatal(err)
+			case <-timeout:
+				l.Fatal("a message was not acknowledged")
+			}
+		}
+		pending = pending[:0]
+	}
+}
+
+// entries returns the number of entries of a stream, once it is readable.
+func (l *largeLog) entries(region, name string) (count uint64) {
+	l.check(l.await(region, name, func(n uint64) bool { count = n; return true }))
+	return count
+}
+
+// await waits until the number of entries of a stream satisfies ok.
+func (l *largeLog) await(region, name string, ok func(entries uint64) bool) error {
+	js := connect(l, l.site(region).Region)
+	defer js.Conn().Close()
+	return lab.Until(l.Context(), l.timeout, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		s, err := js.Stream(ctx, name)
+		if err == nil && !ok(s.CachedInfo().State.Msgs) {
+			err = fmt.Errorf("%s has %d entries in %s", name, s.CachedInfo().State.Msgs, region)
+		}
+		return err
+	})
+}
+
+// awaitCopies waits until the replica and the view have as many entries as the origin, and returns that number.
+func (l *largeLog) awaitCopies() uint64 {
+	want := l.entries(largeOrigin, stream(largeOrigin))
+	for _, name := range []string{stream(largeOrigin), stream("all")} {
+		l.check(l.await(largeReplica, name, func(n uint64) bool { return n == want }))
+	}
+	return want
+}
+
+// run runs a command, and returns its output and the CPU time that it and the nodes used meanwhile.
+func (l *largeLog) run(args ...string) (output string, cpu time.Duration) {
+	nodes := func() (sum time.Duration) {
+		for _, s := range l.regions.sites {
+			usage, err := s.process.Usage()
+			if errors.Is(err, os.ErrNotExist) {
+				l.Skip("no /proc: ", err)
+			}
+			l.check(err)
+			sum += usage.CPU
+		}
+		return sum
+	}
+	before := nodes()
+	p := testkit.Start(l, append(args, "--admin", l.site(largeOrigin).Admin)...)
+	if p.Wait(l, l.timeout); p.ExitCode() != 0 {
+		l.Fatalf("geomq %s exited with code %d:\n%s", strings.Join(args, " "), p.ExitCode(), p.Output())
+	}
+	return p.Output(), nodes() - before + p.Cmd.ProcessState.UserTime() + p.Cmd.ProcessState.SystemTime()
+}
+
+func (l *largeLog) verifyQuick() string {
+	_, cpu := l.run("verify", stream(largeOrigin), "--quick")
+	return inSeconds(cpu)
+}
+
+func (l *largeLog) purge(subject string) string {
+	before := l.awaitCopies()
+	output, cpu := l.run("log", "purge", stream(largeOrigin), "--subject", subject, "--yes")
+	if left := l.awaitCopies(); left != before-10 {
+		l.Fatalf("%d of %d entries are left:\n%s", left, before, output)
+	}
+	return inSeconds(cpu)
+}
+
+func (l *largeLog) leaveView() string {
+	before, began := l.awaitCopies(), time.Now()
+	offset := l.size/scatteredDeletions*66_666 + 1 // two thirds into the log, and of none of the purged subjects
+	l.run("log", "delete", stream(largeOrigin), strconv.Itoa(offset), "--yes")
+	l.check(l.await(largeReplica, stream("all"), func(n uint64) bool { return n == before-1 }))
+	return inSeconds(time.Since(began))
+}
+
+// launch starts the origin, and waits until its log is open.
+func (l *largeLog) launch() error {
+	l.regions.Launch(l, largeOrigin)
+	return lab.Until(l.Context(), l.timeout, func(ctx context.Context) error {
+		_, err := lab.Get(ctx, insecureClient, l.site(largeOrigin).Admin+"/readyz")
+		return err
+	})
+}
+
+// stop shuts the origin down in an orderly way.
+func (l *largeLog) stop() {
+	l.site(largeOrigin).process.Interrupt()
+	l.regions.Kill(l, largeOrigin) // records that the exit is expected
+}
+
+func (l *largeLog) restartAfterKill() string {
+	l.publish(5000, func(n int) string { return fmt.Sprintf("orders.created.%d", n%997) })
+	l.regions.Kill(l, largeOrigin)
+	l.check(l.launch())
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", l.site(largeOrigin).process.Cmd.Process.Pid))
+	l.check(err)
+	var read uint64
+	_, err = fmt.Sscanf(string(text), "rchar: %d", &read)
+	l.check(err)
+	return inMegabytes(read)
+}
+
+func (l *largeLog) repairBlock() string {
+	want := l.awaitCopies()
+	l.stop()
+	dir := filepath.Join(datadir.Stream(l.site(largeOrigin).data, stream(largeOrigin)), "msgs")
+	files, err := filepath.Glob(filepath.Join(dir, "*.blk"))
+	l.check(err)
+	lost := filepath.Join(dir, fmt.Sprintf("%d.blk", len(files)/2))
+	info, err := os.Stat(lost)
+	l.check(errors.Join(err, os.Remove(lost)))
+	path := l.regions.path(l, largeOrigin, largeReplica).Open(0)
+	if err = l.launch(); err == nil {
+		err = l.await(largeOrigin, stream(largeOrigin), func(n uint64) bool { return n == want })
+	}
+	if err != nil {
+		l.Fatalf("not repaired after fetching %s: %v", inMegabytes(path.Bytes()), err)
+	}
+	return fmt.Sprintf("%s (the file had %s)", inMegabytes(path.Bytes()), inMegabytes(uint64(info.Size())))
+}
+
+// openWithDeletions measures from the start of the process until the log is open.
+func (l *largeLog) openWithDeletions() string {
+	before := l.awaitCopies()
+	l.run("log", "purge", stream(largeOrigin), "--subject", "orders.scattered.*", "--yes")
+	if deleted := before - l.awaitCopies(); deleted != scatteredDeletions {
+		l.Fatalf("%d entries were deleted", deleted)
+	}
+	l.stop()
+	began := time.Now()
+	l.check(l.launch())
+	return inSeconds(time.Since(began))
+}
+
+func inSeconds(d time.Duration) string { return fmt.Sprintf("%.2f s", d.Seconds()) }
+
+func inMegabytes(n uint64) string { return fmt.Sprintf("%.1f MB", float64(n)/1e6) }
