@@ -43,14 +43,14 @@ func BenchmarkLargeLog(b *testing.B) {
 		name    string
 		measure func(*largeLog) string
 		cells   string
-	}{ // in the order of measurement: the deletions come late, since they change every block
+	}{ // in the order of measurement: a failed repair would spoil every later row
 		{name: "CPU of verify --quick", measure: (*largeLog).verifyQuick},
 		{name: "CPU to purge one subject with 10 adjacent messages", measure: func(l *largeLog) string { return l.purge("orders.adjacent") }},
 		{name: "The same, spread over the whole log", measure: func(l *largeLog) string { return l.purge("orders.spread") }},
 		{name: "Time until a deleted message has left the view", measure: (*largeLog).leaveView},
 		{name: "Bytes read at a start after kill -9", measure: (*largeLog).restartAfterKill},
-		{name: "Bytes fetched to repair one block", measure: (*largeLog).repairBlock},
 		{name: "Time to open a log with 100,000 scattered deletions", measure: (*largeLog).openWithDeletions},
+		{name: "Bytes fetched to repair one block", measure: (*largeLog).repairBlock},
 	}
 	var header string
 	for text := range strings.SplitSeq(cmp.Or(os.Getenv(sizesVariable), "200000"), ",") {
@@ -197,7 +197,10 @@ func (l *largeLog) verifyQuick() string {
 	return inSeconds(cpu)
 }
 
+// purge restarts the origin first, so that the server has cached no block file.
 func (l *largeLog) purge(subject string) string {
+	l.stop()
+	l.check(l.launch())
 	before := l.awaitCopies()
 	output, cpu := l.run("log", "purge", stream(largeOrigin), "--subject", subject, "--yes")
 	if left := l.awaitCopies(); left != before-10 {
@@ -252,10 +255,12 @@ func (l *largeLog) repairBlock() string {
 	l.check(errors.Join(err, os.Remove(lost)))
 	path := l.regions.path(l, largeOrigin, largeReplica).Open(0)
 	if err = l.launch(); err == nil {
+		l.timeout /= 5
 		err = l.await(largeOrigin, stream(largeOrigin), func(n uint64) bool { return n == want })
 	}
 	if err != nil {
-		l.Fatalf("not repaired after fetching %s: %v", inMegabytes(path.Bytes()), err)
+		l.Errorf("the block was not repaired: %v", err)
+		return "not repaired after " + inMegabytes(path.Bytes())
 	}
 	return fmt.Sprintf("%s (the file had %s)", inMegabytes(path.Bytes()), inMegabytes(uint64(info.Size())))
 }
