@@ -32,7 +32,7 @@ one CommitLog (ORDERS@us-east). Without it, all logs are verified.
 
 With --quick it compares the stored seals, and reads only the messages that are
 not sealed yet or known to be damaged. That does not detect a message that
-changed on disk since its block was last scrubbed, so it also shows when that was.
+changed on disk since its block was last scrubbed, so it shows when that was.
 
 The exit code is 0 if all copies are equal, and 1 if they differ or one could
 not be read completely.`,

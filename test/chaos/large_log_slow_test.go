@@ -34,9 +34,9 @@ const (
 
 // BenchmarkLargeLog prints what recovery and commands cost on logs of real events:
 //
-//	GEOMQ_LOG_SIZES=1000000,10000000 go test -tags slow ./test/chaos -run '^$' -bench LargeLog -benchtime 1x -timeout 3h
+//	TMPDIR=/var/tmp GEOMQ_LOG_SIZES=1000000,10000000 go test -tags slow ./test/chaos -run '^$' -bench LargeLog -benchtime 1x -timeout 3h
 //
-// CPU is that of both nodes and the command.
+// Without TMPDIR the data is kept in memory. CPU is that of both nodes and the command.
 func BenchmarkLargeLog(b *testing.B) {
 	b.Setenv("GOGC", "") // tests set GOGC, which disables geomq's own GC tuning
 	rows := []struct {
