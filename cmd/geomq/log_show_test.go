@@ -1,0 +1,18 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"geomq/admin"
+)
+
+func TestLogShowHasRecoveryProgressAndSubjects(t *testing.T) {
+	percent, remaining := 42, 720.0
+	logs := []admin.Log{{
+		Stream: "ORDERS@us-east", State: admin.LogOpening, Subjects: 2_000_000,
+		Opening: &admin.Opening{State: "pulling", Percent: &percent, RemainingSeconds: &remaining},
+	}}
+	text := strings.Join(logDetails(newCLI(nil).app.out, &admin.Status{}, logs), "\n")
+	contains(t, text, "42 % fetched, about 12 min remaining", "2,000,000 distinct, about ")
+}
