@@ -427,7 +427,7 @@ func TestCorruptConsumerStateIsReset(t *testing.T) {
 		if err := os.WriteFile(state, []byte(torn), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := datadir.DropIndexes(cfg.Data); err != nil { // as a node does after a power cut
+		if _, err := DropIndexes(cfg.Data); err != nil { // as a node does after a power cut
 			t.Fatal(err)
 		}
 		b = openBroker(t, cfg)

@@ -47,7 +47,7 @@ func TestRenewOwnCopyRepairsHole(t *testing.T) {
 	cfg := brokers[at].cfg
 	brokers[at].Close()
 	flipMiddle(t, filepath.Join(cfg.Data, "jetstream", datadir.AppAccount, "streams", orders.Stream(), "msgs", "1.blk"))
-	if _, err := datadir.DropIndexes(cfg.Data); err != nil { // as a node does after a crash
+	if _, err := DropIndexes(cfg.Data); err != nil { // as a node does after a crash
 		t.Fatal(err)
 	}
 	if brokers[at], err = Open(deadline(t), cfg); err != nil {

@@ -21,7 +21,7 @@ func TestDropIndexesRevealsTruncatedBlock(t *testing.T) {
 		all[i].Body = make([]byte, 100_000)
 	}
 	appendAll(t, l, AppendConfig{}, all)
-	if _, err := datadir.DropIndexes(cfg.Data); !errors.Is(err, datadir.ErrDataInUse) {
+	if _, err := DropIndexes(cfg.Data); !errors.Is(err, datadir.ErrDataInUse) {
 		t.Errorf("in a directory that a broker uses: %v", err)
 	}
 	b.Close()
@@ -37,7 +37,7 @@ func TestDropIndexesRevealsTruncatedBlock(t *testing.T) {
 	if err := os.Truncate(block, info.Size()/2); err != nil {
 		t.Fatal(err)
 	}
-	if found, err := datadir.DropIndexes(cfg.Data); !found || err != nil {
+	if found, err := DropIndexes(cfg.Data); !found || err != nil {
 		t.Fatal(found, err)
 	}
 	if indexes, err := filepath.Glob(filepath.Join(datadir.Streams(cfg.Data), "*", "msgs", "index.db")); err != nil || len(indexes) > 0 {
@@ -57,7 +57,7 @@ func TestDropIndexesRevealsTruncatedBlock(t *testing.T) {
 }
 
 func TestDropIndexesWithoutStreams(t *testing.T) {
-	if found, err := datadir.DropIndexes(t.TempDir()); found || err != nil {
+	if found, err := DropIndexes(t.TempDir()); found || err != nil {
 		t.Error(found, err)
 	}
 }

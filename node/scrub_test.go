@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"geomq/admin"
+	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/testkit"
 )
@@ -41,20 +42,40 @@ func (w *deployment) flip(region geo.Region, offset geo.Offset) {
 	}
 }
 
-// The scrubber detects and reports a corrupt block. Another holder's copy is served in its place, and a repair removes
-// the corruption.
-func TestScrubDetectsCorruptBlock(t *testing.T) {
-	t.Parallel()
-	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
-	w.setFree("ap-south", 8) // pauses its links
+func wholeLogs(c *configs.Config) { c.Broker.RebuildWholeLogs = true }
+
+// fillAndSeal publishes two sealed blocks in us-east, and waits until eu-west has them.
+func (w *deployment) fillAndSeal() {
+	w.t.Helper()
 	w.publish(w.client("us-east"), 2100)
 	w.holds("eu-west", "ORDERS@us-east", 2100)
-	testkit.Await(t, startTimeout, func(context.Context) error {
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
 		if l := w.log("eu-west"); l.SealedTo != 2048 {
 			return fmt.Errorf("it is sealed to %d", l.SealedTo)
 		}
 		return nil
 	})
+}
+
+// An entry that has a valid checksum but does not match its seal is replaced.
+func TestScrubReplacesCorruptEntry(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	w.fillAndSeal()
+	w.flip("eu-west", 700)
+	w.awaitEvent("eu-west", "eu-west", "1 entry of ORDERS@us-east did not match")
+	if !reflect.DeepEqual(w.held("eu-west"), w.held("us-east")) {
+		t.Error("the replica differs from the origin")
+	}
+}
+
+// With broker.rebuild_whole_logs, the scrubber reports a corrupt block. Another holder's copy is served in its place, and a
+// repair removes the corruption.
+func TestScrubDetectsCorruptBlock(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, wholeLogs, "us-east", "eu-west", "ap-south")
+	w.setFree("ap-south", 8) // pauses its links
+	w.fillAndSeal()
 	right := w.held("us-east")
 	w.flip("eu-west", 700)
 	damaged := func(of int) func(context.Context) error {

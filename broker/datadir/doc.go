@@ -6,7 +6,7 @@
 //
 // # Rules
 //
-// Files that a running server may have open are only read, synced (Flusher) or copied (CopyConfiguration). All other
+// Files that a running server may have open are only read, synced (Flusher) or copied (CopyConfiguration) here. All other
 // operations run before the server starts or after it has released the stream. In a cluster, the meta group records
 // configurations and removals, so callers do not copy, repair or record them.
 //

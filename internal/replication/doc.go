@@ -2,6 +2,7 @@
 //
 //	manager := replication.New(replication.Deps{…})
 //	copy := manager.Copy(log)
+//	go manager.WatchBlocks(ctx)
 //	go copy.Scrub(ctx)  // for each log, while this node leads it
 //	go copy.Follow(ctx) // for each log that a link replicates
 //
@@ -10,14 +11,13 @@
 //
 // # Repair
 //
-// A replica only grows at its end, through its link (package mirror). Any other defect therefore has one repair: the
-// replica is rebuilt from another holder, after the entries that only this region has were saved in the ledger. The
-// need for a repair is detected by:
+// Missing and corrupt entries are restored in place, on every broker that has a copy (WatchBlocks, RepairBlocks). They are
+// found by polling for new holes, by readers, and by a Scrubber, which re-reads sealed blocks.
 //
-//   - a search for missing offsets in the middle of the replica after a power cut (autoRepair);
-//   - a Scrubber, which re-reads sealed blocks and fetches a patch for a corrupt one;
-//   - the verification of seals, which halts the link;
-//   - an operator, who requests a repair or accepts that offsets are lost.
+// A replica is rebuilt from another holder, after the entries that only this region has were saved in the ledger:
+//
+//   - if a power cut has left a hole that cannot be filled in place (autoRepair);
+//   - if an operator requests it, for example after the verification of seals has halted the link.
 //
 // A copy is never rebuilt while its link or Scrubber is running (see Copy.Pause), from a holder that is missing local
 // entries, or from one that is being rebuilt itself. If the correct copy cannot be determined automatically, the link

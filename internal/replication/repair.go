@@ -32,7 +32,7 @@ func (o Operations) find(ctx context.Context, stream string) (*Copy, logs.Stored
 	return c, held, err
 }
 
-// Repair implements admin.ReplicaOperator. A replica's stream cannot be modified in the middle or truncated, so it is
+// Repair implements admin.ReplicaOperator. The replica is
 // rebuilt from another holder, after the entries that only this region has were saved in the ledger.
 func (o Operations) Repair(ctx context.Context, op admin.RepairRequest, report admin.Report) (admin.Outcome, error) {
 	c, held, err := o.find(ctx, op.Log)

@@ -1,6 +1,10 @@
 package chaos
 
-import "time"
+import (
+	"maps"
+	"slices"
+	"time"
+)
 
 // powerCut cuts the power of one region.
 func powerCut(l *faultLab) fault {
@@ -60,5 +64,27 @@ func wipe(l *faultLab) fault {
 		end: func() {
 			l.load.RecordDiskLoss(region, time.Time{})
 			l.regions.Restart(l.t, region)
+		}}
+}
+
+// damageBlock removes a full block file of any log in a killed region, truncates it, or flips one of its bits. Until there is
+// such a file, it only kills the region.
+func damageBlock(l *faultLab) fault {
+	region, origin := l.anyRegion(), l.anyRegion()
+	names := slices.Sorted(maps.Keys(blockDamages))
+	name, choice := names[l.rng.IntN(len(names))], l.rng.Int()
+	files := fullBlocks(l.t, l.regions, region, origin)
+	if len(files) == 0 {
+		return kill(l)
+	}
+	return fault{name: name, target: region, alone: true,
+		begin: func() {
+			l.recover() // other regions have the file's entries
+			l.regions.Kill(l.t, region)
+			blockDamages[name](l.t, files[choice%len(files)], choice)
+		},
+		end: func() {
+			l.regions.Restart(l.t, region)
+			l.recordError(l.verified()) // which also finds a flipped bit
 		}}
 }

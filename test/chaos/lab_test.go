@@ -59,7 +59,7 @@ func (m mix) into(t *testing.T, r *result) {
 		rate, round = 10, l.featureRound
 		l.startFeatures()
 	}
-	l.load = StartWorkload(t, l.regions, rate, r.Seed)
+	l.load = startWorkload(t, l.regions, rate, m.padding, r.Seed)
 	l.load.Include(t, l.regions.Slaves()...)
 	l.recover() // a log that was never replicated can lose even its offsets with a disk
 	m.network(l)

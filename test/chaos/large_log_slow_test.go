@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -227,21 +228,26 @@ func (l *largeLog) launch() error {
 }
 
 // stop shuts the origin down in an orderly way.
-func (l *largeLog) stop() {
-	l.site(largeOrigin).process.Interrupt()
-	l.regions.Kill(l, largeOrigin) // records that the exit is expected
-}
+func (l *largeLog) stop() { shutDown(l, l.regions, largeOrigin) }
 
 func (l *largeLog) restartAfterKill() string {
 	l.publish(5000, func(n int) string { return fmt.Sprintf("orders.created.%d", n%997) })
 	l.regions.Kill(l, largeOrigin)
 	l.check(l.launch())
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", l.site(largeOrigin).process.Cmd.Process.Pid))
-	l.check(err)
-	var read uint64
-	_, err = fmt.Sscanf(string(text), "rchar: %d", &read)
-	l.check(err)
-	return inMegabytes(read)
+	return inMegabytes(bytesRead(l, l.site(largeOrigin)))
+}
+
+// bytesRead returns how much a node has read from files and sockets.
+func bytesRead(t testing.TB, s *site) (read uint64) {
+	t.Helper()
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", s.process.Cmd.Process.Pid))
+	if err == nil {
+		_, err = fmt.Sscanf(string(text), "rchar: %d", &read)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return read
 }
 
 func (l *largeLog) repairBlock() string {
@@ -276,6 +282,39 @@ func (l *largeLog) openWithDeletions() string {
 	began := time.Now()
 	l.check(l.launch())
 	return inSeconds(time.Since(began))
+}
+
+// BenchmarkCompression alternates between logs with and without compression, and reports the medians of their ratios. Each has
+// 400,000 real events and one replica.
+func BenchmarkCompression(b *testing.B) {
+	b.Setenv("GOGC", "")
+	measure := func(compressed bool) (rate, disk float64) {
+		l := &largeLog{B: b, size: 400_000, timeout: time.Minute}
+		l.regions = StartRegions(b, Options{Regions: []string{largeOrigin, largeReplica}, Configure: func(c *configs.Config) { c.Logs[0].Compress = compressed }})
+		began := time.Now()
+		l.publish(l.size, func(n int) string { return fmt.Sprintf("orders.created.%d", n%997) })
+		rate = float64(l.size) / time.Since(began).Seconds()
+		l.awaitCopies()
+		for _, region := range []string{largeOrigin, largeReplica} {
+			shutDown(b, l.regions, region)
+			files, err := filepath.Glob(filepath.Join(datadir.Stream(l.site(region).data, stream(largeOrigin)), "msgs", "*"))
+			l.check(err)
+			for _, file := range files {
+				info, err := os.Stat(file)
+				l.check(err)
+				disk += float64(info.Size())
+			}
+		}
+		return rate, disk
+	}
+	var rates, disks []float64
+	for b.Loop() {
+		plainRate, plainDisk := measure(false)
+		rate, disk := measure(true)
+		rates, disks = append(rates, rate/plainRate), append(disks, disk/plainDisk)
+	}
+	b.ReportMetric(slices.Sorted(slices.Values(rates))[len(rates)/2], "rate-ratio")
+	b.ReportMetric(slices.Sorted(slices.Values(disks))[len(disks)/2], "disk-ratio")
 }
 
 func inSeconds(d time.Duration) string { return fmt.Sprintf("%.2f s", d.Seconds()) }

@@ -27,6 +27,12 @@ const (
 
 func smallBlocks(c *configs.Config) { c.Logs[0].Retention.MaxBytes = 127_000 }
 
+// wholeLogs is like smallBlocks, and makes nodes rebuild a log instead of repairing its blocks.
+func wholeLogs(c *configs.Config) {
+	smallBlocks(c)
+	c.Broker.RebuildWholeLogs = true
+}
+
 // fill publishes the entries from first to last at us-east.
 func fill(t *testing.T, r *Regions, h *History, first, last int) {
 	t.Helper()
@@ -36,7 +42,13 @@ func fill(t *testing.T, r *Regions, h *History, first, last int) {
 // fillWith is like fill, with bodies of the given size.
 func fillWith(t *testing.T, r *Regions, h *History, first, last, size int) {
 	t.Helper()
-	js := connect(t, r.site(t, "us-east").Region)
+	fillAt(t, r.site(t, "us-east").Region, h, first, last, size)
+}
+
+// fillAt is like fillWith, at any node of us-east.
+func fillAt(t *testing.T, node Region, h *History, first, last, size int) {
+	t.Helper()
+	js := connect(t, node)
 	bodies := rand.NewChaCha8([32]byte{byte(first), byte(first >> 8)})
 	for i := first; i <= last; i++ {
 		m := nats.NewMsg("orders.created.1")
@@ -124,8 +136,8 @@ func holeHistory() *History {
 	return h
 }
 
-// The replicas are complete, so the origin is rebuilt from them and continues in a new epoch without loss.
-func TestOriginWithHoleIsRebuiltFromReplicas(t *testing.T) {
+// The replicas are complete, so the origin fetches the missing entries and continues in a new epoch without loss.
+func TestOriginWithHoleIsRepairedFromReplicas(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Configure: smallBlocks})
 	h := holeHistory()
@@ -144,7 +156,7 @@ func TestOriginWithHoleIsRebuiltFromReplicas(t *testing.T) {
 // The replica can fill the hole but is missing the origin's tail, which is appended again after the rebuild.
 func TestRebuiltOriginKeepsUnreplicatedTail(t *testing.T) {
 	t.Parallel()
-	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: smallBlocks})
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: wholeLogs})
 	h := holeHistory()
 	fill(t, r, h, 1, 150)
 	holds(t, r, h, "eu-west", 150)
@@ -205,7 +217,7 @@ func TestUnrecoverableHoleIsReported(t *testing.T) {
 // The origin is killed twice during its rebuild, with the same final result.
 func TestOriginKilledDuringRebuild(t *testing.T) {
 	t.Parallel()
-	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: smallBlocks})
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: wholeLogs})
 	h := holeHistory()
 	fill(t, r, h, 1, 180)
 	holds(t, r, h, "eu-west", 180)
@@ -242,8 +254,8 @@ func TestOriginKilledDuringRebuild(t *testing.T) {
 	}
 }
 
-// The region that can fill the hole is down. The log opens with the hole and reports it, and is repaired at the next
-// start that reaches the region.
+// The region that can fill the hole is down. The log opens with the hole and reports it, and is repaired when the
+// region returns.
 func TestHoleRemainsWhileReplicaIsDown(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: smallBlocks})
@@ -259,8 +271,6 @@ func TestHoleRemainsWhileReplicaIsDown(t *testing.T) {
 		t.Errorf("the status does not report the hole:\n%s", out)
 	}
 	r.Restart(t, "eu-west")
-	r.Kill(t, "us-east")
-	r.Restart(t, "us-east")
 	fill(t, r, h, 246, 250)
 	if a := awaitEqual(t, r, h, 250, nil); a.Lost.Len() > 0 {
 		t.Errorf("%+v", a)

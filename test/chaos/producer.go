@@ -20,6 +20,7 @@ type producer struct {
 	region    string
 	throttled *atomic.Bool
 	interval  time.Duration
+	padding   int // bytes added to each body
 	rng       *rand.Rand
 	stop      chan struct{}
 	done      chan struct{}
@@ -88,7 +89,7 @@ func (p *producer) body() []byte {
 	for i := range body {
 		body[i] = letters[p.rng.IntN(len(letters))]
 	}
-	return body
+	return append(body, make([]byte, p.padding)...)
 }
 
 // lineOf returns the numeric suffix of a message ID.

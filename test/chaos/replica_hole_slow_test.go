@@ -3,20 +3,15 @@
 package chaos
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"geomq/admin"
-	"geomq/internal/testkit"
+	"geomq/configs"
 )
-
-// largeBody fills a replica's block file, which is larger than those of smallBlocks, with about eighty entries.
-const largeBody = 100 << 10
 
 // tearBlock simulates a power cut in a killed region: the host has rebooted, and the second half of one block of
 // us-east's log is lost although the next block survived.
@@ -47,57 +42,15 @@ func cutBlock(t *testing.T, r *Regions, region string, block int) {
 	}
 }
 
-// countEntries returns the number of entries in a region's copy of us-east's log.
-func countEntries(t *testing.T, r *Regions, region string) int {
-	t.Helper()
-	logCopy, err := NewHistory().ReadCopy(t.Context(), r.site(t, region).Region, stream("us-east"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return len(logCopy.Entries)
-}
-
-// awaitRepaired waits until the regions hold all n entries, and checks them.
-func awaitRepaired(t *testing.T, r *Regions, h *History, n int, regions ...string) {
-	t.Helper()
-	testkit.Await(t, convergeTimeout, func(ctx context.Context) error {
-		var logCopies []LogCopy
-		for _, region := range regions {
-			logCopy, err := h.readCopyUpTo(ctx, r.site(t, region).Region, stream("us-east"), n)
-			if err == nil && len(logCopy.Entries) != n {
-				err = fmt.Errorf("%s holds %d entries, not %d", region, len(logCopy.Entries), n)
-			}
-			if err != nil {
-				return fmt.Errorf("%w; links: %s", err, r.linksOf(t, region))
-			}
-			logCopies = append(logCopies, logCopy)
-		}
-		_, err := h.Evaluate(logCopies, CheckOptions{})
-		return err
-	})
-}
-
-// awaitCommandText waits until a command's output in a region contains text, or does not if has is false.
-func awaitCommandText(t *testing.T, r *Regions, region, text string, has bool, command ...string) {
-	t.Helper()
-	testkit.Await(t, convergeTimeout, func(context.Context) error {
-		out, _ := testkit.Run(t, append(command, "--admin", r.site(t, region).Admin)...)
-		if strings.Contains(out, text) != has {
-			return fmt.Errorf("geomq %s in %s has %q: %t\n%s", strings.Join(command, " "), region, text, !has, out)
-		}
-		return nil
-	})
-}
-
 const (
 	missingText = "is missing offsets"
 	rebuiltText = "rebuilt from "
 )
 
 // startFilledRegions starts three regions that each hold 250 large entries of us-east.
-func startFilledRegions(t *testing.T) (*Regions, *History) {
+func startFilledRegions(t *testing.T, rebuild bool) (*Regions, *History) {
 	t.Helper()
-	r := StartRegions(t, Options{})
+	r := StartRegions(t, Options{Configure: func(c *configs.Config) { c.Broker.RebuildWholeLogs = rebuild }})
 	h := holeHistory()
 	fillWith(t, r, h, 1, 250, largeBody)
 	for _, region := range r.All() {
@@ -107,11 +60,11 @@ func startFilledRegions(t *testing.T) (*Regions, *History) {
 }
 
 // A stream's files reach the disk independently, so a power cut can truncate an older block of a replica while a newer
-// one survives. The replica is rebuilt automatically from any complete holder, without loss. It is not rebuilt after a
-// mere process crash.
+// one survives. With broker.rebuild_whole_logs, the replica is rebuilt from any complete holder, without loss. It is not
+// rebuilt after a mere process crash.
 func TestSlowReplicaWithHoleIsRebuilt(t *testing.T) {
 	t.Parallel()
-	r, h := startFilledRegions(t)
+	r, h := startFilledRegions(t, true)
 
 	r.Kill(t, "eu-west")
 	fillWith(t, r, h, 251, 260, largeBody)
@@ -155,7 +108,7 @@ func reaches(t *testing.T, r *Regions, region string, offset uint64) {
 // removed and the status explains the wait.
 func TestSlowHolesEverywhereAfterAPowerCut(t *testing.T) {
 	t.Parallel()
-	r, h := startFilledRegions(t)
+	r, h := startFilledRegions(t, false)
 	for _, region := range r.All() {
 		r.Kill(t, region.Name)
 	}
@@ -185,7 +138,7 @@ func TestSlowHolesEverywhereAfterAPowerCut(t *testing.T) {
 	fillWith(t, r, h, 251, 260, largeBody)
 	awaitRepaired(t, r, h, 260, "us-east", "eu-west", "ap-south")
 	verified(t, r)
-	awaitCommandText(t, r, "eu-west", rebuiltText, true, "events")
+	awaitCommandText(t, r, "eu-west", restoredText, true, "events")
 	for _, region := range r.All() {
 		awaitCommandText(t, r, region.Name, missingText, false, "status")
 	}

@@ -34,6 +34,12 @@ type Workload struct {
 // messages per second sequentially, and retries every message until it is acknowledged.
 func StartWorkload(t testing.TB, r *Regions, rate int, seed uint64, origins ...string) *Workload {
 	t.Helper()
+	return startWorkload(t, r, rate, 0, seed, origins...)
+}
+
+// startWorkload is like StartWorkload, and adds padding bytes to each message.
+func startWorkload(t testing.TB, r *Regions, rate, padding int, seed uint64, origins ...string) *Workload {
+	t.Helper()
 	w := idleWorkload(t, r, origins...)
 	reading, quit := context.WithCancel(t.Context())
 	w.quit = quit
@@ -46,7 +52,7 @@ func StartWorkload(t testing.TB, r *Regions, rate int, seed uint64, origins ...s
 		for _, region := range w.regions {
 			go h.Observe(reading, region, stream(origin.Name))
 		}
-		p := &producer{js: w.clients[origin.Name], history: h, region: origin.Name, throttled: &w.throttled, interval: time.Second / time.Duration(rate), stop: make(chan struct{}), done: make(chan struct{})}
+		p := &producer{js: w.clients[origin.Name], history: h, region: origin.Name, throttled: &w.throttled, padding: padding, interval: time.Second / time.Duration(rate), stop: make(chan struct{}), done: make(chan struct{})}
 		p.rng = rand.New(rand.NewPCG(seed, uint64(i)))
 		w.producer[origin.Name] = p
 		go p.run(t.Context())

@@ -1,0 +1,142 @@
+//go:build slow
+
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/configs"
+	"geomq/internal/testkit"
+)
+
+// Each kind of damage is repaired in the origin and in a replica, without fetching the whole log or losing consumers.
+func TestSlowDamagedBlocksAreRepairedInPlace(t *testing.T) {
+	t.Parallel()
+	for _, compressed := range []bool{false, true} {
+		t.Run(fmt.Sprint("compress=", compressed), func(t *testing.T) {
+			t.Parallel()
+			const entries = 500 // six block files
+			r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) {
+				c.Logs[0].Compress, c.Scrub.Rate = compressed, 0
+			}})
+			h := holeHistory()
+			fillWith(t, r, h, 1, entries, largeBody)
+			holds(t, r, h, "eu-west", entries)
+			for region, other := range map[string]string{"us-east": "eu-west", "eu-west": "us-east"} {
+				js := connect(t, r.site(t, region).Region)
+				if _, err := js.CreateConsumer(t.Context(), stream("us-east"), jetstream.ConsumerConfig{Durable: "kept"}); err != nil {
+					t.Fatal(err)
+				}
+				block := 0
+				for name, damage := range blockDamages {
+					file := fullBlocks(t, r, region, "us-east")[block]
+					if data, _ := os.ReadFile(file); strings.HasPrefix(string(data), "cmp") != compressed {
+						t.Fatalf("%s is compressed: %t", file, !compressed)
+					}
+					if block++; block == 2 {
+						r.Kill(t, region)
+					} else {
+						shutDown(t, r, region)
+					}
+					damage(t, file, 3_000_001)
+					path := r.path(t, region, other).Open(0)
+					r.Restart(t, region)
+					verified(t, r)
+					awaitRepaired(t, r, h, entries, region)
+					if fetched := path.Bytes(); fetched == 0 || fetched > 2*8<<20 {
+						t.Errorf("%s fetched %d bytes after a %s", region, fetched, name)
+					}
+				}
+				if _, err := js.Consumer(t.Context(), stream("us-east"), "kept"); err != nil {
+					t.Errorf("the consumer in %s: %v", region, err)
+				}
+			}
+		})
+	}
+}
+
+// In a cluster without other regions, a former leader loses a block file while a follower is down and falls far behind. Both
+// end up with all entries. Then a follower's scrubber finds a flipped bit.
+func TestSlowClusterRepairsBlocksFromItsBrokers(t *testing.T) {
+	t.Parallel()
+	r := StartRegions(t, Options{Regions: []string{"us-east"}, Brokers: map[string]int{"us-east": 3}, Configure: func(c *configs.Config) { c.Scrub.Rate = 64 << 20 }})
+	h, leader := holeHistory(), r.Master(t, "us-east")
+	var followers []string
+	for _, name := range r.Nodes("us-east") {
+		if name != leader {
+			followers = append(followers, name)
+		}
+	}
+	fillAt(t, r.site(t, leader).Region, h, 1, 250, largeBody)
+	inSync(t, r, followers[1])
+	shutDown(t, r, followers[1])
+	fillAt(t, r.site(t, r.Master(t, "us-east")).Region, h, 251, 350, largeBody)
+	shutDown(t, r, leader)
+	blockDamages["lost file"](t, fullBlocks(t, r, leader, "us-east")[1], 0)
+	r.Restart(t, leader)
+	awaitLogged(t, r, leader, restoredText+followers[0])
+	r.Restart(t, followers[1])
+	inSync(t, r, followers[1])
+
+	shutDown(t, r, followers[0])
+	blockDamages["flipped bit"](t, fullBlocks(t, r, followers[0], "us-east")[1], 3_000_001)
+	r.Restart(t, followers[0])
+	awaitLogged(t, r, followers[0], "1 entry of "+stream("us-east"))
+	awaitRepaired(t, r, h, 350, leader)
+	for _, name := range r.Nodes("us-east") {
+		if output := r.Output(t, name); strings.Contains(output, "is being fetched again") || name == followers[1] && strings.Contains(output, restoredText) {
+			t.Errorf("%s has fetched entries that it had:\n%s", name, output)
+		}
+	}
+}
+
+func awaitLogged(t *testing.T, r *Regions, node, text string) {
+	t.Helper()
+	testkit.Await(t, time.Minute, func(context.Context) error {
+		if !strings.Contains(r.Output(t, node), text) {
+			return fmt.Errorf("%s has not logged %q", node, text)
+		}
+		return nil
+	})
+}
+
+// A start after a kill reads only the newest block files, and a start after a power cut reads all.
+func TestSlowKilledNodeStartsFromCheckpoint(t *testing.T) {
+	t.Parallel()
+	const entries, size = 900, 900 * largeBody
+	r := StartRegions(t, Options{Regions: []string{"us-east"}, Configure: func(c *configs.Config) {
+		c.Scrub.Rate, c.Logs[0].DedupeWindow = 0, 100*time.Millisecond
+	}})
+	h, site := holeHistory(), r.site(t, "us-east")
+	fillWith(t, r, h, 1, entries-10, largeBody)
+	shutDown(t, r, "us-east")
+	state := filepath.Join(filepath.Dir(filepath.Dir(fullBlocks(t, r, "us-east", "us-east")[0])), "checkpoint", "state")
+	if err := ignoreNotExist(os.Remove(state)); err != nil {
+		t.Fatal(err)
+	}
+	r.Restart(t, "us-east")
+	testkit.Await(t, convergeTimeout, func(context.Context) error { _, err := os.Stat(state); return err })
+	fillWith(t, r, h, entries-9, entries, largeBody)
+	r.Kill(t, "us-east")
+	r.Restart(t, "us-east")
+	if read := bytesRead(t, site); read > size/2 {
+		t.Errorf("after a kill, %d bytes of %d were read", read, size)
+	}
+	holds(t, r, h, "us-east", entries)
+	r.Kill(t, "us-east")
+	if err := reboot(site.data); err != nil {
+		t.Fatal(err)
+	}
+	r.Restart(t, "us-east")
+	if read := bytesRead(t, site); read < size {
+		t.Errorf("after a power cut, only %d bytes of %d were read", read, size)
+	}
+}

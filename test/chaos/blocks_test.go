@@ -1,0 +1,150 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"geomq/configs"
+	"geomq/internal/testkit"
+)
+
+const restoredText = "are restored from "
+
+// largeBody fills a replica's block file, which is larger than those of smallBlocks, with about eighty entries.
+const largeBody = 100 << 10
+
+// awaitRepaired waits until the regions hold all n entries, and checks them.
+func awaitRepaired(t *testing.T, r *Regions, h *History, n int, regions ...string) {
+	t.Helper()
+	testkit.Await(t, convergeTimeout, func(ctx context.Context) error {
+		var logCopies []LogCopy
+		for _, region := range regions {
+			logCopy, err := h.readCopyUpTo(ctx, r.site(t, region).Region, stream("us-east"), n)
+			if err == nil && len(logCopy.Entries) != n {
+				err = fmt.Errorf("%s holds %d entries, not %d", region, len(logCopy.Entries), n)
+			}
+			if err != nil {
+				return fmt.Errorf("%w; links: %s", err, r.linksOf(t, region))
+			}
+			logCopies = append(logCopies, logCopy)
+		}
+		_, err := h.Evaluate(logCopies, CheckOptions{})
+		return err
+	})
+}
+
+// awaitCommandText waits until a command's output in a region contains text, or does not if has is false.
+func awaitCommandText(t *testing.T, r *Regions, region, text string, has bool, command ...string) {
+	t.Helper()
+	testkit.Await(t, convergeTimeout, func(context.Context) error {
+		out, _ := testkit.Run(t, append(command, "--admin", r.site(t, region).Admin)...)
+		if strings.Contains(out, text) != has {
+			return fmt.Errorf("geomq %s in %s has %q: %t\n%s", strings.Join(command, " "), region, text, !has, out)
+		}
+		return nil
+	})
+}
+
+func compress(c *configs.Config) { c.Logs[0].Compress = true }
+
+// blockDamages are the ways in which a disk damages a file. choice selects the position.
+var blockDamages = map[string]func(t testing.TB, path string, choice int){
+	"lost file": func(t testing.TB, path string, _ int) {
+		if err := os.Remove(path); err != nil {
+			t.Fatal(err)
+		}
+	},
+	"truncated file": func(t testing.TB, path string, choice int) {
+		editBlock(t, path, func(data []byte) []byte { return data[:choice%len(data)] })
+	},
+	"flipped bit": func(t testing.TB, path string, choice int) {
+		editBlock(t, path, func(data []byte) []byte {
+			data[choice/8%len(data)] ^= 1 << (choice % 8)
+			return data
+		})
+	},
+}
+
+// editBlock changes a file's content, but not its modification time.
+func editBlock(t testing.TB, path string, edit func([]byte) []byte) {
+	t.Helper()
+	info, statErr := os.Stat(path)
+	data, err := os.ReadFile(path)
+	if err = errors.Join(statErr, err); err == nil {
+		err = errors.Join(os.WriteFile(path, edit(data), 0o600), os.Chtimes(path, info.ModTime(), info.ModTime()))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// fullBlocks returns a node's block files of an origin's log in ascending order, except the newest.
+func fullBlocks(t testing.TB, r *Regions, node, origin string) []string {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(r.site(t, node).data, "jetstream", "APP", "streams", stream(origin), "msgs", "*.blk"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	number := func(path string) int {
+		n, _ := strconv.Atoi(strings.TrimSuffix(filepath.Base(path), ".blk"))
+		return n
+	}
+	slices.SortFunc(files, func(a, b string) int { return number(a) - number(b) })
+	return files[:max(len(files)-1, 0)]
+}
+
+// shutDown stops a node cleanly.
+func shutDown(t testing.TB, r *Regions, node string) {
+	t.Helper()
+	r.site(t, node).process.Interrupt()
+	r.Kill(t, node) // records that the exit is expected
+}
+
+// An origin that was stopped cleanly loses its oldest block file, while its replica is down. It reports the hole without a
+// scrubber. The replica does not take the loss for retention, and returns the entries, except a deleted one.
+func TestLostOldestBlockIsRestored(t *testing.T) {
+	t.Parallel()
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) {
+		smallBlocks(c)
+		c.Scrub.Rate = 0
+	}})
+	h := holeHistory()
+	fill(t, r, h, 1, 240)
+	holds(t, r, h, "eu-west", 240)
+	r.Kill(t, "eu-west")
+	if out, code := testkit.Run(t, "log", "delete", stream("us-east"), "7", "--yes", "--admin", r.admin("us-east")); code != 0 {
+		t.Fatal(out)
+	}
+	shutDown(t, r, "us-east")
+	blockDamages["lost file"](t, fullBlocks(t, r, "us-east", "us-east")[0], 0)
+	r.Restart(t, "us-east")
+	awaitCommandText(t, r, "us-east", "is missing entries for no recorded reason", true, "status")
+	shutDown(t, r, "us-east") // the index now begins after the hole
+	r.Restart(t, "us-east")
+	r.Restart(t, "eu-west")
+	awaitCommandText(t, r, "us-east", restoredText+"eu-west", true, "events")
+	verified(t, r)
+	for _, region := range r.All() {
+		if n := countEntries(t, r, region.Name); n != 239 {
+			t.Errorf("%s holds %d entries, not 239", region.Name, n)
+		}
+	}
+	awaitCommandText(t, r, "us-east", "is missing entries", false, "status")
+}
+
+// countEntries returns the number of entries in a region's copy of us-east's log.
+func countEntries(t *testing.T, r *Regions, region string) int {
+	t.Helper()
+	logCopy, err := NewHistory().ReadCopy(t.Context(), r.site(t, region).Region, stream("us-east"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return len(logCopy.Entries)
+}
