@@ -40,7 +40,7 @@ const (
 
 	LogDeleted         Kind = "log.deleted"    // entries were deleted on purpose
 	LogDamaged         Kind = "log.damaged"    // a block does not match its seal
-	LogRepaired        Kind = "log.repaired"   // a replica was rebuilt
+	LogRepaired        Kind = "log.repaired"   // a copy was repaired or rebuilt
 	LinkHalted         Kind = "link.halted"    // needs operator action
 	LinkStreaming      Kind = "link.streaming" // resumed; replaces the LinkHalted record
 	LinkHolder         Kind = "link.holder"    // switched to another source

@@ -17,8 +17,9 @@ import (
 
 const (
 	maintainInterval = time.Second
-	// minCheckpointBytes is the size below which reading the whole log is cheap.
-	minCheckpointBytes = 16 << 20
+	// minCheckpointBytes is the size from which a log has a checkpoint. That also gives it an index, without which the loss of
+	// its oldest file could not be told from retention.
+	minCheckpointBytes = 1 << 20
 	// maxCheckpointSubjects is the server's own limit for writing an index, during which producers wait.
 	maxCheckpointSubjects = 1_000_000
 	// A checkpoint is renewed once checkpointBlocks blocks were added or removed, or after checkpointAge if any was.
@@ -66,6 +67,7 @@ func New(cfg Config) *Manager {
 func (m *Manager) Start(api *jsapi.Client) error {
 	ctx, stop := context.WithCancel(context.Background())
 	m.api, m.stop = api, stop
+	m.maintainAll(ctx)
 	m.running.Go(func() { m.run(ctx) })
 	if api.Standalone {
 		return nil
@@ -82,19 +84,21 @@ func (m *Manager) Close() {
 func (m *Manager) run(ctx context.Context) {
 	var used uint64
 	for changed := time.Now(); sys.Tick(ctx, maintainInterval); {
-		s := m.api.Server()
-		if now, _ := private.StoreUsed(s, datadir.AppAccount); now != used {
+		if now, _ := private.StoreUsed(m.api.Server(), datadir.AppAccount); now != used {
 			used, changed = now, time.Now()
 		}
 		// An idle broker is visited only while a checkpoint may be due.
-		if idle := time.Since(changed); idle.Round(maintainInterval)%checkpointAge > 2*maintainInterval {
-			continue
+		if idle := time.Since(changed); idle.Round(maintainInterval)%checkpointAge <= 2*maintainInterval {
+			m.maintainAll(ctx)
 		}
-		names, _ := private.Names(s, datadir.AppAccount) // none while the server restarts
-		for _, name := range names {
-			if id, err := geo.ParseCommitLog(name); err == nil && !id.Compacted() && ctx.Err() == nil {
-				m.maintain(id)
-			}
+	}
+}
+
+func (m *Manager) maintainAll(ctx context.Context) {
+	names, _ := private.Names(m.api.Server(), datadir.AppAccount) // none while the server restarts
+	for _, name := range names {
+		if id, err := geo.ParseCommitLog(name); err == nil && !id.Compacted() && ctx.Err() == nil {
+			m.maintain(id)
 		}
 	}
 }
@@ -158,7 +162,7 @@ func (m *Manager) maintain(id geo.CommitLog) {
 // due reports whether the checkpoint must be renewed, given the current blocks.
 func (c checkpoint) due(now checkpoint) bool {
 	age, moved := now.at.Sub(c.at), max(now.oldest-c.oldest, now.newest-c.newest) // a decrease counts as many
-	return age >= checkpointShare*c.took && (moved >= checkpointBlocks || (moved > 0 || c.failed) && age >= checkpointAge)
+	return age >= checkpointShare*c.took && (c.newest == 0 && now.newest > 0 || moved >= checkpointBlocks || (moved > 0 || c.failed) && age >= checkpointAge)
 }
 
 // renewCheckpoint makes the next maintenance write a checkpoint.
