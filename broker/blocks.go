@@ -2,7 +2,6 @@ package broker
 
 import (
 	"geomq/broker/internal/blocks"
-	"geomq/geo"
 )
 
 type (
@@ -14,6 +13,3 @@ type (
 
 // ErrNotInPlace means that a copy can be repaired only by fetching all of it again.
 var ErrNotInPlace = blocks.ErrNotInPlace
-
-// BlockFiles returns this broker's copy of a log, whether or not it leads it. It fails if there is none.
-func (b *Broker) BlockFiles(id geo.CommitLog) (*BlockFiles, error) { return b.blocks.Copy(id) }

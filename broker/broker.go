@@ -283,3 +283,6 @@ func (b *Broker) Close() error {
 	})
 	return nil
 }
+
+// BlockFiles returns this broker's copy of a log, whether or not it leads it. It fails if there is none.
+func (b *Broker) BlockFiles(id geo.CommitLog) (*BlockFiles, error) { return b.blocks.Copy(id) }

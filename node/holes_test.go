@@ -82,12 +82,15 @@ func (w *deployment) up(region geo.Region) {
 }
 
 // newFilled starts three regions that hold 900 entries of us-east's log.
-func newFilled(t *testing.T) *deployment {
+func newFilled(t *testing.T, options ...func(*configs.Config)) *deployment {
 	var gossip []string // each region joins all earlier ones, so that any may be down
 	w := newDeployment(t, func(c *configs.Config) {
 		gossip = append(gossip, c.Listen.Gossip)
 		c.Broker.OpenWait = time.Second
 		c.Gossip.Join = slices.Clone(gossip)
+		for _, option := range options {
+			option(c)
+		}
 	}, "us-east", "eu-west", "ap-south")
 	w.publish(w.client("us-east"), 900)
 	for _, region := range []geo.Region{"eu-west", "ap-south"} {
@@ -108,11 +111,11 @@ func (w *deployment) awaitChecked(region geo.Region) {
 	})
 }
 
-// A replica with a hole is rebuilt automatically, but only if a power cut can explain the hole.
+// With broker.rebuild_whole_logs, a replica with a hole is rebuilt automatically, but only if a power cut can explain the hole.
 func TestReplicaWithHoleIsRebuilt(t *testing.T) {
 	parallel.RunInShort(t)
 	t.Parallel()
-	w := newFilled(t)
+	w := newFilled(t, wholeLogs)
 	js := w.client("us-east")
 
 	w.hole("eu-west", true, geo.Range{First: 300, Last: 420}, one(500))
@@ -141,7 +144,7 @@ func TestReplicaWithHoleIsRebuilt(t *testing.T) {
 // same time.
 func TestHoleRepairWhileOriginIsDown(t *testing.T) {
 	t.Parallel()
-	w := newFilled(t)
+	w := newFilled(t, wholeLogs)
 	w.stop("us-east")
 	w.hole("eu-west", true, geo.Range{First: 300, Last: 420})
 	w.up("eu-west")
@@ -171,7 +174,7 @@ func TestHoleRepairWhileOriginIsDown(t *testing.T) {
 // returns, even after a crash that lost its metadata.
 func TestHoleRepairWaitsForAnotherRegion(t *testing.T) {
 	t.Parallel()
-	w := newFilled(t)
+	w := newFilled(t, wholeLogs)
 	testkit.Await(t, startTimeout, func(context.Context) error { // a new log queries all regions first
 		_, err := w.delete(one(7), one(100))
 		return err
@@ -254,7 +257,7 @@ func TestHoleInAllHoldersIsKept(t *testing.T) {
 // conflict is reported.
 func TestConflictPreventsHoleRepair(t *testing.T) {
 	t.Parallel()
-	w := newFilled(t)
+	w := newFilled(t, wholeLogs)
 	w.forgeConflict("eu-west")
 	w.hole("eu-west", true, one(300))
 	w.up("eu-west")
@@ -295,7 +298,7 @@ func TestLostPrefixIsRepaired(t *testing.T) {
 		w.awaitChecked(region)
 		w.awaitProblem(region, "")
 	}
-	w.awaitEvent("eu-west", "eu-west", "was missing offsets 51…200")
+	w.awaitEvent("eu-west", "eu-west", "are restored from us-east: offsets 51…200")
 	if w.repaired("ap-south") {
 		t.Error("ap-south was rebuilt although it is complete")
 	}

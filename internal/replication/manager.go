@@ -85,9 +85,6 @@ func New(deps Deps) *Manager { return &Manager{Deps: deps} }
 // Copy returns the handle for the local copy of a log.
 func (mgr *Manager) Copy(log *logs.Log) *Copy { return &Copy{Log: log, manager: mgr} }
 
-// Tuner returns the operator's settings for the copy's link.
-func (c *Copy) Tuner() Tuner { return c.manager.Tuning.Tuner(c.Log) }
-
 // Operations implements admin.ReplicaOperator.
 type Operations struct{ *Manager }
 

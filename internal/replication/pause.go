@@ -137,3 +137,6 @@ func (c *Copy) Paused() bool {
 	defer c.mu.Unlock()
 	return c.pause != nil
 }
+
+// Tuner returns the operator's settings for the copy's link.
+func (c *Copy) Tuner() Tuner { return c.manager.Tuning.Tuner(c.Log) }

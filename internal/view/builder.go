@@ -298,3 +298,19 @@ func (m *merger) keys(ctx context.Context, stretch dedupe.Span, each func(dedupe
 	}
 	return nil
 }
+
+// prune removes entries from the view that were deleted, purged or expired in its logs, until ctx is cancelled. Its
+// progress is not persisted, so it starts with all known removals, which is idempotent.
+func (b *Builder) prune(ctx context.Context) {
+	f := pruner{Builder: b, pruned: map[geo.CommitLog]pruned{}}
+	for ctx.Err() == nil {
+		err := f.runOnce(ctx)
+		if err == nil && f.busy {
+			continue
+		}
+		if err != nil && ctx.Err() == nil {
+			b.Logger.Debug("could not remove deleted entries from the merged view, retrying", "error", err)
+		}
+		sys.Sleep(ctx, pruneInterval)
+	}
+}

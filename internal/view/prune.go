@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"geomq/geo"
-	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
@@ -16,22 +15,6 @@ const (
 	// maxPruned is the number of ranges of one log that one run takes from its backlog.
 	maxPruned = 256
 )
-
-// prune removes entries from the view that were deleted, purged or expired in its logs, until ctx is cancelled. Its
-// progress is not persisted, so it starts with all known removals, which is idempotent.
-func (b *Builder) prune(ctx context.Context) {
-	f := pruner{Builder: b, pruned: map[geo.CommitLog]pruned{}}
-	for ctx.Err() == nil {
-		err := f.runOnce(ctx)
-		if err == nil && f.busy {
-			continue
-		}
-		if err != nil && ctx.Err() == nil {
-			b.Logger.Debug("could not remove deleted entries from the merged view, retrying", "error", err)
-		}
-		sys.Sleep(ctx, pruneInterval)
-	}
-}
 
 // pruner is the state of prune.
 type pruner struct {

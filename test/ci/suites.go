@@ -92,6 +92,8 @@ func suites(all []test) ([]*suite, error) {
 			func(t test) bool { return t.Dir == "mirror" }),
 		packages(suite{name: "simulate-votes", gate: true, dir: ".", args: []string{"-rapid.checks=200"}},
 			func(t test) bool { return t.Dir == "geo/states" || t.Dir == "geo/vote" }),
+		packages(suite{name: "simulate-files", dir: ".", args: []string{"-rapid.checks=300"}},
+			func(t test) bool { return t.Dir == "broker/private" }),
 		isolated(suite{name: "lab", gate: true, workers: 1, build: []string{"-tags=slow,lab"}}, tagged("lab,slow")),
 		module(suite{name: "examples", gate: true, dir: "examples/tracing"}),
 	}
