@@ -34,6 +34,7 @@ type Config struct {
 	Gossip    Gossip
 	Broker    Broker
 	Gateway   NodeGateway
+	RocketMQ  RocketMQ
 	Link      Link
 	Disk      Disk
 	Scrub     Scrub
@@ -104,6 +105,8 @@ type Listen struct {
 	Gateway string
 	// Leaf is for NATS leaf nodes. Empty disables it.
 	Leaf string
+	// RocketMQ is for RocketMQ clients, as both name server and broker. Empty disables it.
+	RocketMQ string
 	// Monitor is for the broker's NATS HTTP monitoring endpoint. Empty disables it.
 	Monitor string
 }
@@ -122,10 +125,11 @@ type NodeGateway struct {
 // Advertise has the addresses that others dial for each listener. An empty address means the listen address, which is
 // known only after startup if its port is 0.
 type Advertise struct {
-	NATS   string
-	Gossip string
-	Admin  string
-	Leaf   string
+	NATS     string
+	Gossip   string
+	Admin    string
+	Leaf     string
+	RocketMQ string
 }
 
 // Gossip configures node discovery.

@@ -69,6 +69,7 @@ func (c *Config) FillDefaults() {
 	c.Advertise.Gossip = cmp.Or(c.Advertise.Gossip, dialable(c.Listen.Gossip))
 	c.Advertise.Admin = cmp.Or(c.Advertise.Admin, dialable(c.Listen.Admin))
 	c.Advertise.Leaf = cmp.Or(c.Advertise.Leaf, dialable(c.Listen.Leaf))
+	c.Advertise.RocketMQ = cmp.Or(c.Advertise.RocketMQ, dialable(c.Listen.RocketMQ))
 	for i := range c.Logs {
 		c.fillLog(&c.Logs[i])
 	}

@@ -32,6 +32,7 @@ func (c *Config) fields() section {
 		{"gossip", c.Gossip.fields(), "", ""},
 		{"broker", c.Broker.fields(), "", ""},
 		{"gateway", c.Gateway.fields(), "", ""},
+		{"rocketmq", c.RocketMQ.fields(), "", ""},
 		{"link", c.Link.fields(), "", ""},
 		{"disk", c.Disk.fields(), "", ""},
 		{"scrub", c.Scrub.fields(), "", ""},
@@ -67,6 +68,7 @@ func (l *Listen) fields() section {
 		{"admin", textOf(&l.Admin), "", "Address of the HTTP API, metrics and health checks."},
 		{"gateway", textOf(&l.Gateway), "none", "Address of a gateway that proxies clients to an available broker of the region."},
 		{"leaf", textOf(&l.Leaf), "none", "Where other NATS servers attach as leaf nodes, e.g. 0.0.0.0:7422."},
+		{"rocketmq", textOf(&l.RocketMQ), "none", "Where RocketMQ clients connect, as name server and broker, e.g. 0.0.0.0:9876."},
 		{"monitor", textOf(&l.Monitor), "none", "Address of the broker's NATS monitoring endpoint, for nats-top and exporters."},
 	}
 }
@@ -87,6 +89,7 @@ func (a *Advertise) fields() section {
 		{"gossip", textOf(&a.Gossip), derived, "The address that others dial for listen.gossip; required with 0.0.0.0 or [::]."},
 		{"admin", textOf(&a.Admin), derived, "The address that others dial for listen.admin; required with 0.0.0.0 or [::]."},
 		{"leaf", textOf(&a.Leaf), derived, "The address that leaf nodes dial for listen.leaf; required with 0.0.0.0 or [::]."},
+		{"rocketmq", textOf(&a.RocketMQ), derived, "The address that RocketMQ clients dial for listen.rocketmq; required with 0.0.0.0 or [::]."},
 	}
 }
 

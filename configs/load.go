@@ -21,7 +21,7 @@ const (
 )
 
 // Load reads a configuration file of at most 1 MiB. File names in it are relative to its directory. Load reads
-// gossip.key_file into Gossip.Key and clears Gossip.KeyFile.
+// gossip.key_file into Gossip.Key and clears Gossip.KeyFile, and does the same for the secret_file of access keys.
 //
 // The error wraps Problems if the configuration is invalid, or an error from package os if it is unreadable.
 func Load(path string) (*Config, error) {
@@ -42,6 +42,7 @@ func Load(path string) (*Config, error) {
 		}
 		c.Gossip.Key, c.Gossip.KeyFile = key, ""
 	}
+	c.RocketMQ.readSecrets(d)
 	c.checkTypos(d)
 	if err := d.sorted().Err(); err != nil {
 		return nil, fmt.Errorf("%s is not a valid configuration:\n%w", path, err)

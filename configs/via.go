@@ -14,15 +14,20 @@ type addressOverrides struct{ at *map[geo.Region]string }
 func addressOverridesOf(at *map[geo.Region]string) value { return addressOverrides{at} }
 
 func (v addressOverrides) decode(d *decoder, path string, n *yaml.Node) {
+	decodeByRegion(d, path, n, v.at, `{eu-west: "10.0.0.9:4222"}`, textOf[string])
+}
+
+// decodeByRegion decodes a mapping whose keys are regions.
+func decodeByRegion[T any](d *decoder, path string, n *yaml.Node, into *map[geo.Region]T, example string, valueOf func(*T) value) {
 	if n.Kind != yaml.MappingNode || n.ShortTag() != "!!map" {
-		d.fail(path, "is %s, not a mapping; write e.g. {eu-west: \"10.0.0.9:4222\"}", kindOf(n))
+		d.fail(path, "is %s, not a mapping; write e.g. %s", kindOf(n), example)
 		return
 	}
 	if len(n.Content)/2 > maxRegions {
 		d.fail(path, "lists %d regions, the limit is %d", len(n.Content)/2, maxRegions)
 		return
 	}
-	*v.at = make(map[geo.Region]string, len(n.Content)/2)
+	*into = make(map[geo.Region]T, len(n.Content)/2)
 	first := map[string]int{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key, item := n.Content[i], n.Content[i+1]
@@ -37,9 +42,9 @@ func (v addressOverrides) decode(d *decoder, path string, n *yaml.Node) {
 			continue
 		}
 		first[key.Value] = key.Line
-		var address string
-		d.read(at, key.Line, item, textOf(&address))
-		(*v.at)[geo.Region(key.Value)] = address
+		var decoded T
+		d.read(at, key.Line, item, valueOf(&decoded))
+		(*into)[geo.Region(key.Value)] = decoded
 	}
 }
 

@@ -154,6 +154,7 @@ func (n Node) problems() (problems []error) {
 	add("boot", checkName(n.Boot))
 	add("nats", checkText(n.NATS))
 	add("admin", checkText(n.Admin))
+	add("rocketmq", checkText(n.RocketMQ))
 	add("version", checkText(n.Version))
 	if !n.Started.IsZero() && (n.Started.Year() < 1971 || n.Started.Year() > 2261) {
 		add("started", fmt.Errorf("%s is not a plausible start time", n.Started))
@@ -163,7 +164,7 @@ func (n Node) problems() (problems []error) {
 		add("protocol", fmt.Errorf("%d is not a version", n.Protocol))
 	} else if size := len(encodeMeta(n, maxIncarnation)); size > maxMeta {
 		problems = append(problems, fmt.Errorf(
-			"self: nats, admin and version need %d bytes of the %d that gossip carries; shorten them", size, maxMeta))
+			"self: nats, admin, rocketmq and version need %d bytes of the %d that gossip carries; shorten them", size, maxMeta))
 	}
 	return problems
 }

@@ -19,8 +19,8 @@ const (
 )
 
 // encodeMeta encodes a node's metadata: the version byte, the start time in Unix nanoseconds (0 if unset), the link
-// protocol, the incarnation number, the length-prefixed NATS, admin and version strings, and the epoch unless it is 0.
-// Numbers are uvarints.
+// protocol, the incarnation number, the length-prefixed NATS, admin and version strings, the epoch, and the
+// length-prefixed RocketMQ address. An empty address is omitted, and then so is an epoch of 0. Numbers are uvarints.
 func encodeMeta(n Node, incarnation uint64) []byte {
 	meta := make([]byte, 0, 128)
 	meta = append(meta, metaVersion)
@@ -31,8 +31,12 @@ func encodeMeta(n Node, incarnation uint64) []byte {
 		meta = binary.AppendUvarint(meta, uint64(len(text)))
 		meta = append(meta, text...)
 	}
-	if n.Epoch > 0 {
+	if n.Epoch > 0 || n.RocketMQ != "" {
 		meta = binary.AppendUvarint(meta, n.Epoch)
+	}
+	if n.RocketMQ != "" {
+		meta = binary.AppendUvarint(meta, uint64(len(n.RocketMQ)))
+		meta = append(meta, n.RocketMQ...)
 	}
 	return meta
 }
@@ -61,6 +65,9 @@ func decodeMeta(member string, meta []byte) (n Node, incarnation uint64, err err
 	n.NATS, n.Admin, n.Version = r.text(), r.text(), r.text()
 	if r.err == nil && len(r.rest) > 0 {
 		n.Epoch = r.number(math.MaxInt64)
+	}
+	if r.err == nil && len(r.rest) > 0 {
+		n.RocketMQ = r.text()
 	}
 	if r.err != nil {
 		return Node{}, 0, r.err

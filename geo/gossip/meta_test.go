@@ -24,7 +24,9 @@ var full = Node{
 
 func TestMetaRoundTrip(t *testing.T) {
 	bare := Node{Region: "eu", Name: "n", Boot: "b"}
-	for _, n := range []Node{full, bare} {
+	listener := full
+	listener.RocketMQ = "10.0.0.1:9876"
+	for _, n := range []Node{full, bare, listener} {
 		for _, number := range []uint64{0, 1, maxIncarnation} {
 			got, gotNumber, err := decodeMeta(n.member(), encodeMeta(n, number))
 			if err != nil || got != n || gotNumber != number {
@@ -37,7 +39,7 @@ func TestMetaRoundTrip(t *testing.T) {
 // Fields that a later release appends are ignored.
 func TestMetaIgnoresTrailingFields(t *testing.T) {
 	open := full
-	open.Epoch = 300
+	open.Epoch, open.RocketMQ = 300, "10.0.0.1:9876"
 	got, _, err := decodeMeta(full.member(), append(encodeMeta(open, 1), "more to come"...))
 	if err != nil || got != open {
 		t.Errorf("got %v, %v", got, err)
@@ -58,6 +60,10 @@ func TestMetaLayout(t *testing.T) {
 	n := Node{Started: time.Unix(0, 300), NATS: "n", Admin: "ad", Version: "ver", Protocol: 2}
 	want := []byte("\x01\xac\x02\x02\x07\x01n\x02ad\x03ver")
 	if got := encodeMeta(n, 7); !bytes.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	n.RocketMQ = "r:1" // follows the epoch, which is the last field that earlier releases read
+	if got, want := encodeMeta(n, 7), append(want, "\x00\x03r:1"...); !bytes.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

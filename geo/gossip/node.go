@@ -28,6 +28,8 @@ type Node struct {
 	NATS string
 	// Admin is the URL of the admin API.
 	Admin string
+	// RocketMQ is the host:port that RocketMQ clients dial, or empty if the node has no such listener.
+	RocketMQ string
 	// Protocol is the link protocol's version.
 	Protocol int
 	// Version is the software version.
