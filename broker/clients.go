@@ -13,6 +13,7 @@ import (
 	"geomq/broker/datadir"
 	"geomq/broker/internal/access"
 	"geomq/broker/internal/consumers"
+	"geomq/broker/internal/embedded"
 	"geomq/broker/internal/gate"
 	"geomq/broker/internal/streams"
 	"geomq/broker/internal/tenants"
@@ -233,6 +234,7 @@ func (b *Broker) openLogins() {
 	}
 	b.logins = access.NewAuthenticator(access.AuthConfig{
 		Server: b.server, Account: tenants.Account, Plain: access.Password(b.localSecret, access.Client), Keys: b.keys(), Log: b.cfg.Log,
+		LocalSecret:        b.localSecret,
 		RequireCertificate: b.cfg.Identity != nil && b.cfg.Verify && !b.cfg.Optional,
 	}, b.cfg.Users)
 }
@@ -272,6 +274,15 @@ func (b *Broker) Plain(name string) wire.Config {
 		cfg.User, cfg.Password = access.Client, access.Password(b.localSecret, access.Client)
 	}
 	return cfg
+}
+
+// Login returns how this process connects with the rights of a listed user, or without credentials if user is empty.
+func (b *Broker) Login(user string) (url string, options []nats.Option) {
+	options = []nats.Option{embedded.Secure(b.LocalTLS()), nats.IgnoreDiscoveredServers()}
+	if user != "" {
+		options = append(options, nats.UserInfo(user, access.LocalPassword(b.localSecret, user)))
+	}
+	return b.LocalURL(), options
 }
 
 // Shown returns the address and certificate of the remote link that subscribes to subject. The certificate is nil if it

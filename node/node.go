@@ -39,6 +39,7 @@ import (
 	"geomq/internal/queues"
 	"geomq/internal/recovery"
 	"geomq/internal/replication"
+	"geomq/internal/rocketmq"
 	"geomq/internal/settings"
 	"geomq/internal/status"
 	"geomq/internal/view"
@@ -61,6 +62,7 @@ type Node struct {
 	admin          *admin.Server
 	monitor        *admin.Server    // serves NATS monitoring; may be nil
 	gateway        *gateway.Gateway // may be nil
+	rocketMQ       *rocketmq.Server // may be nil
 	ready          chan struct{}
 	restart        restartSignal
 	dialer         *natslink.Dialer
@@ -202,6 +204,14 @@ func (n *Node) Gateway() string {
 	return n.gateway.Addr()
 }
 
+// RocketMQ returns the host:port for RocketMQ clients, or "" if there is none. It is valid once Ready is closed.
+func (n *Node) RocketMQ() string {
+	if n.rocketMQ == nil {
+		return ""
+	}
+	return n.rocketMQ.Addr()
+}
+
 // Reload applies cfg, the current contents of the configuration file. If loading it failed, the caller passes err and
 // the configuration stays unchanged. Settings that cannot change at runtime take effect at the next start, and are
 // reported in the log, an event and the status.
@@ -250,6 +260,9 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	if n.gateway != nil {
 		n.tasks.Go(func() { report(failed, n.gateway.Run(workCtx)) })
+	}
+	if n.rocketMQ != nil {
+		n.tasks.Go(func() { n.rocketMQ.Run(workCtx) })
 	}
 	n.tasks.Go(func() { report(failed, n.serveConfirms(workCtx)) })
 	n.tasks.Go(func() { report(failed, n.serveFetches(workCtx)) })

@@ -146,9 +146,12 @@ func (n *Node) closeCycles() {
 	}
 }
 
-// openEndpoints opens the gateway, the admin API and gossip.
+// openEndpoints opens the gateway, the RocketMQ listener, the admin API and gossip.
 func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 	if n.gateway, err = newGateway(n); err != nil {
+		return err
+	}
+	if n.rocketMQ, err = newRocketMQ(n); err != nil {
 		return err
 	}
 	var listed func() *users.Directory
@@ -204,6 +207,9 @@ func (n *Node) close() error {
 	}
 	if n.gateway != nil {
 		n.gateway.Close()
+	}
+	if n.rocketMQ != nil {
+		n.rocketMQ.Close()
 	}
 	if n.status != nil {
 		n.status.Close()

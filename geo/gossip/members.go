@@ -109,6 +109,16 @@ func (m *Members) Changed() <-chan struct{} {
 	return m.changed
 }
 
+// SetRocketMQ changes the announced address for RocketMQ clients.
+func (m *Members) SetRocketMQ(address string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.view.self.RocketMQ != address {
+		m.view.self.RocketMQ, m.dirty = address, true
+		m.publish()
+	}
+}
+
 // Addr returns the host:port on which gossip listens.
 func (m *Members) Addr() string { return m.wire.own }
 

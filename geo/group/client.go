@@ -6,6 +6,10 @@ import (
 	"geomq/geo"
 )
 
+// OrderedMetadata is a key in the metadata of a durable consumer. It marks an ordered group. If an application sets it,
+// the consumer's max_ack_pending becomes the group's Window.
+const OrderedMetadata = "geomq.ordered"
+
 // Client describes the durable consumer that an application created on a virtual stream, such as ORDERS.
 type Client struct {
 	// Stream and Consumer are the names that the application uses.

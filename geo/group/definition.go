@@ -50,6 +50,9 @@ type Definition struct {
 	MaxAckPending int `json:"max_ack_pending"`
 	// Ordered processes messages with the same key in order; see Lines.
 	Ordered bool `json:"ordered,omitempty"`
+	// Window replaces the MaxAckPending of an ordered group whose members keep a queue's messages in order themselves.
+	// Older versions ignore it.
+	Window int `json:"window,omitempty"`
 	// Client is set if an application has created the group, or receives it by push.
 	Client *Client `json:"client,omitempty"`
 	// Adopt is set if the group replaces durable consumers that an application created.
@@ -106,6 +109,9 @@ func (d *Definition) MayDeadLetter(log geo.LogName, topics []geo.Topic) bool {
 	return slices.Contains(d.GaveUp, log) || d.MaxDeliver > 0 && d.Consumes(topics)
 }
 
+// InFlight returns the limit for messages in flight on each CommitLog.
+func (d *Definition) InFlight() int { return max(d.MaxAckPending, d.Window) }
+
 // Newer reports whether d replaces e.
 func (d *Definition) Newer(e *Definition) bool {
 	order := cmp.Or(cmp.Compare(d.Revision, e.Revision), cmp.Compare(d.Region, e.Region))
@@ -140,6 +146,8 @@ func (d *Definition) Validate() error {
 		return fmt.Errorf("%w: 1 to %d messages may be in flight, not %d", ErrDefinition, MaxAckPending, d.MaxAckPending)
 	case d.Ordered && d.MaxAckPending != 1:
 		return fmt.Errorf("%w: an ordered group has one message per queue in flight, not %d", ErrDefinition, d.MaxAckPending)
+	case d.Window < 0 || d.Window > MaxAckPending:
+		return fmt.Errorf("%w: 1 to %d messages may be in flight, not %d", ErrDefinition, MaxAckPending, d.Window)
 	case d.MaxDeliver < 0:
 		return fmt.Errorf("%w: a message cannot be delivered %d times", ErrDefinition, d.MaxDeliver)
 	case len(d.Backoff) > maxBackoff:

@@ -82,7 +82,7 @@ func (c *Coordinator) Groups(context.Context) ([]admin.Group, error) {
 
 func (c *Coordinator) describe(g *group.Definition) admin.Group {
 	shown := admin.Group{
-		Name: g.Name, Topic: geo.Topic(g.Filter().String()), Scope: g.Scope, Ordered: g.Ordered, AckWaitSeconds: g.AckWait.Seconds(), MaxDeliver: g.MaxDeliver, MaxAckPending: g.MaxAckPending,
+		Name: g.Name, Topic: geo.Topic(g.Filter().String()), Scope: g.Scope, Ordered: g.Ordered, AckWaitSeconds: g.AckWait.Seconds(), MaxDeliver: g.MaxDeliver, MaxAckPending: g.InFlight(),
 		Parts: []admin.GroupPart{},
 	}
 	if !g.Managed() {

@@ -360,7 +360,7 @@ func (w *logWorker) ensureConsumer(ctx context.Context, g *group.Definition, sta
 
 func consumerConfig(g *group.Definition) broker.ConsumerConfig {
 	return broker.ConsumerConfig{
-		Name: g.Name, Topics: g.Filter(), AckWait: g.AckWait, Backoff: g.Backoff, MaxDeliver: g.MaxDeliver, MaxAckPending: g.MaxAckPending,
+		Name: g.Name, Topics: g.Filter(), AckWait: g.AckWait, Backoff: g.Backoff, MaxDeliver: g.MaxDeliver, MaxAckPending: g.InFlight(),
 	}
 }
 

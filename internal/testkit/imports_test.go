@@ -22,7 +22,8 @@ var allowed = map[string][]string{
 	"admin":      {"geo", "mirror"},
 	"shared":     {"geo", "dedupe", "mirror", "broker", "configs", "admin"},
 	"feature":    {"geo", "dedupe", "mirror", "broker", "configs", "admin", "shared"},
-	"node":       {"geo", "dedupe", "mirror", "broker", "configs", "admin", "shared", "feature"},
+	"protocol":   {"geo", "configs", "admin", "client"},
+	"node":       {"geo", "dedupe", "mirror", "broker", "configs", "admin", "shared", "feature", "protocol"},
 	"bench":      {"geo", "admin", "broker", "configs", "client", "node", "lab", "dev"},
 	"lab":        {"geo", "configs"},
 	"dev":        {"geo", "admin", "broker", "configs", "node", "lab"},
@@ -39,6 +40,7 @@ var layers = map[string][]string{
 	"shared":     {"internal/checkpoint", "internal/diskspace", "internal/lifecycle", "internal/logs", "internal/peers"},
 	"clienttest": {"client/clienttest"}, // it links the server, which package client must not
 	"dev":        {"internal/dev"},      // it starts nodes, which a feature must not
+	"protocol":   {"internal/rocketmq"}, // a client of the broker, which a feature is not
 	"bench":      {"internal/bench"},
 	"lab":        {"internal/lab"},
 	"testkit":    {"internal/testkit"},
@@ -50,7 +52,7 @@ const private = "geomq/broker/private"
 // foreign lists the packages that may import each third-party library.
 var foreign = map[string][]string{
 	"github.com/nats-io/nats-server":   {"broker"},
-	"github.com/nats-io/nats.go":       {"broker", "client", "node", "shared", "feature", "test", "bench"},
+	"github.com/nats-io/nats.go":       {"broker", "client", "node", "shared", "feature", "protocol", "test", "bench"},
 	"github.com/hashicorp/memberlist":  {"geo"},
 	"github.com/minio/minio-go":        {"backup"},
 	"gopkg.in/ini":                     {"backup"},

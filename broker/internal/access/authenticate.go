@@ -1,6 +1,7 @@
 package access
 
 import (
+	"crypto/subtle"
 	"net"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -18,6 +19,12 @@ func (l *Authenticator) authenticate(d *users.Directory, c server.ClientAuthenti
 		if user = d.BySignature(creds.Nkey, string(c.GetNonce()), creds.Sig); user == nil {
 			reason = "no user has this nkey"
 		}
+	case len(l.cfg.LocalSecret) > 0 && subtle.ConstantTimeCompare([]byte(creds.Password), []byte(LocalPassword(l.cfg.LocalSecret, creds.Username))) == 1:
+		listed, ok := d.User(creds.Username)
+		if !ok {
+			return nil, "the users file does not list this user"
+		}
+		user = &listed
 	case !nameless || creds.Password != "" || creds.Token != "":
 		if user = d.ByPassword(creds.Username, creds.Password); user == nil {
 			reason = "no user has this name and password"

@@ -22,6 +22,8 @@ type AuthConfig struct {
 	Account func(team string) string
 	// Plain is the password with which geomq connects as an unlisted client.
 	Plain string
+	// LocalSecret is the secret of this process's own connections. See LocalPassword.
+	LocalSecret []byte
 	// Keys are the secrets with which links and the cluster's other brokers may connect. See SetKeys.
 	Keys [][]byte
 	// RequireCertificate says that the broker's TLS listener admits only clients with a certificate.

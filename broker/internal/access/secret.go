@@ -24,6 +24,11 @@ const (
 // Password derives a user's password from the deployment's secret.
 func Password(secret []byte, user string) string { return Derive(secret, "password of "+user) }
 
+// LocalPassword derives the password with which the broker's own process acts as a listed user.
+func LocalPassword(secret []byte, user string) string {
+	return Derive(secret, "local password of "+user)
+}
+
 // Token returns the secret part of the subjects at which an internal stream is written. JetStream publishes to reply
 // and deliver subjects without checking the client's permissions, so any subject that can be guessed can be written.
 func Token(secret []byte, stream string) string {

@@ -195,6 +195,9 @@ func newGroup(name string, stream *Stream, cfg *server.ConsumerConfig, topics ge
 	if g.MaxAckPending <= 0 || g.MaxAckPending > group.MaxAckPending {
 		g.MaxAckPending = group.MaxAckPending
 	}
+	if cfg.Metadata[group.OrderedMetadata] != "" {
+		g.Ordered, g.Window, g.MaxAckPending = true, g.MaxAckPending, 1
+	}
 	backoff := cfg.BackOff
 	if len(backoff) == 0 && g.AckWait < time.Second {
 		backoff = []time.Duration{g.AckWait} // a group's AckWait is at least 1 s, and one backoff step has the same effect
@@ -286,6 +289,9 @@ func (s durables) groupInfo(ctx context.Context, stream *Stream, g *group.Defini
 	cfg := configOf(stream, g)
 	metadata := map[string]string{"geomq.group": g.Name}
 	maps.Copy(metadata, cfg.Metadata)
+	if delete(metadata, group.OrderedMetadata); g.Ordered {
+		metadata[group.OrderedMetadata] = "true"
+	}
 	cfg.Metadata = metadata
 	total := &server.ConsumerInfo{Config: &cfg}
 	if g.Client != nil {

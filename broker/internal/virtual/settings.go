@@ -12,6 +12,7 @@ import (
 
 	"geomq/broker/internal/jsapi"
 	"geomq/geo"
+	"geomq/geo/group"
 )
 
 // normalize checks a consumer's configuration and fills in JetStream's defaults. It returns the topics to consume.
@@ -34,7 +35,9 @@ func normalize(stream *Stream, cfg *server.ConsumerConfig) (geo.Topics, error) {
 	if cfg.Durable == "" {
 		cfg.InactiveThreshold = cmp.Or(cfg.InactiveThreshold, server.JsDeleteWaitTimeDefault)
 	}
-	maps.DeleteFunc(cfg.Metadata, func(key, _ string) bool { return strings.HasPrefix(key, "_nats.") || strings.HasPrefix(key, "geomq.") })
+	maps.DeleteFunc(cfg.Metadata, func(key, _ string) bool {
+		return strings.HasPrefix(key, "_nats.") || strings.HasPrefix(key, "geomq.") && key != group.OrderedMetadata
+	})
 	return topicsOf(stream, cfg)
 }
 

@@ -1,0 +1,188 @@
+package rocketmq
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"geomq/geo"
+	"geomq/internal/rocketmq/remoting"
+)
+
+// nameServer handles the requests about topics and brokers, from clients and from mqadmin.
+type nameServer struct{ *conn }
+
+func (n nameServer) handle(req *request) *remoting.Command {
+	ctx, cancel := context.WithTimeout(n.ctx, requestTimeout)
+	defer cancel()
+	switch req.Code {
+	case remoting.ClusterInfo:
+		return n.clusterInfo()
+	case remoting.QueryAssignment:
+		return n.assignment(req)
+	case remoting.TopicList:
+		return n.topics(ctx)
+	case remoting.ConsumeStats:
+		return n.progress(ctx, req.Fields["consumerGroup"], req.Fields["topic"])
+	case remoting.UpdateTopic: // a topic exists as soon as a log stores its subjects
+		if _, err := lookupTopic(n.node, req.Fields["topic"]); err != nil {
+			return failure(remoting.NoTopic, "%v", err)
+		}
+		return success(nil)
+	}
+	return failure(remoting.Unsupported, "geomq does not support request %d; use the geomq command to manage logs, groups and users", req.Code)
+}
+
+// brokers returns the route of a topic. The topics that clients use internally have one queue in every region.
+func (n nameServer) brokers(name string, home geo.Region) ([]broker, error) {
+	queues, regions, t := map[geo.Region]int{}, n.node.Config().Regions, topic{}
+	if name == "TBW102" || name == clusterName+"_REPLY_TOPIC" || strings.HasPrefix(name, retryPrefix) {
+		home = ""
+	} else if found, err := lookupTopic(n.node, name); err != nil {
+		return nil, err
+	} else if t = found; !t.isDeadLetters() {
+		regions = t.log.Regions
+	}
+	for _, region := range regions {
+		if queues[region] = t.queues(); t.prefix != "" {
+			queues[region] = max(n.node.Spread(t.log, region).Queues, 1)
+		}
+	}
+	return n.server.routes.listeners().brokers(queues, n.node.States(), home), nil
+}
+
+func (b broker) data() object {
+	return object{"cluster": clusterName, "brokerName": b.name, "brokerAddrs": object{"0": b.address}}
+}
+
+func (n nameServer) route(req *request) *remoting.Command {
+	const writable, readable = 2, 4
+	brokers, err := n.brokers(req.Fields["topic"], n.home(req))
+	if err != nil {
+		return failure(remoting.NoTopic, "%v", err)
+	}
+	addresses, queues := []object{}, []object{}
+	for _, b := range brokers {
+		addresses = append(addresses, b.data())
+		queues = append(queues, object{
+			"brokerName": b.name, "perm": min(b.write, 1)*writable | min(b.read, 1)*readable, "readQueueNums": cmp.Or(b.read, b.write), "writeQueueNums": b.write,
+		})
+	}
+	return jsonResponse(object{"brokerDatas": addresses, "queueDatas": queues, "filterServerTable": object{}})
+}
+
+func (n nameServer) clusterInfo() *remoting.Command {
+	brokers, _ := n.brokers("TBW102", "") // it always exists
+	addresses, names := object{}, []string{}
+	for _, b := range brokers {
+		if b.read > 0 {
+			addresses[b.name], names = b.data(), append(names, b.name)
+		}
+	}
+	return jsonResponse(object{"brokerAddrTable": addresses, "clusterAddrTable": object{clusterName: names}})
+}
+
+// assignment assigns all queues to a client that leaves the choice to the broker, in pull mode so that it does not use POP.
+func (n nameServer) assignment(req *request) *remoting.Command {
+	var body struct{ Topic string }
+	_ = json.Unmarshal(req.Body, &body) // the empty topic does not exist
+	brokers, err := n.brokers(body.Topic, "")
+	if err != nil {
+		return failure(remoting.NoTopic, "%v", err)
+	}
+	all := []object{}
+	for _, b := range brokers {
+		for queue := range b.read {
+			all = append(all, object{"mode": "PULL", "messageQueue": object{"topic": body.Topic, "brokerName": b.name, "queueId": queue}})
+		}
+	}
+	return jsonResponse(object{"messageQueueAssignments": all})
+}
+
+// topics lists the topics of the logs that the user may read: those that a log names, and those below topicPrefix that
+// have messages in this region.
+func (n nameServer) topics(ctx context.Context) *remoting.Command {
+	names := map[string]bool{}
+	add := func(subject string) {
+		name, _ := splitSubject(subject)
+		if _, err := lookupTopic(n.node, name); err == nil {
+			names[name] = true
+		}
+	}
+	for _, log := range n.node.Config().Logs {
+		if !slices.Contains(log.Regions, n.server.region) {
+			continue
+		}
+		if _, err := n.session.js.Stream(ctx, string(log.Name)); err != nil {
+			continue // the user may not read it
+		}
+		for _, filter := range log.Topics {
+			if name, _ := splitSubject(string(filter)); name != "" && !strings.HasPrefix(string(filter), topicPrefix) {
+				add(string(filter))
+			}
+		}
+		if !geo.Topics(log.Topics).Overlaps(topicPrefix + ">") {
+			continue
+		}
+		for _, origin := range log.Regions {
+			for _, id := range n.node.Spread(log, origin).CommitLogs(log.Name, origin) {
+				subjects, err := n.subjects(ctx, id)
+				if err != nil {
+					return failure(remoting.SystemError, "list the subjects of %s in %s: %v", id, n.server.region, err)
+				}
+				for subject := range subjects {
+					add(subject)
+				}
+			}
+		}
+	}
+	return jsonResponse(object{"topicList": append([]string{}, slices.Sorted(maps.Keys(names))...)})
+}
+
+func (n nameServer) subjects(ctx context.Context, id geo.CommitLog) (map[string]uint64, error) {
+	stream, err := n.session.js.Stream(ctx, id.Stream())
+	if errors.Is(err, jetstream.ErrStreamNotFound) { // a replica that has not been created yet
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	info, err := stream.Info(ctx, jetstream.WithSubjectFilter(topicPrefix+">"))
+	if err != nil {
+		return nil, err
+	}
+	return info.State.Subjects, nil
+}
+
+// progress reports a consumer group's offsets in this region's queues. The difference between the two offsets is its lag.
+func (n nameServer) progress(ctx context.Context, consumers, only string) *remoting.Command {
+	groups, err := n.node.Groups(ctx)
+	if err != nil {
+		return failure(remoting.SystemError, "%v", err)
+	}
+	var rows []string
+	for _, g := range groups {
+		name := topicOf(strings.TrimRight(string(g.Topic), ".*>"))
+		t, err := lookupTopic(n.node, name)
+		if err != nil || g.Name != groupName(consumers, name) || only != "" && name != only {
+			continue
+		}
+		if _, err := n.session.js.Consumer(ctx, string(t.log.Name), g.Name); err != nil { // checks the user's rights
+			return failure(remoting.SystemError, "group %s in %s: %v", g.Name, n.server.region, err)
+		}
+		for _, part := range g.Parts {
+			if id, err := geo.ParseCommitLog(part.Log); err == nil && id.Log == t.log.Name && id.Origin == n.server.region {
+				// The keys are objects, which RocketMQ's JSON library writes and expects.
+				queue, _ := json.Marshal(object{"topic": name, "brokerName": id.Origin, "queueId": max(id.Queue, 0)})
+				rows = append(rows, fmt.Sprintf(`%s:{"brokerOffset":%d,"consumerOffset":%d,"pullOffset":%[3]d,"lastTimestamp":0}`, queue, uint64(part.Floor)+1+part.Left, part.Floor+1))
+			}
+		}
+	}
+	return &remoting.Command{Body: fmt.Appendf(nil, `{"consumeTps":0,"offsetTable":{%s}}`, strings.Join(rows, ","))}
+}

@@ -1,0 +1,239 @@
+package rocketmq
+
+import (
+	"bytes"
+	"compress/zlib"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"math/rand/v2"
+	"net/netip"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"geomq/client"
+	"geomq/geo/entry"
+	"geomq/geo/filter"
+	"geomq/geo/group"
+	"geomq/geo/schedule"
+	"geomq/internal/rocketmq/remoting"
+)
+
+const (
+	// headerProperties holds the properties that cannot be headers, URL-encoded.
+	headerProperties = "Rmq-Properties"
+	// headerOrigin holds a message's flag, its compression, and when and where it was sent.
+	headerOrigin = "Rmq-Origin"
+
+	propertyID, propertyTag = "UNIQ_KEY", "TAGS"
+)
+
+// delayLevels are RocketMQ's default delays, from level 1.
+var delayLevels = [...]time.Duration{
+	time.Second, 5 * time.Second, 10 * time.Second, 30 * time.Second, time.Minute, 2 * time.Minute, 3 * time.Minute, 4 * time.Minute, 5 * time.Minute,
+	6 * time.Minute, 7 * time.Minute, 8 * time.Minute, 9 * time.Minute, 10 * time.Minute, 20 * time.Minute, 30 * time.Minute, time.Hour, 2 * time.Hour,
+}
+
+func delayOf(level int64) time.Duration {
+	return delayLevels[min(max(level, 1), int64(len(delayLevels)))-1]
+}
+
+// isReserved reports whether NATS, geomq or this package interprets a header.
+func isReserved(name string) bool {
+	for _, prefix := range [...]string{"Nats-", "Geomq-", "Gq-", "Rmq-", "Deliver-", "Dead-Letter-", "Later-"} {
+		if len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix) {
+			return true
+		}
+	}
+	for _, reserved := range [...]string{schedule.CommitHeader, schedule.DropHeader, schedule.Producer, schedule.Origin, "Status", "Description"} {
+		if name == reserved {
+			return true
+		}
+	}
+	return false
+}
+
+// fitsHeader reports whether a property is unchanged after it was stored as a header.
+func fitsHeader(name, value string) bool {
+	validName := name != "" && !strings.ContainsFunc(name, func(r rune) bool {
+		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '-' && r != '_' && r != '.'
+	})
+	return validName && !isReserved(name) && value != "" && value == strings.TrimSpace(value) && !strings.ContainsFunc(value, func(r rune) bool { return r < ' ' || r == 0x7f })
+}
+
+// toLog converts a message for publishing. If producer is not empty, the message waits for that producer's commit.
+func toLog(t topic, m *remoting.Message, producer string) client.Message {
+	subject, key := t.subject(m.Properties[propertyTag], m.Queue)
+	out := client.Message{Subject: subject, Header: make(map[string][]string, len(m.Properties)+2), Terms: deliveryOptions(m.Properties, producer)}
+	if t.spread.Header != "" {
+		out.Header[t.spread.Header] = []string{key} // a property of that name replaces it
+	}
+	var others url.Values
+	for name, value := range m.Properties {
+		switch {
+		case name == "WAIT" || name == "DELAY" || strings.HasPrefix(name, "TIMER_DEL"): // a consumer may send the message again
+		case fitsHeader(name, value):
+			out.Header[name] = []string{value}
+		case others == nil:
+			others = url.Values{name: {value}}
+		default:
+			others.Set(name, value)
+		}
+	}
+	if others != nil {
+		out.Header[headerProperties] = []string{others.Encode()}
+	}
+	var compression int32
+	out.Body, compression = inflate(m)
+	out.Header[headerOrigin] = []string{fmt.Sprintf("%d %d %d %s", m.Flag, compression, m.Born.UnixMilli(), m.BornHost)}
+	// RocketMQ stores every send, and applications send one message object repeatedly. Its ID alone as the idempotency
+	// key would drop such messages.
+	if id := m.Properties[propertyID]; fitsHeader(propertyID, id) && len(id) <= maxName {
+		out.Header[entry.MessageID] = []string{fmt.Sprintf("%s-%016x", id, rand.Uint64())}
+	}
+	return out
+}
+
+func deliveryOptions(p remoting.Fields, producer string) client.DeliveryOptions {
+	const maxMillis = 1 << 42 // beyond any log's limit, and without overflow
+	switch {
+	case producer != "":
+		return client.DeliveryOptions{Producer: namePart(producer)}
+	case p.Int("DELAY") > 0:
+		return client.DeliveryOptions{After: delayOf(p.Int("DELAY"))}
+	case p.Int("TIMER_DELAY_SEC") > 0:
+		return client.DeliveryOptions{After: time.Duration(min(p.Int("TIMER_DELAY_SEC"), maxMillis/1000)) * time.Second}
+	case p.Int("TIMER_DELAY_MS") > 0:
+		return client.DeliveryOptions{After: time.Duration(min(p.Int("TIMER_DELAY_MS"), maxMillis)) * time.Millisecond}
+	case p.Int("TIMER_DELIVER_MS") > time.Now().UnixMilli():
+		return client.DeliveryOptions{At: time.UnixMilli(min(p.Int("TIMER_DELIVER_MS"), maxMillis))}
+	}
+	return client.DeliveryOptions{}
+}
+
+// inflate returns the body to store, and its compression flags. NATS clients can read a zlib body up to maxInflated.
+func inflate(m *remoting.Message) (body []byte, compression int32) {
+	if m.SysFlag&remoting.Compressed == 0 {
+		return m.Body, 0
+	}
+	if kind := m.SysFlag & remoting.CompressionMask; kind == 0 || kind == remoting.CompressionZlib {
+		if r, err := zlib.NewReader(bytes.NewReader(m.Body)); err == nil {
+			if plain, err := io.ReadAll(io.LimitReader(r, maxInflated+1)); err == nil && len(plain) <= maxInflated {
+				return plain, 0
+			}
+		}
+	}
+	return m.Body, m.SysFlag & (remoting.Compressed | remoting.CompressionMask)
+}
+
+// stored is a message as it was published, and its position.
+type stored struct {
+	stream  string
+	offset  uint64
+	time    time.Time
+	subject string
+	header  nats.Header
+	body    []byte
+}
+
+func storedOf(m *nats.Msg, meta *nats.MsgMetadata) *stored {
+	return &stored{meta.Stream, meta.Sequence.Stream, meta.Timestamp, m.Subject, m.Header, m.Data}
+}
+
+// location identifies a message by one number, which is the same in every region.
+func location(stream string, offset uint64) int64 {
+	return int64(crc32.ChecksumIEEE([]byte(stream))>>9)<<40 | int64(offset&(1<<40-1))
+}
+
+// fromLog converts a message that any client has published. It returns nil if the message is not part of the topic.
+func fromLog(t topic, s *stored) *remoting.Message {
+	subject := s.subject
+	if t.isDeadLetters() {
+		name := s.header.Get("Dead-Letter-Group")
+		if !strings.HasPrefix(name, t.deadLetterGroups) || group.IsRetrySubject(name, subject) {
+			return nil
+		}
+		subject = s.header.Get(group.SubjectHeader)
+	}
+	m := &remoting.Message{
+		Topic: t.name, Properties: make(remoting.Fields, len(s.header)+2), Body: s.body, Born: s.time, Stored: s.time,
+		QueueOffset: int64(s.offset), Location: location(s.stream, s.offset),
+	}
+	for name, values := range s.header {
+		if !isReserved(name) && len(values) > 0 {
+			m.Properties[name] = values[0]
+		}
+	}
+	if encoded := s.header.Get(headerProperties); encoded != "" {
+		others, _ := url.ParseQuery(encoded) // returns the valid pairs
+		for name := range others {
+			m.Properties[name] = others.Get(name)
+		}
+	}
+	m.Properties["CLUSTER"] = clusterName // clients derive the topic for replies from it
+	original, tag := splitSubject(subject)
+	if t.isDeadLetters() {
+		m.Properties["RETRY_TOPIC"] = original
+	}
+	if origin := strings.Fields(s.header.Get(headerOrigin)); len(origin) == 4 {
+		flag, _ := strconv.ParseInt(origin[0], 10, 32)
+		compression, _ := strconv.ParseInt(origin[1], 10, 32)
+		born, _ := strconv.ParseInt(origin[2], 10, 64)
+		m.Flag, m.SysFlag, m.Born = int32(flag), int32(compression)&(remoting.Compressed|remoting.CompressionMask), time.UnixMilli(born)
+		m.BornHost, _ = netip.ParseAddrPort(origin[3])
+		return m
+	}
+	// A NATS client has published the message.
+	if tag != "" {
+		m.Properties[propertyTag] = tag
+	}
+	if m.Properties[propertyID] == "" {
+		if m.Properties[propertyID] = s.header.Get(entry.MessageID); m.Properties[propertyID] == "" {
+			m.Properties[propertyID] = fmt.Sprintf("%s/%d", s.stream, s.offset)
+		}
+	}
+	return m
+}
+
+// splitSubject returns the topic and the tag of a subject.
+func splitSubject(subject string) (topic, tag string) {
+	topic, tag, _ = strings.Cut(strings.TrimPrefix(subject, topicPrefix), ".")
+	tag, _, _ = strings.Cut(tag, ".")
+	if text, err := client.Untoken(tag); err == nil {
+		tag = text
+	}
+	return topicOf(topic), tag
+}
+
+// selector reports whether a subscription includes a message with these properties.
+type selector func(remoting.Fields) bool
+
+// parseSelector parses the expression of a subscription: SQL92, or tags separated by "||".
+func parseSelector(kind, expression string) (selector, error) {
+	if kind == "SQL92" {
+		f, err := filter.Parse(expression)
+		if err != nil {
+			return nil, err
+		}
+		return func(p remoting.Fields) bool {
+			return f.Matches(func(name string) (string, bool) {
+				value, ok := p[name]
+				return value, ok
+			})
+		}, nil
+	}
+	if expression = strings.TrimSpace(expression); expression == "" || expression == "*" {
+		return func(remoting.Fields) bool { return true }, nil
+	}
+	tags := map[string]bool{}
+	for tag := range strings.SplitSeq(expression, "||") {
+		if tag = strings.TrimSpace(tag); tag != "" {
+			tags[tag] = true
+		}
+	}
+	return func(p remoting.Fields) bool { return tags[p[propertyTag]] }, nil
+}

@@ -1,0 +1,205 @@
+package rocketmq
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"maps"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"geomq/client"
+	"geomq/geo"
+	"geomq/geo/schedule"
+	"geomq/internal/rocketmq/remoting"
+)
+
+// producer handles the requests of a connection's producers.
+type producer struct {
+	*conn
+
+	mu     sync.Mutex
+	checks map[string]*nats.Subscription // transaction checks, by producer group
+}
+
+// sendFields maps the abbreviated fields of the newer send requests to those of the older.
+var sendFields = map[string]string{
+	"a": "producerGroup", "b": "topic", "c": "defaultTopic", "d": "defaultTopicQueueNums", "e": "queueId", "f": "sysFlag", "g": "bornTimestamp",
+	"h": "flag", "i": "properties", "j": "reconsumeTimes", "l": "maxReconsumeTimes", "m": "batch",
+}
+
+// parseSend returns the message in a send request, and gives the request's fields their full names.
+func (p *producer) parseSend(req *request) (remoting.Message, error) {
+	field := func(short string) string {
+		if value, ok := req.Fields[short]; ok {
+			return value
+		}
+		return req.Fields[sendFields[short]]
+	}
+	f := make(remoting.Fields, len(sendFields))
+	for short, name := range sendFields {
+		if value := field(short); value != "" {
+			f[name] = value
+		}
+	}
+	if req.Fields = f; len(f["properties"]) > remoting.MaxProperties {
+		return remoting.Message{}, fmt.Errorf("the properties have %d bytes; the limit is %d", len(f["properties"]), remoting.MaxProperties)
+	}
+	return remoting.Message{
+		Topic: f["topic"], Properties: remoting.ParseProperties(f["properties"]), Body: req.Body, Flag: int32(f.Int("flag")), SysFlag: int32(f.Int("sysFlag")),
+		Queue: queueOf(f), Born: time.UnixMilli(f.Int("bornTimestamp")), BornHost: p.remote,
+	}, nil
+}
+
+func queueOf(f remoting.Fields) int { return int(max(int32(f.Int("queueId")), 0)) }
+
+// send publishes messages in the order of their requests, and responds once they are stored.
+func (p *producer) send(req *request) {
+	first, err := p.parseSend(req)
+	messages := []remoting.Message{first}
+	if err == nil && (req.Code == remoting.SendBatch || req.Fields["batch"] == "true") {
+		first.SysFlag = 0 // clients do not compress batches
+		messages, err = remoting.SplitBatch(first)
+	}
+	if err != nil {
+		req.finish(failure(remoting.IllegalMessage, "%v", err))
+		return
+	}
+	if consumers, ok := strings.CutPrefix(first.Topic, retryPrefix); ok {
+		req.async(func() *remoting.Command { return p.consumer.sendToRetryTopic(consumers, &first, req.Fields) })
+		return
+	}
+	t, transactions, refusal := p.checkSend(req, &first)
+	if refusal != nil {
+		req.finish(refusal)
+		return
+	}
+	out := make([]client.Message, len(messages))
+	for i := range messages {
+		if out[i] = toLog(t, &messages[i], transactions); out[i].Terms != (client.DeliveryOptions{}) && t.log.Later == 0 {
+			req.finish(failure(remoting.IllegalMessage, "log %s accepts no delayed or transactional messages; set its option later", t.log.Name))
+			return
+		}
+	}
+	if inflated := int64(len(out[0].Body) - len(req.Body)); inflated > 0 {
+		req.size += inflated
+		p.server.received.Add(inflated)
+	}
+	// A one-way send must not be abandoned because its client has left.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(p.ctx), sendTimeout)
+	respond := func(response *remoting.Command) {
+		cancel()
+		req.finish(response)
+	}
+	acks, errs := make([]client.Ack, len(out)), make([]error, len(out))
+	var pending atomic.Int64
+	pending.Store(int64(len(out)))
+	for i, m := range out {
+		done := func(ack client.Ack, err error) {
+			if acks[i], errs[i] = ack, err; pending.Add(-1) == 0 {
+				respond(p.sendResponse(req, t, first.Queue, acks, errs))
+			}
+		}
+		if err := p.session.producer.ProduceAsync(ctx, m, done); err != nil {
+			done(client.Ack{}, err)
+		}
+	}
+}
+
+// checkSend returns the topic of a message, and its producer group if it begins a transaction.
+func (p *producer) checkSend(req *request, m *remoting.Message) (t topic, transactions string, refusal *remoting.Command) {
+	t, err := lookupTopic(p.node, m.Topic)
+	if err != nil {
+		return t, "", failure(remoting.NoTopic, "%v", err)
+	}
+	if t.isDeadLetters() {
+		return t, "", failure(remoting.NoPermission, "topic %s is read-only", t.name)
+	}
+	if decision := p.node.States().Of(p.server.region); decision.StandIn != p.server.region {
+		return t, "", failure(remoting.Unavailable, "region %s is %s; send to %s", p.server.region, decision.State, decision.StandIn)
+	}
+	if m.SysFlag&remoting.TransactionMask == remoting.TransactionBegun { // the property TRAN_MSG stays on forwarded messages
+		transactions = req.Fields["producerGroup"]
+		if err := p.register(transactions); err != nil {
+			return t, "", failure(remoting.IllegalMessage, "%v", err)
+		}
+	}
+	return t, transactions, nil
+}
+
+func (p *producer) sendResponse(req *request, t topic, queue int, acks []client.Ack, errs []error) *remoting.Command {
+	ids := make([]string, len(acks))
+	for i, ack := range acks {
+		if err := errs[i]; err != nil {
+			if req.Flag&remoting.FlagOneway != 0 {
+				p.server.logRefusal(p.remote.String(), fmt.Errorf("a one-way send to %s failed: %w", t.name, err))
+			}
+			return failure(sendErrorCode(err), "topic %s in log %s of %s: %v", t.name, t.log.Name, p.server.region, err)
+		}
+		ids[i] = remoting.OffsetID(p.local, location(ack.Stream, uint64(ack.Offset)))
+	}
+	first := acks[0]
+	fields := remoting.Fields{
+		"msgId": strings.Join(ids, ","), "queueId": itoa(queue), "queueOffset": itoa(first.Offset), "MSG_REGION": string(p.server.region), "TRACE_ON": "true",
+	}
+	if req.Fields.Int("sysFlag")&remoting.TransactionMask == remoting.TransactionBegun {
+		fields["transactionId"] = handleOf(first)
+	} else if strings.HasPrefix(first.Subject, schedule.Before) {
+		// The Java client parses the version, the topic and the broker.
+		fields["recallHandle"] = base64.URLEncoding.EncodeToString(fmt.Appendf(nil, "v1 %s %s 0 %s", t.name, p.server.region, handleOf(first)))
+	}
+	return success(fields)
+}
+
+func sendErrorCode(err error) int {
+	switch {
+	case errors.Is(err, client.ErrNoAck):
+		return remoting.Unavailable
+	case errors.Is(err, client.ErrDenied):
+		return remoting.NoPermission
+	case errors.Is(err, client.ErrSubject), errors.Is(err, client.ErrHeader), errors.Is(err, nats.ErrMaxPayload):
+		return remoting.IllegalMessage
+	}
+	return remoting.Unavailable
+}
+
+// handleOf identifies a delayed or transactional message, so that any listener can commit or drop it.
+func handleOf(ack client.Ack) string {
+	return fmt.Sprintf("%s/%d/%s", ack.Stream, ack.Offset, ack.Subject)
+}
+
+func parseHandle(handle string) (ack client.Ack) {
+	var offset string
+	ack.Stream, offset, _ = strings.Cut(handle, "/")
+	offset, ack.Subject, _ = strings.Cut(offset, "/")
+	n, _ := strconv.ParseUint(offset, 10, 64) // no message has offset 0
+	ack.Offset = geo.Offset(n)
+	return ack
+}
+
+// reply forwards the reply to a request. The requester is connected to every listener.
+func (p *producer) reply(req *request) *remoting.Command {
+	m, err := p.parseSend(req)
+	if err != nil {
+		return failure(remoting.IllegalMessage, "%v", err)
+	}
+	requester := p.server.client(m.Properties["REPLY_TO_CLIENT"])
+	if requester == nil || requester.congested() {
+		return failure(remoting.SystemError, "the requester is not connected to the listener in %s, or does not read", p.server.region)
+	}
+	fields := maps.Clone(req.Fields)
+	fields["bornHost"], fields["storeHost"], fields["storeTimestamp"] = p.remote.String(), p.local.String(), itoa(time.Now().UnixMilli())
+	requester.write(&remoting.Command{Code: remoting.PushReply, Flag: remoting.FlagOneway, Fields: fields, Body: req.Body})
+	return p.unstoredResponse(m.Queue)
+}
+
+// unstoredResponse acknowledges a send whose message has no place in a log.
+func (p *producer) unstoredResponse(queue int) *remoting.Command {
+	return success(remoting.Fields{"msgId": remoting.OffsetID(p.local, 0), "queueId": itoa(queue), "queueOffset": "0"})
+}

@@ -1,0 +1,102 @@
+package rocketmq
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"geomq/internal/rocketmq/remoting"
+)
+
+// sendBack schedules the retry of a message, or makes it a dead letter.
+func (c *consumer) sendBack(req *request) *remoting.Command {
+	f := req.Fields
+	err := c.retry(f["group"], f.Int("delayLevel"), maxRetries(f), func(l *lease) bool { return location(l.part.stream, l.offset) == f.Int("offset") })
+	if errors.Is(err, errNotInFlight) && c.outlivedOtherLanes(f["group"]) {
+		err = nil // its lane has ended, so it is redelivered
+	}
+	if err != nil {
+		return failure(remoting.SystemError, "%v", err) // the client retries the message itself
+	}
+	return success(nil)
+}
+
+// sendToRetryTopic handles a send to a group's retry topic. Java clients send a message there if sendBack has failed, or
+// if an orderly consumer has exhausted its retries.
+func (c *consumer) sendToRetryTopic(group string, m *remoting.Message, f remoting.Fields) *remoting.Command {
+	level, id := m.Properties.Int("DELAY"), m.Properties[propertyID]
+	c.mu.Lock()
+	if c.orderly[group] {
+		level = -1
+	}
+	c.mu.Unlock()
+	if err := c.retry(group, level, maxRetries(f), func(l *lease) bool { return id != "" && l.id == id }); err != nil {
+		return failure(remoting.Unavailable, "%v", err) // the client tries the other regions
+	}
+	return c.producer.unstoredResponse(m.Queue)
+}
+
+func maxRetries(f remoting.Fields) int64 {
+	if f["maxReconsumeTimes"] == "" || f.Int("maxReconsumeTimes") < 0 {
+		return 16 // RocketMQ's default
+	}
+	return f.Int("maxReconsumeTimes")
+}
+
+var errNotInFlight = errors.New("the message is not in flight on this connection")
+
+// retry schedules the redelivery of the first matching message. A level of 0 selects RocketMQ's backoff, and a negative one a
+// dead letter.
+func (c *consumer) retry(group string, level, maxRetries int64, match func(*lease) bool) error {
+	q, m, l := c.find(group, match)
+	if l == nil {
+		return errNotInFlight
+	}
+	settings, err := m.configure(c.ctx, false, nil)
+	if err != nil {
+		return err
+	}
+	retries := int64(l.deliveries - 1)
+	reply := replyRetry(delayOf(cmp.Or(max(level, 0), 3+retries)))
+	if settings.deadLetters && (level < 0 || retries >= maxRetries) {
+		ctx, cancel := context.WithTimeout(c.ctx, sendTimeout)
+		defer cancel()
+		if err := m.deadLetter(ctx, l); err != nil {
+			return fmt.Errorf("cannot store a dead letter of group %s in %s: %w", m.key.group, c.server.region, err)
+		}
+		reply = replyAck
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	q.remove(l)
+	m.settle(reply, l)
+	return nil
+}
+
+func (c *consumer) find(group string, match func(*lease) bool) (*queue, *member, *lease) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for key, q := range c.queues {
+		for i := 0; key.group == group && i < len(q.entries); i++ {
+			if l := q.entries[i].lease; match(l) {
+				return q, q.member, l
+			}
+		}
+	}
+	return nil, nil, nil
+}
+
+// outlivedOtherLanes reports whether the client has used this connection for so long that its lanes on earlier ones have
+// ended. Until then it might return to one of them, and commit there past a message that it has sent back here.
+func (c *consumer) outlivedOtherLanes(group string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for key, q := range c.queues {
+		if key.group == group && time.Since(q.created) > 2*laneTimeout {
+			return true
+		}
+	}
+	return false
+}

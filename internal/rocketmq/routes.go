@@ -1,0 +1,116 @@
+package rocketmq
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/gossip"
+	"geomq/geo/states"
+)
+
+const (
+	clusterName = "geomq"
+	// failoverSuffix follows a region's name in the name of the broker that accepts its sends during a failover.
+	failoverSuffix = "+"
+	// homeQueues is about how many queues a producer has in its home region, for the one in the next region.
+	homeQueues = 128
+	// failbackDelay is how long after a failback other regions still serve a region's consumers. Producers refresh their
+	// routes every 30 s, and send to those regions until then.
+	failbackDelay = 45 * time.Second
+)
+
+// routes tracks the listener that serves each region.
+type routes struct {
+	current atomic.Pointer[listeners] // nil before the first update
+}
+
+// listeners has the last known listener of each region.
+type listeners map[geo.Region]listener
+
+type listener struct {
+	address   string
+	announced bool // its node is in gossip, and ready
+}
+
+// update selects the announced listener of each region that has been running longest. All name servers thus select the
+// same one, and a node that restarts does not take the clients of another.
+func (r *routes) update(nodes []gossip.Node) {
+	next := listeners{}
+	for region, last := range r.listeners() {
+		next[region] = listener{address: last.address}
+	}
+	for _, node := range slices.SortedStableFunc(slices.Values(nodes), func(a, b gossip.Node) int { return b.Started.Compare(a.Started) }) {
+		if node.RocketMQ != "" {
+			next[node.Region] = listener{node.RocketMQ, true}
+		}
+	}
+	r.current.Store(&next)
+}
+
+func (r *routes) listeners() listeners {
+	if current := r.current.Load(); current != nil {
+		return *current
+	}
+	return nil
+}
+
+// broker is a broker in a route, with its numbers of readable and writable queues.
+type broker struct {
+	name, address string
+	read, write   int
+}
+
+// brokers returns the route of a topic that has the given number of queues in each region.
+//
+// Producers hash keys over the writable queues, so a failover must not change their number or order. It moves a region's
+// queues to the listener of the region that was decided on, which is where ordered groups expect those keys.
+func (l listeners) brokers(queues map[geo.Region]int, decided states.Table, home geo.Region) (route []broker) {
+	regions := slices.DeleteFunc(slices.Sorted(maps.Keys(queues)), func(r geo.Region) bool {
+		return l[r].address == "" && l[decided.Of(r).StandIn].address == ""
+	})
+	homeIndex := slices.Index(regions, home)
+	for i, region := range regions {
+		own := broker{name: string(region), address: l[region].address, read: queues[region], write: queues[region]}
+		switch {
+		case homeIndex < 0:
+		case i == homeIndex:
+			own.write *= max(homeQueues/own.write, 1)
+		case i == (homeIndex+1)%len(regions):
+			own.write = 1 // a failed send is retried here, instead of failing until the next refresh of the route
+		default:
+			own.write = 0
+		}
+		decision := decided.Of(region)
+		if address := l[decision.StandIn].address; decision.StandIn != region && address != "" && own.write > 0 {
+			route = append(route, broker{name: own.name + failoverSuffix, address: address, write: own.write})
+			own.write = 0
+		}
+		if own.address != "" && (decision.State != states.Down || own.write > 0) {
+			route = append(route, own)
+		}
+	}
+	return route
+}
+
+// servesOwnClients reports whether a region's consumers need no messages from other regions' listeners.
+func (l listeners) servesOwnClients(decision states.Decision) bool {
+	return l[decision.Region].announced && decision.State == states.Up && time.Since(decision.Since) > failbackDelay
+}
+
+// homeOf returns the region of a client: its zone if that names a region, or the region of its network, or "".
+func homeOf(cfg *configs.Config, zone string, address netip.Addr) geo.Region {
+	if slices.Contains(cfg.Regions, geo.Region(zone)) {
+		return geo.Region(zone)
+	}
+	for region, networks := range cfg.RocketMQ.Networks {
+		if slices.ContainsFunc(networks, func(p netip.Prefix) bool { return p.Contains(address.Unmap()) }) {
+			return region
+		}
+	}
+	return ""
+}

@@ -1,0 +1,188 @@
+package rocketmq
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"geomq/admin"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/geo/gossip"
+	"geomq/geo/group"
+	"geomq/geo/states"
+	"geomq/internal/sys"
+)
+
+// Node is the node in which a Server runs. Its methods must be safe for concurrent use.
+type Node interface {
+	// Config returns the running configuration.
+	Config() *configs.Config
+	// Started is closed once the node has learned the states of regions, and serves requests.
+	Started() <-chan struct{}
+	// Ready returns an error if clients should use another node of the region.
+	Ready() error
+	// Announce sets the address that gossip shows for this node's listener, or "" while it does not serve.
+	Announce(address string)
+	Nodes() []gossip.Node
+	States() states.Table
+	Spread(log configs.Log, origin geo.Region) geo.Spread
+	// Definitions returns the consumer groups, and Groups their progress.
+	Definitions() []*group.Definition
+	Groups(ctx context.Context) ([]admin.Group, error)
+	// Login returns how to connect to the node's broker as a user, or without credentials if user is empty.
+	Login(user string) (url string, options []nats.Option)
+	// Entry reads an entry of a log, whatever the rights of any user.
+	Entry(ctx context.Context, log geo.CommitLog, offset geo.Offset) (entry.Entry, error)
+}
+
+// Config configures a Server.
+type Config struct {
+	Listen string
+	// Advertise is the address that clients dial. If it is empty, it is the listener's.
+	Advertise string
+	// TLS is nil without TLS. With OptionalTLS, clients may also connect without it.
+	TLS         *tls.Config
+	OptionalTLS bool
+	Node        Node
+	Log         *slog.Logger
+}
+
+// Server accepts RocketMQ clients.
+type Server struct {
+	cfg      Config
+	listener net.Listener
+	region   geo.Region
+	routes   routes
+
+	// connections counts the open connections. received and unsent are the bytes that count towards maxBuffered.
+	connections, received, unsent atomic.Int64
+	refusedAt                     atomic.Int64 // when a refused connection was last logged, in Unix seconds
+	tasks                         sync.WaitGroup
+
+	mu       sync.Mutex
+	sessions map[string]*session // by user
+	clients  map[string]*conn    // by client ID, for replies
+}
+
+// Listen opens the server's port. Clients are served once Run is called.
+func Listen(cfg Config) (*Server, error) {
+	listener, err := net.Listen("tcp", cfg.Listen)
+	if err != nil {
+		return nil, err
+	}
+	if cfg.Advertise == "" {
+		cfg.Advertise = listener.Addr().String()
+	}
+	return &Server{
+		cfg: cfg, listener: listener, region: cfg.Node.Config().Region,
+		sessions: map[string]*session{}, clients: map[string]*conn{},
+	}, nil
+}
+
+// Addr returns the address that clients dial.
+func (s *Server) Addr() string { return s.cfg.Advertise }
+
+// Close closes the port. It is needed only if Run is not called.
+func (s *Server) Close() { _ = s.listener.Close() }
+
+// Run serves clients until ctx is cancelled, and returns after their connections are closed.
+func (s *Server) Run(ctx context.Context) {
+	defer context.AfterFunc(ctx, s.Close)()
+	s.tasks.Go(func() { s.watch(ctx) })
+	for {
+		socket, err := s.listener.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			break
+		}
+		switch {
+		case err != nil:
+			s.logRefusal("", err)
+			sys.Sleep(ctx, 50*time.Millisecond)
+		case s.connections.Load() >= maxConnections:
+			s.logRefusal(socket.RemoteAddr().String(), errors.New("the listener has reached its limit of connections"))
+			_ = socket.Close()
+		default:
+			s.connections.Add(1)
+			s.tasks.Go(func() {
+				defer s.connections.Add(-1)
+				s.serve(ctx, socket)
+			})
+		}
+	}
+	s.tasks.Wait()
+	for _, one := range s.sessions {
+		one.close()
+	}
+}
+
+// logRefusal logs why a connection was refused or closed, at most once a minute.
+func (s *Server) logRefusal(address string, err error) {
+	if now, last := time.Now().Unix(), s.refusedAt.Load(); now-last >= 60 && s.refusedAt.CompareAndSwap(last, now) {
+		s.cfg.Log.Warn("a RocketMQ client was refused", "address", address, "reason", err)
+	}
+}
+
+// watch announces the listener while the node is ready, and keeps the routes current.
+func (s *Server) watch(ctx context.Context) {
+	node := s.cfg.Node
+	select {
+	case <-node.Started():
+	case <-ctx.Done():
+		return
+	}
+	for {
+		if node.Ready() == nil {
+			node.Announce(s.Addr())
+		} else {
+			node.Announce("")
+		}
+		s.routes.update(node.Nodes())
+		if !sys.Tick(ctx, 250*time.Millisecond) {
+			return
+		}
+	}
+}
+
+// session returns the session of a user, and opens it if necessary.
+func (s *Server) session(ctx context.Context, user string) (*session, error) {
+	s.mu.Lock()
+	one := s.sessions[user]
+	if one == nil {
+		one = &session{server: s, user: user, members: map[memberKey]*member{}}
+		s.sessions[user] = one
+	}
+	s.mu.Unlock()
+	return one, one.open(ctx)
+}
+
+// register makes c the receiver of the replies to a client ID, unless another user has that ID.
+func (s *Server) register(id string, c *conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if known := s.clients[id]; known == nil || known.session == c.session {
+		s.clients[id] = c
+	}
+}
+
+func (s *Server) unregister(id string, c *conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.clients[id] == c {
+		delete(s.clients, id)
+	}
+}
+
+func (s *Server) client(id string) *conn {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.clients[id]
+}

@@ -1,0 +1,131 @@
+package rocketmq
+
+import (
+	"fmt"
+	"hash/crc32"
+	"slices"
+	"strconv"
+	"strings"
+
+	"geomq/client"
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/geo/group"
+)
+
+const (
+	// topicPrefix begins the subjects of the topics that no log stores under their own name.
+	topicPrefix = "rmq."
+	// These are followed by the name of a consumer group.
+	retryPrefix, deadLetterPrefix = "%RETRY%", "%DLQ%"
+	// groupSeparator joins a consumer group's name and its topic to the name of a geomq group.
+	groupSeparator = "--"
+)
+
+// topic is a RocketMQ topic in geomq.
+type topic struct {
+	name string
+	// prefix begins the topic's subjects. The tag and a number that selects the queue follow.
+	prefix string
+	log    configs.Log
+	spread geo.Spread // in this region
+	// A dead-letter topic has a queue for each of deadLetterLogs, with the messages of the groups whose names begin with
+	// deadLetterGroups. Of the other fields, it has only a name.
+	deadLetterLogs   []geo.LogName
+	deadLetterGroups string
+}
+
+// lookupTopic returns the topic of that name.
+func lookupTopic(node Node, name string) (topic, error) {
+	if name == "" || len(name) > maxName {
+		return topic{}, fmt.Errorf("a topic must have 1 to %d bytes, not %d", maxName, len(name))
+	}
+	cfg := node.Config()
+	if consumers, ok := strings.CutPrefix(name, deadLetterPrefix); ok {
+		t := topic{name: name, deadLetterGroups: groupsOf(consumers)}
+		for _, log := range cfg.Logs {
+			if slices.Contains(log.Regions, cfg.Region) && slices.ContainsFunc(node.Definitions(), func(g *group.Definition) bool {
+				return strings.HasPrefix(g.Name, t.deadLetterGroups) && g.MayDeadLetter(log.Name, log.Topics)
+			}) {
+				t.deadLetterLogs = append(t.deadLetterLogs, log.Name)
+			}
+		}
+		if len(t.deadLetterLogs) == 0 {
+			return topic{}, fmt.Errorf("topic %s does not exist in %s until the consumer group %s has started", name, cfg.Region, consumers)
+		}
+		return t, nil
+	}
+	token := client.Token(name)
+	for _, prefix := range [...]string{token + ".", topicPrefix + token + "."} {
+		for _, log := range cfg.Logs {
+			if prefix != topicPrefix && slices.Contains(log.Regions, cfg.Region) && geo.Topics(log.Topics).Covers(geo.Topic(prefix+"*.*")) {
+				return topic{name: name, prefix: prefix, log: log, spread: node.Spread(log, cfg.Region)}, nil
+			}
+		}
+	}
+	return topic{}, fmt.Errorf("no log in %s stores topic %s; add %s.> or %s> to the topics of a log", cfg.Region, name, token, topicPrefix)
+}
+
+// topicOf returns the name of the topic whose subjects begin with prefix, or "".
+func topicOf(prefix string) string {
+	name, _ := client.Untoken(strings.TrimSuffix(strings.TrimPrefix(prefix, topicPrefix), "."))
+	return name
+}
+
+func (t topic) isDeadLetters() bool { return t.deadLetterGroups != "" }
+
+func (t topic) queues() int { return max(t.spread.Queues, len(t.deadLetterLogs), 1) }
+
+// source returns the log that holds a queue, and the filter for the topic's messages.
+func (t topic) source(queue int) (log geo.LogName, filter string) {
+	if t.isDeadLetters() {
+		log = t.deadLetterLogs[queue%t.queues()]
+		return log + configs.DeadLetterSuffix, "dead-letters." + string(log) + ".>"
+	}
+	return t.log.Name, t.prefix + ">"
+}
+
+// stream returns the stream to which a region writes a queue.
+func (t topic) stream(queue int, region geo.Region) string {
+	log, _ := t.source(queue)
+	logs := t.spread.CommitLogs(log, region)
+	return logs[queue%len(logs)].Stream()
+}
+
+// subject returns the subject for a message, and its last token. That is the first number with which the message goes
+// to the given queue. If the log's key is another token, that token alone selects the queue.
+func (t topic) subject(tag string, queue int) (subject, key string) {
+	start, want := t.prefix+client.Token(tag)+".", geo.Queue(queue%t.queues())
+	selects := t.spread.Several() && (t.spread.Key == 0 || t.spread.Key == strings.Count(start, ".")+1)
+	for n := 0; ; n++ {
+		key = strconv.Itoa(n)
+		hashed := key
+		if t.spread.Key == 0 && t.spread.Header == "" {
+			hashed = start + key
+		}
+		if !selects || t.spread.OfKey([]byte(hashed)) == want || n == 100*t.queues() {
+			return start + key, key
+		}
+	}
+}
+
+// groupName returns the name of the geomq group for a RocketMQ consumer group and a topic.
+func groupName(consumers, topic string) string { return groupsOf(consumers) + namePart(topic) }
+
+// groupsOf returns how the names of a RocketMQ consumer group's geomq groups begin.
+func groupsOf(consumers string) string { return namePart(consumers) + groupSeparator }
+
+// namePart returns name if it can be half of a group's name. Otherwise it returns an abbreviation with a checksum.
+func namePart(name string) string {
+	const maxLength = 31
+	if len(name) <= maxLength && group.CheckName(name) == nil && !strings.Contains("-"+name+"-", groupSeparator) {
+		return name
+	}
+	valid := strings.Map(func(r rune) rune {
+		if r == '-' || group.CheckName(string(r)) != nil {
+			return '_'
+		}
+		return r
+	}, name)
+	return fmt.Sprintf("%.22s_%08x", valid, crc32.ChecksumIEEE([]byte(name)))
+}
