@@ -1,6 +1,7 @@
 package configs
 
 import (
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -102,4 +103,24 @@ func (r *RocketMQ) readSecrets(d *decoder) {
 		}
 		k.Secret, k.SecretFile = Secret(text), ""
 	}
+}
+
+// WithoutSecrets returns a copy of r in which each secret is replaced by a file name, rocketmq-N.secret for the Nth key.
+func (r RocketMQ) WithoutSecrets() RocketMQ {
+	r.AccessKeys = slices.Clone(r.AccessKeys)
+	for i := range r.AccessKeys {
+		if k := &r.AccessKeys[i]; k.SecretFile == "" {
+			k.Secret, k.SecretFile = "", fmt.Sprintf("rocketmq-%d.secret", i+1)
+		}
+	}
+	return r
+}
+
+// RocketMQPayload is a broker.max_payload that fits RocketMQ's largest body, 4 MiB, with its properties.
+const RocketMQPayload = 5 * mib
+
+// RocketMQLog returns a log for all RocketMQ topics that no other log stores. Their subjects are rmq.TOPIC.TAG.N, where
+// N selects the queue.
+func RocketMQLog(queues int) Log {
+	return Log{Name: "RMQ", Topics: []geo.Topic{"rmq.>"}, Queues: queues, Key: Key{Token: 4}, Later: day}
 }

@@ -20,6 +20,7 @@ type initFlags struct {
 	regions, witnesses, logs []string
 	dir                      string
 	dryRun, json, ifMissing  bool
+	rocketMQ                 bool
 }
 
 func newInit(a *app) *cobra.Command {
@@ -67,6 +68,7 @@ commands use it.`,
 	cmd.Flags().StringArrayVar(&w.regions, "region", nil, "`REGION=HOSTS`, with comma-separated names or addresses, and the NATS port if it is not 4222; may be repeated")
 	cmd.Flags().StringArrayVar(&w.witnesses, "witness", nil, "`SITE=HOST` of a node that only votes; may be repeated")
 	cmd.Flags().StringArrayVar(&w.logs, "log", nil, "`LOG=TOPICS`, with comma-separated topics; may be repeated (default ORDERS=orders.>)")
+	cmd.Flags().BoolVar(&w.rocketMQ, "rocketmq", false, "accept RocketMQ clients on port 9876, with a generated access key and a log RMQ for rmq.>")
 	cmd.Flags().StringVar(&w.dir, "dir", defaultInitDir, "output directory")
 	cmd.Flags().BoolVar(&w.ifMissing, "if-missing", false, "succeed if all of these nodes exist already, for use in startup scripts")
 	cmd.Flags().BoolVar(&w.dryRun, "dry-run", false, "show the nodes and ports without writing anything")
@@ -80,6 +82,7 @@ func (w *initFlags) spec() (s layout.Spec, err error) {
 	s.Regions, problems[0] = parseAll(w.regions, layout.ParseRegion)
 	s.Witnesses, problems[1] = parseAll(w.witnesses, layout.ParseWitness)
 	s.Logs, problems[2] = parseAll(w.logs, layout.ParseLog)
+	s.RocketMQ = w.rocketMQ
 	return s, errors.Join(problems[:]...)
 }
 

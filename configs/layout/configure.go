@@ -33,6 +33,9 @@ func (p *Plan) configure(logs []configs.Log) {
 	if len(logs) == 0 {
 		logs = []configs.Log{Default}
 	}
+	if p.rocketMQ {
+		logs = append(slices.Clip(logs), configs.RocketMQLog(rocketMQQueues))
+	}
 	for _, n := range p.nodes {
 		if !n.isNew {
 			continue
@@ -43,6 +46,7 @@ func (p *Plan) configure(logs []configs.Log) {
 		p.addresses(n)
 		c.Gossip = configs.Gossip{KeyFile: gossipFile}
 		p.inherit(n)
+		p.setRocketMQ(n)
 		if c.Role == configs.RoleRegion {
 			p.setTopology(n)
 			c.Logs = p.logs(c, logs)
@@ -191,6 +195,7 @@ func (p *Plan) comments(n *node) map[string]string {
 		"tls":              "Paths are relative to this file.",
 		"advertise":        "The addresses that others dial.",
 		"gossip":           "One reachable seed node is enough.",
+		"rocketmq":         "The credentials of RocketMQ clients, the same on every node.",
 		"logs":             "The same on every node. Each region writes its own log and replicates those of the others.",
 		"logs[].retention": "Keep messages longer than the longest expected region outage.",
 	}

@@ -12,13 +12,14 @@ import (
 type Plan struct {
 	nodes              []*node
 	regions, witnesses []geo.Region
+	rocketMQ           bool // Spec.RocketMQ
 	problems           []error
 }
 
 // New plans the files for s in addition to the existing nodes. A host that already has a node of its region gets no new
 // one. The error wraps ErrSpec.
 func New(s Spec, existingConfigs []*configs.Config) (*Plan, error) {
-	p := &Plan{}
+	p := &Plan{rocketMQ: s.RocketMQ}
 	for _, c := range existingConfigs {
 		p.nodes = append(p.nodes, existingNode(c))
 		p.regions = union(p.regions, c.Regions)
@@ -35,6 +36,9 @@ func New(s Spec, existingConfigs []*configs.Config) (*Plan, error) {
 	}
 	slices.SortStableFunc(p.nodes, byRegion(p.sites()))
 	p.validate(s.Logs)
+	if s.RocketMQ && len(existingConfigs) > 0 && p.rocketMQModel() == nil {
+		p.refuse("the existing files have no listen.rocketmq: add it to each of them, with an access key and a log, and restart the nodes one by one")
+	}
 	if len(p.problems) == 0 {
 		p.configure(s.Logs)
 	}

@@ -380,3 +380,26 @@ func TestNewNodesInheritUsersAndSharedSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestAddedRegionsGetTheRocketMQSettings(t *testing.T) {
+	t.Parallel()
+	dir, s := t.TempDir(), specOf(t, "us-east=a.example,b.example", "witness:office=c.example")
+	s.RocketMQ = true
+	plan, err := New(s, nil)
+	if err == nil {
+		err = plan.Write(dir)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	nodes := written(t, dir, "tokyo=a.example")
+	for name, want := range map[string]string{"us-east-1": "a.example:9876", "us-east-2": "b.example:9876", "tokyo-1": "a.example:9886", "office-1": ""} {
+		c := nodes[name]
+		if c.Advertise.RocketMQ != want || c.Broker.MaxPayload != configs.RocketMQPayload {
+			t.Errorf("%s advertises %q, with max_payload %v", name, c.Advertise.RocketMQ, c.Broker.MaxPayload)
+		}
+		if want != "" && (len(c.Logs) != 2 || len(c.RocketMQ.AccessKeys) != 1 || c.RocketMQ.AccessKeys[0] != nodes["us-east-1"].RocketMQ.AccessKeys[0]) {
+			t.Errorf("%s has the logs %v and the keys %v", name, c.Logs, c.RocketMQ.AccessKeys)
+		}
+	}
+}

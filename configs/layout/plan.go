@@ -54,6 +54,9 @@ func (p *Plan) Advice() (all []string) {
 			add("%s has two nodes and no witness: if one fails, the other stops too until an operator intervenes. A --witness on a third machine avoids that.", region)
 		}
 	}
+	if p.rocketMQ && !grown {
+		add("RocketMQ clients need TLS, the access key %s, and the secret key in %s, which is in the directory of each node with logs.", accessKey, secretFile)
+	}
 	if len(p.regions) == 2 && len(p.witnesses) == 0 {
 		add("Two regions cannot tell a failure from a partition, so failover needs an operator. A --witness at a third site avoids that.")
 	}

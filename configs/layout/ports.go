@@ -58,7 +58,7 @@ func (p *Plan) Rules() (all []Rule) {
 			host, port, err := net.SplitHostPort(address)
 			number, _ := strconv.Atoi(port)
 			if err != nil || number == 0 {
-				return // an existing file was edited, so the port is unknown
+				return // the listener is off, or an existing file was edited and the port is unknown
 			}
 			r := Rule{From: from, FromHosts: []string{}, Node: c.Node, To: host, Port: number, Protocol: protocol, For: purpose}
 			for _, other := range p.nodes {
@@ -78,6 +78,7 @@ func (p *Plan) Rules() (all []Rule) {
 		if c.Listen.Gateway != "" {
 			add("clients", at(n.host, portOf(c.Listen.Gateway)), "tcp", "clients, proxied to the master (NATS)", func(*node) bool { return false })
 		}
+		add("clients", c.Advertise.RocketMQ, "tcp", "RocketMQ clients", func(*node) bool { return false })
 		if c.Broker.Clustered() {
 			add("nodes of "+string(c.Region), at(n.host, portOf(c.Listen.Cluster)), "tcp", "brokers of one region", near)
 		}

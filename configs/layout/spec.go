@@ -32,6 +32,8 @@ type Spec struct {
 	Witnesses []Site
 	// Logs need only a name and topics. If empty, the existing logs or Default are used.
 	Logs []configs.Log
+	// RocketMQ gives a new deployment RocketMQ listeners, an access key and the RMQ log.
+	RocketMQ bool
 }
 
 // Site is a region or a witness with its machines.

@@ -118,6 +118,9 @@ func (p *Plan) generate(d *staging) error {
 			return err
 		}
 	}
+	if err := p.writeSecrets(d); err != nil {
+		return err
+	}
 	if _, err := os.Stat(filepath.Join(d.dir, client)); err == nil {
 		return nil
 	}
