@@ -39,7 +39,10 @@ func fileExists(file string) bool {
 // hosts returns the node's advertised hosts. Loopback hosts are included only if the node listens on nothing else.
 func (c *Config) hosts() []string {
 	var hosts []string
-	for _, text := range []string{cmp.Or(c.Advertise.NATS, c.Listen.NATS), cmp.Or(c.Advertise.Admin, c.Listen.Admin), cmp.Or(c.Advertise.Leaf, c.Listen.Leaf)} {
+	for _, text := range []string{
+		cmp.Or(c.Advertise.NATS, c.Listen.NATS), cmp.Or(c.Advertise.Admin, c.Listen.Admin),
+		cmp.Or(c.Advertise.Leaf, c.Listen.Leaf), cmp.Or(c.Advertise.RocketMQ, c.Listen.RocketMQ),
+	} {
 		a, err := parseAddress(text)
 		if err != nil || a.unspecified() || a.loopback() && !c.Listen.onLoopback() {
 			continue

@@ -218,7 +218,7 @@ func TestEveryFieldIsInTheReference(t *testing.T) {
 
 func paths(typ reflect.Type, path string, into map[string]bool) {
 	for _, f := range reflect.VisibleFields(typ) {
-		at := join(path, snake(f.Name))
+		at := join(path, snake(strings.Replace(f.Name, "RocketMQ", "Rocketmq", 1)))
 		switch {
 		case f.Type.Kind() == reflect.Struct:
 			paths(f.Type, at, into)

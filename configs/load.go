@@ -66,7 +66,8 @@ func Outline(data []byte, dir string) (*Config, error) {
 	c, d := decode(data, dir)
 	problems := slices.DeleteFunc(d.sorted(), func(p Problem) bool {
 		field, _, _ := strings.Cut(p.Path, "[")
-		return slices.Contains([]string{"gossip.key", "gossip.other_keys", "alerts.webhook", "alerts.secret"}, field)
+		return field == "rocketmq.access_keys" && strings.HasSuffix(p.Path, "].secret") ||
+			slices.Contains([]string{"gossip.key", "gossip.other_keys", "alerts.webhook", "alerts.secret"}, field)
 	})
 	if err := problems.Err(); err != nil {
 		return nil, err

@@ -15,13 +15,18 @@ func Secrets(path string) (files []string) {
 	}
 	dir := filepath.Dir(path)
 	c, d := decode(data, dir)
-	for _, secret := range []string{string(c.Gossip.Key), string(c.Alerts.Secret), string(c.Alerts.Webhook)} {
+	secrets := []string{string(c.Gossip.Key), string(c.Alerts.Secret), string(c.Alerts.Webhook)}
+	secretFiles := []string{c.Gossip.KeyFile, c.TLS.Key, c.UsersFile}
+	for _, k := range c.RocketMQ.AccessKeys {
+		secrets, secretFiles = append(secrets, string(k.Secret)), append(secretFiles, k.SecretFile)
+	}
+	for _, secret := range secrets {
 		if secret != "" && bytes.Contains(data, []byte(secret)) && !slices.Contains(files, path) {
 			files = append(files, path)
 		}
 	}
 	named := d.files // already resolved
-	for _, file := range []string{c.Gossip.KeyFile, c.TLS.Key, c.UsersFile} {
+	for _, file := range secretFiles {
 		if file != "" && !filepath.IsAbs(file) {
 			file = filepath.Join(dir, file)
 		}

@@ -124,7 +124,7 @@ func written(n *yaml.Node, sorted bool) string {
 	}
 	parts := make([]string, len(n.Content))
 	for i, item := range n.Content {
-		parts[i] = item.Value
+		parts[i] = written(item, sorted)
 	}
 	if sorted && n.Kind == yaml.SequenceNode {
 		slices.Sort(parts)

@@ -79,13 +79,21 @@ func LoadUsers(path string) (*users.Directory, error) {
 	return directory, nil
 }
 
-// CheckUsers reads the users file and reports errors that would prevent the node from starting.
+// CheckUsers reads the users file and reports errors that would prevent the node from starting, and access keys whose
+// user is not in the file.
 func (c *Config) CheckUsers() (ps Problems) {
 	if c.UsersFile == "" {
 		return nil
 	}
-	if _, err := LoadUsers(c.UsersFile); err != nil {
+	directory, err := LoadUsers(c.UsersFile)
+	if err != nil {
 		ps.add("users_file", "%s", strings.ReplaceAll(err.Error(), "\n", "\n  "))
+		return ps
+	}
+	for i, k := range c.RocketMQ.AccessKeys {
+		if _, ok := directory.User(k.User); !ok {
+			ps.add(index("rocketmq.access_keys", i)+".user", "%s is not in the users file; add it with geomq user add, or name another user", quote(k.User))
+		}
 	}
 	return ps
 }

@@ -53,6 +53,7 @@ func (c *Config) Validate() Problems {
 	}
 	c.Broker.validate(&ps)
 	c.validateGateway(&ps)
+	c.validateRocketMQ(&ps)
 	c.validateNodes(&ps)
 	c.Link.validate(&ps)
 	c.validateVia(&ps)

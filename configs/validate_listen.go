@@ -8,7 +8,7 @@ func (l Listen) listeners() []listener {
 		{"listen.gossip", l.Gossip},
 		{"listen.admin", l.Admin},
 	}
-	for _, optional := range []listener{{"listen.gateway", l.Gateway}, {"listen.leaf", l.Leaf}, {"listen.monitor", l.Monitor}} {
+	for _, optional := range []listener{{"listen.gateway", l.Gateway}, {"listen.leaf", l.Leaf}, {listenRocketMQ, l.RocketMQ}, {"listen.monitor", l.Monitor}} {
 		if optional.text != "" {
 			all = append(all, optional)
 		}
@@ -27,7 +27,7 @@ func (l Listen) validate(ps *Problems, open bool) {
 			ps.add(at.path, "%v", err)
 			continue
 		}
-		if !a.loopback() && !open {
+		if !a.loopback() && !open && at.path != listenRocketMQ { // validateRocketMQ requires access keys instead
 			ps.add(at.path, "%s can be reached from other machines, and anyone may connect; "+
 				"set tls.cert with tls.verify true and tls.optional false, or set insecure: true inside a private network or VPN", quote(at.text))
 		}

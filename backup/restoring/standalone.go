@@ -97,6 +97,7 @@ func makeStandalone(cfg *configs.Config, dir string) error {
 	cfg.Listen, cfg.Advertise, cfg.TLS, cfg.Insecure = listen, configs.Advertise{}, configs.TLS{}, false
 	cfg.Gossip.KeyFile, cfg.Gossip.Join = "", []string{listen.Gossip}
 	cfg.Link.Via, cfg.Alerts, cfg.UsersFile = nil, configs.Alerts{}, ""
+	cfg.RocketMQ = configs.RocketMQ{} // a backup does not have the secrets
 	cfg.Broker.Brokers, cfg.Broker.Routes, cfg.Broker.Nodes, cfg.Broker.Witness = 1, nil, nil, ""
 	cfg.Logs = slices.Clone(cfg.Logs)
 	for i := range cfg.Logs {

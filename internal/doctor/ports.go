@@ -64,7 +64,7 @@ func (chk *checker) endpoints() (all []endpoint) {
 	if chk.Node.Broker.Clustered() {
 		all = append(all, endpoint{"listen.cluster", l.Cluster})
 	}
-	for _, d := range []endpoint{{"listen.gateway", l.Gateway}, {"listen.leaf", l.Leaf}, {"listen.monitor", l.Monitor}} {
+	for _, d := range []endpoint{{"listen.gateway", l.Gateway}, {"listen.leaf", l.Leaf}, {"listen.rocketmq", l.RocketMQ}, {"listen.monitor", l.Monitor}} {
 		if d.address != "" {
 			all = append(all, d)
 		}

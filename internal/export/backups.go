@@ -59,6 +59,7 @@ func (s Saver) Saved(ctx context.Context) (saved.Region, error) {
 func files(cfg configs.Config) (map[string][]byte, error) {
 	cfg.Gossip.Key, cfg.Gossip.KeyFile, cfg.Gossip.OtherKeys = "", "gossip.key", nil
 	cfg.Alerts = configs.Alerts{} // webhook URLs are often secrets
+	cfg.RocketMQ = cfg.RocketMQ.WithoutSecrets()
 	text, err := cfg.Marshal()
 	if err != nil {
 		return nil, err

@@ -23,6 +23,12 @@ func reloadable(running, file *configs.Config) *configs.Config {
 	if problems := next.Validate(); len(problems) > 0 { // e.g. a route via a region that is added only by a restart
 		next.Link.Via, next.Gateway.Prefer = running.Link.Via, running.Gateway.Prefer
 	}
+	if next.RocketMQ.AccessKeys = file.RocketMQ.AccessKeys; len(next.Validate()) > 0 { // e.g. no keys, but the listener is still open
+		next.RocketMQ.AccessKeys = running.RocketMQ.AccessKeys
+	}
+	if next.RocketMQ.Networks = file.RocketMQ.Networks; len(next.Validate()) > 0 {
+		next.RocketMQ.Networks = running.RocketMQ.Networks
+	}
 	next.Logs = withAliasesOf(&next, file)
 	for _, log := range file.Logs {
 		if at := slices.IndexFunc(next.Logs, func(l configs.Log) bool { return l.Name == log.Name }); at >= 0 {

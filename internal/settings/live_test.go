@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"net/netip"
 	"os"
 	"reflect"
 	"regexp"
@@ -39,6 +40,9 @@ func TestReferenceListsReloadableOptions(t *testing.T) {
 		if field.Path == "gossip.key_file" { // replaced by the key when the file is loaded
 			continue
 		}
+		if strings.HasPrefix(field.Path, "rocketmq.") { // see TestRocketMQSettingsReload
+			continue
+		}
 		running, file := example(), example()
 		mutate(t, reflect.ValueOf(file).Elem(), field.Path)
 		changed := running.Changes(file)
@@ -48,6 +52,20 @@ func TestReferenceListsReloadableOptions(t *testing.T) {
 		if taken := len(reloadable(running, file).Changes(file)) == 0; taken != atOnce {
 			t.Errorf("%s takes effect on reload: %v; docs/reference.md says %v", field.Path, taken, atOnce)
 		}
+	}
+}
+
+func TestRocketMQSettingsReload(t *testing.T) {
+	running, file := example(), example()
+	running.Listen.RocketMQ, running.TLS = "10.0.0.1:9876", configs.TLS{Cert: "c", Key: "k", CA: "a"}
+	running.RocketMQ.AccessKeys = []configs.AccessKey{{Key: "old", Secret: "s"}}
+	if next := reloadable(running, file); len(next.RocketMQ.AccessKeys) != 1 {
+		t.Error("a file without the listener removed the last key while the listener is still open")
+	}
+	file.RocketMQ.AccessKeys = []configs.AccessKey{{Key: "new", Secret: "s"}}
+	file.RocketMQ.Networks = map[geo.Region][]netip.Prefix{"eu-west": {netip.MustParsePrefix("10.2.0.0/16")}}
+	if next := reloadable(running, file); !reflect.DeepEqual(next.RocketMQ, file.RocketMQ) {
+		t.Errorf("got %v, want %v", next.RocketMQ, file.RocketMQ)
 	}
 }
 
@@ -66,7 +84,7 @@ func mutate(t *testing.T, in reflect.Value, path string) {
 	name, rest, _ := strings.Cut(path, ".")
 	list := strings.HasSuffix(name, "[]")
 	for _, f := range reflect.VisibleFields(in.Type()) {
-		if snake(f.Name) != strings.TrimSuffix(name, "[]") {
+		if snake(strings.Replace(f.Name, "RocketMQ", "Rocketmq", 1)) != strings.TrimSuffix(name, "[]") {
 			continue
 		}
 		at := in.FieldByIndex(f.Index)
