@@ -34,6 +34,8 @@ consumer group: done, open, or passed if the group started after it. It also
 finds dead letters. For a delayed message it shows the due time or the outcome;
 --from must then include the time at which it was published.
 
+ID may also be the message id that a RocketMQ client reports (UNIQ_KEY).
+
 There is no index, so tracing adds no cost to publishing. trace scans the logs,
 in the contacted region if it has them, at more than 100,000 messages per
 second. By default it scans the last hour. --from and --to each take an OFFSET

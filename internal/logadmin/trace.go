@@ -1,7 +1,9 @@
 package logadmin
 
 import (
+	"bytes"
 	"context"
+	"regexp"
 	"time"
 
 	"geomq/admin"
@@ -25,12 +27,13 @@ func (svc *Service) Trace(ctx context.Context, q admin.TraceQuery) (admin.TraceP
 		return admin.TracePage{}, err
 	}
 	page, deadline := admin.TracePage{}, time.Now().Add(tracePageTimeout)
+	matches := idMatcher(q.ID)
 	for e, err := range logs.Entries(ctx, log, r) {
 		if err != nil {
 			return page, err
 		}
 		page.Read++
-		if hasID(e, q.ID) {
+		if matches(e) {
 			page.Entries = append(page.Entries, admin.TracedEntry{
 				Log: log.ID().Stream(), Offset: e.Offset, Time: e.When().UTC(), Subject: string(e.Subject),
 				Size: uint64(len(e.Subject) + len(e.Header) + len(e.Body)),
@@ -72,7 +75,14 @@ func traceRange(ctx context.Context, log logs.Stored, q admin.TraceQuery) (geo.R
 	return r, nil
 }
 
-// hasID reports whether the producer gave e that ID, even if e is now a dead letter.
-func hasID(e *entry.Entry, id string) bool {
-	return string(entry.Value(e.Header, entry.MessageID)) == id || string(entry.Value(e.Header, entry.ProducersID)) == id
+// rocketMQID matches the IDs that RocketMQ clients generate. The listener stores them with a suffix, as ID-SUFFIX.
+var rocketMQID = regexp.MustCompile(`^[0-9A-F]{32,56}$`)
+
+// idMatcher returns a function that reports whether the producer gave an entry that ID, even if it is now a dead letter.
+func idMatcher(id string) func(*entry.Entry) bool {
+	suffixed, prefix := rocketMQID.MatchString(id), []byte(id+"-")
+	is := func(value []byte) bool { return string(value) == id || suffixed && bytes.HasPrefix(value, prefix) }
+	return func(e *entry.Entry) bool {
+		return is(entry.Value(e.Header, entry.MessageID)) || is(entry.Value(e.Header, entry.ProducersID))
+	}
 }
