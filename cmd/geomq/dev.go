@@ -23,6 +23,7 @@ type devRequest struct {
 	later       time.Duration
 	randomPorts bool
 	leafs       bool
+	rocketMQ    bool
 	out         io.Writer
 	terminal    bool
 	log         *slog.Logger
@@ -54,6 +55,7 @@ The exit code is 1 if a step took too long or a message was lost.`,
   geomq dev --brokers 3
   geomq dev --queues 4 --data /tmp/four-queues
   geomq dev --later 1d
+  geomq dev --rocketmq
   geomq dev --scene region-loss --json`,
 		Args: arguments(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -97,6 +99,7 @@ The exit code is 1 if a step took too long or a message was lost.`,
 	})
 	cmd.Flags().StringVar(&ports, "ports", "default", "`PORTS` to listen on: default or random")
 	cmd.Flags().BoolVar(&r.leafs, "leafs", false, "accept leaf node connections, on ports starting at 7422")
+	cmd.Flags().BoolVar(&r.rocketMQ, "rocketmq", false, "accept RocketMQ clients, on ports starting at 9876, and add a log RMQ for rmq.>")
 	cmd.Flags().StringVar(&scene, "scene", "", "run the demonstration `SCENE` and exit: "+regionLoss)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result of the scene as one JSON object")
 	cmd.Flags().BoolVar(&verbose, "verbose", false, "write the nodes' logs to stderr")

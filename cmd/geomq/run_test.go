@@ -61,11 +61,11 @@ func TestDevPassesItsFlags(t *testing.T) {
 	c := newCLI(nil)
 	var got devRequest
 	c.runDev = func(_ context.Context, r devRequest) error { got = r; return nil }
-	r := c.run(t.Context(), "dev", "--regions", "tokyo, paris", "--brokers", "3", "--ports", "random", "--data", "/d", "--leafs", "--verbose")
+	r := c.run(t.Context(), "dev", "--regions", "tokyo, paris", "--brokers", "3", "--ports", "random", "--data", "/d", "--leafs", "--rocketmq", "--verbose")
 	if r.code != exitOK {
 		t.Fatalf("exit code %d: %s", r.code, r.err)
 	}
-	if !slices.Equal(got.regions, []geo.Region{"tokyo", "paris"}) || got.brokers != 3 || !got.leafs || !got.randomPorts || got.data != "/d" || got.log == nil || got.version != "1.2.3" {
+	if !slices.Equal(got.regions, []geo.Region{"tokyo", "paris"}) || got.brokers != 3 || !got.leafs || !got.rocketMQ || !got.randomPorts || got.data != "/d" || got.log == nil || got.version != "1.2.3" {
 		t.Errorf("%+v", got)
 	}
 	if r = c.run(t.Context(), "dev"); got.regions != nil || got.log != nil || got.randomPorts {

@@ -19,6 +19,9 @@ import (
 // devKey selects 42 in orders.created.42 as the key. It matters only with several queues.
 const devKey = 3
 
+// rocketMQQueues is the number of queues in the RMQ log.
+const rocketMQQueues = 4
+
 // DefaultRegions returns the regions of `geomq dev` without --regions.
 func DefaultRegions() []geo.Region { return []geo.Region{"us-east", "eu-west", "ap-south"} }
 
@@ -41,6 +44,8 @@ type RegionAddresses struct {
 	Name  geo.Region `json:"name"`
 	NATS  string     `json:"nats"`
 	Admin string     `json:"admin"`
+	// RocketMQ is the name server address, or empty without Options.RocketMQ.
+	RocketMQ string `json:"rocketmq,omitempty"`
 }
 
 // AddressesFile returns the file to which a deployment writes its Addresses once it is ready.
@@ -68,6 +73,9 @@ func (o *Options) configure(p *picker) ([]*configs.Config, error) {
 		c.Gossip.Key, c.Gossip.Join = key, without(seeds, c.Listen.Gossip)
 		c.Broker.Routes = without(c.Broker.Routes, c.Listen.Cluster)
 		c.Logs[0].Queues, c.Logs[0].Later, c.Logs[0].Key.Token = o.Queues, o.Later, devKey
+		if o.RocketMQ {
+			c.Logs, c.Broker.MaxPayload = append(c.Logs, configs.RocketMQLog(rocketMQQueues)), configs.RocketMQPayload
+		}
 		c.FillDefaults()
 		if err := os.MkdirAll(c.Data, 0o700); err != nil {
 			return nil, fmt.Errorf("create the data directory of %s: %w", c.Node, err)

@@ -14,6 +14,7 @@ import (
 
 	"geomq/admin"
 	"geomq/broker"
+	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/lab"
 	"geomq/internal/sys"
@@ -39,6 +40,7 @@ type Options struct {
 	Data        string        // data directory
 	RandomPorts bool          // free ports instead of the default ones
 	Leafs       bool          // accept leaf node connections
+	RocketMQ    bool          // accept RocketMQ clients, and add the RMQ log
 	Out         io.Writer
 	Terminal    bool // Out is a terminal: the links' lines are redrawn in place
 	Version     string
@@ -74,7 +76,7 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	defer lock.Close()
-	picker := &picker{random: o.RandomPorts, leafs: o.Leafs, last: lastPorts(o.Data), shifted: func(what string, wanted, got int) {
+	picker := &picker{random: o.RandomPorts, leafs: o.Leafs, rocketMQ: o.RocketMQ, last: lastPorts(o.Data), shifted: func(what string, wanted, got int) {
 		fmt.Fprintf(o.Out, "port %d is in use: the %s is %d\n", wanted, what, got)
 	}}
 	defer func() { sys.ReleasePort(picker.reserved...) }()
@@ -97,7 +99,7 @@ func Run(ctx context.Context, o Options) error {
 		})
 	}
 	fmt.Fprintf(o.Out, "starting %s, data in %s\n", regionCount(len(o.Regions)), o.Data)
-	if err := o.serve(ctx, nodes, began); err != nil {
+	if err := o.serve(ctx, cfgs, nodes, began); err != nil {
 		cancel(err)
 	}
 	<-ctx.Done()
@@ -159,11 +161,11 @@ func lockDir(ctx context.Context, dir string) (io.Closer, error) {
 }
 
 // serve waits until the deployment is ready, and shows the links until ctx is cancelled.
-func (o *Options) serve(ctx context.Context, nodes []*Runner, began time.Time) error {
+func (o *Options) serve(ctx context.Context, cfgs []*configs.Config, nodes []*Runner, began time.Time) error {
 	if err := o.awaitReady(ctx, nodes); err != nil || ctx.Err() != nil {
 		return err
 	}
-	addresses := o.addresses(readyNodes(nodes))
+	addresses := o.addresses(cfgs, readyNodes(nodes))
 	text, err := json.Marshal(addresses)
 	if err != nil {
 		return err
@@ -229,17 +231,20 @@ func (o *Options) missing(nodes []*node.Node) (ready int, text string) {
 	if o.Later > 0 {
 		logs += 2 // the log of delayed messages and its dead-letter log
 	}
+	if o.RocketMQ {
+		logs += rocketMQQueues + 2 // RMQ has delayed messages, too
+	}
 	if want := logs * len(o.Regions) * (len(o.Regions) - 1); streaming < want {
 		text = fmt.Sprintf("%d of %d links are streaming", streaming, want)
 	}
 	return ready + streaming, text
 }
 
-func (o *Options) addresses(nodes []*node.Node) Addresses {
+func (o *Options) addresses(cfgs []*configs.Config, nodes []*node.Node) Addresses {
 	var a Addresses
 	for i, region := range o.Regions {
 		first := nodes[i*o.Brokers]
-		a.Regions = append(a.Regions, RegionAddresses{Name: region, NATS: first.NATS(), Admin: first.Admin()})
+		a.Regions = append(a.Regions, RegionAddresses{Name: region, NATS: first.NATS(), Admin: first.Admin(), RocketMQ: cfgs[i*o.Brokers].Advertise.RocketMQ})
 	}
 	return a
 }

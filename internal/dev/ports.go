@@ -20,11 +20,12 @@ const span = 1000
 
 // listeners are the ports of one node.
 type listeners struct {
-	NATS    int `json:"nats"`
-	Cluster int `json:"cluster"`
-	Gossip  int `json:"gossip"`
-	Admin   int `json:"admin"`
-	Leaf    int `json:"leaf,omitempty"`
+	NATS     int `json:"nats"`
+	Cluster  int `json:"cluster"`
+	Gossip   int `json:"gossip"`
+	Admin    int `json:"admin"`
+	Leaf     int `json:"leaf,omitempty"`
+	RocketMQ int `json:"rocketmq,omitempty"`
 }
 
 func (l listeners) addresses() configs.Listen {
@@ -33,16 +34,20 @@ func (l listeners) addresses() configs.Listen {
 	if l.Leaf != 0 {
 		listen.Leaf = at(l.Leaf)
 	}
+	if l.RocketMQ != 0 {
+		listen.RocketMQ = at(l.RocketMQ)
+	}
 	return listen
 }
 
 // firstPorts are the default ports of the first node. Other nodes use the following ones.
-var firstPorts = listeners{NATS: 4222, Cluster: 6222, Gossip: 7946, Admin: 8300, Leaf: 7422}
+var firstPorts = listeners{NATS: 4222, Cluster: 6222, Gossip: 7946, Admin: 8300, Leaf: 7422, RocketMQ: 9876}
 
 // picker reserves ports for nodes.
 type picker struct {
 	random   bool
 	leafs    bool                 // nodes accept leaf connections
+	rocketMQ bool                 // nodes accept RocketMQ clients
 	last     map[string]listeners // ports of the previous run, by node
 	reserved []int
 	// shifted is called when a default port is in use.
@@ -67,6 +72,9 @@ func (p *picker) node(name string, index int) (listeners, error) {
 	}
 	if p.leafs {
 		all = append(all, listener{"leaf", firstPorts.Leaf, last.Leaf, &picked.Leaf})
+	}
+	if p.rocketMQ {
+		all = append(all, listener{"RocketMQ", firstPorts.RocketMQ, last.RocketMQ, &picked.RocketMQ})
 	}
 	for _, listener := range all {
 		port, err := p.pick(listener.what+" port of "+name, listener.first+index, listener.last)

@@ -20,6 +20,13 @@ func (o *Options) printUsage(a Addresses, took time.Duration) {
 		fmt.Fprintf(w, "%s\t%s\t%s\n", r.Name, r.NATS, r.Admin)
 	}
 	w.Flush()
+	if o.RocketMQ {
+		var servers []string
+		for _, r := range a.Regions {
+			servers = append(servers, r.RocketMQ)
+		}
+		fmt.Fprintf(o.Out, "\nRocketMQ name servers: %s\n", strings.Join(servers, ";"))
+	}
 	first, last := a.Regions[0], a.Regions[len(a.Regions)-1]
 	at := " --admin " + first.Admin
 	fmt.Fprintf(o.Out, `
