@@ -95,6 +95,12 @@ storage: {class: "123", size: "1000000000"}
 gossip: {secret: "off"}
 certificate: {secret: "true"}
 monitoring: {enabled: true}`,
+	"RocketMQ": `
+regions: [us-east]
+witnesses: ["y"]
+run: {us-east: {brokers: 1, addresses: [us-east-1.example.com]}, "y": {brokers: 1, addresses: [198.51.100.7]}}
+loadBalancer: {enabled: true}
+rocketmq: {enabled: true, secret: keys, accessKeys: [{key: orders-app}], networks: {us-east: [10.1.0.0/16]}}`,
 	"a witness": `
 regions: [shanghai, hangzhou]
 witnesses: [office]
@@ -120,6 +126,7 @@ func certified(t *testing.T, values map[string]any) (dir string) {
 		t.Fatal(out)
 	}
 	write(t, filepath.Join(dir, "gossip.key"), "MDEyMzQ1Njc4OWFiY2RlZg==\n")
+	write(t, filepath.Join(dir, "rocketmq-orders-app.secret"), "secret\n")
 	if _, set := values["gossip"]; !set {
 		values["gossip"] = map[string]any{"key": read(t, filepath.Join(dir, "gossip.key"))}
 	}
@@ -243,6 +250,8 @@ func TestSlowChartRejectsInvalidValues(t *testing.T) {
 		secrets + one + "storge: {size: 1Gi}":                                           "storge",
 		secrets + one + "loadBalancer: {enabled: true}":                                 "no addresses",
 		secrets + "regions: [us-east, eu-west], run: {us-east: {brokers: 1}}":           "join is empty",
+		secrets + one + "rocketmq: {enabled: true}":                                     "rocketmq.accessKeys is empty",
+		secrets + one + "rocketmq: {enabled: true, accessKeys: [{key: a}]}":             "rocketmq.secret is empty",
 		secrets + "witnesses: [office], run: {office: {brokers: 3}}":                    "a witness is one node",
 	} {
 		values := parsed(t, "{"+text+"}")

@@ -13,9 +13,11 @@ listen:
   nats: 127.0.0.1:4222      # clients
   gossip: 127.0.0.1:7946    # nodes of other regions
   admin: 127.0.0.1:8300     # geomq status, metrics, the dashboard
+  # rocketmq: 127.0.0.1:9876  # RocketMQ clients; also enable the log RMQ below
 
 # A log stores the messages published to its topics.
 logs:
   - name: ORDERS
     topics: [orders.>]
     retention: {max_age: 7d, max_bytes: 10GiB}
+  # - {name: RMQ, topics: [rmq.>], queues: 8, key: {token: 4}, later: 1d, retention: {max_age: 7d}}

@@ -26,7 +26,7 @@ run: {}
 
 # Creates a Service of type LoadBalancer for each address. A name is passed to external-dns, and an IP address to
 # the load balancer. If disabled, route the addresses yourself to the pods' ports 4222, 7946 (TCP and
-# UDP) and 8300.
+# UDP) and 8300, and 9876 with rocketmq.enabled.
 loadBalancer:
   enabled: false
   annotations: {}
@@ -61,6 +61,17 @@ config: {}                  # {status: {tolerance: 10s}}
 # Applications connect to us-east-clients.NAMESPACE.svc:4222. The gateway fails them over to another region
 # while theirs is down.
 gateway: true
+
+# RocketMQ applications use us-east-clients.NAMESPACE.svc:9876 as a name server, and then connect to port 9876 of
+# each broker's address, also in other regions. Add this log to `logs`, and for bodies of up to 4 MiB set
+# config.broker.max_payload to 5MiB in all releases:
+#
+#   {name: RMQ, topics: [rmq.>], queues: 8, key: {token: 4}, later: 1d, retention: {max_age: 7d}}
+rocketmq:
+  enabled: false
+  accessKeys: []            # [{key: orders-app}]; with a users file, [{key: orders-app, user: orders}]
+  secret: ""                # a Secret that maps each access key to its secret key
+  networks: {}              # the home region of client networks: {us-east: [10.1.0.0/16]}
 
 storage:
   size: 100Gi               # per broker

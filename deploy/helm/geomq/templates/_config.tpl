@@ -5,6 +5,7 @@
 {{- with .here.addresses }}{{ $host = index . (sub $.number 1 | int) }}{{ end }}
 {{- if contains ":" $host }}{{ $host = printf "[%s]" $host }}{{ end }}
 {{- $witness := has .region $values.witnesses }}
+{{- $rocketmq := and $values.rocketmq.enabled (not $witness) }}
 {{- $join := $values.join }}
 {{- range $region, $here := $values.run }}
 {{- range $number := untilStep 1 (int $here.brokers | add1 | int) 1 }}
@@ -31,11 +32,25 @@ listen:
   {{- if and $values.gateway (not $witness) }}
   gateway: 0.0.0.0:4223
   {{- end }}
+  {{- if $rocketmq }}
+  rocketmq: 0.0.0.0:9876
+  {{- end }}
 advertise:
   nats: {{ printf "%s:4222" $host | quote }}
   {{- /* Gossip announces an IP address, and after a restart DNS may still have that of the previous pod. */}}
   gossip: {{ printf "%s:7946" (ternary "[${POD_IP}]" $host (empty .here.addresses)) | quote }}
   admin: {{ printf "%s:8300" $host | quote }}
+  {{- if $rocketmq }}
+  rocketmq: {{ printf "%s:9876" $host | quote }}
+rocketmq:
+  networks: {{ toJson $values.rocketmq.networks }}
+  {{- with $values.rocketmq.accessKeys }}
+  access_keys:
+    {{- range . }}
+    - {{ merge (dict "secret_file" (printf "rocketmq-%s.secret" .key)) . | toJson }}
+    {{- end }}
+  {{- end }}
+  {{- end }}
 gossip:
   key_file: gossip.key
   {{- with $join }}

@@ -1,5 +1,6 @@
 {{- range $region, $here := .Values.run }}
 {{- $labels := include "geomq.labels" (dict "root" $ "region" $region) }}
+{{- $rocketmq := and $.Values.rocketmq.enabled (not (has $region $.Values.witnesses)) }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -82,6 +83,9 @@ spec:
             - {name: gossip, containerPort: 7946}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
             - {name: admin, containerPort: 8300}
+            {{- if $rocketmq }}
+            - {name: rocketmq, containerPort: 9876}
+            {{- end }}
           # A node responds once its store is open, which is slow after a power failure or an in-process
           # restart. Killing it meanwhile only restarts the recovery.
           startupProbe:
@@ -116,6 +120,14 @@ spec:
               {{- $own := include "geomq.secret" $ }}
               {{- range uniq (compact (list (ternary (default $own $.Values.certificate.secret) "" (eq (include "geomq.tls" $) "true")) (default $own $.Values.gossip.secret))) }}
               - secret: {name: {{ . | quote }}}
+              {{- end }}
+              {{- if and $rocketmq $.Values.rocketmq.accessKeys }}
+              - secret:
+                  name: {{ $.Values.rocketmq.secret | quote }}
+                  items:
+                    {{- range $.Values.rocketmq.accessKeys }}
+                    - {key: {{ .key | quote }}, path: rocketmq-{{ .key }}.secret}
+                    {{- end }}
               {{- end }}
   volumeClaimTemplates:
     - metadata:

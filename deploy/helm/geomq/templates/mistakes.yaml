@@ -25,3 +25,11 @@
 {{- if and .Values.certificate.crt (not (and .Values.certificate.key .Values.certificate.ca)) }}
 {{- fail "certificate.crt needs certificate.key and certificate.ca beside it" }}
 {{- end }}
+{{- with .Values.rocketmq }}
+{{- if and .enabled (not .accessKeys) (not $.Values.config.insecure) }}
+{{- fail "rocketmq.accessKeys is empty: add a key, and name the Secret with its secret key in rocketmq.secret" }}
+{{- end }}
+{{- if and .enabled .accessKeys (not .secret) }}
+{{- fail "rocketmq.secret is empty: name the Secret that has the secret key of each of rocketmq.accessKeys" }}
+{{- end }}
+{{- end }}

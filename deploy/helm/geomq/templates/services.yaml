@@ -1,5 +1,6 @@
 {{- range $region, $here := .Values.run }}
 {{- $labels := include "geomq.labels" (dict "root" $ "region" $region) }}
+{{- $rocketmq := and $.Values.rocketmq.enabled (not (has $region $.Values.witnesses)) }}
 ---
 # Gives each broker a DNS name, even while it is starting.
 apiVersion: v1
@@ -19,6 +20,9 @@ spec:
     - {name: cluster, port: 6222}
     - {name: gossip, port: 7946}
     - {name: admin, port: 8300}
+    {{- if $rocketmq }}
+    - {name: rocketmq, port: 9876}
+    {{- end }}
 {{- if not (has $region $.Values.witnesses) }}
 ---
 # Where applications connect.
@@ -33,6 +37,9 @@ spec:
     {{- $labels | nindent 4 }}
   ports:
     - {name: nats, port: 4222, targetPort: {{ ternary "gateway" "nats" $.Values.gateway }}}
+    {{- if $rocketmq }}
+    - {name: rocketmq, port: 9876}
+    {{- end }}
 {{- end }}
 {{- if $.Values.loadBalancer.enabled }}
 {{- range $i, $address := $here.addresses }}
@@ -60,6 +67,9 @@ spec:
     - {name: gossip, port: 7946}
     - {name: gossip-udp, port: 7946, protocol: UDP}
     - {name: admin, port: 8300}
+    {{- if $rocketmq }}
+    - {name: rocketmq, port: 9876}
+    {{- end }}
 {{- end }}
 {{- end }}
 {{- end }}
