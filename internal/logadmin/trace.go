@@ -76,7 +76,7 @@ func traceRange(ctx context.Context, log logs.Stored, q admin.TraceQuery) (geo.R
 }
 
 // rocketMQID matches the IDs that RocketMQ clients generate. The listener stores them with a suffix, as ID-SUFFIX.
-var rocketMQID = regexp.MustCompile(`^[0-9A-F]{32,56}$`)
+var rocketMQID = regexp.MustCompile(`^[0-9A-Fa-f]{32,56}$`)
 
 // idMatcher returns a function that reports whether the producer gave an entry that ID, even if it is now a dead letter.
 func idMatcher(id string) func(*entry.Entry) bool {

@@ -1,7 +1,6 @@
 package logadmin
 
 import (
-	"strings"
 	"testing"
 
 	"geomq/geo/entry"
@@ -20,7 +19,7 @@ func TestTraceMatchesRocketMQIDsWithAnySuffix(t *testing.T) {
 		{long, entry.MessageID, long + "-0a1b2c3d", true},
 		{id, entry.MessageID, long + "-0a1b2c3d", false},
 		{id[:31], entry.MessageID, id[:31] + "-1", false},
-		{strings.ToLower(id), entry.MessageID, strings.ToLower(id) + "-1", false},
+		{id[:20] + "00000a1b0001", entry.MessageID, id[:20] + "00000a1b0001-1", true}, // the Go client mixes cases
 		{"order", entry.MessageID, "order-42", false},
 	} {
 		e := &entry.Entry{Header: []byte("NATS/1.0\r\n" + c.header + ": " + c.stored + "\r\n\r\n")}

@@ -34,6 +34,8 @@ type subscription struct {
 	selects    selector
 	err        error // why the expression is invalid
 	since      time.Time
+	// push is set for a push consumer that shares its group's messages, and first if a new group starts at the first offset.
+	push, first bool
 }
 
 type queueKey struct {
@@ -59,8 +61,9 @@ type queue struct {
 }
 
 type consumerData struct {
-	GroupName           string
-	SubscriptionDataSet []subscriptionData
+	GroupName                                   string
+	ConsumeType, MessageModel, ConsumeFromWhere any // some clients send numbers
+	SubscriptionDataSet                         []subscriptionData
 }
 
 type subscriptionData struct{ Topic, SubString, ExpressionType string }
@@ -85,7 +88,8 @@ func (c *consumer) register(id string, groups []consumerData) error {
 			if !known {
 				sub.since, changed = time.Now(), true
 			}
-			sub.expression = data.SubString
+			sub.expression, sub.first = data.SubString, g.ConsumeFromWhere == "CONSUME_FROM_FIRST_OFFSET"
+			sub.push = g.ConsumeType == "CONSUME_PASSIVELY" && g.MessageModel == "CLUSTERING"
 			sub.selects, sub.err = parseSelector(data.ExpressionType, data.SubString)
 			current[key] = sub
 		}
@@ -230,7 +234,7 @@ func (c *consumer) open(key queueKey, start *jetstream.ConsumerConfig) (offset i
 	c.mu.Unlock()
 	_, err = m.configure(c.ctx, orderly, t.consumerConfig(key.id, start))
 	c.mu.Lock()
-	q.starting = errors.Is(err, jetstream.ErrConsumerNotFound)
+	q.starting = errors.Is(err, jetstream.ErrConsumerNotFound) || q.starting && err != nil
 	return q.floor(), err
 }
 
@@ -242,13 +246,20 @@ func offsetResponse(offset int64, err error) *remoting.Command {
 }
 
 // queryOffset returns the committed offset. If the group does not exist, the client's next request tells where it starts:
-// it asks for the last offset or for that of a time, or pulls from 0. Heartbeats do not tell reliably.
+// it asks for the last offset or for that of a time, or pulls from 0. Heartbeats lack the time, and those of lite pull
+// consumers always name the last offset.
 func (c *consumer) queryOffset(req *request) *remoting.Command {
 	key := queueKeyOf(req.Fields)
 	if strings.HasPrefix(key.topic, retryPrefix) {
 		return offsetResponse(0, nil)
 	}
-	offset, err := c.open(key, nil)
+	var start *jetstream.ConsumerConfig
+	c.mu.Lock()
+	if c.subscriptions[key.subscriptionKey].first {
+		start = &jetstream.ConsumerConfig{}
+	}
+	c.mu.Unlock()
+	offset, err := c.open(key, start)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return failure(remoting.NoOffset, "%v", err)
 	}

@@ -95,7 +95,7 @@ func (p *pull) begin() (run func(context.Context) ([]*remoting.Message, int64, e
 		return nil, failure(remoting.InvalidFilter, "%v", sub.err)
 	}
 	switch {
-	case p.from == 0 && p.q.starting:
+	case p.from == 0 && p.q.starting || p.from < firstNumber && sub.push:
 		return p.startAtFirst, nil
 	case p.from < firstNumber:
 		p.leave(p.q, replyRelease)
@@ -113,7 +113,7 @@ func (p *pull) begin() (run func(context.Context) ([]*remoting.Message, int64, e
 	return func(ctx context.Context) ([]*remoting.Message, int64, error) { return p.deliver(ctx, m, orderly) }, nil
 }
 
-// startAtFirst creates the group, and moves the client to its lane.
+// startAtFirst creates the group if necessary, and moves the client to its lane.
 func (p *pull) startAtFirst(context.Context) ([]*remoting.Message, int64, error) {
 	next, err := p.open(p.key, &jetstream.ConsumerConfig{})
 	return nil, next, err
