@@ -40,10 +40,13 @@ func (n nameServer) handle(req *request) *remoting.Command {
 	return failure(remoting.Unsupported, "geomq does not support request %d; use the geomq command to manage logs, groups and users", req.Code)
 }
 
-// brokers returns the route of a topic. The topics that clients use internally have one queue in every region.
+// brokers returns the route of a topic. The topics that clients use internally have one queue in every region, but that for
+// replies only in the region that received the request.
 func (n nameServer) brokers(name string, home geo.Region) ([]broker, error) {
 	queues, regions, t := map[geo.Region]int{}, n.node.Config().Regions, topic{}
-	if name == "TBW102" || name == clusterName+"_REPLY_TOPIC" || strings.HasPrefix(name, retryPrefix) {
+	if requester, ok := strings.CutSuffix(name, "_REPLY_TOPIC"); ok && slices.Contains(regions, geo.Region(requester)) {
+		regions, home = []geo.Region{geo.Region(requester)}, ""
+	} else if name == "TBW102" || strings.HasPrefix(name, retryPrefix) {
 		home = ""
 	} else if found, err := lookupTopic(n.node, name); err != nil {
 		return nil, err

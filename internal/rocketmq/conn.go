@@ -32,7 +32,8 @@ type conn struct {
 	socket        net.Conn
 	local, remote netip.AddrPort
 	// session is set by the first request that needs the broker, before any goroutine that uses it is started.
-	session *session
+	session  *session
+	clientID string // for replies; guarded by server.mu
 
 	producer producer
 	consumer consumer
@@ -105,7 +106,8 @@ func (s *Server) serve(ctx context.Context, socket net.Conn) {
 	cancel()
 	c.producer.close()
 	c.tasks.Wait()
-	c.consumer.close()
+	c.consumer.drop(false, func(queueKey, *queue) bool { return true })
+	s.unregister(c)
 }
 
 // bufferedConn is a connection from which r has read ahead.
@@ -287,6 +289,7 @@ func (c *conn) heartbeat(req *request) *remoting.Command {
 	if err := json.Unmarshal(req.Body, &body); err != nil {
 		return failure(remoting.SystemError, "invalid heartbeat: %v", err)
 	}
+	c.server.register(c, body.ClientID)
 	var errs []error
 	for _, p := range body.ProducerDataSet {
 		errs = append(errs, c.producer.register(p.GroupName))

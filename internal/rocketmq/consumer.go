@@ -21,7 +21,7 @@ type consumer struct {
 	*conn
 
 	mu            sync.Mutex
-	id            string // from the first heartbeat
+	id            string // empty before the first heartbeat
 	subscriptions map[subscriptionKey]subscription
 	orderly       map[string]bool // by consumer group
 	queues        map[queueKey]*queue
@@ -72,10 +72,7 @@ type subscriptionData struct{ Topic, SubString, ExpressionType string }
 func (c *consumer) register(id string, groups []consumerData) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.id == "" {
-		c.id = id
-	}
-	c.server.register(c.id, c.conn)
+	c.id = id
 	current := map[subscriptionKey]subscription{}
 	for _, g := range groups {
 		changed := false
@@ -211,11 +208,6 @@ func (c *consumer) expire() {
 	for sys.Tick(c.ctx, laneTimeout/4) {
 		c.drop(true, func(_ queueKey, q *queue) bool { return time.Since(q.usedAt) > laneTimeout })
 	}
-}
-
-func (c *consumer) close() {
-	c.drop(false, func(queueKey, *queue) bool { return true })
-	c.server.unregister(c.id, c.conn)
 }
 
 // open loads a queue's group, and creates it if start is not nil. It returns the queue's committed offset.

@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/client"
+	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/filter"
 	"geomq/geo/group"
@@ -29,7 +30,7 @@ const (
 	// headerOrigin holds a message's flag, its compression, and when and where it was sent.
 	headerOrigin = "Rmq-Origin"
 
-	propertyID, propertyTag = "UNIQ_KEY", "TAGS"
+	propertyID, propertyTag, propertyRequester = "UNIQ_KEY", "TAGS", "REPLY_TO_CLIENT"
 )
 
 // delayLevels are RocketMQ's default delays, from level 1.
@@ -174,7 +175,10 @@ func fromLog(t topic, s *stored) *remoting.Message {
 			m.Properties[name] = others.Get(name)
 		}
 	}
-	m.Properties["CLUSTER"] = clusterName // clients derive the topic for replies from it
+	if m.Properties[propertyRequester] != "" { // the reply goes to the topic CLUSTER_REPLY_TOPIC
+		id, _ := geo.ParseCommitLog(s.stream)
+		m.Properties["CLUSTER"] = string(id.Origin)
+	}
 	original, tag := splitSubject(subject)
 	if t.isDeadLetters() {
 		m.Properties["RETRY_TOPIC"] = original

@@ -27,7 +27,7 @@ func TestPropertiesSurviveTheLog(t *testing.T) {
 			}
 		}
 		got := fromLog(orders, &stored{subject: out.Subject, header: out.Header})
-		if delete(got.Properties, "CLUSTER"); !maps.Equal(got.Properties, want) || got.Flag != -3 {
+		if !maps.Equal(got.Properties, want) || got.Flag != -3 {
 			t.Fatalf("got %q with flag %d", got.Properties, got.Flag)
 		}
 	})

@@ -80,6 +80,9 @@ func (p *producer) send(req *request) {
 		req.finish(refusal)
 		return
 	}
+	if id := first.Properties[propertyRequester]; id != "" { // its first heartbeat may come after the reply
+		p.server.register(p.conn, id)
+	}
 	out := make([]client.Message, len(messages))
 	for i := range messages {
 		if out[i] = toLog(t, &messages[i], transactions); out[i].Terms != (client.DeliveryOptions{}) && t.log.Later == 0 {
@@ -183,13 +186,13 @@ func parseHandle(handle string) (ack client.Ack) {
 	return ack
 }
 
-// reply forwards the reply to a request. The requester is connected to every listener.
+// reply forwards the reply to a request.
 func (p *producer) reply(req *request) *remoting.Command {
 	m, err := p.parseSend(req)
 	if err != nil {
 		return failure(remoting.IllegalMessage, "%v", err)
 	}
-	requester := p.server.client(m.Properties["REPLY_TO_CLIENT"])
+	requester := p.server.client(m.Properties[propertyRequester])
 	if requester == nil || requester.congested() {
 		return failure(remoting.SystemError, "the requester is not connected to the listener in %s, or does not read", p.server.region)
 	}

@@ -164,20 +164,20 @@ func (s *Server) session(ctx context.Context, user string) (*session, error) {
 	return one, one.open(ctx)
 }
 
-// register makes c the receiver of the replies to a client ID, unless another user has that ID.
-func (s *Server) register(id string, c *conn) {
+// register makes c the receiver of the replies to a client ID, unless another user has that ID or c has another one.
+func (s *Server) register(c *conn, id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if known := s.clients[id]; known == nil || known.session == c.session {
-		s.clients[id] = c
+	if known := s.clients[id]; (known == nil || known.session == c.session) && (c.clientID == "" || c.clientID == id) {
+		s.clients[id], c.clientID = c, id
 	}
 }
 
-func (s *Server) unregister(id string, c *conn) {
+func (s *Server) unregister(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.clients[id] == c {
-		delete(s.clients, id)
+	if s.clients[c.clientID] == c {
+		delete(s.clients, c.clientID)
 	}
 }
 
