@@ -37,6 +37,7 @@
 //	updating an index after a kill      reindex.go      TestReindexMatchesFullRebuild
 //	checking and compressing blocks     store.go        TestServerFunctionSignatures, TestFillRestoresDamagedBlocks
 //	replacing messages in the middle    fill.go         TestServerFunctionSignatures, TestFillRestoresDamagedBlocks
+//	dropping the caches of blocks       caches.go       TestServerFunctionSignatures, TestRecentBlocksBoundMemory
 //	a consumer's state, o.dat           acked.go        TestServerConsumerStateFormat
 //
 // To upgrade nats-server, add its version to knownServers in version.go and run these tests. A failure names the file

@@ -139,3 +139,13 @@ func overwriteBlock(block unsafe.Pointer, data []byte, mayCompress bool) error
 //
 //go:linkname reloadBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).rebuildStateLocked
 func reloadBlock(block unsafe.Pointer) (_ *server.LostStreamData, tombstones []uint64, _ error)
+
+// selectBlock returns the block that holds seq, or nil. The caller must hold the store's read lock.
+//
+//go:linkname selectBlock github.com/nats-io/nats-server/v2/server.(*fileStore).selectMsgBlock
+func selectBlock(store unsafe.Pointer, seq uint64) unsafe.Pointer
+
+// expireCache drops a block's cache, unless the block was written recently. It takes the block's lock.
+//
+//go:linkname expireCache github.com/nats-io/nats-server/v2/server.(*msgBlock).tryForceExpireCache
+func expireCache(block unsafe.Pointer)

@@ -51,6 +51,8 @@ func TestServerFunctionSignatures(t *testing.T) {
 		{"filestore.go", "flushPendingMsgsLocked", "func() (*LostStreamData, error)"},
 		{"filestore.go", "atomicOverwriteFile", "func(buf []byte, allowCompress bool) error"},
 		{"filestore.go", "(*msgBlock).rebuildStateLocked", "func() (*LostStreamData, []uint64, error)"},
+		{"filestore.go", "selectMsgBlock", "func(seq uint64) *msgBlock"},
+		{"filestore.go", "tryForceExpireCache", "func()"},
 		{"events.go", "getHash", "func(name string) string"},
 		{"client.go", "sendErr", "func(err string)"},
 	} {

@@ -50,6 +50,7 @@ func BenchmarkLargeLog(b *testing.B) {
 		{name: "The same, spread over the whole log", measure: func(l *largeLog) string { return l.purge("orders.spread") }},
 		{name: "Time until a deleted message has left the view", measure: (*largeLog).leaveView},
 		{name: "Bytes read at a start after kill -9", measure: (*largeLog).restartAfterKill},
+		{name: "Peak memory of the origin to purge 100,000 scattered messages", measure: (*largeLog).purgeScattered},
 		{name: "Time to open a log with 100,000 scattered deletions", measure: (*largeLog).openWithDeletions},
 		{name: "Bytes fetched to repair one block", measure: (*largeLog).repairBlock},
 	}
@@ -271,13 +272,19 @@ func (l *largeLog) repairBlock() string {
 	return fmt.Sprintf("%s (the file had %s)", inMegabytes(path.Bytes()), inMegabytes(uint64(info.Size())))
 }
 
-// openWithDeletions measures from the start of the process until the log is open.
-func (l *largeLog) openWithDeletions() string {
+func (l *largeLog) purgeScattered() string {
 	before := l.awaitCopies()
 	l.run("log", "purge", stream(largeOrigin), "--subject", "orders.scattered.*", "--yes")
 	if deleted := before - l.awaitCopies(); deleted != scatteredDeletions {
 		l.Fatalf("%d entries were deleted", deleted)
 	}
+	usage, err := l.site(largeOrigin).process.Usage()
+	l.check(err)
+	return inMegabytes(usage.PeakMemory)
+}
+
+// openWithDeletions measures from the start of the process until the log is open.
+func (l *largeLog) openWithDeletions() string {
 	l.stop()
 	began := time.Now()
 	l.check(l.launch())

@@ -44,6 +44,7 @@ func (l *Log) matching(topic geo.Topic, r geo.Range, limit int) (found geo.Range
 		if err != nil {
 			return nil, 0, fmt.Errorf("search %s for %s: %w", l.id, topic, err)
 		}
+		l.api.Recent.Used(store, next)
 		through = geo.Offset(next)
 		offsets = append(offsets, through)
 	}

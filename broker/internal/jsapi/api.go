@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/datadir"
+	"geomq/broker/private"
 	"geomq/internal/jserr"
 )
 
@@ -58,6 +59,8 @@ type Config struct {
 // Client calls the JetStream API with nats-server's own types, so that no stream setting is lost.
 type Client struct {
 	Config
+	// Recent must be told of each access to a single message in a store.
+	Recent private.RecentBlocks
 	// slots limits the requests in flight to a standalone broker. It is nil in a cluster, where requests may wait for a
 	// leader.
 	slots   chan struct{}

@@ -108,6 +108,7 @@ func (a *Client) LastFor(ctx context.Context, stream, subject string) (last *ser
 // Message returns a message from the stream's leader. If there is none, the error has CodeNoMessage.
 func (a *Client) Message(ctx context.Context, stream string, sequence uint64) (*server.StoredMsg, error) {
 	if store := a.leaderStore(stream); store != nil && sequence > 0 && ctx.Err() == nil {
+		defer a.Recent.Used(store, sequence)
 		if found, err := store.LoadMsg(sequence, nil); err == nil { // otherwise the API reports the reason
 			return storedMsg(found), nil
 		}

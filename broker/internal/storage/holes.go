@@ -44,9 +44,13 @@ func (l *Holes) DeleteEntries(ctx context.Context, offsets []geo.Offset) error {
 		return err
 	}
 	store := l.cfg.API.Store(l.cfg.ID.Stream())
+	local, isLocal := l.cfg.API.LocalCopy(l.cfg.ID.Stream())
 	for _, offset := range offsets {
 		if !have.Range().Contains(offset) {
 			continue
+		}
+		if isLocal {
+			l.cfg.API.Recent.Used(local.Store, uint64(offset))
 		}
 		if store != nil {
 			if _, err := store.RemoveMsg(uint64(offset)); err == nil {
