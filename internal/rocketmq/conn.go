@@ -93,7 +93,7 @@ func (s *Server) serve(ctx context.Context, socket net.Conn) {
 		server: s, node: s.cfg.Node, ctx: ctx, socket: socket, wake: make(chan struct{}, 1),
 		local: socket.LocalAddr().(*net.TCPAddr).AddrPort(), remote: socket.RemoteAddr().(*net.TCPAddr).AddrPort(),
 	}
-	c.producer.conn, c.consumer.conn = c, c
+	c.producer.conn, c.consumer.conn, c.consumer.registered = c, c, make(chan struct{})
 	r, err := c.handshake()
 	if err == nil {
 		c.tasks.Go(func() { c.flush(); cancel() })
@@ -257,7 +257,7 @@ func (c *conn) dispatch(req *request) {
 		c.consumer.unregister(req.Fields["consumerGroup"])
 		req.finish(success(nil))
 	case remoting.ConsumerList:
-		req.finish(c.consumer.members())
+		req.async(c.consumer.members)
 	case remoting.CheckConfig:
 		req.finish(checkSubscription(req))
 	case remoting.LockQueues:

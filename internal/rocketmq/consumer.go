@@ -19,6 +19,7 @@ import (
 // consumer handles the requests of a connection's consumers.
 type consumer struct {
 	*conn
+	registered chan struct{} // closed by the first heartbeat
 
 	mu            sync.Mutex
 	id            string // empty before the first heartbeat
@@ -72,7 +73,10 @@ type subscriptionData struct{ Topic, SubString, ExpressionType string }
 func (c *consumer) register(id string, groups []consumerData) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.id = id
+	if c.id == "" && id != "" {
+		c.id = id
+		close(c.registered)
+	}
 	current := map[subscriptionKey]subscription{}
 	for _, g := range groups {
 		changed := false
@@ -112,11 +116,15 @@ func checkSubscription(req *request) *remoting.Command {
 
 // members lists the client as its group's only member, so that it pulls from all queues. The group divides the messages.
 func (c *consumer) members() *remoting.Command {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.id == "" {
+	select {
+	case <-c.registered:
+	case <-c.ctx.Done():
+		return nil
+	case <-time.After(requestTimeout):
 		return nil // the Go client would take an error for an empty list, and stop pulling from all regions
 	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	return jsonResponse(object{"consumerIdList": []string{c.id}})
 }
 
