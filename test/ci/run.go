@@ -117,7 +117,7 @@ func (r *runner) runIsolated(ctx context.Context) {
 
 // compile builds a package's test binary and returns the tests that it contains.
 func (r *runner) compile(ctx context.Context, dir string) ([]string, error) {
-	build := r.command(ctx, r.dir, slices.Concat([]string{"go", "test", "-c", "-vet=off", "-o", r.binary(dir)}, r.build, []string{"./" + dir})...)
+	build := r.command(ctx, r.dir, slices.Concat([]string{"go", "test", "-c", "-vet=off", "-o", r.binary(dir)}, r.build, []string{modulePath + "/" + dir})...)
 	if out, err := build.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("%w\n%s", err, out)
 	}

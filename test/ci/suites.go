@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -68,7 +69,7 @@ func suites(all []test) ([]*suite, error) {
 	}
 	// isolated runs each test in its own process.
 	isolated := func(s suite, tests []test) *suite {
-		s.dir, s.tests = ".", tests
+		s.dir, s.tests = cmp.Or(s.dir, "."), tests
 		return &s
 	}
 
@@ -96,6 +97,7 @@ func suites(all []test) ([]*suite, error) {
 			func(t test) bool { return t.Dir == "broker/private" }),
 		isolated(suite{name: "lab", gate: true, workers: 1, build: []string{"-tags=slow,lab"}}, tagged("lab,slow")),
 		module(suite{name: "examples", gate: true, dir: "examples/tracing"}),
+		module(suite{name: "rocketmq", gate: true, dir: "test/rocketmq"}),
 	}
 	slow := tagged("slow")
 	for shard := range slowShards {
@@ -112,6 +114,8 @@ func suites(all []test) ([]*suite, error) {
 			where(func(t test) bool { return t.in("node", "internal") && t.tags == "" && !t.isBenchmark() })),
 		module(suite{name: "portable", dir: ".", skips: []string{"loopback has only 127.0.0.1"}}),
 		module(suite{name: "natsgo", dir: "test/natsgo", timeout: 50 * time.Minute}),
+		isolated(suite{name: "rocketmq-slow", dir: "test/rocketmq", workers: 1, build: []string{"-tags=slow"}},
+			where(func(t test) bool { return t.module == "test/rocketmq" && (t.tags == "slow" || t.isBenchmark()) })),
 		isolated(suite{name: "mutations", workers: 2, build: []string{"-tags=slow,mutation"}, timeout: 30 * time.Minute}, tagged("mutation,slow")),
 		// Instrumenting only geomq and its YAML decoder avoids rebuilding nats-server and the standard library.
 		isolated(suite{name: "fuzz", workers: 2, fuzz: true, build: []string{"-tags=slow", "-gcflags=geomq/...=-d=libfuzzer", "-gcflags=go.yaml.in/...=-d=libfuzzer"}},

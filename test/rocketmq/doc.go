@@ -1,0 +1,9 @@
+// Package rocketmq tests geomq's RocketMQ listener with the unmodified rocketmq-client-go, against nodes in their own
+// processes. It is a separate module so that geomq does not depend on that client.
+//
+//	go test .                                  # producers, consumers, access control, topologies
+//	go test -tags slow -run Slow -v .          # region failures under load
+//	go test -run '^$' -bench . -benchtime 1x . # throughput compared with nats.go
+//
+// ROCKETMQ_GO_LOG_LEVEL=warn shows the client's log.
+package rocketmq
