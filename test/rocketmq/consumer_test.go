@@ -15,7 +15,6 @@ import (
 
 	"geomq/internal/lab"
 	"geomq/internal/testkit"
-	"geomq/internal/testkit/parallel"
 )
 
 func TestConsumers(t *testing.T) {
@@ -191,7 +190,7 @@ func groupStartsAtTimestamp(t *testing.T, d *deployment, topic string) {
 }
 
 func TestBroadcastConsumersEachReceiveEverything(t *testing.T) {
-	if parallel.Isolate(t) { // see TestMain
+	if isolate(t) { // see TestMain
 		return
 	}
 	d := deploy(t, lab.Options{Topology: oneRegion})

@@ -18,7 +18,6 @@ import (
 	"geomq/geo/users"
 	"geomq/internal/lab"
 	"geomq/internal/testkit"
-	"geomq/internal/testkit/parallel"
 )
 
 func TestSendAndConsumeInEachTopology(t *testing.T) {
@@ -58,7 +57,7 @@ func TestAdminClientCreatesAndListsTopics(t *testing.T) {
 }
 
 func TestAccessKeysOverTLS(t *testing.T) {
-	if parallel.Isolate(t) { // WithTls changes a default that all clients of the process share
+	if isolate(t) { // WithTls changes a default that all clients of the process share
 		return
 	}
 	hash, err := users.Hash("unused")

@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 		rlog.SetLogLevel("fatal")
 	}
 	// Broadcast consumers store their offsets in this directory, or else in the home directory. The client reads the
-	// variable during package initialization, so it affects only tests that call parallel.Isolate.
+	// variable during package initialization, so it affects only tests that call isolate.
 	dir, err := parallel.TempDir()
 	if err == nil {
 		err = os.Setenv("rocketmq.client.localOffsetStoreDir", dir)
@@ -52,6 +52,13 @@ func TestMain(m *testing.M) {
 		log.Fatal(err)
 	}
 	parallel.Run(m, parallel.All)
+}
+
+// isolate is parallel.Isolate with a child process that does not build geomq again.
+func isolate(t *testing.T) (done bool) {
+	t.Helper()
+	check(t, os.Setenv("GEOMQ_BINARY", testkit.Binary(t)))
+	return parallel.Isolate(t)
 }
 
 func check(t testing.TB, err error) {
