@@ -119,7 +119,7 @@ func orderlyConsumerKeepsOrderThroughFailures(t *testing.T, d *deployment, topic
 			return in.accept(ctx, m)
 		}, consumer.WithConsumerOrder(true), consumer.WithSuspendCurrentQueueTimeMillis(100*time.Millisecond))
 	}
-	checkOrder(t, in.expect(t, numbers(0, 400)...))
+	checkOrder(t, in.expect(t, numbers(0, 400)...), func(string) string { return "us-east" })
 	if !d.awaitGroup(t, "G--"+topic, 0).Ordered {
 		t.Error("the group is not ordered")
 	}

@@ -59,19 +59,20 @@ type workload struct {
 
 	// run owns these until it returns.
 	acked    map[string]time.Time // by body
+	brokers  map[string]string    // by body
 	failures []error
 }
 
 // run sends ascending numbers, one at a time, until ctx is cancelled.
 func (w *workload) run(ctx context.Context, random *rand.Rand) {
-	w.acked = map[string]time.Time{}
+	w.acked, w.brokers = map[string]time.Time{}, map[string]string{}
 	for i, tick := 0, time.Tick(5*time.Millisecond); ctx.Err() == nil; i++ {
 		body := strconv.Itoa(i)
 		m := message(w.topic, body).WithShardingKey(fmt.Sprint("key", random.IntN(48)))
-		if _, err := trySend(context.Background(), w.producer, m); err != nil {
+		if result, err := trySend(context.Background(), w.producer, m); err != nil {
 			w.failures = append(w.failures, fmt.Errorf("at %s: %w", time.Now().Format(time.StampMilli), err))
 		} else {
-			w.acked[body] = time.Now()
+			w.acked[body], w.brokers[body] = time.Now(), result.MessageQueue.BrokerName
 		}
 		<-tick
 	}
@@ -151,5 +152,5 @@ func runFault(t *testing.T, fail, restore func(*lab.Node)) {
 	}
 	unpinned.check(t)
 	keyed.check(t)
-	checkOrder(t, keyed.inbox.all())
+	checkOrder(t, keyed.inbox.all(), func(body string) string { return keyed.brokers[body] })
 }

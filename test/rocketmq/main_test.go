@@ -319,18 +319,18 @@ func (in *inbox) expect(t testing.TB, bodies ...string) (all []delivery) {
 }
 
 // checkOrder checks that the first deliveries of each sharding key and origin have ascending numbers as bodies.
-// A group receives a message from the broker that is named after its origin.
-func checkOrder(t testing.TB, all []delivery) {
+// origin returns the broker that acknowledged a body, or "" to ignore it.
+func checkOrder(t testing.TB, all []delivery, origin func(body string) string) {
 	t.Helper()
 	seen, last := map[string]bool{}, map[[2]string]int{}
 	for _, m := range all {
-		if seen[string(m.Body)] {
+		if seen[string(m.Body)] || origin(string(m.Body)) == "" {
 			continue
 		}
 		seen[string(m.Body)] = true
 		n, err := strconv.Atoi(string(m.Body))
 		check(t, err)
-		key := [2]string{m.GetShardingKey(), m.Queue.BrokerName}
+		key := [2]string{m.GetShardingKey(), origin(string(m.Body))}
 		if n < last[key] {
 			t.Fatalf("I13: message %d of key and origin %v was first delivered after message %d", n, key, last[key])
 		}

@@ -2,7 +2,6 @@ package rocketmq
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -104,7 +103,8 @@ func selectorChoosesTheQueue(t *testing.T, d *deployment, topic string) {
 			t.Errorf("a message for queue %d was stored in queue %d", queue, got)
 		}
 	}
-	for _, m := range d.consume(t, "G", topic).expect(t, numbers(0, queues)...) {
+	// A concurrent consumer may receive a message through any of its queues.
+	for _, m := range d.consume(t, "G", topic, consumer.WithConsumerOrder(true)).expect(t, numbers(0, queues)...) {
 		if fmt.Sprint(m.Queue.QueueId) != string(m.Body) {
 			t.Errorf("a message for queue %s came from queue %d", m.Body, m.Queue.QueueId)
 		}
@@ -186,12 +186,12 @@ func requestReceivesReply(t *testing.T, d *deployment, topic string) {
 			reply.Body = append([]byte("re: "), m.Body...)
 			_, err = trySend(ctx, replier, reply)
 		}
-		if err != nil && !errors.Is(t.Context().Err(), context.Canceled) {
+		if err != nil && t.Context().Err() == nil {
 			t.Errorf("reply: %v", err)
 		}
 		return consumer.ConsumeSuccess
 	})
-	reply, err := d.producer(t).Request(t.Context(), timeout, message(topic, "ping"))
+	reply, err := d.producer(t).Request(t.Context(), 15*time.Second, message(topic, "ping"))
 	check(t, err)
 	if string(reply.Body) != "re: ping" {
 		t.Errorf("the reply is %q", reply.Body)
