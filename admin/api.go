@@ -179,7 +179,8 @@ type Log struct {
 	Stream string      `json:"stream"`
 	Topics []geo.Topic `json:"topics"`
 	// Regions lists the regions configured to hold the log, including the origin. It is empty if unknown.
-	Regions []geo.Region `json:"regions,omitempty"`
+	Regions   []geo.Region `json:"regions,omitempty"`
+	Retention Retention    `json:"retention,omitzero"`
 
 	// Unknown means that no broker reported on this copy, so the following numbers are invalid.
 	Unknown  bool       `json:"unknown,omitempty"`

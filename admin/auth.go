@@ -16,10 +16,20 @@ type caller struct {
 	// name is the name in the users file, or else a description such as a certificate's subject.
 	name string
 	role users.Role
+	team *users.Team // nil for a caller without one
 	// known is set for listed users and for nodes of the deployment.
 	known bool
 	// node is set if another node makes the request on its own behalf.
 	node bool
+}
+
+// listedCaller returns the caller for a user in the users file.
+func listedCaller(listed *users.Directory, u users.User) caller {
+	a := caller{name: u.Name, role: u.Admin, known: true}
+	if team, ok := listed.Team(u.Team); ok && u.Team != "" {
+		a.team = &team
+	}
+	return a
 }
 
 type callerKey struct{}
@@ -42,11 +52,11 @@ func (s *Server) authenticate(w http.ResponseWriter, r *http.Request) (caller, e
 	}
 	listed := s.users()
 	if by := r.Header.Get(userHeader); signed {
-		if by == "" || r.Method != http.MethodPost { // the forwarding node has already authorized reads
+		if by == "" || r.Method != http.MethodPost && r.Header.Get(teamHeader) == "" { // the forwarding node has already authorized this read
 			return caller{name: by, role: users.Admin, known: true, node: by == ""}, nil
 		}
 		if u, ok := listed.User(by); ok {
-			return caller{name: by, role: u.Admin, known: true}, nil
+			return listedCaller(listed, u), nil
 		}
 		a, err := s.unlistedCaller(listed, by)
 		a.known = true // the forwarding node is authenticated
@@ -60,7 +70,7 @@ func (s *Server) authenticate(w http.ResponseWriter, r *http.Request) (caller, e
 	}
 	shown := r.TLS.VerifiedChains[0][0]
 	if u := listed.ByCertificate(shown); u != nil {
-		return caller{name: u.Name, role: u.Admin, known: true}, nil
+		return listedCaller(listed, *u), nil
 	}
 	return s.unlistedCaller(listed, shown.Subject.String())
 }
@@ -73,7 +83,7 @@ func (s *Server) byPassword(listed *users.Directory, r *http.Request, name, pass
 	if u == nil {
 		return caller{}, unauthenticatedError{fmt.Sprintf("no user %q with this password is in the users file of %s", name, s.name())}
 	}
-	return caller{name: u.Name, role: u.Admin, known: true}, nil
+	return listedCaller(listed, *u), nil
 }
 
 // unlistedCaller handles a caller who is not in the users file. Such callers have full access unless the file refuses
@@ -133,6 +143,7 @@ func hostOf(address string) string {
 type self struct {
 	User string     `json:"user"`
 	Role users.Role `json:"role"`
+	Team string     `json:"team,omitempty"`
 	// Known reports whether User is in the users file. Login reports whether logging in is possible.
 	Known bool `json:"known"`
 	Login bool `json:"login,omitempty"`
@@ -143,8 +154,11 @@ type self struct {
 func (s *Server) serveSelf(w http.ResponseWriter, r *http.Request) {
 	a := callerOf(r.Context())
 	result := self{User: a.name, Role: a.role, Known: a.known, Login: !a.known && s.users() != nil, Orders: []string{}}
+	if a.team != nil {
+		result.Team = a.team.Name
+	}
 	for path, needed := range s.needs {
-		if a.role.Covers(needed) && s.trusts(r, a) {
+		if (a.role.Covers(needed) || (*visible)(a.team).mayRun(path)) && s.trusts(r, a) {
 			result.Orders = append(result.Orders, strings.TrimPrefix(path, operationPath))
 		}
 	}

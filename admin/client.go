@@ -90,6 +90,15 @@ func (c *Client) status(ctx context.Context, query url.Values) (Status, error) {
 	return s, nil
 }
 
+// VisibleStatus is like Status, but a team's user may call it too. Such a user gets only the regions and the team's logs.
+func (c *Client) VisibleStatus(ctx context.Context, scope Scope) (Status, error) {
+	st, err := c.Status(ctx, scope)
+	if errors.Is(err, ErrForbidden) && c.read(ctx, apiPath+"logs?scope="+string(scope), &st) == nil {
+		return st, c.read(ctx, apiPath+"regions?scope="+string(scope), &st)
+	}
+	return st, err
+}
+
 // Entry reads one entry from this region's copy. The error wraps ErrNotFound if there is none.
 func (c *Client) Entry(ctx context.Context, stream string, offset geo.Offset) (EntryView, error) {
 	var v EntryView

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
+	"strings"
 	"time"
 
 	"geomq/geo"
@@ -89,8 +91,15 @@ func (s *Server) serveDelayed(w http.ResponseWriter, r *http.Request) {
 	limit := pageSize
 	err := limitParam(r.URL.Query(), &limit)
 	var list DelayedList
-	if err == nil {
-		list, err = service.Later(r.Context(), r.URL.Query().Get("log"), limit)
+	if name, team := r.URL.Query().Get("log"), visibleTo(r); err == nil && team == nil {
+		list, err = service.Later(r.Context(), name, limit)
+	} else if err == nil { // the team's messages among those that are due first
+		list, err = service.Later(r.Context(), name, maxPage)
+		list.Messages = slices.DeleteFunc(list.Messages, func(m DelayedMessage) bool { return !team.subject(m.Subject) })
+		list.Waiting, list.Messages = len(list.Messages), list.Messages[:min(limit, len(list.Messages))]
+		if stream, _, _ := strings.Cut(name, "/"); !team.derived(stream) {
+			list.Outcome = ""
+		}
 	}
 	if errors.Is(err, ErrElsewhere) {
 		s.forward(w, r, s.region(), nil, err)

@@ -14,15 +14,17 @@
 //	GET /api/v1/regions, /logs, /links   parts of the status, same parameter
 //	GET /api/v1/desk, /lags              dashboard data, same parameter
 //	GET /api/v1/digests?stream=&first=&last=&step=1024|1&quick=1
+//	GET /api/v1/catalog, /clients        logs and buckets; connections. With ?region=&node=
+//	GET /api/v1/messages?stream=&from=|since=|before=&subject=&limit=&wait=&region=
 //	GET /api/v1/entries/{stream}/{offset}
 //	GET /api/v1/ledger?region=&stream=&open=&after=&limit=
 //	GET /api/v1/ledger/entry?region=&id=
 //	GET /api/v1/events?after=&kind=&log=&from=&limit=&wait=
-//	GET /api/v1/groups, /groups/{name}/dead-letters?limit=
+//	GET /api/v1/groups, /groups/{name}/history, /groups/{name}/dead-letters?limit=
 //	GET /api/v1/reach?region=&node=&boot=&nats=&gossip=&admin=  connectivity check between nodes
 //	POST /api/v1/do/log/purge, region/drain, …  operations
 //
-// routes.go lists all routes and the role that each operation requires.
+// routes.go lists all routes and the role that each operation requires. teams.go lists those that a team may use without a role.
 //
 // # Operations
 //

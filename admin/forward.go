@@ -141,9 +141,17 @@ func (s *Server) relay(r *http.Request, n Node, body []byte) (*http.Response, er
 	}
 	request.Header.Set(forwardHeader, "1")
 	request.Header.Set(userHeader, callerOf(r.Context()).name)
+	limited := r.Method != http.MethodPost && visibleTo(r) != nil
+	if limited {
+		request.Header.Set(teamHeader, "1")
+	}
 	response, err := s.peers.of(n.Region).Do(request)
 	if err != nil {
 		return nil, &UnreachableError{URL: client.base, Err: unwrapURL(err)}
+	}
+	if limited && response.StatusCode == http.StatusOK && response.Header.Get(teamHeader) == "" {
+		response.Body.Close()
+		return nil, fmt.Errorf("%s does not limit this user to a team; upgrade it, or give it the same users file", n.Name)
 	}
 	if response.StatusCode == http.StatusMisdirectedRequest {
 		defer response.Body.Close()

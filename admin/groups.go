@@ -42,6 +42,8 @@ type GroupPart struct {
 	Above uint64     `json:"above"`
 	// Left is the backlog as last reported by Region.
 	Left uint64 `json:"left"`
+	// LagSeconds is the age of the oldest unprocessed message, or 0 if there is none or the responding node cannot read it.
+	LagSeconds float64 `json:"lag_seconds,omitempty"`
 	// LeftUnknown is why the real backlog may be larger than Left, or empty.
 	LeftUnknown string `json:"left_unknown,omitempty"`
 	// Expired is a lower bound on the messages that retention removed before the group acknowledged

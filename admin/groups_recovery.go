@@ -46,3 +46,29 @@ func (o RetryDeadRequest) Dry() bool { return o.DryRun }
 
 // In implements Operation: the named region.
 func (o RetryDeadRequest) In() (geo.Region, error) { return RepublishDeadRequest(o).In() }
+
+// DropDeadRequest deletes one of a group's dead letters in every region. It runs in the origin of Log.
+type DropDeadRequest struct {
+	Name string `json:"name"`
+	// Log and Offset are those of the DeadLetter.
+	Log    string     `json:"log"`
+	Offset geo.Offset `json:"offset"`
+	DryRun bool       `json:"dry_run,omitempty"`
+}
+
+// Verb implements Operation.
+func (DropDeadRequest) Verb() string { return "group drop-dead" }
+
+// Dry implements Operation.
+func (o DropDeadRequest) Dry() bool { return o.DryRun }
+
+// In implements Operation.
+func (o DropDeadRequest) In() (geo.Region, error) {
+	origin, err := originOf(o.Log)
+	return origin, firstError(badGroup(group.CheckName(o.Name)), err)
+}
+
+// DeadLetterDropper is implemented by a Backend that deletes dead letters.
+type DeadLetterDropper interface {
+	DropDead(ctx context.Context, op DropDeadRequest, report Report) (Outcome, error)
+}

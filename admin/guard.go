@@ -69,9 +69,12 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request) (caller, bool) {
 		} else {
 			writeError(w, http.StatusForbidden, codeForbidden, text)
 		}
-	case s.denyReason(a, users.View, "looking") != "":
-		writeError(w, http.StatusForbidden, codeForbidden, s.denyReason(a, users.View, "looking"))
+	case !a.role.Covers(users.View) && !s.admitsTeam(r, a):
+		writeError(w, http.StatusForbidden, codeForbidden, s.denyReason(a, users.View, "reading this"))
 	default:
+		if !a.role.Covers(users.View) {
+			w.Header().Set(teamHeader, "1")
+		}
 		reason := s.forbids(r, a)
 		if !strings.HasPrefix(r.URL.Path, operationPath) || reason == "" {
 			return a, true

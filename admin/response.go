@@ -39,6 +39,8 @@ func classify(err error) (status int, code string) {
 		return http.StatusBadRequest, codeBadRequest
 	case errors.Is(err, ErrElsewhere):
 		return http.StatusMisdirectedRequest, codeElsewhere
+	case errors.Is(err, ErrForbidden):
+		return http.StatusForbidden, codeForbidden
 	case errors.Is(err, ErrRefused):
 		return http.StatusConflict, codeRefused
 	case errors.Is(err, ErrNotReady):

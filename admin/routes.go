@@ -28,9 +28,11 @@ func (s *Server) routes(metrics http.Handler) http.Handler {
 	mux.HandleFunc(apiPath+"regions", s.serveRegions)
 	mux.HandleFunc(apiPath+"logs", s.serve(func(st Status) any {
 		return struct {
-			Logs     []Log    `json:"logs"`
-			Problems []string `json:"problems,omitempty"`
-		}{st.Logs, st.Problems}
+			At       time.Time  `json:"at"`
+			Region   geo.Region `json:"region"`
+			Logs     []Log      `json:"logs"`
+			Problems []string   `json:"problems,omitempty"`
+		}{st.At, st.Region, st.Logs, st.Problems}
 	}))
 	mux.HandleFunc(apiPath+"links", s.serve(func(st Status) any {
 		return struct {
@@ -41,6 +43,10 @@ func (s *Server) routes(metrics http.Handler) http.Handler {
 	mux.HandleFunc(apiPath+"digests", s.serveDigests)
 	mux.HandleFunc(apiPath+"entries/{stream}/{offset}", s.serveEntry)
 	mux.HandleFunc(apiPath+"trace", s.serveTrace)
+	mux.HandleFunc(apiPath+"catalog", s.serveCatalog)
+	mux.HandleFunc(apiPath+"clients", s.serveClients)
+	mux.HandleFunc(apiPath+"messages", s.serveMessages)
+	mux.HandleFunc(operationPath+"message/publish", serveOperation(s, users.Operate, ifImplements(errNoMessages, MessageService.PublishMessage)))
 	mux.HandleFunc(apiPath+"ledger", s.serveLedger)
 	mux.HandleFunc(apiPath+"ledger/entry", s.serveLedgerEntry)
 	mux.HandleFunc(apiPath+"events", s.serveEvents)
@@ -63,6 +69,8 @@ func (s *Server) routes(metrics http.Handler) http.Handler {
 	mux.HandleFunc(operationPath+"ledger/republish", serveOperation(s, users.Operate, Operator.Republish))
 	mux.HandleFunc(apiPath+"groups", s.serveGroups)
 	mux.HandleFunc(apiPath+"groups/{name}/dead-letters", s.serveDeadLetters)
+	mux.HandleFunc(apiPath+"groups/{name}/history", s.serveGroupHistory)
+	mux.HandleFunc(operationPath+"group/drop-dead", serveOperation(s, users.Admin, ifImplements(errNoGroups, DeadLetterDropper.DropDead)))
 	mux.HandleFunc(operationPath+"group/republish-dead", serveOperation(s, users.Operate, ifImplements(errNoGroups, GroupService.RepublishDead)))
 	mux.HandleFunc(operationPath+"group/retry-dead", serveOperation(s, users.Operate, ifImplements(errNoGroups, GroupRecoverer.RetryDead)))
 	mux.HandleFunc(operationPath+"group/accept-loss", serveOperation(s, users.Operate, ifImplements(errNoGroups, GroupRecoverer.AcceptGroupLoss)))
@@ -131,14 +139,14 @@ func (s *Server) serve(part func(Status) any) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		switch scope := Scope(r.URL.Query().Get("scope")); scope {
 		case ScopeLocal, "":
-			writeJSON(w, http.StatusOK, part(s.localOf(r.URL.Query().Get("stream"))))
+			writeJSON(w, http.StatusOK, part(visibleTo(r).status(s.localOf(r.URL.Query().Get("stream")))))
 		case ScopeAll:
 			all := s.All(r.Context())
 			if r.Context().Err() != nil { // the result is incomplete
 				fail(w, fmt.Errorf("%w: this node is shutting down; try another one", ErrNotReady))
 				return
 			}
-			writeJSON(w, http.StatusOK, part(all))
+			writeJSON(w, http.StatusOK, part(visibleTo(r).status(all)))
 		default:
 			fail(w, fmt.Errorf("%w: scope must be local or all, not %q", ErrBadRequest, scope))
 		}
@@ -205,7 +213,13 @@ func (s *Server) serveEntry(w http.ResponseWriter, r *http.Request) {
 		fail(w, fmt.Errorf("%w: %q is not a valid offset; offsets start at 1", ErrBadRequest, r.PathValue("offset")))
 		return
 	}
+	if s.elsewhere(w, r) {
+		return
+	}
 	view, err := s.cfg.Backend.Entry(r.Context(), r.PathValue("stream"), geo.Offset(offset))
+	if team := visibleTo(r); !team.entry(r.PathValue("stream"), view.Subject) {
+		err = team.checkStream(r.PathValue("stream"))
+	}
 	if err != nil {
 		fail(w, err)
 		return

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 )
 
 func (s *Server) serveGroups(w http.ResponseWriter, r *http.Request) {
@@ -18,7 +19,7 @@ func (s *Server) serveGroups(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
-	writeJSON(w, http.StatusOK, groupList{append([]Group{}, groups...)})
+	writeJSON(w, http.StatusOK, groupList{visibleTo(r).groups(groups)})
 }
 
 type groupList struct {
@@ -38,8 +39,8 @@ func (s *Server) serveDeadLetters(w http.ResponseWriter, r *http.Request) {
 		fail(w, errNoGroups)
 		return
 	}
-	limit := pageSize
-	err := limitParam(r.URL.Query(), &limit)
+	limit, team := pageSize, visibleTo(r)
+	err := firstError(team.checkGroup(r.PathValue("name")), limitParam(r.URL.Query(), &limit))
 	var letters []DeadLetter
 	if err == nil {
 		letters, err = service.DeadLetters(r.Context(), r.PathValue("name"), limit)
@@ -48,6 +49,7 @@ func (s *Server) serveDeadLetters(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
+	letters = slices.DeleteFunc(letters, func(l DeadLetter) bool { return !team.derived(l.Log) })
 	writeJSON(w, http.StatusOK, deadLetterList{append([]DeadLetter{}, letters...)})
 }
 

@@ -28,7 +28,9 @@ func serveOperation[O Operation](s *Server, needed users.Role, do func(Operator,
 	s.needs[pathOf(kind.Verb())] = needed
 	return func(w http.ResponseWriter, r *http.Request) {
 		by := callerOf(r.Context())
-		if reason := s.denyReason(by, needed, kind.Verb()); reason != "" {
+		_, forTeams := any(kind).(teamOperation)
+		asTeam := !by.role.Covers(needed) && forTeams && by.team != nil
+		if reason := s.denyReason(by, needed, kind.Verb()); reason != "" && !asTeam {
 			writeError(w, http.StatusForbidden, codeForbidden, reason)
 			return
 		}
@@ -56,6 +58,11 @@ func serveOperation[O Operation](s *Server, needed users.Role, do func(Operator,
 		}
 		out, began := newOperationStream(w, op), time.Now()
 		outcome, err := s.execute(r.Context(), out, func(ctx context.Context, report Report) (Outcome, error) {
+			if asTeam {
+				if err := any(op).(teamOperation).checkTeam(ctx, s.cfg.Backend, (*visible)(by.team)); err != nil {
+					return Outcome{}, err
+				}
+			}
 			return do(operator, ctx, op, report)
 		})
 		if errors.Is(err, ErrElsewhere) && !out.begun() && r.Header.Get(forwardHeader) == "" {

@@ -32,7 +32,9 @@ type Server struct {
 	peers     peers              // clients for other nodes
 	cancel    context.CancelFunc // cancels all requests
 	stop      sync.Once
+	teams     bool // it serves the routes in teamRoutes
 	lags      lags
+	backlogs  backlogs
 	dashboard dashboardCache
 	unlisted  unlistedCallers
 	needs     map[string]users.Role // required role by operation path; written only by New
@@ -49,7 +51,10 @@ func New(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	return open(cfg, func(s *Server) http.Handler { return s.routes(metrics) })
+	return open(cfg, func(s *Server) http.Handler {
+		s.teams = true
+		return s.routes(metrics)
+	})
 }
 
 // NewMonitor returns a Server that serves pages to callers who may read the admin API of cfg.
@@ -123,6 +128,9 @@ func (s *Server) Run(ctx context.Context) error {
 	watching, stopWatching := context.WithCancel(ctx)
 	defer stopWatching()
 	go s.watchLags(watching)
+	if s.teams {
+		go s.watchBacklogs(watching)
+	}
 	select {
 	case err := <-served:
 		return s.ended(err)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
@@ -71,7 +72,8 @@ func (s *Server) serveTrace(w http.ResponseWriter, r *http.Request) {
 	}
 	tracer, able := s.cfg.Backend.(Tracer)
 	query, err := traceQuery(r.URL.Query())
-	if err == nil && !able {
+	team := visibleTo(r)
+	if err = firstError(err, team.checkStream(query.Stream)); err == nil && !able {
 		err = fmt.Errorf("%w: this node cannot search for messages", ErrNotReady)
 	}
 	var page TracePage
@@ -84,7 +86,7 @@ func (s *Server) serveTrace(w http.ResponseWriter, r *http.Request) {
 	}
 	page.Entries = append([]TracedEntry{}, page.Entries...)
 	for i := range page.Entries {
-		page.Entries[i].Groups = append([]TracedGroup{}, page.Entries[i].Groups...)
+		page.Entries[i].Groups = slices.DeleteFunc(append([]TracedGroup{}, page.Entries[i].Groups...), func(g TracedGroup) bool { return !team.group(g.Name) })
 	}
 	writeJSON(w, http.StatusOK, page)
 }

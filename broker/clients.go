@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -139,6 +140,30 @@ func (b *Broker) Clients() (names []string) {
 		names = append(names, c.Name)
 	}
 	return names
+}
+
+// Connection describes a client's connection. User is nil unless the users file lists the client.
+type Connection struct {
+	*server.ConnInfo
+	User *users.User
+}
+
+// Connections returns the applications' connections to this broker, oldest first.
+func (b *Broker) Connections() (all []Connection, err error) {
+	s := b.server()
+	if s == nil {
+		return nil, server.ErrServerNotRunning
+	}
+	connected, err := s.Connz(&server.ConnzOptions{Username: true, Limit: s.NumClients() + 1})
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range connected.Conns {
+		if user := b.logins.User(c.Cid); user != nil || !slices.Contains([]string{access.Agent, access.Link, access.System}, c.AuthorizedUser) {
+			all = append(all, Connection{c, user})
+		}
+	}
+	return all, nil
 }
 
 // Reads reports whether the subscriber of inbox may read a log's stream.

@@ -2,8 +2,12 @@ package node
 
 import (
 	"context"
+	"net"
+	"strconv"
+	"strings"
 
 	"geomq/admin"
+	"geomq/broker"
 	"geomq/internal/controllog"
 	"geomq/internal/delayed"
 	"geomq/internal/export"
@@ -38,6 +42,7 @@ type backend struct {
 	admin.BackupSource
 	admin.ConnectivityChecker
 	admin.Tracer
+	admin.ConnectionLister
 }
 
 func newBackend(n *Node) backend {
@@ -60,6 +65,7 @@ func newBackend(n *Node) backend {
 		BackupSource:        export.Saver{Settings: n.settings, Version: n.opts.Version, Secret: n.secret, Broker: n.broker, Lead: n.role},
 		ConnectivityChecker: connectivityChecker{n},
 		Tracer:              tracer{n},
+		ConnectionLister:    connectionLister{n.broker},
 	}
 }
 
@@ -87,4 +93,22 @@ func (t tracer) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage,
 		page.Entries[i].Groups = groups.Traces{Coordinator: t.node.groups}.Of(&page.Entries[i])
 	}
 	return page, err
+}
+
+type connectionLister struct{ broker *broker.Broker }
+
+// Connections implements admin.ConnectionLister.
+func (l connectionLister) Connections() (all []admin.Connection, err error) {
+	connections, err := l.broker.Connections()
+	for _, c := range connections {
+		shown := admin.Connection{
+			Name: c.Name, Address: net.JoinHostPort(c.IP, strconv.Itoa(c.Port)), Library: strings.TrimSpace(c.Lang + " " + c.Version),
+			Since: c.Start, Sent: c.InMsgs, Received: c.OutMsgs,
+		}
+		if c.User != nil {
+			shown.User, shown.Team = c.User.Name, c.User.Team
+		}
+		all = append(all, shown)
+	}
+	return all, err
 }

@@ -61,7 +61,7 @@ func (p *brokerFlags) resolve(ctx context.Context, a *app) (brokers, error) {
 	if err != nil {
 		return brokers{}, err
 	}
-	st, err := fetchStatus(ctx, d, admin.ScopeAll, requestTimeout)
+	st, err := fetchLogs(ctx, d, admin.ScopeAll, requestTimeout)
 	if err != nil {
 		return brokers{}, err
 	}

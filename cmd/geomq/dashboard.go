@@ -46,7 +46,7 @@ func (a *app) serveDashboard(ctx context.Context, w connectionFlags, listen stri
 	if err != nil {
 		return err
 	}
-	if _, err := fetchStatus(ctx, d, admin.ScopeLocal, requestTimeout); err != nil {
+	if _, err := fetchLogs(ctx, d, admin.ScopeLocal, requestTimeout); err != nil {
 		return err
 	}
 	listener, err := net.Listen("tcp", listen)

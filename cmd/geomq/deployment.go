@@ -107,7 +107,7 @@ func open(url string, creds credentials) (*deployment, error) {
 // probe reports whether a node of the given region responds. An empty region matches any. The region is checked because
 // dev.json may be stale, and another deployment may be using its addresses.
 func (d *deployment) probe(ctx context.Context, region geo.Region) (bool, error) {
-	st, err := fetchStatus(ctx, d, admin.ScopeLocal, probeTimeout)
+	st, err := fetchLogs(ctx, d, admin.ScopeLocal, probeTimeout)
 	return err == nil && (region == "" || st.Region == region), err
 }
 

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -18,7 +20,7 @@ const deadPage = 1000
 func newDeadLetters(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dead-letters",
-		Short: "List, retry and republish a group's dead letters",
+		Short: "List, retry, republish and drop a group's dead letters",
 		Long: `dead-letters manages the messages that a group has dead-lettered after
 --max-deliver attempts. Those of the log ORDERS are stored in the log
 ORDERS-DLQ, which is replicated to every region. Headers record each message's
@@ -26,7 +28,7 @@ source and the group that dead-lettered it.`,
 		Example: "  geomq group dead-letters ls BILLING",
 	}
 	asGroup(cmd)
-	cmd.AddCommand(newDeadList(a), newDeadRetry(a), newDeadRepublish(a))
+	cmd.AddCommand(newDeadList(a), newDeadRetry(a), newDeadRepublish(a), newDeadDrop(a))
 	return cmd
 }
 
@@ -104,6 +106,30 @@ them. To reach one group only, use geomq group dead-letters retry.` + operationH
 	return resendCommand(a, cmd, func(name string, region geo.Region, dry bool) admin.Operation {
 		return admin.RepublishDeadRequest{Name: name, Region: region, DryRun: dry}
 	})
+}
+
+func newDeadDrop(a *app) *cobra.Command {
+	var f operationFlags
+	cmd := &cobra.Command{
+		Use:   "drop NAME LETTER",
+		Short: "Delete one of a group's dead letters",
+		Long: `drop permanently deletes a dead letter of the group NAME in every region. LETTER
+is its position, from "geomq group dead-letters ls".` + operationHelp,
+		Example: "  geomq group dead-letters drop BILLING ORDERS-DLQ@us-east/3 --dry-run",
+		Args:    arguments("NAME", "LETTER"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			stream, number, _ := strings.Cut(args[1], "/")
+			offset, err := strconv.ParseUint(number, 10, 63)
+			if err != nil || offset == 0 {
+				return usagef("%q is not the position of a dead letter, such as ORDERS-DLQ@us-east/3", args[1])
+			}
+			op := admin.DropDeadRequest{Name: args[0], Log: stream, Offset: geo.Offset(offset)}
+			return a.runOperation(cmd, &f, op, func(dry bool) admin.Operation { op.DryRun = dry; return op })
+		},
+	}
+	f.flags(cmd)
+	a.completeGroup(cmd, &f.connectionFlags)
+	return cmd
 }
 
 // resendCommand makes cmd run an operation in each region that has dead letters of the group.

@@ -31,6 +31,7 @@ are hidden while they are healthy, except with --json.`,
 		Example: `  geomq log ls
   geomq log ls --json | jq '.logs[] | select(.state != "open")'`,
 	}, view{
+		onlyLogs: true,
 		lines: func(out term.Output, st *admin.Status) []string {
 			st = withoutControl(st)
 			lines := append(logTable(st).Lines(out), logNotes(out, st)...)

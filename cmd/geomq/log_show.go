@@ -35,6 +35,7 @@ func logView(name string) (view, error) {
 		return view{}, err
 	}
 	return view{
+		onlyLogs: true,
 		check: func(st *admin.Status) error {
 			if len(logsNamed(st, name)) == 0 {
 				return fmt.Errorf("%w: %q; there are %s", errNoSuchLog, name, strings.Join(logNames(st), ", "))
@@ -118,6 +119,7 @@ func logContents(s *detailView, st *admin.Status, l *admin.Log) {
 	}
 	s.pair("topics", "%s", joined(l.Topics))
 	s.pair("regions", "%s", joined(l.Regions))
+	s.pair("retention", "%s", retentionText(l.Retention))
 	if l.Mode != "" { // only configured logs have a mode
 		s.pair("mode", "%s, flush %s, %s", l.Mode, l.Flush, plural(max(l.Replicas, 1), "broker"))
 	}
@@ -197,4 +199,19 @@ func logIntegrity(s *detailView, st *admin.Status, l *admin.Log) {
 	if c := l.Ledger; c != nil && c.Entries > 0 {
 		s.pair("ledger", "%s entries, %s not republished", term.Count(c.Entries), term.Count(c.Open))
 	}
+}
+
+// retentionText returns "" without limits, because older nodes report none.
+func retentionText(r admin.Retention) string {
+	var limits []string
+	if r.MaxAgeSeconds > 0 {
+		limits = append(limits, term.Duration(time.Duration(r.MaxAgeSeconds*float64(time.Second))))
+	}
+	if r.MaxBytes > 0 {
+		limits = append(limits, term.Bytes(r.MaxBytes))
+	}
+	if r.MaxEntries > 0 {
+		limits = append(limits, term.Count(uint64(r.MaxEntries))+" entries")
+	}
+	return strings.Join(limits, ", ")
 }

@@ -24,6 +24,15 @@ func fetchStatus(ctx context.Context, d *deployment, scope admin.Scope, timeout 
 	})
 }
 
+// fetchLogs is like fetchStatus for commands that need only regions and logs, which a team's user may run.
+func fetchLogs(ctx context.Context, d *deployment, scope admin.Scope, timeout time.Duration) (admin.Status, error) {
+	return queryAny(ctx, d, func(node *admin.Client) (admin.Status, error) {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		return node.VisibleStatus(ctx, scope)
+	})
+}
+
 // queryAny runs query against the current node, and fails over to the next address if the node is unreachable. It must
 // not be used for operations, because an interrupted operation may have been applied.
 func queryAny[T any](ctx context.Context, d *deployment, query func(*admin.Client) (T, error)) (T, error) {

@@ -122,7 +122,7 @@ func (a *app) trace(ctx context.Context, f *traceFlags, q admin.TraceQuery) erro
 	if err != nil {
 		return err
 	}
-	st, err := fetchStatus(ctx, d, admin.ScopeAll, requestTimeout)
+	st, err := fetchLogs(ctx, d, admin.ScopeAll, requestTimeout)
 	if err != nil {
 		return err
 	}

@@ -23,6 +23,8 @@ type view struct {
 	code func(st *admin.Status) int
 	// check, if not nil, returns an error if the status has nothing to show.
 	check func(st *admin.Status) error
+	// onlyLogs is set if the view shows only logs, so that a team's user may see it.
+	onlyLogs bool
 }
 
 // viewFlags are the flags of every view.
@@ -62,7 +64,11 @@ func newViewOf(a *app, cmd *cobra.Command, f *viewFlags, choose func(args []stri
 
 // fetchStatus fetches the data for v.
 func (v view) fetchStatus(ctx context.Context, d *deployment) (admin.Status, error) {
-	st, err := fetchStatus(ctx, d, admin.ScopeAll, requestTimeout)
+	fetch := fetchStatus
+	if v.onlyLogs {
+		fetch = fetchLogs
+	}
+	st, err := fetch(ctx, d, admin.ScopeAll, requestTimeout)
 	if err == nil && v.prepare != nil {
 		v.prepare(ctx, d)
 	}

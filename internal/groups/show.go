@@ -5,8 +5,10 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"geomq/admin"
 	"geomq/geo"
@@ -69,18 +71,18 @@ func awaitingFailback(self geo.Region, s Share, table states.Table) string {
 }
 
 // Groups implements admin.GroupService.
-func (c *Coordinator) Groups(context.Context) ([]admin.Group, error) {
+func (c *Coordinator) Groups(ctx context.Context) ([]admin.Group, error) {
 	definitions, _ := c.Positions.Definitions()
 	var all []admin.Group
 	for _, g := range definitions {
 		if !g.Deleted {
-			all = append(all, c.describe(g))
+			all = append(all, c.describe(ctx, g))
 		}
 	}
 	return all, nil
 }
 
-func (c *Coordinator) describe(g *group.Definition) admin.Group {
+func (c *Coordinator) describe(ctx context.Context, g *group.Definition) admin.Group {
 	shown := admin.Group{
 		Name: g.Name, Topic: geo.Topic(g.Filter().String()), Scope: g.Scope, Ordered: g.Ordered, AckWaitSeconds: g.AckWait.Seconds(), MaxDeliver: g.MaxDeliver, MaxAckPending: g.InFlight(),
 		Parts: []admin.GroupPart{},
@@ -116,9 +118,44 @@ func (c *Coordinator) describe(g *group.Definition) admin.Group {
 		if d := on[log]; d != nil && c.Dead.Logs.Retries(&d.Config, g) != nil && part.Left+part.Expired == 0 && part.Stuck == "" {
 			continue // no retries are waiting
 		}
+		if d := on[log]; d != nil && part.Left > 0 {
+			part.LagSeconds = c.of(d).age(ctx, cmp.Or(c.Dead.Logs.Retries(&d.Config, g), g), part.Floor).Seconds()
+		}
 		shown.Parts = append(shown.Parts, part)
 	}
 	return shown
+}
+
+// oldestMessage is when the first of a group's messages after an offset was stored.
+type oldestMessage struct {
+	after geo.Offset
+	time  time.Time
+}
+
+// age returns the age of the first of g's messages after floor, or 0 if it is unknown. Reading it may load a block.
+func (l *groupLog) age(ctx context.Context, g *group.Definition, floor geo.Offset) time.Duration {
+	l.mu.Lock()
+	oldest, known := l.oldest[g.Name]
+	l.mu.Unlock()
+	if !known || oldest.after != floor {
+		ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+		defer cancel()
+		held, err := l.Lookup(ctx)
+		if err != nil {
+			return 0
+		}
+		found, _, err := held.Matching(g.Filter(), geo.Range{First: floor + 1, Last: math.MaxInt64}, 1)
+		if err != nil || len(found) == 0 {
+			return 0
+		}
+		if oldest.time, err = held.OriginTime(ctx, found[0].First); err != nil {
+			return 0
+		}
+		l.mu.Lock()
+		l.oldest[g.Name] = oldestMessage{floor, oldest.time}
+		l.mu.Unlock()
+	}
+	return max(time.Since(oldest.time), 0)
 }
 
 // setProblem stores a group's reconciliation error for the admin API. An empty text clears it.
@@ -167,6 +204,7 @@ func (l *groupLog) setCreated(group string, made bool) {
 	defer l.mu.Unlock()
 	if l.created[group] = made; !made {
 		delete(l.created, group)
+		delete(l.oldest, group)
 	}
 }
 

@@ -103,6 +103,7 @@ func (c *Collector) describe(l *Log) admin.Log {
 		Stream: l.ID.Stream(), Topics: l.Config.Topics, Regions: l.Config.Regions, First: 1,
 		Mode: string(l.Config.Mode), Flush: string(l.Config.Flush), Replicas: c.Logs.CopiesOf(l.Config),
 		State: state, Problem: l.Worker.Problem(),
+		Retention: admin.Retention{MaxAgeSeconds: l.Config.Retention.MaxAge.Seconds(), MaxBytes: uint64(l.Config.Retention.MaxBytes), MaxEntries: l.Config.Retention.MaxEntries},
 	}
 	if l.IsOwn() && !l.ID.Control() && l.ID == l.Queue.Spread().CommitLogs(l.ID.Log, l.ID.Origin)[0] {
 		log.Note = l.Worker.Advice()

@@ -120,6 +120,16 @@ func teamPermissions(user *users.User) *server.Permissions {
 	return &server.Permissions{Publish: &server.SubjectPermission{Allow: []string{"$JS.>", states.WellSubject + "*", jserr.RightsSubject}}}
 }
 
+// User returns the listed user of a connection, or nil. l may be nil.
+func (l *Authenticator) User(connection uint64) *users.User {
+	if l == nil {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.open[connection].user
+}
+
 func (l *Authenticator) current() *users.Directory {
 	l.mu.Lock()
 	defer l.mu.Unlock()

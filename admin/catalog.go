@@ -1,0 +1,137 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"geomq/geo"
+)
+
+// Retention limits each CommitLog of a log. A zero field is unlimited.
+type Retention struct {
+	MaxAgeSeconds float64 `json:"max_age_seconds,omitempty"`
+	MaxBytes      uint64  `json:"max_bytes,omitempty"`
+	MaxEntries    int64   `json:"max_entries,omitempty"`
+}
+
+// catalog lists what a caller can use in one region.
+type catalog struct {
+	Region  geo.Region      `json:"region"`
+	Regions []catalogRegion `json:"regions"`
+	Logs    []catalogLog    `json:"logs"`
+	Buckets []catalogBucket `json:"buckets"`
+	// Publish lists the topics to which the caller may publish.
+	Publish []geo.Topic `json:"publish"`
+}
+
+type catalogRegion struct {
+	Name  geo.Region `json:"name"`
+	Nodes []string   `json:"nodes"`
+}
+
+type catalogLog struct {
+	Name   geo.LogName `json:"name"`
+	Topics []geo.Topic `json:"topics"`
+	Retention
+	Streams []catalogStream `json:"streams"`
+}
+
+type catalogStream struct {
+	Stream  string     `json:"stream"`
+	Origin  geo.Region `json:"origin"`
+	Queue   int        `json:"queue"` // -1 unless the log has numbered queues
+	First   geo.Offset `json:"first"`
+	Last    geo.Offset `json:"last"`
+	Entries uint64     `json:"entries"`
+	Bytes   uint64     `json:"bytes"`
+}
+
+type catalogBucket struct {
+	Name    geo.Bucket `json:"name"`
+	Home    geo.Region `json:"home"`
+	History int        `json:"history"`
+	// Stream has an entry for each revision, whose subject is SubjectPrefix and the key.
+	Stream        string `json:"stream"`
+	SubjectPrefix string `json:"subject_prefix"`
+}
+
+func (s *Server) serveCatalog(w http.ResponseWriter, r *http.Request) {
+	if s.elsewhere(w, r) {
+		return
+	}
+	st := visibleTo(r).status(s.local())
+	c := catalog{Region: st.Region, Regions: []catalogRegion{}, Logs: []catalogLog{}, Buckets: []catalogBucket{}, Publish: []geo.Topic{}}
+	for _, region := range st.Regions {
+		shown := catalogRegion{Name: region.Name, Nodes: []string{}}
+		for _, n := range region.Nodes {
+			shown.Nodes = append(shown.Nodes, n.Name)
+		}
+		c.Regions = append(c.Regions, shown)
+	}
+	for _, b := range st.Buckets {
+		c.Buckets = append(c.Buckets, catalogBucket{b.Name, b.Home, b.History, b.Log, strings.TrimSuffix(string(b.Name.Topic()), ">")})
+	}
+	slices.SortFunc(st.Logs, func(a, b Log) int { return cmp.Or(cmp.Compare(a.Log, b.Log), cmp.Compare(a.Stream, b.Stream)) })
+	for _, l := range st.Logs {
+		id, err := geo.ParseCommitLog(l.Stream)
+		if err != nil || l.View() || id.Compacted() || l.Control() {
+			continue
+		}
+		if len(c.Logs) == 0 || c.Logs[len(c.Logs)-1].Name != l.Log {
+			c.Logs = append(c.Logs, catalogLog{Name: l.Log, Topics: append([]geo.Topic{}, l.Topics...), Retention: l.Retention})
+		}
+		log := &c.Logs[len(c.Logs)-1]
+		log.Streams = append(log.Streams, catalogStream{l.Stream, l.Origin, int(id.Queue), l.First, l.Last, l.Entries, l.Bytes})
+	}
+	switch a := callerOf(r.Context()); {
+	case a.role.Covers(s.needs[pathOf(PublishRequest{}.Verb())]):
+		for _, log := range c.Logs {
+			if name := string(log.Name); !strings.HasSuffix(name, "-DLQ") && !strings.HasSuffix(name, "-LATER") {
+				c.Publish = append(c.Publish, log.Topics...)
+			}
+		}
+	case a.team != nil:
+		c.Publish = append(c.Publish, a.team.Publish...)
+	}
+	writeJSON(w, http.StatusOK, c)
+}
+
+// Connection is an application's connection to a broker.
+type Connection struct {
+	// Name is the name that the client gave it. User and Team are empty unless the users file lists the client.
+	Name    string    `json:"name"`
+	User    string    `json:"user"`
+	Team    string    `json:"team"`
+	Address string    `json:"address"`
+	Library string    `json:"library"`
+	Since   time.Time `json:"since"`
+	// Sent and Received count the client's messages, including requests and acknowledgements.
+	Sent     int64 `json:"sent"`
+	Received int64 `json:"received"`
+}
+
+// ConnectionLister is an optional Backend interface that lists the clients of the node's broker.
+type ConnectionLister interface{ Connections() ([]Connection, error) }
+
+func (s *Server) serveClients(w http.ResponseWriter, r *http.Request) {
+	if s.elsewhere(w, r) {
+		return
+	}
+	lister, ok := s.cfg.Backend.(ConnectionLister)
+	if !ok {
+		fail(w, fmt.Errorf("%w: this node does not list its clients", ErrNotReady))
+		return
+	}
+	all, err := lister.Connections()
+	if err != nil {
+		fail(w, err)
+		return
+	}
+	team := visibleTo(r)
+	all = slices.DeleteFunc(append([]Connection{}, all...), func(c Connection) bool { return team != nil && c.Team != team.Name })
+	writeJSON(w, http.StatusOK, map[string]any{"clients": all[:min(len(all), maxPage)], "total": len(all)})
+}

@@ -1,0 +1,189 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"geomq/geo"
+	"geomq/geo/schedule"
+	"geomq/geo/users"
+)
+
+// A team's user without an admin role may call the routes in teamRoutes, whose handlers show only what the team may
+// use, and the operations that implement teamOperation.
+
+// teamRoutes are patterns of Server.routes.
+var teamRoutes = func() *http.ServeMux {
+	mux := http.NewServeMux()
+	for _, pattern := range []string{
+		"self", "regions", "logs", "catalog", "messages", "entries/{stream}/{offset}", "trace",
+		"groups", "groups/{name}/history", "groups/{name}/dead-letters", "later", "clients", "do/",
+	} {
+		mux.Handle(apiPath+pattern, http.NotFoundHandler())
+	}
+	mux.Handle("/{$}", http.NotFoundHandler())
+	mux.Handle("/login", http.NotFoundHandler())
+	return mux
+}()
+
+// teamHeader marks a forwarded request, and a response, that is limited to the caller's team. A forwarding node relays no other response to a team's
+// user, because an older node, or one with another users file, would show everything.
+const teamHeader = "Geomq-Team"
+
+// admitsTeam reports whether a caller without the role view may make a request.
+func (s *Server) admitsTeam(r *http.Request, a caller) bool {
+	_, pattern := teamRoutes.Handler(r)
+	return s.teams && a.team != nil && pattern != ""
+}
+
+// visible is the team to which a caller is limited. It is nil for a caller who may see everything.
+type visible users.Team
+
+func visibleTo(r *http.Request) *visible {
+	if a := callerOf(r.Context()); !a.role.Covers(users.View) {
+		return (*visible)(a.team)
+	}
+	return nil
+}
+
+func (v *visible) log(name geo.LogName) bool { return v == nil || slices.Contains(v.Read, name) }
+
+func (v *visible) stream(name string) bool {
+	id, err := geo.ParseCommitLog(name)
+	return v == nil || err == nil && v.log(id.Log)
+}
+
+// entry is like stream, and also includes the team's own pending messages and dead letters.
+func (v *visible) entry(stream, subject string) bool {
+	if to, pending := schedule.Subject(subject); pending && v.subject(to) && v.derived(stream) {
+		return true
+	}
+	id, _ := geo.ParseCommitLog(stream)
+	tokens := strings.SplitN(subject, ".", 4) // dead-letters.LOG.GROUP.SUBJECT
+	return v.stream(stream) || len(tokens) == 4 && string(id.Log) == tokens[1]+"-DLQ" && v.derived(stream) && v.group(tokens[2])
+}
+
+// derived is like stream, and also includes the dead-letter and delayed-message logs of readable logs. These hold the
+// messages of all teams.
+func (v *visible) derived(stream string) bool {
+	id, _ := geo.ParseCommitLog(stream)
+	return v.log(id.Log) || v.log(geo.LogName(strings.TrimSuffix(strings.TrimSuffix(string(id.Log), "-DLQ"), "-LATER")))
+}
+
+func (v *visible) group(name string) bool { return v == nil || slices.Contains(v.Groups, name) }
+
+func (v *visible) subject(subject string) bool {
+	return v == nil || geo.Topics(v.Publish).Matches(subject)
+}
+
+func (v *visible) checkStream(name string) error {
+	if !v.stream(name) {
+		return fmt.Errorf("%w: team %s may not read %s; add the log to the team's read in the users file", ErrForbidden, v.Name, name)
+	}
+	return nil
+}
+
+func (v *visible) checkGroup(name string) error {
+	if !v.group(name) {
+		return fmt.Errorf("%w: group %s does not belong to team %s; add it to the team's groups in the users file", ErrForbidden, name, v.Name)
+	}
+	return nil
+}
+
+// checkGroupChange applies to operations that make a group skip or lose messages.
+func (v *visible) checkGroupChange(name string) error {
+	if err := v.checkGroup(name); err != nil || v.CreateGroups {
+		return err
+	}
+	return fmt.Errorf("%w: team %s may consume group %s, but not change it; set create_groups: true for the team in the users file, or ask an operator",
+		ErrForbidden, v.Name, name)
+}
+
+func (v *visible) checkSubject(subject string) error {
+	if !v.subject(subject) {
+		return fmt.Errorf("%w: team %s may not publish to %s; add the topic to the team's publish in the users file", ErrForbidden, v.Name, subject)
+	}
+	return nil
+}
+
+// status returns the parts of a status that the routes logs, regions and catalog show.
+func (v *visible) status(st Status) Status {
+	if v == nil {
+		return st
+	}
+	shown := Status{API: st.API, At: st.At, Region: st.Region, Node: st.Node, Scope: st.Scope, Regions: st.Regions, Logs: []Log{}}
+	for _, l := range st.Logs {
+		if v.log(l.Log) {
+			shown.Logs = append(shown.Logs, l)
+		}
+	}
+	for _, b := range st.Buckets {
+		if v.stream(b.Log) {
+			shown.Buckets = append(shown.Buckets, b)
+		}
+	}
+	return shown
+}
+
+func (v *visible) groups(all []Group) []Group {
+	shown := []Group{}
+	for _, g := range all {
+		if v.group(g.Name) {
+			g.Parts = slices.DeleteFunc(slices.Clone(g.Parts), func(p GroupPart) bool { return !v.derived(p.Log) })
+			shown = append(shown, g)
+		}
+	}
+	return shown
+}
+
+// teamOperation is an Operation that a team may run on its own groups and topics.
+type teamOperation interface {
+	checkTeam(ctx context.Context, backend Backend, team *visible) error
+}
+
+// mayRun reports whether the team's rights allow some uses of the operation at a path.
+func (v *visible) mayRun(path string) bool {
+	switch {
+	case v == nil:
+		return false
+	case path == pathOf(RetryDeadRequest{}.Verb()):
+		return len(v.Groups) > 0
+	case path == pathOf(ResetGroupRequest{}.Verb()), path == pathOf(DropDeadRequest{}.Verb()):
+		return v.CreateGroups
+	case path == pathOf(PublishRequest{}.Verb()), path == pathOf(DropDelayedRequest{}.Verb()):
+		return len(v.Publish) > 0
+	}
+	return false
+}
+
+func (o RetryDeadRequest) checkTeam(_ context.Context, _ Backend, team *visible) error {
+	return team.checkGroup(o.Name)
+}
+
+func (o ResetGroupRequest) checkTeam(_ context.Context, _ Backend, team *visible) error {
+	return team.checkGroupChange(o.Name)
+}
+
+func (o DropDeadRequest) checkTeam(_ context.Context, _ Backend, team *visible) error {
+	return team.checkGroupChange(o.Name)
+}
+
+func (o PublishRequest) checkTeam(_ context.Context, _ Backend, team *visible) error {
+	return team.checkSubject(o.Subject)
+}
+
+func (o DropDelayedRequest) checkTeam(ctx context.Context, backend Backend, team *visible) error {
+	service, ok := backend.(DelayedService)
+	if !ok {
+		return errNoDelayed
+	}
+	position := fmt.Sprintf("%s/%d", o.Log, o.Offset)
+	list, err := service.Later(ctx, position, 1)
+	if err == nil && (len(list.Messages) == 0 || !team.subject(list.Messages[0].Subject)) {
+		err = fmt.Errorf("%w: team %s has no pending message at %s; see geomq delayed ls", ErrForbidden, team.Name, position)
+	}
+	return err
+}
