@@ -98,7 +98,7 @@ func TestEachRouteRequiresARole(t *testing.T) {
 		}
 		return answer.StatusCode
 	}
-	destroy := []string{"log/purge", "log/delete", "log/remove", "log/queues", "link/accept-gap", "group/delete", "bucket/delete", "region/promote", "region/remove", "region/rebuild"}
+	destroy := []string{"log/purge", "log/delete", "log/remove", "log/queues", "link/accept-gap", "group/delete", "group/drop-dead", "bucket/delete", "region/promote", "region/remove", "region/rebuild"}
 	found := 0
 	for _, route := range regexp.MustCompile(`mux\.Handle(?:Func)?\((apiPath|operationPath|)\+?"([^"]+)"`).FindAllStringSubmatch(string(source), -1) {
 		found++

@@ -28,11 +28,11 @@ func (s *Server) routes(metrics http.Handler) http.Handler {
 	mux.HandleFunc(apiPath+"regions", s.serveRegions)
 	mux.HandleFunc(apiPath+"logs", s.serve(func(st Status) any {
 		return struct {
-			At       time.Time  `json:"at"`
-			Region   geo.Region `json:"region"`
 			Logs     []Log      `json:"logs"`
 			Problems []string   `json:"problems,omitempty"`
-		}{st.At, st.Region, st.Logs, st.Problems}
+			At       time.Time  `json:"at"`
+			Region   geo.Region `json:"region"`
+		}{st.Logs, st.Problems, st.At, st.Region}
 	}))
 	mux.HandleFunc(apiPath+"links", s.serve(func(st Status) any {
 		return struct {

@@ -36,7 +36,7 @@ type backend struct {
 	admin.Drainer
 	failover.Operations
 	admin.BacklogCounter
-	logadmin.Ledger
+	logadmin.MessageService
 	replication.LagLimits
 	admin.Migrator
 	admin.BackupSource
@@ -59,7 +59,7 @@ func newBackend(n *Node) backend {
 		Drainer:             n.balancer,
 		Operations:          failover.Operations{Commands: n.failover.Commands(), Features: &n.features},
 		BacklogCounter:      delayed.Lifecycle{Scheduler: n.delayed},
-		Ledger:              n.ledger,
+		MessageService:      logadmin.MessageService{Ledger: n.ledger},
 		LagLimits:           replication.LagLimits{Manager: n.replicas},
 		Migrator:            migrate.Operations{Migrator: n.migration},
 		BackupSource:        export.Saver{Settings: n.settings, Version: n.opts.Version, Secret: n.secret, Broker: n.broker, Lead: n.role},

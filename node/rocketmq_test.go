@@ -227,7 +227,7 @@ func TestRocketMQRefusesWithAReason(t *testing.T) {
 		{remoting.SendMessageV2, remoting.Fields{"b": "orders", "i": strings.Repeat("x", 1<<15)}, "", remoting.IllegalMessage, "the limit is 32767"},
 		{remoting.UpdateOffset, remoting.Fields{"consumerGroup": "g", "topic": "orders", "commitOffset": "7"}, "", remoting.Unsupported, "geomq group reset"},
 		{remoting.PullMessage, remoting.Fields{"consumerGroup": "g", "topic": "orders"}, "", remoting.NoSubscription, "no heartbeat"},
-		{remoting.PullMessage, remoting.Fields{"consumerGroup": "g", "topic": "orders", "sysFlag": "4", "queueOffset": "1000000000000000"}, "", remoting.NoGroup, "restart the consumer"},
+		{remoting.PullMessage, remoting.Fields{"consumerGroup": "g", "topic": "orders", "sysFlag": "4", "queueOffset": "1000000000000000"}, "", remoting.NoGroup, "stop the consumer"},
 	} {
 		if got := c.call(test.code, test.fields, test.body, test.want).Remark; !strings.Contains(got, test.reason) {
 			t.Errorf("request %d: got %q, want %q", test.code, got, test.reason)
@@ -239,4 +239,40 @@ func TestRocketMQRefusesWithAReason(t *testing.T) {
 	if _, err := c.r.ReadByte(); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("after a malformed frame, the connection stayed open: %v", err)
 	}
+}
+
+func TestRocketMQStopsDeliveringToRevokedKeys(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, withRocketMQ, "us-east")
+	c := w.remoting("us-east")
+	q := c.consume("billing", false)
+	q.pull(1)
+	pulled := make(chan error, 1)
+	go func() {
+		_, err := c.try(remoting.PullMessage, remoting.Fields{
+			"consumerGroup": "billing", "topic": "orders", "queueOffset": fmt.Sprint(q.next), "sysFlag": "6", "suspendTimeoutMillis": "15000",
+		}, "")
+		pulled <- err
+	}()
+	withKeys := *w.cfgs["us-east"]
+	withKeys.RocketMQ.AccessKeys = []configs.AccessKey{{Key: "other", Secret: "secret"}}
+	w.nodes["us-east"].Reload(&withKeys, nil)
+	w.remoting("us-east").call(remoting.Heartbeat, nil, "{}", remoting.NoPermission)
+	w.publish(w.client("us-east"), 1)
+	if err := <-pulled; err == nil {
+		t.Error("the connection was served after it lost its access")
+	}
+}
+
+// A client abandons a removed queue at its next rebalance, together with the messages of its last pull.
+func TestRocketMQDeliversNothingToRemovedQueues(t *testing.T) {
+	t.Parallel()
+	c := newDeployment(t, withRocketMQ, "us-east").remoting("us-east")
+	q := c.consume("billing", false)
+	q.pull(1)
+	c.send("1", "")
+	c.call(remoting.PullMessage, remoting.Fields{
+		"consumerGroup": "billing", "topic": "orders", "queueId": "1", "queueOffset": fmt.Sprint(q.next), "sysFlag": "6", "suspendTimeoutMillis": "15000",
+	}, "", remoting.NoNewMessage)
+	q.receive("1")
 }

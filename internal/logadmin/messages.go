@@ -23,8 +23,11 @@ import (
 // messagePageTimeout limits the scan for one page of messages.
 const messagePageTimeout = time.Second
 
+// MessageService browses, publishes and drops single messages.
+type MessageService struct{ Ledger }
+
 // Messages implements admin.MessageService.
-func (l Ledger) Messages(ctx context.Context, q admin.MessageQuery) (admin.MessagePage, error) {
+func (l MessageService) Messages(ctx context.Context, q admin.MessageQuery) (admin.MessagePage, error) {
 	log, err := l.Find(ctx, q.Stream)
 	if err != nil {
 		return admin.MessagePage{}, err
@@ -124,7 +127,7 @@ func preview(e *entry.Entry) admin.Message {
 }
 
 // PublishMessage implements admin.MessageService.
-func (l Ledger) PublishMessage(ctx context.Context, op admin.PublishRequest, report admin.Report) (admin.Outcome, error) {
+func (l MessageService) PublishMessage(ctx context.Context, op admin.PublishRequest, report admin.Report) (admin.Outcome, error) {
 	configured := l.Configured.Logs()
 	at := slices.IndexFunc(configured, func(log configs.Log) bool {
 		return slices.Contains(log.Regions, l.Config.Region) && geo.Topics(log.Topics).Matches(op.Subject)
@@ -152,7 +155,7 @@ func (l Ledger) PublishMessage(ctx context.Context, op admin.PublishRequest, rep
 }
 
 // DropDead implements admin.DeadLetterDropper.
-func (l Ledger) DropDead(ctx context.Context, op admin.DropDeadRequest, report admin.Report) (admin.Outcome, error) {
+func (l MessageService) DropDead(ctx context.Context, op admin.DropDeadRequest, report admin.Report) (admin.Outcome, error) {
 	id, _ := geo.ParseCommitLog(op.Log) // the request is valid
 	letters := geo.Topic(fmt.Sprintf("dead-letters.%s.%s.>", strings.TrimSuffix(string(id.Log), configs.DeadLetterSuffix), op.Name))
 	e, err := l.Entry(ctx, op.Log, op.Offset)

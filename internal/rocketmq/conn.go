@@ -35,6 +35,9 @@ type conn struct {
 	session  *session
 	clientID string // for replies; guarded by server.mu
 
+	// key is the access key of the last accepted request, and the zero value if none was required.
+	key atomic.Pointer[configs.AccessKey]
+
 	producer producer
 	consumer consumer
 	requests atomic.Int64 // in progress
@@ -215,13 +218,12 @@ func (c *conn) deny() *remoting.Command {
 
 // login checks a request's signature, and connects to the broker as the user of its key.
 func (c *conn) login(req *request, key *configs.AccessKey) (refusal *remoting.Command) {
-	user := ""
-	if key != nil {
-		if subtle.ConstantTimeCompare([]byte(req.Signature(string(key.Secret))), []byte(req.Fields["Signature"])) != 1 {
-			return c.deny()
-		}
-		user = key.User
+	if key == nil {
+		key = &noKey
+	} else if subtle.ConstantTimeCompare([]byte(req.Signature(string(key.Secret))), []byte(req.Fields["Signature"])) != 1 {
+		return c.deny()
 	}
+	user := key.User
 	if c.session == nil {
 		ctx, cancel := context.WithTimeout(c.ctx, sendTimeout)
 		defer cancel()
@@ -236,7 +238,16 @@ func (c *conn) login(req *request, key *configs.AccessKey) (refusal *remoting.Co
 	if c.session.user != user {
 		return failure(remoting.NoPermission, "this connection belongs to another user; give clients with different access keys different instance names")
 	}
+	c.key.Store(key)
 	return nil
+}
+
+var noKey configs.AccessKey
+
+// revoked reports whether a reload has removed or changed the connection's access key.
+func (c *conn) revoked() bool {
+	key, keys := c.key.Load(), c.node.Config().RocketMQ.AccessKeys
+	return key != nil && len(keys) > 0 && !slices.Contains(keys, *key)
 }
 
 // dispatch passes a request to its handler, which finishes it.
@@ -300,14 +311,14 @@ func (c *conn) heartbeat(req *request) *remoting.Command {
 	return success(nil)
 }
 
-// write queues a command. It does not block, and closes the connection of a client that does not read.
+// write queues a command. It does not block, and closes the connection of a client that does not read, or whose key has been revoked.
 func (c *conn) write(command *remoting.Command) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before := len(c.unsent)
 	if c.closed {
 		return
-	} else if before > 4*maxUnsent || before > 64<<10 && c.server.unsent.Load() > 2*maxBuffered {
+	} else if c.revoked() || before > 4*maxUnsent || before > 64<<10 && c.server.unsent.Load() > 2*maxBuffered {
 		c.closed = true
 		_ = c.socket.SetDeadline(time.Now())
 	} else {

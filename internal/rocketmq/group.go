@@ -53,6 +53,9 @@ func (m *member) configure(ctx context.Context, ordered bool, create *jetstream.
 			err = errors.New("an operator has configured it without --ordered, but the consumer is orderly; repeat geomq group create with --ordered")
 		}
 	}
+	if errors.Is(err, jetstream.ErrStreamNotFound) && m.session.user != "" {
+		err = fmt.Errorf("the log does not exist, or user %s may not read it", m.session.user)
+	}
 	if err != nil {
 		return groupSettings{}, fmt.Errorf("group %s on %s in %s: %w", m.key.group, m.key.stream, m.session.server.region, err)
 	}

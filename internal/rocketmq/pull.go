@@ -59,7 +59,7 @@ func (c *consumer) pull(req *request) {
 		defer cancel()
 		messages, next, err := run(ctx)
 		if errors.Is(err, jetstream.ErrConsumerNotFound) {
-			return failure(remoting.NoGroup, "%v; if the group was deleted, restart the consumer to create it again", err)
+			return failure(remoting.NoGroup, "%v; if it was deleted, stop the consumer, or it creates the group again when it restarts or gains a queue", err)
 		} else if err != nil {
 			return failure(remoting.SystemError, "%v", err)
 		}
@@ -129,7 +129,8 @@ func (p *pull) deliver(ctx context.Context, m *member, orderly bool) (messages [
 	if err != nil {
 		return nil, 0, err
 	}
-	held := p.congested() || p.servedAtHome()
+	// The client will abandon a queue that no longer exists, and the messages that its last pull receives.
+	held := p.key.id >= p.topic.queues() || p.congested() || p.servedAtHome()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	limit, wait := p.wait(settings.ordered, held)
