@@ -92,6 +92,7 @@ func (s *Server) routes(metrics http.Handler) http.Handler {
 	mux.HandleFunc(operationPath+"region/remove", serveOperation(s, users.Admin, Operator.RemoveRegion))
 	mux.HandleFunc(operationPath+"failover", serveOperation(s, users.Operate, Operator.Failover))
 	mux.HandleFunc(operationPath+"failback", serveOperation(s, users.Operate, Operator.Failback))
+	mux.HandleFunc(operationPath+"drill", serveOperation(s, users.Operate, s.drill))
 	mux.HandleFunc(apiPath+"self", s.serveSelf)
 	mux.HandleFunc(apiPath+"reach", s.serveReach)
 	mux.HandleFunc("/login", s.serveLogin)

@@ -69,7 +69,12 @@ func (p *brokerFlags) resolve(ctx context.Context, a *app) (brokers, error) {
 	if p.region != "" {
 		name = geo.Region(p.region)
 	}
-	found, err := brokersOf(&st, name)
+	return d.brokers(&st, name)
+}
+
+// brokers returns the addresses of a region's brokers, and the credentials for them.
+func (d *deployment) brokers(st *admin.Status, name geo.Region) (brokers, error) {
+	found, err := brokersOf(st, name)
 	if found.credentials = d.credentials; found.plaintext && strings.HasPrefix(d.node.URL(), "http:") {
 		found.secure = nil // the TLS variables are for another deployment, and nats.go would require TLS
 	}

@@ -111,6 +111,9 @@ func interruptedError(op admin.Operation) error {
 	if drain, ok := op.(admin.DrainRegionRequest); ok {
 		return fmt.Errorf("%s was interrupted; unless it had just finished, the logs of %s are reopened: see geomq region ls", admin.CommandOf(op), drain.Region)
 	}
+	if drill, ok := op.(admin.DrillRequest); ok {
+		return fmt.Errorf("the drill was interrupted, and %s is failing back: see geomq region ls", drill.Region)
+	}
 	return fmt.Errorf("%s was interrupted; completed steps remain in effect, and the same command finishes it", admin.CommandOf(op))
 }
 

@@ -94,7 +94,7 @@ Exit codes:
 	root.AddCommand(
 		newDev(a), newPlan(a), newInit(a), newServer(a), newGateway(a), newDoctor(a), newConfig(a), newCert(a), newUser(a),
 		newImport(a), newPub(a), newSub(a),
-		newStatus(a), newTop(a), newDashboard(a), newRegion(a), newFailover(a), newFailback(a), newBroker(a), newLog(a), newLink(a), newLedger(a),
+		newStatus(a), newTop(a), newDashboard(a), newRegion(a), newFailover(a), newFailback(a), newDrill(a), newBroker(a), newLog(a), newLink(a), newLedger(a),
 		newGroup(a), newDelayed(a), newBucket(a), newTrace(a), newEvents(a), newVerify(a), newBackup(a), newRestore(a),
 		newBench(a), newVersion(a), newMan(a),
 	)

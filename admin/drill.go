@@ -1,0 +1,81 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/states"
+	"geomq/internal/sys"
+)
+
+const (
+	// MaxDrillHold is the longest that a drill keeps a region drained.
+	MaxDrillHold = time.Hour
+	// drillFailbackTimeout is how long a drill tries to fail back.
+	drillFailbackTimeout = 5 * time.Minute
+)
+
+// DrillRequest drains Region, waits, and fails back. It runs in Region, and fails back even if it is cancelled or its
+// client dies.
+type DrillRequest struct {
+	Region      geo.Region `json:"region"`
+	HoldSeconds float64    `json:"hold_seconds"`
+	Reason      string     `json:"reason,omitempty"`
+	DryRun      bool       `json:"dry_run,omitempty"`
+}
+
+// Verb implements Operation.
+func (DrillRequest) Verb() string { return "drill" }
+
+// Dry implements Operation.
+func (o DrillRequest) Dry() bool { return o.DryRun }
+
+// In implements Operation.
+func (o DrillRequest) In() (geo.Region, error) {
+	if o.HoldSeconds < 0 || o.HoldSeconds > MaxDrillHold.Seconds() {
+		return "", fmt.Errorf("%w: a drill can keep a region drained for up to %s", ErrBadRequest, MaxDrillHold)
+	}
+	return o.Region, checkRegion(o.Region)
+}
+
+func (s *Server) drill(operator Operator, ctx context.Context, op DrillRequest, report Report) (Outcome, error) {
+	// It must not end an operator's drain, or leave the deployment with a second region unavailable.
+	for _, r := range s.cfg.Backend.Regions() {
+		if state := cmp.Or(r.Standing.State, states.Up); r.Configured && state != states.Up {
+			return Outcome{}, fmt.Errorf("%w: %s is %s; a drill needs all regions up, see geomq region ls", ErrRefused, r.Name, state)
+		}
+	}
+	reason, hold := cmp.Or(op.Reason, "drill"), time.Duration(op.HoldSeconds*float64(time.Second))
+	outcome, err := operator.DrainRegion(ctx, DrainRegionRequest{Region: op.Region, Reason: reason, DryRun: op.DryRun}, report)
+	if op.DryRun {
+		outcome.Text += fmt.Sprintf(", and fail back after %s", hold)
+		return outcome, err
+	}
+	if err != nil { // a drain that fails or is cancelled reopens the logs
+		return Outcome{}, err
+	}
+	step := Step{Name: "stay drained", State: StepRunning}
+	report(step)
+	sys.Sleep(ctx, hold)
+	step.State = StepDone
+	report(step)
+
+	back, cancel := context.WithTimeout(context.WithoutCancel(ctx), drillFailbackTimeout)
+	defer cancel()
+	for {
+		_, err = operator.Failback(back, FailbackRequest{Region: op.Region, Reason: reason}, report)
+		isUp := func(r Region) bool { return r.Name == op.Region && r.Standing.State == states.Up }
+		if err == nil || errors.Is(err, ErrRefused) && slices.ContainsFunc(s.cfg.Backend.Regions(), isUp) { // an operator was faster
+			return Outcome{Text: fmt.Sprintf("%s was drained, and has failed back", op.Region)}, ctx.Err()
+		}
+		if errors.Is(err, ErrElsewhere) || !sys.Sleep(back, time.Second) {
+			// The error is not wrapped, because a refusal would mean that nothing was changed.
+			return Outcome{}, fmt.Errorf("%s is still drained: %v; run geomq failback %[1]s", op.Region, err)
+		}
+	}
+}
