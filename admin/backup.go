@@ -177,3 +177,28 @@ func (h *timeoutReader) Close() error {
 	h.cancel(nil)
 	return h.body.Close()
 }
+
+// BackupDoneRequest records that a backup of Region is complete, for the audit log and for monitoring.
+type BackupDoneRequest struct {
+	Region geo.Region `json:"region"`
+	ID     string     `json:"id"`
+}
+
+// Verb implements Operation.
+func (BackupDoneRequest) Verb() string { return "backup done" }
+
+// Dry implements Operation.
+func (BackupDoneRequest) Dry() bool { return false }
+
+// In implements Operation.
+func (o BackupDoneRequest) In() (geo.Region, error) { return o.Region, checkRegion(o.Region) }
+
+func backupDone(_ Operator, _ context.Context, op BackupDoneRequest, _ Report) (Outcome, error) {
+	return Outcome{Text: fmt.Sprintf("backup %.64s is complete", op.ID)}, nil
+}
+
+// OperationLog is an optional Backend interface to the audit records of the node's region.
+type OperationLog interface {
+	// LastOperation returns when the newest recorded operation with that verb began, or the zero time.
+	LastOperation(verb string) time.Time
+}

@@ -25,6 +25,8 @@ type Group struct {
 	MaxAckPending  int       `json:"max_ack_pending"`
 	// Ordered groups process each key's messages in order.
 	Ordered bool `json:"ordered,omitempty"`
+	// DeadLettered counts the dead letters that the responding node has stored since it started.
+	DeadLettered uint64 `json:"dead_lettered,omitempty"`
 	// Parts are sorted by log, then by region.
 	Parts []GroupPart `json:"parts"`
 }

@@ -34,6 +34,8 @@ func newMetrics(cfg Config) (http.Handler, error) {
 // labels apply to every log and link metric. region is the holder, or a link's destination.
 var labels = []string{"log", "queue", "origin", "region"}
 
+var backupDesc = prometheus.NewDesc("geomq_backup_timestamp_seconds", "When the region's last backup completed, if that was in the last 30 days.", []string{"region"}, nil)
+
 // metric is an optional value derived from a T.
 type metric[T any] struct {
 	desc  *prometheus.Desc
@@ -125,6 +127,8 @@ func (collector) Describe(out chan<- *prometheus.Desc) {
 	for _, m := range groupMetrics {
 		out <- m.desc
 	}
+	out <- deadLettersDesc
+	out <- backupDesc
 	out <- refusedDesc
 	out <- heldBackDesc
 	out <- nodesDesc
@@ -171,6 +175,11 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	}
 	out <- prometheus.MustNewConstMetric(lossDesc, prometheus.GaugeValue, float64(max(local.LossAccepted.Unix(), 0)))
 	collectGroups(c.backend, &local, out)
+	if log, ok := c.backend.(OperationLog); ok {
+		if at, known := stamp(log.LastOperation(BackupDoneRequest{}.Verb())); known {
+			out <- prometheus.MustNewConstMetric(backupDesc, prometheus.GaugeValue, at, string(local.Region))
+		}
+	}
 	for _, r := range local.Regions {
 		for _, state := range states.States() {
 			if r.Configured {

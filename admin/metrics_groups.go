@@ -32,6 +32,13 @@ var groupMetrics = []groupMetric{
 			}
 			return float64(p.Left)
 		}),
+	ofGroup("geomq_group_lag_seconds", "Age of the oldest message that the group has not processed.", prometheus.GaugeValue,
+		func(p *GroupPart) float64 {
+			if p.LagSeconds == 0 && (p.Left > 0 || p.LeftUnknown != "") {
+				return math.NaN()
+			}
+			return p.LagSeconds
+		}),
 	ofGroup("geomq_group_expired_entries", "Entries that retention removed before the group acknowledged them, until the loss is accepted.", prometheus.GaugeValue,
 		func(p *GroupPart) float64 { return float64(p.Expired) }),
 	ofGroup("geomq_group_stuck", "Whether the group is blocked or cannot store a dead letter (1) or not (0).", prometheus.GaugeValue,
@@ -50,6 +57,8 @@ var groupMetrics = []groupMetric{
 		func(p *GroupPart) float64 { return float64(p.Twice) }),
 }
 
+var deadLettersDesc = prometheus.NewDesc("geomq_group_dead_letters_total", "Dead letters that this node has stored for the group.", []string{"group", "region"}, nil)
+
 // collectGroups exports the groups' progress in this region only.
 func collectGroups(backend Backend, local *Status, out chan<- prometheus.Metric) {
 	service, ok := backend.(GroupService)
@@ -65,6 +74,9 @@ func collectGroups(backend Backend, local *Status, out chan<- prometheus.Metric)
 		queues[local.Logs[i].Stream] = local.Logs[i].Queue
 	}
 	for _, g := range groups {
+		if g.MaxDeliver > 0 {
+			out <- prometheus.MustNewConstMetric(deadLettersDesc, prometheus.CounterValue, float64(g.DeadLettered), g.Name, string(local.Region))
+		}
 		for _, p := range g.Parts {
 			log, err := geo.ParseCommitLog(p.Log)
 			if err != nil || p.Region != local.Region {

@@ -53,6 +53,7 @@ func (s *Server) routes(metrics http.Handler) http.Handler {
 	mux.HandleFunc(apiPath+"backup", s.serveSaved(serveSavedRegion))
 	mux.HandleFunc(apiPath+"backup/stream", s.serveSaved(serveSavedStream))
 	mux.HandleFunc(apiPath+"backup/messages", s.serveSaved(serveSavedMessages))
+	mux.HandleFunc(operationPath+"backup/done", serveOperation(s, users.Admin, backupDone))
 	mux.HandleFunc(operationPath+"log/purge", serveOperation(s, users.Admin, Operator.Purge))
 	mux.HandleFunc(operationPath+"log/delete", serveOperation(s, users.Admin, Operator.Delete))
 	mux.HandleFunc(operationPath+"log/repair", serveOperation(s, users.Operate, Operator.Repair))

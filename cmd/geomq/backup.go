@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"geomq/admin"
 	"geomq/backup"
 	"geomq/backup/store"
 	"geomq/cmd/geomq/internal/term"
@@ -124,6 +125,12 @@ func (a *app) backUp(ctx context.Context, f *backupFlags, address string) error 
 	}
 	if err := in.Close(); err != nil {
 		return err
+	}
+	if len(report.Damage) == 0 {
+		_, err := d.node.Do(ctx, admin.BackupDoneRequest{Region: index.Region.Region, ID: index.ID}, func(admin.Step) {})
+		if err != nil && !errors.Is(err, admin.ErrNotFound) { // older nodes do not record backups
+			a.notice("the backup is complete, but monitoring does not show it: %s", term.Clean(err.Error()))
+		}
 	}
 	m := summarizeBackup(index)
 	if !f.skipCheck {

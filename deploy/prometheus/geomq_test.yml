@@ -167,3 +167,32 @@ tests:
             exp_annotations: {summary: a reports a problem with its configuration; see geomq status, runbook: "docs/on-call.md#status-messages"}
           - exp_labels: {severity: page, instance: b, kind: certificate}
             exp_annotations: {summary: b reports a problem with its certificate; see geomq status, runbook: "docs/on-call.md#status-messages"}
+  - name: one group falls behind and fails, another catches up, and backups stop
+    interval: 1m
+    external_labels: {geomq_docs: "https://example.com/docs"}
+    input_series:
+      - {series: 'geomq_group_left_entries{group="BILLING"}', values: 100+10x40}
+      - {series: 'geomq_group_lag_seconds{group="BILLING"}', values: 600x40}
+      - {series: 'geomq_group_left_entries{group="AUDIT"}', values: 1000-10x40}
+      - {series: 'geomq_group_lag_seconds{group="AUDIT"}', values: 600x40}
+      - {series: 'geomq_group_dead_letters_total{group="BILLING"}', values: 0x20 1x20}
+      - {series: 'geomq_group_dead_letters_total{group="AUDIT"}', values: 3x40}
+      - {series: 'geomq_backup_timestamp_seconds{region="us-east"}', values: -95400x40}
+      - {series: 'geomq_backup_timestamp_seconds{region="eu-west"}', values: 0x40}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: GeomqNewDeadLetters}
+      - eval_time: 30m
+        alertname: GeomqGroupBacklogGrowing
+        exp_alerts:
+          - exp_labels: {severity: ticket, group: BILLING}
+            exp_annotations: {summary: "The group BILLING is 10m 0s behind, and its backlog is growing", runbook: "docs/on-call.md#consumer-group-lag", runbook_url: "https://example.com/docs/on-call.md#consumer-group-lag"}
+      - eval_time: 30m
+        alertname: GeomqNewDeadLetters
+        exp_alerts:
+          - exp_labels: {severity: ticket, group: BILLING}
+            exp_annotations: {summary: "The group BILLING has new dead letters", runbook: "docs/on-call.md#dead-letters", runbook_url: "https://example.com/docs/on-call.md#dead-letters"}
+      - eval_time: 30m
+        alertname: GeomqBackupOverdue
+        exp_alerts:
+          - exp_labels: {severity: ticket, region: us-east}
+            exp_annotations: {summary: "The last backup of us-east is 1d 3h 0m 0s old", runbook: "docs/on-call.md#a-backup-is-overdue", runbook_url: "https://example.com/docs/on-call.md#a-backup-is-overdue"}

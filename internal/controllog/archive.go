@@ -31,13 +31,25 @@ func (a Archive) KeepOrder(r admin.OperationRecord) {
 		return
 	}
 	kind := control.OperationRequested
-	if first, _, _ := strings.Cut(r.Verb, " "); slices.Contains([]string{"region", "failover", "failback"}, first) {
+	if first, _, _ := strings.Cut(r.Verb, " "); slices.Contains([]string{"region", "failover", "failback", "drill"}, first) {
 		kind = control.RegionOperation
 	}
 	a.Recorder.Record(control.Record{
 		Kind: kind, Key: fmt.Sprintf("%s/%s/%s/%s", kind, r.Region, r.Verb, r.Began.Format(time.RFC3339Nano)), Log: r.Log,
 		Text: r.String(), Payload: control.Payload(payload),
 	})
+}
+
+// LastOperation implements admin.OperationLog.
+func (a Archive) LastOperation(verb string) (last time.Time) {
+	for _, r := range a.Recorder.Writer.All(control.OperationRequested) {
+		if _, text, ok := strings.Cut(r.Key, "/"+verb+"/"); ok {
+			if began, err := time.Parse(time.RFC3339Nano, text); err == nil && began.After(last) {
+				last = began
+			}
+		}
+	}
+	return last
 }
 
 // Events implements admin.Archive.

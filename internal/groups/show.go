@@ -85,7 +85,7 @@ func (c *Coordinator) Groups(ctx context.Context) ([]admin.Group, error) {
 func (c *Coordinator) describe(ctx context.Context, g *group.Definition) admin.Group {
 	shown := admin.Group{
 		Name: g.Name, Topic: geo.Topic(g.Filter().String()), Scope: g.Scope, Ordered: g.Ordered, AckWaitSeconds: g.AckWait.Seconds(), MaxDeliver: g.MaxDeliver, MaxAckPending: g.InFlight(),
-		Parts: []admin.GroupPart{},
+		Parts: []admin.GroupPart{}, DeadLettered: c.Dead.Added(g.Name),
 	}
 	if !g.Managed() {
 		shown.CreatedOn = g.Client.Stream

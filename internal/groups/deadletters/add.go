@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync/atomic"
 
 	"geomq/admin"
 	"geomq/broker"
@@ -86,7 +87,20 @@ func (st *Store) Add(ctx context.Context, dead *logs.Log, who, from string, e *e
 	if size := int64(len(header) + len(body)); size > limit {
 		return fmt.Errorf("%w: with its headers it would have %d bytes, %d more than broker.max_payload allows", admin.ErrRefused, size, size-limit)
 	}
-	return st.Writer.Publish(ctx, dead, subject, header, body)
+	if err := st.Writer.Publish(ctx, dead, subject, header, body); err != nil {
+		return err
+	}
+	count, _ := st.added.LoadOrStore(who, new(atomic.Uint64))
+	count.(*atomic.Uint64).Add(1)
+	return nil
+}
+
+// Added returns the number of dead letters that this Store has added for a group.
+func (st *Store) Added(group string) uint64 {
+	if count, ok := st.added.Load(group); ok {
+		return count.(*atomic.Uint64).Load()
+	}
+	return 0
 }
 
 // letterSubject appends a publishable form of original to prefix. The exact subject is in a header.

@@ -5,6 +5,7 @@ package deadletters
 
 import (
 	"context"
+	"sync"
 
 	"geomq/configs"
 	"geomq/geo"
@@ -22,6 +23,8 @@ type Store struct {
 	Workers  logs.Set
 	Regions  peers.Reachability
 	Capacity logs.Capacity
+
+	added sync.Map // a counter for each group
 }
 
 // Writer modifies the region's own logs.
