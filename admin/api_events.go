@@ -26,8 +26,8 @@ type Event struct {
 	Key  string `json:"key"`
 	// Log is the CommitLog that the event concerns, if any.
 	Log string `json:"log,omitempty"`
-	// Text describes the event. Data is an OperationRecord for the kinds region.order and order.given, and is otherwise
-	// absent.
+	// Text describes the event. Data is an OperationRecord for the kinds region.order and order.given. For log.repaired
+	// after a repair of block files, it has the restored ranges in "offsets". It is otherwise absent.
 	Text string          `json:"text"`
 	Data json.RawMessage `json:"data,omitempty"`
 }

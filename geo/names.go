@@ -57,3 +57,11 @@ func (s Ranges) Brief() string {
 	}
 	return text
 }
+
+// Offsets is like Brief, and begins with "offset" or "offsets".
+func (s Ranges) Offsets() string {
+	if s.Len() == 1 {
+		return "offset " + s.Brief()
+	}
+	return "offsets " + s.Brief()
+}

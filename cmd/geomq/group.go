@@ -20,9 +20,8 @@ func newGroup(a *app) *cobra.Command {
 		Short: "Manage consumer groups that span regions",
 		Long: `group manages consumer groups. A group is a durable pull consumer with the same
 name on every log of its topic, in every region. Any NATS client can be a
-member: it fetches from the consumer NAME on the stream ORDERS@us-east and on
-the streams of the other origins, and acknowledges the messages that it has
-processed.`,
+member: it fetches from the consumer NAME on the stream ORDERS, which has the
+messages of all regions, and acknowledges the messages that it has processed.`,
 		Example: "  geomq group ls",
 	}
 	asGroup(cmd)
@@ -109,10 +108,10 @@ func newGroupAcceptLoss(a *app) *cobra.Command {
 	var f operationFlags
 	cmd := &cobra.Command{
 		Use:   "accept-loss NAME",
-		Short: "Clear the report of messages that expired unprocessed",
+		Short: "Clear the report of messages that expired or may have been skipped",
 		Long: `accept-loss clears the report that retention removed messages before the group
-NAME acknowledged them. The group keeps its position, and a later loss is
-reported again.` + operationHelp,
+NAME acknowledged them, or that the group may have skipped messages in a damaged
+block file. The group keeps its position, and a later loss is reported again.` + operationHelp,
 		Example: "  geomq group accept-loss BILLING --yes",
 		Args:    arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -158,8 +157,9 @@ func newGroupList(a *app) *cobra.Command {
 		Use:   "ls",
 		Short: "List groups and their lag",
 		Long: `ls lists all groups. LAG is the number of unprocessed messages in all logs, as
-reported by the regions assigned to them. MEMBERS lists the regions that have
-connected members.`,
+reported by the regions assigned to them. A question mark, as in 7+?, means that
+the lag may be higher; geomq group show says why. MEMBERS lists the regions that
+have connected members.`,
 		Example: `  geomq group ls
   geomq group ls --json | jq '.groups[] | {name, left: ([.parts[].left] | add)}'`,
 		Args: arguments(),
@@ -174,7 +174,11 @@ connected members.`,
 			if len(groups) == 0 {
 				return a.printLines([]string{"there are no groups; create one with: geomq group create NAME --topic TOPIC"})
 			}
-			return a.printLines(groupTable(groups).Lines(a.out))
+			lines := groupTable(groups).Lines(a.out)
+			if slices.ContainsFunc(groups, func(g admin.Group) bool { return strings.HasSuffix(lagCell(g.Parts...).Text, "?") }) {
+				lines = append(lines, "?: the lag may be higher; see geomq group show NAME")
+			}
+			return a.printLines(lines)
 		},
 	}
 	f.flags(cmd)
@@ -300,6 +304,9 @@ func groupLines(out term.Output, g *admin.Group) []string {
 		}
 		if p.Expired > 0 {
 			lines = append(lines, out.Paint(term.Bad, term.Clean(fmt.Sprintf("! %s: retention removed at least %s before the group acknowledged them; to clear this: geomq group accept-loss %s", p.Log, geo.Entries(p.Expired), g.Name))))
+		}
+		if p.Skipped != "" {
+			lines = append(lines, out.Paint(term.Bad, term.Clean("! "+p.Skipped)))
 		}
 		if p.Stuck != "" {
 			lines = append(lines, out.Paint(term.Bad, term.Clean("! "+p.Stuck)))

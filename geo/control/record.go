@@ -56,6 +56,7 @@ const (
 	GroupRepeats       Kind = "group.repeats"  // a consumer group skipped duplicates from other origins
 	GroupTwice         Kind = "group.twice"    // a consumer group processed messages in two regions, one of them declared down
 	GroupExpired       Kind = "group.expired"  // retention removed messages before a consumer group acknowledged them
+	GroupSkipped       Kind = "group.skipped"  // a group may have skipped entries of a damaged block file
 	GroupStuck         Kind = "group.stuck"    // a consumer group is blocked or cannot store a dead letter, or has recovered
 	RegionState        Kind = "region.state"   // the state decided for a region
 	RegionChanged      Kind = "region.changed" // a region was added or removed
@@ -76,7 +77,7 @@ func Kinds() []Kind {
 	return []Kind{
 		LossAccepted, NodeStarted, NodeStopped, NodeDuplicate, NodeCertificate, NodeConfiguration, PeerRejected, LogOpening, LogOpened, LogEpoch, LogFenced, LogQueues, LogMigrated, LogUnreplicated, LogDeleted, LogDamaged, LogRepaired, DelayedStalled,
 		LinkHalted, LinkStreaming, LinkHolder, LinkPaused, LinkSet, GapAccepted, LedgerAdded, DiskState, EngineFailing, RegionState, RegionChanged, RegionOperation, GroupDefined, GroupRepeats,
-		GroupAdopted, GroupTwice, GroupExpired, GroupStuck, AlertSent, ClientStreams, BucketDefined, OperationRequested,
+		GroupAdopted, GroupTwice, GroupExpired, GroupSkipped, GroupStuck, AlertSent, ClientStreams, BucketDefined, OperationRequested,
 	}
 }
 

@@ -38,6 +38,8 @@ type Progress struct {
 	// Expiry is that of the latest assignment: a region that missed a failover may have counted messages that were
 	// processed elsewhere.
 	Expiry Expiry `json:"expiry,omitzero"`
+	// Skipped holds the offsets that the group had passed when they were found damaged in a copy that it may have read.
+	Skipped geo.Ranges `json:"skipped,omitempty"`
 }
 
 // Begin returns the initial Progress of a part, assigned to first.
@@ -65,6 +67,9 @@ func (p Progress) Merge(q Progress) Progress {
 			p.Expiry = q.Expiry
 		}
 	}
+	if len(geo.Minus(q.Skipped, p.Skipped)) > 0 {
+		p.Skipped = geo.Union(p.Skipped, q.Skipped)
+	}
 	p.Repeats, p.Twice = max(p.Repeats, q.Repeats), max(p.Twice, q.Twice)
 	return p
 }
@@ -76,5 +81,5 @@ func (p Progress) Knows(q Progress) bool {
 	}
 	turn := p.Turn.Compare(q.Turn)
 	return (turn > 0 || turn == 0 && p.Interim.knows(q.Interim) && p.Ahead.covers(q.Ahead) && p.Expiry.compare(q.Expiry) >= 0) &&
-		p.Repeats >= q.Repeats && p.Twice >= q.Twice && p.Done.Covers(q.Done)
+		p.Repeats >= q.Repeats && p.Twice >= q.Twice && p.Done.Covers(q.Done) && len(geo.Minus(q.Skipped, p.Skipped)) == 0
 }

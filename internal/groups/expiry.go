@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -160,23 +161,33 @@ func (o Operations) AcceptGroupLoss(ctx context.Context, op admin.AcceptGroupLos
 	if err != nil {
 		return admin.Outcome{}, err
 	}
-	g, total := *known, uint64(0)
+	g, total, possible := *known, uint64(0), uint64(0)
 	g.Starts = map[group.Part]group.Start{}
 	maps.Copy(g.Starts, known.Starts)
 	for _, s := range o.shares(g.Name) {
-		if lost := unacceptedLoss(known, s); lost > 0 {
+		if lost, skipped := unacceptedLoss(known, s), unacceptedSkips(known, s); lost > 0 || len(skipped) > 0 {
 			start := known.Start(s.Part)
 			start.AcceptedLoss += lost
-			g.Starts[s.Part], total = start, total+lost
+			if len(skipped) > 0 {
+				accepted := geo.Union(skipped, *cmp.Or(start.AcceptedSkips, &geo.Ranges{}))
+				start.AcceptedSkips = &accepted
+			}
+			g.Starts[s.Part], total, possible = start, total+lost, possible+skipped.Len()
 		}
 	}
-	if total == 0 {
+	if total+possible == 0 {
 		return admin.Outcome{Text: fmt.Sprintf("group %s has no loss to accept", g.Name)}, nil
 	}
 	verb := "is"
 	if op.DryRun {
 		verb = "would be"
 	}
-	outcome := admin.Outcome{Entries: total, Text: fmt.Sprintf("the loss of at least %s of group %s %s accepted", geo.Entries(total), g.Name, verb)}
+	loss := "loss of at least " + geo.Entries(total)
+	if total == 0 {
+		loss = "possible loss of " + geo.Entries(possible)
+	} else if possible > 0 {
+		loss += fmt.Sprintf(", and possibly %d more,", possible)
+	}
+	outcome := admin.Outcome{Entries: total + possible, Text: fmt.Sprintf("the %s of group %s %s accepted", loss, g.Name, verb)}
 	return outcome, o.record(ctx, lifecycle.NewSteps(report, op.DryRun), known, &g, outcome.Text)
 }

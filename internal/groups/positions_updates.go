@@ -65,7 +65,7 @@ func (pos *Positions) page(shares []Share) Update {
 		if size > maxUpdateBytes {
 			return Update{From: pos.self, Shares: shares[:i], More: true}
 		}
-		size += 450 + len(s.Unknown) + len(s.Stuck) + 10*len(s.Done)
+		size += 450 + len(s.Unknown) + len(s.Stuck) + 10*len(s.Done) + 50*len(s.Skipped)
 		if s.Interim != nil {
 			size += 10 * (len(s.Interim.Given) + len(s.Interim.Worked))
 		}

@@ -17,7 +17,7 @@ import (
 	"geomq/internal/logs"
 )
 
-// Problems returns the groups that are stuck on this node, have lost messages to retention in this
+// Problems returns the groups that are stuck on this node, have lost messages to retention or damage in this
 // region, or wait here while their members are in a region that has not failed back yet.
 func (c *Coordinator) Problems() (all []admin.Problem) {
 	add := func(log, text string) {
@@ -35,9 +35,12 @@ func (c *Coordinator) Problems() (all []admin.Problem) {
 			continue
 		}
 		for _, s := range c.shares(g.Name) {
+			log, _, _ := strings.Cut(string(s.Part), "/")
 			if lost := unacceptedLoss(g, s); lost > 0 && s.Turn.Region == c.Config.Region {
-				log, _, _ := strings.Cut(string(s.Part), "/")
 				add(log, lossText(g.Name, s.Part, lost))
+			}
+			if text := skipText(g, s); text != "" && s.Turn.Region == c.Config.Region {
+				add(log, text)
 			}
 			if text := awaitingFailback(c.Config.Region, s, table); text != "" && g.Scope == group.Once {
 				all = append(all, admin.Problem{Kind: admin.ProblemRegion, Region: c.Config.Region, Log: string(s.Part), Text: text})
@@ -66,7 +69,7 @@ func awaitingFailback(self geo.Region, s Share, table states.Table) string {
 		return ""
 	}
 	home := s.Members[back]
-	return fmt.Sprintf("group %s is stalled on %s: it is assigned to %s, but its members are in %s; it fails back when %s has caught up and been healthy for a while, or now with: geomq failback %s",
+	return fmt.Sprintf("group %s is stalled on %s: it is assigned to %s, but its members are in %s; it fails back when %s has caught up and been healthy for at least failover.home_after, or now with: geomq failback %s",
 		s.Group, s.Part, self, home, home, home)
 }
 
@@ -105,6 +108,7 @@ func (c *Coordinator) describe(ctx context.Context, g *group.Definition) admin.G
 		part := admin.GroupPart{
 			Log: log, Region: s.Turn.Region, Turn: s.Turn.Number, Floor: s.Done.Floor(), Above: s.Done.Above(), Left: s.Lag, Repeats: s.Repeats, Twice: s.Twice,
 			Members: slices.DeleteFunc(append([]geo.Region{}, s.Members...), absent), Expired: unacceptedLoss(g, s), LeftUnknown: s.Unknown, Stuck: s.Stuck,
+			Skipped: skipText(g, s),
 		}
 		switch worker := s.Turn.Region; {
 		case slices.Contains(silent, worker) || table.Of(worker).State == states.Down || table.Of(worker).Impairment != "":
@@ -115,7 +119,7 @@ func (c *Coordinator) describe(ctx context.Context, g *group.Definition) admin.G
 		if d := on[log]; d != nil && (own == "" || own == string(c.Config.Region)) {
 			c.of(d).annotate(g.Name, &part)
 		}
-		if d := on[log]; d != nil && c.Dead.Logs.Retries(&d.Config, g) != nil && part.Left+part.Expired == 0 && part.Stuck == "" {
+		if d := on[log]; d != nil && c.Dead.Logs.Retries(&d.Config, g) != nil && part.Left+part.Expired == 0 && part.Stuck+part.Skipped == "" {
 			continue // no retries are waiting
 		}
 		if d := on[log]; d != nil && part.Left > 0 {

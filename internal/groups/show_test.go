@@ -14,7 +14,7 @@ import (
 // us-east is back and has members, but eu-west is still assigned its log.
 func TestGroupAwaitingFailbackIsReported(t *testing.T) {
 	const want = "group BILLING is stalled on ORDERS@us-east: it is assigned to eu-west, but its members are in us-east; " +
-		"it fails back when us-east has caught up and been healthy for a while, or now with: geomq failback us-east"
+		"it fails back when us-east has caught up and been healthy for at least failover.home_after, or now with: geomq failback us-east"
 	for _, c := range []struct {
 		name, members string
 		turn          geo.Region

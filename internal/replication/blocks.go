@@ -2,6 +2,7 @@ package replication
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"sync"
@@ -73,6 +74,12 @@ func (c *Copy) repairBlocks(ctx context.Context, holders []geo.Region, suspect g
 		if !c.manager.Config.Broker.RebuildWholeLogs {
 			f.run(ctx, found, holders)
 		}
+		if len(f.restored) > 0 {
+			c.manager.Groups.NoteDamage(ctx, c.Log, f.restored, true)
+		}
+		if rest := geo.Minus(found.offsets(), f.restored); len(rest) > 0 && errors.Is(f.problem(), broker.ErrNotInPlace) {
+			c.manager.Groups.NoteDamage(ctx, c.Log, rest, false) // the whole log will be fetched again
+		}
 		if left, err = c.afterFetch(ctx, &f, found); err != nil {
 			return f.restored, err
 		}
@@ -93,10 +100,11 @@ func (c *Copy) afterFetch(ctx context.Context, f *blockFetch, found damage) (dam
 		if err := c.eraseDeleted(ctx, f.files); err != nil {
 			return found, err
 		}
-		text := fmt.Sprintf("%s of %s were missing or corrupt in %s, and are restored from %s: offsets %s. Consumers that passed them meanwhile have not received them",
-			geo.Entries(int64(f.restored.Len())), c.ID, c.holderName(), geo.Names(f.sources), f.restored.Brief())
+		n := f.restored.Len()
+		text := fmt.Sprintf("%s of %s, missing or corrupt in %s, %s restored from %s: %s",
+			geo.Entries(n), c.ID, c.holderName(), geo.Are(n), geo.Names(f.sources), f.restored.Offsets())
 		c.Logger.Warn("damaged block files were repaired", "what", text)
-		c.Event(control.LogRepaired, text)
+		c.recordRepaired(text, f.restored)
 	}
 	if front := f.files.Front(); front.Len() > 0 && f.nobodyHas(front) {
 		c.Logger.Warn("the log's oldest entries are gone, and no other holder has them", "offsets", front.String())
@@ -108,6 +116,18 @@ func (c *Copy) afterFetch(ctx context.Context, f *blockFetch, found damage) (dam
 		c.Update(func(s *logs.State) { s.Incomplete = "" })
 	}
 	return left, err
+}
+
+// maxEventRanges keeps an event below the size limit of a control record.
+const maxEventRanges = 1000
+
+// recordRepaired records the event of a repair, with its offsets as data.
+func (c *Copy) recordRepaired(text string, offsets geo.Ranges) {
+	if n := maxEventRanges - 1; len(offsets) > maxEventRanges {
+		offsets = append(offsets[:n:n], geo.Range{First: offsets[n].First, Last: offsets[len(offsets)-1].Last})
+	}
+	data, _ := json.Marshal(map[string]geo.Ranges{"offsets": offsets}) // cannot fail: only numbers
+	c.Events.Record(control.Record{Kind: control.LogRepaired, Key: c.Key(control.LogRepaired), Log: c.ID.Stream(), Text: text, Payload: control.Payload(data)})
 }
 
 // inspect finds the missing entries, and the corrupt ones in the block files that overlap suspect or border on a hole.

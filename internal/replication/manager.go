@@ -35,8 +35,15 @@ type Deps struct {
 	ScrubLimiter *scrub.RateLimiter // nil disables scrubbing
 	Dialer       Dialer
 	Workers      Workers
+	Groups       Groups
 	Tuning       *Tuning
 	Log          *slog.Logger
+}
+
+// Groups are the node's consumer groups.
+type Groups interface {
+	// NoteDamage reports offsets that consumers could not read in this broker's copy, and whether they are restored.
+	NoteDamage(ctx context.Context, log *logs.Log, offsets geo.Ranges, restored bool)
 }
 
 // Workers provides the node's running logs.

@@ -98,6 +98,13 @@ func TestSlowClusterRepairsBlocksFromItsBrokers(t *testing.T) {
 	}
 }
 
+func TestSlowGroupThatSkippedCorruptEntryIsReported(t *testing.T) {
+	t.Parallel()
+	t.Run("replica", func(t *testing.T) { groupSkipsCorruptEntry(t, "eu-west", 1, false) })
+	t.Run("compressed", func(t *testing.T) { groupSkipsCorruptEntry(t, "us-east", 1, true) })
+	t.Run("cluster", func(t *testing.T) { groupSkipsCorruptEntry(t, "us-east", 3, false) })
+}
+
 func awaitLogged(t *testing.T, r *Regions, node, text string) {
 	t.Helper()
 	testkit.Await(t, time.Minute, func(context.Context) error {

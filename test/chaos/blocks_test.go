@@ -15,7 +15,7 @@ import (
 	"geomq/internal/testkit"
 )
 
-const restoredText = "are restored from "
+const restoredText = " restored from "
 
 // largeBody fills a replica's block file, which is larger than those of smallBlocks, with about eighty entries.
 const largeBody = 100 << 10
@@ -130,6 +130,7 @@ func TestLostOldestBlockIsRestored(t *testing.T) {
 	r.Restart(t, "us-east")
 	r.Restart(t, "eu-west")
 	awaitCommandText(t, r, "us-east", restoredText+"eu-west", true, "events")
+	awaitCommandText(t, r, "us-east", `"offsets":`, true, "events", "--json")
 	verified(t, r)
 	for _, region := range r.All() {
 		if n := countEntries(t, r, region.Name); n != 239 {

@@ -77,6 +77,8 @@ type Consumer struct {
 	New bool
 	// Deliveries counts the deliveries since then, including repeated ones.
 	Deliveries uint64
+	// Delivered is the highest offset that has been delivered.
+	Delivered geo.Offset
 	// Open counts unacknowledged entries, Waiting the members' pending requests, and Pending the undelivered entries.
 	Open, Waiting int
 	Pending       uint64
@@ -130,7 +132,8 @@ func (l *Log) groupConsumer(info *server.ConsumerInfo) (c Consumer, ok bool) {
 	c = Consumer{
 		Name: info.Name, Paused: info.Paused, Shut: l.members.Holds(l.consumer(info.Name)), New: info.Delivered.Consumer == 0,
 		Open: info.NumAckPending, Inside: info.NumWaiting, Pending: info.NumPending, Deliveries: info.Delivered.Consumer,
-		Waiting: info.NumWaiting + l.members.Present(gate.Consumer{Stream: l.id.Stream(), Name: info.Name}),
+		Delivered: geo.Offset(info.Delivered.Stream),
+		Waiting:   info.NumWaiting + l.members.Present(gate.Consumer{Stream: l.id.Stream(), Name: info.Name}),
 	}
 	// Unparsable marks read as zero and will be set again.
 	c.Marks.Life, _ = strconv.ParseUint(info.Config.Metadata[metaLife], 10, 64)
