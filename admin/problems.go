@@ -206,7 +206,7 @@ func corruptionProblems(l *Log) []Problem {
 	var all []Problem
 	remedy := fmt.Sprintf("fetch them from another holder: geomq log repair %s --region %s", l.Stream, l.Region)
 	if l.Role == RoleOrigin {
-		remedy = "to restore them from another region's copy, see docs/operating.md, repairing an origin"
+		remedy = "they are restored automatically once a holder that has them is reachable, so start any region that is down; if this persists, see geomq events and docs/operating.md, repairing an origin"
 	}
 	add := func(ranges geo.Ranges, what string) {
 		if len(ranges) > 0 {

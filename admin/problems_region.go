@@ -26,7 +26,7 @@ func (s *Status) regionProblems(r *Region) []Problem {
 			t.Text = fmt.Sprintf("%s is down and has failed over to %s: %s; it can fail back once that is repaired", r.Name, r.Standing.StandIn, r.Standing.Impairment)
 		}
 	case states.Returning:
-		t.Text = fmt.Sprintf("%s; it fails back once it has caught up and stayed healthy, or now with: geomq failback %s", r.Standing, r.Name)
+		t.Text = fmt.Sprintf("%s; it fails back after it has been up to date and healthy for at least failover.home_after, or now with: geomq failback %s", r.Standing, r.Name)
 		if e := s.failbackBlocker(r.Name); e != nil {
 			t.Text = fmt.Sprintf("%s; it fails back once %s has caught up with %s. %s Fix: %s", r.Standing, e.To, e.From, e.Text, e.Command)
 		}

@@ -83,7 +83,7 @@ func TestProblemMessages(t *testing.T) {
 		"a hole that nobody made": {threeRegionStatus(at, held("us-east", 9, func(l *Log) { l.Problem = "offset 7 is missing" }), held("eu-west", 9)), true,
 			"ORDERS@us-east in us-east: offset 7 is missing"},
 		"a damaged origin": {threeRegionStatus(at, held("us-east", 9, func(l *Log) { l.Role, l.Lacking = RoleOrigin, geo.Ranges{{First: 2, Last: 3}} }), held("eu-west", 9)), true,
-			"ORDERS@us-east in us-east is missing entries for no recorded reason at offsets 2…3, which are not replicated; to restore them from another region's copy, see docs/operating.md, repairing an origin"},
+			"ORDERS@us-east in us-east is missing entries for no recorded reason at offsets 2…3, which are not replicated; they are restored automatically once a holder that has them is reachable, so start any region that is down; if this persists, see geomq events and docs/operating.md, repairing an origin"},
 		"damaged": {threeRegionStatus(at, held("us-east", 9), held("eu-west", 9, func(l *Log) { l.Damaged = geo.Ranges{{First: 1, Last: 1024}} })), true,
 			"ORDERS@us-east in eu-west has corrupt entries at offsets 1…1024, which are not replicated; fetch them from another holder: geomq log repair ORDERS@us-east --region eu-west"},
 		"many missing ranges": {threeRegionStatus(at, held("us-east", 99), held("eu-west", 99, func(l *Log) {
@@ -112,7 +112,7 @@ func TestProblemMessages(t *testing.T) {
 		"failback waits for a rate-limited link": {threeRegionStatus(at, returning, pulled("eu-west", 99, 99, ptr(0.1)), pulled("ap-south", 9, 99, ptr(90.0), capped)), false,
 			"us-east is returning, failed over to eu-west; it fails back once ap-south has caught up with us-east. An operator has limited the rate to 100 kB per second until 2026-03-01T13:00:00Z. Fix: geomq link unset us-east:ap-south"},
 		"failback does not wait for a paused link": {threeRegionStatus(at, returning, pulled("eu-west", 99, 99, ptr(0.1)), pulled("ap-south", 9, 99, ptr(90.0), func(l *Link) { l.State, l.Cause, l.HeldBack = LinkWaiting, LinkPaused, HeldByPause })), false,
-			"us-east is returning, failed over to eu-west; it fails back once it has caught up and stayed healthy, or now with: geomq failback us-east"},
+			"us-east is returning, failed over to eu-west; it fails back after it has been up to date and healthy for at least failover.home_after, or now with: geomq failback us-east"},
 		"a witness is dead": {threeRegionStatus(at, held("us-east", 9), held("eu-west", 9), witness(15)), true,
 			"office, a witness, has not responded to us-east for 15 s: start it; until then, a region failure may leave no quorum for failover"},
 		"a witness answers":             {threeRegionStatus(at, held("us-east", 9), held("eu-west", 9), witness(0)), false, ""},

@@ -3,6 +3,8 @@ package main
 import (
 	"errors"
 	"fmt"
+	"math"
+	"strconv"
 	"strings"
 	"time"
 
@@ -18,7 +20,7 @@ import (
 type planFlags struct {
 	plan.Load
 
-	rate, size                     string
+	rate, size, subjects           string
 	rtt, outage, catchUp, retained string
 	log                            string
 }
@@ -67,7 +69,7 @@ or the ratio that "geomq link show" reports for your own messages.`,
 	f.IntVar(&l.Regions, "regions", 3, "number of `REGIONS` that hold the log")
 	f.IntVar(&l.Writers, "writers", 0, "number of `REGIONS` with producers (default: all)")
 	f.IntVar(&l.Copies, "copies", 1, "number of `BROKERS` per region that store each message: 3 with mode sync")
-	f.Uint64Var(&l.Subjects, "subjects", 1000, "number of distinct `SUBJECTS` that each region with producers uses within the retention")
+	f.StringVar(&l.subjects, "subjects", "1000", "number of distinct `SUBJECTS` that each region with producers uses within the retention")
 	f.Float64Var(&l.Compression, "compression", 0, "compression ratio of links, such as 3 (default: as measured with JSON events)")
 	f.Float64Var(&l.Price, "price", 0, "egress `PRICE` per gigabyte, e.g. 0.02")
 	f.StringVar(&l.log, "log", "ORDERS", "name of the `LOG` in the generated configuration")
@@ -93,6 +95,12 @@ func (l *planFlags) read() error {
 	if needed("rate", l.rate) {
 		l.Rate, err = plan.ParseRate(l.rate)
 		note("rate", err)
+	}
+	if l.Subjects, err = strconv.ParseUint(l.subjects, 0, 64); err != nil {
+		n, err := plan.ParseRate(l.subjects) // for its suffixes
+		if l.Subjects = uint64(n); err != nil || strings.Contains(l.subjects, "/") || n >= math.MaxUint64 {
+			note("subjects", fmt.Errorf("%.40q is not a count; write e.g. 1000, 50k or 10M", l.subjects))
+		}
 	}
 	if needed("size", l.size) {
 		l.Size, err = configs.ParseBytes(l.size)
@@ -147,7 +155,7 @@ func planLines(out term.Output, p *plan.Plan, l *planFlags) []string {
 	s.title(term.Strong, "Traffic between regions")
 	s.pair("in 30 days", "%s GB of egress from all regions", formatNumber(p.Month/1e9))
 	if l.Price > 0 {
-		s.pair("cost", "%s, at %g per GB", formatNumber(p.Cost), l.Price)
+		s.pair("cost in 30 days", "%s (at %g per GB)", formatNumber(p.Cost), l.Price)
 	}
 	s.title(term.Strong, "Configuration, on every node")
 	lines := s.end()

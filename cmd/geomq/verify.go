@@ -23,18 +23,24 @@ func newVerify(a *app) *cobra.Command {
 	var asJSON, quick bool
 	cmd := &cobra.Command{
 		Use:   "verify [LOG]",
-		Short: "Verify that all copies of a log have the same messages at the same offsets",
+		Short: "Verify that a log has the same messages at the same offsets in all regions",
 		Long: `verify makes every region that holds LOG recompute digests from its stored
 messages. It compares them block by block, with each other and with the recorded
 seals. If they differ, it finds the first differing offset and shows each
 region's version of that message. LOG is a log name (ORDERS, for all origins) or
 one CommitLog (ORDERS@us-east). Without it, all logs are verified.
 
+verify reads one copy in each region: with several brokers, the leader's. It
+reads through the broker's cache, so it can miss damage to a file that was read
+recently. The scrubber of each broker checks the files of followers, with a
+pause of 10 minutes between passes. A block in the output is 1,024 offsets, not
+a block file.
+
 With --quick it compares the stored seals, and reads only the messages that are
 not sealed yet or known to be damaged. That does not detect a message that
 changed on disk since its block was last scrubbed, so it shows when that was.
 
-The exit code is 0 if all copies are equal, and 1 if they differ or one could
+The exit code is 0 if all regions are equal, and 1 if they differ or one could
 not be read completely.`,
 		Example: `  geomq verify
   geomq verify ORDERS --quick

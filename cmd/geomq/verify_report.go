@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
@@ -33,10 +35,25 @@ func verifiedLines(out term.Output, log geo.CommitLog, v logVerification) []stri
 	if hidden := v.DifferingBlocks - uint64(len(v.Differences)); len(v.Differences) > 0 && hidden > 0 {
 		lines = append(lines, fmt.Sprintf("  and %s more", plural(int(hidden), "differing block")))
 	}
+	if mayBeDamaged(v) {
+		lines = append(lines, "  if a block file is missing or corrupt, its node repairs it automatically: see geomq events, then run verify again")
+	}
 	if len(v.Sides) > 0 {
 		lines = append(append(lines, ""), sideBySide(v.Sides).Lines(out)...)
 	}
 	return lines
+}
+
+// mayBeDamaged reports whether a holder has a corrupt file or lacks an entry.
+func mayBeDamaged(v logVerification) bool {
+	for _, h := range v.Holders {
+		if strings.Contains(h.Problem, "corrupt") {
+			return true
+		}
+	}
+	return slices.ContainsFunc(v.Differences, func(d verify.Difference) bool {
+		return slices.ContainsFunc(d.Sides, func(s verify.Side) bool { return s.Digest == "" })
+	})
 }
 
 func outcomeLine(out term.Output, log geo.CommitLog, r *verify.Report) string {
@@ -57,11 +74,11 @@ func outcomeLine(out term.Output, log geo.CommitLog, r *verify.Report) string {
 	case r.Offsets == 0:
 		return name + "  " + out.Paint(term.Good, "empty") + " in " + holders
 	}
+	read := entries(r.Entries)
 	if r.Quick {
-		holders += " by their stored seals"
+		holders, read = holders+" by their stored seals and unsealed entries", read+" read"
 	}
-	return fmt.Sprintf("%s  %s in %s (%s, %s)", name, out.Paint(term.Good, "equal")+upTo(r), holders,
-		entries(r.Entries), plural(int(r.Seals), "seal"))
+	return fmt.Sprintf("%s  %s in %s (%s, %s in all regions)", name, out.Paint(term.Good, "equal")+upTo(r), holders, read, plural(int(r.Seals), "seal"))
 }
 
 // upTo formats the compared range, e.g. " up to offset 39,244". It includes the start if the log was trimmed.
@@ -76,7 +93,7 @@ func comparedText(r *verify.Report) string {
 	if r.Offsets == 0 {
 		return "nothing could be compared"
 	}
-	return "equal" + upTo(r) + " in the reachable regions"
+	return "equal" + upTo(r) + " in the regions that could be read"
 }
 
 func entries(n uint64) string {

@@ -18,7 +18,7 @@ func TestVerifyEqualHolders(t *testing.T) {
 		if r.code != exitOK || r.err != "" {
 			t.Fatalf("%v: exit code %d, stderr %q", args, r.code, r.err)
 		}
-		contains(t, r.out, "ORDERS@us-east  equal up to offset 2,500 in 3 regions (2,500 entries, 0 seals)")
+		contains(t, r.out, "ORDERS@us-east  equal up to offset 2,500 in 3 regions (2,500 entries, 0 seals in all regions)")
 	}
 }
 
@@ -60,7 +60,7 @@ func TestVerifyShowsAMissingEntry(t *testing.T) {
 	if r.code != exitFailed {
 		t.Errorf("exit code %d", r.code)
 	}
-	contains(t, r.out, "DIFFERENT from offset 7 on", "no entry")
+	contains(t, r.out, "DIFFERENT from offset 7 on", "no entry", "then run verify again")
 }
 
 // An unreachable holder must not be silently omitted from the comparison.
@@ -76,7 +76,7 @@ func TestVerifyIsIncompleteWhileARegionIsUnreachable(t *testing.T) {
 	if r.code != exitFailed {
 		t.Errorf("exit code %d", r.code)
 	}
-	contains(t, r.out, "INCOMPLETE: equal up to offset 30 in the reachable regions", "ap-south could not be read", "the region is down, see us-east")
+	contains(t, r.out, "INCOMPLETE: equal up to offset 30 in the regions that could be read", "ap-south could not be read", "the region is down, see us-east")
 }
 
 func TestVerifyToleratesAReplicaThatIsBehind(t *testing.T) {

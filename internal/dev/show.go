@@ -35,7 +35,7 @@ up after %.1[5]f s. Try, in another terminal:
   %[1]s pub orders.created.42 '{"total": 12}' --region %[3]s%[4]s
   %[1]s verify%[4]s
 or look at %[6]s in a browser.
-Ctrl-C ends it; the data stays.
+Press Ctrl-C to stop; the data is kept.
 
 `, program(), last.Name, first.Name, at, took.Seconds(), first.Admin)
 }

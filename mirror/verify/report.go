@@ -99,12 +99,16 @@ type Side struct {
 }
 
 // String describes the difference, for example "offset 7 differs: us-east (with the origin) has 0f3c…, eu-west
-// without an entry; 3 offsets differ in 1…1024".
+// has no entry; 3 offsets differ in 1…1024".
 func (d Difference) String() string {
 	var b strings.Builder
 	switch {
 	case d.First != 0:
-		fmt.Fprintf(&b, "offset %d differs: %s; %d offsets differ in %s", d.First, joinSides(d.Sides), d.Offsets, d.Range)
+		count := fmt.Sprintf("%d offsets differ", d.Offsets)
+		if d.Offsets == 1 {
+			count = "1 offset differs"
+		}
+		fmt.Fprintf(&b, "offset %d differs: %s; %s in %s", d.First, joinSides(d.Sides), count, d.Range)
 	case len(d.BreakSeal) == 0 && d.Unread:
 		fmt.Fprintf(&b, "%s differs; a holder stopped answering before the offset was found: verify again", d.Range)
 	case len(d.BreakSeal) == 0:
@@ -137,7 +141,7 @@ func (s Side) String() string {
 		text += " (with the origin)"
 	}
 	if s.Digest == "" {
-		return text + " without an entry"
+		return text + " has no entry"
 	}
 	return text + " has " + s.Digest
 }

@@ -45,7 +45,7 @@ func TestMissingEntryIsADifference(t *testing.T) {
 	if report.Outcome != Different || report.Differences[0].First != 1500 {
 		t.Fatalf("%s", report)
 	}
-	if text := report.Differences[0].String(); !strings.Contains(text, "eu-west without an entry") {
+	if text := report.Differences[0].String(); !strings.Contains(text, "eu-west has no entry") {
 		t.Errorf("%s", text)
 	}
 }
