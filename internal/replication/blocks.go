@@ -240,7 +240,13 @@ func (c scrubRepairer) Replace(ctx context.Context, entries []entry.Entry) bool 
 		c.Logger.Debug("could not replace corrupt entries; their patch is served instead", "error", err)
 		return false
 	}
-	c.Event(control.LogRepaired, fmt.Sprintf("%s of %s did not match their seal in %s, and are restored", geo.Entries(int64(len(entries))), c.ID, c.holderName()))
+	offsets := make([]geo.Offset, len(entries))
+	for i := range entries {
+		offsets[i] = entries[i].Offset
+	}
+	restored, n := geo.RangesOf(offsets), len(entries)
+	c.manager.Groups.NoteDamage(ctx, c.Log, restored, true) // their checksums may have been wrong too
+	c.recordRepaired(fmt.Sprintf("%s of %s did not match the seal in %s, and %s restored: %s", geo.Entries(n), c.ID, c.holderName(), geo.Are(n), restored.Offsets()), restored)
 	return true
 }
 
