@@ -195,6 +195,19 @@ users:
 	if err := do("bob", admin.DropDeadRequest{Name: "PAYROLL", Log: "ORDERS@us-east", Offset: 1}); !errors.Is(err, admin.ErrNotFound) {
 		t.Errorf("dropping a message that is not a dead letter: %v", err)
 	}
+	w.mustExecute("eu-west", admin.BackupDoneRequest{Region: "us-east", ID: "1"})
+	testkit.Await(t, startTimeout, func(context.Context) error {
+		_, metrics := w.get("", "../../metrics")
+		for _, want := range []string{
+			`geomq_group_dead_letters_total{group="PAYROLL",region="us-east"} 1`, `geomq_group_dead_letters_total{group="BILLING",region="us-east"} 0`,
+			`geomq_group_lag_seconds{group="BILLING",log="ORDERS",origin="us-east"`, `geomq_backup_timestamp_seconds{region="us-east"}`,
+		} {
+			if !strings.Contains(metrics, want) {
+				return fmt.Errorf("the metrics lack %s", want)
+			}
+		}
+		return nil
+	})
 	must("bob", drop)
 	must("bob", recall)
 	must("bob", admin.ResetGroupRequest{Name: "PAYROLL", Beginning: true})
