@@ -121,14 +121,23 @@ func (b *browser) js(expression string) any {
 	return response.Result.Value
 }
 
-// open loads a page with the given window width, language and theme.
+// open is like load, but also waits for the overview's data.
 func (b *browser) open(url string, width int, language, theme string) {
+	b.t.Helper()
+	b.load(url, width, language, theme)
+	b.until("typeof desk === 'object'")
+}
+
+// load loads a page with the given window width, language and theme.
+func (b *browser) load(url string, width int, language, theme string) {
 	b.t.Helper()
 	b.do("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": 820, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
 	remembered := `localStorage.setItem("geomq.language", "` + language + `"); localStorage.setItem("geomq.theme", "` + theme + `")`
 	b.do("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": remembered}, nil) // the last script wins
+	// Without the blank page, a URL that differs only in its fragment would not be loaded again.
+	b.do("Page.navigate", map[string]any{"url": "about:blank"}, nil)
 	b.do("Page.navigate", map[string]any{"url": url}, nil)
-	b.until("document.readyState === 'complete' && typeof desk === 'object'")
+	b.until("document.readyState === 'complete' && document.querySelector('#nav a')")
 }
 
 // until waits for a condition in the page.
