@@ -18,7 +18,7 @@
  */
 
 const pageRows = 50, maxFollowed = 200, maxListed = 1000, maxRevisions = 2000;
-const refreshInterval = 3000, catalogMaxAge = 10000, requestTimeout = 30000; // in milliseconds
+const refreshInterval = 3000, catalogMaxAge = 10000, requestTimeout = 30000, historyStep = 10000; // in milliseconds
 const behindSeconds = 30; // a group whose oldest unprocessed message is older is shown as falling behind
 
 let words = consoleText[language];
@@ -123,7 +123,7 @@ const header = (message, name) => message.headers?.find(h => h[0] === name)?.[1]
 /** optional marks the title of a column that is hidden while a message is open. */
 const optional = text => Object.assign(el("span", {class: "optional"}, text), {toString: () => text});
 /** displaySubject removes the prefix under which a delayed message is stored. */
-const displaySubject = subject => data(subject.replace(/^geomq\.later\.[^.]+\.message\./, ""));
+const displaySubject = subject => el("span", {class: "data subject"}, subject.replace(/^geomq\.later\.[^.]+\.message\./, ""));
 
 /** openLink opens the message at a position, STREAM/OFFSET, beside the list. */
 const openLink = (position, text = position) => el("a", {href: here({open: position}), "data-key": "open " + position, "data-open": position, "aria-current": route.params.open === position && "true"}, text);
@@ -192,7 +192,7 @@ Object.assign(orders, {
     };
   },
   retry: (name, regions) => ({path: "group/retry-dead", body: {name}, regions, title: words.retry(name), more: words.retryMore, command: commandLine("group dead-letters retry", [name])}),
-  drop: (name, log, offset) => ({path: "group/drop-dead", body: {name, log, offset}, title: words.drop(`${log}/${offset}`), more: words.dropMore, command: commandLine("group drop-dead", [name, `${log}/${offset}`])}),
+  drop: (name, log, offset) => ({path: "group/drop-dead", body: {name, log, offset}, title: words.drop(`${log}/${offset}`), more: words.dropMore, command: commandLine("group dead-letters drop", [name, `${log}/${offset}`])}),
   recall: (log, offset) => ({path: "later/drop", body: {log, offset}, title: words.recall(`${log}/${offset}`), more: words.recallMore, command: commandLine("delayed drop", [`${log}/${offset}`])}),
 });
 
@@ -212,7 +212,7 @@ async function messagesView(view) {
   // A stream that is not in the catalog is still requested, so that the node explains the refusal.
   const log = readable.find(l => l.streams.some(s => s.stream === stream)) || {name: stream.split("@")[0], streams: [{stream, origin: originOf(stream) || "", queue: -1}]};
   const topic = log.topics?.find(topic => catalog.publish.includes(topic)) || catalog.publish[0];
-  view.head(title(words.tabs.messages, topic && button("publish", topic)), browseForm(params, unique([...readable, log]), log, stream), findForm(params, stream));
+  view.head(title(words.tabs.messages, topic && button("publish", topic)), browseForm(params, readable.some(l => l.name === log.name) ? readable : [...readable, log], log, stream), findForm(params, stream));
   if (params.id) return findById(view, log);
   const query = {stream, region: params.region, subject: params.subject}, start = params.start || "";
   const from = /^\d+$/.test(start) ? Math.max(1, +start) : "", since = parseTime(start);
@@ -396,10 +396,15 @@ function groupView(view, name) {
   return poll(view, async () => {
     const group = (await view.read("groups")).groups.find(g => g.name === name);
     if (!group) { view.body(); return view.status(words.noGroup(name)) }
-    const points = (await view.read(`groups/${encodeURIComponent(name)}/history`)).points || [], parts = group.parts || [], drawable = points.length > 1;
+    const points = (await view.read(`groups/${encodeURIComponent(name)}/history`)).points || [], parts = group.parts || [], drawable = points.length > 0;
+    if (drawable) { // end the chart with the current backlog, which is up to one step newer than the history
+      const left = {};
+      for (const p of parts) left[p.log] = (left[p.log] || 0) + p.left;
+      points.push({time: new Date(Date.parse(points.at(-1).time) + historyStep).toISOString(), left});
+    }
     const total = point => sum(Object.values(point.left || {}), n => n), cells = progressCells(parts);
-    const problems = parts.flatMap(p => [p.stuck, p.problem, p.left_unknown].filter(Boolean).map(said).concat(p.expired ? words.expired(count(p.expired)) : [])
-      .map(text => el("p", {class: "warn"}, p.log, t.colon, text)));
+    const problems = parts.flatMap(p => [p.stuck, p.problem, p.left_unknown, p.expired && words.expired(count(p.expired))].filter(Boolean)
+      .map(text => el("p", {class: "warn small"}, !text.includes(p.log) && p.log + t.colon, text)));
     view.status();
     view.body(el("div", {class: "row"}, el("div", {}, el("span", {class: "big"}, cells[0]), " ", el("span", {class: "soft"}, t.columns.left, " · ", data(group.topic))), cells.at(-1)),
       drawable ? [backlogChart(points, total, 110, "100%"), el("div", {class: "row soft small"},
@@ -412,6 +417,9 @@ function groupView(view, name) {
 
 // ---- dead letters and delayed messages ----
 
+/** mayRead reports whether the user may read a stream. A team that reads a log may lack the right to its DLQ and LATER logs. */
+const mayRead = stream => !teamOnly() || catalog.logs.some(l => l.streams.some(s => s.stream === stream));
+
 /** @param {View} view */
 async function deadLettersView(view) {
   const names = (await view.read("groups")).groups.map(g => g.name), name = view.params.group || names[0];
@@ -422,9 +430,10 @@ async function deadLettersView(view) {
     // Each region retries the dead letters in its own log.
     const regions = partial ? regionNames() : unique(letters.map(l => originOf(l.log))).sort();
     view.status(letters.length > 0 && [el("span", {class: "soft"}, partial ? words.newestOnly(count(maxListed)) : t.messages(count(letters.length))), button("retry", name, regions)]);
-    view.body(pagedTable([words.letter, optional(words.time), words.subject, t.reason, [words.deliveries], optional(words.original), ""], letters, l => [
-      openLink(`${l.log}/${l.offset}`), el("span", {class: "optional"}, timeCell(l.time)), data(l.subject), l.reason ? data(l.reason) : el("span", {class: "soft"}, words.exhausted),
-      count(l.deliveries), el("span", {class: "optional"}, openLink(l.from)), button("drop", name, l.log, l.offset)]));
+    view.body(pagedTable([words.letter, optional(words.time), optional(words.subject), t.reason, [words.deliveries], optional(words.original), ""], letters, l => [
+      openLink(mayRead(l.log) ? `${l.log}/${l.offset}` : l.from, `${l.log}/${l.offset}`),
+      el("span", {class: "optional"}, timeCell(l.time)), el("span", {class: "optional"}, displaySubject(l.subject)), l.reason ? data(l.reason) : el("span", {class: "soft"}, words.exhausted),
+      count(l.deliveries), el("span", {class: "optional nowrap"}, openLink(l.from)), button("drop", name, l.log, l.offset)]));
   });
 }
 
@@ -436,7 +445,7 @@ function delayedView(view) {
     const {waiting, messages} = await view.read("later", {log, limit: maxListed});
     view.status(el("span", {class: "soft"}, words.pending(count(waiting)), " ", waiting > messages.length && t.first(count(messages.length))));
     view.body(pagedTable([words.message, words.due, words.subject, optional(words.id), t.columns.state, ""], messages, m => [
-      openLink(`${m.log}/${m.offset}`), timeCell(m.due), data(m.subject), el("span", {class: "optional"}, data(m.id)),
+      mayRead(m.log) ? openLink(`${m.log}/${m.offset}`) : `${m.log}/${m.offset}`, timeCell(m.due), displaySubject(m.subject), el("span", {class: "optional"}, data(m.id)),
       m.producer ? data(words.uncommitted(m.producer, m.asked || 0)) : words.scheduled, button("recall", m.log, m.offset)]));
   });
 }

@@ -92,7 +92,7 @@ function queryString(params) {
   return String(query) && "?" + String(query).replaceAll("%40", "@").replaceAll("%2F", "/");
 }
 
-/** originOf returns the region of a stream such as ORDERS@us-east.3. */
-const originOf = stream => stream.split("@")[1]?.split(".")[0];
+/** originOf returns the region of a stream such as ORDERS@us-east. */
+const originOf = stream => stream.split("@")[1];
 const sum = (list, value) => list.reduce((total, item) => total + value(item), 0);
 const unique = list => [...new Set(list)];
