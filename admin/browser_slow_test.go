@@ -8,6 +8,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -150,11 +151,11 @@ func (b *browser) until(condition string) {
 	}
 }
 
-// shot saves a screenshot.
+// shot saves a screenshot in the format of the path's extension.
 func (b *browser) shot(path string) {
 	b.t.Helper()
 	var image struct{ Data []byte }
-	b.do("Page.captureScreenshot", map[string]any{"format": "webp", "quality": 80}, &image)
+	b.do("Page.captureScreenshot", map[string]any{"format": strings.TrimPrefix(filepath.Ext(path), "."), "quality": 80}, &image)
 	if err := os.WriteFile(path, image.Data, 0o644); err != nil {
 		b.t.Fatal(err)
 	}
