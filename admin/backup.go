@@ -178,7 +178,7 @@ func (h *timeoutReader) Close() error {
 	return h.body.Close()
 }
 
-// BackupDoneRequest records that a backup of Region is complete, for the audit log and for monitoring.
+// BackupDoneRequest records that a backup of Region is complete, for monitoring.
 type BackupDoneRequest struct {
 	Region geo.Region `json:"region"`
 	ID     string     `json:"id"`
@@ -197,8 +197,8 @@ func backupDone(_ Operator, _ context.Context, op BackupDoneRequest, _ Report) (
 	return Outcome{Text: fmt.Sprintf("backup %.64s is complete", op.ID)}, nil
 }
 
-// OperationLog is an optional Backend interface to the audit records of the node's region.
-type OperationLog interface {
-	// LastOperation returns when the newest recorded operation with that verb began, or the zero time.
-	LastOperation(verb string) time.Time
+// BackupHistory is an optional Backend interface.
+type BackupHistory interface {
+	// LastBackup returns the time of the last BackupDoneRequest for the node's region, or the zero time.
+	LastBackup() time.Time
 }

@@ -34,7 +34,7 @@ func newMetrics(cfg Config) (http.Handler, error) {
 // labels apply to every log and link metric. region is the holder, or a link's destination.
 var labels = []string{"log", "queue", "origin", "region"}
 
-var backupDesc = prometheus.NewDesc("geomq_backup_timestamp_seconds", "When the region's last backup completed, if that was in the last 30 days.", []string{"region"}, nil)
+var backupDesc = prometheus.NewDesc("geomq_backup_timestamp_seconds", "When the region's last backup completed.", []string{"region"}, nil)
 
 // metric is an optional value derived from a T.
 type metric[T any] struct {
@@ -175,8 +175,8 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	}
 	out <- prometheus.MustNewConstMetric(lossDesc, prometheus.GaugeValue, float64(max(local.LossAccepted.Unix(), 0)))
 	collectGroups(c.backend, &local, out)
-	if log, ok := c.backend.(OperationLog); ok {
-		if at, known := stamp(log.LastOperation(BackupDoneRequest{}.Verb())); known {
+	if history, ok := c.backend.(BackupHistory); ok {
+		if at, known := stamp(history.LastBackup()); known {
 			out <- prometheus.MustNewConstMetric(backupDesc, prometheus.GaugeValue, at, string(local.Region))
 		}
 	}

@@ -151,14 +151,14 @@ groups:
         annotations:
           summary: "The group {{ $labels.group }} is {{ $value | humanizeDuration }} behind, and its backlog is growing"
           runbook: docs/on-call.md#consumer-group-lag
-          runbook_url: "{{ with $externalLabels.geomq_docs }}{{ . }}/on-call.md#consumer-group-lag{{ end }}"
+          runbook_url: "{{ with $externalLabels.docs_url }}{{ . }}/on-call.md#consumer-group-lag{{ end }}"
       - alert: GeomqNewDeadLetters
         expr: sum by (group) (increase(geomq_group_dead_letters_total[15m])) > 0
         labels: {severity: ticket}
         annotations:
           summary: "The group {{ $labels.group }} has new dead letters"
           runbook: docs/on-call.md#dead-letters
-          runbook_url: "{{ with $externalLabels.geomq_docs }}{{ . }}/on-call.md#dead-letters{{ end }}"
+          runbook_url: "{{ with $externalLabels.docs_url }}{{ . }}/on-call.md#dead-letters{{ end }}"
       - alert: GeomqBackupOverdue
         expr: time() - max by (region) (geomq_backup_timestamp_seconds) > 26 * 3600
         for: 5m
@@ -166,7 +166,7 @@ groups:
         annotations:
           summary: "The last backup of {{ $labels.region }} is {{ $value | humanizeDuration }} old"
           runbook: docs/on-call.md#a-backup-is-overdue
-          runbook_url: "{{ with $externalLabels.geomq_docs }}{{ . }}/on-call.md#a-backup-is-overdue{{ end }}"
+          runbook_url: "{{ with $externalLabels.docs_url }}{{ . }}/on-call.md#a-backup-is-overdue{{ end }}"
       - alert: GeomqCertificateExpires
         expr: geomq_certificate_expiration_timestamp_seconds - time() < 30 * 86400
         for: 1h

@@ -169,7 +169,7 @@ tests:
             exp_annotations: {summary: b reports a problem with its certificate; see geomq status, runbook: "docs/on-call.md#status-messages"}
   - name: one group falls behind and fails, another catches up, and backups stop
     interval: 1m
-    external_labels: {geomq_docs: "https://example.com/docs"}
+    external_labels: {docs_url: "https://example.com/docs"}
     input_series:
       - {series: 'geomq_group_left_entries{group="BILLING"}', values: 100+10x40}
       - {series: 'geomq_group_lag_seconds{group="BILLING"}', values: 600x40}

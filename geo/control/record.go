@@ -38,33 +38,34 @@ const (
 	// DelayedStalled: delayed messages are late or drops cannot be confirmed, or no longer.
 	DelayedStalled Kind = "later.stalled"
 
-	LogDeleted         Kind = "log.deleted"    // entries were deleted on purpose
-	LogDamaged         Kind = "log.damaged"    // a block does not match its seal
-	LogRepaired        Kind = "log.repaired"   // a copy was repaired or rebuilt
-	LinkHalted         Kind = "link.halted"    // needs operator action
-	LinkStreaming      Kind = "link.streaming" // resumed; replaces the LinkHalted record
-	LinkHolder         Kind = "link.holder"    // switched to another source
-	LinkPaused         Kind = "link.paused"    // an operator paused or resumed links
-	LinkSet            Kind = "link.set"       // an operator changed link settings
-	GapAccepted        Kind = "gap.accepted"   // an operator abandoned missing offsets
-	LossAccepted       Kind = "loss.accepted"  // an operator accepted data loss in an operation
-	LedgerAdded        Kind = "ledger.added"   // entries were orphaned
-	DiskState          Kind = "disk.state"     // a node's disk has crossed a threshold
-	EngineFailing      Kind = "engine.failing" // a broker refuses writes
-	GroupDefined       Kind = "group.defined"  // a consumer group's definition; Payload is a group.Definition
-	GroupAdopted       Kind = "group.adopted"  // a consumer group took over a durable consumer; its Payload has the position
-	GroupRepeats       Kind = "group.repeats"  // a consumer group skipped duplicates from other origins
-	GroupTwice         Kind = "group.twice"    // a consumer group processed messages in two regions, one of them declared down
-	GroupExpired       Kind = "group.expired"  // retention removed messages before a consumer group acknowledged them
-	GroupSkipped       Kind = "group.skipped"  // a group may have skipped entries of a damaged block file
-	GroupStuck         Kind = "group.stuck"    // a consumer group is blocked or cannot store a dead letter, or has recovered
-	RegionState        Kind = "region.state"   // the state decided for a region
-	RegionChanged      Kind = "region.changed" // a region was added or removed
-	ClientStreams      Kind = "streams.own"    // the set of client-created streams changed; the last record applies
-	BucketDefined      Kind = "bucket.defined" // a KV bucket's definition; Payload is a kv.Definition
-	AlertSent          Kind = "alert.told"     // the webhook was notified of a problem or its resolution
-	RegionOperation    Kind = "region.order"   // an operation on a region ended; Payload is an admin.OperationRecord
-	OperationRequested Kind = "order.given"    // any other operation ended; see Once
+	LogDeleted         Kind = "log.deleted"      // entries were deleted on purpose
+	LogDamaged         Kind = "log.damaged"      // a block does not match its seal
+	LogRepaired        Kind = "log.repaired"     // a copy was repaired or rebuilt
+	LinkHalted         Kind = "link.halted"      // needs operator action
+	LinkStreaming      Kind = "link.streaming"   // resumed; replaces the LinkHalted record
+	LinkHolder         Kind = "link.holder"      // switched to another source
+	LinkPaused         Kind = "link.paused"      // an operator paused or resumed links
+	LinkSet            Kind = "link.set"         // an operator changed link settings
+	GapAccepted        Kind = "gap.accepted"     // an operator abandoned missing offsets
+	LossAccepted       Kind = "loss.accepted"    // an operator accepted data loss in an operation
+	LedgerAdded        Kind = "ledger.added"     // entries were orphaned
+	DiskState          Kind = "disk.state"       // a node's disk has crossed a threshold
+	EngineFailing      Kind = "engine.failing"   // a broker refuses writes
+	GroupDefined       Kind = "group.defined"    // a consumer group's definition; Payload is a group.Definition
+	GroupAdopted       Kind = "group.adopted"    // a consumer group took over a durable consumer; its Payload has the position
+	GroupRepeats       Kind = "group.repeats"    // a consumer group skipped duplicates from other origins
+	GroupTwice         Kind = "group.twice"      // a consumer group processed messages in two regions, one of them declared down
+	GroupExpired       Kind = "group.expired"    // retention removed messages before a consumer group acknowledged them
+	GroupSkipped       Kind = "group.skipped"    // a group may have skipped entries of a damaged block file
+	GroupStuck         Kind = "group.stuck"      // a consumer group is blocked or cannot store a dead letter, or has recovered
+	RegionState        Kind = "region.state"     // the state decided for a region
+	RegionChanged      Kind = "region.changed"   // a region was added or removed
+	ClientStreams      Kind = "streams.own"      // the set of client-created streams changed; the last record applies
+	BucketDefined      Kind = "bucket.defined"   // a KV bucket's definition; Payload is a kv.Definition
+	BackupCompleted    Kind = "backup.completed" // the region's last backup
+	AlertSent          Kind = "alert.told"       // the webhook was notified of a problem or its resolution
+	RegionOperation    Kind = "region.order"     // an operation on a region ended; Payload is an admin.OperationRecord
+	OperationRequested Kind = "order.given"      // any other operation ended; see Once
 
 	// These kinds are internal and not shown to operators.
 	Vote             Kind = "vote"          // a record of package vote
@@ -77,7 +78,7 @@ func Kinds() []Kind {
 	return []Kind{
 		LossAccepted, NodeStarted, NodeStopped, NodeDuplicate, NodeCertificate, NodeConfiguration, PeerRejected, LogOpening, LogOpened, LogEpoch, LogFenced, LogQueues, LogMigrated, LogUnreplicated, LogDeleted, LogDamaged, LogRepaired, DelayedStalled,
 		LinkHalted, LinkStreaming, LinkHolder, LinkPaused, LinkSet, GapAccepted, LedgerAdded, DiskState, EngineFailing, RegionState, RegionChanged, RegionOperation, GroupDefined, GroupRepeats,
-		GroupAdopted, GroupTwice, GroupExpired, GroupSkipped, GroupStuck, AlertSent, ClientStreams, BucketDefined, OperationRequested,
+		GroupAdopted, GroupTwice, GroupExpired, GroupSkipped, GroupStuck, BackupCompleted, AlertSent, ClientStreams, BucketDefined, OperationRequested,
 	}
 }
 

@@ -25,6 +25,11 @@ var _ admin.AuditService = Archive{}
 // KeepOrder implements admin.AuditService. Each operation has its own key, so that interrupted ones remain visible.
 // Region operations are rare and never expire.
 func (a Archive) KeepOrder(r admin.OperationRecord) {
+	if r.Verb == (admin.BackupDoneRequest{}).Verb() { // a state, which must outlast the retention of operations
+		completed, _ := json.Marshal(r.Began)
+		a.Recorder.Record(control.Record{Kind: control.BackupCompleted, Key: string(control.BackupCompleted), Text: r.Text, Payload: control.Payload(completed)})
+		return
+	}
 	payload, err := json.Marshal(r)
 	if err != nil {
 		a.Log.Error("could not record an operation", "order", r.String(), "error", err)
@@ -40,16 +45,12 @@ func (a Archive) KeepOrder(r admin.OperationRecord) {
 	})
 }
 
-// LastOperation implements admin.OperationLog.
-func (a Archive) LastOperation(verb string) (last time.Time) {
-	for _, r := range a.Recorder.Writer.All(control.OperationRequested) {
-		if _, text, ok := strings.Cut(r.Key, "/"+verb+"/"); ok {
-			if began, err := time.Parse(time.RFC3339Nano, text); err == nil && began.After(last) {
-				last = began
-			}
-		}
+// LastBackup implements admin.BackupHistory.
+func (a Archive) LastBackup() (completed time.Time) {
+	if r, _ := a.Recorder.Writer.Last(string(control.BackupCompleted)); len(r.Payload) > 0 {
+		_ = json.Unmarshal([]byte(r.Payload), &completed) // KeepOrder wrote it
 	}
-	return last
+	return completed
 }
 
 // Events implements admin.Archive.

@@ -12,7 +12,7 @@ func (fullBackend) Groups(context.Context) ([]admin.Group, error) {
 	return []admin.Group{{Name: "BILLING", MaxDeliver: 5, Parts: []admin.GroupPart{{Log: "ORDERS@us-east", Region: "eu-west"}}}}, nil
 }
 
-func (fullBackend) LastOperation(string) time.Time { return time.Now() }
+func (fullBackend) LastBackup() time.Time { return time.Now() }
 
 func (fullBackend) CreateGroup(context.Context, admin.CreateGroupRequest, admin.Report) (admin.Outcome, error) {
 	return admin.Outcome{}, admin.ErrRefused
