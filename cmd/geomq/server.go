@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"reflect"
+	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -59,7 +62,8 @@ SIGTERM shuts it down cleanly, with exit code 0.
 SIGHUP reloads the file. New logs, limits, links and many other settings take
 effect immediately. Changes that need a restart, and errors in the file, are
 reported in the log, as an event and by "geomq status". The node keeps running
-in either case.`,
+in either case. With GEOMQ_WATCH_CONFIG=true, the node also reloads within
+seconds of a change to the file, or to a secret that the file refers to.`,
 		Example: `  geomq server -c /etc/geomq/geomq.yaml
   geomq server -c us-east-1/geomq.yaml --data /tmp/us-east-1
   geomq server -c geomq.yaml --log-format json --log-level debug`,
@@ -79,12 +83,13 @@ in either case.`,
 				}
 				return cfg, err
 			}
+			watch, _ := a.lookup(watchEnv)
+			reloads, stop := watchReloads(read, watch == "true")
+			defer stop()
 			cfg, err := read()
 			if err != nil {
 				return describeConfig(file, err)
 			}
-			reloads, stop := watchReloads(read)
-			defer stop()
 			return a.runServer(cmd.Context(), cfg, reloads, log)
 		},
 	}
@@ -94,18 +99,43 @@ in either case.`,
 	return cmd
 }
 
-// watchReloads rereads the configuration on each SIGHUP until stop is called.
-func watchReloads(read func() (*configs.Config, error)) (reloads <-chan reloadResult, stop func()) {
+// watchEnv enables polling of the configuration. It is a variable instead of a flag so that the Helm chart can also
+// start the images of earlier releases.
+const watchEnv = "GEOMQ_WATCH_CONFIG"
+
+const watchInterval = time.Second
+
+// watchReloads rereads the configuration on each SIGHUP, and with poll also when it changes, until stop is called.
+func watchReloads(read func() (*configs.Config, error), poll bool) (reloads <-chan reloadResult, stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	results := make(chan reloadResult)
-	release := onHangup(func() {
+	reload := func() {
 		cfg, err := read()
 		select {
 		case results <- reloadResult{cfg, err}:
 		case <-ctx.Done():
 		}
-	})
-	return results, func() { cancel(); release() }
+	}
+	release := onHangup(reload)
+	var poller sync.WaitGroup
+	if poll {
+		// Comparing parsed configurations also detects changes to the files that hold their secrets.
+		last, lastErr := read()
+		poller.Go(func() {
+			for {
+				select {
+				case <-ctx.Done():
+					return
+				case <-time.After(watchInterval):
+				}
+				if cfg, err := read(); !reflect.DeepEqual(cfg, last) || fmt.Sprint(err) != fmt.Sprint(lastErr) {
+					last, lastErr = cfg, err
+					reload()
+				}
+			}
+		})
+	}
+	return results, func() { cancel(); release(); poller.Wait() }
 }
 
 func (a *app) runServer(ctx context.Context, cfg *configs.Config, reloads <-chan reloadResult, log *slog.Logger) error {
