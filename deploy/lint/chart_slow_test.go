@@ -101,6 +101,27 @@ witnesses: ["y"]
 run: {us-east: {brokers: 1, addresses: [us-east-1.example.com]}, "y": {brokers: 1, addresses: [198.51.100.7]}}
 loadBalancer: {enabled: true}
 rocketmq: {enabled: true, secret: keys, accessKeys: [{key: orders-app}], networks: {us-east: [10.1.0.0/16]}}`,
+	"users, pod settings, network restrictions and backups to S3": `
+regions: [us-east]
+run: {us-east: {brokers: 1, addresses: [198.51.100.7]}}
+users: {file: "users: []"}
+nodeSelector: {disk: ssd}
+tolerations: [{key: dedicated, operator: Exists}]
+priorityClassName: high
+podAnnotations: {example.com/owner: shop}
+extraEnv: [{name: TZ, value: UTC}]
+extraVolumes: [{name: roots, configMap: {name: roots}}]
+extraVolumeMounts: [{name: roots, mountPath: /roots}]
+loadBalancer: {enabled: true, separateUDP: true, sourceRanges: [198.51.100.0/24]}
+networkPolicy: {enabled: true, clients: [{podSelector: {}}], nodes: [{ipBlock: {cidr: 203.0.113.0/24}}], admin: [{namespaceSelector: {}}]}
+backup: {enabled: true, address: "s3://backups/geomq", secret: login, serviceAccountName: archiver}`,
+	"backups to a volume": `
+regions: [us-east]
+witnesses: ["y"]
+run: {us-east: {brokers: 3}, "y": {brokers: 1}}
+users: {secret: people}
+networkPolicy: {enabled: true}
+backup: {enabled: true, address: /backups, claim: archive, keep: 0, secret: login}`,
 	"a witness": `
 regions: [shanghai, hangzhou]
 witnesses: [office]
@@ -126,7 +147,8 @@ func certified(t *testing.T, values map[string]any) (dir string) {
 		t.Fatal(out)
 	}
 	write(t, filepath.Join(dir, "gossip.key"), "MDEyMzQ1Njc4OWFiY2RlZg==\n")
-	write(t, filepath.Join(dir, "rocketmq-orders-app.secret"), "secret\n")
+	write(t, filepath.Join(dir, "orders-app"), "secret\n")
+	write(t, filepath.Join(dir, "users.yaml"), "users: [{name: ann, certificate: CN=ann, admin: admin}]\n")
 	if _, set := values["gossip"]; !set {
 		values["gossip"] = map[string]any{"key": read(t, filepath.Join(dir, "gossip.key"))}
 	}
@@ -168,7 +190,7 @@ func TestSlowChartRendersValidManifests(t *testing.T) {
 						t.Errorf("%s is for the region %#v", file, region)
 					}
 					path := filepath.Join(dir, file)
-					write(t, path, config.(string))
+					write(t, path, strings.ReplaceAll(config.(string), "/etc/geomq-rocketmq", dir))
 					if out, err := geomq(t, "config", "check", path); err != nil {
 						t.Errorf("%s\n%s", out, config)
 					}
@@ -238,21 +260,27 @@ func TestSlowImageTagMatchesVersion(t *testing.T) {
 // These values would produce a deployment that starts but does not work.
 func TestSlowChartRejectsInvalidValues(t *testing.T) {
 	const one, secrets = "regions: [us-east], run: {us-east: {brokers: 3}}, ", "certificate: {secret: a}, gossip: {secret: b}, "
+	const public = "regions: [us-east], run: {us-east: {brokers: 1, addresses: [a.example.com]}}, "
 	for text, says := range map[string]string{
-		one + "gossip: {secret: b}":                                                     "there is no certificate",
-		one + "certificate: {secret: a}":                                                "there is no gossip key",
-		one + "gossip: {secret: b}, certificate: {crt: text}":                           "needs certificate.key",
-		secrets + "regions: [us-east]":                                                  "run is empty",
-		secrets + "regions: [us-east], run: {us-east: {brokers: 2}}":                    "brokers",
-		secrets + "regions: [us-east], run: {us-east: {brokers: 1, addresses: [a, b]}}": "has 1 brokers and 2 addresses",
-		secrets + "regions: [us-east], run: {us-west: {brokers: 1}}":                    "us-west is neither in regions nor in witnesses",
-		secrets + "regions: [US East]":                                                  "regions",
-		secrets + one + "storge: {size: 1Gi}":                                           "storge",
-		secrets + one + "loadBalancer: {enabled: true}":                                 "no addresses",
-		secrets + "regions: [us-east, eu-west], run: {us-east: {brokers: 1}}":           "join is empty",
-		secrets + one + "rocketmq: {enabled: true}":                                     "rocketmq.accessKeys is empty",
-		secrets + one + "rocketmq: {enabled: true, accessKeys: [{key: a}]}":             "rocketmq.secret is empty",
-		secrets + "witnesses: [office], run: {office: {brokers: 3}}":                    "a witness is one node",
+		one + "gossip: {secret: b}":                                                      "there is no certificate",
+		one + "certificate: {secret: a}":                                                 "there is no gossip key",
+		one + "gossip: {secret: b}, certificate: {crt: text}":                            "needs certificate.key",
+		secrets + "regions: [us-east]":                                                   "run is empty",
+		secrets + "regions: [us-east], run: {us-east: {brokers: 2}}":                     "brokers",
+		secrets + "regions: [us-east], run: {us-east: {brokers: 1, addresses: [a, b]}}":  "has 1 brokers and 2 addresses",
+		secrets + "regions: [us-east], run: {us-west: {brokers: 1}}":                     "us-west is neither in regions nor in witnesses",
+		secrets + "regions: [US East]":                                                   "regions",
+		secrets + one + "storge: {size: 1Gi}":                                            "storge",
+		secrets + one + "loadBalancer: {enabled: true}":                                  "no addresses",
+		secrets + "regions: [us-east, eu-west], run: {us-east: {brokers: 1}}":            "join is empty",
+		secrets + one + "rocketmq: {enabled: true}":                                      "rocketmq.accessKeys is empty",
+		secrets + one + "rocketmq: {enabled: true, accessKeys: [{key: a}]}":              "rocketmq.secret is empty",
+		secrets + one + "backup: {enabled: true, address: /backups}":                     "backup.address must be",
+		secrets + one + "users: {secret: a}, backup: {enabled: true, address: 's3://b'}": "backup.secret is empty",
+		secrets + one + "loadBalancer: {sourceRanges: [everyone]}":                       "sourceRanges",
+		secrets + public + "loadBalancer: {separateUDP: true}":                           "needs IP addresses",
+		secrets + public + "networkPolicy: {enabled: true}":                              "networkPolicy.nodes is empty",
+		secrets + "witnesses: [office], run: {office: {brokers: 3}}":                     "a witness is one node",
 	} {
 		values := parsed(t, "{"+text+"}")
 		if _, err := rendered(values); err == nil || !strings.Contains(err.Error(), says) {

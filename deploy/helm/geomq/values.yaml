@@ -30,6 +30,17 @@ run: {}
 loadBalancer:
   enabled: false
   annotations: {}
+  sourceRanges: []          # the networks that may connect, including this cluster's: [198.51.100.0/24]
+  # Puts the UDP port into a second Service, for load balancers that cannot mix protocols. Both Services
+  # request the same IP address, so `addresses` must be IP addresses.
+  separateUDP: false
+
+# Restricts incoming connections to this release's pods and to these lists of NetworkPolicy peers.
+networkPolicy:
+  enabled: false
+  clients: []               # NATS, gateway and RocketMQ ports: [{namespaceSelector: {matchLabels: {team: shop}}}]
+  nodes: []                 # NATS, gossip and admin ports, for all nodes that connect through `addresses`: [{ipBlock: {cidr: 198.51.100.0/24}}]
+  admin: []                 # the admin port, for operators, standalone gateways and Prometheus
 
 # Gossip seeds in other regions. One reachable seed is enough.
 join: []                    # [eu-west-1.example.com:7946]
@@ -48,6 +59,11 @@ certificate:
 gossip:
   secret: ""                # a Secret with gossip.key; or its content:
   key: ""                   # --set-file gossip.key=gossip.key
+
+# The users file, the same in all releases; see geomq user add.
+users:
+  secret: ""                # a Secret with users.yaml; or its content:
+  file: ""                  # --set-file users.file=users.yaml
 
 # The logs. The names of regions, logs and topics are part of the stored data.
 logs:
@@ -83,6 +99,26 @@ resources:
 # required: no two brokers of a region on one machine. preferred: allow it if necessary, for tests.
 # Either way they are spread over zones.
 apart: required
+
+# For the brokers' pods. Backup jobs also use nodeSelector and tolerations.
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+extraEnv: []                # [{name: WEBHOOK, valueFrom: {secretKeyRef: {name: alerts, key: url}}}], for ${WEBHOOK} in config
+extraVolumes: []
+extraVolumeMounts: []
+
+# A CronJob for each region that runs geomq backup.
+backup:
+  enabled: false
+  schedule: "0 3 * * *"
+  address: ""               # s3://bucket/prefix, or /backups with a claim
+  claim: ""                 # a PersistentVolumeClaim to mount at /backups
+  keep: 14                  # backups per region; 0 keeps all
+  secret: ""                # a Secret with environment variables: AWS_*, and with a users file an administrator's GEOMQ_USER and GEOMQ_PASSWORD
+  serviceAccountName: ""    # for a web identity instead of AWS keys
+  resources: {}
 
 # For the Prometheus Operator. One Prometheus must scrape all regions, because a failed region cannot report.
 monitoring:

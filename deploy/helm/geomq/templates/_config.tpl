@@ -22,6 +22,9 @@ data: /data
 {{- if include "geomq.tls" .root }}
 tls: {cert: tls.crt, key: tls.key, ca: ca.crt}
 {{- end }}
+{{- if or ($values.users).secret ($values.users).file }}
+users_file: users.yaml
+{{- end }}
 listen:
   nats: 0.0.0.0:4222
   gossip: 0.0.0.0:7946
@@ -47,7 +50,7 @@ rocketmq:
   {{- with $values.rocketmq.accessKeys }}
   access_keys:
     {{- range . }}
-    - {{ merge (dict "secret_file" (printf "rocketmq-%s.secret" .key)) . | toJson }}
+    - {{ merge (dict "secret_file" (printf "/etc/geomq-rocketmq/%s" .key)) . | toJson }}
     {{- end }}
   {{- end }}
   {{- end }}
@@ -72,4 +75,29 @@ broker:
     {{- end }}
     {{- end }}
 {{- end }}
+{{- end }}
+
+{{/* The configuration of one broker with the value `config` applied. Arguments as for geomq.config. */}}
+{{- define "geomq.file" }}
+{{- mustMergeOverwrite (include "geomq.config" . | fromYaml) (deepCopy .root.Values.config) | toYaml }}
+{{- end }}
+
+{{/*
+A checksum of a region's settings that take effect only on a restart. Arguments: root, region and here.
+Logs are left out: a checksum cannot distinguish a new log, which is reloaded, from a changed one.
+*/}}
+{{- define "geomq.restartChecksum" }}
+{{- $all := list .root.Values.certificate.ca }}
+{{- range $number := untilStep 1 (int .here.brokers | add1 | int) 1 }}
+{{- $c := include "geomq.file" (dict "root" $.root "region" $.region "number" $number "here" $.here) | fromYaml }}
+{{- $sync := false }}
+{{- range $c.logs }}{{ $sync = or $sync (eq (toString .flush) "sync") }}{{ end }}
+{{- $noScrub := regexMatch "^[0.]+[^0-9]*$" (toString ($c.scrub).rate) }}
+{{- range $section, $keys := dict "broker" (list "open_wait") "link" (list "credit" "frame" "compression" "via") "own" (list "max_bytes") }}
+{{- range $keys }}{{ $_ := unset (get $c $section | default dict) . }}{{ end }}
+{{- if not (get $c $section) }}{{ $_ := unset $c $section }}{{ end }}
+{{- end }}
+{{- $all = append $all (list $sync $noScrub (omit $c "gossip" "gateway" "rocketmq" "disk" "scrub" "status" "alerts" "logs")) }}
+{{- end }}
+{{- toJson $all | sha256sum }}
 {{- end }}

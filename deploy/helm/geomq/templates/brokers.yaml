@@ -23,24 +23,17 @@ spec:
       labels:
         {{- $labels | nindent 8 }}
       annotations:
-        # A changed configuration restarts the brokers one at a time.
-        geomq/configuration: {{ include (print $.Template.BasePath "/configuration.yaml") $ | sha256sum | quote }}
+        # A change that cannot be reloaded restarts the brokers one at a time.
+        geomq/configuration: {{ include "geomq.restartChecksum" (dict "root" $ "region" $region "here" $here) | quote }}
+        {{- with $.Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
     spec:
       # A graceful shutdown transfers leadership and flushes all data.
       terminationGracePeriodSeconds: 120
-      automountServiceAccountToken: false
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
-      {{- with $.Values.image.pullSecrets }}
-      imagePullSecrets:
-        {{- range . }}
-        - name: {{ . | quote }}
-        {{- end }}
+      {{- include "geomq.pod" $ | nindent 6 }}
+      {{- with $.Values.priorityClassName }}
+      priorityClassName: {{ . | quote }}
       {{- end }}
       affinity:
         podAntiAffinity:
@@ -62,7 +55,7 @@ spec:
             {{- end }}
       containers:
         - name: geomq
-          image: {{ printf "%s:%s" $.Values.image.repository (default $.Chart.AppVersion $.Values.image.tag) | quote }}
+          {{- include "geomq.container" $ | nindent 10 }}
           args: [server, -c, /etc/geomq/$(NODE).yaml]
           env:
             - name: NODE
@@ -71,10 +64,10 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             # For kubectl exec {{ $region }}-1 -- geomq status
             - {name: GEOMQ_ADMIN, value: "{{ include "geomq.scheme" $ }}://localhost:8300"}
-            {{- if include "geomq.tls" $ }}
-            - {name: GEOMQ_CERT, value: /etc/geomq/tls.crt}
-            - {name: GEOMQ_KEY, value: /etc/geomq/tls.key}
-            - {name: GEOMQ_CA, value: /etc/geomq/ca.crt}
+            {{- include "geomq.certificateEnv" $ | indent 12 }}
+            - {name: GEOMQ_WATCH_CONFIG, value: "true"}
+            {{- range $.Values.extraEnv }}
+            - {{ toJson . }}
             {{- end }}
           ports:
             - {name: nats, containerPort: 4222}
@@ -102,15 +95,17 @@ spec:
             httpGet: {path: "/readyz?gateway=true", port: admin, scheme: {{ include "geomq.scheme" $ | upper }}}
             periodSeconds: 5
             timeoutSeconds: 5
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           resources:
             {{- toYaml $.Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: configuration, mountPath: /etc/geomq, readOnly: true}
+            {{- if and $rocketmq $.Values.rocketmq.accessKeys }}
+            - {name: rocketmq, mountPath: /etc/geomq-rocketmq, readOnly: true}
+            {{- end }}
+            {{- range $.Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
         - name: configuration
           projected:
@@ -121,14 +116,19 @@ spec:
               {{- range uniq (compact (list (ternary (default $own $.Values.certificate.secret) "" (eq (include "geomq.tls" $) "true")) (default $own $.Values.gossip.secret))) }}
               - secret: {name: {{ . | quote }}}
               {{- end }}
-              {{- if and $rocketmq $.Values.rocketmq.accessKeys }}
+              {{- if or ($.Values.users).secret ($.Values.users).file }}
               - secret:
-                  name: {{ $.Values.rocketmq.secret | quote }}
-                  items:
-                    {{- range $.Values.rocketmq.accessKeys }}
-                    - {key: {{ .key | quote }}, path: rocketmq-{{ .key }}.secret}
-                    {{- end }}
+                  name: {{ default (print $own "-users") $.Values.users.secret | quote }}
+                  items: [{key: users.yaml, path: users.yaml}]
               {{- end }}
+        {{- if and $rocketmq $.Values.rocketmq.accessKeys }}
+        # The whole Secret is mounted, so that adding an access key does not change the pod.
+        - name: rocketmq
+          secret: {secretName: {{ $.Values.rocketmq.secret | quote }}, defaultMode: 0440}
+        {{- end }}
+        {{- range $.Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data

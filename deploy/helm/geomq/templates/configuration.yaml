@@ -8,9 +8,8 @@ metadata:
     {{- include "geomq.labels" (dict "root" $ "region" $region) | nindent 4 }}
 data:
   {{- range $number := untilStep 1 (int $here.brokers | add1 | int) 1 }}
-  {{- $config := include "geomq.config" (dict "root" $ "region" $region "number" $number "here" $here) | fromYaml }}
   {{ $region }}-{{ $number }}.yaml: |
-    {{- mustMergeOverwrite $config (deepCopy $.Values.config) | toYaml | nindent 4 }}
+    {{- include "geomq.file" (dict "root" $ "region" $region "number" $number "here" $here) | nindent 4 }}
   {{- end }}
 {{- end }}
 {{- if or .Values.certificate.crt .Values.gossip.key }}
@@ -30,4 +29,13 @@ stringData:
   {{- with .Values.gossip.key }}
   gossip.key: {{ . | quote }}
   {{- end }}
+{{- end }}
+{{- with (.Values.users).file }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ include "geomq.secret" $ }}-users
+stringData:
+  users.yaml: {{ . | quote }}
 {{- end }}

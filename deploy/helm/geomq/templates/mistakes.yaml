@@ -15,6 +15,14 @@
 {{- if and (not $here.addresses) (or $.Values.loadBalancer.enabled $.Values.join) }}
 {{- fail (printf "run.%s has no addresses, by which other regions reach its brokers" $region) }}
 {{- end }}
+{{- range $here.addresses }}
+{{- if and $.Values.loadBalancer.separateUDP (regexMatch "^[^:]*[a-z.]$" .) }}
+{{- fail (printf "loadBalancer.separateUDP needs IP addresses, so that both Services of a broker get the same one; %s is a name" .) }}
+{{- end }}
+{{- end }}
+{{- if and $here.addresses ($.Values.networkPolicy).enabled (not $.Values.networkPolicy.nodes) }}
+{{- fail "networkPolicy.nodes is empty: list the networks from which nodes connect to the brokers' addresses" }}
+{{- end }}
 {{- end }}
 {{- if and (not .Values.join) (gt (len .Values.regions) 1) (eq (len .Values.run) 1) }}
 {{- fail "join is empty: name a member of another region, such as eu-west-1.example.com:7946" }}
@@ -31,5 +39,16 @@
 {{- end }}
 {{- if and .enabled .accessKeys (not .secret) }}
 {{- fail "rocketmq.secret is empty: name the Secret that has the secret key of each of rocketmq.accessKeys" }}
+{{- end }}
+{{- end }}
+{{- $users := or (.Values.users).secret (.Values.users).file }}
+{{- if (.Values.backup).enabled }}
+{{- with .Values.backup }}
+{{- if not (or (hasPrefix "s3://" .address) (and .claim (regexMatch "^/backups(/|$)" .address))) }}
+{{- fail "backup.address must be s3://BUCKET/PREFIX, or /backups with backup.claim: other paths do not outlive the job" }}
+{{- end }}
+{{- if and $users (not .secret) }}
+{{- fail "backup.secret is empty: with a users file, name a Secret with an administrator's GEOMQ_USER and GEOMQ_PASSWORD" }}
+{{- end }}
 {{- end }}
 {{- end }}

@@ -1,0 +1,98 @@
+//go:build slow && lint
+
+package lint
+
+import (
+	"encoding/json"
+	"maps"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// manifests returns the JSON of each rendered object by kind and name.
+func manifests(t *testing.T, values map[string]any) map[string]string {
+	t.Helper()
+	all, err := rendered(values)
+	if err != nil {
+		t.Fatal(err)
+	}
+	texts := map[string]string{}
+	for _, o := range all {
+		text, err := json.Marshal(o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		texts[o.String()] = string(text)
+	}
+	return texts
+}
+
+func TestSlowChartOptionsReachManifests(t *testing.T) {
+	values := parsed(t, releases["users, pod settings, network restrictions and backups to S3"])
+	certified(t, values)
+	all := manifests(t, values)
+	for name, wants := range map[string][]string{
+		"StatefulSet us-east":     {`"disk":"ssd"`, "dedicated", `"high"`, "example.com/owner", `"TZ"`, `"/roots"`, `{"name":"roots"}`, "2026-geomq-users", "GEOMQ_WATCH_CONFIG"},
+		"ConfigMap us-east":       {"users_file: users.yaml"},
+		"Secret 2026-geomq-users": {"users: []"},
+		"Service us-east-1":       {"198.51.100.0/24", "198.51.100.7", "4222"},
+		"Service us-east-1-udp":   {"198.51.100.0/24", "198.51.100.7", `"ports":[{"name":"gossip-udp","port":7946,"protocol":"UDP"}]`},
+		"NetworkPolicy 2026":      {"203.0.113.0/24", "4223", "namespaceSelector"},
+		"CronJob us-east-backup":  {`["backup","s3://backups/geomq","--region=us-east","--keep=14"]`, "https://us-east-1.us-east.geomq.svc:8300", "GEOMQ_CERT", "login", "archiver"},
+	} {
+		for _, want := range wants {
+			if !strings.Contains(all[name], want) {
+				t.Errorf("%s does not contain %s: %s", name, want, all[name])
+			}
+		}
+	}
+	if strings.Contains(all["Service us-east-1"], "UDP") {
+		t.Error("the TCP Service has a UDP port")
+	}
+}
+
+func TestSlowChartRestartsOnlyForChangesThatCannotBeReloaded(t *testing.T) {
+	pods := func(change string) string {
+		values := parsed(t, `
+regions: [us-east]
+run: {us-east: {brokers: 1}}
+certificate: {crt: a, key: a, ca: a}
+gossip: {key: a}
+users: {file: a}
+rocketmq: {enabled: true, secret: keys, accessKeys: [{key: a}]}`)
+		maps.Copy(values, parsed(t, change))
+		return manifests(t, values)["StatefulSet us-east"]
+	}
+	restarts := map[string]bool{
+		"users: {file: b}":                                       false,
+		"gossip: {key: b}":                                       false,
+		"certificate: {crt: b, key: b, ca: a}":                   false,
+		"logs: [{name: A, topics: [a]}, {name: B, topics: [b]}]": false,
+		"rocketmq: {enabled: true, secret: keys, accessKeys: [{key: a}, {key: b}]}": false,
+		"config: {scrub: {rate: 1MiB}}":                                             false,
+		"config: {scrub: {rate: 0}}":                                                true,
+		"certificate: {crt: a, key: a, ca: b}":                                      true,
+		"logs: [{name: A, topics: [a], flush: sync}]":                               true,
+	}
+	// The reference lists the options of both kinds, and its own test compares it with the code.
+	rows := regexp.MustCompile(`(?m)^\| (reload|restart) \| (.*) \|$`).FindAllStringSubmatch(read(t, "../../docs/reference.md"), -1)
+	if len(rows) != 2 {
+		t.Fatalf("the reference has %d rows of reloadable options", len(rows))
+	}
+	for _, row := range rows {
+		for option := range strings.SplitSeq(strings.ReplaceAll(row[2], "`", ""), ", ") {
+			if section, key, nested := strings.Cut(option, "."); !nested {
+				restarts["config: {"+option+": {changed: 1}}"] = row[1] == "restart"
+			} else if section != "logs[]" {
+				restarts["config: {"+section+": {"+key+": 7}}"] = row[1] == "restart"
+			}
+		}
+	}
+	before := pods("{}")
+	for change, want := range restarts {
+		if got := pods(change) != before; got != want {
+			t.Errorf("%s: restarts is %v", change, got)
+		}
+	}
+}
