@@ -20,7 +20,9 @@ type initFlags struct {
 	regions, witnesses, logs []string
 	dir                      string
 	dryRun, json, ifMissing  bool
-	rocketMQ                 bool
+	rocketMQ, nodeGateways   bool
+	gateways                 []string
+	data, users, webhook     string
 }
 
 func newInit(a *app) *cobra.Command {
@@ -54,7 +56,7 @@ commands use it.`,
 			if err != nil {
 				return err
 			}
-			if len(w.regions)+len(w.witnesses) == 0 {
+			if len(w.regions)+len(w.witnesses)+len(w.gateways) == 0 {
 				if !term.IsInteractive(a.in) {
 					return usagef("specify each region with its hosts, e.g. geomq init --region us-east=host1,host2,host3 --region eu-west=host4 --witness office=host5 --log ORDERS='orders.>'")
 				}
@@ -69,6 +71,11 @@ commands use it.`,
 	cmd.Flags().StringArrayVar(&w.witnesses, "witness", nil, "`SITE=HOST` of a node that only votes; may be repeated")
 	cmd.Flags().StringArrayVar(&w.logs, "log", nil, "`LOG=TOPICS`, with comma-separated topics; may be repeated (default ORDERS=orders.>)")
 	cmd.Flags().BoolVar(&w.rocketMQ, "rocketmq", false, "accept RocketMQ clients on port 9876, with a generated access key and a log RMQ for rmq.>")
+	cmd.Flags().StringArrayVar(&w.gateways, "gateway", nil, "`REGION=HOSTS` of standalone gateways, which the nodes' certificates then cover; may be repeated")
+	cmd.Flags().BoolVar(&w.nodeGateways, "node-gateways", false, "run a gateway in each new node, on port 4223")
+	cmd.Flags().StringVar(&w.users, "users", "", "users `FILE` to give each node; geomq user add creates it")
+	cmd.Flags().StringVar(&w.webhook, "alerts", "", "webhook `URL` that receives the alerts of new nodes")
+	cmd.Flags().StringVar(&w.data, "data", "", "data directory (`DIR`) of new nodes (default /var/lib/geomq)")
 	cmd.Flags().StringVar(&w.dir, "dir", defaultInitDir, "output directory")
 	cmd.Flags().BoolVar(&w.ifMissing, "if-missing", false, "succeed if all of these nodes exist already, for use in startup scripts")
 	cmd.Flags().BoolVar(&w.dryRun, "dry-run", false, "show the nodes and ports without writing anything")
@@ -78,11 +85,13 @@ commands use it.`,
 
 // spec parses the flags and reports all errors.
 func (w *initFlags) spec() (s layout.Spec, err error) {
-	var problems [3]error
+	var problems [4]error
 	s.Regions, problems[0] = parseAll(w.regions, layout.ParseRegion)
 	s.Witnesses, problems[1] = parseAll(w.witnesses, layout.ParseWitness)
 	s.Logs, problems[2] = parseAll(w.logs, layout.ParseLog)
-	s.RocketMQ = w.rocketMQ
+	s.Gateways, problems[3] = parseAll(w.gateways, layout.ParseRegion)
+	s.RocketMQ, s.NodeGateways = w.rocketMQ, w.nodeGateways
+	s.Data, s.UsersFile, s.Webhook = w.data, w.users, configs.Secret(w.webhook)
 	return s, errors.Join(problems[:]...)
 }
 
@@ -108,8 +117,19 @@ func (a *app) writeLayout(w *initFlags, existing []*configs.Config) error {
 	if err != nil {
 		return err
 	}
-	added := 0
-	for _, n := range plan.Nodes() {
+	if w.users != "" { // before anything is written, and also in a dry run
+		if _, err := configs.LoadUsers(w.users); err != nil {
+			return err
+		}
+	}
+	gateways, advice := plan.Gateways(w.dir), plan.Advice()
+	for _, g := range gateways {
+		if g.New && len(existing) > 0 {
+			advice = append(advice, fmt.Sprintf("Add the gateway to the certificates of existing nodes: geomq cert --renew %s --host %s", w.dir, g.Host))
+		}
+	}
+	all, added := append(plan.Nodes(), gateways...), 0
+	for _, n := range all {
 		if n.New {
 			added++
 		}
@@ -124,19 +144,20 @@ func (a *app) writeLayout(w *initFlags, existing []*configs.Config) error {
 	}
 	if w.json {
 		return a.printJSON(struct {
-			Dir    string        `json:"folder"`
-			Nodes  []layout.Node `json:"nodes"`
-			Ports  []layout.Rule `json:"ports"`
-			Advice []string      `json:"advice"`
-		}{w.dir, plan.Nodes(), plan.Rules(), orEmpty(plan.Advice())})
+			Dir      string        `json:"folder"`
+			Nodes    []layout.Node `json:"nodes"`
+			Gateways []layout.Node `json:"gateways,omitempty"`
+			Ports    []layout.Rule `json:"ports"`
+			Advice   []string      `json:"advice"`
+		}{w.dir, plan.Nodes(), gateways, plan.Rules(), orEmpty(advice)})
 	}
-	return a.printLines(a.layoutLines(w, plan))
+	return a.printLines(a.layoutLines(w, all, plan.Rules(), advice))
 }
 
 // layoutLines returns the nodes, the ports and the next steps.
-func (a *app) layoutLines(w *initFlags, plan *layout.Plan) []string {
+func (a *app) layoutLines(w *initFlags, nodes []layout.Node, rules []layout.Rule, advice []string) []string {
 	t := term.NewTable(term.Column{Title: "NODE"}, term.Column{Title: "HOST"}, term.Column{Title: "COPY TO ITS /etc/geomq"})
-	for _, n := range plan.Nodes() {
+	for _, n := range nodes {
 		dir := "unchanged"
 		if n.New {
 			dir = filepath.Join(w.dir, n.Name)
@@ -145,12 +166,12 @@ func (a *app) layoutLines(w *initFlags, plan *layout.Plan) []string {
 	}
 	untruncated := term.Output{Writer: a.out.Writer, Colour: a.out.Colour} // users copy these paths
 	lines := append(t.Lines(untruncated), "")
-	lines = append(lines, strings.Split(layout.Table(plan.Rules()), "\n")...)
+	lines = append(lines, strings.Split(layout.Table(rules), "\n")...)
 	if w.dryRun {
 		return append(lines, "Nothing was written.")
 	}
 	lines = append(lines,
 		fmt.Sprintf("These ports are also listed in %s.", filepath.Join(w.dir, layout.PortsFile)),
 		fmt.Sprintf("To use geomq commands on this machine:  . %s", filepath.Join(w.dir, layout.EnvFile)))
-	return append(lines, plan.Advice()...)
+	return append(lines, advice...)
 }

@@ -17,6 +17,7 @@ const (
 	keyFile    = "node.key"
 	caFile     = "ca.crt"
 	gossipFile = "gossip.key"
+	usersFile  = "users.yaml"
 )
 
 const (
@@ -33,7 +34,7 @@ func (p *Plan) configure(logs []configs.Log) {
 	if len(logs) == 0 {
 		logs = []configs.Log{Default}
 	}
-	if p.rocketMQ {
+	if p.spec.RocketMQ {
 		logs = append(slices.Clip(logs), configs.RocketMQLog(rocketMQQueues))
 	}
 	for _, n := range p.nodes {
@@ -41,7 +42,7 @@ func (p *Plan) configure(logs []configs.Log) {
 			continue
 		}
 		c := n.config
-		c.Regions, c.Witnesses, c.Data = p.regions, p.witnesses, data
+		c.Regions, c.Witnesses, c.Data = p.regions, p.witnesses, cmp.Or(p.spec.Data, data)
 		c.TLS = configs.TLS{Cert: certFile, Key: keyFile, CA: caFile, Verify: true}
 		p.addresses(n)
 		c.Gossip = configs.Gossip{KeyFile: gossipFile}
@@ -57,7 +58,7 @@ func (p *Plan) configure(logs []configs.Log) {
 			continue
 		}
 		n.config.Gossip.Join = p.join(n)
-		text, err := n.config.MarshalBrief(p.comments(n))
+		text, err := marshal(n.config, p.comments(n))
 		if err != nil {
 			p.refuse("%v", err)
 			return // the other nodes have the same errors
@@ -75,6 +76,14 @@ func (p *Plan) inherit(n *node) {
 	}
 	if model := p.usersModel(); model != nil {
 		c.UsersFile = model.UsersFile
+	} else if p.spec.UsersFile != "" {
+		c.UsersFile = usersFile
+	}
+	if model := p.existing(func(c *configs.Config) bool { return c.Alerts.Webhook != "" }); model != nil {
+		c.Alerts = model.Alerts
+	}
+	if p.spec.Webhook != "" && p.spec.Webhook != c.Alerts.Webhook {
+		c.Alerts = configs.Alerts{Webhook: p.spec.Webhook}
 	}
 }
 
@@ -115,6 +124,8 @@ func (p *Plan) setTopology(n *node) {
 			c.Broker.Nodes = append(c.Broker.Nodes, one.config.Node)
 		}
 		c.Broker.Witness = p.witnessOf(c.Region)
+	}
+	if len(here) == 2 || p.spec.NodeGateways {
 		c.Listen.Gateway = at(listenHost(n.host), n.ports.gateway)
 	}
 	if len(here) > 2 {

@@ -9,7 +9,7 @@
 //
 //   - Each configuration passes configs.Validate, and each certificate covers its hosts.
 //   - Existing nodes and their files are not changed. New nodes get the same CA, gossip key, users file, failover
-//     settings, RocketMQ settings and max_payload.
+//     settings, RocketMQ settings, alerts and max_payload.
 //   - All errors in a Spec are reported at once.
 //   - Keys are readable only by their owner. The CA key is in no node's directory.
 //

@@ -2,6 +2,7 @@ package layout
 
 import (
 	"errors"
+	"path"
 	"slices"
 
 	"geomq/configs"
@@ -12,14 +13,15 @@ import (
 type Plan struct {
 	nodes              []*node
 	regions, witnesses []geo.Region
-	rocketMQ           bool // Spec.RocketMQ
+	spec               Spec
+	gateways           []gateway
 	problems           []error
 }
 
 // New plans the files for s in addition to the existing nodes. A host that already has a node of its region gets no new
 // one. The error wraps ErrSpec.
 func New(s Spec, existingConfigs []*configs.Config) (*Plan, error) {
-	p := &Plan{rocketMQ: s.RocketMQ}
+	p := &Plan{spec: s}
 	for _, c := range existingConfigs {
 		p.nodes = append(p.nodes, existingNode(c))
 		p.regions = union(p.regions, c.Regions)
@@ -38,6 +40,15 @@ func New(s Spec, existingConfigs []*configs.Config) (*Plan, error) {
 	p.validate(s.Logs)
 	if s.RocketMQ && len(existingConfigs) > 0 && p.rocketMQModel() == nil {
 		p.refuse("the existing files have no listen.rocketmq: add it to each of them, with an access key and a log, and restart the nodes one by one")
+	}
+	if s.UsersFile != "" && len(existingConfigs) > 0 && p.usersModel() == nil {
+		p.refuse("the existing files have no users_file: add it to each of them, and restart the nodes one by one")
+	}
+	if s.Data != "" && !path.IsAbs(s.Data) {
+		p.refuse("the data directory %s is relative; write its absolute path on the nodes' machines", s.Data)
+	}
+	for _, site := range s.Gateways {
+		p.placeGateways(site)
 	}
 	if len(p.problems) == 0 {
 		p.configure(s.Logs)

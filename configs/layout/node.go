@@ -3,6 +3,7 @@ package layout
 import (
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -62,11 +63,12 @@ func listenHost(host string) string {
 	return "0.0.0.0"
 }
 
-// hosts returns the names for the node's certificate: its advertised host, then loopback names for local commands.
-func (n *node) hosts() []string {
+// hosts returns the names for the node's certificate: its advertised host, then loopback names for local commands,
+// then the hosts of standalone gateways.
+func (n *node) hosts(gateways []string) []string {
 	hosts := []string{n.host}
-	for _, own := range []string{"localhost", "127.0.0.1"} {
-		if own != hosts[0] {
+	for _, own := range append([]string{"localhost", "127.0.0.1"}, gateways...) {
+		if !slices.Contains(hosts, own) {
 			hosts = append(hosts, own)
 		}
 	}

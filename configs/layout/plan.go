@@ -54,7 +54,13 @@ func (p *Plan) Advice() (all []string) {
 			add("%s has two nodes and no witness: if one fails, the other stops too until an operator intervenes. A --witness on a third machine avoids that.", region)
 		}
 	}
-	if p.rocketMQ && !grown {
+	for _, g := range p.gateways {
+		add("The gateway at %s must be reachable by clients, and must reach the NATS and admin ports of all nodes.", at(g.host, g.port))
+	}
+	if p.spec.UsersFile != "" && !grown {
+		add("The certificate in %s/ logs in as CN=operator, and those of gateways as CN=gateway. The users file must give them roles (gateways need view), unless they use GEOMQ_USER.", client)
+	}
+	if p.spec.RocketMQ && !grown {
 		add("RocketMQ clients need TLS, the access key %s, and the secret key in %s, which is in the directory of each node with logs.", accessKey, secretFile)
 	}
 	if len(p.regions) == 2 && len(p.witnesses) == 0 {

@@ -76,7 +76,11 @@ func (p *Plan) Rules() (all []Rule) {
 			add("clients, nodes", c.Advertise.NATS, "tcp", "clients and replication (NATS)", every)
 		}
 		if c.Listen.Gateway != "" {
-			add("clients", at(n.host, portOf(c.Listen.Gateway)), "tcp", "clients, proxied to the master (NATS)", func(*node) bool { return false })
+			purpose := "clients, proxied to a healthy broker (NATS)"
+			if c.Broker.Elects() {
+				purpose = "clients, proxied to the master (NATS)"
+			}
+			add("clients", at(n.host, portOf(c.Listen.Gateway)), "tcp", purpose, func(*node) bool { return false })
 		}
 		add("clients", c.Advertise.RocketMQ, "tcp", "RocketMQ clients", func(*node) bool { return false })
 		if c.Broker.Clustered() {

@@ -28,7 +28,7 @@ func (p *Plan) setRocketMQ(n *node) {
 	switch model := p.rocketMQModel(); {
 	case model != nil:
 		c.RocketMQ = model.RocketMQ.WithoutSecrets() // the configuration file is readable by all users
-	case p.rocketMQ:
+	case p.spec.RocketMQ:
 		c.Broker.MaxPayload = configs.RocketMQPayload
 		c.RocketMQ.AccessKeys = []configs.AccessKey{{Key: accessKey, SecretFile: secretFile}}
 	default:

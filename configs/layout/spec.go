@@ -34,6 +34,16 @@ type Spec struct {
 	Logs []configs.Log
 	// RocketMQ gives a new deployment RocketMQ listeners, an access key and the RMQ log.
 	RocketMQ bool
+	// Gateways are the machines of standalone gateways, by the region that they prefer.
+	Gateways []Site
+	// NodeGateways gives each new node with logs a gateway listener.
+	NodeGateways bool
+	// Data is the data directory of new nodes. If empty, it is that of geomq's packages.
+	Data string
+	// UsersFile is the path of a users file to copy to new nodes.
+	UsersFile string
+	// Webhook receives the alerts of new nodes. If empty, they get the alert settings of existing nodes.
+	Webhook configs.Secret
 }
 
 // Site is a region or a witness with its machines.

@@ -100,12 +100,16 @@ func (p *Plan) generate(d *staging) error {
 	if err := p.authority(d); err != nil {
 		return err
 	}
+	gateways, err := p.writeGateways(d)
+	if err != nil {
+		return err
+	}
 	for _, n := range p.nodes {
 		if !n.isNew {
 			continue
 		}
 		name := n.config.Node
-		err := d.issueCertificate(name, keyFile, certFile, certs.Bearer{Name: name, Hosts: n.hosts(), Region: n.config.Region, Life: certs.MaxLifetime})
+		err := d.issueCertificate(name, keyFile, certFile, certs.Bearer{Name: name, Hosts: n.hosts(gateways), Region: n.config.Region, Life: certs.MaxLifetime})
 		if err != nil {
 			return err
 		}
@@ -114,7 +118,8 @@ func (p *Plan) generate(d *staging) error {
 			return err
 		}
 		into := filepath.Join(d.stage, name)
-		if err := errors.Join(write(filepath.Join(into, gossipFile), key, 0o600), write(filepath.Join(into, configFile), n.text, 0o644), p.copyUsers(d.dir, into)); err != nil {
+		if err := errors.Join(write(filepath.Join(into, gossipFile), key, 0o600), write(filepath.Join(into, configFile), n.text, 0o644),
+			p.copyUsers(d.dir, into, n.config.UsersFile), writeAlertSecrets(into, n.config.Alerts)); err != nil {
 			return err
 		}
 	}
@@ -127,16 +132,20 @@ func (p *Plan) generate(d *staging) error {
 	return d.issueCertificate(client, client+".key", client+".crt", certs.Bearer{Name: "operator", Life: certs.MaxLifetime})
 }
 
-// copyUsers copies the users file from the directories of existing nodes into a new node's directory. If they have no
-// copy, the new node does not start until it is given one. Copies that differ are an error, since an old one may list
-// removed users.
-func (p *Plan) copyUsers(dir, into string) error {
-	model := p.usersModel()
-	if model == nil || !filepath.IsLocal(model.UsersFile) {
+// copyUsers copies the users file from the Spec or from the directories of existing nodes to name in a new node's
+// directory. If there is no copy, the new node does not start until it is given one. Copies that differ are an error,
+// since an old one may list removed users.
+func (p *Plan) copyUsers(dir, into, name string) (err error) {
+	if !filepath.IsLocal(name) {
 		return nil
 	}
-	var source string
+	source := p.spec.UsersFile
 	var first *users.Directory
+	if source != "" {
+		if first, err = configs.LoadUsers(source); err != nil {
+			return err
+		}
+	}
 	for _, n := range p.nodes {
 		if n.isNew || !filepath.IsLocal(n.config.UsersFile) {
 			continue
@@ -160,7 +169,7 @@ func (p *Plan) copyUsers(dir, into string) error {
 	if err != nil {
 		return err
 	}
-	target := filepath.Join(into, model.UsersFile)
+	target := filepath.Join(into, name)
 	if err := os.MkdirAll(filepath.Dir(target), 0o755); err != nil {
 		return err
 	}

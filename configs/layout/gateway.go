@@ -1,0 +1,97 @@
+package layout
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"geomq/geo"
+	"geomq/geo/certs"
+)
+
+const (
+	gatewayFile = "gateway.yaml"
+	// gatewayPrefix and the host form the name of a gateway's directory. No node's name contains a dot.
+	gatewayPrefix = "gateway."
+)
+
+// gateway is a standalone gateway. It passes TLS through, so its clients expect its host in the nodes' certificates.
+type gateway struct {
+	machine
+	region geo.Region
+}
+
+// placeGateways adds a gateway for each host of site.
+func (p *Plan) placeGateways(site Site) {
+	if !slices.Contains(p.regions, site.Name) {
+		p.refuse("a gateway is for %s, which is not a region; choose one of %s", site.Name, joined(p.regions))
+	}
+	for _, text := range site.Hosts {
+		m, err := parseMachine(text)
+		m.port = cmp.Or(m.port, defaultPorts.nats)
+		switch {
+		case err != nil:
+			p.problems = append(p.problems, err)
+		case slices.ContainsFunc(p.gateways, func(g gateway) bool { return same(g.host, m.host) }):
+			p.refuse("%s has two gateways; list it once", m.host)
+		case slices.ContainsFunc(p.nodes, func(n *node) bool { return same(n.host, m.host) && slices.Contains(n.ports.all(), m.port) }):
+			p.refuse("a node uses %s; give the gateway another port, such as %s", at(m.host, m.port), at(m.host, m.port-1))
+		default:
+			p.gateways = append(p.gateways, gateway{m, site.Name})
+		}
+	}
+}
+
+// Gateways returns the requested gateways. Those without a directory in dir are new.
+func (p *Plan) Gateways(dir string) (all []Node) {
+	for _, g := range p.gateways {
+		_, err := os.Stat(filepath.Join(dir, gatewayPrefix+g.host, gatewayFile))
+		all = append(all, Node{Name: gatewayPrefix + g.host, Region: g.region, Host: g.host, New: err != nil})
+	}
+	return all
+}
+
+// writeGateways writes the directories of new gateways, and returns the hosts of all, including those of earlier runs.
+func (p *Plan) writeGateways(d *staging) (hosts []string, err error) {
+	entries, err := os.ReadDir(d.dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		if host, ok := strings.CutPrefix(e.Name(), gatewayPrefix); ok && e.IsDir() {
+			hosts = append(hosts, host)
+		}
+	}
+	for _, g := range p.gateways {
+		if slices.Contains(hosts, g.host) {
+			continue
+		}
+		hosts = append(hosts, g.host)
+		name := gatewayPrefix + g.host
+		if err := d.issueCertificate(name, "gateway.key", "gateway.crt", certs.Bearer{Name: "gateway", Life: certs.MaxLifetime}); err != nil {
+			return nil, err
+		}
+		var join []string
+		for _, n := range p.nodes {
+			join = append(join, fmt.Sprintf("%q", "https://"+n.config.Advertise.Admin))
+		}
+		text := fmt.Sprintf(`# Run on %s: geomq gateway -c /etc/geomq/%s
+listen: %q
+region: %q
+join: [%s]
+
+# TLS is passed through to the brokers, which require it.
+insecure: true
+
+# For the gateway's own requests to nodes.
+tls: {backend_cert: gateway.crt, backend_key: gateway.key, backend_ca: %s}
+`, g.host, gatewayFile, at(listenHost(g.host), g.port), g.region, strings.Join(join, ", "), caFile)
+		if err := write(filepath.Join(d.stage, name, gatewayFile), []byte(text), 0o644); err != nil {
+			return nil, err
+		}
+	}
+	return hosts, nil
+}
