@@ -2,6 +2,8 @@ package configs
 
 import (
 	"cmp"
+	"errors"
+	"io/fs"
 	"net"
 	"os"
 	"slices"
@@ -14,13 +16,19 @@ import (
 // read is false.
 func (c *Config) CheckCertificate() (read bool, ps Problems) {
 	files := []string{c.TLS.Cert, c.TLS.Key, c.TLS.CA}
-	if !c.TLS.On() || !slices.ContainsFunc(files, fileExists) {
+	if !c.TLS.On() || !slices.ContainsFunc(files, mayExist) {
 		return false, nil
 	}
 	id, err := certs.Load(certs.Files{Cert: c.TLS.Cert, Key: c.TLS.Key, CA: c.TLS.CA})
 	if err != nil {
 		ps.add("tls", "%v", err)
 		return true, ps
+	}
+	if id.Host() == "" {
+		ps.add("tls", "%s has no host name (subject alternative name); create a certificate with all names by which others reach this node", c.TLS.Cert)
+	}
+	if err := id.CheckUsage(c.TLS.Verify || c.Broker.Clustered()); err != nil {
+		ps.add("tls", "%v", err)
 	}
 	for _, fault := range id.Faults(c.hosts()...) {
 		ps.add("tls", "%v", fault)
@@ -31,9 +39,10 @@ func (c *Config) CheckCertificate() (read bool, ps Problems) {
 	return true, ps
 }
 
-func fileExists(file string) bool {
+// mayExist reports whether file exists, or is in a directory that this user cannot read.
+func mayExist(file string) bool {
 	_, err := os.Stat(file)
-	return err == nil
+	return err == nil || errors.Is(err, fs.ErrPermission)
 }
 
 // hosts returns the node's advertised hosts. Loopback hosts are included only if the node listens on nothing else.

@@ -93,3 +93,8 @@ func (d *decoder) textOf(file string) (string, error) {
 	}
 	return text, nil
 }
+
+func fileExists(file string) bool {
+	_, err := os.Stat(file)
+	return err == nil
+}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -18,10 +19,10 @@ func newCert(a *app) *cobra.Command {
 	var hosts []string
 	var dir, region string
 	var days int
-	var browser bool
+	var browser, renew bool
 	cmd := &cobra.Command{
 		Use:   "cert NAME",
-		Short: "Create a certificate for a node, a gateway or a client",
+		Short: "Create or renew certificates for nodes, gateways and clients",
 		Long: `cert writes NAME.crt and NAME.key, signed by the CA in ca.crt and ca.key in the
 same directory. The CA is created on first use. Copy ca.crt to every node, and
 keep ca.key secret: anyone who has it can issue valid certificates.
@@ -33,17 +34,33 @@ restart, and geomq status warns 30 days before one expires.
 
 --p12 also writes NAME.p12 for browsers. Import it with the printed password,
 and add ca.crt to the browser's trusted CAs; geomq dashboard needs neither. With
---p12, an existing certificate is reused unless --host or --days is given.`,
+--p12, an existing certificate is reused unless --host or --days is given.
+
+With --renew, NAME is a certificate file, or a directory such as the one that
+geomq init wrote. Its certificates are renewed in place with the same keys,
+names and hosts, and --host adds hosts to those of nodes. The CA is in --dir, or
+else in that directory or its "authority".`,
 		Example: `  geomq cert us-east-1 --host us-east-1.example.com,10.0.1.5 --region us-east --dir certs
   geomq cert billing --dir certs
-  geomq cert alice --p12`,
+  geomq cert alice --p12
+  geomq cert --renew deployment`,
 		Args: arguments("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if args[0] != filepath.Base(args[0]) || args[0] == "ca" {
+			if !renew && (args[0] != filepath.Base(args[0]) || args[0] == "ca") {
 				return usagef("%q is not a valid certificate name; use a name such as us-east-1, and set the directory with --dir", args[0])
 			}
 			if days < 1 {
 				return usagef("--days %d: a certificate must be valid for at least one day", days)
+			}
+			life := time.Duration(days) * 24 * time.Hour
+			if renew {
+				if browser || region != "" {
+					return usagef("--renew cannot be combined with --p12 or --region")
+				}
+				if !cmd.Flags().Changed("dir") {
+					dir = findCA(args[0])
+				}
+				return a.renewCertificates(dir, args[0], hosts, life)
 			}
 			files := certs.In(dir, args[0])
 			if _, err := geo.ParseRegion(region); region != "" && err != nil {
@@ -51,7 +68,7 @@ and add ca.crt to the browser's trusted CAs; geomq dashboard needs neither. With
 			}
 			_, err := os.Stat(files.Cert)
 			if !browser || err != nil || cmd.Flags().Changed("host") || cmd.Flags().Changed("days") {
-				err = certs.Issue(dir, files, certs.Bearer{Name: args[0], Hosts: hosts, Region: geo.Region(region), Life: time.Duration(days) * 24 * time.Hour})
+				err = certs.Issue(dir, files, certs.Bearer{Name: args[0], Hosts: hosts, Region: geo.Region(region), Life: life})
 			}
 			lines := []string{"cert: " + files.Cert, "key: " + files.Key, "ca: " + files.CA}
 			if browser && err == nil {
@@ -76,6 +93,59 @@ and add ca.crt to the browser's trusted CAs; geomq dashboard needs neither. With
 	cmd.Flags().StringVar(&region, "region", "", "restrict the certificate to nodes of `REGION` (default: any node or client)")
 	cmd.Flags().IntVar(&days, "days", int(certs.MaxLifetime/(24*time.Hour)), "validity in days; Apple systems accept at most 825")
 	cmd.Flags().BoolVar(&browser, "p12", false, "also write a PKCS #12 file for browsers")
+	cmd.Flags().BoolVar(&renew, "renew", false, "renew the certificates in the file or directory NAME")
 	cmd.Flags().StringVar(&dir, "dir", ".", "output directory")
 	return cmd
+}
+
+// findCA returns the directory of the CA for the certificates at path, or the current directory if it finds none.
+func findCA(path string) string {
+	for _, near := range []string{".", "authority", "..", "../authority", "../../authority"} {
+		if _, err := os.Stat(filepath.Join(path, near, "ca.key")); err == nil {
+			return filepath.Join(path, near)
+		}
+	}
+	return "."
+}
+
+// renewCertificates renews the certificate at path, or those in that directory and its immediate subdirectories.
+func (a *app) renewCertificates(ca, path string, hosts []string, life time.Duration) error {
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	if _, err := os.Stat(filepath.Join(ca, "ca.key")); err != nil {
+		return fmt.Errorf("%w; name the CA's directory with --dir", err)
+	}
+	files := []string{path}
+	if info.IsDir() {
+		files = nil
+		for _, pattern := range []string{"*.crt", "*/*.crt"} {
+			names, _ := fs.Glob(os.DirFS(path), pattern) // the patterns are valid
+			for _, name := range names {
+				if filepath.Base(name) != "ca.crt" {
+					files = append(files, filepath.Join(path, name))
+				}
+			}
+		}
+	}
+	var lines []string
+	var failed error
+	for _, file := range files {
+		switch until, err := certs.Renew(ca, file, hosts, life); {
+		case errors.Is(err, certs.ErrHost):
+			return &usageError{err}
+		case errors.Is(err, certs.ErrForeign) && info.IsDir():
+			a.notice("skipped %v", err)
+		case err != nil:
+			failed = errors.Join(failed, err)
+		default:
+			lines = append(lines, fmt.Sprintf("%s is valid until %s", file, until.UTC().Format(time.DateOnly)))
+		}
+	}
+	if len(lines) == 0 {
+		return cmp.Or(failed, fmt.Errorf("%s has no certificate from the CA in %s", path, ca))
+	}
+	lines = append(lines, "Copy each file to its machine. Keys are unchanged, and nodes load the certificates without a restart.")
+	return errors.Join(failed, a.printLines(lines))
 }

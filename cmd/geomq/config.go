@@ -35,7 +35,8 @@ func newConfigCheck(a *app) *cobra.Command {
 		Long: `check reads a configuration as "geomq server" would, and reports every problem
 with its field path and line. It also reads the users file. If the tls files are
 on this machine, it checks that the certificate matches its key, is signed by
-tls.ca, has not expired, and covers the hosts that others connect to.
+tls.ca, has not expired, covers the hosts that others connect to, and allows the
+key usages that the node needs.
 
 It lists users with unrestricted rights, and warns about logs and topics in the
 users file that are not in the configuration. Neither changes the exit code.

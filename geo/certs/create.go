@@ -17,6 +17,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -67,10 +68,8 @@ func CreateFor(dir, name string, hosts []string, life time.Duration) (Files, err
 // Issue writes a certificate and key for b, signed by the CA in the directory from, which is created if necessary. It
 // also copies the CA certificate to files.CA, the only file that it overwrites. The directory of files must exist.
 func Issue(from string, files Files, b Bearer) error {
-	for _, host := range b.Hosts {
-		if !isHost(host) {
-			return fmt.Errorf("%w: %q; specify only a DNS name or an IP address, with non-ASCII names in xn-- form", ErrHost, host)
-		}
+	if err := validateHosts(b.Hosts); err != nil {
+		return err
 	}
 	if err := os.MkdirAll(from, 0o755); err != nil {
 		return err
@@ -88,13 +87,7 @@ func Issue(from string, files Files, b Bearer) error {
 	if b.Region != "" {
 		cert.URIs = []*url.URL{{Scheme: regionScheme, Host: string(b.Region)}}
 	}
-	for _, host := range b.Hosts {
-		if ip := net.ParseIP(host); ip != nil {
-			cert.IPAddresses = append(cert.IPAddresses, ip)
-		} else {
-			cert.DNSNames = append(cert.DNSNames, host)
-		}
-	}
+	addHosts(cert, b.Hosts)
 	if files.CA != root {
 		text, err := os.ReadFile(root)
 		if err != nil {
@@ -105,6 +98,26 @@ func Issue(from string, files Files, b Bearer) error {
 		}
 	}
 	return write(files, cert, b.Life, signer)
+}
+
+func validateHosts(hosts []string) error {
+	for _, host := range hosts {
+		if !isHost(host) {
+			return fmt.Errorf("%w: %q; specify only a DNS name or an IP address, with non-ASCII names in xn-- form", ErrHost, host)
+		}
+	}
+	return nil
+}
+
+// addHosts adds the hosts that cert does not list yet.
+func addHosts(cert *x509.Certificate, hosts []string) {
+	for _, host := range hosts {
+		if ip := net.ParseIP(host); ip != nil && !slices.ContainsFunc(cert.IPAddresses, ip.Equal) {
+			cert.IPAddresses = append(cert.IPAddresses, ip)
+		} else if ip == nil && !slices.Contains(cert.DNSNames, host) {
+			cert.DNSNames = append(cert.DNSNames, host)
+		}
+	}
 }
 
 // isHost reports whether host is valid in a certificate.
@@ -146,23 +159,12 @@ func write(files Files, cert *x509.Certificate, life time.Duration, signer *tls.
 	if err != nil {
 		return err
 	}
-	if cert.SerialNumber, err = rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127)); err != nil {
-		return err
-	}
-	now := time.Now().Truncate(time.Second)
-	cert.NotBefore, cert.NotAfter = now.Add(-backdate), now.Add(life)
-	if longest := cert.NotBefore.Add(MaxLifetime - time.Second); life <= MaxLifetime && cert.NotAfter.After(longest) {
-		cert.NotAfter = longest
-	}
 	parent, by := cert, crypto.PrivateKey(key)
 	if signer != nil {
 		parent, by = signer.Leaf, signer.PrivateKey
-		if now.After(parent.NotAfter) {
-			return fmt.Errorf("%w: the CA expired on %s; create certificates in a new directory, and add its %s.crt to the CA file of all nodes", ErrFiles, parent.NotAfter.Format(time.DateOnly), caName)
-		}
-		if cert.NotAfter.After(parent.NotAfter) {
-			cert.NotAfter = parent.NotAfter
-		}
+	}
+	if err := setValidity(cert, life, signer); err != nil {
+		return err
 	}
 	signed, err := x509.CreateCertificate(rand.Reader, cert, parent, key.Public(), by)
 	if err != nil {
@@ -176,6 +178,28 @@ func write(files Files, cert *x509.Certificate, life time.Duration, signer *tls.
 		return err
 	}
 	return writeNew(files.Cert, "CERTIFICATE", signed, 0o644)
+}
+
+// setValidity gives cert a new serial number and validity period, which ends no later than that of signer, if any.
+func setValidity(cert *x509.Certificate, life time.Duration, signer *tls.Certificate) (err error) {
+	if cert.SerialNumber, err = rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127)); err != nil {
+		return err
+	}
+	now := time.Now().Truncate(time.Second)
+	cert.NotBefore, cert.NotAfter = now.Add(-backdate), now.Add(life)
+	if longest := cert.NotBefore.Add(MaxLifetime - time.Second); life <= MaxLifetime && cert.NotAfter.After(longest) {
+		cert.NotAfter = longest
+	}
+	if signer != nil {
+		parent := signer.Leaf
+		if now.After(parent.NotAfter) {
+			return fmt.Errorf("%w: the CA expired on %s; create certificates in a new directory, and add its %s.crt to the CA file of all nodes", ErrFiles, parent.NotAfter.Format(time.DateOnly), caName)
+		}
+		if cert.NotAfter.After(parent.NotAfter) {
+			cert.NotAfter = parent.NotAfter
+		}
+	}
+	return nil
 }
 
 func writeNew(path, kind string, block []byte, mode fs.FileMode) error {

@@ -44,6 +44,23 @@ func (id *Identity) Faults(hosts ...string) []error {
 	return id.wrapped(faults)
 }
 
+// CheckUsage returns an error if the certificate's extended key usage excludes servers, or with client also clients.
+func (id *Identity) CheckUsage(client bool) error {
+	pair := id.certificate()
+	if pair == nil {
+		return nil
+	}
+	usages := pair.Leaf.ExtKeyUsage
+	switch {
+	case len(usages) == 0 || slices.Contains(usages, x509.ExtKeyUsageAny):
+	case !slices.Contains(usages, x509.ExtKeyUsageServerAuth):
+		return fmt.Errorf("%w: %s: its extended key usage lacks serverAuth", ErrFiles, id.files.Cert)
+	case client && !slices.Contains(usages, x509.ExtKeyUsageClientAuth):
+		return fmt.Errorf("%w: %s: its extended key usage lacks clientAuth, which a node needs to connect to brokers", ErrFiles, id.files.Cert)
+	}
+	return nil
+}
+
 func (id *Identity) wrapped(faults []error) []error {
 	for i, fault := range faults {
 		faults[i] = fmt.Errorf("%w: %s: %w", ErrFiles, id.files.Cert, fault)

@@ -1,0 +1,76 @@
+package certs
+
+import (
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+)
+
+// ErrForeign means that a certificate is not one that the CA issued to a node or a client.
+var ErrForeign = errors.New("not issued by this CA")
+
+// Renew atomically replaces the certificate in file, which may have expired, with one that is valid for life, and
+// returns its expiry. The CA in the directory from must have issued it. The subject, region, hosts and key stay the
+// same, so a running node accepts it. hosts are added, unless it is a client's certificate, which has none.
+func Renew(from, file string, hosts []string, life time.Duration) (until time.Time, err error) {
+	if err := validateHosts(hosts); err != nil {
+		return until, err
+	}
+	signer, err := readPair(In(from, caName))
+	if err != nil {
+		return until, fmt.Errorf("%w: the CA in %s: %w", ErrFiles, from, err)
+	}
+	if file, err = filepath.EvalSymlinks(file); err != nil {
+		return until, err
+	}
+	text, err := readPEM(file)
+	if err != nil {
+		return until, err
+	}
+	block, rest := pem.Decode(text)
+	if block == nil {
+		return until, fmt.Errorf("%w: %s contains no certificate", ErrFiles, file)
+	}
+	cert, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return until, fmt.Errorf("%w: %s: %w", ErrFiles, file, err)
+	}
+	if cert.IsCA || cert.CheckSignatureFrom(signer.Leaf) != nil {
+		return until, fmt.Errorf("%s: %w", file, ErrForeign)
+	}
+	if len(hostsOf(cert)) > 0 {
+		addHosts(cert, hosts)
+	}
+	if text, err = reissue(cert, life, &signer); err != nil {
+		return until, err
+	}
+	return cert.NotAfter, overwrite(file, append(text, rest...))
+}
+
+func reissue(cert *x509.Certificate, life time.Duration, signer *tls.Certificate) ([]byte, error) {
+	if err := setValidity(cert, life, signer); err != nil {
+		return nil, err
+	}
+	signed, err := x509.CreateCertificate(rand.Reader, cert, signer.Leaf, cert.PublicKey, signer.PrivateKey)
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: signed}), err
+}
+
+// overwrite atomically replaces file. The new file is readable by all users, because its owner may have changed.
+func overwrite(file string, text []byte) error {
+	f, err := os.CreateTemp(filepath.Dir(file), ".renew-")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name())
+	_, err = f.Write(text)
+	if err := errors.Join(err, f.Chmod(0o644), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), file)
+}
