@@ -43,6 +43,20 @@ func released(t *testing.T, pattern string) string {
 	return files[0]
 }
 
+func TestSlowReleaseOfOnePlatform(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("PLATFORMS", "linux_mips")
+	if out, err := exec.Command("./release", dir).CombinedOutput(); err == nil || !strings.Contains(string(out), "unknown platform") {
+		t.Fatalf("%v: %s", err, out)
+	}
+	t.Setenv("PLATFORMS", "linux_amd64")
+	t.Setenv(releaseEnv, dir)
+	command(t, "./release", dir)
+	for _, pattern := range []string{"*.tar.gz", "*_linux_amd64.tar.gz", "*.deb", "*.rpm"} {
+		released(t, pattern)
+	}
+}
+
 // The checksums must cover every file, each archive must match its platform, the native binary must work, and the SBOM
 // must list its modules.
 func TestSlowReleaseArchives(t *testing.T) {
