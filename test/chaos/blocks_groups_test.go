@@ -71,7 +71,9 @@ func groupSkipsCorruptEntry(t *testing.T, region string, brokers int, compressed
 	consumeUntil(func() bool { return received[entries] || compressed && len(received) > 0 }) // it may wait at an unreadable file
 	out, _ := testkit.Run(t, "verify", "--admin", site.Admin)                                 // finds the damage
 	t.Logf("the group has received %d of %d entries; verify:\n%s", len(received), entries, out)
-	awaitCommandText(t, r, node, restoredText, true, "events")
+	for _, node := range r.Nodes(region) { // the consumer may read any broker's copy
+		awaitLogged(t, r, node, "damaged block files were repaired")
+	}
 	if consumeUntil(func() bool { return received[entries] }); len(received) == entries {
 		t.Log("the group has skipped nothing")
 		return
@@ -90,4 +92,14 @@ func groupSkipsCorruptEntry(t *testing.T, region string, brokers int, compressed
 	run(strings.Fields(replay[1])...)
 	consumeUntil(func() bool { return len(received) == entries })
 	awaitCommandText(t, r, node, "may have skipped", false, "status")
+}
+
+func awaitLogged(t *testing.T, r *Regions, node, text string) {
+	t.Helper()
+	testkit.Await(t, time.Minute, func(context.Context) error {
+		if !strings.Contains(r.Output(t, node), text) {
+			return fmt.Errorf("%s has not logged %q", node, text)
+		}
+		return nil
+	})
 }

@@ -105,16 +105,6 @@ func TestSlowGroupThatSkippedCorruptEntryIsReported(t *testing.T) {
 	t.Run("cluster", func(t *testing.T) { groupSkipsCorruptEntry(t, "us-east", 3, false) })
 }
 
-func awaitLogged(t *testing.T, r *Regions, node, text string) {
-	t.Helper()
-	testkit.Await(t, time.Minute, func(context.Context) error {
-		if !strings.Contains(r.Output(t, node), text) {
-			return fmt.Errorf("%s has not logged %q", node, text)
-		}
-		return nil
-	})
-}
-
 // A start after a kill reads only the newest block files, and a start after a power cut reads all.
 func TestSlowKilledNodeStartsFromCheckpoint(t *testing.T) {
 	t.Parallel()

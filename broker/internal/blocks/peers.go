@@ -55,6 +55,9 @@ func (m *Manager) page(request pageRequest) (messages []entry.Entry) {
 			break
 		}
 		e := storedEntry(found)
+		if e.Offset != next && next <= request.Last { // this copy may have the same damage, and consumers may read it
+			m.Suspect(request.Stream, next)
+		}
 		if e.Offset > request.Last {
 			break
 		}
