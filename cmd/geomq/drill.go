@@ -171,7 +171,7 @@ func (r *drillReport) lines(out term.Output) []string {
 	}
 	s.title(term.Strong, "the drill of %s %s", r.Region, verdict)
 	s.pair("duration", "%s from the drain to the failback", duration(r.Seconds))
-	s.pair("probes", "%d acknowledged, %d of them by other regions; %d failed", r.Acknowledged, r.FailedOver, r.Failed)
+	s.pair("probes", "%d acknowledged during the drill, %d of them by other regions; %d failed", r.Acknowledged, r.FailedOver, r.Failed)
 	s.pair("RTO", "%s, the longest wait of a producer", duration(r.RTOSeconds))
 	s.pair("RPO", "%s lost", plural(r.Lost, "acknowledged message"))
 	s.pair("replication lag", "at most %s", duration(r.LagSeconds))
