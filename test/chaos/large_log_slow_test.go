@@ -29,6 +29,8 @@ const (
 	sizesVariable = "GEOMQ_LOG_SIZES"
 	// scatteredDeletions is the number of entries that are deleted before the log is opened.
 	scatteredDeletions = 100_000
+	// distinctEvents are published repeatedly. They fill more than one block file.
+	distinctEvents = 39_000
 
 	largeOrigin, largeReplica = "us-east", "eu-west"
 )
@@ -83,13 +85,14 @@ func BenchmarkLargeLog(b *testing.B) {
 // largeLog is a deployment whose origin has a large log. Only the replica's region has a view.
 type largeLog struct {
 	*testing.B
+	events  []lab.Event
 	regions *Regions
 	size    int
 	timeout time.Duration // limits each wait
 }
 
 func fillLargeLog(b *testing.B, size int) *largeLog {
-	l := &largeLog{B: b, size: size, timeout: time.Minute + time.Duration(size)*100*time.Microsecond}
+	l := &largeLog{B: b, size: size, events: testkit.Events(b, distinctEvents), timeout: time.Minute + time.Duration(size)*100*time.Microsecond}
 	l.regions = StartRegions(b, Options{Regions: []string{largeOrigin, largeReplica}, Configure: func(c *configs.Config) {
 		c.Scrub.Rate, c.Logs[0].DedupeWindow, c.Logs[0].View = 0, time.Second, c.Region == largeReplica
 	}})
@@ -119,14 +122,13 @@ func (l *largeLog) check(err error) {
 
 // publish sends count events to the origin, and waits until they are acknowledged.
 func (l *largeLog) publish(count int, subject func(n int) string) {
-	js, n := connect(l, l.site(largeOrigin).Region), 0
+	js := connect(l, l.site(largeOrigin).Region)
 	defer js.Conn().Close()
 	var pending []jetstream.PubAckFuture
-	for e, err := range lab.LoadEvents(os.Getenv(testkit.EventsVariable), count) {
+	for n := range count {
+		ack, err := js.PublishAsync(subject(n), l.events[n%len(l.events)].Body)
 		l.check(err)
-		ack, err := js.PublishAsync(subject(n), e.Body)
-		l.check(err)
-		if pending, n = append(pending, ack), n+1; len(pending) < 2000 && n < count {
+		if pending = append(pending, ack); len(pending) < 2000 && n < count-1 {
 			continue
 		}
 		timeout := time.After(time.Minute)
@@ -295,13 +297,14 @@ func (l *largeLog) openWithDeletions() string {
 // 400,000 real events and one replica.
 func BenchmarkCompression(b *testing.B) {
 	b.Setenv("GOGC", "")
+	events := testkit.Events(b, distinctEvents)
 	measure := func(compressed bool) (rate, disk float64) {
-		l := &largeLog{B: b, size: 400_000, timeout: time.Minute}
+		l := &largeLog{B: b, size: 400_000, events: events, timeout: time.Minute}
 		l.regions = StartRegions(b, Options{Regions: []string{largeOrigin, largeReplica}, Configure: func(c *configs.Config) { c.Logs[0].Compress = compressed }})
 		began := time.Now()
 		l.publish(l.size, func(n int) string { return fmt.Sprintf("orders.created.%d", n%997) })
 		rate = float64(l.size) / time.Since(began).Seconds()
-		l.awaitCopies()
+		l.check(l.await(largeReplica, stream(largeOrigin), func(n uint64) bool { return n == uint64(l.size) }))
 		for _, region := range []string{largeOrigin, largeReplica} {
 			shutDown(b, l.regions, region)
 			files, err := filepath.Glob(filepath.Join(datadir.Stream(l.site(region).data, stream(largeOrigin)), "msgs", "*"))

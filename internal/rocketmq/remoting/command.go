@@ -42,7 +42,11 @@ type Fields map[string]string
 
 // Int returns the value of a numeric field, or 0 if it is missing or invalid.
 func (f Fields) Int(name string) int64 {
-	n, err := strconv.ParseInt(f[name], 10, 64)
+	text, ok := f[name]
+	if !ok {
+		return 0 // without allocating an error
+	}
+	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
 		return 0
 	}
