@@ -110,7 +110,7 @@ func (n *Node) newReplicas() *replication.Manager {
 	return replication.New(replication.Deps{
 		Config: n.cfg, Broker: n.broker, Log: n.log, Settings: n.settings, Events: n.events, Workers: &n.workers,
 		Gossip: &n.members, Peers: &n.peers, Dialer: n.dialer, Control: n.control, Started: n.started,
-		Disk: n.disk, ScrubLimiter: n.scrubLimiter, Tuning: tuning, Local: n.ledger, Master: n.master, Groups: n.groups,
+		Disk: n.disk, ScrubLimiter: n.scrubLimiter, Tuning: tuning, Local: n.ledger, Master: n.master, Groups: groups.DamageReporter{Coordinator: n.groups},
 	})
 }
 

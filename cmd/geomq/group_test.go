@@ -19,11 +19,14 @@ func (r *fakeRegion) Groups(context.Context) ([]admin.Group, error) {
 	return []admin.Group{{
 		Name: "BILLING", Topic: "orders.created.*", Scope: group.Once, AckWaitSeconds: 30, BackoffSeconds: []float64{1, 60}, MaxDeliver: 5, MaxAckPending: 1000,
 		Parts: []admin.GroupPart{
-			{Log: "ORDERS@eu-west", Region: "eu-west", Floor: 1200, Left: 3, Members: []geo.Region{"eu-west"}},
+			{Log: "ORDERS@eu-west", Region: "eu-west", Floor: 1200, Left: 3, LagSeconds: 2, Members: []geo.Region{"eu-west"}},
 			{Log: "ORDERS@us-east", Region: "eu-west", Turn: 1, Floor: 40_000, Above: 12, Left: 4000, Members: []geo.Region{"eu-west", "us-east"}, Problem: "out of order"},
 		},
 	}}, nil
 }
+
+// LastBackup implements admin.BackupHistory.
+func (r *fakeRegion) LastBackup() time.Time { return noon }
 
 // CreateGroup implements admin.GroupService.
 func (r *fakeRegion) CreateGroup(_ context.Context, o admin.CreateGroupRequest, report admin.Report) (admin.Outcome, error) {

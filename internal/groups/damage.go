@@ -16,10 +16,13 @@ import (
 // damageQueryTimeout limits the queries of one NoteDamage call.
 const damageQueryTimeout = 5 * time.Second
 
+// DamageReporter reports the groups that damaged files may have affected.
+type DamageReporter struct{ *Coordinator }
+
 // NoteDamage marks the groups that may have skipped offsets that were unreadable in this broker's copy of a log. The server skips
 // such entries without a trace, and the time of the damage is unknown, so every group that has passed them is marked. If they are
 // restored, groups whose topics they do not match are exempt.
-func (c *Coordinator) NoteDamage(ctx context.Context, log *logs.Log, offsets geo.Ranges, restored bool) {
+func (c DamageReporter) NoteDamage(ctx context.Context, log *logs.Log, offsets geo.Ranges, restored bool) {
 	ctx, cancel := context.WithTimeout(ctx, damageQueryTimeout)
 	defer cancel()
 	held, lookupErr := log.Lookup(ctx)

@@ -8,6 +8,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/states"
+	"geomq/internal/groups/deadletters"
 	"geomq/internal/logs"
 )
 
@@ -52,6 +53,7 @@ func TestPartsOfRemovedRegionsAreNotShown(t *testing.T) {
 		group.Everywhere: {"ORDERS@us-east/us-east", "ORDERS@tokyo/us-east", "ORDERS@us-east/tokyo"},
 	} {
 		coord := New(Deps{
+			Dead:   &deadletters.Store{},
 			Config: &configs.Config{Region: "us-east", Regions: []geo.Region{"us-east"}}, Positions: NewPositions("us-east"),
 			Regions: healthyRegions{}, Workers: noLogs{},
 		})
@@ -62,7 +64,7 @@ func TestPartsOfRemovedRegionsAreNotShown(t *testing.T) {
 			}
 			coord.Positions.Report(PositionKey{Group: "BILLING", Part: part}, group.Progress{Turn: group.Turn{Region: "us-east"}}, false, backlog)
 		}
-		if got := coord.describe(&group.Definition{Name: "BILLING", Scope: scope}).Parts; len(got) != 1 || got[0].Stuck != "" {
+		if got := coord.describe(t.Context(), &group.Definition{Name: "BILLING", Scope: scope}).Parts; len(got) != 1 || got[0].Stuck != "" {
 			t.Errorf("scope %s: got %+v, want only %s", scope, got, parts[0])
 		}
 	}
@@ -72,10 +74,11 @@ func TestMembersOfRemovedRegionsAreNotShown(t *testing.T) {
 	table := NewPositions("tokyo") // makes the noted members those of a removed region
 	table.Report(PositionKey{Group: "BILLING", Part: "ORDERS@us-east"}, group.Progress{}, true, Backlog{})
 	coord := New(Deps{
+		Dead:   &deadletters.Store{},
 		Config: &configs.Config{Region: "us-east", Regions: []geo.Region{"us-east"}}, Positions: table,
 		Regions: healthyRegions{}, Workers: noLogs{},
 	})
-	if got := coord.describe(&group.Definition{Name: "BILLING"}).Parts; len(got) != 1 || len(got[0].Members) > 0 {
+	if got := coord.describe(t.Context(), &group.Definition{Name: "BILLING"}).Parts; len(got) != 1 || len(got[0].Members) > 0 {
 		t.Errorf("got %+v, want one part without members", got)
 	}
 }
