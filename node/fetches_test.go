@@ -243,6 +243,7 @@ func TestFilteredFetchOnReplica(t *testing.T) {
 			t.Fatalf("eu-west gets %q, %+v", all, reply)
 		}
 	}
+	slices.Sort(all) // redeliveries are unordered: each probe moves the first to the end of the consumer's queue
 	if want := []string{"orders.created.1 b", "orders.created.1 b2"}; !slices.Equal(all, want) {
 		t.Errorf("eu-west gets %q", all)
 	}

@@ -44,12 +44,26 @@ func Run(m *testing.M, n int) {
 		debug.SetGCPercent(gcPercent)
 		_ = os.Setenv("GOGC", strconv.Itoa(gcPercent)) // fails only for an invalid name
 	}
+	if n == All && flag.Lookup("test.run").Value.String()+flag.Lookup("test.list").Value.String() == "" {
+		lockMachine()
+	}
 	dir := inMemory()
 	code := m.Run()
 	if dir != "" {
 		_ = os.RemoveAll(dir) // otherwise a later run removes it
 	}
 	os.Exit(code)
+}
+
+// lockMachine blocks until no other package that fills the machine with deployments is running. The kernel divides CPU
+// time by thread, so a package with many child processes would starve one whose brokers share a single process.
+// The lock is released when this process exits. Without it the tests still run, and may miss deadlines.
+func lockMachine() {
+	name := filepath.Join(disk, fmt.Sprintf("geomq-tests-%d.lock", os.Getuid()))
+	if fd, err := syscall.Open(name, syscall.O_CREAT|syscall.O_RDONLY|syscall.O_CLOEXEC, 0o600); err == nil {
+		for syscall.Flock(fd, syscall.LOCK_EX) == syscall.EINTR {
+		}
+	}
 }
 
 // inMemory points TMPDIR at a memory-backed directory and returns it, or "" if there is not enough space.

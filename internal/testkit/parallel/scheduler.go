@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// All is a parallelism high enough for every test, which leaves scheduling to Deploy.
+	// All is a parallelism high enough for every test, which leaves scheduling to Deploy. Such packages run one at a time.
 	All = 1000
 	// minBrokers may always run at once, and maxBrokers if the machine is idle.
 	minBrokers, maxBrokers = 8, 56
