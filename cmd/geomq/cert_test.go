@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -33,6 +34,26 @@ func TestRenewedCertificatesAreReloaded(t *testing.T) {
 	}
 	if r := newCLI(nil).run(t.Context(), "cert", "--renew", filepath.Join(dir, "other"), "--dir", filepath.Join(dir, "authority")); r.code == exitOK {
 		t.Errorf("renewed the certificate of another CA: %+v", r)
+	}
+}
+
+func TestRenewalPreservesPermissions(t *testing.T) {
+	dir := t.TempDir()
+	succeed(t, "init", "--dir", dir, "--region", "us=a.example.com")
+	cert, certErr := os.ReadFile(filepath.Join(dir, "us-1/node.crt"))
+	key, keyErr := os.ReadFile(filepath.Join(dir, "us-1/node.key"))
+	combined := filepath.Join(dir, "combined.crt")
+	if err := errors.Join(certErr, keyErr, os.WriteFile(combined, append(cert, key...), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	succeed(t, "cert", "--renew", combined, "--dir", filepath.Join(dir, "authority"))
+	if _, err := tls.LoadX509KeyPair(combined, combined); err != nil {
+		t.Error(err)
+	}
+	if info, err := os.Stat(combined); err != nil {
+		t.Error(err)
+	} else if info.Mode() != 0o600 {
+		t.Errorf("the file with the private key now has mode %s", info.Mode())
 	}
 }
 

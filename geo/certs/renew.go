@@ -7,9 +7,10 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"time"
+
+	"geomq/internal/sys"
 )
 
 // ErrForeign means that a certificate is not one that the CA issued to a node or a client.
@@ -50,7 +51,7 @@ func Renew(from, file string, hosts []string, life time.Duration) (until time.Ti
 	if text, err = reissue(cert, life, &signer); err != nil {
 		return until, err
 	}
-	return cert.NotAfter, overwrite(file, append(text, rest...))
+	return cert.NotAfter, sys.RewriteFile(file, append(text, rest...))
 }
 
 func reissue(cert *x509.Certificate, life time.Duration, signer *tls.Certificate) ([]byte, error) {
@@ -59,18 +60,4 @@ func reissue(cert *x509.Certificate, life time.Duration, signer *tls.Certificate
 	}
 	signed, err := x509.CreateCertificate(rand.Reader, cert, signer.Leaf, cert.PublicKey, signer.PrivateKey)
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: signed}), err
-}
-
-// overwrite atomically replaces file. The new file is readable by all users, because its owner may have changed.
-func overwrite(file string, text []byte) error {
-	f, err := os.CreateTemp(filepath.Dir(file), ".renew-")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	_, err = f.Write(text)
-	if err := errors.Join(err, f.Chmod(0o644), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), file)
 }
