@@ -2,6 +2,7 @@ package broker
 
 import (
 	"log/slog"
+	"time"
 
 	"geomq/broker/internal/embedded"
 	"geomq/broker/internal/streams"
@@ -57,6 +58,9 @@ type Config struct {
 	Lazy       func(geo.CommitLog) bool
 	// Compressed, if not nil, reports whether a log's full block files are compressed.
 	Compressed func(geo.CommitLog) bool
+	// PublishLatency, if not nil, returns the function that receives samples of the time from a message's arrival at an
+	// origin until the reply to its producer. That function must not block.
+	PublishLatency func(geo.CommitLog) func(time.Duration)
 	// Boot identifies the current boot of the machine. If it is set, large logs get checkpoints for RecoverIndexes.
 	Boot string
 	// Shut lists the topics that are blocked from the start until Broker.Admit. See Broker.Block.

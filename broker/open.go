@@ -173,6 +173,7 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 		return nil, fmt.Errorf("look up %s: %w", id, err)
 	}
 	if role == Origin {
+		b.sampleLatency(id) // first, because group commit copies the stream's queue
 		b.enableGroupCommit(id)
 	}
 	l := &CommitLog{broker: b, id: id, role: role, replicas: info.Config.Replicas}
@@ -253,6 +254,19 @@ func (b *Broker) relax(id geo.CommitLog) {
 			b.cfg.Log.Warn("could not disable per-message syncing, which another log requires; this log is slower than necessary", "log", id.String(), "err", err)
 		} else {
 			p.Relax()
+		}
+	}
+}
+
+// sampleLatency reports the publish latency of this server's copy of a log, if it has one.
+func (b *Broker) sampleLatency(id geo.CommitLog) {
+	s := b.server()
+	if b.cfg.PublishLatency == nil || id.Control() || s == nil {
+		return
+	}
+	if stream, err := private.StreamOf(s, datadir.AppAccount, id.Stream()); err == nil {
+		if err := private.SampleLatency(stream, b.cfg.PublishLatency(id)); err != nil {
+			b.cfg.Log.Warn("could not measure the publish latency of this log", "log", id.String(), "err", err)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func dialGateway(t *testing.T, gateway string) (*nats.Conn, jetstream.JetStream)
 }
 
 // awaitAck retries a publish until it is acknowledged or timeout has passed.
-func awaitAck(t *testing.T, js jetstream.JetStream, timeout time.Duration) (took time.Duration) {
+func awaitAck(t testing.TB, js jetstream.JetStream, timeout time.Duration) (took time.Duration) {
 	t.Helper()
 	began := time.Now()
 	testkit.Await(t, timeout, func(ctx context.Context) error {

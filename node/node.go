@@ -60,7 +60,8 @@ type Node struct {
 	broker         *broker.Broker
 	members        peers.Gossip
 	admin          *admin.Server
-	monitor        *admin.Server    // serves NATS monitoring; may be nil
+	monitor        *admin.Server // serves NATS monitoring; may be nil
+	latency        admin.PublishLatency
 	gateway        *gateway.Gateway // may be nil
 	rocketMQ       *rocketmq.Server // may be nil
 	ready          chan struct{}

@@ -80,6 +80,8 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	n.catalog.node, cfg.Catalog = n, &n.catalog
 	cfg.Plain, cfg.Lazy = func(empty bool) bool { return n.replicas.Plain(empty) }, func(id geo.CommitLog) bool { return !n.logs.Flushes(id) }
 	cfg.Boot, cfg.Compressed = n.dataDir.Marker.Boot(), n.logs.Compressed
+	n.latency = admin.NewPublishLatency()
+	cfg.PublishLatency = n.latency.Observer
 	if n.cfg.Broker.Clustered() && n.dataDir.Marker.NeedsRejoin() {
 		recovery.ConfigureUncleanBroker(&cfg, n.cfg.Logs, n.dataDir)
 	}
@@ -160,7 +162,8 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 	}
 	adminConfig := admin.Config{
 		Listen: n.cfg.Listen.Admin, Names: hostNames(n.cfg.Advertise.Admin), Backend: newBackend(n), Version: n.opts.Version, Log: n.log, Users: listed, Secrets: n.secrets,
-		Insecure: n.cfg.Insecure, Identity: n.credentials.Identity, Verify: n.cfg.TLS.RequiresClientCert(), Optional: n.cfg.TLS.Optional, Collectors: gatewayhttp.Collectors(n.gateway),
+		Insecure: n.cfg.Insecure, Identity: n.credentials.Identity, Verify: n.cfg.TLS.RequiresClientCert(), Optional: n.cfg.TLS.Optional,
+		Collectors: append(gatewayhttp.Collectors(n.gateway), n.latency),
 	}
 	if n.gateway != nil {
 		adminConfig.Gateway = n.gateway.Status

@@ -23,6 +23,7 @@
 //	syncing a replica once per batch    flusher.go      TestServerStoreLayout
 //	a stream's inbound queue            inbound.go      TestGroupCommitMatchesServer
 //	group commit for producers          groupcommit.go  TestGroupCommitMatchesServer, TestServerFunctionSignatures
+//	the latency of a stream's replies   latency.go      TestSampledLatencyIncludesStall
 //	notifications of a store's writes   hook.go         TestCopyNotifiesOfWritesAndShutdown
 //	syncing a new block's directory     dirsync.go      chaos.TestSlowNewBlockFilesSurviveAPowerCut
 //	message IDs for deduplication       ids.go          TestServerFunctionSignatures, TestServerMessageIDLayout

@@ -81,7 +81,7 @@ func metricLines(t *testing.T) (lines []string) {
 		t.Fatalf("found no table of metrics in docs/monitoring.md: %v", err)
 	}
 	for _, row := range rows {
-		if !slices.Contains(names, row[1]) {
+		if !slices.Contains(names, row[1]) && !slices.Contains(names, row[1]+"_bucket") {
 			t.Errorf("metric %s is documented but not served; if it is optional, enable it in nodeWithAllMetrics", row[1])
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"geomq/admin"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
@@ -60,7 +62,9 @@ func newDeployment(t *testing.T, n geo.Offset) *fakeDeployment {
 		}
 		d.regions[name] = r
 		var err error
-		r.server, err = admin.New(admin.Config{Listen: "127.0.0.1:0", Backend: r, Log: slog.New(slog.DiscardHandler)})
+		latency := admin.NewPublishLatency()
+		latency.Observer(geo.CommitLog{Log: "ORDERS", Origin: "eu-west"})
+		r.server, err = admin.New(admin.Config{Listen: "127.0.0.1:0", Backend: r, Collectors: []prometheus.Collector{latency}, Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,6 +13,9 @@ func TestAlertsAndDashboardsUseServedMetrics(t *testing.T) {
 	for _, line := range servedMetrics(t) {
 		name, _, _ := strings.Cut(line, " ")
 		served = append(served, name)
+		if strings.Contains(line, "| histogram |") {
+			served = append(served, name+"_bucket")
+		}
 	}
 	rules := read(t, "deploy/prometheus/geomq.yml")
 	names := regexp.MustCompile(`\bgeomq_[a-z_]+`).FindAllString(rules+read(t, "deploy/grafana/geomq.json"), -1)

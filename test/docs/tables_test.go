@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
@@ -95,7 +97,9 @@ func TestMetricsTableMatchesServedMetrics(t *testing.T) {
 // servedMetrics lists "name | type | help" for every geomq metric, including optional ones.
 func servedMetrics(t *testing.T) []string {
 	t.Helper()
-	server, err := admin.New(admin.Config{Listen: "127.0.0.1:0", Backend: fullBackend{}, Log: slog.New(slog.DiscardHandler)})
+	latency := admin.NewPublishLatency()
+	latency.Observer(geo.CommitLog{Log: "ORDERS", Origin: "eu-west"})
+	server, err := admin.New(admin.Config{Listen: "127.0.0.1:0", Backend: fullBackend{}, Collectors: []prometheus.Collector{latency}, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
