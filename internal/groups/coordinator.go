@@ -89,14 +89,14 @@ type groupLog struct {
 	coord   *Coordinator
 	arrival arrival // replicas only
 
-	mu             sync.Mutex               // guards the maps below, which are keyed by group
-	problems       map[string]string        // why reconciliation fails
-	stuck          map[string]string        // why a group is blocked
-	refusedLetters map[string]string        // why dead letters were refused
-	redelivered    map[string]uint64        // number of processed offsets that were redelivered
-	created        map[string]bool          // the consumer is known to exist
-	waits          map[string]string        // the log that an ordered group must finish first
-	oldest         map[string]oldestMessage // a cache for age
+	mu             sync.Mutex                  // guards the maps below, which are keyed by group
+	problems       map[string]string           // why reconciliation fails
+	stuck          map[string]string           // why a group is blocked
+	refusedLetters map[string]string           // why dead letters were refused
+	redelivered    map[string]uint64           // number of processed offsets that were redelivered
+	created        map[string]bool             // the consumer is known to exist
+	waits          map[string]string           // the log that an ordered group must finish first
+	oldest         map[groupPart]oldestMessage // a cache for age
 }
 
 func (c *Coordinator) of(log *logs.Log) *groupLog {
@@ -104,7 +104,7 @@ func (c *Coordinator) of(log *logs.Log) *groupLog {
 	defer c.mu.Unlock()
 	s := c.logs[log.ID]
 	if s == nil {
-		s = &groupLog{Log: log, coord: c, problems: map[string]string{}, stuck: map[string]string{}, refusedLetters: map[string]string{}, redelivered: map[string]uint64{}, created: map[string]bool{}, waits: map[string]string{}, oldest: map[string]oldestMessage{}}
+		s = &groupLog{Log: log, coord: c, problems: map[string]string{}, stuck: map[string]string{}, refusedLetters: map[string]string{}, redelivered: map[string]uint64{}, created: map[string]bool{}, waits: map[string]string{}, oldest: map[groupPart]oldestMessage{}}
 		c.logs[log.ID] = s
 	}
 	return s

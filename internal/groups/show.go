@@ -123,11 +123,17 @@ func (c *Coordinator) describe(ctx context.Context, g *group.Definition) admin.G
 			continue // no retries are waiting
 		}
 		if d := on[log]; d != nil && part.Left > 0 {
-			part.LagSeconds = c.of(d).age(ctx, cmp.Or(c.Dead.Logs.Retries(&d.Config, g), g), part.Floor).Seconds()
+			part.LagSeconds = c.of(d).age(ctx, cmp.Or(c.Dead.Logs.Retries(&d.Config, g), g), s.Part, part.Floor).Seconds()
 		}
 		shown.Parts = append(shown.Parts, part)
 	}
 	return shown
+}
+
+// groupPart identifies a group's position in a log. With scope everywhere, each region has its own.
+type groupPart struct {
+	group string
+	part  group.Part
 }
 
 // oldestMessage is when the first of a group's messages after an offset was stored.
@@ -137,9 +143,10 @@ type oldestMessage struct {
 }
 
 // age returns the age of the first of g's messages after floor, or 0 if it is unknown. Reading it may load a block.
-func (l *groupLog) age(ctx context.Context, g *group.Definition, floor geo.Offset) time.Duration {
+func (l *groupLog) age(ctx context.Context, g *group.Definition, part group.Part, floor geo.Offset) time.Duration {
+	key := groupPart{g.Name, part}
 	l.mu.Lock()
-	oldest, known := l.oldest[g.Name]
+	oldest, known := l.oldest[key]
 	l.mu.Unlock()
 	if !known || oldest.after != floor {
 		ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
@@ -156,7 +163,7 @@ func (l *groupLog) age(ctx context.Context, g *group.Definition, floor geo.Offse
 			return 0
 		}
 		l.mu.Lock()
-		l.oldest[g.Name] = oldestMessage{floor, oldest.time}
+		l.oldest[key] = oldestMessage{floor, oldest.time}
 		l.mu.Unlock()
 	}
 	return max(time.Since(oldest.time), 0)
@@ -208,7 +215,7 @@ func (l *groupLog) setCreated(group string, made bool) {
 	defer l.mu.Unlock()
 	if l.created[group] = made; !made {
 		delete(l.created, group)
-		delete(l.oldest, group)
+		maps.DeleteFunc(l.oldest, func(key groupPart, _ oldestMessage) bool { return key.group == group })
 	}
 }
 
