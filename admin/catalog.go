@@ -90,7 +90,7 @@ func (s *Server) serveCatalog(w http.ResponseWriter, r *http.Request) {
 	switch a := callerOf(r.Context()); {
 	case a.role.Covers(s.needs[pathOf(PublishRequest{}.Verb())]):
 		for _, log := range c.Logs {
-			if name := string(log.Name); !strings.HasSuffix(name, "-DLQ") && !strings.HasSuffix(name, "-LATER") {
+			if log.Name == log.Name.Base() {
 				c.Publish = append(c.Publish, log.Topics...)
 			}
 		}

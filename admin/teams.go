@@ -63,14 +63,14 @@ func (v *visible) entry(stream, subject string) bool {
 	}
 	id, _ := geo.ParseCommitLog(stream)
 	tokens := strings.SplitN(subject, ".", 4) // dead-letters.LOG.GROUP.SUBJECT
-	return v.stream(stream) || len(tokens) == 4 && string(id.Log) == tokens[1]+"-DLQ" && v.derived(stream) && v.group(tokens[2])
+	return v.stream(stream) || len(tokens) == 4 && id.Log == geo.LogName(tokens[1]).DeadLetterLog() && v.derived(stream) && v.group(tokens[2])
 }
 
 // derived is like stream, and also includes the dead-letter and delayed-message logs of readable logs. These hold the
 // messages of all teams.
 func (v *visible) derived(stream string) bool {
 	id, _ := geo.ParseCommitLog(stream)
-	return v.log(id.Log) || v.log(geo.LogName(strings.TrimSuffix(strings.TrimSuffix(string(id.Log), "-DLQ"), "-LATER")))
+	return v.log(id.Log) || v.log(id.Log.Base())
 }
 
 func (v *visible) group(name string) bool { return v == nil || slices.Contains(v.Groups, name) }

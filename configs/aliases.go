@@ -91,9 +91,9 @@ func (c *Config) validateAliases(ps *Problems) {
 	owners := map[string]string{}
 	for _, l := range c.Logs {
 		name := string(l.Name)
-		owners[name+DeadLetterSuffix] = "the name of the dead-letter log of " + clip(name)
+		owners[string(l.Name.DeadLetterLog())] = "the name of the dead-letter log of " + clip(name)
 		if l.Later != 0 {
-			owners[name+delayedSuffix] = "the name of the delayed-message log of " + clip(name)
+			owners[string(l.Name.DelayedLog())] = "the name of the delayed-message log of " + clip(name)
 		}
 	}
 	for i, l := range c.Logs {

@@ -10,8 +10,6 @@ import (
 )
 
 const (
-	// delayedSuffix forms the name of a delayed-message log, such as SHOP-LATER for SHOP.
-	delayedSuffix = "-LATER"
 	// delayedRetention is how long a delayed message is kept past the maximum delay, so that a region can recover, if its
 	// log has no age limit.
 	delayedRetention = week
@@ -21,8 +19,8 @@ const (
 
 // Awaited returns the log whose delayed messages l stores. It returns false if l is not a delayed-message log.
 func (l *Log) Awaited() (geo.LogName, bool) {
-	name, is := strings.CutSuffix(string(l.Name), delayedSuffix)
-	return geo.LogName(name), is && slices.Contains(l.Topics, schedule.Topic(geo.LogName(name)))
+	name, is := l.Name.CutDelayed()
+	return name, is && slices.Contains(l.Topics, schedule.Topic(name))
 }
 
 // DelayedLogs returns the implicit delayed-message log of each log that enables delays.
@@ -37,7 +35,7 @@ func (c *Config) DelayedLogs() (all []Log) {
 
 func (c *Config) delayedLog(log *Log) Log {
 	delayed := Log{
-		Name: log.Name + delayedSuffix, Topics: []geo.Topic{schedule.Topic(log.Name)}, Regions: log.Regions, Mode: log.Mode, Copies: log.Copies,
+		Name: log.Name.DelayedLog(), Topics: []geo.Topic{schedule.Topic(log.Name)}, Regions: log.Regions, Mode: log.Mode, Copies: log.Copies,
 		Flush: log.Flush, DedupeWindow: log.DedupeWindow, Queues: 1, Retention: Retention{MaxAge: log.Later + delayedRetention},
 	}
 	if log.Retention.MaxAge > 0 {
@@ -71,7 +69,7 @@ func (c *Config) validateDelayed(ps *Problems) {
 			continue
 		}
 		checkRange(ps, at, Duration(log.Later), Duration(minDelayed), Duration(maxDelayed))
-		name := log.Name + delayedSuffix
+		name := log.Name.DelayedLog()
 		if _, err := geo.ParseLogName(string(name)); err != nil {
 			ps.add(at, "needs a delayed-message log %s, which is not a valid name; give this log a shorter name", quote(string(name)))
 		}

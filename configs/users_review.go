@@ -51,8 +51,7 @@ func (c *Config) UsersWarnings(d *users.Directory) (ps Problems) {
 		at := index("teams", i)
 		for j, name := range t.Read {
 			// Logs of dead letters and of delayed messages need no configuration.
-			base := strings.TrimSuffix(strings.TrimSuffix(string(name), DeadLetterSuffix), delayedSuffix)
-			if !slices.Contains(names, name) && !slices.Contains(names, geo.LogName(base)) {
+			if !slices.Contains(names, name) && !slices.Contains(names, name.Base()) {
 				ps.add(index(at+".read", j), "team %s may read %s, but no log has that name; the logs are %s", t.Name, name, names)
 			}
 		}
@@ -70,6 +69,3 @@ func (c *Config) UsersWarnings(d *users.Directory) (ps Problems) {
 	}
 	return ps
 }
-
-// DeadLetterSuffix follows a log's name in the name of its dead-letter log.
-const DeadLetterSuffix = "-DLQ"

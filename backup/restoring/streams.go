@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"iter"
 	"slices"
-	"strings"
 	"time"
 
 	"geomq/backup"
@@ -17,7 +16,6 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
-	"geomq/internal/groups/deadletters"
 	"geomq/internal/migrate"
 )
 
@@ -85,7 +83,7 @@ func (s *stream) extendTo(last geo.Offset) {
 func maxAge(cfg *configs.Config, s *saved.Stream) time.Duration {
 	id, isLog := s.Log()
 	for _, l := range slices.Concat(cfg.Logs, cfg.DelayedLogs()) {
-		if isLog && (l.Name == id.Log || string(l.Name) == strings.TrimSuffix(string(id.Log), deadletters.Suffix)) {
+		if isLog && (l.Name == id.Log || l.Name.DeadLetterLog() == id.Log) {
 			return l.Retention.MaxAge
 		}
 	}

@@ -17,19 +17,21 @@ const (
 )
 
 func fetchStatus(ctx context.Context, d *deployment, scope admin.Scope, timeout time.Duration) (admin.Status, error) {
-	return queryAny(ctx, d, func(node *admin.Client) (admin.Status, error) {
-		ctx, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
-		return node.Status(ctx, scope)
-	})
+	return fetchWith(ctx, d, (*admin.Client).Status, scope, timeout)
 }
 
 // fetchLogs is like fetchStatus for commands that need only regions and logs, which a team's user may run.
 func fetchLogs(ctx context.Context, d *deployment, scope admin.Scope, timeout time.Duration) (admin.Status, error) {
+	return fetchWith(ctx, d, (*admin.Client).VisibleStatus, scope, timeout)
+}
+
+type statusMethod = func(*admin.Client, context.Context, admin.Scope) (admin.Status, error)
+
+func fetchWith(ctx context.Context, d *deployment, method statusMethod, scope admin.Scope, timeout time.Duration) (admin.Status, error) {
 	return queryAny(ctx, d, func(node *admin.Client) (admin.Status, error) {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		return node.VisibleStatus(ctx, scope)
+		return method(node, ctx, scope)
 	})
 }
 

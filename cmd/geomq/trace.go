@@ -172,8 +172,7 @@ func tracedLogs(st *admin.Status, name string) (held [][]admin.Log) {
 
 // ofLog reports whether log is the named log, or its delayed-message or dead-letter log.
 func ofLog(log geo.LogName, name string) bool {
-	rest, ok := strings.CutPrefix(string(log), name)
-	return ok && (rest == "" || rest == "-LATER" || rest == "-DLQ")
+	return string(log) == name || string(log.Base()) == name
 }
 
 func boolToInt(yes bool) int {

@@ -18,7 +18,7 @@ const retryMarker = "@retry-"
 
 // RetryPrefix returns the subject prefix under which region retries the group's dead letters of log.
 func (d *Definition) RetryPrefix(log geo.LogName, region geo.Region) string {
-	prefix := fmt.Sprintf("dead-letters.%s.%s%s%d", log, d.Name, retryMarker, d.Life)
+	prefix := fmt.Sprintf("%s%s.%s%s%d", geo.DeadLetterPrefix, log, d.Name, retryMarker, d.Life)
 	if d.Scope == Everywhere {
 		prefix += "-" + string(region)
 	}
@@ -37,7 +37,7 @@ func (d *Definition) IsRetry() bool { return IsRetrySubject(d.Name, string(d.Top
 
 // IsRetrySubject reports whether subject is that of a retry for the named group.
 func IsRetrySubject(name, subject string) bool {
-	rest, ok := strings.CutPrefix(subject, "dead-letters.")
+	rest, ok := strings.CutPrefix(subject, geo.DeadLetterPrefix)
 	_, rest, _ = strings.Cut(rest, ".")
 	return ok && strings.HasPrefix(rest, name+retryMarker)
 }

@@ -58,7 +58,7 @@ func (Lifecycle) Recovery(log *logs.Log) string {
 
 // Assess implements lifecycle.Feature.
 func (l Lifecycle) Assess(ctx context.Context, op lifecycle.Operation) (all []lifecycle.Consequence, err error) {
-	if name := op.Log + "-LATER"; !l.Transactions && slices.Contains(op.Stored, name) {
+	if name := op.Log.DelayedLog(); !l.Transactions && slices.Contains(op.Stored, name) {
 		all = append(all, lifecycle.Noticef("%s stays, and is delivered into any new log %s with the option later; to delete it: geomq log remove %[1]s --region %[3]s", name, op.Log, op.Region))
 	}
 	if op.Kind == lifecycle.RegionAdd && slices.Contains(l.Scheduler.Membership.Gone(), op.Region) && slices.ContainsFunc(l.Scheduler.Workers.Logs(), func(log *logs.Log) bool { return log.Config.Later > 0 }) {

@@ -103,7 +103,7 @@ func (w *logWorker) deadLog(g *group.Definition) *logs.Log {
 func (w *logWorker) storeDeadLetter(ctx context.Context, g *group.Definition, o geo.Offset) error {
 	dead := w.deadLog(g)
 	if dead == nil {
-		return fmt.Errorf("%s has no log %s%s; geomq group create with the same settings explains why", w.Region, w.ID.Log, deadletters.Suffix)
+		return fmt.Errorf("%s has no log %s; geomq group create with the same settings explains why", w.Region, w.ID.Log.DeadLetterLog())
 	}
 	// There is no entry if retention or an operator has removed it.
 	for e, err := range logs.Entries(ctx, w.held, geo.Range{First: o, Last: o}) {

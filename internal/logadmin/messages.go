@@ -157,9 +157,10 @@ func (l MessageService) PublishMessage(ctx context.Context, op admin.PublishRequ
 // DropDead implements admin.DeadLetterDropper.
 func (l MessageService) DropDead(ctx context.Context, op admin.DropDeadRequest, report admin.Report) (admin.Outcome, error) {
 	id, _ := geo.ParseCommitLog(op.Log) // the request is valid
-	letters := geo.Topic(fmt.Sprintf("dead-letters.%s.%s.>", strings.TrimSuffix(string(id.Log), configs.DeadLetterSuffix), op.Name))
+	log, isDeadLetters := id.Log.CutDeadLetter()
+	letters := geo.Topic(fmt.Sprintf("%s%s.%s.>", geo.DeadLetterPrefix, log, op.Name))
 	e, err := l.Entry(ctx, op.Log, op.Offset)
-	if errors.Is(err, admin.ErrNotFound) || err == nil && (!strings.HasSuffix(string(id.Log), configs.DeadLetterSuffix) || !letters.Matches(e.Subject)) {
+	if errors.Is(err, admin.ErrNotFound) || err == nil && (!isDeadLetters || !letters.Matches(e.Subject)) {
 		err = fmt.Errorf("%w: group %s has no dead letter at %s/%d; see geomq group dead-letters ls %[2]s", admin.ErrNotFound, op.Name, op.Log, op.Offset)
 	}
 	if err != nil {

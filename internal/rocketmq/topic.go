@@ -80,7 +80,7 @@ func (t topic) queues() int { return max(t.spread.Queues, len(t.deadLetterLogs),
 func (t topic) source(queue int) (log geo.LogName, filter string) {
 	if t.isDeadLetters() {
 		log = t.deadLetterLogs[queue%t.queues()]
-		return log + configs.DeadLetterSuffix, "dead-letters." + string(log) + ".>"
+		return log.DeadLetterLog(), geo.DeadLetterPrefix + string(log) + ".>"
 	}
 	return t.log.Name, t.prefix + ">"
 }

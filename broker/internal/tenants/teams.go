@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -178,7 +177,8 @@ func (t *Teams) subjectsOf(streams []string) map[string]bool {
 			wanted[team.outbox()+group.FetchSubject(name)] = true
 		}
 		for _, stream := range streams { // a group's retries reach its members through a virtual stream
-			if id, err := geo.ParseCommitLog(stream); err == nil && !team.reads(stream) && team.Reads(geo.LogName(strings.TrimSuffix(string(id.Log), "-DLQ"))) {
+			id, err := geo.ParseCommitLog(stream)
+			if log, _ := id.Log.CutDeadLetter(); err == nil && !team.reads(stream) && team.Reads(log) {
 				for _, name := range team.Groups {
 					wanted[team.outbox()+acks+stream+"."+name+".>"] = true
 				}

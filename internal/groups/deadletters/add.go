@@ -58,7 +58,7 @@ func Largest(cfg *configs.Config) int64 {
 func (st *Store) StoreExpired(ctx context.Context, log geo.LogName, producer, from string, e *entry.Entry) error {
 	dead := st.Log(log)
 	if dead == nil {
-		return fmt.Errorf("%w: %s has no log %s%s for uncommitted transactions", admin.ErrNotReady, st.Config.Region, log, Suffix)
+		return fmt.Errorf("%w: %s has no log %s for uncommitted transactions", admin.ErrNotReady, st.Config.Region, log.DeadLetterLog())
 	}
 	return st.Add(ctx, dead, cmp.Or(producer, "nobody"), from, e)
 }
@@ -73,7 +73,7 @@ func (st *Store) Add(ctx context.Context, dead *logs.Log, who, from string, e *e
 	lines := append([][2]string{
 		{entry.MessageID, key}, {headerGroup, who}, {headerFrom, from}, {headerSubject, original}, {headerRegion, string(st.Config.Region)},
 	}, more...)
-	subject := letterSubject(fmt.Sprintf("%s%s.%s.", subjectStart, Source(dead.ID.Log), who), original)
+	subject := letterSubject(fmt.Sprintf("%s%s.%s.", geo.DeadLetterPrefix, Source(dead.ID.Log), who), original)
 	limit := Largest(st.Config)
 	header := headerWith(e.Header, append(lines, producersID(e.Header)...))
 	if int64(len(header)+len(e.Body)) > limit {

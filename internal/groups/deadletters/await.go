@@ -31,7 +31,7 @@ func (st *Store) Await(ctx context.Context, s lifecycle.Steps, g *group.Definiti
 	var names []string
 	for _, log := range on {
 		if !slices.ContainsFunc(all, func(e *logs.Log) bool { return e.ID.Log == log.ID.Log }) {
-			all, names = append(all, log), append(names, string(log.ID.Log+Suffix))
+			all, names = append(all, log), append(names, string(log.ID.Log.DeadLetterLog()))
 		}
 	}
 	name, total := "create the dead-letter log", uint64(len(all))
@@ -63,7 +63,7 @@ type logStatus struct {
 // logStatus returns the state of the dead-letter log of each log in on.
 func (st *Store) logStatus(on []*logs.Log) (all []logStatus) {
 	for _, l := range on {
-		one := logStatus{log: l.ID.Log + Suffix, regions: l.Config.Regions}
+		one := logStatus{log: l.ID.Log.DeadLetterLog(), regions: l.Config.Regions}
 		if dead := st.Log(l.ID.Log); dead != nil {
 			now := dead.State()
 			one.open = now.Open

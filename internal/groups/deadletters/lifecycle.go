@@ -25,14 +25,14 @@ func (Lifecycle) Recovery(*logs.Log) string { return "" }
 
 // Assess implements lifecycle.Feature.
 func (l Lifecycle) Assess(ctx context.Context, op lifecycle.Operation) (all []lifecycle.Consequence, err error) {
-	if name := op.Log + Suffix; slices.Contains(op.Stored, name) {
+	if name := op.Log.DeadLetterLog(); slices.Contains(op.Stored, name) {
 		return append(all, lifecycle.Noticef("%s stays; to delete it: geomq log remove %[1]s --region %s", name, op.Region)), nil
 	}
 	if !op.Abandons() && op.Kind != lifecycle.LogRetire && op.Kind != lifecycle.RegionDrain {
 		return nil, nil
 	}
 	for _, log := range l.Workers.Logs() {
-		if !IsLog(&log.Config) || !op.Covers(log.ID) && (log.ID.Origin != op.Region || log.ID.Log != op.Log+Suffix) {
+		if !IsLog(&log.Config) || !op.Covers(log.ID) && (log.ID.Origin != op.Region || log.ID.Log != op.Log.DeadLetterLog()) {
 			continue
 		}
 		count, err := countLetters(ctx, log)
@@ -52,7 +52,7 @@ func (l Lifecycle) Assess(ctx context.Context, op lifecycle.Operation) (all []li
 	}
 	for _, dead := range slices.Concat(l.Logs.All(), op.Remote) {
 		for _, log := range op.Remote {
-			if IsLog(&dead) && (dead.Name == log.Name || dead.Name == log.Name+Suffix) {
+			if IsLog(&dead) && (dead.Name == log.Name || dead.Name == log.Name.DeadLetterLog()) {
 				return all, lifecycle.NoReplica(log)
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync"
 
 	"geomq/admin"
@@ -12,11 +11,6 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/logs"
-)
-
-const (
-	Suffix       = configs.DeadLetterSuffix
-	subjectStart = "dead-letters."
 )
 
 // Every log from which a group may dead-letter messages gets an implicit dead-letter log with the same settings. It
@@ -79,7 +73,7 @@ func (l *Logs) Ensure(definitions []*group.Definition) (more []configs.Log) {
 
 // logOf returns the configuration of log's dead-letter log, or an error if it would be invalid.
 func logOf(cfg *configs.Config, log *configs.Log) (dead configs.Log, configured bool, err error) {
-	name := log.Name + Suffix
+	name := log.Name.DeadLetterLog()
 	at := slices.IndexFunc(cfg.Logs, func(l configs.Log) bool { return l.Name == name && takes(&l, log.Name) })
 	if at >= 0 {
 		return cfg.Logs[at], true, nil
@@ -99,17 +93,17 @@ func logOf(cfg *configs.Config, log *configs.Log) (dead configs.Log, configured 
 }
 
 // topicOf returns the topic of a log's dead letters.
-func topicOf(log geo.LogName) geo.Topic { return geo.Topic(subjectStart + string(log) + ".>") }
+func topicOf(log geo.LogName) geo.Topic { return geo.Topic(geo.DeadLetterPrefix + string(log) + ".>") }
 
 func takes(l *configs.Log, log geo.LogName) bool {
-	subject := subjectStart + string(log) + ".x.x"
+	subject := geo.DeadLetterPrefix + string(log) + ".x.x"
 	return slices.ContainsFunc(l.Topics, func(t geo.Topic) bool { return t.Matches(subject) })
 }
 
 // IsLog reports whether l is a dead-letter log.
 func IsLog(l *configs.Log) bool {
-	log, is := strings.CutSuffix(string(l.Name), Suffix)
-	return is && takes(l, geo.LogName(log))
+	log, is := l.Name.CutDeadLetter()
+	return is && takes(l, log)
 }
 
 // Check returns an error if g needs a dead-letter log that cannot be created.
@@ -123,8 +117,8 @@ func (st *Store) Check(g *group.Definition, on []*logs.Log) error {
 			return fmt.Errorf("%w: %s holds dead letters, which cannot be dead-lettered again: omit the delivery limit", admin.ErrRefused, log.ID.Log)
 		}
 		if _, _, err := logOf(st.Logs.now(), &log.Config); err != nil {
-			return fmt.Errorf("%w: dead letters from %s need a log %s%s with the topic %s, which the configuration does not allow: %w",
-				admin.ErrRefused, log.ID.Log, log.ID.Log, Suffix, topicOf(log.ID.Log), err)
+			return fmt.Errorf("%w: dead letters from %s need a log %s with the topic %s, which the configuration does not allow: %w",
+				admin.ErrRefused, log.ID.Log, log.ID.Log.DeadLetterLog(), topicOf(log.ID.Log), err)
 		}
 		if st.Log(log.ID.Log) == nil && !slices.ContainsFunc(on[:i], func(e *logs.Log) bool { return e.ID.Log == log.ID.Log }) {
 			more++

@@ -22,7 +22,7 @@ import (
 func (st *Store) List(ctx context.Context, name string, limit int) ([]admin.DeadLetter, error) {
 	var all []admin.DeadLetter
 	for _, log := range st.Workers.Logs() {
-		if !strings.HasSuffix(string(log.ID.Log), Suffix) {
+		if _, is := log.ID.Log.CutDeadLetter(); !is {
 			continue
 		}
 		held, err := log.Lookup(ctx)
@@ -101,7 +101,7 @@ type resender struct {
 // number. A failure in one log does not stop the others.
 func (st *Store) resendAll(ctx context.Context, s lifecycle.Steps, name string, r resender) (total uint64, failed error) {
 	for _, log := range st.Workers.Logs() {
-		if log.IsOwn() && strings.HasSuffix(string(log.ID.Log), Suffix) {
+		if _, is := log.ID.Log.CutDeadLetter(); is && log.IsOwn() {
 			n, err := st.resend(ctx, s, log, name, r)
 			total, failed = total+n, errors.Join(failed, err)
 		}

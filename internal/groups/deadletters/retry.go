@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"geomq/admin"
 	"geomq/configs"
@@ -17,7 +16,8 @@ import (
 
 // Source returns the log whose dead letters are stored in dead.
 func Source(dead geo.LogName) geo.LogName {
-	return geo.LogName(strings.TrimSuffix(string(dead), Suffix))
+	log, _ := dead.CutDeadLetter()
+	return log
 }
 
 // Retries returns the settings with which g consumes retried dead letters from the log dead, or nil

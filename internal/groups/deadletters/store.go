@@ -40,7 +40,7 @@ type Writer interface {
 // Log returns this region's dead-letter log for log, or nil.
 func (st *Store) Log(log geo.LogName) *logs.Log {
 	for _, l := range st.Workers.Logs() {
-		if l.IsOrigin() && l.ID.Log == log+Suffix && takes(&l.Config, log) {
+		if l.IsOrigin() && l.ID.Log == log.DeadLetterLog() && takes(&l.Config, log) {
 			return l
 		}
 	}
