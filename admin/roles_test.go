@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -135,6 +136,9 @@ func TestDenialNamesAuthorizedUsers(t *testing.T) {
 	_, err := as(t, s, "operator").Do(t.Context(), purge, nil)
 	if !errors.Is(err, ErrForbidden) || !strings.Contains(err.Error(), "operator has the role operate, but log purge requires the role admin; ask root") {
 		t.Errorf("%v", err)
+	}
+	if _, err = as(t, s, "operator").Do(t.Context(), DropDeadRequest{Name: "BILLING", Log: "ORDERS-DLQ@us-east", Offset: 1}, nil); !strings.Contains(fmt.Sprint(err), "group dead-letters drop requires") {
+		t.Errorf("the error does not name the command: %v", err)
 	}
 	if _, err := as(t, s, "app").Status(t.Context(), ScopeLocal); !errors.Is(err, ErrForbidden) || !strings.Contains(err.Error(), "app has no admin role") {
 		t.Errorf("%v", err)

@@ -21,6 +21,16 @@ const maxOperationBytes = 4 << 20
 // pathOf returns the URL path for a verb.
 func pathOf(verb string) string { return operationPath + strings.ReplaceAll(verb, " ", "/") }
 
+// commands has the commands whose names differ from the verbs of their operations.
+var commands = map[string]string{
+	BackupDoneRequest{}.Verb():    "backup",
+	PublishRequest{}.Verb():       "publishing through the admin API",
+	DropDelayedRequest{}.Verb():   "delayed drop",
+	DropDeadRequest{}.Verb():      "group dead-letters drop",
+	RetryDeadRequest{}.Verb():     "group dead-letters retry",
+	RepublishDeadRequest{}.Verb(): "group dead-letters republish",
+}
+
 // serveOperation checks the caller's role, then runs the operation with do or forwards it to the region that must run it.
 // It responds with one JSON line per update and a final one with the outcome or error.
 func serveOperation[O Operation](s *Server, needed users.Role, do func(Operator, context.Context, O, Report) (Outcome, error)) http.HandlerFunc {
@@ -30,7 +40,7 @@ func serveOperation[O Operation](s *Server, needed users.Role, do func(Operator,
 		by := callerOf(r.Context())
 		_, forTeams := any(kind).(teamOperation)
 		asTeam := !by.role.Covers(needed) && forTeams && by.team != nil
-		if reason := s.denyReason(by, needed, kind.Verb()); reason != "" && !asTeam {
+		if reason := s.denyReason(by, needed, cmp.Or(commands[kind.Verb()], kind.Verb())); reason != "" && !asTeam {
 			writeError(w, http.StatusForbidden, codeForbidden, reason)
 			return
 		}

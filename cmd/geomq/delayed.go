@@ -174,7 +174,7 @@ MESSAGE is an ID from "geomq delayed ls".`,
 			s.pair("subject", "%s", e.Subject)
 			s.pair("published", "%s", formatTime(e.Time))
 			s.pair("state", "%s", state.text())
-			s.pair("header", "%s", bytesText(e.Header))
+			s.headers(e.Header)
 			s.pair("body", "%s", bytesText(e.Body))
 			return a.printLines(s.end())
 		},

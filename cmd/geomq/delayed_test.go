@@ -48,6 +48,7 @@ func TestShowAndTraceReportDelayedMessageState(t *testing.T) {
 		contains(t, do("trace", "remind", "--from", "beginning").out, "subject    orders.unpaid.42", state)
 	}
 	expectState("pending until 20")
+	contains(t, do("delayed", "show", id).out, "  Nats-Msg-Id: remind\n")
 	contains(t, do("delayed", "drop", id, "--yes").out, "was dropped")
 	expectState("was dropped")
 	// The command's former name still works.

@@ -129,8 +129,12 @@ func logContents(s *detailView, st *admin.Status, l *admin.Log) {
 	if e := l.Election; e != nil {
 		s.pair("no master", "%s", e.Text)
 	}
-	s.pair("offsets", "%s to %s: %s entries, %s, the newest %s ago", term.Count(l.First), term.Count(l.Last),
-		term.Count(l.Entries), term.Bytes(l.Bytes), term.Since(l.LastTime, st.At))
+	if l.First > l.Last {
+		s.pair("offsets", "none; the next is %s", term.Count(l.First))
+	} else {
+		s.pair("offsets", "%s to %s: %s entries, %s, the newest %s ago", term.Count(l.First), term.Count(l.Last),
+			term.Count(l.Entries), term.Bytes(l.Bytes), term.Since(l.LastTime, st.At))
+	}
 	if l.Subjects > 0 {
 		s.pair("subjects", "%s distinct, about %s of memory", term.Count(l.Subjects), term.Bytes(l.Subjects*geo.SubjectMemory))
 	}

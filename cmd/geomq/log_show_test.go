@@ -16,3 +16,8 @@ func TestLogShowHasRecoveryProgressAndSubjects(t *testing.T) {
 	text := strings.Join(logDetails(newCLI(nil).app.out, &admin.Status{}, logs), "\n")
 	contains(t, text, "42 % fetched, about 12 min remaining", "2,000,000 distinct, about ")
 }
+
+func TestLogShowOfEmptyLog(t *testing.T) {
+	logs := []admin.Log{{Stream: "ORDERS@us-east", State: admin.LogOpen, First: 1}}
+	contains(t, strings.Join(logDetails(newCLI(nil).app.out, &admin.Status{}, logs), "\n"), "none; the next is 1")
+}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 
@@ -29,6 +30,14 @@ func (s *detailView) title(style term.Style, format string, args ...any) {
 func (s *detailView) pair(name, format string, args ...any) {
 	if value := term.Clean(fmt.Sprintf(format, args...)); value != "" {
 		s.pairs = append(s.pairs, [2]string{name, value})
+	}
+}
+
+// headers adds a pair for each field of a NATS header block.
+func (s *detailView) headers(block []byte) {
+	_, fields, _ := bytes.Cut(block, []byte("\r\n"))
+	for field := range bytes.Lines(fields) {
+		s.pair("header", "%s", bytesText(bytes.TrimSpace(field)))
 	}
 }
 
