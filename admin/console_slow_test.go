@@ -242,6 +242,7 @@ func TestSlowConsoleInBrowser(t *testing.T) {
 		run(user+" sees lag and retries dead letters", func(c console, s *shop) { retryDeadLetters(c, s, user) })
 	}
 	run("paging and following", browseMessages)
+	run("stopping a search", stopSearch)
 	run("operations", runOperations)
 	run("user data stays text", showUserData)
 	run("a team sees only its own", restrictTeam)
@@ -328,6 +329,21 @@ func browseMessages(c console, s *shop) {
 	offsets("2 to 1")
 	c.press("#status", "Stop")
 	c.shows("#status", "Stopped.")
+}
+
+func stopSearch(c console, s *shop) {
+	const traces = `performance.getEntriesByType("resource").filter(r => r.name.includes("v1/trace")).length`
+	c.Load(s.url("ann", "#messages?stream=ORDERS@us-east"), 1240, "en", "light")
+	c.fill("[name=id]", "order-0")
+	c.Do("Network.enable", map[string]any{})
+	c.Do("Network.emulateNetworkConditions", map[string]any{"offline": false, "latency": 3000, "downloadThroughput": -1, "uploadThroughput": -1})
+	c.enter()
+	c.shows("#status", "Searching")
+	c.press("#status", "Stop")
+	c.shows("#status", "Stopped.")
+	if n := c.JS(traces).(float64); n >= 3 {
+		c.t.Errorf("the search made %v requests, one for each origin or more", n)
+	}
 }
 
 func runOperations(c console, s *shop) {

@@ -5,6 +5,7 @@ package chaos
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/admin"
 	"geomq/broker/datadir"
 	"geomq/configs"
 	"geomq/internal/lab"
@@ -52,6 +54,8 @@ func BenchmarkLargeLog(b *testing.B) {
 		{name: "The same, spread over the whole log", measure: func(l *largeLog) string { return l.purge("orders.spread") }},
 		{name: "Time until a deleted message has left the view", measure: (*largeLog).leaveView},
 		{name: "Bytes read at a start after kill -9", measure: (*largeLog).restartAfterKill},
+		{name: "Time until the console lists the newest messages", measure: func(l *largeLog) string { return l.browse("") }},
+		{name: "The same, from a time in the middle of the log", measure: func(l *largeLog) string { return l.browse("&since=" + l.middle.Format(time.RFC3339Nano)) }},
 		{name: "Peak memory of the origin to purge 100,000 scattered messages", measure: (*largeLog).purgeScattered},
 		{name: "Time to open a log with 100,000 scattered deletions", measure: (*largeLog).openWithDeletions},
 		{name: "Bytes fetched to repair one block", measure: (*largeLog).repairBlock},
@@ -88,6 +92,7 @@ type largeLog struct {
 	events  []lab.Event
 	regions *Regions
 	size    int
+	middle  time.Time     // when half of the log had been published, in UTC
 	timeout time.Duration // limits each wait
 }
 
@@ -97,6 +102,9 @@ func fillLargeLog(b *testing.B, size int) *largeLog {
 		c.Scrub.Rate, c.Logs[0].DedupeWindow, c.Logs[0].View = 0, time.Second, c.Region == largeReplica
 	}})
 	l.publish(size, func(n int) string {
+		if n == size/2 {
+			l.middle = time.Now().UTC()
+		}
 		switch {
 		case n%(size/scatteredDeletions) == 1 && n/(size/scatteredDeletions) < scatteredDeletions:
 			return fmt.Sprintf("orders.scattered.%d", n%10)
@@ -238,6 +246,22 @@ func (l *largeLog) restartAfterKill() string {
 	l.regions.Kill(l, largeOrigin)
 	l.check(l.launch())
 	return inMegabytes(bytesRead(l, l.site(largeOrigin)))
+}
+
+// browse makes the requests with which the console opens a log, and fails if they take more than a second.
+func (l *largeLog) browse(query string) string {
+	api, began := l.site(largeOrigin).Admin+"/api/v1/", time.Now()
+	_, err := lab.Get(l.Context(), insecureClient, api+"catalog")
+	l.check(err)
+	text, err := lab.Get(l.Context(), insecureClient, api+"messages?stream="+stream(largeOrigin)+query)
+	took := time.Since(began)
+	l.check(err)
+	var page admin.MessagePage
+	l.check(json.Unmarshal(text, &page))
+	if len(page.Messages) != 50 || took > time.Second {
+		l.Errorf("got %d messages after %s", len(page.Messages), took)
+	}
+	return inSeconds(took)
 }
 
 // bytesRead returns how much a node has read from files and sockets.
