@@ -80,16 +80,19 @@ func (a *app) drill(ctx context.Context, f *drillFlags, region geo.Region) error
 	if err != nil {
 		return err
 	}
+	if err := checkDrill(&st); err != nil {
+		return fmt.Errorf("%w; %w", err, errNothingDone)
+	}
 	op := admin.DrillRequest{Region: region, HoldSeconds: f.hold.Seconds(), Reason: f.reason}
 	order := []operationFunc{func(dry bool) admin.Operation { op.DryRun = dry; return op }}
 	plans, err := a.send(ctx, d, true, order)
 	if err != nil {
 		return err
 	}
-	log, err := checkDrill(&st, region, f.subject)
+	log, err := probeLog(&st, region, f.subject)
 	switch {
 	case err != nil:
-		return err
+		return fmt.Errorf("%w; %w", err, errNothingDone)
 	case f.dryRun:
 		return a.printOutcomes(&f.operationFlags, plans)
 	case !f.yes:
@@ -124,8 +127,8 @@ func (a *app) drill(ctx context.Context, f *drillFlags, region geo.Region) error
 	return err
 }
 
-// checkDrill returns the region's log for the probes, or why a drill is not safe.
-func checkDrill(st *admin.Status, region geo.Region, subject string) (admin.Log, error) {
+// checkDrill returns an error if a drill is not safe.
+func checkDrill(st *admin.Status) error {
 	problems := slices.Clone(st.Problems)
 	for _, p := range st.Verdict.Troubles {
 		if p.Grave {
@@ -133,14 +136,24 @@ func checkDrill(st *admin.Status, region geo.Region, subject string) (admin.Log,
 		}
 	}
 	if len(problems) > 0 {
-		return admin.Log{}, fmt.Errorf("%w: the deployment is not healthy: %s; see geomq status", admin.ErrRefused, strings.Join(problems, "; "))
+		return fmt.Errorf("the deployment is not healthy: %s; see geomq status", strings.Join(problems, "; "))
 	}
+	for _, l := range st.Links {
+		if l.Cause == admin.LinkPaused {
+			return fmt.Errorf("the replication of %s to %s is paused; first run geomq link resume %s:%[2]s", l.Stream, l.To, l.Origin)
+		}
+	}
+	return nil
+}
+
+// probeLog returns the region's log that stores the probes.
+func probeLog(st *admin.Status, region geo.Region, subject string) (admin.Log, error) {
 	for _, l := range st.Logs {
 		if l.Region == region && l.Origin == region && len(l.Regions) > 1 && geo.Topics(l.Topics).Matches(subject) {
 			return l, nil
 		}
 	}
-	return admin.Log{}, fmt.Errorf("%w: no log of %s and another region stores the subject %s; see geomq log ls", admin.ErrRefused, region, subject)
+	return admin.Log{}, fmt.Errorf("no replicated log of %s stores the subject %s; see geomq log ls", region, subject)
 }
 
 // unequalLogs compares the copies of all logs, as `geomq verify --quick` does.
@@ -173,7 +186,11 @@ func (r *drillReport) lines(out term.Output) []string {
 	s.pair("duration", "%s from the drain to the failback", duration(r.Seconds))
 	s.pair("probes", "%d acknowledged during the drill, %d of them by other regions; %d failed", r.Acknowledged, r.FailedOver, r.Failed)
 	s.pair("RTO", "%s, the longest wait of a producer", duration(r.RTOSeconds))
-	s.pair("RPO", "%s lost", plural(r.Lost, "acknowledged message"))
+	if r.Lost == 0 {
+		s.pair("RPO", "0 acknowledged messages lost")
+	} else {
+		s.pair("RPO", "%s did not reach all regions within %s; see geomq link ls", plural(r.Lost, "acknowledged message"), probeWait)
+	}
 	s.pair("replication lag", "at most %s", duration(r.LagSeconds))
 	s.pair("logs", "%s", logs)
 	return s.end()

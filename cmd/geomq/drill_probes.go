@@ -88,7 +88,7 @@ func startProbes(ctx context.Context, d *deployment, st *admin.Status, log admin
 		return nil, fmt.Errorf("publish a probe to %s: %w", subject, err)
 	}
 	if result, failure := p.await(ctx); result.Lost > 0 {
-		return nil, errors.Join(fmt.Errorf("a probe has not reached all regions of %s within %s", log.Log, probeWait), failure)
+		return nil, errors.Join(fmt.Errorf("a probe has not reached all regions of %s within %s; see geomq link ls", log.Log, probeWait), failure)
 	}
 	clear(p.acked) // the readers had to catch up first
 	p.result = probeResult{}
