@@ -37,9 +37,9 @@ and add ca.crt to the browser's trusted CAs; geomq dashboard needs neither. With
 --p12, an existing certificate is reused unless --host or --days is given.
 
 With --renew, NAME is a certificate file, or a directory such as the one that
-geomq init wrote. Its certificates are renewed in place with the same keys,
-names and hosts, and --host adds hosts to those of nodes. The CA is in --dir, or
-else in that directory or its "authority".`,
+geomq init wrote. Its certificates (*.crt and *.pem) are renewed in place with
+the same keys, names and hosts, and --host adds hosts to those of nodes. The CA
+is in --dir, or else in that directory or its "authority".`,
 		Example: `  geomq cert us-east-1 --host us-east-1.example.com,10.0.1.5 --region us-east --dir certs
   geomq cert billing --dir certs
   geomq cert alice --p12
@@ -120,7 +120,7 @@ func (a *app) renewCertificates(ca, path string, hosts []string, life time.Durat
 	files := []string{path}
 	if info.IsDir() {
 		files = nil
-		for _, pattern := range []string{"*.crt", "*/*.crt"} {
+		for _, pattern := range []string{"*.crt", "*/*.crt", "*.pem", "*/*.pem"} {
 			names, _ := fs.Glob(os.DirFS(path), pattern) // the patterns are valid
 			for _, name := range names {
 				if filepath.Base(name) != "ca.crt" {
@@ -135,6 +135,7 @@ func (a *app) renewCertificates(ca, path string, hosts []string, life time.Durat
 		switch until, err := certs.Renew(ca, file, hosts, life); {
 		case errors.Is(err, certs.ErrHost):
 			return &usageError{err}
+		case errors.Is(err, certs.ErrNoCertificate) && info.IsDir() && filepath.Ext(file) == ".pem": // a key
 		case errors.Is(err, certs.ErrForeign) && info.IsDir():
 			a.notice("skipped %v", err)
 		case err != nil:

@@ -37,16 +37,16 @@ func TestRenewedCertificatesAreReloaded(t *testing.T) {
 	}
 }
 
-func TestRenewalPreservesPermissions(t *testing.T) {
+func TestRenewalPreservesKeyAndPermissions(t *testing.T) {
 	dir := t.TempDir()
 	succeed(t, "init", "--dir", dir, "--region", "us=a.example.com")
 	cert, certErr := os.ReadFile(filepath.Join(dir, "us-1/node.crt"))
 	key, keyErr := os.ReadFile(filepath.Join(dir, "us-1/node.key"))
-	combined := filepath.Join(dir, "combined.crt")
-	if err := errors.Join(certErr, keyErr, os.WriteFile(combined, append(cert, key...), 0o600)); err != nil {
+	combined := filepath.Join(dir, "us-1/combined.pem")
+	if err := errors.Join(certErr, keyErr, os.WriteFile(combined, append(key, cert...), 0o600), os.WriteFile(filepath.Join(dir, "key.pem"), key, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	succeed(t, "cert", "--renew", combined, "--dir", filepath.Join(dir, "authority"))
+	contains(t, succeed(t, "cert", "--renew", dir), "combined.pem is valid until")
 	if _, err := tls.LoadX509KeyPair(combined, combined); err != nil {
 		t.Error(err)
 	}

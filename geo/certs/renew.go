@@ -7,14 +7,20 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"geomq/internal/sys"
 )
 
-// ErrForeign means that a certificate is not one that the CA issued to a node or a client.
-var ErrForeign = errors.New("not issued by this CA")
+var (
+	// ErrForeign means that a certificate is not one that the CA issued to a node or a client.
+	ErrForeign = errors.New("not issued by this CA")
+	// ErrNoCertificate means that a file contains no certificate.
+	ErrNoCertificate = errors.New("the file contains no certificate")
+)
 
 // Renew atomically replaces the certificate in file, which may have expired, with one that is valid for life, and
 // returns its expiry. The CA in the directory from must have issued it. The subject, region, hosts and key stay the
@@ -34,9 +40,13 @@ func Renew(from, file string, hosts []string, life time.Duration) (until time.Ti
 	if err != nil {
 		return until, err
 	}
+	var before []byte // other blocks, such as the key
 	block, rest := pem.Decode(text)
+	for ; block != nil && block.Type != "CERTIFICATE"; block, rest = pem.Decode(rest) {
+		before = text[:len(text)-len(rest)]
+	}
 	if block == nil {
-		return until, fmt.Errorf("%w: %s contains no certificate", ErrFiles, file)
+		return until, fmt.Errorf("%s: %w", file, ErrNoCertificate)
 	}
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
@@ -51,7 +61,10 @@ func Renew(from, file string, hosts []string, life time.Duration) (until time.Ti
 	if text, err = reissue(cert, life, &signer); err != nil {
 		return until, err
 	}
-	return cert.NotAfter, sys.RewriteFile(file, append(text, rest...))
+	if err = sys.RewriteFile(file, slices.Concat(before, text, rest)); errors.Is(err, fs.ErrPermission) {
+		err = fmt.Errorf("replace %s: %w; its directory must be writable, and only its owner or root can renew it", file, fs.ErrPermission)
+	}
+	return cert.NotAfter, err
 }
 
 func reissue(cert *x509.Certificate, life time.Duration, signer *tls.Certificate) ([]byte, error) {
