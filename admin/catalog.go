@@ -75,13 +75,18 @@ func (s *Server) serveCatalog(w http.ResponseWriter, r *http.Request) {
 	for _, b := range st.Buckets {
 		c.Buckets = append(c.Buckets, catalogBucket{b.Name, b.Home, b.History, b.Log, strings.TrimSuffix(string(b.Name.Topic()), ">")})
 	}
-	slices.SortFunc(st.Logs, func(a, b Log) int { return cmp.Or(cmp.Compare(a.Log, b.Log), cmp.Compare(a.Stream, b.Stream)) })
-	for _, l := range st.Logs {
+	slices.SortFunc(st.Logs, func(a, b Log) int { return cmp.Compare(a.Stream, b.Stream) })
+	logs := slices.Concat(st.Logs, st.Retired) // retired streams, such as those of a removed region, can still be read
+	slices.SortStableFunc(logs, func(a, b Log) int { return cmp.Compare(a.Log, b.Log) })
+	for _, l := range logs {
 		id, err := geo.ParseCommitLog(l.Stream)
 		if err != nil || l.View() || id.Compacted() || l.Control() {
 			continue
 		}
 		if len(c.Logs) == 0 || c.Logs[len(c.Logs)-1].Name != l.Log {
+			if l.State == LogRetired {
+				l.Topics = nil // nothing can be published to it
+			}
 			c.Logs = append(c.Logs, catalogLog{Name: l.Log, Topics: append([]geo.Topic{}, l.Topics...), Retention: l.Retention})
 		}
 		log := &c.Logs[len(c.Logs)-1]

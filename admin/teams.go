@@ -115,11 +115,9 @@ func (v *visible) status(st Status) Status {
 		return st
 	}
 	shown := Status{API: st.API, At: st.At, Region: st.Region, Node: st.Node, Scope: st.Scope, Regions: st.Regions, Logs: []Log{}}
-	for _, l := range st.Logs {
-		if v.log(l.Log) {
-			shown.Logs = append(shown.Logs, l)
-		}
-	}
+	hidden := func(l Log) bool { return !v.log(l.Log) }
+	shown.Logs = slices.DeleteFunc(append(shown.Logs, st.Logs...), hidden)
+	shown.Retired = slices.DeleteFunc(slices.Clone(st.Retired), hidden)
 	for _, b := range st.Buckets {
 		if v.stream(b.Log) {
 			shown.Buckets = append(shown.Buckets, b)

@@ -1,0 +1,40 @@
+package admin
+
+import (
+	"encoding/json"
+	"net/http"
+	"slices"
+	"testing"
+
+	"geomq/geo"
+)
+
+func TestCatalogListsRetiredStreams(t *testing.T) {
+	b := orders("us-east", 5)
+	b.status.Logs[0].Topics = []geo.Topic{"orders.>"}
+	b.status.Retired = []Log{
+		{Log: "ORDERS", Stream: "ORDERS@af-south", State: LogRetired},
+		{Log: "OLD", Stream: "OLD@us-east", State: LogRetired, Topics: []geo.Topic{"old.>"}},
+	}
+	response, err := http.Get(serve(t, b).URL() + apiPath + "catalog")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	var c catalog
+	if err := json.NewDecoder(response.Body).Decode(&c); err != nil {
+		t.Fatal(err)
+	}
+	var streams []string
+	for _, log := range c.Logs {
+		for _, s := range log.Streams {
+			streams = append(streams, s.Stream)
+		}
+	}
+	if want := []string{"OLD@us-east", "ORDERS@us-east", "ORDERS@af-south"}; !slices.Equal(streams, want) {
+		t.Errorf("got the streams %q, want %q", streams, want)
+	}
+	if want := []geo.Topic{"orders.>"}; !slices.Equal(c.Publish, want) {
+		t.Errorf("may publish to %q, want %q", c.Publish, want)
+	}
+}
