@@ -265,7 +265,7 @@ func (b *Broker) sampleLatency(id geo.CommitLog) {
 		return
 	}
 	if stream, err := private.StreamOf(s, datadir.AppAccount, id.Stream()); err == nil {
-		if err := private.SampleLatency(stream, b.cfg.PublishLatency(id)); err != nil {
+		if err := private.SampleLatency(stream, jsapi.InboxPrefix, b.cfg.PublishLatency(id)); err != nil {
 			b.cfg.Log.Warn("could not measure the publish latency of this log", "log", id.String(), "err", err)
 		}
 	}

@@ -3,7 +3,6 @@ package node_test
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"regexp"
 	"slices"
@@ -11,11 +10,17 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/lab"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
 )
 
 var latencySamples = regexp.MustCompile(`(?m)^geomq_publish_latency_seconds_count\{log="ORDERS",region="us-east"\} [1-9]`)
+
+func (w *deployment) hasLatencySample(name geo.Region) (bool, error) {
+	text, err := lab.Get(w.t.Context(), http.DefaultClient, w.nodes[name].Admin()+"/metrics")
+	return latencySamples.Match(text), err
+}
 
 // awaitLatencySample publishes at a node until the node that measures reports a sample.
 func (w *deployment) awaitLatencySample(at geo.Region, measures func() geo.Region) {
@@ -24,13 +29,8 @@ func (w *deployment) awaitLatencySample(at geo.Region, measures func() geo.Regio
 	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
 		awaitAck(w.t, js, startTimeout)
 		name := measures()
-		response, err := http.Get(w.nodes[name].Admin() + "/metrics")
-		if err != nil {
-			return err
-		}
-		defer response.Body.Close()
-		text, err := io.ReadAll(response.Body)
-		if err == nil && !latencySamples.Match(text) {
+		sampled, err := w.hasLatencySample(name)
+		if err == nil && !sampled {
 			err = fmt.Errorf("%s reports no publish latency", name)
 		}
 		return err
@@ -41,6 +41,9 @@ func TestPublishLatencyWithGroupCommit(t *testing.T) {
 	parallel.RunInShort(t)
 	t.Parallel()
 	w := newDeployment(t, func(cfg *configs.Config) { cfg.Logs[0].Flush = configs.FlushSync }, "us-east")
+	if sampled, err := w.hasLatencySample("us-east"); sampled || err != nil {
+		t.Errorf("the node's own requests were sampled: %v, %v", sampled, err)
+	}
 	w.awaitLatencySample("us-east", func() geo.Region { return "us-east" })
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,9 +30,9 @@ type latencySampler struct {
 }
 
 // SampleLatency calls observe with the time from the arrival of a published message in the stream's queue until its
-// reply is queued, for one message per sampleInterval, until the stream stops. observe must not block. Later calls for
-// the same stream have no effect.
-func SampleLatency(s Stream, observe func(time.Duration)) error {
+// reply is queued, for one message per sampleInterval, until the stream stops. It ignores messages whose reply subject
+// begins with ownInbox. observe must not block. Later calls for the same stream have no effect.
+func SampleLatency(s Stream, ownInbox string, observe func(time.Duration)) error {
 	in, err := inboundQueueOf(s)
 	if err != nil {
 		return err
@@ -65,7 +66,12 @@ func SampleLatency(s Stream, observe func(time.Duration)) error {
 		return fmt.Errorf("%w: a stream's inbound queue has no size limit", ErrUnsupported)
 	}
 	sampler := &latencySampler{observe: observe, start: time.Now(), samples: map[string]time.Duration{}}
-	*inSize = func(m *inbound) uint64 { sampler.arrived(m.Reply); return size(m) }
+	*inSize = func(m *inbound) uint64 {
+		if m.Reply != "" && !strings.HasPrefix(m.Reply, ownInbox) {
+			sampler.arrived(m.Reply)
+		}
+		return size(m)
+	}
 	*outSize = func(destination *string) uint64 { sampler.replied(*destination); return 0 }
 	return nil
 }
@@ -82,7 +88,7 @@ func sizeFuncOf[T any](queue reflect.Value, signature string) (*func(*T) uint64,
 
 func (s *latencySampler) arrived(reply string) {
 	now := time.Since(s.start)
-	if reply == "" || now < s.next {
+	if now < s.next {
 		return
 	}
 	s.next = now + sampleInterval

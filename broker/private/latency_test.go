@@ -16,7 +16,7 @@ func TestSampledLatencyIncludesStall(t *testing.T) {
 		t.Run(fmt.Sprint("group commit ", groupCommit), func(t *testing.T) {
 			s, samples := newSyncedStream(t, jetstream.StreamConfig{}, false), make(chan time.Duration, 1000)
 			for range 2 { // it is idempotent
-				if err := SampleLatency(s.Stream, func(d time.Duration) { samples <- d }); err != nil {
+				if err := SampleLatency(s.Stream, "own.", func(d time.Duration) { samples <- d }); err != nil {
 					t.Fatalf("%v: update latency.go", err)
 				}
 			}
