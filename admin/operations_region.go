@@ -46,7 +46,7 @@ func (o FailbackRequest) Dry() bool { return o.DryRun }
 // In implements Operation.
 func (o DrainRegionRequest) In() (geo.Region, error) {
 	if slices.Contains(o.Without, o.Region) {
-		return "", fmt.Errorf("%w: %s can't be drained without itself", ErrBadRequest, o.Region)
+		return "", fmt.Errorf("%w: --without cannot name %s, the region being drained", ErrBadRequest, o.Region)
 	}
 	return o.Region, checkRegion(o.Region)
 }

@@ -131,7 +131,7 @@ func (b *Backend) fields() section {
 	}
 }
 
-// backends is the list of backends.
+// backends decodes a YAML sequence into a []Backend.
 type backends struct{ at *[]Backend }
 
 func backendsOf(at *[]Backend) value { return backends{at} }

@@ -33,7 +33,7 @@ func (v texts[T]) encode() *yaml.Node {
 	return n
 }
 
-// logs is the list of logs.
+// logs decodes a YAML sequence into a []Log.
 type logs struct{ at *[]Log }
 
 func logsOf(at *[]Log) value { return logs{at} }

@@ -79,7 +79,7 @@ func (s *testReader) restart(t interface{ Fatal(...any) }) {
 
 // The oracle remembers every key. Region and producer clocks are hours apart, memory holds few keys, and the reader
 // restarts at random.
-func TestEachKeyIsFreshOnce(t *testing.T) {
+func TestHorizonAcceptsEachKeyOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := newTestReader(HorizonConfig{Room: rapid.IntRange(1, 60).Draw(t, "room")})
 		s.horizon.span = uint64(rapid.IntRange(1, 5).Draw(t, "stretch"))

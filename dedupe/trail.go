@@ -31,7 +31,7 @@ type Trail []step
 // step covers the offsets after the previous step, up to last.
 type step struct {
 	last geo.Offset
-	// times is a superset of the slices of its keys.
+	// times includes the time slice of each key, and possibly others.
 	times geo.Ranges
 }
 

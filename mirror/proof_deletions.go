@@ -85,7 +85,7 @@ func (x *deletionIndex) fetch(ctx context.Context, after uint64) error {
 			return fmt.Errorf("deletion %d: %w", deletion.Number, err)
 		}
 		if deletion.Number <= after {
-			return fmt.Errorf("%w: number %d came after number %d", geo.ErrDeletion, deletion.Number, after)
+			return fmt.Errorf("%w: record %d is out of order after record %d", geo.ErrDeletion, deletion.Number, after)
 		}
 		after = deletion.Number
 	}

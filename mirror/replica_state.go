@@ -59,7 +59,7 @@ func eachDeletion(ctx context.Context, log HeldLog, after uint64, each func(*geo
 		}
 		for i := range page {
 			if page[i].Number <= after {
-				return fmt.Errorf("%w: number %d came after number %d", geo.ErrDeletion, page[i].Number, after)
+				return fmt.Errorf("%w: record %d is out of order after record %d", geo.ErrDeletion, page[i].Number, after)
 			}
 			after = page[i].Number
 			each(&page[i])

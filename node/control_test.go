@@ -19,7 +19,7 @@ import (
 	"geomq/internal/testkit"
 )
 
-// events returns the events of region of after a cursor, as seen in region at.
+// events queries the region at for the events that the region of has recorded after a cursor.
 func (w *deployment) events(at, of geo.Region, after admin.EventCursor) (found []admin.Event, next admin.EventCursor) {
 	w.t.Helper()
 	for more := true; more; after = next {

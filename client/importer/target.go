@@ -57,7 +57,7 @@ func findTarget(ctx context.Context, nc *nats.Conn, js jetstream.JetStream, cfg 
 	for _, info := range streams {
 		c := &info.Config
 		if !captures(logstream.Topics(c), subject) {
-			return target{}, fmt.Errorf("%w: %s does not capture %s here; a log is written in its own region", ErrLog, c.Name, subject)
+			return target{}, fmt.Errorf("%w: %s does not accept the subject %s in this region; connect to the log's origin", ErrLog, c.Name, subject)
 		}
 		t.queues[c.Name] = geo.Offset(info.State.LastSeq)
 		t.window = c.Duplicates

@@ -80,7 +80,7 @@ Run create again to change a group's settings. Topic and scope cannot change.` +
 	flags.DurationSliceVar(&op.Backoff, "backoff", nil, "wait these `TIMES` before successive redeliveries, instead of --ack-wait")
 	flags.IntVar(&op.MaxDeliver, "max-deliver", 0, "dead-letter a message after `N` deliveries; 0 means never")
 	flags.BoolVar(&op.Ordered, "ordered", false, "process messages with the same key in order")
-	flags.IntVar(&op.MaxAckPending, "max-ack-pending", group.DefaultAckPending, "allow at most `N` messages in flight per region")
+	flags.IntVar(&op.MaxAckPending, "max-ack-pending", group.DefaultAckPending, "allow at most `N` messages in flight per origin and queue")
 	return cmd
 }
 
@@ -333,5 +333,5 @@ func groupSettings(g *admin.Group) string {
 	if g.Ordered {
 		return text + "; in strict order"
 	}
-	return text + fmt.Sprintf("; up to %d in flight per region", g.MaxAckPending)
+	return text + fmt.Sprintf("; up to %d in flight per origin and queue", g.MaxAckPending)
 }

@@ -116,7 +116,7 @@ func TestEntryInTwoLedgersIsPublishedOnce(t *testing.T) {
 	contains(t, runAgainst(t, d, "ledger", "republish", "--log", "ORDERS@us-east", "--yes").out, "nothing to do")
 }
 
-func TestRepublishPlansAndChanges(t *testing.T) {
+func TestLedgerRepublishDryRunAndApply(t *testing.T) {
 	d := deploymentWithOrphans(t)
 	r := runAgainst(t, d, "ledger", "republish", "ORDERS@us-east/1/7", "--dry-run")
 	contains(t, r.out, "ledger republish in ap-south, planned; nothing has been changed yet")

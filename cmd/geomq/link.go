@@ -144,7 +144,7 @@ func ratio(l admin.Link) string {
 	return fmt.Sprintf("%.1f×", float64(l.RawBytes)/float64(l.WireBytes))
 }
 
-// maxNotesPerReason is the number of links with the same reason above which they share one line.
+// maxNotesPerReason limits the notes for one reason. More links than that are summarized on one line.
 const maxNotesPerReason = 5
 
 // linkNotes explains why links are not streaming, or not streaming from the origin.

@@ -274,7 +274,7 @@ func TestExpiredLeaseClosesConnections(t *testing.T) {
 
 // A standalone gateway learns of a lease from the master itself. If the master is paused, its clients must be
 // disconnected before it resumes, even if no other backend is available.
-func TestPausedMasterLosesClientsWithItsLease(t *testing.T) {
+func TestLeaseExpiryDisconnectsClientsOfPausedMaster(t *testing.T) {
 	p := newDriver(t, Options{}, east(1))
 	p.connect()
 	renew := func() { p.step(Readiness{Backend: "east-1", Ready: true, Until: p.now.Add(2 * time.Second)}) }

@@ -202,7 +202,7 @@ func TestUnreadableMembersAreLeftOut(t *testing.T) {
 }
 
 // A member whose metadata becomes unreadable, as in an upgrade, leaves the view until it is readable again.
-func TestMemberThatTurnsUnreadableLeavesTheView(t *testing.T) {
+func TestMemberWithInvalidMetadataIsExcluded(t *testing.T) {
 	t.Parallel()
 	a := start(t, config("us-east"))
 	n := config("eu-west").Self

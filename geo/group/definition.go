@@ -46,7 +46,7 @@ type Definition struct {
 	MaxDeliver int `json:"max_deliver,omitempty"`
 	// GaveUp lists the logs whose messages the group may have dead-lettered under earlier settings.
 	GaveUp []geo.LogName `json:"gave_up,omitempty"`
-	// MaxAckPending limits the messages in flight in a region.
+	// MaxAckPending limits the messages in flight for each origin and queue.
 	MaxAckPending int `json:"max_ack_pending"`
 	// Ordered processes messages with the same key in order; see Lines.
 	Ordered bool `json:"ordered,omitempty"`

@@ -33,7 +33,7 @@ func (t Options) Wait() time.Duration {
 func (t Options) Validate() error {
 	switch {
 	case t.Length < 0:
-		return fmt.Errorf("%w: the length is %v", ErrOptions, t.Length)
+		return fmt.Errorf("%w: the length is %v, but must not be negative", ErrOptions, t.Length)
 	case !(t.Drift >= 0 && t.Drift <= maxDrift):
 		return fmt.Errorf("%w: the drift is %v, but must be 0 to %v", ErrOptions, t.Drift, maxDrift)
 	}

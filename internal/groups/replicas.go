@@ -32,7 +32,7 @@ func (o Operations) awaitReplica(ctx context.Context, log *logs.Log) error {
 			break
 		}
 		if !retry() && !slices.Contains(o.Regions.Silent(), origin) {
-			return fmt.Errorf("%w: %s did not report the end of %s, so its replica in %s may lag: %w; retry, or give --admin a node of %s",
+			return fmt.Errorf("%w: %s did not report the end of %s, so its replica in %s may lag: %w; retry, or set --admin to a node in %s",
 				admin.ErrNotReady, origin, log.ID, o.Config.Region, failures[origin], origin)
 		}
 	}
@@ -42,7 +42,7 @@ func (o Operations) awaitReplica(ctx context.Context, log *logs.Log) error {
 			return err
 		}
 		if !retry() {
-			return fmt.Errorf("%w: %s ends at offset %d, but its replica in %s at %d; see geomq link ls, or give --admin a node of %s",
+			return fmt.Errorf("%w: %s ends at offset %d, but its replica in %s ends at %d; see geomq link ls, or set --admin to a node in %s",
 				admin.ErrNotReady, log.ID, end, o.Config.Region, local.Last, origin)
 		}
 	}

@@ -43,8 +43,8 @@ func (d Definition) replaces(e Definition) bool {
 	return cmp.Or(cmp.Compare(d.Number, e.Number), cmp.Compare(d.Home, e.Home)) > 0
 }
 
-// outlives reports whether log is a previous log of the bucket. A log that would supersede d's is still being created:
-// a new home is recorded once its log is complete, and other brokers see the log first.
+// outlives reports whether log is an obsolete log of d's bucket. A newer log is not obsolete: brokers see it before
+// the bucket's new home is recorded.
 func (d Definition) outlives(log geo.CommitLog) bool {
 	bucket, number, is := log.Log.Bucket()
 	if !is || bucket != d.Bucket {

@@ -36,7 +36,7 @@ type recovery struct {
 	answers    chan answer
 	queries    map[geo.Region]query // the last query to each region
 	lastLogged string
-	// settled indicates that the log may be recorded as open, so later records are no evidence of an earlier run.
+	// settled is set once this run may have recorded the log as open. Later records then do not indicate an earlier run.
 	settled bool
 	// rebuilding indicates that the log is being rebuilt. kept has the ledger records that belong back in it.
 	rebuilding bool

@@ -14,8 +14,8 @@ import (
 	"geomq/mirror"
 )
 
-// tuned holds the effective overrides of a log's link. For each setting that is the newest unexpired one for the log,
-// else for all logs of its origin; otherwise the configuration applies.
+// tuned holds the effective overrides of a log's link. The newest unexpired override for the log takes precedence,
+// then that for its origin, then the configuration.
 type tuned struct {
 	rate, first, credit, frame, compression override // a zero At means no override
 }

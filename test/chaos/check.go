@@ -115,7 +115,7 @@ func (j *evaluation) checkEqual(region string, e StoredEntry) {
 	case !ok:
 		j.seen[e.Offset] = observation{e.What, region, time.Now()}
 	case seen.what != e.What:
-		j.broken.add("I4", "I4/I5: at offset %d %s holds another entry than %s", e.Offset, region, seen)
+		j.broken.add("I4", "I4/I5: the entry at offset %d differs between %s and %s", e.Offset, region, seen)
 	}
 }
 

@@ -51,7 +51,7 @@ type dataLoss struct {
 	region string
 	// disk is set if the disk was replaced or restored. Only that may undo a drop.
 	disk bool
-	// reported is set if the region recorded an event about the loss. An unreported loss excuses nothing.
+	// reported is set if the region recorded an event about the loss. An unreported loss violates the invariants.
 	reported bool
 }
 

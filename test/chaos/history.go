@@ -37,7 +37,7 @@ type observation struct {
 	at     time.Time
 }
 
-func (s observation) String() string { return s.region + " showed at " + s.at.UTC().Format(timeLayout) }
+func (s observation) String() string { return s.region + " (read at " + s.at.UTC().Format(timeLayout) + ")" }
 
 // timeLayout matches the timestamps in node logs.
 const timeLayout = "15:04:05.000"
@@ -78,7 +78,7 @@ func (h *History) RecordRead(region string, offset uint64, what Digest) {
 		return
 	}
 	if before.what != what {
-		h.broken = append(h.broken, fmt.Sprintf("I4/I5: at offset %d %s another entry than %s", offset, now, before))
+		h.broken = append(h.broken, fmt.Sprintf("I4/I5: the entry at offset %d differs between %s and %s", offset, now, before))
 	}
 }
 
