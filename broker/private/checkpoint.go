@@ -3,6 +3,7 @@ package private
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -16,16 +17,36 @@ import (
 //   - The file "state" has a copy of the index, and the size and modification time of each block file from before the
 //     index was written.
 //   - The oldest block files have hard links. If retention removes one, its messages can still be subtracted from the index.
+//   - The file "recoveries" has one byte for each start from a checkpoint since the last clean shutdown.
 //
 // Nothing is synced, so a checkpoint is valid only until the machine reboots.
 const (
 	checkpointStart = "geomq checkpoint 1\n"
 	// LinkedBlocks is how many blocks retention can remove before the checkpoint becomes useless.
 	LinkedBlocks = 32
+	// maxRecoveries limits the consecutive starts from a checkpoint. A server with an index loads a block without verifying
+	// it, and runs out of memory if a high bit of a sequence number is flipped. Only a full rebuild ends that crash loop.
+	maxRecoveries = 2
 )
 
 func (d Files) checkpoint() string      { return filepath.Join(string(d), "checkpoint") }
 func (d Files) checkpointState() string { return filepath.Join(d.checkpoint(), "state") }
+func (d Files) recoveries() string      { return filepath.Join(d.checkpoint(), "recoveries") }
+
+// countRecovery records a start from the checkpoint. It fails if there have been too many.
+func (d Files) countRecovery() error {
+	starts, err := os.ReadFile(d.recoveries())
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if len(starts) >= maxRecoveries {
+		return fmt.Errorf("the last %d runs did not shut down cleanly, possibly because of a corrupt file", len(starts)+1)
+	}
+	return os.WriteFile(d.recoveries(), append(starts, '.'), 0o600)
+}
+
+// ResetRecoveries records a clean shutdown.
+func (d Files) ResetRecoveries() error { return os.RemoveAll(d.recoveries()) }
 
 // fileVersion changes whenever the server modifies or replaces a file.
 type fileVersion struct{ size, modified uint64 }

@@ -351,6 +351,38 @@ func TestReindexRejectsDoubtfulCheckpoints(t *testing.T) {
 	}
 }
 
+func TestReindexEndsCrashLoop(t *testing.T) {
+	s := startFileServer(t, t.TempDir(), -1)
+	defer stop(s.server)
+	s.publish(t, 100)
+	must(t, s.Checkpoint(testBoot))
+	files := copyTree(t, s.dir, t.TempDir())
+	for range maxRecoveries {
+		must(t, files.Reindex(testBoot))
+	}
+	if files.Reindex(testBoot) == nil {
+		t.Error("the checkpoint was used after every crash")
+	}
+	must(t, files.ResetRecoveries())
+	must(t, files.Reindex(testBoot))
+}
+
+// crashesServer reports whether a record of an uncompressed file has a huge sequence number; see maxRecoveries.
+func crashesServer(path string) bool {
+	data, _ := os.ReadFile(path) // it may have been removed
+	for !bytes.HasPrefix(data, []byte(compressedStart)) && len(data) >= recordStart {
+		length, seq := int(le.Uint32(data)&^hasHeader), le.Uint64(data[4:])
+		if length < recordStart || length > len(data) {
+			break
+		}
+		if seq&tombstone == 0 && seq&^skipped >= 1<<22 {
+			return true
+		}
+		data = data[length:]
+	}
+	return false
+}
+
 func flipBit(t rapid.TB, path string, bit int) {
 	t.Helper()
 	data, err := os.ReadFile(path)
@@ -403,10 +435,13 @@ func TestFillRestoresDamagedBlocks(t *testing.T) {
 		numbers, err := s.files.Blocks()
 		must(rt, err)
 		first := rapid.IntRange(0, len(numbers)-3).Draw(rt, "block")
+		crashes := false
 		for _, number := range numbers[first:min(first+rapid.IntRange(1, 3).Draw(rt, "blocks"), len(numbers)-2)] {
-			damage(rt, blockPath(s.files.msgs(), number))
+			path := blockPath(s.files.msgs(), number)
+			damage(rt, path)
+			crashes = crashes || crashesServer(path)
 		}
-		if rapid.Bool().Draw(rt, "without index") {
+		if rapid.Bool().Draw(rt, "without index") || crashes {
 			must(rt, s.files.DropIndex())
 		}
 		if state, _ := s.files.Index(); !state.Complete {

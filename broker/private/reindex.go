@@ -22,6 +22,9 @@ func (d Files) Reindex(boot string) error {
 		return err
 	}
 	old, versions, err := d.readCheckpoint(boot)
+	if err == nil {
+		err = d.countRecovery()
+	}
 	if err != nil {
 		return err
 	}

@@ -79,6 +79,11 @@ func (m *Manager) Start(api *jsapi.Client) error {
 func (m *Manager) Close() {
 	m.stop()
 	m.running.Wait()
+	if m.api != nil { // otherwise another process may own the directory
+		for _, l := range storedLogs(m.cfg.Data) {
+			_ = l.ResetRecoveries() // otherwise a start after a kill may read the whole log
+		}
+	}
 }
 
 func (m *Manager) run(ctx context.Context) {
