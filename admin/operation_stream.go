@@ -69,12 +69,12 @@ func (o *operationStream) report(s Step) {
 func (o *operationStream) takeUpdates() []Step {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	var takeUpdates []Step
+	var updates []Step
 	for _, at := range o.unsent {
-		takeUpdates = append(takeUpdates, o.steps[at])
+		updates = append(updates, o.steps[at])
 	}
 	o.unsent = nil
-	return takeUpdates
+	return updates
 }
 
 // timed returns the steps with their durations, including that of an interrupted step.
@@ -105,11 +105,11 @@ func (o *operationStream) begun() bool {
 
 // write sends pending updates, or a keepalive if one is due.
 func (o *operationStream) write() {
-	takeUpdates := o.takeUpdates()
-	for i := range takeUpdates {
-		o.line(operationLine{Step: &takeUpdates[i]})
+	updates := o.takeUpdates()
+	for i := range updates {
+		o.line(operationLine{Step: &updates[i]})
 	}
-	if len(takeUpdates) == 0 && time.Since(o.last) >= keepaliveInterval {
+	if len(updates) == 0 && time.Since(o.last) >= keepaliveInterval {
 		o.line(operationLine{})
 	}
 }

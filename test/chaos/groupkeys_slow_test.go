@@ -4,6 +4,7 @@ package chaos
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"strings"
 	"sync"
@@ -34,6 +35,13 @@ func TestSlowGroupDeduplicatesAcrossRegions(t *testing.T) {
 			return fmt.Errorf("%d entries of %s are processed", n, lost)
 		}
 		return nil
+	})
+	testkit.Await(t, time.Minute, func(ctx context.Context) error { // a starting gateway may choose another region
+		ack, err := p.js.Publish(ctx, strings.Replace(Topic, ">", "retried", 1), nil, jetstream.WithMsgID(rand.Text()))
+		if err == nil && ack.Stream != lost {
+			err = fmt.Errorf("the producer writes to %s", ack.Stream)
+		}
+		return err
 	})
 	r.isolate(t, home[0].Name)
 	after(t, 300*time.Millisecond) // let in-flight messages arrive and be acknowledged

@@ -139,8 +139,8 @@ func TestSlowRegionDiesDuringFailback(t *testing.T) {
 	var second outage
 	testkit.Await(t, time.Minute, func(ctx context.Context) error {
 		died := false
-		_, err := client.Do(ctx, admin.FailbackRequest{Region: "us-east"}, func(step admin.Step) {
-			if !died && step.State == admin.StepRunning {
+		_, err := client.Do(ctx, admin.FailbackRequest{Region: "us-east"}, func(admin.Step) {
+			if !died { // a step of less than 100 ms is reported only as done
 				died, second = true, outageNow()
 				r.Kill(t, "us-east")
 			}
