@@ -5,7 +5,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 )
 
 // ReplaceFile atomically writes a file with mode 0600. It does not fsync, so the file may be empty after a power failure.
@@ -28,8 +27,7 @@ func replace(path string, text []byte, durable bool, like fs.FileInfo) error {
 	temporary := path + ".new"
 	err := os.WriteFile(temporary, text, 0o600)
 	if err == nil && like != nil {
-		owner := like.Sys().(*syscall.Stat_t)
-		err = errors.Join(os.Chown(temporary, int(owner.Uid), int(owner.Gid)), os.Chmod(temporary, like.Mode().Perm()))
+		err = errors.Join(copyOwner(temporary, like), os.Chmod(temporary, like.Mode().Perm()))
 	}
 	if err == nil && durable {
 		err = Fsync(temporary)
