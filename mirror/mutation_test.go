@@ -62,7 +62,7 @@ var mutations = []mutant{
 	{"an unverified hole is accepted", "mirror/sinkflow.go", "known, left := s.known.explain(m.Range())\n\tif left.Len() > 0 {", "known, left := s.known.explain(m.Range())\n\tknown = []Hole{*m}\n\tif left.Len() > 1<<60 {", links, "SinkAcceptsOnlyVerifiableHoles"},
 	{"entries between two epochs are taken", "mirror/sinkflow.go", "case len(between) > 0:", "case false:", links, "SinkAcceptsOnlyVerifiableHoles"},
 	{"deleted entries in flight are shown", "mirror/sinkflow.go", "Skip: skip, Without: without}", "Skip: skip, Without: without[len(without):]}", links, "RecordedButUnexecutedDeletionIsApplied"},
-	{"a deletion may be left out", "mirror/sinkflow.go", "case m.Deletion.Number != s.deletions+1:", "case m.Deletion.Number <= s.deletions:", links, "SinkScripts"},
+	{"a deletion may be left out", "mirror/sinkflow.go", "case m.Deletion.Number != max(s.deletions+1, s.firstDeletion):", "case m.Deletion.Number <= s.deletions:", links, "SinkScripts"},
 	{"replicas follow a relay's first offset", "mirror/sinkflow.go", "s.holder != s.cfg.Log.Origin || first", "first", links, "SinkScripts"},
 	{"a replica beyond a new epoch continues", "mirror/sinkopen.go", "s.initial.Last >= m.Epochs[len(ours)].First {", "s.initial.Last > 1<<60 {", links, "SinkScripts"},
 	{"nothing is retired", "mirror/sinkadopt.go", "if a.Retire.Len() > 0 {", "if a.Retire.Len() > 1<<60 {", links, "OrphanedEntriesMoveToLedger"},
