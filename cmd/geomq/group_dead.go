@@ -85,7 +85,7 @@ that fails again becomes a dead letter again.
 Members receive retries from the consumer NAME of the dead-letter streams, such
 as ORDERS-DLQ@us-east, with the original subject in the header
 Dead-Letter-Subject. Consumers on ORDERS, client.Work and geomq.fetch read these
-streams already. Members that fetch from ORDERS@us-east must fetch from them too.` + operationHelp,
+streams already. Members on ORDERS@us-east must fetch from them too.` + operationHelp,
 		Example: "  geomq group dead-letters retry BILLING --dry-run",
 	}
 	return resendCommand(a, cmd, func(name string, region geo.Region, dry bool) admin.Operation {
