@@ -303,7 +303,7 @@ func TestRepairWhileOriginIsDown(t *testing.T) {
 // Unreadable entries are counted separately from those that move to the ledger.
 func TestRepairCountsUnreadableEntries(t *testing.T) {
 	t.Parallel()
-	w := newDeployment(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, wholeLogs, "us-east", "eu-west") // otherwise the entry is repaired once the dry run has read it
 	w.publish(w.client("us-east"), 900)
 	w.holds("eu-west", "ORDERS@us-east", 900)
 	w.forgeConflict("eu-west")
