@@ -2,33 +2,20 @@ package sys
 
 import (
 	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 )
 
 // ReplaceFile atomically writes a file with mode 0600. It does not fsync, so the file may be empty after a power failure.
 // Use it for data that can be recreated.
-func ReplaceFile(path string, text []byte) error { return replace(path, text, false, nil) }
+func ReplaceFile(path string, text []byte) error { return replace(path, text, false) }
 
 // ReplaceFileDurably is like ReplaceFile, but fsyncs the file and its directory.
-func ReplaceFileDurably(path string, text []byte) error { return replace(path, text, true, nil) }
+func ReplaceFileDurably(path string, text []byte) error { return replace(path, text, true) }
 
-// RewriteFile is like ReplaceFileDurably for an existing file, and preserves its owner and permissions.
-func RewriteFile(path string, text []byte) error {
-	old, err := os.Stat(path)
-	if err != nil {
-		return err
-	}
-	return replace(path, text, true, old)
-}
-
-func replace(path string, text []byte, durable bool, like fs.FileInfo) error {
+func replace(path string, text []byte, durable bool) error {
 	temporary := path + ".new"
 	err := os.WriteFile(temporary, text, 0o600)
-	if err == nil && like != nil {
-		err = errors.Join(copyOwner(temporary, like), os.Chmod(temporary, like.Mode().Perm()))
-	}
 	if err == nil && durable {
 		err = Fsync(temporary)
 	}
@@ -43,6 +30,28 @@ func replace(path string, text []byte, durable bool, like fs.FileInfo) error {
 		return Fsync(filepath.Dir(path))
 	}
 	return nil
+}
+
+// RewriteFile is like ReplaceFileDurably for an existing file, and preserves its owner and permissions. Root may use it
+// in another user's directory, because the temporary file is created exclusively and not opened again.
+func RewriteFile(path string, text []byte) error {
+	old, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(filepath.Dir(path), ".rewrite-")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name())
+	_, err = f.Write(text)
+	if err := errors.Join(err, copyOwner(f, old), f.Chmod(old.Mode().Perm()), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(f.Name(), path); err != nil {
+		return err
+	}
+	return Fsync(filepath.Dir(path))
 }
 
 // Fsync fsyncs a file or directory.

@@ -2,6 +2,9 @@
 
 package sys
 
-import "io/fs"
+import (
+	"io/fs"
+	"os"
+)
 
-func copyOwner(string, fs.FileInfo) error { return nil }
+func copyOwner(*os.File, fs.FileInfo) error { return nil }

@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// copyOwner gives path the owner and group of another file.
-func copyOwner(path string, from fs.FileInfo) error {
+// copyOwner gives f the owner and group of another file.
+func copyOwner(f *os.File, from fs.FileInfo) error {
 	owner := from.Sys().(*syscall.Stat_t)
-	return os.Chown(path, int(owner.Uid), int(owner.Gid))
+	return f.Chown(int(owner.Uid), int(owner.Gid))
 }
