@@ -37,7 +37,9 @@ type observation struct {
 	at     time.Time
 }
 
-func (s observation) String() string { return s.region + " (read at " + s.at.UTC().Format(timeLayout) + ")" }
+func (s observation) String() string {
+	return s.region + " (read at " + s.at.UTC().Format(timeLayout) + ")"
+}
 
 // timeLayout matches the timestamps in node logs.
 const timeLayout = "15:04:05.000"
