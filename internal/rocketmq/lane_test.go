@@ -83,7 +83,8 @@ func TestLaneAcknowledgesOnlyFinishedMessages(t *testing.T) {
 			},
 			"reconnect": func(t *rapid.T) {
 				m.available = append(m.available, m.lane.cut(0, len(m.lane.entries))...)
-				m.lane = &lane{next: m.clock + rapid.Int64Range(0, 3).Draw(t, "elapsed")}
+				m.clock += rapid.Int64Range(0, 3).Draw(t, "elapsed")
+				m.lane = &lane{next: m.clock}
 			},
 			"restart the queue": func(*rapid.T) {
 				clear(m.working)
