@@ -31,6 +31,7 @@ type consumer struct {
 	expiry        expiryMonitor
 	stall         stallMonitor
 	adoption      adoptionState
+	watchdog      ackWatchdog
 	// cancelled counts, per unacknowledged offset, the deliveries that are exempt from MaxDeliver.
 	cancelled map[geo.Offset]int
 }

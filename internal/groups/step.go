@@ -103,6 +103,7 @@ func (w *logWorker) step(ctx context.Context, g *group.Definition, state *consum
 		if _, ready, err := w.skipDuplicates(ctx, g, state, &p); !ready {
 			return p, err
 		}
+		state.watchdog.stop()
 		p, state.moved = p.Give(v.Own()), true
 		err := w.serve(ctx, g, p, &v.Here)
 		state.stamp, state.acked = broker.Stamp{}, broker.Acked{}     // outdated

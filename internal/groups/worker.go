@@ -54,6 +54,7 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 	w := &logWorker{groupLog: l, known: map[string]*consumer{}, consumers: map[string]broker.Consumer{}}
 	defer w.pauseOnExit()
 	defer l.clearReports()
+	defer w.stopWatchdogs()
 	cancelled, deadLetter, joined := w.subscribe(ctx, group.CancelSubject), w.subscribe(ctx, group.DeadLetterSubject), w.subscribe(ctx, group.Joined)
 	ticker := time.NewTicker(roundInterval)
 	defer ticker.Stop()
@@ -254,6 +255,7 @@ func (w *logWorker) reconcile(ctx context.Context, g *group.Definition, state *c
 	if err != nil {
 		return err
 	}
+	state.watchdog.stop() // the position must not be newer than the state that is read below
 	if g.Deleted {
 		w.setStuck(g.Name, "", "")
 		if exists {
@@ -299,6 +301,7 @@ func (w *logWorker) reconcile(ctx context.Context, g *group.Definition, state *c
 	}
 	state.informed = w.hasSynced(g)
 	share, view := w.view(g, state, c, exists)
+	w.watchAcks(share.PositionKey, state, &view)
 	if view.Waits, err = (strict{w, g}).waits(ctx); err != nil {
 		return err
 	}
