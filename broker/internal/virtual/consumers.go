@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -96,7 +95,7 @@ var orderedName = regexp.MustCompile(`^[0-9A-Za-z]{22}_\d+$`)
 
 func (s consumerAPI) getConsumer(ctx context.Context, r *apiRequest) (any, error) {
 	t, err := s.resolveFor(ctx, r)
-	if err != nil && orderedName.MatchString(r.Consumer) && apiError(r.Stream.Name, err).Code >= http.StatusInternalServerError {
+	if err != nil && orderedName.MatchString(r.Consumer) && isUnavailable(err) {
 		// Its backing consumer is probably on a failed broker. Recreating an ordered consumer is always safe, and nats.js
 		// does so only after this error.
 		return nil, server.NewJSConsumerNotFoundError()
@@ -177,6 +176,9 @@ func (s consumerAPI) createConsumer(ctx context.Context, r *apiRequest) (any, er
 		t.local, err = s.ephemerals.putEphemeral(ctx, r, t.local, &request)
 	}
 	if err != nil {
+		if cfg.Durable == "" && orderedName.MatchString(r.Consumer) && isUnavailable(err) {
+			go s.ephemerals.releaseName(&r.Stream, cfg.Name)
+		}
 		return nil, err
 	}
 	info, err := s.consumerInfo(ctx, r, t)

@@ -169,9 +169,11 @@ func (s ephemerals) createBacking(ctx context.Context, stream *Stream, part geo.
 	request := server.CreateConsumerRequest{Stream: part.Stream(), Config: cfg, Action: server.ActionCreate}
 	var response server.JSApiConsumerCreateResponse
 	err := s.cfg.API.Call(ctx, "CONSUMER.CREATE."+part.Stream()+"."+cfg.Name, request, &response)
-	if jsapi.HasCode(err, uint16(server.JSConsumerAlreadyExists)) && s.deleteOrphan(ctx, part, cfg.Name, stream) {
-		response = server.JSApiConsumerCreateResponse{}
-		err = s.cfg.API.Call(ctx, "CONSUMER.CREATE."+part.Stream()+"."+cfg.Name, request, &response)
+	if jsapi.HasCode(err, uint16(server.JSConsumerAlreadyExists)) {
+		if err = s.deleteOrphan(ctx, part, cfg.Name, stream); err == nil {
+			response = server.JSApiConsumerCreateResponse{}
+			err = s.cfg.API.Call(ctx, "CONSUMER.CREATE."+part.Stream()+"."+cfg.Name, request, &response)
+		}
 	}
 	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
 		return nil, nil
@@ -180,9 +182,31 @@ func (s ephemerals) createBacking(ctx context.Context, stream *Stream, part geo.
 }
 
 // deleteOrphan deletes a backing consumer that an earlier consumer of the same name has left behind.
-func (s ephemerals) deleteOrphan(ctx context.Context, part geo.CommitLog, name string, stream *Stream) bool {
-	info, err := s.backingInfo(ctx, part.Stream(), name)
-	return err == nil && info.Config.Metadata[metaStream] == stream.namespace() && s.cfg.API.Call(ctx, "CONSUMER.DELETE."+part.Stream()+"."+name, nil, nil) == nil
+func (s ephemerals) deleteOrphan(ctx context.Context, part geo.CommitLog, name string, stream *Stream) error {
+	switch info, err := s.backingInfo(ctx, part.Stream(), name); {
+	case isAbsent(err):
+		return nil
+	case err != nil:
+		return fmt.Errorf("%s has a consumer %s that does not respond: %v", part, name, err)
+	case info.Config.Metadata[metaStream] != stream.namespace():
+		return server.NewJSConsumerAlreadyExistsError()
+	}
+	return s.cfg.API.Call(ctx, "CONSUMER.DELETE."+part.Stream()+"."+name, nil, nil)
+}
+
+// releaseName deletes the backing consumers of an ordered consumer that could not be created. For a few seconds
+// JetStream places consumers on a broker that has failed, and these would block the name that the client retries.
+// They cannot be inspected, so this is safe only for a generated name.
+func (s ephemerals) releaseName(stream *Stream, name string) {
+	defer s.locks.Lock(name)()
+	if one := s.session(stream, name); one != nil && one.ephemeral != nil || s.cfg.Catalog.Group(name) != nil {
+		return
+	}
+	var sources []*source
+	for _, part := range s.cfg.Catalog.Parts(stream.Log) {
+		sources = append(sources, &source{part: part})
+	}
+	s.deleteBacking(context.Background(), name, sources)
 }
 
 func (s ephemerals) deleteBacking(ctx context.Context, name string, sources []*source) {

@@ -3,6 +3,7 @@ package virtual
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -31,6 +32,9 @@ func apiError(stream string, err error) *server.ApiError {
 	unavailable.Description = fmt.Sprintf("%s is temporarily unavailable: %v; retry", stream, err)
 	return &unavailable
 }
+
+// isUnavailable reports whether err is reported to clients as temporary.
+func isUnavailable(err error) bool { return apiError("", err).Code >= http.StatusInternalServerError }
 
 // isAbsent reports whether err says that a consumer, or its stream, does not exist.
 func isAbsent(err error) bool {
