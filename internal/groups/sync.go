@@ -19,7 +19,8 @@ const (
 	File = "groups.json"
 	// syncInterval is the minimum interval between position updates to a region.
 	syncInterval = 300 * time.Millisecond
-	// relayInterval is the interval at which other regions' updates are relayed.
+	// relayInterval is the interval at which other regions' updates are relayed. This also repairs an update that one
+	// node of a cluster has missed, or that another node has overwritten with an older one.
 	relayInterval = 10 * time.Second
 	// sendTimeout limits one position update.
 	sendTimeout = 3 * time.Second
@@ -183,7 +184,7 @@ func (c *Coordinator) sendUpdates(ctx context.Context, region geo.Region, dirty 
 	var cursor Cursor
 	relayed, sibling := time.Now(), slices.Contains(logs.Siblings(c.Config), region)
 	for ctx.Err() == nil {
-		all := sibling || time.Since(relayed) > relayInterval
+		all := sibling || time.Since(relayed) >= relayInterval
 		messages, next := c.Positions.Update(cursor, all)
 		err := c.sendAll(ctx, region, messages)
 		if err != nil {
@@ -194,8 +195,13 @@ func (c *Coordinator) sendUpdates(ctx context.Context, region geo.Region, dirty 
 		if cursor = next; all {
 			relayed = time.Now()
 		}
+		var relayDue <-chan time.Time
+		if cursor.any != cursor.own { // there are changes that have not been relayed
+			relayDue = time.After(relayInterval - time.Since(relayed))
+		}
 		select {
 		case <-dirty:
+		case <-relayDue:
 		case <-ctx.Done():
 		}
 	}

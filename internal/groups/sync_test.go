@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/group"
 	"geomq/internal/logs"
 )
 
@@ -49,4 +51,40 @@ type echoNode struct {
 func (n echoNode) SendUpdate(_ context.Context, to geo.Region, update []byte) ([]byte, error) {
 	n.recipients <- to
 	return update, nil
+}
+
+// recordingNode applies the updates for one region to its positions.
+type recordingNode struct {
+	Node
+	to *Positions
+}
+
+func (n recordingNode) SendUpdate(_ context.Context, to geo.Region, update []byte) ([]byte, error) {
+	if to != n.to.self {
+		return encode(Update{From: to}), nil
+	}
+	return n.to.Handle(update), nil
+}
+
+// A node that has missed an update, or has received an outdated one last, depends on the relay. Otherwise an idle group
+// could wait forever for a region that does not know of its assignment.
+func TestUpdateIsRelayedWithoutFurtherChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		sender, relay, receiver := NewPositions("us-east"), NewPositions("eu-west"), NewPositions("ap-south")
+		coord := New(Deps{
+			Config:    &configs.Config{Region: "eu-west", Regions: []geo.Region{"us-east", "eu-west", "ap-south"}, Data: t.TempDir()},
+			Positions: relay, Lead: logs.StandaloneRole{}, Log: slog.New(slog.DiscardHandler), Node: recordingNode{to: receiver},
+		})
+		go coord.Run(t.Context())
+		synctest.Wait()
+
+		turn := group.Turn{Number: 1, Region: "ap-south"}
+		sender.Report(PositionKey{Group: "billing", Part: "ORDERS@us-east"}, group.Progress{Life: 1, Turn: turn}, false, Backlog{})
+		updates, _ := sender.Update(Cursor{}, false)
+		relay.Handle(updates[0])
+		time.Sleep(relayInterval + time.Second)
+		if got := receiver.Shares("billing"); len(got) != 1 || got[0].Turn != turn {
+			t.Errorf("ap-south has %+v, want the assignment %v", got, turn)
+		}
+	})
 }
