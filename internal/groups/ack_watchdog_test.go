@@ -8,12 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/states"
-	"geomq/internal/checkpoint"
 	"geomq/internal/logs"
 	"geomq/internal/peers"
 	"geomq/internal/testkit"
@@ -39,29 +37,15 @@ func (n *stallingNode) LinkPaused(*logs.Log) bool {
 func (*stallingNode) Logs() []*logs.Log                       { return nil }
 func (*stallingNode) States() (states.Table, <-chan struct{}) { return states.Table{}, nil }
 func (*stallingNode) Silent() []geo.Region                    { return nil }
-func (*stallingNode) TailOf(geo.CommitLog) *checkpoint.Tail   { return nil }
 
 // One worker serves all groups of a log, and a cluster may take seconds to answer it.
 func TestPositionAdvancesWhileWorkerIsBlocked(t *testing.T) {
-	b, err := broker.Open(t.Context(), broker.Config{
-		Name: "us-east-1", Cluster: "us-east", Data: t.TempDir(), Listen: "127.0.0.1:0", Secret: []byte("a secret that only this test uses"),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { b.Close() })
-	id, topics := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}, []geo.Topic{"orders.>"}
-	if _, err := b.OpenOrigin(t.Context(), broker.LogConfig{ID: id, Topics: topics}); err != nil {
-		t.Fatal(err)
-	}
-	records, err := logs.OpenRecords(t.Context(), b, "us-east", 1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	node, regions := &stallingNode{done: t.Context().Done(), stalled: make(chan struct{})}, []geo.Region{"us-east"}
+	store, regions := openStore(t), []geo.Region{"us-east"}
+	b, id := store.Broker, openLog(t, store, "ORDERS", "orders.>").ID()
+	node := &stallingNode{done: t.Context().Done(), stalled: make(chan struct{})}
 	log := &logs.Log{
-		ID: id, Config: configs.Log{Name: "ORDERS", Topics: topics, Regions: regions}, Region: "us-east",
-		Store: &logs.Store{Broker: b, Records: records, Tails: node}, Logger: testkit.Log(t),
+		ID: id, Config: configs.Log{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}, Regions: regions}, Region: "us-east",
+		Store: store, Logger: testkit.Log(t),
 	}
 	coord := New(Deps{
 		Config:    &configs.Config{Region: "us-east", Regions: regions, Data: t.TempDir()},

@@ -27,9 +27,10 @@ const (
 type arrival struct {
 	newest atomic.Int64 // time of the last entry, in Unix nanoseconds
 
-	mu    sync.Mutex // guards the fields below; held while consumers are paused and resumed
-	began time.Time  // zero if no arrival is in progress
-	goal  geo.Offset // the origin's last offset, as reported after began
+	mu     sync.Mutex // guards the fields below; held while consumers are paused and resumed
+	began  time.Time  // zero if no arrival is in progress
+	latest time.Time  // when the latest arrival began
+	goal   geo.Offset // the origin's last offset, as reported after began
 }
 
 // arriving is called before entries are written to a replica.
@@ -59,7 +60,8 @@ func (l *groupLog) arriving(ctx context.Context) {
 func (l *groupLog) awaitArrival(ctx context.Context, name string) {
 	l.arrival.mu.Lock()
 	defer l.arrival.mu.Unlock()
-	l.arrival.began, l.arrival.goal = time.Now(), 0
+	l.arrival.latest = time.Now()
+	l.arrival.began, l.arrival.goal = l.arrival.latest, 0
 	held, err := l.Lookup(ctx)
 	if err == nil {
 		err = held.PauseConsumer(ctx, name)
@@ -108,7 +110,7 @@ func (l *groupLog) arrived() bool {
 func (l *groupLog) arrivedSince(t time.Time) bool {
 	l.arrival.mu.Lock()
 	defer l.arrival.mu.Unlock()
-	return l.arrival.began.After(t)
+	return l.arrival.latest.After(t)
 }
 
 // arrivals wraps the replicas that links write, to detect arriving entries.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"geomq/broker"
@@ -18,32 +20,30 @@ import (
 // catchUpTimeout limits the wait for the local replicas of other origins to reach the group's positions.
 const catchUpTimeout = 10 * time.Second
 
+// roundSearch is the latest search for duplicates in the current round.
+type roundSearch struct {
+	found    map[*group.Definition]*duplicateQuery
+	began    time.Time
+	complete bool
+	took     time.Duration // by all searches of the round
+}
+
 // skipDuplicates adds to p the messages that the group has acknowledged in other logs, and reports whether it found
 // any. ready is false if the search is not possible yet.
 func (w *logWorker) skipDuplicates(ctx context.Context, g *group.Definition, state *consumer, p *group.Progress) (found, ready bool, err error) {
 	if g.Scope != group.Once {
 		return false, true, nil
 	}
-	if w.searching > roundInterval {
-		return false, false, nil // the other groups' positions are reported first
-	}
-	if state.searched.IsZero() {
-		state.searched = time.Now()
-	}
-	peers, caughtUp, err := w.peers(ctx, g)
-	if err != nil || !caughtUp && time.Since(state.searched) < catchUpTimeout {
-		return false, false, err
+	if w.duplicates.found[g] == nil || w.arrivedSince(w.duplicates.began) {
+		if ready, err := w.searchDuplicates(ctx, g, state, p.Done); !ready {
+			return false, false, err
+		}
 	}
 	state.searched = time.Time{}
-	began := time.Now()
-	twice, complete, err := findDuplicates(ctx, w.held, g.Filter(), peers, geo.Ranges(p.Done), g.Start(g.PartOf(w.ID, w.coord.Config.Region)).Again)
-	w.searching += time.Since(began)
-	if err != nil {
-		return false, false, fmt.Errorf("search other regions' logs for duplicates: %w", err)
-	}
-	if !complete || !caughtUp {
+	if !w.duplicates.complete {
 		w.Logger.Warn("the search for duplicates in other regions' logs timed out: a consumer group may process some messages again", "group", g.Name)
 	}
+	twice := geo.Minus(w.duplicates.found[g].found, geo.Ranges(p.Done))
 	if len(twice) == 0 {
 		return false, true, nil
 	}
@@ -57,36 +57,89 @@ func (w *logWorker) skipDuplicates(ctx context.Context, g *group.Definition, sta
 	return true, true, nil
 }
 
-// peers returns the other origins' logs and the offsets processed there. caughtUp is false while a local replica lacks
-// some of them.
-func (w *logWorker) peers(ctx context.Context, g *group.Definition) (peers []duplicateSource, caughtUp bool, err error) {
-	coord := w.coord
-	caughtUp = true
-	for _, log := range coord.logsOf(g) {
+// searchDuplicates searches for g, which has processed done. A search takes up to seconds, and a failover moves all
+// groups at once, so it includes the others that are about to start here.
+func (w *logWorker) searchDuplicates(ctx context.Context, g *group.Definition, state *consumer, done group.Position) (ready bool, err error) {
+	if w.duplicates.took > roundInterval {
+		return false, nil // member requests are handled first
+	}
+	began := time.Now()
+	if state.searched.IsZero() {
+		state.searched = began
+	}
+	own := w.duplicateQuery(g, done)
+	queries := map[*group.Definition]*duplicateQuery{g: own}
+	for _, other := range w.on {
+		// An ordered group must search after it has finished the earlier logs.
+		if share := w.share(other); other != g && other.Scope == group.Once && !other.Ordered && w.consumers[other.Name].Paused && share.Turn.Region == w.Region {
+			queries[other] = w.duplicateQuery(other, share.Done)
+		}
+	}
+	peers, err := w.peers(ctx, queries)
+	caughtUp := own.coveredBy(peers)
+	if err != nil || !caughtUp && time.Since(state.searched) < catchUpTimeout {
+		return false, err
+	}
+	maps.DeleteFunc(queries, func(_ *group.Definition, q *duplicateQuery) bool {
+		return q != own && !(caughtUp && q.coveredBy(peers))
+	})
+	complete, err := findDuplicates(ctx, w.held, peers, slices.Collect(maps.Values(queries)))
+	if w.duplicates.took += time.Since(began); err != nil {
+		return false, fmt.Errorf("search other regions' logs for duplicates: %w", err)
+	}
+	w.duplicates.found, w.duplicates.began, w.duplicates.complete = queries, began, complete && caughtUp
+	return true, nil
+}
+
+// duplicateQuery returns the query of a group that has processed done on this log.
+func (w *logWorker) duplicateQuery(g *group.Definition, done group.Position) *duplicateQuery {
+	replayed := group.UpTo(g.Start(g.PartOf(w.ID, w.Region)).Again)
+	q := &duplicateQuery{topics: g.Filter(), done: geo.Ranges(done.Union(replayed)), processed: map[geo.CommitLog]geo.Ranges{}}
+	for _, log := range w.coord.logsOf(g) {
 		if log.ID.Log != w.ID.Log || log.ID.Origin == w.ID.Origin {
 			continue
 		}
-		part := g.PartOf(log.ID, coord.Config.Region)
+		part := g.PartOf(log.ID, w.Region)
 		start := g.Start(part)
-		known := coord.Positions.Share(PositionKey{Group: g.Name, Part: part}, start, log.ID.Origin).Done
-		processed := geo.Ranges(known).Intersect(geo.Range{First: start.Floor + 1, Last: known.Last()})
-		if len(processed) == 0 {
+		known := w.coord.Positions.Share(PositionKey{Group: g.Name, Part: part}, start, log.ID.Origin).Done
+		if processed := geo.Ranges(known).Intersect(geo.Range{First: start.Floor + 1, Last: known.Last()}); len(processed) > 0 {
+			q.processed[log.ID] = processed
+		}
+	}
+	return q
+}
+
+// coveredBy reports whether the local replicas have all entries that the group has processed.
+func (q *duplicateQuery) coveredBy(peers []duplicateSource) bool {
+	covered := 0
+	for _, peer := range peers {
+		if processed := q.processed[peer.Held.ID()]; len(processed) > 0 && group.Position(processed).Last() <= peer.Extent.Last {
+			covered++
+		}
+	}
+	return covered == len(q.processed)
+}
+
+// peers returns the local replicas of the logs in which the groups have processed messages.
+func (w *logWorker) peers(ctx context.Context, queries map[*group.Definition]*duplicateQuery) (peers []duplicateSource, err error) {
+	for _, log := range w.coord.Workers.Logs() {
+		var peer duplicateSource
+		for _, q := range queries {
+			peer.Done = geo.Union(peer.Done, q.processed[log.ID])
+		}
+		if len(peer.Done) == 0 {
 			continue
 		}
-		held, err := log.Lookup(ctx)
-		if errors.Is(err, broker.ErrNoLog) {
-			caughtUp = false
+		if peer.Held, err = log.Lookup(ctx); errors.Is(err, broker.ErrNoLog) {
 			continue
 		}
-		var extent geo.Extent
 		if err == nil {
-			extent, err = held.Extent(ctx)
+			peer.Extent, err = peer.Held.Extent(ctx)
 		}
 		if err != nil {
-			return nil, false, err
+			return nil, err
 		}
-		caughtUp = caughtUp && extent.Last >= known.Last()
-		peers = append(peers, duplicateSource{Held: held, Done: processed, Extent: extent})
+		peers = append(peers, peer)
 	}
-	return peers, caughtUp, nil
+	return peers, nil
 }

@@ -1,6 +1,7 @@
 package groups
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -8,11 +9,12 @@ import (
 	"geomq/dedupe"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/geo/group"
 	"geomq/internal/logs"
 )
 
 const (
-	// maxCandidates limits the entries for which duplicates are searched.
+	// maxCandidates limits the entries of a group for which duplicates are searched.
 	maxCandidates = 20_000
 	// maxGap is the largest gap between two ranges that is read instead of skipped.
 	maxGap = 1000
@@ -26,39 +28,56 @@ const (
 // losing a region, so the narrowest window is searched first: there may be no time for the wider ones.
 var windows = []time.Duration{10 * time.Second, time.Minute, 10 * time.Minute}
 
-// duplicateSource is another origin's log that the group consumes.
+// duplicateSource is another origin's log.
 type duplicateSource struct {
 	Held   logs.Stored
-	Done   geo.Ranges // processed offsets
+	Done   geo.Ranges // offsets that any of the groups has processed
 	Extent geo.Extent
 }
 
-// findDuplicates returns the entries of log whose message was processed at a peer. It ignores the offsets in done, and those up
-// to again, which are being replayed on purpose. complete is false if the search timed out.
-func findDuplicates(ctx context.Context, log logs.Stored, topics geo.Topics, peers []duplicateSource, done geo.Ranges, again geo.Offset) (found geo.Ranges, complete bool, err error) {
+// duplicateQuery is one group's part in a search.
+type duplicateQuery struct {
+	topics geo.Topics
+	// done holds the offsets that need no check: those processed, and those that are being replayed on purpose.
+	done geo.Ranges
+	// processed holds the offsets that the group has processed in other origins' logs.
+	processed map[geo.CommitLog]geo.Ranges
+
+	found geo.Ranges // the result
+}
+
+// wants reports whether the query still looks for a copy of the message at offset o.
+func (q *duplicateQuery) wants(o geo.Offset, subject []byte) bool {
+	return !q.done.Contains(o) && !q.found.Contains(o) && q.topics.Matches(string(subject))
+}
+
+// findDuplicates finds, for each query, the entries of log whose message the group has processed at a peer. It reads
+// the logs once for all queries. complete is false if the search timed out.
+func findDuplicates(ctx context.Context, log logs.Stored, peers []duplicateSource, queries []*duplicateQuery) (complete bool, err error) {
 	if len(peers) == 0 {
-		return nil, true, nil
+		return true, nil
 	}
-	s, began := search{log: log, topics: topics, peers: peers}, time.Now()
-	err = s.until(ctx, began.Add(searchTimeout), func(ctx context.Context) error { return s.collect(ctx, done, again) })
+	s, began := search{log: log, peers: peers, queries: queries}, time.Now()
+	err = s.until(ctx, began.Add(searchTimeout), s.collect)
 	for _, span := range spans(s.times) {
 		if err == nil && !s.copies.Done() {
 			err = s.until(ctx, began.Add(span.timeout), func(ctx context.Context) error { return s.scan(ctx, span) })
 		}
 	}
-	return s.found, !s.timedOut, err
+	return !s.timedOut, err
 }
 
 // search is the state of one findDuplicates call.
 type search struct {
 	log      logs.Stored
-	topics   geo.Topics
 	peers    []duplicateSource
+	queries  []*duplicateQuery
 	timedOut bool
 
-	copies dedupe.Copies
-	times  []time.Time // candidate timestamps
-	found  geo.Ranges
+	read    geo.Ranges   // the parts of log that have been read
+	entries []geo.Offset // the entries in them
+	copies  dedupe.Copies
+	times   []time.Time // candidate timestamps
 }
 
 // until runs work with a deadline. A timeout is not an error.
@@ -72,43 +91,76 @@ func (s *search) until(ctx context.Context, deadline time.Time, work func(contex
 	return err
 }
 
-// scan compares the entries that the peers processed in a time span.
+// scan compares the entries that were processed at the peers in a time span.
 func (s *search) scan(ctx context.Context, in span) error {
-	for i := range s.peers {
-		if err := s.peers[i].between(ctx, in, s.match); err != nil {
+	for _, peer := range s.peers {
+		if err := peer.between(ctx, in, func(e *entry.Entry) bool { return s.match(peer.Held.ID(), e) }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// collect gathers the unprocessed entries as candidates.
-func (s *search) collect(ctx context.Context, done geo.Ranges, again geo.Offset) error {
+// collect gathers the unprocessed entries as candidates. It begins with the group that is furthest behind, so that
+// the entries already read count against the limit of the others.
+func (s *search) collect(ctx context.Context) error {
 	extent, err := s.log.Extent(ctx)
 	if err != nil {
 		return err
 	}
-	looked := 0
-	for _, r := range coalesce(done.Without(geo.Range{First: max(extent.First, again+1), Last: extent.Last})) {
-		for e, err := range logs.Entries(ctx, s.log, r) {
-			if err != nil {
-				return err
-			}
-			if looked++; looked > maxCandidates {
-				return nil
-			}
-			if !done.Contains(e.Offset) && s.topics.Matches(string(e.Subject)) && s.copies.Want(e) {
-				s.times = append(s.times, e.When())
-			}
+	byFloor := func(a, b *duplicateQuery) int {
+		return cmp.Compare(group.Position(a.done).Floor(), group.Position(b.done).Floor())
+	}
+	for _, q := range slices.SortedFunc(slices.Values(s.queries), byFloor) {
+		if err := s.collectFrom(ctx, coalesce(q.done.Without(extent.Range()))); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
+// collectFrom reads the first maxCandidates entries in ranges, except those that have been read.
+func (s *search) collectFrom(ctx context.Context, ranges geo.Ranges) error {
+	left := maxCandidates
+	for _, o := range s.entries {
+		if ranges.Contains(o) {
+			left--
+		}
+	}
+	for _, r := range geo.Minus(ranges, s.read) {
+		for e, err := range logs.Entries(ctx, s.log, r) {
+			if err != nil {
+				return err
+			}
+			if left--; left < 0 {
+				s.read = s.read.Add(geo.Range{First: r.First, Last: e.Offset - 1})
+				return nil
+			}
+			if s.entries = append(s.entries, e.Offset); s.want(e) {
+				s.times = append(s.times, e.When())
+			}
+		}
+		s.read = s.read.Add(r)
+	}
+	return nil
+}
+
+// want makes e a candidate if any query looks for a copy of it.
+func (s *search) want(e *entry.Entry) bool {
+	return slices.ContainsFunc(s.queries, func(q *duplicateQuery) bool { return q.wants(e.Offset, e.Subject) }) && s.copies.Want(e)
+}
+
 // match compares a peer's processed entry with the candidates.
-func (s *search) match(e *entry.Entry) (more bool) {
+func (s *search) match(peer geo.CommitLog, e *entry.Entry) (more bool) {
 	for _, o := range s.copies.Find(e) {
-		s.found = s.found.Add(geo.Range{First: o, Last: o})
+		for _, q := range s.queries {
+			if q.wants(o, e.Subject) && q.processed[peer].Contains(e.Offset) {
+				q.found = q.found.Add(geo.Range{First: o, Last: o})
+			}
+		}
+		candidate := *e
+		candidate.Offset = o
+		s.want(&candidate) // another group may have processed a third copy
 	}
 	return !s.copies.Done()
 }

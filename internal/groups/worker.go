@@ -34,15 +34,15 @@ const (
 // logWorker reconciles the groups' consumers on one log. It runs on the log's leader.
 type logWorker struct {
 	*groupLog
-	all, on   []*group.Definition // all known groups, and those that consume the log
-	held      logs.Stored
-	end       geo.Offset
-	ended     time.Time     // when end was last refreshed without a listing
-	listed    time.Time     // when consumers was listed; zero forces a refresh
-	activeAt  time.Time     // last member activity
-	searching time.Duration // spent in this round on searching for duplicates
-	consumers map[string]broker.Consumer
-	known     map[string]*consumer
+	all, on    []*group.Definition // all known groups, and those that consume the log
+	held       logs.Stored
+	end        geo.Offset
+	ended      time.Time // when end was last refreshed without a listing
+	listed     time.Time // when consumers was listed; zero forces a refresh
+	activeAt   time.Time // last member activity
+	duplicates roundSearch
+	consumers  map[string]broker.Consumer
+	known      map[string]*consumer
 }
 
 // Work reconciles the groups of a log that this node leads, until ctx is cancelled.
@@ -117,7 +117,7 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 			}
 		}
 	}
-	w.searching = 0
+	w.duplicates = roundSearch{}
 	for _, g := range w.on {
 		state := w.known[g.Name]
 		if state == nil {
