@@ -62,31 +62,11 @@ is in --dir, or else in that directory or its "authority".`,
 				}
 				return a.renewCertificates(dir, args[0], hosts, life)
 			}
-			files := certs.In(dir, args[0])
 			if _, err := geo.ParseRegion(region); region != "" && err != nil {
 				return &usageError{err}
 			}
-			_, err := os.Stat(files.Cert)
-			if !browser || err != nil || cmd.Flags().Changed("host") || cmd.Flags().Changed("days") {
-				err = certs.Issue(dir, files, certs.Bearer{Name: args[0], Hosts: hosts, Region: geo.Region(region), Life: life})
-			}
-			lines := []string{"cert: " + files.Cert, "key: " + files.Key, "ca: " + files.CA}
-			if browser && err == nil {
-				var password string
-				p12 := filepath.Join(dir, args[0]+".p12")
-				password, err = certs.ForBrowser(files, p12)
-				lines = append(lines, "p12: "+p12, "password: "+password)
-			}
-			if errors.Is(err, certs.ErrHost) {
-				return &usageError{err}
-			}
-			if errors.Is(err, fs.ErrExist) {
-				return fmt.Errorf("%w; move it, or choose another name", err)
-			}
-			if err != nil {
-				return err
-			}
-			return a.printLines(lines)
+			reuse := browser && !cmd.Flags().Changed("host") && !cmd.Flags().Changed("days")
+			return a.issueCertificate(dir, certs.Bearer{Name: args[0], Hosts: hosts, Region: geo.Region(region), Life: life}, browser, reuse)
 		},
 	}
 	cmd.Flags().StringSliceVar(&hosts, "host", nil, "comma-separated `HOSTS`: names and IP addresses")
@@ -96,6 +76,31 @@ is in --dir, or else in that directory or its "authority".`,
 	cmd.Flags().BoolVar(&renew, "renew", false, "renew the certificates in the file or directory NAME")
 	cmd.Flags().StringVar(&dir, "dir", ".", "output directory")
 	return cmd
+}
+
+// issueCertificate writes a certificate, unless reuse is set and it exists. browser adds a PKCS #12 file.
+func (a *app) issueCertificate(dir string, bearer certs.Bearer, browser, reuse bool) error {
+	files := certs.In(dir, bearer.Name)
+	_, err := os.Stat(files.Cert)
+	if !reuse || err != nil {
+		err = certs.Issue(dir, files, bearer)
+	}
+	lines := []string{"cert: " + files.Cert, "key: " + files.Key, "ca: " + files.CA}
+	if browser && err == nil {
+		var password string
+		p12 := filepath.Join(dir, bearer.Name+".p12")
+		password, err = certs.ForBrowser(files, p12)
+		lines = append(lines, "p12: "+p12, "password: "+password)
+	}
+	switch {
+	case errors.Is(err, certs.ErrHost):
+		return &usageError{err}
+	case errors.Is(err, fs.ErrExist):
+		return fmt.Errorf("%w; move it, or choose another name", err)
+	case err != nil:
+		return err
+	}
+	return a.printLines(lines)
 }
 
 // findCA returns the directory of the CA for the certificates at path, or the current directory if it finds none.
