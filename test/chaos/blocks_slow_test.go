@@ -105,7 +105,8 @@ func TestSlowGroupThatSkippedCorruptEntryIsReported(t *testing.T) {
 	t.Run("cluster", func(t *testing.T) { groupSkipsCorruptEntry(t, "us-east", 3, false) })
 }
 
-// A start after a kill reads only the newest block files, and a start after a power cut reads all.
+// A start after a kill reads only the newest block files, unless the node may be in a crash loop. A start after a
+// power cut reads all.
 func TestSlowKilledNodeStartsFromCheckpoint(t *testing.T) {
 	t.Parallel()
 	const entries, size = 900, 900 * largeBody
@@ -120,13 +121,27 @@ func TestSlowKilledNodeStartsFromCheckpoint(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.Restart(t, "us-east")
-	testkit.Await(t, convergeTimeout, func(context.Context) error { _, err := os.Stat(state); return err })
-	fillWith(t, r, h, entries-9, entries, largeBody)
-	r.Kill(t, "us-east")
-	r.Restart(t, "us-east")
-	if read := bytesRead(t, site); read > size/2 {
-		t.Errorf("after a kill, %d bytes of %d were read", read, size)
+	awaitCheckpoint := func() {
+		testkit.Await(t, convergeTimeout, func(context.Context) error { _, err := os.Stat(state); return err })
 	}
+	awaitCheckpoint()
+	fillWith(t, r, h, entries-9, entries, largeBody)
+	kill := func(which string, readsAll bool) {
+		t.Helper()
+		r.Kill(t, "us-east")
+		r.Restart(t, "us-east")
+		if read := bytesRead(t, site); readsAll && read < size || !readsAll && read > size/2 {
+			t.Errorf("after %s, %d bytes of %d were read", which, read, size)
+		}
+		awaitCheckpoint()
+	}
+	kill("a kill", false)
+	kill("the second kill", false)
+	shutDown(t, r, "us-east")
+	r.Restart(t, "us-east")
+	kill("a clean shutdown and a kill", false)
+	kill("the second kill", false)
+	kill("the third kill in a row", true)
 	holds(t, r, h, "us-east", entries)
 	r.Kill(t, "us-east")
 	if err := reboot(site.data); err != nil {
