@@ -2,7 +2,6 @@ package node_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"reflect"
 	"strings"
@@ -40,14 +39,6 @@ func (w *deployment) rejectAll(js jetstream.JetStream, name string, n int) {
 			w.t.Fatal(err)
 		}
 	}
-	// JetStream notices that a message has no deliveries left only while a request is waiting.
-	c, err := js.Consumer(w.t.Context(), "ORDERS@us-east", name)
-	if err == nil {
-		_, err = c.Next(jetstream.FetchMaxWait(200 * time.Millisecond))
-	}
-	if !errors.Is(err, nats.ErrTimeout) {
-		w.t.Fatalf("after the last message: %v, want a timeout", err)
-	}
 }
 
 // awaitDeadLetters waits until us-east lists exactly n dead letters of a group.
@@ -60,6 +51,25 @@ func (w *deployment) awaitDeadLetters(name string, n int) (letters []admin.DeadL
 		return err
 	})
 	return letters
+}
+
+// JetStream notices that a message has no deliveries left only while a request is waiting.
+func TestDeadLetterIsStoredAfterLastMemberHasLeft(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east")
+	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 2, AckWait: time.Second}); err != nil {
+		t.Fatal(err)
+	}
+	js := w.client("us-east")
+	w.publishOrders("us-east", 1)
+	for range 2 {
+		w.nextMessage(js, "ORDERS@us-east", "BILLING")
+	}
+	w.publishOrders("us-east", 1)
+	w.awaitDeadLetters("BILLING", 1)
+	if meta, err := w.nextMessage(js, "ORDERS@us-east", "BILLING").Metadata(); err != nil || meta.Sequence.Stream != 2 || meta.NumDelivered != 1 {
+		t.Errorf("the next delivery is %+v, %v; want the first of offset 2", meta, err)
+	}
 }
 
 func TestDeadLettersPreserveUnusualMessages(t *testing.T) {

@@ -34,6 +34,8 @@ type Acked struct {
 	GivenUp []geo.Offset
 	// Deliveries counts deliveries, including repeated ones, since the consumer was created or reset.
 	Deliveries uint64
+	// Redeliveries is the highest number of repeated deliveries of an entry in Open.
+	Redeliveries uint64
 }
 
 // Undone returns the sorted union of Open and GivenUp.
@@ -145,17 +147,21 @@ func parseAcked(b []byte) (Acked, error) {
 	if len(b) == 0 || uint64(len(open)) != count {
 		return Acked{}, fmt.Errorf("%w: it is truncated within its %d pending entries", ErrAcked, count)
 	}
-	givenUp := map[uint64]bool{}
+	givenUp, redeliveries := map[uint64]bool{}, uint64(0)
 	for range next() {
 		seq := floor + next() // overflow is intended: the offset may be below the floor
 		if len(b) == 0 {
 			return Acked{}, fmt.Errorf("%w: it is truncated within its redelivered entries", ErrAcked)
 		}
-		if next(); !open[seq] {
+		if count := next(); open[seq] {
+			redeliveries = max(redeliveries, count)
+		} else {
 			givenUp[seq] = true
 		}
 	}
-	return Acked{Last: geo.Offset(last), Open: sortedOffsets(open), Held: held, GivenUp: sortedOffsets(givenUp), Deliveries: deliveries}, nil
+	return Acked{
+		Last: geo.Offset(last), Open: sortedOffsets(open), Held: held, GivenUp: sortedOffsets(givenUp), Deliveries: deliveries, Redeliveries: redeliveries,
+	}, nil
 }
 
 // signed decodes a zigzag-encoded varint value.

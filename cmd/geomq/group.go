@@ -328,7 +328,7 @@ func groupSettings(g *admin.Group) string {
 		text = "redelivered after " + strings.Join(waits, ", ")
 	}
 	if g.MaxDeliver > 0 {
-		text += fmt.Sprintf(", at most %d deliveries", g.MaxDeliver)
+		text += fmt.Sprintf(", delivery limit %d", g.MaxDeliver)
 	}
 	if g.Ordered {
 		return text + "; in strict order"

@@ -102,7 +102,7 @@ func TestGroupsAreListedAndShown(t *testing.T) {
 	r := runAgainst(t, d, "group", "ls")
 	contains(t, r.out, "GROUP", "BILLING", "orders.created.*", "once", "4,003", "eu-west us-east")
 	r = runAgainst(t, d, "group", "show", "BILLING")
-	contains(t, r.out, "redelivered after 1s, 60s, at most 5 deliveries", "ORDERS@us-east", "40,000", "4,000", "! ORDERS@us-east: out of order")
+	contains(t, r.out, "redelivered after 1s, 60s, delivery limit 5", "ORDERS@us-east", "40,000", "4,000", "! ORDERS@us-east: out of order")
 	var g admin.Group
 	if err := json.Unmarshal([]byte(runAgainst(t, d, "group", "show", "BILLING", "--json").out), &g); err != nil || len(g.Parts) != 2 {
 		t.Errorf("%v %+v", err, g)

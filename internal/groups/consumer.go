@@ -24,6 +24,7 @@ type consumer struct {
 	superseded    bool       // another node has since used its own consumer
 	needsSkip     bool       // the consumer has yet to skip messages processed in other logs
 	searched      time.Time  // when the search for duplicates began
+	probed        time.Time  // when it was last probed for messages without deliveries left
 	failbackAt    geo.Offset // the log's last offset when failback became due
 	refused       string     // why it cannot be reconciled
 	retry         time.Time

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"geomq/admin"
+	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/internal/groups/deadletters"
@@ -52,6 +53,21 @@ func (w *logWorker) storeDeadLetters(ctx context.Context, g *group.Definition, s
 	}
 	slices.Sort(left)
 	state.acked.GivenUp, state.storeFailures = left, failed
+}
+
+// probeInterval is the interval at which a consumer without members is probed while a message has no deliveries left.
+const probeInterval = time.Second
+
+// probeExhausted lets a consumer without waiting members give up on the messages that have no deliveries left.
+func (w *logWorker) probeExhausted(g *group.Definition, state *consumer, c broker.Consumer) {
+	exhausted := g.MaxDeliver > 0 && len(state.acked.Open) > 0 && state.acked.Redeliveries+1 >= uint64(g.MaxDeliver)
+	if !exhausted || c.Paused || c.Waiting > 0 || time.Since(state.probed) < probeInterval {
+		return
+	}
+	state.probed = time.Now()
+	if err := w.held.ProbeConsumer(g.Name); err != nil {
+		w.Logger.Debug("could not check for messages without deliveries left, retrying", "group", g.Name, "error", err)
+	}
 }
 
 // refusedRetryInterval is the retry interval for a dead letter that the log refused.

@@ -281,6 +281,7 @@ func (w *logWorker) reconcile(ctx context.Context, g *group.Definition, state *c
 		return err
 	}
 	state.pruneCancelled()
+	w.probeExhausted(g, state, c)
 	w.storeDeadLetters(ctx, g, state)
 	if g.Scope == group.Once && w.coord.Workers.LinkPaused(w.Log) && w.hasMembersElsewhere(g) {
 		state.members = time.Time{} // they receive nothing new, and must not keep the work from members in other regions

@@ -2,7 +2,13 @@ package consumers
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 
 	"geomq/broker/datadir"
 	"geomq/broker/internal/jsapi"
@@ -24,6 +30,21 @@ func (l *Log) Acked(name string) (private.Acked, error) {
 	}
 	return acked, nil
 }
+
+// ProbeConsumer sends a pull request that no entry fits. JetStream gives up on an entry that has reached the delivery
+// limit only while a request is waiting.
+func (l *Log) ProbeConsumer(name string) error {
+	request, _ := json.Marshal(server.JSApiConsumerGetNextRequest{Batch: 1, MaxBytes: 1, Expires: probeExpiry}) // cannot fail: only numbers
+	subject := jsapi.RawPrefix + jsapi.NextEndpoint + l.id.Stream() + "." + name
+	// The server drops a request whose reply subject has no subscriber.
+	if _, err := l.api.Conn.Request(subject, request, 2*probeExpiry); err != nil && !errors.Is(err, nats.ErrTimeout) {
+		return fmt.Errorf("probe the consumer %s of %s: %w", name, l.id, err)
+	}
+	return nil
+}
+
+// probeExpiry is short, so that a probe is not counted as a waiting member.
+const probeExpiry = 50 * time.Millisecond
 
 // AckGivenUp acknowledges a dead-lettered entry, so that the consumer stops tracking it.
 func (l *Log) AckGivenUp(ctx context.Context, name string, o geo.Offset) error {
