@@ -161,6 +161,50 @@ func TestGroupSkipsCrossRegionDuplicates(t *testing.T) {
 	did.await(t, 90+60+10)
 }
 
+// All members are in us-east, which fails before it has replicated the last messages that they processed. Neither the
+// search for duplicates nor a region without members may delay the other regions' messages by its 10 s timeout.
+func TestGroupResumesAfterProcessingUnreplicatedMessages(t *testing.T) {
+	parallel.Long(t)
+	w := newDeployment(t, nil, threeRegions...)
+	did, others := &processedBodies{done: map[string][]string{}}, threeRegions[1:]
+	if err := w.createGroup("us-east", admin.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}); err != nil {
+		t.Fatal(err)
+	}
+	for _, origin := range threeRegions {
+		w.send(origin, []string{"first of " + string(origin)})
+		w.startMember("us-east", "ORDERS@"+string(origin), did, "")
+	}
+	did.await(t, 3)
+	for _, region := range others {
+		w.setFree(region, 8) // pauses replication
+		w.awaitLink(region, func(l admin.Link) bool { return l.State == admin.LinkWaiting })
+	}
+	w.send("us-east", []string{"unreplicated"})
+	for _, region := range others {
+		w.awaitPart(region, "ORDERS@us-east", func(p admin.GroupPart) bool { return p.Floor == 2 })
+	}
+	w.stop("us-east")
+	for _, region := range others {
+		w.setFree(region, 50)
+	}
+	for _, region := range others {
+		w.send(region, []string{"second of " + string(region)})
+		w.holds("eu-west", "ORDERS@"+string(region), 2)
+		w.startMember("eu-west", "ORDERS@"+string(region), did, "")
+	}
+	for _, region := range others {
+		w.nodes[region].Decide(states.Decision{Region: "us-east", State: states.Down, Term: 1, StandIn: "eu-west"})
+	}
+	testkit.Await(t, 9*time.Second, func(context.Context) error {
+		did.mu.Lock()
+		defer did.mu.Unlock()
+		if len(did.done) < 6 {
+			return fmt.Errorf("the group has processed %v", did.done)
+		}
+		return nil
+	})
+}
+
 // awaitPart waits until a region's view of the group on a log satisfies wanted.
 func (w *deployment) awaitPart(region geo.Region, log string, wanted func(admin.GroupPart) bool) {
 	w.t.Helper()

@@ -51,6 +51,14 @@ func (p Progress) Give(here Position) Progress {
 	return p
 }
 
+// TakenFrom returns the region that was declared down and has not been assigned the part since, or "".
+func (p Progress) TakenFrom() geo.Region {
+	if !p.Interim.active() {
+		return ""
+	}
+	return p.Interim.From
+}
+
 // Owes reports whether self was declared down and has yet to call Compare.
 func (p Progress) Owes(self geo.Region) bool { return p.Interim.active() && p.Interim.From == self }
 

@@ -12,17 +12,24 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
+	"geomq/geo/states"
+	"geomq/mirror"
 )
 
 // After a failover or failback, or when the log of a down origin grows again, a group skips the messages that it has
 // already acknowledged in another origin's log. Messages that are only in flight there are not skipped.
 
-// catchUpTimeout limits the wait for the local replicas of other origins to reach the group's positions.
-const catchUpTimeout = 10 * time.Second
+const (
+	// catchUpTimeout limits the wait for the local replicas of other origins to reach the group's positions.
+	catchUpTimeout = 10 * time.Second
+	// relayTimeout replaces it while no such replica can grow, as when a region has failed before replicating the
+	// messages. A link needs that long to find them in a third region.
+	relayTimeout = 2 * time.Second
+)
 
 // roundSearch is the latest search for duplicates in the current round.
 type roundSearch struct {
-	found    map[*group.Definition]*duplicateQuery
+	queries  map[*group.Definition]*duplicateQuery
 	began    time.Time
 	complete bool
 	took     time.Duration // by all searches of the round
@@ -34,16 +41,19 @@ func (w *logWorker) skipDuplicates(ctx context.Context, g *group.Definition, sta
 	if g.Scope != group.Once {
 		return false, true, nil
 	}
-	if w.duplicates.found[g] == nil || w.arrivedSince(w.duplicates.began) {
+	if w.duplicates.queries[g] == nil || w.arrivedSince(w.duplicates.began) {
 		if ready, err := w.searchDuplicates(ctx, g, state, p.Done); !ready {
 			return false, false, err
 		}
 	}
 	state.searched = time.Time{}
+	q := w.duplicates.queries[g]
 	if !w.duplicates.complete {
 		w.Logger.Warn("the search for duplicates in other regions' logs timed out: a consumer group may process some messages again", "group", g.Name)
+	} else if len(q.missing) > 0 {
+		w.Logger.Warn("a consumer group has processed messages that were not replicated here: it cannot skip their duplicates", "group", g.Name, "logs", q.missing)
 	}
-	twice := geo.Minus(w.duplicates.found[g].found, geo.Ranges(p.Done))
+	twice := geo.Minus(q.found, geo.Ranges(p.Done))
 	if len(twice) == 0 {
 		return false, true, nil
 	}
@@ -76,18 +86,23 @@ func (w *logWorker) searchDuplicates(ctx context.Context, g *group.Definition, s
 		}
 	}
 	peers, err := w.peers(ctx, queries)
-	caughtUp := own.coveredBy(peers)
-	if err != nil || !caughtUp && time.Since(state.searched) < catchUpTimeout {
+	if err != nil {
 		return false, err
 	}
-	maps.DeleteFunc(queries, func(_ *group.Definition, q *duplicateQuery) bool {
-		return q != own && !(caughtUp && q.coveredBy(peers))
-	})
+	for _, q := range queries {
+		q.findMissing(peers)
+	}
+	// If the replicas have not caught up in time for this group, the others do not wait either.
+	if waited := time.Since(state.searched); len(own.missing) == 0 {
+		maps.DeleteFunc(queries, func(_ *group.Definition, q *duplicateQuery) bool { return len(q.missing) > 0 })
+	} else if waited < relayTimeout || waited < catchUpTimeout && slices.ContainsFunc(own.missing, w.mayGrow) {
+		return false, nil
+	}
 	complete, err := findDuplicates(ctx, w.held, peers, slices.Collect(maps.Values(queries)))
 	if w.duplicates.took += time.Since(began); err != nil {
 		return false, fmt.Errorf("search other regions' logs for duplicates: %w", err)
 	}
-	w.duplicates.found, w.duplicates.began, w.duplicates.complete = queries, began, complete && caughtUp
+	w.duplicates.queries, w.duplicates.began, w.duplicates.complete = queries, began, complete
 	return true, nil
 }
 
@@ -109,15 +124,27 @@ func (w *logWorker) duplicateQuery(g *group.Definition, done group.Position) *du
 	return q
 }
 
-// coveredBy reports whether the local replicas have all entries that the group has processed.
-func (q *duplicateQuery) coveredBy(peers []duplicateSource) bool {
-	covered := 0
-	for _, peer := range peers {
-		if processed := q.processed[peer.Held.ID()]; len(processed) > 0 && group.Position(processed).Last() <= peer.Extent.Last {
-			covered++
+// findMissing sets q.missing.
+func (q *duplicateQuery) findMissing(peers []duplicateSource) {
+	for id, processed := range q.processed {
+		last := group.Position(processed).Last()
+		if !slices.ContainsFunc(peers, func(p duplicateSource) bool { return p.Held.ID() == id && p.Extent.Last >= last }) {
+			q.missing = append(q.missing, id)
 		}
 	}
-	return covered == len(q.processed)
+}
+
+// mayGrow reports whether the local copy of a log can be expected to receive more entries.
+func (w *logWorker) mayGrow(id geo.CommitLog) bool {
+	if table, _ := w.coord.Regions.States(); table.Of(id.Origin).State != states.Down {
+		return true
+	}
+	log := w.coord.Workers.Find(id)
+	if log == nil || log.Link == nil {
+		return false
+	}
+	link := log.Link.Status()
+	return link.State == mirror.StateStreaming && link.Head.Last > link.Applied
 }
 
 // peers returns the local replicas of the logs in which the groups have processed messages.

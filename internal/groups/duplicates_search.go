@@ -42,6 +42,8 @@ type duplicateQuery struct {
 	done geo.Ranges
 	// processed holds the offsets that the group has processed in other origins' logs.
 	processed map[geo.CommitLog]geo.Ranges
+	// missing lists those of the logs whose local replicas end before the processed offsets.
+	missing []geo.CommitLog
 
 	found geo.Ranges // the result
 }

@@ -53,11 +53,13 @@ func (w *logWorker) view(g *group.Definition, state *consumer, c broker.Consumer
 	}
 	if g.Scope == group.Once {
 		members := share.Members
+		table, _ := coord.Regions.States()
 		// Members may be about to connect. Those of an application's group announce themselves, and get the work back at once.
-		if time.Since(state.since) < memberTimeout && g.Client == nil {
+		// The members of a failed region connect to its failover region.
+		failed := progress.TakenFrom()
+		if time.Since(state.since) < memberTimeout && g.Client == nil && (failed == "" || table.Of(failed).StandIn == w.Region) {
 			members = append(slices.Clone(members), coord.Config.Region)
 		}
-		table, _ := coord.Regions.States()
 		team := group.Team{
 			Self: coord.Config.Region, Origin: w.ID.Origin, Regions: w.ConsumerRegions(), Holder: progress.Turn.Region,
 			Members: members, Silent: coord.Regions.Silent(), States: table, Sticky: g.Client != nil,
