@@ -46,7 +46,15 @@ func TestSlowGroupDeduplicatesAcrossRegions(t *testing.T) {
 	r.isolate(t, home[0].Name)
 	after(t, 300*time.Millisecond) // let in-flight messages arrive and be acknowledged
 	path.Lose(lab.Downward)
-	after(t, 2*time.Second)
+	log := must(connect(t, home[0]).Stream(t.Context(), lost))(t)
+	before := log.CachedInfo().State.LastSeq
+	testkit.Await(t, 10*time.Second, func(ctx context.Context) error {
+		info, err := log.Info(ctx)
+		if err == nil && info.State.LastSeq < before+300 {
+			err = fmt.Errorf("%s has stored %d messages whose acknowledgements are lost", lost, info.State.LastSeq-before)
+		}
+		return err
+	})
 	r.Kill(t, home[0].Name)
 	r.rejoin(t, home[0].Name)
 	path.Reset()
