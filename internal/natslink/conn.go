@@ -32,6 +32,7 @@ const (
 // conn is one side of a session. It implements mirror.Conn.
 type conn struct {
 	nats *nats.Conn
+	url  string // which nats no longer reports once it is closed
 	sub  *nats.Subscription
 	peer string // subject on which the other side listens
 	// owned indicates that the connection is closed with the session.
@@ -59,14 +60,14 @@ func open(nc *nats.Conn, listen, peer string, owned bool) (*conn, error) {
 	if err := sub.SetPendingLimits(-1, -1); err != nil {
 		return nil, fmt.Errorf("subscribe for the session: %w", err)
 	}
-	return &conn{nats: nc, sub: sub, peer: peer, owned: owned}, nil
+	return &conn{nats: nc, url: nc.ConnectedUrlRedacted(), sub: sub, peer: peer, owned: owned}, nil
 }
 
 // Send publishes a copy of data. It blocks for at most writeTimeout and ignores the context, because the NATS client
 // has no other limit for a write.
 func (c *conn) Send(_ context.Context, data []byte) error {
 	if err := c.nats.Publish(c.peer, data); err != nil {
-		return fmt.Errorf("send %d bytes to %s: %w", len(data), c.nats.ConnectedUrlRedacted(), err)
+		return fmt.Errorf("send %d bytes to %s: %w", len(data), c.url, err)
 	}
 	return nil
 }
@@ -80,7 +81,10 @@ func (c *conn) Receive(ctx context.Context) ([]byte, error) {
 		}
 		return nil, mirror.ErrNoSource
 	case err != nil && c.nats.IsClosed():
-		return nil, fmt.Errorf("connection to %s ended: %w", c.nats.ConnectedUrlRedacted(), errors.Join(err, c.nats.LastError()))
+		if cause := c.nats.LastError(); cause != nil {
+			err = fmt.Errorf("%w: %w", err, cause)
+		}
+		return nil, fmt.Errorf("connection to %s ended: %w", c.url, err)
 	case err != nil:
 		return nil, err
 	}

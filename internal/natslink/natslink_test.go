@@ -139,9 +139,10 @@ func TestSessionEndsWithConnection(t *testing.T) {
 		c.Close()
 	})
 	c, _ := dial(t, d, []byte("hello"))
+	url := b.URL()
 	b.Close()
-	if data, err := c.Receive(deadline(t)); err == nil {
-		t.Errorf("received %q from a broker that is gone", data)
+	if data, err := c.Receive(deadline(t)); err == nil || !strings.Contains(err.Error(), url) || strings.Contains(err.Error(), "\n") {
+		t.Errorf("received %q, %q; want an error of one line that names %s", data, err, url)
 	}
 }
 
