@@ -22,8 +22,7 @@ import (
 const (
 	// catchUpTimeout limits the wait for the local replicas of other origins to reach the group's positions.
 	catchUpTimeout = 10 * time.Second
-	// relayTimeout replaces it while no such replica can grow, as when a region has failed before replicating the
-	// messages. A link needs that long to find them in a third region.
+	// relayTimeout replaces it if the origin is down. It gives a link time to find the messages in a third region.
 	relayTimeout = 2 * time.Second
 )
 
@@ -41,8 +40,8 @@ func (w *logWorker) skipDuplicates(ctx context.Context, g *group.Definition, sta
 	if g.Scope != group.Once {
 		return false, true, nil
 	}
-	if w.duplicates.queries[g] == nil || w.arrivedSince(w.duplicates.began) {
-		if ready, err := w.searchDuplicates(ctx, g, state, p.Done); !ready {
+	if q := w.duplicates.queries[g]; q == nil || q.life != p.Life || w.arrivedSince(w.duplicates.began) {
+		if ready, err := w.searchDuplicates(ctx, g, state, *p); !ready {
 			return false, false, err
 		}
 	}
@@ -67,9 +66,9 @@ func (w *logWorker) skipDuplicates(ctx context.Context, g *group.Definition, sta
 	return true, true, nil
 }
 
-// searchDuplicates searches for g, which has processed done. A search takes up to seconds, and a failover moves all
+// searchDuplicates searches for g, whose progress is p. A search takes up to seconds, and a failover moves all
 // groups at once, so it includes the others that are about to start here.
-func (w *logWorker) searchDuplicates(ctx context.Context, g *group.Definition, state *consumer, done group.Position) (ready bool, err error) {
+func (w *logWorker) searchDuplicates(ctx context.Context, g *group.Definition, state *consumer, p group.Progress) (ready bool, err error) {
 	if w.duplicates.took > roundInterval {
 		return false, nil // member requests are handled first
 	}
@@ -77,12 +76,12 @@ func (w *logWorker) searchDuplicates(ctx context.Context, g *group.Definition, s
 	if state.searched.IsZero() {
 		state.searched = began
 	}
-	own := w.duplicateQuery(g, done)
+	own := w.duplicateQuery(g, p)
 	queries := map[*group.Definition]*duplicateQuery{g: own}
 	for _, other := range w.on {
 		// An ordered group must search after it has finished the earlier logs.
 		if share := w.share(other); other != g && other.Scope == group.Once && !other.Ordered && w.consumers[other.Name].Paused && share.Turn.Region == w.Region {
-			queries[other] = w.duplicateQuery(other, share.Done)
+			queries[other] = w.duplicateQuery(other, share.Progress)
 		}
 	}
 	peers, err := w.peers(ctx, queries)
@@ -106,10 +105,10 @@ func (w *logWorker) searchDuplicates(ctx context.Context, g *group.Definition, s
 	return true, nil
 }
 
-// duplicateQuery returns the query of a group that has processed done on this log.
-func (w *logWorker) duplicateQuery(g *group.Definition, done group.Position) *duplicateQuery {
+// duplicateQuery returns the query of a group whose progress on this log is p.
+func (w *logWorker) duplicateQuery(g *group.Definition, p group.Progress) *duplicateQuery {
 	replayed := group.UpTo(g.Start(g.PartOf(w.ID, w.Region)).Again)
-	q := &duplicateQuery{topics: g.Filter(), done: geo.Ranges(done.Union(replayed)), processed: map[geo.CommitLog]geo.Ranges{}}
+	q := &duplicateQuery{life: p.Life, topics: g.Filter(), done: geo.Ranges(p.Done.Union(replayed)), processed: map[geo.CommitLog]geo.Ranges{}}
 	for _, log := range w.coord.logsOf(g) {
 		if log.ID.Log != w.ID.Log || log.ID.Origin == w.ID.Origin {
 			continue

@@ -37,6 +37,7 @@ type duplicateSource struct {
 
 // duplicateQuery is one group's part in a search.
 type duplicateQuery struct {
+	life   uint64 // incarnation of the position
 	topics geo.Topics
 	// done holds the offsets that need no check: those processed, and those that are being replayed on purpose.
 	done geo.Ranges
