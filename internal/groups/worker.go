@@ -86,6 +86,12 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 	}
 }
 
+func (w *logWorker) stopWatchdogs() {
+	for _, state := range w.known {
+		state.watchdog.stop()
+	}
+}
+
 // pauseTimeout limits pauseOnExit.
 const pauseTimeout = time.Second
 
@@ -302,7 +308,7 @@ func (w *logWorker) reconcile(ctx context.Context, g *group.Definition, state *c
 	}
 	state.informed = w.hasSynced(g)
 	share, view := w.view(g, state, c, exists)
-	w.watchAcks(share.PositionKey, state, &view)
+	state.watchdog.start(w.held, w.coord.Positions, share.PositionKey, &view)
 	if view.Waits, err = (strict{w, g}).waits(ctx); err != nil {
 		return err
 	}
