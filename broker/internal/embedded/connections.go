@@ -2,7 +2,11 @@ package embedded
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -14,7 +18,7 @@ import (
 
 // Connect opens a connection as an internal user. It reconnects until the caller closes it.
 func (e *Server) Connect(user string) (*nats.Conn, error) {
-	conn, err := nats.Connect(e.LocalURL(), Secure(e.LocalTLS()), nats.IgnoreDiscoveredServers(),
+	conn, err := connect(e.LocalURL(), Secure(e.LocalTLS()), nats.IgnoreDiscoveredServers(),
 		nats.UserInfo(user, access.Password(e.cfg.Secret, user)), nats.Name("geomq "+user+" "+e.cfg.Name),
 		nats.CustomInboxPrefix(jsapi.InboxPrefix), nats.MaxReconnects(-1), nats.ReconnectWait(100*time.Millisecond),
 		nats.Timeout(jsapi.StartTimeout), // the server shares this process, and is slow on a busy machine
@@ -23,6 +27,22 @@ func (e *Server) Connect(user string) (*nats.Conn, error) {
 		return nil, fmt.Errorf("%w: connect as %s: %w", ErrStart, user, err)
 	}
 	return conn, nil
+}
+
+// maxLogins limits the attempts of connect.
+const maxLogins = 5
+
+// connect is like nats.Connect, but retries if the server ends the login. It does so if this process stalls for longer
+// than the server waits for credentials.
+func connect(url string, options ...nats.Option) (*nats.Conn, error) {
+	for attempt := 1; ; attempt++ {
+		conn, err := nats.Connect(url, options...)
+		ended := errors.Is(err, io.EOF) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) ||
+			err != nil && strings.Contains(err.Error(), "Authentication Timeout")
+		if !ended || attempt == maxLogins {
+			return conn, err
+		}
+	}
 }
 
 // connectionError logs asynchronous errors at debug level, because every write fails during a restart.
