@@ -127,7 +127,7 @@ func (w *deployment) await(region geo.Region) {
 	select {
 	case <-w.nodes[region].Ready():
 	case <-time.After(startTimeout):
-		w.t.Fatalf("region %s is not ready", region)
+		w.t.Fatalf("not within %s: region %s is not ready", startTimeout, region)
 	}
 }
 
@@ -139,7 +139,7 @@ func (w *deployment) client(region geo.Region) jetstream.JetStream {
 // dial opens a connection that is closed when the test ends.
 func dial(t testing.TB, url string, options ...nats.Option) jetstream.JetStream {
 	t.Helper()
-	nc, err := nats.Connect(url, options...)
+	nc, err := nats.Connect(url, append([]nats.Option{nats.Timeout(startTimeout)}, options...)...)
 	if err != nil {
 		t.Fatal(err)
 	}

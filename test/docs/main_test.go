@@ -6,4 +6,4 @@ import (
 	"geomq/internal/testkit/parallel"
 )
 
-func TestMain(m *testing.M) { parallel.Run(m, 10) }
+func TestMain(m *testing.M) { parallel.RunExclusive(m, 10) }

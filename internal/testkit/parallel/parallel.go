@@ -33,7 +33,13 @@ var disk = os.TempDir()
 
 // Run runs the tests and exits. Call it at the end of TestMain. n is the default for -parallel. It sets TMPDIR and
 // GOGC, also for child processes, unless they are already set.
-func Run(m *testing.M, n int) {
+func Run(m *testing.M, n int) { run(m, n, n == All) }
+
+// RunExclusive is like Run, for a package that starts many processes without Deploy. It does not run at the same time as
+// a package with the parallelism All.
+func RunExclusive(m *testing.M, n int) { run(m, n, true) }
+
+func run(m *testing.M, n int, exclusive bool) {
 	flag.Parse()
 	explicit := false
 	flag.Visit(func(f *flag.Flag) { explicit = explicit || f.Name == "test.parallel" })
@@ -44,7 +50,7 @@ func Run(m *testing.M, n int) {
 		debug.SetGCPercent(gcPercent)
 		_ = os.Setenv("GOGC", strconv.Itoa(gcPercent)) // fails only for an invalid name
 	}
-	if n == All && flag.Lookup("test.run").Value.String()+flag.Lookup("test.list").Value.String() == "" {
+	if exclusive && flag.Lookup("test.run").Value.String()+flag.Lookup("test.list").Value.String() == "" {
 		lockMachine()
 	}
 	dir := inMemory()
