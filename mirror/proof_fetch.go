@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"geomq/geo"
@@ -44,16 +45,22 @@ func (e *FetchError) Error() string {
 // state, and passes the entries to each in offset order. They are valid only during the call, and are unverified:
 // compare them with a seal before storing them. A failed session returns a *FetchError. An error from each stops the
 // fetch and is returned unchanged.
+//
+// Either copy may have later epochs than the other, provided that the range lies before them.
 func Fetch(ctx context.Context, cfg FetchConfig, each func([]entry.Entry) error) error {
 	cfg.Heartbeat = min(max(cfg.Heartbeat, minHeartbeat), maxHeartbeat)
 	initial, err := fetchState(ctx, cfg)
 	if err != nil {
 		return fmt.Errorf("fetch entries of %s: %w", cfg.Log, err)
 	}
-	f := &fetch{cfg: cfg, each: each, start: time.Now(), machine: NewSink(SinkConfig{
+	f := &fetch{cfg: cfg, each: each, epochs: initial.Epochs, start: time.Now(), machine: NewSink(SinkConfig{
 		Session: Session(rand.Uint64()), Log: cfg.Log, To: cfg.To, Credit: fetchCredit, Frame: maxFrame / 4,
-		Codecs: []string{cfg.Codec.String()}, Heartbeat: cfg.Heartbeat, Answer: peerTimeout(cfg.Heartbeat),
+		Codecs: []string{cfg.Codec.String()}, Heartbeat: cfg.Heartbeat, Answer: peerTimeout(cfg.Heartbeat), readOnly: true,
 	})}
+	// The holder need not know the epochs after the range.
+	if later := slices.IndexFunc(f.epochs, func(e geo.Epoch) bool { return e.PrevEnd >= cfg.Range.Last }); later > 0 {
+		initial.Epochs = f.epochs[:later]
+	}
 	return f.run(ctx, initial)
 }
 
@@ -74,6 +81,7 @@ func fetchState(ctx context.Context, cfg FetchConfig) (ReplicaState, error) {
 type fetch struct {
 	cfg     FetchConfig
 	each    func([]entry.Entry) error
+	epochs  geo.Epochs // of the local copy
 	machine *Sink
 	conn    Conn
 	start   time.Time
@@ -143,9 +151,7 @@ func (f *fetch) do(ctx context.Context, action Action) {
 	case Send:
 		f.send(ctx, a.Message)
 	case Adopt:
-		if head, _ := f.machine.Head(); head.Last < f.cfg.Range.Last {
-			f.err = f.failed(CauseAhead, fmt.Sprintf("the holder ends at offset %d, but %s were requested", head.Last, f.cfg.Range))
-		}
+		f.err = f.validate(a.Epochs)
 	case Apply:
 		f.apply(a.Frame)
 	case Leave:
@@ -155,6 +161,18 @@ func (f *fetch) do(ctx context.Context, action Action) {
 	case End:
 		f.err = f.failed(a.Cause, a.Text)
 	}
+}
+
+// validate returns an error unless a holder with the given epochs has the whole range, in the same epochs as the local copy.
+func (f *fetch) validate(epochs geo.Epochs) error {
+	r, known := f.cfg.Range, len(f.epochs)
+	if head, _ := f.machine.Head(); head.Last < r.Last {
+		return f.failed(CauseAhead, fmt.Sprintf("the holder ends at offset %d, but %s were requested", head.Last, r))
+	}
+	if f.epochs.Extends(epochs) || epochs.Extends(f.epochs) && r.Last < epochs[known].First {
+		return nil
+	}
+	return f.failed(CauseEpochs, fmt.Sprintf("offsets %s may be different entries in the holder's epochs %s and the local epochs %s", r, epochs, f.epochs))
 }
 
 func (f *fetch) failed(cause Cause, text string) error {

@@ -87,6 +87,48 @@ func TestFetchSkipsHoles(t *testing.T) {
 	})
 }
 
+// A link that is paused, or waits for a repair, does not adopt a new epoch. Either side of a fetch may therefore be behind.
+func TestFetchBetweenDifferentEpochTables(t *testing.T) {
+	first := geo.FirstEpochs()
+	second := geo.Epochs{first[0], {Number: 2, PrevEnd: 3000, First: 4000}}
+	other := geo.Epochs{first[0], {Number: 3, PrevEnd: 3000, First: 4000}}
+	for name, c := range map[string]struct {
+		local, holder geo.Epochs
+		last          geo.Offset // of the range
+		want          geo.Offset // the last offset received
+		cause         Cause
+	}{
+		"the holder has a later epoch":             {local: first, holder: second, last: 2000, want: 2000},
+		"the holder has retired a part":            {local: first, holder: second, last: 3999, want: 3000},
+		"the range reaches the holder's new epoch": {local: first, holder: second, last: 4000, cause: CauseEpochs},
+		"the local copy has a later epoch":         {local: second, holder: first, last: 3000, want: 3000},
+		"the holder has entries that were retired": {local: second, holder: first, last: 3001, cause: CauseStale},
+		"the later epochs differ":                  {local: other, holder: second, last: 2000, cause: CauseEpochs},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fetching(t, 5000, func(t *testing.T, net *memNet, holder *memLog, cfg FetchConfig) {
+				if len(c.holder) > 1 {
+					holder.reopen(3000, 4000)
+					holder.publish(rand.New(rand.NewPCG(5, 6)), 100)
+				}
+				cfg.Held.(*memLog).epochs = c.local
+				net.sources.Region, cfg.Holder, cfg.Range = "ap-south", "ap-south", geo.Range{First: 1500, Last: c.last}
+				got, err := fetched(t, holder, cfg)
+				if failed := new(FetchError); c.cause != "" {
+					if !errors.As(err, &failed) || failed.Cause != c.cause || len(got) > 0 {
+						t.Errorf("%d entries, %v, want %s", len(got), err, c.cause)
+					}
+					return
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				consecutive(t, got, 1500, c.want)
+			})
+		})
+	}
+}
+
 func TestFetchFailsOnCorruptBlock(t *testing.T) {
 	for _, corrupt := range []func(*memLog){func(l *memLog) { l.flip(1100) }, func(l *memLog) { l.remove(1100) }} {
 		checkCorruptFetch(t, corrupt)

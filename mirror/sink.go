@@ -28,6 +28,9 @@ type SinkConfig struct {
 	Allowance Allowance
 	// Answer is the timeout for the Welcome.
 	Answer time.Duration
+
+	// readOnly is set if the entries are not appended to a replica, so that later epochs need not be adopted first.
+	readOnly bool
 }
 
 // Sink is the receiving side of one session, as a pure state machine. It is not safe for concurrent use.

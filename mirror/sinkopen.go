@@ -28,7 +28,7 @@ func (s *Sink) welcome(m *Welcome) []Action {
 	if cause, text := s.validate(m); cause != "" {
 		return s.end(cause, text)
 	}
-	if s.initial.Exists && len(m.Epochs) > len(s.initial.Epochs) {
+	if s.initial.Exists && len(m.Epochs) > len(s.initial.Epochs) && !s.cfg.readOnly {
 		return s.renew(m)
 	}
 	s.state = sinkStreaming

@@ -63,6 +63,37 @@ func TestSlowDamagedBlocksAreRepairedInPlace(t *testing.T) {
 	}
 }
 
+// The origin starts a new epoch, which the replica does not learn because its link is paused. Each repairs the other.
+func TestSlowBlocksAreRepairedAcrossEpochs(t *testing.T) {
+	t.Parallel()
+	const entries = 250
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
+	h := holeHistory()
+	fillWith(t, r, h, 1, entries, largeBody)
+	holds(t, r, h, "eu-west", entries)
+	if out, code := testkit.Run(t, "link", "pause", "us-east:eu-west", "--anyway", "--yes", "--admin", r.admin("eu-west")); code != 0 {
+		t.Fatal(out)
+	}
+	r.Kill(t, "us-east")
+	h.RecordDiskLoss("us-east", time.Time{})
+	if err := reboot(r.site(t, "us-east").data); err != nil {
+		t.Fatal(err)
+	}
+	r.Restart(t, "us-east")
+	for region, other := range map[string]string{"us-east": "eu-west", "eu-west": "us-east"} {
+		shutDown(t, r, region)
+		blockDamages["lost file"](t, fullBlocks(t, r, region, "us-east")[1], 0)
+		r.Restart(t, region)
+		awaitCommandText(t, r, region, restoredText+other, true, "events")
+	}
+	for region, epochs := range map[string]int{"us-east": 2, "eu-west": 1} {
+		held, err := h.ReadCopy(t.Context(), r.site(t, region).Region, stream("us-east"))
+		if err != nil || len(held.Entries) != entries || len(held.Epochs) != epochs {
+			t.Errorf("%s holds %d entries and the epochs %s, want %d and %d epochs (%v)", region, len(held.Entries), held.Epochs, entries, epochs, err)
+		}
+	}
+}
+
 // In a cluster without other regions, a former leader loses a block file while a follower is down and falls far behind. Both
 // end up with all entries. Then a follower's scrubber finds a flipped bit.
 func TestSlowClusterRepairsBlocksFromItsBrokers(t *testing.T) {
