@@ -184,7 +184,7 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 	n.members.Members, err = gossip.Open(gossip.Config{
 		Self: gossip.Node{
 			Region: n.cfg.Region, Name: n.cfg.Node, Boot: n.boot, Started: n.started,
-			NATS: n.NATS(), Admin: n.Admin(), Protocol: mirror.MaxVersion, Version: n.opts.Version,
+			NATS: n.NATS(), Admin: n.Admin(), Protocol: mirror.MaxVersion, Version: n.opts.Version, Changes: n.membership.Enforced(),
 		},
 		Listen: n.cfg.Listen.Gossip, Advertise: n.cfg.Advertise.Gossip, Join: n.cfg.Gossip.Join, Keys: keys,
 		PeersFile: filepath.Join(n.cfg.Data, "peers.json"), Log: n.log, Timing: n.opts.Timing,

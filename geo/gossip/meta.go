@@ -19,8 +19,9 @@ const (
 )
 
 // encodeMeta encodes a node's metadata: the version byte, the start time in Unix nanoseconds (0 if unset), the link
-// protocol, the incarnation number, the length-prefixed NATS, admin and version strings, the epoch, and the
-// length-prefixed RocketMQ address. An empty address is omitted, and then so is an epoch of 0. Numbers are uvarints.
+// protocol, the incarnation number, the length-prefixed NATS, admin and version strings, the epoch, the
+// length-prefixed RocketMQ address, and the number of changes. Those after the version string are omitted from the end while they
+// are empty. Numbers are uvarints.
 func encodeMeta(n Node, incarnation uint64) []byte {
 	meta := make([]byte, 0, 128)
 	meta = append(meta, metaVersion)
@@ -31,12 +32,15 @@ func encodeMeta(n Node, incarnation uint64) []byte {
 		meta = binary.AppendUvarint(meta, uint64(len(text)))
 		meta = append(meta, text...)
 	}
-	if n.Epoch > 0 || n.RocketMQ != "" {
+	if n.Epoch > 0 || n.RocketMQ != "" || n.Changes > 0 {
 		meta = binary.AppendUvarint(meta, n.Epoch)
 	}
-	if n.RocketMQ != "" {
+	if n.RocketMQ != "" || n.Changes > 0 {
 		meta = binary.AppendUvarint(meta, uint64(len(n.RocketMQ)))
 		meta = append(meta, n.RocketMQ...)
+	}
+	if n.Changes > 0 {
+		meta = binary.AppendUvarint(meta, n.Changes)
 	}
 	return meta
 }
@@ -68,6 +72,9 @@ func decodeMeta(member string, meta []byte) (n Node, incarnation uint64, err err
 	}
 	if r.err == nil && len(r.rest) > 0 {
 		n.RocketMQ = r.text()
+	}
+	if r.err == nil && len(r.rest) > 0 {
+		n.Changes = r.number(math.MaxInt64)
 	}
 	if r.err != nil {
 		return Node{}, 0, r.err

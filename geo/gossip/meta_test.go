@@ -39,7 +39,7 @@ func TestMetaRoundTrip(t *testing.T) {
 // Fields that a later release appends are ignored.
 func TestMetaIgnoresTrailingFields(t *testing.T) {
 	open := full
-	open.Epoch, open.RocketMQ = 300, "10.0.0.1:9876"
+	open.Epoch, open.RocketMQ, open.Changes = 300, "10.0.0.1:9876", 2
 	got, _, err := decodeMeta(full.member(), append(encodeMeta(open, 1), "more to come"...))
 	if err != nil || got != open {
 		t.Errorf("got %v, %v", got, err)
@@ -64,6 +64,10 @@ func TestMetaLayout(t *testing.T) {
 	}
 	n.RocketMQ = "r:1" // follows the epoch, which is the last field that earlier releases read
 	if got, want := encodeMeta(n, 7), append(want, "\x00\x03r:1"...); !bytes.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	n.RocketMQ, n.Changes = "", 5
+	if got, want := encodeMeta(n, 7), append(want, "\x00\x00\x05"...); !bytes.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

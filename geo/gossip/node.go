@@ -36,6 +36,9 @@ type Node struct {
 	Version string
 	// Epoch is the highest epoch in which the node has opened one of its region's logs, or 0 if none is open.
 	Epoch uint64
+	// Changes is the number of additions and removals of regions that were in force when the node started. Older versions
+	// leave it 0.
+	Changes uint64
 }
 
 // key identifies a node across restarts.

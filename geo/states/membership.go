@@ -82,6 +82,14 @@ func (ps Memberships) Next(all []geo.Region, done func(geo.Region) bool) geo.Reg
 	return ""
 }
 
+// Count returns the number of operations so far.
+func (ps Memberships) Count() (n uint64) {
+	for _, p := range ps {
+		n += p.Number
+	}
+	return n
+}
+
 // Latest returns the most recent operation.
 func (ps Memberships) Latest() (latest Membership) {
 	for _, p := range ps {

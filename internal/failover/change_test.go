@@ -9,6 +9,7 @@ import (
 	"geomq/admin"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/gossip"
 	"geomq/geo/states"
 	"geomq/internal/logs"
 )
@@ -67,5 +68,28 @@ func TestUnknownRegionErrorListsRegions(t *testing.T) {
 	}
 	if err := o.check("us-east", "eu-west"); err != nil {
 		t.Errorf("%v", err)
+	}
+}
+
+func TestNodesOfARegionRestartInTurn(t *testing.T) {
+	cfg := &configs.Config{Node: "b", Broker: configs.Broker{Nodes: []string{"a", "b"}}}
+	changes := states.Memberships{"tokyo": {Region: "tokyo", Number: 2}, "lima": {Region: "lima", Number: 1}}
+	const waited = 2 * restartSpacing
+	for name, c := range map[string]struct {
+		running time.Duration // of node a
+		changes uint64
+		want    bool
+	}{
+		"a has not restarted":                            {time.Hour, 2, false},
+		"a has just restarted":                           {time.Second, 3, false},
+		"a has restarted":                                {waited - time.Second, 3, true},
+		"a restarted before b learned of the change":     {waited + time.Second, 3, true},
+		"a runs an older version, and has restarted":     {waited - time.Second, 0, true},
+		"a runs an older version, and has not restarted": {time.Hour, 0, false},
+	} {
+		nodes := []gossip.Node{{Name: "a", Started: time.Now().Add(-c.running), Changes: c.changes}, {Name: "b"}}
+		if got := firstOfRegion(cfg, nodes, changes, waited); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
 	}
 }

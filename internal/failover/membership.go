@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gossip"
 	"geomq/geo/states"
@@ -63,7 +64,7 @@ func (c *Controller) followMembership(ctx context.Context) {
 			continue
 		}
 		first, grows := c.Registry.First(c.Config.Regions)
-		if !c.mayRestart(ctx, known, grows) {
+		if !c.mayRestart(ctx, known, first, grows) {
 			continue
 		}
 		if err := c.Registry.Enforce(first); err != nil {
@@ -120,7 +121,7 @@ func (c *Controller) keepDecisions() {
 // mayRestart reports whether it is this node's turn to restart. The voters must be settled first, because votes are
 // read from control logs, and a removed region's log is not read afterwards. A node that adds regions still reads all
 // logs, and may need the new ones to settle the voters.
-func (c *Controller) mayRestart(ctx context.Context, known states.Memberships, grows bool) bool {
+func (c *Controller) mayRestart(ctx context.Context, known, first states.Memberships, grows bool) bool {
 	waited, held := c.Registry.RestartWait()
 	if held || !grows && !c.votersSettled(ctx) {
 		return false
@@ -129,18 +130,19 @@ func (c *Controller) mayRestart(ctx context.Context, known states.Memberships, g
 	turn := known.Next(c.Config.Sites(), func(r geo.Region) bool {
 		return r != c.Config.Region && (c.Registry.HasApplied(r) || slices.Contains(silent, r))
 	})
-	return waited > restartTimeout || turn == c.Config.Region && c.firstOfRegion(waited)
+	return waited > restartTimeout || turn == c.Config.Region && firstOfRegion(c.Config, c.nodesOf(c.Config.Region), first, waited)
 }
 
 // firstOfRegion reports whether this node is next to restart in its region: all nodes are up, and those that sort
-// before it have restarted and had time to catch up.
-func (c *Controller) firstOfRegion(waited time.Duration) bool {
-	nodes := c.nodesOf(c.Config.Region)
+// before it have restarted with the changes and had time to catch up.
+func firstOfRegion(cfg *configs.Config, nodes []gossip.Node, changes states.Memberships, waited time.Duration) bool {
 	for _, node := range nodes {
 		running := time.Since(node.Started)
-		if node.Name < c.Config.Node && (running > waited || running < restartSpacing) {
+		// A node may restart before this one learns of the changes. Older versions announce only their start time.
+		restarted := node.Changes >= changes.Count() || running <= waited
+		if node.Name < cfg.Node && (!restarted || running < restartSpacing) {
 			return false
 		}
 	}
-	return len(nodes) >= max(c.Config.Broker.Brokers, len(c.Config.Broker.Nodes))
+	return len(nodes) >= max(cfg.Broker.Brokers, len(cfg.Broker.Nodes))
 }

@@ -139,6 +139,13 @@ func (reg *Registry) StartupConfig() *configs.Config {
 	return reg.Config(reg.InForce)
 }
 
+// Enforced returns the number of changes in force.
+func (reg *Registry) Enforced() uint64 {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	return reg.InForce.Count()
+}
+
 // Merge stores the changes that another party reports, about the local region and about all. A change that cannot be
 // saved is received again later.
 func (reg *Registry) Merge(own *states.Membership, all states.Memberships) {
