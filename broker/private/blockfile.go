@@ -233,7 +233,7 @@ func readStart(path string, n int) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(file, int64(n)))
 }
 
-// Salvage replaces a compressed block file that cannot be decompressed with its readable records, and reports whether it did.
+// Salvage replaces a corrupt compressed block file with its readable records, and reports whether it did.
 // With such a file the server does not load the stream, or retries reading it for minutes. The original stays in the
 // directory "damaged" until Store.DropSalvaged.
 func (d Files) Salvage(number uint32) (bool, error) {
@@ -245,8 +245,9 @@ func (d Files) Salvage(number uint32) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	content, failed := decompress(data)
-	if !failed {
+	c := codecOf(d.stream(), number)
+	f := c.decode(data)
+	if f.intact() {
 		return false, nil
 	}
 	if err := os.MkdirAll(d.salvaged(), 0o700); err != nil {
@@ -255,8 +256,7 @@ func (d Files) Salvage(number uint32) (bool, error) {
 	if err := sys.ReplaceFileDurably(blockPath(d.salvaged(), number), data); err != nil {
 		return false, err
 	}
-	c := codecOf(d.stream(), number)
-	return true, sys.ReplaceFileDurably(path, c.encode(c.decode(content).records))
+	return true, sys.ReplaceFileDurably(path, c.encode(f.records))
 }
 
 func (d Files) salvaged() string { return filepath.Join(string(d), "damaged") }

@@ -407,6 +407,27 @@ func damage(t *rapid.T, path string) {
 	}
 }
 
+// The last checksum of a compressed file is not compressed. If it is wrong, the server truncates the file as if it were plain.
+func TestSalvageCompressedFileWithWrongChecksum(t *testing.T) {
+	dir := t.TempDir()
+	s := startFileServer(t, dir, -1)
+	s.Compress()
+	s.publish(t, 100)
+	s.awaitCompressed(t, 1)
+	stop(s.server)
+	info, err := s.files.Stat(2)
+	must(t, err)
+	flipBit(t, blockPath(s.files.msgs(), 2), 8*int(info.Size())-1)
+	must(t, s.files.DropIndex())
+	_, err = s.files.Salvage(2)
+	must(t, err)
+	s = startFileServer(t, dir, -1)
+	defer stop(s.server)
+	if n := len(s.contents(t).Messages); n != 99 {
+		t.Errorf("%d messages are readable, want 99", n)
+	}
+}
+
 // Whatever happens to older block files, Fill restores the stream, and its result survives a rebuild from the files.
 func TestFillRestoresDamagedBlocks(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
