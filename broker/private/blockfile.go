@@ -196,11 +196,13 @@ func blockPath(dir string, number uint32) string {
 // Blocks returns the numbers of the block files in ascending order.
 func (d Files) Blocks() ([]uint32, error) { return blocksIn(d.msgs()) }
 
-func blocksIn(dir string) (numbers []uint32, err error) {
+func blocksIn(dir string) ([]uint32, error) { return numberedFiles(dir, ".blk") }
+
+func numberedFiles(dir, suffix string) (numbers []uint32, err error) {
 	files, err := os.ReadDir(dir)
 	for _, file := range files {
-		name, isBlock := strings.CutSuffix(file.Name(), ".blk")
-		if number, err := strconv.ParseUint(name, 10, 32); isBlock && err == nil {
+		name, ok := strings.CutSuffix(file.Name(), suffix)
+		if number, err := strconv.ParseUint(name, 10, 32); ok && err == nil {
 			numbers = append(numbers, uint32(number))
 		}
 	}

@@ -38,6 +38,7 @@
 //	updating an index after a kill      reindex.go      TestReindexMatchesFullRebuild
 //	checking and compressing blocks     store.go        TestServerFunctionSignatures, TestFillRestoresDamagedBlocks
 //	replacing messages in the middle    fill.go         TestServerFunctionSignatures, TestFillRestoresDamagedBlocks
+//	searching by subject                search.go       TestSearchMatchesServer
 //	dropping the caches of blocks       caches.go       TestServerFunctionSignatures, TestRecentBlocksBoundMemory
 //	a consumer's state, o.dat           acked.go        TestServerConsumerStateFormat
 //

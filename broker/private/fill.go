@@ -205,7 +205,7 @@ func (f *filler) rewrite(i int, added []record) error {
 	b, newest := f.block(i), i == len(*f.blocks)-1
 	earliest, latest := f.timeBounds(i)
 	b.mu.Lock()
-	was := b.summary()
+	was := b.state()
 	data, err := b.read(f.files)
 	c := codecOf(f.files.stream(), b.number)
 	old := c.decode(data).records

@@ -14,6 +14,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/avl"
+	"github.com/nats-io/nats-server/v2/server/stree"
 
 	"geomq/geo"
 )
@@ -92,6 +93,7 @@ type block struct {
 	bytes       *uint64
 	deleted     *avl.SequenceSet
 	closed      *bool
+	subjects    **stree.SubjectTree[server.SimpleState] // nil unless they are in memory
 }
 
 type messageID struct {
@@ -103,7 +105,8 @@ func blockOf(v reflect.Value) (*block, error) {
 	b, parts := &block{at: v.UnsafePointer()}, v.Elem()
 	var number *uint32
 	err := errors.Join(fieldPtr(parts, "index", &number), fieldPtr(parts, "mu", &b.mu), fieldPtr(parts, "msgs", &b.messages),
-		fieldPtr(parts, "bytes", &b.bytes), fieldPtr(parts, "dmap", &b.deleted), fieldPtr(parts, "closed", &b.closed))
+		fieldPtr(parts, "bytes", &b.bytes), fieldPtr(parts, "dmap", &b.deleted), fieldPtr(parts, "closed", &b.closed),
+		fieldPtr(parts, "fss", &b.subjects))
 	for name, id := range map[string]**messageID{"first": &b.first, "last": &b.last} {
 		f := field(parts, name)
 		if err != nil || !f.IsValid() || !sameLayout(f.Type(), reflect.TypeFor[messageID]()) {
@@ -123,9 +126,18 @@ func (id *messageID) set(seq uint64, time int64) {
 }
 
 // block returns the block at an index of s.blocks. The caller must hold s.mu.
-func (s *Store) block(i int) *block {
-	b, _ := blockOf(reflect.NewAt(s.blockType, (*s.blocks)[i])) // OpenStore has checked the layout
+func (s *Store) block(i int) *block { return s.blockAt((*s.blocks)[i]) }
+
+func (s *Store) blockAt(at unsafe.Pointer) *block {
+	b, _ := blockOf(reflect.NewAt(s.blockType, at)) // OpenStore has checked the layout
 	return b
+}
+
+// blocksBetween returns the part of s.blocks with numbers from first to last. The caller must hold s.mu.
+func (s *Store) blocksBetween(first, last uint32) []unsafe.Pointer {
+	from := sort.Search(len(*s.blocks), func(i int) bool { return s.block(i).number >= first })
+	to := sort.Search(len(*s.blocks), func(i int) bool { return s.block(i).number > last })
+	return (*s.blocks)[from:max(from, to)]
 }
 
 // search returns the index of the first block that ends at or after seq. The caller must hold s.mu.
@@ -133,8 +145,8 @@ func (s *Store) search(seq uint64) int {
 	return sort.Search(len(*s.blocks), func(i int) bool { return s.block(i).last.load() >= seq })
 }
 
-// summary returns a copy of the block's state. The caller must hold b.mu.
-func (b *block) summary() indexBlock {
+// state returns a copy of the block's state. The caller must hold b.mu.
+func (b *block) state() indexBlock {
 	return indexBlock{
 		number: b.number, bytes: *b.bytes, deleted: b.deleted.Clone(),
 		first: b.first.load(), firstTime: b.first.time, last: b.last.load(), lastTime: b.last.time,
@@ -151,6 +163,19 @@ func (b *block) read(files Files) ([]byte, error) {
 		err = nil
 	}
 	return data, err
+}
+
+// load returns the state of a block, and the readable records and the size of its file. A removed block has no messages.
+func (s *Store) load(b *block) (state indexBlock, records []record, size int, err error) {
+	b.mu.Lock()
+	state, removed := b.state(), *b.closed
+	data, err := b.read(s.files)
+	b.mu.Unlock()
+	if removed {
+		state.first = state.last + 1
+		return state, nil, 0, nil
+	}
+	return state, codecOf(s.files.stream(), b.number).decode(data).records, len(data), err
 }
 
 // BlockCheck is the result of checking one block file.
@@ -174,16 +199,10 @@ func (s *Store) Check(from geo.Offset) (BlockCheck, error) {
 	if b == nil {
 		return BlockCheck{}, server.ErrStoreEOF
 	}
-	b.mu.Lock()
-	state, removed := b.summary(), *b.closed
-	data, err := b.read(s.files)
-	b.mu.Unlock()
-	check := BlockCheck{Last: max(geo.Offset(state.last), from), Size: len(data)}
-	if removed {
-		return check, nil
-	}
+	state, records, size, err := s.load(b)
+	check := BlockCheck{Last: max(geo.Offset(state.last), from), Size: size}
 	if err == nil {
-		check.Corrupt = geo.RangesOf(unreadable(&state, codecOf(s.files.stream(), b.number).decode(data).records))
+		check.Corrupt = geo.RangesOf(unreadable(&state, records))
 	}
 	return check, err
 }

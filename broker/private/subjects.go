@@ -14,11 +14,13 @@ func isSubjectIndex(t reflect.Type) bool {
 	find, _ := t.MethodByName("Find")
 	insert, _ := t.MethodByName("Insert")
 	iterate, _ := t.MethodByName("IterFast")
-	if find.Type == nil || insert.Type == nil || iterate.Type == nil || insert.Type.NumIn() != 3 || iterate.Type.NumIn() != 2 {
+	match, _ := t.MethodByName("Match")
+	if find.Type == nil || insert.Type == nil || iterate.Type == nil || match.Type == nil || insert.Type.NumIn() != 3 || iterate.Type.NumIn() != 2 {
 		return false
 	}
 	count, name, boolean := insert.Type.In(2), reflect.TypeFor[[]byte](), reflect.TypeFor[bool]()
 	return sameLayout(count, reflect.TypeFor[subjectCount]()) &&
+		match.Type == reflect.FuncOf([]reflect.Type{t, name, reflect.FuncOf([]reflect.Type{name, reflect.PointerTo(count)}, nil, false)}, nil, false) &&
 		find.Type == reflect.FuncOf([]reflect.Type{t, name}, []reflect.Type{reflect.PointerTo(count), boolean}, false) &&
 		iterate.Type.In(1) == reflect.FuncOf([]reflect.Type{name, reflect.PointerTo(count)}, []reflect.Type{boolean}, false)
 }
@@ -31,6 +33,12 @@ func (x subjectIndex) find(subject []byte) *subjectCount {
 func (x subjectIndex) insert(subject []byte, c subjectCount) {
 	insert := x.tree.MethodByName("Insert")
 	insert.Call([]reflect.Value{reflect.ValueOf(subject), reflect.NewAt(insert.Type().In(1), unsafe.Pointer(&c)).Elem()})
+}
+
+// match calls each for the subjects that match filter.
+func (x subjectIndex) match(filter string, each func(subject []byte, c *subjectCount)) {
+	match := x.tree.MethodByName("Match")
+	match.Call([]reflect.Value{reflect.ValueOf([]byte(filter)), reflect.NewAt(match.Type().In(1), unsafe.Pointer(&each)).Elem()})
 }
 
 // total returns the sum of all counts.

@@ -103,16 +103,11 @@ func (svc *Service) erase(ctx context.Context, s lifecycle.Steps, log *logs.Log,
 			return admin.Outcome{}, err
 		}
 	}
-	planned, count, err := plannedDeletions(ctx, s, held, d)
-	if err == nil && d.topic == "" {
-		err = checkReadable(ctx, log, held, d.ranges, planned)
-	}
-	if err == nil && !d.internal {
-		err = svc.Features.Approve(ctx, s, lifecycle.Operation{Kind: lifecycle.LogDelete, Stream: log, Offsets: geo.Deleted(planned), AcceptLoss: d.acceptLoss})
-	}
+	planned, unknown, err := svc.prepare(ctx, s, log, d)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
+	count := geo.Deleted(planned).Len()
 	outcome := admin.Outcome{Entries: count, Text: fmt.Sprintf("%s of %s %s deleted; its replicas follow within a heartbeat", geo.Entries(count), log.ID, geo.Are(count))}
 	if s.Dry {
 		outcome.Text = fmt.Sprintf("%s of %s would be deleted", geo.Entries(count), log.ID)
@@ -120,13 +115,45 @@ func (svc *Service) erase(ctx context.Context, s lifecycle.Steps, log *logs.Log,
 	err = s.Do(ctx, "record the deletions", uint64(len(planned)), "", func(ctx context.Context, done func(uint64)) error {
 		return held.RecordDeletions(ctx, planned, d.reason, done)
 	})
-	if err != nil || count == 0 {
+	if err == nil && count > 0 {
+		err = s.Do(ctx, "remove the entries", count, "", func(ctx context.Context, done func(uint64)) error {
+			// Replicas delete the entries even if the caller disconnects.
+			return svc.removeDeleted(context.WithoutCancel(ctx), log, held, planned, d.reason, done)
+		})
+	}
+	if err != nil || len(unknown) == 0 {
 		return outcome, err
 	}
-	return outcome, s.Do(ctx, "remove the entries", count, "", func(ctx context.Context, done func(uint64)) error {
-		// Replicas delete the entries even if the caller disconnects.
-		return svc.removeDeleted(context.WithoutCancel(ctx), log, held, planned, d.reason, done)
-	})
+	// This is no refusal, because damage that cannot be repaired would prevent every purge.
+	outcome.Text += fmt.Sprintf(". Offsets %s are missing or corrupt in %s, and may match too: wait for log.repaired in geomq events, and repeat the command",
+		unknown.Brief(), log.ID.Origin)
+	if s.Dry {
+		return outcome, nil
+	}
+	return outcome, errors.New(outcome.Text)
+}
+
+// prepare returns the approved deletions, and the offsets that may match d.topic too but cannot be read.
+func (svc *Service) prepare(ctx context.Context, s lifecycle.Steps, log *logs.Log, d deletion) (planned []geo.Deletion, unknown geo.Ranges, err error) {
+	held := log.Stored()
+	holes, err := held.Unexplained(ctx) // before the search, which may miss entries that are restored meanwhile
+	if err == nil && d.topic != "" {
+		d.ranges, unknown, err = search(ctx, s, svc.Broker, held, d.topic, d.ranges[0])
+		unknown = geo.Union(unknown, holes)
+	}
+	if err == nil {
+		planned, err = plannedDeletions(ctx, s, held, d)
+	}
+	if err == nil && d.topic == "" {
+		err = checkReadable(ctx, log, held, d.ranges, planned)
+	}
+	if err == nil && !d.internal {
+		err = svc.Features.Approve(ctx, s, lifecycle.Operation{Kind: lifecycle.LogDelete, Stream: log, Offsets: geo.Deleted(planned), AcceptLoss: d.acceptLoss})
+	}
+	if files, noCopy := svc.Broker.BlockFiles(log.ID); err == nil && noCopy == nil && len(holes) > 0 && !s.Dry {
+		err = files.KeepHoles(holes, geo.Deleted(planned))
+	}
+	return planned, unknown, err
 }
 
 // eraseTimeout limits the removal of one block's entries. If it passes, the next operation or the log's recovery removes

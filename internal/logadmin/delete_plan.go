@@ -3,6 +3,7 @@ package logadmin
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"geomq/admin"
@@ -17,20 +18,12 @@ import (
 const (
 	// maxLookups is the longest range whose entries are looked up one by one. A reader reads far ahead.
 	maxLookups = 32
-	// searchLimit is the number of matches that one search of the subject index returns.
-	searchLimit = 64
 	// progressInterval is how often planning reports its progress.
 	progressInterval = time.Second
 )
 
 // plannedDeletions returns the deletions for the selected entries. Their numbers are not set.
-func plannedDeletions(ctx context.Context, s lifecycle.Steps, held logs.Stored, d deletion) (planned []geo.Deletion, count uint64, err error) {
-	// The subject index of a follower may lack entries. Only a retired log is purged there, by reading all of it.
-	if d.topic != "" && held.Leads() {
-		if d.ranges, err = search(ctx, s, held, d); err != nil {
-			return nil, 0, err
-		}
-	}
+func plannedDeletions(ctx context.Context, s lifecycle.Steps, held logs.Stored, d deletion) (planned []geo.Deletion, err error) {
 	progress := newSlowStep(s, "read the entries", d.ranges.Len())
 	defer func() { progress.end(err) }()
 	var read uint64
@@ -46,15 +39,14 @@ func plannedDeletions(ctx context.Context, s lifecycle.Steps, held logs.Stored, 
 			}
 			p := &planned[len(planned)-1]
 			p.Offsets, p.Digests = append(p.Offsets, e.Offset), append(p.Digests, digest)
-			count++
 			return nil
 		})
 		if err != nil {
-			return nil, 0, err
+			return nil, err
 		}
 		read += r.Len()
 	}
-	return planned, count, nil
+	return planned, nil
 }
 
 // matches reports whether d selects the subject of e. A pending message has the subject to which it will be delivered.
@@ -68,29 +60,27 @@ func (d *deletion) matches(e *entry.Entry) bool {
 	return d.topic.Matches(string(e.Subject))
 }
 
-// search returns the offsets that may match d, according to the server's subject index.
-func search(ctx context.Context, s lifecycle.Steps, held logs.Stored, d deletion) (found geo.Ranges, err error) {
-	topics := geo.Topics{schedule.PendingTopic(d.topic), d.topic}
-	progress := newSlowStep(s, "search the subject index", uint64(len(topics))*d.ranges.Len())
-	defer func() { progress.end(err) }()
-	var searched uint64
-	for _, topic := range topics {
-		for _, r := range d.ranges {
-			for r.Len() > 0 {
-				if err := ctx.Err(); err != nil {
-					return nil, err
-				}
-				some, through, err := held.Matching(geo.Topics{topic}, r, searchLimit)
-				if err != nil {
-					return nil, err
-				}
-				found, searched = append(found, some...), searched+uint64(through+1-r.First)
-				r.First = through + 1
-				progress.at(searched)
-			}
-		}
+// search returns the offsets of extent whose subjects may match topic, and those of corrupt entries that may match too.
+func search(ctx context.Context, s lifecycle.Steps, b *broker.Broker, held logs.Stored, topic geo.Topic, extent geo.Range) (found, unknown geo.Ranges, err error) {
+	// The subject index of a follower may lack entries. Only a retired log is purged there, by reading all of it.
+	files, err := b.BlockFiles(held.ID())
+	if err != nil || !held.Leads() {
+		return geo.Ranges{extent}, nil, nil
 	}
-	return geo.Union(found), nil
+	topics := geo.Topics{schedule.PendingTopic(topic), topic}
+	progress := newSlowStep(s, "search the subject index", uint64(len(topics))*extent.Len())
+	defer func() { progress.end(err) }()
+	for i, topic := range topics {
+		some, corrupt, err := files.Search(topic, func(at geo.Offset) error {
+			progress.at(uint64(i)*extent.Len() + geo.Range{First: extent.First, Last: min(at, extent.Last)}.Len())
+			return ctx.Err()
+		})
+		if err != nil {
+			return nil, nil, fmt.Errorf("search %s for %s: %w", held.ID(), topic, err)
+		}
+		found, unknown = geo.Union(found, some), geo.Union(unknown, corrupt)
+	}
+	return found.Intersect(extent), unknown, nil
 }
 
 // eachDigest is like logs.EachDigest, but does not read beyond a short range.

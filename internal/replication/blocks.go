@@ -152,11 +152,12 @@ func (c *Copy) inspect(ctx context.Context, files *broker.BlockFiles, suspect ge
 	return d, ctx.Err()
 }
 
-// unexplained returns the offsets that this broker's copy is missing without a recorded reason.
+// unexplained returns the offsets that this broker's copy is missing without a recorded reason, and updates its lost front.
 func (c *Copy) unexplained(ctx context.Context, files *broker.BlockFiles) (geo.Ranges, error) {
+	front := files.NotedFront()
 	missing, err := files.Missing()
 	extent := files.Extent()
-	if missing = geo.Minus(missing, extent.Epochs.Skipped()); err != nil || len(missing) == 0 {
+	if missing = geo.Minus(missing, extent.Epochs.Skipped()); err != nil || len(missing) == 0 && front.Len() == 0 {
 		return nil, err
 	}
 	held, err := c.Lookup(ctx)
@@ -164,7 +165,19 @@ func (c *Copy) unexplained(ctx context.Context, files *broker.BlockFiles) (geo.R
 		return nil, err
 	}
 	explained, err := held.Explained(ctx, extent.Epochs)
-	return geo.Minus(missing, explained), err
+	if err != nil || front.Len() == 0 {
+		return geo.Minus(missing, explained), err
+	}
+	// If deletions and not retention have removed the entries after the front, it has not expired.
+	if removed := (geo.Range{First: front.Last + 1, Last: extent.First - 1}); removed.Len() > 0 && len(explained.Without(removed)) == 0 {
+		front.Last = removed.Last
+		files.SetFront(front)
+		missing = missing.Add(front)
+	}
+	if missing = geo.Minus(missing, explained); len(missing.Intersect(front)) == 0 {
+		files.DropFront()
+	}
+	return missing, nil
 }
 
 // eraseDeleted removes the entries whose deletion is recorded from this broker's copy.

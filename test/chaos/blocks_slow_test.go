@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -127,6 +128,23 @@ func TestSlowClusterRepairsBlocksFromItsBrokers(t *testing.T) {
 			t.Errorf("%s has fetched entries that it had:\n%s", name, output)
 		}
 	}
+}
+
+// A follower loses its oldest block file, and the first entries of its next file are deleted while it is down.
+func TestSlowFollowerRestoresLostFrontAfterDeletion(t *testing.T) {
+	t.Parallel()
+	r := StartRegions(t, Options{Regions: []string{"us-east"}, Brokers: map[string]int{"us-east": 3}})
+	leader := r.Master(t, "us-east")
+	follower := slices.DeleteFunc(r.Nodes("us-east"), func(name string) bool { return name == leader })[0]
+	fillAt(t, r.site(t, leader).Region, holeHistory(), 1, 250, largeBody)
+	inSync(t, r, follower)
+	shutDown(t, r, follower)
+	blockDamages["lost file"](t, fullBlocks(t, r, follower, "us-east")[0], 0)
+	if out, code := testkit.Run(t, "log", "delete", stream("us-east"), "71-90", "--yes", "--admin", r.site(t, leader).Admin); code != 0 {
+		t.Fatal(out)
+	}
+	r.Restart(t, follower)
+	awaitLogged(t, r, follower, "70 entries of "+stream("us-east"))
 }
 
 func TestSlowGroupThatSkippedCorruptEntryIsReported(t *testing.T) {

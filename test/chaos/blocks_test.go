@@ -140,6 +140,34 @@ func TestLostOldestBlockIsRestored(t *testing.T) {
 	awaitCommandText(t, r, "us-east", "is missing entries", false, "status")
 }
 
+// A purge by subject reports that missing entries may match too. Although it removes all entries around them, they do not count
+// as trimmed.
+func TestPurgeOfLogWithHoleIsIncomplete(t *testing.T) {
+	t.Parallel()
+	for block, name := range []string{"oldest file", "second file"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: smallBlocks})
+			h := holeHistory()
+			fill(t, r, h, 1, 240)
+			holds(t, r, h, "eu-west", 240)
+			r.Kill(t, "eu-west")
+			shutDown(t, r, "us-east")
+			blockDamages["lost file"](t, fullBlocks(t, r, "us-east", "us-east")[block], 0)
+			r.Restart(t, "us-east")
+			purge := []string{"log", "purge", stream("us-east"), "--subject", "orders.>", "--yes", "--admin", r.admin("us-east")}
+			if out, code := testkit.Run(t, purge...); code != 1 || !strings.Contains(out, "may match too") || countEntries(t, r, "us-east") > 0 {
+				t.Fatalf("exit code %d, %d entries are left:\n%s", code, countEntries(t, r, "us-east"), out)
+			}
+			r.Restart(t, "eu-west")
+			awaitCommandText(t, r, "us-east", restoredText+"eu-west", true, "events")
+			if out, code := testkit.Run(t, purge...); code != 0 || countEntries(t, r, "us-east") > 0 {
+				t.Fatalf("exit code %d, %d entries are left:\n%s", code, countEntries(t, r, "us-east"), out)
+			}
+		})
+	}
+}
+
 // countEntries returns the number of entries in a region's copy of us-east's log.
 func countEntries(t *testing.T, r *Regions, region string) int {
 	t.Helper()

@@ -74,19 +74,31 @@ func (c *Copy) Missing() (geo.Ranges, error) {
 	if err != nil {
 		return nil, err
 	}
-	front := c.manager.LostFront(c.id, stored.First)
-	if front.Len() == 0 {
-		c.DropFront()
-	}
-	return gaps.Add(front), nil
+	return gaps.Add(c.manager.LostFront(c.id, stored.First)), nil
 }
 
 // NoteFront makes r the lost front, if it ends just before the first entry.
 func (c *Copy) NoteFront(r geo.Range) {
 	if r.Last+1 == c.Extent().First {
-		c.manager.setFront(c.id.Stream(), geo.Range{First: r.First, Last: max(r.Last, c.Front().Last)})
+		c.SetFront(geo.Range{First: r.First, Last: max(r.Last, c.Front().Last)})
 	}
 }
+
+// KeepHoles must be called before entries are deleted. If none would be left before one of the holes, that hole would look
+// trimmed, so it becomes part of the lost front.
+func (c *Copy) KeepHoles(holes, deleted geo.Ranges) error {
+	missing, err := c.Missing()
+	if absent := geo.Union(missing, deleted); len(absent) > 0 && absent[0].Contains(c.Extent().First) && len(holes.Intersect(absent[0])) > 0 {
+		c.SetFront(absent[0])
+	}
+	return err
+}
+
+// NotedFront returns the lost front as it was noted. Its entries may have been restored since, or later ones removed.
+func (c *Copy) NotedFront() geo.Range { return c.manager.notedFront(c.id) }
+
+// SetFront replaces the lost front.
+func (c *Copy) SetFront(r geo.Range) { c.manager.setFront(c.id.Stream(), r) }
 
 // DropFront gives up on the lost front, which then counts as trimmed.
 func (c *Copy) DropFront() { c.manager.TrimFront(c.id, ^geo.Offset(0)) }
@@ -120,6 +132,16 @@ func (c *Copy) Check(from geo.Offset) (check Check, ok bool, err error) {
 		return check, false, nil
 	}
 	return check, err == nil, err
+}
+
+// Search returns the offsets whose subjects match topic, and those of corrupt entries that may match. It calls progress with the
+// offset that it has reached, and stops if that returns an error.
+func (c *Copy) Search(topic geo.Topic, progress func(geo.Offset) error) (found, corrupt geo.Ranges, err error) {
+	found, corrupt, err = c.store.Search(string(topic), progress)
+	for _, r := range corrupt {
+		c.Suspect(r.First)
+	}
+	return found, corrupt, err
 }
 
 // Entry returns the entry at an offset, if it is readable.

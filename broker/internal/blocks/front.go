@@ -84,12 +84,18 @@ func (m *Manager) LostFront(id geo.CommitLog, first geo.Offset) geo.Range {
 	return noFront
 }
 
+func (m *Manager) notedFront(id geo.CommitLog) geo.Range {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if noted, exists := m.fronts[id.Stream()]; exists {
+		return noted
+	}
+	return noFront
+}
+
 // TrimFront removes the offsets before first from a log's lost front.
 func (m *Manager) TrimFront(id geo.CommitLog, first geo.Offset) {
-	m.mu.Lock()
-	noted := m.fronts[id.Stream()]
-	m.mu.Unlock()
-	if noted.First < first && noted.First <= noted.Last && noted.Last > 0 {
+	if noted := m.notedFront(id); noted.First < first && noted.Len() > 0 {
 		m.setFront(id.Stream(), geo.Range{First: min(first, noted.Last+1), Last: noted.Last})
 	}
 }

@@ -130,11 +130,11 @@ func (m *Manager) Compress(id geo.CommitLog) {
 	}
 }
 
-// maintain applies a log's compression, and renews its checkpoint if that is due.
+// maintain applies a log's compression, and renews its checkpoint and the summaries of its blocks if that is due.
 func (m *Manager) maintain(id geo.CommitLog) {
 	m.Compress(id)
 	store, err := m.store(id.Stream())
-	if err != nil || m.cfg.Boot == "" {
+	if err != nil {
 		return
 	}
 	var state server.StreamState
@@ -143,16 +143,22 @@ func (m *Manager) maintain(id geo.CommitLog) {
 	last, exists := m.checkpoints[id.Stream()]
 	m.mu.Unlock()
 	next := checkpoint{at: time.Now()}
-	if state.Bytes >= minCheckpointBytes && state.NumSubjects <= maxCheckpointSubjects {
+	if state.Bytes >= minCheckpointBytes {
 		next.oldest, next.newest = store.BlockNumbers()
 	}
 	if exists && !last.due(next) {
 		return
 	}
 	if next.newest > 0 {
+		_ = store.Summarize() // a search reads the blocks that have none
+	} else {
+		_ = store.DropSummaries()
+	}
+	wanted := next.newest > 0 && state.NumSubjects <= maxCheckpointSubjects && m.cfg.Boot != ""
+	if wanted {
 		err = store.Checkpoint(m.cfg.Boot)
 	}
-	if next.newest == 0 || err != nil && last.failed { // its links must not keep removed blocks on disk
+	if !wanted || err != nil && last.failed { // its links must not keep removed blocks on disk
 		_ = store.DropCheckpoint()
 	}
 	if err != nil && last.failed {

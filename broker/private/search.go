@@ -1,0 +1,177 @@
+package private
+
+import (
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/geo"
+)
+
+// The server's index knows only the first and the last block of a subject. A summary lets a search skip a block between them: it is
+// the file subjects/N.sum in the stream's directory, with the CRC-32 of each subject in block N.
+//
+// Summaries are hints, and are neither synced nor updated. A search compares its result with the counts of the index, and reads the
+// skipped blocks if they differ.
+
+func (d Files) summaries() string { return filepath.Join(string(d), "subjects") }
+
+func (d Files) summary(number uint32) string {
+	return filepath.Join(d.summaries(), fmt.Sprint(number, ".sum"))
+}
+
+func hashSubject(subject []byte) uint32 { return crc32.ChecksumIEEE(subject) }
+
+// Summarize writes the missing summaries of the full blocks whose subjects are in memory, and removes those of removed blocks.
+func (s *Store) Summarize() error {
+	dir := s.files.summaries()
+	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) { // fails if the stream is gone
+		return err
+	}
+	written, err := numberedFiles(dir, ".sum")
+	numbers, listErr := s.files.Blocks()
+	if err = errors.Join(err, listErr); err != nil {
+		return err
+	}
+	for _, number := range written {
+		if _, exists := slices.BinarySearch(numbers, number); !exists {
+			err = errors.Join(err, os.Remove(s.files.summary(number)))
+		}
+	}
+	for _, number := range numbers {
+		if _, exists := slices.BinarySearch(written, number); exists {
+			continue
+		}
+		if hashes := s.loadedSubjects(number); len(hashes) > 0 {
+			err = errors.Join(err, s.files.writeSummary(number, hashes))
+		}
+	}
+	return err
+}
+
+// DropSummaries removes all summaries. Searches write none until the next Summarize.
+func (s *Store) DropSummaries() error { return os.RemoveAll(s.files.summaries()) }
+
+// loadedSubjects returns the hashes of a full block's subjects. The server keeps them for two minutes after the last access.
+func (s *Store) loadedSubjects(number uint32) (hashes []uint32) {
+	pollRLock(s.mu)
+	full := s.blocksBetween(number, number)
+	if len(full) == 0 || full[0] == (*s.blocks)[len(*s.blocks)-1] {
+		s.mu.RUnlock()
+		return nil
+	}
+	b := s.blockAt(full[0])
+	s.mu.RUnlock()
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	(*b.subjects).IterFast(func(subject []byte, _ *server.SimpleState) bool {
+		hashes = append(hashes, hashSubject(subject))
+		return true
+	})
+	return hashes
+}
+
+func (d Files) writeSummary(number uint32, hashes []uint32) error {
+	slices.Sort(hashes)
+	var data []byte
+	for _, hash := range slices.Compact(hashes) {
+		data = le.AppendUint32(data, hash)
+	}
+	return os.WriteFile(d.summary(number), data, 0o600)
+}
+
+// Search returns the offsets of the messages whose subjects match filter. If it finds fewer than the index counts, it also returns
+// the offsets of the corrupt messages, whose subjects are unknown. It calls progress with the first offset of each block that it
+// reads, and stops if that returns an error.
+func (s *Store) Search(filter string, progress func(geo.Offset) error) (found, corrupt geo.Ranges, err error) {
+	q := search{Store: s, filter: filter, hashes: map[uint32]bool{}, progress: progress}
+	first, last := ^uint32(0), uint32(0)
+	s.mu.RLock()
+	s.subjects.match(filter, func(subject []byte, c *subjectCount) {
+		q.hashes[hashSubject(subject)] = true
+		q.total, first, last = q.total+c.total, min(first, c.first), max(last, c.last)
+	})
+	q.end = s.state.LastSeq
+	blocks := slices.Clone(s.blocksBetween(first, last))
+	s.mu.RUnlock()
+
+	var skipped []*block
+	for _, at := range blocks {
+		if b := s.blockAt(at); q.excludes(b) {
+			skipped = append(skipped, b)
+		} else if err := q.read(b); err != nil {
+			return nil, nil, err
+		}
+	}
+	for ; q.count != q.total && len(skipped) > 0; skipped = skipped[1:] {
+		if err := q.read(skipped[0]); err != nil {
+			return nil, nil, err
+		}
+	}
+	if s.closed.Load() { // its blocks have looked removed
+		return nil, nil, server.ErrStoreClosed
+	}
+	if q.count == q.total {
+		q.corrupt = nil
+	}
+	return geo.Union(q.found), geo.Union(q.corrupt), nil
+}
+
+// search is one call of Search.
+type search struct {
+	*Store
+	filter   string
+	progress func(geo.Offset) error
+	hashes   map[uint32]bool // of the matching subjects
+	total    uint64          // their number of messages
+	end      uint64          // the last sequence that total includes
+
+	found, corrupt geo.Ranges
+	count          uint64 // of found
+}
+
+// excludes reports whether a block has a summary without any matching subject.
+func (q *search) excludes(b *block) bool {
+	data, err := os.ReadFile(q.files.summary(b.number))
+	for ; len(data) >= 4; data = data[4:] {
+		if q.hashes[le.Uint32(data)] {
+			return false
+		}
+	}
+	return err == nil
+}
+
+// read adds the matches of a block to the result, and writes the block's summary.
+func (q *search) read(b *block) error {
+	if err := q.progress(geo.Offset(b.first.load())); err != nil {
+		return err
+	}
+	state, records, _, err := q.load(b)
+	if err != nil {
+		return err
+	}
+	var hashes []uint32
+	var offsets []geo.Offset
+	for i := range records {
+		r := &records[i]
+		if !r.isMessage() || !state.holds(r.seq) {
+			continue
+		}
+		hash := hashSubject(r.subject)
+		if hashes = append(hashes, hash); q.hashes[hash] && r.seq <= q.end && server.SubjectMatchesFilter(string(r.subject), q.filter) {
+			offsets = append(offsets, geo.Offset(r.seq))
+		}
+	}
+	corrupt := geo.RangesOf(unreadable(&state, records))
+	q.found, q.corrupt, q.count = append(q.found, geo.RangesOf(offsets)...), append(q.corrupt, corrupt...), q.count+uint64(len(offsets))
+	if len(hashes) > 0 && len(corrupt) == 0 && state.last < q.end {
+		_ = q.files.writeSummary(b.number, hashes) // otherwise the next search reads the block again
+	}
+	return nil
+}
