@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sort"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -28,46 +29,32 @@ func (d Files) summary(number uint32) string {
 
 func hashSubject(subject []byte) uint32 { return crc32.ChecksumIEEE(subject) }
 
-// Summarize writes the missing summaries of the full blocks whose subjects are in memory, and removes those of removed blocks.
+// Summarize writes the summaries of the blocks that have become full since its last call. It takes their subjects from the
+// server's memory, where they stay for two minutes after the last access.
 func (s *Store) Summarize() error {
-	dir := s.files.summaries()
-	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) { // fails if the stream is gone
+	if err := os.Mkdir(s.files.summaries(), 0o700); err != nil && !errors.Is(err, fs.ErrExist) { // fails if the stream is gone
 		return err
 	}
-	written, err := numberedFiles(dir, ".sum")
-	numbers, listErr := s.files.Blocks()
-	if err = errors.Join(err, listErr); err != nil {
-		return err
-	}
-	for _, number := range written {
-		if _, exists := slices.BinarySearch(numbers, number); !exists {
-			err = errors.Join(err, os.Remove(s.files.summary(number)))
+	pollRLock(s.mu)
+	blocks := slices.Clone(*s.blocks)
+	s.mu.RUnlock()
+	for i := len(blocks) - 2; i >= 0; i-- {
+		b := s.blockAt(blocks[i])
+		if _, err := os.Stat(s.files.summary(b.number)); err == nil {
+			break
+		}
+		hashes := b.loadedSubjects()
+		if len(hashes) == 0 {
+			break
+		}
+		if err := s.files.writeSummary(b.number, hashes); err != nil {
+			return err
 		}
 	}
-	for _, number := range numbers {
-		if _, exists := slices.BinarySearch(written, number); exists {
-			continue
-		}
-		if hashes := s.loadedSubjects(number); len(hashes) > 0 {
-			err = errors.Join(err, s.files.writeSummary(number, hashes))
-		}
-	}
-	return err
+	return nil
 }
 
-// DropSummaries removes all summaries. Searches write none until the next Summarize.
-func (s *Store) DropSummaries() error { return os.RemoveAll(s.files.summaries()) }
-
-// loadedSubjects returns the hashes of a full block's subjects. The server keeps them for two minutes after the last access.
-func (s *Store) loadedSubjects(number uint32) (hashes []uint32) {
-	pollRLock(s.mu)
-	full := s.blocksBetween(number, number)
-	if len(full) == 0 || full[0] == (*s.blocks)[len(*s.blocks)-1] {
-		s.mu.RUnlock()
-		return nil
-	}
-	b := s.blockAt(full[0])
-	s.mu.RUnlock()
+func (b *block) loadedSubjects() (hashes []uint32) {
 	b.mu.RLock()
 	defer b.mu.RUnlock()
 	(*b.subjects).IterFast(func(subject []byte, _ *server.SimpleState) bool {
@@ -76,6 +63,18 @@ func (s *Store) loadedSubjects(number uint32) (hashes []uint32) {
 	})
 	return hashes
 }
+
+// PruneSummaries removes the summaries of the blocks before oldest.
+func (s *Store) PruneSummaries(oldest uint32) error {
+	numbers, err := numberedFiles(s.files.summaries(), ".sum")
+	for i := 0; err == nil && i < len(numbers) && numbers[i] < oldest; i++ {
+		err = os.Remove(s.files.summary(numbers[i]))
+	}
+	return err
+}
+
+// DropSummaries removes all summaries. Searches write none until the next Summarize.
+func (s *Store) DropSummaries() error { return os.RemoveAll(s.files.summaries()) }
 
 func (d Files) writeSummary(number uint32, hashes []uint32) error {
 	slices.Sort(hashes)
@@ -98,7 +97,9 @@ func (s *Store) Search(filter string, progress func(geo.Offset) error) (found, c
 		q.total, first, last = q.total+c.total, min(first, c.first), max(last, c.last)
 	})
 	q.end = s.state.LastSeq
-	blocks := slices.Clone(s.blocksBetween(first, last))
+	from := sort.Search(len(*s.blocks), func(i int) bool { return s.block(i).number >= first })
+	to := sort.Search(len(*s.blocks), func(i int) bool { return s.block(i).number > last })
+	blocks := slices.Clone((*s.blocks)[from:max(from, to)])
 	s.mu.RUnlock()
 
 	var skipped []*block

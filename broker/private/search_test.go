@@ -86,8 +86,8 @@ func TestSearchReadsOnlyBlocksWithMatches(t *testing.T) {
 
 	_, err := s.Compact(uint64(want[2]))
 	must(t, err)
-	must(t, s.Summarize())
 	oldest, _ := s.BlockNumbers()
+	must(t, s.PruneSummaries(oldest))
 	if numbers, err := numberedFiles(s.files.summaries(), ".sum"); err != nil || len(numbers) == 0 || numbers[0] != oldest {
 		t.Errorf("the oldest block is %d, but there are summaries of %v (%v)", oldest, numbers, err)
 	}

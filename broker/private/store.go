@@ -133,13 +133,6 @@ func (s *Store) blockAt(at unsafe.Pointer) *block {
 	return b
 }
 
-// blocksBetween returns the part of s.blocks with numbers from first to last. The caller must hold s.mu.
-func (s *Store) blocksBetween(first, last uint32) []unsafe.Pointer {
-	from := sort.Search(len(*s.blocks), func(i int) bool { return s.block(i).number >= first })
-	to := sort.Search(len(*s.blocks), func(i int) bool { return s.block(i).number > last })
-	return (*s.blocks)[from:max(from, to)]
-}
-
 // search returns the index of the first block that ends at or after seq. The caller must hold s.mu.
 func (s *Store) search(seq uint64) int {
 	return sort.Search(len(*s.blocks), func(i int) bool { return s.block(i).last.load() >= seq })

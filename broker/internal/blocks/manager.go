@@ -130,7 +130,7 @@ func (m *Manager) Compress(id geo.CommitLog) {
 	}
 }
 
-// maintain applies a log's compression, and renews its checkpoint and the summaries of its blocks if that is due.
+// maintain applies a log's compression, summarizes its new blocks, and renews its checkpoint if that is due.
 func (m *Manager) maintain(id geo.CommitLog) {
 	m.Compress(id)
 	store, err := m.store(id.Stream())
@@ -146,11 +146,14 @@ func (m *Manager) maintain(id geo.CommitLog) {
 	if state.Bytes >= minCheckpointBytes {
 		next.oldest, next.newest = store.BlockNumbers()
 	}
+	if next.newest > 0 && next.newest != last.newest {
+		_ = store.Summarize() // a search reads the blocks that have none
+	}
 	if exists && !last.due(next) {
 		return
 	}
 	if next.newest > 0 {
-		_ = store.Summarize() // a search reads the blocks that have none
+		_ = store.PruneSummaries(next.oldest)
 	} else {
 		_ = store.DropSummaries()
 	}
