@@ -125,21 +125,22 @@ func (d Files) DropCheckpoint() error { return os.RemoveAll(d.checkpoint()) }
 // DropCheckpoint removes the checkpoint, if there is one.
 func (s *Store) DropCheckpoint() error { return s.files.DropCheckpoint() }
 
-func (d Files) readCheckpoint(boot string) (*index, map[uint32]fileVersion, error) {
+func (d Files) readCheckpoint() (x *index, versions map[uint32]fileVersion, boot string, err error) {
 	data, err := os.ReadFile(d.checkpointState())
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, "", err
 	}
-	data, ok := bytes.CutPrefix(data, []byte(checkpointStart+boot+"\n"))
-	if !ok || boot == "" {
-		return nil, nil, errors.New("the checkpoint is from another boot or version")
+	data, ok := bytes.CutPrefix(data, []byte(checkpointStart))
+	if !ok {
+		return nil, nil, "", errors.New("the checkpoint is from another version")
 	}
+	line, data, _ := bytes.Cut(data, []byte("\n"))
 	state := decoder{data: data}
 	list, versions := decoder{data: state.take(state.uint())}, map[uint32]fileVersion{}
 	for len(list.data) > 0 && !list.failed {
 		number := uint32(list.uint())
 		versions[number] = fileVersion{list.uint(), list.uint()}
 	}
-	x, err := decodeIndex(d.stream(), state.data)
-	return x, versions, err
+	x, err = decodeIndex(d.stream(), state.data)
+	return x, versions, string(line), err
 }

@@ -181,10 +181,31 @@ func (d Files) IndexedFirst() geo.Offset {
 	return 0
 }
 
+// RemovedFront returns the offsets that the index lists before the first readable one, if their files are gone or unreadable, and
+// the time of the newest. Without a valid index it uses the checkpoint's. A purge rewrites the index, but retention does not.
+func (d Files) RemovedFront() (front geo.Range, newest time.Time, err error) {
+	front.First = 1
+	first, err := d.FirstReadable()
+	if err != nil || first <= max(d.IndexedFirst(), 1) {
+		return front, newest, nil // the server reports unreadable files
+	}
+	x, err := d.readIndex()
+	if err != nil {
+		x, _, _, err = d.readCheckpoint()
+	}
+	if err != nil {
+		return front, newest, err
+	}
+	for _, b := range x.blocks {
+		if b.messages() > 0 && b.last < uint64(first) {
+			front, newest = geo.Range{First: geo.Offset(x.first), Last: first - 1}, time.Unix(0, b.lastTime)
+		}
+	}
+	return front, newest, nil
+}
+
 // IndexState compares an index with the block files.
 type IndexState struct {
-	// FirstTime is the time of the first message.
-	FirstTime time.Time
 	// Current indicates that nothing was written after the index, and Complete that all its blocks exist.
 	Current, Complete bool
 }
@@ -223,8 +244,8 @@ func (d Files) Index() (IndexState, error) {
 	}
 	newest := numbers[len(numbers)-1]
 	return IndexState{
-		FirstTime: time.Unix(0, x.firstTime), Complete: !slices.ContainsFunc(x.blocks, missing),
-		Current: newest == x.newest().number && bytes.Equal(d.lastChecksum(newest), x.checksum),
+		Complete: !slices.ContainsFunc(x.blocks, missing),
+		Current:  newest == x.newest().number && bytes.Equal(d.lastChecksum(newest), x.checksum),
 	}, nil
 }
 

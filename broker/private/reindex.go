@@ -21,7 +21,10 @@ func (d Files) Reindex(boot string) error {
 	if err := CheckVersion(server.VERSION); err != nil {
 		return err
 	}
-	old, versions, err := d.readCheckpoint(boot)
+	old, versions, written, err := d.readCheckpoint()
+	if err == nil && (written != boot || boot == "") {
+		err = errors.New("the checkpoint is from another boot")
+	}
 	if err == nil {
 		err = d.countRecovery()
 	}

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"geomq/broker/datadir"
 	"geomq/broker/internal/streams"
 	"geomq/geo"
@@ -43,25 +45,17 @@ func writeFront(dir string, r geo.Range) error {
 	return nil
 }
 
-// noteLostFront compares the first offset in the files with that in the index, which a purge rewrites but retention does not.
+// noteLostFront notes the oldest offsets whose files are gone, unless they have expired. Whether a limit on size or count explains
+// that is known only once the server has loaded the log.
 func (l storedLog) noteLostFront() error {
-	indexed := l.IndexedFirst()
-	if indexed == 0 {
-		return nil
+	front, newest, err := l.RemovedFront()
+	if err != nil || front.Len() == 0 || l.config.MaxAge > 0 && time.Since(newest) > l.config.MaxAge {
+		return nil // without an index or a checkpoint, nothing is known
 	}
-	first, err := l.FirstReadable()
-	if err != nil || first <= indexed {
-		return nil // the server reports unreadable files
+	if noted := readFront(string(l.Files)); noted.Len() > 0 && front.First <= noted.Last+1 {
+		front.First = min(front.First, noted.First)
 	}
-	index, err := l.Index()
-	limited := l.config.MaxBytes > 0 || l.config.MaxMsgs > 0 || streams.IsFenced(&l.config) // a fence hides the limits
-	if err != nil || limited && !index.Current || l.config.MaxAge > 0 && time.Since(index.FirstTime) > l.config.MaxAge {
-		return nil
-	}
-	if noted := readFront(string(l.Files)); noted.Len() > 0 && indexed <= noted.Last+1 {
-		indexed = min(indexed, noted.First)
-	}
-	return writeFront(string(l.Files), geo.Range{First: indexed, Last: first - 1})
+	return writeFront(string(l.Files), front)
 }
 
 // LostFront returns the offsets that a log has lost before first, the first one that it stores.
@@ -73,7 +67,10 @@ func (m *Manager) LostFront(id geo.CommitLog, first geo.Offset) geo.Range {
 	noted, exists := m.fronts[id.Stream()]
 	m.mu.Unlock()
 	if exists && noted.First < first && first <= noted.Last+1 {
-		return geo.Range{First: noted.First, Last: first - 1}
+		if !m.full(id) {
+			return geo.Range{First: noted.First, Last: first - 1}
+		}
+		m.setFront(id.Stream(), noFront)
 	}
 	if store, err := m.store(id.Stream()); err == nil && !exists {
 		if lost := store.LostFront(); lost.Len() > 0 && lost.Last+1 == first {
@@ -82,6 +79,20 @@ func (m *Manager) LostFront(id geo.CommitLog, first geo.Offset) geo.Range {
 		}
 	}
 	return noFront
+}
+
+// full reports whether a log's retention leaves no room for earlier entries.
+func (m *Manager) full(id geo.CommitLog) bool {
+	c, err := m.Copy(id)
+	if err != nil {
+		return false
+	}
+	var state server.StreamState
+	c.store.FastState(&state)
+	cfg, _ := c.stream.Config() // Copy has found the stream's fields
+	cfg = streams.Unfence(cfg)
+	room := 2 * state.Bytes / max(state.Msgs, 1) // the size of the entry that retention removed last is unknown
+	return cfg.MaxMsgs > 0 && state.Msgs >= uint64(cfg.MaxMsgs) || cfg.MaxBytes > 0 && state.Bytes+room > uint64(cfg.MaxBytes)
 }
 
 func (m *Manager) notedFront(id geo.CommitLog) geo.Range {
