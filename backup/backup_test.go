@@ -1,6 +1,7 @@
 package backup_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,7 @@ import (
 	"geomq/geo/saved"
 	"geomq/geo/users"
 	"geomq/internal/dev"
+	"geomq/internal/export"
 	"geomq/internal/lab"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/parallel"
@@ -369,6 +371,59 @@ func TestInterruptedAndCorruptBackups(t *testing.T) {
 	}
 	if left, _ := filepath.Glob(filepath.Join(at, "damaged", "data", "*", "*")); len(left) > 0 {
 		t.Errorf("damage markers %v remain for objects that no backup references", left)
+	}
+}
+
+// altering is a source that returns a log with one changed body, like a node that has not found the damage yet.
+type altering struct {
+	*backup.Nodes
+	stream string
+	offset geo.Offset
+}
+
+func (a altering) Messages(ctx context.Context, s saved.Stream, r geo.Range) (io.ReadCloser, error) {
+	body, err := a.Nodes.Messages(ctx, s, r)
+	if err != nil || s.Name != a.stream {
+		return body, err
+	}
+	defer body.Close()
+	var altered bytes.Buffer
+	w := export.NewFrameWriter(&altered)
+	for messages, readErr := range export.ReadFrames(body) {
+		for i := range messages {
+			if messages[i].Offset == a.offset {
+				messages[i].Body = []byte("altered")
+			}
+			err = errors.Join(err, w.Add(&messages[i]))
+		}
+		err = errors.Join(err, readErr)
+	}
+	return io.NopCloser(&altered), errors.Join(err, w.Close())
+}
+
+func TestBackupDoesNotReuseMessagesThatContradictTheirSeal(t *testing.T) {
+	t.Parallel()
+	parallel.SkipInShort(t)
+	parallel.Deploy(t, 1)
+	live := start(t, singleRegion(t))
+	live.publish(t, 1, 1500)
+	awaitSeals(t, live, "ORDERS@us-east", 1024)
+	at := t.TempDir()
+	wrong := must(backup.Make(t.Context(), backup.Config{Source: altering{live.source(t), "ORDERS@us-east", 7}, Store: openStore(t, at)}))(t)
+	if r := check(t, at, wrong); len(r.Damage) != 1 {
+		t.Fatalf("got the damage %q, want one block", r.Damage)
+	}
+	next := live.backUp(t, at, 0)
+	if r := check(t, at, next); len(r.Damage) > 0 {
+		t.Errorf("the next backup is damaged too: %v", r.Damage)
+	}
+
+	// An earlier release could write an index with more messages than its segments.
+	log := &next.Streams[slices.IndexFunc(next.Streams, func(s backup.Stream) bool { return s.Name == "ORDERS@us-east" })]
+	log.Last, log.Messages = log.Last+1, log.Messages+1
+	_, restored, err := restoring.Standalone(t.Context(), t.TempDir(), restoring.Config{Store: openStore(t, at), Index: next})
+	if err != nil || len(restored) != 1 || !restored[0].Unexpected || !strings.Contains(restored[0].Text, "1500 of its 1501 messages") {
+		t.Errorf("the restore of an incomplete backup returned %v, %v", restored, err)
 	}
 }
 

@@ -48,7 +48,7 @@ func Check(ctx context.Context, from store.Store, x *Index, onProgress func(Prog
 		var bad *SegmentError
 		if errors.As(err, &bad) && errors.Is(err, ErrDamaged) {
 			c.report.Damage = append(c.report.Damage, bad.Error())
-			_ = putJSON(ctx, from, damaged+bad.Segment.Object, struct{}{}) // a tar file is read-only and is never reused
+			c.markDamaged(ctx, bad.Segment)
 			err = nil
 		}
 		if err != nil {
@@ -87,6 +87,11 @@ type checker struct {
 	deletions  *logs.DeletionJournal
 }
 
+// markDamaged keeps later backups from reusing a segment.
+func (c *checker) markDamaged(ctx context.Context, s Segment) {
+	_ = putJSON(ctx, c.from, damaged+s.Object, struct{}{}) // a tar file is read-only and is never reused
+}
+
 func (c *checker) count(e *entry.Entry) {
 	c.report.Messages++
 	c.report.Bytes += size(e)
@@ -116,7 +121,7 @@ func (c *checker) log(ctx context.Context, s *Stream) error {
 	if err != nil {
 		return err
 	}
-	p := &sealVerifier{check: c, reader: mirror.NewBlockReader(mirror.ProveConfig{
+	p := &sealVerifier{check: c, segments: s.Segments, reader: mirror.NewBlockReader(mirror.ProveConfig{
 		Log: id, At: c.index.Region.Region, Held: savedLog{c.deletions, id, form.Extent}, Gaps: form.Gaps,
 	})}
 	if p.pending, err = c.seals(ctx, id, s.Range()); err != nil {
@@ -144,12 +149,13 @@ func (c *checker) log(ctx context.Context, s *Stream) error {
 
 // sealVerifier compares the blocks of a log with their seals. Entries must arrive in order.
 type sealVerifier struct {
-	check   *checker
-	reader  *mirror.BlockReader
-	pending []geo.Seal
-	at      geo.Block
-	digests mirror.BlockDigests
-	hasher  entry.Hasher
+	check    *checker
+	segments []Segment
+	reader   *mirror.BlockReader
+	pending  []geo.Seal
+	at       geo.Block
+	digests  mirror.BlockDigests
+	hasher   entry.Hasher
 }
 
 // advance verifies all blocks before next.
@@ -167,7 +173,12 @@ func (p *sealVerifier) advance(ctx context.Context, next geo.Block) error {
 		case err == nil:
 			p.check.report.Sealed++
 		case errors.As(err, &differs):
-			p.check.report.Damage = append(p.check.report.Damage, differs.Error())
+			p.check.report.Damage = append(p.check.report.Damage, differs.Summary())
+			for _, segment := range p.segments {
+				if segment.covers().Intersect(differs.Block.Range()).Len() > 0 {
+					p.check.markDamaged(ctx, segment)
+				}
+			}
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		} // otherwise the block has abandoned offsets and cannot be verified

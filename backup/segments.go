@@ -21,7 +21,8 @@ import (
 const segmentBytes = 128 << 20
 
 // reusable returns the existing segments that can be reused for s, in order and without overlaps. It skips segments
-// whose messages are mostly deleted, and stops at the last one whose tail still matches the stream.
+// whose messages are mostly deleted or that lack messages which were repaired since, and stops at the last one whose tail still
+// matches the stream.
 func (m *builder) reusable(ctx context.Context, s saved.Stream) ([]Segment, error) {
 	candidates := slices.Clone(m.existing[identity(s)])
 	slices.SortFunc(candidates, func(a, b Segment) int {
@@ -34,7 +35,7 @@ func (m *builder) reusable(ctx context.Context, s saved.Stream) ([]Segment, erro
 			continue
 		}
 		alive := c.covers().Intersect(s.Range())
-		if (alive.Len()-s.Gaps.Intersect(alive).Len())*2 < c.Messages {
+		if n := alive.Len() - s.Gaps.Intersect(alive).Len(); 2*n < c.Messages || n > c.Messages {
 			continue
 		}
 		kept, next = append(kept, c), c.Last+1

@@ -23,10 +23,11 @@ import (
 )
 
 // generated is a source with one stream of ten messages, each of which fills a frame. If cutAfter is set, a
-// response fails with cause after that many bytes.
+// response fails with cause after that many bytes. It lacks the messages of hole.
 type generated struct {
 	cutAfter int
 	cause    error
+	hole     geo.Ranges
 }
 
 func generatedBody(offset geo.Offset) []byte {
@@ -40,14 +41,18 @@ func (g generated) Region(ctx context.Context) (saved.Region, error) {
 	return saved.Region{Region: "us-east", Streams: []saved.Stream{s}}, err
 }
 
-func (generated) Stream(context.Context, saved.Stream) (saved.Stream, error) {
-	return saved.Stream{Name: "STOCK", First: 1, Last: 10, Messages: 10, Bytes: 10 * 120 << 10}, nil
+func (g generated) Stream(context.Context, saved.Stream) (saved.Stream, error) {
+	n := 10 - g.hole.Len()
+	return saved.Stream{Name: "STOCK", First: 1, Last: 10, Gaps: g.hole, Messages: n, Bytes: n * 120 << 10}, nil
 }
 
 func (g generated) Messages(_ context.Context, _ saved.Stream, r geo.Range) (io.ReadCloser, error) {
 	var response bytes.Buffer
 	w := export.NewFrameWriter(&response)
 	for offset := r.First; offset <= r.Last; offset++ {
+		if g.hole.Contains(offset) {
+			continue
+		}
 		if err := w.Add(&entry.Entry{Offset: offset, Subject: []byte("stock"), Body: generatedBody(offset)}); err != nil {
 			return nil, err
 		}
@@ -79,10 +84,10 @@ func expectGenerated(t *testing.T, from store.Store, x *backup.Index) {
 func TestBackupResumesInterruptedResponses(t *testing.T) {
 	for _, cause := range []error{io.ErrUnexpectedEOF, syscall.ECONNRESET} {
 		in := openStore(t, t.TempDir())
-		x := must(backup.Make(t.Context(), backup.Config{Source: generated{400 << 10, cause}, Store: in}))(t)
+		x := must(backup.Make(t.Context(), backup.Config{Source: generated{cutAfter: 400 << 10, cause: cause}, Store: in}))(t)
 		expectGenerated(t, in, x)
 	}
-	_, err := backup.Make(t.Context(), backup.Config{Source: generated{1000, syscall.ECONNRESET}, Store: openStore(t, t.TempDir())})
+	_, err := backup.Make(t.Context(), backup.Config{Source: generated{cutAfter: 1000, cause: syscall.ECONNRESET}, Store: openStore(t, t.TempDir())})
 	if !errors.Is(err, admin.ErrNoAnswer) {
 		t.Errorf("with responses that deliver no message: %v", err)
 	}
@@ -131,4 +136,11 @@ func TestBackupDoesNotReuseArchivedObjects(t *testing.T) {
 	if _, err := backup.Make(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "archived during the backup") {
 		t.Errorf("with a reused object that is archived meanwhile: %v", err)
 	}
+}
+
+func TestBackupIncludesMessagesThatWereRepairedSinceTheLast(t *testing.T) {
+	t.Parallel()
+	in := openStore(t, t.TempDir())
+	must(backup.Make(t.Context(), backup.Config{Source: generated{hole: geo.Ranges{{First: 4, Last: 5}}}, Store: in}))(t)
+	expectGenerated(t, in, must(backup.Make(t.Context(), backup.Config{Source: generated{}, Store: in}))(t))
 }

@@ -32,6 +32,11 @@ type BlockError struct {
 }
 
 func (e *BlockError) Error() string {
+	return e.Summary() + ": it is repaired automatically once another holder serves it; see geomq status"
+}
+
+// Summary is like Error without the advice.
+func (e *BlockError) Summary() string {
 	what := "is corrupt"
 	switch {
 	case e.Kind == Missing:
@@ -39,8 +44,7 @@ func (e *BlockError) Error() string {
 	case e.Err != nil:
 		what = fmt.Sprintf("cannot be read (%v)", e.Err)
 	}
-	return fmt.Sprintf("block %d (offsets %s) of %s %s in %s: another holder's copy is served once the scrubber has fetched it; to repair this copy, run `geomq log repair %s --region %s`",
-		e.Block, e.Block.Range(), e.Log, what, e.At, e.Log, e.At)
+	return fmt.Sprintf("block %d (offsets %s) of %s %s in %s", e.Block, e.Block.Range(), e.Log, what, e.At)
 }
 
 func (e *BlockError) first() geo.Offset {

@@ -225,7 +225,7 @@ func TestLinkNeverReplicatesCorruptEntry(t *testing.T) {
 		w.origin.flip(1500)
 	}, func(w *world) {
 		status := w.halted(CauseGap)
-		if !strings.Contains(status.Reason, "block 1") || !strings.Contains(status.Reason, "geomq log repair ORDERS@us-east --region us-east") {
+		if !strings.Contains(status.Reason, "block 1") || !strings.Contains(status.Reason, "is corrupt in us-east: it is repaired automatically") {
 			w.t.Errorf("halted: %s", status.Reason)
 		}
 		if end := w.replica().end(); end > 1024 {

@@ -29,10 +29,12 @@ func (d Difference) String() string { return d.Stream + ": " + d.Text }
 type checksum struct {
 	hasher entry.Hasher
 	sum    entry.Digest
+	count  uint64
 }
 
 func (c *checksum) add(m *entry.Entry) {
 	c.sum = entry.Combine([]entry.Digest{c.sum, c.hasher.Entry(m)})
+	c.count++
 }
 
 // compare reads every broker's copy of a stream and compares it with the backup.

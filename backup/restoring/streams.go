@@ -121,6 +121,9 @@ func (r Config) restoreAll(ctx context.Context, brokers []*broker.Broker, stream
 			}
 		}
 		found = append(found, differences...)
+		if s.written.count < s.Messages { // the rest may still be the best copy that exists
+			found = append(found, Difference{s.String(), fmt.Sprintf("the backup has only %d of its %d messages", s.written.count, s.Messages), true})
+		}
 		if s.expired > 0 {
 			found = append(found, Difference{Stream: s.String(), Text: s.expiry()})
 		}
