@@ -204,9 +204,11 @@ func (s *Status) halted(l *Log) bool {
 // corruptionProblems reports entries that are missing without a reason or do not match their seal.
 func corruptionProblems(l *Log) []Problem {
 	var all []Problem
-	remedy := fmt.Sprintf("fetch them from another holder: geomq log repair %s --region %s", l.Stream, l.Region)
+	remedy := "they are restored automatically once a holder that has them is reachable, so start any region that is down; if this persists, see geomq events and "
 	if l.Role == RoleOrigin {
-		remedy = "they are restored automatically once a holder that has them is reachable, so start any region that is down; if this persists, see geomq events and docs/operating.md, repairing an origin"
+		remedy += "docs/operating.md, repairing an origin"
+	} else {
+		remedy += fmt.Sprintf("fetch the whole log: geomq log repair %s --region %s", l.Stream, l.Region)
 	}
 	add := func(ranges geo.Ranges, what string) {
 		if len(ranges) > 0 {

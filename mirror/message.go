@@ -82,7 +82,8 @@ type Hello struct {
 	DeletionSum *entry.Digest `json:"deletion_sum,omitempty"`
 	// SkipsExpired indicates that the sink supports Welcome.FirstDeletion. Other sinks are sent placeholders.
 	SkipsExpired bool `json:"skips_expired,omitempty"`
-	// Gaps are the first maxGaps ranges at or after From that an operator has accepted as lost for the replica.
+	// Gaps are the first maxGaps ranges at or after From that an operator has accepted as lost for the replica. A fetch
+	// lists the holder's own holes instead.
 	Gaps geo.Ranges `json:"gaps,omitempty"`
 	// Codecs lists the codecs that the sink can decompress, in order of preference.
 	Codecs []string `json:"codecs"`

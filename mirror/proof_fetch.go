@@ -24,7 +24,9 @@ type FetchConfig struct {
 	Holder, To geo.Region
 	Dialer     Dialer
 	// Range is the range to fetch. Known holes are skipped.
-	Range     geo.Range
+	Range geo.Range
+	// Lacking are offsets that the holder is missing. It then sends the other entries of their blocks, which no seal can verify.
+	Lacking   geo.Ranges
 	Codec     Codec
 	Heartbeat time.Duration
 }
@@ -70,7 +72,7 @@ func fetchState(ctx context.Context, cfg FetchConfig) (ReplicaState, error) {
 	if err != nil {
 		return ReplicaState{}, err
 	}
-	initial := ReplicaState{Exists: true, Last: cfg.Range.First - 1, Epochs: extent.Epochs, Unsealed: maxBlock}
+	initial := ReplicaState{Exists: true, Last: cfg.Range.First - 1, Epochs: extent.Epochs, Unsealed: maxBlock, Gaps: cfg.Lacking}
 	var known holes
 	err = eachDeletion(ctx, cfg.Held, 0, func(d *geo.Deletion) { known.add(d); initial.Deletions = d.Number })
 	initial.Deleted = known.deleted

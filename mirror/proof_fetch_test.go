@@ -146,6 +146,20 @@ func checkCorruptFetch(t *testing.T, corrupt func(*memLog)) {
 	})
 }
 
+func TestFetchReadsAroundTheHoldersOwnHole(t *testing.T) {
+	for _, r := range []geo.Range{{First: 1025, Last: 1099}, {First: 1101, Last: 2500}} {
+		fetching(t, 5000, func(t *testing.T, _ *memNet, origin *memLog, cfg FetchConfig) {
+			origin.remove(1100)
+			cfg.Range, cfg.Lacking = r, geo.Ranges{{First: 1100, Last: 1100}}
+			got, err := fetched(t, origin, cfg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			consecutive(t, got, r.First, r.Last)
+		})
+	}
+}
+
 func TestFetchErrorCauses(t *testing.T) {
 	for name, c := range map[string]struct {
 		corrupt func(*memNet, *memLog, *FetchConfig)

@@ -17,7 +17,9 @@ func (s *Sink) start(initial ReplicaState) []Action {
 	}
 	if initial.Exists {
 		hello.From, hello.Last, hello.Epochs = initial.Last+1, initial.Digest, initial.Epochs
-		hello.Gaps = initial.Gaps.Intersect(geo.Range{First: hello.From, Last: ^geo.Offset(0)})
+		if hello.Gaps = initial.Gaps; !s.cfg.readOnly {
+			hello.Gaps = initial.Gaps.Intersect(geo.Range{First: hello.From, Last: ^geo.Offset(0)})
+		}
 		hello.Gaps = hello.Gaps[:min(len(hello.Gaps), maxGaps)]
 	}
 	return []Action{Send{hello}}

@@ -74,11 +74,10 @@ func outcomeLine(out term.Output, log geo.CommitLog, r *verify.Report) string {
 	case r.Offsets == 0:
 		return name + "  " + out.Paint(term.Good, "empty") + " in " + holders
 	}
-	read := entries(r.Entries)
 	if r.Quick {
-		holders, read = holders+" by their stored seals and unsealed entries", read+" read"
+		holders += " by their stored seals and unsealed entries"
 	}
-	return fmt.Sprintf("%s  %s in %s (%s, %s in all regions)", name, out.Paint(term.Good, "equal")+upTo(r), holders, read, plural(int(r.Seals), "seal"))
+	return fmt.Sprintf("%s  %s in %s (%s, %s in all regions)", name, out.Paint(term.Good, "equal")+upTo(r), holders, entries(r.Entries), plural(int(r.Seals), "seal"))
 }
 
 // upTo formats the compared range, e.g. " up to offset 39,244". It includes the start if the log was trimmed.

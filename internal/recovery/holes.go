@@ -148,7 +148,7 @@ func (rec *recovery) recordLost(ctx context.Context, lost geo.Ranges) error {
 	}
 	l.Events.Record(control.Record{
 		Kind: control.LogDeleted, Key: fmt.Sprintf("%s/lost/%d", l.Key(control.LogDeleted), lost[0].First), Log: l.ID.Stream(), Offset: lost[len(lost)-1].Last,
-		Text: fmt.Sprintf("%d acknowledged messages of %s, offsets %s, are lost: a power cut destroyed them at the origin, and no region has them. The loss is recorded, so replication continues", lost.Len(), l.ID, lost.List()),
+		Text: fmt.Sprintf("%d acknowledged messages of %s, offsets %s, are lost: they are gone from the origin's disk, and no region has them. The loss is recorded, so replication continues", lost.Len(), l.ID, lost.List()),
 	})
 	return nil
 }

@@ -105,6 +105,9 @@ func (c *Copy) afterFetch(ctx context.Context, f *blockFetch, found damage) (dam
 			geo.Entries(n), c.ID, c.holderName(), geo.Are(n), geo.Names(f.sources), f.restored.Offsets())
 		c.Logger.Warn("damaged block files were repaired", "what", text)
 		c.recordRepaired(text, f.restored)
+		if scrubber := c.lastScrubber(); scrubber != nil {
+			scrubber.Recheck()
+		}
 	}
 	if front := f.files.Front(); front.Len() > 0 && f.nobodyHas(front) {
 		c.Logger.Warn("the log's oldest entries are gone, and no other holder has them", "offsets", front.String())

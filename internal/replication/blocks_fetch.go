@@ -225,7 +225,7 @@ func (f *blockFetch) holders(ctx context.Context, names []geo.Region) (sources [
 	return sources
 }
 
-// holder returns a source that uses the link protocol, whose server verifies sealed blocks before it sends them.
+// holder returns a source that uses the link protocol, whose server verifies complete sealed blocks before it sends them.
 func (f *blockFetch) holder(held logs.Stored, name geo.Region, state mirror.HolderState) source {
 	mgr := f.copy.manager
 	codec, _ := mirror.ParseCodec(string(mgr.Settings.Current().Link.Compression)) // validated
@@ -238,7 +238,10 @@ func (f *blockFetch) holder(held logs.Stored, name geo.Region, state mirror.Hold
 			if anchored = anchored && state.Extent.Range().Contains(anchor.Offset) && !state.Lacking.Contains(anchor.Offset); anchored {
 				r.First--
 			}
-			cfg := mirror.FetchConfig{Log: f.copy.ID, Held: held, Holder: name, To: f.copy.Region, Dialer: mgr.Dialer, Range: r, Codec: codec, Heartbeat: mgr.Config.Link.Heartbeat}
+			cfg := mirror.FetchConfig{
+				Log: f.copy.ID, Held: held, Holder: name, To: f.copy.Region, Dialer: mgr.Dialer,
+				Range: r, Lacking: state.Lacking, Codec: codec, Heartbeat: mgr.Config.Link.Heartbeat,
+			}
 			return mirror.Fetch(ctx, cfg, func(entries []entry.Entry) error {
 				var h entry.Hasher
 				if anchored && entries[0].Offset == anchor.Offset && h.Entry(&entries[0]) != h.Entry(&anchor) {

@@ -43,6 +43,9 @@ func (o Operations) Repair(ctx context.Context, op admin.RepairRequest, report a
 	if err := r.choose(ctx, op.From); err != nil {
 		return admin.Outcome{}, err
 	}
+	if err := r.checkComplete(ctx); err != nil {
+		return admin.Outcome{}, err
+	}
 	s := lifecycle.NewSteps(report, op.DryRun)
 	if err := s.Do(ctx, "compare with "+string(r.from), 0, r.why, func(context.Context, func(uint64)) error { return nil }); err != nil {
 		return admin.Outcome{}, err
@@ -268,7 +271,19 @@ func (r *repair) checkSource(ctx context.Context) error {
 	return nil
 }
 
-// sourceCheckTimeout limits the query in checkSource.
+// checkComplete refuses a holder that has a hole itself, because the new replica would end before it.
+func (r *repair) checkComplete(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, sourceCheckTimeout)
+	defer cancel()
+	state, _, _ := mirror.QueryMissing(ctx, r.copy.Querier, r.from, r.copy.ID, r.copy.Region) // the comparison reports errors
+	if len(state.Lacking) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: region %s is missing offsets %s of %s itself, so the new replica would stop there: wait for its repair, name another region with --from, or see docs/operating.md, entries that no region has",
+		admin.ErrRefused, r.from, state.Lacking.Brief(), r.copy.ID)
+}
+
+// sourceCheckTimeout limits the queries of the other holder's state.
 const sourceCheckTimeout = 5 * time.Second
 
 // keep copies entries to the ledger. Entries that the broker cannot read are the reason for the repair and cannot be

@@ -67,6 +67,7 @@ type Scrubber struct {
 	retried       time.Time
 
 	failures failures
+	recheck  chan struct{}
 
 	mu     sync.Mutex // guards status
 	status Status
@@ -85,7 +86,7 @@ func New(cfg Config) *Scrubber {
 	served.Held = cfg.Overlay.Serve(cfg.Held)
 	return &Scrubber{
 		cfg: cfg, reader: mirror.NewBlockReader(stored), served: mirror.NewBlockReader(served),
-		rounds: rounds{every: cfg.Every},
+		rounds: rounds{every: cfg.Every}, recheck: make(chan struct{}, 1),
 	}
 }
 
@@ -101,10 +102,20 @@ func (s *Scrubber) Run(ctx context.Context) error {
 		}
 		select {
 		case <-time.After(wait):
+		case <-s.recheck:
+			s.retried = time.Time{}
 		case <-ctx.Done():
 		}
 	}
 	return nil
+}
+
+// Recheck makes Run verify the failed blocks again without delay, because the local copy was repaired.
+func (s *Scrubber) Recheck() {
+	select {
+	case s.recheck <- struct{}{}:
+	default:
+	}
 }
 
 // step reads a few blocks and returns the delay before the next step.
@@ -184,6 +195,9 @@ func (s *Scrubber) block(ctx context.Context, seal geo.Seal) error {
 		err = s.broken(ctx, seal, broken)
 	case err == nil && whole:
 		s.count(func(status *Status) { status.Scrubbed = markScrubbed(status.Scrubbed, seal.Block, time.Now()) })
+		if s.failures.has(seal.Block) && !s.failures.patched(seal.Block) { // a patch has been counted
+			s.count(func(status *Status) { status.Repaired++ })
+		}
 		err = s.markIntact(ctx, seal.Block)
 	}
 	if err != nil {

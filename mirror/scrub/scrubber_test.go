@@ -155,6 +155,21 @@ func TestFailedFetchIsReportedAndRetried(t *testing.T) {
 	})
 }
 
+func TestRecheckClearsRepairedBlockBeforeTheNextRetry(t *testing.T) {
+	inTime(t, 3000, func(s *fixture) {
+		s.log.flip(1500)
+		clear(s.others)
+		if status := s.run(time.Second); len(status.Broken) != 1 {
+			t.Fatalf("%+v", status)
+		}
+		s.log.repair(s.entries)
+		s.Recheck()
+		if status := s.run(time.Second); len(status.Broken) > 0 || status.Repaired != 1 {
+			t.Errorf("%+v", status)
+		}
+	})
+}
+
 func TestWrongSealCausesNoPatch(t *testing.T) {
 	inTime(t, 3000, func(s *fixture) {
 		seal := s.log.seals[1]

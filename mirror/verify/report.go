@@ -114,7 +114,7 @@ func (d Difference) String() string {
 	case len(d.BreakSeal) == 0:
 		fmt.Fprintf(&b, "%s differed once and not when it was read again: check the disks and memory of the holders", d.Range)
 	default:
-		fmt.Fprintf(&b, "%s is equal in all holders", d.Range)
+		fmt.Fprintf(&b, "%s is equal in all holders that could be read", d.Range)
 	}
 	for _, region := range d.BreakSeal {
 		fmt.Fprintf(&b, "; the entries of %s do not match its seal", region)

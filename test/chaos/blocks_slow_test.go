@@ -95,6 +95,50 @@ func TestSlowBlocksAreRepairedAcrossEpochs(t *testing.T) {
 	}
 }
 
+// Both holders have lost entries of the same sealed block. Each restores what the other has. The operator then records the rest
+// as lost, as docs/operating.md describes.
+func TestSlowOverlappingHolesInAllHolders(t *testing.T) {
+	t.Parallel()
+	const entries = 2100
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
+	h := holeHistory()
+	fillWith(t, r, h, 1, entries, largeBody/10) // about 800 in a file
+	holds(t, r, h, "eu-west", entries)
+	awaitCommandText(t, r, "eu-west", "2,048", true, "log", "ls") // sealed
+	for _, region := range r.All() {
+		shutDown(t, r, region.Name)
+	}
+	blockDamages["truncated file"](t, fullBlocks(t, r, "us-east", "us-east")[0], 4<<20)
+	blockDamages["truncated file"](t, fullBlocks(t, r, "eu-west", "us-east")[0], 6<<20)
+	r.Restart(t, "us-east")
+	r.Restart(t, "eu-west")
+	command := func(args ...string) (string, int) {
+		return testkit.Run(t, append(args, "--admin", r.admin("us-east"))...)
+	}
+	command("verify") // finds the damage
+	awaitCommandText(t, r, "us-east", restoredText+"eu-west", true, "events")
+	left := countEntries(t, r, "eu-west")
+	repair := []string{"log", "repair", stream("us-east"), "--region", "eu-west", "--yes"}
+	if out, code := command(repair...); code != exitRefused || !strings.Contains(out, "is missing offsets") {
+		t.Fatalf("the replica is rebuilt from an origin with a hole: exit code %d\n%s", code, out)
+	}
+
+	shutDown(t, r, "us-east")
+	if err := os.Remove(filepath.Join(r.site(t, "us-east").data, "running")); err != nil {
+		t.Fatal(err)
+	}
+	r.Restart(t, "us-east")
+	awaitCommandText(t, r, "us-east", "The loss is recorded", true, "events")
+	awaitCommandText(t, r, "us-east", "is rebuilt from us-east", true, repair...) // refused until eu-west has reconnected
+	verified(t, r)
+	for _, region := range r.All() {
+		if n := countEntries(t, r, region.Name); n < left || n >= entries {
+			t.Errorf("%s holds %d of %d entries, but %d had survived", region.Name, n, entries, left)
+		}
+		awaitCommandText(t, r, region.Name, "is missing", false, "status")
+	}
+}
+
 // In a cluster without other regions, a former leader loses a block file while a follower is down and falls far behind. Both
 // end up with all entries. Then a follower's scrubber finds a flipped bit.
 func TestSlowClusterRepairsBlocksFromItsBrokers(t *testing.T) {
