@@ -4,7 +4,9 @@ package chaos
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -154,7 +156,15 @@ func TestSlowRegionDiesDuringFailback(t *testing.T) {
 	r.awaitState(t, "ap-south", "us-east", states.Down)
 	r.AwaitFailover(t, 30*time.Second, "us-east", "eu-west", "eu-west", "ap-south")
 	r.Launch(t, "us-east")
-	r.failBack(t, "us-east", all...)
+	// If the first failback was decided but not yet replicated, the others learn of it now.
+	testkit.Await(t, 30*time.Second, func(ctx context.Context) error {
+		_, err := client.Do(ctx, admin.FailbackRequest{Region: "us-east"}, func(admin.Step) {})
+		if errors.Is(err, admin.ErrRefused) && strings.Contains(err.Error(), "is up: an operator requested the failback") {
+			return nil
+		}
+		return err
+	})
+	r.AwaitFailover(t, 30*time.Second, "us-east", "us-east", all...)
 	checkConverged(t, r, load)
 	work.check(t, first, second)
 }
