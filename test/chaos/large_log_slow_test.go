@@ -345,6 +345,7 @@ func BenchmarkCompression(b *testing.B) {
 	for b.Loop() {
 		plainRate, plainDisk := measure(false)
 		rate, disk := measure(true)
+		b.Logf("%.0f messages per second with compression, %.0f without", rate, plainRate)
 		rates, disks = append(rates, rate/plainRate), append(disks, disk/plainDisk)
 	}
 	b.ReportMetric(slices.Sorted(slices.Values(rates))[len(rates)/2], "rate-ratio")
