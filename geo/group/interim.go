@@ -60,7 +60,7 @@ func (p Progress) TakenFrom() geo.Region {
 }
 
 // Owes reports whether self was declared down and has yet to call Compare.
-func (p Progress) Owes(self geo.Region) bool { return p.Interim.active() && p.Interim.From == self }
+func (p Progress) Owes(self geo.Region) bool { return p.TakenFrom() == self }
 
 // Compare ends the Interim, and returns the offsets that were processed twice. The region that was declared down calls
 // it with its consumer's position, before advancing the consumer.

@@ -22,8 +22,8 @@ import (
 const (
 	// catchUpTimeout limits the wait for the local replicas of other origins to reach the group's positions.
 	catchUpTimeout = 10 * time.Second
-	// relayTimeout replaces it if the origin is down. It gives a link time to find the messages in a third region.
-	relayTimeout = 2 * time.Second
+	// downOriginTimeout replaces it if the origin is down. It gives a link time to find the messages in a third region.
+	downOriginTimeout = 2 * time.Second
 )
 
 // roundSearch is the latest search for duplicates in the current round.
@@ -78,25 +78,28 @@ func (w *logWorker) searchDuplicates(ctx context.Context, g *group.Definition, s
 	}
 	own := w.duplicateQuery(g, p)
 	queries := map[*group.Definition]*duplicateQuery{g: own}
+	peers, err := w.peers(ctx, queries)
+	if err != nil {
+		return false, err
+	}
+	own.missing = own.missingIn(peers)
+	if waited := time.Since(state.searched); len(own.missing) > 0 && (waited < downOriginTimeout || waited < catchUpTimeout && slices.ContainsFunc(own.missing, w.mayGrow)) {
+		return false, nil
+	}
 	for _, other := range w.on {
 		// An ordered group must search after it has finished the earlier logs.
 		if share := w.share(other); other != g && other.Scope == group.Once && !other.Ordered && w.consumers[other.Name].Paused && share.Turn.Region == w.Region {
 			queries[other] = w.duplicateQuery(other, share.Progress)
 		}
 	}
-	peers, err := w.peers(ctx, queries)
-	if err != nil {
+	if peers, err = w.peers(ctx, queries); err != nil {
 		return false, err
 	}
+	timedOut := len(own.missing) > 0 // then the other groups do not wait either
 	for _, q := range queries {
-		q.findMissing(peers)
+		q.missing = q.missingIn(peers)
 	}
-	// If the replicas have not caught up in time for this group, the others do not wait either.
-	if waited := time.Since(state.searched); len(own.missing) == 0 {
-		maps.DeleteFunc(queries, func(_ *group.Definition, q *duplicateQuery) bool { return len(q.missing) > 0 })
-	} else if waited < relayTimeout || waited < catchUpTimeout && slices.ContainsFunc(own.missing, w.mayGrow) {
-		return false, nil
-	}
+	maps.DeleteFunc(queries, func(_ *group.Definition, q *duplicateQuery) bool { return q != own && len(q.missing) > 0 && !timedOut })
 	complete, err := findDuplicates(ctx, w.held, peers, slices.Collect(maps.Values(queries)))
 	if w.duplicates.took += time.Since(began); err != nil {
 		return false, fmt.Errorf("search other regions' logs for duplicates: %w", err)
@@ -123,14 +126,15 @@ func (w *logWorker) duplicateQuery(g *group.Definition, p group.Progress) *dupli
 	return q
 }
 
-// findMissing sets q.missing.
-func (q *duplicateQuery) findMissing(peers []duplicateSource) {
+// missingIn returns the logs whose local copies lack messages that the group has processed.
+func (q *duplicateQuery) missingIn(peers []duplicateSource) (missing []geo.CommitLog) {
 	for id, processed := range q.processed {
 		last := group.Position(processed).Last()
 		if !slices.ContainsFunc(peers, func(p duplicateSource) bool { return p.Held.ID() == id && p.Extent.Last >= last }) {
-			q.missing = append(q.missing, id)
+			missing = append(missing, id)
 		}
 	}
+	return missing
 }
 
 // mayGrow reports whether the local copy of a log can be expected to receive more entries.

@@ -199,7 +199,7 @@ func (s ephemerals) deleteOrphan(ctx context.Context, part geo.CommitLog, name s
 // They cannot be inspected, so this is safe only for a generated name.
 func (s ephemerals) releaseName(stream *Stream, name string) {
 	defer s.locks.Lock(name)()
-	if one := s.session(stream, name); one != nil && one.ephemeral != nil || s.cfg.Catalog.Group(name) != nil {
+	if s.inUse(stream, name) {
 		return
 	}
 	var sources []*source
@@ -207,6 +207,12 @@ func (s ephemerals) releaseName(stream *Stream, name string) {
 		sources = append(sources, &source{part: part})
 	}
 	s.deleteBacking(context.Background(), name, sources)
+}
+
+// inUse reports whether an ephemeral consumer or a group has the name. The caller must hold its lock.
+func (s ephemerals) inUse(stream *Stream, name string) bool {
+	one := s.session(stream, name)
+	return one != nil && one.ephemeral != nil || s.cfg.Catalog.Group(name) != nil
 }
 
 func (s ephemerals) deleteBacking(ctx context.Context, name string, sources []*source) {
@@ -293,7 +299,7 @@ func (s *session) noteHealth(err error) {
 // cleanUp deletes the backing consumers of a closed session, unless the name is in use again.
 func (s ephemerals) cleanUp(one *session) {
 	defer s.locks.Lock(one.name)()
-	if next := s.session(&one.stream, one.name); (next == nil || next.ephemeral == nil) && s.cfg.Catalog.Group(one.name) == nil {
+	if !s.inUse(&one.stream, one.name) {
 		s.deleteBacking(context.Background(), one.name, one.close(""))
 	}
 }
