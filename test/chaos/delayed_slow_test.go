@@ -23,9 +23,11 @@ import (
 func TestSlowDelayedMessagesDuringPartition(t *testing.T) {
 	p := startDelayed(t, 500, 14*time.Millisecond, Options{CutGossip: true})
 	p.isolate(t, "us-east")
-	late, _ := p.awaitDelivered(t, time.Time{})
-	t.Logf("the last one arrived %s late", late)
+	// A message that was delivered just before the partition may be unreplicated although its outcome is not.
+	late, unreplicated := p.awaitDelivered(t, time.Now())
+	t.Logf("the last one arrived %s late; %d are only in us-east", late, len(unreplicated))
 	p.rejoin(t, "us-east")
+	p.awaitDelivered(t, time.Time{})
 	p.awaitFailback(t)
 	t.Logf("I2: %d messages are in two logs", p.duplicates(t))
 }
