@@ -32,13 +32,25 @@ type Report struct {
 // Check verifies a whole backup: each object against its checksum, and each sealed block against its origin's seal.
 // Corruption is listed in the Report; an error means that the check could not be completed.
 func Check(ctx context.Context, from store.Store, x *Index, onProgress func(Progress)) (*Report, error) {
+	return checkPart(ctx, from, x, x, onProgress)
+}
+
+// checkPart verifies the messages of part, and reports all holes of the backup x.
+func checkPart(ctx context.Context, from store.Store, x, part *Index, onProgress func(Progress)) (*Report, error) {
 	c := &checker{from: from, index: x, report: &Report{}, onProgress: onProgress}
-	c.progress.Total, _ = x.Totals()
+	c.progress.Total, _ = part.Totals()
 	if err := c.loadDeletions(ctx); err != nil {
 		return c.report, err
 	}
-	for i := range x.Streams {
-		s := &x.Streams[i]
+	holes, err := c.holes(ctx)
+	if err != nil {
+		return c.report, err
+	}
+	for _, hole := range holes {
+		c.report.Damage = append(c.report.Damage, fmt.Sprintf("%s: %s", hole.Log, hole))
+	}
+	for i := range part.Streams {
+		s := &part.Streams[i]
 		c.progress.Stream = s.String()
 		before := c.report.Messages
 		err := c.stream(ctx, s)
@@ -58,7 +70,8 @@ func Check(ctx context.Context, from store.Store, x *Index, onProgress func(Prog
 	return c.report, nil
 }
 
-// CheckNew is like Check, but reads only the segments written for this backup, plus the seals and journals.
+// CheckNew is like Check, but reads only the segments written for this backup, plus the seals and journals. It
+// reports holes in the other segments too.
 func CheckNew(ctx context.Context, from store.Store, x *Index, onProgress func(Progress)) (*Report, error) {
 	fresh := *x
 	fresh.Streams = slices.Clone(x.Streams)
@@ -75,7 +88,7 @@ func CheckNew(ctx context.Context, from store.Store, x *Index, onProgress func(P
 		}
 		s.Stream = upTo(s.Stream, s.Last)
 	}
-	return Check(ctx, from, &fresh, onProgress)
+	return checkPart(ctx, from, x, &fresh, onProgress)
 }
 
 type checker struct {

@@ -93,6 +93,13 @@ func maxAge(cfg *configs.Config, s *saved.Stream) time.Duration {
 // restoreAll restores the streams and compares the result with the backup. A client's stream that JetStream refuses
 // is left out and reported, so that it cannot prevent the recovery of the logs.
 func (r Config) restoreAll(ctx context.Context, brokers []*broker.Broker, streams []*stream, p *backup.Progress) (found []Difference, err error) {
+	holes, err := backup.Holes(ctx, r.Store, r.Index)
+	if err != nil {
+		return nil, err
+	}
+	for _, hole := range holes {
+		found = append(found, Difference{hole.Log.Stream(), hole.String(), true})
+	}
 	var restored []*stream
 	for _, s := range streams {
 		p.Stream = s.String()

@@ -105,10 +105,10 @@ func (a *app) backUp(ctx context.Context, f *backupFlags, address string) error 
 	}
 	defer store.Discard(in)
 	bar := newBackupBar(a, "backing up")
-	index, err := backup.Make(ctx, backup.Config{Source: &backup.Nodes{Client: d.node, Name: geo.Region(f.region)}, Store: in, Keep: f.keep, Tell: bar.show})
+	index, err := backup.Make(ctx, backup.Config{Source: &backup.Nodes{Client: d.node, Name: geo.Region(f.region)}, Store: in, Tell: bar.show})
 	bar.clear()
 	if index != nil && err != nil { // the backup itself succeeded
-		a.notice("the backup is complete, but older ones could not be deleted: %s", term.Clean(err.Error()))
+		a.notice("the backup is complete, but its temporary objects could not be deleted: %s", term.Clean(err.Error()))
 		err = nil
 	}
 	if err != nil {
@@ -121,6 +121,12 @@ func (a *app) backUp(ctx context.Context, f *backupFlags, address string) error 
 		bar.clear()
 		if err != nil {
 			return fmt.Errorf("the backup %s could not be read back: %w", index.ID, err)
+		}
+	}
+	if f.keep > 0 && len(report.Damage) == 0 { // a damaged backup must not replace an intact one
+		err := backup.Prune(ctx, in, index.Region.Region, index.Region.Deployment, f.keep, time.Now())
+		if err != nil && !errors.Is(err, errors.ErrUnsupported) { // a single file has no older backups
+			a.notice("the backup is complete, but older ones could not be deleted: %s", term.Clean(err.Error()))
 		}
 	}
 	if err := in.Close(); err != nil {

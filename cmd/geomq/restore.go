@@ -158,7 +158,7 @@ func explainRestore(err error) error {
 	return fmt.Errorf("%w; nothing was restored", err)
 }
 
-// incomplete returns an error if a client's stream was not restored as the backup has it.
+// incomplete returns an error if the backup lacks messages, or a client's stream was not restored as the backup has it.
 func incomplete(differences []restoring.Difference) error {
 	var streams []string
 	for _, d := range differences {

@@ -53,6 +53,8 @@ type Stream struct {
 	Bytes    uint64 `json:"bytes"`
 	// Gaps are the sequences from First to Last that have no message.
 	Gaps geo.Ranges `json:"gaps,omitempty"`
+	// LostFront are the offsets before First that a log has lost with a damaged file, and has not repaired yet.
+	LostFront geo.Ranges `json:"lost_front,omitempty"`
 	// Sources maps each source of a client's stream, by JetStream's index name, to the last sequence taken from it.
 	Sources map[string]uint64 `json:"sources,omitempty"`
 	// Consumers are the durable consumers, each with JetStream's "config" and "state".
