@@ -206,7 +206,7 @@ func corruptionProblems(l *Log) []Problem {
 	var all []Problem
 	remedy := "they are restored automatically once a holder that has them is reachable, so start any region that is down; if this persists, see geomq events and "
 	if l.Role == RoleOrigin {
-		remedy += "docs/operating.md, repairing an origin"
+		remedy += "docs/on-call.md, corrupt or missing messages"
 	} else {
 		remedy += fmt.Sprintf("fetch the whole log: geomq log repair %s --region %s", l.Stream, l.Region)
 	}

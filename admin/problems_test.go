@@ -83,7 +83,7 @@ func TestProblemMessages(t *testing.T) {
 		"a hole that nobody made": {threeRegionStatus(at, held("us-east", 9, func(l *Log) { l.Problem = "offset 7 is missing" }), held("eu-west", 9)), true,
 			"ORDERS@us-east in us-east: offset 7 is missing"},
 		"a damaged origin": {threeRegionStatus(at, held("us-east", 9, func(l *Log) { l.Role, l.Lacking = RoleOrigin, geo.Ranges{{First: 2, Last: 3}} }), held("eu-west", 9)), true,
-			"ORDERS@us-east in us-east is missing entries for no recorded reason at offsets 2…3, which are not replicated; they are restored automatically once a holder that has them is reachable, so start any region that is down; if this persists, see geomq events and docs/operating.md, repairing an origin"},
+			"ORDERS@us-east in us-east is missing entries for no recorded reason at offsets 2…3, which are not replicated; they are restored automatically once a holder that has them is reachable, so start any region that is down; if this persists, see geomq events and docs/on-call.md, corrupt or missing messages"},
 		"damaged": {threeRegionStatus(at, held("us-east", 9), held("eu-west", 9, func(l *Log) { l.Damaged = geo.Ranges{{First: 1, Last: 1024}} })), true,
 			"ORDERS@us-east in eu-west has corrupt entries at offsets 1…1024, which are not replicated; they are restored automatically once a holder that has them is reachable, so start any region that is down; if this persists, see geomq events and fetch the whole log: geomq log repair ORDERS@us-east --region eu-west"},
 		"many missing ranges": {threeRegionStatus(at, held("us-east", 99), held("eu-west", 99, func(l *Log) {

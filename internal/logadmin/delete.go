@@ -150,8 +150,8 @@ func (svc *Service) prepare(ctx context.Context, s lifecycle.Steps, log *logs.Lo
 	if err == nil && !d.internal {
 		err = svc.Features.Approve(ctx, s, lifecycle.Operation{Kind: lifecycle.LogDelete, Stream: log, Offsets: geo.Deleted(planned), AcceptLoss: d.acceptLoss})
 	}
-	if files, noCopy := svc.Broker.BlockFiles(log.ID); err == nil && noCopy == nil && len(holes) > 0 && !s.Dry {
-		err = files.KeepHoles(holes, geo.Deleted(planned))
+	if files, noCopy := svc.Broker.BlockFiles(log.ID); err == nil && noCopy == nil && len(planned) > 0 && !s.Dry && !log.ID.Compacted() {
+		err = files.PrepareDeletion(holes, geo.Deleted(planned))
 	}
 	return planned, unknown, err
 }

@@ -61,7 +61,7 @@ func (f Failure) String() string {
 	}
 	advice := fmt.Sprintf("to repair it, run `geomq log repair %s --region %s`", f.Log, f.Region)
 	if f.Region == f.Log.Origin {
-		advice = "to repair an origin's copy, have the node fetch the whole log from a replica: see docs/operating.md, repairing an origin"
+		advice = "to repair an origin's copy, see docs/on-call.md, corrupt or missing messages"
 	}
 	return fmt.Sprintf("block %d (offsets %s) of %s is %s in %s since %s: %s; %s",
 		f.Block, f.Block.Range(), f.Log, f.Kind, f.Region, f.Since.UTC().Format(time.RFC3339), served, advice)

@@ -168,6 +168,55 @@ func TestPurgeOfLogWithHoleIsIncomplete(t *testing.T) {
 	}
 }
 
+// Retention removes files without updating the index. If a deletion then takes the log below its limit, they must not look lost.
+func TestDeletionFromFullLogCausesNoDamageReport(t *testing.T) {
+	t.Parallel()
+	r := StartRegions(t, Options{Regions: []string{"us-east"}, Configure: smallBlocks})
+	h := holeHistory()
+	fill(t, r, h, 1, 240)
+	shutDown(t, r, "us-east") // writes the index
+	r.Restart(t, "us-east")
+	fill(t, r, h, 241, 600)
+	if out, code := testkit.Run(t, "log", "delete", stream("us-east"), "400-590", "--yes", "--admin", r.admin("us-east")); code != 0 {
+		t.Fatal(out)
+	}
+	r.Kill(t, "us-east")
+	r.Restart(t, "us-east")
+	// A purge by subject fails if the log has a hole.
+	if out, code := testkit.Run(t, "log", "purge", stream("us-east"), "--subject", "orders.none", "--yes", "--admin", r.admin("us-east")); code != 0 {
+		t.Error(out)
+	}
+}
+
+// A backup of a log with a hole fails, also if it reuses an earlier one, and does not replace that.
+func TestBackupOfLogWithHoleFails(t *testing.T) {
+	t.Parallel()
+	for block, name := range []string{"oldest file", "second file"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := StartRegions(t, Options{Regions: []string{"us-east"}, Configure: smallBlocks})
+			fill(t, r, holeHistory(), 1, 240)
+			dir := t.TempDir()
+			backUp := []string{"backup", dir, "--keep", "1", "--admin", r.admin("us-east")}
+			if out, code := testkit.Run(t, backUp...); code != 0 {
+				t.Fatal(out)
+			}
+			shutDown(t, r, "us-east")
+			blockDamages["lost file"](t, fullBlocks(t, r, "us-east", "us-east")[block], 0)
+			r.Restart(t, "us-east")
+			const report = "were missing when the backup was made"
+			for _, command := range [][]string{backUp, {"restore", dir, filepath.Join(t.TempDir(), "copy")}} {
+				if out, code := testkit.Run(t, command...); code != 1 || !strings.Contains(out, report) {
+					t.Errorf("%s exits with %d:\n%s", command[0], code, out)
+				}
+			}
+			if indexes, err := os.ReadDir(filepath.Join(dir, "backups")); len(indexes) != 2 {
+				t.Errorf("%d backups are left (%v)", len(indexes), err)
+			}
+		})
+	}
+}
+
 // countEntries returns the number of entries in a region's copy of us-east's log.
 func countEntries(t *testing.T, r *Regions, region string) int {
 	t.Helper()

@@ -84,9 +84,12 @@ func (c *Copy) NoteFront(r geo.Range) {
 	}
 }
 
-// KeepHoles must be called before entries are deleted. If none would be left before one of the holes, that hole would look
+// PrepareDeletion must be called before entries are deleted. If none would be left before one of the holes, that hole would look
 // trimmed, so it becomes part of the lost front.
-func (c *Copy) KeepHoles(holes, deleted geo.Ranges) error {
+func (c *Copy) PrepareDeletion(holes, deleted geo.Ranges) error {
+	if c.manager.maintain(c.id, true); len(holes) == 0 {
+		return nil
+	}
 	missing, err := c.Missing()
 	if absent := geo.Union(missing, deleted); len(absent) > 0 && absent[0].Contains(c.Extent().First) && len(holes.Intersect(absent[0])) > 0 {
 		c.SetFront(absent[0])

@@ -44,6 +44,8 @@ type Manager struct {
 	stop    func()
 	running sync.WaitGroup
 
+	maintaining sync.Mutex // held while a log is maintained; locked before mu
+
 	mu          sync.Mutex // guards the fields below
 	fronts      map[string]geo.Range
 	suspects    map[string]geo.Ranges
@@ -56,6 +58,7 @@ type checkpoint struct {
 	at             time.Time
 	took           time.Duration
 	failed         bool
+	full           bool // the log was at its retention limit when it was last maintained
 }
 
 // New returns a Manager that has not been started.
@@ -103,7 +106,7 @@ func (m *Manager) maintainAll(ctx context.Context) {
 	names, _ := private.Names(m.api.Server(), datadir.AppAccount) // none while the server restarts
 	for _, name := range names {
 		if id, err := geo.ParseCommitLog(name); err == nil && !id.Compacted() && ctx.Err() == nil {
-			m.maintain(id)
+			m.maintain(id, false)
 		}
 	}
 }
@@ -131,7 +134,12 @@ func (m *Manager) Compress(id geo.CommitLog) {
 }
 
 // maintain applies a log's compression, summarizes its new blocks, and renews its checkpoint if that is due.
-func (m *Manager) maintain(id geo.CommitLog) {
+//
+// While a log is at its retention limit, that explains the files that an outdated index lacks. The index is therefore written before
+// entries are deleted from such a log or, if this broker was not told of the deletion, as soon as the log is below the limit.
+func (m *Manager) maintain(id geo.CommitLog, deleting bool) {
+	m.maintaining.Lock()
+	defer m.maintaining.Unlock()
 	m.Compress(id)
 	store, err := m.store(id.Stream())
 	if err != nil {
@@ -139,17 +147,21 @@ func (m *Manager) maintain(id geo.CommitLog) {
 	}
 	var state server.StreamState
 	store.FastState(&state)
+	next := checkpoint{at: time.Now(), full: state.FirstSeq > 1 && m.full(id)}
 	m.mu.Lock()
 	last, exists := m.checkpoints[id.Stream()]
+	forced := deleting && next.full || last.full && !next.full
+	if last.full = next.full; exists {
+		m.checkpoints[id.Stream()] = last
+	}
 	m.mu.Unlock()
-	next := checkpoint{at: time.Now()}
 	if state.Bytes >= minCheckpointBytes {
 		next.oldest, next.newest = store.BlockNumbers()
 	}
 	if next.newest > 0 && next.newest != last.newest {
 		_ = store.Summarize() // a search reads the blocks that have none
 	}
-	if exists && !last.due(next) {
+	if exists && !forced && !last.due(next) {
 		return
 	}
 	if next.newest > 0 {
@@ -160,6 +172,8 @@ func (m *Manager) maintain(id geo.CommitLog) {
 	wanted := next.newest > 0 && state.NumSubjects <= maxCheckpointSubjects && m.cfg.Boot != ""
 	if wanted {
 		err = store.Checkpoint(m.cfg.Boot)
+	} else if forced && state.NumSubjects <= maxCheckpointSubjects {
+		_ = store.WriteIndex() // otherwise the next start after a kill may report a hole
 	}
 	if !wanted || err != nil && last.failed { // its links must not keep removed blocks on disk
 		_ = store.DropCheckpoint()
