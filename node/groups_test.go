@@ -57,6 +57,22 @@ func (w *work) check(t *testing.T, logs []geo.Region, last, times int) {
 	}
 }
 
+// await waits until n messages are done. It fails if none is done for 10 s, which is less than a redelivery takes. The total time
+// is not limited, because each acknowledgement is a round trip, which takes tens of milliseconds on a saturated machine.
+func (w *work) await(t *testing.T, n int) {
+	t.Helper()
+	began := time.Now()
+	for before := w.count(); before < n; before = w.count() {
+		testkit.Await(t, 10*time.Second, func(context.Context) error {
+			if w.count() == before {
+				return fmt.Errorf("%d of %d are done", before, n)
+			}
+			return nil
+		})
+	}
+	t.Logf("%d were done after %s", n, time.Since(began))
+}
+
 // join runs one plain NATS member per log in a region until leave is called.
 func (w *deployment) join(region geo.Region, name string, did *work) (leave func()) {
 	w.t.Helper()
@@ -293,14 +309,7 @@ func TestGroupFailoverAndFailback(t *testing.T) {
 	for _, region := range []geo.Region{"eu-west", "ap-south"} {
 		w.nodes[region].Decide(states.Decision{Region: "us-east", State: states.Down, Term: 1, StandIn: "eu-west"})
 	}
-	lost := time.Now()
-	testkit.Await(t, 10*time.Second, func(context.Context) error {
-		if did.count() < 1000 {
-			return fmt.Errorf("%d are done", did.count())
-		}
-		return nil
-	})
-	t.Logf("the failover region finished after %s", time.Since(lost))
+	did.await(t, 1000)
 	did.check(t, []geo.Region{"us-east"}, 1000, 1)
 
 	w.start("us-east")
@@ -319,12 +328,7 @@ func TestGroupFailoverAndFailback(t *testing.T) {
 		return fmt.Errorf("ap-south reports %+v", all)
 	})
 	w.publishOrders("us-east", 300)
-	testkit.Await(t, 10*time.Second, func(context.Context) error {
-		if did.count() < 1300 {
-			return fmt.Errorf("%d are done", did.count())
-		}
-		return nil
-	})
+	did.await(t, 1300)
 	did.check(t, []geo.Region{"us-east"}, 1300, 1)
 	for o := 1001; o <= 1300; o++ {
 		if at := did.done[fmt.Sprintf("ORDERS@us-east/%d", o)]; at[0] != "us-east" {
