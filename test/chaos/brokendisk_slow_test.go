@@ -4,12 +4,9 @@ package chaos
 
 import (
 	"context"
-	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -87,73 +84,5 @@ func diskBreaks(t *testing.T, how func(*testing.T, *volume) (repair func())) {
 	promoteAndCheck(t, r, load, broken)
 	if n := strings.Count(r.Output(t, broken), "restarting the broker"); n > 20 {
 		t.Errorf("the broker was started again %d times", n)
-	}
-}
-
-// volume is a small file system mounted on a directory.
-type volume struct{ image, dir string }
-
-func newVolume(t *testing.T, dir string) *volume {
-	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("only root may mount a file system")
-	}
-	v := &volume{image: filepath.Join(t.TempDir(), "disk"), dir: dir}
-	if err := errors.Join(os.WriteFile(v.image, nil, 0o600), os.Truncate(v.image, 512<<20), os.MkdirAll(dir, 0o755)); err != nil {
-		t.Fatal(err)
-	}
-	runTool(t, "mkfs.ext4", "-q", "-m", "0", "-E", "root_owner=0:0", v.image)
-	v.mount(t)
-	t.Cleanup(func() { _ = exec.Command("umount", "-l", dir).Run() }) // a process may still hold it
-	return v
-}
-
-func (v *volume) mount(t *testing.T) {
-	t.Helper()
-	runTool(t, "mount", "-o", "loop,errors=remount-ro", v.image, v.dir)
-}
-
-func (v *volume) remount(t *testing.T) {
-	t.Helper()
-	runTool(t, "umount", v.dir)
-	runTool(t, "fsck.ext4", "-y", v.image)
-	v.mount(t)
-}
-
-// abort simulates the kernel's reaction to a device error.
-func (v *volume) abort(t *testing.T) {
-	t.Helper()
-	_ = exec.Command("mount", "-o", "remount,abort", v.dir).Run() // mount reports failure even on success
-	if err := os.WriteFile(filepath.Join(v.dir, "probe"), nil, 0o600); !errors.Is(err, syscall.EROFS) {
-		t.Fatalf("the disk is not read-only: %v", err)
-	}
-}
-
-// fill uses up all free space.
-func (v *volume) fill(t *testing.T, ballast string) {
-	t.Helper()
-	file, err := os.Create(ballast)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer file.Close()
-	for chunk := make([]byte, 1<<20); len(chunk) > 0; {
-		if _, err := file.Write(chunk); errors.Is(err, syscall.ENOSPC) {
-			chunk = chunk[:len(chunk)/2]
-		} else if err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
-func runTool(t *testing.T, name string, args ...string) {
-	t.Helper()
-	out, err := exec.Command(name, args...).CombinedOutput()
-	var exit *exec.ExitError
-	if name == "fsck.ext4" && errors.As(err, &exit) && exit.ExitCode() == 1 { // errors were corrected
-		return
-	}
-	if err != nil {
-		t.Fatalf("%s: %v\n%s", name, err, out)
 	}
 }
