@@ -189,12 +189,12 @@ func restoredLines(x *backup.Index, differences []restoring.Difference, nodes []
 			shown += " --data " + cfg.Data
 		}
 		lines = append(lines, "start it: geomq server -c "+shown)
-		if cfg.Listen.Admin != "" {
+		if cfg.Advertise.Admin != "" {
 			scheme := "http://"
 			if cfg.TLS.On() {
 				scheme = "https://"
 			}
-			lines = append(lines, "check it: geomq status --admin "+scheme+cfg.Listen.Admin)
+			lines = append(lines, "check it: geomq status --admin "+scheme+cfg.Advertise.Admin)
 		}
 	}
 	return lines
