@@ -73,6 +73,7 @@ func Examine(ctx context.Context, cfg Config) []Finding {
 	}
 	e.findSelf(ctx)
 	e.files()
+	e.users()
 	e.dataDir()
 	e.limits()
 	e.clock()

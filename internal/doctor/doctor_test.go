@@ -148,3 +148,17 @@ func TestManySubjectsInOwnRegionAreANotice(t *testing.T) {
 		t.Errorf("%+v", f)
 	}
 }
+
+func TestUsersFileThatAllowsUnlistedClientsIsReported(t *testing.T) {
+	for policy, want := range map[string]State{"": Notice, "unlisted: allow": Notice, "unlisted: refuse": OK} {
+		chk := &checker{Config: Config{Node: node()}}
+		chk.Node.UsersFile = filepath.Join(t.TempDir(), "users.yaml")
+		if err := os.WriteFile(chk.Node.UsersFile, []byte(policy+"\nusers: [{name: ann, certificate: CN=ann}]\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		chk.users()
+		if len(chk.found) != 1 || chk.found[0].State != want {
+			t.Errorf("%q: %s, want %s", policy, summary(chk.found...), want)
+		}
+	}
+}

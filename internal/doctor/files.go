@@ -46,6 +46,23 @@ func (chk *checker) files() {
 	}
 }
 
+// users warns about a users file that admits unlisted clients.
+func (chk *checker) users() {
+	file := chk.Node.UsersFile
+	if file == "" {
+		return
+	}
+	listed, err := configs.LoadUsers(file)
+	switch {
+	case err != nil: // the configuration check reports it
+	case listed.RefusesUnlisted():
+		chk.add("users", OK, "only the users in %s may connect", file)
+	default:
+		chk.add("users", Notice, "%s allows unlisted clients, so a client that omits its password is an administrator and can use every log: "+
+			"add the clients that geomq status reports as unlisted, then write unlisted: refuse", file)
+	}
+}
+
 // distinct removes duplicates and empty strings.
 func distinct(texts []string) (once []string) {
 	for _, text := range texts {
