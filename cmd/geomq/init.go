@@ -23,6 +23,7 @@ type initFlags struct {
 	rocketMQ, nodeGateways   bool
 	gateways                 []string
 	data, users, webhook     string
+	rocketMQUser             string
 }
 
 func newInit(a *app) *cobra.Command {
@@ -39,6 +40,10 @@ The number of hosts in a region determines its fault tolerance. With one, its
 log is unavailable while the machine is down. Two form a master and a slave, and
 three or more form a cluster. A deployment of two regions needs a witness, a
 node at a third site that only votes.
+
+With --users, a new deployment refuses clients that the users file does not
+list. init adds the users of your certificate, of the gateways and of the
+RocketMQ access key to that file if they are missing.
 
 To add regions, witnesses or hosts, run init again with them. New nodes get the
 same CA, gossip key and users file. The files of existing nodes are not changed.
@@ -71,6 +76,7 @@ commands use it.`,
 	cmd.Flags().StringArrayVar(&w.witnesses, "witness", nil, "`SITE=HOST` of a node that only votes; may be repeated")
 	cmd.Flags().StringArrayVar(&w.logs, "log", nil, "`LOG=TOPICS`, with comma-separated topics; may be repeated (default ORDERS=orders.>)")
 	cmd.Flags().BoolVar(&w.rocketMQ, "rocketmq", false, "accept RocketMQ clients on port 9876, with a generated access key and a log RMQ for rmq.>")
+	cmd.Flags().StringVar(&w.rocketMQUser, "rocketmq-user", "", "`USER` in the users file whose rights the RocketMQ access key has (default geomq-app)")
 	cmd.Flags().StringArrayVar(&w.gateways, "gateway", nil, "`REGION=HOSTS` of standalone gateways, which the nodes' certificates then cover; may be repeated")
 	cmd.Flags().BoolVar(&w.nodeGateways, "node-gateways", false, "run a gateway in each new node, on port 4223")
 	cmd.Flags().StringVar(&w.users, "users", "", "users `FILE` to give each node; geomq user add creates it")
@@ -91,6 +97,7 @@ func (w *initFlags) spec() (s layout.Spec, err error) {
 	s.Logs, problems[2] = parseAll(w.logs, layout.ParseLog)
 	s.Gateways, problems[3] = parseAll(w.gateways, layout.ParseRegion)
 	s.RocketMQ, s.NodeGateways = w.rocketMQ, w.nodeGateways
+	s.RocketMQUser = w.rocketMQUser
 	s.Data, s.UsersFile, s.Webhook = w.data, w.users, configs.Secret(w.webhook)
 	return s, errors.Join(problems[:]...)
 }
@@ -117,12 +124,11 @@ func (a *app) writeLayout(w *initFlags, existing []*configs.Config) error {
 	if err != nil {
 		return err
 	}
-	if w.users != "" { // before anything is written, and also in a dry run
-		if _, err := configs.LoadUsers(w.users); err != nil {
-			return err
-		}
+	usersAdvice, err := plan.UsersAdvice(w.dir)
+	if err != nil {
+		return err
 	}
-	gateways, advice := plan.Gateways(w.dir), plan.Advice()
+	gateways, advice := plan.Gateways(w.dir), append(usersAdvice, plan.Advice()...)
 	for _, g := range gateways {
 		if g.New && len(existing) > 0 {
 			advice = append(advice, fmt.Sprintf("Add the gateway to the certificates of existing nodes: geomq cert --renew %s --host %s", w.dir, g.Host))

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -34,8 +35,7 @@ func identityIn(t *testing.T, dir, name string) *certs.Identity {
 
 func TestInitClientPublishesThroughStandaloneGateway(t *testing.T) {
 	users, gateway := filepath.Join(t.TempDir(), "users.yaml"), fmt.Sprint("127.0.0.40:", freeNodePort(t))
-	succeed(t, "user", "add", "operator", "--admin", "admin", "--certificate", "CN=operator", "--file", users)
-	succeed(t, "user", "add", "gateway", "--admin", "view", "--certificate", "CN=gateway", "--file", users)
+	succeed(t, "user", "team", "add", "shop", "--publish", "orders.>", "--file", users)
 	s := startLayout(t, "--region", "us=@1", "--gateway", "us="+gateway, "--users", users, "--node-gateways")
 	file := filepath.Join(s.dir, "gateway.127.0.0.40", "gateway.yaml")
 	text, err := os.ReadFile(file)
@@ -47,6 +47,60 @@ func TestInitClientPublishesThroughStandaloneGateway(t *testing.T) {
 	}
 	testkit.Start(t, "gateway", "-c", file)
 	s.await(t, "", "pub", "orders.created.1", "hello", "--nats", "nats://"+gateway)
+
+	// This certificate is from the deployment's CA, but belongs to no user.
+	env, stranger := s.env(t), certs.In(t.TempDir(), "stranger")
+	if err := certs.Issue(filepath.Join(s.dir, "authority"), stranger, certs.Bearer{Name: "stranger", Life: certs.MaxLifetime}); err != nil {
+		t.Fatal(err)
+	}
+	env["GEOMQ_CERT"], env["GEOMQ_KEY"] = stranger.Cert, stranger.Key
+	if r := newCLI(env).run(t.Context(), "log", "ls"); r.code == exitOK || !strings.Contains(r.err, "not in the users file") {
+		t.Errorf("an unlisted client: %+v", r)
+	}
+}
+
+func TestInitListsTheUsersThatItNeeds(t *testing.T) {
+	dir, source := t.TempDir(), filepath.Join(t.TempDir(), "users.yaml")
+	const original = "# ours\nusers: [{name: operator, certificate: CN=somebody}]\n"
+	if err := os.WriteFile(source, []byte(original), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	args := []string{"init", "--dir", dir, "--region", "us=a.example.com", "--witness", "w.example.com", "--gateway", "us=g.example.com", "--users", source, "--rocketmq"}
+	succeed(t, append(args, "--dry-run")...)
+	if text, _ := os.ReadFile(source); string(text) != original {
+		t.Errorf("a dry run changed the users file:\n%s", text)
+	}
+
+	contains(t, succeed(t, args...), "CN=operator", "CN=gateway", "geomq-app", "unlisted: refuse")
+	succeed(t, "config", "check", filepath.Join(dir, "us-1", "geomq.yaml"))
+	for file, refuses := range map[string]bool{source: false, filepath.Join(dir, "us-1", "users.yaml"): true, filepath.Join(dir, "witness-1", "users.yaml"): true} {
+		listed, err := configs.LoadUsers(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		roles := map[string]string{}
+		for _, u := range listed.Users() {
+			roles[u.Certificate] = string(u.Admin)
+		}
+		want := map[string]string{"CN=somebody": "", "CN=operator": "admin", "CN=gateway": "view", "": ""}
+		if !maps.Equal(roles, want) || listed.RefusesUnlisted() != refuses {
+			t.Errorf("%s has the roles %v; refuses unlisted clients: %v", file, roles, listed.RefusesUnlisted())
+		}
+	}
+}
+
+func TestInitSaysWhichUsersToAdd(t *testing.T) {
+	dir, source := t.TempDir(), filepath.Join(t.TempDir(), "users.yaml")
+	succeed(t, "user", "add", "ops", "--certificate", "CN=operator", "--file", source)
+	args := []string{"init", "--dir", dir, "--region", "us=a.example.com", "--users", source, "--rocketmq", "--rocketmq-user", "billing"}
+	contains(t, newCLI(nil).run(t.Context(), args...).err, "geomq user add billing")
+
+	succeed(t, "user", "add", "billing", "--certificate", "CN=billing", "--file", source)
+	contains(t, succeed(t, args...), "ops, the user of the certificate in client/, lacks the role admin")
+	if c, err := configs.Load(filepath.Join(dir, "us-1", "geomq.yaml")); err != nil || c.RocketMQ.AccessKeys[0].User != "billing" {
+		t.Errorf("the access key is not billing's: %v", err)
+	}
+	contains(t, succeed(t, "init", "--dir", dir, "--gateway", "us=g.example.com"), "geomq user add gateway --certificate CN=gateway --admin view")
 }
 
 func TestInitOptionsReachLaterNodes(t *testing.T) {

@@ -39,6 +39,8 @@ type usersFile struct {
 	file   string
 	config string
 	json   bool
+	// created is set once change has created the file.
+	created bool
 }
 
 func (f *usersFile) flags(cmd *cobra.Command) {
@@ -76,7 +78,8 @@ func (f *usersFile) read() (*users.Directory, error) {
 	return directory, err
 }
 
-// change rewrites the file with the users and teams that with returns, and returns its path.
+// change rewrites the file with the users and teams that with returns, and returns its path. A new file refuses
+// unlisted clients.
 func (f *usersFile) change(with func(list []users.User, teams []users.Team) ([]users.User, []users.Team, error)) (path string, err error) {
 	if path, err = f.path(); err != nil {
 		return "", err
@@ -86,7 +89,11 @@ func (f *usersFile) change(with func(list []users.User, teams []users.Team) ([]u
 		if err != nil {
 			return nil, err
 		}
-		return users.New(list, teams, d.RefusesUnlisted())
+		if d.RefusesUnlisted() && len(d.Users()) > 0 && len(list) == 0 {
+			return nil, errors.New("this is the last user, and the file refuses unlisted clients; add another user first")
+		}
+		f.created = d == nil
+		return users.New(list, teams, f.created || d.RefusesUnlisted())
 	})
 }
 
@@ -99,6 +106,9 @@ func (a *app) usersChanged(f *usersFile, path, text string, document map[string]
 		return a.printJSON(document)
 	}
 	a.notice("%s; "+distributeUsersHint, text, path)
+	if f.created {
+		a.notice("%s is new and refuses unlisted clients; for a running deployment, write unlisted: allow until all its clients are listed", path)
+	}
 	if password := document["password"]; password != "" {
 		return a.printLines([]string{password})
 	}

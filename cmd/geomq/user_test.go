@@ -65,7 +65,7 @@ func TestUserLifecycle(t *testing.T) {
 	if err := json.Unmarshal([]byte(user(exitOK, "ls", "--json", "--file", file).out), &listed); err != nil || len(listed.Users) != 2 || listed.Users[1].Login[0] != "CN=billing" {
 		t.Errorf("%v %+v", err, listed)
 	}
-	contains(t, user(exitOK, "ls", "--file", file).out, "alice", "operate", "password", "unlisted: allow")
+	contains(t, user(exitOK, "ls", "--file", file).out, "alice", "operate", "password", "unlisted: refuse")
 	user(exitOK, "rm", "billing", "--file", file)
 	contains(t, user(exitFailed, "rm", "billing", "--file", file).err, "there is no user billing; there are alice")
 	user(exitOK, "team", "rm", "shop", "--file", file)

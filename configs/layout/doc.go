@@ -10,6 +10,7 @@
 //   - Each configuration passes configs.Validate, and each certificate covers its hosts.
 //   - Existing nodes and their files are not changed. New nodes get the same CA, gossip key, users file, failover
 //     settings, RocketMQ settings, alerts and max_payload.
+//   - A new deployment with a users file refuses unlisted clients, and lists its operator, gateways and access key.
 //   - All errors in a Spec are reported at once.
 //   - Keys are readable only by their owner. The CA key is in no node's directory.
 //

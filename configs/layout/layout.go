@@ -44,6 +44,9 @@ func New(s Spec, existingConfigs []*configs.Config) (*Plan, error) {
 	if s.UsersFile != "" && len(existingConfigs) > 0 && p.usersModel() == nil {
 		p.refuse("the existing files have no users_file: add it to each of them, and restart the nodes one by one")
 	}
+	if s.RocketMQUser != "" && (!s.RocketMQ || s.UsersFile == "") {
+		p.refuse("--rocketmq-user names the user of the RocketMQ access key; pass --rocketmq and --users too")
+	}
 	if s.Data != "" && !path.IsAbs(s.Data) {
 		p.refuse("the data directory %s is relative; write its absolute path on the nodes' machines", s.Data)
 	}

@@ -29,7 +29,7 @@ func (p *Plan) Nodes() (all []Node) {
 // Advice returns the remaining manual steps and the deployment's limitations.
 func (p *Plan) Advice() (all []string) {
 	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
-	grown := slices.ContainsFunc(p.nodes, func(n *node) bool { return !n.isNew })
+	grown := !p.newDeployment()
 	if grown && slices.ContainsFunc(p.nodes, func(n *node) bool { return n.isNew }) {
 		if model := p.usersModel(); model != nil {
 			add("New nodes have users_file: %s. Before you start one, make sure that it has the same file as the running nodes.", model.UsersFile)
@@ -56,9 +56,6 @@ func (p *Plan) Advice() (all []string) {
 	}
 	for _, g := range p.gateways {
 		add("The gateway at %s must be reachable by clients, and must reach the NATS and admin ports of all nodes.", at(g.host, g.port))
-	}
-	if p.spec.UsersFile != "" && !grown {
-		add("The certificate in %s/ logs in as CN=operator, and those of gateways as CN=gateway. The users file must give them roles (gateways need view), unless they use GEOMQ_USER.", client)
 	}
 	if p.spec.RocketMQ && !grown {
 		add("RocketMQ clients need TLS, the access key %s, and the secret key in %s, which is in the directory of each node with logs.", accessKey, secretFile)

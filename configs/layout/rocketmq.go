@@ -1,6 +1,7 @@
 package layout
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"io/fs"
@@ -30,7 +31,11 @@ func (p *Plan) setRocketMQ(n *node) {
 		c.RocketMQ = model.RocketMQ.WithoutSecrets() // the configuration file is readable by all users
 	case p.spec.RocketMQ:
 		c.Broker.MaxPayload = configs.RocketMQPayload
-		c.RocketMQ.AccessKeys = []configs.AccessKey{{Key: accessKey, SecretFile: secretFile}}
+		key := configs.AccessKey{Key: accessKey, SecretFile: secretFile}
+		if c.UsersFile != "" {
+			key.User = cmp.Or(p.spec.RocketMQUser, accessKey)
+		}
+		c.RocketMQ.AccessKeys = []configs.AccessKey{key}
 	default:
 		return
 	}

@@ -34,13 +34,15 @@ type Spec struct {
 	Logs []configs.Log
 	// RocketMQ gives a new deployment RocketMQ listeners, an access key and the RMQ log.
 	RocketMQ bool
+	// RocketMQUser is the user in UsersFile whose rights the access key has. If empty, it has the name of the key.
+	RocketMQUser string
 	// Gateways are the machines of standalone gateways, by the region that they prefer.
 	Gateways []Site
 	// NodeGateways gives each new node with logs a gateway listener.
 	NodeGateways bool
 	// Data is the data directory of new nodes. If empty, it is that of geomq's packages.
 	Data string
-	// UsersFile is the path of a users file to copy to new nodes.
+	// UsersFile is the path of a users file to copy to new nodes. A new deployment adds the users that it needs to it.
 	UsersFile string
 	// Webhook receives the alerts of new nodes. If empty, they get the alert settings of existing nodes.
 	Webhook configs.Secret

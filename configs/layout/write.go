@@ -8,13 +8,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 
 	"geomq/configs"
 	"geomq/geo/certs"
-	"geomq/geo/users"
 )
 
 // Directories besides those of the nodes.
@@ -61,8 +59,11 @@ func Read(dir string) (existingConfigs []*configs.Config, err error) {
 }
 
 // Write creates the directories of new nodes in dir, and those of the CA and the operator if they are missing. It
-// overwrites only PortsFile and EnvFile.
+// overwrites only PortsFile and EnvFile, and changes the users file of the Spec as UsersAdvice describes.
 func (p *Plan) Write(dir string) error {
+	if err := p.addRequiredUsers(); err != nil {
+		return err
+	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
@@ -132,57 +133,13 @@ func (p *Plan) generate(d *staging) error {
 	return d.issueCertificate(client, client+".key", client+".crt", certs.Bearer{Name: "operator", Life: certs.MaxLifetime})
 }
 
-// copyUsers copies the users file from the Spec or from the directories of existing nodes to name in a new node's
-// directory. If there is no copy, the new node does not start until it is given one. Copies that differ are an error,
-// since an old one may list removed users.
-func (p *Plan) copyUsers(dir, into, name string) (err error) {
-	if !filepath.IsLocal(name) {
-		return nil
-	}
-	source := p.spec.UsersFile
-	var first *users.Directory
-	if source != "" {
-		if first, err = configs.LoadUsers(source); err != nil {
-			return err
-		}
-	}
-	for _, n := range p.nodes {
-		if n.isNew || !filepath.IsLocal(n.config.UsersFile) {
-			continue
-		}
-		file := filepath.Join(dir, n.config.Node, n.config.UsersFile)
-		listed, err := configs.LoadUsers(file)
-		switch {
-		case errors.Is(err, fs.ErrNotExist):
-		case err != nil:
-			return err
-		case first == nil:
-			source, first = file, listed
-		case configs.UsersSetting(listed) != configs.UsersSetting(first):
-			return fmt.Errorf("the users files %s and %s differ; copy the current one to every node's directory and run this again", source, file)
-		}
-	}
-	if first == nil {
-		return nil
-	}
-	text, err := os.ReadFile(source)
-	if err != nil {
-		return err
-	}
-	target := filepath.Join(into, name)
-	if err := os.MkdirAll(filepath.Dir(target), 0o755); err != nil {
-		return err
-	}
-	return write(target, text, 0o600)
-}
-
 // authority locates the CA directory, or creates it for a new deployment.
 func (p *Plan) authority(d *staging) error {
 	_, err := os.Stat(d.keys)
 	if err == nil || !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if slices.ContainsFunc(p.nodes, func(n *node) bool { return !n.isNew }) {
+	if !p.newDeployment() {
 		return fmt.Errorf("%s is missing; it holds the CA that signed the existing nodes' certificates: restore it from where you keep it", d.keys)
 	}
 	d.keys = filepath.Join(d.stage, authority)

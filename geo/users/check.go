@@ -44,7 +44,8 @@ var reservedNames = []string{"geomq", "client", "link", "sys", "route", "leaf"}
 
 func (d *Directory) check() Problems {
 	var ps Problems
-	if d.refuse && len(d.users) == 0 {
+	// A new file may have its teams before their members.
+	if d.refuse && len(d.users) == 0 && len(d.teams) == 0 {
 		ps.add("unlisted", "would refuse every client, because no users are listed; add users first")
 	}
 	seen := map[string]string{}

@@ -95,6 +95,9 @@ func writeStore(t *testing.T, path string) {
 // writeStoredUsers writes a users file with one team and a user for each role.
 func writeStoredUsers(t *testing.T, file string) {
 	t.Helper()
+	if err := os.WriteFile(file, []byte("unlisted: allow\n"), 0o600); err != nil { // the harness does not log in
+		t.Fatal(err)
+	}
 	mustRun(t, "user", "team", "add", "shop", "--publish", "orders.created.>", "--read", Log, "--file", file)
 	for _, args := range [][]string{
 		{storedTeamUser, "--team", "shop"},
