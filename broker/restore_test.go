@@ -228,3 +228,28 @@ func TestAppenderRequiresFencedOrigin(t *testing.T) {
 	}
 	sameEntries(t, readTo(t, l, 1, 10), makeEntries(1, 10))
 }
+
+// A broker that recovers a control log revokes its writers' allowance, while another broker has already opened an
+// Appender. That record lies outside the escaped ranges, and must still be read as it was written.
+func TestControlRecordOutsideEscapedRangesReadsUnchanged(t *testing.T) {
+	b := openBroker(t, testConfig(t, "us-east"))
+	l, err := b.OpenOrigin(deadline(t), LogConfig{ID: geo.ControlLog("us-east"), Topics: []geo.Topic{"unused"}, Fenced: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := l.BeginRestore(deadline(t), 100); err != nil {
+		t.Fatal(err)
+	}
+	a, err := l.Appender(deadline(t), AppendConfig{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer a.Close()
+	if err := l.EndRestore(deadline(t)); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(a.Append(deadline(t), makeEntries(1, 1), false), a.Settle(deadline(t))); err != nil {
+		t.Fatal(err)
+	}
+	sameEntries(t, readTo(t, l, 1, 1), makeEntries(1, 1))
+}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/geo/entry"
 )
 
 // matched waits until the replica equals its origin in entries, holes, epochs, deletions and seals.
@@ -360,6 +361,54 @@ func TestCompactedControlLogIsReplicated(t *testing.T) {
 		w.startLink()
 		w.caughtUp()
 	})
+}
+
+// Earlier releases could replicate a control record in its stored form. That is the same record, but a record with
+// another body is not.
+func TestHandshakeAcceptsUndecodedControlRecord(t *testing.T) {
+	const storedAt = 77
+	undecode := func(l *memLog, store func(*entry.Entry, []byte) (subject, header, body []byte)) {
+		l.change(func() {
+			e := l.entries[10]
+			e.Subject, e.Header, e.Body = store(&e, nil)
+			e.Time = storedAt
+			l.entries[10] = e
+		})
+	}
+	for name, c := range map[string]struct {
+		change func(*world)
+		halts  bool
+	}{
+		"in the replica":     {change: func(w *world) { undecode(w.replica(), (*entry.Entry).Stored) }},
+		"in the legacy form": {change: func(w *world) { undecode(w.replica(), (*entry.Entry).Expecting) }},
+		"at the source":      {change: func(w *world) { undecode(w.origin, (*entry.Entry).Stored) }},
+		"with another body": {halts: true, change: func(w *world) {
+			undecode(w.replica(), (*entry.Entry).Stored)
+			forge(w.replica(), 10)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				control(w)
+				w.origin.publish(w.rand, 10)
+				last := w.origin.entries[10]
+				last.Kept = storedAt
+				w.origin.entries[10] = last
+			}, func(w *world) {
+				w.caughtUp()
+				w.stopLink()
+				<-w.linkDone
+				c.change(w)
+				w.origin.publish(w.rand, 1)
+				w.startLink()
+				if c.halts {
+					w.halted(CauseConflict)
+				} else {
+					w.caughtUp()
+				}
+			})
+		})
+	}
 }
 
 // Otherwise the replica would have the new epoch's entries without knowing the epoch.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -122,12 +123,48 @@ func (s *Sources) held(ctx context.Context, h *Hello, session *sourceSession) (H
 	if before := h.From - 1; err == nil && h.Last != nil && held.Extent.Range().Contains(before) {
 		held.Digest, err = known.digestAt(ctx, log, before)
 	}
+	if id.Control() && held.Digest != nil && *held.Digest != *h.Last {
+		var same bool
+		if same, err = isSameRecord(ctx, log, h.From-1, *h.Last); same {
+			held.Digest = h.Last
+		}
+	}
 	return held, err
+}
+
+// isSameRecord reports whether digest belongs to another form of the control record at offset. Earlier releases could
+// read a record without decoding its stored form, and replicate it like that. Its body is the same in every form.
+func isSameRecord(ctx context.Context, log HeldLog, offset geo.Offset, digest entry.Digest) (bool, error) {
+	record, err := entryAt(ctx, log, offset)
+	if record == nil {
+		return false, err
+	}
+	var forms []entry.Entry
+	for _, store := range []func([]byte) (subject, header, body []byte){record.Stored, record.Expecting} {
+		subject, header, body := store(nil)
+		forms = append(forms, entry.Entry{Offset: offset, Time: record.Kept, Subject: subject, Header: header, Body: body})
+	}
+	if decoded, err := entry.FromStored(offset, record.Subject, record.Header, record.Body); err == nil {
+		forms = append(forms, decoded)
+	}
+	var h entry.Hasher
+	return slices.ContainsFunc(forms, func(e entry.Entry) bool { return h.Entry(&e) == digest }), nil
 }
 
 // digestAt returns the digest of the entry at offset, or nil if there is none. It fails if there is no entry at or
 // after offset.
 func digestAt(ctx context.Context, log HeldLog, offset geo.Offset) (*entry.Digest, error) {
+	e, err := entryAt(ctx, log, offset)
+	if e == nil {
+		return nil, err
+	}
+	var h entry.Hasher
+	digest := h.Entry(e)
+	return &digest, nil
+}
+
+// entryAt is like digestAt, but returns a copy of the entry.
+func entryAt(ctx context.Context, log HeldLog, offset geo.Offset) (*entry.Entry, error) {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	reader, err := log.Read(ctx, offset)
@@ -142,7 +179,6 @@ func digestAt(ctx context.Context, log HeldLog, offset geo.Offset) (*entry.Diges
 	if len(entries) == 0 || entries[0].Offset != offset {
 		return nil, nil
 	}
-	var h entry.Hasher
-	digest := h.Entry(&entries[0])
-	return &digest, nil
+	e := entries[0].Clone()
+	return &e, nil
 }

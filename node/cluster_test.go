@@ -51,6 +51,25 @@ func (w *deployment) leader(at geo.Region) (leader geo.Region) {
 	return leader
 }
 
+// JetStream has no conditional update, so a former leader's late update can revoke the allowance of the control log's
+// writers and leave the fence in place.
+func TestControlLogLeaderRestoresRevokedAllowance(t *testing.T) {
+	parallel.Long(t)
+	w, brokers := newCluster(t)
+	control, err := w.nodes[brokers[0]].Broker().Lookup(t.Context(), geo.ControlLog("us-east"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The leader's first check after it has opened the log always renews the allowance, so revoke it twice.
+	for _, text := range []string{"first record", "second record"} {
+		if err := control.EndRestore(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		w.nodes[brokers[0]].Event(testRecord(text, text))
+		w.awaitEvent("eu-west", "us-east", text)
+	}
+}
+
 // Every node's events are recorded, whichever node leads the control log. A fence for one node's full disk ends when
 // that node loses leadership.
 func TestClusterWithFullDisksAndLostFence(t *testing.T) {

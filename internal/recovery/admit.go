@@ -99,7 +99,8 @@ const (
 )
 
 // WatchFence keeps a clustered control log writable until ctx is cancelled. The leader sets the fence that the log's
-// writers need. A leader change during that, or a late write by a former leader, can leave the log without it.
+// writers need, and announces the offsets that they may write. A leader change during that, or a late configuration
+// update by a former leader, can leave the log without either.
 func (origin *Origin) WatchFence(ctx context.Context) {
 	kept := false
 	for sys.Sleep(ctx, controlFenceInterval) {
@@ -108,8 +109,8 @@ func (origin *Origin) WatchFence(ctx context.Context) {
 			continue
 		}
 		held := origin.Stored()
-		fenced, err := held.Fenced(ctx)
-		if err == nil && !(kept && fenced) {
+		writable, err := acceptsRecords(ctx, held)
+		if err == nil && !(kept && writable) {
 			short, cancel := context.WithTimeout(ctx, fenceTimeout)
 			err = origin.KeepFenced(short, held)
 			cancel()
@@ -118,6 +119,16 @@ func (origin *Origin) WatchFence(ctx context.Context) {
 			origin.Logger.Warn("could not maintain the control log's fence, retrying", "error", err)
 		}
 	}
+}
+
+// acceptsRecords reports whether a control log is fenced and all of its offsets are announced.
+func acceptsRecords(ctx context.Context, held logs.Stored) (bool, error) {
+	fenced, err := held.Fenced(ctx)
+	if err != nil || !fenced {
+		return false, err
+	}
+	announced, err := held.Announced(ctx)
+	return announced >= maxControlOffset, err
 }
 
 // maxControlOffset is higher than any offset of a control log.

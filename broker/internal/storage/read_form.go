@@ -36,7 +36,7 @@ func (f *form) refresh(ctx context.Context) error {
 
 // raw reports whether all entries up to last are known to be stored as producers sent them.
 func (f *form) raw(last geo.Offset) bool {
-	return !f.log.Replica && len(f.escaped) == 0 && last <= f.known
+	return !f.log.Replica && !f.log.ID.Control() && len(f.escaped) == 0 && last <= f.known
 }
 
 // entry decodes a stored message. The error wraps entry.ErrStored or is that of refresh.
@@ -55,6 +55,11 @@ func (f *form) entry(stored *entry.Entry) (entry.Entry, error) {
 // isEscaped reports whether a message is escaped. Beyond the known end it refreshes the ranges, unless
 // entry.Entry.Stored could not have produced the message.
 func (f *form) isEscaped(stored *entry.Entry) (bool, error) {
+	// Every broker of a cluster writes the control log while its leader updates the ranges, so a record can end up
+	// outside them. No producer writes that log, so the header is reliable there.
+	if f.log.ID.Control() && entry.MayBeStored(stored.Header, stored.Offset) {
+		return true, nil
+	}
 	if stored.Offset > f.known {
 		if !entry.MayBeStored(stored.Header, stored.Offset) {
 			return false, nil

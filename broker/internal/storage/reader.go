@@ -18,7 +18,8 @@ import (
 // ReadSource holds the dependencies for reading a CommitLog.
 type ReadSource struct {
 	ID geo.CommitLog
-	// Replica is set if all entries are escaped. In an origin, only those that Escaped returns are.
+	// Replica is set if all entries are escaped. In an origin, only those that Escaped returns are, and all
+	// records of a control log.
 	Replica bool
 	API     *jsapi.Client
 	// Dial opens a dedicated connection for a Reader.
