@@ -55,7 +55,9 @@ type Status struct {
 	// Durables lists clients' durable consumers. They do not affect the Verdict.
 	Durables []DurableName `json:"durables,omitempty"`
 	// Leafs lists the attached NATS leaf nodes.
-	Leafs        []Leaf        `json:"leafs,omitempty"`
+	Leafs []Leaf `json:"leafs,omitempty"`
+	// Gateways lists the nodes' gateways, and the standalone ones that have polled a node within the last hour.
+	Gateways     []Gateway     `json:"gateways,omitempty"`
 	Certificates []Certificate `json:"certificates,omitempty"`
 	// Findings are problems that the nodes reported. Verdict.Troubles includes them.
 	Findings []Problem `json:"findings,omitempty"`
@@ -93,6 +95,9 @@ type Region struct {
 	State      RegionState `json:"state"`
 	// Standing is the region's failover state as known to the responding node.
 	Standing states.Decision `json:"standing"`
+	// FailoverOrder lists the regions that take over for this one, according to the responding node's configuration. A
+	// witness knows no logs, and omits it.
+	FailoverOrder []states.Candidate `json:"failover_order,omitempty"`
 	// Stopped is when the region's last node shut down cleanly, if no node is running.
 	Stopped time.Time `json:"stopped,omitzero"`
 }
@@ -118,6 +123,8 @@ type Node struct {
 	NATS string `json:"nats"`
 	// Admin is the URL of the node's admin API, e.g. "http://127.0.0.1:8300".
 	Admin string `json:"admin"`
+	// RocketMQ is the host:port of the node's RocketMQ listener, or empty if it has none or is not ready.
+	RocketMQ string `json:"rocketmq,omitempty"`
 	// Self marks the node that produced the Status.
 	Self bool `json:"self"`
 	// Answering reports whether the node is reachable: according to gossip with ScopeLocal, and according to its own

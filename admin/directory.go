@@ -16,6 +16,8 @@ const (
 	// regionsInterval is how often a Directory polls. regionsTimeout is how long it waits before trying another node.
 	regionsInterval = time.Second
 	regionsTimeout  = 2 * time.Second
+	// homeInterval is how often a Directory that polls another region tries the nodes of its own region again.
+	homeInterval = 30 * time.Second
 )
 
 // Directory discovers brokers for a standalone gateway by polling the nodes. It implements gateway.Directory.
@@ -29,6 +31,8 @@ type Directory struct {
 	// Login holds the gateway's credentials, if any.
 	Login Login
 	Log   *slog.Logger
+	// Self, if set, describes the gateway to the nodes, which list it in their status. It is first called by Watch.
+	Self func() Gateway
 }
 
 // Watch reports the brokers until ctx is cancelled. While no node responds, the last list stays in effect and the
@@ -57,6 +61,9 @@ type watcher struct {
 	lost      bool     // no node responded to the last poll
 	cache     gateway.Cache
 	decided   states.Table
+	// hasHomeOrder is set once a node of the gateway's region has reported that region's failover order.
+	hasHomeOrder bool
+	triedHome    time.Time // when the nodes of the gateway's region were last put first in sources
 }
 
 // poll tries the nodes in turn until one responds.
@@ -86,18 +93,27 @@ func (d *Directory) fetchRegions(ctx context.Context, source string) ([]Region, 
 		return nil, err
 	}
 	defer client.Close()
+	path := apiPath + "regions"
+	if d.Self != nil {
+		path += "?" + d.Self().query().Encode()
+	}
 	var answer struct{ Regions []Region }
-	return answer.Regions, client.readWithin(ctx, regionsTimeout, apiPath+"regions", &answer)
+	err = client.readWithin(ctx, regionsTimeout, path, &answer)
+	return answer.Regions, err
 }
 
 // update records the brokers and admin addresses in a response.
 func (w *watcher) update(regions []Region) {
 	var backends []gateway.Backend
-	discovered := w.sources[:1:1]
+	var discovered, home []string
 	w.decided = states.Table{}
 	for _, r := range regions {
 		if r.Standing.Region == r.Name {
 			w.decided[r.Name] = r.Standing
+		}
+		// Gossip also lists witnesses, and regions that have not been added yet. Neither can serve another region's clients.
+		if !r.Configured && r.Name != w.directory.Region {
+			continue
 		}
 		for _, n := range r.Nodes {
 			b, err := gateway.BackendOf(n.Region, n.Name, n.NATS, n.Admin)
@@ -107,10 +123,35 @@ func (w *watcher) update(regions []Region) {
 			}
 			backends = append(backends, b)
 			discovered = append(discovered, n.Admin)
+			if r.Name == w.directory.Region && r.Standing.State == states.Up {
+				home = append(home, n.Admin)
+			}
+		}
+		if r.Name == w.directory.Region {
+			w.updateFailoverOrder(r)
 		}
 	}
 	w.cache.Note(time.Now(), w.directory.Region, backends)
-	w.sources = distinct(append(discovered, w.directory.Join...))
+
+	first := w.sources[:1]
+	if len(home) > 0 && !slices.Contains(home, first[0]) && time.Since(w.triedHome) > homeInterval {
+		first = []string{home[0], first[0]}
+		w.triedHome = time.Now()
+	}
+	w.sources = distinct(slices.Concat(first, discovered, w.directory.Join))
+}
+
+// updateFailoverOrder records the failover order of the gateway's region. The files of another region may omit logs
+// that it does not hold, and its order is then wrong. It is therefore used only until the gateway's region has answered.
+func (w *watcher) updateFailoverOrder(home Region) {
+	fromHome := slices.ContainsFunc(home.Nodes, func(n Node) bool { return n.Self })
+	switch {
+	case fromHome:
+		w.hasHomeOrder = true
+	case w.hasHomeOrder || home.FailoverOrder == nil:
+		return
+	}
+	w.cache.SetFailoverOrder(home.FailoverOrder)
 }
 
 func distinct(texts []string) []string {

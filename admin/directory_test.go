@@ -2,10 +2,13 @@ package admin
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
+	"geomq/geo"
 	"geomq/geo/gateway"
 	"geomq/geo/states"
 )
@@ -19,7 +22,7 @@ func TestDirectorySurvivesLossOfSeedNode(t *testing.T) {
 		region := func(name, admin string) Region {
 			n := peer(name, name+"-1")
 			n.NATS, n.Admin = "nats://"+name+".example:4222", admin
-			r := Region{Name: n.Region, Nodes: []Node{n}, Standing: states.Table(nil).Of(n.Region)}
+			r := Region{Name: n.Region, Configured: true, Nodes: []Node{n}, Standing: states.Table(nil).Of(n.Region)}
 			if n.Region == decided.Region {
 				r.Standing = decided
 			}
@@ -54,4 +57,51 @@ func TestDirectorySurvivesLossOfSeedNode(t *testing.T) {
 	eastServer.Close()
 	west.setStatus(nodes(states.Decision{Region: "us-east", State: states.Down, Term: 1, StandIn: "eu-west"}))
 	await("that us-east is down", func(e []gateway.Entry) bool { return e[1].Standing == gateway.Returning })
+}
+
+func TestDirectoryRanksRegionsAndSkipsWitnesses(t *testing.T) {
+	response := func(from geo.Region, order ...states.Candidate) (regions []Region) {
+		for _, name := range []geo.Region{"east", "west", "south", "office"} {
+			n := Node{Region: name, Name: "n", NATS: "nats://" + string(name) + ":4222", Self: name == from}
+			regions = append(regions, Region{Name: name, Configured: name != "office", Nodes: []Node{n}})
+		}
+		regions[0].FailoverOrder = order
+		return regions
+	}
+	w := watcher{directory: &Directory{Region: "east"}, sources: []string{"seed"}}
+	expect := func(when, want string) {
+		t.Helper()
+		var got []string
+		for _, e := range w.cache.Entries(w.decided) {
+			got = append(got, fmt.Sprint(e.Region, " ", e.Rank, " ", e.MissingLogs))
+		}
+		if strings.Join(got, ", ") != want {
+			t.Errorf("%s: the regions with rank and missing logs are %q, want %q", when, got, want)
+		}
+	}
+	westFirst := []states.Candidate{{Region: "west"}, {Region: "south"}}
+	w.update(response("west", westFirst...))
+	expect("from another region", "east 0 0, south 2 0, west 1 0")
+	w.update(response("office"))
+	expect("from the witness", "east 0 0, south 2 0, west 1 0")
+	w.update(response("east", states.Candidate{Region: "south"}, states.Candidate{Region: "west", MissingLogs: 1}))
+	expect("from its own region", "east 0 0, south 1 0, west 2 1")
+	w.update(response("west", westFirst...))
+	expect("from a region whose file lacks a log", "east 0 0, south 1 0, west 2 1")
+}
+
+func TestNodeListsTheGatewaysThatPollIt(t *testing.T) {
+	t.Parallel()
+	server := serve(t, &node{})
+	d := &Directory{Self: func() Gateway { return Gateway{Address: "[::]:4222", Region: "east", Passthrough: true} }}
+	if _, err := d.fetchRegions(t.Context(), server.URL()); err != nil {
+		t.Fatal(err)
+	}
+	got := server.local().Gateways
+	if len(got) != 1 || got[0].Address != "127.0.0.1:4222" || got[0].Region != "east" || !got[0].Passthrough {
+		t.Errorf("the gateways are %+v", got)
+	}
+	if later := server.gateways.list(time.Now().Add(gatewayRetention + time.Second)); len(later) > 0 {
+		t.Errorf("a silent gateway is still listed: %+v", later)
+	}
 }

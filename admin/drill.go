@@ -16,12 +16,16 @@ import (
 const (
 	// MaxDrillHold is the longest that a drill keeps a region drained.
 	MaxDrillHold = time.Hour
+	// DrillHoldStep is the name of the step during which a drill keeps its region drained.
+	DrillHoldStep = "stay drained"
+	// drillPollInterval is how often a drill checks whether its region has failed back early.
+	drillPollInterval = 100 * time.Millisecond
 	// drillFailbackTimeout is how long a drill tries to fail back.
 	drillFailbackTimeout = 5 * time.Minute
 )
 
 // DrillRequest drains Region, waits, and fails back. It runs in Region, and fails back even if it is cancelled or its
-// client dies.
+// client dies. A FailbackRequest ends the wait early.
 type DrillRequest struct {
 	Region      geo.Region `json:"region"`
 	HoldSeconds float64    `json:"hold_seconds"`
@@ -59,9 +63,15 @@ func (s *Server) drill(operator Operator, ctx context.Context, op DrillRequest, 
 	if err != nil { // a drain that fails or is cancelled reopens the logs
 		return Outcome{}, err
 	}
-	step := Step{Name: "stay drained", State: StepRunning}
+	step := Step{Name: DrillHoldStep, State: StepRunning}
 	report(step)
-	sys.Sleep(ctx, hold)
+	isUp := func() bool {
+		return slices.ContainsFunc(s.cfg.Backend.Regions(), func(r Region) bool { return r.Name == op.Region && r.Standing.State == states.Up })
+	}
+	holding, endHold := context.WithTimeout(ctx, hold)
+	defer endHold()
+	for sys.Sleep(holding, drillPollInterval) && !isUp() {
+	}
 	step.State = StepDone
 	report(step)
 
@@ -69,8 +79,8 @@ func (s *Server) drill(operator Operator, ctx context.Context, op DrillRequest, 
 	defer cancel()
 	for {
 		_, err = operator.Failback(back, FailbackRequest{Region: op.Region, Reason: reason}, report)
-		isUp := func(r Region) bool { return r.Name == op.Region && r.Standing.State == states.Up }
-		if err == nil || errors.Is(err, ErrRefused) && slices.ContainsFunc(s.cfg.Backend.Regions(), isUp) { // an operator was faster
+		failedBackEarly := errors.Is(err, ErrRefused) && isUp()
+		if err == nil || failedBackEarly {
 			return Outcome{Text: fmt.Sprintf("%s was drained, and has failed back", op.Region)}, ctx.Err()
 		}
 		if errors.Is(err, ErrElsewhere) || !sys.Sleep(back, time.Second) {

@@ -31,7 +31,7 @@ func merge(own Status, peers []Node, responses []peerStatus) Status {
 	out.Drains, out.Twins, out.Certificates = slices.Clone(own.Drains), slices.Clone(own.Twins), slices.Clone(own.Certificates)
 	out.Configurations, out.Own, out.Buckets = slices.Clone(own.Configurations), slices.Clone(own.Own), slices.Clone(own.Buckets)
 	out.Unlisted, out.Durables = slices.Clone(own.Unlisted), slices.Clone(own.Durables)
-	out.Leafs = slices.Clone(own.Leafs)
+	out.Leafs, out.Gateways = slices.Clone(own.Leafs), slices.Clone(own.Gateways)
 	answering := map[nodeID]bool{{own.Region, own.Node}: true}
 	for _, a := range responses {
 		if a.err != nil {
@@ -149,6 +149,7 @@ func (s *Status) mergePeer(a peerStatus) {
 	}
 	s.mergeClientStreams(a.node.Region, a.status.Own)
 	s.mergeBuckets(a.status.Buckets)
+	s.Gateways = dedupeGateways(append(s.Gateways, a.status.Gateways...))
 	own := a.node.id()
 	s.Disks = appendOwn(s.Disks, a.status.Disks, own, func(d Disk) nodeID { return nodeID{d.Region, d.Node} })
 	s.Drains = appendOwn(s.Drains, a.status.Drains, own, func(d Drain) nodeID { return nodeID{d.Region, d.Node} })
@@ -186,6 +187,7 @@ func regionsFrom(own Status, peers []Node, answering map[nodeID]bool) []Region {
 	for _, r := range own.Regions {
 		known := at(r.Name)
 		known.Configured, known.Standing, known.Stopped = r.Configured, r.Standing, r.Stopped
+		known.FailoverOrder = r.FailoverOrder
 	}
 	for _, n := range peers {
 		n.Answering = answering[n.id()]

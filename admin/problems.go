@@ -36,6 +36,7 @@ func findProblems(s Status) []Problem {
 	}
 	all = append(all, s.differences()...)
 	all = append(all, s.leafProblems()...)
+	all = append(all, s.gatewayProblems()...)
 	for _, d := range s.Disks {
 		all = append(all, d.findProblems(s.writable(d.Region))...)
 	}

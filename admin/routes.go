@@ -161,6 +161,9 @@ func (s *Server) serveRegions(w http.ResponseWriter, r *http.Request) {
 		Regions  []Region `json:"regions"`
 		Problems []string `json:"problems,omitempty"`
 	}
+	if g, ok := gatewayOf(r); ok && visibleTo(r) == nil { // a team must not add gateways to the operator's drill
+		s.gateways.register(g, time.Now())
+	}
 	if scope := Scope(r.URL.Query().Get("scope")); scope == ScopeLocal || scope == "" {
 		writeJSON(w, http.StatusOK, answer{Regions: complete(s.cfg.Backend.Regions())})
 		return
@@ -201,6 +204,7 @@ func (s *Server) localOf(stream string) Status {
 		}
 	}
 	st.Unlisted = s.unlisted.with(st.Unlisted, st.At)
+	st.Gateways = s.knownGateways(&st)
 	if stream == "" {
 		st.Verdict = Assess(st)
 	} else { // one log is not enough to assess a region

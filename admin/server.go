@@ -37,6 +37,7 @@ type Server struct {
 	backlogs  backlogs
 	dashboard dashboardCache
 	unlisted  unlistedCallers
+	gateways  gatewayRegistry
 	needs     map[string]users.Role // required role by operation path; written only by New
 }
 

@@ -35,6 +35,8 @@ type Config struct {
 	Listen string
 	// ClientAdvertise is the address advertised to clients, if it differs from Listen.
 	ClientAdvertise string
+	// NoAdvertise keeps the server from announcing the addresses of the cluster to clients.
+	NoAdvertise bool
 
 	// Brokers is the number of servers in the cluster. With 0 or 1 the server is standalone and the next three fields
 	// are unused. Routes are the ClusterListen addresses of the other servers.
@@ -126,7 +128,7 @@ func (c Config) clustered() bool { return c.Brokers > 1 }
 // embedded returns the settings of the server itself.
 func (c Config) embedded() embedded.Config {
 	return embedded.Config{
-		Name: c.Name, Cluster: c.Cluster, Data: c.Data, Listen: c.Listen, ClientAdvertise: c.ClientAdvertise,
+		Name: c.Name, Cluster: c.Cluster, Data: c.Data, Listen: c.Listen, ClientAdvertise: c.ClientAdvertise, NoAdvertise: c.NoAdvertise,
 		Brokers: c.Brokers, ClusterListen: c.ClusterListen, ClusterAdvertise: c.ClusterAdvertise, Routes: c.Routes,
 		LeafListen: c.LeafListen, LeafAdvertise: c.LeafAdvertise,
 		MaxPayload: c.MaxPayload, MaxStore: c.MaxStore, SyncAlways: c.SyncAlways,

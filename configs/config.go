@@ -115,7 +115,7 @@ type Listen struct {
 type NodeGateway struct {
 	// Elsewhere lets clients fail over to other regions, where they write to those regions' logs.
 	Elsewhere bool
-	// Prefer ranks the other regions. Unlisted regions follow by round-trip time.
+	// Prefer ranks the other regions. Unlisted regions follow in the failover order.
 	Prefer   []geo.Region
 	Failback Failback
 	// HomeAfter is how long the local region must be healthy before clients fail back.
@@ -170,6 +170,9 @@ type Broker struct {
 	Nodes []string
 	// Witness optionally names a node of another region that votes in master elections.
 	Witness string
+	// NoAdvertise keeps a cluster from announcing its brokers' addresses to clients, which would otherwise reconnect to
+	// them directly instead of through a gateway that passes TLS through.
+	NoAdvertise bool
 	// MaxPayload is the largest message that clients may publish.
 	MaxPayload Bytes
 	// MaxStore limits the broker's disk usage. Zero is unlimited.

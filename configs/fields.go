@@ -76,7 +76,7 @@ func (l *Listen) fields() section {
 func (w *NodeGateway) fields() section {
 	return section{
 		{"elsewhere", flagOf(&w.Elsewhere), "", "Whether listen.gateway fails clients over to other regions while this one is unavailable."},
-		{"prefer", textsOf(&w.Prefer), "by round-trip time", "The order in which other regions are tried."},
+		{"prefer", textsOf(&w.Prefer), "the failover order", "The order in which other regions are tried. Regions that lack logs of this region come last."},
 		{"failback", textOf(&w.Failback), "", "auto: move clients back when this region is healthy again; manual: leave them."},
 		{"home_after", spanOf(&w.HomeAfter), "", "How long the region must be healthy before failback, 1s to 1h."},
 	}
@@ -108,6 +108,7 @@ func (b *Broker) fields() section {
 		{"brokers", integerOf(&b.Brokers), "", "How many brokers the region has: one, or 3 to 64."},
 		{"nodes", textsOf(&b.Nodes), "none", "For mode async: the region's nodes, the preferred master first; the same list on each."},
 		{"witness", textOf(&b.Witness), "none", "For mode async: a node of another region that votes when the nodes elect their master."},
+		{"no_advertise", optionalFlagOf(&b.NoAdvertise), "false", "Whether a cluster hides its brokers' addresses from clients; required behind a gateway that passes TLS through."},
 		{"max_payload", sizeOf(&b.MaxPayload), "", "The largest message, 64KiB to 8MiB."},
 		{"max_store", sizeOf(&b.MaxStore), "", "Limit on the broker's disk usage; 0 is unlimited."},
 		{"open_wait", spanOf(&b.OpenWait), "", "How long a log that may have lost its newest entries waits for regions that could have them, up to 1h."},

@@ -24,7 +24,7 @@ type Gateway struct {
 	Insecure bool
 	// Region is the gateway's local region, if any.
 	Region geo.Region
-	// Prefer ranks the other regions. Unlisted regions follow by round-trip time.
+	// Prefer ranks the other regions. Unlisted regions follow in the failover order, or without Join by round-trip time.
 	Prefer   []geo.Region
 	Failback Failback
 	// HomeAfter is how long a preferred region must be healthy before clients fail back to it.
@@ -95,7 +95,7 @@ func (g *Gateway) fields() section {
 		{"advertise", textsOf(&g.Advertise), "none", "host:port of this and other gateways, announced to clients; with two, clients reconnect without delay."},
 		{"insecure", flagOf(&g.Insecure), "", "Allow plaintext clients on non-loopback listeners."},
 		{"region", textOf(&g.Region), "none", "The gateway's own region, whose backends come first."},
-		{"prefer", textsOf(&g.Prefer), "by round-trip time", "The order in which other regions are tried."},
+		{"prefer", textsOf(&g.Prefer), "the failover order, or without join by round-trip time", "The order in which other regions are tried. Regions that lack logs of this region come last."},
 		{"failback", textOf(&g.Failback), "", "auto: move clients back to a preferred region that is healthy again; manual: leave them."},
 		{"home_after", spanOf(&g.HomeAfter), "", "How long a region must be healthy before failback, 1s to 1h."},
 		{"dead_after", spanOf(&g.DeadAfter), "", "How long a backend must be unresponsive to be declared dead, 200ms to 1m."},

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"geomq/geo"
+	"geomq/geo/states"
 )
 
 // WithRegions returns a copy of c for a different set of regions. A log that all of c's regions hold is also assigned
@@ -32,6 +33,17 @@ func (c *Config) WithRegions(regions []geo.Region, spared func(geo.LogName, geo.
 		}
 	}
 	return &next
+}
+
+// Placement returns the regions of the logs that not all regions hold. c must have its defaults filled in.
+func (c *Config) Placement() states.Placement {
+	placement := states.Placement{}
+	for _, l := range c.Logs {
+		if len(l.Regions) < len(c.Regions) {
+			placement[l.Name] = l.Regions
+		}
+	}
+	return placement
 }
 
 func sameRegions(a, b []geo.Region) bool {

@@ -45,6 +45,7 @@ var agreed = map[string]agreement{
 	"broker.brokers":                  {regional: true},
 	"broker.nodes":                    {regional: true},
 	"broker.witness":                  {regional: true},
+	"broker.no_advertise":             {regional: true, free: true},
 	"logs[].mode":                     {regional: true},
 	"logs[].copies":                   {regional: true},
 	"logs[].flush":                    {regional: true},

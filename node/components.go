@@ -34,7 +34,7 @@ func (n *Node) newMigration() *migrate.Migrator {
 
 func (n *Node) newStatus() *status.Collector {
 	return status.New(status.Deps{
-		Logs: n.logs, Boot: n.boot, Broker: n.broker, Records: n.records, Lead: n.role, Gate: n.gate,
+		Logs: n.logs, Settings: n.settings, Boot: n.boot, Broker: n.broker, Records: n.records, Lead: n.role, Gate: n.gate,
 		Workers: &n.workers, Gossip: &n.members, Membership: n.membership, Decisions: &n.decisions,
 		History: n.recent, Placement: n.placement, Balancer: n.balancer, Extend: statusNode{n}.show,
 	})

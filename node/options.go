@@ -31,7 +31,7 @@ type Options struct {
 func brokerConfig(cfg *configs.Config, storageSecret []byte, keys [][]byte, identity *certs.Identity, blocked []geo.Topic, log *slog.Logger) broker.Config {
 	return broker.Config{
 		Name: cfg.Node, Cluster: string(cfg.Region), Data: cfg.Data,
-		Listen: cfg.Listen.NATS, ClientAdvertise: cfg.Advertise.NATS,
+		Listen: cfg.Listen.NATS, ClientAdvertise: cfg.Advertise.NATS, NoAdvertise: cfg.Broker.NoAdvertise,
 		Brokers: cfg.Broker.Brokers, ClusterListen: cfg.Listen.Cluster, Routes: cfg.Broker.Routes,
 		LeafListen: cfg.Listen.Leaf, LeafAdvertise: cfg.Advertise.Leaf,
 		MaxPayload: int64(cfg.Broker.MaxPayload), MaxStore: int64(cfg.Broker.MaxStore),

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -17,6 +18,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/gateway"
+	"geomq/internal/sys"
 )
 
 type gatewayFlags struct {
@@ -88,7 +90,7 @@ and routing preferences take effect; changes that need a restart are reported.`,
 			if err != nil {
 				return err
 			}
-			return runGateway(cmd.Context(), cfg, gatewayEnv{filepath.Dir(f.file), login}, reload, log)
+			return runGateway(cmd.Context(), cfg, gatewayEnv{dir: filepath.Dir(f.file), login: login}, reload, log)
 		},
 	}
 	cmd.Flags().StringVarP(&f.file, "config", "c", "", "configuration `FILE`; excludes all other flags except --check and the logging flags")
@@ -97,7 +99,7 @@ and routing preferences take effect; changes that need a restart are reported.`,
 	cmd.Flags().StringVar(&f.listen, "listen", configs.GatewayDefaults().Listen, "`HOST:PORT` for clients")
 	cmd.Flags().StringVar(&f.admin, "admin", configs.GatewayDefaults().Admin, "`HOST:PORT` of metrics and status")
 	cmd.Flags().StringVar(&f.region, "region", "", "the gateway's own `REGION`, whose backends are preferred")
-	cmd.Flags().StringSliceVar(&f.prefer, "prefer", nil, "other `REGIONS` in order of preference (default: by round-trip time)")
+	cmd.Flags().StringSliceVar(&f.prefer, "prefer", nil, "other `REGIONS` in order of preference (default: the failover order, or with --backend by round-trip time)")
 	cmd.Flags().StringSliceVar(&f.advertise, "advertise", nil, "`HOST:PORT` of this and other gateways, advertised to clients; with two or more, clients reconnect without delay")
 	cmd.Flags().BoolVar(&f.insecure, "insecure", false, "allow non-loopback listeners even though clients may connect in plaintext")
 	cmd.Flags().BoolVar(&f.check, "check", false, "only check the configuration")
@@ -155,14 +157,17 @@ func (f *gatewayFlags) fromFlags() (*configs.Gateway, error) {
 	return &cfg, nil
 }
 
-// gatewayEnv holds the base directory for relative paths in a gateway's configuration, and the login for nodes.
+// gatewayEnv holds the inputs of a gateway that are not in its configuration.
 type gatewayEnv struct {
-	dir   string
-	login admin.Login
+	dir   string               // base of relative paths
+	login admin.Login          // for nodes
+	self  func() admin.Gateway // valid once the gateway listens
 }
 
 // runGateway serves until ctx is cancelled. On SIGHUP it applies the configuration that reload returns.
 func runGateway(ctx context.Context, cfg *configs.Gateway, env gatewayEnv, reload func() (*configs.Gateway, error), log *slog.Logger) error {
+	self := admin.Gateway{Region: cfg.Region, Passthrough: cfg.TLS.Cert == ""}
+	env.self = func() admin.Gateway { return self }
 	own, err := gatewayConfig(cfg, env, log)
 	if err != nil {
 		return err
@@ -171,6 +176,7 @@ func runGateway(ctx context.Context, cfg *configs.Gateway, env gatewayEnv, reloa
 	if err != nil {
 		return err
 	}
+	self.Address = advertisedAddress(ctx, g.Addr(), cfg.Advertise)
 	defer onHangup(func() {
 		next, err := reload()
 		cfg = reloadGateway(g, cfg, next, err, env, log)
@@ -196,12 +202,25 @@ func runGateway(ctx context.Context, cfg *configs.Gateway, env gatewayEnv, reloa
 	return errors.Join(err, failed)
 }
 
+// advertisedAddress returns the element of advertise that names this gateway, or else listen. The list may also name
+// other gateways. The name matters because clients expect it in the certificate.
+func advertisedAddress(ctx context.Context, listen string, advertise []string) string {
+	_, listenPort, _ := net.SplitHostPort(listen)
+	for _, address := range advertise {
+		host, port, _ := net.SplitHostPort(address) // validated with the configuration
+		if port == listenPort && sys.IsLocalHost(ctx, host) {
+			return address
+		}
+	}
+	return listen
+}
+
 func gatewayConfig(cfg *configs.Gateway, env gatewayEnv, log *slog.Logger) (gateway.Config, error) {
 	tls, err := gatewayTLS(cfg.TLS, env.dir)
 	if err != nil {
 		return gateway.Config{}, err
 	}
-	directory, err := gatewayDirectory(cfg, tls, env.login, log)
+	directory, err := gatewayDirectory(cfg, tls, env, log)
 	return gateway.Config{
 		Listen: cfg.Listen, Directory: directory, TLS: tls, Advertise: cfg.Advertise, Log: log,
 		ProbeEvery: cfg.Probe, DialTimeout: cfg.DialTimeout, MaxConnections: cfg.MaxConnections,
@@ -213,9 +232,9 @@ func gatewayConfig(cfg *configs.Gateway, env gatewayEnv, log *slog.Logger) (gate
 }
 
 // gatewayDirectory returns the gateway's source of brokers.
-func gatewayDirectory(cfg *configs.Gateway, tls gateway.TLS, login admin.Login, log *slog.Logger) (gateway.Directory, error) {
+func gatewayDirectory(cfg *configs.Gateway, tls gateway.TLS, env gatewayEnv, log *slog.Logger) (gateway.Directory, error) {
 	if len(cfg.Join) > 0 {
-		return &admin.Directory{Join: cfg.Join, Region: cfg.Region, TLS: tls.Backend, Login: login, Log: log}, nil
+		return &admin.Directory{Join: cfg.Join, Region: cfg.Region, TLS: tls.Backend, Login: env.login, Log: log, Self: env.self}, nil
 	}
 	backends := make(gateway.Static, len(cfg.Backends))
 	for i, b := range cfg.Backends {

@@ -115,7 +115,12 @@ func parseAll[T any](texts []string, parse func(string) (T, error)) (all []T, er
 func (a *app) writeLayout(w *initFlags, existing []*configs.Config) error {
 	sheet, err := w.spec()
 	var plan *layout.Plan
+	var gatewayHosts []string
 	if err == nil {
+		gatewayHosts, err = layout.GatewayHosts(w.dir)
+	}
+	if err == nil {
+		sheet.ExistingGateways = len(gatewayHosts) > 0
 		plan, err = layout.New(sheet, existing)
 	}
 	if errors.Is(err, layout.ErrSpec) {

@@ -68,6 +68,11 @@ func statusLines(out term.Output, st *admin.Status) []string {
 	if names := unrestrictedUsers(st); len(names) > 0 {
 		lines = append(lines, "", term.Clean(unrestrictedLine(names)))
 	}
+	for _, r := range st.Regions {
+		if limit := st.FailoverLimit(r.Name); limit != "" {
+			lines = append(lines, "", out.Paint(term.Warn, term.Clean(limit)))
+		}
+	}
 	if hints := adoptLines(st); len(hints) > 0 {
 		lines = append(append(lines, ""), hints...)
 	}

@@ -130,6 +130,7 @@ func (p *Plan) setTopology(n *node) {
 	}
 	if len(here) > 2 {
 		c.Broker.Brokers = len(here)
+		c.Broker.NoAdvertise = p.hasGateways()
 		c.Listen.Cluster = at(listenHost(n.host), n.ports.cluster)
 		for _, one := range here {
 			if one != n {
@@ -215,6 +216,7 @@ func (p *Plan) comments(n *node) map[string]string {
 		comments[""] += "\nIt stores no messages and only votes on region failover."
 	case c.Broker.Clustered():
 		comments["broker"] = "One cluster: a quorum of its brokers stores each message."
+		comments["broker.no_advertise"] = "Clients must not learn the brokers' addresses, or they would bypass their gateways."
 	case c.Broker.Elects():
 		comments["broker"] = "Each node has its own broker. The master, preferably the first node, accepts writes, and the\nothers replicate them. The witness votes in master elections."
 		comments["listen"] = "Clients connect to any node's gateway, which proxies them to the master."

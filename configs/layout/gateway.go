@@ -2,7 +2,9 @@ package layout
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -54,16 +56,38 @@ func (p *Plan) Gateways(dir string) (all []Node) {
 	return all
 }
 
-// writeGateways writes the directories of new gateways, and returns the hosts of all, including those of earlier runs.
-func (p *Plan) writeGateways(d *staging) (hosts []string, err error) {
-	entries, err := os.ReadDir(d.dir)
-	if err != nil {
+// GatewayHosts returns the hosts of the standalone gateways that have a directory in dir.
+func GatewayHosts(dir string) (hosts []string, err error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	for _, e := range entries {
 		if host, ok := strings.CutPrefix(e.Name(), gatewayPrefix); ok && e.IsDir() {
 			hosts = append(hosts, host)
 		}
+	}
+	return hosts, nil
+}
+
+// hasGateways reports whether the deployment has a standalone gateway.
+func (p *Plan) hasGateways() bool { return len(p.gateways) > 0 || p.spec.ExistingGateways }
+
+// advertisingNodes returns the nodes of earlier runs that would let clients bypass a standalone gateway.
+func (p *Plan) advertisingNodes() (names []string) {
+	for _, n := range p.nodes {
+		if p.hasGateways() && !n.isNew && n.config.Broker.Clustered() && !n.config.Broker.NoAdvertise {
+			names = append(names, n.config.Node)
+		}
+	}
+	return names
+}
+
+// writeGateways writes the directories of new gateways, and returns the hosts of all, including those of earlier runs.
+func (p *Plan) writeGateways(d *staging) ([]string, error) {
+	hosts, err := GatewayHosts(d.dir)
+	if err != nil {
+		return nil, err
 	}
 	for _, g := range p.gateways {
 		if slices.Contains(hosts, g.host) {
@@ -78,9 +102,13 @@ func (p *Plan) writeGateways(d *staging) (hosts []string, err error) {
 		for _, n := range p.nodes {
 			join = append(join, fmt.Sprintf("%q", "https://"+n.config.Advertise.Admin))
 		}
+		advertise := ""
+		if listenHost(g.host) != g.host {
+			advertise = fmt.Sprintf("advertise: [%q]\n", at(g.host, g.port))
+		}
 		text := fmt.Sprintf(`# Run on %s: geomq gateway -c /etc/geomq/%s
 listen: %q
-region: %q
+%sregion: %q
 join: [%s]
 
 # TLS is passed through to the brokers, which require it.
@@ -88,7 +116,7 @@ insecure: true
 
 # For the gateway's own requests to nodes.
 tls: {backend_cert: gateway.crt, backend_key: gateway.key, backend_ca: %s}
-`, g.host, gatewayFile, at(listenHost(g.host), g.port), g.region, strings.Join(join, ", "), caFile)
+`, g.host, gatewayFile, at(listenHost(g.host), g.port), advertise, g.region, strings.Join(join, ", "), caFile)
 		if err := write(filepath.Join(d.stage, name, gatewayFile), []byte(text), 0o644); err != nil {
 			return nil, err
 		}

@@ -403,3 +403,26 @@ func TestAddedRegionsGetTheRocketMQSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestClustersBehindGatewaysDoNotAdvertise(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*Spec)
+		want   bool
+	}{
+		"no gateway":         {func(*Spec) {}, false},
+		"a new gateway":      {func(s *Spec) { s.Gateways = []Site{{Name: "east", Hosts: []string{"app"}}} }, true},
+		"an earlier gateway": {func(s *Spec) { s.ExistingGateways = true }, true},
+	} {
+		spec := specOf(t, "east=a,b,c")
+		c.change(&spec)
+		plan, err := New(spec, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range plan.nodes {
+			if got := strings.Contains(string(n.text), "no_advertise: true"); got != c.want {
+				t.Errorf("%s: the file of %s is:\n%s", name, n.config.Node, n.text)
+			}
+		}
+	}
+}

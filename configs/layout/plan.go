@@ -57,6 +57,9 @@ func (p *Plan) Advice() (all []string) {
 	for _, g := range p.gateways {
 		add("The gateway at %s must be reachable by clients, and must reach the NATS and admin ports of all nodes.", at(g.host, g.port))
 	}
+	if nodes := p.advertisingNodes(); len(nodes) > 0 {
+		add("Write broker.no_advertise: true into the files of %s, and restart them one by one. Otherwise clients bypass the gateways.", strings.Join(nodes, ", "))
+	}
 	if p.spec.RocketMQ && !grown {
 		add("RocketMQ clients need TLS, the access key %s, and the secret key in %s, which is in the directory of each node with logs.", accessKey, secretFile)
 	}

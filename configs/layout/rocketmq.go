@@ -76,3 +76,16 @@ func (p *Plan) writeSecrets(d *staging) error {
 	}
 	return nil
 }
+
+// firstAccessKey returns the first access key whose secret is in a file under dir.
+func (p *Plan) firstAccessKey(dir string) (key, file string, ok bool) {
+	for _, n := range p.nodes {
+		for _, k := range n.config.RocketMQ.AccessKeys {
+			file := filepath.Join(dir, n.config.Node, k.SecretFile)
+			if _, err := os.Stat(file); err == nil && filepath.IsLocal(k.SecretFile) {
+				return k.Key, file, true
+			}
+		}
+	}
+	return "", "", false
+}

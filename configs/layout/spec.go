@@ -38,6 +38,8 @@ type Spec struct {
 	RocketMQUser string
 	// Gateways are the machines of standalone gateways, by the region that they prefer.
 	Gateways []Site
+	// ExistingGateways reports whether earlier runs have written standalone gateways; see GatewayHosts.
+	ExistingGateways bool
 	// NodeGateways gives each new node with logs a gateway listener.
 	NodeGateways bool
 	// Data is the data directory of new nodes. If empty, it is that of geomq's packages.

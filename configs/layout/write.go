@@ -176,12 +176,16 @@ func (p *Plan) env(dir string) (string, error) {
 		}
 	}
 	text := "# Source this file to point geomq commands at this deployment.\n"
-	for _, v := range [][2]string{
+	variables := [][2]string{
 		{"GEOMQ_ADMIN", strings.Join(nodes, ",")},
 		{"GEOMQ_CERT", filepath.Join(dir, client, client+".crt")},
 		{"GEOMQ_KEY", filepath.Join(dir, client, client+".key")},
 		{"GEOMQ_CA", filepath.Join(dir, client, caFile)},
-	} {
+	}
+	if key, file, ok := p.firstAccessKey(dir); ok { // for geomq drill
+		variables = append(variables, [2]string{"GEOMQ_ROCKETMQ_KEY", key}, [2]string{"GEOMQ_ROCKETMQ_SECRET_FILE", file})
+	}
+	for _, v := range variables {
 		text += "export " + v[0] + "='" + strings.ReplaceAll(v[1], "'", `'\''`) + "'\n"
 	}
 	return text, nil

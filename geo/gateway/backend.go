@@ -53,6 +53,11 @@ type Entry struct {
 	// Until is when the backend's write lease expires unless a later Entry renews it. It is zero if the backend needs
 	// no lease.
 	Until time.Time
+	// Rank is the position of the backend's region in the failover order of the gateway's region, lowest first. Regions
+	// of equal rank are ordered by round-trip time.
+	Rank int
+	// MissingLogs is the number of logs that the gateway's region holds and the backend's region does not.
+	MissingLogs int
 }
 
 // Directory provides backend discovery. A node implements it from its view of the deployment; Static serves a fixed

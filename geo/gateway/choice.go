@@ -36,7 +36,8 @@ func (m *Machine) Choose() []Backend {
 func (m *Machine) better(a, b *health) int {
 	return cmp.Or(
 		compare(a.state.tier(), b.state.tier()),
-		compare(m.position(a.Region), m.position(b.Region)),
+		m.comparePreference(a, b),
+		compare(m.distance(a.Region), m.distance(b.Region)),
 		compare(suspicion(a.state), suspicion(b.state)),
 		compare(a.Preference, b.Preference),
 		compare(a.open-a.ending, b.open-b.ending),
@@ -55,25 +56,35 @@ func suspicion(s State) int {
 	return 2
 }
 
-// position returns a region's overall rank: the local region, then the preferred ones, then the rest by round-trip
-// time.
-func (m *Machine) position(region geo.Region) int {
-	position := m.preference(region)
-	if position == len(m.opts.Prefer) {
-		position += max(slices.IndexFunc(m.order, func(r rank) bool { return r.region == region }), 0)
+// comparePreference compares the regions of two backends: the local region comes first, then those that lack the fewest
+// logs, then Options.Prefer, and then the failover order.
+func (m *Machine) comparePreference(a, b *health) int {
+	switch {
+	case a.Region == b.Region:
+		return 0
+	case a.Region == m.opts.Region:
+		return -1
+	case b.Region == m.opts.Region:
+		return 1
 	}
-	return position
+	return cmp.Or(
+		compare(a.MissingLogs, b.MissingLogs),
+		compare(m.preference(a.Region), m.preference(b.Region)),
+		compare(a.Rank, b.Rank),
+	)
 }
 
-// preference returns a region's configured rank. Unlisted regions share the last one.
+// preference returns a region's position in Options.Prefer. Unlisted regions share the last one.
 func (m *Machine) preference(region geo.Region) int {
-	if region == m.opts.Region {
-		return -1
-	}
 	if i := slices.Index(m.opts.Prefer, region); i >= 0 {
 		return i
 	}
 	return len(m.opts.Prefer)
+}
+
+// distance returns a region's position in the order by round-trip time.
+func (m *Machine) distance(region geo.Region) int {
+	return slices.IndexFunc(m.order, func(r rank) bool { return r.region == region })
 }
 
 // rank sorts the regions by round-trip time, with hysteresis.

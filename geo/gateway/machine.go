@@ -170,7 +170,7 @@ func (m *Machine) hasAlternative(h *health) bool {
 // times are ignored, because they vary and would make clients flap.
 func (m *Machine) shouldFailBack(h *health) bool {
 	return !m.opts.Stay && slices.ContainsFunc(m.backends, func(other *health) bool {
-		return other.state == StateUp && other.healthy >= m.opts.HomeAfter && m.preference(other.Region) < m.preference(h.Region)
+		return other.state == StateUp && other.healthy >= m.opts.HomeAfter && m.comparePreference(other, h) < 0
 	})
 }
 

@@ -11,7 +11,8 @@ import (
 type Options struct {
 	// Region is the gateway's local region, whose backends are preferred. It is optional.
 	Region geo.Region
-	// Prefer orders the other regions. Unlisted regions follow, by round-trip time.
+	// Prefer orders the other regions that have the same Entry.MissingLogs. Unlisted regions follow by Entry.Rank, and
+	// then by round-trip time.
 	Prefer []geo.Region
 	// Stay disables failback to a more preferred region.
 	Stay bool

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -18,7 +19,8 @@ const (
 
 	readyInterval   = time.Second
 	readyTimeout    = 2 * time.Second
-	maxReasonLength = 2 << 10
+	maxResponseSize = 1 << 20
+	maxReasonLength = 300
 )
 
 // watchReady polls a backend's /readyz until ctx is cancelled. An unreachable admin API implies nothing about the
@@ -56,7 +58,7 @@ func checkReady(ctx context.Context, client *http.Client, address string) (event
 		return event, nil, false
 	}
 	defer response.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(response.Body, maxReasonLength))
+	text, err := io.ReadAll(io.LimitReader(response.Body, maxResponseSize))
 	if err != nil {
 		return event, nil, false
 	}
@@ -79,13 +81,20 @@ func leaseExpiry(h http.Header, sentAt time.Time) time.Time {
 	return sentAt.Add(left)
 }
 
-// reason returns the error message in an admin API response, or else the whole body.
+// reason returns the error message in an admin API response, or else the body. A node reports one line for each closed
+// log, usually with the same cause, so only the first line is kept.
 func reason(text []byte) string {
 	var body struct {
 		Error struct{ Message string }
 	}
+	message := strings.ToValidUTF8(strings.TrimSpace(string(text)), "")
 	if json.Unmarshal(text, &body) == nil && body.Error.Message != "" {
-		return body.Error.Message
+		message = body.Error.Message
 	}
-	return strings.ToValidUTF8(strings.TrimSpace(string(text)), "")
+	first, rest, found := strings.Cut(message, "\n")
+	first = fmt.Sprintf("%.*s", maxReasonLength, first)
+	if !found {
+		return first
+	}
+	return fmt.Sprintf("%s (and %d more: see geomq status)", first, strings.Count(rest, "\n")+1)
 }

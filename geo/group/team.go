@@ -27,7 +27,7 @@ type Team struct {
 // have members. Only the Holder considers members, because regions may disagree about them. gone is set if the Holder
 // cannot hand over, because it was declared down, or was drained and stopped too early.
 func (t *Team) Worker() (worker geo.Region, gone bool) {
-	first := t.first()
+	first := t.States.ServingRegion(t.Origin, t.Regions)
 	state := t.States.Of(t.Holder).State
 	gone = state == states.Down || state == states.Drained && slices.Contains(t.Silent, t.Holder)
 	if t.Holder != t.Self || t.has(first) {
@@ -45,21 +45,6 @@ func (t *Team) Worker() (worker geo.Region, gone bool) {
 		return t.Self, gone
 	}
 	return first, gone
-}
-
-// first returns the origin or its failover region. If that region does not have the log, it returns the first serving
-// region that does.
-func (t *Team) first() geo.Region {
-	first := t.States.Of(t.Origin).StandIn
-	if slices.Contains(t.Regions, first) {
-		return first
-	}
-	for _, r := range slices.Sorted(slices.Values(t.Regions)) {
-		if t.serves(r) {
-			return r
-		}
-	}
-	return t.Origin
 }
 
 func (t *Team) has(r geo.Region) bool    { return slices.Contains(t.Members, r) }

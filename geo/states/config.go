@@ -12,7 +12,7 @@ import (
 type Config struct {
 	// Self is the machine's own region, or witness.
 	Self geo.Region
-	// Regions is the failover order: a region fails over to the next serving one, wrapping around.
+	// Regions determines the failover order, together with Own.Placement; see Placement.FailoverOrder.
 	Regions []geo.Region
 	// Witnesses vote, but never take over a region.
 	Witnesses []geo.Region
@@ -50,9 +50,3 @@ func (t Options) withDefaults() Options {
 
 // voters returns the regions and witnesses.
 func (c Config) voters() []geo.Region { return append(slices.Clone(c.Regions), c.Witnesses...) }
-
-// after returns the failover order for a region.
-func (c Config) after(region geo.Region) []geo.Region {
-	at := slices.Index(c.Regions, region)
-	return append(slices.Clone(c.Regions[at+1:]), c.Regions[:max(at, 0)]...)
-}

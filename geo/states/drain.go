@@ -53,7 +53,7 @@ func (m *Machine) stranded() bool {
 
 // othersServe reports whether another region is up and not considered failed by a majority.
 func (m *Machine) othersServe() bool {
-	for _, other := range m.cfg.after(m.cfg.Self) {
+	for _, other := range m.failoverOrder(m.cfg.Self) {
 		if !m.lost(other) && m.decided.Of(other).State == Up {
 			return true
 		}

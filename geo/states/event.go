@@ -47,6 +47,8 @@ type Own struct {
 	// Ordered is set if this process is draining or has drained the region. It then fails back only on an operator's
 	// command.
 	Ordered bool
+	// Placement is the placement of the logs in the current configuration.
+	Placement Placement
 }
 
 // HealthReport is a voter's view of the other voters. It is broadcast periodically.

@@ -46,10 +46,19 @@ func (m *Machine) alone(region geo.Region) bool {
 		m.decided.Of(region).StandIn == region && m.failed(region, 2*m.cfg.Terms.DownAfter)
 }
 
+// failoverOrder returns the regions that take over for region, the first choice first.
+func (m *Machine) failoverOrder(region geo.Region) []geo.Region {
+	var order []geo.Region
+	for _, candidate := range m.own.Placement.FailoverOrder(region, m.cfg.Regions) {
+		order = append(order, candidate.Region)
+	}
+	return order
+}
+
 // delay returns how long this region waits for those before it in the failover order. able is false if it cannot take
 // over.
 func (m *Machine) delay(region geo.Region) (wait time.Duration, able bool) {
-	for _, next := range m.cfg.after(region) {
+	for _, next := range m.failoverOrder(region) {
 		if m.lost(next) || m.impaired(next) || m.decided.Of(next).State != Up {
 			continue
 		}
@@ -128,7 +137,7 @@ func (m *Machine) laggingTo(region geo.Region) (late []geo.Region) {
 
 // Successor returns the region that would take over for region now. It reports false if none is serving.
 func (m *Machine) Successor(region geo.Region) (next geo.Region, ok bool) {
-	for _, next := range m.cfg.after(region) {
+	for _, next := range m.failoverOrder(region) {
 		if m.serves(next) {
 			return next, true
 		}

@@ -139,7 +139,7 @@ func (w *world) expectFailover(lost geo.Region) {
 		if s.State != Down || s.StandIn == lost || w.peer(s.StandIn).machine == nil {
 			w.fail("%s was lost, and %s says: %s", lost, p.name, s)
 		}
-		if first := slices.IndexFunc(w.cfg.after(lost), func(r geo.Region) bool { return r == s.StandIn }); first != 0 {
+		if first := slices.Index(Placement{}.FailoverOrder(lost, w.cfg.Regions), Candidate{Region: s.StandIn}); first != 0 {
 			w.fail("%s took over for %s, but is not next in order", s.StandIn, lost)
 		}
 	}

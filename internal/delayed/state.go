@@ -9,7 +9,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
-	"geomq/geo/group"
 	"geomq/geo/schedule"
 	"geomq/geo/states"
 	"geomq/mirror"
@@ -159,9 +158,7 @@ func (w *logWorker) openClaim(region geo.Region) geo.Offset {
 
 // worker returns the region that publishes an origin's messages.
 func (w *logWorker) worker(table states.Table, origin geo.Region) geo.Region {
-	team := group.Team{Origin: origin, Regions: w.Config.Regions, States: table}
-	worker, _ := team.Worker()
-	return worker
+	return table.ServingRegion(origin, w.Config.Regions)
 }
 
 // reportError records why due work failed, and logs new errors.

@@ -200,7 +200,7 @@ func (c *Controller) vote(ctx context.Context) {
 
 // observe samples the local region's state, and treats link activity as heartbeats.
 func (c *Controller) observe() {
-	own := states.Own{Serves: c.Readiness.Unready() == nil}
+	own := states.Own{Serves: c.Readiness.Unready() == nil, Placement: c.Settings.Current().Placement()}
 	late := map[geo.Region]bool{} // origins whose replicas lag without being paused
 	lastSeen := map[geo.Region]time.Time{}
 	for _, log := range c.Workers.Logs() {

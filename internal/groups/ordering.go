@@ -55,7 +55,8 @@ func (s strict) lines(ctx context.Context) (lines group.Lines, err error) {
 		part := g.PartOf(log.ID, s.coord.Config.Region)
 		share := s.coord.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), log.ID.Origin)
 		on = append(on, log)
-		lines = append(lines, group.Line{Origin: log.ID.Origin, StandIn: table.Of(log.ID.Origin).StandIn, Progress: share.Progress})
+		serving := table.ServingRegion(log.ID.Origin, log.ConsumerRegions())
+		lines = append(lines, group.Line{Origin: log.ID.Origin, StandIn: serving, Progress: share.Progress})
 	}
 	if lines.AtHome() {
 		return nil, nil

@@ -57,7 +57,8 @@ func (w *logWorker) view(g *group.Definition, state *consumer, c broker.Consumer
 		// Members may be about to connect. Those of an application's group announce themselves, and get the work back at once.
 		// The members of a failed region connect to its failover region.
 		failed := progress.TakenFrom()
-		if time.Since(state.since) < memberTimeout && g.Client == nil && (failed == "" || table.Of(failed).StandIn == w.Region) {
+		expected := failed == "" || table.ServingRegion(failed, w.ConsumerRegions()) == w.Region
+		if time.Since(state.since) < memberTimeout && g.Client == nil && expected {
 			members = append(slices.Clone(members), coord.Config.Region)
 		}
 		team := group.Team{

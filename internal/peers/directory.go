@@ -32,6 +32,7 @@ type Directory struct {
 func (d *Directory) Watch(ctx context.Context, notify func([]gateway.Entry)) error {
 	ticker := time.NewTicker(gateway.RefreshInterval)
 	defer ticker.Stop()
+	d.cache.SetFailoverOrder(d.Config.Placement().FailoverOrder(d.Config.Region, d.Config.Regions))
 	for {
 		changed, elected := d.Gossip.Changed(), d.Lead.Changed()
 		table, decided := d.Decisions.Now()

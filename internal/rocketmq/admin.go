@@ -48,7 +48,7 @@ func (n nameServer) brokers(name string, home geo.Region) ([]broker, error) {
 		regions, home = []geo.Region{geo.Region(requester)}, ""
 	} else if name == "TBW102" || strings.HasPrefix(name, retryPrefix) {
 		home = ""
-	} else if found, err := lookupTopic(n.node, name); err != nil {
+	} else if found, err := lookupRoutedTopic(n.node, name); err != nil {
 		return nil, err
 	} else if t = found; !t.isDeadLetters() {
 		regions = t.log.Regions

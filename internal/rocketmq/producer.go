@@ -124,8 +124,9 @@ func (p *producer) checkSend(req *request, m *remoting.Message) (t topic, transa
 	if t.isDeadLetters() {
 		return t, "", failure(remoting.NoPermission, "topic %s is read-only", t.name)
 	}
-	if decision := p.node.States().Of(p.server.region); decision.StandIn != p.server.region {
-		return t, "", failure(remoting.Unavailable, "region %s is %s; send to %s", p.server.region, decision.State, decision.StandIn)
+	decided := p.node.States()
+	if serving := decided.ServingRegion(p.server.region, t.log.Regions); serving != p.server.region {
+		return t, "", failure(remoting.Unavailable, "region %s is %s; send to %s", p.server.region, decided.Of(p.server.region).State, serving)
 	}
 	if m.SysFlag&remoting.TransactionMask == remoting.TransactionBegun { // the property TRAN_MSG stays on forwarded messages
 		transactions = req.Fields["producerGroup"]

@@ -68,10 +68,11 @@ type broker struct {
 // brokers returns the route of a topic that has the given number of queues in each region.
 //
 // Producers hash keys over the writable queues, so a failover must not change their number or order. It moves a region's
-// queues to the listener of the region that was decided on, which is where ordered groups expect those keys.
+// queues to the listener of the region that serves the log for it, which is where ordered groups expect those keys.
 func (l listeners) brokers(queues map[geo.Region]int, decided states.Table, home geo.Region) (route []broker) {
-	regions := slices.DeleteFunc(slices.Sorted(maps.Keys(queues)), func(r geo.Region) bool {
-		return l[r].address == "" && l[decided.Of(r).StandIn].address == ""
+	holders := slices.Sorted(maps.Keys(queues))
+	regions := slices.DeleteFunc(slices.Clone(holders), func(r geo.Region) bool {
+		return l[r].address == "" && l[decided.ServingRegion(r, holders)].address == ""
 	})
 	homeIndex := slices.Index(regions, home)
 	for i, region := range regions {
@@ -85,12 +86,12 @@ func (l listeners) brokers(queues map[geo.Region]int, decided states.Table, home
 		default:
 			own.write = 0
 		}
-		decision := decided.Of(region)
-		if address := l[decision.StandIn].address; decision.StandIn != region && address != "" && own.write > 0 {
+		serving := decided.ServingRegion(region, holders)
+		if address := l[serving].address; serving != region && address != "" && own.write > 0 {
 			route = append(route, broker{name: own.name + failoverSuffix, address: address, write: own.write})
 			own.write = 0
 		}
-		if own.address != "" && (decision.State != states.Down || own.write > 0) {
+		if own.address != "" && (decided.Of(region).State != states.Down || own.write > 0) {
 			route = append(route, own)
 		}
 	}

@@ -38,3 +38,12 @@ func TestRoutes(t *testing.T) {
 		}
 	}
 }
+
+func TestRouteSkipsFailoverRegionWithoutTheLog(t *testing.T) {
+	var r routes
+	r.update([]gossip.Node{{Region: "a", RocketMQ: "a"}, {Region: "b", RocketMQ: "b"}, {Region: "c", RocketMQ: "c"}})
+	decided := states.Table{"a": {Region: "a", State: states.Down, StandIn: "b"}}
+	if got, want := fmt.Sprint(r.listeners().brokers(map[geo.Region]int{"a": 2, "c": 2}, decided, "")), "[{a+ c 0 2} {c c 2 2}]"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

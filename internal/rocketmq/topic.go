@@ -55,15 +55,36 @@ func lookupTopic(node Node, name string) (topic, error) {
 		}
 		return t, nil
 	}
-	token := client.Token(name)
+	if t, ok := findTopic(node, name, func(log configs.Log) bool { return slices.Contains(log.Regions, cfg.Region) }); ok {
+		return t, nil
+	}
+	return topic{}, fmt.Errorf("no log in %s stores topic %s; add %s.> or %s> to the topics of a log", cfg.Region, name, client.Token(name), topicPrefix)
+}
+
+// lookupRoutedTopic is like lookupTopic, but also finds a topic that only other regions store. Clients ask any one of
+// their name servers for a route.
+func lookupRoutedTopic(node Node, name string) (topic, error) {
+	t, err := lookupTopic(node, name)
+	if err == nil || name == "" || len(name) > maxName || strings.HasPrefix(name, deadLetterPrefix) {
+		return t, err
+	}
+	if t, ok := findTopic(node, name, func(configs.Log) bool { return true }); ok {
+		return t, nil
+	}
+	return topic{}, err
+}
+
+// findTopic returns the topic in the first eligible log that stores its subjects.
+func findTopic(node Node, name string, eligible func(configs.Log) bool) (topic, bool) {
+	cfg, token := node.Config(), client.Token(name)
 	for _, prefix := range [...]string{token + ".", topicPrefix + token + "."} {
 		for _, log := range cfg.Logs {
-			if prefix != topicPrefix && slices.Contains(log.Regions, cfg.Region) && geo.Topics(log.Topics).Covers(geo.Topic(prefix+"*.*")) {
-				return topic{name: name, prefix: prefix, log: log, spread: node.Spread(log, cfg.Region)}, nil
+			if prefix != topicPrefix && eligible(log) && geo.Topics(log.Topics).Covers(geo.Topic(prefix+"*.*")) {
+				return topic{name: name, prefix: prefix, log: log, spread: node.Spread(log, cfg.Region)}, true
 			}
 		}
 	}
-	return topic{}, fmt.Errorf("no log in %s stores topic %s; add %s.> or %s> to the topics of a log", cfg.Region, name, token, topicPrefix)
+	return topic{}, false
 }
 
 // topicOf returns the name of the topic whose subjects begin with prefix, or "".

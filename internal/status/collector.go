@@ -23,12 +23,13 @@ const (
 
 // Deps are the dependencies of a Collector.
 type Deps struct {
-	Logs    logs.Configured
-	Boot    string
-	Broker  *broker.Broker
-	Records *logs.Records
-	Lead    logs.Role
-	Gate    *logs.Gate
+	Logs     logs.Configured
+	Settings logs.Settings
+	Boot     string
+	Broker   *broker.Broker
+	Records  *logs.Records
+	Lead     logs.Role
+	Gate     *logs.Gate
 
 	Workers    Workers
 	Gossip     *peers.Gossip

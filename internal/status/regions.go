@@ -4,13 +4,20 @@ import (
 	"slices"
 
 	"geomq/admin"
+	"geomq/configs"
 )
 
 // Regions lists the configured regions and those known to gossip.
 func (c *Collector) Regions() []admin.Region {
 	var regions []admin.Region
+	current := c.Settings.Current()
+	placement := current.Placement()
 	for _, name := range c.Logs.Regions {
-		regions = append(regions, admin.Region{Name: name, Configured: true, State: admin.RegionUnknown, Nodes: []admin.Node{}})
+		region := admin.Region{Name: name, Configured: true, State: admin.RegionUnknown, Nodes: []admin.Node{}}
+		if current.Role != configs.RoleWitness {
+			region.FailoverOrder = placement.FailoverOrder(name, c.Logs.Regions)
+		}
+		regions = append(regions, region)
 	}
 	for _, peer := range c.Peers() {
 		at := slices.IndexFunc(regions, func(r admin.Region) bool { return r.Name == peer.Region })
@@ -44,7 +51,7 @@ func (c *Collector) Peers() []admin.Node {
 		}
 		peers = append(peers, admin.Node{
 			Region: m.Region, Name: m.Name, Boot: m.Boot, Version: m.Version, Started: m.Started,
-			NATS: m.NATS, Admin: m.Admin, Self: m.Boot == c.Boot, Answering: true,
+			NATS: m.NATS, Admin: m.Admin, RocketMQ: m.RocketMQ, Self: m.Boot == c.Boot, Answering: true,
 		})
 	}
 	return peers

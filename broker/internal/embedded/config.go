@@ -21,6 +21,7 @@ type Config struct {
 	Brokers                         int
 	ClusterListen, ClusterAdvertise string
 	Routes                          []string
+	NoAdvertise                     bool
 	LeafListen, LeafAdvertise       string
 
 	MaxPayload, MaxStore int64

@@ -98,6 +98,9 @@ func clusterBlock(c Config) (string, error) {
 	if c.ClusterAdvertise != "" {
 		advertise = fmt.Sprintf("  advertise: %q\n", c.ClusterAdvertise)
 	}
+	if c.NoAdvertise {
+		advertise += "  no_advertise: true\n"
+	}
 	return fmt.Sprintf("cluster {\n  name: %q\n  host: %q\n  port: %d\n%s  authorization {user: %q, password: %q}\n  routes: %s\n%s}\n",
 		c.Cluster, host, port, advertise, access.Route, secret, access.Quoted(routes), routePings), nil
 }
