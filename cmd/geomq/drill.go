@@ -5,8 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,13 +18,24 @@ import (
 	"geomq/client"
 	"geomq/cmd/geomq/internal/term"
 	"geomq/geo"
+	"geomq/internal/drill"
+	"geomq/internal/sys"
 	"geomq/mirror/verify"
+)
+
+// Environment variables with the credentials for probing RocketMQ listeners.
+const (
+	rocketMQKeyEnv    = "GEOMQ_ROCKETMQ_KEY"
+	rocketMQSecretEnv = "GEOMQ_ROCKETMQ_SECRET_FILE"
 )
 
 type drillFlags struct {
 	operationFlags
-	subject string
-	hold    time.Duration
+	subjects      []string
+	gateways      []string
+	skip          []string
+	rocketMQTopic string
+	hold          time.Duration
 }
 
 func newDrill(a *app) *cobra.Command {
@@ -33,17 +47,21 @@ func newDrill(a *app) *cobra.Command {
 verifies that the copies of all logs are equal. Applications fail over and back
 as they would in any drain.
 
-Meanwhile it publishes probe messages to --subject, first in REGION, and reads
-them in every region. Choose a subject that a log stores and consumers ignore.
-RTO is the longest time that a probe waited for its acknowledgement. RPO is the
-number of acknowledged probes that are missing in any region. An unplanned
-failure adds the time to detect it, and can lose the replication lag.
+Meanwhile it probes each path that applications use, with clients at their
+default settings: each log directly and through each gateway, a consumer at each
+gateway, and the RocketMQ listeners. Only the logs of --subject store probes, so
+choose a subject that consumers ignore. RocketMQ probes use the access key in
+GEOMQ_ROCKETMQ_KEY, and its secret in the file GEOMQ_ROCKETMQ_SECRET_FILE.
+
+RTO is the longest time that a producer waited. RPO is the number of
+acknowledged probes that are missing in any region. An unplanned failure adds
+the time to detect it, and can lose the replication lag.
 
 REGION fails back even if this command is interrupted or killed.
 
-Exit codes: 0 nothing was lost and the logs are equal, or with --dry-run the
-drill is possible; 5 refused or not confirmed, and nothing was changed; 1
-otherwise.`,
+Exit codes: 0 every path recovered, nothing was lost and the logs are equal, or
+with --dry-run the drill is possible; 5 refused or not confirmed, or a path
+cannot be probed, and the region was not drained; 1 otherwise.`,
 		Example: `  geomq drill us-east --subject orders.drill --dry-run
   geomq drill us-east --subject orders.drill --hold 1m --yes --json`,
 		Args: arguments("REGION"),
@@ -51,26 +69,18 @@ otherwise.`,
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
-	cmd.Flags().StringVar(&f.subject, "subject", "", "`SUBJECT` of the probe messages (required)")
-	cmd.Flags().DurationVar(&f.hold, "hold", 10*time.Second, "how long the region stays drained")
+	cmd.Flags().StringArrayVar(&f.subjects, "subject", nil, "`SUBJECT` of the stored probes (required); may be repeated for other logs")
+	cmd.Flags().DurationVar(&f.hold, "hold", 10*time.Second, "how long the region stays drained; longer, up to 45s, while a path has not recovered")
+	cmd.Flags().StringSliceVar(&f.gateways, "gateway", nil, "also probe the gateway at `HOST:PORT`, for one that lists its backends")
+	cmd.Flags().StringSliceVar(&f.skip, "skip", nil, "do not probe these `PATHS`: addresses or hosts of gateways, logs, consumers or rocketmq; * matches any text")
+	cmd.Flags().StringVar(&f.rocketMQTopic, "rocketmq-topic", "geomq-drill", "`TOPIC` of the RocketMQ probes")
 	a.completeFirst(cmd, &f.connectionFlags, regionNames)
 	return cmd
 }
 
-// drillReport is the JSON output of `geomq drill`.
-type drillReport struct {
-	Region geo.Region `json:"region"`
-	Passed bool       `json:"passed"`
-	// Seconds is the time from the start of the drain to the end of the failback.
-	Seconds float64 `json:"seconds"`
-	probeResult
-	// Unequal lists the logs whose copies were not verified as equal.
-	Unequal []string `json:"unequal_logs"`
-}
-
 func (a *app) drill(ctx context.Context, f *drillFlags, region geo.Region) error {
-	if err := client.CheckTopic(f.subject); err != nil {
-		return usagef("geomq drill needs --subject SUBJECT for its probe messages, such as orders.drill: %w", err)
+	if err := f.check(); err != nil {
+		return err
 	}
 	d, err := a.find(ctx, f.connectionFlags)
 	if err != nil {
@@ -83,16 +93,21 @@ func (a *app) drill(ctx context.Context, f *drillFlags, region geo.Region) error
 	if err := checkDrill(&st); err != nil {
 		return fmt.Errorf("%w; %w", err, errNothingDone)
 	}
-	op := admin.DrillRequest{Region: region, HoldSeconds: f.hold.Seconds(), Reason: f.reason}
-	order := []operationFunc{func(dry bool) admin.Operation { op.DryRun = dry; return op }}
-	plans, err := a.send(ctx, d, true, order)
+	op := admin.DrillRequest{Region: region, HoldSeconds: f.hold.Seconds(), Reason: f.reason, DryRun: true}
+	plans, err := a.send(ctx, d, true, []operationFunc{func(bool) admin.Operation { return op }})
 	if err != nil {
 		return err
 	}
-	log, err := probeLog(&st, region, f.subject)
-	switch {
-	case err != nil:
+	plan, err := drill.NewPlan(ctx, &st, drill.Options{Region: region, Subjects: f.subjects, Gateways: f.gateways, Skip: f.skip})
+	if err != nil {
 		return fmt.Errorf("%w; %w", err, errNothingDone)
+	}
+	if f.dryRun || !f.yes {
+		for _, warning := range plan.Warnings {
+			a.notice("warning: %s", term.Clean(warning))
+		}
+	}
+	switch {
 	case f.dryRun:
 		return a.printOutcomes(&f.operationFlags, plans)
 	case !f.yes:
@@ -100,30 +115,116 @@ func (a *app) drill(ctx context.Context, f *drillFlags, region geo.Region) error
 			return err
 		}
 	}
-	probes, err := startProbes(ctx, d, &st, log, f.subject)
+	access, err := a.drillAccess(d, &st, f, region)
+	if err != nil {
+		return err
+	}
+	probes, err := drill.Start(ctx, plan, access)
 	if err != nil {
 		return fmt.Errorf("%w; %w", err, errNothingDone)
 	}
-	defer probes.close()
+	defer probes.Close()
+
 	began := time.Now()
-	if _, err := a.send(ctx, d, false, order); err != nil {
+	if err := a.drainAndFailBack(ctx, d, f, region, probes); err != nil {
 		return err
 	}
-	report := drillReport{Region: region, Seconds: time.Since(began).Seconds()}
-	if report.probeResult, err = probes.finish(ctx); cmp.Or(err, ctx.Err()) != nil {
-		return fmt.Errorf("%s has failed back, but the probes could not be checked: %w", region, cmp.Or(err, ctx.Err()))
+	report := drillReport{Region: region, Seconds: time.Since(began).Seconds(), Warnings: orEmpty(plan.Warnings)}
+	report.Result, err = probes.Finish(ctx)
+	if err := cmp.Or(err, ctx.Err()); err != nil {
+		return fmt.Errorf("%s has failed back, but the probes could not be checked: %w", region, err)
 	}
-	if report.Unequal, err = a.unequalLogs(ctx, d); err != nil {
+	report.Unequal, err = a.unequalLogs(ctx, d)
+	if err != nil {
 		return fmt.Errorf("%s has failed back, but the logs could not be verified: %w", region, err)
 	}
-	if report.Passed = report.Lost+report.Failed+len(report.Unequal) == 0; f.json {
-		err = a.printJSON(report)
-	} else {
-		err = a.printLines(report.lines(a.out))
+	report.Passed = report.OK() && len(report.Unequal) == 0
+	return a.printDrill(f, &report)
+}
+
+// check validates the flags.
+func (f *drillFlags) check() error {
+	const usage = "geomq drill needs --subject SUBJECT for its probe messages, such as orders.drill"
+	if len(f.subjects) == 0 {
+		return usagef(usage)
 	}
-	if err == nil && !report.Passed {
-		err = &quietExit{exitFailed}
+	for _, subject := range f.subjects {
+		if err := client.CheckTopic(subject); err != nil {
+			return usagef(usage+": %w", err)
+		}
 	}
+	for _, address := range f.gateways {
+		if _, _, err := net.SplitHostPort(address); err != nil || strings.Contains(address, "/") {
+			return usagef("--gateway needs HOST:PORT, not %q", address)
+		}
+	}
+	return nil
+}
+
+// drillAccess returns the addresses and credentials of the probes.
+func (a *app) drillAccess(d *deployment, st *admin.Status, f *drillFlags, region geo.Region) (drill.Access, error) {
+	home, err := d.brokers(st, region)
+	if err != nil {
+		return drill.Access{}, err
+	}
+	access := drill.Access{
+		Since:    st.At.Add(-time.Minute), // allows for clock skew
+		RocketMQ: drill.RocketMQAccess{Topic: f.rocketMQTopic, TLS: home.secure},
+		Brokers: func(region geo.Region) (string, client.Options, error) {
+			found, err := d.brokers(st, region)
+			return found.url, found.options(), err
+		},
+	}
+	access.RocketMQ.AccessKey, _ = a.lookup(rocketMQKeyEnv)
+	file, _ := a.lookup(rocketMQSecretEnv)
+	if (access.RocketMQ.AccessKey == "") != (file == "") {
+		return drill.Access{}, usagef("%s requires %s; set both or neither", rocketMQKeyEnv, rocketMQSecretEnv)
+	}
+	if file != "" {
+		secret, err := os.ReadFile(file)
+		if err != nil {
+			return drill.Access{}, usagef("%s: %w", rocketMQSecretEnv, err)
+		}
+		access.RocketMQ.Secret = strings.TrimSpace(strings.TrimPrefix(string(secret), "\ufeff"))
+	}
+	return access, nil
+}
+
+// drainAndFailBack keeps the region drained for f.hold, and longer while a path has not recovered.
+//
+// The node fails back by itself if this process dies, but it does not see the probes. It is therefore asked for the
+// longest hold that may be needed, which this process ends early with a failback.
+func (a *app) drainAndFailBack(ctx context.Context, d *deployment, f *drillFlags, region geo.Region, probes *drill.Probes) error {
+	const margin = 2 * time.Second // for the last check of the paths
+	longestHold := max(f.hold, drill.RecoveryTimeout+margin)
+	var group sync.WaitGroup
+	defer group.Wait()
+	holding, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	endHold := func() {
+		end := time.Now().Add(f.hold)
+		probes.AwaitFailover(holding)
+		if f.hold == longestHold || !sys.Sleep(holding, time.Until(end)) {
+			return
+		}
+		failback := admin.FailbackRequest{Region: region, Reason: cmp.Or(f.reason, "drill")}
+		for {
+			// A failback is refused while replication lags. If the cause persists, the node's own attempt reports it.
+			_, err := d.node.Do(holding, failback, func(admin.Step) {})
+			if err == nil || !sys.Sleep(holding, time.Second) {
+				return
+			}
+		}
+	}
+	var once sync.Once
+	drained := func(step admin.Step) {
+		if step.Name == admin.DrillHoldStep {
+			once.Do(func() { group.Go(endHold) })
+		}
+	}
+	op := admin.DrillRequest{Region: region, HoldSeconds: longestHold.Seconds(), Reason: f.reason}
+	_, err := a.send(ctx, d, false, []operationFunc{func(bool) admin.Operation { return op }}, drained)
 	return err
 }
 
@@ -146,16 +247,6 @@ func checkDrill(st *admin.Status) error {
 	return nil
 }
 
-// probeLog returns the region's log that stores the probes.
-func probeLog(st *admin.Status, region geo.Region, subject string) (admin.Log, error) {
-	for _, l := range st.Logs {
-		if l.Region == region && l.Origin == region && len(l.Regions) > 1 && geo.Topics(l.Topics).Matches(subject) {
-			return l, nil
-		}
-	}
-	return admin.Log{}, fmt.Errorf("no replicated log of %s stores the subject %s; see geomq log ls", region, subject)
-}
-
 // unequalLogs compares the copies of all logs, as `geomq verify --quick` does.
 func (a *app) unequalLogs(ctx context.Context, d *deployment) ([]string, error) {
 	st, err := fetchStatus(ctx, d, admin.ScopeAll, requestTimeout)
@@ -171,27 +262,4 @@ func (a *app) unequalLogs(ctx context.Context, d *deployment) ([]string, error) 
 		}
 	}
 	return unequal, err
-}
-
-func (r *drillReport) lines(out term.Output) []string {
-	duration := func(seconds float64) string { return term.Duration(time.Duration(seconds * float64(time.Second))) }
-	s, verdict, logs := newDetailView(out), "passed", "equal in all regions"
-	if !r.Passed {
-		verdict = "FAILED"
-	}
-	if len(r.Unequal) > 0 {
-		logs = "not verified as equal: " + strings.Join(r.Unequal, ", ") + "; see geomq verify"
-	}
-	s.title(term.Strong, "the drill of %s %s", r.Region, verdict)
-	s.pair("duration", "%s from the drain to the failback", duration(r.Seconds))
-	s.pair("probes", "%d acknowledged during the drill, %d of them by other regions; %d failed", r.Acknowledged, r.FailedOver, r.Failed)
-	s.pair("RTO", "%s, the longest wait of a producer", duration(r.RTOSeconds))
-	if r.Lost == 0 {
-		s.pair("RPO", "0 acknowledged messages lost")
-	} else {
-		s.pair("RPO", "%s did not reach all regions within %s; see geomq link ls", plural(r.Lost, "acknowledged message"), probeWait)
-	}
-	s.pair("replication lag", "at most %s", duration(r.LagSeconds))
-	s.pair("logs", "%s", logs)
-	return s.end()
 }

@@ -81,13 +81,18 @@ func (a *app) execute(ctx context.Context, d *deployment, f *operationFlags, ord
 	return done, err
 }
 
-// send sends operations until one fails, and returns the outcomes so far.
-func (a *app) send(ctx context.Context, d *deployment, dryRun bool, orders []operationFunc) ([]admin.Outcome, error) {
+// send sends operations until one fails, and returns the outcomes so far. The observers also receive their steps.
+func (a *app) send(ctx context.Context, d *deployment, dryRun bool, orders []operationFunc, observers ...admin.Report) ([]admin.Outcome, error) {
 	var outcomes []admin.Outcome
 	for _, make := range orders {
 		op := make(dryRun)
 		progress := newOperationProgress(a)
-		outcome, err := d.node.Do(ctx, op, progress.show)
+		outcome, err := d.node.Do(ctx, op, func(step admin.Step) {
+			progress.show(step)
+			for _, observe := range observers {
+				observe(step)
+			}
+		})
 		progress.clear()
 		switch {
 		case errors.Is(err, admin.ErrBadRequest):

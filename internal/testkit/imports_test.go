@@ -26,8 +26,9 @@ var allowed = map[string][]string{
 	"node":       {"geo", "dedupe", "mirror", "broker", "configs", "admin", "shared", "feature", "protocol"},
 	"bench":      {"geo", "admin", "broker", "configs", "client", "node", "lab", "dev"},
 	"lab":        {"geo", "configs"},
+	"drill":      {"geo", "admin", "client", "protocol"},
 	"dev":        {"geo", "admin", "broker", "configs", "node", "lab"},
-	"cmd":        {"geo", "mirror", "configs", "admin", "client", "feature", "node", "dev", "bench", "backup"},
+	"cmd":        {"geo", "mirror", "configs", "admin", "client", "feature", "node", "dev", "bench", "backup", "drill"},
 	"testkit":    {"geo", "configs", "lab"},
 	"test":       {"geo", "admin", "client", "lab", "configs", "testkit"},
 	"deploy":     {},
@@ -43,6 +44,7 @@ var layers = map[string][]string{
 	"protocol":   {"internal/rocketmq"}, // a client of the broker, which a feature is not
 	"bench":      {"internal/bench"},
 	"lab":        {"internal/lab"},
+	"drill":      {"internal/drill"},
 	"testkit":    {"internal/testkit"},
 }
 
@@ -52,7 +54,7 @@ const private = "geomq/broker/private"
 // foreign lists the packages that may import each third-party library.
 var foreign = map[string][]string{
 	"github.com/nats-io/nats-server":   {"broker"},
-	"github.com/nats-io/nats.go":       {"broker", "client", "node", "shared", "feature", "protocol", "test", "bench"},
+	"github.com/nats-io/nats.go":       {"broker", "client", "node", "shared", "feature", "protocol", "test", "bench", "drill"},
 	"github.com/hashicorp/memberlist":  {"geo"},
 	"github.com/minio/minio-go":        {"backup"},
 	"gopkg.in/ini":                     {"backup"},
