@@ -23,6 +23,9 @@
 // The feature mix (features_*_test.go) adds delayed messages, transactions, a bucket and two consumer groups, and draws
 // operations as well as faults. Its clients record a history, which pure functions check against I10 to I15.
 //
+// The init mix (init_*_test.go) runs the files that `geomq init` generates, with applications that have default settings
+// and know only their gateways.
+//
 // # Limits
 //
 // Package internal/lab describes how the simulated network differs from a real one. Killing a process does not discard

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"testing"
 	"time"
 
 	"geomq/configs"
@@ -25,6 +26,8 @@ type mix struct {
 	padding int
 	// brokers is Options.Brokers. Faults target one broker instead of a region.
 	brokers map[string]int
+	// custom, if set, runs the mix on a deployment of its own. Of the other fields, only name is used.
+	custom func(*testing.T, *result)
 }
 
 // fault is a failure that is injected into a target and later repaired.

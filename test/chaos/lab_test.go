@@ -46,9 +46,13 @@ func (m mix) run(t *testing.T, seed uint64, duration time.Duration) {
 
 // into is like run, but records the outcome in r, which is complete when t has ended.
 func (m mix) into(t *testing.T, r *result) {
+	t.Cleanup(func() { r.end(t) })
+	if m.custom != nil {
+		m.custom(t, r)
+		return
+	}
 	l := &faultLab{t: t, rng: rand.New(rand.NewPCG(r.Seed, 0)), result: r}
 	duration := time.Duration(r.Seconds * float64(time.Second))
-	t.Cleanup(func() { l.result.end(t) })
 	l.regions = StartRegions(t, Options{CutGossip: m.brokers == nil, PowerCuts: m.disks, Configure: m.configure, Brokers: m.brokers})
 	t.Cleanup(l.logFaults)
 	if m.group {

@@ -317,23 +317,26 @@ func (r *Regions) dumpLogs(t testing.TB) {
 	if !t.Failed() {
 		return
 	}
-	dir := os.Getenv(logsVariable)
 	for _, s := range r.sites {
-		if s.process == nil {
-			continue // it was never started
+		if s.process != nil { // otherwise it was never started
+			logOutput(t, s.Name, append(s.earlier, s.process))
 		}
-		out := s.process.Output()
-		if dir != "" {
-			path := filepath.Join(dir, fmt.Sprintf("%s-%d-%s.log", strings.ReplaceAll(t.Name(), "/", "-"), os.Getpid(), s.Name))
-			var all []byte
-			for _, p := range s.earlier {
-				all = append(all, p.Output()...)
-			}
-			if err := os.WriteFile(path, append(all, out...), 0o600); err != nil {
-				t.Error(err)
-			}
-			out = out[max(0, len(out)-400):]
-		}
-		t.Logf("last output of %s:\n%s", s.Name, out[max(0, len(out)-4000):])
 	}
+}
+
+// logOutput prints the end of the output of a server's processes. If logsVariable is set, it saves all of it.
+func logOutput(t testing.TB, name string, processes []*testkit.Process) {
+	var all string
+	for _, p := range processes {
+		all += p.Output()
+	}
+	shown := 4000
+	if dir := os.Getenv(logsVariable); dir != "" {
+		path := filepath.Join(dir, fmt.Sprintf("%s-%d-%s.log", strings.ReplaceAll(t.Name(), "/", "-"), os.Getpid(), name))
+		if err := os.WriteFile(path, []byte(all), 0o600); err != nil {
+			t.Error(err)
+		}
+		shown = 400
+	}
+	t.Logf("last output of %s:\n%s", name, all[max(0, len(all)-shown):])
 }

@@ -1,0 +1,78 @@
+//go:build slow
+
+package chaos
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"geomq/configs"
+	"geomq/geo"
+	"geomq/internal/testkit"
+)
+
+// Files that were generated before broker.no_advertise existed let clients bypass their gateways.
+func TestSlowDrillDetectsBypassedAndStoppedGateways(t *testing.T) {
+	g := startGenerated(t, func(config string) string {
+		return strings.Replace(config, "no_advertise: true", "no_advertise: false", 1)
+	})
+	if out, _ := g.run("status"); !strings.Contains(out, "set broker.no_advertise: true on east-1, east-2 and east-3") {
+		t.Errorf("status does not name the brokers that announce their addresses:\n%s", out)
+	}
+
+	stopped := g.gateway("west")
+	stopped.process.Kill()
+	if _, out, code := g.runDrill("west"); code != exitRefused || !strings.Contains(out, "cannot probe the gateway at "+stopped.address()) {
+		t.Errorf("with a stopped gateway, the drill exited with code %d:\n%s", code, out)
+	}
+
+	report, out, code := g.runDrill("west", "--skip", stopped.address()+",rocketmq")
+	if code != 1 || report.Passed || !strings.Contains(out, "it has learned the broker address") {
+		t.Errorf("with a gateway that clients can bypass, the drill exited with code %d:\n%s", code, out)
+	}
+}
+
+// startWithPartialLogs starts three regions. us-east has a gateway that prefers eu-west, and each of the given logs is
+// held by us-east and one other region.
+func startWithPartialLogs(t *testing.T, others map[geo.LogName]geo.Region) (r *Regions, drill []string) {
+	r = StartRegions(t, Options{Configure: func(c *configs.Config) {
+		for name, other := range others {
+			c.Logs = append(c.Logs, configs.Log{Name: name, Topics: []geo.Topic{geo.Topic(name + ".>")}, Regions: []geo.Region{"us-east", other}})
+		}
+		if c.Region == "us-east" {
+			c.Listen.Gateway = testkit.FreePort(t)
+			c.Gateway.Prefer = []geo.Region{"eu-west"}
+		}
+	}})
+	awaitJoined(t, r, "us-east", "eu-west", "ap-south")
+	return r, []string{"drill", "us-east", "--subject", "PAYMENTS.drill", "--hold", "1s", "--yes", "--admin", r.site(t, "eu-west").Admin}
+}
+
+func TestSlowRegionFailsOverToTheRegionWithItsLogs(t *testing.T) {
+	r, drill := startWithPartialLogs(t, map[geo.LogName]geo.Region{"PAYMENTS": "ap-south"})
+	out, code := testkit.Run(t, drill...)
+	if code != 0 || !strings.Contains(out, "nats.go consumer") || strings.Contains(out, "warning") {
+		t.Fatalf("the drill exited with code %d:\n%s", code, out)
+	}
+	admin := []string{"--admin", r.site(t, "eu-west").Admin}
+	if out, _ := testkit.Run(t, slices.Concat([]string{"events"}, admin)...); !strings.Contains(out, "failed over to ap-south") {
+		t.Errorf("us-east has not failed over to ap-south:\n%s", out)
+	}
+	// The drill had no subject for this log, so its probes must not have been stored.
+	if out, _ := testkit.Run(t, slices.Concat([]string{"log", "show", string(Log) + "@us-east", "--json"}, admin)...); !strings.Contains(out, `"last": 0,`) {
+		t.Errorf("%s is not empty:\n%s", Log, out)
+	}
+}
+
+func TestSlowDrillFailsIfNoRegionHasAllLogs(t *testing.T) {
+	r, drill := startWithPartialLogs(t, map[geo.LogName]geo.Region{"PAYMENTS": "eu-west", "REFUNDS": "ap-south"})
+	const limit = "its gateways fail over to eu-west, where clients cannot use REFUNDS"
+	if out, _ := testkit.Run(t, "status", "--admin", r.site(t, "eu-west").Admin); !strings.Contains(out, limit) {
+		t.Errorf("status does not report the limit:\n%s", out)
+	}
+	out, code := testkit.Run(t, drill...)
+	if code != 1 || !strings.Contains(out, limit) || !strings.Contains(out, "connected to eu-west, which does not hold REFUNDS") {
+		t.Errorf("the drill exited with code %d:\n%s", code, out)
+	}
+}
