@@ -64,7 +64,7 @@ func (b *backlogs) of(group string, team *visible) []backlogPoint {
 	for _, sample := range b.samples {
 		point := backlogPoint{sample.time.UTC(), map[string]uint64{}}
 		for _, one := range sample.left {
-			if one.group == group && team.derived(one.log) {
+			if one.group == group && team.group(group, one.log) {
 				point.Left[one.log] += one.left // a group with scope everywhere has a part in each region
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,10 +16,26 @@ import (
 
 const apiPath = "/api/" + APIVersion + "/"
 
+// router is a ServeMux that remembers its patterns.
+type router struct {
+	http.ServeMux
+	patterns []string
+}
+
+func (r *router) Handle(pattern string, handler http.Handler) {
+	r.patterns = append(r.patterns, pattern)
+	r.ServeMux.Handle(pattern, handler)
+}
+
+func (r *router) HandleFunc(pattern string, handler http.HandlerFunc) { r.Handle(pattern, handler) }
+
+// Routes returns the patterns of all routes of a Server from New, so that their access control can be tested.
+func (s *Server) Routes() []string { return slices.Clone(s.mux.patterns) }
+
 // routes registers all handlers. Destructive or irreversible operations require users.Admin. Read-only routes require
 // users.View, except for openPaths.
 func (s *Server) routes(metrics http.Handler) http.Handler {
-	mux := http.NewServeMux()
+	mux := &s.mux
 	mux.HandleFunc("/healthz", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") })
 	mux.HandleFunc("/readyz", s.serveReady)
 	mux.Handle("/metrics", metrics)

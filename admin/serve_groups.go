@@ -43,13 +43,13 @@ func (s *Server) serveDeadLetters(w http.ResponseWriter, r *http.Request) {
 	err := firstError(team.checkGroup(r.PathValue("name")), limitParam(r.URL.Query(), &limit))
 	var letters []DeadLetter
 	if err == nil {
-		letters, err = service.DeadLetters(r.Context(), r.PathValue("name"), limit)
+		letters, err = service.DeadLetters(team.limit(r.Context()), r.PathValue("name"), limit)
 	}
 	if err != nil {
 		fail(w, err)
 		return
 	}
-	letters = slices.DeleteFunc(letters, func(l DeadLetter) bool { return !team.derived(l.Log) })
+	letters = slices.DeleteFunc(letters, func(l DeadLetter) bool { return !team.group(r.PathValue("name"), l.Log) })
 	writeJSON(w, http.StatusOK, deadLetterList{append([]DeadLetter{}, letters...)})
 }
 

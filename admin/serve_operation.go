@@ -69,9 +69,11 @@ func serveOperation[O Operation](s *Server, needed users.Role, do func(Operator,
 		out, began := newOperationStream(w, op), time.Now()
 		outcome, err := s.execute(r.Context(), out, func(ctx context.Context, report Report) (Outcome, error) {
 			if asTeam {
-				if err := any(op).(teamOperation).checkTeam(ctx, s.cfg.Backend, (*visible)(by.team)); err != nil {
+				team := (*visible)(by.team)
+				if err := any(op).(teamOperation).checkTeam(ctx, s.cfg.Backend, team); err != nil {
 					return Outcome{}, err
 				}
+				ctx = team.limit(ctx)
 			}
 			return do(operator, ctx, op, report)
 		})

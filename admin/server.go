@@ -29,6 +29,7 @@ type Server struct {
 	cfg       Config
 	listener  net.Listener
 	http      *http.Server
+	mux       router             // written only by New
 	peers     peers              // clients for other nodes
 	cancel    context.CancelFunc // cancels all requests
 	stop      sync.Once

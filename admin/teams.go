@@ -49,7 +49,23 @@ func visibleTo(r *http.Request) *visible {
 	return nil
 }
 
-func (v *visible) log(name geo.LogName) bool { return v == nil || slices.Contains(v.Read, name) }
+type teamKey struct{}
+
+// TeamOf returns the team to which the request with this context is limited, or nil. A group may consume the logs of
+// several teams, so a Backend must leave out those on which the team may not use it.
+func TeamOf(ctx context.Context) *users.Team {
+	team, _ := ctx.Value(teamKey{}).(*users.Team)
+	return team
+}
+
+// limit returns a context in which TeamOf returns the team.
+func (v *visible) limit(ctx context.Context) context.Context {
+	return context.WithValue(ctx, teamKey{}, v.team())
+}
+
+func (v *visible) team() *users.Team { return (*users.Team)(v) }
+
+func (v *visible) log(name geo.LogName) bool { return v.team().Reads(name) }
 
 func (v *visible) stream(name string) bool {
 	id, err := geo.ParseCommitLog(name)
@@ -63,7 +79,10 @@ func (v *visible) entry(stream, subject string) bool {
 	}
 	id, _ := geo.ParseCommitLog(stream)
 	tokens := strings.SplitN(subject, ".", 4) // dead-letters.LOG.GROUP.SUBJECT
-	return v.stream(stream) || len(tokens) == 4 && id.Log == geo.LogName(tokens[1]).DeadLetterLog() && v.derived(stream) && v.group(tokens[2])
+	if len(tokens) == 4 && id.Log == geo.LogName(tokens[1]).DeadLetterLog() && v.group(tokens[2], stream) {
+		return true
+	}
+	return v.stream(stream)
 }
 
 // derived is like stream, and also includes the dead-letter and delayed-message logs of readable logs. These hold the
@@ -73,11 +92,13 @@ func (v *visible) derived(stream string) bool {
 	return v.log(id.Log) || v.log(id.Log.Base())
 }
 
-func (v *visible) group(name string) bool { return v == nil || slices.Contains(v.Groups, name) }
-
-func (v *visible) subject(subject string) bool {
-	return v == nil || geo.Topics(v.Publish).Matches(subject)
+// group reports whether the team may use the part of a group that is on a stream.
+func (v *visible) group(name, stream string) bool {
+	id, _ := geo.ParseCommitLog(stream) // no team reads the log of an invalid name
+	return v.team().UsesGroup(name, id.Log)
 }
+
+func (v *visible) subject(subject string) bool { return v.team().Publishes(subject) }
 
 func (v *visible) checkStream(name string) error {
 	if !v.stream(name) {
@@ -86,8 +107,9 @@ func (v *visible) checkStream(name string) error {
 	return nil
 }
 
+// checkGroup refuses a group that the team does not list. Listing it is not enough to use it: see group and TeamOf.
 func (v *visible) checkGroup(name string) error {
-	if !v.group(name) {
+	if v != nil && !slices.Contains(v.Groups, name) {
 		return fmt.Errorf("%w: group %s does not belong to team %s; add it to the team's groups in the users file", ErrForbidden, name, v.Name)
 	}
 	return nil
@@ -129,8 +151,8 @@ func (v *visible) status(st Status) Status {
 func (v *visible) groups(all []Group) []Group {
 	shown := []Group{}
 	for _, g := range all {
-		if v.group(g.Name) {
-			g.Parts = slices.DeleteFunc(slices.Clone(g.Parts), func(p GroupPart) bool { return !v.derived(p.Log) })
+		g.Parts = slices.DeleteFunc(slices.Clone(g.Parts), func(p GroupPart) bool { return !v.group(g.Name, p.Log) })
+		if v == nil || len(g.Parts) > 0 {
 			shown = append(shown, g)
 		}
 	}
@@ -166,7 +188,11 @@ func (o ResetGroupRequest) checkTeam(_ context.Context, _ Backend, team *visible
 }
 
 func (o DropDeadRequest) checkTeam(_ context.Context, _ Backend, team *visible) error {
-	return team.checkGroupChange(o.Name)
+	if err := team.checkGroupChange(o.Name); err != nil || team.group(o.Name, o.Log) {
+		return err
+	}
+	return fmt.Errorf("%w: %s holds the dead letters of a log that team %s may not read; see geomq group dead-letters ls %s",
+		ErrForbidden, o.Log, team.Name, o.Name)
 }
 
 func (o PublishRequest) checkTeam(_ context.Context, _ Backend, team *visible) error {

@@ -86,7 +86,7 @@ func (s *Server) serveTrace(w http.ResponseWriter, r *http.Request) {
 	}
 	page.Entries = append([]TracedEntry{}, page.Entries...)
 	for i := range page.Entries {
-		page.Entries[i].Groups = slices.DeleteFunc(append([]TracedGroup{}, page.Entries[i].Groups...), func(g TracedGroup) bool { return !team.group(g.Name) })
+		page.Entries[i].Groups = slices.DeleteFunc(append([]TracedGroup{}, page.Entries[i].Groups...), func(g TracedGroup) bool { return !team.group(g.Name, query.Stream) })
 	}
 	writeJSON(w, http.StatusOK, page)
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"slices"
 
@@ -166,8 +167,28 @@ func (b *Broker) Connections() (all []Connection, err error) {
 	return all, nil
 }
 
+// Subscriptions returns the subjects of the subscriptions in all accounts, so that their access control can be tested.
+// Some contain secret tokens, and must not be shown to clients.
+func (b *Broker) Subscriptions() (subjects []string, err error) {
+	s := b.server()
+	if s == nil {
+		return nil, server.ErrServerNotRunning
+	}
+	all, err := s.Subsz(&server.SubszOptions{Subscriptions: true, Limit: math.MaxInt32})
+	if err != nil {
+		return nil, err
+	}
+	for _, sub := range all.Subs {
+		subjects = append(subjects, sub.Subject)
+	}
+	return subjects, nil
+}
+
 // Reads reports whether the subscriber of inbox may read a log's stream.
 func (b *Broker) Reads(inbox, stream string) bool { return b.teams.Reads(inbox, stream) }
+
+// TeamOf returns the team of the subscriber of inbox, or nil if it has all rights.
+func (b *Broker) TeamOf(inbox string) *users.Team { return b.teams.Of(inbox) }
 
 // Sender returns a Sender on the first of the streams that this broker has, or on any stream if there are none.
 func (b *Broker) Sender(streams []string) (*Sender, error) {

@@ -192,7 +192,10 @@ users:
 			t.Errorf("%s: %v", op.Verb(), err)
 		}
 	}
-	if err := do("bob", admin.DropDeadRequest{Name: "PAYROLL", Log: "ORDERS@us-east", Offset: 1}); !errors.Is(err, admin.ErrNotFound) {
+	if err := do("bob", admin.DropDeadRequest{Name: "PAYROLL", Log: "ORDERS@us-east", Offset: 1}); !errors.Is(err, admin.ErrForbidden) {
+		t.Errorf("dropping a message of another team's log: %v", err)
+	}
+	if err := do("bob", admin.DropDeadRequest{Name: "PAYROLL", Log: "HR@us-east", Offset: 1}); !errors.Is(err, admin.ErrNotFound) {
 		t.Errorf("dropping a message that is not a dead letter: %v", err)
 	}
 	w.mustExecute("eu-west", admin.BackupDoneRequest{Region: "us-east", ID: "1"})

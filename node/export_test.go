@@ -45,6 +45,9 @@ func SetFree(dataDir string, percent uint64) {
 // Broker returns the node's broker, so that tests can simulate damage.
 func (n *Node) Broker() *broker.Broker { return n.broker }
 
+// Routes returns the patterns of the admin API.
+func (n *Node) Routes() []string { return n.admin.Routes() }
+
 // Backend returns the implementation of the node's admin API.
 func (n *Node) Backend() Backend { return newBackend(n) }
 

@@ -186,6 +186,11 @@ func (n *Node) serveConfirms(ctx context.Context) error {
 		Lookup: func(ctx context.Context, id geo.CommitLog) (replication.EntryReader, error) {
 			return n.broker.Lookup(ctx, id)
 		},
+		Team: n.broker.TeamOf,
+		Topics: func(name geo.LogName) []geo.Topic {
+			log, _ := n.logs.Named(name)
+			return log.Topics
+		},
 	})
 }
 

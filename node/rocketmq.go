@@ -14,6 +14,7 @@ import (
 	"geomq/geo/gossip"
 	"geomq/geo/group"
 	"geomq/geo/states"
+	"geomq/geo/users"
 	"geomq/internal/rocketmq"
 )
 
@@ -53,6 +54,8 @@ func (r rocketMQNode) Groups(ctx context.Context) ([]admin.Group, error) {
 }
 
 func (r rocketMQNode) Login(user string) (string, []nats.Option) { return r.n.broker.Login(user) }
+
+func (r rocketMQNode) Team(user string) *users.Team { return r.n.users.Now().TeamOf(user) }
 
 func (r rocketMQNode) Entry(ctx context.Context, id geo.CommitLog, offset geo.Offset) (entry.Entry, error) {
 	log, err := r.n.broker.Lookup(ctx, id)

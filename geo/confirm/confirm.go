@@ -78,7 +78,7 @@ const (
 type Holding struct {
 	Region geo.Region `json:"region"`
 	State  State      `json:"state"`
-	// End is the last known offset of the region's replica.
+	// End is the last known offset of the region's replica. It is 0 for a client that may not read the log.
 	End geo.Offset `json:"end,omitempty"`
 }
 
@@ -87,7 +87,7 @@ type Answer struct {
 	Log    string     `json:"log,omitempty"`
 	Offset geo.Offset `json:"offset,omitempty"`
 	// Digest is the entry's digest in hexadecimal, as shown by `geomq verify` and the admin API. It is empty if the
-	// responding region does not have the entry.
+	// responding region does not have the entry, or the client may not read the log.
 	Digest string `json:"digest,omitempty"`
 	// Confirmed is set if the requested number of regions have the entry.
 	Confirmed bool `json:"confirmed"`

@@ -94,7 +94,8 @@ type Directory struct {
 	byName        map[string]*User
 	byKey         map[string]*User
 	byCertificate map[string]*User
-	slowestHash   string // the hash with the highest cost
+	teamsByGroup  map[string]int // the number of teams that list a group
+	slowestHash   string         // the hash with the highest cost
 }
 
 // New returns a Directory of the given users and teams. If refuseUnlisted is set, no other client may connect. The
@@ -103,6 +104,12 @@ func New(users []User, teams []Team, refuseUnlisted bool) (*Directory, error) {
 	d := &Directory{
 		users: slices.Clone(users), teams: slices.Clone(teams), refuse: refuseUnlisted,
 		byName: map[string]*User{}, byKey: map[string]*User{}, byCertificate: map[string]*User{},
+	}
+	d.teamsByGroup = map[string]int{}
+	for _, t := range d.teams {
+		for _, name := range slices.Compact(slices.Sorted(slices.Values(t.Groups))) {
+			d.teamsByGroup[name]++
+		}
 	}
 	if found := d.check(); len(found) > 0 {
 		return nil, found
@@ -143,7 +150,7 @@ func (d *Directory) User(name string) (User, bool) {
 	return *d.byName[name], true
 }
 
-// Teams returns all teams in file order.
+// Teams returns all teams as the file lists them.
 func (d *Directory) Teams() []Team {
 	if d == nil {
 		return nil
@@ -151,9 +158,12 @@ func (d *Directory) Teams() []Team {
 	return slices.Clone(d.teams)
 }
 
-// BrokerTeams returns the teams that need an account at brokers: Teams, and Readers if it has members.
+// BrokerTeams returns the teams that need an account at brokers: each team as Team returns it, and Readers if it has members.
 func (d *Directory) BrokerTeams() []Team {
 	teams := d.Teams()
+	for i, t := range teams {
+		teams[i] = d.withQualifiedGroups(t)
+	}
 	if slices.ContainsFunc(d.Users(), func(u User) bool { return u.Rights == RightsRead }) {
 		teams = append(teams, Team{Name: Readers})
 	}
@@ -170,11 +180,11 @@ func (d *Directory) Unrestricted() (names []string) {
 	return names
 }
 
-// Team returns the named team.
+// Team returns the named team. If another team lists one of its groups too, Groups also has the names GROUP-LOG.
 func (d *Directory) Team(name string) (Team, bool) {
 	for _, t := range d.Teams() {
 		if t.Name == name {
-			return t, true
+			return d.withQualifiedGroups(t), true
 		}
 	}
 	return Team{}, false

@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nkeys"
 	"golang.org/x/crypto/bcrypt"
+
+	"geomq/geo"
 )
 
 func hashed(t testing.TB, password string) string {
@@ -153,5 +155,52 @@ func TestHashesAreChecked(t *testing.T) {
 	var found Problems
 	if _, err := New([]User{{Name: "ann", Password: "$2a$31$" + hash[7:]}}, nil, true); !errors.As(err, &found) {
 		t.Errorf("hash with an excessive cost: got %v", err)
+	}
+}
+
+func TestSharedGroupNamesAreQualifiedByLog(t *testing.T) {
+	d, err := New(nil, []Team{
+		{Name: "shop", Read: []geo.LogName{"ORDERS"}, Groups: []string{"worker", "billing"}},
+		{Name: "pay", Read: []geo.LogName{"PAYMENTS", "REFUNDS"}, Groups: []string{"worker"}},
+		{Name: "audit", Read: []geo.LogName{"REFUNDS"}, Groups: []string{"worker-REFUNDS"}},
+	}, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		team, group string
+		log         geo.LogName
+		want        bool
+	}{
+		{"shop", "worker", "ORDERS", true},
+		{"shop", "worker", "ORDERS-DLQ", true},
+		{"pay", "worker", "ORDERS", false},
+		{"pay", "worker", "ORDERS-DLQ", false},
+		{"pay", "worker-PAYMENTS", "PAYMENTS", true},
+		{"pay", "worker-REFUNDS", "REFUNDS", false}, // the file gives it to audit
+		{"shop", "billing-ORDERS", "ORDERS", false}, // no other team lists billing
+	} {
+		team, _ := d.Team(c.team)
+		if got := team.UsesGroup(c.group, c.log); got != c.want {
+			t.Errorf("%s uses %s on %s: %v", c.team, c.group, c.log, got)
+		}
+	}
+	if groups := d.Teams()[1].Groups; len(groups) != 1 {
+		t.Errorf("the file would be rewritten with the groups %q", groups)
+	}
+}
+
+func TestOnlyUnrestrictedUsersHaveNoTeam(t *testing.T) {
+	d, err := New([]User{
+		{Name: "all", Certificate: "CN=all"}, {Name: "read", Certificate: "CN=read", Rights: RightsRead}, {Name: "none", Certificate: "CN=none", Rights: RightsNone},
+	}, nil, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string][2]bool{"": {true, true}, "all": {true, true}, "read": {true, false}, "none": {}, "removed": {}} {
+		team := d.TeamOf(name)
+		if got := [2]bool{team.Reads("ORDERS"), team.Publishes("orders.1")}; got != want {
+			t.Errorf("%q reads and publishes: %v, want %v", name, got, want)
+		}
 	}
 }

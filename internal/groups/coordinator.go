@@ -210,7 +210,27 @@ func (c *Coordinator) Streams(name string) (g *group.Definition, here, elsewhere
 func (c *Coordinator) lookupGroup(name string) (*group.Definition, error) {
 	known := c.Positions.Definition(name)
 	if known == nil || known.Deleted {
-		return nil, fmt.Errorf("%w: there is no group %s; see geomq group ls", admin.ErrNotFound, name)
+		return nil, noGroupError(name)
 	}
 	return known, nil
+}
+
+// lookupGroupFor is like lookupGroup for the caller of an operation. For a team, a group exists only if it consumes one
+// of the team's logs.
+func (c *Coordinator) lookupGroupFor(ctx context.Context, name string) (*group.Definition, error) {
+	g, err := c.lookupGroup(name)
+	team := admin.TeamOf(ctx)
+	if err != nil || team == nil {
+		return g, err
+	}
+	for _, log := range c.Workers.Logs() {
+		if c.consumes(log, g) != nil && team.UsesGroup(name, log.ID.Log) {
+			return g, nil
+		}
+	}
+	return nil, noGroupError(name)
+}
+
+func noGroupError(name string) error {
+	return fmt.Errorf("%w: there is no group %s; see geomq group ls", admin.ErrNotFound, name)
 }

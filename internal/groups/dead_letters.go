@@ -148,7 +148,7 @@ func (o Operations) DeadLetters(ctx context.Context, name string, limit int) ([]
 		}
 	}
 	if all, err = o.Dead.List(ctx, name, limit); err == nil && len(all) == 0 {
-		_, err = o.lookupGroup(name)
+		_, err = o.lookupGroupFor(ctx, name)
 	}
 	return all, err
 }
@@ -167,7 +167,7 @@ func (o Operations) RetryDead(ctx context.Context, op admin.RetryDeadRequest, re
 	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}
-	g, err := o.lookupGroup(op.Name)
+	g, err := o.lookupGroupFor(ctx, op.Name)
 	if err != nil {
 		return admin.Outcome{}, err
 	}

@@ -20,7 +20,7 @@ func (o Operations) ResetGroup(ctx context.Context, op admin.ResetGroupRequest, 
 	if err := o.Lead.CheckLeader(); err != nil {
 		return admin.Outcome{}, err
 	}
-	known, err := o.lookupGroup(op.Name)
+	known, err := o.lookupGroupFor(ctx, op.Name)
 	if err != nil {
 		return admin.Outcome{}, err
 	}
@@ -35,6 +35,9 @@ func (o Operations) ResetGroup(ctx context.Context, op admin.ResetGroupRequest, 
 	var outcome admin.Outcome
 	var moves []string
 	for _, log := range o.Workers.Logs() {
+		if !admin.TeamOf(ctx).UsesGroup(known.Name, log.ID.Log) {
+			continue
+		}
 		named := op.Log == log.ID.Stream() && o.consumes(log, known) != nil // retries are reset only by name
 		if !named && (op.Log != "" || !serves(log, known)) {
 			continue

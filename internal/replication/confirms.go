@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,6 +16,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/confirm"
 	"geomq/geo/entry"
+	"geomq/geo/users"
 	"geomq/internal/logs"
 	"geomq/mirror"
 )
@@ -40,6 +42,10 @@ type ConfirmConfig struct {
 	Regions func(geo.CommitLog) (all []geo.Region, ok bool)
 	// Lookup returns the region's copy of a log.
 	Lookup func(context.Context, geo.CommitLog) (EntryReader, error)
+	// Team returns the team of the client with a reply subject, or nil if it has all rights.
+	Team func(inbox string) *users.Team
+	// Topics returns the topics of a configured log.
+	Topics func(geo.LogName) []geo.Topic
 }
 
 // EntryReader reads single entries of a log.
@@ -53,8 +59,33 @@ func ServeConfirms(ctx context.Context, cfg ConfirmConfig) error {
 	c := newConfirmer(ctx, cfg)
 	defer c.group.Wait()
 	return logs.ReceiveRequests(ctx, cfg.Conn, cfg.Subject, maxPending, func(m *nats.Msg) {
-		c.handle(strings.TrimPrefix(m.Subject, cfg.Subject), m.Data, func(answer confirm.Answer) { respond(m, answer) })
+		stream := strings.TrimPrefix(m.Subject, cfg.Subject)
+		id, _ := geo.ParseCommitLog(stream) // no team has rights to an invalid name, and handle reports it to other clients
+		source, _ := id.Log.CutDelayed()    // a delayed message is acknowledged in the log of pending messages
+		switch team := cfg.Team(m.Reply); {
+		case team.Reads(id.Log):
+			c.handle(stream, m.Data, func(answer confirm.Answer) { respond(m, answer) })
+		case team.PublishesTo(cfg.Topics(source)):
+			c.handle(stream, m.Data, func(answer confirm.Answer) { respond(m, forProducer(answer)) })
+		default:
+			// A region that lacks the log does not know its topics, so another region may decide differently.
+			respond(m, confirm.Answer{
+				Error:    fmt.Sprintf("team %s may neither read nor publish to %s in %s; see its rights in the users file", team.Name, stream, cfg.Region),
+				Mistaken: len(cfg.Topics(source)) > 0,
+			})
+		}
 	})
+}
+
+// forProducer returns the answer for a client that may publish to the log but not read it. Such a client needs to know
+// which regions have its message. A digest would let it test guesses about the messages of others.
+func forProducer(answer confirm.Answer) confirm.Answer {
+	answer.Digest = ""
+	answer.Regions = slices.Clone(answer.Regions)
+	for i := range answer.Regions {
+		answer.Regions[i].End = 0
+	}
+	return answer
 }
 
 func respond(m *nats.Msg, answer confirm.Answer) {

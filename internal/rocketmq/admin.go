@@ -176,8 +176,8 @@ func (n nameServer) progress(ctx context.Context, consumers, only string) *remot
 		if err != nil || g.Name != groupName(consumers, name) || only != "" && name != only {
 			continue
 		}
-		if _, err := n.session.js.Consumer(ctx, string(t.log.Name), g.Name); err != nil { // checks the user's rights
-			return failure(remoting.SystemError, "group %s in %s: %v", g.Name, n.server.region, err)
+		if !n.session.team().UsesGroup(g.Name, t.log.Name) {
+			continue
 		}
 		for _, part := range g.Parts {
 			if id, err := geo.ParseCommitLog(part.Log); err == nil && id.Log == t.log.Name && id.Origin == n.server.region {

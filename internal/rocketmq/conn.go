@@ -32,8 +32,8 @@ type conn struct {
 	socket        net.Conn
 	local, remote netip.AddrPort
 	// session is set by the first request that needs the broker, before any goroutine that uses it is started.
-	session  *session
-	clientID string // for replies; guarded by server.mu
+	session      *session
+	replyAddress string // its key in server.clients; guarded by server.mu
 
 	// key is the access key of the last accepted request, and the zero value if none was required.
 	key atomic.Pointer[configs.AccessKey]

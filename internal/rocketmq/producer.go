@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/client"
+	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/schedule"
 	"geomq/internal/rocketmq/remoting"
@@ -82,6 +84,7 @@ func (p *producer) send(req *request) {
 	}
 	if id := first.Properties[propertyRequester]; id != "" { // its first heartbeat may come after the reply
 		p.server.register(p.conn, id)
+		first.Properties[propertyRequester] = p.session.replyAddress(id) // the consumer copies it into its reply
 	}
 	out := make([]client.Message, len(messages))
 	for i := range messages {
@@ -194,13 +197,22 @@ func (p *producer) reply(req *request) *remoting.Command {
 		return failure(remoting.IllegalMessage, "%v", err)
 	}
 	requester := p.server.client(m.Properties[propertyRequester])
-	if requester == nil || requester.congested() {
-		return failure(remoting.SystemError, "the requester is not connected to the listener in %s, or does not read", p.server.region)
+	if requester == nil || !p.mayReplyTo(requester) || requester.congested() {
+		return failure(remoting.SystemError, "the requester is not connected to the listener in %s, does not read, or publishes to no log that you may read", p.server.region)
 	}
 	fields := maps.Clone(req.Fields)
 	fields["bornHost"], fields["storeHost"], fields["storeTimestamp"] = p.remote.String(), p.local.String(), itoa(time.Now().UnixMilli())
 	requester.write(&remoting.Command{Code: remoting.PushReply, Flag: remoting.FlagOneway, Fields: fields, Body: req.Body})
 	return p.unstoredResponse(m.Queue)
+}
+
+// mayReplyTo reports whether the user can have received a request from the requester's user. A reply does not name the
+// topic of its request, so any log to which one publishes and from which the other reads will do.
+func (p *producer) mayReplyTo(requester *conn) bool {
+	from, to := p.session.team(), requester.session.team()
+	return slices.ContainsFunc(p.node.Config().Logs, func(log configs.Log) bool {
+		return from.Reads(log.Name) && to.PublishesTo(log.Topics)
+	})
 }
 
 // unstoredResponse acknowledges a send whose message has no place in a log.

@@ -19,6 +19,7 @@ import (
 	"geomq/geo/gossip"
 	"geomq/geo/group"
 	"geomq/geo/states"
+	"geomq/geo/users"
 	"geomq/internal/sys"
 )
 
@@ -40,6 +41,8 @@ type Node interface {
 	Groups(ctx context.Context) ([]admin.Group, error)
 	// Login returns how to connect to the node's broker as a user, or without credentials if user is empty.
 	Login(user string) (url string, options []nats.Option)
+	// Team returns the current rights of a user, or nil if the user has all rights.
+	Team(user string) *users.Team
 	// Entry reads an entry of a log, whatever the rights of any user.
 	Entry(ctx context.Context, log geo.CommitLog, offset geo.Offset) (entry.Entry, error)
 }
@@ -70,7 +73,7 @@ type Server struct {
 
 	mu       sync.Mutex
 	sessions map[string]*session // by user
-	clients  map[string]*conn    // by client ID, for replies
+	clients  map[string]*conn    // by reply address
 }
 
 // Listen opens the server's port. Clients are served once Run is called.
@@ -164,25 +167,27 @@ func (s *Server) session(ctx context.Context, user string) (*session, error) {
 	return one, one.open(ctx)
 }
 
-// register makes c the receiver of the replies to a client ID, unless another user has that ID or c has another one.
+// register makes c the receiver of the replies to a client ID of its user, unless c has another ID.
 func (s *Server) register(c *conn, id string) {
+	address := c.session.replyAddress(id)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if known := s.clients[id]; (known == nil || known.session == c.session) && (c.clientID == "" || c.clientID == id) {
-		s.clients[id], c.clientID = c, id
+	if c.replyAddress == "" || c.replyAddress == address {
+		s.clients[address] = c
+		c.replyAddress = address
 	}
 }
 
 func (s *Server) unregister(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.clients[c.clientID] == c {
-		delete(s.clients, c.clientID)
+	if s.clients[c.replyAddress] == c {
+		delete(s.clients, c.replyAddress)
 	}
 }
 
-func (s *Server) client(id string) *conn {
+func (s *Server) client(address string) *conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.clients[id]
+	return s.clients[address]
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/client"
+	"geomq/geo/users"
 )
 
 // session is the connection to the broker that a user's clients share. The broker enforces the user's rights.
@@ -53,6 +54,18 @@ func (s *session) open(ctx context.Context) error {
 	s.nc, s.producer = nc, producer
 	s.js, _ = jetstream.New(nc) // fails only for invalid options
 	return nil
+}
+
+// team returns the user's rights, for the few requests that the listener serves without the broker.
+func (s *session) team() *users.Team { return s.server.cfg.Node.Team(s.user) }
+
+// replyAddress returns the address under which a client of the user receives replies. Clients choose their IDs, so the
+// user is part of the address. Otherwise a client could receive the replies of another team by claiming its ID first.
+func (s *session) replyAddress(clientID string) string {
+	if s.user == "" {
+		return clientID
+	}
+	return s.user + "/" + clientID
 }
 
 func (s *session) close() {

@@ -71,7 +71,12 @@ func (p *producer) check(producerGroup string, data []byte) {
 	if err != nil {
 		return
 	}
-	// Any client of the user can publish a check. Only a real one has the message's ID, which cannot be guessed.
+	// Any client of the user can publish a check, and Entry reads every log. The entry must therefore be a pending
+	// message to a subject that the user may publish to.
+	subject, isPending := schedule.Subject(string(e.Subject))
+	if !isPending || subject != check.Subject || !p.session.team().Publishes(subject) {
+		return
+	}
 	header, err := nats.DecodeHeadersMsg(e.Header)
 	if err != nil || check.ID == "" || header.Get(entry.MessageID) != check.ID || header.Get(schedule.Producer) != namePart(producerGroup) {
 		return
@@ -91,6 +96,9 @@ func (p *producer) endTransaction(req *request) *remoting.Command {
 	defer cancel()
 	var err error
 	pending := parseHandle(req.Fields["transactionId"])
+	if refusal := p.checkPending(pending); refusal != nil {
+		return refusal
+	}
 	switch req.Fields.Int("commitOrRollback") {
 	case remoting.TransactionDone:
 		err = p.session.producer.Commit(ctx, pending)
@@ -110,10 +118,24 @@ func (p *producer) endTransaction(req *request) *remoting.Command {
 func (p *producer) recall(req *request) *remoting.Command {
 	decoded, _ := base64.URLEncoding.DecodeString(req.Fields["recallHandle"]) // Drop rejects an invalid handle
 	handle := string(decoded[strings.LastIndexByte(string(decoded), ' ')+1:])
+	pending := parseHandle(handle)
+	if refusal := p.checkPending(pending); refusal != nil {
+		return refusal
+	}
 	ctx, cancel := context.WithTimeout(p.ctx, sendTimeout)
 	defer cancel()
-	if err := p.session.producer.Drop(ctx, parseHandle(handle)); err != nil {
+	if err := p.session.producer.Drop(ctx, pending); err != nil {
 		return failure(remoting.SystemError, "cannot recall the message in %s: %v", p.server.region, err)
 	}
 	return success(remoting.Fields{"msgId": handle})
+}
+
+// checkPending refuses to commit or drop a message to a subject that the user may not publish to. The broker would
+// refuse too, but with "no responders", which is retried until the timeout.
+func (p *producer) checkPending(pending client.Ack) (refusal *remoting.Command) {
+	subject := strings.TrimPrefix(pending.Subject, schedule.Before)
+	if !p.session.team().Publishes(subject) {
+		return failure(remoting.NoPermission, "user %s may not publish to %q; add the topic to the team's publish list in the users file", p.session.user, subject)
+	}
+	return nil
 }

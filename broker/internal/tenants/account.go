@@ -15,7 +15,6 @@ import (
 	"geomq/broker/internal/jsapi"
 	"geomq/broker/private"
 	"geomq/geo/schedule"
-	"geomq/internal/jserr"
 )
 
 // account is a team's account on the running server.
@@ -108,19 +107,20 @@ func open(s *server.Server, team rights) (*account, error) {
 			return nil, err
 		}
 	}
-	const api, all, asked = access.TeamsAPI + ">", "$JS.>", schedule.CheckPrefix + ">"
+	// These come first: once the team imports its inbox as ">", the server would take them for a cycle.
+	for _, subject := range append([]string{"$JS.>", fetches}, relayedRequests...) {
+		if err := a.of.AddStreamExport(subject, nil); err != nil {
+			return nil, err
+		}
+		if err := logs.AddMappedStreamImport(a.of, subject, team.outbox()+subject); err != nil {
+			return nil, err
+		}
+	}
+	const api, asked = access.TeamsAPI + ">", schedule.CheckPrefix + ">"
 	for _, step := range []func() error{
 		func() error { return system.AddServiceExport(api, nil) },
 		func() error { return a.of.AddServiceImport(system, jsapi.Prefix+">", api) },
 		func() error { return a.of.SetServiceImportSharing(system, api, true) }, // identifies the caller
-		func() error { return a.of.AddStreamExport(all, nil) },
-		func() error { return logs.AddMappedStreamImport(a.of, all, team.outbox()+all) },
-		func() error { return a.of.AddStreamExport(fetches, nil) },
-		func() error { return logs.AddMappedStreamImport(a.of, fetches, team.outbox()+fetches) },
-		func() error { return a.of.AddStreamExport(jserr.RightsSubject, nil) },
-		func() error {
-			return logs.AddMappedStreamImport(a.of, jserr.RightsSubject, team.outbox()+jserr.RightsSubject)
-		},
 		func() error { return logs.AddStreamExport(team.inbox()+">", nil) },
 		func() error { return a.of.AddMappedStreamImport(logs, team.inbox()+">", ">") },
 		func() error { return a.of.AddServiceExport(asked, nil) },

@@ -58,7 +58,7 @@ func (r *Redirects) topicsOf(team rights) (topics geo.Topics) {
 		publishes = append(publishes, geo.Topic(subject))
 	}
 	for name, logTopics := range r.logs {
-		if slices.Contains(team.Read, name) {
+		if team.Reads(name) {
 			topics = append(topics, publishes.Intersect(logTopics)...)
 		}
 	}

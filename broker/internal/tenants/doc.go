@@ -18,7 +18,8 @@
 //
 //   - Publishing: the team's account imports only the topics that the team may write.
 //   - JetStream API: the agent executes requests for the team (requests.go) or passes them to ClientStreams.
-//   - Fetches and acks: the agent relays them (relay.go) if the team may use the stream and the consumer.
+//   - Fetches, acks, confirmations and the requests of group members: the agent relays them (relay.go) if the team may
+//     use the stream and the consumer.
 //   - Deliveries and responses: the logs' account publishes them below the team's prefix, whatever the reply subject,
 //     and the server delivers them in the team's account.
 //

@@ -6,8 +6,11 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/internal/jsapi"
+	"geomq/geo"
+	"geomq/geo/confirm"
 	"geomq/geo/group"
 	"geomq/geo/schedule"
+	"geomq/geo/users"
 	"geomq/internal/jserr"
 )
 
@@ -18,12 +21,31 @@ import (
 // fetches is the subject of filtered fetch requests.
 var fetches = group.FetchSubject("*")
 
-// Reads reports whether the subscriber of inbox may read a log's stream. The inbox prefix identifies the team.
-func (t *Teams) Reads(inbox, stream string) bool {
-	of, is := strings.CutPrefix(inbox, inboxes)
-	name, _, _ := strings.Cut(of, ".")
+// cancels and deadLetters are the requests of a group's members. Their wildcards are the stream and the group.
+var (
+	cancels     = geo.Topic(group.CancelSubject("*", "*"))
+	deadLetters = geo.Topic(group.DeadLetterSubject("*", "*"))
+)
+
+// relayedRequests are the subjects that are relayed for every team, whatever its logs and groups.
+var relayedRequests = []string{jserr.RightsSubject, confirm.Subject("*"), string(cancels), string(deadLetters)}
+
+// Of returns the team of the subscriber of inbox, which the inbox prefix identifies. It returns nil if the subscriber is
+// not in a team's account, and a team without rights if that team was removed.
+func (t *Teams) Of(inbox string) *users.Team {
+	rest, inTeam := strings.CutPrefix(inbox, inboxes)
+	if !inTeam {
+		return nil
+	}
+	name, _, _ := strings.Cut(rest, ".")
 	team, _ := t.of(name)
-	return !is || team.reads(stream)
+	return &team.Team
+}
+
+// Reads reports whether the subscriber of inbox may read a log's stream.
+func (t *Teams) Reads(inbox, stream string) bool {
+	team := t.Of(inbox)
+	return team == nil || rights{*team}.reads(stream)
 }
 
 // localSubjects returns the subjects of a log's pull requests and acks. If any broker's agent relayed them, a request
@@ -64,18 +86,30 @@ func (t *Teams) relay(m *nats.Msg) {
 	if m.Reply != "" {
 		out.Reply = team.inbox() + m.Reply
 	}
-	if subject == jserr.RightsSubject {
+	switch {
+	case subject == jserr.RightsSubject:
 		_ = t.conn.Publish(out.Reply, []byte(t.whyDenied(team, string(m.Data)))) // the client may be gone
 		return
-	}
-	if consumer, found := strings.CutPrefix(subject, nexts); found {
-		stream, consumer, _ := strings.Cut(consumer, ".")
+	case strings.HasPrefix(subject, nexts):
+		stream, consumer, _ := strings.Cut(strings.TrimPrefix(subject, nexts), ".")
 		out.Subject = nexts + stream + "." + team.StoredConsumer(consumer)
-	} else if !strings.HasPrefix(subject, directGets) && !strings.HasPrefix(subject, group.FetchSubject("")) {
+	case strings.HasPrefix(subject, acks), strings.HasPrefix(subject, flowControl):
 		tokens := strings.SplitN(subject, ".", 5) // $JS, ACK or FC, the stream, the consumer
 		if _, visible := team.VisibleConsumer(tokens[3]); !visible {
 			return // not this team's consumer
 		}
+	case cancels.Matches(subject), deadLetters.Matches(subject):
+		tokens := strings.Split(subject, ".")
+		stream, name := tokens[len(tokens)-2], tokens[len(tokens)-1]
+		id, err := geo.ParseCommitLog(stream)
+		if err != nil || !team.UsesGroup(name, id.Log) {
+			why := "team " + team.Name + " may not use group " + name + " on " + stream + "; see its groups and read in the users file"
+			_ = t.conn.Publish(out.Reply, []byte(why)) // the client may be gone
+			return
+		}
+	default:
+		// Direct gets are subscribed to only for readable streams. The responders of fetches and confirmations know the
+		// logs concerned, and check the team that the reply subject identifies.
 	}
 	_ = t.conn.PublishMsg(out) // on failure the client repeats the request
 }
@@ -84,7 +118,7 @@ func (t *Teams) relay(m *nats.Msg) {
 func (t *Teams) whyDenied(team rights, subject string) string {
 	subject = strings.TrimPrefix(subject, schedule.Before)
 	switch {
-	case team.writes(subject) || !t.own.InLog(subject):
+	case team.Publishes(subject) || !t.own.InLog(subject):
 		return ""
 	case team.readOnly():
 		return "this user may only read logs (rights: read in the users file)"

@@ -7,8 +7,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/geo"
-	"geomq/geo/confirm"
-	"geomq/geo/group"
 	"geomq/geo/schedule"
 	"geomq/geo/states"
 	"geomq/geo/users"
@@ -26,7 +24,10 @@ type rights struct{ users.Team }
 // buckets and control records.
 func (r rights) reads(stream string) bool {
 	id, err := geo.ParseCommitLog(stream)
-	return err == nil && (r.readOnly() && !id.Compacted() || slices.Contains(r.Read, id.Log))
+	if err != nil || (r.readOnly() && id.Compacted()) {
+		return false
+	}
+	return r.Reads(id.Log)
 }
 
 // readOnly reports whether this is the implicit team that reads every log and owns no streams.
@@ -67,11 +68,6 @@ const outboxes = "geomq.of."
 // checkPrefix returns the prefix in the logs' account below which the team's producers receive transaction checks.
 func (r rights) checkPrefix() string { return "geomq.ask." + r.Name + "." }
 
-// writes reports whether the team may publish to a subject.
-func (r rights) writes(subject string) bool {
-	return slices.ContainsFunc(r.Publish, func(t geo.Topic) bool { return t.Matches(subject) })
-}
-
 // publishes returns the team's topics and their subjects for delayed messages. It omits those covered by another,
 // because a message is stored once per matching import.
 func (r rights) publishes() (all []string) {
@@ -92,12 +88,6 @@ func within(topic, other geo.Topic) bool {
 	return server.SubjectMatchesFilter(string(topic), string(other))
 }
 
-// imports returns the subjects of the logs' account to which the team may publish: its topics, and the requests of
-// package client.
-func (r rights) imports() []string {
-	all := append(r.publishes(), confirm.Subject("*"), states.WellSubject+"*")
-	for _, name := range r.Groups {
-		all = append(all, group.CancelSubject("*", name), group.DeadLetterSubject("*", name))
-	}
-	return all
-}
+// imports returns the subjects of the logs' account to which the team may publish: its topics, and the health check of
+// package client. Requests that concern a log are relayed instead, so that the team's rights to that log are checked.
+func (r rights) imports() []string { return append(r.publishes(), states.WellSubject+"*") }

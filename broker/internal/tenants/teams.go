@@ -17,7 +17,6 @@ import (
 	"geomq/geo"
 	"geomq/geo/group"
 	"geomq/geo/users"
-	"geomq/internal/jserr"
 )
 
 // Teams manages the accounts and requests of teams on one broker.
@@ -64,7 +63,7 @@ func (t *Teams) of(name string) (rights, bool) {
 // for each team that may publish to subject.
 func (t *Teams) CheckSubjects(name, subject string) (subjects []string) {
 	for _, team := range *t.known.Load() {
-		if team.writes(subject) {
+		if team.Publishes(subject) {
 			subjects = append(subjects, team.checkPrefix()+name)
 		}
 	}
@@ -172,14 +171,19 @@ func (t *Teams) listen() error {
 func (t *Teams) subjectsOf(streams []string) map[string]bool {
 	wanted := map[string]bool{}
 	for _, team := range *t.known.Load() {
-		wanted[team.outbox()+jserr.RightsSubject] = true
+		for _, subject := range relayedRequests {
+			wanted[team.outbox()+subject] = true
+		}
 		for _, name := range team.Groups {
 			wanted[team.outbox()+group.FetchSubject(name)] = true
 		}
 		for _, stream := range streams { // a group's retries reach its members through a virtual stream
 			id, err := geo.ParseCommitLog(stream)
-			if log, _ := id.Log.CutDeadLetter(); err == nil && !team.reads(stream) && team.Reads(log) {
-				for _, name := range team.Groups {
+			if err != nil || team.reads(stream) {
+				continue
+			}
+			for _, name := range team.Groups {
+				if team.UsesGroup(name, id.Log) {
 					wanted[team.outbox()+acks+stream+"."+name+".>"] = true
 				}
 			}

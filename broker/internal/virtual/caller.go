@@ -21,7 +21,7 @@ type Caller struct {
 	Inbox string
 }
 
-func (c *Caller) reads(log geo.LogName) bool { return c.Team == nil || c.Team.Reads(log) }
+func (c *Caller) reads(log geo.LogName) bool { return c.Team.Reads(log) }
 
 // stored returns the name under which the caller's consumer is stored.
 func (c *Caller) stored(name string) string {

@@ -132,6 +132,6 @@ func (s *Server) mayPull(inbox string, g *group.Definition, log geo.LogName) boo
 		return true
 	}
 	return slices.ContainsFunc(s.cfg.Broker.Teams(), func(c Caller) bool {
-		return strings.HasPrefix(inbox, c.Inbox) && slices.Contains(c.Team.Groups, g.Name) && c.reads(log)
+		return strings.HasPrefix(inbox, c.Inbox) && c.Team.UsesGroup(g.Name, log)
 	})
 }

@@ -21,10 +21,7 @@ import (
 // List returns up to limit of a group's newest dead letters from all regions, oldest first.
 func (st *Store) List(ctx context.Context, name string, limit int) ([]admin.DeadLetter, error) {
 	var all []admin.DeadLetter
-	for _, log := range st.Workers.Logs() {
-		if _, is := log.ID.Log.CutDeadLetter(); !is {
-			continue
-		}
+	for _, log := range st.logsFor(ctx, name) {
 		held, err := log.Lookup(ctx)
 		if errors.Is(err, broker.ErrNoLog) {
 			continue // not created yet
@@ -44,6 +41,16 @@ func (st *Store) List(ctx context.Context, name string, limit int) ([]admin.Dead
 	}
 	slices.SortStableFunc(all, func(a, b admin.DeadLetter) int { return a.Time.Compare(b.Time) })
 	return all[max(0, len(all)-limit):], nil
+}
+
+// logsFor returns the dead-letter logs in which the caller of an operation may use the letters of a group.
+func (st *Store) logsFor(ctx context.Context, name string) (found []*logs.Log) {
+	for _, log := range st.Workers.Logs() {
+		if _, is := log.ID.Log.CutDeadLetter(); is && admin.TeamOf(ctx).UsesGroup(name, log.ID.Log) {
+			found = append(found, log)
+		}
+	}
+	return found
 }
 
 func read(ctx context.Context, held logs.Stored, r geo.Range, name string) (found []admin.DeadLetter, err error) {
@@ -100,8 +107,8 @@ type resender struct {
 // resendAll sends and deletes a group's dead letters in this region's own logs, and returns their
 // number. A failure in one log does not stop the others.
 func (st *Store) resendAll(ctx context.Context, s lifecycle.Steps, name string, r resender) (total uint64, failed error) {
-	for _, log := range st.Workers.Logs() {
-		if _, is := log.ID.Log.CutDeadLetter(); is && log.IsOwn() {
+	for _, log := range st.logsFor(ctx, name) {
+		if log.IsOwn() {
 			n, err := st.resend(ctx, s, log, name, r)
 			total, failed = total+n, errors.Join(failed, err)
 		}
