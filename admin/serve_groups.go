@@ -1,11 +1,14 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
+
+	"geomq/geo"
 )
 
 func (s *Server) serveGroups(w http.ResponseWriter, r *http.Request) {
@@ -19,7 +22,48 @@ func (s *Server) serveGroups(w http.ResponseWriter, r *http.Request) {
 		fail(w, err)
 		return
 	}
+	if !isLocal(r) && len(groups) > 0 {
+		s.addLeaderReports(r.Context(), groups)
+	}
 	writeJSON(w, http.StatusOK, groupList{visibleTo(r).groups(groups)})
+}
+
+// addLeaderReports completes groups with the fields that only the leader of a part's log knows. A node that does not
+// respond loses its leaderships, and its reports with them.
+func (s *Server) addLeaderReports(ctx context.Context, groups []Group) {
+	type partID struct {
+		group, log string
+		region     geo.Region
+	}
+	parts := map[partID]*GroupPart{}
+	for _, g := range groups {
+		for i := range g.Parts {
+			part := &g.Parts[i]
+			parts[partID{g.Name, part.Log, part.Region}] = part
+		}
+	}
+	others := slices.DeleteFunc(s.nodesOf(s.region()), func(n Node) bool { return !n.Answering })
+	for _, g := range slices.Concat(queryAll(ctx, s.cfg.PeerTimeout, others, s.queryGroups)...) {
+		for _, reported := range g.Parts {
+			if part := parts[partID{g.Name, reported.Log, reported.Region}]; part != nil {
+				part.Problem = cmp.Or(part.Problem, reported.Problem)
+				part.WaitsFor = cmp.Or(part.WaitsFor, reported.WaitsFor)
+			}
+		}
+	}
+}
+
+// queryGroups returns the groups as n knows them, or nil if it does not respond.
+func (s *Server) queryGroups(ctx context.Context, n Node) []Group {
+	client, err := newClient(n.Admin, s.peers.of(n.Region))
+	if err != nil {
+		return nil
+	}
+	var list groupList
+	if err := client.read(ctx, apiPath+"groups?scope="+string(ScopeLocal), &list); err != nil {
+		return nil
+	}
+	return list.Groups
 }
 
 type groupList struct {

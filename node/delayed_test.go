@@ -437,6 +437,26 @@ func (w *deployment) checkDeliveryAfterStop(leader geo.Region, nodes ...geo.Regi
 	})
 }
 
+// checkEveryNodeListsPending checks that all nodes of a region list a message that only its leader knows to be pending.
+func (w *deployment) checkEveryNodeListsPending(leader geo.Region, nodes ...geo.Region) {
+	w.t.Helper()
+	w.schedule(w.client(leader), "pending", "Deliver-After", "30m", "Nats-Msg-Id", "pending")
+	for _, name := range nodes {
+		client, err := admin.NewClient(w.nodes[name].Admin())
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		defer client.Close()
+		testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
+			list, err := client.Delayed(ctx, "", 10)
+			if err == nil && (list.Waiting != 1 || len(list.Messages) != 1 || len(list.Missing) > 0) {
+				err = fmt.Errorf("%s lists %+v", name, list)
+			}
+			return err
+		})
+	}
+}
+
 func TestDelayedMessagesSurviveLeaderChange(t *testing.T) {
 	t.Parallel()
 	w, brokers := newCluster(t, enableDelayed)
@@ -452,6 +472,7 @@ func TestDelayedMessagesSurviveLeaderChange(t *testing.T) {
 		}
 		return err
 	})
+	w.checkEveryNodeListsPending(leader, brokers...)
 	w.checkDeliveryAfterStop(leader, brokers...)
 }
 
@@ -460,6 +481,7 @@ func TestDelayedMessagesSurviveMasterChange(t *testing.T) {
 	w := newPairDeployment(t, enableDelayed)
 	master, slave := w.master()
 	w.inSync(master, slave)
+	w.checkEveryNodeListsPending(master, master, slave)
 	w.checkDeliveryAfterStop(master, master, slave)
 }
 

@@ -40,7 +40,8 @@ func newDelayedList(a *app) *cobra.Command {
 		Short: "List pending messages in order of their due time",
 		Long: `ls lists the pending messages of all regions. LOG is their destination (ORDERS),
 or the log that holds them (ORDERS-LATER@us-east). It covers only logs that the
-contacted region has; for other logs, use --admin with a node that has them.`,
+contacted region has; for other logs, use --admin with a node that has them.
+If a log has no leader, ls names it and exits with 1.`,
 		Example: `  geomq delayed ls
   geomq delayed ls ORDERS --limit 1000 --json | jq -r '.messages[].id'`,
 		Args: arguments("[LOG]"),
@@ -52,24 +53,40 @@ contacted region has; for other logs, use --admin with a node that has them.`,
 			list, err := queryAny(cmd.Context(), d, func(n *admin.Client) (admin.DelayedList, error) {
 				return n.Delayed(cmd.Context(), strings.Join(args, ""), limit)
 			})
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case f.json:
-				return a.printJSON(list)
-			case len(list.Messages) == 0:
-				return a.printLines([]string{"there are no pending messages"})
 			}
-			lines := delayedTable(list.Messages).Lines(a.out)
-			if more := list.Waiting - len(list.Messages); more > 0 {
-				lines = append(lines, fmt.Sprintf("and %s more", term.Count(uint64(more))))
+			if f.json {
+				err = a.printJSON(list)
+			} else {
+				err = a.printLines(delayedListLines(a.out, list))
 			}
-			return a.printLines(lines)
+			if err == nil && len(list.Missing) > 0 {
+				return &quietExit{exitFailed}
+			}
+			return err
 		},
 	}
 	f.flags(cmd)
 	cmd.Flags().IntVar(&limit, "limit", limit, "list at most `N` messages")
 	return cmd
+}
+
+func delayedListLines(out term.Output, list admin.DelayedList) (lines []string) {
+	switch {
+	case len(list.Messages) > 0:
+		lines = delayedTable(list.Messages).Lines(out)
+		if more := list.Waiting - len(list.Messages); more > 0 {
+			lines = append(lines, fmt.Sprintf("and %s more", term.Count(uint64(more))))
+		}
+	default:
+		lines = []string{"there are no pending messages"}
+	}
+	if len(list.Missing) > 0 {
+		text := fmt.Sprintf("! the pending messages of %s are not shown, because no leader is ready to list them: try again, or see geomq status", joined(list.Missing))
+		lines = append(lines, out.Paint(term.Warn, term.Clean(text)))
+	}
+	return lines
 }
 
 func delayedTable(messages []admin.DelayedMessage) *term.Table {

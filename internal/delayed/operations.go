@@ -81,23 +81,26 @@ func (o Operations) Later(ctx context.Context, name string, limit int) (list adm
 		return o.listOne(ctx, stream, name)
 	}
 	found := false
-	for _, w := range o.all() {
-		for _, region := range w.Config.Regions {
-			if !selects(name, w.name, w.of(region)) {
-				continue
-			}
-			found = true
-			some, count := w.soonest(region, limit, w.deleted(ctx, region))
-			list.Waiting += count
-			for _, m := range some {
-				shown, err := w.show(ctx, m)
-				if errors.Is(err, errGone) {
-					continue
-				}
-				if err != nil {
-					return list, err
-				}
-				list.Messages = append(list.Messages, shown)
+	for _, log := range o.Workers.Logs() {
+		target, holdsPending := log.Config.Awaited()
+		if !holdsPending || !log.IsOwn() {
+			continue
+		}
+		origins := slices.DeleteFunc(slices.Clone(log.Config.Regions), func(origin geo.Region) bool {
+			return !selects(name, target, geo.CommitLog{Log: log.ID.Log, Origin: origin})
+		})
+		if len(origins) == 0 {
+			continue
+		}
+		found = true
+		w := o.loadedWorker(ctx, log.ID.Log)
+		if w == nil {
+			list.Missing = append(list.Missing, log.ID.Stream())
+			continue
+		}
+		for _, origin := range origins {
+			if err := w.list(ctx, origin, limit, &list); err != nil {
+				return list, err
 			}
 		}
 	}
@@ -107,6 +110,38 @@ func (o Operations) Later(ctx context.Context, name string, limit int) (list adm
 	slices.SortStableFunc(list.Messages, func(a, b admin.DelayedMessage) int { return a.Due.Compare(b.Due) })
 	list.Messages = list.Messages[:min(limit, len(list.Messages))]
 	return list, nil
+}
+
+// loadTimeout is how long a listing waits for a new leader to read the pending messages.
+const loadTimeout = time.Second
+
+// loadedWorker returns the worker for a log of pending messages, or nil if this node does not lead the log or has not
+// read it yet.
+func (s *Scheduler) loadedWorker(ctx context.Context, log geo.LogName) *logWorker {
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
+	defer cancel()
+	w := s.of(log)
+	if w == nil || !w.awaitLoaded(ctx) {
+		return nil
+	}
+	return w
+}
+
+// list adds up to limit of the pending messages of one origin to a list.
+func (w *logWorker) list(ctx context.Context, origin geo.Region, limit int, to *admin.DelayedList) error {
+	some, count := w.soonest(origin, limit, w.deleted(ctx, origin))
+	to.Waiting += count
+	for _, m := range some {
+		shown, err := w.show(ctx, m)
+		if errors.Is(err, errGone) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		to.Messages = append(to.Messages, shown)
+	}
+	return nil
 }
 
 // listOne lists a single message if it is pending, or returns its outcome.
