@@ -128,15 +128,15 @@ func withoutControl(st *admin.Status) *admin.Status {
 
 // alertLines lists the problems that need attention.
 func alertLines(out term.Output, st *admin.Status) []string {
-	var lines []string
+	found := newProblemGroups(st)
 	for _, t := range st.Verdict.Troubles {
 		style := term.Warn
 		if t.Grave {
 			style = term.Bad
 		}
-		lines = append(lines, out.Paint(style, "! "+term.Clean(t.Text)))
+		found.add(t.Text, style)
 	}
-	return lines
+	return found.lines(out)
 }
 
 func assessmentLines(out term.Output, st *admin.Status) []string {
@@ -162,9 +162,9 @@ func safetyStyle(s admin.Safety) term.Style {
 
 // problemLines lists the parts of the status that could not be collected.
 func problemLines(out term.Output, st *admin.Status) []string {
-	var lines []string
+	found := newProblemGroups(st)
 	for _, p := range st.Problems {
-		lines = append(lines, out.Paint(term.Warn, "! "+term.Clean(p)))
+		found.add(p, term.Warn)
 	}
-	return lines
+	return found.lines(out)
 }

@@ -167,6 +167,59 @@ func TestUnreachableRegionIsListed(t *testing.T) {
 	contains(t, r.out, "ap-south  unreachable", "! ")
 }
 
+func TestListingsFailIfARegionIsMissing(t *testing.T) {
+	d := newDeployment(t, 5)
+	listings := [][]string{{"log", "ls"}, {"log", "ls", "--json"}, {"link", "ls"}, {"ledger", "ls"}, {"ledger", "ls", "--json"}}
+	for _, args := range listings {
+		if r := runAgainst(t, d, args...); r.code != exitOK {
+			t.Errorf("%v of a healthy deployment: exit code %d", args, r.code)
+		}
+	}
+	d.regions["ap-south"].stop()
+	for _, args := range listings {
+		if r := runAgainst(t, d, args...); r.code != exitFailed || !strings.Contains(r.out, "not shown") {
+			t.Errorf("%v: exit code %d\n%s", args, r.code, r.out)
+		}
+	}
+}
+
+func TestStatusPrintsEachCauseOnce(t *testing.T) {
+	st := &admin.Status{Regions: []admin.Region{
+		{Name: "east", Nodes: []admin.Node{{Name: "east-1"}, {Name: "east-2"}, {Name: "east-3"}}},
+		{Name: "west", Nodes: []admin.Node{{Name: "west"}}},
+	}}
+	for _, text := range []string{
+		"A@east is not ready in east: no quorum.",
+		"east-2, a node of east, has not responded for 15 s: start it",
+		"B@east is not ready in east: no quorum.",
+		"east-3, a node of east, has not responded for 3 min: start it",
+		"C@east is not ready in east: no quorum.",
+		"A@west is not ready in west: no quorum.",
+		"A@west in east has corrupt entries at offsets 5",
+		"B@west in east has corrupt entries at offsets 6",
+		"east/east-1 accepts unlisted users",
+		"west/west accepts unlisted users",
+	} {
+		st.Verdict.Troubles = append(st.Verdict.Troubles, admin.Problem{Text: text})
+	}
+	st.Problems = []string{"east/east-1: cannot read A@east", "east/east-2: cannot read B@east", "east/east-2: cannot read A@east"}
+	want := `! A@east is not ready in east: no quorum.
+  this affects the logs A@east, B@east, C@east
+! east-2, a node of east, has not responded for 15 s: start it
+  this affects the nodes east-2, east-3
+! A@west is not ready in west: no quorum.
+! A@west in east has corrupt entries at offsets 5
+! B@west in east has corrupt entries at offsets 6
+! east/east-1 accepts unlisted users
+  this affects the nodes east/east-1, west/west
+! east/east-1: cannot read A@east
+  this affects the nodes east/east-1, east/east-2 and the logs A@east, B@east
+`
+	if got := rendered(append(alertLines(term.Output{}, st), problemLines(term.Output{}, st)...)); got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}
+
 func TestJSONHasTheFieldsOfTheAPI(t *testing.T) {
 	d := newDeployment(t, 5)
 	for args, field := range map[string]string{"status": "verdict", "region ls": "regions", "log ls": "logs", "link ls": "links"} {
