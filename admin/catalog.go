@@ -63,9 +63,13 @@ func (s *Server) serveCatalog(w http.ResponseWriter, r *http.Request) {
 	if s.elsewhere(w, r) {
 		return
 	}
-	st := visibleTo(r).status(s.local())
+	local := s.local()
+	st := visibleTo(r).status(local)
 	c := catalog{Region: st.Region, Regions: []catalogRegion{}, Logs: []catalogLog{}, Buckets: []catalogBucket{}, Publish: []geo.Topic{}}
 	for _, region := range st.Regions {
+		if local.isWitness(region.Name) {
+			continue
+		}
 		shown := catalogRegion{Name: region.Name, Nodes: []string{}}
 		for _, n := range region.Nodes {
 			shown.Nodes = append(shown.Nodes, n.Name)

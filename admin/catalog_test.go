@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 
 	"geomq/geo"
@@ -36,5 +37,19 @@ func TestCatalogListsRetiredStreams(t *testing.T) {
 	}
 	if want := []geo.Topic{"orders.>"}; !slices.Equal(c.Publish, want) {
 		t.Errorf("may publish to %q, want %q", c.Publish, want)
+	}
+}
+
+// A witness has no messages to read, but belongs on the map.
+func TestWitnessIsOnTheDashboardAndNotInTheCatalog(t *testing.T) {
+	b := orders("us-east", 1)
+	b.status.Witnesses = []Witness{{Name: "office"}}
+	b.status.Regions = append(b.status.Regions, Region{Name: "office"})
+	s := serve(t, b)
+	if _, body := fetch(t, s, "GET", apiPath+"catalog", ""); !strings.Contains(body, "eu-west") || strings.Contains(body, "office") {
+		t.Errorf("the catalog is %s", body)
+	}
+	if _, body := fetch(t, s, "GET", apiPath+"desk", ""); !strings.Contains(body, "office") {
+		t.Errorf("the dashboard is %s", body)
 	}
 }

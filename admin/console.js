@@ -351,7 +351,8 @@ function showTrace(place, read, {stream, offset, region, id}) {
       cell.title = error.message;
     }
   });
-  const stateRow = g => [g.name, [tag({done: "good", open: "warn"}[g.state] || "none", words.traced[g.state] || g.state), " ", el("span", {class: "soft small"}, words.inRegion(g.region))]];
+  const stateTag = state => tag({done: "good", open: "warn", dead: "bad"}[state] || "none", words.traced[state] || state);
+  const stateRow = g => [g.name, [stateTag(g.dead_lettered ? "dead" : g.state), " ", el("span", {class: "soft small"}, words.inRegion(g.region))]];
   if (id) requests.push(read("trace", {stream, id, region, first: offset, last: offset}).then(
     ({entries: [entry]}) => show(states, entry?.groups.length ? facts(entry.groups.map(stateRow)) : remark(t.nothing)), error => show(states, failure(error))));
   return Promise.all(requests);
@@ -442,8 +443,8 @@ function delayedView(view) {
   const {log} = view.params;
   view.head(title(words.tabs.delayed), form(values => values, null, choice(words.log, "log", log, [["", words.allLogs], ...catalog.logs.map(l => l.name).filter(name => !/-(DLQ|LATER)$/.test(name))])));
   return poll(view, async () => {
-    const {waiting, messages} = await view.read("later", {log, limit: maxListed});
-    view.status(el("span", {class: "soft"}, words.pending(count(waiting)), " ", waiting > messages.length && t.first(count(messages.length))));
+    const {waiting, messages, missing} = await view.read("later", {log, limit: maxListed});
+    view.status(el("span", {class: "soft"}, words.pending(count(waiting)), " ", waiting > messages.length && t.first(count(messages.length)), " ", missing && tag("bad", words.unlisted(missing.join(", ")))));
     view.body(pagedTable([words.message, words.due, words.subject, optional(words.id), t.columns.state, ""], messages, m => [
       mayRead(m.log) ? openLink(`${m.log}/${m.offset}`) : `${m.log}/${m.offset}`, timeCell(m.due), displaySubject(m.subject), el("span", {class: "optional"}, data(m.id)),
       m.producer ? data(words.uncommitted(m.producer, m.asked || 0)) : words.scheduled, button("recall", m.log, m.offset)]));

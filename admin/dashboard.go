@@ -21,6 +21,7 @@ type Dashboard struct {
 	Node             string            `json:"node"`
 	ToleranceSeconds float64           `json:"tolerance_seconds"`
 	Regions          []DashboardRegion `json:"regions"`
+	Witnesses        []Witness         `json:"witnesses,omitempty"`
 	Copies           []DashboardLinks  `json:"copies"`
 	Verdict          Assessment        `json:"verdict"`
 	Problems         []string          `json:"problems,omitempty"`
@@ -75,7 +76,7 @@ type DashboardLinks struct {
 func (s *Status) Dashboard() Dashboard {
 	d := Dashboard{
 		At: s.At, Region: s.Region, Node: s.Node, ToleranceSeconds: s.ToleranceSeconds,
-		Regions: []DashboardRegion{}, Copies: []DashboardLinks{}, Verdict: s.Verdict, Problems: s.Problems,
+		Regions: []DashboardRegion{}, Witnesses: s.Witnesses, Copies: []DashboardLinks{}, Verdict: s.Verdict, Problems: s.Problems,
 	}
 	for _, r := range s.Regions {
 		if !s.isWitness(r.Name) {

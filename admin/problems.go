@@ -107,6 +107,8 @@ func (l *Link) advice(stream string) string {
 		return fmt.Sprintf("compare the holders: geomq verify %s; see what a repair would do: geomq log repair %s --dry-run", stream, at)
 	case cause == mirror.CauseVersion:
 		return "upgrade the older node: geomq region ls"
+	case cause == mirror.CauseDenied && strings.Contains(l.Reason, "geomq region add"):
+		return "the link then resumes automatically"
 	case cause == mirror.CauseDenied:
 		text := fmt.Sprintf("then restart the nodes of %s", l.To)
 		if l.Applied > 0 {

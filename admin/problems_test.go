@@ -199,3 +199,11 @@ func TestMergeKeepsFieldsKnownToOneNode(t *testing.T) {
 		t.Errorf("a node may report only its own disk: %+v", out.Disks)
 	}
 }
+
+// Adding the region restarts its links, so no restart is needed.
+func TestRegionThatIsNotAddedYetNeedsNoRestart(t *testing.T) {
+	l := Link{To: "north", State: LinkHalted, Cause: "denied", Reason: "us-east replicates ORDERS@us-east only to regions of the deployment, and north is not one: geomq region add north"}
+	if advice := l.advice("ORDERS@us-east"); strings.Contains(advice, "restart") {
+		t.Errorf("the advice is %q", advice)
+	}
+}

@@ -48,6 +48,8 @@ type TracedGroup struct {
 	// Region is the assigned region for the entry's log.
 	Region geo.Region  `json:"region"`
 	State  TracedState `json:"state"`
+	// DeadLettered means that the group is done with the entry because it gave up, and still has the dead letter.
+	DeadLettered bool `json:"dead_lettered,omitempty"`
 }
 
 // TracedState describes whether a group has processed an entry.

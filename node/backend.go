@@ -89,10 +89,17 @@ type tracer struct{ node *Node }
 // Trace implements admin.Tracer.
 func (t tracer) Trace(ctx context.Context, q admin.TraceQuery) (admin.TracePage, error) {
 	page, err := t.node.ledger.Service.Trace(ctx, q)
-	for i := range page.Entries {
-		page.Entries[i].Groups = groups.Traces{Coordinator: t.node.groups}.Of(&page.Entries[i])
+	if err != nil {
+		return page, err
 	}
-	return page, err
+	traces := groups.Traces{Coordinator: t.node.groups}
+	for i := range page.Entries {
+		e := &page.Entries[i]
+		if e.Groups, err = traces.Of(ctx, e); err != nil {
+			return page, err
+		}
+	}
+	return page, nil
 }
 
 type connectionLister struct{ broker *broker.Broker }

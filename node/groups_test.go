@@ -495,7 +495,8 @@ func TestDeadLetters(t *testing.T) {
 		}
 		return fmt.Errorf("%+v, %v", all, err)
 	})
-	w.wantTrace("eu-west", id, "ORDERS@us-east/5 BILLING done in us-east", letters[0].Log+fmt.Sprintf("/%d", letters[0].Offset))
+	w.wantTrace("eu-west", id, "ORDERS@us-east/5 BILLING done in us-east (dead-lettered)", letters[0].Log+fmt.Sprintf("/%d", letters[0].Offset))
+	w.wantTrace("eu-west", header("ORDERS@us-east", 4, jetstream.MsgIDHeader), "ORDERS@us-east/4 BILLING done in us-east")
 	mu.Lock()
 	failing = false
 	mu.Unlock()

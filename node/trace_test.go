@@ -23,6 +23,9 @@ func (w *deployment) wantTrace(at geo.Region, id string, want ...string) {
 			text := fmt.Sprintf("%s/%d", e.Log, e.Offset)
 			for _, g := range e.Groups {
 				text += fmt.Sprintf(" %s %s in %s", g.Name, g.State, g.Region)
+				if g.DeadLettered {
+					text += " (dead-lettered)"
+				}
 			}
 			found = append(found, text)
 		}

@@ -255,7 +255,11 @@ func tracedLines(out term.Output, found *traceResult, f *traceFlags) []string {
 		s.pair("stored in", "%s", joined(e.Regions))
 		s.pair("missing in", "%s", joined(e.Without))
 		for _, g := range e.Groups {
-			s.pair("group "+g.Name, "%s, in %s", g.State, g.Region)
+			state := string(g.State)
+			if g.DeadLettered {
+				state = "dead-lettered"
+			}
+			s.pair("group "+g.Name, "%s, in %s", state, g.Region)
 		}
 	}
 	lines := s.end()

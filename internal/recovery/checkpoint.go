@@ -33,7 +33,7 @@ func (origin *Origin) checkClusterUnclean(ctx context.Context) (bool, error) {
 	if err != nil || who == "" {
 		return false, err
 	}
-	return true, origin.DataDir.Marker.MarkUnclean(origin.ID.Stream(), who+" and others lost power at the same time, without a clean shutdown")
+	return true, origin.DataDir.Marker.MarkUnclean(origin.ID.Stream(), who+" and others started after a power failure or a restore")
 }
 
 // MustReopen reports whether an open log that this node leads may have lost such entries. If so, Reopens reports it

@@ -53,6 +53,39 @@ func (st *Store) logsFor(ctx context.Context, name string) (found []*logs.Log) {
 	return found
 }
 
+// Failure says that a group gave up on a message in a region.
+type Failure struct {
+	Group  string
+	Region geo.Region
+}
+
+// FailuresOf returns the failures of one message, according to the dead letters that this region holds.
+func (st *Store) FailuresOf(ctx context.Context, id geo.CommitLog, offset geo.Offset) (found []Failure, err error) {
+	from := fmt.Sprintf("%s/%d", id, offset)
+	for _, log := range st.Workers.Logs() {
+		if log.ID.Log != id.Log.DeadLetterLog() {
+			continue
+		}
+		held, extent, err := lifecycle.Lookup(ctx, log)
+		if err != nil {
+			return nil, err
+		}
+		if extent.Entries == 0 {
+			continue
+		}
+		for e, err := range logs.Entries(ctx, held, extent.Range()) {
+			if err != nil {
+				return nil, err
+			}
+			name := entry.Value(e.Header, headerGroup) // a retry has none
+			if len(name) > 0 && string(entry.Value(e.Header, headerFrom)) == from {
+				found = append(found, Failure{Group: string(name), Region: geo.Region(entry.Value(e.Header, headerRegion))})
+			}
+		}
+	}
+	return found, nil
+}
+
 func read(ctx context.Context, held logs.Stored, r geo.Range, name string) (found []admin.DeadLetter, err error) {
 	for e, err := range logs.Entries(ctx, held, r) {
 		if err != nil {
