@@ -69,18 +69,24 @@ type teamDeployment struct {
 	ann, bob jetstream.JetStream
 }
 
-func newTeamDeployment(t *testing.T) *teamDeployment {
+// withUsers gives nodes a users file. Its one formatting verb stands for the hash of the password "secret".
+func withUsers(t *testing.T, text string) func(*configs.Config) {
 	hash, err := users.Hash("secret")
 	if err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(t.TempDir(), "users.yaml")
-	if err := os.WriteFile(file, fmt.Appendf(nil, twoTeams, hash), 0o600); err != nil {
+	if err := os.WriteFile(file, fmt.Appendf(nil, text, hash), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	return func(c *configs.Config) { c.UsersFile, c.Gossip.Key = file, "MDEyMzQ1Njc4OWFiY2RlZg==" }
+}
+
+func newTeamDeployment(t *testing.T) *teamDeployment {
+	withTeams := withUsers(t, twoTeams)
 	w := &teamDeployment{deployment: newDeployment(t, func(c *configs.Config) {
 		withRocketMQ(c)
-		c.UsersFile, c.Gossip.Key = file, "MDEyMzQ1Njc4OWFiY2RlZg=="
+		withTeams(c)
 		c.Logs = append(c.Logs, configs.Log{Name: "PAYMENTS", Topics: []geo.Topic{"payments.>"}, Later: time.Hour})
 		for _, user := range []string{"ann", "bob", "fay"} {
 			c.RocketMQ.AccessKeys = append(c.RocketMQ.AccessKeys, configs.AccessKey{Key: user, Secret: "secret", User: user})
@@ -632,6 +638,48 @@ func TestTeamRetriesOnlyTheDeadLettersOfItsOwnLogs(t *testing.T) {
 	letters, err := w.nodes["us-east"].Backend().DeadLetters(t.Context(), "worker", 10)
 	if err != nil || len(letters) != 1 || letters[0].Log != "ORDERS-DLQ@us-east" {
 		t.Errorf("the dead letters are %+v, %v; want only that of shop", letters, err)
+	}
+}
+
+func TestTeamResetsASharedGroupOnlyOnItsOwnLogs(t *testing.T) {
+	t.Parallel()
+	withTeam := withUsers(t, `
+teams: [{name: pay, read: [CARDS], groups: [audit], create_groups: true}]
+users: [{name: bob, password: %s, team: pay}]`)
+	w := &teamDeployment{deployment: newDeployment(t, func(c *configs.Config) {
+		withTeam(c)
+		c.Logs = []configs.Log{{Name: "CARDS", Topics: []geo.Topic{"money.cards.>"}}, {Name: "LOANS", Topics: []geo.Topic{"money.loans.>"}}}
+	}, "us-east")}
+	w.mustExecute("us-east", admin.CreateGroupRequest{Name: "audit", Topic: "money.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 10})
+	w.eventually(func(context.Context) error { return w.do("bob", admin.ResetGroupRequest{Name: "audit", Now: true}) })
+	starts := w.nodes["us-east"].Definition("audit").Starts
+	if _, reset := starts["CARDS@us-east"]; !reset || len(starts) != 1 {
+		t.Errorf("the group has the starts %+v; want only one on CARDS", starts)
+	}
+}
+
+// In a cluster, a team's broker, the broker that relays its request and the log's leader may all differ.
+func TestTeamRequestsAreRelayedInACluster(t *testing.T) {
+	t.Parallel()
+	cluster, brokers := newCluster(t, withUsers(t, twoTeams))
+	w := &teamDeployment{deployment: cluster}
+	for i, name := range brokers {
+		ann := dial(t, w.nodes[name].NATS(), nats.UserInfo("ann", "secret"))
+		if i == 0 {
+			w.eventually(func(ctx context.Context) error {
+				_, err := ann.Publish(ctx, "orders.card.1", nil, jetstream.WithMsgID("first"))
+				return err
+			})
+			w.durable(ann, "ORDERS", "worker")
+		}
+		w.deadLetter(ann, "ORDERS@us-east", "worker")
+		bob := dial(t, w.nodes[name].NATS(), nats.UserInfo("bob", "secret"))
+		for subject, body := range map[string]string{group.DeadLetterSubject("ORDERS@us-east", "worker"): `{"offset":1}`, confirm.Subject("ORDERS@us-east"): "1"} {
+			response, err := bob.Conn().Request(subject, []byte(body), startTimeout)
+			if err != nil || !strings.Contains(string(response.Data), "team pay may n") {
+				t.Errorf("%s at %s: %+v, %v", subject, name, response, err)
+			}
+		}
 	}
 }
 

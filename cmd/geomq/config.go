@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -104,7 +105,11 @@ func reviewUsers(cfg *configs.Config) (usersReview, error) {
 	}
 	r := usersReview{Warnings: cfg.UsersWarnings(d), Unrestricted: d.Unrestricted(), allowsUnlisted: !d.RefusesUnlisted()}
 	for _, team := range d.Teams() {
-		r.groups = append(r.groups, team.Groups...)
+		for _, name := range team.Groups {
+			if !slices.Contains(r.groups, name) { // teams may use the same name
+				r.groups = append(r.groups, name)
+			}
+		}
 	}
 	return r, nil
 }
