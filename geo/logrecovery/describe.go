@@ -129,7 +129,8 @@ func (m *Machine) describeLost(lost Lost) string {
 	case lost.AtMost == 0:
 		return "No acknowledged entry is missing"
 	case lost.AtLeast == 0:
-		return fmt.Sprintf("≤ %d acknowledged entries are not %s; this is the number of reserved offsets, and usually few or none were used", lost.AtMost, asked)
+		// The bound is the checkpoint's headroom, which says nothing about the actual loss, so it comes last.
+		return fmt.Sprintf("Its last acknowledged entries may not be %s. They cannot be counted, and are usually few or none; the upper bound is the %d offsets that were reserved", asked, lost.AtMost)
 	}
 	return fmt.Sprintf("At least %d and ≤ %d acknowledged entries are not %s", lost.AtLeast, lost.AtMost, asked)
 }
