@@ -43,13 +43,16 @@ func (g Gateway) query() url.Values {
 	return url.Values{"gateway": {g.Address}, "gateway_region": {string(g.Region)}, "gateway_passthrough": {strconv.FormatBool(g.Passthrough)}}
 }
 
-// gatewayOf returns the gateway that sent r. It reports false if r has no valid registration.
-func gatewayOf(r *http.Request) (Gateway, bool) {
+// gatewayOf returns the gateway that sent r to the node on nodeHost. It reports false if r has no valid registration.
+func gatewayOf(r *http.Request, nodeHost string) (Gateway, bool) {
 	const maxAddress = 300
 	query := r.URL.Query()
 	g := Gateway{Address: query.Get("gateway"), Host: hostOf(r.RemoteAddr), Passthrough: query.Get("gateway_passthrough") == "true"}
 	if _, _, err := net.SplitHostPort(g.Address); err != nil || len(g.Address) > maxAddress {
 		return Gateway{}, false
+	}
+	if isLoopback(g.Host) && nodeHost != "" && !isLoopback(nodeHost) { // the gateway shares the node's machine
+		g.Host = nodeHost
 	}
 	g.Address = dialAddress(g.Address, g.Host)
 	g.Region, _ = geo.ParseRegion(query.Get("gateway_region")) // a gateway need not have a region
@@ -117,13 +120,30 @@ func (s *Server) knownGateways(st *Status) []Gateway {
 	if s.cfg.Gateway == nil {
 		return dedupeGateways(all)
 	}
-	for _, n := range s.cfg.Backend.Peers() {
-		if broker, err := url.Parse(n.NATS); err == nil && n.Self {
-			host := broker.Hostname()
-			all = append(all, Gateway{Address: dialAddress(s.cfg.Gateway().Listen, host), Host: host, Region: st.Region, Node: st.Node})
-		}
+	if host := s.ownHost(); host != "" {
+		all = append(all, Gateway{Address: dialAddress(s.cfg.Gateway().Listen, host), Host: host, Region: st.Region, Node: st.Node})
 	}
 	return dedupeGateways(all)
+}
+
+// registerGateway remembers the standalone gateway that sent r, if any.
+func (s *Server) registerGateway(r *http.Request) {
+	if !r.URL.Query().Has("gateway") || visibleTo(r) != nil { // a team must not add gateways to the operator's drill
+		return
+	}
+	if g, ok := gatewayOf(r, s.ownHost()); ok {
+		s.gateways.register(g, time.Now())
+	}
+}
+
+// ownHost returns the host at which clients reach this node, or "" before gossip has started.
+func (s *Server) ownHost() string {
+	for _, n := range s.cfg.Backend.Peers() {
+		if broker, err := url.Parse(n.NATS); err == nil && n.Self {
+			return broker.Hostname()
+		}
+	}
+	return ""
 }
 
 // dedupeGateways keeps the most recent report of each gateway.

@@ -178,9 +178,7 @@ func (s *Server) serveRegions(w http.ResponseWriter, r *http.Request) {
 		Regions  []Region `json:"regions"`
 		Problems []string `json:"problems,omitempty"`
 	}
-	if g, ok := gatewayOf(r); ok && visibleTo(r) == nil { // a team must not add gateways to the operator's drill
-		s.gateways.register(g, time.Now())
-	}
+	s.registerGateway(r)
 	if scope := Scope(r.URL.Query().Get("scope")); scope == ScopeLocal || scope == "" {
 		writeJSON(w, http.StatusOK, answer{Regions: complete(s.cfg.Backend.Regions())})
 		return
