@@ -54,6 +54,10 @@ func (r *result) end(t *testing.T) {
 	if !r.OK {
 		return
 	}
+	if r.Watched == 0 { // the mix has checked its applications, not the offsets of its logs
+		t.Logf("%s: %d messages processed, %d of them twice; faults: %s; longest recovery %.1f s", r.Mix, r.Worked, r.Twice, r.faultSummary(), r.Recovery)
+		return
+	}
 	t.Logf("%s: %d operations acknowledged and %d offsets watched; faults: %s; lost 0, duplicates 0, longest recovery %.1f s; removed by disk faults: %d kept in ledgers, %d lost",
 		r.Mix, r.Operations, r.Watched, r.faultSummary(), r.Recovery, r.Ledger, r.Nowhere)
 	if r.Outcomes != nil {
