@@ -95,7 +95,7 @@ func (g *generated) writeUsers() {
 	g.mustRun("user", "team", "add", "shop", "--file", "users.yaml", "--create-groups",
 		"--publish", "orders.>,rmq.>", "--read", "ORDERS,RMQ", "--group", teamConsumer+","+rocketMQGroup+"--"+rocketMQTopic)
 	g.mustRun("user", "team", "add", "pay", "--file", "users.yaml", "--create-groups",
-		"--publish", "payments.>", "--read", "PAYMENTS", "--group", teamConsumer+",worker-PAYMENTS")
+		"--publish", "payments.>", "--read", "PAYMENTS", "--group", teamConsumer)
 	g.mustRun("user", "add", "geomq-app", "--team", "shop", "--file", "users.yaml")
 	for _, team := range teams {
 		add := exec.Command(testkit.Binary(g.t), "user", "add", team.name, "--team", team.name, "--file", "users.yaml")
