@@ -36,6 +36,9 @@ type Sealer struct {
 func (s *Sealer) Run(ctx context.Context) error {
 	ticker := time.NewTicker(sealInterval)
 	defer ticker.Stop()
+	// A broker often fails its last round while it loses the leadership. The new leader seals the log from then on, so
+	// this broker must not keep reporting that error.
+	defer s.setProblem(nil)
 	settled := false
 	for {
 		err := s.round(ctx, !settled)

@@ -349,3 +349,21 @@ func TestSealsAreTrimmedWithRetention(t *testing.T) {
 		}
 	})
 }
+
+func TestStoppedSealerReportsNoProblem(t *testing.T) {
+	sealing(t, 1100, func(t *testing.T, log *memLog, s *Sealer) {
+		delete(log.entries, 7)
+		ctx, cancel := context.WithCancel(context.Background())
+		done := make(chan error)
+		go func() { done <- s.Run(ctx) }()
+		time.Sleep(100 * time.Millisecond)
+		if s.Problem() == "" {
+			t.Fatal("the running sealer reports no problem")
+		}
+		cancel()
+		<-done
+		if p := s.Problem(); p != "" {
+			t.Errorf("the stopped sealer still reports %q", p)
+		}
+	})
+}

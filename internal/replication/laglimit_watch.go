@@ -26,6 +26,7 @@ const (
 
 // Watch enforces the limit on the messages that would be lost with this region, until ctx is cancelled.
 func (l *LagLimiter) Watch(ctx context.Context) {
+	defer l.release()
 	limit := l.Config.MaxUnreplicated
 	ends := map[geo.Region]geo.Offset{}
 	var th throttle
@@ -56,6 +57,13 @@ func (l *LagLimiter) Watch(ctx context.Context) {
 			l.Event(control.LogUnreplicated, cmp.Or(text, "other regions have caught up"))
 		}
 	}
+}
+
+// release lifts the limit on this broker. After a change of leader, only the new one sees the backlog shrink.
+func (l *LagLimiter) release() {
+	l.set("")
+	l.setDelay(0)
+	l.refuse()
 }
 
 // poll records the last offsets of the other regions. An unreachable region keeps its previous value, which initially
