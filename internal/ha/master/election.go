@@ -11,6 +11,7 @@ import (
 
 	"geomq/geo/lease"
 	"geomq/geo/vote"
+	"geomq/internal/checkpoint"
 )
 
 // electionConfig configures one party in one election.
@@ -20,6 +21,8 @@ type electionConfig struct {
 	Options electionOptions
 	// File stores the party's records.
 	File string
+	// Save replaces File durably. The default is checkpoint.Save.
+	Save func(path string, body []byte) error
 	// Restored reports that File may be older than the party's promises, as in a restored data directory. The file is
 	// then ignored.
 	Restored bool
@@ -46,8 +49,9 @@ type Election struct {
 	machine *vote.Machine
 	claim   *vote.Claim // the owner's current claim, or nil
 	memory  storage
-	writes  []vote.Write // not yet on disk, in order
-	failed  bool         // the last write failed
+	writes  []vote.Write  // not yet on disk, in order
+	writing chan struct{} // closed when the goroutine that persists writes ends; nil if there is none
+	failed  bool          // the last write failed
 	peers   map[vote.PeerID]*peer
 	changed chan struct{} // closed when the result of Master changes
 	expiry  *time.Timer   // fires when this party's lease ends
@@ -59,6 +63,9 @@ func newElection(cfg electionConfig) (*Election, error) {
 	if cfg.Clock == nil {
 		cfg.Clock = lease.BootClock()
 	}
+	if cfg.Save == nil {
+		cfg.Save = checkpoint.Save
+	}
 	if cfg.Do == nil {
 		cfg.Do = func(vote.Action) {}
 	}
@@ -67,6 +74,8 @@ func newElection(cfg electionConfig) (*Election, error) {
 	if e.memory, err = readStorage(cfg.File, cfg.Restored); err != nil {
 		return nil, err
 	}
+	e.mu.Lock() // begin may start a write
+	defer e.mu.Unlock()
 	if err := e.begin(); err != nil {
 		return nil, err
 	}
@@ -76,7 +85,7 @@ func newElection(cfg electionConfig) (*Election, error) {
 	return e, nil
 }
 
-// begin builds the state machine from the stored records. The caller must have exclusive access.
+// begin builds the state machine from the stored records. mu must be held.
 func (e *Election) begin() error {
 	t := e.cfg.Options
 	cfg := vote.Config{
@@ -111,6 +120,7 @@ func (e *Election) others() []vote.PeerID {
 // Run exchanges messages with the other parties until ctx is cancelled.
 func (e *Election) Run(ctx context.Context) {
 	var group sync.WaitGroup
+	defer e.awaitWrites(context.WithoutCancel(ctx)) // a restarted node must not read the file while it is being replaced
 	defer group.Wait()
 	for _, p := range e.others() {
 		group.Go(func() { e.poll(ctx, p) })
@@ -130,6 +140,7 @@ func (e *Election) Run(ctx context.Context) {
 
 // Broadcast sends this party's current records to all reachable parties.
 func (e *Election) Broadcast(ctx context.Context) {
+	e.awaitWrites(ctx)
 	var group sync.WaitGroup
 	defer group.Wait()
 	for _, p := range e.others() {
@@ -171,26 +182,53 @@ func (e *Election) step(event vote.Event) {
 			e.cfg.Do(action)
 		}
 	}
-	e.write()
+	if len(e.writes) > 0 && e.writing == nil {
+		e.writing = make(chan struct{})
+		go e.write()
+	}
 }
 
-// write persists the pending records in order. A failed write is retried with the next event or tick.
+// write persists the pending records in order. A failed write is retried with the next event or tick. mu is released
+// during each write, so that leases still expire, and the election can be queried, while the disk is stalled.
 func (e *Election) write() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	for len(e.writes) > 0 {
 		next := e.writes[0]
-		if err := e.memory.put(e.cfg.File, next.Record); err != nil {
+		memory := e.memory
+		e.mu.Unlock()
+		err := memory.put(e.cfg.Save, e.cfg.File, next.Record)
+		e.mu.Lock()
+		if err != nil {
 			if !e.failed {
 				e.cfg.Log.Error("could not persist a vote: this node cannot take part in decisions until that succeeds", "target", e.cfg.Target, "error", err)
 			}
 			e.failed = true
-			return
+			break
 		}
+		e.memory = memory
 		e.writes, e.failed = e.writes[1:], false
 		e.cfg.Log.Debug("persisted an election record", "target", e.cfg.Target, "what", next.Record.String())
 		for _, p := range e.peers {
 			p.poke()
 		}
 		e.step(vote.Written{ID: next.ID})
+	}
+	close(e.writing)
+	e.writing = nil
+}
+
+// awaitWrites blocks until the pending records are on disk, a write has failed, or ctx is cancelled.
+func (e *Election) awaitWrites(ctx context.Context) {
+	e.mu.Lock()
+	writing := e.writing
+	e.mu.Unlock()
+	if writing == nil {
+		return
+	}
+	select {
+	case <-writing:
+	case <-ctx.Done():
 	}
 }
 

@@ -21,6 +21,9 @@ func (e *Election) collect(from vote.PeerID, records []vote.Record) {
 			return
 		}
 	}
+	if e.writing != nil {
+		return // the file is being replaced; the next message tries again
+	}
 	if err := e.bootstrap(); err != nil {
 		e.cfg.Log.Error("could not record that this node may vote", "target", e.cfg.Target, "error", err)
 	}
@@ -51,7 +54,7 @@ func (e *Election) bootstrap() error {
 		}
 		last[vote.KindVote] = forgotten
 	}
-	if err := e.memory.replace(e.cfg.File, true, last); err != nil {
+	if err := e.memory.replace(e.cfg.Save, e.cfg.File, true, last); err != nil {
 		return err
 	}
 	e.cfg.Log.Info("this node can now vote: all other voters have sent their records", "target", e.cfg.Target, "term", forgotten.Term.N)

@@ -156,6 +156,9 @@ func (e *Election) Answer(request []byte) []byte {
 	e.mu.Lock()
 	e.receive(w, records)
 	e.mu.Unlock()
+	// The reply carries the vote or grant that the request has caused. A party whose disk is stalled therefore stops
+	// answering, and the others do not wait for it.
+	e.awaitWrites(context.Background())
 	return e.outgoing(w.From)
 }
 

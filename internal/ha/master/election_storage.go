@@ -47,13 +47,13 @@ func readStorage(path string, restored bool) (storage, error) {
 }
 
 // put blocks until the record is on disk. On error, m is unchanged.
-func (s *storage) put(path string, r vote.Record) error {
+func (s *storage) put(save func(string, []byte) error, path string, r vote.Record) error {
 	last := maps.Clone(s.last)
 	last[r.Kind] = r
-	return s.replace(path, s.Whole, last)
+	return s.replace(save, path, s.Whole, last)
 }
 
-func (s *storage) replace(path string, whole bool, last map[vote.Kind]vote.Record) error {
+func (s *storage) replace(save func(string, []byte) error, path string, whole bool, last map[vote.Kind]vote.Record) error {
 	next := storage{Format: storageFormat, Whole: whole, Records: map[vote.Kind]json.RawMessage{}, last: last}
 	for kind, r := range last {
 		text, err := r.Encode()
@@ -64,7 +64,7 @@ func (s *storage) replace(path string, whole bool, last map[vote.Kind]vote.Recor
 	}
 	body, err := json.Marshal(next)
 	if err == nil {
-		err = checkpoint.Save(path, body)
+		err = save(path, body)
 	}
 	if err == nil {
 		*s = next

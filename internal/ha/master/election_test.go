@@ -19,6 +19,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/lease"
 	"geomq/geo/vote"
+	"geomq/internal/checkpoint"
 )
 
 const theLog = "ORDERS@us-east"
@@ -46,6 +47,7 @@ type member struct {
 	events  chan vote.Event
 	blocked atomic.Bool // it rejects producers
 	stop    func()
+	stall   atomic.Pointer[chan struct{}] // if set, writes block until it is closed
 }
 
 // Now implements lease.Clock in fake time.
@@ -69,7 +71,7 @@ func (p *parties) launch(self vote.PeerID) *member {
 		Ask: func(ctx context.Context, to vote.PeerID, request []byte) ([]byte, error) {
 			return p.carry(ctx, self, to, request)
 		},
-		Do: m.do, Blocked: m.blocked.Load,
+		Do: m.do, Blocked: m.blocked.Load, Save: m.save,
 	})
 	if err != nil {
 		p.t.Fatal(err)
@@ -156,6 +158,13 @@ func (m *member) do(a vote.Action) {
 	}
 }
 
+func (m *member) save(path string, body []byte) error {
+	if stall := m.stall.Load(); stall != nil {
+		<-*stall
+	}
+	return checkpoint.Save(path, body)
+}
+
 func (m *member) serves() bool {
 	m.parties.mu.Lock()
 	defer m.parties.mu.Unlock()
@@ -230,6 +239,29 @@ func TestPartitionWithWitnessFailsOver(t *testing.T) {
 		if one.serves() || !two.serves() {
 			t.Error("the return of us-east-1 has changed the master")
 		}
+	})
+}
+
+// The master cannot store its resignation. It stops serving nevertheless, and still knows who succeeds it.
+func TestMasterWithStalledDiskResigns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newParties(t, "us-east-1", "us-east-2", "eu-west-1")
+		defer p.end()
+		one, two := p.launch("us-east-1"), p.launch("us-east-2")
+		p.launch("eu-west-1")
+		one.Submit(vote.Claim{})
+		p.await(10*time.Second, "the first master", one.serves)
+
+		stall := make(chan struct{})
+		defer close(stall)
+		one.stall.Store(&stall)
+		one.Submit(vote.Withdraw{})
+		two.Submit(vote.Claim{})
+		p.await(5*time.Second, "the second master", two.serves)
+		p.await(time.Second, "us-east-1 learns who is master", func() bool {
+			master, _, _ := one.Master()
+			return master == "us-east-2"
+		})
 	})
 }
 
