@@ -72,7 +72,9 @@ seconds of a change to the file, or to a secret that the file refers to.`,
 			if file == "" {
 				return usagef("geomq server needs -c FILE; examples are in configs/examples")
 			}
-			log, err := logs.logger(a.err)
+			output := newLogWriter(a.err)
+			defer output.Flush()
+			log, err := logs.logger(output)
 			if err != nil {
 				return err
 			}
