@@ -96,10 +96,12 @@ const (
 	DiskFull DiskState = "full"
 	// DiskFailing means that the broker rejects writes after an I/O error.
 	DiskFailing DiskState = "failing"
+	// DiskStalled means that writes block without an error.
+	DiskStalled DiskState = "stalled"
 )
 
 // diskStates lists all states, for the metric.
-var diskStates = []DiskState{DiskOK, DiskLow, DiskFull, DiskFailing}
+var diskStates = []DiskState{DiskOK, DiskLow, DiskFull, DiskFailing, DiskStalled}
 
 // Disk is the file system of a node's data directory.
 type Disk struct {
@@ -114,7 +116,11 @@ type Disk struct {
 	Since        time.Time `json:"since,omitzero"`
 	// Problem is why the broker rejects writes, if it does.
 	Problem string `json:"problem,omitempty"`
+	// Directory is the data directory. Older nodes do not report it.
+	Directory string `json:"directory,omitempty"`
 }
+
+func (d Disk) stalled() bool { return d.State == DiskStalled }
 
 // Ratio returns the free fraction of the disk, from 0 to 1. ok is false if it is unknown.
 func (d Disk) Ratio() (ratio float64, ok bool) {

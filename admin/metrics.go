@@ -135,6 +135,7 @@ func (collector) Describe(out chan<- *prometheus.Desc) {
 	out <- regionDesc
 	out <- diskFreeDesc
 	out <- diskStateDesc
+	out <- diskStalledDesc
 	out <- certificateDesc
 	out <- unlistedDesc
 	out <- problemsDesc
@@ -174,7 +175,9 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(problemsDesc, prometheus.GaugeValue, float64(n), string(kind))
 	}
 	out <- prometheus.MustNewConstMetric(lossDesc, prometheus.GaugeValue, float64(max(local.LossAccepted.Unix(), 0)))
-	collectGroups(c.backend, &local, out)
+	if !slices.ContainsFunc(local.Disks, Disk.stalled) { // listing the groups would wait for the broker
+		collectGroups(c.backend, &local, out)
+	}
 	if history, ok := c.backend.(BackupHistory); ok {
 		if at, known := stamp(history.LastBackup()); known {
 			out <- prometheus.MustNewConstMetric(backupDesc, prometheus.GaugeValue, at, string(local.Region))
@@ -197,6 +200,7 @@ func (d Disk) collect(out chan<- prometheus.Metric) {
 	if ratio, ok := d.Ratio(); ok {
 		out <- prometheus.MustNewConstMetric(diskFreeDesc, prometheus.GaugeValue, ratio, string(d.Region), d.Node)
 	}
+	out <- prometheus.MustNewConstMetric(diskStalledDesc, prometheus.GaugeValue, boolToFloat(d.stalled()), string(d.Region), d.Node, d.Directory)
 	for _, s := range diskStates {
 		out <- prometheus.MustNewConstMetric(diskStateDesc, prometheus.GaugeValue, boolToFloat(d.State == s), string(d.Region), d.Node, string(s))
 	}

@@ -62,6 +62,7 @@ var (
 	nodesDesc       = prometheus.NewDesc("geomq_region_nodes", "Live nodes of the region according to gossip.", []string{"region"}, nil)
 	regionDesc      = prometheus.NewDesc("geomq_region_state", "Whether the region is in this state (1) or not (0), as this node knows.", []string{"region", "state"}, nil)
 	diskFreeDesc    = prometheus.NewDesc("geomq_disk_free_ratio", "Free fraction of the node's disk, from 0 to 1.", []string{"region", "node"}, nil)
+	diskStalledDesc = prometheus.NewDesc("geomq_disk_stalled", "Whether writes to the node's data directory block without an error (1) or not (0).", []string{"region", "node", "directory"}, nil)
 	diskStateDesc   = prometheus.NewDesc("geomq_disk_state", "Whether the node's disk is in this state (1) or not (0).", []string{"region", "node", "state"}, nil)
 	certificateDesc = prometheus.NewDesc("geomq_certificate_expiration_timestamp_seconds", "When the node's certificate expires, in seconds since 1970.", []string{"region", "node"}, nil)
 	unlistedDesc    = prometheus.NewDesc("geomq_unlisted_clients", "Clients that connected in the last 24 h without being in the node's users file; absent without such a file.", []string{"region", "node"}, nil)

@@ -15,7 +15,7 @@ import (
 
 // metricNames are relied on by dashboards and alerts. Names may be added but never changed.
 var metricNames = []string{
-	"geomq_build_info", "geomq_disk_free_ratio", "geomq_disk_state", "geomq_ledger_entries", "geomq_ledger_open_entries",
+	"geomq_build_info", "geomq_disk_free_ratio", "geomq_disk_stalled", "geomq_disk_state", "geomq_ledger_entries", "geomq_ledger_open_entries",
 	"geomq_link_applied_offset", "geomq_link_credit_bytes", "geomq_link_credit_used_bytes", "geomq_link_entries_total",
 	"geomq_link_frames_total", "geomq_link_halted", "geomq_link_head_offset", "geomq_link_held_back", "geomq_link_holder_switches_total",
 	"geomq_link_lag_bytes", "geomq_link_lag_entries", "geomq_link_lag_seconds", "geomq_link_last_heartbeat_timestamp_seconds",
@@ -97,6 +97,7 @@ geomq_disk_state{node="n1",region="eu-west",state="failing"} 0
 geomq_disk_state{node="n1",region="eu-west",state="full"} 0
 geomq_disk_state{node="n1",region="eu-west",state="low"} 1
 geomq_disk_state{node="n1",region="eu-west",state="ok"} 0
+geomq_disk_state{node="n1",region="eu-west",state="stalled"} 0
 # HELP geomq_link_lag_seconds Upper bound on the age of the oldest unreplicated entry; absent if unknown.
 # TYPE geomq_link_lag_seconds gauge
 geomq_link_lag_seconds{log="ORDERS",origin="us-east",queue="0",region="eu-west"} 1.5

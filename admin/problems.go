@@ -268,6 +268,9 @@ func (d Disk) findProblems(regionWritable bool) []Problem {
 		}
 		t.Text = fmt.Sprintf("%s/%s has %s of its disk free, below %d %%: producers are refused there; free some space and its logs reopen automatically",
 			d.Region, d.Node, free, d.FenceOrigins)
+	case DiskStalled:
+		t.Text = fmt.Sprintf("the disk of %s/%s (%s) does not complete writes: check the volume and its storage system; the node resumes automatically",
+			d.Region, d.Node, d.Directory)
 	case DiskFailing:
 		t.Text = fmt.Sprintf("the broker of %s/%s refuses writes (%s): geomq restarts it; if that does not help, check the disk and its file system",
 			d.Region, d.Node, firstText(d.Problem, "after a disk error"))

@@ -138,7 +138,7 @@ func (b *Broker) start(ctx context.Context) error {
 		return fmt.Errorf("%w: serve clients: %w", ErrStart, err)
 	}
 	if b.cfg.clustered() {
-		b.reports.Exchange(b.api, b.cfg.Brokers)
+		b.reports.Exchange(b.api, b.cfg.Brokers, b.cfg.Stalled)
 	} else if err := b.members.Serve(b.api.Conn, virtual.Serves); err != nil {
 		return fmt.Errorf("%w: serve group members: %w", ErrStart, err)
 	}

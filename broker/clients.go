@@ -19,6 +19,7 @@ import (
 	"geomq/broker/internal/gate"
 	"geomq/broker/internal/streams"
 	"geomq/broker/internal/tenants"
+	"geomq/broker/private"
 	"geomq/broker/wire"
 	"geomq/geo"
 	"geomq/geo/schedule"
@@ -49,6 +50,12 @@ func (b *Broker) openGate() {
 func (b *Broker) Block(topics []geo.Topic) error {
 	b.own.Reserve(topics)
 	return b.gate.Block(topics)
+}
+
+// DiscardQueued drops the publishes that a log has received but not begun to store. Their producers get no reply. It does
+// not wait for the disk.
+func (b *Broker) DiscardQueued(id geo.CommitLog) error {
+	return private.DiscardQueued(b.server(), datadir.AppAccount, id.Stream())
 }
 
 // Keep prevents clients' own streams from capturing topics that geomq subscribes to without a log.

@@ -78,6 +78,9 @@ type Config struct {
 	// Permit is called when Admit or Spread is about to unblock clients. An error keeps them blocked. It must not call
 	// the Broker. A nil function always permits.
 	Permit func() error
+	// Stalled reports whether writes to Data block. The other brokers of a cluster then take over this broker's
+	// leaderships, and treat it as disconnected. It must not block, and may be nil.
+	Stalled func() bool
 	// Plain reports whether all readers of this server's replicas support the plain entry format (entry.Entry.Stored),
 	// which can be republished unchanged. empty is set if the log has no entries yet. A nil function means that they
 	// do.

@@ -37,6 +37,7 @@ func (n *Node) newStatus() *status.Collector {
 		Logs: n.logs, Settings: n.settings, Boot: n.boot, Broker: n.broker, Records: n.records, Lead: n.role, Gate: n.gate,
 		Workers: &n.workers, Gossip: &n.members, Membership: n.membership, Decisions: &n.decisions,
 		History: n.recent, Placement: n.placement, Balancer: n.balancer, Extend: statusNode{n}.show,
+		Disk: n.disk, Stall: n.stall,
 	})
 }
 
@@ -97,7 +98,7 @@ func (n *Node) newFailover() *failover.Controller {
 		Config: n.cfg, Log: n.log, Settings: n.settings, Configured: n.logs, Events: n.events, Workers: &n.workers,
 		Gossip: &n.members, Peers: &n.peers, Network: n.dialer, Records: n.control, Decisions: &n.decisions,
 		Registry: n.membership, Started: n.started, Gate: n.gate, Disk: n.disk, Marker: n.dataDir.Marker, Lead: n.role,
-		Features: &n.features, Readiness: n.status, Ledger: &n.records.Counts, Restart: &n.restart,
+		Features: &n.features, Readiness: n.status, Ledger: &n.records.Counts, Restart: &n.restart, Stall: n.stall,
 		Health: &failover.HealthCheck{Config: n.cfg, Broker: n.broker, Gate: n.gate, Role: n.role, Workers: &n.workers},
 	})
 }
@@ -148,7 +149,7 @@ func (n *Node) newMaster() (*master.Member, error) {
 	}
 	return master.New(master.Deps{
 		Config: n.cfg, Broker: n.broker, Log: n.log, Configured: n.logs, Workers: &n.workers, Network: n.dialer,
-		Disk: n.disk, Balancer: n.balancer, Restored: n.dataDir.Marker.Previous().Restored,
+		Disk: n.disk, Stall: n.stall, Balancer: n.balancer, Restored: n.dataDir.Marker.Previous().Restored,
 		ServeLinks: func(ctx context.Context) error { return n.listener().Run(ctx) },
 	})
 }
@@ -196,8 +197,10 @@ func (n *Node) newDiskMonitor() *diskspace.Monitor {
 	return diskspace.New(diskspace.Config{
 		Region: n.cfg.Region, Node: n.cfg.Node, Dir: n.cfg.Data, Limits: n.cfg.Disk, Measure: measureDisk,
 		MaxStore: n.cfg.Broker.MaxStore, Stored: func() (uint64, error) { return n.broker.Stored() }, Log: n.log,
-		Changed: func(text string) {
-			n.events.Record(control.Record{Kind: control.DiskState, Key: string(control.DiskState) + "/" + n.cfg.Node, Text: text})
-		},
+		Changed: n.recordDiskState,
 	})
+}
+
+func (n *Node) recordDiskState(text string) {
+	n.events.Record(control.Record{Kind: control.DiskState, Key: string(control.DiskState) + "/" + n.cfg.Node, Text: text})
 }

@@ -24,6 +24,7 @@ import (
 	"geomq/internal/controllog"
 	"geomq/internal/delayed"
 	"geomq/internal/diskspace"
+	"geomq/internal/diskstall"
 	"geomq/internal/failover"
 	"geomq/internal/groups"
 	"geomq/internal/groups/deadletters"
@@ -76,6 +77,7 @@ type Node struct {
 	events         controllog.Recorder
 	peers          peers.Peers
 	disk           *diskspace.Monitor
+	stall          *diskstall.Detector
 	unloaded       recovery.Unloaded
 	recovery       *recovery.Manager
 	retired        *logadmin.RetiredLogs
@@ -169,6 +171,7 @@ func New(cfg *configs.Config, opts Options) (*Node, error) {
 		return slices.Concat(n.deadLetterLogs.All(), n.config().DelayedLogs(), n.bucketDefs.Logs())
 	}}
 	n.disk = n.newDiskMonitor()
+	n.stall = diskstall.New(diskstall.Config{Node: cfg.Node, Dir: cfg.Data, Log: n.log, Changed: n.recordDiskState})
 	if n.cfg.Scrub.Rate > 0 {
 		n.scrubLimiter = scrub.NewRateLimiter(int64(n.cfg.Scrub.Rate))
 	}
@@ -249,12 +252,14 @@ func (n *Node) Run(ctx context.Context) error {
 	defer stopWork()
 	failed := make(chan error, 8) // one slot for each caller of report
 	var serving sync.WaitGroup
+	// A broker with a stalled disk leaves links and client requests to the other brokers of its region.
 	if n.master == nil {
-		serving.Go(func() { report(failed, n.listener().Run(serveCtx)) })
+		serving.Go(func() { report(failed, n.stall.WhileWorking(serveCtx, n.listener().Run)) })
 	} else {
 		serving.Go(func() { n.master.Elect(serveCtx) })
 	}
 	serving.Go(func() { report(failed, n.ownListener().Run(serveCtx)) })
+	serving.Go(func() { n.stall.Run(serveCtx) })
 	serving.Go(func() { report(failed, n.admin.Run(serveCtx)) })
 	if n.monitor != nil {
 		serving.Go(func() { report(failed, n.monitor.Run(serveCtx)) })
@@ -265,9 +270,9 @@ func (n *Node) Run(ctx context.Context) error {
 	if n.rocketMQ != nil {
 		n.tasks.Go(func() { n.rocketMQ.Run(workCtx) })
 	}
-	n.tasks.Go(func() { report(failed, n.serveConfirms(workCtx)) })
-	n.tasks.Go(func() { report(failed, n.serveFetches(workCtx)) })
-	n.tasks.Go(func() { report(failed, n.status.ServeFailbackChecks(workCtx)) })
+	n.tasks.Go(func() { report(failed, n.stall.WhileWorking(workCtx, n.serveConfirms)) })
+	n.tasks.Go(func() { report(failed, n.stall.WhileWorking(workCtx, n.serveFetches)) })
+	n.tasks.Go(func() { report(failed, n.stall.WhileWorking(workCtx, n.status.ServeFailbackChecks)) })
 	n.tasks.Go(func() { supervisor{n}.runWorkers(workCtx) })
 	n.tasks.Go(func() { n.failover.Run(workCtx) })
 	n.tasks.Go(func() { n.signalReady(workCtx) })

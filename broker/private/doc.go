@@ -21,7 +21,7 @@
 //	skipping a range of offsets         skip.go         TestServerFunctionSignatures, TestServerStoreLayout
 //	a store's sync policy               policy.go       TestServerStoreLayout
 //	syncing a replica once per batch    flusher.go      TestServerStoreLayout
-//	a stream's inbound queue            inbound.go      TestGroupCommitMatchesServer
+//	a stream's inbound queue            inbound.go      TestGroupCommitMatchesServer, TestDiscardQueuedDoesNotWaitForTheStream
 //	group commit for producers          groupcommit.go  TestGroupCommitMatchesServer, TestServerFunctionSignatures
 //	the latency of a stream's replies   latency.go      TestSampledLatencyIncludesStall
 //	notifications of a store's writes   hook.go         TestCopyNotifiesOfWritesAndShutdown

@@ -68,7 +68,7 @@ func EnableGroupCommit(s *server.Server, account, name string) error {
 		return err
 	}
 	original, err := inboundQueueOf(stream)
-	if err != nil || *original.name == divertedName {
+	if err != nil || strings.HasSuffix(*original.name, divertedSuffix) {
 		return err
 	}
 	limits := s.JetStreamConfig()

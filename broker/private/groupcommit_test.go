@@ -211,3 +211,51 @@ func TestCopyNotifiesOfWritesAndShutdown(t *testing.T) {
 		t.Error("no notification of the shutdown")
 	}
 }
+
+func TestDiscardQueuedDoesNotWaitForTheStream(t *testing.T) {
+	for _, groupCommit := range []bool{false, true} {
+		s := newSyncedStream(t, jetstream.StreamConfig{}, groupCommit)
+		queue, err := inboundQueueOf(s.Stream)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var isolation *sync.RWMutex
+		if err := fieldPtr(s.at.Elem(), "isolateMu", &isolation); err != nil {
+			t.Fatal(err)
+		}
+		publish := func(n int) {
+			for range n {
+				if err := s.js.Conn().Publish("events.a", nil); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if err := s.js.Conn().Flush(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		queued := func() int {
+			queue.mu.Lock()
+			defer queue.mu.Unlock()
+			return len(*queue.messages)
+		}
+
+		// The stream's goroutine takes the first message and blocks, as it would on a stalled disk.
+		isolation.Lock()
+		publish(1)
+		for queued() > 0 {
+			time.Sleep(time.Millisecond)
+		}
+		publish(100)
+		lockOf(s.at).Lock()
+		err = DiscardQueued(s.server, server.DEFAULT_GLOBAL_ACCOUNT, stream)
+		lockOf(s.at).Unlock()
+		isolation.Unlock()
+		if err != nil {
+			t.Fatal(err)
+		}
+		ack, err := s.js.Publish(t.Context(), "events.a", nil)
+		if err != nil || ack.Sequence != 2 {
+			t.Errorf("group commit %t: the next message got %+v, %v; want sequence 2", groupCommit, ack, err)
+		}
+	}
+}

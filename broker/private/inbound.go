@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 	"unsafe"
+
+	"github.com/nats-io/nats-server/v2/server"
 )
 
 // inbound has the layout of a published message in a stream's queue.
@@ -33,8 +35,8 @@ type inboundQueue struct {
 	bytes    *uint64
 }
 
-// divertedName identifies a queue that divert has created.
-const divertedName = "geomq group commit"
+// divertedSuffix ends the name of a queue that divert has created.
+const divertedSuffix = " (geomq group commit)"
 
 // divertTimeout limits the wait for a stream's goroutine.
 const divertTimeout = 5 * time.Second
@@ -92,14 +94,37 @@ func (q *inboundQueue) divert(s Stream, stopped <-chan struct{}) (*inboundQueue,
 	if err := errors.Join(fieldPtr(q.at.Elem(), "m", &registry), fieldPtr(next.at.Elem(), "m", &inherited)); err != nil {
 		return nil, err
 	}
-	*next.name, *next.ready, *inherited = divertedName, make(chan struct{}, 1), *registry
+	*next.name, *next.ready, *inherited = *q.name+divertedSuffix, make(chan struct{}, 1), *registry
 	current := (*unsafe.Pointer)(field(s.at.Elem(), "msgs").Addr().UnsafePointer())
 	if *current != q.at.UnsafePointer() {
 		return nil, nil
 	}
 	atomic.StorePointer(current, next.at.UnsafePointer()) // publishers read it without a lock
 	(*registry).Delete(*q.name)                           // the stream unregisters only its current queue
+	(*registry).Store(*next.name, next.at.Interface())
 	return next, nil
+}
+
+// DiscardQueued drops the published messages that wait in a stream's queue, without a reply. It takes no lock of the
+// stream, which a writer holds while it waits for the disk.
+func DiscardQueued(s *server.Server, account, stream string) error {
+	var registry *sync.Map
+	if err := fieldPtr(reflect.ValueOf(s).Elem(), "ipQueues", &registry); err != nil {
+		return err
+	}
+	name := fmt.Sprintf("[ACC:%s] stream '%s' messages", account, stream)
+	for _, name := range []string{name, name + divertedSuffix} {
+		found, ok := registry.Load(name)
+		if !ok {
+			continue
+		}
+		q, err := inboundQueueAt(reflect.ValueOf(found))
+		if err != nil {
+			return err
+		}
+		q.pop(nil)
+	}
+	return nil
 }
 
 // pop removes all messages. The queue continues with the storage of spare.

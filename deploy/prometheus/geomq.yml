@@ -119,6 +119,13 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.node }} in {{ $labels.region }} is nearly full or failing"
           runbook: docs/on-call.md#a-disk-is-full
+      - alert: GeomqDiskStalled
+        expr: max by (region, node, directory) (geomq_disk_stalled) == 1
+        keep_firing_for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "The disk of {{ $labels.node }} in {{ $labels.region }} ({{ $labels.directory }}) does not complete writes"
+          runbook: docs/on-call.md#a-disk-is-stalled
       - alert: GeomqCopyBehind
         expr: max by (origin, region) (geomq_link_lag_seconds{log!="GEOMQ"} unless on (log, queue, origin, region) geomq_link_paused == 1) > 60
         for: 5m

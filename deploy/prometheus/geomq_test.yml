@@ -196,3 +196,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, region: us-east}
             exp_annotations: {summary: "The last backup of us-east is 1d 3h 0m 0s old", runbook: "docs/on-call.md#a-backup-is-overdue", runbook_url: "https://example.com/docs/on-call.md#a-backup-is-overdue"}
+  - name: a disk stalls
+    interval: 30s
+    input_series:
+      - {series: 'geomq_disk_stalled{region="eu-west",node="eu-west-1",directory="/var/lib/geomq"}', values: 0x3 1x4}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: GeomqDiskStalled}
+      - eval_time: 3m
+        alertname: GeomqDiskStalled
+        exp_alerts:
+          - exp_labels: {severity: page, region: eu-west, node: eu-west-1, directory: /var/lib/geomq}
+            exp_annotations: {summary: "The disk of eu-west-1 in eu-west (/var/lib/geomq) does not complete writes", runbook: "docs/on-call.md#a-disk-is-stalled"}

@@ -86,7 +86,7 @@ func (m *Monitor) Check() {
 	state, _ := m.watcher.Check()
 	free, total, what := m.scarcest()
 	now := admin.Disk{
-		Region: m.cfg.Region, Node: m.cfg.Node, State: states[state], Free: free, Total: total,
+		Region: m.cfg.Region, Node: m.cfg.Node, Directory: m.cfg.Dir, State: states[state], Free: free, Total: total,
 	}
 	if before := m.set(now, what); before != now.State && (before != "" || now.State != admin.DiskOK) {
 		m.cfg.Changed(fmt.Sprintf("%s is %s: %.1f %% free", what.name, now.State, 100*m.watcher.Usage().FreeFraction()))

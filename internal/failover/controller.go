@@ -20,6 +20,7 @@ import (
 	"geomq/geo/vote"
 	"geomq/internal/checkpoint"
 	"geomq/internal/diskspace"
+	"geomq/internal/diskstall"
 	"geomq/internal/logs"
 	"geomq/internal/peers"
 	"geomq/internal/sys"
@@ -54,6 +55,7 @@ type Deps struct {
 	Registry   *Registry
 	Gate       *logs.Gate
 	Disk       *diskspace.Monitor
+	Stall      *diskstall.Detector
 	Marker     *checkpoint.Marker
 	Lead       logs.Leadership
 	Records    Records
@@ -120,6 +122,8 @@ type Controller struct {
 	deciders  map[geo.Region]*decider
 	records   *records
 	voter     *voter
+	stalls    stallRecorder
+	closed    closedLogs // owned by observe
 
 	draining sync.Mutex // held during a drain of the local region
 
@@ -130,6 +134,7 @@ type Controller struct {
 // New returns a Controller. It is called before the node's logs are opened.
 func New(deps Deps) *Controller {
 	ctrl := &Controller{Deps: deps, deciders: map[geo.Region]*decider{}, read: map[geo.Region]geo.Offset{}}
+	ctrl.stalls.ctrl = ctrl
 	boot := lease.BootClock()
 	ctrl.evaluator = newEvaluator(ctrl, boot)
 	ctrl.evaluator.publish() // otherwise all regions count as up until the first tick
@@ -201,6 +206,12 @@ func (c *Controller) vote(ctx context.Context) {
 // observe samples the local region's state, and treats link activity as heartbeats.
 func (c *Controller) observe() {
 	own := states.Own{Serves: c.Readiness.Unready() == nil, Placement: c.Settings.Current().Placement()}
+	// A closed log is a fault only until the region has failed over. From then on Serves delays the failback, and the
+	// region keeps its vote, which matters during a recovery that takes hours.
+	closed := c.closed.fault(own.Serves, c.Workers.Logs())
+	if closed != "" && c.evaluator.decided().State == states.Up {
+		own.Fault = closed
+	}
 	late := map[geo.Region]bool{} // origins whose replicas lag without being paused
 	lastSeen := map[geo.Region]time.Time{}
 	for _, log := range c.Workers.Logs() {

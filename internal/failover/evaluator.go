@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"fmt"
 	"sync"
 	"time"
@@ -72,8 +73,14 @@ func (ev *evaluator) tick() {
 	away := ev.ctrl.Drained() || ev.ctrl.Registry.Of(ev.ctrl.Config.Region).Gone
 	ev.mu.Lock()
 	own := ev.own
-	own.Ordered, own.Fault = away || ev.ordered, ev.fault
+	own.Ordered = away || ev.ordered
+	own.Fault = cmp.Or(ev.fault, own.Fault)
 	ev.mu.Unlock()
+	// The goroutines that observe the logs and check for faults may be waiting for the stalled disk themselves.
+	if reason := ev.ctrl.Stall.Reason(); reason != "" {
+		own.Serves = false
+		own.Fault = reason
+	}
 	ev.step(states.Tick{Own: own})
 }
 

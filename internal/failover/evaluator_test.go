@@ -9,6 +9,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/lease"
 	"geomq/geo/states"
+	"geomq/internal/diskstall"
 	"geomq/internal/logs"
 	"geomq/mirror"
 )
@@ -31,7 +32,7 @@ func twoRegionRegistry(t *testing.T) *Registry {
 func TestDrainedRegionIsClosedOnAllNodes(t *testing.T) {
 	registry := twoRegionRegistry(t)
 	ctrl := &Controller{
-		Deps:     Deps{Config: registry.StartupConfig(), Decisions: &Decisions{}, Registry: registry, Gate: logs.NewGate(), Started: time.Now()},
+		Deps:     Deps{Config: registry.StartupConfig(), Decisions: &Decisions{}, Registry: registry, Gate: logs.NewGate(), Started: time.Now(), Stall: diskstall.New(diskstall.Config{})},
 		deciders: map[geo.Region]*decider{"us-east": {}, "eu-west": {}},
 	}
 	ctrl.evaluator = newEvaluator(ctrl, lease.BootClock())

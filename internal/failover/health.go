@@ -55,3 +55,31 @@ func (h *HealthCheck) storageFailed() bool {
 	}
 	return !h.failedAt.IsZero()
 }
+
+// openTimeout is how long a log may stay closed before that is a fault. An ordinary recovery takes less.
+const openTimeout = 30 * time.Second
+
+// closedLogs tracks how long a node has been unready. The zero value is ready for use.
+type closedLogs struct {
+	since time.Time // zero while the node is ready
+}
+
+// fault names a closed log once the node has been unready for openTimeout, and otherwise returns "".
+func (c *closedLogs) fault(ready bool, all []*logs.Log) string {
+	if ready {
+		c.since = time.Time{}
+		return ""
+	}
+	if c.since.IsZero() {
+		c.since = time.Now()
+	}
+	if time.Since(c.since) < openTimeout {
+		return ""
+	}
+	for _, log := range all {
+		if log.IsOrigin() && !log.Opened() {
+			return fmt.Sprintf("%s has not opened within %s", log.ID, openTimeout)
+		}
+	}
+	return ""
+}

@@ -23,6 +23,8 @@ type Message struct {
 	Vote        json.RawMessage      `json:"letter,omitempty"`
 	Groups      json.RawMessage      `json:"groups,omitempty"` // consumer group positions
 	Observation *states.HealthReport `json:"sight,omitempty"`
+	// Stall describes the sender's disk while it does not complete writes.
+	Stall string `json:"stall,omitempty"`
 	// Decisions are those that the sender knows. The control logs carry them too, but their replicas may lag.
 	Decisions states.Table `json:"decisions,omitempty"`
 	// Gone informs a region that it was removed from the deployment.
@@ -35,7 +37,7 @@ type Message struct {
 // heartbeat periodically exchanges views with another region.
 func (c *Controller) heartbeat(ctx context.Context, to geo.Region) {
 	for {
-		c.send(ctx, to, Message{Observation: c.observation()})
+		c.send(ctx, to, Message{Observation: c.observation(), Stall: c.Stall.Reason()})
 		if !sys.Sleep(ctx, heartbeatInterval) {
 			return
 		}
@@ -75,6 +77,7 @@ func (c *Controller) send(ctx context.Context, to geo.Region, m Message) {
 func (c *Controller) Handle(text []byte, groups json.RawMessage) (answer []byte) {
 	m := c.NewMessage()
 	m.Observation, m.Groups = c.observation(), groups
+	m.Stall = c.Stall.Reason()
 	m.Gone = c.gone(c.receive(text))
 	answer, _ = json.Marshal(m) // cannot fail
 	return answer
@@ -99,6 +102,7 @@ func (c *Controller) receive(text []byte) (from geo.Region) {
 	c.voter.Heartbeat(vote.PeerID(m.Region))
 	if m.Observation != nil {
 		c.evaluator.step(states.Reported{From: m.Region, Sight: *m.Observation})
+		c.stalls.observe(m)
 	}
 	if len(m.Vote) > 0 {
 		if l, err := decodeVoteMessage(m.Vote); err == nil && l.From == vote.PeerID(m.Region) {

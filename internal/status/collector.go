@@ -10,6 +10,8 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/states"
+	"geomq/internal/diskspace"
+	"geomq/internal/diskstall"
 	"geomq/internal/logs"
 	"geomq/internal/peers"
 )
@@ -30,6 +32,8 @@ type Deps struct {
 	Records  *logs.Records
 	Lead     logs.Role
 	Gate     *logs.Gate
+	Disk     *diskspace.Monitor
+	Stall    *diskstall.Detector
 
 	Workers    Workers
 	Gossip     *peers.Gossip
@@ -84,7 +88,9 @@ func New(deps Deps) *Collector { return &Collector{Deps: deps} }
 func (c *Collector) Close() { c.refresher.close() }
 
 // Local implements admin.Backend.
-func (c *Collector) Local() admin.Status {
+func (c *Collector) Local() admin.Status { return c.unlessStalled(c.collectAll) }
+
+func (c *Collector) collectAll() admin.Status {
 	all := c.Workers.StatusLogs()
 	status, held := c.local(all, c.refresher.start(all, c.Records))
 	status.Links = c.Links()
@@ -94,6 +100,10 @@ func (c *Collector) Local() admin.Status {
 
 // LocalOf implements admin.LogShower.
 func (c *Collector) LocalOf(stream string) admin.Status {
+	return c.unlessStalled(func() admin.Status { return c.collectLog(stream) })
+}
+
+func (c *Collector) collectLog(stream string) admin.Status {
 	id, _ := geo.ParseCommitLog(stream) // an invalid name matches no log
 	one := slices.DeleteFunc(slices.Clone(c.Workers.StatusLogs()), func(l *Log) bool { return l.ID != id })
 	ctx, cancel := context.WithTimeout(c.refresher.context(), refreshWait)
@@ -124,4 +134,47 @@ func (c *Collector) local(shown []*Log, refreshed func()) (admin.Status, []broke
 	}
 	status.Logs = c.logs(shown, held, err != nil)
 	return status, held
+}
+
+// unlessStalled returns the result of collect, or a reduced status if the disk is stalled. A writer that waits for the
+// disk holds locks of the broker and of features, so collect may block. If it does so before the stall is detected, it
+// is abandoned at the detection.
+func (c *Collector) unlessStalled(collect func() admin.Status) admin.Status {
+	stalled := c.Stall.Stalled()
+	select {
+	case <-stalled:
+		return c.stalledStatus()
+	default:
+	}
+	result := make(chan admin.Status, 1)
+	go func() { result <- collect() }()
+	select {
+	case status := <-result:
+		return status
+	case <-stalled:
+		return c.stalledStatus()
+	}
+}
+
+// stalledStatus returns the part of the status that needs neither the broker nor a feature that writes to the disk.
+func (c *Collector) stalledStatus() admin.Status {
+	disk := c.Disk.Now()
+	disk.Region = c.Logs.Region
+	disk.Node = c.Logs.Node
+	disk.Directory = c.Logs.Data
+	disk.State = admin.DiskStalled
+	disk.Since = c.Stall.Since()
+	status := admin.Status{
+		At: time.Now(), Region: c.Logs.Region, Node: c.Logs.Node,
+		Regions: c.withAbsent(c.Regions()), Links: c.Links(), Disks: []admin.Disk{disk},
+	}
+	for _, l := range c.Workers.StatusLogs() {
+		log := c.configured(l)
+		log.Unknown = true
+		if l.IsOwn() {
+			log.Problem = c.Stall.Reason()
+		}
+		status.Logs = append(status.Logs, log)
+	}
+	return status
 }

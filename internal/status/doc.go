@@ -1,7 +1,8 @@
 // Package status collects a node's status: its logs, its links, and the regions and nodes known to gossip.
 //
 // A status request must not block on a stalled broker. Log details are therefore refreshed in the background, and
-// cached values are shown if that is slow. Other features add their own information.
+// cached values are shown if that is slow. Other features add their own information. While the disk is stalled,
+// the status has only the disk, the regions, the links and the configuration of the logs.
 //
 // Two monitors poll in their Run methods, and return the last result from Show.
 //

@@ -89,21 +89,27 @@ func (c *Collector) logs(shown []*Log, listed []broker.Held, unknown bool) (all 
 	return all
 }
 
-// describe returns the part of a log's status that needs no broker request.
-func (c *Collector) describe(l *Log) admin.Log {
-	role, state := admin.RoleReplica, admin.LogWaiting
+// configured returns the part of a log's status that follows from its configuration.
+func (c *Collector) configured(l *Log) admin.Log {
+	role := admin.RoleReplica
 	if l.IsOwn() {
 		role = admin.RoleOrigin
 	}
-	if logs.IsConflict(l.State().Err) {
-		state = admin.LogConflict
-	}
-	log := admin.Log{
+	return admin.Log{
 		Log: l.ID.Log, Queue: l.Queue.Label(), Origin: l.ID.Origin, Region: c.Logs.Region, Role: role,
 		Stream: l.ID.Stream(), Topics: l.Config.Topics, Regions: l.Config.Regions, First: 1,
 		Mode: string(l.Config.Mode), Flush: string(l.Config.Flush), Replicas: c.Logs.CopiesOf(l.Config),
-		State: state, Problem: l.Worker.Problem(),
+		State:     admin.LogWaiting,
 		Retention: admin.Retention{MaxAgeSeconds: l.Config.Retention.MaxAge.Seconds(), MaxBytes: uint64(l.Config.Retention.MaxBytes), MaxEntries: l.Config.Retention.MaxEntries},
+	}
+}
+
+// describe returns the part of a log's status that needs no broker request.
+func (c *Collector) describe(l *Log) admin.Log {
+	log := c.configured(l)
+	log.Problem = l.Worker.Problem()
+	if logs.IsConflict(l.State().Err) {
+		log.State = admin.LogConflict
 	}
 	if l.IsOwn() && !l.ID.Control() && l.ID == l.Queue.Spread().CommitLogs(l.ID.Log, l.ID.Origin)[0] {
 		log.Note = l.Worker.Advice()

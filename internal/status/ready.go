@@ -19,6 +19,10 @@ import (
 // closed yields an error for each own log that is not open.
 func (c *Collector) closed() iter.Seq[error] {
 	return func(yield func(error) bool) {
+		if why := c.Stall.Reason(); why != "" { // first, because the checks below may wait for the broker
+			yield(errors.New(why))
+			return
+		}
 		if why := c.Gate.For(logs.GateDuplicate); why != "" {
 			yield(errors.New(why))
 			return

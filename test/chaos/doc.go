@@ -3,7 +3,8 @@
 //
 // Dev runs `geomq dev`. Regions runs one `geomq server` process per broker, with a proxy on each replication path. Its
 // methods inject process faults (Kill, Launch, Restart, Stop, Continue), disk faults (PowerCut, Image, RestoreImage, Wipe)
-// and network faults (Cut, Heal, Delay, Slice, Rate). InspectDisk reads the disk of a killed region. A typical test calls
+// and network faults (Cut, Heal, Delay, Slice, Rate). InspectDisk reads the disk of a killed region, and a volume
+// (volume_slow_test.go) is a disk that can fill up, fail or hang. A typical test calls
 // StartRegions and StartWorkload, injects faults, and runs the checker; see recovery_test.go.
 //
 // A Workload runs producers in some regions and readers in all. A History records acknowledgements and reads. Evaluate

@@ -3,6 +3,8 @@
 package chaos
 
 import (
+	"context"
+	"fmt"
 	"strings"
 	"syscall"
 	"testing"
@@ -11,7 +13,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/configs"
 	"geomq/geo/states"
+	"geomq/internal/lab"
+	"geomq/internal/testkit"
 )
 
 // awaitFailoverReason waits until us-east has failed over to eu-west, and checks the reason.
@@ -77,5 +82,32 @@ func TestSlowRegionWithFailedDiskFailsOver(t *testing.T) {
 	}
 	r.awaitFailoverReason(t, "has failed")
 	r.limitFileSize(t, "us-east", 1<<62)
+	r.AwaitFailover(t, time.Minute, "us-east", "us-east", "eu-west", "ap-south")
+}
+
+// us-east restarts on an outdated disk, and its logs wait for a region that it cannot reach. It answers eu-west all the
+// time, so only the closed log can cause the failover.
+func TestSlowRegionWhoseLogCannotOpenFailsOver(t *testing.T) {
+	t.Parallel()
+	r := StartRegions(t, Options{Configure: func(c *configs.Config) {
+		fastFailback(c)
+		c.Failover.DownAfter = 10 * time.Second // longer than the restart
+		c.Broker.OpenWait = time.Hour
+	}})
+	awaitJoined(t, r, "us-east", "eu-west", "ap-south")
+	image := r.Image(t, "us-east")
+	r.Kill(t, "us-east")
+	r.Cut(t, "us-east", "ap-south", CutReset)
+	r.RestoreImage(t, "us-east", image)
+	r.Launch(t, "us-east")
+	r.AwaitFailover(t, 90*time.Second, "us-east", "eu-west", "eu-west")
+	testkit.Await(t, time.Minute, func(ctx context.Context) error {
+		events, err := lab.Get(ctx, insecureClient, r.admin("eu-west")+"/api/v1/events")
+		if err == nil && !strings.Contains(string(events), "@us-east has not opened") {
+			err = fmt.Errorf("no event names the closed log: %s", events)
+		}
+		return err
+	})
+	r.Heal(t, "us-east", "ap-south")
 	r.AwaitFailover(t, time.Minute, "us-east", "us-east", "eu-west", "ap-south")
 }

@@ -41,6 +41,7 @@ type peerState struct {
 	reported     time.Time     // arrival of its last report
 	delay        time.Duration // its scheduling delay
 	disconnected bool
+	stalled      bool // its disk does not complete writes
 }
 
 // detector starts elections in the Raft groups that have no leader or whose leader has failed. It belongs to one
@@ -109,11 +110,11 @@ func (d *detector) check(groups []raftGroup, peers map[string]peerState) (settle
 	return len(waiting) == 0
 }
 
-// failed returns the brokers from which neither a report nor a Raft message has arrived in time.
+// failed returns the brokers whose disk is stalled, or from which neither a report nor a Raft message has arrived in time.
 func (d *detector) failed(groups []raftGroup, peers map[string]peerState, timeout time.Duration) map[string]bool {
 	failed := map[string]bool{}
 	for id, p := range peers {
-		if p.disconnected && time.Since(p.reported) >= disconnectTimeout {
+		if p.stalled || p.disconnected && time.Since(p.reported) >= disconnectTimeout {
 			failed[id] = true
 			continue
 		}

@@ -37,9 +37,10 @@ type Inventory struct {
 	reports ReportSource
 }
 
-// ReportSource returns the latest report of a log's leader. *Reports implements it.
+// ReportSource returns the latest report of a log's leader, and whether a broker's disk is stalled. *Reports implements it.
 type ReportSource interface {
 	Of(geo.CommitLog) Report
+	Stalled(broker string) bool
 }
 
 // NewInventory returns the Inventory of the named broker. Directories to remove before its next start are added to stale.

@@ -49,3 +49,5 @@ func TestLogOfDeadLeaderIsListedWithNewestKnownEnd(t *testing.T) {
 type fixedReports map[geo.CommitLog]Report
 
 func (r fixedReports) Of(id geo.CommitLog) Report { return r[id] }
+
+func (fixedReports) Stalled(string) bool { return false }

@@ -28,6 +28,7 @@ type monitor struct {
 	reports  *Reports
 	api      *jsapi.Client
 	brokers  int
+	stalled  func() bool // whether this broker's disk is stalled
 	detector detector
 }
 
@@ -55,7 +56,11 @@ func (m *monitor) subscribe(s *server.Server) error {
 		return server.ErrServerNotRunning
 	}
 	_, err := private.Subscribe(system, reportSubject, func(_, _, _, body []byte) { m.reports.receive(body) })
+	if err != nil {
+		return err
+	}
 	m.detector.resumed = time.Now()
+	_, err = private.Subscribe(system, stallSubject, func(_, _, _, body []byte) { m.reports.receiveStall(string(body)) })
 	return err
 }
 
@@ -89,6 +94,16 @@ func (m *monitor) runHeartbeats(ctx context.Context) {
 	}
 }
 
+// announceStalls tells the other brokers while this broker's disk is stalled. It has its own goroutine,
+// because reports and heartbeats may wait for that disk.
+func (m *monitor) announceStalls(ctx context.Context) {
+	for sys.Tick(ctx, stallInterval) {
+		if m.stalled() && m.api.System.IsConnected() {
+			_ = m.api.System.Publish(stallSubject, []byte(m.reports.name)) // the next announcement replaces a lost one
+		}
+	}
+}
+
 func isLog(cfg *server.StreamConfig) bool {
 	_, ok := streams.RoleOf(cfg)
 	return ok
@@ -109,9 +124,15 @@ func sendHeartbeats(s *server.Server) {
 // peers returns the state of the brokers that have ever sent a report, by Raft ID.
 func (m *monitor) peers(s *server.Server) map[string]peerState {
 	peers := map[string]peerState{}
+	// Two brokers whose disks have just recovered still count as stalled, and must not take turns deposing each other.
+	mayDepose := !m.stalled()
 	for _, last := range m.reports.latest() {
 		overdue := time.Since(last.at) >= disconnectTimeout
-		peers[private.RaftID(last.Broker)] = peerState{reported: last.at, delay: last.Delay, disconnected: overdue && !hasRoute(s, last.Broker)}
+		peers[private.RaftID(last.Broker)] = peerState{
+			reported: last.at, delay: last.Delay,
+			disconnected: overdue && !hasRoute(s, last.Broker),
+			stalled:      mayDepose && m.reports.Stalled(last.Broker),
+		}
 	}
 	return peers
 }

@@ -9,7 +9,8 @@ import (
 	"geomq/geo"
 )
 
-// Neighbours returns the sorted names of the connected brokers, including this one.
+// Neighbours returns the sorted names of the connected brokers, including this one. Another broker whose disk is stalled
+// counts as disconnected.
 func (v *Inventory) Neighbours() ([]string, error) {
 	near := []string{v.name}
 	routes, err := v.api.Server().Routez(nil)
@@ -17,7 +18,9 @@ func (v *Inventory) Neighbours() ([]string, error) {
 		return nil, fmt.Errorf("list the brokers of %s: %w", v.api.Cluster, err)
 	}
 	for _, route := range routes.Routes {
-		near = append(near, route.RemoteName)
+		if !v.reports.Stalled(route.RemoteName) {
+			near = append(near, route.RemoteName)
+		}
 	}
 	slices.Sort(near)
 	return slices.Compact(near), nil

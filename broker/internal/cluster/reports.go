@@ -22,6 +22,11 @@ const (
 	ReportInterval = 150 * time.Millisecond
 	// reportSubject is in the system account, which has no clients.
 	reportSubject = "$GEOMQ.LEADS"
+	// A broker whose disk is stalled sends its name to stallSubject every stallInterval. It counts as stalled until one
+	// of its reports arrives stallTimeout after the last announcement.
+	stallSubject  = "$GEOMQ.STALLED"
+	stallInterval = 500 * time.Millisecond
+	stallTimeout  = 3 * time.Second
 )
 
 // Report is a broker's statement about a log that it leads with a quorum.
@@ -55,22 +60,46 @@ type Reports struct {
 	stop    func()
 	sending sync.WaitGroup
 
-	mu   sync.Mutex         // guards last
-	last map[string]message // by broker
+	mu     sync.Mutex           // guards the fields below
+	last   map[string]message   // by broker
+	stalls map[string]time.Time // when each broker last announced a stalled disk
 }
 
 // NewReports returns the Reports of the named broker, which are empty until Exchange.
 func NewReports(name string) *Reports {
-	return &Reports{name: name, updates: make(chan struct{}, 1), stop: func() {}, last: map[string]message{}}
+	return &Reports{name: name, updates: make(chan struct{}, 1), stop: func() {}, last: map[string]message{}, stalls: map[string]time.Time{}}
 }
 
-// Exchange starts sending and receiving reports, and detecting failed brokers, until Close.
-func (r *Reports) Exchange(api *jsapi.Client, brokers int) {
+// Exchange starts sending and receiving reports, and detecting failed brokers, until Close. stalled reports whether
+// this broker's disk is stalled, and may be nil.
+func (r *Reports) Exchange(api *jsapi.Client, brokers int, stalled func() bool) {
 	ctx, stop := context.WithCancel(context.Background())
 	r.stop = stop
-	m := &monitor{reports: r, api: api, brokers: brokers}
+	if stalled == nil {
+		stalled = func() bool { return false }
+	}
+	m := &monitor{reports: r, api: api, brokers: brokers, stalled: stalled}
 	r.sending.Go(func() { m.run(ctx) })
 	r.sending.Go(func() { m.runHeartbeats(ctx) })
+	r.sending.Go(func() { m.announceStalls(ctx) })
+}
+
+func (r *Reports) receiveStall(broker string) {
+	if broker == r.name {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.stalls[broker] = time.Now()
+}
+
+// Stalled reports whether another broker's disk is stalled. Silence does not end a stall, because the stalled broker's
+// routes may block and reconnect.
+func (r *Reports) Stalled(broker string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	announced, ok := r.stalls[broker]
+	return ok && r.last[broker].at.Sub(announced) < stallTimeout
 }
 
 // latest returns each other broker's last report.

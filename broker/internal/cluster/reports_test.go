@@ -54,3 +54,21 @@ func TestReportsTrackLeader(t *testing.T) {
 		}
 	})
 }
+
+func TestStallEndsOnlyWithALaterReport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := NewReports("a")
+		report := []byte(`{"broker":"b"}`)
+		r.receiveStall("b")
+		time.Sleep(stallInterval)
+		r.receive(report)
+		time.Sleep(time.Hour)
+		if !r.Stalled("b") {
+			t.Error("the stall ended although the broker has been silent")
+		}
+		r.receive(report)
+		if r.Stalled("b") {
+			t.Error("the stall continues although the broker reports without announcing it")
+		}
+	})
+}

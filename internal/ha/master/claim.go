@@ -42,7 +42,7 @@ type claim struct {
 
 // maybeClaim starts a claim if the region has had no master for long enough.
 func (c *claim) maybeClaim() {
-	if master, _, _ := c.election.Master(); master != "" || !c.election.Votes() {
+	if master, _, _ := c.election.Master(); master != "" || !c.election.Votes() || c.Stall.Reason() != "" {
 		c.since = time.Time{}
 		return
 	}

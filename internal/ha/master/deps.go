@@ -8,6 +8,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/diskspace"
+	"geomq/internal/diskstall"
 	"geomq/internal/logs"
 	"geomq/mirror"
 )
@@ -25,6 +26,7 @@ type Deps struct {
 	Configured logs.Configured
 	Network    Network
 	Disk       *diskspace.Monitor
+	Stall      *diskstall.Detector
 	Balancer   Balancer
 	Readiness  logs.Readiness
 	// ServeLinks serves the links of other regions, which connect to the master.

@@ -25,6 +25,7 @@
 //     Everything else happens in Run, which ends one role before it starts the next.
 //   - Each term writes its own epochs, and only up to the offsets that a majority of the voters has reserved (term).
 //     The next master starts after them, so no offset is used twice.
+//   - A master whose disk is stalled resigns, and discards the publishes that it has not begun to store.
 //   - A slave rejects entries from masters that it has promised not to follow (replicas).
 //   - A change of a log's queues takes effect once a majority of the voters has stored it (notes).
 //

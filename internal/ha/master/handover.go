@@ -84,6 +84,22 @@ func (m *Member) yield(ctx context.Context, now time.Time) {
 	m.follow(ctx)
 }
 
+// resignWhileStalled gives up the lease and any claim while the disk is stalled, until ctx is cancelled. Renewing a lease
+// needs no write, so the master would otherwise keep it. Unlike handOver, it cannot wait for a slave to catch up.
+func (m *Member) resignWhileStalled(ctx context.Context) {
+	for {
+		select {
+		case <-m.Stall.Stalled():
+		case <-ctx.Done():
+			return
+		}
+		m.resign()
+		if !sys.Sleep(ctx, claimDelay) {
+			return
+		}
+	}
+}
+
 // HasSuccessor reports whether this node is master and another node is reachable and has disk space.
 func (m *Member) HasSuccessor(ctx context.Context) bool {
 	if !m.Elected() {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"geomq/configs"
@@ -92,7 +93,12 @@ func optionsOf(cfg *configs.Config) electionOptions {
 }
 
 // Elect takes part in elections until ctx is cancelled. It must keep running during a handover.
-func (m *Member) Elect(ctx context.Context) { m.election.Run(ctx) }
+func (m *Member) Elect(ctx context.Context) {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	watching.Go(func() { m.resignWhileStalled(ctx) })
+	m.election.Run(ctx)
+}
 
 // Vote handles another party's election request.
 func (m *Member) Vote(request []byte) (answer []byte) { return m.election.Answer(request) }
@@ -123,6 +129,8 @@ func (m *Member) onAction(a vote.Action) {
 		}
 	case vote.Fence:
 		m.blocked()
+		m.discardQueued()
+		m.roles.cancelMaster() // Run may be waiting for the disk, and other regions must stop reading from this node
 	}
 	select {
 	case m.actions <- a:
@@ -136,6 +144,19 @@ func (m *Member) blocked() {
 	m.term.end()
 	if err := m.Broker.Block(m.Configured.Topics()); err != nil {
 		m.Log.Error("could not block the topics of a master that has lost its lease; its logs are being fenced", "error", err)
+	}
+}
+
+// discardQueued drops the publishes that wait to be stored. While the disk is stalled they pile up, and storing them
+// later would use offsets beyond this term's reservation, which belong to the next master.
+func (m *Member) discardQueued() {
+	for _, l := range m.all() {
+		if l.ID.Control() {
+			continue // producers cannot publish to it
+		}
+		if err := m.Broker.DiscardQueued(l.ID); err != nil {
+			m.Log.Error("could not discard the queued publishes of a master that has lost its lease", "log", l.ID.Stream(), "error", err)
+		}
 	}
 }
 

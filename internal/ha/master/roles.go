@@ -51,6 +51,15 @@ func (r *roles) end() {
 	}
 }
 
+// cancelMaster cancels the current role if it is the master's. It does not wait, and end must still be called.
+func (r *roles) cancelMaster() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.now != nil && r.now.master {
+		r.now.stop()
+	}
+}
+
 // join registers the caller with the current or next role. It returns nil if ctx is cancelled. The caller must call
 // work.Done.
 func (r *roles) join(ctx context.Context) *role {
