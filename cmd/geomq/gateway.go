@@ -72,7 +72,9 @@ and routing preferences take effect; changes that need a restart are reported.`,
 			if f.check {
 				return a.printLines([]string{fmt.Sprintf("ok: listens on %s, status at %s, %s", cfg.Listen, cfg.Admin, brokersFrom(cfg))})
 			}
-			log, err := f.logs.logger(a.err)
+			output := newLogWriter(a.err)
+			defer output.Flush()
+			log, err := f.logs.logger(output)
 			if err != nil {
 				return err
 			}

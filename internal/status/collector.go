@@ -3,6 +3,7 @@ package status
 import (
 	"context"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -147,10 +148,20 @@ func (c *Collector) unlessStalled(collect func() admin.Status) admin.Status {
 	default:
 	}
 	result := make(chan admin.Status, 1)
-	go func() { result <- collect() }()
+	panicked := make(chan string, 1)
+	go func() {
+		defer func() {
+			if cause := recover(); cause != nil {
+				panicked <- fmt.Sprintf("%v\n%s", cause, debug.Stack())
+			}
+		}()
+		result <- collect()
+	}()
 	select {
 	case status := <-result:
 		return status
+	case cause := <-panicked:
+		panic(cause) // in the caller's goroutine, where the HTTP server fails only the request
 	case <-stalled:
 		return c.stalledStatus()
 	}
@@ -167,6 +178,7 @@ func (c *Collector) stalledStatus() admin.Status {
 	status := admin.Status{
 		At: time.Now(), Region: c.Logs.Region, Node: c.Logs.Node,
 		Regions: c.withAbsent(c.Regions()), Links: c.Links(), Disks: []admin.Disk{disk},
+		ToleranceSeconds: c.Settings.Current().Status.Tolerance.Seconds(),
 	}
 	for _, l := range c.Workers.StatusLogs() {
 		log := c.configured(l)

@@ -228,6 +228,10 @@ func TestSlowHungDiskOfOneBroker(t *testing.T) {
 				c.awaitSteady(t, "us-east")
 				clients = append(clients, c)
 			}
+			group := boundedGroupWorkload(t, l.Regions, 5*time.Second, 200)
+			group.regions = []Region{{Name: "us-east", NATS: "nats://" + gateway}}
+			group.startMembersOnPlainName(t)
+			group.awaitProcessed(t, clients[0])
 			nodes := l.Nodes("us-east")
 			hung := nodes[1]
 			if shape != "multi-master" {
@@ -252,12 +256,33 @@ func TestSlowHungDiskOfOneBroker(t *testing.T) {
 			}
 			awaitReplicated(t, clients[0], l.site(t, "eu-west").Region)
 			t.Logf("eu-west replicates after at most %s", time.Since(frozen))
+			group.awaitProcessed(t, clients[0])
+			t.Logf("the group processes messages after at most %s", time.Since(frozen))
 			after(t, 20*time.Second-time.Since(frozen)) // longer than a failover takes
 			l.checkNeverFailedOver(t, "us-east", "eu-west")
 
 			l.disk(t, hung).Thaw(t)
 			l.site(t, hung).awaitReady(t)
 			verified(t, l.Regions)
+		})
+	}
+}
+
+// awaitProcessed publishes some messages, and waits until the group has processed them.
+func (l *groupWorkload) awaitProcessed(t *testing.T, c gatewayClient) {
+	t.Helper()
+	for range 10 {
+		ack, err := c.js.Publish(t.Context(), "orders.x", []byte("to be processed"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		testkit.Await(t, 45*time.Second, func(context.Context) error {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			if len(l.done[position{ack.Stream, ack.Sequence}]) == 0 {
+				return fmt.Errorf("the group has not processed offset %d of %s", ack.Sequence, ack.Stream)
+			}
+			return nil
 		})
 	}
 }
