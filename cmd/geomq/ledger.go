@@ -46,8 +46,7 @@ func newLedgerList(a *app) *cobra.Command {
 		Short: "List the messages in the ledgers",
 		Long: `ls lists the ledgers of all regions, or of one. It shows each message's original
 position, why it is no longer there, and where it was republished. A message may
-be in several ledgers. LOG is one CommitLog (ORDERS@us-east). If a ledger cannot
-be read, ls says so and exits with 1.`,
+be in several ledgers. LOG is one CommitLog (ORDERS@us-east).`,
 		Example: `  geomq ledger ls
   geomq ledger ls ORDERS@us-east --open
   geomq ledger ls --region eu-west --json | jq -r '.records[].id'`,
@@ -85,8 +84,6 @@ func optionalLog(args []string) (string, error) {
 type ledgers struct {
 	Records  []admin.LedgerRecord `json:"records"`
 	Problems []string             `json:"problems,omitempty"`
-
-	unread bool // a ledger could not be read; one that is cut at --limit does not count
 }
 
 func (a *app) listLedgers(ctx context.Context, f *ledgerFlags, stream string) error {
@@ -100,27 +97,18 @@ func (a *app) listLedgers(ctx context.Context, f *ledgerFlags, stream string) er
 	}
 	if f.json {
 		all.Records = orEmpty(all.Records)
-		err = a.printJSON(all)
-	} else {
-		err = a.printLines(ledgerLines(a.out, all))
+		return a.printJSON(all)
 	}
-	if err == nil && all.unread {
-		return &quietExit{exitFailed}
-	}
-	return err
-}
-
-func ledgerLines(out term.Output, all ledgers) []string {
 	var lines []string
 	switch {
 	case len(all.Records) > 0:
-		lines = ledgerTable(all.Records).Lines(out)
+		lines = ledgerTable(all.Records).Lines(a.out)
 	case len(all.Problems) > 0:
 		lines = []string{"the ledgers that could be read are empty"}
 	default:
 		lines = []string{"the ledger is empty: there are no orphaned messages"}
 	}
-	return append(lines, problemLines(out, &admin.Status{Problems: all.Problems})...)
+	return a.printLines(append(lines, problemLines(a.out, &admin.Status{Problems: all.Problems})...))
 }
 
 // readLedgers reads the ledgers of region, or of all regions if it is empty. An unreadable region is an error in the
@@ -148,7 +136,6 @@ func readLedgers(ctx context.Context, d *deployment, region string, q admin.Ledg
 			all.Problems = append(all.Problems, fmt.Sprintf("the ledger of %s is not shown: %v", s.region, err))
 		}
 		all.Problems = append(all.Problems, unread...)
-		all.unread = all.unread || err != nil || len(unread) > 0
 	}
 	return all, nil
 }

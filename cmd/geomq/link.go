@@ -28,12 +28,11 @@ not be the origin. The lag is "unknown", not zero, if the source has not
 responded recently. MISSING lists the offsets that a halted link cannot get from
 any region. WIRE is the number of bytes transferred, and RATIO the compression
 ratio. Links of control logs (GEOMQ@REGION) are hidden while they are streaming,
-except with --json. If a region does not respond, ls says so and exits with 1.`,
+except with --json.`,
 		Example: `  geomq link ls
   geomq link ls --watch
   geomq link ls --json | jq '.links[] | {log, from, to, lag_entries}'`,
 	}, view{
-		code: failIfRegionMissing,
 		lines: func(out term.Output, st *admin.Status) []string {
 			st = withoutControl(st)
 			lines := append(linkTable(st).Lines(out), linkNotes(out, st)...)

@@ -27,13 +27,11 @@ func newLog(a *app) *cobra.Command {
 LAST is the newest offset in that region, and SEALED the offset up to which it
 has seals. A "retired" log is read-only: either the region's configuration no
 longer includes it, or an operator has retired it. Control logs (GEOMQ@REGION)
-are hidden while they are healthy, except with --json. If a region does not
-respond, ls says so and exits with 1.`,
+are hidden while they are healthy, except with --json.`,
 		Example: `  geomq log ls
   geomq log ls --json | jq '.logs[] | select(.state != "open")'`,
 	}, view{
 		onlyLogs: true,
-		code:     failIfRegionMissing,
 		lines: func(out term.Output, st *admin.Status) []string {
 			st = withoutControl(st)
 			lines := append(logTable(st).Lines(out), logNotes(out, st)...)

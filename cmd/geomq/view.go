@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,18 +25,6 @@ type view struct {
 	check func(st *admin.Status) error
 	// onlyLogs is set if the view shows only logs, so that a team's user may see it.
 	onlyLogs bool
-}
-
-// failIfRegionMissing is the exit code of a listing that has no rows for a region that did not respond. A witness has no
-// logs to list.
-func failIfRegionMissing(st *admin.Status) int {
-	for _, r := range st.Regions {
-		witness := slices.ContainsFunc(st.Witnesses, func(w admin.Witness) bool { return w.Name == r.Name })
-		if r.Configured && !witness && r.State != admin.RegionUp {
-			return exitFailed
-		}
-	}
-	return exitOK
 }
 
 // viewFlags are the flags of every view.

@@ -167,17 +167,11 @@ func TestUnreachableRegionIsListed(t *testing.T) {
 	contains(t, r.out, "ap-south  unreachable", "! ")
 }
 
-func TestListingsFailIfARegionIsMissing(t *testing.T) {
+func TestListingsNameAMissingRegion(t *testing.T) {
 	d := newDeployment(t, 5)
-	listings := [][]string{{"log", "ls"}, {"log", "ls", "--json"}, {"link", "ls"}, {"ledger", "ls"}, {"ledger", "ls", "--json"}}
-	for _, args := range listings {
-		if r := runAgainst(t, d, args...); r.code != exitOK {
-			t.Errorf("%v of a healthy deployment: exit code %d", args, r.code)
-		}
-	}
 	d.regions["ap-south"].stop()
-	for _, args := range listings {
-		if r := runAgainst(t, d, args...); r.code != exitFailed || !strings.Contains(r.out, "not shown") {
+	for _, args := range [][]string{{"log", "ls"}, {"log", "ls", "--json"}, {"link", "ls"}, {"ledger", "ls"}, {"ledger", "ls", "--json"}} {
+		if r := runAgainst(t, d, args...); r.code != exitOK || !strings.Contains(r.out, "not shown") {
 			t.Errorf("%v: exit code %d\n%s", args, r.code, r.out)
 		}
 	}
