@@ -50,6 +50,10 @@ func TestDrainedRegionIsClosedOnAllNodes(t *testing.T) {
 	}
 }
 
+type emptySettings struct{}
+
+func (emptySettings) Current() *configs.Config { return new(configs.Config) }
+
 // Other regions do not wait for a paused replica.
 func TestPausedReplicaIsDistinguishedFromLagging(t *testing.T) {
 	copyOf := func(name geo.LogName, origin geo.Region) *logs.Log {
@@ -60,6 +64,7 @@ func TestPausedReplicaIsDistinguishedFromLagging(t *testing.T) {
 	}
 	all := []*logs.Log{copyOf("ORDERS", "us-east"), copyOf("AUDIT", "us-east"), copyOf("ORDERS", "eu-west"), copyOf("AUDIT", "eu-west")}
 	ctrl := &Controller{evaluator: new(evaluator), Deps: Deps{
+		Settings:  emptySettings{},
 		Readiness: alwaysReady{},
 		Workers:   fakeWorkers{logs: all, paused: func(l *logs.Log) bool { return l.ID.Origin == "us-east" || l.ID.Log == "AUDIT" }},
 	}}
