@@ -27,9 +27,9 @@ const (
 type disk interface {
 	// probe writes to the disk, and blocks until the write is durable or has failed.
 	probe() error
-	// completedWrites returns a counter of the writes that the device has completed, or 0 if it is unknown. It does
+	// writtenSectors returns a counter of the sectors that the device has written, or 0 if it is unknown. It does
 	// not touch the disk, and may be called during a probe.
-	completedWrites() uint64
+	writtenSectors() uint64
 	close()
 }
 
@@ -132,7 +132,7 @@ func (d *Detector) Run(ctx context.Context) {
 // probe blocks until one write has returned, and reports whether it stalled.
 func (d *Detector) probe() (stalled bool) {
 	began := time.Now()
-	writes := d.disk.completedWrites()
+	writes := d.disk.writtenSectors()
 	done := make(chan error, 1)
 	go func() { done <- d.disk.probe() }()
 
@@ -152,7 +152,7 @@ func (d *Detector) probe() (stalled bool) {
 		}
 		blocked++
 		idle++
-		if now := d.disk.completedWrites(); now != writes {
+		if now := d.disk.writtenSectors(); now != writes {
 			writes = now
 			idle = 0
 		}

@@ -39,7 +39,7 @@ func (f *fakeDisk) probe() error {
 	return nil
 }
 
-func (f *fakeDisk) completedWrites() uint64 {
+func (f *fakeDisk) writtenSectors() uint64 {
 	if f.busy.Load() {
 		return f.writes.Add(1)
 	}

@@ -46,12 +46,12 @@ func (d *directory) open() error {
 	return nil
 }
 
-func (d *directory) completedWrites() uint64 {
+func (d *directory) writtenSectors() uint64 {
 	path := d.statistics.Load()
 	if path == nil {
 		return 0
 	}
-	return readCompletedWrites(*path)
+	return readWrittenSectors(*path)
 }
 
 func (d *directory) close() {

@@ -23,18 +23,19 @@ func statisticsPath(file *os.File) string {
 	return fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(device), unix.Minor(device))
 }
 
-// readCompletedWrites returns the number of write requests that a device has completed, or 0 if it is unknown.
-func readCompletedWrites(path string) uint64 {
-	const writeRequestsField = 4
+// readWrittenSectors returns the number of sectors that a device has written, or 0 if it is unknown. The number of write
+// requests would not do: it includes flushes, which complete even while all writes are blocked.
+func readWrittenSectors(path string) uint64 {
+	const writtenSectorsField = 6
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return 0
 	}
 	fields := strings.Fields(string(text))
-	if len(fields) <= writeRequestsField {
+	if len(fields) <= writtenSectorsField {
 		return 0
 	}
-	count, err := strconv.ParseUint(fields[writeRequestsField], 10, 64)
+	count, err := strconv.ParseUint(fields[writtenSectorsField], 10, 64)
 	if err != nil {
 		return 0
 	}

@@ -10,4 +10,4 @@ func syncData(file *os.File) error { return file.Sync() }
 
 func statisticsPath(*os.File) string { return "" }
 
-func readCompletedWrites(string) uint64 { return 0 }
+func readWrittenSectors(string) uint64 { return 0 }
