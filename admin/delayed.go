@@ -103,8 +103,13 @@ func (s *Server) serveDelayed(w http.ResponseWriter, r *http.Request) {
 		list.Missing = slices.DeleteFunc(list.Missing, func(stream string) bool { return !team.derived(stream) })
 		list.Messages = slices.DeleteFunc(list.Messages, func(m DelayedMessage) bool { return !team.subject(m.Subject) })
 		list.Waiting, list.Messages = len(list.Messages), list.Messages[:min(limit, len(list.Messages))]
-		if stream, _, _ := strings.Cut(name, "/"); !team.derived(stream) {
+		stream, _, _ := strings.Cut(name, "/")
+		readable := team.derived(stream) || team.log(geo.LogName(stream).Base())
+		if !readable {
 			list.Outcome = ""
+		}
+		if !readable && name != "" && errors.Is(err, ErrNotFound) { // an unknown log must look like another team's
+			err = nil
 		}
 	}
 	if errors.Is(err, ErrElsewhere) {

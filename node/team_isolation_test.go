@@ -787,3 +787,13 @@ func TestRocketMQRepliesNeedTheRightToReadRequests(t *testing.T) {
 		t.Errorf("the requester received %q", got)
 	}
 }
+
+func TestDelayedListDoesNotRevealAnotherTeamsLog(t *testing.T) {
+	t.Parallel()
+	w := newTeamDeployment(t)
+	status, response := w.send("bob", "/api/v1/later?log=ORDERS", "")
+	unknownStatus, unknownResponse := w.send("bob", "/api/v1/later?log=UNKNOWN", "")
+	if status != unknownStatus || response != unknownResponse {
+		t.Errorf("another team's log gives %d %s, but an unknown log gives %d %s", status, response, unknownStatus, unknownResponse)
+	}
+}
