@@ -42,7 +42,7 @@ func (o DrillRequest) Dry() bool { return o.DryRun }
 // In implements Operation.
 func (o DrillRequest) In() (geo.Region, error) {
 	if o.HoldSeconds < 0 || o.HoldSeconds > MaxDrillHold.Seconds() {
-		return "", fmt.Errorf("%w: a drill can keep a region drained for up to %s", ErrBadRequest, MaxDrillHold)
+		return "", fmt.Errorf("%w: a drill must keep a region drained for between 0s and %s", ErrBadRequest, MaxDrillHold)
 	}
 	return o.Region, checkRegion(o.Region)
 }

@@ -102,7 +102,15 @@ func (a *app) drill(ctx context.Context, f *drillFlags, region geo.Region) error
 	if err != nil {
 		return fmt.Errorf("%w; %w", err, errNothingDone)
 	}
+	access, err := a.drillAccess(d, &st, f, region)
+	if err != nil {
+		return err
+	}
 	if f.dryRun || !f.yes {
+		if err := drill.Check(ctx, plan, access); err != nil {
+			return fmt.Errorf("%w; %w", err, errNothingDone)
+		}
+		a.notice("The drill would probe %s.", term.Clean(plan.String()))
 		for _, warning := range plan.Warnings {
 			a.notice("warning: %s", term.Clean(warning))
 		}
@@ -114,10 +122,6 @@ func (a *app) drill(ctx context.Context, f *drillFlags, region geo.Region) error
 		if err := a.confirm(ctx, plans); err != nil {
 			return err
 		}
-	}
-	access, err := a.drillAccess(d, &st, f, region)
-	if err != nil {
-		return err
 	}
 	probes, err := drill.Start(ctx, plan, access)
 	if err != nil {
@@ -211,7 +215,8 @@ func (a *app) drainAndFailBack(ctx context.Context, d *deployment, f *drillFlags
 		failback := admin.FailbackRequest{Region: region, Reason: cmp.Or(f.reason, "drill")}
 		for {
 			// A failback is refused while replication lags. If the cause persists, the node's own attempt reports it.
-			_, err := d.node.Do(holding, failback, func(admin.Step) {})
+			// The node's operation may end before this one has reopened the logs, so that must not cancel it.
+			_, err := d.node.Do(ctx, failback, func(admin.Step) {})
 			if err == nil || !sys.Sleep(holding, time.Second) {
 				return
 			}

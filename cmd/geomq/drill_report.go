@@ -46,7 +46,7 @@ func (r *drillReport) lines(out term.Output) []string {
 	s := newDetailView(out)
 	s.title(term.Strong, "the drill of %s %s", r.Region, verdict)
 	s.pair("duration", "%s from the drain to the failback", duration(r.Seconds))
-	s.pair("probes", "%d acknowledged during the drill, %d of them by other regions; %d failed", r.Acknowledged, r.FailedOver, r.Failed)
+	s.pair("probes", "%d acknowledged during the drill, %d of them by other regions; %d never succeeded", r.Acknowledged, r.FailedOver, r.Failed)
 	s.pair("RTO", "%s, the longest wait of a producer", duration(r.RTOSeconds))
 	if r.Lost == 0 {
 		s.pair("RPO", "0 acknowledged messages lost")

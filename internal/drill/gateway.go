@@ -25,11 +25,12 @@ const (
 
 // gatewayClient is an application that knows only one gateway, and has only its credentials as settings.
 type gatewayClient struct {
-	address string
-	home    geo.Region // the region to which the gateway first connected it
-	conn    *nats.Conn
-	js      jetstream.JetStream
-	probers []*prober
+	address  string
+	home     geo.Region // the region to which the gateway first connected it
+	conn     *nats.Conn
+	js       jetstream.JetStream
+	replicas *replicas
+	probers  []*prober
 }
 
 // addGateway adds a producer for each log of the gateway's region, and a consumer of one log.
@@ -49,19 +50,13 @@ func (p *Probes) addGateway(address string) error {
 	if err != nil {
 		return err
 	}
-	g := &gatewayClient{address: address, home: geo.Region(conn.ConnectedDomain()), conn: conn, js: js}
+	g := &gatewayClient{address: address, home: geo.Region(conn.ConnectedDomain()), conn: conn, js: js, replicas: p.replicas}
 	logs := p.plan.logsOf(g.home)
 	if !slices.Contains(p.plan.regions, g.home) {
 		return fmt.Errorf("it leads to the server %s, which is in no region of this deployment", conn.ConnectedServerName())
 	}
 	for _, l := range logs {
-		g.add(ClientProducer, l, string(l.name), func(ctx context.Context, id string) error {
-			stream, err := g.publish(ctx, l, id)
-			if err == nil && l.stored {
-				p.replicas.acknowledged(id, l, stream, g.home)
-			}
-			return err
-		})
+		g.add(ClientProducer, l, string(l.name), func(ctx context.Context, id string) error { return g.publish(ctx, l, id) })
 	}
 	if at := slices.IndexFunc(logs, func(l log) bool { return l.stored }); at >= 0 && p.plan.consumers {
 		c := &consumer{gateway: g, log: logs[at], name: "drill-" + uuid.NewString()[:8]}
@@ -77,16 +72,17 @@ func (g *gatewayClient) add(client string, l log, skip string, attempt func(cont
 	g.probers = append(g.probers, &prober{path: Path{Client: client, Gateway: g.address, Target: string(l.name)}, skip: skip, attempt: attempt})
 }
 
-// publish sends a probe with the default timeout and retries. It returns the stream that has stored it, if any.
-func (g *gatewayClient) publish(ctx context.Context, l log, id string) (stream string, err error) {
+// publish sends a probe with the default timeout and retries.
+func (g *gatewayClient) publish(ctx context.Context, l log, id string) error {
 	ack, err := g.js.PublishMsg(ctx, &nats.Msg{Subject: l.subject, Header: l.header(id), Data: []byte(probeBody)})
 	switch {
 	case rejectedByLog(err):
-		return "", nil
+		return nil
 	case err != nil:
-		return "", g.explain(l, err)
+		return g.explain(l, err)
 	}
-	return ack.Stream, nil
+	g.replicas.acknowledged(id, l, ack.Stream, g.home)
+	return nil
 }
 
 // explain adds the region in which a request for l has failed.
@@ -142,7 +138,7 @@ func (c *consumer) attempt(ctx context.Context, id string) error {
 	delivered := make(chan struct{})
 	c.waiting.Store(id, delivered)
 	defer c.waiting.Delete(id)
-	if _, err := c.gateway.publish(ctx, c.log, id); err != nil {
+	if err := c.gateway.publish(ctx, c.log, id); err != nil {
 		return err
 	}
 	select {

@@ -56,12 +56,16 @@ type Plan struct {
 type log struct {
 	name    geo.LogName
 	regions []geo.Region
+	topics  geo.Topics
 	subject string
 	stored  bool // the operator has named the subject
 }
 
 // NewPlan returns the paths that applications use in the deployment that st describes.
 func NewPlan(ctx context.Context, st *admin.Status, o Options) (*Plan, error) {
+	if slices.ContainsFunc(st.Witnesses, func(w admin.Witness) bool { return w.Name == o.Region }) {
+		return nil, fmt.Errorf("%s is a witness, and has no clients to fail over; name a region", o.Region)
+	}
 	p := &Plan{region: o.Region, consumers: !o.skips(SkipConsumers)}
 	if err := p.addLogs(st, o); err != nil {
 		return nil, err
@@ -93,6 +97,21 @@ func NewPlan(ctx context.Context, st *admin.Status, o Options) (*Plan, error) {
 	return p, nil
 }
 
+// String lists what is probed.
+func (p *Plan) String() string {
+	var names []string
+	for _, l := range p.logs {
+		names = append(names, "the log "+string(l.name))
+	}
+	for _, address := range p.gateways {
+		names = append(names, "the gateway at "+address)
+	}
+	if len(p.nameServers) > 0 {
+		names = append(names, "the RocketMQ listeners")
+	}
+	return strings.Join(names, ", ")
+}
+
 func (p *Plan) warn(format string, args ...any) {
 	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
 }
@@ -111,17 +130,20 @@ func (p *Plan) addLogs(st *admin.Status, o Options) error {
 		case slices.Equal(l.Regions, []geo.Region{o.Region}):
 			p.warn("only %s holds %s, so it cannot fail over, and is not probed", o.Region, l.Log)
 		case at >= 0:
-			p.logs = append(p.logs, log{name: l.Log, regions: l.Regions, subject: o.Subjects[at], stored: true})
+			p.logs = append(p.logs, log{name: l.Log, regions: l.Regions, topics: l.Topics, subject: o.Subjects[at], stored: true})
 		case o.skips(string(l.Log)):
 			p.warn("the log %s is not probed", l.Log)
 		default:
 			subject := strings.NewReplacer("*", "drill", ">", "drill").Replace(string(l.Topics[0]))
-			p.logs = append(p.logs, log{name: l.Log, regions: l.Regions, subject: subject})
+			p.logs = append(p.logs, log{name: l.Log, regions: l.Regions, topics: l.Topics, subject: subject})
 		}
 	}
 	for _, subject := range o.Subjects {
-		if !slices.ContainsFunc(p.logsOf(o.Region), func(l log) bool { return l.stored && l.subject == subject }) {
-			return fmt.Errorf("no replicated log of %s stores the subject %s, or it has another subject already; see geomq log ls", o.Region, subject)
+		if !slices.ContainsFunc(p.logsOf(o.Region), func(l log) bool { return l.topics.Matches(subject) }) {
+			return fmt.Errorf("no replicated log of %s stores the subject %s; see geomq log ls", o.Region, subject)
+		}
+		if !slices.ContainsFunc(p.logs, func(l log) bool { return l.subject == subject }) {
+			return fmt.Errorf("an earlier subject is in the same log as %s; name one subject for each log", subject)
 		}
 	}
 	return nil
@@ -133,7 +155,7 @@ func (p *Plan) logsOf(region geo.Region) []log {
 }
 
 func (p *Plan) addGateways(ctx context.Context, st *admin.Status, o Options) error {
-	p.gateways = slices.Clone(o.Gateways)
+	p.gateways = slices.DeleteFunc(slices.Clone(o.Gateways), o.skips)
 	for _, g := range st.Gateways {
 		switch {
 		case o.skips(g.Address) || o.skips(g.Host):

@@ -27,9 +27,9 @@ func TestPlan(t *testing.T) {
 		want          string // part of the plan, or of the error
 	}{
 		{"a gateway on another machine's loopback", "orders.drill", "", "add --skip 198.51.100.202"},
-		{"that gateway skipped", "orders.drill", "198.51.100.202", "[{ORDERS [east west] orders.drill true} {PAYMENTS [east west] payments.drill.eu false}] [app:4222]"},
+		{"that gateway skipped", "orders.drill", "198.51.100.202", "[{ORDERS [east west] [orders.>] orders.drill true} {PAYMENTS [east west] [payments.*.eu] payments.drill.eu false}] [app:4222]"},
 		{"a log that cannot fail over", "orders.drill", "198.*", "only east holds LOCAL"},
-		{"a log skipped", "orders.drill", "198.* PAYMENTS", "[{ORDERS [east west] orders.drill true}] []"},
+		{"a log skipped", "orders.drill", "198.* PAYMENTS", "[{ORDERS [east west] [orders.>] orders.drill true}] []"},
 		{"the subject of an unreplicated log", "local.drill", "", "no replicated log of east stores the subject local.drill"},
 	} {
 		plan, err := NewPlan(t.Context(), st, Options{Region: "east", Subjects: []string{c.subject}, Skip: strings.Fields(c.skip)})

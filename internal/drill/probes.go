@@ -103,11 +103,34 @@ func Start(ctx context.Context, plan *Plan, access Access) (*Probes, error) {
 	return p, nil
 }
 
-func (p *Probes) start(ctx context.Context) error {
+// Check returns an error if a gateway or the RocketMQ listeners cannot be probed. It sends no probes.
+func Check(ctx context.Context, plan *Plan, access Access) error {
+	p := &Probes{plan: plan, access: access, replicas: newReplicas(""), cancel: func() {}}
+	defer p.Close()
+	if err := p.addGateways(); err != nil {
+		return err
+	}
+	if len(plan.nameServers) == 0 {
+		return nil
+	}
+	if err := p.newRocketMQProducer().check(ctx); err != nil {
+		return fmt.Errorf("cannot probe the RocketMQ listeners: %w; fix that, or add --skip %s", err, SkipRocketMQ)
+	}
+	return nil
+}
+
+func (p *Probes) addGateways() error {
 	for _, address := range p.plan.gateways {
 		if err := p.addGateway(address); err != nil {
 			return fmt.Errorf("cannot probe the gateway at %s: %w; start it, or add --skip %[1]s", address, err)
 		}
+	}
+	return nil
+}
+
+func (p *Probes) start(ctx context.Context) error {
+	if err := p.addGateways(); err != nil {
+		return err
 	}
 	if err := p.addDirect(ctx); err != nil {
 		return err

@@ -70,6 +70,15 @@ func (p *Probes) addRocketMQPath(client string, attempt func(context.Context, st
 	p.probers = append(p.probers, &prober{path: Path{Client: client, Target: p.access.RocketMQ.Topic}, skip: SkipRocketMQ, attempt: attempt})
 }
 
+// check verifies the topic and the access key without sending a message. Only the route needs no key.
+func (r *rocketMQProducer) check(ctx context.Context) error {
+	if err := r.refresh(ctx); err != nil {
+		return err
+	}
+	_, err := r.call(ctx, r.queues[0].address, &remoting.Command{Code: remoting.ClusterInfo, Fields: remoting.Fields{}})
+	return err
+}
+
 // send sends a message to the next queue, and after a failure to a queue of another broker.
 func (r *rocketMQProducer) send(ctx context.Context, id string) error {
 	if err := r.refresh(ctx); err != nil {

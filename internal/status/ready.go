@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,7 +33,7 @@ func (c *Collector) closed() iter.Seq[error] {
 			if elected && l.IsOwn() && !l.IsOrigin() && !yield(fmt.Errorf("%s is not open: %s is master, but still holds it as a slave's copy", l.ID, c.Logs.Node)) {
 				return
 			}
-			if l.IsOrigin() && !l.Opened() && !l.Queue.BrokerDown() && !l.Worker.AddedAtRuntime() && !yield(fmt.Errorf("%s is not open: %s", l.ID, l.Worker.Problem())) {
+			if l.IsOrigin() && !l.Opened() && !l.Queue.BrokerDown() && !l.Worker.AddedAtRuntime() && !yield(fmt.Errorf("%s is not open: %s", l.ID, cmp.Or(l.Worker.Problem(), "its recovery is starting"))) {
 				return
 			}
 		}

@@ -23,8 +23,13 @@ func TestSlowDrillDetectsBypassedAndStoppedGateways(t *testing.T) {
 
 	stopped := g.gateway("west")
 	stopped.process.Kill()
-	if _, out, code := g.runDrill("west"); code != exitRefused || !strings.Contains(out, "cannot probe the gateway at "+stopped.address()) {
-		t.Errorf("with a stopped gateway, the drill exited with code %d:\n%s", code, out)
+	for _, flags := range [][]string{nil, {"--dry-run"}} {
+		if _, out, code := g.runDrill("west", flags...); code != exitRefused || !strings.Contains(out, "cannot probe the gateway at "+stopped.address()) {
+			t.Errorf("with a stopped gateway and the flags %v, the drill exited with code %d:\n%s", flags, code, out)
+		}
+	}
+	if _, out, code := g.runDrill("west", "--dry-run", "--skip", stopped.address()); code != 0 {
+		t.Errorf("the dry run without that gateway exited with code %d:\n%s", code, out)
 	}
 
 	report, out, code := g.runDrill("west", "--skip", stopped.address()+",rocketmq")
@@ -58,6 +63,9 @@ func TestSlowRegionFailsOverToTheRegionWithItsLogs(t *testing.T) {
 	admin := []string{"--admin", r.site(t, "eu-west").Admin}
 	if out, _ := testkit.Run(t, slices.Concat([]string{"events"}, admin)...); !strings.Contains(out, "failed over to ap-south") {
 		t.Errorf("us-east has not failed over to ap-south:\n%s", out)
+	}
+	if out, _ := testkit.Run(t, slices.Concat([]string{"events", "--kind", "region.order"}, admin)...); strings.Contains(out, "interrupted") {
+		t.Errorf("the drill has interrupted its own failback:\n%s", out)
 	}
 	// The drill had no subject for this log, so its probes must not have been stored.
 	if out, _ := testkit.Run(t, slices.Concat([]string{"log", "show", string(Log) + "@us-east", "--json"}, admin)...); !strings.Contains(out, `"last": 0,`) {
