@@ -33,6 +33,9 @@ func routeLines(t *testing.T, m *goModule) (lines []string) {
 	return lines
 }
 
+// muxTypes are ServeMux and the types that wrap it.
+var muxTypes = []string{"*net/http.ServeMux", "*geomq/admin.router"}
+
 // routePattern returns the constant pattern that node passes to a ServeMux, or that is its key in a
 // table of handlers.
 func routePattern(node ast.Node, info *types.Info) (pattern string, ok bool) {
@@ -40,7 +43,7 @@ func routePattern(node ast.Node, info *types.Info) (pattern string, ok bool) {
 	case *ast.CallExpr:
 		method, isMethod := node.Fun.(*ast.SelectorExpr)
 		if isMethod && len(node.Args) == 2 && strings.HasPrefix(method.Sel.Name, "Handle") &&
-			types.TypeString(info.TypeOf(method.X), nil) == "*net/http.ServeMux" {
+			slices.Contains(muxTypes, types.TypeString(info.TypeOf(method.X), nil)) {
 			return stringConstant(node.Args[0], info)
 		}
 	case *ast.KeyValueExpr:

@@ -51,7 +51,7 @@ func variables(files certs.Files) map[string]string {
 type withNodes struct{ *fakeRegion }
 
 func (r withNodes) Regions() []admin.Region {
-	return []admin.Region{{Name: r.name, Nodes: r.Peers()}}
+	return []admin.Region{{Name: r.name, Configured: true, Nodes: r.Peers()}}
 }
 
 // startTLSAdmin starts an admin API that requires a client certificate from the CA in dir.
