@@ -45,16 +45,17 @@ type Election struct {
 	started     time.Duration
 	incarnation uint64
 
-	mu      sync.Mutex // guards the fields below
-	machine *vote.Machine
-	claim   *vote.Claim // the owner's current claim, or nil
-	memory  storage
-	writes  []vote.Write  // not yet on disk, in order
-	writing chan struct{} // closed when the goroutine that persists writes ends; nil if there is none
-	failed  bool          // the last write failed
-	peers   map[vote.PeerID]*peer
-	changed chan struct{} // closed when the result of Master changes
-	expiry  *time.Timer   // fires when this party's lease ends
+	mu       sync.Mutex // guards the fields below
+	machine  *vote.Machine
+	claim    *vote.Claim // the owner's current claim, or nil
+	memory   storage
+	writes   []vote.Write  // not yet on disk, in order
+	writing  chan struct{} // closed when the goroutine that persists writes ends; nil if there is none
+	deferred []vote.Event  // events of the owner that wait for writes to be empty, in order
+	failed   bool          // the last write failed
+	peers    map[vote.PeerID]*peer
+	changed  chan struct{} // closed when the result of Master changes
+	expiry   *time.Timer   // fires when this party's lease ends
 }
 
 // newElection restores the party's state from its file. The Election answers requests immediately, and sends its own once Run
@@ -99,7 +100,9 @@ func (e *Election) begin() error {
 	if err != nil {
 		return fmt.Errorf("take part in the election of %s: %w", e.cfg.Target, err)
 	}
-	e.machine, e.writes = machine, nil
+	e.machine = machine
+	e.writes = nil
+	e.deferred = nil
 	if e.claim != nil {
 		e.step(*e.claim)
 		return nil
@@ -157,6 +160,12 @@ func (e *Election) Submit(event vote.Event) {
 		e.claim = &event
 	case vote.Withdraw:
 		e.claim = nil
+	case vote.Frozen, vote.Ready, vote.Raise:
+		// The machine ignores these until the record of the previous stage is on disk, and the owner submits them once.
+		if len(e.writes) > 0 {
+			e.deferred = append(e.deferred, event)
+			return
+		}
 	}
 	e.step(event)
 }
@@ -213,6 +222,11 @@ func (e *Election) write() {
 			p.poke()
 		}
 		e.step(vote.Written{ID: next.ID})
+		for len(e.writes) == 0 && len(e.deferred) > 0 {
+			event := e.deferred[0]
+			e.deferred = e.deferred[1:]
+			e.step(event)
+		}
 	}
 	close(e.writing)
 	e.writing = nil

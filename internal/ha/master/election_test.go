@@ -40,14 +40,17 @@ type parties struct {
 // member executes decisions like a node with one log.
 type member struct {
 	*Election
-	parties *parties
-	until   time.Duration // end of its lease
-	opened  vote.Term     // term for which it opened the log
-	options []vote.Term   // terms in which it served
-	events  chan vote.Event
-	blocked atomic.Bool // it rejects producers
-	stop    func()
-	stall   atomic.Pointer[chan struct{}] // if set, writes block until it is closed
+	parties   *parties
+	until     time.Duration // end of its lease
+	opened    vote.Term     // term for which it opened the log
+	options   []vote.Term   // terms in which it served
+	events    chan vote.Event
+	blocked   atomic.Bool // it rejects producers
+	stop      func()
+	stall     atomic.Pointer[chan struct{}] // if set, writes block until it is closed
+	writeTime atomic.Int64                  // duration of each write
+	// raise, if not zero, is the offset that it reserves right after it is ready. reserved is the granted offset.
+	raise, reserved geo.Offset
 }
 
 // Now implements lease.Clock in fake time.
@@ -137,7 +140,12 @@ func (m *member) do(a vote.Action) {
 		reach.Epochs = a.Plans[0].Table
 		reach.Offset = reach.Epochs.Latest().First + 1000
 		m.events <- vote.Ready{Term: a.Term, Positions: []vote.Position{reach}}
+		if m.raise != 0 {
+			reach.Offset = m.raise
+			m.events <- vote.Raise{Positions: []vote.Position{reach}}
+		}
 	case vote.Extend:
+		m.reserved = a.Positions[0].Offset
 		if a.Term != m.opened {
 			m.parties.t.Errorf("%s serves term %s, and has opened the log for term %s", m.cfg.Self, a.Term, m.opened)
 		}
@@ -162,6 +170,7 @@ func (m *member) save(path string, body []byte) error {
 	if stall := m.stall.Load(); stall != nil {
 		<-*stall
 	}
+	time.Sleep(time.Duration(m.writeTime.Load()))
 	return checkpoint.Save(path, body)
 }
 
@@ -239,6 +248,29 @@ func TestPartitionWithWitnessFailsOver(t *testing.T) {
 		if one.serves() || !two.serves() {
 			t.Error("the return of us-east-1 has changed the master")
 		}
+	})
+}
+
+// Logs open concurrently, so one may ask for offsets while the record that opens the term is still being written.
+func TestReservationDuringWriteIsGranted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const wanted = 1 << 30
+		p := newParties(t, "us-east-1", "us-east-2", "eu-west-1")
+		defer p.end()
+		one := p.launch("us-east-1")
+		p.launch("us-east-2")
+		p.launch("eu-west-1")
+		p.await(10*time.Second, "the first records", one.Votes)
+		one.writeTime.Store(int64(time.Millisecond))
+		p.mu.Lock()
+		one.raise = wanted
+		p.mu.Unlock()
+		one.Submit(vote.Claim{})
+		p.await(10*time.Second, "the reservation", func() bool {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			return one.reserved == wanted
+		})
 	})
 }
 

@@ -20,6 +20,9 @@ type term struct {
 	*shared
 	own *ownLogs
 
+	// submitting keeps requests in order. The election ignores a Raise that overtakes the term's Ready.
+	submitting sync.Mutex
+
 	mu        sync.Mutex // guards the fields below
 	id        vote.Term
 	epoch     uint64 // number of the epochs that the term opens
@@ -153,6 +156,8 @@ func (t *term) Reserve(ctx context.Context, id geo.CommitLog, epochs geo.Epochs,
 
 // want requests a larger reservation for a log.
 func (t *term) want(r vote.Position) {
+	t.submitting.Lock()
+	defer t.submitting.Unlock()
 	t.mu.Lock()
 	before, ok := t.wanted[r.Log]
 	if ok && before.Offset >= r.Offset && before.Epochs.Latest().Number >= r.Epochs.Latest().Number {
