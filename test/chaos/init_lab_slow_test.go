@@ -114,7 +114,7 @@ func (l *initLab) round(f fault) {
 	l.result.Resume = max(l.result.Resume, resumed.Seconds())
 	wait := l.longestWait()
 	if wait > publishResumeTimeout {
-		l.fail("a producer waited %s during %s, and timed out at %s", wait, what, publishResumeTimeout)
+		l.fail("a producer did not resume within the timeout of %s during %s, but after %s", publishResumeTimeout, what, wait)
 	}
 	l.t.Logf("%s end %s: NATS producers waited up to %.1f s, and processing resumed within %.1f s", timeOfDay(time.Now()), what, wait.Seconds(), resumed.Seconds())
 
@@ -289,7 +289,7 @@ func (l *initLab) drill(region string) fault {
 		seen := l.longestWait()
 		l.t.Logf("the drill reported %.1f s, and the applications saw %.1f s", reported.Seconds(), seen.Seconds())
 		if (seen - reported).Abs() > tolerance {
-			l.fail("the drill reported %s for producers at gateways, but they waited %s:\n%s", reported, seen, output)
+			l.fail("the drill reported %s for producers at gateways, but they waited %s, which differs by more than one publish timeout:\n%s", reported, seen, output)
 		}
 	}}
 }
