@@ -93,17 +93,18 @@ func (p *prober) end(began time.Time, err error) {
 	p.pending = time.Time{}
 }
 
-// check returns nil if an attempt that began at or after since has succeeded.
+// check returns nil if the latest completed attempt has succeeded, and began at or after since. An earlier success is
+// not enough: a gateway may have moved the client to a region that lacks the log since then.
 func (p *prober) check(since time.Time) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case !p.succeeded.Before(since):
-		return nil
 	case p.lastErr != nil:
 		return p.lastErr
+	case p.succeeded.Before(since):
+		return errNoReply
 	}
-	return errNoReply
+	return nil
 }
 
 // reset discards the measurements so far.

@@ -11,6 +11,7 @@ import (
 func TestOutageSpansRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		errTimeout := errors.New("timeout")
+		start := time.Now()
 		down := time.Now().Add(time.Second)
 		up := down.Add(22 * time.Second)
 		p := &prober{attempt: func(context.Context, string) error {
@@ -25,7 +26,7 @@ func TestOutageSpansRetries(t *testing.T) {
 		go p.run(t.Context(), stop, "id", 100*time.Millisecond)
 
 		time.Sleep(10 * time.Second)
-		if err := p.check(down); !errors.Is(err, errTimeout) {
+		if err := p.check(start); !errors.Is(err, errTimeout) {
 			t.Errorf("during the outage, check returned %v", err)
 		}
 		time.Sleep(30 * time.Second)

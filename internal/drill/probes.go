@@ -139,16 +139,15 @@ func (p *Probes) start(ctx context.Context) error {
 		p.addRocketMQ()
 	}
 
-	began := time.Now()
 	var stop context.Context
 	stop, p.stopSending = context.WithCancel(ctx)
 	interval := max(minInterval, time.Duration(len(p.probers))*time.Second/maxRate)
 	for i, prober := range p.probers {
 		p.senders.Go(func() { prober.run(ctx, stop, fmt.Sprintf("%s-%d", p.id, i), interval) })
 	}
-	p.await(ctx, startTimeout, func() bool { return p.allSucceeded(began) })
+	failures := p.awaitSuccess(ctx, startTimeout)
 	for _, prober := range p.probers {
-		if err := prober.check(began); err != nil {
+		if err := failures[prober]; err != nil {
 			path, _ := prober.result()
 			return fmt.Errorf("cannot probe %s: %w; fix that, or add --skip %s", path, err, prober.skip)
 		}
@@ -173,18 +172,26 @@ func (p *Probes) await(ctx context.Context, timeout time.Duration, condition fun
 	}
 }
 
-func (p *Probes) allSucceeded(since time.Time) bool {
-	return !slices.ContainsFunc(p.probers, func(prober *prober) bool { return prober.check(since) != nil })
+// awaitSuccess waits until all paths work at the same time. After timeout it returns the errors of those that do not.
+func (p *Probes) awaitSuccess(ctx context.Context, timeout time.Duration) map[*prober]error {
+	since := time.Now()
+	failures := map[*prober]error{}
+	p.await(ctx, timeout, func() bool {
+		clear(failures)
+		for _, prober := range p.probers {
+			if err := prober.check(since); err != nil {
+				failures[prober] = err
+			}
+		}
+		return len(failures) == 0
+	})
+	return failures
 }
 
-// awaitRecovery waits until every path has delivered a new probe, and fails the paths that do not.
+// awaitRecovery fails the paths that do not work within RecoveryTimeout.
 func (p *Probes) awaitRecovery(ctx context.Context, when string) {
-	since := time.Now()
-	p.await(ctx, RecoveryTimeout, func() bool { return p.allSucceeded(since) })
-	for _, prober := range p.probers {
-		if err := prober.check(since); err != nil {
-			prober.fail("it did not recover %s: %v", when, err)
-		}
+	for prober, err := range p.awaitSuccess(ctx, RecoveryTimeout) {
+		prober.fail("it did not recover %s: %v", when, err)
 	}
 }
 
