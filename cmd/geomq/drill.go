@@ -262,7 +262,8 @@ func (a *app) unequalLogs(ctx context.Context, d *deployment) ([]string, error) 
 	unequal := []string{}
 	for _, h := range held {
 		v, failed := a.verifyOne(ctx, h, true)
-		if err = errors.Join(err, failed); v.Outcome != verify.Clean {
+		err = errors.Join(err, failed)
+		if v.Outcome != verify.Clean {
 			unequal = append(unequal, h.log.Stream())
 		}
 	}
