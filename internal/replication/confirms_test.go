@@ -130,6 +130,8 @@ func TestWaitingClientsShareOneQuery(t *testing.T) {
 			})
 		}
 		clients.Wait()
+		others.mu.Lock() // a query may still be in flight
+		defer others.mu.Unlock()
 		if others.asked > 10 {
 			t.Errorf("regions were queried %d times", others.asked)
 		}
