@@ -27,6 +27,9 @@
 // The init mix (init_*_test.go) runs the files that `geomq init` generates, with applications that have default settings
 // and know only their gateways.
 //
+// The damage mix (damage_*_test.go) damages one file of any kind in a node's data directory, and checks that the
+// deployment recovers without an operator.
+//
 // # Limits
 //
 // Package internal/lab describes how the simulated network differs from a real one. Killing a process does not discard

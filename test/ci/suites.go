@@ -110,6 +110,7 @@ func suites(all []test) ([]*suite, error) {
 	}
 	list = append(list,
 		isolated(suite{name: "load", workers: 1, build: []string{"-tags=slow,load"}}, tagged("load,slow")),
+		isolated(suite{name: "damage", workers: 1, build: []string{"-tags=slow,damage"}, timeout: 30 * time.Minute}, tagged("damage,slow")),
 		isolated(suite{name: "race-node", workers: 3, build: []string{"-race"}},
 			where(func(t test) bool { return t.in("node", "internal") && t.tags == "" && !t.isBenchmark() })),
 		module(suite{name: "portable", dir: ".", skips: []string{"loopback has only 127.0.0.1"}}),
