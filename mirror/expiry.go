@@ -32,3 +32,9 @@ func lastDeletion(ctx context.Context, log HeldLog) (last uint64, err error) {
 	err = eachDeletion(ctx, log, 0, func(d *geo.Deletion) { last = d.Number })
 	return last, err
 }
+
+// lastDeleted returns the highest offset that a deletion of log names, or 0.
+func lastDeleted(ctx context.Context, log HeldLog) (last geo.Offset, err error) {
+	err = eachDeletion(ctx, log, 0, func(d *geo.Deletion) { last = max(last, d.Offsets[len(d.Offsets)-1]) })
+	return last, err
+}

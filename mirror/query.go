@@ -50,6 +50,9 @@ type HolderState struct {
 	Ready bool `json:"ready"`
 	// Deletions is the number of the last deletion that the holder knows. Older versions leave it 0.
 	Deletions uint64 `json:"deletions,omitempty"`
+	// LastDeleted is the highest offset that the holder's deletions name, which may be beyond Extent. It is set only for
+	// the log's origin, and not by older versions.
+	LastDeleted geo.Offset `json:"last_deleted,omitempty"`
 	// Flushed reports whether the holder's entries are synced to disk.
 	Flushed bool `json:"flushed,omitempty"`
 	// Deleted holds the deletions after Query.After in wire format, or the first ones if there are many.
@@ -127,6 +130,11 @@ func (s *Sources) holderState(ctx context.Context, query []byte) (HolderState, e
 	}
 	if a.After != nil {
 		if state.Deleted, err = encodedDeletions(ctx, log, *a.After, a.SkipsExpired); err != nil {
+			return HolderState{}, err
+		}
+	}
+	if a.To == id.Origin && a.Beyond == nil { // the frequent queries of confirmed publishes set Beyond
+		if state.LastDeleted, err = lastDeleted(ctx, log); err != nil {
 			return HolderState{}, err
 		}
 	}

@@ -206,3 +206,8 @@ func (n *Node) Definition(name string) *group.Definition { return n.positions.De
 func (n *Node) Deletions(ctx context.Context, id geo.CommitLog) ([]geo.Deletion, error) {
 	return n.store.Records.Deletions.All(ctx, id)
 }
+
+// LinkStopped reports whether the link of a log has run and is not running now.
+func (n *Node) LinkStopped(id geo.CommitLog) bool {
+	return n.workers.of(id).Link.Status().State == mirror.StateClosed
+}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 
@@ -61,11 +62,13 @@ func (s *workerSet) add(more ...*worker) {
 func (s *workerSet) drop(id geo.CommitLog) {
 	s.mu.Lock()
 	w := s.byID[id]
+	if w != nil {
+		w.cancel()
+	}
 	delete(s.byID, id)
 	s.list = slices.DeleteFunc(slices.Clone(s.list), func(o *worker) bool { return o == w })
 	s.mu.Unlock()
 	if w != nil {
-		w.cancel()
 		w.running.Wait()
 	}
 }
@@ -86,7 +89,15 @@ func (s *workerSet) stop() {
 	s.launch = nil
 }
 
-// The remaining methods implement the features' Workers interfaces.
+// The remaining methods implement the features' Workers interfaces. A caller may have a log whose worker was dropped
+// since, so each of them handles a missing worker.
+
+// droppedReason explains why a log has no worker.
+const droppedReason = "its bucket was deleted or moved"
+
+func errDropped(id geo.CommitLog) error {
+	return fmt.Errorf("%w: %s no longer runs on this node: %s", admin.ErrNotFound, id, droppedReason)
+}
 
 // collect returns one component of each worker.
 func collect[T any](r *workerSet, component func(*worker) T) (all []T) {
@@ -129,12 +140,23 @@ func (s *workerSet) Find(id geo.CommitLog) *logs.Log {
 }
 
 func (s *workerSet) LagLimiterOf(id geo.CommitLog) *replication.LagLimiter {
-	return s.of(id).lagLimiter
+	if w := s.of(id); w != nil {
+		return w.lagLimiter
+	}
+	return nil
 }
 
-func (s *workerSet) Former(log *logs.Log) bool { return s.of(log.ID).queue.Former() }
+func (s *workerSet) Former(log *logs.Log) bool {
+	w := s.of(log.ID)
+	return w == nil || w.queue.Former()
+}
 
-func (s *workerSet) OriginConfig(log *logs.Log) broker.LogConfig { return s.of(log.ID).originConfig() }
+func (s *workerSet) OriginConfig(log *logs.Log) (broker.LogConfig, error) {
+	if w := s.of(log.ID); w != nil {
+		return w.originConfig(), nil
+	}
+	return broker.LogConfig{}, errDropped(log.ID)
+}
 
 func (s *workerSet) LinkPaused(log *logs.Log) bool {
 	w := s.of(log.ID)
@@ -160,7 +182,12 @@ func (s *workerSet) QueueOf(id geo.CommitLog) *queues.Queue {
 	return nil
 }
 
-func (s *workerSet) Problem(id geo.CommitLog) string { return s.of(id).Problem() }
+func (s *workerSet) Problem(id geo.CommitLog) string {
+	if w := s.of(id); w != nil {
+		return w.Problem()
+	}
+	return droppedReason
+}
 
 func (s *workerSet) CopyOf(id geo.CommitLog) *replication.Copy {
 	if w := s.of(id); w != nil {
@@ -179,19 +206,28 @@ func (s *workerSet) Writable(log geo.LogName) (queues []*logs.Log) {
 }
 
 func (s *workerSet) Lead(ctx context.Context, log *logs.Log) {
-	w := s.of(log.ID)
-	w.serve(ctx)
-	w.origin.Close()
+	if w := s.of(log.ID); w != nil {
+		w.serve(ctx)
+		w.origin.Close()
+	}
 }
 
 func (s *workerSet) Copy(ctx context.Context, log *logs.Log) {
-	s.of(log.ID).whileLeading(ctx)
+	if w := s.of(log.ID); w != nil {
+		w.whileLeading(ctx)
+	}
 }
 
 func (s *workerSet) Pause(ctx context.Context, log *logs.Log, change func(context.Context) error) error {
-	return s.of(log.ID).copy.Pause(ctx, change)
+	if w := s.of(log.ID); w != nil {
+		return w.copy.Pause(ctx, change)
+	}
+	return errDropped(log.ID)
 }
 
 func (s *workerSet) RepairStatus(log *logs.Log) string {
-	return s.of(log.ID).copy.RepairStatus()
+	if w := s.of(log.ID); w != nil {
+		return w.copy.RepairStatus()
+	}
+	return ""
 }

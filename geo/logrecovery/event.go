@@ -18,6 +18,8 @@ type (
 		Extent geo.Extent
 		// Deletions is the number of the last deletion that it knows.
 		Deletions uint64
+		// LastDeleted is the highest offset that its deletions name. It may be beyond Extent, if its link lags or is paused.
+		LastDeleted geo.Offset
 		// Ready is set if the region serves the log to other regions.
 		Ready bool
 		// Scanned is set if the region has scanned its copy for unexplained gaps. Missing holds the result.

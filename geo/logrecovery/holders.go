@@ -16,6 +16,7 @@ type holder struct {
 	exists         bool
 	extent         geo.Extent
 	deletions      uint64
+	lastDeleted    geo.Offset
 	// ready is set if it serves the log, and scanned if it has reported its gaps.
 	ready, scanned bool
 	missing        geo.Ranges
@@ -53,6 +54,7 @@ func (m *Machine) onResponse(e Response) {
 	default:
 		h.current, h.known, h.exists, h.extent, h.deletions = true, true, e.Exists, e.Extent, e.Deletions
 		h.ready, h.scanned, h.missing, h.heartbeat = e.Ready, e.Scanned, e.Missing, e.Heartbeat
+		h.lastDeleted = e.LastDeleted
 	}
 }
 

@@ -87,6 +87,9 @@ func (m *Machine) floor() geo.Offset {
 		if h.known && h.exists && h.extent.Last < maxOffset {
 			floor = max(floor, h.extent.Last)
 		}
+		if h.lastDeleted < maxOffset { // a replica would drop a new entry at a deleted offset
+			floor = max(floor, h.lastDeleted)
+		}
 	}
 	if since := m.facts.RestoredFrom; !since.IsZero() {
 		if h := m.latestHeartbeat(); h != nil && h.heartbeat.At.After(since) && h.heartbeat.Last < maxOffset {

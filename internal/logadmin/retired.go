@@ -222,30 +222,16 @@ func (r *RetiredLogs) prune(ctx context.Context, log *logs.Log) error {
 		return err
 	}
 	own, err := held.Extent(ctx)
-	if err != nil || !logs.EpochsCompatible(own.Epochs, there.Extent.Epochs) {
+	if err != nil || !there.Extent.Epochs.Extends(own.Epochs) {
 		return err
 	}
 	known, err := held.Store.Records.Deletions.Last(ctx, log.ID)
 	if err != nil {
 		return err
 	}
-	for after := known; after < there.Deletions; {
-		some, err := log.DeletionsAfter(ctx, log.ID.Origin, after)
-		if err != nil {
-			return err
-		}
-		for _, deletion := range some {
-			if err := held.Delete(ctx, deletion); err != nil {
-				return err
-			}
-		}
-		after = some[len(some)-1].Number
-	}
-	first := min(there.Extent.First, own.Last+1)
-	if first > own.First {
-		err = held.Trim(ctx, first)
-	}
-	if err == nil && (known < there.Deletions || own.Entries > 0 && first > own.Last) {
+	err = errors.Join(log.FetchDeletions(ctx, held, there), held.TrimToOrigin(ctx, there.Extent))
+	emptied := own.Entries > 0 && there.Extent.First > own.Last
+	if err == nil && (known < there.Deletions || emptied) {
 		r.DropView(ctx, log.ID)
 	}
 	return err

@@ -12,7 +12,6 @@ import (
 	"geomq/admin"
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/geo/entry"
 	"geomq/internal/logs"
 	"geomq/internal/sys"
 )
@@ -23,9 +22,6 @@ import (
 
 // deletionSyncInterval is how often regions that have not reported are queried.
 const deletionSyncInterval = 5 * time.Second
-
-// errContradicts indicates that a region's deletions differ from the local ones.
-var errContradicts = errors.New("its deletions contradict those of the origin")
 
 // recoverDeletions fetches the other regions' deletions if this region may have lost some. Regions that replied during
 // recovery must report before the log opens; the others may report later.
@@ -120,11 +116,12 @@ func (origin *Origin) syncDeletions(ctx context.Context, held logs.Stored, regio
 	}
 	replies, pending := origin.QueryAll(ctx, records.Unreported(origin.ID, regions))
 	for _, region := range slices.Sorted(maps.Keys(replies)) {
+		var err error
 		if theirs := replies[region]; logs.EpochsCompatible(own.Epochs, theirs.Extent.Epochs) {
 			err = origin.syncFrom(ctx, held, region, theirs.Deletions)
 		}
 		switch {
-		case errors.Is(err, errContradicts):
+		case errors.Is(err, logs.ErrContradicts):
 			origin.reportContradiction(region, err)
 		case errors.Is(err, logs.ErrIncompleteDeletions):
 			pending[region] = err
@@ -180,35 +177,14 @@ func (origin *Origin) syncFrom(ctx context.Context, held logs.Stored, region geo
 // applyDeletion records a deletion under its number and then executes it. It never overwrites a record, and removes no
 // entry whose digest differs from the deletion's.
 func (origin *Origin) applyDeletion(ctx context.Context, held logs.Stored, deletion *geo.Deletion) error {
-	known, err := held.Store.Records.Deletions.After(ctx, origin.ID, deletion.Number-1)
-	if err != nil {
+	isNew, err := held.CheckDeletion(ctx, deletion)
+	if err != nil || !isNew {
 		return err
 	}
-	if len(known) > 0 { // it is recorded, or has expired here
-		if known[0].Number == deletion.Number && !sameDeletion(&known[0], deletion) {
-			return fmt.Errorf("%w: number %d differs", errContradicts, deletion.Number)
-		}
-		return nil
+	if err := held.AdoptDeletion(ctx, *deletion); err != nil {
+		return err
 	}
-	block := geo.Range{First: deletion.Offsets[0], Last: deletion.Offsets[len(deletion.Offsets)-1]}
-	err = logs.EachDigest(ctx, held, block, func(e *entry.Entry, digest entry.Digest) error {
-		at, named := slices.BinarySearch(deletion.Offsets, e.Offset)
-		if named && digest != entry.Digest(deletion.Digests[at]) {
-			return fmt.Errorf("%w: number %d removed a different entry at offset %d than the one stored here", errContradicts, deletion.Number, e.Offset)
-		}
-		return nil
-	})
-	if err == nil {
-		err = held.AdoptDeletion(ctx, *deletion)
-	}
-	if err == nil {
-		err = held.DeleteEntries(ctx, deletion.Offsets)
-	}
-	return err
-}
-
-func sameDeletion(a, b *geo.Deletion) bool {
-	return a.Number == b.Number && a.Block == b.Block && a.At == b.At && slices.Equal(a.Offsets, b.Offsets) && slices.Equal(a.Digests, b.Digests)
+	return held.DeleteEntries(ctx, deletion.Offsets)
 }
 
 func (origin *Origin) reportContradiction(region geo.Region, err error) {

@@ -40,7 +40,7 @@ type Deps struct {
 type Workers interface {
 	Origins() []*Origin
 	// OriginConfig returns the configuration of a log's origin stream.
-	OriginConfig(*logs.Log) broker.LogConfig
+	OriginConfig(*logs.Log) (broker.LogConfig, error)
 }
 
 // Blocks restores the entries that are missing in the middle of this broker's copy of a log, from the other brokers of its

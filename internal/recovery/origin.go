@@ -236,7 +236,10 @@ func (origin *Origin) isClosed(ctx context.Context, held logs.Stored) (bool, err
 // operator may fix it.
 func (origin *Origin) create(ctx context.Context, home string) bool {
 	for pause := 200 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
-		cfg := origin.manager.Workers.OriginConfig(origin.Log) // each time, since the configuration may change
+		cfg, err := origin.manager.Workers.OriginConfig(origin.Log) // each time, since the configuration may change
+		if err != nil {
+			return false // the worker is stopping
+		}
 		cfg.Home = home
 		held, err := origin.manager.Broker.OpenOrigin(ctx, cfg)
 		if ctx.Err() != nil {

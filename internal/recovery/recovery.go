@@ -232,7 +232,7 @@ func queryRegion(ctx context.Context, l *logs.Log, region geo.Region, whole bool
 
 func replyEvent(region geo.Region, s mirror.HolderState) logrecovery.Response {
 	return logrecovery.Response{
-		Region: region, Exists: s.Exists, Extent: s.Extent, Deletions: s.Deletions, Problem: s.Problem,
+		Region: region, Exists: s.Exists, Extent: s.Extent, Deletions: s.Deletions, LastDeleted: s.LastDeleted, Problem: s.Problem,
 		Ready: s.Ready, Scanned: s.Looked, Missing: s.Lacking, Heartbeat: s.Heard,
 	}
 }

@@ -7,7 +7,7 @@
 //	go copy.Follow(ctx) // for each log that a link replicates
 //
 // Tuning applies operators' overrides to the links into this region: pauses, rate limits, priorities, credit, frame
-// size and compression.
+// size and compression. While a link is paused or out of disk space, its replica polls for deletions.
 //
 // # Repair
 //

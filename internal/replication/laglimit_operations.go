@@ -23,6 +23,9 @@ func (l LagLimits) Admit(ctx context.Context, op admin.AdmitRequest, report admi
 		return admin.Outcome{}, err
 	}
 	log := l.Manager.Workers.LagLimiterOf(own.ID)
+	if log == nil {
+		return admin.Outcome{}, fmt.Errorf("%w: %s no longer runs on this node", admin.ErrNotFound, op.Log)
+	}
 	if log.queue.Former() {
 		return admin.Outcome{}, fmt.Errorf("%w: producers no longer write to %s: name one of %s", admin.ErrRefused, op.Log, geo.Streams(log.queue.Spread().CommitLogs(log.ID.Log, log.ID.Origin)))
 	}

@@ -12,39 +12,47 @@ import (
 	"geomq/mirror"
 )
 
-// pull runs the log's link once repair allows it, and as long as the disk has free space for replicas, the link is not
-// paused, and no operation works on the copy. Control logs replicate even without free space: they are small, and may
-// carry the operation that frees it.
+// pull runs the log's link and applies deletions while it is stopped, as long as no operation works on the copy.
 func (c *Copy) pull(ctx context.Context, repair *autoRepair) {
 	for ctx.Err() == nil {
 		requested := c.pauseRequested() // read before the pause, so that no request is missed
-		if c.waitOutPause(ctx, ofLink) || !repair.await(ctx, requested) || !c.awaitSpace(ctx, requested) || !c.Tuner().Await(ctx, requested) {
+		if c.waitOutPause(ctx, ofLink) {
 			continue
 		}
 		c.untilPaused(ctx, requested, func(ctx context.Context) {
-			working, stop := context.WithCancel(ctx)
-			var watching sync.WaitGroup
-			if !c.ID.Control() {
-				c.Tuner().Tune() // before the first session begins
-				watching.Go(func() {
-					c.manager.Disk.AwaitLow(working)
-					stop()
-				})
-				watching.Go(func() {
-					c.Tuner().Run(working)
-					stop()
-				})
+			var polling sync.WaitGroup
+			defer polling.Wait()
+			polling.Go(func() { c.pollDeletions(ctx) })
+			for ctx.Err() == nil && repair.await(ctx, requested) && c.awaitSpace(ctx) && c.Tuner().Await(ctx) {
+				c.runLink(ctx)
 			}
-			c.Link.Run(working)
-			stop()
-			watching.Wait()
 		})
 	}
 }
 
-// awaitSpace blocks until the disk has space for the replica. It returns false if an operation requests the copy or ctx
-// is cancelled first.
-func (c *Copy) awaitSpace(ctx context.Context, requested <-chan struct{}) bool {
+// runLink runs the link until it is paused, the disk has no space for replicas, or ctx is cancelled. Control logs
+// replicate even without free space: they are small, and may carry the operation that frees it.
+func (c *Copy) runLink(ctx context.Context) {
+	working, stop := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	if !c.ID.Control() {
+		c.Tuner().Tune() // before the first session begins
+		watching.Go(func() {
+			c.manager.Disk.AwaitLow(working)
+			stop()
+		})
+		watching.Go(func() {
+			c.Tuner().Run(working)
+			stop()
+		})
+	}
+	c.Link.Run(working)
+	stop()
+	watching.Wait()
+}
+
+// awaitSpace blocks until the disk has space for the replica. It returns false if ctx is cancelled first.
+func (c *Copy) awaitSpace(ctx context.Context) bool {
 	for {
 		may, changed := c.manager.Disk.CanReplicate()
 		if may || c.ID.Control() {
@@ -52,8 +60,6 @@ func (c *Copy) awaitSpace(ctx context.Context, requested <-chan struct{}) bool {
 		}
 		select {
 		case <-changed:
-		case <-requested:
-			return false
 		case <-ctx.Done():
 			return false
 		}

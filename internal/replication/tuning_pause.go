@@ -40,8 +40,8 @@ func (tuner Tuner) Paused() (why string, since time.Time) {
 	return "paused by an operator until " + op.Until.Format(time.RFC3339) + lifecycle.Because(op.Reason), op.At
 }
 
-// Await blocks while the link is paused. It returns false if asked is closed or ctx is cancelled first.
-func (tuner Tuner) Await(ctx context.Context, asked <-chan struct{}) bool {
+// Await blocks while the link is paused. It returns false if ctx is cancelled first.
+func (tuner Tuner) Await(ctx context.Context) bool {
 	for {
 		_, decided := tuner.controller.Decisions.Now()
 		op, changed := tuner.pausedNow()
@@ -52,8 +52,6 @@ func (tuner Tuner) Await(ctx context.Context, asked <-chan struct{}) bool {
 		case <-time.After(time.Until(op.Until)):
 		case <-changed:
 		case <-decided:
-		case <-asked:
-			return false
 		case <-ctx.Done():
 			return false
 		}

@@ -27,6 +27,9 @@ type pruner struct {
 type pruned struct {
 	deletion uint64     // last deletion number
 	first    geo.Offset // all offsets before it
+	// unmerged holds the deleted offsets that merging has not passed. Their entries may be in flight, so they are removed
+	// later. Behind a paused link that may take hours, and must not delay the other deletions.
+	unmerged geo.Ranges
 	// backlog holds the offsets of large deletions, such as all known ones after a start, that are not applied yet.
 	// Working through it in parts keeps it from delaying new deletions.
 	backlog geo.Ranges
@@ -76,9 +79,12 @@ func (p *pruner) findRemoved(ctx context.Context, s *search, log geo.CommitLog, 
 	if err != nil {
 		return err
 	}
-	if gone, known.deletion, err = deleted(ctx, held, known.deletion, merged); err != nil {
+	if gone, known.deletion, err = deleted(ctx, held, known.deletion); err != nil {
 		return err
 	}
+	gone = geo.Union(gone, known.unmerged)
+	known.unmerged = gone.Intersect(geo.Range{First: merged + 1, Last: ^geo.Offset(0)})
+	gone = gone.Intersect(geo.Range{First: 1, Last: merged})
 	if len(gone) > maxPruned {
 		known.backlog, gone = geo.Union(known.backlog, gone), nil
 	}
@@ -95,21 +101,16 @@ func (p *pruner) findRemoved(ctx context.Context, s *search, log geo.CommitLog, 
 	return nil
 }
 
-// deleted returns the offsets of the deletions after the given number. It stops at a deletion that is not fully merged,
-// because its entries may be in flight.
-func deleted(ctx context.Context, held mirror.HeldLog, after uint64, merged geo.Offset) (geo.Ranges, uint64, error) {
+// deleted returns the offsets of the deletions after the given number, and the number of the last one.
+func deleted(ctx context.Context, held mirror.HeldLog, after uint64) (geo.Ranges, uint64, error) {
 	var gone []geo.Deletion
 	for {
 		some, err := held.Deletions(ctx, after)
 		if err != nil || len(some) == 0 {
 			return geo.Deleted(gone), after, err
 		}
-		for _, d := range some {
-			if d.Offsets[len(d.Offsets)-1] > merged {
-				return geo.Deleted(gone), after, nil
-			}
-			gone, after = append(gone, d), d.Number
-		}
+		gone = append(gone, some...)
+		after = some[len(some)-1].Number
 	}
 }
 

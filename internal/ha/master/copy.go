@@ -36,7 +36,10 @@ func (r replicas) Create(ctx context.Context, id geo.CommitLog, first geo.Offset
 	if err := r.Recovery.Creatable(id); err != nil {
 		return nil, err
 	}
-	cfg := r.log.Deps.Workers.OriginConfig(r.log.Log)
+	cfg, err := r.log.Deps.Workers.OriginConfig(r.log.Log)
+	if err != nil {
+		return nil, err
+	}
 	cfg.First, cfg.Epochs = first, epochs
 	log, err := r.Store.Broker.OpenOrigin(ctx, cfg)
 	if err != nil {

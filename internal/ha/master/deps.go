@@ -48,7 +48,7 @@ type Balancer interface {
 type Workers interface {
 	logs.Set
 	// OriginConfig returns the configuration of a log's origin stream.
-	OriginConfig(*logs.Log) broker.LogConfig
+	OriginConfig(*logs.Log) (broker.LogConfig, error)
 	// Lead opens and runs a log as its origin until ctx is cancelled.
 	Lead(ctx context.Context, log *logs.Log)
 	// Copy replicates a log from the master until ctx is cancelled.
