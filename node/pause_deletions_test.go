@@ -85,8 +85,13 @@ func TestDeletionsPassStoppedLink(t *testing.T) {
 	wantOutcome(t, 1)(w.delete(one(14)))
 	wantOutcome(t, 1)(w.delete(one(7)))
 	w.purge(admin.PurgeRequest{Before: 2}, 1)
+	w.stop("us-east") // a starting node's link may run until the node has read the pause from its control log
 	w.start("eu-west")
 	w.await("eu-west")
+	w.awaitLink("eu-west", func(l admin.Link) bool { return l.Cause == admin.LinkPaused })
+	w.start("us-east")
+	w.await("us-east")
+	js = w.client("us-east")
 	w.awaitOffsets("eu-west", 2, 3, 5, 6)
 	w.awaitViewCount([]geo.Region{"eu-west"}, "orders.>", 4)
 
