@@ -39,10 +39,7 @@ func Check(ctx context.Context, from store.Store, x *Index, onProgress func(Prog
 func checkPart(ctx context.Context, from store.Store, x, part *Index, onProgress func(Progress)) (*Report, error) {
 	c := &checker{from: from, index: x, report: &Report{}, onProgress: onProgress}
 	c.progress.Total, _ = part.Totals()
-	if err := c.loadDeletions(ctx); err != nil {
-		return c.report, err
-	}
-	holes, err := c.holes(ctx)
+	holes, err := c.loadHoles(ctx)
 	if err != nil {
 		return c.report, err
 	}
@@ -57,17 +54,60 @@ func checkPart(ctx context.Context, from store.Store, x, part *Index, onProgress
 		if got := c.report.Messages - before; err == nil && got != s.Messages {
 			c.report.Damage = append(c.report.Damage, fmt.Sprintf("stream %s has %d of its %d messages", s, got, s.Messages))
 		}
-		var bad *SegmentError
-		if errors.As(err, &bad) && errors.Is(err, ErrDamaged) {
-			c.report.Damage = append(c.report.Damage, bad.Error())
-			c.markDamaged(ctx, bad.Segment)
-			err = nil
+		if errors.Is(err, ErrDamaged) {
+			err = c.reportDamage(ctx, s, err)
 		}
 		if err != nil {
 			return c.report, err
 		}
 	}
 	return c.report, nil
+}
+
+// loadHoles loads the deletions and returns the holes that they do not explain. Without readable deletions, neither holes
+// nor seals can be verified. The check then continues with the checksums, so that it finds all corrupt objects.
+func (c *checker) loadHoles(ctx context.Context) ([]Hole, error) {
+	err := c.loadDeletions(ctx)
+	if errors.Is(err, ErrDamaged) {
+		c.deletions = nil
+		return nil, c.reportDamage(ctx, c.find(saved.Journal, deletionsStream), err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c.holes(ctx)
+}
+
+// reportDamage records the corruption that ended the reading of s, and verifies the segments that were not reached. Every
+// corrupt segment is marked, or the next backup would reuse it.
+func (c *checker) reportDamage(ctx context.Context, s *Stream, cause error) error {
+	c.record(ctx, cause)
+	unread := s.Segments
+	var bad *SegmentError
+	if errors.As(cause, &bad) { // it may belong to the seals of s, and then none of s was read
+		unread = unread[slices.Index(unread, bad.Segment)+1:]
+	}
+	for _, segment := range unread {
+		err := readSegment(ctx, c.from, segment, func(*entry.Entry) bool { return true })
+		if errors.Is(err, ErrDamaged) {
+			c.record(ctx, &SegmentError{Stream: s.String(), Segment: segment, Err: err})
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// record reports corruption once, although seals and deletions are read twice.
+func (c *checker) record(ctx context.Context, damage error) {
+	if slices.Contains(c.report.Damage, damage.Error()) {
+		return
+	}
+	c.report.Damage = append(c.report.Damage, damage.Error())
+	var bad *SegmentError
+	if errors.As(damage, &bad) {
+		c.markDamaged(ctx, bad.Segment)
+	}
 }
 
 // CheckNew is like Check, but reads only the segments written for this backup, plus the seals and journals. It
@@ -97,7 +137,7 @@ type checker struct {
 	report     *Report
 	onProgress func(Progress)
 	progress   Progress
-	deletions  *logs.DeletionJournal
+	deletions  *logs.DeletionJournal // nil if the backup's deletions are corrupt
 }
 
 // markDamaged keeps later backups from reusing a segment.
@@ -115,7 +155,7 @@ func (c *checker) count(e *entry.Entry) {
 }
 
 func (c *checker) stream(ctx context.Context, s *Stream) error {
-	if _, is := s.Log(); is {
+	if _, is := s.Log(); is && c.deletions != nil {
 		return c.log(ctx, s)
 	}
 	for e, err := range Messages(ctx, c.from, s) {

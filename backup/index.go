@@ -121,6 +121,9 @@ func List(ctx context.Context, from store.Store) (all []*Index, err error) {
 			return all, errors.Join(err, failed)
 		}
 		index, failed := Open(ctx, from, strings.TrimPrefix(object.Name, indexes))
+		if errors.Is(failed, ErrNone) {
+			continue // pruned since it was listed
+		}
 		if failed != nil {
 			err = errors.Join(err, failed)
 			continue

@@ -18,7 +18,8 @@ import (
 type Config struct {
 	Source Source
 	Store  store.Store
-	// Keep is the number of the region's backups to retain, including this one. Zero retains all.
+	// Keep is the number of the region's backups to retain, including this one. Zero retains all. Older
+	// backups are deleted only if CheckNew finds this one intact; otherwise Make returns its index and ErrDamaged.
 	Keep int
 	// Tell, if set, receives progress reports.
 	Tell func(Progress)

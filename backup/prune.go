@@ -3,6 +3,8 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,16 +15,23 @@ import (
 // abandonedAfter is the age at which a backup without an index is considered dead.
 const abandonedAfter = 24 * time.Hour
 
-// cleanUp removes the backup's temporary objects and prunes old backups.
+// cleanUp removes the backup's temporary objects. With Keep, it then verifies the backup and prunes older ones.
 func (m *builder) cleanUp(ctx context.Context) error {
 	err := remove(ctx, m.Store, running+m.index.ID+"/")
 	if errors.Is(err, errors.ErrUnsupported) { // a single file
 		return nil
 	}
-	if err == nil && m.Keep > 0 {
-		err = Prune(ctx, m.Store, m.index.Region.Region, m.index.Region.Deployment, m.Keep, m.Now())
+	if err != nil || m.Keep <= 0 {
+		return err
 	}
-	return err
+	report, err := CheckNew(ctx, m.Store, &m.index, nil)
+	if err != nil {
+		return fmt.Errorf("verify backup %s before older ones are deleted: %w", m.index.ID, err)
+	}
+	if len(report.Damage) > 0 {
+		return fmt.Errorf("%w, so older ones are kept: %s", ErrDamaged, strings.Join(report.Damage, "; "))
+	}
+	return Prune(ctx, m.Store, m.index.Region.Region, m.index.Region.Deployment, m.Keep, m.Now())
 }
 
 // Prune deletes all but the newest backups of a region, and then the unreferenced segments. While another backup is
@@ -32,37 +41,52 @@ func Prune(ctx context.Context, in store.Store, region geo.Region, deployment st
 	if err != nil {
 		return err // an unreadable index may reference any segment
 	}
-	referenced := map[string]bool{}
-	left := limit
-	for i := len(all) - 1; i >= 0; i-- {
-		x := all[i]
-		if x.Region.Region == region && x.Region.Deployment == deployment {
-			if left--; left < 0 {
-				if err := in.Delete(ctx, indexes+x.ID); err != nil {
-					return err
-				}
-				continue
-			}
+	own := slices.DeleteFunc(all, func(x *Index) bool { return x.Region.Region != region || x.Region.Deployment != deployment })
+	for _, x := range own[:max(len(own)-max(limit, 0), 0)] {
+		if err := in.Delete(ctx, indexes+x.ID); err != nil {
+			return err
 		}
+	}
+	return removeUnreferenced(ctx, in, now)
+}
+
+// removeUnreferenced deletes the segments that no index references, unless a backup is running.
+//
+// The order of its steps protects concurrent backups, without comparing clocks. The writer of a candidate started before
+// the check for running backups. It is therefore either found running, or has written its index, which is read next.
+// A backup that starts after the check writes no candidate, and reuses only segments of the remaining indexes.
+func removeUnreferenced(ctx context.Context, in store.Store, now time.Time) error {
+	var candidates []string
+	for _, prefix := range []string{data, damaged} {
+		for object, err := range in.List(ctx, prefix) {
+			if err != nil {
+				return err
+			}
+			candidates = append(candidates, object.Name)
+		}
+	}
+	busy, err := removeAbandoned(ctx, in, now)
+	if err != nil || busy {
+		return err
+	}
+	remaining, err := List(ctx, in)
+	if err != nil {
+		return err
+	}
+	referenced := map[string]bool{}
+	for _, x := range remaining {
 		for _, s := range x.Streams {
 			for _, segment := range s.Segments {
 				referenced[segment.Object] = true
 			}
 		}
 	}
-	// Order matters: a backup that starts after this check cannot see the indexes deleted above.
-	busy, err := removeAbandoned(ctx, in, now)
-	if err != nil || busy {
-		return err
-	}
-	for _, kind := range []string{data, damaged} {
-		for object, err := range in.List(ctx, kind) {
-			if err == nil && !referenced[strings.TrimPrefix(object.Name, damaged)] {
-				err = in.Delete(ctx, object.Name)
-			}
-			if err != nil {
-				return err
-			}
+	for _, name := range candidates {
+		if referenced[strings.TrimPrefix(name, damaged)] {
+			continue
+		}
+		if err := in.Delete(ctx, name); err != nil {
+			return err
 		}
 	}
 	return nil

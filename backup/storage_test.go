@@ -7,6 +7,8 @@ import (
 	"io"
 	"iter"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -53,7 +55,7 @@ func (g generated) Messages(_ context.Context, _ saved.Stream, r geo.Range) (io.
 		if g.hole.Contains(offset) {
 			continue
 		}
-		if err := w.Add(&entry.Entry{Offset: offset, Subject: []byte("stock"), Body: generatedBody(offset)}); err != nil {
+		if err := w.Add(&entry.Entry{Offset: offset, Subject: []byte("geomq.j.key"), Body: generatedBody(offset)}); err != nil {
 			return nil, err
 		}
 	}
@@ -143,4 +145,131 @@ func TestBackupIncludesMessagesThatWereRepairedSinceTheLast(t *testing.T) {
 	in := openStore(t, t.TempDir())
 	must(backup.Make(t.Context(), backup.Config{Source: generated{hole: geo.Ranges{{First: 4, Last: 5}}}, Store: in}))(t)
 	expectGenerated(t, in, must(backup.Make(t.Context(), backup.Config{Source: generated{}, Store: in}))(t))
+}
+
+// interleaved calls meanwhile after the store's listing number at, as if another process ran then.
+type interleaved struct {
+	store.Store
+	at        int
+	meanwhile func()
+	listings  int
+}
+
+func (s *interleaved) List(ctx context.Context, prefix string) iter.Seq2[store.Object, error] {
+	return func(yield func(store.Object, error) bool) {
+		s.Store.List(ctx, prefix)(yield)
+		s.listings++
+		if s.listings == s.at {
+			s.meanwhile()
+		}
+	}
+}
+
+// renamed is a generated source with another region or stream.
+type renamed struct {
+	generated
+	region geo.Region
+	stream string
+	role   saved.Role
+}
+
+func (r renamed) Region(ctx context.Context) (saved.Region, error) {
+	s, err := r.Stream(ctx, saved.Stream{})
+	return saved.Region{Region: r.region, Streams: []saved.Stream{s}}, err
+}
+
+func (r renamed) Stream(ctx context.Context, brief saved.Stream) (saved.Stream, error) {
+	s, err := r.generated.Stream(ctx, brief)
+	s.Name, s.Role = r.stream, r.role
+	return s, err
+}
+
+// Another region makes a whole backup at each point at which pruning has just listed objects.
+func TestPruneKeepsConcurrentBackup(t *testing.T) {
+	t.Parallel()
+	for at := 1; ; at++ {
+		in := openStore(t, t.TempDir())
+		must(backup.Make(t.Context(), backup.Config{Source: generated{}, Store: in}))(t)
+		var other *backup.Index
+		slow := &interleaved{Store: in, at: at, meanwhile: func() {
+			other = must(backup.Make(t.Context(), backup.Config{Source: renamed{region: "eu-west", stream: "CARTS"}, Store: in}))(t)
+		}}
+		if err := backup.Prune(t.Context(), slow, "us-east", "", 1, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		if other == nil {
+			return
+		}
+		if report := must(backup.Check(t.Context(), in, other, nil))(t); len(report.Damage) > 0 {
+			t.Errorf("a backup made after listing %d: %v", at, report.Damage)
+		}
+	}
+}
+
+// corrupt flips a bit in an object of a directory.
+func corrupt(t *testing.T, dir, object string) {
+	t.Helper()
+	file := filepath.Join(dir, object)
+	data := must(os.ReadFile(file))(t)
+	data[len(data)/2] ^= 1
+	if err := os.WriteFile(file, data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// oversized claims so many bytes that its stream is saved in several objects.
+type oversized struct{ renamed }
+
+func (o oversized) Stream(ctx context.Context, brief saved.Stream) (saved.Stream, error) {
+	s, err := o.renamed.Stream(ctx, brief)
+	s.Bytes = 320 << 20
+	return s, err
+}
+
+// One check finds all corrupt objects, so that the next backup is intact.
+func TestBackupAfterCheckReplacesAllCorruptObjects(t *testing.T) {
+	t.Parallel()
+	for _, source := range []renamed{{stream: "STOCK"}, {stream: "GEOMQ-DELETIONS", role: saved.Journal}} {
+		dir := t.TempDir()
+		cfg := backup.Config{Source: oversized{source}, Store: openStore(t, dir)}
+		first := must(backup.Make(t.Context(), cfg))(t)
+		segments := first.Streams[0].Segments
+		corrupt(t, dir, segments[0].Object)
+		corrupt(t, dir, segments[1].Object)
+		report, err := backup.Check(t.Context(), cfg.Store, first, nil)
+		if err != nil || len(report.Damage) != 2 {
+			t.Errorf("%s with two corrupt objects: %v, damage %q", source.stream, err, report.Damage)
+		}
+		report, err = backup.Check(t.Context(), cfg.Store, must(backup.Make(t.Context(), cfg))(t), nil)
+		if err != nil || len(report.Damage) > 0 {
+			t.Errorf("the next backup of %s: %v, damage %q", source.stream, err, report.Damage)
+		}
+	}
+}
+
+// corrupting flips a bit in each segment that is written to a directory.
+type corrupting struct {
+	store.Store
+	t   *testing.T
+	dir string
+}
+
+func (s corrupting) Put(ctx context.Context, name string, r io.Reader, size int64) error {
+	err := s.Store.Put(ctx, name, r, size)
+	if err == nil && strings.HasPrefix(name, "data/") {
+		corrupt(s.t, s.dir, name)
+	}
+	return err
+}
+
+func TestCorruptBackupDoesNotReplaceIntactOne(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	in := openStore(t, dir)
+	intact := must(backup.Make(t.Context(), backup.Config{Source: generated{}, Store: in, Keep: 1}))(t)
+	_, err := backup.Make(t.Context(), backup.Config{Source: renamed{region: "us-east", stream: "CARTS"}, Store: corrupting{in, t, dir}, Keep: 1})
+	if !errors.Is(err, backup.ErrDamaged) {
+		t.Errorf("a backup whose object is corrupt: %v", err)
+	}
+	expectGenerated(t, in, must(backup.Open(t.Context(), in, intact.ID))(t))
 }
