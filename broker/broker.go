@@ -261,7 +261,7 @@ func (b *Broker) KnownLeader(id geo.CommitLog) (name string, known bool) {
 
 // Archives returns the backup and restore interface for this broker's streams.
 func (b *Broker) Archives() *snapshot.Archives {
-	return &snapshot.Archives{API: b.api, Server: b.server, Teams: b.teams.Names, Connect: b.engine.Connect, Secret: b.cfg.Secret}
+	return &snapshot.Archives{API: b.api, Server: b.server, Teams: b.teams.Names, Connect: b.engine.Connect, Secret: b.cfg.Secret, Compressed: b.cfg.Compressed}
 }
 
 func (b *Broker) leads() *cluster.Leaderships { return cluster.NewLeaderships(b.cfg.Name, b.api) }

@@ -213,6 +213,9 @@ func (r Config) open(ctx context.Context, nodes []*configs.Config) ([]*broker.Br
 				Brokers: len(nodes), ClusterListen: routes[i], Routes: routes,
 				MaxPayload: int64(configs.LargestPayload), // the limit may have been lowered since a message was stored
 				MaxStore:   int64(cfg.Broker.MaxStore), Secret: secret, Users: listed, Log: r.Log,
+				Compressed: func(id geo.CommitLog) bool {
+					return slices.ContainsFunc(cfg.Logs, func(l configs.Log) bool { return l.Name == id.Log && l.Compress })
+				},
 			})
 		})
 	}

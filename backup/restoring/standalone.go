@@ -25,7 +25,8 @@ func ConfigFile(dir, region string) string {
 }
 
 // Standalone restores a standalone copy of a region into a directory. It writes a configuration for a single node on
-// loopback, with a new gossip key. Regions restored into the same directory form one deployment.
+// loopback, with a new gossip key. Regions restored into the same directory form one deployment, which takes over
+// the work of the others.
 func Standalone(ctx context.Context, dir string, r Config) (*configs.Config, []Difference, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -61,11 +62,38 @@ func Standalone(ctx context.Context, dir string, r Config) (*configs.Config, []D
 	if err != nil {
 		return nil, nil, err
 	}
+	if err := recordAbsent(dir, cfg); err != nil {
+		return nil, nil, err
+	}
 	text, err := cfg.Marshal()
 	if err != nil {
 		return nil, nil, err
 	}
 	return cfg, found, sys.ReplaceFileDurably(path, text) // written last: it marks the copy as complete
+}
+
+// recordAbsent tells each region in dir, including the new one, which voters were not restored, so that it does not wait
+// for them.
+func recordAbsent(dir string, restored *configs.Config) error {
+	present := []*configs.Config{restored}
+	var absent []byte
+	for _, voter := range restored.Sites() {
+		if voter == restored.Region {
+			continue
+		}
+		if other, err := configs.Load(ConfigFile(dir, string(voter))); err == nil {
+			present = append(present, other)
+		} else {
+			absent = fmt.Appendln(absent, voter)
+		}
+	}
+	for _, cfg := range present {
+		err := sys.ReplaceFileDurably(filepath.Join(cfg.Data, saved.AbsentVoters), absent)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // the data directory of an earlier region may have been removed
+			return err
+		}
+	}
+	return nil
 }
 
 // key reads the gossip key at path, creating it if necessary.

@@ -47,6 +47,10 @@ func (a *Archives) restore(ctx context.Context, s saved.Stream, messages iter.Se
 	// JetStream keeps messages and consumers that exceed a lowered limit, but does not restore them.
 	lenient := cfg
 	lenient.MaxMsgSize, lenient.MaxConsumers, lenient.Sealed = jsapi.Unlimited, jsapi.Unlimited, false
+	if a.compresses(s) {
+		// Only for the restore: a node turns compression on for each broker's copy, and not in the stream's settings.
+		lenient.Compression = server.S2Compression
+	}
 	var markers []geo.Offset
 	if len(s.Sources) > 0 {
 		lenient.MaxMsgs, lenient.MaxBytes, lenient.DenyDelete = jsapi.Unlimited, jsapi.Unlimited, false
@@ -66,6 +70,15 @@ func (a *Archives) restore(ctx context.Context, s saved.Stream, messages iter.Se
 		return nil
 	}
 	return jsapi.Retry(ctx, func() error { return a.api(s.Team).UpdateStream(ctx, cfg) })
+}
+
+// compresses reports whether s is a log or view whose files are compressed.
+func (a *Archives) compresses(s saved.Stream) bool {
+	log, is := s.Log()
+	if !is {
+		log, is = s.View()
+	}
+	return is && a.Compressed != nil && a.Compressed(log)
 }
 
 // Remove deletes a stream, if it exists.

@@ -57,6 +57,8 @@ type Archives struct {
 	// Connect opens a connection as the internal user that is named after a team's account.
 	Connect func(user string) (*nats.Conn, error)
 	Secret  []byte
+	// Compressed, if not nil, reports whether a log or view is restored to compressed files.
+	Compressed func(geo.CommitLog) bool
 }
 
 func account(team string) string {

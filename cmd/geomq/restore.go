@@ -48,7 +48,7 @@ but the region can be started.
 With DIR, restore creates an isolated copy on this machine, with its own
 configuration. The copy gets a new gossip key, so it cannot connect to the
 original deployment. Its logs have no max_age. Regions that are restored into
-the same DIR connect to each other.
+the same DIR connect to each other, and take over the work of the other regions.
 
 With -c, restore fills the data directory of the given node configuration. If
 that has the gossip key of the original deployment, the node rejoins it on

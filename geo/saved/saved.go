@@ -35,6 +35,10 @@ const (
 	Users = "users.yaml"
 )
 
+// AbsentVoters is the file in the data directory of a standalone copy that lists, one per line, the regions and witnesses
+// of the original deployment that were not restored.
+const AbsentVoters = "absent"
+
 // Stream is the metadata of a JetStream stream.
 type Stream struct {
 	// Team is the team whose account holds it, or empty for the account of the logs.
