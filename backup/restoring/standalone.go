@@ -72,7 +72,7 @@ func Standalone(ctx context.Context, dir string, r Config) (*configs.Config, []D
 	return cfg, found, sys.ReplaceFileDurably(path, text) // written last: it marks the copy as complete
 }
 
-// recordAbsent tells each region in dir, including the new one, which voters were not restored, so that it does not wait
+// recordAbsent records the voters that were not restored for each region in dir, including the new one, so that none waits
 // for them.
 func recordAbsent(dir string, restored *configs.Config) error {
 	present := []*configs.Config{restored}
