@@ -171,7 +171,10 @@ func TestCluster(t *testing.T) {
 	t.Run("GroupSubjects matches the server's Raft subjects", func(t *testing.T) { checkRaftSubjects(t, brokers) })
 	for name, w := range writers {
 		if w != chained { // replicated streams never use this transport
-			t.Run("a replica while its leader steps down, "+name, func(t *testing.T) { t.Parallel(); appendDuringStepDowns(t, brokers, name, w) })
+			t.Run("a replica while its leader steps down, "+name, func(t *testing.T) {
+				parallelUnlessShort(t)
+				appendDuringStepDowns(t, brokers, name, w)
+			})
 		}
 	}
 	t.Run("copies are rebuilt while another broker opens the log", func(t *testing.T) { renewWhileOpening(t, brokers) })
@@ -189,7 +192,18 @@ func TestCluster(t *testing.T) {
 		}
 		checkAgesPreserved(t, atLeader(t, brokers, l))
 	})
-	t.Run("queues with three copies are fenced while they are written", func(t *testing.T) { t.Parallel(); fencedCopiesAgree(t, brokers) })
+	t.Run("queues with three copies are fenced while they are written", func(t *testing.T) {
+		parallelUnlessShort(t)
+		fencedCopiesAgree(t, brokers)
+	})
+}
+
+// parallelUnlessShort is t.Parallel for a subtest that writes as fast as it can. CI runs the race detector with -short. Several
+// such subtests then fill a route faster than a broker reads it, so the route misses its pings and is closed.
+func parallelUnlessShort(t *testing.T) {
+	if !testing.Short() {
+		t.Parallel()
+	}
 }
 
 // TestClusterBrokerRestarts is separate because its subtests stop brokers.
@@ -321,7 +335,11 @@ func appendDuringStepDowns(t *testing.T, brokers []*Broker, name string, w write
 		t.Fatal(err)
 	}
 	l.as(w)
-	const last = 20_000
+	batch := geo.Offset(1000)
+	if testing.Short() {
+		batch = 100
+	}
+	last := 20 * batch
 	all := makeEntries(1, last)
 	attempts := 0
 	for end := geo.Offset(0); end < last; attempts++ {
@@ -332,8 +350,9 @@ func appendDuringStepDowns(t *testing.T, brokers []*Broker, name string, w write
 		if err != nil {
 			t.Fatal(err)
 		}
-		for from := end; from < last && err == nil; from += 1000 {
-			if err = a.Append(deadline(t), all[from:min(from+1000, last)], true); (from/1000)%7 == 3 && attempts < 3 {
+		for from := end; from < last && err == nil; from += batch {
+			err = a.Append(deadline(t), all[from:min(from+batch, last)], true)
+			if (from/batch)%7 == 3 && attempts < 3 {
 				stepDown(brokers[0], id)
 			}
 		}

@@ -49,6 +49,9 @@ func fencedCopiesAgree(t *testing.T, brokers []*Broker) {
 	}
 	stop()
 	all := <-written
+	if len(all) == 0 {
+		t.Fatal("no message was acknowledged")
+	}
 	for _, b := range brokers {
 		own, err := connect(t, b).JetStream() // whose direct gets b answers from its own copy
 		if err != nil {
